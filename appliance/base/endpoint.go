@@ -3,6 +3,7 @@ package base
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -10,13 +11,16 @@ import (
 	"github.com/moby/moby/api/types/network"
 )
 
-// Endpoint is what a container is to have of networks: one of the node's own, and
+// Endpoint is what a container is to have of networks: the node's own, and
 // networks of the swarm.
 type Endpoint struct {
 	// ID is the container's ID.
 	ID string
-	// Network is "bridge", "none" or "host". One with Overlays is on "bridge".
+	// Network is "bridge", "none", "host" or [OnlyLocals]. One with Overlays is on "bridge".
 	Network string
+	// Locals are the node's networks that the user chose. An endpoint on "bridge" has a
+	// device on the default bridge even if that is not among them.
+	Locals []Local `json:",omitempty"`
 	// Interface names the bridge's device inside the container; empty means eth0.
 	// Devices of Overlays come before it.
 	Interface string `json:"Inside,omitempty"`
@@ -26,8 +30,8 @@ type Endpoint struct {
 	// Internal means no access to other networks: there is no device on the bridge,
 	// unless ports are published by it.
 	Internal bool `json:",omitempty"`
-	// DNS configures the resolver of an endpoint with Overlays; nil means the node's own
-	// configuration.
+	// DNS configures the resolver of an endpoint on networks with names; nil means the
+	// node's own configuration.
 	DNS *ResolverConfig `json:",omitempty"`
 }
 
@@ -55,6 +59,8 @@ type ResolverConfig struct {
 	// Nameservers are queried, from the container, for names that are not the swarm's.
 	Nameservers     []netip.Addr `json:",omitempty"`
 	Search, Options []string     `json:",omitempty"`
+	// Links are further names that only this container resolves: names by alias.
+	Links map[string]string `json:",omitempty"`
 }
 
 // Port is a port that an endpoint publishes on its node.
@@ -65,6 +71,8 @@ type Port struct {
 	// Host is the node's port; 0 means one that the node chooses.
 	Host      uint16
 	Container uint16
+	// HostLast, if it is not 0, has the node choose a port from Host to HostLast.
+	HostLast uint16 `json:",omitempty"`
 }
 
 // Attachment is an endpoint as it was made.
@@ -72,7 +80,10 @@ type Attachment struct {
 	Endpoint
 	// Namespace is the path of the network namespace; empty for the host's own.
 	Namespace string
-	Address   string // CIDR
+	// Devices are those on the node's networks. The next four fields repeat the one on
+	// the default bridge.
+	Devices   []Device `json:",omitempty"`
+	Address   string   // CIDR
 	Gateway   string
 	MAC       string
 	Interface string // name of the node's end
@@ -128,13 +139,11 @@ func (o Overlay) Clone() Overlay {
 
 // Clone is a copy that shares nothing with e.
 func (e Endpoint) Clone() Endpoint {
-	e.Ports, e.Overlays = slices.Clone(e.Ports), slices.Clone(e.Overlays)
-	for i := range e.Overlays {
-		e.Overlays[i] = e.Overlays[i].Clone()
-	}
+	e.Ports, e.Overlays, e.Locals = slices.Clone(e.Ports), cloneAll(e.Overlays), cloneAll(e.Locals)
 	if e.DNS != nil {
 		d := *e.DNS
 		d.Nameservers, d.Search, d.Options = slices.Clone(d.Nameservers), slices.Clone(d.Search), slices.Clone(d.Options)
+		d.Links = maps.Clone(d.Links)
 		e.DNS = &d
 	}
 	return e
@@ -142,7 +151,7 @@ func (e Endpoint) Clone() Endpoint {
 
 // Clone is a copy that shares nothing with a.
 func (a Attachment) Clone() Attachment {
-	a.Endpoint = a.Endpoint.Clone()
+	a.Endpoint, a.Devices = a.Endpoint.Clone(), cloneAll(a.Devices)
 	a.Nameserver, a.Search, a.Options = slices.Clone(a.Nameserver), slices.Clone(a.Search), slices.Clone(a.Options)
 	a.Overlays = slices.Clone(a.Overlays)
 	for i := range a.Overlays {
