@@ -66,9 +66,9 @@ func put(tx *Tx, old, s *object.Service, now time.Time) {
 	tx.Update(s)
 }
 
-// startJob makes every change of a job run it again.
+// startJob makes every change of a job run it again. A job has no rolling update.
 func startJob(s *object.Service, now time.Time) {
-	if s.Spec.Mode.ReplicatedJob == nil && s.Spec.Mode.GlobalJob == nil {
+	if !object.IsJob(s.Spec.Mode) {
 		s.JobStatus = nil
 		return
 	}
@@ -76,7 +76,7 @@ func startJob(s *object.Service, now time.Time) {
 	if s.JobStatus != nil {
 		next.JobIteration.Index = s.JobStatus.JobIteration.Index + 1
 	}
-	s.JobStatus = &next
+	s.JobStatus, s.UpdateStatus = &next, nil
 }
 
 // revisionOf returns what the tasks of a service run, without a version.

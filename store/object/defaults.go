@@ -14,15 +14,26 @@ const (
 	DefaultMonitor         = 5 * time.Second
 )
 
+// DefaultAddrPool is where subnets come from in a swarm without address pools.
+const DefaultAddrPool = "10.0.0.0/8"
+
 // WithDefaults returns the spec with all defaults. The API shows it for
 // insertDefaults, and specs are compared by it. It shares nothing with s.
 func WithDefaults(s swarm.ServiceSpec) swarm.ServiceSpec {
 	s = Copy(s)
 	fillTask(&s.TaskTemplate)
-	s.UpdateConfig = fillUpdate(s.UpdateConfig)
-	s.RollbackConfig = fillUpdate(s.RollbackConfig)
+	if !IsJob(s.Mode) { // a job with these would be refused when a client sends it back
+		s.UpdateConfig = fillUpdate(s.UpdateConfig)
+		s.RollbackConfig = fillUpdate(s.RollbackConfig)
+	}
 	s.EndpointSpec = fillEndpoint(s.EndpointSpec)
-	switch m := &s.Mode; {
+	FillMode(&s.Mode)
+	return s
+}
+
+// FillMode adds the defaults of a service's mode.
+func FillMode(m *swarm.ServiceMode) {
+	switch {
 	case m.ReplicatedJob != nil:
 		j := m.ReplicatedJob
 		if j.MaxConcurrent == nil {
@@ -31,7 +42,7 @@ func WithDefaults(s swarm.ServiceSpec) swarm.ServiceSpec {
 		if j.TotalCompletions == nil {
 			j.TotalCompletions = new(*j.MaxConcurrent)
 		}
-	case m.Global != nil || m.GlobalJob != nil:
+	case IsGlobal(*m):
 	default:
 		if m.Replicated == nil {
 			m.Replicated = new(swarm.ReplicatedService)
@@ -40,7 +51,6 @@ func WithDefaults(s swarm.ServiceSpec) swarm.ServiceSpec {
 			m.Replicated.Replicas = new(uint64(1))
 		}
 	}
-	return s
 }
 
 func fillTask(t *swarm.TaskSpec) {
@@ -109,4 +119,12 @@ func fillEndpoint(e *swarm.EndpointSpec) *swarm.EndpointSpec {
 		}
 	}
 	return e
+}
+
+// GenericResources returns the generic resources that a task of this spec reserves.
+func GenericResources(t *swarm.TaskSpec) []swarm.GenericResource {
+	if t.Resources == nil || t.Resources.Reservations == nil {
+		return nil
+	}
+	return t.Resources.Reservations.GenericResources
 }

@@ -2,7 +2,6 @@ package object
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 	"text/template"
 	"text/template/parse"
@@ -38,10 +37,7 @@ func NewScope(t *Task, r *Revision, n NodeInfo) Scope {
 	s.Node.Platform.Architecture = n.Platform.Architecture
 	s.Node.Platform.OS = n.Platform.OS
 	s.Task.ID = t.ID
-	s.Task.Slot = t.NodeID
-	if t.Slot != 0 {
-		s.Task.Slot = strconv.Itoa(t.Slot)
-	}
+	s.Task.Slot = t.SlotName()
 	s.Task.Name = strings.Join([]string{s.Service.Name, s.Task.Slot, t.ID}, ".")
 	return s
 }

@@ -147,7 +147,7 @@ func serviceMode(s *swarm.ServiceSpec) error {
 	case m.Replicated != nil && many(m.Replicated.Replicas),
 		m.ReplicatedJob != nil && (many(m.ReplicatedJob.MaxConcurrent) || many(m.ReplicatedJob.TotalCompletions)):
 		return invalid("Number of replicas must be at most %d", maxReplicas)
-	case (m.ReplicatedJob != nil || m.GlobalJob != nil) && (s.UpdateConfig != nil || s.RollbackConfig != nil):
+	case IsJob(m) && (s.UpdateConfig != nil || s.RollbackConfig != nil):
 		return invalid("Jobs may not have an update config")
 	}
 	return nil

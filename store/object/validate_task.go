@@ -61,14 +61,43 @@ func resources(r *swarm.ResourceRequirements) error {
 		if err := amounts(v.NanoCPUs, v.MemoryBytes); err != nil {
 			return err
 		}
-		for _, g := range v.GenericResources {
-			if g.DiscreteResourceSpec == nil || g.NamedResourceSpec != nil || g.DiscreteResourceSpec.Kind == "" || g.DiscreteResourceSpec.Value <= 0 {
-				return invalid("generic resources must be reserved as a kind and a count above 0")
-			}
+		if err := genericResources(v.GenericResources); err != nil {
+			return err
 		}
 	}
-	if r.SwapBytes != nil && (r.Limits == nil || r.Limits.MemoryBytes == 0) {
+	return swap(r)
+}
+
+func swap(r *swarm.ResourceRequirements) error {
+	switch {
+	case r.SwapBytes != nil && (r.Limits == nil || r.Limits.MemoryBytes == 0):
 		return invalid("memory swap provided, but no memory-limit was set")
+	case r.SwapBytes != nil && *r.SwapBytes < -1:
+		return invalid("invalid SwapBytes %d: want a size, or -1 for no limit", *r.SwapBytes)
+	case r.MemorySwappiness != nil && (*r.MemorySwappiness < -1 || *r.MemorySwappiness > 100):
+		return invalid("invalid MemorySwappiness %d: want 0 to 100", *r.MemorySwappiness)
+	}
+	return nil
+}
+
+// maxGeneric is the largest count of a generic resource. Sums of such counts do not overflow.
+const maxGeneric = 1 << 40
+
+func genericResources(all []swarm.GenericResource) error {
+	seen := map[swarm.NamedGenericResource]bool{}
+	for _, g := range all {
+		switch count, name := g.DiscreteResourceSpec, g.NamedResourceSpec; {
+		case (count == nil) == (name == nil),
+			count != nil && (count.Kind == "" || count.Value <= 0),
+			name != nil && (name.Kind == "" || name.Value == ""):
+			return invalid("generic resources must be reserved as a kind and a count above 0, or a kind and a name")
+		case count != nil && count.Value > maxGeneric:
+			return invalid("generic resource %s: the count must be at most %d", count.Kind, maxGeneric)
+		case name != nil && seen[*name]:
+			return invalid("generic resource %s=%s is reserved twice", name.Kind, name.Value)
+		case name != nil:
+			seen[*name] = true
+		}
 	}
 	return nil
 }

@@ -1,0 +1,53 @@
+package object
+
+import (
+	"strconv"
+
+	"github.com/moby/moby/api/types/swarm"
+)
+
+// The tasks of a job are stored like those of other services: slots begin at 1,
+// and a task that is to run has the desired state running. Users see them as in
+// Docker: slots begin at 0, and that desired state is complete.
+
+// IsJob reports whether the tasks of a service run until they complete.
+func IsJob(m swarm.ServiceMode) bool { return m.ReplicatedJob != nil || m.GlobalJob != nil }
+
+// IsGlobal reports whether a service has a slot for each node.
+func IsGlobal(m swarm.ServiceMode) bool { return m.Global != nil || m.GlobalJob != nil }
+
+// Completed reports whether a task is a job's and has succeeded. It is the only
+// record that its slot must not run again.
+func (t *Task) Completed() bool {
+	return t.JobIteration != nil && t.Status.State == swarm.TaskStateComplete
+}
+
+// Superseded reports whether a task belongs to an earlier run of its job s.
+func (t *Task) Superseded(s *Service) bool {
+	return s.JobStatus != nil && (t.JobIteration == nil || *t.JobIteration != s.JobStatus.JobIteration)
+}
+
+// ShownSlot returns the number of a task's slot as users see it.
+func (t *Task) ShownSlot() int {
+	if t.JobIteration != nil && t.Slot > 0 {
+		return t.Slot - 1
+	}
+	return t.Slot
+}
+
+// SlotName returns the slot's part of a task's name: its number, or the node's ID
+// in a global service.
+func (t *Task) SlotName() string {
+	if t.Slot == 0 {
+		return t.NodeID
+	}
+	return strconv.Itoa(t.ShownSlot())
+}
+
+// ShownDesiredState returns a task's desired state as users see it.
+func (t *Task) ShownDesiredState() swarm.TaskState {
+	if t.JobIteration != nil && t.DesiredState == swarm.TaskStateRunning {
+		return swarm.TaskStateComplete
+	}
+	return t.DesiredState
+}
