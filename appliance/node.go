@@ -251,11 +251,16 @@ func (n *node) openImages(context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	policy, err := trustPolicy(n.cfg.Images.Trust)
+	if err != nil {
+		return err
+	}
 	n.imageIndex = n.newImageIndex()
 	n.images, err = images.Open(images.Config{
 		Source:     imageshare.NewClient(imageshare.ClientConfig{Dialer: n.membership.Dialer(), Leader: n.membership.Leader}),
 		Dir:        n.dir.join("images"),
 		Registries: hosts,
+		Trust:      policy,
 		Hello:      func() string { return "/proc/self/exe" }, // also when its path holds a newer one
 		InUse:      n.usersOf,
 		Publish:    n.journal.Publish,
@@ -279,6 +284,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		Exe:                   n.exe,
 		CgroupParent:          n.cgroup(),
 		Images:                n.images,
+		Admit:                 n.images.Admit,
 		Networks:              n.network.plane,
 		StandaloneAttachments: n.standalone,
 		Volumes:               n.volumes,
@@ -291,7 +297,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 	}
 	n.tasks = &tasks.Executor{
 		Containers: n.containers,
-		Images:     watchedImages{n.images, &n.pulls},
+		Images:     taskImages{watchedImages{n.images, &n.pulls}},
 		Logs:       n.containers,
 		Description: func(context.Context) (swarm.NodeDescription, error) {
 			return n.host.describe(n.membership.TLSInfo()), nil
@@ -356,6 +362,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		Host:          n.host,
 		Events:        n.journal,
 		Connect:       n.membership.Connect,
+		Trust:         n.checkTrust,
 		LocalExecOnly: n.cfg.Admin.LocalExecOnly,
 		Version:       Version,
 		Logger:        n.logger.With("part", "api"),

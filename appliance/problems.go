@@ -143,7 +143,7 @@ type watchedImages struct {
 
 // Pull pulls an image and records a failure.
 func (w watchedImages) Pull(ctx context.Context, ref, platform string, auth *registry.AuthConfig, progress func(jsonstream.Message)) error {
-	err := w.Store.Pull(ctx, ref, platform, auth, progress)
+	err := w.PullForUse(ctx, ref, platform, auth, progress)
 	w.pulls.note(ref, err)
 	return err
 }

@@ -67,7 +67,7 @@ func newRoot(c Config, docker *command.DockerCli) (*cobra.Command, *flags.Client
 	root.AddCommand(manualCommand(c.Version))
 	for parent, own := range map[string][]*cobra.Command{
 		"config": {checkCommand(docker), showCommand(docker)}, "network": {networkCheckCommand(docker)},
-		"image": {imageConfigCommand(), imageWriteCommand(docker)},
+		"image": {imageConfigCommand(), imageWriteCommand(docker), imageTrustCommand(docker)},
 	} {
 		if cmd, _, err := root.Find([]string{parent}); err == nil {
 			cmd.AddCommand(own...)

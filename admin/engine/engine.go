@@ -29,6 +29,8 @@ type Config struct {
 	Machine func() problems.Machine
 	// OS is nil unless the machine runs the OS image.
 	OS OS
+	// Trust decides whether this node runs an image. Nil means that it runs all.
+	Trust TrustCheck
 	// LocalExecOnly refuses exec and attach by way of [API.PeerRoutes].
 	LocalExecOnly bool
 	// Version is the product's version, for the Server header.
@@ -69,6 +71,7 @@ func (a *API) Routes() []admin.Route {
 		a.secretRoutes(),
 		a.configRoutes(),
 		a.distributionRoutes(),
+		a.trustRoutes(),
 		a.containerRoutes(),
 		a.imageRoutes(),
 		a.volumeRoutes(),

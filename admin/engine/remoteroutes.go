@@ -49,11 +49,11 @@ func entersContainer(pattern string) bool {
 }
 
 // PeerRoutes returns what managers may request of this node: access to the
-// containers of tasks (and no others), the check of a network, and the routes of
+// containers of tasks (and no others), the checks of networks and images, and the routes of
 // the operating system. Serve them on a mux of their own that only managers can
 // reach.
 func (a *API) PeerRoutes() []admin.Route {
-	return slices.Concat(a.reachableRoutes(a.forTasks), []admin.Route{a.read(checkPattern, a.localCheck)}, a.osManagerRoutes())
+	return slices.Concat(a.reachableRoutes(a.forTasks), []admin.Route{a.read(checkPattern, a.localCheck), a.read(trustPattern, a.imageTrust)}, a.osManagerRoutes())
 }
 
 // FromManager returns the principal of a manager's request to [API.PeerRoutes].

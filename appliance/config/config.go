@@ -113,10 +113,12 @@ type Registry struct {
 	Password Material
 }
 
-// Images says which images a node loads at its start.
+// Images says which images a node loads at its start, and which it runs.
 type Images struct {
 	// Preload lists archives, layouts and directories of them.
 	Preload []string
+	// Trust has the rules for the images that may run. Without rules all may.
+	Trust []TrustRule
 }
 
 // Network configures the machine's network on the OS image.

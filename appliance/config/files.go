@@ -20,6 +20,9 @@ func (c *Config) Files() []string {
 	for _, r := range c.Registries {
 		all = append(all, r.CA, r.Password)
 	}
+	for _, r := range c.Images.Trust {
+		all = append(all, r.Keys...)
+	}
 	var paths []string
 	for _, m := range all {
 		if m != "" && !m.inline() {

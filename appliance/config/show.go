@@ -17,7 +17,8 @@ type (
 		Admin      shownAdmin      `yaml:"admin"`
 		Registries []shownRegistry `yaml:"registries,omitempty"`
 		Images     struct {
-			Preload []string `yaml:"preload,omitempty"`
+			Preload []string    `yaml:"preload,omitempty"`
+			Trust   []TrustRule `yaml:"trust,omitempty"`
 		} `yaml:"images,omitempty"`
 		Network struct {
 			Interfaces []shownInterface `yaml:"interfaces,omitempty"`
@@ -113,7 +114,7 @@ func (c *Config) YAML() ([]byte, error) {
 	for _, r := range c.Registries {
 		out.Registries = append(out.Registries, showRegistry(r))
 	}
-	out.Images.Preload = c.Images.Preload
+	out.Images.Preload, out.Images.Trust = c.Images.Preload, c.Images.Trust
 	for _, i := range c.Network.Interfaces {
 		out.Network.Interfaces = append(out.Network.Interfaces, showInterface(i))
 	}

@@ -43,6 +43,9 @@ func (e *Engine) CreateWith(ctx context.Context, name string, req container.Crea
 		return container.CreateResponse{}, err
 	}
 	defer rootfs.Release()
+	if err = e.admit(ctx, req.Image, rootfs.ID); err != nil {
+		return container.CreateResponse{}, err
+	}
 	r.ImageID = rootfs.ID
 	if r.Config, err = runspec.Merge(*req.Config, rootfs.Config); err != nil {
 		return container.CreateResponse{}, err
@@ -71,6 +74,14 @@ func (e *Engine) CreateWith(ctx context.Context, name string, req container.Crea
 	e.mu.Unlock()
 	e.publish(c, events.ActionCreate)
 	return container.CreateResponse{ID: r.ID, Warnings: append([]string{}, append(warnings, r.macWarnings()...)...)}, nil
+}
+
+// admit refuses an image that the node does not trust.
+func (e *Engine) admit(ctx context.Context, ref, id string) error {
+	if e.cfg.Admit == nil {
+		return nil
+	}
+	return e.cfg.Admit(ctx, ref, id)
 }
 
 // check rejects requests that are invalid on any node.

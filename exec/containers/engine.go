@@ -73,6 +73,9 @@ type Config struct {
 	StandaloneAttachments StandaloneAttachments
 	Volumes               *volumes.Store
 	Sealer                Sealer
+	// Admit refuses an image that may not run, by its name in the request and its ID. It is
+	// called for every creation and every start; nil admits all.
+	Admit func(ctx context.Context, ref, id string) error
 	// Publish takes the events of containers; it may be nil.
 	Publish func(events.Message)
 	Logger  *slog.Logger

@@ -104,6 +104,9 @@ func (e *Engine) start(ctx context.Context, c *instance) error {
 func (e *Engine) launch(ctx context.Context, c *instance) (*shim.Process, error) {
 	defer e.warmCgroups(ctx)()
 	r := c.rec()
+	if err := e.admit(ctx, r.Config.Image, r.ImageID); err != nil {
+		return nil, err
+	}
 	rootfs, err := e.cfg.Images.Rootfs(ctx, r.ImageID)
 	if err != nil {
 		return nil, err

@@ -59,6 +59,7 @@ import (
 	"skep/exec/content"
 	"skep/exec/layers"
 	"skep/exec/registry"
+	"skep/exec/trust"
 )
 
 // User is a container that uses an image.
@@ -83,6 +84,8 @@ type Config struct {
 	InUse func(imageID string) []User
 	// Publish takes the events of images; it may be nil.
 	Publish func(events.Message)
+	// Trust decides in [Store.Admit]; without rules every image may run.
+	Trust trust.Policy
 	// Source is the images of other nodes; nil means that there are none.
 	Source Source
 	Limits layers.Limits // zero means the default

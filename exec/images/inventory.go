@@ -12,7 +12,6 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/appliance/base"
 	"skep/exec/layers"
 )
 
@@ -34,12 +33,12 @@ func (s *Store) Inventory() ([]SharedImage, <-chan struct{}) {
 	return h.images, h.of.replaced
 }
 
-// Blob opens a blob of an image of the inventory. It refuses all other blobs. A blob that
-// is being read may be removed meanwhile.
+// Blob opens a blob of an image of the inventory, or its signatures. It refuses all other
+// blobs. A blob that is being read may be removed meanwhile.
 func (s *Store) Blob(ctx context.Context, d digest.Digest) (*os.File, error) {
 	diffID, ok := s.inventory().blobs[d]
 	if !ok {
-		return nil, base.Errorf(errdefs.ErrNotFound, "no image of this node has blob %s", d)
+		return s.signaturesBlob(d)
 	}
 	lease := s.blobs.Lease()
 	defer lease.Release() // an open file stays readable

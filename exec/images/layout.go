@@ -7,6 +7,8 @@ import (
 
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"skep/exec/trust"
 )
 
 // containerdName is where containerd and Docker write an image's whole name.
@@ -62,13 +64,16 @@ func (l *loader) layoutImage(ctx context.Context, desc ocispec.Descriptor, docke
 	if target.MediaType == "" {
 		target.MediaType = mediaTypeOf(body)
 	}
+	if m, other := decodeManifest(body); other == nil && trust.IsArtifact(m) {
+		return l.readArtifact(ctx, m)
+	}
 	chosen := target
 	if isIndex(target.MediaType) {
 		if chosen, err = l.present(ctx, body); err != nil {
 			return err
 		}
 	} else if !isManifest(target.MediaType) {
-		return nil // a signature or another artifact
+		return nil // an artifact
 	}
 	rec, err := l.image(ctx, target, chosen)
 	if err != nil {

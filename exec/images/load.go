@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/exec/content"
+	"skep/exec/trust"
 )
 
 // Load loads all images of an archive: of docker save since version 1.10, or a tar of an
@@ -54,6 +55,8 @@ type loader struct {
 	lease  *content.Lease
 	report *reporter
 	found  []namedImage
+	// signatures are those of all images of the bundle.
+	signatures []trust.Signature
 }
 
 // namedImage is one image of a bundle, with the keys of its names.
@@ -65,6 +68,9 @@ type namedImage struct {
 // read finds the images of a bundle. An OCI layout is preferred because it has
 // the manifests; the names may be in Docker's manifest only.
 func (l *loader) read(ctx context.Context) error {
+	if err := l.readSignatureList(ctx); err != nil {
+		return err
+	}
 	switch {
 	case l.bundle.has("index.json"):
 		return l.readLayout(ctx)
@@ -212,6 +218,9 @@ func (l *loader) finish(note func(*state, []digest.Digest)) error {
 	var targets []digest.Digest
 	for _, f := range l.found {
 		if err := l.s.commit(f.record, f.keys...); err != nil {
+			return err
+		}
+		if err := l.s.keepEvidence(f.Config, trust.Evidence{Signatures: l.signatures}); err != nil {
 			return err
 		}
 		targets = append(targets, f.Target.Digest)

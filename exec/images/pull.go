@@ -66,6 +66,9 @@ func (s *Store) Pull(ctx context.Context, ref, platform string, auth *apiregistr
 		before := s.state.Load().Names[tagged(named, tagOf(named))]
 		err = s.finishPull(named, rec, before, report)
 	}
+	if err == nil {
+		err = p.carrySignatures(ctx, rec)
+	}
 	p.lease.Release()
 	if errors.Is(err, layers.ErrRefused) || errors.Is(err, content.ErrMismatch) {
 		// Blobs of an invalid image are removed. Those of a pull that broke off stay for

@@ -48,6 +48,9 @@ func (s *Store) Save(ctx context.Context, refs []string, w io.Writer) error {
 			return err
 		}
 	}
+	if err := sv.signatures(st, picked); err != nil {
+		return err
+	}
 	if err := sv.finish(); err != nil {
 		return err
 	}

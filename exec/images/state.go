@@ -12,6 +12,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/appliance/base"
+	"skep/exec/trust"
 )
 
 // state is the names and images of the store, the content of refs.json. The current state is
@@ -24,6 +25,8 @@ type state struct {
 	Images map[digest.Digest]record
 	// Seen are the archives that LoadDir loaded, so that it loads each once.
 	Seen map[string]string `json:",omitempty"`
+	// Evidence is for the trust policy, by image ID. The map is replaced, never changed.
+	Evidence map[digest.Digest]trust.Evidence `json:",omitempty"`
 
 	replaced chan struct{} // closed when another state has become current
 }
@@ -62,6 +65,7 @@ func readState(path string) (*state, error) {
 func (st *state) clone() *state {
 	c := &state{
 		Names: maps.Clone(st.Names), Images: maps.Clone(st.Images), Seen: maps.Clone(st.Seen),
+		Evidence: st.Evidence,
 		replaced: make(chan struct{}),
 	}
 	if c.Names == nil {

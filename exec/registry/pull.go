@@ -25,12 +25,17 @@ const idle = time.Minute
 
 // Manifest reads a manifest or an index by its tag or digest.
 func (r *Repository) Manifest(ctx context.Context, ref string) ([]byte, ocispec.Descriptor, error) {
+	return r.document(ctx, "manifests", ref)
+}
+
+// document reads a manifest or an index from the given endpoint of the registry's API.
+func (r *Repository) document(ctx context.Context, kind, ref string) ([]byte, ocispec.Descriptor, error) {
 	var body []byte
 	var desc ocispec.Descriptor
 	err := r.each(ctx, func(ctx context.Context, e *endpoint, client *http.Client) error {
 		limited, cancel := context.WithTimeout(ctx, idle)
 		defer cancel()
-		req, err := http.NewRequestWithContext(limited, http.MethodGet, e.url("manifests", ref).String(), nil)
+		req, err := http.NewRequestWithContext(limited, http.MethodGet, e.url(kind, ref).String(), nil)
 		if err != nil {
 			return err
 		}
@@ -57,7 +62,7 @@ func (r *Repository) Manifest(ctx context.Context, ref string) ([]byte, ocispec.
 		desc = ocispec.Descriptor{MediaType: mediaType, Digest: digest.FromBytes(body), Size: int64(len(body))}
 		// The digest in the response's header is not used: for a request by digest this
 		// check is enough, and for one by tag there is nothing to compare with.
-		if want := digest.Digest(ref); want.Validate() == nil && want != desc.Digest {
+		if want := digest.Digest(ref); kind == "manifests" && want.Validate() == nil && want != desc.Digest {
 			return base.Errorf(errdefs.ErrDataLoss, "manifest %s: its content is %s", want, desc.Digest)
 		}
 		return nil

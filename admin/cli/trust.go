@@ -1,0 +1,54 @@
+package cli
+
+import (
+	"fmt"
+	"net/url"
+
+	dockercli "github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+)
+
+func imageTrustCommand(docker command.Cli) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "trust",
+		Short: "Explain which images a node runs",
+		Args:  dockercli.NoArgs,
+		RunE:  command.ShowHelp(docker.Err()),
+
+		DisableFlagsInUseLine: true,
+	}
+	cmd.AddCommand(trustCheckCommand(docker))
+	return cmd
+}
+
+func trustCheckCommand(docker command.Cli) *cobra.Command {
+	var node string
+	cmd := &cobra.Command{
+		Use:   "check [OPTIONS] IMAGE",
+		Short: "Show whether a node runs an image, by which rule, and why",
+		Long: "Show whether a node runs an image, by which rule, and why.\n\n" +
+			"The rules are images.trust of the node file. The image is not pulled. Ends with code 1 if the node refuses it.",
+		Args: dockercli.ExactArgs(1),
+
+		DisableFlagsInUseLine: true,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var d struct {
+				Node, Rule, Reason string
+				Trusted            bool
+			}
+			query := url.Values{"image": {args[0]}, "node": {node}}
+			if err := get(cmd.Context(), docker.Client(), "/skep/trust?"+query.Encode(), &d); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(docker.Out(), "Image:    %s\nNode:     %s\nTrusted:  %t\nRule:     %s\nReason:   %s\n",
+				args[0], printable(d.Node), d.Trusted, printable(d.Rule), printable(d.Reason))
+			if err == nil && !d.Trusted {
+				return dockercli.StatusError{StatusCode: 1}
+			}
+			return err
+		},
+	}
+	cmd.Flags().StringVar(&node, "node", "", "Ask this node of the swarm")
+	return cmd
+}
