@@ -18,6 +18,9 @@ import (
 	"github.com/moby/moby/api/types/system"
 	"github.com/opencontainers/cgroups"
 	"golang.org/x/sys/unix"
+
+	"skep/appliance/config"
+	"skep/exec/tasks"
 )
 
 // Version and Commit are those of the binary; the build sets them.
@@ -38,14 +41,15 @@ type host struct {
 	hostname string
 	root     string
 	labels   map[string]string
+	generic  tasks.Resources
 	memory   int64
 	kernel   string
 	os       string
 	osID     string
 }
 
-func readHost(id, hostname, root string, labels map[string]string) (*host, error) {
-	h := &host{id: id, hostname: hostname, root: root, labels: labels}
+func readHost(id, hostname, root string, file config.Swarm) (*host, error) {
+	h := &host{id: id, hostname: hostname, root: root, labels: file.Labels, generic: genericResources(file.GenericResources)}
 	var u unix.Utsname
 	if err := unix.Uname(&u); err != nil {
 		return nil, fmt.Errorf("uname: %w", err)
@@ -142,6 +146,7 @@ func (h *host) Info(context.Context) (system.Info, error) {
 		DefaultRuntime:  "libcontainer",
 		// Containers go on when the daemon stops, as with Docker's live restore.
 		LiveRestoreEnabled: true,
+		GenericResources:   h.generic.Describe(),
 		InitBinary:         "skep",
 		SecurityOptions:    []string{"name=seccomp,profile=builtin", "name=cgroupns"},
 		RegistryConfig:     &registry.ServiceConfig{IndexConfigs: map[string]*registry.IndexInfo{}},
@@ -178,8 +183,9 @@ func (h *host) describe(tls swarm.TLSInfo) swarm.NodeDescription {
 		Hostname: h.hostname,
 		Platform: swarm.Platform{Architecture: arch(), OS: "linux"},
 		Resources: swarm.Resources{
-			NanoCPUs:    int64(runtime.NumCPU()) * 1e9,
-			MemoryBytes: h.memory,
+			NanoCPUs:         int64(runtime.NumCPU()) * 1e9,
+			MemoryBytes:      h.memory,
+			GenericResources: h.generic.Describe(),
 		},
 		Engine: swarm.EngineDescription{
 			EngineVersion: Version,

@@ -215,7 +215,7 @@ func (n *node) openPreUnlock(context.Context) (err error) {
 		n.logger.Warn("started without a damaged file", "lost", lost)
 		n.lost = append(n.lost, lost)
 	}
-	n.host, err = readHost(n.dir.scope(), n.cfg.Hostname, n.dir.path, n.cfg.Swarm.Labels)
+	n.host, err = readHost(n.dir.scope(), n.cfg.Hostname, n.dir.path, n.cfg.Swarm)
 	return err
 }
 
@@ -299,6 +299,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		Containers: n.containers,
 		Images:     taskImages{watchedImages{n.images, &n.pulls}},
 		Logs:       n.containers,
+		Resources:  n.host.generic,
 		Description: func(context.Context) (swarm.NodeDescription, error) {
 			return n.host.describe(n.membership.TLSInfo()), nil
 		},

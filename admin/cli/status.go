@@ -208,6 +208,9 @@ func count(s swarm.Service) string {
 	if s.ServiceStatus == nil {
 		return "?"
 	}
+	if st := s.ServiceStatus; s.JobStatus != nil {
+		return fmt.Sprintf("%d running, %d completed", st.RunningTasks, st.CompletedTasks)
+	}
 	return fmt.Sprintf("%d/%d", s.ServiceStatus.RunningTasks, s.ServiceStatus.DesiredTasks)
 }
 

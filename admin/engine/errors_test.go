@@ -120,7 +120,7 @@ func TestErrors_InASwarmAreDockers(t *testing.T) {
 		{"POST", "/services/create", web + "{}", 400, "unexpected content after JSON"},
 		{"POST", "/services/create", `{"Name":"a","name":"b"}`, 400, `invalid JSON: duplicate key "name"`},
 		{"POST", "/services/create", `{"Name":"a","Labels":{"x":"1","x":"2"}}`, 400, `invalid JSON: duplicate key "x"`},
-		{"POST", "/services/create", `{"Name":"job","Mode":{"ReplicatedJob":{}},"TaskTemplate":{"ContainerSpec":{"Image":"busybox"}}}`, 501, "jobs are not supported yet"},
+		{"POST", "/services/create", `{"Name":"job","Mode":{"ReplicatedJob":{}},"UpdateConfig":{},"TaskTemplate":{"ContainerSpec":{"Image":"busybox"}}}`, 400, "Jobs may not have an update config"},
 		{"POST", "/services/create", `{"Name":"vol","TaskTemplate":{"ContainerSpec":{"Image":"busybox","Mounts":[{"Type":"cluster","Source":"v","Target":"/v"}]}}}`, 501, "cluster volumes are not supported yet"},
 		{"POST", "/services/create", `{"Name":"cred","TaskTemplate":{"ContainerSpec":{"Image":"busybox","Privileges":{"CredentialSpec":{"File":"x"}}}}}`, 501, "credential specs are not supported yet"},
 		{"POST", "/services/create", image(`,"Placement":{"Preferences":[{}]}`), 400, "malformed placement preference: only spread is known"},

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/containerd/errdefs"
@@ -82,9 +81,6 @@ func (s *serviceWorld) ask(t *testing.T, f field) (id string, status int, answer
 	before, err := json.Marshal(spec) // neither can be changed
 	if err != nil {
 		t.Fatal(err)
-	}
-	if strings.Contains(string(before), "Job") {
-		before = []byte(`{"Name":"` + spec.Name + `"}`)
 	}
 	var made swarm.ServiceCreateResponse
 	s.ok(t, http.MethodPost, "/services/create", merged(t, ordinaryService, string(before)), &made)

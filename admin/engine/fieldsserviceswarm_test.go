@@ -18,9 +18,9 @@ func serviceFields(s *serviceWorld) []field {
 		{"EndpointSpec.Ports[].PublishedPort", `{"EndpointSpec":{"Ports":[{"PublishedPort":8080,"TargetPort":80}]}}`, s.manages(scenarios+"ports.txtar", "port=8080:80")},
 		{"EndpointSpec.Ports[].TargetPort", `{"EndpointSpec":{"Ports":[{"TargetPort":80}]}}`, s.manages(scenarios+"ports.txtar", "port=8080:80")},
 		{"Mode.Global", `{"Mode":{"Global":{}}}`, s.manages(scenarios+"global.txtar", "mode=global")},
-		{"Mode.GlobalJob", `{"Mode":{"GlobalJob":{}}}`, s.refused("jobs are not supported")},
+		{"Mode.GlobalJob", `{"Mode":{"GlobalJob":{}}}`, s.manages(scenarios+"jobglobal.txtar", "mode=global-job")},
 		{"Mode.Replicated.Replicas", `{"Mode":{"Replicated":{"Replicas":3}}}`, s.manages(scenarios+"scale.txtar", "replicas=")},
-		{"Mode.ReplicatedJob.*", `{"Mode":{"ReplicatedJob":{"TotalCompletions":3}}}`, s.refused("jobs are not supported")},
+		{"Mode.ReplicatedJob.*", `{"Mode":{"ReplicatedJob":{"TotalCompletions":3,"MaxConcurrent":2}}}`, s.manages(scenarios+"job.txtar", "concurrent=")},
 	}
 	for _, name := range []string{"UpdateConfig", "RollbackConfig"} { // one code for both
 		list = append(list,
@@ -59,7 +59,7 @@ func taskFields(s *serviceWorld) []field {
 		task("Resources.MemorySwappiness", `"Resources":{"MemorySwappiness":17}`, s.unheard("MemorySwappiness")),
 		task("Resources.SwapBytes", `"Resources":{"Limits":{"MemoryBytes":67108864},"SwapBytes":1048576}`, s.unheard("SwapBytes")),
 		task("Resources.Reservations.GenericResources[].DiscreteResourceSpec.*", `"Resources":{"Reservations":{"GenericResources":[{"DiscreteResourceSpec":{"Kind":"gpu","Value":1}}]}}`, s.manages(scheduler, "GenericResources")),
-		task("Resources.Reservations.GenericResources[].NamedResourceSpec.*", `"Resources":{"Reservations":{"GenericResources":[{"NamedResourceSpec":{"Kind":"gpu","Value":"a"}}]}}`, s.refused("generic resources must be reserved as a kind and a count")),
+		task("Resources.Reservations.GenericResources[].NamedResourceSpec.*", `"Resources":{"Reservations":{"GenericResources":[{"NamedResourceSpec":{"Kind":"gpu","Value":"a"}}]}}`, s.manages(scheduler, "generic, by name")),
 		task("Resources.Reservations.MemoryBytes", `"Resources":{"Reservations":{"MemoryBytes":33554432}}`, s.runs(`"MemoryReservation":33554432`)),
 		task("Resources.Reservations.NanoCPUs", `"Resources":{"Reservations":{"NanoCPUs":500000000}}`, s.manages(scheduler, "NanoCPUs")),
 		task("RestartPolicy.Condition", `"RestartPolicy":{"Condition":"none"}`, s.manages(scenarios+"onfailure.txtar", "restart=none")),

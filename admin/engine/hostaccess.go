@@ -13,6 +13,7 @@ import (
 
 	"skep/admin"
 	"skep/appliance/base"
+	"skep/store/object"
 )
 
 // allowHost refuses callers below admin a container option that gives access to
@@ -69,6 +70,9 @@ func hostService(spec swarm.ServiceSpec) string {
 		if n.Target == "host" {
 			return "a namespace of the host"
 		}
+	}
+	if len(object.GenericResources(&spec.TaskTemplate)) > 0 {
+		return "a generic resource, which may be a device,"
 	}
 	c := spec.TaskTemplate.ContainerSpec
 	if c == nil {

@@ -28,10 +28,7 @@ func (a *API) checkService(ctx context.Context, s *store.Snapshot, id string, sp
 	if err := object.ValidateService(*spec); err != nil {
 		return err
 	}
-	switch {
-	case spec.Mode.ReplicatedJob != nil || spec.Mode.GlobalJob != nil:
-		return unbuilt("jobs are")
-	case spec.TaskTemplate.Runtime != swarm.RuntimeContainer || spec.TaskTemplate.PluginSpec != nil || spec.TaskTemplate.NetworkAttachmentSpec != nil:
+	if spec.TaskTemplate.Runtime != swarm.RuntimeContainer || spec.TaskTemplate.PluginSpec != nil || spec.TaskTemplate.NetworkAttachmentSpec != nil {
 		return unbuilt("runtimes other than container are")
 	}
 	if err := checkComplete(spec.TaskTemplate); err != nil {

@@ -93,20 +93,34 @@ func modeOf(m swarm.ServiceMode) string {
 
 // serviceStatus counts a service's tasks. Running tasks count even if they are to
 // stop, so that an update that starts the new task first shows 4/3. Tasks to stop
-// on a node that is down do not count: their state is unknown.
+// on a node that is down do not count: their state is unknown. Of a job only the
+// current run counts.
 func serviceStatus(s *store.Snapshot, o *object.Service) *swarm.ServiceStatus {
 	var status swarm.ServiceStatus
+	completed := map[string]bool{} // by slot: a task and its replacement may both complete
 	for t := range s.Tasks.By(store.ByService, o.ID) {
+		if t.Superseded(o) {
+			continue
+		}
+		if t.Completed() {
+			completed[t.SlotName()] = true
+			continue
+		}
 		if t.Status.State == swarm.TaskStateRunning && (t.DesiredState == swarm.TaskStateRunning || !isDown(s, t.NodeID)) {
 			status.RunningTasks++
 		}
-		if o.Spec.Mode.Global != nil && t.DesiredState == swarm.TaskStateRunning {
+		if o.Spec.Mode.Global != nil && t.DesiredState == swarm.TaskStateRunning ||
+			o.Spec.Mode.GlobalJob != nil && !object.Ended(t.DesiredState) {
 			status.DesiredTasks++
 		}
 	}
 	if m := o.Spec.Mode.Replicated; m != nil && m.Replicas != nil {
 		status.DesiredTasks = *m.Replicas
 	}
+	if m := o.Spec.Mode.ReplicatedJob; m != nil && m.MaxConcurrent != nil {
+		status.DesiredTasks = *m.MaxConcurrent
+	}
+	status.CompletedTasks = uint64(len(completed))
 	return &status
 }
 
@@ -166,13 +180,7 @@ func fillSpec(spec *swarm.ServiceSpec) {
 	if spec.TaskTemplate.Runtime == "" {
 		spec.TaskTemplate.Runtime = swarm.RuntimeContainer
 	}
-	m := &spec.Mode
-	if m.Replicated == nil && m.Global == nil && m.ReplicatedJob == nil && m.GlobalJob == nil {
-		m.Replicated = &swarm.ReplicatedService{}
-	}
-	if m.Replicated != nil && m.Replicated.Replicas == nil {
-		m.Replicated.Replicas = new(uint64(1))
-	}
+	object.FillMode(&spec.Mode)
 }
 
 // unusedName returns a random name for a service without one.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"iter"
 	"net/http"
-	"strconv"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -42,16 +41,19 @@ func taskWithSpec(s *store.Snapshot, t *object.Task) swarm.Task {
 		Meta:         t.Meta,
 		Annotations:  swarm.Annotations{Labels: map[string]string{}},
 		ServiceID:    t.ServiceID,
-		Slot:         t.Slot,
+		Slot:         t.ShownSlot(),
 		NodeID:       t.NodeID,
 		Status:       t.Status,
-		DesiredState: t.DesiredState,
+		DesiredState: t.ShownDesiredState(),
 		JobIteration: t.JobIteration,
 
 		NetworksAttachments: showAttachments(s, t),
 	}
 	if rev := s.Revision(t.ServiceID, t.SpecVersion); rev != nil {
 		shown.Spec = rev.Spec
+		if object.Rank(t.Status.State) >= object.Rank(swarm.TaskStateAssigned) {
+			shown.GenericResources = object.GenericResources(&rev.Spec)
+		}
 	}
 	return shown
 }
@@ -64,11 +66,7 @@ func taskName(s *store.Snapshot, t *object.Task) string {
 	} else if rev := s.Revision(t.ServiceID, t.SpecVersion); rev != nil {
 		service = rev.Service.Name
 	}
-	slot := t.NodeID
-	if t.Slot != 0 {
-		slot = strconv.Itoa(t.Slot)
-	}
-	return service + "." + slot + "." + t.ID
+	return service + "." + t.SlotName() + "." + t.ID
 }
 
 func (a *API) listTasks(w http.ResponseWriter, r *http.Request) error {
@@ -95,7 +93,7 @@ func (a *API) listTasks(w http.ResponseWriter, r *http.Request) error {
 	same := map[string]bool{} // results of upToDate by revision
 	return writeJSON(w, http.StatusOK, listOf(candidates(s, f), func(t *object.Task) bool {
 		return f.Exact("node", t.NodeID) && f.Prefix("id", t.ID) &&
-			f.Exact("desired-state", string(t.DesiredState)) && f.Exact("runtime", string(swarm.RuntimeContainer)) &&
+			f.Exact("desired-state", string(t.ShownDesiredState())) && f.Exact("runtime", string(swarm.RuntimeContainer)) &&
 			(!f.Has("name") || f.Prefix("name", taskName(s, t))) && taskLabels(s, f, t) &&
 			(!current || upToDate(s, t, same))
 	}, func(t *object.Task) swarm.Task { return showTask(r.Context(), s, t) }))
@@ -165,7 +163,7 @@ func taskLabels(s *store.Snapshot, f filters.Filters, t *object.Task) bool {
 // results by revision.
 func upToDate(s *store.Snapshot, t *object.Task, known map[string]bool) bool {
 	o, ok := s.Services.Get(t.ServiceID)
-	if !ok {
+	if !ok || t.Superseded(o) {
 		return false
 	}
 	if t.SpecVersion == o.SpecVersion {

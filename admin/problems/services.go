@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -43,6 +44,10 @@ func serviceName(f Facts, id string) string {
 func services(f Facts) (all []Problem) {
 	why := reasons(f.Tasks)
 	for _, s := range f.Services {
+		if s.JobStatus != nil {
+			all = append(all, job(s, f.Tasks)...)
+			continue
+		}
 		all = append(all, service(s, why[s.ID])...)
 	}
 	return all
@@ -68,6 +73,36 @@ func service(s swarm.Service, why []string) (all []Problem) {
 		p.Hint += ", docker service logs " + s.Spec.Name
 	}
 	return append(all, p)
+}
+
+// job reports the errors in those slots of a job's current run that have not completed.
+func job(s swarm.Service, tasks []swarm.Task) []Problem {
+	slot := func(t swarm.Task) string {
+		if s.Spec.Mode.GlobalJob != nil {
+			return t.NodeID
+		}
+		return strconv.Itoa(t.Slot)
+	}
+	done := map[string]bool{}
+	var failed []swarm.Task
+	for _, t := range tasks {
+		switch {
+		case t.ServiceID != s.ID || t.JobIteration == nil || *t.JobIteration != s.JobStatus.JobIteration:
+		case t.Status.State == swarm.TaskStateComplete:
+			done[slot(t)] = true
+		case t.Status.Err != "":
+			failed = append(failed, t)
+		}
+	}
+	failed = slices.DeleteFunc(failed, func(t swarm.Task) bool { return done[slot(t)] })
+	if len(failed) == 0 {
+		return nil
+	}
+	return []Problem{{
+		What:    fmt.Sprintf("job %s: tasks have failed or cannot start", s.Spec.Name),
+		Details: reasons(failed)[s.ID],
+		Hint:    fmt.Sprintf("docker service ps --no-trunc %[1]s; docker service update --force %[1]s runs it again", s.Spec.Name),
+	}}
 }
 
 // reasons returns why tasks do not run, by service, the newest first and each

@@ -40,6 +40,8 @@ type Swarm struct {
 	DataPath     DataPath
 	Availability string // active, pause or drain
 	Labels       map[string]string
+	// GenericResources are what tasks can reserve on this node besides processors and memory.
+	GenericResources []GenericResource
 	// Init and Join are used only by a node that has no state yet. At most one is set.
 	Init *Init
 	Join *Join

@@ -60,6 +60,7 @@ func (d *decoder) swarm(n *yaml.Node, key string, s *Swarm) {
 		}},
 		d.oneOf("availability", &s.Availability, "active", "pause", "drain"),
 		field{"labels", func(n *yaml.Node, key string) { s.Labels = d.labels(n, key) }},
+		field{"generic_resources", func(n *yaml.Node, key string) { s.GenericResources = d.genericResources(n, key) }},
 		field{"init", func(n *yaml.Node, key string) { s.Init = d.newSwarm(n, key) }},
 		field{"join", func(n *yaml.Node, key string) { s.Join = d.join(n, key) }},
 	)

@@ -41,6 +41,7 @@ type (
 		} `yaml:"data_path"`
 		Availability string            `yaml:"availability"`
 		Labels       map[string]string `yaml:"labels,omitempty"`
+		Resources    []GenericResource `yaml:"generic_resources,omitempty"`
 		Init         *shownInit        `yaml:"init,omitempty"`
 		Join         *shownJoin        `yaml:"join,omitempty"`
 	}
@@ -132,7 +133,7 @@ func (c *Config) YAML() ([]byte, error) {
 }
 
 func showSwarm(s Swarm) shownSwarm {
-	out := shownSwarm{Listen: s.Listen, Advertise: s.Advertise, Availability: s.Availability, Labels: s.Labels}
+	out := shownSwarm{Listen: s.Listen, Advertise: s.Advertise, Availability: s.Availability, Labels: s.Labels, Resources: s.GenericResources}
 	out.DataPath.Address, out.DataPath.Port = s.DataPath.Address, s.DataPath.Port
 	if in := s.Init; in != nil {
 		out.Init = &shownInit{Autolock: in.Autolock, CertExpiry: in.CertExpiry.String()}

@@ -95,6 +95,13 @@ func (w *world) amend(ts *testscript.TestScript, spec *swarm.ServiceSpec, arg st
 		spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(number())}
 	case "mode":
 		spec.Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}}
+		if v == "global-job" {
+			spec.Mode = swarm.ServiceMode{GlobalJob: &swarm.GlobalJob{}}
+		}
+	case "completions":
+		spec.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{TotalCompletions: new(number())}}
+	case "concurrent":
+		spec.Mode.ReplicatedJob.MaxConcurrent = new(number())
 	case "image":
 		t.ContainerSpec.Image = v
 	case "secret":

@@ -3,6 +3,7 @@ package tasks
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"strconv"
 	"time"
@@ -70,7 +71,7 @@ func (c *Controller) Prepare(ctx context.Context) error {
 		return err
 	}
 	ports, overlays := endpoints(c.a)
-	_, err = c.x.Containers.CreateWith(ctx, c.name, req, containers.Extra{
+	err = c.create(ctx, req, containers.Extra{
 		Files:     fs,
 		Ports:     ports,
 		Overlays:  overlays,
@@ -94,6 +95,9 @@ func (c *Controller) pull(ctx context.Context, ref string) error {
 		c.logger.WarnContext(ctx, "could not pull image, using the one that is here", "image", ref, "err", err)
 		return nil
 	}
+	if err != nil && !here && ctx.Err() == nil {
+		return fmt.Errorf("No such image: %s: %w", ref, err) //nolint:staticcheck // Docker's text, which clients look for
+	}
 	return err
 }
 
@@ -106,7 +110,7 @@ func (c *Controller) Start(ctx context.Context) error {
 	}
 	if in.State == nil || in.State.Status == container.StateCreated {
 		if err := c.x.Containers.StartInTurn(ctx, c.name); err != nil {
-			return err
+			return c.startFailed(ctx, in, err)
 		}
 	}
 	if in.Config != nil && hasHealthcheck(in.Config.Healthcheck) {
@@ -115,8 +119,8 @@ func (c *Controller) Start(ctx context.Context) error {
 	return c.awaitListen(ctx)
 }
 
-// awaitHealth returns nil when the container is healthy, and an error when it
-// ended or is unhealthy.
+// awaitHealth returns nil when the container is healthy or has exited with 0, and an
+// error when it failed or is unhealthy.
 func (c *Controller) awaitHealth(ctx context.Context) error {
 	tick := time.NewTicker(healthPoll)
 	defer tick.Stop()
@@ -125,7 +129,7 @@ func (c *Controller) awaitHealth(ctx context.Context) error {
 		switch {
 		case err != nil:
 			return err
-		case state == container.Healthy:
+		case state == container.Healthy, state == exited:
 			return nil
 		case state == container.Unhealthy:
 			return c.unhealthy(ctx)
@@ -138,7 +142,10 @@ func (c *Controller) awaitHealth(ctx context.Context) error {
 	}
 }
 
-// health is the container's state of health, or an *base.ExitError if it ended.
+// exited is the state of health of a container that has ended.
+const exited container.HealthStatus = "exited"
+
+// health returns the container's state of health, and an *base.ExitError if it failed.
 func (c *Controller) health(ctx context.Context) (container.HealthStatus, error) {
 	in, err := c.x.Containers.Inspect(ctx, c.name, false)
 	if err != nil {
@@ -148,7 +155,7 @@ func (c *Controller) health(ctx context.Context) (container.HealthStatus, error)
 		return container.NoHealthcheck, nil
 	}
 	if in.State.Status == container.StateExited || in.State.Status == container.StateDead {
-		return "", ended(in.State)
+		return exited, ended(in.State)
 	}
 	if in.State.Health == nil {
 		return container.NoHealthcheck, nil
@@ -221,7 +228,7 @@ func (c *Controller) Shutdown(ctx context.Context) error {
 		return err
 	}
 	if in.State == nil || !in.State.Running {
-		return nil
+		return c.release(ctx, in)
 	}
 	grace := c.grace()
 	err = c.x.Containers.Stop(ctx, c.name, "", &grace)

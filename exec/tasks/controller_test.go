@@ -177,3 +177,14 @@ func TestStart_DoesNotWaitForATaskThatEnded(t *testing.T) {
 		}
 	})
 }
+
+func TestStart_ReturnsWhenTheTaskCompletesBeforeItsFirstHealthCheck(t *testing.T) {
+	b := &box{config: container.Config{Healthcheck: &container.HealthConfig{Test: []string{"CMD", "true"}}}}
+	c := controller(t, b, 80)
+	b.state = container.State{Status: container.StateExited}
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	defer cancel()
+	if err := c.Start(ctx); err != nil {
+		t.Error(err)
+	}
+}

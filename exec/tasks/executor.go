@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -26,6 +27,11 @@ type Executor struct {
 	Logs        Logs
 	Description func(ctx context.Context) (swarm.NodeDescription, error)
 	Logger      *slog.Logger
+	// Resources are the node's generic resources.
+	Resources Resources
+
+	// choosing is held from the choice of a task's resources until its container exists.
+	choosing sync.Mutex
 }
 
 // Logs reads what a container wrote.

@@ -69,6 +69,7 @@ func labels(a *object.Assignment) map[string]string {
 	if l == nil {
 		l = map[string]string{}
 	}
+	delete(l, labelResources)
 	l[labelTask] = ""
 	l[labelTaskID] = a.Task.ID
 	l[labelTaskName] = containerName(a)

@@ -23,11 +23,8 @@ const (
 	lastVNI  = object.MaxVNI
 )
 
-// The pool of IPv4 subnets where the swarm has none of its own.
-const (
-	defaultPool       = "10.0.0.0/8"
-	defaultSubnetBits = 24
-)
+// defaultSubnetBits is the size of IPv4 subnets where the swarm has none of its own.
+const defaultSubnetBits = 24
 
 // allocateNetworks allocates the subnets and VNIs of networks, the oldest network first.
 func (r *round) allocateNetworks() {
@@ -129,7 +126,7 @@ func pools(c *object.Cluster) (out []ipam.Range) {
 		}
 	}
 	if len(out) == 0 {
-		out = []ipam.Range{{Base: netip.MustParsePrefix(defaultPool), Bits: bits}}
+		out = []ipam.Range{{Base: netip.MustParsePrefix(object.DefaultAddrPool), Bits: bits}}
 	}
 	return out
 }

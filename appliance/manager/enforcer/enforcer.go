@@ -92,7 +92,7 @@ func unfit(snap *store.Snapshot, n *object.Node) []*object.Task {
 		cs, ok := constraints[t.ServiceID]
 		if !ok {
 			if svc, found := snap.Services.Get(t.ServiceID); found &&
-				svc.Spec.Mode.Global == nil && svc.Spec.TaskTemplate.Placement != nil { // the orchestrator handles global services
+				!object.IsGlobal(svc.Spec.Mode) && svc.Spec.TaskTemplate.Placement != nil { // the orchestrator handles global services
 				if parsed, err := object.ParseConstraints(svc.Spec.TaskTemplate.Placement.Constraints); err == nil {
 					cs = parsed
 				}

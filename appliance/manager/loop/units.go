@@ -69,7 +69,7 @@ func Services(prev *store.Snapshot, ch store.Changes) []string {
 				ids[t.ServiceID] = true
 			}
 			for s := range ch.Snapshot.Services.All() {
-				if s.Spec.Mode.Global != nil {
+				if object.IsGlobal(s.Spec.Mode) {
 					ids[s.ID] = true
 				}
 			}

@@ -4,7 +4,7 @@
 //
 // It decides for one service at a time, from the store alone. Package restart decides
 // whether and when a task is replaced, package updater which slots are updated next.
-// The scheduler chooses nodes and the reaper deletes tasks. Jobs are not supported.
+// The scheduler chooses nodes and the reaper deletes tasks.
 //
 // # Decisions
 //
@@ -23,6 +23,12 @@
 // The tasks of a drained node are replaced like those of an update: with start-first the
 // old one runs until the new one does, and the update's parallelism holds. After ten
 // minutes without success the node is emptied anyway.
+//
+// # Jobs
+//
+// A job has a slot for each completion, or for each node. A slot is supervised like that
+// of a service until one of its tasks completes. Every change of a job begins a new run:
+// the tasks of earlier runs are removed, and the updater has no part in it.
 package orchestrator
 
 import (

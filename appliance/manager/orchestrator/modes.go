@@ -18,6 +18,8 @@ const (
 	// coming is how many tasks of a service may be starting for each node of the swarm: more
 	// than a node starts at once.
 	coming = 100
+	// maxSlots is the highest number of a slot.
+	maxSlots = 1 << 30
 )
 
 func (r *round) paused() bool { return updater.Paused(r.svc.UpdateStatus) }
@@ -26,12 +28,10 @@ func (r *round) paused() bool { return updater.Paused(r.svc.UpdateStatus) }
 func (r *round) replicated() {
 	want := 1
 	if n := r.svc.Spec.Mode.Replicated.Replicas; n != nil {
-		want = int(min(*n, 1<<30))
+		want = int(min(*n, maxSlots))
 	}
 	var slots []*slot
-	used := map[int]*slot{}
 	for _, s := range r.slots {
-		used[s.number] = s
 		if !s.leaving {
 			slots = append(slots, s)
 		}
@@ -47,21 +47,31 @@ func (r *round) replicated() {
 			r.supervise(s)
 		}
 	}
-	number := 0
-	for range min(want-len(slots), r.vacancies(slots)) {
-		s := &slot{}
-		for number++; ; number++ {
-			if old := used[number]; old == nil {
-				s.number = number
-				r.slots = append(r.slots, s)
-				break
-			} else if old.leaving {
-				s = old // its tasks are being removed; the new one waits for them
-				s.leaving = false
-				break
-			}
+	r.begin(min(want-len(slots), r.vacancies(slots)), maxSlots)
+}
+
+// begin creates a task in each of the n lowest free slots, up to the number last.
+func (r *round) begin(n, last int) {
+	if n <= 0 {
+		return
+	}
+	used := make(map[int]*slot, len(r.slots))
+	for _, s := range r.slots {
+		used[s.number] = s
+	}
+	for number := 1; n > 0 && number <= last; number++ {
+		s := used[number]
+		switch {
+		case s == nil:
+			s = &slot{number: number}
+			r.slots = append(r.slots, s)
+		case s.leaving: // its tasks are being removed; the new one waits for them
+			s.leaving = false
+		default:
+			continue
 		}
 		r.create(s, r.task(s))
+		n--
 	}
 	r.sort()
 }
@@ -129,6 +139,7 @@ func (r *round) global() {
 			delete(have, n.ID)
 		}
 		switch {
+		case s.done:
 		case !r.fit(n):
 			s.frozen = true
 			for _, a := range s.attempts {

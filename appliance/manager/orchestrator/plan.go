@@ -27,6 +27,10 @@ func Plan(snap *store.Snapshot, id string, now time.Time) (loop.Changes, time.Ti
 				r.changes.Delete = append(r.changes.Delete, rev)
 			}
 		}
+	case object.IsJob(svc.Spec.Mode):
+		r.use(svc)
+		r.job()
+		r.release()
 	case svc.Spec.Mode.Replicated != nil:
 		r.use(svc)
 		r.replicated()
@@ -80,12 +84,16 @@ func (r *round) removeAll() {
 func (r *round) remove(s *slot) {
 	s.leaving = true
 	for _, a := range s.attempts {
-		r.desire(a, swarm.TaskStateRemove)
-		// A lost node removes the task when it returns, because its first, complete
-		// set of assignments does not have it.
-		if r.lost(a.NodeID) {
-			r.orphan(a)
-		}
+		r.removeTask(a)
+	}
+}
+
+func (r *round) removeTask(a *attempt) {
+	r.desire(a, swarm.TaskStateRemove)
+	// A lost node removes the task when it returns, because its first, complete
+	// set of assignments does not have it.
+	if r.lost(a.NodeID) {
+		r.orphan(a)
 	}
 }
 

@@ -56,6 +56,9 @@ func (s *state) task(text string) *object.Task {
 	if _, err := fmt.Sscan(text, &t.ID, &t.Slot, &t.NodeID, &t.DesiredState, &t.Status.State); err != nil {
 		panic(err)
 	}
+	if j := s.service.JobStatus; j != nil {
+		t.JobIteration = new(j.JobIteration)
+	}
 	t.NodeID = strings.Trim(t.NodeID, "-")
 	t.AppliedAt, t.Status.Timestamp = start.UnixNano(), start
 	return t
@@ -101,7 +104,15 @@ func with(spec swarm.ServiceSpec, do func(*swarm.ServiceSpec)) swarm.ServiceSpec
 	return spec
 }
 
+func job(total, concurrent uint64) swarm.ServiceSpec {
+	return with(replicas(0), func(s *swarm.ServiceSpec) {
+		s.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{TotalCompletions: &total, MaxConcurrent: &concurrent}}
+	})
+}
+
 func TestPlan(t *testing.T) {
+	once := func(s *swarm.ServiceSpec) { s.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: "none"} }
+	globalJob := with(replicas(0), func(s *swarm.ServiceSpec) { s.Mode = swarm.ServiceMode{GlobalJob: &swarm.GlobalJob{}} })
 	global := with(replicas(0), func(s *swarm.ServiceSpec) { s.Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}} })
 	tests := []struct {
 		name  string
@@ -150,10 +161,20 @@ func TestPlan(t *testing.T) {
 		{name: "global, node is back", spec: global, tasks: []string{"a 0 n1 shutdown shutdown"}, want: []string{"new on n1 running"}},
 		{name: "global, died", spec: global, tasks: []string{"a 0 n1 running complete"}, want: []string{"a shutdown complete", "new on n1 ready in 5s"}},
 		{name: "global, deleted node", spec: global, tasks: []string{"a 0 n1 running running", "b 0 n9 running running"}, want: []string{"b remove orphaned"}},
-		{
-			name: "job", tasks: []string{"a 1 n1 running failed"},
-			spec: with(replicas(1), func(s *swarm.ServiceSpec) { s.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{}} }),
-		},
+		{name: "job", spec: job(5, 2), want: []string{"new 1 running", "new 2 running"}},
+		{name: "job, without a limit", spec: job(2, 0), want: []string{"new 1 running", "new 2 running"}},
+		{name: "job, of nothing", spec: job(0, 2)},
+		{name: "job, next slot", spec: job(5, 2), tasks: []string{"a 1 n1 running complete", "b 2 n1 running running"}, want: []string{"new 3 running"}},
+		{name: "job, done on nodes that are gone", spec: job(2, 2), tasks: []string{"a 1 n9 running complete", "b 2 n3 running complete"}},
+		{name: "job, failed", spec: job(2, 1), tasks: []string{"a 1 n1 running failed"}, want: []string{"a shutdown failed", "new 1 ready in 5s"}},
+		{name: "job, node down", spec: job(2, 1), tasks: []string{"a 1 n3 running running"}, want: []string{"a shutdown running", "new 1 running"}},
+		{name: "job, drained", spec: job(2, 1), tasks: []string{"a 1 n2 running running"}, want: []string{"a shutdown running", "new 1 ready"}},
+		{name: "job, completed late", spec: job(2, 1), tasks: []string{"a 1 n1 shutdown complete", "b 1 n4 running running"}, want: []string{"b shutdown running"}},
+		{name: "job, slot given up", spec: with(job(2, 1), once), tasks: []string{"a 1 n1 running failed"}, want: []string{"a shutdown failed", "new 2 running"}},
+		{name: "global job", spec: globalJob, want: []string{"new on n1 running"}},
+		{name: "global job, done", spec: globalJob, tasks: []string{"a 0 n1 running complete", "b 0 n2 running complete"}},
+		{name: "global job, node is back", spec: globalJob, tasks: []string{"a 0 n1 shutdown shutdown"}, want: []string{"new on n1 running"}},
+		{name: "global job, at most once", spec: with(globalJob, once), tasks: []string{"a 0 n1 shutdown shutdown"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

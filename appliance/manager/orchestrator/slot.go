@@ -23,6 +23,8 @@ type slot struct {
 	leaving bool
 	// frozen: the slot's node takes no changes now.
 	frozen bool
+	// done: a task of the slot has completed in the current run of its job.
+	done bool
 }
 
 // attempt is a task of a slot as the round has changed it.
@@ -122,6 +124,9 @@ func (r *round) task(s *slot) *object.Task {
 		Status:       swarm.TaskStatus{Timestamp: r.now, State: swarm.TaskStateNew, Message: "created"},
 	}
 	t.CreatedAt = r.now
+	if job := r.svc.JobStatus; job != nil {
+		t.JobIteration = new(job.JobIteration)
+	}
 	if n := s.newest(); n != nil {
 		t.Replaces = n.ID
 	}
@@ -239,7 +244,7 @@ func (r *round) supervise(s *slot) {
 		}
 	}
 	died := restart.Died(ended.Task)
-	stopped := s.node != "" && !died // a global service's task whose node is back
+	stopped := r.svc.Spec.Mode.Global != nil && !died // its node is back
 	if !stopped && !restart.Allowed(r.policy(), ended.Task, tried) {
 		if ended.moving { // it will not be replaced
 			r.desire(ended, swarm.TaskStateShutdown)

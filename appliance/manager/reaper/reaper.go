@@ -3,7 +3,8 @@
 // It keeps the latest tasks of each slot, running ones included: as many as the cluster's
 // history limit allows or, if the restart policy limits attempts, as many as that count
 // needs. It never deletes a task that may still run, the last task of a slot (which says
-// why none runs), or the task that decides whether an update succeeded.
+// why none runs), the task that decides whether an update succeeded, or a task that
+// completed in the current run of a job.
 //
 // It also deletes networks that were removed while tasks were still on them, and
 // attachments of standalone containers whose node was removed.
@@ -50,7 +51,7 @@ func Plan(snap *store.Snapshot, id string, _ time.Time) (loop.Changes, time.Time
 		case over && t.DesiredState == swarm.TaskStateRemove:
 			c.Delete = append(c.Delete, t)
 			continue
-		case over && object.Rank(t.DesiredState) > object.Rank(swarm.TaskStateRunning):
+		case over && !t.Completed() && object.Rank(t.DesiredState) > object.Rank(swarm.TaskStateRunning):
 			ended[slot] = append(ended[slot], t)
 		default:
 			live[slot]++

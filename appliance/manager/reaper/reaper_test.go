@@ -37,12 +37,14 @@ func TestPlan(t *testing.T) {
 		tasks    []string
 		updating bool // an update is under way
 		old      bool // there are revisions 1, which the tasks refer to, and 2, the service's
+		job      bool
 		want     string
 	}{
 		{
 			name: "history", limit: 2, want: "a b",
 			tasks: []string{"a 1 shutdown failed", "b 1 shutdown shutdown", "c 1 shutdown complete", "d 1 running running", "e 2 shutdown failed"},
 		},
+		{name: "what a job completed", job: true, tasks: []string{"a 1 shutdown complete", "b 1 shutdown shutdown", "c 2 remove complete"}, want: "b c"},
 		{name: "no limit", limit: -1, tasks: []string{"a 1 shutdown failed", "b 1 shutdown failed", "c 1 shutdown failed"}},
 		{name: "only the one that runs", limit: 1, tasks: []string{"a 1 shutdown failed", "b 1 running running"}, want: "a"},
 		{
@@ -83,7 +85,11 @@ func TestPlan(t *testing.T) {
 					tx.Create(svc)
 				}
 				for _, text := range tt.tasks {
-					tx.Create(task(text))
+					o := task(text)
+					if tt.job {
+						o.JobIteration = new(swarm.Version)
+					}
+					tx.Create(o)
 				}
 				if tt.old {
 					tx.Create(&object.Revision{ServiceID: "s", SpecVersion: swarm.Version{Index: 1}})

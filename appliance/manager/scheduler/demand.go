@@ -13,8 +13,9 @@ import (
 // Resources is what a node has or a task reserves.
 type Resources struct {
 	CPU, Memory int64
-	// Generic counts the generic resources of each kind; a named one counts 1.
-	Generic map[string]int64
+	// Generic counts the generic resources of each kind, under a key without a name. A
+	// named one counts 1 there, and 1 under its name.
+	Generic map[swarm.NamedGenericResource]int64
 }
 
 // Have returns the resources of a node's description or of a reservation.
@@ -23,18 +24,17 @@ func Have(r *swarm.Resources) Resources {
 		return Resources{}
 	}
 	out := Resources{CPU: r.NanoCPUs, Memory: r.MemoryBytes}
+	if len(r.GenericResources) > 0 {
+		out.Generic = map[swarm.NamedGenericResource]int64{}
+	}
 	for _, g := range r.GenericResources {
-		kind, n := "", int64(1)
-		switch {
-		case g.DiscreteResourceSpec != nil:
-			kind, n = g.DiscreteResourceSpec.Kind, g.DiscreteResourceSpec.Value
-		case g.NamedResourceSpec != nil:
-			kind = g.NamedResourceSpec.Kind
+		switch count, name := g.DiscreteResourceSpec, g.NamedResourceSpec; {
+		case count != nil:
+			out.Generic[swarm.NamedGenericResource{Kind: count.Kind}] += count.Value
+		case name != nil:
+			out.Generic[swarm.NamedGenericResource{Kind: name.Kind}]++
+			out.Generic[*name]++
 		}
-		if out.Generic == nil {
-			out.Generic = map[string]int64{}
-		}
-		out.Generic[kind] += n
 	}
 	return out
 }
@@ -67,7 +67,7 @@ func (r *Resources) Take(want *Resources, n int64) {
 	r.Memory -= n * want.Memory
 	for kind, v := range want.Generic {
 		if r.Generic == nil {
-			r.Generic = map[string]int64{}
+			r.Generic = map[swarm.NamedGenericResource]int64{}
 		}
 		r.Generic[kind] -= n * v
 	}

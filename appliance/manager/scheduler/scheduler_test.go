@@ -98,6 +98,9 @@ func TestPlan_Filters(t *testing.T) {
 	mounts := func(m mount.Mount) swarm.ServiceSpec {
 		return swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Mounts: []mount.Mount{m}}}}
 	}
+	card := func(name string) []swarm.GenericResource {
+		return []swarm.GenericResource{{NamedResourceSpec: &swarm.NamedGenericResource{Kind: "gpu", Value: name}}}
+	}
 	gpu := func(n int64) []swarm.GenericResource {
 		return []swarm.GenericResource{{DiscreteResourceSpec: &swarm.DiscreteGenericResource{Kind: "gpu", Value: n}}}
 	}
@@ -134,6 +137,14 @@ func TestPlan_Filters(t *testing.T) {
 						{NamedResourceSpec: &swarm.NamedGenericResource{Kind: "gpu", Value: "b"}},
 					}
 				}),
+			},
+			want: "web-1 n3",
+		},
+		{
+			name: "generic, by name", spec: reserve(swarm.Resources{GenericResources: card("b")}), nodes: []*object.Node{
+				node("n1", func(n *object.Node) { n.Description.Resources.GenericResources = gpu(2) }),
+				node("n2", func(n *object.Node) { n.Description.Resources.GenericResources = card("a") }),
+				node("n3", func(n *object.Node) { n.Description.Resources.GenericResources = card("b") }),
 			},
 			want: "web-1 n3",
 		},

@@ -1,0 +1,162 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/appliance/base"
+	"skep/exec/containers"
+	"skep/store/object"
+)
+
+// The scheduler counts a node's generic resources; the node chooses which of the named
+// ones a task gets. The only record of that is a label of the task's container, so it
+// survives a restart of the node. A container has its resources until it ends.
+
+// labelResources lists a container's named resources: kind=name,kind=name.
+const labelResources = "skep.generic-resources"
+
+// Resource is a generic resource of the node: one with a Name, or Count equal ones.
+type Resource struct {
+	Kind, Name string
+	Count      int64
+	// Devices are given to each task that has the resource.
+	Devices []container.DeviceMapping
+}
+
+func (r Resource) key() string { return r.Kind + "=" + r.Name }
+
+// Resources is a list of generic resources. A kind has names or a count, not both.
+type Resources []Resource
+
+// Describe returns the resources for the node's description.
+func (rs Resources) Describe() (all []swarm.GenericResource) {
+	for _, r := range rs {
+		if r.Name == "" {
+			all = append(all, swarm.GenericResource{DiscreteResourceSpec: &swarm.DiscreteGenericResource{Kind: r.Kind, Value: r.Count}})
+			continue
+		}
+		all = append(all, swarm.GenericResource{NamedResourceSpec: &swarm.NamedGenericResource{Kind: r.Kind, Value: r.Name}})
+	}
+	return all
+}
+
+// choose returns the resources for a reservation, without those whose keys are in used.
+// The error is temporary if the node has enough, but not enough are free.
+func (rs Resources) choose(want []swarm.GenericResource, used map[string]bool) (Resources, error) {
+	if _, missing := rs.match(want, nil); missing != "" {
+		return nil, base.Errorf(errdefs.ErrFailedPrecondition, "swarm.generic_resources in the node file has too few of %s", missing)
+	}
+	chosen, missing := rs.match(want, used)
+	if missing != "" {
+		return nil, base.Errorf(base.ErrTemporary, "waiting for generic resource %s, which another task has", missing)
+	}
+	return chosen, nil
+}
+
+// match returns the free resources that a reservation gets, and the names of what it lacks.
+func (rs Resources) match(want []swarm.GenericResource, used map[string]bool) (chosen Resources, missing string) {
+	need := map[string]int64{} // by key, or by kind if any name will do
+	for _, g := range want {
+		if d := g.DiscreteResourceSpec; d != nil {
+			need[d.Kind] += d.Value
+		} else if n := g.NamedResourceSpec; n != nil {
+			need[Resource{Kind: n.Kind, Name: n.Value}.key()]++
+		}
+	}
+	for _, r := range rs {
+		as := r.key()
+		if need[as] == 0 {
+			as = r.Kind
+		}
+		if r.Count = min(max(r.Count, 1), need[as]); r.Count > 0 && !used[r.key()] {
+			need[as] -= r.Count
+			chosen = append(chosen, r)
+		}
+	}
+	maps.DeleteFunc(need, func(_ string, n int64) bool { return n == 0 })
+	return chosen, strings.Join(slices.Sorted(maps.Keys(need)), ", ")
+}
+
+// addTo gives a container the resources: their devices, and for each kind the variable
+// DOCKER_RESOURCE_<KIND> with the names or the count.
+func (rs Resources) addTo(req container.CreateRequest) {
+	var keys []string
+	values := map[string][]string{}
+	for _, r := range rs {
+		value := strconv.FormatInt(r.Count, 10)
+		if r.Name != "" {
+			value, keys = r.Name, append(keys, r.key())
+		}
+		variable := "DOCKER_RESOURCE_" + strings.ToUpper(r.Kind) + "="
+		values[variable] = append(values[variable], value)
+		for _, d := range r.Devices {
+			if !slices.Contains(req.HostConfig.Devices, d) { // several may need one control device
+				req.HostConfig.Devices = append(req.HostConfig.Devices, d)
+			}
+		}
+	}
+	for _, variable := range slices.Sorted(maps.Keys(values)) {
+		req.Env = slices.DeleteFunc(req.Env, func(e string) bool { return strings.HasPrefix(e, variable) })
+		req.Env = append(req.Env, variable+strings.Join(values[variable], ","))
+	}
+	req.Labels[labelResources] = strings.Join(keys, ",")
+}
+
+// usedResources returns the keys of the named resources of containers that have not ended.
+func usedResources(list []container.Summary) map[string]bool {
+	used := map[string]bool{}
+	for _, c := range list {
+		if c.Labels[labelTaskID] == "" || c.State == container.StateExited || c.State == container.StateDead {
+			continue
+		}
+		for key := range strings.SplitSeq(c.Labels[labelResources], ",") {
+			used[key] = true
+		}
+	}
+	return used
+}
+
+// create creates the task's container with the generic resources that it reserves.
+func (c *Controller) create(ctx context.Context, req container.CreateRequest, extra containers.Extra) error {
+	if want := object.GenericResources(&c.a.Revision.Spec); len(want) > 0 {
+		c.x.choosing.Lock()
+		defer c.x.choosing.Unlock()
+		list, err := c.x.Containers.List(ctx, true, false)
+		if err != nil {
+			return err
+		}
+		chosen, err := c.x.Resources.choose(want, usedResources(list))
+		if err != nil {
+			return err
+		}
+		chosen.addTo(req)
+	}
+	_, err := c.x.Containers.CreateWith(ctx, c.name, req, extra)
+	return err
+}
+
+// release frees the named resources of a container that will never start, by removing it.
+func (c *Controller) release(ctx context.Context, in container.InspectResponse) error {
+	if in.Config == nil || in.Config.Labels[labelResources] == "" || in.State == nil || in.State.Status != container.StateCreated {
+		return nil
+	}
+	return c.Remove(ctx)
+}
+
+// startFailed returns the error of a start, and releases the resources unless the agent
+// will repeat the start.
+func (c *Controller) startFailed(ctx context.Context, in container.InspectResponse, err error) error {
+	if errors.Is(err, base.ErrTemporary) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	return errors.Join(err, c.release(ctx, in))
+}
