@@ -12,6 +12,7 @@ import (
 	"net/netip"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -177,6 +178,7 @@ func (m *Mux) isOwnName(host string) bool {
 func refuse(w http.ResponseWriter, status int, message string) {
 	body, _ := json.Marshal(map[string]string{"message": message}) // cannot fail
 	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Content-Length", strconv.Itoa(len(body)+1))
 	w.WriteHeader(status)
 	_, _ = w.Write(append(body, '\n'))
 }

@@ -29,12 +29,6 @@ var (
 	Commit  = "unknown" //nolint:gochecknoglobals // as above
 )
 
-// The versions of the Engine API that are served.
-const (
-	apiVersion    = "1.51"
-	minAPIVersion = "1.24"
-)
-
 // host describes the machine.
 type host struct {
 	id       string // stays the same for a data directory
@@ -154,26 +148,16 @@ func (h *host) Info(context.Context) (system.Info, error) {
 	}, nil
 }
 
-// Version returns what `docker version` shows of the server.
+// Version returns what `docker version` shows of the server. The API adds its own versions.
 func (h *host) Version(context.Context) (system.VersionResponse, error) {
 	return system.VersionResponse{
 		Platform:      system.PlatformInfo{Name: "Skep"},
 		Version:       Version,
-		APIVersion:    apiVersion,
-		MinAPIVersion: minAPIVersion,
 		Os:            "linux",
 		Arch:          runtime.GOARCH,
 		GitCommit:     Commit,
 		GoVersion:     runtime.Version(),
 		KernelVersion: h.kernel,
-		Components: []system.ComponentVersion{{
-			Name:    "Engine",
-			Version: Version,
-			Details: map[string]string{
-				"ApiVersion": apiVersion, "MinAPIVersion": minAPIVersion, "Arch": runtime.GOARCH, "Os": "linux",
-				"GitCommit": Commit, "GoVersion": runtime.Version(), "KernelVersion": h.kernel, "Experimental": "false",
-			},
-		}},
 	}, nil
 }
 

@@ -98,6 +98,10 @@ func serveRegistry(t *testing.T, n *nodetest.Node, auth bool) string {
 			_, _ = w.Write([]byte(`{"errors":[{"code":"UNAUTHORIZED","message":"authentication required"}]}`))
 			return
 		}
+		if r.URL.Path == "/v1/search" {
+			_, _ = w.Write([]byte(`{"results":[{"name":"box","star_count":9,"is_official":true},{"name":"team/box","star_count":1}]}`))
+			return
+		}
 		handler.ServeHTTP(w, r)
 	})}
 	go func() { _ = server.Serve(l) }()

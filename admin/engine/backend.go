@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/system"
 	"github.com/moby/moby/api/types/volume"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/appliance/base"
 	"skep/store"
@@ -67,7 +68,11 @@ type Containers interface {
 type Images interface {
 	Pull(ctx context.Context, ref, platform string, auth *registry.AuthConfig, progress func(jsonstream.Message)) error
 	Push(ctx context.Context, ref string, auth *registry.AuthConfig, progress func(jsonstream.Message)) error
-	Load(ctx context.Context, archive io.Reader, progress func(jsonstream.Message)) error
+	// Tags returns the tags that a repository has in its registry.
+	Tags(ctx context.Context, repository string, auth *registry.AuthConfig) ([]string, error)
+	Search(ctx context.Context, term string, limit int, auth *registry.AuthConfig) ([]registry.SearchResult, error)
+	// Load leaves out images for other platforms than only, if any are given.
+	Load(ctx context.Context, archive io.Reader, progress func(jsonstream.Message), only ...ocispec.Platform) error
 	Save(ctx context.Context, refs []string, w io.Writer) error
 	Tag(ctx context.Context, ref, target string) error
 	List(ctx context.Context) ([]image.Summary, error)

@@ -40,6 +40,7 @@ func (a *API) unbuiltContainerRoutes() []admin.Route {
 		a.write(admin.Operator, "POST /containers/{id}/update", refuse("updating a container's limits is")),
 		a.read("GET /containers/{id}/attach/ws", refuse("attaching by websocket is")),
 		a.read("GET /containers/{id}/checkpoints", refuse("checkpoints are")),
+		a.write(admin.Operator, "DELETE /containers/{id}/checkpoints/{name}", refuse("checkpoints are")),
 		a.write(admin.Operator, "POST /containers/{id}/checkpoints", refuse("checkpoints are")),
 		a.write(admin.Operator, "POST /commit", refuse("making images of containers is")),
 		stream(a.write(admin.Operator, "POST /build", refuse("building images is"))),

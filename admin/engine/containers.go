@@ -100,7 +100,7 @@ func (a *API) containerInspect(w http.ResponseWriter, r *http.Request) error {
 		execs = append(execs, a.execName(r.Context(), c.ID, id))
 	}
 	c.ExecIDs = execs
-	return writeJSON(w, http.StatusOK, containerShape(c, minorOf(r)))
+	return writeJSON(w, http.StatusOK, containerShape(c))
 }
 
 func (a *API) containerCreate(w http.ResponseWriter, r *http.Request) error {

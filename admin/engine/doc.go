@@ -1,4 +1,4 @@
-// Package engine is the Docker Engine API, versions 1.24 to 1.51, over the
+// Package engine is the Docker Engine API, versions 1.24 to 1.56, over the
 // swarm's store and this node's runtime, with one file per resource.
 //
 // Its routes, JSON, texts and status codes are Docker's. An error is always

@@ -64,6 +64,7 @@ type handler func(w http.ResponseWriter, r *http.Request) error
 func (a *API) Routes() []admin.Route {
 	return slices.Concat(
 		a.systemRoutes(),
+		a.pluginRoutes(),
 		a.swarmRoutes(),
 		a.nodeRoutes(),
 		a.serviceRoutes(),

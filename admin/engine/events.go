@@ -1,11 +1,17 @@
 package engine
 
 import (
+	"cmp"
 	"encoding/json"
+	"io"
+	"mime"
 	"net/http"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
+	"github.com/moby/moby/api/types"
 	"github.com/moby/moby/api/types/events"
 
 	"skep/admin/filters"
@@ -78,13 +84,13 @@ func (a *API) events(w http.ResponseWriter, r *http.Request) error {
 	}
 	a.Events.listen(1)
 	defer a.Events.listen(-1)
-	flush, err := flushed(w, "application/json")
+	format := eventFormat(r)
+	flush, err := flushed(w, format)
 	if err != nil {
 		return err
 	}
 	timeout, stop := deadline(until)
 	defer stop()
-	out := json.NewEncoder(w)
 	for {
 		ms, next, changed := a.Events.from(seq)
 		seq = next
@@ -96,7 +102,7 @@ func (a *API) events(w http.ResponseWriter, r *http.Request) error {
 			if at.Before(since) || !until.IsZero() && at.After(until) || !wantsEvent(f, m) {
 				continue
 			}
-			if err := out.Encode(legacy(m)); err != nil {
+			if err := writeEvent(w, format, m); err != nil {
 				return err
 			}
 		}
@@ -111,4 +117,28 @@ func (a *API) events(w http.ResponseWriter, r *http.Request) error {
 			return nil
 		}
 	}
+}
+
+// eventFormat returns the media type for events that the client prefers.
+func eventFormat(r *http.Request) string {
+	known := []string{types.MediaTypeJSON, types.MediaTypeJSONLines, types.MediaTypeNDJSON, types.MediaTypeJSONSequence}
+	format, best := types.MediaTypeJSON, 0.0
+	for accepted := range strings.SplitSeq(strings.Join(r.Header.Values("Accept"), ","), ",") {
+		name, params, _ := mime.ParseMediaType(accepted)
+		q, _ := strconv.ParseFloat(cmp.Or(params["q"], "1"), 64) // 0 if it is invalid
+		if minorOf(r) >= 52 && q > best && slices.Contains(known, name) {
+			format, best = name, q
+		}
+	}
+	return format
+}
+
+// writeEvent writes an event as a line, which in RFC 7464 begins with a record separator.
+func writeEvent(w io.Writer, format string, m events.Message) error {
+	if format == types.MediaTypeJSONSequence {
+		if _, err := io.WriteString(w, "\x1e"); err != nil {
+			return err
+		}
+	}
+	return json.NewEncoder(w).Encode(legacy(m))
 }

@@ -136,20 +136,6 @@ func (s *serviceWorld) keeps(t *testing.T, f field) {
 	}
 }
 
-// unheard is for what came with a version of the API that is not spoken: a client
-// that speaks ours cannot mean it.
-func (s *serviceWorld) unheard(name string) outcome {
-	return func(t *testing.T, f field) {
-		t.Helper()
-		if status, _, _ := s.call(t, http.MethodGet, "/v1.52/_ping", ""); status == http.StatusOK {
-			t.Errorf("%s is of a version that is spoken", name)
-		}
-		if b, err := json.Marshal(s.has(t, f).Spec); err != nil || len(fieldtest.Values(t, b, f.path)) > 0 {
-			t.Errorf("kept %s in %s, %v", name, b, err)
-		}
-	}
-}
-
 // runs looks at the container that a node makes for a task.
 func (s *serviceWorld) runs(parts ...string) outcome {
 	return func(t *testing.T, f field) {

@@ -29,7 +29,9 @@ func (a *API) imageList(w http.ResponseWriter, r *http.Request) error {
 	selected := []image.Summary{}
 	for _, each := range list {
 		if s, ok := keep(each); ok {
-			s.Containers = -1
+			if minorOf(r) < 51 {
+				s.Containers = -1
+			}
 			if !flag(r, "shared-size") {
 				s.SharedSize = -1
 			}

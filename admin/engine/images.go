@@ -1,15 +1,12 @@
 package engine
 
 import (
-	"io"
 	"net/http"
 	"strings"
 	"time"
 
-	"github.com/containerd/platforms"
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/image"
-	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/admin"
 )
@@ -18,7 +15,7 @@ import (
 func (a *API) imageRoutes() []admin.Route {
 	return []admin.Route{
 		a.read("GET /images/json", a.imageList),
-		a.read("GET /images/search", refuse("searching registries is")),
+		a.read("GET /images/search", a.imageSearch),
 		a.read("GET /images/get", a.imageSave),
 		a.read("GET /images/{name...}", a.imageGet),
 		a.write(admin.Operator, "POST /images/create", a.imageCreate),
@@ -39,6 +36,8 @@ func (a *API) imageGet(w http.ResponseWriter, r *http.Request) error {
 		return a.imageInspect(w, r, name)
 	case "history":
 		return a.imageHistory(w, r, name)
+	case "attestations":
+		return unbuilt("attestations of images are")
 	case "get":
 		return a.save(w, r, []string{name})
 	}
@@ -62,6 +61,9 @@ func (a *API) imagePost(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (a *API) imageInspect(w http.ResponseWriter, r *http.Request, name string) error {
+	if err := a.requirePlatforms(r, "platform", name); err != nil {
+		return err
+	}
 	i, err := a.Images.Inspect(r.Context(), name)
 	if err != nil {
 		return err
@@ -70,6 +72,9 @@ func (a *API) imageInspect(w http.ResponseWriter, r *http.Request, name string) 
 }
 
 func (a *API) imageHistory(w http.ResponseWriter, r *http.Request, name string) error {
+	if err := a.requirePlatforms(r, "platform", name); err != nil {
+		return err
+	}
 	history, err := a.Images.History(r.Context(), name)
 	if err != nil {
 		return err
@@ -82,23 +87,7 @@ func (a *API) imageCreate(w http.ResponseWriter, r *http.Request) error {
 	if param(r, "fromSrc") != "" {
 		return unbuilt("importing root file systems is")
 	}
-	ref, err := withTag(param(r, "fromImage"), param(r, "tag"))
-	if err != nil {
-		return err
-	}
-	platform := param(r, "platform")
-	if platform != "" {
-		if _, err = parsePlatform(platform); err != nil {
-			return err
-		}
-	}
-	auth, err := registryAuth(r)
-	if err != nil {
-		return err
-	}
-	admin.NameObject(r.Context(), ref)
-	p := &progress{w: w}
-	return p.end(a.Images.Pull(r.Context(), ref, platform, auth, p.send))
+	return a.imagePull(w, r)
 }
 
 // withTag returns an image's full reference from its two parameters. tag may be a
@@ -123,25 +112,6 @@ func withTag(name, tag string) (string, error) {
 	return named.String(), nil
 }
 
-func parsePlatform(s string) (ocispec.Platform, error) {
-	p, err := platforms.Parse(s)
-	if err != nil {
-		return p, invalid("invalid platform: %v", err)
-	}
-	return p, nil
-}
-
-// imageLoad sends progress while the client is still sending the archive.
-func (a *API) imageLoad(w http.ResponseWriter, r *http.Request) error {
-	// HTTP/2 is always full duplex and returns an error here.
-	_ = http.NewResponseController(w).EnableFullDuplex()
-	p := &progress{w: w}
-	err := p.end(a.Images.Load(r.Context(), r.Body, p.send))
-	// Read the rest: a reply to a client that is still sending resets the connection.
-	_, _ = io.Copy(io.Discard, r.Body)
-	return err
-}
-
 func (a *API) imageTag(w http.ResponseWriter, r *http.Request, name string) error {
 	target, err := withTag(param(r, "repo"), param(r, "tag"))
 	if err != nil {
@@ -157,20 +127,10 @@ func (a *API) imageTag(w http.ResponseWriter, r *http.Request, name string) erro
 	return nil
 }
 
-func (a *API) imagePush(w http.ResponseWriter, r *http.Request, name string) error {
-	ref, err := withTag(name, param(r, "tag"))
-	if err != nil {
-		return err
-	}
-	auth, err := registryAuth(r)
-	if err != nil {
-		return err
-	}
-	p := &progress{w: w}
-	return p.end(a.Images.Push(r.Context(), ref, auth, p.send))
-}
-
 func (a *API) imageRemove(w http.ResponseWriter, r *http.Request) error {
+	if err := a.requirePlatforms(r, "platforms", r.PathValue("name")); err != nil {
+		return err
+	}
 	removed, err := a.Images.Remove(r.Context(), r.PathValue("name"), flag(r, "force"), !flag(r, "noprune"))
 	if err != nil {
 		return err
@@ -198,17 +158,4 @@ func (a *API) imagePrune(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return writeJSON(w, http.StatusOK, report)
-}
-
-func (a *API) imageSave(w http.ResponseWriter, r *http.Request) error {
-	names := r.URL.Query()["names"]
-	if len(names) == 0 {
-		return invalid("no images to save: names is missing")
-	}
-	return a.save(w, r, names)
-}
-
-func (a *API) save(w http.ResponseWriter, r *http.Request, names []string) error {
-	w.Header().Set("Content-Type", "application/x-tar")
-	return a.Images.Save(r.Context(), names, w)
 }

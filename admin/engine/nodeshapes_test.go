@@ -99,7 +99,7 @@ func TestShapes_FitTheClientsVersion(t *testing.T) {
 	}
 	for version, virtual := range map[string]bool{"1.43": true, "1.44": false, "1.51": false} {
 		for _, row := range get[[]dict](t, n, "GET /v"+version+"/images/json", "") {
-			if _, ok := row["VirtualSize"]; ok != virtual || row["RepoTags"] == nil || row["Containers"] != -1.0 || row["SharedSize"] != -1.0 {
+			if _, ok := row["VirtualSize"]; ok != virtual || row["RepoTags"] == nil || (row["Containers"] == -1.0) == (version == "1.51") || row["SharedSize"] != -1.0 {
 				t.Error(version, "got", row)
 			}
 		}

@@ -25,6 +25,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/system"
 	"github.com/moby/moby/api/types/volume"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/admin"
 	"skep/admin/engine"
@@ -89,7 +90,11 @@ func (s *imageStore) Push(_ context.Context, ref string, auth *registry.AuthConf
 	return nil
 }
 
-func (s *imageStore) Load(_ context.Context, archive io.Reader, progress func(jsonstream.Message)) error {
+func (*imageStore) Tags(context.Context, string, *registry.AuthConfig) ([]string, error) {
+	return []string{"latest"}, nil
+}
+
+func (s *imageStore) Load(_ context.Context, archive io.Reader, progress func(jsonstream.Message), _ ...ocispec.Platform) error {
 	for t := tar.NewReader(archive); ; {
 		h, err := t.Next()
 		if err == io.EOF {

@@ -49,6 +49,16 @@ func (p *progress) send(m jsonstream.Message) {
 	p.lost = p.flush() != nil
 }
 
+// each calls do for the images until one fails, and reports the result.
+func (p *progress) each(refs []string, do func(ref string) error) error {
+	for _, ref := range refs {
+		if err := do(ref); err != nil {
+			return p.end(err)
+		}
+	}
+	return p.end(nil)
+}
+
 // end reports the result: as the status if nothing was sent yet, else as the last message.
 func (p *progress) end(err error) error {
 	switch {

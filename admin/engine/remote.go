@@ -256,7 +256,7 @@ func (a *API) request(r *http.Request, p containerLocation, body io.Reader) (*ht
 	_, path, _ := strings.Cut(r.Pattern, " ")
 	u := url.URL{
 		Scheme: "http", Host: net.JoinHostPort(p.node.ID, "80"), RawQuery: r.URL.RawQuery,
-		Path: "/v" + versionString(minorOf(r)) + strings.Replace(path, "{id}", p.ref, 1),
+		Path: "/v" + versionString(min(minorOf(r), peerVersion)) + strings.Replace(path, "{id}", p.ref, 1),
 	}
 	req, err := http.NewRequestWithContext(r.Context(), r.Method, u.String(), body)
 	if err != nil {

@@ -12,7 +12,9 @@ import (
 )
 
 // The API's types describe version 1.52 and later. What clients of earlier
-// versions also read is added here.
+// versions also read is added here. The fields that 1.52 removed are sent to all
+// clients: many libraries use the server's highest version, whatever the program
+// that calls them was written for.
 
 // storageDriver is the name of the storage driver in replies.
 const storageDriver = "overlay2"
@@ -43,8 +45,8 @@ type settingsBefore152 struct {
 	MacAddress             network.HardwareAddr
 }
 
-// containerShape returns the container in the form of the client's API version.
-func containerShape(c container.InspectResponse, minor int) any {
+// containerShape returns the container with the fields of all API versions.
+func containerShape(c container.InspectResponse) any {
 	if c.NetworkSettings == nil {
 		c.NetworkSettings = &container.NetworkSettings{}
 	}
@@ -56,9 +58,6 @@ func containerShape(c container.InspectResponse, minor int) any {
 	}
 	c.Args = listed(c.Args)
 	c.Mounts = listed(c.Mounts)
-	if minor >= 52 {
-		return c
-	}
 	old := containerBefore152{
 		InspectResponse: c,
 		GraphDriver:     graphDriver(c.GraphDriver),
@@ -125,9 +124,6 @@ type imageBefore152 struct {
 
 func imageShape(i image.InspectResponse, minor int) any {
 	i.RepoTags, i.RepoDigests = listed(i.RepoTags), listed(i.RepoDigests)
-	if minor >= 52 {
-		return i
-	}
 	old := imageBefore152{
 		InspectResponse: i, Comment: i.Comment, Created: i.Created, Author: i.Author,
 		GraphDriver: graphDriver(i.GraphDriver),

@@ -66,6 +66,9 @@ func clusterInfo(c *object.Cluster) swarm.ClusterInfo {
 	}
 	info.Spec.Labels = labels(c.Spec.Labels)
 	info.Spec.CAConfig.SigningCACert, info.Spec.CAConfig.SigningCAKey = "", ""
+	if len(c.DefaultAddrPool) == 0 {
+		info.DefaultAddrPool = []netip.Prefix{netip.MustParsePrefix(object.DefaultAddrPool)}
+	}
 	for _, pool := range c.DefaultAddrPool {
 		if p, err := netip.ParsePrefix(pool); err == nil {
 			info.DefaultAddrPool = append(info.DefaultAddrPool, p)

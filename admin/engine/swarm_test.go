@@ -77,7 +77,7 @@ func TestSystem_AnswersAsClientsExpect(t *testing.T) {
 	m.images.digests["nginx:latest"] = digest.FromString("nginx")
 	_, header, body := m.call(t, "GET", "/_ping", "")
 	for key, want := range map[string]string{
-		"Api-Version": "1.51", "Ostype": "linux", "Docker-Experimental": "false", "Builder-Version": "2", "Swarm": "inactive",
+		"Api-Version": "1.56", "Ostype": "linux", "Docker-Experimental": "false", "Builder-Version": "2", "Swarm": "inactive",
 		"Cache-Control": "no-cache, no-store, must-revalidate", "Pragma": "no-cache", "Content-Type": "text/plain; charset=utf-8",
 		"Server": "Skep/0.1 (linux)",
 	} {
@@ -96,7 +96,7 @@ func TestSystem_AnswersAsClientsExpect(t *testing.T) {
 	}
 	c := m.client(t)
 	v, err := c.ServerVersion(t.Context(), client.ServerVersionOptions{})
-	if err != nil || v.APIVersion != "1.51" || v.MinAPIVersion != "1.24" || len(v.Components) != 1 {
+	if err != nil || v.APIVersion != "1.56" || v.MinAPIVersion != "1.24" || len(v.Components) != 1 {
 		t.Errorf("version %+v, %v", v, err)
 	}
 	var info system.Info

@@ -19,7 +19,6 @@ func (a *API) systemRoutes() []admin.Route {
 		a.read("GET /version", a.version),
 		a.read("GET /info", a.info),
 		a.read("GET /events", a.events),
-		a.read("GET /plugins", a.plugins),
 		a.read("GET /skep/problems", a.listProblems),
 		a.write(admin.Operator, "POST /auth", a.login),
 	}
@@ -58,23 +57,21 @@ func (a *API) version(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	v.APIVersion, v.MinAPIVersion = versionString(maxVersion), versionString(minVersion)
-	if len(v.Components) == 0 {
-		v.Components = []system.ComponentVersion{{
-			Name:    "Engine",
-			Version: v.Version,
-			Details: map[string]string{
-				"ApiVersion":    v.APIVersion,
-				"MinAPIVersion": v.MinAPIVersion,
-				"Arch":          v.Arch,
-				"Os":            v.Os,
-				"BuildTime":     v.BuildTime,
-				"GitCommit":     v.GitCommit,
-				"GoVersion":     v.GoVersion,
-				"KernelVersion": v.KernelVersion,
-				"Experimental":  "false",
-			},
-		}}
-	}
+	v.Components = []system.ComponentVersion{{
+		Name:    "Engine",
+		Version: v.Version,
+		Details: map[string]string{
+			"ApiVersion":    v.APIVersion,
+			"MinAPIVersion": v.MinAPIVersion,
+			"Arch":          v.Arch,
+			"Os":            v.Os,
+			"BuildTime":     v.BuildTime,
+			"GitCommit":     v.GitCommit,
+			"GoVersion":     v.GoVersion,
+			"KernelVersion": v.KernelVersion,
+			"Experimental":  "false",
+		},
+	}}
 	return writeJSON(w, http.StatusOK, v)
 }
 
@@ -109,10 +106,6 @@ func (a *API) info(w http.ResponseWriter, r *http.Request) error {
 	// Clients only show warnings from this list.
 	info.Warnings = slices.Concat(info.Warnings, info.Swarm.Warnings, problems.Warnings(a.facts(ctx, info.Swarm)))
 	return writeJSON(w, http.StatusOK, info)
-}
-
-func (a *API) plugins(w http.ResponseWriter, _ *http.Request) error {
-	return writeJSON(w, http.StatusOK, []struct{}{})
 }
 
 func (a *API) login(w http.ResponseWriter, r *http.Request) error {

@@ -64,7 +64,7 @@ func (a *API) diskUsage(w http.ResponseWriter, r *http.Request) error {
 			u.BuilderSize = new(int64)
 		}
 	}
-	return writeJSON(w, http.StatusOK, u)
+	return writeJSON(w, http.StatusOK, usageShape(u, minorOf(r), flag(r, "verbose")))
 }
 
 // imageUsage returns the images with the number of containers that use each.

@@ -14,7 +14,9 @@ import (
 // The supported versions of the Engine API, as the minor of 1.x.
 const (
 	minVersion = 24
-	maxVersion = 51
+	maxVersion = 56
+	// peerVersion is the highest version of requests to other nodes: every release serves it.
+	peerVersion = 51
 )
 
 func versionString(minor int) string { return fmt.Sprintf("1.%d", minor) }
@@ -30,9 +32,10 @@ func minorOf(r *http.Request) int {
 }
 
 // Versioned removes the version from the path of requests to next and refuses
-// versions that are not supported. It also sets the headers that every reply has.
+// versions that are not supported. It also sets the headers that every reply has,
+// and reads the rest of requests that were refused.
 func (a *API) Versioned(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return drained(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Api-Version", versionString(maxVersion))
 		h.Set("Docker-Experimental", "false")

@@ -38,6 +38,9 @@ type founding struct {
 // found makes the node the first of a new swarm. After its last write the node is a
 // member, also if the process ends.
 func (m *Membership) found(req swarm.InitRequest) error {
+	if req.ListenAddr == "" {
+		return badAddress(`invalid ListenAddr "": invalid empty address; the usual one is %s`, usualListen)
+	}
 	addr, err := m.addresses(addressesOf(req))
 	if err != nil {
 		return err

@@ -47,6 +47,9 @@ func (m *Membership) joiningOf(req swarm.JoinRequest) (*joining, error) {
 		managers: req.RemoteAddrs, availability: req.Availability,
 		requested: requestedAddresses{req.ListenAddr, req.AdvertiseAddr, req.DataPathAddr},
 	}
+	if req.JoinToken == "" {
+		return nil, base.Errorf(errdefs.ErrInvalidArgument, "A valid join token is necessary to join this cluster")
+	}
 	if _, err := join.Parse(req.JoinToken); err != nil {
 		return nil, base.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}

@@ -29,6 +29,8 @@ type bundle struct {
 	links map[string]string
 	// root is the directory; nil for an archive, of which all is in files.
 	root *os.Root
+	// only are the platforms to load.
+	only platformFilter
 }
 
 func (s *Store) newBundle(lease *content.Lease) *bundle {

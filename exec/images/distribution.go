@@ -19,6 +19,27 @@ func (s *Store) Login(ctx context.Context, auth apiregistry.AuthConfig) (apiregi
 	return s.registry.Login(ctx, auth)
 }
 
+// Search searches Docker Hub, or the registry that the term begins with.
+func (s *Store) Search(ctx context.Context, term string, limit int, auth *apiregistry.AuthConfig) ([]apiregistry.SearchResult, error) {
+	return s.registry.Search(ctx, term, limit, auth)
+}
+
+// Tags returns the tags that a repository has in its registry.
+func (s *Store) Tags(ctx context.Context, name string, auth *apiregistry.AuthConfig) ([]string, error) {
+	named, err := parse(name)
+	if err != nil {
+		return nil, err
+	}
+	if s.isHello(named) {
+		return []string{tagOf(named)}, nil
+	}
+	repo, err := s.registry.Pull(named, auth)
+	if err != nil {
+		return nil, err
+	}
+	return repo.Tags(ctx)
+}
+
 // Distribution resolves a name in this store, or else on other nodes, or else in its
 // registry. skep/hello is made if it does not exist.
 func (s *Store) Distribution(ctx context.Context, ref string, auth *apiregistry.AuthConfig) (apiregistry.DistributionInspect, error) {

@@ -2,6 +2,7 @@ package images
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -29,7 +30,7 @@ func (l *loader) readLayout(ctx context.Context) error {
 		return err
 	}
 	for _, desc := range l.entries(index) {
-		if err := l.layoutImage(ctx, desc, docker); err != nil {
+		if err := l.layoutImage(ctx, desc, docker); err != nil && !errors.Is(err, errOtherPlatform) {
 			return err
 		}
 	}
@@ -37,9 +38,9 @@ func (l *loader) readLayout(ctx context.Context) error {
 }
 
 // entries are the images of index.json. Where it is itself the index of one
-// image for several platforms, only this node's is wanted.
+// image for several platforms, only this node's is wanted, unless others are requested.
 func (l *loader) entries(index ocispec.Index) []ocispec.Descriptor {
-	platforms := len(index.Manifests) > 1
+	platforms := len(index.Manifests) > 1 && len(l.bundle.only) == 0
 	for _, m := range index.Manifests {
 		platforms = platforms && m.Platform != nil && layoutName(m) == ""
 	}
@@ -109,6 +110,9 @@ func (l *loader) present(ctx context.Context, body []byte) (ocispec.Descriptor, 
 	index, err := decodeIndex(body)
 	if err != nil {
 		return ocispec.Descriptor{}, err
+	}
+	if len(l.bundle.only) > 0 {
+		return l.requested(ctx, index)
 	}
 	want, err := parsePlatform("")
 	if err != nil {

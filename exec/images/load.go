@@ -22,8 +22,10 @@ import (
 
 // Load loads all images of an archive: of docker save since version 1.10, or a tar of an
 // OCI layout. The archive and its layers may be plain or compressed with gzip or zstd.
-func (s *Store) Load(ctx context.Context, archive io.Reader, progress func(jsonstream.Message)) error {
+// If platforms are given, images for other platforms are left out.
+func (s *Store) Load(ctx context.Context, archive io.Reader, progress func(jsonstream.Message), only ...ocispec.Platform) error {
 	return s.load(ctx, newReporter(progress), nil, func(b *bundle) error {
+		b.only = only
 		return b.readArchive(ctx, archive, s.config.Limits)
 	})
 }
@@ -111,6 +113,9 @@ func (l *loader) readDocker(ctx context.Context) error {
 	}
 	for _, e := range entries {
 		rec, err := l.dockerImage(ctx, e)
+		if errors.Is(err, errOtherPlatform) {
+			continue
+		}
 		if err != nil {
 			return err
 		}
@@ -191,6 +196,9 @@ func (l *loader) image(ctx context.Context, target, chosen ocispec.Descriptor) (
 	if err != nil {
 		return rec, err
 	}
+	if !l.bundle.only.allow(img.config.Platform) {
+		return rec, errOtherPlatform
+	}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(parallel)
 	for i, desc := range m.Layers {
@@ -212,6 +220,9 @@ func (l *loader) image(ctx context.Context, target, chosen ocispec.Descriptor) (
 
 // finish adds the images to the state and reports them.
 func (l *loader) finish(note func(*state, []digest.Digest)) error {
+	if len(l.found) == 0 && len(l.bundle.only) > 0 {
+		return l.bundle.only.missing()
+	}
 	if len(l.found) == 0 {
 		return badImage("the archive holds no image")
 	}

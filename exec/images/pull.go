@@ -338,7 +338,14 @@ func (p *puller) layers(ctx context.Context, m ocispec.Manifest, c dockerspec.Do
 			p.report.status(short(desc.Digest), "Pulling fs layer")
 		}
 	}
+	_, known := p.s.state.Load().image(m.Config.Digest)
 	for i, desc := range m.Layers {
+		if diffID := c.RootFS.DiffIDs[i]; p.s.layers.Has(diffID) && p.shareable(diffID, desc) {
+			if !known { // clients take any line about a layer for a change
+				p.report.status(short(desc.Digest), "Already exists")
+			}
+			continue
+		}
 		group.Go(func() error { return p.layer(ctx, c.RootFS.DiffIDs[i], desc) })
 	}
 	return group.Wait()
@@ -347,10 +354,6 @@ func (p *puller) layers(ctx context.Context, m ocispec.Manifest, c dockerspec.Do
 func (p *puller) layer(ctx context.Context, diffID digest.Digest, desc ocispec.Descriptor) error {
 	id := short(desc.Digest)
 	has := p.s.layers.Has(diffID)
-	if has && p.shareable(diffID, desc) {
-		p.report.status(id, "Already exists")
-		return nil
-	}
 	if p.s.blobs.Has(desc.Digest) {
 		bar := p.report.bar(id, "Extracting", desc.Size)
 		err := p.s.unpackBlob(ctx, diffID, desc, bar.step)

@@ -63,7 +63,6 @@ func TestPull_UnpacksAndSpeaksLikeDocker(t *testing.T) {
 	if err := n.Pull(t.Context(), ref, "", nil, tr.add); err != nil {
 		t.Fatal(err)
 	}
-	tr.has(t, "Already exists")
 	tr.has(t, "Status: Image is up to date for "+ref)
 	if got, want := n.told(), []string{"pull " + host + "/demo/app", "pull " + host + "/demo/app"}; !slices.Equal(got, want) {
 		t.Errorf("events %q, want %q", got, want)

@@ -1,0 +1,47 @@
+package images
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/containerd/platforms"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"skep/appliance/base"
+)
+
+// errOtherPlatform marks an image of an archive that a load leaves out.
+var errOtherPlatform = errors.New("image is for another platform")
+
+// platformFilter is the platforms that a load is limited to. An empty one allows all.
+type platformFilter []ocispec.Platform
+
+func (f platformFilter) allow(p ocispec.Platform) bool {
+	return len(f) == 0 || platforms.Any(f...).Match(p)
+}
+
+// missing returns the error for an archive of which the filter allows nothing.
+func (f platformFilter) missing() error {
+	var names []string
+	for _, p := range f {
+		names = append(names, platforms.Format(p))
+	}
+	return base.Errorf(errdefs.ErrNotFound, "the archive does not provide the specified platform (%s)", strings.Join(names, ", "))
+}
+
+// requested returns the manifest of an index that is in the archive and for a requested platform.
+func (l *loader) requested(ctx context.Context, index ocispec.Index) (ocispec.Descriptor, error) {
+	found := slices.DeleteFunc(index.Manifests, func(m ocispec.Descriptor) bool {
+		return m.Platform != nil && !l.bundle.only.allow(*m.Platform) || l.bundle.blob(ctx, m.Digest) != nil
+	})
+	switch {
+	case len(found) == 0:
+		return ocispec.Descriptor{}, errOtherPlatform
+	case len(found) > 1 && len(l.bundle.only) > 1:
+		return ocispec.Descriptor{}, base.Errorf(errdefs.ErrNotImplemented, "a node keeps one platform of an image: load it with one --platform")
+	}
+	return found[0], nil
+}
