@@ -14,28 +14,11 @@ import (
 // starts the container when it has the reply.
 func (a *API) containerAttach(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
-	c, err := a.Containers.Inspect(ctx, r.PathValue("id"), false)
+	c, q, err := a.attachRequest(r)
 	if err != nil {
 		return err
 	}
-	tty := c.Config != nil && c.Config.Tty
-	keys, err := detachKeys(param(r, "detachKeys"), tty)
-	if err != nil {
-		return err
-	}
-	if c.State != nil {
-		switch {
-		case c.State.Paused:
-			return base.Errorf(errdefs.ErrConflict, "container %s is paused, unpause the container before attach", r.PathValue("id"))
-		case c.State.Restarting:
-			return base.Errorf(errdefs.ErrConflict, "container %s is restarting, wait until the container is running", r.PathValue("id"))
-		}
-	}
-	q := attachOptions{
-		stdin: flag(r, "stdin"), stdout: flag(r, "stdout"), stderr: flag(r, "stderr"),
-		tty: tty, detachKeys: keys,
-	}
-	x, err := hijack(w, r, streamType(r, tty))
+	x, err := hijack(w, r, streamType(r, q.tty))
 	if err != nil {
 		return err
 	}
@@ -59,6 +42,32 @@ func (a *API) containerAttach(w http.ResponseWriter, r *http.Request) error {
 		x.begin()
 	}
 	return nil
+}
+
+// attachRequest returns the container and the streams that a client wants to attach to.
+func (a *API) attachRequest(r *http.Request) (c container.InspectResponse, q attachOptions, err error) {
+	c, err = a.Containers.Inspect(r.Context(), r.PathValue("id"), false)
+	if err != nil {
+		return c, q, err
+	}
+	tty := c.Config != nil && c.Config.Tty
+	keys, err := detachKeys(param(r, "detachKeys"), tty)
+	if err != nil {
+		return c, q, err
+	}
+	if c.State != nil {
+		switch {
+		case c.State.Paused:
+			return c, q, base.Errorf(errdefs.ErrConflict, "container %s is paused, unpause the container before attach", r.PathValue("id"))
+		case c.State.Restarting:
+			return c, q, base.Errorf(errdefs.ErrConflict, "container %s is restarting, wait until the container is running", r.PathValue("id"))
+		}
+	}
+	q = attachOptions{
+		stdin: flag(r, "stdin"), stdout: flag(r, "stdout"), stderr: flag(r, "stderr"),
+		tty: tty, detachKeys: keys,
+	}
+	return c, q, nil
 }
 
 // replay writes the container's existing log to the streams.

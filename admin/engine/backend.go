@@ -33,6 +33,7 @@ type Containers interface {
 	Kill(ctx context.Context, ref, signal string) error
 	Pause(ctx context.Context, ref string) error
 	Unpause(ctx context.Context, ref string) error
+	Update(ctx context.Context, ref string, u container.UpdateConfig) (warnings []string, err error)
 	Rename(ctx context.Context, ref, name string) error
 	Remove(ctx context.Context, ref string, force, volumes bool) error
 	// ConnectNetwork attaches a container, running or not, to a network of the

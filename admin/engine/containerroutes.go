@@ -20,6 +20,8 @@ func (a *API) containerRoutes() []admin.Route {
 		a.write(admin.Operator, "POST /containers/{id}/pause", verb(a.containerPause)),
 		a.write(admin.Operator, "POST /containers/{id}/unpause", verb(a.containerUnpause)),
 		a.write(admin.Operator, "POST /containers/{id}/rename", verb(a.containerRename)),
+		a.write(admin.Operator, "POST /containers/{id}/update", a.containerUpdate),
+		stream(a.write(admin.Admin, "GET /containers/{id}/attach/ws", a.containerAttachWebsocket)),
 		a.write(admin.Operator, "DELETE /containers/{id}", verb(a.containerRemove)),
 	}, a.reachableRoutes(a.onItsNode), a.unbuiltContainerRoutes())
 }
@@ -37,8 +39,6 @@ func (a *API) unbuiltContainerRoutes() []admin.Route {
 		stream(a.write(admin.Operator, "PUT /containers/{id}/archive", refuse(files))),
 		a.read("GET /containers/{id}/changes", refuse("listing a container's changed files is")),
 		a.read("GET /containers/{id}/export", refuse("exporting containers is")),
-		a.write(admin.Operator, "POST /containers/{id}/update", refuse("updating a container's limits is")),
-		a.read("GET /containers/{id}/attach/ws", refuse("attaching by websocket is")),
 		a.read("GET /containers/{id}/checkpoints", refuse("checkpoints are")),
 		a.write(admin.Operator, "DELETE /containers/{id}/checkpoints/{name}", refuse("checkpoints are")),
 		a.write(admin.Operator, "POST /containers/{id}/checkpoints", refuse("checkpoints are")),

@@ -52,10 +52,7 @@ func (a *API) execStart(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	var height, width uint
-	if req.ConsoleSize != nil && minorOf(r) >= 42 {
-		if !req.Tty {
-			return invalid("console size is only supported when TTY is enabled")
-		}
+	if req.ConsoleSize != nil && req.Tty && minorOf(r) >= 42 {
 		height, width = req.ConsoleSize[0], req.ConsoleSize[1]
 	}
 	if req.Detach {
@@ -65,11 +62,9 @@ func (a *API) execStart(w http.ResponseWriter, r *http.Request) error {
 		w.WriteHeader(http.StatusOK)
 		return nil
 	}
-	q := attachOptions{stdin: e.OpenStdin, stdout: e.OpenStdout, stderr: e.OpenStderr}
-	if e.ProcessConfig != nil {
-		q.tty = e.ProcessConfig.Tty
-	}
-	if q.detachKeys, err = detachKeys(string(e.DetachKeys), q.tty); err != nil {
+	// The client reads frames unless this request says Tty, whatever the process has.
+	q := attachOptions{stdin: e.OpenStdin, stdout: e.OpenStdout, stderr: e.OpenStderr, tty: req.Tty}
+	if q.detachKeys, err = detachKeys(string(e.DetachKeys), e.ProcessConfig != nil && e.ProcessConfig.Tty); err != nil {
 		return err
 	}
 	x, err := hijack(w, r, streamType(r, q.tty))

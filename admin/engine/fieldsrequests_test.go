@@ -77,7 +77,7 @@ func TestFields_Requests(t *testing.T) {
 		"POST /containers/create name":                namedContainer,
 		"POST /containers/create platform":            TestCreate_RefusesAnImageOfAnotherPlatform,
 		"POST /containers/{id}/exec body":             table("exec/containers/fieldsexec_test.go", "container.ExecCreateRequest"),
-		"POST /containers/{id}/update body":           unbuilt("POST /containers/x/update", "updating a container's limits is not supported"),
+		"POST /containers/{id}/update body":           table("exec/runspec/update_test.go", "container.UpdateConfig"),
 		"PUT /volumes/{name} body":                    unbuilt("PUT /volumes/x", "updating volumes is not supported"),
 		"PUT /volumes/{name} version":                 unbuilt("PUT /volumes/x?version=1", "updating volumes is not supported"),
 		"POST /volumes/create body":                   volumeBody,

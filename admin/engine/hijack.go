@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -8,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httputil"
 	"time"
 
 	"github.com/moby/moby/api/types/common"
@@ -32,24 +34,55 @@ type hijackedConn struct {
 	drained chan struct{}
 }
 
-// hijack takes the connection over from HTTP. The request's body must have been
-// read. The caller calls begin or refuse, and then close.
+// hijack takes the connection over from HTTP. The body of an exec's start must have
+// been read; any other is dropped. The caller calls begin or refuse, and then close.
 func hijack(w http.ResponseWriter, r *http.Request, mediaType string) (*hijackedConn, error) {
-	conn, rw, err := http.NewResponseController(w).Hijack()
+	conn, from, err := takeConn(w)
 	if err != nil {
-		return nil, invalid("the connection cannot become a stream (HTTP/1.1 can): %v", err)
+		return nil, err
 	}
 	in, out := io.Pipe()
 	x := &hijackedConn{conn: conn, head: streamHead(r, mediaType), stdin: in, drained: make(chan struct{})}
+	go func() { // ends with the connection; close waits for it
+		if !isExec(r.Pattern) {
+			dropBody(from, r.ContentLength)
+		}
+		x.receive(from, out)
+	}()
+	return x, nil
+}
+
+// takeConn takes the connection over from HTTP, and returns it and its input.
+func takeConn(w http.ResponseWriter) (net.Conn, *bufio.Reader, error) {
+	conn, rw, err := http.NewResponseController(w).Hijack()
+	if err != nil {
+		return nil, nil, invalid("the connection cannot become a stream (HTTP/1.1 can): %v", err)
+	}
 	// The server's buffer comes first. Reading on through the server's reader would
 	// cancel the request's context at the client's half-close.
 	ahead, err := rw.Peek(rw.Reader.Buffered())
 	if err != nil {
 		conn.Close()
-		return nil, fmt.Errorf("read what came with the request: %w", err)
+		return nil, nil, fmt.Errorf("read what came with the request: %w", err)
 	}
-	go x.receive(io.MultiReader(bytes.NewReader(ahead), conn), out) // ends with the connection; close waits for it
-	return x, nil
+	return conn, bufio.NewReader(io.MultiReader(bytes.NewReader(ahead), conn)), nil
+}
+
+// dropBody reads a request's body, which is in chunks if length is negative. Some clients
+// repeat their options there, and a shell would run them. Errors show in the next read.
+func dropBody(from *bufio.Reader, length int64) {
+	if length >= 0 {
+		_, _ = io.CopyN(io.Discard, from, length)
+		return
+	}
+	if _, err := io.Copy(io.Discard, httputil.NewChunkedReader(from)); err != nil {
+		return
+	}
+	for { // trailers, up to an empty line
+		if line, _, err := from.ReadLine(); err != nil || len(line) == 0 {
+			return
+		}
+	}
 }
 
 // streamHead returns the header of a reply that becomes a stream.

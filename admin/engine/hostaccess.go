@@ -43,6 +43,8 @@ func hostAccess(h *container.HostConfig) string {
 	case h.NetworkMode.IsHost() || h.PidMode.IsHost() || h.IpcMode.IsHost() || h.UTSMode.IsHost() ||
 		h.UsernsMode.IsHost() || h.CgroupnsMode.IsHost():
 		return "a namespace of the host"
+	case h.PidMode.IsContainer() || h.IpcMode.IsContainer():
+		return "a namespace of another container"
 	case h.CgroupParent != "":
 		return "a cgroup of the host"
 	case len(h.VolumesFrom) > 0:

@@ -100,7 +100,7 @@ func TestExecStart_RepliesInTheFormThatTheClientKnows(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			id := n.newExec(t, tt.tty, "echo", "hi")
-			_, r, resp := n.hijack(t, "POST "+tt.version+"/exec/"+id+"/start"+tt.plain, `{"Detach":false,"Tty":true}`)
+			_, r, resp := n.hijack(t, "POST "+tt.version+"/exec/"+id+"/start"+tt.plain, fmt.Sprintf(`{"Tty":%t}`, tt.tty))
 			if resp.Status != tt.status || resp.Header.Get("Content-Type") != tt.contentType {
 				t.Errorf("got %s %s, want %s %s", resp.Status, resp.Header.Get("Content-Type"), tt.status, tt.contentType)
 			}
@@ -113,7 +113,7 @@ func TestExecStart_RepliesInTheFormThatTheClientKnows(t *testing.T) {
 
 func TestExecStart_EndsInputAtTheClientsHalfClose(t *testing.T) {
 	n := newNode(t)
-	c, r, _ := n.hijack(t, "POST /exec/"+n.newExec(t, true, "cat")+"/start", "{}")
+	c, r, _ := n.hijack(t, "POST /exec/"+n.newExec(t, true, "cat")+"/start", `{"Tty":true}`)
 	if _, err := io.WriteString(c, "all of it"); err != nil {
 		t.Fatal(err)
 	}
@@ -129,7 +129,7 @@ func TestExecStart_EndsInputAtTheClientsHalfClose(t *testing.T) {
 // has the process's output.
 func TestExecStart_DeliversOutputToAClientThatStillSends(t *testing.T) {
 	n := newNode(t)
-	c, r, _ := n.hijack(t, "POST /exec/"+n.newExec(t, true, "flood")+"/start", "{}")
+	c, r, _ := n.hijack(t, "POST /exec/"+n.newExec(t, true, "flood")+"/start", `{"Tty":true}`)
 	go func() {
 		for junk := make([]byte, 1<<16); ; {
 			if _, err := c.Write(junk); err != nil {
@@ -176,7 +176,6 @@ func TestStreams_RefuseWithAStatusWhatIsWrongBefore(t *testing.T) {
 	}{
 		{"POST /exec/nope/start", "{}", 404, "No such exec instance: nope"},
 		{"POST /exec/" + ran + "/start", "{}", 409, "Error: Exec command " + ran + " has already run"},
-		{"POST /exec/" + n.newExec(t, false, "echo") + "/start", `{"ConsoleSize":[1,2]}`, 400, "console size is only supported when TTY is enabled"},
 		{"POST /containers/nope/attach?stream=1", "", 404, "No such container: nope"},
 		{"POST /containers/web/attach?stream=1&detachKeys=ctrl-!", "", 400, "Invalid detach keys (ctrl-!) provided: Unknown character: 'ctrl-!'"},
 	}

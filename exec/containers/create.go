@@ -104,10 +104,10 @@ func (e *Engine) check(r *record, name string) error {
 			return invalid("invalid file target, must be an absolute path: %s", f.Target)
 		}
 	}
-	if h.Privileged {
-		return base.Errorf(errdefs.ErrNotImplemented, "privileged containers are not supported by this node")
-	}
 	if err := runspec.Check(h); err != nil {
+		return err
+	}
+	if err := e.pinNamespaces(h); err != nil {
 		return err
 	}
 	if h.NetworkMode.IsDefault() || h.NetworkMode == "" {
@@ -165,7 +165,7 @@ func (e *Engine) make(ctx context.Context, r *record) (warnings []string, err er
 		}
 	}
 	// An error of the specification is reported now, not at the start.
-	if _, warnings, err = runspec.Generate(e.input(r, "")); err != nil {
+	if _, warnings, err = e.limits(r); err != nil {
 		return nil, err
 	}
 	if err := os.Mkdir(e.dir(r.ID), 0o710); err != nil {
@@ -176,7 +176,7 @@ func (e *Engine) make(ctx context.Context, r *record) (warnings []string, err er
 			return nil, fmt.Errorf("create container: %w", err)
 		}
 	}
-	return warnings, e.saveRecord(r)
+	return append(warnings, r.slaveWarnings()...), e.saveRecord(r)
 }
 
 // copyTopMode gives the writable layer the mode and owner of the image's topmost layer:

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -51,6 +52,46 @@ func devices(list []container.DeviceMapping) (out []runspec.Device, err error) {
 		}
 	}
 	return out, nil
+}
+
+// withNodeDevices adds all devices of the node to those of a privileged container, but for
+// its terminals.
+func withNodeDevices(own []runspec.Device) []runspec.Device {
+	all := slices.Clone(own)
+	// Devices come and go: those that cannot be read are left out.
+	_ = filepath.WalkDir("/dev", func(p string, e fs.DirEntry, _ error) error {
+		if e == nil || e.IsDir() && slices.Contains([]string{"/dev/pts", "/dev/shm", "/dev/mqueue"}, p) {
+			return fs.SkipDir
+		}
+		if e.Type()&fs.ModeDevice == 0 || p == "/dev/console" || slices.ContainsFunc(own, func(d runspec.Device) bool { return d.Node.Path == p }) {
+			return nil
+		}
+		if dev, ok, _ := device(p); ok {
+			dev.Path = p
+			all = append(all, runspec.Device{Node: dev, Access: "rwm"})
+		}
+		return nil
+	})
+	return all
+}
+
+// disks looks up the block devices that have limits.
+func disks(r *container.Resources) (map[string]specs.LinuxBlockIODevice, error) {
+	all := map[string]specs.LinuxBlockIODevice{}
+	for _, d := range r.BlkioWeightDevice {
+		all[d.Path] = specs.LinuxBlockIODevice{}
+	}
+	for _, d := range slices.Concat(r.BlkioDeviceReadBps, r.BlkioDeviceReadIOps, r.BlkioDeviceWriteBps, r.BlkioDeviceWriteIOps) {
+		all[d.Path] = specs.LinuxBlockIODevice{}
+	}
+	for p := range all {
+		dev, _, err := device(p)
+		if err != nil || dev.Type != "b" {
+			return nil, invalid("cannot limit the use of %s: it is not a block device of this node", p)
+		}
+		all[p] = specs.LinuxBlockIODevice{Major: dev.Major, Minor: dev.Minor}
+	}
+	return all, nil
 }
 
 func device(p string) (dev specs.LinuxDevice, ok bool, err error) {

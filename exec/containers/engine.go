@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"maps"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -199,7 +198,6 @@ func (e *Engine) dir(id string) string    { return filepath.Join(e.cfg.Dir, id) 
 func (e *Engine) runDir(id string) string { return filepath.Join(e.cfg.RunDir, "containers", id) }
 func (e *Engine) logDir(id string) string { return filepath.Join(e.dir(id), "logs") }
 func (e *Engine) stateRoot() string       { return filepath.Join(e.cfg.RunDir, "libcontainer") }
-func (e *Engine) cgroup(id string) string { return path.Join("/", e.cfg.CgroupParent, id) }
 
 // all returns every container, the oldest first.
 func (e *Engine) all() []*instance {

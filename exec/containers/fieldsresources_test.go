@@ -1,6 +1,23 @@
 package containers_test
 
-import "os"
+import (
+	"os"
+	"testing"
+
+	"skep/appliance/base/needs"
+	"skep/exec/containers"
+)
+
+// withDisk is for limits of /dev/loop0. They hold only for the container.
+func withDisk(becomes outcome) outcome {
+	return func(t *testing.T, w *world, e *containers.Engine, f field) {
+		t.Helper()
+		if _, err := os.Stat("/dev/loop0"); err != nil {
+			needs.Missing(t, "/dev/loop0 is missing: modprobe loop")
+		}
+		becomes(t, w, e, f)
+	}
+}
 
 func nodeName() string {
 	name, err := os.Hostname()
@@ -19,13 +36,13 @@ func cgroupFile(v1, v2 string) string {
 func resourceFields() []field {
 	const windows = "is for Windows"
 	return []field{
-		{"HostConfig.BlkioDeviceReadBps[].*", `{"HostConfig":{"BlkioDeviceReadBps":[{"Path":"/dev/sda","Rate":1}]}}`, refused("--device-read-bps is not supported")},
-		{"HostConfig.BlkioDeviceReadIOps[].*", `{"HostConfig":{"BlkioDeviceReadIOps":[{"Path":"/dev/sda","Rate":1}]}}`, refused("--device-read-iops is not supported")},
-		{"HostConfig.BlkioDeviceWriteBps[].*", `{"HostConfig":{"BlkioDeviceWriteBps":[{"Path":"/dev/sda","Rate":1}]}}`, refused("--device-write-bps is not supported")},
-		{"HostConfig.BlkioDeviceWriteIOps[].*", `{"HostConfig":{"BlkioDeviceWriteIOps":[{"Path":"/dev/sda","Rate":1}]}}`, refused("--device-write-iops is not supported")},
+		{"HostConfig.BlkioDeviceReadBps[].*", `{"HostConfig":{"BlkioDeviceReadBps":[{"Path":"/dev/loop0","Rate":7654321}]}}`, withDisk(sees(cgroupFile("blkio/blkio.throttle.read_bps_device", "io.max"), "7:0 ", "7654321"))},
+		{"HostConfig.BlkioDeviceReadIOps[].*", `{"HostConfig":{"BlkioDeviceReadIOps":[{"Path":"/dev/loop0","Rate":7654321}]}}`, withDisk(sees(cgroupFile("blkio/blkio.throttle.read_iops_device", "io.max"), "7:0 ", "7654321"))},
+		{"HostConfig.BlkioDeviceWriteBps[].*", `{"HostConfig":{"BlkioDeviceWriteBps":[{"Path":"/dev/loop0","Rate":7654321}]}}`, withDisk(sees(cgroupFile("blkio/blkio.throttle.write_bps_device", "io.max"), "7:0 ", "7654321"))},
+		{"HostConfig.BlkioDeviceWriteIOps[].*", `{"HostConfig":{"BlkioDeviceWriteIOps":[{"Path":"/dev/loop0","Rate":7654321}]}}`, withDisk(sees(cgroupFile("blkio/blkio.throttle.write_iops_device", "io.max"), "7:0 ", "7654321"))},
 		{"HostConfig.BlkioWeight", `{"HostConfig":{"BlkioWeight":300}}`, unless("Block I/O weight", sees(cgroupFile("blkio/blkio.bfq.weight", "io.bfq.weight")+" "+cgroupFile("blkio/blkio.weight", "io.weight"), "300"))},
-		{"HostConfig.BlkioWeightDevice[].*", `{"HostConfig":{"BlkioWeightDevice":[{"Path":"/dev/sda","Weight":100}]}}`, refused("--blkio-weight-device is not supported")},
-		{"HostConfig.CgroupParent", `{"HostConfig":{"CgroupParent":"/x"}}`, refused("--cgroup-parent is not supported")},
+		{"HostConfig.BlkioWeightDevice[].*", `{"HostConfig":{"BlkioWeightDevice":[{"Path":"/dev/null","Weight":100}]}}`, refused("/dev/null: it is not a block device")},
+		{"HostConfig.CgroupParent", `{"HostConfig":{"CgroupParent":"/x"}}`, shownBy("TestCgroupParent_IsFoundWithoutTheRecord")},
 		{"HostConfig.CpuCount", `{"HostConfig":{"CpuCount":1}}`, refused(windows)},
 		{"HostConfig.CpuPercent", `{"HostConfig":{"CpuPercent":1}}`, refused(windows)},
 		{"HostConfig.CpuPeriod", `{"HostConfig":{"CpuPeriod":50000,"CpuQuota":25000}}`, sees(cgroupFile("cpu/cpu.cfs_period_us", "cpu.max"), "50000")},
@@ -35,7 +52,8 @@ func resourceFields() []field {
 		{"HostConfig.CpuShares", `{"HostConfig":{"CpuShares":512}}`, sees(cgroupFile("cpu/cpu.shares", "cpu.weight"), "!1024\n", "!100\n")},
 		{"HostConfig.CpusetCpus", `{"HostConfig":{"CpusetCpus":"0"}}`, sees("read /proc/self/status", "Cpus_allowed_list:\t0\n")},
 		{"HostConfig.CpusetMems", `{"HostConfig":{"CpusetMems":"0"}}`, sees("read /proc/self/status", "Mems_allowed_list:\t0\n")},
-		{"HostConfig.DeviceCgroupRules", `{"HostConfig":{"DeviceCgroupRules":["c 1:3 r"]}}`, refused("--device-cgroup-rule is not supported")},
+		{"HostConfig.DeviceCgroupRules", `{"HostConfig":{"DeviceCgroupRules":["b 8:* r"]}}`, shownBy("TestDeviceCgroupRules")},
+		{"HostConfig.DeviceCgroupRules", `{"HostConfig":{"DeviceCgroupRules":["c 1 r"]}}`, refused("invalid device cgroup rule format")},
 		{"HostConfig.DeviceRequests[].*", `{"HostConfig":{"DeviceRequests":[{"Count":1}]}}`, refused("--gpus is not supported")},
 		{"HostConfig.Devices[].CgroupPermissions", `{"HostConfig":{"Devices":[{"CgroupPermissions":"r"}]}}`, shownBy("TestRun_Devices")},
 		{"HostConfig.Devices[].PathInContainer", `{"HostConfig":{"Devices":[{"PathInContainer":"/dev/x"}]}}`, shownBy("TestRun_Devices")},

@@ -192,7 +192,6 @@ func TestCreate_Refuses(t *testing.T) {
 			r.HostConfig.AutoRemove = true
 			r.HostConfig.RestartPolicy.Name = "always"
 		}, errdefs.IsInvalidArgument, "can't create 'AutoRemove' container with restart policy"},
-		{"privileged", "", func(r *container.CreateRequest) { r.HostConfig.Privileged = true }, errdefs.IsNotImplemented, "privileged containers are not supported"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

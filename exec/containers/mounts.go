@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,6 +27,10 @@ func invalid(format string, args ...any) error {
 
 // mountPoints returns all mounts of a container. Volumes that do not exist are created.
 func (e *Engine) mountPoints(ctx context.Context, cfg *container.Config, host *container.HostConfig) (list []mountPoint, err error) {
+	inherited, err := e.volumesFrom(host.VolumesFrom)
+	if err != nil {
+		return nil, err
+	}
 	add := func(p mountPoint, err error) error {
 		if err != nil {
 			return err
@@ -34,7 +39,7 @@ func (e *Engine) mountPoints(ctx context.Context, cfg *container.Config, host *c
 		if target == "/" {
 			return invalid("invalid specification: destination can't be '/'")
 		}
-		if slices.ContainsFunc(list, func(o mountPoint) bool { return path.Clean(o.Mount.Target) == target }) {
+		if indexOfTarget(list, target) >= 0 {
 			return invalid("Duplicate mount point: %s", target)
 		}
 		list = append(list, p)
@@ -59,9 +64,13 @@ func (e *Engine) mountPoints(ctx context.Context, cfg *container.Config, host *c
 			return list, err
 		}
 	}
+	for _, p := range inherited {
+		if indexOfTarget(list, p.Mount.Target) < 0 {
+			list = append(list, p)
+		}
+	}
 	for target := range cfg.Volumes {
-		covered := slices.ContainsFunc(list, func(o mountPoint) bool { return path.Clean(o.Mount.Target) == path.Clean(target) })
-		if covered {
+		if indexOfTarget(list, target) >= 0 {
 			continue
 		}
 		if !path.IsAbs(target) {
@@ -74,9 +83,17 @@ func (e *Engine) mountPoints(ctx context.Context, cfg *container.Config, host *c
 	return list, nil
 }
 
-// bind reads "source:target[:options]"; a source without a slash is a volume.
+func indexOfTarget(list []mountPoint, target string) int {
+	return slices.IndexFunc(list, func(p mountPoint) bool { return path.Clean(p.Mount.Target) == path.Clean(target) })
+}
+
+// bind reads "source:target[:options]"; a source without a slash is a volume. A target alone
+// gets an anonymous volume.
 func (e *Engine) bind(ctx context.Context, text string) (mountPoint, error) {
 	f := strings.Split(text, ":")
+	if len(f) == 1 && path.IsAbs(text) {
+		return e.volume(ctx, volume.CreateRequest{}, text, false, false)
+	}
 	if len(f) < 2 || len(f) > 3 || f[0] == "" {
 		return mountPoint{}, invalid("invalid volume specification: '%s'", text)
 	}
@@ -96,7 +113,7 @@ func (e *Engine) bind(ctx context.Context, text string) (mountPoint, error) {
 				noCopy = true
 			case "rw", "z", "Z", "consistent", "cached", "delegated", "":
 			default:
-				if !slices.Contains(mount.Propagations, mount.Propagation(o)) {
+				if !slices.Contains(mount.Propagations, mount.Propagation(o)) || len(opts) > 0 {
 					return mountPoint{}, invalid("invalid mode: %s", mode)
 				}
 				opts = append(opts, o)
@@ -104,6 +121,9 @@ func (e *Engine) bind(ctx context.Context, text string) (mountPoint, error) {
 		}
 	}
 	if kindOf(source) == mount.TypeVolume {
+		if len(opts) > 0 && !strings.HasSuffix(opts[0], "private") {
+			return mountPoint{}, invalid("invalid volume specification: '%s': only a bind mount can be %s", text, opts[0])
+		}
 		p, err := e.volume(ctx, volume.CreateRequest{Name: source}, target, readOnly, noCopy)
 		p.Point.Mode = mode
 		return p, err
@@ -114,9 +134,9 @@ func (e *Engine) bind(ctx context.Context, text string) (mountPoint, error) {
 			return mountPoint{}, fmt.Errorf("error while creating mount source path '%s': %w", source, err)
 		}
 	}
-	p, err := bindMountPoint(source, target, readOnly, opts)
+	p := bindMountPoint(source, target, readOnly, opts)
 	p.Point.Mode = mode
-	return p, err
+	return p, nil
 }
 
 func kindOf(source string) mount.Type {
@@ -126,12 +146,7 @@ func kindOf(source string) mount.Type {
 	return mount.TypeVolume
 }
 
-func bindMountPoint(source, target string, readOnly bool, opts []string) (mountPoint, error) {
-	for _, o := range opts {
-		if o == "shared" || o == "rshared" {
-			return mountPoint{}, base.Errorf(errdefs.ErrNotImplemented, "mount propagation %s is not supported by this node: a container's mounts are its own", o)
-		}
-	}
+func bindMountPoint(source, target string, readOnly bool, opts []string) mountPoint {
 	spread := mount.PropagationRPrivate
 	for _, o := range opts {
 		if slices.Contains(mount.Propagations, mount.Propagation(o)) {
@@ -141,7 +156,7 @@ func bindMountPoint(source, target string, readOnly bool, opts []string) (mountP
 	return mountPoint{
 		Point: container.MountPoint{Type: mount.TypeBind, Source: source, Destination: path.Clean(target), RW: !readOnly, Propagation: spread},
 		Mount: runspec.Mount{Source: source, Target: target, ReadOnly: readOnly, Options: opts},
-	}, nil
+	}
 }
 
 func (e *Engine) volume(ctx context.Context, req volume.CreateRequest, target string, readOnly, noCopy bool) (mountPoint, error) {
@@ -198,6 +213,9 @@ func bindMount(m *mount.Mount, bad func(string, ...any) (mountPoint, error)) (mo
 	var opts []string
 	if o := m.BindOptions; o != nil {
 		if o.Propagation != "" {
+			if !slices.Contains(mount.Propagations, o.Propagation) {
+				return bad("invalid propagation mode: %s", o.Propagation)
+			}
 			opts = append(opts, string(o.Propagation))
 		}
 		if o.NonRecursive {
@@ -212,7 +230,7 @@ func bindMount(m *mount.Mount, bad func(string, ...any) (mountPoint, error)) (mo
 	if _, err := os.Stat(m.Source); err != nil {
 		return bad("bind source path does not exist: %s", m.Source)
 	}
-	return bindMountPoint(m.Source, m.Target, m.ReadOnly, opts)
+	return bindMountPoint(m.Source, m.Target, m.ReadOnly, opts), nil
 }
 
 func (e *Engine) volumeMount(ctx context.Context, m *mount.Mount, bad func(string, ...any) (mountPoint, error)) (mountPoint, error) {
@@ -223,14 +241,20 @@ func (e *Engine) volumeMount(ctx context.Context, m *mount.Mount, bad func(strin
 	if m.VolumeOptions != nil {
 		o = *m.VolumeOptions
 	}
-	if o.Subpath != "" {
-		return mountPoint{}, base.Errorf(errdefs.ErrNotImplemented, "a part of a volume cannot be mounted by this node yet")
+	switch {
+	case o.Subpath == "":
+	case m.Source == "":
+		return bad("must not set Subpath when using anonymous volumes")
+	case !filepath.IsLocal(o.Subpath):
+		return bad("subpath must be a relative path within the volume")
 	}
 	req := volume.CreateRequest{Name: m.Source, Labels: o.Labels}
 	if d := o.DriverConfig; d != nil {
 		req.Driver, req.DriverOpts = d.Name, d.Options
 	}
-	return e.volume(ctx, req, m.Target, m.ReadOnly, o.NoCopy)
+	p, err := e.volume(ctx, req, m.Target, m.ReadOnly, o.NoCopy)
+	p.Subpath = o.Subpath
+	return p, err
 }
 
 func tmpfsOptions(text string) []string {

@@ -15,8 +15,8 @@ import (
 	"skep/exec/runspec"
 )
 
-// record is the configuration of a container. Only its name and its networks can
-// change. It is stored as JSON under these field names.
+// record is the configuration of a container. Only its name, networks, limits and restart
+// policy can change. It is stored as JSON under these field names.
 type record struct {
 	ID, Name string
 	Created  time.Time
@@ -40,6 +40,8 @@ type mountPoint struct {
 	// removed with the container.
 	Volume          string `json:",omitempty"`
 	Fill, Anonymous bool   `json:",omitempty"`
+	// Subpath is the part of the volume that is mounted; empty means all.
+	Subpath string `json:",omitempty"`
 	// Hidden mounts are not shown by the API, as in Docker: those of --tmpfs.
 	Hidden bool `json:",omitempty"`
 }

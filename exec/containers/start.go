@@ -16,7 +16,6 @@ import (
 
 	"skep/appliance/base"
 	"skep/exec/reexec"
-	"skep/exec/runspec"
 	"skep/exec/shim"
 )
 
@@ -119,7 +118,7 @@ func (e *Engine) launch(ctx context.Context, c *instance) (*shim.Process, error)
 	if err = e.writeNames(&r, at); err != nil {
 		return nil, fmt.Errorf("write names: %w", err)
 	}
-	spec, _, err := runspec.Generate(e.input(&r, at.Namespace))
+	spec, binds, err := e.startSpec(&r, at.Namespace)
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +127,7 @@ func (e *Engine) launch(ctx context.Context, c *instance) (*shim.Process, error)
 		return nil, fmt.Errorf("end what is left of an earlier run: %w", err)
 	}
 	run := e.runDir(c.id)
-	if err = errors.Join(os.RemoveAll(run), os.MkdirAll(filepath.Join(run, "files"), 0o711)); err != nil {
+	if err = errors.Join(os.RemoveAll(run), os.MkdirAll(filepath.Join(run, "files"), 0o711), e.saveCgroupParent(&r)); err != nil {
 		return nil, fmt.Errorf("make run directory: %w", err)
 	}
 	j := reexec.Job{
@@ -137,7 +136,7 @@ func (e *Engine) launch(ctx context.Context, c *instance) (*shim.Process, error)
 		Root: &reexec.Root{
 			Spec: spec, Lower: append(slices.Clone(rootfs.Lower), filepath.Join(e.dir(c.id), "lower")),
 			Upper: filepath.Join(e.dir(c.id), "upper"), Work: filepath.Join(e.dir(c.id), "work"),
-			Files: r.Extra.Files, FilesDir: filepath.Join(run, "files"),
+			Files: r.Extra.Files, FilesDir: filepath.Join(run, "files"), Binds: binds,
 		},
 	}
 	mounted, err := e.prepareVolumes(ctx, &r, j.Root)

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/containerd/errdefs"
 
 	"skep/appliance/base"
 	"skep/exec/reexec"
+	"skep/exec/runspec"
 	"skep/exec/shim"
 	"skep/exec/volumes"
 )
@@ -37,11 +39,64 @@ func (e *Engine) prepareVolumes(ctx context.Context, r *record, root *reexec.Roo
 			}
 		}
 		// A file system in memory starts empty.
+		if p.Subpath != "" && m != nil && m.Shared {
+			return done, invalid("volume %s is in memory and has no subpath %s: mount all of it", p.Volume, p.Subpath)
+		}
 		if p.Fill && (m == nil || !m.Shared) {
-			root.CopyUp = append(root.CopyUp, reexec.CopyUp{Volume: p.Mount.Source, Target: p.Mount.Target})
+			root.CopyUp = append(root.CopyUp, reexec.CopyUp{Volume: e.volumeSource(r, p), Target: p.Mount.Target})
 		}
 	}
 	return done, nil
+}
+
+// volumeSource returns where the creator has the part of a volume that p mounts.
+func (e *Engine) volumeSource(r *record, p mountPoint) string {
+	if p.Subpath == "" {
+		return p.Mount.Source
+	}
+	return e.stagingPath(r.ID, strconv.Itoa(indexOfTarget(r.Mounts, p.Mount.Target)))
+}
+
+// subpaths has the creator mount parts of volumes. A path would not do: another container
+// could replace a directory in it by a link before it is mounted.
+func (e *Engine) subpaths(r *record, in *runspec.Input) (binds []reexec.Bind) {
+	for i, p := range r.Mounts {
+		if p.Subpath != "" {
+			in.Paths.Mounts[i].Source = e.volumeSource(r, p)
+			binds = append(binds, reexec.Bind{Source: p.Mount.Source, Subpath: p.Subpath, At: in.Paths.Mounts[i].Source})
+		}
+	}
+	return binds
+}
+
+// volumesFrom returns the volumes and bind mounts of the containers that are named as
+// "container[:ro|rw]", those of the last one first.
+func (e *Engine) volumesFrom(from []string) (list []mountPoint, err error) {
+	for _, text := range slices.Backward(from) {
+		ref, mode, _ := strings.Cut(text, ":")
+		readOnly := false
+		for o := range strings.SplitSeq(mode, ",") {
+			if !slices.Contains([]string{"", "ro", "rw", "z", "Z"}, o) {
+				return nil, invalid("invalid mode: %s: --volumes-from takes ro or rw", mode)
+			}
+			readOnly = readOnly || o == "ro"
+		}
+		other, err := e.find(ref)
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range other.rec().Mounts {
+			if p.Mount.Tmpfs {
+				continue
+			}
+			p.Mount.ReadOnly = p.Mount.ReadOnly || readOnly
+			// A container that only holds volumes is never started, so it has not filled them.
+			p.Fill = p.Fill && other.status().StartedAt.IsZero()
+			p.Point.RW, p.Point.Mode = !p.Mount.ReadOnly, ""
+			list = append(list, p)
+		}
+	}
+	return list, nil
 }
 
 func (e *Engine) volumeJob(id string, p mountPoint, m *volumes.Mounting) reexec.Volume {

@@ -29,6 +29,11 @@ func (j *Job) create() (*libcontainer.Container, error) {
 			return nil, fmt.Errorf(NoVolume+"%s: %s: %w", v.Name, v.Text, err)
 		}
 	}
+	for _, b := range j.Root.Binds {
+		if err := b.mount(); err != nil {
+			return nil, err
+		}
+	}
 	for _, c := range j.Root.CopyUp {
 		if err := c.do(root); err != nil {
 			return nil, err

@@ -34,6 +34,9 @@ func placeFiles(r *Root) error {
 	whole := !slices.ContainsFunc(r.Spec.Mounts, func(m specs.Mount) bool { return s.resolve(m.Destination) == secretsDir })
 	used := false
 	for i, f := range r.Files {
+		if dir := s.sharedAbove(f.Target, r.Spec.Mounts); dir != "" {
+			return fmt.Errorf("place file %s: it would appear on the node, because the mount at %s is shared", f.Target, dir)
+		}
 		at := s.path(f.Target)
 		if at == "" || !whole {
 			at = filepath.Join(r.FilesDir, strconv.Itoa(i))
@@ -65,6 +68,17 @@ func (s *secrets) resolve(target string) string {
 		return target // its mount will fail, with a better error
 	}
 	return strings.TrimPrefix(at, s.root)
+}
+
+// sharedAbove returns the target of a shared mount that has target below it, if there is one.
+func (s *secrets) sharedAbove(target string, mounts []specs.Mount) string {
+	for _, m := range mounts {
+		shared := m.Type == "bind" && (slices.Contains(m.Options, "shared") || slices.Contains(m.Options, "rshared"))
+		if shared && strings.HasPrefix(s.resolve(target)+"/", s.resolve(m.Destination)+"/") {
+			return m.Destination
+		}
+	}
+	return ""
 }
 
 // path returns the path of a target in the directory, empty if it is not below secretsDir.

@@ -30,6 +30,7 @@ type Root struct {
 	// FilesDir is where the tmpfs with Files is mounted.
 	FilesDir string
 	Volumes  []Volume
+	Binds    []Bind
 	CopyUp   []CopyUp
 }
 

@@ -68,6 +68,9 @@ func (c CopyUp) do(root string) error {
 
 func isEmpty(dir string) (bool, error) {
 	entries, err := os.ReadDir(dir)
+	if errors.Is(err, unix.ENOTDIR) { // a subpath may be a file
+		return false, nil
+	}
 	if err != nil {
 		return false, fmt.Errorf("look into volume: %w", err)
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime"
 	"strconv"
 	"strings"
 	"time"
@@ -85,37 +84,14 @@ func (v *Volume) copyFrom(pid int) (*os.File, error) {
 	if err != nil || point == "" {
 		return nil, err
 	}
-	ns, err := os.Open("/proc/" + strconv.Itoa(pid) + "/ns/mnt")
-	if errors.Is(err, os.ErrNotExist) {
+	tree, err := inMountsOf(pid, func() (*os.File, error) { return copyMount(id, point) })
+	if errors.Is(err, errEnded) {
 		return nil, nil //nolint:nilnil // it has ended
 	}
-	if err != nil {
-		return nil, err
-	}
-	defer ns.Close()
-	type answer struct {
-		tree *os.File
-		err  error
-	}
-	got := make(chan answer)
-	// The thread enters another mount namespace, so it stays locked and ends with the
-	// goroutine.
-	go func() {
-		runtime.LockOSThread()
-		tree, err := copyMount(ns, id, point)
-		got <- answer{tree, err}
-	}()
-	a := <-got
-	return a.tree, a.err
+	return tree, err
 }
 
-func copyMount(ns *os.File, id uint64, point string) (*os.File, error) {
-	if err := unix.Unshare(unix.CLONE_FS); err != nil {
-		return nil, fmt.Errorf("leave own mounts: %w", err)
-	}
-	if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWNS); err != nil {
-		return nil, fmt.Errorf("enter mounts: %w", err)
-	}
+func copyMount(id uint64, point string) (*os.File, error) {
 	at, err := unix.OpenTree(unix.AT_FDCWD, point, unix.OPEN_TREE_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", point, err)

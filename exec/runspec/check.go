@@ -1,6 +1,9 @@
 package runspec
 
 import (
+	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -22,12 +25,49 @@ func Check(h *container.HostConfig) error {
 	if err := checkModes(h); err != nil {
 		return err
 	}
-	for _, r := range append(refusedHost(h), refusedResources(&h.Resources)...) {
+	if err := refuseFirst(append(refusedHost(h), refusedResources(&h.Resources)...)); err != nil {
+		return err
+	}
+	if err := checkLimits(&h.Resources); err != nil {
+		return err
+	}
+	return checkSecurity(h.SecurityOpt)
+}
+
+func refuseFirst(list []refusal) error {
+	for _, r := range list {
 		if r.requested {
 			return Unsupported(r.name, r.instead)
 		}
 	}
-	return checkSecurity(h.SecurityOpt)
+	return nil
+}
+
+var cpuList = regexp.MustCompile(`^(\d+(-\d+)?(,|$))*$`)
+
+// checkLimits rejects values that no kernel takes.
+func checkLimits(r *container.Resources) error {
+	throttles := slices.Concat(r.BlkioDeviceReadBps, r.BlkioDeviceReadIOps, r.BlkioDeviceWriteBps, r.BlkioDeviceWriteIOps)
+	text := ""
+	switch {
+	case slices.Contains(throttles, nil) || slices.Contains(r.BlkioWeightDevice, nil) || slices.Contains(r.Ulimits, nil):
+		text = "a list of limits has an entry that is null"
+	case r.CPUShares < 0:
+		text = fmt.Sprintf("invalid CPU shares (%d): value must be a positive integer", r.CPUShares)
+	case r.CPUPeriod != 0 && (r.CPUPeriod < 1000 || r.CPUPeriod > 1_000_000):
+		text = "CPU cfs period can not be less than 1ms (i.e. 1000) or larger than 1s (i.e. 1000000)"
+	case r.CPUQuota > 0 && r.CPUQuota < 1000:
+		text = "CPU cfs quota can not be less than 1ms (i.e. 1000)"
+	case r.BlkioWeight > 1000:
+		text = "Range of blkio weight is from 10 to 1000"
+	case !cpuList.MatchString(r.CpusetCpus):
+		text = "Invalid value " + r.CpusetCpus + " for cpuset cpus: want a list like 0-2,4"
+	case !cpuList.MatchString(r.CpusetMems):
+		text = "Invalid value " + r.CpusetMems + " for cpuset mems: want a list like 0-2,4"
+	default:
+		return nil
+	}
+	return base.Errorf(errdefs.ErrInvalidArgument, "%s", text)
 }
 
 // Unsupported returns the error for a part of a request that is not supported. instead
@@ -59,11 +99,8 @@ func checkModes(h *container.HostConfig) error {
 
 func refusedHost(h *container.HostConfig) []refusal {
 	return []refusal{
-		{h.PidMode.IsContainer(), "--pid=container:…", ""},
-		{h.IpcMode.IsContainer(), "--ipc=container:…", ""},
 		{h.Cgroup != "", "HostConfig.Cgroup", ""},
 		{len(h.Links) > 0, "--link", "containers find each other by name on an attachable network"},
-		{len(h.VolumesFrom) > 0, "--volumes-from", "name the volumes with --volume"},
 		{h.VolumeDriver != "" && h.VolumeDriver != "local", "--volume-driver=" + h.VolumeDriver, `there is only "local"`},
 		{len(h.StorageOpt) > 0, "--storage-opt", ""},
 		{h.Umask != nil, "HostConfig.Umask", ""},
@@ -79,14 +116,7 @@ func isOurs(runtime string) bool {
 func refusedResources(r *container.Resources) []refusal {
 	const windows = "it is for Windows"
 	return []refusal{
-		{len(r.DeviceRequests) > 0, "--gpus", "--device gives the container a device"},
-		{len(r.DeviceCgroupRules) > 0, "--device-cgroup-rule", "--device gives the container a device"},
-		{len(r.BlkioWeightDevice) > 0, "--blkio-weight-device", ""},
-		{len(r.BlkioDeviceReadBps) > 0, "--device-read-bps", ""},
-		{len(r.BlkioDeviceReadIOps) > 0, "--device-read-iops", ""},
-		{len(r.BlkioDeviceWriteBps) > 0, "--device-write-bps", ""},
-		{len(r.BlkioDeviceWriteIOps) > 0, "--device-write-iops", ""},
-		{r.CgroupParent != "", "--cgroup-parent", ""},
+		{len(r.DeviceRequests) > 0, "--gpus", "give the container the card's devices by their paths, such as --device /dev/dri"},
 		{r.CPURealtimePeriod != 0, "--cpu-rt-period", ""},
 		{r.CPURealtimeRuntime != 0, "--cpu-rt-runtime", ""},
 		{r.CPUCount != 0, "HostConfig.CpuCount", windows},

@@ -2,6 +2,7 @@ package runspec
 
 import (
 	"maps"
+	"slices"
 
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -46,6 +47,12 @@ func Generate(in *Input) (_ *specs.Spec, warnings []string, err error) {
 	if in.Host.UTSMode.IsHost() {
 		s.Hostname, s.Domainname = "", ""
 	}
+	if slices.ContainsFunc(in.Paths.Mounts, Mount.Shared) {
+		s.Linux.RootfsPropagation = "slave" // by default the runtime makes slaves of all mounts below, too
+	}
+	if isTrue(in.Host.Init) && !in.Host.PidMode.IsPrivate() {
+		warn("The container gets no init: it uses that of the PID namespace which it joins.")
+	}
 	for _, d := range in.Paths.Devices {
 		s.Linux.Devices = append(s.Linux.Devices, d.Node)
 	}
@@ -61,10 +68,10 @@ func (in *Input) namespaces() []specs.LinuxNamespace {
 		list = append(list, specs.LinuxNamespace{Type: specs.UTSNamespace})
 	}
 	if !in.Host.IpcMode.IsHost() {
-		list = append(list, specs.LinuxNamespace{Type: specs.IPCNamespace})
+		list = append(list, specs.LinuxNamespace{Type: specs.IPCNamespace, Path: in.Paths.IPCns})
 	}
 	if !in.Host.PidMode.IsHost() {
-		list = append(list, specs.LinuxNamespace{Type: specs.PIDNamespace})
+		list = append(list, specs.LinuxNamespace{Type: specs.PIDNamespace, Path: in.Paths.PIDns})
 	}
 	if !in.Host.CgroupnsMode.IsHost() {
 		list = append(list, specs.LinuxNamespace{Type: specs.CgroupNamespace})

@@ -20,6 +20,9 @@ type Paths struct {
 	Rootfs string
 	// Netns is the path of the network namespace; empty is the node's own.
 	Netns string
+	// PIDns and IPCns are the paths of namespaces of other containers to join. Shm is the
+	// directory that comes with IPCns.
+	PIDns, IPCns, Shm string
 	// Cgroup is the cgroup's path below the root of the hierarchy.
 	Cgroup string
 	// Hostname, Hosts and Resolv are the paths of these files; empty means none.
@@ -30,6 +33,8 @@ type Paths struct {
 	Mounts []Mount
 	// Devices are the user's, with their numbers.
 	Devices []Device
+	// Disks are the numbers of the block devices that have limits, by their paths.
+	Disks map[string]specs.LinuxBlockIODevice
 }
 
 // Mount is one of the user's mounts.

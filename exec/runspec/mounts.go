@@ -36,7 +36,9 @@ func (in *Input) mounts() []specs.Mount {
 		}
 	} else {
 		list = append(list, specs.Mount{Destination: "/dev/mqueue", Type: "mqueue", Source: "mqueue", Options: []string{"nosuid", "noexec", "nodev"}})
-		if !in.Host.IpcMode.IsNone() {
+		if in.Paths.Shm != "" {
+			list = append(list, specs.Mount{Destination: "/dev/shm", Type: "bind", Source: in.Paths.Shm, Options: []string{"rbind", "rprivate"}})
+		} else if !in.Host.IpcMode.IsNone() {
 			list = append(list, specs.Mount{Destination: "/dev/shm", Type: "tmpfs", Source: "shm", Options: []string{"nosuid", "noexec", "nodev", "mode=1777", fmt.Sprintf("size=%d", shm)}})
 		}
 	}
@@ -115,6 +117,11 @@ func (m Mount) spec(target string, trees bool) specs.Mount {
 		}
 	}
 	return specs.Mount{Destination: target, Type: "bind", Source: m.Source, Options: opts}
+}
+
+// Shared reports whether mounts that the container makes below this one appear on the node.
+func (m Mount) Shared() bool {
+	return !m.Tmpfs && (slices.Contains(m.Options, "shared") || slices.Contains(m.Options, "rshared"))
 }
 
 func propagation(opt string) bool {

@@ -69,7 +69,9 @@ func (in *Input) process() (*specs.Process, error) {
 	return p, nil
 }
 
-func (in *Input) wantsInit() bool { return in.Host.Init != nil && *in.Host.Init && in.Paths.Init != "" }
+func (in *Input) wantsInit() bool {
+	return isTrue(in.Host.Init) && in.Paths.Init != "" && in.Host.PidMode.IsPrivate()
+}
 
 // oomScore returns the adjustment of the process's score for the OOM killer.
 func (in *Input) oomScore(warn func(string)) *int {

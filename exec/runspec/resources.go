@@ -11,9 +11,8 @@ const cpuPeriod = 100_000 // µs
 
 func (in *Input) resources(warn func(string)) (*specs.LinuxResources, error) {
 	r := &specs.LinuxResources{
-		Devices: []specs.LinuxDeviceCgroup{{Allow: in.Host.Privileged, Access: "rwm"}},
-		CPU:     &specs.LinuxCPU{Cpus: in.Host.CpusetCpus, Mems: in.Host.CpusetMems},
-		Memory:  &specs.LinuxMemory{},
+		CPU:    &specs.LinuxCPU{Cpus: in.Host.CpusetCpus, Mems: in.Host.CpusetMems},
+		Memory: &specs.LinuxMemory{},
 	}
 	if err := in.cpu(r.CPU); err != nil {
 		return nil, err
@@ -24,18 +23,10 @@ func (in *Input) resources(warn func(string)) (*specs.LinuxResources, error) {
 	if n := in.Host.PidsLimit; n != nil && *n > 0 {
 		r.Pids = &specs.LinuxPids{Limit: n}
 	}
-	switch w := in.Host.BlkioWeight; {
-	case w > 0 && !in.Machine.BlockWeight:
-		warn("Your kernel does not support Block I/O weight or the cgroup is not mounted. Weight discarded.")
-	case w > 0:
-		r.BlockIO = &specs.LinuxBlockIO{Weight: &w}
-	}
-	for _, d := range in.Paths.Devices {
-		r.Devices = append(r.Devices, specs.LinuxDeviceCgroup{
-			Allow: true, Type: d.Node.Type, Major: &d.Node.Major, Minor: &d.Node.Minor, Access: d.Access,
-		})
-	}
-	return r, nil
+	r.BlockIO = in.blockIO(warn)
+	var err error
+	r.Devices, err = in.deviceRules()
+	return r, err
 }
 
 func (in *Input) cpu(c *specs.LinuxCPU) error {

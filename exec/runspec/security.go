@@ -48,8 +48,7 @@ func (in *Input) secure(s *specs.Spec) error {
 			return base.Errorf(errdefs.ErrInvalidArgument, "invalid --security-opt 2: %q", opt)
 		}
 	}
-	if in.Host.Privileged {
-		s.Process.NoNewPrivileges = false
+	if in.Host.Privileged && profile == "" {
 		return nil
 	}
 	return filter(s, profile)

@@ -1,0 +1,131 @@
+package engine
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+
+	"github.com/moby/moby/api/types/container"
+	"golang.org/x/net/websocket"
+
+	"skep/appliance/base"
+)
+
+// containerAttachWebsocket is containerAttach for browsers. Stdout and stderr are one stream.
+func (a *API) containerAttachWebsocket(w http.ResponseWriter, r *http.Request) error {
+	c, q, err := a.attachRequest(r)
+	if err != nil {
+		return err
+	}
+	if !strings.EqualFold(r.Header.Get("Upgrade"), "websocket") {
+		return invalid("this route needs a websocket: the request has no header Upgrade: websocket")
+	}
+	if minorOf(r) < 42 {
+		q.stdin, q.stdout, q.stderr = true, true, true
+	}
+	conn, in, err := takeConn(w)
+	if err != nil {
+		return err
+	}
+	held := &heldConn{Conn: conn, held: new(bytes.Buffer)}
+	// The mux has checked the request's origin.
+	websocket.Server{Handler: func(ws *websocket.Conn) {
+		if minorOf(r) >= 28 {
+			ws.PayloadType = websocket.BinaryFrame
+		}
+		a.serveWebsocket(r, ws, &c, q, held.release)
+	}}.ServeHTTP(takenWriter{w, held, in}, r)
+	return nil
+}
+
+// serveWebsocket calls begin when no output can be missed any more. A websocket has no
+// half-close: the end of the input ends the attachment.
+func (a *API) serveWebsocket(r *http.Request, ws *websocket.Conn, c *container.InspectResponse, q attachOptions, begin func()) {
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	defer ws.Close()
+	s, in := base.Streams{Attached: begin}, endingReader{ws, cancel}
+	if q.stdin && c.Config != nil && c.Config.OpenStdin {
+		s.Stdin, s.DetachKeys = in, q.detachKeys
+	} else {
+		reading.Go(func() { _, _ = io.Copy(io.Discard, in) }) // answers pings, too
+	}
+	if q.stdout {
+		s.Stdout = ws
+	}
+	if q.stderr {
+		s.Stderr = ws
+	}
+	if flag(r, "logs") {
+		begin()
+		a.replay(r, *c, s)
+	}
+	if flag(r, "stream") {
+		writeStreamError(ctx, s, a.Containers.Attach(ctx, c.ID, s))
+	}
+}
+
+// endingReader calls end when its input has ended.
+type endingReader struct {
+	io.Reader
+	end func()
+}
+
+func (e endingReader) Read(p []byte) (int, error) {
+	n, err := e.Reader.Read(p)
+	if err != nil {
+		e.end()
+	}
+	return n, err
+}
+
+// takenWriter hands a connection that was taken over from HTTP to the websocket's server.
+type takenWriter struct {
+	http.ResponseWriter
+	conn net.Conn
+	in   io.Reader
+}
+
+// Hijack returns the connection.
+func (t takenWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	return t.conn, bufio.NewReadWriter(bufio.NewReader(t.in), bufio.NewWriter(t.conn)), nil
+}
+
+// heldConn holds back what is written until release or Close: a client starts the container
+// as soon as it has the reply to its handshake.
+type heldConn struct {
+	net.Conn
+	mu sync.Mutex
+	// held is nil after release.
+	held *bytes.Buffer
+}
+
+func (h *heldConn) Write(p []byte) (int, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.held != nil {
+		return h.held.Write(p)
+	}
+	return h.Conn.Write(p)
+}
+
+func (h *heldConn) release() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.held != nil {
+		_, _ = h.held.WriteTo(h.Conn) // if the client is gone, the next read fails
+		h.held = nil
+	}
+}
+
+func (h *heldConn) Close() error {
+	h.release()
+	return h.Conn.Close()
+}

@@ -1,0 +1,73 @@
+package containers
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
+
+	"skep/appliance/base"
+	"skep/exec/reexec"
+	"skep/exec/runspec"
+)
+
+// shareMounts has the creator copy shared bind mounts from the node's mount namespace. Its own
+// mounts are slaves of the node's, so nothing would propagate back from them.
+func (e *Engine) shareMounts(r *record, in *runspec.Input) (binds []reexec.Bind, err error) {
+	for i, p := range r.Mounts {
+		if !p.Mount.Shared() {
+			continue
+		}
+		m, err := mountOf(p.Mount.Source)
+		if err != nil {
+			return nil, err
+		}
+		if !strings.Contains(m.Optional, "shared:") {
+			return nil, base.Errorf(errors.Join(errdefs.ErrInvalidArgument, base.ErrUnfit),
+				"path %s is mounted on %s but it is not a shared mount: mount --make-shared %[2]s", p.Mount.Source, m.Mountpoint)
+		}
+		b := reexec.Bind{PID: os.Getpid(), Source: filepath.Clean(p.Mount.Source), At: e.stagingPath(r.ID, strconv.Itoa(i))}
+		in.Paths.Mounts[i].Source = b.At
+		binds = append(binds, b)
+	}
+	return binds, nil
+}
+
+// slaveWarnings names the slave mounts to which nothing can propagate.
+func (r *record) slaveWarnings() (warnings []string) {
+	for _, p := range r.Mounts {
+		if p.Point.Propagation != mount.PropagationSlave && p.Point.Propagation != mount.PropagationRSlave {
+			continue
+		}
+		if m, err := mountOf(p.Mount.Source); err == nil && !strings.Contains(m.Optional, "shared:") && !strings.Contains(m.Optional, "master:") {
+			warnings = append(warnings, fmt.Sprintf(
+				"Path %s is mounted on %s but it is not a shared or slave mount. The container will not see new mounts there.", p.Mount.Source, m.Mountpoint))
+		}
+	}
+	return warnings
+}
+
+// mountOf returns the node's mount that has a path.
+func mountOf(path string) (*mountinfo.Info, error) {
+	var st unix.Statx_t
+	if err := unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_MNT_ID, &st); err != nil {
+		return nil, invalid("bind source path %s: %w", path, err)
+	}
+	all, err := mountinfo.GetMounts(nil)
+	if err != nil {
+		return nil, fmt.Errorf("list mounts: %w", err)
+	}
+	for _, m := range all {
+		if uint64(m.ID) == st.Mnt_id {
+			return m, nil
+		}
+	}
+	return nil, invalid("bind source path %s is on no mount of the node", path)
+}
