@@ -353,6 +353,7 @@ func (n *node) membershipParts() membership.Parts {
 func (n *node) openAPI(ctx context.Context) (err error) {
 	n.api, err = engine.New(engine.Config{
 		Swarm:         n.membership,
+		Backups:       n.membership,
 		Containers:    n.containers,
 		Images:        watchedImages{n.images, &n.pulls},
 		Volumes:       n.volumes,

@@ -127,7 +127,12 @@ func passwordFor(docker command.Cli, key, file string) (string, error) {
 	if !docker.In().IsTerminal() {
 		return "", errors.New("the key has a password: name its file by --password-file")
 	}
-	_, _ = fmt.Fprint(docker.Err(), "Password: ")
+	return promptSecret(docker, "Password: ")
+}
+
+// promptSecret reads a line from the terminal without showing it.
+func promptSecret(docker command.Cli, prompt string) (string, error) {
+	_, _ = fmt.Fprint(docker.Err(), prompt)
 	b, err := term.ReadPassword(int(docker.In().FD()))
 	_, _ = fmt.Fprintln(docker.Err())
 	return string(b), err

@@ -39,6 +39,11 @@ func get(ctx context.Context, c client.APIClient, path string, to any) error {
 // request sends a request for which docker's client has no function, on a
 // connection of that client. The caller closes the reply's body.
 func request(ctx context.Context, c client.APIClient, method, path string, sent io.Reader) (*http.Response, error) {
+	return requestWith(ctx, c, method, path, http.Header{}, sent)
+}
+
+// requestWith is [request] with headers.
+func requestWith(ctx context.Context, c client.APIClient, method, path string, header http.Header, sent io.Reader) (*http.Response, error) {
 	host := "localhost"
 	if u, err := client.ParseHostURL(c.DaemonHost()); err == nil && u.Scheme == "tcp" {
 		host = u.Host
@@ -47,6 +52,7 @@ func request(ctx context.Context, c client.APIClient, method, path string, sent 
 	if err != nil {
 		return nil, err
 	}
+	req.Header = header
 	transport := &http.Transport{
 		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return c.Dialer()(ctx) },
 		DisableKeepAlives: true,

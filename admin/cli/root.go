@@ -73,6 +73,7 @@ func newRoot(c Config, docker *command.DockerCli) (*cobra.Command, *flags.Client
 			cmd.AddCommand(own...)
 		}
 	}
+	root.AddCommand(backupCommand(docker), restoreCommand(docker))
 	rename(root)
 	gate(root, docker)
 	return root, opts

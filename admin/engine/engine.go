@@ -15,6 +15,7 @@ import (
 // Config holds what the API uses. All fields are required unless they say otherwise.
 type Config struct {
 	Swarm      Swarm
+	Backups    Backups
 	Containers Containers
 	Images     Images
 	Volumes    Volumes
@@ -66,6 +67,7 @@ func (a *API) Routes() []admin.Route {
 		a.systemRoutes(),
 		a.pluginRoutes(),
 		a.swarmRoutes(),
+		a.backupRoutes(),
 		a.nodeRoutes(),
 		a.serviceRoutes(),
 		a.taskRoutes(),

@@ -128,6 +128,9 @@ type Agent struct {
 	networks networks
 	lastEnd  string // owned by connect: the last logged reason why a session ended
 
+	connected atomic.Bool   // set during a session
+	sessions  atomic.Uint64 // counts those that a manager accepted
+
 	fileMu sync.Mutex // guards the task file; locked before mu
 
 	mu      sync.Mutex // guards all below

@@ -16,6 +16,12 @@ const minDialTime = time.Second
 // be reachable again. An attempt that takes longer than a second is restarted.
 func (a *Agent) ReconnectNow() { base.Signal(a.reconnectNow) }
 
+// Connected reports whether the agent has a session with the leader.
+func (a *Agent) Connected() bool { return a.connected.Load() }
+
+// Sessions returns how many sessions the agent has begun.
+func (a *Agent) Sessions() uint64 { return a.sessions.Load() }
+
 // dial connects to the leading manager. It gives up after [Agent.ReconnectNow].
 func (a *Agent) dial(ctx context.Context) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)

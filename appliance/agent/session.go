@@ -131,6 +131,9 @@ func (a *Agent) runSession(ctx context.Context, tasks *errgroup.Group) (welcomed
 	if err = s.hello(described); err != nil {
 		return false, err
 	}
+	a.sessions.Add(1)
+	a.connected.Store(true)
+	defer a.connected.Store(false)
 	a.resendStatuses()
 	g, sctx := errgroup.WithContext(ctx)
 	g.Go(func() error {

@@ -78,6 +78,9 @@ func (m *Membership) ask(ctx context.Context, c *call) error {
 
 // Join makes the node a member of the token's swarm.
 func (m *Membership) Join(ctx context.Context, req swarm.JoinRequest) error {
+	if s := m.session.Load(); s != nil && s.mayRejoin(req.JoinToken) {
+		return s.rejoin(ctx, req.RemoteAddrs)
+	}
 	if err := m.checkFree(); err != nil {
 		return err
 	}

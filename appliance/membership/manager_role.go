@@ -154,6 +154,7 @@ func (s *clusterSession) runWorker(ctx context.Context, changed <-chan struct{})
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	var g errgroup.Group
+	g.Go(func() error { s.followAnnouncements(ctx); return nil })
 	if s.parts.Rekey != nil {
 		g.Go(func() error { return s.parts.Rekey(ctx, nil, s.requestRenewal, s.sealed()...) })
 	}
@@ -328,6 +329,7 @@ func (h *managerRole) lead(ctx context.Context) error {
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return h.manager.Run(gctx) })
 	g.Go(func() error { return h.ca.Run(gctx) })
+	g.Go(func() error { h.announce(gctx); return nil })
 	return g.Wait()
 }
 

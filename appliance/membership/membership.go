@@ -99,10 +99,11 @@ type Membership struct {
 	settled chan struct{}
 }
 
-// call is a request to become part of a swarm: exactly one of init and join is set.
+// call is a request to become part of a swarm: exactly one of init, join and restore is set.
 type call struct {
-	init *swarm.InitRequest
-	join *joining
+	init    *swarm.InitRequest
+	join    *joining
+	restore *restoring
 	// reply takes the one answer; it is buffered.
 	reply chan error
 }
@@ -226,10 +227,13 @@ func (m *Membership) initialCall() (*call, error) {
 	return c, nil
 }
 
-// enter founds or joins the swarm and writes the node's identity to the disk.
+// enter founds, restores or joins the swarm and writes the node's identity to the disk.
 func (m *Membership) enter(ctx context.Context, c *call) error {
 	if c.init != nil {
 		return m.found(*c.init)
+	}
+	if c.restore != nil {
+		return m.restore(ctx, c.restore)
 	}
 	return m.join(ctx, c.join)
 }

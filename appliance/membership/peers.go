@@ -21,12 +21,23 @@ type peers struct {
 	all    []wire.Peer // guarded by mu
 	leader string      // guarded by mu; a node ID
 	lost   string      // guarded by mu; a node that is tried last
+	first  wire.Peer   // guarded by mu; tried before all others, until the next set
+}
+
+// prefer makes a manager the first to try. It returns false if it is that already.
+func (p *peers) prefer(q wire.Peer) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	changed := p.first != q
+	p.first = q
+	return changed
 }
 
 // set replaces the managers. It returns false if nothing changed.
 func (p *peers) set(all []wire.Peer) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.first = wire.Peer{}
 	if slices.Equal(p.all, all) {
 		return false
 	}
@@ -74,9 +85,12 @@ func (p *peers) inOrder() []wire.Peer {
 	all := p.list()
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	p.mu.Lock()
-	rank := map[string]int{p.lost: 1, p.leader: -1}
+	rank, first := map[string]int{p.lost: 1, p.leader: -1}, p.first
 	p.mu.Unlock()
 	slices.SortStableFunc(all, func(a, b wire.Peer) int { return rank[a.NodeID] - rank[b.NodeID] })
+	if first.Addr != "" {
+		return slices.Insert(all, 0, first)
+	}
 	return all
 }
 

@@ -47,6 +47,23 @@ func (c *CA) record(ctx context.Context, snap *store.Snapshot, n *object.Node, r
 	return &issued{cert, n, after}, nil
 }
 
+// Replace makes a key and a certificate for a machine that replaces node n, without a
+// store. It records them in n, and revokes the node's former certificates there. The caller
+// stores n as version generation.
+func (c *CA) Replace(ctx context.Context, snap *store.Snapshot, n *object.Node, generation uint64) (cert, key []byte, err error) {
+	csr, key, err := pki.NewRequest()
+	if err != nil {
+		return nil, nil, err
+	}
+	r, err := parseRequest(csr)
+	if err != nil {
+		return nil, nil, err
+	}
+	n.Generation, n.MinGeneration, n.KeyHash = generation, generation, r.hash[:]
+	cert, err = c.issue(ctx, snap, n, r, generation)
+	return cert, key, err
+}
+
 // again issues a certificate that was recorded before.
 func (c *CA) again(ctx context.Context, snap *store.Snapshot, n *object.Node, r *request) (*issued, error) {
 	cert, err := c.issue(ctx, snap, n, r, snap.Index)

@@ -119,6 +119,18 @@ func (d *Dialer) connect(ctx context.Context, id *Identity, in *links, proto, to
 	return conn, nil
 }
 
+// Identify returns the manager of this swarm that listens at addr. It only completes the
+// handshake.
+func (i *Identity) Identify(ctx context.Context, addr string) (pki.Node, error) {
+	own := newLinks()
+	defer own.closeAll()
+	conn, err := shake(ctx, new(net.Dialer).DialContext, own, addr, i.clientTLS(protoH2, ""))
+	if err != nil {
+		return pki.Node{}, fmt.Errorf("dial %s: %w", addr, err)
+	}
+	return pki.Subject(conn.ConnectionState().PeerCertificates[0])
+}
+
 // shake connects and completes the TLS handshake.
 func shake(ctx context.Context, dial dialFunc, in *links, addr string, cfg *tls.Config) (*tls.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTime)

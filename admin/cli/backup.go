@@ -1,0 +1,137 @@
+package cli
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+
+	dockercli "github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/go-units"
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+
+	"skep/appliance/base"
+	"skep/appliance/config"
+	"skep/pki/backup"
+)
+
+// maxKeyFile limits a file with a passphrase, in bytes.
+const maxKeyFile = 4096
+
+func backupCommand(docker command.Cli) *cobra.Command {
+	var keyFile string
+	cmd := &cobra.Command{
+		Use:   "backup [OPTIONS] FILE|-",
+		Short: "Save the swarm's state to an encrypted file",
+		Long: `Save the swarm's state to an encrypted file, from any manager while it runs.
+
+The file has services, networks, secrets, configs, nodes, join tokens and the root
+CA. It has no images and no volumes. Without --passphrase-file it is sealed with
+the unlock key; if the swarm has none, you are asked for a passphrase.`,
+		Args: dockercli.ExactArgs(1),
+
+		DisableFlagsInUseLine: true,
+		ValidArgsFunction:     cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return saveBackup(cmd.Context(), docker, args[0], keyFile)
+		},
+	}
+	cmd.Flags().StringVar(&keyFile, "passphrase-file", "", `File with the passphrase ("-" for the standard input)`)
+	return cmd
+}
+
+func saveBackup(ctx context.Context, docker command.Cli, path, keyFile string) error {
+	if path == "-" && docker.Out().IsTerminal() {
+		return errors.New("the standard output is a terminal: name a file, or redirect it")
+	}
+	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
+		return fmt.Errorf(`%s is not a regular file: name one, or "-" for the standard output`, path)
+	}
+	kind, passphrase, err := newBackupKey(ctx, docker, keyFile)
+	if err != nil {
+		return err
+	}
+	file, err := postWithKey(ctx, docker, "/skep/backup", passphrase, http.NoBody)
+	if err != nil {
+		return err
+	}
+	if path == "-" {
+		_, err = docker.Out().Write(file)
+		return err
+	}
+	if err = base.ReplaceFile(path, file, 0o600); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(docker.Out(), "Saved the swarm to %s (%s). Keep the %s: the backup does not open without it.\n",
+		path, units.HumanSize(float64(len(file))), kind.Name())
+	return err
+}
+
+// newBackupKey returns the passphrase for a new backup, or none for the unlock key.
+func newBackupKey(ctx context.Context, docker command.Cli, keyFile string) (backup.Kind, string, error) {
+	if keyFile == "" {
+		s, err := docker.Client().SwarmInspect(ctx, client.SwarmInspectOptions{})
+		if err != nil || s.Swarm.Spec.EncryptionConfig.AutoLockManagers {
+			return backup.UnlockKey, "", err
+		}
+	}
+	passphrase, err := readBackupKey(docker, backup.Passphrase, keyFile)
+	if err == nil {
+		err = backup.CheckPassphrase([]byte(passphrase))
+	}
+	if err != nil || keyFile != "" {
+		return backup.Passphrase, passphrase, err
+	}
+	again, err := promptSecret(docker, "Enter it again: ")
+	if err == nil && strings.TrimSpace(again) != passphrase {
+		err = errors.New("the passphrases differ")
+	}
+	return backup.Passphrase, passphrase, err
+}
+
+// readBackupKey returns the text in a file, or else asks for it. White space around it does
+// not count.
+func readBackupKey(docker command.Cli, kind backup.Kind, path string) (string, error) {
+	var from io.Reader = docker.In()
+	switch path {
+	case "":
+		if !docker.In().IsTerminal() {
+			return "", fmt.Errorf("the backup needs its %s: name a file with it by --passphrase-file", kind.Name())
+		}
+		text, err := promptSecret(docker, "Enter the backup's "+kind.Name()+": ")
+		return strings.TrimSpace(text), err
+	case "-":
+	default:
+		f, err := os.Open(path)
+		if err != nil {
+			return "", fmt.Errorf("--passphrase-file: %w", err)
+		}
+		defer f.Close()
+		from = f
+	}
+	text, err := io.ReadAll(io.LimitReader(from, maxKeyFile+1))
+	if len(text) > maxKeyFile {
+		return "", fmt.Errorf("--passphrase-file: %s has more than %d bytes; want only the %s in it", path, maxKeyFile, kind.Name())
+	}
+	return strings.TrimSpace(string(config.PlainText(text))), err
+}
+
+// postWithKey sends a request with a backup's key, and returns the whole reply.
+func postWithKey(ctx context.Context, docker command.Cli, path, key string, body io.Reader) ([]byte, error) {
+	header := http.Header{backup.KeyHeader: {base64.StdEncoding.EncodeToString([]byte(key))}}
+	resp, err := requestWith(ctx, docker.Client(), http.MethodPost, path, header, body)
+	if errors.Is(err, errNoRoute) {
+		return nil, errors.New("the server has no backups: it is not a Skep node, or needs an update")
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	return io.ReadAll(resp.Body)
+}

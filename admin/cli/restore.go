@@ -1,0 +1,118 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	dockercli "github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+
+	"skep/pki/backup"
+)
+
+func restoreCommand(docker command.Cli) *cobra.Command {
+	var o backup.RestoreOptions
+	var keyFile string
+	cmd := &cobra.Command{
+		Use:   "restore [OPTIONS] FILE|-",
+		Short: "Bring back a swarm that has lost all managers, from a backup",
+		Long: `Bring back a swarm that has lost all managers, from a file of skep backup.
+
+The node must be in no swarm. It becomes the only manager, and the workers connect
+to it. What changed after the backup is lost.`,
+		Args: dockercli.ExactArgs(1),
+
+		DisableFlagsInUseLine: true,
+		ValidArgsFunction:     cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if args[0] == "-" {
+				if keyFile == "-" {
+					return errors.New("the backup and --passphrase-file cannot both be the standard input")
+				}
+				return restoreBackup(cmd.Context(), docker, docker.In(), keyFile, o)
+			}
+			f, err := os.Open(args[0])
+			if err != nil {
+				return err
+			}
+			defer f.Close()
+			return restoreBackup(cmd.Context(), docker, f, keyFile, o)
+		},
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&keyFile, "passphrase-file", "", `File with the passphrase or the unlock key ("-" for the standard input)`)
+	flags.BoolVar(&o.DryRun, "dry-run", false, "Only verify the backup and show what it has; works on any node")
+	for name, value := range map[string]*string{"advertise-addr": &o.AdvertiseAddr, "listen-addr": &o.ListenAddr, "data-path-addr": &o.DataPathAddr} {
+		flags.StringVar(value, name, "", "Address or interface, as for swarm init")
+		cmd.MarkFlagsMutuallyExclusive("dry-run", name)
+	}
+	return cmd
+}
+
+func restoreBackup(ctx context.Context, docker command.Cli, from io.Reader, keyFile string, o backup.RestoreOptions) error {
+	file := bufio.NewReader(from)
+	header, err := backup.Peek(file)
+	if err != nil {
+		return err
+	}
+	key, err := readBackupKey(docker, header.Kind, keyFile)
+	if err != nil {
+		return err
+	}
+	query := url.Values{
+		"dryRun":     {strconv.FormatBool(o.DryRun)},
+		"listenAddr": {o.ListenAddr}, "advertiseAddr": {o.AdvertiseAddr}, "dataPathAddr": {o.DataPathAddr},
+	}
+	reply, err := postWithKey(ctx, docker, "/skep/restore?"+query.Encode(), key, file)
+	if err != nil {
+		return err
+	}
+	var s backup.Summary
+	if err = json.Unmarshal(reply, &s); err != nil {
+		return err
+	}
+	_, err = io.WriteString(docker.Out(), describeBackup(s)+"\n"+describeRestore(s))
+	return err
+}
+
+func describeBackup(s backup.Summary) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "SWARM    %s\nSAVED    %s\n", s.Swarm, s.Made.Format(time.DateTime+" MST"))
+	fmt.Fprintf(&b, "CONTENT  nodes: %d, services: %d, networks: %d, secrets: %d, configs: %d\n", s.Nodes, s.Services, s.Networks, s.Secrets, s.Configs)
+	for _, m := range s.Managers {
+		fmt.Fprintf(&b, "MANAGER  %s\n", printable(m.Hostname+" at "+m.Addr))
+	}
+	return b.String()
+}
+
+// describeRestore says what was done, and what is left to do.
+func describeRestore(s backup.Summary) string {
+	if s.Restored == nil {
+		return "The backup is complete. Nothing was changed.\n"
+	}
+	text := fmt.Sprintf("Swarm restored: this node replaces %s and is the only manager, at %s.\n", printable(s.Restored.Hostname), s.Restored.Addr) +
+		"Workers reconnect by themselves. On one that does not, run the command that \"skep swarm join-token worker\" prints.\n"
+	if s.Autolock {
+		text += "Autolock is on: after a restart this node needs the key that \"skep swarm unlock-key\" prints.\n"
+	}
+	var lost []string
+	for _, m := range s.Managers {
+		if m.ID != s.Restored.ID {
+			lost = append(lost, m.ID)
+		}
+	}
+	if len(lost) > 0 {
+		text += "To remove the lost managers:\n\n    skep node rm " + strings.Join(lost, " ") + "\n"
+	}
+	return text
+}

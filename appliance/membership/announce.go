@@ -1,0 +1,166 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/appliance/base"
+	"skep/appliance/wire"
+	"skep/pki/join"
+)
+
+// After a recovery the only manager may have an address that no worker knows. So the
+// leader sends a datagram to the nodes that are missing, and a worker that has lost its
+// managers listens for one. The datagram proves nothing: the worker uses its source
+// address only if a manager's certificate of its own swarm is shown there.
+
+const (
+	// announcement is the text of the datagram: the swarm's ID, its epoch, the control port.
+	announcement   = "skep-manager %s %d %d\n"
+	announcePeriod = time.Second
+	// lostAfter is how long a worker has no session before it listens: longer than an
+	// election.
+	lostAfter = 5 * time.Second
+)
+
+// listenUDP opens a UDP port at the address of the control port.
+func (s *clusterSession) listenUDP(ctx context.Context, port uint16) (*net.UDPConn, error) {
+	at, err := s.currentAddresses(ctx, s.cfg.Keys.State())
+	if err != nil {
+		return nil, err
+	}
+	return net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(at.listen.Addr(), port)))
+}
+
+// announce runs on the leader. It returns at once in a swarm that was never recovered.
+func (h *managerRole) announce(ctx context.Context) {
+	epoch := h.currentIdentity().Epoch
+	own, err := netip.ParseAddrPort(h.advertise)
+	if epoch == 0 || err != nil {
+		return
+	}
+	conn, err := h.listenUDP(ctx, 0)
+	if err != nil {
+		h.cfg.Logger.WarnContext(ctx, "could not announce this manager to missing nodes", "err", err)
+		return
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	text := fmt.Appendf(nil, announcement, h.cluster, epoch, own.Port())
+	for base.Pause(ctx, announcePeriod) == nil {
+		for n := range h.member.Snapshot().Nodes.All() {
+			if n.Status.State == swarm.NodeStateReady || n.CertRole == swarm.NodeRoleManager {
+				continue
+			}
+			last, _ := netip.ParseAddr(n.Status.Addr)
+			for _, to := range slices.Compact([]netip.Addr{last, n.DataAddr()}) {
+				_, _ = conn.WriteToUDPAddrPort(text, netip.AddrPortFrom(to, defaultPort)) // the node may be gone
+			}
+		}
+	}
+}
+
+// followAnnouncements runs on a worker. It listens while the node has lost its managers.
+func (s *clusterSession) followAnnouncements(ctx context.Context) {
+	for connected := time.Now(); base.Pause(ctx, announcePeriod) == nil; {
+		if s.agent.Connected() {
+			connected = time.Now()
+		}
+		if time.Since(connected) < lostAfter {
+			continue
+		}
+		addr, err := s.awaitAnnouncement(ctx)
+		if addr.IsValid() {
+			err = s.tryManager(ctx, addr.String())
+		}
+		if err != nil {
+			s.cfg.Logger.DebugContext(ctx, "could not follow a manager's announcement", "err", err)
+		}
+	}
+}
+
+// awaitAnnouncement returns the address of a manager that claims a later epoch. It returns
+// none when the node has a session again, or ctx ends.
+func (s *clusterSession) awaitAnnouncement(ctx context.Context) (netip.AddrPort, error) {
+	conn, err := s.listenUDP(ctx, defaultPort)
+	if err != nil {
+		return netip.AddrPort{}, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	for text := make([]byte, 128); ctx.Err() == nil && !s.agent.Connected(); {
+		_ = conn.SetReadDeadline(time.Now().Add(announcePeriod))
+		n, from, failed := conn.ReadFromUDPAddrPort(text)
+		if failed != nil {
+			continue
+		}
+		if port, ok := announcedPort(string(text[:n]), s.cluster, s.currentIdentity().Epoch); ok {
+			return netip.AddrPortFrom(from.Addr().Unmap(), port), nil
+		}
+	}
+	return netip.AddrPort{}, nil
+}
+
+// announcedPort returns the port of an announcement that is of this swarm and a later epoch.
+func announcedPort(text, cluster string, epoch uint64) (port uint16, ok bool) {
+	var theirCluster string
+	var theirEpoch uint64
+	_, err := fmt.Sscanf(text, announcement, &theirCluster, &theirEpoch, &port)
+	return port, err == nil && theirCluster == cluster && theirEpoch > epoch
+}
+
+// tryManager makes the agent connect to addr first, if a manager of the swarm is there.
+func (s *clusterSession) tryManager(ctx context.Context, addr string) error {
+	n, err := s.currentIdentity().Identify(ctx, addr)
+	if err != nil {
+		return err
+	}
+	if s.peers.prefer(wire.Peer{NodeID: n.ID, Addr: addr}) {
+		s.cfg.Logger.InfoContext(ctx, "found a manager", "node", n.ID, "addr", addr)
+		s.agent.ReconnectNow()
+	}
+	return nil
+}
+
+// mayRejoin reports whether this is a worker without a session, and the token names the
+// root of its own swarm.
+func (s *clusterSession) mayRejoin(text string) bool {
+	token, err := join.Parse(text)
+	if err != nil || s.isManager() || s.agent.Connected() || s.trouble() != nil {
+		return false
+	}
+	for _, root := range s.currentIdentity().Roots {
+		if token.Trusts(root.Raw) {
+			return true
+		}
+	}
+	return false
+}
+
+// rejoin is docker swarm join for a worker that no announcement reaches. It keeps its ID
+// and its tasks.
+func (s *clusterSession) rejoin(ctx context.Context, managers []string) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, joinWait)
+	defer cancel()
+	for _, addr := range managers {
+		if err = s.tryManager(ctx, withPort(addr)); err == nil {
+			break
+		}
+	}
+	for err == nil && !s.agent.Connected() {
+		if err = s.trouble(); err == nil {
+			err = base.Pause(ctx, minRetry)
+		}
+	}
+	if err != nil {
+		return base.Errorf(errdefs.ErrUnavailable, `This node is already part of a swarm, and could not reconnect to it: %v. Use "docker swarm leave" to join as a new node.`, err)
+	}
+	return nil
+}
