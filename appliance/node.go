@@ -17,6 +17,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine"
+	"skep/admin/metrics"
 	"skep/appliance/agent"
 	"skep/appliance/config"
 	"skep/appliance/imageshare"
@@ -52,6 +53,7 @@ type node struct {
 	system     *osImage // nil unless the machine runs the OS image
 	exe        string   // path of the program that starts containers
 	journal    *engine.Journal
+	recorder   *metrics.Recorder
 	network    network
 	imageIndex *imageindex.Index
 	images     *images.Store
@@ -80,7 +82,7 @@ type node struct {
 
 // Run runs a node until ctx ends. Its containers keep running after that.
 func Run(ctx context.Context, cfg *config.Config, logger *slog.Logger) error {
-	n := &node{cfg: cfg, logger: logger, journal: engine.NewJournal(), fatal: make(chan error, 1)}
+	n := &node{cfg: cfg, logger: logger, journal: engine.NewJournal(), recorder: metrics.NewRecorder(), fatal: make(chan error, 1)}
 	ended := make(chan error, 1)
 	go func() { // outlives Run only if the disk hangs; the process ends then
 		err := n.boot(ctx)
@@ -346,7 +348,9 @@ func (n *node) membershipParts() membership.Parts {
 		Gossip:      func(m membership.Gossip) { n.gossip.Set(gossipAs(m)) },
 		Routes:      n.controlRoutes(),
 		Rekey:       n.newKeyRotation().followKEK,
-		WithReplica: []func(context.Context, store.Proposer) error{n.journal.Watch},
+		Committed:   n.recorder.Committed,
+		Scheduled:   n.recorder.Scheduled,
+		WithReplica: []func(context.Context, store.Proposer) error{n.journal.Watch, n.recorder.Watch},
 	}
 }
 
@@ -376,7 +380,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		return err
 	}
 	n.mux, err = admin.NewMux(admin.MuxConfig{
-		Routes: append(n.api.Routes(), admin.Health(n.ready)),
+		Routes: append(n.api.Routes(), admin.Health(n.ready), n.metricsRoute()),
 		Audit:  n.audit,
 		Hosts:  n.hosts(),
 		Logger: n.logger.With("part", "admin"),

@@ -28,7 +28,7 @@ func Reset(ctx context.Context, path string, logs io.Writer) error {
 	if err != nil {
 		return err
 	}
-	n := &node{cfg: cfg, logger: newLogger(cfg.Log, logs), journal: engine.NewJournal()}
+	n := &node{cfg: cfg, logger: newLogger(cfg.Log, cfg.Hostname, logs), journal: engine.NewJournal()}
 	defer n.close()
 	err = n.openLocked(ctx)
 	if n.host != nil && err != nil && !errors.Is(err, identity.ErrFormat) {
@@ -60,7 +60,7 @@ func Halt(ctx context.Context, path string, logs io.Writer) error {
 	if _, none := os.Stat(cfg.DataDir); errors.Is(none, fs.ErrNotExist) {
 		return nil // it never ran
 	}
-	n := &node{cfg: cfg, logger: newLogger(cfg.Log, logs), journal: engine.NewJournal()}
+	n := &node{cfg: cfg, logger: newLogger(cfg.Log, cfg.Hostname, logs), journal: engine.NewJournal()}
 	defer n.close()
 	err = n.openLocked(ctx)
 	switch {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"os"
 
 	"skep/appliance/config"
 	"skep/appliance/upgrade"
@@ -16,7 +17,7 @@ func Boot(ctx context.Context, path string, logs io.Writer) error {
 	if err != nil {
 		return err
 	}
-	logger := newLogger(cfg.Log, logs)
+	logger := newLogger(cfg.Log, cfg.Hostname, logs)
 	raisePriority(ctx, logger)
 	if err := onImage(cfg); err != nil {
 		return err
@@ -27,13 +28,18 @@ func Boot(ctx context.Context, path string, logs io.Writer) error {
 	return Run(ctx, cfg, logger)
 }
 
-func newLogger(c config.Log, w io.Writer) *slog.Logger {
+// newLogger returns the node's logger. Lines in JSON are for collecting, so they name the
+// node, as the label instance of its metrics does.
+func newLogger(c config.Log, hostname string, w io.Writer) *slog.Logger {
 	var level slog.Level
 	// The text is valid: config.Load has checked it.
 	_ = level.UnmarshalText([]byte(c.Level))
 	opts := &slog.HandlerOptions{Level: level}
 	if c.Format == "json" {
-		return slog.New(slog.NewJSONHandler(w, opts))
+		if hostname == "" {
+			hostname, _ = os.Hostname() // the node reports a failure when it starts
+		}
+		return slog.New(slog.NewJSONHandler(w, opts)).With("instance", hostname)
 	}
 	return slog.New(slog.NewTextHandler(w, opts))
 }

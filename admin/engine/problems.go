@@ -16,7 +16,12 @@ import (
 
 // listProblems replies with all problems of the node and its swarm.
 func (a *API) listProblems(w http.ResponseWriter, r *http.Request) error {
-	f := a.facts(r.Context(), a.swarmInfo(r.Context()))
+	return writeJSON(w, http.StatusOK, problems.Find(a.Facts(r.Context(), a.swarmInfo(r.Context()))))
+}
+
+// Facts returns all facts, from this node's own copy of the state. It waits for no leader.
+func (a *API) Facts(ctx context.Context, info swarm.Info) problems.Facts {
+	f := a.facts(ctx, info)
 	s, err := a.Swarm.Replica()
 	if err == nil && f.Info.ControlAvailable {
 		f.Services = listOf(s.Services.All(), func(o *object.Service) bool { return !o.PendingDelete }, func(o *object.Service) swarm.Service {
@@ -26,7 +31,7 @@ func (a *API) listProblems(w http.ResponseWriter, r *http.Request) error {
 		})
 		f.Tasks = listOf(s.Tasks.All(), unfinished, func(t *object.Task) swarm.Task { return taskWithSpec(s, t) })
 	}
-	return writeJSON(w, http.StatusOK, problems.Find(f))
+	return f
 }
 
 // unfinished selects the tasks that may show why a service does not run.

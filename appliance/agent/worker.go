@@ -168,8 +168,11 @@ func (w *worker) set(s swarm.TaskStatus) {
 	if !same {
 		w.status = s
 	}
-	id := w.assignment.Task.ID
+	id, revision := w.assignment.Task.ID, w.assignment.Revision
 	w.mu.Unlock()
+	if !same && revision != nil && (s.State == swarm.TaskStateFailed || s.State == swarm.TaskStateRejected) {
+		w.agent.cfg.Logger.Info("task failed", "task", id, "service", revision.Service.Name, "state", string(s.State), "err", s.Err)
+	}
 	if !same {
 		w.agent.setUnsent(id, s)
 		w.agent.cfg.Logger.Debug("task changed", "task", id, "state", string(s.State), "err", s.Err)

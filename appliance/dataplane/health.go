@@ -34,6 +34,19 @@ func (p *Plane) Health(ctx context.Context) object.NetworkHealth {
 	return h
 }
 
+// SwarmNetworks returns the networks that the managers have sent to this node.
+func (p *Plane) SwarmNetworks() (list []wire.Network) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.view == nil {
+		return nil
+	}
+	for _, m := range byID(p.view.Networks) {
+		list = append(list, m.Network)
+	}
+	return list
+}
+
 // missing returns the networks of the view that the node needs and does not have.
 func (d *desired) missing(view *wire.NetworkView) (list []object.MissingNetwork) {
 	if view == nil {

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
@@ -41,6 +42,8 @@ type Config struct {
 	Replica roles.Replica
 	// ImageInventory receives the image inventories of nodes: see [dispatcher.Config].
 	ImageInventory func(node string, h *wire.ImageInventory)
+	// Scheduled takes the durations of the scheduler's plans: see [scheduler.Run].
+	Scheduled func(time.Duration)
 }
 
 // Manager is one manager of the swarm.
@@ -66,7 +69,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	loops := []duty{
 		{"orchestrator", orchestrator.Run},
 		{"allocator", allocator.Run},
-		{"scheduler", scheduler.Run},
+		{"scheduler", func(ctx context.Context, s store.Proposer) error { return scheduler.Run(ctx, s, m.cfg.Scheduled) }},
 		{"enforcer", enforcer.Run},
 		{"reaper", reaper.Run},
 		{"keys", func(ctx context.Context, s store.Proposer) error {
@@ -133,6 +136,9 @@ func (m *Manager) Reach(ctx context.Context, node string, conn net.Conn) error {
 func (m *Manager) Attach(ctx context.Context, node, stream string, conn net.Conn) error {
 	return m.dispatcher.Attach(ctx, node, stream, conn)
 }
+
+// Sessions returns the number of nodes that have a session with this manager.
+func (m *Manager) Sessions() int { return m.dispatcher.Sessions() }
 
 // Suspect notes whether gossip takes a node for dead.
 func (m *Manager) Suspect(node string, dead bool) { m.dispatcher.Suspect(node, dead) }

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"skep/store"
+	"skep/store/replica"
 )
 
 // healthTime limits how long a manager may take to catch up with the leader.
@@ -34,4 +37,29 @@ func (m *Membership) Healthy(ctx context.Context) error {
 	default:
 		return errors.New("no manager has taken the node up since it started")
 	}
+}
+
+// Stats describe the node's part in its swarm, for monitoring.
+type Stats struct {
+	// Connected is set while the node has a session; Sessions counts them.
+	Connected bool
+	Sessions  uint64
+	// Raft and State are nil on a worker.
+	Raft  *replica.Stats
+	State *store.Snapshot
+	// OpenSessions is the number of nodes that have a session with this one.
+	OpenSessions int
+}
+
+// Stats returns nil if the node is in no swarm. It waits for no other node.
+func (m *Membership) Stats() *Stats {
+	s := m.session.Load()
+	if s == nil {
+		return nil
+	}
+	stats := &Stats{Connected: s.agent.Connected(), Sessions: s.agent.Sessions()}
+	if h := s.role.Load(); h != nil {
+		stats.Raft, stats.State, stats.OpenSessions = new(h.member.Stats()), h.member.Snapshot(), h.manager.Sessions()
+	}
+	return stats
 }

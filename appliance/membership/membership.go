@@ -7,6 +7,7 @@ import (
 	"net"
 	"path/filepath"
 	"sync/atomic"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -58,6 +59,9 @@ type Parts struct {
 	// with its replica, or a worker with nil. parts are what is sealed because the node is
 	// in a swarm; stale is called when the node's own key has to be replaced.
 	Rekey func(ctx context.Context, s store.Proposer, stale func(), parts ...Sealed) error
+	// Committed and Scheduled take, on the leader, the duration of each change of the
+	// store and of each plan of the scheduler.
+	Committed, Scheduled func(time.Duration)
 	// WithReplica run while the node is a manager.
 	WithReplica []func(ctx context.Context, s store.Proposer) error
 }

@@ -103,11 +103,14 @@ func (s *clusterSession) newManagerRole(ctx context.Context) (h *managerRole, er
 	rc := s.replica(st.RaftID, st)
 	rc.Transport = replica.NewTransport(h.port.Layer(ctx), s.cfg.Logger)
 	rc.Forward = forwarder{s}
+	rc.Committed = s.parts.Committed
 	rc.Bootstrap = len(st.Founding) > 0
 	if h.member, err = replica.Open(rc); err != nil {
 		return nil, fmt.Errorf("open replica: %w", err)
 	}
-	h.manager = manager.New(manager.Config{Store: h.member, Replica: h.member, NodeID: st.NodeID, ImageInventory: s.parts.Images, Logger: s.cfg.Logger})
+	h.manager = manager.New(manager.Config{
+		Store: h.member, Replica: h.member, NodeID: st.NodeID, ImageInventory: s.parts.Images, Scheduled: s.parts.Scheduled, Logger: s.cfg.Logger,
+	})
 	h.standalone = standalone.New(h.member, s.cfg.Logger.With("part", "guests"))
 	h.ca = ca.New(ca.Config{Store: h.member, NodeID: s.node, Certificate: s.certificate, Logger: s.cfg.Logger.With("part", "ca")})
 	return h, nil

@@ -19,7 +19,7 @@ const indexGap = 1 << 32
 // Both numbers must be higher, and only the clock relates them to what the backup lacks.
 // The index stays below 2^53, so that clients in JavaScript read versions exactly.
 func restorePoint(snap *store.Snapshot, now time.Time) (index, epoch uint64) {
-	return max(snap.Index+indexGap, uint64(now.UnixMilli())), max(snap.Cluster().Epoch+1, uint64(now.Unix()))
+	return max(snap.Index+indexGap, uint64(now.UnixMilli())), max(snap.Cluster().Epoch+1, uint64(now.UnixMilli()))
 }
 
 // replacedManager returns a copy of the manager whose ID a restored node takes, moved to

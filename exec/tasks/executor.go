@@ -53,8 +53,17 @@ func (x *Executor) Controller(a *object.Assignment) (*Controller, error) {
 		a:      a,
 		name:   containerName(a),
 		x:      x,
-		logger: x.Logger.With("task", a.Task.ID, "service", a.Revision.Service.Name),
+		logger: taskLogger(x.Logger, a),
 	}, nil
+}
+
+// taskLogger adds the task's ID, and the labels that its container has in the metrics.
+func taskLogger(l *slog.Logger, a *object.Assignment) *slog.Logger {
+	l = l.With("task", a.Task.ID, "service", a.Revision.Service.Name, "name", strings.TrimSuffix(containerName(a), "."+a.Task.ID))
+	if stack := a.Revision.Service.Labels["com.docker.stack.namespace"]; stack != "" {
+		return l.With("stack", stack)
+	}
+	return l
 }
 
 // Retain removes the containers of all tasks that are not in ids. They are left from tasks that were

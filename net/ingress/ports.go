@@ -63,12 +63,12 @@ func (m *Mesh) report(ctx context.Context, conflicts []Conflict) {
 	m.mu.Unlock()
 	for _, c := range problems.conflicts {
 		if !slices.Contains(before.conflicts, c) {
-			m.log.WarnContext(ctx, "could not reserve a published port", "service", c.Service, "port", c.Port, "protocol", c.Protocol, "err", c.Reason)
+			m.log.WarnContext(ctx, "could not reserve a published port", "service_id", c.Service, "port", c.Port, "protocol", c.Protocol, "err", c.Reason)
 		}
 	}
 	for service, reason := range problems.fallbacks {
 		if before.fallbacks[service] != reason {
-			m.log.WarnContext(ctx, "could not keep the addresses of a service's clients", "service", service, "err", reason)
+			m.log.WarnContext(ctx, "could not keep the addresses of a service's clients", "service_id", service, "err", reason)
 		}
 	}
 }

@@ -148,6 +148,15 @@ func (c *Conn) Names(prefix string) ([]string, error) {
 // PeerStats returns the counters of a veth device's peer: it received what this end
 // sent.
 func (c *Conn) PeerStats(name string) (container.NetworkStats, error) {
+	s, err := c.Stats(name)
+	return container.NetworkStats{
+		RxBytes: s.TxBytes, RxPackets: s.TxPackets, RxErrors: s.TxErrors, RxDropped: s.TxDropped,
+		TxBytes: s.RxBytes, TxPackets: s.RxPackets, TxErrors: s.RxErrors, TxDropped: s.RxDropped,
+	}, err
+}
+
+// Stats returns the counters of a device.
+func (c *Conn) Stats(name string) (container.NetworkStats, error) {
 	l, err := c.h.LinkByName(name)
 	if err != nil {
 		return container.NetworkStats{}, fmt.Errorf("find link %s: %w", name, err)
@@ -157,8 +166,8 @@ func (c *Conn) PeerStats(name string) (container.NetworkStats, error) {
 		return container.NetworkStats{}, nil
 	}
 	return container.NetworkStats{
-		RxBytes: s.TxBytes, RxPackets: s.TxPackets, RxErrors: s.TxErrors, RxDropped: s.TxDropped,
-		TxBytes: s.RxBytes, TxPackets: s.RxPackets, TxErrors: s.RxErrors, TxDropped: s.RxDropped,
+		RxBytes: s.RxBytes, RxPackets: s.RxPackets, RxErrors: s.RxErrors, RxDropped: s.RxDropped,
+		TxBytes: s.TxBytes, TxPackets: s.TxPackets, TxErrors: s.TxErrors, TxDropped: s.TxDropped,
 	}, nil
 }
 

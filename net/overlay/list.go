@@ -3,6 +3,7 @@
 package overlay
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -63,4 +64,22 @@ func (o *Overlay) Stats(id string) (map[string]container.NetworkStats, error) {
 		s.unlock()
 	}
 	return out, nil
+}
+
+// Traffic returns the counters of a network's VXLAN device: its traffic with other nodes.
+// They are nil if the network is not on this node.
+func (o *Overlay) Traffic(ctx context.Context, network string) (*container.NetworkStats, error) {
+	s, err := o.lockSegment(ctx, network)
+	if s == nil {
+		return nil, err
+	}
+	defer s.unlock()
+	if s.link == nil {
+		return nil, nil
+	}
+	stats, err := s.link.Stats(vxlanName)
+	if err != nil {
+		return nil, fmt.Errorf("read counters: %w", err)
+	}
+	return &stats, nil
 }

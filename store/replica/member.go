@@ -48,6 +48,9 @@ type Config struct {
 	// Bootstrap creates a new group with only this member, if there is no state
 	// yet.
 	Bootstrap bool
+	// Committed, if not nil, takes the duration of each change that this member
+	// commits as the leader.
+	Committed func(time.Duration)
 	// Timing is for tests; the zero value is right for production.
 	Timing Timing
 	// Space returns the free space for the log. Nil means that of Dir's disk.

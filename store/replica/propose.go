@@ -193,6 +193,7 @@ func (m *Member) apply(ctx context.Context, command []byte) (uint64, error) {
 			return 0, err
 		}
 	}
+	began := time.Now()
 	f, err := await(ctx, m, func() raft.ApplyFuture { return m.raft.Apply(command, requestTimeout) })
 	switch {
 	case err == nil:
@@ -203,6 +204,9 @@ func (m *Member) apply(ctx context.Context, command []byte) (uint64, error) {
 			return 0, why
 		}
 		return 0, fmt.Errorf("propose change: %w: %w", ErrUnknownOutcome, err)
+	}
+	if m.cfg.Committed != nil {
+		m.cfg.Committed(time.Since(began))
 	}
 	if err, ok := f.Response().(error); ok {
 		return 0, err

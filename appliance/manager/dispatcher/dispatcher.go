@@ -178,6 +178,17 @@ func (d *Dispatcher) Generation(node string) (g uint64, ok bool) {
 	return 0, false
 }
 
+// Sessions returns the number of nodes that have a session.
+func (d *Dispatcher) Sessions() int {
+	t := d.term.Load()
+	if t == nil {
+		return 0
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.sessions)
+}
+
 // HaveKeys reports whether all nodes that are not down have confirmed the gossip
 // keys of that version.
 func (d *Dispatcher) HaveKeys(version uint64) bool {

@@ -18,12 +18,21 @@ package scheduler
 
 import (
 	"context"
+	"time"
 
 	"skep/appliance/manager/loop"
 	"skep/store"
 )
 
-// Run schedules until ctx ends or the store fails.
-func Run(ctx context.Context, s store.Proposer) error {
-	return loop.Follow(ctx, s, new(Scheduler).Plan)
+// Run schedules until ctx ends or the store fails. planned, if not nil, takes the duration
+// of each plan that changes something.
+func Run(ctx context.Context, s store.Proposer, planned func(time.Duration)) error {
+	scheduler := new(Scheduler)
+	return loop.Follow(ctx, s, func(prev *store.Snapshot, ch store.Changes, now time.Time) (loop.Changes, time.Time) {
+		changes, next := scheduler.Plan(prev, ch, now)
+		if planned != nil && !changes.Empty() {
+			planned(time.Since(now))
+		}
+		return changes, next
+	})
 }

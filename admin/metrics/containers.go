@@ -1,0 +1,86 @@
+package metrics
+
+import (
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+)
+
+// Docker's labels of services and their containers.
+const (
+	stackLabel   = "com.docker.stack.namespace"
+	serviceLabel = "com.docker.swarm.service.name"
+	taskLabel    = "com.docker.swarm.task.id"
+)
+
+// Container is a container of this node.
+type Container struct {
+	Name     string
+	Labels   map[string]string
+	State    container.ContainerState
+	Health   container.HealthStatus // empty without a health check
+	Started  time.Time
+	Restarts int
+	// Measured is set if the fields below are known.
+	Measured            bool
+	CPU, Throttled      time.Duration
+	Memory, MemoryLimit uint64 // bytes; the limit is 0 if there is none
+	// Network is nil without a network namespace of its own.
+	Network *container.NetworkStats
+}
+
+// seriesKey identifies the series of a container.
+type seriesKey struct{ name, service string }
+
+// key names a task's container as docker service ps names the task: web.1.
+func (c *Container) key() seriesKey {
+	return seriesKey{strings.TrimSuffix(c.Name, "."+c.Labels[taskLabel]), c.Labels[serviceLabel]}
+}
+
+func (f *families) containers(all []Container) {
+	if all == nil {
+		return
+	}
+	counts := map[container.ContainerState]int{}
+	newest := map[seriesKey]*Container{} // in a start-first update a slot has two
+	for i := range all {
+		c := &all[i]
+		counts[c.State]++
+		if c.State == container.StateCreated || c.State == container.StateExited {
+			continue
+		}
+		if other := newest[c.key()]; other == nil || c.Started.After(other.Started) {
+			newest[c.key()] = c
+		}
+	}
+	byState(f, "skep_containers", "Containers of this node, by state.", counts,
+		container.StateCreated, container.StateRunning, container.StatePaused, container.StateRestarting, container.StateExited)
+	for i := range all {
+		if c, k := &all[i], all[i].key(); newest[k] == c {
+			f.container(c, labels("name", k.name, "service", k.service, "stack", c.Labels[stackLabel]))
+		}
+	}
+}
+
+func (f *families) container(c *Container, l labelSet) {
+	f.gauge("skep_container_start_time_seconds", "When the container last started.", float64(c.Started.Unix()), l)
+	if c.Labels[taskLabel] == "" {
+		f.counter("skep_container_restarts_total", "Restarts of a standalone container by its restart policy.", float64(c.Restarts), l)
+	}
+	if c.Health != "" {
+		f.gauge("skep_container_healthy", "Whether the container's health check passes.", is(c.Health == container.Healthy), l)
+	}
+	if !c.Measured {
+		return
+	}
+	f.counter("skep_container_cpu_seconds_total", "Processor time that the container used.", c.CPU.Seconds(), l)
+	f.counter("skep_container_cpu_throttled_seconds_total", "Time that the container waited because of its CPU limit.", c.Throttled.Seconds(), l)
+	f.gauge("skep_container_memory_bytes", "Memory in use without inactive file cache, as in docker stats.", float64(c.Memory), l)
+	if c.MemoryLimit > 0 {
+		f.gauge("skep_container_memory_limit_bytes", "The container's memory limit, if it has one.", float64(c.MemoryLimit), l)
+	}
+	if c.Network != nil {
+		f.traffic("skep_container_network", c.Network, l)
+	}
+}

@@ -1,0 +1,59 @@
+// Package metrics serves GET /metrics in Prometheus' formats.
+//
+// A scrape takes one [Sample] of the node, and pure functions turn it into metrics. Nothing
+// is sampled between scrapes; a [Recorder] only counts what a sample cannot show. A scrape
+// waits for no other node.
+//
+// Only the leader reports services, tasks and nodes, so a sum over all nodes counts each
+// once. No label holds the ID of a task or a container: a task that replaces another
+// continues its series.
+//
+// docs/metrics.md lists every metric, and a test compares it with the code.
+package metrics
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
+
+	"skep/admin"
+	"skep/admin/problems"
+)
+
+// Sample is the state of a node at a scrape. Parts that are nil have no metrics.
+type Sample struct {
+	Version, Hostname string
+	// Facts are those of skep status.
+	Facts      problems.Facts
+	Host       *Host
+	Containers []Container
+	Networks   Networks
+	// Membership is nil if the node is in no swarm.
+	Membership *Membership
+}
+
+// Route returns GET /metrics. If take returns an error, the rest of its sample is served.
+func Route(take func(context.Context) (Sample, error), rec *Recorder, logger *slog.Logger) admin.Route {
+	options := promhttp.HandlerOpts{ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug)}
+	return admin.Route{Pattern: "GET /metrics", Role: admin.Viewer, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		s, err := take(r.Context())
+		if err != nil && r.Context().Err() == nil {
+			logger.WarnContext(r.Context(), "could not read all metrics", "err", err)
+		}
+		var f families
+		f.gauge("skep_scrape_complete", "Whether all sources of metrics could be read.", is(err == nil), nil)
+		f.node(s)
+		f.host(s.Host)
+		f.containers(s.Containers)
+		f.networks(s.Networks, s.Facts.Network)
+		f.membership(s, rec)
+		promhttp.HandlerFor(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+			recorded, failed := rec.registry.Gather()
+			return append(f.list, recorded...), failed
+		}), options).ServeHTTP(w, r)
+	})}
+}

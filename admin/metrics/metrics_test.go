@@ -1,0 +1,145 @@
+package metrics
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"log/slog"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
+
+	"skep/admin/problems"
+	"skep/store"
+	"skep/store/object"
+	"skep/store/replica"
+)
+
+func task(id string, started int64, state container.ContainerState) Container {
+	return Container{
+		Name: "shop_web.1." + id, Labels: map[string]string{taskLabel: id, serviceLabel: "shop_web", stackLabel: "shop"},
+		State: state, Started: time.Unix(started, 0), Measured: true, MemoryLimit: 9, Network: &container.NetworkStats{},
+	}
+}
+
+// leader returns a sample that has every metric.
+func leader() Sample {
+	job := swarm.Service{ServiceStatus: &swarm.ServiceStatus{DesiredTasks: 3, RunningTasks: 2}}
+	job.Spec.Name, job.Spec.Mode.ReplicatedJob = "job", &swarm.ReplicatedJob{}
+	return Sample{
+		Host: &Host{},
+		Facts: problems.Facts{
+			Nodes: []swarm.Node{{ID: "m2", ManagerStatus: &swarm.ManagerStatus{}}}, Services: []swarm.Service{job}, Network: &object.NetworkHealth{},
+			Machine: problems.Machine{Disk: problems.Disk{Size: 1}, Certificate: &x509.Certificate{}},
+		},
+		Containers: []Container{
+			task("a", 1, container.StateRunning), task("b", 2, container.StateRunning), task("c", 3, container.StateExited),
+			{Name: "own", State: container.StateRestarting, Restarts: 4, Health: container.Unhealthy, Labels: map[string]string{stackLabel: "a\"\n\xff"}},
+		},
+		Networks:   Networks{Overlays: []Overlay{{ID: "n"}}, Node: &Conntrack{}, Mesh: &Conntrack{}},
+		Membership: &Membership{Raft: &replica.Stats{Leading: true, Lag: map[string]uint64{"m2": 7}}, State: store.New().Snapshot()},
+	}
+}
+
+func scrape(s Sample, err error) string {
+	w := httptest.NewRecorder()
+	take := func(context.Context) (Sample, error) { return s, err }
+	Route(take, NewRecorder(), slog.New(slog.DiscardHandler)).Handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", http.NoBody))
+	return w.Body.String()
+}
+
+func TestMetrics_FollowPrometheusConventions(t *testing.T) {
+	if found, err := promlint.New(strings.NewReader(scrape(leader(), nil))).Lint(); err != nil || len(found) > 0 {
+		t.Error(found, err)
+	}
+}
+
+func TestMetrics_ShowTheSample(t *testing.T) {
+	follower := leader()
+	follower.Membership.Raft.Leading = false
+	for _, c := range []struct{ text, prefix, want string }{
+		{scrape(leader(), nil), "skep_container_start_time_seconds{name=\"shop", `_web.1",service="shop_web",stack="shop"} 2`},
+		{scrape(leader(), nil), "skep_container_restarts_total", `{name="own",stack="a\"\n?"} 4`},
+		{scrape(leader(), nil), `skep_containers{state="running"}`, " 2"},
+		{scrape(leader(), nil), "skep_raft_follower_lag_entries", `{node="m2"} 7`},
+		{scrape(leader(), errors.New("no cgroup")), "skep_service_running_tasks", `{service="job"} 2`},
+		{scrape(Sample{}, errors.New("no cgroup")), "skep_scrape_complete", " 0"},
+		{scrape(follower, nil), "skep_service", ""},
+	} {
+		got := ""
+		for line := range strings.SplitSeq(c.text, "\n") {
+			if rest, ok := strings.CutPrefix(line, c.prefix); ok {
+				got += rest
+			}
+		}
+		if got != c.want {
+			t.Errorf("%s: got %s, want %s", c.prefix, got, c.want)
+		}
+	}
+}
+
+func TestDocs_NameExactlyTheMetrics(t *testing.T) {
+	names := func(text string) []string {
+		all := map[string]bool{}
+		for _, m := range regexp.MustCompile(`\b(skep_[a-z_]+?)(?:_bucket|_sum|_count)?\b`).FindAllStringSubmatch(text, -1) {
+			all[m[1]] = true
+		}
+		return slices.Sorted(maps.Keys(all))
+	}
+	pages := ""
+	for _, page := range []string{"metrics.md", "operate.md"} {
+		text, err := os.ReadFile("../../docs/" + page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		pages += string(text)
+		if diff := cmp.Diff(names(scrape(leader(), nil)), names(pages)); diff != "" {
+			t.Errorf("%s (-served +documented):\n%s", page, diff)
+		}
+	}
+}
+
+func TestRecorder_CountsEachNewFailureOnce(t *testing.T) {
+	s, r, began := store.New(), NewRecorder(), time.Now()
+	for i, c := range []struct {
+		task  string
+		state swarm.TaskState
+		after time.Duration
+		want  uint64
+	}{
+		{"replayed", swarm.TaskStateFailed, -time.Hour, 0},
+		{"a", swarm.TaskStateRunning, time.Second, 0},
+		{"a", swarm.TaskStateFailed, time.Second, 1},
+		{"a", swarm.TaskStateFailed, time.Minute, 1},
+		{"b", swarm.TaskStateRejected, time.Minute, 2},
+		{"c", swarm.TaskStateComplete, time.Minute, 2},
+	} {
+		before := s.Snapshot()
+		tx, next := store.Begin(before), &object.Task{ID: c.task, ServiceID: "web", Status: swarm.TaskStatus{State: c.state}}
+		if old, ok := before.Tasks.Get(c.task); ok {
+			next.Meta = old.Meta
+			tx.Update(next)
+		} else {
+			tx.Create(next)
+		}
+		command, err := tx.Encode(began.Add(c.after))
+		if err = errors.Join(err, s.Apply(before.Index+1, command)); err != nil {
+			t.Fatal(err)
+		}
+		r.countFailures(before, s.Since(before.Index), began)
+		if got := r.failuresOf("web"); got != c.want {
+			t.Errorf("step %d: got %d, want %d", i, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,87 @@
+package metrics
+
+import (
+	"crypto/x509"
+	"errors"
+
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/prometheus/procfs"
+
+	"skep/admin/problems"
+)
+
+// Host is the use of the machine's processors and memory.
+type Host struct {
+	CPUs                    int
+	CPU                     procfs.CPUStat
+	Memory, MemoryAvailable uint64 // bytes
+}
+
+// ReadHost reads /proc.
+func ReadHost() (*Host, error) {
+	fs, err := procfs.NewDefaultFS()
+	if err != nil {
+		return nil, err
+	}
+	stat, err := fs.Stat()
+	if err != nil {
+		return nil, err
+	}
+	mem, err := fs.Meminfo()
+	if err != nil {
+		return nil, err
+	}
+	if mem.MemTotalBytes == nil || mem.MemAvailableBytes == nil {
+		return nil, errors.New("/proc/meminfo lacks MemTotal or MemAvailable")
+	}
+	return &Host{len(stat.CPU), stat.CPUTotal, *mem.MemTotalBytes, *mem.MemAvailableBytes}, nil
+}
+
+func (f *families) host(h *Host) {
+	if h == nil {
+		return
+	}
+	f.gauge("skep_node_cpus", "Processors of the machine.", float64(h.CPUs), nil)
+	cpu := func(mode string, seconds float64) {
+		f.counter("skep_node_cpu_seconds_total", "Time of all processors, by mode.", seconds, labels("mode", mode))
+	}
+	cpu("user", h.CPU.User+h.CPU.Nice)
+	cpu("system", h.CPU.System+h.CPU.IRQ+h.CPU.SoftIRQ)
+	cpu("iowait", h.CPU.Iowait)
+	cpu("steal", h.CPU.Steal)
+	cpu("idle", h.CPU.Idle)
+	f.gauge("skep_node_memory_bytes", "Memory of the machine.", float64(h.Memory), nil)
+	f.gauge("skep_node_memory_available_bytes", "Memory that programs can still get.", float64(h.MemoryAvailable), nil)
+}
+
+func (f *families) node(s Sample) {
+	info := s.Facts.Info
+	f.gauge("skep_node_info", "Always 1.", 1, labels("hostname", s.Hostname, "node", info.NodeID, "version", s.Version))
+	byState(f, "skep_node_state", "1 for the node's state in its swarm, as in docker info.", map[swarm.LocalNodeState]int{info.LocalNodeState: 1},
+		swarm.LocalNodeStateInactive, swarm.LocalNodeStatePending, swarm.LocalNodeStateActive, swarm.LocalNodeStateError, swarm.LocalNodeStateLocked)
+	f.gauge("skep_node_problems", "Problems that skep status shows on this node.", float64(len(problems.Find(s.Facts))), nil)
+	f.disk(s.Facts.Machine.Disk)
+	f.certificate("node", s.Facts.Machine.Certificate)
+	if ca := s.Facts.CA; ca != nil {
+		f.certificate("root", ca.Root)
+	}
+}
+
+func (f *families) disk(d problems.Disk) {
+	if d.Size == 0 {
+		return
+	}
+	f.gauge("skep_disk_size_bytes", "Size of the file system with the node's data.", float64(d.Size), nil)
+	f.gauge("skep_disk_available_bytes", "Free space of the file system with the node's data.", float64(d.Free), nil)
+	f.gauge("skep_disk_inodes", "Inodes of the file system with the node's data.", float64(d.Files), nil)
+	f.gauge("skep_disk_available_inodes", "Free inodes of the file system with the node's data.", float64(d.FreeFiles), nil)
+}
+
+func (f *families) certificate(name string, c *x509.Certificate) {
+	if c == nil {
+		return
+	}
+	l := labels("certificate", name)
+	f.gauge("skep_certificate_start_timestamp_seconds", "When the certificate became valid.", float64(c.NotBefore.Unix()), l)
+	f.gauge("skep_certificate_expiry_timestamp_seconds", "When the certificate ends.", float64(c.NotAfter.Unix()), l)
+}

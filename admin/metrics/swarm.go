@@ -1,0 +1,101 @@
+package metrics
+
+import (
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store"
+	"skep/store/replica"
+)
+
+// Membership is a node's part in its swarm.
+type Membership struct {
+	// Connected is set while the node has a session; Sessions counts them.
+	Connected bool
+	Sessions  uint64
+	// Raft and State are nil on a worker.
+	Raft  *replica.Stats
+	State *store.Snapshot
+	// OpenSessions is the number of nodes that have a session with this one.
+	OpenSessions int
+}
+
+func (f *families) membership(s Sample, rec *Recorder) {
+	m := s.Membership
+	if m == nil {
+		return
+	}
+	f.gauge("skep_session_connected", "Whether the node has a session with the leader.", is(m.Connected), nil)
+	f.counter("skep_sessions_total", "Sessions that the node has begun.", float64(m.Sessions), nil)
+	if m.Raft == nil {
+		return
+	}
+	f.raft(m.Raft)
+	if !m.Raft.Leading {
+		return
+	}
+	f.gauge("skep_swarm_sessions", "Nodes that have a session with the leader.", float64(m.OpenSessions), nil)
+	f.nodes(s.Facts.Nodes, m.Raft.Lag)
+	f.tasks(m.State, s.Facts.Now)
+	for i := range s.Facts.Services {
+		f.service(&s.Facts.Services[i], rec)
+	}
+}
+
+func (f *families) raft(r *replica.Stats) {
+	f.gauge("skep_raft_leader", "Whether this manager leads.", is(r.Leading), nil)
+	f.gauge("skep_raft_has_leader", "Whether this manager knows a leader.", is(r.HasLeader), nil)
+	f.gauge("skep_raft_term", "The Raft term. It grows with each election.", float64(r.Term), nil)
+	f.gauge("skep_raft_voters", "Managers that have a vote.", float64(r.Voters), nil)
+	f.gauge("skep_raft_commit_index", "The last entry that this manager knows to be committed.", float64(r.Committed), nil)
+	f.gauge("skep_raft_applied_index", "The last entry that this manager has applied.", float64(r.Applied), nil)
+}
+
+func (f *families) nodes(all []swarm.Node, lag map[string]uint64) {
+	for _, n := range all {
+		l := labels("hostname", n.Description.Hostname, "node", n.ID)
+		f.gauge("skep_swarm_node_ready", "Whether a node is ready.", is(n.Status.State == swarm.NodeStateReady), l)
+		f.gauge("skep_swarm_node_active", "Whether a node is neither drained nor paused.", is(n.Spec.Availability == swarm.NodeAvailabilityActive), l)
+		if m := n.ManagerStatus; m != nil {
+			f.gauge("skep_swarm_manager_reachable", "Whether the leader reaches a manager.", is(m.Reachability == swarm.ReachabilityReachable), l)
+		}
+		if entries, ok := lag[n.ID]; ok {
+			f.gauge("skep_raft_follower_lag_entries", "Entries of the leader's log that a manager lacks.", float64(entries), l)
+		}
+	}
+}
+
+func (f *families) tasks(s *store.Snapshot, now time.Time) {
+	counts := map[swarm.TaskState]int{}
+	var longest time.Duration
+	for t := range s.Tasks.All() {
+		counts[t.Status.State]++
+		if t.Status.State == swarm.TaskStatePending {
+			longest = max(longest, now.Sub(t.CreatedAt))
+		}
+	}
+	byState(f, "skep_swarm_tasks", "Tasks by state, with those that are kept as history.", counts,
+		swarm.TaskStateNew, swarm.TaskStatePending, swarm.TaskStateAssigned, swarm.TaskStateAccepted, swarm.TaskStatePreparing,
+		swarm.TaskStateReady, swarm.TaskStateStarting, swarm.TaskStateRunning, swarm.TaskStateComplete, swarm.TaskStateShutdown,
+		swarm.TaskStateFailed, swarm.TaskStateRejected, swarm.TaskStateOrphaned)
+	f.gauge("skep_scheduler_longest_wait_seconds", "Age of the oldest task that waits for a node.", longest.Seconds(), nil)
+}
+
+func (f *families) service(s *swarm.Service, rec *Recorder) {
+	l := labels("service", s.Spec.Name, "stack", s.Spec.Labels[stackLabel])
+	f.gauge("skep_service_desired_tasks", "Tasks that the service should run, as in docker service ls.", float64(s.ServiceStatus.DesiredTasks), l)
+	f.gauge("skep_service_running_tasks", "Tasks that the service runs.", float64(s.ServiceStatus.RunningTasks), l)
+	if s.Spec.Mode.ReplicatedJob != nil || s.Spec.Mode.GlobalJob != nil {
+		f.gauge("skep_service_completed_tasks", "Tasks of a job that have completed.", float64(s.ServiceStatus.CompletedTasks), l)
+	}
+	f.counter("skep_service_task_failures_total", "Tasks of the service that failed or were rejected.", float64(rec.failuresOf(s.ID)), l)
+	var update swarm.UpdateState
+	if s.UpdateStatus != nil {
+		update = s.UpdateStatus.State
+	}
+	f.gauge("skep_service_updating", "Whether an update or a rollback is in progress.",
+		is(update == swarm.UpdateStateUpdating || update == swarm.UpdateStateRollbackStarted), l)
+	f.gauge("skep_service_update_paused", "Whether an update or a rollback is paused after failures.",
+		is(update == swarm.UpdateStatePaused || update == swarm.UpdateStateRollbackPaused), l)
+}

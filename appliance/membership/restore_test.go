@@ -1,0 +1,88 @@
+package membership_test
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/pki"
+	"skep/pki/backup"
+	"skep/store"
+	"skep/store/object"
+)
+
+const passphrase = "correct horse battery staple"
+
+func (n *node) snapshot() *store.Snapshot {
+	n.t.Helper()
+	s, err := n.Replica()
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	return s
+}
+
+func (n *node) restore(file []byte) backup.Summary {
+	n.t.Helper()
+	s, err := n.Restore(n.t.Context(), bytes.NewReader(file), backup.RestoreOptions{Key: []byte(passphrase)})
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	return s
+}
+
+func TestRestore_TakesBackNodesThatAreAheadOfTheBackup(t *testing.T) {
+	w := &world{T: t}
+	m1, m2, w1, late := w.add("m1"), w.add("m2"), w.add("w1"), w.add("late")
+	m1.init()
+	tokens := m1.tokens()
+	m2.join(tokens.Manager, m1)
+	w1.join(tokens.Worker, m1)
+	var file bytes.Buffer
+	if err := m1.Backup(t.Context(), &file, []byte(passphrase)); err != nil {
+		t.Fatal(err)
+	}
+	saved, second, worker := m1.snapshot(), m2.NodeID(), w1.NodeID()
+	late.join(tokens.Worker, m1)
+	m1.edit("w1", func(n *object.Node) { n.Renew = saved.Index + 1 })
+	w.until("renewed", func() bool {
+		n, err := pki.Subject(w1.Identity().Certificate.Leaf)
+		return err == nil && n.Generation > saved.Index
+	})
+	m1.shut()
+	m2.shut()
+
+	// An empty machine at the address of a manager that did not make the backup.
+	m2.dir = t.TempDir()
+	m2.start()
+	if got := m2.restore(file.Bytes()).Restored.ID; got != second {
+		t.Errorf("it has the ID %s, want %s, which workers expect at its address", got, second)
+	}
+	w.until("the worker is back", m2.sees("m1 worker down", "m2 manager ready reachable leader", "w1 worker ready"))
+	w.until("it has the new epoch", func() bool { return w1.Identity().Epoch == m2.Identity().Epoch })
+	w.until("the later node is refused", func() bool { return strings.Contains(late.Info(t.Context()).Error, "removed") })
+	for _, key := range m2.snapshot().Cluster().IPsecKeys.Keys {
+		if bytes.Equal(key, saved.Cluster().IPsecKeys.Keys[0]) {
+			t.Error("an IPsec key of the backup is in use again")
+		}
+	}
+	if _, err := m2.Init(t.Context(), swarm.InitRequest{ForceNewCluster: true}); err != nil {
+		t.Fatal(err)
+	}
+	w.until("it has the next epoch", func() bool { return w1.Identity().Epoch == m2.Identity().Epoch })
+	m2.shut()
+
+	// The same backup again, at an address that the operator gives to the worker.
+	b := w.add("b")
+	b.restore(file.Bytes())
+	if !w1.Stats().Connected { // else the announcement came first
+		w1.join(tokens.Worker, b)
+	}
+	w.until("the worker is back again", func() bool { return slices.Contains(b.seen(), "w1 worker ready") })
+	if got := w1.NodeID(); got != worker {
+		t.Errorf("the worker has the ID %s, want %s", got, worker)
+	}
+}
