@@ -51,6 +51,11 @@ func TestExternalCA_SaysWhatItLacks(t *testing.T) {
 	if out := docker.Run(rotate...); !strings.Contains(out, strings.TrimSpace(string(root.PEM()))) {
 		t.Fatalf("the root is not the authority's:\n%s", out)
 	}
+	// A restored manager gets its certificate from the authority, too.
+	skep, saved := n.CLI(t, nodeBinary(t)), filepath.Join(t.TempDir(), "backup")
+	skep.Pipe(strings.NewReader("a long passphrase"), "backup", "--passphrase-file", "-", saved)
+	docker.Run("swarm", "leave", "--force")
+	skep.Pipe(strings.NewReader("a long passphrase"), "restore", "--passphrase-file", "-", saved)
 	misfit.Store(true)
 	if out, err := docker.Try("swarm", "ca", "--rotate"); err == nil || !strings.Contains(out, `does not fit`) {
 		t.Errorf("a root after one that cannot name it: %v\n%s", err, out)

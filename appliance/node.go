@@ -157,7 +157,7 @@ func (n *node) openUnlocked(ctx context.Context) error {
 	if err := n.openRuntime(ctx); err != nil {
 		return err
 	}
-	return n.open(ctx, []step{{"gossip", n.openGossip}, {"admin API", n.openAPI}})
+	return n.open(ctx, []step{{"gossip", n.openGossip}, {"admin API", n.openAPI}, {"mounted sockets", n.remountSockets}})
 }
 
 func (n *node) open(ctx context.Context, steps []step) error {

@@ -99,6 +99,22 @@ func WithinNew(f func() error) error {
 	})
 }
 
+// WithinMounts runs f on a thread in the mount namespace of a process, at its root.
+func WithinMounts(pid int, f func() error) error {
+	ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/mnt", pid))
+	if err != nil {
+		return fmt.Errorf("enter mount namespace: %w", err)
+	}
+	defer func() { _ = ns.Close() }()
+	return onThread(func() error {
+		// The kernel refuses a thread that shares its root with others.
+		if err := errors.Join(unix.Unshare(unix.CLONE_FS), unix.Setns(int(ns.Fd()), unix.CLONE_NEWNS)); err != nil {
+			return fmt.Errorf("enter mount namespace of process %d: %w", pid, err)
+		}
+		return f()
+	})
+}
+
 // onThread runs f on a new thread, which ends afterwards. So nothing that f does to
 // its thread outlives it.
 func onThread(f func() error) error {
