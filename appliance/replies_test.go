@@ -192,6 +192,8 @@ func TestReplies_NewestClient(t *testing.T) {
 	c.call("GET /v1.52/system/df?type=volume&verbose=1", "", `^200 {"VolumeUsage":{"ActiveCount":1,"Items"`)
 	c.prints("images --format {{.Containers}}", "^1\n$")
 	c.call("GET /v1.50/images/json", "", `"Containers":-1`)
+	c.prints("ps -a -f annotation=a=b --format {{.Names}}", "^box\n$")
+	c.prints("ps -aq -f annotation=a=c", "^$")
 	now := time.Now().UTC().Format(time.RFC3339Nano)
 	c.prints("events --since 1 --until "+now, "container create")
 	past := "/events?since=1&until=" + now
@@ -203,6 +205,7 @@ func TestReplies_NewestClient(t *testing.T) {
 	c.call("GET /services/dated_web", "", `"DAY=2024-05-01`)
 	c.prints("service create -d --name swaps --replicas 0 --limit-memory 64M --memory-swap 1M busybox", "")
 	c.call("GET /services/swaps", "", `"SwapBytes":1048576`)
+	c.fails("service update -d --memory-swap 2M swaps", "cannot change --memory-swap")
 	c.Run("rm", "box")
 	c.node.Stop(t)
 }

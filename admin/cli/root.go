@@ -19,7 +19,7 @@ func kept() []string {
 	return []string{
 		"attach", "config", "container", "context", "cp", "create", "events", "exec", "history", "image",
 		"images", "info", "inspect", "kill", "load", "login", "logout", "logs", "network", "node", "pause",
-		"port", "ps", "pull", "push", "rename", "restart", "rm", "rmi", "run", "save", "secret", "service",
+		"port", "ps", "pull", "push", "rename", "restart", "rm", "rmi", "run", "save", "search", "secret", "service",
 		"stack", "start", "stats", "stop", "swarm", "system", "tag", "top", "unpause", "version", "volume", "wait",
 	}
 }
@@ -63,6 +63,7 @@ func newRoot(c Config, docker *command.DockerCli) (*cobra.Command, *flags.Client
 
 	adopt(root, docker)
 	takeDates(root, docker)
+	refuseSwapUpdates(root)
 	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c), statusCommand(docker), credentialsCommand(docker), osCommand(docker))
 	root.AddCommand(manualCommand(c.Version))
 	for parent, own := range map[string][]*cobra.Command{

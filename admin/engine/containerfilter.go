@@ -18,7 +18,7 @@ import (
 // containerKeys returns the names of the filters for the list of containers.
 func containerKeys() []string {
 	return []string{
-		"ancestor", "before", "exited", "expose", "health", "id", "is-task", "isolation",
+		"ancestor", "annotation", "before", "exited", "expose", "health", "id", "is-task", "isolation",
 		"label", "name", "network", "publish", "since", "status", "volume",
 	}
 }
@@ -146,6 +146,7 @@ func (f *containerFilter) matches(c container.Summary) bool {
 		!f.args.Exact("network", networksOf(c)...),
 		!f.args.Exact("volume", mountsOf(c)...),
 		!f.args.Labels("label", c.Labels),
+		!f.args.Labels("annotation", c.HostConfig.Annotations),
 		f.ancestors != nil && !f.ancestors[c.ImageID],
 		!f.matchPorts(c):
 		return false

@@ -103,14 +103,12 @@ func matchNetwork(f filters.Filters, n network.Network) bool {
 		f.Exact("scope", n.Scope) && f.Exact("type", kind) && f.Labels("label", n.Labels)
 }
 
-// networkShape replaces nulls that clients do not expect, and clears fields that
-// came with 1.52.
+// networkShape replaces nulls that clients do not expect.
 func networkShape(n network.Inspect) network.Inspect {
 	n.Labels, n.Options, n.Containers = orEmpty(n.Labels), orEmpty(n.Options), orEmpty(n.Containers)
 	if n.IPAM.Driver == "" {
 		n.IPAM.Driver = "default"
 	}
-	n.Status = nil
 	return n
 }
 
@@ -124,6 +122,9 @@ func (a *API) networkInspect(w http.ResponseWriter, r *http.Request) error {
 		if flag(r, "verbose") {
 			n.Services = networkServices(s, n.swarm)
 		}
+	}
+	if minorOf(r) >= 52 {
+		n.Status = networkStatus(s, n)
 	}
 	return writeJSON(w, http.StatusOK, networkShape(n.Inspect))
 }

@@ -132,6 +132,7 @@ func (e *Engine) summary(ctx context.Context, c *instance, size bool) (container
 		s.Labels = map[string]string{}
 	}
 	s.HostConfig.NetworkMode = string(r.Host.NetworkMode)
+	s.HostConfig.Annotations = r.Host.Annotations
 	for p, bindings := range nets.Ports {
 		if len(bindings) == 0 {
 			s.Ports = append(s.Ports, container.PortSummary{PrivatePort: p.Num(), Type: string(p.Proto())})

@@ -303,3 +303,16 @@ func TestPull_EndsWithItsContext(t *testing.T) {
 	}
 	n.tidy(t)
 }
+
+func TestPull_NamesExistingLayersOnlyOfANewImage(t *testing.T) {
+	host, shared, n := serve(t), layer(t, file{name: "a", body: "a"}), open(t)
+	push(t, host+"/app:1", image(t, runtime.GOARCH, shared))
+	push(t, host+"/app:2", image(t, runtime.GOARCH, shared, layer(t, file{name: "b", body: "b"})))
+	for _, tag := range []string{"1", "1", "2"} {
+		var tr transcript
+		err := n.Pull(t.Context(), host+"/app:"+tag, "", nil, tr.add)
+		if err != nil || strings.Contains(strings.Join(tr.lines, " "), "Already exists") != (tag == "2") {
+			t.Errorf("tag %s: %v, %q", tag, err, tr.lines)
+		}
+	}
+}
