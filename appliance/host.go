@@ -19,6 +19,7 @@ import (
 	"github.com/opencontainers/cgroups"
 	"golang.org/x/sys/unix"
 
+	"skep/appliance/base/logconfig"
 	"skep/appliance/config"
 	"skep/exec/tasks"
 )
@@ -111,7 +112,7 @@ func (h *host) Info(context.Context) (system.Info, error) {
 		ID:              h.id,
 		Driver:          "overlay2",
 		DriverStatus:    [][2]string{{"Supports d_type", "true"}, {"Native Overlay Diff", "true"}},
-		Plugins:         system.PluginsInfo{Volume: []string{"local"}, Network: []string{"bridge", "host", "null"}, Log: []string{"json-file", "local"}},
+		Plugins:         system.PluginsInfo{Volume: []string{"local"}, Network: []string{"bridge", "host", "null"}, Log: logconfig.Drivers()},
 		MemoryLimit:     true,
 		SwapLimit:       true,
 		CPUCfsPeriod:    true,
@@ -174,15 +175,20 @@ func (h *host) describe(tls swarm.TLSInfo) swarm.NodeDescription {
 		Engine: swarm.EngineDescription{
 			EngineVersion: Version,
 			Labels:        h.labels,
-			Plugins: []swarm.PluginDescription{
-				{Type: "Log", Name: "json-file"},
-				{Type: "Log", Name: "local"},
+			Plugins: append(logPlugins(), []swarm.PluginDescription{
 				{Type: "Network", Name: "bridge"},
 				{Type: "Network", Name: "host"},
 				{Type: "Network", Name: "null"},
 				{Type: "Volume", Name: "local"},
-			},
+			}...),
 		},
 		TLSInfo: tls,
 	}
+}
+
+func logPlugins() (list []swarm.PluginDescription) {
+	for _, name := range logconfig.Drivers() {
+		list = append(list, swarm.PluginDescription{Type: "Log", Name: name})
+	}
+	return list
 }

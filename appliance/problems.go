@@ -30,7 +30,7 @@ func (n *node) machine() problems.Machine {
 		Disk:    diskOf(n.dir.path),
 		Cgroups: noCgroups(base.CgroupRoot, unix.Statfs, cgroups.GetCgroupMounts),
 		Damaged: n.dir.damaged(),
-		Lost:    append(slices.Clone(n.lost), n.containers.Warnings()...),
+		Lost:    slices.Concat(n.lost, n.containers.Warnings(), n.containers.LogProblems()),
 		Clocks:  n.clocks.list(),
 		Pulls:   n.pulls.list(),
 

@@ -1,6 +1,11 @@
 package engine
 
-import "net/http"
+import (
+	"net/http"
+	"os"
+
+	"skep/appliance/base/logconfig"
+)
 
 func (a *API) containerLogs(w http.ResponseWriter, r *http.Request) error {
 	q, err := parseLogRequest(r)
@@ -11,6 +16,12 @@ func (a *API) containerLogs(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if h := c.HostConfig; h != nil { // now: a follower gets the status before the first line
+		if l, _ := logconfig.Parse(h.LogConfig.Type, h.LogConfig.Config); l.Unreadable {
+			return logconfig.ErrUnreadable
+		}
+	}
+	host, _ := os.Hostname() // it does not fail on Linux
 	tty := c.Config != nil && c.Config.Tty
-	return writeLog(w, r, q, tty, withDetails(a.Containers.Logs(r.Context(), c.ID, q.LogQuery), logDetails(&c)))
+	return writeLog(w, r, q, tty, withDetails(a.Containers.Logs(r.Context(), c.ID, q.LogQuery), logDetails(&c, host)))
 }

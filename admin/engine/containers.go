@@ -120,9 +120,6 @@ func (a *API) containerCreate(w http.ResponseWriter, r *http.Request) error {
 	}
 	adaptCreate(&req, minorOf(r))
 	adaptAddress(&req, sent.MacAddress, minorOf(r))
-	if err = checkLog(req.HostConfig.LogConfig.Config); err != nil {
-		return err
-	}
 	if minorOf(r) >= 42 {
 		if err = checkMounts(req.HostConfig.Mounts); err != nil {
 			return err

@@ -139,6 +139,7 @@ func specFields(takes func(script, word string) outcome, refuses func(text strin
 		// Managers choose by themselves when to make a snapshot and how much of the log
 		// to keep. What was asked for can be read again, as tools check that it can.
 		{"Raft.*", `{"Raft":{"SnapshotInterval":5000,"KeepOldSnapshots":2,"LogEntriesForSlowFollowers":7,"ElectionTick":10,"HeartbeatTick":1}}`, takes(commands, "--snapshot-interval")},
-		{"TaskDefaults.LogDriver.*", `{"TaskDefaults":{"LogDriver":{"Name":"local"}}}`, refuses("a log driver for all services is not supported")},
+		{"TaskDefaults.LogDriver.Name", `{"TaskDefaults":{"LogDriver":{"Name":"local"}}}`, takes("appliance/logdrivers_test.go", "TaskDefaults")},
+		{"TaskDefaults.LogDriver.Options", `{"TaskDefaults":{"LogDriver":{"Options":{"a":"b"}}}}`, refuses("unknown log opt 'a'")},
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"skep/admin"
 	"skep/appliance/base"
+	"skep/appliance/base/logconfig"
 	"skep/store/object"
 )
 
@@ -25,6 +26,9 @@ func allowHost(ctx context.Context, what string) error {
 	}
 	return base.Errorf(errdefs.ErrPermissionDenied, "access denied: %s gives access to the host and is for %s", what, admin.Admin)
 }
+
+// logAddress gives access to the host: the node connects to it as root, from its own network.
+const logAddress = "the address of a log driver"
 
 // hostAccess names the first option of a container that gives access to the host.
 // It is empty if there is none.
@@ -47,6 +51,8 @@ func hostAccess(h *container.HostConfig) string {
 		return "a namespace of another container"
 	case h.CgroupParent != "":
 		return "a cgroup of the host"
+	case logconfig.ChoosesReceiver(h.LogConfig.Config):
+		return logAddress
 	case len(h.VolumesFrom) > 0:
 		return "the mounts of another container"
 	}
@@ -75,6 +81,9 @@ func hostService(spec swarm.ServiceSpec) string {
 	}
 	if len(object.GenericResources(&spec.TaskTemplate)) > 0 {
 		return "a generic resource, which may be a device,"
+	}
+	if d := spec.TaskTemplate.LogDriver; d != nil && logconfig.ChoosesReceiver(d.Options) {
+		return logAddress
 	}
 	c := spec.TaskTemplate.ContainerSpec
 	if c == nil {

@@ -1,37 +1,31 @@
 package engine
 
 import (
+	"context"
 	"encoding/json"
-	"errors"
+	"fmt"
 	"io"
 	"maps"
+	"net"
+	"net/http"
 	"net/url"
-	"os"
-	"regexp"
 	"slices"
 	"strings"
-	"text/template"
-	"time"
-	"unicode"
 
 	"github.com/moby/moby/api/types/container"
+
+	"skep/appliance/base/logconfig"
+	"skep/store/object"
 )
 
 // logDetails returns the details of a container's log lines, as chosen by its log
-// options: labels, environment variables, and a tag.
-func logDetails(c *container.InspectResponse) string {
+// options: labels, environment variables, and a tag. host is its node's name.
+func logDetails(c *container.InspectResponse, host string) string {
 	if c.Config == nil || c.HostConfig == nil {
 		return ""
 	}
-	options, env := c.HostConfig.LogConfig.Config, map[string]string{}
-	for _, e := range c.Config.Env {
-		if name, value, ok := strings.Cut(e, "="); ok {
-			env[name] = value
-		}
-	}
-	all := selectPairs(c.Config.Labels, options["labels"], options["labels-regex"])
-	maps.Copy(all, selectPairs(env, options["env"], options["env-regex"]))
-	if tag := logTag(c, options["tag"]); tag != "" {
+	all := logconfig.Attributes(c)
+	if tag := logconfig.Tag(c, host); tag != "" {
 		all["tag"] = tag
 	}
 	var pairs []string
@@ -41,117 +35,45 @@ func logDetails(c *container.InspectResponse) string {
 	return strings.Join(pairs, ",")
 }
 
-// selectPairs returns the pairs whose name is in a comma-separated list or
-// matches a regular expression.
-func selectPairs(all map[string]string, names, expression string) map[string]string {
-	some := map[string]string{}
-	for name := range strings.SplitSeq(names, ",") {
-		if value, ok := all[name]; ok {
-			some[name] = value
-		}
+// taskLogDetails is logDetails for a task's container on any node. It is empty if the
+// container cannot be reached; reading its log then reports why.
+func (a *API) taskLogDetails(ctx context.Context, t *object.Task) string {
+	s, err := a.Swarm.Replica()
+	if err != nil || t.Status.ContainerStatus == nil {
+		return ""
 	}
-	if expression == "" {
-		return some
+	node, known := s.Nodes.Get(t.NodeID)
+	d := s.LogDriver(s.Revision(t.ServiceID, t.SpecVersion))
+	if !known || d == nil || !logconfig.HasDetails(d.Options) {
+		return ""
 	}
-	if re, err := regexp.Compile(expression); err == nil {
-		for name, value := range all {
-			if re.MatchString(name) {
-				some[name] = value
-			}
-		}
-	}
-	return some
-}
-
-// tagData is what a tag's template can use, as in Docker.
-type tagData struct {
-	ID, FullID, Name, ImageID, ImageFullID, ImageName, Command, Hostname, DaemonName, LogPath string
-
-	ContainerID, ContainerName, ContainerEntrypoint, ContainerImageID, ContainerImageName string
-
-	ContainerArgs, ContainerEnv []string
-	ContainerLabels, Config     map[string]string
-	ContainerCreated            time.Time
-}
-
-func logTag(c *container.InspectResponse, text string) string {
-	t, err := parseTag(text)
+	c, err := a.inspectOn(ctx, t.NodeID, t.Status.ContainerStatus.ContainerID)
 	if err != nil {
-		return text // created before tags were checked
+		return ""
 	}
-	_, image, _ := strings.Cut(c.Image, ":")
-	created, _ := time.Parse(time.RFC3339Nano, c.Created)
-	host, _ := os.Hostname()
-	var b strings.Builder
-	err = t.Execute(&b, tagData{
-		ID: c.ID[:min(12, len(c.ID))], FullID: c.ID, Name: strings.TrimPrefix(c.Name, "/"),
-		ImageID: image[:min(12, len(image))], ImageFullID: c.Image, ImageName: c.Config.Image,
-		Command: strings.Join(append([]string{c.Path}, c.Args...), " "), Hostname: host, DaemonName: "docker", LogPath: c.LogPath,
-		ContainerID: c.ID, ContainerName: c.Name, ContainerEntrypoint: c.Path, ContainerImageID: c.Image, ContainerImageName: c.Config.Image,
-		ContainerArgs: c.Args, ContainerEnv: c.Config.Env, ContainerLabels: c.Config.Labels, Config: c.HostConfig.LogConfig.Config,
-		ContainerCreated: created,
-	})
+	return logDetails(&c, node.Description.Hostname)
+}
+
+// inspectOn describes the container of a task on a node.
+func (a *API) inspectOn(ctx context.Context, node, id string) (c container.InspectResponse, err error) {
+	if a.Connect == nil || node == a.Swarm.Info(ctx).NodeID {
+		return a.Containers.Inspect(ctx, id, false)
+	}
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+net.JoinHostPort(node, "80")+"/containers/"+url.PathEscape(id)+"/json", nil)
 	if err != nil {
-		return text
+		return c, err
 	}
-	return b.String()
-}
-
-// maxPad limits the padding of a tag.
-const maxPad = 100
-
-// repeats finds templates that could run for ever. A tag has nothing to repeat.
-var repeats = regexp.MustCompile(`\{\{-?\s*(range|template|define|block)\b`)
-
-func parseTag(text string) (*template.Template, error) {
-	if repeats.MatchString(text) {
-		return nil, errors.New("a tag cannot repeat itself")
-	}
-	return template.New("tag").Funcs(template.FuncMap{
-		"join": strings.Join, "split": strings.Split, "lower": strings.ToLower, "upper": strings.ToUpper,
-		"title": title,
-		"json": func(v any) (string, error) {
-			b, err := json.Marshal(v)
-			return string(b), err
-		},
-		"pad": func(s string, before, after int) string {
-			if s == "" {
-				return s
-			}
-			return strings.Repeat(" ", min(before, maxPad)) + s + strings.Repeat(" ", min(after, maxPad))
-		},
-		"truncate": func(s string, length int) string { return s[:max(0, min(length, len(s)))] },
-	}).Parse(text)
-}
-
-// title makes the first letter of each word a capital.
-func title(s string) string {
-	before := ' '
-	return strings.Map(func(r rune) rune {
-		inside := unicode.IsLetter(before) || unicode.IsDigit(before) || before == '_' || before == '\''
-		before = r
-		if inside {
-			return r
-		}
-		return unicode.ToTitle(r)
-	}, s)
-}
-
-// checkLog refuses log options that would fail later.
-func checkLog(options map[string]string) error {
-	t, err := parseTag(options["tag"])
-	if err == nil {
-		// Long lists, so that a template which indexes them does not fail.
-		some := make([]string, 100)
-		err = t.Execute(io.Discard, tagData{ContainerArgs: some, ContainerEnv: some})
-	}
+	a.setCaller(ctx, req)
+	resp, err := a.remote.RoundTrip(req)
 	if err != nil {
-		return invalid("invalid log opt tag: %v", err)
+		return c, err
 	}
-	for _, key := range []string{"labels-regex", "env-regex"} {
-		if _, err := regexp.Compile(options[key]); err != nil {
-			return invalid("invalid log opt %s: %v", key, err)
-		}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return c, fmt.Errorf("inspect container %s: %s", id, resp.Status)
 	}
-	return nil
+	err = json.NewDecoder(io.LimitReader(resp.Body, maxBody)).Decode(&c)
+	return c, err
 }

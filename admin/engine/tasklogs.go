@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -72,8 +73,8 @@ func detailsOf(t *object.Task) string {
 
 // logOf returns a task's log.
 func (a *API) logOf(ctx context.Context, t *object.Task, q base.LogQuery) iter.Seq2[logEntry, error] {
-	details := detailsOf(t)
 	return func(yield func(logEntry, error) bool) {
+		details := strings.TrimPrefix(a.taskLogDetails(ctx, t)+","+detailsOf(t), ",")
 		for line, err := range a.TaskLogs.TaskLogs(ctx, t, q) {
 			if !yield(logEntry{line, details}, err) {
 				return

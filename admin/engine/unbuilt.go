@@ -6,6 +6,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/appliance/base/logconfig"
 	"skep/store"
 )
 
@@ -30,10 +31,8 @@ func unbuiltTask(t *swarm.TaskSpec) error {
 			return unbuilt("driver-opt of a service's network is")
 		}
 	}
-	if d := t.LogDriver; d != nil {
-		if err := checkLog(d.Options); err != nil {
-			return err
-		}
+	if err := checkLog(t.LogDriver); err != nil {
+		return err
 	}
 	c := t.ContainerSpec
 	if c == nil {
@@ -95,11 +94,19 @@ func checkMounts(all []mount.Mount) error {
 	return nil
 }
 
-// checkDefaults refuses defaults for tasks that are not implemented. Existing
-// ones may stay.
+// checkDefaults refuses wrong defaults for tasks. Existing ones may stay.
 func checkDefaults(old, spec *swarm.Spec) error {
-	if d := spec.TaskDefaults.LogDriver; d != nil && !reflect.DeepEqual(d, old.TaskDefaults.LogDriver) {
-		return unbuilt("a log driver for all services is")
+	if reflect.DeepEqual(spec.TaskDefaults, old.TaskDefaults) {
+		return nil
 	}
-	return nil
+	return checkLog(spec.TaskDefaults.LogDriver)
+}
+
+// checkLog refuses a log driver that every node would refuse.
+func checkLog(d *swarm.Driver) error {
+	if d == nil {
+		return nil
+	}
+	_, err := logconfig.Parse(d.Name, d.Options)
+	return err
 }

@@ -59,7 +59,7 @@ type Machine struct {
 	Cgroups string
 	// Damaged are files that were moved away because they could not be read.
 	Damaged []string
-	// Lost describes other losses at the start, in whole sentences.
+	// Lost describes other losses, of files at the start and of log lines, in whole sentences.
 	Lost []string
 	// Certificate is the node's own. It is nil if the node is in no swarm.
 	Certificate *x509.Certificate

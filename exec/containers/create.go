@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/appliance/base"
+	"skep/appliance/base/logconfig"
 	"skep/exec/runspec"
 )
 
@@ -96,7 +98,7 @@ func (e *Engine) check(r *record, name string) error {
 	if name != "" && !validName(strings.TrimPrefix(name, "/")) {
 		return invalid("Invalid container name (%s), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed", name)
 	}
-	if _, err := logging(&h.LogConfig); err != nil {
+	if _, err := logconfig.Parse(h.LogConfig.Type, h.LogConfig.Config); err != nil {
 		return err
 	}
 	for _, f := range r.Extra.Files {
@@ -176,7 +178,7 @@ func (e *Engine) make(ctx context.Context, r *record) (warnings []string, err er
 			return nil, fmt.Errorf("create container: %w", err)
 		}
 	}
-	return append(warnings, r.slaveWarnings()...), e.saveRecord(r)
+	return slices.Concat(warnings, r.slaveWarnings(), r.logConfig().Warnings), e.saveRecord(r)
 }
 
 // copyTopMode gives the writable layer the mode and owner of the image's topmost layer:

@@ -19,6 +19,7 @@ import (
 
 	"skep/appliance/base"
 	"skep/exec/images"
+	"skep/exec/logs"
 	"skep/exec/reexec"
 	"skep/exec/runspec"
 	"skep/exec/shim"
@@ -106,6 +107,8 @@ type Engine struct {
 	warmer      cgroupWarmer
 	queue       *startQueue
 	shimCgroups []shimCgroup
+	forwarder   logs.Forwarder
+	compressor  logs.Compressor
 	// found are the containers of an earlier run, which Run resumes.
 	found []*instance
 	// saving is held for reading while a container's file is written or removed, and for
@@ -156,6 +159,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	}
 	for _, c := range e.found {
 		wg.Go(func() { e.resume(ctx, c) })
+		wg.Go(func() { e.resumeLog(ctx, c) })
 	}
 	for {
 		select {

@@ -25,7 +25,7 @@ func hostFields() []field {
 		{"HostConfig.Links", `{"HostConfig":{"Links":["db"]}}`, refused("--link is not supported")},
 		{"HostConfig.LogConfig.Config", `{"HostConfig":{"LogConfig":{"Config":{"max-size":"50k"}}}}`, shownBy("TestRun_LogIsWholeAndRotates")},
 		{"HostConfig.LogConfig.Config", `{"HostConfig":{"LogConfig":{"Config":{"colour":"red"}}}}`, refused("unknown log opt 'colour' for json-file log driver")},
-		{"HostConfig.LogConfig.Type", `{"HostConfig":{"LogConfig":{"Type":"syslog"}}}`, refused("no log driver named 'syslog' is registered")},
+		{"HostConfig.LogConfig.Type", `{"HostConfig":{"LogConfig":{"Type":"splunk"}}}`, refused("no log driver named 'splunk' is registered")},
 		{"HostConfig.MaskedPaths", `{"HostConfig":{"MaskedPaths":["/etc/passwd"]}}`, sees("read /etc/passwd out .", ".\n")},
 		{"HostConfig.NetworkMode", `{"HostConfig":{"NetworkMode":"bridge"}}`, asks(`"Network":"bridge"`)},
 		{"HostConfig.NetworkMode", `{"HostConfig":{"NetworkMode":"host"}}`, sees("host read /etc/hostname", nodeName()+"\n"+nodeName()+"\n")},

@@ -27,18 +27,8 @@ func (e *Engine) Inspect(ctx context.Context, ref string, size bool) (container.
 		return container.InspectResponse{}, err
 	}
 	r := c.rec()
-	cmd := runspec.Command(&r.Config)
-	host := e.withDefaults(r.Host)
-	dir := e.dir(c.id)
-	resp := container.InspectResponse{
-		ID: c.id, Created: r.Created.Format(time.RFC3339Nano), Path: cmd[0], Args: cmd[1:],
-		Image: r.ImageID, Name: "/" + r.Name, Driver: "overlay2", Platform: "linux",
-		HostnamePath: filepath.Join(dir, "hostname"), HostsPath: filepath.Join(dir, "hosts"),
-		ResolvConfPath: filepath.Join(dir, "resolv.conf"), LogPath: filepath.Join(e.logDir(c.id), "log"),
-		HostConfig: &host, Config: &r.Config, Mounts: apiMounts(&r),
-		GraphDriver:     &storage.DriverData{Name: "overlay2", Data: map[string]string{"UpperDir": filepath.Join(dir, "upper"), "WorkDir": filepath.Join(dir, "work")}},
-		NetworkSettings: e.networkSettings(c, &r),
-	}
+	resp := e.inspectRecord(&r)
+	resp.NetworkSettings = e.networkSettings(c, &r)
 	c.mu.Lock()
 	resp.State, resp.RestartCount = c.stateLocked(), c.st.Restarts
 	resp.ExecIDs = slices.Sorted(maps.Keys(c.execs))
@@ -53,9 +43,27 @@ func (e *Engine) Inspect(ctx context.Context, ref string, size bool) (container.
 	return resp, nil
 }
 
+// inspectRecord describes a container without its state and networks.
+func (e *Engine) inspectRecord(r *record) container.InspectResponse {
+	cmd := runspec.Command(&r.Config)
+	host := e.withDefaults(r.Host)
+	dir := e.dir(r.ID)
+	return container.InspectResponse{
+		ID: r.ID, Created: r.Created.Format(time.RFC3339Nano), Path: cmd[0], Args: cmd[1:],
+		Image: r.ImageID, Name: "/" + r.Name, Driver: "overlay2", Platform: "linux",
+		HostnamePath: filepath.Join(dir, "hostname"), HostsPath: filepath.Join(dir, "hosts"),
+		ResolvConfPath: filepath.Join(dir, "resolv.conf"), LogPath: filepath.Join(e.logDir(r.ID), "log"),
+		HostConfig: &host, Config: &r.Config, Mounts: apiMounts(r),
+		GraphDriver: &storage.DriverData{Name: "overlay2", Data: map[string]string{"UpperDir": filepath.Join(dir, "upper"), "WorkDir": filepath.Join(dir, "work")}},
+	}
+}
+
 // withDefaults returns the configuration with defaults for the settings that are not set.
 func (e *Engine) withDefaults(h container.HostConfig) container.HostConfig {
 	h.LogConfig.Type = cmp.Or(h.LogConfig.Type, "json-file")
+	if h.LogConfig.Config == nil {
+		h.LogConfig.Config = map[string]string{}
+	}
 	h.RestartPolicy.Name = cmp.Or(h.RestartPolicy.Name, container.RestartPolicyDisabled)
 	h.Runtime = cmp.Or(h.Runtime, "runc")
 	h.ShmSize = cmp.Or(h.ShmSize, runspec.DefaultShm)

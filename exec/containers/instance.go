@@ -3,6 +3,7 @@ package containers
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -25,6 +26,8 @@ type instance struct {
 	// op is held during start, stop, and every other change of several steps. Invariant:
 	// supervise never takes it, because a stop that holds it waits for the end.
 	op chan struct{}
+	// logWorker is nil until the log needs one. It is replaced with op held.
+	logWorker atomic.Pointer[logWorker]
 
 	mu     sync.Mutex
 	record record

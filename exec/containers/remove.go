@@ -95,6 +95,7 @@ func (e *Engine) remove(ctx context.Context, c *instance, volumes bool) error {
 		return nil
 	}
 	r := c.rec()
+	e.flushLog(ctx, c)
 	// The record is removed first: a directory without one is a leftover, which the next
 	// start of the node removes.
 	e.saving.RLock() // else Reseal could write it back

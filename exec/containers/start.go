@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/events"
 
 	"skep/appliance/base"
+	"skep/appliance/base/logconfig"
 	"skep/exec/reexec"
 	"skep/exec/shim"
 )
@@ -73,9 +74,15 @@ func (e *Engine) start(ctx context.Context, c *instance) error {
 	if !c.begin(abort) {
 		return base.Errorf(errdefs.ErrNotFound, "No such container: %s", c.id)
 	}
-	proc, err := e.launch(limited, c)
+	var proc *shim.Process
+	log := e.newLogWorker(c)
+	err := log.connect(limited)
+	if err == nil {
+		proc, err = e.launch(limited, c)
+	}
 	c.begin(nil)
 	if err != nil {
+		log.disconnect()
 		return e.notStarted(context.WithoutCancel(ctx), c, err)
 	}
 	c.mu.Lock()
@@ -94,6 +101,7 @@ func (e *Engine) start(ctx context.Context, c *instance) error {
 		e.cfg.Logger.WarnContext(ctx, "could not save the start of a container", "container", c.id[:12], "err", err)
 	}
 	e.publish(c, events.ActionStart)
+	e.runLogWorker(ctx, c, log)
 	return e.background(ctx, func(ctx context.Context) { e.supervise(ctx, c) })
 }
 
@@ -171,17 +179,13 @@ func (e *Engine) plan(r *record, j *reexec.Job) (shim.Plan, error) {
 	if err != nil {
 		return shim.Plan{}, fmt.Errorf("write job: %w", err)
 	}
-	limits, err := logging(&r.Host.LogConfig)
-	if err != nil {
-		return shim.Plan{}, err
-	}
 	p := shim.Plan{
 		Exe: e.cfg.Exe, Name: r.ID[:12], RunDir: j.RunDir, Job: data,
 		Terminal: r.Config.Tty, Stdin: r.Config.OpenStdin, Listen: true, Mounts: true, Started: e.moveShim,
 		Wants: []shim.Want{0},
 	}
-	if !limits.off {
-		p.LogDir, p.MaxSize, p.MaxFiles = e.logDir(r.ID), limits.size, limits.files
+	if l := r.logConfig(); l.Driver != logconfig.None {
+		p.LogDir, p.MaxSize, p.MaxFiles, p.Hold = e.logDir(r.ID), l.MaxSize, l.MaxFiles, l.Blocking
 	}
 	return p, nil
 }

@@ -24,6 +24,9 @@ func (p part) unread() io.Reader { return io.LimitReader(p.f, p.end-p.at) }
 
 // trim moves the end to that of the last complete record.
 func (p *part) trim() error {
+	if err := p.uncompress(); err != nil {
+		return err
+	}
 	from := max(0, p.end-maxRecord)
 	b := make([]byte, p.end-from)
 	if _, err := p.f.ReadAt(b, from); err != nil {
@@ -58,6 +61,15 @@ func openAll(dir string) (parts []part, err error) {
 		parts = append(parts, part{f: f, info: st, end: st.Size()})
 	}
 	return parts, nil
+}
+
+// closeAll closes the files of all parts but keep.
+func closeAll(parts []part, keep *os.File) {
+	for _, p := range parts {
+		if p.f != keep {
+			p.f.Close()
+		}
+	}
 }
 
 // names yields the names of the log's files, the newest first. One may be missing during a

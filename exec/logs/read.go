@@ -33,10 +33,11 @@ func Read(ctx context.Context, dir string, q base.LogQuery, ended <-chan struct{
 var errEnough = errors.New("enough")
 
 type reader struct {
-	dir string
-	q   base.LogQuery
-	f   *os.File
-	buf []byte // the beginning of a record that was read from f
+	dir   string
+	q     base.LogQuery
+	f     *os.File
+	buf   []byte // the beginning of a record that was read from f
+	block []byte
 }
 
 func (r *reader) close() {
@@ -50,11 +51,11 @@ func (r *reader) run(ctx context.Context, ended <-chan struct{}, yield func(base
 		_, err := r.readExisting(ctx, false, yield)
 		return err
 	}
-	w, err := watch(r.dir)
+	changed, stop, err := new(watcher).watch(r.dir, writes)
 	if err != nil {
 		return err
 	}
-	defer w.close()
+	defer stop()
 	if r.f, err = r.readExisting(ctx, true, yield); err != nil {
 		return err
 	}
@@ -78,7 +79,7 @@ func (r *reader) run(ctx context.Context, ended <-chan struct{}, yield func(base
 			return nil
 		}
 		select {
-		case <-w.changed:
+		case <-changed:
 		case <-ended:
 		case <-over:
 			done = true
@@ -92,13 +93,7 @@ func (r *reader) run(ctx context.Context, ended <-chan struct{}, yield func(base
 // file, but returns it, at the position where reading starts.
 func (r *reader) readExisting(ctx context.Context, more bool, yield func(base.LogLine, error) bool) (newest *os.File, err error) {
 	parts, err := openAll(r.dir)
-	defer func() {
-		for _, p := range parts {
-			if p.f != newest {
-				p.f.Close()
-			}
-		}
-	}()
+	defer func() { closeAll(parts, newest) }()
 	if err != nil || len(parts) == 0 {
 		return nil, err
 	}
@@ -114,9 +109,13 @@ func (r *reader) readExisting(ctx context.Context, more bool, yield func(base.Lo
 			return parts[0].f, nil
 		}
 		r.buf = r.buf[:0]
+		if err := parts[i].uncompress(); err != nil {
+			return nil, err
+		}
 		if err := r.readAll(ctx, parts[i].unread(), yield); err != nil {
 			return nil, err
 		}
+		parts[i].f.Close() // frees an uncompressed copy
 	}
 	return nil, nil
 }
@@ -129,6 +128,9 @@ func (r *reader) seek(parts []part) (first int, err error) {
 	}
 	for i := range parts {
 		p := &parts[i]
+		if err := p.uncompress(); err != nil {
+			return 0, err
+		}
 		at, n, err := seekTail(p.f, p.end, left, r.wants)
 		if err != nil {
 			return 0, err
@@ -174,10 +176,12 @@ func (r *reader) drain(ctx context.Context, yield func(base.LogLine, error) bool
 
 // readAll yields the records up to the end of a file.
 func (r *reader) readAll(ctx context.Context, in io.Reader, yield func(base.LogLine, error) bool) error {
-	block := make([]byte, 64<<10)
+	if r.block == nil {
+		r.block = make([]byte, 32<<10)
+	}
 	for ctx.Err() == nil {
-		n, err := in.Read(block)
-		r.buf = append(r.buf, block[:n]...)
+		n, err := in.Read(r.block)
+		r.buf = append(r.buf, r.block[:n]...)
 		if e := r.records(yield); e != nil {
 			return e
 		}
@@ -237,22 +241,21 @@ func (r *reader) rotated() (bool, error) {
 func (r *reader) next() (moved bool, err error) {
 	parts, err := openAll(r.dir)
 	keep := len(parts) - 1 // the oldest, if the current one has been deleted
-	defer func() {
-		for i, p := range parts {
-			if i != keep {
-				p.f.Close()
-			}
-		}
-	}()
+	defer func() { closeAll(parts, r.f) }()
 	if r.f != nil && err == nil {
 		var mine os.FileInfo
 		mine, err = r.f.Stat()
-		if i := slices.IndexFunc(parts, func(p part) bool { return os.SameFile(p.info, mine) }); i >= 0 {
+		same := func(p part) bool {
+			return os.SameFile(p.info, mine) || compressed(p.f) && firstStamp(p.f) == firstStamp(r.f)
+		}
+		if i := slices.IndexFunc(parts, same); i >= 0 {
 			keep = i - 1
 		}
 	}
+	if err == nil && keep >= 0 {
+		err = parts[keep].uncompress()
+	}
 	if err != nil || keep < 0 {
-		keep = -1
 		return false, err
 	}
 	r.close()

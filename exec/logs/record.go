@@ -10,6 +10,9 @@ import (
 // maxRecord bounds a record: a shim writes at most 16 KiB of text in one.
 const maxRecord = 32 << 10
 
+// stampLayout is the time at the beginning of a record.
+const stampLayout = "2006-01-02T15:04:05.000000000Z"
+
 // Parse reads one record, without its newline:
 //
 //	2026-11-20T22:43:12.123456789Z stdout F text

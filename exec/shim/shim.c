@@ -22,6 +22,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/ioctl.h>
 #include <sys/mount.h>
 #include <sys/prctl.h>
@@ -41,6 +42,7 @@ enum {
 	CLIENTS = 16,         // attached at the same time
 	DRAIN_MS = 2000,      // how long output may come after the container ended
 	PIPE_BYTES = 1 << 16, // what a pipe may still hold after that
+	HOLD_MS = 20,         // between checks whether a full log has been sent
 };
 
 int skep_creator;
@@ -64,6 +66,7 @@ static struct {
 	int in, out[2]; // stdin's write end, or the terminal; stdout, stderr
 	int log;
 	long log_size;
+	int held; // the file "hold" was made for the current log file
 	pid_t creator;
 	int ended, announced;
 	int64_t deadline;
@@ -115,6 +118,7 @@ static void log_rotate(void)
 {
 	char from[16], to[16];
 	shut(&s.log);
+	flock(FD_LOG, LOCK_EX); // the node replaces files by compressed ones
 	for (int i = s.max_files - 2; i >= 0; i--) {
 		snprintf(from, sizeof from, i ? "log.%d" : "log", i);
 		snprintf(to, sizeof to, "log.%d", i + 1);
@@ -123,11 +127,27 @@ static void log_rotate(void)
 	if (s.max_files <= 1)
 		unlinkat(FD_LOG, "log", 0);
 	log_open();
+	flock(FD_LOG, LOCK_UN);
+}
+
+// log_holds reports whether output has to wait for the node. With SHIM_HOLD the shim makes
+// the file "hold" when the log is full, and rotates when the node has removed it. The output
+// of a container that has ended never waits.
+static int log_holds(void)
+{
+	if (!(s.flags & SHIM_HOLD) || s.max_size <= 0 || s.log_size < s.max_size || s.ended)
+		return 0;
+	if (!s.held)
+		mknodat(FD_LOG, "hold", S_IFREG | 0600, 0);
+	s.held = faccessat(FD_LOG, "hold", F_OK, 0) == 0;
+	if (!s.held)
+		log_rotate();
+	return s.held;
 }
 
 static void log_write(void)
 {
-	if (s.max_size > 0 && s.log_size > 0 && s.log_size + (long)batch_len > s.max_size)
+	if (!(s.flags & SHIM_HOLD) && s.max_size > 0 && s.log_size > 0 && s.log_size + (long)batch_len > s.max_size)
 		log_rotate();
 	// What a full disk does not take is lost; the container goes on.
 	for (size_t done = 0; s.log >= 0 && done < batch_len;) {
@@ -493,7 +513,7 @@ static void loop(void)
 {
 	for (;;) {
 		struct pollfd p[P_CLIENT + CLIENTS];
-		int behind = clients_behind(), pending = 0, free = 0;
+		int held = log_holds(), behind = held || clients_behind(), pending = 0, free = 0;
 		for (int i = 0; i < CLIENTS; i++) {
 			struct client *c = &clients[i];
 			if (c->fd >= 0 && c->len && s.in < 0)
@@ -514,7 +534,7 @@ static void loop(void)
 		p[P_OUT] = (struct pollfd){.fd = behind ? -1 : s.out[0], .events = POLLIN};
 		p[P_ERR] = (struct pollfd){.fd = behind ? -1 : s.out[1], .events = POLLIN};
 		p[P_IN] = (struct pollfd){.fd = pending ? s.in : -1, .events = POLLOUT};
-		int wait = -1;
+		int wait = held ? HOLD_MS : -1;
 		if (s.ended && s.announced < 2 && !behind) {
 			int64_t left = s.deadline - now_ms();
 			wait = left > 0 ? (int)left : 0;

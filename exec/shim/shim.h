@@ -10,6 +10,7 @@ enum {
 	SHIM_LOG = 4,
 	SHIM_LISTEN = 8,
 	SHIM_MOUNTS = 16, // the creator gets a mount namespace of its own
+	SHIM_HOLD = 32,   // a full log is rotated only after the node has sent it
 };
 
 // Files of the shim as it starts.

@@ -33,6 +33,8 @@ type Plan struct {
 	// current one too.
 	MaxSize  int64
 	MaxFiles int
+	// Hold makes the process wait when the log file is full, until exec/logs has forwarded it.
+	Hold bool
 	// Terminal and Stdin give the process a terminal, or an open stdin.
 	Terminal, Stdin bool
 	// Listen lets later connections come by Dial.
@@ -163,7 +165,7 @@ func (p Plan) args() string {
 	flags := 0
 	for bit, on := range map[int]bool{
 		C.SHIM_TTY: p.Terminal, C.SHIM_STDIN: p.Stdin, C.SHIM_LOG: p.LogDir != "",
-		C.SHIM_LISTEN: p.Listen, C.SHIM_MOUNTS: p.Mounts,
+		C.SHIM_LISTEN: p.Listen, C.SHIM_MOUNTS: p.Mounts, C.SHIM_HOLD: p.Hold,
 	} {
 		if on {
 			flags |= bit

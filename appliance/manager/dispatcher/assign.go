@@ -3,6 +3,8 @@ package dispatcher
 import (
 	"cmp"
 	"crypto/sha256"
+	"fmt"
+	"hash/crc32"
 	"slices"
 	"time"
 
@@ -77,7 +79,7 @@ type need struct {
 }
 
 // needs returns the objects that a node must have: its tasks and what they refer
-// to. Only the desired state of a task ever changes for the node.
+// to. Only the desired state of a task and the default log driver change for the node.
 func needs(snap *store.Snapshot, node string, held func(task string) bool) map[item]need {
 	want := map[item]need{}
 	add := func(o object.Object, stamp int) { want[item{o.Kind(), o.Key()}] = need{o, stamp} }
@@ -94,7 +96,7 @@ func needs(snap *store.Snapshot, node string, held func(task string) bool) map[i
 		if rev == nil {
 			continue
 		}
-		add(rev, 1)
+		add(withLogDriver(snap, rev))
 		// Tasks that ended, or are to end, no longer need secrets and configs.
 		if c := rev.Spec.ContainerSpec; c != nil && !object.Ended(t.Status.State) && !object.Ended(t.DesiredState) {
 			for _, ref := range c.Secrets {
@@ -110,4 +112,16 @@ func needs(snap *store.Snapshot, node string, held func(task string) bool) map[i
 		}
 	}
 	return want
+}
+
+// withLogDriver returns a revision with the swarm's default log driver, unless it has its own,
+// and its stamp. A new default is for containers that are created afterwards.
+func withLogDriver(snap *store.Snapshot, rev *object.Revision) (_ object.Object, stamp int) {
+	d := snap.LogDriver(rev)
+	if d == rev.Spec.LogDriver {
+		return rev, 1
+	}
+	with := *rev
+	with.Spec.LogDriver = d
+	return &with, int(crc32.ChecksumIEEE(fmt.Appendf(nil, "%q", *d)))
 }
