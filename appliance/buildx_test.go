@@ -25,6 +25,8 @@ func TestBuildx(t *testing.T) {
 	s.Form(t, "m1")
 	docker, x := s.Node(t, "m1").CLI(t, dockerCLI(t)), s.Node(t, "m1").CLI(t, *buildx)
 	docker.Run("load", "-i", *buildkit)
+	// buildx pulls first, and then takes the image that the node has.
+	docker.Run("tag", "moby/buildkit:buildx-stable-1", "127.0.0.1:1/buildkit")
 	busybox, err := os.ReadFile(needs.Program(t, "busybox"))
 	if err != nil {
 		t.Fatal(err)
@@ -40,7 +42,7 @@ func TestBuildx(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	t.Log(x.Run(strings.Fields("create --name skep --driver docker-container --use --bootstrap --buildkitd-config " + dir + "/buildkitd.toml")...))
+	t.Log(x.Run(strings.Fields("create --name skep --driver docker-container --driver-opt image=127.0.0.1:1/buildkit --use --bootstrap --buildkitd-config " + dir + "/buildkitd.toml")...))
 	build := strings.Fields("build --load -t built --secret id=word,src=" + dir + "/word " + dir)
 	t.Log(x.Run(build...))
 	contains(t, docker.Run("run", "--rm", "built"), "built with hidden")
