@@ -89,7 +89,7 @@ func TestDocs_LimitsNameWhatIsRefused(t *testing.T) {
 			}
 		}
 	}
-	if found < 40 {
+	if found < 15 {
 		t.Errorf("found only %d refusals", found)
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"skep/admin"
 	"skep/appliance/base"
+	"skep/appliance/base/logconfig"
 )
 
 func (a *API) containerList(w http.ResponseWriter, r *http.Request) error {
@@ -120,6 +121,9 @@ func (a *API) containerCreate(w http.ResponseWriter, r *http.Request) error {
 	}
 	adaptCreate(&req, minorOf(r))
 	adaptAddress(&req, sent.MacAddress, minorOf(r))
+	if _, err = logconfig.Parse(req.HostConfig.LogConfig.Type, req.HostConfig.LogConfig.Config); err != nil {
+		return err
+	}
 	if minorOf(r) >= 42 {
 		if err = checkMounts(req.HostConfig.Mounts); err != nil {
 			return err

@@ -309,6 +309,8 @@ func TestCreate_KeepsTheHostForAdmins(t *testing.T) {
 		`{"Image":"base"}`: 201,
 		`{"Image":"base","HostConfig":{"SecurityOpt":["no-new-privileges"]}}`:                                                                               201,
 		`{"Image":"base","HostConfig":{"Binds":["data:/data"],"PortBindings":{"80/tcp":[{"HostPort":"8080"}]}}}`:                                            201,
+		`{"Image":"base","HostConfig":{"PidMode":"container:c0"}}`:                                                                                          403,
+		`{"Image":"base","HostConfig":{"LogConfig":{"Type":"gelf","Config":{"gelf-address":"udp://h"}}}}`:                                                   403,
 		`{"Image":"base","HostConfig":{"Privileged":true}}`:                                                                                                 403,
 		`{"Image":"base","HostConfig":{"Binds":["/:/host"]}}`:                                                                                               403,
 		`{"Image":"base","HostConfig":{"Mounts":[{"Type":"bind","Source":"/","Target":"/host"}]}}`:                                                          403,
