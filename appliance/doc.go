@@ -9,5 +9,6 @@
 //   - wire: messages between nodes; wire/control: the port that they go through
 //   - dataplane: joins what net/* does into the networks of the node's containers
 //   - imageshare, logstream, standalone: images, logs and standalone containers over nodes
+//   - pool: all nodes as one Docker host
 //   - boot, upgrade: the machine below, where it runs the OS image
 package appliance

@@ -24,6 +24,7 @@ import (
 	"skep/appliance/logstream"
 	"skep/appliance/manager/imageindex"
 	"skep/appliance/membership"
+	"skep/appliance/pool"
 	"skep/appliance/standalone"
 	"skep/appliance/upgrade"
 	"skep/exec/containers"
@@ -67,11 +68,14 @@ type node struct {
 	mux        *admin.Mux
 	// peers serves the part of the API that managers may use.
 	peers http.Handler
+	pool  *pool.Pool
 	audit *admin.Audit
 	// lockedAudit records requests before the node was unlocked; nil if it was not locked.
 	lockedAudit *admin.Audit
 	handler     switched
 	listeners   []net.Listener
+	// poolListeners has the socket of the pool, if the API has one.
+	poolListeners []net.Listener
 	// lost names the damaged files that the node replaced at its start.
 	lost   []string
 	clocks clocks
@@ -350,7 +354,7 @@ func (n *node) membershipParts() membership.Parts {
 		Rekey:       n.newKeyRotation().followKEK,
 		Committed:   n.recorder.Committed,
 		Scheduled:   n.recorder.Scheduled,
-		WithReplica: []func(context.Context, store.Proposer) error{n.journal.Watch, n.recorder.Watch},
+		WithReplica: []func(context.Context, store.Proposer) error{n.journal.Watch, n.recorder.Watch, n.pool.Run},
 	}
 }
 
@@ -394,7 +398,11 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 	if n.system != nil {
 		n.system.health.Store(new(n.membership.Healthy))
 	}
-	n.handler.set(n.api.Versioned(n.mux))
+	handler, err := n.openPool(n.api.Versioned(n.mux))
+	if err != nil {
+		return err
+	}
+	n.handler.set(handler)
 	return n.listen(ctx)
 }
 
@@ -429,7 +437,7 @@ func (n *node) ready() error {
 }
 
 func (n *node) close() {
-	for _, l := range n.listeners {
+	for _, l := range append(n.poolListeners, n.listeners...) {
 		_ = l.Close()
 	}
 	for _, a := range []*admin.Audit{n.audit, n.lockedAudit} {

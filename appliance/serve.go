@@ -21,7 +21,7 @@ func (n *node) serve(ctx context.Context) error {
 		n.logger.WarnContext(ctx, "could not notify the service manager that the node is ready", "err", err)
 	}
 	server := &admin.Server{Listeners: n.listeners, Handler: &n.handler, Logger: n.logger.With("part", "admin"), Grace: time.Second}
-	return server.Run(ctx)
+	return n.serveWithPool(ctx, server)
 }
 
 // listen opens the node's listeners, unless they are open.
@@ -33,7 +33,10 @@ func (n *node) listen(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	n.listeners, err = admin.Listen(ctx, c)
+	if n.listeners, err = admin.Listen(ctx, c); err != nil {
+		return err
+	}
+	n.poolListeners, err = n.listenForPool(ctx, c)
 	return err
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"slices"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
@@ -44,7 +45,8 @@ func (n *node) listensOn(file string) bool {
 	if err != nil {
 		return false
 	}
-	for _, l := range n.cfg.Admin.Listen {
+	pooled, _ := n.cfg.Admin.PoolSocket()
+	for _, l := range append(slices.Clip(n.cfg.Admin.Listen), pooled) {
 		if own, err := os.Stat(l.Address); err == nil && l.Network == "unix" && os.SameFile(info, own) {
 			return true
 		}

@@ -34,6 +34,8 @@ const (
 const (
 	managerHeader = "Skep-Manager"
 	callerHeader  = "Skep-Caller"
+	// roleHeader has the role that the client has in the pool.
+	roleHeader = "Skep-Role"
 )
 
 // containerLocation is where a container or an exec is.
@@ -44,6 +46,8 @@ type containerLocation struct {
 	node *object.Node
 	// task is the container's task. It is nil on this node.
 	task *object.Task
+	// poolPath is the path of a request of the pool, and else empty.
+	poolPath string
 }
 
 // onItsNode returns a handler that calls h if the container or exec is on this
@@ -182,15 +186,15 @@ func taskOfContainer(s *store.Snapshot, ref string) (found *object.Task, err err
 	return found, nil
 }
 
-// execName returns the ID of an exec for clients. In a task's container it
-// includes the node's ID, so that any manager can find an exec that another one
-// created.
+// execName returns the ID of an exec for clients. In a task's container and in
+// the pool it includes the node's ID, so that any manager can find an exec that
+// another one created.
 func (a *API) execName(ctx context.Context, ref, id string) string {
 	if a.Connect == nil {
 		return id
 	}
 	node := a.Swarm.Info(ctx).NodeID
-	if node == "" || a.checkTaskContainer(ctx, ref) != nil {
+	if node == "" || admin.Caller(ctx).Transport != poolTransport && a.checkTaskContainer(ctx, ref) != nil {
 		return id
 	}
 	return node + "-" + id
@@ -213,21 +217,12 @@ func (a *API) locateExec(ctx context.Context, name string) (containerLocation, e
 
 // forward sends the request to another node, and that node's reply to the client.
 func (a *API) forward(w http.ResponseWriter, r *http.Request, p containerLocation) error {
-	body := r.Body
-	if r.ContentLength == 0 {
-		body = http.NoBody
-	}
-	req, err := a.request(r, p, body)
+	resp, err := a.roundTrip(r, p)
 	if err != nil {
 		return err
 	}
-	req.ContentLength = r.ContentLength
-	resp, err := a.remote.RoundTrip(req)
-	if err != nil {
-		return a.connectError(r, p, err)
-	}
 	defer resp.Body.Close()
-	w.Header().Set("Content-Type", resp.Header.Get("Content-Type"))
+	copyHeaders(w.Header(), resp.Header, "Content-Type", "X-Docker-Container-Path-Stat")
 	w.WriteHeader(resp.StatusCode)
 	out := &immediateWriter{w, http.NewResponseController(w).Flush}
 	if err = out.flush(); err != nil {
@@ -235,6 +230,38 @@ func (a *API) forward(w http.ResponseWriter, r *http.Request, p containerLocatio
 	}
 	_, err = io.Copy(out, resp.Body)
 	return err
+}
+
+// roundTrip sends the request to another node.
+func (a *API) roundTrip(r *http.Request, p containerLocation) (*http.Response, error) {
+	body := r.Body
+	if r.ContentLength == 0 {
+		body = http.NoBody
+	}
+	req, err := a.request(r, p, body)
+	if err != nil {
+		return nil, err
+	}
+	req.ContentLength = r.ContentLength
+	transport := a.remote
+	if p.poolPath != "" {
+		// A stop or a prune replies when it is done.
+		transport = newRemote(a.Connect)
+		transport.ResponseHeaderTimeout = 0
+	}
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		return nil, a.connectError(r, p, err)
+	}
+	return resp, nil
+}
+
+func copyHeaders(to, from http.Header, keys ...string) {
+	for _, key := range keys {
+		if v := from.Get(key); v != "" {
+			to.Set(key, v)
+		}
+	}
 }
 
 // immediateWriter flushes after each write.
@@ -258,13 +285,14 @@ func (a *API) request(r *http.Request, p containerLocation, body io.Reader) (*ht
 		Scheme: "http", Host: net.JoinHostPort(p.node.ID, "80"), RawQuery: r.URL.RawQuery,
 		Path: "/v" + versionString(min(minorOf(r), peerVersion)) + strings.Replace(path, "{id}", p.ref, 1),
 	}
+	if p.poolPath != "" {
+		u.Path = PoolPath + "/v" + versionString(minorOf(r)) + p.poolPath
+	}
 	req, err := http.NewRequestWithContext(r.Context(), r.Method, u.String(), body)
 	if err != nil {
 		return nil, err
 	}
-	if t := r.Header.Get("Content-Type"); t != "" {
-		req.Header.Set("Content-Type", t)
-	}
+	copyHeaders(req.Header, r.Header, "Content-Type", "X-Registry-Auth")
 	a.setCaller(r.Context(), req)
 	return req, nil
 }
@@ -274,6 +302,7 @@ func (a *API) request(r *http.Request, p containerLocation, body io.Reader) (*ht
 func (a *API) setCaller(ctx context.Context, req *http.Request) {
 	caller := admin.Caller(ctx)
 	req.Header.Set(managerHeader, a.Swarm.Info(ctx).NodeID)
+	req.Header.Set(roleHeader, caller.Role.String())
 	req.Header.Set(callerHeader, strings.Trim(strconv.QuoteToASCII(caller.LogValue().String()+" "+caller.Detail), `" `))
 }
 

@@ -26,6 +26,7 @@ type Config struct {
 	Admin      Admin
 	Registries []Registry
 	Images     Images
+	Pool       NodePool
 	Network    Network
 	OS         OS
 	Log        Log
@@ -170,6 +171,7 @@ func Default() *Config {
 			Availability: "active",
 		},
 		Admin: Admin{Listen: []Listener{{Network: "unix", Address: "/run/skep.sock"}}},
+		Pool:  NodePool{Strategy: "spread"},
 		Log:   Log{Level: "info", Format: "text"},
 	}
 }

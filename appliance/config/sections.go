@@ -28,6 +28,7 @@ func (d *decoder) config(n *yaml.Node, c *Config) {
 		field{"images", func(n *yaml.Node, key string) {
 			d.mapping(n, key, d.strs("preload", "an absolute path", &c.Images.Preload, absolute), d.trust(&c.Images.Trust))
 		}},
+		d.pool(&c.Pool),
 		field{"network", func(n *yaml.Node, key string) { d.network(n, key, &c.Network) }},
 		field{"os", func(n *yaml.Node, key string) { d.os(n, key, &c.OS) }},
 		field{"log", func(n *yaml.Node, key string) {

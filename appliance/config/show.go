@@ -20,6 +20,7 @@ type (
 			Preload []string    `yaml:"preload,omitempty"`
 			Trust   []TrustRule `yaml:"trust,omitempty"`
 		} `yaml:"images,omitempty"`
+		Pool    NodePool `yaml:"pool"`
 		Network struct {
 			Interfaces []shownInterface `yaml:"interfaces,omitempty"`
 			NTP        []string         `yaml:"ntp,omitempty"`
@@ -119,6 +120,7 @@ func (c *Config) YAML() ([]byte, error) {
 	for _, i := range c.Network.Interfaces {
 		out.Network.Interfaces = append(out.Network.Interfaces, showInterface(i))
 	}
+	out.Pool = c.Pool
 	out.Network.NTP = c.Network.NTP
 	out.OS.UpdateKey = c.OS.UpdateKey
 	out.Log.Level, out.Log.Format = c.Log.Level, c.Log.Format

@@ -110,6 +110,8 @@ type command = func(ts *testscript.TestScript, neg bool, args []string)
 //	node start | stop | kill      the node's process; its containers run on
 //	node launch                   start it, and do not wait until it is ready
 //	docker ARGS…, skep ARGS…      the command lines
+//	pool ARGS…                    docker on the socket of the pool
+//	extend FILE                   add the lines of a file to the node file, after admin.listen
 //	until [-count=N] REGEXP COMMAND…   run it until it succeeds and prints REGEXP (N times)
 //	until -fails REGEXP COMMAND…       run it until it fails and its error matches REGEXP
 //	within COMMAND…               run it in the node's network namespace
@@ -125,6 +127,7 @@ type command = func(ts *testscript.TestScript, neg bool, args []string)
 //	setid NAME COMMAND…           set an environment variable to what it prints
 //	busybox                       load the image busybox:latest
 //	busyboxarchive FILE           write the same image as an archive below the node's directory
+//	signedbusybox FILE KEY        write it as a signed archive, and the public key
 //	unlock FILE                   docker swarm unlock with the key that is in a file
 //	resealed N                    wait until the node has changed its keys N times
 //	[!] logged REGEXP             wait until the node's log matches; with !, it does not match
@@ -139,6 +142,13 @@ func commands() map[string]command {
 		"node": cmdNode,
 		"docker": func(ts *testscript.TestScript, neg bool, args []string) {
 			run(ts, neg, append([]string{"docker"}, args...))
+		},
+		"pool": func(ts *testscript.TestScript, neg bool, args []string) {
+			run(ts, neg, append([]string{"pool"}, args...))
+		},
+		"extend": func(ts *testscript.TestScript, _ bool, args []string) {
+			const listen = "skep.sock\"]\n"
+			node(ts).WriteFile(failing(ts), strings.Replace(node(ts).file, listen, listen+os.Expand(ts.ReadFile(args[0]), ts.Getenv), 1))
 		},
 		"skep": func(ts *testscript.TestScript, neg bool, args []string) {
 			run(ts, neg, append([]string{"skep"}, args...))
@@ -161,6 +171,9 @@ func commands() map[string]command {
 			path := node(ts).Path(args[0])
 			ts.Check(os.MkdirAll(filepath.Dir(path), 0o755))
 			BusyboxArchive(failing(ts), path)
+		},
+		"signedbusybox": func(ts *testscript.TestScript, _ bool, args []string) {
+			signedBusybox(failing(ts), ts.MkAbs(args[0]), ts.MkAbs(args[1]))
 		},
 		"unlock":   cmdUnlock,
 		"resealed": cmdResealed,
@@ -251,6 +264,9 @@ func output(ts *testscript.TestScript, args []string) (stdout, stderr string, er
 
 // program is a command with the script's environment.
 func program(ctx context.Context, ts *testscript.TestScript, args []string) *exec.Cmd {
+	if args[0] == "pool" {
+		args = append([]string{"docker", "-H", "unix://" + node(ts).Path("skep-pool.sock")}, args[1:]...)
+	}
 	path := args[0]
 	for dir := range strings.SplitSeq(ts.Getenv("PATH"), ":") {
 		if !strings.Contains(path, "/") {

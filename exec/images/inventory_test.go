@@ -218,7 +218,7 @@ func TestPull_FromNeighbourCanGoOn(t *testing.T) {
 		t.Errorf("holds %q, want %q", got, want)
 	}
 	asked := len(first.asked)
-	if err := n.Pull(t.Context(), "packed:1", "", nil, nil); err != nil || len(first.asked) > asked+1 {
+	if err := n.Pull(t.Context(), "packed:1", "", nil, nil); err != nil || len(first.asked) > asked+2 { // manifest and signatures
 		t.Errorf("pulled again: %v, asked for %v", err, first.asked[asked:])
 	}
 	if err := n.Pull(t.Context(), "none:1", "", nil, nil); err == nil || err.Error() == "no none:1" {

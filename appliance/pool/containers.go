@@ -1,0 +1,148 @@
+package pool
+
+import (
+	"context"
+	"net/http"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/network"
+
+	"skep/admin/engine"
+	"skep/appliance/base"
+)
+
+// document is a node's object in JSON. It keeps the fields of every version of the API.
+type document = map[string]any
+
+// pathFor returns the path of r's route for another ID.
+func pathFor(r *http.Request, id string) string {
+	_, path, _ := strings.Cut(r.Pattern, " ")
+	return strings.Replace(path, "{id}", id, 1)
+}
+
+// onContainer passes a request to the container's node.
+func (p *Pool) onContainer(w http.ResponseWriter, r *http.Request) error {
+	c, err := p.locate(r.Context(), r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	return p.api.Forward(w, r, c.node, pathFor(r, c.ID))
+}
+
+// onExec passes a request to the node whose ID is before that of the exec.
+func (p *Pool) onExec(w http.ResponseWriter, r *http.Request) error {
+	node, _, ok := strings.Cut(r.PathValue("id"), "-")
+	if !ok || node == "" {
+		return base.Errorf(errdefs.ErrNotFound, "No such exec instance: %s", r.PathValue("id"))
+	}
+	nodes, err := p.nodes(node)
+	if err != nil {
+		return err
+	}
+	return p.api.Forward(w, r, nodes[0], r.URL.Path)
+}
+
+// callContainer sends a request without a body to the container's node.
+func (p *Pool) callContainer(r *http.Request, reply any) (located, error) {
+	c, err := p.locate(r.Context(), r.PathValue("id"))
+	if err != nil {
+		return c, err
+	}
+	q := like(r)
+	q.path = pathFor(r, c.ID)
+	return c, p.call(r.Context(), c.node, q, reply)
+}
+
+// inspectContainer adds the field Node.
+func (p *Pool) inspectContainer(w http.ResponseWriter, r *http.Request) error {
+	var in document
+	c, err := p.callContainer(r, &in)
+	if err != nil {
+		return err
+	}
+	if n := c.node; in != nil {
+		in["Node"] = document{
+			"ID": n.ID, "Name": nameOf(n), "IP": n.Status.Addr, "Addr": n.Status.Addr, "Labels": labelsOf(host{node: n}),
+			"Cpus": n.Description.Resources.NanoCPUs / 1e9, "Memory": n.Description.Resources.MemoryBytes,
+		}
+	}
+	return engine.Reply(w, http.StatusOK, in)
+}
+
+// changeContainer starts, stops, renames or removes a container. Its record, if it has one,
+// is up to date before the client gets the reply.
+func (p *Pool) changeContainer(w http.ResponseWriter, r *http.Request) error {
+	c, err := p.callContainer(r, nil)
+	if (err == nil || errdefs.IsNotModified(err)) && c.Labels[rescheduleLabel] != "" {
+		if failed := p.refreshRecord(context.WithoutCancel(r.Context()), c); failed != nil {
+			// The leader's next round makes up for it.
+			p.cfg.Logger.WarnContext(r.Context(), "could not update record of container", "container", c.Name, "err", failed)
+		}
+	}
+	if err == nil {
+		w.WriteHeader(http.StatusNoContent)
+	}
+	return err
+}
+
+func (p *Pool) renameContainer(w http.ResponseWriter, r *http.Request) error {
+	nodes, err := p.nodes("")
+	if err != nil {
+		return err
+	}
+	name := strings.TrimPrefix(r.URL.Query().Get("name"), "/")
+	if err = checkName(p.surveyContainers(r.Context(), nodes, name), name); err != nil {
+		return err
+	}
+	return p.changeContainer(w, r)
+}
+
+func (p *Pool) commit(w http.ResponseWriter, r *http.Request) error {
+	query := r.URL.Query()
+	c, err := p.locate(r.Context(), query.Get("container"))
+	if err != nil {
+		return err
+	}
+	query.Set("container", c.ID)
+	r = r.Clone(r.Context())
+	r.URL.RawQuery = query.Encode()
+	return p.api.Forward(w, r, c.node, r.URL.Path)
+}
+
+// rewire connects a container to a network, or disconnects it.
+func (p *Pool) rewire(_ http.ResponseWriter, r *http.Request) error {
+	req, text, err := engine.Peek[network.ConnectRequest](r)
+	if err != nil {
+		return err
+	}
+	c, err := p.locate(r.Context(), req.Container)
+	if err != nil {
+		return err
+	}
+	q := like(r)
+	if q.body, err = withFields(text, document{"Container": c.ID}); err != nil {
+		return err
+	}
+	return onNode(c.node, p.call(r.Context(), c.node, q, nil))
+}
+
+// prune prunes containers, images or volumes on all nodes.
+func (p *Pool) prune(w http.ResponseWriter, r *http.Request) error {
+	type report struct {
+		ContainersDeleted, ImagesDeleted, VolumesDeleted []any `json:",omitempty"`
+		SpaceReclaimed                                   uint64
+	}
+	replies, err := broadcast[report](r.Context(), p, like(r))
+	if err != nil {
+		return err
+	}
+	var sum report
+	for _, a := range replies {
+		sum.ContainersDeleted = append(sum.ContainersDeleted, a.value.ContainersDeleted...)
+		sum.ImagesDeleted = append(sum.ImagesDeleted, a.value.ImagesDeleted...)
+		sum.VolumesDeleted = append(sum.VolumesDeleted, a.value.VolumesDeleted...)
+		sum.SpaceReclaimed += a.value.SpaceReclaimed
+	}
+	return engine.Reply(w, http.StatusOK, sum)
+}

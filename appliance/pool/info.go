@@ -1,0 +1,93 @@
+package pool
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/docker/go-units"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/system"
+
+	"skep/admin/engine"
+	"skep/appliance/manager/scheduler"
+)
+
+// info describes the manager's machine, with the totals of the healthy nodes and a list of all.
+func (p *Pool) info(w http.ResponseWriter, r *http.Request) error {
+	ctx := r.Context()
+	v, err := p.view(ctx)
+	if err != nil {
+		return err
+	}
+	info, err := p.api.Host.Info(ctx)
+	if err != nil {
+		return err
+	}
+	info.Swarm, info.NCPU, info.MemTotal = p.api.SwarmInfo(ctx), 0, 0
+	info.SystemStatus = [][2]string{
+		{"Strategy", p.cfg.Strategy},
+		{"Filters", "health, port, resources, dependency, affinity, constraint"},
+		{"Nodes", strconv.Itoa(len(v.hosts))},
+	}
+	loads, images := loadsOf(v.state, v.hosts), map[string]bool{}
+	for _, h := range v.hosts {
+		info.SystemStatus = append(info.SystemStatus, describeHost(h, loads[h.node.ID])...)
+		if h.err == nil {
+			addTotals(&info, h)
+		}
+		for _, i := range h.value.Images {
+			images[i.ID] = true
+		}
+	}
+	info.Images = len(images)
+	return engine.Reply(w, http.StatusOK, info)
+}
+
+func addTotals(info *system.Info, h host) {
+	info.NCPU += int(h.node.Description.Resources.NanoCPUs / 1e9)
+	info.MemTotal += h.node.Description.Resources.MemoryBytes
+	info.Containers += len(h.value.Containers)
+	for _, c := range h.value.Containers {
+		switch {
+		case c.State == container.StatePaused:
+			info.ContainersPaused++
+		case c.started():
+			info.ContainersRunning++
+		default:
+			info.ContainersStopped++
+		}
+	}
+}
+
+// describeHost returns a node's lines in docker info.
+func describeHost(h host, load scheduler.Load) [][2]string {
+	lines := [][2]string{{" " + nameOf(h.node), h.node.Status.Addr}}
+	add := func(key, format string, args ...any) {
+		lines = append(lines, [2]string{"  └ " + key, fmt.Sprintf(format, args...)})
+	}
+	add("ID", "%s", h.node.ID)
+	if h.err != nil {
+		add("Status", "Unhealthy")
+		add("Error", "%v", h.err)
+		return lines
+	}
+	var own system.Info
+	addTotals(&own, h)
+	var labels []string
+	for key, value := range labelsOf(h) {
+		labels = append(labels, key+"="+value)
+	}
+	slices.Sort(labels)
+	cpu, memory := load.Reserved()
+	add("Status", "Healthy")
+	add("Availability", "%s", h.node.Spec.Availability)
+	add("Containers", "%d (%d Running, %d Paused, %d Stopped)", own.Containers, own.ContainersRunning, own.ContainersPaused, own.ContainersStopped)
+	add("Reserved CPUs", "%g / %d", float64(cpu)/1e9, own.NCPU)
+	add("Reserved Memory", "%s / %s", units.BytesSize(float64(memory)), units.BytesSize(float64(own.MemTotal)))
+	add("Labels", "%s", strings.Join(labels, ", "))
+	add("ServerVersion", "%s", h.node.Description.Engine.EngineVersion)
+	return lines
+}

@@ -1,0 +1,109 @@
+package pool
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"math"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/moby/moby/api/types/container"
+
+	"skep/admin/engine"
+	"skep/admin/filters"
+	"skep/store/object"
+)
+
+// listFilter has the filters of a list of containers that no single node can apply.
+type listFilter struct {
+	nodes         filters.Filters
+	since, before int64
+	limit         int
+}
+
+// takeFilter removes these filters from a request.
+func (p *Pool) takeFilter(ctx context.Context, q request) (f listFilter, err error) {
+	args, err := filters.Parse(q.query.Get("filters"))
+	if err != nil {
+		return f, err
+	}
+	f = listFilter{nodes: filters.Filters{"node": args["node"]}, since: math.MinInt64, before: math.MaxInt64}
+	delete(args, "node")
+	for key, bound := range map[string]*int64{"since": &f.since, "before": &f.before} {
+		for _, ref := range args.Values(key) {
+			c, unknown := p.locate(ctx, ref)
+			if unknown != nil {
+				return f, unknown
+			}
+			*bound = c.Created
+		}
+		delete(args, key)
+	}
+	// The nodes refuse a limit that is not a number.
+	if f.limit, _ = strconv.Atoi(q.query.Get("limit")); f.limit > 0 {
+		q.query.Del("limit")
+		q.query.Set("all", "1")
+	}
+	q.query.Del("filters")
+	rest, err := json.Marshal(args)
+	if len(args) > 0 {
+		q.query.Set("filters", string(rest))
+	}
+	return f, err
+}
+
+func (p *Pool) listContainers(w http.ResponseWriter, r *http.Request) error {
+	q := like(r)
+	f, err := p.takeFilter(r.Context(), q)
+	if err != nil {
+		return err
+	}
+	replies, err := broadcast[[]container.Summary](r.Context(), p, q)
+	if err != nil {
+		return err
+	}
+	list := []container.Summary{}
+	for _, a := range replies {
+		for _, c := range a.value {
+			if f.nodes.Exact("node", nameOf(a.node), a.node.ID) && f.since < c.Created && c.Created < f.before {
+				list = append(list, withNode(c, a.node, hidesSlashes(r.UserAgent())))
+			}
+		}
+	}
+	slices.SortStableFunc(list, func(a, b container.Summary) int { return cmp.Compare(b.Created, a.Created) })
+	if f.limit > 0 {
+		list = list[:min(len(list), f.limit)]
+	}
+	return engine.Reply(w, http.StatusOK, list)
+}
+
+// withNode adds the node to a container's names, and its address to the published ports.
+func withNode(c container.Summary, n *object.Node, withoutSlash bool) container.Summary {
+	for i, name := range c.Names {
+		c.Names[i] = "/" + nameOf(n) + name
+		if withoutSlash {
+			c.Names[i] = name + "@" + nameOf(n)
+		}
+	}
+	if addr, err := netip.ParseAddr(n.Status.Addr); err == nil {
+		for i, port := range c.Ports {
+			if port.IP.IsUnspecified() && port.IP.Is4() == addr.Is4() {
+				c.Ports[i].IP = addr
+			}
+		}
+	}
+	return c
+}
+
+// hidesSlashes reports whether a client would print no name for NODE/NAME. From version 29 the
+// docker command line takes such a name for a link. So does skep, which has no such number.
+func hidesSlashes(userAgent string) bool {
+	version, ok := strings.CutPrefix(userAgent, "Docker-Client/")
+	major, _, _ := strings.Cut(version, ".")
+	n, _ := strconv.Atoi(major)
+	return ok && (n < 17 || n >= 29)
+}

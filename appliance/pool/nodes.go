@@ -1,0 +1,194 @@
+package pool
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+	"golang.org/x/sync/errgroup"
+
+	"skep/appliance/base"
+	"skep/store"
+	"skep/store/object"
+)
+
+const (
+	// parallel is how many nodes are asked at a time.
+	parallel = 64
+	// readTimeout is how long a node has for its part of a list.
+	readTimeout = 15 * time.Second
+	// maxReply limits a node's reply in JSON, in bytes.
+	maxReply = 32 << 20
+)
+
+func nameOf(n *object.Node) string { return cmp.Or(n.Description.Hostname, n.ID) }
+
+func isDown(n *object.Node) bool { return n.Status.State == swarm.NodeStateDown }
+
+func checkUp(n *object.Node) error {
+	if isDown(n) {
+		return base.Errorf(errdefs.ErrUnavailable, "node %s is not available: it is down", nameOf(n))
+	}
+	return nil
+}
+
+// nodesOf returns the nodes in the order of their names.
+func nodesOf(s *store.Snapshot) []*object.Node {
+	return slices.SortedStableFunc(s.Nodes.All(), func(a, b *object.Node) int { return cmp.Compare(nameOf(a), nameOf(b)) })
+}
+
+// nodes returns the node with this name or ID, or all nodes if ref is empty.
+func (p *Pool) nodes(ref string) ([]*object.Node, error) {
+	s, err := p.api.Swarm.Replica()
+	if err != nil {
+		return nil, err
+	}
+	if ref == "" {
+		return nodesOf(s), nil
+	}
+	n, err := s.Nodes.Find(ref)
+	if err != nil {
+		return nil, err
+	}
+	return []*object.Node{n}, checkUp(n)
+}
+
+// request is a request to nodes.
+type request struct {
+	method, path string
+	query        url.Values
+	body         []byte // JSON
+	auth         string // for the registry
+}
+
+// like returns a client's request without its body.
+func like(r *http.Request) request {
+	return request{method: r.Method, path: r.URL.Path, query: r.URL.Query(), auth: r.Header.Get("X-Registry-Auth")}
+}
+
+// open sends a request and returns the body of the reply.
+func (p *Pool) open(ctx context.Context, n *object.Node, q request) (io.ReadCloser, error) {
+	if err := checkUp(n); err != nil {
+		return nil, err
+	}
+	u := url.URL{Path: q.path, RawQuery: q.query.Encode()}
+	r, err := http.NewRequestWithContext(ctx, q.method, u.String(), bytes.NewReader(q.body))
+	if err != nil {
+		return nil, err
+	}
+	r.Header.Set("Content-Type", "application/json")
+	r.Header.Set("X-Registry-Auth", q.auth)
+	body, err := p.api.Send(r, n)
+	if errdefs.IsNotFound(err) && err.Error() == "page not found" {
+		err = base.Errorf(errdefs.ErrUnavailable, "node %s is not available: its version has no pool", nameOf(n))
+	}
+	return body, err
+}
+
+// call sends a request and decodes the reply, unless reply is nil.
+func (p *Pool) call(ctx context.Context, n *object.Node, q request, reply any) error {
+	if q.method == http.MethodGet {
+		var cancel context.CancelFunc
+		late := base.Errorf(errdefs.ErrUnavailable, "node %s is not available: it does not answer", nameOf(n))
+		ctx, cancel = context.WithTimeoutCause(ctx, readTimeout, late)
+		defer cancel()
+	}
+	body, err := p.open(ctx, n, q)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	if reply == nil {
+		return nil
+	}
+	d := json.NewDecoder(io.LimitReader(body, maxReply))
+	d.UseNumber()
+	if err = d.Decode(reply); err != nil {
+		return base.Errorf(errdefs.ErrUnavailable, "read reply of node %s: %v", nameOf(n), err)
+	}
+	return nil
+}
+
+// answer is a node's reply, or why there is none.
+type answer[T any] struct {
+	node  *object.Node
+	value T
+	err   error
+}
+
+// each calls f for the nodes, several at a time, and returns the results in their order.
+func each[T any](nodes []*object.Node, f func(*object.Node) (T, error)) []answer[T] {
+	all := make([]answer[T], len(nodes))
+	var g errgroup.Group
+	g.SetLimit(parallel)
+	for i, n := range nodes {
+		g.Go(func() error {
+			value, err := f(n)
+			all[i] = answer[T]{n, value, err}
+			return nil
+		})
+	}
+	_ = g.Wait() // the answers have the errors
+	return all
+}
+
+// gather sends a request to the nodes.
+func gather[T any](ctx context.Context, p *Pool, nodes []*object.Node, q request) []answer[T] {
+	return each(nodes, func(n *object.Node) (reply T, err error) {
+		err = p.call(ctx, n, q, &reply)
+		return reply, err
+	})
+}
+
+// broadcast sends a request to all nodes, and returns the replies. It fails if there is none, or
+// if an available node has refused a change. So no single node can make a list fail.
+func broadcast[T any](ctx context.Context, p *Pool, q request) (replies []answer[T], err error) {
+	nodes, err := p.nodes("")
+	for _, a := range gather[T](ctx, p, nodes, q) {
+		switch {
+		case a.err == nil:
+			replies = append(replies, a)
+		case errdefs.IsUnavailable(a.err):
+			err = cmp.Or(err, a.err)
+		case q.method == http.MethodGet:
+			err = a.err
+		default:
+			return nil, onNode(a.node, a.err)
+		}
+	}
+	if len(replies) > 0 {
+		return replies, nil
+	}
+	return nil, err
+}
+
+// onNode adds the node to its error.
+func onNode(n *object.Node, err error) error {
+	if err == nil || errdefs.IsUnavailable(err) {
+		return err
+	}
+	return fmt.Errorf("%w (node %s)", err, nameOf(n))
+}
+
+// host is a node with its inventory. It is healthy if it has no error.
+type host = answer[inventory]
+
+// survey returns the inventories of the nodes.
+func (p *Pool) survey(ctx context.Context, nodes []*object.Node) []host {
+	return gather[inventory](ctx, p, nodes, request{method: http.MethodGet, path: inventoryPath})
+}
+
+// surveyContainers returns inventories with only the containers that have ref as their name or
+// as a prefix of their ID.
+func (p *Pool) surveyContainers(ctx context.Context, nodes []*object.Node, ref string) []host {
+	return gather[inventory](ctx, p, nodes, request{method: http.MethodGet, path: inventoryPath, query: url.Values{"container": {ref}}})
+}

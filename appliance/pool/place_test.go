@@ -1,0 +1,171 @@
+package pool
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/appliance/manager/scheduler"
+	"skep/store"
+	"skep/store/object"
+	"skep/store/storetest"
+)
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// swarmOf returns a store with nodes whose IDs are their names. Each has 1000 bytes of memory.
+func swarmOf(t *testing.T, names ...string) *storetest.Local {
+	t.Helper()
+	s := storetest.New(t)
+	s.Write(t, func(tx *store.Tx) {
+		for _, name := range names {
+			n := &object.Node{Node: swarm.Node{ID: name}}
+			n.Description.Hostname, n.Description.Resources = name, swarm.Resources{NanoCPUs: 2e9, MemoryBytes: 1000}
+			n.Description.Platform = swarm.Platform{OS: "linux", Architecture: "x86_64"}
+			n.Spec.Labels = map[string]string{"zone": "eu-" + name}
+			n.Status.State, n.Spec.Availability = swarm.NodeStateReady, swarm.NodeAvailabilityActive
+			switch name {
+			case "down":
+				n.Status.State = swarm.NodeStateDown
+			case "drained":
+				n.Spec.Availability = swarm.NodeAvailabilityDrain
+			}
+			tx.Create(n)
+		}
+	})
+	return s
+}
+
+func exampleView(t *testing.T) view {
+	t.Helper()
+	v := view{state: swarmOf(t, "a", "b", "c", "drained", "silent").Snapshot(), began: time.Now()}
+	for _, n := range nodesOf(v.state) {
+		v.hosts = append(v.hosts, host{node: n})
+	}
+	v.hosts[0].value.Containers = []containerInfo{{Name: "ended", State: container.StateExited, Use: scheduler.Use{Memory: 1000}}}
+	v.hosts[1].value.Containers = []containerInfo{{Name: "front", Labels: map[string]string{"tier": "web"}, Use: scheduler.Use{Memory: 600}}}
+	v.hosts[2].value = inventory{Images: []imageInfo{{"sha256:0123456789abcdef", []string{"redis:7"}}}, Volumes: []string{"data"}, Networks: []string{"own"}}
+	v.hosts[4].err = errors.New("no answer")
+	return v
+}
+
+func TestPlace_ChoosesOrExplains(t *testing.T) {
+	v := exampleView(t)
+	for _, tt := range []struct{ env, host, strategy, platform, want string }{
+		{want: "on a"},
+		{strategy: "binpack", want: "on b"},
+		{strategy: "binpack", host: `"Memory":500`, want: "on a"},
+		{strategy: "random", want: "on c"},
+		{env: "constraint:node!=a", want: "on c"},
+		{env: "constraint:zone==EU-b", want: "on b"},
+		{env: "constraint:zone==*-b", want: "on b"},
+		{env: "constraint:node!=/^[ac]$/", want: "on b"},
+		{env: "constraint:node.labels.zone==eu-b", want: "on b"},
+		{env: "constraint:gpu==*", want: "constraint:gpu==* not satisfied on 4 nodes"},
+		{env: "constraint:gpu==~yes constraint:node==~b", want: "on b"},
+		{env: "constraint:node==~b constraint:node==c", want: "on c"},
+		{env: "constraint:node==~b", host: `"Memory":500`, want: "on a"},
+		{env: "constraint:node==b", host: `"Memory":500`, want: "insufficient resources on 1 node"},
+		{env: "constraint:node==drained", want: "1 node not available"},
+		{env: "constraint:node==silent", want: "the health filter not satisfied on 1 node"},
+		{env: "affinity:container==front", want: "on b"},
+		{env: "affinity:container!=fr*", strategy: "binpack", want: "on a"},
+		{env: "affinity:tier==web", want: "on b"},
+		{env: "affinity:image==redis", want: "on c"},
+		{env: "affinity:image==0123456789ab", want: "on c"},
+		{env: "affinity:image==~redis:6", want: "on a"},
+		{host: `"VolumesFrom":["front:ro"]`, want: "on b"},
+		{host: `"NetworkMode":"container:front"`, want: "on b"},
+		{host: `"NetworkMode":"own"`, want: "on c"},
+		{host: `"Binds":["data:/d"]`, want: "on c"},
+		{platform: "linux/amd64", want: "on a"},
+		{platform: "linux/arm64", want: "unsupported platform on 3 nodes"},
+		{env: "constraint:zone=a", want: "invalid constraint:zone=a: want KEY==VALUE"},
+		{env: "affinity:image==/(/", want: "invalid affinity:image==/(/: error parsing regexp"},
+		{env: "reschedule:always", want: "want on-node-failure or off"},
+	} {
+		body := fmt.Appendf(nil, `{"env":%s,"HostConfig":{%s}}`, must(json.Marshal(strings.Fields(tt.env))), tt.host)
+		var n *object.Node
+		s, err := parseSpec(body, "id", "", tt.platform)
+		if err == nil { // a second time, as for rescheduling
+			n, err = place(v.state, v.hosts, must(parseSpec(s.body, "id", "", tt.platform)), cmp.Or(tt.strategy, "spread"), 5)
+		}
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = "on " + n.ID
+		}
+		if !strings.Contains(got, tt.want) {
+			t.Errorf("%+v: %s", tt, got)
+		}
+	}
+}
+
+func TestClaim_CountsUntilInventoriesHaveTheContainer(t *testing.T) {
+	p, v := &Pool{}, exampleView(t)
+	claim := func(id, name string) (*claim, error) {
+		return p.claim(v, must(parseSpec([]byte(`{"Image":"i","HostConfig":{"Memory":700}}`), id, name, "")))
+	}
+	first := must(claim("1", "one"))
+	p.settle(first, true)
+	if _, err := claim("2", "one"); err == nil {
+		t.Error("a name is given twice")
+	}
+	second := must(claim("3", ""))
+	if c, err := claim("4", ""); err == nil {
+		t.Errorf("the memory of %s is given twice", c.node.ID)
+	}
+	p.settle(second, false)
+	must(claim("5", ""))
+	v.began = time.Now().Add(time.Second) // a later inventory without the first: it was removed
+	must(claim("6", "one"))
+}
+
+func TestRecord_PlansTheNextStep(t *testing.T) {
+	state := swarmOf(t, "a", "down", "silent").Snapshot()
+	seen := map[string]inventory{"a": {Containers: []containerInfo{
+		{ID: "runs", State: container.StateRunning}, {ID: "new", State: container.StateCreated}, {ID: "ended", State: container.StateExited},
+	}}}
+	ran := func(node, id string) record { return record{Current: instance{node, id}, Running: true} }
+	starting := func(id string) record { return record{Current: instance{"a", id}, Running: true, Starting: true} }
+	for name, tt := range map[string]struct {
+		before, after record
+		want          step
+	}{
+		"node is down":     {ran("down", "x"), ran("down", "x"), step{replace: true}},
+		"node was removed": {ran("removed", "x"), ran("removed", "x"), step{replace: true}},
+		"node is slow":     {ran("silent", "x"), ran("silent", "x"), step{}},
+		"ended":            {ran("a", "ended"), record{Current: instance{"a", "ended"}}, step{}},
+		"removed":          {ran("a", "x"), record{}, step{}},
+		"replaced":         {starting("new"), starting("new"), step{start: true}},
+		"started":          {starting("runs"), ran("a", "runs"), step{}},
+		"old containers": {
+			record{Replaced: []instance{{"a", "runs"}, {"a", "x"}, {"down", "x"}, {"removed", "x"}}},
+			record{Replaced: []instance{{"a", "runs"}, {"down", "x"}}},
+			step{remove: []instance{{"a", "runs"}}},
+		},
+	} {
+		if got := tt.before.plan(state, seen); !reflect.DeepEqual(got, tt.want) || !reflect.DeepEqual(tt.before, tt.after) {
+			t.Errorf("%s: %+v, %+v", name, got, tt.before)
+		}
+	}
+}
+
+func TestRecord_CannotComeFromAClient(t *testing.T) {
+	spec := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: recordPrefix + "a"}, Data: []byte("{}")}
+	if object.ValidateConfig(spec) == nil {
+		t.Error("an operator can make a record with the role admin")
+	}
+}

@@ -1,0 +1,159 @@
+// Package pool shows the nodes of a swarm as one Docker host.
+//
+//	client ─► manager: role, audit, which node? ─► node: role, audit, the API's own handler
+//
+// The pool has the routes and roles of the Engine API. The manager finds or chooses a node,
+// and passes the request on with the client's role. So every check of the node applies: access
+// to the host, the trust policy, admin.local_exec_only. A manager reaches its own node the
+// same way as the others.
+//
+// Containers of the pool are standalone containers, and their nodes have the truth about them.
+// A request asks the nodes for their inventories; nothing runs while the pool is not used.
+// Only a container that is to be rescheduled has a record in the swarm's store.
+//
+// A node is believed about itself only: a name or an ID that two nodes claim is an error.
+package pool
+
+import (
+	"log/slog"
+	"net/http"
+	"strings"
+	"sync"
+
+	"github.com/containerd/errdefs"
+
+	"skep/admin"
+	"skep/admin/engine"
+	"skep/appliance/base"
+)
+
+// Config is what a Pool needs.
+type Config struct {
+	API   *engine.API
+	Audit *admin.Audit
+	// Hosts are the names by which tcp clients may address the node.
+	Hosts []string
+	// Leading returns nil while this node leads the swarm.
+	Leading func() error
+	// Strategy is spread, binpack or random.
+	Strategy string
+	// Exclude refuses all requests of the pool to this node.
+	Exclude bool
+	Logger  *slog.Logger
+}
+
+// Pool is one node's part in the pool.
+type Pool struct {
+	// ForClients is the Engine API of all nodes. It works on managers.
+	ForClients http.Handler
+	// ForManagers serves this node's containers. Only managers may reach it.
+	ForManagers http.Handler
+
+	cfg Config
+	api *engine.API
+
+	mu     sync.Mutex
+	claims []*claim          // guarded by mu
+	nodeOf map[string]string // guarded by mu: node IDs by container ID, a cache
+}
+
+type handler = func(http.ResponseWriter, *http.Request) error
+
+// New returns a pool.
+func New(c Config) (*Pool, error) {
+	p := &Pool{cfg: c, api: c.API, nodeOf: map[string]string{}}
+	clients, err := admin.NewMux(admin.MuxConfig{Routes: p.routes(), Audit: c.Audit, Hosts: c.Hosts, Logger: c.Logger})
+	if err != nil {
+		return nil, err
+	}
+	managers, err := admin.NewMux(admin.MuxConfig{Routes: p.nodeRoutes(), Audit: c.Audit, Logger: c.Logger})
+	if err != nil {
+		return nil, err
+	}
+	p.ForClients = p.api.Versioned(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if path := qualified(r.Method, r.URL.Path); path != r.URL.Path {
+			r = r.Clone(r.Context())
+			r.URL.Path, r.URL.RawPath = path, ""
+		}
+		clients.ServeHTTP(w, r)
+	}))
+	p.ForManagers = p.api.Versioned(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		managers.ServeHTTP(w, r.WithContext(admin.WithPrincipal(r.Context(), engine.FromPool(r))))
+	}))
+	return p, nil
+}
+
+// qualified replaces NODE/NAME in a path by NAME@NODE, which is one segment.
+func qualified(method, path string) string {
+	s := strings.Split(path, "/")
+	switch {
+	case len(s) == 4 && (s[1] == "volumes" || s[1] == "containers" && method == http.MethodDelete):
+		return "/" + s[1] + "/" + s[3] + "@" + s[2]
+	case len(s) == 5 && s[1] == "containers" && s[4] != "ws":
+		return "/containers/" + s[3] + "@" + s[2] + "/" + s[4]
+	}
+	return path
+}
+
+// routes returns the API's routes, with other handlers for those that concern nodes.
+func (p *Pool) routes() []admin.Route {
+	routes := p.api.Routes()
+	for i, r := range routes {
+		if h := p.handler(r); h != nil {
+			routes[i].Handler = p.api.Handle(h)
+		}
+	}
+	return routes
+}
+
+// handler returns nil for a route that the manager answers as it does outside the pool.
+func (p *Pool) handler(route admin.Route) handler {
+	h := map[string]handler{
+		"GET /info":                      p.info,
+		"GET /events":                    p.events,
+		"GET /system/df":                 notPooled,
+		"GET /containers/json":           p.listContainers,
+		"POST /containers/create":        p.createContainer,
+		"POST /containers/prune":         p.prune,
+		"GET /containers/{id}/json":      p.inspectContainer,
+		"GET /containers/{id}/attach/ws": notPooled,
+		"POST /containers/{id}/start":    p.changeContainer,
+		"POST /containers/{id}/restart":  p.changeContainer,
+		"POST /containers/{id}/stop":     p.changeContainer,
+		"POST /containers/{id}/kill":     p.changeContainer,
+		"POST /containers/{id}/rename":   p.renameContainer,
+		"DELETE /containers/{id}":        p.changeContainer,
+		"POST /commit":                   p.commit,
+		"POST /networks/{id}/connect":    p.rewire,
+		"POST /networks/{id}/disconnect": p.rewire,
+		"GET /images/json":               p.listImages,
+		"POST /images/create":            p.pullImage(route.Handler),
+		"POST /images/prune":             p.prune,
+		"GET /images/get":                p.saveImages,
+		"GET /images/{name...}":          p.onImage,
+		"POST /images/{name...}":         p.onImage,
+		"DELETE /images/{name...}":       p.removeImage,
+		"GET /volumes":                   p.listVolumes,
+		"POST /volumes/create":           p.createVolume,
+		"POST /volumes/prune":            p.prune,
+	}[route.Pattern]
+	switch {
+	case h != nil, !engine.Pooled(route.Pattern):
+		return h
+	case strings.Contains(route.Pattern, " /containers/{id}"):
+		return p.onContainer
+	case strings.Contains(route.Pattern, " /exec/{id}"):
+		return p.onExec
+	case strings.Contains(route.Pattern, " /volumes/{name}"):
+		return p.onVolume
+	}
+	return notPooled
+}
+
+func notPooled(_ http.ResponseWriter, r *http.Request) error {
+	return base.Errorf(errdefs.ErrNotImplemented, "the pool does not support %s: use the API of one node", r.Pattern)
+}
+
+func invalid(format string, args ...any) error {
+	return base.Errorf(errdefs.ErrInvalidArgument, format, args...)
+}

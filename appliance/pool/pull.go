@@ -1,0 +1,106 @@
+package pool
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"github.com/distribution/reference"
+	"github.com/moby/moby/api/types/jsonstream"
+
+	"skep/store/object"
+)
+
+// pullImage pulls on all nodes, and reports a line for each. It fails if no node has got the
+// image. An import is left to local, the manager's own handler.
+func (p *Pool) pullImage(local http.Handler) handler {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		if r.URL.Query().Get("fromSrc") != "" {
+			local.ServeHTTP(w, r)
+			return nil
+		}
+		nodes, err := p.nodes("")
+		if err != nil {
+			return err
+		}
+		out := &stream{w: w}
+		results := each(nodes, func(n *object.Node) (any, error) {
+			last, failed := p.pull(r.Context(), n, like(r), func() { out.send(jsonstream.Message{ID: nameOf(n), Status: "Pulling"}) })
+			if failed == nil {
+				out.send(jsonstream.Message{ID: nameOf(n), Status: last})
+			}
+			return nil, failed
+		})
+		return reportPull(out, results)
+	}
+}
+
+func reportPull(out *stream, results []answer[any]) error {
+	failed := keep(results, func(a answer[any]) bool { return a.err != nil })
+	if !out.begun && len(failed) > 0 {
+		// The registry's error says more than that of a node that is down.
+		return failed[max(0, slices.IndexFunc(failed, func(a answer[any]) bool { return !errdefs.IsUnavailable(a.err) }))].err
+	}
+	for _, a := range failed {
+		out.send(jsonstream.Message{ID: nameOf(a.node), Status: "Error: " + a.err.Error()})
+	}
+	if len(failed) == len(results) {
+		const text = "no node could pull the image"
+		out.send(document{"error": text, "errorDetail": jsonstream.Error{Message: text}})
+	}
+	return nil
+}
+
+// pull pulls on one node and returns its last status. It calls found when the node has found
+// the image.
+func (p *Pool) pull(ctx context.Context, n *object.Node, q request, found func()) (last string, err error) {
+	body, err := p.open(ctx, n, q)
+	if err != nil {
+		return "", err
+	}
+	defer body.Close()
+	found()
+	for d := json.NewDecoder(io.LimitReader(body, maxReply)); ; {
+		var m jsonstream.Message
+		switch err = d.Decode(&m); {
+		case errors.Is(err, io.EOF):
+			return last, nil
+		case err != nil:
+			return "", err
+		case m.Error != nil:
+			return "", m.Error
+		}
+		last = m.Status
+	}
+}
+
+// hasImage reports whether a node has an image under this name.
+func hasImage(hosts []host, ref string) bool {
+	named, err := reference.ParseDockerRef(ref)
+	return err == nil && slices.ContainsFunc(hosts, func(h host) bool { return slices.Contains(affinityValues(h, "image"), named.String()) })
+}
+
+// fetchImage brings an image to a node. The name is resolved as that of a service is.
+func (p *Pool) fetchImage(ctx context.Context, n *object.Node, ref, platform string) error {
+	named, err := reference.ParseDockerRef(ref)
+	if err != nil {
+		return invalid("invalid reference format: %v", err)
+	}
+	found, err := p.api.Images.Distribution(ctx, ref, nil)
+	if err != nil {
+		return err
+	}
+	digest := found.Descriptor.Digest.String()
+	q := request{method: http.MethodPost, path: "/images/create", query: url.Values{"fromImage": {named.Name()}, "tag": {digest}, "platform": {platform}}}
+	_, err = p.pull(ctx, n, q, func() {})
+	if tagged, ok := named.(reference.Tagged); ok && err == nil {
+		q.path, q.query = "/images/"+named.Name()+"@"+digest+"/tag", url.Values{"repo": {named.Name()}, "tag": {tagged.Tag()}}
+		return p.call(ctx, n, q, nil)
+	}
+	return err
+}

@@ -1,0 +1,121 @@
+package pool
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/containerd/platforms"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/swarm"
+)
+
+// The labels are those of the first Swarm. All but the ID are lists in JSON.
+const (
+	// idLabel stays the same when a container is rescheduled.
+	idLabel         = "com.docker.swarm.id"
+	constraintLabel = "com.docker.swarm.constraints"
+	affinityLabel   = "com.docker.swarm.affinities"
+	rescheduleLabel = "com.docker.swarm.reschedule-policies"
+)
+
+// spec is a request for a container.
+type spec struct {
+	container.CreateRequest
+	name, platform string
+	// body is the request for the node: the expressions have moved from variables to labels.
+	body       []byte
+	platforms  []swarm.Platform
+	filters    []filter
+	reschedule bool
+}
+
+// parseSpec reads the body of a request for a container. Parsing the result's body gives the
+// same result.
+func parseSpec(body []byte, id, name, platform string) (*spec, error) {
+	s := &spec{name: strings.TrimPrefix(name, "/"), platform: platform}
+	if err := json.Unmarshal(body, &s.CreateRequest); err != nil {
+		return nil, invalid("invalid JSON: %v", err)
+	}
+	if s.Config == nil {
+		return nil, invalid("config cannot be empty in order to create a container")
+	}
+	s.HostConfig = cmp.Or(s.HostConfig, &container.HostConfig{})
+	if s.Labels == nil {
+		s.Labels = map[string]string{}
+	}
+	s.Labels[idLabel] = id
+	err := cmp.Or(
+		s.take("constraint:", constraintLabel, s.addConstraint),
+		s.take("affinity:", affinityLabel, s.addAffinity),
+		s.take("reschedule:", rescheduleLabel, s.setPolicy),
+		s.parsePlatform(),
+	)
+	if err == nil {
+		s.body, err = withFields(body, document{"Env": s.Env, "Labels": s.Labels})
+	}
+	return s, err
+}
+
+// take moves the variables with a prefix to a label, and passes all its entries to add.
+func (s *spec) take(prefix, label string, add func(string) error) error {
+	var list []string
+	if text, ok := s.Labels[label]; ok && json.Unmarshal([]byte(text), &list) != nil {
+		return invalid(`invalid label %s=%s: want a list in JSON, such as ["a==b"]`, label, text)
+	}
+	s.Env = slices.DeleteFunc(s.Env, func(v string) bool {
+		entry, ok := strings.CutPrefix(v, prefix)
+		if ok {
+			list = append(list, entry)
+		}
+		return ok
+	})
+	for _, entry := range list {
+		if err := add(entry); err != nil {
+			return invalid("invalid %s%s: %v", prefix, entry, err)
+		}
+	}
+	text, err := json.Marshal(list)
+	if len(list) > 0 {
+		s.Labels[label] = string(text)
+	}
+	return err
+}
+
+func (s *spec) setPolicy(policy string) error {
+	s.reschedule = policy == "on-node-failure"
+	if !s.reschedule && policy != "off" {
+		return invalid("want on-node-failure or off")
+	}
+	return nil
+}
+
+func (s *spec) parsePlatform() error {
+	if s.platform == "" {
+		return nil
+	}
+	p, err := platforms.Parse(s.platform)
+	if err != nil {
+		return invalid("invalid platform: %v", err)
+	}
+	s.platforms = []swarm.Platform{{OS: p.OS, Architecture: p.Architecture}}
+	return nil
+}
+
+// withFields replaces fields of an object in JSON. The others stay as the client sent them,
+// for the node to check.
+func withFields(object []byte, fields document) ([]byte, error) {
+	var sent map[string]json.RawMessage
+	if err := json.Unmarshal(object, &sent); err != nil {
+		return nil, invalid("invalid JSON: %v", err)
+	}
+	replaced, all := slices.Collect(maps.Keys(fields)), maps.Clone(fields)
+	for key, value := range sent {
+		if !slices.ContainsFunc(replaced, func(r string) bool { return strings.EqualFold(r, key) }) {
+			all[key] = value
+		}
+	}
+	return json.Marshal(all)
+}

@@ -1,0 +1,94 @@
+package pool
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/volume"
+
+	"skep/admin/engine"
+	"skep/store/object"
+)
+
+func (p *Pool) listVolumes(w http.ResponseWriter, r *http.Request) error {
+	replies, err := broadcast[volume.ListResponse](r.Context(), p, like(r))
+	if err != nil {
+		return err
+	}
+	list := volume.ListResponse{Volumes: []volume.Volume{}, Warnings: []string{}}
+	for _, a := range replies {
+		for _, v := range a.value.Volumes {
+			v.Name = nameOf(a.node) + "/" + v.Name
+			list.Volumes = append(list.Volumes, v)
+		}
+	}
+	return engine.Reply(w, http.StatusOK, list)
+}
+
+// locateVolume returns the one node that has a volume.
+func (p *Pool) locateVolume(ctx context.Context, name string) (found *object.Node, err error) {
+	nodes, err := p.nodes("")
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	answers := gather[struct{}](ctx, p, nodes, request{method: http.MethodGet, path: "/volumes/" + name})
+	for _, a := range answers {
+		if a.err == nil {
+			found, names = a.node, append(names, nameOf(a.node)+"/"+name)
+		}
+	}
+	switch len(names) {
+	case 0:
+		return nil, missing(answers, "get "+name+": no such volume")
+	case 1:
+		return found, nil
+	}
+	return nil, ambiguous(name, names)
+}
+
+func (p *Pool) onVolume(w http.ResponseWriter, r *http.Request) error {
+	node, name := splitRef(r.PathValue("name"))
+	n, err := p.volumeNode(r.Context(), node, name)
+	if err != nil {
+		return err
+	}
+	return p.api.Forward(w, r, n, "/volumes/"+name)
+}
+
+// volumeNode returns the given node, or the one that has the volume, or else this manager.
+func (p *Pool) volumeNode(ctx context.Context, node, name string) (*object.Node, error) {
+	if node == "" && name != "" {
+		if n, err := p.locateVolume(ctx, name); !errdefs.IsNotFound(err) {
+			return n, err
+		}
+	}
+	nodes, err := p.nodes(cmp.Or(node, p.api.Swarm.Info(ctx).NodeID))
+	if err != nil {
+		return nil, err
+	}
+	return nodes[0], nil
+}
+
+func (p *Pool) createVolume(w http.ResponseWriter, r *http.Request) error {
+	req, text, err := engine.Peek[volume.CreateRequest](r)
+	if err != nil {
+		return err
+	}
+	node, name := splitRef(req.Name)
+	n, err := p.volumeNode(r.Context(), node, name)
+	if err != nil {
+		return err
+	}
+	q := like(r)
+	if q.body, err = withFields(text, document{"Name": name}); err != nil {
+		return err
+	}
+	var created document
+	if err = p.call(r.Context(), n, q, &created); err != nil {
+		return onNode(n, err)
+	}
+	return engine.Reply(w, http.StatusCreated, created)
+}
