@@ -24,10 +24,10 @@ func (p *Plane) Attachment(id string) (base.Attachment, bool) {
 	return p.withOverlays(at), true
 }
 
-// withOverlays adds the swarm's networks to an attachment of net/attach.
+// withOverlays adds the swarm's networks and the name server to an attachment of net/attach.
 func (p *Plane) withOverlays(at base.Attachment) base.Attachment {
 	e := at.Endpoint
-	if len(e.Overlays) == 0 {
+	if !followed(e) {
 		return at
 	}
 	at = at.Clone()

@@ -42,7 +42,7 @@ func (p *Plane) Connect(ctx context.Context, e base.Endpoint) (base.Attachment, 
 			return base.Attachment{}, err
 		}
 	}
-	if len(e.Overlays) == 0 {
+	if !followed(e) {
 		return p.cfg.Attach.Connect(ctx, e)
 	}
 	waiting := &attachedContainer{endpoint: e.Clone()}
@@ -72,7 +72,7 @@ func (c *attachedContainer) unchanged(p *Plane, e base.Endpoint) (base.Attachmen
 // internal, so is the endpoint.
 func completed(e base.Endpoint, d *desired) base.Endpoint {
 	e = e.Clone()
-	inside := needsDNS(e)
+	inside := slices.ContainsFunc(e.Overlays, hasNames)
 	for i, o := range e.Overlays {
 		n := d.network(o.Network).spec
 		e.Overlays[i].Name = n.Name

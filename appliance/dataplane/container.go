@@ -15,8 +15,7 @@ import (
 	"skep/net/ingress"
 )
 
-// attachedContainer is a container on networks of the swarm, or one that waits for
-// them.
+// attachedContainer is a container that is [followed], or one that waits for its networks.
 type attachedContainer struct {
 	endpoint base.Endpoint // is not changed
 
@@ -160,18 +159,31 @@ func (c *attachedContainer) openDNSLocked(ctx context.Context, p *Plane) error {
 
 // needsDNS reports whether the endpoint is on a network whose endpoints have names.
 func needsDNS(e base.Endpoint) bool {
-	return slices.ContainsFunc(e.Overlays, func(o base.Overlay) bool { return !o.Ingress })
+	return e.OnUserDefined() || slices.ContainsFunc(e.Overlays, hasNames)
 }
+
+func hasNames(o base.Overlay) bool { return !o.Ingress }
+
+// followed reports whether an endpoint needs more than net/attach gives it: networks of
+// the swarm, or a name server.
+func followed(e base.Endpoint) bool { return len(e.Overlays) > 0 || needsDNS(e) }
 
 // dnsClient returns the endpoint's configuration for net/dns.
 func (p *Plane) dnsClient(e base.Endpoint, namespace string) dns.Client {
-	c := dns.Client{ID: e.ID, Namespace: namespace, Internal: e.Internal, Search: p.cfg.Search()}
+	c := dns.Client{ID: e.ID, Namespace: namespace, Internal: e.Internal || e.Network == base.OnlyLocals, Search: p.cfg.Search()}
+	for _, l := range e.Locals {
+		c.Networks, c.Internal = append(c.Networks, l.Network), c.Internal && l.Internal
+	}
 	for _, o := range e.Overlays {
 		if !o.Ingress {
 			c.Networks = append(c.Networks, o.Network)
 		}
 	}
 	if e.DNS != nil {
+		c.Links = e.DNS.Links
+		if len(e.Overlays) == 0 && len(e.DNS.Nameservers) > 0 {
+			c.Internal = false // they are queried from the container, and may be on its network
+		}
 		if len(e.DNS.Search) > 0 {
 			c.Search = e.DNS.Search
 		}

@@ -64,7 +64,7 @@ func (p *Plane) setPlanErr(err error) {
 	p.planErr = err
 }
 
-// container returns a registered container, nil if it is on no network of the swarm.
+// container returns a registered container, nil if it is not [followed].
 func (p *Plane) container(id string) *attachedContainer {
 	p.mu.Lock()
 	defer p.mu.Unlock()

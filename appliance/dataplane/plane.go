@@ -103,7 +103,7 @@ func New(cfg Config) *Plane {
 		planChanged: make(chan struct{}), roundEnd: make(chan struct{}), started: time.Now(), encrypting: true,
 	}
 	for _, at := range cfg.Attach.Attachments() {
-		if len(at.Endpoint.Overlays) == 0 {
+		if !followed(at.Endpoint) {
 			continue
 		}
 		p.containers[at.ID] = &attachedContainer{endpoint: at.Endpoint.Clone(), attachment: at, up: true}

@@ -11,7 +11,7 @@ import (
 	"skep/appliance/base"
 )
 
-// Rewire changes the swarm's networks and the DNS configuration of a connected
+// Rewire changes the networks and the DNS configuration of a connected
 // container. Other fields of e are ignored, and devices that stay are not touched.
 // Rewire waits for networks as Connect does. If it fails, everything is as it was.
 func (p *Plane) Rewire(ctx context.Context, e base.Endpoint) (base.Attachment, error) {
@@ -32,21 +32,18 @@ func (p *Plane) Rewire(ctx context.Context, e base.Endpoint) (base.Attachment, e
 	if c == nil {
 		c = &attachedContainer{endpoint: old, attachment: at, up: true, devicesChecked: true}
 	}
-	c = c.replaceBy(p, rewired(old, e))
+	c = c.replaceBy(p, rewired(at, e))
 	d, err := p.awaitNetworks(ctx, c.endpoint)
 	if err == nil {
-		err = checkWayOut(old, c.endpoint, d)
-	}
-	if err == nil {
-		c = c.replaceBy(p, withNetworkNames(c.endpoint, d))
+		c = c.replaceBy(p, completed(c.endpoint, d))
 		err = c.rebuild(ctx, p)
 	}
 	if err != nil {
 		c = c.replaceBy(p, old)
 		err = errors.Join(err, c.rebuild(context.WithoutCancel(ctx), p))
 	}
-	if len(c.endpoint.Overlays) == 0 {
-		err = errors.Join(err, c.leaveSwarm(p))
+	if !followed(c.endpoint) {
+		err = errors.Join(err, c.unfollow(p))
 	}
 	if err != nil {
 		return base.Attachment{}, err
@@ -56,10 +53,14 @@ func (p *Plane) Rewire(ctx context.Context, e base.Endpoint) (base.Attachment, e
 
 // rewired returns the endpoint with the networks of e. Existing devices keep their
 // names, and each new one gets the first free name.
-func rewired(old, e base.Endpoint) base.Endpoint {
-	next := old.Clone()
+func rewired(at base.Attachment, e base.Endpoint) base.Endpoint {
+	old, next := at.Endpoint, at.Endpoint.Clone()
+	next.Network, next.Locals, next.Internal = cmp.Or(e.Network, old.Network), e.Clone().Locals, e.Internal
 	next.Overlays, next.DNS = nil, e.Clone().DNS
 	used := map[string]bool{cmp.Or(old.Interface, "eth0"): true}
+	for _, d := range at.Devices {
+		used[d.Interface] = true
+	}
 	for _, o := range old.Overlays {
 		used[deviceName(old, o.Network)] = true
 	}
@@ -78,32 +79,6 @@ func rewired(old, e base.Endpoint) base.Endpoint {
 	return next
 }
 
-// checkWayOut refuses to connect a container that is on internal networks only to a
-// network that is not internal: the container has no device on the bridge, and cannot
-// get one while it runs.
-func checkWayOut(old, next base.Endpoint, d *desired) error {
-	if !old.Internal || len(old.Ports) > 0 {
-		return nil
-	}
-	for _, o := range next.Overlays {
-		if _, had := overlayOn(old, o.Network); !had && !d.network(o.Network).spec.Internal {
-			return base.Errorf(errdefs.ErrNotImplemented,
-				"container %s is on internal networks only, and is given no way out while it runs; stop it to connect it to network %s",
-				short(old.ID), d.network(o.Network).spec.Name)
-		}
-	}
-	return nil
-}
-
-// withNetworkNames returns the endpoint with the names of its networks.
-func withNetworkNames(e base.Endpoint, d *desired) base.Endpoint {
-	e = e.Clone()
-	for i, o := range e.Overlays {
-		e.Overlays[i].Name = d.network(o.Network).spec.Name
-	}
-	return e
-}
-
 // replaceBy registers the container anew with another endpoint, and returns it. c
 // follows no plan any more.
 func (c *attachedContainer) replaceBy(p *Plane, e base.Endpoint) *attachedContainer {
@@ -116,12 +91,14 @@ func (c *attachedContainer) replaceBy(p *Plane, e base.Endpoint) *attachedContai
 }
 
 // rebuild applies the container's endpoint to all subsystems.
-func (c *attachedContainer) rebuild(ctx context.Context, p *Plane) (err error) {
+func (c *attachedContainer) rebuild(ctx context.Context, p *Plane) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.attachment, err = p.cfg.Attach.Amend(ctx, c.endpoint); err != nil {
+	at, err := p.cfg.Attach.Amend(ctx, c.endpoint)
+	if err != nil {
 		return err
 	}
+	c.attachment = at
 	if err := c.connectOverlays(ctx, p); err != nil {
 		return err
 	}
@@ -132,8 +109,8 @@ func (c *attachedContainer) rebuild(ctx context.Context, p *Plane) (err error) {
 	return c.openDNSLocked(ctx, p)
 }
 
-// leaveSwarm unregisters a container that is on no network of the swarm any more.
-func (c *attachedContainer) leaveSwarm(p *Plane) error {
+// unfollow unregisters a container that is not [followed] any more.
+func (c *attachedContainer) unfollow(p *Plane) error {
 	p.remove(c)
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -125,7 +125,7 @@ func TestRewire_ThatFails(t *testing.T) {
 	})
 }
 
-// One that has no way out gets none by a network that has one.
+// One that has no way out gets one by a network that has one.
 func TestRewire_OfAContainerOnInternalNetworks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -138,10 +138,10 @@ func TestRewire_OfAContainerOnInternalNetworks(t *testing.T) {
 			t.Fatal(err)
 		}
 		e.Overlays = append(e.Overlays, placeOf("front", "g1", "10.0.1.9/24"))
-		if _, err := w.Rewire(t.Context(), e); !errdefs.IsNotImplemented(err) || !strings.Contains(err.Error(), "stop it to connect it to network Front") {
-			t.Errorf("got %v", err)
+		if at, err := w.Rewire(t.Context(), e); err != nil || at.Internal {
+			t.Errorf("got %+v, %v", at, err)
 		}
-		if got := devices(t, w); got != "Back eth0, 127.0.0.11" {
+		if got := devices(t, w); got != "Back eth0, Front eth2, 127.0.0.11" {
 			t.Errorf("it is on %q", got)
 		}
 	})

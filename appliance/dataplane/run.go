@@ -31,6 +31,7 @@ func (p *Plane) Run(ctx context.Context) error {
 	defer check.Stop()
 	retry := time.NewTimer(storedViewTimeout) // a first view that was held back
 	defer retry.Stop()
+	p.reopenLocalDNS(ctx)
 	wait := retryMin
 	for {
 		select {
@@ -54,6 +55,18 @@ func (p *Plane) Run(ctx context.Context) error {
 		p.cfg.Logger.WarnContext(ctx, "could not apply the configuration of networks", "err", err)
 		retry.Reset(wait)
 		wait = min(2*wait, retryMax)
+	}
+}
+
+// reopenLocalDNS opens the name servers of the containers that an earlier process connected
+// to the users' networks of this node. Their names do not depend on the managers' view.
+func (p *Plane) reopenLocalDNS(ctx context.Context) {
+	p.mu.Lock()
+	containers := slices.Collect(maps.Values(p.containers))
+	p.mu.Unlock()
+	containers = slices.DeleteFunc(containers, func(c *attachedContainer) bool { return len(c.endpoint.Overlays) > 0 })
+	if err := eachContainer(containers, func(c *attachedContainer) error { return c.openDNS(ctx, p) }); err != nil {
+		p.cfg.Logger.WarnContext(ctx, "could not open name servers", "err", err)
 	}
 }
 

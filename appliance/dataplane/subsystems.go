@@ -21,8 +21,7 @@ type Attach interface {
 	Retain(ctx context.Context, ids []string) error
 	Attachment(id string) (base.Attachment, bool)
 	Attachments() []base.Attachment
-	// Amend changes the record of an endpoint: its networks of the swarm and its DNS
-	// configuration.
+	// Amend changes the networks and the DNS configuration of an endpoint.
 	Amend(ctx context.Context, e base.Endpoint) (base.Attachment, error)
 	// Serves reports whether Connect would change nothing.
 	Serves(e base.Endpoint) bool

@@ -284,7 +284,7 @@ func (w attachPart) Amend(_ context.Context, e base.Endpoint) (base.Attachment, 
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	at := w.ends[e.ID]
-	at.Endpoint.Overlays, at.DNS = e.Clone().Overlays, e.DNS
+	at.Endpoint.Overlays, at.DNS, at.Internal = e.Clone().Overlays, e.DNS, e.Internal
 	w.ends[e.ID] = at
 	return at, nil
 }

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package attach connects containers to the node's own networks: bridge, host and
-// none.
+// Package attach connects containers to the node's own networks: bridge, host,
+// none, and those that users create (net/local).
 //
 // A container gets a network namespace, which is pinned below the run directory and
-// outlives this process. On the bridge it also gets an address and its published
-// ports. Each attachment has a record beside the namespaces, so that a new process
+// outlives this process. It has a device on each of its networks. One of them has the
+// default route, and published ports lead to it.
+//
+// Each attachment has a record beside the namespaces, so that a new process
 // finds everything as it was, without any effect on traffic. The names of everything
 // in the kernel contain the node's scope, so several nodes can share a machine.
 //
@@ -35,29 +37,37 @@ import (
 	"sync"
 	"time"
 
+	"github.com/moby/moby/api/types/events"
+
 	"skep/appliance/base"
 	"skep/net/bridge"
+	"skep/net/dns"
 	"skep/net/ipam"
 	"skep/net/link"
+	"skep/net/local"
 	"skep/net/nft"
 	"skep/net/publish"
 )
 
 // Config configures an Attach.
 type Config struct {
-	// Dir has the node's choice of subnet.
+	// Dir has the node's choice of subnet, and the users' networks (local/<id>.json).
 	Dir string
 	// RunDir has the namespaces (netns/<id>) and the records (attach/<id>). They end
 	// with the machine, so it should be on a tmpfs.
 	RunDir string
 	// Scope distinguishes the nodes of one machine: six hexadecimal digits.
 	Scope string
-	// Ranges are the blocks that the bridge's subnet is chosen from. The default is
+	// Ranges are the blocks that the bridges' subnets are chosen from. The default is
 	// [ipam.NodeRanges].
 	Ranges []ipam.Range
 	// Name returns the name of a container, for lists and errors. The default is none.
-	Name   func(id string) string
-	Logger *slog.Logger
+	Name func(id string) string
+	// Names takes the names on the users' networks whenever they change, and Publish the
+	// events of networks. They must not block, and may be nil.
+	Names   func(map[string]*dns.Network)
+	Publish func(events.Message)
+	Logger  *slog.Logger
 }
 
 // Attach manages the attachments of a node.
@@ -69,6 +79,13 @@ type Attach struct {
 	bridge *bridge.Bridge
 	local  publish.Network
 	store  recordStore
+	ranges []ipam.Range
+	names  func(map[string]*dns.Network)
+	events func(events.Message)
+
+	// defining is held while networks are made, repaired or removed; locked before all others.
+	defining    sync.Mutex
+	definitions local.Store
 
 	// filter holds the node's table while nobody writes it. To receive it locks the
 	// table, to send it back unlocks it.
@@ -82,20 +99,12 @@ type Attach struct {
 	lastProbe probeResult // guarded by probing
 
 	mu       sync.Mutex
+	networks map[string]*nodeNetwork  // guarded by mu; by ID
 	records  map[string]*record       // guarded by mu; a record in it is not changed, but replaced
 	busy     map[string]chan struct{} // guarded by mu; endpoints that a call works on; closed when it returns
 	removals []*removal               // guarded by mu, as are their results
-	pool     *ipam.Pool               // guarded by mu
+	pool     *ipam.Pool               // guarded by mu; the default bridge's
 	ports    *publish.Ports           // guarded by mu; its system calls do not block
-}
-
-// filter is the node's table in the kernel.
-type filter struct {
-	conn    *nft.Conn
-	current nft.Table
-	// checked is the generation of the ruleset at which the table was last found
-	// unchanged.
-	checked uint32
 }
 
 // Open restores the attachments of an earlier process, and makes the bridge and the
@@ -111,7 +120,8 @@ func Open(ctx context.Context, c Config) (*Attach, error) {
 		c.Name = func(string) string { return "" }
 	}
 	a := &Attach{
-		name: c.Name, log: c.Logger, scope: c.Scope,
+		name: c.Name, log: c.Logger, scope: c.Scope, ranges: c.Ranges, names: c.Names, events: c.Publish,
+		definitions: local.Store(filepath.Join(c.Dir, "local")), networks: map[string]*nodeNetwork{},
 		store:  recordStore{filepath.Join(c.RunDir, "attach"), filepath.Join(c.RunDir, "netns")},
 		filter: make(chan *filter, 1), removing: make(chan struct{}, 1),
 		records: map[string]*record{}, busy: map[string]chan struct{}{}, ports: publish.NewPorts(),
@@ -123,7 +133,7 @@ func Open(ctx context.Context, c Config) (*Attach, error) {
 }
 
 func (a *Attach) open(ctx context.Context, c Config) (err error) {
-	for _, dir := range []string{c.Dir, a.store.dir, a.store.namespaces} {
+	for _, dir := range []string{string(a.definitions), a.store.dir, a.store.namespaces} {
 		if err = os.MkdirAll(dir, 0o700); err != nil {
 			return err
 		}
@@ -141,8 +151,14 @@ func (a *Attach) open(ctx context.Context, c Config) (err error) {
 	if err != nil {
 		return err
 	}
+	defs, err := a.definitions.Load(c.Logger)
+	if err != nil {
+		return err
+	}
 	name := "sk" + c.Scope
-	a.bridge, err = bridge.Open(ctx, bridge.Config{Dir: c.Dir, Name: name, Ranges: c.Ranges, Link: a.link, Busy: anyOnBridge(found)})
+	a.bridge, err = bridge.Open(ctx, bridge.Config{
+		Dir: c.Dir, Name: name, Ranges: c.Ranges, Link: a.link, Taken: local.Allocated(defs), Busy: anyOnBridge(found),
+	})
 	if err != nil {
 		return err
 	}
@@ -151,6 +167,9 @@ func (a *Attach) open(ctx context.Context, c Config) (err error) {
 		return err
 	}
 	a.pool.Resume(a.store.loadNext())
+	if err = a.openNetworks(defs); err != nil {
+		return err
+	}
 	return a.recover(ctx, found)
 }
 
@@ -170,11 +189,19 @@ func (a *Attach) Close() error {
 	}
 }
 
-// Destroy disconnects everything and removes the bridge and the table. It is for a
+// Destroy disconnects everything and removes the networks and tables. It is for a
 // node that is removed from its machine. The Attach cannot be used afterwards.
 func (a *Attach) Destroy(ctx context.Context) error {
 	if err := a.Retain(ctx, nil); err != nil {
 		return err
+	}
+	for _, n := range a.allNetworks() {
+		if n.Name == onBridge {
+			continue
+		}
+		if err := a.dismantleNetwork(ctx, n); err != nil {
+			return err
+		}
 	}
 	f, err := a.lockFilter(ctx)
 	if err != nil {
@@ -248,51 +275,10 @@ func (a *Attach) lockEndpoint(ctx context.Context, id string) (func(), error) {
 	}
 }
 
-func (a *Attach) lockFilter(ctx context.Context) (*filter, error) {
-	select {
-	case f := <-a.filter:
-		return f, nil
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-}
-
-// publish makes the table publish the endpoints' current ports. Callers that wait for
-// the table share a transaction: the last one finds nothing to do.
-func (a *Attach) publish(ctx context.Context) error {
-	f, err := a.lockFilter(ctx)
-	if err != nil {
-		return err
-	}
-	defer func() { a.filter <- f }()
-	next := publish.Plan(a.local, a.published())
-	if err := f.conn.Apply(f.current, next); err != nil {
-		// The difference does not apply if another program has changed the table.
-		if again := f.conn.Replace(next); again != nil {
-			return errors.Join(err, again)
-		}
-		a.log.WarnContext(ctx, "replaced packet filter table", "err", err)
-	}
-	f.current = next
-	return nil
-}
-
-func (a *Attach) published() []publish.Endpoint {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	var out []publish.Endpoint
-	for _, r := range a.records {
-		if len(r.Made.Ports) > 0 {
-			out = append(out, publish.Endpoint{Address: r.address(), Ports: r.Made.Ports})
-		}
-	}
-	return out
-}
-
 // device returns the name of an endpoint's device on the node. It contains the
 // address, which no other endpoint has at the same time.
 func (a *Attach) device(address netip.Addr) string {
-	b := address.As4()
+	b := shortAddress(address).As4()
 	return "v" + a.scope + hex.EncodeToString(b[:])
 }
 

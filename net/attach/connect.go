@@ -4,25 +4,20 @@ package attach
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/netip"
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
 	"golang.org/x/sync/errgroup"
 
 	"skep/appliance/base"
-	"skep/net/ipam"
 	"skep/net/link"
-	"skep/net/publish"
 )
 
 // The node's networks.
@@ -62,54 +57,24 @@ func (a *Attach) Connect(ctx context.Context, e base.Endpoint) (base.Attachment,
 			return base.Attachment{}, err
 		}
 	}
-	r = &record{Requested: e.Clone(), Made: base.Attachment{Endpoint: e.Clone()}}
-	r.Made.EndpointID = endpointID(e.ID)
-	r.Made.NetworkID = a.bridge.IDs[e.Network]
-	switch {
-	case e.Network == onBridge && e.Internal && len(e.Ports) == 0:
-		r.Made.Namespace = a.store.namespace(e.ID)
-		err = a.connectNone(r)
-	case e.Network == onBridge:
-		err = a.connectBridge(ctx, r)
-	case e.Network == onHost:
-		// The container uses the node's ports: there is nothing to publish.
-		r.Made.Ports = nil
-		err = a.save(r)
-	case e.Network == onNone:
-		r.Made.Ports = nil
-		r.Made.Namespace = a.store.namespace(e.ID)
-		err = a.connectNone(r)
-	default:
-		err = base.Errorf(errdefs.ErrNotFound, "network %s not found", e.Network)
+	if !slices.Contains([]string{onBridge, onHost, onNone, base.OnlyLocals}, e.Network) {
+		return base.Attachment{}, base.Errorf(errdefs.ErrNotFound, "network %s not found", e.Network)
 	}
-	if err != nil {
+	r = a.newRecord(e)
+	if err = a.connect(ctx, r); err != nil {
 		return base.Attachment{}, err
 	}
 	return r.attachment(), nil
 }
 
-// Amend changes the record of a connected endpoint: its overlays, whose devices others
-// add, and its DNS configuration.
-func (a *Attach) Amend(ctx context.Context, e base.Endpoint) (base.Attachment, error) {
-	done, err := a.lockEndpoint(ctx, e.ID)
-	if err != nil {
-		return base.Attachment{}, err
+// newRecord returns the record of an endpoint, without devices and ports.
+func (a *Attach) newRecord(e base.Endpoint) *record {
+	r := &record{Requested: e.Clone(), Made: base.Attachment{Endpoint: e.Clone()}}
+	r.Made.EndpointID, r.Made.NetworkID, r.Made.Ports = endpointID(e.ID), a.bridge.IDs[e.Network], nil
+	if e.Network != onHost {
+		r.Made.Namespace = a.store.namespace(e.ID)
 	}
-	defer done()
-	a.mu.Lock()
-	r := a.records[e.ID]
-	a.mu.Unlock()
-	if r == nil {
-		return base.Attachment{}, base.Errorf(errdefs.ErrNotFound, "endpoint %s not found", shortID(e.ID))
-	}
-	e = e.Clone()
-	next := &record{Requested: r.Requested.Clone(), Made: r.Made.Clone()}
-	next.Requested.Overlays, next.Requested.DNS = e.Overlays, e.DNS
-	next.Made.Endpoint.Overlays, next.Made.DNS = e.Overlays, e.DNS
-	if err := a.save(next); err != nil {
-		return base.Attachment{}, err
-	}
-	return next.attachment(), nil
+	return r
 }
 
 // Serves reports whether the endpoint is connected in this way, so that Connect would
@@ -152,105 +117,59 @@ func (a *Attach) namespaceExists(r *record) bool {
 	return r.Made.Namespace == "" || link.Pinned(r.Made.Namespace)
 }
 
-func (a *Attach) connectNone(r *record) error {
-	if err := link.Remove(r.Made.Namespace); err != nil {
+// connect reserves the addresses and the ports, makes the devices and publishes the
+// ports. If a step fails, the earlier ones are undone. What a crash leaves has no
+// record, and the next process removes it.
+func (a *Attach) connect(ctx context.Context, r *record) error {
+	none := &record{}
+	if err := a.reserve(none, r); err != nil {
 		return err
 	}
-	if err := link.Create(r.Made.Namespace, link.Loopback); err != nil {
+	if err := a.build(r); err != nil {
+		err = errors.Join(err, a.dismantle(context.WithoutCancel(ctx), r))
+		a.unreserve(r, none)
 		return err
 	}
-	if err := a.save(r); err != nil {
-		return errors.Join(err, link.Remove(r.Made.Namespace))
+	a.announce(none, r)
+	if err := a.publishPorts(ctx, none, r); err != nil {
+		return errors.Join(err, a.disconnect(context.WithoutCancel(ctx), r))
 	}
 	return nil
 }
 
-// connectBridge reserves the address and the ports, makes the devices and publishes
-// the ports. If a step fails, the earlier ones are undone. What a crash leaves has no
-// record, and the next process removes it.
-func (a *Attach) connectBridge(ctx context.Context, r *record) error {
-	if err := a.reserve(r); err != nil {
-		return err
-	}
-	if err := a.build(r); err != nil {
-		a.unreserve(r)
-		return err
-	}
-	if len(r.Made.Ports) == 0 {
+// publishPorts updates the rules after the change of an endpoint, if it has or had ports.
+func (a *Attach) publishPorts(ctx context.Context, old, next *record) error {
+	if len(old.Made.Ports)+len(next.Made.Ports) == 0 {
 		return nil
 	}
 	err := a.publish(ctx)
 	if err == nil {
-		err = a.forgetUDP(r)
+		err = a.forgetUDP(next)
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("publish ports: %w", err), a.disconnect(context.WithoutCancel(ctx), r))
+		return fmt.Errorf("publish ports: %w", err)
 	}
 	return nil
-}
-
-// reserve reserves an address and ports.
-func (a *Attach) reserve(r *record) error {
-	id := r.Requested.ID
-	ports, addr, err := a.reserveBoth(r.Requested.Ports)
-	if used := (*publish.InUseError)(nil); errors.As(err, &used) {
-		return fmt.Errorf("driver failed programming external connectivity on endpoint %s (%s): %w",
-			cmp.Or(a.name(id), shortID(id)), r.Made.EndpointID, err)
-	}
-	if err != nil {
-		return err
-	}
-	r.Made.Ports = ports
-	r.Made.Address = netip.PrefixFrom(addr, a.bridge.Subnet.Bits()).String()
-	r.Made.Gateway = a.bridge.Gateway.String()
-	r.Made.MAC = ipam.MAC(addr).String()
-	r.Made.Interface = a.device(addr)
-	r.Made.Namespace = a.store.namespace(id)
-	r.Made.Nameserver = Nameservers()
-	return nil
-}
-
-func (a *Attach) reserveBoth(ports []base.Port) ([]base.Port, netip.Addr, error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	ports, err := a.ports.Take(ports)
-	if err != nil {
-		return nil, netip.Addr{}, err
-	}
-	addr, err := a.pool.Take(time.Now())
-	if err != nil {
-		a.ports.Release(ports)
-	}
-	return ports, addr, err
 }
 
 func shortID(id string) string { return id[:min(12, len(id))] }
 
-func (a *Attach) unreserve(r *record) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.pool.Release(r.address(), time.Now())
-	a.ports.Release(r.Made.Ports)
-}
-
 // build makes the namespace and the devices, and saves the record.
 func (a *Attach) build(r *record) error {
+	if r.Made.Namespace == "" {
+		return a.save(r)
+	}
 	if err := link.Remove(r.Made.Namespace); err != nil {
 		return err
 	}
-	v := link.NewVeth{
-		Name: r.Made.Interface, Bridge: a.bridge.Name, Hairpin: filtersBridges(),
-		Peer: r.deviceName(), Address: netip.PrefixFrom(r.address(), a.bridge.Subnet.Bits()),
-		Gateway: a.bridge.Gateway, MAC: ipam.MAC(r.address()), MTU: a.bridge.MTU,
-	}
-	if err := link.Create(r.Made.Namespace, func() error { return a.link.AddVeth(v) }); err != nil {
+	hairpin := filtersBridges()
+	if err := link.Create(r.Made.Namespace, func() error { return errors.Join(link.Loopback(), a.plug(&record{}, r, hairpin)) }); err != nil {
 		return err
 	}
-	a.saveNext()
-	if err := a.save(r); err != nil {
-		return errors.Join(err, a.link.Remove(v.Name), link.Remove(r.Made.Namespace))
+	if r.address().IsValid() {
+		a.saveNext()
 	}
-	return nil
+	return a.save(r)
 }
 
 // save records the endpoint, in memory and on disk.
@@ -317,9 +236,8 @@ func (a *Attach) disconnect(ctx context.Context, r *record) error {
 		a.mu.Unlock()
 		return fmt.Errorf("disconnect %s: %w", shortID(id), err)
 	}
-	if r.address().IsValid() {
-		a.unreserve(r)
-	}
+	a.announce(r, &record{})
+	a.unreserve(r, &record{})
 	return nil
 }
 
@@ -332,10 +250,8 @@ func (a *Attach) dismantle(ctx context.Context, r *record) error {
 			return err
 		}
 	}
-	if r.address().IsValid() {
-		if err := a.removeDevice(ctx, r); err != nil {
-			return err
-		}
+	if err := a.unplug(ctx, r.Made.Namespace, r.Made.Devices); err != nil {
+		return err
 	}
 	if r.Made.Namespace != "" {
 		return link.Remove(r.Made.Namespace)

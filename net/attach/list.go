@@ -3,12 +3,12 @@
 package attach
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"net"
-	"net/netip"
 	"slices"
 	"strconv"
 
@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"skep/appliance/base"
+	"skep/net/link"
 )
 
 // List returns the node's networks in the form of the API, with their containers.
@@ -24,11 +25,40 @@ func (a *Attach) List(ctx context.Context) ([]network.Inspect, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	// Containers on the swarm's networks use the bridge for outgoing traffic only.
-	ends := slices.DeleteFunc(a.Attachments(), func(e base.Attachment) bool { return len(e.Endpoint.Overlays) > 0 })
-	list := []network.Inspect{a.inspect(onBridge, "bridge"), a.inspect(onHost, "host"), a.inspect(onNone, "null")}
-	list[0].IPAM.Config = []network.IPAMConfig{{Subnet: a.bridge.Subnet, Gateway: a.bridge.Gateway}}
-	list[0].Options = map[string]string{
+	list := []network.Inspect{{Network: a.predefined(onHost, "host")}, {Network: a.predefined(onNone, "null")}}
+	for _, n := range a.allNetworks() {
+		list = append(list, network.Inspect{Network: n.Network.Network, Status: a.status(n)})
+	}
+	slices.SortFunc(list, func(x, y network.Inspect) int { return cmp.Compare(x.Name, y.Name) })
+	all := a.Attachments()
+	for i, n := range list {
+		list[i].Containers = map[string]network.EndpointResource{}
+		for _, at := range all {
+			if d, ok := at.DeviceOn(n.ID); ok && shown(at.Endpoint, d) {
+				list[i].Containers[at.ID] = resource(d, a.name(at.ID))
+			} else if at.NetworkID == n.ID && n.Name != onBridge {
+				list[i].Containers[at.ID] = network.EndpointResource{Name: a.name(at.ID), EndpointID: at.EndpointID}
+			}
+		}
+	}
+	return list, nil
+}
+
+func (a *Attach) status(n *nodeNetwork) *network.Status {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	subnets := network.SubnetStatuses{}
+	for i, subnet := range n.Subnets() {
+		used, free := n.pools[i].Usage()
+		subnets[subnet] = network.SubnetStatus{IPsInUse: used, DynamicIPsAvailable: free}
+	}
+	return &network.Status{IPAM: network.IPAMStatus{Subnets: subnets}}
+}
+
+func (a *Attach) defaultBridge() network.Network {
+	n := a.predefined(onBridge, "bridge")
+	n.IPAM.Config = []network.IPAMConfig{{Subnet: a.bridge.Subnet, Gateway: a.bridge.Gateway}}
+	n.Options = map[string]string{
 		"com.docker.network.bridge.default_bridge":       "true",
 		"com.docker.network.bridge.enable_icc":           "true",
 		"com.docker.network.bridge.enable_ip_masquerade": "true",
@@ -36,34 +66,28 @@ func (a *Attach) List(ctx context.Context) ([]network.Inspect, error) {
 		"com.docker.network.bridge.name":                 a.bridge.Name,
 		"com.docker.network.driver.mtu":                  strconv.Itoa(a.bridge.MTU),
 	}
-	for _, e := range ends {
-		for i := range list {
-			if list[i].Name == e.Network {
-				list[i].Containers[e.ID] = resource(e, a.name(e.ID))
-			}
-		}
-	}
-	return list, nil
+	return n
 }
 
-func (a *Attach) inspect(name, driver string) network.Inspect {
-	return network.Inspect{
-		Network: network.Network{
-			Name: name, ID: a.bridge.IDs[name], Created: a.bridge.Created, Scope: "local", Driver: driver,
-			EnableIPv4: true, IPAM: network.IPAM{Driver: "default"},
-			Options: map[string]string{}, Labels: map[string]string{},
-		},
-		Containers: map[string]network.EndpointResource{},
+func (a *Attach) predefined(name, driver string) network.Network {
+	return network.Network{
+		Name: name, ID: a.bridge.IDs[name], Created: a.bridge.Created, Scope: "local", Driver: driver,
+		EnableIPv4: true, IPAM: network.IPAM{Driver: "default"},
+		Options: map[string]string{}, Labels: map[string]string{},
 	}
 }
 
-func resource(e base.Attachment, name string) network.EndpointResource {
-	r := network.EndpointResource{Name: name, EndpointID: e.EndpointID}
-	if mac, err := net.ParseMAC(e.MAC); err == nil {
+func resource(d base.Device, name string) network.EndpointResource {
+	r := network.EndpointResource{Name: name, EndpointID: d.EndpointID}
+	if mac, err := net.ParseMAC(d.MAC); err == nil {
 		r.MacAddress = network.HardwareAddr(mac)
 	}
-	if p, err := netip.ParsePrefix(e.Address); err == nil {
-		r.IPv4Address = p
+	for _, p := range d.Addresses {
+		if p.Addr().Is4() {
+			r.IPv4Address = p
+		} else {
+			r.IPv6Address = p
+		}
 	}
 	return r
 }
@@ -83,12 +107,20 @@ func (a *Attach) Stats(id string) (map[string]container.NetworkStats, error) {
 	if !ok {
 		return nil, base.Errorf(errdefs.ErrNotFound, "endpoint %s not found", id)
 	}
-	if r.Made.Interface == "" {
-		return map[string]container.NetworkStats{}, nil
+	all := map[string]container.NetworkStats{}
+	for _, d := range r.Made.Devices {
+		var err error
+		if d.Veth != "" {
+			all[d.Interface], err = a.link.PeerStats(d.Veth)
+		} else {
+			err = link.Within(r.Made.Namespace, func() (err error) {
+				all[d.Interface], err = link.Stats(d.Interface)
+				return err
+			})
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read counters: %w", err)
+		}
 	}
-	s, err := a.link.PeerStats(r.Made.Interface)
-	if err != nil {
-		return nil, fmt.Errorf("read counters: %w", err)
-	}
-	return map[string]container.NetworkStats{r.deviceName(): s}, nil
+	return all, nil
 }

@@ -31,8 +31,25 @@ type record struct {
 // attachment returns a copy of the attachment.
 func (r *record) attachment() base.Attachment { return r.Made.Clone() }
 
-// deviceName returns the name of the device inside the container.
-func (r *record) deviceName() string { return cmp.Or(r.Requested.Interface, eth0) }
+// completeDevices adds the device on the default bridge to a record without Devices, as
+// earlier versions write them.
+func (r *record) completeDevices(bridge string) {
+	address, err := netip.ParsePrefix(r.Made.Address)
+	if err != nil {
+		return
+	}
+	if len(r.Made.Devices) == 0 {
+		r.Made.Devices = []base.Device{{
+			EndpointID: r.Made.EndpointID, Interface: cmp.Or(r.Requested.Interface, eth0), Veth: r.Made.Interface, MAC: r.Made.MAC,
+			Addresses: []netip.Prefix{address}, Gateways: []netip.Addr{address.Masked().Addr().Next()},
+		}}
+	}
+	for i, d := range r.Made.Devices {
+		if d.Veth == r.Made.Interface {
+			r.Made.Devices[i].Network = bridge // it has a new ID if its file was damaged
+		}
+	}
+}
 
 // address returns the address of an endpoint on the bridge. It is not valid for
 // others.

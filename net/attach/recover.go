@@ -10,9 +10,9 @@ import (
 	"slices"
 	"time"
 
+	"skep/appliance/base"
 	"skep/net/link"
 	"skep/net/nft"
-	"skep/net/publish"
 )
 
 // recover restores the attachments of the records and removes everything else.
@@ -30,11 +30,21 @@ func (a *Attach) recover(ctx context.Context, found []*record) error {
 	if err := f.conn.Delete(nft.IPv4, a.probeTable()); err != nil {
 		return err
 	}
-	next := publish.Plan(a.local, a.published())
-	if err := f.conn.Replace(next); err != nil {
+	f.current = a.plan()
+	if err := f.replace(f.current[0]); err != nil {
 		return err
 	}
-	f.current = next
+	// A kernel without IPv6, or a bridge that cannot be made, does not stop the node.
+	if err := f.replace(f.current[1]); err != nil && len(f.current[1].Chains) > 0 {
+		a.log.WarnContext(ctx, "did not restore the rules for IPv6", "err", err)
+	}
+	for _, n := range a.allNetworks() {
+		_, err := a.ensureBridge(n)
+		if err = errors.Join(err, a.restorePorts(n)); err != nil {
+			a.log.WarnContext(ctx, "did not restore all devices of a network", "network", n.Name, "err", err)
+		}
+	}
+	a.setNames()
 	return nil
 }
 
@@ -42,12 +52,14 @@ func (a *Attach) recover(ctx context.Context, found []*record) error {
 func (a *Attach) restore(ctx context.Context, r *record) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if addr := r.address(); addr.IsValid() {
-		if err := a.pool.Claim(addr); err != nil {
+	r.completeDevices(a.bridge.IDs[onBridge])
+	r.Made.Devices = slices.DeleteFunc(r.Made.Devices, func(d base.Device) bool {
+		n := a.networks[d.Network] // it is missing if its file was damaged
+		return n == nil || len(n.pools) != len(d.Addresses)
+	})
+	for _, d := range r.Made.Devices {
+		if err := a.networks[d.Network].claim(r.Requested.ID, d); err != nil {
 			return err
-		}
-		if err := a.link.SetBridge(r.Made.Interface, a.bridge.Name); err != nil {
-			a.log.WarnContext(ctx, "found an attachment without its device", "container", r.Requested.ID, "err", err)
 		}
 	}
 	if err := a.ports.Retake(r.Made.Ports); err != nil {
@@ -63,7 +75,9 @@ func (a *Attach) restore(ctx context.Context, r *record) error {
 func (a *Attach) removeLeftovers() error {
 	used := map[string]bool{}
 	for id, r := range a.records {
-		used[r.Made.Interface] = true
+		for _, d := range r.Made.Devices {
+			used[d.Veth] = true
+		}
 		used[id] = true
 	}
 	names, err := a.link.Names("v" + a.scope)
@@ -117,53 +131,5 @@ func (a *Attach) Run(ctx context.Context) error {
 
 // Repair compares the kernel with the records once, and repairs the differences.
 func (a *Attach) Repair(ctx context.Context) error {
-	return errors.Join(a.repairBridge(ctx), a.repairFilter(ctx))
-}
-
-func (a *Attach) repairBridge(ctx context.Context) error {
-	made, err := a.bridge.Ensure()
-	if err != nil || !made {
-		return err
-	}
-	a.log.WarnContext(ctx, "recreated the bridge")
-	a.mu.Lock()
-	var devices []string
-	for _, r := range a.records {
-		if r.address().IsValid() {
-			devices = append(devices, r.Made.Interface)
-		}
-	}
-	a.mu.Unlock()
-	var errs []error
-	for _, d := range devices {
-		errs = append(errs, a.link.SetBridge(d, a.bridge.Name))
-	}
-	return errors.Join(errs...)
-}
-
-func (a *Attach) repairFilter(ctx context.Context) error {
-	f, err := a.lockFilter(ctx)
-	if err != nil {
-		return err
-	}
-	defer func() { a.filter <- f }()
-	generation, err := f.conn.Generation()
-	if err != nil || generation == f.checked {
-		return err
-	}
-	have, ok, err := f.conn.Read(nft.IPv4, a.local.Table)
-	if err != nil {
-		return err
-	}
-	want := publish.Plan(a.local, a.published())
-	if !ok || have.String() != want.String() {
-		a.log.WarnContext(ctx, "replaced packet filter table", "missing", !ok)
-		if err := f.conn.Replace(want); err != nil {
-			return err
-		}
-		f.current = want
-		return nil // the generation has changed: the next call reads the table again
-	}
-	f.current, f.checked = want, generation
-	return nil
+	return errors.Join(a.repairBridges(ctx), a.repairFilter(ctx))
 }

@@ -6,21 +6,41 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+
+	"skep/appliance/base"
+	"skep/net/link"
 )
 
-// removal is the removal of one endpoint's device and connections.
+// removal is the removal of one endpoint's devices and connections.
 type removal struct {
-	device  string
-	address netip.Addr
-	done    bool
-	err     error
+	devices   []string
+	addresses []netip.Addr
+	done      bool
+	err       error
 }
 
-// removeDevice removes an endpoint's device and then ends its connections. The kernel
+// unplug removes devices of the namespace at path.
+func (a *Attach) unplug(ctx context.Context, path string, devices []base.Device) error {
+	veths := &removal{}
+	for _, d := range devices {
+		if d.Veth != "" {
+			veths.devices, veths.addresses = append(veths.devices, d.Veth), append(veths.addresses, addressesOf(d)...)
+		} else if link.Pinned(path) {
+			if err := link.Within(path, func() error { return link.RemoveDevice(d.Interface) }); err != nil {
+				return err
+			}
+		}
+	}
+	if len(veths.devices) == 0 {
+		return nil
+	}
+	return a.removeVeths(ctx, veths)
+}
+
+// removeVeths removes an endpoint's devices and then ends its connections. The kernel
 // takes as long for many endpoints as for one. So the first caller does the work for
 // all that wait.
-func (a *Attach) removeDevice(ctx context.Context, r *record) error {
-	mine := &removal{device: r.Made.Interface, address: r.address()}
+func (a *Attach) removeVeths(ctx context.Context, mine *removal) error {
 	a.mu.Lock()
 	a.removals = append(a.removals, mine)
 	a.mu.Unlock()
@@ -51,8 +71,8 @@ func (a *Attach) removeDevices(batch []*removal) error {
 	var devices []string
 	var addrs []netip.Addr
 	for _, u := range batch {
-		devices = append(devices, u.device)
-		addrs = append(addrs, u.address)
+		devices = append(devices, u.devices...)
+		addrs = append(addrs, u.addresses...)
 	}
 	return errors.Join(a.link.Remove(devices...), a.link.ForgetAddresses(addrs...))
 }

@@ -36,6 +36,8 @@ type Config struct {
 	Name   string // of the device
 	Ranges []ipam.Range
 	Link   *link.Conn
+	// Taken are the subnets of the node's other networks, whose bridges may not exist yet.
+	Taken []netip.Prefix
 	// Busy is set if there are endpoints, so that the subnet cannot be changed.
 	Busy bool
 }
@@ -68,7 +70,7 @@ func networks() []string { return []string{"bridge", "host", "none"} }
 func Open(ctx context.Context, c Config) (*Bridge, error) {
 	// Two nodes of one machine must not choose at the same time, since neither would
 	// see the other's device yet.
-	unlock, err := lock(ctx)
+	unlock, err := Lock(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("wait for another node: %w", err)
 	}
@@ -85,10 +87,10 @@ func Open(ctx context.Context, c Config) (*Bridge, error) {
 // milliseconds, so a program that holds the lock for longer is no node.
 const lockTimeout = 5 * time.Second
 
-// lock gives the lock to one node of a network namespace at a time. It is an abstract
+// Lock gives the lock to one node of a network namespace at a time. It is an abstract
 // socket name, which belongs to the namespace and is free when its process has died.
-// Any user could hold it, so lock goes on without it after a timeout.
-func lock(ctx context.Context) (unlock func(), err error) {
+// Any user could hold it, so Lock goes on without it after a timeout.
+func Lock(ctx context.Context) (unlock func(), err error) {
 	const name = "@skep/bridge"
 	var c net.ListenConfig
 	enough := time.After(lockTimeout)
@@ -120,6 +122,7 @@ func choose(c Config) (*Bridge, error) {
 	if err != nil {
 		return nil, err
 	}
+	taken = append(taken, c.Taken...)
 	if !ch.Subnet.IsValid() || (!c.Busy && overlaps(ch.Subnet, taken)) {
 		if ch.Subnet, err = ipam.FirstFree(c.Ranges, taken); err != nil {
 			return nil, err

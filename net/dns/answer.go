@@ -14,6 +14,7 @@ type view struct {
 	networks []*index
 	// search is set if the client has search domains.
 	search bool
+	links  map[string]string
 }
 
 // answer appends the answer to out, with at most limit bytes. It returns nil if the
@@ -30,6 +31,9 @@ func (v *view) answer(q *query, out []byte, limit int) []byte {
 		return v.reverse(q, a, out, limit)
 	}
 	r, known := v.find(q.name, q.kind)
+	if name, ok := v.links[string(q.name)]; ok && !known {
+		r, known = v.find([]byte(name), q.kind)
+	}
 	switch {
 	case r != nil:
 		return q.addresses(out, r, limit)

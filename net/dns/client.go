@@ -21,6 +21,8 @@ type Client struct {
 	// Networks are the IDs of its networks. If several have a name, the first one
 	// answers.
 	Networks []string
+	// Links are names by alias. For this container, an alias resolves as its name does.
+	Links map[string]string
 	// Search are the search domains of its resolv.conf.
 	Search []string
 	// Upstreams are name servers that the user has configured. They are queried from
@@ -44,6 +46,10 @@ func (c *Client) clone() *Client {
 	out.Networks = slices.Clone(c.Networks)
 	out.Search = slices.Clone(c.Search)
 	out.Upstreams = slices.Clone(c.Upstreams)
+	out.Links = map[string]string{}
+	for alias, name := range c.Links {
+		out.Links[canonical(alias)] = canonical(name)
+	}
 	return &out
 }
 

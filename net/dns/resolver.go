@@ -93,8 +93,9 @@ func New(cfg Config) *Resolver {
 
 // state is a [State] with the indexes of its networks.
 type state struct {
-	version  uint64
-	networks map[string]indexedNetwork
+	version uint64
+	// networks are the swarm's, and local the node's own.
+	networks, local map[string]indexedNetwork
 }
 
 // indexedNetwork is a network with its index, which is made when it is first used.
@@ -103,20 +104,35 @@ type indexedNetwork struct {
 	index func() *index
 }
 
-// Set sets the names that containers can resolve.
+// Set sets the names on the swarm's networks.
 func (r *Resolver) Set(s State) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	now := r.state.Load()
-	next := &state{version: s.Version, networks: make(map[string]indexedNetwork, len(s.Networks))}
-	for id, n := range s.Networks {
-		a := now.networks[id]
+	next := *r.state.Load()
+	next.version, next.networks = s.Version, reindex(next.networks, s.Networks)
+	r.state.Store(&next)
+}
+
+// SetLocal sets the names on the node's own networks, by ID.
+func (r *Resolver) SetLocal(networks map[string]*Network) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	next := *r.state.Load()
+	next.local = reindex(next.local, networks)
+	r.state.Store(&next)
+}
+
+// reindex returns the networks with their indexes. Unchanged ones keep those of now.
+func reindex(now map[string]indexedNetwork, networks map[string]*Network) map[string]indexedNetwork {
+	next := make(map[string]indexedNetwork, len(networks))
+	for id, n := range networks {
+		a := now[id]
 		if a.from != n {
 			a = indexedNetwork{n, sync.OnceValue(func() *index { return newIndex(n) })}
 		}
-		next.networks[id] = a
+		next[id] = a
 	}
-	r.state.Store(next)
+	return next
 }
 
 // Version returns the version of the last [State].

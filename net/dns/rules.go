@@ -55,11 +55,15 @@ func repairTable(port uint16, known uint32) (generation uint32, repaired bool, e
 		return generation, false, err
 	}
 	want := plan(port)
-	have, _, err := c.Read(want.Family, want.Name)
+	have, exists, err := c.Read(want.Family, want.Name)
 	if err != nil || have.String() == want.String() {
 		return generation, false, err
 	}
-	if err = c.Replace(want); err != nil {
+	write := c.Add
+	if exists {
+		write = c.Replace
+	}
+	if err = write(want); err != nil {
 		return 0, false, fmt.Errorf("lead port %d to port %d: %w", portDNS, port, err)
 	}
 	generation, err = c.Generation()

@@ -41,9 +41,13 @@ func (s *server) current() *view {
 	if v := s.view.Load(); v != nil && v.state == st && v.client == c {
 		return &v.view
 	}
-	v := &cachedView{state: st, client: c, view: view{search: c.searches()}}
+	v := &cachedView{state: st, client: c, view: view{search: c.searches(), links: c.Links}}
 	for _, id := range c.Networks {
-		if a, ok := st.networks[id]; ok {
+		a, ok := st.networks[id]
+		if !ok {
+			a, ok = st.local[id]
+		}
+		if ok {
 			v.view.networks = append(v.view.networks, a.index())
 		}
 	}

@@ -10,6 +10,7 @@
 package ipam
 
 import (
+	"maps"
 	"net/netip"
 	"time"
 
@@ -24,7 +25,9 @@ const Quarantine = time.Minute
 
 // Pool allocates the addresses of one subnet.
 type Pool struct {
-	subnet      netip.Prefix
+	subnet netip.Prefix
+	// hosts can be claimed. Those from first to last are also allocated by Take.
+	hosts       Span
 	first, last netip.Addr
 	// next is where the search for the next address starts.
 	// Invariant: first <= next <= last.
@@ -32,6 +35,8 @@ type Pool struct {
 	used map[netip.Addr]bool
 	// resting has the released addresses and the ends of their quarantine.
 	resting map[netip.Addr]time.Time
+	// swept is when ended quarantines were last removed from resting.
+	swept time.Time
 }
 
 // New returns a pool of the host addresses of an IPv4 subnet. The reserved addresses,
@@ -40,17 +45,31 @@ func New(subnet netip.Prefix, reserved ...netip.Addr) (*Pool, error) {
 	if !subnet.IsValid() || !subnet.Addr().Is4() || subnet.Bits() > 30 {
 		return nil, base.Errorf(errdefs.ErrInvalidArgument, "subnet %s: not an IPv4 subnet of at least four addresses", subnet)
 	}
-	subnet = subnet.Masked()
+	return NewWithin(subnet, netip.Prefix{}, reserved...)
+}
+
+// NewWithin returns a pool of a subnet of either family. If within is valid, Take
+// allocates only its addresses.
+func NewWithin(subnet, within netip.Prefix, reserved ...netip.Addr) (*Pool, error) {
+	hosts, err := Hosts(subnet, netip.Prefix{})
+	if err != nil {
+		return nil, err
+	}
+	dynamic, err := Hosts(subnet, within)
+	if err != nil {
+		return nil, err
+	}
 	p := &Pool{
-		subnet:  subnet,
-		first:   subnet.Addr().Next(),
-		last:    Last(subnet).Prev(),
+		subnet:  subnet.Masked(),
+		hosts:   hosts,
+		first:   dynamic.First,
+		last:    dynamic.Last,
 		used:    map[netip.Addr]bool{},
 		resting: map[netip.Addr]time.Time{},
 	}
 	p.next = p.first
 	for _, a := range reserved {
-		if !p.holds(a) {
+		if !hosts.Contains(a) {
 			return nil, base.Errorf(errdefs.ErrInvalidArgument, "address %s: not a host of %s", a, subnet)
 		}
 		p.used[a] = true
@@ -87,10 +106,10 @@ func (p *Pool) give(a netip.Addr) netip.Addr {
 	return a
 }
 
-// Claim allocates a given address, which was in use before a restart.
+// Claim allocates a given address.
 func (p *Pool) Claim(a netip.Addr) error {
 	switch {
-	case !p.holds(a):
+	case !p.hosts.Contains(a):
 		return base.Errorf(errdefs.ErrInvalidArgument, "address %s: not a host of %s", a, p.subnet)
 	case p.used[a]:
 		return base.Errorf(errdefs.ErrAlreadyExists, "address %s: already in use", a)
@@ -107,6 +126,25 @@ func (p *Pool) Release(a netip.Addr, now time.Time) {
 	}
 	delete(p.used, a)
 	p.resting[a] = now.Add(Quarantine)
+	if now.Sub(p.swept) > Quarantine { // in a large subnet, Take never comes by again
+		maps.DeleteFunc(p.resting, func(_ netip.Addr, until time.Time) bool { return !now.Before(until) })
+		p.swept = now
+	}
+}
+
+// Usage returns how many addresses of the subnet are in use, with those that are no
+// hosts, and how many Take can still allocate.
+func (p *Pool) Usage() (used, free uint64) {
+	used, free = uint64(len(p.used))+1, Span{p.first, p.last}.Len()
+	if p.first.Is4() {
+		used++ // the broadcast address
+	}
+	for a := range p.used {
+		if p.holds(a) {
+			free--
+		}
+	}
+	return used, free
 }
 
 // Next returns where the search for the next address starts. After a restart it is
@@ -122,7 +160,7 @@ func (p *Pool) Resume(next netip.Addr) {
 }
 
 func (p *Pool) holds(a netip.Addr) bool {
-	return a.Is4() && !a.Less(p.first) && !p.last.Less(a)
+	return Span{p.first, p.last}.Contains(a)
 }
 
 func (p *Pool) after(a netip.Addr) netip.Addr {

@@ -31,7 +31,8 @@ type part struct {
 func parts() []part {
 	return []part{{
 		name: "network devices of containers (bridge, veth)", without: "containers have no networks",
-		modules: []string{"bridge", "veth"}, try: devices(&netlink.Bridge{}, &netlink.Veth{PeerName: "peer"}),
+		modules: []string{"bridge", "veth"}, optional: []string{"macvlan", "ipvlan"},
+		try: devices(&netlink.Bridge{}, &netlink.Veth{PeerName: "peer"}),
 	}, {
 		name: "nftables", without: "containers have no networks",
 		modules: []string{

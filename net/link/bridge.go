@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -15,10 +15,11 @@ import (
 
 // Bridge describes a bridge on which the node is a host.
 type Bridge struct {
-	Name    string
-	Address netip.Prefix // of the node on it
-	MAC     net.HardwareAddr
-	MTU     int
+	Name string
+	// Address and Address6 are the node's on it, if they are valid.
+	Address, Address6 netip.Prefix
+	MAC               net.HardwareAddr
+	MTU               int
 }
 
 // EnsureBridge makes or adjusts the bridge. It reports whether the bridge did not
@@ -46,10 +47,6 @@ func (c *Conn) adjustBridge(b Bridge) error {
 			return fmt.Errorf("set mtu of %s: %w", b.Name, err)
 		}
 	}
-	// This comes before the device is up, so that it never has an IPv6 address.
-	if err := Sysctl("net/ipv6/conf/"+b.Name+"/disable_ipv6", "1"); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
 	// Connections to a port of 127.0.0.1 are translated to addresses on the bridge.
 	if err := Sysctl("net/ipv4/conf/"+b.Name+"/route_localnet", "1"); err != nil {
 		return err
@@ -57,15 +54,8 @@ func (c *Conn) adjustBridge(b Bridge) error {
 	if err := Sysctl("net/ipv4/conf/"+b.Name+"/send_redirects", "0"); err != nil {
 		return err
 	}
-	if err := c.onlyAddress(l, b.Address); err != nil {
-		return err
-	}
-	if l.Attrs().Flags&net.FlagUp == 0 {
-		if err := c.h.LinkSetUp(l); err != nil {
-			return fmt.Errorf("set %s up: %w", b.Name, err)
-		}
-	}
-	return nil
+	addrs := slices.DeleteFunc([]netip.Prefix{b.Address, b.Address6}, func(p netip.Prefix) bool { return !p.IsValid() })
+	return c.SetHost(device(l), b.MAC, addrs)
 }
 
 // onlyAddress gives the device this IPv4 address and no other.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
@@ -23,17 +24,21 @@ func (c *Conn) ForgetAddresses(addrs ...netip.Addr) error {
 	for _, a := range addrs {
 		of[a] = true
 	}
-	return c.forget(flow{of: of})
+	err := c.forget(unix.AF_INET, flow{of: of})
+	if err == nil && slices.ContainsFunc(addrs, netip.Addr.Is6) {
+		err = c.forget(unix.AF_INET6, flow{of: of})
+	}
+	return err
 }
 
 // ForgetPort deletes UDP connections to a port of the node that were not translated.
 // They began before the port was published, and the kernel would never translate them.
 func (c *Conn) ForgetPort(port uint16) error {
-	return c.forget(flow{port: port})
+	return c.forget(unix.AF_INET, flow{port: port})
 }
 
-func (c *Conn) forget(f netlink.CustomConntrackFilter) error {
-	_, err := List(func() (uint, error) { return c.h.ConntrackDeleteFilters(netlink.ConntrackTable, unix.AF_INET, f) })
+func (c *Conn) forget(family netlink.InetFamily, f netlink.CustomConntrackFilter) error {
+	_, err := List(func() (uint, error) { return c.h.ConntrackDeleteFilters(netlink.ConntrackTable, family, f) })
 	if err != nil {
 		return fmt.Errorf("forget connections: %w", err)
 	}
@@ -60,13 +65,7 @@ func (c *Conn) ForgetFlowsOf(v6 bool, match func(Flow) bool) error {
 	if v6 {
 		family = unix.AF_INET6
 	}
-	_, err := List(func() (uint, error) {
-		return c.h.ConntrackDeleteFilters(netlink.ConntrackTable, family, matching(match))
-	})
-	if err != nil {
-		return fmt.Errorf("forget connections: %w", err)
-	}
-	return nil
+	return c.forget(family, matching(match))
 }
 
 type matching func(Flow) bool

@@ -3,6 +3,7 @@
 package link
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -49,6 +50,45 @@ func (c *Conn) UsedSubnets(except string) ([]netip.Prefix, error) {
 		}
 	}
 	return taken, nil
+}
+
+// ConnectedSubnets returns the subnets, of both families, that the machine has an address in.
+func (c *Conn) ConnectedSubnets() (subnets []netip.Prefix, err error) {
+	addrs, err := List(func() ([]netlink.Addr, error) { return c.h.AddrList(nil, unix.AF_UNSPEC) })
+	if err != nil {
+		return nil, fmt.Errorf("list addresses: %w", err)
+	}
+	for _, a := range addrs {
+		if p, ok := prefix(a.IPNet); ok {
+			subnets = append(subnets, p.Masked())
+		}
+	}
+	return subnets, nil
+}
+
+// ForwardIPv6 enables forwarding of IPv6. Devices that accept router advertisements go on
+// doing so: by default they would stop, and the machine would lose its default route.
+func ForwardIPv6() error {
+	const conf = "net/ipv6/conf/"
+	isOne := func(name string) bool {
+		b, err := os.ReadFile("/proc/sys/" + conf + name)
+		return err == nil && strings.TrimSpace(string(b)) == "1"
+	}
+	if isOne("all/forwarding") {
+		return nil
+	}
+	devices, err := os.ReadDir("/proc/sys/" + conf)
+	if err != nil {
+		return fmt.Errorf("enable IPv6: %w", err)
+	}
+	for _, d := range devices {
+		if name := d.Name() + "/accept_ra"; d.Name() != "default" && isOne(name) {
+			if err = Sysctl(conf+name, "2"); err != nil && !errors.Is(err, os.ErrNotExist) {
+				return err
+			}
+		}
+	}
+	return Sysctl(conf+"all/forwarding", "1")
 }
 
 // MTU returns the MTU of the default route's device.

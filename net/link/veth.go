@@ -10,24 +10,28 @@ import (
 	"os"
 
 	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
 )
 
-// NewVeth describes a veth pair that connects a new namespace to a bridge in c's.
+// NewVeth describes a veth pair that connects the thread's namespace to a bridge in c's.
 type NewVeth struct {
 	Name, Bridge string
 	// Hairpin lets frames leave by the port that they came from. It is needed only
 	// where the kernel passes bridged frames to the packet filter, and so translates
 	// an endpoint's connection to itself on the bridge.
 	Hairpin bool
-	Peer    string
-	Address netip.Prefix
+	// Isolated ports of a bridge do not reach each other.
+	Isolated bool
+	Peer     string
+	Address  netip.Prefix
+	// More are further addresses of the peer.
+	More []netip.Prefix
+	// Gateway gets the default route, if it is valid.
 	Gateway netip.Addr
 	MAC     net.HardwareAddr
 	MTU     int
 }
 
-// AddVeth makes the pair. The thread must be in the new namespace, which gets the
+// AddVeth makes the pair. The thread must be in the namespace that gets the
 // peer.
 func (c *Conn) AddVeth(v NewVeth) error {
 	self, err := os.Open("/proc/thread-self/ns/net")
@@ -39,7 +43,7 @@ func (c *Conn) AddVeth(v NewVeth) error {
 	if err != nil {
 		return fmt.Errorf("find bridge %s: %w", v.Bridge, err)
 	}
-	// Only the loopback device has IPv6.
+	// A device has IPv6 only if it is given such an address.
 	if err = Sysctl("net/ipv6/conf/default/disable_ipv6", "1"); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
@@ -57,11 +61,19 @@ func (c *Conn) AddVeth(v NewVeth) error {
 			return fmt.Errorf("set hairpin of %s: %w", v.Name, err)
 		}
 	}
+	if v.Isolated {
+		if err = c.SetIsolated(v.Name); err != nil {
+			return err
+		}
+	}
 	if err = v.setPeer(); err != nil {
 		return err
 	}
 	if err = c.syncCarrier(v.Name, v.Bridge); err != nil {
 		return err
+	}
+	if v.Address.Addr().Is6() {
+		return nil
 	}
 	// The neighbour entry is set, since other hosts may still send to the former owner
 	// of the address. Without it, the kernel would report it missing, or wait a second.
@@ -76,30 +88,19 @@ func (c *Conn) AddVeth(v NewVeth) error {
 
 // setPeer sets up the peer in the thread's namespace.
 func (v NewVeth) setPeer() error {
-	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
-	if err != nil {
-		return fmt.Errorf("open netlink: %w", err)
-	}
-	defer h.Close()
-	if err = loopback(h); err != nil {
-		return err
-	}
-	peer, err := h.LinkByName(v.Peer)
-	if err != nil {
-		return fmt.Errorf("find %s: %w", v.Peer, err)
-	}
-	if err = h.AddrAdd(peer, &netlink.Addr{IPNet: ipNet(v.Address)}); err != nil {
-		return fmt.Errorf("add address %s: %w", v.Address, err)
-	}
-	if err = h.LinkSetUp(peer); err != nil {
-		return fmt.Errorf("set %s up: %w", v.Peer, err)
-	}
-	if err = (&Conn{h: h}).syncCarrier(v.Peer); err != nil {
-		return err
-	}
-	err = h.RouteAdd(&netlink.Route{LinkIndex: peer.Attrs().Index, Gw: v.Gateway.AsSlice()})
-	if err != nil {
-		return fmt.Errorf("add default route by %s: %w", v.Gateway, err)
-	}
-	return nil
+	return onDevice(v.Peer, func(c *Conn, peer netlink.Link) error {
+		if err := loopback(c.h); err != nil {
+			return err
+		}
+		if err := c.setUpNew(device(peer), append([]netip.Prefix{v.Address}, v.More...)); err != nil || !v.Gateway.IsValid() {
+			return err
+		}
+		return SetDefaultRoute(v.Peer, v.Gateway)
+	})
+}
+
+// SetIsolated keeps a port from reaching the other isolated ports of its bridge.
+func (c *Conn) SetIsolated(name string) error {
+	d := Device{Name: name}
+	return wrapSet("isolation", d, c.h.LinkSetIsolated(d.link(), true))
 }

@@ -86,12 +86,16 @@ func (r Rule) ForUs() Rule {
 	)
 }
 
-// TranslateSource translates the source of a connection to an IPv4 address. The port
+// TranslateSource translates the source of a connection to an address. The port
 // is kept, unless another connection is then the same.
 func (r Rule) TranslateSource(a netip.Addr) Rule {
+	family := uint32(unix.NFPROTO_IPV4)
+	if a.Is6() {
+		family = unix.NFPROTO_IPV6
+	}
 	return r.with(
 		&expr.Immediate{Register: reg, Data: a.AsSlice()},
-		&expr.NAT{Type: expr.NATTypeSourceNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: reg},
+		&expr.NAT{Type: expr.NATTypeSourceNAT, Family: family, RegAddrMin: reg},
 	)
 }
 

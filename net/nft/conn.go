@@ -44,9 +44,16 @@ func (c *Conn) Replace(t Table) error {
 	// The table is added first, since deleting a missing one would fail.
 	c.c.AddTable(kt)
 	c.c.DelTable(kt)
+	return c.Add(t)
+}
+
+// Add makes a table that does not exist. It is faster than Replace: after a deletion,
+// closing the connection waits for all processors.
+func (c *Conn) Add(t Table) error {
+	kt := kernelTable(t.Family, t.Name)
 	c.c.AddTable(kt)
 	if err := c.fill(change{chains: t.Chains, maps: t.Maps, full: true}, kt); err != nil {
-		return fmt.Errorf("replace table %s: %w", t.Name, err)
+		return fmt.Errorf("write table %s: %w", t.Name, err)
 	}
 	return nil
 }

@@ -31,6 +31,8 @@ type Network struct {
 	Table  string
 	Bridge string
 	Subnet netip.Prefix
+	// Others are the subnets of the bridges that users created.
+	Others []Subnet
 }
 
 // Endpoint is a container on the node's own network.
@@ -49,7 +51,7 @@ const (
 // Plan returns the table that publishes the endpoints' ports. The order of the
 // endpoints makes no difference. No two endpoints may have the same port.
 func Plan(n Network, endpoints []Endpoint) nft.Table {
-	t := baseTable(n)
+	t := baseTable(n, endpoints)
 	bound := &t.Maps[0].Elements
 	ports := &t.Maps[1].Elements
 	for _, s := range bindings(endpoints) {
@@ -65,30 +67,25 @@ func Plan(n Network, endpoints []Endpoint) nft.Table {
 	return t
 }
 
-// baseTable returns the table without any port.
-func baseTable(n Network) nft.Table {
+// baseTable returns the table without the ports of the node.
+func baseTable(n Network, endpoints []Endpoint) nft.Table {
 	var r nft.Rule
+	subnets := append([]Subnet{{Bridge: n.Bridge, Prefix: n.Subnet}}, ofFamily(n.Others, netip.Addr.Is4)...)
+	var guard []nft.Rule
+	for _, s := range subnets {
+		// A bridge routes 127.0.0.0/8, for the node's own connections. Containers
+		// must neither reach the node's loopback addresses nor send from them.
+		guard = append(guard, r.IfName(s.Bridge).To(Loopback()).Drop(), r.IfName(s.Bridge).From(Loopback()).Drop())
+	}
 	return nft.Table{
 		Name: n.Table,
 		Maps: []nft.Map{{Name: byAddress, Width: 12}, {Name: byPort, Width: 8}},
 		Chains: []nft.Chain{
-			// The bridge routes 127.0.0.0/8, for the node's own connections. Containers
-			// must neither reach the node's loopback addresses nor send from them.
-			nft.BaseChain("guard", "filter", nft.Prerouting, -300,
-				r.IfName(n.Bridge).To(Loopback()).Drop(),
-				r.IfName(n.Bridge).From(Loopback()).Drop()),
+			nft.BaseChain("guard", "filter", nft.Prerouting, -300, append(guard, n.withoutIPv4()...)...),
 			nft.BaseChain("prerouting", "nat", nft.Prerouting, -100, r.ToLocal().Jump(published)),
 			nft.BaseChain("output", "nat", nft.Output, -100, r.ToLocal().Jump(published)),
-			// Ports that are not published cannot be reached from outside by a route.
-			nft.BaseChain("forward", "filter", nft.Forward, 0,
-				r.OutName(n.Bridge).Established().Accept(),
-				r.OutName(n.Bridge).Translated().Accept(),
-				r.OutName(n.Bridge).NotIfName(n.Bridge).Drop()),
-			nft.BaseChain("postrouting", "nat", nft.Postrouting, 100,
-				r.OutName(n.Bridge).From(Loopback()).Masquerade(),
-				// Between two endpoints, by the node: the reply must pass the node, too.
-				r.OutName(n.Bridge).From(n.Subnet).Translated().Masquerade(),
-				r.NotOutName(n.Bridge).From(n.Subnet).Masquerade()),
+			forward(subnets, endpoints),
+			postrouting(subnets),
 			{Name: published, Rules: []nft.Rule{r.ByAddressAndPort(byAddress), r.ByPort(byPort)}},
 		},
 	}
@@ -156,6 +153,9 @@ type binding struct {
 func bindings(endpoints []Endpoint) []binding {
 	var out []binding
 	for _, e := range endpoints {
+		if e.Address.Is6() {
+			continue
+		}
 		for _, p := range e.Ports {
 			out = append(out, binding{nodePort(p), nft.Target{Address: e.Address, Port: p.Container}})
 		}

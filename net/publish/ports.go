@@ -154,7 +154,11 @@ func (s *Ports) take(p base.Port) (base.Port, error) {
 		return p, err
 	}
 	if p.Host == 0 {
-		return s.choose(p)
+		first, last := dynamicRange()
+		return s.choose(p, first, last, &s.next)
+	}
+	if p.HostLast != 0 {
+		return s.choose(p, p.Host, p.HostLast, new(p.Host))
 	}
 	l := nodePort(p)
 	if s.held[l] != nil {
@@ -168,15 +172,14 @@ func (s *Ports) take(p base.Port) (base.Port, error) {
 	return p, nil
 }
 
-// choose reserves a free port from the kernel's range of dynamic ports.
-func (s *Ports) choose(p base.Port) (base.Port, error) {
-	first, last := dynamicRange()
+// choose reserves a free port of a range. It tries next first, and advances it.
+func (s *Ports) choose(p base.Port, first, last uint16, next *uint16) (base.Port, error) {
 	for range int(last) - int(first) + 1 {
-		if s.next < first || s.next > last {
-			s.next = first
+		if *next < first || *next > last {
+			*next = first
 		}
-		p.Host = s.next
-		s.next++ // past the last it wraps or is out of range: both start over
+		p.Host, p.HostLast = *next, 0
+		*next++ // past the last it wraps or is out of range: both start over
 		got, err := s.take(p)
 		if used := new(InUseError); errors.As(err, &used) {
 			continue

@@ -1,0 +1,106 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package attach
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/events"
+
+	"skep/appliance/base"
+	"skep/net/dns"
+)
+
+// summary is what an event says about a network.
+type summary struct{ id, name, driver string }
+
+func (n *nodeNetwork) summary() summary { return summary{n.ID, n.Name, n.Driver} }
+
+// event publishes an event of a network, with a container's ID if it is about one.
+func (a *Attach) event(action events.Action, n summary, container string) {
+	if a.events == nil {
+		return
+	}
+	attrs := map[string]string{"name": n.name, "type": n.driver}
+	if container != "" {
+		attrs["container"] = container
+	}
+	now := time.Now()
+	a.events(events.Message{
+		Type: events.NetworkEventType, Action: action, Actor: events.Actor{ID: n.id, Attributes: attrs},
+		Scope: "local", Time: now.Unix(), TimeNano: now.UnixNano(),
+	})
+}
+
+// announce updates the names and publishes the events for the change of an endpoint. The
+// devices of both records are still reserved.
+func (a *Attach) announce(old, next *record) {
+	if old.Requested.OnUserDefined() || next.Requested.OnUserDefined() {
+		a.setNames()
+	}
+	before, after := a.shownNetworks(old), a.shownNetworks(next)
+	for _, n := range before {
+		if !slices.Contains(after, n) {
+			a.event(events.ActionDisconnect, n, old.Requested.ID)
+		}
+	}
+	for _, n := range after {
+		if !slices.Contains(before, n) {
+			a.event(events.ActionConnect, n, next.Requested.ID)
+		}
+	}
+}
+
+// shownNetworks returns the networks that the API shows an endpoint on.
+func (a *Attach) shownNetworks(r *record) (list []summary) {
+	for _, d := range r.Made.Devices {
+		if shown(r.Requested, d) {
+			list = append(list, a.network(d.Network).summary())
+		}
+	}
+	for _, o := range r.Requested.Overlays {
+		list = append(list, summary{o.Network, o.Name, "overlay"})
+	}
+	return list
+}
+
+// shown reports whether the API shows a device. It hides the one that containers on the
+// swarm's networks have only for outgoing traffic.
+func shown(e base.Endpoint, d base.Device) bool {
+	return len(e.Overlays) == 0 || localOn(e, d.Network).Network != ""
+}
+
+// setNames gives the name server the containers on the users' networks.
+func (a *Attach) setNames() {
+	if a.names == nil {
+		return
+	}
+	a.mu.Lock() // also keeps an older state from being set after a newer one
+	defer a.mu.Unlock()
+	all := map[string]*dns.Network{}
+	for id, n := range a.networks {
+		if n.Name != onBridge {
+			all[id] = &dns.Network{ID: id, Name: n.Name, Subnets: n.Subnets()}
+		}
+		if n.Name != onBridge && n.bridge == "" {
+			all[id].Subnets = nil // other hosts are in them, whose names other servers know
+		}
+	}
+	for _, r := range a.records {
+		for _, d := range r.Made.Devices {
+			if n := all[d.Network]; n != nil {
+				n.Endpoints = append(n.Endpoints, dns.Endpoint{Names: localOn(r.Requested, d.Network).DNSNames, Addresses: addressesOf(d)})
+			}
+		}
+	}
+	a.names(all)
+}
+
+func addressesOf(d base.Device) (list []netip.Addr) {
+	for _, p := range d.Addresses {
+		list = append(list, p.Addr())
+	}
+	return list
+}

@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package attach
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/containerd/errdefs"
+
+	"skep/appliance/base"
+	"skep/net/ipam"
+	"skep/net/link"
+	"skep/net/local"
+)
+
+// nodeNetwork is the default bridge or a network that a user created.
+type nodeNetwork struct {
+	*local.Network
+	bridge string // the name of its device; empty for other drivers
+
+	// The rest is guarded by Attach.mu.
+	open  bool              // containers may connect
+	pools []*ipam.Pool      // one for each of IPAM.Config
+	macs  map[string]string // of all reserved devices, by container
+}
+
+func (a *Attach) newNetwork(def *local.Network) (*nodeNetwork, error) {
+	n := &nodeNetwork{Network: def, macs: map[string]string{}}
+	if def.Driver == local.Bridge {
+		n.bridge = cmp.Or(def.Settings.Device, a.bridge.Name+"-"+def.ID[:6])
+	}
+	for _, c := range def.IPAM.Config {
+		pool, err := local.NewPool(c)
+		if err != nil {
+			return nil, err
+		}
+		n.pools = append(n.pools, pool)
+	}
+	return n, nil
+}
+
+// openNetworks adds the default bridge and the networks on disk.
+func (a *Attach) openNetworks(defs []*local.Network) error {
+	a.setNetwork(&nodeNetwork{
+		Network: &local.Network{Network: a.defaultBridge()}, bridge: a.bridge.Name,
+		pools: []*ipam.Pool{a.pool}, macs: map[string]string{},
+	}, true)
+	for _, def := range defs {
+		n, err := a.newNetwork(def)
+		if err != nil {
+			return fmt.Errorf("network %s: %w", def.Name, err)
+		}
+		a.setNetwork(n, true)
+	}
+	return nil
+}
+
+// checkDevices refuses a new network whose bridge exists, or whose devices the kernel
+// cannot make.
+func (a *Attach) checkDevices(n *nodeNetwork) error {
+	switch {
+	case n.ConfigOnly:
+		return nil
+	case n.bridge != "":
+		_, exists, err := a.link.Device(n.bridge)
+		if exists || a.HasBridge(n.bridge) {
+			return base.Errorf(errdefs.ErrConflict, "the machine has an interface %s already: choose another name for the bridge", n.bridge)
+		}
+		return err
+	}
+	return link.WithinNew(func() error {
+		if err := a.link.AddSubdevice(n.subdevice(eth0)); err != nil {
+			return base.Errorf(errdefs.ErrInvalidArgument, "network %s: %w", n.Name, err)
+		}
+		return link.RemoveDevice(eth0)
+	})
+}
+
+func (n *nodeNetwork) subdevice(name string) link.Subdevice {
+	return link.Subdevice{Kind: n.Driver, Name: name, Parent: n.Settings.Parent, Mode: n.Settings.Mode, MTU: n.Settings.MTU}
+}
+
+func (a *Attach) mtu(n *nodeNetwork) int { return cmp.Or(n.Settings.MTU, a.bridge.MTU) }
+
+// ensureBridge makes or adjusts a network's bridge, if it has one. It reports whether the
+// device was missing.
+func (a *Attach) ensureBridge(n *nodeNetwork) (made bool, err error) {
+	switch {
+	case n.bridge == "":
+		return false, nil
+	case n.Name == onBridge:
+		return a.bridge.Ensure()
+	}
+	b := link.Bridge{Name: n.bridge, MAC: n.bridgeMAC(), MTU: a.mtu(n)}
+	for _, c := range n.IPAM.Config {
+		switch f := n.Settings.For(c.Gateway); {
+		case f.Inhibit || f.GatewayMode == local.Isolated:
+		case c.Gateway.Is4():
+			b.Address = netip.PrefixFrom(c.Gateway, c.Subnet.Bits())
+		default:
+			b.Address6 = netip.PrefixFrom(c.Gateway, c.Subnet.Bits())
+		}
+	}
+	if n.EnableIPv6 && !n.Internal {
+		if err = link.ForwardIPv6(); err != nil {
+			return false, err
+		}
+	}
+	return a.link.EnsureBridge(b)
+}
+
+// repairBridges makes the bridges that are missing, and puts their ports back.
+func (a *Attach) repairBridges(ctx context.Context) error {
+	a.defining.Lock()
+	defer a.defining.Unlock()
+	var errs []error
+	for _, n := range a.allNetworks() {
+		made, err := a.ensureBridge(n)
+		if made {
+			a.log.WarnContext(ctx, "recreated the bridge", "network", n.Name)
+			err = errors.Join(err, a.restorePorts(n))
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// restorePorts makes the containers' devices ports of the network's bridge.
+func (a *Attach) restorePorts(n *nodeNetwork) error {
+	var errs []error
+	for _, at := range a.Attachments() {
+		d, ok := at.DeviceOn(n.ID)
+		if !ok || d.Veth == "" {
+			continue
+		}
+		errs = append(errs, a.link.SetBridge(d.Veth, n.bridge))
+		if n.Settings.NoICC {
+			errs = append(errs, a.link.SetIsolated(d.Veth))
+		}
+	}
+	return errors.Join(errs...)
+}

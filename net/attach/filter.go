@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package attach
+
+import (
+	"context"
+	"errors"
+
+	"skep/net/local"
+	"skep/net/nft"
+	"skep/net/publish"
+)
+
+// tables are the node's tables for IPv4 and IPv6. One without chains does not exist.
+type tables [2]nft.Table
+
+// filter is the node's tables in the kernel.
+type filter struct {
+	conn    *nft.Conn
+	current tables
+	// checked is the generation of the ruleset at which the tables were last found
+	// unchanged.
+	checked uint32
+}
+
+func (a *Attach) lockFilter(ctx context.Context) (*filter, error) {
+	select {
+	case f := <-a.filter:
+		return f, nil
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
+// replace makes a table of the kernel equal to t, whatever it was before.
+func (f *filter) replace(t nft.Table) error {
+	if len(t.Chains) == 0 {
+		return f.conn.Delete(t.Family, t.Name)
+	}
+	return f.conn.Replace(t)
+}
+
+// publish makes the tables follow the current networks and ports. Callers that wait for
+// the tables share a transaction: the last one finds nothing to do.
+func (a *Attach) publish(ctx context.Context) error {
+	f, err := a.lockFilter(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { a.filter <- f }()
+	for i, next := range a.plan() {
+		if now := f.current[i]; (len(now.Chains) == 0) != (len(next.Chains) == 0) {
+			if err = f.replace(next); err != nil {
+				return err
+			}
+		} else if err = f.conn.Apply(now, next); err != nil {
+			// The difference does not apply if another program has changed the table.
+			if again := f.replace(next); again != nil {
+				return errors.Join(err, again)
+			}
+			a.log.WarnContext(ctx, "replaced packet filter table", "err", err)
+		}
+		f.current[i] = next
+	}
+	return nil
+}
+
+// plan returns the tables for the current networks and ports.
+func (a *Attach) plan() tables {
+	all := a.local
+	for _, n := range a.allNetworks() {
+		if n.bridge == "" || n.Name == onBridge {
+			continue
+		}
+		for _, subnet := range n.Subnets() {
+			s, f := n.Settings, n.Settings.For(subnet.Addr())
+			all.Others = append(all.Others, publish.Subnet{
+				Bridge: n.bridge, Prefix: subnet, Internal: n.Internal, NoICC: s.NoICC, NoMasquerade: s.NoMasquerade, Source: f.Source,
+				Unprotected: f.GatewayMode == local.Unprotected, Routed: f.GatewayMode == local.Routed, Trusted: s.Trusted,
+			})
+		}
+	}
+	endpoints := a.published()
+	return tables{publish.Plan(all, endpoints), publish.Plan6(all, endpoints)}
+}
+
+func (a *Attach) published() []publish.Endpoint {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	var out []publish.Endpoint
+	for _, r := range a.records {
+		if len(r.Made.Ports) == 0 {
+			continue
+		}
+		for _, p := range r.publisher().Addresses {
+			out = append(out, publish.Endpoint{Address: p.Addr(), Ports: r.Made.Ports})
+		}
+	}
+	return out
+}
+
+func (a *Attach) repairFilter(ctx context.Context) error {
+	f, err := a.lockFilter(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { a.filter <- f }()
+	generation, err := f.conn.Generation()
+	if err != nil || generation == f.checked {
+		return err
+	}
+	for i, want := range a.plan() {
+		have, exists, err := f.conn.Read(want.Family, want.Name)
+		if err != nil {
+			return err
+		}
+		if exists != (len(want.Chains) > 0) || exists && have.String() != want.String() {
+			a.log.WarnContext(ctx, "replaced packet filter table", "missing", !exists)
+			if err = f.replace(want); err != nil {
+				return err
+			}
+		}
+		f.current[i] = want
+	}
+	f.checked = generation // a repair has changed it: the next call reads the tables again
+	return nil
+}

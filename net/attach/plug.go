@@ -1,0 +1,102 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package attach
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"skep/appliance/base"
+	"skep/net/link"
+)
+
+// plug makes the devices that next has and old has not, and sets the default routes. The
+// thread is in the container's namespace.
+func (a *Attach) plug(old, next *record, hairpin bool) error {
+	for _, d := range next.devicesBeyond(old) {
+		l := localOn(next.Requested, d.Network)
+		if err := a.addDevice(d, l, hairpin); err != nil {
+			return err
+		}
+		for _, s := range l.Sysctls {
+			key, value, _ := strings.Cut(s, "=")
+			path := strings.Replace(strings.ReplaceAll(key, ".", "/"), "IFNAME", d.Interface, 1)
+			if err := link.Sysctl(path, value); err != nil {
+				return base.Errorf(errdefs.ErrInvalidArgument, "%s: %w", s, err)
+			}
+		}
+	}
+	return route(old, next)
+}
+
+func (a *Attach) addDevice(d base.Device, l base.Local, hairpin bool) error {
+	n := a.network(d.Network)
+	mac, _ := net.ParseMAC(d.MAC) // an ipvlan device has none
+	addrs := slices.Clone(d.Addresses)
+	for _, addr := range l.LinkLocal {
+		addrs = append(addrs, netip.PrefixFrom(addr, addr.BitLen()/2)) // 169.254.0.0/16, fe80::/64
+	}
+	if d.Veth == "" {
+		s := n.subdevice(d.Interface)
+		s.MAC, s.Addresses = mac, addrs
+		return a.link.AddSubdevice(s)
+	}
+	return a.link.AddVeth(link.NewVeth{
+		Name: d.Veth, Bridge: n.bridge, Hairpin: hairpin, Isolated: n.Settings.NoICC,
+		Peer: d.Interface, Address: addrs[0], More: addrs[1:], MAC: mac, MTU: a.mtu(n),
+	})
+}
+
+// route sets the default routes of next where they differ from those of old. The thread is
+// in the container's namespace.
+func route(old, next *record) error {
+	for _, family := range []func(netip.Addr) bool{netip.Addr.Is4, netip.Addr.Is6} {
+		routes := func(d base.Device) bool { return slices.ContainsFunc(d.Gateways, family) }
+		d := next.preferred(routes)
+		if d.Network == "" || d.Network == old.preferred(routes).Network {
+			continue
+		}
+		if err := link.SetDefaultRoute(d.Interface, d.Gateways[slices.IndexFunc(d.Gateways, family)]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// preferred returns, of the devices that fit, the one with the highest priority, and of
+// those the oldest. It is the zero value if none fits.
+func (r *record) preferred(fits func(base.Device) bool) (best base.Device) {
+	priority := func(d base.Device) int { return localOn(r.Requested, d.Network).Priority }
+	for _, d := range r.Made.Devices {
+		if fits(d) && (best.Network == "" || priority(d) > priority(best)) {
+			best = d
+		}
+	}
+	return best
+}
+
+// publisher returns the device that published ports lead to: one on a bridge with a gateway
+// of IPv4. It is the zero value if there is none.
+func (r *record) publisher() base.Device {
+	return r.preferred(func(d base.Device) bool { return d.Veth != "" && slices.ContainsFunc(d.Gateways, netip.Addr.Is4) })
+}
+
+// devicesBeyond returns the devices of r on networks where other has none.
+func (r *record) devicesBeyond(other *record) []base.Device {
+	return slices.DeleteFunc(slices.Clone(r.Made.Devices), func(d base.Device) bool {
+		_, ok := other.Made.DeviceOn(d.Network)
+		return ok
+	})
+}
+
+// localOn returns the user's settings for a network, or the zero value.
+func localOn(e base.Endpoint, id string) base.Local {
+	if i := slices.IndexFunc(e.Locals, func(l base.Local) bool { return l.Network == id }); i >= 0 {
+		return e.Locals[i]
+	}
+	return base.Local{}
+}

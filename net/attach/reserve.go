@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package attach
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"skep/appliance/base"
+	"skep/net/link"
+	"skep/net/publish"
+)
+
+// reserve gives next its devices and ports: those of old that it still needs, and new ones
+// with their addresses. If it fails, nothing more is reserved than before.
+func (a *Attach) reserve(old, next *record) error {
+	a.mu.Lock()
+	err := a.reserveDevices(old, next)
+	if err == nil {
+		err = a.reservePorts(old, next)
+	}
+	a.mu.Unlock()
+	if err == nil {
+		a.describeBridge(next)
+		return nil
+	}
+	a.unreserve(next, old)
+	if _, used := errors.AsType[*publish.InUseError](err); used {
+		id := next.Requested.ID
+		return fmt.Errorf("driver failed programming external connectivity on endpoint %s (%s): %w",
+			cmp.Or(a.name(id), shortID(id)), next.Made.EndpointID, err)
+	}
+	return err
+}
+
+// unreserve releases the addresses and ports that r has and kept has not.
+func (a *Attach) unreserve(r, kept *record) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, d := range r.devicesBeyond(kept) {
+		a.networks[d.Network].release(r.Requested.ID, d)
+	}
+	if len(kept.Made.Ports) == 0 {
+		a.ports.Release(r.Made.Ports)
+	}
+}
+
+// wanted returns the networks on which an endpoint has devices.
+func (a *Attach) wanted(e base.Endpoint) []base.Local {
+	id := a.bridge.IDs[onBridge]
+	if e.Network != onBridge || e.Internal && len(e.Ports) == 0 || localOn(e, id).Network != "" {
+		return e.Locals
+	}
+	return append(slices.Clip(e.Locals), base.Local{Network: id, Name: onBridge})
+}
+
+// reserveDevices sets the devices of next, the oldest first. The caller holds mu.
+func (a *Attach) reserveDevices(old, next *record) error {
+	wanted := a.wanted(next.Requested)
+	for _, d := range old.Made.Devices {
+		if slices.ContainsFunc(wanted, func(l base.Local) bool { return l.Network == d.Network }) {
+			next.Made.Devices = append(next.Made.Devices, d)
+		}
+	}
+	for _, l := range wanted {
+		if _, ok := next.Made.DeviceOn(l.Network); ok {
+			continue
+		}
+		n := a.networks[l.Network]
+		if n == nil || !n.open || n.ConfigOnly {
+			return base.Errorf(errdefs.ErrNotFound, "network %s not found", l.Name)
+		}
+		name, err := interfaceName(next.Requested, slices.Concat(old.Made.Devices, next.Made.Devices), l, n.Settings.Prefix)
+		if err != nil {
+			return err
+		}
+		d := base.Device{Network: n.ID, Interface: name, EndpointID: next.Made.EndpointID}
+		if l.UserDefined() {
+			d.EndpointID = base.OverlayEndpointID(next.Requested.ID, n.ID)
+		}
+		if err = n.allocate(next.Requested.ID, l, &d); err != nil {
+			n.release(next.Requested.ID, d)
+			return fmt.Errorf("connect to network %s: %w", n.Name, err)
+		}
+		if n.bridge != "" {
+			d.Veth = a.device(d.Addresses[0].Addr())
+		}
+		next.Made.Devices = append(next.Made.Devices, d)
+	}
+	return nil
+}
+
+// interfaceName returns the name of a new device inside the container: the user's, or the
+// first free one.
+func interfaceName(e base.Endpoint, devices []base.Device, l base.Local, prefix string) (string, error) {
+	used := map[string]bool{"lo": true}
+	for i, o := range e.Overlays {
+		if !o.Ingress {
+			used[cmp.Or(o.Interface, fmt.Sprint("eth", i))] = true
+		}
+	}
+	for _, d := range devices {
+		used[d.Interface] = true
+	}
+	for _, other := range e.Locals {
+		if other.Network != l.Network && other.Interface != "" {
+			used[other.Interface] = true
+		}
+	}
+	if l.Interface != "" {
+		if err := link.CheckName(l.Interface); err != nil {
+			return "", base.Errorf(errdefs.ErrInvalidArgument, "interface %q: %w", l.Interface, err)
+		}
+		if used[l.Interface] {
+			return "", base.Errorf(errdefs.ErrConflict, "the container has an interface %s already", l.Interface)
+		}
+		return l.Interface, nil
+	}
+	if !l.UserDefined() && e.Interface != "" && !used[e.Interface] {
+		return e.Interface, nil
+	}
+	for i := 0; ; i++ {
+		if name := fmt.Sprint(cmp.Or(prefix, "eth"), i); !used[name] {
+			return name, nil
+		}
+	}
+}
+
+// reservePorts sets the ports of next. They stay the same for as long as the container
+// has a device that publishes. The caller holds mu.
+func (a *Attach) reservePorts(old, next *record) (err error) {
+	n := a.networks[next.publisher().Network]
+	switch {
+	case n == nil:
+		return nil
+	case len(old.Made.Ports) > 0:
+		next.Made.Ports = old.Made.Ports
+		return nil
+	}
+	ports := slices.Clone(next.Requested.Ports)
+	if host := n.Settings.HostBinding; host.IsValid() {
+		for i := range ports {
+			ports[i].HostIP = cmp.Or(ports[i].HostIP, host.String())
+		}
+	}
+	next.Made.Ports, err = a.ports.Take(ports)
+	return err
+}
+
+// describeBridge sets the fields of an attachment that are about the default bridge.
+func (a *Attach) describeBridge(r *record) {
+	if len(r.Made.Devices) > 0 {
+		r.Made.Gateway, r.Made.Nameserver = a.bridge.Gateway.String(), Nameservers()
+	}
+	if d, ok := r.Made.DeviceOn(a.bridge.IDs[onBridge]); ok {
+		r.Made.Address, r.Made.MAC, r.Made.Interface = d.Addresses[0].String(), d.MAC, d.Veth
+	}
+}

@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package link
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"regexp"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// CheckName refuses a name that a device cannot have.
+func CheckName(name string) error {
+	if ok, _ := regexp.MatchString(`^\w[\w.-]{0,14}$`, name); !ok || name == "all" || name == "default" {
+		return errors.New("the name of an interface has 1 to 15 letters, digits and _.-")
+	}
+	return nil
+}
+
+// onDevice calls f with a connection to the thread's namespace and a device there.
+func onDevice(name string, f func(*Conn, netlink.Link) error) error {
+	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
+	if err != nil {
+		return fmt.Errorf("open netlink: %w", err)
+	}
+	defer h.Close()
+	l, err := h.LinkByName(name)
+	if err != nil {
+		return fmt.Errorf("find link %s: %w", name, err)
+	}
+	return f(&Conn{h: h}, l)
+}
+
+// setUpNew gives a new device its addresses and sets it up. The device announces them:
+// its neighbours may know another MAC for them.
+func (c *Conn) setUpNew(d Device, addrs []netip.Prefix) error {
+	for _, a := range addrs {
+		name := "net/ipv4/conf/" + d.Name + "/arp_notify"
+		if a.Addr().Is6() {
+			name = "net/ipv6/conf/" + d.Name + "/ndisc_notify"
+		}
+		if err := Sysctl(name, "1"); err != nil {
+			return err
+		}
+	}
+	return c.SetHost(d, d.MAC, addrs)
+}
+
+// SetDefaultRoute replaces the default route of the gateway's family in the thread's
+// namespace.
+func SetDefaultRoute(name string, gateway netip.Addr) error {
+	return onDevice(name, func(c *Conn, l netlink.Link) error {
+		if err := c.h.RouteReplace(&netlink.Route{LinkIndex: l.Attrs().Index, Gw: gateway.AsSlice()}); err != nil {
+			return fmt.Errorf("set default route by %s: %w", gateway, err)
+		}
+		return nil
+	})
+}
+
+// RemoveDevice removes a device of the thread's namespace.
+func RemoveDevice(name string) error {
+	err := onDevice(name, func(c *Conn, l netlink.Link) error { return c.h.LinkDel(l) })
+	if err != nil && !notFound(err) {
+		return fmt.Errorf("remove link %s: %w", name, err)
+	}
+	return nil
+}
+
+// Stats returns the counters of a device of the thread's namespace.
+func Stats(name string) (stats container.NetworkStats, err error) {
+	err = onDevice(name, func(_ *Conn, l netlink.Link) error {
+		if s := l.Attrs().Statistics; s != nil {
+			stats = container.NetworkStats{
+				RxBytes: s.RxBytes, RxPackets: s.RxPackets, RxErrors: s.RxErrors, RxDropped: s.RxDropped,
+				TxBytes: s.TxBytes, TxPackets: s.TxPackets, TxErrors: s.TxErrors, TxDropped: s.TxDropped,
+			}
+		}
+		return nil
+	})
+	return stats, err
+}

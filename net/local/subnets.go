@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package local
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/network"
+
+	"skep/appliance/base"
+	"skep/net/ipam"
+)
+
+// setFamilies decides on IPv4 and IPv6. An IPv6 subnet turns IPv6 on unless the request
+// turns it off.
+func (n *Network) setFamilies(req network.CreateRequest) error {
+	has6 := slices.ContainsFunc(n.Subnets(), func(p netip.Prefix) bool { return p.Addr().Is6() })
+	n.EnableIPv4 = *cmp.Or(req.EnableIPv4, n.Settings.IPv4.enable, new(true))
+	n.EnableIPv6 = *cmp.Or(req.EnableIPv6, n.Settings.IPv6.enable, &has6)
+	if !n.EnableIPv4 && !n.EnableIPv6 {
+		return invalid("IPv4 or IPv6 must be enabled")
+	}
+	if mtu := n.Settings.MTU; n.EnableIPv6 && mtu != 0 && mtu < minMTU6 {
+		return invalid("an MTU of %d is too small for IPv6, which needs %d", mtu, minMTU6)
+	}
+	return nil
+}
+
+// setSubnets checks the user's subnets, and chooses missing subnets and gateways.
+func (n *Network) setSubnets(node Node) error {
+	given, err := n.givenSubnets()
+	if err != nil {
+		return err
+	}
+	n.IPAM.Config = nil
+	for i, f := range []struct {
+		name    string
+		enabled bool
+		ranges  []ipam.Range
+	}{{"IPv4", n.EnableIPv4, node.Ranges4}, {"IPv6", n.EnableIPv6, node.Ranges6}} {
+		c := given[i]
+		switch {
+		case c.Subnet.IsValid() && !f.enabled:
+			err = invalid("subnet %s needs %s, which is disabled for the network", c.Subnet, f.name)
+		case c.Subnet.IsValid():
+			err = n.checkFree(c.Subnet, node)
+		case f.enabled && !n.ConfigOnly:
+			c.Subnet, err = ipam.FirstFree(f.ranges, slices.Concat(node.Connected, node.Routed, Allocated(node.Networks)))
+		default:
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		c.Gateway = cmp.Or(c.Gateway, c.Subnet.Addr().Next())
+		if _, err = NewPool(c); err != nil {
+			return err
+		}
+		n.IPAM.Config = append(n.IPAM.Config, c)
+	}
+	return nil
+}
+
+// givenSubnets returns the user's subnets of IPv4 and of IPv6.
+func (n *Network) givenSubnets() (given [2]network.IPAMConfig, err error) {
+	for _, c := range n.IPAM.Config {
+		family := 0
+		if c.Subnet.Addr().Is6() {
+			family = 1
+		}
+		switch {
+		case !c.Subnet.IsValid() && (c.Gateway.IsValid() || c.IPRange.IsValid() || len(c.AuxAddress) > 0):
+			return given, invalid("a gateway, an IP range and auxiliary addresses need a subnet")
+		case !c.Subnet.IsValid():
+		case c.Subnet != c.Subnet.Masked():
+			return given, invalid("invalid subnet %s: it should be %s", c.Subnet, c.Subnet.Masked())
+		case c.Subnet.Addr().IsUnspecified() || c.Subnet.Addr().IsLoopback() || c.Subnet.Addr().IsMulticast():
+			return given, invalid("invalid subnet %s: containers cannot have its addresses", c.Subnet)
+		case given[family].Subnet.IsValid():
+			return given, invalid("subnets %s and %s: a network of one node has one subnet of each family", given[family].Subnet, c.Subnet)
+		default:
+			given[family] = c
+		}
+	}
+	return given, nil
+}
+
+// checkFree refuses a subnet that is in use. Only a bridge gives the machine a route,
+// so other networks may be in the machine's own subnets.
+func (n *Network) checkFree(subnet netip.Prefix, node Node) error {
+	const overlaps = "invalid pool request: Pool overlaps with other one on this address space: %s is in use by %s"
+	if n.ConfigOnly {
+		return nil
+	}
+	for _, other := range node.Networks {
+		if i := slices.IndexFunc(other.Subnets(), subnet.Overlaps); i >= 0 && !other.ConfigOnly {
+			return base.Errorf(errdefs.ErrPermissionDenied, overlaps, other.Subnets()[i], "network "+other.Name)
+		}
+	}
+	if i := slices.IndexFunc(node.Connected, subnet.Overlaps); i >= 0 && n.Driver == Bridge {
+		return base.Errorf(errdefs.ErrPermissionDenied, overlaps, node.Connected[i], "an interface of the machine")
+	}
+	return nil
+}
+
+// Allocated returns the subnets of all networks that containers can be on.
+func Allocated(networks []*Network) (list []netip.Prefix) {
+	for _, n := range networks {
+		if !n.ConfigOnly {
+			list = append(list, n.Subnets()...)
+		}
+	}
+	return list
+}
+
+// NewPool returns the pool of a subnet's addresses for containers.
+func NewPool(c network.IPAMConfig) (*ipam.Pool, error) {
+	return ipam.NewWithin(c.Subnet, c.IPRange, append(slices.Collect(maps.Values(c.AuxAddress)), c.Gateway)...)
+}
