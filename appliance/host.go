@@ -112,7 +112,7 @@ func (h *host) Info(context.Context) (system.Info, error) {
 		ID:              h.id,
 		Driver:          "overlay2",
 		DriverStatus:    [][2]string{{"Supports d_type", "true"}, {"Native Overlay Diff", "true"}},
-		Plugins:         system.PluginsInfo{Volume: []string{"local"}, Network: []string{"bridge", "host", "null"}, Log: logconfig.Drivers()},
+		Plugins:         system.PluginsInfo{Volume: []string{"local"}, Network: []string{"bridge", "host", "ipvlan", "macvlan", "null", "overlay"}, Log: logconfig.Drivers()},
 		MemoryLimit:     true,
 		SwapLimit:       true,
 		CPUCfsPeriod:    true,

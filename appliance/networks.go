@@ -50,12 +50,15 @@ func (n *node) prepareKernel(ctx context.Context) error {
 
 func (n *node) openNetworks(ctx context.Context) (err error) {
 	logger := n.logger.With("part", "network")
+	n.network.names = dns.New(dns.Config{RunDir: n.dir.join("run"), Logger: logger})
 	n.network.own, err = attach.Open(ctx, attach.Config{
-		Dir:    n.dir.join("network"),
-		RunDir: n.dir.join("run"),
-		Scope:  n.dir.scope(),
-		Name:   func(id string) string { return n.containerName(ctx, id) },
-		Logger: logger,
+		Dir:     n.dir.join("network"),
+		RunDir:  n.dir.join("run"),
+		Scope:   n.dir.scope(),
+		Name:    func(id string) string { return n.containerName(ctx, id) },
+		Names:   n.network.names.SetLocal,
+		Publish: n.journal.Publish,
+		Logger:  logger,
 	})
 	if err != nil {
 		return err
@@ -105,7 +108,6 @@ func (n *node) openSwarmNetworks(ctx context.Context, logger *slog.Logger) (err 
 	if err != nil {
 		return err
 	}
-	p.names = dns.New(dns.Config{RunDir: n.dir.join("run"), Logger: logger})
 	if p.noESP = ipsec.Probe(); p.noESP != nil {
 		return nil //nolint:nilerr // [node.prepareKernel] has logged it
 	}

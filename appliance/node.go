@@ -238,7 +238,9 @@ func (n *node) openKeys(context.Context) (err error) {
 
 // links returns the machine's network links, without those that the node made.
 func (n *node) links() ([]membership.Link, error) {
-	return membership.MachineLinks(func(name string) bool { return strings.Contains(name, n.dir.scope()) })
+	return membership.MachineLinks(func(name string) bool {
+		return strings.Contains(name, n.dir.scope()) || n.network.own != nil && n.network.own.HasBridge(name)
+	})
 }
 
 // install installs the program that starts containers: the small one embedded in this
@@ -292,6 +294,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		Images:                n.images,
 		Admit:                 n.images.Admit,
 		Networks:              n.network.plane,
+		LocalNetworks:         n.network.own,
 		StandaloneAttachments: n.standalone,
 		Volumes:               n.volumes,
 		Sealer:                n.keys.Keyring(),
@@ -345,6 +348,7 @@ func (n *node) membershipParts() membership.Parts {
 	return membership.Parts{
 		Executor:    executor{n.tasks},
 		DataPlane:   n.network.plane,
+		Leaving:     n.containers.LeaveSwarm,
 		Describe:    n.host.describe,
 		Serve:       n.serveManagers,
 		SendImages:  sendImages(n.images),
@@ -366,6 +370,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		Images:        watchedImages{n.images, &n.pulls},
 		Volumes:       n.volumes,
 		Networks:      n.network.plane,
+		LocalNetworks: n.network.own,
 		Machine:       n.machine,
 		OS:            n.os(),
 		TaskLogs:      n.newLogReader(),

@@ -36,10 +36,11 @@ type Containers interface {
 	Update(ctx context.Context, ref string, u container.UpdateConfig) (warnings []string, err error)
 	Rename(ctx context.Context, ref, name string) error
 	Remove(ctx context.Context, ref string, force, volumes bool) error
-	// ConnectNetwork attaches a container, running or not, to a network of the
-	// swarm; DisconnectNetwork detaches it.
+	// ConnectNetwork attaches a container, running or not, to a network;
+	// DisconnectNetwork detaches it.
 	ConnectNetwork(ctx context.Context, ref, name string, s *network.EndpointSettings) error
 	DisconnectNetwork(ctx context.Context, ref, name string) error
+	RemoveLink(ctx context.Context, ref, alias string) error
 	// Wait registers at once and returns a function that blocks until the condition holds.
 	Wait(ctx context.Context, ref string, until container.WaitCondition) (func(context.Context) (container.WaitResponse, error), error)
 	List(ctx context.Context, all, size bool) ([]container.Summary, error)

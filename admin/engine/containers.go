@@ -291,7 +291,7 @@ func (a *API) containerRename(ctx context.Context, r *http.Request, ref string) 
 
 func (a *API) containerRemove(ctx context.Context, r *http.Request, ref string) error {
 	if flag(r, "link") {
-		return base.Errorf(errdefs.ErrNotImplemented, "links between containers are not supported")
+		return invalid("%s is not a link: a link is named CONTAINER/ALIAS", ref)
 	}
 	return a.Containers.Remove(ctx, ref, flag(r, "force"), flag(r, "v"))
 }

@@ -23,6 +23,8 @@ type Config struct {
 	TaskLogs   TaskLogs
 	Host       Host
 	Events     *Journal
+	// LocalNetworks changes those of Networks that are not the swarm's.
+	LocalNetworks LocalNetworks
 	// Connect opens a connection to another node, which serves [API.PeerRoutes] on
 	// it. Only managers may connect. Nil means that other nodes are not reachable.
 	Connect func(ctx context.Context, node string) (net.Conn, error)

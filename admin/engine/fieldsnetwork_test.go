@@ -23,9 +23,9 @@ func TestFields_Network(t *testing.T) {
 	no := func(text string) outcome { return refused(m, url, `{"Name":"x","Driver":"overlay"}`, text) }
 	everyField[network.CreateRequest](t, "fieldsnetwork_test.go", []field{
 		{"Attachable", `{"Attachable":true}`, shownIn("appliance/testdata/swarm/guests.txtar", "--attachable")},
-		{"ConfigFrom.Network", `{"ConfigFrom":{"Network":"x"}}`, no("networks that only hold a configuration are not supported")},
-		{"ConfigOnly", `{"ConfigOnly":true}`, no("networks that only hold a configuration are not supported")},
-		{"Driver", `{"Driver":"macvlan"}`, no("macvlan networks are not supported")},
+		{"ConfigFrom.Network", `{"ConfigFrom":{"Network":"x"}}`, shownIn("appliance/testdata/bridgeoptions.txtar", "--config-from")},
+		{"ConfigOnly", `{"ConfigOnly":true}`, shownIn("appliance/testdata/bridgeoptions.txtar", "--config-only")},
+		{"Driver", `{"Driver":"macvlan"}`, shownIn("appliance/testdata/bridgeoptions.txtar", "-d macvlan")},
 		{"EnableIPv4", `{"EnableIPv4":false}`, no("IPv4 cannot be disabled")},
 		{"EnableIPv6", `{"EnableIPv6":true}`, shownIn("appliance/testdata/swarm/overlaykinds.txtar", "--ipv6")},
 		{"IPAM.Config[].AuxiliaryAddresses", `{"IPAM":{"Config":[{"Subnet":"10.61.0.0/24","AuxiliaryAddresses":{"r":"10.61.0.9"}}]}}`, on(`"Auxiliary":{"r":"10.61.0.9"}`)},

@@ -245,6 +245,14 @@ func (localNetworks) List(context.Context) ([]network.Inspect, error) {
 	return all, nil
 }
 
+func (localNetworks) CreateNetwork(_ context.Context, req network.CreateRequest) (string, error) {
+	return "id-of-" + req.Name, nil
+}
+
+func (localNetworks) RemoveNetwork(_ context.Context, id string) error {
+	return base.Errorf(errdefs.ErrPermissionDenied, "network %s has active endpoints", id)
+}
+
 func (localNetworks) Check(_ context.Context, id string) (object.NodeCheck, error) {
 	return object.NodeCheck{}, base.Errorf(errdefs.ErrNotFound, "network %s is not on this node", id)
 }
@@ -353,7 +361,7 @@ func offline(tb testing.TB) *manager {
 		role:       admin.Admin,
 	}
 	api, err := engine.New(engine.Config{
-		Swarm: m.membership, Containers: someContainers{}, Images: m.images, Volumes: noVolumes{}, Networks: localNetworks{},
+		Swarm: m.membership, Containers: someContainers{}, Images: m.images, Volumes: noVolumes{}, Networks: localNetworks{}, LocalNetworks: localNetworks{},
 		TaskLogs: m.logs, Host: hostFacts{}, Events: m.events, Version: "0.1",
 		Logger: slog.New(slog.NewTextHandler(tb.Output(), nil)),
 	})

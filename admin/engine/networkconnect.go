@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 
@@ -32,14 +33,17 @@ func (a *API) networkDisconnect(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	names, err := a.attachable(r.Context(), r.PathValue("id"))
-	if err != nil {
-		return err
+	if errdefs.IsNotFound(err) {
+		names = []string{r.PathValue("id")} // a stopped container may be on a network that was removed
 	}
 	for _, name := range names {
 		// The container may have been created by any of the names.
-		if err = a.Containers.DisconnectNetwork(r.Context(), req.Container, name); !errdefs.IsNotFound(err) {
+		failed := a.Containers.DisconnectNetwork(r.Context(), req.Container, name)
+		if !errdefs.IsNotFound(failed) {
+			err = failed
 			break
 		}
+		err = cmp.Or(err, failed)
 	}
 	if err != nil {
 		return err
@@ -49,19 +53,22 @@ func (a *API) networkDisconnect(w http.ResponseWriter, r *http.Request) error {
 }
 
 // attachable returns the names by which a standalone container may be on a
-// network of the swarm. A worker does not have the list of networks: there the
+// network. A worker does not have the list of the swarm's networks: there the
 // name is checked when the container starts.
 func (a *API) attachable(ctx context.Context, ref string) ([]string, error) {
-	n, s, err := a.findNetwork(ctx, ref, "")
+	n, s, err := a.findLocalFirst(ctx, ref)
 	switch {
 	case errdefs.IsNotFound(err) && s == nil && a.Swarm.Info(ctx).NodeID != "":
 		return []string{ref}, nil
 	case err != nil:
 		return nil, err
 	case n.swarm == nil:
-		return nil, unbuilt("changing a container's place on the node's own networks is")
+		return []string{n.Name}, nil
 	case !n.Attachable:
 		return nil, base.Errorf(errdefs.ErrPermissionDenied, "network %s not manually attachable", n.Name)
+	}
+	if other, _, failed := a.findLocalFirst(ctx, n.Name); failed == nil && other.ID != n.ID {
+		return []string{n.ID}, nil // a network of this node has the same name
 	}
 	return []string{n.Name, n.ID}, nil
 }

@@ -25,27 +25,34 @@ func (a *API) networkCreate(w http.ResponseWriter, r *http.Request) error {
 		return invalid("network name cannot be empty")
 	case object.Predefined(req.Name) || req.Name == "default":
 		return base.Errorf(errdefs.ErrPermissionDenied, "%s is a pre-defined network and cannot be created", req.Name)
-	case req.ConfigOnly || req.ConfigFrom != nil && req.ConfigFrom.Network != "":
-		return unbuilt("networks that only hold a configuration are")
 	}
+	create := a.createLocalNetwork
 	switch req.Driver {
+	case "", "bridge", "macvlan", "ipvlan":
 	case "overlay":
-	case "", "bridge":
-		return unbuilt("bridge networks other than the node's own are")
-	case "macvlan", "ipvlan", "host", "null":
-		return unbuilt(req.Driver + " networks are")
+		create = a.createOverlay
+	case "host", "null":
+		return base.Errorf(errdefs.ErrPermissionDenied, "only one instance of %q network is allowed", req.Driver)
 	default:
 		return base.Errorf(errdefs.ErrNotFound, "plugin %q not found", req.Driver)
 	}
-	n, err := swarmNetwork(req)
+	id, err := create(r.Context(), req)
 	if err != nil {
 		return err
 	}
-	if err := a.addNetwork(r.Context(), n); err != nil {
-		return err
+	admin.NameObject(r.Context(), id)
+	return writeJSON(w, http.StatusCreated, network.CreateResponse{ID: id})
+}
+
+func (a *API) createOverlay(ctx context.Context, req network.CreateRequest) (string, error) {
+	if req.ConfigOnly || req.ConfigFrom != nil && req.ConfigFrom.Network != "" {
+		return "", invalid("configuration networks are for the drivers bridge, macvlan and ipvlan")
 	}
-	admin.NameObject(r.Context(), n.ID)
-	return writeJSON(w, http.StatusCreated, network.CreateResponse{ID: n.ID})
+	n, err := swarmNetwork(req)
+	if err != nil {
+		return "", err
+	}
+	return n.ID, a.addNetwork(ctx, n)
 }
 
 // addNetwork adds a network to the swarm, unless it conflicts with an existing

@@ -1,11 +1,13 @@
 package engine
 
 import (
+	"context"
 	"net/http"
 	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
@@ -15,22 +17,23 @@ import (
 )
 
 func (a *API) networkRemove(w http.ResponseWriter, r *http.Request) error {
-	n, _, err := a.findNetwork(r.Context(), r.PathValue("id"), "")
+	n, _, err := a.findLocalFirst(r.Context(), r.PathValue("id"))
 	switch {
 	case err != nil:
 		return err
 	case n.swarm == nil && object.Predefined(n.Name):
 		return base.Errorf(errdefs.ErrPermissionDenied, "%s is a pre-defined network and cannot be removed", n.Name)
 	case n.swarm == nil:
-		return unbuilt("removing the node's own networks is")
+		err = a.LocalNetworks.RemoveNetwork(r.Context(), n.ID)
+	default:
+		err = a.change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+			o, ok := s.Networks.Get(n.ID)
+			if !ok || o.PendingDelete {
+				return base.Errorf(errdefs.ErrNotFound, "network %s not found", r.PathValue("id"))
+			}
+			return removeNetwork(s, tx, o)
+		})
 	}
-	err = a.change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
-		o, ok := s.Networks.Get(n.ID)
-		if !ok || o.PendingDelete {
-			return base.Errorf(errdefs.ErrNotFound, "network %s not found", r.PathValue("id"))
-		}
-		return removeNetwork(s, tx, o)
-	})
 	if err != nil {
 		return err
 	}
@@ -127,8 +130,8 @@ func usedNetworks(s *store.Snapshot) map[string]bool {
 	return used
 }
 
-// networkPrune removes the swarm's networks that are not in use, on a manager.
-// The node's own networks stay.
+// networkPrune removes the networks that are not in use: the node's own and, on a
+// manager, the swarm's.
 func (a *API) networkPrune(w http.ResponseWriter, r *http.Request) error {
 	f, err := filterBy(r, "label", "label!", "until")
 	if err != nil {
@@ -138,25 +141,37 @@ func (a *API) networkPrune(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	var report network.PruneReport
-	if !a.Swarm.Info(r.Context()).ControlAvailable {
-		return writeJSON(w, http.StatusOK, report)
+	match := func(labels map[string]string, created time.Time) bool {
+		return matchesLabels(f, labels) && (until.IsZero() || !created.After(until))
 	}
-	err = a.change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
-		report = network.PruneReport{}
-		for n := range s.Networks.All() {
-			if n.Spec.Ingress || n.PendingDelete || !matchesLabels(f, n.Spec.Labels) || !until.IsZero() && n.CreatedAt.After(until) {
-				continue
-			}
-			if removeNetwork(s, tx, n) != nil {
-				continue // it is in use
-			}
-			report.NetworksDeleted = append(report.NetworksDeleted, n.Spec.Name)
-		}
-		return nil
-	})
+	overlays, err := a.pruneOverlays(r.Context(), match)
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, http.StatusOK, report)
+	own, err := a.pruneLocalNetworks(r.Context(), match)
+	if err != nil {
+		return err
+	}
+	now := time.Now()
+	a.Events.Publish(events.Message{
+		Type: events.NetworkEventType, Action: events.ActionPrune, Actor: events.Actor{Attributes: map[string]string{"reclaimed": "0"}},
+		Scope: "local", Time: now.Unix(), TimeNano: now.UnixNano(),
+	})
+	return writeJSON(w, http.StatusOK, network.PruneReport{NetworksDeleted: append(own, overlays...)})
+}
+
+func (a *API) pruneOverlays(ctx context.Context, match func(labels map[string]string, created time.Time) bool) (names []string, err error) {
+	if !a.Swarm.Info(ctx).ControlAvailable {
+		return nil, nil
+	}
+	err = a.change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
+		names = nil
+		for n := range s.Networks.All() {
+			if !n.Spec.Ingress && !n.PendingDelete && match(n.Spec.Labels, n.CreatedAt) && removeNetwork(s, tx, n) == nil {
+				names = append(names, n.Spec.Name)
+			}
+		}
+		return nil
+	})
+	return names, err
 }

@@ -19,12 +19,14 @@ import (
 func (a *API) networkRoutes() []admin.Route {
 	return []admin.Route{
 		a.read("GET /networks", a.networkList),
+		a.read("GET /networks/{$}", a.networkList),
 		a.read("GET /networks/{id}", a.networkInspect),
 		a.write(admin.Operator, "POST /networks/create", a.networkCreate),
 		a.write(admin.Operator, "POST /networks/prune", a.networkPrune),
 		a.write(admin.Operator, "POST /networks/{id}/connect", a.networkConnect),
 		a.write(admin.Operator, "POST /networks/{id}/disconnect", a.networkDisconnect),
 		a.write(admin.Operator, "DELETE /networks/{id}", a.networkRemove),
+		a.write(admin.Operator, "DELETE /containers/{id}/{alias}", a.linkRemove),
 	}
 }
 

@@ -229,7 +229,7 @@ func TestNetworks_WhatCannotBeIsRefused(t *testing.T) {
 	}{
 		create(`"Scope":"local"`):                                                                   {400, "overlay networks are of scope swarm"},
 		create(`"EnableIPv4":false`):                                                                {400, "IPv4 cannot be disabled in a Swarm scoped network"},
-		create(`"ConfigFrom":{"Network":"y"}`):                                                      {501, "networks that only hold a configuration are not supported yet"},
+		create(`"ConfigFrom":{"Network":"y"}`):                                                      {400, "configuration networks are for the drivers bridge, macvlan and ipvlan"},
 		create(`"IPAM":{"Driver":"odd"}`):                                                           {404, `plugin "odd" not found`},
 		create(`"Ingress":true`):                                                                    {409, "ingress network (" + m.ingress(t) + ") is already present"},
 		create(`"Ingress":true,"Internal":true`):                                                    {400, "ingress network cannot be internal"},

@@ -222,6 +222,10 @@ func (r *runtime) ConnectNetwork(_ context.Context, ref, name string, _ *network
 	return base.Errorf(errdefs.ErrNotFound, "network %s not found", name)
 }
 
+func (r *runtime) RemoveLink(_ context.Context, ref, alias string) error {
+	return base.Errorf(errdefs.ErrNotFound, "container %s has no link %s", ref, alias)
+}
+
 func (r *runtime) DisconnectNetwork(_ context.Context, ref, name string) error {
 	return base.Errorf(errdefs.ErrNotFound, "container %s is not connected to network %s", ref, name)
 }

@@ -393,7 +393,6 @@ func TestNetworks_AreFoundAndRefused(t *testing.T) {
 		{"POST /networks/create", `{"Name":"host"}`, 403, "host is a pre-defined network"},
 		{"POST /networks/create", `{"Name":"x","Driver":"nodrv"}`, 404, `plugin \"nodrv\" not found`},
 		{"POST /networks/create", `{}`, 400, "network name"},
-		{"POST /networks/bridge/connect", `{"Container":"web"}`, 501, "not supported"},
 		{"POST /networks/nope/disconnect", `{"Container":"web"}`, 404, "not found"},
 		{"DELETE /networks/none", "", 403, "none is a pre-defined network and cannot be removed"},
 		{"POST /networks/prune", "", 200, `{"NetworksDeleted":null}`},

@@ -285,7 +285,7 @@ func newNodeWith(tb testing.TB, change func(*engine.Config)) *node {
 		records: filepath.Join(tb.TempDir(), "audit"),
 	}
 	cfg := engine.Config{
-		Swarm: loneNode{}, Containers: n.runtime, Images: images, Volumes: n.volumes, Networks: networkStore{},
+		Swarm: loneNode{}, Containers: n.runtime, Images: images, Volumes: n.volumes, Networks: networkStore{}, LocalNetworks: localNetworks{},
 		TaskLogs: noTaskLogs{}, Host: host{}, Events: engine.NewJournal(),
 		Version: "test", Logger: slog.New(slog.NewTextHandler(tb.Output(), nil)),
 	}

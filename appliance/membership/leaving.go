@@ -148,6 +148,9 @@ func (m *Membership) leave(ctx context.Context) error {
 	if err := m.parts.Executor.Retain(ctx, nil); err != nil {
 		return fmt.Errorf("remove tasks: %w", err)
 	}
+	if m.parts.Leaving != nil {
+		m.parts.Leaving(ctx)
+	}
 	m.noNetworks()
 	return m.forget()
 }

@@ -40,6 +40,8 @@ type Parts struct {
 	// DataPlane makes the networks of tasks. It calls [Membership.NetworksApplied] and
 	// [Membership.Refresh] for what [agent.DataPlane] says of the agent.
 	DataPlane agent.DataPlane
+	// Leaving disconnects standalone containers before the swarm's networks are removed. It may be nil.
+	Leaving func(context.Context)
 	// Describe describes the machine to the swarm.
 	Describe func(swarm.TLSInfo) swarm.NodeDescription
 	// Serve answers what managers request from this node over one connection, which

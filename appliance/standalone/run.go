@@ -76,3 +76,13 @@ func release(ctx context.Context, m Managers, ids []string) error {
 	defer cancel()
 	return m.ReleaseStandalone(ctx, &wire.AttachmentRelease{IDs: ids})
 }
+
+// flushTimeout is how long Flush waits for the leader.
+const flushTimeout = 3 * time.Second
+
+// Flush has the leader release the attachments that are due, without waiting for Run.
+func (c *Client) Flush(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+	defer cancel()
+	_ = c.releaseDue(ctx) // Run tries again, and logs the error
+}

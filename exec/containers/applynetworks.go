@@ -19,15 +19,14 @@ import (
 // applyNetworks connects a running container to the networks of its record and returns its
 // overlays. If it fails, the container keeps those of before.
 //
-// Devices that exist keep their names, and a new one gets the first free name. The bridge
-// stays as the default route.
+// Devices that exist keep their names, and a new one gets the first free name.
 func (e *Engine) applyNetworks(ctx context.Context, r *record, at base.Attachment) ([]base.Overlay, error) {
 	overlays, fresh, err := e.completeOverlays(ctx, r, at.Endpoint.Overlays)
 	if err != nil {
 		return nil, err
 	}
 	var next base.Attachment
-	ep, err := endpoint(r, at.Network, overlays)
+	ep, err := e.endpoint(r, overlays)
 	if err == nil {
 		next, err = e.cfg.Networks.Rewire(ctx, ep)
 	}
@@ -60,7 +59,7 @@ func (e *Engine) completeOverlays(ctx context.Context, r *record, has []base.Ove
 		return nil
 	}
 	missing := ""
-	for _, name := range r.swarmNetworks() {
+	for _, name := range e.swarmNetworks(r) {
 		i := slices.IndexFunc(has, func(o base.Overlay) bool { return isNetwork(o, name) })
 		if i < 0 {
 			missing = name

@@ -75,7 +75,7 @@ func (e *Engine) CreateWith(ctx context.Context, name string, req container.Crea
 	e.byID[r.ID] = c
 	e.mu.Unlock()
 	e.publish(c, events.ActionCreate)
-	return container.CreateResponse{ID: r.ID, Warnings: append([]string{}, append(warnings, r.macWarnings()...)...)}, nil
+	return container.CreateResponse{ID: r.ID, Warnings: append([]string{}, append(warnings, e.networkWarnings(&r)...)...)}, nil
 }
 
 // admit refuses an image that the node does not trust.
@@ -115,13 +115,7 @@ func (e *Engine) check(r *record, name string) error {
 	if h.NetworkMode.IsDefault() || h.NetworkMode == "" {
 		h.NetworkMode = "bridge"
 	}
-	if _, err := e.network(h.NetworkMode); err != nil {
-		return err
-	}
-	if err := r.checkEndpoints(); err != nil {
-		return err
-	}
-	return e.checkSwarmNetworks(r)
+	return e.checkNewNetworks(r)
 }
 
 func validName(name string) bool {

@@ -37,7 +37,7 @@ type Networks interface {
 	// It waits a while for networks of the swarm that the node does not have yet.
 	Connect(ctx context.Context, e base.Endpoint) (base.Attachment, error)
 	Disconnect(ctx context.Context, id string) error
-	// Rewire changes the overlays of an endpoint and its resolver settings; the rest
+	// Rewire changes the networks of an endpoint and its resolver settings; the rest
 	// stays as it is. If it fails, nothing has changed.
 	Rewire(ctx context.Context, e base.Endpoint) (base.Attachment, error)
 	// Withdraw stops new connections from this node to one of its containers. Those
@@ -68,6 +68,8 @@ type Config struct {
 	CgroupParent string
 	Images       Images
 	Networks     Networks
+	// LocalNetworks may be nil: then the node has only the default bridge.
+	LocalNetworks LocalNetworks
 	// StandaloneAttachments attaches standalone containers to networks of the swarm; nil
 	// means that the node is never in one.
 	StandaloneAttachments StandaloneAttachments

@@ -201,6 +201,7 @@ func (e *Engine) spawnExec(ctx context.Context, x *execution, run string, size [
 // environment of the container's first one.
 func (e *Engine) execJob(x *execution, run string, size [2]uint) (reexec.Job, error) {
 	r := x.inst.rec()
+	_ = e.addLinks(&r) // a linked container that has stopped gives no variables
 	spec, _, err := runspec.Generate(e.input(&r, ""))
 	if err != nil {
 		return reexec.Job{}, err

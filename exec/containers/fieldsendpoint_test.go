@@ -30,18 +30,22 @@ func endpointFields() []field {
 		{path + "IPAMConfig.IPv6Address", front(`"IPAMConfig":{"IPv6Address":"fd00::5"}`), asks(`"Wanted":["fd00::5"]`)},
 		{path + "IPAMConfig.IPv6Address", bridge(`"IPAMConfig":{"IPv6Address":"fd00::5"}`), refused("--ip6 is not supported on network bridge")},
 	}
-	for _, f := range []struct{ name, set, flag string }{
-		{"DriverOpts", `"DriverOpts":{"a":"b"}`, "driver-opt"},
-		{"GwPriority", `"GwPriority":1`, "gw-priority"},
-		{"IPAMConfig.LinkLocalIPs", `"IPAMConfig":{"LinkLocalIPs":["169.254.1.1"]}`, "--link-local-ip"},
-		{"Links", `"Links":["db"]`, "--link"},
-		{"MacAddress", `"MacAddress":"02:00:00:00:00:01"`, "--mac-address"},
+	for _, f := range []struct{ name, set, flag, asked string }{
+		{"DriverOpts", `"DriverOpts":{"com.docker.network.endpoint.ifname":"lan"}`, "driver-opt", `"Interface":"lan"`},
+		{"GwPriority", `"GwPriority":1`, "gw-priority", `"Priority":1`},
+		{"IPAMConfig.LinkLocalIPs", `"IPAMConfig":{"LinkLocalIPs":["169.254.1.1"]}`, "--link-local-ip", `"LinkLocal":["169.254.1.1"]`},
+		{"MacAddress", `"MacAddress":"02:00:00:00:00:01"`, "--mac-address", `"MAC":"02:00:00:00:00:01"`},
 	} {
 		list = append(list,
-			field{path + f.name, bridge(f.set), refused(f.flag + " is not supported on network bridge")},
+			field{path + f.name, bridge(f.set), asks(f.asked)},
 			field{path + f.name, front(f.set), refused(f.flag + " is not supported on network front")})
 	}
-	list = append(list, field{path + "MacAddress", bridge(`"MacAddress":"02:42:ac:11:00:02"`), warned("02:42:ac:11:00:02 was not used on network default")})
+	list = append(list,
+		field{path + "DriverOpts", bridge(`"DriverOpts":{"a":"b"}`), warned("driver-opt a has no effect")},
+		field{path + "DriverOpts", bridge(`"DriverOpts":{"com.docker.network.endpoint.sysctls":"net.core.somaxconn=1"}`), refused("is not of the form")},
+		field{path + "Links", bridge(`"Links":["db"]`), refused("could not get container for db")},
+		field{path + "Links", front(`"Links":["db:sql"]`), asks(`"Links":{"sql":"db"}`)},
+		field{path + "MacAddress", front(`"MacAddress":"02:42:ac:11:00:02"`), warned("02:42:ac:11:00:02 was not used on network front")})
 	for name, set := range map[string]string{
 		"DNSNames": `["x"]`, "EndpointID": `"x"`, "Gateway": `"10.0.1.1"`, "GlobalIPv6Address": `"fd00::9"`, "GlobalIPv6PrefixLen": `64`,
 		"IPAddress": `"10.0.1.9"`, "IPPrefixLen": `24`, "IPv6Gateway": `"fd00::1"`, "NetworkID": `"x"`,

@@ -47,6 +47,7 @@ func (e *Engine) Inspect(ctx context.Context, ref string, size bool) (container.
 func (e *Engine) inspectRecord(r *record) container.InspectResponse {
 	cmd := runspec.Command(&r.Config)
 	host := e.withDefaults(r.Host)
+	host.Links = r.shownLinks()
 	dir := e.dir(r.ID)
 	return container.InspectResponse{
 		ID: r.ID, Created: r.Created.Format(time.RFC3339Nano), Path: cmd[0], Args: cmd[1:],
@@ -124,7 +125,7 @@ func (e *Engine) List(ctx context.Context, all, size bool) ([]container.Summary,
 		}
 		list = append(list, s)
 	}
-	return list, nil
+	return e.withLinkNames(list), nil
 }
 
 func (e *Engine) summary(ctx context.Context, c *instance, size bool) (container.Summary, error) {

@@ -385,6 +385,9 @@ func (n *networks) Connect(ctx context.Context, e base.Endpoint) (base.Attachmen
 		return base.Attachment{}, err
 	}
 	at := base.Attachment{Endpoint: e, Namespace: path, Address: "10.1.2.3/24", Gateway: "10.1.2.1", MAC: "02:42:0a:01:02:03"}
+	at.Devices = []base.Device{{
+		Network: "bridge", MAC: at.MAC, Addresses: []netip.Prefix{netip.MustParsePrefix(at.Address)}, Gateways: []netip.Addr{netip.MustParseAddr(at.Gateway)},
+	}}
 	n.all[e.ID] = dress(at)
 	return n.all[e.ID], nil
 }

@@ -57,13 +57,18 @@ func hosts(r *record, at base.Attachment, host string) []byte {
 }
 
 // ownAddresses returns the addresses that the file hosts gives the container's name: those
-// on overlays, or else the one on the node's network. Those in the routing mesh have no
+// on networks with names, or else the one on the default bridge. Those in the routing mesh have no
 // names.
 func ownAddresses(at base.Attachment) []netip.Prefix {
 	var own []netip.Prefix
 	for _, o := range at.Overlays {
 		if !o.Ingress {
 			own = append(own, o.Addresses...)
+		}
+	}
+	for _, l := range at.Locals {
+		if d, ok := at.DeviceOn(l.Network); ok && l.UserDefined() {
+			own = append(own, d.Addresses...)
 		}
 	}
 	if p, err := netip.ParsePrefix(at.Address); err == nil && len(own) == 0 {
@@ -73,16 +78,16 @@ func ownAddresses(at base.Attachment) []netip.Prefix {
 }
 
 // resolver returns the container's resolv.conf: with the user's servers, else those of its
-// network, else those of the node without its loopback addresses. On networks of the swarm
-// it has only the swarm's resolver, which forwards to the user's servers.
+// network, else those of the node without its loopback addresses. On networks with names
+// it has only the node's resolver, which forwards to the user's servers.
 func resolver(h *container.HostConfig, at base.Attachment) ([]byte, error) {
 	node, err := os.ReadFile("/etc/resolv.conf")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read node's resolver: %w", err)
 	}
 	var servers, search, options []string
-	swarm := len(at.Overlays) > 0
-	if !swarm {
+	named := len(at.Overlays) > 0 || at.OnUserDefined()
+	if !named {
 		for _, a := range h.DNS {
 			servers = append(servers, a.String())
 		}
@@ -120,7 +125,7 @@ func resolver(h *container.HostConfig, at base.Attachment) ([]byte, error) {
 		options = at.Options
 	case len(h.DNSOptions) > 0:
 		options = h.DNSOptions
-	case swarm:
+	case named:
 		// A name without a dot is looked up as a service before search domains are tried.
 		options = []string{"ndots:0"}
 	}

@@ -1,48 +1,28 @@
 package containers
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
-	"strconv"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/moby/api/types/container"
 	mobynet "github.com/moby/moby/api/types/network"
 
 	"skep/appliance/base"
 )
 
-// network returns which of the node's own networks a mode means: "none", "host", or
-// "bridge", also for containers on networks of the swarm. It is empty if the container
-// shares the network of another one.
-func (e *Engine) network(mode container.NetworkMode) (string, error) {
-	switch {
-	case mode.IsNone():
-		return "none", nil
-	case mode.IsHost():
-		return "host", nil
-	case mode.IsContainer():
-		_, err := e.find(mode.ConnectedContainer())
-		return "", err
-	}
-	return "bridge", nil
-}
-
 // connect makes the container's network namespace and connects it to its networks.
 func (e *Engine) connect(ctx context.Context, r *record) (base.Attachment, error) {
-	name, err := e.network(r.Host.NetworkMode)
-	if err != nil {
-		return base.Attachment{}, err
-	}
-	if name == "" {
+	if r.Host.NetworkMode.IsContainer() {
 		return e.joined(r)
 	}
 	standalone, err := e.attachStandalone(ctx, r)
 	if err != nil {
 		return base.Attachment{}, err
 	}
-	ep, err := endpoint(r, name, standalone)
+	ep, err := e.endpoint(r, standalone)
 	if err != nil {
 		return base.Attachment{}, err
 	}
@@ -62,18 +42,31 @@ func (e *Engine) joined(r *record) (base.Attachment, error) {
 	return at, nil
 }
 
-// endpoint returns the container's endpoint on the node's network and on its overlays.
-// Devices are named in this order: overlays, the bridge, the routing mesh.
-func endpoint(r *record, name string, standalone []base.Overlay) (base.Endpoint, error) {
+// endpoint returns the container's endpoint on the node's networks and on its overlays.
+// Devices are named in this order: overlays, the node's networks, the routing mesh.
+func (e *Engine) endpoint(r *record, standalone []base.Overlay) (base.Endpoint, error) {
 	ports, err := publishedPorts(r)
 	if err != nil {
 		return base.Endpoint{}, err
 	}
-	ep := base.Endpoint{
-		ID: r.ID, Network: name, Ports: ports,
-		Overlays: slices.Concat(r.Extra.Overlays, standalone),
+	ep := base.Endpoint{ID: r.ID, Network: base.OnlyLocals, Ports: ports, Overlays: slices.Concat(r.Extra.Overlays, standalone)}
+	chosen := e.networksOf(r)
+	switch {
+	case exclusive(r.Host.NetworkMode) && !r.Disconnected:
+		ep.Network = string(r.Host.NetworkMode)
+	case len(ep.Overlays) > 0 || slices.ContainsFunc(chosen, chosenNetwork.isDefaultBridge):
+		ep.Network = mobynet.NetworkBridge
 	}
-	if len(ep.Overlays) == 0 {
+	for _, c := range chosen {
+		// The network may have been created, or replaced, after the container.
+		if c.local != nil {
+			if err = c.check(); err != nil {
+				return base.Endpoint{}, err
+			}
+			ep.Locals = append(ep.Locals, c.request(r))
+		}
+	}
+	if len(ep.Overlays) == 0 && !ep.OnUserDefined() {
 		return ep, nil
 	}
 	before := 0
@@ -85,8 +78,8 @@ func endpoint(r *record, name string, standalone []base.Overlay) (base.Endpoint,
 	if before > 0 {
 		ep.Interface = fmt.Sprintf("eth%d", before)
 	}
-	if h := &r.Host; len(h.DNS)+len(h.DNSSearch)+len(h.DNSOptions) > 0 {
-		ep.DNS = &base.ResolverConfig{Nameservers: h.DNS, Search: h.DNSSearch, Options: h.DNSOptions}
+	if h, links := &r.Host, e.dnsLinks(r); len(h.DNS)+len(h.DNSSearch)+len(h.DNSOptions)+len(links) > 0 {
+		ep.DNS = &base.ResolverConfig{Nameservers: h.DNS, Search: h.DNSSearch, Options: h.DNSOptions, Links: links}
 	}
 	return ep, nil
 }
@@ -94,27 +87,42 @@ func endpoint(r *record, name string, standalone []base.Overlay) (base.Endpoint,
 // publishedPorts returns the ports that the container publishes on the node.
 func publishedPorts(r *record) ([]base.Port, error) {
 	ports := append([]base.Port(nil), r.Extra.Ports...)
-	bound := map[mobynet.Port]bool{}
-	for p, bindings := range r.Host.PortBindings {
-		for _, b := range bindings {
-			bound[p] = true
-			host, err := strconv.ParseUint("0"+b.HostPort, 10, 16)
+	for _, p := range slices.SortedFunc(maps.Keys(r.Host.PortBindings), comparePorts) {
+		for _, b := range r.Host.PortBindings[p] {
+			port, err := publishedPort(p, b)
 			if err != nil {
-				return nil, invalid("invalid host port %q: a range or number that is none", b.HostPort)
+				return nil, err
 			}
-			port := base.Port{Protocol: p.Proto(), Host: uint16(host), Container: p.Num()}
-			if b.HostIP.IsValid() && !b.HostIP.IsUnspecified() {
-				port.HostIP = b.HostIP.String()
+			if port.Host == 0 || !slices.Contains(ports, port) { // 0.0.0.0 and :: are the same here
+				ports = append(ports, port)
 			}
-			ports = append(ports, port)
 		}
 	}
 	if r.Host.PublishAllPorts {
-		for p := range r.Config.ExposedPorts {
-			if !bound[p] {
+		for _, p := range slices.SortedFunc(maps.Keys(r.Config.ExposedPorts), comparePorts) {
+			if len(r.Host.PortBindings[p]) == 0 {
 				ports = append(ports, base.Port{Protocol: p.Proto(), Container: p.Num()})
 			}
 		}
 	}
 	return ports, nil
+}
+
+func publishedPort(p mobynet.Port, b mobynet.PortBinding) (base.Port, error) {
+	host, err := mobynet.ParsePortRange(cmp.Or(b.HostPort, "0"))
+	if err != nil {
+		return base.Port{}, invalid("invalid host port %q: it is a number or a range, such as 8000-8010", b.HostPort)
+	}
+	port := base.Port{Protocol: p.Proto(), Host: host.Start(), Container: p.Num()}
+	if host.End() > host.Start() {
+		port.HostLast = host.End()
+	}
+	if b.HostIP.IsValid() && !b.HostIP.IsUnspecified() {
+		port.HostIP = b.HostIP.String()
+	}
+	return port, nil
+}
+
+func comparePorts(a, b mobynet.Port) int {
+	return cmp.Or(cmp.Compare(a.Proto(), b.Proto()), cmp.Compare(a.Num(), b.Num()))
 }

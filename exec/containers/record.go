@@ -28,6 +28,8 @@ type record struct {
 	Extra   Extra
 	Mounts  []mountPoint
 	Devices []runspec.Device `json:",omitempty"`
+	// Disconnected says that the network mode is "none" because the container left its last network.
+	Disconnected bool `json:",omitempty"`
 }
 
 // mountPoint is a mount of the container: Point is for the API, Mount for the

@@ -164,6 +164,7 @@ func (e *Engine) Rename(ctx context.Context, ref, name string) error {
 	c.record.Name = name
 	c.mu.Unlock()
 	e.release(old)
+	e.renameEndpoints(ctx, &r)
 	e.publish(c, events.ActionRename, "oldName", "/"+old)
 	return nil
 }

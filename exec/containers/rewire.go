@@ -1,9 +1,10 @@
 package containers
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"maps"
+	"slices"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
@@ -12,37 +13,87 @@ import (
 	"skep/appliance/base"
 )
 
-// ConnectNetwork connects a container to a network of the swarm: at once if it runs, else
-// at its next start.
+// ConnectNetwork connects a container to a network: at once if it runs, else at its next
+// start. One that does not run may be connected again, with other settings.
 func (e *Engine) ConnectNetwork(ctx context.Context, ref, name string, s *network.EndpointSettings) error {
-	return e.rewire(ctx, ref, func(r *record) error {
-		if r.networkNames()[name] {
-			return base.Errorf(errdefs.ErrConflict, "container %s is already connected to network %s", r.Name, name)
+	s = cmp.Or(s, &network.EndpointSettings{})
+	return e.rewire(ctx, ref, func(c *instance, r *record) error {
+		mode, running, has := r.Host.NetworkMode, c.status().Running, e.refsTo(c, r, name)
+		switch {
+		case mode.IsContainer() || mode.IsHost():
+			return invalid("container sharing network namespace with another container or host cannot be connected to any other network")
+		case name == network.NetworkHost:
+			return base.Errorf(errdefs.ErrPermissionDenied, "container cannot be disconnected from host network or connected to host network")
+		case name == network.NetworkNone && r.Disconnected:
+			r.Disconnected = false
+			return nil
+		case name == network.NetworkNone || mode.IsNone() && running && !r.Disconnected:
+			return invalid("container cannot be connected to multiple networks with one of the networks in private (none) mode")
+		case len(has) > 0 && running:
+			return base.Errorf(errdefs.ErrPermissionDenied, "endpoint with name %s already exists in network %s", r.Name, name)
+		case name == network.NetworkBridge && len(s.Links) > 0:
+			return invalid("links on the default bridge are given when the container is created")
 		}
-		if s != nil {
-			if err := checkSettings(name, s); err != nil {
-				return err
-			}
+		r.connect(name, s, has)
+		if err := e.checkNetworks(r); err != nil {
+			return err
 		}
-		r.connect(name, s)
-		return e.checkSwarmNetworks(r)
+		return checkDriverOptions(s)
 	})
 }
 
-// DisconnectNetwork disconnects a container from a network of the swarm. It keeps its
-// default route, which is by the bridge.
+// DisconnectNetwork disconnects a container from a network. When it returns, the managers
+// have released its address on a network of the swarm, if they can be reached.
 func (e *Engine) DisconnectNetwork(ctx context.Context, ref, name string) error {
-	return e.rewire(ctx, ref, func(r *record) error {
-		if !r.networkNames()[name] {
+	err := e.rewire(ctx, ref, func(c *instance, r *record) error {
+		switch has := e.refsTo(c, r, name); {
+		case name == network.NetworkHost && r.Host.NetworkMode.IsHost():
+			return base.Errorf(errdefs.ErrPermissionDenied, "container cannot be disconnected from host network or connected to host network")
+		case name == network.NetworkNone && r.Host.NetworkMode.IsNone() && !r.Disconnected:
+			r.disconnect([]string{name})
+		case len(has) == 0:
 			return base.Errorf(errdefs.ErrNotFound, "container %s is not connected to network %s", r.Name, name)
+		default:
+			r.disconnect(has)
 		}
-		r.disconnect(name)
 		return nil
 	})
+	if err == nil && e.cfg.StandaloneAttachments != nil && e.findLocal(name) == nil {
+		e.cfg.StandaloneAttachments.Flush(ctx)
+	}
+	return err
+}
+
+// LeaveSwarm disconnects the running standalone containers from the swarm's networks.
+func (e *Engine) LeaveSwarm(ctx context.Context) {
+	for _, c := range e.all() {
+		if r := c.rec(); !c.status().Running || len(e.swarmNetworks(&r)) == 0 {
+			continue
+		}
+		err := e.rewire(ctx, c.id, func(_ *instance, r *record) error {
+			r.disconnect(e.swarmNetworks(r))
+			return nil
+		})
+		if err != nil {
+			e.cfg.Logger.WarnContext(ctx, "could not disconnect a container from the swarm's networks", "container", c.id[:12], "err", err)
+		}
+	}
+}
+
+// refsTo returns the names and IDs by which a record is on a network.
+func (e *Engine) refsTo(c *instance, r *record, name string) []string {
+	local := e.findLocal(name)
+	for _, n := range e.networksOf(r) {
+		same := func(o base.Overlay) bool { return isNetwork(o, name) && isNetwork(o, n.refs[0]) }
+		if n.is(local) || n.refs[0] == name || local == nil && n.local == nil && slices.ContainsFunc(c.status().Overlays, same) {
+			return n.refs
+		}
+	}
+	return nil
 }
 
 // rewire changes the networks in a container's record and, if it runs, connects it to them.
-func (e *Engine) rewire(ctx context.Context, ref string, change func(r *record) error) error {
+func (e *Engine) rewire(ctx context.Context, ref string, change func(*instance, *record) error) error {
 	c, err := e.find(ref)
 	if err != nil {
 		return err
@@ -52,81 +103,76 @@ func (e *Engine) rewire(ctx context.Context, ref string, change func(r *record) 
 	}
 	defer c.unlock()
 	old := c.rec()
-	at, connected := e.cfg.Networks.Attachment(c.id)
 	switch {
 	case c.isRemoved():
 		return base.Errorf(errdefs.ErrNotFound, "No such container: %s", ref)
 	case len(old.Extra.Overlays) > 0:
 		return base.Errorf(errdefs.ErrConflict, "container %s is a service's; change the networks of the service", old.Name)
-	case !c.status().Running:
-		connected = false
-	case old.Host.NetworkMode.IsContainer() || old.Host.NetworkMode.IsHost():
-		return base.Errorf(errdefs.ErrInvalidArgument, "container sharing network namespace with another container or host cannot be connected to any other network")
-	case connected && at.Network == "none":
-		return base.Errorf(errdefs.ErrInvalidArgument, "container cannot be connected to multiple networks with one of the networks in private (none) mode")
 	}
 	r := old
-	if err = change(&r); err != nil {
+	if err = change(c, &r); err != nil {
 		return err
 	}
 	if err = e.saveRecord(&r); err != nil {
 		return err
 	}
 	var overlays []base.Overlay
-	if connected {
+	if at, connected := e.cfg.Networks.Attachment(c.id); connected && c.status().Running {
 		// The change goes on if the client disconnects.
 		if overlays, err = e.applyNetworks(context.WithoutCancel(ctx), &r, at); err != nil {
 			return errors.Join(err, e.saveRecord(&old))
 		}
+		e.updateLinkers(ctx, c.id)
 	}
 	c.mu.Lock()
-	c.record.Network, c.record.Host.NetworkMode = r.Network, r.Host.NetworkMode
+	c.record.Network, c.record.Disconnected = r.Network, r.Disconnected
+	c.record.Host.NetworkMode, c.record.Host.Links = r.Host.NetworkMode, r.Host.Links
 	c.mu.Unlock()
 	s := c.update(func(s *status) { s.Overlays = overlays })
 	return e.saveState(c.id, &s)
 }
 
-// networkNames returns the set of swarmNetworks.
-func (r *record) networkNames() map[string]bool {
-	all := map[string]bool{}
-	for _, name := range r.swarmNetworks() {
-		all[name] = true
+// renameEndpoints makes the new name of a running container resolve on this node's networks.
+func (e *Engine) renameEndpoints(ctx context.Context, r *record) {
+	if at, ok := e.cfg.Networks.Attachment(r.ID); ok && at.OnUserDefined() {
+		if _, err := e.applyNetworks(context.WithoutCancel(ctx), r, at); err != nil {
+			e.cfg.Logger.WarnContext(ctx, "could not rename a container on its networks", "container", r.ID[:12], "err", err)
+		}
 	}
-	return all
 }
 
-// connect adds a network. A container on no network gets it as its network mode. The maps of
-// a record are shared with its copies, so they are replaced and not changed.
-func (r *record) connect(name string, s *network.EndpointSettings) {
-	n := &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{}}
-	if r.Network != nil {
-		maps.Copy(n.EndpointsConfig, r.Network.EndpointsConfig)
-	}
-	if s == nil {
-		s = &network.EndpointSettings{}
-	}
-	if r.Host.NetworkMode.IsNone() && len(r.swarmNetworks()) == 0 {
+// connect adds a network, in place of the refs that the record has for it. A container on no
+// network gets it as its network mode.
+func (r *record) connect(name string, s *network.EndpointSettings, refs []string) {
+	refs = append(slices.Clip(refs), network.NetworkNone)
+	r.removeEndpoints(refs)
+	r.Network.EndpointsConfig[name], r.Disconnected = s, false
+	if slices.Contains(refs, string(r.Host.NetworkMode)) {
 		r.Host.NetworkMode = container.NetworkMode(name)
 	}
-	n.EndpointsConfig[name] = s
-	r.Network = n
 }
 
-// disconnect removes a network. If it was the container's network mode, the next network
+// disconnect removes networks. If one was the container's network mode, the next network
 // becomes that, or "none" after the last one.
-func (r *record) disconnect(name string) {
-	n := &network.NetworkingConfig{EndpointsConfig: map[string]*network.EndpointSettings{}}
-	if r.Network != nil {
-		maps.Copy(n.EndpointsConfig, r.Network.EndpointsConfig)
-	}
-	delete(n.EndpointsConfig, name)
-	r.Network = n
-	if string(r.Host.NetworkMode) != name {
+func (r *record) disconnect(refs []string) {
+	r.removeEndpoints(refs)
+	if !slices.Contains(refs, string(r.Host.NetworkMode)) {
 		return
 	}
-	r.Host.NetworkMode = "none"
-	for _, next := range r.swarmNetworks() {
-		r.Host.NetworkMode = container.NetworkMode(next)
-		return
+	r.Host.NetworkMode, r.Disconnected = network.NetworkNone, true
+	if left := r.networkRefs(); len(left) > 0 {
+		r.Host.NetworkMode, r.Disconnected = container.NetworkMode(left[0]), false
 	}
+}
+
+// removeEndpoints replaces the record's map of settings, which its copies share, by one without
+// these networks.
+func (r *record) removeEndpoints(refs []string) {
+	kept := map[string]*network.EndpointSettings{}
+	for ref, s := range r.endpoints() {
+		if !slices.Contains(refs, ref) {
+			kept[ref] = s
+		}
+	}
+	r.Network = &network.NetworkingConfig{EndpointsConfig: kept}
 }

@@ -102,7 +102,8 @@ func TestStandalone_ChangesItsNetworksWhileItDoesNotRun(t *testing.T) {
 	if err := e.ConnectNetwork(t.Context(), id, "back", &network.EndpointSettings{Aliases: []string{"db"}}); err != nil {
 		t.Fatal(err)
 	}
-	if err := e.ConnectNetwork(t.Context(), id, "back", nil); !errdefs.IsConflict(err) {
+	if err := e.ConnectNetwork(t.Context(), id, "back", &network.EndpointSettings{Aliases: []string{"sql"}}); err != nil ||
+		!slices.Equal(inspect(t, e, id).NetworkSettings.Networks["back"].Aliases, []string{"sql"}) {
 		t.Errorf("connected again: %v", err)
 	}
 	start(t, e, id)

@@ -1,8 +1,8 @@
 package containers
 
 import (
+	"cmp"
 	"context"
-	"maps"
 	"net/netip"
 	"slices"
 
@@ -22,7 +22,9 @@ type StandaloneAttachments interface {
 	// Release releases all attachments of a container, if it has any. It does not block.
 	Release(containerID string)
 	// ReleaseOne releases one attachment, by its ID ([base.Overlay.Task]).
-	ReleaseOne(containerID, waitingClient string)
+	ReleaseOne(containerID, id string)
+	// Flush waits until the managers know of all releases, or for a few seconds.
+	Flush(ctx context.Context)
 	// Retain takes the attachments of the containers that still run after a restart of the
 	// node, by container, and releases all others.
 	Retain(byContainer map[string][]string)
@@ -37,58 +39,24 @@ type AttachmentRequest struct {
 	Wanted []netip.Addr
 }
 
-// userDefined reports whether a mode names a network of the swarm.
+// userDefined reports whether a mode names a network that a user created.
 func userDefined(m container.NetworkMode) bool { return m != "" && m.IsUserDefined() }
 
-// swarmNetworks returns the networks of the swarm that a user chose for the container, by
-// the names or IDs that the user gave: first that of its network mode, then the others in
-// order.
-func (r *record) swarmNetworks() []string {
-	var names []string
-	if userDefined(r.Host.NetworkMode) {
-		names = append(names, string(r.Host.NetworkMode))
-	}
-	if r.Network == nil {
-		return names
-	}
-	for _, name := range slices.Sorted(maps.Keys(r.Network.EndpointsConfig)) {
-		if userDefined(container.NetworkMode(name)) && !slices.Contains(names, name) {
-			names = append(names, name)
-		}
-	}
-	return names
+// swarmNetworks returns the networks of networkRefs that are not this node's.
+func (e *Engine) swarmNetworks(r *record) []string {
+	return slices.DeleteFunc(r.networkRefs(), func(ref string) bool { return e.findLocal(ref) != nil })
 }
 
 // endpointSettings returns the user's settings for a network; never nil.
 func (r *record) endpointSettings(name string) *network.EndpointSettings {
-	if r.Network != nil {
-		if s := r.Network.EndpointsConfig[name]; s != nil {
-			return s
-		}
-	}
-	return &network.EndpointSettings{}
-}
-
-// checkSwarmNetworks rejects networks that the container cannot be on.
-func (e *Engine) checkSwarmNetworks(r *record) error {
-	names := r.swarmNetworks()
-	if len(names) == 0 {
-		return nil
-	}
-	if e.cfg.StandaloneAttachments == nil {
-		return base.Errorf(errdefs.ErrNotFound, "network %s not found", names[0])
-	}
-	if m := r.Host.NetworkMode; m.IsHost() || m.IsNone() || m.IsContainer() {
-		return invalid("conflicting options: cannot attach both user-defined and non-user-defined network-modes")
-	}
-	return nil
+	return cmp.Or(r.endpoints()[name], &network.EndpointSettings{})
 }
 
 // attachStandalone requests the attachments of a standalone container. If one fails, those
 // before it are released after the failed start.
 func (e *Engine) attachStandalone(ctx context.Context, r *record) ([]base.Overlay, error) {
 	var overlays []base.Overlay
-	for _, name := range r.swarmNetworks() {
+	for _, name := range e.swarmNetworks(r) {
 		if e.cfg.StandaloneAttachments == nil {
 			return nil, base.Errorf(errdefs.ErrNotFound, "network %s not found", name)
 		}
@@ -106,16 +74,9 @@ func (e *Engine) attachStandalone(ctx context.Context, r *record) ([]base.Overla
 
 func attachmentRequest(r *record, name string) AttachmentRequest {
 	s := r.endpointSettings(name)
-	q := AttachmentRequest{ContainerID: r.ID, Name: r.Name, Network: name, Aliases: slices.Clone(s.Aliases)}
+	q := AttachmentRequest{ContainerID: r.ID, Name: r.Name, Network: name, Aliases: slices.Clone(s.Aliases), Wanted: wantedAddresses(s)}
 	if host := r.Config.Hostname; host != "" && host != r.ID[:12] && !slices.Contains(q.Aliases, host) {
 		q.Aliases = append(q.Aliases, host)
-	}
-	if s.IPAMConfig != nil {
-		for _, a := range []netip.Addr{s.IPAMConfig.IPv4Address, s.IPAMConfig.IPv6Address} {
-			if a.IsValid() {
-				q.Wanted = append(q.Wanted, a)
-			}
-		}
 	}
 	return q
 }
@@ -135,7 +96,7 @@ func (e *Engine) retainAttachments(running []string) {
 	used := map[string][]string{}
 	for _, id := range running {
 		r := e.byID[id].rec()
-		if len(r.swarmNetworks()) == 0 {
+		if len(r.Extra.Overlays) > 0 {
 			continue // the managers release those of tasks
 		}
 		at, _ := e.cfg.Networks.Attachment(id)

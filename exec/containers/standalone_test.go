@@ -64,6 +64,8 @@ func (g *standalone) ReleaseOne(id, place string) {
 	}
 }
 
+func (*standalone) Flush(context.Context) {}
+
 func (g *standalone) Retain(used map[string][]string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -269,9 +271,6 @@ func TestStandalone_RefusesWhatNetworksOfTheSwarmDoNotHave(t *testing.T) {
 		{"none and another", func(r *container.CreateRequest) { r.HostConfig.NetworkMode = "none" }, errdefs.IsInvalidArgument},
 		{"MAC address", func(r *container.CreateRequest) {
 			r.NetworkingConfig.EndpointsConfig["front"].MacAddress = network.HardwareAddr{2, 0, 0, 0, 0, 1}
-		}, errdefs.IsNotImplemented},
-		{"links", func(r *container.CreateRequest) {
-			r.NetworkingConfig.EndpointsConfig["front"].Links = []string{"a:b"}
 		}, errdefs.IsNotImplemented},
 	} {
 		req := onNetwork(&network.EndpointSettings{}, "deaf")

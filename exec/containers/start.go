@@ -100,6 +100,7 @@ func (e *Engine) start(ctx context.Context, c *instance) error {
 	if err := e.saveState(c.id, &s); err != nil {
 		e.cfg.Logger.WarnContext(ctx, "could not save the start of a container", "container", c.id[:12], "err", err)
 	}
+	e.updateLinkers(ctx, c.id)
 	e.publish(c, events.ActionStart)
 	e.runLogWorker(ctx, c, log)
 	return e.background(ctx, func(ctx context.Context) { e.supervise(ctx, c) })
@@ -119,6 +120,9 @@ func (e *Engine) launch(ctx context.Context, c *instance) (*shim.Process, error)
 		return nil, err
 	}
 	defer rootfs.Release()
+	if err = e.addLinks(&r); err != nil {
+		return nil, err
+	}
 	at, err := e.connect(ctx, &r)
 	if err != nil {
 		return nil, err

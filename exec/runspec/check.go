@@ -100,7 +100,6 @@ func checkModes(h *container.HostConfig) error {
 func refusedHost(h *container.HostConfig) []refusal {
 	return []refusal{
 		{h.Cgroup != "", "HostConfig.Cgroup", ""},
-		{len(h.Links) > 0, "--link", "containers find each other by name on an attachable network"},
 		{h.VolumeDriver != "" && h.VolumeDriver != "local", "--volume-driver=" + h.VolumeDriver, `there is only "local"`},
 		{len(h.StorageOpt) > 0, "--storage-opt", ""},
 		{h.Umask != nil, "HostConfig.Umask", ""},

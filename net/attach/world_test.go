@@ -192,7 +192,7 @@ func serve(tb testing.TB, at netns, name string, port int) {
 	var l net.Listener
 	var u net.PacketConn
 	at.Within(tb, func() (err error) {
-		if l, err = net.Listen("tcp4", fmt.Sprintf(":%d", port)); err != nil {
+		if l, err = net.Listen("tcp", fmt.Sprintf(":%d", port)); err != nil {
 			return err
 		}
 		u, err = net.ListenPacket("udp4", fmt.Sprintf(":%d", port))

@@ -1,0 +1,114 @@
+package engine
+
+import (
+	"context"
+	"net/http"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/network"
+
+	"skep/appliance/base"
+	"skep/store"
+	"skep/store/object"
+)
+
+// LocalNetworks makes and removes the networks that exist only on this node.
+type LocalNetworks interface {
+	CreateNetwork(ctx context.Context, req network.CreateRequest) (id string, err error)
+	// RemoveNetwork returns an error of the kind permission denied if the network is in use.
+	RemoveNetwork(ctx context.Context, id string) error
+}
+
+// createLocalNetwork makes a network of this node. That needs no quorum, so the names of
+// the swarm's networks are those of this manager's own copy.
+func (a *API) createLocalNetwork(ctx context.Context, req network.CreateRequest) (string, error) {
+	if err := object.CheckLimits(req, nil); err != nil {
+		return "", err
+	}
+	if err := allowHost(ctx, hostNetwork(req)); err != nil {
+		return "", err
+	}
+	if s, err := a.Swarm.Replica(); err == nil {
+		for n := range s.Networks.All() {
+			if n.Spec.Name == req.Name && !n.PendingDelete {
+				return "", base.Errorf(errdefs.ErrAlreadyExists, "network with name %s already exists", req.Name)
+			}
+		}
+	}
+	return a.LocalNetworks.CreateNetwork(ctx, req)
+}
+
+// hostNetwork does the same as hostAccess for a network. A bridge takes the host's traffic
+// to its subnet, and firewalls trust interfaces by their names.
+func hostNetwork(req network.CreateRequest) string {
+	public := func(c network.IPAMConfig) bool { return c.Subnet.IsValid() && !private(c.Subnet) }
+	switch {
+	case req.Driver == "macvlan" || req.Driver == "ipvlan":
+		return "a network on an interface of the host"
+	case req.Options["com.docker.network.bridge.name"] != "":
+		return "the name of a bridge"
+	case req.Options["com.docker.network.host_ipv4"]+req.Options["com.docker.network.host_ipv6"] != "":
+		return "a source address"
+	case req.IPAM != nil && slices.ContainsFunc(req.IPAM.Config, public):
+		return "a subnet that is not private"
+	}
+	return ""
+}
+
+// private reports whether a whole subnet is in the blocks of RFC 1918 or RFC 4193.
+func private(subnet netip.Prefix) bool {
+	return slices.ContainsFunc([]string{"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"}, func(text string) bool {
+		block := netip.MustParsePrefix(text)
+		return block.Contains(subnet.Addr()) && block.Bits() <= subnet.Bits()
+	})
+}
+
+// findLocalFirst is findNetwork for changes. A network of this node with exactly this name or
+// ID is found without the managers.
+func (a *API) findLocalFirst(ctx context.Context, ref string) (someNetwork, *store.Snapshot, error) {
+	own, err := a.Networks.List(ctx)
+	if err != nil {
+		return someNetwork{}, nil, err
+	}
+	if i := slices.IndexFunc(own, func(n network.Inspect) bool { return n.Name == ref || n.ID == ref }); i >= 0 {
+		return someNetwork{Inspect: own[i]}, nil, nil
+	}
+	return a.findNetwork(ctx, ref, "")
+}
+
+// pruneLocalNetworks removes the matching networks of this node that no running container is
+// on, and returns their names. Configuration networks stay.
+func (a *API) pruneLocalNetworks(ctx context.Context, match func(labels map[string]string, created time.Time) bool) (names []string, err error) {
+	own, err := a.Networks.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range own {
+		if object.Predefined(n.Name) || n.ConfigOnly || !match(n.Labels, n.Created) {
+			continue
+		}
+		switch err = a.LocalNetworks.RemoveNetwork(ctx, n.ID); {
+		case err == nil:
+			names = append(names, n.Name)
+		case !errdefs.IsPermissionDenied(err) && !errdefs.IsNotFound(err):
+			return nil, err
+		}
+	}
+	return names, nil
+}
+
+// linkRemove serves docker rm --link CONTAINER/ALIAS.
+func (a *API) linkRemove(w http.ResponseWriter, r *http.Request) error {
+	ref, alias := r.PathValue("id"), r.PathValue("alias")
+	if !flag(r, "link") {
+		return base.Errorf(errdefs.ErrNotFound, "No such container: %s/%s", ref, alias)
+	}
+	if err := a.Containers.RemoveLink(r.Context(), ref, alias); err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}

@@ -1,0 +1,212 @@
+package containers
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+
+	"skep/appliance/base"
+	"skep/exec/runspec"
+)
+
+// parseLink splits a link: name, name:alias, or /name:/container/alias as inspect shows it.
+func parseLink(link string) (name, alias string) {
+	name, alias, _ = strings.Cut(link, ":")
+	return strings.TrimPrefix(name, "/"), path.Base(cmp.Or(alias, name))
+}
+
+// resolveLinks checks the links of a new container. On the default bridge the linked
+// containers must exist, and all links are kept in the host configuration, as name:alias.
+func (e *Engine) resolveLinks(r *record) error {
+	if mode := r.Host.NetworkMode; len(r.Host.Links) > 0 && exclusive(mode) {
+		return invalid("conflicting options: the network mode %s cannot be used with links", mode)
+	}
+	all := e.networksOf(r)
+	i := slices.IndexFunc(all, chosenNetwork.isDefaultBridge)
+	if i < 0 {
+		return nil
+	}
+	var links []string
+	for _, link := range slices.Concat(r.Host.Links, all[i].settings.Links) {
+		name, alias := parseLink(link)
+		target, err := e.find(name)
+		if err != nil {
+			return invalid("could not get container for %s: %v", name, err) // not found would mean the image
+		}
+		if !validName(alias + "_") { // one letter is enough
+			return invalid("invalid alias of link %q: only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed", link)
+		}
+		links = append(links, target.rec().Name+":"+alias)
+	}
+	slices.Sort(links)
+	r.Host.Links = slices.Compact(links)
+	return nil
+}
+
+// dnsLinks returns the container's links for its name server: names by alias.
+func (e *Engine) dnsLinks(r *record) map[string]string {
+	links := slices.Clone(r.Host.Links)
+	for _, c := range e.networksOf(r) {
+		links = append(links, c.settings.Links...)
+	}
+	names := map[string]string{}
+	for _, link := range links {
+		name, alias := parseLink(link)
+		if len(name) == idLength && strings.Trim(name, "0123456789abcdef") == "" {
+			name = name[:12]
+		}
+		names[alias] = name
+	}
+	return names
+}
+
+// bridgeLinks returns the links of a container that is on the default bridge.
+func (e *Engine) bridgeLinks(r *record) []string {
+	if len(r.Host.Links) == 0 || !slices.ContainsFunc(e.networksOf(r), chosenNetwork.isDefaultBridge) {
+		return nil
+	}
+	return r.Host.Links
+}
+
+// addLinks adds the hosts and variables of links on the default bridge to a copy of a record.
+// The error names the links that it left out.
+func (e *Engine) addLinks(r *record) error {
+	var errs []error
+	for _, link := range e.bridgeLinks(r) {
+		name, alias := parseLink(link)
+		target, addr := e.linkTarget(name)
+		switch {
+		case addr.IsValid():
+			r.Host.ExtraHosts = append(slices.Clip(r.Host.ExtraHosts), linkNames(alias, &target)+":"+addr.String())
+			r.Config.Env = append(linkEnv(r.Name, alias, addr, &target.Config), r.Config.Env...)
+		case len(e.networksOf(r)) == 1: // else the link may be for another network
+			errs = append(errs, invalid("Cannot link to a non running container: /%s AS /%s/%s: it must run on the default bridge", name, r.Name, alias))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// linkTarget returns a container and its address on the default bridge, if it has one.
+func (e *Engine) linkTarget(ref string) (record, netip.Addr) {
+	c, err := e.find(ref)
+	if err != nil {
+		return record{}, netip.Addr{}
+	}
+	at, _ := e.cfg.Networks.Attachment(c.id)
+	p, _ := netip.ParsePrefix(at.Address)
+	return c.rec(), p.Addr()
+}
+
+// linkNames returns the names of a linked container in the file hosts.
+func linkNames(alias string, target *record) string {
+	names := alias + " " + runspec.Hostname(target.ID, &target.Config)
+	if alias != target.Name {
+		names += " " + target.Name
+	}
+	return names
+}
+
+// linkEnv returns the variables that describe a linked container: its ports and variables.
+func linkEnv(parent, alias string, addr netip.Addr, target *container.Config) []string {
+	prefix := strings.ReplaceAll(strings.ToUpper(alias), "-", "_")
+	env := []string{fmt.Sprintf("%s_NAME=/%s/%s", prefix, parent, alias)}
+	for i, p := range slices.SortedFunc(maps.Keys(target.ExposedPorts), comparePorts) {
+		url := fmt.Sprintf("%s://%s:%d", p.Proto(), addr, p.Num())
+		if i == 0 {
+			env = append(env, prefix+"_PORT="+url)
+		}
+		key := fmt.Sprintf("%s_PORT_%d_%s", prefix, p.Num(), strings.ToUpper(string(p.Proto())))
+		env = append(env, key+"="+url, key+"_ADDR="+addr.String(), fmt.Sprint(key, "_PORT=", p.Num()), key+"_PROTO="+string(p.Proto()))
+	}
+	for _, v := range target.Env {
+		if name, _, ok := strings.Cut(v, "="); ok && name != "HOME" && name != "PATH" {
+			env = append(env, prefix+"_ENV_"+v)
+		}
+	}
+	return env
+}
+
+// incomingLink is a link on the default bridge, as its target has it.
+type incomingLink struct{ id, name, alias string }
+
+// incomingLinks returns the links of all containers, by the name of their target.
+func (e *Engine) incomingLinks() map[string][]incomingLink {
+	all := map[string][]incomingLink{}
+	for _, c := range e.all() {
+		r := c.rec()
+		for _, link := range e.bridgeLinks(&r) {
+			name, alias := parseLink(link)
+			all[name] = append(all[name], incomingLink{r.ID, r.Name, alias})
+		}
+	}
+	return all
+}
+
+// updateLinkers writes a container's new address into the hosts of those that link to it.
+func (e *Engine) updateLinkers(ctx context.Context, id string) {
+	target, addr := e.linkTarget(id)
+	if !addr.IsValid() {
+		return
+	}
+	for _, l := range e.incomingLinks()[target.Name] {
+		if err := e.setLinkLine(l.id, l.alias, fmt.Sprintf("%s\t%s\n", addr, linkNames(l.alias, &target))); err != nil {
+			e.cfg.Logger.WarnContext(ctx, "could not update a link", "container", l.id[:12], "err", err)
+		}
+	}
+}
+
+// setLinkLine replaces the line of a link in a container's hosts, if it has that file.
+func (e *Engine) setLinkLine(id, alias, line string) error {
+	old := regexp.MustCompile(`(?m)^[0-9.]+\t` + regexp.QuoteMeta(alias) + ` .*\n`)
+	err := changeFile(filepath.Join(e.dir(id), "hosts"), func(now []byte) []byte { return old.ReplaceAllLiteral(now, []byte(line)) })
+	if gone(err) {
+		return nil
+	}
+	return err
+}
+
+// shownLinks returns the links of the host configuration as the API shows them.
+func (r *record) shownLinks() (links []string) {
+	for _, link := range r.Host.Links {
+		name, alias := parseLink(link)
+		links = append(links, fmt.Sprintf("/%s:/%s/%s", name, r.Name, alias))
+	}
+	return links
+}
+
+// withLinkNames gives linked containers a further name for each link, /container/alias.
+func (e *Engine) withLinkNames(list []container.Summary) []container.Summary {
+	links := e.incomingLinks()
+	for i, s := range list {
+		for _, l := range links[s.Names[0][1:]] {
+			list[i].Names = append(list[i].Names, "/"+l.name+"/"+l.alias)
+		}
+	}
+	return list
+}
+
+// RemoveLink removes the link of a container that has this alias.
+func (e *Engine) RemoveLink(ctx context.Context, ref, alias string) error {
+	return e.rewire(ctx, ref, func(_ *instance, r *record) error {
+		kept := slices.DeleteFunc(slices.Clone(r.Host.Links), func(link string) bool {
+			_, has := parseLink(link)
+			return has == alias
+		})
+		if len(kept) == len(r.Host.Links) {
+			return base.Errorf(errdefs.ErrNotFound, "container %s has no link %s", r.Name, alias)
+		}
+		r.Host.Links = kept
+		return e.setLinkLine(r.ID, alias, "")
+	})
+}

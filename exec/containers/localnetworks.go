@@ -1,0 +1,154 @@
+package containers
+
+import (
+	"cmp"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+
+	"skep/appliance/base"
+)
+
+// LocalNetworks knows the default bridge and the networks that users created on this node.
+type LocalNetworks interface {
+	// FindNetwork finds one by its name or ID.
+	FindNetwork(ref string) (network.Network, bool)
+}
+
+// chosenNetwork is a network that a user chose for a container.
+type chosenNetwork struct {
+	// refs are the names or IDs that the record has for it.
+	refs     []string
+	settings *network.EndpointSettings // never nil
+	// local is nil if this node has no such network: then it may be one of the swarm.
+	local *network.Network
+}
+
+// findLocal returns a network of this node, or nil.
+func (e *Engine) findLocal(ref string) *network.Network {
+	if ref == network.NetworkDefault {
+		ref = network.NetworkBridge
+	}
+	if e.cfg.LocalNetworks != nil {
+		if n, ok := e.cfg.LocalNetworks.FindNetwork(ref); ok {
+			return &n
+		}
+	} else if ref == network.NetworkBridge {
+		return &network.Network{ID: ref, Name: ref}
+	}
+	return nil
+}
+
+// exclusive reports whether a network mode allows no other network.
+func exclusive(m container.NetworkMode) bool { return m.IsHost() || m.IsNone() || m.IsContainer() }
+
+// networkRefs returns the names or IDs that the user gave for networks with devices: first
+// that of the network mode, then the others in order. The overlays of a task replace its mode.
+func (r *record) networkRefs() []string {
+	var refs []string
+	if len(r.Extra.Overlays) == 0 {
+		refs = append(refs, cmp.Or(string(r.Host.NetworkMode), network.NetworkBridge))
+	}
+	for _, ref := range slices.Sorted(maps.Keys(r.endpoints())) {
+		if !slices.Contains(refs, ref) {
+			refs = append(refs, ref)
+		}
+	}
+	return slices.DeleteFunc(refs, func(ref string) bool { return ref == "" || exclusive(container.NetworkMode(ref)) })
+}
+
+// endpoints returns the user's settings by network. The map must not be changed.
+func (r *record) endpoints() map[string]*network.EndpointSettings {
+	if r.Network == nil {
+		return nil
+	}
+	return r.Network.EndpointsConfig
+}
+
+// networksOf returns the networks of networkRefs. One of this node is listed once, even if
+// the user gave both its name and its ID.
+func (e *Engine) networksOf(r *record) (list []chosenNetwork) {
+	for _, ref := range r.networkRefs() {
+		n := e.findLocal(ref)
+		if i := slices.IndexFunc(list, func(c chosenNetwork) bool { return c.is(n) }); i >= 0 {
+			list[i].refs, list[i].settings = append(list[i].refs, ref), cmp.Or(r.endpoints()[ref], list[i].settings)
+			continue
+		}
+		list = append(list, chosenNetwork{[]string{ref}, r.endpointSettings(ref), n})
+	}
+	return list
+}
+
+func (c chosenNetwork) is(n *network.Network) bool {
+	return n != nil && c.local != nil && c.local.ID == n.ID
+}
+
+func (c chosenNetwork) isDefaultBridge() bool {
+	return c.local != nil && c.local.Name == network.NetworkBridge
+}
+
+// The driver options of an endpoint.
+const (
+	optionInterface = "com.docker.network.endpoint.ifname"
+	optionSysctls   = "com.docker.network.endpoint.sysctls"
+)
+
+// request returns what the container is to have on a network of this node.
+func (c chosenNetwork) request(r *record) base.Local {
+	s := c.settings
+	l := base.Local{
+		Network: c.local.ID, Name: c.local.Name, Internal: c.local.Internal, Addresses: wantedAddresses(s),
+		MAC: net.HardwareAddr(s.MacAddress).String(), Interface: s.DriverOpts[optionInterface], Sysctls: sysctlsOf(s), Priority: s.GwPriority,
+	}
+	if s.IPAMConfig != nil {
+		l.LinkLocal = s.IPAMConfig.LinkLocalIPs
+	}
+	if l.UserDefined() {
+		for _, name := range slices.Concat([]string{r.Name}, s.Aliases, []string{r.ID[:12], r.Config.Hostname}) {
+			if name != "" && !slices.Contains(l.DNSNames, name) {
+				l.DNSNames = append(l.DNSNames, name)
+			}
+		}
+	}
+	return l
+}
+
+func sysctlsOf(s *network.EndpointSettings) []string {
+	if list := s.DriverOpts[optionSysctls]; list != "" {
+		// The command line writes all options in lower case.
+		return strings.Split(strings.ReplaceAll(list, ".ifname.", ".IFNAME."), ",")
+	}
+	return nil
+}
+
+// wantedAddresses returns the addresses that the user chose.
+func wantedAddresses(s *network.EndpointSettings) (list []netip.Addr) {
+	if s.IPAMConfig == nil {
+		return nil
+	}
+	for _, a := range []netip.Addr{s.IPAMConfig.IPv4Address, s.IPAMConfig.IPv6Address} {
+		if a.IsValid() {
+			list = append(list, a.Unmap())
+		}
+	}
+	return list
+}
+
+// describe returns the container's endpoint on a network of this node, as the API shows it.
+func (c chosenNetwork) describe(r *record, at base.Attachment) *network.EndpointSettings {
+	s := c.settings.Copy()
+	ep := &network.EndpointSettings{
+		IPAMConfig: s.IPAMConfig, Links: s.Links, Aliases: s.Aliases, DriverOpts: s.DriverOpts, GwPriority: s.GwPriority,
+		MacAddress: s.MacAddress, NetworkID: c.local.ID, DNSNames: c.request(r).DNSNames,
+	}
+	if d, ok := at.DeviceOn(c.local.ID); ok {
+		ep.EndpointID, ep.MacAddress = d.EndpointID, hardwareAddr(d.MAC)
+		fillAddresses(ep, d.Addresses, d.Gateways)
+	}
+	return ep
+}
