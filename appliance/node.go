@@ -367,6 +367,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		Swarm:         n.membership,
 		Backups:       n.membership,
 		Containers:    n.containers,
+		Files:         n.containers,
 		Images:        watchedImages{n.images, &n.pulls},
 		Volumes:       n.volumes,
 		Networks:      n.network.plane,

@@ -32,13 +32,7 @@ func (a *API) wait(pattern string, h handler) admin.Route {
 }
 
 func (a *API) unbuiltContainerRoutes() []admin.Route {
-	const files = "copying files to and from containers is"
 	return []admin.Route{
-		a.read("GET /containers/{id}/archive", refuse(files)),
-		a.read("HEAD /containers/{id}/archive", refuse(files)),
-		stream(a.write(admin.Operator, "PUT /containers/{id}/archive", refuse(files))),
-		a.read("GET /containers/{id}/changes", refuse("listing a container's changed files is")),
-		a.read("GET /containers/{id}/export", refuse("exporting containers is")),
 		a.read("GET /containers/{id}/checkpoints", refuse("checkpoints are")),
 		a.write(admin.Operator, "DELETE /containers/{id}/checkpoints/{name}", refuse("checkpoints are")),
 		a.write(admin.Operator, "POST /containers/{id}/checkpoints", refuse("checkpoints are")),

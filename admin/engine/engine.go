@@ -17,6 +17,7 @@ type Config struct {
 	Swarm      Swarm
 	Backups    Backups
 	Containers Containers
+	Files      Files
 	Images     Images
 	Volumes    Volumes
 	Networks   Networks
@@ -78,6 +79,7 @@ func (a *API) Routes() []admin.Route {
 		a.distributionRoutes(),
 		a.trustRoutes(),
 		a.containerRoutes(),
+		a.fileRoutes(),
 		a.imageRoutes(),
 		a.volumeRoutes(),
 		a.networkRoutes(),

@@ -397,7 +397,6 @@ func TestNetworks_AreFoundAndRefused(t *testing.T) {
 		{"DELETE /networks/none", "", 403, "none is a pre-defined network and cannot be removed"},
 		{"POST /networks/prune", "", 200, `{"NetworksDeleted":null}`},
 		{"POST /build/prune?filters=&all=1", "", 200, `"SpaceReclaimed":0`},
-		{"HEAD /containers/x/archive?path=/", "", 501, ""},
 	}
 	for _, tt := range tests {
 		status, text := n.call(t, tt.request, tt.body)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime"
 	"strconv"
 
 	"golang.org/x/sys/unix"
@@ -92,24 +91,19 @@ func inMountsOf(pid int, open func() (*os.File, error)) (f *os.File, err error) 
 		return nil, err
 	}
 	defer ns.Close()
-	// The first thread must not be the one: /proc/self shows its namespace.
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
 	done := make(chan struct{})
-	// The thread enters another mount namespace, so it stays locked and ends with the
-	// goroutine.
-	go func() {
+	go InOwnThread(func() {
 		defer close(done)
-		runtime.LockOSThread()
-		if err = enterMounts(ns); err == nil {
+		if err = EnterMounts(ns); err == nil {
 			f, err = open()
 		}
-	}()
+	})
 	<-done
 	return f, err
 }
 
-func enterMounts(ns *os.File) error {
+// EnterMounts moves a thread of [InOwnThread] to a mount namespace.
+func EnterMounts(ns *os.File) error {
 	if err := unix.Unshare(unix.CLONE_FS); err != nil {
 		return fmt.Errorf("leave own mounts: %w", err)
 	}

@@ -17,28 +17,13 @@ import (
 // the container will share.
 func (j *Job) create() (*libcontainer.Container, error) {
 	root := j.Root.Spec.Root.Path
-	if err := mountRoot(root, j.Root); err != nil {
+	if err := j.Root.mountWith(root, (*Volume).mountInTime); err != nil {
 		return nil, err
 	}
 	if err := placeFiles(j.Root); err != nil {
 		return nil, err
 	}
 	j.Root.Spec.Mounts = sortMounts(j.Root.Spec.Mounts)
-	for _, v := range j.Root.Volumes {
-		if err := v.mount(); err != nil {
-			return nil, fmt.Errorf(NoVolume+"%s: %s: %w", v.Name, v.Text, err)
-		}
-	}
-	for _, b := range j.Root.Binds {
-		if err := b.mount(); err != nil {
-			return nil, err
-		}
-	}
-	for _, c := range j.Root.CopyUp {
-		if err := c.do(root); err != nil {
-			return nil, err
-		}
-	}
 	if err := j.findUser(root); err != nil {
 		return nil, err
 	}

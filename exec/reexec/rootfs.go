@@ -40,7 +40,11 @@ func overlayOptions(lower []string, upper, work string) string {
 	for _, l := range lower {
 		list = append(list, escape.Replace(l))
 	}
-	return "lowerdir=" + strings.Join(list, ":") + ",upperdir=" + escape.Replace(upper) + ",workdir=" + escape.Replace(work)
+	options := "lowerdir=" + strings.Join(list, ":")
+	if upper == "" {
+		return options
+	}
+	return options + ",upperdir=" + escape.Replace(upper) + ",workdir=" + escape.Replace(work)
 }
 
 func (c CopyUp) do(root string) error {

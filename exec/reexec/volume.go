@@ -35,7 +35,7 @@ const NoVolume = "mount volume "
 
 var errNoAnswer = errors.New("no answer for " + mountTimeout.String())
 
-func (v *Volume) mount() error {
+func (v *Volume) mount(mountNew func(*Volume) error) error {
 	for _, pid := range v.Users {
 		tree, err := v.copyFrom(pid)
 		if err != nil {
@@ -51,6 +51,11 @@ func (v *Volume) mount() error {
 		// The other container may have it read-only.
 		return unix.Mount("", v.Dir, "", unix.MS_REMOUNT|unix.MS_BIND|v.Flags, "")
 	}
+	return mountNew(v)
+}
+
+// mountInTime is mountNew with a time limit.
+func (v *Volume) mountInTime() error {
 	done := make(chan error, 1)
 	// The call cannot be cancelled; it ends with the process.
 	go func() { done <- v.mountNew() }()
