@@ -54,7 +54,7 @@ func (p *Pool) callContainer(r *http.Request, reply any) (located, error) {
 	return c, p.call(r.Context(), c.node, q, reply)
 }
 
-// inspectContainer adds the field Node.
+// inspectContainer adds the field Node, and the node's address to the published ports.
 func (p *Pool) inspectContainer(w http.ResponseWriter, r *http.Request) error {
 	var in document
 	c, err := p.callContainer(r, &in)
@@ -67,7 +67,26 @@ func (p *Pool) inspectContainer(w http.ResponseWriter, r *http.Request) error {
 			"Cpus": n.Description.Resources.NanoCPUs / 1e9, "Memory": n.Description.Resources.MemoryBytes,
 		}
 	}
+	publishAt(in, c.node.Status.Addr)
 	return engine.Reply(w, http.StatusOK, in)
+}
+
+// publishAt replaces "all addresses" in the ports of an inspected container by addr.
+func publishAt(in document, addr string) {
+	all := "0.0.0.0"
+	if strings.Contains(addr, ":") {
+		all = "::"
+	}
+	settings, _ := in["NetworkSettings"].(document)
+	ports, _ := settings["Ports"].(document)
+	for _, port := range ports {
+		bindings, _ := port.([]any)
+		for _, binding := range bindings {
+			if b, _ := binding.(document); b["HostIp"] == all {
+				b["HostIp"] = addr
+			}
+		}
+	}
 }
 
 // changeContainer starts, stops, renames or removes a container. Its record, if it has one,

@@ -100,10 +100,10 @@ func withNode(c container.Summary, n *object.Node, withoutSlash bool) container.
 }
 
 // hidesSlashes reports whether a client would print no name for NODE/NAME. From version 29 the
-// docker command line takes such a name for a link. So does skep, which has no such number.
+// docker command line takes such a name for a link. So does skep.
 func hidesSlashes(userAgent string) bool {
 	version, ok := strings.CutPrefix(userAgent, "Docker-Client/")
 	major, _, _ := strings.Cut(version, ".")
 	n, _ := strconv.Atoi(major)
-	return ok && (n < 17 || n >= 29)
+	return ok && n >= 29 || strings.HasPrefix(userAgent, "skep/")
 }
