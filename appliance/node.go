@@ -27,6 +27,7 @@ import (
 	"skep/appliance/pool"
 	"skep/appliance/standalone"
 	"skep/appliance/upgrade"
+	"skep/exec/build"
 	"skep/exec/containers"
 	"skep/exec/embedded"
 	"skep/exec/images"
@@ -61,6 +62,7 @@ type node struct {
 	volumes    *volumes.Store
 	standalone *standalone.Client
 	containers *containers.Engine
+	builder    *build.Builder
 	tasks      *tasks.Executor
 	logs       *logstream.Server
 	gossip     *gossip.Gossip
@@ -153,6 +155,7 @@ func (n *node) openRuntime(ctx context.Context) error {
 		{"network", n.openNetworks},
 		{"images", n.openImages},
 		{"containers", n.openContainers},
+		{"builder", n.openBuilder},
 	})
 }
 
@@ -185,6 +188,7 @@ type part struct {
 func (n *node) parts() []part {
 	return append(n.network.run(), []part{
 		{"containers", n.containers.Run},
+		{"builder", n.builder.Run},
 		{"standalone", n.standalone.Run},
 		{"swarm", func(ctx context.Context) error { return n.membership.Run(ctx, n.membershipParts()) }},
 		{"gossip", n.gossip.Run},
@@ -367,6 +371,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		Swarm:         n.membership,
 		Backups:       n.membership,
 		Containers:    n.containers,
+		Builder:       n.builder,
 		Files:         n.containers,
 		Images:        watchedImages{n.images, &n.pulls},
 		Volumes:       n.volumes,

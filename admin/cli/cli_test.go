@@ -153,7 +153,7 @@ func TestRun_UsageIsAsUsualUnderOurName(t *testing.T) {
 		{[]string{"service", "create", "--replicas", "x", "img"}, 125, "invalid argument \"x\" for \"--replicas\" flag: strconv.ParseUint: parsing \"x\": invalid syntax\n\nUsage:  skep service create [OPTIONS] IMAGE [COMMAND] [ARG...]\n\nRun 'skep service create --help' for more information\n"},
 		{[]string{"--nope"}, 125, "unknown flag: --nope\n\nUsage:  skep [OPTIONS] COMMAND [ARG...]\n\nRun 'skep --help' for more information\n"},
 		{[]string{"nope"}, 1, "skep: unknown command: skep nope\n\nRun 'skep --help' for more information\n"},
-		{[]string{"build", "."}, 1, "skep: unknown command: skep build\n\nRun 'skep --help' for more information\n"},
+		{[]string{"plugin", "ls"}, 1, "skep: unknown command: skep plugin\n\nRun 'skep --help' for more information\n"},
 		{[]string{"boot", "--nope"}, 125, "unknown flag: --nope\n\nUsage:  skep boot [OPTIONS]\n\nRun 'skep boot --help' for more information\n"},
 		{[]string{"boot", "x"}, 1, "skep: 'skep boot' accepts no arguments\n\nUsage:  skep boot [OPTIONS]\n\nRun 'skep boot --help' for more information\n"},
 		{[]string{"ps"}, 1, "failed to connect to the docker API at unix:///nonexistent/skep.sock; check if the path is correct and if the daemon is running: dial unix /nonexistent/skep.sock: connect: no such file or directory\n"},

@@ -21,14 +21,7 @@ func kept() []string {
 		"images", "info", "inspect", "kill", "load", "login", "logout", "logs", "network", "node", "pause",
 		"port", "ps", "pull", "push", "rename", "restart", "rm", "rmi", "run", "save", "search", "secret", "service",
 		"stack", "start", "stats", "stop", "swarm", "system", "tag", "top", "unpause", "version", "volume", "wait",
-	}
-}
-
-// dropped returns the sub-commands of those that do not.
-func dropped() map[string][]string {
-	return map[string][]string{
-		"image":     {"build", "import"},
-		"container": {"commit", "diff", "export"},
+		"build", "builder", "commit", "diff", "export", "import",
 	}
 }
 
@@ -87,11 +80,6 @@ func adopt(root *cobra.Command, docker *command.DockerCli) {
 	for _, cmd := range all.Commands() {
 		if !slices.Contains(kept(), cmd.Name()) {
 			continue
-		}
-		for _, sub := range cmd.Commands() {
-			if slices.Contains(dropped()[cmd.Name()], sub.Name()) {
-				cmd.RemoveCommand(sub)
-			}
 		}
 		all.RemoveCommand(cmd)
 		root.AddCommand(cmd)

@@ -184,22 +184,23 @@ func fieldType(t reflect.Type, key string) reflect.Type {
 // registryAuth reads the registry's credentials from the header. It returns nil if
 // there are none or all fields are empty.
 func registryAuth(r *http.Request) (*registry.AuthConfig, error) {
-	encoded := r.Header.Get(registry.AuthHeader)
-	if encoded == "" {
-		return nil, nil
-	}
-	// Clients differ in the alphabet and in padding.
-	encoded = strings.NewReplacer("+", "-", "/", "_").Replace(strings.TrimRight(encoded, "="))
-	plain, err := base64.RawURLEncoding.DecodeString(encoded)
-	if err != nil {
-		return nil, invalid("invalid %s header: %v", registry.AuthHeader, err)
-	}
-	auth, err := parseBody[registry.AuthConfig](plain)
-	if err != nil {
-		return nil, invalid("invalid %s header: %v", registry.AuthHeader, err)
-	}
-	if auth == (registry.AuthConfig{}) {
-		return nil, nil
+	auth, err := encodedHeader[registry.AuthConfig](r, registry.AuthHeader)
+	if err != nil || auth == (registry.AuthConfig{}) {
+		return nil, err
 	}
 	return &auth, nil
+}
+
+// encodedHeader reads a header that is JSON in base64. A missing one is the zero value.
+func encodedHeader[T any](r *http.Request, name string) (value T, err error) {
+	// Clients differ in the alphabet and in padding.
+	encoded := strings.NewReplacer("+", "-", "/", "_").Replace(strings.TrimRight(r.Header.Get(name), "="))
+	plain, err := base64.RawURLEncoding.DecodeString(encoded)
+	if err == nil && len(plain) > 0 && string(plain) != "null" {
+		value, err = parseBody[T](plain)
+	}
+	if err != nil {
+		return value, invalid("invalid %s header: %v", name, err)
+	}
+	return value, nil
 }

@@ -36,10 +36,6 @@ func (a *API) unbuiltContainerRoutes() []admin.Route {
 		a.read("GET /containers/{id}/checkpoints", refuse("checkpoints are")),
 		a.write(admin.Operator, "DELETE /containers/{id}/checkpoints/{name}", refuse("checkpoints are")),
 		a.write(admin.Operator, "POST /containers/{id}/checkpoints", refuse("checkpoints are")),
-		a.write(admin.Operator, "POST /commit", refuse("making images of containers is")),
-		stream(a.write(admin.Operator, "POST /build", refuse("building images is"))),
-		stream(a.write(admin.Operator, "POST /session", refuse("building images is"))),
-		stream(a.write(admin.Operator, "POST /grpc", refuse("building images is"))),
 	}
 }
 

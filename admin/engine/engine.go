@@ -18,6 +18,7 @@ type Config struct {
 	Backups    Backups
 	Containers Containers
 	Files      Files
+	Builder    Builder
 	Images     Images
 	Volumes    Volumes
 	Networks   Networks
@@ -80,6 +81,7 @@ func (a *API) Routes() []admin.Route {
 		a.trustRoutes(),
 		a.containerRoutes(),
 		a.fileRoutes(),
+		a.buildRoutes(),
 		a.imageRoutes(),
 		a.volumeRoutes(),
 		a.networkRoutes(),

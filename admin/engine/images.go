@@ -18,7 +18,7 @@ func (a *API) imageRoutes() []admin.Route {
 		a.read("GET /images/search", a.imageSearch),
 		a.read("GET /images/get", a.imageSave),
 		a.read("GET /images/{name...}", a.imageGet),
-		a.write(admin.Operator, "POST /images/create", a.imageCreate),
+		stream(a.write(admin.Operator, "POST /images/create", a.imageCreate)),
 		stream(a.write(admin.Operator, "POST /images/load", a.imageLoad)),
 		a.write(admin.Operator, "POST /images/prune", a.imagePrune),
 		a.write(admin.Operator, "POST /images/{name...}", a.imagePost),
@@ -82,10 +82,10 @@ func (a *API) imageHistory(w http.ResponseWriter, r *http.Request, name string) 
 	return writeJSON(w, http.StatusOK, listed(history))
 }
 
-// imageCreate pulls an image.
+// imageCreate pulls or imports an image.
 func (a *API) imageCreate(w http.ResponseWriter, r *http.Request) error {
 	if param(r, "fromSrc") != "" {
-		return unbuilt("importing root file systems is")
+		return a.imageImport(w, r)
 	}
 	return a.imagePull(w, r)
 }

@@ -362,7 +362,7 @@ func offline(tb testing.TB) *manager {
 	}
 	api, err := engine.New(engine.Config{
 		Swarm: m.membership, Containers: someContainers{}, Images: m.images, Volumes: noVolumes{}, Networks: localNetworks{}, LocalNetworks: localNetworks{},
-		TaskLogs: m.logs, Host: hostFacts{}, Events: m.events, Version: "0.1",
+		Builder: echoBuilder{}, TaskLogs: m.logs, Host: hostFacts{}, Events: m.events, Version: "0.1",
 		Logger: slog.New(slog.NewTextHandler(tb.Output(), nil)),
 	})
 	if err != nil {

@@ -267,7 +267,6 @@ func TestImages_ReferencesAndCredentials(t *testing.T) {
 		{"/images/create?fromImage=UPPER", "", 400, "", ""},
 		{"/images/create?fromImage=", "", 400, "", ""},
 		{"/images/create?fromImage=a&platform=a/b/c/d", "", 400, "", ""},
-		{"/images/create?fromSrc=-&repo=x", "", 501, "", ""},
 		{"/images/create?fromImage=denied", "", 404, "docker.io/library/denied:latest ", ""},
 		{"/images/nope/tag?repo=x", "", 404, "nope docker.io/library/x:latest", ""},
 		{"/images/a/b/c", "", 404, "", ""},

@@ -286,7 +286,7 @@ func newNodeWith(tb testing.TB, change func(*engine.Config)) *node {
 	}
 	cfg := engine.Config{
 		Swarm: loneNode{}, Containers: n.runtime, Images: images, Volumes: n.volumes, Networks: networkStore{}, LocalNetworks: localNetworks{},
-		TaskLogs: noTaskLogs{}, Host: host{}, Events: engine.NewJournal(),
+		Builder: echoBuilder{}, TaskLogs: noTaskLogs{}, Host: host{}, Events: engine.NewJournal(),
 		Version: "test", Logger: slog.New(slog.NewTextHandler(tb.Output(), nil)),
 	}
 	change(&cfg)

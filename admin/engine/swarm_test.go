@@ -77,7 +77,7 @@ func TestSystem_AnswersAsClientsExpect(t *testing.T) {
 	m.images.digests["nginx:latest"] = digest.FromString("nginx")
 	_, header, body := m.call(t, "GET", "/_ping", "")
 	for key, want := range map[string]string{
-		"Api-Version": "1.56", "Ostype": "linux", "Docker-Experimental": "false", "Builder-Version": "2", "Swarm": "inactive",
+		"Api-Version": "1.56", "Ostype": "linux", "Docker-Experimental": "false", "Builder-Version": "1", "Swarm": "inactive",
 		"Cache-Control": "no-cache, no-store, must-revalidate", "Pragma": "no-cache", "Content-Type": "text/plain; charset=utf-8",
 		"Server": "Skep/0.1 (linux)",
 	} {

@@ -26,7 +26,7 @@ func (a *API) systemRoutes() []admin.Route {
 
 func (a *API) ping(w http.ResponseWriter, r *http.Request) error {
 	h := w.Header()
-	h.Set("Builder-Version", "2")
+	h.Set("Builder-Version", "1")
 	h.Set("Cache-Control", "no-cache, no-store, must-revalidate")
 	h.Set("Pragma", "no-cache")
 	h.Set("Swarm", swarmHeader(a.Swarm.Info(r.Context())))

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/moby/moby/api/types/build"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/image"
 	"github.com/moby/moby/api/types/system"
@@ -17,7 +16,6 @@ import (
 func (a *API) usageRoutes() []admin.Route {
 	return []admin.Route{
 		a.read("GET /system/df", a.diskUsage),
-		a.write(admin.Operator, "POST /build/prune", a.buildPrune),
 	}
 }
 
@@ -59,9 +57,12 @@ func (a *API) diskUsage(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	if wants(system.BuildCacheObject) {
-		u.BuildCache = []build.CacheRecord{}
+		u.BuildCache = listed(a.Builder.CacheUsage(ctx))
 		if minorOf(r) < 42 {
 			u.BuilderSize = new(int64)
+			for _, c := range u.BuildCache {
+				*u.BuilderSize += c.Size
+			}
 		}
 	}
 	return writeJSON(w, http.StatusOK, usageShape(u, minorOf(r), flag(r, "verbose")))
@@ -104,10 +105,4 @@ func (a *API) volumeUsage(ctx context.Context) ([]volume.Volume, error) {
 		list[i].UsageData = &u
 	}
 	return listed(list), nil
-}
-
-// buildPrune removes nothing: there is no build cache. "docker system prune"
-// calls it.
-func (a *API) buildPrune(w http.ResponseWriter, _ *http.Request) error {
-	return writeJSON(w, http.StatusOK, build.CachePruneReport{})
 }

@@ -105,6 +105,8 @@ type Store struct {
 	making           chan struct{} // size 1: held while a blob is made
 	// write is held while state changes, and during a sweep.
 	write sync.Mutex
+	// offered has the Rootfs of drafts by ID; see [Workspace.Offer].
+	offered sync.Map
 }
 
 // Rootfs has the parts of an image that a container needs.
@@ -169,6 +171,9 @@ func Open(c Config) (*Store, error) {
 // Rootfs returns the image of ref: a name, an ID or a prefix of one. It does not pull; but
 // skep/hello is made if it does not exist.
 func (s *Store) Rootfs(ctx context.Context, ref string) (Rootfs, error) {
+	if draft, ok := s.offered.Load(ref); ok {
+		return draft.(Rootfs), nil
+	}
 	lease := s.blobs.Lease()
 	rec, err := s.findOrMake(ctx, ref)
 	if err != nil {

@@ -13,11 +13,12 @@ import (
 	"skep/appliance/base"
 )
 
-const searchPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+// DefaultPath is the PATH of an image that has none.
+const DefaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 // Environment returns the environment of a container's processes.
 func Environment(c *container.Config, hostname string) []string {
-	base := []string{searchPath, "HOSTNAME=" + hostname}
+	base := []string{"PATH=" + DefaultPath, "HOSTNAME=" + hostname}
 	if c.Tty {
 		base = append(base, "TERM=xterm")
 	}

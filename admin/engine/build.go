@@ -1,0 +1,87 @@
+package engine
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/build"
+	"github.com/moby/moby/api/types/jsonstream"
+
+	"skep/admin"
+	"skep/appliance/base"
+	"skep/appliance/base/buildspec"
+)
+
+// Builder makes images on this node. Its methods that do so return the image's ID.
+type Builder interface {
+	// Build reads the whole context before it calls progress. The error of a command that
+	// failed is a [base.ExitError].
+	Build(ctx context.Context, req buildspec.Build, progress func(jsonstream.Message)) (string, error)
+	Commit(ctx context.Context, req buildspec.Commit) (string, error)
+	Import(ctx context.Context, req buildspec.Import) (string, error)
+	CacheUsage(ctx context.Context) []build.CacheRecord
+	PruneCache(ctx context.Context, p buildspec.Prune) (build.CachePruneReport, error)
+}
+
+func (a *API) buildRoutes() []admin.Route {
+	refuseSession := func(http.ResponseWriter, *http.Request) error { return noBuildKit("a session") }
+	return []admin.Route{
+		stream(a.write(admin.Operator, "POST /build", a.imageBuild)),
+		a.write(admin.Operator, "POST /build/prune", a.buildPrune),
+		a.write(admin.Admin, "POST /commit", a.containerCommit), // see fileRoutes
+		stream(a.write(admin.Operator, "POST /session", refuseSession)),
+		stream(a.write(admin.Operator, "POST /grpc", refuseSession)),
+	}
+}
+
+func noBuildKit(what string) error {
+	return base.Errorf(errdefs.ErrNotImplemented, "%s is not supported: the node has no BuildKit. "+
+		"Set DOCKER_BUILDKIT=0, or run BuildKit in a container with 'docker buildx create --use'", what)
+}
+
+// maxQuiet is how many of its last messages a quiet build shows when it fails.
+const maxQuiet = 500
+
+func (a *API) imageBuild(w http.ResponseWriter, r *http.Request) error {
+	req, err := buildRequest(r)
+	if err != nil {
+		return err
+	}
+	admin.NameObject(r.Context(), strings.Join(req.Tags, " "))
+	p, quiet := &progress{w: w}, flag(r, "q")
+	var unsent []jsonstream.Message
+	id, err := a.Builder.Build(r.Context(), req, func(m jsonstream.Message) {
+		if quiet {
+			unsent = append(unsent[max(len(unsent)-maxQuiet, 0):], m)
+		} else {
+			p.send(m)
+		}
+	})
+	switch {
+	case err != nil:
+		for _, m := range unsent {
+			p.send(m)
+		}
+		if exit, ok := errors.AsType[*base.ExitError](err); ok { // the docker CLI exits with the code
+			p.send(jsonstream.Message{Error: &jsonstream.Error{Code: exit.Code, Message: err.Error()}})
+		}
+	case quiet:
+		p.send(jsonstream.Message{Stream: id + "\n"})
+	default:
+		p.built(id, req.Tags)
+	}
+	return p.end(err)
+}
+
+// built sends the messages in which clients look for the image's ID.
+func (p *progress) built(id string, tags []string) {
+	p.send(jsonstream.Message{Aux: new(json.RawMessage(`{"ID":"` + id + `"}`))})
+	p.send(jsonstream.Message{Stream: "Successfully built " + strings.TrimPrefix(id, "sha256:")[:12] + "\n"})
+	for _, tag := range tags {
+		p.send(jsonstream.Message{Stream: "Successfully tagged " + tag + "\n"})
+	}
+}

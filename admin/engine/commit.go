@@ -1,0 +1,66 @@
+package engine
+
+import (
+	"bufio"
+	"cmp"
+	"io"
+	"net/http"
+	"net/url"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/jsonstream"
+
+	"skep/admin"
+	"skep/appliance/base/buildspec"
+)
+
+func (a *API) containerCommit(w http.ResponseWriter, r *http.Request) (err error) {
+	req := buildspec.Commit{Container: param(r, "container"), Pause: flagOr(r, "pause", true)}
+	admin.NameObject(r.Context(), req.Container)
+	if req.Image, err = newImage(r, param(r, "comment")); err != nil {
+		return err
+	}
+	body := bufio.NewReader(r.Body)
+	if start, _ := body.Peek(len("null")); len(start) > 0 && string(start) != "null" {
+		r.Body = io.NopCloser(body)
+		if req.Config, err = decode[container.Config](r); err != nil {
+			return err
+		}
+	}
+	id, err := a.Builder.Commit(r.Context(), req)
+	if err != nil {
+		return err
+	}
+	return writeJSON(w, http.StatusCreated, container.CommitResponse{ID: id})
+}
+
+func (a *API) imageImport(w http.ResponseWriter, r *http.Request) error {
+	from, err := url.Parse(param(r, "fromSrc"))
+	if err != nil {
+		return invalid("invalid fromSrc: %v", err)
+	}
+	req := buildspec.Import{Archive: r.Body, Platform: param(r, "platform")}
+	if req.Image, err = newImage(r, cmp.Or(param(r, "message"), "Imported from "+from.Redacted())); err != nil {
+		return err
+	}
+	admin.NameObject(r.Context(), req.Tag)
+	if from.String() != "-" {
+		if err = allowHost(r.Context(), "a download by the node"); err != nil {
+			return err
+		}
+		req.URL = from.String()
+	}
+	id, err := a.Builder.Import(r.Context(), req)
+	if err != nil {
+		return err
+	}
+	p := &progress{w: w}
+	p.send(jsonstream.Message{Status: id})
+	return p.end(nil)
+}
+
+// newImage reads the parameters that commit and import have in common.
+func newImage(r *http.Request, comment string) (buildspec.Image, error) {
+	tag, err := newTag(param(r, "repo"), param(r, "tag"))
+	return buildspec.Image{Tag: tag, Author: param(r, "author"), Comment: comment, Changes: r.URL.Query()["changes"]}, err
+}

@@ -1,0 +1,72 @@
+// Package buildspec has the requests that make images, which the API passes to exec/build.
+package buildspec
+
+import (
+	"io"
+
+	"github.com/moby/moby/api/types/build"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/registry"
+)
+
+// Build makes an image of a Dockerfile.
+type Build struct {
+	// Context is a tar, unless Remote is the URL of one, or of a Dockerfile.
+	Context io.Reader
+	Remote  string
+	// Dockerfile is a path in the context; empty means the usual name.
+	Dockerfile string
+	// Target is a stage; empty means the last.
+	Target, Platform string
+	Tags             []string
+	// Args are the values of ARG; nil keeps the Dockerfile's.
+	Args   map[string]*string
+	Labels map[string]string
+	// CacheFrom are images whose steps are used instead of the node's cache.
+	CacheFrom     []string
+	NoCache, Pull bool
+	// KeepSucceeded and KeepFailed leave the containers of RUN.
+	KeepSucceeded, KeepFailed bool
+	// Host has the network and the limits of those containers.
+	Host container.HostConfig
+	// Auths are credentials by the address of their registry.
+	Auths map[string]registry.AuthConfig
+	// AllowHost returns an error if the caller may not use the host's network. what names the use.
+	AllowHost func(what string) error
+}
+
+// Image describes the result of a commit or an import.
+type Image struct {
+	// Tag may be empty.
+	Tag, Author, Comment string
+	// Changes are instructions of a Dockerfile that change no files.
+	Changes []string
+}
+
+// Commit makes an image of a container.
+type Commit struct {
+	Image
+	Container string
+	Pause     bool
+	// Config overrides the container's.
+	Config container.Config
+}
+
+// Import makes an image of a tar with a root file system.
+type Import struct {
+	Image
+	// Archive is read if URL is empty.
+	Archive       io.Reader
+	URL, Platform string
+}
+
+// Prune removes records of the build cache, the least recently used first.
+type Prune struct {
+	// All includes the records whose layers are in images.
+	All bool
+	// Keep protects records; it may be nil.
+	Keep func(build.CacheRecord) bool
+	// The removal ends when the cache has at most Reserved bytes; or when it has at most MaxUsed
+	// and the disk has MinFree. Zero means that the value is not given.
+	Reserved, MaxUsed, MinFree int64
+}

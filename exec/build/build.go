@@ -1,0 +1,100 @@
+// Package build makes images: of a Dockerfile, of a container, and of a tar.
+//
+// A Dockerfile is read by BuildKit's parser. The stages that the target needs are built in
+// order, one instruction at a time. RUN is a container of this node; COPY, ADD and WORKDIR
+// write to an overlay without one. Only the result becomes an image of the store.
+//
+// Each step adds a line to the image's history, which has all that the step depends on: the
+// instruction, its variables, and the digest of its files. That line and the image before it
+// are the key of the cache. The cache also has the step's time, so a build that changes
+// nothing makes the same image, and services that use it are not updated.
+package build
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+
+	"skep/appliance/base"
+	"skep/exec/images"
+)
+
+// Containers is the node's container runtime.
+type Containers interface {
+	Create(ctx context.Context, name string, req container.CreateRequest) (container.CreateResponse, error)
+	Attach(ctx context.Context, ref string, s base.Streams) error
+	Start(ctx context.Context, ref string) error
+	Wait(ctx context.Context, ref string, until container.WaitCondition) (func(context.Context) (container.WaitResponse, error), error)
+	Pause(ctx context.Context, ref string) error
+	Unpause(ctx context.Context, ref string) error
+	Remove(ctx context.Context, ref string, force, volumes bool) error
+	List(ctx context.Context, all, size bool) ([]container.Summary, error)
+	Inspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error)
+	// Commit writes a container's changes as a layer, without the given mount points.
+	Commit(ctx context.Context, ref string, mountPoints []string, w io.Writer) error
+}
+
+// Config is what a Builder needs. All of it is required.
+type Config struct {
+	// Dir has the cache's records and mounts, and the files of running builds.
+	Dir        string
+	Images     *images.Store
+	Containers Containers
+	Logger     *slog.Logger
+}
+
+// Builder makes images. It is safe for concurrent use.
+type Builder struct {
+	cfg   Config
+	cache *cache
+}
+
+// Open reads the cache and removes the files of builds that were interrupted.
+func Open(ctx context.Context, cfg Config) *Builder {
+	b := &Builder{cfg: cfg, cache: newCache(cfg.Dir, cfg.Images)}
+	// Neither a full disk nor a damaged cache keeps the node from starting.
+	if err := errors.Join(os.RemoveAll(b.tmp()), b.cache.load()); err != nil {
+		cfg.Logger.WarnContext(ctx, "could not read all of the build cache", "err", err)
+	}
+	return b
+}
+
+func (b *Builder) tmp() string { return filepath.Join(b.cfg.Dir, "tmp") }
+
+// Run removes the containers of builds that were interrupted, and returns. Their images were
+// never stored.
+func (b *Builder) Run(ctx context.Context) error {
+	list, err := b.cfg.Containers.List(ctx, true, false)
+	if err != nil {
+		return fmt.Errorf("list containers: %w", err)
+	}
+	for _, c := range list {
+		if c.Labels[stepLabel] == "" {
+			continue
+		}
+		image, missing := b.cfg.Images.Rootfs(ctx, c.ImageID)
+		if image.Release(); !errdefs.IsNotFound(missing) {
+			continue
+		}
+		if err = b.cfg.Containers.Remove(ctx, c.ID, true, true); err != nil {
+			b.cfg.Logger.WarnContext(ctx, "could not remove the container of an interrupted build", "container", c.ID[:12], "err", err)
+		}
+	}
+	return nil
+}
+
+func invalid(format string, args ...any) error {
+	return base.Errorf(errdefs.ErrInvalidArgument, format, args...)
+}
+
+// needsBuildKit returns the error of a feature that this builder does not have.
+func needsBuildKit(what string) error {
+	return base.Errorf(errdefs.ErrNotImplemented, "%s is not supported by the node's builder: run 'docker buildx create --use', then 'docker buildx build --load'", what)
+}

@@ -1,0 +1,181 @@
+package build
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	cfs "github.com/containerd/continuity/fs"
+	"github.com/opencontainers/go-digest"
+	"golang.org/x/sys/unix"
+
+	"skep/appliance/base"
+	"skep/exec/images"
+)
+
+// record is a step or a cache mount. It is stored as JSON under these field names.
+type record struct {
+	Result      result
+	Mount       bool `json:",omitempty"`
+	Description string
+	Size        int64
+	Used        time.Time
+	Uses        int
+
+	holder *images.Workspace // keeps the layer in the image store
+	busy   chan struct{}     // of a mount that is in use; closed when that ends
+}
+
+// cache has the results of steps, and the directories of RUN --mount=type=cache. It is written
+// to the disk after each build. To lose it only costs time.
+type cache struct {
+	dir    string
+	images *images.Store
+
+	mu      sync.Mutex
+	records map[string]*record
+}
+
+func newCache(dir string, store *images.Store) *cache {
+	return &cache{dir: dir, images: store, records: map[string]*record{}}
+}
+
+func (c *cache) file() string               { return filepath.Join(c.dir, "cache.json") }
+func (c *cache) mountDir(key string) string { return filepath.Join(c.dir, "mounts", key) }
+
+// load reads the records whose layers exist, and removes the mounts that have no record.
+func (c *cache) load() error {
+	var stored map[string]record
+	data, err := os.ReadFile(c.file())
+	if err == nil {
+		err = json.Unmarshal(data, &stored)
+	} else if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	for key, r := range stored {
+		if digest.SHA256.Validate(key) == nil {
+			c.add(key, &r)
+		}
+	}
+	mounts, _ := os.ReadDir(c.mountDir("")) // missing before the first
+	for _, m := range mounts {
+		if c.records[m.Name()] == nil {
+			err = errors.Join(err, os.RemoveAll(c.mountDir(m.Name())))
+		}
+	}
+	return err
+}
+
+// save writes the records. The caller holds mu.
+func (c *cache) save() error {
+	data, err := json.Marshal(c.records)
+	if err != nil {
+		return err
+	}
+	return base.ReplaceFile(c.file(), data, 0o600)
+}
+
+// add adds or replaces a record, unless its layer is gone. The caller holds mu.
+func (c *cache) add(key string, r *record) {
+	r.holder = c.images.Workspace()
+	if l := r.Result.Layer; l != nil {
+		if !r.holder.Hold(*l) {
+			r.holder.Close()
+			return
+		}
+		r.Size = r.holder.Size(*l)
+	}
+	if old := c.records[key]; old != nil {
+		old.holder.Close()
+	}
+	c.records[key] = r
+}
+
+func (c *cache) put(key, description string, r result) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.add(key, &record{Result: r, Description: fmt.Sprintf("%.200s", description), Used: r.Created, Uses: 1})
+}
+
+// get returns the result of a step, and adds its layer to a workspace.
+func (c *cache) get(key string, w *images.Workspace) (result, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r := c.records[key]
+	if r == nil || r.Result.Layer != nil && !w.Hold(*r.Result.Layer) {
+		return result{}, false
+	}
+	r.Used, r.Uses = time.Now(), r.Uses+1
+	return r.Result, true
+}
+
+// cacheMount is a directory that stays from one build to the next.
+type cacheMount struct {
+	id             string
+	uid, gid, mode int
+}
+
+func (m cacheMount) key() string { return digest.FromString(fmt.Sprint("mount", m)).Encoded() }
+
+// lockMounts waits until no other step uses any of the mounts, and makes those that are missing.
+func (c *cache) lockMounts(ctx context.Context, mounts []cacheMount) (unlock func(), err error) {
+	mine := make(chan struct{})
+	for other := c.tryLock(mounts, mine); other != nil; other = c.tryLock(mounts, mine) {
+		select {
+		case <-other:
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+	for _, m := range mounts {
+		dir := c.mountDir(m.key())
+		if _, missing := os.Stat(dir); missing != nil {
+			err = errors.Join(err, os.MkdirAll(dir, 0o700), os.Chown(dir, m.uid, m.gid), unix.Chmod(dir, uint32(m.mode)))
+		}
+	}
+	unlock = func() { c.unlock(context.WithoutCancel(ctx), mounts, mine) }
+	if err != nil {
+		unlock()
+		return nil, fmt.Errorf("make cache mount: %w", err)
+	}
+	return unlock, nil
+}
+
+// tryLock takes all mounts and returns nil, or none and returns the channel of their user.
+func (c *cache) tryLock(mounts []cacheMount, mine chan struct{}) <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, m := range mounts {
+		if r := c.records[m.key()]; r != nil && r.busy != nil {
+			return r.busy
+		}
+	}
+	for _, m := range mounts {
+		if c.records[m.key()] == nil {
+			c.add(m.key(), &record{Result: result{Created: time.Now()}, Mount: true, Description: "cached mount " + m.id})
+		}
+		r := c.records[m.key()]
+		r.busy, r.Used, r.Uses = mine, time.Now(), r.Uses+1
+	}
+	return nil
+}
+
+func (c *cache) unlock(ctx context.Context, mounts []cacheMount, mine chan struct{}) {
+	sizes := map[string]int64{}
+	for _, m := range mounts {
+		usage, _ := cfs.DiskUsage(ctx, c.mountDir(m.key())) // the next use measures again
+		sizes[m.key()] = usage.Size
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key, size := range sizes {
+		c.records[key].Size, c.records[key].busy = size, nil
+	}
+	close(mine)
+}

@@ -1,0 +1,123 @@
+package build
+
+import (
+	"archive/tar"
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"path"
+	"slices"
+
+	"github.com/moby/patternmatcher"
+	"github.com/moby/patternmatcher/ignorefile"
+	"golang.org/x/sys/unix"
+
+	"skep/appliance/config"
+	"skep/exec/rootfs"
+)
+
+const (
+	defaultDockerfile = "Dockerfile"
+	ignoreFile        = ".dockerignore"
+	maxDockerfile     = 4 << 20
+)
+
+// unpackContext unpacks the request's tar, or what its URL has. All files belong to root.
+func (j *job) unpackContext(ctx context.Context) error {
+	fill := func(to rootfs.Sink) error { return rootfs.ReadTar(ctx, j.req.Context, to) }
+	if j.req.Remote != "" {
+		remote, err := j.download(ctx, j.req.Remote, "")
+		if err != nil {
+			return err
+		}
+		if remote = remote.unpacked(ctx); !remote.tree {
+			remote = remote.renamed(cmp.Or(j.req.Dockerfile, defaultDockerfile))
+		}
+		fill = remote.read
+	}
+	return j.context.Write("/", rootfs.WriteOptions{Owner: &rootfs.Owner{}}, fill)
+}
+
+func (j *job) readDockerfile() ([]byte, error) {
+	name := cmp.Or(j.req.Dockerfile, defaultDockerfile)
+	if _, err := j.context.Stat(name); err != nil && name == defaultDockerfile {
+		if _, err = j.context.Stat("dockerfile"); err == nil {
+			name = "dockerfile"
+		}
+	}
+	j.req.Dockerfile = name
+	text, err := j.readText(name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, invalid("Cannot locate specified Dockerfile: %s", name)
+	case err == nil && len(text) == 0:
+		return nil, invalid("the Dockerfile (%s) cannot be empty", name)
+	}
+	return text, err
+}
+
+func (j *job) readText(name string) ([]byte, error) {
+	f, err := j.context.File(name)
+	if err != nil {
+		return nil, invalid("%w", err)
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, maxDockerfile+1))
+	if len(text) > maxDockerfile {
+		return nil, invalid("%s is larger than %d bytes", name, maxDockerfile)
+	}
+	return text, err
+}
+
+// applyIgnoreFile removes the ignored files that clients send. These are the Dockerfile and
+// .dockerignore; or all, if the patterns are in UTF-16 or in NAME.dockerignore, which clients
+// do not read.
+func (j *job) applyIgnoreFile(ctx context.Context) error {
+	name := j.req.Dockerfile + ignoreFile
+	if _, err := j.context.Stat(name); err != nil {
+		name = ignoreFile
+	}
+	text, err := j.readText(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	patterns, unreadable := ignorefile.ReadAll(bytes.NewReader(config.PlainText(text)))
+	ignored, bad := matcher(patterns)
+	if err = errors.Join(err, unreadable, bad); err != nil {
+		return invalid("%s: %w", name, err)
+	}
+	files := []string{ignoreFile, j.req.Dockerfile}
+	if name != ignoreFile || bytes.Contains(text, []byte{0}) {
+		files = nil
+		err = j.context.Read(ctx, "/", ".", nil, func(h *tar.Header, _ io.Reader) error {
+			files = append(files, h.Name)
+			return nil
+		})
+	}
+	for _, file := range slices.Backward(files) {
+		if !ignored(file) {
+			continue
+		}
+		// A directory stays if a file in it is not ignored.
+		if kept := j.context.Remove(file); !errors.Is(kept, unix.ENOTEMPTY) {
+			err = errors.Join(err, kept)
+		}
+	}
+	return err
+}
+
+// matcher returns a test of relative paths for patterns like those of .dockerignore.
+func matcher(patterns []string) (func(name string) bool, error) {
+	m, err := patternmatcher.New(patterns)
+	if err == nil {
+		_, err = m.MatchesOrParentMatches("x") // compiles them
+	}
+	return func(name string) bool {
+		name = path.Clean(name)
+		matches, _ := m.MatchesOrParentMatches(name)
+		return matches && name != "."
+	}, err
+}

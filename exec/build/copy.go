@@ -1,0 +1,196 @@
+package build
+
+import (
+	"archive/tar"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"strconv"
+	"strings"
+
+	"github.com/moby/buildkit/frontend/dockerfile/instructions"
+	"github.com/opencontainers/go-digest"
+	mode "github.com/tonistiigi/dchapes-mode"
+
+	"skep/exec/rootfs"
+)
+
+// transfer is what COPY and ADD have in common.
+type transfer struct {
+	instructions.SourcesAndDest
+	chown, chmod string
+	exclude      []string
+	// find returns the sources of one of SourcePaths.
+	find func(name string, excluded func(string) bool) ([]source, error)
+}
+
+func (s *stage) copy(ctx context.Context, line string, c *instructions.CopyCommand) error {
+	find := findSources
+	if c.Parents {
+		find = findWithParents
+	}
+	return s.withFiles(ctx, c.From, func(root *rootfs.Root) error {
+		t := transfer{SourcesAndDest: c.SourcesAndDest, chown: c.Chown, chmod: c.Chmod, exclude: c.ExcludePatterns}
+		t.find = func(name string, excluded func(string) bool) ([]source, error) {
+			if isHTTP(name) {
+				return nil, invalid("source can't be a URL for COPY: use ADD")
+			}
+			found, err := find(ctx, root, name, excluded)
+			return found, notFoundIn(c.From, err)
+		}
+		return s.transfer(ctx, line, t)
+	})
+}
+
+func (s *stage) add(ctx context.Context, line string, c *instructions.AddCommand) error {
+	t := transfer{SourcesAndDest: c.SourcesAndDest, chown: c.Chown, chmod: c.Chmod, exclude: c.ExcludePatterns}
+	t.find = func(name string, excluded func(string) bool) (found []source, err error) {
+		remote := isHTTP(name) || isGit(name)
+		switch {
+		case remote:
+			found = make([]source, 1)
+			found[0], err = s.download(ctx, name, digest.Digest(c.Checksum))
+		case c.Checksum != "":
+			err = invalid("--checksum is for URLs, not for %s", name)
+		default:
+			found, err = findSources(ctx, s.context, name, excluded)
+			err = notFoundIn("", err)
+		}
+		if unpack := c.Unpack == nil && !remote || c.Unpack != nil && *c.Unpack; unpack && err == nil {
+			for i := range found {
+				found[i] = found[i].unpacked(ctx)
+			}
+		}
+		return found, err
+	}
+	return s.transfer(ctx, line, t)
+}
+
+// notFoundIn says where a missing file was looked for.
+func notFoundIn(from string, err error) error {
+	switch {
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	case from == "":
+		return fmt.Errorf("file not found in build context or excluded by .dockerignore: %w", err)
+	}
+	return fmt.Errorf("file not found in --from=%s: %w", from, err)
+}
+
+func (s *stage) transfer(ctx context.Context, line string, t transfer) error {
+	sources, err := t.sources()
+	if err != nil {
+		return err
+	}
+	if len(sources) == 0 {
+		s.say("[Warning] no file matches %s", strings.Join(t.SourcePaths, " "))
+	}
+	chmod, err := parseChmod(t.chmod)
+	if err != nil {
+		return err
+	}
+	sum, err := fingerprint(sources...)
+	if err != nil {
+		return err
+	}
+	dest := s.absolute(t.DestPath)
+	return s.changeFiles(ctx, line+sum, func(root *rootfs.Root) error {
+		owner, failed := lookupOwner(root, t.chown)
+		intoDir := strings.HasSuffix(t.DestPath, "/") || path.Base(t.DestPath) == "." || root.IsDir(dest)
+		for _, src := range sources {
+			if failed != nil {
+				break
+			}
+			if !intoDir && !src.tree && len(sources) > 1 {
+				return invalid("with more than one source file, the destination must be a directory and end with a /")
+			}
+			failed = place(root, src.edited(chmod), dest, intoDir, owner)
+		}
+		return failed
+	})
+}
+
+func (t *transfer) sources() (all []source, err error) {
+	excluded, err := matcher(t.exclude)
+	if err != nil {
+		return nil, invalid("--exclude: %w", err)
+	}
+	for _, name := range t.SourcePaths {
+		found, missing := t.find(name, excluded)
+		if missing != nil {
+			return nil, missing
+		}
+		all = append(all, found...)
+	}
+	for _, text := range t.SourceContents {
+		all = append(all, textSource(text.Path, text.Data, 0o644))
+	}
+	return all, nil
+}
+
+// place copies a source to dest. A tree that makes dest gives it the mode and owner of its top.
+func place(root *rootfs.Root, src source, dest string, intoDir bool, owner *rootfs.Owner) error {
+	o := rootfs.WriteOptions{Owner: owner, KeepKinds: true}
+	if !src.tree && !intoDir {
+		return root.Write("/", o, src.renamed(dest).read)
+	}
+	o.Top = !root.IsDir(dest)
+	if err := root.MkdirAll(dest, owner); err != nil {
+		return err
+	}
+	return root.Write(dest, o, src.read)
+}
+
+// lookupOwner reads --chown; nil means that it is empty. A number alone is also the group.
+func lookupOwner(root *rootfs.Root, text string) (*rootfs.Owner, error) {
+	if text == "" {
+		return nil, nil
+	}
+	if _, err := strconv.Atoi(text); err == nil {
+		text += ":" + text
+	}
+	return root.LookupOwner(text)
+}
+
+// parseChmod returns a function that applies --chmod.
+func parseChmod(text string) (func(*tar.Header), error) {
+	if text == "" {
+		return func(*tar.Header) {}, nil
+	}
+	if n, err := strconv.ParseUint(text, 8, 12); err == nil {
+		return func(h *tar.Header) { h.Mode = int64(n) }, nil
+	}
+	changes, err := mode.Parse(text)
+	if err != nil {
+		return nil, invalid("--chmod=%s: want a mode such as 755 or u+x", text)
+	}
+	return func(h *tar.Header) {
+		m := changes.Apply(h.FileInfo().Mode())
+		h.Mode = int64(m.Perm())
+		for i, bit := range []fs.FileMode{fs.ModeSticky, fs.ModeSetgid, fs.ModeSetuid} {
+			if m&bit != 0 {
+				h.Mode |= 0o1000 << i
+			}
+		}
+	}, nil
+}
+
+// workdir executes WORKDIR. A missing directory is made for the current user, as by BuildKit.
+func (s *stage) workdir(ctx context.Context, line string, c *instructions.WorkdirCommand) error {
+	if err := s.apply(c); err != nil {
+		return err
+	}
+	dir := s.image.Config.WorkingDir
+	return s.withImage(ctx, s.image, func(before *rootfs.Root) error {
+		if before.IsDir(dir) {
+			return s.addStep(ctx, line, nil)
+		}
+		owner, err := lookupOwner(before, s.image.Config.User)
+		if err != nil {
+			return err
+		}
+		return s.changeFiles(ctx, line, func(root *rootfs.Root) error { return root.MkdirAll(dir, owner) })
+	})
+}

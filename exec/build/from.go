@@ -1,0 +1,106 @@
+package build
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/distribution/reference"
+	"github.com/moby/moby/api/types/registry"
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"skep/exec/images"
+	"skep/exec/rootfs"
+)
+
+// scratch returns the image without files.
+func scratch() *images.Draft {
+	d := &images.Draft{}
+	d.Platform, d.RootFS = thisPlatform(), ocispec.RootFS{Type: "layers", DiffIDs: []digest.Digest{}}
+	return d
+}
+
+// openImage returns the image of a name, the same during the whole build. It is pulled if the
+// node does not have it for its own platform. The node's trust policy must accept it.
+func (j *job) openImage(ctx context.Context, ref string) (*images.Draft, error) {
+	if ref == "scratch" {
+		return scratch(), nil
+	}
+	if d := j.opened[ref]; d != nil {
+		return d, nil
+	}
+	foreign := func(d *images.Draft) bool {
+		return d.Architecture != "" && d.Architecture != thisPlatform().Architecture
+	}
+	d, err := j.work.Open(ctx, ref)
+	if errdefs.IsNotFound(err) || err == nil && (j.req.Pull || foreign(d)) {
+		if err = j.cfg.Images.PullForUse(ctx, ref, "", credentials(j.req.Auths, ref), j.progress); err != nil {
+			return nil, err
+		}
+		d, err = j.work.Open(ctx, ref)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if foreign(d) {
+		return nil, invalid("image %s is for %s, this node is %s", ref, d.Architecture, thisPlatform().Architecture)
+	}
+	j.opened[ref] = d
+	return d, j.cfg.Images.Admit(ctx, ref, d.Origin)
+}
+
+// credentials returns those for the registry of an image, or nil. Their keys are hosts or URLs.
+func credentials(all map[string]registry.AuthConfig, ref string) *registry.AuthConfig {
+	named, err := reference.ParseNormalizedNamed(ref)
+	if err != nil {
+		return nil
+	}
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		host, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(key, "https://"), "http://"), "/")
+		if host == "index.docker.io" {
+			host = "docker.io"
+		}
+		if host == reference.Domain(named) {
+			return new(all[key])
+		}
+	}
+	return nil
+}
+
+// withFiles calls f with the files that --from names: those of a stage or an image, or of the
+// context if from is empty.
+func (j *job) withFiles(ctx context.Context, from string, f func(*rootfs.Root) error) (err error) {
+	var d *images.Draft
+	switch i := j.plan.find(from); {
+	case from == "":
+		return f(j.context)
+	case strings.Contains(from, "$"):
+		return invalid("--from=%s takes no variables: add a stage 'FROM %[1]s AS name', and use its name", from)
+	case i < 0:
+		if d, err = j.openImage(ctx, from); err != nil {
+			return err
+		}
+	case j.built[i] == nil:
+		return needsBuildKit("a stage that only ONBUILD uses (" + from + ")")
+	default:
+		d = j.built[i].image
+	}
+	return j.withImage(ctx, d, f)
+}
+
+// withImage calls f with the files of an image, for reading.
+func (j *job) withImage(ctx context.Context, d *images.Draft, f func(*rootfs.Root) error) error {
+	dirs, err := j.work.Dirs(ctx, d)
+	if err != nil {
+		return err
+	}
+	root, err := rootfs.MountLayers(ctx, dirs, j.empty())
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	return f(root)
+}

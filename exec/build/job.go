@@ -1,0 +1,147 @@
+package build
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/moby/moby/api/types/events"
+	"github.com/moby/moby/api/types/jsonstream"
+
+	"skep/appliance/base/buildspec"
+	"skep/exec/images"
+	"skep/exec/rootfs"
+)
+
+// job is one build.
+type job struct {
+	*Builder
+	req      buildspec.Build
+	progress func(jsonstream.Message)
+	work     *images.Workspace
+	dir      string // removed at the end
+	context  *rootfs.Root
+	plan     *plan
+
+	built     map[int]*stage
+	opened    map[string]*images.Draft // by the name in the Dockerfile
+	cacheFrom []*images.Draft
+	declared  map[string]bool // the names of ARG in the stages so far
+	// step counts the instructions; instruction is the current one, without values of variables.
+	step        int
+	instruction string
+}
+
+// Build builds an image and returns its ID. It reads the whole context before it reports any
+// progress. The error of a RUN that failed is a [base.ExitError].
+func (b *Builder) Build(ctx context.Context, req buildspec.Build, progress func(jsonstream.Message)) (id string, err error) {
+	if err = checkPlatform(req.Platform); err != nil {
+		return "", err
+	}
+	j := &job{
+		Builder: b, req: req, progress: progress, work: b.cfg.Images.Workspace(),
+		built: map[int]*stage{}, opened: map[string]*images.Draft{}, declared: map[string]bool{},
+	}
+	defer j.close(ctx)
+	if err = j.prepare(ctx); err != nil {
+		return "", err
+	}
+	var last *stage
+	for _, i := range j.plan.order {
+		if last, err = j.buildStage(ctx, i); err != nil {
+			return "", err
+		}
+		j.built[i] = last
+	}
+	if len(last.image.History) == 0 {
+		return "", invalid("No image was generated. Is your Dockerfile empty?")
+	}
+	j.warnOfUnusedArgs()
+	return last.image.ID().String(), j.work.Save(ctx, last.image, events.ActionCreate, req.Tags...)
+}
+
+// prepare unpacks the context, reads the Dockerfile, and opens the images of --cache-from.
+func (j *job) prepare(ctx context.Context) (err error) {
+	if err = os.MkdirAll(j.empty(), 0o700); err != nil {
+		return fmt.Errorf("begin build: %w", err)
+	}
+	if j.dir, err = os.MkdirTemp(j.tmp(), "build-"); err != nil {
+		return fmt.Errorf("begin build: %w", err)
+	}
+	if _, j.context, err = j.newRoot(); err != nil {
+		return err
+	}
+	if err = j.unpackContext(ctx); err != nil {
+		return err
+	}
+	text, err := j.readDockerfile()
+	if err != nil {
+		return err
+	}
+	if j.plan, err = newPlan(text, &j.req); err != nil {
+		return err
+	}
+	if err = j.applyIgnoreFile(ctx); err != nil {
+		return err
+	}
+	for _, ref := range j.req.CacheFrom {
+		if d, missing := j.work.Open(ctx, ref); missing == nil {
+			j.cacheFrom = append(j.cacheFrom, d)
+		} else {
+			j.say("[Warning] --cache-from takes images of this node: %v", missing)
+		}
+	}
+	return nil
+}
+
+func (j *job) close(ctx context.Context) {
+	if j.context != nil {
+		_ = j.context.Close()
+	}
+	j.work.Close()
+	if j.dir == "" {
+		return
+	}
+	if err := errors.Join(os.RemoveAll(j.dir), j.cache.trim()); err != nil {
+		j.cfg.Logger.WarnContext(ctx, "could not clean up after a build", "err", err)
+	}
+}
+
+// empty returns a directory that stays empty.
+func (j *job) empty() string { return filepath.Join(j.tmp(), "empty") }
+
+// newRoot makes a directory for untrusted files.
+func (j *job) newRoot() (dir string, root *rootfs.Root, err error) {
+	if dir, err = os.MkdirTemp(j.dir, "files-"); err != nil {
+		return "", nil, err
+	}
+	if err = os.Chmod(dir, 0o755); err != nil {
+		return "", nil, err
+	}
+	root, err = rootfs.Open(dir)
+	return dir, root, err
+}
+
+// say sends a line to the client.
+func (j *job) say(format string, args ...any) {
+	j.progress(jsonstream.Message{Stream: fmt.Sprintf(format, args...) + "\n"})
+}
+
+func (j *job) announce(instruction any) {
+	j.step, j.instruction = j.step+1, fmt.Sprint(instruction)
+	j.say("Step %d/%d : %v", j.step, j.plan.steps(), instruction)
+}
+
+func (j *job) warnOfUnusedArgs() {
+	unused := slices.DeleteFunc(slices.Sorted(maps.Keys(j.req.Args)), func(name string) bool {
+		_, global := j.plan.global[name]
+		return global || j.declared[name] || isProxy(name)
+	})
+	if len(unused) > 0 {
+		j.say("[Warning] One or more build-args %v were not consumed", unused)
+	}
+}

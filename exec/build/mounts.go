@@ -1,0 +1,105 @@
+package build
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+	"strings"
+
+	"github.com/moby/buildkit/frontend/dockerfile/instructions"
+	"github.com/moby/moby/api/types/mount"
+
+	"skep/exec/rootfs"
+)
+
+// checkMounts refuses the mounts of RUN that are not supported. It returns the fingerprints of
+// the files that the others have.
+func (s *stage) checkMounts(ctx context.Context, mounts []*instructions.Mount) (_ string, err error) {
+	var sums strings.Builder
+	for _, m := range mounts {
+		switch {
+		case m.Type == instructions.MountTypeSecret, m.Type == instructions.MountTypeSSH:
+			err = needsBuildKit("RUN --mount=type=" + string(m.Type))
+		case m.Type != instructions.MountTypeBind && m.From+m.Source != "":
+			err = needsBuildKit("RUN --mount=type=" + string(m.Type) + " with from or source")
+		case m.Target == "" || s.absolute(m.Target) == "/":
+			err = invalid("RUN --mount needs a target other than /")
+		case m.Type == instructions.MountTypeBind:
+			err = s.withBound(ctx, m, func(src source) error {
+				sum, unreadable := fingerprint(src)
+				sums.WriteString(sum)
+				return unreadable
+			})
+		}
+		if err != nil {
+			return "", err
+		}
+	}
+	return sums.String(), nil
+}
+
+// withBound calls f with the source of a bind mount.
+func (s *stage) withBound(ctx context.Context, m *instructions.Mount, f func(source) error) error {
+	return s.withFiles(ctx, m.From, func(root *rootfs.Root) error {
+		found, err := findSources(ctx, root, m.Source, nil)
+		if err != nil {
+			return notFoundIn(m.From, err)
+		}
+		if len(found) != 1 {
+			return invalid("RUN --mount: source=%s must be one file or directory", m.Source)
+		}
+		return f(found[0])
+	})
+}
+
+// makeMounts returns the mounts of a container, with that of a script unless it is empty.
+// release is called when the container has ended.
+func (s *stage) makeMounts(ctx context.Context, mounts []*instructions.Mount, script string) (made []mount.Mount, release func(), err error) {
+	var caches []cacheMount
+	for _, m := range mounts {
+		next := mount.Mount{Type: mount.TypeBind, Target: s.absolute(m.Target), ReadOnly: m.ReadOnly}
+		switch m.Type {
+		case instructions.MountTypeTmpfs:
+			next.Type, next.TmpfsOptions = mount.TypeTmpfs, &mount.TmpfsOptions{SizeBytes: m.SizeLimit, Options: [][]string{{"exec"}}}
+		case instructions.MountTypeCache:
+			c := cacheMount{cmp.Or(m.CacheID, next.Target), valueOr(m.UID, 0), valueOr(m.GID, 0), valueOr(m.Mode, 0o755)}
+			next.Source, caches = s.cache.mountDir(c.key()), append(caches, c)
+		default:
+			err = s.withBound(ctx, m, func(src source) (failed error) {
+				next.Source, failed = s.copyForMount(src)
+				return failed
+			})
+		}
+		if err != nil {
+			return nil, nil, err
+		}
+		made = append(made, next)
+	}
+	if script != "" {
+		next := mount.Mount{Type: mount.TypeBind, Target: scriptPath, ReadOnly: true}
+		if next.Source, err = s.copyForMount(textSource("script", script, 0o755)); err != nil {
+			return nil, nil, err
+		}
+		made = append(made, next)
+	}
+	release, err = s.cache.lockMounts(ctx, caches)
+	return made, release, err
+}
+
+// copyForMount returns the path of a copy, so that a container changes neither the context nor
+// a layer. The path is no link, because no source is one.
+func (j *job) copyForMount(src source) (string, error) {
+	dir, root, err := j.newRoot()
+	if err != nil {
+		return "", err
+	}
+	defer root.Close()
+	return filepath.Join(dir, "mount"), place(root, src, "/mount", false, nil)
+}
+
+func valueOr(value *uint64, missing int) int {
+	if value == nil {
+		return missing
+	}
+	return int(*value)
+}

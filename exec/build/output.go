@@ -1,0 +1,71 @@
+package build
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"unicode/utf8"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/jsonstream"
+
+	"skep/appliance/base"
+)
+
+// follow starts a container, sends its output to the client, and returns its exit code.
+func (j *job) follow(ctx context.Context, id string) (int, error) {
+	wait, err := j.cfg.Containers.Wait(ctx, id, container.WaitConditionNextExit)
+	if err != nil {
+		return 0, err
+	}
+	var (
+		starting   sync.WaitGroup
+		notStarted error
+	)
+	attached, detach := context.WithCancel(ctx)
+	defer detach()
+	err = j.cfg.Containers.Attach(attached, id, base.Streams{
+		Stdout: &output{send: j.progress, format: "%s"},
+		Stderr: &output{send: j.progress, format: "\x1b[91m%s\x1b[0m"}, // red, as from Docker
+		Attached: func() {
+			starting.Go(func() {
+				if notStarted = j.cfg.Containers.Start(ctx, id); notStarted != nil {
+					detach()
+				}
+			})
+		},
+	})
+	if starting.Wait(); notStarted != nil {
+		return 0, notStarted
+	}
+	if err != nil {
+		return 0, err
+	}
+	end, err := wait(ctx)
+	if err == nil && end.Error != nil {
+		err = errors.New(end.Error.Message)
+	}
+	return int(end.StatusCode), err
+}
+
+// output sends what is written to it as messages. JSON cannot carry half a character, so that
+// waits for the next write.
+type output struct {
+	send   func(jsonstream.Message)
+	format string
+	rest   []byte
+}
+
+func (o *output) Write(p []byte) (int, error) {
+	o.rest = append(o.rest, p...)
+	whole := max(len(o.rest)-utf8.UTFMax, 0)
+	for utf8.FullRune(o.rest[whole:]) {
+		whole++
+	}
+	if whole > 0 {
+		o.send(jsonstream.Message{Stream: fmt.Sprintf(o.format, o.rest[:whole])})
+	}
+	o.rest = o.rest[whole:]
+	return len(p), nil
+}

@@ -1,0 +1,154 @@
+package build
+
+import (
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"path"
+	"strings"
+	"time"
+
+	"github.com/moby/buildkit/frontend/dockerfile/instructions"
+	"github.com/moby/buildkit/frontend/dockerfile/parser"
+	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
+
+	"skep/appliance/base"
+)
+
+// stepLabel marks the containers of RUN. Its value names the build.
+const stepLabel = "skep.build"
+
+// scriptPath is where a container has the here-document that it executes.
+const scriptPath = "/dev/pipes/script"
+
+// run executes RUN.
+func (s *stage) run(ctx context.Context, line string, c *instructions.RunCommand) error {
+	host, err := s.runHost(c)
+	if err != nil {
+		return err
+	}
+	mounted, err := s.checkMounts(ctx, instructions.GetMounts(c))
+	if err != nil {
+		return err
+	}
+	args, env := maps.Clone(s.args), s.environment()
+	maps.DeleteFunc(args, func(name, _ string) bool { _, overridden := env[name]; return overridden })
+	command, script := withHeredocs(c.ShellDependantCmdLine)
+	if len(command.CmdLine) == 0 {
+		return invalid("RUN needs a command")
+	}
+	return s.addStep(ctx, line+args.comment()+mounted+heredocs(c.Files), func(w io.Writer) error {
+		var release func()
+		if host.Mounts, release, err = s.makeMounts(ctx, instructions.GetMounts(c), script); err != nil {
+			return err
+		}
+		defer release()
+		return s.runContainer(ctx, &container.Config{Cmd: s.commandLine(command), Env: s.runEnv(args)}, &host, w)
+	})
+}
+
+// runHost returns the request's settings for containers with those of one RUN.
+func (s *stage) runHost(c *instructions.RunCommand) (container.HostConfig, error) {
+	host := s.req.Host
+	switch {
+	case instructions.GetSecurity(c) == instructions.SecurityInsecure:
+		return host, needsBuildKit("RUN --security=insecure")
+	case len(instructions.GetDevices(c)) > 0:
+		return host, needsBuildKit("RUN --device")
+	case instructions.GetNetwork(c) == instructions.NetworkHost && !host.NetworkMode.IsHost():
+		return host, invalid("RUN --network=host needs a build with --network host")
+	case instructions.GetNetwork(c) == instructions.NetworkNone:
+		host.NetworkMode = "none"
+	}
+	return host, nil
+}
+
+// runEnv returns the variables that RUN has beside those of the image.
+func (s *stage) runEnv(args variables) (env []string) {
+	for name, value := range s.req.Args {
+		if _, overridden := s.environment()[name]; isProxy(name) && value != nil && !overridden {
+			args[name] = *value
+		}
+	}
+	for _, name := range args.Keys() {
+		env = append(env, name+"="+args[name])
+	}
+	return env
+}
+
+// withHeredocs puts the here-documents into a command. One that stands alone is the command;
+// if it begins with #!, it is returned as the script to put at scriptPath.
+func withHeredocs(c instructions.ShellDependantCmdLine) (_ instructions.ShellDependantCmdLine, script string) {
+	if len(c.Files) == 0 {
+		return c, ""
+	}
+	text := strings.Join(c.CmdLine, " ")
+	if parser.MustParseHeredoc(text) == nil {
+		c.CmdLine = []string{text + heredocs(c.Files)}
+		return c, ""
+	}
+	if text = c.Files[0].Data; c.Files[0].Chomp {
+		text = parser.ChompHeredocContent(text)
+	}
+	if strings.HasPrefix(text, "#!") {
+		return instructions.ShellDependantCmdLine{CmdLine: []string{scriptPath}}, text
+	}
+	c.CmdLine = []string{text}
+	return c, ""
+}
+
+// heredocs returns here-documents as they follow a command.
+func heredocs(files []instructions.ShellInlineFile) string {
+	var b strings.Builder
+	for _, f := range files {
+		b.WriteString("\n" + f.Data + f.Name)
+	}
+	return b.String()
+}
+
+// runContainer runs a command on the image so far, and writes its changes as a layer.
+func (s *stage) runContainer(ctx context.Context, cfg *container.Config, host *container.HostConfig, layer io.Writer) error {
+	// Entrypoint, volumes, labels and health check are not for RUN. The label gives the image an
+	// ID that no other build has.
+	image, now := s.image.Clone(), s.image.Config
+	image.Config, image.Created = dockerspec.DockerOCIImageConfig{}, new(time.Now().UTC())
+	image.Config.User, image.Config.WorkingDir, image.Config.Env = now.User, now.WorkingDir, now.Env
+	image.Config.Labels = map[string]string{stepLabel: path.Base(s.dir)}
+	withdraw, err := s.work.Offer(ctx, image)
+	if err != nil {
+		return err
+	}
+	defer withdraw()
+	cfg.Image = image.ID().String()
+	made, err := s.cfg.Containers.Create(ctx, "", container.CreateRequest{Config: cfg, HostConfig: host})
+	if err != nil {
+		return err
+	}
+	for _, warning := range made.Warnings {
+		s.say(" ---> [Warning] %s", warning)
+	}
+	s.say(" ---> Running in %s", made.ID[:12])
+	code, err := s.follow(ctx, made.ID)
+	if err == nil && code == 0 {
+		var mountPoints []string
+		for _, m := range host.Mounts {
+			mountPoints = append(mountPoints, m.Target)
+		}
+		err = s.cfg.Containers.Commit(ctx, made.ID, mountPoints, layer)
+	}
+	keep := err == nil && (code == 0 && s.req.KeepSucceeded || code != 0 && s.req.KeepFailed)
+	if code != 0 {
+		err = base.Errorf(&base.ExitError{Code: code}, "The command '%s' returned a non-zero code: %d", strings.Join(cfg.Cmd, " "), code)
+	}
+	if keep {
+		return errors.Join(err, s.work.Save(ctx, image, events.ActionCreate))
+	}
+	if left := s.cfg.Containers.Remove(context.WithoutCancel(ctx), made.ID, true, true); left != nil {
+		return errors.Join(err, left)
+	}
+	s.say(" ---> Removed intermediate container %s", made.ID[:12])
+	return err
+}

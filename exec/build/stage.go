@@ -1,0 +1,119 @@
+package build
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+
+	"github.com/moby/buildkit/frontend/dockerfile/instructions"
+	"github.com/moby/buildkit/frontend/dockerfile/parser"
+
+	"skep/appliance/base"
+	"skep/exec/runspec"
+)
+
+// stage is a stage that is being built.
+type stage struct {
+	*job
+	settings
+}
+
+func (j *job) buildStage(ctx context.Context, i int) (*stage, error) {
+	from := j.plan.stages[i]
+	s := &stage{job: j, settings: settings{escape: j.plan.escape, args: variables{}}}
+	j.announce(from.SourceCode)
+	if err := s.begin(ctx, i); err != nil {
+		return nil, j.locate(from.Location, err)
+	}
+	for _, c := range from.Commands {
+		j.announce(c)
+		if err := s.execute(ctx, c); err != nil {
+			return nil, j.locate(c.Location(), err)
+		}
+	}
+	return s, nil
+}
+
+// locate adds the line of the Dockerfile to an error. That of a failed command keeps Docker's text.
+func (j *job) locate(at []parser.Range, err error) error {
+	if _, exited := errors.AsType[*base.ExitError](err); exited || len(at) == 0 {
+		return err
+	}
+	return fmt.Errorf("%s:%d: %w", j.req.Dockerfile, at[0].Start.Line, err)
+}
+
+// begin executes FROM, and the ONBUILD instructions of its image.
+func (s *stage) begin(ctx context.Context, i int) (err error) {
+	from := s.plan.stages[i]
+	if from.BaseName == "" {
+		return invalid("the name after FROM is empty: give its ARG a value, before the first FROM")
+	}
+	if err = checkPlatform(from.Platform); err != nil {
+		return err
+	}
+	if parent := s.built[s.plan.base(i)]; parent != nil {
+		s.image, s.args = parent.image, maps.Clone(parent.args)
+	} else if s.image, err = s.openImage(ctx, from.BaseName); err != nil {
+		return err
+	}
+	s.image = s.image.Clone()
+	if _, ok := s.environment()["PATH"]; !ok {
+		s.setEnv("PATH", runspec.DefaultPath)
+	}
+	triggers, err := parseInstructions(s.image.Config.OnBuild)
+	if err != nil {
+		return fmt.Errorf("ONBUILD of %s: %w", from.BaseName, err)
+	}
+	s.image.Config.OnBuild = nil
+	for _, c := range triggers {
+		s.say("# Executing build trigger: %v", c)
+		if err = s.execute(ctx, c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// execute executes one instruction.
+func (s *stage) execute(ctx context.Context, command instructions.Command) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	line, err := s.expand(command)
+	if err != nil {
+		return err
+	}
+	switch c := command.(type) {
+	case *instructions.RunCommand:
+		return s.run(ctx, line, c)
+	case *instructions.CopyCommand:
+		return s.copy(ctx, line, c)
+	case *instructions.AddCommand:
+		return s.add(ctx, line, c)
+	case *instructions.WorkdirCommand:
+		return s.workdir(ctx, line, c)
+	case *instructions.ArgCommand:
+		s.declare(c)
+		return s.addStep(ctx, c.String(), nil)
+	}
+	if err = s.apply(command); err != nil {
+		return err
+	}
+	return s.addStep(ctx, line, nil)
+}
+
+// declare executes ARG. The value is that of the request, or the default, or the global one.
+func (s *stage) declare(c *instructions.ArgCommand) {
+	for _, arg := range c.Args {
+		s.declared[arg.Key] = true
+		switch global, isGlobal := s.plan.global[arg.Key]; {
+		case s.req.Args[arg.Key] != nil:
+			s.args[arg.Key] = *s.req.Args[arg.Key]
+		case arg.Value != nil:
+			s.args[arg.Key] = *arg.Value
+		case isGlobal:
+			s.args[arg.Key] = global
+		}
+	}
+}

@@ -1,0 +1,105 @@
+package images
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+
+	"github.com/klauspost/compress/gzip"
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"skep/exec/layers"
+)
+
+// Layer is an unpacked layer with its blob. The build cache stores it as JSON.
+type Layer struct {
+	DiffID digest.Digest
+	Blob   ocispec.Descriptor
+}
+
+// Hold adds a layer to the workspace, and reports whether the store still has it.
+func (w *Workspace) Hold(l Layer) bool {
+	w.lease.Hold(l.DiffID, l.Blob.Digest)
+	info, err := w.s.layers.Info(l.DiffID)
+	w.lease.Hold(info.Blob)
+	return err == nil && w.s.blobs.Has(l.Blob.Digest)
+}
+
+// Size returns the bytes of a layer's files and of its blob.
+func (w *Workspace) Size(l Layer) int64 { return w.s.layerSize(l.DiffID) + l.Blob.Size }
+
+// layer holds an unpacked layer, with the given blob or else the one that the store has.
+func (w *Workspace) layer(ctx context.Context, diffID digest.Digest, blob ocispec.Descriptor) (Layer, error) {
+	w.Hold(Layer{diffID, blob})
+	f, blob, err := w.s.layerBlob(ctx, diffID, blob)
+	if err != nil {
+		return Layer{}, err
+	}
+	defer f.Close()
+	blob.MediaType, err = layerType(f)
+	return Layer{diffID, blob}, err
+}
+
+// AddLayer stores the tar that write writes. It is unpacked like a layer that was pulled, so
+// every other node accepts it and gets the same files.
+func (w *Workspace) AddLayer(ctx context.Context, write func(io.Writer) error) (Layer, error) {
+	blob, err := w.s.blobs.Writer("", -1)
+	if err != nil {
+		return Layer{}, err
+	}
+	defer blob.Close()
+	buffered, diffID := bufio.NewWriterSize(blob, 256<<10), digest.SHA256.Digester()
+	m := &layerMeter{limits: w.s.config.Limits, compressed: counter{w: buffered}}
+	z := gzip.NewWriter(&m.compressed)
+	if err = write(io.MultiWriter(m, z, diffID.Hash())); err != nil {
+		return Layer{}, err
+	}
+	if err = errors.Join(z.Close(), buffered.Flush()); err != nil {
+		return Layer{}, err
+	}
+	l := Layer{diffID.Digest(), ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayerGzip, Digest: blob.Digest(), Size: m.compressed.n}}
+	if !w.Hold(l) {
+		_, _, err = blob.Commit()
+	}
+	if err == nil && m.tooDense {
+		l.Blob, err = w.uncompressed(ctx, l, m.plain)
+	}
+	if err != nil {
+		return Layer{}, err
+	}
+	return l, w.s.unpackBlob(ctx, l.DiffID, l.Blob, nil)
+}
+
+// uncompressed stores the plain tar of a layer as a blob.
+func (w *Workspace) uncompressed(ctx context.Context, l Layer, size int64) (ocispec.Descriptor, error) {
+	plain := ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayer, Digest: l.DiffID, Size: size}
+	f, err := w.s.blobs.Reader(l.Blob.Digest)
+	if err != nil {
+		return plain, err
+	}
+	defer f.Close()
+	z, err := gzip.NewReader(f)
+	if err != nil {
+		return plain, err
+	}
+	return plain, w.s.keepBlob(ctx, plain, z, nil)
+}
+
+// layerMeter compares a new layer with the limits.
+type layerMeter struct {
+	limits     layers.Limits
+	plain      int64
+	compressed counter
+	// tooDense says that the layer compresses better than nodes accept.
+	tooDense bool
+}
+
+func (m *layerMeter) Write(p []byte) (int, error) {
+	if m.plain += int64(len(p)); m.plain > m.limits.Bytes {
+		return 0, badImage("a layer is larger than %d bytes", m.limits.Bytes)
+	}
+	m.tooDense = m.tooDense || m.plain > m.limits.Free && m.plain/m.limits.Ratio > m.compressed.n
+	return len(p), nil
+}
