@@ -13,7 +13,7 @@ func (a *API) distributionRoutes() []admin.Route {
 // distribution replies with an image's digest and platforms, which clients use to
 // pin the images of services.
 func (a *API) distribution(w http.ResponseWriter, r *http.Request) error {
-	name, verb := nameAndVerb(r, "name")
+	name, verb := nameAndVerb(r)
 	if verb != "json" || name == "" {
 		NotFound(w, r)
 		return nil

@@ -27,7 +27,7 @@ func (a *API) imageRoutes() []admin.Route {
 }
 
 func (a *API) imageGet(w http.ResponseWriter, r *http.Request) error {
-	name, verb := nameAndVerb(r, "name")
+	name, verb := nameAndVerb(r)
 	if name == "" {
 		verb = ""
 	}
@@ -46,7 +46,7 @@ func (a *API) imageGet(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (a *API) imagePost(w http.ResponseWriter, r *http.Request) error {
-	name, verb := nameAndVerb(r, "name")
+	name, verb := nameAndVerb(r)
 	if name == "" {
 		verb = ""
 	}

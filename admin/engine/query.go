@@ -90,11 +90,11 @@ func filterBy(r *http.Request, accepted ...string) (filters.Filters, error) {
 	return f, f.Check(accepted...)
 }
 
-// nameAndVerb splits the wildcard of a route whose names hold slashes:
+// nameAndVerb splits {name...} of a route whose names hold slashes:
 // "reg.example:5000/db/json" is the name "reg.example:5000/db" and the verb
 // "json". Without a slash there is no verb.
-func nameAndVerb(r *http.Request, wildcard string) (name, verb string) {
-	path := r.PathValue(wildcard)
+func nameAndVerb(r *http.Request) (name, verb string) {
+	path := r.PathValue("name")
 	i := strings.LastIndexByte(path, '/')
 	if i < 0 {
 		return path, ""

@@ -71,6 +71,6 @@ func listPlugins(w http.ResponseWriter, _ *http.Request) error {
 
 // inspectPlugin replies 404, because docker inspect tries every kind of object.
 func inspectPlugin(_ http.ResponseWriter, r *http.Request) error {
-	name, _ := nameAndVerb(r, "name")
+	name, _ := nameAndVerb(r)
 	return base.Errorf(errdefs.ErrNotFound, "plugin %q not found: plugins are not supported", name)
 }
