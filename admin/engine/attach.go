@@ -24,8 +24,9 @@ func (a *API) containerAttach(w http.ResponseWriter, r *http.Request) error {
 	}
 	defer x.close()
 	s := x.streams(q)
-	if flag(r, "logs") {
+	if replays(r, &c) {
 		x.begin()
+		x.awaitRead(ctx)
 		a.replay(r, c, s)
 	}
 	if !flag(r, "stream") {
@@ -68,6 +69,12 @@ func (a *API) attachRequest(r *http.Request) (c container.InspectResponse, q att
 		tty: tty, detachKeys: keys,
 	}
 	return c, q, nil
+}
+
+// replays reports whether the log is sent first. A container that has never run has none, and
+// its client must not get the reply before it is attached.
+func replays(r *http.Request, c *container.InspectResponse) bool {
+	return flag(r, "logs") && (c.State == nil || c.State.Status != container.StateCreated)
 }
 
 // replay writes the container's existing log to the streams.

@@ -63,7 +63,7 @@ func (a *API) serveWebsocket(r *http.Request, ws *websocket.Conn, c *container.I
 	if q.stderr {
 		s.Stderr = ws
 	}
-	if flag(r, "logs") {
+	if replays(r, c) {
 		begin()
 		a.replay(r, *c, s)
 	}

@@ -10,10 +10,12 @@ import (
 	"net"
 	"net/http"
 	"net/http/httputil"
+	"syscall"
 	"time"
 
 	"github.com/moby/moby/api/types/common"
 	"github.com/moby/term"
+	"golang.org/x/sys/unix"
 
 	"skep/appliance/base"
 )
@@ -101,6 +103,26 @@ func (x *hijackedConn) begin() {
 	x.begun = true
 	// If the client is gone, writing the output fails.
 	_, _ = io.WriteString(x.conn, x.head)
+}
+
+// awaitRead gives the client time to read the header by itself: docker-py loses output that
+// comes with it. A unix socket tells when the client has.
+func (x *hijackedConn) awaitRead(ctx context.Context) {
+	for range 40 {
+		if base.Pause(ctx, 5*time.Millisecond) != nil || unreadBytes(x.conn) == 0 {
+			return
+		}
+	}
+}
+
+// unreadBytes returns how much of the output the client has not taken, 0 if that is not known.
+func unreadBytes(conn net.Conn) (n int) {
+	if c, ok := conn.(syscall.Conn); ok {
+		if raw, err := c.SyscallConn(); err == nil {
+			_ = raw.Control(func(fd uintptr) { n, _ = unix.IoctlGetInt(int(fd), unix.TIOCOUTQ) })
+		}
+	}
+	return n
 }
 
 // refuse sends an error in place of the stream.

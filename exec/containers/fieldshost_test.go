@@ -57,7 +57,7 @@ func hostFields() []field {
 		{"HostConfig.Umask", `{"HostConfig":{"Umask":18}}`, refused("HostConfig.Umask is not supported")},
 		{"HostConfig.UsernsMode", `{"HostConfig":{"UsernsMode":"host"}}`, sees("read /proc/self/uid_map", "4294967295")},
 		{"HostConfig.UsernsMode", `{"HostConfig":{"UsernsMode":"both"}}`, refused("invalid user namespace mode: both")},
-		{"HostConfig.VolumeDriver", `{"HostConfig":{"VolumeDriver":"nfs"}}`, refused("--volume-driver=nfs is not supported")},
+		{"HostConfig.VolumeDriver", `{"HostConfig":{"VolumeDriver":"nfs","Binds":["far:/far"]}}`, refused(`plugin "nfs" not found`)},
 		{"HostConfig.VolumesFrom", `{"HostConfig":{"VolumesFrom":["x"]}}`, shownBy("TestVolumesFrom")},
 	}
 }

@@ -46,7 +46,7 @@ func (e *Engine) mountPoints(ctx context.Context, cfg *container.Config, host *c
 		return nil
 	}
 	for _, b := range host.Binds {
-		if err := add(e.bind(ctx, b)); err != nil {
+		if err := add(e.bind(ctx, b, host.VolumeDriver)); err != nil {
 			return list, err
 		}
 	}
@@ -76,7 +76,7 @@ func (e *Engine) mountPoints(ctx context.Context, cfg *container.Config, host *c
 		if !path.IsAbs(target) {
 			return list, invalid("invalid mount path: '%s' mount path must be absolute", target)
 		}
-		if err := add(e.volume(ctx, volume.CreateRequest{}, target, false, false)); err != nil {
+		if err := add(e.volume(ctx, volume.CreateRequest{Driver: host.VolumeDriver}, target, false, false)); err != nil {
 			return list, err
 		}
 	}
@@ -89,10 +89,10 @@ func indexOfTarget(list []mountPoint, target string) int {
 
 // bind reads "source:target[:options]"; a source without a slash is a volume. A target alone
 // gets an anonymous volume.
-func (e *Engine) bind(ctx context.Context, text string) (mountPoint, error) {
+func (e *Engine) bind(ctx context.Context, text, driver string) (mountPoint, error) {
 	f := strings.Split(text, ":")
 	if len(f) == 1 && path.IsAbs(text) {
-		return e.volume(ctx, volume.CreateRequest{}, text, false, false)
+		return e.volume(ctx, volume.CreateRequest{Driver: driver}, text, false, false)
 	}
 	if len(f) < 2 || len(f) > 3 || f[0] == "" {
 		return mountPoint{}, invalid("invalid volume specification: '%s'", text)
@@ -124,7 +124,7 @@ func (e *Engine) bind(ctx context.Context, text string) (mountPoint, error) {
 		if len(opts) > 0 && !strings.HasSuffix(opts[0], "private") {
 			return mountPoint{}, invalid("invalid volume specification: '%s': only a bind mount can be %s", text, opts[0])
 		}
-		p, err := e.volume(ctx, volume.CreateRequest{Name: source}, target, readOnly, noCopy)
+		p, err := e.volume(ctx, volume.CreateRequest{Name: source, Driver: driver}, target, readOnly, noCopy)
 		p.Point.Mode = mode
 		return p, err
 	}

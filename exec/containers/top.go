@@ -20,7 +20,7 @@ import (
 
 // Top lists the container's processes, from /proc: the node runs no ps. Of its arguments
 // those are supported that choose columns: "-ef" (the default), "aux", and "-o NAME,NAME".
-func (e *Engine) Top(_ context.Context, ref, psArgs string) (container.TopResponse, error) {
+func (e *Engine) Top(ctx context.Context, ref, psArgs string) (container.TopResponse, error) {
 	c, err := e.find(ref)
 	if err != nil {
 		return container.TopResponse{}, err
@@ -40,6 +40,7 @@ func (e *Engine) Top(_ context.Context, ref, psArgs string) (container.TopRespon
 	if err != nil {
 		return container.TopResponse{}, fmt.Errorf("list processes: %w", err)
 	}
+	awaitProgram(ctx, s.Pid)
 	pids, err := ctr.Processes()
 	if err != nil {
 		return container.TopResponse{}, fmt.Errorf("list processes: %w", err)
@@ -62,6 +63,19 @@ func (e *Engine) Top(_ context.Context, ref, psArgs string) (container.TopRespon
 	}
 	e.publish(c, events.ActionTop)
 	return out, nil
+}
+
+// awaitProgram waits until a process has executed its program. A start returns just before
+// that, while the process is still the runtime's init.
+func awaitProgram(ctx context.Context, pid int) {
+	const flags, forkedWithoutExec = 6, 0x40
+	for range 200 {
+		p, ok := readProc(pid)
+		executed := p.args != "["+p.comm+"]" // it has no arguments during the call
+		if !ok || executed && p.field(flags)&forkedWithoutExec == 0 || base.Pause(ctx, 5*time.Millisecond) != nil {
+			return
+		}
+	}
 }
 
 func psColumns(args string) ([]string, error) {

@@ -100,7 +100,6 @@ func checkModes(h *container.HostConfig) error {
 func refusedHost(h *container.HostConfig) []refusal {
 	return []refusal{
 		{h.Cgroup != "", "HostConfig.Cgroup", ""},
-		{h.VolumeDriver != "" && h.VolumeDriver != "local", "--volume-driver=" + h.VolumeDriver, `there is only "local"`},
 		{len(h.StorageOpt) > 0, "--storage-opt", ""},
 		{h.Umask != nil, "HostConfig.Umask", ""},
 		{!isOurs(h.Runtime), "--runtime=" + h.Runtime, `there is only "runc"`},
