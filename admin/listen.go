@@ -80,6 +80,9 @@ type identifiedConn struct {
 	peer Principal
 }
 
+// NetConn returns the connection below, as that of TLS does.
+func (v identifiedConn) NetConn() net.Conn { return v.Conn }
+
 // CloseWrite closes the sending side of the connection.
 func (v identifiedConn) CloseWrite() error {
 	if c, ok := v.Conn.(interface{ CloseWrite() error }); ok {

@@ -117,6 +117,9 @@ func (x *hijackedConn) awaitRead(ctx context.Context) {
 
 // unreadBytes returns how much of the output the client has not taken, 0 if that is not known.
 func unreadBytes(conn net.Conn) (n int) {
+	if c, ok := conn.(interface{ NetConn() net.Conn }); ok {
+		return unreadBytes(c.NetConn())
+	}
 	if c, ok := conn.(syscall.Conn); ok {
 		if raw, err := c.SyscallConn(); err == nil {
 			_ = raw.Control(func(fd uintptr) { n, _ = unix.IoctlGetInt(int(fd), unix.TIOCOUTQ) })
