@@ -267,7 +267,7 @@ func TestRun_ConfigCheckNeedsNoServer(t *testing.T) {
 		want result
 	}{
 		{"swarm: {init: }\n", result{0, file + ": no problems\n", ""}},
-		{"swarm: {x: 1}\nlog: 5\n", result{2, "", file + ":1:9: swarm.x: unknown key; want one of listen, advertise, data_path, availability, labels, init, join\n" + file + ":2:6: log: is a number; want a mapping (key: value)\n"}},
+		{"swarm: {x: 1}\nlog: 5\n", result{2, "", file + ":1:9: swarm.x: unknown key; want one of listen, advertise, data_path, availability, labels, generic_resources, init, join\n" + file + ":2:6: log: is a number; want a mapping (key: value)\n"}},
 	} {
 		if err := os.WriteFile(file, []byte(tt.text), 0o600); err != nil {
 			t.Fatal(err)
