@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -103,6 +102,7 @@ func (m *Mux) Routes() []Route { return slices.Clone(m.routes) }
 
 func (m *Mux) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	caller := Caller(r.Context())
+	MarkAsData(w.Header())
 	if why := m.crossSite(r, caller); why != "" {
 		m.logger.WarnContext(r.Context(), "refused request", "principal", caller, "reason", why)
 		refuse(w, http.StatusForbidden, why)
@@ -154,12 +154,7 @@ func (m *Mux) crossSite(r *http.Request, caller Principal) string {
 	if !m.isOwnName(r.Host) {
 		return fmt.Sprintf("host %q is not this node's", r.Host)
 	}
-	if origin := r.Header.Get("Origin"); origin != "" {
-		if u, err := url.Parse(origin); err != nil || u.Scheme != "https" || u.Host != r.Host {
-			return fmt.Sprintf("origin %q is not this node's", origin)
-		}
-	}
-	return ""
+	return ForeignPage(r, "https")
 }
 
 // isOwnName reports whether host is an IP address or one of the node's names. It

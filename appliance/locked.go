@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
+	"skep/admin/dashboard"
 	"skep/admin/engine"
 	"skep/appliance/base"
 	"skep/exec/containers"
@@ -173,7 +174,7 @@ func (n *node) openLockedAPI(ctx context.Context, l *lock, hint string) (err err
 		Host: n.host, State: l.state, Unlock: l.unlock, Leave: l.leaveLocked, OS: n.os(), Hint: hint, Version: Version, Logger: l.logger,
 	})
 	mux, err := admin.NewMux(admin.MuxConfig{
-		Routes: append(api.Routes(), n.lockedMetricsRoute(l), admin.Health(func() error {
+		Routes: append(append(api.Routes(), dashboard.Routes()...), n.lockedMetricsRoute(l), admin.Health(func() error {
 			return errors.New(strings.TrimSpace(`the swarm is locked: unlock it with "docker swarm unlock" ` + hint))
 		})),
 		Other:  api.Refuse,

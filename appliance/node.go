@@ -16,8 +16,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/admin"
+	"skep/admin/dashboard"
 	"skep/admin/engine"
 	"skep/admin/metrics"
+	"skep/admin/stack/compose"
 	"skep/appliance/agent"
 	"skep/appliance/config"
 	"skep/appliance/imageshare"
@@ -378,6 +380,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		Networks:      n.network.plane,
 		LocalNetworks: n.network.own,
 		Machine:       n.machine,
+		ReadCompose:   compose.Read,
 		OS:            n.os(),
 		TaskLogs:      n.newLogReader(),
 		Host:          n.host,
@@ -395,7 +398,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		return err
 	}
 	n.mux, err = admin.NewMux(admin.MuxConfig{
-		Routes: append(n.api.Routes(), admin.Health(n.ready), n.metricsRoute()),
+		Routes: append(append(n.api.Routes(), dashboard.Routes()...), admin.Health(n.ready), n.metricsRoute()),
 		Audit:  n.audit,
 		Hosts:  n.hosts(),
 		Logger: n.logger.With("part", "admin"),

@@ -55,6 +55,7 @@ func newRoot(c Config, docker *command.DockerCli) (*cobra.Command, *flags.Client
 	root.Annotations["additionalHelp"] = ""
 
 	adopt(root, docker)
+	root.AddCommand(dashboardCommand(docker))
 	takeDates(root, docker)
 	refuseSwapUpdates(root)
 	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c), statusCommand(docker), credentialsCommand(docker), osCommand(docker))

@@ -10,7 +10,9 @@ import (
 	"skep/store/object"
 )
 
-func (a *API) configRoutes() []admin.Route {
+func (a *API) configRoutes() []admin.Route { return a.configPayloads().routes() }
+
+func (a *API) configPayloads() payloads[*object.Config, swarm.ConfigSpec] {
 	return payloads[*object.Config, swarm.ConfigSpec]{
 		api: a, path: "/configs", kind: "config",
 		table: func(s *store.Snapshot) *store.Table[*object.Config] { return s.Configs },
@@ -26,7 +28,7 @@ func (a *API) configRoutes() []admin.Route {
 		usedBy: func(c *swarm.ContainerSpec, id string) bool {
 			return slices.ContainsFunc(c.Configs, func(ref *swarm.ConfigReference) bool { return ref.ConfigID == id })
 		},
-	}.routes()
+	}
 }
 
 // showConfig returns a config as the API shows it, with its data.

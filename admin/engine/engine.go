@@ -9,7 +9,9 @@ import (
 	"slices"
 
 	"skep/admin"
+	"skep/admin/overview"
 	"skep/admin/problems"
+	"skep/admin/stack"
 )
 
 // Config holds what the API uses. All fields are required unless they say otherwise.
@@ -32,6 +34,8 @@ type Config struct {
 	Connect func(ctx context.Context, node string) (net.Conn, error)
 	// Machine returns the problems of this machine. It may be nil.
 	Machine func() problems.Machine
+	// ReadCompose returns the objects of a Compose file. It may be nil.
+	ReadCompose func(ctx context.Context, name string, req stack.Request) (stack.Objects, error)
 	// OS is nil unless the machine runs the OS image.
 	OS OS
 	// Trust decides whether this node runs an image. Nil means that it runs all.
@@ -48,6 +52,8 @@ type API struct {
 	Config
 	remote   *http.Transport
 	versions versions
+	meter    overview.Meter
+	loads    overview.Loads
 }
 
 // New returns an API, or an error if a required field of c is missing.
@@ -86,6 +92,7 @@ func (a *API) Routes() []admin.Route {
 		a.volumeRoutes(),
 		a.networkRoutes(),
 		a.checkRoutes(),
+		a.dashboardRoutes(),
 		a.usageRoutes(),
 		a.osRoutes(),
 	)

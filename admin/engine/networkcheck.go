@@ -147,34 +147,39 @@ func (a *API) requestCheck(ctx context.Context, node *object.Node, network strin
 		return a.Networks.Check(ctx, network)
 	case node.Status.State == swarm.NodeStateDown:
 		return c, errors.New("it is down")
-	case a.Connect == nil:
-		return c, errors.New("this node cannot connect to other nodes")
 	}
 	_, path, _ := strings.Cut(checkPattern, " ")
-	u := url.URL{
-		Scheme: "http", Host: net.JoinHostPort(node.ID, "80"),
-		Path: "/v" + versionString(maxVersion) + strings.Replace(path, "{id}", network, 1),
+	return getFromNode[object.NodeCheck](ctx, a, node.ID, strings.Replace(path, "{id}", network, 1), maxCheck)
+}
+
+// getFromNode requests a path of another node and decodes at most limit bytes of its reply.
+func getFromNode[T any](ctx context.Context, a *API, node, path string, limit int64) (v T, err error) {
+	if a.Connect == nil {
+		return v, errors.New("this node cannot connect to other nodes")
 	}
+	u := url.URL{Scheme: "http", Host: net.JoinHostPort(node, "80"), Path: "/v" + versionString(maxVersion) + path}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), http.NoBody)
 	if err != nil {
-		return c, err
+		return v, err
 	}
 	a.setCaller(ctx, req)
 	resp, err := a.remote.RoundTrip(req)
 	if err != nil {
-		return c, err
+		return v, err
 	}
 	defer resp.Body.Close()
-	body := io.LimitReader(resp.Body, maxCheck)
 	if resp.StatusCode != http.StatusOK {
-		var refusal common.ErrorResponse
-		if err := json.NewDecoder(body).Decode(&refusal); err != nil || refusal.Message == "" {
-			refusal.Message = resp.Status
-		}
-		return c, errors.New(refusal.Message)
+		return v, replyError(resp)
 	}
-	if err := json.NewDecoder(body).Decode(&c); err != nil {
-		return c, fmt.Errorf("read its reply: %w", err)
+	if err := json.NewDecoder(io.LimitReader(resp.Body, limit)).Decode(&v); err != nil {
+		return v, fmt.Errorf("read its reply: %w", err)
 	}
-	return c, nil
+	return v, nil
+}
+
+// replyError returns the error that another node replied with.
+func replyError(resp *http.Response) error {
+	var refusal common.ErrorResponse
+	_ = json.NewDecoder(io.LimitReader(resp.Body, maxBody)).Decode(&refusal) // else the status is the text
+	return errors.New(cmp.Or(refusal.Message, resp.Status))
 }

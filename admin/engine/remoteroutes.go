@@ -53,7 +53,7 @@ func entersContainer(pattern string) bool {
 // the operating system. Serve them on a mux of their own that only managers can
 // reach.
 func (a *API) PeerRoutes() []admin.Route {
-	return slices.Concat(a.reachableRoutes(a.forTasks), []admin.Route{a.read(checkPattern, a.localCheck), a.read(trustPattern, a.imageTrust)}, a.osManagerRoutes())
+	return slices.Concat(a.reachableRoutes(a.forTasks), []admin.Route{a.read(checkPattern, a.localCheck), a.loadRoute(), a.read(trustPattern, a.imageTrust)}, a.osManagerRoutes())
 }
 
 // FromManager returns the principal of a manager's request to [API.PeerRoutes].

@@ -10,7 +10,9 @@ import (
 	"skep/store/object"
 )
 
-func (a *API) secretRoutes() []admin.Route {
+func (a *API) secretRoutes() []admin.Route { return a.secretPayloads().routes() }
+
+func (a *API) secretPayloads() payloads[*object.Secret, swarm.SecretSpec] {
 	return payloads[*object.Secret, swarm.SecretSpec]{
 		api: a, path: "/secrets", kind: "secret",
 		table: func(s *store.Snapshot) *store.Table[*object.Secret] { return s.Secrets },
@@ -26,7 +28,7 @@ func (a *API) secretRoutes() []admin.Route {
 		usedBy: func(c *swarm.ContainerSpec, id string) bool {
 			return slices.ContainsFunc(c.Secrets, func(ref *swarm.SecretReference) bool { return ref.SecretID == id })
 		},
-	}.routes()
+	}
 }
 
 // showSecret returns a secret as the API shows it: never with its data.

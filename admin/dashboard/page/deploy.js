@@ -1,0 +1,120 @@
+// Deploys a stack from a Compose file, after a preview of what changes.
+
+import { may } from './actions.js';
+import { call } from './api.js';
+import { h, View } from './dom.js';
+import { count, docker, quote } from './format.js';
+import { command, empty, failure, field, heading } from './parts.js';
+import { carryOut, isChange, stepList } from './plan.js';
+import { href } from './route.js';
+
+// What was typed for a stack stays until the page is closed.
+const drafts = new Map();
+const example = 'services:\n  web:\n    image: skep/hello\n    deploy:\n      replicas: 3';
+const assignment = /^\s*(?:export )?([A-Za-z_]\w*)=(["']?)(.*)\2$/;
+
+export default function deploy(name = '') {
+  if (!may('operator')) return empty('Operators and admins may deploy stacks.');
+  if (!drafts.has(name)) drafts.set(name, { name, compose: '', variables: '', prune: false, files: {} });
+  return [heading('Deploy a stack'), h('skep-deploy.columns', { '.draft': drafts.get(name) })];
+}
+
+// read returns a file as Text, in the encoding of its byte-order mark, or as DataURL.
+function read(file, form) {
+  return new Promise((resolve, reject) => {
+    const reader = Object.assign(new FileReader(), { onload: () => resolve(reader.result), onerror: () => reject(reader.error) });
+    reader[`readAs${form}`](file);
+  });
+}
+
+function parseVariables(text) {
+  const lines = text.split('\n').filter((line) => !/^\s*(#|$)/.test(line));
+  return {
+    pairs: lines.map((line) => line.match(assignment)).filter(Boolean).map(([, name, , value]) => [name, value]),
+    wrong: lines.find((line) => !assignment.test(line)),
+  };
+}
+
+customElements.define('skep-deploy', class extends View {
+  paths = [];
+
+  // An edit discards the plan, so that only what was previewed is deployed.
+  edit(fields) {
+    Object.assign(this.draft, fields);
+    this.set({ plan: null, error: '' });
+  }
+
+  async work(f) {
+    const focused = document.activeElement;
+    this.set({ busy: true, error: '' });
+    const error = await f().catch((caught) => caught.message);
+    this.set({ busy: false, error });
+    focused.focus();
+  }
+
+  async preview() {
+    const { name, compose, variables, prune, files } = this.draft;
+    const { pairs, wrong } = parseVariables(variables);
+    this.plan = null;
+    if (wrong) throw new Error(`Variables: "${wrong}" is not NAME=value.`);
+    const request = { Compose: compose, Variables: Object.fromEntries(pairs), Files: files, Prune: prune };
+    this.plan = await call('POST', `/skep/stacks/${encodeURIComponent(name)}/plan`, request);
+    this.paths = Object.keys(this.plan.Files);
+  }
+
+  async deploy() {
+    for (const step of this.plan.Steps.filter(isChange)) {
+      await carryOut(step, this.plan.Steps);
+      this.draw();
+    }
+    drafts.delete('');
+    drafts.set(this.draft.name, this.draft);
+    if (this.isConnected) location.assign(href('stacks', this.draft.name));
+  }
+
+  picker(label, form, use) {
+    const onchange = ({ target: { files: [file] } }) => file && this.work(async () => this.edit(use(await read(file, form))));
+    return field(label, h('input', { type: 'file', key: label, name: label, onchange }));
+  }
+
+  form() {
+    const bound = (name) => ({ name, spellcheck: 'false', autocapitalize: 'off', '.value': this.draft[name], oninput: (e) => this.edit({ [name]: e.target.value }) });
+    const onsubmit = (event) => {
+      event.preventDefault();
+      this.work(() => this.preview());
+    };
+    return h('form', { onsubmit }, h('fieldset', { disabled: this.busy },
+      field('Name of the stack', h('input', { ...bound('name'), required: true, pattern: '[a-zA-Z0-9][\\w\\-]*', title: 'Letters, digits, - and _' })),
+      field('Compose file', h('textarea', { ...bound('compose'), required: true, rows: 16, wrap: 'off', placeholder: example })),
+      this.picker('Or open it', 'Text', (compose) => ({ compose })),
+      field('Variables, one on each line', h('textarea', { ...bound('variables'), rows: 2, placeholder: 'TAG=1.2' })),
+      this.paths.map((path) => this.picker(path, 'DataURL', (url) => ({ files: { ...this.draft.files, [path]: url.split(',')[1] ?? '' } }))),
+      h('label', h('input', { type: 'checkbox', name: 'prune', '.checked': this.draft.prune, onchange: (e) => this.edit({ prune: e.target.checked }) }),
+        'Remove services that are not in the file'),
+      h('.actions', h('button', 'Preview'))));
+  }
+
+  result() {
+    if (!this.plan) return !this.error && empty(this.busy ? 'Comparing…' : 'The preview shows what would change. It changes nothing.');
+    const { Steps, Files, Warnings } = this.plan;
+    if (!Steps) return empty(`Choose the files that the Compose file refers to, and preview again: ${this.paths.filter((path) => !Files[path]).join(', ')}`);
+    const changes = Steps.filter(isChange).length;
+    const onclick = () => this.work(() => this.deploy());
+    return [
+      Warnings?.map((text) => h('p.warning', text)),
+      stepList(Steps),
+      h('.actions', h('small', changes ? count(changes, 'change') : 'Nothing changes'),
+        h('button.primary', { onclick, disabled: Boolean(this.busy || this.error || !changes) }, 'Deploy')),
+    ];
+  }
+
+  view() {
+    const { name, variables, prune } = this.draft;
+    const environment = parseVariables(variables).pairs.map(([key, value]) => `${key}=${quote(value)} `).join('');
+    return [
+      this.form(),
+      h('section', { 'aria-live': 'polite' }, h('small', 'Preview'), failure(this.error), this.result(),
+        command(environment + docker('stack', 'deploy', '-c', 'compose.yaml', prune ? '--prune' : [], name || 'NAME'))),
+    ];
+  }
+});

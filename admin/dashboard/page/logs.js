@@ -1,0 +1,108 @@
+// <skep-logs> follows the logs of a service's tasks, ordered by time. Its properties are
+// service, tasks (a Map) and task: the ID of the only one to follow.
+
+import { follow, request } from './api.js';
+import { h, View } from './dom.js';
+import { contains, count, docker } from './format.js';
+import { entries } from './logstream.js';
+import { choice, command, failure, search } from './parts.js';
+import { param } from './route.js';
+import { swarm, taskName } from './swarm.js';
+
+// maxKept lines are searched; the last maxShown of those that match are in the document.
+const maxKept = 10000;
+const maxShown = 1000;
+const drawInterval = 200;
+const clock = new Intl.DateTimeFormat('en-GB', { month: 'short', day: '2-digit', hour: '2-digit', minute: '2-digit', second: '2-digit' });
+
+customElements.define('skep-logs', class extends View {
+  lines = [];
+  serial = 0;
+  // paused holds the lines that are shown while the reader has scrolled up.
+  paused = null;
+
+  start(signal) {
+    const update = () => {
+      if (this.followed !== this.task) this.open(signal);
+      if (this.drawn !== this.serial) this.redraw();
+    };
+    const timer = setInterval(update, drawInterval);
+    signal.addEventListener('abort', () => clearInterval(timer));
+    swarm.addEventListener('change', this.redraw, { signal });
+    update();
+  }
+
+  open(signal) {
+    this.reading?.abort();
+    const tail = this.task ? maxShown : Math.max(10, Math.floor(maxShown / (this.service.tasks.length || 1)));
+    this.set({ reading: new AbortController(), followed: this.task, tail, lines: [], paused: null });
+    follow((ended) => this.read(ended), (error) => this.set({ error: error.message }), AbortSignal.any([signal, this.reading.signal]));
+  }
+
+  async read(signal) {
+    const source = this.task ? `/tasks/${encodeURIComponent(this.task)}` : `/services/${this.service.id}`;
+    const reply = await request('GET', `${source}/logs?follow=1&stdout=1&stderr=1&timestamps=1&details=1&tail=${this.tail}`, undefined, signal);
+    this.set({ lines: [], error: '' });
+    for await (const line of entries(reply)) {
+      if (signal.aborted) return;
+      this.lines.push({ ...line, key: this.serial++ });
+      if (this.lines.length > 2 * maxKept) this.trim();
+    }
+    // The log of one task ends with the task.
+    if (this.task) await new Promise((resolve) => signal.addEventListener('abort', resolve));
+  }
+
+  trim() {
+    this.lines = this.lines.sort((a, b) => (a.time > b.time) - (a.time < b.time)).slice(-maxKept);
+  }
+
+  draw() {
+    this.trim();
+    this.drawn = this.serial;
+    super.draw();
+    const log = this.querySelector('.log');
+    if (!this.paused) log.scrollTop = log.scrollHeight;
+    this.top = log.scrollTop;
+  }
+
+  scrolled({ scrollHeight, scrollTop, clientHeight }) {
+    const atEnd = scrollHeight - scrollTop - clientHeight < 4;
+    if (atEnd && this.paused) this.set({ paused: null });
+    else if (!atEnd && !this.paused && scrollTop < this.top) this.set({ paused: [...this.lines] });
+  }
+
+  source(id, node) {
+    const task = this.tasks.get(id);
+    return `${task ? taskName(task) : id.slice(0, 12)}@${swarm.nodes.get(node)?.Name ?? ''}`;
+  }
+
+  row(line, q) {
+    const source = this.source(line.task, line.node);
+    if (line.row && line.q === q && line.source === source) return line.row;
+    const row = h('.line', { key: line.key, 'data-stderr': line.stderr },
+      h('time', { title: line.time }, clock.format(Date.parse(line.time) || 0)), ' ', h('span.source', source), ' ', h('span.text', marked(line.text, q)));
+    return Object.assign(line, { row, q, source }).row;
+  }
+
+  view() {
+    const [q, stream] = ['q', 'stream'].map(param);
+    const found = (this.paused ?? this.lines).filter((line) => (!stream || line.stderr === (stream === 'stderr')) && (!q || contains(line.text, q)));
+    return [
+      h('.filters',
+        search('Search'),
+        choice('task', 'All tasks', [...this.tasks.values()].filter((t) => t.Node).map((t) => [t.id, `${this.source(t.id, t.Node)} (${t.State})`])),
+        choice('stream', 'Both streams', ['stdout', 'stderr']),
+        h('button', { onclick: () => this.set({ paused: this.paused ? null : [...this.lines] }) }, this.paused ? 'Follow' : 'Pause'),
+        h('small', found.length > maxShown && `The last ${maxShown.toLocaleString('en')} of `, count(found.length, 'line'))),
+      failure(this.error),
+      h('.card.log', { tabindex: 0, role: 'region', 'aria-label': 'Log', onscroll: (e) => this.scrolled(e.target) }, found.slice(-maxShown).map((line) => this.row(line, q))),
+      command(docker('service', 'logs', '--follow', '--timestamps', '--tail', String(this.tail), this.task || this.service.Name)),
+    ];
+  }
+});
+
+function marked(text, q) {
+  if (!q) return text;
+  const pattern = new RegExp(`(${q.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')})`, 'i');
+  return text.split(pattern).map((part, i) => (i % 2 ? h('mark', part) : part));
+}

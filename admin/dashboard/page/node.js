@@ -1,0 +1,29 @@
+// The view of one node.
+
+import { nodeActions } from './actions.js';
+import { h } from './dom.js';
+import { bytes, cpus } from './format.js';
+import { problemsOf } from './health.js';
+import { empty, facts, heading, list, meters, nodeBadges, section } from './parts.js';
+import { swarm } from './swarm.js';
+import { taskTable } from './tasks.js';
+
+export default function node(id) {
+  const n = swarm.nodes.get(id);
+  if (!n) return empty('There is no such node.');
+  return [
+    heading(n.Name, nodeBadges(n), nodeActions(n)),
+    problemsOf('node', id),
+    facts({
+      'In use': meters([n]),
+      Reserved: `${cpus(n.Reserved.NanoCPUs)}, ${bytes(n.Reserved.MemoryBytes)}`,
+      State: [n.State, n.Availability, n.Message].filter(Boolean).join(', '),
+      Address: h('code', n.Addr),
+      Manager: n.Manager && `${n.Manager.Reachability ?? 'joining'} at ${n.Manager.Addr}`,
+      Version: `${n.Version}, ${n.Platform}`,
+      ID: h('code', id),
+      Labels: list(Object.entries(n.Labels).map(([key, value]) => h('code', `${key}=${value}`))),
+    }),
+    section('Tasks', taskTable(n.tasks, { Node: () => null })),
+  ];
+}

@@ -1,0 +1,89 @@
+// Pieces that several views have.
+
+import { h } from './dom.js';
+import { ago, bytes, cpus, sum } from './format.js';
+import { href, param, setParam } from './route.js';
+import { swarm } from './swarm.js';
+
+export const empty = (...text) => h('p.empty', text);
+export const failure = (text) => text && h('p.failure', { role: 'alert' }, text);
+export const badge = (text, tone = 'plain') => h(`span.badge.${tone}`, text);
+export const list = (items) => items?.length > 0 && h('span.list', items.map((item) => h('span', item)));
+export const when = (date) => h('time', { title: date.toString() }, ago(date));
+export const shape = (phase, colour) => h('i.shape', { 'data-phase': phase, '--colour': colour });
+export const section = (title, ...content) => h('section', { key: title }, h('h2', title), content);
+export const heading = (title, notes, actions) => h('.heading', h('h1', title), notes, h('.actions', actions));
+export const field = (label, control) => h('label.field', h('span', label), control);
+
+export const serviceLink = (s) => h('a.named', { href: href('service', s.id) }, shape('running', s.colour), h('span', s.Name));
+export const stackLink = (name) => name && h('a', { href: href('stacks', name) }, name);
+export const nodeLink = (id) => (swarm.nodes.has(id) ? h('a', { href: href('node', id) }, swarm.nodes.get(id).Name) : id);
+
+// facts shows the values that are set, by their names.
+export const facts = (values) => h('dl.card', Object.entries(values).map(([name, value]) => value && h('div', h('dt', name), h('dd', value))));
+
+const maxRows = 200;
+
+// table shows records. columns has a function for each title; a column without values is left out.
+export function table(records, columns, none = 'None.') {
+  if (!records.length) return empty(none);
+  const shown = param('all') ? records : records.slice(0, maxRows);
+  const filled = Object.entries(columns).map(([title, cell]) => [title, shown.map(cell)]).filter(([, cells]) => cells.some(Boolean));
+  return h('.card.scroll',
+    h('table',
+      h('thead', h('tr', filled.map(([title]) => h('th', title)))),
+      h('tbody', shown.map((record, i) => h('tr', { key: record.id }, filled.map(([title, cells]) => h('td', { key: title }, cells[i])))))),
+    shown.length < records.length && h('button.more', { onclick: () => setParam('all', '1') }, `Show all ${records.length}`));
+}
+
+// These controls set a parameter of the address. An option is a text, or a value and a text.
+
+export const search = (label) => h('input', {
+  type: 'search', placeholder: `${label}  ( / )`, 'aria-label': label, '.value': param('q'), oninput: (e) => setParam('q', e.target.value),
+});
+
+export function choice(name, none, options) {
+  const chosen = param(name);
+  const all = [['', none], ...options.map((option) => (Array.isArray(option) ? option : [option, option]))];
+  if (!all.some(([value]) => value === chosen)) all.push([chosen, chosen]);
+  return h('select', { name, 'aria-label': name, 'data-set': Boolean(chosen), '.value': chosen, onchange: (e) => setParam(name, e.target.value) },
+    all.map(([value, text]) => h('option', { key: value, value }, text)));
+}
+
+// command shows a command line with a button that copies it.
+export function command(line) {
+  const copy = async ({ target }) => {
+    getSelection().selectAllChildren(target.previousSibling);
+    await navigator.clipboard?.writeText(line).catch(() => {}); // it is selected, so ctrl-C works
+  };
+  return h('.command', h('code', line), h('button', { type: 'button', onclick: copy }, 'Copy'));
+}
+
+export function nodeBadges(n) {
+  return [
+    n.State !== 'ready' && badge(n.State, 'bad'),
+    n.State === 'ready' && n.Manager?.Reachability === 'unreachable' && badge('unreachable', 'bad'),
+    n.Availability !== 'active' && badge(n.Availability, 'warn'),
+    n.Role === 'manager' ? badge(n.Manager?.Leader ? 'leader' : 'manager') : h('small', 'worker'),
+  ];
+}
+
+// meters shows the CPU and memory of some nodes together: in use as a bar, reserved as a line below it.
+export function meters(nodes) {
+  const measured = nodes.filter((n) => n.State === 'ready' && swarm.loads.has(n.id));
+  const meter = (label, resource, format, inUse) => {
+    const total = sum(nodes, (n) => n.Total[resource]);
+    const reserved = sum(nodes, (n) => n.Reserved[resource]);
+    const used = sum(measured, (n) => inUse(swarm.loads.get(n.id), n));
+    const percent = Math.round((100 * used) / (sum(measured, (n) => n.Total[resource]) || 1));
+    const title = `${label}: ${measured.length ? `${format(used)} in use` : 'use unknown'}, ${format(reserved)} reserved, of ${format(total)}`;
+    return h('.meter', { title, role: 'img', 'aria-label': title },
+      h('span', label),
+      h('.bar', { 'data-high': percent >= 90, '--used': `${percent}%`, '--reserved': `${(100 * reserved) / (total || 1)}%` }),
+      h('b', measured.length ? `${percent}%` : '–'),
+      h('span.total', format(total)));
+  };
+  return h('.meters',
+    meter('CPU', 'NanoCPUs', cpus, (load, n) => (load.CPUPercent / 100) * n.Total.NanoCPUs),
+    meter('Mem', 'MemoryBytes', bytes, (load) => load.MemoryBytes));
+}

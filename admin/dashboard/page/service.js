@@ -1,0 +1,76 @@
+// The view of one service: its tasks and their history, its logs, its spec.
+
+import { serviceActions } from './actions.js';
+import { h } from './dom.js';
+import { count, distinct, docker, port, withoutDigest } from './format.js';
+import { isJob, problemsOf, replicas, updates } from './health.js';
+import './logs.js';
+import { badge, command, empty, facts, failure, heading, list, section, shape, stackLink } from './parts.js';
+import { href, param } from './route.js';
+import { fetched, isRunning, phaseOf, swarm } from './swarm.js';
+import { taskTable } from './tasks.js';
+
+const tabs = [['tasks', 'Tasks', tasks], ['logs', 'Logs', logs], ['spec', 'Spec', spec]];
+
+export default function service(id, chosen = 'tasks') {
+  const s = swarm.services.get(id);
+  if (!s) return empty('There is no such service.');
+  const [, , content] = tabs.find(([name]) => name === chosen) ?? tabs[0];
+  return [
+    heading([shape('running', s.colour), s.Name], [replicas(s), badge(s.Mode)], serviceActions(s)),
+    problemsOf('service', id),
+    updates([s]),
+    h('nav.tabs', { 'aria-label': 'Service' }, tabs.map(([name, title]) => h('a', { href: href('service', id, name), 'aria-current': name === chosen && 'page' }, title))),
+    content(s),
+  ];
+}
+
+const inspect = (s) => fetched(`/services/${s.id}?insertDefaults=1`, s.Version);
+
+function history(s) {
+  const { value = {}, error } = fetched(`/skep/services/${s.id}/history`, [s.CompletedTasks, s.tasks.map((t) => t.id + (t.Reason ?? ''))].join());
+  return { error, ended: Object.entries(value).map(([id, task]) => ({ id, ...task })).sort((a, b) => b.Since - a.Since) };
+}
+
+function tasks(s) {
+  const { ended, error } = history(s);
+  const { Endpoint, Skep } = inspect(s).value ?? {};
+  const names = (table, ids) => list(ids?.map((id) => h('a', { href: href('secrets') }, table.get(id)?.Name ?? id)));
+  const network = (id) => [
+    h('a', { href: `${href('networks')}?from=${s.id}` }, swarm.networks.get(id)?.Name ?? id), ' ',
+    h('code', Endpoint?.VirtualIPs?.find((vip) => vip.NetworkID === id)?.Addr?.split('/')[0]),
+  ];
+  const answering = s.tasks.filter(isRunning);
+  const reachable = !isJob(s) && (s.Ports || s.Networks);
+  return [
+    facts({
+      Image: h('code', { title: s.Image }, withoutDigest(s.Image)),
+      Stack: stackLink(s.Stack),
+      Ports: list(s.Ports?.map((p) => h('code', port(p)))),
+      Networks: list(s.Networks?.map(network)),
+      'Who answers': reachable && `${count(answering.length, 'task')} on ${count(distinct(answering.map((t) => t.Node)).length, 'node')}`,
+      Secrets: names(swarm.secrets, s.Secrets),
+      Configs: names(swarm.configs, s.Configs),
+      'Last update': s.Update?.Message,
+      "Without clients' addresses": Skep?.SourceAddress,
+      'Not served': Skep?.Unpublished,
+    }),
+    taskTable(s.tasks.filter((t) => phaseOf(t) !== 'failed'), { Answers: (t) => reachable && (isRunning(t) ? 'yes' : badge('no', 'warn')) }),
+    section('History', failure(error) || taskTable(ended)),
+  ];
+}
+
+function logs(s) {
+  const known = new Map([...s.tasks, ...history(s).ended].map((task) => [task.id, task]));
+  return h('skep-logs', { '.service': s, '.tasks': known, '.task': param('task') });
+}
+
+function spec(s) {
+  const { value, error } = inspect(s);
+  const text = (title, shown) => shown && section(title, h('pre.card.spec', JSON.stringify(shown, null, 2)));
+  return [
+    command(docker('service', 'inspect', s.Name)),
+    failure(error),
+    h('.columns', text('Now, with defaults', value?.Spec), text('Before the last change', value?.PreviousSpec)),
+  ];
+}

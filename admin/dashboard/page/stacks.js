@@ -1,0 +1,41 @@
+// The list of stacks, and the view of one. A stack is the objects that have its label.
+
+import { button } from './actions.js';
+import { h } from './dom.js';
+import { distinct, sum } from './format.js';
+import { isJob, problemsOf, ratio, updates } from './health.js';
+import { networkMap } from './networks.js';
+import { empty, heading, list, section, serviceLink, stackLink, table } from './parts.js';
+import { href } from './route.js';
+import { payloadTables } from './secrets.js';
+import { serviceTable } from './services.js';
+import { sorted, swarm } from './swarm.js';
+
+const deployButton = (label, name) => button(label, () => location.assign(href('deploy', name)));
+const tasksOf = (services) => ratio(...['RunningTasks', 'DesiredTasks'].map((key) => sum(services, (s) => (isJob(s) ? 0 : s[key]))));
+
+export default function stacks(name) {
+  const all = Map.groupBy(sorted(swarm.services), (s) => s.Stack);
+  if (name) return stack(name, all.get(name));
+  return [
+    heading('Stacks', null, deployButton('Deploy a stack', '')),
+    table(distinct(all.keys()).map((id) => ({ id })), {
+      Stack: ({ id }) => stackLink(id),
+      Tasks: ({ id }) => tasksOf(all.get(id)),
+      Services: ({ id }) => list(all.get(id).map(serviceLink)),
+    }, 'No stacks.'),
+  ];
+}
+
+function stack(name, services) {
+  if (!services) return empty('This stack has no services.');
+  const used = new Set(services.flatMap((s) => [s.Secrets, s.Configs].flat()));
+  return [
+    heading(name, tasksOf(services), [h('a', { href: `${href()}?${new URLSearchParams({ stack: name })}` }, 'Show on the nodes'), deployButton('Deploy again', name)]),
+    services.map((s) => problemsOf('service', s.id)),
+    updates(services),
+    serviceTable(services),
+    section('Networks', networkMap(services)),
+    payloadTables((record) => record.Stack === name || used.has(record.id)),
+  ];
+}

@@ -1,0 +1,220 @@
+package dashboard_test
+
+import (
+	"bufio"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+
+	"skep/appliance/base/needs"
+	"skep/appliance/nodetest"
+)
+
+// realSwarm is three real nodes, with the docker command line for the manager.
+type realSwarm struct {
+	*nodetest.Swarm
+	docker *nodetest.CLI
+}
+
+// TestSwarm uses every view and action on real nodes, through skep dashboard.
+func TestSwarm(t *testing.T) {
+	t.Parallel()
+	needs.Root(t)
+	needs.Program(t, "chromium")
+	skep := nodetest.Binary(t)
+	s := realSwarm{Swarm: nodetest.NewSwarm(t, skep, strings.TrimSpace(string(must(exec.Command("../../.ci/docker-cli").Output()))))}
+	s.Form(t, "m1", "w1", "w2")
+	s.docker = s.Node(t, "m1").CLI(t, s.Docker)
+	s.docker.LoadBusybox()
+
+	gateway := s.Node(t, "m1").CLI(t, skep).Command("dashboard")
+	out := bufio.NewReader(must(gateway.StdoutPipe()))
+	if err := gateway.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = gateway.Wait() }) // killed with the test's context
+	b := newBrowser(t, strings.TrimSpace(must(out.ReadString('\n'))))
+	b.count(".node .meter[title*='iB in use']", 3)
+	b.until("location.search === ''")
+
+	s.deploy(b)
+	b.part(t, "views", s.views)
+	b.part(t, "logs", s.logs)
+	b.part(t, "terminal on the manager", func(b *browser) { s.terminal(b, "m1") })
+	b.part(t, "terminal on a worker", func(b *browser) { s.terminal(b, "w1") })
+	b.part(t, "deploy again", s.deployAgain)
+	b.part(t, "service actions", s.serviceActions)
+	b.part(t, "node actions", s.nodeActions)
+	b.part(t, "a node dies", s.nodeDies)
+}
+
+// prints waits until a docker command prints a text.
+func (s realSwarm) prints(b *browser, want string, args ...string) {
+	b.Helper()
+	var got string
+	if !nodetest.Eventually(func() bool { got, _ = s.docker.Try(args...); return strings.Contains(got, want) }) {
+		b.Fatalf("docker %q prints %q, want %q", args, got, want)
+	}
+}
+
+func (s realSwarm) deploy(b *browser) {
+	b.open("Stacks")
+	b.press("button", "Deploy a stack")
+	b.fill("[name=name]", "shop")
+	b.fill("[name=compose]", string(must(os.ReadFile("testdata/compose.yaml"))))
+	b.fill("[name=variables]", "GREETING=open up")
+	b.press("button", "Preview")
+	b.see(".empty", "key.txt")
+	b.do(chromedp.SetUploadFiles("[name='key.txt']", []string{must(filepath.Abs("testdata/key.txt"))}))
+	b.see(".empty", "The preview shows")
+	b.press("button", "Preview")
+	b.see("skep-deploy", "7 changes", "create secret shop_key", "GREETING='open up' docker stack deploy -c compose.yaml shop")
+	b.look("deploy")
+	if got := s.docker.Run("service", "ls", "-q"); got != "" {
+		b.Fatalf("the preview made services: %s", got)
+	}
+	b.press(".primary", "Deploy")
+	b.see(".heading", "6/6")
+	b.look("stack")
+}
+
+func (s realSwarm) views(b *browser) {
+	b.open("Overview")
+	b.count(".node .task[data-phase=running]", 6)
+	b.look("overview")
+	b.open("Services", "shop_web")
+	b.see("dl", "8080→80/tcp", "shop_front 10.", "3 tasks on 3 nodes", "shop_key")
+	b.look("service")
+	b.press("main .tabs a", "Spec")
+	b.see(".spec", "GREETING=open up")
+	b.open("Networks")
+	b.press(".map button", "shop_web")
+	b.see(".map tr[data-faded]", "shop_db")
+	b.see(".map tr:has(.good)", "shop_api")
+	b.look("networks")
+	b.open("Secrets")
+	b.see("tr", "shop_keyshop_web", "shop_settingsshop_api")
+	b.look("secrets")
+}
+
+func (s realSwarm) logs(b *browser) {
+	b.open("Services", "shop_web", "Logs")
+	b.see(".line", "@m1 open up sesame", "@w1 open up sesame", "@w2 open up sesame")
+	b.until("document.querySelectorAll('.line').length > %d", eval[int](b, "document.querySelectorAll('.line').length"))
+	b.look("logs")
+	b.keys("/SESAME")
+	b.count(".line", 3)
+	b.see("mark", "sesame")
+	b.fill("[type=search]", "")
+	b.fill("[name=stream]", "stderr")
+	b.fill("[name=task]", s.taskOn("w1"))
+	b.count(".line", 1)
+	b.see(".line", "@w1 cache is cold")
+}
+
+func (s realSwarm) taskOn(node string) string {
+	return strings.TrimSpace(s.docker.Run("service", "ps", "-q", "--no-trunc", "--filter", "node="+node, "shop_web"))
+}
+
+func (s realSwarm) terminal(b *browser, node string) {
+	task := s.taskOn(node)
+	b.open("Services", "shop_web")
+	b.press("a[href$='terminal/"+task+"']", "Terminal")
+	b.see(".command", "docker exec -it "+task+" sh")
+	b.press("button", "Start")
+	b.see(".row", "~ #")
+	b.keys("vi /f\r")
+	b.see(".row", "- /f")
+	b.keys("ihi" + kb.Escape)
+	b.see(".row", "- /f [Modified]")
+	b.keys("ZZ")
+	b.see(".row", "# vi /f")
+	s.prints(b, "hi", "exec", task, "cat", "/f")
+	b.keys("ls -l\r")
+	b.see(".row .bold", "proc")
+	b.look("terminal")
+	b.keys("exit 3\r")
+	b.see("[role=status]", "Exited with code 3")
+
+	b.fill("[name=program]", `sh -c "sh; echo ended >/f"`)
+	b.press("button", "Start")
+	b.see(".row", "~ #")
+	b.open("Overview")
+	s.prints(b, "ended", "exec", task, "cat", "/f")
+}
+
+// deployAgain shows that docker and the dashboard make the same of a file.
+func (s realSwarm) deployAgain(b *browser) {
+	before := s.taskOn("w1")
+	cmd := s.docker.Command("stack", "deploy", "-c", "testdata/compose.yaml", "shop")
+	cmd.Env = append(cmd.Environ(), "GREETING=open up")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		b.Fatalf("%v: %s", err, out)
+	}
+	b.open("Stacks", "shop")
+	b.press("button", "Deploy again")
+	b.press("button", "Preview")
+	b.see("skep-deploy", "Nothing changes")
+	s.prints(b, "<nil>", "service", "inspect", "-f", "{{.UpdateStatus}}", "shop_web")
+	if after := s.taskOn("w1"); after != before {
+		b.Errorf("docker stack deploy replaced task %s by %s", before, after)
+	}
+
+	b.fill("[name=compose]", strings.NewReplacer("replicas: 3", "replicas: 4", "  db:", "  store:").Replace(string(must(os.ReadFile("testdata/compose.yaml")))))
+	b.do(chromedp.Click("[name=prune]"))
+	b.press("button", "Preview")
+	b.see("skep-deploy", "3 changes", "remove service shop_db", "create service shop_store", "Replicas3 → 4")
+	b.look("deploy-again")
+	b.press(".primary", "Deploy")
+	s.prints(b, "shop_api 2/2\nshop_store 1/1\nshop_web 4/4", "stack", "services", "--format", "{{.Name}} {{.Replicas}}", "shop")
+}
+
+func (s realSwarm) serviceActions(b *browser) {
+	inspect := []string{"service", "inspect", "-f", "{{with .Spec.TaskTemplate}}{{.ForceUpdate}} {{.ContainerSpec.Image}}{{end}}", "shop_api"}
+	s.docker.Run("tag", "skep/hello", "skep/hello:2")
+	b.open("Services", "shop_api")
+	b.act("Scale", "3", "docker service scale shop_api=3")
+	b.see(".heading", "3/3")
+	b.act("Update image", "skep/hello:2", "docker service update --image skep/hello:2 shop_api")
+	s.prints(b, "0 skep/hello:2@sha256:", inspect...)
+	b.open("Overview")
+	b.see(".updates", "skep/hello:latest → skep/hello:2", "1 of 3")
+	b.count(".task[data-outdated]", 2)
+	b.look("updating")
+	b.press(".updates a", "shop_api")
+	b.see("section td", "shutdown")
+	b.act("Roll back", "", "docker service rollback shop_api")
+	s.prints(b, "0 skep/hello:latest", inspect...)
+	b.act("Restart", "", "docker service update --force shop_api")
+	s.prints(b, "1 skep/hello:latest", inspect...)
+}
+
+func (s realSwarm) nodeActions(b *browser) {
+	b.open("Overview", "w1")
+	b.see("td", "shop_web")
+	b.look("node")
+	for _, tt := range [][3]string{
+		{"Pause", "update --availability pause", "worker pause"},
+		{"Drain", "update --availability drain", "worker drain"},
+		{"Activate", "update --availability active", "worker active"},
+		{"Promote", "promote", "manager active reachable"},
+		{"Demote", "demote", "worker active \n"},
+	} {
+		b.act(tt[0], "", "docker node "+tt[1]+" w1")
+		s.prints(b, tt[2], "node", "inspect", "-f", "{{.Spec.Role}} {{.Spec.Availability}} {{with .ManagerStatus}}{{.Reachability}}{{end}}", "w1")
+	}
+}
+
+func (s realSwarm) nodeDies(b *browser) {
+	b.open("Overview")
+	s.Node(b, "w2").PowerOff(b)
+	b.see(".node[data-state=down] .task[data-phase=unknown]", "shop_web")
+	b.look("node-down")
+	b.press(".problems a", "node w2 is down")
+	b.see(".reason", "its node is down")
+}

@@ -1,0 +1,80 @@
+package overview
+
+import (
+	"context"
+	"maps"
+	"os"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/fstest"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store"
+	"skep/store/object"
+	"skep/store/storetest"
+)
+
+func TestChanges_HasOnlyWhatDiffers(t *testing.T) {
+	last := Tables{"a": {"same": []int{1}, "other": 1, "gone": 1}, "b": {"gone": 1}, "c": {"same": 1}}
+	next := Tables{"a": {"same": []int{1}, "other": 2, "new": 1}, "c": {"same": 1}}
+	if diff := cmp.Diff(Tables{"a": {"other": 2, "new": 1, "gone": nil}, "b": {"gone": nil}}, Changes(last, next)); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestTasks_KeepTheLastFailureOfASlotForAMinute(t *testing.T) {
+	now := time.Now()
+	s := Swarm{UpToDate: func(*object.Task) bool { return true }, Snapshot: storetest.New(t).Write(t, func(tx *store.Tx) {
+		add := func(id string, slot int, state swarm.TaskState, age time.Duration) {
+			tx.Create(&object.Task{ID: id, ServiceID: "web", Slot: slot, Status: swarm.TaskStatus{State: state, Timestamp: now.Add(-age)}})
+		}
+		add("runs", 1, swarm.TaskStateRunning, time.Hour)
+		add("last", 1, swarm.TaskStateFailed, time.Second)
+		add("previous", 1, swarm.TaskStateFailed, 9*time.Second)
+		add("old", 2, swarm.TaskStateFailed, 2*time.Minute)
+		add("stopped", 3, swarm.TaskStateShutdown, 0)
+	})}
+	if got := slices.Sorted(maps.Keys(s.currentTasks(now))); !slices.Equal(got, []string{"last", "runs"}) || len(s.History("web")) != 4 {
+		t.Errorf("current tasks %v, history %v", got, s.History("web"))
+	}
+}
+
+func TestLoad_CountsNeitherIowaitNorCaches(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, fstest.MapFS{
+		"stat":    {Data: []byte("cpu  300 0 100 600 200 0 0 0 0 0\n")},
+		"meminfo": {Data: []byte("MemTotal: 1000 kB\nMemFree: 100 kB\nMemAvailable: 600 kB\n")},
+	}); err != nil {
+		t.Fatal(err)
+	}
+	s, err := readSample(dir)
+	if got := s.since(sample{busy: 1, idle: 1}); err != nil || got != (Load{30, 400 << 10}) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
+func TestLoads_AreSharedAndNeverOld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var l Loads
+		var requests atomic.Int32
+		for range 3 {
+			l.Refresh(t.Context(), []string{"well", "silent"}, func(ctx context.Context, node string) (Load, error) {
+				if requests.Add(1); node == "silent" {
+					<-ctx.Done()
+				}
+				return Load{CPUPercent: 7}, ctx.Err()
+			})
+		}
+		if !cmp.Equal(l.Table(), Table{"well": Load{CPUPercent: 7}}) || requests.Load() != 2 {
+			t.Errorf("%v after %d requests", l.Table(), requests.Load())
+		}
+		if time.Sleep(time.Minute); l.Table() != nil {
+			t.Errorf("a minute later: %v", l.Table())
+		}
+	})
+}

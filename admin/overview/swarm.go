@@ -1,0 +1,122 @@
+package overview
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/stack"
+	"skep/store"
+	"skep/store/object"
+)
+
+// Swarm is a snapshot, with the functions by which the Engine API derives values
+// from it, so that dashboard and command line agree.
+type Swarm struct {
+	*store.Snapshot
+	Mode     func(swarm.ServiceMode) string
+	Count    func(*store.Snapshot, *object.Service) *swarm.ServiceStatus
+	UpToDate func(*object.Task) bool
+}
+
+// Tables returns the records of the swarm's objects.
+func (s Swarm) Tables(now time.Time) Tables {
+	t := Tables{"nodes": {}, "services": {}, "tasks": s.currentTasks(now), "networks": s.networks(), "secrets": {}, "configs": {}}
+	for n := range s.Nodes.All() {
+		t["nodes"][n.ID] = s.node(n)
+	}
+	for o := range s.Services.All() {
+		if !o.PendingDelete {
+			t["services"][o.ID] = s.service(o)
+		}
+	}
+	for o := range s.Secrets.All() {
+		t["secrets"][o.ID] = Payload{o.Spec.Name, o.Spec.Labels[stack.Label], o.CreatedAt}
+	}
+	for o := range s.Configs.All() {
+		t["configs"][o.ID] = Payload{o.Spec.Name, o.Spec.Labels[stack.Label], o.CreatedAt}
+	}
+	return t
+}
+
+func (s Swarm) node(n *object.Node) Node {
+	d := n.Description
+	r := Node{
+		Name: cmp.Or(d.Hostname, n.ID), Addr: n.Status.Addr, Version: d.Engine.EngineVersion,
+		Platform: d.Platform.OS + "/" + d.Platform.Architecture,
+		Role:     n.Spec.Role, Availability: n.Spec.Availability, State: n.Status.State, Message: n.Status.Message,
+		Manager: n.ManagerStatus, Labels: map[string]string{}, Total: Resources{d.Resources.NanoCPUs, d.Resources.MemoryBytes},
+	}
+	for key, value := range n.Spec.Labels {
+		r.Labels["node.labels."+key] = value
+	}
+	for key, value := range d.Engine.Labels {
+		r.Labels["engine.labels."+key] = value
+	}
+	for t := range s.Tasks.By(store.ByNode, n.ID) {
+		if object.Over(t) {
+			continue
+		}
+		if rev := s.Revision(t.ServiceID, t.SpecVersion); rev != nil && rev.Spec.Resources != nil && rev.Spec.Resources.Reservations != nil {
+			r.Reserved.NanoCPUs += rev.Spec.Resources.Reservations.NanoCPUs
+			r.Reserved.MemoryBytes += rev.Spec.Resources.Reservations.MemoryBytes
+		}
+	}
+	return r
+}
+
+func (s Swarm) service(o *object.Service) Service {
+	r := Service{
+		Name: o.Spec.Name, Stack: o.Spec.Labels[stack.Label], Image: imageOf(o.Spec.TaskTemplate), Mode: s.Mode(o.Spec.Mode),
+		Version: o.Version.Index, Created: o.CreatedAt, ServiceStatus: *s.Count(s.Snapshot, o),
+		Update: o.UpdateStatus, Ports: o.Endpoint.Ports,
+	}
+	if o.PreviousSpec != nil {
+		r.PreviousImage = imageOf(o.PreviousSpec.TaskTemplate)
+	}
+	for _, n := range o.Spec.TaskTemplate.Networks {
+		r.Networks = append(r.Networks, n.Target)
+	}
+	if c := o.Spec.TaskTemplate.ContainerSpec; c != nil {
+		for _, ref := range c.Secrets {
+			r.Secrets = append(r.Secrets, ref.SecretID)
+		}
+		for _, ref := range c.Configs {
+			r.Configs = append(r.Configs, ref.ConfigID)
+		}
+	}
+	return r
+}
+
+func imageOf(t swarm.TaskSpec) string {
+	if t.ContainerSpec == nil {
+		return ""
+	}
+	return t.ContainerSpec.Image
+}
+
+func (s Swarm) networks() Table {
+	table := Table{}
+	for n := range s.Networks.All() {
+		if n.PendingDelete {
+			continue
+		}
+		r := Network{
+			Name: n.Spec.Name, Stack: n.Spec.Labels[stack.Label], Problem: n.Problem, Containers: map[string]string{},
+			Ingress: n.Spec.Ingress, Internal: n.Spec.Internal, Attachable: n.Spec.Attachable, Encrypted: n.Encrypted(),
+		}
+		if n.IPAMOptions != nil {
+			for _, c := range n.IPAMOptions.Configs {
+				r.Subnets = append(r.Subnets, c.Subnet)
+			}
+		}
+		table[n.ID] = r
+	}
+	for a := range s.StandaloneAttachments.All() {
+		if n, ok := table[a.Network.ID].(Network); ok {
+			n.Containers[a.ContainerID] = a.Name
+		}
+	}
+	return table
+}
