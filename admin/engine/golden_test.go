@@ -114,8 +114,8 @@ func TestGolden_ShowsObjectsAsDockerDoes(t *testing.T) {
 		"/tasks":                             wantTasks,
 		"/swarm":                             wantCluster,
 		"/networks?filters={%22scope%22:[%22swarm%22]}": networks,
-		"/v1.51/networks/front?verbose=true":                  front,
-		"/v1.51/networks/ingress":                             ingress,
+		"/v1.51/networks/front?verbose=true":            front,
+		"/v1.51/networks/ingress":                       ingress,
 	} {
 		var got any
 		m.ok(t, "GET", path, "", &got)
