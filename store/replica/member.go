@@ -65,7 +65,6 @@ type Config struct {
 type Timing struct {
 	Heartbeat         time.Duration // also the election timeout
 	Lease             time.Duration
-	Commit            time.Duration // at most twice this until followers know of it
 	SnapshotInterval  time.Duration
 	SnapshotThreshold uint64
 	TrailingLogs      uint64
@@ -138,6 +137,7 @@ func Open(cfg Config) (*Member, error) {
 		_, transport = raft.NewInmemTransport(raft.ServerAddress(cfg.NodeID))
 	}
 	m.peers = newPeers(transport, cfg.ID, cfg.NodeID, m.committed)
+	m.peers.notices = &commitNotices{send: transport.AppendEntries, committed: m.committedIn, pending: map[raft.ServerID]*notice{}}
 	m.kicked = lastKick(cfg.Dir)
 	if cfg.Stores != nil {
 		m.stores = *cfg.Stores
@@ -205,8 +205,8 @@ func (m *Member) config() *raft.Config {
 	c.SnapshotThreshold = cmp.Or(t.SnapshotThreshold, 8192)
 	c.SnapshotInterval = never // see keepShort
 	c.TrailingLogs = cmp.Or(t.TrailingLogs, 10240)
-	// How long a follower that forwarded a write waits to see it committed.
-	c.CommitTimeout = cmp.Or(t.Commit, 10*time.Millisecond)
+	// Only matters after a lost request; see commitNotices.
+	c.CommitTimeout = 100 * time.Millisecond
 	c.MaxAppendEntries = 256 // proposals in flight that share an fsync
 	c.NoLegacyTelemetry = true
 	c.ShutdownOnRemove = false // it would not wait for the end of its goroutines
@@ -223,14 +223,6 @@ func (m *Member) start(notify chan<- bool) error {
 	if err := settleLog(m.stores); err != nil {
 		return fmt.Errorf("compare raft log with snapshots: %w", err)
 	}
-	// A member without others need not wait before its first election. Setting a
-	// shorter timeout while Raft runs makes it check at once.
-	reload := raft.ReloadableConfig{
-		TrailingLogs: c.TrailingLogs, SnapshotInterval: c.SnapshotInterval, SnapshotThreshold: c.SnapshotThreshold,
-		HeartbeatTimeout: c.HeartbeatTimeout, ElectionTimeout: c.ElectionTimeout,
-	}
-	c.HeartbeatTimeout += time.Millisecond
-	c.ElectionTimeout += time.Millisecond
 	c.NotifyCh = notify
 	r, err := m.newRaft(c)
 	if err != nil {
@@ -240,8 +232,9 @@ func (m *Member) start(notify chan<- bool) error {
 	close(m.started)
 	go m.receive()
 	go m.keepShort()
-	if m.alone() {
-		if err := r.ReloadConfig(reload); err != nil {
+	go m.watchLeader(c.HeartbeatTimeout)
+	if m.alone() { // it need not wait before its first election
+		if err := m.checkTimeout(); err != nil {
 			return errors.Join(fmt.Errorf("configure raft: %w", err), r.Shutdown().Error())
 		}
 	}

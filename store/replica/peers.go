@@ -23,6 +23,7 @@ type peers struct {
 	// committed returns the index up to which this member knows the log as
 	// committed.
 	committed func() uint64
+	notices   *commitNotices
 
 	mu   sync.Mutex
 	seen map[raft.ServerID]peer // guarded by mu
@@ -106,6 +107,7 @@ func (p *peers) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raf
 	var match uint64
 	if resp.Success { // 0 for a heartbeat, which has no entries
 		match = args.PrevLogEntry + uint64(len(args.Entries))
+		p.notices.acknowledged(id, to, sent)
 	}
 	p.note(id, args.Term, match)
 	return nil

@@ -107,7 +107,9 @@ func (m *Member) Accept(ctx context.Context, command []byte) (uint64, error) {
 		return 0, ErrNotLeader
 	}
 	defer m.calls.Done()
-	return m.apply(ctx, command)
+	index, err := m.apply(ctx, command)
+	m.peers.notices.need(index)
+	return index, err
 }
 
 // ReadIndex returns the index that another member must reach to have every change
@@ -119,7 +121,9 @@ func (m *Member) ReadIndex(ctx context.Context) (uint64, error) {
 		return 0, ErrNotLeader
 	}
 	defer m.calls.Done()
-	return m.verify(ctx)
+	index, err := m.verify(ctx)
+	m.peers.notices.need(index)
+	return index, err
 }
 
 // errLost is returned if there was no reply to a request.

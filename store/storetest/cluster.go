@@ -1,7 +1,6 @@
 package storetest
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -154,9 +153,6 @@ func (c *Cluster) Start(i int) {
 	if n.member != nil {
 		return
 	}
-	timing := c.cfg.Timing
-	// Simulated time costs what is said in it, and this is most of what is said.
-	timing.Commit = cmp.Or(timing.Commit, 100*time.Millisecond)
 	log := slog.New(slog.DiscardHandler)
 	n.end = c.Net.Listen(n.name, n.epoch)
 	to := wire(newCourier(n.end))
@@ -164,7 +160,7 @@ func (c *Cluster) Start(i int) {
 		to = replica.NewTransport(n.end, log).(*raft.NetworkTransport)
 	}
 	m, err := replica.Open(replica.Config{
-		ID: n.id, NodeID: n.name, ClusterID: "test", Transport: &observed{to, c, n.name, n.epoch}, Timing: timing, Forward: forwarder{c, n},
+		ID: n.id, NodeID: n.name, ClusterID: "test", Transport: &observed{to, c, n.name, n.epoch}, Timing: c.cfg.Timing, Forward: forwarder{c, n},
 		Stores: &replica.Stores{Log: n.disk, Stable: n.disk, Snapshots: n.disk}, Logger: log,
 	})
 	if err != nil {

@@ -144,7 +144,6 @@ func (g *machines) start(name string, first bool) {
 	m.end = g.net.Listen(name, 0)
 	r, err := replica.Open(replica.Config{
 		ID: m.raft, NodeID: name, ClusterID: "test", Transport: replica.NewTransport(m.end, log), Bootstrap: first,
-		Timing: replica.Timing{Commit: 100 * time.Millisecond}, // most of what is said, and so of what a simulation costs
 		Stores: &replica.Stores{Log: m.disk, Stable: m.disk, Snapshots: m.disk}, Logger: log,
 	})
 	if err != nil {
