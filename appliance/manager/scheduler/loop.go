@@ -5,7 +5,8 @@
 // fits on no node stays pending, and its status gives the reason.
 //
 // No node is given more than it has, or a task that it is not fit for. The scheduler does
-// not move running tasks, and counts failures in memory only.
+// not move running tasks, and counts failures in memory only. A new leader waits up to 3 s for
+// the nodes to connect before it places tasks.
 //
 // # Cost
 //

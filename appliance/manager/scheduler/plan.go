@@ -38,10 +38,15 @@ type Scheduler struct {
 	// idlest holds the nodes by their number of tasks, for one plan. The numbers only grow
 	// within a plan, so an entry may be too low but never too high.
 	idlest heap[loaded]
+	// reconnectBy is when the wait for the nodes ends; see awaitsNodes.
+	reconnectBy time.Time
 }
 
 // Plan is the scheduler's [loop.Plan].
 func (s *Scheduler) Plan(_ *store.Snapshot, ch store.Changes, now time.Time) (loop.Changes, time.Time) {
+	if s.mirror == nil {
+		s.reconnectBy = now.Add(reconnectWait)
+	}
 	if ch.All || s.mirror == nil {
 		s.mirror = newMirror(ch.Snapshot, now)
 	} else {
@@ -58,6 +63,9 @@ func (s *Scheduler) Plan(_ *store.Snapshot, ch store.Changes, now time.Time) (lo
 	s.placed, s.refused = s.placed[:0], map[group]bool{}
 	s.idlest.items = nil
 	var c loop.Changes
+	if len(s.mirror.waiting) > 0 && s.awaitsNodes(now) {
+		return c, s.reconnectBy
+	}
 	var next time.Time
 	for _, g := range slices.SortedFunc(maps.Keys(s.mirror.waiting), func(a, b group) int {
 		return cmp.Or(cmp.Compare(a.service, b.service), cmp.Compare(a.version, b.version))
