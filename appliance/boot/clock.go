@@ -26,9 +26,9 @@ func (m *machine) keepTime(ctx context.Context) {
 		_ = setClock(fi.ModTime())
 	}
 	for {
-		pause := 17 * time.Minute
-		servers := m.nics.timeServers()
-		if len(servers) > 0 {
+		pause := 10 * time.Second // a DHCP server may name one later
+		if servers := m.nics.timeServers(); len(servers) > 0 {
+			pause = 17 * time.Minute
 			offset, err := queryTime(servers)
 			if err == nil {
 				err = correct(offset)
