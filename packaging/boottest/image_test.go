@@ -66,21 +66,14 @@ func TestImage_RunsAServiceUnderEachFirmware(t *testing.T) {
 	if !*vm {
 		t.Skip("takes minutes; -args -vm runs it")
 	}
-	disk := t.TempDir() + "/disk.img"
-	if *image != "" {
-		tool(t, "", "zstd", "-qd", *image, "-o", disk)
-	} else {
-		disk = buildImage(t, filepath.Dir(disk))
-	}
+	disk := imageDisk(t)
 	api, web := port(t), port(t)
 	o := newOperator(t, api)
 	o.writeNodeFile(disk + "@@1M")
 	for _, f := range firmwares {
 		t.Run(f.name, func(t *testing.T) {
 			dir := t.TempDir()
-			tool(t, "", "qemu-img", "create", "-q", "-f", "qcow2", "-b", disk, "-F", "raw", dir+"/disk", "1G")
-			args := append(f.arguments(t),
-				"-drive", "if=none,id=d,format=qcow2,file="+dir+"/disk", "-device", "virtio-blk-pci,drive=d",
+			args := append(slices.Concat(f.arguments(t), ownDisk(t, dir, disk)),
 				"-netdev", fmt.Sprintf("user,id=u,restrict=on,hostfwd=tcp:127.0.0.1:%d-:2376,hostfwd=tcp:127.0.0.1:%d-:8080", api, web),
 				"-device", "virtio-net-pci,netdev=u,romfile=")
 			m := start(t, dir, "first", args...)
@@ -123,6 +116,24 @@ func buildImage(t *testing.T, dir string, args ...string) string {
 	tool(t, "../..", "go", append([]string{"run", "./packaging/disk", "image", "-version", "test", "-level", "3", "-binary", nodetest.Binary(t), "-out", dir}, args...)...)
 	tool(t, dir, "zstd", "-qd", "skep-test-amd64.img.zst", "-o", "disk.img")
 	return dir + "/disk.img"
+}
+
+// imageDisk returns the disk of -image, or of an image that is built with args.
+func imageDisk(t *testing.T, args ...string) string {
+	t.Helper()
+	dir := t.TempDir()
+	if *image == "" {
+		return buildImage(t, dir, args...)
+	}
+	tool(t, "", "zstd", "-qd", *image, "-o", dir+"/disk.img")
+	return dir + "/disk.img"
+}
+
+// ownDisk makes a machine's copy of a disk in dir, and returns QEMU's arguments for it.
+func ownDisk(t *testing.T, dir, disk string) []string {
+	t.Helper()
+	tool(t, "", "qemu-img", "create", "-q", "-f", "qcow2", "-b", disk, "-F", "raw", dir+"/disk", "1G")
+	return []string{"-drive", "if=none,id=d,format=qcow2,file=" + dir + "/disk", "-device", "virtio-blk-pci,drive=d"}
 }
 
 func tool(t *testing.T, dir, name string, args ...string) string {

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"skep/appliance/nodetest"
 )
 
 // TestImage_ObeysItsOperator goes through the commands that end in another start: an
@@ -21,11 +19,10 @@ func TestImage_ObeysItsOperator(t *testing.T) {
 	}
 	dir, api := t.TempDir(), port(t)
 	disk := buildImage(t, dir, "-cloud")
-	tool(t, "../..", "go", "run", "./packaging/disk", "initramfs", "-cloud", "-version", "next", "-level", "3", "-binary", nodetest.Binary(t), "-out", dir+"/next")
 	o := newOperator(t, api)
 	o.lines += tool(t, o.dir, o.binary, "os", "key", "key")
 	o.writeNodeFile(disk + "@@1M")
-	update := o.update("next", dir+"/next/vmlinuz", dir+"/next/initrd.zst")
+	update := o.nextUpdate()
 	web := httptest.NewServer(http.FileServer(http.Dir(o.dir)))
 	defer web.Close()
 

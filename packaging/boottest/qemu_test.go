@@ -2,6 +2,7 @@ package boottest_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -82,17 +83,33 @@ func (m *bootedMachine) once(pattern string, do func(context.Context) (string, e
 	m.t.Logf("%s start: %q after %v", m.name, pattern, time.Since(m.began).Round(time.Second/10))
 }
 
-// powerOff presses the button, and waits until the machine has ended by itself.
-func (m *bootedMachine) powerOff() {
+// command sends a command to QEMU, and waits until it is carried out.
+func (m *bootedMachine) command(text string) {
 	m.t.Helper()
 	c, err := new(net.Dialer).DialContext(m.t.Context(), "unix", m.control)
 	if err != nil {
 		m.t.Fatal(err)
 	}
 	defer c.Close()
-	if _, err := fmt.Fprint(c, `{"execute":"qmp_capabilities"}{"execute":"system_powerdown"}`); err != nil {
+	if _, err := fmt.Fprint(c, `{"execute":"qmp_capabilities"}`+text); err != nil {
 		m.t.Fatal(err)
 	}
+	for d, replies := json.NewDecoder(c), 0; replies < 2; {
+		var reply struct{ Return, Error json.RawMessage }
+		if err := d.Decode(&reply); err != nil || reply.Error != nil {
+			m.t.Fatalf("%s: %s, %v", text, reply.Error, err)
+		}
+		if reply.Return != nil {
+			replies++
+		}
+	}
+}
+
+// powerOff presses the button, and waits until the machine has ended by itself.
+func (m *bootedMachine) powerOff() {
+	m.t.Helper()
+	m.command(`{"execute":"system_powerdown"}`)
+	var err error
 	select {
 	case err = <-m.ended:
 	case <-time.After(bootTime):

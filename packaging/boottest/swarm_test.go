@@ -3,7 +3,7 @@ package boottest_test
 import (
 	"context"
 	"fmt"
-	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,17 +15,10 @@ func TestImage_ThreeMachinesAreASwarm(t *testing.T) {
 	if !*vm {
 		t.Skip("takes minutes; -args -vm runs it")
 	}
-	disk := t.TempDir() + "/disk.img"
-	if *image != "" {
-		tool(t, "", "zstd", "-qd", *image, "-o", disk)
-	} else {
-		disk = buildImage(t, filepath.Dir(disk), "-cloud")
-	}
+	disk := imageDisk(t, "-cloud")
 	o := newOperator(t, port(t))
 	o.lines += tool(t, o.dir, o.binary, "os", "key", "key")
-	next := t.TempDir()
-	tool(t, "../..", "go", "run", "./packaging/disk", "initramfs", "-cloud", "-version", "next", "-level", "3", "-binary", o.binary, "-out", next)
-	update := o.update("next", next+"/vmlinuz", next+"/initrd.zst")
+	update := o.nextUpdate()
 	// The machines' own network: frames in packets on this machine's loopback.
 	wire := fmt.Sprintf("socket,id=w,mcast=230.0.0.1:%d,localaddr=127.0.0.1", port(t))
 	var machines []*bootedMachine
@@ -43,14 +36,12 @@ swarm:
   %s
 `, n, n, n, n, part))
 		tool(t, "", "cp", file, dir+"/swarm.yaml") // the next machine's takes its place
-		tool(t, "", "qemu-img", "create", "-q", "-f", "qcow2", "-b", disk, "-F", "raw", dir+"/disk", "1G")
-		machines = append(machines, start(
-			t, dir, fmt.Sprint("vm", n), "-fw_cfg", "name=opt/skep/swarm.yaml,file="+dir+"/swarm.yaml",
-			"-drive", "if=none,id=d,format=qcow2,file="+dir+"/disk", "-device", "virtio-blk-pci,drive=d",
+		machines = append(machines, start(t, dir, fmt.Sprint("vm", n), append(
+			ownDisk(t, dir, disk), "-fw_cfg", "name=opt/skep/swarm.yaml,file="+dir+"/swarm.yaml",
 			"-netdev", fmt.Sprintf("user,id=u,restrict=on,hostfwd=tcp:127.0.0.1:%d-:2376,hostfwd=tcp:127.0.0.1:%d-:8080", api, web),
 			"-device", "virtio-net-pci,netdev=u,romfile=",
 			"-netdev", wire, "-device", fmt.Sprintf("virtio-net-pci,netdev=w,romfile=,mac=52:54:00:00:01:%02d", n),
-		))
+		)...))
 		apis, webs = append(apis, api), append(webs, web)
 	}
 	on := func(n int, args ...string) func(context.Context) (string, error) {
@@ -71,6 +62,10 @@ swarm:
 	machines[0].once("(?s)vm1: runs next.*vm2: runs next.*vm3: runs next", on(0, "os", "update", "--all", update))
 	stop()
 	machines[0].until("3/3", on(0, "service", "ls"))
+	placed := strings.Fields(machines[0].until("", on(0, "service", "ps", "-f", "desired-state=running", "--format", "{{.Node}}", "web")))
+	if len(slices.Compact(placed)) < 2 {
+		t.Errorf("one node has all tasks:\n%s", machines[0].until("", on(0, "service", "ps", "--no-trunc", "web")))
+	}
 
 	if err := machines[0].cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
@@ -79,7 +74,9 @@ swarm:
 	machines[1].until("3/3", on(1, "service", "ls"))
 	for n := 1; n < 3; n++ {
 		machines[n].until("hostname: ", page(webs[n]))
-		machines[n].powerOff()
+	}
+	for _, m := range machines[1:] {
+		m.powerOff()
 	}
 }
 

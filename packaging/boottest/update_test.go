@@ -19,6 +19,14 @@ func (o operator) update(name, kernel, initramfs string) string {
 	return path
 }
 
+// nextUpdate makes a signed update to the version "next", with the smaller kernel.
+func (o operator) nextUpdate() string {
+	o.t.Helper()
+	dir := o.t.TempDir()
+	tool(o.t, "../..", "go", "run", "./packaging/disk", "initramfs", "-cloud", "-version", "next", "-level", "3", "-binary", o.binary, "-out", dir)
+	return o.update("next", dir+"/vmlinuz", dir+"/initrd.zst")
+}
+
 // TestImage_KeepsWhatIsHealthyAndStartsAfterAnyPowerCut updates one machine: to what
 // cannot start, which it gives up; to what can, which it keeps; and with its power
 // cut at random moments.
