@@ -22,7 +22,7 @@ func hostFields() []field {
 		{"HostConfig.IpcMode", `{"HostConfig":{"IpcMode":"container:x"}}`, shownBy("TestJoin_NamespacesOfAnotherContainer")},
 		{"HostConfig.IpcMode", `{"HostConfig":{"IpcMode":"both"}}`, refused("invalid IPC mode: both")},
 		{"HostConfig.Isolation", `{"HostConfig":{"Isolation":"hyperv"}}`, refused(`--isolation=hyperv is not supported: on Linux there is only "default"`)},
-		{"HostConfig.Links", `{"HostConfig":{"Links":["db"]}}`, refused("could not get container for db")},
+		{"HostConfig.Links", `{"HostConfig":{"NetworkMode":"bridge","Links":["db"]}}`, refused("could not get container for db")},
 		{"HostConfig.LogConfig.Config", `{"HostConfig":{"LogConfig":{"Config":{"max-size":"50k"}}}}`, shownBy("TestRun_LogIsWholeAndRotates")},
 		{"HostConfig.LogConfig.Config", `{"HostConfig":{"LogConfig":{"Config":{"colour":"red"}}}}`, refused("unknown log opt 'colour' for json-file log driver")},
 		{"HostConfig.LogConfig.Type", `{"HostConfig":{"LogConfig":{"Type":"splunk"}}}`, refused("no log driver named 'splunk' is registered")},
