@@ -119,7 +119,9 @@ func (e *Engine) rewire(ctx context.Context, ref string, change func(*instance, 
 	var overlays []base.Overlay
 	if at, connected := e.cfg.Networks.Attachment(c.id); connected && c.status().Running {
 		// The change goes on if the client disconnects.
-		if overlays, err = e.applyNetworks(context.WithoutCancel(ctx), &r, at); err != nil {
+		overlays, err = e.applyNetworks(context.WithoutCancel(ctx), &r, at)
+		// A container that has ended meanwhile gets the networks at its next start.
+		if _, connected = e.cfg.Networks.Attachment(c.id); err != nil && connected {
 			return errors.Join(err, e.saveRecord(&old))
 		}
 		e.updateLinkers(ctx, c.id)

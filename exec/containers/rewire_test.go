@@ -132,3 +132,20 @@ func TestStandalone_ChangesItsNetworksWhileItDoesNotRun(t *testing.T) {
 		t.Errorf("asked for %+v", got)
 	}
 }
+
+func TestStandalone_ThatEndsWhileItIsConnectedKeepsTheNetwork(t *testing.T) {
+	w := newWorld(t)
+	w.standalone = &standalone{}
+	e := w.engine(t)
+	id := create(t, e, onNetwork(nil, "deaf"))
+	start(t, e, id)
+	at, _ := w.nets.Attachment(id)
+	w.nets.refuse = func(base.Endpoint) error {
+		delete(w.nets.all, id)
+		return errdefs.ErrNotFound
+	}
+	if err := e.ConnectNetwork(t.Context(), id, "back", nil); err != nil || inspect(t, e, id).NetworkSettings.Networks["back"] == nil {
+		t.Errorf("it is not connected: %v", err)
+	}
+	w.nets.all[id] = at // for the removal
+}

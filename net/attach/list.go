@@ -27,7 +27,7 @@ func (a *Attach) List(ctx context.Context) ([]network.Inspect, error) {
 	}
 	list := []network.Inspect{{Network: a.predefined(onHost, "host")}, {Network: a.predefined(onNone, "null")}}
 	for _, n := range a.allNetworks() {
-		list = append(list, network.Inspect{Network: n.Network.Network, Status: a.status(n)})
+		list = append(list, network.Inspect{Network: n.Network.Network})
 	}
 	slices.SortFunc(list, func(x, y network.Inspect) int { return cmp.Compare(x.Name, y.Name) })
 	all := a.Attachments()
@@ -42,17 +42,6 @@ func (a *Attach) List(ctx context.Context) ([]network.Inspect, error) {
 		}
 	}
 	return list, nil
-}
-
-func (a *Attach) status(n *nodeNetwork) *network.Status {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	subnets := network.SubnetStatuses{}
-	for i, subnet := range n.Subnets() {
-		used, free := n.pools[i].Usage()
-		subnets[subnet] = network.SubnetStatus{IPsInUse: used, DynamicIPsAvailable: free}
-	}
-	return &network.Status{IPAM: network.IPAMStatus{Subnets: subnets}}
 }
 
 func (a *Attach) defaultBridge() network.Network {

@@ -132,21 +132,6 @@ func (p *Pool) Release(a netip.Addr, now time.Time) {
 	}
 }
 
-// Usage returns how many addresses of the subnet are in use, with those that are no
-// hosts, and how many Take can still allocate.
-func (p *Pool) Usage() (used, free uint64) {
-	used, free = uint64(len(p.used))+1, Span{p.first, p.last}.Len()
-	if p.first.Is4() {
-		used++ // the broadcast address
-	}
-	for a := range p.used {
-		if p.holds(a) {
-			free--
-		}
-	}
-	return used, free
-}
-
 // Next returns where the search for the next address starts. After a restart it is
 // passed to Resume, so that addresses in quarantine are not allocated first.
 func (p *Pool) Next() netip.Addr { return p.next }
