@@ -45,6 +45,7 @@ func TestCredentials_LetAnOperatorInAndUnlock(t *testing.T) {
 	viewer := filepath.Join(t.TempDir(), "bob.dockercontext")
 	for _, args := range [][]string{
 		{skep, "credentials", "my-swarm", "--user", "bob", "--role", "viewer", "--output", viewer},
+		{"tar", "-xf", viewer, "-C", t.TempDir(), "tls/docker/key.pem"}, // for other clients
 		{docker, "context", "import", "bobs", viewer},
 		{docker, "--context", "bobs", "node", "ls"},
 	} {

@@ -49,7 +49,13 @@ func (c credentials) export(name, path string) error {
 	}
 	from := store.Export(name, c)
 	defer func() { _ = from.Close() }()
-	_, err = io.Copy(f, from)
+	size, err := io.Copy(f, from)
+	if err == nil {
+		// Docker's export lacks the padding of its last file and the two blocks that end an
+		// archive. tar refuses it without them.
+		const block = 512
+		_, err = f.Write(make([]byte, (block-size%block)%block+2*block))
+	}
 	return errors.Join(err, f.Close())
 }
 
