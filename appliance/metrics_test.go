@@ -43,11 +43,14 @@ func TestMetrics_FollowARealSwarm(t *testing.T) {
 	s := nodetest.NewSwarm(t, nodeBinary(t), dockerCLI(t))
 	s.Form(t, "m1", "m2")
 	m1, m2 := s.Node(t, "m1"), s.Node(t, "m2")
+	m2.Stop(t)
+	m2.WriteFile(t, strings.NewReplacer("{{role}}", "", "level: debug", "format: json").Replace(nodetest.Member))
+	m2.Start(t)
 	docker := m1.CLI(t, s.Docker)
 	create := func(args string) { docker.Run(strings.Fields("service create -d --name " + args + " skep/hello")...) }
-	create("web -p 8080:80 --limit-memory 64m --constraint node.hostname==m2")
+	create("web -p 8080:80 --limit-memory 64m --limit-cpu 0.2 --constraint node.hostname==m2")
 	create("nowhere --constraint node.hostname==none")
-	create("broken --entrypoint /none --restart-condition none")
+	create("broken --entrypoint /none --restart-condition none --constraint node.hostname==m2")
 	awaitPage(t, m1.API(), metricsURL, `^skep_service_running_tasks{service="web"} 1`)
 	awaitPage(t, m1.Client(), "http://"+m1.Addr.String()+":8080/", `(?i)host`)
 	awaitPage(t, m1.API(), metricsURL,
@@ -61,7 +64,10 @@ func TestMetrics_FollowARealSwarm(t *testing.T) {
 	awaitPage(t, m2.API(), metricsURL,
 		`^skep_scrape_complete 1`, `^skep_raft_has_leader 1`, `^skep_session_connected 1`, `^skep_container_cpu_seconds_total`+web+positive,
 		`^skep_container_memory_bytes`+web+positive, `^skep_container_memory_limit_bytes`+web+` 6.7108864e\+07`,
-		`^skep_container_network_receive_bytes_total`+web+positive)
+		`^skep_container_network_receive_bytes_total`+web+positive, `^skep_container_cpu_throttled_seconds_total`+web)
+	if !regexp.MustCompile(`"msg":"task failed","instance":"m2".*"service":"broken"`).MatchString(m2.Log()) {
+		t.Error("the log does not name the failed task by the labels of the metrics")
+	}
 
 	docker.Run("swarm", "update", "--autolock")
 	eventually(t, "the keystore is locked", func() bool { return strings.Contains(m1.Log(), "locked=true") })

@@ -22,6 +22,8 @@ type Container struct {
 	Health   container.HealthStatus // empty without a health check
 	Started  time.Time
 	Restarts int
+	// CPULimited is set if it can be throttled.
+	CPULimited bool
 	// Measured is set if the fields below are known.
 	Measured            bool
 	CPU, Throttled      time.Duration
@@ -75,7 +77,9 @@ func (f *families) container(c *Container, l labelSet) {
 		return
 	}
 	f.counter("skep_container_cpu_seconds_total", "Processor time that the container used.", c.CPU.Seconds(), l)
-	f.counter("skep_container_cpu_throttled_seconds_total", "Time that the container waited because of its CPU limit.", c.Throttled.Seconds(), l)
+	if c.CPULimited {
+		f.counter("skep_container_cpu_throttled_seconds_total", "Time that the container waited because of its CPU limit.", c.Throttled.Seconds(), l)
+	}
 	f.gauge("skep_container_memory_bytes", "Memory in use without inactive file cache, as in docker stats.", float64(c.Memory), l)
 	if c.MemoryLimit > 0 {
 		f.gauge("skep_container_memory_limit_bytes", "The container's memory limit, if it has one.", float64(c.MemoryLimit), l)

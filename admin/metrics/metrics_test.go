@@ -29,7 +29,7 @@ import (
 func task(id string, started int64, state container.ContainerState) Container {
 	return Container{
 		Name: "shop_web.1." + id, Labels: map[string]string{taskLabel: id, serviceLabel: "shop_web", stackLabel: "shop"},
-		State: state, Started: time.Unix(started, 0), Measured: true, MemoryLimit: 9, Network: &container.NetworkStats{},
+		State: state, Started: time.Unix(started, 0), Measured: true, CPULimited: true, MemoryLimit: 9, Network: &container.NetworkStats{},
 	}
 }
 

@@ -2,6 +2,7 @@ package membership_test
 
 import (
 	"bytes"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -78,11 +79,25 @@ func TestRestore_TakesBackNodesThatAreAheadOfTheBackup(t *testing.T) {
 	// The same backup again, at an address that the operator gives to the worker.
 	b := w.add("b")
 	b.restore(file.Bytes())
-	if !w1.Stats().Connected { // else the announcement came first
-		w1.join(tokens.Worker, b)
+	// It is refused if the announcement came first.
+	if err := w1.Join(t.Context(), swarm.JoinRequest{JoinToken: tokens.Worker, RemoteAddrs: []string{b.addr}}); !w1.Stats().Connected {
+		t.Fatalf("no session after the join: %v", err)
 	}
 	w.until("the worker is back again", func() bool { return slices.Contains(b.seen(), "w1 worker ready") })
 	if got := w1.NodeID(); got != worker {
 		t.Errorf("the worker has the ID %s, want %s", got, worker)
+	}
+}
+
+// People keep backups for longer than a version.
+func TestRestore_ReadsFormat1(t *testing.T) {
+	file, err := os.ReadFile("testdata/format1.backup")
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := (&world{T: t}).add("n")
+	s, err := n.Restore(t.Context(), bytes.NewReader(file), backup.RestoreOptions{Key: []byte(passphrase), DryRun: true})
+	if err != nil || s.Nodes != 5 || s.Services != 1 || len(s.Managers) != 3 || n.NodeID() != "" {
+		t.Errorf("got %+v, %v", s, err)
 	}
 }

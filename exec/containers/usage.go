@@ -25,6 +25,8 @@ type Usage struct {
 	Health   container.HealthStatus // empty without a health check
 	Started  time.Time
 	Restarts int
+	// CPULimited is set if it can be throttled.
+	CPULimited bool
 	// Measured is set if the fields below are known: the container's process runs.
 	Measured            bool
 	CPU, Throttled      time.Duration
@@ -67,7 +69,7 @@ func (r *usageReader) usage(c *instance, cgroup string) (Usage, error) {
 	c.mu.Lock()
 	u := Usage{
 		Name: c.record.Name, Labels: c.record.Config.Labels, State: c.st.state(), Started: c.st.StartedAt, Restarts: c.st.Restarts,
-		MemoryLimit: uint64(max(c.record.Host.Memory, 0)),
+		MemoryLimit: uint64(max(c.record.Host.Memory, 0)), CPULimited: c.record.Host.NanoCPUs > 0 || c.record.Host.CPUQuota > 0,
 	}
 	if c.health != nil {
 		u.Health = c.health.Status
@@ -99,7 +101,9 @@ func (r *usageReader) readCgroup(cgroup string, u *Usage) {
 		inactive = counterIn(r.read(dir+"/memory.stat"), "inactive_file ")
 	} else {
 		u.CPU = time.Duration(counterIn(r.read(r.root+"/cpuacct"+cgroup+"/cpuacct.usage"), ""))
-		u.Throttled = time.Duration(counterIn(r.read(r.root+"/cpu"+cgroup+"/cpu.stat"), "throttled_time "))
+		if u.CPULimited {
+			u.Throttled = time.Duration(counterIn(r.read(r.root+"/cpu"+cgroup+"/cpu.stat"), "throttled_time "))
+		}
 		u.Memory = counterIn(r.read(r.root+"/memory"+cgroup+"/memory.usage_in_bytes"), "")
 		inactive = counterIn(r.read(r.root+"/memory"+cgroup+"/memory.stat"), "total_inactive_file ")
 	}

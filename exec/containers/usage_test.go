@@ -22,7 +22,7 @@ func TestUsage_IsTheSameInBothVersionsOfCgroups(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, unified := range []bool{false, true} {
-		r, u := &usageReader{root: root, unified: unified}, Usage{}
+		r, u := &usageReader{root: root, unified: unified}, Usage{CPULimited: true}
 		if r.readCgroup("/c", &u); r.err != nil || u.CPU != 3*time.Millisecond || u.Throttled != 2*time.Millisecond || u.Memory != 400 {
 			t.Errorf("version 2 %v: got %+v, %v", unified, u, r.err)
 		}

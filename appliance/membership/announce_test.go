@@ -1,0 +1,18 @@
+package membership
+
+import "testing"
+
+func TestAnnouncement_CountsOnlyForALaterEpochOfTheSameSwarm(t *testing.T) {
+	for text, want := range map[string]bool{
+		"skep-manager ours 8 2377\n":  true,
+		"skep-manager ours 7 2377\n":  false,
+		"skep-manager other 8 2377\n": false,
+		"skep-manager ours 8 99999\n": false,
+		"skep-manager ours 8":         false,
+		"":                            false,
+	} {
+		if port, ok := announcedPort(text, "ours", 7); ok != want || ok && port != 2377 {
+			t.Errorf("%q: got %d, %v", text, port, ok)
+		}
+	}
+}
