@@ -18,7 +18,7 @@ import (
 	"skep/admin"
 	"skep/admin/dashboard"
 	"skep/admin/engine"
-	"skep/admin/metrics"
+	"skep/admin/exporter"
 	"skep/admin/stack/compose"
 	"skep/appliance/agent"
 	"skep/appliance/config"
@@ -57,7 +57,7 @@ type node struct {
 	system     *osImage // nil unless the machine runs the OS image
 	exe        string   // path of the program that starts containers
 	journal    *engine.Journal
-	recorder   *metrics.Recorder
+	recorder   *exporter.Recorder
 	network    network
 	imageIndex *imageindex.Index
 	images     *images.Store
@@ -90,7 +90,7 @@ type node struct {
 
 // Run runs a node until ctx ends. Its containers keep running after that.
 func Run(ctx context.Context, cfg *config.Config, logger *slog.Logger) error {
-	n := &node{cfg: cfg, logger: logger, journal: engine.NewJournal(), recorder: metrics.NewRecorder(), fatal: make(chan error, 1)}
+	n := &node{cfg: cfg, logger: logger, journal: engine.NewJournal(), recorder: exporter.NewRecorder(), fatal: make(chan error, 1)}
 	ended := make(chan error, 1)
 	go func() { // outlives Run only if the disk hangs; the process ends then
 		err := n.boot(ctx)

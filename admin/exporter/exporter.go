@@ -1,4 +1,4 @@
-// Package metrics serves GET /metrics in Prometheus' formats.
+// Package exporter serves GET /metrics in Prometheus' formats.
 //
 // A scrape takes one [Sample] of the node, and pure functions turn it into metrics. Nothing
 // is sampled between scrapes; a [Recorder] only counts what a sample cannot show. A scrape
@@ -9,7 +9,7 @@
 // continues its series.
 //
 // docs/metrics.md lists every metric, and a test compares it with the code.
-package metrics
+package exporter
 
 import (
 	"context"
