@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/build"
 	"github.com/moby/moby/api/types/jsonstream"
 
+	"skep/admin"
 	"skep/appliance/base/buildspec"
 )
 
@@ -85,6 +86,20 @@ func TestBuild_EveryParameterIsPassedOnOrRefused(t *testing.T) {
 		status, answer := n.call(t, "POST "+path+"?"+query.Encode(), "", "X-Registry-Config", auth)
 		if status != tt.status || !strings.Contains(answer, tt.want) {
 			t.Errorf("%s: got %d %s, want %d %s", tt.request, status, answer, tt.status, tt.want)
+		}
+	}
+}
+
+func TestBuild_TheHostIsForAdmins(t *testing.T) {
+	n := newNode(t)
+	n.role = admin.Operator
+	for request, want := range map[string]int{
+		"POST /build": 200, "POST /images/create?fromSrc=-": 200,
+		"POST /build?networkmode=host": 403, "POST /build?cgroupparent=x": 403, "POST /build?securityopt=seccomp%3Dunconfined": 403,
+		"POST /images/create?fromSrc=http://files.example/root.tar": 403,
+	} {
+		if status, answer := n.call(t, request, ""); status != want {
+			t.Errorf("%s: got %d %s, want %d", request, status, answer, want)
 		}
 	}
 }

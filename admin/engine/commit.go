@@ -3,6 +3,7 @@ package engine
 import (
 	"bufio"
 	"cmp"
+	"context"
 	"io"
 	"net/http"
 	"net/url"
@@ -63,4 +64,12 @@ func (a *API) imageImport(w http.ResponseWriter, r *http.Request) error {
 func newImage(r *http.Request, comment string) (buildspec.Image, error) {
 	tag, err := newTag(param(r, "repo"), param(r, "tag"))
 	return buildspec.Image{Tag: tag, Author: param(r, "author"), Comment: comment, Changes: r.URL.Query()["changes"]}, err
+}
+
+// imageParent returns the ID of the image that an image was committed on, if there is one.
+func (a *API) imageParent(ctx context.Context, id string) string {
+	if history, _ := a.Images.History(ctx, id); len(history) > 1 && history[1].ID != "<missing>" {
+		return history[1].ID
+	}
+	return ""
 }

@@ -68,7 +68,7 @@ func (a *API) imageInspect(w http.ResponseWriter, r *http.Request, name string) 
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, http.StatusOK, imageShape(i, minorOf(r)))
+	return writeJSON(w, http.StatusOK, imageShape(i, a.imageParent(r.Context(), i.ID), minorOf(r)))
 }
 
 func (a *API) imageHistory(w http.ResponseWriter, r *http.Request, name string) error {

@@ -122,10 +122,10 @@ type imageBefore152 struct {
 	VirtualSize   int64 `json:",omitempty"` // before 1.44
 }
 
-func imageShape(i image.InspectResponse, minor int) any {
+func imageShape(i image.InspectResponse, parent string, minor int) any {
 	i.RepoTags, i.RepoDigests = listed(i.RepoTags), listed(i.RepoDigests)
 	old := imageBefore152{
-		InspectResponse: i, Comment: i.Comment, Created: i.Created, Author: i.Author,
+		InspectResponse: i, Parent: parent, Comment: i.Comment, Created: i.Created, Author: i.Author,
 		GraphDriver: graphDriver(i.GraphDriver),
 	}
 	if minor < 44 {

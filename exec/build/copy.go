@@ -106,7 +106,7 @@ func (s *stage) transfer(ctx context.Context, line string, t transfer) error {
 			if !intoDir && !src.tree && len(sources) > 1 {
 				return invalid("with more than one source file, the destination must be a directory and end with a /")
 			}
-			failed = place(root, src.edited(chmod), dest, intoDir, owner)
+			failed = place(root, src.edited(chmod), dest, intoDir, rootfs.WriteOptions{Owner: owner, KeepKinds: true, Top: t.chmod != ""})
 		}
 		return failed
 	})
@@ -130,14 +130,13 @@ func (t *transfer) sources() (all []source, err error) {
 	return all, nil
 }
 
-// place copies a source to dest. A tree that makes dest gives it the mode and owner of its top.
-func place(root *rootfs.Root, src source, dest string, intoDir bool, owner *rootfs.Owner) error {
-	o := rootfs.WriteOptions{Owner: owner, KeepKinds: true}
+// place copies a source to dest. o.Top does not apply to a directory that exists.
+func place(root *rootfs.Root, src source, dest string, intoDir bool, o rootfs.WriteOptions) error {
 	if !src.tree && !intoDir {
 		return root.Write("/", o, src.renamed(dest).read)
 	}
-	o.Top = !root.IsDir(dest)
-	if err := root.MkdirAll(dest, owner); err != nil {
+	o.Top = o.Top && !root.IsDir(dest)
+	if err := root.MkdirAll(dest, o.Owner); err != nil {
 		return err
 	}
 	return root.Write(dest, o, src.read)

@@ -94,7 +94,7 @@ func (j *job) copyForMount(src source) (string, error) {
 		return "", err
 	}
 	defer root.Close()
-	return filepath.Join(dir, "mount"), place(root, src, "/mount", false, nil)
+	return filepath.Join(dir, "mount"), place(root, src, "/mount", false, rootfs.WriteOptions{Top: true})
 }
 
 func valueOr(value *uint64, missing int) int {

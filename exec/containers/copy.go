@@ -81,8 +81,8 @@ func (r *record) whyReadOnly(name string) string {
 			continue
 		}
 		why, longest = "mounted volume is marked read-only", target
-		if p.Mount.Tmpfs && !p.Mount.ReadOnly {
-			why = "a tmpfs exists only while the container runs; start it first"
+		if !p.Mount.ReadOnly {
+			why = "its mount is read-only, or a tmpfs of a container that does not run; then start it first"
 		}
 	}
 	return why

@@ -89,6 +89,11 @@ func (e *Engine) stoppedFiles(ctx context.Context, c *instance, mounts bool) (*r
 	if err != nil {
 		return nil, err
 	}
+	for i, v := range job.Volumes {
+		if v.Type == "tmpfs" && len(v.Users) == 0 { // what is written would be lost at once
+			job.Volumes[i].Flags |= unix.MS_RDONLY
+		}
+	}
 	return rootfs.Mount(ctx, spec.Root.Path, func() error {
 		if len(binds) > 0 { // their mount points are not to stay in the run directory
 			run := e.runDir(r.ID)

@@ -37,7 +37,7 @@ func (s *Store) List(ctx context.Context) ([]image.Summary, error) {
 	for _, img := range loaded {
 		tags, digests := st.repo(img.Config)
 		summary := image.Summary{
-			ID: img.id(), RepoTags: tags, RepoDigests: digests,
+			ID: img.id(), ParentID: img.Parent, RepoTags: tags, RepoDigests: digests,
 			Labels:     img.config.Config.Labels,
 			Size:       s.size(img),
 			Containers: int64(len(s.config.InUse(img.id()))),
@@ -107,11 +107,14 @@ func (s *Store) layerSize(d digest.Digest) int64 {
 // DiskUsage returns the size of all layers in bytes, each counted once.
 func (s *Store) DiskUsage(ctx context.Context) (int64, error) {
 	var n int64
+	live, known := s.live(s.state.Load())
 	for d := range s.layers.All() {
 		if err := ctx.Err(); err != nil {
 			return 0, err
 		}
-		n += s.layerSize(d)
+		if live[d] || !known { // others are the build cache's
+			n += s.layerSize(d)
+		}
 	}
 	return n, nil
 }
@@ -195,6 +198,10 @@ func (s *Store) History(_ context.Context, ref string) ([]image.HistoryResponseI
 	if len(items) > 0 {
 		tags, _ := st.repo(rec.Config)
 		items[0].ID, items[0].Tags = rec.id(), tags
+	}
+	if len(items) > 1 && rec.Parent != "" {
+		items[1].ID = rec.Parent
+		items[1].Tags, _ = st.repo(digest.Digest(rec.Parent))
 	}
 	return items, nil
 }

@@ -41,6 +41,8 @@ type record struct {
 	// Config is the digest of the config, which is the image's ID.
 	Config digest.Digest
 	Tagged time.Time
+	// Parent is the ID of the image of the container that this one was committed from.
+	Parent string `json:",omitempty"`
 }
 
 func (s *Store) statePath() string { return filepath.Join(s.config.Dir, "refs.json") }

@@ -23,7 +23,7 @@ type Draft struct {
 	dockerspec.DockerOCIImage
 	// Blobs are those of RootFS.DiffIDs.
 	Blobs []ocispec.Descriptor
-	// Origin is the ID of the image that [Workspace.Open] has read.
+	// Origin is the ID of the image that [Workspace.Open] has read. A clone has none.
 	Origin string
 }
 
@@ -125,7 +125,7 @@ func (w *Workspace) Save(ctx context.Context, d *Draft, action events.Action, ta
 	if err != nil {
 		return err
 	}
-	rec := record{Target: target, Manifest: target.Digest, Config: config.Digest}
+	rec := record{Target: target, Manifest: target.Digest, Config: config.Digest, Parent: d.Origin}
 	if _, err = w.s.open(rec); err != nil {
 		return base.Errorf(errdefs.ErrInvalidArgument, "store image: %w", err)
 	}

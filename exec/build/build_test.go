@@ -1,0 +1,155 @@
+package build_test
+
+import (
+	"archive/tar"
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/moby/moby/api/types/jsonstream"
+
+	"skep/appliance/base/buildspec"
+	"skep/appliance/base/needs"
+	"skep/exec/build"
+	"skep/exec/images"
+	"skep/exec/layers"
+	"skep/exec/rootfs"
+)
+
+// builder builds Dockerfiles without RUN.
+type builder struct {
+	*build.Builder
+	store   *images.Store
+	refusal error // of downloads
+}
+
+func newBuilder(t *testing.T) *builder {
+	t.Helper()
+	needs.Root(t)
+	limits := layers.DefaultLimits()
+	limits.Free = 64 << 10
+	store, err := images.Open(images.Config{Dir: t.TempDir(), Limits: limits})
+	if err != nil {
+		t.Fatal(err)
+	}
+	logger := slog.New(slog.NewTextHandler(t.Output(), nil))
+	return &builder{Builder: build.Open(t.Context(), build.Config{Dir: t.TempDir(), Images: store, Logger: logger}), store: store}
+}
+
+// build takes names and contents of files. It returns the config and the files of the image, or
+// the error.
+func (b *builder) build(t *testing.T, files ...string) string {
+	t.Helper()
+	var context, shown bytes.Buffer
+	_ = rootfs.WriteTar(&context, func(to rootfs.Sink) error {
+		for i := 0; i < len(files); i += 2 {
+			_ = to(&tar.Header{Name: files[i], Typeflag: tar.TypeReg, Mode: 0o644, Uid: 9, Size: int64(len(files[i+1]))}, strings.NewReader(files[i+1]))
+		}
+		return nil
+	})
+	id, err := b.Build(t.Context(), buildspec.Build{Context: &context, AllowHost: func(string) error { return b.refusal }}, func(jsonstream.Message) {})
+	if err != nil {
+		return err.Error()
+	}
+	image, err := b.store.Rootfs(t.Context(), id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer image.Release()
+	root, err := rootfs.MountLayers(t.Context(), image.Lower, t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	var list []string
+	err = errors.Join(json.NewEncoder(&shown).Encode(image.Config), root.Read(t.Context(), "/", "/", nil, func(h *tar.Header, _ io.Reader) error {
+		list = append(list, strings.TrimSuffix(fmt.Sprintf("%s:%d:%d", h.Name, h.Uid, h.Gid), ":0:0"))
+		return nil
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return shown.String() + fmt.Sprint(list[1:])
+}
+
+func TestBuild_Instructions(t *testing.T) {
+	b := newBuilder(t)
+	for text, want := range map[string]string{
+		"COPY a x":                             "[/x]",
+		"COPY a d x/":                          "[/x/ /x/a /x/b]",
+		"COPY --chown=5 ../*/b none* /x/":      "[/x/:5:5 /x/b:5:5]",
+		"COPY zeros /":                         "[/zeros]", // compresses better than the limit
+		"COPY a d/b x":                         "must be a directory",
+		"COPY none /":                          "Dockerfile:2: file not found in build context",
+		"COPY --chown=nobody a /":              "unable to find user nobody",
+		"COPY --chmod=999 a /":                 "--chmod=999",
+		"COPY a .wh.a":                         "cannot be in an image",
+		"ONBUILD COPY a x;FROM first":          "[/x]",
+		"ENV A=env;ARG A=arg B=b;USER $A${B}":  `"User":"envb"`,
+		"ARG TARGETOS;USER $TARGETOS$BUILDOS":  `"User":"linux"`,
+		"ARG A=1;FROM scratch;USER ${A:-none}": `"User":"none"`,
+		`CMD a;FROM first;ENTRYPOINT ["b"]`:    `"Entrypoint":["b"]}`,
+		`SHELL ["s"];CMD a;ENTRYPOINT ["b"]`:   `"Cmd":["s","a"]`,
+		`ENV P="1-2 3/UDP";EXPOSE $P`:          `{"1/tcp":{},"2/tcp":{},"3/udp":{}}`,
+		"EXPOSE http":                          "want a port",
+		"STOPSIGNAL NONE":                      "invalid signal",
+		"FROM --platform=linux/s390x scratch":  "building for linux/s390x",
+		"RUN --network=host true":              "needs a build with --network host",
+	} {
+		dockerfile := "FROM scratch AS first\n" + strings.ReplaceAll(text, ";", "\n")
+		if got := b.build(t, "Dockerfile", dockerfile, "a", "1", "d/b", "2", "zeros", string(make([]byte, 1<<20))); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestBuild_ReadsFilesAsWindowsSavesThem(t *testing.T) {
+	utf16 := func(text string) string { return "\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00" }
+	got := newBuilder(t).build(t, "dockerfile", utf16("FROM scratch\r\nCOPY . \\\r\n/\r\n"), ".dockerignore", utf16("*\r\n!d/b\r\n"), "d/a", "", "d/b", "")
+	if !strings.Contains(got, "[/d/ /d/b]") {
+		t.Error(got)
+	}
+}
+
+func TestBuild_Downloads(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/file" {
+			http.NotFound(w, r)
+		}
+	}))
+	defer server.Close()
+	b := newBuilder(t)
+	for text, want := range map[string]string{
+		"URL/file?x /": "[/file]", "URL/none /": "404", "URL/x.git /": "Git repository",
+		"--checksum=sha256:" + strings.Repeat("0", 64) + " URL/file /": "its checksum is sha256:e3b0",
+	} {
+		if got := b.build(t, "Dockerfile", "FROM scratch\nADD "+strings.ReplaceAll(text, "URL", server.URL)); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", text, got, want)
+		}
+	}
+	b.refusal = errors.New("for admins")
+	if got := b.build(t, "Dockerfile", "FROM scratch\nADD "+server.URL+"/file /"); !strings.Contains(got, "for admins") {
+		t.Error(got)
+	}
+}
+
+func TestPruneCache_FreesTheLayersOfRemovedImages(t *testing.T) {
+	b := newBuilder(t)
+	b.build(t, "Dockerfile", "FROM scratch\nCOPY . /")
+	for _, imageExists := range []bool{true, false} {
+		report, err := b.PruneCache(t.Context(), buildspec.Prune{})
+		if err != nil || (report.SpaceReclaimed == 0) != imageExists {
+			t.Errorf("image exists: %v: got %+v, %v", imageExists, report, err)
+		}
+		if _, err = b.store.Prune(t.Context(), false, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
