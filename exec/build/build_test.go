@@ -7,12 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
 
+	"github.com/google/go-containerregistry/pkg/registry"
 	"github.com/moby/moby/api/types/jsonstream"
 
 	"skep/appliance/base/buildspec"
@@ -27,6 +29,8 @@ import (
 type builder struct {
 	*build.Builder
 	store   *images.Store
+	tags    []string
+	pull    bool
 	refusal error // of downloads
 }
 
@@ -54,7 +58,7 @@ func (b *builder) build(t *testing.T, files ...string) string {
 		}
 		return nil
 	})
-	id, err := b.Build(t.Context(), buildspec.Build{Context: &context, AllowHost: func(string) error { return b.refusal }}, func(jsonstream.Message) {})
+	id, err := b.Build(t.Context(), buildspec.Build{Context: &context, Tags: b.tags, Pull: b.pull, AllowHost: func(string) error { return b.refusal }}, func(jsonstream.Message) {})
 	if err != nil {
 		return err.Error()
 	}
@@ -150,6 +154,27 @@ func TestPruneCache_FreesTheLayersOfRemovedImages(t *testing.T) {
 		}
 		if _, err = b.store.Prune(t.Context(), false, nil); err != nil {
 			t.Fatal(err)
+		}
+	}
+}
+
+func TestBuild_PullsItsBaseIfItIsMissingOrAskedTo(t *testing.T) {
+	server := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
+	defer server.Close()
+	name := server.Listener.Addr().String() + "/base:latest"
+	maker, user := newBuilder(t), newBuilder(t)
+	maker.tags = []string{name}
+	for _, tt := range []struct {
+		pushed, want string
+		pull         bool
+	}{{"/one", "[/one]", false}, {"/two", "[/one]", false}, {"/two", "[/two]", true}} {
+		maker.build(t, "Dockerfile", "FROM scratch\nCOPY Dockerfile "+tt.pushed)
+		if err := maker.store.Push(t.Context(), name, nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		user.pull = tt.pull
+		if got := user.build(t, "Dockerfile", "FROM "+name); !strings.Contains(got, tt.want) {
+			t.Errorf("%+v: got %s", tt, got)
 		}
 	}
 }

@@ -43,16 +43,29 @@ func (b *Builder) Commit(ctx context.Context, req buildspec.Commit) (string, err
 	}
 	image.Config = imageConfig(&merged)
 	o := oneStep{Image: req.Image, action: events.ActionCreate, line: strings.Join(c.Config.Cmd, " ")}
-	return o.save(ctx, work, image, func(w io.Writer) (failed error) {
+	return o.save(ctx, work, image, func(w io.Writer) error {
+		write := func() error { return b.cfg.Containers.Commit(ctx, c.ID, nil, w) }
 		if req.Pause {
-			if failed = b.cfg.Containers.Pause(ctx, c.ID); failed == nil {
-				defer func() { failed = errors.Join(failed, b.cfg.Containers.Unpause(context.WithoutCancel(ctx), c.ID)) }()
-			} else if !errdefs.IsConflict(failed) { // else it is paused or does not run
-				return failed
-			}
+			return b.whilePaused(ctx, c.ID, write)
 		}
-		return b.cfg.Containers.Commit(ctx, c.ID, nil, w)
+		return write()
 	})
+}
+
+// whilePaused calls f while no process of a container runs. The container may end at any moment.
+func (b *Builder) whilePaused(ctx context.Context, id string, f func() error) error {
+	err := b.cfg.Containers.Pause(ctx, id)
+	if errdefs.IsConflict(err) { // it is paused, or does not run
+		return f()
+	}
+	if err != nil {
+		return err
+	}
+	err = f()
+	if stuck := b.cfg.Containers.Unpause(context.WithoutCancel(ctx), id); !errdefs.IsConflict(stuck) && !errdefs.IsInvalidArgument(stuck) {
+		return errors.Join(err, stuck)
+	}
+	return err
 }
 
 // imageConfig returns the settings of a container that an image can have. It leaves out the

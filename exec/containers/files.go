@@ -51,7 +51,7 @@ func (e *Engine) withFiles(ctx context.Context, ref string, mounts bool, f func(
 func (e *Engine) runningFiles(ctx context.Context, c *instance, mounts bool) (*rootfs.Root, error) {
 	pid := c.status().Pid
 	ns, err := os.Open("/proc/" + strconv.Itoa(pid) + "/ns/mnt")
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) || err != nil && errdefs.IsConflict(e.unlessEnded(c, err)) {
 		return nil, os.ErrProcessDone
 	}
 	if err != nil {

@@ -2,7 +2,9 @@ package containers
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
@@ -41,16 +43,24 @@ func (e *Engine) freeze(ctx context.Context, ref string, on bool) error {
 	}
 	ctr, err := libcontainer.Load(e.stateRoot(), c.id)
 	if err != nil {
-		return fmt.Errorf("pause container %s: %w", c.id, err)
+		return e.unlessEnded(c, fmt.Errorf("pause container %s: %w", c.id, err))
 	}
 	verb, action := ctr.Pause, events.ActionPause
 	if !on {
 		verb, action = ctr.Resume, events.ActionUnPause
 	}
 	if err := verb(); err != nil {
-		return fmt.Errorf("%s container %s: %w", action, c.id, err)
+		return e.unlessEnded(c, fmt.Errorf("%s container %s: %w", action, c.id, err))
 	}
-	s = c.update(func(s *status) { s.Paused = on })
+	s = c.update(func(s *status) { s.Paused = on && s.Running && !s.Restarting })
 	e.publish(c, action)
 	return e.saveState(c.id, &s)
+}
+
+// unlessEnded returns err, or a conflict if the container's process has just ended.
+func (e *Engine) unlessEnded(c *instance, err error) error {
+	if errors.Is(err, libcontainer.ErrNotRunning) || errors.Is(e.signalProcess(c.id, c.status().Pid, 0), os.ErrProcessDone) {
+		return base.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
+	}
+	return err
 }
