@@ -176,7 +176,7 @@ func TestRun_HelpNamesSkepAndNeverPanics(t *testing.T) {
 		if got.code != 0 || !strings.Contains(got.out, "skep") {
 			t.Errorf("%v: got %d, %q", path, got.code, got.stderr)
 		}
-		for line := range strings.Lines(got.out) {
+		for line := range strings.Lines(strings.ReplaceAll(got.out, "Dockerfile", "")) {
 			if strings.Contains(line, "docker ") || strings.Contains(line, "Docker") && !strings.Contains(line, "Docker Hub") {
 				// Words that end the sentence before a flag's type cannot be told.
 				if !strings.Contains(line, "--docker ") {

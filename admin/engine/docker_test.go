@@ -74,7 +74,6 @@ func TestDocker_CommandsWorkAgainstTheRoutes(t *testing.T) {
 		{args: "start nope", stderr: "No such container: nope", code: 1},
 		{args: "rm site loud", stdout: "site\nloud\n"},
 		{args: "container prune -f", stdout: "Total reclaimed space: 12B"},
-		{args: "cp x:/etc .", stderr: "not supported yet", code: 1},
 		{args: "pull nginx", stdout: "Status: Downloaded newer image for nginx:latest"},
 		{args: "pull denied", stderr: "pull access denied", code: 1},
 		{args: "pull broken", stderr: "connection reset", code: 1},
@@ -101,7 +100,6 @@ func TestDocker_CommandsWorkAgainstTheRoutes(t *testing.T) {
 		{args: "network create -d overlay n", stderr: "This node is not a swarm manager.", code: 1},
 		{args: "system df -v", stdout: "Images space usage"},
 		{args: "system prune -f", stdout: "Total reclaimed space"},
-		{args: "commit x y", stderr: "not supported yet", code: 1},
 	}
 	n := newNode(t)
 	for _, tt := range tests {

@@ -50,9 +50,9 @@ func newPlan(text []byte, req *buildspec.Build) (*plan, error) {
 	if err = p.expand(args, req.Args); err != nil {
 		return nil, invalid("%w", err)
 	}
-	target, found := len(stages)-1, true
+	target := len(stages) - 1
 	if req.Target != "" {
-		if target, found = instructions.HasStage(stages, req.Target); !found {
+		if target = stageNamed(stages, req.Target); target < 0 {
 			return nil, invalid("target stage %q could not be found", req.Target)
 		}
 	}

@@ -115,4 +115,3 @@ func (e *Engine) overlay(ctx context.Context, r *record) (rootfs.Overlay, error)
 	dir := e.dir(r.ID)
 	return rootfs.Overlay{Upper: filepath.Join(dir, "upper"), Lower: image.Lower, Empty: filepath.Join(dir, "lower")}, err
 }
-
