@@ -106,6 +106,7 @@ func TestPool_KeepsRolesAndTheRulesOfNodes(t *testing.T) {
 		{"", admin.Operator, "POST /v1.40/containers/a/box/kill", "204 "},
 		{"", admin.Operator, `POST /containers/box/exec {"Cmd":["sh"]}`, "403 "},
 		{"", admin.Operator, "POST /containers/create " + hostMount, "gives access to the host"},
+		{"", admin.Operator, "DELETE /containers/a/box?link=1", "501 "},
 		{"", admin.Admin, "POST /containers/create " + hostMount, "201 "},
 		{"", admin.Operator, `POST /volumes/create {"Name":"a/v","DriverOpts":{"o":"bind"}}`, "gives access to the host"},
 		{"local_exec_only", admin.Admin, `POST /containers/box/exec {"Cmd":["sh"]}`, "local_exec_only"},

@@ -83,6 +83,7 @@ func (p *Pool) listContainers(w http.ResponseWriter, r *http.Request) error {
 
 // withNode adds the node to a container's names, and its address to the published ports.
 func withNode(c container.Summary, n *object.Node, withoutSlash bool) container.Summary {
+	c.Names = c.Names[:min(len(c.Names), 1)] // the others are those of links
 	for i, name := range c.Names {
 		c.Names[i] = "/" + nameOf(n) + name
 		if withoutSlash {

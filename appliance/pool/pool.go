@@ -71,7 +71,7 @@ func New(c Config) (*Pool, error) {
 		return nil, err
 	}
 	p.ForClients = p.api.Versioned(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if path := qualified(r.Method, r.URL.Path); path != r.URL.Path {
+		if path := qualified(r.Method, r.URL.Path); path != r.URL.Path && r.URL.Query().Get("link") != "1" {
 			r = r.Clone(r.Context())
 			r.URL.Path, r.URL.RawPath = path, ""
 		}
@@ -109,33 +109,34 @@ func (p *Pool) routes() []admin.Route {
 // handler returns nil for a route that the manager answers as it does outside the pool.
 func (p *Pool) handler(route admin.Route) handler {
 	h := map[string]handler{
-		"GET /info":                      p.info,
-		"GET /events":                    p.events,
-		"GET /system/df":                 notPooled,
-		"GET /containers/json":           p.listContainers,
-		"POST /containers/create":        p.createContainer,
-		"POST /containers/prune":         p.prune,
-		"GET /containers/{id}/json":      p.inspectContainer,
-		"GET /containers/{id}/attach/ws": notPooled,
-		"POST /containers/{id}/start":    p.changeContainer,
-		"POST /containers/{id}/restart":  p.changeContainer,
-		"POST /containers/{id}/stop":     p.changeContainer,
-		"POST /containers/{id}/kill":     p.changeContainer,
-		"POST /containers/{id}/rename":   p.renameContainer,
-		"DELETE /containers/{id}":        p.changeContainer,
-		"POST /commit":                   p.commit,
-		"POST /networks/{id}/connect":    p.rewire,
-		"POST /networks/{id}/disconnect": p.rewire,
-		"GET /images/json":               p.listImages,
-		"POST /images/create":            p.pullImage(route.Handler),
-		"POST /images/prune":             p.prune,
-		"GET /images/get":                p.saveImages,
-		"GET /images/{name...}":          p.onImage,
-		"POST /images/{name...}":         p.onImage,
-		"DELETE /images/{name...}":       p.removeImage,
-		"GET /volumes":                   p.listVolumes,
-		"POST /volumes/create":           p.createVolume,
-		"POST /volumes/prune":            p.prune,
+		"GET /info":                       p.info,
+		"GET /events":                     p.events,
+		"GET /system/df":                  notPooled,
+		"GET /containers/json":            p.listContainers,
+		"POST /containers/create":         p.createContainer,
+		"POST /containers/prune":          p.prune,
+		"GET /containers/{id}/json":       p.inspectContainer,
+		"GET /containers/{id}/attach/ws":  notPooled,
+		"POST /containers/{id}/start":     p.changeContainer,
+		"POST /containers/{id}/restart":   p.changeContainer,
+		"POST /containers/{id}/stop":      p.changeContainer,
+		"POST /containers/{id}/kill":      p.changeContainer,
+		"POST /containers/{id}/rename":    p.renameContainer,
+		"DELETE /containers/{id}":         p.changeContainer,
+		"DELETE /containers/{id}/{alias}": notPooled,
+		"POST /commit":                    p.commit,
+		"POST /networks/{id}/connect":     p.rewire,
+		"POST /networks/{id}/disconnect":  p.rewire,
+		"GET /images/json":                p.listImages,
+		"POST /images/create":             p.pullImage(route.Handler),
+		"POST /images/prune":              p.prune,
+		"GET /images/get":                 p.saveImages,
+		"GET /images/{name...}":           p.onImage,
+		"POST /images/{name...}":          p.onImage,
+		"DELETE /images/{name...}":        p.removeImage,
+		"GET /volumes":                    p.listVolumes,
+		"POST /volumes/create":            p.createVolume,
+		"POST /volumes/prune":             p.prune,
 	}[route.Pattern]
 	switch {
 	case h != nil, !engine.Pooled(route.Pattern):
