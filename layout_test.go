@@ -27,7 +27,7 @@ func may() map[string][]string {
 		"net":  {"appliance/base", "appliance/boot/modules"},
 		"exec": {"appliance/base"},
 		// It reads Dockerfiles in the encodings that the node file may have.
-		"exec/build": {"appliance/base", "appliance/config", "exec"},
+		"exec/builder": {"appliance/base", "appliance/config", "exec"},
 		// It alone knows the swarm's objects: it makes containers of tasks.
 		"exec/tasks": {"appliance/base", "store/object", "exec"},
 		// Every container's start pays for what exec/reexec imports.

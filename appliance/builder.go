@@ -3,11 +3,11 @@ package appliance
 import (
 	"context"
 
-	"skep/exec/build"
+	"skep/exec/builder"
 )
 
 func (n *node) openBuilder(ctx context.Context) error {
-	n.builder = build.Open(ctx, build.Config{
+	n.builder = builder.Open(ctx, builder.Config{
 		Dir: n.dir.join("build"), Images: n.images, Containers: n.containers, Logger: n.logger.With("part", "build"),
 	})
 	return nil

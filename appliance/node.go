@@ -29,7 +29,7 @@ import (
 	"skep/appliance/pool"
 	"skep/appliance/standalone"
 	"skep/appliance/upgrade"
-	"skep/exec/build"
+	"skep/exec/builder"
 	"skep/exec/containers"
 	"skep/exec/embedded"
 	"skep/exec/images"
@@ -64,7 +64,7 @@ type node struct {
 	volumes    *volumes.Store
 	standalone *standalone.Client
 	containers *containers.Engine
-	builder    *build.Builder
+	builder    *builder.Builder
 	tasks      *tasks.Executor
 	logs       *logstream.Server
 	gossip     *gossip.Gossip

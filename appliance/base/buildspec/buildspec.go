@@ -1,4 +1,4 @@
-// Package buildspec has the requests that make images, which the API passes to exec/build.
+// Package buildspec has the requests that make images, which the API passes to exec/builder.
 package buildspec
 
 import (

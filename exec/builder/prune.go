@@ -1,4 +1,4 @@
-package build
+package builder
 
 import (
 	"cmp"
@@ -7,7 +7,7 @@ import (
 	"os"
 	"slices"
 
-	api "github.com/moby/moby/api/types/build"
+	"github.com/moby/moby/api/types/build"
 	"golang.org/x/sys/unix"
 
 	"skep/appliance/base/buildspec"
@@ -21,15 +21,15 @@ const (
 )
 
 // CacheUsage returns the records of the cache, the least recently used first.
-func (b *Builder) CacheUsage(context.Context) []api.CacheRecord {
+func (b *Builder) CacheUsage(context.Context) []build.CacheRecord {
 	b.cache.mu.Lock()
 	defer b.cache.mu.Unlock()
 	return b.cache.list()
 }
 
 // PruneCache removes records of the cache.
-func (b *Builder) PruneCache(_ context.Context, p buildspec.Prune) (api.CachePruneReport, error) {
-	return b.cache.remove(func(list []api.CacheRecord, free int64) []string { return planPrune(list, p, free) })
+func (b *Builder) PruneCache(_ context.Context, p buildspec.Prune) (build.CachePruneReport, error) {
+	return b.cache.remove(func(list []build.CacheRecord, free int64) []string { return planPrune(list, p, free) })
 }
 
 // trim cuts the cache to its limits and saves it.
@@ -38,14 +38,14 @@ func (c *cache) trim() error {
 	return err
 }
 
-func planTrim(list []api.CacheRecord, free int64) []string {
+func planTrim(list []build.CacheRecord, free int64) []string {
 	surplus := max(len(list)-maxCacheRecords, 0)
 	return append(planPrune(list[:surplus], buildspec.Prune{All: true}, free),
 		planPrune(list[surplus:], buildspec.Prune{MaxUsed: maxCacheBytes, MinFree: minFreeBytes}, free)...)
 }
 
 // planPrune returns the IDs of the records to remove. free is the space on the disk.
-func planPrune(list []api.CacheRecord, p buildspec.Prune, free int64) (ids []string) {
+func planPrune(list []build.CacheRecord, p buildspec.Prune, free int64) (ids []string) {
 	var used int64
 	for _, r := range list {
 		if !r.Shared {
@@ -69,10 +69,10 @@ func planPrune(list []api.CacheRecord, p buildspec.Prune, free int64) (ids []str
 
 // list describes the records. A step without a layer counts as shared: its removal frees
 // nothing, and the steps after it need it. The caller holds mu.
-func (c *cache) list() []api.CacheRecord {
-	list, inImages := []api.CacheRecord{}, c.images.Referenced()
+func (c *cache) list() []build.CacheRecord {
+	list, inImages := []build.CacheRecord{}, c.images.Referenced()
 	for key, r := range c.records {
-		shown := api.CacheRecord{
+		shown := build.CacheRecord{
 			ID: key, Type: "exec.cachemount", Description: r.Description, InUse: r.busy != nil,
 			Size: r.Size, CreatedAt: r.Result.Created, LastUsedAt: new(r.Used), UsageCount: r.Uses,
 		}
@@ -81,13 +81,13 @@ func (c *cache) list() []api.CacheRecord {
 		}
 		list = append(list, shown)
 	}
-	slices.SortFunc(list, func(a, b api.CacheRecord) int { return a.LastUsedAt.Compare(*b.LastUsedAt) })
+	slices.SortFunc(list, func(a, b build.CacheRecord) int { return a.LastUsedAt.Compare(*b.LastUsedAt) })
 	return list
 }
 
 // remove removes the records that choose returns. Their files go before the rest is saved, so
 // that it works on a full disk.
-func (c *cache) remove(choose func(list []api.CacheRecord, free int64) []string) (report api.CachePruneReport, err error) {
+func (c *cache) remove(choose func(list []build.CacheRecord, free int64) []string) (report build.CachePruneReport, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.records) == 0 {

@@ -1,4 +1,4 @@
-package build
+package builder
 
 import (
 	"cmp"

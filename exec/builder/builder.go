@@ -1,4 +1,4 @@
-// Package build makes images: of a Dockerfile, of a container, and of a tar.
+// Package builder makes images: of a Dockerfile, of a container, and of a tar.
 //
 // A Dockerfile is read by BuildKit's parser. The stages that the target needs are built in
 // order, one instruction at a time. RUN is a container of this node; COPY, ADD and WORKDIR
@@ -8,7 +8,7 @@
 // instruction, its variables, and the digest of its files. That line and the image before it
 // are the key of the cache. The cache also has the step's time, so a build that changes
 // nothing makes the same image, and services that use it are not updated.
-package build
+package builder
 
 import (
 	"context"

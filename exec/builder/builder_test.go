@@ -1,4 +1,4 @@
-package build_test
+package builder_test
 
 import (
 	"archive/tar"
@@ -19,22 +19,22 @@ import (
 
 	"skep/appliance/base/buildspec"
 	"skep/appliance/base/needs"
-	"skep/exec/build"
+	"skep/exec/builder"
 	"skep/exec/images"
 	"skep/exec/layers"
 	"skep/exec/rootfs"
 )
 
-// builder builds Dockerfiles without RUN.
-type builder struct {
-	*build.Builder
+// fixture builds Dockerfiles without RUN.
+type fixture struct {
+	*builder.Builder
 	store   *images.Store
 	tags    []string
 	pull    bool
 	refusal error // of downloads
 }
 
-func newBuilder(t *testing.T) *builder {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	needs.Root(t)
 	limits := layers.DefaultLimits()
@@ -44,12 +44,12 @@ func newBuilder(t *testing.T) *builder {
 		t.Fatal(err)
 	}
 	logger := slog.New(slog.NewTextHandler(t.Output(), nil))
-	return &builder{Builder: build.Open(t.Context(), build.Config{Dir: t.TempDir(), Images: store, Logger: logger}), store: store}
+	return &fixture{Builder: builder.Open(t.Context(), builder.Config{Dir: t.TempDir(), Images: store, Logger: logger}), store: store}
 }
 
 // build takes names and contents of files. It returns the config and the files of the image, or
 // the error.
-func (b *builder) build(t *testing.T, files ...string) string {
+func (b *fixture) build(t *testing.T, files ...string) string {
 	t.Helper()
 	var context, shown bytes.Buffer
 	_ = rootfs.WriteTar(&context, func(to rootfs.Sink) error {
@@ -84,7 +84,7 @@ func (b *builder) build(t *testing.T, files ...string) string {
 }
 
 func TestBuild_Instructions(t *testing.T) {
-	b := newBuilder(t)
+	b := newFixture(t)
 	for text, want := range map[string]string{
 		"COPY a x":                             "[/x]",
 		"COPY a d x/":                          "[/x/ /x/a /x/b]",
@@ -116,7 +116,7 @@ func TestBuild_Instructions(t *testing.T) {
 
 func TestBuild_ReadsFilesAsWindowsSavesThem(t *testing.T) {
 	utf16 := func(text string) string { return "\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00" }
-	got := newBuilder(t).build(t, "dockerfile", utf16("FROM scratch\r\nCOPY . \\\r\n/\r\n"), ".dockerignore", utf16("*\r\n!d/b\r\n"), "d/a", "", "d/b", "")
+	got := newFixture(t).build(t, "dockerfile", utf16("FROM scratch\r\nCOPY . \\\r\n/\r\n"), ".dockerignore", utf16("*\r\n!d/b\r\n"), "d/a", "", "d/b", "")
 	if !strings.Contains(got, "[/d/ /d/b]") {
 		t.Error(got)
 	}
@@ -129,7 +129,7 @@ func TestBuild_Downloads(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	b := newBuilder(t)
+	b := newFixture(t)
 	for text, want := range map[string]string{
 		"URL/file?x /": "[/file]", "URL/none /": "404", "URL/x.git /": "Git repository",
 		"--checksum=sha256:" + strings.Repeat("0", 64) + " URL/file /": "its checksum is sha256:e3b0",
@@ -145,7 +145,7 @@ func TestBuild_Downloads(t *testing.T) {
 }
 
 func TestPruneCache_FreesTheLayersOfRemovedImages(t *testing.T) {
-	b := newBuilder(t)
+	b := newFixture(t)
 	b.build(t, "Dockerfile", "FROM scratch\nCOPY . /")
 	for _, imageExists := range []bool{true, false} {
 		report, err := b.PruneCache(t.Context(), buildspec.Prune{})
@@ -162,7 +162,7 @@ func TestBuild_PullsItsBaseIfItIsMissingOrAskedTo(t *testing.T) {
 	server := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
 	defer server.Close()
 	name := server.Listener.Addr().String() + "/base:latest"
-	maker, user := newBuilder(t), newBuilder(t)
+	maker, user := newFixture(t), newFixture(t)
 	maker.tags = []string{name}
 	for _, tt := range []struct {
 		pushed, want string

@@ -1,11 +1,11 @@
-package build
+package builder
 
 import (
 	"fmt"
 	"strings"
 	"testing"
 
-	api "github.com/moby/moby/api/types/build"
+	"github.com/moby/moby/api/types/build"
 	"github.com/moby/moby/api/types/jsonstream"
 	"github.com/moby/moby/api/types/registry"
 
@@ -38,7 +38,7 @@ func TestPlan_HasTheStagesThatTheTargetNeeds(t *testing.T) {
 }
 
 func TestPlanPrune_RemovesTheOldestUntilTheRestFits(t *testing.T) {
-	list := []api.CacheRecord{{ID: "shared", Size: 10, Shared: true}, {ID: "a", Size: 10}, {ID: "busy", Size: 10, InUse: true}, {ID: "b", Size: 10}}
+	list := []build.CacheRecord{{ID: "shared", Size: 10, Shared: true}, {ID: "a", Size: 10}, {ID: "busy", Size: 10, InUse: true}, {ID: "b", Size: 10}}
 	for _, tt := range []struct {
 		p    buildspec.Prune
 		want string
@@ -49,7 +49,7 @@ func TestPlanPrune_RemovesTheOldestUntilTheRestFits(t *testing.T) {
 		{buildspec.Prune{MaxUsed: 30}, ""},
 		{buildspec.Prune{MinFree: 105}, "a"},
 		{buildspec.Prune{MinFree: 999, Reserved: 20}, "a"},
-		{buildspec.Prune{Keep: func(r api.CacheRecord) bool { return r.ID == "a" }}, "b"},
+		{buildspec.Prune{Keep: func(r build.CacheRecord) bool { return r.ID == "a" }}, "b"},
 	} {
 		if got := strings.Join(planPrune(list, tt.p, 100), " "); got != tt.want {
 			t.Errorf("%+v: got %q, want %q", tt.p, got, tt.want)
