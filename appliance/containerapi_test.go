@@ -148,5 +148,21 @@ func TestContainerAPI(t *testing.T) {
 		answerOf(t, n, "DELETE "+c+"?force=1", "")
 	})
 	contains(t, answerOf(t, n, "GET "+quiet+"/json", ""), `"Runtime":"runc"`, `"ShmSize":67108864`, `"IpcMode":"private"`, `"/proc/kcore"`, `"FOO"`)
+	t.Run("networks of the swarm", func(t *testing.T) {
+		answerOf(t, n, "POST /networks/create", `{"Name":"front","Driver":"overlay","Attachable":true}`)
+		create(t, "POST /containers/create?name=box", `{"Image":"busybox","Cmd":["sleep","1000"],"HostConfig":{"NetworkMode":"front"}}`)
+		const connect = `{"Container":"box","EndpointConfig":{"Aliases":["other"]}}`
+		answerOf(t, n, "POST /networks/front/connect", connect)
+		answerOf(t, n, "POST /containers/box/start", "")
+		contains(t, answerOf(t, n, "GET /containers/box/json", ""), `"other"`)
+		answerOf(t, n, "POST /networks/front/disconnect", `{"Container":"box"}`)
+		if got := answerOf(t, n, "GET /networks/front", ""); strings.Contains(got, `"box"`) {
+			t.Errorf("after the disconnect: %s", got)
+		}
+		answerOf(t, n, "POST /networks/front/connect", connect)
+		answerOf(t, n, "POST /swarm/leave?force=1", "")
+		contains(t, answerOf(t, n, "GET /containers/box/json", ""), `"Networks":{}`)
+		answerOf(t, n, "DELETE /containers/box?force=1", "")
+	})
 	answerOf(t, n, "DELETE "+quiet+"?force=1", "")
 }

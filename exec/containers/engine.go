@@ -127,7 +127,7 @@ type Engine struct {
 // [Engine.Run] supervises them.
 func Open(ctx context.Context, cfg Config) (*Engine, error) {
 	e := &Engine{
-		cfg: cfg, machine: machine(),
+		cfg: cfg, machine: machine(cfg.CgroupParent),
 		queue: newStartQueue(), work: make(chan func(context.Context)), stopped: make(chan struct{}),
 		byID: map[string]*instance{}, names: map[string]string{}, execs: map[string]*execution{},
 	}

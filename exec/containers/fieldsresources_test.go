@@ -61,7 +61,7 @@ func resourceFields() []field {
 		{"HostConfig.IOMaximumBandwidth", `{"HostConfig":{"IOMaximumBandwidth":1}}`, refused(windows)},
 		{"HostConfig.IOMaximumIOps", `{"HostConfig":{"IOMaximumIOps":1}}`, refused(windows)},
 		{"HostConfig.Memory", `{"HostConfig":{"Memory":67108864}}`, sees(cgroupFile("memory/memory.limit_in_bytes", "memory.max"), "67108864\n")},
-		{"HostConfig.MemoryReservation", `{"HostConfig":{"MemoryReservation":33554432}}`, sees(cgroupFile("memory/memory.soft_limit_in_bytes", "memory.low"), "33554432\n")},
+		{"HostConfig.MemoryReservation", `{"HostConfig":{"MemoryReservation":33554432}}`, unless("soft limit", sees(cgroupFile("memory/memory.soft_limit_in_bytes", "memory.low"), "33554432\n"))},
 		{"HostConfig.MemorySwap", `{"HostConfig":{"Memory":67108864,"MemorySwap":67108864}}`, shownBy("TestRun_MemoryLimitKills")},
 		{"HostConfig.MemorySwappiness", `{"HostConfig":{"MemorySwappiness":17}}`, unless("swappiness", sees("read /sys/fs/cgroup/memory/memory.swappiness", "17\n"))},
 		{"HostConfig.NanoCpus", `{"HostConfig":{"NanoCpus":500000000}}`, sees(cgroupFile("cpu/cpu.cfs_quota_us", "cpu.max"), "50000")},

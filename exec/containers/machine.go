@@ -2,6 +2,7 @@ package containers
 
 import (
 	"errors"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,7 +16,7 @@ import (
 )
 
 // machine finds out what this node can do.
-func machine() runspec.Machine {
+func machine(cgroupParent string) runspec.Machine {
 	var m runspec.Machine
 	for _, c := range capability.ListKnown() {
 		name := "CAP_" + strings.ToUpper(c.String())
@@ -29,13 +30,27 @@ func machine() runspec.Machine {
 	if cgroups.IsCgroup2UnifiedMode() {
 		swap, weight = "/proc/swaps", base.CgroupRoot+"/*/io*.weight" // the root has no limits to look at
 	} else {
-		m.MemoryTuning = true
+		m.MemoryTuning, m.NoSoftLimit = true, ignoresSoftLimit(cgroupParent)
 	}
 	m.SwapLimit, m.BlockWeight = anyMatch(swap), anyMatch(weight)
 	m.ReadOnlyTrees = setsMountAttributes()
 	// The count of a processor's overheating reveals the load of other containers.
 	m.Masked, _ = filepath.Glob("/sys/devices/system/cpu/cpu[0-9]*/thermal_throttle") // the pattern is well formed
 	return m
+}
+
+// ignoresSoftLimit tries a soft limit on an empty cgroup of version 1. New kernels still have the
+// file, without an effect.
+func ignoresSoftLimit(parent string) bool {
+	const limit = "1073741824\n"
+	dir := filepath.Join(base.CgroupRoot, "memory", parent+"-probe")
+	_ = os.Mkdir(dir, 0o755) // if it is missing, the write fails
+	defer os.Remove(dir)
+	if cgroups.WriteFile(dir, "memory.soft_limit_in_bytes", limit) != nil {
+		return false
+	}
+	got, err := cgroups.ReadFile(dir, "memory.soft_limit_in_bytes")
+	return err == nil && got != limit
 }
 
 func anyMatch(pattern string) bool {

@@ -62,6 +62,8 @@ type Machine struct {
 	// says that they can have a swappiness and be exempt from the OOM killer, which
 	// cgroups of version 2 do not support.
 	BlockWeight, MemoryTuning bool
+	// NoSoftLimit says that the kernel takes a memory reservation and ignores it.
+	NoSoftLimit bool
 	// Raise says that the node may raise resource limits (CAP_SYS_RESOURCE).
 	Raise bool
 	// Capabilities are those that the node has and can grant, as "CAP_…". Known are all

@@ -71,7 +71,9 @@ func (in *Input) memory(m *specs.LinuxMemory, warn func(string)) error {
 	case h.MemorySwappiness != nil && (*h.MemorySwappiness < -1 || *h.MemorySwappiness > 100):
 		return bad("Invalid value: memory swappiness can only be between 0 and 100")
 	}
-	if h.MemoryReservation > 0 {
+	if h.MemoryReservation > 0 && in.Machine.NoSoftLimit {
+		warn("Your kernel does not support memory soft limit capabilities with cgroups of version 1. Limitation discarded.")
+	} else if h.MemoryReservation > 0 {
 		m.Reservation = new(h.MemoryReservation)
 	}
 	in.tuneMemory(m, warn)
