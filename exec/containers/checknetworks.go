@@ -102,6 +102,9 @@ func checkSettings(name string, s *network.EndpointSettings, lacks ...string) er
 	return nil
 }
 
+// interfaceSysctl matches the setting of a sysctl of one interface.
+var interfaceSysctl = regexp.MustCompile(`^net\.(ipv4|ipv6|mpls)\.\w+\.IFNAME\.\w+=.+$`)
+
 // checkValues rejects addresses and sysctls that cannot be set on a network of this node.
 func checkValues(n *network.Network, s *network.EndpointSettings) error {
 	ipam := cmp.Or(s.IPAMConfig, &network.EndpointIPAMConfig{})
@@ -122,7 +125,7 @@ func checkValues(n *network.Network, s *network.EndpointSettings) error {
 		return fmt.Errorf("MAC address %s is not a unicast address of six bytes", mac)
 	}
 	for _, sysctl := range sysctlsOf(s) {
-		if ok, _ := regexp.MatchString(`^net\.(ipv4|ipv6|mpls)\.\w+\.IFNAME\.\w+=.+$`, sysctl); !ok {
+		if !interfaceSysctl.MatchString(sysctl) {
 			return fmt.Errorf("sysctl %q is not of the form net.ipv4.conf.IFNAME.forwarding=1", sysctl)
 		}
 	}
