@@ -39,8 +39,8 @@ type instance struct {
 	removed   bool
 	// abort cancels the start that is under way.
 	abort context.CancelCauseFunc
-	// killAt is when the stop that is under way kills; zero means that there is none.
-	killAt time.Time
+	// killBy has the times by which those that wait for op want a stop to kill.
+	killBy []*time.Time
 	conn   *shim.Conn    // control connection, while it runs
 	proc   *shim.Process // the shim, if this process started it
 	// over is closed when the container's process has ended. Each run has its own.

@@ -265,3 +265,30 @@ func TestExec_SharesWhatTheContainerHas(t *testing.T) {
 		t.Errorf("the first process shows %q", first)
 	}
 }
+
+// A stop can be cut short also before its grace period has begun.
+func TestStop_IsInterruptedWhileItDrains(t *testing.T) {
+	w := newWorld(t)
+	w.standalone = &standalone{}
+	e := w.engine(t)
+	const grace = 15 * time.Second
+	for name, interrupt := range map[string]func(id string) error{
+		"removal": func(id string) error { return e.Remove(t.Context(), id, true, true) },
+		"stop":    func(id string) error { return e.Stop(t.Context(), id, "", new(time.Duration(0))) },
+	} {
+		r := request("deaf")
+		r.HostConfig.NetworkMode = "front"
+		id := startDeaf(t, e, r)
+		begin, done := time.Now(), make(chan error, 1)
+		go func() { done <- e.Stop(t.Context(), id, "", new(grace)) }()
+		eventually(t, "draining", func() bool {
+			w.nets.mu.Lock()
+			defer w.nets.mu.Unlock()
+			return !w.nets.withdrawn[id].IsZero()
+		})
+		second := interrupt(id)
+		if err := <-done; err != nil || time.Since(begin) >= grace {
+			t.Errorf("%s: it took %v: %v, %v", name, time.Since(begin), err, second)
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
@@ -23,9 +24,8 @@ func (e *Engine) Remove(ctx context.Context, ref string, force, volumes bool) er
 		return err
 	}
 	if force {
-		if err := e.interrupt(c); err != nil {
-			return err
-		}
+		defer c.killSooner(new(time.Duration(0)))()
+		c.abortStart()
 	}
 	if err := c.lock(ctx); err != nil {
 		return err
@@ -53,21 +53,14 @@ func (e *Engine) Remove(ctx context.Context, ref string, force, volumes bool) er
 	return e.remove(ctx, c, volumes)
 }
 
-// interrupt cancels a start, and ends the grace period of a stop, that is under way.
-func (e *Engine) interrupt(c *instance) error {
+// abortStart cancels a start that is under way.
+func (c *instance) abortStart() {
 	c.mu.Lock()
-	abort, stopping := c.abort, !c.killAt.IsZero()
+	abort := c.abort
 	c.mu.Unlock()
 	if abort != nil {
 		abort(errRemoving)
 	}
-	if !stopping {
-		return nil
-	}
-	if err := e.signal(c, unix.SIGKILL); err != nil {
-		return err
-	}
-	return e.thaw(c)
 }
 
 // end kills a container before its removal.

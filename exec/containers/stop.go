@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -32,8 +33,10 @@ func (e *Engine) Stop(ctx context.Context, ref, sig string, timeout *time.Durati
 	if err != nil {
 		return err
 	}
-	c.killSooner(timeout)
-	if err := c.lock(ctx); err != nil {
+	done := c.killSooner(timeout)
+	err = c.lock(ctx)
+	done()
+	if err != nil {
 		return err
 	}
 	defer c.unlock()
@@ -96,17 +99,22 @@ func (r *record) grace() time.Duration {
 // never is the time of a kill that does not come.
 var never = time.Unix(1<<40, 0)
 
-// killSooner shortens the stop that is under way to grace. A second stop has to wait for
-// the first, and may have less time.
-func (c *instance) killSooner(grace *time.Duration) {
+// killSooner shortens to grace every stop that has op before the caller: a second stop or a
+// removal has to wait for the first, and may have less time. The caller calls done when it has
+// op, or gives up.
+func (c *instance) killSooner(grace *time.Duration) (done func()) {
 	if grace == nil || *grace < 0 {
-		return
+		return func() {}
 	}
+	at := new(time.Now().Add(*grace))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if at := time.Now().Add(*grace); at.Before(c.killAt) {
-		c.killAt = at
-		c.wakeLocked()
+	c.killBy = append(c.killBy, at)
+	c.wakeLocked()
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.killBy = slices.DeleteFunc(c.killBy, func(t *time.Time) bool { return t == at })
 	}
 }
 
@@ -117,15 +125,14 @@ func (e *Engine) waitStop(c *instance, grace time.Duration) (ended bool, err err
 	if grace >= 0 {
 		until = time.Now().Add(grace)
 	}
-	c.mu.Lock()
-	c.killAt = until
-	c.mu.Unlock()
-	defer func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.killAt = time.Time{}
-	}()
-	return e.waitEnd(c, func() time.Time { return c.killAt })
+	return e.waitEnd(c, func() time.Time {
+		for _, at := range c.killBy {
+			if at.Before(until) {
+				until = *at
+			}
+		}
+		return until
+	})
 }
 
 // waitKilled waits for the end of a container that was killed.
