@@ -3,6 +3,8 @@ package dashboard_test
 import (
 	"encoding/json"
 	"math"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +13,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
+	"golang.org/x/text/encoding/unicode"
 
 	"skep/admin"
 	"skep/store"
@@ -37,6 +40,7 @@ func TestPage(t *testing.T) {
 	b.look("large")
 	b.part(t, "filters", m.filters)
 	b.part(t, "text stays text", m.textStaysText)
+	b.part(t, "a preview is deployed or refused", m.previewIsBinding)
 	b.part(t, "an action changes one field and is audited", m.actionIsExact)
 	b.part(t, "says when it is out of date", m.outOfDate)
 	b.part(t, "terminal screen", terminalScreen)
@@ -98,7 +102,29 @@ func (m *manager) textStaysText(b *browser) {
 	b.count("dialog", 0)
 }
 
+func (m *manager) previewIsBinding(b *browser) {
+	file := filepath.Join(b.TempDir(), "compose.yaml")
+	text := must(unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String("services:\r\n  db: {image: db}\r\n"))
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		b.Fatal(err)
+	}
+	b.open("Stacks", "media")
+	b.press("button", "Deploy again")
+	b.do(chromedp.SetUploadFiles("[type=file]", []string{file}))
+	b.until("document.querySelector('[name=compose]').value")
+	b.press("button", "Preview")
+	b.see(".change", "media_db:1 → db:latest")
+	b.press("button", "Copy")
+	b.until("String(getSelection()) === 'docker stack deploy -c compose.yaml media'")
+	m.state.Write(b, func(tx *store.Tx) {
+		store.UpdateService(tx, must(tx.Base().Services.Find("media_db")), newSpec("media_db", "media"), nil)
+	})
+	b.press(".primary", "Deploy")
+	b.see(".failure", "media_db: it has changed since the preview")
+}
+
 func (m *manager) actionIsExact(b *browser) {
+	earlier := len(m.audited(b))
 	spec := newSpec("exact", "")
 	spec.TaskTemplate.ContainerSpec.Ulimits = []*container.Ulimit{{Name: "memlock", Soft: 1<<53 + 1, Hard: math.MaxInt64}}
 	m.addService(b, spec)
@@ -116,7 +142,7 @@ func (m *manager) actionIsExact(b *browser) {
 	b.see("dialog .failure", "access denied: alice is viewer")
 	b.look("dialog")
 	b.keys(kb.Escape)
-	if got, want := m.audited(b), []string{"alice POST /services/{id}/update 200", "alice POST /services/{id}/update 403"}; !slices.Equal(got, want) {
+	if got, want := m.audited(b)[earlier:], []string{"alice POST /services/{id}/update 200", "alice POST /services/{id}/update 403"}; !slices.Equal(got, want) {
 		b.Errorf("audit log: %q, want %q", got, want)
 	}
 }

@@ -125,7 +125,8 @@ func (s realSwarm) terminal(b *browser, node string) {
 	task := s.taskOn(node)
 	b.open("Services", "shop_web")
 	b.press("a[href$='terminal/"+task+"']", "Terminal")
-	b.see(".command", "docker exec -it "+task+" sh")
+	b.see(".command", "docker exec -it ")
+	container := strings.Fields(eval[string](b, "document.querySelector('.command code').textContent"))[3]
 	b.press("button", "Start")
 	b.see(".row", "~ #")
 	b.keys("vi /f\r")
@@ -134,18 +135,22 @@ func (s realSwarm) terminal(b *browser, node string) {
 	b.see(".row", "- /f [Modified]")
 	b.keys("ZZ")
 	b.see(".row", "# vi /f")
-	s.prints(b, "hi", "exec", task, "cat", "/f")
+	s.prints(b, "hi", "exec", container, "cat", "/f")
 	b.keys("ls -l\r")
 	b.see(".row .bold", "proc")
 	b.look("terminal")
+	b.do(chromedp.EmulateViewport(800, 500))
+	b.keys("until stty size | grep ^13; do sleep .1; done; echo re''sized\r")
+	b.see(".row", "resized")
+	b.do(chromedp.EmulateViewport(1440, 900))
 	b.keys("exit 3\r")
 	b.see("[role=status]", "Exited with code 3")
 
-	b.fill("[name=program]", `sh -c "sh; echo ended >/f"`)
+	b.fill("[name=program]", `sh -c "PS1=again sh; echo ended >/f"`)
 	b.press("button", "Start")
-	b.see(".row", "~ #")
+	b.see(".row", "again")
 	b.open("Overview")
-	s.prints(b, "ended", "exec", task, "cat", "/f")
+	s.prints(b, "ended", "exec", container, "cat", "/f")
 }
 
 // deployAgain shows that docker and the dashboard make the same of a file.

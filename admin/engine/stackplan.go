@@ -113,6 +113,9 @@ func (p *stackPlanner) addObjects(ctx context.Context, wanted stack.Objects) err
 }
 
 func (p *stackPlanner) addNetwork(req network.CreateRequest) error {
+	if req.Driver != "overlay" {
+		return invalid("services need the driver overlay, not %s", req.Driver)
+	}
 	step := stack.Step{Kind: "network", Name: req.Name, Action: stack.Create, Body: req, Changes: stack.Diff(nil, req)}
 	n, err := swarmNetwork(req)
 	if err != nil {

@@ -55,7 +55,11 @@ func (p *stackPlanner) addUpdate(ctx context.Context, old *object.Service, spec 
 	}
 	p.api.versions.show(old)
 	step := stack.Step{Kind: "service", Name: spec.Name, Body: spec}
-	p.Steps = append(p.Steps, step.Existing(old.ID, old.Version, stack.Diff(object.WithDefaults(before), object.WithDefaults(spec))))
+	changes := stack.Diff(object.WithDefaults(before), object.WithDefaults(spec))
+	if old.JobStatus != nil {
+		changes = append(changes, stack.Change{Field: "Job", To: "runs again"})
+	}
+	p.Steps = append(p.Steps, step.Existing(old.ID, old.Version, changes))
 	for _, port := range old.Endpoint.Ports {
 		if spec.EndpointSpec == nil || !publishes(spec.EndpointSpec.Ports, port) {
 			p.freed = append(p.freed, port)

@@ -74,7 +74,7 @@ customElements.define('skep-deploy', class extends View {
 
   picker(label, form, use) {
     const onchange = ({ target: { files: [file] } }) => file && this.work(async () => this.edit(use(await read(file, form))));
-    return field(label, h('input', { type: 'file', key: label, name: label, onchange }));
+    return field([label, Object.hasOwn(this.draft.files, label) && ' (already read; choose it again if it has changed)'], h('input', { type: 'file', key: label, name: label, onchange, onclick: (e) => (e.target.value = '') }));
   }
 
   form() {
@@ -85,7 +85,7 @@ customElements.define('skep-deploy', class extends View {
     };
     return h('form', { onsubmit }, h('fieldset', { disabled: this.busy },
       field('Name of the stack', h('input', { ...bound('name'), required: true, pattern: '[a-zA-Z0-9][\\w\\-]*', title: 'Letters, digits, - and _' })),
-      field('Compose file', h('textarea', { ...bound('compose'), required: true, rows: 16, wrap: 'off', placeholder: example })),
+      field('Compose file', h('textarea', { ...bound('compose'), required: true, rows: 14, wrap: 'off', placeholder: example })),
       this.picker('Or open it', 'Text', (compose) => ({ compose })),
       field('Variables, one on each line', h('textarea', { ...bound('variables'), rows: 2, placeholder: 'TAG=1.2' })),
       this.paths.map((path) => this.picker(path, 'DataURL', (url) => ({ files: { ...this.draft.files, [path]: url.split(',')[1] ?? '' } }))),

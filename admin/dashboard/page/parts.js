@@ -30,9 +30,9 @@ export function table(records, columns, none = 'None.') {
   const shown = param('all') ? records : records.slice(0, maxRows);
   const filled = Object.entries(columns).map(([title, cell]) => [title, shown.map(cell)]).filter(([, cells]) => cells.some(Boolean));
   return h('.card.scroll',
-    h('table',
+    h('table.records',
       h('thead', h('tr', filled.map(([title]) => h('th', title)))),
-      h('tbody', shown.map((record, i) => h('tr', { key: record.id }, filled.map(([title, cells]) => h('td', { key: title }, cells[i])))))),
+      h('tbody', shown.map((record, i) => h('tr', { key: record.id }, filled.map(([title, cells]) => h('td', { key: title, 'data-title': title }, cells[i])))))),
     shown.length < records.length && h('button.more', { onclick: () => setParam('all', '1') }, `Show all ${records.length}`));
 }
 
@@ -54,9 +54,10 @@ export function choice(name, none, options) {
 export function command(line) {
   const copy = async ({ target }) => {
     getSelection().selectAllChildren(target.previousSibling);
-    await navigator.clipboard?.writeText(line).catch(() => {}); // it is selected, so ctrl-C works
+    // Without access to the clipboard the line is selected, for ctrl-C.
+    await navigator.clipboard?.writeText(line).then(() => (target.dataset.copied = ''), () => {});
   };
-  return h('.command', h('code', line), h('button', { type: 'button', onclick: copy }, 'Copy'));
+  return h('.command', h('code', line), h('button', { key: line, type: 'button', onclick: copy }, 'Copy'));
 }
 
 export function nodeBadges(n) {

@@ -20,14 +20,16 @@ export default function terminal(id) {
   if (task?.id !== id) return empty('This task does not run.');
   return [
     heading(h('a', { href: href('service', task.Service) }, taskName(task)), h('span', 'on ', nodeLink(task.Node))),
-    h('skep-terminal', { '.task': id }),
+    h('skep-terminal', { '.task': id, '.container': containerName(task) }),
   ];
 }
 
+const containerName = (t) => [taskName(t), !t.Slot && t.Node, t.id].filter(Boolean).join('.');
 const words = (line) => (line.match(/(?:"[^"]*"|'[^']*'|\S)+/g) ?? []).map((word) => word.replace(/"([^"]*)"|'([^']*)'/g, '$1$2'));
 
 customElements.define('skep-terminal', class extends View {
   program = 'sh';
+  resized = Promise.resolve();
   screen = new Screen(1, 2);
 
   start(signal) {
@@ -80,7 +82,10 @@ customElements.define('skep-terminal', class extends View {
     if (this.socket?.readyState !== WebSocket.OPEN || (height === this.screen.height && width === this.screen.width)) return;
     this.screen.resize(height, width);
     this.draw();
-    call('POST', `${this.exec}/resize?h=${height}&w=${width}`).catch((error) => this.set({ error: error.message }));
+    // One request at a time, so that the last size counts. Sizes that are already old are skipped.
+    this.resized = this.resized
+      .then(() => height === this.screen.height && width === this.screen.width && call('POST', `${this.exec}/resize?h=${height}&w=${width}`))
+      .catch((error) => this.set({ error: error.message }));
   }
 
   // The keyboard is a text area that is always empty, so that phones and input methods work.
@@ -118,7 +123,7 @@ customElements.define('skep-terminal', class extends View {
         h('.screen', h('div',
           !main && scrollback.map((row) => (row.shown ??= showRow(row))),
           rows.map((row, i) => showRow(row, this.active && i === y && modes.has('?25') && x))))),
-      command(docker('exec', '-it', this.task, words(this.program))),
+      command(docker('exec', '-it', this.container, words(this.program))),
     ];
   }
 });
