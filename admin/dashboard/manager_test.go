@@ -157,7 +157,7 @@ func (m *manager) setTask(tb testing.TB, service string, slot int, state swarm.T
 		for t := range tx.Base().Tasks.By(store.ByService, must(tx.Base().Services.Find(service)).ID) {
 			if t.Slot == slot {
 				t = object.Copy(t)
-				t.Status = swarm.TaskStatus{State: state, Err: reason, Timestamp: time.Now()}
+				t.Status = swarm.TaskStatus{State: state, Err: reason, Timestamp: time.Now().Add(time.Hour)} // stays recent
 				tx.Update(t)
 			}
 		}

@@ -42,7 +42,8 @@ type Service struct {
 // Task is a record of the table "tasks".
 type Task struct {
 	Service, Node string
-	Slot          int `json:",omitempty"`
+	// Slot is empty in global services. Those of jobs begin at 0.
+	Slot string `json:",omitempty"`
 	// State is that of the Engine API, or "unknown" on a node that is down.
 	State, Desired swarm.TaskState
 	Since          int64  // Unix seconds

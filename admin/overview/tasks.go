@@ -58,8 +58,11 @@ func (s Swarm) History(service string) Table {
 
 func (s Swarm) task(t *object.Task) Task {
 	r := Task{
-		Service: t.ServiceID, Node: t.NodeID, Slot: t.Slot, State: t.Status.State, Desired: t.DesiredState,
+		Service: t.ServiceID, Node: t.NodeID, State: t.Status.State, Desired: t.DesiredState,
 		Since: t.Status.Timestamp.Unix(), Reason: t.Status.Err,
+	}
+	if t.Slot != 0 {
+		r.Slot = t.SlotName()
 	}
 	if !s.UpToDate(t) {
 		if rev := s.Revision(t.ServiceID, t.SpecVersion); rev != nil {

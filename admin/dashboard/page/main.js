@@ -5,8 +5,8 @@ import { h, perFrame, render } from './dom.js';
 import { problems } from './health.js';
 import overview from './overview.js';
 import { empty } from './parts.js';
-import { href, path } from './route.js';
-import { status, swarm, watch } from './swarm.js';
+import { href, param, path } from './route.js';
+import { paint, status, swarm, watch } from './swarm.js';
 
 // Each section has a title and its views. A view is the default export of the module of its name.
 const sections = [
@@ -51,6 +51,10 @@ function header(name, s) {
 function content(name, args, s) {
   if (!s) return !swarm.error && empty('Connecting…');
   if (s.Unavailable) return [problems(s.Problems), empty(s.Unavailable)];
+  const services = [...swarm.services.values()];
+  paint(services);
+  // A stack that is shown alone can use all hues.
+  if (param('stack')) paint(services.filter((service) => service.Stack === param('stack')));
   return viewOf(name)(...args);
 }
 

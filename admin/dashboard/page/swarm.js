@@ -49,7 +49,7 @@ function apply(changes) {
   changed();
 }
 
-// link gives nodes and services their tasks, in order, and services their colours.
+// link gives nodes and services their tasks, in order.
 function link() {
   const byService = Map.groupBy(swarm.tasks.values(), (task) => task.Service);
   for (const node of swarm.nodes.values()) node.tasks = [];
@@ -57,16 +57,16 @@ function link() {
     service.tasks = (byService.get(service.id) ?? []).sort((a, b) => (a.Slot ?? 0) - (b.Slot ?? 0) || b.Since - a.Since);
     for (const task of service.tasks) swarm.nodes.get(task.Node)?.tasks.push(task);
   }
-  const oldestFirst = [...swarm.services.values()].sort((a, b) => Date.parse(a.Created) - Date.parse(b.Created) || byName(a, b));
-  paint(oldestFirst);
 }
 
 // Red is left for failures.
 const hues = [255, 155, 80, 305, 200, 120, 340, 280, 55, 228];
 const shades = [0.68, 0.56, 0.8, 0.62, 0.74, 0.5];
 
-// paint gives each service a hue. If there are too few, the services of a stack are shades of one.
-function paint(services) {
+// paint gives each service a hue, the oldest first. If there are too few, the services of a stack
+// are shades of one.
+export function paint(services) {
+  services.sort((a, b) => Date.parse(a.Created) - Date.parse(b.Created) || byName(a, b));
   const many = services.length > hues.length;
   [...Map.groupBy(services, (s) => (many && s.Stack) || s).values()].forEach((family, i) => family.forEach((service, j) => {
     const shade = shades[(j + Math.floor(i / hues.length)) % shades.length];

@@ -12,7 +12,7 @@ export function taskTable(tasks, columns) {
     Task: (t) => h('a.named', { href: href('service', t.Service), title: t.id }, shape(phaseOf(t), swarm.services.get(t.Service).colour), h('span', taskName(t))),
     Node: (t) => nodeLink(t.Node),
     State: (t) => (phaseOf(t) === 'failed' ? badge(t.State, 'bad') : t.State + (phaseOf(t) === 'stopping' ? ', stopping' : '')),
-    Since: (t) => when(new Date(t.Since * 1000)),
+    Changed: (t) => when(new Date(t.Since * 1000)),
     'Old spec': (t) => t.Outdated && h('code', { title: t.Outdated }, withoutDigest(t.Outdated)),
     Addresses: (t) => t.Addresses && h('code', t.Addresses),
     ...columns,

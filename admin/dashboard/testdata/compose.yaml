@@ -1,7 +1,7 @@
 services:
   web:
     image: busybox
-    command: [sh, -c, 'trap exit TERM; echo "$$GREETING $$(cat /run/secrets/key)"; echo "cache is cold" >&2; while sleep 1; do echo "GET /cart/$$((n+=1)) 200"; done']
+    command: [sh, -c, 'trap exit TERM; httpd; echo "$$GREETING $$(cat /run/secrets/key)"; echo "cache is cold" >&2; while sleep 1; do echo "GET /cart/$$((n+=1)) 200"; done']
     environment: {GREETING: "${GREETING}"}
     secrets: [key]
     networks: [front]
