@@ -30,17 +30,28 @@ type savedSection struct {
 	Count int         `cbor:"count"`
 }
 
+// savedTable is a table of any kind.
+type savedTable interface {
+	kind() object.Kind
+	save(w *bufio.Writer) error
+	load(r *bufio.Reader, count int, d *draft) error
+}
+
+// tables returns the tables in the order in which they are saved.
+func (s *Snapshot) tables() []savedTable {
+	return []savedTable{s.Clusters, s.Nodes, s.Services, s.Revisions, s.Tasks, s.Secrets, s.Configs, s.Networks, s.StandaloneAttachments}
+}
+
+func (t *Table[T]) kind() object.Kind { return t.schema.kind }
+
 // Save writes the whole state.
 func (s *Snapshot) Save(w io.Writer) error {
 	bw := bufio.NewWriterSize(w, frameBuffer)
 	if err := writeFrame(bw, savedHeader{savedVersion, s.Index}); err != nil {
 		return err
 	}
-	for _, save := range [...]func(*bufio.Writer) error{
-		s.Clusters.save, s.Nodes.save, s.Services.save, s.Revisions.save, s.Tasks.save, s.Secrets.save, s.Configs.save,
-		s.Networks.save, s.StandaloneAttachments.save,
-	} {
-		if err := save(bw); err != nil {
+	for _, t := range s.tables() {
+		if err := t.save(bw); err != nil {
 			return err
 		}
 	}
@@ -79,7 +90,7 @@ func writeFrame(w *bufio.Writer, v any) error {
 // Restore replaces the state by one that Save wrote. After an error the state is
 // unchanged.
 func (s *Store) Restore(r io.Reader) error {
-	d := &draft{Snapshot: *empty(), drafted: map[object.Kind]bool{}}
+	d := &draft{Snapshot: *empty()}
 	if err := d.load(bufio.NewReaderSize(r, frameBuffer)); err != nil {
 		return fmt.Errorf("restore snapshot: %w", err)
 	}
@@ -99,7 +110,7 @@ func (d *draft) load(r *bufio.Reader) error {
 		return fmt.Errorf("it has format %d and this program knows only %d: start the version that wrote it, or a newer one", h.V, savedVersion)
 	}
 	d.Index = h.Index
-	var done []object.Kind
+	left := d.tables()
 	for {
 		if _, err := r.Peek(1); errors.Is(err, io.EOF) {
 			break
@@ -108,33 +119,38 @@ func (d *draft) load(r *bufio.Reader) error {
 		if err := readFrame(r, &s); err != nil {
 			return err
 		}
-		if object.New(s.Kind) == nil || slices.Contains(done, s.Kind) {
+		i := slices.IndexFunc(left, func(t savedTable) bool { return t.kind() == s.Kind })
+		if i < 0 {
 			return fmt.Errorf("unexpected section %q", s.Kind)
 		}
-		if err := d.loadSection(r, s); err != nil {
+		if err := left[i].load(r, s.Count, d); err != nil {
 			return err
 		}
-		done = append(done, s.Kind)
+		left = slices.Delete(left, i, i+1)
 	}
-	if len(done) != kinds {
-		return fmt.Errorf("%d of %d sections", len(done), kinds)
+	if len(left) > 0 {
+		return fmt.Errorf("%d of %d sections", kinds-len(left), kinds)
 	}
 	return nil
 }
 
 const kinds = 9
 
-func (d *draft) loadSection(r *bufio.Reader, s savedSection) error {
-	for range s.Count {
-		o := object.New(s.Kind)
+// load fills an empty table of d.
+func (t *Table[T]) load(r *bufio.Reader, count int, d *draft) error {
+	for range count {
+		o := object.New(t.kind())
 		if err := readFrame(r, o); err != nil {
-			return fmt.Errorf("%s: %w", s.Kind, err)
+			return fmt.Errorf("%s: %w", t.kind(), err)
 		}
-		if d.Get(s.Kind, o.Key()) != nil {
-			return fmt.Errorf("%s %s is there twice", s.Kind, o.Key())
+		if task, ok := o.(*object.Task); ok {
+			d.intern(task)
 		}
-		d.store(o)
+		if _, twice := t.rows.Load(o.(T)); twice {
+			return fmt.Errorf("%s %s is there twice", t.kind(), o.Key())
+		}
 	}
+	t.fillIndexes()
 	return nil
 }
 

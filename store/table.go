@@ -139,6 +139,30 @@ func (t *Table[T]) put(o T) {
 	}
 }
 
+// fillIndexes adds all rows to the empty indexes. It sorts them into their groups first
+// and then only appends: a search in an index would miss the cache at each comparison.
+func (t *Table[T]) fillIndexes() {
+	type group struct {
+		first T
+		rows  *[]T
+	}
+	for i, o := range t.schema.orders {
+		groups := tree(func(a, b group) int { return o.group(a.first, b.first) })
+		for row := range t.All() {
+			if g, ok := groups.Get(group{first: row}); ok {
+				*g.rows = append(*g.rows, row)
+			} else {
+				groups.Set(group{row, &[]T{row}})
+			}
+		}
+		for g := range groups.Scan {
+			for _, row := range *g.rows {
+				t.orders[i].Load(row)
+			}
+		}
+	}
+}
+
 func (t *Table[T]) drop(o T) {
 	t.rows.Delete(o)
 	for _, tr := range t.orders {
