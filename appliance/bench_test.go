@@ -27,6 +27,16 @@ func BenchmarkBoot(b *testing.B) {
 	}
 }
 
+// BenchmarkVersion is what the command line takes to start and make one request.
+func BenchmarkVersion(b *testing.B) {
+	n := nodetest.New(b, nodeBinary(b), "version", nodetest.File)
+	n.Start(b)
+	skep := n.CLI(b, nodeBinary(b))
+	for b.Loop() {
+		skep.Run("version")
+	}
+}
+
 // BenchmarkService is the time from `service create` to all replicas running,
 // and what the node and each container cost in memory then.
 func BenchmarkService(b *testing.B) {

@@ -33,17 +33,15 @@ func BenchmarkMesh(b *testing.B) {
 		b.Run(map[bool]string{false: "kept", true: "new"}[closed], func(b *testing.B) {
 			best, p99 := map[string]float64{}, map[string]time.Duration{}
 			for b.Loop() {
-				for range 8 {
-					for _, w := range ways {
-						load := w.client.StartWrk(b, w.do, nodetest.Load{URL: w.url, Connections: 16, Closed: closed})
-						time.Sleep(time.Second)
-						r := load.Stop(b)
-						if r.Failures() > 0 {
-							b.Fatalf("%s: %v", w.name, r)
-						}
-						if r.Rate > best[w.name] {
-							best[w.name], p99[w.name] = r.Rate, r.P99
-						}
+				for _, w := range ways {
+					load := w.client.StartWrk(b, w.do, nodetest.Load{URL: w.url, Connections: 16, Closed: closed})
+					time.Sleep(time.Second)
+					r := load.Stop(b)
+					if r.Failures() > 0 {
+						b.Fatalf("%s: %v", w.name, r)
+					}
+					if r.Rate > best[w.name] {
+						best[w.name], p99[w.name] = r.Rate, r.P99
 					}
 				}
 			}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
 	"skep/appliance/nodetest"
@@ -107,6 +108,31 @@ func place(b *testing.B, m *nodetest.Node, not string) (task, node string) {
 		}
 	}
 	return "", ""
+}
+
+// BenchmarkIdleManagers is the processor time of three managers that have nothing to do.
+func BenchmarkIdleManagers(b *testing.B) {
+	s := nodetest.NewSwarm(b, nodeBinary(b), dockerCLI(b))
+	s.Form(b, "m1", "m2", "m3")
+	lead := leader(b, s, s.Nodes()[0])
+	used := func(n *nodetest.Node) float64 {
+		p, err := procfs.NewProc(n.PID())
+		if err != nil {
+			b.Fatal(err)
+		}
+		stat, err := p.Stat()
+		if err != nil {
+			b.Fatal(err)
+		}
+		return stat.CPUTime() * 1000
+	}
+	follower := another(s, lead)
+	ofLeader, ofFollower := used(lead), used(follower)
+	for b.Loop() {
+		time.Sleep(10 * time.Second)
+	}
+	b.ReportMetric((used(lead)-ofLeader)/b.Elapsed().Seconds(), "leader-ms/s")
+	b.ReportMetric((used(follower)-ofFollower)/b.Elapsed().Seconds(), "follower-ms/s")
 }
 
 // BenchmarkJoin is the time from starting a node that has only its node file to
