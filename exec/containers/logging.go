@@ -3,6 +3,7 @@ package containers
 import (
 	"context"
 	"iter"
+	"time"
 
 	"skep/appliance/base"
 	"skep/appliance/base/logconfig"
@@ -27,6 +28,9 @@ func (e *Engine) Logs(ctx context.Context, ref string, q base.LogQuery) iter.Seq
 			yield(base.LogLine{}, logconfig.ErrUnreadable)
 			return
 		}
+		if !q.Follow {
+			c.awaitStartup(ctx)
+		}
 		reading, stop := context.WithCancel(ctx)
 		defer stop()
 		logs.Read(ctx, e.logDir(c.id), q, c.whenStopped(reading))(yield)
@@ -43,4 +47,18 @@ func (c *instance) whenStopped(ctx context.Context) <-chan struct{} {
 		}
 	}()
 	return ended
+}
+
+// startupTime is how long a process gets for its first output. Docker replies to a start
+// some time after the process began, and clients count on that: they read the log next.
+const startupTime = 100 * time.Millisecond
+
+// awaitStartup waits until the container has run for startupTime, or has ended.
+func (c *instance) awaitStartup(ctx context.Context) {
+	c.mu.Lock()
+	age := max(time.Since(c.st.StartedAt), 0) // the clock may have been set back
+	c.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, startupTime-age)
+	defer cancel()
+	_ = c.await(ctx, func() bool { return !c.st.Running }) // the timeout is no failure
 }
