@@ -40,6 +40,9 @@ func (a *API) checkService(ctx context.Context, s *store.Snapshot, id string, sp
 	if err := a.resolveNetworks(ctx, spec.TaskTemplate.Networks); err != nil {
 		return err
 	}
+	if err := checkEndpointOptions(spec.TaskTemplate.Networks); err != nil {
+		return err
+	}
 	return checkReferences(s, id, *spec)
 }
 

@@ -55,7 +55,7 @@ func (a *API) pinAll(ctx context.Context, specs []swarm.ServiceSpec) []string {
 	g.SetLimit(maxPins)
 	for i := range specs {
 		g.Go(func() error {
-			warnings[i] = a.pin(ctx, &specs[i], nil)
+			warnings[i] = append(a.pin(ctx, &specs[i], nil), endpointWarnings(specs[i])...)
 			return nil
 		})
 	}

@@ -26,11 +26,6 @@ func checkBuilt(s *store.Snapshot, id string, t *swarm.TaskSpec) error {
 }
 
 func unbuiltTask(t *swarm.TaskSpec) error {
-	for _, n := range t.Networks {
-		if len(n.DriverOpts) > 0 {
-			return unbuilt("driver-opt of a service's network is")
-		}
-	}
 	if err := checkLog(t.LogDriver); err != nil {
 		return err
 	}

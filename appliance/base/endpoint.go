@@ -45,9 +45,10 @@ type Overlay struct {
 	// Addresses are one for each family of the network, with the subnet's length.
 	Addresses []netip.Prefix
 	Aliases   []string `json:",omitempty"`
-	// Interface names the device inside the container, if the network was connected while
-	// the container ran; empty means by the order of the networks.
-	Interface string `json:",omitempty"`
+	// Interface names the device inside the container; empty means by the order of the
+	// networks.
+	Interface string          `json:",omitempty"`
+	Options   EndpointOptions `json:",omitempty"`
 	// Ingress is set for the routing mesh, and Ports are what the task publishes
 	// there: Host is the published port, Container the task's.
 	Ingress bool   `json:",omitempty"`
@@ -134,6 +135,7 @@ func OverlayMAC(addrs []netip.Addr) net.HardwareAddr {
 // Clone is a copy that shares nothing with o.
 func (o Overlay) Clone() Overlay {
 	o.Addresses, o.Aliases, o.Ports = slices.Clone(o.Addresses), slices.Clone(o.Aliases), slices.Clone(o.Ports)
+	o.Options = maps.Clone(o.Options)
 	return o
 }
 

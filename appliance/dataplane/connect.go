@@ -215,7 +215,7 @@ func (c *attachedContainer) attachDevices(ctx context.Context, p *Plane) error {
 		}
 		err := p.cfg.Overlay.Attach(ctx, overlay.Attachment{
 			ID: c.endpoint.ID, Network: o.Network, Namespace: c.attachment.Namespace, Interface: deviceName(c.endpoint, o.Network),
-			Addresses: o.Addresses, MAC: base.OverlayMAC(addrs),
+			Addresses: o.Addresses, MAC: base.OverlayMAC(addrs), Sysctls: o.Options.Sysctls(),
 		})
 		if err != nil {
 			return fmt.Errorf("connect to network %s: %w", o.Name, err)

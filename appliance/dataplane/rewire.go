@@ -52,7 +52,7 @@ func (p *Plane) Rewire(ctx context.Context, e base.Endpoint) (base.Attachment, e
 }
 
 // rewired returns the endpoint with the networks of e. Existing devices keep their
-// names, and each new one gets the first free name.
+// names, and each new one gets the name that the user chose, or the first free one.
 func rewired(at base.Attachment, e base.Endpoint) base.Endpoint {
 	old, next := at.Endpoint, at.Endpoint.Clone()
 	next.Network, next.Locals, next.Internal = cmp.Or(e.Network, old.Network), e.Clone().Locals, e.Internal
@@ -72,6 +72,7 @@ func rewired(at base.Attachment, e base.Endpoint) base.Endpoint {
 			for i := 0; o.Interface == "" || used[o.Interface]; i++ {
 				o.Interface = fmt.Sprintf("eth%d", i)
 			}
+			o.Interface = cmp.Or(o.Options.Interface(), o.Interface)
 			used[o.Interface] = true
 		}
 		next.Overlays = append(next.Overlays, o)

@@ -27,6 +27,9 @@ func (e *Engine) applyNetworks(ctx context.Context, r *record, at base.Attachmen
 	}
 	var next base.Attachment
 	ep, err := e.endpoint(r, overlays)
+	if err == nil && fresh != "" {
+		err = interfacesOf(at).claim(overlays[len(overlays)-1].Options.Interface())
+	}
 	if err == nil {
 		next, err = e.cfg.Networks.Rewire(ctx, ep)
 	}
@@ -81,6 +84,7 @@ func (e *Engine) completeOverlays(ctx context.Context, r *record, has []base.Ove
 		e.cfg.StandaloneAttachments.ReleaseOne(r.ID, o.Task)
 		return nil, "", err
 	}
+	o.Options = r.endpointSettings(missing).DriverOpts
 	return append(overlays, o), o.Task, nil
 }
 

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
-	"regexp"
 	"slices"
 
 	"github.com/containerd/errdefs"
@@ -66,10 +64,13 @@ func (e *Engine) checkNetworks(r *record) error {
 // check rejects settings that a network does not have. It accepts all that inspect returns:
 // clients send that back when they replace a container.
 func (c chosenNetwork) check() error {
+	if err := base.EndpointOptions(c.settings.DriverOpts).CheckValues(); err != nil {
+		return invalid("invalid config for network %s: %w", c.refs[0], err)
+	}
 	var lacks []string
 	switch {
 	case c.local == nil:
-		return checkSettings(c.refs[0], c.settings, "--mac-address", "--link-local-ip", "driver-opt", "gw-priority")
+		return checkSettings(c.refs[0], c.settings, "--mac-address", "--link-local-ip", "gw-priority")
 	case c.local.ConfigOnly:
 		return base.Errorf(errdefs.ErrPermissionDenied, "network %[1]s only holds a configuration: create a network with --config-from %[1]s", c.local.Name)
 	case c.isDefaultBridge():
@@ -102,10 +103,7 @@ func checkSettings(name string, s *network.EndpointSettings, lacks ...string) er
 	return nil
 }
 
-// interfaceSysctl matches the setting of a sysctl of one interface.
-var interfaceSysctl = regexp.MustCompile(`^net\.(ipv4|ipv6|mpls)\.\w+\.IFNAME\.\w+=.+$`)
-
-// checkValues rejects addresses and sysctls that cannot be set on a network of this node.
+// checkValues rejects addresses that cannot be set on a network of this node.
 func checkValues(n *network.Network, s *network.EndpointSettings) error {
 	ipam := cmp.Or(s.IPAMConfig, &network.EndpointIPAMConfig{})
 	if ipam.IPv4Address.Unmap().Is6() || ipam.IPv6Address.Unmap().Is4() {
@@ -124,21 +122,6 @@ func checkValues(n *network.Network, s *network.EndpointSettings) error {
 	if mac := s.MacAddress; len(mac) > 0 && (len(mac) != 6 || mac[0]&1 != 0) {
 		return fmt.Errorf("MAC address %s is not a unicast address of six bytes", mac)
 	}
-	for _, sysctl := range sysctlsOf(s) {
-		if !interfaceSysctl.MatchString(sysctl) {
-			return fmt.Errorf("sysctl %q is not of the form net.ipv4.conf.IFNAME.forwarding=1", sysctl)
-		}
-	}
-	return nil
-}
-
-// checkDriverOptions rejects options that no driver has.
-func checkDriverOptions(s *network.EndpointSettings) error {
-	for _, key := range slices.Sorted(maps.Keys(s.DriverOpts)) {
-		if key != optionInterface && key != optionSysctls {
-			return invalid("driver-opt %s has no effect; there are %s and %s", key, optionInterface, optionSysctls)
-		}
-	}
 	return nil
 }
 
@@ -156,7 +139,7 @@ func (e *Engine) networkWarnings(r *record) (warnings []string) {
 		if len(s.MacAddress) > 0 && e.findLocal(ref) == nil {
 			warnings = append(warnings, fmt.Sprintf("The hardware address %s was not used on network %s: containers have one by their IP address.", s.MacAddress, ref))
 		}
-		if err := checkDriverOptions(s); err != nil {
+		if err := base.EndpointOptions(s.DriverOpts).CheckKeys(); err != nil {
 			warnings = append(warnings, fmt.Sprintf("On network %s, %v.", ref, err))
 		}
 	}

@@ -31,7 +31,6 @@ func endpointFields() []field {
 		{path + "IPAMConfig.IPv6Address", bridge(`"IPAMConfig":{"IPv6Address":"fd00::5"}`), refused("--ip6 is not supported on network bridge")},
 	}
 	for _, f := range []struct{ name, set, flag, asked string }{
-		{"DriverOpts", `"DriverOpts":{"com.docker.network.endpoint.ifname":"lan"}`, "driver-opt", `"Interface":"lan"`},
 		{"GwPriority", `"GwPriority":1`, "gw-priority", `"Priority":1`},
 		{"IPAMConfig.LinkLocalIPs", `"IPAMConfig":{"LinkLocalIPs":["169.254.1.1"]}`, "--link-local-ip", `"LinkLocal":["169.254.1.1"]`},
 		{"MacAddress", `"MacAddress":"02:00:00:00:00:01"`, "--mac-address", `"MAC":"02:00:00:00:00:01"`},
@@ -41,6 +40,8 @@ func endpointFields() []field {
 			field{path + f.name, front(f.set), refused(f.flag + " is not supported on network front")})
 	}
 	list = append(list,
+		field{path + "DriverOpts", bridge(`"DriverOpts":{"com.docker.network.endpoint.ifname":"lan"}`), asks(`"Interface":"lan"`)},
+		field{path + "DriverOpts", front(`"DriverOpts":{"com.docker.network.endpoint.ifname":"lan"}`), asks(`"Interface":"lan"`)},
 		field{path + "DriverOpts", bridge(`"DriverOpts":{"a":"b"}`), warned("driver-opt a has no effect")},
 		field{path + "DriverOpts", bridge(`"DriverOpts":{"com.docker.network.endpoint.sysctls":"net.core.somaxconn=1"}`), refused("is not of the form")},
 		field{path + "Links", bridge(`"Links":["db"]`), refused("could not get container for db")},

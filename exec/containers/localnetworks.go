@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
@@ -92,18 +91,12 @@ func (c chosenNetwork) isDefaultBridge() bool {
 	return c.local != nil && c.local.Name == network.NetworkBridge
 }
 
-// The driver options of an endpoint.
-const (
-	optionInterface = "com.docker.network.endpoint.ifname"
-	optionSysctls   = "com.docker.network.endpoint.sysctls"
-)
-
 // request returns what the container is to have on a network of this node.
 func (c chosenNetwork) request(r *record) base.Local {
-	s := c.settings
+	s, options := c.settings, base.EndpointOptions(c.settings.DriverOpts)
 	l := base.Local{
 		Network: c.local.ID, Name: c.local.Name, Internal: c.local.Internal, Addresses: wantedAddresses(s),
-		MAC: net.HardwareAddr(s.MacAddress).String(), Interface: s.DriverOpts[optionInterface], Sysctls: sysctlsOf(s), Priority: s.GwPriority,
+		MAC: net.HardwareAddr(s.MacAddress).String(), Interface: options.Interface(), Sysctls: options.Sysctls(), Priority: s.GwPriority,
 	}
 	if s.IPAMConfig != nil {
 		l.LinkLocal = s.IPAMConfig.LinkLocalIPs
@@ -116,14 +109,6 @@ func (c chosenNetwork) request(r *record) base.Local {
 		}
 	}
 	return l
-}
-
-func sysctlsOf(s *network.EndpointSettings) []string {
-	if list := s.DriverOpts[optionSysctls]; list != "" {
-		// The command line writes all options in lower case.
-		return strings.Split(strings.ReplaceAll(list, ".ifname.", ".IFNAME."), ",")
-	}
-	return nil
 }
 
 // wantedAddresses returns the addresses that the user chose.

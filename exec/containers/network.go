@@ -23,6 +23,9 @@ func (e *Engine) connect(ctx context.Context, r *record) (base.Attachment, error
 		return base.Attachment{}, err
 	}
 	ep, err := e.endpoint(r, standalone)
+	if err == nil {
+		err = nameInterfaces(&ep)
+	}
 	if err != nil {
 		return base.Attachment{}, err
 	}

@@ -38,7 +38,10 @@ func (e *Engine) ConnectNetwork(ctx context.Context, ref, name string, s *networ
 		if err := e.checkNetworks(r); err != nil {
 			return err
 		}
-		return checkDriverOptions(s)
+		if err := base.EndpointOptions(s.DriverOpts).CheckKeys(); err != nil {
+			return invalid("%w", err)
+		}
+		return nil
 	})
 }
 

@@ -3,6 +3,7 @@ package containers
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"os"
@@ -89,12 +90,13 @@ func (c *instance) formerOverlays(r *record, wanted []string) []base.OverlayAtta
 	if len(last) == 0 {
 		last = slices.Clone(r.Extra.Overlays)
 		for _, name := range wanted {
-			last = append(last, base.Overlay{Name: name, Aliases: r.endpointSettings(name).Aliases})
+			s := r.endpointSettings(name)
+			last = append(last, base.Overlay{Name: name, Aliases: s.Aliases, Options: s.DriverOpts})
 		}
 	}
 	var out []base.OverlayAttachment
 	for _, o := range last {
-		out = append(out, base.OverlayAttachment{Overlay: base.Overlay{Network: o.Network, Name: o.Name, Aliases: o.Aliases}})
+		out = append(out, base.OverlayAttachment{Overlay: base.Overlay{Network: o.Network, Name: o.Name, Aliases: o.Aliases, Options: o.Options}})
 	}
 	return out
 }
@@ -111,7 +113,7 @@ func overlaysOf(at base.Attachment) []base.Overlay {
 func overlaySettings(r *record, o base.OverlayAttachment) *network.EndpointSettings {
 	ep := &network.EndpointSettings{
 		NetworkID: o.Network, EndpointID: o.EndpointID, MacAddress: hardwareAddr(o.MAC),
-		Aliases: slices.Clone(o.Aliases), DNSNames: dnsNames(r, o.Aliases),
+		Aliases: slices.Clone(o.Aliases), DNSNames: dnsNames(r, o.Aliases), DriverOpts: maps.Clone(o.Options),
 	}
 	fillAddresses(ep, o.Addresses, o.Gateways)
 	return ep

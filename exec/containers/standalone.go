@@ -67,6 +67,7 @@ func (e *Engine) attachStandalone(ctx context.Context, r *record) ([]base.Overla
 		if slices.ContainsFunc(overlays, func(p base.Overlay) bool { return p.Network == o.Network }) {
 			return nil, invalid("container is already connected to network %s", o.Name)
 		}
+		o.Options = r.endpointSettings(name).DriverOpts
 		overlays = append(overlays, o)
 	}
 	return overlays, nil

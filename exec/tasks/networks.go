@@ -31,7 +31,9 @@ func endpoints(a *object.Assignment) (ports []base.Port, overlays []base.Overlay
 	}
 	for i, n := range a.Task.Networks {
 		o := base.Overlay{Network: n.ID, Task: a.Task.ID, Addresses: n.Addresses, Aliases: n.Aliases}
-		if last := i == len(a.Task.Networks)-1; last && len(mesh) > 0 && !namesNetwork(a, n.ID) {
+		config, named := networkConfig(a, n.ID)
+		o.Options = config.DriverOpts
+		if last := i == len(a.Task.Networks)-1; last && len(mesh) > 0 && !named {
 			o.Ingress, o.Ports = true, mesh
 		}
 		overlays = append(overlays, o.Clone())
@@ -49,10 +51,15 @@ func publishedPorts(a *object.Assignment) []base.Port {
 	return slices.Concat(host, mesh)
 }
 
-// namesNetwork reports whether the service names a network. It does not name that of the routing
-// mesh.
-func namesNetwork(a *object.Assignment, id string) bool {
-	return slices.ContainsFunc(a.Revision.Spec.Networks, func(n swarm.NetworkAttachmentConfig) bool { return n.Target == id })
+// networkConfig returns the service's settings for a network, and whether it names the network.
+// It does not name that of the routing mesh.
+func networkConfig(a *object.Assignment, id string) (swarm.NetworkAttachmentConfig, bool) {
+	for _, n := range a.Revision.Spec.Networks {
+		if n.Target == id {
+			return n, true
+		}
+	}
+	return swarm.NetworkAttachmentConfig{}, false
 }
 
 // splitPorts returns the task's published ports: those in host mode, and those of the routing mesh.

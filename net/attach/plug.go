@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/containerd/errdefs"
 
@@ -22,12 +21,8 @@ func (a *Attach) plug(old, next *record, hairpin bool) error {
 		if err := a.addDevice(d, l, hairpin); err != nil {
 			return err
 		}
-		for _, s := range l.Sysctls {
-			key, value, _ := strings.Cut(s, "=")
-			path := strings.Replace(strings.ReplaceAll(key, ".", "/"), "IFNAME", d.Interface, 1)
-			if err := link.Sysctl(path, value); err != nil {
-				return base.Errorf(errdefs.ErrInvalidArgument, "%s: %w", s, err)
-			}
+		if err := link.DeviceSysctls(d.Interface, l.Sysctls); err != nil {
+			return base.Errorf(errdefs.ErrInvalidArgument, "%w", err)
 		}
 	}
 	return route(old, next)

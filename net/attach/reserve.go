@@ -11,7 +11,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/appliance/base"
-	"skep/net/link"
 	"skep/net/publish"
 )
 
@@ -112,7 +111,7 @@ func interfaceName(e base.Endpoint, devices []base.Device, l base.Local, prefix 
 		}
 	}
 	if l.Interface != "" {
-		if err := link.CheckName(l.Interface); err != nil {
+		if err := base.CheckInterfaceName(l.Interface); err != nil {
 			return "", base.Errorf(errdefs.ErrInvalidArgument, "interface %q: %w", l.Interface, err)
 		}
 		if used[l.Interface] {

@@ -3,20 +3,24 @@
 package link
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
-	"regexp"
+	"strings"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
 
-// CheckName refuses a name that a device cannot have.
-func CheckName(name string) error {
-	if ok, _ := regexp.MatchString(`^\w[\w.-]{0,14}$`, name); !ok || name == "all" || name == "default" {
-		return errors.New("the name of an interface has 1 to 15 letters, digits and _.-")
+// DeviceSysctls applies settings such as net.ipv4.conf.IFNAME.forwarding=1 to a device in
+// the thread's namespace.
+func DeviceSysctls(device string, settings []string) error {
+	for _, s := range settings {
+		key, value, _ := strings.Cut(s, "=")
+		path := strings.Replace(strings.ReplaceAll(key, ".", "/"), "IFNAME", device, 1)
+		if err := Sysctl(path, value); err != nil {
+			return fmt.Errorf("%s: %w", s, err)
+		}
 	}
 	return nil
 }

@@ -27,6 +27,7 @@ type Attachment struct {
 	Interface string // the device's name there
 	Addresses []netip.Prefix
 	MAC       net.HardwareAddr
+	Sysctls   []string `json:",omitempty"` // of the device
 }
 
 // endpoint is an attachment as it was made.
@@ -59,7 +60,7 @@ func inode(path string) uint64 {
 
 func (a Attachment) equal(b Attachment) bool {
 	return a.ID == b.ID && a.Network == b.Network && a.Namespace == b.Namespace && a.Interface == b.Interface &&
-		slices.Equal(a.Addresses, b.Addresses) && bytes.Equal(a.MAC, b.MAC)
+		slices.Equal(a.Addresses, b.Addresses) && bytes.Equal(a.MAC, b.MAC) && slices.Equal(a.Sysctls, b.Sysctls)
 }
 
 func (a Attachment) check() error {

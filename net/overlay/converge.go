@@ -223,6 +223,9 @@ func (o *Overlay) addPort(s *segment, e endpoint) error {
 		Name: e.Port, Bridge: bridgeName, Peer: e.Interface, MAC: e.MAC, MTU: s.net.MTU,
 		Addresses: e.Addresses, SoftwareChecksums: o.software,
 	}, e.Namespace)
+	if err == nil && len(e.Sysctls) > 0 {
+		err = link.Within(e.Namespace, func() error { return link.DeviceSysctls(e.Interface, e.Sysctls) })
+	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("connect %s: %w", e.ID, err), s.link.Remove(e.Port))
 	}

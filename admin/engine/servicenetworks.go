@@ -1,0 +1,41 @@
+package engine
+
+import (
+	"fmt"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/appliance/base"
+	"skep/store/object"
+)
+
+// checkEndpointOptions refuses the driver-opt of a service's networks with which no task
+// could start. The networks are resolved.
+func checkEndpointOptions(networks []swarm.NetworkAttachmentConfig) error {
+	taken := map[string]bool{"lo": true}
+	for _, n := range networks {
+		options := base.EndpointOptions(n.DriverOpts)
+		if len(options) > 0 && object.Predefined(n.Target) {
+			return unbuilt("driver-opt of a service on network " + n.Target + " is")
+		}
+		if err := options.CheckValues(); err != nil {
+			return invalid("driver-opt: %v", err)
+		}
+		name := options.Interface()
+		if name != "" && taken[name] {
+			return invalid("driver-opt: two interfaces would have the name %s", name)
+		}
+		taken[name] = true
+	}
+	return nil
+}
+
+// endpointWarnings names the driver-opt of a service's networks that have no effect.
+func endpointWarnings(spec swarm.ServiceSpec) (warnings []string) {
+	for _, n := range spec.TaskTemplate.Networks {
+		if err := base.EndpointOptions(n.DriverOpts).CheckKeys(); err != nil {
+			warnings = append(warnings, fmt.Sprintf("service %s: %v", spec.Name, err))
+		}
+	}
+	return warnings
+}
