@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"path"
 	"slices"
 	"time"
 
@@ -72,7 +73,7 @@ func (a *API) imageFilter(ctx context.Context, f filters.Filters) (func(image.Su
 		}
 	}
 	return func(s image.Summary) (image.Summary, bool) {
-		made := time.Unix(s.Created, 0)
+		made := a.createdAt(ctx, s, until, since, before)
 		switch {
 		case f.Has("dangling") && dangling != isDangling(s),
 			!until.IsZero() && !made.Before(until),
@@ -109,19 +110,32 @@ func (a *API) imageCreated(ctx context.Context, refs []string) (t time.Time, err
 		if t, err = time.Parse(time.RFC3339Nano, i.Created); err != nil {
 			t = time.Unix(0, 0)
 		}
-		t = t.Truncate(time.Second) // the precision of the list
 	}
 	return t, nil
 }
 
+// createdAt returns when an image was created, precisely enough to compare it with
+// the limits. The list has only seconds.
+func (a *API) createdAt(ctx context.Context, s image.Summary, limits ...time.Time) time.Time {
+	if slices.ContainsFunc(limits, func(t time.Time) bool { return !t.IsZero() && t.Unix() == s.Created }) {
+		if exact, err := a.imageCreated(ctx, []string{s.ID}); err == nil {
+			return exact
+		}
+	}
+	return time.Unix(s.Created, 0)
+}
+
 // matching returns the names that match a pattern. Patterns are for names as
-// users write them, with or without the tag.
+// users write them or in full, with or without the tag.
 func matching(patterns, names []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		ref, err := reference.ParseNormalizedNamed(name)
 		return err != nil || !slices.ContainsFunc(patterns, func(p string) bool {
-			ok, err := reference.FamiliarMatch(p, ref)
-			return ok && err == nil
+			forms := []string{reference.FamiliarString(ref), reference.FamiliarName(ref), ref.String(), ref.Name()}
+			return slices.ContainsFunc(forms, func(form string) bool {
+				ok, _ := path.Match(p, form) // the syntax was checked
+				return ok
+			})
 		})
 	})
 }
