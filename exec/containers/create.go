@@ -22,6 +22,9 @@ import (
 
 // Create makes a container.
 func (e *Engine) Create(ctx context.Context, name string, req container.CreateRequest) (container.CreateResponse, error) {
+	if err := checkRequest(req); err != nil {
+		return container.CreateResponse{}, err
+	}
 	return e.CreateWith(ctx, name, req, Extra{})
 }
 

@@ -35,15 +35,15 @@ func hosts(r *record, at base.Attachment, host string) []byte {
 	var b bytes.Buffer
 	b.WriteString("127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\nfe00::\tip6-localnet\nff00::\tip6-mcastprefix\nff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n")
 	for _, extra := range r.Host.ExtraHosts {
-		name, ip, ok := strings.Cut(extra, ":")
-		if !ok {
-			name, ip, ok = strings.Cut(extra, "=")
-		}
-		if ok && ip == "host-gateway" {
+		name, ip := splitExtraHost(extra)
+		if ip == hostGateway {
 			ip = at.Gateway
+			if r.Host.NetworkMode.IsHost() {
+				ip = "127.0.0.1"
+			}
 		}
-		if ok && ip != "" {
-			fmt.Fprintf(&b, "%s\t%s\n", strings.Trim(ip, "[]"), name)
+		if ip != "" {
+			fmt.Fprintf(&b, "%s\t%s\n", ip, name)
 		}
 	}
 	names := host

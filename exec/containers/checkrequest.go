@@ -1,0 +1,79 @@
+package containers
+
+import (
+	"cmp"
+	"net/netip"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+)
+
+// maxHostname is the kernel's limit, in bytes.
+const maxHostname = 64
+
+// checkRequest rejects values that would only fail when the container starts or stops, or
+// would have no effect.
+func checkRequest(req container.CreateRequest) error {
+	cfg := cmp.Or(req.Config, &container.Config{})
+	for _, variable := range cfg.Env {
+		if variable == "" || variable[0] == '=' {
+			return invalid("invalid environment variable: %s: want NAME=VALUE", variable)
+		}
+	}
+	if len(cfg.Hostname) > maxHostname {
+		return invalid("hostname %q is too long (maximum %d bytes)", cfg.Hostname, maxHostname)
+	}
+	if _, err := parseSignal(cmp.Or(cfg.StopSignal, "SIGTERM")); err != nil {
+		return err
+	}
+	if err := checkHealthConfig(cmp.Or(cfg.Healthcheck, &container.HealthConfig{})); err != nil {
+		return err
+	}
+	return checkHostValues(cmp.Or(req.HostConfig, &container.HostConfig{}))
+}
+
+func checkHealthConfig(h *container.HealthConfig) error {
+	for _, d := range []struct {
+		name  string
+		value time.Duration
+	}{{"Interval", h.Interval}, {"Timeout", h.Timeout}, {"StartPeriod", h.StartPeriod}, {"StartInterval", h.StartInterval}} {
+		if d.value != 0 && d.value < container.MinimumDuration {
+			return invalid("%s in Healthcheck cannot be less than %s", d.name, container.MinimumDuration)
+		}
+	}
+	if h.Retries < 0 {
+		return invalid("Retries in Healthcheck cannot be negative")
+	}
+	return nil
+}
+
+func checkHostValues(h *container.HostConfig) error {
+	switch _, unnamed := h.Annotations[""]; {
+	case unnamed:
+		return invalid("invalid Annotations: the empty string is not permitted as an annotation key")
+	case h.ShmSize < 0:
+		return invalid("SHM size can not be less than 0")
+	case h.OomScoreAdj < -1000 || h.OomScoreAdj > 1000:
+		return invalid("Invalid value %d, range for oom score adj is [-1000, 1000]", h.OomScoreAdj)
+	}
+	for _, extra := range h.ExtraHosts {
+		name, ip := splitExtraHost(extra)
+		if _, err := netip.ParseAddr(ip); name == "" || err != nil && ip != hostGateway {
+			return invalid("invalid --add-host %q: want NAME:ADDRESS or NAME:%s", extra, hostGateway)
+		}
+	}
+	return nil
+}
+
+// hostGateway stands for the node's address in --add-host.
+const hostGateway = "host-gateway"
+
+// splitExtraHost splits "name:address" or "name=address".
+func splitExtraHost(extra string) (name, ip string) {
+	i := strings.IndexAny(extra, ":=")
+	if i < 0 {
+		return extra, ""
+	}
+	return extra[:i], strings.Trim(extra[i+1:], "[]")
+}
