@@ -216,7 +216,9 @@ func TestExec(t *testing.T) {
 		{"seccomp", container.ExecCreateRequest{Cmd: []string{"/testbox", "unshare"}, User: "0"}, "", 0, "not permitted", ""},
 		{"unknown program", container.ExecCreateRequest{Cmd: []string{"nope"}}, "", 127, "", `OCI runtime exec failed: exec failed: unable to start container process: exec: "nope": executable file not found in $PATH`},
 		{"no program", container.ExecCreateRequest{Cmd: []string{"/etc/passwd"}}, "", 126, "", "permission denied"},
-		{"unknown user", container.ExecCreateRequest{Cmd: []string{"/testbox"}, User: "bob"}, "", 126, "", "unable to find user bob: no matching entries in passwd file"},
+	}
+	if _, err := e.CreateExec(t.Context(), id, container.ExecCreateRequest{Cmd: []string{"/testbox"}, User: "bob"}); !errdefs.IsInvalidArgument(err) {
+		t.Errorf("exec as an unknown user: %v", err)
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

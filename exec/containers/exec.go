@@ -45,7 +45,7 @@ type execution struct {
 }
 
 // CreateExec prepares a process to be executed in a container.
-func (e *Engine) CreateExec(_ context.Context, ref string, req container.ExecCreateRequest) (string, error) {
+func (e *Engine) CreateExec(ctx context.Context, ref string, req container.ExecCreateRequest) (string, error) {
 	c, err := e.find(ref)
 	if err != nil {
 		return "", err
@@ -57,6 +57,9 @@ func (e *Engine) CreateExec(_ context.Context, ref string, req container.ExecCre
 	if err := c.checkExec(); err != nil {
 		return "", err
 	}
+	if err := e.checkUser(ctx, c, req.User); err != nil {
+		return "", err
+	}
 	e.mu.Lock()
 	e.execs[x.id] = x
 	e.mu.Unlock()
@@ -65,6 +68,19 @@ func (e *Engine) CreateExec(_ context.Context, ref string, req container.ExecCre
 	c.mu.Unlock()
 	e.publish(c, events.Action(string(events.ActionExecCreate)+": "+strings.Join(req.Cmd, " ")), "execID", x.id)
 	return x.id, nil
+}
+
+// checkUser rejects a user that a running container does not have. If its files cannot be
+// read now, the start of the process finds out.
+func (e *Engine) checkUser(ctx context.Context, c *instance, user string) (err error) {
+	if user == "" {
+		return nil
+	}
+	if root, failed := e.runningFiles(ctx, c, true); failed == nil {
+		defer root.Close()
+		_, err = root.LookupOwner(user)
+	}
+	return err
 }
 
 func (c *instance) checkExec() error {

@@ -127,7 +127,8 @@ func (e *Engine) probeOnce(ctx context.Context, c *instance, cmd []string, timeo
 	run, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
 	err := e.runExec(run, x, [2]uint{}, base.Streams{Stdout: out, Stderr: out}, false)
-	res.End, res.Output = time.Now(), out.buf.String()
+	output := out.buf.String()
+	res.End, res.Output = time.Now(), output
 	x.mu.Lock()
 	code, pid := x.code, x.pid
 	x.mu.Unlock()
@@ -135,6 +136,9 @@ func (e *Engine) probeOnce(ctx context.Context, c *instance, cmd []string, timeo
 	case errors.Is(run.Err(), context.DeadlineExceeded):
 		res.ExitCode = -1
 		res.Output = "Health check exceeded timeout (" + timeout.String() + ")"
+		if output != "" {
+			res.Output += ": " + output
+		}
 		if left := e.signalProcess(c.id, pid, unix.SIGKILL); left != nil && !errors.Is(left, os.ErrProcessDone) {
 			e.cfg.Logger.WarnContext(ctx, "killed no health check", "container", c.id[:12], "pid", pid, "err", left)
 		}

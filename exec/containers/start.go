@@ -101,6 +101,7 @@ func (e *Engine) start(ctx context.Context, c *instance) error {
 		e.cfg.Logger.WarnContext(ctx, "could not save the start of a container", "container", c.id[:12], "err", err)
 	}
 	e.updateLinkers(ctx, c.id)
+	e.publishVolumes(c, events.ActionMount)
 	e.publish(c, events.ActionStart)
 	e.runLogWorker(ctx, c, log)
 	return e.background(ctx, func(ctx context.Context) { e.supervise(ctx, c) })

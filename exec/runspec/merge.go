@@ -2,6 +2,7 @@ package runspec
 
 import (
 	"maps"
+	"path"
 	"slices"
 	"strings"
 
@@ -21,6 +22,8 @@ func Merge(req container.Config, img dockerspec.DockerOCIImageConfig) (container
 	}
 	if c.WorkingDir == "" {
 		c.WorkingDir = img.WorkingDir
+	} else {
+		c.WorkingDir = path.Clean(c.WorkingDir)
 	}
 	if c.StopSignal == "" {
 		c.StopSignal = img.StopSignal
