@@ -6,12 +6,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
@@ -25,8 +27,11 @@ import (
 	"skep/exec/stdio"
 )
 
-// execution is a process that is executed in a running container. It is forgotten when
-// the container ends.
+// execRetention is how long clients can read the exit code of an execution.
+const execRetention = 5 * time.Minute
+
+// execution is a process that is executed in a running container. It is forgotten
+// execRetention after its end, or after the container's.
 type execution struct {
 	id   string
 	inst *instance
@@ -150,7 +155,7 @@ func (e *Engine) runExec(ctx context.Context, x *execution, size [2]uint, s base
 	proc, err := e.spawnExec(context.WithoutCancel(ctx), x, run, size, want)
 	if err != nil {
 		code, text := execFailure(err)
-		x.finish(code)
+		e.finishExec(x, code)
 		return errors.Join(base.Errorf(errdefs.ErrInvalidArgument, "%s", text), os.RemoveAll(run))
 	}
 	x.mu.Lock()
@@ -270,7 +275,7 @@ func (e *Engine) superviseExec(ctx context.Context, x *execution, proc *shim.Pro
 	if exit, lost := shim.ReadExit(run); lost == nil {
 		code = exit.Code
 	}
-	x.finish(code)
+	e.finishExec(x, code)
 	if !x.internal {
 		e.publish(x.inst, events.ActionExecDie, "execID", x.id, "exitCode", strconv.Itoa(code))
 	}
@@ -287,7 +292,8 @@ func (e *Engine) superviseExec(ctx context.Context, x *execution, proc *shim.Pro
 	})
 }
 
-func (x *execution) finish(code int) {
+func (e *Engine) finishExec(x *execution, code int) {
+	e.expireExecs(x.inst, x.id)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.running, x.pid, x.code, x.control = false, 0, &code, nil
@@ -297,13 +303,25 @@ func (x *execution) finish(code int) {
 // themselves.
 func (e *Engine) endExecs(c *instance) {
 	c.mu.Lock()
-	ids := c.execs
-	c.execs = map[string]bool{}
+	ids := slices.Collect(maps.Keys(c.execs))
 	c.mu.Unlock()
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	for id := range ids {
-		delete(e.execs, id)
+	e.expireExecs(c, ids...)
+}
+
+// expireExecs removes executions from their container now, and from the engine later.
+func (e *Engine) expireExecs(c *instance, ids ...string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, id := range ids {
+		if !c.execs[id] {
+			continue
+		}
+		delete(c.execs, id)
+		time.AfterFunc(execRetention, func() {
+			e.mu.Lock()
+			defer e.mu.Unlock()
+			delete(e.execs, id)
+		})
 	}
 }
 

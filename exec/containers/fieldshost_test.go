@@ -46,6 +46,7 @@ func hostFields() []field {
 		{"HostConfig.SecurityOpt", `{"HostConfig":{"SecurityOpt":["seccomp=unconfined"]}}`, sees("read /proc/self/status", "Seccomp:\t0")},
 		{"HostConfig.SecurityOpt", `{"HostConfig":{"SecurityOpt":["systempaths=unconfined"]}}`, sees("read /proc/self/mounts", "!/proc/kcore", "!/proc/sys ")},
 		{"HostConfig.SecurityOpt", `{"HostConfig":{"SecurityOpt":["writable-cgroups=true"]}}`, sees("read /proc/self/mounts", " /sys/fs/cgroup")},
+		{"HostConfig.SecurityOpt", `{"HostConfig":{"SecurityOpt":["writable-cgroups"]}}`, sees("read /proc/self/mounts", " /sys/fs/cgroup")},
 		{"HostConfig.SecurityOpt", `{"HostConfig":{"SecurityOpt":["label=type:svirt_t"]}}`, refused("--security-opt label=type:svirt_t is not supported")},
 		{"HostConfig.SecurityOpt", `{"HostConfig":{"SecurityOpt":["apparmor=mine"]}}`, refused("--security-opt apparmor=mine is not supported")},
 		{"HostConfig.ShmSize", `{"HostConfig":{"ShmSize":1048576}}`, sees("read /proc/self/mounts", "size=1024k")},

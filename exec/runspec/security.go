@@ -1,6 +1,7 @@
 package runspec
 
 import (
+	"cmp"
 	"fmt"
 	"runtime"
 	"slices"
@@ -34,7 +35,7 @@ func (in *Input) secure(s *specs.Spec) error {
 		case "seccomp":
 			profile = val
 		case "writable-cgroups":
-			on, err := strconv.ParseBool(val)
+			on, err := strconv.ParseBool(cmp.Or(val, "true"))
 			if err != nil {
 				return base.Errorf(errdefs.ErrInvalidArgument, "invalid --security-opt 2: %q", opt)
 			}
