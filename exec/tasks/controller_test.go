@@ -63,6 +63,7 @@ func TestPull_OnlyWhatIsNotWhole(t *testing.T) {
 		err    error
 	}{
 		{pinned, shelf{whole: true}, 0, nil},
+		{strings.TrimPrefix(pinned, "app@"), shelf{whole: true}, 0, nil},
 		{pinned, shelf{}, 1, nil},
 		{pinned, shelf{fails: away}, 1, away},
 		{"app:1", shelf{whole: true}, 1, nil},

@@ -137,5 +137,7 @@ func (x *Executor) awaitStart(ctx context.Context, id string) error {
 	}
 }
 
-// digested reports whether ref names an image by its content.
-func digested(ref string) bool { return strings.Contains(ref, "@sha256:") }
+// digested reports whether ref names an image by its content: by a digest, or by its ID.
+func digested(ref string) bool {
+	return strings.Contains(ref, "@sha256:") || strings.HasPrefix(ref, "sha256:")
+}
