@@ -47,7 +47,7 @@ func taskFields(s *serviceWorld) []field {
 		task("Runtime", `"Runtime":"plugin"`, s.refused("services that run plugins are not implemented")),
 		task("Networks[].Aliases", `"Networks":[{"Target":"front","Aliases":["www"]}]`, s.manages("appliance/manager/allocator/networks_test.go", "Aliases")),
 		task("Networks[].DriverOpts", `"Networks":[{"Target":"front","DriverOpts":{"a":"b"}}]`, s.manages("appliance/testdata/driveropt.txtar", "driver-opt")),
-		task("Networks[].DriverOpts", `"Networks":[{"Target":"host","DriverOpts":{"a":"b"}}]`, s.refused("driver-opt of a service on network host is not supported")),
+		task("Networks[].DriverOpts", `"Networks":[{"Target":"host","DriverOpts":{"a":"b"}}]`, s.refused("driver-opt of a service on a predefined network is not supported")),
 		task("Networks[].DriverOpts", `"Networks":[{"Target":"front","DriverOpts":{"com.docker.network.endpoint.ifname":"lo"}}]`, s.refused("would have the name lo")),
 		task("Networks[].DriverOpts", `"Networks":[{"Target":"front","DriverOpts":{"com.docker.network.endpoint.sysctls":"a=1"}}]`, s.refused("is not of the form")),
 		task("Networks[].Target", `"Networks":[{"Target":"host"}]`, s.runs(`"NetworkMode":"host"`)),

@@ -16,7 +16,7 @@ func checkEndpointOptions(networks []swarm.NetworkAttachmentConfig) error {
 	for _, n := range networks {
 		options := base.EndpointOptions(n.DriverOpts)
 		if len(options) > 0 && object.Predefined(n.Target) {
-			return unbuilt("driver-opt of a service on network " + n.Target + " is")
+			return unbuilt("driver-opt of a service on a predefined network is")
 		}
 		if err := options.CheckValues(); err != nil {
 			return invalid("driver-opt: %v", err)
