@@ -51,6 +51,9 @@ func unknown(t *testing.T, line string) string {
 	line, _, _ = strings.Cut(line, " >")
 	line, _, _ = strings.Cut(line, " | ")
 	args := strings.Fields(line)
+	if args[0] == "docker" && (args[1] == "buildx" || args[1] == "compose") {
+		return "" // plugins, which are not linked
+	}
 	docker, err := command.NewDockerCli()
 	if err != nil {
 		t.Fatal(err)

@@ -17,7 +17,7 @@ import (
 func main() {
 	runs := flag.Int("runs", 5, "how often each benchmark runs")
 	flag.Parse()
-	if err := run(context.Background(), *runs); err != nil { //nolint:forbidigo // this is a main
+	if err := run(context.Background(), *runs); err != nil {
 		log.Fatal(err)
 	}
 }
