@@ -2,12 +2,7 @@ package engine
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
-	"io"
 	"maps"
-	"net"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -55,25 +50,11 @@ func (a *API) taskLogDetails(ctx context.Context, t *object.Task) string {
 }
 
 // inspectOn describes the container of a task on a node.
-func (a *API) inspectOn(ctx context.Context, node, id string) (c container.InspectResponse, err error) {
+func (a *API) inspectOn(ctx context.Context, node, id string) (container.InspectResponse, error) {
 	if a.Connect == nil || node == a.Swarm.Info(ctx).NodeID {
 		return a.Containers.Inspect(ctx, id, false)
 	}
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+net.JoinHostPort(node, "80")+"/containers/"+url.PathEscape(id)+"/json", nil)
-	if err != nil {
-		return c, err
-	}
-	a.setCaller(ctx, req)
-	resp, err := a.remote.RoundTrip(req)
-	if err != nil {
-		return c, err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return c, fmt.Errorf("inspect container %s: %s", id, resp.Status)
-	}
-	err = json.NewDecoder(io.LimitReader(resp.Body, maxBody)).Decode(&c)
-	return c, err
+	return getFromNode[container.InspectResponse](ctx, a, node, "/containers/"+id+"/json", maxBody)
 }

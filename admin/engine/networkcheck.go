@@ -157,7 +157,7 @@ func getFromNode[T any](ctx context.Context, a *API, node, path string, limit in
 	if a.Connect == nil {
 		return v, errors.New("this node cannot connect to other nodes")
 	}
-	u := url.URL{Scheme: "http", Host: net.JoinHostPort(node, "80"), Path: "/v" + versionString(maxVersion) + path}
+	u := url.URL{Scheme: "http", Host: net.JoinHostPort(node, "80"), Path: "/v" + versionString(peerVersion) + path}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), http.NoBody)
 	if err != nil {
 		return v, err
