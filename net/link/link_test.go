@@ -12,6 +12,7 @@ import (
 	"runtime"
 	"sync"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -70,12 +71,12 @@ func TestCreate_PinsANamespaceAndLeavesTheProcessWhereItIs(t *testing.T) {
 		t.Fatal(tasks, err)
 	}
 	for _, task := range tasks {
+		// A thread ends a moment after its goroutine.
 		var st unix.Stat_t
-		if err := unix.Stat(task, &st); err != nil {
-			continue // that thread has ended
-		}
-		if fmt.Sprint(st.Ino) != before {
-			t.Errorf("thread %s is in another namespace", task)
+		for end := time.Now().Add(30 * time.Second); unix.Stat(task, &st) == nil && fmt.Sprint(st.Ino) != before; runtime.Gosched() {
+			if time.Now().After(end) {
+				t.Fatalf("thread %s is in another namespace", task)
+			}
 		}
 	}
 }
