@@ -65,6 +65,9 @@ func TestManual_ExamplesAreRight(t *testing.T) {
 	}
 	for _, page := range pages {
 		for _, example := range examples(t, page) {
+			if first, _, _ := strings.Cut(example, "\n"); strings.HasSuffix(first, ".yml") {
+				continue // a comment names it as the file of another program
+			}
 			if _, err := config.Parse([]byte(example), page); err != nil {
 				t.Errorf("%v\n%s", err, example)
 			}
