@@ -21,7 +21,7 @@ func kept() []string {
 		"images", "info", "inspect", "kill", "load", "login", "logout", "logs", "network", "node", "pause",
 		"port", "ps", "pull", "push", "rename", "restart", "rm", "rmi", "run", "save", "search", "secret", "service",
 		"stack", "start", "stats", "stop", "swarm", "system", "tag", "top", "unpause", "version", "volume", "wait",
-		"build", "builder", "commit", "diff", "export", "import",
+		"build", "builder", "commit", "diff", "export", "import", "update",
 	}
 }
 

@@ -77,7 +77,7 @@ func machine(t *testing.T, k vmtest.Kernel) string {
 		i.Program(name)
 	}
 	i.Link("bin/sh", "/usr/bin/sh")
-	i.Modules(k, append(kernel.Modules(), "overlay")...)
+	i.Modules(k, append(kernel.Modules(), "overlay", "ipvlan")...)
 	for _, s := range stages {
 		i.Copy("scripts/"+s.name+"/"+s.name+".txtar", "testdata/"+s.name+".txtar")
 	}
