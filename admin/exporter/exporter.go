@@ -16,6 +16,7 @@ import (
 	"log/slog"
 	"net/http"
 
+	"github.com/klauspost/compress/gzhttp"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
@@ -38,8 +39,9 @@ type Sample struct {
 
 // Route returns GET /metrics. If take returns an error, the rest of its sample is served.
 func Route(take func(context.Context) (Sample, error), rec *Recorder, logger *slog.Logger) admin.Route {
-	options := promhttp.HandlerOpts{ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug)}
-	return admin.Route{Pattern: "GET /metrics", Role: admin.Viewer, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	// gzhttp compresses faster than the standard library, which promhttp would use.
+	options := promhttp.HandlerOpts{DisableCompression: true, ErrorLog: slog.NewLogLogger(logger.Handler(), slog.LevelDebug)}
+	return admin.Route{Pattern: "GET /metrics", Role: admin.Viewer, Handler: gzhttp.GzipHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s, err := take(r.Context())
 		if err != nil && r.Context().Err() == nil {
 			logger.WarnContext(r.Context(), "could not read all metrics", "err", err)
@@ -55,5 +57,5 @@ func Route(take func(context.Context) (Sample, error), rec *Recorder, logger *sl
 			recorded, failed := rec.registry.Gather()
 			return append(f.list, recorded...), failed
 		}), options).ServeHTTP(w, r)
-	})}
+	}))}
 }
