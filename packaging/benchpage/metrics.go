@@ -38,7 +38,7 @@ func ofNodes() []benchmark {
 				value: "Service/replicas=100 KiB-shim/container", unit: "KiB", atMost: 200,
 			},
 		}},
-		{"appliance", "^Benchmark(Boot|Version|RunOnOwnBridge|Metrics)$", "10x", []metric{
+		{"appliance", "^Benchmark(Boot|Version|RunOnOwnBridge|Metrics)$", "30x", []metric{
 			{
 				name: "node start", method: "process start to ready, with state",
 				value: "Boot ns/op", unit: "s", scale: 1e9, atMost: 1,
