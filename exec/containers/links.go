@@ -26,6 +26,16 @@ func parseLink(link string) (name, alias string) {
 	return strings.TrimPrefix(name, "/"), path.Base(cmp.Or(alias, name))
 }
 
+// findLinked resolves a name, or an ID of at least 12 digits. A shorter one could be the name
+// of a missing container, like db, and the link would get the variables of another.
+func (e *Engine) findLinked(ref string) (*instance, error) {
+	c, err := e.find(ref)
+	if len(ref) < 12 && (err != nil || c.rec().Name != ref) {
+		return nil, base.Errorf(errdefs.ErrNotFound, "No such container: %s", ref)
+	}
+	return c, err
+}
+
 // resolveLinks checks the links of a new container. On the default bridge the linked
 // containers must exist, and all links are kept in the host configuration, as name:alias.
 func (e *Engine) resolveLinks(r *record) error {
@@ -40,7 +50,7 @@ func (e *Engine) resolveLinks(r *record) error {
 	var links []string
 	for _, link := range slices.Concat(r.Host.Links, all[i].settings.Links) {
 		name, alias := parseLink(link)
-		target, err := e.find(name)
+		target, err := e.findLinked(name)
 		if err != nil {
 			return invalid("could not get container for %s: %v", name, err) // not found would mean the image
 		}
@@ -99,7 +109,7 @@ func (e *Engine) addLinks(r *record) error {
 
 // linkTarget returns a container and its address on the default bridge, if it has one.
 func (e *Engine) linkTarget(ref string) (record, netip.Addr) {
-	c, err := e.find(ref)
+	c, err := e.findLinked(ref)
 	if err != nil {
 		return record{}, netip.Addr{}
 	}
