@@ -53,7 +53,7 @@ func TestPlan_SaysWhatWouldHappenAndReadsNothingOfTheNode(t *testing.T) {
 		{web + "volumes: ['./data:/data']}}", false, "is a relative path"},
 		{web + "volumes: ['/data:/data']}}", false, "admin"},
 		{web + "deploy: {placement: {constraints: [nonsense]}}}}", false, `"message":"service s_web: `},
-		{web + "networks: [n]}}\nnetworks: {n: {external: true}}", false, "network n not found"},
+		{web + "networks: [no-such]}}\nnetworks: {no-such: {external: true}}", false, "network no-such not found"},
 		{web + "}}\nnetworks: {default: {driver: bridge}}", false, "services need the driver overlay"},
 		{web + "secrets: [k]}}\nsecrets: {k: {external: true}}", false, "secret not found: k"},
 		{web + "}}\nsecrets: {key: {file: one}}", false, "secret s_key: it exists with other data"},
