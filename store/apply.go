@@ -245,8 +245,6 @@ func (d *draft) intern(t *object.Task) {
 	if n, ok := d.Nodes.Get(t.NodeID); ok {
 		t.NodeID = n.ID
 	}
-	t.DesiredState = object.State(t.DesiredState)
-	t.Status.State = object.State(t.Status.State)
 }
 
 func (d *draft) checkName(o object.Object) error {

@@ -102,33 +102,6 @@ func (tx *Tx) add(now op, o object.Object) {
 	}
 }
 
-// command is a transaction as it is stored in the log.
-type command struct {
-	V    uint   `cbor:"v"`
-	Type string `cbor:"type"`
-	// Time is the proposer's, for CreatedAt and UpdatedAt.
-	Time    time.Time `cbor:"time"`
-	Changes []change  `cbor:"changes"`
-	// Expects are checked before the changes are made.
-	Expects []expectation `cbor:"expects,omitempty"`
-}
-
-const (
-	commandVersion = 1
-	commandChange  = "change"
-)
-
-type change struct {
-	Op   op          `cbor:"op"`
-	Kind object.Kind `cbor:"kind"`
-	// ID is only set for a delete.
-	ID string `cbor:"id,omitempty"`
-	// Version is the version that the object must have. It is 0 for a create.
-	Version uint64 `cbor:"version,omitempty"`
-	// Object is the encoded object. A delete has none.
-	Object []byte `cbor:"object,omitempty"`
-}
-
 // Encode returns the transaction as a command for [Store.Apply] that every
 // replica can apply. now becomes the time of the objects.
 func (tx *Tx) Encode(now time.Time) ([]byte, error) {
@@ -149,7 +122,7 @@ func (tx *Tx) Encode(now time.Time) ([]byte, error) {
 		}
 		c.Changes[i] = d
 	}
-	b, err := object.Encode(c)
+	b, err := object.Encode(&c)
 	if err != nil {
 		return nil, fmt.Errorf("encode transaction: %w", err)
 	}

@@ -217,9 +217,6 @@ func TestRank_OrdersTheStates(t *testing.T) {
 		} else {
 			last = r
 		}
-		if object.State(s) != s {
-			t.Errorf("%s became %s", s, object.State(s))
-		}
 		if got, want := object.Ended(s), object.Rank(s) >= 576; got != want {
 			t.Errorf("%s ended: %v", s, got)
 		}

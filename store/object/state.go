@@ -48,21 +48,6 @@ func Rank(s swarm.TaskState) int {
 // Ended reports whether a task in this state has stopped for good.
 func Ended(s swarm.TaskState) bool { return Rank(s) > Rank(swarm.TaskStateRunning) }
 
-// State returns s as a string that all tasks in that state share, to save memory.
-func State(s swarm.TaskState) swarm.TaskState {
-	for _, known := range [...]swarm.TaskState{
-		swarm.TaskStateRunning, swarm.TaskStateShutdown, swarm.TaskStateNew, swarm.TaskStatePending,
-		swarm.TaskStateAssigned, swarm.TaskStateAccepted, swarm.TaskStatePreparing, swarm.TaskStateReady,
-		swarm.TaskStateStarting, swarm.TaskStateComplete, swarm.TaskStateFailed, swarm.TaskStateRejected,
-		swarm.TaskStateRemove, swarm.TaskStateOrphaned,
-	} {
-		if s == known {
-			return known
-		}
-	}
-	return s
-}
-
 // Over reports whether a task does not run and never will: it has stopped, or it
 // was cancelled before a node got it.
 func Over(t *Task) bool {
