@@ -34,7 +34,7 @@ type savedSection struct {
 type savedTable interface {
 	kind() object.Kind
 	save(w *bufio.Writer) error
-	load(r *bufio.Reader, count int, d *draft) error
+	load(r *bufio.Reader, count int) error
 }
 
 // tables returns the tables in the order in which they are saved.
@@ -90,18 +90,18 @@ func writeFrame(w *bufio.Writer, v any) error {
 // Restore replaces the state by one that Save wrote. After an error the state is
 // unchanged.
 func (s *Store) Restore(r io.Reader) error {
-	d := &draft{Snapshot: *empty()}
+	d := empty()
 	if err := d.load(bufio.NewReaderSize(r, frameBuffer)); err != nil {
 		return fmt.Errorf("restore snapshot: %w", err)
 	}
 	s.mu.Lock()
 	s.log, s.base = nil, d.Index
 	s.mu.Unlock()
-	s.publish(&d.Snapshot, nil)
+	s.publish(d, nil)
 	return nil
 }
 
-func (d *draft) load(r *bufio.Reader) error {
+func (s *Snapshot) load(r *bufio.Reader) error {
 	var h savedHeader
 	if err := readFrame(r, &h); err != nil {
 		return err
@@ -109,21 +109,21 @@ func (d *draft) load(r *bufio.Reader) error {
 	if h.V != savedVersion {
 		return fmt.Errorf("it has format %d and this program knows only %d: start the version that wrote it, or a newer one", h.V, savedVersion)
 	}
-	d.Index = h.Index
-	left := d.tables()
+	s.Index = h.Index
+	left := s.tables()
 	for {
 		if _, err := r.Peek(1); errors.Is(err, io.EOF) {
 			break
 		}
-		var s savedSection
-		if err := readFrame(r, &s); err != nil {
+		var section savedSection
+		if err := readFrame(r, &section); err != nil {
 			return err
 		}
-		i := slices.IndexFunc(left, func(t savedTable) bool { return t.kind() == s.Kind })
+		i := slices.IndexFunc(left, func(t savedTable) bool { return t.kind() == section.Kind })
 		if i < 0 {
-			return fmt.Errorf("unexpected section %q", s.Kind)
+			return fmt.Errorf("unexpected section %q", section.Kind)
 		}
-		if err := left[i].load(r, s.Count, d); err != nil {
+		if err := left[i].load(r, section.Count); err != nil {
 			return err
 		}
 		left = slices.Delete(left, i, i+1)
@@ -136,15 +136,16 @@ func (d *draft) load(r *bufio.Reader) error {
 
 const kinds = 9
 
-// load fills an empty table of d.
-func (t *Table[T]) load(r *bufio.Reader, count int, d *draft) error {
+// load fills an empty table.
+func (t *Table[T]) load(r *bufio.Reader, count int) error {
+	ids := sharedStrings{}
 	for range count {
 		o := object.New(t.kind())
 		if err := readFrame(r, o); err != nil {
 			return fmt.Errorf("%s: %w", t.kind(), err)
 		}
 		if task, ok := o.(*object.Task); ok {
-			d.intern(task)
+			task.ServiceID, task.NodeID = ids.of(task.ServiceID), ids.of(task.NodeID)
 		}
 		if _, twice := t.rows.Load(o.(T)); twice {
 			return fmt.Errorf("%s %s is there twice", t.kind(), o.Key())
@@ -152,6 +153,17 @@ func (t *Table[T]) load(r *bufio.Reader, count int, d *draft) error {
 	}
 	t.fillIndexes()
 	return nil
+}
+
+// sharedStrings keeps one copy of equal strings.
+type sharedStrings map[string]string
+
+func (all sharedStrings) of(s string) string {
+	if first, ok := all[s]; ok {
+		return first
+	}
+	all[s] = s
+	return s
 }
 
 func readFrame(r *bufio.Reader, v any) error {

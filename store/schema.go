@@ -76,13 +76,12 @@ func empty() *Snapshot {
 			by("", func(s *object.Service) *string { return &s.ID }),
 			byName(func(s *object.Service) *string { return &s.Spec.Name })),
 		Revisions: newTable(
-			order[*object.Revision]{"", compareRevisions, func(r *object.Revision, key string) { r.ServiceID, r.SpecVersion = cutRevisionKey(key) }},
+			order[*object.Revision]{group: compareRevisions, search: func(r *object.Revision, key string) { r.ServiceID, r.SpecVersion = cutRevisionKey(key) }},
 			by(ByService, func(r *object.Revision) *string { return &r.ServiceID })),
 		Tasks: newTable(
 			by("", func(t *object.Task) *string { return &t.ID }),
 			by(ByService, func(t *object.Task) *string { return &t.ServiceID }),
-			by(ByNode, func(t *object.Task) *string { return &t.NodeID }),
-			order[*object.Task]{ByRevision, compareTaskRevisions, func(t *object.Task, key string) { t.ServiceID, t.SpecVersion = cutRevisionKey(key) }}),
+			by(ByNode, func(t *object.Task) *string { return &t.NodeID })),
 		Secrets: newTable(
 			by("", func(s *object.Secret) *string { return &s.ID }),
 			byName(func(s *object.Secret) *string { return &s.Spec.Name })),
@@ -100,10 +99,6 @@ func empty() *Snapshot {
 }
 
 func compareRevisions(a, b *object.Revision) int {
-	return cmp.Or(strings.Compare(a.ServiceID, b.ServiceID), cmp.Compare(a.SpecVersion.Index, b.SpecVersion.Index))
-}
-
-func compareTaskRevisions(a, b *object.Task) int {
 	return cmp.Or(strings.Compare(a.ServiceID, b.ServiceID), cmp.Compare(a.SpecVersion.Index, b.SpecVersion.Index))
 }
 

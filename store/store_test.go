@@ -68,13 +68,9 @@ func TestTable_IndexesFollowChanges(t *testing.T) {
 	}{
 		{before, store.ByNode, "n1", []string{"b", "c"}},
 		{before, store.ByService, "s1", []string{"a", "c"}},
-		{before, store.ByRevision, "s1/7", []string{"a", "c"}},
 		{after, store.ByNode, "n1", []string{"a", "c"}},
 		{after, store.ByNode, "n2", nil},
 		{after, store.ByService, "s2", nil},
-		{after, store.ByRevision, "s1/7", []string{"c"}},
-		{after, store.ByRevision, "s1/8", []string{"a"}},
-		{after, store.ByRevision, "nonsense", nil},
 	} {
 		if got := keys(tt.of.Tasks.By(tt.by, tt.key)); !slices.Equal(got, tt.want) {
 			t.Errorf("by %s %s: got %v, want %v", tt.by, tt.key, got, tt.want)

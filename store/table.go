@@ -2,6 +2,8 @@ package store
 
 import (
 	"iter"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 
@@ -19,8 +21,6 @@ const (
 	ByName Index = "name"
 	// ByService orders tasks and revisions by service.
 	ByService Index = "service"
-	// ByRevision orders tasks by the revision they run (object.RevisionKey).
-	ByRevision Index = "revision"
 	// ByNode orders tasks by node.
 	ByNode Index = "node"
 )
@@ -49,6 +49,8 @@ type order[T object.Object] struct {
 	group func(a, b T) int
 	// search puts an object into the group of a key.
 	search func(t T, key string)
+	// key returns the key of an object's group. Keys are ordered as the groups are.
+	key func(t T) string
 }
 
 // by returns an order by the string that field points to.
@@ -57,6 +59,7 @@ func by[T object.Object](ix Index, field func(T) *string) order[T] {
 		by:     ix,
 		group:  func(a, b T) int { return strings.Compare(*field(a), *field(b)) },
 		search: func(t T, key string) { *field(t) = key },
+		key:    func(t T) string { return *field(t) },
 	}
 }
 
@@ -65,6 +68,7 @@ func byName[T object.Object](field func(T) *string) order[T] {
 		by:     ByName,
 		group:  func(a, b T) int { return strings.Compare(strings.ToLower(*field(a)), strings.ToLower(*field(b))) },
 		search: func(t T, key string) { *field(t) = key },
+		key:    func(t T) string { return strings.ToLower(*field(t)) },
 	}
 }
 
@@ -142,25 +146,22 @@ func (t *Table[T]) put(o T) {
 // fillIndexes adds all rows to the empty indexes. It sorts them into their groups first
 // and then only appends: a search in an index would miss the cache at each comparison.
 func (t *Table[T]) fillIndexes() {
-	type group struct {
-		first T
-		rows  *[]T
-	}
+	var all sync.WaitGroup
 	for i, o := range t.schema.orders {
-		groups := tree(func(a, b group) int { return o.group(a.first, b.first) })
-		for row := range t.All() {
-			if g, ok := groups.Get(group{first: row}); ok {
-				*g.rows = append(*g.rows, row)
-			} else {
-				groups.Set(group{row, &[]T{row}})
+		all.Go(func() {
+			groups := map[string][]T{}
+			for row := range t.All() {
+				key := o.key(row)
+				groups[key] = append(groups[key], row)
 			}
-		}
-		for g := range groups.Scan {
-			for _, row := range *g.rows {
-				t.orders[i].Load(row)
+			for _, key := range slices.Sorted(maps.Keys(groups)) {
+				for _, row := range groups[key] {
+					t.orders[i].Load(row)
+				}
 			}
-		}
+		})
 	}
+	all.Wait()
 }
 
 func (t *Table[T]) drop(o T) {

@@ -165,8 +165,10 @@ func (b *State) Follow(ch store.Changes) Changes {
 		case object.KindRevision:
 			id, _, _ := strings.Cut(k.ID, "/")
 			r.dirtyServices[id] = true
-			for t := range b.snap.Tasks.By(store.ByRevision, k.ID) { // none when the revision is created or deleted
-				r.dirtyAttached[store.KeyOf(t)] = true
+			for t := range b.snap.Tasks.By(store.ByService, id) {
+				if object.RevisionKey(id, t.SpecVersion) == k.ID { // none when the revision is created or deleted
+					r.dirtyAttached[store.KeyOf(t)] = true
+				}
 			}
 		default:
 		}
