@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"skep/store/object"
+	"skep/store/object/direct"
 )
 
 // A saved snapshot is a sequence of frames, each a length and CBOR: one header,
@@ -65,9 +66,27 @@ func (t *Table[T]) save(w *bufio.Writer) error {
 	if err := writeFrame(w, savedSection{t.schema.kind, t.Len()}); err != nil {
 		return err
 	}
+	if tasks, ok := any(t).(*Table[*object.Task]); ok {
+		return saveTasks(w, tasks.rows.Items())
+	}
 	for o := range t.All() {
 		if err := writeFrame(w, o); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+func saveTasks(w *bufio.Writer, tasks []*object.Task) error {
+	var b direct.Writer
+	for some := range slices.Chunk(tasks, 64) {
+		object.Prefetch(some)
+		for _, t := range some {
+			b = b[:0]
+			t.WriteDirect(&b)
+			if err := writeEncoded(w, b); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -78,6 +97,10 @@ func writeFrame(w *bufio.Writer, v any) error {
 	if err != nil {
 		return fmt.Errorf("save snapshot: encode %T: %w", v, err)
 	}
+	return writeEncoded(w, b)
+}
+
+func writeEncoded(w *bufio.Writer, b []byte) error {
 	if _, err := w.Write(binary.AppendUvarint(w.AvailableBuffer(), uint64(len(b)))); err != nil {
 		return fmt.Errorf("save snapshot: %w", err)
 	}
