@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
@@ -28,63 +29,61 @@ func (e *FatalError) Unwrap() error { return e.Err }
 // After an error nothing was changed. A [FatalError] must stop the node. Apply is
 // called from one goroutine, with increasing indexes.
 func (s *Store) Apply(index uint64, encoded []byte) error {
-	d := &draft{Snapshot: *s.Snapshot(), drafted: map[object.Kind]bool{}}
-	d.Index = index
-	if err := d.run(encoded); err != nil {
-		return err
-	}
-	s.publish(&d.Snapshot, d.keys)
-	return nil
+	return s.ApplyAll([]Entry{{index, encoded}})[0]
 }
 
-// draft is the next snapshot while a command is applied.
+// Entry is a command with its index.
+type Entry struct {
+	Index   uint64
+	Command []byte
+}
+
+// ApplyAll is Apply for each entry, but publishes only the last state: the tables are copied
+// once. A [FatalError] is also the result of all later entries.
+func (s *Store) ApplyAll(entries []Entry) []error {
+	d := &draft{Snapshot: *s.Snapshot(), drafted: map[object.Kind]bool{}}
+	results := make([]error, len(entries))
+	for i, e := range entries {
+		results[i] = d.apply(e)
+		if _, fatal := errors.AsType[*FatalError](results[i]); fatal {
+			for later := i; later < len(results); later++ {
+				results[later] = results[i]
+			}
+			break
+		}
+	}
+	if slices.Contains(results, nil) {
+		s.publish(new(d.Snapshot), d.log)
+	}
+	return results
+}
+
+// draft is the next snapshot while commands are applied.
 type draft struct {
 	Snapshot
 	drafted map[object.Kind]bool // the tables that were copied for this draft
-	keys    []Key
+	log     []logged
+	// replaced has for each change of the current command the object before it, or nil.
+	replaced []object.Object
 }
 
-func parse(encoded []byte) (*command, error) {
-	if len(encoded) > MaxCommand {
-		return nil, &FatalError{tooLarge("the change", len(encoded), MaxCommand)}
+// apply runs a command, and undoes its changes if it is refused.
+func (d *draft) apply(e Entry) error {
+	index, first := d.Index, len(d.log)
+	d.Index, d.replaced = e.Index, d.replaced[:0]
+	err := d.run(e.Command)
+	if err == nil {
+		return nil
 	}
-	c := new(command)
-	if err := object.Decode(encoded, c); err != nil {
-		return nil, undecodable("command", err)
+	for i, old := range slices.Backward(d.replaced) {
+		if k := d.log[first+i].key; old == nil {
+			d.remove(d.Get(k.Kind, k.ID))
+		} else {
+			d.store(old)
+		}
 	}
-	if c.V != commandVersion || c.Type != commandChange {
-		return nil, &FatalError{fmt.Errorf("unknown command %q, version %d: the swarm is used by a newer version of this program", c.Type, c.V)}
-	}
-	return c, nil
-}
-
-// decode returns the object of a change. A delete has none.
-func (ch *change) decode() (object.Object, error) {
-	switch ch.Op {
-	case opCreate, opUpdate:
-	case opDelete:
-		return nil, nil
-	default:
-		return nil, &FatalError{fmt.Errorf("unknown change %q", ch.Op)}
-	}
-	o := object.New(ch.Kind)
-	if o == nil {
-		return nil, &FatalError{fmt.Errorf("unknown kind %q", ch.Kind)}
-	}
-	if err := object.Decode(ch.Object, o); err != nil {
-		return nil, undecodable(string(ch.Kind), err)
-	}
-	return o, nil
-}
-
-// undecodable returns a [FatalError] if another version of this program may be
-// able to decode the value. If no version can, all replicas refuse it with an
-// ordinary error.
-func undecodable(what string, err error) error {
-	if errors.Is(err, object.ErrLimits) {
-		return base.Errorf(errdefs.ErrInvalidArgument, "%w", err)
-	}
-	return &FatalError{fmt.Errorf("decode %s: %w", what, err)}
+	d.Index, d.log = index, d.log[:first]
+	return err
 }
 
 func (d *draft) run(encoded []byte) error {
@@ -146,12 +145,15 @@ func (d *draft) change(c *command, ch *change) (object.Object, error) {
 			*o.Metadata() = swarm.Meta{CreatedAt: was.CreatedAt, UpdatedAt: c.Time}
 		}
 	}
-	d.keys = append(d.keys, Key{ch.Kind, id})
+	d.log, d.replaced = append(d.log, logged{d.Index, Key{ch.Kind, id}}), append(d.replaced, old)
 	if o == nil {
 		d.remove(old)
 		return nil, nil
 	}
 	o.Metadata().Version.Index = d.Index
+	if t, ok := o.(*object.Task); ok {
+		d.intern(t)
+	}
 	d.store(o)
 	return o, nil
 }
@@ -192,7 +194,6 @@ func (d *draft) store(o object.Object) {
 	case *object.Revision:
 		writable(d, &d.Revisions).put(o)
 	case *object.Task:
-		d.intern(o)
 		writable(d, &d.Tasks).put(o)
 	case *object.Secret:
 		writable(d, &d.Secrets).put(o)

@@ -1,8 +1,13 @@
 package store
 
 import (
+	"errors"
+	"fmt"
 	"time"
 
+	"github.com/containerd/errdefs"
+
+	"skep/appliance/base"
 	"skep/store/object"
 	"skep/store/object/direct"
 )
@@ -100,4 +105,47 @@ func readChange(r *direct.Reader) (c change) {
 	}
 	f.End()
 	return c
+}
+
+func parse(encoded []byte) (*command, error) {
+	if len(encoded) > MaxCommand {
+		return nil, &FatalError{tooLarge("the change", len(encoded), MaxCommand)}
+	}
+	c := new(command)
+	if err := object.Decode(encoded, c); err != nil {
+		return nil, undecodable("command", err)
+	}
+	if c.V != commandVersion || c.Type != commandChange {
+		return nil, &FatalError{fmt.Errorf("unknown command %q, version %d: the swarm is used by a newer version of this program", c.Type, c.V)}
+	}
+	return c, nil
+}
+
+// decode returns the object of a change. A delete has none.
+func (ch *change) decode() (object.Object, error) {
+	switch ch.Op {
+	case opCreate, opUpdate:
+	case opDelete:
+		return nil, nil
+	default:
+		return nil, &FatalError{fmt.Errorf("unknown change %q", ch.Op)}
+	}
+	o := object.New(ch.Kind)
+	if o == nil {
+		return nil, &FatalError{fmt.Errorf("unknown kind %q", ch.Kind)}
+	}
+	if err := object.Decode(ch.Object, o); err != nil {
+		return nil, undecodable(string(ch.Kind), err)
+	}
+	return o, nil
+}
+
+// undecodable returns a [FatalError] if another version of this program may be
+// able to decode the value. If no version can, all replicas refuse it with an
+// ordinary error.
+func undecodable(what string, err error) error {
+	if errors.Is(err, object.ErrLimits) {
+		return base.Errorf(errdefs.ErrInvalidArgument, "%w", err)
+	}
+	return &FatalError{fmt.Errorf("decode %s: %w", what, err)}
 }

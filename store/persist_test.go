@@ -2,8 +2,10 @@ package store_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -275,4 +277,41 @@ func FuzzRestore(f *testing.F) {
 			t.Fatal("saved differently the second time")
 		}
 	})
+}
+
+func TestApplyAll_IsApplyForEach(t *testing.T) {
+	for seed := range uint64(20) {
+		commands, _ := history(t, seed, 200)
+		var entries []store.Entry
+		for i, c := range commands {
+			entries = append(entries, store.Entry{Index: uint64(i + 1), Command: c})
+		}
+		single, batched := store.New(), store.New()
+		for some := range slices.Chunk(entries, 2+int(seed)) {
+			before := batched.Snapshot()
+			saved := save(t, before)
+			for i, got := range batched.ApplyAll(some) {
+				if want := single.Apply(some[i].Index, some[i].Command); fmt.Sprint(got) != fmt.Sprint(want) {
+					t.Fatalf("seed %d, entry %d: got %v, want %v", seed, some[i].Index, got, want)
+				}
+			}
+			got, want := batched.Since(before.Index), single.Since(before.Index)
+			if !bytes.Equal(save(t, got.Snapshot), save(t, want.Snapshot)) || !slices.Equal(got.Keys, want.Keys) ||
+				!slices.Equal(keys(got.Snapshot.Tasks.By(store.ByNode, "n1")), keys(want.Snapshot.Tasks.By(store.ByNode, "n1"))) {
+				t.Fatalf("seed %d: the stores differ from entry %d on", seed, some[0].Index)
+			}
+			if !bytes.Equal(save(t, before), saved) {
+				t.Fatalf("seed %d: an earlier snapshot has changed", seed)
+			}
+		}
+	}
+}
+
+func TestApplyAll_StopsAtAFatalError(t *testing.T) {
+	commands, _ := history(t, 1, 2)
+	s := store.New()
+	results := s.ApplyAll([]store.Entry{{Index: 1, Command: commands[0]}, {Index: 2}, {Index: 3, Command: commands[1]}})
+	if _, fatal := errors.AsType[*store.FatalError](results[2]); results[0] != nil || !fatal || s.Snapshot().Index != 1 {
+		t.Errorf("got %v at index %d", results, s.Snapshot().Index)
+	}
 }

@@ -51,12 +51,13 @@ type Store struct {
 	now atomic.Pointer[Snapshot]
 
 	mu      sync.Mutex
-	log     []entry       // ordered by index; guarded by mu, like the fields below
+	log     []logged      // ordered by index; guarded by mu, like the fields below
 	base    uint64        // changes up to this index are no longer in log
 	changed chan struct{} // nil until it is requested after a change
 }
 
-type entry struct {
+// logged is a change in the log.
+type logged struct {
 	index uint64
 	key   Key
 }
@@ -107,15 +108,13 @@ func (s *Store) changedLocked() <-chan struct{} {
 }
 
 // publish makes next the current state.
-func (s *Store) publish(next *Snapshot, keys []Key) {
+func (s *Store) publish(next *Snapshot, changes []logged) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, k := range keys {
-		s.log = append(s.log, entry{next.Index, k})
-	}
+	s.log = append(s.log, changes...)
 	if n := len(s.log); n > maxLog {
 		s.base = s.log[n-maxLog/2].index
-		s.log = append([]entry(nil), s.after(s.base)...)
+		s.log = append([]logged(nil), s.after(s.base)...)
 	}
 	s.now.Store(next)
 	if s.changed != nil {
@@ -125,7 +124,7 @@ func (s *Store) publish(next *Snapshot, keys []Key) {
 }
 
 // after returns the part of the log after an index. The caller holds mu.
-func (s *Store) after(index uint64) []entry {
+func (s *Store) after(index uint64) []logged {
 	i := sort.Search(len(s.log), func(i int) bool { return s.log[i].index > index })
 	return s.log[i:]
 }

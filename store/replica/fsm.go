@@ -17,21 +17,27 @@ type fsm struct {
 }
 
 // Apply returns nil, or the error for the proposer of the entry.
-func (f *fsm) Apply(l *raft.Log) any {
-	if f.broken != nil {
-		return f.broken
+func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
+
+// ApplyBatch implements raft.BatchingFSM. Raft also passes its configurations.
+func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
+	results := make([]any, len(logs))
+	entries, at := make([]store.Entry, 0, len(logs)), make([]int, 0, len(logs))
+	for i, l := range logs {
+		if results[i] = f.broken; f.broken == nil && l.Type == raft.LogCommand {
+			entries, at = append(entries, store.Entry{Index: l.Index, Command: l.Data}), append(at, i)
+		}
 	}
-	err := f.member.Apply(l.Index, l.Data)
-	if fatal, ok := errors.AsType[*store.FatalError](err); ok {
-		f.broken = fatal
-		f.member.fail(fmt.Errorf("entry %d: %w", l.Index, fatal))
-		return err
+	for i, err := range f.member.ApplyAll(entries) {
+		results[at[i]] = err
+		if fatal, ok := errors.AsType[*store.FatalError](err); ok {
+			f.broken = fatal
+			f.member.fail(fmt.Errorf("entry %d: %w", entries[i].Index, fatal))
+			continue
+		}
+		f.member.outcomes.note(entries[i].Command, entries[i].Index, err)
 	}
-	f.member.outcomes.note(l.Data, l.Index, err)
-	if err == nil { // return a nil interface
-		return nil
-	}
-	return err
+	return results
 }
 
 // Snapshot costs nothing: a state never changes, so it is enough to keep it.
