@@ -8,11 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft panics if it cannot read an entry or write its vote. For a running
-// member that would be the end of the process without a word to the user: so
-// the failure goes to Run, which brings about the end, and the goroutine of Raft
-// that met it ends at once: Raft can shut down without it.
-
 // halt ends the member after an error of the disk. Raft panics if it cannot read
 // an entry or write its vote, which would end the process without a message to
 // the user. So the error goes to Run, which ends the member, and the goroutine of
@@ -55,6 +50,9 @@ func (l *haltingLog) StoreLogs(logs []*raft.Log) error {
 	if len(logs) > 0 && logs[0] == l.m.unstored.Load() {
 		return nil // see cut
 	}
+	// A goroutine keeps its processor during a short system call. Proposers that are ready
+	// would wait for the sync, and then be stored one at a time.
+	runtime.Gosched()
 	defer l.m.timed("store log entries")()
 	err := l.LogStore.StoreLogs(logs)
 	if err != nil {
