@@ -67,7 +67,7 @@ func (t *Table[T]) save(w *bufio.Writer) error {
 		return err
 	}
 	if tasks, ok := any(t).(*Table[*object.Task]); ok {
-		return saveTasks(w, tasks.rows.Items())
+		return saveTasks(w, tasks)
 	}
 	for o := range t.All() {
 		if err := writeFrame(w, o); err != nil {
@@ -77,16 +77,13 @@ func (t *Table[T]) save(w *bufio.Writer) error {
 	return nil
 }
 
-func saveTasks(w *bufio.Writer, tasks []*object.Task) error {
+func saveTasks(w *bufio.Writer, tasks *Table[*object.Task]) error {
 	var b direct.Writer
-	for some := range slices.Chunk(tasks, 64) {
-		object.Prefetch(some)
-		for _, t := range some {
-			b = b[:0]
-			t.WriteDirect(&b)
-			if err := writeEncoded(w, b); err != nil {
-				return err
-			}
+	for t := range object.Prefetched(tasks.All()) {
+		b = b[:0]
+		t.WriteDirect(&b)
+		if err := writeEncoded(w, b); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -111,14 +111,24 @@ func (t *Table[T]) Len() int { return t.rows.Len() }
 
 // By returns the objects of one group of an index, ordered by ID.
 func (t *Table[T]) By(ix Index, key string) iter.Seq[T] {
+	o, rows := t.index(ix)
+	return func(yield func(T) bool) {
+		p := t.schema.pool.New().(T)
+		o.search(p, key)
+		rows.Ascend(p, func(v T) bool { return o.group(v, p) == 0 && yield(v) })
+	}
+}
+
+// Ordered returns every object, group after group of an index.
+func (t *Table[T]) Ordered(ix Index) iter.Seq[T] {
+	_, rows := t.index(ix)
+	return rows.Scan
+}
+
+func (t *Table[T]) index(ix Index) (order[T], *btree.BTreeG[T]) {
 	for i, o := range t.schema.orders {
-		if o.by != ix {
-			continue
-		}
-		return func(yield func(T) bool) {
-			p := t.schema.pool.New().(T)
-			o.search(p, key)
-			t.orders[i].Ascend(p, func(v T) bool { return o.group(v, p) == 0 && yield(v) })
+		if o.by == ix {
+			return o, t.orders[i]
 		}
 	}
 	panic("table of " + string(t.schema.kind) + " has no index by " + string(ix))

@@ -95,6 +95,8 @@ type demand struct {
 	plugins     []swarm.PluginDescription
 	cluster     bool // asks for cluster volumes
 	descriptors []string
+	// active counts on each node the tasks of the whole service that are to run.
+	active map[*candidateNode]int
 }
 
 func newDemand(rev *object.Revision) *demand {

@@ -28,7 +28,7 @@ const (
 )
 
 // check returns the first reason why the node is not fit, or fit.
-func (d *demand) check(n *candidateNode, g group) filter {
+func (d *demand) check(n *candidateNode) filter {
 	switch {
 	case n.node.Status.State != swarm.NodeStateReady || n.node.Spec.Availability != swarm.NodeAvailabilityActive:
 		return notReady
@@ -44,16 +44,16 @@ func (d *demand) check(n *candidateNode, g group) filter {
 		return noPlatform
 	}
 	if len(d.ports) > 0 || d.maxReplicas > 0 || d.cluster {
-		return d.checkMore(n, g)
+		return d.checkMore(n)
 	}
 	return fit
 }
 
-func (d *demand) checkMore(n *candidateNode, g group) filter {
+func (d *demand) checkMore(n *candidateNode) filter {
 	switch {
 	case slices.ContainsFunc(d.ports, func(p hostPort) bool { return n.ports[p] > 0 }):
 		return portInUse
-	case d.maxReplicas > 0 && n.active[g.service] >= d.maxReplicas:
+	case d.maxReplicas > 0 && d.active[n] >= d.maxReplicas:
 		return tooManyReplicas
 	case d.cluster:
 		return noVolumes

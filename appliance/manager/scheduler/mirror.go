@@ -16,21 +16,37 @@ type candidateNode struct {
 	node     *object.Node
 	free     Resources
 	ports    map[hostPort]int
-	active   map[string]int // tasks that are to run, by service
-	total    int            // tasks that are to run
+	total    int // tasks that are to run
 	failures map[group][]time.Time
 }
 
-// mirror is the scheduler's copy of a snapshot, which it updates by the changes.
+// use adds n times what a task needs to what is used of the node.
+func (c *candidateNode) use(d *demand, n int) {
+	c.free.Take(&d.reserved, int64(n))
+	for _, p := range d.ports {
+		c.ports[p] += n
+	}
+}
+
+// count adds n tasks to those that are to run on the node.
+func (c *candidateNode) count(d *demand, n int) {
+	c.total += n
+	if d.active[c] += n; n < 0 && d.active[c] == 0 {
+		delete(d.active, c)
+	}
+}
+
+// mirror sums up a snapshot for the scheduler, and is updated by the changes.
 //
 // Invariant: it depends only on the snapshot and on the assignments of the last
 // plan, but for the failures, which count what this mirror has seen.
 type mirror struct {
-	nodes   map[string]*candidateNode
-	order   []*candidateNode        // by node ID
-	tasks   map[string]*object.Task // as they are accounted for
-	demands map[group]*demand
-	waiting map[group]map[string]*object.Task
+	snap     *store.Snapshot
+	nodes    map[string]*candidateNode
+	order    []*candidateNode // by node ID
+	services map[string]*service
+	// waiting are the pending tasks of snap.
+	waiting map[group]map[*object.Task]struct{}
 	// stuck are the groups that fit on no node. They are tried again only when a changed node,
 	// or one with more free resources, fits them.
 	stuck map[group]*refusal
@@ -38,82 +54,91 @@ type mirror struct {
 	changed map[string]bool
 }
 
+// service has the demands of a service's revisions, by version. They share active.
+type service struct {
+	demands map[uint64]*demand
+	active  map[*candidateNode]int
+}
+
 func newMirror(s *store.Snapshot, now time.Time) *mirror {
 	m := &mirror{
-		nodes:   make(map[string]*candidateNode, s.Nodes.Len()),
-		tasks:   make(map[string]*object.Task, s.Tasks.Len()),
-		demands: map[group]*demand{},
-		waiting: map[group]map[string]*object.Task{},
-		stuck:   map[group]*refusal{},
-		changed: map[string]bool{},
+		snap:     s,
+		nodes:    make(map[string]*candidateNode, s.Nodes.Len()),
+		services: map[string]*service{},
+		waiting:  map[group]map[*object.Task]struct{}{},
+		stuck:    map[group]*refusal{},
+		changed:  map[string]bool{},
 	}
 	for n := range s.Nodes.All() {
-		m.setNode(s, n.ID)
+		m.addNode(n, len(m.order))
 	}
-	for t := range s.Tasks.All() {
-		m.setTask(s, t.ID, t, now)
+	for t := range object.Prefetched(s.Tasks.Ordered(store.ByService)) {
+		m.setTask(nil, t, now)
 	}
 	return m
 }
 
 // follow updates the mirror with changes. Tasks are updated first: the use of a node is
-// counted from the snapshot's tasks, which must be those of the mirror.
+// counted from the snapshot's tasks, and a deleted task needs the demand of its revision.
 func (m *mirror) follow(s *store.Snapshot, keys []store.Key, now time.Time) {
-	defer func() {
-		for _, k := range keys {
-			if k.Kind == object.KindNode {
-				m.setNode(s, k.ID)
-			}
+	before := m.snap
+	m.snap = s
+	for _, k := range keys {
+		if k.Kind == object.KindTask {
+			old, _ := before.Tasks.Get(k.ID)
+			t, _ := s.Tasks.Get(k.ID)
+			m.setTask(old, t, now)
 		}
-	}()
+	}
 	for _, k := range keys {
 		switch k.Kind {
-		case object.KindTask:
-			t, _ := s.Tasks.Get(k.ID)
-			m.setTask(s, k.ID, t, now)
+		case object.KindNode:
+			m.setNode(k.ID)
 		case object.KindRevision:
-			if r, ok := s.Revisions.Get(k.ID); !ok || r == nil {
-				service, _, _ := strings.Cut(k.ID, "/")
-				for g := range m.demands {
-					if g.service == service && s.Revision(service, swarm.Version{Index: g.version}) == nil && m.waiting[g] == nil {
-						delete(m.demands, g)
-					}
-				}
+			if old, ok := before.Revisions.Get(k.ID); ok && s.Get(k.Kind, k.ID) == nil {
+				m.forget(old)
 			}
 		default:
 		}
 	}
 }
 
-func (m *mirror) setNode(s *store.Snapshot, id string) {
-	m.changed[id] = true
-	n, ok := s.Nodes.Get(id)
-	old := m.nodes[id]
-	at, found := slices.BinarySearchFunc(m.order, id, func(n *candidateNode, id string) int { return strings.Compare(n.node.ID, id) })
-	if !ok {
-		delete(m.nodes, id)
-		if found {
-			m.order = slices.Delete(m.order, at, at+1)
+func (m *mirror) forget(r *object.Revision) {
+	if s := m.services[r.ServiceID]; s != nil {
+		if delete(s.demands, r.SpecVersion.Index); len(s.demands)+len(s.active) == 0 {
+			delete(m.services, r.ServiceID)
 		}
+	}
+}
+
+func (m *mirror) addNode(n *object.Node, at int) {
+	c := &candidateNode{node: n, free: Have(&n.Description.Resources), ports: map[hostPort]int{}}
+	m.nodes[n.ID], m.order = c, slices.Insert(m.order, at, c)
+}
+
+func (m *mirror) setNode(id string) {
+	m.changed[id] = true
+	n, exists := m.snap.Nodes.Get(id)
+	if c := m.nodes[id]; c != nil && exists {
+		c.free.Take(new(Have(&c.node.Description.Resources)), 1)
+		c.free.Take(new(Have(&n.Description.Resources)), -1)
+		c.node = n
 		return
 	}
-	next := &candidateNode{node: n, free: Have(&n.Description.Resources), ports: map[hostPort]int{}, active: map[string]int{}}
-	if old != nil {
-		next.failures = old.failures
-	}
-	m.nodes[id] = next
-	if found {
-		m.order[at] = next
-	} else {
-		m.order = slices.Insert(m.order, at, next)
-	}
-	if old == nil && len(m.tasks) == 0 {
-		return // the tasks come after the nodes
-	}
-	for t := range s.Tasks.By(store.ByNode, id) {
-		if a := m.tasks[t.ID]; a != nil && a.NodeID == id {
-			m.account(s, a, 1)
+	accountAll := func(by int) {
+		for t := range m.snap.Tasks.By(store.ByNode, id) {
+			m.account(t, by)
 		}
+	}
+	at, had := slices.BinarySearchFunc(m.order, id, func(n *candidateNode, id string) int { return strings.Compare(n.node.ID, id) })
+	switch {
+	case exists:
+		m.addNode(n, at)
+		accountAll(1)
+	case had:
+		accountAll(-1)
+		delete(m.nodes, id)
+		m.order = slices.Delete(m.order, at, at+1)
 	}
 }
 
@@ -129,16 +154,15 @@ func wanted(t *object.Task) bool {
 
 func groupOf(t *object.Task) group { return group{t.ServiceID, t.SpecVersion.Index} }
 
-// setTask replaces a task; nil deletes it.
-func (m *mirror) setTask(s *store.Snapshot, id string, t *object.Task, now time.Time) {
-	old := m.tasks[id]
+// setTask replaces a task. Either may be nil.
+func (m *mirror) setTask(old, t *object.Task, now time.Time) {
 	if old == t {
 		return
 	}
 	if old != nil {
-		m.account(s, old, -1)
+		m.account(old, -1)
 		if w := m.waiting[groupOf(old)]; w != nil {
-			delete(w, id)
+			delete(w, old)
 			if len(w) == 0 {
 				delete(m.waiting, groupOf(old))
 				delete(m.stuck, groupOf(old))
@@ -149,23 +173,23 @@ func (m *mirror) setTask(s *store.Snapshot, id string, t *object.Task, now time.
 		}
 	}
 	if t == nil {
-		delete(m.tasks, id)
 		return
 	}
-	m.tasks[id] = t
-	m.account(s, t, 1)
+	m.account(t, 1)
 	if t.Status.State == swarm.TaskStatePending && wanted(t) {
 		g := groupOf(t)
-		if m.waiting[g] == nil {
-			m.waiting[g] = map[string]*object.Task{}
+		w := m.waiting[g]
+		if w == nil {
+			w = map[*object.Task]struct{}{}
+			m.waiting[g] = w
 		}
-		m.waiting[g][id] = t
+		w[t] = struct{}{}
 		if old == nil || old.Status.State != swarm.TaskStatePending {
 			delete(m.stuck, g)
 		}
 	}
-	if n := m.nodes[t.NodeID]; n != nil && failed(t) && (old == nil || !failed(old)) {
-		if at := time.Unix(0, t.AppliedAt); now.Sub(at) < recent {
+	if failed(t) && (old == nil || !failed(old)) {
+		if n, at := m.nodes[t.NodeID], time.Unix(0, t.AppliedAt); n != nil && now.Sub(at) < recent {
 			if n.failures == nil {
 				n.failures = map[group][]time.Time{}
 			}
@@ -180,7 +204,7 @@ func failed(t *object.Task) bool {
 }
 
 // account adds a task to the use of its node, or subtracts it.
-func (m *mirror) account(s *store.Snapshot, t *object.Task, by int) {
+func (m *mirror) account(t *object.Task, by int) {
 	if !holds(t) {
 		return
 	}
@@ -188,22 +212,23 @@ func (m *mirror) account(s *store.Snapshot, t *object.Task, by int) {
 	if n == nil {
 		return
 	}
-	d := m.demand(s, groupOf(t))
-	n.free.Take(&d.reserved, int64(by))
-	for _, p := range d.ports {
-		n.ports[p] += by
-	}
+	d := m.demand(groupOf(t))
+	n.use(d, by)
 	if wanted(t) {
-		n.active[t.ServiceID] += by
-		n.total += by
+		n.count(d, by)
 	}
 }
 
-func (m *mirror) demand(s *store.Snapshot, g group) *demand {
-	d := m.demands[g]
+func (m *mirror) demand(g group) *demand {
+	s := m.services[g.service]
+	if s == nil {
+		s = &service{map[uint64]*demand{}, map[*candidateNode]int{}}
+		m.services[g.service] = s
+	}
+	d := s.demands[g.version]
 	if d == nil {
-		d = newDemand(s.Revision(g.service, swarm.Version{Index: g.version}))
-		m.demands[g] = d
+		d = newDemand(m.snap.Revision(g.service, swarm.Version{Index: g.version}))
+		d.active, s.demands[g.version] = s.active, d
 	}
 	return d
 }

@@ -29,9 +29,9 @@ type loaded struct {
 // proportion to the changes.
 type Scheduler struct {
 	mirror *mirror
-	// placed are the tasks of the last plan. The mirror counts them on the planned nodes
-	// until the store has the result.
-	placed []string
+	// placed are the tasks that the last plan changed. The mirror counts them on the planned nodes
+	// until the next plan.
+	placed []object.Object
 	// refused are the groups for which the last plan wrote a reason. That write may have
 	// failed.
 	refused map[group]bool
@@ -50,17 +50,14 @@ func (s *Scheduler) Plan(_ *store.Snapshot, ch store.Changes, now time.Time) (lo
 	if ch.All || s.mirror == nil {
 		s.mirror = newMirror(ch.Snapshot, now)
 	} else {
-		for _, id := range s.placed {
-			t, _ := ch.Snapshot.Tasks.Get(id)
-			s.mirror.setTask(ch.Snapshot, id, t, now)
-		}
+		s.unplace(ch.Snapshot)
 		s.mirror.follow(ch.Snapshot, ch.Keys, now)
 	}
 	for g := range s.refused {
 		delete(s.mirror.stuck, g)
 	}
-	s.mirror.retry(ch.Snapshot)
-	s.placed, s.refused = s.placed[:0], map[group]bool{}
+	s.mirror.retry()
+	s.placed, s.refused = nil, map[group]bool{}
 	s.idlest.items = nil
 	var c loop.Changes
 	if len(s.mirror.waiting) > 0 && s.awaitsNodes(now) {
@@ -71,29 +68,45 @@ func (s *Scheduler) Plan(_ *store.Snapshot, ch store.Changes, now time.Time) (lo
 		return cmp.Or(cmp.Compare(a.service, b.service), cmp.Compare(a.version, b.version))
 	}) {
 		if ok, _ := s.mirror.due(g, now); ok {
-			next = loop.Earliest(next, s.place(ch.Snapshot, g, now, &c))
+			next = loop.Earliest(next, s.place(g, now, &c))
 		}
 		_, again := s.mirror.due(g, now)
 		next = loop.Earliest(next, again)
 	}
+	s.placed = c.Update
 	return c, next
+}
+
+// unplace takes the last plan out of the mirror. What was written returns with the changes.
+func (s *Scheduler) unplace(snap *store.Snapshot) {
+	for _, o := range s.placed {
+		planned := o.(*object.Task)
+		if !holds(planned) {
+			continue // it only got a reason
+		}
+		s.mirror.account(planned, -1)
+		if t, ok := snap.Tasks.Get(planned.ID); !ok || !holds(t) || !wanted(t) {
+			s.mirror.changed[planned.NodeID] = true
+			delete(s.mirror.stuck, groupOf(planned))
+		}
+	}
 }
 
 // place assigns the pending tasks of a group to nodes, up to [loop.UnitLimit]. It returns
 // when to continue if nothing changes, or zero.
-func (s *Scheduler) place(snap *store.Snapshot, g group, now time.Time, c *loop.Changes) (next time.Time) {
+func (s *Scheduler) place(g group, now time.Time, c *loop.Changes) (next time.Time) {
 	delete(s.mirror.stuck, g)
-	d, limit := s.mirror.demand(snap, g), len(c.Update)+loop.UnitLimit
-	tasks := slices.SortedFunc(maps.Values(s.mirror.waiting[g]), compareTasks)
+	d, limit := s.mirror.demand(g), len(c.Update)+loop.UnitLimit
+	tasks := bySlot(s.mirror.waiting[g])
 	free := tasks[:0]
-	for _, t := range tasks {
+	for t := range object.Prefetched(slices.Values(tasks)) {
 		switch {
 		case t.NodeID == "":
 			free = append(free, t)
 		case len(c.Update) >= limit:
 			return now
 		default:
-			s.confirm(snap, t, d, now, c)
+			s.confirm(t, d, now, c)
 		}
 	}
 	if len(free) == 0 {
@@ -101,17 +114,17 @@ func (s *Scheduler) place(snap *store.Snapshot, g group, now time.Time, c *loop.
 	}
 	if nodes := s.few(g, d, len(free), now); nodes != nil {
 		for i, t := range free {
-			s.assign(snap, t, nodes[i].node.ID, msgAssigned, now, c)
+			s.assign(t, nodes[i], d, msgAssigned, now, c)
 		}
 		return next
 	}
-	return s.many(snap, g, free, limit, now, c)
+	return s.many(g, free, limit, now, c)
 }
 
 // many assigns tasks with a look at all nodes. It stops when there are limit changes.
-func (s *Scheduler) many(snap *store.Snapshot, g group, tasks []*object.Task, limit int, now time.Time, c *loop.Changes) (next time.Time) {
+func (s *Scheduler) many(g group, tasks []*object.Task, limit int, now time.Time, c *loop.Changes) (next time.Time) {
 	var why tally
-	d := s.mirror.demand(snap, g)
+	d := s.mirror.demand(g)
 	tree := s.mirror.grow(g, d, &why, now)
 	dynamic := d.changes()
 	for _, t := range tasks {
@@ -120,7 +133,7 @@ func (s *Scheduler) many(snap *store.Snapshot, g group, tasks []*object.Task, li
 		}
 		n := tree.pick(&why, func(n *candidateNode) filter {
 			if dynamic {
-				return d.check(n, g)
+				return d.check(n)
 			}
 			return fit
 		})
@@ -128,7 +141,7 @@ func (s *Scheduler) many(snap *store.Snapshot, g group, tasks []*object.Task, li
 			s.refuse(t, g, why.explain(), now, c)
 			continue
 		}
-		s.assign(snap, t, n.node.ID, msgAssigned, now, c)
+		s.assign(t, n, d, msgAssigned, now, c)
 	}
 	return next
 }
@@ -138,7 +151,7 @@ func (s *Scheduler) many(snap *store.Snapshot, g group, tasks []*object.Task, li
 // preferences have to be considered.
 func (s *Scheduler) few(g group, d *demand, count int, now time.Time) []*candidateNode {
 	order := s.mirror.order
-	if len(d.descriptors) > 0 || count > len(order)/8 {
+	if len(d.descriptors) > 0 || count > min(len(order)/4, loop.UnitLimit) {
 		return nil
 	}
 	h := &s.idlest
@@ -155,8 +168,7 @@ func (s *Scheduler) few(g group, d *demand, count int, now time.Time) []*candida
 		}
 		h.init()
 	}
-	var out []*candidateNode
-	var seen []loaded
+	out, seen := make([]*candidateNode, 0, count), make([]loaded, 0, count)
 	for len(out) < count && len(h.items) > 0 && len(seen) < 4*count+64 {
 		top := &h.items[0]
 		if top.total != top.node.total {
@@ -165,40 +177,44 @@ func (s *Scheduler) few(g group, d *demand, count int, now time.Time) []*candida
 			continue
 		}
 		seen = append(seen, *top)
-		if n := top.node; n.active[g.service] == 0 && d.check(n, g) == fit && n.failed(g, now) < flaky {
+		if n := top.node; d.active[n] == 0 && d.check(n) == fit && n.failed(g, now) < flaky {
 			out = append(out, n)
 		}
 		h.pop()
 	}
-	for _, l := range seen {
-		h.push(l)
-	}
 	if len(out) < count {
-		return nil
+		out = nil
+	}
+	chosen := out
+	for _, l := range seen {
+		if len(chosen) > 0 && chosen[0] == l.node {
+			l.total, chosen = l.total+1, chosen[1:] // as it is about to be
+		}
+		h.push(l)
 	}
 	return out
 }
 
 // confirm assigns a task of a global service to its node, if the node is fit.
-func (s *Scheduler) confirm(snap *store.Snapshot, t *object.Task, d *demand, now time.Time, c *loop.Changes) {
+func (s *Scheduler) confirm(t *object.Task, d *demand, now time.Time, c *loop.Changes) {
 	n := s.mirror.nodes[t.NodeID]
 	if n == nil {
 		return // the orchestrator removes it
 	}
-	if f := d.check(n, groupOf(t)); f != fit {
+	if f := d.check(n); f != fit {
 		var why tally
 		why[f]++
 		s.refuse(t, groupOf(t), why.explain(), now, c)
 		return
 	}
-	s.assign(snap, t, t.NodeID, msgConfirmed, now, c)
+	s.assign(t, n, d, msgConfirmed, now, c)
 }
 
-func (s *Scheduler) assign(snap *store.Snapshot, t *object.Task, node, message string, now time.Time, c *loop.Changes) {
+func (s *Scheduler) assign(t *object.Task, n *candidateNode, d *demand, message string, now time.Time, c *loop.Changes) {
 	next := t.Clone().(*object.Task)
-	next.NodeID = node
+	next.NodeID = n.node.ID
 	next.Status = swarm.TaskStatus{Timestamp: now, State: swarm.TaskStateAssigned, Message: message}
 	c.Update = append(c.Update, next)
-	s.mirror.setTask(snap, t.ID, next, now)
-	s.placed = append(s.placed, t.ID)
+	n.use(d, 1)
+	n.count(d, 1)
 }

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -58,7 +59,7 @@ func (m *mirror) grow(g group, d *demand, why *tally, now time.Time) *branch {
 	root := &branch{}
 	kids := map[*branch]map[string]*branch{}
 	for at, n := range m.order {
-		same := n.active[g.service]
+		same := d.active[n]
 		b := root
 		b.tasks += same
 		for _, descriptor := range d.descriptors {
@@ -78,7 +79,7 @@ func (m *mirror) grow(g group, d *demand, why *tally, now time.Time) *branch {
 			b = next
 			b.tasks += same
 		}
-		if f := d.check(n, g); f != fit {
+		if f := d.check(n); f != fit {
 			why[f]++
 			continue
 		}
@@ -141,6 +142,24 @@ func (n *candidateNode) failed(g group, now time.Time) int {
 	return count
 }
 
-func compareTasks(a, b *object.Task) int {
-	return cmp.Or(cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.ID, b.ID))
+// bySlot returns tasks by slot, then by ID. The sort has copies of the slots, so that it
+// rarely reads a task.
+func bySlot(tasks map[*object.Task]struct{}) []*object.Task {
+	type position struct{ slot, at int }
+	all := slices.AppendSeq(make([]*object.Task, 0, len(tasks)), maps.Keys(tasks))
+	order := make([]position, len(all))
+	for i, t := range all {
+		order[i] = position{t.Slot, i}
+	}
+	slices.SortFunc(order, func(a, b position) int {
+		if a.slot != b.slot {
+			return cmp.Compare(a.slot, b.slot)
+		}
+		return cmp.Compare(all[a.at].ID, all[b.at].ID)
+	})
+	sorted := make([]*object.Task, len(all))
+	for i, p := range order {
+		sorted[i] = all[p.at]
+	}
+	return sorted
 }

@@ -534,12 +534,12 @@ func inspect(t *testing.T, s *store.Snapshot, svc *object.Service, made loop.Cha
 
 func BenchmarkPlan(b *testing.B) {
 	for _, size := range []struct{ nodes, services, tasks int }{
-		{1000, 10, 10_000}, {10_000, 50, 100_000}, {10_000, 1000, 100_000},
+		{1000, 10, 10_000}, {10_000, 50, 100_000}, {10_000, 1000, 100_000}, {10_000, 500, 1_000_000},
 	} {
 		b.Run(fmt.Sprintf("nodes=%d/services=%d/tasks=%d", size.nodes, size.services, size.tasks), func(b *testing.B) {
 			s := storetest.New(b)
 			fill(b, s, size.nodes, func(tx *store.Tx, i int) {
-				tx.Create(node(fmt.Sprintf("n%05d", i), func(n *object.Node) { n.Description.Resources.NanoCPUs = 64e9 }))
+				tx.Create(node(fmt.Sprintf("n%05d", i), func(n *object.Node) { n.Description.Resources.NanoCPUs = 128e9 }))
 			})
 			var services []*object.Service
 			fill(b, s, size.services, func(tx *store.Tx, i int) {

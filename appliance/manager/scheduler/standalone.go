@@ -35,11 +35,7 @@ func Loads(s *store.Snapshot, standalone map[string][]Use) map[string]Load {
 	loads := map[string]Load{}
 	for id, n := range newMirror(s, time.Time{}).nodes {
 		for _, u := range standalone[id] {
-			d := u.demand()
-			n.free.Take(&d.reserved, 1)
-			for _, p := range d.ports {
-				n.ports[p]++
-			}
+			n.use(u.demand(), 1)
 			n.total++
 		}
 		loads[id] = Load{n}
@@ -66,7 +62,7 @@ func Fit(nodes []Load, want Use, platforms []swarm.Platform) (fitting []Load, er
 	d := want.demand()
 	d.platforms = platforms
 	for _, l := range nodes {
-		if f := d.check(l.node, group{}); f != fit {
+		if f := d.check(l.node); f != fit {
 			why[f]++
 			continue
 		}

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"skep/appliance/manager/loop"
-	"skep/store"
 	"skep/store/object"
 )
 
@@ -25,14 +24,14 @@ type refusal struct {
 }
 
 // retry drops the refusals of groups that fit on a changed node.
-func (m *mirror) retry(s *store.Snapshot) {
+func (m *mirror) retry() {
 	if len(m.changed) == 0 {
 		return
 	}
 	for g, r := range m.stuck {
 		r.stale = true
 		for id := range m.changed {
-			if n := m.nodes[id]; n != nil && m.demand(s, g).check(n, g) == fit {
+			if n := m.nodes[id]; n != nil && m.demand(g).check(n) == fit {
 				delete(m.stuck, g)
 				break
 			}
