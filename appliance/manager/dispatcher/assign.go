@@ -29,6 +29,8 @@ type sent struct {
 	count uint64            // sets so far
 	swarm [sha256.Size]byte // hash of the last wire.Swarm
 	nodes uint64            // position in the nodeAddresses
+	// noNodes: it was sent an empty list, which ends its gossip.
+	noNodes bool
 	// ipsec is the hash of the keys of encrypted networks that it was sent.
 	ipsec [sha256.Size]byte
 	// networks are the parts of the current set that are still to be sent. When

@@ -30,10 +30,10 @@ func newNodeAddresses() *nodeAddresses { return &nodeAddresses{addrs: map[string
 
 // nodeAddress returns the IP address at which other nodes reach a node: the
 // advertised one of a manager, else the source address of the node's session. It
-// is empty if none is known.
+// is empty if none is known, or if the node takes no part in gossip.
 func nodeAddress(snap *store.Snapshot, node string) string {
 	n, ok := snap.Nodes.Get(node)
-	if !ok {
+	if !ok || snap.BeyondMesh(node) {
 		return ""
 	}
 	if n.Spec.Role == swarm.NodeRoleManager && n.ManagerStatus != nil {

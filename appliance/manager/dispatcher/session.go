@@ -263,6 +263,14 @@ func (t *term) sendOutbox(s *session, sent *sent, o outbox) error {
 }
 
 func (t *term) sendNodes(s *session, sent *sent) error {
+	if t.cfg.Store.Snapshot().BeyondMesh(s.node) {
+		if sent.noNodes {
+			return nil
+		}
+		sent.nodes, sent.noNodes = 0, true
+		return s.send(&wire.Message{Nodes: &wire.Nodes{Complete: true}})
+	}
+	sent.noNodes = false
 	var changed *wire.Nodes
 	if changed, sent.nodes = t.nodeAddresses.since(sent.nodes); changed == nil {
 		return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/pki"
 	"skep/store"
@@ -360,6 +361,18 @@ func TestServe_TellsWhereTheNodesAre(t *testing.T) {
 		want("removed", &wire.Nodes{Gone: []string{"n2"}})
 		a, _ = w.dial()
 		want("another session", &wire.Nodes{Complete: true, Items: at("n1", "10.0.0.1")})
+		w.store.Write(t, func(tx *store.Tx) {
+			for i := range base.LastSlot {
+				n := &object.Node{}
+				n.ID, n.Spec.Role, n.Status.Addr = fmt.Sprint("beyond", i), swarm.NodeRoleWorker, "10.0.0.9"
+				tx.Create(n)
+			}
+		})
+		want("others beyond the mesh")
+		w.editNode("n1", func(n *object.Node) { n.Spec.Role, n.Slot = swarm.NodeRoleWorker, 0 })
+		want("itself beyond the mesh", &wire.Nodes{Complete: true})
+		w.editNode("n1", func(n *object.Node) { n.Slot = 1 })
+		want("with a slot", &wire.Nodes{Complete: true, Items: at("n1", "10.0.0.1")})
 	})
 }
 

@@ -79,15 +79,7 @@ func (r *round) revise(o *overlay) {
 // node updates one node. It marks the node's containers for another look if the node
 // went down, came up or was renamed, since names of tasks may contain its name.
 func (r *round) node(id string) {
-	k := factKey{kindHost, id}
-	n, exists := r.snap.Nodes.Get(id)
-	if !exists {
-		r.changed.All = r.hosts.drop(k, gone(wire.NetworkItem{Host: &wire.Host{ID: id}}), r.version) || r.changed.All
-	} else if item, err := (wire.NetworkItem{Host: new(hostOf(n))}).Encoded(); err != nil {
-		r.refused(err)
-	} else {
-		r.changed.All = r.hosts.set(k, item, r.version) || r.changed.All
-	}
+	exists := r.host(id)
 	info := nodeInfo(r.snap, id)
 	renamed := info != r.infos[id]
 	if r.infos[id] = info; !exists {
@@ -104,11 +96,34 @@ func (r *round) node(id string) {
 		r.changed.Lost = append(r.changed.Lost, id)
 	}
 	for t := range r.snap.Tasks.By(store.ByNode, id) {
-		r.dirtyAttached[store.KeyOf(t)] = true
+		if len(t.Networks) > 0 {
+			r.dirtyAttached[store.KeyOf(t)] = true
+		}
 	}
 	for g := range r.snap.StandaloneAttachments.By(store.ByNode, id) {
 		r.dirtyAttached[store.KeyOf(g)] = true
 	}
+}
+
+// host updates the fact about a node, and reports whether the node exists.
+func (r *round) host(id string) bool {
+	apart := r.snap.BeyondMesh(id) && len(r.on[id]) == 0
+	if apart != r.unconnected[id] {
+		r.changed.Nodes[id] = true
+	}
+	if r.unconnected[id] = true; !apart {
+		delete(r.unconnected, id)
+	}
+	k := factKey{kindHost, id}
+	n, exists := r.snap.Nodes.Get(id)
+	if !exists || apart {
+		r.changed.All = r.hosts.drop(k, gone(wire.NetworkItem{Host: &wire.Host{ID: id}}), r.version) || r.changed.All
+	} else if item, err := (wire.NetworkItem{Host: new(hostOf(n))}).Encoded(); err != nil {
+		r.refused(err)
+	} else {
+		r.changed.All = r.hosts.set(k, item, r.version) || r.changed.All
+	}
+	return exists
 }
 
 // gone returns the deletion of an item.
@@ -256,6 +271,9 @@ func (r *round) count(m *attachedContainer, n int) {
 		}
 		if r.on.add(m.node, network, n) {
 			r.changed.Nodes[m.node] = true
+			if r.unconnected[m.node] || r.snap.BeyondMesh(m.node) {
+				r.host(m.node)
+			}
 			o := r.overlay(network)
 			if n > 0 {
 				o.nodes[m.node] = true

@@ -70,7 +70,7 @@ func (b *State) Since(node string, c *Cursor) []*wire.Networks {
 
 // wanted returns the networks that a node needs.
 func (b *State) wanted(node string) map[string]*overlay {
-	if len(b.on[node])+len(b.ingress) == 0 {
+	if len(b.on[node])+len(b.ingress) == 0 || b.unconnected[node] {
 		return nil
 	}
 	want := make(map[string]*overlay, len(b.on[node])+len(b.ingress))

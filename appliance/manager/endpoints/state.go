@@ -43,6 +43,9 @@ type State struct {
 	// uses counts the endpoints of each service by network; on counts those of each
 	// node.
 	uses, on counts
+	// unconnected are the nodes beyond the mesh that have no endpoint. They are sent no
+	// network, and are not among the hosts.
+	unconnected map[string]bool
 }
 
 // counts are numbers of endpoints, by service or node and by network.
@@ -118,7 +121,7 @@ type Stop struct {
 func NewState() *State {
 	return &State{
 		hosts: newFeed(), up: map[string]bool{}, infos: map[string]object.NodeInfo{},
-		networks: map[string]*overlay{}, ingress: map[string]bool{},
+		networks: map[string]*overlay{}, ingress: map[string]bool{}, unconnected: map[string]bool{},
 		attached: map[store.Key]*attachedContainer{}, services: map[string]map[string]bool{}, uses: counts{}, on: counts{},
 	}
 }
@@ -197,15 +200,17 @@ func (b *State) all() (keys []store.Key) {
 	for n := range b.snap.Networks.All() {
 		keys = append(keys, store.KeyOf(n))
 	}
-	for k := range b.hosts.facts {
-		keys = append(keys, store.Key{Kind: object.KindNode, ID: k.id})
+	for id := range b.infos {
+		keys = append(keys, store.Key{Kind: object.KindNode, ID: id})
 	}
 	for n := range b.snap.Nodes.All() {
 		keys = append(keys, store.KeyOf(n))
 	}
 	keys = slices.AppendSeq(keys, maps.Keys(b.attached))
 	for t := range b.snap.Tasks.All() {
-		keys = append(keys, store.KeyOf(t))
+		if len(t.Networks) > 0 {
+			keys = append(keys, store.KeyOf(t))
+		}
 	}
 	for g := range b.snap.StandaloneAttachments.All() {
 		keys = append(keys, store.KeyOf(g))

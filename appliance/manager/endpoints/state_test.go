@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/store/object"
 )
@@ -332,4 +333,34 @@ func (h *history) toggle(kind object.Kind, id string, create func(id string) obj
 		return
 	}
 	h.put(create(id))
+}
+
+func TestState_ANodeBeyondTheMeshIsAHostOnlyWhileItHasEndpoints(t *testing.T) {
+	w := newWorld(t)
+	all := []object.Object{network("ingress"), network("a"), service("s", "a"), revision("s"), node("n1", swarm.NodeStateReady)}
+	for i := range base.LastSlot {
+		n := node(fmt.Sprintf("n%d0", i+1), swarm.NodeStateReady) // without a slot
+		n.Spec.Role = swarm.NodeRoleWorker
+		all = append(all, n)
+	}
+	within, beyond := newFollower("n1"), newFollower("n10")
+	want := func(hosts, networks int) {
+		t.Helper()
+		if c := w.follow(); !c.All {
+			t.Error("no node is to be sent anything")
+		}
+		if h, n := len(within.hear(t, w.state).Hosts), len(beyond.hear(t, w.state).Networks); h != hosts || n != networks {
+			t.Errorf("got %d hosts, and %d networks beyond the mesh; want %d and %d", h, n, hosts, networks)
+		}
+	}
+	w.put(all...)
+	want(1, 0)
+	w.put(task("t", "s", "n10", swarm.TaskStateRunning, swarm.TaskStateRunning, "a"))
+	want(2, 2)
+	w.remove(object.KindTask, "t")
+	want(1, 0)
+	n := node("n10", swarm.NodeStateReady)
+	n.Slot, n.Spec.Role = 2, swarm.NodeRoleWorker
+	w.put(n)
+	want(2, 1)
 }
