@@ -1,9 +1,13 @@
 package store
 
 import (
+	"bytes"
+	"iter"
+
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/base"
+	"skep/store/object"
 )
 
 // BeyondMesh reports whether a node is a worker for which the routing mesh has no slot left.
@@ -14,4 +18,30 @@ func (s *Snapshot) BeyondMesh(id string) bool {
 	}
 	n, ok := s.Nodes.Get(id)
 	return ok && n.Slot == 0 && n.Spec.Role == swarm.NodeRoleWorker
+}
+
+// Managers returns the nodes that are managers, are to be, or still have a manager's status
+// or Raft ID; ordered by ID.
+func (s *Snapshot) Managers() iter.Seq[*object.Node] {
+	return s.Nodes.By(byRole, string(swarm.NodeRoleManager))
+}
+
+const byRole Index = "role"
+
+func nodesByRole() order[*object.Node] {
+	return byDerived(byRole, func(n *object.Node) string {
+		if n.ManagerStatus != nil || n.RaftID != "" {
+			return string(swarm.NodeRoleManager)
+		}
+		return string(n.Spec.Role)
+	}, func(n *object.Node, key string) { n.Spec.Role = swarm.NodeRole(key) })
+}
+
+func nodesByKey() order[*object.Node] {
+	return order[*object.Node]{
+		by:     ByKey,
+		group:  func(a, b *object.Node) int { return bytes.Compare(a.KeyHash, b.KeyHash) },
+		search: func(n *object.Node, key string) { n.KeyHash = []byte(key) },
+		key:    func(n *object.Node) string { return string(n.KeyHash) },
+	}
 }

@@ -71,7 +71,8 @@ func empty() *Snapshot {
 			by("", func(c *object.Cluster) *string { return &c.ID })),
 		Nodes: newTable(
 			by("", func(n *object.Node) *string { return &n.ID }),
-			byName(func(n *object.Node) *string { return &n.Description.Hostname })),
+			byName(func(n *object.Node) *string { return &n.Description.Hostname }),
+			nodesByRole(), nodesByKey()),
 		Services: newTable(
 			by("", func(s *object.Service) *string { return &s.ID }),
 			byName(func(s *object.Service) *string { return &s.Spec.Name })),

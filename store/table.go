@@ -23,6 +23,8 @@ const (
 	ByService Index = "service"
 	// ByNode orders tasks by node.
 	ByNode Index = "node"
+	// ByKey orders nodes by their KeyHash.
+	ByKey Index = "key"
 )
 
 // Table holds all objects of one kind at one moment. It never changes, and its
@@ -64,12 +66,12 @@ func by[T object.Object](ix Index, field func(T) *string) order[T] {
 }
 
 func byName[T object.Object](field func(T) *string) order[T] {
-	return order[T]{
-		by:     ByName,
-		group:  func(a, b T) int { return strings.Compare(strings.ToLower(*field(a)), strings.ToLower(*field(b))) },
-		search: func(t T, key string) { *field(t) = key },
-		key:    func(t T) string { return strings.ToLower(*field(t)) },
-	}
+	return byDerived(ByName, func(t T) string { return strings.ToLower(*field(t)) }, func(t T, key string) { *field(t) = key })
+}
+
+// byDerived returns an order by a key that is no field.
+func byDerived[T object.Object](ix Index, key func(T) string, search func(T, string)) order[T] {
+	return order[T]{ix, func(a, b T) int { return strings.Compare(key(a), key(b)) }, search, key}
 }
 
 func newTable[S any, T interface {

@@ -131,7 +131,7 @@ func onLeader[T any](ctx context.Context, p *peers, ask func(context.Context, wi
 // managersOf returns the managers that have an address in the store.
 func managersOf(s *store.Snapshot) []wire.Peer {
 	var all []wire.Peer
-	for n := range s.Nodes.All() {
+	for n := range s.Managers() {
 		if n.ManagerStatus != nil && n.ManagerStatus.Addr != "" {
 			all = append(all, wire.Peer{NodeID: n.ID, Addr: n.ManagerStatus.Addr})
 		}

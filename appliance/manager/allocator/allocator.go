@@ -96,7 +96,7 @@ func (a *Allocator) Plan(prev *store.Snapshot, ch store.Changes, now time.Time) 
 	if changedKinds[object.KindNetwork] || changedKinds[object.KindCluster] {
 		r.allocateNetworks()
 	}
-	if changedKinds[object.KindNode] {
+	if ch.All || nodesCameOrWent(prev, ch) {
 		r.allocateSlots()
 	}
 	services, standalone := loop.Services(prev, ch), changed(ch, object.KindStandaloneAttachment)
@@ -135,7 +135,7 @@ func kinds(ch store.Changes) map[object.Kind]bool {
 		out[k.Kind] = true
 	}
 	if ch.All {
-		for _, k := range []object.Kind{object.KindCluster, object.KindNetwork, object.KindNode, object.KindService} {
+		for _, k := range []object.Kind{object.KindCluster, object.KindNetwork, object.KindService} {
 			out[k] = true
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"skep/appliance/base"
+	"skep/store"
 	"skep/store/object"
 )
 
@@ -40,4 +41,10 @@ func (r *round) allocateSlots() {
 		n.Slot = last
 		r.changes.Update = append(r.changes.Update, n)
 	}
+}
+
+func nodesCameOrWent(prev *store.Snapshot, ch store.Changes) bool {
+	return slices.ContainsFunc(ch.Keys, func(k store.Key) bool {
+		return k.Kind == object.KindNode && (prev == nil || prev.Get(k.Kind, k.ID) == nil || ch.Snapshot.Get(k.Kind, k.ID) == nil)
+	})
 }

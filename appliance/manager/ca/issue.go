@@ -196,7 +196,7 @@ func (c *CA) answer(i *issued, err error) (*wire.JoinReply, error) {
 		NodeID: i.node.ID, ClusterID: cluster.ID, Role: i.node.CertRole, Epoch: cluster.Epoch,
 		Certificate: i.cert, Roots: Roots(&cluster.RootCA),
 	}
-	for n := range i.snap.Nodes.All() {
+	for n := range i.snap.Managers() {
 		if n.ManagerStatus == nil || n.ManagerStatus.Addr == "" {
 			continue
 		}

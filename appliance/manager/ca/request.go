@@ -35,10 +35,8 @@ func parseRequest(csr []byte) (*request, error) {
 
 // byKey returns the node whose last certificate is for a key.
 func byKey(snap *store.Snapshot, hash [32]byte) *object.Node {
-	for n := range snap.Nodes.All() {
-		if string(n.KeyHash) == string(hash[:]) {
-			return n
-		}
+	for n := range snap.Nodes.By(store.ByKey, string(hash[:])) {
+		return n
 	}
 	return nil
 }

@@ -137,6 +137,7 @@ func (t *term) alive(s *session, until time.Time) {
 	defer t.mu.Unlock()
 	if c := t.clocks[s.node]; c != nil && t.sessions[s.node] == s {
 		c.until = until
+		t.watchAt(until) // the period may have become shorter
 	}
 }
 
@@ -181,7 +182,18 @@ func (t *term) expire(now time.Time) (next time.Time) {
 		t.reports = append(t.reports, report{node: node, state: swarm.NodeStateDisconnected, message: msgLost})
 		base.Signal(t.reportsReady)
 	}
+	if soonest := now.Add(time.Duration(len(t.clocks)/100) * time.Millisecond); !next.IsZero() && next.Before(soonest) {
+		next = soonest // many nodes that are lost together share one check
+	}
+	t.nextWatch = next
 	return next
+}
+
+// watchAt has the clocks checked at a time, or before. The caller holds mu.
+func (t *term) watchAt(at time.Time) {
+	if t.nextWatch.IsZero() || at.Before(t.nextWatch) {
+		base.Signal(t.clocksChanged)
+	}
 }
 
 // nodeLeft marks a node that leaves the swarm as down at once.

@@ -45,7 +45,7 @@ func swarmFor(snap *store.Snapshot, n *object.Node) wire.Swarm {
 // managers returns the addresses of all managers, in the order of their IDs.
 func managers(snap *store.Snapshot) *[]wire.Peer {
 	var out []wire.Peer
-	for n := range snap.Nodes.All() {
+	for n := range snap.Managers() {
 		if p := peer(snap, n.ID); p != nil {
 			out = append(out, *p)
 		}

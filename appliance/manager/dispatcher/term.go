@@ -37,6 +37,7 @@ type term struct {
 	clocks     map[string]*clock // of the nodes that are not down
 	registered map[string][]time.Time
 	reports    []report
+	nextWatch  time.Time // when the clocks are checked next; zero is never
 }
 
 func newTerm(cfg Config, b *suspects) *term {
@@ -83,7 +84,7 @@ func (t *term) register(s *session, now time.Time) error {
 	t.sessions[s.node] = s
 	t.networkPush.join(s)
 	t.clocks[s.node] = &clock{until: now.Add(missedHeartbeats * t.period()), heard: now}
-	base.Signal(t.clocksChanged)
+	t.watchAt(t.clocks[s.node].down(t.suspects.is(s.node), t.period()))
 	return nil
 }
 
@@ -108,7 +109,7 @@ func (t *term) unregister(s *session, now time.Time) {
 		delete(t.sessions, s.node)
 		if c := t.clocks[s.node]; c != nil {
 			c.lost = now
-			base.Signal(t.clocksChanged)
+			t.watchAt(now.Add(reconnectTime))
 		}
 	}
 	t.networkPush.leave(s)
@@ -178,20 +179,18 @@ func (t *term) follow(ctx context.Context) error {
 		result := t.followNetworks(ch, now)
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		for node := range t.sessions {
-			if peers {
-				t.wake(node, func(o *outbox) { o.swarm = true })
+		if peers || moved || result.All {
+			for node, s := range t.sessions {
+				s.queue(func(o *outbox) {
+					o.swarm, o.nodes, o.networks, o.assign = o.swarm || peers, o.nodes || moved, o.networks || result.All, o.assign || ch.All
+				})
+				if ch.All {
+					t.endIfRemoved(ch.Snapshot, node)
+				}
 			}
-			if moved {
-				t.wake(node, func(o *outbox) { o.nodes = true })
-			}
-			if result.All || result.Nodes[node] {
-				t.wake(node, func(o *outbox) { o.networks = true })
-			}
-			if ch.All {
-				t.wake(node, func(o *outbox) { o.assign = true })
-				t.endIfRemoved(ch.Snapshot, node)
-			}
+		}
+		for node := range result.Nodes {
+			t.wake(node, func(o *outbox) { o.networks = true })
 		}
 		for _, k := range ch.Keys {
 			t.changed(prev, ch.Snapshot, k)

@@ -104,7 +104,7 @@ func (v View) out(which func(replica.Server) bool) (blocked Step) {
 
 // letIn adds a new member.
 func (v View) letIn() Step {
-	for n := range v.Snapshot.Nodes.All() {
+	for n := range v.Snapshot.Managers() {
 		if v.wanted(n) && n.Status.State == swarm.NodeStateReady && !v.in(n.ID) {
 			return Step{Add, n.RaftID, n.ID, "the node is to be a manager"}
 		}

@@ -18,10 +18,7 @@ func Statuses(v View) []*object.Node {
 		}
 	}
 	var out []*object.Node
-	for n := range v.Snapshot.Nodes.All() {
-		if n.Spec.Role != swarm.NodeRoleManager && n.ManagerStatus == nil && n.RaftID == "" {
-			continue // workers have no manager status
-		}
+	for n := range v.Snapshot.Managers() {
 		next := n.Clone().(*object.Node)
 		if s, ok := members[n.ID]; ok {
 			v.describe(next, s)
