@@ -42,7 +42,8 @@ type Changes struct {
 	Changed <-chan struct{}
 }
 
-// maxLog limits the changes in the log. Then the older half is dropped.
+// maxLog limits the changes in the log. Then the older half is dropped. The log of a large
+// store is longer, or a loop would fall behind again while it looks at everything.
 const maxLog = 1 << 15
 
 // Store is the state and the log of its changes. Apply and Restore must be called
@@ -112,8 +113,8 @@ func (s *Store) publish(next *Snapshot, changes []logged) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.log = append(s.log, changes...)
-	if n := len(s.log); n > maxLog {
-		s.base = s.log[n-maxLog/2].index
+	if n, most := len(s.log), max(maxLog, next.Tasks.Len()/4+8*next.Nodes.Len()); n > most {
+		s.base = s.log[n-most/2].index
 		s.log = append([]logged(nil), s.after(s.base)...)
 	}
 	s.now.Store(next)

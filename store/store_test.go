@@ -76,6 +76,9 @@ func TestTable_IndexesFollowChanges(t *testing.T) {
 			t.Errorf("by %s %s: got %v, want %v", tt.by, tt.key, got, tt.want)
 		}
 	}
+	if got := slices.Collect(before.Tasks.Groups(store.ByService)); !slices.Equal(got, []string{"s1", "s2"}) {
+		t.Errorf("the groups are %v", got)
+	}
 	if got := keys(before.Tasks.All()); !slices.Equal(got, []string{"a", "b", "c"}) {
 		t.Errorf("the snapshot from before the change holds %v", got)
 	}

@@ -127,6 +127,22 @@ func (t *Table[T]) Ordered(ix Index) iter.Seq[T] {
 	return rows.Scan
 }
 
+// Groups returns the keys of an index, without a look at each object.
+func (t *Table[T]) Groups(ix Index) iter.Seq[string] {
+	o, rows := t.index(ix)
+	return func(yield func(string) bool) {
+		p := t.schema.pool.New().(T)
+		for first, more := rows.Min(); more && yield(o.key(first)); {
+			o.search(p, o.key(first)+"\x00") // the next possible key
+			more = false
+			rows.Ascend(p, func(v T) bool {
+				first, more = v, true
+				return false
+			})
+		}
+	}
+}
+
 func (t *Table[T]) index(ix Index) (order[T], *btree.BTreeG[T]) {
 	for i, o := range t.schema.orders {
 		if o.by == ix {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"iter"
 	"net/http"
+	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -99,18 +100,21 @@ func (a *API) listTasks(w http.ResponseWriter, r *http.Request) error {
 	}, func(t *object.Task) swarm.Task { return showTask(r.Context(), s, t) }))
 }
 
-// candidates returns the tasks of the services or nodes in the filter, or all
-// tasks.
+// candidates returns the tasks of the services or nodes in the filter, else of the services
+// with its labels, else all tasks.
 func candidates(s *store.Snapshot, f filters.Filters) iter.Seq[*object.Task] {
-	index, key := store.ByService, "service"
-	if !f.Has(key) {
-		index, key = store.ByNode, "node"
-	}
-	if !f.Has(key) {
+	index, ids := store.ByService, f.Values("service")
+	switch {
+	case f.Has("service"):
+	case f.Has("node"):
+		index, ids = store.ByNode, f.Values("node")
+	case f.Has("label"):
+		ids = slices.DeleteFunc(slices.Collect(s.Tasks.Groups(index)), func(id string) bool { return !hadLabels(s, f, id) })
+	default:
 		return s.Tasks.All()
 	}
 	return func(yield func(*object.Task) bool) {
-		for _, id := range f.Values(key) {
+		for _, id := range ids {
 			for t := range s.Tasks.By(index, id) {
 				if !yield(t) {
 					return
@@ -144,6 +148,17 @@ func resolveTaskFilters(s *store.Snapshot, f filters.Filters) error {
 		f["node"] = nodes
 	}
 	return nil
+}
+
+// hadLabels reports whether the labels of a service or of one of its revisions match.
+func hadLabels(s *store.Snapshot, f filters.Filters, service string) bool {
+	for rev := range s.Revisions.By(store.ByService, service) {
+		if f.Labels("label", rev.Service.Labels) {
+			return true
+		}
+	}
+	o, ok := s.Services.Get(service)
+	return ok && f.Labels("label", o.Spec.Labels)
 }
 
 // taskLabels matches the labels of the task's service.

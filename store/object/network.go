@@ -74,10 +74,15 @@ type TaskNetwork struct {
 	Aliases []string `cbor:"3,keyasint,omitempty"`
 }
 
+// OnNetwork reports whether the task holds addresses of a network.
+func (t *Task) OnNetwork(network string) bool {
+	return slices.ContainsFunc(t.Networks, func(n TaskNetwork) bool { return n.ID == network }) && !Over(t)
+}
+
 // OnNetwork reports whether one of the tasks holds addresses of a network.
 func OnNetwork(tasks iter.Seq[*Task], network string) bool {
 	for t := range tasks {
-		if !Over(t) && slices.ContainsFunc(t.Networks, func(n TaskNetwork) bool { return n.ID == network }) {
+		if t.OnNetwork(network) {
 			return true
 		}
 	}

@@ -2,8 +2,11 @@ package loop
 
 import (
 	"maps"
+	"reflect"
 	"slices"
 	"time"
+
+	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
 	"skep/store/object"
@@ -47,8 +50,7 @@ func Each(find func(prev *store.Snapshot, ch store.Changes) []string, unit Unit)
 }
 
 // Services returns the IDs of the services that the changes concern: of changed services
-// and tasks, those with tasks on a changed node, global services if any node changed,
-// and all services if the cluster changed.
+// and tasks, and all services if the swarm's settings of orchestration changed.
 func Services(prev *store.Snapshot, ch store.Changes) []string {
 	ids := map[string]bool{}
 	every := ch.All
@@ -64,17 +66,8 @@ func Services(prev *store.Snapshot, ch store.Changes) []string {
 					ids[t.ServiceID] = true
 				}
 			}
-		case object.KindNode:
-			for t := range ch.Snapshot.Tasks.By(store.ByNode, k.ID) {
-				ids[t.ServiceID] = true
-			}
-			for s := range ch.Snapshot.Services.All() {
-				if object.IsGlobal(s.Spec.Mode) {
-					ids[s.ID] = true
-				}
-			}
 		case object.KindCluster:
-			every = true
+			every = every || !reflect.DeepEqual(orchestration(prev), orchestration(ch.Snapshot))
 		default:
 		}
 	}
@@ -83,12 +76,19 @@ func Services(prev *store.Snapshot, ch store.Changes) []string {
 			ids[s.ID] = true
 		}
 		// Tasks and revisions of deleted services are still to be cleaned up.
-		for t := range ch.Snapshot.Tasks.All() {
-			ids[t.ServiceID] = true
+		for id := range ch.Snapshot.Tasks.Groups(store.ByService) {
+			ids[id] = true
 		}
 		for r := range ch.Snapshot.Revisions.All() {
 			ids[r.ServiceID] = true
 		}
 	}
 	return slices.Collect(maps.Keys(ids))
+}
+
+func orchestration(s *store.Snapshot) *swarm.OrchestrationConfig {
+	if s == nil || s.Cluster() == nil {
+		return nil
+	}
+	return &s.Cluster().Spec.Orchestration
 }

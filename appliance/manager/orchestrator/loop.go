@@ -40,5 +40,5 @@ import (
 
 // Run orchestrates all services until ctx ends or the store fails.
 func Run(ctx context.Context, s store.Proposer) error {
-	return loop.Follow(ctx, s, loop.Each(loop.Services, Plan))
+	return loop.Follow(ctx, s, loop.Each(Concerned, Plan))
 }

@@ -8,12 +8,16 @@ import (
 	"skep/store/object"
 )
 
-// PlanNetworks is the [loop.Plan] that deletes removed networks once no task is on them,
+// Networks has, for each removed network, the tasks that were on it at the last look at all
+// tasks. The next look is due when none of them is left.
+type Networks map[string][]string
+
+// Plan is the [loop.Plan] that deletes removed networks once no task is on them,
 // and the attachments of standalone containers whose node was removed.
-func PlanNetworks(_ *store.Snapshot, ch store.Changes, _ time.Time) (c loop.Changes, next time.Time) {
+func (r Networks) Plan(_ *store.Snapshot, ch store.Changes, _ time.Time) (c loop.Changes, next time.Time) {
 	snap := ch.Snapshot
 	for n := range snap.Networks.All() {
-		if n.PendingDelete && !used(snap, n) {
+		if n.PendingDelete && !r.used(snap, n) {
 			c.Delete = append(c.Delete, n)
 		}
 	}
@@ -38,13 +42,25 @@ func PlanNetworks(_ *store.Snapshot, ch store.Changes, _ time.Time) (c loop.Chan
 	return c, time.Time{}
 }
 
-func used(snap *store.Snapshot, n *object.Network) bool {
+func (r Networks) used(snap *store.Snapshot, n *object.Network) bool {
 	for g := range snap.StandaloneAttachments.All() {
 		if g.Network.ID == n.ID {
 			return true
 		}
 	}
-	return object.OnNetwork(snap.Tasks.All(), n.ID)
+	for ids := r[n.ID]; len(ids) > 0; ids = ids[1:] {
+		if t, ok := snap.Tasks.Get(ids[0]); ok && t.OnNetwork(n.ID) {
+			r[n.ID] = ids
+			return true
+		}
+	}
+	delete(r, n.ID)
+	for t := range snap.Tasks.All() {
+		if t.OnNetwork(n.ID) {
+			r[n.ID] = append(r[n.ID], t.ID)
+		}
+	}
+	return len(r[n.ID]) > 0
 }
 
 func reapStandalone(c *loop.Changes, snap *store.Snapshot, g *object.StandaloneAttachment) {

@@ -34,9 +34,10 @@ func TestPlanNetworks(t *testing.T) {
 		tx.Create(&object.StandaloneAttachment{ID: "here", NodeID: "node", Network: object.TaskNetwork{ID: "visited"}})
 		tx.Create(&object.StandaloneAttachment{ID: "lost", NodeID: "gone", Network: object.TaskNetwork{ID: "visited"}})
 	})
+	removed := reaper.Networks{}
 	step := func(ch store.Changes, want string) {
 		t.Helper()
-		c, _ := reaper.PlanNetworks(nil, ch, time.Now())
+		c, _ := removed.Plan(nil, ch, time.Now())
 		var got []string
 		for _, o := range c.Delete {
 			got = append(got, o.Key())
@@ -53,6 +54,7 @@ func TestPlanNetworks(t *testing.T) {
 	}
 	step(s.Since(0), "empty ended lost")
 	before := s.Snapshot().Index
+	step(s.Since(before), "")
 	s.Write(t, func(tx *store.Tx) {
 		n, _ := s.Snapshot().Nodes.Get("node")
 		tx.Delete(n)

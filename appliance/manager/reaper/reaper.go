@@ -29,10 +29,10 @@ const defaultLimit = 5
 
 // Run reaps until ctx ends or the store fails.
 func Run(ctx context.Context, s store.Proposer) error {
-	services := loop.Each(loop.Services, Plan)
+	services, removed := loop.Each(loop.Services, Plan), Networks{}
 	return loop.Follow(ctx, s, func(prev *store.Snapshot, ch store.Changes, now time.Time) (loop.Changes, time.Time) {
 		c, next := services(prev, ch, now)
-		networks, _ := PlanNetworks(prev, ch, now)
+		networks, _ := removed.Plan(prev, ch, now)
 		c.Add(networks)
 		return c, next
 	})
