@@ -129,7 +129,7 @@ func (t *term) sendNetworks(s *session, sent *sent, changed bool) (whole bool, e
 	if !part.More { // before it can be answered
 		s.queue(func(o *outbox) { o.unapplied = true })
 	}
-	sent.networks = sent.networks[1:]
+	sent.networks = slices.Delete(sent.networks, 0, 1) // which frees the part
 	if err := s.send(&wire.Message{Networks: part}); err != nil {
 		return false, err
 	}

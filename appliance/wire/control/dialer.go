@@ -159,6 +159,7 @@ func speakH2(ctx context.Context, conn *tls.Conn) (*http.ClientConn, error) {
 		DisableCompression: true,
 		Protocols:          new(http.Protocols),
 		HTTP2: &http.HTTP2Config{
+			MaxReadFrameSize:              16 << 10, // the manager keeps a buffer of the largest frame
 			MaxReceiveBufferPerStream:     1 << 20,
 			MaxReceiveBufferPerConnection: 4<<20 - 1,
 			SendPingTimeout:               pingAfter,
