@@ -156,7 +156,9 @@ func Verify(chain, roots []*x509.Certificate, now time.Time) (Node, error) {
 		opts.Roots.AddCert(c)
 	}
 	for _, c := range chain[1:] {
-		opts.Intermediates.AddCert(c)
+		if !slices.ContainsFunc(roots, c.Equal) { // or its signature is checked twice
+			opts.Intermediates.AddCert(c)
+		}
 	}
 	if _, err := leaf.Verify(opts); err != nil {
 		if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.Expired {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -55,14 +54,16 @@ func (h *managerRole) announce(ctx context.Context) {
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	text := fmt.Appendf(nil, announcement, h.cluster, epoch, own.Port())
 	for base.Pause(ctx, announcePeriod) == nil {
+		missing := map[netip.Addr]bool{}
 		for n := range h.member.Snapshot().Nodes.All() {
 			if n.Status.State == swarm.NodeStateReady || n.CertRole == swarm.NodeRoleManager {
 				continue
 			}
 			last, _ := netip.ParseAddr(n.Status.Addr)
-			for _, to := range slices.Compact([]netip.Addr{last, n.DataAddr()}) {
-				_, _ = conn.WriteToUDPAddrPort(text, netip.AddrPortFrom(to, defaultPort)) // the node may be gone
-			}
+			missing[last], missing[n.DataAddr()] = true, true
+		}
+		for to := range missing {
+			_, _ = conn.WriteToUDPAddrPort(text, netip.AddrPortFrom(to, defaultPort)) // the node may be gone
 		}
 	}
 }

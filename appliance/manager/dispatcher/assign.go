@@ -85,7 +85,7 @@ type need struct {
 func needs(snap *store.Snapshot, node string, held func(task string) bool) map[item]need {
 	want := map[item]need{}
 	add := func(o object.Object, stamp int) { want[item{o.Kind(), o.Key()}] = need{o, stamp} }
-	for t := range snap.Tasks.By(store.ByNode, node) {
+	for t := range object.Prefetched(snap.Tasks.By(store.ByNode, node)) {
 		if object.Rank(t.Status.State) < object.Rank(swarm.TaskStateAssigned) {
 			continue
 		}
@@ -114,6 +114,21 @@ func needs(snap *store.Snapshot, node string, held func(task string) bool) map[i
 		}
 	}
 	return want
+}
+
+// assignment is all that needs depends on of a task that changes.
+type assignment struct {
+	node    string
+	desired swarm.TaskState
+	ended   bool
+}
+
+func assignmentOf(snap *store.Snapshot, task string) assignment {
+	t, ok := snap.Tasks.Get(task)
+	if !ok || object.Rank(t.Status.State) < object.Rank(swarm.TaskStateAssigned) {
+		return assignment{}
+	}
+	return assignment{t.NodeID, t.DesiredState, object.Ended(t.Status.State)}
 }
 
 // withLogDriver returns a revision with the swarm's default log driver, unless it has its own,

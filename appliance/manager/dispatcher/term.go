@@ -204,10 +204,9 @@ func (t *term) follow(ctx context.Context) error {
 func (t *term) changed(prev, snap *store.Snapshot, k store.Key) {
 	switch k.Kind {
 	case object.KindTask:
-		for _, s := range []*store.Snapshot{prev, snap} {
-			if task, ok := s.Tasks.Get(k.ID); ok {
-				t.wake(task.NodeID, func(o *outbox) { o.assign = true })
-			}
+		if was, is := assignmentOf(prev, k.ID), assignmentOf(snap, k.ID); was != is {
+			t.wake(was.node, func(o *outbox) { o.assign = true })
+			t.wake(is.node, func(o *outbox) { o.assign = true })
 		}
 	case object.KindCluster:
 		for node := range t.sessions {

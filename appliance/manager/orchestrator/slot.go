@@ -63,7 +63,7 @@ func (s *slot) newest() *attempt {
 // gather sorts the service's tasks into slots.
 func (r *round) gather(service string) {
 	by := map[loop.SlotKey]*slot{}
-	for t := range r.snap.Tasks.By(store.ByService, service) {
+	for t := range object.Prefetched(r.snap.Tasks.By(store.ByService, service)) {
 		k := loop.SlotOf(t)
 		s := by[k]
 		if s == nil {

@@ -23,9 +23,10 @@ import (
 const (
 	// dialTime is the timeout for a connection and its handshake.
 	dialTime = 5 * time.Second
-	// pingAfter is how long a connection may be silent before a ping is sent, and the
-	// timeout for the answer.
-	pingAfter = 5 * time.Second
+	// pingAfter is how long a connection may be silent before a ping is sent: longer than the
+	// usual time between two heartbeats. pingTime is the timeout for the answer.
+	pingAfter = 5750 * time.Millisecond
+	pingTime  = 5 * time.Second
 )
 
 // DialerConfig is what a dialer needs.
@@ -163,7 +164,7 @@ func speakH2(ctx context.Context, conn *tls.Conn) (*http.ClientConn, error) {
 			MaxReceiveBufferPerStream:     1 << 20,
 			MaxReceiveBufferPerConnection: 4<<20 - 1,
 			SendPingTimeout:               pingAfter,
-			PingTimeout:                   pingAfter,
+			PingTimeout:                   pingTime,
 		},
 	}
 	t.Protocols.SetHTTP2(true)

@@ -20,7 +20,8 @@ const (
 	shakeTime = 5 * time.Second
 	// idleTime is how long a connection without requests stays open.
 	idleTime = 3 * time.Minute
-	// reauthorizePause is the least time between two runs: changes may come much faster.
+	// reauthorizePause is the least time between two runs, for each 2000 connections: changes
+	// may come much faster.
 	reauthorizePause = 100 * time.Millisecond
 	// reauthorizePeriod is how often connections are authorized again without a call of
 	// Reauthorize: the Authorizer may depend on the time, and the node's own identity
@@ -218,10 +219,10 @@ func (p *Port) reauthorizeAll(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		id := p.cfg.Identity()
+		id, all := p.cfg.Identity(), p.links.authorized()
 		again := id.Cluster != trusted.Cluster || id.Epoch != trusted.Epoch
 		verify := !id.trustsAll(trusted.Roots)
-		for _, l := range p.links.authorized() {
+		for _, l := range all {
 			lost := again || p.authorize(l) != l.Class()
 			if !lost && verify {
 				_, err := id.verify(l.chain, l.proto())
@@ -234,7 +235,7 @@ func (p *Port) reauthorizeAll(ctx context.Context) {
 		}
 		trusted = id
 		select {
-		case <-time.After(reauthorizePause):
+		case <-time.After(reauthorizePause * time.Duration(1+len(all)/2000)):
 		case <-ctx.Done():
 			return
 		}
