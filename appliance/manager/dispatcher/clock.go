@@ -20,6 +20,8 @@ const (
 	// probeTimeout is how long a node that gossip suspects has to answer a probe,
 	// which requests a heartbeat within minPeriod.
 	probeTimeout = minPeriod + 1500*time.Millisecond
+	// connectRate is how many sessions a second a small and busy manager can begin.
+	connectRate = 100
 
 	msgLeader  = `Node moved to "unknown" state due to leadership change in cluster`
 	msgMissed  = "heartbeat failure"
@@ -100,7 +102,7 @@ func (t *term) probe(node string, now time.Time) {
 
 // start gives the nodes that were up time to find the new leader. If an earlier
 // leader already waited for a node, it gets only the rest of that time, but at
-// least three heartbeats.
+// least three heartbeats. A large swarm also gets the time for its handshakes.
 func (t *term) start(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -123,7 +125,7 @@ func (t *term) start(now time.Time) {
 				until = least
 			}
 		}
-		t.clocks[n.ID] = &clock{until: until, heard: now}
+		t.clocks[n.ID] = &clock{until: until.Add(time.Duration(snap.Nodes.Len()/connectRate) * time.Second), heard: now}
 		if n.Status.State == swarm.NodeStateReady || n.Status.State == swarm.NodeStateDisconnected {
 			t.reports = append(t.reports, report{node: n.ID, state: swarm.NodeStateUnknown, message: msgLeader})
 		}
