@@ -43,16 +43,16 @@ type sent struct {
 // nothing changed. The first set is complete. held reports whether the stop of a
 // task has to wait: until then the node is told to keep it running.
 func (s *sent) nextAssignments(snap *store.Snapshot, node string, held func(task string) bool) (*wire.Assignments, error) {
-	want := needs(snap, node, held)
+	want := make(map[item]need, len(s.items)+2)
+	needs(want, snap, node, held)
 	set := &wire.Assignments{Complete: s.count == 0}
 	for i := range s.items {
 		if _, ok := want[i]; !ok {
 			set.Items = append(set.Items, wire.Item{Kind: i.kind, Key: i.key})
+			delete(s.items, i)
 		}
 	}
-	stamps := make(map[item]int, len(want))
 	for i, w := range want {
-		stamps[i] = w.stamp
 		if stamp, ok := s.items[i]; ok && stamp == w.stamp {
 			continue
 		}
@@ -60,7 +60,7 @@ func (s *sent) nextAssignments(snap *store.Snapshot, node string, held func(task
 		if err != nil {
 			return nil, err
 		}
-		set.Items = append(set.Items, packed)
+		set.Items, s.items[i] = append(set.Items, packed), w.stamp
 	}
 	if len(set.Items) == 0 && !set.Complete {
 		return nil, nil
@@ -71,7 +71,6 @@ func (s *sent) nextAssignments(snap *store.Snapshot, node string, held func(task
 	}
 	s.count++
 	set.ResultsIn = version(s.count)
-	s.items = stamps
 	return set, nil
 }
 
@@ -80,10 +79,9 @@ type need struct {
 	stamp  int
 }
 
-// needs returns the objects that a node must have: its tasks and what they refer
+// needs adds to want the objects that a node must have: its tasks and what they refer
 // to. Only the desired state of a task and the default log driver change for the node.
-func needs(snap *store.Snapshot, node string, held func(task string) bool) map[item]need {
-	want := map[item]need{}
+func needs(want map[item]need, snap *store.Snapshot, node string, held func(task string) bool) {
 	add := func(o object.Object, stamp int) { want[item{o.Kind(), o.Key()}] = need{o, stamp} }
 	for t := range object.Prefetched(snap.Tasks.By(store.ByNode, node)) {
 		if object.Rank(t.Status.State) < object.Rank(swarm.TaskStateAssigned) {
@@ -113,7 +111,6 @@ func needs(snap *store.Snapshot, node string, held func(task string) bool) map[i
 			}
 		}
 	}
-	return want
 }
 
 // assignment is all that needs depends on of a task that changes.

@@ -134,7 +134,6 @@ func (t *term) sendNetworks(s *session, sent *sent, changed bool) (whole bool, e
 		return false, err
 	}
 	if part.More {
-		s.queue(func(*outbox) {})
 		return false, nil
 	}
 	sent.applyTimer.Reset(applyTime)

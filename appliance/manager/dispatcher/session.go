@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -63,6 +62,12 @@ type outbox struct {
 	// applyTime is not over.
 	unapplied bool
 	refuse    error // ends the session
+}
+
+// addState adds the parts of the state that another outbox names.
+func (o *outbox) addState(more outbox) {
+	o.swarm, o.nodes, o.networks = o.swarm || more.swarm, o.nodes || more.nodes, o.networks || more.networks
+	o.ipsec, o.assign = o.ipsec || more.ipsec, o.assign || more.assign
 }
 
 var (
@@ -158,131 +163,3 @@ func address(conn net.Conn) string {
 	}
 	return ""
 }
-
-// sendLoop welcomes the node and sends what is queued until the session ends.
-func (t *term) sendLoop(ctx context.Context, s *session) error {
-	welcome := &wire.Welcome{Session: base.NewID(), Period: t.nextPeriod()}
-	if err := s.send(&wire.Message{Welcome: welcome}); err != nil {
-		return err
-	}
-	sent := &sent{items: map[item]int{}, applyTimer: time.NewTimer(time.Hour)}
-	defer sent.applyTimer.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-t.ended:
-			return errTermOver
-		case <-s.replaced:
-			return errReplaced
-		case <-sent.applyTimer.C:
-			s.queue(func(o *outbox) { o.unapplied = false })
-			continue
-		case <-s.changed:
-		}
-		o := s.take()
-		if o.refuse != nil {
-			return errors.Join(o.refuse, s.send(&wire.Message{Error: wire.Refuse(o.refuse)}))
-		}
-		if err := t.sendOutbox(s, sent, o); err != nil {
-			return err
-		}
-	}
-}
-
-// sendOutbox sends the messages that the outbox names.
-func (t *term) sendOutbox(s *session, sent *sent, o outbox) error {
-	if o.heartbeat || o.probe {
-		next := t.nextPeriod()
-		if o.heartbeat {
-			t.alive(s, time.Now().Add(missedHeartbeats*next))
-		}
-		if o.probe {
-			next = minPeriod
-		}
-		if err := s.send(&wire.Message{Heartbeat: &wire.Heartbeat{Period: next}}); err != nil {
-			return err
-		}
-	}
-	if o.acknowledge > 0 {
-		if err := s.send(&wire.Message{Acknowledge: &wire.Acknowledge{Statuses: o.acknowledge}}); err != nil {
-			return err
-		}
-	}
-	for _, name := range o.openStreams {
-		if err := s.send(&wire.Message{OpenStream: &wire.OpenStream{Stream: name}}); err != nil {
-			return err
-		}
-	}
-	if o.swarm {
-		now, err := sent.swarmUpdate(t.cfg.Store.Snapshot(), *t.managers.Load(), s.node)
-		if err == nil && now != nil {
-			err = s.send(&wire.Message{Swarm: now})
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if o.nodes {
-		if err := t.sendNodes(s, sent); err != nil {
-			return err
-		}
-	}
-	if o.swarm || o.networks || o.ipsec {
-		if err := t.sendIPsecKeys(s, sent); err != nil {
-			return err
-		}
-	}
-	snap := t.networkPush.followed.Load() // read before the networks are sent, so that these are of this state or a later one
-	whole, err := t.sendNetworks(s, sent, o.networks || o.assign)
-	if err != nil || !o.assign {
-		return err
-	}
-	if !whole {
-		s.queue(func(o *outbox) { o.assign, o.unacknowledged = true, false })
-		return nil
-	}
-	set, err := sent.nextAssignments(snap, s.node, t.networkPush.held)
-	if err != nil {
-		return err
-	}
-	if set == nil {
-		s.queue(func(o *outbox) { o.unacknowledged = false })
-		return nil
-	}
-	parts, left := set.Parts()
-	for _, i := range left {
-		t.cfg.Logger.Error("object is too large to be sent to the node", "node", s.node, "kind", string(i.Kind), "id", i.Key, "bytes", len(i.Data))
-	}
-	for _, part := range parts {
-		if err := s.send(&wire.Message{Assignments: part}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (t *term) sendNodes(s *session, sent *sent) error {
-	if t.cfg.Store.Snapshot().BeyondMesh(s.node) {
-		if sent.noNodes {
-			return nil
-		}
-		sent.nodes, sent.noNodes = 0, true
-		return s.send(&wire.Message{Nodes: &wire.Nodes{Complete: true}})
-	}
-	sent.noNodes = false
-	var changed *wire.Nodes
-	if changed, sent.nodes = t.nodeAddresses.since(sent.nodes); changed == nil {
-		return nil
-	}
-	for _, part := range changed.Parts() {
-		if err := s.send(&wire.Message{Nodes: part}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (s *session) send(m *wire.Message) error { return s.conn.Send(m, timeout) }
-
-func version(n uint64) string { return strconv.FormatUint(n, 10) }

@@ -26,6 +26,7 @@ type term struct {
 
 	clocksChanged chan struct{} // size 1: clocks or suspects have changed
 	suspects      *suspects
+	turns         wire.Turns // for all that sessions send, but answers
 	// managers is the list that all nodes are sent; follow replaces it.
 	managers      atomic.Pointer[[]wire.Peer]
 	nodeAddresses *nodeAddresses
@@ -49,6 +50,7 @@ func newTerm(cfg Config, b *suspects) *term {
 		sessions:      map[string]*session{},
 		clocks:        map[string]*clock{},
 		suspects:      b,
+		turns:         wire.NewTurns(),
 		nodeAddresses: newNodeAddresses(),
 		registered:    map[string][]time.Time{},
 		networkPush:   networkPush{subscribers: endpoints.NewSubscribers()},
@@ -182,7 +184,7 @@ func (t *term) follow(ctx context.Context) error {
 		if peers || moved || result.All {
 			for node, s := range t.sessions {
 				s.queue(func(o *outbox) {
-					o.swarm, o.nodes, o.networks, o.assign = o.swarm || peers, o.nodes || moved, o.networks || result.All, o.assign || ch.All
+					o.addState(outbox{swarm: peers, nodes: moved, networks: result.All, assign: ch.All})
 				})
 				if ch.All {
 					t.endIfRemoved(ch.Snapshot, node)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"skep/appliance/base"
+	"skep/appliance/wire"
 	"skep/pki"
 )
 
@@ -49,6 +50,7 @@ type Port struct {
 	table       []Row
 	links       *links
 	reauthorize chan struct{}
+	handshakes  wire.Turns
 
 	mu    sync.Mutex
 	layer *layer // the last that was made
@@ -60,7 +62,7 @@ func New(cfg Config) (*Port, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make control port: %w", err)
 	}
-	return &Port{cfg: cfg, muxes: muxes, table: table, links: newLinks(), reauthorize: make(chan struct{}, 1)}, nil
+	return &Port{cfg: cfg, muxes: muxes, table: table, links: newLinks(), reauthorize: make(chan struct{}, 1), handshakes: wire.NewTurns()}, nil
 }
 
 // Table returns all routes.
@@ -126,6 +128,7 @@ func (p *Port) Serve(ctx context.Context, ln net.Listener) error {
 
 // welcome completes a connection's handshake and hands it to the server of its class.
 func (p *Port) welcome(ctx context.Context, l *link, queues map[Class]*queue) error {
+	p.handshakes.Wait()
 	sctx, cancel := context.WithTimeout(ctx, shakeTime)
 	defer cancel()
 	node := pki.Node{}
