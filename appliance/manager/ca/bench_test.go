@@ -1,6 +1,7 @@
 package ca_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"testing"
@@ -40,13 +41,13 @@ func BenchmarkRenew(b *testing.B) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "certs/s")
 }
 
-// BenchmarkRotation is a change of root in a swarm of a thousand nodes that
-// answer at once and are all asked at once.
+// BenchmarkRotation is a change of root in a swarm of 10,000 nodes that
+// answer at once and are asked without a pause.
 func BenchmarkRotation(b *testing.B) {
 	for b.Loop() {
 		ctx, cancel := context.WithCancel(b.Context())
-		s := newRealm(b, ca.Config{Batch: 1 << 20, Pause: time.Nanosecond})
-		populate(s, 1000)
+		s := newRealm(b, ca.Config{Batch: 250, Pause: time.Nanosecond})
+		populate(s, 10_000)
 		f := &fleet{realm: s, ctx: ctx, members: map[string]*member{}, awake: map[string]bool{}, slow: func(string) time.Duration { return 0 }}
 		f.members["m0"], f.awake["m0"] = f.founder(), true
 		root, err := pki.ParseRoot(s.cluster().RootCA.Cert, s.cluster().RootCA.Key)
@@ -63,15 +64,24 @@ func BenchmarkRotation(b *testing.B) {
 				b.Fatal(err)
 			}
 		}
+		began := time.Now()
 		f.lead(f.ca)
 		s.rotate()
 		for c := s.cluster(); c.RootCA.Rotation != nil || c.RootDue(); c = s.cluster() {
-			for _, m := range f.members {
-				for f.step(m, s.store.Snapshot()) {
+			changed := s.store.Changed()
+			for n := range s.store.Snapshot().Nodes.All() {
+				m := f.members[n.ID]
+				if roots, _, renew := ca.Swarm(s.store.Snapshot(), n); n.Generation < renew || !bytes.Equal(roots, m.roots) {
+					f.step(m, s.store.Snapshot())
 				}
 			}
+			select {
+			case <-changed:
+			case <-time.After(10 * time.Millisecond):
+			}
 		}
-		if of, others := f.issuers(); of != 1001 || others != 0 {
+		b.ReportMetric(time.Since(began).Seconds(), "rotation-s")
+		if of, others := f.issuers(); of != 10_001 || others != 0 {
 			b.Fatalf("%d certificates of the new root, %d others", of, others)
 		}
 		cancel()
@@ -83,12 +93,12 @@ func BenchmarkRotation(b *testing.B) {
 func populate(s *realm, count int) {
 	s.tb.Helper()
 	info := tlsInfo(s.tb, s.cluster().RootCA.Cert, s.cluster().RootCA.Cert)
-	s.store.Write(s.tb, func(tx *store.Tx) {
-		for i := range count {
+	for i := range count {
+		s.store.Write(s.tb, func(tx *store.Tx) {
 			n := &object.Node{CertRole: swarm.NodeRoleWorker}
 			n.ID, n.Spec.Role, n.Status.State = fmt.Sprintf("w%d", i), swarm.NodeRoleWorker, swarm.NodeStateReady
 			n.Description.TLSInfo = info
 			tx.Create(n)
-		}
-	})
+		})
+	}
 }

@@ -45,6 +45,7 @@ type CA struct {
 	cfg     Config
 	sources *limiter[netip.Prefix]
 	nodes   *limiter[string]
+	root    atomic.Pointer[parsedRoot]
 	problem atomic.Pointer[string] // the external authority's last error
 
 	mu   sync.Mutex

@@ -1,6 +1,7 @@
 package ca
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"time"
@@ -85,7 +86,7 @@ func (c *CA) issue(ctx context.Context, snap *store.Snapshot, n *object.Node, r 
 		who.Role = pki.Manager
 	}
 	by := issuerOf(&cluster.RootCA)
-	root, err := pki.ParseRoot(by.Cert, by.Key)
+	root, err := c.parseRoot(by)
 	if err != nil {
 		return nil, fmt.Errorf("read root: %w", err)
 	}
@@ -94,6 +95,24 @@ func (c *CA) issue(ctx context.Context, snap *store.Snapshot, n *object.Node, r 
 		return nil, err
 	}
 	return append(cert, by.chain(who.Role)...), nil
+}
+
+// parsedRoot is the root that issued last. Parsing a root checks its signature and its key,
+// which costs as much as issuing.
+type parsedRoot struct {
+	from issuer
+	root *pki.Root
+}
+
+func (c *CA) parseRoot(by issuer) (*pki.Root, error) {
+	if last := c.root.Load(); last != nil && bytes.Equal(last.from.Cert, by.Cert) && bytes.Equal(last.from.Key, by.Key) {
+		return last.root, nil
+	}
+	root, err := pki.ParseRoot(by.Cert, by.Key)
+	if err == nil {
+		c.root.Store(&parsedRoot{by, root})
+	}
+	return root, err
 }
 
 // externalFirst is the timeout of an external authority if the swarm has the key, too. It

@@ -45,6 +45,10 @@ func (c *CA) Run(ctx context.Context) error {
 			}
 			continue
 		}
+		// During a rotation a plan looks at all nodes, and each node changes three times.
+		if err := base.Pause(ctx, time.Duration(ch.Snapshot.Nodes.Len()/100)*time.Millisecond); err != nil {
+			return ctx.Err()
+		}
 		if err := loop.Wait(ctx, ch.Changed, s.next); err != nil {
 			return err
 		}
