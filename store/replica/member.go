@@ -102,7 +102,8 @@ type Member struct {
 	solitary bool
 
 	leader        leader
-	verifications verifications
+	verifications sharedCall
+	readIndexes   sharedCall
 	outcomes      outcomes
 	space         spaceState
 	lag           lag           // of the followers; owned by the leader's session

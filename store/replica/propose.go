@@ -82,7 +82,7 @@ func (m *Member) Read(ctx context.Context) (*store.Snapshot, error) {
 	defer m.calls.Done()
 	index, err := m.onLeader(ctx, true,
 		func() (uint64, error) { return m.verify(ctx) },
-		func(ctx context.Context, leader string) (uint64, error) { return m.cfg.Forward.ReadIndex(ctx, leader) })
+		func(ctx context.Context, _ string) (uint64, error) { return m.leadersIndex(ctx) })
 	if err == nil {
 		err = m.reach(ctx, index)
 	}
