@@ -198,7 +198,7 @@ func (m *Member) config() *raft.Config {
 	t := m.cfg.Timing
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(m.cfg.ID)
-	c.HeartbeatTimeout = cmp.Or(t.Heartbeat, time.Second)
+	c.HeartbeatTimeout = cmp.Or(t.Heartbeat, 850*time.Millisecond) // the next leader writes within a second
 	c.ElectionTimeout = c.HeartbeatTimeout
 	// Equal to the followers' timeout: no other member can lead before that, and a
 	// shorter lease would end the leadership on a busy machine.
