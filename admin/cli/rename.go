@@ -18,7 +18,11 @@ func rename(cmd *cobra.Command) {
 	if aliases, ok := cmd.Annotations["aliases"]; ok {
 		cmd.Annotations["aliases"] = renamed(aliases)
 	}
-	cmd.Flags().VisitAll(func(f *pflag.Flag) { f.Usage = renamed(f.Usage) })
+	flags := cmd.Flags()
+	sorted := flags.SortFlags
+	flags.SortFlags = false // VisitAll would sort them
+	flags.VisitAll(func(f *pflag.Flag) { f.Usage = renamed(f.Usage) })
+	flags.SortFlags = sorted
 	for _, sub := range cmd.Commands() {
 		rename(sub)
 	}
@@ -27,9 +31,12 @@ func rename(cmd *cobra.Command) {
 // renamed replaces docker the program and Docker the server by skep. It leaves
 // other names alone: addresses, files, Docker Hub.
 func renamed(text string) string {
+	if !strings.Contains(text, "ocker") { // as most of the thousand texts, at each start
+		return text
+	}
 	const hub, hidden = "Docker Hub", "\x00"
 	text = strings.ReplaceAll(text+" ", hub, hidden)
-	text = strings.NewReplacer("docker ", "skep ", "Docker ", "Skep ").Replace(text)
+	text = strings.ReplaceAll(strings.ReplaceAll(text, "docker ", "skep "), "Docker ", "Skep ")
 	return strings.ReplaceAll(text[:len(text)-1], hidden, hub)
 }
 
