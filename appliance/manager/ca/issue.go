@@ -123,8 +123,7 @@ const externalFirst = 2 * time.Second
 // swarm's own key is used if there is none, or if it fails, so that nodes do not lose their
 // certificates.
 func (c *CA) sign(ctx context.Context, cluster *object.Cluster, root *pki.Root, who pki.Node, r *request) ([]byte, error) {
-	key, err := root.KeyPEM()
-	own := err == nil && len(key) > 0
+	own := len(issuerOf(&cluster.RootCA).Key) > 0
 	outside := c.external(&cluster.Spec.CAConfig, root.Cert, cluster.RootCA.Cert)
 	if !own {
 		cert, err := outside.sign(ctx, who, r)

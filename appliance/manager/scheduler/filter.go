@@ -62,9 +62,12 @@ func (d *demand) checkMore(n *candidateNode) filter {
 	}
 }
 
-// changes reports whether placing a task may make its node unfit for the next.
-func (d *demand) changes() bool {
-	return d.reserved.CPU > 0 || d.reserved.Memory > 0 || len(d.reserved.Generic) > 0 || len(d.ports) > 0 || d.maxReplicas > 0
+// checkAgain is check for a node that was fit before it got more tasks.
+func (d *demand) checkAgain(n *candidateNode) filter {
+	if !n.free.Fits(&d.reserved) {
+		return noResources
+	}
+	return d.checkMore(n)
 }
 
 // tally counts the nodes that are not fit, by reason.

@@ -126,17 +126,11 @@ func (s *Scheduler) many(g group, tasks []*object.Task, limit int, now time.Time
 	var why tally
 	d := s.mirror.demand(g)
 	tree := s.mirror.grow(g, d, &why, now)
-	dynamic := d.changes()
 	for _, t := range tasks {
 		if len(c.Update) >= limit {
 			return now
 		}
-		n := tree.pick(&why, func(n *candidateNode) filter {
-			if dynamic {
-				return d.check(n)
-			}
-			return fit
-		})
+		n := tree.pick(&why, d.checkAgain)
 		if n == nil {
 			s.refuse(t, g, why.explain(), now, c)
 			continue

@@ -57,6 +57,9 @@ func lessTasks(a, b **branch) bool {
 // grow builds the tree of the fit nodes, and counts in why the reasons of the others.
 func (m *mirror) grow(g group, d *demand, why *tally, now time.Time) *branch {
 	root := &branch{}
+	if len(d.descriptors) == 0 {
+		root.nodes.items = make([]candidate, 0, len(m.order))
+	}
 	kids := map[*branch]map[string]*branch{}
 	for at, n := range m.order {
 		same := d.active[n]
