@@ -107,10 +107,8 @@ func (a *API) checkOnNodes(ctx context.Context, s *store.Snapshot, n *object.Net
 // it if it is the routing mesh, sorted by name.
 func nodesOn(s *store.Snapshot, n *object.Network) []*object.Node {
 	on := map[string]bool{}
-	for t := range s.Tasks.All() {
-		if _, ok := attachmentTo(t.Networks, n.ID); ok && !object.Over(t) {
-			on[t.NodeID] = true
-		}
+	for t := range s.TasksOn(n.ID) {
+		on[t.NodeID] = true
 	}
 	for g := range s.StandaloneAttachments.All() {
 		if g.Network.ID == n.ID {

@@ -48,7 +48,7 @@ func removeNetwork(s *store.Snapshot, tx *store.Tx, n *object.Network) error {
 		return err
 	}
 	tx.Unused(n)
-	if object.OnNetwork(s.Tasks.All(), n.ID) {
+	for range s.TasksOn(n.ID) {
 		n = clone(n)
 		n.PendingDelete = true
 		tx.Update(n)
@@ -71,8 +71,8 @@ func checkUnused(s *store.Snapshot, n *object.Network) error {
 			return base.Errorf(errdefs.ErrFailedPrecondition, "network %s is in use by service %s", n.ID, o.ID)
 		}
 	}
-	for t := range s.Tasks.All() {
-		if _, on := attachmentTo(t.Networks, n.ID); on && !ending(s, t) {
+	for t := range s.TasksOn(n.ID) {
+		if !ending(s, t) {
 			return base.Errorf(errdefs.ErrFailedPrecondition, "network %s is in use by task %s", n.ID, t.ID)
 		}
 	}

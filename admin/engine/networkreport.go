@@ -49,7 +49,7 @@ func expectedEndpoints(s *store.Snapshot, network string) (list []object.Endpoin
 		}
 		list = append(list, e)
 	}
-	for t := range s.Tasks.All() {
+	for t := range s.TasksOn(network) {
 		at, ok := attachmentTo(t.Networks, network)
 		if ok && t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning {
 			add(t.ID, taskName(s, t), t.NodeID, at)

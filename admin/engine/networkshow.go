@@ -87,9 +87,9 @@ func showAttachments(s *store.Snapshot, t *object.Task) []swarm.NetworkAttachmen
 func describeNetwork(s *store.Snapshot, shown *network.Inspect, n *object.Network, self string) {
 	shown.Containers = map[string]network.EndpointResource{}
 	nodes := map[string]bool{}
-	for t := range s.Tasks.All() {
+	for t := range s.TasksOn(n.ID) {
 		at, ok := attachmentTo(t.Networks, n.ID)
-		if !ok || object.Over(t) || t.NodeID == "" {
+		if !ok || t.NodeID == "" {
 			continue
 		}
 		nodes[t.NodeID] = true

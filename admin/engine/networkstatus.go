@@ -50,10 +50,8 @@ func swarmAddresses(s *store.Snapshot, id string) map[netip.Addr]bool {
 			}
 		}
 	}
-	for t := range s.Tasks.All() {
-		if !object.Over(t) {
-			add(t.Networks...)
-		}
+	for t := range s.TasksOn(id) {
+		add(t.Networks...)
 	}
 	for standalone := range s.StandaloneAttachments.All() {
 		add(standalone.Network)

@@ -8,8 +8,8 @@ import (
 	"skep/store/object"
 )
 
-// Networks has, for each removed network, the tasks that were on it at the last look at all
-// tasks. The next look is due when none of them is left.
+// Networks has, for each removed network, the tasks that were on it at the last look.
+// The next look is due when none of them is left.
 type Networks map[string][]string
 
 // Plan is the [loop.Plan] that deletes removed networks once no task is on them,
@@ -55,10 +55,8 @@ func (r Networks) used(snap *store.Snapshot, n *object.Network) bool {
 		}
 	}
 	delete(r, n.ID)
-	for t := range snap.Tasks.All() {
-		if t.OnNetwork(n.ID) {
-			r[n.ID] = append(r[n.ID], t.ID)
-		}
+	for t := range snap.TasksOn(n.ID) {
+		r[n.ID] = append(r[n.ID], t.ID)
 	}
 	return len(r[n.ID]) > 0
 }
