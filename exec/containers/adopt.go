@@ -88,6 +88,10 @@ func (e *Engine) adopt(ctx context.Context, c *instance) bool {
 		return false
 	}
 	c.conn, c.over = conn, make(chan struct{})
+	if c.st.Running && !c.st.Restarting && c.st.Pid == pid { // as nearly always; the runtime's state is slow to read
+		c.st.Paused = e.frozen(c.id)
+		return true
+	}
 	c.st.Running, c.st.Restarting, c.st.Pid = true, false, pid
 	if ctr, err := libcontainer.Load(e.stateRoot(), c.id); err == nil {
 		st, err := ctr.Status()

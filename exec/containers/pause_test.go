@@ -25,3 +25,22 @@ func TestPause_OfAContainerThatEndsIsAConflict(t *testing.T) {
 		wait(t, e, id)
 	}
 }
+
+func TestPause_OutlastsARestartOfTheNode(t *testing.T) {
+	w := newWorld(t)
+	e, stop := w.open(t)
+	paused, running := create(t, e, request("deaf")), create(t, e, request("deaf"))
+	start(t, e, paused)
+	start(t, e, running)
+	if err := e.Pause(t.Context(), paused); err != nil {
+		t.Fatal(err)
+	}
+	stop()
+	e = w.engine(t)
+	if a, b := inspect(t, e, paused).State.Status, inspect(t, e, running).State.Status; a != "paused" || b != "running" {
+		t.Errorf("got %s and %s, want paused and running", a, b)
+	}
+	if err := e.Unpause(t.Context(), paused); err != nil {
+		t.Error(err)
+	}
+}

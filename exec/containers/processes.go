@@ -20,10 +20,24 @@ import (
 // killPoll is the interval of checks whether killed processes have ended.
 const killPoll = 20 * time.Millisecond
 
+func (e *Engine) cgroupManager(id string) (cgroups.Manager, error) {
+	return manager.New(&cgroups.Cgroup{Path: e.cgroup(id), Resources: &cgroups.Resources{}})
+}
+
+// frozen reports whether a container is paused.
+func (e *Engine) frozen(id string) bool {
+	m, err := e.cgroupManager(id)
+	if err != nil {
+		return false
+	}
+	state, _ := m.GetFreezerState() // undefined after an error
+	return state == cgroups.Frozen
+}
+
 // cgroups returns the directories of a container's cgroup, one for each hierarchy. It does
 // not use the runtime's state, which may be damaged or not written yet.
 func (e *Engine) cgroups(id string) ([]string, error) {
-	m, err := manager.New(&cgroups.Cgroup{Path: e.cgroup(id), Resources: &cgroups.Resources{}})
+	m, err := e.cgroupManager(id)
 	if err != nil {
 		return nil, fmt.Errorf("find cgroup: %w", err)
 	}
@@ -37,7 +51,10 @@ func (e *Engine) cgroups(id string) ([]string, error) {
 }
 
 // processes returns the IDs of all processes in a container's cgroup.
-func (e *Engine) processes(id string) ([]int, error) {
+func (e *Engine) processes(id string) ([]int, error) { return e.processesUntil(id, 0) }
+
+// processesUntil is processes, but reads no further hierarchy when one has pid.
+func (e *Engine) processesUntil(id string, pid int) ([]int, error) {
 	dirs, err := e.cgroups(id)
 	if err != nil {
 		return nil, err
@@ -48,7 +65,9 @@ func (e *Engine) processes(id string) ([]int, error) {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ENODEV) {
 			return nil, fmt.Errorf("list processes: %w", err)
 		}
-		all = append(all, pids...)
+		if all = append(all, pids...); pid > 0 && slices.Contains(pids, pid) {
+			break
+		}
 	}
 	slices.Sort(all)
 	return slices.Compact(all), nil
@@ -109,7 +128,7 @@ func (e *Engine) signalProcess(id string, pid int, s syscall.Signal) error {
 		return fmt.Errorf("open process %d: %w", pid, err)
 	}
 	defer unix.Close(fd)
-	pids, err := e.processes(id)
+	pids, err := e.processesUntil(id, pid)
 	if err != nil {
 		return err
 	}
