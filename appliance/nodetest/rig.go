@@ -162,7 +162,12 @@ func (n *Node) Launch(tb testing.TB) {
 	if n.swarm != nil {
 		n.PowerOn(tb)
 	}
-	cmd := n.Command(n.binary, "boot", "--config", n.Path("swarm.yaml"))
+	n.launch(tb, n.binary, "boot", "--config", n.Path("swarm.yaml"))
+}
+
+func (n *Node) launch(tb testing.TB, program string, args ...string) {
+	tb.Helper()
+	cmd := n.Command(program, args...)
 	cmd.Stdout, cmd.Stderr = n.log, n.log
 	cmd.Env = append(os.Environ(), "GOTRACEBACK=all")
 	if err := n.Do(cmd.Start); err != nil {

@@ -1,0 +1,178 @@
+// Package growthtest measures three real managers with thousands of simulated workers.
+package growthtest
+
+import (
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"skep/appliance/base"
+	"skep/appliance/nodetest"
+	"skep/appliance/wire/control"
+	"skep/appliance/wire/control/controltest"
+	"skep/pki"
+	"skep/store/object"
+)
+
+// BenchmarkGrowth measures one swarm of each size, once.
+func BenchmarkGrowth(b *testing.B) {
+	defer debug.SetGCPercent(debug.SetGCPercent(300)) // the agents take the managers' processors
+	for _, size := range []struct{ nodes, tasks int }{{1000, 10_000}, {10_000, 100_000}, {10_000, 1_000_000}} {
+		b.Run(fmt.Sprintf("nodes=%d/tasks=%d", size.nodes, size.tasks), func(b *testing.B) {
+			s := newLargeSwarm(b, size.nodes, size.tasks)
+			s.measureIdle()
+			s.measureLists()
+			s.measureChanges()
+			s.measureLeaderChange()
+			if n := len(s.agents.assigned); n > 0 {
+				b.Errorf("%d tasks were replaced", n)
+			}
+		})
+	}
+}
+
+type largeSwarm struct {
+	b        *testing.B
+	machines *nodetest.Swarm
+	leader   *nodetest.Node
+	api      *client.Client // of the leader
+	workers  []*object.Node
+	ids      []*control.Identity
+	agents   agents
+}
+
+func newLargeSwarm(b *testing.B, nodes, tasks int) *largeSwarm {
+	b.Helper()
+	s := &largeSwarm{b: b, machines: nodetest.NewSwarm(b, nodetest.Binary(b), nodetest.Binary(b))}
+	s.machines.Form(b, "m1")
+	s.use(s.machines.Node(b, "m1"))
+	// So that no worker is down before its session has begun.
+	s.leader.CLI(b, s.machines.Docker).Run("swarm", "update", "--dispatcher-heartbeat", "1m")
+	s.agents = agents{machine: s.machines.Add(b, "agents", ""), dialing: make(chan struct{}, 100), assigned: make(chan time.Time, 2*tasks)}
+	saved := takeBackup(b, s.leader)
+	s.workers = saved.addWorkers(b, nodes, s.agents.machine.Addr.String())
+	saved.addTasks(b, tasks, s.workers)
+	saved.restoreOn(b, s.leader)
+	cluster := saved.Snapshot().Cluster()
+	root, err := pki.ParseRoot(cluster.RootCA.Cert, cluster.RootCA.Key)
+	check(b, err)
+	issuer := controltest.Swarm{Root: root, Cluster: cluster.ID}
+	for _, n := range s.workers {
+		s.ids = append(s.ids, issuer.Worker(b, n.ID, 1))
+	}
+	for _, name := range []string{"m2", "m3"} {
+		m := s.machines.Add(b, name, nodetest.Joiner)
+		m.WriteToken(b, s.leader)
+		s.time("join", func() { m.Start(b) })
+	}
+	s.until(func() bool { return strings.Count(s.leader.Log(), "step=promote") >= 2 })
+	s.leader.CLI(b, s.machines.Docker).Run("swarm", "update", "--dispatcher-heartbeat", "5s")
+	s.time("first-sessions", s.connect)
+	b.Cleanup(s.agents.disconnect)
+	return s
+}
+
+func (s *largeSwarm) use(m *nodetest.Node) { s.leader, s.api = m, m.Engine(s.b) }
+
+func (s *largeSwarm) connect() {
+	s.agents.connect(s.b, s.leader, s.workers, s.ids)
+	s.until(func() bool { return int(s.agents.ready.Load()) == len(s.workers) })
+}
+
+func (s *largeSwarm) until(ok func() bool) {
+	s.b.Helper()
+	for end := time.Now().Add(2 * timeout); !ok(); time.Sleep(50 * time.Millisecond) {
+		if time.Now().After(end) {
+			s.b.Fatalf("not in time, with %d sessions", s.agents.ready.Load())
+		}
+	}
+}
+
+func (s *largeSwarm) time(name string, f func()) { s.median(name, 1, func(int) { f() }) }
+
+func (s *largeSwarm) median(name string, runs int, f func(run int)) {
+	var took []time.Duration
+	for i := range runs {
+		began := time.Now()
+		f(i)
+		took = append(took, time.Since(began))
+	}
+	slices.Sort(took)
+	s.b.ReportMetric(took[runs/2].Seconds(), name+"-s")
+}
+
+func (s *largeSwarm) measureIdle() {
+	const period = 5 * time.Second
+	time.Sleep(period)
+	before := s.leader.ProcessorTime(s.b)
+	time.Sleep(period)
+	s.b.ReportMetric((s.leader.ProcessorTime(s.b)-before).Seconds()*1000/period.Seconds(), "idle-ms/s")
+	s.b.ReportMetric(float64(nodetest.Memory(s.leader.PID()).Pss)/(1<<20), "MiB")
+}
+
+func (s *largeSwarm) measureLists() {
+	for key, value := range map[string]string{"service": "service-1", "node": "worker-1", "label": "stack=service-1"} {
+		s.median("tasks-by-"+key, 9, func(int) {
+			list, err := s.api.TaskList(s.b.Context(), client.TaskListOptions{Filters: client.Filters{}.Add(key, value)})
+			if err != nil || len(list.Items) == 0 {
+				s.b.Fatalf("no tasks of %s: %v", value, err)
+			}
+		})
+	}
+	s.median("services", 3, func(int) {
+		_, err := s.api.ServiceList(s.b.Context(), client.ServiceListOptions{Status: true})
+		check(s.b, err)
+	})
+}
+
+// create creates a service and returns how long each task took to reach its agent.
+func (s *largeSwarm) create(spec swarm.ServiceSpec, tasks int) (took []time.Duration) {
+	began, late := time.Now(), time.After(timeout)
+	_, err := s.api.ServiceCreate(s.b.Context(), client.ServiceCreateOptions{Spec: spec})
+	check(s.b, err)
+	for range tasks {
+		select {
+		case at := <-s.agents.assigned:
+			took = append(took, at.Sub(began))
+		case <-late:
+			s.b.Fatalf("%d of %d tasks of %s have arrived", len(took), tasks, spec.Name)
+		}
+	}
+	return took
+}
+
+func (s *largeSwarm) measureChanges() {
+	s.median("one-task", 31, func(i int) { s.create(spec(fmt.Sprint("one-", i), 1), 1) })
+	n := len(s.workers)
+	s.b.ReportMetric(s.create(spec("each", uint64(n)), n)[n*99/100].Seconds(), "each-p99-s")
+	s.until(func() bool {
+		list, err := s.api.ServiceList(s.b.Context(), client.ServiceListOptions{Status: true, Filters: client.Filters{}.Add("name", "each")})
+		return err == nil && int(list.Items[0].ServiceStatus.RunningTasks) == n
+	})
+}
+
+func (s *largeSwarm) measureLeaderChange() {
+	s.leader.Freeze(s.b) // at once, which the end of a large process is not
+	s.use(s.machines.Node(s.b, "m2"))
+	s.time("next-write", func() {
+		s.until(func() bool {
+			config := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: base.NewID()}, Data: []byte("x")}
+			_, err := s.api.ConfigCreate(s.b.Context(), client.ConfigCreateOptions{Spec: config})
+			return err == nil
+		})
+	})
+	if !strings.Contains(s.leader.Log(), "began to lead") {
+		s.use(s.machines.Node(s.b, "m3"))
+	}
+	s.time("sessions", func() {
+		s.agents.disconnect()
+		s.connect()
+	})
+	s.create(spec("last", 1), 1)
+}
