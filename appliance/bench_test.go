@@ -5,7 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -37,69 +37,58 @@ func BenchmarkVersion(b *testing.B) {
 	}
 }
 
-// BenchmarkService is the time from `service create` to all replicas running,
-// and what the node and each container cost in memory then.
-func BenchmarkService(b *testing.B) {
-	for _, replicas := range []int{1, 10, 50, 100} {
-		b.Run("replicas="+strconv.Itoa(replicas), func(b *testing.B) {
-			n := nodetest.New(b, nodeBinary(b), "service", nodetest.File)
-			n.Start(b)
-			docker := n.CLI(b, dockerCLI(b))
-			docker.Run("pull", "-q", "skep/hello")
-			idle := resident(b, n.PID())
-			for b.Loop() {
-				docker.Run("service", "create", "-d", "--name", "web", "--replicas", strconv.Itoa(replicas), "skep/hello")
-				want := fmt.Sprintf("%d/%d", replicas, replicas)
-				await(b, func() bool { return strings.Contains(docker.Run("service", "ls"), want) })
-				b.StopTimer()
-				b.ReportMetric(float64(resident(b, n.PID())-idle)/float64(replicas)/1024, "KiB-node/container")
-				b.ReportMetric(float64(shims(b, n))/float64(replicas)/1024, "KiB-shim/container")
-				docker.Run("service", "rm", "web")
-				await(b, func() bool { return len(n.Leftovers()) == 0 })
-				b.StartTimer()
+// BenchmarkStartup is the time that a program takes before main: the binary, and the runtime
+// program, which is the shim and the first process of each container.
+func BenchmarkStartup(b *testing.B) {
+	n := nodetest.New(b, nodeBinary(b), "startup", nodetest.File)
+	n.Start(b)
+	installed, _ := filepath.Glob(n.Path("data", "bin", "*", "skep"))
+	took := map[string][]time.Duration{}
+	for b.Loop() {
+		for name, program := range map[string]string{"binary": nodeBinary(b), "runtime": installed[0]} {
+			cmd := exec.CommandContext(b.Context(), program, "--version")
+			cmd.Env = []string{"GODEBUG=inittrace=1"}
+			out, _ := cmd.CombinedOutput() // the runtime program refuses it
+			var sum time.Duration
+			for _, m := range regexp.MustCompile(`init (\S+) @\S+ ms, (\S+) ms clock`).FindAllStringSubmatch(string(out), -1) {
+				d, _ := time.ParseDuration(m[2] + "ms")
+				if sum += d; strings.HasSuffix(m[1], "jsonschema/v6") {
+					took["jsonschema"] = append(took["jsonschema"], d)
+				}
 			}
-			b.ReportMetric(float64(idle)/(1<<20), "MiB-idle")
-		})
-	}
-}
-
-func await(b *testing.B, f func() bool) {
-	b.Helper()
-	for end := time.Now().Add(3 * time.Minute); !f(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			b.Fatal("not in time")
+			took[name] = append(took[name], sum)
 		}
 	}
+	for name, all := range took {
+		b.ReportMetric(middle(all).Seconds()*1000, name+"-ms")
+	}
 }
 
-// resident is a process's proportional share of memory that is its own, in bytes.
-func resident(b *testing.B, pid int) int64 {
-	b.Helper()
-	text, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "smaps_rollup"))
-	if err != nil {
-		return 0
-	}
-	for line := range strings.Lines(string(text)) {
-		if fields := strings.Fields(line); len(fields) > 1 && fields[0] == "Pss:" {
-			kib, err := strconv.ParseInt(fields[1], 10, 64)
-			if err != nil {
-				b.Fatal(err)
-			}
-			return kib << 10
-		}
-	}
-	return 0
-}
-
-// shims is the memory of all the containers' shims, in bytes.
-func shims(b *testing.B, n *nodetest.Node) (sum int64) {
-	b.Helper()
+// BenchmarkFullNode is the memory of a node that is idle and of its shims, and the processor
+// time of its restart with 250 containers.
+func BenchmarkFullNode(b *testing.B) {
+	const containers = 250
+	n := nodetest.NewSwarm(b, nodeBinary(b), "").Add(b, "full", nodetest.Founder)
+	n.Start(b)
+	docker := n.CLI(b, dockerCLI(b))
+	docker.Run("pull", "-q", "skep/hello")
+	time.Sleep(5 * time.Second)
+	idle := nodetest.Memory(n.PID())
+	b.ReportMetric(float64(idle.Pss)/(1<<20), "idle-MiB")
+	b.ReportMetric(float64(idle.Anonymous)/(1<<20), "anonymous-MiB")
+	docker.LoadBusybox()
+	e := &timedEngine{b: b, Client: n.Engine(b), image: "busybox"}
+	e.create("full", containers)
+	var shims uint64
 	for _, pid := range n.Processes() {
-		if pid != n.PID() {
-			sum += resident(b, pid)
-		}
+		shims += nodetest.Memory(pid).Pss
 	}
-	return sum
+	b.ReportMetric(float64(shims)/containers/1024, "shim-KiB")
+	n.Stop(b)
+	n.Start(b)
+	time.Sleep(3 * time.Second) // it goes on after it is ready
+	b.ReportMetric(n.ProcessorTime(b).Seconds(), "restart-s")
+	e.await("full", containers)
 }
 
 // BenchmarkRun is `docker run` of a program that ends at once, beside runc with

@@ -21,7 +21,8 @@ type way struct {
 
 // BenchmarkMesh is requests per second to one task on another machine: by a port
 // of its own there (direct), by the routing mesh at the task's node (local) and at
-// another one (remote); and to the same program without a network of its own (bare). And
+// another one (remote); by a machine that only forwards to its port (hop);
+// and to the same program without a network of its own (bare). And
 // from a container beside it and one on another node: to the task's own address,
 // and to its service's. All take turns, and the best turn of each counts: whatever
 // else goes on only takes away.
@@ -35,7 +36,7 @@ func BenchmarkMesh(b *testing.B) {
 			for b.Loop() {
 				for _, w := range ways {
 					load := w.client.StartWrk(b, w.do, nodetest.Load{URL: w.url, Connections: 16, Closed: closed})
-					time.Sleep(time.Second)
+					time.Sleep(400 * time.Millisecond)
 					r := load.Stop(b)
 					if r.Failures() > 0 {
 						b.Fatalf("%s: %v", w.name, r)
@@ -76,6 +77,7 @@ func openWays(b *testing.B, s *nodetest.Swarm) []way {
 		{"direct", client, client.Do, "http://" + w1.Addr.String() + ":8081/", "bare"},
 		{"local", client, client.Do, "http://" + w1.Addr.String() + ":8080/", "direct"},
 		{"remote", client, client.Do, "http://" + m1.Addr.String() + ":8080/", "direct"},
+		{"hop", client, client.Do, forwarder(b, s, w1.Addr.String()+":8081"), "direct"},
 	}
 	for _, n := range []*nodetest.Node{w1, m1} {
 		name := map[*nodetest.Node]string{w1: "beside", m1: "across"}[n]
@@ -83,10 +85,21 @@ func openWays(b *testing.B, s *nodetest.Swarm) []way {
 			inside(b, n, s.Docker, way{name: name, url: "http://" + task + "/"}),
 			inside(b, n, s.Docker, way{name: name + "-vip", url: "http://" + vip + "/", than: name}))
 	}
-	for _, w := range ways[:4] {
+	for _, w := range ways[:5] {
 		every(b, func() bool { return fetch(b.Context(), client.Client(), w.url) == nil })
 	}
 	return ways
+}
+
+// forwarder returns the URL of a machine without a node that forwards to an address by two
+// rules: the least that any further hop costs.
+func forwarder(b *testing.B, s *nodetest.Swarm, to string) string {
+	b.Helper()
+	n := s.Add(b, "hop", "")
+	noError(b, n.Do(n.Command("sh", "-ec", `echo 1 >/proc/sys/net/ipv4/ip_forward
+		iptables -t nat -A PREROUTING -p tcp --dport 80 -j DNAT --to "$0"
+		iptables -t nat -A POSTROUTING -j MASQUERADE`, to).Run))
+	return "http://" + n.Addr.String() + "/"
 }
 
 // inside makes a client of its own for a way: connections to a task's own address

@@ -84,7 +84,7 @@ func BenchmarkMetrics(b *testing.B) {
 	docker, client := n.CLI(b, dockerCLI(b)), n.API()
 	docker.LoadBusybox()
 	docker.Run("service", "create", "-d", "--name", "web", "--replicas", "200", "busybox", "sleep", "3600")
-	await(b, func() bool {
+	every(b, func() bool {
 		return strings.Contains(pageAt(client, "http://skep/services?status=1"), `"RunningTasks":200`)
 	})
 	for b.Loop() {

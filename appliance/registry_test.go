@@ -1,6 +1,7 @@
 package appliance_test
 
 import (
+	"io"
 	"log"
 	"net"
 	"net/http"
@@ -80,17 +81,17 @@ func testRegistry(t *testing.T, auth bool) {
 }
 
 // serveRegistry serves a registry on the node's loopback and returns its address.
-func serveRegistry(t *testing.T, n *nodetest.Node, auth bool) string {
-	t.Helper()
+func serveRegistry(tb testing.TB, n *nodetest.Node, auth bool) string {
+	tb.Helper()
 	var l net.Listener
 	err := n.Do(func() (err error) {
 		l, err = net.Listen("tcp", "127.0.0.1:0")
 		return err
 	})
 	if err != nil {
-		t.Fatal(err)
+		tb.Fatal(err)
 	}
-	handler := registry.New(registry.Logger(log.New(t.Output(), "", 0)))
+	handler := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if user, password, _ := r.BasicAuth(); auth && (user != "me" || password != "sesame") {
 			w.Header().Set("WWW-Authenticate", `Basic realm="test"`)
@@ -105,6 +106,6 @@ func serveRegistry(t *testing.T, n *nodetest.Node, auth bool) string {
 		handler.ServeHTTP(w, r)
 	})}
 	go func() { _ = server.Serve(l) }()
-	t.Cleanup(func() { server.Close() })
+	tb.Cleanup(func() { server.Close() })
 	return l.Addr().String()
 }

@@ -2,15 +2,14 @@ package appliance_test
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/moby/moby/client"
 	"github.com/prometheus/procfs"
-	"golang.org/x/sys/unix"
 
 	"skep/appliance/nodetest"
 )
@@ -57,6 +56,48 @@ func BenchmarkLeaderLost(b *testing.B) {
 		}
 	}
 	median(b, times, "lost-to-write")
+}
+
+// BenchmarkBusyManagers counts the elections that three managers begin in a minute of writes,
+// while containers on them keep twenty processes busy.
+func BenchmarkBusyManagers(b *testing.B) {
+	s := nodetest.NewSwarm(b, nodeBinary(b), dockerCLI(b))
+	s.Form(b, "m1", "m2", "m3")
+	elections := func() (n int) {
+		for _, m := range s.Nodes() {
+			n += strings.Count(m.Log(), "entering candidate state")
+		}
+		return n
+	}
+	before := elections()
+	if before == 0 {
+		b.Fatal("the first election is not in the log")
+	}
+	docker := s.Nodes()[0].CLI(b, s.Docker)
+	docker.LoadBusybox()
+	docker.Run("service", "create", "-q", "--no-resolve-image", "--replicas", "20", "--update-monitor", "1s", "busybox", "sh", "-c", "while :; do :; done")
+	w := &writer{url: "http://skep", client: s.Nodes()[1].API()}
+	for i, end := 0, time.Now().Add(time.Minute); time.Now().Before(end); i++ {
+		noError(b, w.create(fmt.Sprint("busy-", i)))
+	}
+	b.ReportMetric(float64(elections()-before), "elections")
+}
+
+// BenchmarkChangesUnderLoad counts the requests that fail while a service is updated, moved
+// off a node and scaled down.
+func BenchmarkChangesUnderLoad(b *testing.B) {
+	s := nodetest.NewSwarm(b, nodeBinary(b), dockerCLI(b))
+	s.Form(b, "m1", "w1", "w2")
+	docker := s.Nodes()[0].CLI(b, s.Docker)
+	docker.Run("service", "create", "-q", "--name", "web", "-p", "8080:80", "--replicas", "6", "--update-monitor", "1s", "--restart-delay", "100ms", "skep/hello")
+	l := startLoad(s.Nodes()[0], 16)
+	docker.Run("service", "update", "-q", "--force", "web")
+	docker.Run("node", "update", "--availability", "drain", "w1")
+	drained := s.Node(b, "w1").CLI(b, s.Docker)
+	every(b, func() bool { return drained.Run("ps", "-q") == "" })
+	docker.Run("service", "scale", "web=2")
+	b.ReportMetric(float64(l.stop()), "requests")
+	b.ReportMetric(float64(len(l.failures)), "failed")
 }
 
 // BenchmarkWorkerLost is the time from a worker's loss of power to it being
@@ -115,21 +156,12 @@ func BenchmarkIdleManagers(b *testing.B) {
 	s := nodetest.NewSwarm(b, nodeBinary(b), dockerCLI(b))
 	s.Form(b, "m1", "m2", "m3")
 	lead := leader(b, s, s.Nodes()[0])
-	used := func(n *nodetest.Node) float64 {
-		p, err := procfs.NewProc(n.PID())
-		if err != nil {
-			b.Fatal(err)
-		}
-		stat, err := p.Stat()
-		if err != nil {
-			b.Fatal(err)
-		}
-		return stat.CPUTime() * 1000
-	}
+	used := func(n *nodetest.Node) float64 { return n.ProcessorTime(b).Seconds() * 1000 }
+	time.Sleep(2 * time.Second) // the joins
 	follower := another(s, lead)
 	ofLeader, ofFollower := used(lead), used(follower)
 	for b.Loop() {
-		time.Sleep(10 * time.Second)
+		time.Sleep(5 * time.Second)
 	}
 	b.ReportMetric((used(lead)-ofLeader)/b.Elapsed().Seconds(), "leader-ms/s")
 	b.ReportMetric((used(follower)-ofFollower)/b.Elapsed().Seconds(), "follower-ms/s")
@@ -164,8 +196,7 @@ func BenchmarkJoin(b *testing.B) {
 }
 
 // BenchmarkCommits is how many writes per second three managers acknowledge,
-// over the API of the leader and of a follower, beside what the disk under
-// their logs syncs.
+// over the API of the leader and of a follower, beside a read of nothing.
 func BenchmarkCommits(b *testing.B) {
 	s := nodetest.NewSwarm(b, nodeBinary(b), dockerCLI(b))
 	s.Form(b, "m1", "m2", "m3")
@@ -174,7 +205,7 @@ func BenchmarkCommits(b *testing.B) {
 		name string
 		node *nodetest.Node
 	}{{"leader", lead}, {"follower", another(s, lead)}} {
-		for _, clients := range []int{1, 32} {
+		for _, clients := range []int{1, 32, 64} {
 			b.Run(fmt.Sprintf("%s/clients=%d", at.name, clients), func(b *testing.B) {
 				w := &writer{url: "http://skep", client: at.node.API()}
 				work := make(chan int)
@@ -188,31 +219,32 @@ func BenchmarkCommits(b *testing.B) {
 						}
 					})
 				}
-				began := time.Now()
+				began, idle := time.Now(), idleTime(b)
 				for i := 0; b.Loop(); i++ {
 					work <- time.Now().Nanosecond() + i*1e9
 				}
 				close(work)
 				running.Wait()
 				b.ReportMetric(float64(b.N)/time.Since(began).Seconds(), "commits/s")
+				b.ReportMetric(100*(1-(idleTime(b)-idle)/time.Since(began).Seconds()), "%busy")
 			})
 		}
 	}
-	b.Run("fdatasync", func(b *testing.B) {
-		f, err := os.Create(filepath.Join(b.TempDir(), "log"))
-		if err != nil {
-			b.Fatal(err)
-		}
-		defer f.Close()
-		page := make([]byte, 4096)
+	b.Run("read", func(b *testing.B) {
+		api := lead.Engine(b)
 		for b.Loop() {
-			if _, err := f.Write(page); err != nil {
-				b.Fatal(err)
-			}
-			if err := unix.Fdatasync(int(f.Fd())); err != nil {
-				b.Fatal(err)
-			}
+			_, err := api.SecretList(b.Context(), client.SecretListOptions{})
+			noError(b, err)
 		}
-		b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "syncs/s")
 	})
+}
+
+// idleTime returns the seconds that the machine's average processor has not worked.
+func idleTime(b *testing.B) float64 {
+	b.Helper()
+	proc, err := procfs.NewDefaultFS()
+	noError(b, err)
+	stat, err := proc.Stat()
+	noError(b, err)
+	return (stat.CPUTotal.Idle + stat.CPUTotal.Iowait) / float64(len(stat.CPU))
 }

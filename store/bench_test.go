@@ -116,54 +116,49 @@ func BenchmarkTable(b *testing.B) {
 	})
 }
 
-// BenchmarkMemory is what a task costs in memory, its spec being shared.
-func BenchmarkMemory(b *testing.B) {
-	const tasks = 100_000
-	heap := func() uint64 {
-		runtime.GC()
-		runtime.GC()
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return m.HeapAlloc
-	}
-	for b.Loop() {
-		saved := save(b, population(b, tasks).Snapshot())
-		without := save(b, population(b, 0).Snapshot())
-		base := heap()
-		empty, full := store.New(), store.New()
-		if err := empty.Restore(bytes.NewReader(without)); err != nil {
-			b.Fatal(err)
-		}
-		few := heap() - base
-		if err := full.Restore(bytes.NewReader(saved)); err != nil {
-			b.Fatal(err)
-		}
-		all := heap() - base - few
-		b.ReportMetric(float64(all-few)/tasks, "B/task")
-		runtime.KeepAlive(empty)
-		runtime.KeepAlive(full)
-		runtime.KeepAlive(saved)
-		runtime.KeepAlive(without)
-	}
+func memory() (m runtime.MemStats) {
+	runtime.GC()
+	runtime.GC()
+	runtime.ReadMemStats(&m)
+	return m
 }
 
+// BenchmarkBareTask is the memory of a task outside of a store, with only the strings that
+// no other task has: the least that the API's types allow.
+func BenchmarkBareTask(b *testing.B) {
+	tasks := make([]*object.Task, 100_000)
+	before := memory()
+	for i := range tasks {
+		tasks[i] = running(i)
+		tasks[i].ServiceID, tasks[i].NodeID = "", ""
+	}
+	b.ReportMetric(float64(memory().HeapAlloc-before.HeapAlloc)/float64(len(tasks)), "B/task")
+	runtime.KeepAlive(tasks)
+}
+
+// BenchmarkSnapshot also measures the heap that a restore allocates, against what it keeps.
 func BenchmarkSnapshot(b *testing.B) {
-	const tasks = 100_000
-	s := population(b, tasks).Snapshot()
-	b.Run(fmt.Sprintf("save/tasks=%d", tasks), func(b *testing.B) {
-		for b.Loop() {
+	for _, tasks := range []int{10_000, 100_000, 1_000_000} {
+		b.Run(fmt.Sprint("tasks=", tasks), func(b *testing.B) {
+			s := population(b, tasks).Snapshot()
+			saved := save(b, s)
+			runtime.GC()
+			began := time.Now()
 			if err := s.Save(io.Discard); err != nil {
 				b.Fatal(err)
 			}
-		}
-	})
-	saved := save(b, s)
-	b.Run(fmt.Sprintf("restore/tasks=%d", tasks), func(b *testing.B) {
-		b.ReportMetric(float64(len(saved))/tasks, "B/task")
-		for b.Loop() {
-			if err := store.New().Restore(bytes.NewReader(saved)); err != nil {
+			b.ReportMetric(time.Since(began).Seconds(), "save-s")
+			before, restored := memory(), store.New()
+			began = time.Now()
+			if err := restored.Restore(bytes.NewReader(saved)); err != nil {
 				b.Fatal(err)
 			}
-		}
-	})
+			b.ReportMetric(time.Since(began).Seconds(), "restore-s")
+			after := memory()
+			b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc)/float64(tasks), "B/task")
+			b.ReportMetric(float64(after.TotalAlloc-before.TotalAlloc)/float64(tasks), "allocated-B/task")
+			runtime.KeepAlive(restored)
+			runtime.KeepAlive(saved)
+		})
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"os/exec"
 	"testing"
 	"time"
 
@@ -115,18 +116,31 @@ func BenchmarkThroughput(b *testing.B) {
 	c1, c2 := between(b,
 		newNodeOn(b, &linktest.Machine{Path: far.Path, Address: far.Address}),
 		newNodeOn(b, &linktest.Machine{Path: "/proc/thread-self/ns/net", Address: far.Gateway}))
-	var over, direct float64
+	bareVXLAN(b, far, far.Gateway, "10.0.8.1/24")
+	bareVXLAN(b, here{}, far.Address, "10.0.8.2/24")
+	var over, bare, direct float64
 	const turns = 4 // alternating, so that other load affects both
 	for b.Loop() {
 		for range turns {
 			direct += stream(b, far, here{}, far.Gateway)
+			bare += stream(b, far, here{}, netip.MustParseAddr("10.0.8.2"))
 			over += stream(b, c1, c2, c2.addrs()[0])
 		}
 	}
 	runs := float64(turns * b.N)
 	b.ReportMetric(over/runs/1e9, "Gb/s")
 	b.ReportMetric(direct/runs/1e9, "veth-Gb/s")
-	b.ReportMetric(over/direct, "of-veth")
+	b.ReportMetric(bare/runs/1e9, "vxlan-Gb/s")
+}
+
+// bareVXLAN makes one end of a tunnel without bridge, container or rules.
+func bareVXLAN(b *testing.B, in netns, remote netip.Addr, addr string) {
+	b.Helper()
+	sh := func(script string) {
+		in.Within(b, exec.Command("sh", "-ec", script, remote.String(), addr).Run)
+	}
+	sh(`ip link add bare mtu 1450 up type vxlan id 1 remote "$0" dstport 4790; ip address add "$1" dev bare`)
+	b.Cleanup(func() { sh("ip link delete bare") })
 }
 
 // here is the test's own namespace.

@@ -1,4 +1,4 @@
-// Benchpage runs the benchmarks that have a target and writes docs/performance.md.
+// Benchpage runs the benchmarks, and writes docs/performance.md and the figures in README.md.
 // `make bench` runs it at the top of the tree.
 package main
 
@@ -6,54 +6,42 @@ import (
 	"context"
 	"errors"
 	"flag"
-	"fmt"
 	"log"
 	"os"
-	"os/exec"
-	"runtime"
-	"strings"
+	"regexp"
 )
 
 func main() {
 	runs := flag.Int("runs", 5, "how often each benchmark runs")
+	again := flag.String("again", "", "run only the benchmarks that match this, and keep the other results")
 	flag.Parse()
-	if err := run(context.Background(), *runs); err != nil {
+	if err := run(context.Background(), *runs, *again); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func run(ctx context.Context, runs int) error {
+func run(ctx context.Context, runs int, again string) error {
 	if runs < 1 {
 		return errors.New("-runs must be 1 or more")
 	}
-	var rows strings.Builder
-	for _, b := range benchmarks() {
-		var all []results
-		for range runs {
-			r, err := b.run(ctx)
-			if err != nil {
-				return err
-			}
-			all = append(all, r)
-		}
-		for _, m := range b.metrics {
-			row, err := m.row(all)
-			if err != nil {
-				return fmt.Errorf("%s: %w", m.name, err)
-			}
-			rows.WriteString(row)
-		}
-	}
-	return os.WriteFile("docs/performance.md", fmt.Appendf(nil, page, runtime.NumCPU(), runtime.GOARCH, runs, &rows), 0o644)
-}
-
-// run runs the benchmark once, with its peers.
-func (b benchmark) run(ctx context.Context) (results, error) {
-	out, err := exec.CommandContext(ctx, "go", "test", "-vet=off", "-tags", "seccomp netgo osusergo",
-		"-run", "^$", "-bench", b.pattern, "-benchtime", b.time, "./"+b.pkg).CombinedOutput()
-	log.Printf("%s %s\n%s", b.pkg, b.pattern, out)
+	chosen, err := regexp.Compile(again)
 	if err != nil {
-		return nil, fmt.Errorf("run %s of %s: %w", b.pattern, b.pkg, err)
+		return err
 	}
-	return parse(string(out)), nil
+	all, err := measure(ctx, runs, chosen)
+	if err != nil {
+		return err
+	}
+	text, err := all.page()
+	if err != nil {
+		return err
+	}
+	readme, err := os.ReadFile("README.md")
+	if err != nil {
+		return err
+	}
+	if readme, err = all.withHeadline(readme); err != nil {
+		return err
+	}
+	return errors.Join(os.WriteFile("docs/performance.md", []byte(text), 0o644), os.WriteFile("README.md", readme, 0o644))
 }

@@ -1,213 +1,242 @@
 package main
 
-import "slices"
+const (
+	smallPlan  = "Plan/nodes=1000/services=10/tasks=10000"
+	middlePlan = "Plan/nodes=10000/services=50/tasks=100000"
+	largePlan  = "Plan/nodes=10000/services=500/tasks=1000000"
+)
 
-// benchmark is one call of go test, and the rows that come of it.
-type benchmark struct {
-	pkg, pattern, time string
-	metrics            []metric
-}
-
-func benchmarks() []benchmark {
-	return slices.Concat(ofNodes(), ofManagers(), ofLargeSwarms(), ofNetworks())
-}
-
-func ofNodes() []benchmark {
-	return []benchmark{
-		{"exec/containers", "^BenchmarkStart$", "20x", []metric{
-			{
-				name: "container start", method: "create to first output",
-				value: "Start skep-p50-ms", unit: "ms", peer: "`runc run`", peerValue: "Start runc-p50-ms", atMost: 1,
-			},
-		}},
-		{"appliance", "^BenchmarkService$/^replicas=(1|100)$", "1x", []metric{
-			{
-				name: "one task", method: "`service create` until `service ls` shows it running",
-				value: "Service/replicas=1 ns/op", unit: "s", scale: 1e9, atMost: 0.1,
-			},
-			{
-				name: "100 tasks", method: "the same, on one node",
-				value: "Service/replicas=100 ns/op", unit: "s", scale: 1e9, atMost: 5,
-			},
-			{
-				name: "memory of an idle node", method: "proportional set size, after a pull",
-				value: "Service/replicas=1 MiB-idle", unit: "MiB", atMost: 40,
-			},
-			{
-				name: "memory of a shim", method: "proportional set size, among 100",
-				value: "Service/replicas=100 KiB-shim/container", unit: "KiB", atMost: 200,
-			},
-		}},
-		{"appliance", "^Benchmark(Boot|Version|RunOnOwnBridge|Metrics)$", "30x", []metric{
-			{
-				name: "node start", method: "process start to ready, with state",
-				value: "Boot ns/op", unit: "s", scale: 1e9, atMost: 1,
-			},
-			{
-				name: "`skep version`", method: "the whole process, with a node",
-				value: "Version ns/op", unit: "ms", scale: 1e6, atMost: 30,
-			},
-			{
-				name: "`docker run --rm` on a network of one's own", method: "a program that ends at once",
-				value: "RunOnOwnBridge ms-own", unit: "ms", peer: "the default bridge", peerValue: "RunOnOwnBridge ms-bridge", atMost: 1.2,
-			},
-			{
-				name: "metrics", method: "one scrape of a leader with 200 containers",
-				value: "Metrics ns/op", unit: "ms", scale: 1e6, atMost: 20,
-			},
-		}},
-		{"appliance", "^BenchmarkBuild$/^run$", "2x", []metric{
-			{
-				name: "build step", method: "ten `RUN touch`, without the cache",
-				value: "Build/run s/step", unit: "s", atMost: 0.2,
-			},
-		}},
-		{"admin/dashboard", "^Benchmark(FirstPicture|Watching)$", "5s", []metric{
-			{
-				name: "dashboard, first picture", method: "Chromium; 100 simulated nodes, 2,000 tasks",
-				value: "FirstPicture ms/picture", unit: "ms", atMost: 1000,
-			},
-			{
-				name: "dashboard, transfer", method: "the same, over TLS, without a cache",
-				value: "FirstPicture KB/picture", unit: "KB", atMost: 300,
-			},
-			{
-				name: "dashboard, manager's load", method: "the same, ten changes a second",
-				value: "Watching %core", unit: "% of a core", atMost: 5,
-			},
-		}},
+func sections() []section {
+	return []section{
+		{"Containers", ofContainers()},
+		{"A node", ofNodes()},
+		{"Three managers", ofManagers()},
+		{"Large swarms", ofLargeSwarms()},
+		{"Networks", ofNetworks()},
 	}
 }
 
-func ofManagers() []benchmark {
-	return []benchmark{
-		{"store/replica", "^BenchmarkPropose$/^members=3$/^writers=(1|256)$|^BenchmarkPropose$/^bare$//^writers=(1|256)$", "1s", []metric{
-			{
-				name: "Raft, one writer", method: "three members over TCP, sealed logs",
-				value: "Propose/members=3/writers=1 commits/s", unit: "/s", peer: "bare hashicorp/raft", peerValue: "Propose/bare/members=3/writers=1 commits/s", atLeast: 0.9,
-			},
-			{
-				name: "Raft, 256 writers", method: "three members over TCP, sealed logs",
-				value: "Propose/members=3/writers=256 commits/s", unit: "/s", peer: "bare hashicorp/raft", peerValue: "Propose/bare/members=3/writers=256 commits/s", atLeast: 0.9,
-			},
-		}},
-		{"appliance", "^BenchmarkCommits$/^(leader|follower)$", "1s", []metric{
-			{
-				name: "API writes through a follower, one client", method: "configs; three managers",
-				value: "Commits/follower/clients=1 commits/s", unit: "/s", peer: "the leader", peerValue: "Commits/leader/clients=1 commits/s", atLeast: 0.7,
-			},
-			{
-				name: "API writes through a follower, 32 clients", method: "configs; three managers",
-				value: "Commits/follower/clients=32 commits/s", unit: "/s", peer: "the leader", peerValue: "Commits/leader/clients=32 commits/s", atLeast: 0.7,
-			},
-		}},
-		{"appliance", "^Benchmark(LeaderLost|WorkerLost|IdleManagers)$", "1x", []metric{
-			{
-				name: "leader lost, median", method: "power cut to the next write, ten times",
-				value: "LeaderLost s-lost-to-write", unit: "s", atMost: 1,
-			},
-			{
-				name: "leader lost, longest", method: "the same",
-				value: "LeaderLost s-lost-to-write-max", unit: "s", atMost: 2,
-			},
-			{
-				name: "worker lost", method: "power cut until its task runs elsewhere",
-				value: "WorkerLost ns/op", unit: "s", scale: 1e9, atMost: 8,
-			},
-			{
-				name: "idle leader", method: "processor time; three managers",
-				value: "IdleManagers leader-ms/s", unit: "ms/s", atMost: 10,
-			},
-			{
-				name: "idle follower", method: "the same",
-				value: "IdleManagers follower-ms/s", unit: "ms/s", atMost: 5,
-			},
-		}},
+func ofContainers() []metric {
+	return []metric{
+		{
+			name: "container start", method: "create to first output, without API and bridge",
+			value: "Start skep-p50-ms", unit: "ms", peer: "`runc run`", peerValue: "Start runc-p50-ms", ratio: atMost(1),
+		},
+		{
+			name: "container start", method: "the same by the API, on the default bridge",
+			value: "Engine/skep start-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd start-s", ratio: atMost(0.2),
+		},
+		{
+			name: "one task", method: "create a service, until the API shows it running",
+			value: "Engine/skep tasks=1-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd tasks=1-s", figure: atMost(100), ratio: atMost(0.33),
+		},
+		{
+			name: "10 tasks", method: "the same",
+			value: "Engine/skep tasks=10-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd tasks=10-s", ratio: atMost(0.33),
+		},
+		{
+			name: "50 tasks", method: "the same",
+			value: "Engine/skep tasks=50-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd tasks=50-s", ratio: atMost(0.33),
+		},
+		{
+			name: "100 tasks", method: "the same",
+			value: "Engine/skep tasks=100-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd tasks=100-s", figure: atMost(5000), ratio: atMost(0.33),
+		},
+		{
+			name: "scale", method: "from 1 to 10 tasks",
+			value: "Engine/skep scale-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd scale-s", ratio: atMost(0.33),
+		},
+		{
+			name: "list", method: "services, tasks and 183 containers",
+			value: "Engine/skep list-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd list-s",
+		},
+		{
+			name: "pull", method: "the sources of Go's tools, from a registry on the machine",
+			value: "Engine/skep pull-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd pull-s",
+		},
+		{
+			name: "`docker run --rm` on a network of one's own", method: "a program that ends at once",
+			value: "RunOnOwnBridge ms-own", unit: "ms", peer: "the default bridge", peerValue: "RunOnOwnBridge ms-bridge", ratio: atMost(1.2),
+		},
+		{name: "build step", method: "ten `RUN touch`, without the cache", value: "Build/run s/step", unit: "s", figure: atMost(0.2)},
+		{name: "memory of a shim", method: "proportional set size, among 250", value: "FullNode shim-KiB", unit: "KiB", figure: atMost(200)},
+		{
+			name: "init functions of the runtime program", method: "twice for each container; a shim runs none",
+			value: "Startup runtime-ms", unit: "ms",
+		},
 	}
 }
 
-func ofLargeSwarms() []benchmark {
-	return []benchmark{
-		{"appliance/manager/scheduler", "^BenchmarkPlan$//^services=(10|50)$", "3x", []metric{
-			{
-				name: "scheduler, 1,000 nodes", method: "10,000 tasks with a constraint and a reservation",
-				value: "Plan/nodes=1000/services=10/tasks=10000 decisions/s", unit: "/s", atLeast: 500_000,
-			},
-			{
-				name: "scheduler, 10,000 nodes", method: "100,000 such tasks",
-				value: "Plan/nodes=10000/services=50/tasks=100000 decisions/s", unit: "/s", atLeast: 500_000,
-			},
-		}},
-		{"store", "^Benchmark(Memory|Snapshot)$", "2x", []metric{
-			{
-				name: "memory of a task", method: "heap of a store with 100,000",
-				value: "Memory B/task", unit: "bytes", atMost: 400,
-			},
-			{
-				name: "snapshot, save", method: "100,000 tasks, without the disk",
-				value: "Snapshot/save/tasks=100000 ns/op", unit: "s", scale: 1e9, atMost: 0.15,
-			},
-			{
-				name: "snapshot, restore", method: "the same",
-				value: "Snapshot/restore/tasks=100000 ns/op", unit: "s", scale: 1e9, atMost: 0.3,
-			},
-		}},
-		{"appliance/manager/dispatcher", "^BenchmarkAssign$/^agents=10000$", "2x", []metric{
-			{
-				name: "assignments", method: "a task to each of 10,000 agents in memory, p99",
-				value: "Assign/agents=10000 p99-ms", unit: "ms", atMost: 1000,
-			},
-		}},
-		{"appliance/wire/control", "^BenchmarkIdle$", "1x", []metric{
-			{
-				name: "memory of an agent's connection", method: "heap and stacks on the manager",
-				value: "Idle bytes/agent", unit: "KiB", scale: 1024, atMost: 32,
-			},
-		}},
-		{"appliance/manager/ca", "^BenchmarkRenew$", "1s", []metric{
-			{
-				name: "certificates", method: "renewals, without the disk",
-				value: "Renew certs/s", unit: "/s", atLeast: 2000,
-			},
-		}},
+func ofNodes() []metric {
+	return []metric{
+		{
+			name: "memory of an idle node", method: "proportional set size, after a pull", why: whyMemory,
+			value: "FullNode idle-MiB", unit: "MiB", figure: atMost(40),
+		},
+		{name: "of this, not the binary's pages", method: "anonymous memory", value: "FullNode anonymous-MiB", unit: "MiB"},
+		{name: "node start", method: "process start to ready, with state", value: "Boot ns/op", unit: "s", scale: 1e9, figure: atMost(1)},
+		{
+			name: "restart with 250 containers", method: "processor time until 3 s after it is ready",
+			value: "FullNode restart-s", unit: "s", figure: atMost(1),
+		},
+		{
+			name: "`skep version`", method: "the whole process, with a node", why: whyVersion,
+			value: "Version ns/op", unit: "ms", scale: 1e6, figure: atMost(30),
+		},
+		{name: "init functions of the binary", method: "`GODEBUG=inittrace=1`", value: "Startup binary-ms", unit: "ms"},
+		{name: "of this, JSON Schema", method: "a library of docker/cli's Compose loader", value: "Startup jsonschema-ms", unit: "ms"},
+		{name: "OS image, download", method: "`.img.zst`", value: "Image MB", unit: "MB", figure: atMost(70)},
+		{
+			name: "OS image, first start", method: "kernel to API; QEMU without KVM, one processor", why: whyImage,
+			value: "Image api-s", unit: "s", figure: atMost(10),
+		},
+		{name: "of this, Debian's kernel and its drivers", method: "until PID 1 has the disk", value: "Image disk-s", unit: "s"},
+		{name: "metrics", method: "one scrape of a leader with 200 containers", value: "Metrics ns/op", unit: "ms", scale: 1e6, figure: atMost(20)},
+		{
+			name: "dashboard, first picture", method: "Chromium; 100 simulated nodes, 2,000 tasks",
+			value: "FirstPicture ms/picture", unit: "ms", figure: atMost(1000),
+		},
+		{
+			name: "dashboard, transfer", method: "the same, over TLS, without a cache",
+			value: "FirstPicture KB/picture", unit: "KB", figure: atMost(300),
+		},
+		{
+			name: "dashboard, manager's load", method: "the same, ten changes a second",
+			value: "Watching %core", unit: "% of a core", figure: atMost(5),
+		},
 	}
 }
 
-func ofNetworks() []benchmark {
-	return []benchmark{
-		{"appliance/manager", "^BenchmarkNetworkPush$/^agents=50$", "30x", []metric{
-			{
-				name: "new endpoint", method: "until each of 50 agents has it, over TLS, p99",
-				value: "NetworkPush/agents=50 told-p99-ms", unit: "ms", atMost: 100,
-			},
-			{
-				name: "stop of a task", method: "until 50 agents have acknowledged it, p99",
-				value: "NetworkPush/agents=50 stopped-p99-ms", unit: "ms", atMost: 100,
-			},
-		}},
-		{"net/overlay", "^BenchmarkThroughput$", "1x", []metric{
-			{
-				name: "overlay", method: "one TCP stream between two nodes",
-				value: "Throughput Gb/s", unit: "Gb/s", peer: "veth", peerValue: "Throughput veth-Gb/s", atLeast: 0.8,
-			},
-		}},
-		{"appliance", "^BenchmarkMesh$", "2x", []metric{
-			{
-				name: "routing mesh, local task, kept connections", method: "requests by wrk, 16 at once",
-				value: "Mesh/kept local-req/s", unit: "/s", peer: "the task's own port", peerValue: "Mesh/kept direct-req/s", atLeast: 0.9,
-			},
-			{
-				name: "routing mesh, local task, new connections", method: "requests by wrk, 16 at once",
-				value: "Mesh/new local-req/s", unit: "/s", peer: "the task's own port", peerValue: "Mesh/new direct-req/s", atLeast: 0.9,
-			},
-			{
-				name: "routing mesh, remote task, kept connections", method: "requests by wrk, 16 at once",
-				value: "Mesh/kept remote-req/s", unit: "/s", peer: "the task's own port", peerValue: "Mesh/kept direct-req/s", atLeast: 0.9,
-			},
-			{
-				name: "routing mesh, remote task, new connections", method: "requests by wrk, 16 at once",
-				value: "Mesh/new remote-req/s", unit: "/s", peer: "the task's own port", peerValue: "Mesh/new direct-req/s", atLeast: 0.9,
-			},
-		}},
+func ofManagers() []metric {
+	return []metric{
+		{name: "fdatasync", method: "one page after another; a commit takes two on each manager", value: "Propose/disk syncs/s", unit: "/s"},
+		{
+			name: "replica, one writer", method: "three members in one process, TCP, sealed logs", why: whyReplica,
+			value: "Propose/members=3/writers=1 commits/s", unit: "/s", peer: "bare hashicorp/raft", peerValue: "Propose/bare/members=3/writers=1 commits/s", ratio: atLeast(0.9),
+		},
+		{
+			name: "replica, 256 writers", method: "the same", why: whyReplica,
+			value: "Propose/members=3/writers=256 commits/s", unit: "/s", peer: "bare hashicorp/raft", peerValue: "Propose/bare/members=3/writers=256 commits/s", ratio: atLeast(0.9),
+		},
+		{
+			name: "API writes, one client", method: "configs, on the leader", why: whyAPI,
+			value: "Commits/leader/clients=1 commits/s", unit: "/s", peer: "the replica", peerValue: "Propose/members=3/writers=1 commits/s", ratio: atLeast(0.9),
+		},
+		{
+			name: "API writes, 32 clients", method: "the same", why: whyAPI,
+			value: "Commits/leader/clients=32 commits/s", unit: "/s", peer: "the replica", peerValue: "Propose/members=3/writers=32 commits/s", ratio: atLeast(0.9),
+		},
+		{
+			name: "API writes, 64 clients", method: "the same", why: whyAPI,
+			value: "Commits/leader/clients=64 commits/s", unit: "/s", peer: "bare hashicorp/raft", peerValue: "Propose/bare/members=3/writers=64 commits/s", ratio: atLeast(0.7),
+		},
+		{name: "load of the machine", method: "with those 64 clients", value: "Commits/leader/clients=64 %busy", unit: "%"},
+		{
+			name: "API read of an empty list", method: "HTTP, and the confirmation of the leadership",
+			value: "Commits/read ns/op", unit: "ms", scale: 1e6, peer: "a write", peerValue: "Commits/leader/clients=1 ns/op",
+		},
+		{
+			name: "API writes through a follower, one client", method: "configs", why: whyAPI,
+			value: "Commits/follower/clients=1 commits/s", unit: "/s", peer: "the leader", peerValue: "Commits/leader/clients=1 commits/s", ratio: atLeast(0.7),
+		},
+		{
+			name: "API writes through a follower, 32 clients", method: "the same", why: whyAPI,
+			value: "Commits/follower/clients=32 commits/s", unit: "/s", peer: "the leader", peerValue: "Commits/leader/clients=32 commits/s", ratio: atLeast(0.7),
+		},
+		{
+			name: "leader lost, median", method: "power cut to the next write, ten times",
+			value: "LeaderLost s-lost-to-write", unit: "s", figure: atMost(1),
+		},
+		{name: "leader lost, longest", method: "the same", value: "LeaderLost s-lost-to-write-max", unit: "s", figure: atMost(2)},
+		{
+			name: "false elections", method: "a minute of writes beside 20 busy containers",
+			value: "BusyManagers elections", unit: "elections", figure: atMost(0),
+		},
+		{name: "worker lost", method: "power cut until its task runs elsewhere", value: "WorkerLost ns/op", unit: "s", scale: 1e9, figure: atMost(8)},
+		{name: "idle leader", method: "processor time", why: whyIdle, value: "IdleManagers leader-ms/s", unit: "ms/s", figure: atMost(10)},
+		{name: "idle follower", method: "the same", why: whyIdle, value: "IdleManagers follower-ms/s", unit: "ms/s", figure: atMost(5)},
+		{name: "idle bare hashicorp/raft", method: "three members together, its default timers, no TLS", value: "IdleBare ms/s", unit: "ms/s"},
+	}
+}
+
+func ofLargeSwarms() []metric {
+	return []metric{
+		{
+			name: "scheduler, 1,000 nodes", method: "10,000 tasks with a constraint and a reservation",
+			value: smallPlan + " decisions/s", unit: "/s", figure: atLeast(500_000),
+		},
+		{name: "scheduler, 10,000 nodes", method: "100,000 such tasks", value: middlePlan + " decisions/s", unit: "/s", figure: atLeast(500_000)},
+		{name: "scheduler, 10,000 nodes", method: "1,000,000 such tasks", value: largePlan + " decisions/s", unit: "/s", figure: atLeast(400_000)},
+		{
+			name: "memory of a task", method: "heap of a store with 100,000 on 1,000 nodes", why: whyTask,
+			value: "Snapshot/tasks=100000 B/task", unit: "bytes", peer: "a task outside of a store", peerValue: "BareTask B/task", figure: atMost(400),
+		},
+		{name: "snapshot, save", method: "100,000 tasks, without the disk", value: "Snapshot/tasks=100000 save-s", unit: "s", figure: atMost(0.15)},
+		{name: "snapshot, restore", method: "the same", value: "Snapshot/tasks=100000 restore-s", unit: "s", figure: atMost(0.3)},
+		{name: "snapshot, save", method: "1,000,000 tasks", value: "Snapshot/tasks=1000000 save-s", unit: "s", figure: atMost(2)},
+		{name: "snapshot, restore", method: "the same", value: "Snapshot/tasks=1000000 restore-s", unit: "s", figure: atMost(5)},
+		{
+			name: "memory for that restore", method: "all that it allocates, for each task",
+			value: "Snapshot/tasks=1000000 allocated-B/task", unit: "bytes", peer: "the store", peerValue: "Snapshot/tasks=1000000 B/task", ratio: atMost(2),
+		},
+		{
+			name: "assignments", method: "a task to each of 10,000 agents in memory, p99",
+			value: "Assign/agents=10000 p99-ms", unit: "ms", figure: atMost(1000),
+		},
+		{
+			name: "memory of an agent's connection", method: "heap and stacks on the manager", why: whyAgent,
+			value: "Idle bytes/agent", unit: "KiB", scale: 1024, peer: "Go's bare HTTP/2 server", peerValue: "IdleHTTP2 bytes/agent", figure: atMost(32),
+		},
+		{name: "and of its session", method: "the same", value: "Assign/agents=10000 B/agent", unit: "KiB", scale: 1024},
+		{name: "certificates", method: "renewals one after another, without the disk", value: "Renew certs/s", unit: "/s", figure: atLeast(2000)},
+		{
+			name: "rotation of the root", method: "10,000 nodes in memory, asked without a pause",
+			value: "Rotation rotation-s", unit: "s", figure: atMost(30),
+		},
+	}
+}
+
+func ofNetworks() []metric {
+	return []metric{
+		{
+			name: "new endpoint", method: "until each of 50 agents has it, over TLS, p99",
+			value: "NetworkPush/agents=50 told-p99-ms", unit: "ms", figure: atMost(100),
+		},
+		{
+			name: "stop of a task", method: "until 50 agents have acknowledged it, p99",
+			value: "NetworkPush/agents=50 stopped-p99-ms", unit: "ms", figure: atMost(100),
+		},
+		{
+			name: "update, drain and scale-down", method: "three nodes, 16 clients of the routing mesh",
+			value: "ChangesUnderLoad failed", unit: "failed requests", figure: atMost(0),
+		},
+		{
+			name: "overlay", method: "one TCP stream between containers of two nodes", why: whyOverlay,
+			value: "Throughput Gb/s", unit: "Gb/s", peer: "veth", peerValue: "Throughput veth-Gb/s", ratio: atLeast(0.8),
+		},
+		{
+			name: "bare VXLAN", method: "the same between the hosts, without bridges and containers",
+			value: "Throughput vxlan-Gb/s", unit: "Gb/s", peer: "veth", peerValue: "Throughput veth-Gb/s",
+		},
+		{
+			name: "routing mesh, local task, kept connections", method: "requests by wrk, 16 at once", why: whyMesh,
+			value: "Mesh/kept local-req/s", unit: "/s", peer: "the task's own port", peerValue: "Mesh/kept direct-req/s", ratio: atLeast(0.9),
+		},
+		{
+			name: "routing mesh, local task, new connections", method: "the same", why: whyMesh,
+			value: "Mesh/new local-req/s", unit: "/s", peer: "the task's own port", peerValue: "Mesh/new direct-req/s", ratio: atLeast(0.9),
+		},
+		{
+			name: "routing mesh, remote task, kept connections", method: "the same", why: whyMesh,
+			value: "Mesh/kept remote-req/s", unit: "/s", peer: "the plain overlay", peerValue: "Mesh/kept across-req/s", ratio: atLeast(0.9),
+		},
+		{
+			name: "routing mesh, remote task, new connections", method: "the same", why: whyMesh,
+			value: "Mesh/new remote-req/s", unit: "/s", peer: "the task's own port", peerValue: "Mesh/new direct-req/s", ratio: atLeast(0.9),
+		},
+		{
+			name: "one further hop, new connections", method: "the same through a machine with only two NAT rules",
+			value: "Mesh/new hop-req/s", unit: "/s", peer: "the task's own port", peerValue: "Mesh/new direct-req/s",
+		},
 	}
 }

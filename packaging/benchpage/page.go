@@ -2,83 +2,123 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"regexp"
+	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 )
 
-const page = "# Performance\n\n" +
-	"`make bench` writes this page. All nodes and clients share one machine with %d cores (%s). " +
-	"Runs of each benchmark: %d; figures and ratios are their medians. A ratio compares with a peer " +
-	"or a limit in the same run, and so depends less on the machine than a figure does.\n\n" +
-	"| metric | method | figure | ratio | target | met |\n|---|---|---|---|---|---|\n%s\n" +
-	"`RUNS=1 make bench` is quicker. `BENCH=Name make bench` runs benchmarks by name, also those without a target, and only prints them.\n"
+const (
+	introduction = "# Performance\n\n" +
+		"`make bench` writes this page. All nodes and clients share one machine with %d cores (%s). " +
+		"Figures and ratios are medians of %d runs, unless a method says *one run*. A ratio compares with a peer " +
+		"or a limit in the same run, and so depends less on the machine than a figure does. dockerd is Debian's.\n"
+	usage = "\n`RUNS=1 make bench` is quicker. `AGAIN=Name make bench` repeats some benchmarks and keeps the other results. " +
+		"`BENCH=Name make bench` runs benchmarks by name, also those without a row, and only prints them.\n"
+)
 
-// results are the values of one run, by benchmark and unit: "Boot ns/op".
-type results map[string]float64
-
-// parse reads the output of go test.
-func parse(out string) results {
-	r := results{}
-	line := regexp.MustCompile(`(?m)^Benchmark(\S+?)(?:-\d+)?[ \t]+\d+[ \t]+(.*)$`)
-	for _, m := range line.FindAllStringSubmatch(out, -1) {
-		for f := strings.Fields(m[2]); len(f) > 1; f = f[2:] {
-			if v, err := strconv.ParseFloat(f[0], 64); err == nil {
-				r[m[1]+" "+f[1]] = v
-			}
-		}
-	}
-	return r
+// section is a table of the page.
+type section struct {
+	title   string
+	metrics []metric
 }
 
-// metric is a row of the page.
+// metric is a row of a section.
 type metric struct {
 	name, method string
 	// value names a result. Divided by scale, if there is one, it has this unit.
 	value, unit string
 	scale       float64
-	// peerValue names the result to compare with. The target is then for the ratio.
+	// peerValue names the result to compare with.
 	peer, peerValue string
-	// One of these is the target.
-	atMost, atLeast float64
+	// figure and ratio are the targets, if there are any.
+	figure, ratio target
+	// why is shown if a target is missed.
+	why string
 }
 
-func (m metric) row(runs []results) (string, error) {
-	var figures, ratios []float64
-	for _, r := range runs {
-		for _, name := range []string{m.value, m.peerValue} {
-			if _, ok := r[name]; name != "" && !ok {
-				return "", fmt.Errorf("the benchmark did not report %q", name)
+// target is a bound. The zero value is none.
+type target struct {
+	sign  string
+	bound float64
+}
+
+func atMost(v float64) target  { return target{"≤", v} }
+func atLeast(v float64) target { return target{"≥", v} }
+
+func (t target) missed(v float64) bool {
+	return t.sign == "≤" && v > t.bound || t.sign == "≥" && v < t.bound
+}
+
+func (all runs) page() (string, error) {
+	var page strings.Builder
+	fmt.Fprintf(&page, introduction, runtime.NumCPU(), runtime.GOARCH, len(all))
+	for _, s := range sections() {
+		fmt.Fprintf(&page, "\n## %s\n\n| metric | method | figure | ratio | target | met |\n|---|---|---|---|---|---|\n", s.title)
+		var reasons []string
+		for _, m := range s.metrics {
+			row, missed, err := m.row(all)
+			if err != nil {
+				return "", fmt.Errorf("%s: %w", m.name, err)
+			}
+			page.WriteString(row)
+			if missed && m.why != "" && !slices.Contains(reasons, m.why) {
+				reasons = append(reasons, m.why)
 			}
 		}
-		figures = append(figures, r[m.value]/cmp.Or(m.scale, 1))
-		ratios = append(ratios, r[m.value]/r[m.peerValue])
+		if len(reasons) > 0 {
+			fmt.Fprintf(&page, "\n- %s\n", strings.Join(reasons, "\n- "))
+		}
 	}
-	judged, ratio, unit := median(figures), "", " "+m.unit
+	growth, err := all.growth()
+	return page.String() + growth + usage, err
+}
+
+func (m metric) row(all runs) (row string, missed bool, err error) {
+	ratios, err := all.of(m.value, m.peerValue)
+	if err != nil {
+		return "", false, err
+	}
+	figures, _ := all.of(m.value, "") // as there are ratios
+	figure, ratio := median(figures)/cmp.Or(m.scale, 1), median(ratios)
+	missed = m.figure.missed(figure) || m.ratio.missed(ratio)
+	var compared, met string
+	var targets []string
 	if m.peer != "" {
-		judged, unit = median(ratios), ""
-		ratio = fmt.Sprintf("%.2f of %s", judged, m.peer)
+		compared = fmt.Sprintf("%.2f of %s", ratio, m.peer)
 	}
-	target, ok := "≤ "+number(m.atMost), judged <= m.atMost
-	if m.atLeast > 0 {
-		target, ok = "≥ "+number(m.atLeast), judged >= m.atLeast
+	if m.figure.sign != "" {
+		targets = append(targets, m.figure.sign+" "+number(m.figure.bound)+" "+m.unit)
 	}
-	met := "**no**"
-	if ok {
-		met = "yes"
+	if m.ratio.sign != "" {
+		targets = append(targets, m.ratio.sign+" "+number(m.ratio.bound))
 	}
-	return fmt.Sprintf("| %s | %s | %s %s | %s | %s | %s |\n", m.name, m.method, number(median(figures)), m.unit, ratio, target+unit, met), nil
+	if len(targets) > 0 {
+		met = map[bool]string{false: "yes", true: "**no**"}[missed]
+	}
+	if len(figures) < len(all) {
+		m.method += "; *one run*"
+	}
+	return tableRow(m.name, m.method, number(figure)+" "+m.unit, compared, strings.Join(targets, ", "), met), missed, nil
 }
 
-func median(all []float64) float64 {
-	slices.Sort(all)
-	return (all[len(all)/2] + all[(len(all)-1)/2]) / 2
-}
+func tableRow(cells ...string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
 
-// number returns v with three significant digits and no exponent.
-func number(v float64) string {
-	rounded, _ := strconv.ParseFloat(fmt.Sprintf("%.3g", v), 64) // it is a number
-	return strconv.FormatFloat(rounded, 'f', -1, 64)
+// withHeadline replaces the paragraph of the README that repeats three figures.
+func (all runs) withHeadline(readme []byte) ([]byte, error) {
+	start, err1 := all.of("Engine/skep start-s", "Engine/dockerd start-s")
+	tasks, err2 := all.of("Engine/skep tasks=100-s", "Engine/dockerd tasks=100-s")
+	lost, err3 := all.of("LeaderLost s-lost-to-write", "")
+	if err := errors.Join(err1, err2, err3); err != nil {
+		return nil, err
+	}
+	paragraph := regexp.MustCompile(`(?m)^\*\*Speed\.\*\*.*$`)
+	if !paragraph.Match(readme) {
+		return nil, errors.New("README.md has no paragraph that begins with **Speed.**")
+	}
+	return paragraph.ReplaceAllLiteral(readme, fmt.Appendf(nil, "**Speed.** A container starts in %.2f of dockerd's time, and a service of 100 tasks in %.2f. "+
+		"A swarm that loses its leader takes changes again after %s s. [Performance](docs/performance.md) has the methods.",
+		median(start), median(tasks), number(median(lost)))), nil
 }

@@ -111,38 +111,38 @@ func checkDisk(t *testing.T, dir string) {
 }
 
 // buildImage builds what make image does, less compressed, and returns the disk.
-func buildImage(t *testing.T, dir string, args ...string) string {
-	t.Helper()
-	tool(t, "../..", "go", append([]string{"run", "./packaging/disk", "image", "-version", "test", "-level", "3", "-binary", nodetest.Binary(t), "-out", dir}, args...)...)
-	tool(t, dir, "zstd", "-qd", "skep-test-amd64.img.zst", "-o", "disk.img")
+func buildImage(tb testing.TB, dir string, args ...string) string {
+	tb.Helper()
+	tool(tb, "../..", "go", append([]string{"run", "./packaging/disk", "image", "-version", "test", "-level", "3", "-binary", nodetest.Binary(tb), "-out", dir}, args...)...)
+	tool(tb, dir, "zstd", "-qd", "skep-test-amd64.img.zst", "-o", "disk.img")
 	return dir + "/disk.img"
 }
 
 // imageDisk returns the disk of -image, or of an image that is built with args.
-func imageDisk(t *testing.T, args ...string) string {
-	t.Helper()
-	dir := t.TempDir()
+func imageDisk(tb testing.TB, args ...string) string {
+	tb.Helper()
+	dir := tb.TempDir()
 	if *image == "" {
-		return buildImage(t, dir, args...)
+		return buildImage(tb, dir, args...)
 	}
-	tool(t, "", "zstd", "-qd", *image, "-o", dir+"/disk.img")
+	tool(tb, "", "zstd", "-qd", *image, "-o", dir+"/disk.img")
 	return dir + "/disk.img"
 }
 
 // ownDisk makes a machine's copy of a disk in dir, and returns QEMU's arguments for it.
-func ownDisk(t *testing.T, dir, disk string) []string {
-	t.Helper()
-	tool(t, "", "qemu-img", "create", "-q", "-f", "qcow2", "-b", disk, "-F", "raw", dir+"/disk", "1G")
+func ownDisk(tb testing.TB, dir, disk string) []string {
+	tb.Helper()
+	tool(tb, "", "qemu-img", "create", "-q", "-f", "qcow2", "-b", disk, "-F", "raw", dir+"/disk", "1G")
 	return []string{"-drive", "if=none,id=d,format=qcow2,file=" + dir + "/disk", "-device", "virtio-blk-pci,drive=d"}
 }
 
-func tool(t *testing.T, dir, name string, args ...string) string {
-	t.Helper()
-	c := exec.CommandContext(t.Context(), name, args...)
+func tool(tb testing.TB, dir, name string, args ...string) string {
+	tb.Helper()
+	c := exec.CommandContext(tb.Context(), name, args...)
 	c.Dir = dir
 	out, err := c.CombinedOutput()
 	if err != nil {
-		t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
+		tb.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
 	}
 	return string(out)
 }

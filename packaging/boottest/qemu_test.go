@@ -15,7 +15,7 @@ import (
 
 // bootedMachine is QEMU with what it was given to boot.
 type bootedMachine struct {
-	t         *testing.T
+	t         testing.TB
 	name, log string
 	control   string // the socket for QEMU's own commands
 	cmd       *exec.Cmd
@@ -24,25 +24,25 @@ type bootedMachine struct {
 }
 
 // start starts a machine with one processor and the least memory that is promised.
-func start(t *testing.T, dir, name string, args ...string) *bootedMachine {
-	t.Helper()
-	m := &bootedMachine{t: t, name: name, log: dir + "/" + name + ".log", control: dir + "/" + name, began: time.Now(), ended: make(chan error, 1)}
-	ctx, cancel := context.WithCancel(t.Context())
+func start(tb testing.TB, dir, name string, args ...string) *bootedMachine {
+	tb.Helper()
+	m := &bootedMachine{t: tb, name: name, log: dir + "/" + name + ".log", control: dir + "/" + name, began: time.Now(), ended: make(chan error, 1)}
+	ctx, cancel := context.WithCancel(tb.Context())
 	m.cmd = exec.CommandContext(ctx, "qemu-system-x86_64", append([]string{
 		"-machine", "q35,smm=on", "-accel", "tcg,thread=multi", "-cpu", "max", "-smp", "1", "-m", "384",
 		"-nodefaults", "-display", "none", "-serial", "file:" + m.log, "-device", "virtio-rng-pci",
 		"-qmp", "unix:" + m.control + ",server=on,wait=off",
 	}, args...)...)
-	m.cmd.Stderr = t.Output()
+	m.cmd.Stderr = tb.Output()
 	if err := m.cmd.Start(); err != nil {
-		t.Fatalf("install qemu-system-x86 and ovmf: %v", err)
+		tb.Fatalf("install qemu-system-x86 and ovmf: %v", err)
 	}
 	go func() { m.ended <- m.cmd.Wait() }() // ends with the test at the latest
-	t.Cleanup(func() {
+	tb.Cleanup(func() {
 		cancel()
-		if t.Failed() {
+		if tb.Failed() {
 			log, _ := os.ReadFile(m.log)
-			t.Logf("%s start:\n%s", m.name, log)
+			tb.Logf("%s start:\n%s", m.name, log)
 		}
 	})
 	return m

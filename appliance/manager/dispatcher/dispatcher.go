@@ -21,7 +21,8 @@
 // in the next one, and a session's next set waits until the last one is acknowledged. So
 // batches grow with load, and an idle swarm waits for nothing. The nodes' addresses are
 // one list for all sessions: each gets all of it once and then the changes, or all again
-// if it is more than 4096 changes behind.
+// if it is more than 4096 changes behind. Workers beyond the mesh are not in it, and do not
+// get it.
 //
 // # When a node is down
 //

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"runtime"
@@ -96,10 +97,9 @@ func BenchmarkHandshake(b *testing.B) {
 // BenchmarkIdle is the memory of a manager for one agent with a session that
 // has nothing to say: the callers are in a process of their own.
 func BenchmarkIdle(b *testing.B) {
-	const agents = 500
 	w := newWorld(b, control.Route{For: members(), Pattern: "POST /streams/{id}", Handler: control.Stream(
 		func(_ context.Context, _ pki.Node, _ *http.Request, conn net.Conn) error {
-			session := bufio.NewReader(conn)
+			session := bufio.NewReaderSize(conn, 256)
 			for {
 				c, err := session.ReadByte()
 				if err != nil {
@@ -111,6 +111,29 @@ func BenchmarkIdle(b *testing.B) {
 			}
 		})})
 	w.book.set("w1", pki.Worker, 0)
+	w.measureIdle(b)
+}
+
+// BenchmarkIdleHTTP2 is the same with nothing but Go's server.
+func BenchmarkIdleHTTP2(b *testing.B) {
+	w := newWorld(b)
+	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		for c := make([]byte, 1); http.NewResponseController(w).Flush() == nil; _, _ = w.Write(c) {
+			if _, err := io.ReadFull(r.Body, c); err != nil {
+				return
+			}
+		}
+	}))
+	s.EnableHTTP2, s.TLS = true, &tls.Config{Certificates: []tls.Certificate{w.self.Certificate}, ClientAuth: tls.RequestClientCert}
+	s.StartTLS()
+	defer s.Close()
+	w.peer.Addr = s.Listener.Addr().String()
+	w.measureIdle(b)
+}
+
+func (w *world) measureIdle(b *testing.B) {
+	b.Helper()
+	const agents = 500
 	dir := b.TempDir()
 	if err := w.save(b, dir, "w1"); err != nil {
 		b.Fatal(err)

@@ -1,0 +1,70 @@
+package main
+
+import (
+	"fmt"
+	"math"
+	"strings"
+)
+
+const growthHead = "\n## Growth\n\n" +
+	"Three real managers and simulated workers, each with its own certificate and connection; *one run*. " +
+	"Services have 1,000 tasks and no network. The workers use the managers' cores. " +
+	"The last three rows are without nodes and disk, as above.\n\n" +
+	"An exponent compares two neighbouring sizes. At 1, ten times the size costs ten times as much; at 0, the same.\n\n" +
+	"| | 1,000 nodes, 10,000 tasks | 10,000 nodes, 100,000 tasks | 10,000 nodes, 1,000,000 tasks | exponents |\n|---|---|---|---|---|\n"
+
+// series is one value of a benchmark at sizes that grow tenfold.
+type series struct {
+	name        string
+	sizes       []string
+	value, unit string
+	scale       float64
+}
+
+func (all runs) growth() (string, error) {
+	swarms := []string{"Growth/nodes=1000/tasks=10000", "Growth/nodes=10000/tasks=100000", "Growth/nodes=10000/tasks=1000000"}
+	plans := []string{smallPlan, middlePlan, largePlan}
+	snapshots := []string{"Snapshot/tasks=10000", "Snapshot/tasks=100000", "Snapshot/tasks=1000000"}
+	var table strings.Builder
+	for _, s := range []series{
+		{"a new service's one task reaches its agent", swarms, "one-task-s", "ms", 1e-3},
+		{"a new service's tasks reach all agents, p99", swarms, "each-p99-s", "s", 1},
+		{"list the tasks of a service", swarms, "tasks-by-service-s", "ms", 1e-3},
+		{"list them by a label", swarms, "tasks-by-label-s", "ms", 1e-3},
+		{"list the tasks of a node", swarms, "tasks-by-node-s", "ms", 1e-3},
+		{"list all services, with their running tasks", swarms, "services-s", "ms", 1e-3},
+		{"leader's memory", swarms, "MiB", "MiB", 1},
+		{"leader's processor time for heartbeats", swarms, "idle-ms/s", "ms/s", 1},
+		{"a manager joins", swarms, "join-s", "s", 1},
+		{"leader lost, until the next write", swarms, "next-write-s", "s", 1},
+		{"then, until all agents have a session", swarms, "sessions-s", "s", 1},
+		{"the scheduler places all tasks", plans, "ns/op", "ms", 1e6},
+		{"snapshot, save", snapshots, "save-s", "ms", 1e-3},
+		{"snapshot, restore", snapshots, "restore-s", "ms", 1e-3},
+	} {
+		row, err := s.row(all)
+		if err != nil {
+			return "", err
+		}
+		table.WriteString(row)
+	}
+	return growthHead + table.String(), nil
+}
+
+func (s series) row(all runs) (string, error) {
+	cells := []string{s.name}
+	var exponents []string
+	var before float64
+	for i, size := range s.sizes {
+		values, err := all.of(size+" "+s.value, "")
+		if err != nil {
+			return "", err
+		}
+		v := median(values) / s.scale
+		if i > 0 {
+			exponents = append(exponents, fmt.Sprintf("%.2f", math.Log10(v/before)))
+		}
+		cells, before = append(cells, number(v)+" "+s.unit), v
+	}
+	return tableRow(append(cells, strings.Join(exponents, ", "))...), nil
+}

@@ -1,0 +1,103 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"maps"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"time"
+)
+
+// outputs holds the test programs and what they printed.
+const outputs = "bin/bench"
+
+// benchmark is one call of a package's test program.
+type benchmark struct{ pkg, pattern, time string }
+
+// repeated are in each run. Those that are compared follow each other.
+func repeated() []benchmark {
+	return []benchmark{
+		{"exec/containers", "^BenchmarkStart$", "20x"},
+		{"appliance", "^BenchmarkEngine$", "1x"},
+		{"appliance", "^BenchmarkFullNode$", "1x"},
+		{"appliance", "^Benchmark(Boot|Version|Startup|RunOnOwnBridge)$", "15x"},
+		{"store/replica", "^BenchmarkPropose$/^(disk|members=3|bare)$", "500ms"},
+		{"appliance", "^BenchmarkCommits$", "1s"},
+		{"appliance", "^Benchmark(WorkerLost|IdleManagers)$", "1x"},
+		{"store/replica", "^BenchmarkIdleBare$", "1x"},
+		{"appliance/manager/scheduler", "^BenchmarkPlan$//^services=(10|50)$", "1s"},
+		{"store", "^BenchmarkBareTask$|^BenchmarkSnapshot$/^tasks=100000?$", "1x"},
+		{"appliance/manager/dispatcher", "^BenchmarkAssign$/^agents=10000$", "2x"},
+		{"appliance/wire/control", "^BenchmarkIdle$", "1x"},
+		{"appliance/wire/control", "^BenchmarkIdleHTTP2$", "1x"},
+		{"appliance/manager/ca", "^BenchmarkRenew$", "1s"},
+		{"appliance/manager", "^BenchmarkNetworkPush$/^agents=50$", "30x"},
+		{"net/overlay", "^BenchmarkThroughput$", "1x"},
+		{"appliance", "^BenchmarkMesh$", "2x"},
+	}
+}
+
+// single are only in the first run, because they take long or repeat themselves.
+func single() []benchmark {
+	return []benchmark{
+		{"appliance", "^BenchmarkMetrics$", "100x"},
+		{"appliance", "^BenchmarkBuild$/^run$", "5x"},
+		{"admin/dashboard", "^Benchmark(FirstPicture|Watching)$", "5s"},
+		{"packaging/boottest", "^BenchmarkImage$", "1x"},
+		{"appliance", "^Benchmark(LeaderLost|BusyManagers|ChangesUnderLoad)$", "1x"},
+		{"appliance/manager/scheduler", "^BenchmarkPlan$///^tasks=1000000$", "5x"},
+		{"store", "^BenchmarkSnapshot$/^tasks=1000000$", "1x"},
+		{"appliance/manager/ca", "^BenchmarkRotation$", "1x"},
+		{"appliance/growthtest", "^BenchmarkGrowth$//^tasks=100000?$", "1x"},
+		{"appliance/growthtest", "^BenchmarkGrowth$//^tasks=1000000$", "1x"},
+	}
+}
+
+// measure runs the chosen benchmarks, and reads the last output of the others. It goes on
+// after a failure, so that only that benchmark has to run again.
+func measure(ctx context.Context, count int, chosen *regexp.Regexp) (all runs, failed error) {
+	for run := range count {
+		list, r := repeated(), results{}
+		if run == 0 {
+			list = append(list, single()...)
+		}
+		for _, b := range list {
+			file := filepath.Join(outputs, b.pkg, fmt.Sprint(url.PathEscape(b.pattern), ".", run))
+			if chosen.MatchString(b.pattern) {
+				failed = errors.Join(failed, b.run(ctx, file))
+			}
+			out, err := os.ReadFile(file)
+			failed = errors.Join(failed, err)
+			maps.Copy(r, parse(string(out)))
+		}
+		all = append(all, r)
+	}
+	return all, failed
+}
+
+func (b benchmark) run(ctx context.Context, file string) error {
+	program, err := filepath.Abs(filepath.Join(outputs, b.pkg, "test"))
+	if err != nil {
+		return err
+	}
+	build := exec.CommandContext(ctx, "go", "test", "-vet=off", "-tags", "seccomp netgo osusergo", "-c", "-o", program, "./"+b.pkg)
+	build.Stderr = os.Stderr
+	if err = build.Run(); err != nil { // which does nothing the second time
+		return fmt.Errorf("build the tests of %s: %w", b.pkg, err)
+	}
+	cmd := exec.CommandContext(ctx, program, "-test.run", "^$", "-test.bench", b.pattern, "-test.benchtime", b.time)
+	cmd.Dir = b.pkg
+	began := time.Now()
+	out, err := cmd.CombinedOutput()
+	log.Printf("%s %s: %.0f s", b.pkg, b.pattern, time.Since(began).Seconds())
+	if err != nil {
+		err = fmt.Errorf("%w: see %s", err, file)
+	}
+	return errors.Join(err, os.WriteFile(file, out, 0o644))
+}

@@ -1,0 +1,16 @@
+package main
+
+// Why targets are missed. The rows beside them have the measurements.
+const (
+	whyMemory  = "Most of an idle node's memory is the binary in the page cache. The kernel maps more of it than is used, and can take it back."
+	whyVersion = "docker/cli's JSON Schema library compiles its own schemas at every start of the binary."
+	whyImage   = "On an emulated processor the image spends most of its start in Debian's kernel, and in loading the signed modules for disks and networks."
+	whyReplica = "The replica also seals each entry and applies it to three stores, on the same cores. Bare Raft does neither."
+	whyAPI     = "A write by the API is a read and then a commit, with TLS between the managers and a record in the audit log. " +
+		"The read keeps a manager without a quorum from making a change whose outcome is unknown. Many clients fill the cores that they share with the managers."
+	whyIdle    = "Idle managers pay for the timers of Raft and gossip. Longer timers would delay the election after a loss."
+	whyTask    = "A task has the API's own types, so that nothing is converted. These alone take more than the target."
+	whyAgent   = "Go's HTTP/2 server alone takes more for a connection than the target. A protocol of our own would need its own flow control and limits."
+	whyOverlay = "The overlay is the kernel's VXLAN, with a bridge and a veth pair at each end."
+	whyMesh    = "The routing mesh is in the kernel: a further hop with NAT and, for a remote task, VXLAN. Here all hops share the same cores."
+)
