@@ -149,12 +149,14 @@ func (s *largeSwarm) create(spec swarm.ServiceSpec, tasks int) (took []time.Dura
 
 func (s *largeSwarm) measureChanges() {
 	s.median("one-task", 31, func(i int) { s.create(spec(fmt.Sprint("one-", i), 1), 1) })
-	n := len(s.workers)
+	n, began, used := len(s.workers), time.Now(), s.leader.ProcessorTime(s.b)
 	s.b.ReportMetric(s.create(spec("each", uint64(n)), n)[n*99/100].Seconds(), "each-p99-s")
 	s.until(func() bool {
 		list, err := s.api.ServiceList(s.b.Context(), client.ServiceListOptions{Status: true, Filters: client.Filters{}.Add("name", "each")})
 		return err == nil && int(list.Items[0].ServiceStatus.RunningTasks) == n
 	})
+	s.b.ReportMetric(time.Since(began).Seconds(), "each-running-s")
+	s.b.ReportMetric((s.leader.ProcessorTime(s.b) - used).Seconds(), "each-leader-s")
 }
 
 func (s *largeSwarm) measureLeaderChange() {

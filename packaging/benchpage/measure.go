@@ -27,6 +27,7 @@ func repeated() []benchmark {
 		{"appliance", "^BenchmarkEngine$", "1x"},
 		{"appliance", "^BenchmarkFullNode$", "1x"},
 		{"appliance", "^Benchmark(Boot|Version|Startup|RunOnOwnBridge)$", "15x"},
+		{"appliance", "^BenchmarkMetrics$", "100x"},
 		{"store/replica", "^BenchmarkPropose$/^(disk|members=3|bare)$", "500ms"},
 		{"appliance", "^BenchmarkCommits$", "1s"},
 		{"appliance", "^Benchmark(WorkerLost|IdleManagers)$", "1x"},
@@ -46,7 +47,6 @@ func repeated() []benchmark {
 // single are only in the first run, because they take long or repeat themselves.
 func single() []benchmark {
 	return []benchmark{
-		{"appliance", "^BenchmarkMetrics$", "100x"},
 		{"appliance", "^BenchmarkBuild$/^run$", "5x"},
 		{"admin/dashboard", "^Benchmark(FirstPicture|Watching)$", "5s"},
 		{"packaging/boottest", "^BenchmarkImage$", "1x"},
