@@ -135,7 +135,8 @@ func (q *query) shorten(reply []byte) []byte {
 	var m dns.Msg
 	if m.Unpack(reply) == nil {
 		m.Truncate(q.size)
-		if b, err := m.Pack(); err == nil && len(b) <= q.size {
+		// The library accepts some damaged records, and then writes what it cannot read.
+		if b, err := m.Pack(); err == nil && len(b) <= q.size && m.Unpack(b) == nil {
 			return b
 		}
 	}
