@@ -81,7 +81,7 @@ func empty() *Snapshot {
 			by(ByService, func(r *object.Revision) *string { return &r.ServiceID })),
 		Tasks: newTable(
 			by("", func(t *object.Task) *string { return &t.ID }),
-			by(ByService, func(t *object.Task) *string { return &t.ServiceID }),
+			tasksByService(),
 			by(ByNode, func(t *object.Task) *string { return &t.NodeID })),
 		Secrets: newTable(
 			by("", func(s *object.Secret) *string { return &s.ID }),

@@ -16,9 +16,12 @@ package store
 
 import (
 	"context"
+	"iter"
 	"sort"
 	"sync"
 	"sync/atomic"
+
+	"skep/store/object"
 )
 
 // Proposer gives access to the replicated state.
@@ -40,6 +43,22 @@ type Changes struct {
 	All bool
 	// Changed closes at the first change after Snapshot.Index.
 	Changed <-chan struct{}
+}
+
+// Tasks returns each task that differs from an earlier snapshot, as it was and as it is.
+// Either may be nil. The snapshot must not be older than the changes.
+func (c Changes) Tasks(before *Snapshot) iter.Seq2[*object.Task, *object.Task] {
+	return func(yield func(was, is *object.Task) bool) {
+		for _, k := range c.Keys {
+			if k.Kind != object.KindTask {
+				continue
+			}
+			was, _ := before.Tasks.Get(k.ID)
+			if is, _ := c.Snapshot.Tasks.Get(k.ID); was != is && !yield(was, is) {
+				return
+			}
+		}
+	}
 }
 
 // maxLog limits the changes in the log. Then the older half is dropped. The log of a large

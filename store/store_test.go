@@ -67,7 +67,8 @@ func TestTable_IndexesFollowChanges(t *testing.T) {
 		want []string
 	}{
 		{before, store.ByNode, "n1", []string{"b", "c"}},
-		{before, store.ByService, "s1", []string{"a", "c"}},
+		{before, store.ByService, "s1", []string{"c", "a"}}, // by node, which is their slot
+		{after, store.ByService, "s1", []string{"a", "c"}},
 		{after, store.ByNode, "n1", []string{"a", "c"}},
 		{after, store.ByNode, "n2", nil},
 		{after, store.ByService, "s2", nil},
@@ -75,6 +76,9 @@ func TestTable_IndexesFollowChanges(t *testing.T) {
 		if got := keys(tt.of.Tasks.By(tt.by, tt.key)); !slices.Equal(got, tt.want) {
 			t.Errorf("by %s %s: got %v, want %v", tt.by, tt.key, got, tt.want)
 		}
+	}
+	if got := keys(before.TasksIn("s1", store.SlotKey{Number: 1}, store.SlotKey{Node: "n2"})); !slices.Equal(got, []string{"a"}) {
+		t.Errorf("the slot of n2 has %v", got)
 	}
 	if got := slices.Collect(before.Tasks.Groups(store.ByService)); !slices.Equal(got, []string{"s1", "s2"}) {
 		t.Errorf("the groups are %v", got)

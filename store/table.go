@@ -19,7 +19,7 @@ type Index string
 const (
 	// ByName orders by name, ignoring case. A node's name is its host name.
 	ByName Index = "name"
-	// ByService orders tasks and revisions by service.
+	// ByService orders tasks and revisions by service, and the tasks of one by slot.
 	ByService Index = "service"
 	// ByNode orders tasks by node.
 	ByNode Index = "node"
@@ -45,11 +45,13 @@ type schema[T object.Object] struct {
 	pool sync.Pool
 }
 
-// order groups objects. Within a group they are ordered by ID.
+// order groups objects.
 type order[T object.Object] struct {
 	by    Index
 	group func(a, b T) int
-	// search puts an object into the group of a key.
+	// within, if not nil, orders the objects of a group before their IDs do.
+	within func(a, b T) int
+	// search puts an object at the beginning of the group of a key.
 	search func(t T, key string)
 	// key returns the key of an object's group. Keys are ordered as the groups are.
 	key func(t T) string
@@ -71,7 +73,7 @@ func byName[T object.Object](field func(T) *string) order[T] {
 
 // byDerived returns an order by a key that is no field.
 func byDerived[T object.Object](ix Index, key func(T) string, search func(T, string)) order[T] {
-	return order[T]{ix, func(a, b T) int { return strings.Compare(key(a), key(b)) }, search, key}
+	return order[T]{by: ix, group: func(a, b T) int { return strings.Compare(key(a), key(b)) }, search: search, key: key}
 }
 
 func newTable[S any, T interface {
@@ -82,14 +84,23 @@ func newTable[S any, T interface {
 	s.pool.New = func() any { return T(new(S)) }
 	t := &Table[T]{schema: s, rows: tree(id.group)}
 	for _, o := range orders {
-		t.orders = append(t.orders, tree(func(a, b T) int {
-			if c := o.group(a, b); c != 0 {
-				return c
-			}
-			return id.group(a, b)
-		}))
+		t.orders = append(t.orders, tree(s.compare(o)))
 	}
 	return t
+}
+
+// compare returns the whole order of an index.
+func (s *schema[T]) compare(o order[T]) func(a, b T) int {
+	return func(a, b T) int {
+		c := o.group(a, b)
+		if c == 0 && o.within != nil {
+			c = o.within(a, b)
+		}
+		if c == 0 {
+			c = s.id.group(a, b)
+		}
+		return c
+	}
 }
 
 func tree[T any](compare func(a, b T) int) *btree.BTreeG[T] {
@@ -111,7 +122,8 @@ func (t *Table[T]) All() iter.Seq[T] { return t.rows.Scan }
 // Len returns the number of objects.
 func (t *Table[T]) Len() int { return t.rows.Len() }
 
-// By returns the objects of one group of an index, ordered by ID.
+// By returns the objects of one group of an index, ordered by ID unless the index says
+// otherwise.
 func (t *Table[T]) By(ix Index, key string) iter.Seq[T] {
 	o, rows := t.index(ix)
 	return func(yield func(T) bool) {
@@ -163,11 +175,10 @@ func (t *Table[T]) draft() *Table[T] {
 
 func (t *Table[T]) put(o T) {
 	old, had := t.rows.Set(o)
-	for i, tr := range t.orders {
-		if had && t.schema.orders[i].group(old, o) != 0 {
+	for _, tr := range t.orders {
+		if _, inPlace := tr.Set(o); had && !inPlace {
 			tr.Delete(old)
 		}
-		tr.Set(o)
 	}
 }
 
@@ -183,6 +194,9 @@ func (t *Table[T]) fillIndexes() {
 				groups[key] = append(groups[key], row)
 			}
 			for _, key := range slices.Sorted(maps.Keys(groups)) {
+				if o.within != nil {
+					slices.SortFunc(groups[key], t.schema.compare(o))
+				}
 				for _, row := range groups[key] {
 					t.orders[i].Load(row)
 				}
