@@ -1,7 +1,6 @@
 package object
 
 import (
-	"iter"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -77,16 +76,6 @@ type TaskNetwork struct {
 // OnNetwork reports whether the task holds addresses of a network.
 func (t *Task) OnNetwork(network string) bool {
 	return slices.ContainsFunc(t.Networks, func(n TaskNetwork) bool { return n.ID == network }) && !Over(t)
-}
-
-// OnNetwork reports whether one of the tasks holds addresses of a network.
-func OnNetwork(tasks iter.Seq[*Task], network string) bool {
-	for t := range tasks {
-		if t.OnNetwork(network) {
-			return true
-		}
-	}
-	return false
 }
 
 func cloneTaskNetworks(in []TaskNetwork) []TaskNetwork {

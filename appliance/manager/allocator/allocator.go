@@ -87,7 +87,10 @@ type round struct {
 // Plan is the allocator's [loop.Plan].
 func (a *Allocator) Plan(prev *store.Snapshot, ch store.Changes, now time.Time) (loop.Changes, time.Time) {
 	ch.All = ch.All || a.ledger == nil
-	freed := a.follow(ch, now)
+	unwritten := a.ledger != nil && a.ledger.seen != prev
+	agenda := loop.Agenda{}
+	agenda.AddServices(ch)
+	freed := a.follow(ch, agenda, now)
 	r := &round{
 		Allocator: a, snap: ch.Snapshot, now: now,
 		sites: map[string]*site{}, networks: map[string]*object.Network{},
@@ -99,8 +102,8 @@ func (a *Allocator) Plan(prev *store.Snapshot, ch store.Changes, now time.Time) 
 	if ch.All || nodesCameOrWent(prev, ch) {
 		r.allocateSlots()
 	}
-	services, standalone := loop.Services(prev, ch), changed(ch, object.KindStandaloneAttachment)
-	if freed || a.again || changedKinds[object.KindNetwork] || changedKinds[object.KindService] {
+	services, standalone := agenda.Services(), changed(ch, object.KindStandaloneAttachment)
+	if freed || unwritten || a.again || changedKinds[object.KindNetwork] || changedKinds[object.KindService] {
 		// What was released may be enough for waiting objects.
 		a.again = false
 		for k := range a.waiting {
@@ -117,7 +120,7 @@ func (a *Allocator) Plan(prev *store.Snapshot, ch store.Changes, now time.Time) 
 }
 
 // follow updates the ledger and reports whether something was released.
-func (a *Allocator) follow(ch store.Changes, now time.Time) (freed bool) {
+func (a *Allocator) follow(ch store.Changes, agenda loop.Agenda, now time.Time) (freed bool) {
 	if a.ledger == nil {
 		a.ledger = newLedger()
 	}
@@ -125,7 +128,7 @@ func (a *Allocator) follow(ch store.Changes, now time.Time) (freed bool) {
 	if ch.All {
 		return a.ledger.rebuild(ch.Snapshot, now)
 	}
-	return a.ledger.follow(ch, now)
+	return a.ledger.follow(ch, agenda, now)
 }
 
 // kinds returns the kinds of the changed objects.

@@ -1,9 +1,13 @@
 package allocator
 
 import (
+	"cmp"
 	"net/netip"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/appliance/manager/loop"
 	"skep/net/ipam"
 	"skep/store"
 	"skep/store/object"
@@ -18,7 +22,13 @@ type ledger struct {
 	books map[string]*ipam.Book // by network
 	// given is what the last round allocated. That write may have failed.
 	given []claim
+	// fresh are the new tasks of each service.
+	fresh map[string]map[*object.Task]bool
+	// tasksOn counts the tasks of each service that hold addresses of a network.
+	tasksOn map[serviceNetwork]int
 }
+
+type serviceNetwork struct{ service, network string }
 
 // claim is one object's hold of an address.
 type claim struct {
@@ -26,7 +36,9 @@ type claim struct {
 	address netip.Addr
 }
 
-func newLedger() *ledger { return &ledger{books: map[string]*ipam.Book{}} }
+func newLedger() *ledger {
+	return &ledger{books: map[string]*ipam.Book{}, fresh: map[string]map[*object.Task]bool{}, tasksOn: map[serviceNetwork]int{}}
+}
 
 // claims returns the addresses that an object holds.
 func claims(o object.Object) (out []claim) {
@@ -88,12 +100,16 @@ func (l *ledger) undo(n int) {
 	l.given = l.given[:n]
 }
 
-// follow updates the books with changes and reports whether something was released.
-func (l *ledger) follow(ch store.Changes, now time.Time) (freed bool) {
+// follow updates the books with changes and reports whether something was released. It adds
+// the services of changed tasks to an agenda.
+func (l *ledger) follow(ch store.Changes, agenda loop.Agenda, now time.Time) (freed bool) {
 	for _, k := range ch.Keys {
 		old, o := l.seen.Get(k.Kind, k.ID), ch.Snapshot.Get(k.Kind, k.ID)
 		if old == o {
 			continue
+		}
+		if t, ok := cmp.Or(o, old).(*object.Task); ok {
+			agenda[t.ServiceID] = nil
 		}
 		// In this order, so that what is kept does not rest.
 		l.hold(o)
@@ -107,13 +123,42 @@ func (l *ledger) follow(ch store.Changes, now time.Time) (freed bool) {
 	return freed
 }
 
+// count adds a task to fresh and tasksOn, or subtracts it.
+func (l *ledger) count(o object.Object, by int) {
+	t, ok := o.(*object.Task)
+	if !ok || object.Over(t) {
+		return
+	}
+	for _, n := range t.Networks {
+		k := serviceNetwork{t.ServiceID, n.ID}
+		if l.tasksOn[k] += by; l.tasksOn[k] == 0 {
+			delete(l.tasksOn, k)
+		}
+	}
+	if t.Status.State != swarm.TaskStateNew {
+		return
+	}
+	switch tasks := l.fresh[t.ServiceID]; {
+	case by < 0:
+		if delete(tasks, t); len(tasks) == 0 {
+			delete(l.fresh, t.ServiceID)
+		}
+	case tasks == nil:
+		l.fresh[t.ServiceID] = map[*object.Task]bool{t: true}
+	default:
+		tasks[t] = true
+	}
+}
+
 func (l *ledger) hold(o object.Object) {
+	l.count(o, 1)
 	for _, c := range claims(o) {
 		l.book(c.network).Hold(c.address)
 	}
 }
 
 func (l *ledger) drop(o object.Object, now time.Time) (freed bool) {
+	l.count(o, -1)
 	for _, c := range claims(o) {
 		if b := l.books[c.network]; b != nil {
 			freed = b.Release(c.address, now) || freed
@@ -134,7 +179,8 @@ func (l *ledger) book(network string) *ipam.Book {
 // rebuild sums up all objects. It keeps the release times of the earlier books.
 func (l *ledger) rebuild(snap *store.Snapshot, now time.Time) (freed bool) {
 	before := l.books
-	*l = ledger{seen: snap, books: map[string]*ipam.Book{}}
+	*l = *newLedger()
+	l.seen = snap
 	for n := range snap.Networks.All() {
 		l.book(n.ID)
 		l.hold(n)
@@ -148,12 +194,12 @@ func (l *ledger) rebuild(snap *store.Snapshot, now time.Time) (freed bool) {
 		l.hold(g)
 		latest.see(g)
 	}
-	for t := range snap.Tasks.All() {
+	for t := range object.Prefetched(snap.Tasks.All()) {
 		l.hold(t)
 		latest.see(t)
 	}
 	latest.resume(l)
-	for t := range snap.Tasks.All() {
+	for t := range object.Prefetched(snap.Tasks.All()) {
 		l.restEnded(t, now)
 	}
 	for id, b := range before {

@@ -83,7 +83,7 @@ func (r *round) virtualIPs(svc *object.Service, want swarm.EndpointSpec) (out []
 	for _, v := range svc.Endpoint.VirtualIPs {
 		// While a service moves to other networks, it keeps its addresses on those of its
 		// old tasks.
-		if !slices.Contains(ids, v.NetworkID) && object.OnNetwork(r.snap.Tasks.By(store.ByService, svc.ID), v.NetworkID) {
+		if !slices.Contains(ids, v.NetworkID) && r.ledger.tasksOn[serviceNetwork{svc.ID, v.NetworkID}] > 0 {
 			out = append(out, v)
 		}
 	}

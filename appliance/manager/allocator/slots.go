@@ -45,6 +45,11 @@ func (r *round) allocateSlots() {
 
 func nodesCameOrWent(prev *store.Snapshot, ch store.Changes) bool {
 	return slices.ContainsFunc(ch.Keys, func(k store.Key) bool {
-		return k.Kind == object.KindNode && (prev == nil || prev.Get(k.Kind, k.ID) == nil || ch.Snapshot.Get(k.Kind, k.ID) == nil)
+		if k.Kind != object.KindNode || prev == nil {
+			return k.Kind == object.KindNode
+		}
+		was, _ := prev.Nodes.Get(k.ID)
+		is, _ := ch.Snapshot.Nodes.Get(k.ID)
+		return was == nil || is == nil || is.Slot == 0 && !ch.Snapshot.BeyondMesh(k.ID)
 	})
 }

@@ -2,11 +2,11 @@ package allocator
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/store"
 	"skep/store/object"
 )
 
@@ -42,14 +42,10 @@ func (r *round) newTasks(svc *object.Service, why string) (waits bool) {
 
 // tasksOf returns a service's new tasks in the order of their slots, so that their
 // addresses are in order, too.
-func (r *round) tasksOf(svc *object.Service) (tasks []*object.Task) {
-	for t := range r.snap.Tasks.By(store.ByService, svc.ID) {
-		if t.Status.State == swarm.TaskStateNew && !object.Over(t) {
-			tasks = append(tasks, t)
-		}
-	}
-	slices.SortStableFunc(tasks, func(a, b *object.Task) int { return cmp.Compare(a.Slot, b.Slot) })
-	return tasks
+func (r *round) tasksOf(svc *object.Service) []*object.Task {
+	return slices.SortedFunc(maps.Keys(r.ledger.fresh[svc.ID]), func(a, b *object.Task) int {
+		return cmp.Or(cmp.Compare(a.Slot, b.Slot), cmp.Compare(a.ID, b.ID))
+	})
 }
 
 // taskSpec returns the spec of a task's revision.

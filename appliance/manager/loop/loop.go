@@ -8,8 +8,8 @@
 // so a plan must depend only on its arguments. A loop may skip intermediate states.
 //
 // After a conflict the writes get smaller, so that a busy store does not starve a loop.
-// Most loops decide per service ([Each]), so their work is in proportion to what changed;
-// a service may change at most 2048 objects before the others have their turn.
+// Most loops decide per service ([Each]) and there on the slots that changed ([Agenda]).
+// A service may change at most 2048 objects before the others have their turn.
 package loop
 
 import (
@@ -74,9 +74,8 @@ func Follow(ctx context.Context, s store.Proposer, plan Plan) error {
 	var after uint64
 	for size := batch; ; {
 		ch := s.Since(after)
-		ch.All = ch.All || prev == nil
 		changes, next := plan(prev, ch, time.Now())
-		err := write(ctx, s, ch.Snapshot, changes, size)
+		err := Write(ctx, s, ch.Snapshot, changes, size)
 		if errors.Is(err, store.ErrSequence) || (errdefs.IsInvalidArgument(err) && size > 1) {
 			// A smaller transaction is less likely to conflict, or to exceed the
 			// size of a command.
@@ -115,9 +114,9 @@ func Wait(ctx context.Context, changed <-chan struct{}, at time.Time) error {
 	return nil
 }
 
-// write proposes the changes in transactions of at most size objects of a kind. Objects
+// Write proposes the changes in transactions of at most size objects of a kind. Objects
 // at the same positions of Create, Update and Delete go together.
-func write(ctx context.Context, s store.Proposer, snap *store.Snapshot, c Changes, size int) error {
+func Write(ctx context.Context, s store.Proposer, snap *store.Snapshot, c Changes, size int) error {
 	for i, n := 0, max(len(c.Create), len(c.Update), len(c.Delete)); i < n; i += size {
 		tx := store.Begin(snap)
 		for _, o := range window(c.Update, i, size) {

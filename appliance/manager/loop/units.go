@@ -1,15 +1,10 @@
 package loop
 
 import (
-	"maps"
-	"reflect"
 	"slices"
 	"time"
 
-	"github.com/moby/moby/api/types/swarm"
-
 	"skep/store"
-	"skep/store/object"
 )
 
 // Unit decides on the changes for one unit of work, for example one service.
@@ -47,48 +42,4 @@ func Each(find func(prev *store.Snapshot, ch store.Changes) []string, unit Unit)
 		}
 		return all, next
 	}
-}
-
-// Services returns the IDs of the services that the changes concern: of changed services
-// and tasks, and all services if the swarm's settings of orchestration changed.
-func Services(prev *store.Snapshot, ch store.Changes) []string {
-	ids := map[string]bool{}
-	every := ch.All
-	for _, k := range ch.Keys {
-		switch k.Kind {
-		case object.KindService:
-			ids[k.ID] = true
-		case object.KindTask:
-			if t, ok := ch.Snapshot.Tasks.Get(k.ID); ok {
-				ids[t.ServiceID] = true
-			} else if prev != nil {
-				if t, ok := prev.Tasks.Get(k.ID); ok {
-					ids[t.ServiceID] = true
-				}
-			}
-		case object.KindCluster:
-			every = every || !reflect.DeepEqual(orchestration(prev), orchestration(ch.Snapshot))
-		default:
-		}
-	}
-	if every {
-		for s := range ch.Snapshot.Services.All() {
-			ids[s.ID] = true
-		}
-		// Tasks and revisions of deleted services are still to be cleaned up.
-		for id := range ch.Snapshot.Tasks.Groups(store.ByService) {
-			ids[id] = true
-		}
-		for r := range ch.Snapshot.Revisions.All() {
-			ids[r.ServiceID] = true
-		}
-	}
-	return slices.Collect(maps.Keys(ids))
-}
-
-func orchestration(s *store.Snapshot) *swarm.OrchestrationConfig {
-	if s == nil || s.Cluster() == nil {
-		return nil
-	}
-	return &s.Cluster().Spec.Orchestration
 }

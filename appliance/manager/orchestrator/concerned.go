@@ -2,6 +2,7 @@ package orchestrator
 
 import (
 	"reflect"
+	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -10,30 +11,33 @@ import (
 	"skep/store/object"
 )
 
-// Concerned returns the IDs of the services to decide on: those of [loop.Services], global
-// services if a node changed, and those with tasks on a node that changed for them.
-func Concerned(prev *store.Snapshot, ch store.Changes) []string {
-	ids, nodes := loop.Services(prev, ch), false
+// concerned adds the slots to decide on: those of changed services and tasks, those of global
+// services on changed nodes, and those with tasks on a node that changed for them.
+func concerned(agenda loop.Agenda, before *store.Snapshot, ch store.Changes) {
+	agenda.AddServices(ch)
+	for was, is := range ch.Tasks(before) {
+		agenda.AddTasks(was, is)
+	}
+	var nodes []string
 	for _, k := range ch.Keys {
 		if k.Kind != object.KindNode {
 			continue
 		}
-		nodes = true
-		if prev != nil && reflect.DeepEqual(forTasks(prev, k.ID), forTasks(ch.Snapshot, k.ID)) && prev.Get(k.Kind, k.ID) != nil {
-			continue
-		}
-		for t := range ch.Snapshot.Tasks.By(store.ByNode, k.ID) {
-			ids = append(ids, t.ServiceID)
+		nodes = append(nodes, k.ID)
+		if !reflect.DeepEqual(forTasks(before, k.ID), forTasks(ch.Snapshot, k.ID)) {
+			agenda.AddTasks(slices.Collect(ch.Snapshot.Tasks.By(store.ByNode, k.ID))...)
 		}
 	}
-	if nodes {
-		for s := range ch.Snapshot.Services.All() {
-			if object.IsGlobal(s.Spec.Mode) {
-				ids = append(ids, s.ID)
+	if len(nodes) == 0 {
+		return
+	}
+	for s := range ch.Snapshot.Services.All() {
+		if object.IsGlobal(s.Spec.Mode) {
+			for _, id := range nodes {
+				agenda.Add(s.ID, store.SlotKey{Node: id})
 			}
 		}
 	}
-	return ids
 }
 
 // forTasks returns what of a node matters to replicated tasks on it. A new leader or a new

@@ -32,7 +32,6 @@ func TestConcerned(t *testing.T) {
 		{func(_ *object.Cluster, n *object.Node) { n.Status.State = swarm.NodeStateReady }, "global here"},
 		{func(_ *object.Cluster, n *object.Node) { n.Spec.Availability = swarm.NodeAvailabilityDrain }, "global here"},
 		{func(c *object.Cluster, _ *object.Node) { c.GossipKeys.Version++ }, "global"},
-		{func(c *object.Cluster, _ *object.Node) { c.Spec.Orchestration.TaskHistoryRetentionLimit = new(int64) }, "global here other"},
 	} {
 		prev := s.Snapshot()
 		s.Write(t, func(tx *store.Tx) {

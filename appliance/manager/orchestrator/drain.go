@@ -7,7 +7,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/manager/loop"
 	"skep/appliance/manager/updater"
 	"skep/store/object"
 )
@@ -39,9 +38,10 @@ func (r *round) count(slots []*slot) {
 	if c := r.svc.Spec.UpdateConfig; c == nil || c.Parallelism == 0 {
 		return
 	}
-	r.room = int(min(updater.Config(r.svc).Parallelism, math.MaxInt32))
+	r.room = int(min(updater.Config(r.svc).Parallelism, math.MaxInt32)) - r.rest.moving
 	for _, s := range slots {
 		if !s.leaving && r.moves(s) {
+			s.counts.moving = 1
 			r.room--
 		}
 	}
@@ -64,7 +64,7 @@ func (r *round) moves(s *slot) bool {
 			return true
 		}
 		if until := a.CreatedAt.Add(evacuation); until.After(r.now) {
-			r.next = loop.Earliest(r.next, until)
+			s.dueAt(until)
 			return true
 		}
 	}
@@ -82,7 +82,7 @@ func (r *round) evict(s *slot, a *attempt) eviction {
 	}
 	next := s.after(a)
 	if next == nil {
-		if r.room <= 0 {
+		if s.restless = true; r.room <= 0 {
 			return stays
 		}
 		r.room--
@@ -93,7 +93,7 @@ func (r *round) evict(s *slot, a *attempt) eviction {
 		return stops
 	}
 	if then == overlaps {
-		r.next = loop.Earliest(r.next, until)
+		s.dueAt(until)
 	}
 	return then
 }

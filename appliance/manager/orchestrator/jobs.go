@@ -48,21 +48,27 @@ func (r *round) finish(s *slot) {
 // slot begins while a task of an earlier run is stopping.
 func (r *round) replicatedJob() {
 	r.count(r.slots)
-	active, earlier := 0, false
+	all := r.rest.counts
 	for _, s := range r.slots {
 		if !s.leaving && !s.done {
 			r.supervise(s)
 		}
 		stopping := slices.ContainsFunc(s.attempts, r.stopping)
-		earlier = earlier || stopping && s.leaving
-		if stopping || s.wanted() && !s.done {
-			active++
+		if !s.leaving {
+			s.counts.taken = 1
+		} else if stopping {
+			s.counts.earlier = 1
 		}
+		if stopping || s.wanted() && !s.done {
+			s.counts.active = 1
+		}
+		all.add(s.counts, 1)
 	}
-	if !earlier {
-		total, concurrent := jobSize(r.svc.Spec.Mode)
-		r.begin(min(concurrent-active, r.vacancies(r.slots)), total)
+	total, concurrent := jobSize(r.svc.Spec.Mode)
+	if all.earlier > 0 {
+		concurrent = 0
 	}
+	r.begin(min(concurrent-all.active, r.vacancies(r.slots)), total)
 }
 
 // jobSize returns the number of slots of a replicated job, and how many may be active.

@@ -29,10 +29,16 @@
 // A job has a slot for each completion, or for each node. A slot is supervised like that
 // of a service until one of its tasks completes. Every change of a job begins a new run:
 // the tasks of earlier runs are removed, and the updater has no part in it.
+//
+// # Cost
+//
+// A round looks at the slots that changed and at a sum of the others ([rest]). It decides
+// the same as one on all slots, which is made only for a change of the service itself.
 package orchestrator
 
 import (
 	"context"
+	"time"
 
 	"skep/appliance/manager/loop"
 	"skep/store"
@@ -40,5 +46,49 @@ import (
 
 // Run orchestrates all services until ctx ends or the store fails.
 func Run(ctx context.Context, s store.Proposer) error {
-	return loop.Follow(ctx, s, loop.Each(Concerned, Plan))
+	return loop.Follow(ctx, s, New())
+}
+
+// New returns the orchestrator's plan for one term of leadership.
+func New() loop.Plan {
+	o := &orchestrator{agenda: loop.Agenda{}, rests: map[string]*rest{}}
+	return loop.Each(o.follow, o.plan)
+}
+
+type orchestrator struct {
+	seen   *store.Snapshot
+	agenda loop.Agenda
+	rests  map[string]*rest // by service
+}
+
+// follow takes in changes and returns the services to decide on.
+func (o *orchestrator) follow(_ *store.Snapshot, ch store.Changes) []string {
+	if ch.All {
+		clear(o.rests)
+	}
+	concerned(o.agenda, o.seen, ch)
+	o.seen = ch.Snapshot
+	return o.agenda.Services()
+}
+
+// plan decides what to write for one service.
+func (o *orchestrator) plan(snap *store.Snapshot, id string, now time.Time) (loop.Changes, time.Time) {
+	var r *round
+	if slots, others := o.agenda.Take(id), o.rests[id]; slots != nil && others != nil {
+		others.wake(slots, now)
+		r = decide(snap, id, slots, others, now)
+	}
+	if r == nil || r.whole {
+		svc, _ := snap.Services.Get(id)
+		r = decide(snap, id, nil, newRest(svc), now)
+	}
+	if r.whole || r.rest.svc == nil && len(r.slots)+len(r.rest.shares) == 0 {
+		delete(o.rests, id)
+		return r.changes, r.next
+	}
+	for _, s := range r.slots {
+		r.rest.put(s, now)
+	}
+	o.rests[id] = r.rest
+	return r.changes, loop.Earliest(r.next, r.rest.next())
 }

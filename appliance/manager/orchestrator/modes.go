@@ -8,6 +8,7 @@ import (
 
 	"skep/appliance/base"
 	"skep/appliance/manager/updater"
+	"skep/store"
 	"skep/store/object"
 )
 
@@ -33,9 +34,12 @@ func (r *round) replicated() {
 	var slots []*slot
 	for _, s := range r.slots {
 		if !s.leaving {
+			s.counts.taken = 1
 			slots = append(slots, s)
 		}
 	}
+	have := len(slots) + r.rest.taken
+	r.whole = have > want
 	if len(slots) > want {
 		for _, s := range surplus(slots, want) {
 			r.remove(s)
@@ -47,48 +51,59 @@ func (r *round) replicated() {
 			r.supervise(s)
 		}
 	}
-	r.begin(min(want-len(slots), r.vacancies(slots)), maxSlots)
+	r.begin(min(want-have, r.vacancies(slots)), maxSlots)
 }
 
 // begin creates a task in each of the n lowest free slots, up to the number last.
 func (r *round) begin(n, last int) {
-	if n <= 0 {
-		return
-	}
-	used := make(map[int]*slot, len(r.slots))
-	for _, s := range r.slots {
-		used[s.number] = s
-	}
-	for number := 1; n > 0 && number <= last; number++ {
-		s := used[number]
-		switch {
-		case s == nil:
-			s = &slot{number: number}
-			r.slots = append(r.slots, s)
-		case s.leaving: // its tasks are being removed; the new one waits for them
-			s.leaving = false
-		default:
-			continue
+	for k := range r.awake {
+		if s := find(r.slots, k); s == nil || s.leaving {
+			r.rest.full = max(0, min(r.rest.full, k.Number-1))
 		}
+	}
+	for known := r.slots; n > 0 && r.rest.full < last; r.rest.full++ {
+		k := store.SlotKey{Number: r.rest.full + 1}
+		s := find(known, k)
+		switch share, rests := r.rest.shares[k]; {
+		case rests && share.Value().taken > 0, s != nil && !s.leaving:
+			continue
+		case rests:
+			r.rest.remove(k)
+			r.gather(r.snap.TasksIn(r.svc.ID, k))
+			s = r.slots[len(r.slots)-1]
+		case s == nil:
+			s = &slot{SlotKey: k}
+			r.slots = append(r.slots, s)
+		}
+		s.leaving = false // the new task waits for those that are being removed
 		r.create(s, r.task(s))
 		n--
 	}
 	r.sort()
 }
 
+// find returns one of the ordered slots, or nil.
+func find(slots []*slot, k store.SlotKey) *slot {
+	if i, ok := slices.BinarySearchFunc(slots, k, (*slot).Compare); ok {
+		return slots[i]
+	}
+	return nil
+}
+
 // vacancies returns how many more tasks may be created for the service now.
 func (r *round) vacancies(slots []*slot) int {
-	waiting, starting := 0, 0
+	waiting, starting := r.rest.waiting, r.rest.starting
 	for _, s := range slots {
 		for _, a := range s.attempts {
 			switch rank := object.Rank(a.Status.State); {
 			case !a.wanted() || rank >= object.Rank(swarm.TaskStateRunning):
 			case rank < object.Rank(swarm.TaskStateAssigned):
-				waiting++
+				s.counts.waiting++
 			default:
-				starting++
+				s.counts.starting++
 			}
 		}
+		waiting, starting = waiting+s.counts.waiting, starting+s.counts.starting
 	}
 	return max(0, min(unplaced-waiting, coming*max(1, r.snap.Nodes.Len())-waiting-starting))
 }
@@ -116,7 +131,7 @@ func surplus(slots []*slot, keep int) []*slot {
 		}
 	}
 	slices.SortStableFunc(list, func(a, b ranked) int {
-		return cmp.Or(cmp.Compare(a.nth, b.nth), cmp.Compare(a.number, b.number))
+		return cmp.Or(cmp.Compare(a.nth, b.nth), cmp.Compare(a.Number, b.Number))
 	})
 	var out []*slot
 	for _, s := range list[keep:] {
@@ -129,12 +144,12 @@ func surplus(slots []*slot, keep int) []*slot {
 func (r *round) global() {
 	have := map[string]*slot{}
 	for _, s := range r.slots {
-		have[s.node] = s
+		have[s.Node] = s
 	}
-	for n := range r.snap.Nodes.All() {
+	for n := range r.nodes {
 		s := have[n.ID]
 		if s == nil {
-			s = &slot{node: n.ID}
+			s = &slot{SlotKey: store.SlotKey{Node: n.ID}}
 		} else {
 			delete(have, n.ID)
 		}
@@ -161,6 +176,18 @@ func (r *round) global() {
 		r.remove(s)
 	}
 	r.sort()
+}
+
+// nodes yields the nodes whose slots are awake.
+func (r *round) nodes(yield func(*object.Node) bool) {
+	if r.awake == nil {
+		r.snap.Nodes.All()(yield)
+	}
+	for k := range r.awake {
+		if n, ok := r.snap.Nodes.Get(k.Node); ok && !yield(n) {
+			return
+		}
+	}
 }
 
 // fit reports whether a node is one that the global service is to run on.

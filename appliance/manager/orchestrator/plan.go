@@ -12,16 +12,15 @@ import (
 	"skep/store/object"
 )
 
-// Plan decides what to write for one service.
-func Plan(snap *store.Snapshot, id string, now time.Time) (loop.Changes, time.Time) {
-	r := &round{snap: snap, now: now}
+// decide makes one round on some slots of a service. All others are at rest.
+func decide(snap *store.Snapshot, id string, awake loop.Slots, others *rest, now time.Time) *round {
+	r := &round{snap: snap, now: now, awake: awake, rest: others}
 	svc, ok := snap.Services.Get(id)
-	r.gather(id)
-	r.orphanLostTasks()
+	r.gather(awake.Tasks(snap, id))
 	switch {
 	case !ok || svc.PendingDelete:
 		r.removeAll()
-		if ok && len(r.slots) == 0 {
+		if ok && len(r.slots)+len(others.shares) == 0 {
 			r.changes.Delete = append(r.changes.Delete, svc)
 			for rev := range snap.Revisions.By(store.ByService, id) {
 				r.changes.Delete = append(r.changes.Delete, rev)
@@ -43,7 +42,7 @@ func Plan(snap *store.Snapshot, id string, now time.Time) (loop.Changes, time.Ti
 		r.release()
 	}
 	r.collect()
-	return r.changes, r.next
+	return r
 }
 
 // round is one decision on one service. Its slots hold the tasks as the
@@ -58,6 +57,10 @@ type round struct {
 	room        int // number of further slots that may leave drained nodes now
 	changes     loop.Changes
 	next        time.Time
+	awake       loop.Slots // those that the round began with, empty ones included
+	rest        *rest      // the others
+	// whole: the decision is about the service as a whole. It holds only if no slot is at rest.
+	whole bool
 }
 
 func (r *round) use(svc *object.Service) {
@@ -106,10 +109,11 @@ func (r *round) update() {
 			continue
 		}
 		r.settle(s)
-		kept = append(kept, s)
-		seen = append(seen, r.describe(s))
+		s.update = r.describe(s)
+		kept, seen = append(kept, s), append(seen, s.update)
 	}
-	d := updater.Plan(r.svc, seen, r.now)
+	d := updater.Plan(r.svc, seen, r.rest.update, r.now)
+	r.whole = r.whole || d.Rollback != "" || d.Status != nil
 	if d.Rollback != "" {
 		// The other changes wait for the spec after the rollback.
 		svc, now := r.svc, r.now
@@ -217,6 +221,6 @@ func (r *round) free(s *slot, a *attempt) bool {
 		}
 	}
 	ok, next := restart.Release(a.Task, before, r.lost, r.now)
-	r.next = loop.Earliest(r.next, next)
+	s.dueAt(next)
 	return ok
 }

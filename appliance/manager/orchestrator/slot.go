@@ -2,6 +2,7 @@ package orchestrator
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"time"
 
@@ -9,14 +10,14 @@ import (
 
 	"skep/appliance/manager/loop"
 	"skep/appliance/manager/restart"
+	"skep/appliance/manager/updater"
 	"skep/store"
 	"skep/store/object"
 )
 
-// slot is a slot of a service with its tasks: see [loop.SlotKey].
+// slot is a slot of a service with its tasks.
 type slot struct {
-	number int
-	node   string
+	store.SlotKey
 	// attempts are the slot's tasks, the oldest first.
 	attempts []*attempt
 	// leaving: all of the slot's tasks are to be removed.
@@ -25,7 +26,17 @@ type slot struct {
 	frozen bool
 	// done: a task of the slot has completed in the current run of its job.
 	done bool
+
+	// restless: the round has changed the slot, or the slot waits for others.
+	restless bool
+	// due is when to decide on the slot again even if nothing changes; zero is never.
+	due time.Time
+	// counts and update are how the round has seen the slot, for the time that it rests.
+	counts counts
+	update updater.Slot
 }
+
+func (s *slot) dueAt(at time.Time) { s.due = loop.Earliest(s.due, at) }
 
 // attempt is a task of a slot as the round has changed it.
 type attempt struct {
@@ -60,15 +71,13 @@ func (s *slot) newest() *attempt {
 	return nil
 }
 
-// gather sorts the service's tasks into slots.
-func (r *round) gather(service string) {
-	by := map[loop.SlotKey]*slot{}
-	for t := range object.Prefetched(r.snap.Tasks.By(store.ByService, service)) {
-		k := loop.SlotOf(t)
-		s := by[k]
-		if s == nil {
-			s = &slot{number: k.Number, node: k.Node, leaving: true}
-			by[k] = s
+// gather adds the slots of tasks that are ordered by slot.
+func (r *round) gather(tasks iter.Seq[*object.Task]) {
+	first := len(r.slots)
+	var s *slot
+	for t := range tasks {
+		if k := store.SlotOf(t); s == nil || s.SlotKey != k {
+			s = &slot{SlotKey: k, leaving: true}
 			r.slots = append(r.slots, s)
 		}
 		s.attempts = append(s.attempts, &attempt{Task: t})
@@ -76,16 +85,14 @@ func (r *round) gather(service string) {
 			s.leaving = false
 		}
 	}
-	for _, s := range r.slots {
+	for _, s := range r.slots[first:] {
 		s.order()
+		r.orphanLostTasks(s)
 	}
-	r.sort()
 }
 
 func (r *round) sort() {
-	slices.SortFunc(r.slots, func(a, b *slot) int {
-		return cmp.Or(cmp.Compare(a.number, b.number), cmp.Compare(a.node, b.node))
-	})
+	slices.SortFunc(r.slots, func(a, b *slot) int { return a.Compare(b.SlotKey) })
 }
 
 // order sorts the tasks by creation time. Of tasks with the same time, a replacement
@@ -118,8 +125,8 @@ func (r *round) task(s *slot) *object.Task {
 	t := &object.Task{
 		ServiceID:    r.svc.ID,
 		SpecVersion:  r.svc.SpecVersion,
-		Slot:         s.number,
-		NodeID:       s.node,
+		Slot:         s.Number,
+		NodeID:       s.Node,
 		DesiredState: swarm.TaskStateReady,
 		Status:       swarm.TaskStatus{Timestamp: r.now, State: swarm.TaskStateNew, Message: "created"},
 	}
@@ -153,28 +160,26 @@ func (r *round) desire(a *attempt, state swarm.TaskState) {
 
 // orphanLostTasks ends the tasks of nodes that were removed, or have been down for
 // longer than orphanAfter.
-func (r *round) orphanLostTasks() {
-	for _, s := range r.slots {
-		for _, a := range s.attempts {
-			if a.NodeID == "" || object.Ended(a.Status.State) || object.Rank(a.Status.State) < object.Rank(swarm.TaskStateAssigned) {
-				continue
-			}
-			n, ok := r.snap.Nodes.Get(a.NodeID)
-			if !ok {
-				r.orphan(a)
-				a.Status.Message = "Task belonged to a node that has been deleted"
-				continue
-			}
-			if n.Status.State != swarm.NodeStateDown || n.StateSince == 0 {
-				continue
-			}
-			if at := time.Unix(0, n.StateSince).Add(orphanAfter); at.After(r.now) {
-				r.next = loop.Earliest(r.next, at)
-				continue
-			}
-			r.orphan(a)
-			a.Status.Message = "Task belonged to a node that has been down for " + orphanAfter.String()
+func (r *round) orphanLostTasks(s *slot) {
+	for _, a := range s.attempts {
+		if a.NodeID == "" || object.Ended(a.Status.State) || object.Rank(a.Status.State) < object.Rank(swarm.TaskStateAssigned) {
+			continue
 		}
+		n, ok := r.snap.Nodes.Get(a.NodeID)
+		if !ok {
+			r.orphan(a)
+			a.Status.Message = "Task belonged to a node that has been deleted"
+			continue
+		}
+		if n.Status.State != swarm.NodeStateDown || n.StateSince == 0 {
+			continue
+		}
+		if at := time.Unix(0, n.StateSince).Add(orphanAfter); at.After(r.now) {
+			s.dueAt(at)
+			continue
+		}
+		r.orphan(a)
+		a.Status.Message = "Task belonged to a node that has been down for " + orphanAfter.String()
 	}
 }
 
@@ -196,7 +201,9 @@ func (r *round) touch(a *attempt) {
 // collect gathers what the round changed.
 func (r *round) collect() {
 	for _, s := range r.slots {
+		r.next = loop.Earliest(r.next, s.due)
 		for _, a := range s.attempts {
+			s.restless = s.restless || a.created || a.changed
 			switch {
 			case a.created:
 				r.changes.Create = append(r.changes.Create, a.Task)
@@ -287,7 +294,7 @@ func (r *round) stopped(s *slot) (ended *attempt, waits bool) {
 		if from := time.Unix(0, a.NotBefore); restart.Died(a.Task) && from.After(r.now) {
 			// It died while it was held back. Its replacement waits until that time,
 			// or failing tasks would follow each other without a delay.
-			r.next = loop.Earliest(r.next, from)
+			s.dueAt(from)
 			continue
 		}
 		r.desire(a, swarm.TaskStateShutdown)

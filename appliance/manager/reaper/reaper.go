@@ -13,6 +13,7 @@ package reaper
 import (
 	"cmp"
 	"context"
+	"iter"
 	"slices"
 	"time"
 
@@ -29,53 +30,105 @@ const defaultLimit = 5
 
 // Run reaps until ctx ends or the store fails.
 func Run(ctx context.Context, s store.Proposer) error {
-	services, removed := loop.Each(loop.Services, Plan), Networks{}
+	services, unused := New(), Networks{}
 	return loop.Follow(ctx, s, func(prev *store.Snapshot, ch store.Changes, now time.Time) (loop.Changes, time.Time) {
 		c, next := services(prev, ch, now)
-		networks, _ := removed.Plan(prev, ch, now)
+		networks, _ := unused.Plan(prev, ch, now)
 		c.Add(networks)
 		return c, next
 	})
 }
 
-// Plan decides which tasks and revisions of a service are deleted.
-func Plan(snap *store.Snapshot, id string, _ time.Time) (loop.Changes, time.Time) {
-	var c loop.Changes
+// New returns the plan that deletes tasks and revisions, for one term of leadership.
+func New() loop.Plan {
+	r := &reaper{agenda: loop.Agenda{}}
+	return loop.Each(r.follow, r.plan)
+}
+
+type reaper struct {
+	seen   *store.Snapshot
+	agenda loop.Agenda
+	// kept counts the tasks in seen that refer to each revision, except removed ones.
+	kept map[revision]int
+}
+
+type revision struct {
+	service string
+	version swarm.Version
+}
+
+// follow takes in changes and returns the services to decide on.
+func (r *reaper) follow(_ *store.Snapshot, ch store.Changes) []string {
+	if ch.All {
+		r.kept = map[revision]int{}
+		for t := range object.Prefetched(ch.Snapshot.Tasks.Ordered(store.ByService)) {
+			r.count(t, 1)
+		}
+	}
+	for was, is := range ch.Tasks(r.seen) {
+		r.count(is, 1)
+		r.count(was, -1)
+		if was == nil || is == nil || object.Over(is) {
+			r.agenda.AddTasks(was, is)
+		}
+	}
+	ch.All = ch.All || swarmLimit(r.seen) != swarmLimit(ch.Snapshot)
+	r.agenda.AddServices(ch)
+	r.seen = ch.Snapshot
+	return r.agenda.Services()
+}
+
+func (r *reaper) count(t *object.Task, by int) {
+	if t == nil || removed(t) {
+		return
+	}
+	k := revision{t.ServiceID, t.SpecVersion}
+	if r.kept[k] += by; r.kept[k] == 0 {
+		delete(r.kept, k)
+	}
+}
+
+func removed(t *object.Task) bool { return t.DesiredState == swarm.TaskStateRemove && object.Over(t) }
+
+// plan decides which tasks and revisions of a service are deleted.
+func (r *reaper) plan(snap *store.Snapshot, id string, _ time.Time) (c loop.Changes, next time.Time) {
 	svc, exists := snap.Services.Get(id)
-	ended := map[loop.SlotKey][]*object.Task{}
-	live := map[loop.SlotKey]int{} // number of tasks that are not history
-	left := map[swarm.Version]bool{}
-	for t := range snap.Tasks.By(store.ByService, id) {
-		slot := loop.SlotOf(t)
-		switch over := object.Over(t); {
-		case over && t.DesiredState == swarm.TaskStateRemove:
-			c.Delete = append(c.Delete, t)
-			continue
-		case over && !t.Completed() && object.Rank(t.DesiredState) > object.Rank(swarm.TaskStateRunning):
+	c.Delete = surplus(snap, svc, r.agenda.Take(id).Tasks(snap, id))
+	for _, o := range c.Delete {
+		r.agenda.AddTasks(o.(*object.Task)) // the write may fail
+	}
+	for rev := range snap.Revisions.By(store.ByService, id) {
+		if r.kept[revision{id, rev.SpecVersion}] == 0 && (!exists || rev.SpecVersion != svc.SpecVersion) {
+			c.Delete = append(c.Delete, rev)
+		}
+	}
+	return c, next
+}
+
+// surplus returns the tasks to delete among those of some slots. svc is nil if it was deleted.
+func surplus(snap *store.Snapshot, svc *object.Service, tasks iter.Seq[*object.Task]) (out []object.Object) {
+	ended := map[store.SlotKey][]*object.Task{}
+	live := map[store.SlotKey]int{} // number of tasks that are not history
+	for t := range tasks {
+		switch slot := store.SlotOf(t); {
+		case removed(t):
+			out = append(out, t)
+		case object.Over(t) && !t.Completed() && object.Ended(t.DesiredState):
 			ended[slot] = append(ended[slot], t)
 		default:
 			live[slot]++
 		}
-		left[t.SpecVersion] = true
 	}
-	if exists {
-		if limit := historyLimit(snap, svc); limit >= 0 {
-			for slot, tasks := range ended {
-				least := 0
-				if live[slot] == 0 {
-					least = 1
-				}
-				c.Delete = append(c.Delete, oldest(svc, tasks, max(least, limit-live[slot]))...)
-			}
-		}
-		slices.SortFunc(c.Delete, func(a, b object.Object) int { return cmp.Compare(a.Key(), b.Key()) })
+	if svc == nil {
+		return out
 	}
-	for rev := range snap.Revisions.By(store.ByService, id) {
-		if !left[rev.SpecVersion] && (!exists || rev.SpecVersion != svc.SpecVersion) {
-			c.Delete = append(c.Delete, rev)
+	if limit := historyLimit(snap, svc); limit >= 0 {
+		for slot, tasks := range ended {
+			out = append(out, oldest(svc, tasks, max(0, max(1, limit)-live[slot]))...)
 		}
 	}
-	return c, time.Time{}
+	slices.SortFunc(out, func(a, b object.Object) int { return cmp.Compare(a.Key(), b.Key()) })
+	return out
 }
 
 // historyLimit returns how many tasks a slot may have; negative means no limit.
@@ -83,6 +136,10 @@ func historyLimit(snap *store.Snapshot, svc *object.Service) int {
 	if n := restart.MaxAttempts(svc.Spec.TaskTemplate.RestartPolicy); n > 0 {
 		return int(min(n, 1<<30)) + 1
 	}
+	return swarmLimit(snap)
+}
+
+func swarmLimit(snap *store.Snapshot) int {
 	if c := snap.Cluster(); c != nil && c.Spec.Orchestration.TaskHistoryRetentionLimit != nil {
 		return int(max(-1, min(*c.Spec.Orchestration.TaskHistoryRetentionLimit, 1<<30)))
 	}

@@ -96,7 +96,7 @@ func TestPlan(t *testing.T) {
 					tx.Create(&object.Revision{ServiceID: "s", SpecVersion: swarm.Version{Index: 2}})
 				}
 			})
-			c, _ := reaper.Plan(s.Snapshot(), "s", time.Now())
+			c, _ := reaper.New()(nil, s.Since(0), time.Now())
 			var got []string
 			for _, o := range c.Delete {
 				got = append(got, o.Key())

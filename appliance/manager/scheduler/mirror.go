@@ -80,17 +80,13 @@ func newMirror(s *store.Snapshot, now time.Time) *mirror {
 
 // follow updates the mirror with changes. Tasks are updated first: the use of a node is
 // counted from the snapshot's tasks, and a deleted task needs the demand of its revision.
-func (m *mirror) follow(s *store.Snapshot, keys []store.Key, now time.Time) {
-	before := m.snap
+func (m *mirror) follow(ch store.Changes, now time.Time) {
+	before, s := m.snap, ch.Snapshot
 	m.snap = s
-	for _, k := range keys {
-		if k.Kind == object.KindTask {
-			old, _ := before.Tasks.Get(k.ID)
-			t, _ := s.Tasks.Get(k.ID)
-			m.setTask(old, t, now)
-		}
+	for was, is := range ch.Tasks(before) {
+		m.setTask(was, is, now)
 	}
-	for _, k := range keys {
+	for _, k := range ch.Keys {
 		switch k.Kind {
 		case object.KindNode:
 			m.setNode(k.ID)
@@ -156,9 +152,6 @@ func groupOf(t *object.Task) group { return group{t.ServiceID, t.SpecVersion.Ind
 
 // setTask replaces a task. Either may be nil.
 func (m *mirror) setTask(old, t *object.Task, now time.Time) {
-	if old == t {
-		return
-	}
 	if old != nil {
 		m.account(old, -1)
 		if w := m.waiting[groupOf(old)]; w != nil {

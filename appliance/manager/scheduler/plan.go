@@ -51,7 +51,7 @@ func (s *Scheduler) Plan(_ *store.Snapshot, ch store.Changes, now time.Time) (lo
 		s.mirror = newMirror(ch.Snapshot, now)
 	} else {
 		s.unplace(ch.Snapshot)
-		s.mirror.follow(ch.Snapshot, ch.Keys, now)
+		s.mirror.follow(ch, now)
 	}
 	for g := range s.refused {
 		delete(s.mirror.stuck, g)

@@ -40,7 +40,7 @@ func (s *swarmed) removeNetwork() {
 		}
 		s.trace.Log("remove %s", n.ID)
 		tx.Unused(n)
-		if !object.OnNetwork(tx.Base().Tasks.All(), n.ID) {
+		if len(slices.Collect(tx.Base().TasksOn(n.ID))) == 0 {
 			tx.Delete(n)
 			return
 		}

@@ -14,8 +14,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/manager/loop"
-	"skep/appliance/manager/restart"
 	"skep/store/object"
 )
 
@@ -97,8 +95,10 @@ func Paused(s *swarm.UpdateStatus) bool {
 	return s != nil && (s.State == swarm.UpdateStatePaused || s.State == swarm.UpdateStateRollbackPaused)
 }
 
-// Plan decides on the next step of a service's update.
-func Plan(svc *object.Service, slots []Slot, now time.Time) Decision {
+// Plan decides on the next step of a service's update. others sums up the slots that are left
+// out. The first [Counts.Room] dirty slots must not be among them, and a message names the
+// right task only if there are none.
+func Plan(svc *object.Service, slots []Slot, others Counts, now time.Time) Decision {
 	var dirty []int
 	for _, running := range []bool{false, true} { // slots without a running task first: they lose nothing
 		for i, s := range slots {
@@ -108,7 +108,7 @@ func Plan(svc *object.Service, slots []Slot, now time.Time) Decision {
 		}
 	}
 	status := svc.UpdateStatus
-	if Paused(status) || (!Active(status) && len(dirty) == 0) {
+	if Paused(status) || (!Active(status) && len(dirty)+others.dirty == 0) {
 		return Decision{}
 	}
 	var d Decision
@@ -123,119 +123,25 @@ func Plan(svc *object.Service, slots []Slot, now time.Time) Decision {
 	}
 	cfg := Config(svc)
 	p := progressOf(slots, *status.StartedAt, cfg, startTimeout(svc), now)
-	if p.failed != nil && cfg.FailureAction != swarm.UpdateFailureActionContinue &&
-		float32(p.failures)/float32(max(1, p.changed+len(dirty))) > cfg.MaxFailureRatio {
+	p.Add(others, 1)
+	if p.failures > 0 && cfg.FailureAction != swarm.UpdateFailureActionContinue &&
+		float32(p.failures)/float32(max(1, p.changed+p.dirty)) > cfg.MaxFailureRatio {
 		if cfg.FailureAction == swarm.UpdateFailureActionRollback && svc.PreviousSpec != nil && !rollingBack(status) {
-			return Decision{Rollback: fmt.Sprintf(msgRollback, p.failed.ID)}
+			return Decision{Rollback: fmt.Sprintf(msgRollback, p.failed)}
 		}
-		d.Status = pause(*status, p.failed.ID)
+		d.Status = pause(*status, p.failed)
 		return d
 	}
 	d.Next = p.next
-	if len(dirty) == 0 && p.busy == 0 {
-		end := p.lastDone.Add(cfg.Monitor)
-		if p.lastDone.IsZero() || !end.After(now) {
-			d.Status = complete(*status, now)
-			return d
-		}
-		d.Next = end
-		return d
-	}
-	room := len(dirty)
-	if cfg.Parallelism > 0 {
-		room = min(room, max(0, int(min(cfg.Parallelism, 1<<30))-p.busy))
-	}
-	d.Replace = dirty[:room]
-	return d
-}
-
-// progress is the progress of an update.
-type progress struct {
-	changed  int          // slots with a task of this update
-	busy     int          // slots that are being changed, or in the delay after it
-	failures int          // slots whose change failed
-	failed   *object.Task // the last of them
-	lastDone time.Time    // when the last slot was done
-	next     time.Time
-}
-
-// Deciding returns the task that decides whether the update that began at started
-// succeeded in a slot: the first task that the update created there. Later ones come
-// from the restart policy and do not count. tasks are the slot's, the oldest first. The
-// result is nil for a slot that the update has not changed or that is new.
-func Deciding(tasks []*object.Task, started time.Time) *object.Task {
-	for _, t := range tasks {
-		stopped := object.Rank(t.DesiredState) > object.Rank(swarm.TaskStateRunning) && t.RunningSince == 0 && !restart.Died(t)
-		if t.Replaces != "" && !t.CreatedAt.Before(started) && !stopped {
-			return t
-		}
-	}
-	return nil
-}
-
-func progressOf(slots []Slot, started time.Time, cfg swarm.UpdateConfig, stuck time.Duration, now time.Time) progress {
-	var p progress
-	for _, s := range slots {
-		t := Deciding(s.New, started)
-		if t == nil {
-			continue
-		}
-		p.changed++
-		at, ok := done(t, stuck)
-		if at.IsZero() || at.After(now) {
-			p.busy++
-			p.next = loop.Earliest(p.next, at)
-			continue
-		}
-		if !ok || failed(t, cfg.Monitor) {
-			p.failures++
-			p.failed = t
-		}
-		if at.After(p.lastDone) {
-			p.lastDone = at
-		}
-		if free := at.Add(cfg.Delay); free.After(now) {
-			p.busy++
-			p.next = loop.Earliest(p.next, free)
-		}
-	}
-	return p
-}
-
-// done returns when a task began to run or ended. For a task that is still starting it
-// returns when that will have taken too long, and ok is false. The time is zero for a task
-// that is held back or waits for a node.
-func done(t *object.Task, stuck time.Duration) (at time.Time, ok bool) {
-	rank := object.Rank(t.Status.State)
-	applied := t.Status.Timestamp // when it was assigned
-	if t.AppliedAt != 0 {
-		applied = time.Unix(0, t.AppliedAt)
-	}
 	switch {
-	case t.RunningSince != 0:
-		return time.Unix(0, t.RunningSince), true
-	case rank >= object.Rank(swarm.TaskStateRunning):
-		return applied, true
-	case rank < object.Rank(swarm.TaskStateAssigned) || t.DesiredState != swarm.TaskStateRunning:
-		return time.Time{}, true
+	case p.dirty+p.busy > 0:
+		d.Replace = dirty[:min(len(dirty), p.Room(svc))]
+	case p.monitored > 0:
+		d.Next = p.monitoredUntil
 	default:
-		return applied.Add(stuck), false
+		d.Status = complete(*status, now)
 	}
-}
-
-// startTimeout returns how long a task of the service may stay in one state before it runs.
-func startTimeout(svc *object.Service) time.Duration {
-	if c := svc.Spec.TaskTemplate.ContainerSpec; c != nil && c.Healthcheck != nil {
-		h := c.Healthcheck
-		return stuck + h.StartPeriod + time.Duration(max(1, h.Retries))*(h.Interval+h.Timeout)
-	}
-	return stuck
-}
-
-// failed reports whether a task ended by itself before it ran, or within the
-// monitor period after that.
-func failed(t *object.Task, monitor time.Duration) bool {
-	return restart.Died(t) && (t.RunningSince == 0 || t.AppliedAt-t.RunningSince <= int64(monitor))
+	return d
 }
 
 func pause(s swarm.UpdateStatus, task string) *swarm.UpdateStatus {

@@ -186,7 +186,7 @@ func TestPlan(t *testing.T) {
 			svc.UpdateStatus = tt.status
 			svc.Spec.UpdateConfig, svc.Spec.RollbackConfig = tt.config, tt.config
 			svc.PreviousSpec = &swarm.ServiceSpec{}
-			if diff := cmp.Diff(tt.want, updater.Plan(svc, tt.slots, now)); diff != "" {
+			if diff := cmp.Diff(tt.want, updater.Plan(svc, tt.slots, updater.Counts{}, now)); diff != "" {
 				t.Errorf("plan (-want +got):\n%s", diff)
 			}
 		})
@@ -216,7 +216,7 @@ func TestPlan_NeverTooMany(t *testing.T) {
 					busy++
 				}
 			}
-			d := updater.Plan(svc, slots, at(20))
+			d := updater.Plan(svc, slots, updater.Counts{}, at(20))
 			if len(d.Replace) > 0 && len(d.Replace)+busy > int(parallelism) {
 				t.Fatalf("parallelism %d, %d busy: %d more are changed", parallelism, busy, len(d.Replace))
 			}
