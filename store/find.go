@@ -26,11 +26,11 @@ func (t *Table[T]) Find(ref string) (found T, err error) {
 	if ref != "" && n == 0 {
 		p := t.schema.pool.New().(T)
 		t.schema.id.search(p, ref)
-		t.rows.Ascend(p, func(o T) bool {
-			if !strings.HasPrefix(o.Key(), ref) {
+		t.rows.Ascend(t.schema.row(p), func(r row[T]) bool {
+			if !strings.HasPrefix(r.object.Key(), ref) {
 				return false
 			}
-			found, n = o, n+1
+			found, n = r.object, n+1
 			return true
 		})
 	}

@@ -167,7 +167,7 @@ func (t *Table[T]) load(r *bufio.Reader, count int) error {
 		if task, ok := o.(*object.Task); ok {
 			task.ServiceID, task.NodeID = ids.of(task.ServiceID), ids.of(task.NodeID)
 		}
-		if _, twice := t.rows.Load(o.(T)); twice {
+		if _, twice := t.rows.Load(t.schema.row(o.(T))); twice {
 			return fmt.Errorf("%s %s is there twice", t.kind(), o.Key())
 		}
 	}

@@ -29,7 +29,7 @@ type Snapshot struct {
 // Cluster returns the object about the swarm itself, or nil if there is none yet.
 func (s *Snapshot) Cluster() *object.Cluster {
 	c, _ := s.Clusters.rows.Min()
-	return c
+	return c.object
 }
 
 // Get returns the object of any kind with this key, or nil.
@@ -77,7 +77,11 @@ func empty() *Snapshot {
 			by("", func(s *object.Service) *string { return &s.ID }),
 			byName(func(s *object.Service) *string { return &s.Spec.Name })),
 		Revisions: newTable(
-			order[*object.Revision]{group: compareRevisions, search: func(r *object.Revision, key string) { r.ServiceID, r.SpecVersion = cutRevisionKey(key) }},
+			order[*object.Revision]{
+				group:  compareRevisions,
+				search: func(r *object.Revision, key string) { r.ServiceID, r.SpecVersion = cutRevisionKey(key) },
+				key:    func(r *object.Revision) string { return r.ServiceID }, // enough for a row's prefix
+			},
 			by(ByService, func(r *object.Revision) *string { return &r.ServiceID })),
 		Tasks: newTable(
 			by("", func(t *object.Task) *string { return &t.ID }),
@@ -111,7 +115,9 @@ func cutRevisionKey(key string) (serviceID string, v swarm.Version) {
 
 // Revision returns what a task runs, or nil if the revision was removed.
 func (s *Snapshot) Revision(serviceID string, v swarm.Version) *object.Revision {
-	p := object.Revision{ServiceID: serviceID, SpecVersion: v}
-	r, _ := s.Revisions.rows.Get(&p)
-	return r
+	p := s.Revisions.schema.pool.Get().(*object.Revision)
+	defer s.Revisions.schema.pool.Put(p)
+	p.ServiceID, p.SpecVersion = serviceID, v
+	r, _ := s.Revisions.rows.Get(s.Revisions.schema.row(p))
+	return r.object
 }

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"encoding/binary"
 	"iter"
 	"maps"
 	"slices"
@@ -28,11 +29,24 @@ const (
 )
 
 // Table holds all objects of one kind at one moment. It never changes, and its
-// objects must not be changed. The trees hold only pointers.
+// objects must not be changed.
 type Table[T object.Object] struct {
 	schema *schema[T]
-	rows   *btree.BTreeG[T]
+	rows   *btree.BTreeG[row[T]]
 	orders []*btree.BTreeG[T] // as schema.orders
+}
+
+// row is an object with the first bytes of its ID. They decide most comparisons, which
+// would else miss the processor's cache twice: for the object and for its ID.
+type row[T object.Object] struct {
+	prefix uint64
+	object T
+}
+
+func (s *schema[T]) row(o T) row[T] {
+	var first [8]byte
+	copy(first[:], s.id.key(o))
+	return row[T]{binary.BigEndian.Uint64(first[:]), o}
 }
 
 // schema defines how the objects of a kind are ordered. All tables of the kind in
@@ -82,9 +96,12 @@ func newTable[S any, T interface {
 }](id order[T], orders ...order[T]) *Table[T] {
 	s := &schema[T]{kind: T(nil).Kind(), id: id, orders: orders}
 	s.pool.New = func() any { return T(new(S)) }
-	t := &Table[T]{schema: s, rows: tree(id.group)}
+	t := &Table[T]{schema: s, rows: tree(func(a, b row[T]) bool {
+		return a.prefix < b.prefix || a.prefix == b.prefix && id.group(a.object, b.object) < 0
+	})}
 	for _, o := range orders {
-		t.orders = append(t.orders, tree(s.compare(o)))
+		compare := s.compare(o)
+		t.orders = append(t.orders, tree(func(a, b T) bool { return compare(a, b) < 0 }))
 	}
 	return t
 }
@@ -103,21 +120,23 @@ func (s *schema[T]) compare(o order[T]) func(a, b T) int {
 	}
 }
 
-func tree[T any](compare func(a, b T) int) *btree.BTreeG[T] {
-	return btree.NewBTreeGOptions(func(a, b T) bool { return compare(a, b) < 0 }, btree.Options{NoLocks: true})
+func tree[T any](less func(a, b T) bool) *btree.BTreeG[T] {
+	return btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})
 }
 
 // Get returns the object with this ID.
 func (t *Table[T]) Get(id string) (T, bool) {
 	p := t.schema.pool.Get().(T)
 	t.schema.id.search(p, id)
-	o, ok := t.rows.Get(p)
+	r, ok := t.rows.Get(t.schema.row(p))
 	t.schema.pool.Put(p) // only the ID was set
-	return o, ok
+	return r.object, ok
 }
 
 // All returns every object, ordered by ID.
-func (t *Table[T]) All() iter.Seq[T] { return t.rows.Scan }
+func (t *Table[T]) All() iter.Seq[T] {
+	return func(yield func(T) bool) { t.rows.Scan(func(r row[T]) bool { return yield(r.object) }) }
+}
 
 // Len returns the number of objects.
 func (t *Table[T]) Len() int { return t.rows.Len() }
@@ -174,10 +193,10 @@ func (t *Table[T]) draft() *Table[T] {
 }
 
 func (t *Table[T]) put(o T) {
-	old, had := t.rows.Set(o)
+	old, had := t.rows.Set(t.schema.row(o))
 	for _, tr := range t.orders {
 		if _, inPlace := tr.Set(o); had && !inPlace {
-			tr.Delete(old)
+			tr.Delete(old.object)
 		}
 	}
 }
@@ -207,7 +226,7 @@ func (t *Table[T]) fillIndexes() {
 }
 
 func (t *Table[T]) drop(o T) {
-	t.rows.Delete(o)
+	t.rows.Delete(t.schema.row(o))
 	for _, tr := range t.orders {
 		tr.Delete(o)
 	}
