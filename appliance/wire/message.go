@@ -256,9 +256,9 @@ func Refuse(err error) *Error {
 var errParts = errors.New("message does not have exactly one part")
 
 func (m *Message) check() error {
-	set := 0
-	for _, f := range reflect.ValueOf(m).Elem().Fields() {
-		if !f.IsNil() {
+	set, parts := 0, reflect.ValueOf(m).Elem()
+	for i, n := 0, parts.NumField(); i < n; i++ { // Fields would build the description of each
+		if !parts.Field(i).IsNil() {
 			set++
 		}
 	}

@@ -71,7 +71,7 @@ func (p *networkPush) leave(s *session) {
 // release wakes the sessions of the nodes whose tasks may stop now. The caller holds mu.
 func (t *term) release(stops []endpoints.Stop) {
 	for _, s := range stops {
-		t.wake(s.Node, func(o *outbox) { o.assign = true })
+		t.reassign(s.Node, s.Task)
 	}
 }
 
@@ -83,7 +83,7 @@ func (t *term) networksApplied(s *session, p *wire.NetworksApplied) {
 	if current {
 		s.queue(func(o *outbox) { o.unapplied = false })
 	}
-	changed := leaving(t.cfg.Store.Snapshot(), s.node, p.Leaving)
+	changed := s.leaving(t.cfg.Store.Snapshot(), p.Leaving)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s.ipsec = p.IPsecKeys
@@ -97,10 +97,23 @@ func (t *term) networksApplied(s *session, p *wire.NetworksApplied) {
 // leaving returns the node's tasks whose Leaving flag in the store differs from the
 // node's report: whether the node has stopped sending them connections. Tasks that
 // ended, or that managers stop, are left out: their state already says it.
-func leaving(snap *store.Snapshot, node string, all []string) map[string]bool {
+func (s *session) leaving(snap *store.Snapshot, all []string) map[string]bool {
+	if s.mayLeave == nil {
+		s.mayLeave = map[string]bool{}
+		for t := range snap.Tasks.By(store.ByNode, s.node) {
+			if t.Leaving {
+				s.mayLeave[t.ID] = true
+			}
+		}
+	}
+	for _, id := range all {
+		s.mayLeave[id] = true
+	}
 	changed := map[string]bool{}
-	for t := range snap.Tasks.By(store.ByNode, node) {
-		if len(t.Networks) == 0 || object.Ended(t.Status.State) || object.Rank(t.DesiredState) >= object.Rank(swarm.TaskStateShutdown) {
+	for id := range s.mayLeave {
+		t, ok := snap.Tasks.Get(id)
+		if !ok || t.NodeID != s.node || len(t.Networks) == 0 || object.Ended(t.Status.State) || object.Rank(t.DesiredState) >= object.Rank(swarm.TaskStateShutdown) {
+			delete(s.mayLeave, id)
 			continue
 		}
 		if is := slices.Contains(all, t.ID); is != t.Leaving {

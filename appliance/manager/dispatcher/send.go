@@ -16,7 +16,7 @@ func (t *term) sendLoop(ctx context.Context, s *session) error {
 	if err := s.send(&wire.Message{Welcome: welcome}); err != nil {
 		return err
 	}
-	sent := &sent{items: map[item]int{}, applyTimer: time.NewTimer(time.Hour)}
+	sent := &sent{tasks: map[string]sentTask{}, items: map[item]sentItem{}, changed: changedTasks{all: true}, applyTimer: time.NewTimer(time.Hour)}
 	defer sent.applyTimer.Stop()
 	var due outbox // what of the state waits for a turn
 	for {
@@ -102,6 +102,9 @@ func (t *term) sendState(s *session, sent *sent, o outbox) error {
 		if err := t.sendIPsecKeys(s, sent); err != nil {
 			return err
 		}
+	}
+	if o.assign {
+		t.takeTasks(s, &sent.changed) // before the snapshot is read, which must have their changes
 	}
 	snap := t.networkPush.followed.Load() // read before the networks are sent, so that these are of this state or a later one
 	whole, err := t.sendNetworks(s, sent, o.networks || o.assign)

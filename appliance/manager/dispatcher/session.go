@@ -38,6 +38,11 @@ type session struct {
 	hasIPsecKeys bool
 	ipsec        uint64
 
+	tasks changedTasks // guarded by the term's mu
+
+	// mayLeave are the tasks that the store may have as leaving; nil before the first look.
+	// It belongs to the receiving goroutine.
+	mayLeave map[string]bool
 	// lastRejected is the last reason that logRejected logged. It belongs to the
 	// receiving goroutine.
 	lastRejected string

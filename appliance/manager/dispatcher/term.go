@@ -187,6 +187,7 @@ func (t *term) follow(ctx context.Context) error {
 					o.addState(outbox{swarm: peers, nodes: moved, networks: result.All, assign: ch.All})
 				})
 				if ch.All {
+					s.tasks = changedTasks{all: true}
 					t.endIfRemoved(ch.Snapshot, node)
 				}
 			}
@@ -197,19 +198,19 @@ func (t *term) follow(ctx context.Context) error {
 		for _, k := range ch.Keys {
 			t.changed(prev, ch.Snapshot, k)
 		}
+		for was, is := range ch.Tasks(prev) {
+			if from, to := assignmentOf(was), assignmentOf(is); from != to {
+				t.reassign(cmp.Or(to.node, from.node), cmp.Or(is, was).ID) // a task never moves
+			}
+		}
 		t.release(result.Released)
 		return loop.Changes{}, result.Next
 	})
 }
 
-// changed wakes the sessions that one changed object concerns. The caller holds mu.
+// changed wakes the sessions that a changed node or cluster concerns. The caller holds mu.
 func (t *term) changed(prev, snap *store.Snapshot, k store.Key) {
 	switch k.Kind {
-	case object.KindTask:
-		if was, is := assignmentOf(prev, k.ID), assignmentOf(snap, k.ID); was != is {
-			t.wake(was.node, func(o *outbox) { o.assign = true })
-			t.wake(is.node, func(o *outbox) { o.assign = true })
-		}
 	case object.KindCluster:
 		for node := range t.sessions {
 			t.wake(node, func(o *outbox) { o.swarm = true })
