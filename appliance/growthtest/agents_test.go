@@ -21,7 +21,7 @@ import (
 const timeout = time.Minute
 
 // agents are simulated workers. Each has a certificate and a connection of its own, sends
-// heartbeats, acknowledges what it is sent, and reports new tasks as running.
+// heartbeats, acknowledges what it is sent, and reports its tasks in their desired states.
 type agents struct {
 	// machine has their sockets.
 	machine *nodetest.Node
@@ -29,6 +29,8 @@ type agents struct {
 	dialing chan struct{}
 	// ready counts the sessions that have their first assignments.
 	ready atomic.Int64
+	// removed counts the tasks that were deleted.
+	removed atomic.Int64
 	// assigned gets the time at which a new task arrived.
 	assigned chan time.Time
 
@@ -128,9 +130,19 @@ func (s *session) answer(m *wire.Message) {
 func (s *session) start(set *wire.Assignments) {
 	var statuses []wire.TaskStatus
 	for _, i := range set.Items {
+		if i.Kind == object.KindTask && i.Data == nil {
+			s.removed.Add(1)
+		}
 		var t object.Task
-		if i.Kind == object.KindTask && object.Decode(i.Data, &t) == nil && t.Status.State == swarm.TaskStateAssigned {
-			statuses = append(statuses, wire.TaskStatus{ID: t.ID, Status: running()})
+		if i.Kind != object.KindTask || object.Decode(i.Data, &t) != nil || object.Ended(t.Status.State) {
+			continue
+		}
+		switch status := running(); {
+		case object.Ended(t.DesiredState):
+			status.State = swarm.TaskStateShutdown
+			statuses = append(statuses, wire.TaskStatus{ID: t.ID, Status: status})
+		case t.DesiredState == status.State && t.Status.State != status.State:
+			statuses = append(statuses, wire.TaskStatus{ID: t.ID, Status: status})
 			s.assigned <- time.Now()
 		}
 	}

@@ -28,7 +28,8 @@ func BenchmarkGrowth(b *testing.B) {
 			s := newLargeSwarm(b, size.nodes, size.tasks)
 			s.measureIdle()
 			s.measureLists()
-			s.measureChanges()
+			s.measureSmallServices()
+			s.measureLargeService()
 			s.measureLeaderChange()
 			if n := len(s.agents.assigned); n > 0 {
 				b.Errorf("%d tasks were replaced", n)
@@ -45,6 +46,7 @@ type largeSwarm struct {
 	workers  []*object.Node
 	ids      []*control.Identity
 	agents   agents
+	idle     float64 // the share of a core that the leader takes for heartbeats
 }
 
 func newLargeSwarm(b *testing.B, nodes, tasks int) *largeSwarm {
@@ -112,7 +114,8 @@ func (s *largeSwarm) measureIdle() {
 	time.Sleep(period)
 	before := s.leader.ProcessorTime(s.b)
 	time.Sleep(period)
-	s.b.ReportMetric((s.leader.ProcessorTime(s.b)-before).Seconds()*1000/period.Seconds(), "idle-ms/s")
+	s.idle = (s.leader.ProcessorTime(s.b) - before).Seconds() / period.Seconds()
+	s.b.ReportMetric(s.idle*1000, "idle-ms/s")
 	s.b.ReportMetric(float64(nodetest.Memory(s.leader.PID()).Pss)/(1<<20), "MiB")
 }
 
@@ -129,34 +132,6 @@ func (s *largeSwarm) measureLists() {
 		_, err := s.api.ServiceList(s.b.Context(), client.ServiceListOptions{Status: true})
 		check(s.b, err)
 	})
-}
-
-// create creates a service and returns how long each task took to reach its agent.
-func (s *largeSwarm) create(spec swarm.ServiceSpec, tasks int) (took []time.Duration) {
-	began, late := time.Now(), time.After(timeout)
-	_, err := s.api.ServiceCreate(s.b.Context(), client.ServiceCreateOptions{Spec: spec})
-	check(s.b, err)
-	for range tasks {
-		select {
-		case at := <-s.agents.assigned:
-			took = append(took, at.Sub(began))
-		case <-late:
-			s.b.Fatalf("%d of %d tasks of %s have arrived", len(took), tasks, spec.Name)
-		}
-	}
-	return took
-}
-
-func (s *largeSwarm) measureChanges() {
-	s.median("one-task", 31, func(i int) { s.create(spec(fmt.Sprint("one-", i), 1), 1) })
-	n, began, used := len(s.workers), time.Now(), s.leader.ProcessorTime(s.b)
-	s.b.ReportMetric(s.create(spec("each", uint64(n)), n)[n*99/100].Seconds(), "each-p99-s")
-	s.until(func() bool {
-		list, err := s.api.ServiceList(s.b.Context(), client.ServiceListOptions{Status: true, Filters: client.Filters{}.Add("name", "each")})
-		return err == nil && int(list.Items[0].ServiceStatus.RunningTasks) == n
-	})
-	s.b.ReportMetric(time.Since(began).Seconds(), "each-running-s")
-	s.b.ReportMetric((s.leader.ProcessorTime(s.b) - used).Seconds(), "each-leader-s")
 }
 
 func (s *largeSwarm) measureLeaderChange() {
