@@ -126,7 +126,7 @@ func (d *draft) change(c *command, ch *change) (object.Object, error) {
 		fillSpecVersion(o, d.Index)
 		id = o.Key()
 	}
-	old := d.Get(ch.Kind, id)
+	old, entry := d.Get(ch.Kind, id), logged{index: d.Index, key: Key{ch.Kind, id}, deleted: o == nil}
 	switch ch.Op {
 	case opCreate:
 		if old != nil {
@@ -141,11 +141,11 @@ func (d *draft) change(c *command, ch *change) (object.Object, error) {
 		if was.Version.Index != ch.Version {
 			return nil, ErrSequence
 		}
-		if o != nil {
+		if entry.before = ch.Version; o != nil {
 			*o.Metadata() = swarm.Meta{CreatedAt: was.CreatedAt, UpdatedAt: c.Time}
 		}
 	}
-	d.log, d.replaced = append(d.log, logged{d.Index, Key{ch.Kind, id}}), append(d.replaced, old)
+	d.log, d.replaced = append(d.log, entry), append(d.replaced, old)
 	if o == nil {
 		d.remove(old)
 		return nil, nil

@@ -17,6 +17,7 @@ package store
 import (
 	"context"
 	"iter"
+	"slices"
 	"sort"
 	"sync"
 	"sync/atomic"
@@ -80,6 +81,9 @@ type Store struct {
 type logged struct {
 	index uint64
 	key   Key
+	// before is the object's version before; 0 if it was created.
+	before  uint64
+	deleted bool
 }
 
 // New returns an empty store.
@@ -103,11 +107,14 @@ func (s *Store) Since(after uint64) Changes {
 		return c
 	}
 	changed := s.after(after)
-	seen := make(map[Key]bool, len(changed))
+	c.Keys = slices.Grow(c.Keys, len(changed))
+	deleted := map[Key]bool{} // these may be created again
 	for _, e := range changed {
-		if !seen[e.key] {
-			seen[e.key] = true
+		if e.before <= after && !deleted[e.key] {
 			c.Keys = append(c.Keys, e.key)
+		}
+		if e.deleted {
+			deleted[e.key] = true
 		}
 	}
 	return c

@@ -408,3 +408,24 @@ func TestSnapshot_TasksOn(t *testing.T) {
 		}
 	}
 }
+
+func TestSince_NamesAKeyOnce(t *testing.T) {
+	db := storetest.New(t)
+	db.Write(t, func(tx *store.Tx) { tx.Create(secret("a", "a")) })
+	for _, change := range []func(*store.Tx, object.Object){
+		(*store.Tx).Update, (*store.Tx).Update, (*store.Tx).Delete, (*store.Tx).Create, (*store.Tx).Update, (*store.Tx).Delete, (*store.Tx).Create,
+	} {
+		now := db.Write(t, func(tx *store.Tx) {
+			o, ok := tx.Base().Secrets.Get("a")
+			if !ok {
+				o = secret("a", "a")
+			}
+			change(tx, o)
+		})
+		for after := uint64(1); after < now.Index; after++ {
+			if keys := db.Since(after).Keys; len(keys) != 1 {
+				t.Errorf("from %d to %d: %v", after, now.Index, keys)
+			}
+		}
+	}
+}
