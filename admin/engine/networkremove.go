@@ -119,9 +119,13 @@ func usedNetworks(s *store.Snapshot) map[string]bool {
 			used[c.Target] = true
 		}
 	}
-	for t := range s.Tasks.All() {
-		for _, at := range t.Networks {
-			used[at.ID] = used[at.ID] || !object.Over(t)
+	for id, known := range used {
+		if known {
+			continue
+		}
+		for range s.TasksOn(id) {
+			used[id] = true
+			break
 		}
 	}
 	for g := range s.StandaloneAttachments.All() {

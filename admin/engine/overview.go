@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"sync"
 	"time"
@@ -56,20 +57,19 @@ func (a *API) followOverview(w http.ResponseWriter, r *http.Request) error {
 	loaded := make(chan struct{}, 1)
 	polling.Go(func() { a.pollLoads(ctx, loaded) })
 	caller := admin.Caller(ctx)
-	var last overview.Tables
+	v := viewer{api: a, services: map[string]*serviceFacts{}}
 	for ctx.Err() == nil {
-		changed, led := a.nextChange(ctx)
+		status := overview.Status{Host: host.Name, Version: a.Version, User: caller.Name, Role: caller.Role.String()}
+		ch := v.changes(ctx, &status)
 		begun := time.Now()
-		next := a.overviewTables(ctx, led, overview.Status{Host: host.Name, Version: a.Version, User: caller.Name, Role: caller.Role.String()})
-		changes := overview.Changes(last, next)
+		changes := v.event(ctx, ch, status)
 		pause := min(max(minOverviewPause, overviewRest*time.Since(begun)), maxOverviewPause)
 		if err = send(changes); err != nil {
 			return err
 		}
-		last = next
 		_ = base.Pause(ctx, pause) // the loop ends with ctx
 		select {
-		case <-changed:
+		case <-ch.Changed:
 		case <-loaded:
 		case <-time.After(maxOverviewPause - pause):
 		case <-ctx.Done():
@@ -78,32 +78,59 @@ func (a *API) followOverview(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// nextChange returns a channel that closes at the next change of the swarm's state.
-// led is false if this node is no manager or finds no leader.
-func (a *API) nextChange(ctx context.Context) (changed <-chan struct{}, led bool) {
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
-	defer cancel()
-	p, err := a.Swarm.Store(ctx)
-	if err != nil {
-		return nil, false
-	}
-	return p.Since(p.Snapshot().Index).Changed, true
+// viewer has what one client of the overview was sent.
+type viewer struct {
+	api      *API
+	source   store.Proposer // that the follower follows
+	follower overview.Follower
+	others   overview.Tables
+	services map[string]*serviceFacts
 }
 
-func (a *API) overviewTables(ctx context.Context, led bool, status overview.Status) overview.Tables {
-	tables := overview.Tables{}
-	if s, err := a.Swarm.Replica(); err != nil {
-		status.Unavailable = err.Error()
-	} else {
-		tables = overviewOf(s).Tables(time.Now())
-		tables["loads"] = a.loads.Table()
-		status.Stale = !led
+// changes returns the changes of the swarm's state since the last event. It notes in status
+// if this node is no manager or finds no leader.
+func (v *viewer) changes(ctx context.Context, status *overview.Status) store.Changes {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	p, err := v.api.Swarm.Store(ctx)
+	s, unavailable := v.api.Swarm.Replica()
+	last := v.source
+	v.source = nil
+	switch {
+	case unavailable != nil:
+		status.Unavailable = unavailable.Error()
+		return store.New().Since(0)
+	case err != nil:
+		status.Stale = true
+		return store.Changes{Snapshot: s, All: true}
 	}
-	f := a.Facts(ctx, a.Swarm.Info(ctx))
+	if v.source = p; p != last { // the indexes may be those of another swarm
+		return p.Since(0)
+	}
+	return p.Since(v.follower.Index())
+}
+
+// event returns the records that differ from those that the client has.
+func (v *viewer) event(ctx context.Context, ch store.Changes, status overview.Status) overview.Tables {
+	changes, swarm := overview.Tables{}, overviewOf(ch.Snapshot)
+	for _, id := range v.follower.Follow(changes, swarm, ch, time.Now()) {
+		if v.services[id] = factsOf(ch.Snapshot, id); v.services[id] == nil {
+			delete(v.services, id)
+		}
+	}
+	f := v.api.facts(ctx, v.api.Swarm.Info(ctx))
+	for o := range ch.Snapshot.Services.All() {
+		v.services[o.ID].addTo(&f)
+	}
 	f.Stale = status.Stale
 	status.Problems = problems.Find(f)
-	tables["status"] = overview.Table{"": status}
-	return tables
+	others := swarm.Tables()
+	if others["status"] = (overview.Table{"": status}); status.Unavailable == "" {
+		others["loads"] = v.api.loads.Table()
+	}
+	maps.Copy(changes, overview.Changes(v.others, others))
+	v.others = others
+	return changes
 }
 
 func overviewOf(s *store.Snapshot) overview.Swarm {

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -24,19 +25,43 @@ func (a *API) Facts(ctx context.Context, info swarm.Info) problems.Facts {
 	f := a.facts(ctx, info)
 	s, err := a.Swarm.Replica()
 	if err == nil && f.Info.ControlAvailable {
-		f.Services = listOf(s.Services.All(), func(o *object.Service) bool { return !o.PendingDelete }, func(o *object.Service) swarm.Service {
-			shown := o.Service
-			shown.ServiceStatus = serviceStatus(s, o)
-			return shown
-		})
-		f.Tasks = listOf(s.Tasks.All(), unfinished, func(t *object.Task) swarm.Task { return taskWithSpec(s, t) })
+		for o := range s.Services.All() {
+			factsOf(s, o.ID).addTo(&f)
+		}
 	}
 	return f
 }
 
-// unfinished selects the tasks that may show why a service does not run.
-func unfinished(t *object.Task) bool {
-	return t.ServiceID != "" && t.Status.State != swarm.TaskStateRunning
+// serviceFacts are a service with its status, and the tasks that may show why it does not run.
+type serviceFacts struct {
+	service swarm.Service
+	tasks   []swarm.Task
+}
+
+// factsOf returns nil for a removed service.
+func factsOf(s *store.Snapshot, id string) *serviceFacts {
+	o, ok := s.Services.Get(id)
+	if !ok || o.PendingDelete {
+		return nil
+	}
+	f, status := &serviceFacts{service: o.Service}, serviceStatus(s, o)
+	f.service.ServiceStatus = status
+	if o.JobStatus == nil && status.RunningTasks >= status.DesiredTasks {
+		return f
+	}
+	f.tasks = listOf(s.Tasks.By(store.ByService, id),
+		func(t *object.Task) bool { return t.Status.State != swarm.TaskStateRunning },
+		func(t *object.Task) swarm.Task { return taskWithSpec(s, t) })
+	if o.JobStatus != nil && !slices.ContainsFunc(f.tasks, func(t swarm.Task) bool { return t.Status.Err != "" }) {
+		f.tasks = nil
+	}
+	return f
+}
+
+func (s *serviceFacts) addTo(f *problems.Facts) {
+	if s != nil {
+		f.Services, f.Tasks = append(f.Services, s.service), append(f.Tasks, s.tasks...)
+	}
 }
 
 // facts returns all facts except services and tasks: "docker info" is frequent,

@@ -173,7 +173,7 @@ func taskOfContainer(s *store.Snapshot, ref string) (found *object.Task, err err
 	if len(ref) < minPrefix {
 		return nil, nil
 	}
-	for t := range s.Tasks.All() {
+	for t := range object.Prefetched(s.Tasks.All()) {
 		c := t.Status.ContainerStatus
 		if c == nil || !strings.HasPrefix(c.ContainerID, ref) {
 			continue

@@ -98,7 +98,7 @@ func modeOf(m swarm.ServiceMode) string {
 func serviceStatus(s *store.Snapshot, o *object.Service) *swarm.ServiceStatus {
 	var status swarm.ServiceStatus
 	completed := map[string]bool{} // by slot: a task and its replacement may both complete
-	for t := range s.Tasks.By(store.ByService, o.ID) {
+	for t := range object.Prefetched(s.Tasks.By(store.ByService, o.ID)) {
 		if t.Superseded(o) {
 			continue
 		}

@@ -257,7 +257,7 @@ func (f *follower) watch(ctx context.Context, p store.Proposer, service string, 
 	for {
 		ch := p.Since(after)
 		after = ch.Snapshot.Index
-		for t := range ch.Snapshot.Tasks.By(store.ByService, service) {
+		for t := range changedTasks(ch, service) {
 			if known[t.ID] || !hasLog(t) {
 				continue
 			}
@@ -286,6 +286,20 @@ func (f *follower) read(ctx context.Context, t *object.Task, q base.LogQuery) {
 		case f.lines <- line:
 		case <-ctx.Done():
 			return
+		}
+	}
+}
+
+// changedTasks returns the tasks of a service that may have changed.
+func changedTasks(ch store.Changes, service string) iter.Seq[*object.Task] {
+	if ch.All {
+		return ch.Snapshot.Tasks.By(store.ByService, service)
+	}
+	return func(yield func(*object.Task) bool) {
+		for _, k := range ch.Keys {
+			if t, ok := ch.Snapshot.Get(k.Kind, k.ID).(*object.Task); ok && t.ServiceID == service && !yield(t) {
+				return
+			}
 		}
 	}
 }

@@ -33,6 +33,11 @@ type Status struct {
 // Changes returns the records that are new or differ, and nil for each that is gone.
 func Changes(last, next Tables) Tables {
 	changes := Tables{}
+	changes.add(last, next)
+	return changes
+}
+
+func (changes Tables) add(last, next Tables) {
 	set := func(name, id string, record any) {
 		if changes[name] == nil {
 			changes[name] = Table{}
@@ -53,5 +58,4 @@ func Changes(last, next Tables) Tables {
 			}
 		}
 	}
-	return changes
 }

@@ -39,7 +39,8 @@ func TestTasks_KeepTheLastFailureOfASlotForAMinute(t *testing.T) {
 		add("old", 2, swarm.TaskStateFailed, 2*time.Minute)
 		add("stopped", 3, swarm.TaskStateShutdown, 0)
 	})}
-	if got := slices.Sorted(maps.Keys(s.currentTasks(now))); !slices.Equal(got, []string{"last", "runs"}) || len(s.History("web")) != 4 {
+	table, _ := s.currentTasks("web", now)
+	if got := slices.Sorted(maps.Keys(table)); !slices.Equal(got, []string{"last", "runs"}) || len(s.History("web")) != 4 {
 		t.Errorf("current tasks %v, history %v", got, s.History("web"))
 	}
 }

@@ -20,17 +20,28 @@ type Swarm struct {
 	UpToDate func(*object.Task) bool
 }
 
-// Tables returns the records of the swarm's objects.
-func (s Swarm) Tables(now time.Time) Tables {
-	t := Tables{"nodes": {}, "services": {}, "tasks": s.currentTasks(now), "networks": s.networks(), "secrets": {}, "configs": {}}
-	for n := range s.Nodes.All() {
-		t["nodes"][n.ID] = s.node(n)
-	}
-	for o := range s.Services.All() {
+// part returns the records of a node, or of a service and its tasks.
+func (s Swarm) part(k store.Key, now time.Time) part {
+	p := part{tables: Tables{}}
+	switch o := s.Get(k.Kind, k.ID).(type) {
+	case *object.Node:
+		p.tables["nodes"] = Table{o.ID: s.node(o)}
+	case *object.Service:
 		if !o.PendingDelete {
-			t["services"][o.ID] = s.service(o)
+			p.tables["services"] = Table{o.ID: s.service(o)}
 		}
 	}
+	if k.Kind == object.KindService {
+		if p.tables["tasks"], p.until = s.currentTasks(k.ID, now); len(p.tables["tasks"]) == 0 {
+			delete(p.tables, "tasks")
+		}
+	}
+	return p
+}
+
+// Tables returns the records that do not depend on tasks. A [Follower] has the others.
+func (s Swarm) Tables() Tables {
+	t := Tables{"networks": s.networks(), "secrets": {}, "configs": {}}
 	for o := range s.Secrets.All() {
 		t["secrets"][o.ID] = Payload{o.Spec.Name, o.Spec.Labels[stack.Label], o.CreatedAt}
 	}

@@ -14,15 +14,11 @@ import (
 // service that restarts often does not look healthy between its failures.
 const failureShown = time.Minute
 
-// currentTasks returns the tasks that have not ended, and each slot's last failure
-// if it is recent.
-func (s Swarm) currentTasks(now time.Time) Table {
-	type slotKey struct {
-		service, node string
-		slot          int
-	}
-	table, failures := Table{}, map[slotKey]*object.Task{}
-	for t := range s.Tasks.All() {
+// currentTasks returns the tasks of a service that have not ended, and each slot's last
+// failure if it is recent. The first of these is no longer shown after until.
+func (s Swarm) currentTasks(service string, now time.Time) (table Table, until time.Time) {
+	table, failures := Table{}, map[store.SlotKey]*object.Task{}
+	for t := range s.Tasks.By(store.ByService, service) {
 		if !object.Over(t) {
 			table[t.ID] = s.task(t)
 			continue
@@ -31,18 +27,18 @@ func (s Swarm) currentTasks(now time.Time) Table {
 		if !failed || now.Sub(t.Status.Timestamp) > failureShown {
 			continue
 		}
-		key := slotKey{service: t.ServiceID, slot: t.Slot}
-		if t.Slot == 0 {
-			key.node = t.NodeID
-		}
+		key := store.SlotOf(t)
 		if other := failures[key]; other == nil || t.Status.Timestamp.After(other.Status.Timestamp) {
 			failures[key] = t
 		}
 	}
 	for _, t := range failures {
 		table[t.ID] = s.task(t)
+		if end := t.Status.Timestamp.Add(failureShown); until.IsZero() || end.Before(until) {
+			until = end
+		}
 	}
-	return table
+	return table, until
 }
 
 // History returns the tasks of a service that have ended.
