@@ -155,6 +155,16 @@ func TestDeaths(t *testing.T) {
 			g.crash("d")
 			g.found(t, "e")
 		},
+		"the first when the second is demoted just after the third": func(t *testing.T, g *machines) {
+			t.Helper()
+			g.found(t, "b", "c", "d", "e")
+			g.crash("c")
+			if err := g.retire("b"); err != nil {
+				t.Fatal(err)
+			}
+			<-time.After(3 * time.Second) // one of four has lost its vote
+			g.crash("a")
+		},
 		"the first when the second is demoted and the fifth was away": func(t *testing.T, g *machines) {
 			t.Helper()
 			g.found(t, "b", "c", "d", "e")

@@ -1,6 +1,7 @@
 package roles
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -33,6 +34,10 @@ func (v View) electorate() []replica.Server {
 			lost = append(lost, s)
 		}
 	}
+	// A voter that has just died is not silent yet, but it lacks the last change of the votes.
+	slices.SortStableFunc(voting, func(a, b replica.Server) int {
+		return cmp.Compare(v.Contacts[a.NodeID].Behind, v.Contacts[b.NodeID].Behind)
+	})
 	all := slices.Concat(voting, ready, lost)
 	if len(all) == 0 {
 		return nil
