@@ -30,3 +30,20 @@ func TestRun_WaitsLongerForTheNodesOfALargeSwarm(t *testing.T) {
 		}
 	})
 }
+
+func TestServe_WaitsForThePeriodThatTheNodeWasTold(t *testing.T) {
+	run(t, func(t *testing.T, w *world) {
+		t.Helper()
+		c := &object.Cluster{ID: "c"}
+		c.Spec.Dispatcher.HeartbeatPeriod = time.Minute
+		c.Meta = w.store.Write(t, func(tx *store.Tx) { tx.Create(c) }).Cluster().Meta
+		a, m := w.dial()
+		c.Spec.Dispatcher.HeartbeatPeriod = time.Second
+		w.store.Write(t, func(tx *store.Tx) { tx.Update(c) })
+		a.assignments()
+		time.Sleep(m.Welcome.Period)
+		if ended, err := a.ended(); ended {
+			t.Errorf("the session ended before its heartbeat was due: %v", err)
+		}
+	})
+}

@@ -16,7 +16,7 @@ import (
 func (t *term) receiveLoop(s *session) error {
 	for {
 		// A node learns of a shorter period only with its next heartbeat.
-		p := max(t.period(), defaultPeriod)
+		p := max(t.period(), defaultPeriod, time.Duration(s.period.Load()))
 		m, err := s.conn.Receive(missedHeartbeats * (p + p/jitter))
 		if err != nil {
 			return err

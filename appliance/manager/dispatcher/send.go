@@ -13,6 +13,7 @@ import (
 // sendLoop welcomes the node and sends what is queued until the session ends.
 func (t *term) sendLoop(ctx context.Context, s *session) error {
 	welcome := &wire.Welcome{Session: base.NewID(), Period: t.nextPeriod()}
+	s.period.Store(int64(welcome.Period))
 	if err := s.send(&wire.Message{Welcome: welcome}); err != nil {
 		return err
 	}
@@ -59,6 +60,7 @@ func (t *term) sendLoop(ctx context.Context, s *session) error {
 func (t *term) sendUrgent(s *session, o outbox) error {
 	if o.heartbeat || o.probe {
 		next := t.nextPeriod()
+		s.period.Store(int64(next))
 		if o.heartbeat {
 			t.alive(s, time.Now().Add(missedHeartbeats*next))
 		}

@@ -32,6 +32,7 @@ type session struct {
 	replaced   chan struct{} // closed when another session takes over
 	changed    chan struct{} // size 1: there is something in out
 	pending    atomic.Int32  // reports that are not written yet
+	period     atomic.Int64  // the last that the node was told
 	keys       uint64        // guarded by the term's mu: the version of the gossip's keys that the node has
 	// hasIPsecKeys says that the node was sent IPsec keys; ipsec is the version that
 	// it has confirmed. Both are guarded by the term's mu.
