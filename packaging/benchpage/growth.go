@@ -8,11 +8,10 @@ import (
 
 const growthHead = "\n## Growth\n\n" +
 	"Three real managers and simulated workers, each with its own certificate and connection; *one run*. " +
-	"Services have 1,000 tasks and no network. The workers use the managers' cores. " +
+	"The swarm begins with services of 1,000 tasks. A large service has a task for each node; its start is the median of three. The workers use the managers' cores. " +
 	"The last three rows are without nodes and disk, as above.\n\n" +
 	"An exponent compares two neighbouring sizes. At 1, ten times the size costs ten times as much; at 0, the same. " +
-	"A service with a task on each node grows faster than its size: its tasks are placed 1,000 at a time, each batch of reports " +
-	"makes the leader look at the whole service, and heartbeats leave less of the cores.\n\n" +
+	"The heartbeats of many workers leave less of the cores for the rest.\n\n" +
 	"| | 1,000 nodes, 10,000 tasks | 10,000 nodes, 100,000 tasks | 10,000 nodes, 1,000,000 tasks | exponents |\n|---|---|---|---|---|\n"
 
 // series is one value of a benchmark at sizes that grow tenfold.
@@ -30,9 +29,12 @@ func (all runs) growth() (string, error) {
 	var table strings.Builder
 	for _, s := range []series{
 		{"a new service's one task reaches its agent", swarms, "one-task-s", "ms", 1e-3},
-		{"a new service's tasks reach all agents, p99", swarms, "each-p99-s", "s", 1},
+		{"100 tasks on a new overlay network run", swarms, "overlay-s", "s", 1},
+		{"a large service's tasks reach all agents, p99", swarms, "each-p99-s", "s", 1},
 		{"all of them are shown as running", swarms, "each-running-s", "s", 1},
-		{"leader's processor time until then", swarms, "each-leader-s", "s", 1},
+		{"leader's processor time for that, less the heartbeats", swarms, "each-leader-s", "s", 1},
+		{"one step of its rolling update", swarms, "update-step-s", "ms", 1e-3},
+		{"its removal, until its tasks are gone", swarms, "remove-s", "s", 1},
 		{"list the tasks of a service", swarms, "tasks-by-service-s", "ms", 1e-3},
 		{"list them by a label", swarms, "tasks-by-label-s", "ms", 1e-3},
 		{"list the tasks of a node", swarms, "tasks-by-node-s", "ms", 1e-3},

@@ -29,6 +29,7 @@ func repeated() []benchmark {
 		{"appliance", "^Benchmark(Boot|Version|Startup|RunOnOwnBridge)$", "15x"},
 		{"appliance", "^BenchmarkMetrics$", "100x"},
 		{"store/replica", "^BenchmarkPropose$/^(disk|members=3|bare)$", "500ms"},
+		{"store/replica", "^BenchmarkServed$", "500ms"},
 		{"appliance", "^BenchmarkCommits$", "1s"},
 		{"appliance", "^Benchmark(WorkerLost|IdleManagers)$", "1x"},
 		{"store/replica", "^BenchmarkIdleBare$", "1x"},

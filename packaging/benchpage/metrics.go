@@ -144,6 +144,22 @@ func ofManagers() []metric {
 			value: "Commits/follower/clients=32 commits/s", unit: "/s", peer: "the leader", peerValue: "Commits/leader/clients=32 commits/s", ratio: atLeast(0.7),
 		},
 		{
+			name: "bare API, one client", method: "Go's HTTP server before the replica: a read and a commit, all in one process",
+			value: "Served/leader/clients=1 commits/s", unit: "/s", peer: "the replica", peerValue: "Propose/members=3/writers=1 commits/s",
+		},
+		{
+			name: "bare API, 32 clients", method: "the same",
+			value: "Served/leader/clients=32 commits/s", unit: "/s", peer: "the replica", peerValue: "Propose/members=3/writers=32 commits/s",
+		},
+		{
+			name: "bare API, through a follower, one client", method: "the same",
+			value: "Served/follower/clients=1 commits/s", unit: "/s", peer: "its leader", peerValue: "Served/leader/clients=1 commits/s",
+		},
+		{
+			name: "bare API, through a follower, 32 clients", method: "the same",
+			value: "Served/follower/clients=32 commits/s", unit: "/s", peer: "its leader", peerValue: "Served/leader/clients=32 commits/s",
+		},
+		{
 			name: "leader lost, median", method: "power cut to the next write, ten times",
 			value: "LeaderLost s-lost-to-write", unit: "s", figure: atMost(1),
 		},
@@ -153,9 +169,16 @@ func ofManagers() []metric {
 			value: "BusyManagers elections", unit: "elections", figure: atMost(0),
 		},
 		{name: "worker lost", method: "power cut until its task runs elsewhere", value: "WorkerLost ns/op", unit: "s", scale: 1e9, figure: atMost(8)},
-		{name: "idle leader", method: "processor time", why: whyIdle, value: "IdleManagers leader-ms/s", unit: "ms/s", figure: atMost(10)},
-		{name: "idle follower", method: "the same", why: whyIdle, value: "IdleManagers follower-ms/s", unit: "ms/s", figure: atMost(5)},
-		{name: "idle bare hashicorp/raft", method: "three members together, its default timers, no TLS", value: "IdleBare ms/s", unit: "ms/s"},
+		{
+			name: "idle leader", method: "processor time", why: whyIdle,
+			value: "IdleManagers leader-ms/s", unit: "ms/s", figure: atMost(10), peer: "a bare one", peerValue: "IdleBare leader-ms/s",
+		},
+		{
+			name: "idle follower", method: "the same", why: whyIdle,
+			value: "IdleManagers follower-ms/s", unit: "ms/s", figure: atMost(5), peer: "a bare one", peerValue: "IdleBare follower-ms/s",
+		},
+		{name: "bare idle leader", method: "a process with only Raft and memberlist, the same timers, no encryption", value: "IdleBare leader-ms/s", unit: "ms/s"},
+		{name: "bare idle follower", method: "the same", value: "IdleBare follower-ms/s", unit: "ms/s"},
 	}
 }
 
@@ -235,7 +258,11 @@ func ofNetworks() []metric {
 			value: "Mesh/new remote-req/s", unit: "/s", peer: "the task's own port", peerValue: "Mesh/new direct-req/s", ratio: atLeast(0.9),
 		},
 		{
-			name: "one further hop, new connections", method: "the same through a machine with only two NAT rules",
+			name: "one further hop, kept connections", method: "the same through a machine with only two NAT rules",
+			value: "Mesh/kept hop-req/s", unit: "/s", peer: "the task's own port", peerValue: "Mesh/kept direct-req/s",
+		},
+		{
+			name: "one further hop, new connections", method: "the same",
 			value: "Mesh/new hop-req/s", unit: "/s", peer: "the task's own port", peerValue: "Mesh/new direct-req/s",
 		},
 	}

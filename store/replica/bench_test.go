@@ -12,7 +12,6 @@ import (
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-	"golang.org/x/sys/unix"
 
 	"skep/appliance/base"
 	"skep/store"
@@ -85,25 +84,6 @@ func BenchmarkPropose(b *testing.B) {
 			flood(b, writers, func() error { return leader.Apply(data, 10*time.Second).Error() })
 		})
 	}
-}
-
-// BenchmarkIdleBare is the processor time of three members of bare Raft that have nothing to
-// do, with its default timers and without TLS.
-func BenchmarkIdleBare(b *testing.B) {
-	x, y, z := raft.NewInmemStore(), raft.NewInmemStore(), raft.NewInmemStore()
-	newBare(b, 1, []raft.LogStore{x, y, z}, []raft.StableStore{x, y, z}).leader(b)
-	used := func() float64 {
-		var t unix.Timespec
-		if err := unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &t); err != nil {
-			b.Fatal(err)
-		}
-		return float64(t.Nano()) / 1e6
-	}
-	before := used()
-	for b.Loop() {
-		time.Sleep(3 * time.Second)
-	}
-	b.ReportMetric((used()-before)/b.Elapsed().Seconds(), "ms/s")
 }
 
 // flood lets many write at once.

@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"log/slog"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -44,4 +46,9 @@ func (p *past) Consumer() <-chan raft.RPC { return p.rest }
 func (m *Member) Contradicts(s *raft.InstallSnapshotRequest) bool {
 	var l raft.Log
 	return m.stores.Log.GetLog(s.LastLogIndex, &l) == nil && l.Term != s.LastLogTerm
+}
+
+// RaftConfig returns the settings of a member's Raft.
+func RaftConfig(id string) *raft.Config {
+	return (&Member{cfg: Config{ID: id, Logger: slog.New(slog.DiscardHandler)}}).config()
 }
