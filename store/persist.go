@@ -151,6 +151,7 @@ func (s *Snapshot) load(r *bufio.Reader) error {
 	if len(left) > 0 {
 		return fmt.Errorf("%d of %d sections", kinds-len(left), kinds)
 	}
+	s.countAll()
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
+	"github.com/tidwall/btree"
 
 	"skep/store/object"
 )
@@ -24,6 +25,8 @@ type Snapshot struct {
 	Configs               *Table[*object.Config]
 	Networks              *Table[*object.Network]
 	StandaloneAttachments *Table[*object.StandaloneAttachment]
+
+	counts *btree.Map[string, TaskCounts] // by service
 }
 
 // Cluster returns the object about the swarm itself, or nil if there is none yet.
@@ -67,6 +70,7 @@ func get[T object.Object](t *Table[T], id string) object.Object {
 
 func empty() *Snapshot {
 	s := &Snapshot{
+		counts: new(btree.Map[string, TaskCounts]),
 		Clusters: newTable(
 			by("", func(c *object.Cluster) *string { return &c.ID })),
 		Nodes: newTable(

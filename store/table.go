@@ -192,13 +192,15 @@ func (t *Table[T]) draft() *Table[T] {
 	return d
 }
 
-func (t *Table[T]) put(o T) {
+// put returns the object that o replaces, or nil.
+func (t *Table[T]) put(o T) T {
 	old, had := t.rows.Set(t.schema.row(o))
 	for _, tr := range t.orders {
 		if _, inPlace := tr.Set(o); had && !inPlace {
 			tr.Delete(old.object)
 		}
 	}
+	return old.object
 }
 
 // fillIndexes adds all rows to the empty indexes. It sorts them into their groups first

@@ -96,9 +96,26 @@ func modeOf(m swarm.ServiceMode) string {
 // on a node that is down do not count: their state is unknown. Of a job only the
 // current run counts.
 func serviceStatus(s *store.Snapshot, o *object.Service) *swarm.ServiceStatus {
-	var status swarm.ServiceStatus
+	c := s.CountTasks(o.ID)
+	status := swarm.ServiceStatus{RunningTasks: uint64(c.Running)}
+	if object.IsJob(o.Spec.Mode) || c.Running != c.Both {
+		status = countEach(s, o)
+	} else if o.Spec.Mode.Global != nil {
+		status.DesiredTasks = uint64(c.Desired)
+	}
+	if m := o.Spec.Mode.Replicated; m != nil && m.Replicas != nil {
+		status.DesiredTasks = *m.Replicas
+	}
+	if m := o.Spec.Mode.ReplicatedJob; m != nil && m.MaxConcurrent != nil {
+		status.DesiredTasks = *m.MaxConcurrent
+	}
+	return &status
+}
+
+// countEach counts by a look at each task, where the store's counts do not say enough.
+func countEach(s *store.Snapshot, o *object.Service) (status swarm.ServiceStatus) {
 	completed := map[string]bool{} // by slot: a task and its replacement may both complete
-	for t := range object.Prefetched(s.Tasks.By(store.ByService, o.ID)) {
+	for t := range s.Tasks.By(store.ByService, o.ID) {
 		if t.Superseded(o) {
 			continue
 		}
@@ -114,14 +131,8 @@ func serviceStatus(s *store.Snapshot, o *object.Service) *swarm.ServiceStatus {
 			status.DesiredTasks++
 		}
 	}
-	if m := o.Spec.Mode.Replicated; m != nil && m.Replicas != nil {
-		status.DesiredTasks = *m.Replicas
-	}
-	if m := o.Spec.Mode.ReplicatedJob; m != nil && m.MaxConcurrent != nil {
-		status.DesiredTasks = *m.MaxConcurrent
-	}
 	status.CompletedTasks = uint64(len(completed))
-	return &status
+	return status
 }
 
 func isDown(s *store.Snapshot, node string) bool {

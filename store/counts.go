@@ -1,0 +1,60 @@
+package store
+
+import (
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/object"
+)
+
+// TaskCounts are numbers of a service's tasks.
+type TaskCounts struct {
+	Running int // by their state
+	Desired int // by their desired state
+	Both    int
+}
+
+// CountTasks returns how many tasks of a service run and are to run, without a look at them.
+func (s *Snapshot) CountTasks(service string) TaskCounts {
+	c, _ := s.counts.Get(service)
+	return c
+}
+
+func (c *TaskCounts) add(t *object.Task, n int) {
+	running, desired := t.Status.State == swarm.TaskStateRunning, t.DesiredState == swarm.TaskStateRunning
+	if running {
+		c.Running += n
+	}
+	if desired {
+		c.Desired += n
+	}
+	if running && desired {
+		c.Both += n
+	}
+}
+
+// count adds a task, unless it is nil, n times to the counts of a snapshot that is not published.
+func (s *Snapshot) count(t *object.Task, n int) {
+	if t == nil {
+		return
+	}
+	c := s.CountTasks(t.ServiceID)
+	if c.add(t, n); c == (TaskCounts{}) {
+		s.counts.Delete(t.ServiceID)
+	} else {
+		s.counts.Set(t.ServiceID, c)
+	}
+}
+
+// countAll fills the empty counts.
+func (s *Snapshot) countAll() {
+	all := map[string]*TaskCounts{}
+	for id := range s.Tasks.Groups(ByService) {
+		all[id] = new(TaskCounts)
+	}
+	for t := range s.Tasks.All() { // in the order in which they were allocated
+		all[t.ServiceID].add(t, 1)
+	}
+	for id, c := range all {
+		s.counts.Set(id, *c)
+	}
+}
