@@ -227,6 +227,33 @@ var loopSeeds = flag.Uint64("loop-seeds", 100, "number of seeds of TestLoops_Dec
 
 func parts(c loop.Changes) []any { return []any{c.Create, c.Update, c.Delete, len(c.Also)} }
 
+func TestLoops_SlotsAtRestHoldOthersBack(t *testing.T) {
+	step := func(w *workbench, first int, state swarm.TaskState, want int) {
+		t.Helper()
+		w.settle()
+		w.Write(t, func(tx *store.Tx) {
+			for _, task := range slices.Collect(tx.Base().Tasks.All())[:first] {
+				setState(tx, task, "n0", state)
+			}
+		})
+		if w.settle(); w.Snapshot().Tasks.Len() != want {
+			t.Errorf("after %d became %s there are %d tasks, want %d", first, state, w.Snapshot().Tasks.Len(), want)
+		}
+	}
+	// Tasks that wait for a node.
+	w := newWorkbench(t, 0, 50)
+	w.Write(t, func(tx *store.Tx) { deploy(tx, swarm.ServiceSpec{Mode: modes(5000, 0)[0]}, "v1") })
+	step(w, 1, swarm.TaskStateAssigned, 1001)
+	// Tasks of a job's earlier run.
+	w = newWorkbench(t, 0, 1)
+	job := func(tx *store.Tx) { deploy(tx, swarm.ServiceSpec{Mode: modes(3, 0)[2]}, "v1") }
+	w.Write(t, job)
+	step(w, 3, swarm.TaskStateRunning, 3)
+	w.Write(t, job)
+	step(w, 1, swarm.TaskStateShutdown, 2)
+	step(w, 2, swarm.TaskStateShutdown, 3)
+}
+
 // The memory that the loops allocate stands for their work, since it does not depend on the machine.
 func TestLoops_WorkDoesNotGrowWithTheService(t *testing.T) {
 	for mode, name := range []string{"update", "global update", "job"} {
