@@ -84,8 +84,17 @@ func (v View) clear() Step {
 	return v.out(func(s replica.Server) bool { return !s.Voter || v.silence(s) > silent })
 }
 
-// leave removes leaving members.
-func (v View) leave() Step { return v.out(func(replica.Server) bool { return true }) }
+// leave removes leaving members. A silent voter that would lose its vote next loses it first,
+// so that the even number in between survives another failure.
+func (v View) leave() Step {
+	step := v.out(func(replica.Server) bool { return true })
+	if way := v.makeWay(); step.Do == Demote && way.Do == Demote && !v.even() &&
+		!slices.ContainsFunc(v.electorate(), func(s replica.Server) bool { return s.ID == way.ID }) {
+		way.Why = "the node does not answer, and another is leaving"
+		return way
+	}
+	return step
+}
 
 func (v View) out(which func(replica.Server) bool) (blocked Step) {
 	for _, s := range v.sorted() {

@@ -20,8 +20,12 @@
 // newer than the decision, from enough managers that have the log, and the next change
 // follows at once. A manager that does not respond is passed over until it does. One that
 // is silent for 5 s loses its vote before another gets one, and has a vote again when
-// that makes the number odd. No vote is removed if the reachable rest were no majority;
-// the API refuses such demotions first.
+// that makes the number odd. Of an even number that all answer, the one with the shortest
+// log loses its vote: it may have just died. No vote is removed if the reachable rest were
+// no majority; the API refuses such demotions first.
+//
+// Raft changes one vote at a time. In the milliseconds with an even number, the loss of half
+// of the voters ends the quorum until one returns.
 //
 // A manager with a vote is shown as reachable, and so is the spare one of an even number.
 // Others are unknown. docker swarm join returns when the node is shown as reachable. The

@@ -26,7 +26,7 @@ import (
 // never shown as a manager) or out; worker, if the node is to be one; ready, down
 // or gone; new (another Raft ID than the group knows), quiet (for 3 s), dead (for a
 // minute), missed (quiet, and did not answer when asked), unheard (not heard of since
-// the leader leads, a second ago), behind, empty, drained.
+// the leader leads, a second ago), unreachable (shown so), behind, empty, drained.
 func group(t *testing.T, words string) roles.View {
 	t.Helper()
 	now := time.Unix(1e9, 0)
@@ -74,6 +74,8 @@ func group(t *testing.T, words string) roles.View {
 				c.Last = now.Add(-time.Minute)
 			case "unheard":
 				c, v.Began = nil, now.Add(-time.Second)
+			case "unreachable":
+				n.ManagerStatus.Reachability = swarm.ReachabilityUnreachable
 			case "behind":
 				c.Behind = 10000
 			case "empty":
@@ -132,6 +134,12 @@ func TestPlan(t *testing.T) {
 			"a demotion that costs the quorum", "a:voter b:voter,worker c:voter,dead",
 			"blocked b (r-b): the node was demoted, but without it too few managers could be reached: start one that is down, or promote another",
 		},
+		{"of four, one that a new leader has not heard", "a:voter b:voter,unheard c:voter d:voter", "demote b (r-b): an odd number of managers is to vote"},
+		{"of five, a dead one goes first", "a:voter b:voter,worker c:voter,dead d:voter e:voter", "demote c (r-c): the node does not answer, and another is leaving"},
+		{
+			"or one that was dead for the last leader", "a:voter b:voter,worker c:voter,unheard,unreachable d:voter e:voter",
+			"demote c (r-c): the node does not answer, and another is leaving",
+		},
 		{"the dead one itself", "a:voter b:voter c:voter,dead,worker", "demote c (r-c): the node was demoted"},
 		{
 			"a new leader does not guess", "a:voter b:voter,worker c:voter,unheard",
@@ -173,6 +181,7 @@ func TestStatuses(t *testing.T) {
 		{"alone", "a:voter", ""},
 		{"three", "a:voter b:voter c:voter", ""},
 		{"one is silent", "a:voter b:voter,dead c:voter", "b false unreachable b:2377 r-b 0"},
+		{"also for one that was dead", "a:voter b:voter c:voter,unheard,unreachable", ""},
 		{"a new leader waits and sees", "a:voter b:voter,unheard c:voter,unheard", ""},
 		{"a new one is the spare", "a:voter b:fresh", "b false reachable b:2377 r-b 0"},
 		{"one of two is", "a:voter b:fresh c:fresh", "b false reachable b:2377 r-b 0"},

@@ -40,7 +40,7 @@ func (v View) describe(n *object.Node, s replica.Server) {
 	}
 	n.ManagerStatus.Leader = n.ID == v.Self
 	switch counts := Counts(n); {
-	case v.silence(s) > silent && (s.Voter || counts):
+	case v.away(s) && (s.Voter || counts):
 		n.ManagerStatus.Reachability = swarm.ReachabilityUnreachable
 	case s.Voter, v.spare() == s.ID:
 		n.ManagerStatus.Reachability = swarm.ReachabilityReachable

@@ -16,13 +16,13 @@ import (
 // when many return after a failure; but it is the first to lose its vote. A new manager
 // counts once it has the log.
 func (v View) electorate() []replica.Server {
-	var voting, ready, lost []replica.Server
+	var self, voting, ready, lost []replica.Server
 	for _, s := range v.sorted() {
 		switch {
 		case v.leaving(s) != "":
 		case s.NodeID == v.Self:
-			voting = slices.Insert(voting, 0, s)
-		case s.Voter && v.silence(s) <= silent:
+			self = append(self, s)
+		case s.Voter && !v.away(s):
 			voting = append(voting, s)
 		case s.Voter:
 			lost = slices.Insert(lost, 0, s)
@@ -36,13 +36,21 @@ func (v View) electorate() []replica.Server {
 	}
 	// A voter that has just died is not silent yet, but it lacks the last change of the votes.
 	slices.SortStableFunc(voting, func(a, b replica.Server) int {
-		return cmp.Compare(v.Contacts[a.NodeID].Behind, v.Contacts[b.NodeID].Behind)
+		return cmp.Compare(v.Contacts[b.NodeID].Match, v.Contacts[a.NodeID].Match)
 	})
-	all := slices.Concat(voting, ready, lost)
+	all := slices.Concat(self, voting, ready, lost)
 	if len(all) == 0 {
 		return nil
 	}
 	return all[:(len(all)-1)/2*2+1]
+}
+
+// away reports whether a member is silent. A new leader takes the word of the one before
+// until the member answers.
+func (v View) away(s replica.Server) bool {
+	n, ok := v.Snapshot.Nodes.Get(s.NodeID)
+	return v.silence(s) > silent ||
+		!v.answers(s) && ok && n.ManagerStatus != nil && n.ManagerStatus.Reachability == swarm.ReachabilityUnreachable
 }
 
 // give returns the step that gives the next vote to a manager that has the log. A step to
@@ -73,7 +81,7 @@ func (v View) give() Step {
 // good, and would only raise the number needed for a quorum.
 func (v View) makeWay() Step {
 	for _, s := range v.sorted() {
-		if s.Voter && v.silence(s) > silent && v.quorum(func(o replica.Server) bool { return o.Voter && o.ID != s.ID }) {
+		if s.Voter && v.away(s) && v.quorum(func(o replica.Server) bool { return o.Voter && o.ID != s.ID }) {
 			return Step{Demote, s.ID, s.NodeID, "the node does not answer, and another can vote"}
 		}
 	}
