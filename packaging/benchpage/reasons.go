@@ -7,8 +7,9 @@ const (
 	whyImage   = "On an emulated processor the image spends most of its start in Debian's kernel, and in loading the signed modules for disks and networks."
 	whyReplica = "The replica also seals each entry and applies it to three stores, on the same cores. Bare Raft does neither."
 	whyAPI     = "A write by the API is a read and then a commit, with TLS between the managers and a record in the audit log. " +
-		"The read keeps a manager without a quorum from making a change whose outcome is unknown. Many clients fill the cores that they share with the managers."
-	whyIdle    = "Idle managers pay for the timers of Raft and gossip. Longer timers would delay the election after a loss."
+		"The read keeps a manager without a quorum from making a change whose outcome is unknown. Many clients fill the cores that they share with the managers. " +
+		"The bare API shows what HTTP and the read alone cost."
+	whyIdle    = "Idle managers pay for the timers of Raft and gossip, which alone take more than the target. Longer timers would delay the election after a loss."
 	whyTask    = "A task has the API's own types, so that nothing is converted. These alone take more than the target."
 	whyAgent   = "Go's HTTP/2 server alone takes more for a connection than the target. A protocol of our own would need its own flow control and limits."
 	whyOverlay = "The overlay is the kernel's VXLAN, with a bridge and a veth pair at each end."
