@@ -42,7 +42,6 @@ type Entry struct {
 // once. A [FatalError] is also the result of all later entries.
 func (s *Store) ApplyAll(entries []Entry) []error {
 	d := &draft{Snapshot: *s.Snapshot(), drafted: map[object.Kind]bool{}}
-	d.counts = d.counts.Copy()
 	results := make([]error, len(entries))
 	for i, e := range entries {
 		results[i] = d.apply(e)
@@ -195,7 +194,7 @@ func (d *draft) store(o object.Object) {
 	case *object.Revision:
 		writable(d, &d.Revisions).put(o)
 	case *object.Task:
-		old := writable(d, &d.Tasks).put(o)
+		old := d.writableTasks().put(o)
 		d.count(o, 1)
 		d.count(old, -1)
 	case *object.Secret:
@@ -220,7 +219,7 @@ func (d *draft) remove(o object.Object) {
 	case *object.Revision:
 		writable(d, &d.Revisions).drop(o)
 	case *object.Task:
-		writable(d, &d.Tasks).drop(o)
+		d.writableTasks().drop(o)
 		d.count(o, -1)
 	case *object.Secret:
 		writable(d, &d.Secrets).drop(o)

@@ -1,6 +1,8 @@
 package store
 
 import (
+	"maps"
+
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/object"
@@ -10,7 +12,6 @@ import (
 type TaskCounts struct {
 	Running int // by their state
 	Desired int // by their desired state
-	Both    int
 }
 
 // CountTasks returns how many tasks of a service run and are to run, without a look at them.
@@ -19,17 +20,24 @@ func (s *Snapshot) CountTasks(service string) TaskCounts {
 	return c
 }
 
+// CountStates returns the number of tasks in each state, without a look at them.
+func (s *Snapshot) CountStates() map[swarm.TaskState]int { return maps.Clone(s.states) }
+
 func (c *TaskCounts) add(t *object.Task, n int) {
-	running, desired := t.Status.State == swarm.TaskStateRunning, t.DesiredState == swarm.TaskStateRunning
-	if running {
+	if t.Status.State == swarm.TaskStateRunning {
 		c.Running += n
 	}
-	if desired {
+	if t.DesiredState == swarm.TaskStateRunning {
 		c.Desired += n
 	}
-	if running && desired {
-		c.Both += n
+}
+
+// writableTasks is [writable] for the tasks and their counts.
+func (d *draft) writableTasks() *Table[*object.Task] {
+	if !d.drafted[object.KindTask] {
+		d.counts, d.states = d.counts.Copy(), maps.Clone(d.states)
 	}
+	return writable(d, &d.Tasks)
 }
 
 // count adds a task, unless it is nil, n times to the counts of a snapshot that is not published.
@@ -37,6 +45,7 @@ func (s *Snapshot) count(t *object.Task, n int) {
 	if t == nil {
 		return
 	}
+	s.states[t.Status.State] += n
 	c := s.CountTasks(t.ServiceID)
 	if c.add(t, n); c == (TaskCounts{}) {
 		s.counts.Delete(t.ServiceID)
@@ -53,6 +62,7 @@ func (s *Snapshot) countAll() {
 	}
 	for t := range s.Tasks.All() { // in the order in which they were allocated
 		all[t.ServiceID].add(t, 1)
+		s.states[t.Status.State]++
 	}
 	for id, c := range all {
 		s.counts.Set(id, *c)

@@ -3,6 +3,7 @@ package store_test
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -28,6 +29,8 @@ func TestCountTasks_FollowsChangesAndRestores(t *testing.T) {
 		tx.Create(in("c", 1, swarm.TaskStateNew, running))
 	})
 	refused, accepted := store.Begin(first), store.Begin(first)
+	refused.Update(in("c", 1, running, running))
+	refused.Create(in("d", 4, swarm.TaskStateNew, running))
 	refused.Delete(in("a", 3, running, running))
 	refused.Create(in("b", 2, running, running))
 	accepted.Update(in("b", 2, running, shutdown))
@@ -45,9 +48,14 @@ func TestCountTasks_FollowsChangesAndRestores(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := []store.TaskCounts{first.CountTasks("s"), db.Snapshot().CountTasks("s"), restored.Snapshot().CountTasks("s")}
-	last := store.TaskCounts{Running: 2, Desired: 1, Both: 1}
-	if want := []store.TaskCounts{{Running: 2, Desired: 3, Both: 2}, last, last}; !slices.Equal(got, want) {
+	last := store.TaskCounts{Running: 2, Desired: 1}
+	if want := []store.TaskCounts{{Running: 2, Desired: 3}, last, last}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+	for s, want := range map[*store.Snapshot]string{first: "1 2 [c]", db.Snapshot(): "0 2 [b]", restored.Snapshot(): "0 2 [b]"} {
+		if got := fmt.Sprint(s.CountStates()[swarm.TaskStateNew], s.CountStates()[running], keys(s.Tasks.By(store.Unsettled, "s"))); got != want {
+			t.Errorf("new, running and unsettled tasks: got %s, want %s", got, want)
+		}
 	}
 	if got := keys(restored.Snapshot().Tasks.By(store.ByService, "s")); !slices.Equal(got, []string{"b", "a"}) {
 		t.Errorf("the restored tasks are in the order %v, not that of their slots", got)

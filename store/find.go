@@ -1,8 +1,6 @@
 package store
 
 import (
-	"strings"
-
 	"github.com/containerd/errdefs"
 
 	"skep/appliance/base"
@@ -24,15 +22,9 @@ func (t *Table[T]) Find(ref string) (found T, err error) {
 		}
 	}
 	if ref != "" && n == 0 {
-		p := t.schema.pool.New().(T)
-		t.schema.id.search(p, ref)
-		t.rows.Ascend(t.schema.row(p), func(r row[T]) bool {
-			if !strings.HasPrefix(r.object.Key(), ref) {
-				return false
-			}
-			found, n = r.object, n+1
-			return true
-		})
+		for o := range t.WithPrefix(ref) {
+			found, n = o, n+1
+		}
 	}
 	var none T
 	switch n {

@@ -27,6 +27,7 @@ type Snapshot struct {
 	StandaloneAttachments *Table[*object.StandaloneAttachment]
 
 	counts *btree.Map[string, TaskCounts] // by service
+	states map[swarm.TaskState]int
 }
 
 // Cluster returns the object about the swarm itself, or nil if there is none yet.
@@ -71,6 +72,7 @@ func get[T object.Object](t *Table[T], id string) object.Object {
 func empty() *Snapshot {
 	s := &Snapshot{
 		counts: new(btree.Map[string, TaskCounts]),
+		states: map[swarm.TaskState]int{},
 		Clusters: newTable(
 			by("", func(c *object.Cluster) *string { return &c.ID })),
 		Nodes: newTable(
@@ -89,7 +91,7 @@ func empty() *Snapshot {
 			by(ByService, func(r *object.Revision) *string { return &r.ServiceID })),
 		Tasks: newTable(
 			by("", func(t *object.Task) *string { return &t.ID }),
-			tasksByService(),
+			tasksByService(), unsettledTasks(),
 			by(ByNode, func(t *object.Task) *string { return &t.NodeID })),
 		Secrets: newTable(
 			by("", func(s *object.Secret) *string { return &s.ID }),

@@ -22,6 +22,8 @@ const (
 	ByName Index = "name"
 	// ByService orders tasks and revisions by service, and the tasks of one by slot.
 	ByService Index = "service"
+	// Unsettled is ByService for the tasks that are on their way to run or to end.
+	Unsettled Index = "unsettled"
 	// ByNode orders tasks by node.
 	ByNode Index = "node"
 	// ByKey orders nodes by their KeyHash.
@@ -69,7 +71,11 @@ type order[T object.Object] struct {
 	search func(t T, key string)
 	// key returns the key of an object's group. Keys are ordered as the groups are.
 	key func(t T) string
+	// only, if not nil, selects the objects of the index.
+	only func(t T) bool
 }
+
+func (o *order[T]) has(t T) bool { return o.only == nil || o.only(t) }
 
 // by returns an order by the string that field points to.
 func by[T object.Object](ix Index, field func(T) *string) order[T] {
@@ -138,6 +144,15 @@ func (t *Table[T]) All() iter.Seq[T] {
 	return func(yield func(T) bool) { t.rows.Scan(func(r row[T]) bool { return yield(r.object) }) }
 }
 
+// WithPrefix returns the objects whose IDs begin with prefix, ordered by ID.
+func (t *Table[T]) WithPrefix(prefix string) iter.Seq[T] {
+	return func(yield func(T) bool) {
+		p := t.schema.pool.New().(T)
+		t.schema.id.search(p, prefix)
+		t.rows.Ascend(t.schema.row(p), func(r row[T]) bool { return strings.HasPrefix(r.object.Key(), prefix) && yield(r.object) })
+	}
+}
+
 // Len returns the number of objects.
 func (t *Table[T]) Len() int { return t.rows.Len() }
 
@@ -152,7 +167,7 @@ func (t *Table[T]) By(ix Index, key string) iter.Seq[T] {
 	}
 }
 
-// Ordered returns every object, group after group of an index.
+// Ordered returns every object of an index, group after group.
 func (t *Table[T]) Ordered(ix Index) iter.Seq[T] {
 	_, rows := t.index(ix)
 	return rows.Scan
@@ -195,8 +210,12 @@ func (t *Table[T]) draft() *Table[T] {
 // put returns the object that o replaces, or nil.
 func (t *Table[T]) put(o T) T {
 	old, had := t.rows.Set(t.schema.row(o))
-	for _, tr := range t.orders {
-		if _, inPlace := tr.Set(o); had && !inPlace {
+	for i, tr := range t.orders {
+		index, inPlace := &t.schema.orders[i], false
+		if index.has(o) {
+			_, inPlace = tr.Set(o)
+		}
+		if had && !inPlace && index.has(old.object) {
 			tr.Delete(old.object)
 		}
 	}
@@ -211,8 +230,9 @@ func (t *Table[T]) fillIndexes() {
 		all.Go(func() {
 			groups := map[string][]T{}
 			for row := range t.All() {
-				key := o.key(row)
-				groups[key] = append(groups[key], row)
+				if key := o.key(row); o.has(row) {
+					groups[key] = append(groups[key], row)
+				}
 			}
 			for _, key := range slices.Sorted(maps.Keys(groups)) {
 				if o.within != nil {
@@ -229,7 +249,9 @@ func (t *Table[T]) fillIndexes() {
 
 func (t *Table[T]) drop(o T) {
 	t.rows.Delete(t.schema.row(o))
-	for _, tr := range t.orders {
-		tr.Delete(o)
+	for i, tr := range t.orders {
+		if t.schema.orders[i].has(o) {
+			tr.Delete(o)
+		}
 	}
 }

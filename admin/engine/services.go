@@ -96,24 +96,27 @@ func modeOf(m swarm.ServiceMode) string {
 // on a node that is down do not count: their state is unknown. Of a job only the
 // current run counts.
 func serviceStatus(s *store.Snapshot, o *object.Service) *swarm.ServiceStatus {
+	if object.IsJob(o.Spec.Mode) {
+		return jobStatus(s, o)
+	}
 	c := s.CountTasks(o.ID)
-	status := swarm.ServiceStatus{RunningTasks: uint64(c.Running)}
-	if object.IsJob(o.Spec.Mode) || c.Running != c.Both {
-		status = countEach(s, o)
+	for t := range s.Tasks.By(store.Unsettled, o.ID) {
+		if t.Status.State == swarm.TaskStateRunning && isDown(s, t.NodeID) {
+			c.Running--
+		}
+	}
+	status := &swarm.ServiceStatus{RunningTasks: uint64(c.Running)}
+	if m := o.Spec.Mode.Replicated; m != nil && m.Replicas != nil {
+		status.DesiredTasks = *m.Replicas
 	} else if o.Spec.Mode.Global != nil {
 		status.DesiredTasks = uint64(c.Desired)
 	}
-	if m := o.Spec.Mode.Replicated; m != nil && m.Replicas != nil {
-		status.DesiredTasks = *m.Replicas
-	}
-	if m := o.Spec.Mode.ReplicatedJob; m != nil && m.MaxConcurrent != nil {
-		status.DesiredTasks = *m.MaxConcurrent
-	}
-	return &status
+	return status
 }
 
-// countEach counts by a look at each task, where the store's counts do not say enough.
-func countEach(s *store.Snapshot, o *object.Service) (status swarm.ServiceStatus) {
+// jobStatus looks at each task, since the store does not count by run.
+func jobStatus(s *store.Snapshot, o *object.Service) *swarm.ServiceStatus {
+	status := new(swarm.ServiceStatus)
 	completed := map[string]bool{} // by slot: a task and its replacement may both complete
 	for t := range s.Tasks.By(store.ByService, o.ID) {
 		if t.Superseded(o) {
@@ -126,12 +129,14 @@ func countEach(s *store.Snapshot, o *object.Service) (status swarm.ServiceStatus
 		if t.Status.State == swarm.TaskStateRunning && (t.DesiredState == swarm.TaskStateRunning || !isDown(s, t.NodeID)) {
 			status.RunningTasks++
 		}
-		if o.Spec.Mode.Global != nil && t.DesiredState == swarm.TaskStateRunning ||
-			o.Spec.Mode.GlobalJob != nil && !object.Ended(t.DesiredState) {
+		if o.Spec.Mode.GlobalJob != nil && !object.Ended(t.DesiredState) {
 			status.DesiredTasks++
 		}
 	}
 	status.CompletedTasks = uint64(len(completed))
+	if m := o.Spec.Mode.ReplicatedJob; m != nil && m.MaxConcurrent != nil {
+		status.DesiredTasks = *m.MaxConcurrent
+	}
 	return status
 }
 

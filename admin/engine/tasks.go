@@ -100,14 +100,16 @@ func (a *API) listTasks(w http.ResponseWriter, r *http.Request) error {
 	}, func(t *object.Task) swarm.Task { return showTask(r.Context(), s, t) }))
 }
 
-// candidates returns the tasks of the services or nodes in the filter, else of the services
-// with its labels, else all tasks.
+// candidates returns the tasks of the services or nodes in the filter, else those with its ID,
+// else those of the services with its labels, else all tasks.
 func candidates(s *store.Snapshot, f filters.Filters) iter.Seq[*object.Task] {
 	index, ids := store.ByService, f.Values("service")
 	switch {
 	case f.Has("service"):
 	case f.Has("node"):
 		index, ids = store.ByNode, f.Values("node")
+	case len(f.Values("id")) == 1:
+		return s.Tasks.WithPrefix(f.Values("id")[0])
 	case f.Has("label"):
 		ids = slices.DeleteFunc(slices.Collect(s.Tasks.Groups(index)), func(id string) bool { return !hadLabels(s, f, id) })
 	default:

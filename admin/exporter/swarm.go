@@ -67,15 +67,13 @@ func (f *families) nodes(all []swarm.Node, lag map[string]uint64) {
 }
 
 func (f *families) tasks(s *store.Snapshot, now time.Time) {
-	counts := map[swarm.TaskState]int{}
 	var longest time.Duration
-	for t := range s.Tasks.All() {
-		counts[t.Status.State]++
+	for t := range s.Tasks.Ordered(store.Unsettled) {
 		if t.Status.State == swarm.TaskStatePending {
 			longest = max(longest, now.Sub(t.CreatedAt))
 		}
 	}
-	byState(f, "skep_swarm_tasks", "Tasks by state, with those that are kept as history.", counts,
+	byState(f, "skep_swarm_tasks", "Tasks by state, with those that are kept as history.", s.CountStates(),
 		swarm.TaskStateNew, swarm.TaskStatePending, swarm.TaskStateAssigned, swarm.TaskStateAccepted, swarm.TaskStatePreparing,
 		swarm.TaskStateReady, swarm.TaskStateStarting, swarm.TaskStateRunning, swarm.TaskStateComplete, swarm.TaskStateShutdown,
 		swarm.TaskStateFailed, swarm.TaskStateRejected, swarm.TaskStateOrphaned)
