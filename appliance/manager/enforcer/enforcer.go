@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
+	"github.com/tidwall/btree"
 
 	"skep/appliance/manager/loop"
 	"skep/appliance/manager/restart"
@@ -31,49 +32,92 @@ const (
 
 // Run enforces until ctx ends or the store fails.
 func Run(ctx context.Context, s store.Proposer) error {
-	return loop.Follow(ctx, s, loop.Each(nodes, Plan))
+	return loop.Follow(ctx, s, New())
 }
 
-func nodes(_ *store.Snapshot, ch store.Changes) []string {
-	ids := map[string]bool{}
+// New returns the enforcer's plan for one term of leadership.
+func New() loop.Plan { return (&enforcer{nodes: map[string]*btree.Set[string]{}}).plan }
+
+type enforcer struct {
+	// nodes has for each service the nodes that may have unfit tasks of it.
+	nodes map[string]*btree.Set[string]
+	// due is when to look at these services again.
+	due time.Time
+}
+
+func (e *enforcer) plan(_ *store.Snapshot, ch store.Changes, now time.Time) (c loop.Changes, next time.Time) {
+	for _, id := range changedNodes(ch) {
+		if len(e.examine(ch.Snapshot, id)) > 0 {
+			e.due = now
+		}
+	}
+	if !e.due.After(now) {
+		e.due = now.Add(interval)
+		for _, service := range slices.Sorted(maps.Keys(e.nodes)) {
+			if t := e.first(ch.Snapshot, service); t != nil && !moving(ch.Snapshot, service, now) {
+				t = t.Clone().(*object.Task)
+				restart.Evict(t, now)
+				c.Update = append(c.Update, t)
+			}
+		}
+	}
+	if len(e.nodes) == 0 {
+		return c, next
+	}
+	return c, e.due
+}
+
+func changedNodes(ch store.Changes) (ids []string) {
 	if ch.All {
 		for n := range ch.Snapshot.Nodes.All() {
-			ids[n.ID] = true
+			ids = append(ids, n.ID)
 		}
 	}
 	for _, k := range ch.Keys {
 		if k.Kind == object.KindNode {
-			ids[k.ID] = true
+			ids = append(ids, k.ID)
 		}
 	}
-	return slices.Collect(maps.Keys(ids))
+	return ids
 }
 
-// Plan decides which tasks of a node are evicted now.
-func Plan(snap *store.Snapshot, id string, now time.Time) (c loop.Changes, next time.Time) {
-	n, ok := snap.Nodes.Get(id)
+// examine returns the tasks to evict from a node, and notes the node for their services.
+func (e *enforcer) examine(snap *store.Snapshot, node string) []*object.Task {
+	n, ok := snap.Nodes.Get(node)
 	if !ok || n.Status.State != swarm.NodeStateReady || n.Spec.Availability != swarm.NodeAvailabilityActive {
-		return c, next
+		return nil
 	}
-	evicted := map[string]bool{} // by service
-	for _, t := range unfit(snap, n) {
-		if evicted[t.ServiceID] || moving(snap, t.ServiceID, now) {
-			next = now.Add(interval)
-			continue
+	tasks := unfit(snap, n)
+	for _, t := range tasks {
+		if e.nodes[t.ServiceID] == nil {
+			e.nodes[t.ServiceID] = new(btree.Set[string])
 		}
-		evicted[t.ServiceID] = true
-		t = t.Clone().(*object.Task)
-		restart.Evict(t, now)
-		c.Update = append(c.Update, t)
+		e.nodes[t.ServiceID].Insert(node)
 	}
-	return c, next
+	return tasks
 }
 
-// unfit returns the tasks that do not suit their node, in the order of their creation.
+// first returns the next task of a service to evict, or nil. A node is forgotten only when it
+// has none, since the write of an eviction may fail.
+func (e *enforcer) first(snap *store.Snapshot, service string) *object.Task {
+	for nodes := e.nodes[service]; nodes.Len() > 0; nodes.PopMin() {
+		node, _ := nodes.Min()
+		for _, t := range e.examine(snap, node) {
+			if t.ServiceID == service {
+				return t
+			}
+		}
+	}
+	delete(e.nodes, service)
+	return nil
+}
+
+// unfit returns the tasks that do not suit their node, in the order of their creation. Tasks
+// that are to stop do not count: their resources are about to be free.
 func unfit(snap *store.Snapshot, n *object.Node) []*object.Task {
 	var tasks []*object.Task
 	for t := range snap.Tasks.By(store.ByNode, n.ID) {
-		if object.Rank(t.Status.State) >= object.Rank(swarm.TaskStateAssigned) && !object.Ended(t.Status.State) {
+		if object.Rank(t.Status.State) >= object.Rank(swarm.TaskStateAssigned) && !object.Ended(t.Status.State) && !object.Ended(t.DesiredState) {
 			tasks = append(tasks, t)
 		}
 	}
@@ -88,7 +132,6 @@ func unfit(snap *store.Snapshot, n *object.Node) []*object.Task {
 		if rev := snap.Revision(t.ServiceID, t.SpecVersion); rev != nil {
 			reserved = scheduler.Reserved(&rev.Spec)
 		}
-		wanted := object.Rank(t.DesiredState) <= object.Rank(swarm.TaskStateRunning)
 		cs, ok := constraints[t.ServiceID]
 		if !ok {
 			if svc, found := snap.Services.Get(t.ServiceID); found &&
@@ -99,7 +142,7 @@ func unfit(snap *store.Snapshot, n *object.Node) []*object.Task {
 			}
 			constraints[t.ServiceID] = cs
 		}
-		if wanted && (!free.Fits(&reserved) || !object.Match(cs, n)) {
+		if !free.Fits(&reserved) || !object.Match(cs, n) {
 			out = append(out, t)
 			continue
 		}
@@ -110,7 +153,7 @@ func unfit(snap *store.Snapshot, n *object.Node) []*object.Task {
 
 // moving reports whether a task of the service is stopping or starting.
 func moving(snap *store.Snapshot, service string, now time.Time) bool {
-	for t := range snap.Tasks.By(store.ByService, service) {
+	for t := range snap.Tasks.By(store.Unsettled, service) {
 		switch {
 		case object.Over(t) || t.Status.State == swarm.TaskStateRunning && !object.Ended(t.DesiredState):
 		case object.Ended(t.DesiredState):

@@ -26,14 +26,18 @@ func TestPlan(t *testing.T) {
 		global       bool
 		tasks        []state // of one service, which wants zone a and 1 CPU
 		elsewhere    []state // of the same service, on another node
+		both         bool    // the other node is like the first
+		stopping     bool    // the first task
 		want         string  // which tasks are evicted
-		next         bool
+		waits        bool    // for the service
 	}{
 		{name: "fit", zone: "a", cpu: 4, tasks: []state{running, running}},
-		{name: "constraint, one at a time", zone: "b", cpu: 4, tasks: []state{running, running}, want: "t0", next: true},
-		{name: "another is on its way", zone: "b", cpu: 4, tasks: []state{running}, elsewhere: []state{swarm.TaskStatePreparing}, next: true},
+		{name: "constraint, one at a time", zone: "b", cpu: 4, tasks: []state{running, running}, want: "t0"},
+		{name: "another is on its way", zone: "b", cpu: 4, tasks: []state{running}, elsewhere: []state{swarm.TaskStatePreparing}, waits: true},
 		{name: "another runs", zone: "b", cpu: 4, tasks: []state{running}, elsewhere: []state{running}, want: "t0"},
 		{name: "the youngest has no room", zone: "a", cpu: 2, tasks: []state{running, running, running}, want: "t2"},
+		{name: "two nodes, one at a time", zone: "b", cpu: 4, both: true, tasks: []state{running}, elsewhere: []state{running}, want: "t0"},
+		{name: "one that stops makes room", zone: "a", cpu: 1, stopping: true, tasks: []state{running, running}},
 		{name: "paused", zone: "b", cpu: 4, availability: swarm.NodeAvailabilityPause, tasks: []state{running}},
 		{name: "what ended does not matter", zone: "b", cpu: 4, tasks: []state{swarm.TaskStateFailed}},
 		{name: "global", zone: "b", cpu: 4, global: true, tasks: []state{running}},
@@ -57,17 +61,25 @@ func TestPlan(t *testing.T) {
 			n.Spec.Labels = map[string]string{"zone": tt.zone}
 			n.Description.Resources.NanoCPUs = tt.cpu
 			s.Write(t, func(tx *store.Tx) { tx.Create(svc); tx.Create(rev); tx.Create(n) })
+			if tt.both {
+				other := n.Clone().(*object.Node)
+				other.ID = "n2"
+				s.Write(t, func(tx *store.Tx) { tx.Create(other) })
+			}
 			add := func(name, node string, states []state) {
 				for i, st := range states {
 					time.Sleep(time.Second) // the order in which they were made
 					task := &object.Task{ID: fmt.Sprintf("%s%d", name, i), ServiceID: "s", SpecVersion: svc.SpecVersion, NodeID: node, DesiredState: running}
 					task.Status.State = st
+					if tt.stopping && i == 0 {
+						task.DesiredState = swarm.TaskStateShutdown
+					}
 					s.Write(t, func(tx *store.Tx) { tx.Create(task) })
 				}
 			}
 			add("t", "n1", tt.tasks)
 			add("x", "n2", tt.elsewhere)
-			c, next := enforcer.Plan(s.Snapshot(), "n1", time.Now())
+			c, next := enforcer.New()(nil, s.Since(0), time.Now())
 			var got []string
 			for _, o := range c.Update {
 				task := o.(*object.Task)
@@ -77,8 +89,8 @@ func TestPlan(t *testing.T) {
 					t.Errorf("%s: status %+v", tt.name, st)
 				}
 			}
-			if strings.Join(got, " ") != tt.want || next.IsZero() == tt.next {
-				t.Errorf("%s: got %v, next %v, want %q, next %v", tt.name, got, next, tt.want, tt.next)
+			if again := tt.waits || tt.want != ""; strings.Join(got, " ") != tt.want || next.IsZero() == again {
+				t.Errorf("%s: got %v, next %v, want %q, next %v", tt.name, got, next, tt.want, again)
 			}
 		})
 	}
