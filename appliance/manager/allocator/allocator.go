@@ -53,9 +53,6 @@ type Allocator struct {
 	// waiting are the services and attachments that lack something, or whose last
 	// allocation is not in the store yet.
 	waiting map[store.Key]bool
-	// again: the last round allocated something to a waiting object. That write may have
-	// failed.
-	again bool
 	// lastVNI is the VNI that was allocated last; 0 if none was.
 	lastVNI uint32
 	untold  untold
@@ -103,9 +100,8 @@ func (a *Allocator) Plan(prev *store.Snapshot, ch store.Changes, now time.Time) 
 		r.allocateSlots()
 	}
 	services, standalone := agenda.Services(), changed(ch, object.KindStandaloneAttachment)
-	if freed || unwritten || a.again || changedKinds[object.KindNetwork] || changedKinds[object.KindService] {
+	if freed || unwritten || changedKinds[object.KindNetwork] || changedKinds[object.KindService] {
 		// What was released may be enough for waiting objects.
-		a.again = false
 		for k := range a.waiting {
 			if k.Kind == object.KindStandaloneAttachment {
 				standalone = append(standalone, k.ID)
@@ -167,7 +163,6 @@ func (r *round) wait(k store.Key, waits, given bool) {
 		delete(r.waiting, k)
 		return
 	}
-	r.again = r.again || given && r.waiting[k]
 	r.waiting[k] = true
 }
 
