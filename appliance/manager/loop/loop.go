@@ -55,12 +55,17 @@ func (c *Changes) Add(other Changes) {
 	c.Also = append(c.Also, other.Also...)
 }
 
-// cut drops what exceeds UnitLimit: it is decided again from the newer state.
-func (c *Changes) cut() {
-	if max(len(c.Create), len(c.Update), len(c.Delete)) > UnitLimit {
-		c.Create, c.Update, c.Delete = window(c.Create, 0, UnitLimit), window(c.Update, 0, UnitLimit), window(c.Delete, 0, UnitLimit)
-		c.Also = nil // comes after all of the rest
+// split returns the first UnitLimit objects of each kind, and the others. If there are others,
+// Also is dropped: it comes after all of them, from a new decision.
+func (c *Changes) split() (first, others Changes) {
+	n := max(len(c.Create), len(c.Update), len(c.Delete))
+	if n <= UnitLimit {
+		return *c, others
 	}
+	part := func(from, size int) Changes {
+		return Changes{Create: window(c.Create, from, size), Update: window(c.Update, from, size), Delete: window(c.Delete, from, size)}
+	}
+	return part(0, UnitLimit), part(UnitLimit, n)
 }
 
 // Plan decides on the changes for the snapshot in ch. prev is the snapshot of

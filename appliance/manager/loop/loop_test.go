@@ -143,3 +143,26 @@ func TestEach_GivesEachUnitItsTurn(t *testing.T) {
 		}
 	})
 }
+
+func TestEach_KeepsALargeDecisionWhileItHolds(t *testing.T) {
+	before, first := new(store.Snapshot), new(store.Snapshot)
+	for name, tt := range map[string]struct {
+		prev *store.Snapshot
+		ch   store.Changes
+		want int // objects in the second round
+	}{
+		"written":             {first, store.Changes{Keys: []store.Key{{Kind: object.KindTask, ID: "t"}}}, 7},
+		"the write failed":    {before, store.Changes{}, loop.UnitLimit},
+		"the service changed": {first, store.Changes{Keys: []store.Key{{Kind: object.KindService, ID: "s"}}}, loop.UnitLimit},
+		"anything changed":    {first, store.Changes{All: true}, loop.UnitLimit},
+	} {
+		plan := loop.Each(func(*store.Snapshot, store.Changes) []string { return []string{"s"} },
+			func(*store.Snapshot, string, time.Time) (loop.Changes, time.Time) {
+				return loop.Changes{Delete: make([]object.Object, loop.UnitLimit+7)}, time.Time{}
+			})
+		plan(before, store.Changes{Snapshot: first}, time.Now())
+		if c, next := plan(tt.prev, tt.ch, time.Now()); len(c.Delete) != tt.want || next.IsZero() {
+			t.Errorf("%s: %d objects, again at %v; want %d, and again at once", name, len(c.Delete), next, tt.want)
+		}
+	}
+}
