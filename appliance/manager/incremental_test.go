@@ -49,10 +49,14 @@ func newWorkbench(t *testing.T, seed uint64, nodes int) *workbench {
 	}
 	w.Write(t, func(tx *store.Tx) {
 		tx.Create(&object.Cluster{ID: "c"})
-		for i := range nodes {
-			tx.Create(readyNode(i))
-		}
 	})
+	var all loop.Changes
+	for i := range nodes {
+		all.Create = append(all.Create, readyNode(i))
+	}
+	if err := loop.Write(t.Context(), w, w.Snapshot(), all, 512); err != nil {
+		t.Fatal(err)
+	}
 	return w
 }
 
@@ -72,7 +76,7 @@ func (w *workbench) round(l *stepped, keep func(loop.Changes) bool) bool {
 	for _, o := range c.Create {
 		o.(*object.Task).ID = fmt.Sprint(w.random.Uint64())
 	}
-	if err := loop.Write(w.t.Context(), w, ch.Snapshot, c, 1+len(c.Update)/2+len(c.Create)/2); err == nil {
+	if err := loop.Write(w.t.Context(), w, ch.Snapshot, c, min(512, 1+(len(c.Update)+len(c.Create)+len(c.Delete))/2)); err == nil {
 		l.prev, l.after = ch.Snapshot, ch.Snapshot.Index
 	} else if !errors.Is(err, store.ErrSequence) {
 		w.t.Fatal(err)
@@ -111,12 +115,16 @@ func deploy(tx *store.Tx, spec swarm.ServiceSpec, image string) {
 }
 
 func setState(tx *store.Tx, t *object.Task, node string, state swarm.TaskState) {
+	tx.Update(withState(t, node, state))
+}
+
+func withState(t *object.Task, node string, state swarm.TaskState) *object.Task {
 	t = t.Clone().(*object.Task)
 	t.NodeID, t.Status.State, t.AppliedAt = cmp.Or(t.NodeID, node), state, time.Now().UnixNano()
 	if state == swarm.TaskStateRunning {
 		t.RunningSince = cmp.Or(t.RunningSince, t.AppliedAt)
 	}
-	tx.Update(t)
+	return t
 }
 
 const fewNodes = 5
@@ -252,6 +260,25 @@ func TestLoops_SlotsAtRestHoldOthersBack(t *testing.T) {
 	w.Write(t, job)
 	step(w, 1, swarm.TaskStateShutdown, 2)
 	step(w, 2, swarm.TaskStateShutdown, 3)
+}
+
+func TestLoops_DrainGoesOnInARollbackOfAllTasksAtOnce(t *testing.T) {
+	w := newWorkbench(t, 0, 2)
+	spec := swarm.ServiceSpec{Mode: modes(2, 0)[0], UpdateConfig: &swarm.UpdateConfig{Parallelism: 1}, RollbackConfig: &swarm.UpdateConfig{}}
+	w.Write(t, func(tx *store.Tx) { deploy(tx, spec, "v1") })
+	w.settle()
+	w.Write(t, func(tx *store.Tx) {
+		for task := range tx.Base().Tasks.All() {
+			setState(tx, task, "n0", swarm.TaskStateRunning)
+		}
+		svc := slices.Collect(tx.Base().Services.All())[0].Clone().(*object.Service)
+		svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackPaused}
+		tx.Update(svc)
+	})
+	w.Write(t, changeNodes(0, 1, drain))
+	if w.settle(); w.Snapshot().Tasks.Len() != 4 {
+		t.Errorf("%d tasks, want two and their replacements", w.Snapshot().Tasks.Len())
+	}
 }
 
 // The memory that the loops allocate stands for their work, since it does not depend on the machine.

@@ -1,6 +1,7 @@
 package orchestrator
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -32,13 +33,23 @@ const (
 	overlaps          // until its replacement runs
 )
 
+// unlimited is more slots than a service can have.
+const unlimited = math.MaxInt32
+
+// parallelMoves returns how many slots of a service may move at a time.
+func parallelMoves(svc *object.Service) int {
+	if c := svc.Spec.UpdateConfig; c == nil || c.Parallelism == 0 {
+		return unlimited
+	}
+	return int(min(cmp.Or(updater.Config(svc).Parallelism, unlimited), unlimited))
+}
+
 // count sets r.room, the number of further slots that may move now.
 func (r *round) count(slots []*slot) {
-	r.room = math.MaxInt
-	if c := r.svc.Spec.UpdateConfig; c == nil || c.Parallelism == 0 {
+	if r.room = parallelMoves(r.svc); r.room == unlimited {
 		return
 	}
-	r.room = int(min(updater.Config(r.svc).Parallelism, math.MaxInt32)) - r.rest.moving
+	r.room -= r.rest.moving
 	for _, s := range slots {
 		if !s.leaving && r.moves(s) {
 			s.counts.moving = 1
@@ -82,9 +93,11 @@ func (r *round) evict(s *slot, a *attempt) eviction {
 	}
 	next := s.after(a)
 	if next == nil {
-		if s.restless = true; r.room <= 0 {
+		if r.room <= 0 {
+			s.stays = true
 			return stays
 		}
+		s.restless = true
 		r.room--
 		return then
 	}

@@ -45,7 +45,7 @@ const (
 )
 
 // rest sums up the slots of a service that their last round left as they were. A slot rests
-// until its tasks or their nodes change, it is due, or an update comes to it.
+// until its tasks or their nodes change, it is due, or an update or a drain comes to it.
 //
 // Invariant: each slot with a task is in shares or in restless, or has changed since.
 type rest struct {
@@ -53,8 +53,8 @@ type rest struct {
 	svc      *object.Service // for which the shares hold; nil if it was deleted
 	shares   map[store.SlotKey]unique.Handle[share]
 	restless []store.SlotKey
-	// due orders slots by Unix nanoseconds, and dirty by their turn.
-	due, dirty *btree.BTreeG[queued]
+	// due orders slots by Unix nanoseconds, and dirty by their turn. staying have no rank.
+	due, dirty, staying *btree.BTreeG[queued]
 	// full is the number up to which no slot is free, unless it is restless or has changed.
 	full int
 }
@@ -71,7 +71,7 @@ func (a queued) before(b queued) bool {
 func newRest(svc *object.Service) *rest {
 	return &rest{
 		svc: svc, shares: map[store.SlotKey]unique.Handle[share]{},
-		due: btree.NewBTreeG(queued.before), dirty: btree.NewBTreeG(queued.before),
+		due: btree.NewBTreeG(queued.before), dirty: btree.NewBTreeG(queued.before), staying: btree.NewBTreeG(queued.before),
 	}
 }
 
@@ -95,6 +95,9 @@ func (r *rest) wake(slots loop.Slots, now time.Time) {
 	for n := 0; r.dirty.Len() > 0 && n < r.update.Room(r.svc); n++ {
 		wakeFirst(r.dirty)
 	}
+	for n := 0; r.staying.Len() > 0 && n < parallelMoves(r.svc)-r.moving; n++ {
+		wakeFirst(r.staying)
+	}
 }
 
 // next returns when the first slot is due, or zero.
@@ -112,6 +115,7 @@ func (r *rest) remove(k store.SlotKey) {
 		r.add(s.counts, -1)
 		r.due.Delete(queued{s.due, k})
 		r.dirty.Delete(queued{s.turn, k})
+		r.staying.Delete(queued{slot: k})
 	}
 }
 
@@ -136,6 +140,9 @@ func (r *rest) put(s *slot, now time.Time) {
 			kept.turn = turnLive
 		}
 		r.dirty.Set(queued{kept.turn, s.SlotKey})
+	}
+	if s.stays {
+		r.staying.Set(queued{slot: s.SlotKey})
 	}
 	r.shares[s.SlotKey] = unique.Make(kept)
 	r.add(kept.counts, 1)

@@ -27,8 +27,10 @@ type slot struct {
 	// done: a task of the slot has completed in the current run of its job.
 	done bool
 
-	// restless: the round has changed the slot, or the slot waits for others.
+	// restless: the round has changed the slot, or has let it move.
 	restless bool
+	// stays: it is on a drained node until other slots have moved.
+	stays bool
 	// due is when to decide on the slot again even if nothing changes; zero is never.
 	due time.Time
 	// counts and update are how the round has seen the slot, for the time that it rests.
