@@ -70,6 +70,7 @@ func get[T object.Object](t *Table[T], id string) object.Object {
 }
 
 func empty() *Snapshot {
+	tasksByNode := by(ByNode, func(t *object.Task) *string { return &t.NodeID })
 	s := &Snapshot{
 		counts: new(btree.Map[string, TaskCounts]),
 		states: map[swarm.TaskState]int{},
@@ -91,8 +92,8 @@ func empty() *Snapshot {
 			by(ByService, func(r *object.Revision) *string { return &r.ServiceID })),
 		Tasks: newTable(
 			by("", func(t *object.Task) *string { return &t.ID }),
-			tasksByService(), unsettledTasks(),
-			by(ByNode, func(t *object.Task) *string { return &t.NodeID })),
+			tasksByService(), tasksByService().where(Unsettled, unsettled),
+			tasksByNode, tasksByNode.where(Leaving, leaving)),
 		Secrets: newTable(
 			by("", func(s *object.Secret) *string { return &s.ID }),
 			byName(func(s *object.Secret) *string { return &s.Spec.Name })),
@@ -108,6 +109,15 @@ func empty() *Snapshot {
 	}
 	return s
 }
+
+func unsettled(t *object.Task) bool {
+	if t.Status.State == swarm.TaskStateRunning {
+		return t.DesiredState != swarm.TaskStateRunning
+	}
+	return !object.Ended(t.Status.State)
+}
+
+func leaving(t *object.Task) bool { return t.Leaving && !object.Ended(t.Status.State) }
 
 func compareRevisions(a, b *object.Revision) int {
 	return cmp.Or(strings.Compare(a.ServiceID, b.ServiceID), cmp.Compare(a.SpecVersion.Index, b.SpecVersion.Index))

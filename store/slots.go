@@ -5,8 +5,6 @@ import (
 	"iter"
 	"math"
 
-	"github.com/moby/moby/api/types/swarm"
-
 	"skep/store/object"
 )
 
@@ -37,14 +35,6 @@ func tasksByService() order[*object.Task] {
 	o := by(ByService, func(t *object.Task) *string { return &t.ServiceID })
 	o.within = func(a, b *object.Task) int { return SlotOf(a).Compare(SlotOf(b)) }
 	o.search = func(t *object.Task, key string) { t.ServiceID, t.Slot = key, math.MinInt }
-	return o
-}
-
-func unsettledTasks() order[*object.Task] {
-	o := tasksByService()
-	o.by, o.only = Unsettled, func(t *object.Task) bool {
-		return !object.Ended(t.Status.State) && (t.Status.State != swarm.TaskStateRunning || t.DesiredState != swarm.TaskStateRunning)
-	}
 	return o
 }
 

@@ -26,6 +26,8 @@ const (
 	Unsettled Index = "unsettled"
 	// ByNode orders tasks by node.
 	ByNode Index = "node"
+	// Leaving is ByNode for the tasks that are marked so and have not ended.
+	Leaving Index = "leaving"
 	// ByKey orders nodes by their KeyHash.
 	ByKey Index = "key"
 )
@@ -75,7 +77,13 @@ type order[T object.Object] struct {
 	only func(t T) bool
 }
 
-func (o *order[T]) has(t T) bool { return o.only == nil || o.only(t) }
+func (o order[T]) has(t T) bool { return o.only == nil || o.only(t) }
+
+// where returns the same order for some of the objects.
+func (o order[T]) where(ix Index, only func(T) bool) order[T] {
+	o.by, o.only = ix, only
+	return o
+}
 
 // by returns an order by the string that field points to.
 func by[T object.Object](ix Index, field func(T) *string) order[T] {

@@ -1,6 +1,7 @@
 package dispatcher
 
 import (
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -98,28 +99,18 @@ func (t *term) networksApplied(s *session, p *wire.NetworksApplied) {
 // node's report: whether the node has stopped sending them connections. Tasks that
 // ended, or that managers stop, are left out: their state already says it.
 func (s *session) leaving(snap *store.Snapshot, all []string) map[string]bool {
-	if s.mayLeave == nil {
-		s.mayLeave = map[string]bool{}
-		for t := range snap.Tasks.By(store.ByNode, s.node) {
-			if t.Leaving {
-				s.mayLeave[t.ID] = true
-			}
-		}
+	changed := map[string]bool{}
+	for t := range snap.Tasks.By(store.Leaving, s.node) {
+		changed[t.ID] = false
 	}
 	for _, id := range all {
-		s.mayLeave[id] = true
+		changed[id] = true
 	}
-	changed := map[string]bool{}
-	for id := range s.mayLeave {
+	maps.DeleteFunc(changed, func(id string, is bool) bool {
 		t, ok := snap.Tasks.Get(id)
-		if !ok || t.NodeID != s.node || len(t.Networks) == 0 || object.Ended(t.Status.State) || object.Rank(t.DesiredState) >= object.Rank(swarm.TaskStateShutdown) {
-			delete(s.mayLeave, id)
-			continue
-		}
-		if is := slices.Contains(all, t.ID); is != t.Leaving {
-			changed[t.ID] = is
-		}
-	}
+		return !ok || t.Leaving == is || t.NodeID != s.node || len(t.Networks) == 0 ||
+			object.Ended(t.Status.State) || object.Rank(t.DesiredState) >= object.Rank(swarm.TaskStateShutdown)
+	})
 	return changed
 }
 

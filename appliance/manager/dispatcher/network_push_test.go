@@ -272,6 +272,24 @@ func TestNetworkPush_TellsOthersWhatANodeLeadsNothingTo(t *testing.T) {
 	})
 }
 
+func TestNetworkPush_CorrectsALateReportOfAnEarlierSession(t *testing.T) {
+	run(t, func(t *testing.T, w *world) { //nolint:thelper // the body of the test
+		w.networked()
+		n1 := w.join("n1")
+		n1.told()
+		n1.programmed()
+		w.store.Write(t, func(tx *store.Tx) {
+			task, _ := tx.Base().Tasks.Get("t1")
+			task = task.Clone().(*object.Task)
+			task.Leaving = true
+			tx.Update(task)
+		})
+		n1.want("the late report", "networks a/t1:draining a/t2:active")
+		n1.programmed()
+		n1.want("its correction", "networks a/t1:active a/t2:active")
+	})
+}
+
 // A node that has not programmed the last news yet gets what comes meanwhile
 // together, and not after it is due.
 func TestNetworkPush_GathersNewsForABusyNode(t *testing.T) {

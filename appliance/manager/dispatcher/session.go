@@ -41,9 +41,6 @@ type session struct {
 
 	tasks changedTasks // guarded by the term's mu
 
-	// mayLeave are the tasks that the store may have as leaving; nil before the first look.
-	// It belongs to the receiving goroutine.
-	mayLeave map[string]bool
 	// lastRejected is the last reason that logRejected logged. It belongs to the
 	// receiving goroutine.
 	lastRejected string
