@@ -143,7 +143,7 @@ func TestPool_ReschedulesWithTheRoleOfTheCreator(t *testing.T) {
 		p, _ := newPool(t, "")
 		ctx := asRescheduler(t.Context(), admin.Operator)
 		rec := &record{ID: "id", Name: "moved", Request: []byte(hostMount), Minor: 44, Role: role, Current: instance{"gone", "x"}}
-		err := p.apply(ctx, nil, rec, step{replace: true}, func() (view, error) { return p.view(ctx) })
+		err := p.apply(ctx, nil, rec, step{replace: true}, func() (view, error) { return p.view(ctx, nil) })
 		if (err == nil) != allowed || (rec.Current == instance{"a", "5678"}) != allowed {
 			t.Errorf("%s: %v, %+v", role, err, rec.Current)
 		}

@@ -16,6 +16,7 @@ import (
 	"skep/admin"
 	"skep/admin/engine"
 	"skep/appliance/base"
+	"skep/appliance/manager/scheduler"
 	"skep/store"
 	"skep/store/object"
 )
@@ -30,7 +31,7 @@ func (p *Pool) createContainer(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	v, err := p.view(ctx)
+	v, err := p.view(ctx, s.inventoryQuery())
 	if err != nil {
 		return err
 	}
@@ -54,18 +55,20 @@ func (p *Pool) createContainer(w http.ResponseWriter, r *http.Request) error {
 // view is the swarm's state and the inventories of its nodes.
 type view struct {
 	state *store.Snapshot
+	tasks map[string]scheduler.Load // by node
 	hosts []host
 	// began is a time before all inventories.
 	began time.Time
 }
 
-func (p *Pool) view(ctx context.Context) (view, error) {
+func (p *Pool) view(ctx context.Context, query url.Values) (view, error) {
 	s, err := p.api.Swarm.Store(ctx)
 	if err != nil {
 		return view{}, err
 	}
-	v := view{state: s.Snapshot(), began: time.Now()}
-	v.hosts = p.survey(ctx, nodesOf(v.state))
+	v := view{began: time.Now()}
+	v.state, v.tasks = p.loads.Of(s)
+	v.hosts = p.survey(ctx, nodesOf(v.state), query)
 	return v, nil
 }
 
@@ -126,7 +129,7 @@ func (p *Pool) claim(v view, s *spec) (*claim, error) {
 	if err := checkName(hosts, s.name); err != nil {
 		return nil, err
 	}
-	n, err := place(v.state, hosts, s, p.cfg.Strategy, rand.Uint())
+	n, err := place(v.tasks, hosts, s, p.cfg.Strategy, rand.Uint())
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package pool
 
 import (
 	"maps"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -82,6 +83,7 @@ func (s *spec) addConstraint(text string) error {
 
 func (s *spec) addAffinity(text string) error {
 	e, err := parseExpression(text)
+	s.searchesContainers = s.searchesContainers || e.key != "image"
 	s.filters = append(s.filters, filter{"affinity:" + text, e.soft, func(h host) bool { return e.holds(affinityValues(h, e.key)...) }})
 	return err
 }
@@ -127,10 +129,8 @@ func (s *spec) dependencies(hosts []host) (all []filter) {
 			all = append(all, filter{text, soft, has})
 		}
 	}
-	c := s.HostConfig
-	for _, ref := range slices.Concat(c.VolumesFrom, c.Links, []string{c.NetworkMode.ConnectedContainer(), c.PidMode.Container(), c.IpcMode.Container()}) {
-		name, _, _ := strings.Cut(strings.TrimPrefix(ref, "/"), ":")
-		if other, err := findContainer(hosts, name); name != "" && err == nil {
+	for _, name := range s.containers() {
+		if other, err := findContainer(hosts, name); err == nil {
 			add("the dependency on container "+name, false, func(h host) bool { return h.node == other.node })
 		}
 	}
@@ -149,6 +149,25 @@ func (s *spec) dependencies(hosts []host) (all []filter) {
 		add("attach", true, func(h host) bool { return !h.value.LocalExecOnly })
 	}
 	return all
+}
+
+// containers returns those that the container has to be on one node with.
+func (s *spec) containers() (names []string) {
+	c := s.HostConfig
+	for _, ref := range slices.Concat(c.VolumesFrom, c.Links, []string{c.NetworkMode.ConnectedContainer(), c.PidMode.Container(), c.IpcMode.Container()}) {
+		if name, _, _ := strings.Cut(strings.TrimPrefix(ref, "/"), ":"); name != "" {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// inventoryQuery leaves out the containers of tasks that cannot matter for the choice of a node.
+func (s *spec) inventoryQuery() url.Values {
+	if s.searchesContainers {
+		return nil
+	}
+	return url.Values{"task": append(s.containers(), s.name)}
 }
 
 func (s *spec) networks() []string {

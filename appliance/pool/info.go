@@ -18,7 +18,7 @@ import (
 // info describes the manager's machine, with the totals of the healthy nodes and a list of all.
 func (p *Pool) info(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
-	v, err := p.view(ctx)
+	v, err := p.view(ctx, nil)
 	if err != nil {
 		return err
 	}
@@ -32,7 +32,7 @@ func (p *Pool) info(w http.ResponseWriter, r *http.Request) error {
 		{"Filters", "health, port, resources, dependency, affinity, constraint"},
 		{"Nodes", strconv.Itoa(len(v.hosts))},
 	}
-	loads, images := loadsOf(v.state, v.hosts), map[string]bool{}
+	loads, images := loadsOf(v.tasks, v.hosts), map[string]bool{}
 	for _, h := range v.hosts {
 		info.SystemStatus = append(info.SystemStatus, describeHost(h, loads[h.node.ID])...)
 		if h.err == nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -71,10 +72,11 @@ func (p *Pool) nodeRoutes() []admin.Route {
 }
 
 // serveInventory replies with the inventory. With the parameter container it has only the
-// containers that have that name or prefix of their ID.
+// containers that have that name or prefix of their ID. The parameter task, which may be repeated,
+// does the same for the containers of tasks alone; older versions ignore it.
 func (p *Pool) serveInventory(w http.ResponseWriter, r *http.Request) (err error) {
 	inv := inventory{LocalExecOnly: p.api.LocalExecOnly}
-	inv.Containers, err = p.ownContainers(r.Context(), r.URL.Query().Get("container"))
+	inv.Containers, err = p.ownContainers(r.Context(), r.URL.Query())
 	if err == nil && !r.URL.Query().Has("container") {
 		err = p.describe(r.Context(), &inv)
 	}
@@ -84,10 +86,21 @@ func (p *Pool) serveInventory(w http.ResponseWriter, r *http.Request) (err error
 	return engine.Reply(w, http.StatusOK, inv)
 }
 
-func (p *Pool) ownContainers(ctx context.Context, ref string) (all []containerInfo, err error) {
+// selects reports whether a query for an inventory asks for a container.
+func selects(query url.Values, c container.Summary) bool {
+	is := func(ref string) bool {
+		return ref != "" && (strings.HasPrefix(c.ID, ref) || slices.Contains(c.Names, "/"+ref))
+	}
+	if ref := query.Get("container"); ref != "" {
+		return is(ref)
+	}
+	return c.Labels[taskLabel] == "" || !query.Has("task") || slices.ContainsFunc(query["task"], is)
+}
+
+func (p *Pool) ownContainers(ctx context.Context, query url.Values) (all []containerInfo, err error) {
 	list, err := p.api.Containers.List(ctx, true, false)
 	for _, c := range list {
-		if !strings.HasPrefix(c.ID, ref) && !slices.Contains(c.Names, "/"+ref) {
+		if !selects(query, c) {
 			continue
 		}
 		// It may have been removed meanwhile.

@@ -182,13 +182,13 @@ func onNode(n *object.Node, err error) error {
 // host is a node with its inventory. It is healthy if it has no error.
 type host = answer[inventory]
 
-// survey returns the inventories of the nodes.
-func (p *Pool) survey(ctx context.Context, nodes []*object.Node) []host {
-	return gather[inventory](ctx, p, nodes, request{method: http.MethodGet, path: inventoryPath})
+// survey returns the inventories of the nodes. See serveInventory for the query.
+func (p *Pool) survey(ctx context.Context, nodes []*object.Node, query url.Values) []host {
+	return gather[inventory](ctx, p, nodes, request{method: http.MethodGet, path: inventoryPath, query: query})
 }
 
 // surveyContainers returns inventories with only the containers that have ref as their name or
 // as a prefix of their ID.
 func (p *Pool) surveyContainers(ctx context.Context, nodes []*object.Node, ref string) []host {
-	return gather[inventory](ctx, p, nodes, request{method: http.MethodGet, path: inventoryPath, query: url.Values{"container": {ref}}})
+	return p.survey(ctx, nodes, url.Values{"container": {ref}})
 }

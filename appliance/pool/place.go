@@ -3,6 +3,7 @@ package pool
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -10,23 +11,26 @@ import (
 
 	"skep/appliance/base"
 	"skep/appliance/manager/scheduler"
-	"skep/store"
 	"skep/store/object"
 )
 
 // loadsOf returns the loads of all nodes by their IDs. A container counts from its creation
 // until it has ended. Tasks are counted from the store.
-func loadsOf(state *store.Snapshot, hosts []host) map[string]scheduler.Load {
+func loadsOf(tasks map[string]scheduler.Load, hosts []host) map[string]scheduler.Load {
 	used := map[string][]scheduler.Use{}
 	for _, c := range selectContainers(hosts, func(c containerInfo) bool { return !c.ended() && c.Labels[taskLabel] == "" }) {
 		used[c.node.ID] = append(used[c.node.ID], c.Use)
 	}
-	return scheduler.Loads(state, used)
+	loads := maps.Clone(tasks)
+	for id, containers := range used {
+		loads[id] = loads[id].With(containers...)
+	}
+	return loads
 }
 
-// place chooses the node for a container. hosts are the nodes of state; random is any number.
-func place(state *store.Snapshot, hosts []host, s *spec, strategy string, random uint) (*object.Node, error) {
-	loads, filters := loadsOf(state, hosts), slices.Concat(s.dependencies(hosts), s.filters)
+// place chooses the node for a container. tasks has the loads of all hosts; random is any number.
+func place(tasks map[string]scheduler.Load, hosts []host, s *spec, strategy string, random uint) (*object.Node, error) {
+	loads, filters := loadsOf(tasks, hosts), slices.Concat(s.dependencies(hosts), s.filters)
 	candidates, err := required(hosts, filters)
 	if err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/url"
 	"reflect"
 	"strings"
 	"testing"
@@ -51,7 +52,8 @@ func swarmOf(t *testing.T, names ...string) *storetest.Local {
 
 func exampleView(t *testing.T) view {
 	t.Helper()
-	v := view{state: swarmOf(t, "a", "b", "c", "drained", "silent").Snapshot(), began: time.Now()}
+	v := view{began: time.Now()}
+	v.state, v.tasks = new(scheduler.Loads).Of(swarmOf(t, "a", "b", "c", "drained", "silent"))
 	for _, n := range nodesOf(v.state) {
 		v.hosts = append(v.hosts, host{node: n})
 	}
@@ -101,7 +103,7 @@ func TestPlace_ChoosesOrExplains(t *testing.T) {
 		var n *object.Node
 		s, err := parseSpec(body, "id", "", tt.platform)
 		if err == nil { // a second time, as for rescheduling
-			n, err = place(v.state, v.hosts, must(parseSpec(s.body, "id", "", tt.platform)), cmp.Or(tt.strategy, "spread"), 5)
+			n, err = place(v.tasks, v.hosts, must(parseSpec(s.body, "id", "", tt.platform)), cmp.Or(tt.strategy, "spread"), 5)
 		}
 		got := fmt.Sprint(err)
 		if err == nil {
@@ -167,5 +169,39 @@ func TestRecord_CannotComeFromAClient(t *testing.T) {
 	spec := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: recordPrefix + "a"}, Data: []byte("{}")}
 	if object.ValidateConfig(spec) == nil {
 		t.Error("an operator can make a record with the role admin")
+	}
+}
+
+func TestInventory_HasOnlyTheTasksThatMatter(t *testing.T) {
+	task := container.Summary{ID: "abc", Names: []string{"/web.1.x"}, Labels: map[string]string{taskLabel: "x"}}
+	for _, tt := range []struct {
+		name, body string
+		want       bool
+	}{
+		{"", `{"Image":"i"}`, false},
+		{"other", `{"Env":["affinity:image==redis"]}`, false},
+		{"web.1.x", `{"Image":"i"}`, true},
+		{"", `{"Env":["affinity:tier==web","affinity:image==redis"]}`, true},
+		{"", `{"Image":"i","HostConfig":{"NetworkMode":"container:ab"}}`, true},
+		{"", `{"Image":"i","HostConfig":{"VolumesFrom":["web.1.x:ro"]}}`, true},
+	} {
+		query := must(url.ParseQuery(must(parseSpec([]byte(tt.body), "id", tt.name, "")).inventoryQuery().Encode()))
+		if got, standalone := selects(query, task), selects(query, container.Summary{ID: "d"}); got != tt.want || !standalone {
+			t.Errorf("%+v: the task %v, a standalone container %v", tt, got, standalone)
+		}
+	}
+}
+
+func TestLoads_FollowTheStoreAndLeaveEarlierViewsAlone(t *testing.T) {
+	s, loads := swarmOf(t, "a"), new(scheduler.Loads)
+	_, before := loads.Of(s)
+	s.Write(t, func(tx *store.Tx) {
+		const running = swarm.TaskStateRunning
+		tx.Create(&object.Task{ID: "t", NodeID: "a", DesiredState: running, Status: swarm.TaskStatus{State: running}})
+	})
+	_, after := loads.Of(s)
+	_, other := loads.Of(swarmOf(t, "a"))
+	if got := fmt.Sprint(before["a"].Count(), after["a"].With(scheduler.Use{}).Count(), after["a"].Count(), other["a"].Count()); got != "0 2 1 0" {
+		t.Errorf("before, with a container, without, and in another swarm: %s", got)
 	}
 }

@@ -8,7 +8,7 @@
 // same way as the others.
 //
 // Containers of the pool are standalone containers, and their nodes have the truth about them.
-// A request asks the nodes for their inventories; nothing runs while the pool is not used.
+// A request asks the nodes for their inventories; nothing runs until the pool is used.
 // Only a container that is to be rescheduled has a record in the swarm's store.
 //
 // A node is believed about itself only: a name or an ID that two nodes claim is an error.
@@ -25,6 +25,7 @@ import (
 	"skep/admin"
 	"skep/admin/engine"
 	"skep/appliance/base"
+	"skep/appliance/manager/scheduler"
 )
 
 // Config is what a Pool needs.
@@ -49,8 +50,9 @@ type Pool struct {
 	// ForManagers serves this node's containers. Only managers may reach it.
 	ForManagers http.Handler
 
-	cfg Config
-	api *engine.API
+	cfg   Config
+	api   *engine.API
+	loads scheduler.Loads
 
 	mu     sync.Mutex
 	claims []*claim          // guarded by mu

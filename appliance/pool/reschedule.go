@@ -35,11 +35,13 @@ const (
 // Run reschedules containers while this manager leads, until ctx ends. Each record has one step
 // at a time, and a slow one delays no other.
 func (p *Pool) Run(ctx context.Context, s store.Proposer) error {
+	defer p.loads.Reset()
 	var steps sync.WaitGroup
 	defer steps.Wait()
 	var busy sync.Map // by record ID
 	ctx = asRescheduler(ctx, admin.Operator)
 	for round := 0; base.Pause(ctx, roundPause) == nil; round++ {
+		p.loads.Follow()
 		if p.cfg.Leading() != nil {
 			continue
 		}
@@ -50,7 +52,7 @@ func (p *Pool) Run(ctx context.Context, s store.Proposer) error {
 		}
 		state := s.Snapshot()
 		records := keep(recordsOf(state), func(rec *record) bool { return !skip[rec.ID] && (round%restRounds == 0 || rec.pending(state)) })
-		seen, all := p.observe(ctx, state, records), sync.OnceValues(func() (view, error) { return p.view(ctx) })
+		seen, all := p.observe(ctx, state, records), sync.OnceValues(func() (view, error) { return p.view(ctx, nil) })
 		for _, rec := range records {
 			next := rec.plan(state, seen)
 			busy.Store(rec.ID, true)

@@ -26,10 +26,12 @@ type spec struct {
 	container.CreateRequest
 	name, platform string
 	// body is the request for the node: the expressions have moved from variables to labels.
-	body       []byte
-	platforms  []swarm.Platform
-	filters    []filter
-	reschedule bool
+	body      []byte
+	platforms []swarm.Platform
+	filters   []filter
+	// searchesContainers: an affinity may match any container.
+	searchesContainers bool
+	reschedule         bool
 }
 
 // parseSpec reads the body of a request for a container. Parsing the result's body gives the

@@ -1,6 +1,8 @@
 package scheduler
 
 import (
+	"maps"
+	"sync"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -29,18 +31,61 @@ func (u Use) demand() *demand {
 // Load is a node with its tasks and standalone containers.
 type Load struct{ node *candidateNode }
 
-// Loads returns the load of every node by its ID. standalone has the nodes' containers that
-// are not tasks.
-func Loads(s *store.Snapshot, standalone map[string][]Use) map[string]Load {
-	loads := map[string]Load{}
-	for id, n := range newMirror(s, time.Time{}).nodes {
-		for _, u := range standalone[id] {
-			n.use(u.demand(), 1)
-			n.total++
-		}
-		loads[id] = Load{n}
+// With returns the load with further standalone containers.
+func (l Load) With(standalone ...Use) Load {
+	n := &candidateNode{node: l.node.node, free: l.node.free, ports: maps.Clone(l.node.ports), total: l.node.total + len(standalone)}
+	n.free.Generic = nil // no Use has any
+	for _, u := range standalone {
+		n.use(u.demand(), 1)
 	}
-	return loads
+	return Load{n}
+}
+
+// Loads sums up the tasks of each node. It reads all tasks at its first use, and then only
+// those that changed. Many goroutines may use it.
+type Loads struct {
+	mu     sync.Mutex
+	source store.Proposer // guarded by mu, as is mirror; nil before the first use
+	mirror *mirror
+}
+
+// Of returns the state of a store, and the load of each node in it by ID.
+func (l *Loads) Of(s store.Proposer) (*store.Snapshot, map[string]Load) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if s != l.source {
+		l.source, l.mirror = s, newMirror(s.Snapshot(), time.Now())
+	}
+	l.follow()
+	loads := make(map[string]Load, len(l.mirror.nodes))
+	for id, n := range l.mirror.nodes {
+		loads[id] = Load{n}.With()
+	}
+	return l.mirror.snap, loads
+}
+
+// Follow takes in changes before the store forgets them. It does nothing before the first use.
+func (l *Loads) Follow() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.source != nil {
+		l.follow()
+	}
+}
+
+func (l *Loads) follow() {
+	if ch := l.source.Since(l.mirror.snap.Index); ch.All {
+		l.mirror = newMirror(ch.Snapshot, time.Now())
+	} else {
+		l.mirror.follow(ch, time.Now())
+	}
+}
+
+// Reset forgets the store.
+func (l *Loads) Reset() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.source, l.mirror = nil, nil
 }
 
 // Node returns the node.
