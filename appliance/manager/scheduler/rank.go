@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"skep/appliance/base"
 	"skep/store/object"
 )
 
@@ -145,24 +146,9 @@ func (n *candidateNode) failed(g group, now time.Time) int {
 	return count
 }
 
-// bySlot returns tasks by slot, then by ID. The sort has copies of the slots, so that it
-// rarely reads a task.
+// bySlot returns tasks by slot, then by ID.
 func bySlot(tasks map[*object.Task]struct{}) []*object.Task {
-	type position struct{ slot, at int }
 	all := slices.AppendSeq(make([]*object.Task, 0, len(tasks)), maps.Keys(tasks))
-	order := make([]position, len(all))
-	for i, t := range all {
-		order[i] = position{t.Slot, i}
-	}
-	slices.SortFunc(order, func(a, b position) int {
-		if a.slot != b.slot {
-			return cmp.Compare(a.slot, b.slot)
-		}
-		return cmp.Compare(all[a.at].ID, all[b.at].ID)
-	})
-	sorted := make([]*object.Task, len(all))
-	for i, p := range order {
-		sorted[i] = all[p.at]
-	}
-	return sorted
+	base.SortByRank(all, func(t *object.Task) int { return t.Slot }, func(a, b *object.Task) int { return cmp.Compare(a.ID, b.ID) })
+	return all
 }
