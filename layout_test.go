@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -154,5 +155,32 @@ func TestLayout_TopLevelIsFixed(t *testing.T) {
 			continue
 		}
 		t.Errorf("%s does not belong at the top of the tree", name)
+	}
+}
+
+// There may be a million tasks, so no change may cost a look at all of them.
+func TestLayout_FewPlacesReadAllTasks(t *testing.T) {
+	reasons := map[string]string{
+		"admin/engine/remote.go":                "a search by a container's ID; an index would cost each write",
+		"admin/engine/tasks.go":                 "a list of all",
+		"admin/exporter/recorder.go":            "when the change log does not reach back",
+		"appliance/manager/allocator/ledger.go": "the same, and for a new leader",
+		"appliance/manager/endpoints/state.go":  "the same",
+		"appliance/manager/reaper/reaper.go":    "the same",
+		"appliance/manager/scheduler/mirror.go": "the same",
+		"store/counts.go":                       "a restore",
+	}
+	scan := regexp.MustCompile(`\bTasks\.(All\(|Ordered\((store\.)?By)`)
+	for _, p := range goList(t, "./...") {
+		for _, name := range p.GoFiles {
+			file := path.Join(".", strings.TrimPrefix(p.ImportPath, module), name)
+			text, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if reads := scan.Match(text) && !strings.HasSuffix(p.Name, "test"); reads != (reasons[file] != "") {
+				t.Errorf("%s: reads all tasks: %v, with the reason %q; use an index or the changes, or correct the list", file, reads, reasons[file])
+			}
+		}
 	}
 }

@@ -170,7 +170,7 @@ func taskOfContainer(s *store.Snapshot, ref string) (found *object.Task, err err
 	if t, ok := s.Tasks.Get(ref[strings.LastIndexByte(ref, '.')+1:]); ok && taskName(s, t) == ref {
 		return t, nil
 	}
-	if len(ref) < minPrefix {
+	if len(ref) < minPrefix || strings.Trim(ref, "0123456789abcdef") != "" {
 		return nil, nil
 	}
 	for t := range object.Prefetched(s.Tasks.All()) {
