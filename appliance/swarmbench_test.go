@@ -229,14 +229,14 @@ func BenchmarkCommits(b *testing.B) {
 				b.ReportMetric(100*(1-(idleTime(b)-idle)/time.Since(began).Seconds()), "%busy")
 			})
 		}
+		b.Run(at.name+"/read", func(b *testing.B) {
+			api := at.node.Engine(b)
+			for b.Loop() {
+				_, err := api.SecretList(b.Context(), client.SecretListOptions{})
+				noError(b, err)
+			}
+		})
 	}
-	b.Run("read", func(b *testing.B) {
-		api := lead.Engine(b)
-		for b.Loop() {
-			_, err := api.SecretList(b.Context(), client.SecretListOptions{})
-			noError(b, err)
-		}
-	})
 }
 
 // idleTime returns the seconds that the machine's average processor has not worked.

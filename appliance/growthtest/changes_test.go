@@ -2,14 +2,19 @@ package growthtest
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
+
+	"skep/appliance/base"
 )
 
-const updateSteps = 101
+const (
+	updateSteps = 101
+	// startedTasks is the same for all sizes, so that each has its share of garbage collections.
+	startedTasks = 30_000
+)
 
 // create creates a service and returns how long each task took to reach its agent.
 func (s *largeSwarm) create(spec swarm.ServiceSpec, tasks int) (took []time.Duration) {
@@ -54,39 +59,61 @@ func (s *largeSwarm) awaitRunning(spec swarm.ServiceSpec) (found swarm.Service) 
 	return found
 }
 
-// measureLargeService creates services with a task for each worker, and updates the last.
-func (s *largeSwarm) measureLargeService() {
-	var last swarm.Service
-	seconds := map[string][]float64{}
-	for i := range 3 {
-		n, began, used := len(s.workers), time.Now(), s.leader.ProcessorTime(s.b)
-		each := spec(fmt.Sprint("each-", i), uint64(n))
-		p99 := s.create(each, n)[n*99/100]
-		last = s.awaitRunning(each)
-		took := time.Since(began).Seconds()
-		for name, v := range map[string]float64{
-			"each-p99-s": p99.Seconds(), "each-running-s": took, "each-leader-s": (s.leader.ProcessorTime(s.b) - used).Seconds() - s.idle*took,
-		} {
-			seconds[name] = append(seconds[name], v)
-		}
-	}
-	for name, all := range seconds {
-		slices.Sort(all)
-		s.b.ReportMetric(all[len(all)/2], name)
-	}
-	last.Spec.TaskTemplate.ForceUpdate++
-	_, err := s.api.ServiceUpdate(s.b.Context(), last.ID, client.ServiceUpdateOptions{Version: last.Version, Spec: last.Spec})
+// measureUpdate takes some steps of the update of a service with a task for each worker.
+func (s *largeSwarm) measureUpdate() {
+	each := spec("updated", uint64(len(s.workers)))
+	s.create(each, len(s.workers))
+	svc := s.awaitRunning(each)
+	svc.Spec.TaskTemplate.ForceUpdate++
+	_, err := s.api.ServiceUpdate(s.b.Context(), svc.ID, client.ServiceUpdateOptions{Version: svc.Version, Spec: svc.Spec})
 	check(s.b, err)
 	s.median("update-step", updateSteps, func(int) { s.arrival() })
-	s.time("remove", func() { s.remove(last) })
+	s.remove(svc, len(s.workers)+updateSteps)
+}
+
+func (s *largeSwarm) dropArrivals() {
 	for len(s.agents.assigned) > 0 {
-		s.arrival() // further steps of the update
+		s.arrival()
 	}
 }
 
-// remove returns when the tasks of the service are gone.
-func (s *largeSwarm) remove(svc swarm.Service) {
+// measureLargeServices gives each worker a task, by one service and by ten in turn. The two differ
+// only in the size of a change: the swarm and its heartbeats are the same.
+func (s *largeSwarm) measureLargeServices() {
+	rounds, seconds := startedTasks/len(s.workers), map[string]float64{}
+	for range rounds {
+		s.startAndRemove("each", 1, seconds)
+		s.startAndRemove("tenth", 10, seconds)
+	}
+	for name, sum := range seconds {
+		s.b.ReportMetric(sum/float64(rounds), name+"-s")
+	}
+}
+
+// startAndRemove divides a task for each worker among services, and adds to seconds what one takes.
+func (s *largeSwarm) startAndRemove(name string, services int, seconds map[string]float64) {
+	add := func(what string, all float64) { seconds[name+"-"+what] += all / float64(services) }
+	var all []swarm.Service
+	size, began, used := len(s.workers)/services, time.Now(), s.leader.ProcessorTime(s.b)
+	for range services {
+		next := spec(base.NewID(), uint64(size))
+		add("p99", s.create(next, size)[size*99/100].Seconds())
+		all = append(all, s.awaitRunning(next))
+	}
+	took := time.Since(began).Seconds()
+	add("running", took)
+	add("leader", (s.leader.ProcessorTime(s.b)-used).Seconds()-s.idle*took)
+	began = time.Now()
+	for _, svc := range all {
+		s.remove(svc, size)
+	}
+	add("remove", time.Since(began).Seconds())
+}
+
+// remove returns when so many tasks are gone.
+func (s *largeSwarm) remove(svc swarm.Service, tasks int) {
+	s.agents.removed.Store(0)
 	_, err := s.api.ServiceRemove(s.b.Context(), svc.ID, client.ServiceRemoveOptions{})
 	check(s.b, err)
-	s.until(func() bool { return int(s.agents.removed.Load()) >= len(s.workers)+updateSteps })
+	s.until(func() bool { return int(s.agents.removed.Load()) >= tasks })
 }

@@ -3,6 +3,8 @@ package growthtest
 
 import (
 	"fmt"
+	"io"
+	"net/http"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
+	"golang.org/x/sys/unix"
 
 	"skep/appliance/base"
 	"skep/appliance/nodetest"
@@ -26,10 +29,13 @@ func BenchmarkGrowth(b *testing.B) {
 	for _, size := range []struct{ nodes, tasks int }{{1000, 10_000}, {10_000, 100_000}, {10_000, 1_000_000}} {
 		b.Run(fmt.Sprintf("nodes=%d/tasks=%d", size.nodes, size.tasks), func(b *testing.B) {
 			s := newLargeSwarm(b, size.nodes, size.tasks)
-			s.measureIdle()
+			s.measureMemory()
 			s.measureLists()
 			s.measureSmallServices()
-			s.measureLargeService()
+			s.measureUpdate()
+			s.measureIdle()
+			s.dropArrivals() // of further steps of the update
+			s.measureLargeServices()
 			s.measureLeaderChange()
 			if n := len(s.agents.assigned); n > 0 {
 				b.Errorf("%d tasks were replaced", n)
@@ -74,7 +80,7 @@ func newLargeSwarm(b *testing.B, nodes, tasks int) *largeSwarm {
 		s.time("join", func() { m.Start(b) })
 	}
 	s.until(func() bool { return strings.Count(s.leader.Log(), "step=promote") >= 2 })
-	s.leader.CLI(b, s.machines.Docker).Run("swarm", "update", "--dispatcher-heartbeat", "5s")
+	s.leader.CLI(b, s.machines.Docker).Run("swarm", "update", "--dispatcher-heartbeat", heartbeatPeriod.String())
 	s.time("first-sessions", s.connect)
 	b.Cleanup(s.agents.disconnect)
 	return s
@@ -89,7 +95,7 @@ func (s *largeSwarm) connect() {
 
 func (s *largeSwarm) until(ok func() bool) {
 	s.b.Helper()
-	for end := time.Now().Add(2 * timeout); !ok(); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(2 * timeout); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
 			s.b.Fatalf("not in time, with %d sessions", s.agents.ready.Load())
 		}
@@ -109,14 +115,31 @@ func (s *largeSwarm) median(name string, runs int, f func(run int)) {
 	s.b.ReportMetric(took[runs/2].Seconds(), name+"-s")
 }
 
-func (s *largeSwarm) measureIdle() {
-	const period = 5 * time.Second
-	time.Sleep(period)
-	before := s.leader.ProcessorTime(s.b)
-	time.Sleep(period)
-	s.idle = (s.leader.ProcessorTime(s.b) - before).Seconds() / period.Seconds()
-	s.b.ReportMetric(s.idle*1000, "idle-ms/s")
+const heartbeatPeriod = 5 * time.Second
+
+func (s *largeSwarm) measureMemory() {
+	time.Sleep(2 * heartbeatPeriod)
 	s.b.ReportMetric(float64(nodetest.Memory(s.leader.PID()).Pss)/(1<<20), "MiB")
+}
+
+// measureIdle takes the least of three periods, since a garbage collection may fall into one.
+func (s *largeSwarm) measureIdle() {
+	var leader, workers []time.Duration
+	for range 3 {
+		its, own := s.leader.ProcessorTime(s.b), s.ownTime()
+		time.Sleep(heartbeatPeriod)
+		leader, workers = append(leader, s.leader.ProcessorTime(s.b)-its), append(workers, s.ownTime()-own)
+	}
+	s.idle = slices.Min(leader).Seconds() / heartbeatPeriod.Seconds()
+	s.b.ReportMetric(s.idle*1000, "idle-ms/s")
+	s.b.ReportMetric(slices.Min(workers).Seconds()/heartbeatPeriod.Seconds()*1000, "workers-ms/s")
+}
+
+// ownTime returns the processor time of the simulated workers.
+func (s *largeSwarm) ownTime() time.Duration {
+	var t unix.Timespec
+	check(s.b, unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &t))
+	return time.Duration(t.Nano())
 }
 
 func (s *largeSwarm) measureLists() {
@@ -132,6 +155,17 @@ func (s *largeSwarm) measureLists() {
 		_, err := s.api.ServiceList(s.b.Context(), client.ServiceListOptions{Status: true})
 		check(s.b, err)
 	})
+	s.median("scrape", 5, func(int) { s.get("/metrics", http.StatusOK) })
+	s.median("container", 5, func(int) { s.get("/containers/0123456789ab/json", http.StatusNotFound) })
+}
+
+func (s *largeSwarm) get(path string, status int) {
+	reply, err := s.leader.API().Get("http://skep" + path)
+	check(s.b, err)
+	defer reply.Body.Close()
+	if _, err := io.Copy(io.Discard, reply.Body); err != nil || reply.StatusCode != status {
+		s.b.Fatalf("%s: %s, %v", path, reply.Status, err)
+	}
 }
 
 func (s *largeSwarm) measureLeaderChange() {

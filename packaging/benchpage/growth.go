@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"strings"
@@ -8,53 +9,72 @@ import (
 
 const growthHead = "\n## Growth\n\n" +
 	"Three real managers and simulated workers, each with its own certificate and connection; *one run*. " +
-	"The swarm begins with services of 1,000 tasks. A large service has a task for each node; its start is the median of three. The workers use the managers' cores. " +
-	"The last three rows are without nodes and disk, as above.\n\n" +
-	"An exponent compares two neighbouring sizes. At 1, ten times the size costs ten times as much; at 0, the same. " +
-	"The heartbeats of many workers leave less of the cores for the rest.\n\n" +
+	"The swarm begins with services of 1,000 tasks. A large service has a task for each node; its figures are means over 30,000 tasks. The workers use the managers' cores. " +
+	"The last four rows are without nodes and disk, as above.\n\n" +
+	"An exponent compares two neighbouring sizes. At 1, ten times the size costs ten times as much; at 0, the same.\n\n" +
 	"| | 1,000 nodes, 10,000 tasks | 10,000 nodes, 100,000 tasks | 10,000 nodes, 1,000,000 tasks | exponents |\n|---|---|---|---|---|\n"
+
+const changeHead = "\nThe heartbeats of 10,000 workers leave less of the cores than those of 1,000. " +
+	"Here only the change grows: both sizes take turns in the swarm of 10,000 nodes and 100,000 tasks.\n\n" +
+	"| | a service of 1,000 tasks | of 10,000 tasks | exponent |\n|---|---|---|---|\n"
 
 // series is one value of a benchmark at sizes that grow tenfold.
 type series struct {
 	name        string
-	sizes       []string
+	sizes       []string // what stands before value in the name of each result
 	value, unit string
 	scale       float64
 }
 
 func (all runs) growth() (string, error) {
-	swarms := []string{"Growth/nodes=1000/tasks=10000", "Growth/nodes=10000/tasks=100000", "Growth/nodes=10000/tasks=1000000"}
-	plans := []string{smallPlan, middlePlan, largePlan}
-	snapshots := []string{"Snapshot/tasks=10000", "Snapshot/tasks=100000", "Snapshot/tasks=1000000"}
-	var table strings.Builder
-	for _, s := range []series{
+	swarms := []string{"Growth/nodes=1000/tasks=10000 ", "Growth/nodes=10000/tasks=100000 ", "Growth/nodes=10000/tasks=1000000 "}
+	plans := []string{smallPlan + " ", middlePlan + " ", largePlan + " "}
+	snapshots := []string{"Snapshot/tasks=10000 ", "Snapshot/tasks=100000 ", "Snapshot/tasks=1000000 "}
+	bySwarm, errSwarm := all.rows([]series{
 		{"a new service's one task reaches its agent", swarms, "one-task-s", "ms", 1e-3},
 		{"100 tasks on a new overlay network run", swarms, "overlay-s", "s", 1},
 		{"a large service's tasks reach all agents, p99", swarms, "each-p99-s", "s", 1},
 		{"all of them are shown as running", swarms, "each-running-s", "s", 1},
 		{"leader's processor time for that, less the heartbeats", swarms, "each-leader-s", "s", 1},
 		{"one step of its rolling update", swarms, "update-step-s", "ms", 1e-3},
-		{"its removal, until its tasks are gone", swarms, "remove-s", "s", 1},
+		{"its removal, until its tasks are gone", swarms, "each-remove-s", "s", 1},
 		{"list the tasks of a service", swarms, "tasks-by-service-s", "ms", 1e-3},
 		{"list them by a label", swarms, "tasks-by-label-s", "ms", 1e-3},
 		{"list the tasks of a node", swarms, "tasks-by-node-s", "ms", 1e-3},
 		{"list all services, with their running tasks", swarms, "services-s", "ms", 1e-3},
+		{"scrape the leader", swarms, "scrape-s", "ms", 1e-3},
+		{"search all nodes for a container's ID", swarms, "container-s", "ms", 1e-3},
 		{"leader's memory", swarms, "MiB", "MiB", 1},
 		{"leader's processor time for heartbeats", swarms, "idle-ms/s", "ms/s", 1},
+		{"the workers' time for them", swarms, "workers-ms/s", "ms/s", 1},
 		{"a manager joins", swarms, "join-s", "s", 1},
 		{"leader lost, until the next write", swarms, "next-write-s", "s", 1},
 		{"then, until all agents have a session", swarms, "sessions-s", "s", 1},
 		{"the scheduler places all tasks", plans, "ns/op", "ms", 1e6},
+		{"its limit: a bare loop copies them", plans, "copy-s", "ms", 1e-3},
 		{"snapshot, save", snapshots, "save-s", "ms", 1e-3},
 		{"snapshot, restore", snapshots, "restore-s", "ms", 1e-3},
-	} {
+	})
+	services := []string{swarms[1] + "tenth-", swarms[1] + "each-"}
+	byChange, errChange := all.rows([]series{
+		{"its tasks reach their agents, p99", services, "p99-s", "s", 1},
+		{"all of them are shown as running", services, "running-s", "s", 1},
+		{"leader's processor time for that, less the heartbeats", services, "leader-s", "s", 1},
+		{"its removal, until its tasks are gone", services, "remove-s", "s", 1},
+	})
+	return growthHead + bySwarm + changeHead + byChange, errors.Join(errSwarm, errChange)
+}
+
+func (all runs) rows(list []series) (string, error) {
+	var table strings.Builder
+	for _, s := range list {
 		row, err := s.row(all)
 		if err != nil {
 			return "", err
 		}
 		table.WriteString(row)
 	}
-	return growthHead + table.String(), nil
+	return table.String(), nil
 }
 
 func (s series) row(all runs) (string, error) {
@@ -62,7 +82,7 @@ func (s series) row(all runs) (string, error) {
 	var exponents []string
 	var before float64
 	for i, size := range s.sizes {
-		values, err := all.of(size+" "+s.value, "")
+		values, err := all.of(size+s.value, "")
 		if err != nil {
 			return "", err
 		}

@@ -133,7 +133,11 @@ func ofManagers() []metric {
 		{name: "load of the machine", method: "with those 64 clients", value: "Commits/leader/clients=64 %busy", unit: "%"},
 		{
 			name: "API read of an empty list", method: "HTTP, and the confirmation of the leadership",
-			value: "Commits/read ns/op", unit: "ms", scale: 1e6, peer: "a write", peerValue: "Commits/leader/clients=1 ns/op",
+			value: "Commits/leader/read ns/op", unit: "ms", scale: 1e6, peer: "a write", peerValue: "Commits/leader/clients=1 ns/op",
+		},
+		{
+			name: "the same through a follower", method: "one request to the leader more; a write has two, and the commit notice",
+			value: "Commits/follower/read ns/op", unit: "ms", scale: 1e6, peer: "the leader", peerValue: "Commits/leader/read ns/op",
 		},
 		{
 			name: "API writes through a follower, one client", method: "configs", why: whyAPI,

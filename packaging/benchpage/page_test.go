@@ -27,7 +27,7 @@ func TestRow_HasTheMediansAndTheVerdict(t *testing.T) {
 
 func TestSeries_HasTheExponents(t *testing.T) {
 	all := runs{{"S s": 2, "M s": 20, "L s": 2000}}
-	got, err := series{"a", []string{"S", "M", "L"}, "s", "s", 1}.row(all)
+	got, err := series{"a", []string{"S ", "M ", "L "}, "s", "s", 1}.row(all)
 	if want := "| a | 2 s | 20 s | 2000 s | 1.00, 2.00 |\n"; got != want {
 		t.Errorf("got %q, %v; want %q", got, err, want)
 	}

@@ -3,6 +3,7 @@ package scheduler_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -570,8 +571,22 @@ func BenchmarkPlan(b *testing.B) {
 				}
 			}
 			b.ReportMetric(float64(size.tasks)*float64(b.N)/b.Elapsed().Seconds(), "decisions/s")
+			b.ReportMetric(timeToCopy(ch.Snapshot, b.N).Seconds(), "copy-s")
 		})
 	}
+}
+
+// timeToCopy is the limit for a plan: it reads and copies each task, and decides nothing.
+func timeToCopy(s *store.Snapshot, runs int) time.Duration {
+	began := time.Now()
+	for range runs {
+		copies := make([]object.Object, 0, s.Tasks.Len())
+		for t := range object.Prefetched(s.Tasks.Ordered(store.ByService)) {
+			copies = append(copies, t.Clone())
+		}
+		runtime.KeepAlive(copies)
+	}
+	return time.Since(began) / time.Duration(runs)
 }
 
 func fill(b *testing.B, s *storetest.Local, n int, do func(tx *store.Tx, i int)) {
