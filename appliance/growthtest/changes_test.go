@@ -77,13 +77,15 @@ func (s *largeSwarm) dropArrivals() {
 	}
 }
 
-// measureLargeServices gives each worker a task, by one service and by ten in turn. The two differ
-// only in the size of a change: the swarm and its heartbeats are the same.
-func (s *largeSwarm) measureLargeServices() {
+// measureLargeServices gives each worker a task by one service, and with tenths also by ten in
+// turn. The two differ only in the size of a change: the swarm and its heartbeats are the same.
+func (s *largeSwarm) measureLargeServices(tenths bool) {
 	rounds, seconds := startedTasks/len(s.workers), map[string]float64{}
 	for range rounds {
 		s.startAndRemove("each", 1, seconds)
-		s.startAndRemove("tenth", 10, seconds)
+		if tenths {
+			s.startAndRemove("tenth", 10, seconds)
+		}
 	}
 	for name, sum := range seconds {
 		s.b.ReportMetric(sum/float64(rounds), name+"-s")

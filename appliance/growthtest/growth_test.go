@@ -35,7 +35,7 @@ func BenchmarkGrowth(b *testing.B) {
 			s.measureUpdate()
 			s.measureIdle()
 			s.dropArrivals() // of further steps of the update
-			s.measureLargeServices()
+			s.measureLargeServices(size.tasks == 100_000)
 			s.measureLeaderChange()
 			if n := len(s.agents.assigned); n > 0 {
 				b.Errorf("%d tasks were replaced", n)

@@ -11,7 +11,7 @@ const growthHead = "\n## Growth\n\n" +
 	"Three real managers and simulated workers, each with its own certificate and connection; *one run*. " +
 	"The swarm begins with services of 1,000 tasks. A large service has a task for each node; its figures are means over 30,000 tasks. The workers use the managers' cores. " +
 	"The last four rows are without nodes and disk, as above.\n\n" +
-	"An exponent compares two neighbouring sizes. At 1, ten times the size costs ten times as much; at 0, the same.\n\n" +
+	"An exponent compares two neighbouring sizes. At 1, ten times the size costs ten times as much; at 0, the same. It differs by about 0.1 between runs.\n\n" +
 	"| | 1,000 nodes, 10,000 tasks | 10,000 nodes, 100,000 tasks | 10,000 nodes, 1,000,000 tasks | exponents |\n|---|---|---|---|---|\n"
 
 const changeHead = "\nThe heartbeats of 10,000 workers leave less of the cores than those of 1,000. " +
