@@ -54,7 +54,10 @@ func (e *enforcer) plan(_ *store.Snapshot, ch store.Changes, now time.Time) (c l
 	if !e.due.After(now) {
 		e.due = now.Add(interval)
 		for _, service := range slices.Sorted(maps.Keys(e.nodes)) {
-			if t := e.first(ch.Snapshot, service); t != nil && !moving(ch.Snapshot, service, now) {
+			if moving(ch.Snapshot, service, now) {
+				continue
+			}
+			if t := e.first(ch.Snapshot, service); t != nil {
 				t = t.Clone().(*object.Task)
 				restart.Evict(t, now)
 				c.Update = append(c.Update, t)
