@@ -40,6 +40,8 @@ type Config struct {
 	// Replica is the Raft group whose members this manager manages while it leads;
 	// nil in tests that have none.
 	Replica roles.Replica
+	// Reads are the turns of the control port: see [dispatcher.Config].
+	Reads wire.Turns
 	// ImageInventory receives the image inventories of nodes: see [dispatcher.Config].
 	ImageInventory func(node string, h *wire.ImageInventory)
 	// Scheduled takes the durations of the scheduler's plans: see [scheduler.Run].
@@ -56,7 +58,7 @@ type Manager struct {
 func New(cfg Config) *Manager {
 	return &Manager{
 		cfg:        cfg,
-		dispatcher: dispatcher.New(dispatcher.Config{Store: cfg.Store, Logger: cfg.Logger, ImageInventory: cfg.ImageInventory}),
+		dispatcher: dispatcher.New(dispatcher.Config{Store: cfg.Store, Logger: cfg.Logger, Reads: cfg.Reads, ImageInventory: cfg.ImageInventory}),
 	}
 }
 

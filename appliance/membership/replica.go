@@ -93,7 +93,10 @@ func (s *clusterSession) newManagerRole(ctx context.Context) (h *managerRole, er
 	st := s.cfg.Keys.State()
 	h = &managerRole{clusterSession: s, raftID: st.RaftID, advertise: st.Advertise, ready: make(chan struct{}), over: make(chan struct{})}
 	// The routes use the replica only when they are called, which is later.
-	h.port, err = control.New(control.Config{Identity: s.currentIdentity, Authorize: h.authorize, Routes: h.routes(), Dialer: s.dialer, Logger: s.cfg.Logger})
+	h.port, err = control.New(control.Config{
+		Identity: s.currentIdentity, Authorize: h.authorize, Routes: h.routes(),
+		Managers: s.peers.list, Dialer: s.dialer, Logger: s.cfg.Logger,
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +112,8 @@ func (s *clusterSession) newManagerRole(ctx context.Context) (h *managerRole, er
 		return nil, fmt.Errorf("open replica: %w", err)
 	}
 	h.manager = manager.New(manager.Config{
-		Store: h.member, Replica: h.member, NodeID: st.NodeID, ImageInventory: s.parts.Images, Scheduled: s.parts.Scheduled, Logger: s.cfg.Logger,
+		Store: h.member, Replica: h.member, NodeID: st.NodeID, Reads: h.port.Reads(),
+		ImageInventory: s.parts.Images, Scheduled: s.parts.Scheduled, Logger: s.cfg.Logger,
 	})
 	h.standalone = standalone.New(h.member, s.cfg.Logger.With("part", "guests"))
 	h.ca = ca.New(ca.Config{Store: h.member, NodeID: s.node, Certificate: s.certificate, Logger: s.cfg.Logger.With("part", "ca")})

@@ -36,6 +36,8 @@ type clock struct {
 	heard  time.Time // when the last message came
 	lost   time.Time // when the session ended; zero if there is one, or the end was reported
 	probed time.Time // when a heartbeat was last requested at once; zero is never
+	// returning: the session has ended, and until has not been moved for that.
+	returning bool
 }
 
 // down returns the time at which the node is down if no further message comes.
@@ -125,13 +127,16 @@ func (t *term) start(now time.Time) {
 				until = least
 			}
 		}
-		t.clocks[n.ID] = &clock{until: until.Add(time.Duration(snap.Nodes.Len()/connectRate) * time.Second), heard: now}
+		t.clocks[n.ID] = &clock{until: until.Add(connectTime(snap.Nodes.Len())), heard: now}
 		if n.Status.State == swarm.NodeStateReady || n.Status.State == swarm.NodeStateDisconnected {
 			t.reports = append(t.reports, report{node: n.ID, state: swarm.NodeStateUnknown, message: msgLeader})
 		}
 	}
 	base.Signal(t.reportsReady)
 }
+
+// connectTime is the time for the handshakes of many nodes.
+func connectTime(nodes int) time.Duration { return time.Duration(nodes/connectRate) * time.Second }
 
 // alive sets the time at which a node is down.
 func (t *term) alive(s *session, until time.Time) {
@@ -165,8 +170,11 @@ func (t *term) watch(ctx context.Context) error {
 func (t *term) expire(now time.Time) (next time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	period := t.period()
+	period, absent := t.period(), len(t.clocks)-len(t.sessions)
 	for node, c := range t.clocks {
+		if c.returning && !c.until.After(now) { // it may be waiting for this manager
+			c.returning, c.until = false, c.until.Add(connectTime(absent))
+		}
 		if at := c.down(t.suspects.is(node), period); at.After(now) {
 			next = loop.Earliest(next, at)
 		} else {

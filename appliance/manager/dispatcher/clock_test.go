@@ -1,6 +1,7 @@
 package dispatcher_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/dispatcher"
+	"skep/appliance/wire"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/storetest"
@@ -29,6 +31,29 @@ func TestRun_WaitsLongerForTheNodesOfALargeSwarm(t *testing.T) {
 			t.Errorf("the node is %s after 39 s and %s after 41 s", early, late)
 		}
 	})
+}
+
+func TestRun_WaitsLongerWhenManySessionsEnd(t *testing.T) {
+	for nodes, wait := range map[int]time.Duration{99: 15 * time.Second, 500: 20 * time.Second} {
+		run(t, func(t *testing.T, w *world) {
+			t.Helper()
+			for i := range nodes {
+				id := fmt.Sprint("many", i)
+				w.store.Write(t, func(tx *store.Tx) { tx.Create(&object.Node{Node: swarm.Node{ID: id}}) })
+				conn := w.connect(id)
+				hello := &wire.Message{Hello: &wire.Hello{Protocol: wire.Protocol}}
+				if err := errors.Join(wire.NewConn(conn).Send(hello, time.Minute), conn.Close()); err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(wait - time.Second/2)
+			early := w.node("many0").Status.State
+			time.Sleep(time.Second)
+			if late := w.node("many0").Status.State; early != swarm.NodeStateDisconnected || late != swarm.NodeStateDown {
+				t.Errorf("one of %d nodes is %s before %s and %s after", nodes, early, wait, late)
+			}
+		})
+	}
 }
 
 func TestServe_WaitsForThePeriodThatTheNodeWasTold(t *testing.T) {

@@ -31,7 +31,8 @@
 // within 2.5 s; without a session it is down after one missed heartbeat. Gossip alone
 // makes no node down. The time at which a state began is in the store, so a new leader
 // does not restart the wait for unknown nodes, or the day after which the tasks of a node
-// that is down are orphaned.
+// that is down are orphaned. A node whose session has ended gets a second more for every
+// hundred that have none, since the manager cannot take them all at once.
 //
 // The stop of a task waits, for two seconds at most, for every node that is not down and
 // may send connections to it, with or without a session.
@@ -88,6 +89,8 @@ const (
 type Config struct {
 	Store  store.Proposer
 	Logger *slog.Logger
+	// Reads are the turns in which the sessions' connections are read, if there are any.
+	Reads wire.Turns
 	// ImageInventory, if not nil, receives the image inventories of nodes, in order
 	// for each node, and nil when a node's session has ended. It must not block.
 	ImageInventory func(node string, h *wire.ImageInventory)
@@ -110,6 +113,9 @@ type dialed struct {
 
 // New returns a dispatcher that does not lead yet.
 func New(cfg Config) *Dispatcher {
+	if cfg.Reads == nil {
+		cfg.Reads = wire.NewTurns()
+	}
 	return &Dispatcher{
 		cfg: cfg, dialed: make(chan dialed),
 		suspects: suspects{dead: map[string]bool{}}, streams: streams{wanted: map[string]*pairing{}},

@@ -21,10 +21,10 @@ func (t *term) sendLoop(ctx context.Context, s *session) error {
 	defer sent.applyTimer.Stop()
 	var due outbox // what of the state waits for a turn
 	for {
-		var turn wire.Turns
+		var turn chan struct{}
 		var hasTurn bool
 		if due.swarm || due.nodes || due.networks || due.ipsec || due.assign || len(sent.networks) > 0 {
-			turn = t.turns
+			turn = t.turns.Places
 		}
 		select {
 		case <-ctx.Done():
@@ -37,7 +37,7 @@ func (t *term) sendLoop(ctx context.Context, s *session) error {
 			s.queue(func(o *outbox) { o.unapplied = false })
 			continue
 		case turn <- struct{}{}:
-			turn.Pass()
+			t.turns.Pass()
 			hasTurn = true
 		case <-s.changed:
 		}

@@ -26,7 +26,7 @@ type term struct {
 
 	clocksChanged chan struct{} // size 1: clocks or suspects have changed
 	suspects      *suspects
-	turns         wire.Turns // for all that sessions send, but answers
+	turns         wire.LongTurns // for all that sessions send, but answers
 	// managers is the list that all nodes are sent; follow replaces it.
 	managers      atomic.Pointer[[]wire.Peer]
 	nodeAddresses *nodeAddresses
@@ -50,7 +50,7 @@ func newTerm(cfg Config, b *suspects) *term {
 		sessions:      map[string]*session{},
 		clocks:        map[string]*clock{},
 		suspects:      b,
-		turns:         wire.NewTurns(),
+		turns:         cfg.Reads.Long(),
 		nodeAddresses: newNodeAddresses(),
 		registered:    map[string][]time.Time{},
 		networkPush:   networkPush{subscribers: endpoints.NewSubscribers()},
@@ -110,7 +110,7 @@ func (t *term) unregister(s *session, now time.Time) {
 	if t.sessions[s.node] == s {
 		delete(t.sessions, s.node)
 		if c := t.clocks[s.node]; c != nil {
-			c.lost = now
+			c.lost, c.returning = now, true
 			t.watchAt(now.Add(reconnectTime))
 		}
 	}

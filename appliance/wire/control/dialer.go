@@ -140,7 +140,7 @@ func shake(ctx context.Context, dial dialFunc, in *links, addr string, cfg *tls.
 	if err != nil {
 		return nil, err
 	}
-	l := in.add(raw, netip.Prefix{})
+	l := in.add(raw, netip.Prefix{}, false)
 	if l == nil {
 		_ = raw.Close()
 		return nil, errClosed

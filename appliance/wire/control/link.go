@@ -24,6 +24,9 @@ type link struct {
 	// source is the address prefix that the connection is counted for.
 	source netip.Prefix
 	gone   atomic.Bool
+	// awaitTurn, if not nil, is called by Read. It is set while nobody reads.
+	awaitTurn func()
+	hadTurn   bool
 
 	// The following fields are set once, by admit, after the handshake.
 
@@ -96,11 +99,12 @@ type tally struct {
 	by              map[netip.Prefix]int
 }
 
-func (t *tally) add(from netip.Prefix) bool {
+// add counts a connection if there is room. A preferred one needs only room for its source.
+func (t *tally) add(from netip.Prefix, preferred bool) bool {
 	if !from.IsValid() {
 		return true
 	}
-	if t.all >= t.most || t.by[from] >= t.each {
+	if t.all >= t.most && !preferred || t.by[from] >= t.each {
 		return false
 	}
 	t.all++
@@ -139,12 +143,12 @@ func source(a net.Addr) netip.Prefix {
 
 // add registers a connection before its handshake, and returns nil if there are too many.
 // Outgoing connections have no source and are not counted.
-func (s *links) add(c net.Conn, from netip.Prefix) *link {
+func (s *links) add(c net.Conn, from netip.Prefix, preferred bool) *link {
 	resendSoon(c)
 	l := &link{Conn: c, links: s, source: from}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.closed || !s.shaking.add(l.source) {
+	if s.closed || !s.shaking.add(l.source, preferred) {
 		return nil
 	}
 	s.open[l] = struct{}{}
@@ -159,7 +163,7 @@ func (s *links) admit(l *link, n pki.Node, chain []*x509.Certificate, raft bool,
 	if _, ok := s.open[l]; !ok {
 		return false
 	}
-	if n.ID == "" && !s.nameless.add(l.source) {
+	if n.ID == "" && !s.nameless.add(l.source, false) {
 		return false
 	}
 	s.shaking.remove(l.source)

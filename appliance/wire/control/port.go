@@ -38,6 +38,8 @@ type Config struct {
 	Identity  func() *Identity
 	Authorize Authorizer
 	Routes    []Route
+	// Managers, if not nil, returns the managers. A busy port prefers their addresses.
+	Managers func() []wire.Peer
 	// Dialer connects to the other Raft members; only Layer needs it.
 	Dialer *Dialer
 	Logger *slog.Logger
@@ -50,7 +52,8 @@ type Port struct {
 	table       []Row
 	links       *links
 	reauthorize chan struct{}
-	handshakes  wire.Turns
+	handshakes  handshakes
+	reads       wire.Turns
 
 	mu    sync.Mutex
 	layer *layer // the last that was made
@@ -62,7 +65,11 @@ func New(cfg Config) (*Port, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make control port: %w", err)
 	}
-	return &Port{cfg: cfg, muxes: muxes, table: table, links: newLinks(), reauthorize: make(chan struct{}, 1), handshakes: wire.NewTurns()}, nil
+	reads := wire.NewTurns()
+	return &Port{
+		cfg: cfg, muxes: muxes, table: table, links: newLinks(), reauthorize: make(chan struct{}, 1),
+		handshakes: handshakes{turns: reads.Long()}, reads: reads,
+	}, nil
 }
 
 // Table returns all routes.
@@ -112,7 +119,7 @@ func (p *Port) Serve(ctx context.Context, ln net.Listener) error {
 			}
 			continue
 		}
-		l := p.links.add(conn, source(conn.RemoteAddr()))
+		l := p.accept(conn)
 		if l == nil {
 			_ = conn.Close()
 			continue
@@ -128,7 +135,6 @@ func (p *Port) Serve(ctx context.Context, ln net.Listener) error {
 
 // welcome completes a connection's handshake and hands it to the server of its class.
 func (p *Port) welcome(ctx context.Context, l *link, queues map[Class]*queue) error {
-	p.handshakes.Wait()
 	sctx, cancel := context.WithTimeout(ctx, shakeTime)
 	defer cancel()
 	node := pki.Node{}
@@ -145,6 +151,9 @@ func (p *Port) welcome(ctx context.Context, l *link, queues map[Class]*queue) er
 		return errors.New("too many connections without a certificate")
 	}
 	class := p.classify(l)
+	if l.awaitTurn = p.reads.Wait; class == Manager {
+		l.awaitTurn = nil
+	}
 	if raft {
 		return p.welcomeRaft(ctx, l, conn)
 	}

@@ -19,7 +19,7 @@ func TestLinks_SendAgainWithinASecond(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := newLinks().add(conn, netip.Prefix{})
+	l := newLinks().add(conn, netip.Prefix{}, false)
 	defer l.Close()
 	raw, err := conn.(*net.TCPConn).SyscallConn()
 	if err != nil {

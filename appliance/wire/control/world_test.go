@@ -88,7 +88,8 @@ func newWorld(tb testing.TB, routes ...control.Route) *world {
 // open serves a port until the test ends.
 func (w *world) open(tb testing.TB, id func() *control.Identity, d *control.Dialer, routes ...control.Route) (*control.Port, wire.Peer, func()) {
 	tb.Helper()
-	p, err := control.New(control.Config{Identity: id, Authorize: w.book.authorize, Routes: routes, Dialer: d, Logger: logger(tb)})
+	managers := func() []wire.Peer { return []wire.Peer{{Addr: managerHost + ":2377"}} }
+	p, err := control.New(control.Config{Identity: id, Managers: managers, Authorize: w.book.authorize, Routes: routes, Dialer: d, Logger: logger(tb)})
 	if err != nil {
 		tb.Fatal(err)
 	}

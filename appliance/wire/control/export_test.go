@@ -1,0 +1,10 @@
+package control
+
+// MaxWaiting is how many handshakes may wait.
+const MaxWaiting = maxWaiting
+
+// Handshakes returns the places of the handshakes' turns.
+func (p *Port) Handshakes() chan struct{} { return p.handshakes.turns.Places }
+
+// Waiting returns how many handshakes wait for a turn.
+func (p *Port) Waiting() int { return int(p.handshakes.waiting.Load()) }
