@@ -24,6 +24,8 @@ const (
 	// announcement is the text of the datagram: the swarm's ID, its epoch, the control port.
 	announcement   = "skep-manager %s %d %d\n"
 	announcePeriod = time.Second
+	// announceRate limits the announcements a second: a new leader misses all nodes.
+	announceRate = 1000
 	// lostAfter is how long a worker has no session before it listens: longer than an
 	// election.
 	lostAfter = 5 * time.Second
@@ -53,7 +55,7 @@ func (h *managerRole) announce(ctx context.Context) {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	text := fmt.Appendf(nil, announcement, h.cluster, epoch, own.Port())
-	for base.Pause(ctx, announcePeriod) == nil {
+	for pause := announcePeriod; base.Pause(ctx, pause) == nil; {
 		missing := map[netip.Addr]bool{}
 		for n := range h.member.Snapshot().Nodes.All() {
 			if n.Status.State == swarm.NodeStateReady || n.CertRole == swarm.NodeRoleManager {
@@ -65,6 +67,7 @@ func (h *managerRole) announce(ctx context.Context) {
 		for to := range missing {
 			_, _ = conn.WriteToUDPAddrPort(text, netip.AddrPortFrom(to, defaultPort)) // the node may be gone
 		}
+		pause = max(announcePeriod, time.Duration(len(missing))*time.Second/announceRate)
 	}
 }
 
