@@ -35,7 +35,7 @@ func (c *TaskCounts) add(t *object.Task, n int) {
 // writableTasks is [writable] for the tasks and their counts.
 func (d *draft) writableTasks() *Table[*object.Task] {
 	if !d.drafted[object.KindTask] {
-		d.counts, d.states = d.counts.Copy(), maps.Clone(d.states)
+		d.counts, d.attached, d.states = d.counts.Copy(), d.attached.Copy(), maps.Clone(d.states)
 	}
 	return writable(d, &d.Tasks)
 }
@@ -46,6 +46,7 @@ func (s *Snapshot) count(t *object.Task, n int) {
 		return
 	}
 	s.states[t.Status.State] += n
+	s.countAttached(t, n)
 	c := s.CountTasks(t.ServiceID)
 	if c.add(t, n); c == (TaskCounts{}) {
 		s.counts.Delete(t.ServiceID)
@@ -63,6 +64,7 @@ func (s *Snapshot) countAll() {
 	for t := range s.Tasks.All() { // in the order in which they were allocated
 		all[t.ServiceID].add(t, 1)
 		s.states[t.Status.State]++
+		s.countAttached(t, 1)
 	}
 	for id, c := range all {
 		s.counts.Set(id, *c)

@@ -2,39 +2,50 @@ package store
 
 import (
 	"iter"
-	"slices"
-
-	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/object"
 )
 
 // TasksOn returns the tasks that hold addresses of a network. It looks only at the tasks of
-// services that may be on it.
+// services that have such a task.
 func (s *Snapshot) TasksOn(network string) iter.Seq[*object.Task] {
 	return func(yield func(*object.Task) bool) {
-		n, ok := s.Networks.Get(network)
-		for service := range s.Tasks.Groups(ByService) {
-			if ok && !n.Spec.Ingress && s.neverOn(service, network) {
-				continue
+		s.attached.Ascend(attached{network: network}, func(a attached) bool {
+			if a.network != network {
+				return false
 			}
-			for t := range s.Tasks.By(ByService, service) {
+			for t := range s.Tasks.By(ByService, a.service) {
 				if t.OnNetwork(network) && !yield(t) {
-					return
+					return false
 				}
 			}
-		}
+			return true
+		})
 	}
 }
 
-// neverOn reports whether a service has revisions, and none of them names a network. A task
-// is on the networks of its revision, and perhaps on the routing mesh.
-func (s *Snapshot) neverOn(service, network string) (never bool) {
-	for rev := range s.Revisions.By(ByService, service) {
-		if slices.ContainsFunc(rev.Spec.Networks, func(c swarm.NetworkAttachmentConfig) bool { return c.Target == network }) {
-			return false
-		}
-		never = true
+// attached counts the tasks of a service that hold addresses of a network.
+type attached struct {
+	network, service string
+	tasks            int
+}
+
+func (a attached) less(b attached) bool {
+	return a.network < b.network || a.network == b.network && a.service < b.service
+}
+
+// countAttached adds a task n times to the counts of its networks.
+func (s *Snapshot) countAttached(t *object.Task, n int) {
+	if len(t.Networks) == 0 || object.Over(t) {
+		return
 	}
-	return never
+	for _, on := range t.Networks {
+		a := attached{network: on.ID, service: t.ServiceID}
+		was, _ := s.attached.Get(a)
+		if a.tasks = was.tasks + n; a.tasks == 0 {
+			s.attached.Delete(a)
+		} else {
+			s.attached.Set(a)
+		}
+	}
 }

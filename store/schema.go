@@ -26,8 +26,9 @@ type Snapshot struct {
 	Networks              *Table[*object.Network]
 	StandaloneAttachments *Table[*object.StandaloneAttachment]
 
-	counts *btree.Map[string, TaskCounts] // by service
-	states map[swarm.TaskState]int
+	counts   *btree.Map[string, TaskCounts] // by service
+	attached *btree.BTreeG[attached]
+	states   map[swarm.TaskState]int
 }
 
 // Cluster returns the object about the swarm itself, or nil if there is none yet.
@@ -72,8 +73,9 @@ func get[T object.Object](t *Table[T], id string) object.Object {
 func empty() *Snapshot {
 	tasksByNode := by(ByNode, func(t *object.Task) *string { return &t.NodeID })
 	s := &Snapshot{
-		counts: new(btree.Map[string, TaskCounts]),
-		states: map[swarm.TaskState]int{},
+		counts:   new(btree.Map[string, TaskCounts]),
+		attached: btree.NewBTreeGOptions(attached.less, btree.Options{NoLocks: true}),
+		states:   map[swarm.TaskState]int{},
 		Clusters: newTable(
 			by("", func(c *object.Cluster) *string { return &c.ID })),
 		Nodes: newTable(

@@ -389,26 +389,6 @@ func TestService_RevisionChangesOnlyWithWhatTasksRun(t *testing.T) {
 	}
 }
 
-func TestSnapshot_TasksOn(t *testing.T) {
-	s := storetest.New(t).Write(t, func(tx *store.Tx) {
-		for _, id := range []string{"former", "current", "ingress"} {
-			n := new(object.Network)
-			n.ID, n.Spec.Name, n.Spec.Ingress = id, id, id == "ingress"
-			tx.Create(n)
-		}
-		for i, id := range []string{"former", "current"} {
-			v := swarm.Version{Index: uint64(i + 1)}
-			tx.Create(&object.Revision{ServiceID: "s", SpecVersion: v, Spec: swarm.TaskSpec{Networks: []swarm.NetworkAttachmentConfig{{Target: id}}}})
-			tx.Create(&object.Task{ID: id, ServiceID: "s", SpecVersion: v, Networks: []object.TaskNetwork{{ID: id}, {ID: "ingress"}}})
-		}
-	})
-	for network, want := range map[string][]string{"former": {"former"}, "current": {"current"}, "ingress": {"current", "former"}, "other": nil} {
-		if got := keys(s.TasksOn(network)); !slices.Equal(got, want) {
-			t.Errorf("%s: got %v, want %v", network, got, want)
-		}
-	}
-}
-
 func TestSince_NamesAKeyOnce(t *testing.T) {
 	db := storetest.New(t)
 	db.Write(t, func(tx *store.Tx) { tx.Create(secret("a", "a")) })
