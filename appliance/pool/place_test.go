@@ -189,6 +189,10 @@ func TestInventory_HasOnlyTheTasksThatMatter(t *testing.T) {
 		if got, standalone := selects(query, task), selects(query, container.Summary{ID: "d"}); got != tt.want || !standalone {
 			t.Errorf("%+v: the task %v, a standalone container %v", tt, got, standalone)
 		}
+		lost := []*record{{Name: tt.name, Request: []byte(tt.body)}, {Name: "plain", Request: []byte(`{"Image":"i"}`)}}
+		if got := selects(replacementQuery(lost), task); got != tt.want {
+			t.Errorf("%+v: the task %v for a replacement", tt, got)
+		}
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"sync"
 	"time"
@@ -30,6 +31,8 @@ const (
 	stepTimeout = 15 * time.Minute
 	// maxAttempts is how many nodes may refuse a container in one step.
 	maxAttempts = 8
+	// maxRefs is how many containers a query names. For more, the nodes send all.
+	maxRefs = 100
 )
 
 // Run reschedules containers while this manager leads, until ctx ends. Each record has one step
@@ -52,7 +55,8 @@ func (p *Pool) Run(ctx context.Context, s store.Proposer) error {
 		}
 		state := s.Snapshot()
 		records := keep(recordsOf(state), func(rec *record) bool { return !skip[rec.ID] && (round%restRounds == 0 || rec.pending(state)) })
-		seen, all := p.observe(ctx, state, records), sync.OnceValues(func() (view, error) { return p.view(ctx, nil) })
+		query := replacementQuery(keep(records, func(rec *record) bool { return rec.Current.lost(state) }))
+		seen, all := p.observe(ctx, state, records), sync.OnceValues(func() (view, error) { return p.view(ctx, query) })
 		for _, rec := range records {
 			next := rec.plan(state, seen)
 			busy.Store(rec.ID, true)
@@ -76,6 +80,20 @@ func recordsOf(state *store.Snapshot) (all []*record) {
 		}
 	}
 	return all
+}
+
+// replacementQuery returns one inventoryQuery for the containers of all records.
+func replacementQuery(records []*record) url.Values {
+	var refs []string
+	for _, rec := range records {
+		if s, err := parseSpec(rec.Request, rec.ID, rec.Name, rec.Platform); err == nil { // else its step fails
+			own := s.inventoryQuery()
+			if refs = append(refs, own["task"]...); own == nil || len(refs) > maxRefs {
+				return nil
+			}
+		}
+	}
+	return url.Values{"task": refs}
 }
 
 // observe returns the containers of the healthy nodes that the records name.
