@@ -5,12 +5,14 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
+	"golang.org/x/time/rate"
 
 	"skep/appliance/nodetest"
 	"skep/appliance/wire"
@@ -18,15 +20,22 @@ import (
 	"skep/store/object"
 )
 
-const timeout = time.Minute
+const (
+	timeout = time.Minute
 
-// agents are simulated workers. Each has a certificate and a connection of its own, sends
-// heartbeats, acknowledges what it is sent, and reports its tasks in their desired states.
+	// These are the times of a real agent.
+	minBackoff, maxBackoff = 100 * time.Millisecond, 8 * time.Second
+	sendTimeout, silence   = 5 * time.Second, 20 * time.Second
+)
+
+// agents are simulated workers. Each has an address, a certificate and a connection of its own,
+// sends heartbeats, acknowledges what it is sent, and reports its tasks in their desired states.
 type agents struct {
-	// machine has their sockets.
-	machine *nodetest.Node
-	// dialing limits the handshakes at a time, as a manager does for one address.
-	dialing chan struct{}
+	sockets sockets
+	// attempts limits how often they try to connect, all together.
+	attempts *rate.Limiter
+	// reportAll: a session begins with the statuses of all tasks, as a second one does.
+	reportAll bool
 	// ready counts the sessions that have their first assignments.
 	ready atomic.Int64
 	// removed counts the tasks that were deleted.
@@ -43,16 +52,9 @@ func (a *agents) connect(b *testing.B, to *nodetest.Node, nodes []*object.Node, 
 	b.Helper()
 	ctx, cancel := context.WithCancel(b.Context())
 	a.cancel = cancel
+	b.Cleanup(a.disconnect)
 	for i, n := range nodes {
-		a.all.Go(func() {
-			for ctx.Err() == nil {
-				_ = a.session(ctx, wire.Peer{Addr: to.Addr.String() + ":2377"}, n, ids[i]) // as an agent, it tries again
-				select {
-				case <-time.After(rand.N(time.Second)):
-				case <-ctx.Done():
-				}
-			}
-		})
+		a.all.Go(func() { a.run(ctx, wire.Peer{Addr: to.Addr.String() + ":2377"}, n, ids[i]) })
 	}
 }
 
@@ -61,35 +63,43 @@ func (a *agents) disconnect() {
 	a.all.Wait()
 }
 
-func (a *agents) dial(ctx context.Context, network, addr string) (c net.Conn, err error) {
-	err = a.machine.Do(func() (err error) {
-		c, err = new(net.Dialer).DialContext(ctx, network, addr)
-		return err
+func (a *agents) dialer(n *object.Node, id *control.Identity) *control.Dialer {
+	return control.NewDialer(control.DialerConfig{
+		Identity: func() *control.Identity { return id },
+		Logger:   slog.New(slog.DiscardHandler),
+		Dial: func(_ context.Context, _, addr string) (net.Conn, error) {
+			return a.sockets.dial(netip.MustParseAddr(n.Status.Addr), netip.MustParseAddrPort(addr))
+		},
 	})
-	return c, err
 }
 
-func (a *agents) session(ctx context.Context, to wire.Peer, n *object.Node, id *control.Identity) error {
-	a.dialing <- struct{}{}
-	dialed := sync.OnceFunc(func() { <-a.dialing })
-	defer dialed()
-	d := control.NewDialer(control.DialerConfig{Identity: func() *control.Identity { return id }, Dial: a.dial, Logger: slog.New(slog.DiscardHandler)})
+// run keeps a session for one node.
+func (a *agents) run(ctx context.Context, to wire.Peer, n *object.Node, id *control.Identity) {
+	d := a.dialer(n, id)
 	defer d.Close()
 	defer context.AfterFunc(ctx, d.Close)()
-	stream, err := d.Stream(ctx, to, "/session")
-	if err != nil {
-		return err
+	for backoff := minBackoff; a.attempts.Wait(ctx) == nil; backoff = min(2*backoff, maxBackoff) {
+		if stream, err := d.Stream(ctx, to, "/session"); err == nil && a.session(stream, n) {
+			backoff = minBackoff
+		}
+		select {
+		case <-time.After(backoff/2 + rand.N(backoff/2)):
+		case <-ctx.Done():
+		}
 	}
+}
+
+func (a *agents) session(stream net.Conn, n *object.Node) (welcomed bool) {
+	defer stream.Close()
 	s := &session{agents: a, conn: wire.NewConn(stream)}
 	s.send(&wire.Message{Hello: &wire.Hello{Protocol: wire.Protocol, Description: n.Description, Instance: n.ID}})
-	for {
-		m, err := s.conn.Receive(timeout)
-		if err != nil {
-			return err
+	for wait := sendTimeout; ; wait, welcomed = silence, true {
+		m, err := s.conn.Receive(wait)
+		if err != nil || m.Error != nil {
+			return welcomed
 		}
 		s.answer(m)
 		if m.Assignments != nil && m.Assignments.Complete && !m.Assignments.More {
-			dialed()
 			a.ready.Add(1)
 			defer a.ready.Add(-1)
 		}
@@ -107,7 +117,7 @@ type session struct {
 func (s *session) send(m *wire.Message) {
 	s.sending.Lock()
 	defer s.sending.Unlock()
-	_ = s.conn.Send(m, timeout) // Receive fails, too
+	_ = s.conn.Send(m, sendTimeout) // Receive fails, too
 }
 
 func (s *session) heartbeat() { s.send(&wire.Message{Heartbeat: &wire.Heartbeat{Keys: s.keys.Load()}}) }
@@ -144,6 +154,8 @@ func (s *session) start(set *wire.Assignments) {
 		case t.DesiredState == status.State && t.Status.State != status.State:
 			statuses = append(statuses, wire.TaskStatus{ID: t.ID, Status: status})
 			s.assigned <- time.Now()
+		case set.Complete && s.reportAll:
+			statuses = append(statuses, wire.TaskStatus{ID: t.ID, Status: t.Status})
 		}
 	}
 	if !set.More {

@@ -11,11 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 	"golang.org/x/sys/unix"
+	"golang.org/x/time/rate"
 
-	"skep/appliance/base"
 	"skep/appliance/nodetest"
 	"skep/appliance/wire/control"
 	"skep/appliance/wire/control/controltest"
@@ -62,9 +61,10 @@ func newLargeSwarm(b *testing.B, nodes, tasks int) *largeSwarm {
 	s.use(s.machines.Node(b, "m1"))
 	// So that no worker is down before its session has begun.
 	s.leader.CLI(b, s.machines.Docker).Run("swarm", "update", "--dispatcher-heartbeat", "1m")
-	s.agents = agents{machine: s.machines.Add(b, "agents", ""), dialing: make(chan struct{}, 100), assigned: make(chan time.Time, 2*tasks)}
+	s.agents = agents{sockets: sockets{machine: s.machines.Add(b, "agents", "")}, assigned: make(chan time.Time, 2*tasks)}
+	b.Cleanup(s.agents.sockets.close)
 	saved := takeBackup(b, s.leader)
-	s.workers = saved.addWorkers(b, nodes, s.agents.machine.Addr.String())
+	s.workers = saved.addWorkers(b, nodes)
 	saved.addTasks(b, tasks, s.workers)
 	saved.restoreOn(b, s.leader)
 	cluster := saved.Snapshot().Cluster()
@@ -79,23 +79,26 @@ func newLargeSwarm(b *testing.B, nodes, tasks int) *largeSwarm {
 		m.WriteToken(b, s.leader)
 		s.time("join", func() { m.Start(b) })
 	}
+	for _, m := range s.machines.Nodes() {
+		s.agents.sockets.route(b, m)
+	}
 	s.until(func() bool { return strings.Count(s.leader.Log(), "step=promote") >= 2 })
 	s.leader.CLI(b, s.machines.Docker).Run("swarm", "update", "--dispatcher-heartbeat", heartbeatPeriod.String())
-	s.time("first-sessions", s.connect)
-	b.Cleanup(s.agents.disconnect)
+	s.time("first-sessions", func() { s.connect(rate.NewLimiter(300, 100), false) })
 	return s
 }
 
 func (s *largeSwarm) use(m *nodetest.Node) { s.leader, s.api = m, m.Engine(s.b) }
 
-func (s *largeSwarm) connect() {
+func (s *largeSwarm) connect(attempts *rate.Limiter, again bool) {
+	s.agents.attempts, s.agents.reportAll = attempts, again
 	s.agents.connect(s.b, s.leader, s.workers, s.ids)
 	s.until(func() bool { return int(s.agents.ready.Load()) == len(s.workers) })
 }
 
 func (s *largeSwarm) until(ok func() bool) {
 	s.b.Helper()
-	for end := time.Now().Add(2 * timeout); !ok(); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(3 * timeout); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
 			s.b.Fatalf("not in time, with %d sessions", s.agents.ready.Load())
 		}
@@ -155,8 +158,8 @@ func (s *largeSwarm) measureLists() {
 		_, err := s.api.ServiceList(s.b.Context(), client.ServiceListOptions{Status: true})
 		check(s.b, err)
 	})
-	s.median("scrape", 5, func(int) { s.get("/metrics", http.StatusOK) })
-	s.median("container", 5, func(int) { s.get("/containers/0123456789ab/json", http.StatusNotFound) })
+	s.median("scrape", 15, func(int) { s.get("/metrics", http.StatusOK) })
+	s.median("container", 15, func(int) { s.get("/containers/0123456789ab/json", http.StatusNotFound) })
 }
 
 func (s *largeSwarm) get(path string, status int) {
@@ -166,24 +169,4 @@ func (s *largeSwarm) get(path string, status int) {
 	if _, err := io.Copy(io.Discard, reply.Body); err != nil || reply.StatusCode != status {
 		s.b.Fatalf("%s: %s, %v", path, reply.Status, err)
 	}
-}
-
-func (s *largeSwarm) measureLeaderChange() {
-	s.leader.Freeze(s.b) // at once, which the end of a large process is not
-	s.use(s.machines.Node(s.b, "m2"))
-	s.time("next-write", func() {
-		s.until(func() bool {
-			config := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: base.NewID()}, Data: []byte("x")}
-			_, err := s.api.ConfigCreate(s.b.Context(), client.ConfigCreateOptions{Spec: config})
-			return err == nil
-		})
-	})
-	if !strings.Contains(s.leader.Log(), "began to lead") {
-		s.use(s.machines.Node(s.b, "m3"))
-	}
-	s.time("sessions", func() {
-		s.agents.disconnect()
-		s.connect()
-	})
-	s.create(spec("last", 1), 1)
 }

@@ -76,8 +76,8 @@ func (s savedSwarm) write(b *testing.B, fill func(tx *store.Tx)) {
 	check(b, s.Apply(s.Snapshot().Index+1, command))
 }
 
-// addWorkers adds nodes that are like the manager, at one address.
-func (s savedSwarm) addWorkers(b *testing.B, count int, addr string) (all []*object.Node) {
+// addWorkers adds nodes that are like the manager.
+func (s savedSwarm) addWorkers(b *testing.B, count int) (all []*object.Node) {
 	b.Helper()
 	manager, err := s.Snapshot().Nodes.Find("m1")
 	check(b, err)
@@ -86,7 +86,7 @@ func (s savedSwarm) addWorkers(b *testing.B, count int, addr string) (all []*obj
 		n.ID, n.Description = base.NewID(), manager.Description
 		n.Description.Hostname = fmt.Sprint("worker-", i)
 		n.Spec.Role, n.Spec.Availability = swarm.NodeRoleWorker, swarm.NodeAvailabilityActive
-		n.Status = swarm.NodeStatus{State: swarm.NodeStateUnknown, Addr: addr}
+		n.Status = swarm.NodeStatus{State: swarm.NodeStateUnknown, Addr: workerAddr(i + 1).String()}
 		s.write(b, func(tx *store.Tx) { tx.Create(n) })
 		all = append(all, n)
 	}
