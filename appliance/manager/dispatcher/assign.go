@@ -81,7 +81,7 @@ type difference map[item]object.Object
 // nextAssignments returns the next set of assignments for the node, or nil if
 // nothing changed. The first set is complete. held reports whether the stop of a
 // task has to wait: until then the node is told to keep it running.
-func (s *sent) nextAssignments(snap *store.Snapshot, node string, held func(task string) bool) (*wire.Assignments, error) {
+func (s *sent) nextAssignments(snap *store.Snapshot, node string, held func(task string) bool, p *packer) (*wire.Assignments, error) {
 	d, referred := difference{}, map[item]bool{}
 	for id, t := range s.candidates(snap, node) {
 		if t != nil && object.Ended(t.DesiredState) && held(id) {
@@ -99,7 +99,7 @@ func (s *sent) nextAssignments(snap *store.Snapshot, node string, held func(task
 	if len(d) == 0 && s.count > 0 {
 		return nil, nil
 	}
-	items, err := d.pack()
+	items, err := d.pack(p)
 	set := &wire.Assignments{Complete: s.count == 0, Items: items, ResultsIn: version(s.count + 1)}
 	if s.count > 0 {
 		set.AppliesTo = version(s.count)
@@ -169,11 +169,12 @@ func (s *sent) setItem(d difference, snap *store.Snapshot, i item) {
 	}
 }
 
-func (d difference) pack() (items []wire.Item, err error) {
+func (d difference) pack(p *packer) (items []wire.Item, err error) {
+	items = slices.Grow(items, len(d))
 	for i, o := range d {
 		packed := wire.Item{Kind: i.kind, Key: i.key}
 		if o != nil {
-			if packed, err = wire.Pack(o); err != nil {
+			if packed, err = p.pack(o); err != nil {
 				return nil, err
 			}
 		}

@@ -117,7 +117,7 @@ func (t *term) sendState(s *session, sent *sent, o outbox) error {
 		s.queue(func(o *outbox) { o.assign, o.unacknowledged = true, false })
 		return nil
 	}
-	set, err := sent.nextAssignments(snap, s.node, t.networkPush.held)
+	set, err := sent.nextAssignments(snap, s.node, t.networkPush.held, &t.packer)
 	if err != nil {
 		return err
 	}

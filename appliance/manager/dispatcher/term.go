@@ -31,6 +31,7 @@ type term struct {
 	managers      atomic.Pointer[[]wire.Peer]
 	nodeAddresses *nodeAddresses
 	networkPush   networkPush
+	packer        packer
 	inventoryMu   sync.Mutex // held while Config.ImageInventory is called
 
 	mu         sync.Mutex // guards all below
