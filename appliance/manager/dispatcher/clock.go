@@ -113,6 +113,7 @@ func (t *term) start(now time.Time) {
 	t.managers.Store(managers(snap))
 	t.nodeAddresses.follow(store.Changes{Snapshot: snap, All: true})
 	t.followNetworks(store.Changes{Snapshot: snap, All: true}, now)
+	t.crowdedUntil = now.Add(leaderHeartbeats*period + connectTime(snap.Nodes.Len()))
 	for n := range snap.Nodes.All() {
 		if n.Status.State == swarm.NodeStateDown {
 			continue
@@ -137,6 +138,18 @@ func (t *term) start(now time.Time) {
 
 // connectTime is the time for the handshakes of many nodes.
 func connectTime(nodes int) time.Duration { return time.Duration(nodes/connectRate) * time.Second }
+
+// afterCrowd moves the deadline of a node without a session, if many are absent. They connect in
+// no order, so it gets at least the time that any other has. The caller holds mu.
+func (t *term) afterCrowd(deadline time.Time, absent int) time.Time {
+	if absent < connectRate {
+		return deadline
+	}
+	if own := deadline.Add(connectTime(absent)); own.After(t.crowdedUntil) {
+		t.crowdedUntil = own
+	}
+	return t.crowdedUntil
+}
 
 // alive sets the time at which a node is down.
 func (t *term) alive(s *session, until time.Time) {
@@ -172,8 +185,8 @@ func (t *term) expire(now time.Time) (next time.Time) {
 	defer t.mu.Unlock()
 	period, absent := t.period(), len(t.clocks)-len(t.sessions)
 	for node, c := range t.clocks {
-		if c.returning && !c.until.After(now) { // it may be waiting for this manager
-			c.returning, c.until = false, c.until.Add(connectTime(absent))
+		if c.returning && !c.until.After(now) {
+			c.returning, c.until = false, t.afterCrowd(c.until, absent)
 		}
 		if at := c.down(t.suspects.is(node), period); at.After(now) {
 			next = loop.Earliest(next, at)

@@ -24,34 +24,47 @@ func TestRun_WaitsLongerForTheNodesOfALargeSwarm(t *testing.T) {
 		})
 		return fresh(s, nil)
 	}, func(t *testing.T, w *world) { //nolint:thelper // the body of the test
+		w.beginAndEnd("again") // it has to get through the same crowd
 		time.Sleep(39 * time.Second)
 		early := w.node("many0").Status.State
-		time.Sleep(2 * time.Second)
+		w.downAfter("again", time.Second)
 		if late := w.node("many0").Status.State; early != swarm.NodeStateUnknown || late != swarm.NodeStateDown {
-			t.Errorf("the node is %s after 39 s and %s after 41 s", early, late)
+			t.Errorf("the node is %s after 39 s and %s after 40 s", early, late)
 		}
 	})
+}
+
+// beginAndEnd has a new node begin a session and end it.
+func (w *world) beginAndEnd(id string) {
+	w.Helper()
+	w.store.Write(w.T, func(tx *store.Tx) { tx.Create(&object.Node{Node: swarm.Node{ID: id}}) })
+	conn, hello := w.connect(id), &wire.Message{Hello: &wire.Hello{Protocol: wire.Protocol}}
+	if err := errors.Join(wire.NewConn(conn).Send(hello, time.Minute), conn.Close()); err != nil {
+		w.Fatal(err)
+	}
+}
+
+func (w *world) downAfter(node string, wait time.Duration) {
+	w.Helper()
+	time.Sleep(wait - time.Second/2)
+	early := w.node(node).Status.State
+	time.Sleep(time.Second)
+	if late := w.node(node).Status.State; early != swarm.NodeStateDisconnected || late != swarm.NodeStateDown {
+		w.Errorf("node %s is %s before %s and %s after", node, early, wait, late)
+	}
 }
 
 func TestRun_WaitsLongerWhenManySessionsEnd(t *testing.T) {
 	for nodes, wait := range map[int]time.Duration{99: 15 * time.Second, 500: 20 * time.Second} {
 		run(t, func(t *testing.T, w *world) {
 			t.Helper()
+			time.Sleep(time.Minute) // the leader is not new
 			for i := range nodes {
-				id := fmt.Sprint("many", i)
-				w.store.Write(t, func(tx *store.Tx) { tx.Create(&object.Node{Node: swarm.Node{ID: id}}) })
-				conn := w.connect(id)
-				hello := &wire.Message{Hello: &wire.Hello{Protocol: wire.Protocol}}
-				if err := errors.Join(wire.NewConn(conn).Send(hello, time.Minute), conn.Close()); err != nil {
-					t.Fatal(err)
-				}
+				w.beginAndEnd(fmt.Sprint("many", i))
 			}
-			time.Sleep(wait - time.Second/2)
-			early := w.node("many0").Status.State
-			time.Sleep(time.Second)
-			if late := w.node("many0").Status.State; early != swarm.NodeStateDisconnected || late != swarm.NodeStateDown {
-				t.Errorf("one of %d nodes is %s before %s and %s after", nodes, early, wait, late)
-			}
+			w.downAfter("many0", wait)
+			w.beginAndEnd("alone")
+			w.downAfter("alone", 15*time.Second)
 		})
 	}
 }

@@ -40,6 +40,8 @@ type term struct {
 	registered map[string][]time.Time
 	reports    []report
 	nextWatch  time.Time // when the clocks are checked next; zero is never
+	// crowdedUntil is when the nodes that connect together should all have a session.
+	crowdedUntil time.Time
 }
 
 func newTerm(cfg Config, b *suspects) *term {
