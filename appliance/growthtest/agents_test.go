@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -38,7 +39,7 @@ type agents struct {
 	reportAll bool
 	// ready counts the sessions that have their first assignments.
 	ready atomic.Int64
-	// removed counts the tasks that were deleted.
+	// removed counts the tasks that they had started, and that were deleted.
 	removed atomic.Int64
 	// assigned gets the time at which a new task arrived.
 	assigned chan time.Time
@@ -78,8 +79,9 @@ func (a *agents) run(ctx context.Context, to wire.Peer, n *object.Node, id *cont
 	d := a.dialer(n, id)
 	defer d.Close()
 	defer context.AfterFunc(ctx, d.Close)()
+	started := map[string]bool{}
 	for backoff := minBackoff; a.attempts.Wait(ctx) == nil; backoff = min(2*backoff, maxBackoff) {
-		if stream, err := d.Stream(ctx, to, "/session"); err == nil && a.session(stream, n) {
+		if stream, err := d.Stream(ctx, to, "/session"); err == nil && a.session(stream, n, started) {
 			backoff = minBackoff
 		}
 		select {
@@ -89,9 +91,9 @@ func (a *agents) run(ctx context.Context, to wire.Peer, n *object.Node, id *cont
 	}
 }
 
-func (a *agents) session(stream net.Conn, n *object.Node) (welcomed bool) {
+func (a *agents) session(stream net.Conn, n *object.Node, started map[string]bool) (welcomed bool) {
 	defer stream.Close()
-	s := &session{agents: a, conn: wire.NewConn(stream)}
+	s := &session{agents: a, conn: wire.NewConn(stream), started: started}
 	s.send(&wire.Message{Hello: &wire.Hello{Protocol: wire.Protocol, Description: n.Description, Instance: n.ID}})
 	for wait := sendTimeout; ; wait, welcomed = silence, true {
 		m, err := s.conn.Receive(wait)
@@ -112,6 +114,8 @@ type session struct {
 	sending  sync.Mutex
 	keys     atomic.Uint64
 	sequence uint64
+	// started are the tasks that this session or an earlier one has started.
+	started map[string]bool
 }
 
 func (s *session) send(m *wire.Message) {
@@ -133,16 +137,25 @@ func (s *session) answer(m *wire.Message) {
 	case m.Networks != nil && !m.Networks.More:
 		s.send(&wire.Message{NetworksApplied: &wire.NetworksApplied{Networks: m.Networks.Version}})
 	case m.Assignments != nil:
+		s.forget(m.Assignments)
 		s.start(m.Assignments)
+	}
+}
+
+// forget counts the started tasks that a set takes away. A worker's sets fit in one message.
+func (s *session) forget(set *wire.Assignments) {
+	for id := range s.started {
+		i := slices.IndexFunc(set.Items, func(i wire.Item) bool { return i.Key == id })
+		if i < 0 && set.Complete || i >= 0 && set.Items[i].Data == nil {
+			delete(s.started, id)
+			s.removed.Add(1)
+		}
 	}
 }
 
 func (s *session) start(set *wire.Assignments) {
 	var statuses []wire.TaskStatus
 	for _, i := range set.Items {
-		if i.Kind == object.KindTask && i.Data == nil {
-			s.removed.Add(1)
-		}
 		var t object.Task
 		if i.Kind != object.KindTask || object.Decode(i.Data, &t) != nil || object.Ended(t.Status.State) {
 			continue
@@ -153,7 +166,10 @@ func (s *session) start(set *wire.Assignments) {
 			statuses = append(statuses, wire.TaskStatus{ID: t.ID, Status: status})
 		case t.DesiredState == status.State && t.Status.State != status.State:
 			statuses = append(statuses, wire.TaskStatus{ID: t.ID, Status: status})
-			s.assigned <- time.Now()
+			if !s.started[t.ID] {
+				s.started[t.ID] = true
+				s.assigned <- time.Now()
+			}
 		case set.Complete && s.reportAll:
 			statuses = append(statuses, wire.TaskStatus{ID: t.ID, Status: t.Status})
 		}
