@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"skep/appliance/agent"
+	"skep/appliance/wire"
 )
 
 // Attempts that fail are repeated ever later, and those that hang are waited
@@ -64,4 +65,25 @@ func TestAgent_TriesAgainAtOnceWhenItIsToldTo(t *testing.T) {
 		}
 		stop()
 	})
+}
+
+func TestAgent_LeavesAManagerThatAnswersNoHeartbeat(t *testing.T) {
+	for period, want := range map[time.Duration]time.Duration{time.Second: 2 * time.Second, 5 * time.Second: 6 * time.Second, 30 * time.Second: 6 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			m, stop := start(t, filepath.Join(t.TempDir(), "tasks"), &runtime{})
+			defer stop()
+			c := m.welcome()
+			for range 3 { // late answers are good enough
+				time.Sleep(want - time.Millisecond)
+				m.send(c, &wire.Message{Heartbeat: &wire.Heartbeat{Period: period}})
+				if got := m.receive(c); got.Heartbeat == nil {
+					t.Fatalf("got %+v, want a heartbeat", got)
+				}
+			}
+			sent := time.Now()
+			if _, err := c.Receive(time.Hour); err == nil || time.Since(sent) != want {
+				t.Errorf("period %v: the session ended after %v with %v, want %v", period, time.Since(sent), err, want)
+			}
+		})
+	}
 }

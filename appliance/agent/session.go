@@ -179,6 +179,12 @@ func receiveTimeout(period time.Duration) time.Duration {
 	return max(20*time.Second, 3*heartbeatInterval(period))
 }
 
+// answerTimeout returns how long the manager may be silent after a heartbeat. A lost leader is
+// noticed well within the six periods that the next one waits for the node.
+func answerTimeout(interval time.Duration) time.Duration {
+	return min(interval, sendTimeout) + time.Second
+}
+
 // heartbeatInterval limits the period that the manager asks for.
 func heartbeatInterval(period time.Duration) time.Duration {
 	return min(max(period, time.Second), 2*time.Minute)
@@ -282,15 +288,20 @@ func (s *session) send(ctx context.Context, sent wire.Describe) error {
 	defer beat.Stop()
 	redescribe := time.NewTicker(describeInterval)
 	defer redescribe.Stop()
+	var interval time.Duration
 	for {
 		var m wire.Message
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case p := <-s.period:
-			beat.Reset(heartbeatInterval(p))
+			interval = heartbeatInterval(p)
+			beat.Reset(interval)
 			continue
 		case <-beat.C:
+			if err := s.conn.Expect(answerTimeout(interval)); err != nil {
+				return err
+			}
 			m.Heartbeat = &wire.Heartbeat{Keys: s.agent.keys.Load()}
 		case <-s.acknowledgeChanged:
 			s.mu.Lock()

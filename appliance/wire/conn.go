@@ -49,10 +49,18 @@ func (c *Conn) Send(m *Message, timeout time.Duration) error {
 
 // Receive reads one message, which must come within timeout.
 func (c *Conn) Receive(timeout time.Duration) (*Message, error) {
-	if err := c.conn.SetReadDeadline(time.Now().Add(timeout)); err != nil {
-		return nil, fmt.Errorf("set read deadline: %w", err)
+	if err := c.Expect(timeout); err != nil {
+		return nil, err
 	}
 	return readFrame(c.r)
+}
+
+// Expect gives a Receive in progress another timeout, from now. The sender may call it.
+func (c *Conn) Expect(timeout time.Duration) error {
+	if err := c.conn.SetReadDeadline(time.Now().Add(timeout)); err != nil {
+		return fmt.Errorf("set read deadline: %w", err)
+	}
+	return nil
 }
 
 func appendFrame(b []byte, m *Message) ([]byte, error) {
