@@ -89,7 +89,10 @@ func (s *thief) served(t *testing.T, swarm *nodetest.Swarm) bool {
 			_, err = control.Call[struct{}, replica.Answer](ctx, d, peer, "/readindex", &struct{}{})
 		} else {
 			var c net.Conn
-			if c, err = d.Stream(ctx, peer, "/session"); err == nil {
+			if c, err = d.Session(ctx, peer); err != nil {
+				c, err = d.Stream(ctx, peer, control.SessionPath)
+			}
+			if err == nil {
 				c.Close()
 			}
 		}

@@ -81,7 +81,7 @@ func (a *agents) run(ctx context.Context, to wire.Peer, n *object.Node, id *cont
 	defer context.AfterFunc(ctx, d.Close)()
 	started := map[string]bool{}
 	for backoff := minBackoff; a.attempts.Wait(ctx) == nil; backoff = min(2*backoff, maxBackoff) {
-		if stream, err := d.Stream(ctx, to, "/session"); err == nil && a.session(stream, n, started) {
+		if stream, err := d.Session(ctx, to); err == nil && a.session(stream, n, started) {
 			backoff = minBackoff
 		}
 		select {

@@ -64,9 +64,7 @@ func (s *clusterSession) dialLeader(ctx context.Context) (net.Conn, error) {
 		}
 	}
 	s.peers.loseLeader() // the last session ended, or there would be no new one
-	return onLeader(ctx, s.peers, func(ctx context.Context, to wire.Peer) (net.Conn, error) {
-		return s.dialer.Stream(ctx, to, "/session")
-	})
+	return onLeader(ctx, s.peers, s.dialer.Session)
 }
 
 // denials is the number of refusals in a row after which the node reports them: a manager

@@ -106,7 +106,7 @@ func TestLeast_CompromisedWorkerHasItsOwnOnly(t *testing.T) {
 	}
 	cluster := s.Cluster()
 
-	conn, err := d.Stream(t.Context(), at, "/session")
+	conn, err := d.Session(t.Context(), at)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,8 +182,12 @@ func TestLeast_CompromisedWorkerHasItsOwnOnly(t *testing.T) {
 		for _, name := range []string{victim, at.NodeID} {
 			liar := thief
 			liar.NodeID = name
-			if c, err := worker(t, &liar).Stream(t.Context(), at, "/session"); err == nil || !strings.Contains(err.Error(), "has the certificate of node") {
-				t.Errorf("as %s: %v, %v", name, c, err)
+			_, own := worker(t, &liar).Session(t.Context(), at)
+			_, stream := worker(t, &liar).Stream(t.Context(), at, control.SessionPath)
+			for _, err := range []error{own, stream} {
+				if err == nil || !strings.Contains(err.Error(), "has the certificate of node") {
+					t.Errorf("as %s: %v", name, err)
+				}
 			}
 		}
 	})

@@ -94,7 +94,7 @@ func (s *clusterSession) newManagerRole(ctx context.Context) (h *managerRole, er
 	h = &managerRole{clusterSession: s, raftID: st.RaftID, advertise: st.Advertise, ready: make(chan struct{}), over: make(chan struct{})}
 	// The routes use the replica only when they are called, which is later.
 	h.port, err = control.New(control.Config{
-		Identity: s.currentIdentity, Authorize: h.authorize, Routes: h.routes(),
+		Identity: s.currentIdentity, Authorize: h.authorize, Routes: h.routes(), Sessions: h.sessions(),
 		Managers: s.peers.list, Dialer: s.dialer, Logger: s.cfg.Logger,
 	})
 	if err != nil {

@@ -44,7 +44,7 @@ func (h *managerRole) routes() []control.Route {
 		{For: nodes, Pattern: "POST /guests/release", Handler: leaderOnly(h, func(ctx context.Context, from pki.Node, req *wire.AttachmentRelease) (*wire.AttachmentReleased, error) {
 			return &wire.AttachmentReleased{}, h.standalone.Release(ctx, from.ID, req)
 		})},
-		{For: nodes, Pattern: "POST /session", Handler: leaderStream(h, func(ctx context.Context, from pki.Node, _ *http.Request, conn net.Conn) error {
+		{For: nodes, Pattern: "POST " + control.SessionPath, Handler: leaderStream(h, func(ctx context.Context, from pki.Node, _ *http.Request, conn net.Conn) error {
 			return h.manager.Serve(ctx, conn, from)
 		})},
 		{For: nodes, Pattern: "POST /streams/{id}", Handler: leaderStream(h, func(ctx context.Context, from pki.Node, r *http.Request, conn net.Conn) error {
@@ -62,8 +62,23 @@ func (h *managerRole) routes() []control.Route {
 	}, h.parts.Routes...)
 }
 
-// checkLeading returns nil while this manager leads, else an error with the leader.
+// sessions serves the sessions of agents.
+func (h *managerRole) sessions() *control.Sessions {
+	return &control.Sessions{Redirect: h.redirect, Serve: func(ctx context.Context, conn net.Conn, from pki.Node) error {
+		return h.manager.Serve(ctx, conn, from)
+	}}
+}
+
+// checkLeading is redirect as an error.
 func (h *managerRole) checkLeading() error {
+	if other := h.redirect(); other != nil {
+		return other
+	}
+	return nil
+}
+
+// redirect returns nil while this manager leads, else the leader.
+func (h *managerRole) redirect() *control.NotLeader {
 	if h.member.Leading() {
 		return nil
 	}

@@ -211,10 +211,9 @@ func ofLargeSwarms() []metric {
 			value: "Assign/agents=10000 p99-ms", unit: "ms", figure: atMost(1000),
 		},
 		{
-			name: "memory of an agent's connection", method: "heap and stacks on the manager", why: whyAgent,
-			value: "Idle bytes/agent", unit: "KiB", scale: 1024, peer: "Go's bare HTTP/2 server", peerValue: "IdleHTTP2 bytes/agent", figure: atMost(32),
+			name: "memory of a connected agent", method: "heap and stacks on the manager, for connection and session; 1,000 agents without tasks",
+			value: "Idle bytes/agent", unit: "KiB", scale: 1024, peer: "the same in HTTP/2", peerValue: "IdleHTTP2 bytes/agent", figure: atMost(32),
 		},
-		{name: "and of its session", method: "the same", value: "Assign/agents=10000 B/agent", unit: "KiB", scale: 1024},
 		{name: "certificates", method: "renewals one after another, without the disk", value: "Renew certs/s", unit: "/s", figure: atLeast(2000)},
 		{
 			name: "rotation of the root", method: "10,000 nodes in memory, asked without a pause",

@@ -11,7 +11,6 @@ const (
 		"The bare API shows what HTTP and the read alone cost."
 	whyIdle    = "Idle managers pay for the timers of Raft and gossip, which alone take more than the target. Longer timers would delay the election after a loss."
 	whyTask    = "A task has the API's own types, so that nothing is converted. These alone take more than the target."
-	whyAgent   = "Go's HTTP/2 server alone takes more for a connection than the target. A protocol of our own would need its own flow control and limits."
 	whyOverlay = "The overlay is the kernel's VXLAN, with a bridge and a veth pair at each end."
 	whyMesh    = "The routing mesh is in the kernel: a further hop with NAT and, for a remote task, VXLAN. Here all hops share the same cores."
 )

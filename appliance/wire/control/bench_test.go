@@ -1,27 +1,33 @@
 package control_test
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"crypto/tls"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"runtime/debug"
-	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/appliance/manager/dispatcher"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/pki"
+	"skep/store"
+	"skep/store/object"
+	"skep/store/storetest"
 )
 
 func BenchmarkCall(b *testing.B) {
@@ -94,54 +100,53 @@ func BenchmarkHandshake(b *testing.B) {
 	}
 }
 
-// BenchmarkIdle is the memory of a manager for one agent with a session that
-// has nothing to say: the callers are in a process of their own.
-func BenchmarkIdle(b *testing.B) {
-	w := newWorld(b, control.Route{For: members(), Pattern: "POST /streams/{id}", Handler: control.Stream(
-		func(_ context.Context, _ pki.Node, _ *http.Request, conn net.Conn) error {
-			session := bufio.NewReaderSize(conn, 256)
-			for {
-				c, err := session.ReadByte()
-				if err != nil {
-					return err
-				}
-				if _, err = conn.Write([]byte{c}); err != nil {
-					return err
-				}
-			}
-		})})
-	w.book.set("w1", pki.Worker, 0)
-	w.measureIdle(b)
+// BenchmarkIdle is all the memory of a manager for one agent without tasks: its connection and
+// its session. The agents are in a process of their own.
+func BenchmarkIdle(b *testing.B) { newWorldWith(b, dispatching(b)).measureIdle(b) }
+
+// BenchmarkIdleHTTP2 is the same for agents of an earlier version.
+func BenchmarkIdleHTTP2(b *testing.B) {
+	newWorldWith(b, nil, sessionStream(dispatching(b))).measureIdle(b)
 }
 
-// BenchmarkIdleHTTP2 is the same with nothing but Go's server.
-func BenchmarkIdleHTTP2(b *testing.B) {
-	w := newWorld(b)
-	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		for c := make([]byte, 1); http.NewResponseController(w).Flush() == nil; _, _ = w.Write(c) {
-			if _, err := io.ReadFull(r.Body, c); err != nil {
-				return
-			}
+const idleAgents = 1000
+
+func idleAgent(i int) string { return fmt.Sprintf("w%024d", i) }
+
+// dispatching returns the sessions of a leader that has the idle agents' nodes.
+func dispatching(b *testing.B) *control.Sessions {
+	b.Helper()
+	db := storetest.New(b)
+	db.Write(b, func(tx *store.Tx) {
+		c := &object.Cluster{}
+		c.ID, c.Spec.Dispatcher.HeartbeatPeriod = "swarm", time.Minute // the agents send only one
+		tx.Create(c)
+		for i := range idleAgents {
+			n := &object.Node{CertRole: swarm.NodeRoleWorker}
+			n.ID, n.Status = idleAgent(i), swarm.NodeStatus{State: swarm.NodeStateUnknown, Addr: "127.0.0.1"}
+			tx.Create(n)
 		}
-	}))
-	s.EnableHTTP2, s.TLS = true, &tls.Config{Certificates: []tls.Certificate{w.self.Certificate}, ClientAuth: tls.RequestClientCert}
-	s.StartTLS()
-	defer s.Close()
-	w.peer.Addr = s.Listener.Addr().String()
-	w.measureIdle(b)
+	})
+	d := dispatcher.New(dispatcher.Config{Store: db, Logger: slog.New(slog.DiscardHandler)})
+	var running sync.WaitGroup
+	running.Go(func() { _ = d.Run(b.Context()) })
+	b.Cleanup(running.Wait)
+	return leading(d.Serve)
 }
 
 func (w *world) measureIdle(b *testing.B) {
 	b.Helper()
-	const agents = 500
 	dir := b.TempDir()
-	if err := w.save(b, dir, "w1"); err != nil {
-		b.Fatal(err)
+	for i := range idleAgents {
+		w.book.set(idleAgent(i), pki.Worker, 0)
+		if err := w.save(b, dir, idleAgent(i)); err != nil {
+			b.Fatal(err)
+		}
 	}
 	for b.Loop() {
 		before := inUse()
 		cmd := exec.CommandContext(within(b, time.Minute), os.Args[0], "-test.run=^TestIdleCallers$")
-		cmd.Env = append(os.Environ(), "CONTROL_CALLERS="+strings.Join([]string{dir, w.peer.Addr, strconv.Itoa(agents)}, " "))
+		cmd.Env = append(os.Environ(), "CONTROL_CALLERS="+dir+" "+w.peer.Addr)
 		in, err := cmd.StdinPipe()
 		if err != nil {
 			b.Fatal(err)
@@ -157,7 +162,7 @@ func (w *world) measureIdle(b *testing.B) {
 		if _, err := io.ReadFull(out, make([]byte, len("ready"))); err != nil {
 			b.Fatal(err)
 		}
-		b.ReportMetric((inUse()-before)/agents, "bytes/agent")
+		b.ReportMetric((inUse()-before)/idleAgents, "bytes/agent")
 		_ = in.Close()
 		if err := cmd.Wait(); err != nil {
 			b.Fatal(err)
@@ -182,7 +187,7 @@ func (w *world) save(b *testing.B, dir, id string) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(dir+"/id.pem", bytes.Join([][]byte{certPEM, keyPEM, w.Root.PEM()}, nil), 0o600)
+	return os.WriteFile(filepath.Join(dir, id), bytes.Join([][]byte{certPEM, keyPEM, w.Root.PEM()}, nil), 0o600)
 }
 
 // TestIdleCallers is the other process of BenchmarkIdle.
@@ -191,19 +196,36 @@ func TestIdleCallers(t *testing.T) {
 	if len(f) == 0 {
 		t.Skip("part of a benchmark")
 	}
-	id := load(t, f[0]+"/id.pem")
-	n, err := strconv.Atoi(f[2])
-	if err != nil {
-		t.Fatal(err)
-	}
-	for range n {
-		c := open(t, dialer(t, id), wire.Peer{NodeID: "m1", Addr: f[1]})
-		for range 3 {
-			lives(t, "stream", c)
+	var all []*wire.Conn
+	for i := range idleAgents {
+		c, err := dialer(t, load(t, filepath.Join(f[0], idleAgent(i)))).Session(t.Context(), wire.Peer{Addr: f[1]})
+		if err != nil {
+			t.Fatal(err)
 		}
+		all = append(all, wire.NewConn(c))
+		hello := &wire.Hello{Protocol: wire.Protocol, Description: swarm.NodeDescription{Hostname: idleAgent(i)}}
+		sendAndAwait(t, all[i], &wire.Message{Hello: hello}, func(m *wire.Message) bool { return m.Assignments != nil })
+	}
+	for _, c := range all {
+		sendAndAwait(t, c, &wire.Message{Heartbeat: &wire.Heartbeat{}}, func(m *wire.Message) bool { return m.Heartbeat != nil })
 	}
 	_, _ = os.Stdout.WriteString("ready")
 	_, _ = io.Copy(io.Discard, os.Stdin)
+}
+
+func sendAndAwait(t *testing.T, c *wire.Conn, m *wire.Message, isAnswer func(*wire.Message) bool) {
+	t.Helper()
+	for err := c.Send(m, time.Minute); ; {
+		if err == nil {
+			m, err = c.Receive(time.Minute)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if isAnswer(m) {
+			return
+		}
+	}
 }
 
 func load(t *testing.T, path string) *control.Identity {

@@ -3,8 +3,8 @@ package control_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
-	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -68,11 +68,7 @@ func (w *world) crowd(t *testing.T, count int, text string) {
 
 func (w *world) awaitWaiting(t *testing.T, count int) {
 	t.Helper()
-	for ctx := within(t, time.Minute); w.port.Waiting() != count; runtime.Gosched() {
-		if ctx.Err() != nil {
-			t.Fatalf("%d handshakes wait, want %d", w.port.Waiting(), count)
-		}
-	}
+	until(t, fmt.Sprint(count, " handshakes wait"), func() bool { return w.port.Waiting() == count })
 }
 
 func TestPort_ReadsFromWorkersInTurns(t *testing.T) {

@@ -20,6 +20,13 @@ const closeTime = 5 * time.Second
 // class. Closing the stream ends both directions; data written before still arrives if the
 // other side reads it within closeTime. ctx applies to the opening only.
 func (d *Dialer) Stream(ctx context.Context, to wire.Peer, path string) (net.Conn, error) {
+	return openStream(ctx, path, func(req *http.Request) (*http.Response, *link, error) { return d.do(req.Context(), to, req) })
+}
+
+// sender sends a request, and returns the response and its connection.
+type sender func(*http.Request) (*http.Response, *link, error)
+
+func openStream(ctx context.Context, path string, send sender) (net.Conn, error) {
 	s := &dialed{ended: make(chan struct{})}
 	var body, answer net.Conn
 	body, s.out = net.Pipe()
@@ -27,7 +34,7 @@ func (d *Dialer) Stream(ctx context.Context, to wire.Peer, path string) (net.Con
 	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	s.cancel = cancel
 	stop := context.AfterFunc(ctx, cancel)
-	resp, err := s.open(life, d, to, path, body)
+	resp, err := s.open(life, send, path, body)
 	if !stop() && err == nil {
 		_ = resp.Body.Close()
 		err = context.Cause(ctx)
@@ -52,12 +59,12 @@ type dialed struct {
 	err     error         // the error with which the other side ended, nil for a clean end
 }
 
-func (s *dialed) open(ctx context.Context, d *Dialer, to wire.Peer, path string, body io.Reader) (*http.Response, error) {
+func (s *dialed) open(ctx context.Context, send sender, path string, body io.Reader) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, path, body)
 	if err != nil {
 		return nil, err
 	}
-	resp, l, err := d.do(ctx, to, req)
+	resp, l, err := send(req)
 	s.link = l
 	return resp, err
 }

@@ -110,7 +110,7 @@ func (d *Dialer) connect(ctx context.Context, id *Identity, in *links, proto, to
 	node, err := pki.Subject(cs.PeerCertificates[0]) // which the handshake has verified
 	l := linkOf(conn)
 	life := lifetime(proto, cs.PeerCertificates[0], id.Certificate.Leaf)
-	if err == nil && !in.admit(l, node, cs.PeerCertificates, proto == protoRaft, life) {
+	if err == nil && !in.admit(l, node, cs.PeerCertificates, cs.NegotiatedProtocol, life) {
 		err = errClosed
 	}
 	if err != nil {
@@ -216,16 +216,25 @@ func (d *Dialer) reserve(ctx context.Context, to wire.Peer) (*http.ClientConn, *
 	if err != nil {
 		return nil, nil, nil, err
 	}
+	cc, err := reserveH2(ctx, conn)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	p.conn, p.link, p.leaf = cc, linkOf(conn), id.own()
+	return p.conn, p.link, id, nil
+}
+
+// reserveH2 is speakH2 with one request reserved. It closes conn after an error.
+func reserveH2(ctx context.Context, conn *tls.Conn) (*http.ClientConn, error) {
 	cc, err := speakH2(ctx, conn)
 	if err == nil {
 		err = cc.Reserve()
 	}
 	if err != nil {
 		_ = linkOf(conn).Close()
-		return nil, nil, nil, fmt.Errorf("dial %s: %w", to.Addr, err)
+		return nil, fmt.Errorf("dial %s: %w", conn.RemoteAddr(), err)
 	}
-	p.conn, p.link, p.leaf = cc, linkOf(conn), id.own()
-	return p.conn, p.link, id, nil
+	return cc, nil
 }
 
 // retire closes a connection when its last request is done.
@@ -254,17 +263,21 @@ func (d *Dialer) do(ctx context.Context, to wire.Peer, req *http.Request) (*http
 	if err != nil {
 		return nil, nil, err
 	}
-	req = req.WithContext(ctx)
-	err = address(req, id.Class().prefix())
+	resp, err := id.request(conn, to.NodeID, req.WithContext(ctx))
+	return resp, l, err
+}
+
+// request sends a request, for which conn is reserved, to node to.
+func (i *Identity) request(conn *http.ClientConn, to string, req *http.Request) (*http.Response, error) {
+	err := address(req, i.Class().prefix())
 	if err == nil {
-		err = id.Hello(req.Header, to.NodeID)
+		err = i.Hello(req.Header, to)
 	}
 	if err != nil {
 		conn.Release()
-		return nil, nil, err
+		return nil, err
 	}
-	resp, err := roundTrip(conn, req)
-	return resp, l, err
+	return roundTrip(conn, req)
 }
 
 // address completes a request's URL.

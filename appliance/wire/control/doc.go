@@ -1,6 +1,7 @@
 // Package control is the control port, and how other nodes reach it: one TCP
-// port on every manager, TLS 1.3 only, with two protocols inside (ALPN): h2 for
-// requests and streams, and skep-raft/1 for Raft's own framing.
+// port on every manager, TLS 1.3 only, with three protocols inside (ALPN): h2 for
+// requests and streams, skep-raft/1 for Raft's own framing, and skep-session/1 for the
+// messages of an agent's session.
 //
 // The peer's certificate identifies it; the [Authorizer] decides what it may do now. The
 // Authorizer is called when a connection begins, at every request, and again after
@@ -12,9 +13,9 @@
 // it. A path with the prefix of the other class of nodes is served as one of the caller's
 // own class, since a node may not know yet that its role has changed.
 //
-// The hello {protocol, cluster, epoch, from, to} opens every Raft connection and is a
-// header of every request. It gives nodes of other swarms, and managers from before a
-// forced recovery, an error that explains the refusal.
+// The hello {protocol, cluster, epoch, from, to} opens every Raft connection and session,
+// and is a header of every request. It gives nodes of other swarms, and managers from before
+// a forced recovery, an error that explains the refusal.
 //
 // The package keeps no list of nodes and does not retry: callers do.
 //

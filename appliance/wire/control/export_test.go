@@ -8,3 +8,6 @@ func (p *Port) Handshakes() chan struct{} { return p.handshakes.turns.Places }
 
 // Waiting returns how many handshakes wait for a turn.
 func (p *Port) Waiting() int { return int(p.handshakes.waiting.Load()) }
+
+// Connections returns the number of open connections.
+func (p *Port) Connections() int { return len(p.links.all(func(*link) bool { return true })) }

@@ -95,13 +95,17 @@ func (p *Port) pass(class Class, r *http.Request) error {
 	if err := id.check(h, l.node); err != nil {
 		return err
 	}
-	switch now {
-	case class:
-	case Removed:
-		return base.Errorf(wire.ErrRemoved, "Permission denied: node %s was removed from swarm", l.node.ID)
-	default:
-		return base.Errorf(errdefs.ErrPermissionDenied, "node %s may not use this manager with its certificate", l.node.ID)
+	if now != class {
+		return denied(l.node, now)
 	}
 	l.hello.Store(&greeting{text, id})
 	return nil
+}
+
+// denied returns the error for a node that is not served, and has the class now.
+func denied(n pki.Node, now Class) error {
+	if now == Removed {
+		return base.Errorf(wire.ErrRemoved, "Permission denied: node %s was removed from swarm", n.ID)
+	}
+	return base.Errorf(errdefs.ErrPermissionDenied, "node %s may not use this manager with its certificate", n.ID)
 }

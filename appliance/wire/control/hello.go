@@ -125,7 +125,7 @@ func readFrame(r io.Reader) ([]byte, error) {
 	return b, err
 }
 
-// greet sends the hello on a Raft connection from i to node to. The answer is empty, or an
+// greet sends the hello on a connection without HTTP, from i to node to. The answer is empty, or an
 // error.
 func (i *Identity) greet(conn io.ReadWriter, to string) error {
 	if err := writeFrame(conn, i.hello(to)); err != nil {

@@ -15,8 +15,9 @@ import (
 
 // The protocols of the port.
 const (
-	protoH2   = "h2"
-	protoRaft = "skep-raft/1"
+	protoH2      = "h2"
+	protoRaft    = "skep-raft/1"
+	protoSession = "skep-session/1"
 )
 
 // Identity is a node's own identity. It is immutable: a new certificate or another set of
@@ -103,14 +104,18 @@ func (i *Identity) verifyServer(chain []*x509.Certificate, proto, to string) err
 // since it does not know swarms and nodes; VerifyConnection does all of it at every
 // handshake.
 func (i *Identity) clientTLS(proto, to string) *tls.Config {
+	protos := []string{proto}
+	if proto == protoSession {
+		protos = append(protos, protoH2) // for managers of earlier versions
+	}
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
-		NextProtos:             []string{proto},
+		NextProtos:             protos,
 		SessionTicketsDisabled: true,
 		InsecureSkipVerify:     true,
 		GetClientCertificate:   func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &i.Certificate, nil },
 		VerifyConnection: func(cs tls.ConnectionState) error {
-			if cs.NegotiatedProtocol != proto {
+			if !slices.Contains(protos, cs.NegotiatedProtocol) {
 				return fmt.Errorf("the server does not speak %s", proto)
 			}
 			return i.verifyServer(cs.PeerCertificates, proto, to)

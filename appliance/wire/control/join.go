@@ -60,7 +60,7 @@ func callOnce(ctx context.Context, dial dialFunc, in *links, addr string, cfg *t
 	}
 	l := linkOf(conn)
 	defer l.Close()
-	if !in.admit(l, pki.Node{}, nil, false, anonymousLife) {
+	if !in.admit(l, pki.Node{}, nil, protoH2, anonymousLife) {
 		return errClosed
 	}
 	cc, err := speakH2(ctx, conn)

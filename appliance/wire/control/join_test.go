@@ -136,6 +136,9 @@ func TestDialer_TellsNothingToImpostors(t *testing.T) {
 			if _, err := control.Call[ask, reply](within(t, 5*time.Second), d, to, "/echo", &ask{"secret"}); err == nil {
 				t.Error("no error")
 			}
+			if _, err := d.Session(within(t, 5*time.Second), to); err == nil {
+				t.Error("no error for a session")
+			}
 			if got := s.heard(); got != "" {
 				t.Errorf("the impostor was told %q", got)
 			}
@@ -151,6 +154,7 @@ func TestPort_RefusesOtherProtocols(t *testing.T) {
 		"a stranger's":          {NextProtos: []string{"spdy/3"}},
 		"TLS 1.2":               {NextProtos: []string{"h2"}, MaxVersion: tls.VersionTLS12},
 		"raft, and who is that": {NextProtos: []string{"skep-raft/1"}},
+		"an anonymous session":  {NextProtos: []string{"skep-session/1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg.InsecureSkipVerify = true

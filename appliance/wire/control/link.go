@@ -33,7 +33,7 @@ type link struct {
 	// node and chain are from the peer's certificate; zero without one.
 	node  pki.Node
 	chain []*x509.Certificate
-	raft  bool
+	proto string
 	end   *time.Timer
 
 	// class is the class that the peer was given.
@@ -157,7 +157,7 @@ func (s *links) add(c net.Conn, from netip.Prefix, preferred bool) *link {
 
 // admit registers the result of a connection's handshake. It returns false if there are too
 // many connections without a certificate, or if this one was closed.
-func (s *links) admit(l *link, n pki.Node, chain []*x509.Certificate, raft bool, life time.Duration) bool {
+func (s *links) admit(l *link, n pki.Node, chain []*x509.Certificate, proto string, life time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, ok := s.open[l]; !ok {
@@ -167,7 +167,7 @@ func (s *links) admit(l *link, n pki.Node, chain []*x509.Certificate, raft bool,
 		return false
 	}
 	s.shaking.remove(l.source)
-	l.node, l.chain, l.raft = n, chain, raft
+	l.node, l.chain, l.proto = n, chain, proto
 	l.end = time.AfterFunc(life, func() { _ = l.Close() })
 	return true
 }
@@ -189,14 +189,6 @@ func lifetime(proto string, certs ...*x509.Certificate) time.Duration {
 		return lateLife
 	}
 	return life
-}
-
-// proto returns the connection's protocol.
-func (l *link) proto() string {
-	if l.raft {
-		return protoRaft
-	}
-	return protoH2
 }
 
 func (s *links) drop(l *link) {

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -38,6 +39,8 @@ type Config struct {
 	Identity  func() *Identity
 	Authorize Authorizer
 	Routes    []Route
+	// Sessions, if not nil, serves the sessions of nodes.
+	Sessions *Sessions
 	// Managers, if not nil, returns the managers. A busy port prefers their addresses.
 	Managers func() []wire.Peer
 	// Dialer connects to the other Raft members; only Layer needs it.
@@ -125,75 +128,85 @@ func (p *Port) Serve(ctx context.Context, ln net.Listener) error {
 			continue
 		}
 		all.Go(func() {
-			if err := p.welcome(ctx, l, queues); err != nil {
+			session, err := p.welcome(ctx, l, queues)
+			if err != nil {
 				_ = l.Close()
 				p.cfg.Logger.DebugContext(ctx, "refused a connection", "remote", conn.RemoteAddr().String(), "err", err)
+			}
+			if session != nil { // without the large stack of the handshake
+				all.Go(func() { p.serveSession(ctx, session) })
 			}
 		})
 	}
 }
 
-// welcome completes a connection's handshake and hands it to the server of its class.
-func (p *Port) welcome(ctx context.Context, l *link, queues map[Class]*queue) error {
+// welcome completes a connection's handshake. It returns an accepted session, and hands any
+// other connection to Raft or to the server of its class.
+func (p *Port) welcome(ctx context.Context, l *link, queues map[Class]*queue) (*tls.Conn, error) {
 	sctx, cancel := context.WithTimeout(ctx, shakeTime)
 	defer cancel()
 	node := pki.Node{}
 	conn := tls.Server(l, p.serverTLS(&node))
 	if err := conn.HandshakeContext(sctx); err != nil {
-		return fmt.Errorf("shake hands: %w", err)
+		return nil, fmt.Errorf("shake hands: %w", err)
 	}
 	cs := conn.ConnectionState()
-	life, raft := anonymousLife, cs.NegotiatedProtocol == protoRaft
+	life := anonymousLife
 	if node.ID != "" {
 		life = lifetime(cs.NegotiatedProtocol, cs.PeerCertificates[0])
 	}
-	if !p.links.admit(l, node, cs.PeerCertificates, raft, life) {
-		return errors.New("too many connections without a certificate")
+	if !p.links.admit(l, node, cs.PeerCertificates, cs.NegotiatedProtocol, life) {
+		return nil, errors.New("too many connections without a certificate")
 	}
 	class := p.classify(l)
 	if l.awaitTurn = p.reads.Wait; class == Manager {
 		l.awaitTurn = nil
 	}
-	if raft {
-		return p.welcomeRaft(ctx, l, conn)
+	switch l.proto {
+	case protoRaft:
+		return nil, p.welcomeRaft(ctx, l, conn)
+	case protoSession:
+		return p.welcomeSession(conn, class)
 	}
 	if class == Unknown || class == Removed {
 		class = Anonymous // where the gate answers with the reason
 	}
 	select {
 	case queues[class].conns <- conn:
-		return nil
+		return nil, nil
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return nil, context.Cause(ctx)
 	}
 }
 
 // serverTLS returns the configuration for one connection. The handshake sets node to the
 // peer.
 func (p *Port) serverTLS(node *pki.Node) *tls.Config {
-	id := p.cfg.Identity()
+	id, protos := p.cfg.Identity(), []string{protoRaft, protoH2}
+	if p.cfg.Sessions != nil {
+		protos = []string{protoRaft, protoSession, protoH2}
+	}
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
-		NextProtos:             []string{protoRaft, protoH2},
+		NextProtos:             protos,
 		SessionTicketsDisabled: true,
 		// Go only requests the certificate; VerifyConnection does all of the verification.
 		ClientAuth:   tls.RequestClientCert,
 		Certificates: []tls.Certificate{*id.serving()},
 		VerifyConnection: func(cs tls.ConnectionState) (err error) {
-			raft := cs.NegotiatedProtocol == protoRaft
-			if !raft && cs.NegotiatedProtocol != protoH2 {
+			if !slices.Contains(protos, cs.NegotiatedProtocol) {
 				return errors.New("no protocol was agreed on")
 			}
 			if len(cs.PeerCertificates) == 0 {
-				if raft {
-					return errors.New("raft without a certificate")
+				if cs.NegotiatedProtocol != protoH2 {
+					return fmt.Errorf("%s without a certificate", cs.NegotiatedProtocol)
 				}
 				return nil
 			}
 			if *node, err = id.verify(cs.PeerCertificates, cs.NegotiatedProtocol); err != nil {
 				return err
 			}
-			if raft && p.cfg.Authorize(*node, true) != Manager {
+			if cs.NegotiatedProtocol == protoRaft && p.cfg.Authorize(*node, true) != Manager {
 				return fmt.Errorf("node %s may not speak raft", node.ID)
 			}
 			return nil
@@ -206,7 +219,7 @@ func (p *Port) authorize(l *link) Class {
 	if l.node.ID == "" {
 		return Anonymous
 	}
-	return p.cfg.Authorize(l.node, l.raft)
+	return p.cfg.Authorize(l.node, l.proto == protoRaft)
 }
 
 // classify authorizes a connection for the first time. It does so again after the class is
@@ -237,7 +250,7 @@ func (p *Port) reauthorizeAll(ctx context.Context) {
 		for _, l := range all {
 			lost := again || p.authorize(l) != l.Class()
 			if !lost && verify {
-				_, err := id.verify(l.chain, l.proto())
+				_, err := id.verify(l.chain, l.proto)
 				lost = err != nil
 			}
 			if lost {

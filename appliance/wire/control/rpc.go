@@ -191,17 +191,22 @@ func refused(resp *http.Response) error {
 		return fmt.Errorf("read refusal: %w: %w", ErrUnanswered, err)
 	}
 	if resp.StatusCode == http.StatusMisdirectedRequest {
-		e := new(NotLeader)
-		if err := object.Decode(b, &e.Leader); err != nil {
-			return fmt.Errorf("decode the leader: %w", err)
-		}
-		return e
+		return parseLeader(b)
 	}
 	if resp.Header.Get("Content-Type") != contentType || len(b) == 0 {
 		// A response of net/http itself, or the response to a HEAD request.
 		return (&wire.Error{Kind: kind(resp.StatusCode), Text: resp.Status}).Err()
 	}
 	return parseError(b).Err()
+}
+
+// parseLeader returns a [NotLeader], or the reason why it cannot be decoded.
+func parseLeader(b []byte) error {
+	e := new(NotLeader)
+	if err := object.Decode(b, &e.Leader); err != nil {
+		return fmt.Errorf("decode the leader: %w", err)
+	}
+	return e
 }
 
 // parseError decodes an error. If that fails it returns an error that says so.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -63,6 +64,8 @@ type world struct {
 	self *control.Identity
 	stop func()
 
+	sessions *control.Sessions
+
 	present atomic.Pointer[control.Identity]
 }
 
@@ -76,7 +79,12 @@ func logger(tb testing.TB) *slog.Logger {
 
 func newWorld(tb testing.TB, routes ...control.Route) *world {
 	tb.Helper()
-	w := &world{Swarm: controltest.NewSwarm(tb, "swarm"), book: newBook()}
+	return newWorldWith(tb, leading(echoSession), routes...)
+}
+
+func newWorldWith(tb testing.TB, sessions *control.Sessions, routes ...control.Route) *world {
+	tb.Helper()
+	w := &world{Swarm: controltest.NewSwarm(tb, "swarm"), book: newBook(), sessions: sessions}
 	w.Epoch = 1
 	w.self = w.Manager(tb, "m1", 1)
 	w.book.set("m1", pki.Manager, 0)
@@ -89,7 +97,9 @@ func newWorld(tb testing.TB, routes ...control.Route) *world {
 func (w *world) open(tb testing.TB, id func() *control.Identity, d *control.Dialer, routes ...control.Route) (*control.Port, wire.Peer, func()) {
 	tb.Helper()
 	managers := func() []wire.Peer { return []wire.Peer{{Addr: managerHost + ":2377"}} }
-	p, err := control.New(control.Config{Identity: id, Managers: managers, Authorize: w.book.authorize, Routes: routes, Dialer: d, Logger: logger(tb)})
+	p, err := control.New(control.Config{
+		Identity: id, Managers: managers, Authorize: w.book.authorize, Routes: routes, Sessions: w.sessions, Dialer: d, Logger: logger(tb),
+	})
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -123,6 +133,15 @@ func within(tb testing.TB, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	tb.Cleanup(cancel)
 	return ctx
+}
+
+func until(tb testing.TB, what string, done func() bool) {
+	tb.Helper()
+	for ctx := within(tb, time.Minute); !done(); runtime.Gosched() {
+		if ctx.Err() != nil {
+			tb.Fatal("not in time: ", what)
+		}
+	}
 }
 
 type ask struct{ Text string }

@@ -80,7 +80,7 @@ func (c Cast) Callers(tb testing.TB) []Caller {
 }
 
 // Matrix has every caller call every route at a port, each as the class that
-// the route is for, and try to speak Raft. A caller reaches the routes of its
+// the route is for, and try to speak Raft and to begin a session. A caller reaches the routes of its
 // own class and nothing else. The requests are empty: handlers refuse them, or
 // wait for more, and do nothing.
 func Matrix(t *testing.T, at wire.Peer, table []control.Row, callers []Caller) {
@@ -102,6 +102,9 @@ func Matrix(t *testing.T, at wire.Peer, table []control.Row, callers []Caller) {
 			}
 			if err := c.raft(t, at); (err == nil) != (c.Class == control.Manager) {
 				t.Errorf("raft: got error %v", err)
+			}
+			if err := c.session(t, at); (err == nil) != (c.Class == control.Manager || c.Class == control.Worker) {
+				t.Errorf("session: got error %v", err)
 			}
 		})
 	}
@@ -175,6 +178,15 @@ func fill(path string) string {
 		}
 	}
 	return strings.Join(parts, "/")
+}
+
+// session opens a session as the caller, and sends nothing in it.
+func (c Caller) session(t *testing.T, at wire.Peer) error {
+	t.Helper()
+	d := control.NewDialer(control.DialerConfig{Identity: func() *control.Identity { return c.Identity }})
+	defer d.Close()
+	_, err := d.Session(t.Context(), at)
+	return err
 }
 
 // raft opens a Raft connection as the caller, who believes every server.

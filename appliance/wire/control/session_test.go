@@ -1,0 +1,161 @@
+package control_test
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"skep/appliance/wire"
+	"skep/appliance/wire/control"
+	"skep/appliance/wire/control/controltest"
+	"skep/pki"
+)
+
+func echoSession(_ context.Context, conn net.Conn, _ pki.Node) error {
+	_, err := io.Copy(conn, conn)
+	return err
+}
+
+// sessionStream is the route for sessions in HTTP/2.
+func sessionStream(s *control.Sessions) control.Route {
+	return control.Route{For: members(), Pattern: "POST " + control.SessionPath, Handler: control.Stream(
+		func(ctx context.Context, from pki.Node, _ *http.Request, conn net.Conn) error {
+			if other := s.Redirect(); other != nil {
+				return other
+			}
+			return s.Serve(ctx, conn, from)
+		})}
+}
+
+// bothManagers runs a test with a manager of this version, and with one that has only HTTP/2.
+func bothManagers(t *testing.T, s *control.Sessions, test func(*testing.T, *world)) {
+	t.Helper()
+	for name, w := range map[string]*world{"own connection": newWorldWith(t, s), "HTTP/2": newWorldWith(t, nil, sessionStream(s))} {
+		w.book.set("w1", pki.Worker, 0)
+		t.Run(name, func(t *testing.T) { test(t, w) })
+	}
+}
+
+func leading(serve func(context.Context, net.Conn, pki.Node) error) *control.Sessions {
+	return &control.Sessions{Redirect: func() *control.NotLeader { return nil }, Serve: serve}
+}
+
+func begin(t *testing.T, w *world, id *control.Identity) net.Conn {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel() // which must not end the session
+	c, err := dialer(t, id).Session(ctx, w.peer)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+func TestSession_IsOfTheCertificatesNodeAndEndsWithItsHandler(t *testing.T) {
+	bothManagers(t, leading(func(_ context.Context, conn net.Conn, from pki.Node) error {
+		_, err := io.WriteString(conn, from.ID)
+		return err
+	}), func(t *testing.T, w *world) {
+		t.Helper()
+		if got, err := io.ReadAll(begin(t, w, w.Worker(t, "w1", 1))); string(got) != "w1" || err != nil {
+			t.Errorf("got %q, %v", got, err)
+		}
+	})
+}
+
+func TestSession_LeavesNoConnection(t *testing.T) {
+	bothManagers(t, leading(echoSession), func(t *testing.T, w *world) {
+		t.Helper()
+		c := begin(t, w, w.Worker(t, "w1", 1))
+		lives(t, "session", c)
+		_ = c.Close()
+		until(t, "the connection is closed", func() bool { return w.port.Connections() == 0 })
+	})
+}
+
+func TestSession_NamesTheLeader(t *testing.T) {
+	for _, leader := range []wire.Peer{{}, {NodeID: "m2", Addr: "10.0.0.2:2377"}} {
+		follower := &control.Sessions{Redirect: func() *control.NotLeader { return &control.NotLeader{Leader: leader} }}
+		bothManagers(t, follower, func(t *testing.T, w *world) {
+			t.Helper()
+			_, err := dialer(t, w.Worker(t, "w1", 1)).Session(t.Context(), w.peer)
+			if e, ok := errors.AsType[*control.NotLeader](err); !ok || e.Leader != leader {
+				t.Errorf("got %v, want the leader %v", err, leader)
+			}
+			until(t, "the connection is closed", func() bool { return w.port.Connections() == 0 })
+		})
+	}
+}
+
+func TestSession_EndsWhenItsNodeMayHaveNone(t *testing.T) {
+	bothManagers(t, leading(echoSession), func(t *testing.T, w *world) {
+		t.Helper()
+		c := begin(t, w, w.Worker(t, "w1", 1))
+		lives(t, "session", c)
+		w.book.remove("w1")
+		w.port.Reauthorize()
+		dies(t, "session", c)
+		if _, err := dialer(t, w.Worker(t, "w1", 1)).Session(t.Context(), w.peer); !errdefs.IsPermissionDenied(err) {
+			t.Errorf("the next session: %v", err)
+		}
+	})
+}
+
+func TestSession_EndsWithItsCertificate(t *testing.T) {
+	w := newWorld(t)
+	w.book.set("w1", pki.Worker, 0)
+	id := w.Identity(t, "w1", pki.Worker, 3, time.Hour-2*time.Second, time.Hour)
+	c := begin(t, w, id)
+	lives(t, "session before the certificate's end", c)
+	_ = c.SetReadDeadline(time.Now().Add(5 * time.Second))
+	if _, err := c.Read(make([]byte, 1)); err == nil || isTimeout(err) {
+		t.Errorf("session after the certificate's end: %v", err)
+	}
+}
+
+// A node enrols again after this error.
+func TestSession_TellsThatTheCertificateIsRejected(t *testing.T) {
+	bothManagers(t, leading(echoSession), func(t *testing.T, w *world) {
+		t.Helper()
+		ofOldRoot := controltest.NewSwarm(t, w.Cluster).Worker(t, "w1", 1)
+		ofOldRoot.Roots = w.self.Roots
+		if _, err := dialer(t, ofOldRoot).Session(t.Context(), w.peer); !control.Rejected(err) {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestSession_HeedsItsContext(t *testing.T) {
+	w := newWorld(t)
+	ln, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{NextProtos: []string{"skep-session/1"}, Certificates: []tls.Certificate{w.self.Certificate}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() { // a manager that takes the hello and is silent; it ends with the connection
+		defer cancel()
+		if conn, err := ln.Accept(); err == nil {
+			defer conn.Close()
+			_, _ = conn.Read(make([]byte, 1))
+			cancel()
+			_, _ = io.Copy(io.Discard, conn)
+		}
+	}()
+	d := dialer(t, w.Worker(t, "w1", 1))
+	err = soon(t, "Session", func() error {
+		_, err := d.Session(ctx, wire.Peer{Addr: ln.Addr().String()})
+		return err
+	})
+	if !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v", err)
+	}
+}
