@@ -17,12 +17,12 @@
 // # Batches
 //
 // One goroutine maps changes to sessions, one writes reports, one watches the clocks;
-// each session has a reader and a writer. Statuses that arrive during a write go together
-// in the next one, and a session's next set waits until the last one is acknowledged. So
-// batches grow with load, and an idle swarm waits for nothing. The nodes' addresses are
-// one list for all sessions: each gets all of it once and then the changes, or all again
-// if it is more than 4096 changes behind. Workers beyond the mesh are not in it, and do not
-// get it.
+// each session has a reader, and a writer while it has something to send. Statuses that
+// arrive during a write go together in the next one, and a session's next set waits until
+// the last one is acknowledged. So batches grow with load, and an idle swarm waits for
+// nothing. The nodes' addresses are one list for all sessions: each gets all of it once and
+// then the changes, or all again if it is more than 4096 changes behind. Workers beyond the
+// mesh are not in it, and do not get it.
 //
 // # When a node is down
 //
@@ -130,7 +130,7 @@ func (d *Dispatcher) Run(ctx context.Context) error {
 	d.term.Store(t)
 	defer func() {
 		d.term.Store(nil)
-		close(t.ended)
+		t.end()
 	}()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return t.follow(ctx) })
@@ -145,17 +145,19 @@ func (d *Dispatcher) Run(ctx context.Context) error {
 // the session or a newer session replaced it.
 func (d *Dispatcher) Serve(ctx context.Context, conn net.Conn, node pki.Node) error {
 	defer conn.Close()
-	t := d.term.Load()
-	if t == nil {
-		c := wire.NewConn(conn)
-		err := errNotLeading()
-		// The agent sends its hello before it reads; an in-memory pipe has no buffer.
-		if _, rerr := c.Receive(timeout); rerr == nil {
-			err = errors.Join(err, c.Send(&wire.Message{Error: wire.Refuse(err)}, timeout))
-		}
-		return err
+	if t := d.term.Load(); t != nil {
+		return t.serve(ctx, conn, node)
 	}
-	return t.serve(ctx, conn, node)
+	return refuseSession(wire.NewConn(conn))
+}
+
+func refuseSession(c *wire.Conn) error {
+	err := errNotLeading()
+	// The agent sends its hello before it reads; an in-memory pipe has no buffer.
+	if _, rerr := c.Receive(timeout); rerr == nil {
+		err = errors.Join(err, c.Send(&wire.Message{Error: wire.Refuse(err)}, timeout))
+	}
+	return err
 }
 
 // Dial connects the agent of node in the same process. It waits up to timeout for

@@ -12,44 +12,51 @@ import (
 	"skep/appliance/wire"
 )
 
-// receiveLoop handles the node's messages until the session ends.
+// receiveLoop handles the node's messages until the session ends. Decoding grows its stack to
+// 16 KiB. Go halves that again only if the wait for a message takes less than 3 KiB of it, so the
+// functions from the port to here have few variables.
 func (t *term) receiveLoop(s *session) error {
 	for {
 		// A node learns of a shorter period only with its next heartbeat.
 		p := max(t.period(), defaultPeriod, time.Duration(s.period.Load()))
 		m, err := s.conn.Receive(missedHeartbeats * (p + p/jitter))
-		if err != nil {
-			return err
-		}
-		t.setHeard(s, time.Now())
-		t.logRejected(s, m.Prune())
-		switch {
-		case m.Heartbeat != nil:
-			t.setGossipKeys(s, m.Heartbeat.Keys)
-			s.queue(func(o *outbox) { o.heartbeat = true })
-		case m.Describe != nil:
-			err = t.describe(s, m.Describe)
-		case m.Leave != nil:
-			t.nodeLeft(s)
-			err = errGone
-		case m.ImageInventory != nil:
-			t.setInventory(s, m.ImageInventory)
-		case m.NetworksApplied != nil:
-			t.networksApplied(s, m.NetworksApplied)
-		case m.Acknowledge != nil:
-			s.queue(func(o *outbox) { o.unacknowledged = false })
-		case m.Statuses != nil:
-			seq := m.Statuses.Sequence
-			err = t.take(s, report{node: s.node, tasks: m.Statuses.Tasks, done: func() {
-				s.queue(func(o *outbox) { o.acknowledge = max(o.acknowledge, seq) })
-			}})
-		default:
-			t.logRejected(s, errors.New("a message that managers do not expect"))
+		if err == nil {
+			err = t.handle(s, m)
 		}
 		if err != nil {
 			return err
 		}
 	}
+}
+
+// handle returns an error if the message ends the session.
+func (t *term) handle(s *session, m *wire.Message) error {
+	t.setHeard(s, time.Now())
+	t.logRejected(s, m.Prune())
+	switch {
+	case m.Heartbeat != nil:
+		t.setGossipKeys(s, m.Heartbeat.Keys)
+		s.queue(func(o *outbox) { o.heartbeat = true })
+	case m.Describe != nil:
+		return t.describe(s, m.Describe)
+	case m.Leave != nil:
+		t.nodeLeft(s)
+		return errGone
+	case m.ImageInventory != nil:
+		t.setInventory(s, m.ImageInventory)
+	case m.NetworksApplied != nil:
+		t.networksApplied(s, m.NetworksApplied)
+	case m.Acknowledge != nil:
+		s.queue(func(o *outbox) { o.unacknowledged = false })
+	case m.Statuses != nil:
+		seq := m.Statuses.Sequence
+		return t.take(s, report{node: s.node, tasks: m.Statuses.Tasks, done: func() {
+			s.queue(func(o *outbox) { o.acknowledge = max(o.acknowledge, seq) })
+		}})
+	default:
+		t.logRejected(s, errors.New("a message that managers do not expect"))
+	}
+	return nil
 }
 
 func (t *term) describe(s *session, d *wire.Describe) error {

@@ -10,32 +10,27 @@ import (
 	"skep/appliance/wire"
 )
 
-// sendLoop welcomes the node and sends what is queued until the session ends.
-func (t *term) sendLoop(ctx context.Context, s *session) error {
+// welcome accepts a session.
+func (t *term) welcome(s *session) error {
 	welcome := &wire.Welcome{Session: base.NewID(), Period: t.nextPeriod()}
 	s.period.Store(int64(welcome.Period))
-	if err := s.send(&wire.Message{Welcome: welcome}); err != nil {
-		return err
-	}
-	sent := &sent{tasks: map[string]sentTask{}, items: map[item]sentItem{}, changed: changedTasks{all: true}, applyTimer: time.NewTimer(time.Hour)}
-	defer sent.applyTimer.Stop()
+	return s.send(&wire.Message{Welcome: welcome})
+}
+
+// sendLoop sends what is queued, and returns nil when nothing is left.
+func (t *term) sendLoop(ctx context.Context, s *session, sent *sent) error {
 	var due outbox // what of the state waits for a turn
 	for {
 		var turn chan struct{}
 		var hasTurn bool
 		if due.swarm || due.nodes || due.networks || due.ipsec || due.assign || len(sent.networks) > 0 {
 			turn = t.turns.Places
+		} else if s.rest() {
+			return nil
 		}
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-t.ended:
-			return errTermOver
-		case <-s.replaced:
-			return errReplaced
-		case <-sent.applyTimer.C:
-			s.queue(func(o *outbox) { o.unapplied = false })
-			continue
 		case turn <- struct{}{}:
 			t.turns.Pass()
 			hasTurn = true

@@ -12,7 +12,6 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
-	"golang.org/x/sync/errgroup"
 
 	"skep/appliance/base"
 	"skep/appliance/manager/endpoints"
@@ -29,7 +28,7 @@ type session struct {
 	address    string        // the connection's source address; empty in the same process
 	replica    *wire.Replica // guarded by the term's mu: the last report of the node
 	conn       *wire.Conn
-	replaced   chan struct{} // closed when another session takes over
+	end        func(error)   // ends the session; the first reason counts
 	changed    chan struct{} // size 1: there is something in out
 	pending    atomic.Int32  // reports that are not written yet
 	period     atomic.Int64  // the last that the node was told
@@ -49,7 +48,12 @@ type session struct {
 	cursor *endpoints.Cursor
 
 	mu  sync.Mutex
-	out outbox // guarded by mu
+	out outbox // guarded by mu, as are the next two
+	// sender sends the outbox. It is nil before the welcome and after the end. Its goroutine lives
+	// only while there is something to send: its stack would be a quarter of an idle session.
+	sender  func()
+	sending bool
+	senders sync.WaitGroup
 }
 
 // outbox says which messages are to be sent.
@@ -84,6 +88,24 @@ func (s *session) queue(change func(*outbox)) {
 	defer s.mu.Unlock()
 	change(&s.out)
 	base.Signal(s.changed)
+	if s.sender != nil && !s.sending {
+		s.sending = true
+		s.senders.Go(s.sender)
+	}
+}
+
+// rest reports whether nothing was queued since the last take. Then the sender must return.
+func (s *session) rest() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sending = len(s.changed) > 0
+	return !s.sending
+}
+
+func (s *session) setSender(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sender = f
 }
 
 // take returns what can be sent now and leaves the rest in the outbox.
@@ -107,47 +129,74 @@ func (s *session) take() outbox {
 }
 
 func (t *term) serve(ctx context.Context, conn net.Conn, from pki.Node) error {
-	node := from.ID
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	s := &session{
-		node:       node,
+		node:       from.ID,
 		generation: from.Generation,
 		address:    address(conn),
 		conn:       wire.NewConn(conn),
-		replaced:   make(chan struct{}),
+		end:        end,
 		changed:    make(chan struct{}, 1),
 	}
+	if err := t.begin(s); err != nil {
+		return ended(err)
+	}
+	defer func() { t.unregister(s, time.Now()) }()
+	t.cfg.Logger.InfoContext(ctx, "node registered", "node", s.node)
+	t.converse(ctx, s)
+	err := ended(context.Cause(ctx))
+	t.cfg.Logger.InfoContext(ctx, "session ended", "node", s.node, "err", err)
+	return err
+}
+
+// begin receives the node's hello, and registers or refuses the session.
+func (t *term) begin(s *session) error {
 	m, err := s.conn.Receive(timeout)
 	if err != nil {
-		return ended(err)
+		return err
 	}
 	switch {
 	case m.Hello == nil:
-		err = base.Errorf(errdefs.ErrInvalidArgument, "session of node %s does not begin with a hello", node)
+		err = base.Errorf(errdefs.ErrInvalidArgument, "session of node %s does not begin with a hello", s.node)
 	case m.Hello.Protocol != wire.Protocol:
-		err = base.Errorf(errdefs.ErrInvalidArgument, "node %s speaks protocol %d, this manager %d", node, m.Hello.Protocol, wire.Protocol)
+		err = base.Errorf(errdefs.ErrInvalidArgument, "node %s speaks protocol %d, this manager %d", s.node, m.Hello.Protocol, wire.Protocol)
 	default:
 		t.logRejected(s, m.Prune())
 		s.replica, s.instance = m.Hello.Replica, m.Hello.Instance
 		err = t.register(s, time.Now())
 	}
 	if err != nil {
-		return errors.Join(err, s.send(&wire.Message{Error: wire.Refuse(err)}))
+		_ = s.send(&wire.Message{Error: wire.Refuse(err)}) // the reason matters, also if the node is gone
+		return err
 	}
-	defer func() { t.unregister(s, time.Now()) }()
-	t.cfg.Logger.InfoContext(ctx, "node registered", "node", node)
 	t.logTakenReplica(s, m.Hello.Replica)
 	t.report(report{
-		node: node, state: swarm.NodeStateReady, address: s.address,
+		node: s.node, state: swarm.NodeStateReady, address: s.address,
 		description: &m.Hello.Description, replica: m.Hello.Replica, dataPath: m.Hello.DataPath, boot: m.Hello.Boot,
 	})
+	return nil
+}
+
+// converse sends and receives until the session has ended.
+func (t *term) converse(ctx context.Context, s *session) {
+	if err := t.welcome(s); err != nil {
+		s.end(err)
+		return
+	}
+	sent := &sent{tasks: map[string]sentTask{}, items: map[item]sentItem{}, changed: changedTasks{all: true}}
+	sent.applyTimer = time.AfterFunc(time.Hour, func() { s.queue(func(o *outbox) { o.unapplied = false }) })
+	defer sent.applyTimer.Stop()
+	s.setSender(func() {
+		if err := t.sendLoop(ctx, s, sent); err != nil {
+			s.end(err)
+		}
+	})
 	s.queue(func(o *outbox) { o.swarm, o.nodes, o.networks, o.assign = true, true, true, true })
-	g, gctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return t.receiveLoop(s) })
-	err = ended(t.sendLoop(gctx, s)) // the error of receiveLoop if that ended first
-	_ = conn.Close()                 // ends receiveLoop
-	_ = g.Wait()
-	t.cfg.Logger.InfoContext(ctx, "session ended", "node", node, "err", err)
-	return err
+	s.end(t.receiveLoop(s))
+	s.setSender(nil)
+	s.senders.Wait()
 }
 
 // ended returns nil for errors that are normal ends of a session.

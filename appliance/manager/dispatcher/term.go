@@ -60,6 +60,16 @@ func newTerm(cfg Config, b *suspects) *term {
 	}
 }
 
+// end ends the term and all its sessions.
+func (t *term) end() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	close(t.ended)
+	for _, s := range t.sessions {
+		s.end(errTermOver)
+	}
+}
+
 // register makes a session the node's current one and ends the one before.
 func (t *term) register(s *session, now time.Time) error {
 	if _, ok := t.cfg.Store.Snapshot().Nodes.Get(s.node); !ok {
@@ -67,6 +77,11 @@ func (t *term) register(s *session, now time.Time) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	select {
+	case <-t.ended:
+		return errNotLeading()
+	default:
+	}
 	if t.isOtherMachine(s, now) {
 		// Not counted as a registration: it does not come from the node itself.
 		return base.Errorf(errdefs.ErrPermissionDenied,
@@ -84,7 +99,7 @@ func (t *term) register(s *session, now time.Time) error {
 	}
 	t.registered[s.node] = append(late, now)
 	if old := t.sessions[s.node]; old != nil {
-		close(old.replaced)
+		old.end(errReplaced)
 	}
 	t.sessions[s.node] = s
 	t.networkPush.join(s)
