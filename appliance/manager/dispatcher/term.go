@@ -199,10 +199,10 @@ func (t *term) follow(ctx context.Context) error {
 		result := t.followNetworks(ch, now)
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		if peers || moved || result.All {
+		if peers || moved {
 			for node, s := range t.sessions {
 				s.queue(func(o *outbox) {
-					o.addState(outbox{swarm: peers, nodes: moved, networks: result.All, assign: ch.All})
+					o.addState(outbox{swarm: peers, nodes: moved, assign: ch.All})
 				})
 				if ch.All {
 					s.tasks = changedTasks{all: true}

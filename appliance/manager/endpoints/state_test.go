@@ -335,14 +335,19 @@ func (h *history) toggle(kind object.Kind, id string, create func(id string) obj
 	h.put(create(id))
 }
 
-func TestState_ANodeBeyondTheMeshIsAHostOnlyWhileItHasEndpoints(t *testing.T) {
-	w := newWorld(t)
-	all := []object.Object{network("ingress"), network("a"), service("s", "a"), revision("s"), node("n1", swarm.NodeStateReady)}
+// beyondMesh returns as many workers as the mesh has slots: n10, n20 and so on.
+func beyondMesh() (all []object.Object) {
 	for i := range base.LastSlot {
 		n := node(fmt.Sprintf("n%d0", i+1), swarm.NodeStateReady) // without a slot
 		n.Spec.Role = swarm.NodeRoleWorker
 		all = append(all, n)
 	}
+	return all
+}
+
+func TestState_ANodeBeyondTheMeshIsAHostOnlyWhileItHasEndpoints(t *testing.T) {
+	w := newWorld(t)
+	all := append(beyondMesh(), network("ingress"), network("a"), service("s", "a"), revision("s"), node("n1", swarm.NodeStateReady))
 	within, beyond := newFollower("n1"), newFollower("n10")
 	want := func(hosts, networks int) {
 		t.Helper()

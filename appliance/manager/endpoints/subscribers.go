@@ -31,8 +31,7 @@ type Subscribers struct {
 
 // Result is the result of [Subscribers.Follow].
 type Result struct {
-	// All says that Since has something for all nodes, Nodes for some.
-	All   bool
+	// Nodes are those for which Since may have something.
 	Nodes map[string]bool
 	// Released are the stops that no longer wait.
 	Released []Stop
@@ -56,7 +55,14 @@ func (a *Subscribers) Follow(ch store.Changes, now time.Time) Result {
 	if a.began == 0 {
 		a.began = a.state.version
 	}
-	t := Result{All: n.All, Nodes: n.Nodes, Refused: n.Refused}
+	t := Result{Nodes: n.Nodes, Refused: n.Refused}
+	if n.All {
+		for node := range a.cursors {
+			if !a.state.unconnected[node] {
+				t.Nodes[node] = true
+			}
+		}
+	}
 	for _, node := range n.Lost {
 		t.Released = append(t.Released, a.drains.forget(node)...)
 	}

@@ -328,7 +328,7 @@ func TestSubscribers_AllNodesHearOfTheMesh(t *testing.T) {
 	h.desire("t5", stop)
 	ch := h.store.Since(h.after)
 	h.after = ch.Snapshot.Index
-	if result := h.a.Follow(ch, h.now); !result.All {
+	if result := h.a.Follow(ch, h.now); len(result.Nodes) != 4 {
 		t.Errorf("told are %v", slices.Collect(maps.Keys(result.Nodes)))
 	}
 	h.send("n1", "n2", "n3", "n4")
@@ -336,10 +336,21 @@ func TestSubscribers_AllNodesHearOfTheMesh(t *testing.T) {
 	h.want("n4", h.applied("n4"), "t5@n1")
 }
 
+func TestSubscribers_NodesBeyondTheMeshDoNotHearOfIt(t *testing.T) {
+	h := newSubscribersWorld(t)
+	h.put(append(beyondMesh(), network("ingress"), task("far", "s", "n20", running, running, "b"))...)
+	h.follow()
+	h.join("n1", "n10", "n20")
+	h.put(task("t5", "s", "n1", running, running, "ingress"))
+	told := slices.Sorted(maps.Keys(h.a.Follow(h.store.Since(h.after), h.now).Nodes))
+	h.want("told", strings.Join(told, " "), "n1 n20")
+}
+
 // Only whom a change concerns is to be told.
 func TestSubscribers_TellsWhomItConcerns(t *testing.T) {
 	h := newSubscribersWorld(t)
 	h.follow()
+	h.join("n1", "n2", "n3", "n4")
 	for _, test := range []struct {
 		name string
 		do   func()
@@ -355,8 +366,8 @@ func TestSubscribers_TellsWhomItConcerns(t *testing.T) {
 		ch := h.store.Since(h.after)
 		h.after = ch.Snapshot.Index
 		result := h.a.Follow(ch, h.now)
-		if got := strings.Join(slices.Sorted(maps.Keys(result.Nodes)), " "); got != test.want || result.All {
-			t.Errorf("%s: got %q, all %v, want %q", test.name, got, result.All, test.want)
+		if got := strings.Join(slices.Sorted(maps.Keys(result.Nodes)), " "); got != test.want {
+			t.Errorf("%s: got %q, want %q", test.name, got, test.want)
 		}
 	}
 }
