@@ -194,9 +194,7 @@ func (d *draft) store(o object.Object) {
 	case *object.Revision:
 		writable(d, &d.Revisions).put(o)
 	case *object.Task:
-		old := d.writableTasks().put(o)
-		d.count(o, 1)
-		d.count(old, -1)
+		d.recount(d.writableTasks().put(o), o)
 	case *object.Secret:
 		writable(d, &d.Secrets).put(o)
 	case *object.Config:
@@ -220,7 +218,7 @@ func (d *draft) remove(o object.Object) {
 		writable(d, &d.Revisions).drop(o)
 	case *object.Task:
 		d.writableTasks().drop(o)
-		d.count(o, -1)
+		d.recount(o, nil)
 	case *object.Secret:
 		writable(d, &d.Secrets).drop(o)
 	case *object.Config:

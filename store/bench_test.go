@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"runtime"
 	"testing"
 	"time"
@@ -23,7 +24,7 @@ func running(i int) *object.Task {
 		SpecVersion: swarm.Version{Index: 7}, DesiredState: swarm.TaskStateRunning,
 		Status: swarm.TaskStatus{
 			Timestamp: time.Unix(1e9, 0), State: swarm.TaskStateRunning, Message: "started",
-			ContainerStatus: &swarm.ContainerStatus{ContainerID: fmt.Sprintf("%064d", i), PID: i},
+			ContainerStatus: &swarm.ContainerStatus{ContainerID: fmt.Sprintf("%016x%048d", rand.Uint64(), i), PID: i},
 		},
 		AppliedAt: 1e18,
 	}

@@ -36,11 +36,19 @@ func (c *TaskCounts) add(t *object.Task, n int) {
 func (d *draft) writableTasks() *Table[*object.Task] {
 	if !d.drafted[object.KindTask] {
 		d.counts, d.attached, d.states = d.counts.Copy(), d.attached.Copy(), maps.Clone(d.states)
+		d.containers = d.containers.Copy()
 	}
 	return writable(d, &d.Tasks)
 }
 
-// count adds a task, unless it is nil, n times to the counts of a snapshot that is not published.
+// recount notes the change of a task in a snapshot that is not published. One of the two may be nil.
+func (s *Snapshot) recount(was, is *object.Task) {
+	s.count(is, 1)
+	s.count(was, -1)
+	s.indexContainer(was, is)
+}
+
+// count adds a task, unless it is nil, n times to the counts.
 func (s *Snapshot) count(t *object.Task, n int) {
 	if t == nil {
 		return
@@ -61,11 +69,16 @@ func (s *Snapshot) countAll() {
 	for id := range s.Tasks.Groups(ByService) {
 		all[id] = new(TaskCounts)
 	}
+	containers := make([]containerKey, 0, s.Tasks.Len())
 	for t := range s.Tasks.All() { // in the order in which they were allocated
 		all[t.ServiceID].add(t, 1)
 		s.states[t.Status.State]++
 		s.countAttached(t, 1)
+		if k, ok := containerKeyOf(t); ok {
+			containers = append(containers, k)
+		}
 	}
+	s.loadContainers(containers)
 	for id, c := range all {
 		s.counts.Set(id, *c)
 	}

@@ -19,10 +19,13 @@ var someNetworks = []string{"a", "ab", "ingress"}
 // changeAnyTask creates, changes or deletes one of a few tasks.
 func changeAnyTask(tx *Tx, r *rand.Rand) {
 	i := r.IntN(9)
-	task := &object.Task{ID: fmt.Sprint(i), ServiceID: fmt.Sprint(i % 4), DesiredState: swarm.TaskStateRunning}
+	task := &object.Task{ID: []string{"a", "ab", "abcd", "abcde", "abcdf", "abce", "b", "task1", "task2"}[i], ServiceID: fmt.Sprint(i % 4), DesiredState: swarm.TaskStateRunning}
 	task.Status.State = []swarm.TaskState{swarm.TaskStateNew, swarm.TaskStateRunning, swarm.TaskStateFailed}[r.IntN(3)]
 	for _, n := range r.Perm(3)[:r.IntN(3)] {
 		task.Networks = append(task.Networks, object.TaskNetwork{ID: someNetworks[n]})
+	}
+	if id := someContainers[r.IntN(len(someContainers))]; id != "" {
+		task.Status.ContainerStatus = &swarm.ContainerStatus{ContainerID: id}
 	}
 	switch old, ok := tx.Base().Tasks.Get(task.ID); {
 	case !ok:
@@ -35,9 +38,10 @@ func changeAnyTask(tx *Tx, r *rand.Rand) {
 	}
 }
 
-func TestTasksOn_FindsAllAndLooksAtNoOtherService(t *testing.T) {
+// changingTasks returns the snapshots after many changes, and each once more after a restore.
+func changingTasks(t *testing.T) (snapshots []*Snapshot) {
+	t.Helper()
 	r, s := rand.New(rand.NewPCG(1, 1)), New()
-	var snapshots []*Snapshot
 	for i := range uint64(300) {
 		tx := Begin(s.Snapshot())
 		changeAnyTask(tx, r)
@@ -48,7 +52,11 @@ func TestTasksOn_FindsAllAndLooksAtNoOtherService(t *testing.T) {
 		}
 		snapshots = append(snapshots, s.Snapshot(), restored.Snapshot())
 	}
-	for _, snap := range snapshots {
+	return snapshots
+}
+
+func TestTasksOn_FindsAllAndLooksAtNoOtherService(t *testing.T) {
+	for _, snap := range changingTasks(t) {
 		used := map[[2]string]bool{}
 		for _, network := range someNetworks {
 			var want []*object.Task

@@ -29,6 +29,8 @@ type Snapshot struct {
 	counts   *btree.Map[string, TaskCounts] // by service
 	attached *btree.BTreeG[attached]
 	states   map[swarm.TaskState]int
+
+	containers *btree.Map[containerKey, int]
 }
 
 // Cluster returns the object about the swarm itself, or nil if there is none yet.
@@ -73,9 +75,10 @@ func get[T object.Object](t *Table[T], id string) object.Object {
 func empty() *Snapshot {
 	tasksByNode := by(ByNode, func(t *object.Task) *string { return &t.NodeID })
 	s := &Snapshot{
-		counts:   new(btree.Map[string, TaskCounts]),
-		attached: btree.NewBTreeGOptions(attached.less, btree.Options{NoLocks: true}),
-		states:   map[swarm.TaskState]int{},
+		counts:     new(btree.Map[string, TaskCounts]),
+		attached:   btree.NewBTreeGOptions(attached.less, btree.Options{NoLocks: true}),
+		containers: new(btree.Map[containerKey, int]),
+		states:     map[swarm.TaskState]int{},
 		Clusters: newTable(
 			by("", func(c *object.Cluster) *string { return &c.ID })),
 		Nodes: newTable(

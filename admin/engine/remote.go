@@ -25,9 +25,6 @@ const (
 	connectTimeout = 5 * time.Second
 	// replyTimeout limits how long another node takes to begin its reply.
 	replyTimeout = 15 * time.Second
-	// minPrefix is the shortest prefix of a container's ID that is looked up on
-	// other nodes. It is the length that docker prints.
-	minPrefix = 12
 )
 
 // These headers name the manager and its client, for the other node's audit log.
@@ -170,14 +167,7 @@ func taskOfContainer(s *store.Snapshot, ref string) (found *object.Task, err err
 	if t, ok := s.Tasks.Get(ref[strings.LastIndexByte(ref, '.')+1:]); ok && taskName(s, t) == ref {
 		return t, nil
 	}
-	if len(ref) < minPrefix || strings.Trim(ref, "0123456789abcdef") != "" {
-		return nil, nil
-	}
-	for t := range object.Prefetched(s.Tasks.All()) {
-		c := t.Status.ContainerStatus
-		if c == nil || !strings.HasPrefix(c.ContainerID, ref) {
-			continue
-		}
+	for t := range s.TasksOfContainer(ref) {
 		if found != nil {
 			return nil, invalid("multiple IDs found with provided prefix: %s", ref)
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"os"
 	"testing"
 	"time"
@@ -122,6 +123,6 @@ func spec(name string, replicas uint64) (s swarm.ServiceSpec) {
 func running() swarm.TaskStatus {
 	return swarm.TaskStatus{
 		Timestamp: time.Now(), State: swarm.TaskStateRunning, Message: "started",
-		ContainerStatus: &swarm.ContainerStatus{ContainerID: fmt.Sprintf("%064d", 0), PID: 4711},
+		ContainerStatus: &swarm.ContainerStatus{ContainerID: fmt.Sprintf("%016x%048d", rand.Uint64(), 0), PID: 4711},
 	}
 }
