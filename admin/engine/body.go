@@ -103,6 +103,11 @@ func unambiguous(d *json.Decoder, t reflect.Type, depth int) error {
 
 func unambiguousObject(d *json.Decoder, t reflect.Type, depth int) error {
 	seen := map[string]bool{}
+	var fields []reflect.StructField
+	isStruct := t != nil && t.Kind() == reflect.Struct
+	if isStruct {
+		fields = reflect.VisibleFields(t)
+	}
 	for d.More() {
 		token, err := d.Token()
 		if err != nil {
@@ -110,8 +115,8 @@ func unambiguousObject(d *json.Decoder, t reflect.Type, depth int) error {
 		}
 		key, _ := token.(string)
 		identity, value := key, element(t)
-		if t != nil && t.Kind() == reflect.Struct {
-			identity, value = folded(key), fieldType(t, key)
+		if isStruct {
+			identity, value = folded(key), fieldType(fields, key)
 		}
 		if seen[identity] {
 			return invalid("invalid JSON: duplicate key %q", key)
@@ -165,8 +170,8 @@ func folded(key string) string {
 }
 
 // fieldType returns the type of the field that encoding/json decodes key into, or nil.
-func fieldType(t reflect.Type, key string) reflect.Type {
-	for _, f := range reflect.VisibleFields(t) {
+func fieldType(fields []reflect.StructField, key string) reflect.Type {
+	for _, f := range fields {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if name == "" {
 			if f.Anonymous {
