@@ -27,6 +27,7 @@ const (
 	// These are the times of a real agent.
 	minBackoff, maxBackoff = 100 * time.Millisecond, 8 * time.Second
 	sendTimeout, silence   = 5 * time.Second, 20 * time.Second
+	answerTimeout          = 6 * time.Second
 )
 
 // agents are simulated workers. Each has an address, a certificate and a connection of its own,
@@ -124,7 +125,10 @@ func (s *session) send(m *wire.Message) {
 	_ = s.conn.Send(m, sendTimeout) // Receive fails, too
 }
 
-func (s *session) heartbeat() { s.send(&wire.Message{Heartbeat: &wire.Heartbeat{Keys: s.keys.Load()}}) }
+func (s *session) heartbeat() {
+	_ = s.conn.Expect(answerTimeout) // Receive fails, too
+	s.send(&wire.Message{Heartbeat: &wire.Heartbeat{Keys: s.keys.Load()}})
+}
 
 func (s *session) answer(m *wire.Message) {
 	switch {
