@@ -27,6 +27,11 @@ const (
 	// usual time between two heartbeats. pingTime is the timeout for the answer.
 	pingAfter = 5750 * time.Millisecond
 	pingTime  = 5 * time.Second
+	// workerIdleTime and managerIdleTime are how long a connection without requests stays open.
+	// Every worker makes one now and then, and a manager cannot keep a connection for each. Both
+	// are below the port's idleTime, so no request meets the port's close.
+	workerIdleTime  = 2 * time.Second
+	managerIdleTime = 2 * time.Minute
 )
 
 // DialerConfig is what a dialer needs.
@@ -44,7 +49,7 @@ type dialFunc = func(ctx context.Context, network, addr string) (net.Conn, error
 
 // Dialer calls managers' control ports. It keeps one h2 connection for each manager, made
 // at first use and replaced when it breaks or the node's own certificate changes. Requests
-// in progress on a replaced connection are completed.
+// in progress on a replaced connection are completed. An unused one is closed.
 type Dialer struct {
 	cfg   DialerConfig
 	links *links
@@ -154,10 +159,11 @@ func shake(ctx context.Context, dial dialFunc, in *links, addr string, cfg *tls.
 }
 
 // speakH2 returns an h2 client on a connection.
-func speakH2(ctx context.Context, conn *tls.Conn) (*http.ClientConn, error) {
+func speakH2(ctx context.Context, conn *tls.Conn, idle time.Duration) (*http.ClientConn, error) {
 	t := &http.Transport{
 		DialTLSContext:     func(context.Context, string, string) (net.Conn, error) { return conn, nil },
 		DisableCompression: true,
+		IdleConnTimeout:    idle,
 		Protocols:          new(http.Protocols),
 		HTTP2: &http.HTTP2Config{
 			MaxReadFrameSize:              16 << 10, // the manager keeps a buffer of the largest frame
@@ -216,7 +222,7 @@ func (d *Dialer) reserve(ctx context.Context, to wire.Peer) (*http.ClientConn, *
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	cc, err := reserveH2(ctx, conn)
+	cc, err := id.reserveH2(ctx, conn)
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -225,8 +231,12 @@ func (d *Dialer) reserve(ctx context.Context, to wire.Peer) (*http.ClientConn, *
 }
 
 // reserveH2 is speakH2 with one request reserved. It closes conn after an error.
-func reserveH2(ctx context.Context, conn *tls.Conn) (*http.ClientConn, error) {
-	cc, err := speakH2(ctx, conn)
+func (i *Identity) reserveH2(ctx context.Context, conn *tls.Conn) (*http.ClientConn, error) {
+	idle := workerIdleTime
+	if i.Class() == Manager {
+		idle = managerIdleTime
+	}
+	cc, err := speakH2(ctx, conn, idle)
 	if err == nil {
 		err = cc.Reserve()
 	}

@@ -24,8 +24,8 @@
 // usage, swarm): Go's needs a new pool for each change of roots, and skips parts when it
 // resumes a session. Status 401 comes from the authorization alone, 501 means that there
 // is no route, 421 names the leader, and every other status is the handler's. The dialer
-// keeps one HTTP/2 connection per manager, pings it when it is silent, and replaces it
-// when the node has a new certificate; requests under way finish on the old one.
+// keeps one HTTP/2 connection per manager while it has requests, pings it when it is silent, and
+// replaces it when the node has a new certificate; requests under way finish on the old one.
 package control
 
 import (

@@ -63,7 +63,7 @@ func callOnce(ctx context.Context, dial dialFunc, in *links, addr string, cfg *t
 	if !in.admit(l, pki.Node{}, nil, protoH2, anonymousLife) {
 		return errClosed
 	}
-	cc, err := speakH2(ctx, conn)
+	cc, err := speakH2(ctx, conn, 0)
 	if err != nil {
 		return err
 	}

@@ -113,7 +113,7 @@ func keepAlive(c net.Conn) {
 
 // sessionStream begins a session in HTTP/2. The connection ends with it.
 func (i *Identity) sessionStream(ctx context.Context, conn *tls.Conn, to string) (net.Conn, error) {
-	cc, err := reserveH2(ctx, conn)
+	cc, err := i.reserveH2(ctx, conn)
 	if err != nil {
 		return nil, err
 	}

@@ -5,9 +5,11 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -158,4 +160,64 @@ func TestSession_HeedsItsContext(t *testing.T) {
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
+}
+
+// pipes is a listener for connections in memory.
+type pipes struct {
+	conns chan net.Conn
+	done  <-chan struct{}
+}
+
+func (p pipes) dial(context.Context, string, string) (net.Conn, error) {
+	here, there := net.Pipe()
+	p.conns <- there
+	return here, nil
+}
+
+func (p pipes) Accept() (net.Conn, error) {
+	select {
+	case c := <-p.conns:
+		return c, nil
+	case <-p.done:
+		return nil, net.ErrClosed
+	}
+}
+
+func (pipes) Close() error   { return nil }
+func (pipes) Addr() net.Addr { return nil }
+
+// Workers make a request every few minutes. A connection for these would take more of the leader's
+// memory than their sessions.
+func TestDialer_KeepsOnlyTheSessionsConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := controltest.NewSwarm(t, "swarm")
+		manager, worker := s.Manager(t, "m1", 1), s.Worker(t, "w1", 1)
+		port, err := control.New(control.Config{
+			Identity: func() *control.Identity { return manager }, Authorize: func(pki.Node, bool) control.Class { return control.Worker },
+			Routes:   []control.Route{{For: members(), Pattern: "POST /echo", Handler: control.Handle(echo)}},
+			Sessions: leading(echoSession), Logger: slog.New(slog.DiscardHandler),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ln, at := pipes{make(chan net.Conn), t.Context().Done()}, wire.Peer{Addr: "m1"}
+		go func() { _ = port.Serve(t.Context(), ln) }() // the bubble waits for it
+		d := control.NewDialer(control.DialerConfig{Identity: func() *control.Identity { return worker }, Dial: ln.dial})
+		defer d.Close()
+		session, err := d.Session(t.Context(), at)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			if _, err := control.Call[ask, reply](t.Context(), d, at, "/echo", &ask{}); err != nil {
+				t.Fatal(err)
+			}
+			for _, want := range []int{2, 1} {
+				if time.Sleep(1500 * time.Millisecond); port.Connections() != want {
+					t.Errorf("%d connections, want %d", port.Connections(), want)
+				}
+			}
+		}
+		lives(t, "session", session)
+	})
 }
