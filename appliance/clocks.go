@@ -3,6 +3,7 @@ package appliance
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,6 +17,11 @@ import (
 const (
 	// clockInterval is the time between two comparisons with the managers' clocks.
 	clockInterval = time.Minute
+	// restInterval is the same for a worker whose clock agrees with them. Each comparison costs
+	// every manager a handshake, and there may be thousands of workers.
+	restInterval = 10 * time.Minute
+	// agreement is the largest difference between clocks that agree.
+	agreement = 2 * time.Second
 	// clockTimeout limits one comparison. Its error is at most half of that.
 	clockTimeout = 5 * time.Second
 )
@@ -53,19 +59,38 @@ func (c *clocks) set(ahead map[string]time.Duration) {
 func (n *node) followClocks(ctx context.Context) error {
 	every := time.NewTicker(clockInterval)
 	defer every.Stop()
-	for {
+	for last := time.Now(); ; {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-n.membership.Settled():
 		}
-		n.clocks.set(compareClocks(ctx, n.membership.Dialer(), n.membership.NodeID(), n.membership.Info(ctx).RemoteManagers))
+		info, now := n.membership.Info(ctx), time.Now()
+		if info.ControlAvailable || !mayRest(n.clocks.list(), info.RemoteManagers, now.Sub(last), now.Round(0).Sub(last)) {
+			n.clocks.set(compareClocks(ctx, n.membership.Dialer(), info.NodeID, info.RemoteManagers))
+			last = now
+		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-every.C:
 		}
 	}
+}
+
+// mayRest reports whether a worker's last comparison still holds. since is its age, and byClock the
+// same by this machine's clock, which may have been set.
+func mayRest(ahead map[string]time.Duration, managers []swarm.Peer, since, byClock time.Duration) bool {
+	for _, by := range ahead {
+		if by.Abs() > agreement {
+			return false
+		}
+	}
+	compared := slices.ContainsFunc(managers, func(m swarm.Peer) bool {
+		_, ok := ahead[m.Addr]
+		return ok
+	})
+	return compared && since < restInterval && (byClock-since).Abs() <= agreement
 }
 
 // compareClocks returns how far the managers' clocks are ahead of this machine's, by

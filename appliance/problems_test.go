@@ -121,6 +121,28 @@ func serveControl(t *testing.T, id *control.Identity, routes ...control.Route) s
 	return swarm.Peer{NodeID: id.NodeID, Addr: ln.Addr().String()}
 }
 
+func TestMayRest_OnlyWhileClocksAgree(t *testing.T) {
+	type ahead = map[string]time.Duration
+	for name, tt := range map[string]struct {
+		ahead          ahead
+		since, byClock time.Duration
+		want           bool
+	}{
+		"they agree":             {ahead{"m1": time.Second, "m2": -time.Second}, 9 * time.Minute, 9 * time.Minute, true},
+		"one manager is away":    {ahead{"m2": 0}, time.Minute, time.Minute, true},
+		"long ago":               {ahead{"m1": 0}, 10 * time.Minute, 10 * time.Minute, false},
+		"one differs":            {ahead{"m1": 0, "m2": -3 * time.Second}, time.Minute, time.Minute, false},
+		"the clock was set back": {ahead{"m1": 0}, time.Minute, -time.Hour, false},
+		"the clock was set on":   {ahead{"m1": 0}, time.Minute, time.Hour, false},
+		"never compared":         {nil, 0, 0, false},
+		"in another swarm":       {ahead{"m9": 0}, time.Minute, time.Minute, false},
+	} {
+		if got := mayRest(tt.ahead, []swarm.Peer{{Addr: "m1"}, {Addr: "m2"}}, tt.since, tt.byClock); got != tt.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
+
 func TestCompareClocks(t *testing.T) {
 	s := controltest.NewSwarm(t, "c")
 	route := func(h func(context.Context, pki.Node, *clock) (*clock, error)) control.Route {
