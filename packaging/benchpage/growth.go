@@ -9,7 +9,7 @@ import (
 
 const growthHead = "\n## Growth\n\n" +
 	"Three real managers and simulated workers, each with its own address, certificate and connection; *one run*. " +
-	"The swarm begins with services of 1,000 tasks. A large service has a task for each node; its figures are means over 30,000 tasks. The workers use the managers' cores. " +
+	"The swarm begins with services of 1,000 tasks. A large service has a task for each node; its figures are means over 30,000 tasks. The workers use the managers' cores, and leave out the few requests beside a session. " +
 	"They call a new leader directly, 1,000 at once and then 400 a second, with an agent's timeouts, and report all their tasks; the run fails if it loses its lease or replaces a task. " +
 	"The last four rows are without nodes and disk, as above.\n\n" +
 	"An exponent compares two neighbouring sizes. At 1, ten times the size costs ten times as much; at 0, the same. It differs by about 0.1 between runs.\n\n" +
