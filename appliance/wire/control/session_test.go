@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -159,6 +160,30 @@ func TestSession_HeedsItsContext(t *testing.T) {
 	})
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestSession_HasTheKernelProbeASilentManager(t *testing.T) {
+	w := newWorld(t)
+	var socket syscall.RawConn
+	dial := &net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
+		socket = c
+		return nil
+	}}
+	d := control.NewDialer(control.DialerConfig{Identity: w.present.Load, Dial: dial.DialContext})
+	defer d.Close()
+	_, err := d.Session(t.Context(), w.peer)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got [3]int
+	err = socket.Control(func(fd uintptr) {
+		for i, option := range []int{syscall.TCP_KEEPIDLE, syscall.TCP_KEEPINTVL, syscall.TCP_KEEPCNT} {
+			got[i], _ = syscall.GetsockoptInt(int(fd), syscall.IPPROTO_TCP, option) // 0 after an error
+		}
+	})
+	if seconds := got[0] + got[1]*got[2]; err != nil || seconds != 11 {
+		t.Errorf("a lost manager is noticed after %d s, want 11: %v", seconds, err)
 	}
 }
 
