@@ -19,8 +19,12 @@ func sections() []section {
 func ofContainers() []metric {
 	return []metric{
 		{
-			name: "container start", method: "create to first output, without API and bridge",
+			name: "container start", method: "create to first output, without API and bridge", why: whyStart,
 			value: "Start skep-p50-ms", unit: "ms", peer: "`runc run`", peerValue: "Start runc-p50-ms", ratio: atMost(1),
+		},
+		{
+			name: "container start", method: "the same; runc has dockerd's seccomp profile, for all architectures",
+			value: "Start skep-p50-ms", unit: "ms", peer: "`runc run`", peerValue: "Start runc-docker-profile-p50-ms",
 		},
 		{
 			name: "container start", method: "the same by the API, on the default bridge",

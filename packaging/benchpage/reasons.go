@@ -2,6 +2,7 @@ package main
 
 // Why targets are missed. The rows beside them have the measurements.
 const (
+	whyStart   = "Skep and runc both start a container by libcontainer, here with the same configuration, and Skep adds a shim. Single runs fall on either side of the target."
 	whyMemory  = "Most of an idle node's memory is the binary in the page cache. The kernel maps more of it than is used, and can take it back."
 	whyVersion = "docker/cli's JSON Schema library compiles its own schemas at every start of the binary."
 	whyImage   = "On an emulated processor the image spends most of its start in Debian's kernel, and in loading the signed modules for disks and networks."
