@@ -1,0 +1,53 @@
+package problems
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"skep/pki"
+)
+
+// maxSkew is the tolerated difference between clocks.
+const maxSkew = 10 * time.Second
+
+func clocks(f Facts) (all []Problem) {
+	for _, addr := range slices.Sorted(maps.Keys(f.Machine.Clocks)) {
+		by, word := f.Machine.Clocks[addr], "behind"
+		if by < 0 {
+			by, word = -by, "ahead of"
+		}
+		if by > maxSkew {
+			all = append(all, Problem{
+				What: fmt.Sprintf("this machine's clock is %s %s that of the manager %s", by.Round(time.Second), word, addr),
+				Hint: "set the clocks by NTP: with timedatectl set-ntp true, for example",
+			})
+		}
+	}
+	return all
+}
+
+// certificate finds a certificate that is overdue for renewal.
+func certificate(f Facts) []Problem {
+	leaf := f.Machine.Certificate
+	if leaf == nil {
+		return nil
+	}
+	due := pki.Renewal(leaf, 1)
+	switch {
+	case f.Now.After(leaf.NotAfter):
+		return []Problem{{
+			What: "this node's certificate ended on " + day(leaf.NotAfter),
+			Hint: `if it is not replaced within minutes, take the node out with "docker swarm leave --force" and join again`,
+		}}
+	case f.Now.After(due.Add(leaf.NotAfter.Sub(due) / 4)):
+		return []Problem{{
+			What: "no manager has replaced this node's certificate, which ends on " + day(leaf.NotAfter),
+			Hint: `see with "docker node ls" on a manager that the swarm has a leader, and that this node reaches it`,
+		}}
+	}
+	return nil
+}
+
+func day(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
