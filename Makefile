@@ -1,9 +1,9 @@
 # The front door. Every target is one script or one go command.
 VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
 COMMIT ?= $(shell git rev-parse --short HEAD 2>/dev/null || echo unknown)
-export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR
+export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL
 
-.PHONY: build image packages install demo test bench lint fuzz
+.PHONY: build image packages install demo test test-race test-image soak bench lint fuzz
 
 build: ## bin/skep, static, with the program that containers start from in it
 	.ci/build
@@ -22,6 +22,15 @@ demo: build ## a node, a service, a page; ctrl-C cleans up
 
 test: build ## everything the project tests
 	.ci/test
+
+test-race: build ## the tests that need no machine, and scripts of real nodes, under the race detector
+	.ci/test-race
+
+test-image: build ## the OS image and the packages on emulated machines; FULL=1 for the long form
+	.ci/test-image
+
+soak: build ## five nodes through 20,000 task changes: nothing may grow
+	.ci/soak
 
 bench: build ## the numbers, beside their peers
 	.ci/bench
