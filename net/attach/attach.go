@@ -189,8 +189,9 @@ func (a *Attach) Close() error {
 	}
 }
 
-// Destroy disconnects everything and removes the networks and tables. It is for a
-// node that is removed from its machine. The Attach cannot be used afterwards.
+// Destroy disconnects everything and removes the bridges and tables from the kernel, as a
+// restart of the machine does. The networks' files stay, so the next [Open] has the
+// networks again. The Attach cannot be used afterwards.
 func (a *Attach) Destroy(ctx context.Context) error {
 	if err := a.Retain(ctx, nil); err != nil {
 		return err
@@ -199,7 +200,10 @@ func (a *Attach) Destroy(ctx context.Context) error {
 		if n.Name == onBridge {
 			continue
 		}
-		if err := a.dismantleNetwork(ctx, n); err != nil {
+		if err := a.removeBridge(n); err != nil {
+			return err
+		}
+		if err := a.dropNetwork(ctx, n); err != nil {
 			return err
 		}
 	}

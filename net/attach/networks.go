@@ -124,14 +124,24 @@ func (a *Attach) closeNetwork(id string) (*nodeNetwork, error) {
 // dismantleNetwork removes a network's bridge, its file and its rules, in this order. So
 // there is never a bridge without a file or without rules.
 func (a *Attach) dismantleNetwork(ctx context.Context, n *nodeNetwork) error {
-	if n.bridge != "" {
-		if err := a.link.Remove(n.bridge); err != nil {
-			return err
-		}
+	if err := a.removeBridge(n); err != nil {
+		return err
 	}
 	if err := a.definitions.Remove(n.ID); err != nil {
 		return err
 	}
+	return a.dropNetwork(ctx, n)
+}
+
+func (a *Attach) removeBridge(n *nodeNetwork) error {
+	if n.bridge == "" {
+		return nil
+	}
+	return a.link.Remove(n.bridge)
+}
+
+// dropNetwork removes a network from memory and from the rules.
+func (a *Attach) dropNetwork(ctx context.Context, n *nodeNetwork) error {
 	a.mu.Lock()
 	delete(a.networks, n.ID)
 	a.mu.Unlock()
