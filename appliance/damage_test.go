@@ -45,6 +45,7 @@ func files() []file {
 		{"containers/*/state", whole, whole, "{1}"},
 		{"front.key", whole, whole, ""},
 		{"images/refs.json", logs, tells, ""},
+		{"images/refs.json.spare", whole, whole, ""},
 		{"kek", refuses, refuses, ""},
 		{"keystore", refuses, refuses, ""},
 		{"lock", whole, whole, ""},

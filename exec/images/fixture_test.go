@@ -106,7 +106,7 @@ func (n *node) empty(t *testing.T) {
 	t.Helper()
 	err := filepath.WalkDir(n.dir, func(p string, e os.DirEntry, err error) error {
 		if err == nil && !e.IsDir() {
-			if rel, _ := filepath.Rel(n.dir, p); rel != "refs.json" {
+			if rel, _ := filepath.Rel(n.dir, p); rel != "refs.json" && rel != "refs.json.spare" {
 				t.Errorf("left behind: %s", rel)
 			}
 		}

@@ -165,6 +165,7 @@ func Open(c Config) (*Store, error) {
 	if err := s.readNames(); err != nil {
 		return nil, err
 	}
+	reserveFor(s.statePath())
 	return s, nil
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/appliance/base"
 	"skep/exec/trust"
 )
 
@@ -99,7 +98,7 @@ func (s *Store) changeLocked(change func(*state) error) error {
 	if err != nil {
 		return err
 	}
-	if err := base.ReplaceFile(s.statePath(), b, 0o600); err != nil {
+	if err := writeState(s.statePath(), b); err != nil {
 		return fmt.Errorf("write image names: %w", err)
 	}
 	close(s.state.Swap(st).replaced)

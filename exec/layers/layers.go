@@ -16,6 +16,7 @@ package layers
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -241,12 +242,10 @@ func (s *Store) Detach(diffID digest.Digest) (func() error, error) {
 	if err := content.Check(diffID); err != nil {
 		return nil, err
 	}
-	tmp, err := os.MkdirTemp(s.tmp(), "gone-*")
-	if err != nil {
+	// No directory is made for it: that needs room, and this may be the remedy for a full disk.
+	tmp := filepath.Join(s.tmp(), "gone-"+rand.Text())
+	if err := os.Rename(s.home(diffID), tmp); err != nil && !os.IsNotExist(err) {
 		return nil, fmt.Errorf("remove layer: %w", err)
-	}
-	if err := os.Rename(s.home(diffID), filepath.Join(tmp, "layer")); err != nil && !os.IsNotExist(err) {
-		return nil, errors.Join(fmt.Errorf("remove layer: %w", err), os.Remove(tmp))
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
