@@ -1,8 +1,8 @@
 // Package volumes keeps the node's local volumes. Each has a directory with its data and a
 // file with its labels and options. There is only the driver "local".
 //
-// It does not remove a volume that a container uses, and never deletes files of something that
-// is mounted in the directory.
+// It does not remove a volume that a container uses. It never deletes files of something that
+// is mounted in the directory, nor files that somebody put there outside of a volume's data.
 //
 // A volume whose options name a file system (NFS, another directory, memory) has an empty
 // directory here. [Store.Mount] turns its options into the arguments of mount(2), with the

@@ -8,15 +8,22 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 )
 
 // removed begins the name of a directory that is being removed. No volume can have such a
 // name.
 const removed = ".removed-"
 
+// beingRemoved reports whether [Store.removeLocked] gave a directory its name.
+func beingRemoved(name string) bool {
+	random, ok := strings.CutPrefix(name, removed)
+	return ok && len(random) == 16 && strings.Trim(random, "0123456789abcdef") == ""
+}
+
 // load reads the metadata of a volume. If they are missing or damaged, a directory with data
-// stays a volume, without labels and options. An empty one is left from a creation that was
-// interrupted, and is removed.
+// stays a volume, without labels and options. Any other directory is no volume, and stays as
+// it is: see [Store.Strays].
 func (s *Store) load(name string) (*metadata, error) {
 	dir := filepath.Join(s.cfg.Dir, name)
 	n, err := readMetadata(dir, name)
@@ -26,11 +33,15 @@ func (s *Store) load(name string) (*metadata, error) {
 	if used := unmounted(dir, true); used != nil {
 		return nil, used
 	}
+	if beingRemoved(name) {
+		return nil, os.RemoveAll(dir)
+	}
 	none := errors.Is(err, fs.ErrNotExist)
 	data, _ := os.ReadDir(filepath.Join(dir, dataDir)) // there may be none
-	if none && len(data) == 0 || strings.HasPrefix(name, removed) {
-		if err = os.RemoveAll(dir); err != nil {
-			return nil, fmt.Errorf("remove leftover: %w", err)
+	if none && len(data) == 0 {
+		// An interrupted creation leaves empty directories. Only such can be removed this way.
+		if valid(name) && !hasForeign(dir) && syscall.Rmdir(filepath.Join(dir, dataDir)) == nil {
+			_ = syscall.Rmdir(dir)
 		}
 		return nil, nil //nolint:nilnil // there is no volume
 	}

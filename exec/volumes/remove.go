@@ -40,12 +40,14 @@ func (s *Store) Remove(_ context.Context, name string, force bool) error {
 	return s.removeLocked(name)
 }
 
-// removeLocked renames the directory first, because deleting it may take time.
+// removeLocked renames the directory first, so that a crash leaves no volume with half of
+// its files. That is not possible if the directory has foreign files, or if the disk has no
+// room for the new name.
 func (s *Store) removeLocked(name string) error {
 	dir, gone := filepath.Join(s.cfg.Dir, name), filepath.Join(s.cfg.Dir, removed+randomName()[:16])
 	err := unmounted(dir, true)
-	if err == nil {
-		err = os.Rename(dir, gone)
+	if err == nil && (hasForeign(dir) || os.Rename(dir, gone) != nil) {
+		err = removeInPlace(dir)
 	}
 	if err != nil {
 		return fmt.Errorf("remove volume %s: %w", name, err)
@@ -54,6 +56,19 @@ func (s *Store) removeLocked(name string) error {
 	s.publish(events.ActionDestroy, name)
 	if err := os.RemoveAll(gone); err != nil {
 		return fmt.Errorf("remove volume %s: %w", name, err)
+	}
+	return nil
+}
+
+// removeInPlace removes a volume's own files, and its directory if nothing else is in it.
+func removeInPlace(dir string) error {
+	for _, name := range ownNames() {
+		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
+			return err
+		}
+	}
+	if err := os.Remove(dir); !errors.Is(err, syscall.ENOTEMPTY) {
+		return err
 	}
 	return nil
 }

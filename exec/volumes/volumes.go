@@ -168,7 +168,7 @@ func valid(name string) bool {
 	return len(name) >= 2 && len(name) <= 255
 }
 
-// make writes the metadata last: an empty directory without them is a leftover.
+// make writes the metadata last: an empty directory without them is no volume.
 func (s *Store) make(n metadata) error {
 	b, err := json.Marshal(n)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 	"golang.org/x/sys/unix"
 
+	"skep/appliance/base/needs"
 	"skep/exec/volumes"
 )
 
@@ -143,9 +144,7 @@ func TestOpen_KeepsDataOfADamagedVolume(t *testing.T) {
 }
 
 func TestRemove_LeavesWhatIsMounted(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("mounts need root")
-	}
+	needs.Root(t)
 	dir, other, told := t.TempDir(), t.TempDir(), []string{}
 	if err := os.WriteFile(filepath.Join(other, "precious"), nil, 0o644); err != nil {
 		t.Fatal(err)

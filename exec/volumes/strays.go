@@ -1,0 +1,32 @@
+package volumes
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+// ownNames returns what the store puts into a volume's directory, the metadata last.
+func ownNames() []string {
+	return []string{dataDir, metadataFile + ".new", metadataFile + ".damaged", metadataFile}
+}
+
+// hasForeign reports whether a directory has something that the store did not put there.
+func hasForeign(dir string) bool {
+	entries, _ := os.ReadDir(dir) // a file, or a directory that is gone, has nothing
+	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return !slices.Contains(ownNames(), e.Name()) })
+}
+
+// Strays returns the directories among the volumes with files that no container sees,
+// because they are not in _data. Typically a volume was copied back to the wrong level.
+// The store never removes such files.
+func (s *Store) Strays() (paths []string) {
+	entries, _ := os.ReadDir(s.cfg.Dir) // then there is nothing to report
+	for _, e := range entries {
+		dir := filepath.Join(s.cfg.Dir, e.Name())
+		if valid(e.Name()) && hasForeign(dir) {
+			paths = append(paths, dir)
+		}
+	}
+	return paths
+}
