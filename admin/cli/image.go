@@ -14,6 +14,7 @@ import (
 
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/opts"
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/diskimage"
@@ -25,6 +26,8 @@ const (
 	imageNodeFile = "swarm.yaml"
 	// operatorsFile is the name of the file of --client-ca there.
 	operatorsFile = "operators.pem"
+	// minRoom is what a machine needs behind the image for its data partition, in bytes.
+	minRoom = 256 << 20
 )
 
 // imageFiles are the flags for the files that are added to an image.
@@ -78,7 +81,11 @@ func configureImage(path string, files []diskimage.File, check func([]string) er
 	case diskimage.Compressed(f):
 		return fmt.Errorf("%s is compressed; unpack it first, or use skep image write %s NEW.img --config FILE", path, path)
 	}
-	if err := diskimage.Configure(f, info.Size(), files, check); err != nil {
+	disk, size, err := diskimage.InFile(f)
+	if err == nil {
+		err = diskimage.Configure(disk, size, files, check)
+	}
+	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	return f.Sync()
@@ -87,6 +94,7 @@ func configureImage(path string, files []diskimage.File, check func([]string) er
 func imageWriteCommand(docker command.Cli) *cobra.Command {
 	var o imageFiles
 	var force bool
+	room := opts.MemBytes(32 << 30)
 	cmd := &cobra.Command{
 		Use:   "write [OPTIONS] IMAGE DISK|FILE",
 		Short: "Write an image of the OS to a disk or a new file, with a node file",
@@ -110,7 +118,11 @@ is refused. All that is on the disk is lost.`,
 			info, err := os.Stat(args[1])
 			switch {
 			case errors.Is(err, os.ErrNotExist) && !strings.HasPrefix(filepath.Clean(args[1]), "/dev/"):
-				err = writeFile(cmd.Context(), args[0], args[1], files, check)
+				if room.Value() < size+minRoom {
+					return fmt.Errorf("--size leaves no room for data; want at least %d MiB", (size+minRoom)>>20)
+				}
+				size = room.Value()
+				err = writeFile(cmd.Context(), args[0], args[1], size, files, check)
 			case err != nil:
 				return err
 			case info.Mode().Type() == os.ModeDevice:
@@ -125,19 +137,20 @@ is refused. All that is on the disk is lost.`,
 		},
 	}
 	o.flags(cmd)
+	cmd.Flags().Var(&room, "size", "The size of a new file; it takes room only as the machine fills it")
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "Do not ask before a disk is overwritten")
 	return cmd
 }
 
 // writeFile writes the whole file. After an error there is no file.
-func writeFile(ctx context.Context, image, path string, files []diskimage.File, check func([]string) error) error {
+func writeFile(ctx context.Context, image, path string, size int64, files []diskimage.File, check func([]string) error) error {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-")
 	if err != nil {
 		return err
 	}
 	defer func() { _ = os.Remove(f.Name()) }()
 	err = diskimage.Write(ctx, image, f, files, check)
-	if err = errors.Join(err, f.Close()); err != nil {
+	if err = errors.Join(err, f.Truncate(size), f.Close()); err != nil {
 		return err
 	}
 	return os.Rename(f.Name(), path)

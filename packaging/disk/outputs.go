@@ -43,7 +43,11 @@ func (b *builder) outputs(ctx context.Context) (err error) {
 	if err := b.tool(ctx, "zstd", "-q", "-3", disk, "-o", disk+".zst"); err != nil {
 		return err
 	}
-	if err := b.tool(ctx, "qemu-img", "convert", "-c", "-O", "qcow2", disk, disk+".qcow2"); err != nil {
+	// Its clusters are not compressed, so that skep image config can change them.
+	if err := b.tool(ctx, "qemu-img", "convert", "-O", "qcow2", disk, disk+".qcow2"); err != nil {
+		return err
+	}
+	if err := b.tool(ctx, "qemu-img", "resize", "-q", disk+".qcow2", "32G"); err != nil {
 		return err
 	}
 	results := []struct{ from, name string }{

@@ -12,6 +12,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sys/unix"
+
+	"skep/appliance/boot/gpt"
 )
 
 // zstdMagic is the beginning of a compressed image.
@@ -92,7 +94,13 @@ func Write(ctx context.Context, image string, to *os.File, files []File, check f
 	if err := Configure(to, size, files, check); err != nil {
 		return err
 	}
-	if err := to.Sync(); err != nil {
+	// A machine tells the disk that it started from by these GUIDs.
+	table, err := gpt.Read(to, size, 512)
+	if err != nil {
+		return err
+	}
+	table.Renew()
+	if err := errors.Join(table.Write(to), to.Sync()); err != nil {
 		return fmt.Errorf("write %s: %w", to.Name(), err)
 	}
 	return nil
