@@ -13,8 +13,9 @@
 //
 // A wrong node file never keeps a machine from starting: the last good one is used, or
 // the node waits for an operator, and the console shows each problem with its line. A
-// data partition is formatted only if it is empty. One goroutine waits for all children,
-// so nothing here may use os/exec's Wait. A node that ends is restarted after 1 s, later
+// data partition is formatted only if it is empty and was never used. Once the node has
+// started, one goroutine waits for all children, so nothing may use os/exec's Wait.
+// A node that ends is restarted after 1 s, later
 // up to 30 s; its last 500 lines are kept in /var/lib/skep-os/crash, outside of the data
 // directory, which skep reset removes.
 //

@@ -33,8 +33,11 @@ func (m *machine) keepTime(ctx context.Context) {
 			if err == nil {
 				err = correct(offset)
 			}
-			if err != nil {
+			if err == nil {
+				m.problems.set("clock", "")
+			} else {
 				m.journal.log("clock: %v", err)
+				m.problems.set("clock", err.Error())
 				pause = time.Minute
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -27,6 +28,11 @@ const (
 	diskTimeout = 20 * time.Second
 	// minDataSize is the size in bytes that a data partition must have.
 	minDataSize = 256 << 20
+	// wasUsed is the attribute of a data partition that has had a file system. Such a
+	// partition is never formatted, even if it looks empty.
+	wasUsed = 1 << 48
+
+	keepsNothing = "this machine keeps nothing when it is switched off, so it neither founds nor joins a swarm"
 )
 
 // disk is the disk that the machine booted from.
@@ -42,30 +48,52 @@ func (m *machine) findDisk(ctx context.Context) error {
 	if m.args["skep.live"] == "1" {
 		timeout = 50 * time.Millisecond
 	}
+	var candidates []*disk
 	err := m.await(ctx, timeout, func() bool {
-		m.disk = searchDisks()
-		return m.disk != nil
+		candidates = startedFrom(searchDisks(), m.args["skep.esp"])
+		return len(candidates) > 0
 	})
+	if len(candidates) > 0 {
+		m.disk = candidates[0]
+	}
+	if len(candidates) > 1 {
+		return fmt.Errorf("%s and %s both have the image, and the boot loader does not tell them apart; %[1]s is used: take the other one out", candidates[0].name, candidates[1].name)
+	}
 	if err != nil && m.args["skep.live"] == "1" {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("no disk has a partition %s (%w); this machine keeps nothing when it is switched off", configPartition, err)
+		m.noData = true
+		return fmt.Errorf("the disk that the machine started from, with a partition %s, was not found (%w); %s", configPartition, err, keepsNothing)
 	}
 	return nil
 }
 
-func searchDisks() *disk {
+// startedFrom returns the disks whose ESP has the GUID that the boot loader gave. Older boot
+// loaders give none.
+func startedFrom(disks []*disk, esp string) []*disk {
+	id, err := gpt.ParseGUID(esp)
+	if err != nil {
+		return disks
+	}
+	return slices.DeleteFunc(disks, func(d *disk) bool {
+		p := d.table.Find(gpt.ESPName)
+		return p == nil || p.ID != id
+	})
+}
+
+// searchDisks returns the disks that have the image.
+func searchDisks() (found []*disk) {
 	entries, _ := os.ReadDir("/sys/block")
 	for _, e := range entries {
 		if name := e.Name(); strings.HasPrefix(name, "loop") || strings.HasPrefix(name, "ram") || strings.HasPrefix(name, "zram") {
 			continue
 		}
 		if d, err := readDisk(e.Name()); err == nil && d.table.Find(configPartition) != nil {
-			return d
+			found = append(found, d)
 		}
 	}
-	return nil
+	return found
 }
 
 func readDisk(name string) (*disk, error) {
@@ -104,9 +132,24 @@ func (m *machine) mountData(ctx context.Context) error {
 		err = m.mountPartition(ctx, p)
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("%w; this machine keeps nothing when it is switched off", err), mountLive())
+		m.noData = true
+		return errors.Join(fmt.Errorf("%w; %s", err, keepsNothing), mountLive())
 	}
-	return nil
+	return m.disk.markUsed()
+}
+
+// markUsed sets the attribute [wasUsed].
+func (d *disk) markUsed() error {
+	p := d.table.Find(dataPartition)
+	if p.Attributes&wasUsed != 0 {
+		return nil
+	}
+	p.Attributes |= wasUsed
+	f, err := os.OpenFile("/dev/"+d.name, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.table.Write(f), f.Close())
 }
 
 func mountLive() error {
@@ -144,8 +187,8 @@ func (d *disk) dataPartition() (gpt.Partition, error) {
 	return *p, d.notifyKernel(f, op, *p)
 }
 
-// addData adds a data partition to the table. It also gives the disk a new GUID: until
-// then all disks that an image was written to have the same.
+// addData adds a data partition to the table. It also gives the disk new GUIDs: until
+// then all disks that an image was copied to have the same.
 func (d *disk) addData(f *os.File) (*gpt.Partition, error) {
 	p, err := d.table.Add(gpt.Partition{Type: gpt.LinuxData, Name: dataPartition}, 0)
 	if err != nil {
@@ -155,7 +198,7 @@ func (d *disk) addData(f *os.File) (*gpt.Partition, error) {
 	if length < minDataSize {
 		return nil, fmt.Errorf("disk %s has %d MB behind the system; want at least %d MB for data", d.name, length>>20, minDataSize>>20)
 	}
-	d.table.Disk = gpt.RandomGUID()
+	d.table.Renew()
 	return p, ext4.Erase(f, start)
 }
 
@@ -177,12 +220,12 @@ func (m *machine) mountPartition(ctx context.Context, p gpt.Partition) error {
 	if err := m.await(ctx, time.Second, func() bool { _, err := os.Stat(device); return err == nil }); err != nil {
 		return fmt.Errorf("%s: %w", device, err)
 	}
-	fresh, err := prepareData(device)
+	fresh, err := prepareData(device, p.Attributes&wasUsed != 0)
 	if err != nil {
 		return err
 	}
-	if err := unix.Mount(device, "/var", "ext4", unix.MS_NOATIME|unix.MS_NODEV, ""); err != nil {
-		return fmt.Errorf("mount %s on /var: %w", device, err)
+	if err := m.mountChecked(ctx, device); err != nil {
+		return err
 	}
 	if fresh {
 		if err := ext4.Identify("/var"); err != nil {
@@ -199,22 +242,16 @@ func (m *machine) mountPartition(ctx context.Context, p gpt.Partition) error {
 	return nil
 }
 
-// prepareData formats the partition if it is empty. A damaged file system is an error and
-// stays as it is.
-func prepareData(device string) (fresh bool, err error) {
+// prepareData formats the partition if it is empty and was never used.
+func prepareData(device string, used bool) (fresh bool, err error) {
 	f, err := os.OpenFile(device, os.O_RDWR, 0)
 	if err != nil {
 		return false, err
 	}
 	defer func() { _ = f.Close() }()
 	state, err := ext4.Probe(f)
-	switch {
-	case err != nil:
+	if err != nil || state != ext4.Empty || used {
 		return false, err
-	case state == ext4.Empty:
-		return true, ext4.Format(f)
-	case state == ext4.Unknown:
-		return false, fmt.Errorf("the file system on %s (%s) is damaged; it was left as it is", device, dataPartition)
 	}
-	return false, nil
+	return true, ext4.Format(f)
 }

@@ -7,6 +7,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"skep/appliance/boot/findings"
 )
 
 // journal writes to the kernel's log, which the console shows during the boot.
@@ -68,6 +70,29 @@ type problems struct {
 	mu   sync.Mutex
 	keys []string
 	text map[string]string
+	// publish takes the problems after each change. It may be nil.
+	publish func([]findings.Problem)
+}
+
+// publishTo has the problems passed to a function, now and after each change.
+func (n *problems) publishTo(publish func([]findings.Problem)) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.publish = publish
+	n.publishLocked()
+}
+
+func (n *problems) publishLocked() {
+	if n.publish == nil {
+		return
+	}
+	var all []findings.Problem
+	for _, key := range n.keys {
+		if n.text[key] != "" {
+			all = append(all, findings.Problem{Part: key, Text: n.text[key]})
+		}
+	}
+	n.publish(all)
 }
 
 // set sets the problem of a part. An empty text removes it.
@@ -81,6 +106,7 @@ func (n *problems) set(part, text string) {
 		n.keys = append(n.keys, part)
 	}
 	n.text[part] = text
+	n.publishLocked()
 }
 
 // list returns the problems, the oldest part first.

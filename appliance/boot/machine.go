@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skep/appliance/boot/findings"
 	"skep/appliance/boot/modules"
 	"skep/appliance/config"
 )
@@ -21,6 +22,7 @@ type machine struct {
 	loader   *modules.Loader
 	events   *events
 	disk     *disk // nil in live mode: nothing is kept
+	noData   bool  // see [findings.Findings]
 	cfg      *config.Config
 	id       string // 32 hexadecimal digits
 	nics     *nics
@@ -54,6 +56,7 @@ func (m *machine) steps() []step {
 		{"identity", false, m.identify},
 		{"network", false, m.connect},
 		{"seal", false, func(context.Context) error { return makeReadOnly() }},
+		{"findings", false, m.publishFindings},
 		{"node", true, m.startNode},
 		{"screen", false, m.superviseMachine},
 	}
@@ -92,6 +95,21 @@ func run(ctx context.Context, version string) {
 	m.journal.mark("%s", action)
 	m.shutDown(action)
 	end(action)
+}
+
+// publishFindings keeps the node informed of what this process knows of the machine.
+func (m *machine) publishFindings(context.Context) error {
+	f := findings.Findings{NoData: m.noData}
+	if m.disk != nil {
+		f.Disk = m.disk.name
+	}
+	m.problems.publishTo(func(all []findings.Problem) {
+		f.Problems = all
+		if err := findings.Write(findings.File, f); err != nil {
+			m.journal.log("tell the node of the machine's problems: %v", err)
+		}
+	})
+	return nil
 }
 
 // restart restarts the machine after an error that leaves no other choice. The next

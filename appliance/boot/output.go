@@ -149,6 +149,7 @@ func (m *machine) saveKernelCrashes() error {
 	if n > 0 {
 		m.journal.log("the kernel crashed before this start")
 		m.problems.set("kernel", "it crashed before this start; see skep os logs crashes")
+		time.AfterFunc(24*time.Hour, func() { m.problems.set("kernel", "") })
 	}
 	return nil
 }

@@ -34,6 +34,7 @@ var wanted = []string{
 	"shim-signed:arm64", "grub-efi-arm64-signed:arm64", "grub-efi-arm64-bin:arm64",
 	// grub-mkimage has to fit GRUB's modules, so it comes with all that it needs.
 	"grub-common", "libc6", "liblzma5", "libdevmapper1.02.1", "libselinux1", "libudev1", "libpcre2-8-0", "libcap2",
+	"e2fsck-static:arm64", "e2fsck-static",
 }
 
 // debian fetches packages of Debian 13 without root and unpacks them side by side.

@@ -12,7 +12,7 @@ import (
 
 const (
 	biosModules = "biosdisk vbe"
-	bootModules = "part_gpt fat normal linux loadenv test echo configfile search search_fs_file serial " +
+	bootModules = "part_gpt fat normal linux loadenv test echo configfile search search_fs_file probe serial " +
 		"terminal boot minicmd ls cat reboot halt sleep video gfxterm all_video"
 )
 

@@ -140,7 +140,7 @@ func (b *builder) copyright(ctx context.Context) ([]file, error) {
 		}
 	}
 	files := []file{{"copyright/packages", packages}}
-	for _, name := range []string{"linux-image-", "shim-signed", "grub-common", "ca-certificates", "libc6"} {
+	for _, name := range []string{"linux-image-", "shim-signed", "grub-common", "ca-certificates", "libc6", "e2fsck-static"} {
 		suffix := ""
 		switch name {
 		case "linux-image-":

@@ -82,6 +82,10 @@ func (b *builder) initramfs(ctx context.Context, w *bytes.Buffer, root, version 
 	if err != nil {
 		return err
 	}
+	fsck, err := b.read(ctx, "e2fsck-static"+b.target.suffix(), "usr/sbin/e2fsck.static")
+	if err != nil {
+		return err
+	}
 	a := newArchive(w)
 	for _, dir := range []string{"boot/config", "boot/esp", "dev", "etc", "proc", "run", "sys", "tmp", "var"} {
 		a.dir(dir)
@@ -94,6 +98,7 @@ PRETTY_NAME="Skep %s"
 `, b.version, b.version))
 	a.file("etc/ssl/certs/ca-certificates.crt", 0o644, roots)
 	a.file("init", 0o755, binary)
+	a.file("sbin/e2fsck", 0o755, fsck)
 	a.link("sbin/modprobe", "/init")
 	if err := b.modules(ctx, a, filepath.Join(root, "lib/modules", version), "lib/modules/"+version); err != nil {
 		return err

@@ -66,6 +66,15 @@ func Probe(r io.ReaderAt) (State, error) {
 	return Unknown, nil
 }
 
+// HasErrors reports whether the kernel has noted errors in a file system, or its first
+// superblock cannot be read.
+func HasErrors(r io.ReaderAt) bool {
+	const stateAt, errorsFound = 0x3a, 2
+	b := make([]byte, stateAt+1)
+	_, err := r.ReadAt(b, superblock)
+	return err != nil || !isSuperblock(b) || b[stateAt]&errorsFound != 0
+}
+
 func isSuperblock(b []byte) bool { return bytes.HasPrefix(b[magicAt:], magic) }
 
 // Erase makes the part of a disk that begins at start Empty, before it becomes a partition.

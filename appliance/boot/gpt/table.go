@@ -148,3 +148,12 @@ func (t *Table) check() error {
 	}
 	return nil
 }
+
+// Renew gives the disk and its partitions random GUIDs, which tell it from other copies of
+// the same image.
+func (t *Table) Renew() {
+	t.Disk = RandomGUID()
+	for i := range t.Partitions {
+		t.Partitions[i].ID = RandomGUID()
+	}
+}

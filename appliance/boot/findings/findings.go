@@ -1,0 +1,49 @@
+// Package findings passes what the first process of the OS image knows of the machine to
+// the node, in a file that ends with the machine's run.
+package findings
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+
+	"skep/appliance/base"
+)
+
+// File is where the findings are on the OS image.
+const File = "/run/skep/findings.json"
+
+// Findings are what the first process knows.
+type Findings struct {
+	// Disk is the disk that the machine started from, as in /sys/block. It may be empty.
+	Disk string
+	// NoData is set if the data is in memory although it is meant to be on a disk. The
+	// machine may have a swarm's state that it cannot read, so it must not enter a swarm.
+	NoData bool
+	// Problems are those that the screen shows.
+	Problems []Problem
+}
+
+// Problem is the problem of one part of the machine, such as "data" or a network card.
+type Problem struct{ Part, Text string }
+
+// Write replaces the file.
+func Write(path string, f Findings) error {
+	text, err := json.Marshal(f)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	return base.ReplaceFile(path, text, 0o600)
+}
+
+// Read reads the file.
+func Read(path string) (f Findings, err error) {
+	text, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(text, &f)
+	}
+	return f, err
+}

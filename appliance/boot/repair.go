@@ -1,0 +1,55 @@
+package boot
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+
+	"golang.org/x/sys/unix"
+
+	"skep/appliance/boot/ext4"
+)
+
+// mountChecked mounts the data partition on /var. If the kernel has noted errors in the file
+// system or refuses it, e2fsck first makes the repairs that need no decision.
+func (m *machine) mountChecked(ctx context.Context, device string) error {
+	mount := func() error { return unix.Mount(device, "/var", "ext4", unix.MS_NOATIME|unix.MS_NODEV, "") }
+	if !hasErrors(device) && mount() == nil {
+		return nil
+	}
+	m.journal.log("data: checking %s", device)
+	said, err := repair(ctx, "/sbin/e2fsck", device)
+	m.journal.log("%s", said)
+	if err == nil {
+		err = mount()
+	}
+	if err != nil {
+		return fmt.Errorf("the file system on disk %s (%s) is damaged, and not safe to repair here (%w)", device, dataPartition, err)
+	}
+	return nil
+}
+
+func hasErrors(device string) bool {
+	f, err := os.Open(device)
+	if err != nil {
+		return true
+	}
+	defer func() { _ = f.Close() }()
+	return ext4.HasErrors(f)
+}
+
+// repair runs e2fsck in its automatic mode, which stops before a change that could lose data.
+// It may wait for its child, because the supervisor does not run yet.
+func repair(ctx context.Context, e2fsck, device string) (said string, err error) {
+	c := exec.CommandContext(ctx, e2fsck, "-f", "-p", device)
+	out, err := c.CombinedOutput()
+	const corrected = 1 | 2 // the bits of its exit status that mean success
+	if c.ProcessState != nil && c.ProcessState.Exited() && c.ProcessState.ExitCode()&^corrected == 0 {
+		err = nil
+	}
+	if err != nil {
+		err = fmt.Errorf("e2fsck: %w", err)
+	}
+	return string(out), err
+}

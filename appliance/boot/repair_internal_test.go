@@ -1,0 +1,67 @@
+package boot
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"skep/appliance/base/needs"
+	"skep/appliance/boot/ext4"
+	"skep/appliance/boot/gpt"
+)
+
+func TestRepair_MendsOnlyWhatIsSafe(t *testing.T) {
+	for damage, safe := range map[string]bool{"set_inode_field <2> links_count 9": true, "clri <2>": false} {
+		f, err := os.Create(filepath.Join(t.TempDir(), "data"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		if err = ext4.Format(f); err != nil || hasErrors(f.Name()) {
+			t.Fatalf("a new file system has errors: %v", err)
+		}
+		for _, request := range []string{damage, "set_super_value state 2"} {
+			if out, failed := exec.CommandContext(t.Context(), needs.Program(t, "debugfs"), "-w", "-R", request, f.Name()).CombinedOutput(); failed != nil {
+				t.Fatalf("%v: %s", failed, out)
+			}
+		}
+		said, err := repair(t.Context(), needs.Program(t, "e2fsck"), f.Name())
+		if (err == nil) != safe || hasErrors(f.Name()) == safe {
+			t.Errorf("%s: %v\n%s", damage, err, said)
+		}
+	}
+}
+
+func TestPrepareData_NeverFormatsAPartitionThatWasUsed(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "data")
+	if err := os.WriteFile(path, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Truncate(path, minDataSize); err != nil {
+		t.Fatal(err)
+	}
+	for _, used := range []bool{true, false} {
+		if fresh, err := prepareData(path, used); err != nil || fresh == used {
+			t.Errorf("used: %v; formatted: %v, %v", used, fresh, err)
+		}
+	}
+}
+
+func TestStartedFrom_TakesTheDiskThatTheBootLoaderNames(t *testing.T) {
+	disks := func() (all []*disk) {
+		for _, name := range []string{"vda", "vdb"} {
+			all = append(all, &disk{name: name, table: &gpt.Table{Partitions: []gpt.Partition{{Name: gpt.ESPName, ID: gpt.NamedGUID(name)}}}})
+		}
+		return all
+	}
+	if got := startedFrom(disks(), gpt.NamedGUID("vdb").String()); len(got) != 1 || got[0].name != "vdb" {
+		t.Errorf("got %v; want vdb", got)
+	}
+	if got := startedFrom(disks(), gpt.NamedGUID("late").String()); len(got) != 0 {
+		t.Errorf("got %v before the disk has appeared", got)
+	}
+	if got := startedFrom(disks(), ""); len(got) != 2 {
+		t.Errorf("got %v; want both", got)
+	}
+}
