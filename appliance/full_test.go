@@ -34,6 +34,10 @@ func TestFullDisk_IsToldBorneAndLeftBehind(t *testing.T) {
 	}
 	began := docker.Run("inspect", "-f", "{{.State.StartedAt}}", "stays")
 
+	docker.Run("run", "--name", "ended", "-v", "unused:/d", "busybox", "cp", "/bin/busybox", "/d/file")
+	docker.Run("commit", "ended", "first")
+	docker.Run("commit", "--message", "other", "ended", "second")
+
 	fill := n.Path("data", "fill")
 	fillUp(t, fill)
 	eventually(t, "docker info warns of the disk", func() bool {
@@ -46,12 +50,19 @@ func TestFullDisk_IsToldBorneAndLeftBehind(t *testing.T) {
 		return err != nil && strings.Contains(out, "is full") && strings.Contains(out, "free some space")
 	})
 	docker.Run("rm", "-f", "goes") // makes room, so it must not be refused
+	for _, remedy := range []string{"builder prune -af", "image rm first", "image prune -af", "container prune -f", "volume prune -af"} {
+		fillUp(t, fill)
+		docker.Run(strings.Fields(remedy)...)
+	}
 
 	n.Stop(t)
 	fillUp(t, fill)
 	n.Start(t)
 	if now := docker.Run("inspect", "-f", "{{.State.StartedAt}}", "stays"); now != began {
 		t.Errorf("the container began at %s, and now at %s", began, now)
+	}
+	if left := docker.Run("images", "--format", "{{.Repository}}") + docker.Run("volume", "ls", "-q"); left != "busybox\n" {
+		t.Errorf("after the prunes there are %q", left)
 	}
 	if out := docker.Run("exec", "stays", "echo", "alive"); out != "alive\n" {
 		t.Errorf("the container says %q", out)

@@ -22,7 +22,8 @@ const (
 )
 
 // onImage adds listeners on the OS image: Docker's usual socket, and vsock for the
-// hypervisor if the node file names no other address.
+// hypervisor if the node file names no other address. A machine that cannot use its disk
+// waits instead of entering a swarm.
 func onImage(cfg *config.Config) error {
 	if !upgrade.OnImage() {
 		return nil
@@ -30,6 +31,9 @@ func onImage(cfg *config.Config) error {
 	unix.CloseOnExec(dockerSocketFile)
 	if _, err := unix.GetsockoptInt(dockerSocketFile, unix.SOL_SOCKET, unix.SO_ACCEPTCONN); err != nil {
 		return fmt.Errorf("%s is set, but file %d is no socket: %w", config.ImageVariable, dockerSocketFile, err)
+	}
+	if machineFindings().NoData {
+		cfg.Swarm.Init, cfg.Swarm.Join = nil, nil
 	}
 	usual := slices.Equal(cfg.Admin.Listen, config.Default().Admin.Listen)
 	cfg.Admin.Listen = append(cfg.Admin.Listen, config.Listener{Network: "unix", Address: dockerSocket})

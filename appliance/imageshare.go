@@ -35,6 +35,7 @@ func (n *node) controlRoutes() []control.Route {
 	return []control.Route{
 		{For: nodes, Pattern: imageshare.Pattern, Handler: relay},
 		{For: nodes, Pattern: "POST /lookup", Handler: control.Handle(lookup)},
+		{For: nodes, Pattern: "POST /volumes", Handler: control.Handle(n.answerVolumes)},
 		{For: nodes, Pattern: "POST /clock", Handler: control.Handle(answerClock)},
 		{For: nodes, Pattern: "POST /maintenance", Handler: control.Handle(n.answerMaintenance)},
 	}

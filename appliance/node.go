@@ -370,13 +370,14 @@ func (n *node) membershipParts() membership.Parts {
 
 func (n *node) openAPI(ctx context.Context) (err error) {
 	n.api, err = engine.New(engine.Config{
-		Swarm:         n.membership,
+		Swarm:         n.swarmAPI(),
 		Backups:       n.membership,
 		Containers:    n.containers,
 		Builder:       n.builder,
 		Files:         n.containers,
 		Images:        watchedImages{n.images, &n.pulls},
 		Volumes:       n.volumes,
+		NamedVolumes:  n.serviceVolumes,
 		Networks:      n.network.plane,
 		LocalNetworks: n.network.own,
 		Machine:       n.machine,

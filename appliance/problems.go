@@ -30,6 +30,8 @@ func (n *node) machine() problems.Machine {
 		Disk:    diskOf(n.dir.path),
 		Cgroups: noCgroups(base.CgroupRoot, unix.Statfs, cgroups.GetCgroupMounts),
 		Damaged: n.dir.damaged(),
+		System:  systemProblems(machineFindings()),
+		Strays:  n.volumes.Strays(),
 		Lost:    slices.Concat(n.lost, n.containers.Warnings(), n.containers.LogProblems()),
 		Clocks:  n.clocks.list(),
 		Pulls:   n.pulls.list(),

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/opencontainers/cgroups"
 	"golang.org/x/sync/errgroup"
@@ -22,7 +22,7 @@ import (
 )
 
 // Reset removes a stopped node from its machine: its containers, everything that it made
-// in the kernel, its data and its identity.
+// in the kernel, its data and its identity. Foreign files in the data directory stay.
 func Reset(ctx context.Context, path string, logs io.Writer) error {
 	cfg, err := config.Load(path)
 	if err != nil {
@@ -46,32 +46,50 @@ func Reset(ctx context.Context, path string, logs io.Writer) error {
 	if err := n.leaveKernel(ctx); err != nil {
 		return err
 	}
-	return n.dir.remove()
+	if err := volumes.UnmountedBelow(n.dir.join("volumes")); err != nil {
+		return fmt.Errorf("remove volumes: %w", err)
+	}
+	if _, err := n.volumes.Prune(ctx, true, nil); err != nil {
+		return fmt.Errorf("remove volumes: %w", err)
+	}
+	left, err := n.dir.remove()
+	if len(left) > 0 {
+		n.logger.WarnContext(ctx, "kept what Skep did not make", "dir", n.dir.path, "names", strings.Join(left, " "))
+	}
+	return err
 }
 
 // Halt kills the containers of a stopped node and removes everything that it made in the
 // kernel, as a restart of the machine would. The node continues from its data when it
-// starts again. Halt works on a locked node, too.
+// starts again. Halt works on a locked node, too, and if the node file is wrong or gone.
 func Halt(ctx context.Context, path string, logs io.Writer) error {
-	cfg, err := config.Load(path)
-	if err != nil {
-		return err
+	cfg := config.Default()
+	dirs := startedWith(path)
+	if len(dirs) == 0 {
+		dirs = []string{dataDirIn(path)}
 	}
-	if _, none := os.Stat(cfg.DataDir); errors.Is(none, fs.ErrNotExist) {
-		return nil // it never ran
+	var errs []error
+	for _, cfg.DataDir = range dirs {
+		if isDataDir(cfg.DataDir) { // else it never ran
+			errs = append(errs, halt(ctx, cfg, logs))
+		}
 	}
+	return errors.Join(errs...)
+}
+
+func halt(ctx context.Context, cfg *config.Config, logs io.Writer) error {
 	n := &node{cfg: cfg, logger: newLogger(cfg.Log, cfg.Hostname, logs), journal: engine.NewJournal()}
 	defer n.close()
-	err = n.openLocked(ctx)
+	err := n.openLocked(ctx)
 	switch {
-	case errors.Is(err, identity.ErrLocked):
-		err = n.open(ctx, []step{{"swarm", n.openMembership}, {"kernel", n.prepareKernel}, {"containers", func(ctx context.Context) error {
-			return containers.HaltSealed(ctx, containers.Config{RunDir: n.dir.join("run"), CgroupParent: n.cgroup()})
-		}}, {"network", n.openNetworks}})
 	case err == nil:
 		if err = n.openRuntime(ctx); err == nil {
 			err = n.containers.Halt(ctx, 0)
 		}
+	case n.host != nil: // the keystore is locked, damaged or gone
+		err = n.open(ctx, []step{{"swarm", n.openMembership}, {"kernel", n.prepareKernel}, {"containers", func(ctx context.Context) error {
+			return containers.HaltSealed(ctx, containers.Config{RunDir: n.dir.join("run"), CgroupParent: n.cgroup()})
+		}}, {"network", n.openNetworks}})
 	}
 	if err != nil {
 		return err
@@ -131,20 +149,46 @@ func (d *dataDir) unmountRun() error {
 	return nil
 }
 
-// remove removes the directory. Nothing uses it any more.
-func (d *dataDir) remove() error {
-	if err := d.unmountRun(); err != nil {
-		return err
+// remove removes what the node made in the directory, and the directory if that was all.
+// It returns the names of the rest. Nothing uses the directory any more.
+func (d *dataDir) remove() (left []string, err error) {
+	if err = d.unmountRun(); err != nil {
+		return nil, err
 	}
-	if err := volumes.UnmountedBelow(d.path); err != nil {
-		return fmt.Errorf("remove data directory: %w", err)
-	}
-	err := os.RemoveAll(d.path)
-	if left, unread := os.ReadDir(d.path); errors.Is(err, unix.EBUSY) && unread == nil && len(left) == 0 {
-		return nil // it is a file system of its own, and empty
-	}
+	entries, err := os.ReadDir(d.path)
 	if err != nil {
-		return fmt.Errorf("remove data directory: %w", err)
+		return nil, fmt.Errorf("remove data directory: %w", err)
 	}
-	return nil
+	for _, e := range entries {
+		path := d.join(e.Name())
+		switch {
+		case e.Name() == lockName: // last: it marks the directory as a node's
+		case e.Name() == "volumes" && removeEmpty(path):
+		case isOwnName(e.Name()):
+			if err = volumes.UnmountedBelow(path); err == nil {
+				err = os.RemoveAll(path)
+			}
+			if err != nil && !removeEmpty(path) {
+				return nil, fmt.Errorf("remove data directory: %w", err)
+			}
+		default:
+			left = append(left, e.Name())
+		}
+	}
+	if err := os.Remove(d.join(lockName)); err != nil {
+		return left, fmt.Errorf("remove data directory: %w", err)
+	}
+	removeEmpty(d.path)
+	return left, nil
+}
+
+// removeEmpty removes a directory if it is empty, and reports whether it was. A mount point
+// stays.
+func removeEmpty(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	if err != nil || len(entries) > 0 {
+		return false
+	}
+	_ = unix.Rmdir(dir)
+	return true
 }

@@ -25,6 +25,7 @@ func Boot(ctx context.Context, path string, logs io.Writer) error {
 	if n := cfg.Network; !upgrade.OnImage() && len(n.Interfaces)+len(n.NTP) > 0 {
 		logger.WarnContext(ctx, "the node file's network section has no effect: this machine's own system configures its network")
 	}
+	noteStart(cfg.DataDir, path)
 	return Run(ctx, cfg, logger)
 }
 

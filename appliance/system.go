@@ -229,7 +229,7 @@ func (s *osImage) Reset(ctx context.Context, force bool) error {
 	if m := s.n.membership; !force && s.health.Load() != nil && m.NodeID() != "" {
 		return base.Errorf(errdefs.ErrFailedPrecondition, "this node is part of a swarm: leave it first, or use --force")
 	}
-	if err := upgrade.ForgetData(s.n.dir.path); err != nil {
+	if err := upgrade.ForgetData(machineFindings().Disk); err != nil {
 		return err
 	}
 	return s.Restart(ctx)

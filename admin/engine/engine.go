@@ -34,6 +34,8 @@ type Config struct {
 	Connect func(ctx context.Context, node string) (net.Conn, error)
 	// Machine returns the problems of this machine. It may be nil.
 	Machine func() problems.Machine
+	// NamedVolumes returns those of the volumes that a service names. It may be nil.
+	NamedVolumes func(ctx context.Context, volumes []string) ([]string, error)
 	// ReadCompose returns the objects of a Compose file. It may be nil.
 	ReadCompose func(ctx context.Context, name string, req stack.Request) (stack.Objects, error)
 	// OS is nil unless the machine runs the OS image.

@@ -92,7 +92,7 @@ func (a *API) volumeUsage(ctx context.Context) ([]volume.Volume, error) {
 	if err != nil {
 		return nil, err
 	}
-	users, err := a.volumeUsers(ctx)
+	users, err := a.volumeUsers(ctx, list)
 	if err != nil {
 		return nil, err
 	}

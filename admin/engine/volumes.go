@@ -4,10 +4,12 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/volume"
 
 	"skep/admin"
+	"skep/appliance/base"
 )
 
 func (a *API) volumeRoutes() []admin.Route {
@@ -36,7 +38,7 @@ func (a *API) volumeList(w http.ResponseWriter, r *http.Request) error {
 	}
 	var used map[string]int64
 	if f.Has("dangling") {
-		if used, err = a.volumeUsers(r.Context()); err != nil {
+		if used, err = a.volumeUsers(r.Context(), list); err != nil {
 			return err
 		}
 	}
@@ -50,8 +52,9 @@ func (a *API) volumeList(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, answer)
 }
 
-// volumeUsers counts the containers that mount each volume.
-func (a *API) volumeUsers(ctx context.Context) (map[string]int64, error) {
+// volumeUsers counts the containers that mount each volume. A volume without any has one
+// user if it is kept for a service.
+func (a *API) volumeUsers(ctx context.Context, volumes []volume.Volume) (map[string]int64, error) {
 	list, err := a.Containers.List(ctx, true, false)
 	if err != nil {
 		return nil, err
@@ -64,7 +67,39 @@ func (a *API) volumeUsers(ctx context.Context) (map[string]int64, error) {
 			}
 		}
 	}
+	free, _ := a.freeOfServices(ctx, volumes) // without an answer, only anonymous ones are
+	for _, v := range volumes {
+		if !free[v.Name] {
+			users[v.Name] = max(users[v.Name], 1)
+		}
+	}
 	return users, nil
+}
+
+// freeOfServices returns the volumes that no service names. If the managers do not answer,
+// it returns the anonymous volumes, and an error if there are others.
+func (a *API) freeOfServices(ctx context.Context, volumes []volume.Volume) (free map[string]bool, err error) {
+	var names, named []string
+	for _, v := range volumes {
+		names = append(names, v.Name)
+	}
+	var unknown error
+	if a.NamedVolumes != nil {
+		named, unknown = a.NamedVolumes(ctx, names)
+	}
+	free = map[string]bool{}
+	for _, v := range volumes {
+		if _, anonymous := v.Labels["com.docker.volume.anonymous"]; anonymous || unknown == nil {
+			free[v.Name] = true
+		} else {
+			err = base.Errorf(errdefs.ErrUnavailable,
+				`cannot tell which volumes services need, so none was removed; "docker volume rm" removes one by its name: %v`, unknown)
+		}
+	}
+	for _, name := range named {
+		delete(free, name)
+	}
+	return free, err
 }
 
 func (a *API) volumeInspect(w http.ResponseWriter, r *http.Request) error {
@@ -103,7 +138,7 @@ func (a *API) volumeRemove(w http.ResponseWriter, r *http.Request) error {
 }
 
 // volumePrune removes unused volumes. Named ones are removed only with the filter
-// "all", or for clients below 1.42.
+// "all", or for clients below 1.42. A volume that a service names is in use.
 func (a *API) volumePrune(w http.ResponseWriter, r *http.Request) error {
 	f, err := filterBy(r, "all", "label", "label!")
 	if err != nil {
@@ -113,7 +148,15 @@ func (a *API) volumePrune(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	report, err := a.Volumes.Prune(r.Context(), named, func(v volume.Volume) bool { return !matchesLabels(f, v.Labels) })
+	list, err := a.Volumes.List(r.Context(), false)
+	if err != nil {
+		return err
+	}
+	free, err := a.freeOfServices(r.Context(), list)
+	if err != nil && named {
+		return err
+	}
+	report, err := a.Volumes.Prune(r.Context(), named, func(v volume.Volume) bool { return !free[v.Name] || !matchesLabels(f, v.Labels) })
 	if err != nil {
 		return err
 	}

@@ -59,6 +59,10 @@ type Machine struct {
 	Cgroups string
 	// Damaged are files that were moved away because they could not be read.
 	Damaged []string
+	// Strays are directories among the volumes with files that are in no volume.
+	Strays []string
+	// System has the problems that the first process of the OS image found.
+	System []Problem
 	// Lost describes other losses, of files at the start and of log lines, in whole sentences.
 	Lost []string
 	// Certificate is the node's own. It is nil if the node is in no swarm.
@@ -107,6 +111,8 @@ func checks() []check {
 		{root, true},
 		{externalCA, true},
 		{damaged, true},
+		{strays, true},
+		{system, true},
 		{pulls, true},
 		{nodes, false},
 		{networks, false},

@@ -9,14 +9,14 @@ import (
 	"skep/appliance/boot/gpt"
 )
 
-// ForgetData removes the data partition, which has the file system of data, from its disk's
-// partition table. It can be used until the machine restarts; the next start creates an
-// empty one.
-func ForgetData(data string) error {
-	disk, err := diskOf("/sys", data)
-	if err != nil {
+// ForgetData removes the data partition from the table of a disk, which is named as in
+// /sys/block. The partition may be damaged. It can be used until the machine restarts; the
+// next start creates an empty one.
+func ForgetData(name string) error {
+	if name == "" {
 		return refuse("this system runs from memory: it forgets everything when it restarts")
 	}
+	disk := filepath.Join("/sys/block", name)
 	size, sector, err := gpt.Geometry(disk)
 	if err != nil {
 		return err

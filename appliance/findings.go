@@ -1,0 +1,67 @@
+package appliance
+
+import (
+	"context"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/engine"
+	"skep/admin/problems"
+	"skep/appliance/base"
+	"skep/appliance/boot/findings"
+	"skep/appliance/upgrade"
+)
+
+// machineFindings returns what the first process of the OS image knows. On other systems
+// that is nothing.
+func machineFindings() findings.Findings {
+	if !upgrade.OnImage() {
+		return findings.Findings{}
+	}
+	f, err := findings.Read(findings.File)
+	if err != nil {
+		f.Problems = []findings.Problem{{Part: "first process", Text: "its findings cannot be read: " + err.Error()}}
+	}
+	return f
+}
+
+// systemProblems returns the problems that the machine's screen shows.
+func systemProblems(f findings.Findings) (all []problems.Problem) {
+	for _, p := range f.Problems {
+		lines := strings.Split(strings.TrimSpace(p.Text), "\n")
+		hint := "skep os logs kernel"
+		switch {
+		case p.Part == "data" && f.NoData:
+			hint = `enlarge a disk that is too small and run "skep os reboot"; copy a damaged one, and repair it with e2fsck on another machine`
+		case p.Part == "node" || p.Part == "kernel":
+			hint = "skep os logs crashes"
+		case p.Part == "node file":
+			hint = `correct swarm.yaml on the partition SWARM-CONFIG, then run "skep os reboot"`
+		}
+		all = append(all, problems.Problem{What: p.Part + ": " + strings.TrimSuffix(lines[0], "."), Details: lines[1:], Hint: hint})
+	}
+	return all
+}
+
+// swarmAPI returns the membership for the API.
+func (n *node) swarmAPI() engine.Swarm {
+	if machineFindings().NoData {
+		return withoutData{n.membership}
+	}
+	return n.membership
+}
+
+// withoutData is the membership of a machine that cannot use its disk.
+type withoutData struct{ engine.Swarm }
+
+func (withoutData) refusal() error {
+	return base.Errorf(errdefs.ErrUnavailable, `this machine cannot keep its data on its disk, so it enters no swarm: see "skep status"`)
+}
+
+// Init implements [engine.Swarm].
+func (w withoutData) Init(context.Context, swarm.InitRequest) (string, error) { return "", w.refusal() }
+
+// Join implements [engine.Swarm].
+func (w withoutData) Join(context.Context, swarm.JoinRequest) error { return w.refusal() }
