@@ -41,7 +41,7 @@ type file struct {
 func files() []file {
 	return []file{
 		{"audit/*", whole, tells, "audit"},
-		{"containers/*/config", silent, tells, "{1}"}, // gone: the container was being removed
+		{"containers/*/config", tells, tells, "{1}"},
 		{"containers/*/state", whole, whole, "{1}"},
 		{"front.key", whole, whole, ""},
 		{"images/refs.json", logs, tells, ""},

@@ -31,7 +31,7 @@ func (e *Engine) load(ctx context.Context) error {
 			err = fmt.Errorf("read container %s: it is %q", d.Name(), r.ID)
 		}
 		switch {
-		case gone(err): // its creation was not finished
+		case gone(err) && !e.hasState(d.Name()): // its creation was not finished
 			err = os.RemoveAll(e.dir(d.Name()))
 		case err != nil:
 			lost.note(e, d.Name(), err)

@@ -99,3 +99,10 @@ func (e *Engine) stateOf(ctx context.Context, r *record) status {
 		"kept", path+damagedSuffix, "kept_err", os.Rename(path, path+damagedSuffix))
 	return status{Running: true, StartedAt: r.Created}
 }
+
+// hasState reports whether a container has a state file. Without a record that means that
+// the record was lost: a creation writes it before the state, and a removal deletes it after.
+func (e *Engine) hasState(id string) bool {
+	_, err := os.Stat(filepath.Join(e.dir(id), stateFile))
+	return err == nil
+}

@@ -91,7 +91,8 @@ func (e *Engine) remove(ctx context.Context, c *instance, volumes bool) error {
 	e.flushLog(ctx, c)
 	// The record is removed first: a directory without one is a leftover, which the next
 	// start of the node removes.
-	e.saving.RLock() // else Reseal could write it back
+	e.saving.RLock()                                     // else Reseal could write it back
+	_ = os.Remove(filepath.Join(e.dir(c.id), stateFile)) // one that never started has none
 	err := os.Remove(filepath.Join(e.dir(c.id), recordFile))
 	e.saving.RUnlock()
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
