@@ -102,7 +102,7 @@ func (m *machine) nodeEnded(ctx context.Context, why string, ran time.Duration) 
 	m.journal.log("the node ended: %s, after %v; it is started again", why, ran.Round(time.Second))
 	text := "ended: " + why
 	if len(last) > 0 {
-		text = last[0]
+		text += "\n" + last[0]
 	}
 	m.problems.set("node", text)
 	m.after(ctx, stableAfter, func() { m.problems.set("node", "") })
