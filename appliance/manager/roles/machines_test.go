@@ -26,6 +26,8 @@ type machines struct {
 	trace *storetest.Trace
 	tb    testing.TB
 	runs  sync.WaitGroup
+	// slowest is the longest write that a disk was set to.
+	slowest time.Duration
 
 	mu  sync.Mutex
 	all map[string]*machine // guarded by mu; by node
@@ -91,6 +93,15 @@ func (g *machines) separate(a, b string) {
 	}
 }
 
+// disks does something to the disks of the named machines.
+func (g *machines) disks(do func(*storetest.Disk), names ...string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, name := range names {
+		do(g.all[name].disk)
+	}
+}
+
 // away is how many machines are down or cut off.
 func (g *machines) away() (n int) {
 	g.mu.Lock()
@@ -144,7 +155,7 @@ func (g *machines) start(name string, first bool) {
 	m.end = g.net.Listen(name, 0)
 	r, err := replica.Open(replica.Config{
 		ID: m.raft, NodeID: name, ClusterID: "test", Transport: replica.NewTransport(m.end, log), Bootstrap: first,
-		Stores: &replica.Stores{Log: m.disk, Stable: m.disk, Snapshots: m.disk}, Logger: log,
+		Stores: &replica.Stores{Log: m.disk, Stable: m.disk, Snapshots: m.disk}, Space: m.disk.Space, Logger: log,
 	})
 	if err != nil {
 		g.tb.Fatal(err)

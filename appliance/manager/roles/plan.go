@@ -86,7 +86,11 @@ func (v View) clear() Step {
 
 // leave removes leaving members. A silent voter that would lose its vote next loses it first,
 // so that the even number in between survives another failure.
+// A leader that leaves hands over before that, so that the number is even for a shorter time.
 func (v View) leave() Step {
+	if own := v.out(func(s replica.Server) bool { return s.NodeID == v.Self }); own.Do == Transfer {
+		return own
+	}
 	step := v.out(func(replica.Server) bool { return true })
 	if way := v.makeWay(); step.Do == Demote && way.Do == Demote && !v.even() &&
 		!slices.ContainsFunc(v.electorate(), func(s replica.Server) bool { return s.ID == way.ID }) {

@@ -159,6 +159,9 @@ func (r *run) apply(ctx context.Context, v View, s Step) {
 	r.last = s
 	err := r.confirm(ctx, v, s)
 	if err == nil {
+		err = r.discount(ctx, s)
+	}
+	if err == nil {
 		err = r.change(ctx, s)
 	}
 	log := r.cfg.Logger.With("step", string(s.Do), "node", s.NodeID, "raft", s.ID, "why", s.Why)
@@ -177,6 +180,22 @@ func (r *run) apply(ctx context.Context, v View, s Step) {
 		return
 	}
 	r.again = time.Now().Add(interval)
+}
+
+// discount writes the status that must precede a step.
+func (r *run) discount(ctx context.Context, s Step) error {
+	for {
+		v := r.view(r.cfg.Store.Snapshot(), time.Now())
+		n := discounted(v, s)
+		if n == nil {
+			return nil
+		}
+		tx := store.Begin(v.Snapshot)
+		tx.Update(n)
+		if _, err := r.cfg.Store.Propose(ctx, tx); !errors.Is(err, store.ErrSequence) {
+			return err
+		}
+	}
 }
 
 func (r *run) change(ctx context.Context, s Step) error {

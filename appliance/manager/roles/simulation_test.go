@@ -1,6 +1,7 @@
 package roles_test
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -22,7 +23,7 @@ const patience = 5 * time.Second
 
 // TestSimulation has managers join, die, be cut off, come back and be replaced at
 // random moments. Whenever most of those that are shown are up and connected,
-// somebody leads them within 5 s.
+// somebody leads them within 5 s. A third of the seeds have slow and full disks, too.
 func TestSimulation(t *testing.T) {
 	for seed := *first; seed < *first+*seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -45,6 +46,7 @@ func simulate(t *testing.T, seed uint64, trace *storetest.Trace) {
 		t.Fatal("no leader of one")
 	}
 	var joins sync.WaitGroup
+	disks := rand.New(rand.NewPCG(seed, 2))
 	made := 1
 	if seed%4 != 0 {
 		g.found(t, "b", "c")
@@ -60,6 +62,9 @@ func simulate(t *testing.T, seed uint64, trace *storetest.Trace) {
 		slices.Sort(names)
 		name := names[r.IntN(len(names))]
 		what := r.IntN(10)
+		if seed%3 == 0 {
+			g.disturbDisks(disks, names)
+		}
 		if what > 2 && g.away() >= (len(names)-1)/2 && r.IntN(4) != 0 {
 			what = 5 // or there would seldom be a leader to look for
 		}
@@ -95,8 +100,27 @@ func simulate(t *testing.T, seed uint64, trace *storetest.Trace) {
 	joins.Wait()
 }
 
+// disturbDisks may slow down, fill or mend the disks of some machines.
+func (g *machines) disturbDisks(r *rand.Rand, names []string) {
+	some := names[r.IntN(len(names)):]
+	switch r.IntN(8) {
+	case 0:
+		write := time.Duration(r.IntN(600)) * time.Millisecond
+		g.trace.Log("SLOW %v: %v", some, write)
+		g.slowest = max(g.slowest, write)
+		g.disks(func(d *storetest.Disk) { d.Slow(write) }, some...)
+	case 1:
+		g.trace.Log("FULL %v", some)
+		g.disks((*storetest.Disk).Fill, some...)
+	case 2:
+		g.trace.Log("MEND disks")
+		g.disks((*storetest.Disk).Mend, names...)
+	}
+}
+
 // expectLeader looks for a leader if there is to be one.
 func (g *machines) expectLeader() {
+	patience := patience + 60*g.slowest // an election takes five writes, and may be repeated
 	if owed, _ := g.owed(); !owed || g.awaitLeader(patience) {
 		return
 	}
@@ -147,6 +171,20 @@ func TestDeaths(t *testing.T) {
 				t.Fatal(err)
 			}
 			<-time.After(3 * time.Second) // a leader that lost its quorum has noticed
+		},
+		"the leader when it is demoted with another, unless only two are shown": func(t *testing.T, g *machines) {
+			t.Helper()
+			g.found(t, "b", "c")
+			if err := errors.Join(g.retire("b"), g.retire("a")); err != nil {
+				t.Fatal(err)
+			}
+			for end := time.Now().Add(time.Second); g.voters("c") == 3 && time.Now().Before(end); {
+				<-time.After(100 * time.Microsecond)
+			}
+			g.crash("a")
+			if owed, _ := g.owed(); !owed {
+				g.start("a", false)
+			}
 		},
 		"the second and the fourth when the fifth joins": func(t *testing.T, g *machines) {
 			t.Helper()
@@ -209,3 +247,6 @@ func (g *machines) found(t *testing.T, names ...string) {
 		}
 	}
 }
+
+// voters counts the voters in a machine's configuration.
+func (g *machines) voters(name string) int { return g.up(name).Stats().Voters }

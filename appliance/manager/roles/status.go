@@ -2,6 +2,7 @@ package roles
 
 import (
 	"reflect"
+	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -30,6 +31,20 @@ func Statuses(v View) []*object.Node {
 		}
 	}
 	return out
+}
+
+// discounted returns the node of a leaving voter as it is shown before a step takes its vote, or
+// nil. If it were shown as reachable until it has left, the even number of voters that remain
+// would seem to survive one failure more than they do.
+func discounted(v View, s Step) *object.Node {
+	n, ok := v.Snapshot.Nodes.Get(s.NodeID)
+	if !ok || s.Do != Demote || v.even() || n.Spec.Role == swarm.NodeRoleManager || !Counts(n) ||
+		slices.ContainsFunc(v.Servers, func(o replica.Server) bool { return o.Voter && v.away(o) }) {
+		return nil
+	}
+	n = n.Clone().(*object.Node)
+	n.ManagerStatus.Reachability = swarm.ReachabilityUnknown
+	return n
 }
 
 // describe sets the manager status of a replica. It is reachable only if it votes or is the
