@@ -74,6 +74,8 @@ type Log struct {
 	mu     sync.RWMutex
 	bounds bounds            // of the valid entries
 	stable map[string][]byte // as on the disk
+	// voteTerm is the term for the next vote that is stored.
+	voteTerm []byte
 }
 
 // bounds are the first and last index of a log. Last is below First if it is

@@ -55,12 +55,26 @@ func (l *Log) noted(key string) uint64 {
 	return 0
 }
 
+// Raft's keys for its vote. It sets the term, then the candidate, and only then gives the
+// vote. So one write stores both.
+const (
+	voteTermKey  = "LastVoteTerm"
+	candidateKey = "LastVoteCand"
+)
+
 // Set implements raft.StableStore.
 func (l *Log) Set(key, value []byte) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.health.run("store vote", func() error {
+		if string(key) == voteTermKey {
+			l.voteTerm = bytes.Clone(value)
+			return nil
+		}
 		next := maps.Clone(l.stable)
+		if string(key) == candidateKey && l.voteTerm != nil {
+			next[voteTermKey] = l.voteTerm
+		}
 		next[string(key)] = bytes.Clone(value)
 		if err := l.storeStable(next); err != nil {
 			return err

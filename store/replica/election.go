@@ -32,7 +32,18 @@ func (m *Member) watchLeader(timeout time.Duration) {
 // checkTimeout makes a follower check its timeout now. Raft does so when the timeout
 // gets shorter.
 func (m *Member) checkTimeout() error {
+	return m.tune(func(*raft.ReloadableConfig) bool { return true })
+}
+
+// tune changes Raft's settings, unless change returns false. A follower then checks its
+// timeout, and a candidate begins to wait for a changed election timeout.
+func (m *Member) tune(change func(*raft.ReloadableConfig) bool) error {
+	m.tuning.Lock()
+	defer m.tuning.Unlock()
 	usual := m.raft.ReloadableConfig()
+	if !change(&usual) {
+		return nil
+	}
 	longer := usual
 	longer.HeartbeatTimeout++
 	longer.ElectionTimeout++

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -54,6 +56,7 @@ func (l *haltingLog) StoreLogs(logs []*raft.Log) error {
 	// would wait for the sync, and then be stored one at a time.
 	runtime.Gosched()
 	defer l.m.timed("store log entries")()
+	defer l.m.pace.wrote(time.Now())
 	err := l.LogStore.StoreLogs(logs)
 	if err != nil {
 		l.m.broken.Store(true)
@@ -74,18 +77,36 @@ func (l *haltingLog) IsMonotonic() bool {
 
 type haltingStable struct {
 	raft.StableStore
-	m *Member
+	m    *Member
+	term atomic.Uint64 // the last that was stored
 }
 
 func (s *haltingStable) Set(key, value []byte) error {
 	defer s.m.timed("store vote")()
+	defer s.m.wroteVote(time.Now())
 	return s.m.halt(s.StableStore.Set(key, value))
 }
 
+// SetUint64 does not store a term again. Raft does that when a candidate gets the winner's
+// first heartbeat, which must not wait for the disk.
 func (s *haltingStable) SetUint64(key []byte, value uint64) error {
 	defer s.m.timed("store vote")()
-	return s.m.halt(s.StableStore.SetUint64(key, value))
+	if string(key) != termKey {
+		return s.m.halt(s.StableStore.SetUint64(key, value))
+	}
+	if value != 0 && value == s.term.Load() {
+		return nil
+	}
+	defer s.m.wroteVote(time.Now())
+	err := s.StableStore.SetUint64(key, value)
+	if err == nil {
+		s.term.Store(value)
+	}
+	return s.m.halt(err)
 }
+
+// termKey is Raft's key for the current term.
+const termKey = "CurrentTerm"
 
 // timedSnapshots times the writes of snapshots.
 type timedSnapshots struct {

@@ -61,6 +61,9 @@ func (m *Member) observe() {
 		address = ""
 	}
 	m.leader.set(string(address))
+	if id != "" {
+		m.electionEnded()
+	}
 	if id != "" && id != raft.ServerID(m.cfg.ID) {
 		m.setReady()
 	}

@@ -106,6 +106,8 @@ type Member struct {
 	readIndexes   sharedCall
 	outcomes      outcomes
 	space         spaceState
+	pace          pace
+	tuning        sync.Mutex    // held while Raft's settings are changed
 	lag           lag           // of the followers; owned by the leader's session
 	kicked        time.Time     // when a member last failed because the disk hung
 	changing      chan struct{} // holds a token while the configuration is changed
@@ -131,6 +133,7 @@ type Member struct {
 func Open(cfg Config) (*Member, error) {
 	m := &Member{
 		Store: store.New(), cfg: cfg, changing: make(chan struct{}, 1), saving: make(chan struct{}, 1),
+		pace:   pace{slowed: make(chan struct{}, 1)},
 		failed: make(chan error, 1), ready: make(chan struct{}), started: make(chan struct{}), over: make(chan struct{}),
 	}
 	transport := cfg.Transport
@@ -138,6 +141,7 @@ func Open(cfg Config) (*Member, error) {
 		_, transport = raft.NewInmemTransport(raft.ServerAddress(cfg.NodeID))
 	}
 	m.peers = newPeers(transport, cfg.ID, cfg.NodeID, m.committed)
+	m.peers.superseded, m.peers.voted = m.superseded, m.voteTook
 	m.peers.notices = &commitNotices{send: transport.AppendEntries, committed: m.committedIn, pending: map[raft.ServerID]*notice{}}
 	m.kicked = lastKick(cfg.Dir)
 	if cfg.Stores != nil {
@@ -233,6 +237,7 @@ func (m *Member) start(notify chan<- bool) error {
 	close(m.started)
 	go m.receive()
 	go m.keepShort()
+	go m.probeDisk()
 	go m.watchLeader(c.HeartbeatTimeout)
 	if m.alone() { // it need not wait before its first election
 		if err := m.checkTimeout(); err != nil {
@@ -255,7 +260,7 @@ func (m *Member) newRaft(c *raft.Config) (r *raft.Raft, err error) {
 			r, err = nil, fmt.Errorf("read log: %w", failure)
 		}
 	}()
-	return raft.NewRaft(c, &fsm{member: m}, &haltingLog{m.stores.Log, m}, &haltingStable{m.stores.Stable, m}, &timedSnapshots{m.stores.Snapshots, m}, m.peers)
+	return raft.NewRaft(c, &fsm{member: m}, &haltingLog{m.stores.Log, m}, &haltingStable{StableStore: m.stores.Stable, m: m}, &timedSnapshots{m.stores.Snapshots, m}, m.peers)
 }
 
 // bootstrap makes sure that there is a group to take part in.

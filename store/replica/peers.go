@@ -23,7 +23,11 @@ type peers struct {
 	// committed returns the index up to which this member knows the log as
 	// committed.
 	committed func() uint64
-	notices   *commitNotices
+	// superseded reports whether the log has a configuration after an index.
+	superseded func(index uint64) bool
+	// voted takes the time that another member needed to answer a request for its vote.
+	voted   func(time.Duration)
+	notices *commitNotices
 
 	mu   sync.Mutex
 	seen map[raft.ServerID]peer // guarded by mu
@@ -133,7 +137,12 @@ func firstBatch(entries []*raft.Log) []*raft.Log {
 func (p *peers) RequestVote(id raft.ServerID, to raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	sent := *args
 	*addressee(&sent) = []byte(id)
-	return p.retryVote(func() error { return p.Transport.RequestVote(id, to, &sent, resp) })
+	began := time.Now()
+	err := p.retryVote(func() error { return p.Transport.RequestVote(id, to, &sent, resp) })
+	if err == nil {
+		p.voted(time.Since(began))
+	}
+	return err
 }
 
 // RequestPreVote implements raft.WithPreVote.

@@ -193,7 +193,7 @@ func (m *Member) apply(ctx context.Context, command []byte) (uint64, error) {
 	}
 	// Only the leader's own disk counts.
 	if m.raft.State() == raft.Leader {
-		if err := m.full(); err != nil {
+		if err := m.admit(ctx, command); err != nil {
 			return 0, err
 		}
 	}

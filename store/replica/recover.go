@@ -85,11 +85,11 @@ func carryOver(ctx context.Context, from, to Config, old, fresh Stores) error {
 		return errors.Join(err, f.broken)
 	}
 	// Keep the term, so that no vote can be given twice in it.
-	term, err := old.Stable.GetUint64([]byte("CurrentTerm"))
+	term, err := old.Stable.GetUint64([]byte(termKey))
 	if err != nil {
 		return err
 	}
-	if err := fresh.Stable.SetUint64([]byte("CurrentTerm"), term); err != nil {
+	if err := fresh.Stable.SetUint64([]byte(termKey), term); err != nil {
 		return err
 	}
 	from.Logger.WarnContext(ctx, "created a new group from the state of this member", "member", to.ID, "log", last, "state", reader.Snapshot().Index)

@@ -106,7 +106,7 @@ func (m *Member) session(ctx context.Context, lead func(context.Context) error) 
 	for delay := time.Second; ctx.Err() == nil; delay = min(2*delay, 30*time.Second) {
 		var err error
 		if lead != nil {
-			err = lead(ctx)
+			err = lead(context.WithValue(ctx, dutyKey{}, true))
 		} else {
 			<-ctx.Done()
 		}

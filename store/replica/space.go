@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/appliance/base"
+	"skep/store"
 )
 
 const spaceCheck = time.Second
@@ -17,9 +19,9 @@ const spaceCheck = time.Second
 type Space struct{ Free, Total uint64 }
 
 // low returns the space that must be free for changes. A member ends when it cannot
-// write its log, and a full disk is hard to repair. So the leader refuses changes while
-// some space is left: for entries of other leaders, and for snapshots, which shorten
-// the log.
+// write its log, and a full disk is hard to repair. So the leader refuses to add to the
+// state while some space is left: for its own duties, for the removals and stops that
+// make room, for entries of other leaders, and for snapshots, which shorten the log.
 func (s Space) low() uint64 { return base.SpaceForChanges(s.Total) }
 
 // spaceOf returns the space of a directory's file system.
@@ -36,6 +38,18 @@ type spaceState struct {
 	mu  sync.Mutex
 	at  time.Time // guarded by mu, as is err
 	err error
+}
+
+// dutyKey marks the context of the function that runs while this member leads.
+type dutyKey struct{}
+
+// admit returns an error for a command that the disk has no space for.
+func (m *Member) admit(ctx context.Context, command []byte) error {
+	err := m.full()
+	if err == nil || ctx.Value(dutyKey{}) != nil || !store.Grows(m.Snapshot(), command) {
+		return nil
+	}
+	return err
 }
 
 // full returns an error if the disk does not have enough space for changes.

@@ -161,7 +161,7 @@ func (c *Cluster) Start(i int) {
 	}
 	m, err := replica.Open(replica.Config{
 		ID: n.id, NodeID: n.name, ClusterID: "test", Transport: &observed{to, c, n.name, n.epoch}, Timing: c.cfg.Timing, Forward: forwarder{c, n},
-		Stores: &replica.Stores{Log: n.disk, Stable: n.disk, Snapshots: n.disk}, Logger: log,
+		Stores: &replica.Stores{Log: n.disk, Stable: n.disk, Snapshots: n.disk}, Space: n.disk.Space, Logger: log,
 	})
 	if err != nil {
 		c.tb.Fatal(err)

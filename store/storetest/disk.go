@@ -9,9 +9,12 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"skep/store/replica"
 )
 
 // Disk stores a member's log, vote and snapshots. It can be slow, hang, fail, and
@@ -29,6 +32,7 @@ type Disk struct {
 
 	delay time.Duration
 	fails int
+	full  bool
 	hung  chan struct{} // nil unless it hangs
 
 	unsynced time.Duration
@@ -48,7 +52,21 @@ func NewDisk(seed uint64) *Disk {
 	return &Disk{rng: rand.New(rand.NewPCG(seed, 7)), first: 1, kv: map[string][]byte{}}
 }
 
-// Slow delays every append.
+// Fill leaves no free space but that which the log has reserved: snapshots fail.
+func (d *Disk) Fill() { d.set(func() { d.full = true }) }
+
+// Space is for [replica.Config].
+func (d *Disk) Space() (replica.Space, error) {
+	s := replica.Space{Free: 10 << 30, Total: 20 << 30}
+	d.set(func() {
+		if d.full {
+			s.Free = 0
+		}
+	})
+	return s, nil
+}
+
+// Slow delays every append, and every write of a term or a vote.
 func (d *Disk) Slow(delay time.Duration) { d.set(func() { d.delay = delay }) }
 
 // Fail makes the next n appends fail.
@@ -66,7 +84,7 @@ func (d *Disk) Hang() {
 // Mend ends all faults of the disk.
 func (d *Disk) Mend() {
 	d.set(func() {
-		d.delay, d.fails = 0, 0
+		d.delay, d.fails, d.full = 0, 0, false
 		if d.hung != nil {
 			close(d.hung)
 			d.hung = nil
@@ -97,7 +115,7 @@ func (d *Disk) Crash() *Disk {
 	defer d.mu.Unlock()
 	c := &Disk{ // the one that is gone does not write to what they share
 		rng: d.rng, log: d.log, first: d.first, kv: maps.Clone(d.kv), snaps: slices.Clone(d.snaps),
-		delay: d.delay, unsynced: d.unsynced, mangle: d.mangle, greedy: d.greedy,
+		delay: d.delay, full: d.full, unsynced: d.unsynced, mangle: d.mangle, greedy: d.greedy,
 	}
 	if d.unsynced > 0 {
 		flushed := time.Now().Add(-time.Duration(d.rng.Int64N(int64(d.unsynced))))
@@ -221,6 +239,11 @@ var errNotFound = errors.New("not found") // Raft compares the text
 
 // Set implements raft.StableStore.
 func (d *Disk) Set(key, value []byte) error {
+	var delay time.Duration
+	d.set(func() { delay = d.delay })
+	if delay > 0 && string(key) != "LastVoteTerm" { // which raftlog writes with the candidate
+		<-time.After(delay)
+	}
 	d.set(func() { d.kv[string(key)] = bytes.Clone(value) })
 	return nil
 }
@@ -284,6 +307,9 @@ func (s *sink) Close() error {
 		return nil
 	}
 	s.over = true
+	if space, _ := s.disk.Space(); space.Free == 0 {
+		return syscall.ENOSPC
+	}
 	s.meta.Size = int64(s.Len())
 	s.disk.set(func() {
 		s.disk.snaps = append([]*saved{{s.meta, s.Bytes()}}, s.disk.snaps...)

@@ -25,7 +25,7 @@ func (c *Cluster) disturb(r *rand.Rand) string {
 		}
 	}
 	a, b := c.Name(i), c.Name(j)
-	switch r.IntN(26) {
+	switch r.IntN(29) {
 	case 0, 1:
 		c.Partition(i)
 		return "cut off " + a
@@ -95,6 +95,20 @@ func (c *Cluster) disturb(r *rand.Rand) string {
 		c.Partition(i)
 		c.overfill(i, n)
 		return fmt.Sprintf("cut off %s with %d changes", a, n)
+	case 25:
+		d := time.Duration(r.IntN(1000)) * time.Millisecond
+		for k := range c.nodes {
+			c.Disk(k).Slow(d)
+		}
+		return fmt.Sprint("slow disks: ", d)
+	case 26:
+		c.Disk(i).Fill()
+		return "full disk of " + a
+	case 27:
+		for k := range c.nodes {
+			c.Disk(k).Fill()
+		}
+		return "full disks"
 	default:
 		c.Net.Heal()
 		return "heal the network"
