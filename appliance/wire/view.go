@@ -161,7 +161,8 @@ func (d *draft) finish() *NetworkView {
 			}
 		}
 	}
-	return &d.view
+	// A pointer into the draft would keep the view before alive, and so all earlier ones.
+	return new(d.view)
 }
 
 // item applies one item.

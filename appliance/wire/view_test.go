@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"net/netip"
+	"runtime"
 	"strings"
 	"testing"
+	"weak"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -318,4 +320,21 @@ func tell(t *testing.T, v *wire.View, parts []*wire.Networks) (now *wire.Network
 		}
 	}
 	return now, nil
+}
+
+func TestView_KeepsNoEarlierView(t *testing.T) {
+	v := wire.NewView(nil)
+	first, err := v.Apply(complete(1, overlay("a")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	earlier := weak.Make(first)
+	if _, err := v.Apply(change(2, service())); err != nil {
+		t.Fatal(err)
+	}
+	runtime.GC()
+	if earlier.Value() != nil {
+		t.Error("the first view is still in memory")
+	}
+	runtime.KeepAlive(v)
 }
