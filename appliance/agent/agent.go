@@ -11,7 +11,8 @@
 // a second file.
 //
 // A task's status only moves forward. A task never runs twice at once. The agent stores a
-// set of assignments before it acknowledges it or starts anything from it. It does not
+// set of assignments before it acknowledges it or starts anything from it; if the disk is
+// full, it removes the outdated file instead. It does not
 // replace tasks that ended: the managers do.
 package agent
 

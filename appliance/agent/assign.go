@@ -44,7 +44,8 @@ func (s *session) receiveAssignments(ctx context.Context, part *wire.Assignments
 	return nil
 }
 
-// assign stores a set and applies it. An object that cannot be decoded keeps its former
+// assign stores a set and applies it, also if it cannot be stored: a node with a full disk
+// must still stop tasks. An object that cannot be decoded keeps its former
 // value; a new task that cannot be decoded is rejected.
 func (a *Agent) assign(ctx context.Context, set *wire.Assignments, tasks *errgroup.Group) error {
 	a.mu.Lock()
@@ -73,7 +74,7 @@ func (a *Agent) assign(ctx context.Context, set *wire.Assignments, tasks *errgro
 	retained := a.retained
 	a.mu.Unlock()
 	if err := a.save(); err != nil {
-		return err
+		a.dropOutdatedFile(ctx, err)
 	}
 	if !retained && set.Complete {
 		a.retain(ctx)

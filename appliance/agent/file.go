@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -85,6 +86,31 @@ func (a *Agent) save() error {
 	return nil
 }
 
+// dropOutdatedFile removes the task file after it could not be replaced. From that file the
+// next process would start tasks that were stopped since, and remove those that were started.
+// Without it, that process leaves the containers alone until the managers send their tasks.
+func (a *Agent) dropOutdatedFile(ctx context.Context, cause error) {
+	a.fileMu.Lock()
+	defer a.fileMu.Unlock()
+	base.Signal(a.dirty) // it is written when there is room again
+	err := os.Remove(a.cfg.File)
+	if errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	if err == nil {
+		err = syncDir(filepath.Dir(a.cfg.File))
+	}
+	a.cfg.Logger.WarnContext(ctx, "following assignments that could not be stored", "err", errors.Join(cause, err))
+}
+
+func syncDir(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
+
 func (a *Agent) content() (content, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -108,6 +134,7 @@ func (a *Agent) content() (content, error) {
 // saveTasks writes the file [saveDelay] after a status has changed. A status that a crash
 // loses is determined again, because the methods of a [Controller] are idempotent.
 func (a *Agent) saveTasks(ctx context.Context) error {
+	var failing bool
 	for {
 		select {
 		case <-ctx.Done():
@@ -120,9 +147,12 @@ func (a *Agent) saveTasks(ctx context.Context) error {
 			t.Stop()
 		case <-t.C:
 		}
-		if err := a.save(); err != nil && ctx.Err() == nil {
-			// Tasks keep running when the disk is full.
+		err := a.save()
+		if err != nil && !failing && ctx.Err() == nil {
 			a.cfg.Logger.WarnContext(ctx, "could not store tasks", "err", err)
+		}
+		failing = err != nil
+		if failing { // tasks keep running when the disk is full
 			base.Signal(a.dirty)
 		}
 	}
