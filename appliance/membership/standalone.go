@@ -55,6 +55,9 @@ func callLeader[Req, Resp any](ctx context.Context, m *Membership, path string, 
 		}
 		return reply, err
 	})
+	if err != nil {
+		return nil, base.Errorf(errdefs.ErrUnavailable, "no manager of the swarm answers: %v", err)
+	}
 	return reply, errors.Join(err, no)
 }
 

@@ -89,4 +89,9 @@ func TestGuests_OfAllNodes(t *testing.T) {
 	if l, err := m1.ListStandalone(t.Context()); err != nil || len(l.IDs) != 0 {
 		t.Errorf("m1 has %v, %v", l, err)
 	}
+	m2.shut()
+	m1.shut()
+	if _, err := w1.AttachStandalone(t.Context(), attachmentOn("front")); !errdefs.IsUnavailable(err) {
+		t.Errorf("without managers: got %v, want an error that is worth a retry", err)
+	}
 }

@@ -34,6 +34,8 @@ const (
 	// retry, up to maxRetry.
 	minRetry = 250 * time.Millisecond
 	maxRetry = 30 * time.Second
+	// maxAttachRetry replaces maxRetry for attachments, for which a container waits.
+	maxAttachRetry = 2 * time.Second
 	// requestTimeout is how long any other request may take.
 	requestTimeout = 10 * time.Second
 	// compareInterval is the time between two comparisons of the leader's list of
@@ -99,7 +101,7 @@ func (c *Client) Attach(ctx context.Context, r containers.AttachmentRequest) (ba
 func (c *Client) attach(ctx context.Context, q *wire.AttachmentRequest) (reply *wire.AttachmentReply, err error) {
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
-	for wait := minRetry; ; wait *= 2 {
+	for wait := minRetry; ; wait = min(2*wait, maxAttachRetry) {
 		reply, err = c.cfg.Managers.AttachStandalone(ctx, q)
 		switch {
 		case errdefs.IsUnavailable(err) && base.Pause(ctx, wait) == nil:
