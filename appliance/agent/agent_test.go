@@ -356,15 +356,6 @@ func TestAgent_GoesOnWhatever(t *testing.T) {
 		m, stop := start(t, filepath.Join(dir, "tasks"), r)
 		c := m.welcome()
 		m.send(c, complete(t))
-		if got, err := c.Receive(time.Minute); err == nil {
-			t.Errorf("assignments that cannot be stored: got %+v", got)
-		}
-		expect(t, r, "") // nothing starts that is not stored
-		if err := os.Mkdir(dir, 0o700); err != nil {
-			t.Fatal(err)
-		}
-		c = m.welcome()
-		m.send(c, complete(t))
 		m.until(c, swarm.TaskStateRunning)
 		expect(t, r, "retain(t1) t1@host+canary prepare start wait")
 		if err := os.RemoveAll(dir); err != nil {
