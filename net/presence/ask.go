@@ -1,0 +1,117 @@
+package presence
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"net"
+	"net/netip"
+	"sync"
+	"syscall"
+	"time"
+)
+
+const (
+	// answerTimeout is how long a keeper has to answer one question.
+	answerTimeout = 400 * time.Millisecond
+	// maxKnocks limits the connections of one call to nodes without a keeper.
+	maxKnocks = 64
+)
+
+// Question asks a node's keeper whether containers run.
+type Question struct {
+	Node string
+	Addr netip.Addr
+	// Version is that of the node's program.
+	Version string
+	// Containers are IDs. Without any, the question is about all containers of the node.
+	Containers []string
+}
+
+// Answer is what is known of a node without a session.
+type Answer struct {
+	// Running says that containers run on the node, and that it is the machine that had
+	// those of the question: it has not restarted since.
+	Running bool
+	// Exited has the exit codes of the question's containers that have ended.
+	Exited map[string]int
+	// Perhaps says that the node's release has no keeper, and that its machine answers while
+	// its process does not. The node is being upgraded, or the machine has restarted.
+	Perhaps bool
+}
+
+// Asker asks keepers at a port.
+type Asker struct{ Port uint16 }
+
+// Ask asks all questions at once, and returns the answers by node. Nodes that do not answer
+// within 400 ms are left out.
+func (a Asker) Ask(ctx context.Context, questions []Question) map[string]Answer {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	var knocks sync.WaitGroup
+	refused := make([]bool, len(questions))
+	count := 0
+	for i, q := range questions {
+		if hasKeeper(q.Version) || count == maxKnocks {
+			continue
+		}
+		count++
+		knocks.Go(func() { refused[i] = a.refuses(ctx, q.Addr) })
+	}
+	answers := a.askKeepers(ctx, questions)
+	knocks.Wait()
+	for i, q := range questions {
+		if _, answered := answers[q.Node]; refused[i] && !answered {
+			answers[q.Node] = Answer{Perhaps: true}
+		}
+	}
+	return answers
+}
+
+// hasKeeper reports whether a version is later than the releases without a keeper.
+func hasKeeper(version string) bool { return version != "88d7017" && version != "00189eb" }
+
+// refuses reports whether a machine's kernel answers that nothing listens on the port.
+func (a Asker) refuses(ctx context.Context, addr netip.Addr) bool {
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", netip.AddrPortFrom(addr, a.Port).String())
+	if err == nil {
+		_ = conn.Close()
+	}
+	return errors.Is(err, syscall.ECONNREFUSED)
+}
+
+func (a Asker) askKeepers(ctx context.Context, questions []Question) map[string]Answer {
+	answers := map[string]Answer{}
+	conn, err := net.ListenUDP("udp", nil)
+	if err != nil {
+		return answers
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	open := make(map[nonce]Question, len(questions))
+	for _, q := range questions {
+		var n nonce
+		_, _ = rand.Read(n[:]) // which never fails
+		q.Containers = q.Containers[:min(len(q.Containers), maxContainers)]
+		if _, err := conn.WriteToUDPAddrPort(encodeQuestion(n, q.Containers), netip.AddrPortFrom(q.Addr, a.Port)); err == nil {
+			open[n] = q
+		}
+	}
+	b := make([]byte, headerSize+1+2*maxContainers)
+	for len(open) > 0 {
+		size, err := conn.Read(b)
+		if err != nil {
+			break
+		}
+		if size < headerSize || string(b[:len(answerMagic)]) != answerMagic {
+			continue
+		}
+		n := nonce(b[len(answerMagic):headerSize])
+		q, asked := open[n]
+		if answer, ok := decodeAnswer(b[headerSize:size], q.Containers); asked && ok {
+			answers[q.Node] = answer
+			delete(open, n)
+		}
+	}
+	return answers
+}

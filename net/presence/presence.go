@@ -1,0 +1,102 @@
+// Package presence tells a node whose process is away from a machine that is lost.
+//
+// While a node has no session, its keeper answers over UDP whether its containers run
+// ([Serve]). The leader asks before it declares a node down ([Asker]), and every node asks
+// before it stops sending connections to one that gossip suspects ([Filter]).
+//
+// Questions go to the port of gossip, which is open between all nodes. The keeper reads them
+// from a raw socket, so it never keeps the node's process, of any version, from binding it.
+//
+// A locked node has no keys, so nothing is signed. An answer must repeat the random number of
+// its question. Whoever can read that could as well drop the node's packets and so make it down.
+package presence
+
+import (
+	"encoding/binary"
+	"encoding/hex"
+)
+
+// A question is its magic, a random number, and the first bytes of each container's ID. An
+// answer is its magic, the same number, a byte that is 1 if any container runs, and a [State]
+// for each container. No answer is much longer than its question.
+const (
+	questionMagic = "skp?"
+	answerMagic   = "skp!"
+	headerSize    = 4 + 16
+	prefixSize    = 8
+	// maxContainers fit into a packet that needs no fragments.
+	maxContainers = 140
+)
+
+// State is [Running], [Unknown], or the exit code of a container.
+type State uint16
+
+// The states that are no exit code.
+const (
+	Running State = 256
+	Unknown State = 257
+)
+
+type nonce [headerSize - len(questionMagic)]byte
+
+// prefix is what a question has of a container's ID.
+type prefix [prefixSize]byte
+
+func prefixOf(id string) (p prefix) {
+	_, _ = hex.Decode(p[:], []byte(id[:min(len(id), 2*prefixSize)])) // an invalid ID matches no container
+	return p
+}
+
+func encodeQuestion(n nonce, containers []string) []byte {
+	b := append([]byte(questionMagic), n[:]...)
+	for _, id := range containers {
+		p := prefixOf(id)
+		b = append(b, p[:]...)
+	}
+	return b
+}
+
+func isQuestion(b []byte) bool {
+	return len(b) >= headerSize && string(b[:len(questionMagic)]) == questionMagic && (len(b)-headerSize)%prefixSize == 0
+}
+
+// encodeAnswer answers a valid question from the states of all containers, by ID.
+func encodeAnswer(question []byte, all map[string]State) []byte {
+	b := append([]byte(answerMagic), question[len(questionMagic):headerSize]...)
+	b = append(b, 0)
+	states := make(map[prefix]State, len(all))
+	for id, s := range all {
+		states[prefixOf(id)] = s
+		if s == Running {
+			b[headerSize] = 1
+		}
+	}
+	for rest := question[headerSize:]; len(rest) > 0; rest = rest[prefixSize:] {
+		s, ok := states[prefix(rest)]
+		if !ok {
+			s = Unknown
+		}
+		b = binary.BigEndian.AppendUint16(b, uint16(s))
+	}
+	return b
+}
+
+// decodeAnswer decodes what follows the header of an answer about these containers.
+func decodeAnswer(b []byte, containers []string) (a Answer, ok bool) {
+	if len(b) != 1+2*len(containers) {
+		return a, false
+	}
+	known := len(containers) == 0
+	for i, id := range containers {
+		s := State(binary.BigEndian.Uint16(b[1+2*i:]))
+		known = known || s <= Running
+		if s < Running {
+			if a.Exited == nil {
+				a.Exited = map[string]int{}
+			}
+			a.Exited[id] = int(s)
+		}
+	}
+	a.Running = b[0] == 1 && known
+	return a, true
+}
