@@ -40,7 +40,7 @@ func may() map[string][]string {
 		"appliance/boot/modules": {},
 		"appliance/upgrade":      {"appliance/base", "appliance/config", "appliance/boot/slots", "appliance/boot/gpt", "store/object"},
 		"appliance/agent":        {"appliance/base", "appliance/wire", "store/object", "pki/identity"},
-		"appliance/manager":      {"appliance/base", "appliance/wire", "store", "pki", "net/ipam"},
+		"appliance/manager":      {"appliance/base", "appliance/wire", "store", "pki", "net/ipam", "net/presence"},
 		"appliance/pool":         {"appliance/base", "appliance/manager/scheduler", "admin", "store"},
 		"appliance/dataplane":    {"appliance/base", "appliance/wire", "net", "store/object"},
 		"appliance":              {"store", "pki", "net", "exec", "admin"},

@@ -27,6 +27,7 @@ import (
 	"skep/appliance/manager/roles"
 	"skep/appliance/manager/scheduler"
 	"skep/appliance/wire"
+	"skep/net/presence"
 	"skep/pki"
 	"skep/store"
 	"skep/store/object"
@@ -46,6 +47,8 @@ type Config struct {
 	ImageInventory func(node string, h *wire.ImageInventory)
 	// Scheduled takes the durations of the scheduler's plans: see [scheduler.Run].
 	Scheduled func(time.Duration)
+	// Ask asks nodes without a session whether their containers run: see [dispatcher.Config].
+	Ask func(context.Context, []presence.Question) map[string]presence.Answer
 }
 
 // Manager is one manager of the swarm.
@@ -58,7 +61,7 @@ type Manager struct {
 func New(cfg Config) *Manager {
 	return &Manager{
 		cfg:        cfg,
-		dispatcher: dispatcher.New(dispatcher.Config{Store: cfg.Store, Logger: cfg.Logger, Reads: cfg.Reads, ImageInventory: cfg.ImageInventory}),
+		dispatcher: dispatcher.New(dispatcher.Config{Store: cfg.Store, Logger: cfg.Logger, Reads: cfg.Reads, ImageInventory: cfg.ImageInventory, Ask: cfg.Ask}),
 	}
 }
 

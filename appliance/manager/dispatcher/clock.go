@@ -38,6 +38,12 @@ type clock struct {
 	probed time.Time // when a heartbeat was last requested at once; zero is never
 	// returning: the session has ended, and until has not been moved for that.
 	returning bool
+	// suspected is when gossip began to suspect the node; zero if that was before this clock.
+	suspected time.Time
+	// witnessed is when the node's keeper last answered that its containers run.
+	witnessed time.Time
+	// away: the node was reported as away.
+	away bool
 }
 
 // down returns the time at which the node is down if no further message comes.
@@ -51,6 +57,9 @@ func (c *clock) down(dead bool, period time.Duration) time.Time {
 	deadline := c.heard.Add(period + 2*period/jitter)
 	if c.probed.After(c.heard) {
 		deadline = c.probed.Add(probeTimeout)
+	}
+	if asked := c.suspected.Add(askTime); deadline.Before(asked) {
+		deadline = asked
 	}
 	if deadline.Before(c.until) {
 		return deadline
@@ -96,7 +105,12 @@ func (d *Dispatcher) Suspect(node string, dead bool) {
 func (t *term) probe(node string, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if c := t.clocks[node]; c != nil && t.sessions[node] != nil {
+	c := t.clocks[node]
+	if c == nil {
+		return
+	}
+	c.suspected = now
+	if t.sessions[node] != nil {
 		c.probed = now
 		t.wake(node, func(o *outbox) { o.probe = true })
 	}
@@ -110,11 +124,13 @@ func (t *term) start(now time.Time) {
 	defer t.mu.Unlock()
 	snap := t.cfg.Store.Snapshot()
 	period := t.period()
+	t.ran = now
 	t.managers.Store(managers(snap))
 	t.nodeAddresses.follow(store.Changes{Snapshot: snap, All: true})
 	t.followNetworks(store.Changes{Snapshot: snap, All: true}, now)
 	t.crowdedUntil = now.Add(leaderHeartbeats*period + connectTime(snap.Nodes.Len()))
 	for n := range snap.Nodes.All() {
+		t.recallCopy(n, now)
 		if n.Status.State == swarm.NodeStateDown {
 			continue
 		}
@@ -183,6 +199,11 @@ func (t *term) watch(ctx context.Context) error {
 func (t *term) expire(now time.Time) (next time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.noteRunning(now)
+	if now.Before(t.judgeFrom) {
+		t.nextWatch = t.judgeFrom
+		return t.judgeFrom
+	}
 	period, absent := t.period(), len(t.clocks)-len(t.sessions)
 	for node, c := range t.clocks {
 		if c.returning && !c.until.After(now) {
@@ -190,11 +211,14 @@ func (t *term) expire(now time.Time) (next time.Time) {
 		}
 		if at := c.down(t.suspects.is(node), period); at.After(now) {
 			next = loop.Earliest(next, at)
+		} else if held := c.witnessed.Add(witnessTime); held.After(now) {
+			t.markAway(node, c)
+			next = loop.Earliest(next, held)
 		} else {
-			t.markDown(node)
+			t.markDown(node, now)
 			continue
 		}
-		if c.lost.IsZero() {
+		if c.lost.IsZero() || c.away {
 			continue
 		}
 		if at := c.lost.Add(reconnectTime); at.After(now) {
@@ -233,7 +257,11 @@ func (t *term) nodeLeft(s *session) {
 }
 
 // markDown reports a node as down and ends its session. The caller holds mu.
-func (t *term) markDown(node string) {
+func (t *term) markDown(node string, now time.Time) {
+	c := t.clocks[node]
+	t.cfg.Logger.Warn("declared a node down", "node", node, "hostname", t.hostname(node),
+		"silent_for", now.Sub(c.heard).Round(100*time.Millisecond), "session", t.sessions[node] != nil,
+		"suspected_by_gossip", t.suspects.is(node), "was_away", c.away)
 	delete(t.clocks, node)
 	if s := t.sessions[node]; s != nil {
 		delete(t.sessions, node)
@@ -245,4 +273,11 @@ func (t *term) markDown(node string) {
 	}
 	t.reports = append(t.reports, report{node: node, state: swarm.NodeStateDown, message: message})
 	base.Signal(t.reportsReady)
+}
+
+func (t *term) hostname(node string) string {
+	if n, ok := t.cfg.Store.Snapshot().Nodes.Get(node); ok {
+		return n.Description.Hostname
+	}
+	return ""
 }

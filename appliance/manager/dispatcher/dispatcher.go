@@ -34,12 +34,18 @@
 // that is down are orphaned. A node whose session has ended gets a second more for every
 // hundred that have none, since the manager cannot take them all at once.
 //
+// A node without a session whose keeper answers that its containers run is away, not down
+// (package net/presence): it is disconnected, and keeps its tasks for as long as the keeper
+// answers. Time in which the leader did not run counts against no node.
+//
 // The stop of a task waits, for two seconds at most, for every node that is not down and
 // may send connections to it, with or without a session.
 //
 // If two machines have one identity, as after a data directory was copied, the one with
 // the session keeps it. Another process ([wire.Hello] has its instance) from another
-// address is refused, and docker info gives the reason.
+// address is refused, and docker info gives the reason. Once both were seen to run at the
+// same time, the copy's address stays refused, and is in the node's status message, until it
+// has not tried for 30 s.
 //
 // Other managers reach a node through the leader. A node has 10 s to open a requested
 // stream.
@@ -59,6 +65,7 @@ import (
 
 	"skep/appliance/base"
 	"skep/appliance/wire"
+	"skep/net/presence"
 	"skep/pki"
 	"skep/store"
 )
@@ -94,6 +101,9 @@ type Config struct {
 	// ImageInventory, if not nil, receives the image inventories of nodes, in order
 	// for each node, and nil when a node's session has ended. It must not block.
 	ImageInventory func(node string, h *wire.ImageInventory)
+	// Ask asks the keepers of nodes which containers run, and returns the answers by node,
+	// within a second. If it is nil, a node without a process is lost.
+	Ask func(ctx context.Context, questions []presence.Question) map[string]presence.Answer
 }
 
 // Dispatcher serves sessions while [Dispatcher.Run] runs.
@@ -136,6 +146,8 @@ func (d *Dispatcher) Run(ctx context.Context) error {
 	g.Go(func() error { return t.follow(ctx) })
 	g.Go(func() error { return t.write(ctx) })
 	g.Go(func() error { return t.watch(ctx) })
+	g.Go(func() error { return t.pulse(ctx) })
+	g.Go(func() error { return t.inquire(ctx) })
 	g.Go(func() error { return d.accept(ctx, g) })
 	return g.Wait()
 }

@@ -34,7 +34,9 @@ type report struct {
 	dataPath string
 	boot     string
 	tasks    []wire.TaskStatus
-	leaving  map[string]bool // new values of Task.Leaving, by task
+	// copyAt, if not nil, is the address of a refused copy of the node, or "" for none.
+	copyAt  *string
+	leaving map[string]bool // new values of Task.Leaving, by task
 	// done, if not nil, is called once the report is written.
 	done func()
 }
@@ -129,7 +131,7 @@ func merge(snap *store.Snapshot, reports []report, now time.Time) (out []object.
 	nodes := map[string]*object.Node{}
 	tasks := changes{snap: snap, tasks: map[string]*object.Task{}}
 	for _, r := range reports {
-		if r.state != "" || r.description != nil || r.replica != nil {
+		if r.state != "" || r.description != nil || r.replica != nil || r.copyAt != nil {
 			if next := mergeNode(snap, nodes[r.node], r, now); next != nil {
 				if nodes[r.node] == nil {
 					out = append(out, next)
@@ -198,12 +200,17 @@ func mergeNode(snap *store.Snapshot, next *object.Node, r report, now time.Time)
 		}
 		was, next = n, n.Clone().(*object.Node)
 	}
+	message, copyAt := object.SplitNodeMessage(next.Status.Message)
+	if r.copyAt != nil {
+		copyAt = *r.copyAt
+	}
 	if r.state != "" {
 		if next.Status.State != r.state {
 			next.StateSince = now.UnixNano()
 		}
-		next.Status.State, next.Status.Message = r.state, r.message
+		next.Status.State, message = r.state, r.message
 	}
+	next.Status.Message = object.NodeMessage(message, copyAt)
 	if r.address != "" {
 		next.Status.Addr = r.address
 	}

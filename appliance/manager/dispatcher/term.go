@@ -42,6 +42,9 @@ type term struct {
 	nextWatch  time.Time // when the clocks are checked next; zero is never
 	// crowdedUntil is when the nodes that connect together should all have a session.
 	crowdedUntil time.Time
+	// ran is when this process was last seen to run. No node is down before judgeFrom.
+	ran, judgeFrom time.Time
+	copies         map[string]*copied // by node
 }
 
 func newTerm(cfg Config, b *suspects) *term {
@@ -52,6 +55,7 @@ func newTerm(cfg Config, b *suspects) *term {
 		clocksChanged: make(chan struct{}, 1),
 		sessions:      map[string]*session{},
 		clocks:        map[string]*clock{},
+		copies:        map[string]*copied{},
 		suspects:      b,
 		turns:         cfg.Reads.Long(),
 		nodeAddresses: newNodeAddresses(),
@@ -82,11 +86,11 @@ func (t *term) register(s *session, now time.Time) error {
 		return errNotLeading()
 	default:
 	}
-	if t.isOtherMachine(s, now) {
+	if original, refused := t.refuseCopy(s, now); refused {
 		// Not counted as a registration: it does not come from the node itself.
 		return base.Errorf(errdefs.ErrPermissionDenied,
 			"node %s is connected from elsewhere (%s): another machine has the same identity, as after its data directory was copied; run \"docker swarm leave --force\" on the one that is not to be the node",
-			s.node, cmp.Or(t.sessions[s.node].address, "this manager"))
+			s.node, cmp.Or(original, "this manager"))
 	}
 	var late []time.Time
 	for _, at := range t.registered[s.node] {
@@ -258,6 +262,8 @@ func (t *term) endIfRemoved(snap *store.Snapshot, node string) {
 		return
 	}
 	delete(t.clocks, node)
+	delete(t.registered, node)
+	delete(t.copies, node)
 	t.wake(node, func(o *outbox) {
 		o.refuse = base.Errorf(wire.ErrRemoved, "Permission denied: node %s was removed from swarm", node)
 	})

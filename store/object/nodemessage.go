@@ -1,0 +1,20 @@
+package object
+
+import "strings"
+
+const copyNote = "refused a copy of this node at "
+
+// NodeMessage returns a node's status message. copyAt is the address of a second machine with
+// the node's identity, or "".
+func NodeMessage(message, copyAt string) string {
+	if copyAt == "" {
+		return message
+	}
+	return strings.TrimPrefix(message+"; "+copyNote+copyAt, "; ")
+}
+
+// SplitNodeMessage is the inverse of [NodeMessage].
+func SplitNodeMessage(whole string) (message, copyAt string) {
+	message, copyAt, _ = strings.Cut(whole, copyNote)
+	return strings.TrimSuffix(message, "; "), copyAt
+}
