@@ -10,11 +10,15 @@ import (
 	"skep/admin/cli"
 	"skep/appliance"
 	"skep/appliance/boot"
+	"skep/appliance/keeper"
 	"skep/exec/reexec"
 )
 
 func main() {
 	if code, taken := reexec.Main(); taken {
+		os.Exit(code)
+	}
+	if code, taken := keeper.Main(context.Background()); taken {
 		os.Exit(code)
 	}
 	if code, taken := boot.Main(context.Background(), appliance.Version); taken {

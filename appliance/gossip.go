@@ -6,17 +6,26 @@ import (
 
 	"skep/appliance/membership"
 	"skep/net/gossip"
+	"skep/net/presence"
 )
 
 // openGossip makes the gossip, which notices a dead node sooner than its session ends.
-// This node sends no connections to a node that seems dead; if it leads the swarm, its
-// manager is informed.
+// This node sends no connections to a node that seems dead, unless its keeper answers. If
+// it leads the swarm, its manager is informed.
 func (n *node) openGossip(context.Context) error {
+	n.network.suspects = presence.NewFilter(presence.FilterConfig{
+		Ask: presence.Asker{Port: gossip.Port}.Ask,
+		Question: func(node string) presence.Question {
+			addr, version := n.gossip.Peer(node)
+			return presence.Question{Node: node, Addr: addr, Version: version}
+		},
+		Lost: n.network.plane.Suspect,
+	})
 	n.gossip = gossip.New(gossip.Config{
 		Version: Version,
 		Changed: func(node string, alive bool) {
 			n.membership.Suspect(node, !alive)
-			n.network.plane.Suspect(node, !alive)
+			n.network.suspects.Suspect(node, !alive)
 		},
 		Logger: n.logger.With("part", "gossip"),
 	})

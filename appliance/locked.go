@@ -149,6 +149,9 @@ func (n *node) runLocked(ctx context.Context, why error) error {
 	if err := n.openLockedAPI(ctx, l, hint); err != nil {
 		return fmt.Errorf("admin API: %w", err)
 	}
+	if err := n.newKeeperLink().StartAlone(); err != nil {
+		n.logger.WarnContext(ctx, "the managers will take this locked node for lost", "err", err)
+	}
 	n.logger.WarnContext(ctx, "the swarm is locked: unlock it with docker swarm unlock", "hint", hint)
 	return n.run(ctx, []part{{"admin API", n.serve}, {"system", n.followSystem}, {"node", func(ctx context.Context) error {
 		select {

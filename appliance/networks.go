@@ -11,6 +11,7 @@ import (
 
 	"skep/appliance/boot/modules"
 	"skep/appliance/dataplane"
+	"skep/appliance/keeper"
 	"skep/net/attach"
 	"skep/net/balance"
 	"skep/net/dns"
@@ -20,6 +21,7 @@ import (
 	"skep/net/kernel"
 	"skep/net/link"
 	"skep/net/overlay"
+	"skep/net/presence"
 )
 
 // network has the parts of the node's own networks and of the swarm's.
@@ -33,6 +35,9 @@ type network struct {
 	// plane joins the other parts. Containers connect to networks through it.
 	plane *dataplane.Plane
 	lacks []string // what the kernel lacks
+	// suspects tells the plane which nodes are lost.
+	suspects *presence.Filter
+	keeper   *keeper.Link
 }
 
 // prepareKernel loads the kernel modules that containers and their networks need, and
@@ -50,7 +55,8 @@ func (n *node) prepareKernel(ctx context.Context) error {
 
 func (n *node) openNetworks(ctx context.Context) (err error) {
 	logger := n.logger.With("part", "network")
-	n.network.names = dns.New(dns.Config{RunDir: n.dir.join("run"), Logger: logger})
+	n.network.keeper = n.newKeeperLink()
+	n.network.names = dns.New(dns.Config{RunDir: n.dir.join("run"), Changed: n.network.keeper.NamesChanged, Logger: logger})
 	n.network.own, err = attach.Open(ctx, attach.Config{
 		Dir:     n.dir.join("network"),
 		RunDir:  n.dir.join("run"),
@@ -75,15 +81,16 @@ func (n *node) openNetworks(ctx context.Context) (err error) {
 		Balance: func(ctx context.Context, path string) (dataplane.Balancer, error) {
 			return balance.Open(ctx, balance.Config{Namespace: path, Table: "skep-vip", Logger: logger})
 		},
-		NoESP:  n.network.noESP,
-		Mode:   balance.Probe,
-		Lacks:  n.network.lacks,
-		Echo:   echo.Ping,
-		Lookup: dns.Lookup,
-		MTU:    deviceMTU,
-		Search: searchDomains,
-		Acked:  n.membership.NetworksApplied,
-		Logger: logger,
+		NoESP:     n.network.noESP,
+		Mode:      balance.Probe,
+		Lacks:     n.network.lacks,
+		Echo:      echo.Ping,
+		Lookup:    dns.Lookup,
+		MTU:       deviceMTU,
+		Search:    searchDomains,
+		PortTaken: link.UDPPortTaken,
+		Acked:     n.membership.NetworksApplied,
+		Logger:    logger,
 	}
 	if n.network.ipsec != nil {
 		c.ESP = n.network.ipsec
@@ -123,12 +130,14 @@ func (p *network) run() []part {
 		{"networks", p.own.Run},
 		{"names", p.names.Run},
 		{"data plane", p.plane.Run},
+		{"suspects", p.suspects.Run},
+		{"keeper", p.keeper.Run},
 	}
 }
 
 // destroy removes all networks from the kernel. No container is left.
 func (p *network) destroy(ctx context.Context) error {
-	err := errors.Join(p.mesh.Destroy(ctx), p.overlay.Destroy(ctx))
+	err := errors.Join(p.keeper.EndEarlier(), p.mesh.Destroy(ctx), p.overlay.Destroy(ctx))
 	if p.ipsec != nil {
 		err = errors.Join(err, p.ipsec.Destroy(ctx))
 	}

@@ -38,6 +38,7 @@ import (
 	"skep/exec/tasks"
 	"skep/exec/volumes"
 	"skep/net/gossip"
+	"skep/net/presence"
 	"skep/pki/identity"
 	"skep/pki/seal"
 	"skep/store"
@@ -166,7 +167,7 @@ func (n *node) openUnlocked(ctx context.Context) error {
 	if err := n.openRuntime(ctx); err != nil {
 		return err
 	}
-	return n.open(ctx, []step{{"gossip", n.openGossip}, {"admin API", n.openAPI}, {"mounted sockets", n.remountSockets}})
+	return n.open(ctx, []step{{"keeper", n.takeOverNames}, {"gossip", n.openGossip}, {"admin API", n.openAPI}, {"mounted sockets", n.remountSockets}})
 }
 
 func (n *node) open(ctx context.Context, steps []step) error {
@@ -305,6 +306,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		Volumes:               n.volumes,
 		Sealer:                n.keys.Keyring(),
 		Publish:               n.journal.Publish,
+		Started:               n.network.keeper.ContainerStarted,
 		Logger:                n.logger.With("part", "containers"),
 	})
 	if err != nil {
@@ -360,6 +362,7 @@ func (n *node) membershipParts() membership.Parts {
 		SendImages:  sendImages(n.images),
 		Images:      n.imageIndex.Set,
 		Gossip:      func(m membership.Gossip) { n.gossip.Set(gossipAs(m)) },
+		Ask:         presence.Asker{Port: gossip.Port}.Ask,
 		Routes:      n.controlRoutes(),
 		Rekey:       n.newKeyRotation().followKEK,
 		Committed:   n.recorder.Committed,

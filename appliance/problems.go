@@ -35,6 +35,7 @@ func (n *node) machine() problems.Machine {
 		Lost:    slices.Concat(n.lost, n.containers.Warnings(), n.containers.LogProblems()),
 		Clocks:  n.clocks.list(),
 		Pulls:   n.pulls.list(),
+		Gossip:  n.gossip.Failure(),
 
 		Certificate: certificateOf(n.keys.State()),
 	}

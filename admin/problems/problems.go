@@ -72,6 +72,8 @@ type Machine struct {
 	Clocks map[string]time.Duration
 	// Pulls are the images that could not be pulled, the last first.
 	Pulls []Pull
+	// Gossip is why the node takes no part in gossip, if that is so.
+	Gossip string
 }
 
 // Disk is a file system.
@@ -106,6 +108,7 @@ func checks() []check {
 		{disk, true},
 		{controlGroups, true},
 		{firewall, true},
+		{gossip, true},
 		{clocks, true},
 		{certificate, true},
 		{root, true},
@@ -115,6 +118,7 @@ func checks() []check {
 		{system, true},
 		{pulls, true},
 		{nodes, false},
+		{copies, false},
 		{networks, false},
 		{services, false},
 	}

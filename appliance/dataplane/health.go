@@ -27,6 +27,9 @@ func (p *Plane) Health(ctx context.Context) object.NetworkHealth {
 	if fault != nil {
 		h.Fault = oneLine(fault.Error())
 	}
+	if view != nil && d != nil && fault == nil && p.cfg.PortTaken != nil && !p.hadNetworks.Load() && p.cfg.PortTaken(dataPort(view)) {
+		h.Fault = fmt.Sprintf("UDP port %d, which overlay networks need, is in use by another program or VXLAN device, such as Docker's", dataPort(view))
+	}
 	h.Missing = d.missing(view)
 	for _, c := range p.cfg.Mesh.Conflicts() {
 		h.Conflicts = append(h.Conflicts, object.PortConflict{Protocol: c.Protocol, Port: c.Port, Service: c.Service, Reason: c.Reason})

@@ -31,6 +31,8 @@ type Config struct {
 	Balance func(ctx context.Context, path string) (Balancer, error)
 	// MTU returns the MTU of the device that has the address. The default is 1500.
 	MTU func(netip.Addr) int
+	// PortTaken reports whether something has a UDP port. It may be nil.
+	PortTaken func(port uint16) bool
 	// Search returns the node's search domains. The default is none.
 	Search func() []string
 	// Mode returns the kernel's balancer, and why it is not IPVS if it is not. It is
@@ -81,6 +83,8 @@ type Plane struct {
 	// repaired counts the repairs of all subsystems but net/overlay, which counts its
 	// own.
 	repaired atomic.Uint64
+	// hadNetworks is set once a plan had a network. Until then the port of the data path is not ours.
+	hadNetworks atomic.Bool
 	// encrypting is set if the kernel may encrypt. It is owned by Run.
 	encrypting bool
 }

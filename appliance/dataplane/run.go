@@ -83,6 +83,9 @@ func (p *Plane) apply(ctx context.Context) error {
 	}
 	errs := []error{p.setIPsec(ctx, &in, last)}
 	next := plan(last, in)
+	if len(next.networks) > 0 {
+		p.hadNetworks.Store(true)
+	}
 	list, more := transition(last, next)
 	errs = append(errs, p.cfg.Overlay.Set(ctx, list))
 	containers := p.setPlan(next)

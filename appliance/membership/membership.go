@@ -15,6 +15,7 @@ import (
 	"skep/appliance/config"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
+	"skep/net/presence"
 	"skep/pki/identity"
 	"skep/store"
 )
@@ -55,6 +56,8 @@ type Parts struct {
 	// Gossip takes who is in the swarm whenever that changes; without a Node there is
 	// no swarm. It does not block.
 	Gossip func(Gossip)
+	// Ask asks nodes without a session whether their containers run, while this one leads.
+	Ask func(context.Context, []presence.Question) map[string]presence.Answer
 	// Routes are added to those of the control port.
 	Routes []control.Route
 	// Rekey makes the keystore follow the swarm's unlock key, while the node is a manager

@@ -20,6 +20,12 @@ func (m *Membership) NodeID() string {
 	return ""
 }
 
+// HasSession reports whether the node's agent has a session with the leader.
+func (m *Membership) HasSession() bool {
+	s := m.session.Load()
+	return s != nil && s.agent.Connected()
+}
+
 // Dialer connects to the managers of the node's swarm, beside the session.
 func (m *Membership) Dialer() *control.Dialer { return m.bulk }
 

@@ -78,6 +78,8 @@ type Config struct {
 	// Admit refuses an image that may not run, by its name in the request and its ID. It is
 	// called for every creation and every start; nil admits all.
 	Admit func(ctx context.Context, ref, id string) error
+	// Started is called after a container has started. It must not block, and may be nil.
+	Started func()
 	// Publish takes the events of containers; it may be nil.
 	Publish func(events.Message)
 	Logger  *slog.Logger

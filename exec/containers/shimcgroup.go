@@ -116,3 +116,13 @@ func (e *Engine) moveShim(pid int) {
 		}
 	}
 }
+
+// MoveToShims moves a process to the cgroup of the shims, so that it outlives the node's
+// service. parent is [Config.CgroupParent].
+func MoveToShims(parent string, pid int) error {
+	list, err := shimCgroups(parent)
+	for _, x := range list {
+		err = errors.Join(err, x.add(fmt.Sprint(pid)))
+	}
+	return err
+}

@@ -100,6 +100,9 @@ func (e *Engine) start(ctx context.Context, c *instance) error {
 	if err := e.saveState(c.id, &s); err != nil {
 		e.cfg.Logger.WarnContext(ctx, "could not save the start of a container", "container", c.id[:12], "err", err)
 	}
+	if e.cfg.Started != nil {
+		e.cfg.Started()
+	}
 	e.updateLinkers(ctx, c.id)
 	e.publishVolumes(c, events.ActionMount)
 	e.publish(c, events.ActionStart)

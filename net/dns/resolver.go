@@ -37,7 +37,8 @@
 //
 // # Restart
 //
-// While this process restarts, queries are lost and connections end. A client repeats
+// Another process can serve the same sockets while this one is away: see [Resolver.Servers]
+// and [Resolver.Adopt]. Without one, queries are lost and connections end. A client repeats
 // its query after its own timeout: 2.5 to 5 s in C libraries, 1 s for a connection. If
 // another program in the container has taken the sockets' port meanwhile, a new port
 // is chosen and the rules follow.
@@ -65,7 +66,10 @@ type Config struct {
 	// Upstreams returns the node's name servers. They are queried from this process's
 	// namespace, so one on 127.0.0.1 works. The default is to read /etc/resolv.conf.
 	Upstreams func() []netip.AddrPort
-	Logger    *slog.Logger
+	// Changed is called after [Resolver.Names] or [Resolver.Servers] have changed. It must
+	// not block, and may be nil.
+	Changed func()
+	Logger  *slog.Logger
 }
 
 // Resolver is the name server of all containers of a node. It may be used by several
@@ -85,6 +89,9 @@ type Resolver struct {
 func New(cfg Config) *Resolver {
 	if cfg.Upstreams == nil {
 		cfg.Upstreams = (&hostConfig{path: "/etc/resolv.conf"}).upstreams
+	}
+	if cfg.Changed == nil {
+		cfg.Changed = func() {}
 	}
 	r := &Resolver{cfg: cfg, forward: newForwarder(), wake: make(chan struct{}, 1), servers: map[string]*server{}}
 	r.state.Store(&state{})
@@ -111,6 +118,7 @@ func (r *Resolver) Set(s State) {
 	next := *r.state.Load()
 	next.version, next.networks = s.Version, reindex(next.networks, s.Networks)
 	r.state.Store(&next)
+	r.cfg.Changed()
 }
 
 // SetLocal sets the names on the node's own networks, by ID.
@@ -120,6 +128,7 @@ func (r *Resolver) SetLocal(networks map[string]*Network) {
 	next := *r.state.Load()
 	next.local = reindex(next.local, networks)
 	r.state.Store(&next)
+	r.cfg.Changed()
 }
 
 // reindex returns the networks with their indexes. Unchanged ones keep those of now.
@@ -176,6 +185,7 @@ func (r *Resolver) Open(ctx context.Context, c Client) error {
 	for {
 		opened, err := r.server(c.ID).open(ctx, &c)
 		if opened || err != nil {
+			r.cfg.Changed()
 			return err
 		}
 		// Another call closed it between the two.
@@ -202,6 +212,7 @@ func (r *Resolver) Close(id string) {
 	r.mu.Unlock()
 	if s != nil {
 		s.close()
+		r.cfg.Changed()
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"os"
 	"sync"
 	"time"
 
@@ -27,6 +28,8 @@ const (
 const (
 	idleTimeout  = 10 * time.Second // of a connection, and for each message on it
 	writeTimeout = 5 * time.Second
+	// drainTimeout is how long forwarded queries may still take when the resolver ends.
+	drainTimeout = time.Second
 	// acceptPause is the pause after an error of a socket that may pass, such as too
 	// many open files.
 	acceptPause = 100 * time.Millisecond
@@ -56,13 +59,24 @@ func (s *sockets) close() {
 
 // serve answers queries until ctx ends or the sockets are closed.
 func (s *sockets) serve(ctx context.Context) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer context.AfterFunc(ctx, s.close)()
-	var running sync.WaitGroup
-	defer running.Wait()
-	running.Go(func() { s.serveTCP(ctx, &running) })
-	s.serveUDP(ctx, &running)
+	defer s.close()
+	answering, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() {
+		_ = s.tcp.Close()
+		_ = s.udp.SetReadDeadline(time.Now())
+	})()
+	var streams, forwards sync.WaitGroup
+	streams.Go(func() { s.serveTCP(answering, &streams) })
+	s.serveUDP(answering, &forwards)
+	if ctx.Err() == nil {
+		cancel() // the container has ended
+	}
+	// No other process can answer the queries that this one has read.
+	defer time.AfterFunc(drainTimeout, cancel).Stop()
+	forwards.Wait()
 	cancel()
+	streams.Wait()
 }
 
 func (s *sockets) serveUDP(ctx context.Context, running *sync.WaitGroup) {
@@ -70,7 +84,7 @@ func (s *sockets) serveUDP(ctx context.Context, running *sync.WaitGroup) {
 	var q query
 	for {
 		n, from, err := s.udp.ReadFromUDPAddrPort(in)
-		if errors.Is(err, net.ErrClosed) {
+		if errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrDeadlineExceeded) {
 			return
 		}
 		if err != nil {

@@ -83,6 +83,9 @@ func (d *delegate) noteBoot(n *memberlist.Node) {
 	if len(n.Meta) < bootSize || d.checkListed(n) != nil {
 		return
 	}
+	d.gossip.mu.Lock()
+	d.gossip.versions[n.Name] = string(n.Meta[bootSize:])
+	d.gossip.mu.Unlock()
 	boot := bytes.Clone(n.Meta[:bootSize])
 	d.mu.Lock()
 	defer d.mu.Unlock()

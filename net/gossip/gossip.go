@@ -86,8 +86,10 @@ type Gossip struct {
 	running atomic.Pointer[localPeer]
 
 	mu        sync.Mutex
-	want      State           // guarded by mu
-	suspected map[string]bool // guarded by mu: nodes that Changed has reported as dead
+	want      State             // guarded by mu
+	suspected map[string]bool   // guarded by mu: nodes that Changed has reported as dead
+	versions  map[string]string // guarded by mu: of the nodes' programs
+	failure   error             // guarded by mu: why gossip could not start
 }
 
 // New returns a Gossip that does nothing until Set is called.
@@ -95,7 +97,7 @@ func New(cfg Config) *Gossip {
 	if cfg.Port == 0 {
 		cfg.Port = Port
 	}
-	g := &Gossip{cfg: cfg, changed: make(chan struct{}, 1), suspected: map[string]bool{}}
+	g := &Gossip{cfg: cfg, changed: make(chan struct{}, 1), suspected: map[string]bool{}, versions: map[string]string{}}
 	_, _ = rand.Read(g.boot[:]) // which never fails
 	return g
 }
@@ -116,6 +118,26 @@ func (g *Gossip) Alive() []string {
 		return nil
 	}
 	return p.alive()
+}
+
+// Peer returns a listed node's address, and the version of its program if it was seen alive.
+func (g *Gossip) Peer(node string) (addr netip.Addr, version string) {
+	if p := g.running.Load(); p != nil {
+		addr = p.peers.Load().addr[node]
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return addr, g.versions[node]
+}
+
+// Failure returns why the node does not gossip although it should, or "".
+func (g *Gossip) Failure() string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.failure == nil || len(g.want.Keys) == 0 || !g.want.own().IsValid() {
+		return ""
+	}
+	return g.failure.Error()
 }
 
 // Run follows the wanted state until ctx ends. It logs errors, and the node goes on
@@ -140,6 +162,9 @@ func (g *Gossip) Run(ctx context.Context) error {
 				again = time.Now().Add(listenRetry)
 			}
 			g.running.Store(p)
+			g.mu.Lock()
+			g.failure = err
+			g.mu.Unlock()
 		}
 		if p := g.running.Load(); p != nil {
 			before := p.version
@@ -190,6 +215,7 @@ func (g *Gossip) setAlive(node string, alive bool) {
 // forgetUnlisted ends the suspicion of nodes that are not listed any more.
 func (g *Gossip) forgetUnlisted(p *peers) {
 	g.mu.Lock()
+	maps.DeleteFunc(g.versions, func(node, _ string) bool { return !p.addr[node].IsValid() })
 	dead := slices.Sorted(maps.Keys(g.suspected))
 	g.mu.Unlock()
 	for _, node := range dead {
