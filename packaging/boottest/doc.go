@@ -23,9 +23,10 @@
 // vhost-user protocol (vhostuser_test.go). It takes 18 seconds of a processor, and runs with
 // -args -vsock.
 //
-// The tests of the OS image (TestImage, TestISO, TestFirstProcess) run only with -vm: they
-// take minutes, and need ovmf and the packages of packages.lock, of which Debian removes old
-// ones. With -image FILE.img.zst they use an image that exists:
+// The tests of the OS image (TestImage, TestISO, TestFirstProcess) run only with -vm, as make
+// test-image has it: they take minutes, and need ovmf and the packages of packages.lock, of
+// which Debian removes old ones. With -short they take the smaller kernel and fewer cases.
+// With -image FILE.img.zst they use an image that exists:
 //
 //	SKEP_BINARY=$PWD/bin/skep go test ./packaging/boottest -run 'TestImage|TestISO' -timeout 90m -v -args -vm
 //

@@ -17,9 +17,7 @@ import (
 // TestFirstProcess_RunsANode boots a machine in which Skep is the first process, with a
 // disk that was just flashed. What is looked at inside is in testdata/image.
 func TestFirstProcess_RunsANode(t *testing.T) {
-	if !*vm {
-		t.Skip("takes 40 s of a processor; -args -vm runs it")
-	}
+	needsVM(t)
 	k := vmtest.FindKernel(t)
 	disk := flashed(t)
 	log := vmtest.BootWith(t, k, firstProcessInitrd(t, k), []string{

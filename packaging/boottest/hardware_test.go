@@ -24,11 +24,14 @@ var hardware = []struct {
 // TestImage_IsInstalledOnEachKindOfDisk starts a machine over the network, installs the
 // image on its disks, and starts from each of them.
 func TestImage_IsInstalledOnEachKindOfDisk(t *testing.T) {
-	if !*vm {
-		t.Skip("takes minutes; -args -vm runs it")
-	}
+	needsVM(t)
+	t.Parallel()
 	dir, api := t.TempDir(), port(t)
 	buildImage(t, dir)
+	hardware := hardware
+	if testing.Short() {
+		hardware = hardware[:1]
+	}
 	o := newOperator(t, api)
 	o.nodeFile()
 	script := "#!ipxe\nkernel vmlinuz skep.live=1 console=ttyS0\ninitrd initrd.zst\nboot\n"
@@ -77,9 +80,8 @@ func TestImage_IsInstalledOnEachKindOfDisk(t *testing.T) {
 // TestImage_TellsOfACrash has the kernel of a machine stop for good. Only the watchdog
 // restarts it then, and only the firmware knows what the kernel said.
 func TestImage_TellsOfACrash(t *testing.T) {
-	if !*vm {
-		t.Skip("takes minutes; -args -vm runs it")
-	}
+	needsVM(t)
+	t.Parallel()
 	dir, api := t.TempDir(), port(t)
 	disk := buildImage(t, dir)
 	o := newOperator(t, api)

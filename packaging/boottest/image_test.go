@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"skep/appliance/base/needs"
 	"skep/appliance/nodetest"
 )
 
@@ -24,6 +25,22 @@ var vm = flag.Bool("vm", false, "also boot the OS image, under BIOS, UEFI and Se
 
 // image is for one that is there already.
 var image = flag.String("image", "", "the .img.zst to boot; without it, one is built")
+
+// needsVM ends a test that takes minutes, unless it was asked for.
+func needsVM(t *testing.T) {
+	t.Helper()
+	if !*vm {
+		needs.Missing(t, "takes minutes: make test-image runs it, and so does -args -vm")
+	}
+}
+
+// smallIfShort returns the builder's option for the kernel that boots faster, with -short.
+func smallIfShort() []string {
+	if testing.Short() {
+		return []string{"-cloud"}
+	}
+	return nil
+}
 
 // bootTime is how long a machine may take for anything. A busy one is slow.
 const bootTime = 10 * time.Minute
@@ -63,10 +80,9 @@ var firmwares = []firmware{
 // file on the image, starts the machine, runs a service, and restarts the machine, which
 // has a larger disk then.
 func TestImage_RunsAServiceUnderEachFirmware(t *testing.T) {
-	if !*vm {
-		t.Skip("takes minutes; -args -vm runs it")
-	}
-	disk := imageDisk(t)
+	needsVM(t)
+	t.Parallel()
+	disk := imageDisk(t, smallIfShort()...)
 	api, web := port(t), port(t)
 	o := newOperator(t, api)
 	o.writeNodeFile(disk + "@@1M")
@@ -78,10 +94,14 @@ func TestImage_RunsAServiceUnderEachFirmware(t *testing.T) {
 				"-device", "virtio-net-pci,netdev=u,romfile=")
 			m := start(t, dir, "first", args...)
 			m.until("Ready +Active +Leader", o.skep("node", "ls"))
+			m.until("skep.esp=[0-9a-f-]{36} ", o.skep("os", "logs", "kernel"))
 			m.until("", o.skep("service", "create", "-d", "--name", "web", "-p", "8080:80", "skep/hello"))
 			m.until("hostname: ", page(web))
 			node := m.until("", o.skep("node", "ls", "-q"))
 			m.powerOff()
+			if testing.Short() && f.name != "BIOS" {
+				return
+			}
 
 			tool(t, "", "qemu-img", "resize", "-q", dir+"/disk", "3G")
 			m = start(t, dir, "second", args...)
@@ -208,6 +228,14 @@ func (o operator) skep(args ...string) func(ctx context.Context) (string, error)
 	}
 }
 
+// everyKind returns a command of everykind.sh on the machine.
+func (o operator) everyKind(what string) func(ctx context.Context) (string, error) {
+	return func(ctx context.Context) (string, error) {
+		out, err := exec.CommandContext(ctx, "sh", "../../appliance/nodetest/everykind.sh", what, o.binary, "--config", o.dir, "--context", "image").CombinedOutput()
+		return string(out), err
+	}
+}
+
 func page(port int) func(ctx context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
 		r, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("http://127.0.0.1:%d/", port), nil)
@@ -226,9 +254,7 @@ func page(port int) func(ctx context.Context) (string, error) {
 
 // TestImage_IsTheSameEachTime builds twice, with the smaller kernel.
 func TestImage_IsTheSameEachTime(t *testing.T) {
-	if !*vm {
-		t.Skip("needs the locked packages, of which Debian drops old ones; -args -vm runs it")
-	}
+	needsVM(t)
 	t.Setenv("SKEP_BINARY", nodetest.Binary(t)) // one for both
 	var sums [2][]byte
 	for i := range sums {
@@ -247,9 +273,8 @@ func TestImage_IsTheSameEachTime(t *testing.T) {
 // TestISO_RunsFromMemory starts the ISO as a CD and as a stick. There is no node file but
 // the hypervisor's.
 func TestISO_RunsFromMemory(t *testing.T) {
-	if !*vm {
-		t.Skip("takes minutes; -args -vm runs it")
-	}
+	needsVM(t)
+	t.Parallel()
 	dir := t.TempDir()
 	buildImage(t, dir, "-cloud")
 	api := port(t)

@@ -17,9 +17,8 @@ import (
 // the update all the same, and is unlocked over the network. The key for updates is a file
 // of the hypervisor.
 func TestImage_IsUpdatedWhileLocked(t *testing.T) {
-	if !*vm {
-		t.Skip("takes minutes; -args -vm runs it")
-	}
+	needsVM(t)
+	t.Parallel()
 	dir, api := t.TempDir(), port(t)
 	o := newOperator(t, api)
 	public := regexp.MustCompile(`RW[\w+/]+`).FindString(tool(t, o.dir, o.binary, "os", "key", "key"))
@@ -47,9 +46,8 @@ func TestImage_IsUpdatedWhileLocked(t *testing.T) {
 // TestImage_GetsTheTimeByACardThatIsPluggedInLater starts a machine without a network and
 // with a clock of years ago, at which it accepts no operator's certificate.
 func TestImage_GetsTheTimeByACardThatIsPluggedInLater(t *testing.T) {
-	if !*vm {
-		t.Skip("takes minutes; -args -vm runs it")
-	}
+	needsVM(t)
+	t.Parallel()
 	dir, api := t.TempDir(), port(t)
 	o := newOperator(t, api)
 	serveTime(t)

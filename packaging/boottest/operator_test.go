@@ -9,14 +9,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 // TestImage_ObeysItsOperator goes through the commands that end in another start: an
 // update that the machine fetches, the way back, a restart, a reset, and the end.
 func TestImage_ObeysItsOperator(t *testing.T) {
-	if !*vm {
-		t.Skip("takes minutes; -args -vm runs it")
-	}
+	needsVM(t)
+	t.Parallel()
 	dir, api := t.TempDir(), port(t)
 	disk := buildImage(t, dir, "-cloud")
 	o := newOperator(t, api)
@@ -34,8 +35,17 @@ func TestImage_ObeysItsOperator(t *testing.T) {
 		"-device", "virtio-net-pci,netdev=u,romfile=",
 	)
 	node := m.until(".", o.skep("node", "ls", "-q"))
+	m.once("", o.everyKind("make"))
+	objects := m.until("", o.everyKind("list"))
+	keepsAll := func(after string) {
+		t.Helper()
+		if diff := cmp.Diff(objects, m.until("", o.everyKind("list"))); diff != "" {
+			t.Errorf("after %s: -before +after\n%s", after, diff)
+		}
+	}
 	m.once("Restarting with next", o.skep("os", "update", "--detach", "http://10.0.2.100/"+update[len(o.dir)+1:]))
 	m.until("B +next +runs\nA +test +is kept", o.skep("os", "status"))
+	keepsAll("an update")
 	m.once("Restarting with slot A test", o.skep("os", "rollback"))
 	m.until("A +test +runs\n", o.skep("os", "status"))
 	m.until("(?s)MARK.* api", o.skep("os", "logs", "kernel"))
@@ -44,6 +54,7 @@ func TestImage_ObeysItsOperator(t *testing.T) {
 	if again := m.until(".", o.skep("node", "ls", "-q")); again != node {
 		t.Errorf("the node is %s after a restart; it was %s", again, node)
 	}
+	keepsAll("a rollback and a restart")
 	m.until("(?s)began to lead.*began to lead", o.skep("os", "logs"))
 	m.once("", o.skep("os", "reset", "--force"))
 	m.starts(5)

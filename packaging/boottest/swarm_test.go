@@ -12,13 +12,11 @@ import (
 // TestImage_ThreeMachinesAreASwarm has three machines with the image meet by their node
 // files alone, updates them while their service answers, and takes the power from one.
 func TestImage_ThreeMachinesAreASwarm(t *testing.T) {
-	if !*vm {
-		t.Skip("takes minutes; -args -vm runs it")
-	}
+	needsVM(t)
+	t.Parallel()
 	disk := imageDisk(t, "-cloud")
 	o := newOperator(t, port(t))
 	o.lines += tool(t, o.dir, o.binary, "os", "key", "key")
-	update := o.nextUpdate()
 	// The machines' own network: frames in packets on this machine's loopback.
 	wire := fmt.Sprintf("socket,id=w,mcast=230.0.0.1:%d,localaddr=127.0.0.1", port(t))
 	var machines []*bootedMachine
@@ -58,9 +56,11 @@ swarm:
 	machines[0].until("", on(0, "service", "create", "-d", "--name", "web", "--replicas", "3", "-p", "8080:80", "skep/hello"))
 	machines[0].until("3/3", on(0, "service", "ls"))
 
-	stop := timeDrains(t, on(0, "node", "ls", "--format", "{{.Hostname}} {{.Availability}}"))
-	machines[0].once("(?s)vm1: runs next.*vm2: runs next.*vm3: runs next", on(0, "os", "update", "--all", update))
-	stop()
+	if !testing.Short() {
+		stop := timeDrains(t, on(0, "node", "ls", "--format", "{{.Hostname}} {{.Availability}}"))
+		machines[0].once("(?s)vm1: runs next.*vm2: runs next.*vm3: runs next", on(0, "os", "update", "--all", o.nextUpdate()))
+		stop()
+	}
 	machines[0].until("3/3", on(0, "service", "ls"))
 	placed := strings.Fields(machines[0].until("", on(0, "service", "ps", "-f", "desired-state=running", "--format", "{{.Node}}", "web")))
 	if len(slices.Compact(placed)) < 2 {

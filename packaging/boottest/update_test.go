@@ -31,12 +31,13 @@ func (o operator) nextUpdate() string {
 // cannot start, which it gives up; to what can, which it keeps; and with its power
 // cut at random moments.
 func TestImage_KeepsWhatIsHealthyAndStartsAfterAnyPowerCut(t *testing.T) {
-	if !*vm {
-		t.Skip("takes minutes; -args -vm runs it")
-	}
+	needsVM(t)
+	t.Parallel()
 	dir, api := t.TempDir(), port(t)
-	disk := buildImage(t, dir)
-	tool(t, "../..", "go", "run", "./packaging/disk", "initramfs", "-version", "next", "-level", "3", "-binary", nodetest.Binary(t), "-out", dir+"/next")
+	disk := buildImage(t, dir, smallIfShort()...)
+	tool(t, "../..", "go", append([]string{
+		"run", "./packaging/disk", "initramfs", "-version", "next", "-level", "3", "-binary", nodetest.Binary(t), "-out", dir + "/next",
+	}, smallIfShort()...)...)
 	o := newOperator(t, api)
 	o.lines += tool(t, o.dir, o.binary, "os", "key", "key")
 	o.writeNodeFile(disk + "@@1M")
@@ -58,12 +59,17 @@ func TestImage_KeepsWhatIsHealthyAndStartsAfterAnyPowerCut(t *testing.T) {
 	}
 	m := start(t, dir, "updates", args...)
 	m.until("A +test +runs\n", o.skep("os", "status"))
-	for name, files := range map[string][2]string{"nokernel": {o.dir + "/text", initramfs}, "truncated": {kernel, o.dir + "/part"}} {
+	broken, cuts := map[string][2]string{"nokernel": {o.dir + "/text", initramfs}, "truncated": {kernel, o.dir + "/part"}}, 4
+	if testing.Short() {
+		delete(broken, "truncated")
+		cuts = 1
+	}
+	for name, files := range broken {
 		m.once("Restarting with "+name, o.skep("os", "update", "--detach", o.update(name, files[0], files[1])))
 		m.until("A +test +runs\n(.*\n)*\nThe update to "+name+" failed", o.skep("os", "status"))
 	}
 	good := o.update("next", kernel, initramfs)
-	for n := range 4 {
+	for n := range cuts {
 		m.until("runs\n", o.skep("os", "status"))
 		ended := make(chan string, 1)
 		go func() { // until the machine is gone

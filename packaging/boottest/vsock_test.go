@@ -184,8 +184,9 @@ func (s *streams) forward(t *testing.T, from uint32) (host string) {
 // TestVsock_UnlocksALockedNode is the hypervisor of a machine whose node is locked.
 func TestVsock_UnlocksALockedNode(t *testing.T) {
 	if !*vsockToo {
-		t.Skip("runs with -args -vsock")
+		needsVM(t)
 	}
+	t.Parallel()
 	k := vmtest.FindKernel(t)
 	binary := nodetest.Binary(t)
 	s := newStreams()

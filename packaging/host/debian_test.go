@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"skep/appliance/base/needs"
 )
 
 var (
@@ -28,7 +30,7 @@ var said = regexp.MustCompile(`(?m)^TEST .*$`)
 // installs, upgrades, removes and purges the package there.
 func TestDebian_PackageLives(t *testing.T) {
 	if *pkg == "" {
-		t.Skip("takes a package: make packages && go test ./packaging/host -args -deb $PWD/bin/skep_*.deb")
+		needs.Missing(t, "takes a package: make test-image, or make packages and -args -deb $PWD/bin/skep_*.deb")
 	}
 	root := clean(t, "life")
 	// The newer one differs in its version, and in the last byte of the binary.
@@ -44,7 +46,7 @@ func TestDebian_PackageLives(t *testing.T) {
 // TestOthers_LiveAsWell does much of that with the packages for other systems.
 func TestOthers_LiveAsWell(t *testing.T) {
 	if *others == "" {
-		t.Skip("takes packages of two versions: -args -others FOLDER")
+		needs.Missing(t, "takes packages of two versions: -args -others FOLDER")
 	}
 	root := clean(t, "others", "rpm")
 	output(t, "sh", "-ec", `n=0; for f in "$0"/*.rpm; do n=$((n + 1)); cp "$f" "$1/$n.rpm"; done; cp "$0"/*.tar.gz "$1/skep.tar.gz"`, *others, root+"/test")
@@ -59,6 +61,7 @@ func clean(t *testing.T, script string, packages ...string) string {
 	output(t, "tar", "-C", root, "-xf", system)
 	output(t, "mkdir", "-p", root+"/test", root+"/etc/systemd/system/multi-user.target.wants")
 	output(t, "cp", "testdata/"+script+".sh", root+"/test/test.sh")
+	output(t, "cp", "../../appliance/nodetest/everykind.sh", root+"/test")
 	output(t, "cp", "testdata/test.service", root+"/etc/systemd/system")
 	output(t, "ln", "-s", "../test.service", root+"/etc/systemd/system/multi-user.target.wants")
 	return root
@@ -68,6 +71,9 @@ func clean(t *testing.T, script string, packages ...string) string {
 func live(t *testing.T, root, script string) {
 	t.Helper()
 	log := run(t, root)
+	if !strings.Contains(log, "\nTEST end\n") && strings.Contains(log, "\nTEST power off\n") {
+		log = run(t, root)
+	}
 	want, err := os.ReadFile("testdata/" + script + ".txt")
 	if err != nil {
 		t.Fatal(err)
@@ -78,7 +84,8 @@ func live(t *testing.T, root, script string) {
 	}
 }
 
-// run boots the system, and returns what its script printed until its end.
+// run boots the system, and returns what its script printed until its end, or until
+// the system powered off.
 func run(t *testing.T, root string) (log string) {
 	t.Helper()
 	runtime.LockOSThread() // the system dies with the thread that started it
@@ -90,13 +97,19 @@ func run(t *testing.T, root string) (log string) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+	ended := make(chan struct{})
+	go func() {
+		_ = cmd.Wait() // it is killed, or powers off
+		cancel()
+		close(ended)
+	}()
 	for ctx.Err() == nil && !strings.Contains(log, "\nTEST end\n") {
 		time.Sleep(200 * time.Millisecond)
 		b, _ := os.ReadFile(filepath.Join(root, "test", "log")) // not there yet
 		log = string(b)
 	}
 	cancel()
-	_ = cmd.Wait() // it was killed
+	<-ended
 	return log
 }
 
