@@ -13,7 +13,7 @@ import (
 // act is something that operators do, or that happens to a worker.
 func (s *swarmed) act() {
 	w := s.workers[s.rng.IntN(len(s.workers))]
-	switch s.rng.IntN(14) {
+	switch s.rng.IntN(17) {
 	case 0, 1:
 		if s.made < 8 {
 			s.create()
@@ -63,6 +63,17 @@ func (s *swarmed) act() {
 	case 11:
 		if s.networks > 0 {
 			s.removeNetwork()
+		}
+	case 12:
+		s.trace.Log("the process of %s is away", w.node())
+		w.stop()
+	case 13:
+		s.trace.Log("the disk of %s takes nothing", w.node())
+		w.breakDisk()
+	case 14:
+		s.trace.Log("start the workers that are off or away, in any order")
+		for _, i := range s.rng.Perm(len(s.workers)) {
+			s.workers[i].boot()
 		}
 	default:
 		s.remove(w)

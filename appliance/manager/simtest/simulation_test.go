@@ -144,6 +144,7 @@ func (s *swarmed) rest() {
 		if _, ok := m.Snapshot().Nodes.Get(w.node()); !ok {
 			w.join()
 		}
+		w.mendDisk()
 		w.boot()
 		s.availability(w, swarm.NodeAvailabilityActive)
 	}

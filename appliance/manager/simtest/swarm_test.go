@@ -38,8 +38,9 @@ type swarmed struct {
 	history  *storetest.History
 	cluster  *storetest.Cluster
 	workers  []*worker
-	made     int // how many services there ever were
-	networks int // how many were made
+	machines sync.Map // *machine by node, for the managers
+	made     int      // how many services there ever were
+	networks int      // how many were made
 }
 
 // worker is a machine that is in the swarm, most of the time.
@@ -96,7 +97,7 @@ func (s *swarmed) end() {
 
 // lead is what a manager does while it leads: the loops, and the sessions.
 func (s *swarmed) lead(ctx context.Context, c *storetest.Cluster, name string, m *replica.Member) error {
-	mgr := manager.New(manager.Config{Store: m, NodeID: name, Logger: logger})
+	mgr := manager.New(manager.Config{Store: m, NodeID: name, Logger: logger, Ask: s.keepers(name)})
 	end := c.Net.Listen(name+port, 0)
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -157,10 +158,13 @@ func (w *worker) join() {
 	w.mu.Lock()
 	clear(w.boxes)
 	w.mu.Unlock()
+	w.s.machines.Delete(w.node())
 	w.stint++
+	w.s.machines.Store(w.node(), &w.machine)
+	w.mendDisk()
 	n := &object.Node{CertRole: swarm.NodeRoleWorker}
 	n.ID, n.Spec.Role, n.Spec.Availability = w.node(), swarm.NodeRoleWorker, swarm.NodeAvailabilityActive
-	n.Status.State = swarm.NodeStateUnknown
+	n.Status = swarm.NodeStatus{State: swarm.NodeStateUnknown, Addr: "192.0.2.1"} // keepers are found by node
 	w.s.write(func(tx *store.Tx) {
 		if _, there := tx.Base().Nodes.Get(n.ID); !there {
 			tx.Create(n)
@@ -176,7 +180,7 @@ func (w *worker) boot() {
 	end := w.s.cluster.Net.Listen(w.host+":"+w.node(), 0)
 	var a *agent.Agent
 	a = agent.New(agent.Config{
-		NodeID: w.node(), File: filepath.Join(w.s.dir, w.node()), Sealer: open{}, Executor: &w.machine, Logger: logger,
+		NodeID: w.node(), File: filepath.Join(w.disk(), w.node()), Sealer: open{}, Executor: &w.machine, Logger: logger,
 		Dial:      func(context.Context) (net.Conn, error) { return w.dial(end) },
 		DataPlane: dataPlane(func(v *wire.NetworkView) { w.plane.set(a, v) }),
 	})
