@@ -21,7 +21,7 @@ func TestLog_DamageIsNeverSilent(t *testing.T) {
 	cfg := config(t, t.TempDir())
 	l, _ := open(t, cfg)
 	store(t, l, 1, 600)
-	if err := l.SetUint64([]byte("LastVoteTerm"), 42); err != nil {
+	if err := vote(l, 42); err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(cfg.Dir, "raft.db")

@@ -128,7 +128,7 @@ func TestLog_KeepsWhatItAcknowledged(t *testing.T) {
 	if err := l.Set([]byte("CurrentTerm"), []byte("12345678")); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.SetUint64([]byte("LastVoteTerm"), 9); err != nil {
+	if err := vote(l, 9); err != nil {
 		t.Fatal(err)
 	}
 	shut(t, l)
@@ -141,7 +141,7 @@ func TestLog_ReopensAsItWas(t *testing.T) {
 	cfg := config(t, t.TempDir())
 	l, s := open(t, cfg)
 	store(t, l, 1, 200)
-	if err := l.SetUint64([]byte("LastVoteTerm"), 9); err != nil {
+	if err := vote(l, 9); err != nil {
 		t.Fatal(err)
 	}
 	snapshot(t, s, 150, []byte("state"))
@@ -370,4 +370,9 @@ func TestLog_OfANewerFormatIsNotTouched(t *testing.T) {
 	if !errors.Is(err, raftlog.ErrNewer) || errors.Is(err, raftlog.ErrDamaged) {
 		t.Errorf("got %v", err)
 	}
+}
+
+// vote stores a vote as Raft does.
+func vote(l *raftlog.Log, term uint64) error {
+	return errors.Join(l.SetUint64([]byte("LastVoteTerm"), term), l.Set([]byte("LastVoteCand"), []byte("n1")))
 }

@@ -54,7 +54,7 @@ func withOldKey(t *testing.T, cfg raftlog.Config) (l *raftlog.Log, s *raftlog.Sn
 	t.Helper()
 	l, s = open(t, cfg)
 	store(t, l, 1, 1500)
-	if err := l.SetUint64([]byte("LastVoteTerm"), 42); err != nil {
+	if err := vote(l, 42); err != nil {
 		t.Fatal(err)
 	}
 	state = bytes.Repeat([]byte(canary), 100_000)
