@@ -78,6 +78,7 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 				return fmt.Errorf("entry %d follows entry %d", log.Index, b.Last)
 			}
 			b.Last = log.Index
+			l.keepReserve(len(log.Data))
 			sealed = append(sealed, l.seal(log.Index, encodeEntry(log)))
 		}
 		head, err := l.sealedBounds(b)

@@ -76,6 +76,8 @@ type Log struct {
 	stable map[string][]byte // as on the disk
 	// voteTerm is the term for the next vote that is stored.
 	voteTerm []byte
+	// unreserved is the number of bytes that may be stored before the reserve is renewed.
+	unreserved int
 }
 
 // bounds are the first and last index of a log. Last is below First if it is
@@ -164,6 +166,9 @@ func (l *Log) openAll(snaps *Snapshots) error {
 		return err
 	}
 	if err := guard(func() error { return l.load(snaps.newest()) }); err != nil {
+		return errors.Join(err, guard(l.inner.Close))
+	}
+	if err := snaps.removeBad(); err != nil {
 		return errors.Join(err, guard(l.inner.Close))
 	}
 	return nil

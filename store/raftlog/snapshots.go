@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 
 	"github.com/hashicorp/raft"
 
@@ -34,22 +35,21 @@ type Snapshots struct {
 	cfg    *Config
 	dir    string
 	health *health
-	log    *Log // records the newest snapshot, so that its loss is noticed
+	log    *Log     // records the newest snapshot, so that its loss is noticed
+	bad    []string // names of files that are not whole snapshots
 
 	mu    sync.Mutex
 	sinks map[*sink]bool // snapshots that are being written; guarded by mu
 }
 
-// scrub reads every snapshot and deletes damaged ones. The log then checks
-// whether it can do without them.
+// scrub reads every snapshot, and notes the files that are damaged or incomplete.
 func (s *Snapshots) scrub() error {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil {
 		return err
 	}
 	for _, e := range entries {
-		id, ok := strings.CutSuffix(e.Name(), snapshotSuffix)
-		if ok {
+		if id, ok := strings.CutSuffix(e.Name(), snapshotSuffix); ok {
 			err := s.verify(id)
 			if err == nil {
 				continue
@@ -57,13 +57,19 @@ func (s *Snapshots) scrub() error {
 			if !errors.Is(err, ErrDamaged) {
 				return fmt.Errorf("read snapshot: %w", err)
 			}
-			s.cfg.Logger.Error("deleted damaged snapshot", "snapshot", id, "err", err)
+			s.cfg.Logger.Error("found damaged snapshot", "snapshot", id, "err", err)
 		}
-		if err := os.Remove(filepath.Join(s.dir, e.Name())); err != nil {
-			return err
-		}
+		s.bad = append(s.bad, e.Name())
 	}
 	return nil
+}
+
+// removeBad deletes what scrub noted. Call it when the log has shown that it is not needed.
+func (s *Snapshots) removeBad() (err error) {
+	for _, name := range s.bad {
+		err = errors.Join(err, os.Remove(filepath.Join(s.dir, name)))
+	}
+	return err
 }
 
 // newest returns the index of the newest snapshot, or 0 if there is none.
@@ -89,7 +95,7 @@ func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	var metas []*raft.SnapshotMeta
 	for _, e := range entries {
 		id, ok := strings.CutSuffix(e.Name(), snapshotSuffix)
-		if !ok {
+		if !ok || slices.Contains(s.bad, e.Name()) {
 			continue
 		}
 		meta, r, err := s.open(id)
@@ -194,7 +200,7 @@ func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64, con
 	s.mu.Lock()
 	s.sinks[k] = true
 	s.mu.Unlock()
-	err := s.health.run("create snapshot", func() (err error) {
+	err := k.run("create snapshot", func() (err error) {
 		plain, err := object.Encode(meta)
 		if err != nil {
 			return err
@@ -238,10 +244,26 @@ func (k *sink) end() {
 	close(k.ended)
 }
 
+// run runs a step of writing the snapshot. A full disk fails only the snapshot, as long as
+// its file has not got its name: the log still has everything.
+func (k *sink) run(what string, do func() error) error {
+	var full error
+	err := k.store.health.run(what, func() error {
+		err := do()
+		if _, named := os.Stat(k.store.path(k.id)); named == nil || !errors.Is(err, syscall.ENOSPC) {
+			return err
+		}
+		full = fmt.Errorf("%s: %w", what, err)
+		_ = os.Remove(k.path) // or the next start does
+		return nil
+	})
+	return cmp.Or(err, full)
+}
+
 func (k *sink) ID() string { return k.id }
 
 func (k *sink) Write(p []byte) (n int, err error) {
-	err = k.store.health.run("write snapshot", func() error {
+	err = k.run("write snapshot", func() error {
 		n, err = k.sealed.Write(p)
 		return err
 	})
@@ -265,7 +287,7 @@ func (k *sink) Close() error {
 	}
 	k.done = true
 	defer k.end()
-	return k.store.health.run("finish snapshot", func() error {
+	return k.run("finish snapshot", func() error {
 		if err := k.sealed.Close(); err != nil {
 			return errors.Join(err, k.file.Close())
 		}

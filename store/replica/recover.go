@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"skep/pki/seal"
 	"skep/store"
 	"skep/store/raftlog"
 )
@@ -40,16 +41,16 @@ func recoverGroup(ctx context.Context, from, to Config) (err error) {
 	if err = os.RemoveAll(part); err != nil {
 		return err
 	}
-	old, oldSnaps, err := raftlog.Open(logConfig(from, from.Dir))
+	old, closeOld, err := remains(ctx, from)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, old.Close()) }()
+	defer func() { err = errors.Join(err, closeOld()) }()
 	fresh, freshSnaps, err := raftlog.Open(logConfig(to, part))
 	if err != nil {
 		return err
 	}
-	err = carryOver(ctx, from, to, Stores{old, old, oldSnaps}, Stores{fresh, fresh, freshSnaps})
+	err = carryOver(ctx, from, to, old, Stores{fresh, fresh, freshSnaps})
 	if err = errors.Join(err, fresh.Close()); err != nil {
 		return errors.Join(err, os.RemoveAll(part))
 	}
@@ -61,6 +62,23 @@ func recoverGroup(ctx context.Context, from, to Config) (err error) {
 		return err
 	}
 	return errors.Join(d.Sync(), d.Close())
+}
+
+// remains opens the stores of a member, or what can be read of them if they are damaged.
+func remains(ctx context.Context, cfg Config) (_ Stores, closeAll func() error, err error) {
+	if _, err = os.Stat(cfg.Dir); err != nil { // opening would make an empty log under the member's ID
+		return Stores{}, nil, err
+	}
+	disk, snaps, err := raftlog.Open(logConfig(cfg, cfg.Dir))
+	if err == nil {
+		return Stores{disk, disk, snaps}, disk.Close, nil
+	}
+	if !errors.Is(err, ErrDamaged) || errors.Is(err, seal.ErrNoKey) {
+		return Stores{}, nil, err
+	}
+	cfg.Logger.WarnContext(ctx, "reading what is left of a damaged log; the last changes may be lost", "err", err)
+	logs, snaps, err := raftlog.Salvage(logConfig(cfg, cfg.Dir))
+	return Stores{logs, logs, snaps}, func() error { return nil }, err
 }
 
 func logConfig(cfg Config, dir string) raftlog.Config {
@@ -88,6 +106,13 @@ func carryOver(ctx context.Context, from, to Config, old, fresh Stores) error {
 	term, err := old.Stable.GetUint64([]byte(termKey))
 	if err != nil {
 		return err
+	}
+	metas, err := fresh.Snapshots.List()
+	if err != nil {
+		return err
+	}
+	for _, meta := range metas {
+		term = max(term, meta.Term) // a damaged log has lost its own
 	}
 	if err := fresh.Stable.SetUint64([]byte(termKey), term); err != nil {
 		return err
