@@ -38,7 +38,7 @@ func TestVerifyLate(t *testing.T) {
 		{"expired", end.Add(time.Second), root, true, true},
 		{"expired a month ago", end.Add(pki.Grace), root, true, true},
 		{"expired longer ago", end.Add(pki.Grace + time.Second), root, false, false},
-		{"not valid yet", now.Add(-48 * time.Hour), root, false, false},
+		{"not valid yet", now.Add(-48 * time.Hour), root, true, true},
 		{"of another root", end.Add(time.Second), other, false, false},
 	}
 	for _, tt := range tests {

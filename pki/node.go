@@ -170,14 +170,14 @@ func Verify(chain, roots []*x509.Certificate, now time.Time) (Node, error) {
 }
 
 // VerifyLate does the same as [Verify] for a certificate that may have expired,
-// but not more than [Grace] ago.
+// but not more than [Grace] ago, or that was issued by a clock that was ahead.
 func VerifyLate(chain, roots []*x509.Certificate, now time.Time) (Node, error) {
 	n, err := Verify(chain, roots, now)
 	if err == nil || len(chain) == 0 {
 		return n, err
 	}
 	end := chain[0].NotAfter
-	if now.Before(end) || now.After(end.Add(Grace)) {
+	if Current(chain[0], now) || now.After(end.Add(Grace)) {
 		return n, err
 	}
 	if n, err = Verify(chain, roots, end.Add(-time.Second)); err == nil {

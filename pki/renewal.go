@@ -28,9 +28,12 @@ func Renewal(leaf *x509.Certificate, fraction float64) time.Time {
 // attempt. It is never before now. fraction is chosen once for each leaf.
 func Next(leaf *x509.Certificate, now time.Time, fraction float64, failures int) time.Time {
 	at := Renewal(leaf, fraction)
+	if now.Before(leaf.NotBefore) { // it was issued by a clock that was ahead
+		at = now
+	}
 	if failures > 0 {
 		longest := lastRetry
-		if now.After(leaf.NotAfter) {
+		if !Current(leaf, now) {
 			longest = lateRetry
 		}
 		at = now.Add(min(longest, firstRetry<<min(failures-1, 16)))
@@ -39,4 +42,9 @@ func Next(leaf *x509.Certificate, now time.Time, fraction float64, failures int)
 		return now
 	}
 	return at
+}
+
+// Current reports whether now is within a certificate's validity.
+func Current(c *x509.Certificate, now time.Time) bool {
+	return !now.Before(c.NotBefore) && !now.After(c.NotAfter)
 }

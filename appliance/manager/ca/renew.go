@@ -160,7 +160,7 @@ func former(r *object.RootCA, chain []*x509.Certificate, now time.Time) (pki.Nod
 		return pki.Node{}, fmt.Errorf("the certificate expired more than %d days ago", int(pki.Grace.Hours()/24))
 	}
 	then := now
-	if !now.Before(leaf.NotAfter) {
+	if !now.Before(leaf.NotAfter) || now.Before(leaf.NotBefore) {
 		then = leaf.NotAfter.Add(-time.Second)
 	}
 	if trusted, err := pki.ParseChain(Roots(r)); err == nil {
