@@ -121,7 +121,7 @@ func outcome(t *testing.T, n *nodetest.Node, before []string, cause string) (got
 			n.Stop(t)
 		}
 		said = warnings(n.Log()[old:]) + reason
-		way := strings.Contains(said, "skep reset") || strings.Contains(said, "docker swarm leave --force")
+		way := strings.Contains(said, "skep reset") || strings.Contains(said, "docker swarm leave --force") || strings.Contains(said, "--force-new-cluster")
 		if strings.Contains(said, cause) && way {
 			return refuses, said
 		}

@@ -37,6 +37,7 @@ func (n *node) machine() problems.Machine {
 		Pulls:   n.pulls.list(),
 		Gossip:  n.gossip.Failure(),
 
+		SlowWrite:   n.membership.SlowDisk(),
 		Certificate: certificateOf(n.keys.State()),
 	}
 }

@@ -1,6 +1,7 @@
 package problems
 
 import (
+	"crypto/x509"
 	"fmt"
 	"maps"
 	"slices"
@@ -36,10 +37,15 @@ func certificate(f Facts) []Problem {
 	}
 	due := pki.Renewal(leaf, 1)
 	switch {
+	case f.Now.Before(leaf.NotBefore):
+		return []Problem{{
+			What: "this node's certificate is not valid before " + day(leaf.NotBefore) + ", and its clock says " + day(f.Now),
+			Hint: "set the clocks by NTP, with timedatectl set-ntp true for example: the node then renews it",
+		}}
 	case f.Now.After(leaf.NotAfter):
 		return []Problem{{
 			What: "this node's certificate ended on " + day(leaf.NotAfter),
-			Hint: `if it is not replaced within minutes, take the node out with "docker swarm leave --force" and join again`,
+			Hint: expiredHint(leaf, f.Now),
 		}}
 	case f.Now.After(due.Add(leaf.NotAfter.Sub(due) / 4)):
 		return []Problem{{
@@ -51,3 +57,15 @@ func certificate(f Facts) []Problem {
 }
 
 func day(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
+
+// expiredHint says what to do about a certificate that has ended.
+func expiredHint(leaf *x509.Certificate, now time.Time) string {
+	clock := "if it is not " + day(now) + ", set the clock. Else "
+	if !now.After(leaf.NotAfter.Add(pki.Grace)) {
+		return clock + "start the managers: the node renews it when they have a leader"
+	}
+	if n, err := pki.Subject(leaf); err == nil && n.Role == pki.Manager {
+		return clock + `if no manager leads, save the swarm with "docker swarm init --force-new-cluster" on one manager; the others then join again`
+	}
+	return clock + "let this node join again once a manager leads; its volumes stay"
+}

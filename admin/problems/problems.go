@@ -55,6 +55,8 @@ type CA struct {
 type Machine struct {
 	// Disk is the file system with the node's data.
 	Disk Disk
+	// SlowWrite is how long a write to the Raft log takes, if the disk is slow.
+	SlowWrite time.Duration
 	// Cgroups is why no container can run, if that is so.
 	Cgroups string
 	// Damaged are files that were moved away because they could not be read.
@@ -106,6 +108,7 @@ func checks() []check {
 		{even, false},
 		{quorum, true},
 		{disk, true},
+		{slowDisk, true},
 		{controlGroups, true},
 		{firewall, true},
 		{gossip, true},

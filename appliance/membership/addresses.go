@@ -76,7 +76,7 @@ func localAddressTo(remote string) netip.Addr {
 }
 
 // currentAddresses returns the addresses of a node that starts again in its swarm. If
-// none can be chosen now, it keeps the one that it advertised before.
+// none can be chosen now, it keeps the one that it advertised before, or its successor.
 func (m *Membership) currentAddresses(ctx context.Context, st identity.State) (a addresses, err error) {
 	links, err := m.cfg.Links()
 	if err != nil {
@@ -88,6 +88,9 @@ func (m *Membership) currentAddresses(ctx context.Context, st identity.State) (a
 	if a.advertise, err = resolveAdvertise(cmp.Or(m.cfg.File.Advertise, st.AdvertiseAs), a.listen, links); err != nil {
 		if a.advertise, err = netip.ParseAddrPort(st.Advertise); err != nil {
 			return a, fmt.Errorf("read address: %w", err)
+		}
+		if cmp.Or(m.cfg.File.Advertise, st.AdvertiseAs) == "" {
+			a.advertise = netip.AddrPortFrom(successor(a.advertise.Addr(), links), a.advertise.Port())
 		}
 	}
 	if a.dataPath, err = resolveDataPath(cmp.Or(m.cfg.File.DataPath.Address, st.DataPathAs), a.advertise.Addr(), links); err != nil {

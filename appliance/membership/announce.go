@@ -15,7 +15,7 @@ import (
 	"skep/pki/join"
 )
 
-// After a recovery the only manager may have an address that no worker knows. So the
+// After a recovery or a new lease, the only manager may have an address that no worker knows. So the
 // leader sends a datagram to the nodes that are missing, and a worker that has lost its
 // managers listens for one. The datagram proves nothing: the worker uses its source
 // address only if a manager's certificate of its own swarm is shown there.
@@ -40,11 +40,11 @@ func (s *clusterSession) listenUDP(ctx context.Context, port uint16) (*net.UDPCo
 	return net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(at.listen.Addr(), port)))
 }
 
-// announce runs on the leader. It returns at once in a swarm that was never recovered.
+// announce runs on the leader.
 func (h *managerRole) announce(ctx context.Context) {
 	epoch := h.currentIdentity().Epoch
 	own, err := netip.ParseAddrPort(h.advertise)
-	if epoch == 0 || err != nil {
+	if err != nil {
 		return
 	}
 	conn, err := h.listenUDP(ctx, 0)
@@ -90,7 +90,7 @@ func (s *clusterSession) followAnnouncements(ctx context.Context) {
 	}
 }
 
-// awaitAnnouncement returns the address of a manager that claims a later epoch. It returns
+// awaitAnnouncement returns the address of a manager that claims this epoch or a later one. It returns
 // none when the node has a session again, or ctx ends.
 func (s *clusterSession) awaitAnnouncement(ctx context.Context) (netip.AddrPort, error) {
 	conn, err := s.listenUDP(ctx, defaultPort)
@@ -112,12 +112,12 @@ func (s *clusterSession) awaitAnnouncement(ctx context.Context) (netip.AddrPort,
 	return netip.AddrPort{}, nil
 }
 
-// announcedPort returns the port of an announcement that is of this swarm and a later epoch.
+// announcedPort returns the port of an announcement that is of this swarm and no earlier epoch.
 func announcedPort(text, cluster string, epoch uint64) (port uint16, ok bool) {
 	var theirCluster string
 	var theirEpoch uint64
 	_, err := fmt.Sscanf(text, announcement, &theirCluster, &theirEpoch, &port)
-	return port, err == nil && theirCluster == cluster && theirEpoch > epoch
+	return port, err == nil && theirCluster == cluster && theirEpoch >= epoch
 }
 
 // tryManager makes the agent connect to addr first, if a manager of the swarm is there.

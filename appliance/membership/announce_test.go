@@ -2,10 +2,11 @@ package membership
 
 import "testing"
 
-func TestAnnouncement_CountsOnlyForALaterEpochOfTheSameSwarm(t *testing.T) {
+func TestAnnouncement_CountsForNoEarlierEpochOfTheSameSwarm(t *testing.T) {
 	for text, want := range map[string]bool{
 		"skep-manager ours 8 2377\n":  true,
-		"skep-manager ours 7 2377\n":  false,
+		"skep-manager ours 7 2377\n":  true,
+		"skep-manager ours 6 2377\n":  false,
 		"skep-manager other 8 2377\n": false,
 		"skep-manager ours 8 99999\n": false,
 		"skep-manager ours 8":         false,

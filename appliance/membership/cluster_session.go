@@ -7,6 +7,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -32,9 +33,12 @@ var (
 type clusterSession struct {
 	*Membership
 	cluster, node string
-	identity      watched[*control.Identity]
-	peers         *peers
-	agent         *agent.Agent
+	began         time.Time
+	// yielded is set when the node has handed over the leadership because of its certificate.
+	yielded  atomic.Bool
+	identity watched[*control.Identity]
+	peers    *peers
+	agent    *agent.Agent
 	// role is the manager's part, while the node is one.
 	role atomic.Pointer[managerRole]
 	// renewal requests a new certificate; size 1.
@@ -81,7 +85,7 @@ func (s *clusterSession) finish(why error) {
 func (m *Membership) participate(ctx context.Context, pending *call) error {
 	for {
 		err := m.participateOnce(ctx, pending)
-		if !errors.Is(err, errForced) {
+		if !errors.Is(err, errForced) && !errors.Is(err, errMoved) {
 			return err
 		}
 		pending = nil
@@ -136,6 +140,7 @@ func (s *clusterSession) run(ctx context.Context, pending *call) error {
 	g.Go(func() error { return s.agent.Run(gctx) })
 	g.Go(func() error { return s.runManagerRole(gctx) })
 	g.Go(func() error { return s.renew(gctx) })
+	g.Go(func() error { return s.followAddress(gctx) })
 	g.Go(func() error { return s.awaitAcceptance(gctx, pending) })
 	g.Go(func() error {
 		select {
@@ -153,7 +158,7 @@ func (s *clusterSession) run(ctx context.Context, pending *call) error {
 func (m *Membership) newClusterSession() (*clusterSession, error) {
 	st := m.cfg.Keys.State()
 	s := &clusterSession{
-		Membership: m, cluster: st.ClusterID, node: st.NodeID,
+		Membership: m, cluster: st.ClusterID, node: st.NodeID, began: time.Now(),
 		peers:    &peers{all: st.Peers},
 		renewal:  make(chan struct{}, 1),
 		accepted: make(chan struct{}),

@@ -63,3 +63,13 @@ func (m *Membership) Stats() *Stats {
 	}
 	return stats
 }
+
+// SlowDisk returns how long a write of a manager's replica takes if its disk is slow, else 0.
+func (m *Membership) SlowDisk() time.Duration {
+	if s := m.session.Load(); s != nil {
+		if h := s.role.Load(); h != nil {
+			return h.member.SlowDisk()
+		}
+	}
+	return 0
+}

@@ -161,7 +161,8 @@ func (m *Membership) force(ctx context.Context, s *clusterSession, as requestedA
 }
 
 // Info returns what docker info shows of the swarm.
-func (m *Membership) Info(context.Context) swarm.Info {
+func (m *Membership) Info(ctx context.Context) swarm.Info {
+	m.awaitStart(ctx)
 	s := m.session.Load()
 	if s == nil {
 		info := swarm.Info{LocalNodeState: swarm.LocalNodeStateInactive}
@@ -188,13 +189,15 @@ func (m *Membership) Info(context.Context) swarm.Info {
 	}
 	if h := s.role.Load(); h != nil && h.isReady() {
 		info.LocalNodeState, info.ControlAvailable = swarm.LocalNodeStateActive, true
+	} else if h != nil && h.member.Leader() == "" && len(h.member.Members()) > 1 {
+		info.Error = noQuorum
 	}
 	if err := s.trouble(); err != nil {
 		info.LocalNodeState, info.Error = swarm.LocalNodeStateError, err.Error()
 	}
-	if time.Now().After(s.currentIdentity().Certificate.Leaf.NotAfter) {
+	if s.expired() {
 		info.LocalNodeState = swarm.LocalNodeStateError
-		info.Error = "Swarm certificates have expired. To replace them, leave the swarm and join again."
+		info.Error = "Swarm certificates have expired, or are not valid yet. If this machine's clock is wrong, set it: the node then renews them."
 	}
 	return info
 }
@@ -210,6 +213,7 @@ func (m *Membership) Trouble() error {
 
 // Store returns the replicated state with every acknowledged write in it.
 func (m *Membership) Store(ctx context.Context) (store.Proposer, error) {
+	m.awaitStart(ctx)
 	h, err := m.manager()
 	if err != nil {
 		return nil, err
@@ -231,6 +235,9 @@ func (m *Membership) Replica() (*store.Snapshot, error) {
 
 // manager returns the manager role, or an error that says why there is none.
 func (m *Membership) manager() (*managerRole, error) {
+	if m.starting() {
+		return nil, base.Errorf(errdefs.ErrUnavailable, "This manager is starting, and has no leader yet. Try again in a moment.")
+	}
 	s := m.session.Load()
 	if s == nil {
 		return nil, base.Errorf(errdefs.ErrUnavailable, `This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.`)

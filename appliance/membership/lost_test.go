@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/moby/moby/api/types/swarm"
 )
 
 // TestReplica_ThatLostItsDiskComesBackAsAnother: one that forgot what it voted
@@ -62,4 +64,39 @@ func TestReplica_ThatLostItsDiskComesBackAsAnother(t *testing.T) {
 		}
 		alone.join(m1.tokens().Worker, m1)
 	})
+}
+
+func TestReplica_OfTheLastManagerIsKeptAndRecovered(t *testing.T) {
+	w := &world{T: t}
+	m1, m2 := w.add("m1"), w.add("m2")
+	m1.init()
+	m2.join(m1.tokens().Manager, m1)
+	tokens, id := m1.tokens(), m1.keys.State().RaftID
+	m2.shut()
+	m1.shut()
+	dir := filepath.Join(m1.dir, "raft", id)
+	snapshots, _ := filepath.Glob(filepath.Join(dir, "snapshots", "*"))
+	for _, path := range append(snapshots, filepath.Join(dir, "raft.db")) {
+		b, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		clear(b[:min(len(b), 8192)])
+		if err := os.WriteFile(path, b, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	m1.start()
+	w.until("it names the way out", func() bool { return strings.Contains(m1.Info(t.Context()).Error, "--force-new-cluster") })
+	if now := m1.keys.State().RaftID; now != id {
+		t.Errorf("its Raft ID is %q, and was %q", now, id)
+	}
+	if _, err := m1.Init(t.Context(), swarm.InitRequest{ForceNewCluster: true}); err != nil {
+		t.Fatal(err)
+	}
+	m1.shut()
+	m1.start()
+	if m1.tokens() != tokens { // at once: the request waits for the start
+		t.Error("it is another swarm")
+	}
 }

@@ -74,7 +74,13 @@ func (s *clusterSession) runManagerRole(ctx context.Context) error {
 			// it, even if there are others like it.
 			s.cfg.Logger.ErrorContext(ctx, "no longer a manager", "err", err)
 			<-ctx.Done()
-		case errors.Is(err, replica.ErrRemoved), s.isLost(err):
+		case s.isLost(err):
+			s.cfg.Logger.WarnContext(ctx, "replacing a damaged replica", "err", err)
+			if err = s.setReplicaAside(); err != nil {
+				return err
+			}
+			s.requestRenewal()
+		case errors.Is(err, replica.ErrRemoved):
 			// The swarm goes on without this replica. If the node is to be a
 			// manager all the same, it comes back as another one.
 			s.cfg.Logger.WarnContext(ctx, "this replica is no longer part of the swarm", "err", err)
@@ -114,8 +120,8 @@ func WayOut(err error, dir string) error {
 	if !errors.Is(err, replica.ErrDamaged) {
 		return err
 	}
-	return fmt.Errorf("%w\nWhat this manager has of its swarm lies in %s: put it back from a backup. Or, if other managers go on, "+
-		"remove this node there with docker node rm --force, and begin anew with skep reset", err, dir)
+	return fmt.Errorf("%w\nThis manager's Raft data is in %s. Start the other managers: it then gets the state from them. "+
+		"If there are none, put the directory back from a backup, or go on with what can be read: docker swarm init --force-new-cluster", err, dir)
 }
 
 // recoveryPeriod lies between two requests to managers that are not reachable.
@@ -206,6 +212,9 @@ func (s *clusterSession) runManagerRoleOnce(ctx context.Context) error {
 	if cause := context.Cause(hctx); ctx.Err() == nil && cause != nil {
 		return cause
 	}
+	if errors.Is(err, replica.ErrDamaged) {
+		return unfit(WayOut(err, s.dir("raft")))
+	}
 	return err
 }
 
@@ -276,7 +285,10 @@ func (h *managerRole) awaitReady(ctx context.Context) error {
 		}
 		if n, ok := ch.Snapshot.Nodes.Get(h.node); ok && n.Status.State == swarm.NodeStateReady && roles.Counts(n) {
 			h.markAccepted()
-			return nil
+			if n.RaftID == h.raftID {
+				h.removeReplaced(ctx)
+				return nil
+			}
 		}
 		select {
 		case <-ch.Changed:

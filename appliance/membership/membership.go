@@ -106,6 +106,7 @@ type Membership struct {
 	// settled closes when the node is in the state in which it last stopped: in its
 	// swarm, or waiting for one.
 	settled chan struct{}
+	made    time.Time
 }
 
 // call is a request to become part of a swarm: exactly one of init, join and restore is set.
@@ -126,7 +127,7 @@ func (c *call) answer(err error) {
 
 // New makes a membership that does not run yet.
 func New(c Config) *Membership {
-	m := &Membership{cfg: c, calls: make(chan *call), settled: make(chan struct{})}
+	m := &Membership{cfg: c, calls: make(chan *call), settled: make(chan struct{}), made: time.Now()}
 	m.dialer, m.bulk = m.newDialer(), m.newDialer()
 	return m
 }

@@ -31,7 +31,13 @@ func (m *Membership) recover(ctx context.Context, why error) error {
 	}
 	st := m.cfg.Keys.State()
 	to := base.NewID()
-	if err := replica.Recover(ctx, m.replica(st.RaftID, st), m.replica(to, st)); err != nil {
+	err := replica.Recover(ctx, m.replica(st.RaftID, st), m.replica(to, st))
+	for _, aside := range m.replicasAside(st) {
+		if err != nil { // its replacement never got the state
+			err = replica.Recover(ctx, aside, m.replica(to, st))
+		}
+	}
+	if err != nil {
 		return err
 	}
 	// From here on this node belongs to the new epoch, and refuses managers of the old.

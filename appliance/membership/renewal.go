@@ -2,8 +2,10 @@ package membership
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"skep/appliance/wire"
@@ -17,18 +19,8 @@ import (
 func (s *clusterSession) renew(ctx context.Context) error {
 	for failed := 0; ctx.Err() == nil; {
 		id, changed := s.identity.get()
-		due := pki.Next(id.Certificate.Leaf, time.Now(), rand.Float64(), failed)
-		t := time.NewTimer(time.Until(due))
-		select {
-		case <-ctx.Done():
-			t.Stop()
-			return nil
-		case <-changed: // another certificate, or other roots: look again
-			t.Stop()
+		if !s.awaitRenewal(ctx, id.Certificate.Leaf, changed, failed) {
 			continue
-		case <-s.renewal:
-			t.Stop()
-		case <-t.C:
 		}
 		err := s.renewOnce(ctx)
 		if ctx.Err() != nil {
@@ -47,12 +39,60 @@ func (s *clusterSession) renew(ctx context.Context) error {
 	return nil //nolint:nilerr // ctx has ended
 }
 
+// clockLook is how often the renewal looks at the clock: timers do not follow one that is set.
+const clockLook = 10 * time.Second
+
+// awaitRenewal returns true when it is time to replace leaf, and false when ctx ends or the
+// identity changes.
+func (s *clusterSession) awaitRenewal(ctx context.Context, leaf *x509.Certificate, changed <-chan struct{}, failed int) bool {
+	fraction := rand.Float64()
+	for began := time.Now(); ; {
+		now := time.Now()
+		wait := pki.Next(leaf, now, fraction, failed).Sub(now)
+		if failed > 0 {
+			wait -= now.Sub(began)
+		}
+		select {
+		case <-ctx.Done():
+			return false
+		case <-changed:
+			return false
+		case <-s.renewal:
+			return true
+		case <-time.After(min(wait, clockLook)):
+		}
+		if wait <= clockLook {
+			return true
+		}
+	}
+}
+
+// checkOwnClock keeps a leader from replacing its certificate by a clock that may be wrong.
+// If the certificate is not valid by that clock, it first lets another manager lead, once.
+func (s *clusterSession) checkOwnClock(ctx context.Context) error {
+	if !slices.ContainsFunc(s.currentIdentity().Roots, func(r *x509.Certificate) bool { return pki.Current(r, time.Now()) }) {
+		return errors.New("the swarm's root certificate is not valid by this machine's clock")
+	}
+	if !s.expired() {
+		s.yielded.Store(false)
+		return nil
+	}
+	h := s.leading()
+	if h != nil && h.member.Stats().Voters > 1 && !s.yielded.Swap(true) && h.member.Transfer(ctx, "") == nil {
+		return errors.New("handed over the leadership: the certificate is not valid by this machine's clock")
+	}
+	return nil
+}
+
 // errKeystore says that a new certificate could not be written: which one is on the disk
 // is not known.
 var errKeystore = errors.New("keep certificate")
 
 // renewOnce requests a certificate for a new key and adopts it.
 func (s *clusterSession) renewOnce(ctx context.Context) error {
+	if err := s.checkOwnClock(ctx); err != nil {
+		return err
+	}
 	csr, key, err := pki.NewRequest()
 	if err != nil {
 		return err
@@ -100,8 +140,9 @@ func (s *clusterSession) issue(ctx context.Context, csr []byte) (certificate, ro
 	return reply.Certificate, reply.Roots, nil
 }
 
+// expired reports whether the certificate has ended, or has not begun.
 func (s *clusterSession) expired() bool {
-	return time.Now().After(s.currentIdentity().Certificate.Leaf.NotAfter)
+	return !pki.Current(s.currentIdentity().Certificate.Leaf, time.Now())
 }
 
 // leading returns the manager role while this node leads, else nil.

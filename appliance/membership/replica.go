@@ -6,23 +6,66 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"slices"
+	"path/filepath"
+	"strings"
 
 	"skep/appliance/base"
 	"skep/appliance/manager"
 	"skep/appliance/manager/ca"
 	"skep/appliance/manager/standalone"
-	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/pki/identity"
 	"skep/pki/seal"
 	"skep/store/replica"
 )
 
-// isLost reports whether the replica's data is damaged while other managers have it. Data
-// that another key sealed is not damaged, though it cannot be read.
+// isLost reports whether the replica's data is damaged while the swarm goes on without it: the
+// node has a session with another leader. Data that another key sealed is not damaged,
+// though it cannot be read.
 func (s *clusterSession) isLost(err error) bool {
-	return errors.Is(err, replica.ErrDamaged) && !errors.Is(err, seal.ErrNoKey) && slices.ContainsFunc(s.peers.list(), func(p wire.Peer) bool { return p.NodeID != s.node })
+	return errors.Is(err, replica.ErrDamaged) && !errors.Is(err, seal.ErrNoKey) && errors.As(err, new(*unfitError)) && s.agent.Connected()
+}
+
+// asidePrefix and a Raft ID name the directory of a damaged replica. skep status reports it.
+const asidePrefix = "raft.damaged-"
+
+// setReplicaAside keeps the files of a damaged replica until another has replaced it.
+func (s *clusterSession) setReplicaAside() error {
+	id := s.cfg.Keys.State().RaftID
+	if err := os.Rename(s.replicaDir(id), s.dir(asidePrefix+id)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return s.cfg.Keys.Update(func(st *identity.State) error {
+		st.RaftID = ""
+		return nil
+	})
+}
+
+// replicasAside returns the replicas of this swarm that were set aside.
+func (m *Membership) replicasAside(st identity.State) (all []replica.Config) {
+	entries, _ := os.ReadDir(m.cfg.Dir) // then there are none
+	for _, e := range entries {
+		if id, ok := strings.CutPrefix(e.Name(), asidePrefix); ok {
+			c := m.replica(id, st)
+			c.Dir = m.dir(e.Name())
+			if owner, _ := os.ReadFile(filepath.Join(c.Dir, "lock")); strings.Contains(string(owner), st.ClusterID) {
+				all = append(all, c)
+			}
+		}
+	}
+	return all
+}
+
+// removeReplaced removes the damaged replicas once this one has the state and counts.
+func (h *managerRole) removeReplaced(ctx context.Context) {
+	if len(h.member.Members()) < 2 {
+		return // it may have been recovered from them, with a loss
+	}
+	for _, c := range h.replicasAside(h.cfg.Keys.State()) {
+		if err := os.RemoveAll(c.Dir); err != nil {
+			h.cfg.Logger.WarnContext(ctx, "could not remove a replaced replica", "err", err)
+		}
+	}
 }
 
 // dropReplica removes the node's replica, if it has one.

@@ -1,0 +1,40 @@
+package membership
+
+import (
+	"context"
+	"time"
+
+	"skep/appliance/base"
+)
+
+const (
+	// startWait is how long after its start a manager lets requests wait for a leader.
+	startWait = 5 * time.Second
+	startLook = 5 * time.Millisecond
+)
+
+// noQuorum is the state of a manager that has not had a leader since it started.
+const noQuorum = "This manager has found no leader since it started: more than half of the managers must be up. Start the others. " +
+	`If they are gone for good, "docker swarm init --force-new-cluster" goes on with this one alone.`
+
+// starting reports whether the node is a manager whose replica is not open yet, for no known reason.
+func (m *Membership) starting() bool {
+	s := m.session.Load()
+	if s == nil {
+		return m.cfg.Keys.State().RaftID != "" && time.Since(m.made) < time.Minute
+	}
+	if !s.isManager() || s.trouble() != nil {
+		return false
+	}
+	h := s.role.Load()
+	return (h == nil || !h.isReady()) && time.Since(s.began) < startWait
+}
+
+// awaitStart waits while the manager starts, so that no client is told that it is none.
+func (m *Membership) awaitStart(ctx context.Context) {
+	for m.starting() {
+		if base.Pause(ctx, startLook) != nil {
+			return
+		}
+	}
+}
