@@ -22,6 +22,7 @@ import (
 	"skep/appliance/base/logconfig"
 	"skep/appliance/config"
 	"skep/exec/tasks"
+	"skep/store/object"
 )
 
 // Version and Commit are those of the binary; the build sets them.
@@ -174,7 +175,7 @@ func (h *host) describe(tls swarm.TLSInfo) swarm.NodeDescription {
 		},
 		Engine: swarm.EngineDescription{
 			EngineVersion: Version,
-			Labels:        h.labels,
+			Labels:        object.WithFormat(h.labels),
 			Plugins: append(logPlugins(), []swarm.PluginDescription{
 				{Type: "Network", Name: "bridge"},
 				{Type: "Network", Name: "host"},

@@ -115,7 +115,10 @@ func parse(encoded []byte) (*command, error) {
 	if err := object.Decode(encoded, c); err != nil {
 		return nil, undecodable("command", err)
 	}
-	if c.V != commandVersion || c.Type != commandChange {
+	if object.Format(c.V) > object.CurrentFormat {
+		return nil, &FatalError{errNewer(c.V)}
+	}
+	if c.V != commandVersion && !raised(c.V) || c.Type != commandChange {
 		return nil, &FatalError{fmt.Errorf("unknown command %q, version %d: the swarm is used by a newer version of this program", c.Type, c.V)}
 	}
 	return c, nil

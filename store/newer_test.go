@@ -14,7 +14,7 @@ import (
 // with the others in silence.
 func TestStore_RefusesWhatANewerVersionWrote(t *testing.T) {
 	one, two := []byte{0x61, 'v', 1}, []byte{0x61, 'v', 2} // "v" and a number in CBOR
-	saved := bytes.Replace(save(t, store.New().Snapshot()), two, []byte{0x61, 'v', 3}, 1)
+	saved := bytes.Replace(save(t, store.New().Snapshot()), two, []byte{0x61, 'v', byte(object.CurrentFormat + 1)}, 1)
 	if err := store.New().Restore(bytes.NewReader(saved)); err == nil || !strings.Contains(err.Error(), "a newer one") {
 		t.Errorf("restored: %v", err)
 	}
@@ -29,6 +29,7 @@ func TestStore_RefusesWhatANewerVersionWrote(t *testing.T) {
 	}
 	for name, command := range map[string][]byte{
 		"version": bytes.Replace(good, one, two, 1),
+		"level":   bytes.Replace(good, one, []byte{0x61, 'v', byte(object.CurrentFormat + 1)}, 1),
 		"type":    bytes.Replace(good, []byte("change"), []byte("chance"), 1),
 		"op":      bytes.Replace(good, []byte("create"), []byte("crease"), 1),
 		"kind":    bytes.Replace(good, []byte("dtask"), []byte("dtusk"), 1),

@@ -16,13 +16,10 @@ import (
 // then for every kind a section and its objects in the order of their IDs. So
 // equal states are saved as equal bytes.
 
-const (
-	savedVersion = 2
-	frameBuffer  = 256 << 10
-)
+const frameBuffer = 256 << 10
 
 type savedHeader struct {
-	V     uint   `cbor:"v"`
+	V     uint   `cbor:"v"` // the swarm's format level
 	Index uint64 `cbor:"index"`
 }
 
@@ -48,7 +45,7 @@ func (t *Table[T]) kind() object.Kind { return t.schema.kind }
 // Save writes the whole state.
 func (s *Snapshot) Save(w io.Writer) error {
 	bw := bufio.NewWriterSize(w, frameBuffer)
-	if err := writeFrame(bw, savedHeader{savedVersion, s.Index}); err != nil {
+	if err := writeFrame(bw, savedHeader{uint(s.Cluster().Level()), s.Index}); err != nil {
 		return err
 	}
 	for _, t := range s.tables() {
@@ -126,8 +123,11 @@ func (s *Snapshot) load(r *bufio.Reader) error {
 	if err := readFrame(r, &h); err != nil {
 		return err
 	}
-	if h.V != savedVersion {
-		return fmt.Errorf("it has format %d and this program knows only %d: start the version that wrote it, or a newer one", h.V, savedVersion)
+	if object.Format(h.V) > object.CurrentFormat {
+		return errNewer(h.V)
+	}
+	if object.Format(h.V) < object.BaseFormat {
+		return fmt.Errorf("it has format %d, which no released version wrote", h.V)
 	}
 	s.Index = h.Index
 	left := s.tables()

@@ -105,7 +105,11 @@ func (tx *Tx) add(now op, o object.Object) {
 // Encode returns the transaction as a command for [Store.Apply] that every
 // replica can apply. now becomes the time of the objects.
 func (tx *Tx) Encode(now time.Time) ([]byte, error) {
-	c := command{V: commandVersion, Type: commandChange, Time: now, Changes: make([]change, len(tx.changes)), Expects: tx.expects}
+	version, err := tx.version()
+	if err != nil {
+		return nil, err
+	}
+	c := command{V: version, Type: commandChange, Time: now, Changes: make([]change, len(tx.changes)), Expects: tx.expects}
 	for i, p := range tx.changes {
 		d := change{Op: p.op, Kind: p.object.Kind(), Version: p.object.Metadata().Version.Index}
 		switch p.op {
@@ -115,7 +119,6 @@ func (tx *Tx) Encode(now time.Time) ([]byte, error) {
 			d.Version = 0
 			fallthrough
 		default:
-			var err error
 			if d.Object, err = encodeObject(p.object); err != nil {
 				return nil, err
 			}

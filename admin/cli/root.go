@@ -63,6 +63,7 @@ func newRoot(c Config, docker *command.DockerCli) (*cobra.Command, *flags.Client
 	for parent, own := range map[string][]*cobra.Command{
 		"config": {checkCommand(docker), showCommand(docker)}, "network": {networkCheckCommand(docker)},
 		"image": {imageConfigCommand(), imageWriteCommand(docker), imageTrustCommand(docker)},
+		"swarm": {swarmLevelCommand(docker)},
 	} {
 		if cmd, _, err := root.Find([]string{parent}); err == nil {
 			cmd.AddCommand(own...)

@@ -79,6 +79,7 @@ func (a *API) Routes() []admin.Route {
 		a.systemRoutes(),
 		a.pluginRoutes(),
 		a.swarmRoutes(),
+		a.formatRoutes(),
 		a.backupRoutes(),
 		a.nodeRoutes(),
 		a.serviceRoutes(),

@@ -118,6 +118,11 @@ func (a *API) updateNode(_ http.ResponseWriter, r *http.Request) error {
 			}
 			tx.Depart()
 		}
+		if old.Spec.Role == swarm.NodeRoleWorker && spec.Role == swarm.NodeRoleManager {
+			if err := tx.Promotable(old); err != nil {
+				return err
+			}
+		}
 		n := clone(old)
 		n.Spec = spec
 		tx.Update(n)

@@ -67,7 +67,8 @@ func stale(ctx context.Context) bool {
 
 // change plans a transaction on the current state and proposes it. If another
 // change came first, it plans again on the new state. plan itself must refuse an
-// update whose client named an older version.
+// update whose client named an older version. A change that needs a higher format
+// level raises it, or is refused.
 func (a *API) change(ctx context.Context, plan func(s *store.Snapshot, tx *store.Tx) error) error {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -83,6 +84,9 @@ func (a *API) change(ctx context.Context, plan func(s *store.Snapshot, tx *store
 		}
 		if tx.Empty() {
 			return nil
+		}
+		if err = tx.Require(tx.Needs()); err != nil {
+			return err
 		}
 		if _, err = p.Propose(ctx, tx); !errors.Is(err, store.ErrSequence) {
 			return err

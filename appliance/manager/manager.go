@@ -22,6 +22,7 @@ import (
 	"skep/appliance/manager/dispatcher"
 	"skep/appliance/manager/enforcer"
 	"skep/appliance/manager/keys"
+	"skep/appliance/manager/level"
 	"skep/appliance/manager/orchestrator"
 	"skep/appliance/manager/reaper"
 	"skep/appliance/manager/roles"
@@ -77,6 +78,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		{"scheduler", func(ctx context.Context, s store.Proposer) error { return scheduler.Run(ctx, s, m.cfg.Scheduled) }},
 		{"enforcer", enforcer.Run},
 		{"reaper", reaper.Run},
+		{"format level", func(ctx context.Context, s store.Proposer) error { return level.Run(ctx, s, m.cfg.Logger) }},
 		{"keys", func(ctx context.Context, s store.Proposer) error {
 			return keys.Run(ctx, s, m.dispatcher.HaveKeys, m.dispatcher.HaveIPsecKeys)
 		}},

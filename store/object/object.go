@@ -58,6 +58,8 @@ type Cluster struct {
 	// IPsecKeys are the master keys of encrypted networks. The keys for each pair
 	// of nodes are derived from them. Only managers have them.
 	IPsecKeys KeyRing `cbor:"TunnelKeys"`
+	// Format is the swarm's format level once it was raised. Read it with [Cluster.Level].
+	Format Format `cbor:",omitempty" format:"3"`
 }
 
 // KeyRing holds keys that nodes share; secret. To rotate them, a new key is first

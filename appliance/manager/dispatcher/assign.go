@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"slices"
 	"time"
 
@@ -23,6 +24,7 @@ type item struct {
 
 // sent records what a node was sent in a session.
 type sent struct {
+	format object.Format // the node's level
 	// tasks are the node's tasks, and items what they refer to.
 	tasks map[string]sentTask
 	items map[item]sentItem
@@ -96,6 +98,9 @@ func (s *sent) nextAssignments(snap *store.Snapshot, node string, held func(task
 	for i := range referred {
 		s.setItem(d, snap, i)
 	}
+	// The scheduler gives a node nothing that it cannot decode, but a node can return to an
+	// earlier version.
+	maps.DeleteFunc(d, func(_ item, o object.Object) bool { return o != nil && object.Needs(o) > s.format })
 	if len(d) == 0 && s.count > 0 {
 		return nil, nil
 	}

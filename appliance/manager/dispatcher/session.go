@@ -17,6 +17,7 @@ import (
 	"skep/appliance/manager/endpoints"
 	"skep/appliance/wire"
 	"skep/pki"
+	"skep/store/object"
 )
 
 // session is one connection of one node.
@@ -26,6 +27,7 @@ type session struct {
 	generation uint64
 	instance   string        // the process that has the node's identity
 	address    string        // the connection's source address; empty in the same process
+	format     object.Format // the node's level: send it no message or field above that
 	replica    *wire.Replica // guarded by the term's mu: the last report of the node
 	conn       *wire.Conn
 	end        func(error)   // ends the session; the first reason counts
@@ -165,6 +167,7 @@ func (t *term) begin(s *session) error {
 	default:
 		t.logRejected(s, m.Prune())
 		s.replica, s.instance = m.Hello.Replica, m.Hello.Instance
+		s.format = object.FormatOf(&m.Hello.Description)
 		err = t.register(s, time.Now())
 	}
 	if err != nil {
@@ -185,7 +188,7 @@ func (t *term) converse(ctx context.Context, s *session) {
 		s.end(err)
 		return
 	}
-	sent := &sent{tasks: map[string]sentTask{}, items: map[item]sentItem{}, changed: changedTasks{all: true}}
+	sent := &sent{format: s.format, tasks: map[string]sentTask{}, items: map[item]sentItem{}, changed: changedTasks{all: true}}
 	sent.applyTimer = time.AfterFunc(time.Hour, func() { s.queue(func(o *outbox) { o.unapplied = false }) })
 	defer sent.applyTimer.Stop()
 	s.setSender(func() {

@@ -95,6 +95,7 @@ type demand struct {
 	plugins     []swarm.PluginDescription
 	cluster     bool // asks for cluster volumes
 	descriptors []string
+	format      object.Format // the level that a node needs to decode the revision
 	// active counts on each node the tasks of the whole service that are to run.
 	active map[*candidateNode]int
 }
@@ -105,6 +106,7 @@ func newDemand(rev *object.Revision) *demand {
 		return d
 	}
 	d.reserved = Reserved(&rev.Spec)
+	d.format = object.Needs(rev)
 	if p := rev.Spec.Placement; p != nil {
 		cs, err := object.ParseConstraints(p.Constraints)
 		d.constraints, d.invalid = cs, err != nil

@@ -19,6 +19,7 @@ const (
 	notReady filter = iota
 	noResources
 	noPlugin
+	olderFormat
 	noConstraint
 	noPlatform
 	portInUse
@@ -36,6 +37,8 @@ func (d *demand) check(n *candidateNode) filter {
 		return noResources
 	case len(d.plugins) > 0 && !hasPlugins(n.node, d.plugins):
 		return noPlugin
+	case n.format < d.format:
+		return olderFormat
 	case d.invalid || !object.Match(d.constraints, n.node):
 		return noConstraint
 	case len(d.platforms) > 0 && !slices.ContainsFunc(d.platforms, func(p swarm.Platform) bool {
@@ -104,6 +107,8 @@ func (f filter) explain(n int) string {
 		return "insufficient resources on " + nodes
 	case noPlugin:
 		return "missing plugin on " + nodes
+	case olderFormat:
+		return "Skep is too old on " + nodes + ", see skep swarm level"
 	case noConstraint:
 		return "scheduling constraints not satisfied on " + nodes
 	case noPlatform:

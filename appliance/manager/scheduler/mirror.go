@@ -14,6 +14,7 @@ import (
 // candidateNode is a node with what its tasks use.
 type candidateNode struct {
 	node     *object.Node
+	format   object.Format
 	free     Resources
 	ports    map[hostPort]int
 	total    int // tasks that are to run
@@ -108,7 +109,7 @@ func (m *mirror) forget(r *object.Revision) {
 }
 
 func (m *mirror) addNode(n *object.Node, at int) {
-	c := &candidateNode{node: n, free: Have(&n.Description.Resources), ports: map[hostPort]int{}}
+	c := &candidateNode{node: n, format: object.FormatOf(&n.Description), free: Have(&n.Description.Resources), ports: map[hostPort]int{}}
 	m.nodes[n.ID], m.order = c, slices.Insert(m.order, at, c)
 }
 
@@ -119,6 +120,7 @@ func (m *mirror) setNode(id string) {
 		c.free.Take(new(Have(&c.node.Description.Resources)), 1)
 		c.free.Take(new(Have(&n.Description.Resources)), -1)
 		c.node = n
+		c.format = object.FormatOf(&n.Description)
 		return
 	}
 	accountAll := func(by int) {

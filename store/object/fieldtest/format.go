@@ -32,6 +32,9 @@ func format(b *bytes.Buffer, t reflect.Type, path string) {
 	case t.Kind() == reflect.Struct && !reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.BinaryMarshaler]()):
 		for f := range t.Fields() {
 			if name, ok := encodedName(f); ok {
+				if level, ok := f.Tag.Lookup("format"); ok {
+					name += "(level " + level + ")"
+				}
 				format(b, f.Type, join(path, name))
 			}
 		}
@@ -87,7 +90,7 @@ func Unchanged(tb testing.TB, file string, update bool, values ...any) {
 	was, is := lines(released), lines(now)
 	for l := range is {
 		if !was[l] {
-			tb.Errorf("%q is new or changed: released versions refuse it. Make sure that it is written only when all nodes support it, then run this test with -update", l)
+			tb.Errorf("%q is new or changed: released versions refuse it. Give it the tag format:\"LEVEL\" (see object.Format), then run this test with -update", l)
 		}
 	}
 	for l := range was {

@@ -1,0 +1,56 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"text/tabwriter"
+
+	dockercli "github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+
+	"skep/store/object"
+)
+
+func swarmLevelCommand(docker command.Cli) *cobra.Command {
+	var raise bool
+	cmd := &cobra.Command{
+		Use:   "level [OPTIONS]",
+		Short: "Show the format levels of the swarm and its nodes",
+		Long: "Show the format levels of the swarm and its nodes.\n\n" +
+			"A manager can go back to an earlier version of Skep as long as that version has the swarm's level. " +
+			"The level is raised when a feature needs it, a week after all managers were updated, or with --raise.",
+		Args: dockercli.NoArgs,
+
+		DisableFlagsInUseLine: true,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if raise {
+				resp, err := request(cmd.Context(), docker.Client(), http.MethodPost, "/skep/format/raise", http.NoBody)
+				if err != nil {
+					return err
+				}
+				_ = resp.Body.Close()
+			}
+			var status object.FormatStatus
+			if err := get(cmd.Context(), docker.Client(), "/skep/format", &status); err != nil {
+				return err
+			}
+			return printLevels(docker.Out(), status)
+		},
+	}
+	cmd.Flags().BoolVar(&raise, "raise", false, "Raise the swarm's level now. This cannot be undone")
+	return cmd
+}
+
+func printLevels(out io.Writer, status object.FormatStatus) error {
+	slices.SortFunc(status.Nodes, func(a, b object.NodeFormat) int { return cmp.Compare(a.Name, b.Name) })
+	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	fmt.Fprintf(w, "The swarm has format level %d. This manager supports level %d.\n\nNODE\tROLE\tVERSION\tLEVEL\n", status.Level, status.Highest)
+	for _, n := range status.Nodes {
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\n", printable(n.Name), n.Role, printable(n.Version), n.Level)
+	}
+	return w.Flush()
+}

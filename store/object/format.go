@@ -1,0 +1,134 @@
+package object
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"strconv"
+	"sync"
+
+	"github.com/moby/moby/api/types/swarm"
+)
+
+// Format is a format level: the set of kinds and fields that a version of Skep can decode.
+//
+// Decoding is strict, so a manager stops at a kind or field that it does not know. The swarm
+// therefore has a level, and stores nothing above it. A field that is new in a level has the tag
+// format:"LEVEL" and is omitted while it is empty; a new kind has that tag on its ID.
+type Format uint
+
+const (
+	// BaseFormat is the level of versions that report none, and of a new swarm.
+	BaseFormat Format = 2
+	// CurrentFormat is the highest level that this program can decode.
+	CurrentFormat Format = 3
+)
+
+// FormatLabel is the engine label in which a node reports its level. It cannot be a field,
+// because managers that predate levels have to store it, too. Each session replaces a node's
+// description, so the label disappears when the node returns to such a version.
+const FormatLabel = "skep.format"
+
+// WithFormat returns a copy of a node's engine labels that reports [CurrentFormat].
+func WithFormat(labels map[string]string) map[string]string {
+	with := map[string]string{}
+	maps.Copy(with, labels)
+	with[FormatLabel] = strconv.Itoa(int(CurrentFormat))
+	return with
+}
+
+// FormatOf returns the level that a node's description reports.
+func FormatOf(d *swarm.NodeDescription) Format {
+	text, reported := d.Engine.Labels[FormatLabel]
+	if !reported {
+		return BaseFormat
+	}
+	level, err := strconv.ParseUint(text, 10, 16)
+	if err != nil {
+		return BaseFormat
+	}
+	return Format(level)
+}
+
+// Level returns the swarm's format level. c may be nil.
+func (c *Cluster) Level() Format {
+	if c == nil {
+		return BaseFormat
+	}
+	return max(c.Format, BaseFormat)
+}
+
+// Needs returns the level that a program must have to decode v: that of its newest field that is
+// not empty.
+func Needs(v any) Format { return needs(reflect.ValueOf(v)) }
+
+func needs(v reflect.Value) Format {
+	level := BaseFormat
+	if !v.IsValid() || !hasLevels(v.Type()) {
+		return level
+	}
+	switch v.Kind() {
+	case reflect.Pointer:
+		return needs(v.Elem())
+	case reflect.Struct:
+		for field, value := range v.Fields() {
+			if field.IsExported() && !value.IsZero() {
+				level = max(level, levelOf(field), needs(value))
+			}
+		}
+	default: // a slice, an array or a map
+		for _, element := range v.Seq2() {
+			level = max(level, needs(element))
+		}
+	}
+	return level
+}
+
+func levelOf(f reflect.StructField) Format {
+	text, tagged := f.Tag.Lookup("format")
+	if !tagged {
+		return BaseFormat
+	}
+	level, err := strconv.ParseUint(text, 10, 16)
+	if err != nil || Format(level) > CurrentFormat {
+		panic(fmt.Sprintf("field %s has the format level %q, and the highest is %d", f.Name, text, CurrentFormat))
+	}
+	return Format(level)
+}
+
+// leveled caches hasLevels by type, so that objects without new fields cost one lookup.
+var leveled sync.Map
+
+// hasLevels reports whether a field above [BaseFormat] can be reached from t. Stored types are
+// not recursive.
+func hasLevels(t reflect.Type) bool {
+	if known, ok := leveled.Load(t); ok {
+		return known.(bool)
+	}
+	has := false
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+		has = hasLevels(t.Elem())
+	case reflect.Struct:
+		for f := range t.Fields() {
+			has = has || f.IsExported() && (levelOf(f) > BaseFormat || hasLevels(f.Type))
+		}
+	default:
+	}
+	leveled.Store(t, has)
+	return has
+}
+
+// FormatStatus is the reply to GET /skep/format.
+type FormatStatus struct {
+	// Level is the swarm's, Highest that of the manager that replies.
+	Level, Highest Format
+	Nodes          []NodeFormat
+}
+
+// NodeFormat is the level that a node reported last.
+type NodeFormat struct {
+	ID, Name, Version string
+	Role              swarm.NodeRole
+	Level             Format
+}
