@@ -17,7 +17,8 @@ func (n *node) openGossip(context.Context) error {
 		Ask: presence.Asker{Port: gossip.Port}.Ask,
 		Question: func(node string) presence.Question {
 			addr, version := n.gossip.Peer(node)
-			return presence.Question{Node: node, Addr: addr, Version: version}
+			// Gossip carries no format level, so the releases without a keeper are named.
+			return presence.Question{Node: node, Addr: addr, NoKeeper: version == "88d7017" || version == "00189eb"}
 		},
 		Lost: n.network.plane.Suspect,
 	})

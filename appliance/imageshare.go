@@ -36,6 +36,8 @@ func (n *node) controlRoutes() []control.Route {
 		{For: nodes, Pattern: imageshare.Pattern, Handler: relay},
 		{For: nodes, Pattern: "POST /lookup", Handler: control.Handle(lookup)},
 		{For: nodes, Pattern: "POST /volumes", Handler: control.Handle(n.answerVolumes)},
+		{For: nodes, Pattern: "POST /report", Handler: control.Handle(n.takeReport)},
+		{For: []control.Class{control.Manager}, Pattern: "POST /reports", Handler: control.Handle(n.listReports)},
 		{For: nodes, Pattern: "POST /clock", Handler: control.Handle(answerClock)},
 		{For: nodes, Pattern: "POST /maintenance", Handler: control.Handle(n.answerMaintenance)},
 	}

@@ -27,6 +27,7 @@ import (
 	"skep/appliance/manager/imageindex"
 	"skep/appliance/membership"
 	"skep/appliance/pool"
+	"skep/appliance/reports"
 	"skep/appliance/standalone"
 	"skep/appliance/upgrade"
 	"skep/exec/builder"
@@ -85,6 +86,9 @@ type node struct {
 	lost   []string
 	clocks clocks
 	pulls  pulls
+	// reporter sends the node's problems to the leader; board has those of all nodes while it leads.
+	reporter *reports.Reporter
+	board    reports.Board
 	// fatal receives an error after which the process must end at once.
 	fatal chan error
 }
@@ -197,6 +201,7 @@ func (n *node) parts() []part {
 		{"gossip", n.gossip.Run},
 		{"preload", n.preload},
 		{"clocks", n.followClocks},
+		{"reports", n.reporter.Run},
 		{"maintenance", n.endMaintenance},
 	}...)
 }
@@ -348,6 +353,7 @@ func (n *node) openMembership(context.Context) error {
 		Fatal:  func(err error) { n.fatal <- err },
 		Logger: n.logger.With("part", "swarm"),
 	})
+	n.reporter = n.newReporter()
 	return nil
 }
 
@@ -384,6 +390,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		Networks:      n.network.plane,
 		LocalNetworks: n.network.own,
 		Machine:       n.machine,
+		Reports:       n.otherNodes,
 		ReadCompose:   compose.Read,
 		OS:            n.os(),
 		TaskLogs:      n.newLogReader(),
@@ -402,7 +409,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		return err
 	}
 	n.mux, err = admin.NewMux(admin.MuxConfig{
-		Routes: append(append(n.api.Routes(), dashboard.Routes()...), admin.Health(n.ready), n.metricsRoute()),
+		Routes: append(append(n.api.Routes(), dashboard.Routes()...), admin.Health(n.healthy), n.metricsRoute()),
 		Audit:  n.audit,
 		Hosts:  n.hosts(),
 		Logger: n.logger.With("part", "admin"),

@@ -27,6 +27,8 @@ import (
 // machine returns the facts that `skep status` derives this node's problems from.
 func (n *node) machine() problems.Machine {
 	return problems.Machine{
+		Name:    n.host.hostname,
+		Alone:   n.alone(),
 		Disk:    diskOf(n.dir.path),
 		Cgroups: noCgroups(base.CgroupRoot, unix.Statfs, cgroups.GetCgroupMounts),
 		Damaged: n.dir.damaged(),

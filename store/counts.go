@@ -12,6 +12,7 @@ import (
 type TaskCounts struct {
 	Running int // by their state
 	Desired int // by their desired state
+	Died    int // that ended without being told to, and are kept as history
 }
 
 // CountTasks returns how many tasks of a service run and are to run, without a look at them.
@@ -29,6 +30,9 @@ func (c *TaskCounts) add(t *object.Task, n int) {
 	}
 	if t.DesiredState == swarm.TaskStateRunning {
 		c.Desired += n
+	}
+	if s := t.Status.State; s == swarm.TaskStateFailed || s == swarm.TaskStateRejected || s == swarm.TaskStateComplete {
+		c.Died += n
 	}
 }
 

@@ -408,11 +408,11 @@ web      replicated  3/3      skep/hello:latest  8080->80/tcp
 
 PROBLEMS
   node wrk1 is down: heartbeat failure
-    -> start it, or remove it for good with skep node rm --force wrk1
+    -> start it, and unlock it if it is locked. If it is gone for good: skep node rm --force wrk1
   service api: 1 of 3 tasks run
     pending: no suitable node
     failed: task: non-zero exit (1)
-    -> skep service ps --no-trunc api, skep service logs api
+    -> skep service ps --no-trunc api; skep service logs api
 `
 	if diff := cmp.Diff(want, got.out); diff != "" || got.code != 0 {
 		t.Errorf("got %d, %s: %s", got.code, got.stderr, diff)

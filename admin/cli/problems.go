@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/client"
@@ -32,15 +33,20 @@ func (v view) findProblems(ctx context.Context, c client.APIClient) ([]problems.
 // lines formats problems, each followed by its details and its hint.
 func lines(all []problems.Problem) (out []string) {
 	for _, p := range all {
-		out = append(out, printable(p.What))
+		out = append(out, oneLine(p.What))
 		for _, d := range p.Details {
-			out = append(out, "  "+printable(d))
+			out = append(out, "  "+oneLine(d))
 		}
 		if p.Hint != "" {
-			out = append(out, "  -> "+printable(renamed(p.Hint)))
+			out = append(out, "  -> "+oneLine(renamed(p.Hint)))
 		}
 	}
 	return out
+}
+
+// oneLine joins the lines of a text from another node.
+func oneLine(text string) string {
+	return printable(strings.NewReplacer("\r\n", "; ", "\n", "; ", "\t", " ").Replace(strings.TrimSpace(text)))
 }
 
 // notes returns behaviour that users may not expect but that is not a problem.

@@ -22,13 +22,19 @@ import (
 )
 
 func statusCommand(docker command.Cli) *cobra.Command {
-	return &cobra.Command{
-		Use:   "status",
+	var format string
+	var check bool
+	cmd := &cobra.Command{
+		Use:   "status [OPTIONS]",
 		Short: "Show the node, its swarm, what runs and what is wrong, on one screen",
 		Args:  dockercli.NoArgs,
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			show, ok := map[string]func(view, io.Writer) error{"table": view.print, "json": view.printJSON}[format]
+			if !ok {
+				return fmt.Errorf("invalid format %q: want table or json", format)
+			}
 			v, err := look(cmd.Context(), docker.Client())
 			if err != nil {
 				return err
@@ -36,9 +42,18 @@ func statusCommand(docker command.Cli) *cobra.Command {
 			if v.problems, err = v.findProblems(cmd.Context(), docker.Client()); err != nil {
 				return err
 			}
-			return v.print(docker.Out())
+			if err = show(v, docker.Out()); err != nil {
+				return err
+			}
+			if check && len(v.problems) > 0 {
+				return dockercli.StatusError{StatusCode: 1}
+			}
+			return nil
 		},
 	}
+	cmd.Flags().StringVar(&format, "format", "table", `Format of the output: "table" or "json"`)
+	cmd.Flags().BoolVar(&check, "check", false, "End with code 1 if there is a problem")
+	return cmd
 }
 
 // view is what status shows. Only managers have nodes, services and tasks.
@@ -54,6 +69,14 @@ type view struct {
 }
 
 func (v view) locked() bool { return v.info.Swarm.LocalNodeState == swarm.LocalNodeStateLocked }
+
+// stale reports whether the manager has no leader. It then shows every node as unknown, and no
+// manager as the leader.
+func (v view) stale() bool {
+	return len(v.nodes) > 0 && !slices.ContainsFunc(v.nodes, func(n swarm.Node) bool {
+		return n.Status.State != swarm.NodeStateUnknown || n.ManagerStatus != nil && n.ManagerStatus.Leader
+	})
+}
 
 func look(ctx context.Context, c client.APIClient) (view, error) {
 	info, err := c.Info(ctx, client.InfoOptions{})
@@ -121,7 +144,11 @@ func (v view) print(out io.Writer) error {
 		fmt.Fprint(w, "\nSERVICE\tMODE\tRUNNING\tIMAGE\tPORTS\n")
 		for _, s := range v.services {
 			image, _, _ := strings.Cut(image(s), "@")
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", s.Spec.Name, mode(s), count(s), image, ports(s))
+			running := count(s)
+			if v.stale() {
+				running = "unknown (was " + running + ")"
+			}
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", s.Spec.Name, mode(s), running, image, ports(s))
 		}
 	}
 	if notes := v.notes(); len(notes) > 0 {

@@ -36,6 +36,8 @@ type Config struct {
 	Machine func() problems.Machine
 	// NamedVolumes returns those of the volumes that a service names. It may be nil.
 	NamedVolumes func(ctx context.Context, volumes []string) ([]string, error)
+	// Reports returns the problems that the swarm's nodes find of themselves. It may be nil.
+	Reports func(context.Context) problems.Reports
 	// ReadCompose returns the objects of a Compose file. It may be nil.
 	ReadCompose func(ctx context.Context, name string, req stack.Request) (stack.Objects, error)
 	// OS is nil unless the machine runs the OS image.

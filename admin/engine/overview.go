@@ -113,6 +113,7 @@ func (v *viewer) changes(ctx context.Context, status *overview.Status) store.Cha
 // event returns the records that differ from those that the client has.
 func (v *viewer) event(ctx context.Context, ch store.Changes, status overview.Status) overview.Tables {
 	changes, swarm := overview.Tables{}, overviewOf(ch.Snapshot)
+	swarm.Stale = status.Stale
 	for _, id := range v.follower.Follow(changes, swarm, ch, time.Now()) {
 		if v.services[id] = factsOf(ch.Snapshot, id); v.services[id] == nil {
 			delete(v.services, id)
@@ -123,6 +124,7 @@ func (v *viewer) event(ctx context.Context, ch store.Changes, status overview.St
 		v.services[o.ID].addTo(&f)
 	}
 	f.Stale = status.Stale
+	v.api.addReports(ctx, &f)
 	status.Problems = problems.Find(f)
 	others := swarm.Tables()
 	if others["status"] = (overview.Table{"": status}); status.Unavailable == "" {

@@ -20,7 +20,8 @@ func (a *API) listProblems(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, problems.Find(a.Facts(r.Context(), a.swarmInfo(r.Context()))))
 }
 
-// Facts returns all facts, from this node's own copy of the state. It waits for no leader.
+// Facts returns all facts, from this node's own copy of the state. It waits for the
+// leader only to get the other nodes' reports.
 func (a *API) Facts(ctx context.Context, info swarm.Info) problems.Facts {
 	f := a.facts(ctx, info)
 	s, err := a.Swarm.Replica()
@@ -29,7 +30,15 @@ func (a *API) Facts(ctx context.Context, info swarm.Info) problems.Facts {
 			factsOf(s, o.ID).addTo(&f)
 		}
 	}
+	a.addReports(ctx, &f)
 	return f
+}
+
+// addReports asks the leader for the problems of the other nodes.
+func (a *API) addReports(ctx context.Context, f *problems.Facts) {
+	if a.Reports != nil && !f.Stale && len(f.Nodes) > 1 {
+		f.Reports = a.Reports(ctx)
+	}
 }
 
 // serviceFacts are a service with its status, and the tasks that may show why it does not run.
@@ -46,7 +55,7 @@ func factsOf(s *store.Snapshot, id string) *serviceFacts {
 	}
 	f, status := &serviceFacts{service: o.Service}, serviceStatus(s, o)
 	f.service.ServiceStatus = status
-	if o.JobStatus == nil && status.RunningTasks >= status.DesiredTasks {
+	if o.JobStatus == nil && status.RunningTasks >= status.DesiredTasks && s.CountTasks(id).Died == 0 {
 		return f
 	}
 	f.tasks = listOf(s.Tasks.By(store.ByService, id),

@@ -61,9 +61,6 @@ func (a *API) listServices(w http.ResponseWriter, r *http.Request) error {
 		show = func(o *object.Service) swarm.Service {
 			shown := a.showService(o)
 			shown.ServiceStatus = serviceStatus(s, o)
-			if stale(r.Context()) {
-				shown.ServiceStatus.RunningTasks = 0 // unknown, as for nodes that are down
-			}
 			return shown
 		}
 	}
@@ -104,6 +101,9 @@ func serviceStatus(s *store.Snapshot, o *object.Service) *swarm.ServiceStatus {
 		if t.Status.State == swarm.TaskStateRunning && isDown(s, t.NodeID) {
 			c.Running--
 		}
+		if o.Spec.Mode.Global != nil && t.DesiredState == swarm.TaskStateReady && !slotIsToRun(s, t) {
+			c.Desired++ // it waits for the restart delay
+		}
 	}
 	status := &swarm.ServiceStatus{RunningTasks: uint64(c.Running)}
 	if m := o.Spec.Mode.Replicated; m != nil && m.Replicas != nil {
@@ -112,6 +112,16 @@ func serviceStatus(s *store.Snapshot, o *object.Service) *swarm.ServiceStatus {
 		status.DesiredTasks = uint64(c.Desired)
 	}
 	return status
+}
+
+// slotIsToRun reports whether a task's slot has a task with the desired state running.
+func slotIsToRun(s *store.Snapshot, t *object.Task) bool {
+	for other := range s.TasksIn(t.ServiceID, store.SlotOf(t)) {
+		if other.DesiredState == swarm.TaskStateRunning {
+			return true
+		}
+	}
+	return false
 }
 
 // jobStatus looks at each task, since the store does not count by run.

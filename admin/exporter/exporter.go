@@ -2,9 +2,9 @@
 //
 // A scrape takes one [Sample] of the node, and pure functions turn it into metrics. Nothing
 // is sampled between scrapes; a [Recorder] only counts what a sample cannot show. A scrape
-// waits for no other node.
+// waits for no other node, except that a manager asks the leader for the nodes' problems.
 //
-// Only the leader reports services, tasks and nodes, so a sum over all nodes counts each
+// Only the leader reports services, tasks and the states of nodes, so a sum over all nodes counts each
 // once. No label holds the ID of a task or a container: a task that replaces another
 // continues its series.
 //

@@ -1,6 +1,7 @@
 package exporter
 
 import (
+	"cmp"
 	"crypto/x509"
 	"errors"
 
@@ -59,11 +60,25 @@ func (f *families) node(s Sample) {
 	f.gauge("skep_node_info", "Always 1.", 1, labels("hostname", s.Hostname, "node", info.NodeID, "version", s.Version))
 	byState(f, "skep_node_state", "1 for the node's state in its swarm, as in docker info.", map[swarm.LocalNodeState]int{info.LocalNodeState: 1},
 		swarm.LocalNodeStateInactive, swarm.LocalNodeStatePending, swarm.LocalNodeStateActive, swarm.LocalNodeStateError, swarm.LocalNodeStateLocked)
-	f.gauge("skep_node_problems", "Problems that skep status shows on this node.", float64(len(problems.Find(s.Facts))), nil)
+	f.problems(s.Facts)
 	f.disk(s.Facts.Machine.Disk)
 	f.certificate("node", s.Facts.Machine.Certificate)
 	if ca := s.Facts.CA; ca != nil {
 		f.certificate("root", ca.Root)
+	}
+}
+
+// problems counts all problems, and on a manager those of each node.
+func (f *families) problems(facts problems.Facts) {
+	all, byNode := problems.Find(facts), map[string]int{}
+	f.gauge("skep_node_problems", "Problems that skep status shows on this node.", float64(len(all)), nil)
+	for _, p := range all {
+		byNode[p.Node]++
+	}
+	for _, n := range facts.Nodes {
+		name := n.Description.Hostname
+		f.gauge("skep_swarm_node_problems", "Problems of a node that skep status shows on this manager.",
+			float64(byNode[cmp.Or(name, n.ID)]), labels("hostname", name, "node", n.ID))
 	}
 }
 

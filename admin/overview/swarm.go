@@ -18,6 +18,8 @@ type Swarm struct {
 	Mode     func(swarm.ServiceMode) string
 	Count    func(*store.Snapshot, *object.Service) *swarm.ServiceStatus
 	UpToDate func(*object.Task) bool
+	// Stale is set if there is no leader. The states of nodes and tasks are then unknown.
+	Stale bool
 }
 
 // part returns the records of a node, or of a service and its tasks.
@@ -58,6 +60,12 @@ func (s Swarm) node(n *object.Node) Node {
 		Platform: d.Platform.OS + "/" + d.Platform.Architecture,
 		Role:     n.Spec.Role, Availability: n.Spec.Availability, State: n.Status.State, Message: n.Status.Message,
 		Manager: n.ManagerStatus, Labels: map[string]string{}, Total: Resources{d.Resources.NanoCPUs, d.Resources.MemoryBytes},
+	}
+	if s.Stale {
+		r.State, r.Message = swarm.NodeStateUnknown, ""
+		if r.Manager != nil {
+			r.Manager = &swarm.ManagerStatus{Reachability: swarm.ReachabilityUnknown, Addr: r.Manager.Addr}
+		}
 	}
 	for key, value := range n.Spec.Labels {
 		r.Labels["node.labels."+key] = value

@@ -71,6 +71,9 @@ func (s Swarm) task(t *object.Task) Task {
 	if n, ok := s.Nodes.Get(t.NodeID); ok && n.Status.State == swarm.NodeStateDown {
 		r.State, r.Reason = "unknown", "its node is down"
 	}
+	if s.Stale {
+		r.State, r.Reason = "unknown", "the swarm has no leader"
+	}
 	if t.Leaving {
 		r.Desired = swarm.TaskStateShutdown
 	}

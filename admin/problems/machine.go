@@ -16,11 +16,11 @@ func disk(f Facts) []Problem {
 	if d.Size == 0 {
 		return nil
 	}
-	const hint = `see what takes the room with "docker system df", and remove what nobody uses with "docker system prune"`
+	const hint = "docker system df --verbose  # shows what takes the room; docker image prune removes only images without a name"
 	switch {
 	case d.Free < base.SpaceForChanges(d.Size):
 		return []Problem{{
-			What: fmt.Sprintf("the disk is full: %s has %s left, so changes are refused and containers may not start", d.Path, size(d.Free)), Hint: hint,
+			What: fmt.Sprintf("the disk is full: %s has %s left, so new services are refused and containers may not start", d.Path, size(d.Free)), Hint: hint,
 		}}
 	case d.Files > 0 && d.FreeFiles < d.Files/100:
 		return []Problem{{What: fmt.Sprintf("the disk is full: %s has room for %d more files", d.Path, d.FreeFiles), Hint: hint}}

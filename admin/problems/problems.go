@@ -8,6 +8,7 @@ package problems
 
 import (
 	"crypto/x509"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,6 +21,8 @@ import (
 type Problem struct {
 	// What describes the problem in one sentence without its full stop.
 	What string
+	// Node is the name of the node that has the problem; empty if it is the swarm's.
+	Node string `json:",omitempty"`
 	// Details are reasons, the most important first.
 	Details []string `json:",omitempty"`
 	// Hint says what to do: a docker command, if there is one.
@@ -42,6 +45,8 @@ type Facts struct {
 	CA      *CA
 	Network *object.NetworkHealth
 	Machine Machine
+	// Reports are what the other nodes find of themselves; empty on workers.
+	Reports Reports
 }
 
 // CA describes the swarm's certificate authority.
@@ -53,6 +58,10 @@ type CA struct {
 
 // Machine describes the node's machine.
 type Machine struct {
+	// Name is the node's host name.
+	Name string
+	// Alone is how long the node has had no session with a leader, once that is a problem.
+	Alone time.Duration
 	// Disk is the file system with the node's data.
 	Disk Disk
 	// SlowWrite is how long a write to the Raft log takes, if the disk is slow.
@@ -105,6 +114,7 @@ func checks() []check {
 	return []check{
 		{membership, false}, // docker info already shows this state
 		{leader, false},
+		{alone, true},
 		{even, false},
 		{quorum, true},
 		{disk, true},
@@ -123,12 +133,23 @@ func checks() []check {
 		{nodes, false},
 		{copies, false},
 		{networks, false},
+		{reported, false},
 		{services, false},
 	}
 }
 
 // Find returns all problems.
 func Find(f Facts) []Problem {
+	all, own := find(f), Own(f)
+	for i, p := range all {
+		if slices.ContainsFunc(own, func(o Problem) bool { return o.What == p.What }) {
+			all[i].Node = f.Machine.Name
+		}
+	}
+	return all
+}
+
+func find(f Facts) []Problem {
 	all := []Problem{}
 	for _, c := range checks() {
 		all = append(all, c.find(f)...)

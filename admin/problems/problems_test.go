@@ -83,11 +83,11 @@ func TestFind_NamesWhatIsWrongAndWhatHelps(t *testing.T) {
 		{"refused", func(f *problems.Facts) { f.Info.Error = "invalid join token" }, "invalid join token", "", false},
 		{"no leader", func(f *problems.Facts) { f.Stale = true }, "the swarm has no leader", "the others are m2, m3", false},
 		{"even", func(f *problems.Facts) { f.Nodes = f.Nodes[:2] }, "2 managers survive no more failures than 1", "docker node promote", false},
-		{"disk full", func(f *problems.Facts) { f.Machine.Disk.Free = 1 << 20 }, "the disk is full: /data has 1 MB left", "docker system prune", true},
-		{"disk full for managers", func(f *problems.Facts) { f.Machine.Disk.Free = gb - 1 }, "the disk is full: /data has 1023 MB left, so changes are refused", "docker system prune", true},
-		{"disk of 250 MB", func(f *problems.Facts) { f.Machine.Disk = problems.Disk{Path: "/data", Free: 0, Size: 250 << 20} }, "the disk is full", "docker system prune", true},
-		{"no inodes", func(f *problems.Facts) { f.Machine.Disk.FreeFiles = 3 }, "the disk is full: /data has room for 3 more files", "docker system prune", true},
-		{"disk scarce", func(f *problems.Facts) { f.Machine.Disk.Free = gb }, "the disk is nearly full: /data has 1.0 GB of 100.0 GB left", "docker system prune", true},
+		{"disk full", func(f *problems.Facts) { f.Machine.Disk.Free = 1 << 20 }, "the disk is full: /data has 1 MB left", "docker system df", true},
+		{"disk full for managers", func(f *problems.Facts) { f.Machine.Disk.Free = gb - 1 }, "the disk is full: /data has 1023 MB left, so new services are refused", "docker system df", true},
+		{"disk of 250 MB", func(f *problems.Facts) { f.Machine.Disk = problems.Disk{Path: "/data", Free: 0, Size: 250 << 20} }, "the disk is full", "docker system df", true},
+		{"no inodes", func(f *problems.Facts) { f.Machine.Disk.FreeFiles = 3 }, "the disk is full: /data has room for 3 more files", "docker system df", true},
+		{"disk scarce", func(f *problems.Facts) { f.Machine.Disk.Free = gb }, "the disk is nearly full: /data has 1.0 GB of 100.0 GB left", "docker system df", true},
 		{"no cgroups", func(f *problems.Facts) { f.Machine.Cgroups = "none are mounted" }, "no container can run on this node: none are mounted", "mount -t cgroup2", true},
 		{"firewall", func(f *problems.Facts) { f.Network.Firewall = "ufw drops it: ufw route allow." }, "ufw drops it: ufw route allow", "", true},
 		{"clock behind", func(f *problems.Facts) { f.Machine.Clocks["10.0.0.2:2377"] = time.Minute }, "this machine's clock is 1m0s behind that of the manager 10.0.0.2:2377", "NTP", true},
@@ -171,7 +171,7 @@ func TestFind_ListsEachReasonOnceNewestFirst(t *testing.T) {
 func TestFind_DownManagerIsDemotedFirst(t *testing.T) {
 	f := well()
 	f.Nodes = append(f.Nodes, swarm.Node{ID: "m", Status: swarm.NodeStatus{State: "down"}, ManagerStatus: &swarm.ManagerStatus{}})
-	const want = "start it, or remove it for good with docker node demote m and docker node rm --force m"
+	const want = "start it, and unlock it if it is locked. If it is gone for good: docker node demote m && docker node rm --force m"
 	if all := problems.Find(f); !slices.ContainsFunc(all, func(p problems.Problem) bool { return p.Hint == want }) {
 		t.Errorf("no hint %q in %+v", want, all)
 	}

@@ -41,36 +41,51 @@ func serviceName(f Facts, id string) string {
 	return id
 }
 
+// services checks nothing without a leader: the tasks' states are then unknown.
 func services(f Facts) (all []Problem) {
-	why := reasons(f.Tasks)
+	if f.Stale {
+		return nil
+	}
+	tasks := map[string][]swarm.Task{}
+	for _, t := range f.Tasks {
+		tasks[t.ServiceID] = append(tasks[t.ServiceID], t)
+	}
 	for _, s := range f.Services {
 		if s.JobStatus != nil {
-			all = append(all, job(s, f.Tasks)...)
+			all = append(all, job(s, tasks[s.ID])...)
 			continue
 		}
-		all = append(all, service(s, why[s.ID])...)
+		all = append(all, service(f, s, tasks[s.ID])...)
 	}
 	return all
 }
 
-func service(s swarm.Service, why []string) (all []Problem) {
+func service(f Facts, s swarm.Service, tasks []swarm.Task) (all []Problem) {
 	if u := s.UpdateStatus; u != nil && (u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused) {
 		all = append(all, Problem{
 			What: withReason(fmt.Sprintf("service %s: its update is paused", s.Spec.Name), u.Message),
-			Hint: fmt.Sprintf("docker service rollback %[1]s, or update it again once it is mended", s.Spec.Name),
+			Hint: fmt.Sprintf("docker service rollback %s  # or update it again once it is mended", s.Spec.Name),
 		})
 	}
 	st := s.ServiceStatus
-	if st == nil || st.RunningTasks+st.CompletedTasks >= st.DesiredTasks {
+	if st == nil {
 		return all
 	}
-	p := Problem{
-		What:    fmt.Sprintf("service %s: %d of %d tasks run", s.Spec.Name, st.RunningTasks, st.DesiredTasks),
-		Details: why,
-		Hint:    "docker service ps --no-trunc " + s.Spec.Name,
+	why := reasons(tasks)[s.ID]
+	p := Problem{Details: why, Hint: "docker service ps --no-trunc " + s.Spec.Name}
+	switch every := crashLoop(s, tasks, f.Now); {
+	case st.RunningTasks+st.CompletedTasks+starting(tasks, f.Now) < st.DesiredTasks:
+		p.What = fmt.Sprintf("service %s: %d of %d tasks run", s.Spec.Name, st.RunningTasks, st.DesiredTasks)
+		p.Details = append(p.Details, unmet(s, f.Nodes)...)
+	case every > 0:
+		p.What = fmt.Sprintf("service %s: its tasks end and are started again about every %s", s.Spec.Name, every)
+	case s.Spec.Mode.Global != nil && st.DesiredTasks == 0 && slices.ContainsFunc(tasks, func(t swarm.Task) bool { return t.Status.Err != "" }):
+		p.What = fmt.Sprintf("service %s: it runs on no node", s.Spec.Name)
+	default:
+		return all
 	}
 	if slices.ContainsFunc(why, func(r string) bool { return !strings.HasPrefix(r, string(swarm.TaskStatePending)) }) {
-		p.Hint += ", docker service logs " + s.Spec.Name
+		p.Hint += "; docker service logs " + s.Spec.Name
 	}
 	return append(all, p)
 }
@@ -101,7 +116,7 @@ func job(s swarm.Service, tasks []swarm.Task) []Problem {
 	return []Problem{{
 		What:    fmt.Sprintf("job %s: tasks have failed or cannot start", s.Spec.Name),
 		Details: reasons(failed)[s.ID],
-		Hint:    fmt.Sprintf("docker service ps --no-trunc %[1]s; docker service update --force %[1]s runs it again", s.Spec.Name),
+		Hint:    fmt.Sprintf("docker service ps --no-trunc %[1]s  # to run it again: docker service update --force %[1]s", s.Spec.Name),
 	}}
 }
 
@@ -122,15 +137,4 @@ func reasons(tasks []swarm.Task) map[string][]string {
 		}
 	}
 	return why
-}
-
-// reason returns why a task is in its state: its error, or what it waits for.
-func reason(t swarm.Task) string {
-	if t.Status.Err != "" {
-		return t.Status.Err
-	}
-	if t.DesiredState == swarm.TaskStateRunning {
-		return t.Status.Message
-	}
-	return ""
 }

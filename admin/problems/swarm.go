@@ -39,8 +39,13 @@ func leader(f Facts) []Problem {
 			others = append(others, name(n))
 		}
 	}
+	var details []string
+	if f.Machine.Alone > 0 {
+		details = append(details, fmt.Sprintf("the states of nodes and tasks are unknown; the last ones are at least %s old", f.Machine.Alone.Round(time.Second)))
+	}
 	return []Problem{{
-		What: "the swarm has no leader: nothing can be changed, and what this manager tells may be old",
+		Details: details,
+		What:    "the swarm has no leader: nothing can be changed, and what this manager tells may be old",
 		Hint: fmt.Sprintf("start the managers that are down (the others are %s); if most of them are gone for good, "+
 			`"docker swarm init --force-new-cluster" goes on with this one alone`, strings.Join(others, ", ")),
 	}}
@@ -90,23 +95,34 @@ func nodes(f Facts) (all []Problem) {
 	for _, n := range f.Nodes {
 		down := n.Status.State != swarm.NodeStateReady
 		if down {
-			remove := "docker node rm --force " + name(n)
-			if n.ManagerStatus != nil {
-				remove = fmt.Sprintf("docker node demote %s and %s", name(n), remove)
-			}
 			all = append(all, Problem{
 				What: withReason(fmt.Sprintf("node %s is %s", name(n), n.Status.State), n.Status.Message),
-				Hint: "start it, or remove it for good with " + remove,
+				Node: name(n),
+				Hint: absentHint(n),
 			})
 		}
 		if m := n.ManagerStatus; m != nil && m.Reachability != swarm.ReachabilityReachable && !down {
 			all = append(all, Problem{
 				What: fmt.Sprintf("manager %s is %s", name(n), m.Reachability),
+				Node: name(n),
 				Hint: fmt.Sprintf("see that other managers reach it at %s", m.Addr),
 			})
 		}
 	}
 	return all
+}
+
+// absentHint says what to do about a node that is not ready. Only one that is down may be removed:
+// the tasks of any other may still run, and would be started a second time.
+func absentHint(n swarm.Node) string {
+	if n.Status.State != swarm.NodeStateDown {
+		return "start Skep on it, or unlock it if it is locked"
+	}
+	remove := "docker node rm --force " + name(n)
+	if n.ManagerStatus != nil {
+		remove = fmt.Sprintf("docker node demote %s && %s", name(n), remove)
+	}
+	return "start it, and unlock it if it is locked. If it is gone for good: " + remove
 }
 
 func name(n swarm.Node) string {

@@ -95,7 +95,7 @@ func keepState(s swarm.TaskStatus, err error) swarm.TaskStatus {
 }
 
 // fail ends the task in the given state, or has a temporary error retried. The message
-// stays that of the phase that failed.
+// stays that of the phase that failed, unless the container said why it ended.
 func fail(ctx context.Context, s swarm.TaskStatus, state swarm.TaskState, err error, c Controller) (swarm.TaskStatus, error) {
 	if errors.Is(err, base.ErrTemporary) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return keepState(s, err), errAgain
@@ -110,6 +110,9 @@ func fail(ctx context.Context, s swarm.TaskStatus, state swarm.TaskState, err er
 		}
 		cs.PID, cs.ExitCode = 0, exit.Code
 		s.ContainerStatus = &cs
+		if exit.Detail != "" {
+			s.Message = exit.Detail
+		}
 	}
 	return s, nil
 }

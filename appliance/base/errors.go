@@ -21,6 +21,8 @@ type ExitError struct {
 	Code int
 	// Cause is why, if more is known than the code.
 	Cause error
+	// Detail is what the container or its health check said last. It becomes the task's message.
+	Detail string
 }
 
 func (e *ExitError) Error() string {

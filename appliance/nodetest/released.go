@@ -2,8 +2,10 @@ package nodetest
 
 import (
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
 )
@@ -13,14 +15,52 @@ func cmdReleased(ts *testscript.TestScript, _ bool, args []string) {
 	if len(args) < 2 {
 		ts.Fatalf("usage: released COMMIT NAME...")
 	}
-	out, err := exec.Command("../.ci/released", args[0]).Output()
-	if err != nil {
-		ts.Fatalf("build %s: %v", args[0], err)
-	}
+	binary := releasedBinary(ts, args[0])
 	for _, name := range args[1:] {
 		n := onStage(ts).swarm.Add(failing(ts), name, "")
-		n.binary = strings.TrimSpace(string(out))
+		n.binary = binary
 		n.Start(failing(ts))
+	}
+}
+
+func releasedBinary(ts *testscript.TestScript, commit string) string {
+	out, err := exec.Command("../.ci/released", commit).Output()
+	if err != nil {
+		ts.Fatalf("build %s: %v", commit, err)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// cmdDowngrade stops a node and starts it again, of the program of a released commit.
+func cmdDowngrade(ts *testscript.TestScript, _ bool, args []string) {
+	if len(args) != 2 {
+		ts.Fatalf("usage: downgrade COMMIT NAME")
+	}
+	binary, n := releasedBinary(ts, args[0]), onStage(ts).swarm.Node(failing(ts), args[1])
+	n.Stop(failing(ts))
+	n.binary = binary
+	n.Start(failing(ts))
+}
+
+// cmdRefuses stops a node and runs the program of a released commit on its data. That must end by
+// itself with a reason.
+func cmdRefuses(ts *testscript.TestScript, _ bool, args []string) {
+	if len(args) != 3 {
+		ts.Fatalf("usage: refuses COMMIT NAME REGEXP")
+	}
+	binary, n := releasedBinary(ts, args[0]), onStage(ts).swarm.Node(failing(ts), args[1])
+	reason, err := regexp.Compile(args[2])
+	ts.Check(err)
+	n.Stop(failing(ts))
+	n.launch(failing(ts), binary, "boot", "--config", n.Path("swarm.yaml"))
+	select {
+	case err = <-n.ended:
+		n.cmd = nil
+	case <-time.After(Timeout):
+		ts.Fatalf("%s runs on %s:\n%s", args[0], n.Name, n.Log())
+	}
+	if err == nil || !reason.MatchString(n.Log()) {
+		ts.Fatalf("%s ended with %v:\n%s", args[0], err, n.Log())
 	}
 }
 

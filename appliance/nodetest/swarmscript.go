@@ -19,6 +19,8 @@ import (
 //	machine NAME…          nodes that are started and wait for swarm init or join
 //	released COMMIT NAME…  the same, of the program of a released commit
 //	upgrade NAME…          their nodes stop and start again, of the program under test
+//	downgrade COMMIT NAME  the same, of the program of a released commit
+//	refuses COMMIT NAME RE its node stops; that program ends on its data and says RE
 //	client NAME…           machines at the switch that are no nodes
 //	joiner NAME FROM       a machine whose node file joins FROM's swarm; not started
 //	on NAME COMMAND…       any word, at that node
@@ -57,8 +59,10 @@ func swarmCommands(words map[string]command) map[string]command {
 				onStage(ts).swarm.Add(failing(ts), name, "").Start(failing(ts))
 			}
 		},
-		"released": cmdReleased,
-		"upgrade":  each(func(n *Node, t tb) { n.Upgrade(t) }),
+		"released":  cmdReleased,
+		"downgrade": cmdDowngrade,
+		"refuses":   cmdRefuses,
+		"upgrade":   each(func(n *Node, t tb) { n.Upgrade(t) }),
 		"client": func(ts *testscript.TestScript, _ bool, args []string) {
 			for _, name := range args {
 				onStage(ts).swarm.Add(failing(ts), name, "")

@@ -155,7 +155,7 @@ func (c *Controller) health(ctx context.Context) (container.HealthStatus, error)
 		return container.NoHealthcheck, nil
 	}
 	if in.State.Status == container.StateExited || in.State.Status == container.StateDead {
-		return exited, ended(in.State)
+		return exited, c.exitOf(ctx, in.State)
 	}
 	if in.State.Health == nil {
 		return container.NoHealthcheck, nil
@@ -172,7 +172,7 @@ func (c *Controller) unhealthy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return &base.ExitError{Code: in.State.ExitCode, Cause: errUnhealthy}
+	return &base.ExitError{Code: in.State.ExitCode, Cause: errUnhealthy, Detail: healthOutput(in.State)}
 }
 
 // Wait blocks until the container ends: nil when it exited with 0, an
@@ -208,7 +208,7 @@ func (c *Controller) Wait(ctx context.Context) error {
 			if in, err = c.x.Containers.Inspect(ctx, c.name, false); err != nil {
 				return err
 			}
-			return ended(in.State)
+			return c.exitOf(ctx, in.State)
 		case <-tick.C:
 			if state, err := c.health(ctx); err == nil && state == container.Unhealthy {
 				return c.unhealthy(ctx)

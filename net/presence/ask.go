@@ -22,8 +22,8 @@ const (
 type Question struct {
 	Node string
 	Addr netip.Addr
-	// Version is that of the node's program.
-	Version string
+	// NoKeeper is set if the node's version predates the keeper.
+	NoKeeper bool
 	// Containers are IDs. Without any, the question is about all containers of the node.
 	Containers []string
 }
@@ -52,7 +52,7 @@ func (a Asker) Ask(ctx context.Context, questions []Question) map[string]Answer 
 	refused := make([]bool, len(questions))
 	count := 0
 	for i, q := range questions {
-		if hasKeeper(q.Version) || count == maxKnocks {
+		if !q.NoKeeper || count == maxKnocks {
 			continue
 		}
 		count++
@@ -67,9 +67,6 @@ func (a Asker) Ask(ctx context.Context, questions []Question) map[string]Answer 
 	}
 	return answers
 }
-
-// hasKeeper reports whether a version is later than the releases without a keeper.
-func hasKeeper(version string) bool { return version != "88d7017" && version != "00189eb" }
 
 // refuses reports whether a machine's kernel answers that nothing listens on the port.
 func (a Asker) refuses(ctx context.Context, addr netip.Addr) bool {

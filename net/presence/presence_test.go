@@ -41,7 +41,7 @@ func TestAsk_LearnsWhichContainersRun(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("with a keeper (-want +got):\n%s", diff)
 	}
-	got = presence.Asker{Port: port + 1}.Ask(ctx, []presence.Question{{Node: "new", Addr: here}, {Node: "old", Addr: here, Version: "00189eb"}})
+	got = presence.Asker{Port: port + 1}.Ask(ctx, []presence.Question{{Node: "new", Addr: here}, {Node: "old", Addr: here, NoKeeper: true}})
 	if diff := cmp.Diff(map[string]presence.Answer{"old": {Perhaps: true}}, got); diff != "" {
 		t.Errorf("without a keeper (-want +got):\n%s", diff)
 	}

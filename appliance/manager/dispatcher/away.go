@@ -82,7 +82,7 @@ func question(snap *store.Snapshot, node string) (presence.Question, bool) {
 	if err != nil {
 		addr, err = netip.ParseAddr(n.Status.Addr)
 	}
-	q := presence.Question{Node: node, Addr: addr, Version: n.Description.Engine.EngineVersion}
+	q := presence.Question{Node: node, Addr: addr, NoKeeper: object.FormatOf(&n.Description) <= object.BaseFormat}
 	for task := range snap.Tasks.By(store.ByNode, node) {
 		if id := runningContainer(task); id != "" {
 			q.Containers = append(q.Containers, id)

@@ -1,0 +1,136 @@
+package problems
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+)
+
+// Limits of one node's report.
+const (
+	maxReported = 12
+	maxText     = 400 // bytes
+)
+
+// Reports are what the nodes of a swarm have found of themselves.
+type Reports struct {
+	// Nodes are those that have problems or do not report; More counts further ones.
+	Nodes []Report
+	More  int
+	// Unknown is why the reports could not be had from the leader.
+	Unknown string
+}
+
+// Report is the last that the leader has heard from a node.
+type Report struct {
+	NodeID   string
+	Problems []Problem
+	// Age is that of the report; 0 if there is none.
+	Age time.Duration
+	// Outdated is set if the node has not confirmed the report in time. Silent is set if it
+	// should have, because it is ready.
+	Outdated, Silent bool
+	// Unable is set if the node's version sends no reports.
+	Unable bool
+}
+
+// Own returns the problems that a node finds of itself, without those of its swarm.
+func Own(f Facts) []Problem {
+	own := Facts{Now: f.Now, Info: f.Info, Network: f.Network, Machine: f.Machine}
+	if f.Stale {
+		own.Info.Error = "" // it says that the swarm has no leader
+	}
+	return find(own)
+}
+
+// Shorten returns problems within the limits of a report.
+func Shorten(all []Problem) (short []Problem) {
+	cut := func(text string) string {
+		if len(text) <= maxText {
+			return text
+		}
+		return strings.ToValidUTF8(text[:maxText-3], "") + "..."
+	}
+	for i, p := range all {
+		if i == maxReported-1 && len(all) > maxReported {
+			return append(short, Problem{What: fmt.Sprintf("%d more problems", len(all)-i), Hint: "skep status"})
+		}
+		q := Problem{What: cut(p.What), Hint: cut(p.Hint)}
+		for _, d := range p.Details[:min(len(p.Details), maxReasons)] {
+			q.Details = append(q.Details, cut(d))
+		}
+		short = append(short, q)
+	}
+	return short
+}
+
+// alone finds a node that reaches no leader. A manager that has none says so by [leader].
+func alone(f Facts) []Problem {
+	if f.Machine.Alone == 0 || f.Stale {
+		return nil
+	}
+	var managers []string
+	for _, p := range f.Info.RemoteManagers {
+		if p.NodeID != f.Info.NodeID {
+			managers = append(managers, p.Addr)
+		}
+	}
+	hint := "start the managers and unlock them"
+	if len(managers) > 0 {
+		hint += ", and see that this node reaches them at " + strings.Join(managers, ", ")
+	}
+	return []Problem{{
+		What: fmt.Sprintf("this node has reached no leading manager for %s: its containers run on, but it takes no changes", f.Machine.Alone.Round(time.Second)),
+		Hint: hint,
+	}}
+}
+
+// reported returns the problems of the other nodes.
+func reported(f Facts) (all []Problem) {
+	if f.Reports.Unknown != "" && !f.Stale {
+		all = append(all, Problem{What: "the problems of the other nodes are unknown: " + f.Reports.Unknown})
+	}
+	for _, r := range f.Reports.Nodes {
+		i := slices.IndexFunc(f.Nodes, func(n swarm.Node) bool { return n.ID == r.NodeID })
+		if i >= 0 && r.NodeID != f.Info.NodeID {
+			all = append(all, r.of(f, f.Nodes[i])...)
+		}
+	}
+	if f.Reports.More > 0 {
+		all = append(all, Problem{What: fmt.Sprintf("%d more nodes have problems", f.Reports.More)})
+	}
+	return all
+}
+
+func (r Report) of(f Facts, n swarm.Node) (all []Problem) {
+	add := func(p Problem) {
+		p.Node, p.What = name(n), fmt.Sprintf("node %s: %s", name(n), p.What)
+		if p.Hint != "" {
+			p.Hint = fmt.Sprintf("on %s: %s", name(n), p.Hint)
+		}
+		all = append(all, p)
+	}
+	age := r.Age.Round(time.Second)
+	switch {
+	case r.Unable:
+		add(Problem{What: "its problems are unknown, because version " + n.Description.Engine.EngineVersion + " does not report them", Hint: "update Skep"})
+	case r.Silent && r.Age == 0:
+		add(Problem{What: "its problems are unknown: it has not reported them", Hint: "skep status"})
+	case r.Silent:
+		add(Problem{What: fmt.Sprintf("its problems are unknown: its last report is %s old", age), Hint: "skep status"})
+	}
+	for _, p := range r.Problems {
+		if rest, ok := strings.CutPrefix(p.What, "service "); ok { // a worker knows only the ID
+			id, reason, _ := strings.Cut(rest, ":")
+			p.What = "service " + serviceName(f, id) + ":" + reason
+		}
+		if r.Outdated {
+			p.What += fmt.Sprintf(" (reported %s ago)", age)
+		}
+		add(p)
+	}
+	return all
+}

@@ -1,0 +1,117 @@
+package problems
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/object"
+)
+
+const (
+	// startGrace is how long a task may take to start before its service lacks it.
+	startGrace = 20 * time.Second
+	// maxCrashGap is the longest time between two ends of a slot's tasks that make a crash loop.
+	maxCrashGap = 10 * time.Minute
+)
+
+// died reports whether a task ended without being told to.
+func died(t swarm.Task) bool {
+	s := t.Status.State
+	return s == swarm.TaskStateFailed || s == swarm.TaskStateRejected || s == swarm.TaskStateComplete
+}
+
+// onItsWay reports whether a task is to run and does not yet.
+func onItsWay(t swarm.Task) bool {
+	return !object.Ended(t.DesiredState) && object.Rank(t.Status.State) < object.Rank(swarm.TaskStateRunning)
+}
+
+// starting counts the tasks that are young and have met no obstacle. Replacements of tasks that
+// have just failed do not count.
+func starting(tasks []swarm.Task, now time.Time) (n uint64) {
+	for _, t := range tasks {
+		switch {
+		case t.Status.Err != "" && now.Sub(t.Status.Timestamp) < startGrace:
+			return 0
+		case onItsWay(t) && t.Status.Err == "" && now.Sub(t.CreatedAt).Abs() < startGrace:
+			n++
+		}
+	}
+	return n
+}
+
+// crashLoop returns how often the tasks of a service end by themselves, or 0. A slot is in a loop
+// from its second end on, until the next end is well overdue. Tasks from before the last update
+// do not count.
+func crashLoop(s swarm.Service, tasks []swarm.Task, now time.Time) time.Duration {
+	ends := map[string][]time.Time{}
+	for _, t := range tasks {
+		if u := s.UpdateStatus; !died(t) || u != nil && u.StartedAt != nil && t.CreatedAt.Before(*u.StartedAt) {
+			continue
+		}
+		slot := strconv.Itoa(t.Slot)
+		if t.Slot == 0 {
+			slot = t.NodeID
+		}
+		ends[slot] = append(ends[slot], t.Status.Timestamp)
+	}
+	var every time.Duration
+	for _, at := range ends {
+		if len(at) < 2 {
+			continue
+		}
+		slices.SortFunc(at, func(a, b time.Time) int { return b.Compare(a) })
+		if gap := at[0].Sub(at[1]); gap <= maxCrashGap && now.Sub(at[0]).Abs() < gap+gap/2+10*time.Second {
+			every = max(every, gap.Round(time.Second), time.Second)
+		}
+	}
+	return every
+}
+
+// unmet names the constraints of a service that keep its tasks from all ready and active nodes.
+func unmet(s swarm.Service, nodes []swarm.Node) (details []string) {
+	p := s.Spec.TaskTemplate.Placement
+	if p == nil {
+		return nil
+	}
+	satisfied := func(texts []string) bool {
+		constraints, err := object.ParseConstraints(texts)
+		return err == nil && slices.ContainsFunc(nodes, func(n swarm.Node) bool {
+			return n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive &&
+				object.Match(constraints, &object.Node{Node: n})
+		})
+	}
+	for _, c := range p.Constraints {
+		if !satisfied([]string{c}) {
+			details = append(details, "no available node satisfies "+c)
+		}
+	}
+	if len(details) == 0 && len(p.Constraints) > 1 && !satisfied(p.Constraints) {
+		details = append(details, fmt.Sprintf("no available node satisfies all of %q", p.Constraints))
+	}
+	return details
+}
+
+// reason returns why a task does not run: its error with the last words of its container, or what
+// it waits for.
+func reason(t swarm.Task) string {
+	switch st := t.Status; {
+	case st.Err != "" && object.IsLastWords(st.Message):
+		return st.Err + "; " + st.Message
+	case st.Err != "":
+		return st.Err
+	case st.State == swarm.TaskStateComplete:
+		return "the program ended with code 0"
+	case t.DesiredState != swarm.TaskStateRunning:
+		return ""
+	case st.State == swarm.TaskStateStarting:
+		return "its container is being started, or has not passed its health check yet"
+	case st.State == swarm.TaskStatePreparing:
+		return "its image is being pulled"
+	default:
+		return st.Message
+	}
+}

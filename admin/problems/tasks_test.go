@@ -1,0 +1,126 @@
+package problems_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/problems"
+	"skep/store/object"
+)
+
+// said returns all problems, each with its details.
+func said(f problems.Facts) (lines []string) {
+	for _, p := range problems.Find(f) {
+		lines = append(append(lines, p.What), p.Details...)
+	}
+	return lines
+}
+
+func crashed(ago time.Duration) swarm.Task {
+	return swarm.Task{
+		ServiceID: "id-web", Slot: 1, DesiredState: swarm.TaskStateShutdown, Meta: swarm.Meta{CreatedAt: now().Add(-ago - time.Second)},
+		Status: swarm.TaskStatus{Timestamp: now().Add(-ago), State: swarm.TaskStateFailed, Err: "task: non-zero exit (1)", Message: object.LastLogLine + "no database"},
+	}
+}
+
+func startingFor(age time.Duration) swarm.Task {
+	return swarm.Task{
+		ServiceID: "id-web", Slot: 1, DesiredState: swarm.TaskStateRunning, Meta: swarm.Meta{CreatedAt: now().Add(-age)},
+		Status: swarm.TaskStatus{Timestamp: now().Add(-age), State: swarm.TaskStateStarting, Message: "starting"},
+	}
+}
+
+func TestFind_GoesToTheCauseOfAService(t *testing.T) {
+	const cause = "failed: task: non-zero exit (1); last line of its log: no database"
+	for _, c := range []struct {
+		name    string
+		running uint64
+		tasks   []swarm.Task
+		change  func(*swarm.Service)
+		want    []string
+	}{
+		{name: "it has just begun to start", tasks: []swarm.Task{startingFor(time.Second)}},
+		{name: "it does not get healthy", tasks: []swarm.Task{startingFor(time.Minute)}, want: []string{
+			"service web: 0 of 1 tasks run", "starting: its container is being started, or has not passed its health check yet",
+		}},
+		{name: "one crash is over", running: 1, tasks: []swarm.Task{crashed(10 * time.Second)}},
+		{name: "between two crashes", running: 1, tasks: []swarm.Task{crashed(15 * time.Second), crashed(35 * time.Second)}, want: []string{
+			"service web: its tasks end and are started again about every 20s", cause,
+		}},
+		{name: "the crashes have stopped", running: 1, tasks: []swarm.Task{crashed(time.Minute), crashed(80 * time.Second)}},
+		{
+			name: "an update has mended it", running: 1, tasks: []swarm.Task{crashed(15 * time.Second), crashed(35 * time.Second)},
+			change: func(s *swarm.Service) { s.UpdateStatus = &swarm.UpdateStatus{StartedAt: new(now().Add(-time.Second))} },
+		},
+		{
+			name: "a global service has given up", tasks: []swarm.Task{crashed(time.Hour)},
+			change: func(s *swarm.Service) { s.Spec.Mode.Global, s.ServiceStatus.DesiredTasks = new(swarm.GlobalService), 0 },
+			want:   []string{"service web: it runs on no node", cause},
+		},
+		{
+			name: "a constraint fails", tasks: []swarm.Task{waiting("web", "no suitable node")},
+			change: func(s *swarm.Service) {
+				s.Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==m1", "node.labels.gpu==yes"}}
+			},
+			want: []string{"service web: 0 of 1 tasks run", "pending: no suitable node", "no available node satisfies node.labels.gpu==yes"},
+		},
+	} {
+		f := well()
+		f.Nodes[0].Spec.Availability = swarm.NodeAvailabilityActive
+		f.Services, f.Tasks = []swarm.Service{service("web", c.running, 1)}, c.tasks
+		if c.change != nil {
+			c.change(&f.Services[0])
+		}
+		if diff := cmp.Diff(c.want, said(f)); diff != "" {
+			t.Errorf("%s: %s", c.name, diff)
+		}
+	}
+}
+
+func TestFind_ShowsEachNodesReportWithItsName(t *testing.T) {
+	f := well()
+	f.Machine.Name, f.Machine.Cgroups = "m1", "none"
+	full := []problems.Problem{{What: "the disk is full", Hint: "docker system df"}}
+	f.Reports.Nodes = []problems.Report{
+		{NodeID: "id1", Problems: full}, // the node's own facts are newer
+		{NodeID: "id2", Problems: []problems.Problem{{What: "service id-web: port 80 is in use"}}},
+		{NodeID: "id3", Problems: full, Age: time.Minute, Outdated: true, Silent: true},
+	}
+	var got []string
+	for _, p := range problems.Find(f)[1:] {
+		got = append(got, strings.Join([]string{p.Node, p.What, p.Hint}, "|"))
+	}
+	want := []string{
+		"m2|node m2: service web: port 80 is in use|",
+		"m3|node m3: its problems are unknown: its last report is 1m0s old|on m3: skep status",
+		"m3|node m3: the disk is full (reported 1m0s ago)|on m3: docker system df",
+	}
+	if diff := cmp.Diff(want, got); diff != "" || problems.Find(f)[0].Node != "m1" {
+		t.Errorf("%s; the first is %+v", diff, problems.Find(f)[0])
+	}
+}
+
+func TestFind_NamesANodeThatIsAloneOrAway(t *testing.T) {
+	f := problems.Facts{Info: swarm.Info{LocalNodeState: swarm.LocalNodeStateActive}, Machine: problems.Machine{Alone: time.Minute}}
+	if got := said(f); len(got) != 1 || !strings.HasPrefix(got[0], "this node has reached no leading manager for 1m0s") {
+		t.Errorf("a worker alone: %q", got)
+	}
+	f = well()
+	f.Nodes[1].Status.State = swarm.NodeStateDisconnected
+	if got := problems.Find(f); len(got) != 1 || strings.Contains(got[0].Hint, "node rm") {
+		t.Errorf("a node whose tasks may still run: %+v", got)
+	}
+}
+
+func TestShorten_BoundsAReport(t *testing.T) {
+	many := make([]problems.Problem, 100)
+	many[0].What = strings.Repeat("ü", 1000)
+	short := problems.Shorten(many)
+	if len(short) != 12 || len(short[0].What) > 400 || short[11].What != "89 more problems" {
+		t.Errorf("%d problems, the first of %d bytes, the last %+v", len(short), len(short[0].What), short[len(short)-1])
+	}
+}
