@@ -59,6 +59,10 @@ func (n *node) answerMaintenance(ctx context.Context, from pki.Node, m *maintena
 		if !changed {
 			return answer, nil
 		}
+		if !m.Begin && old.Status.State == swarm.NodeStateDown {
+			// Without the label, the tasks that wait for the node would move.
+			return nil, base.Errorf(errdefs.ErrUnavailable, "node %s has not connected yet", from.ID)
+		}
 		next := old.Clone().(*object.Node)
 		next.Spec = spec
 		tx := store.Begin(snapshot)

@@ -12,6 +12,7 @@ import (
 
 	"skep/admin/problems"
 	"skep/store"
+	"skep/store/homes"
 	"skep/store/object"
 )
 
@@ -45,6 +46,7 @@ func (a *API) addReports(ctx context.Context, f *problems.Facts) {
 type serviceFacts struct {
 	service swarm.Service
 	tasks   []swarm.Task
+	left    []object.LeftVolume
 }
 
 // factsOf returns nil for a removed service.
@@ -53,7 +55,7 @@ func factsOf(s *store.Snapshot, id string) *serviceFacts {
 	if !ok || o.PendingDelete {
 		return nil
 	}
-	f, status := &serviceFacts{service: o.Service}, serviceStatus(s, o)
+	f, status := &serviceFacts{service: o.Service, left: homes.Left(s, o)}, serviceStatus(s, o)
 	f.service.ServiceStatus = status
 	if o.JobStatus == nil && status.RunningTasks >= status.DesiredTasks && s.CountTasks(id).Died == 0 {
 		return f
@@ -70,6 +72,7 @@ func factsOf(s *store.Snapshot, id string) *serviceFacts {
 func (s *serviceFacts) addTo(f *problems.Facts) {
 	if s != nil {
 		f.Services, f.Tasks = append(f.Services, s.service), append(f.Tasks, s.tasks...)
+		f.LeftVolumes = append(f.LeftVolumes, s.left...)
 	}
 }
 

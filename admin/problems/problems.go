@@ -41,6 +41,8 @@ type Facts struct {
 	Nodes    []swarm.Node
 	Services []swarm.Service
 	Tasks    []swarm.Task
+	// LeftVolumes are the volumes from which tasks of Services have moved.
+	LeftVolumes []object.LeftVolume
 	// CA is the swarm's certificate authority; nil on workers.
 	CA      *CA
 	Network *object.NetworkHealth
@@ -132,6 +134,7 @@ func checks() []check {
 		{pulls, true},
 		{nodes, false},
 		{copies, false},
+		{leftBehind, false},
 		{networks, false},
 		{reported, false},
 		{services, false},

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/docker/go-units"
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/rogpeppe/go-internal/testscript"
 
@@ -104,6 +105,8 @@ func (w *world) amend(ts *testscript.TestScript, spec *swarm.ServiceSpec, arg st
 		spec.Mode.ReplicatedJob.MaxConcurrent = new(number())
 	case "image":
 		t.ContainerSpec.Image = v
+	case "volume":
+		spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: v, Target: "/data"}}
 	case "secret":
 		t.ContainerSpec.Secrets = append(t.ContainerSpec.Secrets, &swarm.SecretReference{SecretID: v, SecretName: v})
 	case "port", "hostport":

@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/updater"
+	"skep/store/homes"
 	"skep/store/object"
 )
 
@@ -68,7 +69,7 @@ func (r *round) stopping(a *attempt) bool {
 // is not limited.
 func (r *round) moves(s *slot) bool {
 	for _, a := range s.attempts {
-		if !a.wanted() || a.Status.State == swarm.TaskStateRunning {
+		if !a.wanted() || a.Status.State == swarm.TaskStateRunning || r.awaitsRestart(s, a) {
 			continue
 		}
 		if a.DesiredState == swarm.TaskStateReady && slices.ContainsFunc(s.attempts, r.stopping) {
@@ -82,10 +83,27 @@ func (r *round) moves(s *slot) bool {
 	return false
 }
 
+func (r *round) restarting(node string) bool {
+	n, ok := r.snap.Nodes.Get(node)
+	return ok && homes.Restarting(n)
+}
+
+// awaitsRestart reports whether a task has no node because the one with its data restarts.
+func (r *round) awaitsRestart(s *slot, a *attempt) bool {
+	if a.NodeID != "" || len(s.attempts) < 2 {
+		return false
+	}
+	traces := homes.Of(r.snap, a.Task)
+	return len(traces) > 0 && r.restarting(traces[0].Task.NodeID)
+}
+
 // evict decides on a task whose node is drained.
 func (r *round) evict(s *slot, a *attempt) eviction {
 	if a.Status.State != swarm.TaskStateRunning {
 		return stops // it serves nothing
+	}
+	if r.restarting(a.NodeID) && len(homes.VolumesOf(r.snap, a.Task)) > 0 {
+		return stops // its replacement waits for this node
 	}
 	then := stops
 	if r.startFirst() {

@@ -4,7 +4,8 @@
 // history limit allows or, if the restart policy limits attempts, as many as that count
 // needs. It never deletes a task that may still run, the last task of a slot (which says
 // why none runs), the task that decides whether an update succeeded, or a task that
-// completed in the current run of a job.
+// completed in the current run of a job. While a service exists, it also keeps the tasks that
+// show which nodes have a slot's data (see [homes]), even of a slot that was scaled away.
 //
 // It also deletes networks that were removed while tasks were still on them, and
 // attachments of standalone containers whose node was removed.
@@ -23,6 +24,7 @@ import (
 	"skep/appliance/manager/restart"
 	"skep/appliance/manager/updater"
 	"skep/store"
+	"skep/store/homes"
 	"skep/store/object"
 )
 
@@ -50,6 +52,8 @@ type reaper struct {
 	agenda loop.Agenda
 	// kept counts the tasks in seen that refer to each revision, except removed ones.
 	kept map[revision]int
+	// ran counts the removed ones that ran. They may be kept as traces of data.
+	ran map[revision]int
 }
 
 type revision struct {
@@ -60,7 +64,7 @@ type revision struct {
 // follow takes in changes and returns the services to decide on.
 func (r *reaper) follow(_ *store.Snapshot, ch store.Changes) []string {
 	if ch.All {
-		r.kept = map[revision]int{}
+		r.kept, r.ran = map[revision]int{}, map[revision]int{}
 		for t := range object.Prefetched(ch.Snapshot.Tasks.Ordered(store.ByService)) {
 			r.count(t, 1)
 		}
@@ -68,7 +72,7 @@ func (r *reaper) follow(_ *store.Snapshot, ch store.Changes) []string {
 	for was, is := range ch.Tasks(r.seen) {
 		r.count(is, 1)
 		r.count(was, -1)
-		if was == nil || is == nil || object.Over(is) {
+		if was == nil || is == nil || object.Over(is) || newTrace(ch.Snapshot, was, is) {
 			r.agenda.AddTasks(was, is)
 		}
 	}
@@ -79,13 +83,22 @@ func (r *reaper) follow(_ *store.Snapshot, ch store.Changes) []string {
 }
 
 func (r *reaper) count(t *object.Task, by int) {
-	if t == nil || removed(t) {
+	if t == nil || (removed(t) && !homes.Ran(t)) {
 		return
 	}
-	k := revision{t.ServiceID, t.SpecVersion}
-	if r.kept[k] += by; r.kept[k] == 0 {
-		delete(r.kept, k)
+	k, counts := revision{t.ServiceID, t.SpecVersion}, r.kept
+	if removed(t) {
+		counts = r.ran
 	}
+	if counts[k] += by; counts[k] == 0 {
+		delete(counts, k)
+	}
+}
+
+// newTrace reports whether a task has begun to use local volumes, so that the trace of its
+// predecessor may go.
+func newTrace(snap *store.Snapshot, was, is *object.Task) bool {
+	return !homes.Ran(was) && homes.Ran(is) && len(homes.VolumesOf(snap, is)) > 0
 }
 
 func removed(t *object.Task) bool { return t.DesiredState == swarm.TaskStateRemove && object.Over(t) }
@@ -94,11 +107,17 @@ func removed(t *object.Task) bool { return t.DesiredState == swarm.TaskStateRemo
 func (r *reaper) plan(snap *store.Snapshot, id string, _ time.Time) (c loop.Changes, next time.Time) {
 	svc, exists := snap.Services.Get(id)
 	c.Delete = surplus(snap, svc, r.agenda.Take(id).Tasks(snap, id))
+	stays := exists && !svc.PendingDelete
+	if stays {
+		c.Delete = withoutTraces(snap, c.Delete)
+	}
 	for _, o := range c.Delete {
 		r.agenda.AddTasks(o.(*object.Task)) // the write may fail
 	}
 	for rev := range snap.Revisions.By(store.ByService, id) {
-		if r.kept[revision{id, rev.SpecVersion}] == 0 && (!exists || rev.SpecVersion != svc.SpecVersion) {
+		k := revision{id, rev.SpecVersion}
+		traced := stays && r.ran[k] > 0 && len(homes.Volumes(&rev.Spec)) > 0
+		if r.kept[k] == 0 && !traced && (!exists || rev.SpecVersion != svc.SpecVersion) {
 			c.Delete = append(c.Delete, rev)
 		}
 	}
@@ -129,6 +148,22 @@ func surplus(snap *store.Snapshot, svc *object.Service, tasks iter.Seq[*object.T
 	}
 	slices.SortFunc(out, func(a, b object.Object) int { return cmp.Compare(a.Key(), b.Key()) })
 	return out
+}
+
+// withoutTraces returns the tasks except those that show that a node has data of their slot.
+func withoutTraces(snap *store.Snapshot, tasks []object.Object) []object.Object {
+	traces := map[store.SlotKey][]homes.Trace{}
+	return slices.DeleteFunc(tasks, func(o object.Object) bool {
+		t := o.(*object.Task)
+		if _, ok := snap.Nodes.Get(t.NodeID); !ok || len(homes.VolumesOf(snap, t)) == 0 {
+			return false
+		}
+		slot := store.SlotOf(t)
+		if _, ok := traces[slot]; !ok {
+			traces[slot] = homes.Traces(snap, snap.TasksIn(t.ServiceID, slot))
+		}
+		return slices.ContainsFunc(traces[slot], func(tr homes.Trace) bool { return tr.Task.ID == t.ID })
+	})
 }
 
 // historyLimit returns how many tasks a slot may have; negative means no limit.

@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store/homes"
 	"skep/store/object"
 )
 
@@ -94,6 +95,7 @@ type demand struct {
 	maxReplicas int
 	plugins     []swarm.PluginDescription
 	cluster     bool // asks for cluster volumes
+	local       bool // mounts volumes that keep data on the node
 	descriptors []string
 	format      object.Format // the level that a node needs to decode the revision
 	// active counts on each node the tasks of the whole service that are to run.
@@ -107,6 +109,7 @@ func newDemand(rev *object.Revision) *demand {
 	}
 	d.reserved = Reserved(&rev.Spec)
 	d.format = object.Needs(rev)
+	d.local = len(homes.Volumes(&rev.Spec)) > 0
 	if p := rev.Spec.Placement; p != nil {
 		cs, err := object.ParseConstraints(p.Constraints)
 		d.constraints, d.invalid = cs, err != nil

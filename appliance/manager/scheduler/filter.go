@@ -41,15 +41,20 @@ func (d *demand) check(n *candidateNode) filter {
 		return olderFormat
 	case d.invalid || !object.Match(d.constraints, n.node):
 		return noConstraint
-	case len(d.platforms) > 0 && !slices.ContainsFunc(d.platforms, func(p swarm.Platform) bool {
-		return base.PlatformMatches(p, n.node.Description.Platform)
-	}):
+	case !d.runsOn(n.node):
 		return noPlatform
 	}
 	if len(d.ports) > 0 || d.maxReplicas > 0 || d.cluster {
 		return d.checkMore(n)
 	}
 	return fit
+}
+
+// runsOn reports whether the node has one of the platforms.
+func (d *demand) runsOn(n *object.Node) bool {
+	return len(d.platforms) == 0 || slices.ContainsFunc(d.platforms, func(p swarm.Platform) bool {
+		return base.PlatformMatches(p, n.Description.Platform)
+	})
 }
 
 func (d *demand) checkMore(n *candidateNode) filter {

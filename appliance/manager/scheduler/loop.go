@@ -4,6 +4,9 @@
 // preferences, recent failures of the service, and the number of its tasks. A task that
 // fits on no node stays pending, and its status gives the reason.
 //
+// A task whose slot has data in a local volume goes to the node with that data, and waits for
+// it if it is expected to be fit again.
+//
 // No node is given more than it has, or a task that it is not fit for. The scheduler does
 // not move running tasks, and counts failures in memory only. A new leader waits up to 3 s for
 // the nodes to connect before it places tasks.

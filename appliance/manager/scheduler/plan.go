@@ -65,6 +65,12 @@ func (s *Scheduler) Plan(_ *store.Snapshot, ch store.Changes, now time.Time) (lo
 	}
 	var next time.Time
 	for _, g := range slices.SortedFunc(maps.Keys(s.mirror.waiting), func(a, b group) int {
+		if first := s.mirror.demand(a).local; first != s.mirror.demand(b).local {
+			if first {
+				return -1 // others must not take the room on its nodes
+			}
+			return 1
+		}
 		return cmp.Or(cmp.Compare(a.service, b.service), cmp.Compare(a.version, b.version))
 	}) {
 		if ok, _ := s.mirror.due(g, now); ok {
@@ -101,12 +107,14 @@ func (s *Scheduler) place(g group, now time.Time, c *loop.Changes) (next time.Ti
 	free := tasks[:0]
 	for t := range object.Prefetched(slices.Values(tasks)) {
 		switch {
-		case t.NodeID == "":
+		case t.NodeID == "" && !d.local:
 			free = append(free, t)
 		case len(c.Update) >= limit:
 			return now
-		default:
+		case t.NodeID != "":
 			s.confirm(t, d, now, c)
+		case !s.placeAtHome(t, d, now, c):
+			free = append(free, t)
 		}
 	}
 	if len(free) == 0 {

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"slices"
 	"time"
 
 	"skep/appliance/manager/loop"
@@ -21,6 +22,8 @@ type refusal struct {
 	stale bool
 	// again is when to renew a stale reason.
 	again time.Time
+	// homes are the nodes that tasks of the group wait for. Any change of one may end the wait.
+	homes []string
 }
 
 // retry drops the refusals of groups that fit on a changed node.
@@ -31,7 +34,7 @@ func (m *mirror) retry() {
 	for g, r := range m.stuck {
 		r.stale = true
 		for id := range m.changed {
-			if n := m.nodes[id]; n != nil && m.demand(g).check(n) == fit {
+			if n := m.nodes[id]; slices.Contains(r.homes, id) || (n != nil && m.demand(g).check(n) == fit) {
 				delete(m.stuck, g)
 				break
 			}

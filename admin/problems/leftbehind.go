@@ -1,0 +1,88 @@
+package problems
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/object"
+)
+
+// leftBehind finds local volumes whose task has moved to another node.
+func leftBehind(f Facts) (all []Problem) {
+	node := func(id string) int {
+		return slices.IndexFunc(f.Nodes, func(n swarm.Node) bool { return n.ID == id })
+	}
+	for _, v := range f.LeftVolumes {
+		i, from := slices.IndexFunc(f.Services, func(s swarm.Service) bool { return s.ID == v.ServiceID }), node(v.From.Node)
+		if i < 0 || from < 0 {
+			continue
+		}
+		svc, old := &f.Services[i], f.Nodes[from]
+		label := object.LeftBehindLabel(svc, v.Slot)
+		if old.Spec.Labels[label] == v.From.Task {
+			continue
+		}
+		task, now, back := "its task", "a node that was removed", pin(f, svc, old)
+		if to := node(v.To.Node); to >= 0 {
+			now = name(f.Nodes[to])
+		}
+		if r := svc.Spec.Mode.Replicated; r != nil && r.Replicas != nil && *r.Replicas > 1 {
+			// A constraint would move the other tasks, too.
+			task, back = fmt.Sprintf("task %d", v.Slot), "docker service update --force "+svc.Spec.Name
+			if to := node(v.To.Node); to >= 0 {
+				back = fmt.Sprintf("docker node update --label-add %s=%s %s && %s", label, v.To.Task, nodeArgument(f, f.Nodes[to]), back)
+			}
+		}
+		p := Problem{
+			What: fmt.Sprintf("service %s: volume %s was left behind on %s; %s now runs on %s with another volume of that name",
+				svc.Spec.Name, v.Name, name(old), task, now),
+			Details: []string{
+				"the command below moves the task back; both volumes stay as they are",
+				fmt.Sprintf("if the copy on %s is not needed, end this notice: docker node update --label-add %s=%s %s",
+					name(old), label, v.From.Task, nodeArgument(f, old)),
+			},
+			Hint: back,
+		}
+		if old.Spec.Availability != swarm.NodeAvailabilityActive {
+			p.Hint = fmt.Sprintf("docker node update --availability active %s && %s", nodeArgument(f, old), back)
+		}
+		if old.Status.State != swarm.NodeStateReady {
+			p.Details[0] = fmt.Sprintf("start %s first; then %s", name(old), p.Details[0])
+		}
+		all = append(all, p)
+	}
+	return all
+}
+
+// pin returns the command that has a service run on one node only.
+func pin(f Facts, svc *swarm.Service, n swarm.Node) string {
+	command := "docker service update"
+	if p := svc.Spec.TaskTemplate.Placement; p != nil {
+		for _, text := range p.Constraints {
+			if c, err := object.ParseConstraints([]string{text}); err == nil && !object.Match(c, &object.Node{Node: n}) {
+				command += " --constraint-rm '" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+			}
+		}
+	}
+	constraint := "node.hostname==" + n.Description.Hostname
+	if nodeArgument(f, n) == n.ID {
+		constraint = "node.id==" + n.ID
+	}
+	return command + " --constraint-add " + constraint + " " + svc.Spec.Name
+}
+
+// nodeArgument returns how a command names a node: by its host name if that is unique and
+// needs no quotes.
+func nodeArgument(f Facts, n swarm.Node) string {
+	host := n.Description.Hostname
+	plain := host != "" && host[0] != '-' && strings.Trim(strings.ToLower(host), "abcdefghijklmnopqrstuvwxyz0123456789.-_") == ""
+	if !plain || slices.ContainsFunc(f.Nodes, func(o swarm.Node) bool {
+		return o.ID != n.ID && strings.EqualFold(o.Description.Hostname, host)
+	}) {
+		return n.ID
+	}
+	return host
+}

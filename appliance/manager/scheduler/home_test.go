@@ -1,0 +1,63 @@
+package scheduler_test
+
+import (
+	"cmp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/object"
+)
+
+func TestPlan_ATaskStaysWithItsVolume(t *testing.T) {
+	const waits = "web-1: waiting for node n2, which has volume data-1: "
+	type change = func(*object.Node)
+	state := func(s swarm.NodeState) change { return func(n *object.Node) { n.Status.State = s } }
+	availability := func(a swarm.NodeAvailability) change { return func(n *object.Node) { n.Spec.Availability = a } }
+	restarts := label(object.MaintenanceLabel, "active")
+	small := func(n *object.Node) { n.Description.Resources.NanoCPUs = 1 }
+	tests := []struct {
+		name         string
+		home         []change
+		desired, old swarm.TaskState // of the earlier task; shutdown if empty
+		neverRan     bool
+		want         string
+	}{
+		{name: "fit", want: "web-1 n2"},
+		{name: "the earlier task never ran", neverRan: true, old: "rejected", want: "web-1 n1"},
+		{name: "restarting", home: []change{restarts, state("down"), availability("drain")}, want: waits + "it is in maintenance"},
+		{name: "disconnected", home: []change{state("disconnected")}, want: waits + "it is not connected"},
+		{name: "paused", home: []change{availability("pause")}, want: waits + "it is paused"},
+		{name: "the earlier task is stopping", old: "running", want: waits + "it has no room until a task has stopped"},
+		{
+			name: "the earlier task runs on", desired: "running", old: "running",
+			want: waits + "it has no room for the old and the new task at once, use --update-order stop-first",
+		},
+		{name: "down", home: []change{state("down")}, want: "web-1 n1"},
+		{name: "drained", home: []change{availability("drain")}, want: "web-1 n1"},
+		{name: "too small", home: []change{small}, want: "web-1 n1"},
+		{name: "excluded", home: []change{label("out", "yes"), availability("pause")}, want: "web-1 n1"},
+		{name: "removed", home: []change{func(n *object.Node) { n.ID = "n3" }}, want: "web-1 n1"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			s, svc := swarmOf(t, swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{
+				ContainerSpec: &swarm.ContainerSpec{Mounts: []mount.Mount{{Type: mount.TypeVolume, Source: "data-{{.Task.Slot}}"}}},
+				Resources:     &swarm.ResourceRequirements{Reservations: &swarm.Resources{NanoCPUs: 3e9}},
+				Placement:     &swarm.Placement{Constraints: []string{"node.labels.out!=yes"}},
+			}}, node("n1"), node("n2", tt.home...))
+			old := on(pending(svc, 1), "n2", cmp.Or(tt.old, swarm.TaskStateShutdown))
+			old.ID, old.DesiredState = "old", cmp.Or(tt.desired, swarm.TaskStateShutdown)
+			if !tt.neverRan {
+				old.RunningSince = 1
+			}
+			create(t, s, old, pending(svc, 1))
+			if got := strings.Join(once(s, time.Now()), "\n"); got != tt.want {
+				t.Errorf("got %q, want %q", got, tt.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,142 @@
+// Package homes finds the nodes that have the data of a replicated service's slots.
+//
+// Managers have no list of the volumes of nodes. They have the tasks of each slot: one that
+// ran with a named local volume is the trace of data on its node. The scheduler follows these
+// traces, the reaper keeps them, and skep status reports those that a slot has left.
+package homes
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store"
+	"skep/store/object"
+)
+
+// Volumes returns the names of the volumes of a spec that keep data on the node from one
+// task to the next. Templates are not expanded.
+func Volumes(spec *swarm.TaskSpec) (names []string) {
+	if spec.ContainerSpec == nil {
+		return nil
+	}
+	for _, m := range spec.ContainerSpec.Mounts {
+		perTask := strings.Contains(m.Source, "{{") && (strings.Contains(m.Source, ".Task.ID") || strings.Contains(m.Source, ".Task.Name"))
+		if m.Type == mount.TypeVolume && m.Source != "" && !perTask && local(m.VolumeOptions) && !slices.Contains(names, m.Source) {
+			names = append(names, m.Source)
+		}
+	}
+	return names
+}
+
+// local reports whether a volume with these options is on a disk of its node.
+func local(o *mount.VolumeOptions) bool {
+	if o == nil || o.DriverConfig == nil {
+		return true
+	}
+	d := o.DriverConfig
+	if d.Name != "" && d.Name != "local" {
+		return false
+	}
+	switch d.Options["type"] {
+	case "tmpfs", "ramfs", "nfs", "nfs4", "cifs", "smb3", "ceph", "glusterfs", "lustre", "9p", "virtiofs":
+		return false
+	default:
+		return !strings.Contains(","+d.Options["o"], ",addr=")
+	}
+}
+
+// VolumesOf is [Volumes] for a task. It is empty unless the task's service is replicated.
+func VolumesOf(s *store.Snapshot, t *object.Task) []string {
+	if t.Slot == 0 || t.JobIteration != nil {
+		return nil
+	}
+	rev := s.Revision(t.ServiceID, t.SpecVersion)
+	if rev == nil {
+		return nil
+	}
+	return Volumes(&rev.Spec)
+}
+
+// Ran reports whether a task's process was started. One that ends at once is never seen
+// running.
+func Ran(t *object.Task) bool {
+	c := t.Status.ContainerStatus
+	return t.RunningSince != 0 || t.Status.State == swarm.TaskStateRunning || t.Status.State == swarm.TaskStateComplete ||
+		(c != nil && c.ExitCode > 0)
+}
+
+// active reports whether a task is on a node, and is to run there.
+func active(t *object.Task) bool {
+	return !object.Ended(t.DesiredState) && !object.Ended(t.Status.State) &&
+		object.Rank(t.Status.State) >= object.Rank(swarm.TaskStateAssigned)
+}
+
+// Trace is the last task of a slot that used a volume on a node.
+type Trace struct {
+	Task   *object.Task
+	Volume string
+}
+
+// Traces returns the traces among the tasks of one slot, the latest first.
+func Traces(s *store.Snapshot, slot iter.Seq[*object.Task]) []Trace { return traces(s, slot, Ran) }
+
+func traces(s *store.Snapshot, slot iter.Seq[*object.Task], counts func(*object.Task) bool) (out []Trace) {
+	var tasks []*object.Task
+	for t := range slot {
+		if t.NodeID != "" && counts(t) {
+			tasks = append(tasks, t)
+		}
+	}
+	slices.SortFunc(tasks, func(a, b *object.Task) int {
+		switch {
+		case active(a) == active(b):
+			return cmp.Or(b.CreatedAt.Compare(a.CreatedAt), cmp.Compare(b.RunningSince, a.RunningSince), cmp.Compare(b.ID, a.ID))
+		case active(a):
+			return -1
+		default:
+			return 1
+		}
+	})
+	for _, t := range tasks {
+		for _, v := range VolumesOf(s, t) {
+			if !slices.ContainsFunc(out, func(o Trace) bool { return o.Volume == v && o.Task.NodeID == t.NodeID }) {
+				out = append(out, Trace{t, v})
+			}
+		}
+	}
+	return out
+}
+
+// Of returns the traces that a task without a node should follow, the best first: the latest,
+// but last those that a user has given up. The first is the task's home. A task of the slot
+// that is about to start counts, too.
+func Of(s *store.Snapshot, t *object.Task) []Trace {
+	volumes := VolumesOf(s, t)
+	svc, ok := s.Services.Get(t.ServiceID)
+	if len(volumes) == 0 || !ok {
+		return nil
+	}
+	var kept, givenUp []Trace
+	label := object.LeftBehindLabel(&svc.Service, t.Slot)
+	for _, tr := range traces(s, s.TasksIn(t.ServiceID, store.SlotOf(t)), func(o *object.Task) bool { return Ran(o) || active(o) }) {
+		switch n, ok := s.Nodes.Get(tr.Task.NodeID); {
+		case !slices.Contains(volumes, tr.Volume):
+		case ok && n.Spec.Labels[label] == tr.Task.ID:
+			givenUp = append(givenUp, tr)
+		default:
+			kept = append(kept, tr)
+		}
+	}
+	return append(kept, givenUp...)
+}
+
+// Restarting reports whether a node is in maintenance, and so is expected back.
+func Restarting(n *object.Node) bool {
+	_, ok := n.Spec.Labels[object.MaintenanceLabel]
+	return ok
+}
