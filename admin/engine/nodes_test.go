@@ -181,7 +181,7 @@ func TestWithoutLeader_TheAnswerSaysSo(t *testing.T) {
 	}
 	var services []swarm.Service
 	m.ok(t, "GET", "/services?status=1", "", &services)
-	if len(services) != 1 || *services[0].ServiceStatus != (swarm.ServiceStatus{DesiredTasks: 1}) {
+	if len(services) != 1 || *services[0].ServiceStatus != (swarm.ServiceStatus{RunningTasks: 1, DesiredTasks: 1}) { // the last that is known
 		t.Errorf("services are %+v", services)
 	}
 	if code, _, body := m.call(t, "GET", "/swarm", ""); code != 503 || !strings.Contains(body, "does not have a leader") {
