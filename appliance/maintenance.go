@@ -171,10 +171,11 @@ func (n *node) beginMaintenance(ctx context.Context) error {
 	}
 }
 
-// endMaintenance informs the managers that the node is back, if it runs the OS image and
-// so may have been drained for a restart.
+// endMaintenance informs the managers that the node is back, if it runs the OS image or
+// under systemd, and so may have been drained for a restart.
 func (n *node) endMaintenance(ctx context.Context) error {
-	if n.system == nil {
+	n.unit.running.Store(true)
+	if n.system == nil && !n.unit.started {
 		return nil
 	}
 	select {

@@ -89,6 +89,7 @@ type node struct {
 	// reporter sends the node's problems to the leader; board has those of all nodes while it leads.
 	reporter *reports.Reporter
 	board    reports.Board
+	unit     unit
 	// fatal receives an error after which the process must end at once.
 	fatal chan error
 }
@@ -96,6 +97,8 @@ type node struct {
 // Run runs a node until ctx ends. Its containers keep running after that.
 func Run(ctx context.Context, cfg *config.Config, logger *slog.Logger) error {
 	n := &node{cfg: cfg, logger: logger, journal: engine.NewJournal(), recorder: exporter.NewRecorder(), fatal: make(chan error, 1)}
+	ctx, cancel := n.throughReboot(ctx)
+	defer cancel()
 	ended := make(chan error, 1)
 	go func() { // outlives Run only if the disk hangs; the process ends then
 		err := n.boot(ctx)
