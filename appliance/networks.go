@@ -130,6 +130,7 @@ func (p *network) run() []part {
 		{"networks", p.own.Run},
 		{"names", p.names.Run},
 		{"data plane", p.plane.Run},
+		{"reach", p.plane.WatchReach},
 		{"suspects", p.suspects.Run},
 		{"keeper", p.keeper.Run},
 	}

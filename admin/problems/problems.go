@@ -8,6 +8,7 @@ package problems
 
 import (
 	"crypto/x509"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -64,6 +65,8 @@ type Machine struct {
 	Name string
 	// Alone is how long the node has had no session with a leader, once that is a problem.
 	Alone time.Duration
+	// Unreached are the addresses of the nodes whose tasks do not answer this one.
+	Unreached []netip.Addr
 	// Disk is the file system with the node's data.
 	Disk Disk
 	// SlowWrite is how long a write to the Raft log takes, if the disk is slow.
@@ -136,6 +139,7 @@ func checks() []check {
 		{copies, false},
 		{leftBehind, false},
 		{networks, false},
+		{unreached, false},
 		{reported, false},
 		{services, false},
 	}

@@ -55,6 +55,8 @@ type Config struct {
 type Plane struct {
 	cfg    Config
 	wakeup chan struct{} // size 1: wakes Run
+	// unreached is the last result of [Plane.WatchReach].
+	unreached atomic.Pointer[[]netip.Addr]
 
 	mu         sync.Mutex
 	view       *wire.NetworkView             // guarded by mu; nil if the node is in no swarm
