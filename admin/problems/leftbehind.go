@@ -59,11 +59,11 @@ func leftBehind(f Facts) (all []Problem) {
 
 // pin returns the command that has a service run on one node only.
 func pin(f Facts, svc *swarm.Service, n swarm.Node) string {
-	command := "docker service update"
+	words := []string{"docker service update"}
 	if p := svc.Spec.TaskTemplate.Placement; p != nil {
 		for _, text := range p.Constraints {
 			if c, err := object.ParseConstraints([]string{text}); err == nil && !object.Match(c, &object.Node{Node: n}) {
-				command += " --constraint-rm '" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+				words = append(words, "--constraint-rm", "'"+strings.ReplaceAll(text, "'", `'\''`)+"'")
 			}
 		}
 	}
@@ -71,7 +71,7 @@ func pin(f Facts, svc *swarm.Service, n swarm.Node) string {
 	if nodeArgument(f, n) == n.ID {
 		constraint = "node.id==" + n.ID
 	}
-	return command + " --constraint-add " + constraint + " " + svc.Spec.Name
+	return strings.Join(append(words, "--constraint-add", constraint, svc.Spec.Name), " ")
 }
 
 // nodeArgument returns how a command names a node: by its host name if that is unique and
