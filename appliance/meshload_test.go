@@ -196,7 +196,14 @@ func TestSwarmLoad_NoRequestFailsWhileTasksComeAndGo(t *testing.T) {
 		}, 0},
 	}
 	for _, p := range slices.Concat(slices.Repeat(planned, *loadRounds), []phase{
-		{"process killed for good", func() { w2.Kill(t); lost(w2) }, connections},
+		{"process stays away", func() {
+			tasks := tasksOn(m1, w2)
+			w2.Kill(t)
+			eventually(t, "w2 is disconnected", func() bool { return nodesSeen(m1)["w2"].Status.State == "disconnected" })
+			if got := tasksOn(m1, w2); got != tasks || !all() {
+				t.Errorf("w2 has %d of its %d tasks:\n%s", got, tasks, docker.Run("service", "ps", "web"))
+			}
+		}, 0},
 		{"process is back", func() {
 			w2.Start(t)
 			eventually(t, "w2 is ready", func() bool { return nodesSeen(m1)["w2"].Status.State == "ready" })
