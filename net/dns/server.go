@@ -79,6 +79,11 @@ func (s *server) open(ctx context.Context, c *Client) (bool, error) {
 	}
 	s.client.Store(c.clone())
 	if s.sockets != nil && s.sockets.namespace == ns {
+		if s.sockets.generation == 0 { // adopted: the rules may have gone while no node looked
+			if _, err = s.repair(); err != nil {
+				s.resolver.cfg.Logger.WarnContext(ctx, "could not check the rules of a container's name server", "container", s.id, "err", err)
+			}
+		}
 		return true, nil
 	}
 	if s.sockets != nil {
@@ -141,6 +146,11 @@ func (s *server) close() {
 func (s *server) check() (repaired bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.repair()
+}
+
+// repair is check for a caller that holds mu.
+func (s *server) repair() (repaired bool, err error) {
 	if s.closed || s.sockets == nil || s.sockets.port == portDNS {
 		return false, nil
 	}
