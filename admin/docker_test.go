@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"skep/admin"
+	"skep/appliance/base/needs"
 	"skep/pki"
 )
 
@@ -24,7 +25,7 @@ import (
 func TestServer_SpeaksWithDockerOverMutualTLS(t *testing.T) {
 	docker, err := exec.LookPath("docker")
 	if err != nil {
-		t.Skip("no docker client on this machine")
+		needs.Missing(t, "docker is missing: put what .ci/docker-cli prints into PATH")
 	}
 	certPEM, keyPEM, err := pki.SelfSigned([]string{"127.0.0.1"}, time.Now(), time.Hour)
 	if err != nil {

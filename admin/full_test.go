@@ -10,13 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/admin"
+	"skep/appliance/base/needs"
 )
 
 // TestAudit_WaitsForRoom appends on a full file system of 64 KiB.
 func TestAudit_WaitsForRoom(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("mounting needs root")
-	}
+	needs.Root(t)
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=64k"); err != nil {
 		t.Fatal(err)

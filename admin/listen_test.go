@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"skep/admin"
+	"skep/appliance/base/needs"
 	"skep/pki"
 )
 
@@ -105,9 +106,7 @@ func short(t *testing.T, dir string) string {
 }
 
 func TestListen_UnixSocketKnowsItsPeers(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("needs root to become other users")
-	}
+	needs.Root(t)
 	// The directory of the test is root's; others have to get through it.
 	dir := t.TempDir()
 	if err := os.Chmod(filepath.Dir(dir), 0o755); err != nil {
@@ -219,7 +218,7 @@ func TestListen_VsockEndsWithItsServer(t *testing.T) {
 	vsock := admin.ListenConfig{Endpoints: []admin.Endpoint{{Network: "vsock", Address: "23751"}}}
 	ls, err := admin.Listen(t.Context(), vsock)
 	if err != nil {
-		t.Skipf("no vsock on this machine: %v", err)
+		needs.Extra(t, "no vsock on this machine: %v", err)
 	}
 	_ = ls[0].Close()
 	if got := serve(t, vsock)[0].Addr().Network(); got != "vsock" {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"skep/appliance/base/needs"
 	"skep/appliance/nodetest"
 )
 
@@ -56,7 +57,7 @@ func (d workDir) shell(line string) string {
 
 func TestMonitoring_DocumentedAlertsFire(t *testing.T) {
 	if *prometheusDir == "" {
-		t.Skip("needs -prometheus DIR")
+		needs.Extra(t, "needs -prometheus DIR")
 	}
 	cases, err := os.ReadFile("testdata/alerts_test.yml")
 	if err != nil {
@@ -84,7 +85,7 @@ const containersJob = `  - job_name: containers
 // The stack of docs/operate.md, with this machine's program in place of the image.
 func TestMonitoring_PrometheusFindsNodesTasksAndContainers(t *testing.T) {
 	if *prometheusDir == "" {
-		t.Skip("needs -prometheus DIR")
+		needs.Extra(t, "needs -prometheus DIR")
 	}
 	skep, dir := nodeBinary(t), workDir{t, t.TempDir()}
 	_, tls, _ := strings.Cut(dir.shell(skep+" credentials my-swarm --host 10.77.0.11"), "  tls:")
@@ -132,7 +133,7 @@ func TestMonitoring_PrometheusFindsNodesTasksAndContainers(t *testing.T) {
 
 func TestMonitoring_TraefikFindsServicesAndContainers(t *testing.T) {
 	if *traefikPath == "" {
-		t.Skip("needs -traefik PATH")
+		needs.Extra(t, "needs -traefik PATH")
 	}
 	s := nodetest.NewSwarm(t, nodeBinary(t), dockerCLI(t))
 	s.Form(t, "m1", "w1")

@@ -25,6 +25,7 @@ import (
 
 	"skep/admin/cli"
 	"skep/admin/problems"
+	"skep/appliance/base/needs"
 	"skep/appliance/config"
 )
 
@@ -443,11 +444,11 @@ func TestRun_StatusOfANodeInNoSwarm(t *testing.T) {
 func TestRun_MisuseEndsAsWithTheRealClient(t *testing.T) {
 	docker, err := exec.LookPath("docker")
 	if err != nil {
-		t.Skip("no docker client on this machine")
+		needs.Missing(t, "docker is missing: put what .ci/docker-cli prints into PATH")
 	}
 	is, err := exec.CommandContext(t.Context(), docker, "--version").Output()
 	if err != nil || !strings.Contains(string(is), "version 28.") && !strings.Contains(string(is), "version 29.") {
-		t.Skipf("older clients say other things: %s %v", is, err)
+		needs.Missing(t, "older clients say other things: %s %v", is, err)
 	}
 	t.Setenv("DOCKER_HOST", "unix:///nonexistent/skep.sock")
 	name := strings.NewReplacer("docker", "X", "Docker", "X", "skep", "X", "Skep", "X")

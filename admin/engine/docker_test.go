@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"skep/appliance/base/needs"
 )
 
 // docker runs the real command line against the node.
@@ -16,7 +18,7 @@ func (n *node) docker(t *testing.T, stdin string, args ...string) (stdout, stder
 	t.Helper()
 	path, err := exec.LookPath("docker")
 	if err != nil {
-		t.Skip("no docker command line on this machine")
+		needs.Missing(t, "docker is missing: put what .ci/docker-cli prints into PATH")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()

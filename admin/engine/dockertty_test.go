@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/creack/pty"
+
+	"skep/appliance/base/needs"
 )
 
 // terminal runs docker on a terminal: typed is what the user types once
@@ -19,7 +21,7 @@ func (n *node) terminal(t *testing.T, prompt, typed string, args ...string) (out
 	t.Helper()
 	path, err := exec.LookPath("docker")
 	if err != nil {
-		t.Skip("no docker command line on this machine")
+		needs.Missing(t, "docker is missing: put what .ci/docker-cli prints into PATH")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()

@@ -26,6 +26,7 @@ import (
 	"github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"skep/appliance/base/needs"
 	"skep/appliance/imageshare"
 	"skep/appliance/manager/imageindex"
 	"skep/appliance/wire"
@@ -74,9 +75,7 @@ func (down) RoundTrip(*http.Request) (*http.Response, error) { return nil, errNo
 
 func newSwarm(tb testing.TB) *swarm {
 	tb.Helper()
-	if os.Geteuid() != 0 {
-		tb.Skip("unpacking needs root")
-	}
+	needs.Root(tb)
 	s := &swarm{
 		tb: tb, log: slog.New(slog.NewTextHandler(tb.Output(), nil)), nodes: map[string]*node{},
 		certs: controltest.NewSwarm(tb, "c1"), streams: map[string]chan net.Conn{},

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/appliance/base"
+	"skep/appliance/base/needs"
 )
 
 // service makes the cgroup that a service manager would put the node in: where it
@@ -31,7 +32,7 @@ func service(t *testing.T, w *world) (procs []string) {
 		procs = append(procs, dir+"/cgroup.procs")
 	}
 	if len(procs) == 0 {
-		t.Skip("no service manager could keep track of processes here")
+		needs.Missing(t, "no service manager could keep track of processes here")
 	}
 	return procs
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"golang.org/x/crypto/bcrypt"
 
+	"skep/appliance/base/needs"
 	"skep/exec/images"
 	registries "skep/exec/registry"
 )
@@ -139,7 +140,7 @@ func debians(t *testing.T) string {
 	t.Helper()
 	binary, err := exec.LookPath("docker-registry")
 	if err != nil {
-		t.Skip("docker-registry is not installed")
+		needs.Extra(t, "docker-registry is missing: apt install docker-registry")
 	}
 	dir := t.TempDir()
 	hash, err := bcrypt.GenerateFromPassword([]byte("p"), bcrypt.MinCost)

@@ -27,6 +27,7 @@ import (
 	"github.com/moby/moby/api/types/jsonstream"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"skep/appliance/base/needs"
 	"skep/exec/images"
 )
 
@@ -41,9 +42,7 @@ type node struct {
 
 func open(t *testing.T, change ...func(*images.Config)) *node {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Skip("unpacking needs root")
-	}
+	needs.Root(t)
 	n := &node{dir: filepath.Join(t.TempDir(), "images"), users: map[string][]images.User{}}
 	n.reopen(t, change...)
 	return n

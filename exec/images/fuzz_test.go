@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"skep/appliance/base/needs"
 	"skep/exec/images"
 	"skep/exec/layers"
 )
@@ -50,9 +51,7 @@ func FuzzReference(f *testing.F) {
 	} {
 		f.Add(s)
 	}
-	if os.Geteuid() != 0 {
-		f.Skip("unpacking needs root")
-	}
+	needs.Root(f)
 	archive := saved(f, "x:1", image(f, runtime.GOARCH, layer(f, file{name: "f"})))
 	f.Fuzz(func(t *testing.T, ref string) {
 		n := small(t)

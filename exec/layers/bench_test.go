@@ -14,6 +14,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	"golang.org/x/sync/errgroup"
 
+	"skep/appliance/base/needs"
 	"skep/exec/layers"
 )
 
@@ -81,7 +82,7 @@ func disk(b *testing.B, dir string) (string, func()) {
 func run(b *testing.B, name string, args ...string) {
 	b.Helper()
 	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
-		b.Skipf("%s: %v: %s", name, err, out)
+		needs.Missing(b, "%s: %v: %s", name, err, out)
 	}
 }
 

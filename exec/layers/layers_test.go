@@ -17,14 +17,13 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/opencontainers/go-digest"
 
+	"skep/appliance/base/needs"
 	"skep/exec/layers"
 )
 
 func needRoot(tb testing.TB) {
 	tb.Helper()
-	if os.Geteuid() != 0 {
-		tb.Skip("unpacking needs root")
-	}
+	needs.Root(tb)
 }
 
 // file is an entry of a layer.

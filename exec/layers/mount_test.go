@@ -12,6 +12,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	"golang.org/x/sys/unix"
 
+	"skep/appliance/base/needs"
 	"skep/exec/layers"
 )
 
@@ -37,7 +38,7 @@ func mount(t *testing.T, s *layers.Store, ids ...digest.Digest) string {
 	data := fmt.Sprintf("lowerdir=%s,upperdir=%s/upper,workdir=%s/work", strings.Join(lower, ":"), work, work)
 	err = unix.Mount("overlay", merged, "overlay", 0, data)
 	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.ENODEV) || errors.Is(err, unix.EINVAL) {
-		t.Skipf("overlay mount: %v", err)
+		needs.Missing(t, "overlay mount: %v", err)
 	}
 	if err != nil {
 		t.Fatal(err)

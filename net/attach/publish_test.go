@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/appliance/base"
+	"skep/appliance/base/needs"
 	"skep/net/link/linktest"
 )
 
@@ -27,7 +28,7 @@ func TestPublish_ReachesTheContainerFromEverywhere(t *testing.T) {
 				if bridged == "0" && errors.Is(err, os.ErrNotExist) {
 					t.Log("the kernel has no bridge netfilter: as 0")
 				} else if errors.Is(err, os.ErrNotExist) {
-					t.Skip("the kernel has no bridge netfilter")
+					needs.Extra(t, "the kernel has no bridge netfilter")
 				} else {
 					t.Fatal(err)
 				}

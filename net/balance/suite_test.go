@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"skep/appliance/base/needs"
 	"skep/net/balance"
 	"skep/net/kernel"
 	"skep/net/link/umltest"
@@ -318,7 +319,7 @@ func servesBackends(t *testing.T, w *world, o origin) {
 		t.Skip("forwarded connections do not come from a backend")
 	}
 	if !w.hasCompanion(t) {
-		t.Skip("this needs the companion")
+		needs.Extra(t, "IPVS has no companion in this kernel: %v", balance.CompanionError())
 	}
 	w.node.serve(t, 80)
 	self := len(w.backends)

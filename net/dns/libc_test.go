@@ -16,6 +16,7 @@ import (
 	wire "github.com/miekg/dns"
 	"github.com/vishvananda/netlink"
 
+	"skep/appliance/base/needs"
 	"skep/net/dns"
 )
 
@@ -83,7 +84,7 @@ func TestResolver_ServesRealResolvers(t *testing.T) {
 	}
 	// The tests have a mount namespace of their own.
 	if err := syscall.Mount(conf, "/etc/resolv.conf", "", syscall.MS_BIND, ""); err != nil {
-		t.Skipf("no /etc/resolv.conf to put another in the place of: %v", err)
+		needs.Missing(t, "no /etc/resolv.conf to put another in the place of: %v", err)
 	}
 	t.Cleanup(func() { _ = syscall.Unmount("/etc/resolv.conf", syscall.MNT_DETACH) })
 	tests := []struct {
@@ -105,10 +106,7 @@ func TestResolver_ServesRealResolvers(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(strings.Join(tt.argv, " "), func(t *testing.T) {
-			path, err := exec.LookPath(tt.argv[0])
-			if err != nil {
-				t.Skip(err)
-			}
+			path := needs.Program(t, tt.argv[0])
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
 			within(t, ns, func() error {

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skep/appliance/base/needs"
 	"skep/store"
 	"skep/store/replica"
 )
@@ -22,9 +23,7 @@ const fullDisk = "SKEP_TEST_FULL_DISK"
 // TestMember_LosesNothingToAFullDisk fills a small file system until the log
 // cannot be written, and gives it room again.
 func TestMember_LosesNothingToAFullDisk(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root to mount a file system")
-	}
+	needs.Root(t)
 	if os.Getenv(fullDisk) == "" {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
 		cmd.Env = append(os.Environ(), fullDisk+"=1")

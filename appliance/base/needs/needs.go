@@ -31,6 +31,16 @@ func Missing(tb testing.TB, format string, args ...any) {
 	tb.Skipf(format, args...)
 }
 
+// Extra is Missing for what `make test` cannot provide: another project's program, or a
+// feature of this machine's kernel. The test fails only with SKEP_TEST_ALL=extra.
+func Extra(tb testing.TB, format string, args ...any) {
+	tb.Helper()
+	if os.Getenv(all) == "extra" {
+		Missing(tb, format, args...)
+	}
+	tb.Skipf(format, args...)
+}
+
 // Root ends a test that cannot run as another user.
 func Root(tb testing.TB) {
 	tb.Helper()

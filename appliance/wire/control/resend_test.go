@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"skep/appliance/base/needs"
 )
 
 func TestLinks_SendAgainWithinASecond(t *testing.T) {
@@ -32,7 +34,7 @@ func TestLinks_SendAgainWithinASecond(t *testing.T) {
 		t.Fatal(ctl)
 	}
 	if errors.Is(err, unix.ENOPROTOOPT) {
-		t.Skip("this kernel has no bound")
+		needs.Extra(t, "this kernel has no bound on the time between resends: needs Linux 6.15")
 	}
 	if err != nil || most != 1000 {
 		t.Errorf("got %d ms, %v; want 1000", most, err)

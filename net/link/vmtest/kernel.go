@@ -75,7 +75,7 @@ func unpack(t *testing.T) string {
 		top = filepath.Dir(top)
 	}
 	if !needs.All() && !exists(filepath.Join(top, "bin", "kernel")) {
-		t.Skip("a kernel to boot is missing: run .ci/kernel, which downloads Debian's into bin")
+		needs.Missing(t, "a kernel to boot is missing: run .ci/kernel, which downloads Debian's into bin")
 	}
 	cmd := exec.CommandContext(t.Context(), filepath.Join(top, ".ci", "kernel"))
 	cmd.Stderr = os.Stderr
