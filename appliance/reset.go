@@ -40,16 +40,16 @@ func Reset(ctx context.Context, path string, logs io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if err := n.removeContainers(ctx); err != nil {
+	if err = n.removeContainers(ctx); err != nil {
 		return fmt.Errorf("remove containers: %w", err)
 	}
-	if err := n.leaveKernel(ctx); err != nil {
+	if err = n.leaveKernel(ctx); err != nil {
 		return err
 	}
-	if err := volumes.UnmountedBelow(n.dir.join("volumes")); err != nil {
+	if err = volumes.UnmountedBelow(n.dir.join("volumes")); err != nil {
 		return fmt.Errorf("remove volumes: %w", err)
 	}
-	if _, err := n.volumes.Prune(ctx, true, nil); err != nil {
+	if _, err = n.volumes.Prune(ctx, true, nil); err != nil {
 		return fmt.Errorf("remove volumes: %w", err)
 	}
 	left, err := n.dir.remove()

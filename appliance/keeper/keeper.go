@@ -20,6 +20,7 @@ import (
 	"sync"
 	"time"
 
+	"skep/appliance/base"
 	"skep/net/dns"
 	"skep/net/gossip"
 	"skep/net/presence"
@@ -71,7 +72,7 @@ type keeper struct {
 func (k *keeper) run(ctx context.Context, node *net.UnixConn, listener net.Listener) {
 	messages, successors := make(chan message), make(chan *net.UnixConn)
 	go readAll(node, messages)
-	go acceptAll(listener, successors)
+	go acceptAll(ctx, listener, successors)
 	defer k.names.stop()
 	tick := time.NewTicker(tickInterval)
 	var missed, idle int
@@ -169,11 +170,13 @@ func readAll(conn *net.UnixConn, to chan<- message) {
 	}
 }
 
-func acceptAll(l net.Listener, to chan<- *net.UnixConn) {
+func acceptAll(ctx context.Context, l net.Listener, to chan<- *net.UnixConn) {
 	for {
 		conn, err := l.Accept()
 		if err != nil {
-			time.Sleep(tickInterval) // the process may have too many open files
+			if base.Pause(ctx, tickInterval) != nil { // the process may have too many open files
+				return
+			}
 			continue
 		}
 		to <- conn.(*net.UnixConn)

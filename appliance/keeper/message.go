@@ -107,9 +107,9 @@ func receive(conn *net.UnixConn) (m message, err error) {
 			m.files = append(m.files, os.NewFile(uintptr(fd), "socket"))
 		}
 	}
-	if json.Unmarshal(b[:n], &m) != nil { // it was too long
+	if json.Unmarshal(b[:n], &m) != nil {
 		m.close()
-		return message{}, nil
+		return message{}, nil //nolint:nilerr // it was too long; the next one can be read
 	}
 	return m, nil
 }

@@ -41,7 +41,7 @@ func (l *Link) EndEarlier() error {
 	if conn == nil {
 		return nil
 	}
-	defer time.Sleep(releaseTime)
+	defer time.Sleep(releaseTime) //nolint:forbidigo // the kernel gives no sign to wait for
 	return end(conn)
 }
 

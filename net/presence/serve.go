@@ -55,7 +55,7 @@ func serve4(ctx context.Context, port uint16, states func() map[string]State) er
 func serve6(ctx context.Context, port uint16, states func() map[string]State) error {
 	raw, err := net.ListenIP("ip6:17", nil)
 	if err != nil {
-		return nil //nolint:nilerr // the kernel has no IPv6; serve4 reports other causes
+		return nil // the kernel has no IPv6; serve4 reports other causes
 	}
 	defer raw.Close()
 	defer context.AfterFunc(ctx, func() { _ = raw.Close() })()

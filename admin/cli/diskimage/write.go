@@ -91,7 +91,7 @@ func Write(ctx context.Context, image string, to *os.File, files []File, check f
 	if err != nil {
 		return fmt.Errorf("write %s: %w", to.Name(), err)
 	}
-	if err := Configure(to, size, files, check); err != nil {
+	if err = Configure(to, size, files, check); err != nil {
 		return err
 	}
 	// A machine tells the disk that it started from by these GUIDs.

@@ -24,7 +24,7 @@ type copied struct {
 func (t *term) refuseCopy(s *session, now time.Time) (original string, refused bool) {
 	c := t.copies[s.node]
 	known := c != nil && c.address == s.address
-	if !(known && c.certain) && !t.isOtherMachine(s, now) {
+	if (!known || !c.certain) && !t.isOtherMachine(s, now) {
 		if known {
 			delete(t.copies, s.node)
 		}
