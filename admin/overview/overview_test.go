@@ -79,3 +79,16 @@ func TestLoads_AreSharedAndNeverOld(t *testing.T) {
 		}
 	})
 }
+
+func TestRecords_AreUnknownWithoutALeader(t *testing.T) {
+	s := Swarm{Stale: true, UpToDate: func(*object.Task) bool { return true }, Snapshot: store.New().Snapshot()}
+	n := new(object.Node)
+	n.Status.State, n.ManagerStatus = swarm.NodeStateReady, &swarm.ManagerStatus{Leader: true, Reachability: swarm.ReachabilityReachable}
+	if r := s.node(n); r.State != swarm.NodeStateUnknown || r.Manager.Leader || r.Manager.Reachability != swarm.ReachabilityUnknown {
+		t.Errorf("the node is %+v, the manager %+v", r, r.Manager)
+	}
+	running := &object.Task{NodeID: "n", DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}
+	if r := s.task(running); r.State != "unknown" {
+		t.Errorf("the task is %+v", r)
+	}
+}
