@@ -32,8 +32,8 @@ func osCommand(docker command.Cli) *cobra.Command {
 	}
 	cmd.AddCommand(
 		osStatusCommand(docker), osLogsCommand(docker), osUpdateCommand(docker), osRollbackCommand(docker),
-		osPowerCommand(docker, "reboot", "Restart a node; its tasks go elsewhere meanwhile"),
-		osPowerCommand(docker, "poweroff", "Power a node off; its tasks go elsewhere"),
+		osPowerCommand(docker, "reboot", "Restart a node; its tasks go elsewhere, or wait if they have a local volume"),
+		osPowerCommand(docker, "poweroff", "Power a node off; its tasks go elsewhere, or wait if they have a local volume"),
 		osInstallCommand(docker), osResetCommand(docker), osKeyCommand(docker), osSignCommand(docker),
 	)
 	return cmd
