@@ -130,7 +130,11 @@ func (v view) print(out io.Writer) error {
 	fmt.Fprintf(w, "NODE\t%s\n", strings.TrimSpace(i.Name+"  "+i.Swarm.NodeID))
 	fmt.Fprintf(w, "VERSION\t%s, API %s, %s, %s\n", i.ServerVersion, v.api, i.KernelVersion, i.Architecture)
 	fmt.Fprintf(w, "SWARM\t%s\n", v.swarm())
-	fmt.Fprintf(w, "CONTAINERS\t%d running, %d stopped; %d images\n", i.ContainersRunning, i.ContainersStopped, i.Images)
+	if v.locked() {
+		fmt.Fprint(w, "CONTAINERS\tunknown until the node is unlocked\n")
+	} else {
+		fmt.Fprintf(w, "CONTAINERS\t%d running, %d stopped; %d images\n", i.ContainersRunning, i.ContainersStopped, i.Images)
+	}
 	if n := v.network; n != nil {
 		fmt.Fprintf(w, "NETWORKS\t%s\n", networks(n))
 	}

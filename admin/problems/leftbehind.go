@@ -36,13 +36,13 @@ func leftBehind(f Facts) (all []Problem) {
 				back = fmt.Sprintf("docker node update --label-add %s=%s %s && %s", label, v.To.Task, nodeArgument(f, f.Nodes[to]), back)
 			}
 		}
+		giveUp := fmt.Sprintf("docker node update --label-add %s=%s %s", label, v.From.Task, nodeArgument(f, old))
 		p := Problem{
 			What: fmt.Sprintf("service %s: volume %s was left behind on %s; %s now runs on %s with another volume of that name",
 				svc.Spec.Name, v.Name, name(old), task, now),
 			Details: []string{
 				"the command below moves the task back; both volumes stay as they are",
-				fmt.Sprintf("if the copy on %s is not needed, end this notice: docker node update --label-add %s=%s %s",
-					name(old), label, v.From.Task, nodeArgument(f, old)),
+				fmt.Sprintf("if the copy on %s is not needed, end this notice: %s", name(old), giveUp),
 			},
 			Hint: back,
 		}
@@ -50,7 +50,15 @@ func leftBehind(f Facts) (all []Problem) {
 			p.Hint = fmt.Sprintf("docker node update --availability active %s && %s", nodeArgument(f, old), back)
 		}
 		if old.Status.State != swarm.NodeStateReady {
-			p.Details[0] = fmt.Sprintf("start %s first; then %s", name(old), p.Details[0])
+			p.Details[0] = fmt.Sprintf("start or unlock %s first; then %s", name(old), p.Details[0])
+		}
+		if len(excluding(svc, old)) > 0 {
+			// The operator has chosen the other node, perhaps to go back to the original data.
+			p.Details = []string{
+				fmt.Sprintf("a constraint keeps the task from %s; if the copy there is not needed, the command below ends this notice", name(old)),
+				"to use that copy instead: " + p.Hint,
+			}
+			p.Hint = giveUp
 		}
 		all = append(all, p)
 	}
@@ -60,18 +68,28 @@ func leftBehind(f Facts) (all []Problem) {
 // pin returns the command that has a service run on one node only.
 func pin(f Facts, svc *swarm.Service, n swarm.Node) string {
 	words := []string{"docker service update"}
-	if p := svc.Spec.TaskTemplate.Placement; p != nil {
-		for _, text := range p.Constraints {
-			if c, err := object.ParseConstraints([]string{text}); err == nil && !object.Match(c, &object.Node{Node: n}) {
-				words = append(words, "--constraint-rm", "'"+strings.ReplaceAll(text, "'", `'\''`)+"'")
-			}
-		}
+	for _, text := range excluding(svc, n) {
+		words = append(words, "--constraint-rm", "'"+strings.ReplaceAll(text, "'", `'\''`)+"'")
 	}
 	constraint := "node.hostname==" + n.Description.Hostname
 	if nodeArgument(f, n) == n.ID {
 		constraint = "node.id==" + n.ID
 	}
 	return strings.Join(append(words, "--constraint-add", constraint, svc.Spec.Name), " ")
+}
+
+// excluding returns the constraints of a service that a node does not meet.
+func excluding(svc *swarm.Service, n swarm.Node) (texts []string) {
+	p := svc.Spec.TaskTemplate.Placement
+	if p == nil {
+		return nil
+	}
+	for _, text := range p.Constraints {
+		if c, err := object.ParseConstraints([]string{text}); err == nil && !object.Match(c, &object.Node{Node: n}) {
+			texts = append(texts, text)
+		}
+	}
+	return texts
 }
 
 // nodeArgument returns how a command names a node: by its host name if that is unique and

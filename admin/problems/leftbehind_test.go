@@ -20,7 +20,7 @@ func TestFind_VolumeLeftBehind(t *testing.T) {
 		"drained": {func(f *problems.Facts) { f.Nodes[0].Spec.Availability = "drain" }, "docker node update --availability active n1 && " + back},
 		"excluded": {func(f *problems.Facts) {
 			f.Services[0].Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname == n2", "node.id!=c"}}
-		}, "docker service update --constraint-rm 'node.hostname == n2' --constraint-add node.hostname==n1 db"},
+		}, "docker node update --label-add skep.left-behind.db.1=old n1"},
 		"same host name": {func(f *problems.Facts) { f.Nodes[1].Description.Hostname = "n1" }, "docker service update --constraint-add node.id==idn1 db"},
 		"replicas": {
 			func(f *problems.Facts) {
@@ -47,6 +47,10 @@ func TestFind_VolumeLeftBehind(t *testing.T) {
 		for _, p := range problems.Find(f) {
 			if strings.HasPrefix(p.What, "service db: volume data was left behind on n1") {
 				got += p.Hint
+				const move = "docker service update --constraint-rm 'node.hostname == n2' --constraint-add node.hostname==n1 db"
+				if name == "excluded" && !strings.HasSuffix(p.Details[1], move) {
+					t.Errorf("%s: details %q", name, p.Details)
+				}
 			}
 		}
 		if got != tt.hint {

@@ -46,7 +46,7 @@ func leader(f Facts) []Problem {
 	return []Problem{{
 		Details: details,
 		What:    "the swarm has no leader: nothing can be changed, and what this manager tells may be old",
-		Hint: fmt.Sprintf("start the managers that are down (the others are %s); if most of them are gone for good, "+
+		Hint: fmt.Sprintf("start the managers that are down, and unlock those that are locked (the others are %s); if most of them are gone for good, "+
 			`"docker swarm init --force-new-cluster" goes on with this one alone`, strings.Join(others, ", ")),
 	}}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -45,11 +46,14 @@ func starting(tasks []swarm.Task, now time.Time) (n uint64) {
 
 // crashLoop returns how often the tasks of a service end by themselves, or 0. A slot is in a loop
 // from its second end on, until the next end is well overdue. Tasks from before the last update
-// do not count.
+// do not count, nor those that ended with their machine.
 func crashLoop(s swarm.Service, tasks []swarm.Task, now time.Time) time.Duration {
 	ends := map[string][]time.Time{}
 	for _, t := range tasks {
 		if u := s.UpdateStatus; !died(t) || u != nil && u.StartedAt != nil && t.CreatedAt.Before(*u.StartedAt) {
+			continue
+		}
+		if strings.Contains(t.Status.Err, "exit status lost") {
 			continue
 		}
 		slot := strconv.Itoa(t.Slot)

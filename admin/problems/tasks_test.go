@@ -27,6 +27,12 @@ func crashed(ago time.Duration) swarm.Task {
 	}
 }
 
+func cutOff(ago time.Duration) swarm.Task {
+	t := crashed(ago)
+	t.Status.Err = "task: non-zero exit (255): exit status lost: the container's shim is gone"
+	return t
+}
+
 func startingFor(age time.Duration) swarm.Task {
 	return swarm.Task{
 		ServiceID: "id-web", Slot: 1, DesiredState: swarm.TaskStateRunning, Meta: swarm.Meta{CreatedAt: now().Add(-age)},
@@ -51,6 +57,7 @@ func TestFind_GoesToTheCauseOfAService(t *testing.T) {
 		{name: "between two crashes", running: 1, tasks: []swarm.Task{crashed(15 * time.Second), crashed(35 * time.Second)}, want: []string{
 			"service web: its tasks end and are started again about every 20s", cause,
 		}},
+		{name: "two power cuts", running: 1, tasks: []swarm.Task{cutOff(15 * time.Second), cutOff(35 * time.Second)}},
 		{name: "the crashes have stopped", running: 1, tasks: []swarm.Task{crashed(time.Minute), crashed(80 * time.Second)}},
 		{
 			name: "an update has mended it", running: 1, tasks: []swarm.Task{crashed(15 * time.Second), crashed(35 * time.Second)},
