@@ -44,7 +44,7 @@ func TestDocs_RecipesAreScripts(t *testing.T) {
 func hasCommand(line, command string) bool {
 	word := regexp.MustCompile(`^[a-z-]+$`)
 	rest := strings.Fields(line)
-	for _, want := range strings.Fields(command) {
+	for want := range strings.FieldsSeq(command) {
 		if !word.MatchString(want) {
 			continue // a name, an address or a file
 		}
