@@ -46,7 +46,8 @@ func (m *machine) Controller(a *object.Assignment) (agent.Controller, error) {
 	if a.Revision == nil {
 		return nil, errors.New("revision is not there")
 	}
-	if n := len(a.Revision.Spec.ContainerSpec.Secrets); n != len(a.Secrets) {
+	// A task that is to stop is sent without its secrets, and the real executor needs none for that.
+	if n := len(a.Revision.Spec.ContainerSpec.Secrets); n != len(a.Secrets) && !object.Ended(a.Task.DesiredState) {
 		return nil, fmt.Errorf("%d secrets of %d are there", len(a.Secrets), n)
 	}
 	b := m.boxes[a.Task.ID]
