@@ -98,17 +98,9 @@ func (a *Agent) dropOutdatedFile(ctx context.Context, cause error) {
 		return
 	}
 	if err == nil {
-		err = syncDir(filepath.Dir(a.cfg.File))
+		err = base.SyncDir(filepath.Dir(a.cfg.File))
 	}
 	a.cfg.Logger.WarnContext(ctx, "following assignments that could not be stored", "err", errors.Join(cause, err))
-}
-
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }
 
 func (a *Agent) content() (content, error) {
