@@ -18,6 +18,7 @@ func TestScripts(t *testing.T) {
 // nodeBinary is the path of the binary under test, for those who can run a node.
 func nodeBinary(tb testing.TB) string {
 	tb.Helper()
+	needs.Long(tb)
 	needs.Root(tb)
 	return nodetest.Binary(tb)
 }

@@ -79,7 +79,7 @@ func (l *Link) start() (*net.UnixConn, error) {
 	}
 	cmd := &exec.Cmd{
 		Path: "/proc/self/exe", Args: []string{"skep", "keeper"}, Dir: "/",
-		Env:         []string{variable + "=" + l.cfg.RunDir, "GOMAXPROCS=1"},
+		Env:         []string{variable + "=" + l.cfg.RunDir, "GOMAXPROCS=1", "GORACE=" + os.Getenv("GORACE")},
 		ExtraFiles:  []*os.File{theirs, listener},
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}

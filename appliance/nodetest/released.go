@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"skep/appliance/base/needs"
 )
 
 // cmdReleased makes machines whose nodes are of a released commit.
@@ -24,6 +26,9 @@ func cmdReleased(ts *testscript.TestScript, _ bool, args []string) {
 }
 
 func releasedBinary(ts *testscript.TestScript, commit string) string {
+	if exec.Command("git", "cat-file", "-e", commit).Run() != nil {
+		needs.Missing(failing(ts), "the checkout lacks the released commit %s: git fetch --unshallow", commit)
+	}
 	out, err := exec.Command("../.ci/released", commit).Output()
 	if err != nil {
 		ts.Fatalf("build %s: %v", commit, err)

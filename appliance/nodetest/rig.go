@@ -169,7 +169,7 @@ func (n *Node) launch(tb testing.TB, program string, args ...string) {
 	tb.Helper()
 	cmd := n.Command(program, args...)
 	cmd.Stdout, cmd.Stderr = n.log, n.log
-	cmd.Env = append(os.Environ(), "GOTRACEBACK=all")
+	cmd.Env = append(os.Environ(), "GOTRACEBACK=all", n.raceSetting())
 	if err := n.Do(cmd.Start); err != nil {
 		tb.Fatal(err)
 	}
@@ -342,6 +342,7 @@ func (n *Node) destroy(tb testing.TB) {
 	}
 	if n.ns > 0 && isDir(n.Path("data")) {
 		reset := n.Command(n.binary, "reset", "--force", "--config", n.Path("swarm.yaml"))
+		reset.Env = append(os.Environ(), n.raceSetting())
 		var out []byte
 		if err := n.Do(func() (err error) {
 			out, err = reset.CombinedOutput()
@@ -351,6 +352,7 @@ func (n *Node) destroy(tb testing.TB) {
 			n.sweep()
 		}
 	}
+	n.checkRaces(tb)
 	if n.ns > 0 {
 		_ = n.ns.Close()
 	}

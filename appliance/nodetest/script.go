@@ -67,11 +67,7 @@ func runScripts(t *testing.T, dir, binary, docker string, setup func(*testscript
 		},
 		Cmds: cmds,
 		// [encrypts]: the kernel can encrypt what passes between nodes.
-		// [history:COMMIT]: the checkout has that commit.
 		Condition: func(cond string) (bool, error) {
-			if commit, ok := strings.CutPrefix(cond, "history:"); ok {
-				return exec.Command("git", "cat-file", "-e", commit).Run() == nil, nil
-			}
 			if cond != "encrypts" {
 				return false, fmt.Errorf("unknown condition %s", cond)
 			}
@@ -277,7 +273,7 @@ func program(ctx context.Context, ts *testscript.TestScript, args []string) *exe
 	}
 	cmd := exec.CommandContext(ctx, path, args[1:]...)
 	cmd.Dir = ts.MkAbs(".")
-	cmd.Env = append(os.Environ(), "DOCKER_HOST="+node(ts).Host(), "DOCKER_CONFIG="+ts.Getenv("DOCKER_CONFIG"), "PATH="+ts.Getenv("PATH"))
+	cmd.Env = append(os.Environ(), "DOCKER_HOST="+node(ts).Host(), "DOCKER_CONFIG="+ts.Getenv("DOCKER_CONFIG"), "PATH="+ts.Getenv("PATH"), node(ts).raceSetting())
 	return cmd
 }
 

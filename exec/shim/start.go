@@ -105,8 +105,9 @@ func Start(ctx context.Context, p Plan) (_ *Process, err error) {
 	proc.cmd = &exec.Cmd{
 		Path: p.Exe, Args: []string{"skep", "shim", p.Name},
 		// The creator is short-lived: without garbage collection and with one running thread
-		// it is faster. The container's init inherits these settings.
-		Env:         []string{Variable + "=" + p.args(), "GOGC=off", "GOMAXPROCS=1"},
+		// it is faster. The container's init inherits these settings. GORACE is for a build
+		// with the race detector.
+		Env:         []string{Variable + "=" + p.args(), "GOGC=off", "GOMAXPROCS=1", "GORACE=" + os.Getenv("GORACE")},
 		Stderr:      stderr,
 		ExtraFiles:  files.list,
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},

@@ -67,6 +67,7 @@ func Main(m *testing.M, run func(*testing.M)) {
 // these kernel modules loaded. It fails if one of them fails.
 func Run(t *testing.T, pattern string, modules ...string) {
 	t.Helper()
+	needs.NoRace(t, "user-mode Linux has no room for the detector's memory")
 	needs.Program(t, program)
 	self, err := os.Executable()
 	if err != nil {

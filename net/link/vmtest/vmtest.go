@@ -22,6 +22,7 @@ import (
 	"strings"
 	"testing"
 
+	"skep/appliance/base/needs"
 	"skep/net/link/umltest"
 )
 
@@ -56,6 +57,7 @@ func Main(m *testing.M, run func(*testing.M)) {
 // Run runs tests inside, and fails if one of them fails.
 func Run(t *testing.T, m Machine) {
 	t.Helper()
+	needs.NoRace(t, "the emulated machine is too slow for it")
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
