@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"skep/store/storetest"
 )
 
@@ -236,6 +238,26 @@ func TestDeaths(t *testing.T) {
 			})
 		}
 	}
+}
+
+// With slow disks one change of the votes follows another for seconds.
+func TestRun_ShowsASilentManagerAsUnreachableBeforeItLosesItsVote(t *testing.T) {
+	var trace storetest.Trace
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
+		g := newMachines(t, &trace)
+		g.awaitLeader(5 * time.Second)
+		g.found(t, "b", "c", "d")
+		g.disks(func(d *storetest.Disk) { d.Slow(100 * time.Millisecond) }, g.names()...)
+		g.crash("c")
+		for end := time.Now().Add(time.Minute); g.voters("a") == 3 && time.Now().Before(end); {
+			<-time.After(time.Millisecond)
+		}
+		if n, _ := g.up("a").Snapshot().Nodes.Get("c"); n.ManagerStatus.Reachability != swarm.ReachabilityUnreachable || g.voters("a") != 2 {
+			trace.Violate("with %d voters the dead one is shown as %s", g.voters("a"), n.ManagerStatus.Reachability)
+		}
+	})
+	trace.Report(t, 0, storetest.NewHistory())
 }
 
 // found lets managers join, one after another.

@@ -33,17 +33,24 @@ func Statuses(v View) []*object.Node {
 	return out
 }
 
-// discounted returns the node of a leaving voter as it is shown before a step takes its vote, or
-// nil. If it were shown as reachable until it has left, the even number of voters that remain
-// would seem to survive one failure more than they do.
+// discounted returns the node of a silent or leaving voter as it is shown before a step takes its
+// vote, or nil. If it were still shown as reachable, the voters that remain would seem to survive
+// one failure more than they do.
 func discounted(v View, s Step) *object.Node {
 	n, ok := v.Snapshot.Nodes.Get(s.NodeID)
-	if !ok || s.Do != Demote || v.even() || n.Spec.Role == swarm.NodeRoleManager || !Counts(n) ||
-		slices.ContainsFunc(v.Servers, func(o replica.Server) bool { return o.Voter && v.away(o) }) {
+	if !ok || s.Do != Demote || !Counts(n) {
 		return nil
 	}
 	n = n.Clone().(*object.Node)
-	n.ManagerStatus.Reachability = swarm.ReachabilityUnknown
+	switch {
+	case n.ManagerStatus.Reachability == swarm.ReachabilityReachable && v.away(replica.Server{ID: s.ID, NodeID: s.NodeID}):
+		n.ManagerStatus.Reachability = swarm.ReachabilityUnreachable
+	case v.even() || n.Spec.Role == swarm.NodeRoleManager ||
+		slices.ContainsFunc(v.Servers, func(o replica.Server) bool { return o.Voter && v.away(o) }):
+		return nil
+	default:
+		n.ManagerStatus.Reachability = swarm.ReachabilityUnknown
+	}
 	return n
 }
 
