@@ -67,6 +67,7 @@ func (l *link) Read(b []byte) (int, error) {
 		l.hadTurn = true
 		l.awaitTurn()
 	}
+	defer l.unjudged.Store(false)
 	return l.Conn.Read(b)
 }
 

@@ -155,6 +155,7 @@ func shake(ctx context.Context, dial dialFunc, in *links, addr string, cfg *tls.
 		_ = l.Close()
 		return nil, err
 	}
+	l.awaitVerdict(conn)
 	return conn, nil
 }
 
@@ -242,7 +243,7 @@ func (i *Identity) reserveH2(ctx context.Context, conn *tls.Conn) (*http.ClientC
 	}
 	if err != nil {
 		_ = linkOf(conn).Close()
-		return nil, fmt.Errorf("dial %s: %w", conn.RemoteAddr(), err)
+		return nil, linkOf(conn).explain(fmt.Errorf("dial %s: %w", conn.RemoteAddr(), err))
 	}
 	return cc, nil
 }
@@ -273,12 +274,12 @@ func (d *Dialer) do(ctx context.Context, to wire.Peer, req *http.Request) (*http
 	if err != nil {
 		return nil, nil, err
 	}
-	resp, err := id.request(conn, to.NodeID, req.WithContext(ctx))
+	resp, err := id.request(conn, l, to.NodeID, req.WithContext(ctx))
 	return resp, l, err
 }
 
-// request sends a request, for which conn is reserved, to node to.
-func (i *Identity) request(conn *http.ClientConn, to string, req *http.Request) (*http.Response, error) {
+// request sends a request, for which conn is reserved, to node to. l is below conn.
+func (i *Identity) request(conn *http.ClientConn, l *link, to string, req *http.Request) (*http.Response, error) {
 	err := address(req, i.Class().prefix())
 	if err == nil {
 		err = i.Hello(req.Header, to)
@@ -287,7 +288,11 @@ func (i *Identity) request(conn *http.ClientConn, to string, req *http.Request) 
 		conn.Release()
 		return nil, err
 	}
-	return roundTrip(conn, req)
+	resp, err := roundTrip(conn, req)
+	if err != nil && conn.Err() != nil {
+		err = l.explain(err)
+	}
+	return resp, err
 }
 
 // address completes a request's URL.

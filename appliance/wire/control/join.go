@@ -3,7 +3,6 @@ package control
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -43,13 +42,6 @@ func (d *Dialer) callAnonymous(ctx context.Context, to wire.Peer, path string, r
 	cfg := d.cfg.Identity().clientTLS(protoH2, to.NodeID)
 	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return new(tls.Certificate), nil }
 	return callOnce(ctx, d.cfg.Dial, d.links, addr, cfg, path, req, resp)
-}
-
-// Rejected reports whether the other side refused the TLS handshake, as managers do if the
-// certificate has expired or leads to no trusted root.
-func Rejected(err error) bool {
-	e, ok := errors.AsType[*net.OpError](err)
-	return ok && e.Op == "remote error"
 }
 
 // callOnce makes an anonymous call on a connection of its own.

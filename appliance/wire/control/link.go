@@ -27,6 +27,10 @@ type link struct {
 	// awaitTurn, if not nil, is called by Read. It is set while nobody reads.
 	awaitTurn func()
 	hadTurn   bool
+	// above is the TLS of a dialed connection. unjudged is set from the end of its handshake
+	// to the first read.
+	above    *tls.Conn
+	unjudged atomic.Bool
 
 	// The following fields are set once, by admit, after the handshake.
 

@@ -119,7 +119,7 @@ func (i *Identity) sessionStream(ctx context.Context, conn *tls.Conn, to string)
 	}
 	defer retire(cc)
 	return openStream(ctx, SessionPath, func(req *http.Request) (*http.Response, *link, error) {
-		resp, err := i.request(cc, to, req)
+		resp, err := i.request(cc, linkOf(conn), to, req)
 		return resp, linkOf(conn), err
 	})
 }

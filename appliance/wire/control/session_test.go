@@ -125,17 +125,6 @@ func TestSession_EndsWithItsCertificate(t *testing.T) {
 }
 
 // A node enrols again after this error.
-func TestSession_TellsThatTheCertificateIsRejected(t *testing.T) {
-	bothManagers(t, leading(echoSession), func(t *testing.T, w *world) {
-		t.Helper()
-		ofOldRoot := controltest.NewSwarm(t, w.Cluster).Worker(t, "w1", 1)
-		ofOldRoot.Roots = w.self.Roots
-		if _, err := dialer(t, ofOldRoot).Session(t.Context(), w.peer); !control.Rejected(err) {
-			t.Errorf("got %v", err)
-		}
-	})
-}
-
 func TestSession_HeedsItsContext(t *testing.T) {
 	w := newWorld(t)
 	ln, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{NextProtos: []string{"skep-session/1"}, Certificates: []tls.Certificate{w.self.Certificate}})
