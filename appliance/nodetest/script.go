@@ -43,18 +43,23 @@ func Scripts(t *testing.T, dir, binary, docker string) {
 }
 
 // SwarmScripts is [Scripts] for scripts with a [Swarm] each. Their further commands are in
-// [swarmCommands].
+// [swarmCommands] and [statusCommands]. A script fails unless it passes [CheckFaults].
 func SwarmScripts(t *testing.T, dir, binary, docker string) {
 	t.Helper()
 	runScripts(t, dir, binary, docker, func(_ *testscript.Env, s *stage) error {
 		s.swarm = NewSwarm(s.tb, binary, docker)
-		return nil
+		text, err := os.ReadFile(filepath.Join(dir, filepath.Base(s.tb.Name())+".txtar"))
+		if err != nil {
+			return err
+		}
+		return CheckFaults(string(text))
 	})
 }
 
 func runScripts(t *testing.T, dir, binary, docker string, setup func(*testscript.Env, *stage) error) {
 	t.Helper()
 	cmds := commands()
+	maps.Copy(cmds, statusCommands())
 	maps.Copy(cmds, swarmCommands(cmds))
 	testscript.Run(t, testscript.Params{
 		Dir: dir,

@@ -1,0 +1,26 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"skep/appliance/nodetest"
+)
+
+// The scripts fail for this when they run, too. Here it needs no nodes.
+func TestScripts_ShowThatStatusIsTrueAtEachFault(t *testing.T) {
+	scripts, _ := filepath.Glob("appliance/testdata/swarm/*.txtar")
+	if len(scripts) == 0 {
+		t.Fatal("found no script")
+	}
+	for _, script := range scripts {
+		text, err := os.ReadFile(script)
+		if err == nil {
+			err = nodetest.CheckFaults(string(text))
+		}
+		if err != nil {
+			t.Errorf("%s: %v", script, err)
+		}
+	}
+}
