@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// TestImage_WithDamagedDataWaitsAndIsReset damages the data partition of a manager beyond what
-// is safe to repair.
-func TestImage_WithDamagedDataWaitsAndIsReset(t *testing.T) {
+// TestImage_WithDamagedDataRepairsItOrWaits damages the data partition of a manager: first in
+// a way that is safe to repair, then beyond that.
+func TestImage_WithDamagedDataRepairsItOrWaits(t *testing.T) {
 	needsVM(t)
 	t.Parallel()
 	dir, api := t.TempDir(), port(t)
@@ -21,7 +21,20 @@ func TestImage_WithDamagedDataWaitsAndIsReset(t *testing.T) {
 	}
 	m := start(t, dir, "whole", args...)
 	m.until("Ready +Active +Leader", o.skep("node", "ls"))
+	node := m.until(".", o.skep("node", "ls", "-q"))
 	m.powerOff()
+
+	// A wrong count of links, and the mark that the kernel leaves when it finds one.
+	data := fmt.Sprintf("%s?offset=%d", disk, 274<<20)
+	for _, request := range []string{"set_inode_field <2> links_count 9", "set_super_value state 2"} {
+		tool(t, "", "debugfs", "-w", "-R", request, data)
+	}
+	m = start(t, dir, "repaired", args...)
+	m.until(node, o.skep("node", "ls", "-q"))
+	m.until("(?s)data: checking.*ref count is 9.*FIXED", o.skep("os", "logs", "kernel"))
+	m.until(`PROBLEMS\s+none`, o.skep("status"))
+	m.powerOff()
+	tool(t, "", "e2fsck", "-fn", data)
 
 	// Both superblocks are gone, so the partition looks as if it had never been formatted.
 	tool(t, "", "dd", "if=/dev/zero", "of="+disk, "bs=1M", "seek=274", "count=130", "conv=notrunc")

@@ -35,17 +35,10 @@ func TestImage_ObeysItsOperator(t *testing.T) {
 		"-device", "virtio-net-pci,netdev=u,romfile=",
 	)
 	node := m.until(".", o.skep("node", "ls", "-q"))
-	m.once("", o.everyKind("make"))
-	objects := m.until("", o.everyKind("list"))
-	keepsAll := func(after string) {
-		t.Helper()
-		if diff := cmp.Diff(objects, m.until("", o.everyKind("list"))); diff != "" {
-			t.Errorf("after %s: -before +after\n%s", after, diff)
-		}
-	}
+	keepsAll := o.makeEveryKind(m)
 	m.once("Restarting with next", o.skep("os", "update", "--detach", "http://10.0.2.100/"+update[len(o.dir)+1:]))
 	m.until("B +next +runs\nA +test +is kept", o.skep("os", "status"))
-	keepsAll("an update")
+	keepsAll(m, "an update")
 	m.once("Restarting with slot A test", o.skep("os", "rollback"))
 	m.until("A +test +runs\n", o.skep("os", "status"))
 	m.until("(?s)MARK.* api", o.skep("os", "logs", "kernel"))
@@ -54,7 +47,7 @@ func TestImage_ObeysItsOperator(t *testing.T) {
 	if again := m.until(".", o.skep("node", "ls", "-q")); again != node {
 		t.Errorf("the node is %s after a restart; it was %s", again, node)
 	}
-	keepsAll("a rollback and a restart")
+	keepsAll(m, "a rollback and a restart")
 	m.until("(?s)began to lead.*began to lead", o.skep("os", "logs"))
 	m.once("", o.skep("os", "reset", "--force"))
 	m.starts(5)
@@ -69,6 +62,21 @@ func TestImage_ObeysItsOperator(t *testing.T) {
 		}
 	case <-time.After(bootTime):
 		t.Error("the machine still runs")
+	}
+}
+
+// makeEveryKind makes objects of every kind on a machine. What it returns compares them with
+// those that the machine has later.
+func (o operator) makeEveryKind(m *bootedMachine) (keepsAll func(m *bootedMachine, after string)) {
+	o.t.Helper()
+	m.until("Ready +Active +Leader", o.skep("node", "ls"))
+	m.once("", o.everyKind("make"))
+	objects := m.until("", o.everyKind("list"))
+	return func(m *bootedMachine, after string) {
+		o.t.Helper()
+		if diff := cmp.Diff(objects, m.until("", o.everyKind("list"))); diff != "" {
+			o.t.Errorf("after %s: -before +after\n%s", after, diff)
+		}
 	}
 }
 

@@ -53,9 +53,13 @@ func (m *bootedMachine) until(pattern string, do func(context.Context) (string, 
 	m.t.Helper()
 	want := regexp.MustCompile(pattern)
 	late := time.After(bootTime)
-	for {
-		ctx, cancel := context.WithTimeout(m.t.Context(), 20*time.Second)
+	// A try may hang in a machine that restarts. On a slow machine it may just take long.
+	for patience := 20 * time.Second; ; {
+		ctx, cancel := context.WithTimeout(m.t.Context(), patience)
 		got, err := do(ctx)
+		if ctx.Err() != nil {
+			patience *= 2
+		}
 		cancel()
 		if err == nil && want.MatchString(got) {
 			m.t.Logf("%s start: %q after %v", m.name, pattern, time.Since(m.began).Round(time.Second/10))
@@ -102,6 +106,17 @@ func (m *bootedMachine) command(text string) {
 		if reply.Return != nil {
 			replies++
 		}
+	}
+}
+
+// cutPower ends the machine at once.
+func (m *bootedMachine) cutPower() {
+	m.t.Helper()
+	if err := m.cmd.Process.Kill(); err != nil {
+		m.t.Fatal(err)
+	}
+	if err := <-m.ended; err == nil {
+		m.t.Error("the machine ended by itself")
 	}
 }
 

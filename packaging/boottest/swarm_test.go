@@ -11,9 +11,9 @@ import (
 
 // TestImage_ThreeMachinesAreASwarm has three machines with the image meet by their node
 // files alone, updates them while their service answers, and takes the power from one.
+// With -short they are not updated. No other test runs meanwhile: they need all processors.
 func TestImage_ThreeMachinesAreASwarm(t *testing.T) {
 	needsVM(t)
-	t.Parallel()
 	disk := imageDisk(t, "-cloud")
 	o := newOperator(t, port(t))
 	o.lines += tool(t, o.dir, o.binary, "os", "key", "key")
@@ -53,6 +53,7 @@ swarm:
 		boot(fmt.Sprintf("join: {token: %s, managers: [10.50.0.1:2377]}", token))
 	}
 	machines[2].until("(?s)(Reachable.*){2}", on(0, "node", "ls"))
+	machines[0].until("(?s)(Ready.*){3}", on(0, "node", "ls"))
 	machines[0].until("", on(0, "service", "create", "-d", "--name", "web", "--replicas", "3", "-p", "8080:80", "skep/hello"))
 	machines[0].until("3/3", on(0, "service", "ls"))
 
@@ -67,10 +68,10 @@ swarm:
 		t.Errorf("one node has all tasks:\n%s", machines[0].until("", on(0, "service", "ps", "--no-trunc", "web")))
 	}
 
-	if err := machines[0].cmd.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	machines[0].until(`PROBLEMS\s+none`, on(0, "status"))
+	machines[0].cutPower()
 	machines[1].until("vm1 +Down", on(1, "node", "ls"))
+	machines[1].until("node vm1 is down", on(1, "status"))
 	machines[1].until("3/3", on(1, "service", "ls"))
 	for n := 1; n < 3; n++ {
 		machines[n].until("hostname: ", page(webs[n]))

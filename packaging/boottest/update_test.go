@@ -1,9 +1,13 @@
 package boottest_test
 
 import (
+	"bufio"
+	"context"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -28,8 +32,8 @@ func (o operator) nextUpdate() string {
 }
 
 // TestImage_KeepsWhatIsHealthyAndStartsAfterAnyPowerCut updates one machine: to what
-// cannot start, which it gives up; to what can, which it keeps; and with its power
-// cut at random moments.
+// cannot start, which it gives up, and to what can, with its power cut at each stage.
+// It keeps objects of every kind.
 func TestImage_KeepsWhatIsHealthyAndStartsAfterAnyPowerCut(t *testing.T) {
 	needsVM(t)
 	t.Parallel()
@@ -59,38 +63,69 @@ func TestImage_KeepsWhatIsHealthyAndStartsAfterAnyPowerCut(t *testing.T) {
 	}
 	m := start(t, dir, "updates", args...)
 	m.until("A +test +runs\n", o.skep("os", "status"))
-	broken, cuts := map[string][2]string{"nokernel": {o.dir + "/text", initramfs}, "truncated": {kernel, o.dir + "/part"}}, 4
+	keepsAll := o.makeEveryKind(m)
+	broken := map[string][2]string{"nokernel": {o.dir + "/text", initramfs}, "truncated": {kernel, o.dir + "/part"}}
+	cuts := []cut{
+		{"Verified", time.Second},             // while the slot is written
+		{"", 3 * time.Second},                 // while the update is sent
+		{"Wrote it", 3 * time.Second},         // while the machine shuts down
+		{"Restarting with", 20 * time.Second}, // up to the middle of the next start
+	}
 	if testing.Short() {
 		delete(broken, "truncated")
-		cuts = 1
+		cuts = cuts[:1]
 	}
 	for name, files := range broken {
 		m.once("Restarting with "+name, o.skep("os", "update", "--detach", o.update(name, files[0], files[1])))
 		m.until("A +test +runs\n(.*\n)*\nThe update to "+name+" failed", o.skep("os", "status"))
 	}
+	keepsAll(m, "an update that failed")
 	good := o.update("next", kernel, initramfs)
-	for n := range cuts {
-		m.until("runs\n", o.skep("os", "status"))
-		ended := make(chan string, 1)
-		go func() { // until the machine is gone
-			out, err := o.skep("os", "update", "--detach", good)(t.Context())
-			ended <- fmt.Sprint(out, err)
-		}()
-		// From the first byte that is sent to the middle of the next start.
-		wait := time.Duration(rand.IntN(30000)) * time.Millisecond
-		<-time.After(wait)
-		if err := m.cmd.Process.Kill(); err != nil {
-			t.Fatal(err)
-		}
-		if err := <-m.ended; err == nil {
-			t.Error("the machine ended by itself")
-		}
-		t.Logf("cut the power after %v: %s", wait, <-ended)
+	for n, c := range cuts {
+		m.until("runs\n", o.skep("os", "status")) // a system on trial takes no update
+		o.interrupt(m, good, c)
 		m = start(t, dir, fmt.Sprint("cut", n), args...)
-		m.until("next +runs\n|test +runs\n", o.skep("os", "status"))
+		keepsAll(m, "a power cut in an update")
 	}
-	if s := m.until("runs\n", o.skep("os", "status")); strings.Contains(s, "failed") {
+	ended := "runs\n"
+	if testing.Short() {
+		ended = "runs" // a trial takes a minute
+	}
+	if s := m.until(ended, o.skep("os", "status")); strings.Contains(s, "next failed") {
 		t.Errorf("after power cuts:\n%s", s)
 	}
 	m.powerOff()
+}
+
+// cut is a random moment of an update: within some time after the command has printed a text.
+type cut struct {
+	after  string
+	within time.Duration
+}
+
+// interrupt begins an update and cuts the machine's power.
+func (o operator) interrupt(m *bootedMachine, update string, c cut) {
+	o.t.Helper()
+	ctx, cancel := context.WithTimeout(o.t.Context(), bootTime)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, o.binary, "--config", o.dir, "--context", "image", "os", "update", "--detach", update)
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	cmd.Stderr = cmd.Stdout
+	if err = cmd.Start(); err != nil {
+		o.t.Fatal(err)
+	}
+	said := ""
+	for lines := bufio.NewScanner(out); !strings.Contains(said, c.after); said += lines.Text() + "\n" {
+		if !lines.Scan() {
+			o.t.Fatalf("the update ended before it said %q: %v\n%s", c.after, cmd.Wait(), said)
+		}
+	}
+	wait := rand.N(c.within)
+	<-time.After(wait)
+	m.cutPower()
+	rest, _ := io.ReadAll(out) // the connection is gone
+	o.t.Logf("cut the power %v after %q: %s%s%v", wait, c.after, said, rest, cmd.Wait())
 }
