@@ -186,11 +186,18 @@ const retryPause = 5 * time.Second
 // that attaches the container to its network while the machine starts. The caller holds
 // op.
 func (e *Engine) retry(ctx context.Context, c *instance, cause error) {
-	if !errdefs.IsUnavailable(cause) && !errdefs.IsResourceExhausted(cause) && !errors.Is(cause, base.ErrTemporary) {
+	if !mayPass(cause) {
 		return
 	}
 	cancelRestart := c.restarting()
 	_ = e.background(ctx, func(ctx context.Context) { e.restartLater(ctx, c, cancelRestart, retryPause) }) // fails only at shutdown
+}
+
+// mayPass reports whether a start that failed may succeed later. One that took too long does,
+// when the machine is less busy than at its own start.
+func mayPass(err error) bool {
+	return errdefs.IsUnavailable(err) || errdefs.IsResourceExhausted(err) ||
+		errors.Is(err, base.ErrTemporary) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // restarting sets the state of a stopped container to restarting. The channel that it
