@@ -75,6 +75,21 @@ func (f folder) write(name string, b []byte) error {
 	return errors.Join(err, file.Sync(), file.Close())
 }
 
+// setAside renames a damaged file to a free name, by which skep status finds it.
+func (f folder) setAside(name string) error {
+	to := name + ".damaged"
+	for n := 2; ; n++ {
+		if _, err := f.root.Lstat(to); err != nil {
+			break
+		}
+		to = fmt.Sprintf("%s.damaged-%d", name, n)
+	}
+	if err := f.root.Rename(name, to); err != nil {
+		return fmt.Errorf("set %s aside: %w", f.path(name), err)
+	}
+	return f.dir.Sync()
+}
+
 // remove removes a file durably.
 func (f folder) remove(name string) error {
 	if err := f.root.Remove(name); err != nil && !errors.Is(err, os.ErrNotExist) {

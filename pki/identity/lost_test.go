@@ -94,7 +94,7 @@ func TestKeystore_OpensOneThatWasLockedWithoutANote(t *testing.T) {
 	}
 }
 
-func TestPreUnlock_ReplacesDamagedFiles(t *testing.T) {
+func TestPreUnlock_SetsDamagedFilesAside(t *testing.T) {
 	for _, name := range []string{"front", "front.key"} {
 		dir := t.TempDir()
 		f := openPreUnlock(t, dir)
@@ -108,11 +108,42 @@ func TestPreUnlock_ReplacesDamagedFiles(t *testing.T) {
 		if !strings.HasPrefix(f.Lost(), filepath.Join(dir, name)+" was damaged") {
 			t.Errorf("%s: got %q", name, f.Lost())
 		}
+		if kept, err := os.ReadFile(filepath.Join(dir, name+".damaged")); len(kept) != 5 {
+			t.Errorf("%s: kept %d bytes: %v", name, len(kept), err)
+		}
 		if _, err := f.Server([]string{"n1"}, time.Now()); err != nil {
 			t.Error(err)
 		}
 		if f = openPreUnlock(t, dir); f.Lost() != "" {
 			t.Errorf("%s: once more: %q", name, f.Lost())
 		}
+	}
+}
+
+func TestPreUnlock_HasItsCertificateAgainWhenItsKeyTurnsUp(t *testing.T) {
+	dir := t.TempDir()
+	certificate := func() string {
+		cert, err := openPreUnlock(t, dir).Server([]string{"n1"}, time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(cert.Certificate[0])
+	}
+	move := func(from, to string) {
+		if err := os.Rename(filepath.Join(dir, from), filepath.Join(dir, to)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	pinned := certificate()
+	for _, to := range []string{"saved", "lost"} { // the second time must not replace what the first kept
+		move("front.key", to)
+		if certificate() == pinned {
+			t.Fatal("it opens without its key")
+		}
+	}
+	move("saved", "front.key")
+	move("front.damaged", "front")
+	if certificate() != pinned {
+		t.Error("it has another certificate")
 	}
 }

@@ -56,8 +56,9 @@ func OpenPreUnlock(dir string) (*PreUnlockIdentity, error) {
 	return f, nil
 }
 
-// open replaces a damaged file by a new one. The operator then sees a new
-// certificate, which is better than a node that cannot be reached.
+// open sets a damaged file aside and makes a new one. The operator then sees a new
+// certificate, which is better than a node that cannot be reached. A certificate that
+// does not open may be whole, and only its key damaged or lost.
 func (f *PreUnlockIdentity) open() error {
 	key, err := f.read(preUnlockKeyName)
 	fresh := errors.Is(err, os.ErrNotExist)
@@ -66,6 +67,9 @@ func (f *PreUnlockIdentity) open() error {
 	}
 	if !fresh && (len(key) != seal.KeySize || bytes.Count(key, []byte{0}) == len(key)) {
 		f.lose(preUnlockKeyName, fmt.Errorf("it has %d bytes and not %d, or only zeros", len(key), seal.KeySize))
+		if err = f.setAside(preUnlockKeyName); err != nil {
+			return err
+		}
 		fresh = true
 	}
 	if fresh {
@@ -90,7 +94,7 @@ func (f *PreUnlockIdentity) open() error {
 	}
 	f.state = server{}
 	f.lose(preUnlockName, err)
-	return f.remove(preUnlockName)
+	return f.setAside(preUnlockName)
 }
 
 func (f *PreUnlockIdentity) lose(name string, why error) {
