@@ -79,7 +79,11 @@ func (c *CA) join(ctx context.Context, source netip.Addr, req *wire.JoinRequest,
 		}
 		return c.answer(c.again(ctx, snap, n, r))
 	}
-	return c.answer(c.record(ctx, snap, newNode(source, req, role, r), r, func(tx *store.Tx, n *object.Node) { tx.Create(n) }))
+	n := newNode(source, req, role, r)
+	if err = checkLevel(snap, n); err != nil {
+		return nil, err
+	}
+	return c.answer(c.record(ctx, snap, n, r, func(tx *store.Tx, n *object.Node) { tx.Create(n) }))
 }
 
 func newNode(source netip.Addr, req *wire.JoinRequest, role swarm.NodeRole, r *request) *object.Node {
@@ -91,6 +95,7 @@ func newNode(source netip.Addr, req *wire.JoinRequest, role swarm.NodeRole, r *r
 		n.Spec.Availability = swarm.NodeAvailabilityActive
 	}
 	n.Description.Hostname = req.Hostname
+	describeLevel(&n.Description, req.Version)
 	n.Status.State = swarm.NodeStateUnknown
 	if source.IsValid() {
 		n.Status.Addr = source.Unmap().String()

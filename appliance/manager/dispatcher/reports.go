@@ -221,8 +221,10 @@ func mergeNode(snap *store.Snapshot, next *object.Node, r report, now time.Time)
 		}
 		next.Boot = r.boot[:min(len(r.boot), maxBoot)]
 	}
-	// Workers are not believed about this.
-	if r.replica != nil && next.Spec.Role == swarm.NodeRoleManager && !taken(snap, r.node, r.replica.RaftID) {
+	// Workers are not believed about this. A replica that cannot read the state stays out of
+	// the group: its node may have gone back to an earlier version since it was promoted.
+	readable := object.FormatOf(&next.Description) >= snap.Cluster().Level()
+	if r.replica != nil && next.Spec.Role == swarm.NodeRoleManager && readable && !taken(snap, r.node, r.replica.RaftID) {
 		next.RaftID = r.replica.RaftID
 		if next.ManagerStatus == nil {
 			next.ManagerStatus = &swarm.ManagerStatus{}

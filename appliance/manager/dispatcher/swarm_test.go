@@ -103,6 +103,26 @@ func TestServe_NodesThatCanBeReplicasSaySo(t *testing.T) {
 	})
 }
 
+func TestServe_AManagerBelowTheFormatLevelGetsNoReplica(t *testing.T) {
+	run(t, func(t *testing.T, w *world) { //nolint:thelper // the body of the test
+		a, _ := w.dial()
+		w.store.Write(t, func(tx *store.Tx) {
+			tx.Create(&object.Cluster{ID: "c", Format: object.CurrentFormat})
+		})
+		w.editNode("n1", func(n *object.Node) { n.Spec.Role = swarm.NodeRoleManager })
+		d := wire.Describe{Replica: &wire.Replica{RaftID: "r", Addr: "10.0.0.1:2377"}}
+		a.send(&wire.Message{Describe: new(d)})
+		if n := w.node("n1"); n.RaftID != "" || n.ManagerStatus != nil {
+			t.Errorf("got %+v", n)
+		}
+		d.Description.Engine.Labels = object.WithFormat(nil)
+		a.send(&wire.Message{Describe: new(d)})
+		if n := w.node("n1"); n.RaftID != "r" {
+			t.Errorf("updated: got %+v", n)
+		}
+	})
+}
+
 func TestConnect_PairsStreams(t *testing.T) {
 	run(t, func(t *testing.T, w *world) { //nolint:thelper // the body of the test
 		if _, err := w.d.Connect(t.Context(), "n1"); !errdefs.IsUnavailable(err) || err.Error() != "node n1 is not available" {

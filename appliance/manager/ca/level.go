@@ -1,0 +1,40 @@
+package ca
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/appliance/base"
+	"skep/store"
+	"skep/store/object"
+)
+
+// levelMark separates the version in a request to join from the program's format level. The
+// level cannot be a field: earlier managers refuse a request with one that they do not know.
+const levelMark = " " + object.FormatLabel + "="
+
+// JoinVersion returns the version for a request to join, with this program's format level.
+func JoinVersion(version string) string { return fmt.Sprint(version, levelMark, object.CurrentFormat) }
+
+// describeLevel notes the level that a request's version reports, until the node's first
+// session describes it.
+func describeLevel(d *swarm.NodeDescription, version string) {
+	if _, level, reported := strings.Cut(version, levelMark); reported && len(level) <= longest {
+		d.Engine.Labels = map[string]string{object.FormatLabel: level}
+	}
+}
+
+// checkLevel rejects a new manager that could not read the swarm's state. Its error is of a
+// kind after which earlier versions do not try again.
+func checkLevel(snap *store.Snapshot, n *object.Node) error {
+	if n.Spec.Role != swarm.NodeRoleManager {
+		return nil
+	}
+	if err := store.Begin(snap).Promotable(n); err != nil {
+		return base.Errorf(errdefs.ErrInvalidArgument, "%v, or let it join as a worker", err)
+	}
+	return nil
+}

@@ -1,0 +1,40 @@
+package ca_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+
+	"skep/appliance/manager/ca"
+	"skep/appliance/wire"
+	"skep/store/object"
+)
+
+func TestJoin_RefusesAManagerBelowTheFormatLevel(t *testing.T) {
+	s := newRealm(t, ca.Config{})
+	tokens := s.cluster().JoinTokens
+	join := func(token, version string) error {
+		csr, _ := newCSR(t)
+		_, err := s.ca.Join(t.Context(), somewhere, &wire.JoinRequest{Token: token, CSR: csr, Hostname: "h1", Version: version})
+		return err
+	}
+	if err := join(tokens.Manager, "earlier"); err != nil {
+		t.Errorf("before the level is raised: %v", err)
+	}
+	s.change(func(c *object.Cluster) { c.Format = object.CurrentFormat })
+	before := s.store.Snapshot().Nodes.Len()
+	err := join(tokens.Manager, "earlier")
+	if !errdefs.IsInvalidArgument(err) || !strings.Contains(err.Error(), "node h1 cannot become a manager: it has format level 2") {
+		t.Errorf("got %v", err)
+	}
+	if s.store.Snapshot().Nodes.Len() != before {
+		t.Error("it has become a node")
+	}
+	if err := join(tokens.Worker, "earlier"); err != nil {
+		t.Errorf("an earlier worker: %v", err)
+	}
+	if err := join(tokens.Manager, ca.JoinVersion("this")); err != nil {
+		t.Errorf("a manager of this version: %v", err)
+	}
+}
