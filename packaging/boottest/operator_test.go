@@ -29,7 +29,7 @@ func TestImage_ObeysItsOperator(t *testing.T) {
 
 	tool(t, "", "qemu-img", "resize", "-q", "-f", "raw", disk, "1G")
 	m := start(
-		t, dir, "operated", "-drive", "if=none,id=d,format=raw,file="+disk, "-device", "virtio-blk-pci,drive=d",
+		t, dir, "operated", "-m", roomy, "-drive", "if=none,id=d,format=raw,file="+disk, "-device", "virtio-blk-pci,drive=d",
 		"-netdev", fmt.Sprintf("user,id=u,restrict=on,hostfwd=tcp:127.0.0.1:%d-:2376,guestfwd=tcp:10.0.2.100:80-cmd:busybox nc %s",
 			api, strings.Replace(strings.TrimPrefix(web.URL, "http://"), ":", " ", 1)),
 		"-device", "virtio-net-pci,netdev=u,romfile=",
@@ -64,6 +64,9 @@ func TestImage_ObeysItsOperator(t *testing.T) {
 		t.Error("the machine still runs")
 	}
 }
+
+// roomy is the memory of a machine that runs several containers, in MiB.
+const roomy = "768"
 
 // makeEveryKind makes objects of every kind on a machine. What it returns compares them with
 // those that the machine has later.

@@ -56,7 +56,10 @@ func (m *bootedMachine) until(pattern string, do func(context.Context) (string, 
 	// A try may hang in a machine that restarts. On a slow machine it may just take long.
 	for patience := 20 * time.Second; ; {
 		ctx, cancel := context.WithTimeout(m.t.Context(), patience)
+		began := time.Now()
 		got, err := do(ctx)
+		// The node answers before all else, so questions without a rest hold its containers up.
+		rest := min(max(3*time.Since(began), time.Second/2), 10*time.Second)
 		if ctx.Err() != nil {
 			patience *= 2
 		}
@@ -70,7 +73,7 @@ func (m *bootedMachine) until(pattern string, do func(context.Context) (string, 
 			m.t.Fatalf("the machine ended: %v", end)
 		case <-late:
 			m.t.Fatalf("want %q; got %q, %v", pattern, got, err)
-		case <-time.After(time.Second / 2):
+		case <-time.After(rest):
 		}
 	}
 }

@@ -58,7 +58,7 @@ func TestImage_KeepsWhatIsHealthyAndStartsAfterAnyPowerCut(t *testing.T) {
 	}
 	tool(t, "", "qemu-img", "create", "-q", "-f", "qcow2", "-b", disk, "-F", "raw", dir+"/disk", "1G")
 	args := []string{
-		"-drive", "if=none,id=d,format=qcow2,file=" + dir + "/disk", "-device", "virtio-blk-pci,drive=d",
+		"-m", roomy, "-drive", "if=none,id=d,format=qcow2,file=" + dir + "/disk", "-device", "virtio-blk-pci,drive=d",
 		"-netdev", fmt.Sprintf("user,id=u,restrict=on,hostfwd=tcp:127.0.0.1:%d-:2376", api), "-device", "virtio-net-pci,netdev=u,romfile=",
 	}
 	m := start(t, dir, "updates", args...)
