@@ -12,7 +12,7 @@ import (
 // that names the recipe. The script has its own names and addresses, and may add flags.
 func TestDocs_RecipesAreScripts(t *testing.T) {
 	typed := map[string][]string{}
-	for _, script := range []string{"appliance/testdata/swarm/recipes.txtar", "appliance/testdata/reset.txtar"} {
+	for _, script := range []string{"appliance/testdata/swarm/recipes.txtar", "appliance/testdata/swarm/aside.txtar", "appliance/testdata/reset.txtar"} {
 		text, err := os.ReadFile(script)
 		if err != nil {
 			t.Fatal(err)

@@ -4,11 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
+	"skep/appliance/base/needs"
 	"skep/appliance/nodetest"
 )
 
@@ -22,9 +26,7 @@ func TestFullDisk_IsToldBorneAndLeftBehind(t *testing.T) {
 	if err := os.Mkdir(data, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := unix.Mount("tmpfs", data, "tmpfs", 0, "size=250m"); err != nil {
-		t.Fatal(err)
-	}
+	mountSmallDisk(t, data)
 	t.Cleanup(func() { leave(t, n, binary, data) })
 	n.Start(t)
 	docker := n.CLI(t, dockerCLI(t))
@@ -38,6 +40,10 @@ func TestFullDisk_IsToldBorneAndLeftBehind(t *testing.T) {
 	docker.Run("commit", "ended", "first")
 	docker.Run("commit", "--message", "other", "ended", "second")
 
+	docker.Run("service", "create", "-d", "--name", "filler", "--stop-grace-period", "0s", "busybox", "sleep", "1000")
+	hasTask := func() bool { return docker.Run("ps", "-aq", "--filter", "name=filler") != "" }
+	eventually(t, "the service has its task", hasTask)
+
 	fill := n.Path("data", "fill")
 	fillUp(t, fill)
 	eventually(t, "docker info warns of the disk", func() bool {
@@ -50,10 +56,11 @@ func TestFullDisk_IsToldBorneAndLeftBehind(t *testing.T) {
 		return err != nil && strings.Contains(out, "is full") && strings.Contains(out, "free some space")
 	})
 	docker.Run("rm", "-f", "goes") // makes room, so it must not be refused
-	for _, remedy := range []string{"builder prune -af", "image rm first", "image prune -af", "container prune -f", "volume prune -af"} {
+	for _, remedy := range []string{"builder prune -af", "image rm first", "image prune -af", "container prune -f", "volume prune -af", "service rm filler"} {
 		fillUp(t, fill)
 		docker.Run(strings.Fields(remedy)...)
 	}
+	eventually(t, "the service's task is removed", func() bool { return !hasTask() })
 
 	n.Stop(t)
 	fillUp(t, fill)
@@ -71,6 +78,33 @@ func TestFullDisk_IsToldBorneAndLeftBehind(t *testing.T) {
 		t.Error("the node does not tell of its disk after a start")
 	}
 
+	// Changes of what exists are taken until the reserve of the Raft log is used up.
+	fillUp(t, fill)
+	id := strings.TrimSpace(docker.Run("info", "--format", "{{.Swarm.NodeID}}"))
+	acknowledged := 0
+	change := func() (string, error) {
+		args := []string{"node", "update", id, "--label-add", fmt.Sprint("round=", acknowledged+1)}
+		for i := range 4 {
+			args = append(args, "--label-add", fmt.Sprint(i, "=", strings.Repeat("x", 120<<10)))
+		}
+		out, err := docker.Try(args...)
+		if err == nil {
+			acknowledged++
+		}
+		return out, err
+	}
+	for range 100 {
+		if _, err := change(); err != nil {
+			break
+		}
+	}
+	eventually(t, "the manager says why it takes no part", func() bool {
+		const why = "the disk of this manager is full"
+		out, _ := change()
+		return strings.Contains(out, why) && strings.Contains(answer(t, n, "skep/problems"), why)
+	})
+	docker.Run("exec", "stays", "true")
+
 	if err := os.Remove(fill); err != nil {
 		t.Fatal(err)
 	}
@@ -78,12 +112,31 @@ func TestFullDisk_IsToldBorneAndLeftBehind(t *testing.T) {
 		_, err := docker.Try("network", "create", "-d", "overlay", "again")
 		return err == nil
 	})
+	if round, _ := strconv.Atoi(strings.TrimSpace(docker.Run("node", "inspect", "-f", "{{.Spec.Labels.round}}", id))); round < max(acknowledged, 1) {
+		t.Errorf("it has change %d of %d", round, acknowledged)
+	}
 	docker.Run("run", "--rm", "busybox", "true")
-	if strings.Contains(answer(t, n, "skep/problems"), "the disk is full") {
+	if strings.Contains(answer(t, n, "skep/problems"), "is full") {
 		t.Error("the disk is not full any more")
 	}
 	docker.Run("rm", "-f", "stays")
 	n.Stop(t)
+}
+
+// mountSmallDisk mounts an ext4 file system of 250 MB that keeps no blocks for root. Unlike
+// on tmpfs, a directory or a new name needs room there.
+func mountSmallDisk(t *testing.T, dir string) {
+	t.Helper()
+	disk := filepath.Join(t.TempDir(), "disk")
+	if out, err := exec.CommandContext(t.Context(), needs.Program(t, "mkfs.ext4"), "-q", "-m", "0", "-b", "4096", disk, "250M").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	if out, err := exec.CommandContext(t.Context(), "mount", "-o", "loop", disk, dir).CombinedOutput(); err != nil {
+		t.Logf("tmpfs stands in for ext4, which needs a loop device: %s", out)
+		if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=250m"); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 // fillUp takes all room of a file system that the test made.

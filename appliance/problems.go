@@ -20,6 +20,7 @@ import (
 
 	"skep/admin/problems"
 	"skep/appliance/base"
+	"skep/appliance/membership"
 	"skep/exec/images"
 	"skep/pki/identity"
 )
@@ -33,6 +34,7 @@ func (n *node) machine() problems.Machine {
 		Disk:      diskOf(n.dir.path),
 		Cgroups:   noCgroups(base.CgroupRoot, unix.Statfs, cgroups.GetCgroupMounts),
 		Damaged:   n.dir.damaged(),
+		Earlier:   n.dir.glob(membership.EarlierPrefix + "*"),
 		System:    systemProblems(machineFindings()),
 		Strays:    n.volumes.Strays(),
 		Lost:      slices.Concat(n.lost, n.containers.Warnings(), n.containers.LogProblems()),
@@ -92,14 +94,19 @@ func noCgroups(root string, stat func(string, *unix.Statfs_t) error, v1 func(boo
 // The containers' engine reports those of containers. A volume may have any name.
 func (d *dataDir) damaged() (found []string) {
 	for _, pattern := range []string{"*.damaged*", "images/*.damaged*", "network/*.damaged*", "volumes/*/*.damaged*"} {
-		paths, _ := filepath.Glob(filepath.Join(strings.NewReplacer("*", `\*`, "?", `\?`, "[", `\[`, `\`, `\\`).Replace(d.path), pattern))
-		for _, p := range paths {
+		for _, p := range d.glob(pattern) {
 			if filepath.Base(p) != "containers.damaged" {
 				found = append(found, p)
 			}
 		}
 	}
 	return found
+}
+
+// glob returns the paths in the directory that match a pattern.
+func (d *dataDir) glob(pattern string) []string {
+	paths, _ := filepath.Glob(filepath.Join(strings.NewReplacer("*", `\*`, "?", `\?`, "[", `\[`, `\`, `\\`).Replace(d.path), pattern))
+	return paths
 }
 
 // maxPulls limits the failed pulls that are remembered.

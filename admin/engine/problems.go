@@ -87,6 +87,7 @@ func (a *API) facts(ctx context.Context, info swarm.Info) problems.Facts {
 	if err != nil || !info.ControlAvailable {
 		return f
 	}
+	f.Level = s.Cluster().Level()
 	f.Nodes = listOf(s.Nodes.All(), func(*object.Node) bool { return true }, func(n *object.Node) swarm.Node {
 		shown := n.Node
 		if !replicated(n) {

@@ -44,6 +44,8 @@ type Facts struct {
 	Tasks    []swarm.Task
 	// LeftVolumes are the volumes from which tasks of Services have moved.
 	LeftVolumes []object.LeftVolume
+	// Level is the swarm's format level; 0 on workers.
+	Level object.Format
 	// CA is the swarm's certificate authority; nil on workers.
 	CA      *CA
 	Network *object.NetworkHealth
@@ -75,6 +77,8 @@ type Machine struct {
 	Cgroups string
 	// Damaged are files that were moved away because they could not be read.
 	Damaged []string
+	// Earlier are directories with Raft data that the node has set aside.
+	Earlier []string
 	// Strays are directories among the volumes with files that are in no volume.
 	Strays []string
 	// System has the problems that the first process of the OS image found.
@@ -132,10 +136,12 @@ func checks() []check {
 		{root, true},
 		{externalCA, true},
 		{damaged, true},
+		{earlierState, true},
 		{strays, true},
 		{system, true},
 		{pulls, true},
 		{nodes, false},
+		{belowLevel, false},
 		{copies, false},
 		{leftBehind, false},
 		{networks, false},

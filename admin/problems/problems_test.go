@@ -97,6 +97,8 @@ func TestFind_NamesWhatIsWrongAndWhatHelps(t *testing.T) {
 		{"expired", func(f *problems.Facts) { f.Machine.Certificate = valid(-91*day, -day) }, "this node's certificate ended on 2026-04-30", "start the managers", true},
 		{"root", func(f *problems.Facts) { f.CA.Root = valid(-19*year(), 30*day) }, "the swarm's root certificate ends on 2026-05-31", "docker swarm ca --rotate", true},
 		{"external authority", func(f *problems.Facts) { f.CA.External = "no profile CA" }, "the external certificate authority does not issue what nodes need: no profile CA", "docker swarm ca", true},
+		{"earlier state", func(f *problems.Facts) { f.Machine.Earlier = []string{"/data/raft.earlier-1"} }, "Raft data that this node does not use was put aside: /data/raft.earlier-1", "move it out", true},
+		{"below the level", func(f *problems.Facts) { f.Level, f.Nodes[1].Spec.Role = 3, swarm.NodeRoleManager }, "node m2 cannot be a manager: it has format level 2, and the swarm has level 3", "docker node demote m2", false},
 		{"damaged", func(f *problems.Facts) { f.Machine.Damaged = []string{"/data/tasks.damaged"} }, "a damaged file was put aside, and the node goes on without it: /data/tasks.damaged", "remove the file", true},
 		{"lost", func(f *problems.Facts) { f.Machine.Lost = []string{"container x is lost."} }, "container x is lost", "", true},
 		{"pull", func(f *problems.Facts) { f.Machine.Pulls[0].At = now().Add(-time.Minute) }, "image old could not be pulled at 11:59 UTC: timeout", "docker pull old", true},

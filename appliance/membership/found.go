@@ -49,8 +49,7 @@ func (m *Membership) found(req swarm.InitRequest) error {
 	if err != nil {
 		return err
 	}
-	// An earlier swarm, or a founding that was interrupted, may have left files.
-	if err := m.wipe(); err != nil {
+	if err := m.makeRoom(); err != nil {
 		return err
 	}
 	id.ListenAs, id.AdvertiseAs, id.DataPathAs = req.ListenAddr, req.AdvertiseAddr, req.DataPathAddr

@@ -243,7 +243,9 @@ func (m *Membership) manager() (*managerRole, error) {
 		return nil, base.Errorf(errdefs.ErrUnavailable, `This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.`)
 	}
 	h := s.role.Load()
-	switch {
+	switch unfit, _ := s.unfit.get(); {
+	case h == nil && isFull(unfit):
+		return nil, base.Errorf(errdefs.ErrUnavailable, "%v", unfit)
 	case h == nil && !s.isManager():
 		return nil, base.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.")
 	case h != nil && !h.isReady() && h.member.Leader() == "" && len(h.member.Members()) > 1:

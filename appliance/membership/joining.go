@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/base"
+	"skep/appliance/manager/ca"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/pki"
@@ -160,7 +161,7 @@ func (m *Membership) joinAt(ctx context.Context, j *joining, token join.Token, t
 	d := m.parts.Describe(swarm.TLSInfo{})
 	req := &wire.JoinRequest{
 		Token: token.Text(), CSR: j.csr, Availability: j.availability, Addr: addrs.advertise.String(),
-		Hostname: d.Hostname, Version: d.Engine.EngineVersion, Clock: time.Now(),
+		Hostname: d.Hostname, Version: ca.JoinVersion(d.Engine.EngineVersion), Clock: time.Now(),
 	}
 	reply := new(wire.JoinReply)
 	if err := control.Join(ctx, to, token, "/join", req, reply); err != nil {
@@ -174,7 +175,7 @@ func (m *Membership) joinAt(ctx context.Context, j *joining, token join.Token, t
 	if err := checkIssued(id); err != nil {
 		return err
 	}
-	if err := m.wipe(); err != nil {
+	if err := m.makeRoom(); err != nil {
 		return err
 	}
 	return m.become(id)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -164,18 +163,12 @@ func (m *Membership) noNetworks() {
 
 // forget removes the node's identity and the swarm's state.
 func (m *Membership) forget() error {
+	st := m.cfg.Keys.State()
 	if err := m.cfg.Keys.Forget(); err != nil {
 		return err
 	}
-	return m.wipe()
-}
-
-// wipe removes the swarm's state from the disk.
-func (m *Membership) wipe() error {
-	for _, name := range []string{"raft", "tasks", "networks"} {
-		if err := os.RemoveAll(m.dir(name)); err != nil {
-			return err
-		}
+	if err := m.removeReplicas(st.ClusterID, st.RaftID); err != nil {
+		return err
 	}
-	return nil
+	return m.makeRoom()
 }

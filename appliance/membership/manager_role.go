@@ -67,7 +67,7 @@ func (s *clusterSession) runManagerRole(ctx context.Context) error {
 		if ctx.Err() != nil {
 			break
 		}
-		switch {
+		switch err = s.pausedByFullDisk(err); {
 		case errors.Is(err, errNoManager):
 		case errors.Is(err, wire.ErrSuperseded):
 			// A swarm that goes on without this manager must not be disturbed by
@@ -221,7 +221,7 @@ func (s *clusterSession) runManagerRoleOnce(ctx context.Context) error {
 // run runs the replica and what belongs to it. end ends it for a reason.
 func (h *managerRole) run(ctx context.Context, end context.CancelCauseFunc) error {
 	g, gctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return h.replicate(gctx) })
+	g.Go(func() error { return h.replicate(gctx, end) })
 	g.Go(func() error { return h.follow(gctx) })
 	g.Go(func() error { return h.awaitReady(gctx) })
 	g.Go(func() error { return h.watchForRecovery(gctx, end) })

@@ -41,7 +41,7 @@ func (m *Membership) recover(ctx context.Context, why error) error {
 		return err
 	}
 	// From here on this node belongs to the new epoch, and refuses managers of the old.
-	return m.cfg.Keys.Update(func(st *identity.State) error {
+	err = m.cfg.Keys.Update(func(st *identity.State) error {
 		st.Epoch++
 		st.RaftID = to
 		st.Peers = nil // they are of the old epoch
@@ -49,6 +49,17 @@ func (m *Membership) recover(ctx context.Context, why error) error {
 		st.DataPathAs = cmp.Or(as.dataPath, st.DataPathAs)
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	// A damaged replica may have changes that the new one lacks, so it is never removed as
+	// replaced. And no later recovery must go back to it.
+	for _, aside := range m.replicasAside(st) {
+		if err := m.keepEarlier(aside.Dir); err != nil {
+			m.cfg.Logger.WarnContext(ctx, "could not rename a damaged replica", "err", err)
+		}
+	}
+	return nil
 }
 
 func (m *Membership) replicaDir(raftID string) string { return filepath.Join(m.dir("raft"), raftID) }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"skep/appliance/base"
@@ -48,7 +47,7 @@ func (m *Membership) replicasAside(st identity.State) (all []replica.Config) {
 		if id, ok := strings.CutPrefix(e.Name(), asidePrefix); ok {
 			c := m.replica(id, st)
 			c.Dir = m.dir(e.Name())
-			if owner, _ := os.ReadFile(filepath.Join(c.Dir, "lock")); strings.Contains(string(owner), st.ClusterID) {
+			if isReplicaOf(st.ClusterID, c.Dir) {
 				all = append(all, c)
 			}
 		}
@@ -70,7 +69,8 @@ func (h *managerRole) removeReplaced(ctx context.Context) {
 
 // dropReplica removes the node's replica, if it has one.
 func (s *clusterSession) dropReplica() error {
-	if s.cfg.Keys.State().RaftID == "" {
+	was := s.cfg.Keys.State()
+	if was.RaftID == "" {
 		return nil
 	}
 	// The name goes first: without it the files are not used.
@@ -81,7 +81,10 @@ func (s *clusterSession) dropReplica() error {
 	if err != nil {
 		return err
 	}
-	return os.RemoveAll(s.dir("raft"))
+	if err = s.removeReplicas(was.ClusterID, was.RaftID); err != nil {
+		return err
+	}
+	return s.keepEarlier(s.dir("raft"))
 }
 
 // listen opens the control port at the address of the node file, or of the request that
@@ -165,9 +168,12 @@ func (s *clusterSession) newManagerRole(ctx context.Context) (h *managerRole, er
 
 // replicate runs the replica until ctx ends, the node leaves the Raft group or the disk
 // fails.
-func (h *managerRole) replicate(ctx context.Context) error {
+func (h *managerRole) replicate(ctx context.Context, end context.CancelCauseFunc) error {
 	err := h.member.Run(ctx, h.lead)
-	if errors.Is(err, replica.ErrStalled) || errors.Is(err, replica.ErrDisk) {
+	switch {
+	case isFull(err):
+		end(err) // before the loops that fail with the replica
+	case errors.Is(err, replica.ErrStalled) || errors.Is(err, replica.ErrDisk):
 		h.cfg.Fatal(err)
 	}
 	return err

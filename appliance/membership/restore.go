@@ -124,7 +124,7 @@ func checkGone(ctx context.Context, id identity.State, managers []backup.Manager
 // restore writes a restored swarm to the disk. After its last write the node is a member,
 // also if the process ends. The rest is a forced recovery: see [managerRole.recovered].
 func (m *Membership) restore(ctx context.Context, r *restoring) error {
-	if err := m.wipe(); err != nil {
+	if err := m.makeRoom(); err != nil {
 		return err
 	}
 	if err := replica.Seed(m.replica(r.id.RaftID, r.id), r.state); err != nil {

@@ -1,0 +1,34 @@
+package problems
+
+import (
+	"fmt"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/object"
+)
+
+// earlierState finds Raft data that the node has set aside.
+func earlierState(f Facts) (all []Problem) {
+	for _, dir := range f.Machine.Earlier {
+		all = append(all, Problem{
+			What: "Raft data that this node does not use was put aside: " + dir,
+			Hint: "it may be the only copy of a swarm's state: move it out of the data directory",
+		})
+	}
+	return all
+}
+
+// belowLevel finds managers whose version cannot read the swarm's state.
+func belowLevel(f Facts) (all []Problem) {
+	for _, n := range f.Nodes {
+		if has := object.FormatOf(&n.Description); n.Spec.Role == swarm.NodeRoleManager && has < f.Level {
+			all = append(all, Problem{
+				What: fmt.Sprintf("node %s cannot be a manager: it has format level %d, and the swarm has level %d", name(n), has, f.Level),
+				Node: name(n),
+				Hint: "update Skep on it, or: docker node demote " + name(n),
+			})
+		}
+	}
+	return all
+}
