@@ -186,12 +186,14 @@ func (r *run) apply(ctx context.Context, v View, s Step) {
 func (r *run) discount(ctx context.Context, s Step) error {
 	for {
 		v := r.view(r.cfg.Store.Snapshot(), time.Now())
-		n := discounted(v, s)
-		if n == nil {
+		nodes := discounted(v, s)
+		if len(nodes) == 0 {
 			return nil
 		}
 		tx := store.Begin(v.Snapshot)
-		tx.Update(n)
+		for _, n := range nodes {
+			tx.Update(n)
+		}
 		if _, err := r.cfg.Store.Propose(ctx, tx); !errors.Is(err, store.ErrSequence) {
 			return err
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/appliance/manager/roles"
 	"skep/store/storetest"
 )
 
@@ -255,6 +256,9 @@ func TestRun_ShowsASilentManagerAsUnreachableBeforeItLosesItsVote(t *testing.T) 
 		}
 		if n, _ := g.up("a").Snapshot().Nodes.Get("c"); n.ManagerStatus.Reachability != swarm.ReachabilityUnreachable || g.voters("a") != 2 {
 			trace.Violate("with %d voters the dead one is shown as %s", g.voters("a"), n.ManagerStatus.Reachability)
+		}
+		if n, _ := g.up("a").Snapshot().Nodes.Get("d"); roles.Counts(n) {
+			trace.Violate("the spare counts before it has the vote")
 		}
 	})
 	trace.Report(t, 0, storetest.NewHistory())

@@ -33,25 +33,23 @@ func Statuses(v View) []*object.Node {
 	return out
 }
 
-// discounted returns the node of a silent or leaving voter as it is shown before a step takes its
-// vote, or nil. If it were still shown as reachable, the voters that remain would seem to survive
-// one failure more than they do.
-func discounted(v View, s Step) *object.Node {
+// discounted returns the nodes whose status must be written before a step takes a vote. If a
+// leaving or silent voter, or the spare that is to replace it, were still shown as reachable, the
+// even number of voters that remain would seem to survive one failure more than they do.
+func discounted(v View, s Step) []*object.Node {
+	if s.Do != Demote {
+		return nil
+	}
+	if slices.ContainsFunc(v.Servers, func(o replica.Server) bool { return o.Voter && v.away(o) }) {
+		return Statuses(v)
+	}
 	n, ok := v.Snapshot.Nodes.Get(s.NodeID)
-	if !ok || s.Do != Demote || !Counts(n) {
+	if !ok || v.even() || n.Spec.Role == swarm.NodeRoleManager || !Counts(n) {
 		return nil
 	}
 	n = n.Clone().(*object.Node)
-	switch {
-	case n.ManagerStatus.Reachability == swarm.ReachabilityReachable && v.away(replica.Server{ID: s.ID, NodeID: s.NodeID}):
-		n.ManagerStatus.Reachability = swarm.ReachabilityUnreachable
-	case v.even() || n.Spec.Role == swarm.NodeRoleManager ||
-		slices.ContainsFunc(v.Servers, func(o replica.Server) bool { return o.Voter && v.away(o) }):
-		return nil
-	default:
-		n.ManagerStatus.Reachability = swarm.ReachabilityUnknown
-	}
-	return n
+	n.ManagerStatus.Reachability = swarm.ReachabilityUnknown
+	return []*object.Node{n}
 }
 
 // describe sets the manager status of a replica. It is reachable only if it votes or is the
