@@ -220,7 +220,7 @@ func (r *round) free(s *slot, a *attempt) bool {
 			before = append(before, b.Task)
 		}
 	}
-	ok, next := restart.Release(a.Task, before, r.lost, r.now)
+	ok, next := restart.Release(r.policy(), a.Task, before, r.lost, r.now)
 	s.dueAt(next)
 	return ok
 }

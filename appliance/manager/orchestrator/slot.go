@@ -12,6 +12,7 @@ import (
 	"skep/appliance/manager/restart"
 	"skep/appliance/manager/updater"
 	"skep/store"
+	"skep/store/lineage"
 	"skep/store/object"
 )
 
@@ -97,29 +98,17 @@ func (r *round) sort() {
 	slices.SortFunc(r.slots, func(a, b *slot) int { return a.Compare(b.SlotKey) })
 }
 
-// order sorts the tasks by creation time. Of tasks with the same time, a replacement
-// comes after the task that it replaces.
+// order sorts the tasks, the earliest first.
 func (s *slot) order() {
 	if len(s.attempts) < 2 {
 		return
 	}
-	replaces := map[string]string{}
-	for _, a := range s.attempts {
-		replaces[a.ID] = a.Replaces
+	tasks := make([]*object.Task, len(s.attempts))
+	for i, a := range s.attempts {
+		tasks[i] = a.Task
 	}
-	depth := func(id string) (n int) {
-		for ; n <= len(replaces); n++ {
-			next, ok := replaces[id]
-			if !ok {
-				break
-			}
-			id = next
-		}
-		return n
-	}
-	slices.SortFunc(s.attempts, func(a, b *attempt) int {
-		return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), cmp.Compare(depth(a.ID), depth(b.ID)), cmp.Compare(a.ID, b.ID))
-	})
+	earlier := lineage.Order(tasks)
+	slices.SortFunc(s.attempts, func(a, b *attempt) int { return cmp.Or(earlier(a.Task, b.Task), cmp.Compare(a.ID, b.ID)) })
 }
 
 // task returns a new task for a slot, held at ready.
@@ -293,7 +282,7 @@ func (r *round) stopped(s *slot) (ended *attempt, waits bool) {
 			case stops:
 			}
 		}
-		if from := time.Unix(0, a.NotBefore); restart.Died(a.Task) && from.After(r.now) {
+		if from, held := restart.Held(r.policy(), a.Task, r.now); held && restart.Died(a.Task) {
 			// It died while it was held back. Its replacement waits until that time,
 			// or failing tasks would follow each other without a delay.
 			s.dueAt(from)

@@ -25,6 +25,7 @@ import (
 	"skep/appliance/manager/updater"
 	"skep/store"
 	"skep/store/homes"
+	"skep/store/lineage"
 	"skep/store/object"
 )
 
@@ -186,8 +187,9 @@ func oldest(svc *object.Service, tasks []*object.Task, limit int) (out []object.
 	if len(tasks) <= limit {
 		return nil
 	}
+	earlier := lineage.Order(tasks)
 	slices.SortFunc(tasks, func(a, b *object.Task) int {
-		return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), a.Status.Timestamp.Compare(b.Status.Timestamp), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(earlier(a, b), a.Status.Timestamp.Compare(b.Status.Timestamp), cmp.Compare(a.ID, b.ID))
 	})
 	var deciding *object.Task
 	if u := svc.UpdateStatus; updater.Active(u) && u.StartedAt != nil {

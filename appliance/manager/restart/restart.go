@@ -17,6 +17,9 @@ import (
 // DefaultDelay is the delay of a policy without one.
 const DefaultDelay = 5 * time.Second
 
+// Skew is how far the clocks of two leaders may differ.
+const Skew = 5 * time.Second
+
 // Condition returns the policy's condition, or the default.
 func Condition(p *swarm.RestartPolicy) swarm.RestartPolicyCondition {
 	if p == nil || p.Condition == "" {
@@ -103,12 +106,19 @@ func counts(p *swarm.RestartPolicy, attempt, dead *object.Task) bool {
 // NotBefore returns when the replacement of a task that died may run.
 func NotBefore(p *swarm.RestartPolicy, now time.Time) time.Time { return now.Add(Delay(p)) }
 
+// Held reports whether a task waits for the end of a delay, and returns that end. One that is
+// further off than the whole delay comes from a clock that has been set back, and does not count.
+func Held(p *swarm.RestartPolicy, t *object.Task, now time.Time) (until time.Time, held bool) {
+	until = time.Unix(0, t.NotBefore)
+	return until, until.After(now) && until.Sub(now)-Skew <= Delay(p)
+}
+
 // Release reports whether a task that is held at ready may run now. If not, next is the
 // time to call again, zero if only a change of the store matters. before are the tasks
 // that must have ended first, however long they take to stop. lost reports whether a node
 // is down or was removed: its tasks are not waited for.
-func Release(t *object.Task, before []*object.Task, lost func(node string) bool, now time.Time) (ok bool, next time.Time) {
-	if from := time.Unix(0, t.NotBefore); from.After(now) {
+func Release(p *swarm.RestartPolicy, t *object.Task, before []*object.Task, lost func(node string) bool, now time.Time) (ok bool, next time.Time) {
+	if from, held := Held(p, t, now); held {
 		return false, from
 	}
 	for _, b := range before {

@@ -67,6 +67,7 @@ func TestRelease(t *testing.T) {
 	}{
 		{name: "nothing before", want: true},
 		{name: "in its delay", held: 5, now: 4, next: 5},
+		{name: "the clock was set back", held: 3600, want: true},
 		{name: "after its delay", held: 5, now: 5, want: true},
 		{name: "the one before runs", held: 5, before: []*object.Task{on("n1", swarm.TaskStateRunning)}, now: 9},
 		{name: "it ended", held: 5, before: []*object.Task{on("n1", swarm.TaskStateShutdown)}, now: 9, want: true},
@@ -80,7 +81,7 @@ func TestRelease(t *testing.T) {
 		if tt.held > 0 {
 			task.NotBefore = at(tt.held).UnixNano()
 		}
-		ok, next := restart.Release(task, tt.before, func(node string) bool { return node == "lost" }, at(tt.now))
+		ok, next := restart.Release(nil, task, tt.before, func(node string) bool { return node == "lost" }, at(tt.now))
 		want := time.Time{}
 		if tt.next > 0 {
 			want = at(tt.next)

@@ -13,7 +13,7 @@ import (
 // act is something that operators do, or that happens to a worker.
 func (s *swarmed) act() {
 	w := s.workers[s.rng.IntN(len(s.workers))]
-	switch s.rng.IntN(17) {
+	switch s.rng.IntN(20) {
 	case 0, 1:
 		if s.made < 8 {
 			s.create()
@@ -75,6 +75,13 @@ func (s *swarmed) act() {
 		for _, i := range s.rng.Perm(len(s.workers)) {
 			s.workers[i].boot()
 		}
+	case 15:
+		s.move(w)
+	case 16:
+		s.jump()
+	case 17:
+		s.trace.Log("the clocks are right")
+		s.ahead.Store(0)
 	default:
 		s.remove(w)
 	}

@@ -1,6 +1,7 @@
 package simtest_test
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/appliance/manager/updater"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/storetest"
@@ -28,7 +30,8 @@ var (
 // twenty workers. Clients see one order of all changes; no node is ever sent a
 // secret that none of its tasks uses; no address is ever two tasks'; no task is
 // stopped while a node leads connections to it, unless that is down or was waited
-// for; and when all is well again, each service runs as it is to, on nodes that are there.
+// for; and when all is well again, each service runs as it is to, on nodes that are there
+// and have each other's addresses.
 func TestSimulation(t *testing.T) {
 	var answered atomic.Int64 // one swarm may be without a leader most of the time, not all
 	t.Cleanup(func() {
@@ -138,6 +141,7 @@ func (s *swarmed) run(t *testing.T) {
 // rest makes all well, and waits until it is.
 func (s *swarmed) rest() {
 	s.trace.Log("rest")
+	s.ahead.Store(0)
 	s.cluster.Rest(15 * time.Second)
 	m := s.cluster.Member(max(0, s.cluster.Leader()))
 	for _, w := range s.workers {
@@ -183,6 +187,9 @@ func (s *swarmed) unsettled() string {
 		active++
 	}
 	for o := range snap.Services.All() {
+		if updater.Active(o.UpdateStatus) {
+			return fmt.Sprintf("the update of %s does not end", o.Spec.Name)
+		}
 		want := active
 		if o.Spec.Mode.Replicated != nil {
 			want = int(*o.Spec.Mode.Replicated.Replicas)
@@ -200,7 +207,7 @@ func (s *swarmed) unsettled() string {
 			return text + fmt.Sprintf("\n  update: %+v; %d secrets", o.UpdateStatus, snap.Secrets.Len())
 		}
 	}
-	if text := s.addressed(snap); text != "" {
+	if text := cmp.Or(s.addressed(snap), s.misdirected()); text != "" {
 		return text
 	}
 	s.onlyOnce(snap)

@@ -7,8 +7,10 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -41,6 +43,10 @@ type swarmed struct {
 	machines sync.Map // *machine by node, for the managers
 	made     int      // how many services there ever were
 	networks int      // how many were made
+	// addresses counts those that workers ever had.
+	addresses int
+	// ahead is the error of the dates that leaders give their changes.
+	ahead atomic.Int64
 }
 
 // worker is a machine that is in the swarm, most of the time.
@@ -51,6 +57,9 @@ type worker struct {
 	plane  plane
 	cancel context.CancelFunc
 	done   chan struct{}
+
+	address atomic.Pointer[netip.Addr]
+	conn    atomic.Pointer[net.Conn] // of its last session
 }
 
 const (
@@ -84,6 +93,7 @@ func (s *swarmed) begin(t *testing.T) {
 		w := &worker{s: s, machine: machine{host: fmt.Sprint("w", i), boxes: map[string]*box{}}, plane: plane{hasty: s.bugs.hasty}}
 		w.stopping = func(task string) { s.stopped(w, task) }
 		s.workers = append(s.workers, w)
+		s.move(w)
 		w.join()
 	}
 }
@@ -97,7 +107,7 @@ func (s *swarmed) end() {
 
 // lead is what a manager does while it leads: the loops, and the sessions.
 func (s *swarmed) lead(ctx context.Context, c *storetest.Cluster, name string, m *replica.Member) error {
-	mgr := manager.New(manager.Config{Store: m, NodeID: name, Logger: logger, Ask: s.keepers(name)})
+	mgr := manager.New(manager.Config{Store: misdated{m, s}, NodeID: name, Logger: logger, Ask: s.keepers(name)})
 	end := c.Net.Listen(name+port, 0)
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -182,6 +192,7 @@ func (w *worker) boot() {
 	a = agent.New(agent.Config{
 		NodeID: w.node(), File: filepath.Join(w.disk(), w.node()), Sealer: open{}, Executor: &w.machine, Logger: logger,
 		Dial:      func(context.Context) (net.Conn, error) { return w.dial(end) },
+		DataPath:  func(context.Context) string { return w.address.Load().String() },
 		DataPlane: dataPlane(func(v *wire.NetworkView) { w.plane.set(a, v) }),
 	})
 	ctx, cancel := context.WithCancel(w.s.t.Context())
@@ -203,7 +214,11 @@ func (w *worker) dial(end *storetest.Endpoint) (net.Conn, error) {
 	if m == nil || !c.Net.Reaches(w.host, c.Name(i)) || m.Leader() == "" {
 		return nil, fmt.Errorf("%s does not know who leads", c.Name(i))
 	}
-	return end.Dial(raft.ServerAddress(m.Leader()+port), 5*time.Second)
+	conn, err := end.Dial(raft.ServerAddress(m.Leader()+port), 5*time.Second)
+	if err == nil {
+		w.conn.Store(&conn)
+	}
+	return conn, err
 }
 
 // stop ends the agent; the boxes run on.

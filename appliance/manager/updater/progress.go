@@ -83,6 +83,9 @@ func progressOf(slots []Slot, started time.Time, cfg swarm.UpdateConfig, stuck t
 		}
 		p.changed++
 		at, ok := done(t, stuck)
+		if ok && at.Sub(now) > restart.Skew {
+			at = now.Add(-cfg.Monitor - cfg.Delay) // the clock was set back, and how long ago is not known
+		}
 		if at.IsZero() || at.After(now) {
 			p.busy++
 			p.next = loop.Earliest(p.next, at)

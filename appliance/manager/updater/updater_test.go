@@ -76,6 +76,10 @@ func TestPlan(t *testing.T) {
 			},
 		},
 		{
+			name: "does not wait for a clock that was set back", status: updating, slots: []updater.Slot{running(86400), dirty},
+			want: updater.Decision{Replace: []int{1}},
+		},
+		{
 			name: "but not for ever", status: updating,
 			slots: []updater.Slot{clean(fresh(swarm.TaskStateStarting, 0, 20-3600)), dirty},
 			want: updater.Decision{Status: &swarm.UpdateStatus{
