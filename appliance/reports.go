@@ -37,15 +37,23 @@ func (n *node) newReporter() *reports.Reporter {
 				return n.takeReport(ctx, pki.Node{ID: n.membership.NodeID()}, r)
 			})
 		},
+		HasVolume: func(ctx context.Context, name string) bool {
+			_, err := n.volumes.Inspect(ctx, name)
+			return !errdefs.IsNotFound(err)
+		},
 		Logger: n.logger.With("part", "reports"),
 	}
 }
 
 // takeReport stores a node's report while this node leads.
-func (n *node) takeReport(_ context.Context, from pki.Node, r *reports.Report) (*reports.Receipt, error) {
+func (n *node) takeReport(ctx context.Context, from pki.Node, r *reports.Report) (*reports.Receipt, error) {
 	s, err := n.leaderState()
 	if err != nil {
 		return nil, err
+	}
+	if err := n.forgetVolumes(ctx, from.ID, r.Gone); err != nil {
+		// The receipt names them again.
+		n.logger.DebugContext(ctx, "could not remove the marks of removed volumes", "node", from.ID, "err", err)
 	}
 	return n.board.Put(s, from.ID, r, time.Now()), nil
 }

@@ -10,6 +10,8 @@ import (
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/pki"
+	"skep/store"
+	"skep/store/homes"
 )
 
 const (
@@ -50,6 +52,26 @@ func (n *node) requestVolumes(ctx context.Context, req *volumeuse.Names) (reply 
 		}
 	}
 	return reply, err
+}
+
+// forgetVolumes removes the labels that say that a node has these volumes.
+func (n *node) forgetVolumes(ctx context.Context, node string, gone []string) error {
+	if len(gone) == 0 {
+		return nil
+	}
+	s, err := n.membership.Store(ctx)
+	if err != nil {
+		return err
+	}
+	snap := s.Snapshot()
+	tx := store.Begin(snap)
+	if old, ok := snap.Nodes.Get(node); ok {
+		if next := homes.Unmark(old, gone); next != nil {
+			tx.Update(next)
+			_, err = s.Propose(ctx, tx)
+		}
+	}
+	return err
 }
 
 // answerVolumes needs a leader: an old copy of the state may lack a service.

@@ -12,6 +12,7 @@ import (
 	"skep/admin"
 	"skep/appliance/base"
 	"skep/store"
+	"skep/store/homes"
 	"skep/store/object"
 )
 
@@ -386,6 +387,9 @@ func (a *API) removeService(_ http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		tx.Delete(o)
+		for _, n := range homes.Mark(s, o) {
+			tx.Update(n)
+		}
 		return nil
 	})
 }

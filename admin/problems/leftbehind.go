@@ -22,7 +22,13 @@ func leftBehind(f Facts) (all []Problem) {
 		}
 		svc, old := &f.Services[i], f.Nodes[from]
 		label := object.LeftBehindLabel(svc, v.Slot)
-		if old.Spec.Labels[label] == v.From.Task {
+		giveUp := fmt.Sprintf("docker node update --label-add %s=%s %s", label, v.From.Task, nodeArgument(f, old))
+		givenUp := old.Spec.Labels[label] == v.From.Task
+		if strings.HasPrefix(v.From.Task, object.HomeLabelPrefix) {
+			giveUp = fmt.Sprintf("docker node update --label-rm %s %s", v.From.Task, nodeArgument(f, old))
+			givenUp = old.Spec.Labels[v.From.Task] == ""
+		}
+		if givenUp {
 			continue
 		}
 		task, now, back := "its task", "a node that was removed", pin(f, svc, old)
@@ -36,7 +42,6 @@ func leftBehind(f Facts) (all []Problem) {
 				back = fmt.Sprintf("docker node update --label-add %s=%s %s && %s", label, v.To.Task, nodeArgument(f, f.Nodes[to]), back)
 			}
 		}
-		giveUp := fmt.Sprintf("docker node update --label-add %s=%s %s", label, v.From.Task, nodeArgument(f, old))
 		p := Problem{
 			What: fmt.Sprintf("service %s: volume %s was left behind on %s; %s now runs on %s with another volume of that name",
 				svc.Spec.Name, v.Name, name(old), task, now),

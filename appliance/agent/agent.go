@@ -25,6 +25,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 	"golang.org/x/sync/errgroup"
@@ -131,6 +132,8 @@ type Agent struct {
 
 	connected atomic.Bool   // set during a session
 	sessions  atomic.Uint64 // counts those that a manager accepted
+	// lost is when the last session ended; nil before.
+	lost atomic.Pointer[time.Time]
 
 	fileMu sync.Mutex // guards the task file; locked before mu
 

@@ -134,6 +134,7 @@ func (a *Agent) runSession(ctx context.Context, tasks *errgroup.Group) (welcomed
 	a.sessions.Add(1)
 	a.connected.Store(true)
 	defer a.connected.Store(false)
+	defer func() { a.lost.Store(new(time.Now())) }()
 	a.resendStatuses()
 	g, sctx := errgroup.WithContext(ctx)
 	g.Go(func() error {

@@ -50,6 +50,8 @@ type Config struct {
 	Scheduled func(time.Duration)
 	// Ask asks nodes without a session whether their containers run: see [dispatcher.Config].
 	Ask func(context.Context, []presence.Question) map[string]presence.Answer
+	// Outage reports whether the swarm was long without a leader: see [dispatcher.Config].
+	Outage func() bool
 }
 
 // Manager is one manager of the swarm.
@@ -61,8 +63,10 @@ type Manager struct {
 // New returns a manager that does not lead yet.
 func New(cfg Config) *Manager {
 	return &Manager{
-		cfg:        cfg,
-		dispatcher: dispatcher.New(dispatcher.Config{Store: cfg.Store, Logger: cfg.Logger, Reads: cfg.Reads, ImageInventory: cfg.ImageInventory, Ask: cfg.Ask}),
+		cfg: cfg,
+		dispatcher: dispatcher.New(dispatcher.Config{
+			Store: cfg.Store, Logger: cfg.Logger, Reads: cfg.Reads, ImageInventory: cfg.ImageInventory, Ask: cfg.Ask, Outage: cfg.Outage,
+		}),
 	}
 }
 

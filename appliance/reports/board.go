@@ -14,6 +14,7 @@ import (
 
 	"skep/admin/problems"
 	"skep/store"
+	"skep/store/homes"
 	"skep/store/object"
 )
 
@@ -31,12 +32,18 @@ const (
 )
 
 // Report is what a node sends.
-type Report struct{ Problems []problems.Problem }
+type Report struct {
+	Problems []problems.Problem
+	// Gone are those of the last receipt's volumes that the node does not have.
+	Gone []string
+}
 
 // Receipt is the leader's answer to a report.
 type Receipt struct {
 	// Next is when to report again if nothing changes.
 	Next time.Duration
+	// Volumes are those that the node is believed to have from removed services.
+	Volumes []string
 }
 
 // List has the nodes that have problems or do not report.
@@ -72,7 +79,11 @@ func (b *Board) Put(s *store.Snapshot, node string, r *Report, now time.Time) *R
 	if len(b.reports) > s.Nodes.Len() {
 		maps.DeleteFunc(b.reports, func(id string, _ received) bool { return s.Get(object.KindNode, id) == nil })
 	}
-	return &Receipt{Next: interval(s)}
+	receipt := &Receipt{Next: interval(s)}
+	if n, ok := s.Nodes.Get(node); ok {
+		receipt.Volumes = homes.Marked(n)
+	}
+	return receipt
 }
 
 // List returns the nodes of s that have something to show.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 
@@ -36,7 +37,9 @@ type Reporter struct {
 	Session func() Session
 	Find    func(context.Context) []problems.Problem
 	Send    func(context.Context, *Report) (*Receipt, error)
-	Logger  *slog.Logger
+	// HasVolume reports whether the node has a local volume.
+	HasVolume func(ctx context.Context, name string) bool
+	Logger    *slog.Logger
 
 	mu   sync.Mutex
 	lost time.Time // guarded by mu: when the node was first seen without a session; zero with one
@@ -46,6 +49,7 @@ type Reporter struct {
 	session uint64 // the count of the session that sent was sent in
 	due     time.Time
 	warned  bool
+	volumes []string // of the last receipt
 }
 
 // Run reports until ctx ends.
@@ -88,12 +92,13 @@ func (r *Reporter) look(ctx context.Context) {
 		return
 	}
 	found := problems.Shorten(r.Find(ctx))
-	if s.Count == r.session && time.Now().Before(r.due) && reflect.DeepEqual(found, r.sent) {
+	gone := slices.DeleteFunc(slices.Clone(r.volumes), func(name string) bool { return r.HasVolume(ctx, name) })
+	if len(gone) == 0 && s.Count == r.session && time.Now().Before(r.due) && reflect.DeepEqual(found, r.sent) {
 		return
 	}
 	bounded, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	receipt, err := r.Send(bounded, &Report{Problems: found})
+	receipt, err := r.Send(bounded, &Report{Problems: found, Gone: gone})
 	if errdefs.IsNotFound(err) { // the leader has an earlier version
 		receipt, err = &Receipt{Next: time.Minute}, nil
 	}
@@ -103,4 +108,5 @@ func (r *Reporter) look(ctx context.Context) {
 		return
 	}
 	r.sent, r.session, r.due = found, s.Count, time.Now().Add(receipt.Next)
+	r.volumes = slices.DeleteFunc(receipt.Volumes, func(name string) bool { return slices.Contains(gone, name) })
 }

@@ -2,7 +2,8 @@
 //
 // Managers have no list of the volumes of nodes. They have the tasks of each slot: one that
 // ran with a named local volume is the trace of data on its node. The scheduler follows these
-// traces, the reaper keeps them, and skep status reports those that a slot has left.
+// traces, the reaper keeps them, and skep status reports those that a slot has left. When a
+// service is removed, its traces become labels of their nodes.
 package homes
 
 import (
@@ -15,6 +16,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/lineage"
 	"skep/store/object"
 )
 
@@ -86,16 +88,13 @@ type Trace struct {
 func Traces(s *store.Snapshot, slot iter.Seq[*object.Task]) []Trace { return traces(s, slot, Ran) }
 
 func traces(s *store.Snapshot, slot iter.Seq[*object.Task], counts func(*object.Task) bool) (out []Trace) {
-	var tasks []*object.Task
-	for t := range slot {
-		if t.NodeID != "" && counts(t) {
-			tasks = append(tasks, t)
-		}
-	}
+	tasks := slices.Collect(slot)
+	earlier := lineage.Order(tasks)
+	tasks = slices.DeleteFunc(tasks, func(t *object.Task) bool { return t.NodeID == "" || !counts(t) })
 	slices.SortFunc(tasks, func(a, b *object.Task) int {
 		switch {
 		case active(a) == active(b):
-			return cmp.Or(b.CreatedAt.Compare(a.CreatedAt), cmp.Compare(b.RunningSince, a.RunningSince), cmp.Compare(b.ID, a.ID))
+			return cmp.Or(earlier(b, a), cmp.Compare(b.RunningSince, a.RunningSince), cmp.Compare(b.ID, a.ID))
 		case active(a):
 			return -1
 		default:
@@ -121,18 +120,27 @@ func Of(s *store.Snapshot, t *object.Task) []Trace {
 	if len(volumes) == 0 || !ok {
 		return nil
 	}
-	var kept, givenUp []Trace
-	label := object.LeftBehindLabel(&svc.Service, t.Slot)
-	for _, tr := range traces(s, s.TasksIn(t.ServiceID, store.SlotOf(t)), func(o *object.Task) bool { return Ran(o) || active(o) }) {
-		switch n, ok := s.Nodes.Get(tr.Task.NodeID); {
+	var kept, last []Trace
+	own := traces(s, s.TasksIn(t.ServiceID, store.SlotOf(t)), func(o *object.Task) bool { return Ran(o) || active(o) })
+	for _, tr := range withMarks(s, svc, t.Slot, volumes, own) {
+		switch {
 		case !slices.Contains(volumes, tr.Volume):
-		case ok && n.Spec.Labels[label] == tr.Task.ID:
-			givenUp = append(givenUp, tr)
+		case givenUp(s, svc, tr):
+			last = append(last, tr)
 		default:
 			kept = append(kept, tr)
 		}
 	}
-	return append(kept, givenUp...)
+	if len(kept)+len(last) == 0 {
+		return marks(s, svc, t.Slot, volumes, true) // the service may have had another name
+	}
+	return append(kept, last...)
+}
+
+// givenUp reports whether a user has said that a trace's volume is not needed.
+func givenUp(s *store.Snapshot, svc *object.Service, tr Trace) bool {
+	n, ok := s.Nodes.Get(tr.Task.NodeID)
+	return ok && n.Spec.Labels[object.LeftBehindLabel(&svc.Service, tr.Task.Slot)] == tr.Task.ID
 }
 
 // Restarting reports whether a node is in maintenance, and so is expected back.

@@ -16,21 +16,22 @@ import (
 
 // Left returns the volumes that the slots of a service have left behind, and that none of its
 // tasks uses. It does not consider whether their nodes still exist or have given them up, so
-// the result changes only with the service and its tasks.
+// only a change of the service or its tasks adds to the result.
 func Left(s *store.Snapshot, svc *object.Service) (out []object.LeftVolume) {
 	volumes := Volumes(&svc.Spec.TaskTemplate)
 	if len(volumes) == 0 || svc.Spec.Mode.Replicated == nil {
 		return nil
 	}
-	slots := map[int][]*object.Task{}
-	for t := range s.Tasks.By(store.ByService, svc.ID) {
-		slots[t.Slot] = append(slots[t.Slot], t)
-	}
+	slots := slotsOf(s, svc)
 	type place struct{ node, volume string }
 	used := map[place]bool{}
 	for _, slot := range slices.Sorted(maps.Keys(slots)) {
 		latest := map[string]*object.Task{}
-		for _, tr := range Traces(s, slices.Values(slots[slot])) {
+		own := Traces(s, slices.Values(slots[slot]))
+		if len(own) == 0 {
+			continue
+		}
+		for _, tr := range withMarks(s, svc, slot, volumes, own) {
 			to := latest[tr.Volume]
 			switch {
 			case !slices.Contains(volumes, tr.Volume):
@@ -49,6 +50,14 @@ func Left(s *store.Snapshot, svc *object.Service) (out []object.LeftVolume) {
 		}
 	}
 	return slices.DeleteFunc(out, func(v object.LeftVolume) bool { return used[place{v.From.Node, v.Name}] })
+}
+
+func slotsOf(s *store.Snapshot, svc *object.Service) map[int][]*object.Task {
+	slots := map[int][]*object.Task{}
+	for t := range s.Tasks.By(store.ByService, svc.ID) {
+		slots[t.Slot] = append(slots[t.Slot], t)
+	}
+	return slots
 }
 
 func scaledAway(slot []*object.Task) bool {

@@ -12,12 +12,16 @@ type LeftVolume struct {
 	ServiceID string
 	Slot      int
 	Name      string
-	// From is the last task that used the volume, To the slot's latest on another node.
+	// From is the last task that used the volume, To the slot's latest on another node. If
+	// the service of that task was removed, From has the key of the node's label instead of an ID.
 	From, To TaskOnNode
 }
 
 // TaskOnNode names a task and its node by their IDs.
 type TaskOnNode struct{ Task, Node string }
+
+// HomeLabelPrefix begins the keys of the node labels that name the volumes of removed services.
+const HomeLabelPrefix = "skep.home."
 
 // LeftBehindLabel returns the key of the node label with which a user gives up a slot's
 // volumes on that node. Its value is the ID of the last task that used them, so it has no

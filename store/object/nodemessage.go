@@ -2,6 +2,13 @@ package object
 
 import "strings"
 
+// The status messages of a node that has had no session since the whole swarm was without a
+// leader, as after a power cut: while it is unknown, and when it is down.
+const (
+	MessageAwaited = "the swarm has started again, and waits for it"
+	MessageLate    = "it has not come back since the swarm started again"
+)
+
 const copyNote = "refused a copy of this node at "
 
 // NodeMessage returns a node's status message. copyAt is the address of a second machine with

@@ -11,6 +11,7 @@ import (
 	"skep/appliance/base"
 	"skep/appliance/manager/loop"
 	"skep/store"
+	"skep/store/object"
 )
 
 const (
@@ -125,6 +126,10 @@ func (t *term) start(now time.Time) {
 	snap := t.cfg.Store.Snapshot()
 	period := t.period()
 	t.ran = now
+	message := msgLeader
+	if t.cfg.Outage != nil && t.cfg.Outage() {
+		message = object.MessageAwaited
+	}
 	t.managers.Store(managers(snap))
 	t.nodeAddresses.follow(store.Changes{Snapshot: snap, All: true})
 	t.followNetworks(store.Changes{Snapshot: snap, All: true}, now)
@@ -145,8 +150,8 @@ func (t *term) start(now time.Time) {
 			}
 		}
 		t.clocks[n.ID] = &clock{until: until.Add(connectTime(snap.Nodes.Len())), heard: now}
-		if n.Status.State == swarm.NodeStateReady || n.Status.State == swarm.NodeStateDisconnected {
-			t.reports = append(t.reports, report{node: n.ID, state: swarm.NodeStateUnknown, message: msgLeader})
+		if n.Status.State != swarm.NodeStateUnknown || message != msgLeader {
+			t.reports = append(t.reports, report{node: n.ID, state: swarm.NodeStateUnknown, message: message})
 		}
 	}
 	base.Signal(t.reportsReady)
@@ -270,6 +275,9 @@ func (t *term) markDown(node string, now time.Time) {
 	message := msgMissed
 	if n, ok := t.cfg.Store.Snapshot().Nodes.Get(node); ok && n.Status.State == swarm.NodeStateUnknown {
 		message = msgUnknown
+		if was, _ := object.SplitNodeMessage(n.Status.Message); was == object.MessageAwaited {
+			message = object.MessageLate
+		}
 	}
 	t.reports = append(t.reports, report{node: node, state: swarm.NodeStateDown, message: message})
 	base.Signal(t.reportsReady)

@@ -36,7 +36,8 @@
 //
 // A node without a session whose keeper answers that its containers run is away, not down
 // (package net/presence): it is disconnected, and keeps its tasks for as long as the keeper
-// answers. Time in which the leader did not run counts against no node.
+// answers. Time in which the leader did not run counts against no node. After an outage of the
+// whole swarm, the message of a node says that it has not come back yet (package store/homes).
 //
 // The stop of a task waits, for two seconds at most, for every node that is not down and
 // may send connections to it, with or without a session.
@@ -104,6 +105,9 @@ type Config struct {
 	// Ask asks the keepers of nodes which containers run, and returns the answers by node,
 	// within a second. If it is nil, a node without a process is lost.
 	Ask func(ctx context.Context, questions []presence.Question) map[string]presence.Answer
+	// Outage, if not nil, reports whether this manager has been without a leader for longer than
+	// an election takes, or since it started. It is called when the manager begins to lead.
+	Outage func() bool
 }
 
 // Dispatcher serves sessions while [Dispatcher.Run] runs.

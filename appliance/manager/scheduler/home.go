@@ -29,12 +29,14 @@ func (s *Scheduler) placeAtHome(t *object.Task, d *demand, now time.Time, c *loo
 		if i > 0 {
 			continue
 		}
-		if why := s.mirror.awaited(t, d, n); why != "" {
+		if why := s.mirror.awaited(t, d, n, now); why != "" {
 			g, name := groupOf(t), cmp.Or(n.node.Description.Hostname, n.node.ID)
 			s.refuse(t, g, fmt.Sprintf("waiting for node %s, which has volume %s: %s", name, homes.Name(s.mirror.snap, trace), why), now, c)
-			if r := s.mirror.stuck[g]; !slices.Contains(r.homes, n.node.ID) {
+			r := s.mirror.stuck[g]
+			if !slices.Contains(r.homes, n.node.ID) {
 				r.homes = append(r.homes, n.node.ID)
 			}
+			r.stale = r.stale || why == object.MessageLate // that wait ends with time
 			return true
 		}
 	}
@@ -43,12 +45,14 @@ func (s *Scheduler) placeAtHome(t *object.Task, d *demand, now time.Time, c *loo
 
 // awaited returns why a task waits for its home, which is not fit. It is empty if the task has
 // to move.
-func (m *mirror) awaited(t *object.Task, d *demand, home *candidateNode) string {
+func (m *mirror) awaited(t *object.Task, d *demand, home *candidateNode, now time.Time) string {
 	switch n := home.node; {
 	case d.invalid || d.cluster || !object.Match(d.constraints, n) || !d.runsOn(n) || !hasPlugins(n, d.plugins):
 		return ""
 	case homes.Restarting(n):
 		return "it is in maintenance"
+	case homes.Late(m.snap, n, now) && n.Spec.Availability != swarm.NodeAvailabilityDrain:
+		return object.MessageLate
 	case n.Status.State == swarm.NodeStateDown || n.Spec.Availability == swarm.NodeAvailabilityDrain:
 		return ""
 	case n.Status.State != swarm.NodeStateReady:

@@ -18,6 +18,11 @@ func TestPlan_ATaskStaysWithItsVolume(t *testing.T) {
 	state := func(s swarm.NodeState) change { return func(n *object.Node) { n.Status.State = s } }
 	availability := func(a swarm.NodeAvailability) change { return func(n *object.Node) { n.Spec.Availability = a } }
 	restarts := label(object.MaintenanceLabel, "active")
+	late := func(ago time.Duration) change {
+		return func(n *object.Node) {
+			n.Status, n.StateSince = swarm.NodeStatus{State: "down", Message: object.MessageLate}, time.Now().Add(-ago).UnixNano()
+		}
+	}
 	small := func(n *object.Node) { n.Description.Resources.NanoCPUs = 1 }
 	tests := []struct {
 		name         string
@@ -36,6 +41,9 @@ func TestPlan_ATaskStaysWithItsVolume(t *testing.T) {
 			name: "the earlier task runs on", desired: "running", old: "running",
 			want: waits + "it has no room for the old and the new task at once, use --update-order stop-first",
 		},
+		{name: "late after a power cut", home: []change{late(time.Minute)}, want: waits + object.MessageLate},
+		{name: "too late", home: []change{late(time.Hour)}, want: "web-1 n1"},
+		{name: "late and drained", home: []change{late(0), availability("drain")}, want: "web-1 n1"},
 		{name: "down", home: []change{state("down")}, want: "web-1 n1"},
 		{name: "drained", home: []change{availability("drain")}, want: "web-1 n1"},
 		{name: "too small", home: []change{small}, want: "web-1 n1"},
