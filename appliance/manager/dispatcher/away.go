@@ -27,6 +27,7 @@ const (
 	// upgradeTime is how long a node of a release without keepers may be away.
 	upgradeTime = 30 * time.Second
 
+	// msgAway has the words by which `skep status` knows that the tasks run.
 	msgAway = "its process is stopped, locked or cannot connect; its containers still run and are not replaced"
 )
 
@@ -35,14 +36,7 @@ func (t *term) inquire(ctx context.Context) error {
 	if t.cfg.Ask == nil {
 		return nil
 	}
-	tick := time.NewTicker(askInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-tick.C:
-		}
+	return every(ctx, askInterval, func() {
 		snap, silent := t.cfg.Store.Snapshot(), t.silent(time.Now())
 		var questions []presence.Question
 		for node := range silent {
@@ -51,12 +45,12 @@ func (t *term) inquire(ctx context.Context) error {
 			}
 		}
 		if len(questions) == 0 {
-			continue
+			return
 		}
 		for node, a := range t.cfg.Ask(ctx, questions) {
 			t.answered(node, silent[node], a, time.Now())
 		}
-	}
+	})
 }
 
 // silent returns the clocks of the nodes that are suspected, away, or about to be down.

@@ -14,19 +14,26 @@ const (
 
 // pulse notes that the leader runs, until ctx ends.
 func (t *term) pulse(ctx context.Context) error {
-	tick := time.NewTicker(pulseInterval)
+	return every(ctx, pulseInterval, func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		now := time.Now()
+		t.noteRunning(now)
+		t.followCopies(now)
+	})
+}
+
+// every calls f at intervals, until ctx ends.
+func every(ctx context.Context, interval time.Duration, f func()) error {
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-tick.C:
+			f()
 		}
-		t.mu.Lock()
-		now := time.Now()
-		t.noteRunning(now)
-		t.followCopies(now)
-		t.mu.Unlock()
 	}
 }
 
