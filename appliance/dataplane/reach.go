@@ -70,11 +70,10 @@ func (p *Plane) silentNodes(ctx context.Context) (silent []netip.Addr) {
 			continue
 		}
 		bounded, cancel := context.WithTimeout(ctx, probeTimeout)
-		echoes, err := p.cfg.Echo(bounded, from.path, from.sources, slices.Collect(maps.Keys(targets)))
+		// What cannot be sent is not answered: this node's own links may be gone. A container that
+		// has ended meanwhile is not the source of the next round.
+		echoes, _ := p.cfg.Echo(bounded, from.path, from.sources, slices.Collect(maps.Keys(targets)))
 		cancel()
-		if err != nil {
-			continue // the container has ended meanwhile
-		}
 		for target, node := range targets {
 			_, ok := echoes[target]
 			answered[node] = answered[node] || ok
