@@ -11,6 +11,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
+	"skep/appliance/keeper"
 	"skep/pki/identity"
 )
 
@@ -53,6 +54,7 @@ func openDataDir(path string) (*dataDir, error) {
 		d.lock.Close()
 		return nil, err
 	}
+	_ = keeper.Claim(d.join("run")) // else a keeper ends early, and the node starts another
 	return d, nil
 }
 

@@ -77,6 +77,7 @@ func (k *keeper) run(ctx context.Context, node *net.UnixConn, listener net.Liste
 	tick := time.NewTicker(tickInterval)
 	var missed, idle int
 	var witness bool
+	var others strangers
 	for {
 		select {
 		case m, ok := <-messages:
@@ -101,6 +102,9 @@ func (k *keeper) run(ctx context.Context, node *net.UnixConn, listener net.Liste
 			missed = min(missed+1, missedTicks)
 			if messages == nil && !k.containers.anyRuns() {
 				idle++
+			}
+			if messages == nil && others.tick(k.dir) {
+				return
 			}
 		}
 		if idle > lingerTicks {
