@@ -9,6 +9,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/pki"
@@ -17,7 +18,9 @@ import (
 const (
 	// clockInterval is the time between two comparisons with the managers' clocks.
 	clockInterval = time.Minute
-	// restInterval is the same for a worker whose clock agrees with them. Each comparison costs
+	// clockLook is how often a node looks whether its own clock was set.
+	clockLook = 2 * time.Second
+	// restInterval is clockInterval for a worker whose clock agrees with them. Each comparison costs
 	// every manager a handshake, and there may be thousands of workers.
 	restInterval = 10 * time.Minute
 	// agreement is the largest difference between clocks that agree.
@@ -57,40 +60,60 @@ func (c *clocks) set(ahead map[string]time.Duration) {
 
 // followClocks compares the managers' clocks with this machine's until ctx ends.
 func (n *node) followClocks(ctx context.Context) error {
-	every := time.NewTicker(clockInterval)
-	defer every.Stop()
-	for last := time.Now(); ; {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-n.membership.Settled():
+	select {
+	case <-ctx.Done():
+		return nil
+	case <-n.membership.Settled():
+	}
+	var last time.Time
+	for pause := time.Duration(0); ; {
+		now := time.Now()
+		since, byClock := now.Sub(last), now.Round(0).Sub(last)
+		if set := (byClock - since).Abs() > agreement; set || since >= pause {
+			info := n.membership.Info(ctx)
+			if info.ControlAvailable || !mayRest(n.clocks.list(), info.RemoteManagers, since, byClock) {
+				before := n.clocks.list()
+				n.clocks.set(compareClocks(ctx, n.membership.Dialer(), info.NodeID, info.RemoteManagers))
+				last, pause = now, nextComparison(before, n.clocks.list(), pause)
+			} else {
+				pause = since + clockInterval
+			}
 		}
-		info, now := n.membership.Info(ctx), time.Now()
-		if info.ControlAvailable || !mayRest(n.clocks.list(), info.RemoteManagers, now.Sub(last), now.Round(0).Sub(last)) {
-			n.clocks.set(compareClocks(ctx, n.membership.Dialer(), info.NodeID, info.RemoteManagers))
-			last = now
-		}
-		select {
-		case <-ctx.Done():
+		if base.Pause(ctx, clockLook) != nil {
 			return nil
-		case <-every.C:
 		}
 	}
 }
 
-// mayRest reports whether a worker's last comparison still holds. since is its age, and byClock the
-// same by this machine's clock, which may have been set.
-func mayRest(ahead map[string]time.Duration, managers []swarm.Peer, since, byClock time.Duration) bool {
+// nextComparison returns the pause after a comparison. A difference that is new is looked at again
+// soon, so that it is not reported long after a clock was set.
+func nextComparison(before, now map[string]time.Duration, pause time.Duration) time.Duration {
+	switch {
+	case agree(now):
+		return clockInterval
+	case agree(before):
+		return clockLook
+	}
+	return min(pause+clockLook/2, clockInterval)
+}
+
+func agree(ahead map[string]time.Duration) bool {
 	for _, by := range ahead {
 		if by.Abs() > agreement {
 			return false
 		}
 	}
+	return true
+}
+
+// mayRest reports whether a worker's last comparison still holds. since is its age, and byClock the
+// same by this machine's clock, which may have been set.
+func mayRest(ahead map[string]time.Duration, managers []swarm.Peer, since, byClock time.Duration) bool {
 	compared := slices.ContainsFunc(managers, func(m swarm.Peer) bool {
 		_, ok := ahead[m.Addr]
 		return ok
 	})
-	return compared && since < restInterval && (byClock-since).Abs() <= agreement
+	return compared && agree(ahead) && since < restInterval && (byClock-since).Abs() <= agreement
 }
 
 // compareClocks returns how far the managers' clocks are ahead of this machine's, by
