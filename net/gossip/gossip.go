@@ -35,7 +35,7 @@ const (
 
 	// listenRetry is how long Run waits before it tries again to listen on a port that
 	// is in use.
-	listenRetry = 30 * time.Second
+	listenRetry = 2 * time.Second
 	// rejoinInterval is how often missing nodes are contacted.
 	rejoinInterval = 2 * time.Second
 )
@@ -158,8 +158,10 @@ func (g *Gossip) Run(ctx context.Context) error {
 		if g.running.Load() == nil && len(want.Keys) > 0 && want.own().IsValid() && !time.Now().Before(again) {
 			p, err := g.start(ctx, &want)
 			if err != nil {
-				g.cfg.Logger.WarnContext(ctx, "could not start gossip", "addr", want.own(), "port", g.cfg.Port, "err", err)
 				again = time.Now().Add(listenRetry)
+			}
+			if err != nil && err.Error() != g.Failure() {
+				g.cfg.Logger.WarnContext(ctx, "could not start gossip", "addr", want.own(), "port", g.cfg.Port, "err", err)
 			}
 			g.running.Store(p)
 			g.mu.Lock()
