@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"time"
@@ -15,9 +16,9 @@ import (
 	"skep/pki/join"
 )
 
-// After a recovery or a new lease, the only manager may have an address that no worker knows. So the
-// leader sends a datagram to the nodes that are missing, and a worker that has lost its
-// managers listens for one. The datagram proves nothing: the worker uses its source
+// After a recovery or new leases, the managers may have addresses that no node knows. So a manager
+// sends a datagram to the nodes that it misses and to its link, and a node that has lost its
+// managers listens for one. The datagram proves nothing: the node uses its source
 // address only if a manager's certificate of its own swarm is shown there.
 
 const (
@@ -29,6 +30,12 @@ const (
 	// lostAfter is how long a worker has no session before it listens: longer than an
 	// election.
 	lostAfter = 5 * time.Second
+	// broadcastRounds is how many announcements there are for one to the whole link.
+	broadcastRounds = 2
+	// retryAnnouncer is the least time between two handshakes with one announcer.
+	retryAnnouncer = 10 * time.Second
+	// foundTime is how long a node with a session prefers found addresses to those of the swarm.
+	foundTime = 30 * time.Second
 )
 
 // listenUDP opens a UDP port at the address of the control port.
@@ -40,9 +47,8 @@ func (s *clusterSession) listenUDP(ctx context.Context, port uint16) (*net.UDPCo
 	return net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(at.listen.Addr(), port)))
 }
 
-// announce runs on the leader.
+// announce runs on every manager.
 func (h *managerRole) announce(ctx context.Context) {
-	epoch := h.currentIdentity().Epoch
 	own, err := netip.ParseAddrPort(h.advertise)
 	if err != nil {
 		return
@@ -54,34 +60,77 @@ func (h *managerRole) announce(ctx context.Context) {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	text := fmt.Appendf(nil, announcement, h.cluster, epoch, own.Port())
-	for pause := announcePeriod; base.Pause(ctx, pause) == nil; {
-		missing := map[netip.Addr]bool{}
-		for n := range h.member.Snapshot().Nodes.All() {
-			if n.Status.State == swarm.NodeStateReady || n.CertRole == swarm.NodeRoleManager {
-				continue
-			}
-			last, _ := netip.ParseAddr(n.Status.Addr)
-			missing[last], missing[n.DataAddr()] = true, true
+	text := fmt.Appendf(nil, announcement, h.cluster, h.currentIdentity().Epoch, own.Port())
+	led := time.Now()
+	for round, pause := 0, announcePeriod; base.Pause(ctx, pause) == nil; round++ {
+		if h.member.Leader() != "" {
+			led = time.Now()
 		}
+		missing := h.missing(time.Since(led) > lostAfter)
 		for to := range missing {
 			_, _ = conn.WriteToUDPAddrPort(text, netip.AddrPortFrom(to, defaultPort)) // the node may be gone
+		}
+		if len(missing) > 0 && round%broadcastRounds == 0 {
+			broadcast(own.Addr(), text)
 		}
 		pause = max(announcePeriod, time.Duration(len(missing))*time.Second/announceRate)
 	}
 }
 
-// followAnnouncements runs on a worker. It listens while the node has lost its managers.
+// missing returns the last addresses of the nodes that this manager misses: as the leader those that
+// are not ready, and when it has lost its leader the other managers.
+func (h *managerRole) missing(lost bool) map[netip.Addr]bool {
+	all := map[netip.Addr]bool{}
+	switch {
+	case lost:
+		for _, p := range h.peers.inOrder() {
+			if at, err := netip.ParseAddrPort(p.Addr); err == nil && p.NodeID != h.node {
+				all[at.Addr()] = true
+			}
+		}
+	case h.member.Leading():
+		for n := range h.member.Snapshot().Nodes.All() {
+			if n.Status.State != swarm.NodeStateReady && n.ID != h.node {
+				last, _ := netip.ParseAddr(n.Status.Addr)
+				all[last], all[n.DataAddr()] = true, true
+			}
+		}
+	}
+	return all
+}
+
+// broadcast sends a datagram to the link on which the machine has an address of IPv4.
+func broadcast(from netip.Addr, text []byte) {
+	if !from.Is4() || from.IsLoopback() {
+		return
+	}
+	conn, err := net.ListenUDP("udp4", net.UDPAddrFromAddrPort(netip.AddrPortFrom(from, 0)))
+	if err != nil {
+		return // the address is a router's
+	}
+	defer conn.Close()
+	_, _ = conn.WriteToUDP(text, &net.UDPAddr{IP: net.IPv4bcast, Port: defaultPort}) // not every link can
+}
+
+// followAnnouncements listens while the node has lost its managers.
 func (s *clusterSession) followAnnouncements(ctx context.Context) {
-	for connected := time.Now(); base.Pause(ctx, announcePeriod) == nil; {
+	tried := map[netip.AddrPort]time.Time{}
+	for connected, lost := time.Now(), time.Now(); base.Pause(ctx, announcePeriod) == nil; {
 		if s.agent.Connected() {
 			connected = time.Now()
+		} else {
+			lost = time.Now()
+		}
+		if time.Since(lost) > foundTime {
+			s.peers.forgetFound()
 		}
 		if time.Since(connected) < lostAfter {
 			continue
 		}
-		addr, err := s.awaitAnnouncement(ctx)
-		if addr.IsValid() {
+		maps.DeleteFunc(tried, func(_ netip.AddrPort, at time.Time) bool { return time.Since(at) > retryAnnouncer })
+		addr, err := s.awaitAnnouncement(ctx, tried)
+		if lost = time.Now(); addr.IsValid() {
+			tried[addr] = time.Now()
 			err = s.tryManager(ctx, addr.String())
 		}
 		if err != nil {
@@ -90,9 +139,9 @@ func (s *clusterSession) followAnnouncements(ctx context.Context) {
 	}
 }
 
-// awaitAnnouncement returns the address of a manager that claims this epoch or a later one. It returns
-// none when the node has a session again, or ctx ends.
-func (s *clusterSession) awaitAnnouncement(ctx context.Context) (netip.AddrPort, error) {
+// awaitAnnouncement returns the address of a manager that claims this epoch or a later one, and was not
+// tried lately. It returns none when the node has a session again, or ctx ends.
+func (s *clusterSession) awaitAnnouncement(ctx context.Context, tried map[netip.AddrPort]time.Time) (netip.AddrPort, error) {
 	conn, err := s.listenUDP(ctx, defaultPort)
 	if err != nil {
 		return netip.AddrPort{}, err
@@ -105,8 +154,10 @@ func (s *clusterSession) awaitAnnouncement(ctx context.Context) (netip.AddrPort,
 		if failed != nil {
 			continue
 		}
-		if port, ok := announcedPort(string(text[:n]), s.cluster, s.currentIdentity().Epoch); ok {
-			return netip.AddrPortFrom(from.Addr().Unmap(), port), nil
+		port, ok := announcedPort(string(text[:n]), s.cluster, s.currentIdentity().Epoch)
+		addr := netip.AddrPortFrom(from.Addr().Unmap(), port)
+		if ok && time.Since(tried[addr]) > retryAnnouncer && addr.String() != s.cfg.Keys.State().Advertise {
+			return addr, nil
 		}
 	}
 	return netip.AddrPort{}, nil
@@ -123,9 +174,10 @@ func announcedPort(text, cluster string, epoch uint64) (port uint16, ok bool) {
 // tryManager makes the agent connect to addr first, if a manager of the swarm is there.
 func (s *clusterSession) tryManager(ctx context.Context, addr string) error {
 	n, err := s.currentIdentity().Identify(ctx, addr)
-	if err != nil {
+	if err != nil || n.ID == s.node {
 		return err
 	}
+	s.peers.find(wire.Peer{NodeID: n.ID, Addr: addr})
 	if s.peers.prefer(wire.Peer{NodeID: n.ID, Addr: addr}) {
 		s.cfg.Logger.InfoContext(ctx, "found a manager", "node", n.ID, "addr", addr)
 		s.agent.ReconnectNow()

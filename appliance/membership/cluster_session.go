@@ -35,10 +35,12 @@ type clusterSession struct {
 	cluster, node string
 	began         time.Time
 	// yielded is set when the node has handed over the leadership because of its certificate.
-	yielded  atomic.Bool
-	identity watched[*control.Identity]
-	peers    *peers
-	agent    *agent.Agent
+	yielded atomic.Bool
+	// hadAddress is set when the machine has had the advertised address during this session.
+	hadAddress atomic.Bool
+	identity   watched[*control.Identity]
+	peers      *peers
+	agent      *agent.Agent
 	// role is the manager's part, while the node is one.
 	role atomic.Pointer[managerRole]
 	// renewal requests a new certificate; size 1.
@@ -141,6 +143,7 @@ func (s *clusterSession) run(ctx context.Context, pending *call) error {
 	g.Go(func() error { return s.runManagerRole(gctx) })
 	g.Go(func() error { return s.renew(gctx) })
 	g.Go(func() error { return s.followAddress(gctx) })
+	g.Go(func() error { s.followAnnouncements(gctx); return nil })
 	g.Go(func() error { return s.awaitAcceptance(gctx, pending) })
 	g.Go(func() error {
 		select {
@@ -209,6 +212,9 @@ func (s *clusterSession) isManager() bool {
 
 // resolve returns a manager's address.
 func (s *clusterSession) resolve(node string) string {
+	if addr := s.peers.foundAt(node); addr != "" {
+		return addr
+	}
 	if h := s.role.Load(); h != nil {
 		if n, ok := h.member.Snapshot().Nodes.Get(node); ok && n.ManagerStatus != nil && n.ManagerStatus.Addr != "" {
 			return n.ManagerStatus.Addr

@@ -160,7 +160,6 @@ func (s *clusterSession) runWorker(ctx context.Context, changed <-chan struct{})
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	var g errgroup.Group
-	g.Go(func() error { s.followAnnouncements(ctx); return nil })
 	if s.parts.Rekey != nil {
 		g.Go(func() error { return s.parts.Rekey(ctx, nil, s.requestRenewal, s.sealed()...) })
 	}
@@ -226,6 +225,7 @@ func (h *managerRole) run(ctx context.Context, end context.CancelCauseFunc) erro
 	g.Go(func() error { return h.awaitReady(gctx) })
 	g.Go(func() error { return h.watchForRecovery(gctx, end) })
 	g.Go(func() error { return h.ca.Watch(gctx) })
+	g.Go(func() error { h.announce(gctx); return nil })
 	g.Go(func() error {
 		for gctx.Err() == nil {
 			_, changed := h.identity.get()
@@ -341,7 +341,6 @@ func (h *managerRole) lead(ctx context.Context) error {
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return h.manager.Run(gctx) })
 	g.Go(func() error { return h.ca.Run(gctx) })
-	g.Go(func() error { h.announce(gctx); return nil })
 	return g.Wait()
 }
 

@@ -20,22 +20,36 @@ const addressLook = 5 * time.Second
 // followAddress returns errMoved when the address to advertise is no longer the same.
 func (s *clusterSession) followAddress(ctx context.Context) error {
 	first, _ := s.currentAddresses(ctx, s.cfg.Keys.State()) // a manager reports the error
+	s.keepAddress(ctx, first.advertise)
+	if links, err := s.cfg.Links(); err == nil && hasAddress(links, first.advertise.Addr()) {
+		s.hadAddress.Store(true)
+	}
 	for base.Pause(ctx, addressLook) == nil {
 		now, err := s.currentAddresses(ctx, s.cfg.Keys.State())
 		if err != nil || now.advertise == first.advertise {
 			continue
 		}
 		s.cfg.Logger.InfoContext(ctx, "following a new address", "addr", now.advertise)
-		err = s.cfg.Keys.Update(func(st *identity.State) error {
-			st.Advertise = now.advertise.String()
-			return nil
-		})
-		if err == nil {
+		if s.keepAddress(ctx, now.advertise) {
 			return errMoved
 		}
-		s.cfg.Logger.WarnContext(ctx, "could not keep the new address", "err", err)
 	}
 	return nil
+}
+
+// keepAddress stores the address that the node advertises, and reports whether that is done.
+func (s *clusterSession) keepAddress(ctx context.Context, addr netip.AddrPort) bool {
+	if !addr.IsValid() || addr.String() == s.cfg.Keys.State().Advertise {
+		return true
+	}
+	err := s.cfg.Keys.Update(func(st *identity.State) error {
+		st.Advertise = addr.String()
+		return nil
+	})
+	if err != nil {
+		s.cfg.Logger.WarnContext(ctx, "could not keep the new address", "err", err)
+	}
+	return err == nil
 }
 
 // successor returns the address that takes the place of was on a machine with several: was

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -22,6 +23,31 @@ type peers struct {
 	leader string      // guarded by mu; a node ID
 	lost   string      // guarded by mu; a node that is tried last
 	first  wire.Peer   // guarded by mu; tried before all others, until the next set
+	// found has the addresses at which managers were found, by node ID, until the swarm has them.
+	found map[string]string // guarded by mu
+}
+
+// find notes that a manager has shown its certificate at an address.
+func (p *peers) find(q wire.Peer) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.found == nil {
+		p.found = map[string]string{}
+	}
+	p.found[q.NodeID] = q.Addr
+}
+
+// foundAt returns the address at which a manager was found, or "".
+func (p *peers) foundAt(node string) string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.found[node]
+}
+
+func (p *peers) forgetFound() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.found = nil
 }
 
 // prefer makes a manager the first to try. It returns false if it is that already.
@@ -38,6 +64,11 @@ func (p *peers) set(all []wire.Peer) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.first = wire.Peer{}
+	for _, q := range all {
+		if p.found[q.NodeID] == q.Addr || !slices.Contains(p.all, q) {
+			delete(p.found, q.NodeID)
+		}
+	}
 	if slices.Equal(p.all, all) {
 		return false
 	}
@@ -83,6 +114,9 @@ func (p *peers) addr(node string) string {
 // at random, and last a leader to which the connection was lost.
 func (p *peers) inOrder() []wire.Peer {
 	all := p.list()
+	for i, q := range all {
+		all[i].Addr = cmp.Or(p.foundAt(q.NodeID), q.Addr)
+	}
 	rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	p.mu.Lock()
 	rank, first := map[string]int{p.lost: 1, p.leader: -1}, p.first

@@ -1,0 +1,112 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+
+	"github.com/containerd/errdefs"
+
+	"skep/appliance/base"
+	"skep/pki/identity"
+)
+
+// LackedAddress is an address that the node advertises and its machine does not have.
+type LackedAddress struct {
+	// Instead is the machine's address that is most like Advertised, if it has any.
+	Advertised, Instead netip.Addr
+	// Had is set if the machine had it while the node ran, and InFile if the node file names it.
+	Had, InFile bool
+}
+
+// LackedAddress returns false if the machine has the address that the node advertises.
+func (m *Membership) LackedAddress() (LackedAddress, bool) {
+	s := m.session.Load()
+	if s == nil {
+		return LackedAddress{}, false
+	}
+	links, err := m.cfg.Links()
+	at, unknown := netip.ParseAddrPort(m.cfg.Keys.State().Advertise)
+	own := at.Addr()
+	if err != nil || unknown != nil || hasAddress(links, own) {
+		return LackedAddress{}, false
+	}
+	if fixed, _, _ := splitPort(cmp.Or(m.cfg.File.Advertise, m.cfg.Keys.State().AdvertiseAs)); fixed != own.String() && successor(own, links) != own {
+		return LackedAddress{}, false // the node is about to follow
+	}
+	a := LackedAddress{Advertised: own, Instead: successor(own, links), Had: s.hadAddress.Load(), InFile: m.cfg.File.Advertise != ""}
+	if a.Instead == own {
+		a.Instead, _ = onlyAddress(links) // of several it is the first
+	}
+	return a, true
+}
+
+func hasAddress(links []Link, addr netip.Addr) bool {
+	return addr.IsLoopback() || slices.ContainsFunc(links, func(l Link) bool { return slices.Contains(l.Addrs, addr) })
+}
+
+// Readdress gives the node another address to advertise, unless that is empty, and tells it where
+// managers are. The node keeps its identity and its tasks.
+func (m *Membership) Readdress(ctx context.Context, advertise string, managers []string) error {
+	s := m.session.Load()
+	if s != nil && advertise != "" {
+		if err := s.advertiseAs(ctx, advertise); err != nil {
+			return err
+		}
+		for was := s; (s == nil || s == was) && m.isMember(); s = m.session.Load() {
+			if err := base.Pause(ctx, minRetry); err != nil {
+				return err
+			}
+		}
+	}
+	if s == nil {
+		return base.Errorf(errdefs.ErrUnavailable, "This node is not part of a swarm")
+	}
+	for _, addr := range managers {
+		bounded, cancel := context.WithTimeout(ctx, answerTimeout)
+		err := s.tryManager(bounded, withPort(addr))
+		cancel()
+		if err != nil {
+			return base.Errorf(errdefs.ErrUnavailable, "no manager of this swarm answers at %s: %v", addr, err)
+		}
+	}
+	return nil
+}
+
+// advertiseAs replaces what was given as --advertise-addr, and ends the cluster session. The
+// addresses of the control port and the data path follow if they were the advertised one.
+func (s *clusterSession) advertiseAs(ctx context.Context, text string) error {
+	if s.cfg.File.Advertise != "" {
+		return base.Errorf(errdefs.ErrInvalidArgument, "the node file sets this node's address: change swarm.advertise there, and start the node again")
+	}
+	old, err := s.currentAddresses(ctx, s.cfg.Keys.State())
+	if err != nil {
+		return err
+	}
+	links, err := s.cfg.Links()
+	if err != nil {
+		return err
+	}
+	next, err := resolveAdvertise(text, old.listen, links)
+	if err != nil {
+		return err
+	}
+	host, _, _ := splitPort(text) // it was resolved
+	err = s.cfg.Keys.Update(func(st *identity.State) error {
+		st.AdvertiseAs, st.Advertise = text, next.String()
+		if at, port, invalid := splitPort(st.ListenAs); invalid == nil && at == old.advertise.Addr().String() {
+			st.ListenAs = net.JoinHostPort(host, strconv.Itoa(int(port)))
+		}
+		if st.DataPathAs == old.advertise.Addr().String() {
+			st.DataPathAs = host
+		}
+		return nil
+	})
+	if err == nil {
+		s.finish(errMoved)
+	}
+	return err
+}
