@@ -34,11 +34,11 @@ func systemProblems(f findings.Findings) (all []problems.Problem) {
 		hint := "skep os logs kernel"
 		switch {
 		case p.Part == "data" && f.NoData:
-			hint = `enlarge a disk that is too small and run "skep os reboot"; copy a damaged one, and repair it with e2fsck on another machine`
+			hint = "skep os reboot  # after a disk that is too small was enlarged; copy a damaged one, and repair it with e2fsck on another machine"
 		case p.Part == "node" || p.Part == "kernel":
 			hint = "skep os logs crashes"
 		case p.Part == "node file":
-			hint = `correct swarm.yaml on the partition SWARM-CONFIG, then run "skep os reboot"`
+			hint = "skep os reboot  # after swarm.yaml on the partition SWARM-CONFIG was corrected"
 		}
 		all = append(all, problems.Problem{What: p.Part + ": " + strings.TrimSuffix(lines[0], "."), Details: lines[1:], Hint: hint})
 	}

@@ -394,6 +394,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		LocalNetworks: n.network.own,
 		Machine:       n.machine,
 		Reports:       n.otherNodes,
+		Readdress:     n.membership.Readdress,
 		ReadCompose:   compose.Read,
 		OS:            n.os(),
 		TaskLogs:      n.newLogReader(),

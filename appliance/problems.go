@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -21,6 +22,7 @@ import (
 	"skep/admin/problems"
 	"skep/appliance/base"
 	"skep/appliance/membership"
+	"skep/appliance/upgrade"
 	"skep/exec/images"
 	"skep/pki/identity"
 )
@@ -41,10 +43,26 @@ func (n *node) machine() problems.Machine {
 		Clocks:    n.clocks.list(),
 		Pulls:     n.pulls.list(),
 		Gossip:    n.gossip.Failure(),
+		DataPort:  n.network.plane.TakenPort(),
+		Address:   n.lackedAddress(),
 
 		SlowWrite:   n.membership.SlowDisk(),
 		Certificate: certificateOf(n.keys.State()),
 	}
+}
+
+// lackedAddress returns nil if the machine has the address that the node advertises.
+func (n *node) lackedAddress() *problems.Address {
+	a, lacked := n.membership.LackedAddress()
+	if !lacked {
+		return nil
+	}
+	p := &problems.Address{Advertised: a.Advertised, Instead: a.Instead, Had: a.Had, InFile: a.InFile}
+	if !upgrade.OnImage() { // there the node reads a copy
+		path, _ := os.ReadFile(n.dir.join("run", startedName))
+		p.File = string(path)
+	}
+	return p
 }
 
 // certificateOf returns the node's certificate, valid or expired; nil if it has none.

@@ -58,12 +58,13 @@ func newRoot(c Config, docker *command.DockerCli) (*cobra.Command, *flags.Client
 	root.AddCommand(dashboardCommand(docker))
 	takeDates(root, docker)
 	refuseSwapUpdates(root)
+	warnOfTakenPorts(root, docker)
 	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c), statusCommand(docker), credentialsCommand(docker), osCommand(docker))
 	root.AddCommand(manualCommand(c.Version))
 	for parent, own := range map[string][]*cobra.Command{
 		"config": {checkCommand(docker), showCommand(docker)}, "network": {networkCheckCommand(docker)},
 		"image": {imageConfigCommand(), imageWriteCommand(docker), imageTrustCommand(docker)},
-		"swarm": {swarmLevelCommand(docker)},
+		"swarm": {swarmLevelCommand(docker), swarmReaddressCommand(docker)},
 	} {
 		if cmd, _, err := root.Find([]string{parent}); err == nil {
 			cmd.AddCommand(own...)

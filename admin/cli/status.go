@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
@@ -63,6 +64,8 @@ type view struct {
 	nodes    []swarm.Node
 	services []swarm.Service
 	tasks    []swarm.Task
+	// unconfirmed has the time of the last change of each node of which nobody knows what it runs.
+	unconfirmed map[string]time.Time
 	// network is nil if the server does not report it.
 	network  *object.NetworkHealth
 	problems []problems.Problem
@@ -103,6 +106,12 @@ func look(ctx context.Context, c client.APIClient) (view, error) {
 		return view{}, err
 	}
 	v.nodes, v.services, v.tasks = nodes.Items, services.Items, tasks.Items
+	v.unconfirmed = map[string]time.Time{}
+	for _, n := range v.nodes {
+		if problems.Unconfirmed(n) {
+			v.unconfirmed[n.ID] = n.UpdatedAt
+		}
+	}
 	slices.SortFunc(v.nodes, func(a, b swarm.Node) int {
 		return cmp.Compare(a.Description.Hostname, b.Description.Hostname)
 	})
@@ -148,11 +157,7 @@ func (v view) print(out io.Writer) error {
 		fmt.Fprint(w, "\nSERVICE\tMODE\tRUNNING\tIMAGE\tPORTS\n")
 		for _, s := range v.services {
 			image, _, _ := strings.Cut(image(s), "@")
-			running := count(s)
-			if v.stale() {
-				running = "unknown (was " + running + ")"
-			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", s.Spec.Name, mode(s), running, image, ports(s))
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", s.Spec.Name, mode(s), v.running(s), image, ports(s))
 		}
 	}
 	if notes := v.notes(); len(notes) > 0 {
@@ -233,6 +238,45 @@ func mode(s swarm.Service) string {
 		return "global job"
 	}
 	return "replicated"
+}
+
+// running returns how many tasks of a service run, and of how many that is not known.
+func (v view) running(s swarm.Service) string {
+	if v.stale() {
+		return "unknown (was " + count(s) + ")"
+	}
+	known, unknown, since := v.confirmed(s)
+	if s.ServiceStatus = known; unknown == 0 {
+		return count(s)
+	}
+	return fmt.Sprintf("%s, %d unknown for %s", count(s), unknown, max(0, v.now().Sub(since)).Round(time.Second))
+}
+
+// confirmed returns a service's status without the tasks that ran on nodes which are not heard now,
+// their number, and the time of the last change of these nodes.
+func (v view) confirmed(s swarm.Service) (known *swarm.ServiceStatus, unknown uint64, since time.Time) {
+	if s.ServiceStatus == nil || len(v.unconfirmed) == 0 || v.stale() {
+		return s.ServiceStatus, 0, since
+	}
+	known = new(*s.ServiceStatus)
+	for _, t := range v.tasks {
+		at, silent := v.unconfirmed[t.NodeID]
+		if silent && t.ServiceID == s.ID && t.Status.State == swarm.TaskStateRunning && known.RunningTasks > 0 {
+			known.RunningTasks, unknown = known.RunningTasks-1, unknown+1
+			if since.IsZero() || at.Before(since) {
+				since = at
+			}
+		}
+	}
+	return known, unknown, since
+}
+
+// now returns the time by the node's clock.
+func (v view) now() time.Time {
+	if now, err := time.Parse(time.RFC3339Nano, v.info.SystemTime); err == nil {
+		return now
+	}
+	return time.Now()
 }
 
 func count(s swarm.Service) string {

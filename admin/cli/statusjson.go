@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -34,6 +35,10 @@ type nodeRecord struct {
 type serviceRecord struct {
 	ID, Name, Mode, Image string
 	*swarm.ServiceStatus
+	// UnknownTasks ran on nodes that have not been heard since UnknownSince. They are not among
+	// the running ones.
+	UnknownTasks uint64    `json:",omitempty"`
+	UnknownSince time.Time `json:",omitzero"`
 }
 
 func (v view) printJSON(out io.Writer) error {
@@ -50,7 +55,8 @@ func (v view) printJSON(out io.Writer) error {
 	}
 	for _, service := range v.services {
 		name, _, _ := strings.Cut(image(service), "@")
-		r.Services = append(r.Services, serviceRecord{service.ID, service.Spec.Name, mode(service), name, service.ServiceStatus})
+		known, unknown, since := v.confirmed(service)
+		r.Services = append(r.Services, serviceRecord{service.ID, service.Spec.Name, mode(service), name, known, unknown, since})
 	}
 	e := json.NewEncoder(out)
 	e.SetIndent("", "    ")

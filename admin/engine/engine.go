@@ -38,6 +38,8 @@ type Config struct {
 	NamedVolumes func(ctx context.Context, volumes []string) ([]string, error)
 	// Reports returns the problems that the swarm's nodes find of themselves. It may be nil.
 	Reports func(context.Context) problems.Reports
+	// Readdress changes the address that the node advertises, and tells it those of managers. It may be nil.
+	Readdress func(ctx context.Context, advertise string, managers []string) error
 	// ReadCompose returns the objects of a Compose file. It may be nil.
 	ReadCompose func(ctx context.Context, name string, req stack.Request) (stack.Objects, error)
 	// OS is nil unless the machine runs the OS image.
@@ -58,6 +60,7 @@ type API struct {
 	versions versions
 	meter    overview.Meter
 	loads    overview.Loads
+	reports  overview.Reports
 }
 
 // New returns an API, or an error if a required field of c is missing.

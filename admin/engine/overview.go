@@ -124,7 +124,9 @@ func (v *viewer) event(ctx context.Context, ch store.Changes, status overview.St
 		v.services[o.ID].addTo(&f)
 	}
 	f.Stale = status.Stale
-	v.api.addReports(ctx, &f)
+	if v.api.hasReports(f) {
+		f.Reports = v.api.reports.Get(ctx, v.api.Reports)
+	}
 	status.Problems = problems.Find(f)
 	others := swarm.Tables()
 	if others["status"] = (overview.Table{"": status}); status.Unavailable == "" {

@@ -31,15 +31,15 @@ func (a *API) Facts(ctx context.Context, info swarm.Info) problems.Facts {
 			factsOf(s, o.ID).addTo(&f)
 		}
 	}
-	a.addReports(ctx, &f)
+	if a.hasReports(f) {
+		f.Reports = a.Reports(ctx)
+	}
 	return f
 }
 
-// addReports asks the leader for the problems of the other nodes.
-func (a *API) addReports(ctx context.Context, f *problems.Facts) {
-	if a.Reports != nil && !f.Stale && len(f.Nodes) > 1 {
-		f.Reports = a.Reports(ctx)
-	}
+// hasReports reports whether the leader can be asked for the problems of other nodes.
+func (a *API) hasReports(f problems.Facts) bool {
+	return a.Reports != nil && !f.Stale && len(f.Nodes) > 1
 }
 
 // serviceFacts are a service with its status, and the tasks that may show why it does not run.
@@ -47,6 +47,7 @@ type serviceFacts struct {
 	service swarm.Service
 	tasks   []swarm.Task
 	left    []object.LeftVolume
+	updated bool
 }
 
 // factsOf returns nil for a removed service.
@@ -57,11 +58,18 @@ func factsOf(s *store.Snapshot, id string) *serviceFacts {
 	}
 	f, status := &serviceFacts{service: o.Service, left: homes.Left(s, o)}, serviceStatus(s, o)
 	f.service.ServiceStatus = status
+	f.updated = problems.Paused(o.Service) && allUpToDate(s, id)
 	if o.JobStatus == nil && status.RunningTasks >= status.DesiredTasks && s.CountTasks(id).Died == 0 {
 		return f
 	}
+	troubled := map[store.SlotKey]bool{}
+	for t := range s.Tasks.By(store.ByService, id) {
+		if t.Status.State != swarm.TaskStateRunning {
+			troubled[store.SlotOf(t)] = true
+		}
+	}
 	f.tasks = listOf(s.Tasks.By(store.ByService, id),
-		func(t *object.Task) bool { return t.Status.State != swarm.TaskStateRunning },
+		func(t *object.Task) bool { return troubled[store.SlotOf(t)] },
 		func(t *object.Task) swarm.Task { return taskWithSpec(s, t) })
 	if o.JobStatus != nil && !slices.ContainsFunc(f.tasks, func(t swarm.Task) bool { return t.Status.Err != "" }) {
 		f.tasks = nil
@@ -69,10 +77,24 @@ func factsOf(s *store.Snapshot, id string) *serviceFacts {
 	return f
 }
 
+// allUpToDate reports whether every task of a service that is to run has its current spec.
+func allUpToDate(s *store.Snapshot, service string) bool {
+	known := map[string]bool{}
+	for t := range s.Tasks.By(store.ByService, service) {
+		if !object.Ended(t.DesiredState) && !upToDate(s, t, known) {
+			return false
+		}
+	}
+	return true
+}
+
 func (s *serviceFacts) addTo(f *problems.Facts) {
 	if s != nil {
 		f.Services, f.Tasks = append(f.Services, s.service), append(f.Tasks, s.tasks...)
 		f.LeftVolumes = append(f.LeftVolumes, s.left...)
+		if s.updated {
+			f.Updated = append(f.Updated, s.service.ID)
+		}
 	}
 }
 

@@ -20,6 +20,7 @@ func (a *API) systemRoutes() []admin.Route {
 		a.read("GET /info", a.info),
 		a.read("GET /events", a.events),
 		a.read("GET /skep/problems", a.listProblems),
+		a.write(admin.Admin, "POST /skep/readdress", a.readdress),
 		a.write(admin.Operator, "POST /auth", a.login),
 	}
 }

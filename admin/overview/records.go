@@ -31,7 +31,9 @@ type Service struct {
 	Version uint64
 	Created time.Time
 	swarm.ServiceStatus
-	Update *swarm.UpdateStatus `json:",omitempty"`
+	// UnknownTasks ran when their nodes were last heard. They are not among the running ones.
+	UnknownTasks uint64              `json:",omitempty"`
+	Update       *swarm.UpdateStatus `json:",omitempty"`
 	// PreviousImage is empty if there is no spec to roll back to.
 	PreviousImage string             `json:",omitempty"`
 	Ports         []swarm.PortConfig `json:",omitempty"`
@@ -44,7 +46,7 @@ type Task struct {
 	Service, Node string
 	// Slot is empty in global services. Those of jobs begin at 0.
 	Slot string `json:",omitempty"`
-	// State is that of the Engine API, or "unknown" on a node that is down.
+	// State is that of the Engine API, or "unknown" on a node that is down or not heard.
 	State, Desired swarm.TaskState
 	Since          int64  // Unix seconds
 	Reason         string `json:",omitempty"`

@@ -6,6 +6,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/problems"
 	"skep/admin/stack"
 	"skep/store"
 	"skep/store/object"
@@ -90,6 +91,12 @@ func (s Swarm) service(o *object.Service) Service {
 		Name: o.Spec.Name, Stack: o.Spec.Labels[stack.Label], Image: imageOf(o.Spec.TaskTemplate), Mode: s.Mode(o.Spec.Mode),
 		Version: o.Version.Index, Created: o.CreatedAt, ServiceStatus: *s.Count(s.Snapshot, o),
 		Update: o.UpdateStatus, Ports: o.Endpoint.Ports,
+	}
+	for t := range s.Tasks.By(store.ByService, o.ID) {
+		n, ok := s.Nodes.Get(t.NodeID)
+		if ok && t.Status.State == swarm.TaskStateRunning && problems.Unconfirmed(n.Node) && r.RunningTasks > 0 {
+			r.RunningTasks, r.UnknownTasks = r.RunningTasks-1, r.UnknownTasks+1
+		}
 	}
 	if o.PreviousSpec != nil {
 		r.PreviousImage = imageOf(o.PreviousSpec.TaskTemplate)

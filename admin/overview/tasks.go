@@ -6,6 +6,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/problems"
 	"skep/store"
 	"skep/store/object"
 )
@@ -70,6 +71,9 @@ func (s Swarm) task(t *object.Task) Task {
 	}
 	if n, ok := s.Nodes.Get(t.NodeID); ok && n.Status.State == swarm.NodeStateDown {
 		r.State, r.Reason = "unknown", "its node is down"
+	} else if ok && problems.Unconfirmed(n.Node) {
+		r.State, r.Reason = "unknown", "its node is "+string(n.Status.State)
+		r.Since = time.Unix(0, n.StateSince).Unix()
 	}
 	if s.Stale {
 		r.State, r.Reason = "unknown", "the swarm has no leader"

@@ -12,7 +12,7 @@ func copies(f Facts) (all []Problem) {
 		if _, at := object.SplitNodeMessage(n.Status.Message); at != "" {
 			all = append(all, Problem{
 				What: fmt.Sprintf("the machine at %s is a copy of node %s (%s), and is kept out of the swarm", at, name(n), n.Status.Addr),
-				Hint: fmt.Sprintf(`on the machine at %s, run "docker swarm leave --force" and join again`, at),
+				Hint: fmt.Sprintf("on %s: docker swarm leave  # and join again; the copy of a manager needs --force", at),
 			})
 		}
 	}

@@ -1,11 +1,14 @@
 package problems
 
+import "strings"
+
 func gossip(f Facts) []Problem {
 	if f.Machine.Gossip == "" {
 		return nil
 	}
-	return []Problem{{
-		What: "gossip does not run, so lost nodes are noticed late: " + f.Machine.Gossip,
-		Hint: `find the program that has the port with "ss -lntup sport = :7946", and stop it`,
-	}}
+	p := Problem{What: "gossip does not run, so lost nodes are noticed late: " + f.Machine.Gossip}
+	if strings.Contains(f.Machine.Gossip, "in use") {
+		p.Hint = "ss -lntup sport = :7946  # shows the program that has the port; stop it"
+	}
+	return []Problem{p}
 }

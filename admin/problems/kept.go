@@ -13,7 +13,7 @@ func earlierState(f Facts) (all []Problem) {
 	for _, dir := range f.Machine.Earlier {
 		all = append(all, Problem{
 			What: "Raft data that this node does not use was put aside: " + dir,
-			Hint: "it may be the only copy of a swarm's state: move it out of the data directory",
+			Hint: "ls -ld " + quoted(dir) + "  # it may be the only copy of a swarm's state: move it out of the data directory",
 		})
 	}
 	return all
@@ -26,7 +26,7 @@ func belowLevel(f Facts) (all []Problem) {
 			all = append(all, Problem{
 				What: fmt.Sprintf("node %s cannot be a manager: it has format level %d, and the swarm has level %d", name(n), has, f.Level),
 				Node: name(n),
-				Hint: "update Skep on it, or: docker node demote " + name(n),
+				Hint: "docker node demote " + nodeArgument(f, n) + "  # or update Skep on it",
 			})
 		}
 	}

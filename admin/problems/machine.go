@@ -43,7 +43,7 @@ func controlGroups(f Facts) []Problem {
 	}
 	return []Problem{{
 		What: "no container can run on this node: " + f.Machine.Cgroups,
-		Hint: "mount -t cgroup2 cgroup2 /sys/fs/cgroup, then start the node again",
+		Hint: "mount -t cgroup2 cgroup2 /sys/fs/cgroup  # then start the node again",
 	}}
 }
 
@@ -58,7 +58,7 @@ func damaged(f Facts) (all []Problem) {
 	for _, path := range f.Machine.Damaged {
 		all = append(all, Problem{
 			What: "a damaged file was put aside, and the node goes on without it: " + path,
-			Hint: "put back from a backup what it held if it is missed, and remove the file",
+			Hint: "ls -ld " + quoted(path) + "  # put back from a backup what it held if it is missed, and remove the file",
 		})
 	}
 	for _, what := range f.Machine.Lost {
@@ -72,7 +72,7 @@ func pulls(f Facts) (all []Problem) {
 		if f.Now.Sub(p.At) < recent {
 			all = append(all, Problem{
 				What: fmt.Sprintf("image %s could not be pulled at %s: %s", p.Image, p.At.UTC().Format("15:04 UTC"), p.Reason),
-				Hint: fmt.Sprintf(`see that the registry can be reached from this node, and try again with "docker pull %s"`, p.Image),
+				Hint: "docker pull " + quoted(p.Image) + "  # once this node reaches the registry",
 			})
 		}
 	}

@@ -7,11 +7,12 @@
 package problems
 
 import (
+	"cmp"
 	"crypto/x509"
 	"net/netip"
-	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -26,7 +27,8 @@ type Problem struct {
 	Node string `json:",omitempty"`
 	// Details are reasons, the most important first.
 	Details []string `json:",omitempty"`
-	// Hint says what to do: a docker command, if there is one.
+	// Hint is a command for a shell, and may have a comment. It begins with "on NAME: " if it is
+	// for another machine. Advice that is no command is among the details.
 	Hint string `json:",omitempty"`
 }
 
@@ -38,10 +40,14 @@ type Facts struct {
 	Info swarm.Info
 	// Stale is set if there is no leader. The fields below may then be old.
 	Stale bool
-	// Nodes, Services (with their status) and Tasks are empty on workers.
+	// Nodes, Services (with their status) and Tasks are empty on workers. Tasks need not have those
+	// of a service that is well, nor a running one that is the only task of its slot.
 	Nodes    []swarm.Node
 	Services []swarm.Service
 	Tasks    []swarm.Task
+	// Updated has the IDs of the services whose update is paused although no task of an earlier
+	// spec is left.
+	Updated []string
 	// LeftVolumes are the volumes from which tasks of Services have moved.
 	LeftVolumes []object.LeftVolume
 	// Level is the swarm's format level; 0 on workers.
@@ -92,6 +98,10 @@ type Machine struct {
 	Clocks map[string]time.Duration
 	// Pulls are the images that could not be pulled, the last first.
 	Pulls []Pull
+	// Address is set if the node advertises an address that the machine does not have.
+	Address *Address
+	// DataPort is the UDP port of overlay networks if something else has it.
+	DataPort uint16
 	// Gossip is why the node takes no part in gossip, if that is so.
 	Gossip string
 }
@@ -116,56 +126,55 @@ type check struct {
 	// brief makes the problem a warning of docker info, too: it concerns every
 	// user of the node.
 	brief bool
+	// own is set if the problem is this node's, and not the swarm's.
+	own bool
 }
 
 // checks returns the checks in the order in which problems are shown.
 func checks() []check {
 	return []check{
-		{membership, false}, // docker info already shows this state
-		{leader, false},
-		{alone, true},
-		{even, false},
-		{quorum, true},
-		{disk, true},
-		{slowDisk, true},
-		{controlGroups, true},
-		{firewall, true},
-		{gossip, true},
-		{clocks, true},
-		{certificate, true},
-		{root, true},
-		{externalCA, true},
-		{damaged, true},
-		{earlierState, true},
-		{strays, true},
-		{system, true},
-		{pulls, true},
-		{nodes, false},
-		{belowLevel, false},
-		{copies, false},
-		{leftBehind, false},
-		{networks, false},
-		{unreached, false},
-		{reported, false},
-		{services, false},
+		{find: membership, own: true}, // docker info already shows this state
+		{find: leader},
+		{find: address, brief: true, own: true},
+		{find: alone, brief: true, own: true},
+		{find: even},
+		{find: quorum, brief: true},
+		{find: disk, brief: true, own: true},
+		{find: slowDisk, brief: true, own: true},
+		{find: controlGroups, brief: true, own: true},
+		{find: firewall, brief: true, own: true},
+		{find: dataPort, brief: true, own: true},
+		{find: gossip, brief: true, own: true},
+		{find: clocks, brief: true, own: true},
+		{find: certificate, brief: true, own: true},
+		{find: root, brief: true},
+		{find: externalCA, brief: true},
+		{find: damaged, brief: true, own: true},
+		{find: earlierState, brief: true, own: true},
+		{find: strays, brief: true, own: true},
+		{find: system, brief: true, own: true},
+		{find: pulls, brief: true, own: true},
+		{find: nodes},
+		{find: belowLevel},
+		{find: copies},
+		{find: leftBehind},
+		{find: networks, own: true},
+		{find: unreached, own: true},
+		{find: reported},
+		{find: services},
 	}
 }
 
 // Find returns all problems.
 func Find(f Facts) []Problem {
-	all, own := find(f), Own(f)
-	for i, p := range all {
-		if slices.ContainsFunc(own, func(o Problem) bool { return o.What == p.What }) {
-			all[i].Node = f.Machine.Name
-		}
-	}
-	return all
-}
-
-func find(f Facts) []Problem {
 	all := []Problem{}
 	for _, c := range checks() {
-		all = append(all, c.find(f)...)
+		for _, p := range c.find(f) {
+			if c.own {
+				p.Node = f.Machine.Name
+			}
+			all = append(all, p)
+		}
 	}
 	return all
 }
@@ -177,15 +186,19 @@ func Warnings(f Facts) (lines []string) {
 			continue
 		}
 		for _, p := range c.find(f) {
-			lines = append(lines, strings.TrimSuffix("WARNING: "+p.What+". "+sentence(p.Hint), " "))
+			advice := cmp.Or(p.Hint, strings.Join(p.Details, "; "))
+			lines = append(lines, strings.TrimSuffix("WARNING: "+p.What+". "+advice, " "))
 		}
 	}
 	return lines
 }
 
-func sentence(s string) string {
-	if s == "" || strings.HasSuffix(s, ".") {
-		return s
+// quoted returns text as one word of a shell.
+func quoted(text string) string {
+	if text != "" && !strings.ContainsFunc(text, func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("/._-:@", r)
+	}) {
+		return text
 	}
-	return s + "."
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }

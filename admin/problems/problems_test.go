@@ -2,6 +2,9 @@ package problems_test
 
 import (
 	"crypto/x509"
+	"net/netip"
+	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -69,19 +72,48 @@ func waiting(service, reason string) swarm.Task {
 	return swarm.Task{ServiceID: "id-" + service, DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStatePending, Err: reason}}
 }
 
+// gone is an address that the machine has lost. It is in the node file if that has a path.
+func gone(file string) *problems.Address {
+	return &problems.Address{Advertised: netip.MustParseAddr("10.0.0.1"), Instead: netip.MustParseAddr("10.0.0.9"), Had: true, InFile: file != "", File: file}
+}
+
+// wantCommand reports an error unless a hint is empty or can be pasted into a shell.
+func wantCommand(t *testing.T, hint string) {
+	t.Helper()
+	if hint == "" {
+		return
+	}
+	m := regexp.MustCompile(`^(?:on [^:]+: )?((?:docker|skep|systemctl|timedatectl|mount|ss|ls|sed|ip) [^,"]*?)(  # .*)?$`).FindStringSubmatch(hint)
+	if m == nil || regexp.MustCompile(` (or|and|then|the|[A-Z]{3,})( |$)`).MatchString(m[1]) {
+		t.Fatalf("the hint is no command: %s", hint)
+	}
+	if out, err := exec.CommandContext(t.Context(), "sh", "-n", "-c", m[1]+m[2]).CombinedOutput(); err != nil {
+		t.Errorf("%s: %s", hint, out)
+	}
+}
+
+func TestFind_AcceptsAnAddressThatARouterForwards(t *testing.T) {
+	f := well()
+	f.Machine.Address = gone("")
+	f.Machine.Address.Had = false
+	if found := problems.Find(f); len(found) != 0 {
+		t.Errorf("got %+v", found)
+	}
+}
+
 func TestFind_NamesWhatIsWrongAndWhatHelps(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		harm  func(f *problems.Facts)
 		what  string // begins with
-		hint  string // holds
+		hint  string // is in the hint or the details
 		brief bool   // docker info warns of it
 	}{
 		{"no swarm", func(f *problems.Facts) { *f = problems.Facts{} }, "this node is in no swarm yet", "docker swarm init", false},
 		{"locked", func(f *problems.Facts) { f.Info.LocalNodeState = "locked" }, "this node is locked", "docker swarm unlock", false},
 		{"joining", func(f *problems.Facts) { f.Info.LocalNodeState = "pending" }, "the swarm is in state pending", "", false},
 		{"refused", func(f *problems.Facts) { f.Info.Error = "invalid join token" }, "invalid join token", "", false},
-		{"no leader", func(f *problems.Facts) { f.Stale = true }, "the swarm has no leader", "the others are m2, m3", false},
+		{"no leader", func(f *problems.Facts) { f.Stale = true }, "the swarm has no leader", "on m2, m3: systemctl start skep", false},
 		{"even", func(f *problems.Facts) { f.Nodes = f.Nodes[:2] }, "2 managers survive no more failures than 1", "docker node promote", false},
 		{"disk full", func(f *problems.Facts) { f.Machine.Disk.Free = 1 << 20 }, "the disk is full: /data has 1 MB left", "docker system df", true},
 		{"disk full for managers", func(f *problems.Facts) { f.Machine.Disk.Free = gb - 1 }, "the disk is full: /data has 1023 MB left, so new services are refused", "docker system df", true},
@@ -96,6 +128,15 @@ func TestFind_NamesWhatIsWrongAndWhatHelps(t *testing.T) {
 		{"slow disk", func(f *problems.Facts) { f.Machine.SlowWrite = time.Second }, "the disk is slow", "faster disk", true},
 		{"expired", func(f *problems.Facts) { f.Machine.Certificate = valid(-91*day, -day) }, "this node's certificate ended on 2026-04-30", "start the managers", true},
 		{"root", func(f *problems.Facts) { f.CA.Root = valid(-19*year(), 30*day) }, "the swarm's root certificate ends on 2026-05-31", "docker swarm ca --rotate", true},
+		{"root of the future", func(f *problems.Facts) { f.CA.Root = valid(day, 20*year()) }, "the swarm's root certificate is valid from 2026-05-02", "docker swarm ca --rotate", true},
+		{"root of 1970", func(f *problems.Facts) { f.CA.Root = valid(-56*year(), -36*year()) }, "the swarm's root certificate is valid from 1970", "docker swarm ca --rotate", true},
+		{"address", func(f *problems.Facts) { f.Machine.Address = gone("") }, "this node advertises 10.0.0.1, which", "skep swarm readdress --advertise-addr 10.0.0.9", true},
+		{"address in the file", func(f *problems.Facts) { f.Machine.Address = gone("/etc/my file") }, "this node advertises 10.0.0.1", `/10.0.0.9/g' '/etc/my file' &&`, true},
+		{"data port", func(f *problems.Facts) { f.Machine.DataPort = 4789 }, "UDP port 4789 is in use", "--data-path-port 4790", true},
+		{"gossip", func(f *problems.Facts) { f.Machine.Gossip = "address already in use" }, "gossip does not run", ":7946", true},
+		{"strays", func(f *problems.Facts) { f.Machine.Strays = []string{"/data/volumes/it's"} }, "/data/volumes/it's has files", "_data", true},
+		{"not valid yet", func(f *problems.Facts) { f.Machine.Certificate = valid(day, 90*day) }, "this node's certificate is not valid before", "NTP", true},
+		{"unreached", func(f *problems.Facts) { f.Machine.Unreached = []netip.Addr{gone("").Instead} }, "the tasks on 10.0.0.9 do not answer", "skep network check", false},
 		{"external authority", func(f *problems.Facts) { f.CA.External = "no profile CA" }, "the external certificate authority does not issue what nodes need: no profile CA", "docker swarm ca", true},
 		{"earlier state", func(f *problems.Facts) { f.Machine.Earlier = []string{"/data/raft.earlier-1"} }, "Raft data that this node does not use was put aside: /data/raft.earlier-1", "move it out", true},
 		{"below the level", func(f *problems.Facts) { f.Level, f.Nodes[1].Spec.Role = 3, swarm.NodeRoleManager }, "node m2 cannot be a manager: it has format level 2, and the swarm has level 3", "docker node demote m2", false},
@@ -116,15 +157,16 @@ func TestFind_NamesWhatIsWrongAndWhatHelps(t *testing.T) {
 		}, "service db: 0 of 1 tasks run", "docker service ps --no-trunc db", false},
 		{"update", func(f *problems.Facts) {
 			f.Services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused, Message: "task failed"}
-		}, "service web: its update is paused: task failed", "docker service rollback web", false},
+		}, "service web: its update is paused: task failed", "docker service update web", false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			f := well()
 			tt.harm(&f)
 			found := problems.Find(f)
-			if len(found) != 1 || !strings.HasPrefix(found[0].What, tt.what) || !strings.Contains(found[0].Hint, tt.hint) {
-				t.Errorf("got %+v", found)
+			if len(found) != 1 || !strings.HasPrefix(found[0].What, tt.what) || !strings.Contains(found[0].Hint+strings.Join(found[0].Details, ""), tt.hint) {
+				t.Fatalf("got %+v", found)
 			}
+			wantCommand(t, found[0].Hint)
 			warnings := problems.Warnings(f)
 			if tt.brief != (len(warnings) == 1) || tt.brief && !strings.HasPrefix(warnings[0], "WARNING: "+tt.what) {
 				t.Errorf("docker info warns %q", warnings)
@@ -173,7 +215,7 @@ func TestFind_ListsEachReasonOnceNewestFirst(t *testing.T) {
 func TestFind_DownManagerIsDemotedFirst(t *testing.T) {
 	f := well()
 	f.Nodes = append(f.Nodes, swarm.Node{ID: "m", Status: swarm.NodeStatus{State: "down"}, ManagerStatus: &swarm.ManagerStatus{}})
-	const want = "start it, and unlock it if it is locked. If it is gone for good: docker node demote m && docker node rm --force m"
+	const want = "on m: systemctl start skep  # or switch the machine on, or unlock the node; if it is gone for good, on a manager: docker node demote m && docker node rm --force m"
 	if all := problems.Find(f); !slices.ContainsFunc(all, func(p problems.Problem) bool { return p.Hint == want }) {
 		t.Errorf("no hint %q in %+v", want, all)
 	}

@@ -38,12 +38,13 @@ type Report struct {
 }
 
 // Own returns the problems that a node finds of itself, without those of its swarm.
-func Own(f Facts) []Problem {
-	own := Facts{Now: f.Now, Info: f.Info, Network: f.Network, Machine: f.Machine}
-	if f.Stale {
-		own.Info.Error = "" // it says that the swarm has no leader
+func Own(f Facts) (all []Problem) {
+	for _, c := range checks() {
+		if c.own {
+			all = append(all, c.find(f)...)
+		}
 	}
-	return find(own)
+	return all
 }
 
 // Shorten returns problems within the limits of a report.
@@ -78,13 +79,13 @@ func alone(f Facts) []Problem {
 			managers = append(managers, p.Addr)
 		}
 	}
-	hint := "start the managers and unlock them"
+	advice := "start the managers and unlock them"
 	if len(managers) > 0 {
-		hint += ", and see that this node reaches them at " + strings.Join(managers, ", ")
+		advice += ", and see that this node reaches them at " + strings.Join(managers, ", ")
 	}
 	return []Problem{{
-		What: fmt.Sprintf("this node has reached no leading manager for %s: its containers run on, but it takes no changes", f.Machine.Alone.Round(time.Second)),
-		Hint: hint,
+		What:    fmt.Sprintf("this node has reached no leading manager for %s: its containers run on, but it takes no changes", f.Machine.Alone.Round(time.Second)),
+		Details: []string{advice, "if they have other addresses now: skep swarm readdress --manager ADDRESS"},
 	}}
 }
 
@@ -108,7 +109,7 @@ func reported(f Facts) (all []Problem) {
 func (r Report) of(f Facts, n swarm.Node) (all []Problem) {
 	add := func(p Problem) {
 		p.Node, p.What = name(n), fmt.Sprintf("node %s: %s", name(n), p.What)
-		if p.Hint != "" {
+		if p.Hint != "" && !strings.HasPrefix(p.Hint, "on ") {
 			p.Hint = fmt.Sprintf("on %s: %s", name(n), p.Hint)
 		}
 		all = append(all, p)
@@ -116,7 +117,7 @@ func (r Report) of(f Facts, n swarm.Node) (all []Problem) {
 	age := r.Age.Round(time.Second)
 	switch {
 	case r.Unable:
-		add(Problem{What: "its problems are unknown, because version " + n.Description.Engine.EngineVersion + " does not report them", Hint: "update Skep"})
+		add(Problem{What: "its problems are unknown, because version " + n.Description.Engine.EngineVersion + " does not report them", Details: []string{"update Skep on it"}})
 	case r.Silent && r.Age == 0:
 		add(Problem{What: "its problems are unknown: it has not reported them", Hint: "skep status"})
 	case r.Silent:

@@ -60,20 +60,40 @@ func services(f Facts) (all []Problem) {
 	return all
 }
 
-func service(f Facts, s swarm.Service, tasks []swarm.Task) (all []Problem) {
-	if u := s.UpdateStatus; u != nil && (u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused) {
-		all = append(all, Problem{
-			What: withReason(fmt.Sprintf("service %s: its update is paused", s.Spec.Name), u.Message),
-			Hint: fmt.Sprintf("docker service rollback %s  # or update it again once it is mended", s.Spec.Name),
-		})
-	}
-	st := s.ServiceStatus
-	if st == nil {
+func service(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
+	all := shortfall(f, s, tasks)
+	if !Paused(s) || len(all) == 0 && slices.Contains(f.Updated, s.ID) {
 		return all
 	}
-	why := reasons(tasks)[s.ID]
+	p := Problem{What: withReason(fmt.Sprintf("service %s: its update is paused", s.Spec.Name), s.UpdateStatus.Message)}
+	switch {
+	case len(all) == 0:
+		p.Details = []string{"all its tasks run, some of them as before the update"}
+		p.Hint = fmt.Sprintf("docker service update %s  # goes on with the update", s.Spec.Name)
+	case s.UpdateStatus.State == swarm.UpdateStatePaused:
+		p.Hint = fmt.Sprintf("docker service rollback %s  # or update it again once it is mended", s.Spec.Name)
+	default: // it was rolled back already
+		p.Hint = fmt.Sprintf("docker service update %s  # goes on, once the cause is mended", s.Spec.Name)
+	}
+	return append([]Problem{p}, all...)
+}
+
+// Paused reports whether a service's update or rollback is paused.
+func Paused(s swarm.Service) bool {
+	u := s.UpdateStatus
+	return u != nil && (u.State == swarm.UpdateStatePaused || u.State == swarm.UpdateStateRollbackPaused)
+}
+
+// shortfall finds a service that lacks tasks, or whose tasks keep ending.
+func shortfall(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
+	st := s.ServiceStatus
+	if st == nil {
+		return nil
+	}
+	every := crashLoop(s, tasks, f.Now)
+	why := reasons(current(s, tasks, f.Now))[s.ID]
 	p := Problem{Details: why, Hint: "docker service ps --no-trunc " + s.Spec.Name}
-	switch every := crashLoop(s, tasks, f.Now); {
+	switch {
 	case st.RunningTasks+st.CompletedTasks+starting(tasks, f.Now) < st.DesiredTasks:
 		p.What = fmt.Sprintf("service %s: %d of %d tasks run", s.Spec.Name, st.RunningTasks, st.DesiredTasks)
 		p.Details = append(p.Details, unmet(s, f.Nodes)...)
@@ -82,12 +102,12 @@ func service(f Facts, s swarm.Service, tasks []swarm.Task) (all []Problem) {
 	case s.Spec.Mode.Global != nil && st.DesiredTasks == 0 && slices.ContainsFunc(tasks, func(t swarm.Task) bool { return t.Status.Err != "" }):
 		p.What = fmt.Sprintf("service %s: it runs on no node", s.Spec.Name)
 	default:
-		return all
+		return nil
 	}
 	if slices.ContainsFunc(why, func(r string) bool { return !strings.HasPrefix(r, string(swarm.TaskStatePending)) }) {
 		p.Hint += "; docker service logs " + s.Spec.Name
 	}
-	return append(all, p)
+	return []Problem{p}
 }
 
 // job reports the errors in those slots of a job's current run that have not completed.

@@ -6,17 +6,22 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/pki"
 )
 
 // rootNotice is how long before its end a root certificate is reported. One that
 // is valid for less than four times that is reported in its last quarter.
 const rootNotice = 60 * 24 * time.Hour
 
+// startNode is the hint for a node that is absent.
+const startNode = "systemctl start skep  # or switch the machine on, or unlock the node"
+
 func membership(f Facts) (all []Problem) {
 	switch s := f.Info; s.LocalNodeState {
 	case swarm.LocalNodeStateActive:
 	case swarm.LocalNodeStateInactive, "":
-		all = append(all, Problem{What: "this node is in no swarm yet", Hint: "docker swarm init, or docker swarm join"})
+		all = append(all, Problem{What: "this node is in no swarm yet", Hint: "docker swarm init  # or docker swarm join, to enter a swarm that exists"})
 	case swarm.LocalNodeStateLocked:
 		all = append(all, Problem{What: "this node is locked", Hint: "docker swarm unlock"})
 	case swarm.LocalNodeStatePending, swarm.LocalNodeStateError:
@@ -43,12 +48,12 @@ func leader(f Facts) []Problem {
 	if f.Machine.Alone > 0 {
 		details = append(details, fmt.Sprintf("the states of nodes and tasks are unknown; the last ones are at least %s old", f.Machine.Alone.Round(time.Second)))
 	}
-	return []Problem{{
-		Details: details,
-		What:    "the swarm has no leader: nothing can be changed, and what this manager tells may be old",
-		Hint: fmt.Sprintf("start the managers that are down, and unlock those that are locked (the others are %s); if most of them are gone for good, "+
-			`"docker swarm init --force-new-cluster" goes on with this one alone`, strings.Join(others, ", ")),
-	}}
+	p := Problem{What: "the swarm has no leader: nothing can be changed, and what this manager tells may be old", Details: details}
+	if len(others) > 0 {
+		p.Hint = fmt.Sprintf("on %s: %s; if most managers are gone for good, this one goes on alone with: docker swarm init --force-new-cluster",
+			strings.Join(others, ", "), startNode)
+	}
+	return []Problem{p}
 }
 
 // quorum finds a swarm in which no more manager may fail.
@@ -59,7 +64,7 @@ func quorum(f Facts) []Problem {
 	}
 	return []Problem{{
 		What: fmt.Sprintf("%d of %d managers are reachable: if one more fails, the swarm cannot be changed", reachable, all),
-		Hint: `start those that "docker node ls" shows as unreachable, or demote and remove them`,
+		Hint: "docker node ls --filter role=manager  # start those that are unreachable, or demote and remove them",
 	}}
 }
 
@@ -71,7 +76,7 @@ func even(f Facts) []Problem {
 	}
 	return []Problem{{
 		What: fmt.Sprintf("%d managers survive no more failures than %d", all, all-1),
-		Hint: `make one more with "docker node promote", or one less with "docker node demote"`,
+		Hint: "docker node ls  # make one more with docker node promote, or one less with docker node demote",
 	}}
 }
 
@@ -98,14 +103,17 @@ func nodes(f Facts) (all []Problem) {
 			all = append(all, Problem{
 				What: withReason(fmt.Sprintf("node %s is %s", name(n), n.Status.State), n.Status.Message),
 				Node: name(n),
-				Hint: absentHint(n),
+				Hint: absentHint(f, n),
 			})
+			if Unconfirmed(n) {
+				all[len(all)-1].Details = []string{"the states of its tasks are unknown"}
+			}
 		}
 		if m := n.ManagerStatus; m != nil && m.Reachability != swarm.ReachabilityReachable && !down {
 			all = append(all, Problem{
 				What: fmt.Sprintf("manager %s is %s", name(n), m.Reachability),
 				Node: name(n),
-				Hint: fmt.Sprintf("see that other managers reach it at %s", m.Addr),
+				Hint: fmt.Sprintf("on %s: skep status  # the other managers must reach it at %s", name(n), m.Addr),
 			})
 		}
 	}
@@ -114,15 +122,23 @@ func nodes(f Facts) (all []Problem) {
 
 // absentHint says what to do about a node that is not ready. Only one that is down may be removed:
 // the tasks of any other may still run, and would be started a second time.
-func absentHint(n swarm.Node) string {
+func absentHint(f Facts, n swarm.Node) string {
+	start := fmt.Sprintf("on %s: %s", name(n), startNode)
 	if n.Status.State != swarm.NodeStateDown {
-		return "start Skep on it, or unlock it if it is locked"
+		return start
 	}
-	remove := "docker node rm --force " + name(n)
+	remove := "docker node rm --force " + nodeArgument(f, n)
 	if n.ManagerStatus != nil {
-		remove = fmt.Sprintf("docker node demote %s && %s", name(n), remove)
+		remove = fmt.Sprintf("docker node demote %s && %s", nodeArgument(f, n), remove)
 	}
-	return "start it, and unlock it if it is locked. If it is gone for good: " + remove
+	return start + "; if it is gone for good, on a manager: " + remove
+}
+
+// Unconfirmed reports whether nobody knows what a node runs. The tasks of a node that is down count
+// as ended, and a keeper vouches for those of a node whose process is away.
+func Unconfirmed(n swarm.Node) bool {
+	s := n.Status
+	return s.State == swarm.NodeStateUnknown || s.State == swarm.NodeStateDisconnected && !strings.Contains(s.Message, "containers still run")
 }
 
 func name(n swarm.Node) string {
@@ -144,6 +160,14 @@ func root(f Facts) []Problem {
 		return nil
 	}
 	end := f.CA.Root.NotAfter
+	if !pki.Current(f.CA.Root, f.Now) {
+		return []Problem{{
+			What: fmt.Sprintf("the swarm's root certificate is valid from %s to %s, and this machine's clock says %s",
+				day(f.CA.Root.NotBefore), day(end), day(f.Now)),
+			Details: []string{"if the clock is wrong, set it; if it was wrong when the root was made, the swarm needs a new root"},
+			Hint:    "docker swarm ca --rotate  # only if the clock is right",
+		}}
+	}
 	if end.Sub(f.Now) > min(rootNotice, end.Sub(f.CA.Root.NotBefore)/4) {
 		return nil
 	}
@@ -155,7 +179,7 @@ func externalCA(f Facts) []Problem {
 		return nil
 	}
 	return []Problem{{
-		What: "the external certificate authority does not issue what nodes need: " + f.CA.External,
-		Hint: `mend its profiles, or name another with "docker swarm ca --rotate --external-ca"`,
+		What:    "the external certificate authority does not issue what nodes need: " + f.CA.External,
+		Details: []string{`mend its profiles, or name another with "docker swarm ca --rotate --external-ca"`},
 	}}
 }

@@ -50,17 +50,13 @@ func starting(tasks []swarm.Task, now time.Time) (n uint64) {
 func crashLoop(s swarm.Service, tasks []swarm.Task, now time.Time) time.Duration {
 	ends := map[string][]time.Time{}
 	for _, t := range tasks {
-		if u := s.UpdateStatus; !died(t) || u != nil && u.StartedAt != nil && t.CreatedAt.Before(*u.StartedAt) {
+		if !died(t) || beforeUpdate(s, t) {
 			continue
 		}
 		if strings.Contains(t.Status.Err, "exit status lost") {
 			continue
 		}
-		slot := strconv.Itoa(t.Slot)
-		if t.Slot == 0 {
-			slot = t.NodeID
-		}
-		ends[slot] = append(ends[slot], t.Status.Timestamp)
+		ends[slotOf(t)] = append(ends[slotOf(t)], t.Status.Timestamp)
 	}
 	var every time.Duration
 	for _, at := range ends {
@@ -73,6 +69,44 @@ func crashLoop(s swarm.Service, tasks []swarm.Task, now time.Time) time.Duration
 		}
 	}
 	return every
+}
+
+func slotOf(t swarm.Task) string {
+	if t.Slot == 0 {
+		return t.NodeID
+	}
+	return strconv.Itoa(t.Slot)
+}
+
+func beforeUpdate(s swarm.Service, t swarm.Task) bool {
+	u := s.UpdateStatus
+	return u != nil && u.StartedAt != nil && t.CreatedAt.Before(*u.StartedAt)
+}
+
+// current returns the tasks that say why a service does not run now: those on their way, and in
+// each slot the last one that died. That one is history after an update, and once a later task has
+// run, unless the slot is in a crash loop.
+func current(s swarm.Service, tasks []swarm.Task, now time.Time) (list []swarm.Task) {
+	slots := map[string][]swarm.Task{}
+	for _, t := range tasks {
+		if object.Rank(t.Status.State) < object.Rank(swarm.TaskStateRunning) {
+			list = append(list, t)
+		} else {
+			slots[slotOf(t)] = append(slots[slotOf(t)], t)
+		}
+	}
+	for _, ran := range slots {
+		slices.SortStableFunc(ran, func(a, b swarm.Task) int { return b.CreatedAt.Compare(a.CreatedAt) })
+		i := slices.IndexFunc(ran, died)
+		if i < 0 || i > 0 && crashLoop(s, ran, now) == 0 {
+			continue
+		}
+		replaced := slices.ContainsFunc(list, func(t swarm.Task) bool { return slotOf(t) == slotOf(ran[i]) && !beforeUpdate(s, t) })
+		if !replaced || !beforeUpdate(s, ran[i]) {
+			list = append(list, ran[i])
+		}
+	}
+	return list
 }
 
 // unmet names the constraints of a service that keep its tasks from all ready and active nodes.

@@ -40,6 +40,36 @@ func startingFor(age time.Duration) swarm.Task {
 	}
 }
 
+// ran is a task that was started a minute ago, and did not fail.
+func ran(state swarm.TaskState) swarm.Task {
+	t := startingFor(time.Minute)
+	t.Status.State, t.DesiredState = state, state
+	return t
+}
+
+func TestFind_AdvisesARollbackOnlyWhileTheUpdateFails(t *testing.T) {
+	for _, c := range []struct {
+		running uint64
+		updated []string
+		want    string
+	}{
+		{1, []string{"id-web"}, "docker service rollback web"},
+		{2, nil, "docker service update web"},
+		{2, []string{"id-web"}, ""},
+	} {
+		f := well()
+		f.Services, f.Updated = []swarm.Service{service("web", c.running, 2)}, c.updated
+		f.Services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
+		var got string
+		if found := problems.Find(f); len(found) > 0 {
+			got, _, _ = strings.Cut(found[0].Hint, "  #")
+		}
+		if got != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
 func TestFind_GoesToTheCauseOfAService(t *testing.T) {
 	const cause = "failed: task: non-zero exit (1); last line of its log: no database"
 	for _, c := range []struct {
@@ -62,6 +92,26 @@ func TestFind_GoesToTheCauseOfAService(t *testing.T) {
 		{
 			name: "an update has mended it", running: 1, tasks: []swarm.Task{crashed(15 * time.Second), crashed(35 * time.Second)},
 			change: func(s *swarm.Service) { s.UpdateStatus = &swarm.UpdateStatus{StartedAt: new(now().Add(-time.Second))} },
+		},
+		{
+			name: "a later task has run", tasks: []swarm.Task{crashed(time.Hour), ran(swarm.TaskStateShutdown), waiting("web", "no suitable node")},
+			want: []string{"service web: 0 of 1 tasks run", "pending: no suitable node"},
+		},
+		{
+			name: "another slot has failed long ago", running: 1, tasks: []swarm.Task{crashed(time.Hour), ran(swarm.TaskStateRunning), waiting("web", "no room")},
+			change: func(s *swarm.Service) { s.ServiceStatus.DesiredTasks = 2 },
+			want:   []string{"service web: 1 of 2 tasks run", "pending: no room"},
+		},
+		{
+			name: "an earlier failure had another cause", tasks: []swarm.Task{cutOff(time.Hour), crashed(time.Second)},
+			want: []string{"service web: 0 of 1 tasks run", cause},
+		},
+		{
+			name: "the failure was before the update", tasks: []swarm.Task{crashed(time.Hour), startingFor(time.Minute)},
+			change: func(s *swarm.Service) {
+				s.UpdateStatus = &swarm.UpdateStatus{StartedAt: new(now().Add(-2 * time.Minute))}
+			},
+			want: []string{"service web: 0 of 1 tasks run", "starting: its container is being started, or has not passed its health check yet"},
 		},
 		{
 			name: "a global service has given up", tasks: []swarm.Task{crashed(time.Hour)},
@@ -113,8 +163,8 @@ func TestFind_ShowsEachNodesReportWithItsName(t *testing.T) {
 
 func TestFind_NamesANodeThatIsAloneOrAway(t *testing.T) {
 	f := problems.Facts{Info: swarm.Info{LocalNodeState: swarm.LocalNodeStateActive}, Machine: problems.Machine{Alone: time.Minute}}
-	if got := said(f); len(got) != 1 || !strings.HasPrefix(got[0], "this node has reached no leading manager for 1m0s") {
-		t.Errorf("a worker alone: %q", got)
+	if got := problems.Find(f); len(got) != 1 || !strings.HasPrefix(got[0].What, "this node has reached no leading manager for 1m0s") {
+		t.Errorf("a worker alone: %+v", got)
 	}
 	f = well()
 	f.Nodes[1].Status.State = swarm.NodeStateDisconnected

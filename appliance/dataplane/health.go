@@ -27,14 +27,23 @@ func (p *Plane) Health(ctx context.Context) object.NetworkHealth {
 	if fault != nil {
 		h.Fault = oneLine(fault.Error())
 	}
-	if view != nil && d != nil && fault == nil && p.cfg.PortTaken != nil && !p.hadNetworks.Load() && p.cfg.PortTaken(dataPort(view)) {
-		h.Fault = fmt.Sprintf("UDP port %d, which overlay networks need, is in use by another program or VXLAN device, such as Docker's", dataPort(view))
-	}
 	h.Missing = d.missing(view)
 	for _, c := range p.cfg.Mesh.Conflicts() {
 		h.Conflicts = append(h.Conflicts, object.PortConflict{Protocol: c.Protocol, Port: c.Port, Service: c.Service, Reason: c.Reason})
 	}
 	return h
+}
+
+// TakenPort returns the UDP port of overlay networks if something else has it, and else 0. Once
+// the node needs the port, [Plane.Health] has the networks that are missing for that.
+func (p *Plane) TakenPort() uint16 {
+	p.mu.Lock()
+	view, planned := p.view, p.plan != nil && p.planErr == nil
+	p.mu.Unlock()
+	if view != nil && planned && p.cfg.PortTaken != nil && !p.hadNetworks.Load() && p.cfg.PortTaken(dataPort(view)) {
+		return dataPort(view)
+	}
+	return 0
 }
 
 // SwarmNetworks returns the networks that the managers have sent to this node.

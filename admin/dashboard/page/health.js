@@ -18,8 +18,8 @@ function verdict() {
 
 export const isJob = (service) => service.Mode.endsWith('-job');
 export const isShort = (service) => !isJob(service) && service.RunningTasks < service.DesiredTasks;
-export const ratio = (have, want) => h('span.ratio', { 'data-short': have < want }, `${status()?.Stale ? '?' : have}/${want}`);
-export const replicas = (s) => (isJob(s) ? h('span.ratio', `${s.CompletedTasks} done`) : ratio(s.RunningTasks, s.DesiredTasks));
+export const ratio = (have, want, unknown) => h('span.ratio', { 'data-short': have < want }, `${status()?.Stale ? '?' : have}/${want}${unknown ? `, ${unknown} unknown` : ''}`);
+export const replicas = (s) => (isJob(s) ? h('span.ratio', `${s.CompletedTasks} done`) : ratio(s.RunningTasks, s.DesiredTasks, s.UnknownTasks));
 
 export function summary(nodes, services) {
   const [tone, text] = verdict();

@@ -1,0 +1,39 @@
+package cli
+
+import (
+	"errors"
+	"net/http"
+	"net/url"
+
+	dockercli "github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+)
+
+func swarmReaddressCommand(docker command.Cli) *cobra.Command {
+	var advertise string
+	var managers []string
+	cmd := &cobra.Command{
+		Use:   "readdress [OPTIONS]",
+		Short: "Tell this node its new address, or those of its managers",
+		Long: "Tell this node its new address, or those of its managers.\n\n" +
+			"The node keeps its identity and its tasks. The swarm need not have a leader.",
+		Args: dockercli.NoArgs,
+
+		DisableFlagsInUseLine: true,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if advertise == "" && len(managers) == 0 {
+				return errors.New("want --advertise-addr or --manager")
+			}
+			query := url.Values{"advertise": {advertise}, "manager": managers}
+			resp, err := request(cmd.Context(), docker.Client(), http.MethodPost, "/skep/readdress?"+query.Encode(), http.NoBody)
+			if err != nil {
+				return err
+			}
+			return resp.Body.Close()
+		},
+	}
+	cmd.Flags().StringVar(&advertise, "advertise-addr", "", `Advertised address (format: "<ip|interface>[:port]")`)
+	cmd.Flags().StringSliceVar(&managers, "manager", nil, `Address of a manager (format: "<host>[:port]")`)
+	return cmd
+}

@@ -1,0 +1,53 @@
+package problems
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+)
+
+// Address is an advertised address that the machine does not have. That is no fault behind a router
+// that forwards it.
+type Address struct {
+	Advertised netip.Addr
+	// Had is set if the machine had it while the node ran.
+	Had bool
+	// Instead is the machine's address that is most like it, if it has any.
+	Instead netip.Addr
+	// InFile is set if the node file has the address. File is the path of that, if it can be edited there.
+	InFile bool
+	File   string
+}
+
+// address finds a node whose address is gone.
+func address(f Facts) []Problem {
+	m, a := f.Machine, f.Machine.Address
+	if a == nil || !a.Had && m.Gossip == "" && m.Alone == 0 {
+		return nil
+	}
+	p := Problem{What: fmt.Sprintf("this node advertises %s, which its machine does not have, so other nodes do not reach it", a.Advertised)}
+	switch {
+	case !a.Instead.IsValid():
+		p.Hint = "ip address  # the machine has no address"
+	case !a.InFile:
+		p.Hint = "skep swarm readdress --advertise-addr " + a.Instead.String()
+	case a.File == "":
+		p.Details = []string{fmt.Sprintf("set swarm.advertise in the node file to %s or to the name of a card, and restart the machine", a.Instead)}
+	default:
+		old := strings.ReplaceAll(a.Advertised.String(), ".", `\.`)
+		p.Hint = fmt.Sprintf(`sed -i 's/\b%s\b/%s/g' %s && systemctl restart skep`, old, a.Instead, quoted(a.File))
+	}
+	return []Problem{p}
+}
+
+// dataPort finds a node on which something else has the port of overlay networks.
+func dataPort(f Facts) []Problem {
+	if f.Machine.DataPort == 0 {
+		return nil
+	}
+	port := f.Machine.DataPort
+	return []Problem{{
+		What: fmt.Sprintf("UDP port %d is in use by another program or VXLAN device, such as Docker's: overlay networks and published ports will not work on this node", port),
+		Hint: fmt.Sprintf("ss -lnup sport = :%d  # shows what has it; stop that, or make the swarm anew with another port: docker swarm init --data-path-port %d", port, port+1),
+	}}
+}
