@@ -3,7 +3,7 @@ VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
 COMMIT ?= $(shell git rev-parse --short HEAD 2>/dev/null || echo unknown)
 export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL
 
-.PHONY: build image packages install demo test test-race test-image soak bench lint fuzz
+.PHONY: build image packages install demo test test-race test-image soak chaos bench lint fuzz
 
 build: ## bin/skep, static, with the program that containers start from in it
 	.ci/build
@@ -31,6 +31,9 @@ test-image: build ## the OS image and the packages on emulated machines; FULL=1 
 
 soak: build ## five nodes through 20,000 task changes: nothing may grow
 	.ci/soak
+
+chaos: build ## ROUNDS (20) of faults on real nodes, and a lock of ten minutes: status must be true
+	.ci/chaos
 
 bench: build ## the numbers, beside their peers
 	.ci/bench

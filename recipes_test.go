@@ -12,7 +12,10 @@ import (
 // that names the recipe. The script has its own names and addresses, and may add flags.
 func TestDocs_RecipesAreScripts(t *testing.T) {
 	typed := map[string][]string{}
-	for _, script := range []string{"appliance/testdata/swarm/recipes.txtar", "appliance/testdata/swarm/aside.txtar", "appliance/testdata/reset.txtar"} {
+	for _, script := range []string{
+		"appliance/testdata/swarm/recipes.txtar", "appliance/testdata/swarm/aside.txtar", "appliance/testdata/reset.txtar",
+		"appliance/testdata/swarm/fixedaddress.txtar", "appliance/testdata/swarm/wrongroot.txtar",
+	} {
 		text, err := os.ReadFile(script)
 		if err != nil {
 			t.Fatal(err)
@@ -20,7 +23,7 @@ func TestDocs_RecipesAreScripts(t *testing.T) {
 		for _, part := range strings.Split(string(text), "\n# Recipe: ")[1:] {
 			lines := strings.Split(part, "\n")
 			for recipe := range strings.SplitSeq(lines[0], ", ") {
-				typed[recipe] = lines[1:]
+				typed[recipe] = append(typed[recipe], lines[1:]...)
 			}
 		}
 	}

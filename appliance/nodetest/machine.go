@@ -37,17 +37,17 @@ type machine struct {
 // namespaces are the kinds of namespaces that each machine has.
 const namespaces = unix.CLONE_NEWNET | unix.CLONE_NEWNS | unix.CLONE_NEWPID | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC | unix.CLONE_NEWCGROUP
 
-// The script of the first process. It enters its cgroups ($2 and further, up to --) before it
+// The script of the first process. It enters its cgroups ($3 and further, up to --) before it
 // creates the cgroup namespace, because that shows only what is below them. It unmounts the
-// mounts of other nodes, of which the mount namespace has copies. In the second part $1 is
+// mounts of other nodes, of which the mount namespace has copies; $2 is its own disk. In the second part $1 is
 // the hostname. The hierarchies follow, each as a directory and the options to mount it with.
 // The directory - is a hierarchy of version 2 alone. There a cgroup below the root gets the
 // process, because a cgroup whose children have controllers can have no processes.
 const (
 	bootMachine = `
 mount --make-rprivate /
-while read -r _ at _; do case $at in "$1"/skep-*) umount -l "$at" || :; esac; done </proc/self/mounts 2>/dev/null
-shift
+while read -r _ at _; do case $at in "$2") ;; "$1"/skep-*) umount -l "$at" || :; esac; done </proc/self/mounts 2>/dev/null
+shift 2
 while [ "$1" != -- ]; do echo 0 >"$1/cgroup.procs"; shift; done
 shift
 exec unshare -C /bin/sh -ec "$@"`
@@ -74,12 +74,13 @@ wait $! # takes the exit status of every orphan meanwhile
 `
 )
 
-// powerOn creates a machine with a hostname. id is part of the names of its cgroups.
-func powerOn(hostname, id string) (*machine, error) {
+// powerOn creates a machine with a hostname. id is part of the names of its cgroups, and
+// disk is where it keeps a mount of the test.
+func powerOn(hostname, id, disk string) (*machine, error) {
 	groups, err := makeCgroups("skeptest-" + id)
 	m := &machine{groups: groups, pidfd: -1, ns: netns.None()}
 	if err == nil {
-		err = m.boot(hostname)
+		err = m.boot(hostname, disk)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("power on %s: %w", hostname, err), m.powerOff())
@@ -87,8 +88,8 @@ func powerOn(hostname, id string) (*machine, error) {
 	return m, nil
 }
 
-func (m *machine) boot(hostname string) error {
-	args := []string{"-ec", bootMachine, "sh", strings.TrimRight(os.TempDir(), "/")}
+func (m *machine) boot(hostname, disk string) error {
+	args := []string{"-ec", bootMachine, "sh", strings.TrimRight(os.TempDir(), "/"), disk}
 	for _, g := range m.groups {
 		args = append(args, g.dir)
 	}

@@ -78,6 +78,7 @@ type Node struct {
 	swarm   *Swarm
 	number  int
 	machine *machine
+	ahead   time.Duration // of its clock
 }
 
 // New creates a node with a network namespace of its own and does not start it. file is the
@@ -162,7 +163,7 @@ func (n *Node) Launch(tb testing.TB) {
 	if n.swarm != nil {
 		n.PowerOn(tb)
 	}
-	n.launch(tb, n.binary, "boot", "--config", n.Path("swarm.yaml"))
+	n.launch(tb, n.program(tb), "boot", "--config", n.Path("swarm.yaml"))
 }
 
 func (n *Node) launch(tb testing.TB, program string, args ...string) {

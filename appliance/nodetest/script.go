@@ -43,7 +43,8 @@ func Scripts(t *testing.T, dir, binary, docker string) {
 }
 
 // SwarmScripts is [Scripts] for scripts with a [Swarm] each. Their further commands are in
-// [swarmCommands] and [statusCommands]. A script fails unless it passes [CheckFaults].
+// [swarmCommands], [harmCommands] and [statusCommands]. A script fails unless it passes
+// [CheckFaults].
 func SwarmScripts(t *testing.T, dir, binary, docker string) {
 	t.Helper()
 	runScripts(t, dir, binary, docker, func(_ *testscript.Env, s *stage) error {
@@ -60,19 +61,24 @@ func runScripts(t *testing.T, dir, binary, docker string, setup func(*testscript
 	t.Helper()
 	cmds := commands()
 	maps.Copy(cmds, statusCommands())
+	maps.Copy(cmds, harmCommands())
 	maps.Copy(cmds, swarmCommands(cmds))
 	testscript.Run(t, testscript.Params{
 		Dir: dir,
 		Setup: func(e *testscript.Env) error {
 			e.Setenv("DOCKER_CONFIG", filepath.Join(e.WorkDir, ".docker"))
 			e.Setenv("PATH", strings.Join([]string{filepath.Dir(binary), filepath.Dir(docker), os.Getenv("PATH")}, ":"))
-			s := &stage{tb: e.T().(testing.TB), pollers: map[string]*poller{}, taps: map[string]*tap{}}
+			s := &stage{tb: e.T().(testing.TB), pollers: map[string]*poller{}, taps: map[string]*tap{}, undo: map[*Node]func(){}}
 			e.Values[stageKey{}] = s
 			return setup(e, s)
 		},
 		Cmds: cmds,
 		// [encrypts]: the kernel can encrypt what passes between nodes.
+		// [full]: FULL=1 asks for the long form.
 		Condition: func(cond string) (bool, error) {
+			if cond == "full" {
+				return os.Getenv("FULL") == "1", nil
+			}
 			if cond != "encrypts" {
 				return false, fmt.Errorf("unknown condition %s", cond)
 			}
@@ -87,7 +93,8 @@ type stage struct {
 	swarm   *Swarm // in a script of several nodes
 	node    *Node  // the node that commands use
 	pollers map[string]*poller
-	taps    map[string]*tap // by machine
+	taps    map[string]*tap  // by machine
+	undo    map[*Node]func() // ends the last fault of a node
 }
 
 type stageKey struct{}
@@ -120,7 +127,7 @@ type command = func(ts *testscript.TestScript, neg bool, args []string)
 //	get -in CONTAINER URL         from that container's
 //	sees [-in CONTAINER] URL…     skep/hello answers at each URL and sees the client's own
 //	                              address and port
-//	poll NAME [-in CONTAINER] URL     GET the URL again and again until polled
+//	poll NAME [-in CONTAINER] URL [PAUSE]   GET the URL again and again until polled
 //	polled NAME [LOST [GAP]]      print the result; fail if more than LOST answers were
 //	                              missing, or there was none for longer than GAP
 //	udp ADDRESS TEXT              print what answers a packet from the node's namespace

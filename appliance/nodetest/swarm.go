@@ -37,6 +37,9 @@ const (
 type Swarm struct {
 	// Docker is the path of the docker command line.
 	Docker string
+	// SmallDisks gives the machines that are added disks that can be filled. With DHCP their node
+	// files name no address.
+	SmallDisks, DHCP bool
 
 	tb     testing.TB
 	binary string
@@ -67,7 +70,14 @@ func (s *Swarm) Add(tb testing.TB, name, role string) *Node {
 	s.nodes = append(s.nodes, n)
 	s.mu.Unlock()
 	n.Addr = netip.AddrFrom4([4]byte{10, 77, 0, byte(10 + n.number)})
-	n.prepare(s.tb, strings.ReplaceAll(Member, "{{role}}", role))
+	file := strings.ReplaceAll(Member, "{{role}}", role)
+	if s.DHCP {
+		file = strings.ReplaceAll(file, "  advertise: {{addr}}\n", "")
+	}
+	n.prepare(s.tb, file)
+	if s.SmallDisks {
+		n.mountSmallDisk(s.tb)
+	}
 	n.PowerOn(tb)
 	return n
 }
@@ -154,7 +164,7 @@ func (n *Node) PowerOn(tb testing.TB) {
 	if n.machine != nil {
 		return
 	}
-	m, err := powerOn(n.Name, n.Scope())
+	m, err := powerOn(n.Name, n.Scope(), n.Path("data"))
 	if err != nil {
 		tb.Fatal(err)
 	}

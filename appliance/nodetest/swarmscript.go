@@ -19,6 +19,7 @@ import (
 //	machine NAME…          nodes that are started and wait for swarm init or join
 //	released COMMIT NAME…  the same, of the program of a released commit
 //	upgrade NAME…          their nodes stop and start again, of the program under test
+//	install NAME…          the same by the package's scripts; it returns when systemctl would
 //	downgrade COMMIT NAME  the same, of the program of a released commit
 //	refuses COMMIT NAME RE its node stops; that program ends on its data and says RE
 //	client NAME…           machines at the switch that are no nodes
@@ -63,6 +64,7 @@ func swarmCommands(words map[string]command) map[string]command {
 		"downgrade": cmdDowngrade,
 		"refuses":   cmdRefuses,
 		"upgrade":   each(func(n *Node, t tb) { n.Upgrade(t) }),
+		"install":   each(func(n *Node, t tb) { n.Install(t) }),
 		"client": func(ts *testscript.TestScript, _ bool, args []string) {
 			for _, name := range args {
 				onStage(ts).swarm.Add(failing(ts), name, "")

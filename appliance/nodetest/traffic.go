@@ -136,7 +136,7 @@ type poller struct {
 	last          error
 }
 
-func (a *poller) run(ctx context.Context, client *http.Client, url string) {
+func (a *poller) run(ctx context.Context, client *http.Client, url string, pause time.Duration) {
 	heard := time.Now()
 	for ctx.Err() == nil {
 		reqCtx, cancel := context.WithTimeout(ctx, answerTime)
@@ -151,22 +151,28 @@ func (a *poller) run(ctx context.Context, client *http.Client, url string) {
 		} else {
 			a.answers, heard = a.answers+1, time.Now()
 		}
-		time.Sleep(5 * time.Millisecond)
+		time.Sleep(pause)
 	}
 	a.gap = max(a.gap, time.Since(heard))
 }
 
 func cmdPoll(ts *testscript.TestScript, _ bool, args []string) {
 	if len(args) < 2 {
-		ts.Fatalf("usage: poll NAME [-in CONTAINER] URL")
+		ts.Fatalf("usage: poll NAME [-in CONTAINER] URL [PAUSE]")
 	}
 	s := onStage(ts)
 	client, urls := asks(ts, args[1:])
+	pause := 5 * time.Millisecond
+	if len(urls) > 1 {
+		var err error
+		pause, err = time.ParseDuration(urls[1])
+		ts.Check(err)
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	a := &poller{end: cancel}
 	// Switching a machine off waits for its threads, and the poller has one there.
 	ts.Defer(func() { cancel(); a.done.Wait() })
-	a.done.Go(func() { a.run(ctx, client, urls[0]) })
+	a.done.Go(func() { a.run(ctx, client, urls[0], pause) })
 	s.pollers[args[0]] = a
 }
 
