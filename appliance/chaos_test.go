@@ -15,8 +15,8 @@ import (
 )
 
 var (
-	chaosRounds = flag.Int("chaos", 2, "the rounds of TestChaos")
-	chaosSeed   = flag.Uint64("chaos-seed", 1, "chooses its faults")
+	chaosRounds = flag.Int("chaos", 3, "the rounds of TestChaos")
+	chaosSeed   = flag.Uint64("chaos-seed", 7, "chooses its faults")
 	chaosHold   = flag.Bool("chaos-hold", false, "TestChaos looks at the services only after status has named nothing for 30 s")
 )
 

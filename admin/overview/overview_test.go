@@ -80,6 +80,26 @@ func TestLoads_AreSharedAndNeverOld(t *testing.T) {
 	})
 }
 
+func TestRecords_CountNoTaskOfAnUnknownNodeAsRunning(t *testing.T) {
+	since := time.Now().Add(-time.Minute)
+	n, web := new(object.Node), new(object.Service)
+	n.ID, n.Status.State, n.StateSince, web.ID = "n", swarm.NodeStateUnknown, since.UnixNano(), "web"
+	task := &object.Task{ID: "t", ServiceID: "web", NodeID: "n", Slot: 1, DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}
+	s := Swarm{
+		Snapshot: storetest.New(t).Write(t, func(tx *store.Tx) { tx.Create(n); tx.Create(task) }),
+		UpToDate: func(*object.Task) bool { return true }, Mode: func(swarm.ServiceMode) string { return "" },
+		Count: func(*store.Snapshot, *object.Service) *swarm.ServiceStatus {
+			return &swarm.ServiceStatus{RunningTasks: 1}
+		},
+	}
+	if r := s.service(web); r.RunningTasks != 0 || r.UnknownTasks != 1 {
+		t.Errorf("the service is %+v", r)
+	}
+	if r := s.task(task); r.State != "unknown" || r.Since != since.Unix() {
+		t.Errorf("the task is %+v", r)
+	}
+}
+
 func TestRecords_AreUnknownWithoutALeader(t *testing.T) {
 	s := Swarm{Stale: true, UpToDate: func(*object.Task) bool { return true }, Snapshot: store.New().Snapshot()}
 	n := new(object.Node)

@@ -98,7 +98,7 @@ func current(s swarm.Service, tasks []swarm.Task, now time.Time) (list []swarm.T
 	for _, ran := range slots {
 		slices.SortStableFunc(ran, func(a, b swarm.Task) int { return b.CreatedAt.Compare(a.CreatedAt) })
 		i := slices.IndexFunc(ran, died)
-		if i < 0 || i > 0 && crashLoop(s, ran, now) == 0 {
+		if i < 0 || ran[0].CreatedAt.After(ran[i].CreatedAt) && crashLoop(s, ran, now) == 0 {
 			continue
 		}
 		replaced := slices.ContainsFunc(list, func(t swarm.Task) bool { return slotOf(t) == slotOf(ran[i]) && !beforeUpdate(s, t) })

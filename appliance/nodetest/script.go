@@ -74,11 +74,7 @@ func runScripts(t *testing.T, dir, binary, docker string, setup func(*testscript
 		},
 		Cmds: cmds,
 		// [encrypts]: the kernel can encrypt what passes between nodes.
-		// [full]: FULL=1 asks for the long form.
 		Condition: func(cond string) (bool, error) {
-			if cond == "full" {
-				return os.Getenv("FULL") == "1", nil
-			}
 			if cond != "encrypts" {
 				return false, fmt.Errorf("unknown condition %s", cond)
 			}
@@ -142,6 +138,7 @@ type command = func(ts *testscript.TestScript, neg bool, args []string)
 //	inorder                       stdout is "line 0", "line 1" and so on without a gap
 //	restarts N                    kill and start the node N times
 //	pause DURATION                wait for that time
+//	linger DURATION               the same in the long form, which FULL=1 asks for
 //	traces KIND…                  the machine has something of each kind that clean looks for
 //	clean                         nothing of any container is left on the machine
 //	gone                          nothing of the node is left on the machine
@@ -188,10 +185,11 @@ func commands() map[string]command {
 		"logged":   cmdLogged,
 		"inorder":  cmdInOrder,
 		"restarts": cmdRestarts,
-		"pause": func(ts *testscript.TestScript, _ bool, args []string) {
-			d, err := time.ParseDuration(args[0])
-			ts.Check(err)
-			time.Sleep(d)
+		"pause":    cmdPause,
+		"linger": func(ts *testscript.TestScript, neg bool, args []string) {
+			if os.Getenv("FULL") == "1" {
+				cmdPause(ts, neg, args)
+			}
 		},
 		"clean": cmdClean,
 		"traces": func(ts *testscript.TestScript, _ bool, args []string) {
@@ -245,6 +243,12 @@ func cmdNode(ts *testscript.TestScript, _ bool, args []string) {
 	default:
 		ts.Fatalf("node %s: want start, launch, stop or kill", args[0])
 	}
+}
+
+func cmdPause(ts *testscript.TestScript, _ bool, args []string) {
+	d, err := time.ParseDuration(args[0])
+	ts.Check(err)
+	time.Sleep(d)
 }
 
 func cmdLogged(ts *testscript.TestScript, neg bool, args []string) {
