@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -14,7 +15,7 @@ import (
 )
 
 // TestImage_ObeysItsOperator goes through the commands that end in another start: an
-// update that the machine fetches, the way back, a restart, a reset, and the end.
+// update that the machine fetches, the way back (not with -short), a restart, a reset, and the end.
 func TestImage_ObeysItsOperator(t *testing.T) {
 	needsVM(t)
 	t.Parallel()
@@ -39,18 +40,22 @@ func TestImage_ObeysItsOperator(t *testing.T) {
 	m.once("Restarting with next", o.skep("os", "update", "--detach", "http://10.0.2.100/"+update[len(o.dir)+1:]))
 	m.until("B +next +runs\nA +test +is kept", o.skep("os", "status"))
 	keepsAll(m, "an update")
-	m.once("Restarting with slot A test", o.skep("os", "rollback"))
-	m.until("A +test +runs\n", o.skep("os", "status"))
+	starts := 2
+	if !testing.Short() {
+		m.once("Restarting with slot A test", o.skep("os", "rollback"))
+		m.until("A +test +runs\n", o.skep("os", "status"))
+		starts++
+	}
 	m.until("(?s)MARK.* api", o.skep("os", "logs", "kernel"))
 	m.once("", o.skep("os", "reboot"))
-	m.starts(4)
+	m.starts(starts + 1)
 	if again := m.until(".", o.skep("node", "ls", "-q")); again != node {
 		t.Errorf("the node is %s after a restart; it was %s", again, node)
 	}
-	keepsAll(m, "a rollback and a restart")
+	keepsAll(m, "a restart")
 	m.until("(?s)began to lead.*began to lead", o.skep("os", "logs"))
 	m.once("", o.skep("os", "reset", "--force"))
-	m.starts(5)
+	m.starts(starts + 2)
 	if again := m.until(".", o.skep("node", "ls", "-q")); again == node {
 		t.Error("the node is the same after a reset")
 	}
@@ -83,12 +88,14 @@ func (o operator) makeEveryKind(m *bootedMachine) (keepsAll func(m *bootedMachin
 	}
 }
 
-// starts waits until the machine has started n times.
+var nodeStarted = regexp.MustCompile(`MARK \S+ api`)
+
+// starts waits until the machine has started its node n times.
 func (m *bootedMachine) starts(n int) {
 	m.t.Helper()
 	m.until("", func(context.Context) (string, error) {
 		log, err := os.ReadFile(m.log)
-		if got := strings.Count(string(log), "] Linux version "); got < n {
+		if got := len(nodeStarted.FindAll(log, -1)); got < n {
 			err = fmt.Errorf("%d starts", got)
 		}
 		return "", err

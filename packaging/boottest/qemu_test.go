@@ -28,8 +28,9 @@ func start(tb testing.TB, dir, name string, args ...string) *bootedMachine {
 	tb.Helper()
 	m := &bootedMachine{t: tb, name: name, log: dir + "/" + name + ".log", control: dir + "/" + name, began: time.Now(), ended: make(chan error, 1)}
 	ctx, cancel := context.WithCancel(tb.Context())
+	// QEMU 7.2 does cmpxchg16b wrong, which the kernel uses if it is there.
 	m.cmd = exec.CommandContext(ctx, "qemu-system-x86_64", append([]string{
-		"-machine", "q35,smm=on", "-accel", "tcg,thread=multi", "-cpu", "max", "-smp", "1", "-m", "384",
+		"-machine", "q35,smm=on", "-accel", "tcg,thread=multi", "-cpu", "max,-cx16", "-smp", "1", "-m", "384",
 		"-nodefaults", "-display", "none", "-serial", "file:" + m.log, "-device", "virtio-rng-pci",
 		"-qmp", "unix:" + m.control + ",server=on,wait=off",
 	}, args...)...)
