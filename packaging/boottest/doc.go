@@ -15,8 +15,8 @@
 //	swarm       several nodes, each in its own namespaces and cgroups
 //
 // TestSystemd_RestartsTheNodeAndContainersRunOn boots this machine's systemd, with a unit that
-// only says what to start, and restarts the node's service while a container runs. It takes 20
-// seconds of a processor.
+// only says what to start, and restarts the node's service while a container runs. Then it
+// begins a reboot with the package's unit, and sees that a task waits for its volume.
 //
 // TestVsock_UnlocksALockedNode unlocks a node from the side of the hypervisor. Few machines
 // that run tests have /dev/vhost-vsock, so the test itself provides QEMU's device by the
