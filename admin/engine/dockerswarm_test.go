@@ -21,9 +21,9 @@ import (
 // orchestrate is the least that a swarm does beside allocating: it makes tasks
 // for services until ctx ends, lets those run that have all that they need, and
 // removes those that are of another revision.
-func (m *manager) orchestrate(ctx context.Context) {
+func (m *manager) orchestrate(ctx context.Context, s store.Proposer) {
 	for after := uint64(0); ; {
-		ch := m.store.Since(after)
+		ch := s.Since(after)
 		after = ch.Snapshot.Index
 		tx := store.Begin(ch.Snapshot)
 		for o := range ch.Snapshot.Services.All() {
@@ -36,7 +36,7 @@ func (m *manager) orchestrate(ctx context.Context) {
 		}
 		if !tx.Empty() {
 			// A change that came first is seen in the next round.
-			if _, err := m.store.Propose(ctx, tx); err == nil {
+			if _, err := s.Propose(ctx, tx); err == nil {
 				continue
 			}
 		}
@@ -50,9 +50,12 @@ func (m *manager) orchestrate(ctx context.Context) {
 
 // live runs what a leading manager runs, until ctx ends.
 func (m *manager) live(ctx context.Context, loops *sync.WaitGroup) {
-	loops.Go(func() { m.orchestrate(ctx) })
-	loops.Go(func() { _ = allocator.Run(ctx, m.store) })
-	loops.Go(func() { _ = m.events.Watch(ctx, m.store) })
+	m.membership.mu.Lock()
+	s := m.store // it is nil once the node has left
+	m.membership.mu.Unlock()
+	loops.Go(func() { m.orchestrate(ctx, s) })
+	loops.Go(func() { _ = allocator.Run(ctx, s) })
+	loops.Go(func() { _ = m.events.Watch(ctx, s) })
 }
 
 func (m *manager) reconcile(s *store.Snapshot, tx *store.Tx, o *object.Service) {

@@ -153,6 +153,12 @@ func (r *runtime) find(ref string) (*proc, error) {
 	return nil, base.Errorf(errdefs.ErrNotFound, "No such container: %s", ref)
 }
 
+func (r *runtime) stateOf(p *proc) container.ContainerState {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return p.state
+}
+
 func (r *runtime) Create(_ context.Context, name string, req container.CreateRequest) (container.CreateResponse, error) {
 	if _, err := r.images.Inspect(context.Background(), req.Image); err != nil {
 		return container.CreateResponse{}, err
@@ -160,6 +166,8 @@ func (r *runtime) Create(_ context.Context, name string, req container.CreateReq
 	if req.HostConfig.NetworkMode == "nosuch" {
 		return container.CreateResponse{}, base.Errorf(errdefs.ErrNotFound, "network %s not found", req.HostConfig.NetworkMode)
 	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if name == "" {
 		name = fmt.Sprint("c", len(r.all))
 	}
@@ -169,8 +177,6 @@ func (r *runtime) Create(_ context.Context, name string, req container.CreateReq
 	}
 	p := newProc(name)
 	p.req, p.image = req, "sha256:"+strings.Repeat("ab", 32)
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	r.all = append(r.all, p)
 	return container.CreateResponse{ID: p.id}, nil
 }
@@ -180,7 +186,7 @@ func (r *runtime) Start(_ context.Context, ref string) error {
 	if err != nil {
 		return err
 	}
-	if p.state != container.StateCreated {
+	if r.stateOf(p) != container.StateCreated {
 		return errdefs.ErrNotModified
 	}
 	r.launch(p, append(append([]string{}, p.req.Entrypoint...), p.req.Cmd...))
@@ -192,7 +198,7 @@ func (r *runtime) Kill(_ context.Context, ref, _ string) error {
 	if err != nil {
 		return err
 	}
-	if p.state != container.StateRunning {
+	if r.stateOf(p) != container.StateRunning {
 		return base.Errorf(errdefs.ErrConflict, "cannot kill container: %s: container %s is not running", ref, p.id)
 	}
 	p.cancel()
@@ -213,6 +219,8 @@ func (r *runtime) Stop(ctx context.Context, ref, _ string, _ *time.Duration) err
 func (r *runtime) Rename(_ context.Context, ref, name string) error {
 	p, err := r.find(ref)
 	if err == nil {
+		r.mu.Lock()
+		defer r.mu.Unlock()
 		p.name = name
 	}
 	return err
@@ -235,7 +243,7 @@ func (r *runtime) Remove(_ context.Context, ref string, force, _ bool) error {
 	if err != nil {
 		return err
 	}
-	if p.state == container.StateRunning {
+	if r.stateOf(p) == container.StateRunning {
 		if !force {
 			return base.Errorf(errdefs.ErrConflict, "cannot remove container %q: container is running: stop the container before removing or force remove", "/"+p.name)
 		}
@@ -322,7 +330,7 @@ func (r *runtime) Stats(_ context.Context, ref string) (s container.StatsRespons
 	if err != nil {
 		return s, err
 	}
-	if p.state != container.StateRunning {
+	if r.stateOf(p) != container.StateRunning {
 		return s, base.Errorf(errdefs.ErrConflict, "container %s is not running", p.id)
 	}
 	s.Read = time.Now()
@@ -388,6 +396,8 @@ func (r *runtime) Attach(ctx context.Context, ref string, s base.Streams) error 
 func (r *runtime) Resize(_ context.Context, ref string, height, width uint) error {
 	p, err := r.find(ref)
 	if err == nil {
+		r.mu.Lock()
+		defer r.mu.Unlock()
 		p.height, p.width = height, width
 	}
 	return err
@@ -398,7 +408,7 @@ func (r *runtime) CreateExec(_ context.Context, ref string, req container.ExecCr
 	if err != nil {
 		return "", err
 	}
-	if c.state != container.StateRunning {
+	if r.stateOf(c) != container.StateRunning {
 		return "", base.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
 	}
 	p := newProc("")
@@ -433,11 +443,14 @@ func (r *runtime) StartExec(_ context.Context, id string, detach bool, height, w
 	if err != nil {
 		return err
 	}
+	r.mu.Lock()
 	if p.exec.Cmd[0] == "missing" {
 		p.code, p.state = 127, container.StateExited
+		r.mu.Unlock()
 		return fmt.Errorf("OCI runtime exec failed: executable file not found in $PATH")
 	}
 	p.clients, p.stdin, p.height, p.width = []base.Streams{s}, s.Stdin, height, width
+	r.mu.Unlock()
 	r.launch(p, p.exec.Cmd)
 	if !detach {
 		<-p.ended

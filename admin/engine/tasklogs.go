@@ -252,7 +252,6 @@ func (f *follower) watch(ctx context.Context, p store.Proposer, service string, 
 		defer timer.Stop()
 		over = timer.C
 	}
-	tail := q.Tail
 	var after uint64
 	for {
 		ch := p.Since(after)
@@ -262,11 +261,11 @@ func (f *follower) watch(ctx context.Context, p store.Proposer, service string, 
 				continue
 			}
 			known[t.ID] = true
-			q.Tail = tail
-			readers.Go(func() { f.read(ctx, t, q) })
+			own := q // q changes while the reader runs
+			readers.Go(func() { f.read(ctx, t, own) })
 		}
 		// Later tasks are new: show all of their log.
-		tail = -1
+		q.Tail = -1
 		if _, ok := ch.Snapshot.Services.Get(service); !ok {
 			return
 		}
