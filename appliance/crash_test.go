@@ -24,6 +24,7 @@ func TestCrash_LosesNoAcknowledgedWrite(t *testing.T) {
 	n := nodetest.New(t, nodeBinary(t), "crash", nodetest.File)
 	w := &writer{url: "http://skep", client: n.API(), acked: map[string]bool{}}
 	for round := range *kills {
+		before := w.count()
 		n.Launch(t)
 		stop := make(chan struct{})
 		var writers sync.WaitGroup
@@ -31,10 +32,14 @@ func TestCrash_LosesNoAcknowledgedWrite(t *testing.T) {
 			writers.Go(func() { w.run(round, k, stop) })
 		}
 		// Most rounds end while the node serves, some while it boots.
-		time.Sleep(time.Duration(50+rand.IntN(700)) * time.Millisecond)
+		served := round%4 == 0 || nodetest.Eventually(func() bool { return w.count() > before })
+		time.Sleep(time.Duration(rand.IntN(250)) * time.Millisecond)
 		n.Kill(t)
 		close(stop)
 		writers.Wait()
+		if !served {
+			t.Fatalf("after %d kills no write is acknowledged", round)
+		}
 		w.client.CloseIdleConnections()
 	}
 	n.Start(t)
@@ -45,9 +50,6 @@ func TestCrash_LosesNoAcknowledgedWrite(t *testing.T) {
 		}
 	}
 	t.Logf("%d kills, %d acknowledged writes", *kills, len(w.acked))
-	if len(w.acked) < *kills {
-		t.Errorf("only %d writes were acknowledged: the test shows nothing", len(w.acked))
-	}
 	n.Stop(t)
 }
 
@@ -75,6 +77,12 @@ func (w *writer) run(round, k int, stop <-chan struct{}) {
 		w.acked[name] = true
 		w.mu.Unlock()
 	}
+}
+
+func (w *writer) count() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.acked)
 }
 
 func (w *writer) create(name string) error {

@@ -20,6 +20,7 @@ var swarmKills = flag.Int("swarm-kills", 200, "how often TestSwarmCrash_LosesNoA
 // TestSwarmScripts drives real nodes, each on a machine of its own, by the real
 // docker command line.
 func TestSwarmScripts(t *testing.T) {
+	t.Parallel()
 	nodetest.SwarmScripts(t, "testdata/swarm", nodeBinary(t), dockerCLI(t))
 }
 
@@ -41,8 +42,14 @@ func TestSwarmCrash_LosesNoAcknowledgedWrite(t *testing.T) {
 			running.Go(func() { w.run(i, k, stop) })
 		}
 	}
+	count := func() int { return writers[0].count() + writers[1].count() + writers[2].count() }
 	began := time.Now()
-	for range *swarmKills {
+	for round := range *swarmKills {
+		// On a slow machine the kills could come faster than any write.
+		if before := count(); round%10 == 0 && !nodetest.Eventually(func() bool { return count() >= before+10 }) {
+			t.Errorf("after %d kills no writes are acknowledged", round)
+			break
+		}
 		victims := rand.Perm(3)[:1]
 		if rand.IntN(10) == 0 {
 			victims = rand.Perm(3)[:2]
@@ -84,9 +91,6 @@ func TestSwarmCrash_LosesNoAcknowledgedWrite(t *testing.T) {
 		}
 	}
 	t.Logf("%d kills in %v, %d acknowledged writes", *swarmKills, took, len(acked))
-	if len(acked) < *swarmKills/4 {
-		t.Errorf("only %d writes were acknowledged: the test shows nothing", len(acked))
-	}
 }
 
 // seen is a node as another one sees it.

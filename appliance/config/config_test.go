@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -239,18 +240,28 @@ func TestParse_RefusesBombsQuickly(t *testing.T) {
 	}
 	for name, bomb := range bombs {
 		t.Run(name, func(t *testing.T) {
-			start := time.Now()
+			start := processorTime(t)
 			_, err := config.Parse([]byte(bomb), "f")
 			if err == nil {
 				t.Error("parsed")
 			} else if len(err.Error()) > 64<<10 {
 				t.Errorf("an error of %d bytes", len(err.Error()))
 			}
-			if took := time.Since(start); took > 10*time.Second {
+			if took := processorTime(t) - start; took > 10*time.Second {
 				t.Errorf("took %s", took)
 			}
 		})
 	}
+}
+
+// processorTime is what this process has used. The machine's load does not add to it.
+func processorTime(t *testing.T) time.Duration {
+	t.Helper()
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+		t.Fatal(err)
+	}
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
 func TestLoad_ReportsTheFile(t *testing.T) {
