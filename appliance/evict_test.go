@@ -21,6 +21,7 @@ import (
 // TestEvict_OpenConnectionsEndWithinASecond (SEC-EVICT) takes the keys of a
 // node, holds connections open with them, and has the node removed or demoted.
 func TestEvict_OpenConnectionsEndWithinASecond(t *testing.T) {
+	t.Parallel()
 	s := nodetest.NewSwarm(t, nodeBinary(t), dockerCLI(t))
 	s.Form(t, "m1", "m2", "m3", "w1")
 	docker := s.Node(t, "m1").CLI(t, s.Docker)

@@ -13,6 +13,7 @@ import (
 
 // Each request is sent as soon as the one before has its answer.
 func TestNetworks_AnswerAsDockerDoes(t *testing.T) {
+	t.Parallel()
 	n := nodetest.New(t, nodeBinary(t), "networks", nodetest.File)
 	n.Start(t)
 	n.CLI(t, dockerCLI(t)).LoadBusybox()

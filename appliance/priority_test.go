@@ -15,6 +15,7 @@ import (
 // TestNode_GoesBeforeItsContainers looks at the priority of each thread: 20 less
 // its nice value, as the system call has it.
 func TestNode_GoesBeforeItsContainers(t *testing.T) {
+	t.Parallel()
 	own := priority(t, 0)
 	node := own
 	if own == 20 { // nobody chose one for this test

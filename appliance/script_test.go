@@ -12,6 +12,7 @@ import (
 
 // TestScripts drives one real node per script by the real docker command line.
 func TestScripts(t *testing.T) {
+	t.Parallel()
 	nodetest.Scripts(t, "testdata", nodeBinary(t), dockerCLI(t))
 }
 

@@ -26,6 +26,7 @@ func soakLimits() map[string]int {
 // TestSoak repeats rounds of overlays, crash loops, updates, joins and leaves on five nodes.
 // Each round ends with a swarm that runs nothing.
 func TestSoak(t *testing.T) {
+	t.Parallel()
 	s := nodetest.NewSwarm(t, nodeBinary(t), dockerCLI(t))
 	s.Form(t, "m1", "m2", "m3", "w1", "w2")
 	for _, n := range s.Nodes() {
