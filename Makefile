@@ -23,7 +23,7 @@ demo: build ## a node, a service, a page; ctrl-C cleans up
 test: build ## everything the project tests
 	.ci/test
 
-test-race: ## the certificates, the keys and the agent under the race detector
+test-race: ## all packages, and real nodes in some scripts, under the race detector
 	.ci/test-race
 
 test-image: build ## the OS image and the packages on emulated machines; FULL=1 for the long form

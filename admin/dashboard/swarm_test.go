@@ -24,6 +24,7 @@ type realSwarm struct {
 // TestSwarm uses every view and action on real nodes, through skep dashboard.
 func TestSwarm(t *testing.T) {
 	t.Parallel()
+	needs.Long(t)
 	needs.Root(t)
 	needs.Program(t, "chromium")
 	skep := nodetest.Binary(t)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/appliance/base/needs"
 	"skep/appliance/manager/enforcer"
 	"skep/appliance/manager/loop"
 	"skep/appliance/manager/scheduler"
@@ -118,6 +119,7 @@ func checkGrowth(t *testing.T, size int, life func(t *testing.T, size int) *mete
 }
 
 func TestGrowth_ChangesOfAllTasksAtOnce(t *testing.T) {
+	needs.Long(t)
 	checkGrowth(t, 2000, func(t *testing.T, size int) *metered {
 		t.Helper()
 		m := newMetered(t, 1000)
@@ -130,6 +132,7 @@ func TestGrowth_ChangesOfAllTasksAtOnce(t *testing.T) {
 }
 
 func TestGrowth_GlobalService(t *testing.T) {
+	needs.Long(t)
 	checkGrowth(t, 2000, func(t *testing.T, size int) *metered {
 		t.Helper()
 		m := newMetered(t, size)
@@ -139,6 +142,7 @@ func TestGrowth_GlobalService(t *testing.T) {
 }
 
 func TestGrowth_MovesOfOneTaskAtATime(t *testing.T) {
+	needs.Long(t)
 	checkGrowth(t, 100, func(t *testing.T, size int) *metered {
 		t.Helper()
 		m := newMetered(t, size)

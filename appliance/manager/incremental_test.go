@@ -209,7 +209,11 @@ func (w *workbench) changeAnything(mode int) {
 // A loop that has followed the changes decides as that of a new leader does, also after
 // writes that failed.
 func TestLoops_DecideAsWithALookAtEverything(t *testing.T) {
-	for seed := range *loopSeeds {
+	seeds := *loopSeeds
+	if testing.Short() {
+		seeds = 5
+	}
+	for seed := range seeds {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorkbench(t, seed, fewNodes)
 			mode := anyOf(w, 0, 0, 0, 1, 2, 3)

@@ -234,7 +234,11 @@ func TestState_TellsEverythingToWhoIsFarBehind(t *testing.T) {
 // histories. However far apart a node looks, it knows what one is told that
 // begins anew, of a state that begins anew.
 func TestState_FollowsAsIfItBeganAnew(t *testing.T) {
-	for seed := range uint64(60) {
+	seeds := uint64(60)
+	if testing.Short() {
+		seeds = 6
+	}
+	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			h := &history{world: newWorld(t), rng: rand.New(rand.NewPCG(seed, 1))}
 			var nodes []*follower
