@@ -342,13 +342,17 @@ func TestResolver_LimitsForwardedQueriesOfAContainer(t *testing.T) {
 		defer conn.Close()
 		known, last := question(t, "web", wire.TypeA), question(t, "last.example.com", wire.TypeA)
 		b := make([]byte, 512)
-		for range dns.MaxAskingEach {
-			// Known names are answered meanwhile. The answer shows that the other query was read.
-			_, err := conn.Write(question(t, "example.com", wire.TypeA))
-			if err == nil {
-				_, err = conn.Write(known)
+		// In batches, so that a busy machine has sent all before the first times out.
+		const batch = 32
+		other := question(t, "example.com", wire.TypeA)
+		for range dns.MaxAskingEach / batch {
+			for range batch {
+				if _, err = conn.Write(other); err != nil {
+					return err
+				}
 			}
-			if err == nil {
+			// Known names are answered meanwhile. The answer shows that the other queries were read.
+			if _, err = conn.Write(known); err == nil {
 				_, err = conn.Read(b)
 			}
 			if err != nil {
