@@ -116,11 +116,20 @@ func TestKilled(t *testing.T) {
 		if err = cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		killer := time.AfterFunc(time.Duration(20+round*15)*time.Millisecond, func() { _ = cmd.Process.Kill() })
+		// Each third round counts from its first tag: a slow machine gets that far, too.
+		after, waits := time.Duration(20+round*15)*time.Millisecond, round%3 == 2
+		killer := time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() })
+		if !waits {
+			killer.Reset(after)
+		}
 		lines := bufio.NewScanner(out)
 		for lines.Scan() {
 			if tag, ok := strings.CutPrefix(lines.Text(), "tagged "); ok {
 				tags[tag] = true
+				if waits {
+					waits = false
+					killer.Reset(after)
+				}
 			}
 			if tag, ok := strings.CutPrefix(lines.Text(), "removing "); ok {
 				delete(tags, tag)

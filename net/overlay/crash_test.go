@@ -41,7 +41,11 @@ func TestCrash(t *testing.T) {
 	survived := 0
 	for round := range 25 {
 		n.shut(t)
-		said := crash(t, n, homes, time.Duration(r.IntN(150))*time.Millisecond)
+		from := "ready"
+		if round%5 == 4 { // so that a slow machine gets that far, too
+			from = "attached"
+		}
+		said := crash(t, n, homes, from, time.Duration(r.IntN(150))*time.Millisecond)
 		n.open(t)
 		for id, attached := range said {
 			if got := len(n.Attached(id)) > 0; attached && !got {
@@ -80,9 +84,9 @@ func TestCrash(t *testing.T) {
 	}
 }
 
-// crash runs a process for a while, and returns what it said: which containers
-// it had attached last, or detached.
-func crash(t *testing.T, n *node, homes string, after time.Duration) map[string]bool {
+// crash runs a process until a while after it has said from, and returns what it said:
+// which containers it had attached last, or detached.
+func crash(t *testing.T, n *node, homes, from string, after time.Duration) map[string]bool {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "-test.run=^TestCrash$", "-test.v")
 	cmd.Env = append(os.Environ(), crashNode+"="+strings.Join([]string{n.Path, n.config.RunDir, homes, n.Address.String()}, " "))
@@ -94,13 +98,14 @@ func crash(t *testing.T, n *node, homes string, after time.Duration) map[string]
 		t.Fatal(err)
 	}
 	lines := bufio.NewScanner(out)
-	for lines.Scan() && lines.Text() != "ready" {
-		continue
-	}
-	time.AfterFunc(after, func() { _ = cmd.Process.Kill() })
 	said := map[string]bool{}
 	for lines.Scan() {
-		switch verb, id, _ := strings.Cut(lines.Text(), " "); verb {
+		verb, id, _ := strings.Cut(lines.Text(), " ")
+		if verb == from {
+			from = "never again"
+			time.AfterFunc(after, func() { _ = cmd.Process.Kill() })
+		}
+		switch verb {
 		case "attached", "detaching":
 			said[id] = verb == "attached"
 		case "failed":
