@@ -213,13 +213,21 @@ func killed(t *testing.T, dir, work string, last uint64) uint64 {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	kill := time.AfterFunc(time.Duration(10+rand.IntN(60))*time.Millisecond, func() { _ = cmd.Process.Kill() })
+	// The time counts from the first promise of all: a slow machine gets that far, too.
+	after := time.Duration(10+rand.IntN(60)) * time.Millisecond
+	kill := time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() })
 	defer kill.Stop()
+	if last > 0 {
+		kill.Reset(after)
+	}
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		// The last line may be cut short, which makes the number smaller.
 		n, err := strconv.ParseUint(strings.TrimSpace(lines.Text()), 10, 64)
 		if err != nil {
 			t.Errorf("the process says %q", lines.Text())
+		}
+		if last == 0 && n > 0 {
+			kill.Reset(after)
 		}
 		last = max(last, n)
 	}
