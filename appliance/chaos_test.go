@@ -99,9 +99,11 @@ func (c *chaos) harms() []harm {
 		{"kill", between((*nodetest.Node).Kill, (*nodetest.Node).Launch)},
 		{"freeze", between((*nodetest.Node).Freeze, (*nodetest.Node).Thaw)},
 		{"full disk", between((*nodetest.Node).Fill, (*nodetest.Node).Unfill)},
-		{"partition", between(
-			func(n *nodetest.Node, tb testing.TB) { c.swarm.Partition(tb, []string{n.Name}) },
-			func(_ *nodetest.Node, tb testing.TB) { c.swarm.Heal(tb) })},
+		{"partition", func(n *nodetest.Node) {
+			c.swarm.Partition(t, []string{n.Name})
+			c.awaitNamed(c.witness, n.Name)
+			c.swarm.Heal(t)
+		}},
 		{"clock forward", jump(1)},
 		{"clock back", jump(-1)},
 		{"new address while it runs", c.move}, // which the node mends by itself

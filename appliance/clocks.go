@@ -80,7 +80,7 @@ func (n *node) followClocks(ctx context.Context) error {
 			}
 		}
 		if base.Pause(ctx, clockLook) != nil {
-			return nil
+			return nil //nolint:nilerr // ctx has ended
 		}
 	}
 }
