@@ -82,8 +82,8 @@ type Stores struct {
 // again: replace it by a new one with another ID and an empty directory.
 var ErrDamaged = raftlog.ErrDamaged
 
-// ErrDisk is returned after a failure of the disk. The process must end: the next
-// one checks what is on the disk.
+// ErrDisk is returned after a failure of the disk. The member must be opened again,
+// which checks what is on the disk.
 var ErrDisk = raftlog.ErrFailed
 
 // logCache is the number of newest entries that are kept in memory, for followers
