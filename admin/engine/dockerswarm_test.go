@@ -50,9 +50,9 @@ func (m *manager) orchestrate(ctx context.Context, s store.Proposer) {
 
 // live runs what a leading manager runs, until ctx ends.
 func (m *manager) live(ctx context.Context, loops *sync.WaitGroup) {
-	m.membership.mu.Lock()
+	m.mu.Lock()
 	s := m.store // it is nil once the node has left
-	m.membership.mu.Unlock()
+	m.mu.Unlock()
 	loops.Go(func() { m.orchestrate(ctx, s) })
 	loops.Go(func() { _ = allocator.Run(ctx, s) })
 	loops.Go(func() { _ = m.events.Watch(ctx, s) })

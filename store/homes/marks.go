@@ -24,7 +24,9 @@ const (
 	maxLabels = 256
 )
 
-func markKey(service string, slot int) string { return object.HomeLabelPrefix + service + "." + strconv.Itoa(slot) }
+func markKey(service string, slot int) string {
+	return object.HomeLabelPrefix + service + "." + strconv.Itoa(slot)
+}
 
 // marked returns the volumes in the value of a mark.
 func marked(value string) []string { return strings.Split(strings.TrimPrefix(value, earlier), ",") }
