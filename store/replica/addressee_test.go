@@ -3,12 +3,12 @@ package replica_test
 import (
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 
 	"skep/store"
 	"skep/store/replica"
+	"skep/store/storetest"
 )
 
 // TestMember_AnswersNothingThatIsForAnother: the one before it on its node may be a
@@ -72,7 +72,8 @@ func (a *addressed) AppendEntries(id raft.ServerID, to raft.ServerAddress, req *
 }
 
 func TestMember_NamesTheAddresseeOfARequest(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
 		var votes, entries, others atomic.Int32
 		wires := make([]*raft.InmemTransport, 3)
 		g := newGroup(t, 3, inMemory(wires, func(i int, cfg *replica.Config) {

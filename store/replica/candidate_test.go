@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"sync"
 	"testing"
-	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 
 	"skep/store/replica"
+	"skep/store/storetest"
 )
 
 // staleWire has three connections to each node that broke since they were used last.
@@ -47,7 +47,8 @@ func (w *staleWire) RequestPreVote(id raft.ServerID, to raft.ServerAddress, args
 // TestMember_LosesNoElectionToBrokenConnections: the voters that a member asks have been
 // restarted. It has their answers in the first round all the same.
 func TestMember_LosesNoElectionToBrokenConnections(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
 		wires, stale := make([]*raft.InmemTransport, 3), make([]*staleWire, 3)
 		g := newGroup(t, 3, inMemory(wires, func(i int, cfg *replica.Config) {
 			stale[i] = &staleWire{InmemTransport: wires[i], stale: map[raft.ServerAddress]int{}, asked: map[any]bool{}}

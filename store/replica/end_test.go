@@ -3,13 +3,13 @@ package replica_test
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"skep/store"
 	"skep/store/replica"
+	"skep/store/storetest"
 )
 
 // ahead is a way to the leader on which answers are faster than the log.
@@ -21,7 +21,8 @@ func (a ahead) Propose(ctx context.Context, leader string, command []byte) (uint
 }
 
 func TestMember_ThatEndsBeforeItSeesItsOwnChangeHasMadeIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
 		var g *group
 		g = newGroup(t, 3, inMemory(make([]*raft.InmemTransport, 3), func(_ int, cfg *replica.Config) {
 			cfg.Forward = ahead{direct{func() *group { return g }}}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -18,7 +17,8 @@ import (
 )
 
 func TestMember_ThatFollowsIsUsedLikeTheLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
 		c := storetest.NewCluster(t, storetest.Config{Size: 3})
 		leader := c.Leader()
 		for i := range 3 {
@@ -81,7 +81,8 @@ func encode(tb testing.TB, m *replica.Member, id string) []byte {
 }
 
 func TestMember_ThatFollowsWaitsForANewLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
 		c := storetest.NewCluster(t, storetest.Config{Size: 3})
 		old := c.Leader()
 		f := c.Member((old + 1) % 3)
@@ -120,7 +121,8 @@ func TestMember_ThatFollowsWaitsForANewLeader(t *testing.T) {
 }
 
 func TestMember_AddsAndRemovesMembers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
 		c := storetest.NewCluster(t, storetest.Config{Size: 3})
 		m := c.Member(c.Leader())
 		write(t, m, func(tx *store.Tx) { tx.Create(secret("1", "one")) })
@@ -187,7 +189,8 @@ func TestMember_AddsAndRemovesMembers(t *testing.T) {
 }
 
 func TestMember_ThatRemovesItselfEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
 		g := newGroup(t, 3, inMemory(make([]*raft.InmemTransport, 3), nil))
 		defer g.endInBubble()
 		old := g.leader()
@@ -208,7 +211,8 @@ func TestMember_ThatRemovesItselfEnds(t *testing.T) {
 // TestMember_ThatLosesItsVoteDoesNotBlockElections: the leader is cut off while it takes the
 // vote of the only member that hears it. Three of four voters are left.
 func TestMember_ThatLosesItsVoteDoesNotBlockElections(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
 		wires := make([]*raft.InmemTransport, 4)
 		g := newGroup(t, len(wires), inMemory(wires, nil))
 		defer g.endInBubble()

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -53,7 +52,8 @@ func TestMember_BearsLostAnswers(t *testing.T) {
 		"none": {0, 0}, "to entries": {0, 1}, "to many": {0, 5}, "to the snapshot": {1, 0}, "to both": {2, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			storetest.Bubble(t, func(t *testing.T) {
+				t.Helper()
 				wires := make([]*lossy, 2)
 				dir := t.TempDir()
 				member := func(i int) replica.Config {
@@ -121,7 +121,8 @@ func TestMember_BearsLostAnswers(t *testing.T) {
 func TestMember_GivesUpTheEndOfAFormerLeadersLog(t *testing.T) {
 	for _, ahead := range []int{-20, 0, 1, 50} { // of the snapshot's end
 		t.Run(fmt.Sprint(ahead), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			storetest.Bubble(t, func(t *testing.T) {
+				t.Helper()
 				c := storetest.NewCluster(t, storetest.Config{Size: 3, Timing: replica.Timing{
 					SnapshotThreshold: 60, SnapshotInterval: 5 * time.Second, TrailingLogs: 2,
 				}})
@@ -190,7 +191,8 @@ func (m *measured) AppendEntries(id raft.ServerID, to raft.ServerAddress, req *r
 
 // TestMember_SendsLargeEntriesInPieces lets a member in that lacks 40 MB.
 func TestMember_SendsLargeEntriesInPieces(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
 		wires := make([]*raft.InmemTransport, 2)
 		var first measured
 		g := newGroup(t, 1, inMemory(wires, func(i int, cfg *replica.Config) {

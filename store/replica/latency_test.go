@@ -3,13 +3,13 @@ package replica_test
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"skep/store"
 	"skep/store/replica"
+	"skep/store/storetest"
 )
 
 // forwardingGroup returns three members whose messages take no time.
@@ -24,7 +24,8 @@ func forwardingGroup(t *testing.T) (g *group, wires []*raft.InmemTransport) {
 }
 
 func TestFollower_WaitsForNoTimerToWriteOrRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
 		g, _ := forwardingGroup(t)
 		defer g.endInBubble()
 		began := time.Now()
@@ -42,7 +43,8 @@ func TestFollower_WaitsForNoTimerToWriteOrRead(t *testing.T) {
 }
 
 func TestFollower_AppliesTheLastChangeSoon(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
 		g, _ := forwardingGroup(t)
 		defer g.endInBubble()
 		index := write(t, g.members[g.leader()], func(tx *store.Tx) { tx.Create(secret("1", "one")) })
@@ -57,7 +59,8 @@ func TestFollower_AppliesTheLastChangeSoon(t *testing.T) {
 
 func TestGroup_ElectsWhenTheTimeoutHasPassed(t *testing.T) {
 	for range 10 {
-		synctest.Test(t, func(t *testing.T) {
+		storetest.Bubble(t, func(t *testing.T) {
+			t.Helper()
 			g, wires := forwardingGroup(t)
 			defer g.endInBubble()
 			lost, began := g.leader(), time.Now()

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"skep/store"
 	"skep/store/replica"
+	"skep/store/storetest"
 )
 
 // unheard is a way to the leader on which answers are lost, and commands, too, if deaf.
@@ -28,7 +28,8 @@ func (u *unheard) Propose(ctx context.Context, leader string, command []byte) (u
 
 // A member that gets no answer finds the outcome in what it applies itself.
 func TestPropose_FindsTheOutcomeAfterALostReply(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
 		var g *group
 		way := &unheard{direct: direct{func() *group { return g }}}
 		g = newGroup(t, 3, inMemory(make([]*raft.InmemTransport, 3), func(_ int, cfg *replica.Config) { cfg.Forward = way }))

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -12,10 +11,12 @@ import (
 
 	"skep/store"
 	"skep/store/replica"
+	"skep/store/storetest"
 )
 
 func TestMember_TakesNoChangesOnAFullDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
 		var g *group
 		free := make([]atomic.Uint64, 3)
 		g = newGroup(t, 3, inMemory(make([]*raft.InmemTransport, 3), func(i int, cfg *replica.Config) {

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -15,6 +14,7 @@ import (
 	"skep/store"
 	"skep/store/object"
 	"skep/store/replica"
+	"skep/store/storetest"
 )
 
 // stallingLog hangs while it is told to.
@@ -67,7 +67,8 @@ func TestMember_EndsWhenItsDiskCannotBeRead(t *testing.T) {
 }
 
 func TestMember_LeavesTheLeadToOthersWhenItsDiskHangs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
 		logs := make([]*stallingLog, 3)
 		g := newGroup(t, 3, inMemory(make([]*raft.InmemTransport, 3), func(i int, cfg *replica.Config) {
 			logs[i] = &stallingLog{LogStore: cfg.Stores.Log, stall: make(chan struct{})}
@@ -106,7 +107,8 @@ func TestMember_LeavesTheLeadToOthersWhenItsDiskHangs(t *testing.T) {
 // TestMember_WhoseDiskHangsNowAndThenStays: it failed over it a moment ago, and
 // there are others to lead.
 func TestMember_WhoseDiskHangsNowAndThenStays(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
 		mark := filepath.Join(t.TempDir(), "stalled")
 		if err := errors.Join(os.WriteFile(mark, nil, 0o600), os.Chtimes(mark, time.Now(), time.Now())); err != nil {
 			t.Fatal(err)
@@ -146,7 +148,8 @@ func TestMember_WhoseDiskHangsNowAndThenStays(t *testing.T) {
 // TestMember_WaitsForItsDiskIfNoOtherCanLead: an old disk or a memory card may
 // take a minute when much is written.
 func TestMember_WaitsForItsDiskIfNoOtherCanLead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
 		log := &stallingLog{stall: make(chan struct{})}
 		g := newGroup(t, 1, inMemory(make([]*raft.InmemTransport, 1), func(_ int, cfg *replica.Config) {
 			log.LogStore, cfg.Stores.Log = cfg.Stores.Log, log
@@ -184,7 +187,8 @@ func (w *deafWire) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *
 }
 
 func TestMember_HandsOverWhenAFollowerGetsNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
 		wires := make([]*raft.InmemTransport, 3)
 		deaf := make([]*deafWire, 3)
 		g := newGroup(t, 3, inMemory(wires, func(i int, cfg *replica.Config) {

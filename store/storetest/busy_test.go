@@ -6,7 +6,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"skep/store/replica"
@@ -26,7 +25,8 @@ func TestCluster_KeepsABusyLeader(t *testing.T) {
 		{"answers that take their time", 300 * time.Millisecond, time.Second, 10, 5 * time.Minute},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			storetest.Bubble(t, func(t *testing.T) {
+				t.Helper()
 				var leads atomic.Int32
 				c := storetest.NewCluster(t, storetest.Config{Size: 3, Lead: func(ctx context.Context, _ *storetest.Cluster, _ string, _ *replica.Member) error {
 					leads.Add(1)

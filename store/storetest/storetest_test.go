@@ -43,7 +43,8 @@ func TestLocal_IsAProposerInABubble(t *testing.T) {
 }
 
 func TestCluster_LosesNothingToPartitionsAndCrashes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
 		c := storetest.NewCluster(t, storetest.Config{Size: 3})
 		n := 0
 		write := func(step string) {
