@@ -322,7 +322,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 	}
 	n.tasks = &tasks.Executor{
 		Containers: n.containers,
-		Images:     taskImages{watchedImages{n.images, &n.pulls}},
+		Images:     taskImages{watchedImages{n.images, &n.pulls, taskPullTime}},
 		Logs:       n.containers,
 		Resources:  n.host.generic,
 		Description: func(context.Context) (swarm.NodeDescription, error) {
@@ -387,7 +387,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		Containers:    n.containers,
 		Builder:       n.builder,
 		Files:         n.containers,
-		Images:        watchedImages{n.images, &n.pulls},
+		Images:        watchedImages{n.images, &n.pulls, userPullTime},
 		Volumes:       n.volumes,
 		NamedVolumes:  n.serviceVolumes,
 		Networks:      n.network.plane,

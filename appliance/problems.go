@@ -1,21 +1,14 @@
 package appliance
 
 import (
-	"context"
 	"crypto/x509"
-	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
-	"github.com/containerd/errdefs"
-	"github.com/moby/moby/api/types/jsonstream"
-	"github.com/moby/moby/api/types/registry"
 	"github.com/opencontainers/cgroups"
 	"golang.org/x/sys/unix"
 
@@ -23,7 +16,6 @@ import (
 	"skep/appliance/base"
 	"skep/appliance/membership"
 	"skep/appliance/upgrade"
-	"skep/exec/images"
 	"skep/pki/identity"
 )
 
@@ -41,7 +33,7 @@ func (n *node) machine() problems.Machine {
 		Strays:    n.volumes.Strays(),
 		Lost:      slices.Concat(n.lost, n.containers.Warnings(), n.containers.LogProblems()),
 		Clocks:    n.clocks.list(),
-		Pulls:     n.pulls.list(),
+		Pulls:     n.pulls.list(time.Now(), n.images.Complete),
 		Gossip:    n.gossip.Failure(),
 		DataPort:  n.network.plane.TakenPort(),
 		Address:   n.lackedAddress(),
@@ -125,57 +117,4 @@ func (d *dataDir) damaged() (found []string) {
 func (d *dataDir) glob(pattern string) []string {
 	paths, _ := filepath.Glob(filepath.Join(strings.NewReplacer("*", `\*`, "?", `\?`, "[", `\[`, `\`, `\\`).Replace(d.path), pattern))
 	return paths
-}
-
-// maxPulls limits the failed pulls that are remembered.
-const maxPulls = 5
-
-// pulls remembers images that could not be pulled because of the registry or the network.
-// A wrong name or password is reported to the user only.
-type pulls struct {
-	mu     sync.Mutex
-	failed map[string]problems.Pull // by the image
-}
-
-func (p *pulls) note(ref string, err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if err == nil {
-		delete(p.failed, ref)
-		return
-	}
-	if errors.Is(err, context.Canceled) || errdefs.IsNotFound(err) || errdefs.IsInvalidArgument(err) ||
-		errdefs.IsUnauthorized(err) || errdefs.IsPermissionDenied(err) {
-		return
-	}
-	if p.failed == nil {
-		p.failed = map[string]problems.Pull{}
-	}
-	p.failed[ref] = problems.Pull{Image: ref, Reason: err.Error(), At: time.Now()}
-	if len(p.failed) > maxPulls {
-		delete(p.failed, p.newest()[maxPulls].Image)
-	}
-}
-
-func (p *pulls) newest() []problems.Pull {
-	return slices.SortedFunc(maps.Values(p.failed), func(a, b problems.Pull) int { return b.At.Compare(a.At) })
-}
-
-func (p *pulls) list() []problems.Pull {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.newest()
-}
-
-// watchedImages is the image store, with failed pulls recorded.
-type watchedImages struct {
-	*images.Store
-	pulls *pulls
-}
-
-// Pull pulls an image and records a failure.
-func (w watchedImages) Pull(ctx context.Context, ref, platform string, auth *registry.AuthConfig, progress func(jsonstream.Message)) error {
-	err := w.PullForUse(ctx, ref, platform, auth, progress)
-	w.pulls.note(ref, err)
-	return err
 }

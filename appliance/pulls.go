@@ -1,0 +1,92 @@
+package appliance
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/jsonstream"
+	"github.com/moby/moby/api/types/registry"
+
+	"skep/admin/problems"
+	"skep/exec/images"
+)
+
+const (
+	// maxPulls limits the failed pulls that are remembered.
+	maxPulls = 5
+	// userPullTime and taskPullTime are how long a failed pull is a problem. A service that still
+	// needs the image tries again, and is a problem itself.
+	userPullTime = time.Hour
+	taskPullTime = 10 * time.Second
+)
+
+// pulls remembers images that could not be pulled because of the registry or the network.
+// A wrong name or password is reported to the user only.
+type pulls struct {
+	mu     sync.Mutex
+	failed map[string]failedPull // by the image
+}
+
+type failedPull struct {
+	problems.Pull
+	lasts time.Duration
+	// lacked is set if the node had no image of that name. Getting one in any way is the repair.
+	lacked bool
+}
+
+func (p *pulls) note(f failedPull, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err == nil {
+		delete(p.failed, f.Image)
+		return
+	}
+	if errors.Is(err, context.Canceled) || errdefs.IsNotFound(err) || errdefs.IsInvalidArgument(err) ||
+		errdefs.IsUnauthorized(err) || errdefs.IsPermissionDenied(err) {
+		return
+	}
+	if p.failed == nil {
+		p.failed = map[string]failedPull{}
+	}
+	f.Reason = err.Error()
+	p.failed[f.Image] = f
+	if len(p.failed) > maxPulls {
+		delete(p.failed, p.newest()[maxPulls].Image)
+	}
+}
+
+func (p *pulls) newest() []failedPull {
+	return slices.SortedFunc(maps.Values(p.failed), func(a, b failedPull) int { return b.At.Compare(a.At) })
+}
+
+// list returns the failures that still matter, the last first.
+func (p *pulls) list(now time.Time, has func(image string) bool) (all []problems.Pull) {
+	p.mu.Lock()
+	failed := p.newest()
+	p.mu.Unlock()
+	for _, f := range failed {
+		if now.Sub(f.At) < f.lasts && (!f.lacked || !has(f.Image)) {
+			all = append(all, f.Pull)
+		}
+	}
+	return all
+}
+
+// watchedImages is the image store, with failed pulls recorded for a time.
+type watchedImages struct {
+	*images.Store
+	pulls *pulls
+	lasts time.Duration
+}
+
+// Pull pulls an image and records a failure.
+func (w watchedImages) Pull(ctx context.Context, ref, platform string, auth *registry.AuthConfig, progress func(jsonstream.Message)) error {
+	err := w.PullForUse(ctx, ref, platform, auth, progress)
+	w.pulls.note(failedPull{problems.Pull{Image: ref, At: time.Now()}, w.lasts, err != nil && !w.Complete(ref)}, err)
+	return err
+}

@@ -1,0 +1,29 @@
+package appliance
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"skep/admin/problems"
+)
+
+func TestPulls_AreNamedUntilTheyNoLongerMatter(t *testing.T) {
+	for name, tt := range map[string]struct {
+		lasts       time.Duration
+		lacked, has bool
+		want        int
+	}{
+		"the image is still missing":    {lasts: userPullTime, lacked: true, want: 1},
+		"it was loaded since":           {lasts: userPullTime, lacked: true, has: true},
+		"the node has only an old one":  {lasts: userPullTime, has: true, want: 1},
+		"no task has asked for a while": {lasts: taskPullTime, lacked: true},
+	} {
+		var p pulls
+		at := time.Now()
+		p.note(failedPull{problems.Pull{Image: "pg", At: at}, tt.lasts, tt.lacked}, errors.New("timeout"))
+		if got := p.list(at.Add(time.Minute), func(string) bool { return tt.has }); len(got) != tt.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
