@@ -11,10 +11,11 @@ import (
 // The scripts fail for this when they run, too. Here it needs no nodes.
 func TestScripts_ShowThatStatusIsTrueAtEachFault(t *testing.T) {
 	scripts, _ := filepath.Glob("appliance/testdata/swarm/*.txtar")
+	reboots, _ := filepath.Glob("appliance/testdata/reboot/*.txtar")
 	if len(scripts) == 0 {
 		t.Fatal("found no script")
 	}
-	for _, script := range scripts {
+	for _, script := range append(scripts, reboots...) {
 		text, err := os.ReadFile(script)
 		if err == nil {
 			err = nodetest.CheckFaults(string(text))
