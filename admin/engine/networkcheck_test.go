@@ -131,7 +131,7 @@ func TestNetworkCheck_NamesUnavailableNodesWithoutWaiting(t *testing.T) {
 	if took := time.Since(began); took > 8*time.Second {
 		t.Errorf("took %v", took)
 	}
-	p.connect = errors.New("no session")
+	p.refuse(errors.New("no session"))
 	if got := p.check(t, "front").Nodes[1]; got.Unavailable != "no session" {
 		t.Errorf("got %+v", got)
 	}

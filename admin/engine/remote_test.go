@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -69,8 +70,11 @@ type pair struct {
 	task             *object.Task
 	box              *proc // the task's container, on far
 	name             string
-	connect          error // what connecting to far gives, if not nil
+	connect          atomic.Pointer[error] // what connecting to far gives, if not nil
 }
+
+// refuse makes connecting to far fail.
+func (p *pair) refuse(err error) { p.connect.Store(&err) }
 
 func newPair(t *testing.T, cmd ...string) *pair {
 	t.Helper()
@@ -103,8 +107,11 @@ func newPairWith(t *testing.T, change func(*engine.Config), cmd ...string) *pair
 		c.Swarm = p.members
 		c.TaskLogs = farLogs{p}
 		c.Connect = func(_ context.Context, node string) (net.Conn, error) {
-			if node != worker.ID || p.connect != nil {
-				return nil, errors.Join(p.connect)
+			if err := p.connect.Load(); err != nil {
+				return nil, *err
+			}
+			if node != worker.ID {
+				return nil, errors.New("no such node")
 			}
 			here, there := net.Pipe()
 			peers <- there
@@ -298,11 +305,11 @@ func TestRemote_SaysWhichNodeIsNotThere(t *testing.T) {
 			}
 		}
 	}
-	p.connect = base.Errorf(errdefs.ErrNotFound, "it has no session")
+	p.refuse(base.Errorf(errdefs.ErrNotFound, "it has no session"))
 	check("node w1 is not available: it has no session")
-	p.connect = context.DeadlineExceeded
+	p.refuse(context.DeadlineExceeded)
 	check("node w1 is not available: it does not answer")
-	p.connect = errors.New("must not be asked")
+	p.refuse(errors.New("must not be asked"))
 	p.members.store.Write(t, func(tx *store.Tx) {
 		n, _ := p.members.store.Snapshot().Nodes.Get(p.task.NodeID)
 		n = n.Clone().(*object.Node)
