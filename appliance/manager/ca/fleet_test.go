@@ -115,6 +115,14 @@ func (f *fleet) follow(m *member) {
 	}
 }
 
+// dawdle waits as long as a node takes to answer.
+func (f *fleet) dawdle(m *member) {
+	f.mu.Lock()
+	d := f.slow(m.id)
+	f.mu.Unlock()
+	time.Sleep(d)
+}
+
 // step does one thing that the store asks of a node, if there is any.
 func (f *fleet) step(m *member, snap *store.Snapshot) bool {
 	n, ok := snap.Nodes.Get(m.id)
@@ -126,12 +134,12 @@ func (f *fleet) step(m *member, snap *store.Snapshot) bool {
 	mine := leafOf(f.tb, chain)
 	switch {
 	case !bytes.Equal(roots, m.roots):
-		time.Sleep(f.slow(m.id))
+		f.dawdle(m)
 		f.mu.Lock()
 		m.roots = roots
 		f.mu.Unlock()
 	case mine.Generation < renew || (mine.Role == pki.Manager) != (role == swarm.NodeRoleManager):
-		time.Sleep(f.slow(m.id))
+		f.dawdle(m)
 		csr, key := newCSR(f.tb)
 		r, err := f.ca.Renew(f.ctx, mine, &renewRequest{CSR: csr})
 		if err != nil {

@@ -144,6 +144,7 @@ func TestRotation_WaitsForNobodyWhoIsAway(t *testing.T) {
 			t.Errorf("took %s with nodes away", took)
 		}
 		before := f.cluster().RootCA.Cert
+		f.mu.Lock()
 		f.awake[silent] = false
 		f.slow = func(id string) time.Duration {
 			if id == silent {
@@ -151,6 +152,7 @@ func TestRotation_WaitsForNobodyWhoIsAway(t *testing.T) {
 			}
 			return 0
 		}
+		f.mu.Unlock()
 		f.rotate()
 		if took := f.settled(t, time.Hour); took < 5*time.Minute || took > 20*time.Minute {
 			t.Errorf("took %s with a silent node", took)
