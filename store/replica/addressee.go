@@ -59,16 +59,3 @@ func refuseAnother(id string, rpc raft.RPC) bool {
 	rpc.RespChan <- raft.RPCResponse{Error: err}
 	return true
 }
-
-// SetHeartbeatHandler implements raft.Transport.
-func (p *peers) SetHeartbeatHandler(handle func(raft.RPC)) {
-	if handle == nil {
-		p.Transport.SetHeartbeatHandler(nil)
-		return
-	}
-	p.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
-		if !refuseAnother(p.id, rpc) {
-			handle(rpc)
-		}
-	})
-}

@@ -97,6 +97,7 @@ func (s *haltingStable) SetUint64(key []byte, value uint64) error {
 	if value != 0 && value == s.term.Load() {
 		return nil
 	}
+	s.m.terms.storing(value)
 	defer s.m.wroteVote(time.Now())
 	err := s.StableStore.SetUint64(key, value)
 	if err == nil {

@@ -107,6 +107,7 @@ type Member struct {
 	outcomes      outcomes
 	space         spaceState
 	pace          pace
+	terms         termGuard
 	tuning        sync.Mutex    // held while Raft's settings are changed
 	lag           lag           // of the followers; owned by the leader's session
 	kicked        time.Time     // when a member last failed because the disk hung
@@ -141,7 +142,7 @@ func Open(cfg Config) (*Member, error) {
 		_, transport = raft.NewInmemTransport(raft.ServerAddress(cfg.NodeID))
 	}
 	m.peers = newPeers(transport, cfg.ID, cfg.NodeID, m.committed)
-	m.peers.superseded, m.peers.voted = m.superseded, m.voteTook
+	m.peers.superseded, m.peers.voted, m.peers.beat = m.superseded, m.voteTook, m.heartbeat
 	m.peers.notices = &commitNotices{send: transport.AppendEntries, committed: m.committedIn, pending: map[raft.ServerID]*notice{}}
 	m.kicked = lastKick(cfg.Dir)
 	if cfg.Stores != nil {

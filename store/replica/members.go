@@ -126,55 +126,6 @@ func (m *Member) change(ctx context.Context, what string, call func() raft.Index
 	return fmt.Errorf("%s: %w: %w", what, ErrUnknownOutcome, err)
 }
 
-// transferTimeout is how long each of three tries to hand over may take.
-const (
-	// transferTimeout limits each of the attempts to transfer the leadership.
-	transferTimeout = 2 * time.Second
-	transferTries   = 3
-)
-
-// Transfer transfers the leadership to the voter on a node, or to the voter with
-// the longest log if nodeID is "".
-func (m *Member) Transfer(ctx context.Context, nodeID string) error {
-	if !m.enter() {
-		return shuttingDown()
-	}
-	defer m.calls.Done()
-	if !m.running() {
-		return ErrNotLeader
-	}
-	call := m.raft.LeadershipTransfer
-	if nodeID != "" {
-		var to *raft.Server
-		for _, s := range m.configuration().Servers {
-			if string(s.Address) == nodeID && s.Suffrage == raft.Voter {
-				to = new(s)
-			}
-		}
-		if to == nil {
-			return base.Errorf(errdefs.ErrNotFound, "no manager that votes is on node %s", nodeID)
-		}
-		call = func() raft.Future { return m.raft.LeadershipTransferToServer(to.ID, to.Address) }
-	}
-	return m.transfer(ctx, call)
-}
-
-func (m *Member) transfer(ctx context.Context, call func() raft.Future) error {
-	var err error
-	for range transferTries {
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		try, cancel := context.WithTimeout(ctx, transferTimeout)
-		_, err = await(try, m, call)
-		cancel()
-		if err == nil || errors.Is(err, raft.ErrNotLeader) {
-			return nil
-		}
-	}
-	return base.Errorf(errdefs.ErrUnavailable, "transfer leadership: %w", err)
-}
-
 // Contact is what the leader has observed of another member.
 type Contact struct {
 	// Last is when its last response arrived.

@@ -28,6 +28,8 @@ type peers struct {
 	// voted takes the time that another member needed to answer a request for its vote.
 	voted   func(time.Duration)
 	notices *commitNotices
+	// beat passes a heartbeat to Raft, by direct if that is safe.
+	beat func(rpc raft.RPC, direct func(raft.RPC))
 
 	mu   sync.Mutex
 	seen map[raft.ServerID]peer // guarded by mu
@@ -192,14 +194,6 @@ func (p *peers) InstallSnapshot(id raft.ServerID, to raft.ServerAddress, args *r
 	}
 	p.note(id, args.Term, match)
 	return nil
-}
-
-// TimeoutNow implements raft.Transport.
-func (p *peers) TimeoutNow(id raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	if p.cut.Load() > 0 {
-		return raft.ErrTransportShutdown
-	}
-	return p.Transport.TimeoutNow(id, to, args, resp)
 }
 
 // Close implements raft.WithClose.

@@ -86,9 +86,7 @@ var (
 // session runs for the time of one leadership.
 func (m *Member) session(ctx context.Context, lead func(context.Context) error) {
 	log := m.cfg.Logger
-	// After a barrier this member has applied everything that former leaders
-	// acknowledged.
-	if _, err := await(ctx, m, func() raft.Future { return m.raft.Barrier(0) }); err != nil {
+	if err := m.begin(ctx); err != nil {
 		log.InfoContext(ctx, "lost leadership before it began", "err", err)
 		return
 	}
@@ -169,7 +167,7 @@ func (m *Member) stop(ctx context.Context, failed error) error {
 func (m *Member) leave(ctx context.Context) {
 	m.drain()
 	if m.raft.State() == raft.Leader && !m.alone() {
-		if err := m.transfer(ctx, m.raft.LeadershipTransfer); err != nil {
+		if err := m.transfer(ctx, ""); err != nil {
 			m.cfg.Logger.WarnContext(ctx, "kept leadership to the end", "err", err)
 		}
 	}

@@ -42,8 +42,8 @@ type Config struct {
 // disks in memory. It must be in a synctest bubble, whose clock it uses, and ends
 // with the test.
 //
-// It checks two invariants: no two members lead in one term, and all have the
-// same state at the same index.
+// It checks three invariants: no two members lead in one term, a member's term never
+// goes back, and all have the same state at the same index.
 type Cluster struct {
 	Net   *Network
 	Trace *Trace
@@ -161,7 +161,7 @@ func (c *Cluster) Start(i int) {
 	}
 	m, err := replica.Open(replica.Config{
 		ID: n.id, NodeID: n.name, ClusterID: "test", Transport: &observed{to, c, n.name, n.epoch}, Timing: c.cfg.Timing, Forward: forwarder{c, n},
-		Stores: &replica.Stores{Log: n.disk, Stable: n.disk, Snapshots: n.disk}, Space: n.disk.Space, Logger: log,
+		Stores: &replica.Stores{Log: n.disk, Stable: risingTerms{n.disk, c.Trace, n.name}, Snapshots: n.disk}, Space: n.disk.Space, Logger: log,
 	})
 	if err != nil {
 		c.tb.Fatal(err)

@@ -27,6 +27,7 @@ type Disk struct {
 	log   []written
 	first uint64 // index of the first entry in log
 	kv    map[string][]byte
+	term  uint64   // the last that a write was begun for; see risingTerms
 	snaps []*saved // the newest first
 	gone  bool     // the process that had it crashed
 
