@@ -15,6 +15,9 @@ import (
 // that may be the only copy of a swarm's state. Skep never removes it; skep status reports it.
 const EarlierPrefix = "raft.earlier-"
 
+// beforeSuffix ends the name of a replica from which a forced recovery has made the next.
+const beforeSuffix = ".before-recovery"
+
 // makeRoom clears the disk for the state of a swarm. The managers send tasks and networks
 // again. Raft data that is still there is not known to be this node's, so it is kept.
 func (m *Membership) makeRoom() error {
@@ -36,7 +39,7 @@ func (m *Membership) removeReplicas(cluster, raftID string) error {
 	for _, e := range entries {
 		dir := m.replicaDir(e.Name())
 		_ = syscall.Rmdir(dir) // an empty one never got its name into the keystore
-		if e.Name() == raftID || isReplicaOf(cluster, dir) {
+		if e.Name() == raftID || strings.HasSuffix(e.Name(), beforeSuffix) && isReplicaOf(cluster, dir) {
 			if err := os.RemoveAll(dir); err != nil {
 				return err
 			}

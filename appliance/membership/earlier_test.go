@@ -38,6 +38,12 @@ func TestRaftData_ThatTheNodeDidNotMakeIsKept(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(copied, "raft.db"), []byte(step.name), 0o600); err != nil {
 			t.Fatal(err)
 		}
+		// A copy of the node's own replica names the same swarm.
+		if locks, _ := filepath.Glob(filepath.Join(n.dir, "raft", "*", "lock")); len(locks) > 0 {
+			if err := os.Link(locks[0], filepath.Join(copied, "lock")); err != nil {
+				t.Fatal(err)
+			}
+		}
 		step.do()
 		kept, _ := filepath.Glob(filepath.Join(n.dir, "raft.earlier-*", "*"))
 		if len(kept) != i+1 {

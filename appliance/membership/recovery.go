@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -51,6 +52,13 @@ func (m *Membership) recover(ctx context.Context, why error) error {
 	})
 	if err != nil {
 		return err
+	}
+	// The name tells the replica that the recovery began from, which goes with the node's
+	// membership, from one that somebody has copied here.
+	if from := m.replicaDir(st.RaftID); st.RaftID != "" {
+		if err := os.Rename(from, from+beforeSuffix); err != nil && !errors.Is(err, os.ErrNotExist) {
+			m.cfg.Logger.WarnContext(ctx, "could not rename the replica from before the recovery", "err", err)
+		}
 	}
 	// A damaged replica may have changes that the new one lacks, so it is never removed as
 	// replaced. And no later recovery must go back to it.
