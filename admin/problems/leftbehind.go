@@ -57,10 +57,16 @@ func leftBehind(f Facts) (all []Problem) {
 		if old.Status.State != swarm.NodeStateReady {
 			p.Details[0] = fmt.Sprintf("start or unlock %s first; then %s", name(old), p.Details[0])
 		}
+		stays := ""
 		if len(excluding(svc, old)) > 0 {
-			// The operator has chosen the other node, perhaps to go back to the original data.
+			stays = "a constraint keeps the task from " + name(old)
+		}
+		if to := node(v.To.Node); to >= 0 && v.Before != "" && f.Nodes[to].Spec.Labels[label] != v.Before {
+			stays = fmt.Sprintf("the task has returned to the volume that it had on %s; what it wrote in between is on %s", now, name(old))
+		}
+		if stays != "" {
 			p.Details = []string{
-				fmt.Sprintf("a constraint keeps the task from %s; if the copy there is not needed, the command below ends this notice", name(old)),
+				stays + "; if the copy there is not needed, the command below ends this notice",
 				"to use that copy instead: " + p.Hint,
 			}
 			p.Hint = giveUp
@@ -74,7 +80,7 @@ func leftBehind(f Facts) (all []Problem) {
 func pin(f Facts, svc *swarm.Service, n swarm.Node) string {
 	words := []string{"docker service update"}
 	for _, text := range excluding(svc, n) {
-		words = append(words, "--constraint-rm", "'"+strings.ReplaceAll(text, "'", `'\''`)+"'")
+		words = append(words, "--constraint-rm", quoted(text))
 	}
 	constraint := "node.hostname==" + n.Description.Hostname
 	if nodeArgument(f, n) == n.ID {

@@ -21,6 +21,10 @@ func TestFind_VolumeLeftBehind(t *testing.T) {
 		"excluded": {func(f *problems.Facts) {
 			f.Services[0].Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname == n2", "node.id!=c"}}
 		}, "docker node update --label-add skep.left-behind.db.1=old n1"},
+		"returned": {func(f *problems.Facts) { f.LeftVolumes[0].Before = "first" }, "docker node update --label-add skep.left-behind.db.1=old n1"},
+		"returned to a copy that was given up": {func(f *problems.Facts) {
+			f.LeftVolumes[0].Before, f.Nodes[1].Spec.Labels = "first", map[string]string{"skep.left-behind.db.1": "first"}
+		}, back},
 		"same host name": {func(f *problems.Facts) { f.Nodes[1].Description.Hostname = "n1" }, "docker service update --constraint-add node.id==idn1 db"},
 		"replicas": {
 			func(f *problems.Facts) {

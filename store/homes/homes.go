@@ -88,6 +88,18 @@ type Trace struct {
 func Traces(s *store.Snapshot, slot iter.Seq[*object.Task]) []Trace { return traces(s, slot, Ran) }
 
 func traces(s *store.Snapshot, slot iter.Seq[*object.Task], counts func(*object.Task) bool) (out []Trace) {
+	for _, t := range latestFirst(slot, counts) {
+		for _, v := range VolumesOf(s, t) {
+			if !slices.ContainsFunc(out, func(o Trace) bool { return o.Volume == v && o.Task.NodeID == t.NodeID }) {
+				out = append(out, Trace{t, v})
+			}
+		}
+	}
+	return out
+}
+
+// latestFirst returns the tasks of a slot that had a node and count.
+func latestFirst(slot iter.Seq[*object.Task], counts func(*object.Task) bool) []*object.Task {
 	tasks := slices.Collect(slot)
 	earlier := lineage.Order(tasks)
 	tasks = slices.DeleteFunc(tasks, func(t *object.Task) bool { return t.NodeID == "" || !counts(t) })
@@ -101,14 +113,38 @@ func traces(s *store.Snapshot, slot iter.Seq[*object.Task], counts func(*object.
 			return 1
 		}
 	})
-	for _, t := range tasks {
-		for _, v := range VolumesOf(s, t) {
-			if !slices.ContainsFunc(out, func(o Trace) bool { return o.Volume == v && o.Task.NodeID == t.NodeID }) {
-				out = append(out, Trace{t, v})
-			}
+	return tasks
+}
+
+// before returns the last task of a slot that used the volume of a trace on another node, home,
+// before the trace's task ran. It is nil if there is none.
+func before(s *store.Snapshot, slot iter.Seq[*object.Task], tr Trace, home string) *object.Task {
+	tasks := latestFirst(slot, Ran)
+	at := slices.Index(tasks, tr.Task)
+	if at < 0 || tr.Task.NodeID == home {
+		return nil
+	}
+	for _, t := range tasks[at+1:] {
+		if t.NodeID == home && slices.Contains(VolumesOf(s, t), tr.Volume) {
+			return t
 		}
 	}
-	return out
+	return nil
+}
+
+// Kept returns the IDs of the tasks of one slot that must outlast its history: the traces, and
+// those which show that the slot has returned to its data after a time on another node.
+func Kept(s *store.Snapshot, slot iter.Seq[*object.Task]) map[string]bool {
+	kept, home := map[string]bool{}, map[string]string{}
+	for _, tr := range Traces(s, slot) {
+		kept[tr.Task.ID] = true
+		if home[tr.Volume] == "" {
+			home[tr.Volume] = tr.Task.NodeID
+		} else if t := before(s, slot, tr, home[tr.Volume]); t != nil {
+			kept[t.ID] = true
+		}
+	}
+	return kept
 }
 
 // Of returns the traces that a task without a node should follow, the best first: the latest,

@@ -3,6 +3,8 @@ package homes_test
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -49,9 +51,10 @@ func TestLeftAndOf(t *testing.T) {
 		tasks        []string // "slot node desired state", the oldest first; their IDs are t0, t1, ...
 		givenUp      string   // the label of n2 for slot 1
 		left, homes  string   // homes are those of slot 1
+		kept         string   // of slot 1; not checked if empty
 	}{
 		{name: "stayed", tasks: []string{"1 n1 shutdown failed", "1 n1 running running"}, homes: "n1"},
-		{name: "moved", tasks: []string{"1 n1 shutdown failed", "1 n1 shutdown shutdown", "1 n2 running running"}, left: "data t1@n1 t2@n2", homes: "n2 n1"},
+		{name: "moved", tasks: []string{"1 n1 shutdown failed", "1 n1 shutdown shutdown", "1 n2 running running"}, left: "data t1@n1 t2@n2", homes: "n2 n1", kept: "t1 t2"},
 		{name: "about to move", tasks: []string{"1 n1 shutdown shutdown", "1 n2 running preparing"}, homes: "n2 n1"},
 		{name: "rejected elsewhere", tasks: []string{"1 n1 shutdown shutdown", "1 n2 shutdown rejected"}, homes: "n1"},
 		{name: "the older one runs on", tasks: []string{"1 n1 running running", "1 n2 shutdown failed"}, left: "data t1@n2 t0@n1", homes: "n1 n2"},
@@ -63,8 +66,15 @@ func TestLeftAndOf(t *testing.T) {
 		{name: "scaled away", tasks: []string{"1 n1 remove shutdown", "1 n2 remove shutdown"}, homes: "n2 n1"},
 		{name: "given up", givenUp: "t1", tasks: []string{"1 n1 shutdown shutdown", "1 n2 running running"}, left: "data t0@n1 t1@n2", homes: "n1 n2"},
 		{
-			name: "given up and used again", givenUp: "t0", left: "data t1@n1 t2@n2", homes: "n2 n1",
+			name: "given up and used again", givenUp: "t0", left: "data t1@n1 t2@n2 after t0", homes: "n2 n1",
 			tasks: []string{"1 n2 shutdown shutdown", "1 n1 shutdown shutdown", "1 n2 running running"},
+		},
+		{
+			name: "returned", left: "data t3@n2 t5@n1 after t1", homes: "n1 n2", kept: "t1 t3 t5",
+			tasks: []string{
+				"1 n1 shutdown failed", "1 n1 shutdown shutdown", "1 n2 shutdown failed", "1 n2 shutdown shutdown",
+				"1 n1 shutdown failed", "1 n1 running running",
+			},
 		},
 	}
 	for _, tt := range tests {
@@ -92,7 +102,12 @@ func TestLeftAndOf(t *testing.T) {
 			}
 			var left, nodes []string
 			for _, v := range homes.Left(s.Snapshot(), svc) {
-				left = append(left, fmt.Sprintf("%s %s@%s %s@%s", v.Name, v.From.Task, v.From.Node, v.To.Task, v.To.Node))
+				text := fmt.Sprintf("%s %s@%s %s@%s after %s", v.Name, v.From.Task, v.From.Node, v.To.Task, v.To.Node, v.Before)
+				left = append(left, strings.TrimSuffix(text, " after "))
+			}
+			kept := homes.Kept(s.Snapshot(), s.Snapshot().Tasks.By(store.ByService, svc.ID))
+			if got := strings.Join(slices.Sorted(maps.Keys(kept)), " "); tt.kept != "" && got != tt.kept {
+				t.Errorf("kept %q, want %q", got, tt.kept)
 			}
 			for _, tr := range homes.Of(s.Snapshot(), &object.Task{ServiceID: svc.ID, SpecVersion: svc.SpecVersion, Slot: 1}) {
 				nodes = append(nodes, tr.Task.NodeID)

@@ -43,13 +43,31 @@ func Left(s *store.Snapshot, svc *object.Service) (out []object.LeftVolume) {
 			case !scaledAway(slots[slot]):
 				out = append(out, object.LeftVolume{
 					ServiceID: svc.ID, Slot: slot, Name: Name(s, tr),
-					From: object.TaskOnNode{Task: tr.Task.ID, Node: tr.Task.NodeID},
-					To:   object.TaskOnNode{Task: to.ID, Node: to.NodeID},
+					From:   object.TaskOnNode{Task: tr.Task.ID, Node: tr.Task.NodeID},
+					To:     object.TaskOnNode{Task: to.ID, Node: to.NodeID},
+					Before: returnedTo(s, svc, slots[slot], tr, to.NodeID),
 				})
 			}
 		}
 	}
 	return slices.DeleteFunc(out, func(v object.LeftVolume) bool { return used[place{v.From.Node, v.Name}] })
+}
+
+// returnedTo returns the ID of the task or the key of the mark that shows that a slot used a volume
+// on its home before it left the trace tr elsewhere, or "".
+func returnedTo(s *store.Snapshot, svc *object.Service, slot []*object.Task, tr Trace, home string) string {
+	if t := before(s, slices.Values(slot), tr, home); t != nil {
+		return t.ID
+	}
+	n, ok := s.Nodes.Get(home)
+	if !ok || !slices.Contains(slot, tr.Task) { // two marks do not tell where the slot began
+		return ""
+	}
+	key := markKey(svc.Spec.Name, tr.Task.Slot)
+	if value := n.Spec.Labels[key]; !strings.HasPrefix(value, earlier) && slices.Contains(marked(value), Name(s, tr)) {
+		return key
+	}
+	return ""
 }
 
 func slotsOf(s *store.Snapshot, svc *object.Service) map[int][]*object.Task {

@@ -15,6 +15,9 @@ type LeftVolume struct {
 	// From is the last task that used the volume, To the slot's latest on another node. If
 	// the service of that task was removed, From has the key of the node's label instead of an ID.
 	From, To TaskOnNode
+	// Before is the last task that used the volume on the node of To before From ran, named as From
+	// is. It is empty unless the slot has returned to data that it had.
+	Before string `json:",omitempty"`
 }
 
 // TaskOnNode names a task and its node by their IDs.

@@ -153,17 +153,17 @@ func surplus(snap *store.Snapshot, svc *object.Service, tasks iter.Seq[*object.T
 
 // withoutTraces returns the tasks except those that show that a node has data of their slot.
 func withoutTraces(snap *store.Snapshot, tasks []object.Object) []object.Object {
-	traces := map[store.SlotKey][]homes.Trace{}
+	kept := map[store.SlotKey]map[string]bool{}
 	return slices.DeleteFunc(tasks, func(o object.Object) bool {
 		t := o.(*object.Task)
 		if _, ok := snap.Nodes.Get(t.NodeID); !ok || len(homes.VolumesOf(snap, t)) == 0 {
 			return false
 		}
 		slot := store.SlotOf(t)
-		if _, ok := traces[slot]; !ok {
-			traces[slot] = homes.Traces(snap, snap.TasksIn(t.ServiceID, slot))
+		if kept[slot] == nil {
+			kept[slot] = homes.Kept(snap, snap.TasksIn(t.ServiceID, slot))
 		}
-		return slices.ContainsFunc(traces[slot], func(tr homes.Trace) bool { return tr.Task.ID == t.ID })
+		return kept[slot][t.ID]
 	})
 }
 
