@@ -24,6 +24,7 @@ import (
 	"skep/store"
 	"skep/store/object"
 	"skep/store/replica"
+	"skep/store/storetest"
 )
 
 func task(id string, started int64, state container.ContainerState) Container {
@@ -68,6 +69,14 @@ func TestMetrics_FollowPrometheusConventions(t *testing.T) {
 func TestMetrics_ShowTheSample(t *testing.T) {
 	follower := leader()
 	follower.Membership.Raft.Leading = false
+	unheard := leader()
+	unheard.Facts.Services[0].ID = "job"
+	unheard.Membership.State = storetest.New(t).Write(t, func(tx *store.Tx) {
+		for id, state := range map[string]swarm.NodeState{"heard": swarm.NodeStateReady, "unheard": swarm.NodeStateUnknown} {
+			tx.Create(&object.Node{Node: swarm.Node{ID: id, Status: swarm.NodeStatus{State: state}}})
+			tx.Create(&object.Task{ID: id, ServiceID: "job", NodeID: id, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}})
+		}
+	})
 	for _, c := range []struct{ text, prefix, want string }{
 		{scrape(leader(), nil), "skep_container_start_time_seconds{name=\"shop", `_web.1",service="shop_web",stack="shop"} 2`},
 		{scrape(leader(), nil), "skep_container_restarts_total", `{name="own",stack="a\"\n?"} 4`},
@@ -75,6 +84,7 @@ func TestMetrics_ShowTheSample(t *testing.T) {
 		{scrape(leader(), nil), "skep_raft_follower_lag_entries", `{node="m2"} 7`},
 		{scrape(leader(), errors.New("no cgroup")), "skep_service_running_tasks", `{service="job"} 2`},
 		{scrape(Sample{}, errors.New("no cgroup")), "skep_scrape_complete", " 0"},
+		{scrape(unheard, nil), "skep_service_unknown_tasks", `{service="job"} 1`},
 		{scrape(follower, nil), "skep_service", ""},
 	} {
 		got := ""

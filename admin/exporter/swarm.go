@@ -5,6 +5,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/overview"
 	"skep/store"
 	"skep/store/replica"
 )
@@ -38,8 +39,9 @@ func (f *families) membership(s Sample, rec *Recorder) {
 	f.gauge("skep_swarm_sessions", "Nodes that have a session with the leader.", float64(m.OpenSessions), nil)
 	f.nodes(s.Facts.Nodes, m.Raft.Lag)
 	f.tasks(m.State, s.Facts.Now)
+	unknown := overview.UnconfirmedTasks(m.State)
 	for i := range s.Facts.Services {
-		f.service(&s.Facts.Services[i], rec)
+		f.service(&s.Facts.Services[i], unknown[s.Facts.Services[i].ID], rec)
 	}
 }
 
@@ -80,10 +82,11 @@ func (f *families) tasks(s *store.Snapshot, now time.Time) {
 	f.gauge("skep_scheduler_longest_wait_seconds", "Age of the oldest task that waits for a node.", longest.Seconds(), nil)
 }
 
-func (f *families) service(s *swarm.Service, rec *Recorder) {
+func (f *families) service(s *swarm.Service, unknown uint64, rec *Recorder) {
 	l := labels("service", s.Spec.Name, "stack", s.Spec.Labels[stackLabel])
 	f.gauge("skep_service_desired_tasks", "Tasks that the service should run, as in docker service ls.", float64(s.ServiceStatus.DesiredTasks), l)
 	f.gauge("skep_service_running_tasks", "Tasks that the service runs.", float64(s.ServiceStatus.RunningTasks), l)
+	f.gauge("skep_service_unknown_tasks", "Those of the running tasks whose node is not heard.", float64(unknown), l)
 	if s.Spec.Mode.ReplicatedJob != nil || s.Spec.Mode.GlobalJob != nil {
 		f.gauge("skep_service_completed_tasks", "Tasks of a job that have completed.", float64(s.ServiceStatus.CompletedTasks), l)
 	}

@@ -92,12 +92,8 @@ func (s Swarm) service(o *object.Service) Service {
 		Version: o.Version.Index, Created: o.CreatedAt, ServiceStatus: *s.Count(s.Snapshot, o),
 		Update: o.UpdateStatus, Ports: o.Endpoint.Ports,
 	}
-	for t := range s.Tasks.By(store.ByService, o.ID) {
-		n, ok := s.Nodes.Get(t.NodeID)
-		if ok && t.Status.State == swarm.TaskStateRunning && problems.Unconfirmed(n.Node) && r.RunningTasks > 0 {
-			r.RunningTasks, r.UnknownTasks = r.RunningTasks-1, r.UnknownTasks+1
-		}
-	}
+	r.UnknownTasks = min(r.RunningTasks, UnconfirmedTasks(s.Snapshot)[o.ID])
+	r.RunningTasks -= r.UnknownTasks
 	if o.PreviousSpec != nil {
 		r.PreviousImage = imageOf(o.PreviousSpec.TaskTemplate)
 	}
@@ -145,4 +141,21 @@ func (s Swarm) networks() Table {
 		}
 	}
 	return table
+}
+
+// UnconfirmedTasks returns, by the ID of their service, how many tasks ran on nodes that are
+// [problems.Unconfirmed].
+func UnconfirmedTasks(s *store.Snapshot) map[string]uint64 {
+	counts := map[string]uint64{}
+	for n := range s.Nodes.All() {
+		if !problems.Unconfirmed(n.Node) {
+			continue
+		}
+		for t := range s.Tasks.By(store.ByNode, n.ID) {
+			if t.Status.State == swarm.TaskStateRunning {
+				counts[t.ServiceID]++
+			}
+		}
+	}
+	return counts
 }

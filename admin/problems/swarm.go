@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/pki"
+	"skep/store/object"
 )
 
 // rootNotice is how long before its end a root certificate is reported. One that
@@ -137,8 +138,8 @@ func absentHint(f Facts, n swarm.Node) string {
 // Unconfirmed reports whether nobody knows what a node runs. The tasks of a node that is down count
 // as ended, and a keeper vouches for those of a node whose process is away.
 func Unconfirmed(n swarm.Node) bool {
-	s := n.Status
-	return s.State == swarm.NodeStateUnknown || s.State == swarm.NodeStateDisconnected && !strings.Contains(s.Message, "containers still run")
+	message, _ := object.SplitNodeMessage(n.Status.Message)
+	return n.Status.State == swarm.NodeStateUnknown || n.Status.State == swarm.NodeStateDisconnected && message != object.MessageAway
 }
 
 func name(n swarm.Node) string {

@@ -9,6 +9,9 @@ const (
 	MessageLate    = "it has not come back since the swarm started again"
 )
 
+// MessageAway is the status message of a node whose keeper answers in place of its process.
+const MessageAway = "its process is stopped, locked or cannot connect; its containers still run and are not replaced"
+
 const copyNote = "refused a copy of this node at "
 
 // NodeMessage returns a node's status message. copyAt is the address of a second machine with

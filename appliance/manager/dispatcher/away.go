@@ -26,9 +26,6 @@ const (
 	witnessTime = 4 * time.Second
 	// upgradeTime is how long a node of a release without keepers may be away.
 	upgradeTime = 30 * time.Second
-
-	// msgAway has the words by which `skep status` knows that the tasks run.
-	msgAway = "its process is stopped, locked or cannot connect; its containers still run and are not replaced"
 )
 
 // inquire asks the keepers of the nodes that would be down soon, until ctx ends.
@@ -148,6 +145,6 @@ func (t *term) markAway(node string, c *clock) {
 		s.queue(func(o *outbox) { o.refuse = fmt.Errorf("node %s: %s", node, msgMissed) })
 	}
 	t.cfg.Logger.Warn("a node is away and keeps its tasks", "node", node, "hostname", t.hostname(node))
-	t.reports = append(t.reports, report{node: node, state: swarm.NodeStateDisconnected, message: msgAway})
+	t.reports = append(t.reports, report{node: node, state: swarm.NodeStateDisconnected, message: object.MessageAway})
 	base.Signal(t.reportsReady)
 }
