@@ -3,13 +3,9 @@ package problems
 import (
 	"fmt"
 	"strings"
-	"time"
 
 	"skep/appliance/base"
 )
-
-// recent is how long a failed pull is reported.
-const recent = time.Hour
 
 func disk(f Facts) []Problem {
 	d := f.Machine.Disk
@@ -69,12 +65,10 @@ func damaged(f Facts) (all []Problem) {
 
 func pulls(f Facts) (all []Problem) {
 	for _, p := range f.Machine.Pulls {
-		if f.Now.Sub(p.At) < recent {
-			all = append(all, Problem{
-				What: fmt.Sprintf("image %s could not be pulled at %s: %s", p.Image, p.At.UTC().Format("15:04 UTC"), p.Reason),
-				Hint: "docker pull " + quoted(p.Image) + "  # once this node reaches the registry",
-			})
-		}
+		all = append(all, Problem{
+			What: fmt.Sprintf("image %s could not be pulled at %s: %s", p.Image, p.At.UTC().Format("15:04 UTC"), p.Reason),
+			Hint: "docker pull " + quoted(p.Image) + "  # once this node reaches the registry",
+		})
 	}
 	return all
 }

@@ -73,8 +73,8 @@ type Machine struct {
 	Name string
 	// Alone is how long the node has had no session with a leader, once that is a problem.
 	Alone time.Duration
-	// Unreached are the addresses of the nodes whose tasks do not answer this one.
-	Unreached []netip.Addr
+	// Unreached are the addresses of the nodes whose tasks do not answer this one, by network.
+	Unreached map[string][]netip.Addr
 	// Disk is the file system with the node's data.
 	Disk Disk
 	// SlowWrite is how long a write to the Raft log takes, if the disk is slow.

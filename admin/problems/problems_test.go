@@ -36,7 +36,6 @@ func well() problems.Facts {
 			Disk:        problems.Disk{Path: "/data", Free: 50 * gb, Size: 100 * gb, FreeFiles: 1000, Files: 2000},
 			Certificate: valid(-30*day, 60*day),
 			Clocks:      map[string]time.Duration{"10.0.0.2:2377": 2 * time.Second},
-			Pulls:       []problems.Pull{{Image: "old", Reason: "timeout", At: now().Add(-2 * time.Hour)}},
 		},
 		Services: []swarm.Service{service("web", 2, 2)},
 	}
@@ -136,13 +135,17 @@ func TestFind_NamesWhatIsWrongAndWhatHelps(t *testing.T) {
 		{"gossip", func(f *problems.Facts) { f.Machine.Gossip = "address already in use" }, "gossip does not run", ":7946", true},
 		{"strays", func(f *problems.Facts) { f.Machine.Strays = []string{"/data/volumes/it's"} }, "/data/volumes/it's has files", "_data", true},
 		{"not valid yet", func(f *problems.Facts) { f.Machine.Certificate = valid(day, 90*day) }, "this node's certificate is not valid before", "NTP", true},
-		{"unreached", func(f *problems.Facts) { f.Machine.Unreached = []netip.Addr{gone("").Instead} }, "the tasks on 10.0.0.9 do not answer", "skep network check", false},
+		{"unreached", func(f *problems.Facts) {
+			f.Machine.Unreached = map[string][]netip.Addr{"front": {gone("").Instead}, "back": {gone("").Instead}}
+		}, "the tasks on 10.0.0.9 do not answer this node on network back, front", "skep network check back", false},
 		{"external authority", func(f *problems.Facts) { f.CA.External = "no profile CA" }, "the external certificate authority does not issue what nodes need: no profile CA", "docker swarm ca", true},
 		{"earlier state", func(f *problems.Facts) { f.Machine.Earlier = []string{"/data/raft.earlier-1"} }, "Raft data that this node does not use was put aside: /data/raft.earlier-1", "move it out", true},
 		{"below the level", func(f *problems.Facts) { f.Level, f.Nodes[1].Spec.Role = 3, swarm.NodeRoleManager }, "node m2 cannot be a manager: it has format level 2, and the swarm has level 3", "docker node demote m2", false},
 		{"damaged", func(f *problems.Facts) { f.Machine.Damaged = []string{"/data/tasks.damaged"} }, "a damaged file was put aside, and the node goes on without it: /data/tasks.damaged", "remove the file", true},
 		{"lost", func(f *problems.Facts) { f.Machine.Lost = []string{"container x is lost."} }, "container x is lost", "", true},
-		{"pull", func(f *problems.Facts) { f.Machine.Pulls[0].At = now().Add(-time.Minute) }, "image old could not be pulled at 11:59 UTC: timeout", "docker pull old", true},
+		{"pull", func(f *problems.Facts) {
+			f.Machine.Pulls = []problems.Pull{{Image: "old", Reason: "timeout", At: now().Add(-time.Minute)}}
+		}, "image old could not be pulled at 11:59 UTC: timeout", "docker pull old", true},
 		{"node down", func(f *problems.Facts) {
 			f.Nodes = append(f.Nodes, swarm.Node{ID: "w", Status: swarm.NodeStatus{State: "down", Message: "heartbeat failure"}})
 		}, "node w is down: heartbeat failure", "docker node rm --force w", false},

@@ -2,20 +2,30 @@ package problems
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 )
 
-// unreached finds nodes that are up while their tasks do not answer this one.
-func unreached(f Facts) []Problem {
-	if len(f.Machine.Unreached) == 0 {
-		return nil
+// unreached finds nodes that are up while their tasks do not answer this one. Networks on which
+// the same nodes are silent make one problem.
+func unreached(f Facts) (all []Problem) {
+	networks := map[string][]string{} // by the list of silent nodes
+	for _, network := range slices.Sorted(maps.Keys(f.Machine.Unreached)) {
+		var nodes []string
+		for _, addr := range f.Machine.Unreached[network] {
+			nodes = append(nodes, addr.String())
+		}
+		list := strings.Join(nodes, ", ")
+		networks[list] = append(networks[list], network)
 	}
-	var nodes []string
-	for _, addr := range f.Machine.Unreached {
-		nodes = append(nodes, addr.String())
+	for _, nodes := range slices.Sorted(maps.Keys(networks)) {
+		all = append(all, Problem{
+			What: fmt.Sprintf("the tasks on %s do not answer this node on network %s, although the managers have them as running",
+				nodes, strings.Join(networks[nodes], ", ")),
+			Hint: "skep network check " + quoted(networks[nodes][0]) +
+				"  # see that firewalls pass the data port, UDP 4789 by default, and ESP for encrypted networks",
+		})
 	}
-	return []Problem{{
-		What: fmt.Sprintf("the tasks on %s do not answer this node, although the managers have them as running", strings.Join(nodes, ", ")),
-		Hint: "skep network check ingress  # or another network; see that firewalls pass the data port, UDP 4789 by default",
-	}}
+	return all
 }

@@ -56,7 +56,7 @@ type Plane struct {
 	cfg    Config
 	wakeup chan struct{} // size 1: wakes Run
 	// unreached is the last result of [Plane.WatchReach].
-	unreached atomic.Pointer[[]netip.Addr]
+	unreached atomic.Pointer[map[string][]netip.Addr]
 
 	mu         sync.Mutex
 	view       *wire.NetworkView             // guarded by mu; nil if the node is in no swarm

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"skep/appliance/base"
+	"skep/appliance/wire"
 	"skep/net/ingress"
 )
 
@@ -20,22 +21,40 @@ const (
 	reachRetry  = 3 * time.Second
 	reachMisses = 3
 	// reachTasks is how many tasks of a node are pinged on one network, and reachNodes how many
-	// nodes in all. One answer is enough.
+	// nodes. One answer is enough.
 	reachTasks = 2
 	reachNodes = 64
 )
 
+// route is the way to a node's tasks on one network. One can be broken while the others work, as
+// when a firewall drops the ESP packets of encrypted networks.
+type route struct {
+	network string // its name
+	node    netip.Addr
+}
+
+// silence is how often in a row a route has not answered, and the tasks that were pinged last.
+type silence struct {
+	misses int
+	tasks  []string
+}
+
 // WatchReach finds the nodes whose tasks do not answer, until ctx ends.
 func (p *Plane) WatchReach(ctx context.Context) error {
-	misses := map[netip.Addr]int{}
+	var silent map[route]silence
 	for interval := reachInterval; base.Pause(ctx, interval) == nil; {
-		last := misses
-		misses, interval = map[netip.Addr]int{}, reachInterval
-		var unreached []netip.Addr
-		for _, node := range p.silentNodes(ctx) {
-			misses[node], interval = last[node]+1, reachRetry
-			if misses[node] >= reachMisses {
-				unreached = append(unreached, node)
+		last := silent
+		silent, interval = map[route]silence{}, reachInterval
+		unreached := map[string][]netip.Addr{}
+		for r, tasks := range p.silentRoutes(ctx) {
+			s := silence{1, tasks}
+			// Tasks that end as soon as they start are silent, too, but each only once.
+			if slices.ContainsFunc(tasks, func(id string) bool { return slices.Contains(last[r].tasks, id) }) {
+				s.misses += last[r].misses
+			}
+			if silent[r], interval = s, reachRetry; s.misses >= reachMisses {
+				unreached[r.network] = append(unreached[r.network], r.node)
+				slices.SortFunc(unreached[r.network], netip.Addr.Compare)
 			}
 		}
 		p.unreached.Store(&unreached)
@@ -43,25 +62,26 @@ func (p *Plane) WatchReach(ctx context.Context) error {
 	return nil
 }
 
-// Unreached returns the addresses of the nodes that are up, and whose tasks do not answer this one.
-func (p *Plane) Unreached() []netip.Addr {
-	if list := p.unreached.Load(); list != nil {
-		return *list
+// Unreached returns, by the name of a network, the addresses of the nodes that are up, and whose
+// tasks on that network do not answer this one.
+func (p *Plane) Unreached() map[string][]netip.Addr {
+	if nodes := p.unreached.Load(); nodes != nil {
+		return *nodes
 	}
 	return nil
 }
 
-// silentNodes returns the addresses of the nodes of which tasks were pinged and none answered.
-func (p *Plane) silentNodes(ctx context.Context) (silent []netip.Addr) {
+// silentRoutes returns the routes on which no task answered, with the tasks that were pinged.
+func (p *Plane) silentRoutes(ctx context.Context) map[route][]string {
 	p.mu.Lock()
 	d, containers := p.plan, slices.Collect(maps.Values(p.containers))
 	p.mu.Unlock()
 	if d == nil {
 		return nil
 	}
-	answered := map[string]bool{} // by node; it has those that were pinged
+	silent := map[route][]string{}
 	for _, n := range byID(d.networks) {
-		targets := d.input.reachTargets(n, answered)
+		targets := d.input.reachTargets(n)
 		if len(targets) == 0 {
 			continue
 		}
@@ -74,32 +94,30 @@ func (p *Plane) silentNodes(ctx context.Context) (silent []netip.Addr) {
 		// has ended meanwhile is not the source of the next round.
 		echoes, _ := p.cfg.Echo(bounded, from.path, from.sources, slices.Collect(maps.Keys(targets)))
 		cancel()
-		for target, node := range targets {
-			_, ok := echoes[target]
-			answered[node] = answered[node] || ok
+		to := func(e wire.Endpoint) route { return route{n.spec.Name, d.input.view.Hosts[e.Node].Address} }
+		for _, e := range targets {
+			silent[to(e)] = append(silent[to(e)], e.ID)
+		}
+		for address, e := range targets {
+			if _, ok := echoes[address]; ok {
+				delete(silent, to(e))
+			}
 		}
 	}
-	for node, ok := range answered {
-		if !ok {
-			silent = append(silent, d.input.view.Hosts[node].Address)
-		}
-	}
-	slices.SortFunc(silent, netip.Addr.Compare)
 	return silent
 }
 
-// reachTargets returns addresses of active tasks on other nodes that have not answered yet, each
-// with its node.
-func (in *input) reachTargets(n *localNetwork, answered map[string]bool) map[netip.Addr]string {
-	targets, chosen := map[netip.Addr]string{}, map[string]int{}
+// reachTargets returns some active tasks of each other node, by their addresses.
+func (in *input) reachTargets(n *localNetwork) map[netip.Addr]wire.Endpoint {
+	targets, chosen := map[netip.Addr]wire.Endpoint{}, map[string]int{}
 	for _, id := range slices.Sorted(maps.Keys(n.spec.Endpoints)) {
 		e := n.spec.Endpoints[id]
-		if e.Node == in.self.node || answered[e.Node] || len(e.Addresses) == 0 || in.backendState(e) != active {
+		if e.Node == in.self.node || len(e.Addresses) == 0 || in.backendState(e) != active {
 			continue
 		}
 		if count, known := chosen[e.Node]; count < reachTasks && (known || len(chosen) < reachNodes) {
 			chosen[e.Node]++
-			targets[e.Addresses[0]] = e.Node
+			targets[e.Addresses[0]] = e
 		}
 	}
 	return targets
