@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"skep/appliance/nodetest"
@@ -12,10 +13,12 @@ import (
 func TestScripts_ShowThatStatusIsTrueAtEachFault(t *testing.T) {
 	scripts, _ := filepath.Glob("appliance/testdata/swarm/*.txtar")
 	reboots, _ := filepath.Glob("appliance/testdata/reboot/*.txtar")
+	single, _ := filepath.Glob("appliance/testdata/*.txtar")
+	booted, _ := filepath.Glob("packaging/boottest/testdata/*.txtar")
 	if len(scripts) == 0 {
 		t.Fatal("found no script")
 	}
-	for _, script := range append(scripts, reboots...) {
+	for _, script := range slices.Concat(scripts, reboots, single, booted) {
 		text, err := os.ReadFile(script)
 		if err == nil {
 			err = nodetest.CheckFaults(string(text))

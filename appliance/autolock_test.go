@@ -44,6 +44,7 @@ func locked(t *testing.T, n *nodetest.Node, docker *nodetest.CLI) {
 		out, err := docker.Try("info", "--format", "{{.Swarm.LocalNodeState}}")
 		return err == nil && out == "locked\n"
 	})
+	n.AwaitNamed(t, "this node is locked")
 }
 
 func unlock(t *testing.T, docker *nodetest.CLI, key string) {
@@ -289,6 +290,7 @@ func TestRotation_SurvivesKills(t *testing.T) {
 	if out := docker.Run("inspect", "--format", "{{.State.Running}} {{.RestartCount}}", "own"); out != "true 0\n" {
 		t.Errorf("the container in the end: %s", out)
 	}
+	n.AwaitWell(t)
 	docker.Run("rm", "-f", "own")
 	n.Stop(t)
 }

@@ -49,6 +49,7 @@ func TestCrash_LosesNoAcknowledgedWrite(t *testing.T) {
 			t.Errorf("lost %s", name)
 		}
 	}
+	n.AwaitWell(t)
 	t.Logf("%d kills, %d acknowledged writes", *kills, len(w.acked))
 	n.Stop(t)
 }

@@ -102,8 +102,11 @@ func TestDamage_IsToldWithTheFile(t *testing.T) {
 			})
 		}
 	}
-	// The reset that ends the test does without the keys.
 	replaceData(t, n.Path("data"), saved)
+	n.Start(t)
+	n.AwaitWell(t)
+	n.Stop(t)
+	// The reset that ends the test does without the keys.
 	if err := overwrite(n.Path("data", "keystore"), func(b []byte) { rand.Read(b) }); err != nil {
 		t.Fatal(err)
 	}

@@ -116,9 +116,7 @@ func TestFullDisk_IsToldBorneAndLeftBehind(t *testing.T) {
 		t.Errorf("it has change %d of %d", round, acknowledged)
 	}
 	docker.Run("run", "--rm", "busybox", "true")
-	if strings.Contains(answer(t, n, "skep/problems"), "is full") {
-		t.Error("the disk is not full any more")
-	}
+	n.AwaitWell(t)
 	docker.Run("rm", "-f", "stays")
 	n.Stop(t)
 }

@@ -35,6 +35,7 @@ func TestLoad_NoRequestFailsWhileTasksComeAndGo(t *testing.T) {
 	n.Start(t)
 	docker.Run("service", "update", "--detach=false", "-q", "--force", "web")
 	l.report(t, "start of the node and update")
+	n.AwaitWell(t)
 	if asked := l.stop(); asked < 100 {
 		t.Errorf("only %d requests were made: the test shows nothing", asked)
 	}

@@ -200,6 +200,7 @@ func TestSwarmLoad_NoRequestFailsWhileTasksComeAndGo(t *testing.T) {
 			tasks := tasksOn(m1, w2)
 			w2.Kill(t)
 			eventually(t, "w2 is disconnected", func() bool { return nodesSeen(m1)["w2"].Status.State == "disconnected" })
+			m1.AwaitNamed(t, "w2 is disconnected")
 			if got := tasksOn(m1, w2); got != tasks || !all() {
 				t.Errorf("w2 has %d of its %d tasks:\n%s", got, tasks, docker.Run("service", "ps", "web"))
 			}
@@ -208,10 +209,11 @@ func TestSwarmLoad_NoRequestFailsWhileTasksComeAndGo(t *testing.T) {
 			w2.Start(t)
 			eventually(t, "w2 is ready", func() bool { return nodesSeen(m1)["w2"].Status.State == "ready" })
 			settled(t, m1)
+			m1.AwaitWell(t)
 			update("--force")
 		}, 0},
 		// One connection fails once: where it is led then is alive.
-		{"power off", func() { w3.PowerOff(t); lost(w3) }, connections},
+		{"power off", func() { w3.PowerOff(t); lost(w3); m1.AwaitNamed(t, "w3 is down") }, connections},
 		{"after the loss", func() { update("--force") }, 0},
 	}) {
 		l.begin(t)

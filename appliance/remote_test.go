@@ -72,6 +72,7 @@ func followRestart(t *testing.T, docker *nodetest.CLI, worker *nodetest.Node) {
 	worker.Kill(t)
 	x.expect(`@w1 +\| warning: incomplete log stream: node w1 `)
 	worker.Start(t)
+	worker.AwaitWell(t)
 	last := 0
 	for line := range strings.Lines(docker.Run("logs", "--tail", "1", "count.1."+strings.TrimSpace(docker.Run("service", "ps", "-q", "--no-trunc", "count")))) {
 		_, n, _ := strings.Cut(strings.TrimSpace(line), " ")

@@ -54,6 +54,7 @@ func TestStops_KeepAnObjectOfEveryKind(t *testing.T) {
 				out, _ := skep.Try("info", "--format", "{{.Swarm.LocalNodeState}}")
 				return strings.HasPrefix(out, "locked")
 			})
+			n.AwaitNamed(t, "this node is locked")
 			skep.Pipe(strings.NewReader(key), "swarm", "unlock")
 		}},
 	} {
@@ -61,5 +62,6 @@ func TestStops_KeepAnObjectOfEveryKind(t *testing.T) {
 		if diff := cmp.Diff(before, list(way.name)); diff != "" {
 			t.Fatalf("after %s: -before +after\n%s", way.name, diff)
 		}
+		n.AwaitWell(t)
 	}
 }

@@ -90,6 +90,9 @@ func TestSwarmCrash_LosesNoAcknowledgedWrite(t *testing.T) {
 			}
 		}
 	}
+	for _, n := range s.Nodes() {
+		n.AwaitWell(t)
+	}
 	t.Logf("%d kills in %v, %d acknowledged writes", *swarmKills, took, len(acked))
 }
 

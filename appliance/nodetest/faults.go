@@ -21,9 +21,10 @@ func wordsOfFaults() (begins, ends map[string]string) {
 	return begins, ends
 }
 
-// CheckFaults returns an error unless a script of several nodes shows that `skep status` is true
+// CheckFaults returns an error unless a script shows that `skep status` is true
 // at each of its faults: `named` follows the fault before its repair, and `well` follows the repair
 // before the next fault and before the end. `unnamed` and `unrepaired` take their places, with a reason.
+// While the process of a script's only node is away, nobody can be asked, and it may stay away.
 func CheckFaults(script string) error {
 	l := ledger{open: map[fault]bool{}}
 	for i, line := range strings.Split(script, "\n") {
@@ -50,6 +51,8 @@ type step struct {
 	// machines are those of on and each, or else the arguments.
 	machines []string
 	fails    bool
+	// alone is set for `node` without a machine, as in a script of one node.
+	alone bool
 }
 
 func parseStep(line string) (s step) {
@@ -65,7 +68,7 @@ func parseStep(line string) (s step) {
 		case (first == "on" || first == "each") && len(words) > 2:
 			s.machines, words = strings.Split(words[1], ","), words[2:]
 		case first == "node" && len(words) > 1:
-			s.word = "node " + words[1]
+			s.word, s.alone = "node "+words[1], s.machines == nil
 			return s
 		default:
 			s.word, s.args = first, words[1:]
@@ -86,6 +89,8 @@ type ledger struct {
 	open map[fault]bool
 	// unwell is set from a fault until `well`.
 	unwell bool
+	// away is set while the process of the only node is stopped.
+	away bool
 }
 
 func (l *ledger) read(s step) error {
@@ -103,6 +108,13 @@ func (l *ledger) read(s step) error {
 		defer clear(l.open)
 		l.unwell = false
 		return l.allNamed()
+	case s.alone && (s.word == "node kill" || s.word == "node stop"):
+		if l.unwell {
+			return errors.New("want `well` after the last start")
+		}
+		l.away = true
+	case s.alone && (s.word == "node start" || s.word == "node launch"):
+		l.unwell, l.away = l.unwell || l.away, false
 	case begins[s.word] != "":
 		if l.unwell && len(l.open) == 0 {
 			return errors.New("want `well` after the last repair, or `unrepaired REASON`")

@@ -25,7 +25,8 @@ const Timeout = 60 * time.Second
 
 // Scripts runs the scripts of a directory, each with one real node, which it drives by the
 // docker command line at the given path. If a script has a file swarm.yaml, that is the node
-// file. The commands of the scripts are in [commands].
+// file. The commands of the scripts are in [commands] and [statusCommands]. A script fails unless
+// it passes [CheckFaults].
 func Scripts(t *testing.T, dir, binary, docker string) {
 	t.Helper()
 	runScripts(t, dir, binary, docker, func(e *testscript.Env, s *stage) error {
@@ -43,17 +44,12 @@ func Scripts(t *testing.T, dir, binary, docker string) {
 }
 
 // SwarmScripts is [Scripts] for scripts with a [Swarm] each. Their further commands are in
-// [swarmCommands], [harmCommands] and [statusCommands]. A script fails unless it passes
-// [CheckFaults].
+// [swarmCommands] and [harmCommands].
 func SwarmScripts(t *testing.T, dir, binary, docker string) {
 	t.Helper()
 	runScripts(t, dir, binary, docker, func(_ *testscript.Env, s *stage) error {
 		s.swarm = NewSwarm(s.tb, binary, docker)
-		text, err := os.ReadFile(filepath.Join(dir, filepath.Base(s.tb.Name())+".txtar"))
-		if err != nil {
-			return err
-		}
-		return CheckFaults(string(text))
+		return nil
 	})
 }
 
@@ -70,6 +66,13 @@ func runScripts(t *testing.T, dir, binary, docker string, setup func(*testscript
 			e.Setenv("PATH", strings.Join([]string{filepath.Dir(binary), filepath.Dir(docker), os.Getenv("PATH")}, ":"))
 			s := &stage{tb: e.T().(testing.TB), pollers: map[string]*poller{}, taps: map[string]*tap{}, undo: map[*Node]func(){}}
 			e.Values[stageKey{}] = s
+			text, err := os.ReadFile(filepath.Join(dir, filepath.Base(s.tb.Name())+".txtar"))
+			if err == nil {
+				err = CheckFaults(string(text))
+			}
+			if err != nil {
+				return err
+			}
 			return setup(e, s)
 		},
 		Cmds: cmds,

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
@@ -17,12 +18,16 @@ import (
 // statusPause is the time between two looks at a node's status.
 const statusPause = 250 * time.Millisecond
 
-// Problems returns what `skep status` names at a node of a [Swarm]: each problem with its details
+// Problems returns what `skep status` names at a node: each problem with its details
 // and its hint, as lines.
 func (n *Node) Problems() (all []string, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, n.swarm.binary, "status")
+	binary := n.binary
+	if n.swarm != nil {
+		binary = n.swarm.binary // the node's own may be a released one
+	}
+	cmd := exec.CommandContext(ctx, binary, "status")
 	cmd.Env = append(os.Environ(), "DOCKER_HOST="+n.Host(), "DOCKER_CONFIG="+n.Path("client"))
 	out, err := cmd.CombinedOutput()
 	_, list, found := strings.Cut(string(out), "\nPROBLEMS\n")
@@ -52,6 +57,28 @@ func (n *Node) AwaitProblems(patience time.Duration, ok func(problems []string) 
 	}
 }
 
+// AwaitNamed returns the first problem that matches a regular expression, once the node names one.
+func (n *Node) AwaitNamed(tb testing.TB, pattern string) string {
+	tb.Helper()
+	want, err := regexp.Compile(pattern)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	all, err := n.AwaitProblems(Timeout, func(all []string) bool { return slices.ContainsFunc(all, want.MatchString) })
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return all[slices.IndexFunc(all, want.MatchString)]
+}
+
+// AwaitWell waits until the node names no problem.
+func (n *Node) AwaitWell(tb testing.TB) {
+	tb.Helper()
+	if _, err := n.AwaitProblems(Timeout, func(all []string) bool { return len(all) == 0 }); err != nil {
+		tb.Fatal(err)
+	}
+}
+
 // statusCommands are the words that [CheckFaults] wants.
 //
 //	named NAME REGEXP            wait until skep status at that node names such a problem; print it
@@ -68,13 +95,22 @@ func cmdNamed(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
 		ts.Fatalf("usage: named NAME REGEXP")
 	}
-	want, err := regexp.Compile(args[1])
-	ts.Check(err)
-	all, err := onStage(ts).swarm.Node(failing(ts), args[0]).AwaitProblems(Timeout, func(all []string) bool {
-		return slices.ContainsFunc(all, want.MatchString)
-	})
-	ts.Check(err)
-	fmt.Fprint(ts.Stdout(), all[slices.IndexFunc(all, want.MatchString)])
+	fmt.Fprint(ts.Stdout(), nodesCalled(ts, args[:1])[0].AwaitNamed(failing(ts), args[1]))
+}
+
+// nodesCalled returns the nodes with these names, or without names all that run.
+func nodesCalled(ts *testscript.TestScript, names []string) (nodes []*Node) {
+	s := onStage(ts).swarm
+	if s == nil {
+		return []*Node{node(ts)}
+	}
+	if len(names) == 0 {
+		return slices.DeleteFunc(s.Nodes(), func(n *Node) bool { return !n.Running() })
+	}
+	for _, name := range names {
+		nodes = append(nodes, s.Node(failing(ts), name))
+	}
+	return nodes
 }
 
 func cmdWell(ts *testscript.TestScript, neg bool, args []string) {
@@ -87,15 +123,7 @@ func cmdWell(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Check(err)
 		stands, args = but.MatchString, args[2:]
 	}
-	s := onStage(ts).swarm
-	var nodes []*Node
-	for _, name := range args {
-		nodes = append(nodes, s.Node(failing(ts), name))
-	}
-	if len(args) == 0 {
-		nodes = slices.DeleteFunc(s.Nodes(), func(n *Node) bool { return !n.Running() })
-	}
-	for _, n := range nodes {
+	for _, n := range nodesCalled(ts, args) {
 		_, err := n.AwaitProblems(Timeout, func(all []string) bool { return len(slices.DeleteFunc(slices.Clone(all), stands)) == 0 })
 		ts.Check(err)
 	}
