@@ -69,11 +69,16 @@ func (m *Member) transfer(ctx context.Context, nodeID string) error {
 
 func (m *Member) tryTransfer(ctx context.Context, nodeID string) error {
 	to, err := m.successor(ctx, nodeID)
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	if errors.Is(err, raft.ErrNotLeader) {
+		// Raft announces the end of a leadership after it has stored the next term. Until then the
+		// leader's loops would ask again without a pause.
+		_, _ = await(ctx, m, m.raft.VerifyLeader)
+	}
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
-	defer cancel()
 	_, err = await(ctx, m, func() raft.Future { return m.raft.LeadershipTransferToServer(to.ID, to.Address) })
 	return err
 }

@@ -3,6 +3,7 @@ package replica_test
 import (
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -86,6 +87,23 @@ func TestTransfer_ToAMemberThatHangsHoldsUpNoChange(t *testing.T) {
 		write(t, m, func(tx *store.Tx) { tx.Create(secret("2", "two")) })
 		if took := time.Since(began); took > 100*time.Millisecond {
 			t.Errorf("a change took %s", took)
+		}
+	})
+}
+
+func TestTransfer_ReturnsWhenTheLeadershipIsOver(t *testing.T) {
+	storetest.Bubble(t, func(t *testing.T) {
+		t.Helper()
+		c := storetest.NewCluster(t, storetest.Config{Size: 3})
+		old := c.Leader()
+		m := c.Member(old)
+		c.Disk(old).Slow(500 * time.Millisecond)
+		go func() { _ = m.Transfer(t.Context(), "") }() // the second call is the one under test
+		<-time.After(100 * time.Millisecond)            // it has stepped down, and stores the term
+		err := m.Transfer(t.Context(), "")
+		synctest.Wait()
+		if err != nil || m.Leading() {
+			t.Errorf("got %v; it leads: %v", err, m.Leading())
 		}
 	})
 }
