@@ -142,7 +142,8 @@ func Open(cfg Config) (*Member, error) {
 		_, transport = raft.NewInmemTransport(raft.ServerAddress(cfg.NodeID))
 	}
 	m.peers = newPeers(transport, cfg.ID, cfg.NodeID, m.committed)
-	m.peers.superseded, m.peers.voted, m.peers.beat = m.superseded, m.voteTook, m.heartbeat
+	m.peers.superseded, m.peers.voted = m.superseded, m.voteTook
+	m.peers.beat, m.peers.awaitPresent = m.heartbeat, m.awaitPresent
 	m.peers.notices = &commitNotices{send: transport.AppendEntries, committed: m.committedIn, pending: map[raft.ServerID]*notice{}}
 	m.kicked = lastKick(cfg.Dir)
 	if cfg.Stores != nil {

@@ -28,6 +28,8 @@ type peers struct {
 	// voted takes the time that another member needed to answer a request for its vote.
 	voted   func(time.Duration)
 	notices *commitNotices
+	// awaitPresent waits for a member to which entries could not be sent.
+	awaitPresent func(id raft.ServerID, term uint64)
 	// beat passes a heartbeat to Raft, by direct if that is safe.
 	beat func(rpc raft.RPC, direct func(raft.RPC))
 
@@ -108,6 +110,9 @@ func (p *peers) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raf
 	sent := *args
 	*addressee(&sent) = []byte(id)
 	if err := p.Transport.AppendEntries(id, to, &sent, resp); err != nil {
+		if !isHeartbeat(args) {
+			p.awaitPresent(id, args.Term)
+		}
 		return err
 	}
 	var match uint64
