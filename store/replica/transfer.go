@@ -60,8 +60,8 @@ func (m *Member) transfer(ctx context.Context, nodeID string) error {
 		if errors.Is(err, errNoSuccessor) {
 			break
 		}
-		if err := base.Pause(ctx, beginPause); err != nil { // Raft answers before the transfer is over
-			return err
+		if ended := base.Pause(ctx, beginPause); ended != nil { // Raft answers before the transfer is over
+			return ended
 		}
 	}
 	return base.Errorf(errdefs.ErrUnavailable, "transfer leadership: %w", err)
