@@ -20,7 +20,7 @@ image: build ## the OS image, to flash, to boot over the network or from a CD
 demo: build ## a node, a service, a page; ctrl-C cleans up
 	.ci/demo
 
-test: build ## everything the project tests
+test: build ## all packages, real nodes, and a second of each fuzz target
 	.ci/test
 
 test-race: ## all packages, and real nodes in some scripts, under the race detector
