@@ -26,7 +26,7 @@ test: build ## all packages, real nodes, and a second of each fuzz target
 test-race: ## all packages, and real nodes in some scripts, under the race detector
 	.ci/test-race
 
-test-image: build ## the OS image and the packages on emulated machines; FULL=1 for the long form
+test-image: build ## nodes, the OS image and the packages on emulated machines; FULL=1 for the long form
 	.ci/test-image
 
 soak: build ## five nodes through 20,000 task changes: nothing may grow
