@@ -25,8 +25,8 @@ var (
 // confirm checks that a change of the votes will not cost the quorum, which only a step to
 // an even number of voters can do. It waits for answers that are newer than the decision,
 // because an answer from a second ago does not prove that a manager is alive. The managers
-// that answer must also have the log: one that was away for long may receive none of it for
-// another 10 s, and if the leader died before a majority had the change, some would need
+// that answer must also have the log: one that was away for long needs time to get
+// it, and if the leader died before a majority had the change, some would need
 // more votes than there are.
 func (r *run) confirm(ctx context.Context, v View, s Step) error {
 	if s.Do != Promote && s.Do != Demote || v.even() {

@@ -363,3 +363,19 @@ func carryOut(v *roles.View, s roles.Step) {
 	}
 	v.Servers = out
 }
+
+func TestDiscounted_ShowsNoMoreManagersThanWillVote(t *testing.T) {
+	for words, want := range map[string]string{
+		"b:voter a:voter,worker d:voter":                  "a:unknown",
+		"b:voter a:voter,worker d:voter e:standby,missed": "a:unknown e:unreachable",
+	} {
+		v := group(t, words)
+		var got []string
+		for _, n := range roles.Discounted(v, roles.Plan(v)) {
+			got = append(got, fmt.Sprint(n.ID, ":", n.ManagerStatus.Reachability))
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s: got %q, want %q", words, got, want)
+		}
+	}
+}

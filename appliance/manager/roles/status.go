@@ -43,13 +43,26 @@ func discounted(v View, s Step) []*object.Node {
 	if slices.ContainsFunc(v.Servers, func(o replica.Server) bool { return o.Voter && v.away(o) }) {
 		return Statuses(v)
 	}
-	n, ok := v.Snapshot.Nodes.Get(s.NodeID)
-	if !ok || v.even() || n.Spec.Role == swarm.NodeRoleManager || !Counts(n) {
+	if v.even() {
 		return nil
 	}
-	n = n.Clone().(*object.Node)
-	n.ManagerStatus.Reachability = swarm.ReachabilityUnknown
-	return []*object.Node{n}
+	var nodes []*object.Node
+	for _, o := range v.sorted() {
+		n, ok := v.Snapshot.Nodes.Get(o.NodeID)
+		if !ok || !Counts(n) || v.leaving(o) == anew {
+			continue
+		}
+		switch n = n.Clone().(*object.Node); {
+		case o.ID == s.ID && n.Spec.Role != swarm.NodeRoleManager:
+			n.ManagerStatus.Reachability = swarm.ReachabilityUnknown
+		case !o.Voter && !v.follows(o) && n.ManagerStatus.Reachability == swarm.ReachabilityReachable:
+			n.ManagerStatus.Reachability = swarm.ReachabilityUnreachable // a spare that has just died
+		default:
+			continue
+		}
+		nodes = append(nodes, n)
+	}
+	return nodes
 }
 
 // describe sets the manager status of a replica. It is reachable only if it votes or is the
