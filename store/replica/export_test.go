@@ -2,6 +2,7 @@ package replica
 
 import (
 	"log/slog"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -52,3 +53,6 @@ func (m *Member) Contradicts(s *raft.InstallSnapshotRequest) bool {
 func RaftConfig(id string) *raft.Config {
 	return (&Member{cfg: Config{ID: id, Logger: slog.New(slog.DiscardHandler)}}).config()
 }
+
+// ElectionTimeout returns how long the member now waits for the end of an election.
+func (m *Member) ElectionTimeout() time.Duration { return m.raft.ReloadableConfig().ElectionTimeout }

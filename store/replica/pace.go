@@ -87,8 +87,12 @@ func (m *Member) probeDisk() {
 	}
 }
 
-// voteTook records how long another member needed for its vote.
+// voteTook records how long another member needed for its vote. If there has been a leader since
+// the request, the answer was held up on its way, and says nothing of the next election.
 func (m *Member) voteTook(d time.Duration) {
+	if leader, since, _ := m.leader.get(); leader != "" || time.Since(since) < d {
+		return
+	}
 	m.paceElection(func(p *pace) { p.others = max(p.others, d) })
 }
 
