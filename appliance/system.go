@@ -61,7 +61,7 @@ func (n *node) openSystem(context.Context) error {
 	}
 	n.system = &osImage{n: n, next: make(chan syscall.Signal, 1), System: upgrade.New(upgrade.Config{
 		Booted: booted, Version: Version, Dir: n.dir.join("os"), Marker: healthyMarker,
-		With:   upgrade.MountESP(n.dir.path, espMount),
+		With:   upgrade.MountESP(machineFindings().Disk, espMount),
 		Logger: n.logger.With("part", "system"),
 	})}
 	return nil

@@ -6,8 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"skep/appliance/boot/gpt"
 )
 
@@ -16,30 +14,6 @@ const (
 	espName    = gpt.ESPName
 	dataName   = gpt.DataName
 )
-
-// partitionBeside returns the device of the partition with the given name on the disk that
-// has path's file system. Other disks may have a partition of that name, too.
-func partitionBeside(sys, path, name string) (string, error) {
-	disk, err := diskOf(sys, path)
-	if err != nil {
-		return "", err
-	}
-	return partition(disk, name)
-}
-
-// diskOf returns the directory in sysfs of the disk that has path's file system.
-func diskOf(sys, path string) (string, error) {
-	var st unix.Stat_t
-	if err := unix.Stat(path, &st); err != nil {
-		return "", fmt.Errorf("find the disk of %s: %w", path, err)
-	}
-	link := filepath.Join(sys, "dev/block", fmt.Sprintf("%d:%d", unix.Major(st.Dev), unix.Minor(st.Dev)))
-	part, err := filepath.EvalSymlinks(link)
-	if err != nil {
-		return "", fmt.Errorf("%s is on no disk", path)
-	}
-	return filepath.Dir(part), nil
-}
 
 // partition returns the device of a disk's partition with the given name. The disk is given
 // by its directory in sysfs.

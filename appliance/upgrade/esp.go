@@ -100,11 +100,14 @@ func (e ESP) sync() error {
 	return nil
 }
 
-// MountESP returns a function for [Config.With]. It mounts the ESP of the disk that has the
-// file system of data at the directory at, calls do, and unmounts it.
-func MountESP(data, at string) func(context.Context, func(Volume) error) error {
+// MountESP returns a function for [Config.With]. It mounts the ESP of a disk, which is named
+// as in /sys/block, at the directory at, calls do, and unmounts it.
+func MountESP(disk, at string) func(context.Context, func(Volume) error) error {
 	return func(_ context.Context, do func(Volume) error) error {
-		device, err := partitionBeside("/sys", data, espName)
+		if disk == "" {
+			return refuse("the disk that this machine started from was not found: see skep os logs kernel")
+		}
+		device, err := partition(filepath.Join("/sys/block", disk), espName)
 		if err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"skep/appliance/base/needs"
 	"skep/appliance/boot/gpt"
@@ -106,5 +107,15 @@ func TestFat_HoldsWhatItIsGiven(t *testing.T) {
 		if err != nil || string(out) != want {
 			t.Errorf("%s: got %q, %v; want %q", command, out, err, want)
 		}
+	}
+}
+
+func TestUTC_IsATimeZone(t *testing.T) {
+	zone, err := time.LoadLocationFromTZData("", utc())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if name, offset := epoch.In(zone).Zone(); name != "UTC" || offset != 0 {
+		t.Errorf("got %s, %d seconds east", name, offset)
 	}
 }

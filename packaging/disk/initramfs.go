@@ -90,6 +90,11 @@ func (b *builder) initramfs(ctx context.Context, w *bytes.Buffer, root, version 
 	for _, dir := range []string{"boot/config", "boot/esp", "dev", "etc", "proc", "run", "sys", "tmp", "var"} {
 		a.dir(dir)
 	}
+	for _, dir := range []string{"data", "home", "mnt", "opt", "srv"} {
+		a.link(dir, "var/"+dir) // what is written there is on the data partition
+	}
+	a.file("etc/localtime", 0o644, utc())
+	a.file("etc/timezone", 0o644, []byte("Etc/UTC\n"))
 	a.device("dev/console", 0o600, 5, 1) // without it the first process has no output
 	a.file("etc/os-release", 0o644, fmt.Appendf(nil, `NAME=Skep
 ID=skep
@@ -108,7 +113,8 @@ PRETTY_NAME="Skep %s"
 }
 
 // modules adds the chosen modules, and the lists of depmod without the others. Those
-// that every machine loads are unpacked: small machines need seconds for that.
+// that every machine loads are unpacked: small machines need seconds for that. XFS is
+// large and seldom loaded, so it stays packed.
 func (b *builder) modules(ctx context.Context, a *archive, dir, to string) error {
 	db, err := modules.Open(dir)
 	if err != nil {
@@ -134,7 +140,7 @@ func (b *builder) modules(ctx context.Context, a *archive, dir, to string) error
 		if err != nil {
 			return err
 		}
-		if plain, packed := strings.CutSuffix(file, ".xz"); packed && slices.Contains(required, file) {
+		if plain, packed := strings.CutSuffix(file, ".xz"); packed && slices.Contains(required, file) && !strings.Contains(file, "/xfs/") {
 			if module, err = unpack(ctx, module); err != nil {
 				return fmt.Errorf("%s: %w", file, err)
 			}
@@ -172,6 +178,13 @@ func (b *builder) modules(ctx context.Context, a *archive, dir, to string) error
 		a.file(path.Join(to, list.name), 0o644, []byte(strings.NewReplacer(unpacked...).Replace(kept.String())))
 	}
 	return nil
+}
+
+// utc returns the time zone UTC as a file of RFC 8536, version 2. Containers mount it.
+func utc() []byte {
+	// No transitions, one type of time, four bytes of names; then that type and its name.
+	block := "TZif2" + strings.Repeat("\x00", 15+4*4) + "\x00\x00\x00\x01\x00\x00\x00\x04" + "\x00\x00\x00\x00\x00\x00UTC\x00"
+	return []byte(block + block + "\nUTC0\n")
 }
 
 // unpack undoes xz.
