@@ -124,37 +124,6 @@ type Images struct {
 	Trust []TrustRule
 }
 
-// Network configures the machine's network on the OS image.
-type Network struct {
-	Interfaces []Interface
-	NTP        []string
-}
-
-// Interface is one network interface and its addresses.
-type Interface struct {
-	// Name and MAC say which interface is meant. For a VLAN or a bond, Name is its name.
-	Name, MAC string
-	VLAN      *VLAN
-	Bond      *Bond
-	DHCP      bool
-	Addresses []netip.Prefix
-	Gateway   netip.Addr
-	DNS       []netip.Addr
-	MTU       int
-}
-
-// VLAN makes an interface for the packets with a VLAN tag.
-type VLAN struct {
-	ID int
-	On string // the name of the interface that carries it
-}
-
-// Bond makes one interface of several.
-type Bond struct {
-	Of   []string // names or MAC addresses
-	Mode string   // the kernel's name for it
-}
-
 // Log has the settings of the node's log.
 type Log struct {
 	Level  string // debug, info, warn or error

@@ -3,7 +3,6 @@ package config
 import (
 	"bytes"
 	"fmt"
-	"net/netip"
 
 	"gopkg.in/yaml.v3"
 )
@@ -82,30 +81,6 @@ type (
 		Username     string `yaml:"username"`
 		PasswordFile string `yaml:"password_file"`
 	}
-	shownMatch struct {
-		Name string `yaml:"name,omitempty"`
-		MAC  string `yaml:"mac,omitempty"`
-	}
-	shownVLAN struct {
-		Name string `yaml:"name"`
-		ID   int    `yaml:"id"`
-		On   string `yaml:"on"`
-	}
-	shownBond struct {
-		Name string   `yaml:"name"`
-		Of   []string `yaml:"of"`
-		Mode string   `yaml:"mode"`
-	}
-	shownInterface struct {
-		Match     *shownMatch `yaml:"match,omitempty"`
-		VLAN      *shownVLAN  `yaml:"vlan,omitempty"`
-		Bond      *shownBond  `yaml:"bond,omitempty"`
-		DHCP      bool        `yaml:"dhcp,omitempty"`
-		Addresses []string    `yaml:"addresses,omitempty"`
-		Gateway   string      `yaml:"gateway,omitempty"`
-		DNS       []string    `yaml:"dns,omitempty"`
-		MTU       int         `yaml:"mtu,omitempty"`
-	}
 )
 
 // YAML returns the configuration as a node file with all defaults written out. Parse makes
@@ -171,30 +146,6 @@ func showRegistry(r Registry) shownRegistry {
 	out := shownRegistry{Host: r.Host, Mirrors: r.Mirrors, Insecure: r.Insecure, CA: r.CA.String()}
 	if r.Username != "" {
 		out.Auth = &shownAuth{r.Username, r.Password.String()}
-	}
-	return out
-}
-
-func showInterface(i Interface) shownInterface {
-	out := shownInterface{DHCP: i.DHCP, Addresses: texts(i.Addresses), DNS: texts(i.DNS), MTU: i.MTU}
-	switch {
-	case i.VLAN != nil:
-		out.VLAN = &shownVLAN{i.Name, i.VLAN.ID, i.VLAN.On}
-	case i.Bond != nil:
-		out.Bond = &shownBond{i.Name, i.Bond.Of, i.Bond.Mode}
-	default:
-		out.Match = &shownMatch{i.Name, i.MAC}
-	}
-	if i.Gateway.IsValid() {
-		out.Gateway = i.Gateway.String()
-	}
-	return out
-}
-
-func texts[T netip.Addr | netip.Prefix](values []T) []string {
-	var out []string
-	for _, v := range values {
-		out = append(out, fmt.Sprint(v))
 	}
 	return out
 }
