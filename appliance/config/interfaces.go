@@ -26,7 +26,6 @@ func (d *decoder) network(n *yaml.Node, key string, out *Network) {
 func (d *decoder) iface(n *yaml.Node, key string) Interface {
 	var i Interface
 	var addresses, dns []string
-	var gateway string
 	d.mapping(
 		n, key,
 		field{"match", func(n *yaml.Node, key string) {
@@ -39,12 +38,17 @@ func (d *decoder) iface(n *yaml.Node, key string) Interface {
 		field{"vlan", func(n *yaml.Node, key string) { i.VLAN = d.vlan(n, key, &i.Name) }},
 		field{"bond", func(n *yaml.Node, key string) { i.Bond = d.bond(n, key, &i.Name) }},
 		d.boolean("dhcp", &i.DHCP),
+		d.boolean("dhcp6", &i.DHCP6),
 		d.strs("addresses", "an address with its prefix such as 10.0.0.1/24", &addresses, func(s string) bool {
 			p, err := netip.ParsePrefix(s)
 			return err == nil && !p.Addr().Is4In6() && !p.Addr().IsUnspecified()
 		}),
-		d.str("gateway", "an address", &gateway, address),
+		field{"gateway", func(n *yaml.Node, key string) { d.gateways(n, key, &i) }},
+		field{"routes", func(n *yaml.Node, key string) {
+			d.items(n, key, func(n *yaml.Node, key string) { i.Routes = append(i.Routes, d.route(n, key)) })
+		}},
 		d.strs("dns", "an address", &dns, address),
+		d.strs("search", "a domain such as example.com", &i.Search, hostname),
 		d.integer("mtu", 1280, 65535, func(v int) { i.MTU = v }),
 	)
 	for _, s := range addresses {
@@ -52,9 +56,6 @@ func (d *decoder) iface(n *yaml.Node, key string) Interface {
 	}
 	for _, s := range dns {
 		i.DNS = append(i.DNS, netip.MustParseAddr(s))
-	}
-	if gateway != "" {
-		i.Gateway = netip.MustParseAddr(gateway)
 	}
 	i.MAC = strings.ToLower(i.MAC)
 	return i
@@ -66,8 +67,11 @@ func (d *decoder) vlan(n *yaml.Node, key string, name *string) *VLAN {
 		n, key,
 		d.str("name", "the name of an interface", name, iface),
 		d.integer("id", 1, 4094, func(id int) { v.ID = id }),
-		d.str("on", "the name of an interface", &v.On, iface),
+		d.str("on", "the name or the MAC address of an interface", &v.On, func(s string) bool { return iface(s) || mac(s) }),
 	)
+	if mac(v.On) {
+		v.On = strings.ToLower(v.On)
+	}
 	if *name == "" && v.ID != 0 {
 		*name = fmt.Sprintf("vlan%d", v.ID)
 	}
@@ -108,12 +112,8 @@ func (d *decoder) checkInterfaces(all []Interface) {
 			d.add(at, key, "matches the same interface as an earlier item")
 		}
 		seen = append(seen, match)
-		if i.DHCP && (len(i.Addresses) > 0 || i.Gateway.IsValid()) {
-			d.add(d.nodes[key+".dhcp"], key+".dhcp", "given together with addresses or a gateway; want one of them")
-		}
-		complete := len(i.Addresses) == d.count(key+".addresses")
-		if i.Gateway.IsValid() && !i.DHCP && complete && !i.Gateway.IsLinkLocalUnicast() && !reachable(i) {
-			d.add(d.nodes[key+".gateway"], key+".gateway", "%s is in the range of none of the addresses", i.Gateway)
+		if len(i.Addresses) == d.count(key+".addresses") {
+			d.checkRouters(key, i)
 		}
 	}
 }
@@ -144,14 +144,4 @@ func (d *decoder) checkKind(at *yaml.Node, key string, i Interface) {
 	case i.Name == "" && i.MAC == "" && !d.has(key+".match.name") && !d.has(key+".match.mac"):
 		d.add(at, key, "match is missing; want a name or a mac")
 	}
-}
-
-// reachable reports whether the gateway is in the subnet of an address.
-func reachable(i Interface) bool {
-	for _, p := range i.Addresses {
-		if p.Contains(i.Gateway) {
-			return true
-		}
-	}
-	return false
 }

@@ -25,7 +25,7 @@ func TestManual_HasEveryKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	rows := map[string]string{} // defaults by key
-	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z_.\\[\\]]+)` \\| [^|]+ \\| ([^|]*)\\|").FindAllStringSubmatch(string(page), -1) {
+	for _, m := range regexp.MustCompile("(?m)^\\| `([a-z0-9_.\\[\\]]+)` \\| [^|]+ \\| ([^|]*)\\|").FindAllStringSubmatch(string(page), -1) {
 		rows[m[1]] = strings.TrimSpace(m[2])
 	}
 	known := keys("")
