@@ -13,9 +13,8 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // Sealer encrypts data on the disk, like the keyring of pki/seal.
@@ -251,7 +250,7 @@ func (a *Audit) Append(rec Record) error {
 	}
 	a.waiting = append(a.waiting, entry{rec.Sequence, plain})
 	err = a.flush()
-	if full := errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT); err != nil && (!full || len(a.waiting) > maxWaiting) {
+	if full := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT); err != nil && (!full || len(a.waiting) > maxWaiting) {
 		a.waiting = a.waiting[:len(a.waiting)-1]
 		return err
 	}

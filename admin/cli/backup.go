@@ -16,6 +16,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
+	"skep/admin/cli/api"
 	"skep/appliance/base"
 	"skep/appliance/config"
 	"skep/pki/backup"
@@ -88,7 +89,7 @@ func newBackupKey(ctx context.Context, docker command.Cli, keyFile string) (back
 	if err != nil || keyFile != "" {
 		return backup.Passphrase, passphrase, err
 	}
-	again, err := promptSecret(docker, "Enter it again: ")
+	again, err := api.PromptSecret(docker, "Enter it again: ")
 	if err == nil && strings.TrimSpace(again) != passphrase {
 		err = errors.New("the passphrases differ")
 	}
@@ -104,7 +105,7 @@ func readBackupKey(docker command.Cli, kind backup.Kind, path string) (string, e
 		if !docker.In().IsTerminal() {
 			return "", fmt.Errorf("the backup needs its %s: name a file with it by --passphrase-file", kind.Name())
 		}
-		text, err := promptSecret(docker, "Enter the backup's "+kind.Name()+": ")
+		text, err := api.PromptSecret(docker, "Enter the backup's "+kind.Name()+": ")
 		return strings.TrimSpace(text), err
 	case "-":
 	default:
@@ -125,8 +126,8 @@ func readBackupKey(docker command.Cli, kind backup.Kind, path string) (string, e
 // postWithKey sends a request with a backup's key, and returns the whole reply.
 func postWithKey(ctx context.Context, docker command.Cli, path, key string, body io.Reader) ([]byte, error) {
 	header := http.Header{backup.KeyHeader: {base64.StdEncoding.EncodeToString([]byte(key))}}
-	resp, err := requestWith(ctx, docker.Client(), http.MethodPost, path, header, body)
-	if errors.Is(err, errNoRoute) {
+	resp, err := api.RequestWith(ctx, docker.Client(), http.MethodPost, path, header, body)
+	if errors.Is(err, api.ErrNoRoute) {
 		return nil, errors.New("the server has no backups: it is not a Skep node, or needs an update")
 	}
 	if err != nil {

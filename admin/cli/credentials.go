@@ -19,6 +19,7 @@ import (
 	"github.com/docker/cli/cli/context/store"
 	"github.com/spf13/cobra"
 
+	"skep/admin/cli/api"
 	"skep/appliance/config"
 )
 
@@ -47,7 +48,7 @@ They are the same for all nodes of the swarm. Do it again for a certificate that
 ends, for another address, or with --output for another person. The authorities
 that sign are kept in the directory of docker's configuration, in skep/SWARM.`,
 		Args:        dockercli.ExactArgs(1),
-		Annotations: map[string]string{local: ""},
+		Annotations: map[string]string{api.Local: ""},
 
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     cobra.NoFileCompletions,

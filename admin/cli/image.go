@@ -17,6 +17,7 @@ import (
 	"github.com/docker/cli/opts"
 	"github.com/spf13/cobra"
 
+	"skep/admin/cli/api"
 	"skep/admin/cli/diskimage"
 	"skep/appliance/config"
 )
@@ -48,7 +49,7 @@ func imageConfigCommand() *cobra.Command {
 		Use:         "config [OPTIONS] IMAGE",
 		Short:       "Put a node file and the files that it names into an image of the OS",
 		Args:        dockercli.ExactArgs(1),
-		Annotations: map[string]string{local: ""},
+		Annotations: map[string]string{api.Local: ""},
 
 		DisableFlagsInUseLine: true,
 		RunE: func(_ *cobra.Command, args []string) error {
@@ -103,7 +104,7 @@ func imageWriteCommand(docker command.Cli) *cobra.Command {
 The image may be compressed with zstd. A disk that is mounted or otherwise in use
 is refused. All that is on the disk is lost.`,
 		Args:        dockercli.ExactArgs(2),
-		Annotations: map[string]string{local: ""},
+		Annotations: map[string]string{api.Local: ""},
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {

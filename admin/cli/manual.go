@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
 	"github.com/spf13/pflag"
+
+	"skep/admin/cli/api"
 )
 
 const overview = `Skep runs containers, and forms a swarm with other machines. Its commands are docker's, and a few more;
@@ -26,7 +28,7 @@ func manualCommand(version string) *cobra.Command {
 		Use:         "manual DIRECTORY",
 		Short:       "Write the manual pages of all commands",
 		Args:        dockercli.ExactArgs(1),
-		Annotations: map[string]string{local: ""},
+		Annotations: map[string]string{api.Local: ""},
 		Hidden:      true,
 
 		DisableFlagsInUseLine: true,

@@ -14,6 +14,7 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
+	"skep/admin/cli/api"
 	"skep/store/object"
 )
 
@@ -34,7 +35,7 @@ func networkCheckCommand(docker command.Cli) *cobra.Command {
 				return fmt.Errorf("invalid format %q: want table or json", format)
 			}
 			var c object.NetworkCheck
-			if err := get(cmd.Context(), docker.Client(), "/skep/networks/"+url.PathEscape(args[0])+"/check", &c); err != nil {
+			if err := api.Get(cmd.Context(), docker.Client(), "/skep/networks/"+url.PathEscape(args[0])+"/check", &c); err != nil {
 				return err
 			}
 			well := true
@@ -60,7 +61,7 @@ func printCheck(out io.Writer, c object.NetworkCheck, format string, problems bo
 		return json.NewEncoder(out).Encode(c)
 	}
 	w := new(strings.Builder)
-	fmt.Fprintf(w, "NETWORK\t%s\n", printable(strings.TrimSpace(c.Name+"  "+c.ID)))
+	fmt.Fprintf(w, "NETWORK\t%s\n", api.Printable(strings.TrimSpace(c.Name+"  "+c.ID)))
 	names := map[string]string{}
 	for _, n := range c.Nodes {
 		names[n.Node] = hostname(n)
@@ -78,7 +79,7 @@ func hostname(n object.NodeCheck) string {
 	if n.Hostname == "" {
 		return n.Node
 	}
-	return printable(n.Hostname)
+	return api.Printable(n.Hostname)
 }
 
 // printNodes prints a line for each node, and its problems.
@@ -107,7 +108,7 @@ func printNodes(w io.Writer, c object.NetworkCheck) {
 			faults = []string{"none"}
 		}
 		for _, f := range faults {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", name, count, printable(asker), printable(f))
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", name, count, api.Printable(asker), api.Printable(f))
 			name, count, asker = "", "", ""
 		}
 	}
@@ -134,7 +135,7 @@ func printEndpoints(w io.Writer, c object.NetworkCheck, names map[string]string,
 				hostname(n), e.Name, on, addresses(e.Addresses), string(e.Frames), string(e.Names), string(e.Balancer), echoed(e.Echo), result,
 			}
 			for i := range cells {
-				cells[i] = printable(cells[i])
+				cells[i] = api.Printable(cells[i])
 			}
 			fmt.Fprintln(w, strings.Join(cells, "\t"))
 		}

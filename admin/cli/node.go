@@ -9,13 +9,10 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
+	"skep/admin/cli/api"
 	"skep/admin/cli/hello"
 	"skep/appliance/config"
 )
-
-// local is the annotation of commands that need no server, even if their parents
-// do.
-const local = "skep-local"
 
 // nodeFile is the default path of the node file.
 const nodeFile = "/etc/swarm.yaml"
@@ -26,7 +23,7 @@ func bootCommand(c Config) *cobra.Command {
 		Use:         "boot [OPTIONS]",
 		Short:       "Run this machine as a node",
 		Args:        dockercli.NoArgs,
-		Annotations: map[string]string{local: ""},
+		Annotations: map[string]string{api.Local: ""},
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -47,7 +44,7 @@ func resetCommand(c Config) *cobra.Command {
 		Use:         "reset [OPTIONS]",
 		Short:       "Remove a stopped node from this machine: containers, networks and all data",
 		Args:        dockercli.NoArgs,
-		Annotations: map[string]string{local: ""},
+		Annotations: map[string]string{api.Local: ""},
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -74,7 +71,7 @@ func helloCommand(c Config) *cobra.Command {
 		Use:         "hello [OPTIONS]",
 		Short:       "Serve a page that shows the client and the server of a request",
 		Args:        dockercli.NoArgs,
-		Annotations: map[string]string{local: ""},
+		Annotations: map[string]string{api.Local: ""},
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -99,7 +96,7 @@ func checkCommand(docker command.Cli) *cobra.Command {
 		Use:         "check FILE",
 		Short:       "Check a node file and tell everything that is wrong with it",
 		Args:        dockercli.ExactArgs(1),
-		Annotations: map[string]string{local: ""},
+		Annotations: map[string]string{api.Local: ""},
 
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     nodeFiles,
@@ -120,7 +117,7 @@ func showCommand(docker command.Cli) *cobra.Command {
 		Long: "Show what a node file comes to, with its defaults and without its secrets.\n\n" +
 			"The file is " + nodeFile + " unless another is given. The output is a node file, too.",
 		Args:        dockercli.RequiresMaxArgs(1),
-		Annotations: map[string]string{local: ""},
+		Annotations: map[string]string{api.Local: ""},
 
 		DisableFlagsInUseLine: true,
 

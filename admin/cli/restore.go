@@ -17,6 +17,7 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
+	"skep/admin/cli/api"
 	"skep/pki/backup"
 )
 
@@ -90,7 +91,7 @@ func describeBackup(s backup.Summary) string {
 	fmt.Fprintf(&b, "SWARM    %s\nSAVED    %s\n", s.Swarm, s.Made.Format(time.DateTime+" MST"))
 	fmt.Fprintf(&b, "CONTENT  nodes: %d, services: %d, networks: %d, secrets: %d, configs: %d\n", s.Nodes, s.Services, s.Networks, s.Secrets, s.Configs)
 	for _, m := range s.Managers {
-		fmt.Fprintf(&b, "MANAGER  %s\n", printable(m.Hostname+" at "+m.Addr))
+		fmt.Fprintf(&b, "MANAGER  %s\n", api.Printable(m.Hostname+" at "+m.Addr))
 	}
 	return b.String()
 }
@@ -100,7 +101,7 @@ func describeRestore(s backup.Summary) string {
 	if s.Restored == nil {
 		return "The backup is complete. Nothing was changed.\n"
 	}
-	text := fmt.Sprintf("Swarm restored: this node replaces %s and is the only manager, at %s.\n", printable(s.Restored.Hostname), s.Restored.Addr) +
+	text := fmt.Sprintf("Swarm restored: this node replaces %s and is the only manager, at %s.\n", api.Printable(s.Restored.Hostname), s.Restored.Addr) +
 		"Workers reconnect by themselves. On one that does not, run the command that \"skep swarm join-token worker\" prints.\n"
 	if s.Autolock {
 		text += "Autolock is on: after a restart this node needs the key that \"skep swarm unlock-key\" prints.\n"

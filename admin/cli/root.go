@@ -12,6 +12,8 @@ import (
 	"github.com/docker/cli/cli/flags"
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
+
+	"skep/admin/cli/oscmd"
 )
 
 // kept returns docker's commands that make sense for a node of a swarm.
@@ -59,7 +61,7 @@ func newRoot(c Config, docker *command.DockerCli) (*cobra.Command, *flags.Client
 	takeDates(root, docker)
 	refuseSwapUpdates(root)
 	warnOfTakenPorts(root, docker)
-	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c), statusCommand(docker), credentialsCommand(docker), osCommand(docker))
+	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c), statusCommand(docker), credentialsCommand(docker), oscmd.Command(docker))
 	root.AddCommand(manualCommand(c.Version))
 	for parent, own := range map[string][]*cobra.Command{
 		"config": {checkCommand(docker), showCommand(docker)}, "network": {networkCheckCommand(docker)},

@@ -18,6 +18,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
+	"skep/admin/cli/api"
 	"skep/admin/problems"
 	"skep/store/object"
 )
@@ -126,8 +127,8 @@ func health(ctx context.Context, c client.APIClient, state swarm.LocalNodeState)
 		return nil, nil //nolint:nilnil // as documented
 	}
 	h := new(object.NetworkHealth)
-	err := get(ctx, c, "/skep/networks", h)
-	if errors.Is(err, errNoRoute) {
+	err := api.Get(ctx, c, "/skep/networks", h)
+	if errors.Is(err, api.ErrNoRoute) {
 		return nil, nil //nolint:nilnil // as documented
 	}
 	return h, err

@@ -8,6 +8,8 @@ import (
 	"github.com/moby/moby/client/pkg/versions"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"skep/admin/cli/api"
 )
 
 // server is what commands are checked against. The first call of a method may
@@ -57,7 +59,7 @@ func gate(root *cobra.Command, s server) {
 
 // isLocal reports whether a command needs no server.
 func isLocal(cmd *cobra.Command) bool {
-	_, ok := cmd.Annotations[local]
+	_, ok := cmd.Annotations[api.Local]
 	return ok
 }
 

@@ -1,4 +1,4 @@
-package cli
+package oscmd
 
 import (
 	"cmp"
@@ -18,6 +18,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
+	"skep/admin/cli/api"
 	"skep/admin/cli/rolling"
 	"skep/appliance/upgrade/bundle"
 	"skep/store/object"
@@ -72,7 +73,7 @@ func osUpdateCommand(docker command.Cli) *cobra.Command {
 			return u.run(cmd)
 		},
 	}
-	nodeFlag(cmd, &u.node)
+	api.NodeFlag(cmd, &u.node)
 	cmd.Flags().BoolVar(&all, "all", false, "Update all nodes of the swarm, one after another")
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "Do not wait until the node is back")
 	cmd.Flags().StringVar(&u.key, "key", "", "A public key of minisign to trust this time, or its file")
@@ -126,7 +127,7 @@ type updating struct {
 func (u *updating) digest() string { return u.manifest.Digest() }
 
 func (u *updating) say(format string, args ...any) {
-	_, _ = fmt.Fprintln(u.docker.Out(), printable(fmt.Sprintf(format, args...)))
+	_, _ = fmt.Fprintln(u.docker.Out(), api.Printable(fmt.Sprintf(format, args...)))
 }
 
 // run takes steps until all nodes are done or one fails.
@@ -153,7 +154,7 @@ func (u *updating) run(cmd *cobra.Command) error {
 			u.done(nodes)
 			return nil
 		case rolling.Stop:
-			return fmt.Errorf("stopped at node %s: %s", next.Node.Name, printable(next.Reason))
+			return fmt.Errorf("stopped at node %s: %s", next.Node.Name, api.Printable(next.Reason))
 		case rolling.Update:
 			u.say("%s: updating to %s", next.Node.Name, u.manifest.Version)
 			if err := u.send(cmd, u.addressed(next.Node)); err != nil {
@@ -163,7 +164,7 @@ func (u *updating) run(cmd *cobra.Command) error {
 			since = time.Now()
 		case rolling.Wait:
 			if time.Since(since) > nodeTimeout {
-				return fmt.Errorf("stopped at node %s: after %v, %s", next.Node.Name, nodeTimeout, printable(next.Reason))
+				return fmt.Errorf("stopped at node %s: after %v, %s", next.Node.Name, nodeTimeout, api.Printable(next.Reason))
 			}
 		}
 		if text := next.Node.Name + ": " + next.Reason; next.Action == rolling.Wait && text != last {
@@ -200,7 +201,7 @@ func (u *updating) addressed(n rolling.Node) string {
 
 func (u *updating) send(cmd *cobra.Command, node string) error {
 	return transfer(cmd, u.docker, u.source, func(url string) string {
-		return query("/skep/os/update", "node", node, "key", u.key, "url", url)
+		return api.Query("/skep/os/update", "node", node, "key", u.key, "url", url)
 	})
 }
 
@@ -250,17 +251,17 @@ func asNode(n swarm.Node) rolling.Node {
 // status fetches the status of a node's system.
 func (u *updating) status(ctx context.Context, n *rolling.Node) {
 	status := new(object.OS)
-	err := get(ctx, u.docker.Client(), query("/skep/os/status", "node", u.addressed(*n)), status)
+	err := api.Get(ctx, u.docker.Client(), api.Query("/skep/os/status", "node", u.addressed(*n)), status)
 	if err == nil {
 		n.OS = status
 		return
 	}
 	n.Problem = err.Error()
-	if r, ok := errors.AsType[*serverError](err); ok {
-		n.Problem = r.text
-		n.Foreign = r.status == http.StatusNotImplemented && u.node == "" && n.ID != ""
+	if r, ok := errors.AsType[*api.ServerError](err); ok {
+		n.Problem = r.Text
+		n.Foreign = r.Status == http.StatusNotImplemented && u.node == "" && n.ID != ""
 	}
-	if errors.Is(err, errNoRoute) {
+	if errors.Is(err, api.ErrNoRoute) {
 		n.Problem = "its version of Skep does not know of updates"
 	}
 }

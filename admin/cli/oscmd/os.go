@@ -1,4 +1,6 @@
-package cli
+// Package oscmd is skep os: the commands that update, restart and install the OS
+// image. The nodes do the work; the commands send requests and show the replies.
+package oscmd
 
 import (
 	"bufio"
@@ -8,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"os"
 	"strings"
 	"text/tabwriter"
@@ -18,12 +19,13 @@ import (
 	"github.com/moby/moby/api/types/jsonstream"
 	"github.com/spf13/cobra"
 
+	"skep/admin/cli/api"
 	"skep/appliance/boot/logs"
-	"skep/appliance/config"
 	"skep/store/object"
 )
 
-func osCommand(docker command.Cli) *cobra.Command {
+// Command returns skep os with its subcommands.
+func Command(docker command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "os",
 		Short: "Update, restart and install the OS image",
@@ -39,25 +41,6 @@ func osCommand(docker command.Cli) *cobra.Command {
 	return cmd
 }
 
-// nodeFlag adds the flag for the node that a command is for.
-func nodeFlag(cmd *cobra.Command, node *string) {
-	cmd.Flags().StringVar(node, "node", "", "Another node of the swarm, through this manager")
-}
-
-// query returns path with those of the pairs that have a value.
-func query(path string, pairs ...string) string {
-	q := url.Values{}
-	for i := 0; i < len(pairs); i += 2 {
-		if pairs[i+1] != "" {
-			q.Set(pairs[i], pairs[i+1])
-		}
-	}
-	if len(q) == 0 {
-		return path
-	}
-	return path + "?" + q.Encode()
-}
-
 func osStatusCommand(docker command.Cli) *cobra.Command {
 	var node, format string
 	cmd := &cobra.Command{
@@ -71,7 +54,7 @@ func osStatusCommand(docker command.Cli) *cobra.Command {
 				return fmt.Errorf("invalid format %q: want table or json", format)
 			}
 			var s object.OS
-			if err := get(cmd.Context(), docker.Client(), query("/skep/os/status", "node", node), &s); err != nil {
+			if err := api.Get(cmd.Context(), docker.Client(), api.Query("/skep/os/status", "node", node), &s); err != nil {
 				return err
 			}
 			if format == "json" {
@@ -80,7 +63,7 @@ func osStatusCommand(docker command.Cli) *cobra.Command {
 			return printOS(docker.Out(), s)
 		},
 	}
-	nodeFlag(cmd, &node)
+	api.NodeFlag(cmd, &node)
 	cmd.Flags().StringVar(&format, "format", "table", `Format output ("table" or "json")`)
 	return cmd
 }
@@ -88,7 +71,7 @@ func osStatusCommand(docker command.Cli) *cobra.Command {
 func printOS(out io.Writer, s object.OS) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	line := func(o object.OSSystem, state string) {
-		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\n", cmp.Or(o.Slot, "-"), printable(cmp.Or(o.Version, "unknown")), state)
+		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\n", cmp.Or(o.Slot, "-"), api.Printable(cmp.Or(o.Version, "unknown")), state)
 	}
 	_, _ = fmt.Fprint(w, "SLOT\tVERSION\tSTATE\n")
 	switch {
@@ -109,7 +92,7 @@ func printOS(out io.Writer, s object.OS) error {
 		line(*s.Other, "is kept for skep os rollback")
 	}
 	if f := s.Failed; f != nil {
-		_, _ = fmt.Fprintf(w, "\nThe update to %s failed: %s\n", printable(cmp.Or(f.Version, "slot "+f.Slot)), printable(f.Reason))
+		_, _ = fmt.Fprintf(w, "\nThe update to %s failed: %s\n", api.Printable(cmp.Or(f.Version, "slot "+f.Slot)), api.Printable(f.Reason))
 	}
 	return w.Flush()
 }
@@ -125,8 +108,8 @@ func osLogsCommand(docker command.Cli) *cobra.Command {
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			path := query("/skep/os/logs", "node", node, "kind", strings.Join(args, ""))
-			resp, err := request(cmd.Context(), docker.Client(), http.MethodGet, path, http.NoBody)
+			path := api.Query("/skep/os/logs", "node", node, "kind", strings.Join(args, ""))
+			resp, err := api.Request(cmd.Context(), docker.Client(), http.MethodGet, path, http.NoBody)
 			if err != nil {
 				return err
 			}
@@ -134,7 +117,7 @@ func osLogsCommand(docker command.Cli) *cobra.Command {
 			for lines := bufio.NewReader(resp.Body); ; {
 				line, err := lines.ReadString('\n')
 				if line != "" {
-					_, _ = fmt.Fprintln(docker.Out(), printable(strings.ReplaceAll(strings.TrimSuffix(line, "\n"), "\t", "    ")))
+					_, _ = fmt.Fprintln(docker.Out(), api.Printable(strings.ReplaceAll(strings.TrimSuffix(line, "\n"), "\t", "    ")))
 				}
 				if errors.Is(err, io.EOF) {
 					return nil
@@ -145,7 +128,7 @@ func osLogsCommand(docker command.Cli) *cobra.Command {
 			}
 		},
 	}
-	nodeFlag(cmd, &node)
+	api.NodeFlag(cmd, &node)
 	return cmd
 }
 
@@ -158,7 +141,7 @@ func osRollbackCommand(docker command.Cli) *cobra.Command {
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			resp, err := request(cmd.Context(), docker.Client(), http.MethodPost, query("/skep/os/rollback", "node", node), http.NoBody)
+			resp, err := api.Request(cmd.Context(), docker.Client(), http.MethodPost, api.Query("/skep/os/rollback", "node", node), http.NoBody)
 			if err != nil {
 				return err
 			}
@@ -167,11 +150,11 @@ func osRollbackCommand(docker command.Cli) *cobra.Command {
 			if err = json.NewDecoder(resp.Body).Decode(&to); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(docker.Out(), "Restarting with slot %s %s\n", printable(to.Slot), printable(to.Version))
+			_, err = fmt.Fprintf(docker.Out(), "Restarting with slot %s %s\n", api.Printable(to.Slot), api.Printable(to.Version))
 			return err
 		},
 	}
-	nodeFlag(cmd, &node)
+	api.NodeFlag(cmd, &node)
 	return cmd
 }
 
@@ -184,16 +167,16 @@ func osPowerCommand(docker command.Cli, name, short string) *cobra.Command {
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return post(cmd, docker, query("/skep/os/"+name, "node", node))
+			return post(cmd, docker, api.Query("/skep/os/"+name, "node", node))
 		},
 	}
-	nodeFlag(cmd, &node)
+	api.NodeFlag(cmd, &node)
 	return cmd
 }
 
 // post sends a request whose reply has no content.
 func post(cmd *cobra.Command, docker command.Cli, path string) error {
-	resp, err := request(cmd.Context(), docker.Client(), http.MethodPost, path, http.NoBody)
+	resp, err := api.Request(cmd.Context(), docker.Client(), http.MethodPost, path, http.NoBody)
 	if err != nil {
 		return err
 	}
@@ -237,7 +220,7 @@ func osInstallCommand(docker command.Cli) *cobra.Command {
 				confirm = "1"
 			}
 			return transfer(cmd, docker, source, func(url string) string {
-				return query("/skep/os/install", "disk", disk, "sha256", sum, "force", confirm, "url", url)
+				return api.Query("/skep/os/install", "disk", disk, "sha256", sum, "force", confirm, "url", url)
 			})
 		},
 	}
@@ -263,7 +246,7 @@ func transfer(cmd *cobra.Command, docker command.Cli, source string, path func(u
 		defer func() { _ = f.Close() }()
 		body = f
 	}
-	resp, err := request(cmd.Context(), docker.Client(), http.MethodPost, path(url), body)
+	resp, err := api.Request(cmd.Context(), docker.Client(), http.MethodPost, path(url), body)
 	if err != nil {
 		return err
 	}
@@ -280,9 +263,9 @@ func transfer(cmd *cobra.Command, docker command.Cli, source string, path func(u
 		case err != nil:
 			return fmt.Errorf("the node broke off: %w", err)
 		case m.ErrorText != "":
-			return errors.New(printable(m.ErrorText))
+			return errors.New(api.Printable(m.ErrorText))
 		}
-		if _, err := fmt.Fprintln(docker.Out(), printable(m.Status)); err != nil {
+		if _, err := fmt.Fprintln(docker.Out(), api.Printable(m.Status)); err != nil {
 			return err
 		}
 	}
@@ -293,14 +276,5 @@ func keyText(key string) (string, error) {
 	if key == "" || strings.HasPrefix(key, "RW") {
 		return key, nil
 	}
-	return readText(key)
-}
-
-// readText reads a key's file in any of the encodings in which editors save it.
-func readText(path string) (string, error) {
-	if _, err := os.Stat(path); err != nil {
-		return "", err
-	}
-	b, err := config.Material(path).Read()
-	return string(b), err
+	return api.ReadText(key)
 }

@@ -1,4 +1,4 @@
-package cli
+package oscmd
 
 import (
 	"errors"
@@ -11,8 +11,8 @@ import (
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
+	"skep/admin/cli/api"
 	"skep/appliance/upgrade/bundle"
 )
 
@@ -24,13 +24,13 @@ func osKeyCommand(docker command.Cli) *cobra.Command {
 		Long: "Make a key to sign updates with, in minisign's format: FILE is to be kept secret, FILE.pub is for the nodes, " +
 			"as os.update_key of their node files.",
 		Args:        dockercli.ExactArgs(1),
-		Annotations: map[string]string{local: ""},
+		Annotations: map[string]string{api.Local: ""},
 
 		DisableFlagsInUseLine: true,
 		RunE: func(_ *cobra.Command, args []string) error {
 			var password string
 			if passwordFile != "" {
-				text, err := readText(passwordFile)
+				text, err := api.ReadText(passwordFile)
 				if err != nil {
 					return err
 				}
@@ -77,14 +77,14 @@ func osSignCommand(docker command.Cli) *cobra.Command {
 		Long: "Make a signed update of a kernel and an initramfs, as make image has them in bin.\n\n" +
 			"The key is one of skep os key or of minisign -G.",
 		Args:        dockercli.ExactArgs(2),
-		Annotations: map[string]string{local: ""},
+		Annotations: map[string]string{api.Local: ""},
 
 		DisableFlagsInUseLine: true,
 		RunE: func(_ *cobra.Command, args []string) error {
 			if key == "" || s.Version == "" {
 				return errors.New("--key and --version are required")
 			}
-			text, err := readText(key)
+			text, err := api.ReadText(key)
 			if err != nil {
 				return err
 			}
@@ -99,7 +99,7 @@ func osSignCommand(docker command.Cli) *cobra.Command {
 			if output == "" {
 				output = fmt.Sprintf("skep-%s-%s.update", s.Version, s.Architecture)
 			}
-			if err = writeWhole(output, func(w io.Writer) error { return bundle.Create(w, s) }); err != nil {
+			if err = api.WriteWhole(output, func(w io.Writer) error { return bundle.Create(w, s) }); err != nil {
 				return err
 			}
 			_, err = fmt.Fprintln(docker.Out(), output)
@@ -121,35 +121,11 @@ func passwordFor(docker command.Cli, key, file string) (string, error) {
 		return "", nil
 	}
 	if file != "" {
-		text, err := readText(file)
+		text, err := api.ReadText(file)
 		return strings.TrimSpace(text), err
 	}
 	if !docker.In().IsTerminal() {
 		return "", errors.New("the key has a password: name its file by --password-file")
 	}
-	return promptSecret(docker, "Password: ")
-}
-
-// promptSecret reads a line from the terminal without showing it.
-func promptSecret(docker command.Cli, prompt string) (string, error) {
-	_, _ = fmt.Fprint(docker.Err(), prompt)
-	b, err := term.ReadPassword(int(docker.In().FD()))
-	_, _ = fmt.Fprintln(docker.Err())
-	return string(b), err
-}
-
-// writeWhole writes the complete file. After an error there is no file.
-func writeWhole(name string, write func(io.Writer) error) error {
-	f, err := os.Create(name + ".part")
-	if err != nil {
-		return err
-	}
-	err = errors.Join(write(f), f.Close())
-	if err == nil {
-		err = os.Rename(name+".part", name)
-	}
-	if err != nil {
-		_ = os.Remove(name + ".part")
-	}
-	return err
+	return api.PromptSecret(docker, "Password: ")
 }

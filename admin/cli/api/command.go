@@ -1,0 +1,56 @@
+package api
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"skep/appliance/config"
+)
+
+// Local is the annotation of commands that need no server, even if their parents
+// do.
+const Local = "skep-local"
+
+// NodeFlag adds the flag for the node that a command is for.
+func NodeFlag(cmd *cobra.Command, node *string) {
+	cmd.Flags().StringVar(node, "node", "", "Another node of the swarm, through this manager")
+}
+
+// PromptSecret reads a line from the terminal without showing it.
+func PromptSecret(docker command.Cli, prompt string) (string, error) {
+	_, _ = fmt.Fprint(docker.Err(), prompt)
+	b, err := term.ReadPassword(int(docker.In().FD()))
+	_, _ = fmt.Fprintln(docker.Err())
+	return string(b), err
+}
+
+// ReadText reads a key's file in any of the encodings in which editors save it.
+func ReadText(path string) (string, error) {
+	if _, err := os.Stat(path); err != nil {
+		return "", err
+	}
+	b, err := config.Material(path).Read()
+	return string(b), err
+}
+
+// WriteWhole writes the complete file. After an error there is no file.
+func WriteWhole(name string, write func(io.Writer) error) error {
+	f, err := os.Create(name + ".part")
+	if err != nil {
+		return err
+	}
+	err = errors.Join(write(f), f.Close())
+	if err == nil {
+		err = os.Rename(name+".part", name)
+	}
+	if err != nil {
+		_ = os.Remove(name + ".part")
+	}
+	return err
+}
