@@ -8,6 +8,8 @@ import (
 func (d *decoder) check(c *Config) {
 	d.checkSwarm(&c.Swarm)
 	d.checkAdmin(&c.Admin)
+	d.checkMachine(&c.Machine)
+	d.checkDisks(c)
 	hosts := map[string]bool{}
 	for i, r := range c.Registries {
 		key := "registries[" + strconv.Itoa(i) + "]"

@@ -30,6 +30,10 @@ type Config struct {
 	Network    Network
 	OS         OS
 	Log        Log
+	Proxy      Proxy
+	// Authorities sign the certificates of servers, besides those of the system.
+	Authorities []Material
+	Machine
 }
 
 // Swarm says how the node takes part in a swarm.

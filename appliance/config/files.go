@@ -9,29 +9,52 @@ import (
 // FilesDir is the directory that has the files beside the node file on the OS image.
 const FilesDir = "/etc/skep"
 
-// Files returns the paths in the node file, each once: those of keys, certificates, tokens
-// and images.
-func (c *Config) Files() []string {
-	t := c.Admin.TLS
-	all := []Material{t.ClientCA, t.Cert, t.Key, t.ServerCA}
+// paths returns the places in c that may have the path of a file.
+func (c *Config) paths() []*string {
+	t := &c.Admin.TLS
+	materials := []*Material{&t.ClientCA, &t.Cert, &t.Key, &t.ServerCA}
 	if c.Swarm.Join != nil {
-		all = append(all, c.Swarm.Join.Token)
+		materials = append(materials, &c.Swarm.Join.Token)
 	}
-	for _, r := range c.Registries {
-		all = append(all, r.CA, r.Password)
+	for i := range c.Registries {
+		materials = append(materials, &c.Registries[i].CA, &c.Registries[i].Password)
+	}
+	for i := range c.Authorities {
+		materials = append(materials, &c.Authorities[i])
 	}
 	for _, r := range c.Images.Trust {
-		all = append(all, r.Keys...)
-	}
-	var paths []string
-	for _, m := range all {
-		if m != "" && !m.inline() {
-			paths = append(paths, string(m))
+		for i := range r.Keys {
+			materials = append(materials, &r.Keys[i])
 		}
 	}
-	paths = append(paths, c.Images.Preload...)
+	all := []*string{&c.OS.UpdateKey}
+	for _, m := range materials {
+		all = append(all, (*string)(m))
+	}
+	for i := range c.Images.Preload {
+		all = append(all, &c.Images.Preload[i])
+	}
+	return slices.DeleteFunc(all, func(p *string) bool { return !path.IsAbs(*p) || Material(*p).inline() })
+}
+
+// Files returns the paths in the node file, each once: those of keys, certificates, tokens
+// and images.
+func (c *Config) Files() (paths []string) {
+	for _, p := range c.paths() {
+		paths = append(paths, *p)
+	}
 	slices.Sort(paths)
 	return slices.Compact(paths)
+}
+
+// Redirect makes c name other files: each path of [Config.Files] that is a key of to becomes its
+// value.
+func (c *Config) Redirect(to map[string]string) {
+	for _, p := range c.paths() {
+		if other, ok := to[*p]; ok {
+			*p = other
+		}
+	}
 }
 
 // Missing returns the paths in the node file that a machine with the OS image will not have,

@@ -12,33 +12,34 @@ import (
 )
 
 func (d *decoder) config(n *yaml.Node, c *Config) {
-	d.mapping(
-		n, "",
+	d.mapping(n, "", append([]field{
 		d.str("hostname", "a host name", &c.Hostname, hostname),
 		d.str("data_dir", "an absolute path", &c.DataDir, func(s string) bool {
 			return absolute(s) && path.Clean(s) != "/"
 		}),
-		field{"swarm", func(n *yaml.Node, key string) { d.swarm(n, key, &c.Swarm) }},
-		field{"admin", func(n *yaml.Node, key string) { d.admin(n, key, &c.Admin) }},
-		field{"registries", func(n *yaml.Node, key string) {
+		{"swarm", func(n *yaml.Node, key string) { d.swarm(n, key, &c.Swarm) }},
+		{"admin", func(n *yaml.Node, key string) { d.admin(n, key, &c.Admin) }},
+		{"registries", func(n *yaml.Node, key string) {
 			d.items(n, key, func(n *yaml.Node, key string) {
 				c.Registries = append(c.Registries, d.registry(n, key))
 			})
 		}},
-		field{"images", func(n *yaml.Node, key string) {
+		{"images", func(n *yaml.Node, key string) {
 			d.mapping(n, key, d.strs("preload", "an absolute path", &c.Images.Preload, absolute), d.trust(&c.Images.Trust))
 		}},
 		d.pool(&c.Pool),
-		field{"network", func(n *yaml.Node, key string) { d.network(n, key, &c.Network) }},
-		field{"os", func(n *yaml.Node, key string) { d.os(n, key, &c.OS) }},
-		field{"log", func(n *yaml.Node, key string) {
+		{"network", func(n *yaml.Node, key string) { d.network(n, key, &c.Network) }},
+		{"os", func(n *yaml.Node, key string) { d.os(n, key, &c.OS) }},
+		{"log", func(n *yaml.Node, key string) {
 			d.mapping(
 				n, key,
 				d.oneOf("level", &c.Log.Level, "debug", "info", "warn", "error"),
 				d.oneOf("format", &c.Log.Format, "text", "json"),
 			)
 		}},
-	)
+		d.proxy(&c.Proxy),
+		d.authorities(&c.Authorities),
+	}, d.machine(&c.Machine)...)...)
 	c.DataDir = path.Clean(c.DataDir)
 }
 

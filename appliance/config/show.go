@@ -31,6 +31,9 @@ type (
 			Level  string `yaml:"level"`
 			Format string `yaml:"format"`
 		} `yaml:"log"`
+		Proxy       Proxy    `yaml:"proxy,omitempty"`
+		Authorities []string `yaml:"authorities,omitempty"`
+		Machine     Machine  `yaml:",inline"`
 	}
 	shownSwarm struct {
 		Listen    string `yaml:"listen"`
@@ -99,6 +102,10 @@ func (c *Config) YAML() ([]byte, error) {
 	out.Network.NTP = c.Network.NTP
 	out.OS.UpdateKey = c.OS.UpdateKey
 	out.Log.Level, out.Log.Format = c.Log.Level, c.Log.Format
+	out.Proxy, out.Machine = Proxy{string(Hide([]byte(c.Proxy.URL))), c.Proxy.Except}, c.Machine
+	for _, m := range c.Authorities {
+		out.Authorities = append(out.Authorities, m.String())
+	}
 
 	var text bytes.Buffer
 	enc := yaml.NewEncoder(&text)

@@ -1,0 +1,94 @@
+package config
+
+import (
+	"cmp"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"gopkg.in/yaml.v3"
+)
+
+// Disk is a further disk of the OS image. Exactly one of Serial, Label and Path is set.
+type Disk struct {
+	Serial string `yaml:"serial,omitempty"`
+	Label  string `yaml:"label,omitempty"`
+	Path   string `yaml:"path,omitempty"`
+	Mount  string `yaml:"mount"`
+}
+
+// String names the disk as the node file does.
+func (d Disk) String() string {
+	switch {
+	case d.Serial != "":
+		return "serial " + d.Serial
+	case d.Label != "":
+		return "label " + d.Label
+	}
+	return d.Path
+}
+
+// KeptDirs returns the directories of the OS image that are links to the same names in /var.
+func KeptDirs() []string { return []string{"/srv", "/opt", "/mnt", "/home", "/data"} }
+
+// MountPoint returns the directory that the disk is mounted on, without links.
+func (d Disk) MountPoint() string {
+	if slices.ContainsFunc(KeptDirs(), func(dir string) bool { return within(d.Mount, dir) }) {
+		return "/var" + d.Mount
+	}
+	return d.Mount
+}
+
+func within(p, dir string) bool { return p == dir || strings.HasPrefix(p, dir+"/") }
+
+func (d *decoder) disks(all *[]Disk) field {
+	return field{"disks", func(n *yaml.Node, key string) {
+		d.items(n, key, func(n *yaml.Node, key string) {
+			disk := d.disk(n, key)
+			for _, before := range *all {
+				switch {
+				case disk.Mount != "" && before.Mount != "" && within(before.MountPoint(), disk.MountPoint()):
+					d.add(n, key, "%s would hide the earlier disk on %s; want another directory", disk.Mount, before.Mount)
+				case disk.String() != "" && disk.String() == before.String():
+					d.add(n, key, "%s is listed twice", clip(disk.String()))
+				}
+			}
+			*all = append(*all, disk)
+		})
+	}}
+}
+
+func (d *decoder) disk(n *yaml.Node, key string) (disk Disk) {
+	problems := len(d.problems)
+	d.mapping(
+		n, key,
+		d.word("serial", "a serial number as skep os disks shows it", &disk.Serial),
+		d.word("label", "the label of a file system", &disk.Label),
+		d.str("path", "a device such as /dev/sdb", &disk.Path, func(s string) bool { return absolute(s) && strings.HasPrefix(s, "/dev/") }),
+		d.str("mount", "an absolute path", &disk.Mount, absolute),
+	)
+	given := disk.Serial + disk.Label + disk.Path
+	switch {
+	case len(d.problems) > problems:
+	case given == "" || given != cmp.Or(disk.Serial, disk.Label, disk.Path):
+		d.add(n, key, "want exactly one of serial, label and path")
+	case disk.Mount == "":
+		d.add(n, key, "mount is missing; want a directory such as /mnt/data")
+	default:
+		disk.Mount = path.Clean(disk.Mount)
+	}
+	return disk
+}
+
+// checkDisks refuses mount points that would hide the node's own files, or are not writable.
+func (d *decoder) checkDisks(c *Config) {
+	volumes := path.Join(c.DataDir, "volumes")
+	for i, disk := range c.Disks {
+		kept := slices.ContainsFunc(KeptDirs(), func(dir string) bool { return within(disk.MountPoint(), "/var"+dir) })
+		if disk.Mount != "" && !kept && disk.Mount != volumes {
+			key := "disks[" + strconv.Itoa(i) + "].mount"
+			d.add(d.nodes[key], key, "%q; want %s, or a directory in %s", clip(disk.Mount), volumes, strings.Join(KeptDirs(), ", "))
+		}
+	}
+}
