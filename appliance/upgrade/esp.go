@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -87,6 +88,26 @@ func (e ESP) Open(s slots.Slot, name string) (io.ReadCloser, error) {
 	return os.Open(e.path(s.Dir(), name))
 }
 
+// ReadFile implements [Volume].
+func (e ESP) ReadFile(name string) ([]byte, error) { return os.ReadFile(e.path(name)) }
+
+// Replace implements [Volume]. FAT has no journal, which takes two precautions. The old file
+// stays open until the new name is on the disk, so that its clusters are not freed before.
+// And a power cut in the rename may leave both names on the same clusters, so the temporary
+// name depends on the content: no later replacement truncates it.
+func (e ESP) Replace(name string, data []byte) error {
+	path, sum := e.path(name), sha256.Sum256(data)
+	next := fmt.Sprintf("%s.%x", path, sum[:4])
+	if err := errors.Join(os.WriteFile(next, data, 0o644), e.sync()); err != nil {
+		_ = os.Remove(next)
+		return err
+	}
+	old, _ := os.Open(path) // nil if there is none
+	err := errors.Join(os.Rename(next, path), e.sync())
+	_ = old.Close()
+	return errors.Join(err, e.sync())
+}
+
 // sync syncs the whole file system.
 func (e ESP) sync() error {
 	d, err := os.Open(string(e))
@@ -117,11 +138,15 @@ func MountESP(disk, at string) func(context.Context, func(Volume) error) error {
 
 // mounted calls do while a FAT partition is mounted. It does not use the mount option sync,
 // which takes ten times as long: the callers sync what they write.
-func mounted(device, at string, do func() error) (err error) {
+func mounted(device, at string, do func() error) error {
+	return mountedAs("vfat", unix.MS_NOATIME, "umask=0077", device, at, do)
+}
+
+func mountedAs(kind string, flags uintptr, options, device, at string, do func() error) (err error) {
 	if err = os.MkdirAll(at, 0o700); err != nil {
 		return err
 	}
-	if err = unix.Mount(device, at, "vfat", unix.MS_NOEXEC|unix.MS_NODEV|unix.MS_NOSUID|unix.MS_NOATIME, "umask=0077"); err != nil {
+	if err = unix.Mount(device, at, kind, unix.MS_NOEXEC|unix.MS_NODEV|unix.MS_NOSUID|flags, options); err != nil {
 		return fmt.Errorf("mount %s: %w", device, err)
 	}
 	defer func() {

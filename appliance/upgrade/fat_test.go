@@ -16,10 +16,10 @@ import (
 
 // TestInUML has a kernel that knows FAT, which the machine's own may not.
 func TestInUML(t *testing.T) {
-	for _, tool := range []string{"mkfs.vfat", "mcopy", "grub-editenv", "fsck.vfat"} {
+	for _, tool := range []string{"mkfs.vfat", "mcopy", "grub-editenv", "fsck.vfat", "xorriso"} {
 		needs.Program(t, tool)
 	}
-	umltest.Run(t, "TestUpdate_OnTheFAT", "vfat", "nls_cp437", "nls_ascii", "nls_utf8", "loop")
+	umltest.Run(t, "TestUpdate_OnTheFAT|TestInstallFromMedium", "isofs", "vfat", "nls_cp437", "nls_ascii", "nls_utf8", "loop")
 }
 
 // TestUpdate_OnTheFATOfADiskImage makes the ESP as the image has it, and looks at
@@ -62,10 +62,16 @@ func TestUpdate_OnTheFATOfADiskImage(t *testing.T) {
 	if err := m.update(m.runs(slots.A, false), m.bundle("v2")); err != nil {
 		t.Fatal(err)
 	}
+	for _, text := range []string{"old loader", "new loader"} {
+		if err := m.volume.Replace("BOOTX64.EFI", []byte(text)); err != nil {
+			t.Fatal(err)
+		}
+	}
 	unmount()
 	run("fsck.vfat", "-n", image)
 	for name, want := range map[string]string{
 		"slotA/vmlinuz": "kernel v1", "slotA/initrd.zst": "initramfs v1", "slotB/vmlinuz": "kernel v2", "slotB/initrd.zst": "initramfs v2",
+		"BOOTX64.EFI": "new loader",
 	} {
 		if got := run("mtype", "-i", image, "::/"+name); got != want {
 			t.Errorf("%s has %q, want %q", name, got, want)

@@ -55,11 +55,11 @@ func invalid(format string, args ...any) error {
 // Install writes a disk image and the node's configuration to a disk. It calls progress
 // with the name of each step.
 func Install(ctx context.Context, i Installation, progress func(string)) error {
-	name := strings.TrimPrefix(i.Disk, "/dev/")
-	folder := filepath.Join("/sys/block", name)
-	if name == "" || name != filepath.Base(name) || !exists(folder) {
-		return invalid("no disk %q: %s", i.Disk, disks("/sys"))
+	name, err := diskName(i.Disk)
+	if err != nil {
+		return err
 	}
+	folder := filepath.Join("/sys/block", name)
 	if err := i.write(ctx, name, folder, progress); err != nil {
 		return err
 	}
@@ -67,13 +67,28 @@ func Install(ctx context.Context, i Installation, progress func(string)) error {
 	return i.configure(ctx, folder)
 }
 
+// diskName returns the name in /sys/block of a disk that a user named.
+func diskName(disk string) (string, error) {
+	name := strings.TrimPrefix(disk, "/dev/")
+	if name == "" || name != filepath.Base(name) || !exists(filepath.Join("/sys/block", name, "size")) {
+		return "", invalid("no disk %q: %s", disk, disks("/sys"))
+	}
+	return name, nil
+}
+
+// openDisk opens a disk for writing. It fails while a partition is mounted.
+func openDisk(name string) (*os.File, error) {
+	f, err := os.OpenFile("/dev/"+name, os.O_RDWR|unix.O_EXCL, 0)
+	if errors.Is(err, unix.EBUSY) {
+		return nil, refuse("disk %s is in use", name)
+	}
+	return f, err
+}
+
 // write writes the image to the disk, and closes the disk, so that its partitions can be
 // mounted.
 func (i Installation) write(ctx context.Context, name, folder string, progress func(string)) error {
-	f, err := os.OpenFile("/dev/"+name, os.O_RDWR|unix.O_EXCL, 0) // O_EXCL fails while a partition is mounted
-	if errors.Is(err, unix.EBUSY) {
-		return refuse("disk %s is in use", name)
-	}
+	f, err := openDisk(name)
 	if err != nil {
 		return err
 	}
@@ -120,6 +135,8 @@ func disks(sys string) string {
 	return "want one of " + strings.Join(found, ", ")
 }
 
+var errNotEmpty = errors.New("is not empty")
+
 // empty returns an error if the beginning of a disk is not zero: then it has a partition
 // table or a file system.
 func empty(r io.ReaderAt) error {
@@ -128,7 +145,7 @@ func empty(r io.ReaderAt) error {
 		return err
 	}
 	if len(bytes.Trim(head, "\x00")) > 0 {
-		return errors.New("is not empty")
+		return errNotEmpty
 	}
 	return nil
 }
@@ -222,12 +239,15 @@ func (i Installation) configure(ctx context.Context, disk string) error {
 		}
 		device, err = partition(disk, configName)
 	}
-	return mounted(device, i.Mount, func() error {
-		if err := copyFile(i.NodeFile, filepath.Join(i.Mount, "swarm.yaml")); err != nil {
-			return err
-		}
-		return copyDir(i.Beside, i.Mount)
-	})
+	return mounted(device, i.Mount, func() error { return copyNodeFile(i.NodeFile, i.Beside, i.Mount) })
+}
+
+// copyNodeFile copies the node file and the files in the directory beside to a directory.
+func copyNodeFile(nodeFile, beside, to string) error {
+	if err := copyDir(beside, to); err != nil {
+		return err
+	}
+	return copyFile(nodeFile, filepath.Join(to, "swarm.yaml")) // last: beside may have an older one
 }
 
 // copyDir copies a directory with its subdirectories. A missing one counts as empty.

@@ -20,8 +20,8 @@ const (
 )
 
 // Run ends a trial that has failed. Then it waits until the node has been healthy for a
-// minute, promotes the running system, and writes the marker for PID 1. If a system on
-// trial does not get that far, PID 1 restarts the machine.
+// minute, promotes the running system, writes the marker for PID 1, and updates the boot
+// loaders. If a system on trial does not get that far, PID 1 restarts the machine.
 func (s *System) Run(ctx context.Context, healthy func() error) error {
 	if s.cfg.Booted.Slot != "" {
 		if err := s.settle(ctx); err != nil {
@@ -32,6 +32,10 @@ func (s *System) Run(ctx context.Context, healthy func() error) error {
 		err := s.promote(ctx)
 		if kept = err == nil; !kept {
 			s.cfg.Logger.ErrorContext(ctx, "could not keep the running system", "err", err)
+		} else if s.cfg.Booted.Slot != "" {
+			if err = s.updateLoaders(ctx); err != nil {
+				s.cfg.Logger.ErrorContext(ctx, "could not update the boot loaders", "err", err)
+			}
 		}
 	}
 	<-ctx.Done()

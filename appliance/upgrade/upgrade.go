@@ -15,7 +15,8 @@
 // read back and compared; then it goes on trial. The environment block is overwritten in
 // place, and all that changes in it is in one sector. A trial that is healthy for a
 // minute is first written to that block and then reported to PID 1 (/run/skep/healthy),
-// which restarts the machine after five minutes without the report.
+// which restarts the machine after five minutes without the report. Then the system
+// replaces GRUB and shim for UEFI, if it carries newer ones.
 package upgrade
 
 import (
@@ -48,9 +49,13 @@ type Volume interface {
 	Put(s slots.Slot, name string, from io.Reader) error
 	// Open opens a file. Its content is read from the disk, not from the page cache.
 	Open(s slots.Slot, name string) (io.ReadCloser, error)
+	// ReadFile and Replace are for the files outside the slots. After a power cut in Replace
+	// the file has its old or its new content.
+	ReadFile(name string) ([]byte, error)
+	Replace(name string, data []byte) error
 }
 
-// Config is what a System needs; all of it is required.
+// Config is what a System needs; all but the last two fields are required.
 type Config struct {
 	Booted Booted
 	// Version is that of the running system.
@@ -62,6 +67,11 @@ type Config struct {
 	// Marker is the file that tells PID 1 that the running system is healthy.
 	Marker string
 	Logger *slog.Logger
+	// BeforeLoader is called before shim or GRUB is replaced, while the volume is not mounted.
+	// After an error they stay as they are until the next start.
+	BeforeLoader func(ctx context.Context) error
+	// Loaders is the directory with this system's shim and GRUB, if not that of the image.
+	Loaders string
 }
 
 // System is the operating system of a node.

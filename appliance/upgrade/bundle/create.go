@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 
 	"aead.dev/minisign"
 )
@@ -17,15 +18,24 @@ type Source struct {
 	Architecture string
 	// Kernel and Initramfs are paths.
 	Kernel, Initramfs string
-	Key               minisign.PrivateKey
+	// Microcode is the path of an uncompressed archive that is put before the initramfs. It
+	// may be empty.
+	Microcode string
+	Key       minisign.PrivateKey
 }
 
 // Create writes a signed bundle. Equal sources give equal bytes.
 func Create(w io.Writer, s Source) error {
 	m := Manifest{Version: s.Version, Architecture: s.Architecture, SHA256: map[string]string{}}
-	paths := map[string]string{Kernel: s.Kernel, Initramfs: s.Initramfs}
+	paths := map[string][]string{Kernel: {s.Kernel}, Initramfs: {s.Initramfs}}
+	if s.Microcode != "" {
+		if err := checkMicrocode(s.Microcode); err != nil {
+			return err
+		}
+		paths[Initramfs] = []string{s.Microcode, s.Initramfs}
+	}
 	for _, name := range Files() {
-		sum, err := Sum(paths[name])
+		sum, err := Sum(paths[name]...)
 		if err != nil {
 			return err
 		}
@@ -49,7 +59,7 @@ func Create(w io.Writer, s Source) error {
 		}
 	}
 	for _, name := range Files() {
-		if err := addFile(archive, name, paths[name]); err != nil {
+		if err := joined(paths[name], func(r io.Reader, size int64) error { return add(archive, name, size, r) }); err != nil {
 			return err
 		}
 	}
@@ -63,17 +73,48 @@ func sign(key minisign.PrivateKey, message []byte, version string) []byte {
 	return append(r.SignWithComments(key, "skep "+version, "signature of an update of skep"), '\n')
 }
 
-func addFile(w *tar.Writer, name, from string) error {
-	f, err := os.Open(from)
-	if err != nil {
-		return err
+// SignFile returns a file's signature as the program minisign writes it to NAME.minisig.
+func SignFile(key minisign.PrivateKey, name string) (signature []byte, err error) {
+	err = joined([]string{name}, func(f io.Reader, _ int64) error {
+		r := minisign.NewReader(f)
+		if _, failed := io.Copy(io.Discard, r); failed != nil {
+			return failed
+		}
+		signature = append(r.SignWithComments(key, "file:"+filepath.Base(name), "signature of a file of skep"), '\n')
+		return nil
+	})
+	return signature, err
+}
+
+// checkMicrocode finds swapped arguments: the kernel would start, but without the microcode.
+func checkMicrocode(path string) error {
+	return joined([]string{path}, func(r io.Reader, _ int64) error {
+		var magic [6]byte
+		if _, err := io.ReadFull(r, magic[:]); err != nil || string(magic[:]) != "070701" {
+			return fmt.Errorf("%s is no uncompressed cpio archive: want microcode.cpio of make image, before the initramfs", path)
+		}
+		return nil
+	})
+}
+
+// joined calls do with the content of the files, one after the other, and its size.
+func joined(paths []string, do func(r io.Reader, size int64) error) error {
+	var readers []io.Reader
+	var size int64
+	for _, path := range paths {
+		f, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = f.Close() }()
+		info, err := f.Stat()
+		if err != nil {
+			return err
+		}
+		readers = append(readers, f)
+		size += info.Size()
 	}
-	defer func() { _ = f.Close() }()
-	info, err := f.Stat()
-	if err != nil {
-		return err
-	}
-	return add(w, name, info.Size(), f)
+	return do(io.MultiReader(readers...), size)
 }
 
 func add(w *tar.Writer, name string, size int64, r io.Reader) error {

@@ -171,14 +171,13 @@ func (r *errorReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Sum returns a file's hash in the form of a manifest.
-func Sum(name string) (string, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return "", err
-	}
-	defer func() { _ = f.Close() }()
-	return SumOf(f)
+// Sum returns the SHA-256 of the files, one after the other, in hexadecimal digits.
+func Sum(names ...string) (sum string, err error) {
+	err = joined(names, func(r io.Reader, _ int64) (failed error) {
+		sum, failed = SumOf(r)
+		return failed
+	})
+	return sum, err
 }
 
 // SumOf is [Sum] for the content of a reader.
