@@ -11,15 +11,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"skep/packaging/kernel"
 )
 
 // sources are where packages come from, whatever this machine itself runs.
-const sources = `deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian trixie main
-deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian-security trixie-security main
+const sources = `deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian trixie main non-free-firmware
+deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian-security trixie-security main non-free-firmware
 `
 
 // tools is the architecture of the programs that the builder runs.
@@ -35,6 +34,9 @@ var wanted = []string{
 	// grub-mkimage has to fit GRUB's modules, so it comes with all that it needs.
 	"grub-common", "libc6", "liblzma5", "libdevmapper1.02.1", "libselinux1", "libudev1", "libpcre2-8-0", "libcap2",
 	"e2fsck-static:arm64", "e2fsck-static",
+	"amd64-microcode", "firmware-amd-graphics", "firmware-bnx2", "firmware-bnx2x", "firmware-cavium",
+	"firmware-intel-graphics", "firmware-intel-misc", "firmware-misc-nonfree", "firmware-myricom",
+	"firmware-netxen", "firmware-qlogic", "firmware-realtek", "intel-microcode",
 }
 
 // debian fetches packages of Debian 13 without root and unpacks them side by side.
@@ -42,9 +44,13 @@ type debian struct {
 	dir     string   // of what was unpacked
 	env     []string // of apt
 	updated bool
+	// locked forbids other packages than those of packages.lock.
+	locked bool
+	// used has, for each locked package that was needed, the one that was taken.
+	used map[kernel.Package]kernel.Package
 }
 
-func newDebian(dir string) (*debian, error) {
+func newDebian(dir, sources string) (*debian, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return nil, err
@@ -66,7 +72,8 @@ APT::Sandbox::User "root";
 Acquire::Retries "5";
 `, apt+"/state", apt+"/cache", apt+"/sources.list")
 	err = errors.Join(os.WriteFile(apt+"/apt.conf", []byte(config), 0o644), os.WriteFile(apt+"/sources.list", []byte(sources), 0o644))
-	return &debian{dir: dir, env: append(os.Environ(), "APT_CONFIG="+apt+"/apt.conf", "LC_ALL=C")}, err
+	env := append(os.Environ(), "APT_CONFIG="+apt+"/apt.conf", "LC_ALL=C")
+	return &debian{dir: dir, env: env, used: map[kernel.Package]kernel.Package{}}, err
 }
 
 func (d *debian) run(ctx context.Context, dir, name string, args ...string) (string, error) {
@@ -89,10 +96,20 @@ func (d *debian) update(ctx context.Context) error {
 	return err
 }
 
-// unpack returns the directory with a locked package's files.
+func (d *debian) directory(p kernel.Package) string {
+	return filepath.Join(d.dir, strings.ReplaceAll(p.Name+"_"+p.Version, ":", "%3a"))
+}
+
+// has reports whether a package is unpacked.
+func (d *debian) has(p kernel.Package) bool {
+	_, err := os.Stat(d.directory(p))
+	return err == nil
+}
+
+// unpack returns the directory with a package's files.
 func (d *debian) unpack(ctx context.Context, p kernel.Package) (string, error) {
-	dir := filepath.Join(d.dir, strings.ReplaceAll(p.Name+"_"+p.Version, ":", "%3a"))
-	if _, err := os.Stat(dir); err == nil {
+	dir := d.directory(p)
+	if d.has(p) {
 		return dir, nil
 	}
 	got, file, err := d.download(ctx, p.Name, p.Version)
@@ -110,7 +127,7 @@ func (d *debian) unpack(ctx context.Context, p kernel.Package) (string, error) {
 	return dir, os.Rename(root, dir)
 }
 
-// download fetches a package into a new directory. An empty version is the newest.
+// download fetches a package into a new directory.
 func (d *debian) download(ctx context.Context, name, version string) (p kernel.Package, file string, err error) {
 	if err = d.update(ctx); err != nil {
 		return p, "", err
@@ -124,14 +141,8 @@ func (d *debian) download(ctx context.Context, name, version string) (p kernel.P
 			os.RemoveAll(tmp)
 		}
 	}()
-	want := name
-	if version != "" {
-		want += "=" + version
-	}
+	want := name + "=" + version
 	if _, err = d.run(ctx, tmp, "apt-get", "-qq", "download", want); err != nil {
-		if version != "" {
-			err = fmt.Errorf("%w\nDebian may have replaced this version: \"go run ./packaging/disk lock\" takes the newest ones", err)
-		}
 		return p, "", err
 	}
 	files, err := filepath.Glob(tmp + "/*.deb")
@@ -145,34 +156,4 @@ func (d *debian) download(ctx context.Context, name, version string) (p kernel.P
 	out, err := d.run(ctx, "", "dpkg-deb", "-f", files[0], "Version")
 	sum := sha256.Sum256(b)
 	return kernel.Package{Name: name, Version: strings.TrimSpace(out), SHA256: hex.EncodeToString(sum[:])}, files[0], err
-}
-
-var dependsOnKernel = regexp.MustCompile(`(?m)^ *Depends: (linux-image-\S+)`)
-
-// newest returns the wanted packages as Debian has them today.
-func (d *debian) newest(ctx context.Context) ([]kernel.Package, error) {
-	if err := d.update(ctx); err != nil {
-		return nil, err
-	}
-	var ps []kernel.Package
-	for _, name := range wanted {
-		out, err := d.run(ctx, "", "apt-cache", "depends", name)
-		if err != nil {
-			return nil, err
-		}
-		if m := dependsOnKernel.FindStringSubmatch(out); m != nil {
-			_, arch, foreign := strings.Cut(name, ":")
-			name, _, _ = strings.Cut(m[1], ":")
-			if foreign {
-				name += ":" + arch
-			}
-		}
-		p, file, err := d.download(ctx, name, "")
-		if err != nil {
-			return nil, err
-		}
-		os.RemoveAll(filepath.Dir(file))
-		ps = append(ps, p)
-	}
-	return ps, nil
 }

@@ -12,7 +12,6 @@ import (
 
 	"skep/appliance/boot/gpt"
 	"skep/appliance/boot/slots"
-	"skep/packaging/kernel"
 )
 
 const mib = 1 << 20
@@ -32,9 +31,23 @@ var layout = []struct {
 	{gpt.ESPName, gpt.EFISystem, 256 * mib},
 }
 
-// image makes the disk in dir and returns its path.
-func (b *builder) image(ctx context.Context, dir string, s system) (string, error) {
-	disk := filepath.Join(dir, "disk.img")
+// fill adds the kernel and the initramfs to the skeleton of a disk.
+func (b *builder) fill(ctx context.Context, disk string, s system) error {
+	start, esp := int64(mib), layout[len(layout)-1]
+	for _, p := range layout[:len(layout)-1] {
+		start += p.length
+	}
+	const others = 12 * mib // the loaders, twice while they are replaced, and the licences
+	initrd := s.slotInitrd()
+	if size, room := int64(len(s.vmlinuz)+len(initrd)), (esp.length-others)/2; size > room {
+		return fmt.Errorf("the system has %d MiB and a slot has room for %d: choose fewer options", size/mib, room/mib)
+	}
+	return b.mcopy(ctx, fmt.Sprintf("%s@@%d", disk, start), []file{{"slotA/vmlinuz", s.vmlinuz}, {"slotA/initrd.zst", initrd}}, "slotA")
+}
+
+// skeleton makes the disk without the kernel and the initramfs, and returns its path.
+func (b *builder) skeleton(ctx context.Context, s system) (string, error) {
+	disk := filepath.Join(b.work, "disk.img")
 	f, err := os.Create(disk)
 	if err != nil {
 		return "", err
@@ -54,19 +67,19 @@ func (b *builder) image(ctx context.Context, dir string, s system) (string, erro
 	if err = table.Write(f); err != nil {
 		return "", err
 	}
-	content, err := b.content(ctx, s)
-	if err != nil {
-		return "", err
-	}
 	config, bios, esp := table.Partitions[0], table.Partitions[1], table.Partitions[2]
 	if b.target.bios {
-		core, err := b.mkimage(ctx, "i386-pc", "i386-pc", "(,gpt3)/grub", "", biosModules+" "+bootModules)
-		if err != nil {
+		var core []byte
+		if core, err = b.mkimage(ctx, "i386-pc", "i386-pc", "(,gpt3)/grub", "", biosModules+" "+bootModules); err != nil {
 			return "", err
 		}
-		if err := b.biosBoot(ctx, f, core, int64(bios.First)); err != nil {
+		if err = b.biosBoot(ctx, f, core, int64(bios.First)); err != nil {
 			return "", err
 		}
+	}
+	content, err := b.content(ctx, s) // last, because it lists the packages that were used
+	if err != nil {
+		return "", err
 	}
 	if err := b.fat(ctx, disk, table, config, "SWARM", "53574d01", content.config, "-F", "12"); err != nil {
 		return "", err
@@ -97,12 +110,7 @@ type file struct {
 type content struct{ config, esp []file }
 
 func (b *builder) content(ctx context.Context, s system) (content, error) {
-	t := b.target
-	shim, err := b.read(ctx, "shim-signed"+t.suffix(), "usr/lib/shim/shim"+t.efi+".efi.signed")
-	if err != nil {
-		return content{}, err
-	}
-	grub, err := b.read(ctx, "grub-efi-"+t.arch+"-signed"+t.suffix(), "usr/lib/grub/"+t.grub+"-signed/grub"+t.efi+".efi.signed")
+	loaders, err := b.loaders(ctx)
 	if err != nil {
 		return content{}, err
 	}
@@ -110,59 +118,24 @@ func (b *builder) content(ctx context.Context, s system) (content, error) {
 	if err != nil {
 		return content{}, err
 	}
-	terms, err := b.copyright(ctx)
+	esp, err := b.copyright(ctx)
 	if err != nil {
 		return content{}, err
 	}
+	for _, l := range loaders {
+		esp = append(esp, l.file, file{l.path + ".stamp", l.stamp})
+	}
 	return content{
 		config: []file{{"swarm.yaml", dos(b.text("swarm.yaml"))}, {"README.txt", dos(b.text("README.txt"))}},
-		esp: append(terms, []file{
-			{t.removable(), shim},
-			{"EFI/BOOT/grub" + t.efi + ".efi", grub},
+		esp: append(esp, []file{
 			// Where Debian's signed GRUB looks.
 			{"EFI/debian/grub.cfg", []byte("set prefix=($root)/grub\nconfigfile ($root)/grub/grub.cfg\n")},
 			{"grub/grub.cfg", b.text("grub.cfg")},
 			{"grub/grubenv", slots.State{Slot: slots.A}.Block()},
-			{"slotA/vmlinuz", s.vmlinuz},
-			{"slotA/initrd.zst", s.initrd},
 			{"slotA/manifest.json", manifest},
 			{"slotB/", nil},
 		}...),
 	}, nil
-}
-
-// copyright returns the terms of what is Debian's in the image, and its exact versions.
-func (b *builder) copyright(ctx context.Context) ([]file, error) {
-	packages := []byte("# The image has parts of these Debian packages. Their sources are at snapshot.debian.org.\n")
-	for _, p := range kernel.Locked() {
-		if _, arch, foreign := strings.Cut(p.Name, ":"); !foreign || arch == b.target.arch {
-			packages = fmt.Appendln(packages, p)
-		}
-	}
-	files := []file{{"copyright/packages", packages}}
-	for _, name := range []string{"linux-image-", "shim-signed", "grub-common", "ca-certificates", "libc6", "e2fsck-static"} {
-		suffix := ""
-		switch name {
-		case "linux-image-":
-			suffix = "-" + b.target.arch + b.target.suffix()
-		case "shim-signed":
-			suffix = b.target.suffix()
-		}
-		root, err := b.pkg(ctx, name, suffix)
-		if err != nil {
-			return nil, err
-		}
-		found, err := filepath.Glob(root + "/usr/share/doc/*/copyright")
-		if err != nil || len(found) != 1 {
-			return nil, fmt.Errorf("%s has %d files named copyright; want 1", root, len(found))
-		}
-		terms, err := os.ReadFile(found[0])
-		if err != nil {
-			return nil, err
-		}
-		files = append(files, file{"copyright/" + strings.TrimSuffix(name, "-image-"), terms})
-	}
-	return files, nil
 }
 
 // text returns one of the files beside this program.
@@ -195,13 +168,17 @@ func (b *builder) fat(ctx context.Context, disk string, t *gpt.Table, p gpt.Part
 	return b.mcopy(ctx, fmt.Sprintf("%s@@%d", disk, start), content)
 }
 
-// mcopy puts files into the FAT file system of an image.
-func (b *builder) mcopy(ctx context.Context, image string, content []file) error {
+// mcopy puts files into the FAT file system of an image, and makes their directories
+// but for the existing ones.
+func (b *builder) mcopy(ctx context.Context, image string, content []file, existing ...string) error {
 	dir, err := os.MkdirTemp(b.work, "fat")
 	if err != nil {
 		return err
 	}
 	made := map[string]bool{".": true}
+	for _, name := range existing {
+		made[name] = true
+	}
 	for _, f := range content {
 		path := filepath.Dir(f.path) // of "slotB/", too
 		for i := range len(path) + 1 {

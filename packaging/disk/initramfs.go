@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,7 +18,11 @@ import (
 )
 
 // system is what a machine boots: the kernel and its first file system, packed.
-type system struct{ vmlinuz, initrd []byte }
+type system struct{ vmlinuz, microcode, initrd []byte }
+
+// slotInitrd is the file initrd.zst of a slot. With the microcode in it, every GRUB and
+// every node that knows only two files takes it.
+func (s system) slotInitrd() []byte { return slices.Concat(s.microcode, s.initrd) }
 
 // system builds the kernel's half of an image around the binary.
 func (b *builder) system(ctx context.Context) (s system, err error) {
@@ -38,20 +41,25 @@ func (b *builder) system(ctx context.Context) (s system, err error) {
 	if err = b.initramfs(ctx, &archive, root, strings.TrimPrefix(filepath.Base(images[0]), "vmlinuz-")); err != nil {
 		return s, err
 	}
-	c := exec.CommandContext(ctx, "zstd", "-q", "-T0", fmt.Sprintf("-%d", b.level), "-c")
-	c.Stdin, c.Stderr = &archive, os.Stderr
-	s.initrd, err = c.Output()
+	if s.microcode, err = b.microcode(ctx); err != nil {
+		return s, err
+	}
+	s.initrd, err = b.compress(ctx, archive.Bytes())
 	return s, err
+}
+
+// kernelSuffix ends the name of the kernel's package.
+func (b *builder) kernelSuffix() string {
+	if b.cloud {
+		return "-cloud-" + b.target.arch + b.target.suffix()
+	}
+	return "-" + b.target.arch + b.target.suffix()
 }
 
 // kernel unpacks the kernel and has depmod list its modules, which Debian does when a
 // kernel is installed.
 func (b *builder) kernel(ctx context.Context) (string, error) {
-	suffix := "-" + b.target.arch + b.target.suffix()
-	if b.cloud {
-		suffix = "-cloud" + suffix
-	}
-	root, err := b.pkg(ctx, "linux-image-", suffix)
+	root, err := b.pkg(ctx, "linux-image-", b.kernelSuffix())
 	if err != nil {
 		return "", err
 	}
@@ -87,6 +95,11 @@ func (b *builder) initramfs(ctx context.Context, w *bytes.Buffer, root, version 
 		return err
 	}
 	a := newArchive(w)
+	if b.hasMicrocode() {
+		// The kernel also unpacks the microcode before this archive. Empty files free that memory.
+		a.file(intelMicrocode, 0o644, nil)
+		a.file(amdMicrocode, 0o644, nil)
+	}
 	for _, dir := range []string{"boot/config", "boot/esp", "dev", "etc", "proc", "run", "sys", "tmp", "var"} {
 		a.dir(dir)
 	}
@@ -108,11 +121,14 @@ PRETTY_NAME="Skep %s"
 	if err := b.modules(ctx, a, filepath.Join(root, "lib/modules", version), "lib/modules/"+version); err != nil {
 		return err
 	}
+	if err := b.carryLoaders(ctx, a); err != nil {
+		return err
+	}
 	a.file(".complete", 0o644, nil) // the last: who finds it knows that all was unpacked
 	return a.close()
 }
 
-// modules adds the chosen modules, and the lists of depmod without the others. Those
+// modules adds the chosen modules, their firmware, and the lists of depmod without the others. Those
 // that every machine loads are unpacked: small machines need seconds for that. XFS is
 // large and seldom loaded, so it stays packed.
 func (b *builder) modules(ctx context.Context, a *archive, dir, to string) error {
@@ -120,17 +136,18 @@ func (b *builder) modules(ctx context.Context, a *archive, dir, to string) error
 	if err != nil {
 		return err
 	}
-	choose := kernel.Generic
-	if b.cloud {
-		choose = kernel.Required
-	}
-	files, err := choose(db)
-	if err != nil {
-		return err
-	}
 	required, err := kernel.Required(db)
 	if err != nil {
 		return err
+	}
+	files := slices.Clone(required)
+	if !b.cloud {
+		if files, err = kernel.Generic(db, b.extras.Modules...); err != nil {
+			return err
+		}
+		if err = b.firmware(ctx, a, dir, files); err != nil {
+			return err
+		}
 	}
 	slices.Sort(files)
 	names := map[string]bool{}
@@ -141,7 +158,7 @@ func (b *builder) modules(ctx context.Context, a *archive, dir, to string) error
 			return err
 		}
 		if plain, packed := strings.CutSuffix(file, ".xz"); packed && slices.Contains(required, file) && !strings.Contains(file, "/xfs/") {
-			if module, err = unpack(ctx, module); err != nil {
+			if module, err = filter(ctx, module, "xz", "-dc"); err != nil {
 				return fmt.Errorf("%s: %w", file, err)
 			}
 			unpacked = append(unpacked, file, plain)
@@ -187,11 +204,15 @@ func utc() []byte {
 	return []byte(block + block + "\nUTC0\n")
 }
 
-// unpack undoes xz.
-func unpack(ctx context.Context, packed []byte) ([]byte, error) {
-	c := exec.CommandContext(ctx, "xz", "-dc")
-	c.Stdin, c.Stderr = bytes.NewReader(packed), os.Stderr
+// filter returns the output of a program for an input.
+func filter(ctx context.Context, input []byte, name string, args ...string) ([]byte, error) {
+	c := exec.CommandContext(ctx, name, args...)
+	c.Stdin, c.Stderr = bytes.NewReader(input), os.Stderr
 	return c.Output()
+}
+
+func (b *builder) compress(ctx context.Context, data []byte) ([]byte, error) {
+	return filter(ctx, data, "zstd", "-q", "-T0", fmt.Sprintf("-%d", b.level), "-c")
 }
 
 // certificates returns the roots that registries are checked against, as one file.
@@ -213,20 +234,4 @@ func (b *builder) certificates(ctx context.Context) ([]byte, error) {
 		all = append(all, one...)
 	}
 	return all, nil
-}
-
-// pkg unpacks the locked package whose name begins and ends so: a kernel's has its version between.
-func (b *builder) pkg(ctx context.Context, prefix, suffix string) (string, error) {
-	var found []kernel.Package
-	for _, p := range kernel.Locked() {
-		if strings.HasPrefix(p.Name, prefix) && strings.HasSuffix(p.Name, suffix) {
-			found = append(found, p)
-		}
-	}
-	if len(found) == 0 {
-		return "", fmt.Errorf("packages.lock has no %s…%s", prefix, suffix)
-	}
-	// "-amd64" also ends the names of the others.
-	shortest := slices.MinFunc(found, func(a, b kernel.Package) int { return cmp.Compare(len(a.Name), len(b.Name)) })
-	return b.debian.unpack(ctx, shortest)
 }

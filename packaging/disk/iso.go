@@ -2,15 +2,25 @@ package main
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 )
 
 // iso makes a disk that runs from memory, for CDs, sticks and machines without a disk.
-func (b *builder) iso(ctx context.Context, s system) (string, error) {
+// It has the skeleton of the disk image, so that a machine can install itself from it.
+func (b *builder) iso(ctx context.Context, s system, skeleton string) (string, error) {
+	if err := b.tool(ctx, "zstd", "-q", fmt.Sprintf("-%d", min(b.level, 9)), skeleton, "-o", "skeleton.zst"); err != nil {
+		return "", err
+	}
+	packed, err := os.ReadFile(filepath.Join(b.work, "skeleton.zst"))
+	if err != nil {
+		return "", err
+	}
 	early := filepath.Join(b.work, "early.cfg")
-	if err := os.WriteFile(early, b.text("early.cfg"), 0o644); err != nil {
+	if err = os.WriteFile(early, b.text("early.cfg"), 0o644); err != nil {
 		return "", err
 	}
 	efi, err := b.isoEFI(ctx, early)
@@ -21,7 +31,8 @@ func (b *builder) iso(ctx context.Context, s system) (string, error) {
 		{"boot/efi.img", efi},
 		{"boot/grub.cfg", b.text("iso.cfg")},
 		{"slotA/vmlinuz", s.vmlinuz},
-		{"slotA/initrd.zst", s.initrd},
+		{"slotA/initrd.zst", s.slotInitrd()},
+		{"install/disk.img.zst", packed}, // early.cfg finds the medium by it
 	}
 	iso := filepath.Join(b.work, "skep.iso")
 	args := []string{
@@ -48,7 +59,26 @@ func (b *builder) iso(ctx context.Context, s system) (string, error) {
 			return "", err
 		}
 	}
-	return iso, b.tool(ctx, "xorriso", append(args, "-e", "boot/efi.img", "-no-emul-boot", "--protective-msdos-label", root)...)
+	if err := b.tool(ctx, "xorriso", append(args, "-e", "boot/efi.img", "-no-emul-boot", "--protective-msdos-label", root)...); err != nil {
+		return "", err
+	}
+	return iso, endISO(iso)
+}
+
+// endISO makes the file end one block of zeros after its volume. An archive with the node
+// file can be put there.
+func endISO(path string) error {
+	const block, volumeSpaceSize = 2048, 16*2048 + 80
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	var blocks [4]byte
+	if _, err = f.ReadAt(blocks[:], volumeSpaceSize); err == nil {
+		size := int64(binary.LittleEndian.Uint32(blocks[:])) * block
+		err = errors.Join(f.Truncate(size), f.Truncate(size+block))
+	}
+	return errors.Join(err, f.Close())
 }
 
 // isoEFI is the file system that UEFI starts a CD from.

@@ -14,6 +14,8 @@ import (
 	"os"
 	"os/signal"
 	"strings"
+
+	"skep/packaging/kernel"
 )
 
 // builder is one run: its settings, and where packages are.
@@ -21,6 +23,7 @@ type builder struct {
 	version, binary, out string
 	cloud                bool
 	level                int
+	extras               kernel.Extras
 	debian               *debian
 	target               target
 	work                 string // a directory that goes when the run ends
@@ -45,6 +48,8 @@ func run(ctx context.Context, args []string) error {
 	flags.BoolVar(&b.cloud, "cloud", false, "take the kernel for virtual machines and few modules: smaller, and boots faster")
 	flags.IntVar(&b.level, "level", 19, "how hard zstd compresses, 1 to 19")
 	cache := flags.String("debian", "bin/debian", "directory for Debian's packages")
+	with := flags.String("with", "", "heavy parts to add, such as \"graphics microcode firmware\"")
+	locked := flags.Bool("locked", false, "fail if Debian no longer has a package of packages.lock, instead of taking the newest")
 	if len(args) == 0 {
 		return errors.New("want a command: image, initramfs or lock")
 	}
@@ -58,13 +63,29 @@ func run(ctx context.Context, args []string) error {
 	if b.target, err = findTarget(*arch); err != nil {
 		return err
 	}
-	if b.debian, err = newDebian(*cache); err != nil {
+	if b.extras, err = kernel.With(strings.Fields(*with)...); err != nil {
 		return err
 	}
+	if b.cloud && strings.TrimSpace(*with) != "" {
+		return errors.New("an image with -cloud has no firmware, microcode or graphics: leave out -cloud or -with")
+	}
+	// Debian has depmod and mkfs.vfat there, but only root has these directories in PATH.
+	if err = os.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin:/sbin"); err != nil {
+		return err
+	}
+	if b.debian, err = newDebian(*cache, sources); err != nil {
+		return err
+	}
+	b.debian.locked = *locked
+	defer b.debian.warn(os.Stderr)
 	if err = os.MkdirAll(b.out, 0o755); err != nil {
 		return err
 	}
-	switch args[0] {
+	return b.do(ctx, args[0])
+}
+
+func (b *builder) do(ctx context.Context, command string) error {
+	switch command {
 	case "image":
 		return b.outputs(ctx)
 	case "initramfs":
@@ -76,7 +97,7 @@ func run(ctx context.Context, args []string) error {
 	case "lock":
 		return b.lock(ctx)
 	}
-	return fmt.Errorf("unknown command %q; want image, initramfs or lock", args[0])
+	return fmt.Errorf("unknown command %q; want image, initramfs or lock", command)
 }
 
 // lock writes the newest versions into the list that the next build takes.

@@ -30,17 +30,19 @@ func (b *builder) outputs(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	disk, err := b.image(ctx, b.work, s)
+	disk, err := b.skeleton(ctx, s)
 	if err != nil {
 		return err
 	}
-	iso, err := b.iso(ctx, s)
+	iso, err := b.iso(ctx, s, disk)
 	if err != nil {
+		return err
+	}
+	if err = b.fill(ctx, disk, s); err != nil {
 		return err
 	}
 	name := "skep-" + b.version + "-" + b.target.arch
-	// What takes the room is compressed already.
-	if err := b.tool(ctx, "zstd", "-q", "-3", disk, "-o", disk+".zst"); err != nil {
+	if err := b.tool(ctx, "zstd", "-q", "-T0", fmt.Sprintf("-%d", min(b.level, 17)), disk, "-o", disk+".zst"); err != nil {
 		return err
 	}
 	// Its clusters are not compressed, so that skep image config can change them.
@@ -56,6 +58,9 @@ func (b *builder) outputs(ctx context.Context) (err error) {
 		{iso, name + ".iso"},
 	}
 	names := []string{"vmlinuz", "initrd.zst"}
+	if s.microcode != nil {
+		names = append(names, "microcode.cpio")
+	}
 	for _, r := range results {
 		if err := os.Rename(r.from, filepath.Join(b.out, r.name)); err != nil {
 			return err
@@ -67,7 +72,12 @@ func (b *builder) outputs(ctx context.Context) (err error) {
 
 // write puts the kernel and the initramfs where a network boot or a test takes them.
 func (b *builder) write(s system) error {
-	return errors.Join(
+	microcode := filepath.Join(b.out, "microcode.cpio")
+	err := os.RemoveAll(microcode) // that of another build must not get into an update
+	if err == nil && s.microcode != nil {
+		err = os.WriteFile(microcode, s.microcode, 0o644)
+	}
+	return errors.Join(err,
 		os.WriteFile(filepath.Join(b.out, "vmlinuz"), s.vmlinuz, 0o644),
 		os.WriteFile(filepath.Join(b.out, "initrd.zst"), s.initrd, 0o644))
 }
@@ -95,7 +105,7 @@ func (b *builder) manifest(s system) ([]byte, error) {
 	text, err := json.MarshalIndent(map[string]any{
 		"version":      b.version,
 		"architecture": b.target.arch,
-		"sha256":       map[string]string{"vmlinuz": hash(s.vmlinuz), "initrd.zst": hash(s.initrd)},
+		"sha256":       map[string]string{"vmlinuz": hash(s.vmlinuz), "initrd.zst": hash(s.slotInitrd())},
 	}, "", "  ")
 	return append(text, '\n'), err
 }

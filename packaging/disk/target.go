@@ -9,15 +9,16 @@ import (
 
 // target is a kind of machine that images are for.
 type target struct {
-	arch   string // as Go and Debian call it
-	bios   bool   // it may start from the first sector
-	serial string // the kernel's name of its first serial port
-	efi    string // how UEFI ends the names of its programs
-	grub   string // the directory of GRUB's modules for UEFI
+	arch      string // as Go and Debian call it
+	bios      bool   // it may start from the first sector
+	microcode bool   // the kernel updates its processors
+	serial    string // the kernel's name of its first serial port
+	efi       string // how UEFI ends the names of its programs
+	grub      string // the directory of GRUB's modules for UEFI
 }
 
 var targets = map[string]target{
-	"amd64": {arch: "amd64", bios: true, serial: "ttyS0", efi: "x64", grub: "x86_64-efi"},
+	"amd64": {arch: "amd64", bios: true, microcode: true, serial: "ttyS0", efi: "x64", grub: "x86_64-efi"},
 	"arm64": {arch: "arm64", serial: "ttyAMA0", efi: "aa64", grub: "arm64-efi"},
 }
 

@@ -50,10 +50,11 @@ func Required(db *modules.Database) ([]string, error) {
 	return db.Closure(names...)
 }
 
-// Generic returns the files of the modules of an image for all machines.
-func Generic(db *modules.Database) ([]string, error) {
+// Generic returns the files of the modules of an image for all machines. More are
+// further words for generic.txt.
+func Generic(db *modules.Database, more ...string) ([]string, error) {
 	var with, without, names []string
-	for prefix := range words(generic) {
+	for prefix := range words(generic + "\n" + strings.Join(more, " ")) {
 		if p, ok := strings.CutPrefix(prefix, "-"); ok {
 			without = append(without, p)
 		} else {
@@ -72,11 +73,11 @@ func Generic(db *modules.Database) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	more, err := db.Closure(names...)
+	others, err := db.Closure(names...)
 	if err != nil {
 		return nil, fmt.Errorf("modules for all machines: %w", err)
 	}
-	files = append(files, more...)
+	files = append(files, others...)
 	slices.Sort(files)
 	return slices.Compact(files), nil
 }
