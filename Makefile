@@ -1,7 +1,7 @@
 # The front door. Every target is one script or one go command.
 VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
 COMMIT ?= $(shell git rev-parse --short HEAD 2>/dev/null || echo unknown)
-export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL
+export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL WITH
 
 .PHONY: build image packages install demo test test-race test-image soak chaos bench lint fuzz
 
@@ -16,6 +16,10 @@ install: $(if $(shell command -v go),build) ## skep and its service below PREFIX
 
 image: build ## the OS image, to flash, to boot over the network or from a CD
 	.ci/image "$(VERSION)"
+
+.PHONY: release
+release: ## all that is published, signed with KEY=FILE, in bin/release
+	.ci/release
 
 demo: build ## a node, a service, a page; ctrl-C cleans up
 	.ci/demo

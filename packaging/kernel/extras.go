@@ -29,11 +29,19 @@ var options = map[string]Extras{
 	"intel-graphics": {Modules: []string{"drivers/gpu/drm/i915/", "drivers/gpu/drm/xe/"}, Firmware: []string{"firmware-intel-graphics"}},
 	"firmware": {
 		Firmware: []string{"firmware-cavium", "firmware-myricom", "firmware-netxen"},
-		// Brocade's cards, and the older of the two versions that bnx2x accepts.
-		Omitted: []string{"cbfw-", "ctfw-", "ct2fw-", "bnx2x/bnx2x-e1-7.13.15", "bnx2x/bnx2x-e1h-7.13.15", "bnx2x/bnx2x-e2-7.13.15"},
+		Omitted: []string{
+			"cbfw-", "ctfw-", "ct2fw-", // Brocade
+			"cxgb4/t4fw",                                                                  // Chelsio's T4 also starts with the firmware in its flash
+			"bnx2x/bnx2x-e1-7.13.15", "bnx2x/bnx2x-e1h-7.13.15", "bnx2x/bnx2x-e2-7.13.15", // the driver prefers a newer one
+		},
 	},
-	// Xeon 6.
-	"microcode": {Omitted: []string{"intel-ucode/06-ad-", "intel-ucode/06-ae-", "intel-ucode/06-af-"}},
+	"microcode": {Omitted: []string{
+		"intel-ucode/06-ad-", "intel-ucode/06-ae-", "intel-ucode/06-af-", // Xeon 6
+		// Xeon Max. The update in 06-8f-07 serves all other Sapphire Rapids.
+		"intel-ucode/06-8f-04", "intel-ucode/06-8f-05", "intel-ucode/06-8f-06", "intel-ucode/06-8f-08",
+		"intel-ucode/06-6a-05",                     // an early stepping of Ice Lake's Xeon
+		"intel-ucode/06-66-", "intel-ucode/06-7e-", // Cannon Lake and Ice Lake for laptops
+	}},
 }
 
 // With returns the extras of an image with these options. "graphics" means both makers'.

@@ -74,3 +74,22 @@ func TestLocked_HasAHashOfEachPackage(t *testing.T) {
 		t.Errorf("%d packages", len(ps))
 	}
 }
+
+func TestWith_AddsWhatIsNamed(t *testing.T) {
+	const xeon6 = "intel-ucode/06-ad-01"
+	if plain, err := kernel.With(); err != nil || !plain.Omits(xeon6) || plain.Modules != nil {
+		t.Errorf("without options: %+v, %v", plain, err)
+	}
+	all, err := kernel.With("graphics", "microcode", "firmware")
+	if err != nil || all.Omitted != nil || !slices.Contains(all.Firmware, "firmware-amd-graphics") {
+		t.Errorf("with all options: %+v, %v", all, err)
+	}
+	for _, name := range all.Firmware {
+		if !slices.ContainsFunc(kernel.Locked(), func(p kernel.Package) bool { return p.Name == name }) {
+			t.Errorf("packages.lock lacks %s", name)
+		}
+	}
+	if _, err := kernel.With("sound"); err == nil || !strings.Contains(err.Error(), `"sound"; want graphics`) {
+		t.Errorf("got %v", err)
+	}
+}

@@ -1,6 +1,7 @@
 package oscmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -68,50 +69,89 @@ func create(name string, text []byte, mode os.FileMode) error {
 	return errors.Join(err, f.Close())
 }
 
+// signOptions are the flags of skep os sign.
+type signOptions struct {
+	source                          bundle.Source
+	key, passwordFile, output, file string
+}
+
 func osSignCommand(docker command.Cli) *cobra.Command {
-	s := bundle.Source{}
-	var key, passwordFile, output string
+	var o signOptions
 	cmd := &cobra.Command{
-		Use:   "sign [OPTIONS] VMLINUZ INITRD",
+		Use:   "sign [OPTIONS] VMLINUZ [MICROCODE] INITRD",
 		Short: "Make a signed update of a kernel and an initramfs",
-		Long: "Make a signed update of a kernel and an initramfs, as make image has them in bin.\n\n" +
+		Long: "Make a signed update of a kernel, microcode and an initramfs, as make image has them in bin. " +
+			"With --file and no arguments, sign any file for minisign -V.\n\n" +
 			"The key is one of skep os key or of minisign -G.",
-		Args:        dockercli.ExactArgs(2),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if o.file != "" {
+				return dockercli.NoArgs(cmd, args)
+			}
+			return dockercli.RequiresRangeArgs(2, 3)(cmd, args)
+		},
 		Annotations: map[string]string{api.Local: ""},
 
 		DisableFlagsInUseLine: true,
-		RunE: func(_ *cobra.Command, args []string) error {
-			if key == "" || s.Version == "" {
-				return errors.New("--key and --version are required")
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if o.file != "" && (cmd.Flags().Changed("version") || cmd.Flags().Changed("arch")) {
+				return errors.New("--version and --arch are for updates: leave them out with --file")
 			}
-			text, err := api.ReadText(key)
-			if err != nil {
-				return err
-			}
-			password, err := passwordFor(docker, text, passwordFile)
-			if err != nil {
-				return err
-			}
-			if s.Key, err = bundle.ParsePrivateKey(text, password); err != nil {
-				return fmt.Errorf("%s: %w", key, err)
-			}
-			s.Kernel, s.Initramfs = args[0], args[1]
-			if output == "" {
-				output = fmt.Sprintf("skep-%s-%s.update", s.Version, s.Architecture)
-			}
-			if err = api.WriteWhole(output, func(w io.Writer) error { return bundle.Create(w, s) }); err != nil {
-				return err
-			}
-			_, err = fmt.Fprintln(docker.Out(), output)
-			return err
+			return o.run(docker, args)
 		},
 	}
-	cmd.Flags().StringVar(&key, "key", "", "The file of the secret key")
-	cmd.Flags().StringVar(&passwordFile, "password-file", "", "The file of its password, if it has one")
-	cmd.Flags().StringVar(&s.Version, "version", "", "What the update is called")
-	cmd.Flags().StringVar(&s.Architecture, "arch", runtime.GOARCH, "Which machines it is for")
-	cmd.Flags().StringVarP(&output, "output", "o", "", "The file to write (default skep-VERSION-ARCH.update)")
+	cmd.Flags().StringVar(&o.key, "key", "", "The file of the secret key")
+	cmd.Flags().StringVar(&o.passwordFile, "password-file", "", "The file of its password, if it has one")
+	cmd.Flags().StringVar(&o.source.Version, "version", "", "What the update is called")
+	cmd.Flags().StringVar(&o.source.Architecture, "arch", runtime.GOARCH, "Which machines it is for")
+	cmd.Flags().StringVar(&o.file, "file", "", "Sign this file instead of making an update")
+	cmd.Flags().StringVarP(&o.output, "output", "o", "", "The file to write (default skep-VERSION-ARCH.update, or FILE.minisig)")
 	return cmd
+}
+
+func (o signOptions) run(docker command.Cli, args []string) error {
+	switch {
+	case o.file == "" && (o.key == "" || o.source.Version == ""):
+		return errors.New("--key and --version are required")
+	case o.key == "":
+		return errors.New("--key is required")
+	}
+	text, err := api.ReadText(o.key)
+	if err != nil {
+		return err
+	}
+	password, err := passwordFor(docker, text, o.passwordFile)
+	if err != nil {
+		return err
+	}
+	if o.source.Key, err = bundle.ParsePrivateKey(text, password); err != nil {
+		return fmt.Errorf("%s: %w", o.key, err)
+	}
+	output, write := o.result(args)
+	if err = api.WriteWhole(output, write); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(docker.Out(), output)
+	return err
+}
+
+// result returns the name of the file to write, and the function that writes it.
+func (o signOptions) result(args []string) (string, func(io.Writer) error) {
+	s := o.source
+	if o.file != "" {
+		return cmp.Or(o.output, o.file+".minisig"), func(w io.Writer) error {
+			signature, err := bundle.SignFile(s.Key, o.file)
+			if err == nil {
+				_, err = w.Write(signature)
+			}
+			return err
+		}
+	}
+	s.Kernel, s.Initramfs = args[0], args[len(args)-1]
+	if len(args) == 3 {
+		s.Microcode = args[1]
+	}
+	name := fmt.Sprintf("skep-%s-%s.update", s.Version, s.Architecture)
+	return cmp.Or(o.output, name), func(w io.Writer) error { return bundle.Create(w, s) }
 }
 
 // passwordFor returns a key's password from the file or the terminal. It is empty
