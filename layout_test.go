@@ -36,6 +36,8 @@ func may() map[string][]string {
 		"appliance/config": {},
 		"appliance/wire":   {"appliance/base", "store/object", "pki", "appliance/boot/gpt"},
 		"appliance/boot":   {"appliance/base", "appliance/config", "net/link"},
+		// It keeps containers from the metadata service.
+		"appliance/boot/seed": {"appliance/config", "net/nft"},
 		// Also the network's and the image builder's.
 		"appliance/boot/modules": {},
 		"appliance/upgrade":      {"appliance/base", "appliance/config", "appliance/boot/slots", "appliance/boot/gpt", "store/object"},

@@ -1,0 +1,136 @@
+// Package seed reads what a machine is given from outside: its node file, the files
+// beside it, and the host name and network that a hypervisor or cloud assigns.
+//
+// Each source is a function. The caller chooses their order, mounts drives, and validates
+// the node file. All input has a size limit. A part of a source that cannot be used does
+// not hide the rest: it becomes a warning.
+package seed
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+
+	"gopkg.in/yaml.v3"
+
+	"skep/appliance/config"
+)
+
+const (
+	// maxSize limits each document, also after it is decompressed.
+	maxSize = config.MaxSize
+	// maxValues limits the values of a YAML document, with its aliases written out.
+	maxValues = 10_000
+)
+
+// Seed is what one source has.
+type Seed struct {
+	// Source names the source for people.
+	Source string
+	// NodeFile is nil if the source has none, or one with only comments.
+	NodeFile []byte
+	// Files belong in /etc/skep. Their names are relative and cannot leave it.
+	Files map[string][]byte
+	// Hostname is empty or one valid label.
+	Hostname string
+	// Network is nil or as valid as that of a node file.
+	Network *config.Network
+	// Warning says what was left out and why, one line for each part.
+	Warning string
+}
+
+// IsEmpty reports whether a node file has nothing but comments.
+func IsEmpty(text []byte) bool {
+	for line := range bytes.Lines(config.PlainText(text)) {
+		if line = bytes.TrimSpace(line); len(line) > 0 && line[0] != '#' && string(line) != "---" {
+			return false
+		}
+	}
+	return true
+}
+
+// offerNodeFile takes a node file, unless the seed has one.
+func (s *Seed) offerNodeFile(text []byte) {
+	if s.NodeFile == nil && !IsEmpty(text) {
+		s.NodeFile = text
+	}
+}
+
+// offerFile takes a file, unless the seed has one of that name.
+func (s *Seed) offerFile(name string, content []byte) {
+	if s.Files == nil {
+		s.Files = map[string][]byte{}
+	}
+	if _, ok := s.Files[name]; !ok {
+		s.Files[name] = content
+	}
+}
+
+// offerHostname takes the first of the names, unless the seed has one.
+func (s *Seed) offerHostname(names ...string) {
+	for _, name := range names {
+		s.Hostname = cmp.Or(s.Hostname, firstLabel(name))
+	}
+}
+
+// warn notes that a part is not used, if err is not nil.
+func (s *Seed) warn(part string, err error) {
+	if err != nil {
+		line := fmt.Sprintf("%s is not used: %.300s", part, strings.Join(strings.Fields(err.Error()), " "))
+		s.Warning = strings.TrimSpace(s.Warning + "\n" + line)
+	}
+}
+
+// firstLabel makes a valid host name of the part before the first dot.
+func firstLabel(name string) string {
+	name, _, _ = strings.Cut(strings.TrimSpace(name), ".")
+	name = strings.Trim(strings.Map(func(r rune) rune {
+		if 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' {
+			return r
+		}
+		return '-'
+	}, name), "-")
+	return strings.TrimRight(name[:min(len(name), 63)], "-")
+}
+
+func readAll(r io.Reader, limit int) ([]byte, error) {
+	b, err := io.ReadAll(io.LimitReader(r, int64(limit)+1))
+	if len(b) > limit {
+		return nil, fmt.Errorf("it is larger than %d bytes", limit)
+	}
+	return b, err
+}
+
+// decodeYAML leaves out as it is if the text has no document.
+func decodeYAML(text []byte, out any) (err error) {
+	defer func() {
+		if r := recover(); r != nil { // the library has had such bugs, and this is the first process
+			err = fmt.Errorf("it is not YAML: %v", r)
+		}
+	}()
+	var root yaml.Node
+	if err := yaml.Unmarshal(text, &root); err != nil || root.IsZero() {
+		return err
+	}
+	if spend(&root, maxValues) < 0 {
+		return fmt.Errorf("it has more than %d values", maxValues)
+	}
+	return root.Decode(out)
+}
+
+// spend returns what is left of a budget after one for each value. It stops below zero.
+func spend(n *yaml.Node, budget int) int {
+	budget -= 1 + len(n.Value)/1024
+	if n.Alias != nil && budget >= 0 {
+		return spend(n.Alias, budget)
+	}
+	for _, c := range n.Content {
+		if budget < 0 {
+			break
+		}
+		budget = spend(c, budget)
+	}
+	return budget
+}

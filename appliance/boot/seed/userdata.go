@@ -1,0 +1,162 @@
+package seed
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"gopkg.in/yaml.v3"
+
+	"skep/appliance/config"
+)
+
+var errForeign = errors.New("want a node file, or a #cloud-config that writes /etc/swarm.yaml")
+
+// addUserData takes what user-data or vendor-data has and the seed has not.
+func (s *Seed) addUserData(part string, data []byte) {
+	data, err := unwrap(data)
+	text := config.PlainText(data)
+	first, _, _ := strings.Cut(string(bytes.TrimSpace(text)), "\n")
+	switch first = strings.ToLower(strings.TrimSpace(first)); {
+	case err != nil:
+	case first == "#cloud-config":
+		err = s.addCloudConfig(text)
+	case strings.HasPrefix(first, "#!"):
+		err = fmt.Errorf("it is a script, and this machine has no shell; %w", errForeign)
+	case isForeign(first) || !utf8.Valid(text) && bytes.ContainsRune(text, 0):
+		err = fmt.Errorf("it has another format; %w", errForeign)
+	default:
+		s.offerNodeFile(data)
+	}
+	s.warn(part, err)
+}
+
+// isForeign reports whether a first line begins another format of cloud-init.
+func isForeign(line string) bool {
+	marks := []string{"#include", "#cloud-", "#part-handler", "## template:", "content-type:", "mime-version:"}
+	return slices.ContainsFunc(marks, func(mark string) bool { return strings.HasPrefix(line, mark) })
+}
+
+// unwrap removes layers of base64 and gzip. A node file is never base64: it has a colon.
+func unwrap(data []byte) (_ []byte, err error) {
+	for range 4 {
+		if isGzip(data) {
+			if data, err = gunzip(data); err != nil {
+				return nil, err
+			}
+		} else if inner, err := unbase64(data); err == nil && len(inner) > 0 {
+			data = inner
+		} else {
+			break
+		}
+	}
+	return data, nil
+}
+
+func isGzip(data []byte) bool { return bytes.HasPrefix(data, []byte{0x1f, 0x8b}) }
+
+func gunzip(data []byte) ([]byte, error) {
+	r, err := gzip.NewReader(bytes.NewReader(data))
+	if err == nil {
+		data, err = readAll(r, maxSize)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("decompress: %w", err)
+	}
+	return data, nil
+}
+
+func unbase64(data []byte) ([]byte, error) {
+	return base64.StdEncoding.AppendDecode(nil, bytes.Join(bytes.Fields(data), nil))
+}
+
+// decodeAs decodes data by cloud-init's name of an encoding.
+func decodeAs(encoding string, data []byte) (_ []byte, err error) {
+	switch strings.ToLower(strings.TrimSpace(encoding)) {
+	case "", "text/plain":
+		return data, nil
+	case "b64", "base64":
+		return unbase64(data)
+	case "gz", "gzip":
+		return gunzip(data)
+	case "gz+b64", "gz+base64", "gzip+b64", "gzip+base64":
+		if data, err = unbase64(data); err != nil {
+			return nil, err
+		}
+		return gunzip(data)
+	}
+	return nil, fmt.Errorf("the encoding %.40q is unknown; want base64, gzip or gzip+base64", encoding)
+}
+
+type writtenFile struct {
+	Path, Content, Encoding string
+	Append                  bool
+	Source                  struct{ URI string }
+}
+
+func (s *Seed) addCloudConfig(text []byte) error {
+	var doc struct {
+		Hostname, FQDN string
+		WriteFiles     []writtenFile        `yaml:"write_files"`
+		Rest           map[string]yaml.Node `yaml:",inline"`
+	}
+	if err := decodeYAML(text, &doc); err != nil {
+		return err
+	}
+	s.offerHostname(doc.Hostname, doc.FQDN)
+	if err := s.addWrittenFiles(doc.WriteFiles); err != nil {
+		return err
+	}
+	foreign := slices.DeleteFunc(slices.Sorted(maps.Keys(doc.Rest)), isNodeFileKey)
+	_, swarm := doc.Rest["swarm"]
+	_, admin := doc.Rest["admin"]
+	switch pure := len(foreign) == 0 && doc.FQDN == "" && doc.WriteFiles == nil; {
+	case pure && len(doc.Rest) > 0:
+		s.offerNodeFile(text)
+	case swarm || admin:
+		return fmt.Errorf("it mixes the keys of a node file with others %q; %w", foreign, errForeign)
+	}
+	return nil
+}
+
+func isNodeFileKey(key string) bool {
+	_, err := config.Parse(fmt.Appendf(nil, "%q:", key), "")
+	return err == nil || !strings.Contains(err.Error(), "unknown key")
+}
+
+// addWrittenFiles takes /etc/swarm.yaml and the files below /etc/skep: all, or none.
+func (s *Seed) addWrittenFiles(all []writtenFile) error {
+	const nodeFile, beside = "/etc/swarm.yaml", "/etc/skep/"
+	files, size := map[string][]byte{}, 0
+	for _, f := range all {
+		name := path.Clean("/" + f.Path)
+		if name != nodeFile && !strings.HasPrefix(name, beside) {
+			continue
+		}
+		content, err := decodeAs(f.Encoding, []byte(f.Content))
+		switch size += len(content); {
+		case err != nil:
+			return fmt.Errorf("write_files: %q: %w", name, err)
+		case f.Source.URI != "":
+			return fmt.Errorf("write_files: %q: source is not supported; want content", name)
+		case size > maxSize:
+			return fmt.Errorf("write_files: the files have more than %d bytes", maxSize)
+		case f.Append:
+			content = append(files[name], content...)
+		}
+		files[name] = content
+	}
+	s.offerNodeFile(files[nodeFile])
+	delete(files, nodeFile)
+	for name, content := range files {
+		s.offerFile(strings.TrimPrefix(name, beside), content)
+	}
+	return nil
+}
