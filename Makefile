@@ -3,10 +3,13 @@ VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
 COMMIT ?= $(shell git rev-parse --short HEAD 2>/dev/null || echo unknown)
 export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL WITH
 
-.PHONY: build image packages install demo test test-race test-image soak chaos bench lint fuzz
+.PHONY: build clients image packages install demo test test-race test-image soak chaos bench lint fuzz
 
 build: ## bin/skep, static, with the program that containers start from in it
 	.ci/build
+
+clients: ## the command line for macOS and Windows in bin/clients
+	.ci/clients
 
 packages: build ## .deb, .rpm and .tar.gz in bin
 	packaging/host/packages

@@ -1,6 +1,6 @@
 // Skep is a container cluster in one binary: it runs as the node, inside its
-// containers' first moments, and as the command line. This file finds out
-// which of them was meant.
+// containers' first moments, and as the command line. On macOS and Windows it is
+// only the command line.
 package main
 
 import (
@@ -8,34 +8,17 @@ import (
 	"os"
 
 	"skep/admin/cli"
-	"skep/appliance"
-	"skep/appliance/boot"
-	"skep/appliance/keeper"
-	"skep/exec/reexec"
+	"skep/appliance/program"
 )
 
 func main() {
-	if code, taken := reexec.Main(); taken {
+	if code, taken := program.Main(context.Background()); taken {
 		os.Exit(code)
 	}
-	if code, taken := keeper.Main(context.Background()); taken {
-		os.Exit(code)
-	}
-	if code, taken := boot.Main(context.Background(), appliance.Version); taken {
-		os.Exit(code)
-	}
+	version, commit := program.Version()
 	os.Exit(cli.Run(context.Background(), cli.Config{
-		Version: appliance.Version,
-		Commit:  appliance.Commit,
-		Boot: func(ctx context.Context, path string) error {
-			return appliance.Boot(ctx, path, os.Stderr)
-		},
-		Reset: func(ctx context.Context, path string) error {
-			return appliance.Reset(ctx, path, os.Stderr)
-		},
-		Halt: func(ctx context.Context, path string) error {
-			return appliance.Halt(ctx, path, os.Stderr)
-		},
+		Version: version, Commit: commit,
+		Boot: program.Boot, Reset: program.Reset, Halt: program.Halt,
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr,
 	}, os.Args[1:]))
 }

@@ -10,28 +10,30 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/docker/cli/cli/flags"
-	"github.com/mdlayher/socket"
 	"github.com/moby/moby/client"
-	"golang.org/x/sys/unix"
 )
 
-const (
-	// vsockPort is the port on which nodes listen for their hypervisor.
-	vsockPort = "2375"
-	// guestTimeout limits how long connecting to a virtual machine takes.
-	guestTimeout = 5 * time.Second
-)
+// vsockPort is the port on which nodes listen for their hypervisor.
+const vsockPort = "2375"
+
+// guestConn is a connection to a virtual machine.
+type guestConn interface {
+	io.ReadWriteCloser
+	CloseWrite() error
+}
 
 // reachGuest makes vsock://CID:PORT usable for docker's client, which does not
 // support vsock. It forwards connections from a unix socket that only this user
 // can open, until end is called.
 func reachGuest(ctx context.Context, opts *flags.ClientOptions) (end func(), err error) {
-	host := os.Getenv(client.EnvOverrideHost)
-	if len(opts.Hosts) > 0 {
+	var host string
+	switch {
+	case len(opts.Hosts) > 0:
 		host = opts.Hosts[0]
+	case opts.Context == "":
+		host = os.Getenv(client.EnvOverrideHost)
 	}
 	guest, ok := strings.CutPrefix(host, "vsock://")
 	if !ok || len(opts.Hosts) > 1 {
@@ -97,7 +99,7 @@ func relay(ctx context.Context, c net.Conn, cid, port uint32) {
 	done := make(chan struct{})
 	go func() {
 		_, _ = io.Copy(guest, c)
-		_ = guest.Shutdown(unix.SHUT_WR)
+		_ = guest.CloseWrite()
 		close(done)
 	}()
 	_, _ = io.Copy(c, guest)
@@ -105,28 +107,4 @@ func relay(ctx context.Context, c net.Conn, cid, port uint32) {
 		_ = half.CloseWrite()
 	}
 	<-done
-}
-
-// dialGuest connects to a virtual machine. Root connects from a port below 1024,
-// by which the node recognises it.
-func dialGuest(ctx context.Context, cid, port uint32) (*socket.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, guestTimeout)
-	defer cancel()
-	c, err := socket.Socket(unix.AF_VSOCK, unix.SOCK_STREAM, 0, "vsock", nil)
-	if err != nil {
-		return nil, err
-	}
-	if os.Geteuid() == 0 {
-		err = unix.EADDRINUSE
-		for from := uint32(1023); from > 0 && errors.Is(err, unix.EADDRINUSE); from-- {
-			err = c.Bind(&unix.SockaddrVM{CID: unix.VMADDR_CID_ANY, Port: from})
-		}
-	}
-	if err == nil {
-		_, err = c.Connect(ctx, &unix.SockaddrVM{CID: cid, Port: port})
-	}
-	if err != nil {
-		return nil, errors.Join(err, c.Close())
-	}
-	return c, nil
 }

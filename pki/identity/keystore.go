@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"sync"
 
-	"golang.org/x/sys/unix"
-
 	"skep/pki/seal"
 )
 
@@ -146,7 +144,7 @@ func open(dir string, fill func(*Keystore) error) (*Keystore, error) {
 		return nil, fmt.Errorf("open keystore: %w", err)
 	}
 	k := &Keystore{folder: f}
-	if err = unix.Flock(int(f.dir.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+	if err = lockDir(f.dir); err != nil {
 		_ = k.Close()
 		return nil, fmt.Errorf("open keystore: another process uses %s: %w", dir, err)
 	}

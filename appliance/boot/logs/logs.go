@@ -9,10 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 const (
@@ -93,23 +90,6 @@ func copyFile(w io.Writer, path string) error {
 	}
 	defer func() { _ = f.Close() }()
 	_, err = io.Copy(w, f)
-	return err
-}
-
-// level matches the level at the beginning of each line of the kernel's log.
-var level = regexp.MustCompile("(?m)^<[0-9]+>")
-
-func copyKernel(w io.Writer) error {
-	size, err := unix.Klogctl(unix.SYSLOG_ACTION_SIZE_BUFFER, nil)
-	if err != nil {
-		return fmt.Errorf("read the kernel's log: %w", err)
-	}
-	b := make([]byte, size)
-	n, err := unix.Klogctl(unix.SYSLOG_ACTION_READ_ALL, b)
-	if err != nil {
-		return fmt.Errorf("read the kernel's log: %w", err)
-	}
-	_, err = w.Write(level.ReplaceAll(b[:n], nil))
 	return err
 }
 

@@ -1,0 +1,75 @@
+package diskimage
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// Device is a disk of this machine.
+type Device struct {
+	*os.File
+	Size int64
+	// Model and Partitions help the user to recognise the disk. They may be
+	// empty.
+	Model      string
+	Partitions []string
+	// locks are the open volumes of the disk on Windows.
+	locks []*os.File
+}
+
+// Close closes the disk and leaves it to the system again.
+func (d *Device) Close() error {
+	err := d.File.Close()
+	for _, f := range d.locks {
+		_ = f.Close()
+	}
+	return err
+}
+
+// IsDevicePath reports whether a path is where Linux, macOS or Windows have their
+// disks. No file is ever created there.
+func IsDevicePath(path string) bool {
+	return strings.HasPrefix(path, `\\.\`) || strings.HasPrefix(filepath.Clean(path), "/dev/")
+}
+
+// sectorSize is the size of a sector in the images, in bytes.
+const sectorSize = 512
+
+// sectors reads and writes a disk only in whole sectors, as macOS and Windows
+// require.
+type sectors struct{ disk Disk }
+
+// span returns the offset and a buffer for the sectors that n bytes at an offset
+// touch.
+func span(at int64, n int) (int64, []byte) {
+	start := at - at%sectorSize
+	return start, make([]byte, roundUp(at+int64(n), sectorSize)-start)
+}
+
+func roundUp(n, unit int64) int64 { return (n + unit - 1) / unit * unit }
+
+// ReadAt implements [io.ReaderAt].
+func (s sectors) ReadAt(p []byte, at int64) (int, error) {
+	start, b := span(at, len(p))
+	if n, err := s.disk.ReadAt(b, start); n < len(b) {
+		return 0, err
+	}
+	return copy(p, b[at-start:]), nil
+}
+
+// WriteAt implements [io.WriterAt].
+func (s sectors) WriteAt(p []byte, at int64) (int, error) {
+	if at%sectorSize == 0 && len(p)%sectorSize == 0 {
+		return s.disk.WriteAt(p, at)
+	}
+	start, b := span(at, len(p))
+	if n, err := s.disk.ReadAt(b, start); n < len(b) {
+		return 0, err
+	}
+	copy(b[at-start:], p)
+	if _, err := s.disk.WriteAt(b, start); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
