@@ -48,7 +48,7 @@ func may() map[string][]string {
 		"appliance":              {"store", "pki", "net", "exec", "admin"},
 		"admin":                  {"appliance/base", "store", "pki"},
 		// The command line links docker/cli: only main may pay for it.
-		"admin/cli": {"appliance/base", "appliance/config", "appliance/upgrade/bundle", "admin/client", "admin/dashboard", "admin/problems", "store/object", "pki", "appliance/boot/gpt", "appliance/boot/logs"},
+		"admin/cli": {"appliance/base", "appliance/config", "appliance/upgrade/bundle", "admin/client", "admin/dashboard", "admin/problems", "store/object", "pki", "appliance/boot/gpt", "appliance/boot/isofiles", "appliance/boot/logs"},
 		// The command line has it, too.
 		"admin/problems": {"appliance/base", "pki", "store/object"},
 		"packaging":      {"appliance/boot", "appliance/config"},

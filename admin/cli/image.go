@@ -1,9 +1,6 @@
 package cli
 
 import (
-	"bufio"
-	"cmp"
-	"context"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -13,8 +10,6 @@ import (
 	"strings"
 
 	dockercli "github.com/docker/cli/cli"
-	"github.com/docker/cli/cli/command"
-	"github.com/docker/cli/opts"
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/api"
@@ -27,8 +22,6 @@ const (
 	imageNodeFile = "swarm.yaml"
 	// operatorsFile is the name of the file of --client-ca there.
 	operatorsFile = "operators.pem"
-	// minRoom is what a machine needs behind the image for its data partition, in bytes.
-	minRoom = 256 << 20
 )
 
 // imageFiles are the flags for the files that are added to an image.
@@ -82,103 +75,10 @@ func configureImage(path string, files []diskimage.File, check func([]string) er
 	case diskimage.Compressed(f):
 		return fmt.Errorf("%s is compressed; unpack it first, or use skep image write %s NEW.img --config FILE", path, path)
 	}
-	disk, size, err := diskimage.InFile(f)
-	if err == nil {
-		err = diskimage.Configure(disk, size, files, check)
-	}
-	if err != nil {
+	if err = diskimage.ConfigureFile(f, files, check); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	return f.Sync()
-}
-
-func imageWriteCommand(docker command.Cli) *cobra.Command {
-	var o imageFiles
-	var force bool
-	room := opts.MemBytes(32 << 30)
-	cmd := &cobra.Command{
-		Use:   "write [OPTIONS] IMAGE DISK|FILE",
-		Short: "Write an image of the OS to a disk or a new file, with a node file",
-		Long: `Write an image of the OS to a disk or a new file, with a node file.
-
-The image may be compressed with zstd. A disk that is mounted or otherwise in use
-is refused. All that is on the disk is lost.`,
-		Args:        dockercli.ExactArgs(2),
-		Annotations: map[string]string{api.Local: ""},
-
-		DisableFlagsInUseLine: true,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			files, check, err := o.read()
-			if err != nil {
-				return err
-			}
-			size, err := diskimage.Measure(cmd.Context(), args[0], files, check)
-			if err != nil {
-				return err
-			}
-			info, err := os.Stat(args[1])
-			switch {
-			case errors.Is(err, os.ErrNotExist) && !strings.HasPrefix(filepath.Clean(args[1]), "/dev/"):
-				if room.Value() < size+minRoom {
-					return fmt.Errorf("--size leaves no room for data; want at least %d MiB", (size+minRoom)>>20)
-				}
-				size = room.Value()
-				err = writeFile(cmd.Context(), args[0], args[1], size, files, check)
-			case err != nil:
-				return err
-			case info.Mode().Type() == os.ModeDevice:
-				err = writeDevice(cmd.Context(), docker, force, size, args[0], args[1], files, check)
-			default:
-				return fmt.Errorf("%s is there already; want a disk or a new file", args[1])
-			}
-			if err == nil {
-				_, err = fmt.Fprintf(docker.Out(), "%s: %d MiB\n", args[1], size>>20)
-			}
-			return err
-		},
-	}
-	o.flags(cmd)
-	cmd.Flags().Var(&room, "size", "The size of a new file; it takes room only as the machine fills it")
-	cmd.Flags().BoolVarP(&force, "force", "f", false, "Do not ask before a disk is overwritten")
-	return cmd
-}
-
-// writeFile writes the whole file. After an error there is no file.
-func writeFile(ctx context.Context, image, path string, size int64, files []diskimage.File, check func([]string) error) error {
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.Remove(f.Name()) }()
-	err = diskimage.Write(ctx, image, f, files, check)
-	if err = errors.Join(err, f.Truncate(size), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
-}
-
-func writeDevice(ctx context.Context, docker command.Cli, force bool, size int64, image, path string, files []diskimage.File, check func([]string) error) error {
-	d, err := diskimage.OpenDevice(path)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = d.Close() }()
-	if d.Size < size {
-		return fmt.Errorf("%s has %d MiB, the image %d", path, d.Size>>20, size>>20)
-	}
-	_, _ = fmt.Fprintf(docker.Err(), "All data on %s will be lost: %s, %.1f GB, partitions: %s\n",
-		path, cmp.Or(d.Model, "disk"), float64(d.Size)/1e9, cmp.Or(strings.Join(d.Partitions, " "), "none"))
-	if !force {
-		if !docker.In().IsTerminal() {
-			return errors.New("the input is not a terminal; use --force to confirm")
-		}
-		_, _ = fmt.Fprint(docker.Err(), "Write the image? [y/N] ")
-		answer, _ := bufio.NewReader(docker.In()).ReadString('\n')
-		if !strings.EqualFold(strings.TrimSpace(answer), "y") {
-			return errors.New("nothing was written")
-		}
-	}
-	return diskimage.Write(ctx, image, d.File, files, check)
 }
 
 // read reads the files. It also returns the check for the names of all files on
@@ -205,6 +105,9 @@ func (o *imageFiles) read() (files []diskimage.File, check func(names []string) 
 	text, err := os.ReadFile(o.config)
 	if err != nil {
 		return nil, nil, err
+	}
+	if config.HasHidden(text) {
+		return nil, nil, fmt.Errorf("%s has placeholders for hidden secrets; want the file with its secrets: see skep node-file get --help", o.config)
 	}
 	c, err := config.Parse(text, o.config)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"skep/admin/cli"
+	"skep/appliance/config"
 )
 
 func TestImage_SaysWhatIsWrongBeforeItTouchesADisk(t *testing.T) {
@@ -15,6 +16,7 @@ func TestImage_SaysWhatIsWrongBeforeItTouchesADisk(t *testing.T) {
 	for name, text := range map[string]string{
 		"good.yaml": "swarm: {init: }\n", "bad.yaml": "x: 1\n", "admin.yaml": "admin: {}\n", "disk.img": strings.Repeat("\x00", 1<<16),
 		"packed": "\x28\xb5\x2f\xfd", "no.pem": "no",
+		"hidden.yaml": string(config.Hide([]byte("swarm: {join: {token: SWMTKN-1-" + strings.Repeat("a", 50) + "-" + strings.Repeat("b", 25) + "}}\n"))),
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -34,6 +36,8 @@ func TestImage_SaysWhatIsWrongBeforeItTouchesADisk(t *testing.T) {
 		{"config disk.img --config good.yaml", "disk.img: not an image of the OS", 1},
 		{"write disk.img new.img --config good.yaml", "disk.img: not an image of the OS", 1},
 		{"config packed --config good.yaml", "packed is compressed; unpack it first, or use skep image write packed NEW.img --config FILE", 1},
+		{"write disk.img new.img --config hidden.yaml", "hidden.yaml has placeholders for hidden secrets", 1},
+		{"write disk.img new.vdi", "cannot write .vdi; want .img (raw), .qcow2, .vhd, .vmdk or a disk", 1},
 		{"config . --config good.yaml", "open .: is a directory", 1},
 		{"config disk.img --config admin.yaml --client-ca " + ca, "--client-ca: admin.yaml has an admin section", 1},
 		{"config disk.img --config good.yaml --client-ca no.pem", "--client-ca: no.pem: no certificate in it", 1},

@@ -1,5 +1,6 @@
-// Package diskimage writes images of the OS to disks, and a machine's node file to
-// the partition SWARM-CONFIG of an image.
+// Package diskimage writes images of the OS to disks and to the files of
+// hypervisors, and a machine's node file to the partition SWARM-CONFIG of an image or
+// behind the volume of the ISO.
 //
 // It needs no root, no loop device and no other program. If the files do not fit,
 // the partition is not changed.
@@ -9,6 +10,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -58,6 +60,18 @@ func Configure(disk Disk, size int64, files []File, check func(names []string) e
 		return err
 	}
 	return writeChanges(disk, start, old, v.data)
+}
+
+// ConfigureFile is [Configure] for a raw image, a qcow2, a fixed VHD or the ISO.
+func ConfigureFile(f *os.File, files []File, check func(names []string) error) error {
+	if isISO(f) {
+		return configureISO(f, files, check)
+	}
+	disk, size, err := InFile(f)
+	if err != nil {
+		return err
+	}
+	return Configure(disk, size, files, check)
 }
 
 // readConfig finds the partition and reads all of it.

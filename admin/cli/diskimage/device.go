@@ -1,9 +1,12 @@
 package diskimage
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
+	"syscall"
 )
 
 // Device is a disk of this machine.
@@ -31,6 +34,24 @@ func (d *Device) Close() error {
 // disks. No file is ever created there.
 func IsDevicePath(path string) bool {
 	return strings.HasPrefix(path, `\\.\`) || strings.HasPrefix(filepath.Clean(path), "/dev/")
+}
+
+// IsDevice reports whether a path names a disk or a partition.
+func IsDevice(path string) bool {
+	if runtime.GOOS == "windows" {
+		return strings.HasPrefix(path, `\\.\`)
+	}
+	info, err := os.Stat(path)
+	return err == nil && (info.Mode().Type() == os.ModeDevice || runtime.GOOS == "darwin" && strings.HasPrefix(path, "/dev/rdisk"))
+}
+
+// Sync waits until the disk has all that was written. macOS has no such request for a
+// disk, and waits when it is closed.
+func (d *Device) Sync() error {
+	if err := d.File.Sync(); !errors.Is(err, syscall.ENOTTY) {
+		return err
+	}
+	return nil
 }
 
 // sectorSize is the size of a sector in the images, in bytes.

@@ -167,23 +167,15 @@ func TestWrite_UnpacksAndConfigures(t *testing.T) {
 	if err := errors.Join(os.WriteFile(packed, whole, 0o600), os.WriteFile(cut, whole[:len(whole)-9], 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	files := []diskimage.File{{Name: "swarm.yaml", Data: []byte("hostname: mgr1\n")}}
-	check := func([]string) error { return nil }
-	if _, err := diskimage.Measure(t.Context(), cut, files, check); err == nil {
+	if _, err := measured(t, cut); err == nil {
 		t.Error("an image that is cut off was taken for a whole one")
 	}
 	for _, from := range []string{image, packed} {
-		if size, err := diskimage.Measure(t.Context(), from, files, check); err != nil || size != int64(len(data)) {
-			t.Fatalf("%s: got %d, %v", from, size, err)
+		to := write(t, from, "to.img", 0, diskimage.File{Name: "swarm.yaml", Data: []byte("hostname: mgr1\n")})
+		if info, err := os.Stat(to); err != nil || info.Size() != int64(len(data)) {
+			t.Fatalf("%s: got %v, %v", from, info, err)
 		}
-		to, err := os.Create(filepath.Join(t.TempDir(), "to.img"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := errors.Join(diskimage.Write(t.Context(), from, to, files, check), to.Close()); err != nil {
-			t.Fatal(err)
-		}
-		if got := tool(t, "mtype", "-i", to.Name()+"@@"+offset, "::/swarm.yaml"); got != "hostname: mgr1\n" {
+		if got := tool(t, "mtype", "-i", to+"@@"+offset, "::/swarm.yaml"); got != "hostname: mgr1\n" {
 			t.Errorf("%s: got %q", from, got)
 		}
 	}

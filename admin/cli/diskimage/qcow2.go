@@ -15,6 +15,8 @@ const (
 	qcowZero       = 1
 )
 
+const qcowMagic = 0x514649fb
+
 var errQcow = errors.New("this qcow2 is compressed or encrypted, or has snapshots or a backing file; want one as make image writes it")
 
 // qcowHeader is the header of version 3.
@@ -40,8 +42,11 @@ type qcow struct {
 
 // InFile returns the disk that a raw or qcow2 file holds, and its size.
 func InFile(f *os.File) (Disk, int64, error) {
+	if beginsWith(f, vmdkMagic) {
+		return nil, 0, errors.New("a VMDK can only be written; make a new one from the .img.zst with skep image write")
+	}
 	q := &qcow{file: f}
-	if err := binary.Read(io.NewSectionReader(f, 0, 512), binary.BigEndian, &q.qcowHeader); err != nil || q.Magic != 0x514649fb {
+	if err := binary.Read(io.NewSectionReader(f, 0, 512), binary.BigEndian, &q.qcowHeader); err != nil || q.Magic != qcowMagic {
 		size, err := f.Seek(0, io.SeekEnd)
 		return f, size, err
 	}
@@ -50,8 +55,6 @@ func InFile(f *os.File) (Disk, int64, error) {
 	}
 	return q, int64(q.Size), nil
 }
-
-const qcowCluster = 1 << 16
 
 func (q *qcow) entry(at int64) (uint64, error) {
 	var b [8]byte
@@ -62,8 +65,8 @@ func (q *qcow) entry(at int64) (uint64, error) {
 // locate returns where the entry of a disk's cluster is in the file, and where the cluster
 // is. Each is 0 if there is none.
 func (q *qcow) locate(at int64) (entryAt, clusterAt int64, err error) {
-	const perTable = qcowCluster / 8
-	n := at / qcowCluster
+	const perTable = clusterSize / 8
+	n := at / clusterSize
 	if n/perTable >= int64(q.L1Size) {
 		return 0, 0, io.EOF
 	}
@@ -85,8 +88,8 @@ func (q *qcow) locate(at int64) (entryAt, clusterAt int64, err error) {
 // ReadAt implements [io.ReaderAt].
 func (q *qcow) ReadAt(p []byte, at int64) (n int, err error) {
 	for n < len(p) {
-		within := (at + int64(n)) % qcowCluster
-		part := p[n:min(len(p), n+int(qcowCluster-within))]
+		within := (at + int64(n)) % clusterSize
+		part := p[n:min(len(p), n+int(clusterSize-within))]
 		clear(part)
 		_, cluster, err := q.locate(at + int64(n))
 		if err == nil && cluster != 0 {
@@ -103,8 +106,8 @@ func (q *qcow) ReadAt(p []byte, at int64) (n int, err error) {
 // WriteAt implements [io.WriterAt].
 func (q *qcow) WriteAt(p []byte, at int64) (n int, err error) {
 	for n < len(p) {
-		within := (at + int64(n)) % qcowCluster
-		part := p[n:min(len(p), n+int(qcowCluster-within))]
+		within := (at + int64(n)) % clusterSize
+		part := p[n:min(len(p), n+int(clusterSize-within))]
 		entry, cluster, err := q.locate(at + int64(n))
 		if err == nil && cluster == 0 {
 			cluster, err = q.allocate(entry)
@@ -122,12 +125,12 @@ func (q *qcow) WriteAt(p []byte, at int64) (n int, err error) {
 
 // allocate appends a cluster of zeros to the file, counts it, and then sets the entry.
 func (q *qcow) allocate(entry int64) (cluster int64, err error) {
-	const perBlock = qcowCluster / 2
+	const perBlock = clusterSize / 2
 	end, err := q.file.Seek(0, io.SeekEnd)
 	if err != nil {
 		return 0, err
 	}
-	n := (end + qcowCluster - 1) / qcowCluster
+	n := (end + clusterSize - 1) / clusterSize
 	counts, err := q.entry(int64(q.Refcounts) + n/perBlock*8)
 	if err != nil {
 		return 0, err
@@ -135,8 +138,8 @@ func (q *qcow) allocate(entry int64) (cluster int64, err error) {
 	if entry == 0 || counts == 0 {
 		return 0, errors.New("the tables of this qcow2 have no room; use a new copy of the image")
 	}
-	cluster = n * qcowCluster
-	if _, err = q.file.WriteAt(make([]byte, qcowCluster), cluster); err != nil {
+	cluster = n * clusterSize
+	if _, err = q.file.WriteAt(make([]byte, clusterSize), cluster); err != nil {
 		return 0, err
 	}
 	if _, err = q.file.WriteAt([]byte{0, 1}, int64(counts)+n%perBlock*2); err != nil {

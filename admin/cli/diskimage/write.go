@@ -1,117 +1,119 @@
 package diskimage
 
 import (
-	"bytes"
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-
-	"github.com/klauspost/compress/zstd"
+	"path/filepath"
 
 	"skep/appliance/boot/gpt"
 )
 
-// zstdMagic is the beginning of a compressed image.
-var zstdMagic = []byte{0x28, 0xb5, 0x2f, 0xfd}
+// CheckName fails if the image cannot be written in the format that a new file's
+// name promises.
+func (m *Image) CheckName(path string) error { return checkEnding(path, m.ISO) }
 
-// Compressed reports whether a file is compressed with zstd.
-func Compressed(f io.ReaderAt) bool {
-	b := make([]byte, len(zstdMagic))
-	_, err := f.ReadAt(b, 0)
-	return err == nil && bytes.Equal(b, zstdMagic)
-}
-
-// open opens an image and decompresses it while it is read.
-func open(path string) (io.ReadCloser, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
+// WriteFile writes a measured image to a new file, in the format of its ending, as a
+// disk of at least size bytes. It returns the disk's size. After an error there is
+// no file.
+func (m *Image) WriteFile(ctx context.Context, path string, size int64, count func(n int64)) (int64, error) {
+	begin, size, err := formatOf(path, max(size, m.Size))
+	if err = errors.Join(err, m.CheckName(path)); err != nil {
+		return 0, err
 	}
-	if !Compressed(f) {
-		return f, nil
-	}
-	d, err := zstd.NewReader(f)
-	if err != nil {
-		return nil, errors.Join(err, f.Close())
-	}
-	return unpacker{d.IOReadCloser(), f}, nil
-}
-
-type unpacker struct {
-	io.ReadCloser
-	file *os.File
-}
-
-func (u unpacker) Close() error { return errors.Join(u.ReadCloser.Close(), u.file.Close()) }
-
-// Measure reads a whole image and returns its size, or an error if it is not
-// valid. It tries the files on the image's first part in memory.
-func Measure(ctx context.Context, image string, files []File, check func([]string) error) (int64, error) {
-	from, err := open(image)
+	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-")
 	if err != nil {
 		return 0, err
 	}
-	defer func() { _ = from.Close() }()
-	// SWARM-CONFIG is the first partition.
-	head, err := io.ReadAll(io.LimitReader(cancellable{ctx, from}, 1<<20+maxVolume))
-	if err != nil {
-		return 0, fmt.Errorf("read %s: %w", image, err)
+	defer func() { _ = os.Remove(f.Name()) }()
+	allowHoles(f)
+	disk, finish := begin(f, filepath.Base(path), size)
+	if err = m.write(ctx, disk, onZeros{disk}, count); err == nil {
+		err = errors.Join(finish(), f.Sync())
 	}
-	rest, err := io.Copy(io.Discard, cancellable{ctx, from})
-	if err != nil {
-		return 0, fmt.Errorf("read %s: %w", image, err)
+	if err = errors.Join(err, f.Close()); err != nil {
+		return 0, fmt.Errorf("write %s: %w", path, err)
 	}
-	size := int64(len(head)) + rest
-	if err := Configure(memory(head), size, files, check); err != nil {
-		return 0, fmt.Errorf("%s: %w", image, err)
-	}
-	return size, nil
+	return size, os.Rename(f.Name(), path)
 }
 
-// memory is the beginning of a disk.
-type memory []byte
-
-func (m memory) ReadAt(p []byte, at int64) (int, error) { return bytes.NewReader(m).ReadAt(p, at) }
-
-func (m memory) WriteAt(p []byte, at int64) (int, error) { return copy(m[at:], p), nil }
-
-// Write copies an image to the beginning of a file or disk and adds files to it.
-func Write(ctx context.Context, image string, to *os.File, files []File, check func([]string) error) error {
-	from, err := open(image)
+// WriteDevice writes a measured image to the beginning of a disk.
+//
+// The first MiB is erased first and written last. So no system finds and mounts a
+// partition that is still being written, and no machine starts from half an image.
+func (m *Image) WriteDevice(ctx context.Context, d *Device, count func(n int64)) error {
+	disk := headLast{sectors{d}, make(memory, min(1<<20, m.Size))}
+	err := disk.flush(d)
+	if err == nil {
+		err = m.write(ctx, disk, disk, count)
+	}
+	if err == nil {
+		err = errors.Join(d.Sync(), disk.flush(d))
+	}
 	if err != nil {
-		return err
-	}
-	defer func() { _ = from.Close() }()
-	size, err := io.CopyBuffer(struct{ io.Writer }{to}, cancellable{ctx, from}, make([]byte, 1<<20))
-	if err != nil {
-		return fmt.Errorf("write %s: %w", to.Name(), err)
-	}
-	if err = Configure(to, size, files, check); err != nil {
-		return err
-	}
-	// A machine tells the disk that it started from by these GUIDs.
-	table, err := gpt.Read(to, size, 512)
-	if err != nil {
-		return err
-	}
-	table.Renew()
-	if err := errors.Join(table.Write(to), to.Sync()); err != nil {
-		return fmt.Errorf("write %s: %w", to.Name(), err)
+		return fmt.Errorf("write %s: %w", d.Name(), err)
 	}
 	return nil
 }
 
-// cancellable is a reader that fails after ctx ends.
-type cancellable struct {
-	ctx context.Context //nolint:containedctx // io.Reader has no parameter for it
-	io.Reader
+// write copies the image to a disk through fill, and adds the files.
+func (m *Image) write(ctx context.Context, disk Disk, fill io.WriterAt, count func(n int64)) error {
+	from, err := m.read()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = from.Close() }()
+	to := bufio.NewWriterSize(io.NewOffsetWriter(fill, 0), 1<<20)
+	if _, err = io.Copy(to, watched{ctx, from, count}); err != nil {
+		return err
+	}
+	if err = to.Flush(); err != nil || m.ISO {
+		return err
+	}
+	if err = Configure(disk, m.Size, m.files, m.check); err != nil {
+		return err
+	}
+	// A machine tells the disk that it started from by these GUIDs.
+	table, err := gpt.Read(disk, m.Size, sectorSize)
+	if err != nil {
+		return err
+	}
+	table.Renew()
+	return table.Write(disk)
 }
 
-func (c cancellable) Read(p []byte) (int, error) {
-	if c.ctx.Err() != nil {
-		return 0, context.Cause(c.ctx)
+// headLast is a disk whose beginning is in memory until it is flushed.
+type headLast struct {
+	disk Disk
+	head memory
+}
+
+// ReadAt implements [io.ReaderAt].
+func (h headLast) ReadAt(p []byte, at int64) (int, error) {
+	n := copy(p, h.head[min(at, int64(len(h.head))):])
+	if n == len(p) {
+		return n, nil
 	}
-	return c.Reader.Read(p)
+	rest, err := h.disk.ReadAt(p[n:], at+int64(n))
+	return n + rest, err
+}
+
+// WriteAt implements [io.WriterAt].
+func (h headLast) WriteAt(p []byte, at int64) (int, error) {
+	n := copy(h.head[min(at, int64(len(h.head))):], p)
+	if n == len(p) {
+		return n, nil
+	}
+	rest, err := h.disk.WriteAt(p[n:], at+int64(n))
+	return n + rest, err
+}
+
+func (h headLast) flush(d *Device) error {
+	if _, err := h.disk.WriteAt(h.head, 0); err != nil {
+		return err
+	}
+	return d.Sync()
 }
