@@ -233,10 +233,21 @@ func isURL(source string) bool {
 	return strings.HasPrefix(source, "http://") || strings.HasPrefix(source, "https://")
 }
 
+// sizeOf returns the size of a file, or 0 if it is not known.
+func sizeOf(path string) int64 {
+	info, err := os.Stat(path)
+	if err != nil {
+		return 0
+	}
+	return info.Size()
+}
+
 // transfer sends a file to the server, or makes the server fetch a URL, and
 // prints the progress.
 func transfer(cmd *cobra.Command, docker command.Cli, source string, path func(url string) string) error {
 	body, url := io.Reader(http.NoBody), source
+	progress := api.NewProgress(docker, "Sending "+source, sizeOf(source))
+	defer progress.End()
 	if !isURL(source) {
 		url = ""
 		f, err := os.Open(source)
@@ -244,7 +255,7 @@ func transfer(cmd *cobra.Command, docker command.Cli, source string, path func(u
 			return err
 		}
 		defer func() { _ = f.Close() }()
-		body = f
+		body = progress.Reader(f)
 	}
 	resp, err := api.Request(cmd.Context(), docker.Client(), http.MethodPost, path(url), body)
 	if err != nil {
@@ -265,6 +276,7 @@ func transfer(cmd *cobra.Command, docker command.Cli, source string, path func(u
 		case m.ErrorText != "":
 			return errors.New(api.Printable(m.ErrorText))
 		}
+		progress.Break()
 		if _, err := fmt.Fprintln(docker.Out(), api.Printable(m.Status)); err != nil {
 			return err
 		}

@@ -149,6 +149,9 @@ func (u *updating) run(cmd *cobra.Command) error {
 		case len(u.begun) > 0 && time.Since(well) < awayTimeout:
 			next.Action = rolling.Wait
 		}
+		if next.Action == rolling.Wait {
+			next = withLock(ctx, u.docker.Client(), next)
+		}
 		switch next.Action {
 		case rolling.Done:
 			u.done(nodes)
