@@ -134,5 +134,5 @@ func postWithKey(ctx context.Context, docker command.Cli, path, key string, body
 		return nil, err
 	}
 	defer resp.Body.Close()
-	return io.ReadAll(resp.Body)
+	return io.ReadAll(api.NewProgress(docker, "Receiving", max(resp.ContentLength, 0)).Reader(resp.Body))
 }

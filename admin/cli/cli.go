@@ -24,12 +24,13 @@ import (
 	"github.com/docker/cli/cli/version"
 	"github.com/spf13/cobra"
 
+	"skep/admin/cli/connect"
 	"skep/admin/cli/hello"
 	"skep/appliance/config"
 )
 
 // DefaultHost is the address of the node on this machine.
-const DefaultHost = "unix:///run/skep.sock"
+const DefaultHost = connect.DefaultHost
 
 // Config holds what main provides.
 type Config struct {
@@ -153,30 +154,32 @@ func (c Config) docker(ctx context.Context, args []string) error {
 	// Restore the terminal also if the command was abandoned.
 	defer docker.In().RestoreTerminal()
 	defer docker.Out().RestoreTerminal()
-	root, opts := newRoot(c, docker)
+	connection := connect.New(docker)
+	root, opts := newRoot(c, connection)
 	top := dockercli.NewTopLevelCommand(root, docker, opts, root.Flags())
 	top.SetArgs(args)
-	cmd, rest, err := top.HandleGlobalFlags()
+	_, rest, err := top.HandleGlobalFlags()
 	if err != nil {
 		return err
 	}
-	chooseHost(opts)
 	end, err := reachGuest(ctx, opts)
 	if err != nil {
 		return err
 	}
 	defer end()
-	if err := top.Initialize(c.output(cmd, rest)); err != nil {
+	cmd, _, _ := root.Find(rest) // the root, for an unknown command
+	if err := connection.Open(ctx, cmd, opts, func() error { return top.Initialize(c.output(cmd)) }); err != nil {
 		return err
 	}
-	cmd.SetArgs(rest)
-	return cmd.ExecuteContext(ctx)
+	root.SetArgs(rest)
+	err = root.ExecuteContext(ctx)
+	return connection.Explain(suggest(root, rest, err))
 }
 
 // output returns the output stream of a command. In some commands' output it
 // replaces docker by skep.
-func (c Config) output(root *cobra.Command, args []string) command.CLIOption {
-	if cmd, _, err := root.Find(args); err == nil && namesNextCommand(cmd) {
+func (c Config) output(cmd *cobra.Command) command.CLIOption {
+	if namesNextCommand(cmd) {
 		return command.WithOutputStream(renaming{c.Stdout})
 	}
 	return command.WithOutputStream(c.Stdout)

@@ -153,8 +153,10 @@ func TestRun_UsageIsAsUsualUnderOurName(t *testing.T) {
 		{[]string{"service", "create"}, 1, "skep: 'skep service create' requires at least 1 argument\n\nUsage:  skep service create [OPTIONS] IMAGE [COMMAND] [ARG...]\n\nSee 'skep service create --help' for more information\n"},
 		{[]string{"service", "create", "--replicas", "x", "img"}, 125, "invalid argument \"x\" for \"--replicas\" flag: strconv.ParseUint: parsing \"x\": invalid syntax\n\nUsage:  skep service create [OPTIONS] IMAGE [COMMAND] [ARG...]\n\nRun 'skep service create --help' for more information\n"},
 		{[]string{"--nope"}, 125, "unknown flag: --nope\n\nUsage:  skep [OPTIONS] COMMAND [ARG...]\n\nRun 'skep --help' for more information\n"},
-		{[]string{"nope"}, 1, "skep: unknown command: skep nope\n\nRun 'skep --help' for more information\n"},
-		{[]string{"plugin", "ls"}, 1, "skep: unknown command: skep plugin\n\nRun 'skep --help' for more information\n"},
+		{[]string{"stauts"}, 1, "skep: unknown command: skep stauts\n\nDid you mean this?\n  skep start\n  skep stats\n  skep status\n\nRun 'skep --help' for more information\n"},
+		{[]string{"os", "updaet"}, 1, "skep: unknown command: skep os updaet\n\nDid you mean this?\n  skep os update\n\nUsage:  skep os\n\nRun 'skep os --help' for more information\n"},
+		{[]string{"xyzzy"}, 1, "skep: unknown command: skep xyzzy\n\nRun 'skep --help' for more information\n"},
+		{[]string{"plugin", "ls"}, 1, "skep: unknown command: skep plugin\n\nDid you mean this?\n  skep login\n\nRun 'skep --help' for more information\n"},
 		{[]string{"boot", "--nope"}, 125, "unknown flag: --nope\n\nUsage:  skep boot [OPTIONS]\n\nRun 'skep boot --help' for more information\n"},
 		{[]string{"boot", "x"}, 1, "skep: 'skep boot' accepts no arguments\n\nUsage:  skep boot [OPTIONS]\n\nRun 'skep boot --help' for more information\n"},
 		{[]string{"ps"}, 1, "failed to connect to the docker API at unix:///nonexistent/skep.sock; check if the path is correct and if the daemon is running: dial unix /nonexistent/skep.sock: connect: no such file or directory\n"},
@@ -453,7 +455,7 @@ func TestRun_MisuseEndsAsWithTheRealClient(t *testing.T) {
 	t.Setenv("DOCKER_HOST", "unix:///nonexistent/skep.sock")
 	name := strings.NewReplacer("docker", "X", "Docker", "X", "skep", "X", "Skep", "X")
 	for _, line := range []string{
-		"service create", "service create --replicas x img", "service create --nope img", "service", "nope", "service nope", "run",
+		"service create", "service create --replicas x img", "service create --nope img", "service", "xyzzy", "service xyzzy", "run",
 		"run --memory xx img", "swarm join", "node ls x", "stack deploy", "exec", "--nope", "secret create a /nonexistent",
 		"container rm", "logs", "network create", "service update --replicas -1 x", "config rm", "swarm update x", "stack ps",
 	} {
@@ -474,9 +476,6 @@ func TestRun_MisuseEndsAsWithTheRealClient(t *testing.T) {
 
 func TestRun_ConnectsToTheLocalNodeByDefault(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "config.json"), []byte(`{"currentContext": "docker-desktop"}`), 0o600); err != nil {
-		t.Fatal(err)
-	}
 	inspect := []string{"context", "inspect", "--format", "{{.Name}} {{.Endpoints.docker.Host}}"}
 	for _, tt := range []struct {
 		env, flag []string
@@ -497,5 +496,13 @@ func TestRun_ConnectsToTheLocalNodeByDefault(t *testing.T) {
 		if got := run(t, cli.Config{}, args...); strings.TrimSpace(got.out) != tt.want || got.code != 0 {
 			t.Errorf("%v %v: got %+v", tt.env, tt.flag, got)
 		}
+	}
+}
+
+func TestRun_HelpBeginsWithOwnCommands(t *testing.T) {
+	t.Setenv("DOCKER_HOST", "unix:///nonexistent/skep.sock")
+	got := run(t, cli.Config{}, "--help").out
+	if names := subcommands(got); len(names) == 0 || names[0] != "status" || strings.Count(got, "\n  backup ") != 1 || !strings.Contains(got, "\n  image write ") {
+		t.Errorf("got %s", got)
 	}
 }

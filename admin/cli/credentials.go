@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -28,11 +27,12 @@ const apiPort = "2376"
 
 // credentialsOptions are the flags of skep credentials.
 type credentialsOptions struct {
-	host, user, role, output string
-	expiry                   time.Duration
+	hosts                        []string
+	user, role, output, nodeFile string
+	expiry                       time.Duration
 }
 
-func credentialsCommand(docker command.Cli) *cobra.Command {
+func credentialsCommand(docker command.Cli, stdout io.Writer) *cobra.Command {
 	var o credentialsOptions
 	cmd := &cobra.Command{
 		Use:   "credentials [OPTIONS] SWARM",
@@ -44,6 +44,8 @@ appended to one:
 
   skep credentials my-swarm --host 10.0.0.1 >>swarm.yaml
 
+A file that has them already is updated, as with --node-file.
+
 They are the same for all nodes of the swarm. Do it again for a certificate that
 ends, for another address, or with --output for another person. The authorities
 that sign are kept in the directory of docker's configuration, in skep/SWARM.`,
@@ -53,71 +55,98 @@ that sign are kept in the directory of docker's configuration, in skep/SWARM.`,
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     cobra.NoFileCompletions,
 		RunE: func(_ *cobra.Command, args []string) error {
-			return makeCredentials(docker, args[0], o)
+			return makeCredentials(docker, stdout, args[0], o)
 		},
 	}
-	cmd.Flags().StringVar(&o.host, "host", "", "Address or name of a manager, with its port if that is not "+apiPort)
+	cmd.Flags().StringArrayVar(&o.hosts, "host", nil, "Address or name of a manager, with its port if that is not "+apiPort+"; repeat it for more managers")
+	cmd.Flags().StringVar(&o.nodeFile, "node-file", "", "Add or update the admin section of this node file, and print nothing")
 	cmd.Flags().StringVar(&o.user, "user", "", "Whom the certificate is for, as the audit names them (default: you)")
 	cmd.Flags().StringVar(&o.role, "role", "admin", `What they may do ("admin", "operator", "viewer")`)
 	cmd.Flags().DurationVar(&o.expiry, "expiry", 365*24*time.Hour, "How long the certificate is valid")
 	cmd.Flags().StringVarP(&o.output, "output", "o", "", "Write the context to a file for docker context import, and add none here")
+	cmd.MarkFlagsMutuallyExclusive("output", "node-file")
 	return cmd
 }
 
-func makeCredentials(cli command.Cli, swarm string, o credentialsOptions) error {
-	now := time.Now()
-	host, err := o.address()
+func makeCredentials(cli command.Cli, stdout io.Writer, swarm string, o credentialsOptions) error {
+	addresses, err := o.addresses()
 	if err = errors.Join(store.ValidateContextName(swarm), o.check(), err); err != nil {
 		return err
 	}
 	dir := filepath.Join(dockerconfig.Dir(), "skep", swarm)
-	all, fresh, err := openAuthorities(dir, swarm, now)
+	all, fresh, err := openAuthorities(dir, swarm, time.Now())
 	if err != nil {
 		return err
 	}
-	former, err := formerHost(cli.ContextStore(), swarm, all.servers.PEM())
+	c, err := formerCredentials(cli.ContextStore(), swarm, all.servers.PEM())
 	if err != nil && o.output == "" {
 		return err
 	}
-	host = cmp.Or(host, strings.TrimPrefix(former, "tcp://"))
-	if o.output != "" && host == "" {
+	if len(addresses) > 0 {
+		c = credentialsFor(addresses)
+	}
+	if o.output != "" && c.host == "" {
 		return errors.New("--output: the address of a manager is not known yet; give it with --host")
 	}
 	if o.output == "" {
-		if err = printAdmin(cli.Out(), all, host); err != nil {
+		if o.nodeFile == "" {
+			o.nodeFile = appendedTo(stdout)
+		}
+		if err = o.writeSection(cli, all, c.addresses()); err != nil {
 			return err
 		}
 	}
-	note := func(format string, args ...any) { _, _ = fmt.Fprintf(cli.Err(), format+"\n", args...) }
 	if fresh {
-		note("Made the authorities of %s in %s: keep them, they sign the next certificates.", swarm, dir)
+		note(cli, "Made the authorities of %s in %s: keep them, they sign the next certificates.", swarm, dir)
 	}
-	if host == "" {
-		note("\nPut the lines above into the node file. When the node's console shows its address:\n\n    skep credentials %s --host ADDRESS", swarm)
+	return o.issue(cli, swarm, all, c)
+}
+
+func note(cli command.Cli, format string, args ...any) {
+	_, _ = fmt.Fprintf(cli.Err(), format+"\n", args...)
+}
+
+// writeSection puts the admin section into the node file, or else prints it.
+func (o credentialsOptions) writeSection(cli command.Cli, all authorities, addresses []string) error {
+	section, err := newAdminSection(all, addresses)
+	if err != nil {
+		return err
+	}
+	if o.nodeFile != "" {
+		return section.update(o.nodeFile)
+	}
+	_, err = io.WriteString(cli.Out(), section.String())
+	return err
+}
+
+// issue gives the credentials a new certificate, and stores or exports them.
+func (o credentialsOptions) issue(cli command.Cli, swarm string, all authorities, c credentials) error {
+	todo, given := "Put the lines above into the node file.", "With the lines above in the node file"
+	if o.nodeFile != "" {
+		todo, given = o.nodeFile+" has the admin section.", "With "+o.nodeFile+" as the node file"
+	}
+	if c.host == "" {
+		note(cli, "\n%s When the node's console shows its address:\n\n    skep credentials %s --host ADDRESS", todo, swarm)
 		return nil
 	}
+	now := time.Now()
 	cert, key, err := all.clients.Operator(o.user, o.role, now, o.expiry)
 	if err != nil {
 		return err
 	}
-	c := credentials{
-		description: fmt.Sprintf("Skep, as %s (%s) until %s", o.user, o.role, now.Add(o.expiry).Format(time.DateOnly)),
-		host:        "tcp://" + host,
-		tls:         dockercontext.TLSData{CA: all.servers.PEM(), Cert: cert, Key: key},
-	}
+	holder := fmt.Sprintf("as %s (%s) until %s", o.user, o.role, now.Add(o.expiry).Format(time.DateOnly))
+	c.description = "Skep, " + holder
+	c.tls = dockercontext.TLSData{CA: all.servers.PEM(), Cert: cert, Key: key}
 	if o.output != "" {
-		if err := c.export(swarm, o.output); err != nil {
-			return err
+		if err = c.export(swarm, o.output); err == nil {
+			note(cli, "%s is for %s, and secret. They add it with\n\n    docker context import %s %s", o.output, o.user, swarm, filepath.Base(o.output))
 		}
-		note("%s is for %s, and secret. They add it with\n\n    docker context import %s %s", o.output, o.user, swarm, filepath.Base(o.output))
-		return nil
-	}
-	if err := c.save(swarm, cli.ContextStore()); err != nil {
 		return err
 	}
-	note("The context %s is %s, as %s (%s) until %s. With the lines above in the node file:\n\n    docker --context %s node ls",
-		swarm, c.host, o.user, o.role, now.Add(o.expiry).Format(time.DateOnly), swarm)
-	return nil
+	if err = c.save(swarm, cli.ContextStore()); err == nil {
+		note(cli, "The context %s is %s, %s. %s:\n\n    docker --context %s node ls", swarm, c.host, holder, given, swarm)
+	}
+	return err
 }
 
 // check sets defaults and returns an error for invalid options.
@@ -139,44 +168,17 @@ func (o *credentialsOptions) check() error {
 	return nil
 }
 
-// address returns the host:port of a manager, or nothing if there is no --host.
-func (o credentialsOptions) address() (string, error) {
-	if o.host == "" {
-		return "", nil
+// addresses returns the host:port of each --host.
+func (o credentialsOptions) addresses() (all []string, err error) {
+	for _, host := range o.hosts {
+		at := strings.TrimPrefix(host, "tcp://")
+		if _, _, err := net.SplitHostPort(at); err != nil {
+			at = net.JoinHostPort(strings.Trim(at, "[]"), apiPort)
+		}
+		if !config.IsHostPort(at) {
+			return nil, fmt.Errorf("--host: %q; want an address or a name such as 10.0.0.1, mgr1.example.com or 10.0.0.1:%s", host, apiPort)
+		}
+		all = union(all, at)
 	}
-	at := strings.TrimPrefix(o.host, "tcp://")
-	if _, _, err := net.SplitHostPort(at); err != nil {
-		at = net.JoinHostPort(strings.Trim(at, "[]"), apiPort)
-	}
-	if !config.IsHostPort(at) {
-		return "", fmt.Errorf("--host: %q; want an address or a name such as 10.0.0.1, mgr1.example.com or 10.0.0.1:%s", o.host, apiPort)
-	}
-	return at, nil
-}
-
-// printAdmin prints the admin section of the swarm's node files.
-func printAdmin(w io.Writer, a authorities, at string) error {
-	bundle, err := a.servers.Bundle()
-	if err != nil {
-		return err
-	}
-	host, port, _ := net.SplitHostPort(at)
-	var b strings.Builder
-	// The file that this is appended to may not end in a newline.
-	fmt.Fprintf(&b, "\nadmin:\n  listen: [%q, %q, %q]\n", DefaultHost, "vsock://:2375", "tcp://:"+cmp.Or(port, apiPort))
-	if host != "" {
-		fmt.Fprintf(&b, "  hosts: [%q]\n", host)
-	}
-	b.WriteString("  tls:\n    client_ca: |\n" + indented(a.clients.PEM()))
-	b.WriteString("    # With this key somebody can pass for a node, but not command one.\n    server_ca: |\n" + indented(bundle))
-	_, err = io.WriteString(w, b.String())
-	return err
-}
-
-func indented(text []byte) string {
-	var b strings.Builder
-	for line := range strings.Lines(string(text)) {
-		b.WriteString("      " + line)
-	}
-	return b.String()
+	return all, nil
 }

@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -81,5 +82,48 @@ func TestCredentials_TouchNothingOfOthers(t *testing.T) {
 		if got.code != 1 || got.out != "" || !strings.Contains(got.stderr, tt.want) {
 			t.Errorf("%s: got %+v", tt.args, got)
 		}
+	}
+}
+
+func TestCredentials_UpdateTheNodeFile(t *testing.T) {
+	dir, do := operator(t)
+	path := filepath.Join(t.TempDir(), "swarm.yaml")
+	if err := os.WriteFile(path, []byte("hostname: mgr1 # the first"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	appendTo := func(args ...string) int {
+		f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		return cli.Run(t.Context(), cli.Config{Stdin: http.NoBody, Stdout: f, Stderr: t.Output()}, append([]string{"--config", dir, "credentials"}, args...))
+	}
+	if appendTo("prod")+appendTo("prod", "--host", "10.0.0.1")+appendTo("prod")+do("credentials prod --host mgr2 --node-file %s", path).code != 0 {
+		t.Error("a command failed")
+	}
+	before, _ := os.ReadFile(path)
+	c, err := config.Parse(before, path)
+	if err != nil || strings.Join(c.Admin.Hosts, " ") != "10.0.0.1 mgr2" || !strings.Contains(string(before), "# the first") {
+		t.Fatalf("%v in\n%s", err, before)
+	}
+	if got := do("credentials other --node-file %s", path); !strings.Contains(got.stderr, "admin.tls has other authorities") || appendTo("other") != 1 {
+		t.Errorf("got %+v", got)
+	}
+	if after, _ := os.ReadFile(path); string(after) != string(before) {
+		t.Errorf("changed to\n%s", after)
+	}
+}
+
+func TestCredentials_CompleteAnAdminSection(t *testing.T) {
+	_, do := operator(t)
+	path := filepath.Join(t.TempDir(), "swarm.yaml")
+	if err := os.WriteFile(path, []byte("admin:\r\n  listen: [\"unix:///x.sock\"]\r\n  groups: {27: viewer}\r\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	got := do("credentials prod --host 10.0.0.1 --node-file %s", path)
+	c, err := config.Load(path)
+	if err != nil || got.out != "" || len(c.Admin.Listen) != 2 || c.Admin.Groups[27] != "viewer" || c.Admin.TLS.ServerCA == "" {
+		t.Errorf("got %+v, %+v, %v", got, c, err)
 	}
 }

@@ -22,7 +22,7 @@ import (
 // takeDates makes the stack commands accept dates without quotes. The schema of
 // docker's Compose loader has no dates. So the loader gets a copy of the file in
 // which each date is the text that Go prints for it.
-func takeDates(root *cobra.Command, docker *command.DockerCli) {
+func takeDates(root *cobra.Command, docker command.Cli) {
 	for _, name := range []string{"deploy", "config"} {
 		cmd, _, err := root.Find([]string{"stack", name})
 		if err != nil {
@@ -54,7 +54,7 @@ func takeDates(root *cobra.Command, docker *command.DockerCli) {
 }
 
 // withoutDates returns the path of a copy if the file has dates, else path.
-func withoutDates(docker *command.DockerCli, path, copies string) (string, error) {
+func withoutDates(docker command.Cli, path, copies string) (string, error) {
 	if path == "-" {
 		text, err := io.ReadAll(docker.In())
 		if err != nil {

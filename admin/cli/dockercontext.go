@@ -6,25 +6,55 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/docker/cli/cli/command"
 	dockercontext "github.com/docker/cli/cli/context"
 	"github.com/docker/cli/cli/context/docker"
 	"github.com/docker/cli/cli/context/store"
+
+	"skep/admin/cli/connect"
 )
 
 // credentials are a docker context that is not stored yet.
 type credentials struct {
 	description, host string
-	tls               dockercontext.TLSData
+	// fields is the context's metadata, which has its other managers.
+	fields map[string]any
+	tls    dockercontext.TLSData
+}
+
+// credentialsFor returns credentials without a certificate for managers, each
+// host:port. The first is the context's host.
+func credentialsFor(addresses []string) credentials {
+	c := credentials{host: "tcp://" + addresses[0]}
+	var others []any
+	for _, at := range addresses[1:] {
+		others = append(others, "tcp://"+at)
+	}
+	if len(others) > 0 {
+		c.fields = map[string]any{connect.HostsField: others}
+	}
+	return c
+}
+
+// addresses returns the host:port of the managers that the user has named.
+func (c credentials) addresses() (all []string) {
+	meta, _ := c.GetMetadata("") // cannot fail
+	for _, host := range append([]string{c.host}, connect.Listed(meta, connect.HostsField)...) {
+		if host != "" {
+			all = append(all, strings.TrimPrefix(host, "tcp://"))
+		}
+	}
+	return all
 }
 
 // GetMetadata, ListTLSFiles and GetTLSData make credentials a [store.Reader].
 func (c credentials) GetMetadata(name string) (store.Metadata, error) {
 	return store.Metadata{
 		Name:      name,
-		Metadata:  command.DockerContext{Description: c.description},
+		Metadata:  command.DockerContext{Description: c.description, AdditionalFields: c.fields},
 		Endpoints: map[string]any{docker.DockerEndpoint: docker.EndpointMeta{Host: c.host}},
 	}, nil
 }
@@ -66,24 +96,25 @@ func (c credentials) save(name string, s store.Writer) error {
 	return store.Import(name, s, from)
 }
 
-// formerHost returns the host of the context with that name, or nothing if there
+// formerCredentials returns the managers of the context with that name, or nothing if there
 // is none. A context with another authority is an error, because it must not be
 // replaced.
-func formerHost(s store.Reader, name string, serverCA []byte) (string, error) {
+func formerCredentials(s store.Reader, name string, serverCA []byte) (credentials, error) {
 	meta, err := s.GetMetadata(name)
 	if errdefs.IsNotFound(err) {
-		return "", nil
+		return credentials{}, nil
 	}
 	if err != nil {
-		return "", fmt.Errorf("context %s: %w", name, err)
+		return credentials{}, fmt.Errorf("context %s: %w", name, err)
 	}
 	tls, err := dockercontext.LoadTLSData(s, name, docker.DockerEndpoint)
 	if err != nil {
-		return "", err
+		return credentials{}, err
 	}
 	if tls == nil || !bytes.Equal(tls.CA, serverCA) {
-		return "", fmt.Errorf("there is another docker context %s: remove it with docker context rm %s, or take another name", name, name)
+		return credentials{}, fmt.Errorf("there is another docker context %s: remove it with docker context rm %s, or take another name", name, name)
 	}
 	at, err := docker.EndpointFromContext(meta)
-	return at.Host, err
+	c, _ := meta.Metadata.(command.DockerContext)
+	return credentials{host: at.Host, fields: c.AdditionalFields}, err
 }

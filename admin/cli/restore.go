@@ -74,7 +74,9 @@ func restoreBackup(ctx context.Context, docker command.Cli, from io.Reader, keyF
 		"dryRun":     {strconv.FormatBool(o.DryRun)},
 		"listenAddr": {o.ListenAddr}, "advertiseAddr": {o.AdvertiseAddr}, "dataPathAddr": {o.DataPathAddr},
 	}
-	reply, err := postWithKey(ctx, docker, "/skep/restore?"+query.Encode(), key, file)
+	progress := api.NewProgress(docker, "Sending", 0)
+	reply, err := postWithKey(ctx, docker, "/skep/restore?"+query.Encode(), key, progress.Reader(file))
+	progress.End()
 	if err != nil {
 		return err
 	}

@@ -1,16 +1,13 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
-	"os"
 	"slices"
 
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/command/commands"
 	"github.com/docker/cli/cli/flags"
-	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/oscmd"
@@ -28,7 +25,7 @@ func kept() []string {
 }
 
 // newRoot returns the whole tree of commands.
-func newRoot(c Config, docker *command.DockerCli) (*cobra.Command, *flags.ClientOptions) {
+func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions) {
 	root := &cobra.Command{
 		Use:                   "skep [OPTIONS] COMMAND [ARG...]",
 		Short:                 "A container cluster in one binary",
@@ -61,7 +58,7 @@ func newRoot(c Config, docker *command.DockerCli) (*cobra.Command, *flags.Client
 	takeDates(root, docker)
 	refuseSwapUpdates(root)
 	warnOfTakenPorts(root, docker)
-	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c), statusCommand(docker), credentialsCommand(docker), oscmd.Command(docker))
+	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c), statusCommand(docker), credentialsCommand(docker, c.Stdout), oscmd.Command(docker))
 	root.AddCommand(manualCommand(c.Version))
 	for parent, own := range map[string][]*cobra.Command{
 		"config": {checkCommand(docker), showCommand(docker)}, "network": {networkCheckCommand(docker)},
@@ -74,12 +71,13 @@ func newRoot(c Config, docker *command.DockerCli) (*cobra.Command, *flags.Client
 	}
 	root.AddCommand(backupCommand(docker), restoreCommand(docker))
 	rename(root)
+	putOwnFirst(root)
 	gate(root, docker)
 	return root, opts
 }
 
 // adopt moves docker's commands under root.
-func adopt(root *cobra.Command, docker *command.DockerCli) {
+func adopt(root *cobra.Command, docker command.Cli) {
 	all := &cobra.Command{}
 	commands.AddCommands(all, docker)
 	for _, cmd := range all.Commands() {
@@ -89,18 +87,4 @@ func adopt(root *cobra.Command, docker *command.DockerCli) {
 		all.RemoveCommand(cmd)
 		root.AddCommand(cmd)
 	}
-}
-
-// chooseHost makes the node on this machine the default, instead of docker's own
-// socket or the current context of docker.
-func chooseHost(opts *flags.ClientOptions) {
-	if len(opts.Hosts) > 0 || os.Getenv(client.EnvOverrideHost) != "" {
-		return
-	}
-	chosen := cmp.Or(opts.Context, os.Getenv(command.EnvOverrideContext), command.DefaultContextName)
-	if chosen != command.DefaultContextName {
-		return
-	}
-	opts.Context = ""
-	opts.Hosts = []string{DefaultHost}
 }

@@ -1,8 +1,10 @@
 package cli_test
 
 import (
+	"context"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,6 +16,10 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	// Under these names the test's program is the command line, for the far side of ssh.
+	if name := filepath.Base(os.Args[0]); name == "skep" || name == "docker" {
+		os.Exit(cli.Run(context.Background(), cli.Config{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}, os.Args[1:])) //nolint:forbidigo // as main does
+	}
 	vmtest.Main(m, func(m *testing.M) { os.Exit(m.Run()) }) //nolint:forbidigo // the verdict is this process's
 }
 

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -28,9 +27,10 @@ func TestCommand_HasTheConnectionAndRoleOfTheCommandLine(t *testing.T) {
 	n.WriteFile(t, file+regexp.MustCompile(`listen: .*`).ReplaceAllString(section, `listen: ["unix://{{dir}}/skep.sock", "tcp://127.0.0.1:2376"]`))
 	n.Start(t)
 	defer n.Stop(t)
-	// This ssh runs here what the real one would run on the other machine.
+	// This ssh runs its last argument here, where the only other program is skep. Package cli tests a real one.
 	path := t.TempDir()
-	if err := os.WriteFile(filepath.Join(path, "ssh"), fmt.Appendf(nil, "#!/bin/sh\nexec %s system dial-stdio\n", binary), 0o700); err != nil {
+	ssh := []byte("#!/bin/sh\nfor last; do :; done\nexec /bin/sh -c \"$last\"\n")
+	if err := errors.Join(os.WriteFile(filepath.Join(path, "ssh"), ssh, 0o700), os.Symlink(binary, filepath.Join(path, "skep"))); err != nil {
 		t.Fatal(err)
 	}
 	for flag, want := range map[string]string{"--context=bobs": `"User":"bob","Role":"viewer"`, "--host=ssh://127.0.0.1": `"Role":"admin"`} {

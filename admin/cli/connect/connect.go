@@ -1,0 +1,152 @@
+// Package connect decides which node a command talks to, and how.
+//
+// Hosts and contexts are docker's. The package adds the node on this machine as
+// the default, ssh:// to a machine that has only skep, a context's certificates
+// for another address, and a context's other managers. The node is chosen once,
+// before the first request, so no request is ever sent to two nodes.
+package connect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/cli/context/docker"
+	"github.com/docker/cli/cli/flags"
+	"github.com/docker/cli/opts"
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+)
+
+// DefaultHost is the address of the node on this machine.
+const DefaultHost = "unix:///run/skep.sock"
+
+// CLI is docker's command line with a client that this package chooses. It
+// connects when a command first needs the server.
+type CLI struct {
+	*command.DockerCli
+
+	// choose is [CLI.connect] for the command that runs. It is nil until Open.
+	choose func()
+	// address replaces the context's host, if it is not empty.
+	address string
+	// endpoint is where the client connects, and others are the context's other
+	// managers. Both are empty until choose has run.
+	endpoint docker.Endpoint
+	others   []string
+}
+
+// New returns the command line for the commands. [CLI.Open] must follow.
+func New(docker *command.DockerCli) *CLI {
+	return &CLI{DockerCli: docker}
+}
+
+// Open prepares the connection for a command. It calls initialize, which must
+// initialise docker's command line with the options.
+func (c *CLI) Open(ctx context.Context, cmd *cobra.Command, o *flags.ClientOptions, initialize func() error) error {
+	var hosts []string
+	if o.Context != "" && o.Context != command.DefaultContextName {
+		hosts, o.Hosts = o.Hosts, nil
+	}
+	if err := initialize(); err != nil {
+		return err
+	}
+	// Docker has chosen the context by now, and reads the default's host later.
+	if len(o.Hosts) == 0 && os.Getenv(client.EnvOverrideHost) == "" {
+		o.Hosts = []string{DefaultHost}
+	}
+	c.choose = sync.OnceFunc(func() { c.connect(ctx, cmd) })
+	if len(hosts) == 0 {
+		return nil
+	}
+	return c.replaceHost(hosts)
+}
+
+// replaceHost makes the context's certificates serve for the address of --host.
+func (c *CLI) replaceHost(hosts []string) error {
+	if len(hosts) > 1 {
+		return errors.New("specify only one -H")
+	}
+	at, err := c.resolve()
+	if err != nil {
+		return err
+	}
+	if at.TLSData == nil {
+		return fmt.Errorf("context %s has no certificates for the address of --host; give only one of --context and --host", c.CurrentContext())
+	}
+	c.address, err = opts.ParseHost(true, hosts[0])
+	return err
+}
+
+// resolve returns the endpoint of the current context.
+func (c *CLI) resolve() (docker.Endpoint, error) {
+	meta, err := c.ContextStore().GetMetadata(c.CurrentContext())
+	if err != nil {
+		return docker.Endpoint{}, err
+	}
+	at, err := docker.EndpointFromContext(meta)
+	if err != nil {
+		return docker.Endpoint{}, err
+	}
+	return docker.WithTLSData(c.ContextStore(), c.CurrentContext(), at)
+}
+
+// connect gives docker's command line its client. If the settings allow none,
+// docker's own attempt fails in the same way and reports it.
+func (c *CLI) connect(ctx context.Context, cmd *cobra.Command) {
+	at, err := c.resolve()
+	if err != nil {
+		return
+	}
+	headers, err := headersOf(c.ConfigFile().HTTPHeaders)
+	if err != nil {
+		return
+	}
+	if takesTasks(cmd) {
+		headers[tasksHeader] = "1"
+	}
+	if c.address != "" {
+		at.Host = c.address
+	}
+	first, err := newNode(at, headers)
+	if err != nil {
+		return
+	}
+	chosen := first
+	if c.address == "" && !cmd.Flags().Changed("help") {
+		chosen = c.pick(ctx, first, scopeOf(cmd))
+	}
+	c.endpoint = chosen.endpoint
+	_ = command.WithAPIClient(chosen.client)(c.DockerCli) // cannot fail
+}
+
+// connected returns docker's command line once it has its client.
+func (c *CLI) connected() *command.DockerCli {
+	if c.choose != nil {
+		c.choose()
+	}
+	return c.DockerCli
+}
+
+// Client implements [command.Cli].
+func (c *CLI) Client() client.APIClient { return c.connected().Client() }
+
+// ServerInfo implements [command.Cli].
+func (c *CLI) ServerInfo() command.ServerInfo { return c.connected().ServerInfo() }
+
+// CurrentVersion implements [command.Cli].
+func (c *CLI) CurrentVersion() string { return c.connected().CurrentVersion() }
+
+// BuildKitEnabled implements [command.Cli].
+func (c *CLI) BuildKitEnabled() (bool, error) { return c.connected().BuildKitEnabled() }
+
+// DockerEndpoint returns the endpoint that the client connects to.
+func (c *CLI) DockerEndpoint() docker.Endpoint {
+	if d := c.connected(); c.endpoint.Host == "" {
+		return d.DockerEndpoint()
+	}
+	return c.endpoint
+}

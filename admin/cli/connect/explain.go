@@ -1,0 +1,104 @@
+package connect
+
+import (
+	"cmp"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/moby/moby/client"
+)
+
+// Explain adds the next command to an error that is about the connection or the
+// node's state.
+func (c *CLI) Explain(err error) error {
+	if err == nil || c.endpoint.Host == "" {
+		return err
+	}
+	f := failure{
+		text: err.Error(), host: c.endpoint.Host, others: c.others, expired: c.expiry(time.Now()),
+		unreachable: client.IsErrConnectionFailed(err),
+	}
+	if name := c.CurrentContext(); name != command.DefaultContextName {
+		f.context = name
+	}
+	if hint := f.hint(); hint != "" {
+		return fmt.Errorf("%w\n%s", err, hint)
+	}
+	return err
+}
+
+// expiry returns when the client's certificate ended, or zero if it has not.
+func (c *CLI) expiry(now time.Time) time.Time {
+	if c.endpoint.TLSData == nil {
+		return time.Time{}
+	}
+	if block, _ := pem.Decode(c.endpoint.TLSData.Cert); block != nil {
+		if cert, err := x509.ParseCertificate(block.Bytes); err == nil && now.After(cert.NotAfter) {
+			return cert.NotAfter
+		}
+	}
+	return time.Time{}
+}
+
+// failure is a failed command and its connection.
+type failure struct {
+	// text is the error's. Docker's commands often pass on nothing else.
+	text        string
+	unreachable bool
+	// context is empty for the default context.
+	context, host string
+	others        []string
+	expired       time.Time
+}
+
+func (f failure) says(parts ...string) bool {
+	return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(f.text, part) })
+}
+
+// skep returns the beginning of a command line for a host.
+func (f failure) skep(host string) string {
+	switch {
+	case f.context != "":
+		return fmt.Sprintf("skep --context %s -H %s", f.context, host)
+	case strings.HasPrefix(host, "tcp://"), strings.HasPrefix(host, "ssh://"):
+		return "skep -H " + host
+	}
+	return "skep"
+}
+
+// hint returns what to do next, or nothing.
+func (f failure) hint() string {
+	renew := "skep credentials " + cmp.Or(f.context, "SWARM")
+	down := f.unreachable || f.says("Cannot connect to the Docker daemon", "connect to the docker API", "error during connect", "request to "+f.host)
+	switch {
+	case f.says("needs to be unlocked"):
+		return "The node is locked. Unlock it: " + f.unlock()
+	case down && !f.expired.IsZero():
+		return fmt.Sprintf("Your certificate ended on %s. Make a new one: %s", f.expired.Format(time.DateOnly), renew)
+	case down && f.says("remote error: tls:"):
+		return "The node refuses your certificate. Its node file needs the lines of: " + renew + "\nThat command also makes a new certificate."
+	case down && f.says("certificate signed by unknown authority"):
+		return "The node is not of this swarm, or its node file lacks the lines of: " + renew
+	case down && f.says("x509: certificate is"):
+		return "The node does not know this name. Its node file needs it in admin.hosts: " + renew + " --host NAME"
+	case down && f.host == DefaultHost && f.says("permission denied"):
+		return "Run the command as root, or join a group in admin.groups of the node file."
+	case down && f.host == DefaultHost:
+		return "No node runs on this machine. Start one (systemctl start skep, or skep boot), or choose a swarm: skep context ls, skep context use NAME"
+	case down && len(f.others) > 0:
+		return fmt.Sprintf("The context's other managers are %s. For one of them: %s COMMAND", strings.Join(f.others, ", "), f.skep(f.others[0]))
+	}
+	return ""
+}
+
+func (f failure) unlock() string {
+	if f.context != "" && !strings.HasPrefix(f.host, "tcp://") {
+		return "skep --context " + f.context + " swarm unlock"
+	}
+	return f.skep(f.host) + " swarm unlock"
+}

@@ -1,0 +1,52 @@
+package connect
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/cli/context/store"
+	"github.com/moby/moby/api/types/swarm"
+)
+
+func TestAddressesOf_TakeTheContextsPortAndNoTunnel(t *testing.T) {
+	peers := []swarm.Peer{{Addr: "[fd00::2]:2377"}, {Addr: "10.0.0.1:2377"}, {Addr: "127.0.0.1:2377"}, {Addr: "nonsense"}}
+	for host, want := range map[string]string{
+		"tcp://mgr1.example.com:443": "tcp://10.0.0.1:443 tcp://[fd00::2]:443",
+		"tcp://127.0.0.1:2376":       "", "tcp://[::1]:2376": "", "tcp://localhost:2376": "", "tcp://0.0.0.0:2376": "",
+	} {
+		if got := strings.Join(addressesOf(peers, host), " "); got != want {
+			t.Errorf("%s: got %q", host, got)
+		}
+	}
+}
+
+func TestLearn_WritesOnlyChanges(t *testing.T) {
+	dir := t.TempDir()
+	s := store.New(dir, command.DefaultContextStoreConfig())
+	named := command.DockerContext{Description: "ours", AdditionalFields: map[string]any{HostsField: []string{"tcp://c:1"}}}
+	if err := s.CreateOrUpdate(store.Metadata{Name: "x", Metadata: named}); err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(s.GetStorageInfo("x").MetadataPath, "meta.json")
+	var first os.FileInfo
+	for _, hosts := range [][]string{{"tcp://a:1", "tcp://b:1"}, {"tcp://a:1", "tcp://b:1"}, nil} {
+		if err := learn(s, "x", hosts); err != nil {
+			t.Fatal(err)
+		}
+		now, err := os.Stat(file)
+		if first == nil {
+			first = now
+		}
+		if err != nil || !os.SameFile(first, now) {
+			t.Errorf("%v: written again, %v", hosts, err)
+		}
+	}
+	meta, err := s.GetMetadata("x")
+	if got := othersOf(meta, "tcp://a:1"); err != nil || !slices.Equal(got, []string{"tcp://b:1", "tcp://c:1"}) {
+		t.Errorf("got %v, %v", got, err)
+	}
+}

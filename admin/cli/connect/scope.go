@@ -1,0 +1,66 @@
+package connect
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// tasksHeader asks a node to take the names of services and tasks for containers.
+const tasksHeader = "Skep-Tasks"
+
+// scope says which of a context's managers may run a command.
+type scope int
+
+const (
+	// oneMachine commands change the machine that gets them, so only the context's
+	// own host may. Commands that are not listed here are of this kind.
+	oneMachine scope = iota
+	// readsMachine commands show a machine. Another manager runs them only if the
+	// context's host does not answer at all.
+	readsMachine
+	// wholeSwarm commands have the same effect on every manager.
+	wholeSwarm
+)
+
+// words returns a command's path without the program's name.
+func words(cmd *cobra.Command) string {
+	_, path, _ := strings.Cut(cmd.CommandPath(), " ")
+	return path
+}
+
+// among reports whether a command is one of the list, or below one.
+func among(cmd *cobra.Command, list ...string) bool {
+	path := words(cmd) + " "
+	return slices.ContainsFunc(list, func(s string) bool { return strings.HasPrefix(path, s+" ") })
+}
+
+// scopeOf returns the scope of a command whose flags are parsed.
+func scopeOf(cmd *cobra.Command) scope {
+	flag := func(name string) string {
+		if !cmd.Flags().Changed(name) {
+			return ""
+		}
+		return cmd.Flags().Lookup(name).Value.String()
+	}
+	switch {
+	// Docker's own --all, as of prune, means all objects of one machine.
+	case flag("node") != "", flag("all") == "true" && among(cmd, "os", "node-file", "audit"),
+		flag("driver") == "overlay" && among(cmd, "network create"),
+		among(cmd, "service", "stack", "node", "secret", "config", "status", "dashboard", "backup", "credentials revoke",
+			"network check", "swarm ca", "swarm join-token", "swarm level", "swarm unlock-key", "swarm update"):
+		return wholeSwarm
+	case among(cmd, "info", "version", "events", "inspect", "ps", "logs", "top", "stats", "port", "diff", "images", "history", "audit",
+		"system info", "system events", "system df", "network ls", "network inspect", "volume ls", "volume inspect",
+		"container ls", "container inspect", "container logs", "container top", "container stats", "container port", "container diff",
+		"image ls", "image inspect", "image history", "image trust"):
+		return readsMachine
+	}
+	return oneMachine
+}
+
+// takesTasks reports whether a command takes a service or a task for a container.
+func takesTasks(cmd *cobra.Command) bool {
+	return slices.Contains([]string{"exec", "logs", "cp", "attach", "top"}, strings.TrimPrefix(words(cmd), "container "))
+}

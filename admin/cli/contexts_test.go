@@ -1,0 +1,173 @@
+package cli_test
+
+import (
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	dockerconfig "github.com/docker/cli/cli/config"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/api/types/system"
+
+	"skep/admin"
+	"skep/admin/cli"
+	"skep/appliance/config"
+	"skep/pki"
+)
+
+// operator returns a configuration directory, and a function that runs command
+// lines with it.
+func operator(t *testing.T) (string, func(format string, args ...any) result) {
+	t.Helper()
+	dir, was := t.TempDir(), dockerconfig.Dir()
+	t.Cleanup(func() { dockerconfig.SetDir(was) })
+	t.Setenv("DOCKER_HOST", "")
+	t.Setenv("DOCKER_CONTEXT", "")
+	return dir, func(format string, args ...any) result {
+		return run(t, cli.Config{}, append([]string{"--config", dir}, strings.Fields(fmt.Sprintf(format, args...))...)...)
+	}
+}
+
+// tlsNode serves a little of the API on loopback, with the TLS of a node.
+type tlsNode struct {
+	*httptest.Server
+	addr  string
+	state atomic.Pointer[swarm.Info]
+	// changes counts the requests that would change something.
+	changes atomic.Int32
+}
+
+func newTLSNode(t *testing.T, name, section string) *tlsNode {
+	t.Helper()
+	c, err := config.Parse([]byte(section), "swarm.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	authority, err := pki.ParseAuthority([]byte(c.Admin.TLS.ServerCA))
+	if err != nil {
+		t.Fatal(err)
+	}
+	conf, err := admin.IssuingTLS(authority, nil, []byte(c.Admin.TLS.ClientCA))
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := &tlsNode{}
+	n.state.Store(&swarm.Info{LocalNodeState: swarm.LocalNodeStateActive, ControlAvailable: true})
+	n.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Api-Version", "1.51")
+		if r.Method == http.MethodPost {
+			n.changes.Add(1)
+		}
+		switch filepath.Base(r.URL.Path) {
+		case "_ping":
+		case "info":
+			_ = json.NewEncoder(w).Encode(system.Info{Name: name, Swarm: *n.state.Load()})
+		case "configs":
+			_ = json.NewEncoder(w).Encode([]swarm.Config{{ID: name}})
+		default:
+			http.Error(w, fmt.Sprintf("%s: tasks=%s team=%s", name, r.Header.Get("Skep-Tasks"), r.Header.Get("Team")), http.StatusConflict)
+		}
+	}))
+	n.Config.ErrorLog = log.New(t.Output(), "", 0)
+	n.Listener = tls.NewListener(n.Listener, conf)
+	n.addr = n.Listener.Addr().String()
+	n.Start()
+	t.Cleanup(n.Close)
+	return n
+}
+
+func TestContext_UseCounts(t *testing.T) {
+	_, do := operator(t)
+	n := newTLSNode(t, "mgr1", do("credentials prod").out)
+	do("credentials prod --host %s", n.addr)
+	do("context use prod")
+	if got := do("context show"); got.out != "prod\n" {
+		t.Fatalf("got %+v", got)
+	}
+	if got := do("config ls -q"); got != (result{out: "mgr1\n"}) {
+		t.Errorf("got %+v", got)
+	}
+	if got := do("context inspect default --format {{.Endpoints.docker.Host}}"); got.out != cli.DefaultHost+"\n" {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestContext_FailsOverWhereThatIsSafe(t *testing.T) {
+	_, do := operator(t)
+	section := do("credentials prod").out
+	first, second := newTLSNode(t, "mgr1", section), newTLSNode(t, "mgr2", section)
+	do("credentials prod --host %s --host %s", first.addr, second.addr)
+	do("credentials prod") // a renewal keeps both
+	want := func(line, out, stderr string) {
+		t.Helper()
+		if got := do("--context prod %s", line); got.out != out || !strings.Contains(got.stderr, stderr) || stderr == "" && got.stderr != "" {
+			t.Errorf("%s: got %+v", line, got)
+		}
+	}
+	want("config ls -q", "mgr1\n", "")
+	want("-H tcp://"+second.addr+" config ls -q", "mgr2\n", "")
+
+	first.state.Store(&swarm.Info{LocalNodeState: swarm.LocalNodeStateLocked})
+	want("config ls -q", "mgr2\n", first.addr+" is locked; using the manager at tcp://"+second.addr+"\n")
+	want("info -f {{.Name}}", "mgr1\n", "")
+
+	first.Close()
+	want("info -f {{.Name}}", "mgr2\n", "does not answer")
+	want("-H tcp://"+first.addr+" config ls -q", "", "Cannot connect")
+	for _, line := range []string{"os reboot", "system prune --all --force", "swarm leave", "network create x"} {
+		want(line, "", "other managers are tcp://"+second.addr)
+	}
+	if n := second.changes.Load(); n != 0 {
+		t.Errorf("%d commands changed another machine", n)
+	}
+	want("os reboot --node wrk1", "", "using the manager")
+}
+
+func TestContext_PassesOverAManagerThatHangs(t *testing.T) {
+	_, do := operator(t)
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	second := newTLSNode(t, "mgr2", do("credentials prod").out)
+	do("credentials prod --host %s --host %s", silent.Addr(), second.addr)
+	if got := do("--context prod config ls -q"); got.out != "mgr2\n" {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestContext_OfAnotherSwarmNamesCredentials(t *testing.T) {
+	_, do := operator(t)
+	do("credentials prod --host %s", newTLSNode(t, "mgr1", do("credentials other").out).addr)
+	for _, line := range []string{"node ls", "os status"} {
+		if got := do("--context prod %s", line); got.code != 1 || !strings.Contains(got.stderr, "lacks the lines of: skep credentials prod") {
+			t.Errorf("%s: got %+v", line, got)
+		}
+	}
+}
+
+func TestTasksHeader_IsSentOnlyByItsCommands(t *testing.T) {
+	dir, do := operator(t)
+	do("credentials prod --host %s", newTLSNode(t, "mgr1", do("credentials prod").out).addr)
+	if err := os.WriteFile(filepath.Join(dir, "config.json"), []byte(`{"HttpHeaders": {"Team": "a"}}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for line, tasks := range map[string]string{
+		"exec web true": "1", "logs web": "1", "container logs web": "1", "cp web:/x -": "1", "attach web": "1", "top web": "1",
+		"rm web": "", "service logs web": "",
+	} {
+		if got := do("--context prod %s", line); !strings.Contains(got.stderr, "tasks="+tasks+" team=a") {
+			t.Errorf("%s: got %+v", line, got)
+		}
+	}
+}
