@@ -19,8 +19,8 @@ func (b *builder) firmware(ctx context.Context, a *archive, dir string, modules 
 	}
 	var packages []fs.FS
 	for _, name := range b.extras.Firmware {
-		root, err := b.pkg(ctx, name, "")
-		if err != nil {
+		var root string
+		if root, err = b.pkg(ctx, name, ""); err != nil {
 			return err
 		}
 		packages = append(packages, os.DirFS(root+"/usr/lib/firmware"))
