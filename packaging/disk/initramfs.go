@@ -10,12 +10,16 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
 	"skep/appliance/boot/modules"
 	"skep/packaging/kernel"
 )
+
+// smallMachine is the size of the largest archive that fits a machine with 384 MB; see [seldom].
+const smallMachine = 110 * mib
 
 // system is what a machine boots: the kernel and its first file system, packed.
 type system struct{ vmlinuz, microcode, initrd []byte }
@@ -40,6 +44,9 @@ func (b *builder) system(ctx context.Context) (s system, err error) {
 	var archive bytes.Buffer
 	if err = b.initramfs(ctx, &archive, root, strings.TrimPrefix(filepath.Base(images[0]), "vmlinuz-")); err != nil {
 		return s, err
+	}
+	if size := archive.Len(); size > smallMachine {
+		fmt.Fprintf(os.Stderr, "WARNING: the initramfs has %d MiB: a machine with 384 MB may not start with more than %d\n", size/mib, smallMachine/mib)
 	}
 	if s.microcode, err = b.microcode(ctx); err != nil {
 		return s, err
@@ -128,9 +135,14 @@ PRETTY_NAME="Skep %s"
 	return a.close()
 }
 
+// seldom matches the required modules that many machines never load. They stay packed: the
+// initramfs may take half of the memory that is free while it is unpacked, which is 113 MiB
+// on a machine with 384 MB and UEFI.
+var seldom = regexp.MustCompile(`^kernel/(fs/(xfs|udf|isofs|erofs|squashfs|fuse)|net/(tls|8021q|vmw_vsock)|` +
+	`drivers/(md|nvme|hv|misc|net/(ethernet|bonding|wireguard|macvlan|ipvlan|tun)))`)
+
 // modules adds the chosen modules, their firmware, and the lists of depmod without the others. Those
-// that every machine loads are unpacked: small machines need seconds for that. XFS is
-// large and seldom loaded, so it stays packed.
+// that every machine loads are unpacked: small machines need seconds for that.
 func (b *builder) modules(ctx context.Context, a *archive, dir, to string) error {
 	db, err := modules.Open(dir)
 	if err != nil {
@@ -157,7 +169,7 @@ func (b *builder) modules(ctx context.Context, a *archive, dir, to string) error
 		if err != nil {
 			return err
 		}
-		if plain, packed := strings.CutSuffix(file, ".xz"); packed && slices.Contains(required, file) && !strings.Contains(file, "/xfs/") {
+		if plain, packed := strings.CutSuffix(file, ".xz"); packed && slices.Contains(required, file) && !seldom.MatchString(file) {
 			if module, err = filter(ctx, module, "xz", "-dc"); err != nil {
 				return fmt.Errorf("%s: %w", file, err)
 			}
