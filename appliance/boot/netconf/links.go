@@ -94,7 +94,7 @@ func (d *device) setLink(link netlink.Link, defaultMTU int) (err error) {
 		return d.join(link)
 	}
 	if d.bonded {
-		if err := netlink.LinkSetNoMaster(link); err != nil {
+		if err = netlink.LinkSetNoMaster(link); err != nil {
 			return fmt.Errorf("take it out of its bond: %w", err)
 		}
 		d.bonded = false

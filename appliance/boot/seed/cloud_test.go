@@ -173,3 +173,13 @@ func TestFromVMware_ReadsGuestInfo(t *testing.T) {
 		want{nodeFile: nodeFile, hostname: "wrk1", interfaces: "{match: {name: eth0}, addresses: [10.0.0.5/24]}"}.compare(t, s)
 	}
 }
+
+func TestBootstrap_IsLinkLocalOnlyWithoutDHCP(t *testing.T) {
+	network := Cloud{Platform: DigitalOcean}.Bootstrap()
+	want{interfaces: "{match: {name: eth0}, addresses: [169.254.0.1/16]}"}.compare(t, Seed{Network: &network})
+	for _, c := range []Cloud{{Platform: AWS}, {DigitalOcean, "192.0.2.1:80"}} {
+		if got := c.Bootstrap(); len(got.Interfaces) > 0 {
+			t.Errorf("%v needs %v", c, got)
+		}
+	}
+}

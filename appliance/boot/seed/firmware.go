@@ -35,7 +35,7 @@ func (i fwCfg) Open(name string) (fs.File, error) {
 func (i fwCfg) ReadDir(name string) ([]fs.DirEntry, error) {
 	entries, err := fs.ReadDir(i.sysfs, name)
 	for n, e := range entries {
-		if fi, err := fs.Stat(i.sysfs, path.Join(name, e.Name(), "raw")); err == nil {
+		if fi, missing := fs.Stat(i.sysfs, path.Join(name, e.Name(), "raw")); missing == nil {
 			entries[n] = fs.FileInfoToDirEntry(fwCfgItem{fi, e.Name()})
 		}
 	}

@@ -48,7 +48,7 @@ func (c Cloud) guarded() (all []netip.Addr, err error) {
 	if c.Platform == Azure && c.Address == "" {
 		hosts = append(hosts, azureWireServer)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout) //nolint:forbidigo // only a name in Address takes time
 	defer cancel()
 	for _, host := range hosts {
 		found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", hostOf(host))

@@ -102,7 +102,7 @@ func guestInfo(ctx context.Context, dial Dialer, key string) ([]byte, error) {
 	}
 	defer func() { _ = c.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
-	if _, err := c.Write(packet("info-get " + key)); err != nil {
+	if _, err = c.Write(packet("info-get " + key)); err != nil {
 		return nil, err
 	}
 	answer, err := readPacket(c)
