@@ -140,6 +140,8 @@ func (c Config) runLight(ctx context.Context, args []string) error {
 }
 
 func (c Config) docker(ctx context.Context, args []string) error {
+	ctx, abort := context.WithCancel(ctx)
+	defer abort()
 	version.Version, version.GitCommit, version.BuildTime = c.Version, c.Commit, c.Built
 	docker, err := command.NewDockerCli(
 		command.WithBaseContext(ctx),
@@ -154,7 +156,7 @@ func (c Config) docker(ctx context.Context, args []string) error {
 	// Restore the terminal also if the command was abandoned.
 	defer docker.In().RestoreTerminal()
 	defer docker.Out().RestoreTerminal()
-	connection := connect.New(docker)
+	connection := connect.New(docker, abort)
 	root, opts := newRoot(c, connection)
 	top := dockercli.NewTopLevelCommand(root, docker, opts, root.Flags())
 	top.SetArgs(args)
@@ -168,7 +170,7 @@ func (c Config) docker(ctx context.Context, args []string) error {
 	}
 	defer end()
 	cmd, _, _ := root.Find(rest) // the root, for an unknown command
-	if err := connection.Open(ctx, cmd, opts, func() error { return top.Initialize(c.output(cmd)) }); err != nil {
+	if err = connection.Open(ctx, cmd, opts, func() error { return top.Initialize(c.output(cmd)) }); err != nil {
 		return err
 	}
 	root.SetArgs(rest)

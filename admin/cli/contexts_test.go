@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	dockerconfig "github.com/docker/cli/cli/config"
@@ -169,5 +170,36 @@ func TestTasksHeader_IsSentOnlyByItsCommands(t *testing.T) {
 		if got := do("--context prod %s", line); !strings.Contains(got.stderr, "tasks="+tasks+" team=a") {
 			t.Errorf("%s: got %+v", line, got)
 		}
+	}
+}
+
+// deadAddress returns an address that drops new connections, as a machine without
+// power does: its queue of one is full.
+func deadAddress(t *testing.T) string {
+	t.Helper()
+	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	raw, _ := l.SyscallConn()
+	if failed := raw.Control(func(fd uintptr) { err = syscall.Listen(int(fd), 0) }); failed != nil || err != nil {
+		t.Fatal(failed, err)
+	}
+	c, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	return l.Addr().String()
+}
+
+func TestContext_GivesUpOnADeadMachineAtOnce(t *testing.T) {
+	_, do := operator(t)
+	dead, second := deadAddress(t), newTLSNode(t, "mgr2", do("credentials prod").out)
+	do("credentials prod --host %s --host %s", dead, second.addr)
+	got := do("--context prod volume create x")
+	if want := "tcp://" + dead + " does not answer\nThe context's other managers are"; got.code != 1 || !strings.HasPrefix(got.stderr, want) {
+		t.Errorf("got %+v", got)
 	}
 }

@@ -23,7 +23,7 @@ func putOwnFirst(root *cobra.Command) {
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
 		if cmd == root {
 			const next = "{{- if hasTopCommands .}}"
-			root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), next, "\n\nSkep Commands:"+takeOwn(root)+"\n"+next, 1))
+			root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), next, "{{- \"\"}}\n\nSkep Commands:"+takeOwn(root)+"\n"+next, 1))
 		}
 		help(cmd, args)
 	})

@@ -37,11 +37,15 @@ type CLI struct {
 	// managers. Both are empty until choose has run.
 	endpoint docker.Endpoint
 	others   []string
+
+	abort   func()
+	aborted bool
 }
 
-// New returns the command line for the commands. [CLI.Open] must follow.
-func New(docker *command.DockerCli) *CLI {
-	return &CLI{DockerCli: docker}
+// New returns the command line for the commands. [CLI.Open] must follow. It calls
+// abort to end a command whose machine is down; [CLI.Explain] then says so.
+func New(docker *command.DockerCli, abort func()) *CLI {
+	return &CLI{DockerCli: docker, abort: abort}
 }
 
 // Open prepares the connection for a command. It calls initialize, which must

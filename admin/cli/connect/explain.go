@@ -16,12 +16,15 @@ import (
 // Explain adds the next command to an error that is about the connection or the
 // node's state.
 func (c *CLI) Explain(err error) error {
+	if c.aborted {
+		err = fmt.Errorf("%s does not answer", c.endpoint.Host)
+	}
 	if err == nil || c.endpoint.Host == "" {
 		return err
 	}
 	f := failure{
 		text: err.Error(), host: c.endpoint.Host, others: c.others, expired: c.expiry(time.Now()),
-		unreachable: client.IsErrConnectionFailed(err),
+		unreachable: c.aborted || client.IsErrConnectionFailed(err),
 	}
 	if name := c.CurrentContext(); name != command.DefaultContextName {
 		f.context = name
@@ -74,7 +77,8 @@ func (f failure) skep(host string) string {
 // hint returns what to do next, or nothing.
 func (f failure) hint() string {
 	renew := "skep credentials " + cmp.Or(f.context, "SWARM")
-	down := f.unreachable || f.says("Cannot connect to the Docker daemon", "connect to the docker API", "error during connect", "request to "+f.host)
+	down := f.unreachable || f.says("Cannot connect to the Docker daemon", "connect to the docker API", "error during connect", "request to "+f.host,
+		"dial tcp "+strings.TrimPrefix(f.host, "tcp://"))
 	switch {
 	case f.says("needs to be unlocked"):
 		return "The node is locked. Unlock it: " + f.unlock()

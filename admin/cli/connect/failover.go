@@ -2,9 +2,12 @@ package connect
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/http/httptrace"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/docker/cli/cli/command"
@@ -20,6 +23,8 @@ type answer struct {
 	node *node
 	info swarm.Info
 	err  error
+	// silent is set if the machine neither accepted nor refused a connection in time.
+	silent bool
 }
 
 func (a answer) isManager() bool { return a.err == nil && a.info.ControlAvailable }
@@ -45,8 +50,10 @@ func (a answer) lack(s scope) string {
 func ask(ctx context.Context, n *node) answer {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	r, err := n.client.Info(ctx, client.InfoOptions{})
-	return answer{n, r.Info.Swarm, err}
+	var connected atomic.Bool
+	trace := &httptrace.ClientTrace{ConnectDone: func(_, _ string, err error) { connected.CompareAndSwap(false, err == nil) }}
+	r, err := n.client.Info(httptrace.WithClientTrace(ctx, trace), client.InfoOptions{})
+	return answer{node: n, info: r.Info.Swarm, err: err, silent: errors.Is(ctx.Err(), context.DeadlineExceeded) && !connected.Load()}
 }
 
 // pick returns the node for a command: the context's host, or another manager if
@@ -68,6 +75,11 @@ func (c *CLI) pick(ctx context.Context, first *node, s scope) *node {
 			_, _ = fmt.Fprintf(c.Err(), "%s %s; using the manager at %s\n", host, why, other.node.endpoint.Host)
 			a, c.others = other, nil
 		}
+	}
+	if a.silent && s == oneMachine && len(c.others) > 0 {
+		// Its requests would take half a minute to fail.
+		c.aborted = true
+		c.abort()
 	}
 	if a.works() && a.node.isSkep.Load() {
 		// A configuration that is read-only must not fail the command.

@@ -92,7 +92,7 @@ func TestWriteFile_WritesAQcow2ThatCanBeChanged(t *testing.T) {
 	}
 	tool(t, "qemu-img", "check", path)
 	raw := write(t, path, "new.img", 1<<30)
-	if got := tool(t, "mtype", "-i", raw+"@@"+offset, "::/one")+tool(t, "mtype", "-i", raw+"@@"+offset, "::/two"); got != "1"+strings.Repeat("2", 200_000) {
+	if got := tool(t, "mtype", "-i", raw+"@@"+offset, "::/one") + tool(t, "mtype", "-i", raw+"@@"+offset, "::/two"); got != "1"+strings.Repeat("2", 200_000) {
 		t.Errorf("got %d bytes", len(got))
 	}
 }
