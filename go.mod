@@ -66,8 +66,10 @@ require (
 
 require (
 	aead.dev/minisign v0.3.0
+	github.com/aymanbagabas/go-udiff v0.4.2
 	github.com/chromedp/cdproto v0.161.4
 	github.com/chromedp/chromedp v0.24.8
+	github.com/google/go-tpm v0.9.8
 	github.com/moby/buildkit v0.33.0
 	github.com/tonistiigi/dchapes-mode v0.0.0-20250318174251-73d941a28323
 	github.com/ulikunitz/xz v0.5.18

@@ -73,3 +73,9 @@ func (c *Config) Missing(names []string) (missing []string) {
 
 // PlainText converts a node file to UTF-8 with line feeds.
 func PlainText(b []byte) []byte { return plain(b) }
+
+// ReadText reads a file of at most [MaxSize] bytes as [PlainText].
+func ReadText(path string) ([]byte, error) {
+	b, err := readCapped(path)
+	return plain(b), err
+}

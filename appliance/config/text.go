@@ -164,3 +164,13 @@ func joinToken(text string) (string, error) {
 	}
 	return "", errors.New("invalid join token: " + want)
 }
+
+// IsEmpty reports whether a node file has nothing but comments.
+func IsEmpty(text []byte) bool {
+	for line := range bytes.Lines(plain(text)) {
+		if line = bytes.TrimSpace(line); len(line) > 0 && line[0] != '#' && string(line) != "---" {
+			return false
+		}
+	}
+	return true
+}

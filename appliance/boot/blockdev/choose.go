@@ -1,0 +1,56 @@
+package blockdev
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"skep/appliance/boot/ext4"
+	"skep/appliance/config"
+)
+
+// minSize is the size in bytes that a disk must have to be formatted.
+const minSize = 256 << 20
+
+// ToMount returns the device that is mounted for a disk of the node file. If its Kind is empty, it
+// is an empty device that has to be formatted first. system is the disk that the machine started
+// from.
+func ToMount(all []Device, want config.Disk, system string) (Device, error) {
+	d, err := Find(all, want)
+	if err != nil {
+		return d, err
+	}
+	if system != "" && (d.Name == system || d.Parent == system) {
+		return d, fmt.Errorf("%s has the system and its data; want another disk", d.Name)
+	}
+	parts := slices.DeleteFunc(slices.Clone(all), func(p Device) bool { return p.Parent != d.Name })
+	switch {
+	case len(parts) == 1 && parts[0].Mountable():
+		return parts[0], nil
+	case len(parts) > 0:
+		var names []string
+		for _, p := range parts {
+			names = append(names, p.Path())
+		}
+		return d, fmt.Errorf("%s has the partitions %s; name one by its label or its path", d.Name, strings.Join(names, ", "))
+	case d.Mountable():
+		return d, nil
+	case d.Kind != "" || !d.Empty():
+		return d, fmt.Errorf("%s has data that is no ext4, XFS, Btrfs or FAT file system, and is not formatted; "+
+			"to give that data up, fill the disk with zeros in skep os debug", d.Name)
+	case d.Size < minSize:
+		return d, fmt.Errorf("%s has %d MiB; want at least %d", d.Name, d.Size>>20, minSize>>20)
+	}
+	return d, nil
+}
+
+// Empty reports whether the device is blank, or has only what an interrupted formatting left.
+func (d Device) Empty() bool {
+	f, err := d.Open()
+	if err != nil {
+		return false
+	}
+	defer func() { _ = f.Close() }()
+	blank, _ := IsBlank(f, d.Size) // a disk that cannot be read is not empty
+	return blank || ext4.Unfinished(f)
+}

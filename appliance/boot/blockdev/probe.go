@@ -1,0 +1,81 @@
+package blockdev
+
+import (
+	"bytes"
+	"io"
+)
+
+// Content is what a device holds.
+type Content struct {
+	// Kind is a file system as mount(2) calls it, "luks", "gpt" or "mbr". It is empty for
+	// anything else.
+	Kind, Label string
+}
+
+// Mountable reports whether the content is a file system to keep data in.
+func (c Content) Mountable() bool {
+	return c.Kind == "ext4" || c.Kind == "xfs" || c.Kind == "btrfs" || c.Kind == "vfat"
+}
+
+// signature is a text at a fixed offset by which a format is known, with the place of its label.
+type signature struct {
+	kind               string
+	at                 int
+	magic              string
+	labelAt, labelSize int
+}
+
+// signatures returns the formats. The first that matches counts: an ISO for sticks and a FAT file
+// system also have the mark of a partition table.
+func signatures() []signature {
+	return []signature{
+		{"luks", 0, "LUKS\xba\xbe", 0, 0},
+		{"gpt", 512, "EFI PART", 0, 0},
+		{"gpt", 4096, "EFI PART", 0, 0},
+		{"iso9660", 32768, "\x01CD001", 32768 + 40, 32},
+		{"udf", 32768, "\x00BEA01", 0, 0},
+		{"xfs", 0, "XFSB", 108, 12},
+		{"ext4", 1024 + 56, "\x53\xef", 1024 + 120, 16},
+		{"btrfs", 65536 + 64, "_BHRfS_M", 65536 + 299, 256},
+		{"vfat", 54, "FAT1", 43, 11},
+		{"vfat", 82, "FAT32", 71, 11},
+		{"mbr", 510, "\x55\xaa", 0, 0},
+	}
+}
+
+// Probe returns what the beginning of a device shows.
+func Probe(r io.ReaderAt) Content {
+	head := make([]byte, 68<<10)
+	_, _ = r.ReadAt(head, 0) // what cannot be read matches nothing
+	for _, s := range signatures() {
+		if bytes.HasPrefix(head[s.at:], []byte(s.magic)) {
+			label, _, _ := bytes.Cut(head[s.labelAt:s.labelAt+s.labelSize], []byte{0})
+			return Content{Kind: s.kind, Label: clean(label)}
+		}
+	}
+	return Content{}
+}
+
+// IsBlank reports whether a device has never been written, as far as samples show. Formats keep
+// their headers at the beginning or, as RAID does, at the end. The samples between them find a
+// disk whose headers were wiped by mistake.
+func IsBlank(r io.ReaderAt, size int64) (bool, error) {
+	const edge, sample, samples = 4 << 20, 64 << 10, 256
+	zeros, got := make([]byte, sample), make([]byte, sample)
+	var offsets []int64
+	for at := int64(0); at < edge; at += sample {
+		offsets = append(offsets, at, size-at-sample)
+	}
+	for i := range int64(samples) {
+		offsets = append(offsets, size/samples*i&^(sample-1))
+	}
+	for _, at := range offsets {
+		if at < 0 || at+sample > size {
+			continue
+		}
+		if _, err := r.ReadAt(got, at); err != nil || !bytes.Equal(got, zeros) {
+			return false, err
+		}
+	}
+	return true, nil
+}

@@ -1,0 +1,227 @@
+// Package luks creates and opens LUKS2 volumes, and maps them with the kernel's dm-crypt.
+//
+// It writes what cryptsetup writes by default, AES-XTS with a key of 512 bits, so that cryptsetup
+// opens the volume. It reads the volumes that it made, also after cryptsetup has added keys to them.
+//
+// The header is stored twice, and each change writes one copy after the other. So a power cut
+// leaves the volume with the old keys or the new ones.
+package luks
+
+import (
+	"bytes"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+)
+
+const (
+	// headerSize is the size of one copy of the header: binarySize bytes, then JSON.
+	headerSize, binarySize = 16 << 10, 4 << 10
+	// DataOffset is where the encrypted data begins, in bytes.
+	DataOffset = 16 << 20
+	// SectorSize is the unit of encryption. Disks with sectors of 512 bytes write no larger unit
+	// as a whole.
+	SectorSize = 512
+	cipherName = "aes-xts-plain64"
+	keySize    = 64
+)
+
+// ErrNoVolume is the error for a device on which no copy of the header is whole.
+var ErrNoVolume = errors.New("no LUKS2 header")
+
+// Device is a partition or a file.
+type Device interface {
+	io.ReaderAt
+	io.WriterAt
+	Sync() error
+}
+
+// binaryHeader is the beginning of a copy of the header, in big-endian order.
+type binaryHeader struct {
+	Magic          [6]byte
+	Version        uint16
+	Size, Sequence uint64
+	Label          [48]byte
+	ChecksumKind   [32]byte
+	Salt           [64]byte
+	UUID           [40]byte
+	Subsystem      [48]byte
+	Offset         uint64
+	_              [184]byte
+	Checksum       [64]byte
+}
+
+const checksumAt = 448
+
+func magicOf(offset int64) [6]byte {
+	if offset == 0 {
+		return [6]byte([]byte("LUKS\xba\xbe"))
+	}
+	return [6]byte([]byte("SKUL\xba\xbe"))
+}
+
+// metadata is the header's JSON. What this package does not change stays as it was read.
+type metadata struct {
+	Keyslots map[string]json.RawMessage `json:"keyslots"`
+	Tokens   map[string]json.RawMessage `json:"tokens"`
+	Segments map[string]json.RawMessage `json:"segments"`
+	Digests  map[string]*digest         `json:"digests"`
+	Config   json.RawMessage            `json:"config"`
+}
+
+// Volume is the header of a volume. Only one goroutine may use it at a time.
+type Volume struct {
+	device Device
+	binary binaryHeader
+	meta   metadata
+}
+
+// Read reads the newer one of the whole copies of a volume's header.
+func Read(d Device) (*Volume, error) {
+	var newest *Volume
+	for _, offset := range []int64{0, headerSize} {
+		if v, ok := readCopy(d, offset); ok && (newest == nil || v.binary.Sequence > newest.binary.Sequence) {
+			newest = v
+		}
+	}
+	if newest == nil {
+		return nil, ErrNoVolume
+	}
+	var s segment
+	if json.Unmarshal(newest.meta.Segments["0"], &s) != nil || s != dataSegment() || len(newest.meta.Segments) != 1 || newest.meta.Digests["0"] == nil {
+		return nil, errors.New("the LUKS2 volume was encrypted anew with other settings, and only cryptsetup opens it")
+	}
+	return newest, nil
+}
+
+func readCopy(d Device, offset int64) (*Volume, bool) {
+	raw, v := make([]byte, headerSize), &Volume{device: d}
+	if _, err := d.ReadAt(raw, offset); err != nil {
+		return nil, false
+	}
+	if _, err := binary.Decode(raw, binary.BigEndian, &v.binary); err != nil || v.binary.Magic != magicOf(offset) || v.binary.Version != 2 {
+		return nil, false
+	}
+	clear(raw[checksumAt : checksumAt+64])
+	if sum := sha256.Sum256(raw); !bytes.HasPrefix(v.binary.Checksum[:], sum[:]) {
+		return nil, false
+	}
+	return v, json.Unmarshal(bytes.TrimRight(raw[binarySize:], "\x00"), &v.meta) == nil
+}
+
+// Save writes the header. Changes of keys and tokens count from then on.
+func (v *Volume) Save() error {
+	text, err := json.Marshal(v.meta)
+	if err != nil {
+		return err
+	}
+	if len(text) >= headerSize-binarySize {
+		return errors.New("the LUKS2 header has no room for more keys")
+	}
+	v.binary.Sequence++
+	for _, offset := range []int64{0, headerSize} {
+		h, raw := v.binary, make([]byte, headerSize)
+		h.Magic, h.Offset, h.Checksum, h.Salt = magicOf(offset), uint64(offset), [64]byte{}, [64]byte(random(64))
+		if _, err := binary.Encode(raw, binary.BigEndian, h); err != nil {
+			return err
+		}
+		copy(raw[binarySize:], text)
+		sum := sha256.Sum256(raw)
+		copy(raw[checksumAt:], sum[:])
+		if err := v.write(raw, offset); err != nil {
+			return fmt.Errorf("write the LUKS2 header: %w", err)
+		}
+	}
+	return nil
+}
+
+// write writes after all earlier writes are on the disk, and returns when this one is.
+func (v *Volume) write(data []byte, offset int64) error {
+	if _, err := v.device.WriteAt(data, offset); err != nil {
+		return err
+	}
+	return v.device.Sync()
+}
+
+func random(size int) []byte {
+	b := make([]byte, size)
+	rand.Read(b) // never fails
+	return b
+}
+
+// segment describes the encrypted data.
+type segment struct {
+	Type       string `json:"type"`
+	Offset     int64  `json:"offset,string"`
+	Size       string `json:"size"`
+	IVTweak    string `json:"iv_tweak"`
+	Encryption string `json:"encryption"`
+	SectorSize int    `json:"sector_size"`
+}
+
+func dataSegment() segment {
+	return segment{Type: "crypt", Offset: DataOffset, Size: "dynamic", IVTweak: "0", Encryption: cipherName, SectorSize: SectorSize}
+}
+
+// New returns a volume without keys, and the random key of its data. The device has a volume only
+// after [Volume.Save].
+func New(d Device, label string) (*Volume, []byte) {
+	v, key, id := &Volume{device: d}, random(keySize), random(16)
+	v.binary = binaryHeader{Version: 2, Size: headerSize}
+	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80
+	copy(v.binary.UUID[:], fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:]))
+	copy(v.binary.Label[:47], label)
+	copy(v.binary.ChecksumKind[:], "sha256")
+	v.meta = metadata{
+		Keyslots: map[string]json.RawMessage{}, Tokens: map[string]json.RawMessage{},
+		Segments: map[string]json.RawMessage{"0": marshal(dataSegment())},
+		Digests:  map[string]*digest{"0": newDigest(key)},
+		Config:   fmt.Appendf(nil, `{"json_size":"%d","keyslots_size":"%d"}`, headerSize-binarySize, DataOffset-2*headerSize),
+	}
+	return v, key
+}
+
+// marshal encodes a value of this package's types, which cannot fail.
+func marshal(v any) json.RawMessage {
+	text, _ := json.Marshal(v)
+	return text
+}
+
+// token is data that belongs to a keyslot and is readable without a key.
+type token struct {
+	Type     string   `json:"type"`
+	Keyslots []string `json:"keyslots"`
+	Data     []byte   `json:"data"`
+}
+
+// Token returns the data of the token of a kind and its keyslot. The data is nil if there is none.
+func (v *Volume) Token(kind string) (data []byte, slot string) {
+	for _, raw := range v.meta.Tokens {
+		if t := (token{}); json.Unmarshal(raw, &t) == nil && t.Type == kind && len(t.Keyslots) == 1 {
+			return t.Data, t.Keyslots[0]
+		}
+	}
+	return nil, ""
+}
+
+// SetToken replaces the token of a kind.
+func (v *Volume) SetToken(kind, slot string, data []byte) {
+	for id, raw := range v.meta.Tokens {
+		if t := (struct{ Type string }{}); json.Unmarshal(raw, &t) == nil && t.Type == kind {
+			delete(v.meta.Tokens, id)
+		}
+	}
+	v.meta.Tokens[freeID(v.meta.Tokens)] = marshal(token{Type: kind, Keyslots: []string{slot}, Data: data})
+}
+
+func freeID(taken map[string]json.RawMessage) string {
+	for n := 0; ; n++ {
+		if id := fmt.Sprint(n); taken[id] == nil {
+			return id
+		}
+	}
+}

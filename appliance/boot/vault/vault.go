@@ -1,0 +1,147 @@
+// Package vault manages the keys of an encrypted data partition.
+//
+// A partition that its TPM opens has two keys. One is random and sealed to the TPM; it is replaced
+// whenever the Secure Boot state may differ. The other is the recovery key, for people. It is derived
+// from the volume's key, so no crash can lose it while the partition is open. Any other partition
+// has one key that a person chose.
+package vault
+
+import (
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base32"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"skep/appliance/boot/luks"
+	"skep/appliance/boot/tpm"
+	"skep/appliance/config"
+)
+
+const (
+	label, tokenKind = "SWARMDATA", "skep-tpm2"
+	// minKey is the least number of characters in a key that a person chooses.
+	minKey = 12
+)
+
+// Vault is an encrypted partition. Only one goroutine may use it at a time.
+type Vault struct {
+	volume *luks.Volume
+	// key is the volume's. It is nil while the partition is locked.
+	key     []byte
+	openTPM func() (tpm.TPM, error)
+}
+
+// Read returns the locked vault on a device, or [luks.ErrNoVolume].
+func Read(d luks.Device, openTPM func() (tpm.TPM, error)) (*Vault, error) {
+	volume, err := luks.Read(d)
+	if err != nil {
+		return nil, err
+	}
+	return &Vault{volume: volume, openTPM: openTPM}, nil
+}
+
+// CreateWithKey makes an open vault that a person's key opens.
+func CreateWithKey(d luks.Device, key string) (*Vault, error) {
+	if n := utf8.RuneCountInString(key); n < minKey {
+		return nil, fmt.Errorf("the key has %d characters; want at least %d", n, minKey)
+	}
+	v := &Vault{}
+	v.volume, v.key = luks.New(d, label)
+	if _, err := v.volume.AddKey(v.key, key, luks.Chosen); err != nil {
+		return nil, err
+	}
+	return v, v.volume.Save()
+}
+
+// CreateWithTPM makes an open vault that the TPM and a recovery key open.
+func CreateWithTPM(d luks.Device, openTPM func() (tpm.TPM, error)) (*Vault, error) {
+	v := &Vault{openTPM: openTPM}
+	v.volume, v.key = luks.New(d, label)
+	if _, err := v.volume.AddKey(v.key, v.RecoveryKey(), luks.Random); err != nil {
+		return nil, err
+	}
+	if err := v.Seal(false); err != nil {
+		return nil, err
+	}
+	return v, nil
+}
+
+// Mode says what opens the vault, in the words of the node file.
+func (v *Vault) Mode() string {
+	if sealed, _ := v.volume.Token(tokenKind); sealed != nil {
+		return config.ByTPM
+	}
+	return config.ByKey
+}
+
+// Key returns the key of the data, or nil while the vault is locked.
+func (v *Vault) Key() []byte { return v.key }
+
+// RecoveryKey returns the recovery key of an open vault: 160 bits, in groups of four letters.
+func (v *Vault) RecoveryKey() string {
+	mac := hmac.New(sha256.New, v.key)
+	mac.Write([]byte("skep recovery key"))
+	var groups []string
+	for group := range slices.Chunk([]byte(base32.StdEncoding.EncodeToString(mac.Sum(nil)[:20])), 4) {
+		groups = append(groups, strings.ToLower(string(group)))
+	}
+	return strings.Join(groups, "-")
+}
+
+// OpenWithKey opens the vault with a person's key or the recovery key.
+func (v *Vault) OpenWithKey(key string) (err error) {
+	if v.Mode() == config.ByTPM {
+		if v.key, err = v.volume.Unlock(strings.ToLower(strings.TrimSpace(key))); err == nil {
+			return nil
+		}
+	}
+	v.key, err = v.volume.Unlock(key)
+	return err
+}
+
+// OpenWithTPM opens the vault with the sealed key. anyState is that of the last [Vault.Seal].
+func (v *Vault) OpenWithTPM() (anyState bool, err error) {
+	t, err := v.openTPM()
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = t.Close() }()
+	sealed, slot := v.volume.Token(tokenKind)
+	key, anyState, err := t.Unseal(sealed)
+	if err == nil {
+		v.key, err = v.volume.Unlock(string(key), slot)
+	}
+	return anyState, err
+}
+
+// Seal replaces the TPM's key by one for the present Secure Boot state, or for any state.
+func (v *Vault) Seal(anyState bool) error {
+	if v.key == nil {
+		return errors.New("the data partition is locked")
+	}
+	t, err := v.openTPM()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = t.Close() }()
+	key := rand.Text() + rand.Text()
+	sealed, err := t.Seal([]byte(key), anyState)
+	if err != nil {
+		return err
+	}
+	slot, err := v.volume.AddKey(v.key, key, luks.Random)
+	if err != nil {
+		return err
+	}
+	_, former := v.volume.Token(tokenKind)
+	v.volume.SetToken(tokenKind, slot, sealed)
+	if former != "" {
+		return v.volume.RemoveKey(former)
+	}
+	return v.volume.Save()
+}
