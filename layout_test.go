@@ -35,7 +35,7 @@ func may() map[string][]string {
 		"exec/reexec":      {"exec/shim"},
 		"appliance/config": {},
 		"appliance/wire":   {"appliance/base", "store/object", "pki", "appliance/boot/gpt"},
-		"appliance/boot":   {"appliance/base", "appliance/config", "net/link"},
+		"appliance/boot":   {"appliance/base", "appliance/config", "appliance/nodefile", "net/link"},
 		// It keeps containers from the metadata service.
 		"appliance/boot/seed": {"appliance/config", "net/nft"},
 		// Also the network's and the image builder's.
@@ -48,7 +48,7 @@ func may() map[string][]string {
 		"appliance":              {"store", "pki", "net", "exec", "admin"},
 		"admin":                  {"appliance/base", "store", "pki"},
 		// The command line links docker/cli: only main may pay for it.
-		"admin/cli": {"appliance/base", "appliance/config", "appliance/upgrade/bundle", "admin/client", "admin/dashboard", "admin/problems", "store/object", "pki", "appliance/boot/gpt", "appliance/boot/isofiles", "appliance/boot/logs"},
+		"admin/cli": {"appliance/base", "appliance/config", "appliance/upgrade/bundle", "admin/client", "admin/dashboard", "admin/machine", "admin/problems", "store/object", "pki", "appliance/boot/gpt", "appliance/boot/isofiles", "appliance/boot/logs"},
 		// The command line has it, too.
 		"admin/problems": {"appliance/base", "pki", "store/object"},
 		"packaging":      {"appliance/boot", "appliance/config"},

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"log/slog"
 	"net"
@@ -15,7 +16,9 @@ import (
 type Server struct {
 	Listeners []net.Listener
 	Handler   http.Handler
-	Logger    *slog.Logger
+	// Gate admits the requests on tcp. Nil means that the handshake alone does.
+	Gate   *Gate
+	Logger *slog.Logger
 	// Grace is how long requests may continue after ctx ends; zero means five
 	// seconds.
 	Grace time.Duration
@@ -60,6 +63,15 @@ func (s *Server) Run(ctx context.Context) error {
 
 // identify adds the principal of TLS connections to the request's context.
 func (s *Server) identify(w http.ResponseWriter, r *http.Request) {
+	if r.TLS != nil && s.Gate != nil {
+		leave, err := s.Gate.enter(r)
+		if err != nil {
+			s.Logger.WarnContext(r.Context(), "refused request", "principal", tlsPeer(r), "reason", err)
+			refuse(w, http.StatusForbidden, err.Error())
+			return
+		}
+		defer leave()
+	}
 	if r.TLS != nil {
 		r = r.WithContext(WithPrincipal(r.Context(), tlsPeer(r)))
 	}
@@ -69,6 +81,9 @@ func (s *Server) identify(w http.ResponseWriter, r *http.Request) {
 func connContext(ctx context.Context, c net.Conn) context.Context {
 	if v, ok := c.(identifiedConn); ok {
 		return WithPrincipal(ctx, v.peer)
+	}
+	if secured, ok := c.(*tls.Conn); ok {
+		return withConn(ctx, secured)
 	}
 	return ctx
 }

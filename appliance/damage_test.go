@@ -51,6 +51,7 @@ func files() []file {
 		{"lock", whole, whole, ""},
 		{"network/networks.json", whole, tells, ""},
 		{"networks", whole, tells, ""},
+		{"node-file/*", whole, whole, ""},
 		{"raft/*/lock", whole, whole, ""},
 		{"raft/*/raft.db", refuses, refuses, "raft"},
 		{"raft/*/snapshots/*", whole, whole, "raft"}, // the log has all of a young swarm

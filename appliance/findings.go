@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"context"
+	"os"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -29,16 +30,26 @@ func machineFindings() findings.Findings {
 
 // systemProblems returns the problems that the machine's screen shows.
 func systemProblems(f findings.Findings) (all []problems.Problem) {
+	if _, err := os.Stat(keyFetched); opensItself(f) && err != nil {
+		all = append(all, problems.Problem{
+			What: "nobody has fetched the recovery key of the data partition: without it, a new mainboard or TPM means that the data is lost",
+			Hint: "skep os recovery-key  # keep it elsewhere",
+		})
+	}
 	for _, p := range f.Problems {
 		lines := strings.Split(strings.TrimSpace(p.Text), "\n")
 		hint := "skep os logs kernel"
 		switch {
-		case p.Part == "data" && f.NoData:
+		case p.Part == "data" && f.NoData && !f.Locked:
 			hint = "skep os reboot  # after a disk that is too small was enlarged; copy a damaged one, and repair it with e2fsck on another machine"
 		case p.Part == "node" || p.Part == "kernel":
 			hint = "skep os logs crashes"
 		case p.Part == "node file":
-			hint = "skep os reboot  # after swarm.yaml on the partition SWARM-CONFIG was corrected"
+			hint = "skep node-file edit"
+		case p.Part == "data" && f.Locked:
+			hint = "skep os unlock"
+		case strings.HasPrefix(p.Part, "disk "):
+			hint = "skep os disks  # then skep os reboot, once the disk or the node file is right"
 		}
 		all = append(all, problems.Problem{What: p.Part + ": " + strings.TrimSuffix(lines[0], "."), Details: lines[1:], Hint: hint})
 	}

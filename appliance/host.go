@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/moby/moby/api/types/registry"
@@ -36,7 +37,7 @@ type host struct {
 	id       string // stays the same for a data directory
 	hostname string
 	root     string
-	labels   map[string]string
+	labels   atomic.Pointer[map[string]string]
 	generic  tasks.Resources
 	memory   int64
 	kernel   string
@@ -45,7 +46,8 @@ type host struct {
 }
 
 func readHost(id, hostname, root string, file config.Swarm) (*host, error) {
-	h := &host{id: id, hostname: hostname, root: root, labels: file.Labels, generic: genericResources(file.GenericResources)}
+	h := &host{id: id, hostname: hostname, root: root, generic: genericResources(file.GenericResources)}
+	h.labels.Store(&file.Labels)
 	var u unix.Utsname
 	if err := unix.Uname(&u); err != nil {
 		return nil, fmt.Errorf("uname: %w", err)
@@ -106,8 +108,9 @@ func (h *host) Info(context.Context) (system.Info, error) {
 		cgroupVersion = "2"
 	}
 	var labels []string
-	for _, k := range slices.Sorted(maps.Keys(h.labels)) {
-		labels = append(labels, k+"="+h.labels[k])
+	values := *h.labels.Load()
+	for _, k := range slices.Sorted(maps.Keys(values)) {
+		labels = append(labels, k+"="+values[k])
 	}
 	return system.Info{
 		ID:              h.id,
@@ -175,7 +178,7 @@ func (h *host) describe(tls swarm.TLSInfo) swarm.NodeDescription {
 		},
 		Engine: swarm.EngineDescription{
 			EngineVersion: Version,
-			Labels:        object.WithFormat(h.labels),
+			Labels:        object.WithFormat(*h.labels.Load()),
 			Plugins: append(logPlugins(), []swarm.PluginDescription{
 				{Type: "Network", Name: "bridge"},
 				{Type: "Network", Name: "host"},

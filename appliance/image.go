@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -22,8 +24,8 @@ const (
 )
 
 // onImage adds listeners on the OS image: Docker's usual socket, and vsock for the
-// hypervisor if the node file names no other address. A machine that cannot use its disk
-// waits instead of entering a swarm.
+// hypervisor if the node file names no other address. A machine that cannot use its disk, or
+// is about to install itself, waits instead of entering a swarm.
 func onImage(cfg *config.Config) error {
 	if !upgrade.OnImage() {
 		return nil
@@ -32,7 +34,7 @@ func onImage(cfg *config.Config) error {
 	if _, err := unix.GetsockoptInt(dockerSocketFile, unix.SOL_SOCKET, unix.SO_ACCEPTCONN); err != nil {
 		return fmt.Errorf("%s is set, but file %d is no socket: %w", config.ImageVariable, dockerSocketFile, err)
 	}
-	if machineFindings().NoData {
+	if f := machineFindings(); f.NoData || f.Disk == "" && cfg.Install.Disk != "" {
 		cfg.Swarm.Init, cfg.Swarm.Join = nil, nil
 	}
 	usual := slices.Equal(cfg.Admin.Listen, config.Default().Admin.Listen)
@@ -49,6 +51,17 @@ func inheritedSockets() map[string]*os.File {
 		return nil
 	}
 	return map[string]*os.File{dockerSocket: os.NewFile(dockerSocketFile, dockerSocket)}
+}
+
+// inMemory reports whether what is written below a path of the OS image ends with the machine's run.
+// Sockets and single files there are mounted to be read.
+func inMemory(path string) bool {
+	if info, err := os.Stat(path); !upgrade.OnImage() || err == nil && !info.IsDir() || strings.HasSuffix(path, ".sock") {
+		return false
+	}
+	return slices.ContainsFunc([]string{"/etc/", "/run/", "/tmp/", "/var/run/"}, func(dir string) bool {
+		return strings.HasPrefix(filepath.Clean(path)+"/", dir)
+	})
 }
 
 // machineGrace is the time that containers have to stop when the machine ends.

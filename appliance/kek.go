@@ -23,8 +23,10 @@ const resealRetry = 10 * time.Second
 type keyRotation struct {
 	keys *identity.Keystore
 	// parts are those of the node itself, whatever its part in a swarm.
-	parts  []membership.Sealed
-	logger *slog.Logger
+	parts []membership.Sealed
+	// changed is called after each change of the keystore's key. It may be nil.
+	changed func()
+	logger  *slog.Logger
 }
 
 // followKEK runs while the node is in a swarm. p is the store of a manager, nil on a
@@ -92,6 +94,9 @@ func (r *keyRotation) apply(ctx context.Context, want kek) (changed bool, err er
 	}
 	if err != nil {
 		return false, fmt.Errorf("change the keystore's key: %w", err)
+	}
+	if r.changed != nil {
+		r.changed()
 	}
 	r.logger.InfoContext(ctx, "changed the key of the keystore", "locked", len(want.key) > 0, "version", want.version)
 	return true, nil

@@ -153,7 +153,7 @@ func (n *node) runLocked(ctx context.Context, why error) error {
 		n.logger.WarnContext(ctx, "the managers will take this locked node for lost", "err", err)
 	}
 	n.logger.WarnContext(ctx, "the swarm is locked: unlock it with docker swarm unlock", "hint", hint)
-	return n.run(ctx, []part{{"admin API", n.serve}, {"system", n.followSystem}, {"node", func(ctx context.Context) error {
+	return n.run(ctx, append(n.lockedParts(), part{"node", func(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
@@ -164,7 +164,7 @@ func (n *node) runLocked(ctx context.Context, why error) error {
 		}
 		close(l.booted)
 		return n.run(ctx, n.parts())
-	}}})
+	}}))
 }
 
 // openLockedAPI serves the API of a locked node. It has an audit log of its own, because
@@ -174,7 +174,8 @@ func (n *node) openLockedAPI(ctx context.Context, l *lock, hint string) (err err
 		return err
 	}
 	api := engine.NewLocked(engine.LockedConfig{
-		Host: n.host, State: l.state, Unlock: l.unlock, Leave: l.leaveLocked, OS: n.os(), Hint: hint, Version: Version, Logger: l.logger,
+		Host: n.host, State: l.state, Unlock: l.unlock, Leave: l.leaveLocked, OS: n.os(), MachineRoutes: n.machineRoutes(),
+		Hint: hint, Warnings: n.fileWarnings, Version: Version, Logger: l.logger,
 	})
 	mux, err := admin.NewMux(admin.MuxConfig{
 		Routes: append(append(api.Routes(), dashboard.Routes()...), n.lockedMetricsRoute(l), admin.Health(func() error {

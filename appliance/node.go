@@ -2,7 +2,6 @@ package appliance
 
 import (
 	"context"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -10,6 +9,8 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -26,15 +27,16 @@ import (
 	"skep/appliance/logstream"
 	"skep/appliance/manager/imageindex"
 	"skep/appliance/membership"
+	"skep/appliance/nodefile"
 	"skep/appliance/pool"
 	"skep/appliance/reports"
+	"skep/appliance/revocation"
 	"skep/appliance/standalone"
 	"skep/appliance/upgrade"
 	"skep/exec/builder"
 	"skep/exec/containers"
 	"skep/exec/embedded"
 	"skep/exec/images"
-	"skep/exec/registry"
 	"skep/exec/shim"
 	"skep/exec/tasks"
 	"skep/exec/volumes"
@@ -48,8 +50,12 @@ import (
 
 // node has the parts of a node. They are opened in the order of the fields.
 type node struct {
+	// cfg is the configuration that the process started with, file the one in effect.
 	cfg    *config.Config
+	file   *nodefile.File
+	flaws  flaws
 	logger *slog.Logger
+	level  *slog.LevelVar
 
 	dir        *dataDir
 	preUnlock  *identity.PreUnlockIdentity
@@ -79,7 +85,15 @@ type node struct {
 	// lockedAudit records requests before the node was unlocked; nil if it was not locked.
 	lockedAudit *admin.Audit
 	handler     switched
+	gate        admin.Gate
+	revoked     *revocation.List
 	listeners   []net.Listener
+	// listening are the addresses of listeners.
+	listening []config.Listener
+	// unlocked is set once the parts that need the keystore are open.
+	unlocked atomic.Bool
+	// keyFile is held while [keptKey] changes.
+	keyFile sync.Mutex
 	// poolListeners has the socket of the pool, if the API has one.
 	poolListeners []net.Listener
 	// lost names the damaged files that the node replaced at its start.
@@ -94,14 +108,17 @@ type node struct {
 	fatal chan error
 }
 
-// Run runs a node until ctx ends. Its containers keep running after that.
-func Run(ctx context.Context, cfg *config.Config, logger *slog.Logger) error {
-	n := &node{cfg: cfg, logger: logger, journal: engine.NewJournal(), recorder: exporter.NewRecorder(), fatal: make(chan error, 1)}
+// live runs the node until ctx ends. Its containers keep running after that. The error is
+// [nodefile.ErrRestart] if the process has to start again.
+func (n *node) live(ctx context.Context) error {
 	ctx, cancel := n.throughReboot(ctx)
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() { // outlives Run only if the disk hangs; the process ends then
 		err := n.boot(ctx)
+		if ctx.Err() == nil {
+			err = n.prepareRestart(err)
+		}
 		n.close()
 		ended <- err
 	}()
@@ -123,6 +140,13 @@ func (n *node) addRemedy(err error) error {
 
 func (n *node) boot(ctx context.Context) error {
 	err := n.openLocked(ctx)
+	if n.revoked != nil {
+		n.configureProcess(ctx)
+		_ = n.Configure(ctx, n.file.Config()) // a failure is a flaw
+	}
+	if err == nil && machineFindings().Locked {
+		return n.runWithoutData(ctx)
+	}
 	if errors.Is(err, identity.ErrLocked) {
 		return n.runLocked(ctx, err)
 	}
@@ -132,7 +156,7 @@ func (n *node) boot(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	parts := append(n.parts(), part{"admin API", n.serve}, part{"system", n.followSystem})
+	parts := append(n.parts(), n.lockedParts()...)
 	if upgrade.OnImage() {
 		return n.runWithMachine(ctx, parts)
 	}
@@ -152,6 +176,7 @@ func (n *node) openLocked(ctx context.Context) error {
 		{"data directory", n.openDir},
 		{"pre-unlock identity", n.openPreUnlock},
 		{"system", n.openSystem},
+		{"revoked users", n.openRevoked},
 		{"keystore", n.openKeys},
 	})
 }
@@ -194,7 +219,12 @@ type part struct {
 	run  func(context.Context) error
 }
 
-// parts returns the parts that run once all is open, except the admin API.
+// lockedParts returns the parts that a locked node runs, too.
+func (n *node) lockedParts() []part {
+	return []part{{"admin API", n.serve}, {"system", n.followSystem}, {"node file", n.file.Run}}
+}
+
+// parts returns the other parts, which run once all is open.
 func (n *node) parts() []part {
 	return append(n.network.run(), []part{
 		{"containers", n.containers.Run},
@@ -244,7 +274,7 @@ func (n *node) openKeys(context.Context) (err error) {
 	if err = n.dir.checkKeys(); err != nil {
 		return err
 	}
-	n.keys, err = identity.Open(n.dir.path)
+	n.keys, err = n.openKeystore()
 	if errors.Is(err, seal.ErrDamaged) {
 		return fmt.Errorf("%w: put the file back from a backup, or begin anew with skep reset", err)
 	}
@@ -253,9 +283,11 @@ func (n *node) openKeys(context.Context) (err error) {
 
 // links returns the machine's network links, without those that the node made.
 func (n *node) links() ([]membership.Link, error) {
-	return membership.MachineLinks(func(name string) bool {
-		return strings.Contains(name, n.dir.scope()) || n.network.own != nil && n.network.own.HasBridge(name)
-	})
+	return membership.MachineLinks(n.ownsLink)
+}
+
+func (n *node) ownsLink(name string) bool {
+	return strings.Contains(name, n.dir.scope()) || n.network.own != nil && n.network.own.HasBridge(name)
 }
 
 // install installs the program that starts containers: the small one embedded in this
@@ -270,14 +302,9 @@ func (n *node) install(context.Context) (err error) {
 }
 
 func (n *node) openImages(context.Context) (err error) {
-	hosts, err := registryHosts(n.cfg.Registries)
-	if err != nil {
-		return err
-	}
-	policy, err := trustPolicy(n.cfg.Images.Trust)
-	if err != nil {
-		return err
-	}
+	// [node.Configure] reports their errors.
+	hosts, _ := registryHosts(n.cfg.Registries)
+	policy, _ := trustPolicy(n.cfg.Images.Trust)
 	n.imageIndex = n.newImageIndex()
 	n.images, err = images.Open(images.Config{
 		Source:     imageshare.NewClient(imageshare.ClientConfig{Dialer: n.membership.Dialer(), Leader: n.membership.Leader}),
@@ -343,7 +370,8 @@ func (n *node) newKeyRotation() *keyRotation {
 			{Name: "containers", Reseal: n.containers.Reseal},
 			{Name: "audit", Reseal: func(ctx context.Context) error { return n.audit.Reseal(ctx) }},
 		},
-		logger: n.logger.With("part", "keys"),
+		changed: n.keepUnlockKey,
+		logger:  n.logger.With("part", "keys"),
 	}
 }
 
@@ -397,6 +425,8 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		Readdress:     n.membership.Readdress,
 		ReadCompose:   compose.Read,
 		OS:            n.os(),
+		MachineRoutes: append(n.machineRoutes(), n.revoked.Routes(n.membership)...),
+		Volatile:      inMemory,
 		TaskLogs:      n.newLogReader(),
 		Host:          n.host,
 		Events:        n.journal,
@@ -431,6 +461,8 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	n.unlocked.Store(true)
+	_ = n.Configure(ctx, n.file.Config()) // a failure is a flaw
 	n.handler.set(handler)
 	return n.listen(ctx)
 }
@@ -511,32 +543,6 @@ func (n *node) usersOf(imageID string) []images.User {
 		return nil
 	}
 	return n.containers.ImageUsers(imageID)
-}
-
-// registryHosts returns the registries of the node file, with their passwords and
-// certificates.
-func registryHosts(rs []config.Registry) ([]registry.Host, error) {
-	var hosts []registry.Host
-	for _, r := range rs {
-		h := registry.Host{Host: r.Host, Mirrors: r.Mirrors, Username: r.Username, Insecure: r.Insecure}
-		if r.CA != "" {
-			certs, err := r.CA.Certificates()
-			if err != nil {
-				return nil, fmt.Errorf("registries: ca of %s: %w", r.Host, err)
-			}
-			h.CA = x509.NewCertPool()
-			h.CA.AppendCertsFromPEM(certs)
-		}
-		if r.Password != "" {
-			secret, err := r.Password.Read()
-			if err != nil {
-				return nil, fmt.Errorf("registries: password of %s: %w", r.Host, err)
-			}
-			h.Password = strings.TrimRight(string(secret), "\r\n")
-		}
-		hosts = append(hosts, h)
-	}
-	return hosts, nil
 }
 
 // preload loads the images that the node file names, unless they are here already.

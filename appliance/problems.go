@@ -29,7 +29,7 @@ func (n *node) machine() problems.Machine {
 		Cgroups:   noCgroups(base.CgroupRoot, unix.Statfs, cgroups.GetCgroupMounts),
 		Damaged:   n.dir.damaged(),
 		Earlier:   n.dir.glob(membership.EarlierPrefix + "*"),
-		System:    systemProblems(machineFindings()),
+		System:    append(n.fileProblems(), systemProblems(machineFindings())...),
 		Strays:    n.volumes.Strays(),
 		Lost:      slices.Concat(n.lost, n.containers.Warnings(), n.containers.LogProblems()),
 		Clocks:    n.clocks.list(),

@@ -33,9 +33,13 @@ func (n *node) newReporter() *reports.Reporter {
 			})
 		},
 		Send: func(ctx context.Context, r *reports.Report) (*reports.Receipt, error) {
-			return membership.CallLeader(ctx, n.membership, "/report", r, func() (*reports.Receipt, error) {
+			receipt, err := membership.CallLeader(ctx, n.membership, "/report", r, func() (*reports.Receipt, error) {
 				return n.takeReport(ctx, pki.Node{ID: n.membership.NodeID()}, r)
 			})
+			if err == nil {
+				_ = n.revoked.Add(receipt.Revoked) // they hold, and are saved with the next receipt
+			}
+			return receipt, err
 		},
 		HasVolume: func(ctx context.Context, name string) bool {
 			_, err := n.volumes.Inspect(ctx, name)

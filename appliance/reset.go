@@ -28,7 +28,7 @@ func Reset(ctx context.Context, path string, logs io.Writer) error {
 	if err != nil {
 		return err
 	}
-	n := &node{cfg: cfg, logger: newLogger(cfg.Log, cfg.Hostname, logs), journal: engine.NewJournal()}
+	n := &node{cfg: cfg, logger: newLogger(cfg, levelOf(cfg), logs), journal: engine.NewJournal()}
 	defer n.close()
 	err = n.openLocked(ctx)
 	if n.host != nil && err != nil && !errors.Is(err, identity.ErrFormat) {
@@ -78,7 +78,7 @@ func Halt(ctx context.Context, path string, logs io.Writer) error {
 }
 
 func halt(ctx context.Context, cfg *config.Config, logs io.Writer) error {
-	n := &node{cfg: cfg, logger: newLogger(cfg.Log, cfg.Hostname, logs), journal: engine.NewJournal()}
+	n := &node{cfg: cfg, logger: newLogger(cfg, levelOf(cfg), logs), journal: engine.NewJournal()}
 	defer n.close()
 	err := n.openLocked(ctx)
 	switch {

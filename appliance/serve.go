@@ -3,7 +3,9 @@ package appliance
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
@@ -20,60 +22,68 @@ func (n *node) serve(ctx context.Context) error {
 	if _, err := daemon.SdNotify(true, daemon.SdNotifyReady); err != nil {
 		n.logger.WarnContext(ctx, "could not notify the service manager that the node is ready", "err", err)
 	}
-	server := &admin.Server{Listeners: n.listeners, Handler: &n.handler, Logger: n.logger.With("part", "admin"), Grace: time.Second}
+	answering := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		n.handler.ServeHTTP(w, r)
+		n.file.Answered()
+	})
+	server := &admin.Server{Listeners: n.listeners, Handler: answering, Gate: &n.gate, Logger: n.logger.With("part", "admin"), Grace: time.Second}
 	return n.serveWithPool(ctx, server)
 }
 
-// listen opens the node's listeners, unless they are open.
+// listen opens the node's listeners, unless they are open. One that fails is a flaw, as long as
+// another one works.
 func (n *node) listen(ctx context.Context) error {
 	if n.listeners != nil {
 		return nil
 	}
-	c, err := n.listenConfig()
-	if err != nil {
-		return err
+	c := admin.ListenConfig{Groups: map[uint32]admin.Role{}, Open: inheritedSockets(), TLS: n.gate.TLS()}
+	for gid, name := range n.cfg.Admin.Groups {
+		c.Groups[gid], _ = admin.ParseRole(name) // the node file has valid ones only
 	}
-	if n.listeners, err = admin.Listen(ctx, c); err != nil {
-		return err
+	var failed error
+	for _, l := range n.cfg.Admin.Listen {
+		c.Endpoints = []admin.Endpoint{{Network: l.Network, Address: l.Address}}
+		opened, err := admin.Listen(ctx, c)
+		if failed = errors.Join(failed, err); err == nil {
+			n.listeners, n.listening = append(n.listeners, opened...), append(n.listening, l)
+		}
 	}
-	n.poolListeners, err = n.listenForPool(ctx, c)
-	return err
+	if n.listeners == nil {
+		return failed
+	}
+	var err error
+	if n.poolListeners, err = n.listenForPool(ctx, c); failed == nil {
+		failed = err
+	}
+	n.noteFlaw(ctx, "admin.listen", failed)
+	return nil
 }
 
-// listenConfig converts the admin section of the node file.
-func (n *node) listenConfig() (admin.ListenConfig, error) {
-	c := admin.ListenConfig{Groups: map[uint32]admin.Role{}, Open: inheritedSockets()}
-	for _, l := range n.cfg.Admin.Listen {
-		c.Endpoints = append(c.Endpoints, admin.Endpoint{Network: l.Network, Address: l.Address})
+// serverTLS returns the configuration of the tcp listeners, nil if there are none. own makes the
+// server's certificate if the node file has none.
+func serverTLS(a config.Admin, hosts []string, own func() (tls.Certificate, error)) (*tls.Config, error) {
+	if !slices.ContainsFunc(a.Listen, func(l config.Listener) bool { return l.Network == "tcp" }) {
+		return nil, nil
 	}
-	for gid, name := range n.cfg.Admin.Groups {
-		role, err := admin.ParseRole(name)
-		if err != nil {
-			return c, fmt.Errorf("admin.groups: %w", err)
-		}
-		c.Groups[gid] = role
-	}
-	if !slices.ContainsFunc(n.cfg.Admin.Listen, func(l config.Listener) bool { return l.Network == "tcp" }) {
-		return c, nil
-	}
-	clientCA, err := n.cfg.Admin.TLS.ClientCA.Certificates()
+	clientCA, err := a.TLS.ClientCA.Certificates()
 	if err != nil {
-		return c, fmt.Errorf("admin.tls.client_ca: %w", err)
+		return nil, fmt.Errorf("admin.tls.client_ca: %w", err)
 	}
-	if n.cfg.Admin.TLS.ServerCA != "" {
-		authority, failed := n.serverAuthority()
+	if a.TLS.ServerCA != "" {
+		authority, failed := serverAuthority(a.TLS.ServerCA)
 		if failed != nil {
-			return c, fmt.Errorf("admin.tls.server_ca: %w", failed)
+			return nil, fmt.Errorf("admin.tls.server_ca: %w", failed)
 		}
-		c.TLS, err = admin.IssuingTLS(authority, n.hosts(), clientCA)
-		return c, err
+		return admin.IssuingTLS(authority, hosts, clientCA)
 	}
-	cert, err := n.serverCertificate()
+	if a.TLS.Cert != "" {
+		own = func() (tls.Certificate, error) { return givenCertificate(a.TLS) }
+	}
+	cert, err := own()
 	if err != nil {
-		return c, err
+		return nil, err
 	}
-	c.TLS, err = admin.ServerTLS(cert, clientCA)
-	return c, err
+	return admin.ServerTLS(cert, clientCA)
 }
 
 // hosts returns the names by which clients may address the node over tcp: its host name,
@@ -81,31 +91,31 @@ func (n *node) listenConfig() (admin.ListenConfig, error) {
 func (n *node) hosts() []string { return append([]string{n.host.hostname}, n.cfg.Admin.Hosts...) }
 
 // serverAuthority returns the CA that signs the server's certificates.
-func (n *node) serverAuthority() (*pki.Root, error) {
-	text, err := n.cfg.Admin.TLS.ServerCA.Read()
+func serverAuthority(m config.Material) (*pki.Root, error) {
+	text, err := m.Read()
 	if err != nil {
 		return nil, err
 	}
 	return pki.ParseAuthority(text)
 }
 
-// serverCertificate returns the certificate of the node file, or else one that the node
-// made and keeps, because clients pin it.
-func (n *node) serverCertificate() (tls.Certificate, error) {
-	t := n.cfg.Admin.TLS
-	if t.Cert == "" {
-		hosts := append(n.hosts(), "localhost", "127.0.0.1")
-		links, err := n.links()
-		if err != nil {
-			return tls.Certificate{}, err
-		}
-		for _, l := range links {
-			for _, a := range l.Addrs {
-				hosts = append(hosts, a.String())
-			}
-		}
-		return n.preUnlock.Server(hosts, time.Now())
+// ownCertificate returns a certificate that the node made and keeps, because clients pin it.
+func (n *node) ownCertificate() (tls.Certificate, error) {
+	hosts := append(n.hosts(), "localhost", "127.0.0.1")
+	links, err := n.links()
+	if err != nil {
+		return tls.Certificate{}, err
 	}
+	for _, l := range links {
+		for _, a := range l.Addrs {
+			hosts = append(hosts, a.String())
+		}
+	}
+	return n.preUnlock.Server(hosts, time.Now())
+}
+
+// givenCertificate returns the certificate of the node file.
+func givenCertificate(t config.TLS) (tls.Certificate, error) {
 	cert, err := t.Cert.Certificates()
 	if err != nil {
 		return tls.Certificate{}, fmt.Errorf("admin.tls.cert: %w", err)

@@ -2,41 +2,90 @@ package appliance
 
 import (
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"os"
+	"path/filepath"
 
+	"skep/admin/engine"
+	"skep/admin/exporter"
+	"skep/appliance/boot/initctl"
 	"skep/appliance/config"
+	"skep/appliance/nodefile"
+	"skep/appliance/restart"
 	"skep/appliance/upgrade"
 )
 
-// Boot runs the node that the file at path describes, until ctx ends. It logs to logs.
-// Problems of the node file are returned unchanged.
+// Boot runs the node that the file at path describes, until ctx ends. It logs to logs. If the
+// file has problems and the node has never had a good one, they are returned unchanged.
 func Boot(ctx context.Context, path string, logs io.Writer) error {
-	cfg, err := config.Load(path)
+	env := os.Environ()
+	restart.AdoptChildren()
+	store, run, err := locateNodeFile(path)
 	if err != nil {
 		return err
 	}
-	logger := newLogger(cfg.Log, cfg.Hostname, logs)
-	raisePriority(ctx, logger)
-	if err := onImage(cfg); err != nil {
+	start, err := nodefile.Choose(store, run, checkFiles)
+	if err != nil && !upgrade.OnImage() {
 		return err
 	}
-	if n := cfg.Network; !upgrade.OnImage() && len(n.Interfaces)+len(n.NTP) > 0 {
-		logger.WarnContext(ctx, "the node file's network section has no effect: this machine's own system configures its network")
+	cfg := start.Config()
+	n := &node{cfg: cfg, level: levelOf(cfg), journal: engine.NewJournal(), recorder: exporter.NewRecorder(), fatal: make(chan error, 1)}
+	n.logger = newLogger(cfg, n.level, logs)
+	n.file = nodefile.New(start, n, n.logger.With("part", "node file"))
+	if start.Problem != "" {
+		n.logger.ErrorContext(ctx, "the node file is not used", "reason", start.Problem)
 	}
+	raisePriority(ctx, n.logger)
+	if err = onImage(cfg); err != nil {
+		return err
+	}
+	// This comes before the node reads its name and its addresses. [node.Configure] reports a failure.
+	_ = tellFirstProcess(ctx, cfg)
 	noteStart(cfg.DataDir, path)
-	return Run(ctx, cfg, logger)
+	switch err = n.live(ctx); {
+	case !errors.Is(err, nodefile.ErrRestart) || ctx.Err() != nil:
+		return err
+	case upgrade.OnImage():
+		return restarting{}
+	}
+	return restart.Exec(env)
+}
+
+// locateNodeFile returns the store of a node file, and the directory for its trials.
+func locateNodeFile(path string) (s *nodefile.Store, run string, err error) {
+	if upgrade.OnImage() {
+		return nodefile.OnImage(machineFindings().NodeFile), filepath.Join(initctl.Dir, "trial"), nil
+	}
+	if path, err = filepath.Abs(path); err != nil {
+		return nil, "", err
+	}
+	dir := dataDirIn(path)
+	if _, wrong := config.Load(path); wrong != nil {
+		dir = append(startedWith(path), dir)[0]
+	}
+	return &nodefile.Store{Path: path, Name: path, History: filepath.Join(dir, "node-file")}, filepath.Join(dir, "run", "trial"), nil
+}
+
+// restarting makes the first process of the OS image start the node again.
+type restarting struct{} //nolint:errname // it is no failure
+
+func (restarting) Error() string   { return "" }
+func (restarting) ExitStatus() int { return initctl.RestartStatus }
+
+func levelOf(c *config.Config) *slog.LevelVar {
+	level := new(slog.LevelVar)
+	_ = level.UnmarshalText([]byte(c.Log.Level)) // config.Parse has checked it
+	return level
 }
 
 // newLogger returns the node's logger. Lines in JSON are for collecting, so they name the
 // node, as the label instance of its metrics does.
-func newLogger(c config.Log, hostname string, w io.Writer) *slog.Logger {
-	var level slog.Level
-	// The text is valid: config.Load has checked it.
-	_ = level.UnmarshalText([]byte(c.Level))
+func newLogger(c *config.Config, level slog.Leveler, w io.Writer) *slog.Logger {
 	opts := &slog.HandlerOptions{Level: level}
-	if c.Format == "json" {
+	if c.Log.Format == "json" {
+		hostname := c.Hostname
 		if hostname == "" {
 			hostname, _ = os.Hostname() // the node reports a failure when it starts
 		}

@@ -18,7 +18,9 @@ import (
 
 	"skep/admin/engine"
 	"skep/appliance/base"
+	"skep/appliance/boot/initctl"
 	"skep/appliance/boot/logs"
+	"skep/appliance/config"
 	"skep/appliance/upgrade"
 	"skep/appliance/upgrade/bundle"
 	"skep/store/object"
@@ -63,6 +65,9 @@ func (n *node) openSystem(context.Context) error {
 		Booted: booted, Version: Version, Dir: n.dir.join("os"), Marker: healthyMarker,
 		With:   upgrade.MountESP(machineFindings().Disk, espMount),
 		Logger: n.logger.With("part", "system"),
+		BeforeLoader: func(ctx context.Context) error {
+			return initctl.Send(ctx, initctl.Socket, initctl.Request{LoaderChanges: true})
+		},
 	})}
 	return nil
 }
@@ -85,12 +90,16 @@ func (n *node) followSystem(ctx context.Context) error {
 	return n.run(ctx, []part{
 		{"slots", func(ctx context.Context) error {
 			return s.Run(ctx, func() error {
+				if f := machineFindings(); f.Locked && f.Encryption == config.ByTPM {
+					return errors.New("the TPM does not open the data partition")
+				}
 				if check := s.health.Load(); check != nil {
 					return (*check)(ctx)
 				}
 				return nil
 			})
 		}},
+		{"install", s.installUnattended},
 		{"power", func(ctx context.Context) error {
 			select {
 			case <-ctx.Done():
@@ -169,7 +178,7 @@ func (s *osImage) Update(ctx context.Context, u engine.OSUpdate, tell func(strin
 
 // keys returns the keys that may have signed an update.
 func (s *osImage) keys(also string) (keys []minisign.PublicKey, err error) {
-	named, err := s.n.cfg.OS.Key()
+	named, err := s.n.file.Config().OS.Key()
 	if err != nil {
 		return nil, fmt.Errorf("os.update_key: %w", err)
 	}

@@ -2,6 +2,7 @@ package appliance
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"strings"
@@ -14,9 +15,9 @@ import (
 	"skep/exec/trust"
 )
 
-// trustPolicy returns the rules of the node file with their keys.
-func trustPolicy(rules []config.TrustRule) (trust.Policy, error) {
-	var policy trust.Policy
+// trustPolicy returns the rules of the node file with their keys. A key that cannot be read is
+// left out, so its rule trusts less.
+func trustPolicy(rules []config.TrustRule) (policy trust.Policy, unread error) {
 	for i, r := range rules {
 		rule := trust.Rule{Match: r.Match, FromRegistry: r.FromRegistry, Allow: r.Allow, Deny: r.Deny}
 		for _, d := range r.Digests {
@@ -25,13 +26,13 @@ func trustPolicy(rules []config.TrustRule) (trust.Policy, error) {
 		for j, m := range r.Keys {
 			keys, err := trustKeys(m, j)
 			if err != nil {
-				return nil, fmt.Errorf("images.trust[%d].keys: %w", i, err)
+				unread = errors.Join(unread, fmt.Errorf("images.trust[%d].keys: %w", i, err))
 			}
 			rule.Keys = append(rule.Keys, keys...)
 		}
 		policy = append(policy, rule)
 	}
-	return policy, nil
+	return policy, unread
 }
 
 func trustKeys(m config.Material, position int) ([]trust.Key, error) {

@@ -76,14 +76,23 @@ func (r *Root) Bundle() ([]byte, error) {
 }
 
 // Operator creates a key and a certificate for a user of the admin API in one of
-// its roles.
+// its roles. The subject has the exact time, for [Issued].
 func (r *Root) Operator(name, role string, now time.Time, expiry time.Duration) (certPEM, keyPEM []byte, err error) {
 	return r.sign(&x509.Certificate{
-		Subject:     pkix.Name{CommonName: name, OrganizationalUnit: []string{role}},
+		Subject:     pkix.Name{CommonName: name, OrganizationalUnit: []string{role}, SerialNumber: now.UTC().Format(time.RFC3339Nano)},
 		NotBefore:   now.Add(-clockError).UTC(),
 		NotAfter:    now.Add(expiry).UTC(),
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	})
+}
+
+// Issued returns when an operator's certificate was made. NotBefore is earlier than that by the
+// tolerance for wrong clocks, and stands in for it in certificates of other authorities.
+func Issued(cert *x509.Certificate) time.Time {
+	if at, err := time.Parse(time.RFC3339Nano, cert.Subject.SerialNumber); err == nil && !at.After(cert.NotBefore.Add(clockError+time.Second)) {
+		return at
+	}
+	return cert.NotBefore
 }
 
 // Server creates a certificate for a server's names and addresses. It is valid as

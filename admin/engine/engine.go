@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"skep/admin"
+	"skep/admin/machine"
 	"skep/admin/overview"
 	"skep/admin/problems"
 	"skep/admin/stack"
@@ -44,6 +45,10 @@ type Config struct {
 	ReadCompose func(ctx context.Context, name string, req stack.Request) (stack.Objects, error)
 	// OS is nil unless the machine runs the OS image.
 	OS OS
+	// MachineRoutes are the routes about one node that other packages serve.
+	MachineRoutes []machine.Route
+	// Volatile reports whether a path of the machine is in memory. It may be nil.
+	Volatile func(path string) bool
 	// Trust decides whether this node runs an image. Nil means that it runs all.
 	Trust TrustCheck
 	// LocalExecOnly refuses exec and attach by way of [API.PeerRoutes].
@@ -103,6 +108,7 @@ func (a *API) Routes() []admin.Route {
 		a.dashboardRoutes(),
 		a.usageRoutes(),
 		a.osRoutes(),
+		a.machineRoutes(),
 	)
 }
 

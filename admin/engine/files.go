@@ -28,9 +28,6 @@ type Files interface {
 // like exec, and reading them is audited, too.
 func (a *API) fileRoutes() []admin.Route {
 	return []admin.Route{
-		{Pattern: "HEAD /containers/{id}/archive", Role: admin.Admin, Handler: a.serve(withPath(a.archiveStat))},
-		a.write(admin.Admin, "GET /containers/{id}/archive", withPath(a.archiveGet)),
-		stream(a.write(admin.Admin, "PUT /containers/{id}/archive", withPath(a.archivePut))),
 		a.read("GET /containers/{id}/changes", a.containerChanges),
 		a.write(admin.Admin, "GET /containers/{id}/export", a.containerExport),
 	}

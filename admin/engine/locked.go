@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
+	"skep/admin/machine"
 	"skep/appliance/base"
 	"skep/pki/identity"
 	"skep/pki/seal"
@@ -34,8 +36,14 @@ type LockedConfig struct {
 	Leave func(ctx context.Context) error
 	// OS is nil unless the machine runs the OS image.
 	OS OS
+	// MachineRoutes are those of [Config].
+	MachineRoutes []machine.Route
 	// Hint is advice for an operator who does not have the key.
-	Hint    string
+	Hint string
+	// Warnings returns further warnings for docker info. It may be nil.
+	Warnings func() []string
+	// Instead replaces the text of refusals, if the node waits for another key than the swarm's.
+	Instead string
 	Version string
 	Logger  *slog.Logger
 }
@@ -51,7 +59,7 @@ type Locked struct {
 // NewLocked returns the API of a locked node.
 func NewLocked(c LockedConfig) *Locked {
 	l := &Locked{cfg: c}
-	l.api = &API{Config: Config{Swarm: lockedSwarm{state: c.State}, Host: c.Host, OS: c.OS, Version: c.Version, Logger: c.Logger}}
+	l.api = &API{Config: Config{Swarm: lockedSwarm{state: c.State}, Host: c.Host, OS: c.OS, MachineRoutes: c.MachineRoutes, Version: c.Version, Logger: c.Logger}}
 	return l
 }
 
@@ -64,7 +72,7 @@ func (l *Locked) Routes() []admin.Route {
 		a.read("GET /info", l.info),
 		a.write(admin.Admin, "POST /swarm/unlock", l.unlock),
 		a.write(admin.Admin, "POST /swarm/leave", l.leave),
-	}, a.osRoutes()...)
+	}, append(a.osRoutes(), a.machineRoutes()...)...)
 }
 
 // Versioned does the same as [API.Versioned].
@@ -72,7 +80,7 @@ func (l *Locked) Versioned(next http.Handler) http.Handler { return l.api.Versio
 
 // Refuse replies to requests that a locked node does not serve.
 func (l *Locked) Refuse(w http.ResponseWriter, _ *http.Request) {
-	_ = writeJSON(w, http.StatusServiceUnavailable, common.ErrorResponse{Message: strings.TrimSpace(textLocked + "\n" + l.cfg.Hint)})
+	_ = writeJSON(w, http.StatusServiceUnavailable, common.ErrorResponse{Message: cmp.Or(l.cfg.Instead, strings.TrimSpace(textLocked+"\n"+l.cfg.Hint))})
 }
 
 func (l *Locked) info(w http.ResponseWriter, r *http.Request) error {
@@ -83,6 +91,9 @@ func (l *Locked) info(w http.ResponseWriter, r *http.Request) error {
 	info.Swarm = l.api.Swarm.Info(r.Context())
 	if l.cfg.Hint != "" {
 		info.Warnings = append(info.Warnings, l.cfg.Hint)
+	}
+	if l.cfg.Warnings != nil {
+		info.Warnings = append(info.Warnings, l.cfg.Warnings()...)
 	}
 	return writeJSON(w, http.StatusOK, info)
 }

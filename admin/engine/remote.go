@@ -56,7 +56,12 @@ func (a *API) onItsNode(pattern string, h handler) handler {
 	case isExec(pattern):
 		locate = a.locateExec
 	case pattern == inspectPattern:
-		locate = a.locateByContainer
+		return func(w http.ResponseWriter, r *http.Request) error {
+			if r.Header.Get(tasksHeader) != "" {
+				return a.route(w, r, a.locateContainer, h, a.forward)
+			}
+			return a.route(w, r, a.locateByContainer, h, a.forward)
+		}
 	}
 	forward := a.forward
 	if becomesStream(pattern) {
@@ -100,35 +105,36 @@ func (a *API) logsOnItsNode(w http.ResponseWriter, r *http.Request) error {
 	return a.route(w, r, a.locateContainer, a.containerLogs, read)
 }
 
-// locateContainer finds a container by its ID or name, or by its task's ID. If
+// locateContainer finds a container by its ID or name, or by its task or service. If
 // there is none, the location is this node, which then replies 404.
 func (a *API) locateContainer(ctx context.Context, ref string) (containerLocation, error) {
-	return a.findContainer(ctx, ref, func(s *store.Snapshot) (*object.Task, error) {
-		if t, ok := s.Tasks.Get(ref); ok {
-			return t, nil
-		}
-		return taskOfContainer(s, ref)
-	})
+	return a.findContainer(ctx, ref, true)
 }
 
-// locateByContainer does not accept task IDs: "docker inspect" tries containers
-// first, and a task ID must reach the task.
+// locateByContainer accepts neither task IDs nor names of services; see [tasksHeader].
 func (a *API) locateByContainer(ctx context.Context, ref string) (containerLocation, error) {
-	return a.findContainer(ctx, ref, func(s *store.Snapshot) (*object.Task, error) { return taskOfContainer(s, ref) })
+	return a.findContainer(ctx, ref, false)
 }
 
-// findContainer looks for a container on this node, then among the swarm's tasks
-// by find.
-func (a *API) findContainer(ctx context.Context, ref string, find func(*store.Snapshot) (*object.Task, error)) (containerLocation, error) {
+// findContainer looks for a container on this node, then among the swarm's tasks.
+// Names come before prefixes of IDs, which a service called db would match.
+func (a *API) findContainer(ctx context.Context, ref string, wide bool) (containerLocation, error) {
 	here := containerLocation{ref: ref}
-	if _, err := a.Containers.Inspect(ctx, ref, false); !errdefs.IsNotFound(err) {
+	c, local := a.Containers.Inspect(ctx, ref, false)
+	if local == nil && (c.ID == ref || !strings.HasPrefix(c.ID, ref) || c.Name == "/"+ref) {
 		return here, nil
 	}
 	s, err := a.Swarm.Replica()
 	if err != nil {
 		return here, nil //nolint:nilerr // Only managers can look on other nodes.
 	}
-	t, err := find(s)
+	t, err := taskByName(s, ref, wide)
+	if t == nil && !errdefs.IsNotFound(local) {
+		return here, nil
+	}
+	if t == nil && err == nil {
+		t, err = taskOfContainer(s, ref)
+	}
 	if err != nil || t == nil {
 		return here, err
 	}

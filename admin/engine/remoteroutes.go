@@ -21,7 +21,7 @@ const inspectPattern = "GET /containers/{id}/json"
 func (a *API) reachableRoutes(wrap func(pattern string, h handler) handler) []admin.Route {
 	read := func(pattern string, h handler) admin.Route { return a.read(pattern, wrap(pattern, h)) }
 	enter := func(pattern string, h handler) admin.Route { return a.write(admin.Admin, pattern, wrap(pattern, h)) }
-	const wait = "POST /containers/{id}/wait"
+	const wait, stat = "POST /containers/{id}/wait", "HEAD /containers/{id}/archive"
 	return []admin.Route{
 		read(inspectPattern, a.containerInspect),
 		read("GET /containers/{id}/top", a.containerTop),
@@ -33,6 +33,10 @@ func (a *API) reachableRoutes(wrap func(pattern string, h handler) handler) []ad
 		stream(enter("POST /exec/{id}/start", a.execStart)),
 		enter("POST /exec/{id}/resize", a.execResize),
 		read("GET /exec/{id}/json", a.execInspect),
+		// For admins, as in [API.fileRoutes].
+		{Pattern: stat, Role: admin.Admin, Handler: a.serve(wrap(stat, withPath(a.archiveStat)))},
+		enter("GET /containers/{id}/archive", withPath(a.archiveGet)),
+		stream(enter("PUT /containers/{id}/archive", withPath(a.archivePut))),
 	}
 }
 
@@ -42,10 +46,10 @@ func becomesStream(pattern string) bool {
 	return strings.HasSuffix(pattern, "/attach") || strings.HasSuffix(pattern, "/exec/{id}/start")
 }
 
-// entersContainer reports whether a route runs something in a container or
-// attaches to it.
+// entersContainer reports whether a route runs something in a container,
+// attaches to it or reaches its files.
 func entersContainer(pattern string) bool {
-	return becomesStream(pattern) || strings.HasSuffix(pattern, "/exec") || strings.HasSuffix(pattern, "/resize")
+	return becomesStream(pattern) || strings.HasSuffix(pattern, "/exec") || strings.HasSuffix(pattern, "/resize") || strings.HasSuffix(pattern, "/archive")
 }
 
 // PeerRoutes returns what managers may request of this node: access to the
@@ -53,7 +57,8 @@ func entersContainer(pattern string) bool {
 // the operating system. Serve them on a mux of their own that only managers can
 // reach.
 func (a *API) PeerRoutes() []admin.Route {
-	return slices.Concat(a.reachableRoutes(a.forTasks), []admin.Route{a.read(checkPattern, a.localCheck), a.loadRoute(), a.read(trustPattern, a.imageTrust)}, a.osManagerRoutes())
+	return slices.Concat(a.reachableRoutes(a.forTasks), []admin.Route{a.read(checkPattern, a.localCheck), a.loadRoute(), a.read(trustPattern, a.imageTrust)},
+		a.osManagerRoutes(), a.machinePeerRoutes())
 }
 
 // FromManager returns the principal of a manager's request to [API.PeerRoutes].
@@ -104,7 +109,7 @@ func (a *API) admit(r *http.Request, pattern string) error {
 		return err
 	}
 	if a.LocalExecOnly && entersContainer(pattern) {
-		return base.Errorf(errdefs.ErrPermissionDenied, "the node of container %s allows no exec and attach from other nodes (admin.local_exec_only)", ref)
+		return base.Errorf(errdefs.ErrPermissionDenied, "the node of container %s allows no exec, attach and cp from other nodes (admin.local_exec_only)", ref)
 	}
 	return nil
 }

@@ -265,7 +265,7 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	admin.NameObject(r.Context(), o.ID)
-	return writeJSON(w, http.StatusCreated, swarm.ServiceCreateResponse{ID: o.ID, Warnings: append(warnings, endpointWarnings(spec)...)})
+	return writeJSON(w, http.StatusCreated, swarm.ServiceCreateResponse{ID: o.ID, Warnings: append(warnings, a.serviceWarnings(spec)...)})
 }
 
 func (a *API) updateService(w http.ResponseWriter, r *http.Request) error {
@@ -353,7 +353,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 	if pinsForClient(r) && needsPin(old.Spec, spec) {
 		warnings = a.pin(r.Context(), &spec, auth)
 	}
-	return append(warnings, endpointWarnings(spec)...), a.change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+	return append(warnings, a.serviceWarnings(spec)...), a.change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		old, err := findService(s, ref)
 		if err != nil {
 			return err

@@ -55,7 +55,7 @@ func (a *API) pinAll(ctx context.Context, specs []swarm.ServiceSpec) []string {
 	g.SetLimit(maxPins)
 	for i := range specs {
 		g.Go(func() error {
-			warnings[i] = append(a.pin(ctx, &specs[i], nil), endpointWarnings(specs[i])...)
+			warnings[i] = append(a.pin(ctx, &specs[i], nil), a.serviceWarnings(specs[i])...)
 			return nil
 		})
 	}

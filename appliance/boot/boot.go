@@ -12,7 +12,8 @@
 // # Rules
 //
 // A wrong node file never keeps a machine from starting: the last good one is used, or
-// the node waits for an operator, and the console shows each problem with its line. A
+// the node waits for an operator, and the console shows the problem with its line. The node
+// sends changes of the file (package initctl). A
 // data partition is formatted only if it is empty and was never used. Once the node has
 // started, one goroutine waits for all children, so nothing may use os/exec's Wait.
 // A node that ends is restarted after 1 s, later

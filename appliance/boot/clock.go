@@ -27,7 +27,7 @@ func (m *machine) keepTime(ctx context.Context) {
 	}
 	for {
 		pause := 10 * time.Second // a DHCP server may name one later
-		if servers := m.nics.timeServers(); len(servers) > 0 {
+		if servers := m.network.TimeServers(); len(servers) > 0 {
 			pause = 17 * time.Minute
 			offset, err := queryTime(servers)
 			if err == nil {

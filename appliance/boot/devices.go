@@ -16,11 +16,12 @@ import (
 )
 
 // namedModules returns the modules that every machine gets: no device has an alias for
-// them.
+// them. The transport of vsock is not among them: the kernel takes only one, and each hypervisor
+// has its own.
 func namedModules() []string {
 	return []string{
 		"loop", "overlay", "vfat", "nls_cp437", "nls_ascii", "nls_iso8859_1", "nls_utf8", "ext4",
-		"evdev", "button", "vsock", "vsock_loopback", "vmw_vsock_virtio_transport", "qemu_fw_cfg",
+		"evdev", "button", "vsock", "vsock_loopback", "qemu_fw_cfg",
 	}
 }
 
@@ -48,12 +49,31 @@ func (m *machine) loadModules(ctx context.Context) error {
 	m.events = &events{changed: make(chan struct{})}
 	go m.followDevices(ctx, source) // until the machine ends
 	m.coldplug(canWait)
-	err = errors.Join(m.loader.Load(namedModules()...), m.mountVariables())
-	m.after(ctx, 2*time.Second, func() {
+	return errors.Join(m.loader.Load(namedModules()...), m.mountVariables())
+}
+
+// loadLateModules loads the modules that could wait for the node.
+func (m *machine) loadLateModules() {
+	if m.loader != nil {
 		m.coldplug(func(string) bool { return false })
-		debug.FreeOSMemory()
-	})
-	return err
+	}
+	debug.FreeOSMemory()
+}
+
+// onNewDevices calls f now and whenever there is a new device, until ctx ends.
+func (m *machine) onNewDevices(ctx context.Context, f func()) {
+	for {
+		var next <-chan struct{}
+		if m.events != nil {
+			next = m.events.next()
+		}
+		f()
+		select {
+		case <-ctx.Done():
+			return
+		case <-next:
+		}
+	}
 }
 
 // mountVariables mounts the variables of a UEFI firmware.

@@ -28,6 +28,8 @@ const (
 	diskTimeout = 20 * time.Second
 	// minDataSize is the size in bytes that a data partition must have.
 	minDataSize = 256 << 20
+	// keysSize covers the headers and the first seven keyslots of an encrypted partition.
+	keysSize = 2 << 20
 	// wasUsed is the attribute of a data partition that has had a file system. Such a
 	// partition is never formatted, even if it looks empty.
 	wasUsed = 1 << 48
@@ -67,6 +69,14 @@ func (m *machine) findDisk(ctx context.Context) error {
 		return fmt.Errorf("the disk that the machine started from, with a partition %s, was not found (%w); %s", configPartition, err, keepsNothing)
 	}
 	return nil
+}
+
+// diskName returns the disk that the machine started from, as in /sys/block, or "".
+func (m *machine) diskName() string {
+	if m.disk == nil {
+		return ""
+	}
+	return m.disk.name
 }
 
 // startedFrom returns the disks whose ESP has the GUID that the boot loader gave. Older boot
@@ -120,24 +130,6 @@ func partitionName(disk string, number int) string {
 	return disk + strconv.Itoa(number)
 }
 
-// mountData mounts the data partition on /var. The first boot creates the partition; when
-// the disk has grown, the partition is enlarged. If this fails, /var is in memory.
-func (m *machine) mountData(ctx context.Context) error {
-	defer makeVarDirs()
-	if m.disk == nil {
-		return mountLive()
-	}
-	p, err := m.disk.dataPartition()
-	if err == nil {
-		err = m.mountPartition(ctx, p)
-	}
-	if err != nil {
-		m.noData = true
-		return errors.Join(fmt.Errorf("%w; %s", err, keepsNothing), mountLive())
-	}
-	return m.disk.markUsed()
-}
-
 // markUsed sets the attribute [wasUsed].
 func (d *disk) markUsed() error {
 	p := d.table.Find(dataPartition)
@@ -150,17 +142,6 @@ func (d *disk) markUsed() error {
 		return err
 	}
 	return errors.Join(d.table.Write(f), f.Close())
-}
-
-func mountLive() error {
-	return unix.Mount("tmpfs", "/var", "tmpfs", unix.MS_NODEV, "mode=0755,size=80%")
-}
-
-// makeVarDirs makes the directories that programs expect in /var.
-func makeVarDirs() {
-	_ = os.MkdirAll("/var/lib", 0o755)
-	_ = os.MkdirAll("/var/tmp", 0o1777)
-	_ = os.Symlink("/run", "/var/run")
 }
 
 // dataPartition returns the data partition. It creates a missing one and enlarges one
@@ -199,6 +180,10 @@ func (d *disk) addData(f *os.File) (*gpt.Partition, error) {
 		return nil, fmt.Errorf("disk %s has %d MB behind the system; want at least %d MB for data", d.name, length>>20, minDataSize>>20)
 	}
 	d.table.Renew()
+	// An earlier partition may have been encrypted. Without its keys nobody can read it any more.
+	if _, err := f.WriteAt(make([]byte, keysSize), start); err != nil {
+		return nil, fmt.Errorf("erase the old keys: %w", err)
+	}
 	return p, ext4.Erase(f, start)
 }
 
@@ -212,46 +197,4 @@ func (d *disk) notifyKernel(f *os.File, op int, p gpt.Partition) error {
 		return fmt.Errorf("tell the kernel of partition %d: %w", p.Number, errno)
 	}
 	return nil
-}
-
-// mountPartition mounts the data partition. It formats an empty one first.
-func (m *machine) mountPartition(ctx context.Context, p gpt.Partition) error {
-	device := m.disk.device(p.Number)
-	if err := m.await(ctx, time.Second, func() bool { _, err := os.Stat(device); return err == nil }); err != nil {
-		return fmt.Errorf("%s: %w", device, err)
-	}
-	fresh, err := prepareData(device, p.Attributes&wasUsed != 0)
-	if err != nil {
-		return err
-	}
-	if err := m.mountChecked(ctx, device); err != nil {
-		return err
-	}
-	if fresh {
-		if err := ext4.Identify("/var"); err != nil {
-			return err
-		}
-	}
-	_, length := m.disk.table.Extent(p)
-	go func() { // while the node starts: this takes a minute on large disks
-		if err := ext4.Grow("/var", length); err != nil {
-			m.journal.log("data: %v", err)
-			m.problems.set("data", err.Error())
-		}
-	}()
-	return nil
-}
-
-// prepareData formats the partition if it is empty and was never used.
-func prepareData(device string, used bool) (fresh bool, err error) {
-	f, err := os.OpenFile(device, os.O_RDWR, 0)
-	if err != nil {
-		return false, err
-	}
-	defer func() { _ = f.Close() }()
-	state, err := ext4.Probe(f)
-	if err != nil || state != ext4.Empty || used {
-		return false, err
-	}
-	return true, ext4.Format(f)
 }

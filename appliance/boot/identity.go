@@ -1,7 +1,6 @@
 package boot
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -12,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skep/appliance/base"
 	"skep/appliance/boot/logs"
 )
 
@@ -22,16 +22,19 @@ const (
 )
 
 // identify sets the machine's ID, which is the same after each boot, and its hostname.
-func (m *machine) identify(context.Context) error {
-	id, err := os.ReadFile(machineID)
-	m.id = strings.TrimSpace(string(id))
-	if _, bad := hex.DecodeString(m.id); err != nil || bad != nil || len(m.id) != 32 {
-		m.id = newID()
-		if err := replaceFile(machineID, []byte(m.id+"\n"), 0o444); err != nil {
-			return err
+func (m *machine) identify(context.Context) (err error) {
+	text, _ := os.ReadFile(machineID) // the first boot has none
+	id := strings.TrimSpace(string(text))
+	if _, bad := hex.DecodeString(id); bad != nil || len(id) != 32 {
+		id = newID()
+		if err = os.MkdirAll(stateDir, 0o700); err == nil {
+			err = base.ReplaceFile(machineID, []byte(id+"\n"), 0o444)
 		}
 	}
-	return errors.Join(writeFile("/etc/machine-id", []byte(m.id+"\n"), 0o444), m.setHostname(""))
+	m.mu.Lock()
+	m.id = id
+	m.mu.Unlock()
+	return errors.Join(err, writeFile("/etc/machine-id", []byte(id+"\n"), 0o444), m.follow(m.currentSettings()))
 }
 
 // newID returns a random UUID of version 4 in the form of machine-id(5).
@@ -42,10 +45,7 @@ func newID() string {
 	return hex.EncodeToString(b[:])
 }
 
-// setHostname sets the hostname: that of the node file, else that of the network, else
-// one made from the machine's ID.
-func (m *machine) setHostname(network string) error {
-	name := cmp.Or(m.cfg.Hostname, network, "skep-"+m.id[:8])
+func setHostname(name string) error {
 	hosts := fmt.Sprintf("127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n127.0.1.1 %s\n", name)
 	return errors.Join(
 		unix.Sethostname([]byte(name)),

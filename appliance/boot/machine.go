@@ -2,16 +2,23 @@ package boot
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"runtime/debug"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"skep/appliance/boot/findings"
+	"skep/appliance/boot/initctl"
 	"skep/appliance/boot/modules"
+	"skep/appliance/boot/netconf"
+	"skep/appliance/boot/origin"
+	"skep/appliance/boot/seed"
 	"skep/appliance/config"
+	"skep/appliance/nodefile"
 )
 
 // machine is the state of the boot. A step fills fields that later steps use.
@@ -23,15 +30,28 @@ type machine struct {
 	events   *events
 	disk     *disk // nil in live mode: nothing is kept
 	noData   bool  // see [findings.Findings]
+	data     data
+	unlocked bool // an operator has given the key of the data partition
+	store    *nodefile.Store
+	cloud    seed.Cloud
+	offers   []origin.Offer // of the sources that have answered
+	origin   origin.Origin
+	// expectsFile is set if the server that should have the node file does not answer.
+	expectsFile bool
+	// cfg is the node file at the start. The node sends later changes.
 	cfg      *config.Config
-	id       string // 32 hexadecimal digits
-	nics     *nics
+	network  *netconf.Network
 	child    *supervisor
 	problems *problems
 	serial   serial
 	tail     *tail
 	buttons  map[string]bool // input devices that are watched
 	drawn    string          // what the screen shows
+
+	mu       sync.Mutex // guards what follows
+	settings initctl.Settings
+	guarded  bool   // containers are kept from the metadata service
+	id       string // 32 hexadecimal digits
 }
 
 // step is a part of the boot. If a vital step fails, the machine restarts.
@@ -48,15 +68,20 @@ func (m *machine) steps() []step {
 		{"mounts", true, m.mount},
 		{"arguments", false, m.readArguments},
 		{"trial", false, m.watchTrial},
-		{"sysctls", false, func(context.Context) error { return setSysctls() }},
+		{"sysctls", false, func(context.Context) error { return errors.Join(setSysctls(), raiseLimits()) }},
 		{"modules", false, m.loadModules},
 		{"disk", false, m.findDisk},
-		{"data", false, m.mountData},
+		{"data", false, m.openData},
 		{"configuration", false, m.configure},
-		{"identity", false, m.identify},
 		{"network", false, m.connect},
+		{"sources", false, m.fetch},
+		{"data", false, m.createData},
+		{"identity", false, m.identify},
+		{"disks", false, m.mountDisks},
+		{"network", false, m.awaitAddresses},
 		{"seal", false, func(context.Context) error { return makeReadOnly() }},
 		{"findings", false, m.publishFindings},
+		{"requests", false, m.serveRequests},
 		{"node", true, m.startNode},
 		{"screen", false, m.superviseMachine},
 	}
@@ -77,7 +102,16 @@ func run(ctx context.Context, version string) {
 			m.restart(5 * time.Second)
 		}
 	}()
-	for _, s := range m.steps() {
+	m.runSteps(ctx, m.steps())
+	m.journal.mark("started")
+	action := power.wait()
+	m.journal.mark("%s", action)
+	m.shutDown(action)
+	end(action)
+}
+
+func (m *machine) runSteps(ctx context.Context, steps []step) {
+	for _, s := range steps {
 		m.journal.mark("%s", s.name)
 		err := s.run(ctx)
 		if err == nil {
@@ -90,18 +124,13 @@ func run(ctx context.Context, version string) {
 			return
 		}
 	}
-	m.journal.mark("started")
-	action := power.wait()
-	m.journal.mark("%s", action)
-	m.shutDown(action)
-	end(action)
 }
 
 // publishFindings keeps the node informed of what this process knows of the machine.
 func (m *machine) publishFindings(context.Context) error {
-	f := findings.Findings{NoData: m.noData}
-	if m.disk != nil {
-		f.Disk = m.disk.name
+	f := findings.Findings{
+		Disk: m.diskName(), NoData: m.noData, NodeFile: m.store.Path,
+		Encryption: m.data.encryption(), Locked: m.data.state == waitsForKey, New: m.data.state == waitsForKey && m.data.vault == nil,
 	}
 	m.problems.publishTo(func(all []findings.Problem) {
 		f.Problems = all
@@ -133,21 +162,14 @@ func end(a action) {
 }
 
 // superviseMachine starts what runs beside the node: the screen, power buttons, the
-// watchdog and the clock. It also saves the kernel's reports of its last crash.
+// guest agent, the watchdog and the clock. It also saves the kernel's reports of its last crash.
 func (m *machine) superviseMachine(ctx context.Context) error {
-	m.watchButtons(ctx)
-	go func() { // until the machine ends
-		for {
-			next := m.events.next()
-			m.watchButtons(ctx)
-			select {
-			case <-ctx.Done():
-				return
-			case <-next:
-			}
-		}
-	}()
-	w := &watcher{request: m.requestStatus, mark: m.journal.mark}
+	go m.onNewDevices(ctx, func() { m.watchButtons(ctx) }) // until the machine ends
+	go m.serveGuestAgent(ctx)
+	w := &watcher{request: m.requestStatus, first: func() {
+		m.journal.mark("api")
+		go m.loadLateModules()
+	}}
 	go w.run(ctx, m.draw) // until the machine ends
 	go m.feedWatchdog(ctx, w)
 	go m.keepTime(ctx)

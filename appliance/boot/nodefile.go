@@ -1,184 +1,146 @@
 package boot
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
-	"path"
 	"path/filepath"
-	"slices"
-	"strings"
+	"reflect"
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/appliance/boot/findings"
+	"skep/appliance/boot/origin"
+	"skep/appliance/boot/seed"
 	"skep/appliance/config"
+	"skep/appliance/nodefile"
 )
 
 const (
+	// nodeFilePath is a link to the node file.
 	nodeFilePath = "/etc/swarm.yaml"
-	// besidePath is the directory for the files that lie beside the node file.
-	besidePath = "/etc/skep"
-	// lastGood is the copy of the last node file without problems.
-	lastGood = stateDir + "/swarm.yaml"
-	// firmware is where QEMU's fw_cfg items are: NAME is in NAME/raw.
-	firmware = "/sys/firmware/qemu_fw_cfg/by_name/opt/skep"
+	// formerGood is where versions without a history kept the last good node file.
+	formerGood = stateDir + "/swarm.yaml"
+	// maxCopied limits the files of a source that are copied to SWARM-CONFIG, in bytes.
+	maxCopied = 4 << 20
 )
 
-// nodeFile is a node file as it was found.
-type nodeFile struct {
-	text []byte
-	// source is where it was found. It is empty if there is no node file.
-	source string
-	// warning is shown on the screen, if there is one.
-	warning string
-}
-
-// configure copies the node file and the files beside it to /etc. If the node file has
-// errors, the node starts with the last good one, or with an empty one and waits for an
-// operator.
+// configure reads the node file from the sources that need no network.
 func (m *machine) configure(context.Context) error {
-	file, err := m.readSources()
-	if err != nil {
-		err = fmt.Errorf("read the node file: %w", err)
+	mounting := m.mountConfig()
+	own, name, err := seed.FromDir(os.DirFS(findings.ConfigDir))
+	if own.Warning != "" {
+		m.problems.set("node file", own.Warning)
 	}
-	if file.warning != "" {
-		m.problems.set("node file", file.warning)
-	}
-	good, _ := os.ReadFile(lastGood)
-	var problem string
-	m.cfg, file.text, problem = choose(file, good)
-	if problem != "" {
-		m.journal.log("%s", problem)
-		m.problems.set("node file", problem)
-	} else if m.disk != nil {
-		err = errors.Join(err, replaceFile(lastGood, file.text, 0o600))
-	}
-	return errors.Join(err, writeFile(nodeFilePath, file.text, 0o600))
+	m.store = nodefile.OnImage(filepath.Join(findings.ConfigDir, cmp.Or(name, "swarm.yaml")))
+	m.origin = origin.Read(findings.ConfigDir)
+	err = errors.Join(mounting, err, os.Symlink(m.store.Path, nodeFilePath), putBeside(own.Files, true), m.store.Finish())
+	offers := m.localOffers()
+	err = errors.Join(err, m.migrate(offers), m.accept(offers))
+	m.chooseConfig()
+	return err
 }
 
-// choose returns the configuration that the node starts with: that of the file, else the
-// last good one, else the defaults.
-func choose(file nodeFile, good []byte) (cfg *config.Config, text []byte, problem string) {
-	cfg, err := config.Parse(file.text, file.source)
-	if err == nil {
-		return cfg, file.text, ""
+// mountConfig mounts SWARM-CONFIG read-only. A machine that has none gets the directory in memory.
+func (m *machine) mountConfig() (err error) {
+	const dir = findings.ConfigDir
+	if err = os.MkdirAll(dir, 0o755); err != nil {
+		return err
 	}
-	if len(good) > 0 {
-		if cfg, err2 := config.Parse(good, lastGood); err2 == nil {
-			return cfg, good, err.Error() + "\nThe node runs with the last file that was right."
-		}
-	}
-	return config.Default(), nil, err.Error() + "\nThe node waits. Correct the file and restart the machine."
-}
-
-// readSources reads the files of the partition and of fw_cfg. If both have a node file,
-// that of fw_cfg is used.
-func (m *machine) readSources() (file nodeFile, err error) {
 	if m.disk != nil {
-		const dir = "/boot/config"
-		if err = m.mountConfig(dir); err == nil {
-			file, err = importDir(os.DirFS(dir), besidePath)
-			err = errors.Join(err, unix.Unmount(dir, 0))
-			file.source = path.Base(file.source)
+		device := m.disk.device(m.disk.table.Find(configPartition).Number)
+		if err = unix.Mount(device, dir, "vfat", safe|unix.MS_RDONLY, "umask=0077,utf8"); err == nil {
+			return nil
 		}
+		err = fmt.Errorf("mount %s (%s): %w; changes of the node file are lost at a reboot", device, configPartition, err)
 	}
-	if _, missing := os.Stat(firmware); missing == nil {
-		found, err2 := importDir(fwCfg{os.DirFS(firmware)}, besidePath)
-		err = errors.Join(err, err2)
-		if found.source != "" {
-			file = found
-		}
-	}
-	return file, err
+	return errors.Join(err, unix.Mount("tmpfs", dir, "tmpfs", safe|unix.MS_RDONLY, "mode=0700,size=16m"))
 }
 
-func (m *machine) mountConfig(dir string) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+func (m *machine) hasFile() bool {
+	text, err := m.store.Read()
+	return err == nil && !config.IsEmpty(text) || err != nil && !errors.Is(err, os.ErrNotExist)
+}
+
+// migrate keeps the node file of a machine that comes from a version without a history. That version
+// had its last good file on the data partition, and preferred fw_cfg to SWARM-CONFIG.
+func (m *machine) migrate(offers []origin.Offer) error {
+	former, err := config.ReadText(formerGood)
+	if err != nil || config.IsEmpty(former) || !m.store.IsNew() {
+		return nil //nolint:nilerr // there is nothing to keep
+	}
+	if len(offers) > 0 && offers[0].Source == seed.FirmwareSource && bytes.Equal(config.PlainText(offers[0].NodeFile), former) {
+		m.origin.Source = offers[0].Source
+	}
+	return m.store.MarkGood(former)
+}
+
+// accept takes from further sources what [origin.Origin.Next] decides.
+func (m *machine) accept(offers []origin.Offer) (err error) {
+	m.offers = append(m.offers, offers...)
+	next, take := m.origin.Next(m.hasFile(), m.offers)
+	if take != nil {
+		m.journal.log("the node file comes from %s", take.Source)
+		err = m.copyNodeFile(take.Seed)
+	}
+	if err == nil && !reflect.DeepEqual(next, m.origin) {
+		err = m.store.Write(func() error { return next.Write(findings.ConfigDir) })
+	}
+	m.origin = next
+	for _, s := range offers {
+		// Files of fw_cfg also serve a node file on SWARM-CONFIG, and replace those beside it.
+		if firmware := s.Source == seed.FirmwareSource; firmware || s.Source == next.Source {
+			err = errors.Join(err, putBeside(s.Files, firmware && s.Source != next.Source || take != nil))
+		}
+	}
+	return err
+}
+
+// copyNodeFile copies a source's node file to SWARM-CONFIG, and its files if they are small. The
+// origin is noted first: otherwise a power cut would make the copy count as the operator's own.
+func (m *machine) copyNodeFile(s seed.Seed) error {
+	files, size := map[string][]byte{}, 0
+	for name, content := range s.Files {
+		path := filepath.Join(config.FilesDir, name)
+		if _, err := m.store.Places(path); err == nil && len(content) <= config.MaxSize && size+len(content) <= maxCopied {
+			files[path], size = content, size+len(content)
+		}
+	}
+	begun := m.origin
+	begun.Source, begun.Digest = s.Source, ""
+	if err := m.store.Write(func() error { return begun.Write(findings.ConfigDir) }); err != nil {
 		return err
 	}
-	device := m.disk.device(m.disk.table.Find(configPartition).Number)
-	if err := unix.Mount(device, dir, "vfat", safe|unix.MS_RDONLY, "umask=0077,utf8"); err != nil {
-		return fmt.Errorf("mount %s (%s): %w", device, configPartition, err)
-	}
-	return nil
+	return m.store.Replace(s.NodeFile, files, s.Source)
 }
 
-// importDir returns the node file of a directory and copies the other files to beside.
-func importDir(dir fs.FS, beside string) (file nodeFile, err error) {
-	entries, err := fs.ReadDir(dir, ".")
+// putBeside writes files to the directory in which the node file names them.
+func putBeside(files map[string][]byte, replace bool) (err error) {
+	for name, content := range files {
+		path := filepath.Join(config.FilesDir, name)
+		if _, missing := os.Stat(path); replace || missing != nil {
+			err = errors.Join(err, writeFile(path, content, 0o600))
+		}
+	}
+	return err
+}
+
+// chooseConfig sets the configuration that the machine starts with: that of the node file, else the
+// last good one, else the defaults. The node makes the same choice, and reports it.
+func (m *machine) chooseConfig() {
+	text, err := m.store.Read()
+	if errors.Is(err, os.ErrNotExist) {
+		err = nil
+	}
+	if err == nil {
+		m.cfg, err = config.Parse(text, filepath.Base(m.store.Path))
+	}
 	if err != nil {
-		return file, err
+		m.journal.log("%v", err)
+		good, _ := m.store.LastGood()
+		m.cfg, _ = config.Parse(good, "") // it parses, also if it is empty
 	}
-	name, warning := pickNodeFile(entries)
-	file.source, file.warning = name, warning
-	if name != "" {
-		if file.text, err = fs.ReadFile(dir, name); err != nil {
-			return file, err
-		}
-	}
-	err = fs.WalkDir(dir, ".", func(name string, e fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case name != "." && unwanted(name):
-			if e.IsDir() {
-				return fs.SkipDir
-			}
-			return nil
-		case e.IsDir():
-			return nil
-		}
-		data, err := fs.ReadFile(dir, name)
-		if err != nil {
-			return err
-		}
-		return writeFile(filepath.Join(beside, name), data, 0o600)
-	})
-	return file, err
-}
-
-// pickNodeFile returns the name of the node file in a directory. Some editors add .txt to
-// the name, and file managers hide it. Of two files the newer one is used.
-func pickNodeFile(entries []fs.DirEntry) (name, warning string) {
-	var found []fs.FileInfo
-	for _, e := range entries {
-		if fi, err := e.Info(); err == nil && !e.IsDir() && isNodeFile(e.Name()) {
-			found = append(found, fi)
-		}
-	}
-	if len(found) == 0 {
-		return "", ""
-	}
-	slices.SortStableFunc(found, func(a, b fs.FileInfo) int {
-		return cmp.Or(b.ModTime().Compare(a.ModTime()), cmp.Compare(len(b.Name()), len(a.Name())))
-	})
-	if len(found) > 1 {
-		warning = fmt.Sprintf("%s is used, and %s is not: it is older. Remove one of them.", found[0].Name(), found[1].Name())
-	}
-	return found[0].Name(), warning
-}
-
-func isNodeFile(name string) bool {
-	name = strings.TrimSuffix(strings.ToLower(name), ".txt")
-	return name == "swarm.yaml" || name == "swarm.yml"
-}
-
-// unwanted reports whether a file is not copied: the node file itself, and the files
-// that other systems write to every disk.
-func unwanted(name string) bool {
-	base := strings.ToLower(path.Base(name))
-	return !strings.Contains(name, "/") && isNodeFile(name) || base[0] == '.' || base == "readme.txt" ||
-		base == "system volume information" || base == "$recycle.bin" || base == "desktop.ini" || base == "thumbs.db"
-}
-
-// replaceFile is [base.ReplaceFile] for a file whose directory may be missing.
-func replaceFile(path string, data []byte, mode fs.FileMode) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return err
-	}
-	return base.ReplaceFile(path, data, mode)
 }

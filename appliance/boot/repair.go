@@ -11,10 +11,13 @@ import (
 	"skep/appliance/boot/ext4"
 )
 
-// mountChecked mounts the data partition on /var. If the kernel has noted errors in the file
+// dataFlags are the options of file systems that keep data.
+const dataFlags = unix.MS_NOATIME | unix.MS_NODEV
+
+// mountChecked mounts an ext4 file system. If the kernel has noted errors in the file
 // system or refuses it, e2fsck first makes the repairs that need no decision.
-func (m *machine) mountChecked(ctx context.Context, device string) error {
-	mount := func() error { return unix.Mount(device, "/var", "ext4", unix.MS_NOATIME|unix.MS_NODEV, "") }
+func (m *machine) mountChecked(ctx context.Context, device, dir string) error {
+	mount := func() error { return unix.Mount(device, dir, "ext4", dataFlags, "") }
 	if !hasErrors(device) && mount() == nil {
 		return nil
 	}
@@ -25,7 +28,7 @@ func (m *machine) mountChecked(ctx context.Context, device string) error {
 		err = mount()
 	}
 	if err != nil {
-		return fmt.Errorf("the file system on disk %s (%s) is damaged, and not safe to repair here (%w)", device, dataPartition, err)
+		return fmt.Errorf("the file system on disk %s (%s) is damaged, and not safe to repair here (%w)", device, dir, err)
 	}
 	return nil
 }
@@ -40,7 +43,7 @@ func hasErrors(device string) bool {
 }
 
 // repair runs e2fsck in its automatic mode, which stops before a change that could lose data.
-// It may wait for its child, because the supervisor does not run yet.
+// It may wait for its child, because the supervisor waits for none meanwhile.
 func repair(ctx context.Context, e2fsck, device string) (said string, err error) {
 	c := exec.CommandContext(ctx, e2fsck, "-f", "-p", device)
 	out, err := c.CombinedOutput()

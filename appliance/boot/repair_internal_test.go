@@ -33,18 +33,9 @@ func TestRepair_MendsOnlyWhatIsSafe(t *testing.T) {
 	}
 }
 
-func TestPrepareData_NeverFormatsAPartitionThatWasUsed(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "data")
-	if err := os.WriteFile(path, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Truncate(path, minDataSize); err != nil {
-		t.Fatal(err)
-	}
-	for _, used := range []bool{true, false} {
-		if fresh, err := prepareData(path, used); err != nil || fresh == used {
-			t.Errorf("used: %v; formatted: %v, %v", used, fresh, err)
-		}
+func TestMayFormat_NeverAPartitionThatWasUsed(t *testing.T) {
+	if !mayFormat(ext4.Empty, false) || mayFormat(ext4.Empty, true) || mayFormat(ext4.Unknown, false) || mayFormat(ext4.Formatted, false) {
+		t.Error("want only an empty partition that was never used")
 	}
 }
 

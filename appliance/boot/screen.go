@@ -35,7 +35,7 @@ func (s serial) print(text string) {
 // draw clears the screen and shows a status there. Serial consoles get the status as
 // further lines.
 func (m *machine) draw(s status) {
-	s.problems = m.problems.list()
+	s.problems = append(m.problems.list(), s.problems...)
 	text := s.text()
 	if text == m.drawn {
 		return
@@ -56,7 +56,8 @@ func (m *machine) draw(s status) {
 // watcher requests the node's status every few seconds.
 type watcher struct {
 	request func(context.Context) (status, error)
-	mark    func(format string, args ...any)
+	// first is called at the node's first answer.
+	first func()
 	// answered is the time of the node's last answer, for the watchdog. It is zero if
 	// the node never answered.
 	answered atomicTime
@@ -69,7 +70,7 @@ func (w *watcher) run(ctx context.Context, draw func(status)) {
 		switch {
 		case err == nil:
 			if w.answered.get().IsZero() {
-				w.mark("api")
+				w.first()
 			}
 			w.answered.set(time.Now())
 		case w.answered.get().IsZero():

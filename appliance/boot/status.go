@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"skep/appliance/boot/findings"
 	"skep/appliance/config"
-	"skep/net/link"
 )
 
 // status is what the screen shows.
@@ -30,13 +30,14 @@ type status struct {
 type state string
 
 const (
-	starting state = "starting"
-	waiting  state = "waiting: not in a swarm"
-	locked   state = "locked: it waits for the swarm's unlock key"
-	joining  state = "joining a swarm"
-	manager  state = "manager"
-	worker   state = "worker"
-	failing  state = "in a swarm, with an error"
+	starting   state = "starting"
+	waiting    state = "waiting: not in a swarm"
+	locked     state = "locked: it waits for the swarm's unlock key"
+	dataLocked state = "locked: it waits for the key of its data partition"
+	joining    state = "joining a swarm"
+	manager    state = "manager"
+	worker     state = "worker"
+	failing    state = "in a swarm, with an error"
 )
 
 // swarmInfo is the part of GET /info that has the state.
@@ -45,6 +46,17 @@ type swarmInfo struct {
 		LocalNodeState, Error string
 		ControlAvailable      bool
 	}
+	Warnings []string
+}
+
+// fileProblems returns the node's problems with its file, which may keep every client out.
+func (i swarmInfo) fileProblems() (all []string) {
+	for _, w := range i.Warnings {
+		if text, ok := strings.CutPrefix(w, "WARNING: "+findings.FileProblem); ok {
+			all = append(all, findings.FileProblem+text)
+		}
+	}
+	return all
 }
 
 func (i swarmInfo) state() state {
@@ -67,14 +79,18 @@ func (i swarmInfo) state() state {
 // requestStatus returns the status of the machine and of the node. If the node's API does
 // not answer, the state is starting and there is an error.
 func (m *machine) requestStatus(ctx context.Context) (status, error) {
-	s := status{version: m.version, state: starting, addresses: m.nics.addresses()}
+	s := status{version: m.version, state: starting, addresses: m.network.Addresses()}
 	s.hostname, _ = os.Hostname()
-	s.api = remoteAPI(m.cfg.Admin.Listen, s.addresses)
+	s.api = remoteAPI(m.currentSettings().Listen, s.addresses)
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	info, err := requestInfo(ctx, dockerSocket)
 	if err == nil {
 		s.state, s.reason = info.state(), info.Swarm.Error
+		s.problems = info.fileProblems()
+		if f, _ := findings.Read(findings.File); f.Locked { // without the file nothing is locked
+			s.state = dataLocked
+		}
 	}
 	return s, err
 }
@@ -96,27 +112,6 @@ func requestInfo(ctx context.Context, socket string) (info swarmInfo, err error)
 		return info, fmt.Errorf("the node answers %s", res.Status)
 	}
 	return info, json.NewDecoder(res.Body).Decode(&info)
-}
-
-// addresses returns the addresses that other machines can reach, as "10.0.0.1 (eth0)".
-func (n *nics) addresses() (all []string) {
-	if n == nil {
-		return nil // the boot did not get to the network
-	}
-	list, err := link.Interfaces()
-	if err != nil {
-		return nil // the next status has them
-	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, i := range list {
-		for _, a := range i.Addresses {
-			if a.IsGlobalUnicast() && n.cards[i.Name] != nil {
-				all = append(all, fmt.Sprintf("%s (%s)", a, i.Name))
-			}
-		}
-	}
-	return all
 }
 
 // remoteAPI returns the URL of the API for clients on other machines, or "".
@@ -170,6 +165,8 @@ func (s status) next() string {
 		return "on your computer: skep credentials SWARM --host " + cmp.Or(address, "ADDRESS") + "\nand put the lines that it prints into the node file"
 	case s.state == waiting:
 		return docker + "swarm init"
+	case s.state == dataLocked:
+		return "skep --context SWARM os unlock"
 	case s.state == locked:
 		return docker + "swarm unlock"
 	case s.state == manager:

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skep/appliance/boot/initctl"
 	"skep/appliance/config"
 )
 
@@ -34,7 +35,9 @@ type supervisor struct {
 	mu       sync.Mutex
 	pid      int // 0 while the node does not run
 	stopping bool
-	done     chan struct{} // closed when the node has ended for good
+	// between is called once after the node's next end, which is then no failure.
+	between func()
+	done    chan struct{} // closed when the node has ended for good
 }
 
 // startNode starts the node and supervises it.
@@ -87,25 +90,43 @@ func (s *supervisor) run(pid int) {
 		why := reap(pid)
 		s.mu.Lock()
 		s.pid = 0
-		stopping := s.stopping
+		stopping, between := s.stopping, s.between
+		s.between = nil
 		s.mu.Unlock()
-		if stopping {
+		switch {
+		case stopping:
 			return
+		case between != nil:
+			between()
+			pause = 0
+		case why == exited(initctl.RestartStatus):
+			pause = 0
+		default:
+			s.ended(why, time.Since(began))
+			if time.Since(began) > stableAfter {
+				pause = firstPause
+			}
 		}
-		s.ended(why, time.Since(began))
-		if time.Since(began) > stableAfter {
-			pause = firstPause
-		}
-		for pid = 0; pid == 0; pause = min(2*pause, lastPause) {
+		for {
 			<-time.After(pause)
+			pause = min(max(2*pause, firstPause), lastPause)
 			var err error
 			if pid, err = s.start(); err == nil {
 				break // pid is 0 if the machine is being shut down
 			}
 			s.ended(err.Error(), 0)
 		}
-		pause = min(2*pause, lastPause)
 	}
+}
+
+func exited(status int) string { return fmt.Sprintf("exit status %d", status) }
+
+// interrupt stops the node, calls f, and starts the node again.
+func (s *supervisor) interrupt(f func()) {
+	s.mu.Lock()
+	s.between = f
+	s.mu.Unlock()
+	s.signal(unix.SIGTERM)
 }
 
 // reap reaps all children until the process with a PID has ended, and returns how it ended.
@@ -120,7 +141,7 @@ func reap(pid int) string {
 		case ended == pid && status.Signaled():
 			return "killed by " + unix.SignalName(status.Signal())
 		case ended == pid:
-			return fmt.Sprintf("exit status %d", status.ExitStatus())
+			return exited(status.ExitStatus())
 		}
 	}
 }

@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // sysctls returns the kernel's settings. They are set before there is a network card,
@@ -18,7 +21,12 @@ func sysctls() map[string]string {
 		// The containers' memory limits decide, not the kernel's estimate for the machine.
 		"vm.overcommit_memory":          "1",
 		"fs.inotify.max_user_instances": "8192",
-		"net.ipv4.ip_forward":           "1",
+		// What Elasticsearch, databases and many containers need, and systemd or Docker's manual sets.
+		"vm.max_map_count":            "1048576",
+		"fs.file-max":                 "9223372036854775807",
+		"fs.aio-max-nr":               "1048576",
+		"fs.inotify.max_user_watches": "524288",
+		"net.ipv4.ip_forward":         "1",
 		// 2 accepts router advertisements although the machine forwards.
 		"net.ipv6.conf.all.forwarding":    "1",
 		"net.ipv6.conf.default.accept_ra": "2",
@@ -38,6 +46,18 @@ func setSysctls() error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// raiseLimits raises the limits that the node and its containers inherit. Huge pages are used only
+// where a program asks for them: Redis warns of anything else, and databases advise against it.
+func raiseLimits() error {
+	const openFiles = 1 << 20                                                             // the kernel's fs.nr_open
+	_ = os.WriteFile("/sys/kernel/mm/transparent_hugepage/enabled", []byte("madvise"), 0) // not every kernel has them
+	return errors.Join(
+		// By syscall, so that Go does not give children the former limit.
+		syscall.Setrlimit(unix.RLIMIT_NOFILE, &syscall.Rlimit{Cur: openFiles, Max: openFiles}),
+		unix.Setrlimit(unix.RLIMIT_NPROC, &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}),
+	)
 }
 
 // arguments are the arguments on the kernel's command line, by name.

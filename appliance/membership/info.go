@@ -166,6 +166,9 @@ func (m *Membership) Info(ctx context.Context) swarm.Info {
 	s := m.session.Load()
 	if s == nil {
 		info := swarm.Info{LocalNodeState: swarm.LocalNodeStateInactive}
+		if why := m.refused.Load(); why != nil {
+			info.Error = *why
+		}
 		if a := m.trying.Load(); a != nil {
 			info.LocalNodeState = swarm.LocalNodeStatePending
 			if err, _ := a.problem.get(); err != nil {

@@ -103,6 +103,8 @@ type Membership struct {
 	dialer, bulk *control.Dialer
 	// trying is the joining in progress, nil if there is none.
 	trying atomic.Pointer[attempt]
+	// refused is why the node file's init cannot be carried out, while that is so.
+	refused atomic.Pointer[string]
 	// settled closes when the node is in the state in which it last stopped: in its
 	// swarm, or waiting for one.
 	settled chan struct{}
@@ -159,10 +161,7 @@ func (m *Membership) Run(ctx context.Context, parts Parts) error {
 	m.parts = parts
 	defer m.dialer.Close()
 	defer m.bulk.Close()
-	pending, err := m.initialCall()
-	if err != nil {
-		return err
-	}
+	pending := m.callOfFile(ctx)
 	if !m.isMember() {
 		m.noNetworks() // which an earlier swarm left
 		if pending == nil {
@@ -185,10 +184,17 @@ func (m *Membership) Run(ctx context.Context, parts Parts) error {
 				continue // leaving failed, and can be repeated
 			}
 		}
+		var retry <-chan time.Time
+		if m.refused.Load() != nil {
+			retry = time.After(fileRetry)
+		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case pending = <-m.calls:
+			m.refused.Store(nil)
+		case <-retry:
+			pending = m.callOfFile(ctx)
 		}
 	}
 }
@@ -209,33 +215,6 @@ func (m *Membership) NetworksApplied(p wire.NetworksApplied) {
 }
 
 func (m *Membership) isMember() bool { return m.cfg.Keys.State().ClusterID != "" }
-
-// initialCall returns the node file's init or join. It is nil if the node has state, which
-// takes precedence.
-func (m *Membership) initialCall() (*call, error) {
-	st := m.cfg.Keys.State()
-	if st.ClusterID != "" || st.Left {
-		return nil, nil
-	}
-	c := &call{reply: make(chan error, 1)}
-	switch {
-	case m.cfg.File.Init != nil:
-		req := initRequest(m.cfg.File)
-		if _, err := m.addresses(addressesOf(req)); err != nil {
-			return nil, err
-		}
-		c.init = &req
-	case m.cfg.File.Join != nil:
-		j, err := m.joiningOfFile()
-		if err != nil {
-			return nil, err
-		}
-		c.join = j
-	default:
-		return nil, nil
-	}
-	return c, nil
-}
 
 // enter founds, restores or joins the swarm and writes the node's identity to the disk.
 func (m *Membership) enter(ctx context.Context, c *call) error {

@@ -44,6 +44,8 @@ type Receipt struct {
 	Next time.Duration
 	// Volumes are those that the node is believed to have from removed services.
 	Volumes []string
+	// Revoked is the swarm's list of revoked users.
+	Revoked map[string]int64 `cbor:",omitempty"`
 }
 
 // List has the nodes that have problems or do not report.
@@ -80,6 +82,9 @@ func (b *Board) Put(s *store.Snapshot, node string, r *Report, now time.Time) *R
 		maps.DeleteFunc(b.reports, func(id string, _ received) bool { return s.Get(object.KindNode, id) == nil })
 	}
 	receipt := &Receipt{Next: interval(s)}
+	if c := s.Cluster(); c != nil {
+		receipt.Revoked = c.Revoked
+	}
 	if n, ok := s.Nodes.Get(node); ok {
 		receipt.Volumes = homes.Marked(n)
 	}

@@ -16,12 +16,12 @@ import (
 
 // Login checks credentials with their registry.
 func (s *Store) Login(ctx context.Context, auth apiregistry.AuthConfig) (apiregistry.AuthResponse, error) {
-	return s.registry.Login(ctx, auth)
+	return s.registry.Load().Login(ctx, auth)
 }
 
 // Search searches Docker Hub, or the registry that the term begins with.
 func (s *Store) Search(ctx context.Context, term string, limit int, auth *apiregistry.AuthConfig) ([]apiregistry.SearchResult, error) {
-	return s.registry.Search(ctx, term, limit, auth)
+	return s.registry.Load().Search(ctx, term, limit, auth)
 }
 
 // Tags returns the tags that a repository has in its registry.
@@ -33,7 +33,7 @@ func (s *Store) Tags(ctx context.Context, name string, auth *apiregistry.AuthCon
 	if s.isHello(named) {
 		return []string{tagOf(named)}, nil
 	}
-	repo, err := s.registry.Pull(named, auth)
+	repo, err := s.registry.Load().Pull(named, auth)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func (s *Store) remote(ctx context.Context, named reference.Named, auth *apiregi
 
 // ask reads a name's manifest and its platforms from the registry.
 func (s *Store) ask(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig) (apiregistry.DistributionInspect, error) {
-	repo, err := s.registry.Pull(named, auth)
+	repo, err := s.registry.Load().Pull(named, auth)
 	if err != nil {
 		return apiregistry.DistributionInspect{}, err
 	}

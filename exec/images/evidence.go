@@ -19,7 +19,7 @@ const maxReferrers = 64
 // searchEvidence decides about an image. While the evidence is not enough, it adds to img what
 // other nodes and the registry have about the given manifests.
 func (s *Store) searchEvidence(ctx context.Context, img *trust.Image, manifests []digest.Digest, auth *apiregistry.AuthConfig) trust.Decision {
-	policy := s.config.Trust
+	policy := s.policy()
 	d, rule := policy.Check(*img), policy.Rule(img.Repository)
 	enough := func(more trust.Evidence) bool {
 		img.Evidence = policy.Merge(*img, more)
@@ -51,7 +51,7 @@ func (s *Store) searchRegistry(ctx context.Context, name string, manifests []dig
 	if err != nil {
 		return err
 	}
-	repo, err := s.registry.Pull(named, auth)
+	repo, err := s.registry.Load().Pull(named, auth)
 	if err != nil {
 		return err
 	}

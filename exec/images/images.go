@@ -97,7 +97,8 @@ type Store struct {
 	config   Config
 	blobs    *content.Store
 	layers   *layers.Store
-	registry *registry.Client
+	registry atomic.Pointer[registry.Client]
+	rules    atomic.Pointer[trust.Policy]
 	log      *slog.Logger
 
 	state            atomic.Pointer[state]
@@ -161,13 +162,21 @@ func Open(c Config) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{config: c, blobs: blobs, layers: unpacked, log: c.Logger, making: make(chan struct{}, 1)}
-	s.registry = registry.New(registry.Config{Hosts: c.Registries, Transport: c.Transport})
+	s.Configure(c.Registries, c.Trust)
 	if err := s.readNames(); err != nil {
 		return nil, err
 	}
 	reserveFor(s.statePath())
 	return s, nil
 }
+
+// Configure replaces [Config.Registries] and [Config.Trust]. Pulls that have begun keep their registries.
+func (s *Store) Configure(registries []registry.Host, rules trust.Policy) {
+	s.registry.Store(registry.New(registry.Config{Hosts: registries, Transport: s.config.Transport}))
+	s.rules.Store(&rules)
+}
+
+func (s *Store) policy() trust.Policy { return *s.rules.Load() }
 
 // Rootfs returns the image of ref: a name, an ID or a prefix of one. It does not pull; but
 // skep/hello is made if it does not exist.

@@ -81,7 +81,7 @@ func (s *Store) Pull(ctx context.Context, ref, platform string, auth *apiregistr
 
 // origins returns the places to fetch an image from, in order.
 func (s *Store) origins(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig) ([]origin, error) {
-	repo, err := s.registry.Pull(named, auth)
+	repo, err := s.registry.Load().Pull(named, auth)
 	if err != nil {
 		return nil, err
 	}

@@ -39,7 +39,7 @@ func (s *Store) Push(ctx context.Context, ref string, auth *apiregistry.AuthConf
 		return err
 	}
 	p := pusher{s: s, report: newReporter(progress), from: st.siblings(rec, named)}
-	if p.repo, err = s.registry.Push(named, auth, p.from...); err != nil {
+	if p.repo, err = s.registry.Load().Push(named, auth, p.from...); err != nil {
 		return err
 	}
 	p.report.status("", "The push refers to repository ["+named.Name()+"]")

@@ -21,7 +21,7 @@ import (
 // ID. ref is what the container calls the image. It only selects the rule, so a tag that
 // moves meanwhile changes nothing.
 func (s *Store) Admit(ctx context.Context, ref, id string) error {
-	if len(s.config.Trust) == 0 {
+	if len(s.policy()) == 0 {
 		return nil
 	}
 	return refusal(ref, s.decide(ctx, ref, digest.Digest(id), nil))
@@ -30,8 +30,8 @@ func (s *Store) Admit(ctx context.Context, ref, id string) error {
 // PullForUse is Pull under the trust policy. It refuses a name that is denied, and fetches
 // the evidence for the image with the same credentials. [Store.Admit] decides later.
 func (s *Store) PullForUse(ctx context.Context, ref, platform string, auth *apiregistry.AuthConfig, progress func(jsonstream.Message)) error {
-	if named, err := parse(ref); err == nil && s.config.Trust.Rule(named.Name()).Deny {
-		return refusal(reference.FamiliarString(named), s.config.Trust.Check(trust.Image{Repository: named.Name()}))
+	if named, err := parse(ref); err == nil && s.policy().Rule(named.Name()).Deny {
+		return refusal(reference.FamiliarString(named), s.policy().Check(trust.Image{Repository: named.Name()}))
 	}
 	if err := s.Pull(ctx, ref, platform, auth, progress); err != nil {
 		return err
@@ -52,7 +52,7 @@ func (s *Store) LacksEvidence(ref string) bool {
 	}
 	img := st.trustImage(rec.Config)
 	img.Repository = st.repositoriesOf(ref, rec.Config)[0]
-	return !s.config.Trust.Check(img).Trusted
+	return !s.policy().Check(img).Trusted
 }
 
 // CheckTrust returns the decision about an image. One that this node does not have is looked
@@ -67,7 +67,7 @@ func (s *Store) CheckTrust(ctx context.Context, ref string, auth *apiregistry.Au
 		return trust.Decision{}, err
 	}
 	img := trust.Image{Repository: named.Name()}
-	if rule := s.config.Trust.Rule(img.Repository); !rule.Allow && !rule.Deny {
+	if rule := s.policy().Rule(img.Repository); !rule.Allow && !rule.Deny {
 		found, missing := s.Distribution(ctx, ref, auth)
 		if missing != nil {
 			return trust.Decision{}, missing
@@ -134,13 +134,13 @@ func (st *state) trustImage(id digest.Digest) trust.Image {
 // keepEvidence adds to the evidence of an image, and forgets that of removed images.
 func (s *Store) keepEvidence(id digest.Digest, more trust.Evidence) error {
 	before := s.state.Load().trustImage(id)
-	if reflect.DeepEqual(before.Evidence, s.config.Trust.Merge(before, more)) {
+	if reflect.DeepEqual(before.Evidence, s.policy().Merge(before, more)) {
 		return nil
 	}
 	return s.change(func(st *state) error {
 		all := map[digest.Digest]trust.Evidence{}
 		maps.Copy(all, st.Evidence)
-		all[id] = s.config.Trust.Merge(st.trustImage(id), more)
+		all[id] = s.policy().Merge(st.trustImage(id), more)
 		maps.DeleteFunc(all, func(other digest.Digest, _ trust.Evidence) bool { return len(st.targets(other)) == 0 })
 		st.Evidence = all
 		return nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"skep/pki/seal"
@@ -196,6 +197,16 @@ func (k *Keystore) State() State {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.state.clone()
+}
+
+// UnlockKey returns the key that [Unlock] needs. It is nil if the keystore opens by itself.
+func (k *Keystore) UnlockKey() seal.Secret {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !k.state.Locked {
+		return nil
+	}
+	return slices.Clone(k.kek)
 }
 
 // Keyring returns the keyring with the node's keys. It is updated when they are

@@ -60,6 +60,9 @@ type Cluster struct {
 	IPsecKeys KeyRing `cbor:"TunnelKeys"`
 	// Format is the swarm's format level once it was raised. Read it with [Cluster.Level].
 	Format Format `cbor:",omitempty" format:"3"`
+	// Revoked has, by user of the admin API, the time up to which that user's certificates are
+	// refused, in Unix nanoseconds.
+	Revoked map[string]int64 `cbor:",omitempty" format:"3"`
 }
 
 // KeyRing holds keys that nodes share; secret. To rotate them, a new key is first

@@ -66,6 +66,18 @@ func Probe(r io.ReaderAt) (State, error) {
 	return Unknown, nil
 }
 
+// Unfinished reports whether a device has what an interrupted [Format] left: the template's second
+// superblock, but no first one.
+func Unfinished(r io.ReaderAt) bool {
+	const labelAt = 0x78
+	second := make([]byte, blockSize)
+	state, err := Probe(r)
+	if err == nil {
+		_, err = r.ReadAt(second, backup*blockSize)
+	}
+	return err == nil && state == Empty && isSuperblock(second) && bytes.HasPrefix(second[labelAt:], []byte("SWARMDATA\x00"))
+}
+
 // HasErrors reports whether the kernel has noted errors in a file system, or its first
 // superblock cannot be read.
 func HasErrors(r io.ReaderAt) bool {

@@ -13,6 +13,7 @@ import (
 const (
 	setUUID  = 0x4008662c
 	resizeFS = 0x40086610
+	setLabel = 0x41009432
 )
 
 // Identify gives the file system that is mounted on dir a random UUID, in place of the
@@ -25,6 +26,16 @@ func Identify(dir string) error {
 	rand.Read(request.uuid[:]) // never fails
 	if err := control(dir, setUUID, unsafe.Pointer(&request)); err != nil {
 		return fmt.Errorf("set the UUID of %s: %w", dir, err)
+	}
+	return nil
+}
+
+// Label gives the file system that is mounted on dir a label: up to 16 bytes of name.
+func Label(dir, name string) error {
+	var label [256]byte
+	copy(label[:16], name)
+	if err := control(dir, setLabel, unsafe.Pointer(&label)); err != nil {
+		return fmt.Errorf("set the label of %s: %w", dir, err)
 	}
 	return nil
 }

@@ -13,6 +13,15 @@ import (
 // File is where the findings are on the OS image.
 const File = "/run/skep/findings.json"
 
+const (
+	// ConfigDir is where SWARM-CONFIG is mounted, read-only. Without a disk it is in memory.
+	ConfigDir = "/boot/config"
+	// RecoveryKey is the file with the recovery key of a data partition that the TPM opens.
+	RecoveryKey = "/run/skep/init/recovery-key"
+	// FileProblem begins those of the node's problems that the screen shows.
+	FileProblem = "the node file "
+)
+
 // Findings are what the first process knows.
 type Findings struct {
 	// Disk is the disk that the machine started from, as in /sys/block. It may be empty.
@@ -20,6 +29,13 @@ type Findings struct {
 	// NoData is set if the data is in memory although it is meant to be on a disk. The
 	// machine may have a swarm's state that it cannot read, so it must not enter a swarm.
 	NoData bool
+	// NodeFile is the path of the node file, below [ConfigDir].
+	NodeFile string
+	// Encryption says what opens the data partition, as the node file does. It may be empty.
+	Encryption string
+	// Locked is set while the data partition waits for its key, and New if it is yet to be made
+	// with that key. NoData is set, too.
+	Locked, New bool
 	// Problems are those that the screen shows.
 	Problems []Problem
 }

@@ -29,6 +29,20 @@ func Load(names ...string) error {
 	return LoadFrom(dir, names...)
 }
 
+// Exists reports whether the running kernel has a module, loaded or not.
+func Exists(name string) bool {
+	if _, err := os.Stat(filepath.Join("/sys/module", normalize(name))); err == nil {
+		return true
+	}
+	dir, _ := Dir() // then Open fails
+	db, err := Open(dir)
+	if err != nil {
+		return false
+	}
+	_, ok := db.Resolve(name)
+	return ok
+}
+
 // LoadFrom is [Load] with the modules of the given directory.
 func LoadFrom(dir string, names ...string) error {
 	names = slices.DeleteFunc(slices.Clone(names), live)

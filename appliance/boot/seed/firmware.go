@@ -7,6 +7,9 @@ import (
 	"path"
 )
 
+// FirmwareSource is the source of what [FromFirmware] returns.
+const FirmwareSource = "fw_cfg"
+
 // FromFirmware reads QEMU's fw_cfg items below opt/skep. It is no error if there are none.
 func FromFirmware() (Seed, error) { return fromItems("/sys/firmware/qemu_fw_cfg/by_name/opt/skep") }
 
@@ -15,7 +18,7 @@ func fromItems(dir string) (Seed, error) {
 	if _, missing := os.Stat(dir); errors.Is(missing, fs.ErrNotExist) {
 		err = nil
 	}
-	s.Source = "fw_cfg"
+	s.Source = FirmwareSource
 	return s, err
 }
 

@@ -23,7 +23,7 @@ func parseNetworkConfig(text []byte, n *network) error {
 	}
 	c := cmp.Or(doc.Network, &doc.Top)
 	switch {
-	case c.Config.Value == "disabled", IsEmpty(text):
+	case c.Config.Value == "disabled", config.IsEmpty(text):
 		return nil
 	case c.Version == "1":
 		return n.version1(&c.Config)

@@ -7,7 +7,6 @@
 package seed
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"io"
@@ -41,19 +40,9 @@ type Seed struct {
 	Warning string
 }
 
-// IsEmpty reports whether a node file has nothing but comments.
-func IsEmpty(text []byte) bool {
-	for line := range bytes.Lines(config.PlainText(text)) {
-		if line = bytes.TrimSpace(line); len(line) > 0 && line[0] != '#' && string(line) != "---" {
-			return false
-		}
-	}
-	return true
-}
-
 // offerNodeFile takes a node file, unless the seed has one.
 func (s *Seed) offerNodeFile(text []byte) {
-	if s.NodeFile == nil && !IsEmpty(text) {
+	if s.NodeFile == nil && !config.IsEmpty(text) {
 		s.NodeFile = text
 	}
 }

@@ -1,0 +1,109 @@
+package admin
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"skep/pki"
+)
+
+// Gate decides who gets in on tcp. Its certificates and its revocations can change while the
+// server runs; running requests of clients that it no longer admits are then cut off. The zero
+// Gate admits nobody.
+type Gate struct {
+	mu      sync.Mutex
+	tls     *tls.Config
+	revoked map[string]time.Time
+	running map[*http.Request]net.Conn
+}
+
+// TLS returns a configuration for listeners that follows [Gate.SetTLS].
+func (g *Gate) TLS() *tls.Config {
+	return &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if g.tls == nil {
+			return nil, errors.New("the node has no certificates")
+		}
+		return g.tls, nil
+	}}
+}
+
+// SetTLS sets the configuration of new connections; see [ServerTLS].
+func (g *Gate) SetTLS(c *tls.Config) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.tls = c
+	g.evict()
+}
+
+// SetRevoked refuses the certificates of each user that were issued up to the user's time.
+func (g *Gate) SetRevoked(users map[string]time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.revoked = maps.Clone(users)
+	g.evict()
+}
+
+// evict closes the connections of refused clients. The request that caused it gets its reply.
+func (g *Gate) evict() {
+	for r, conn := range g.running {
+		causes := r.Method == http.MethodPost && (strings.HasSuffix(r.URL.Path, "/skep/revocations") || strings.HasSuffix(r.URL.Path, "/skep/node-file"))
+		if !causes && g.refusal(r.TLS.VerifiedChains) != nil {
+			_ = conn.Close()
+		}
+	}
+}
+
+func (g *Gate) refusal(chains [][]*x509.Certificate) error {
+	if g.tls == nil || len(chains) == 0 {
+		return errors.New("access denied: no certificate")
+	}
+	leaf := chains[0][0]
+	if until, ok := g.revoked[leaf.Subject.CommonName]; ok && !pki.Issued(leaf).After(until) {
+		return fmt.Errorf("access denied: the certificates of %s were revoked at %s; an admin can make a new one with skep credentials",
+			leaf.Subject.CommonName, until.UTC().Format(time.RFC3339))
+	}
+	for _, chain := range chains {
+		// A root is found in the pool without a signature being checked.
+		if _, err := chain[len(chain)-1].Verify(x509.VerifyOptions{Roots: g.tls.ClientCAs, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err == nil {
+			return nil
+		}
+	}
+	return errors.New("access denied: this node no longer trusts the authority of your certificate")
+}
+
+type connKey struct{}
+
+func withConn(ctx context.Context, c *tls.Conn) context.Context {
+	return context.WithValue(ctx, connKey{}, c.NetConn())
+}
+
+// enter admits a request on a TLS connection, until leave is called.
+func (g *Gate) enter(r *http.Request) (leave func(), err error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if err := g.refusal(r.TLS.VerifiedChains); err != nil {
+		return nil, err
+	}
+	if g.running == nil {
+		g.running = map[*http.Request]net.Conn{}
+	}
+	// Handlers may change their request.
+	entry := &http.Request{Method: r.Method, URL: new(*r.URL), TLS: r.TLS}
+	g.running[entry] = r.Context().Value(connKey{}).(net.Conn)
+	return func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		delete(g.running, entry)
+	}, nil
+}

@@ -1,0 +1,55 @@
+// Package machine has Skep's own routes about one node and its machine: the node file, disks, the
+// network, the audit log. It has the types of their requests and replies, which the command line
+// shares with the node. The handlers are in the packages that own these things.
+package machine
+
+import (
+	"encoding/json"
+	"net/http"
+
+	"github.com/containerd/errdefs"
+
+	"skep/admin"
+	"skep/appliance/base"
+)
+
+// Route is a route about one node. Its parameter "node" makes a manager forward the request to
+// that node. A locked node serves it, too.
+type Route struct {
+	// Pattern and Role are those of [admin.Route].
+	Pattern string
+	Role    admin.Role
+	// Audited is set if the route changes something or shows a secret.
+	Audited bool
+	Callers Callers
+	// Handle serves the route. If it returns an error, the error becomes the reply.
+	Handle func(http.ResponseWriter, *http.Request) error
+}
+
+// Callers says by which way a route can be reached.
+type Callers int
+
+const (
+	// Anyone is the node's own clients, and those of a manager.
+	Anyone Callers = iota
+	// Trusted is like Anyone, but a node with admin.local_exec_only refuses managers.
+	Trusted
+	// Clients is the node's own clients.
+	Clients
+	// Managers is the managers of the node's swarm, on their own behalf.
+	Managers
+)
+
+// Decode reads a request's JSON body. The mux limits its size.
+func Decode[T any](r *http.Request) (v T, err error) {
+	if err := json.NewDecoder(r.Body).Decode(&v); err != nil {
+		return v, base.Errorf(errdefs.ErrInvalidArgument, "invalid JSON: %v", err)
+	}
+	return v, nil
+}
+
+// Reply replies with v as JSON.
+func Reply(w http.ResponseWriter, v any) error {
+	w.Header().Set("Content-Type", "application/json")
+	return json.NewEncoder(w).Encode(v)
+}

@@ -1,0 +1,164 @@
+package boot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"skep/appliance/boot/ext4"
+	"skep/appliance/boot/gpt"
+	"skep/appliance/boot/luks"
+	"skep/appliance/boot/tpm"
+	"skep/appliance/boot/vault"
+	"skep/appliance/config"
+)
+
+// dataState is how far the data partition has come.
+type dataState int
+
+const (
+	// inMemory: there is no partition, or it cannot be used. /var is a tmpfs.
+	inMemory dataState = iota
+	// unformatted: the partition waits for the node file, which may ask for encryption.
+	unformatted
+	// waitsForKey: /var is a tmpfs until an operator gives the key.
+	waitsForKey
+	mounted
+)
+
+// data is the data partition.
+type data struct {
+	state dataState
+	// partition is its file, which has size bytes. It stays open for the vault.
+	partition *os.File
+	size      int64
+	// used is set if it has had a file system.
+	used bool
+	// vault is nil if the partition is not encrypted, or not yet.
+	vault *vault.Vault
+}
+
+// openData mounts a data partition that has a file system on /var. The first boot creates the
+// partition; when the disk has grown, the partition is enlarged.
+func (m *machine) openData(ctx context.Context) error {
+	if m.disk == nil {
+		return mountLive()
+	}
+	p, err := m.disk.dataPartition()
+	if err == nil {
+		err = m.openPartition(ctx, p)
+	}
+	return m.orMemory(err)
+}
+
+// orMemory makes /var a tmpfs after an error.
+func (m *machine) orMemory(err error) error {
+	if err == nil || m.data.state == mounted {
+		return err
+	}
+	if m.data.state != waitsForKey {
+		m.data.state, err = inMemory, fmt.Errorf("%w; %s", err, keepsNothing)
+	}
+	m.noData = true
+	return errors.Join(err, mountLive())
+}
+
+func (m *machine) openPartition(ctx context.Context, p gpt.Partition) (err error) {
+	d, device := &m.data, m.disk.device(p.Number)
+	if err = m.await(ctx, time.Second, func() bool { _, missing := os.Stat(device); return missing == nil }); err != nil {
+		return fmt.Errorf("%s: %w", device, err)
+	}
+	if d.partition, err = os.OpenFile(device, os.O_RDWR, 0); err != nil {
+		return err
+	}
+	_, d.size = m.disk.table.Extent(p)
+	d.used = p.Attributes&wasUsed != 0
+	content, err := ext4.Probe(d.partition)
+	if err != nil {
+		return err
+	}
+	if content != ext4.Formatted {
+		if d.vault, err = vault.Read(d.partition, tpm.Open); err == nil {
+			return m.openVault(ctx)
+		} else if !errors.Is(err, luks.ErrNoVolume) {
+			return err
+		}
+	}
+	if mayFormat(content, d.used) {
+		d.state = unformatted
+		return nil
+	}
+	return m.mountData(ctx, device, d.size, false)
+}
+
+// mayFormat reports whether a partition is empty and was never used.
+func mayFormat(content ext4.State, used bool) bool { return content == ext4.Empty && !used }
+
+// createData formats a new data partition as the node file says.
+func (m *machine) createData(ctx context.Context) (err error) {
+	switch d := &m.data; {
+	case d.state == mounted && d.encryption() != m.cfg.Encryption:
+		m.problems.set("encryption", encryptionDiffers(d.encryption(), m.cfg.Encryption))
+	case d.state != unformatted:
+	case m.expectsFile:
+		err = errors.New("the data partition is not formatted until the node file is there")
+	case m.cfg.Encryption == config.ByKey:
+		d.state, err = waitsForKey, errors.New("the data partition waits for its first key")
+	case m.cfg.Encryption == config.ByTPM:
+		if d.vault, err = vault.CreateWithTPM(d.partition, tpm.Open); err == nil {
+			err = m.mountVault(ctx)
+		}
+	default:
+		if err = ext4.Format(d.partition); err == nil {
+			err = m.mountData(ctx, d.partition.Name(), d.size, true)
+		}
+	}
+	return m.orMemory(err)
+}
+
+func encryptionDiffers(actual, wanted string) string {
+	if actual == "" {
+		return "the data partition is not encrypted, although the node file asks for it: that acts only after skep os reset, which removes all data"
+	}
+	return fmt.Sprintf("the data partition was made with encryption: %s, and the node file has %q; write that into it", actual, wanted)
+}
+
+// mountData mounts the file system on a device of size bytes on /var.
+func (m *machine) mountData(ctx context.Context, device string, size int64, fresh bool) error {
+	if err := m.mountChecked(ctx, device, "/var"); err != nil {
+		return err
+	}
+	m.data.state, m.noData = mounted, false
+	makeVarDirs()
+	var err error
+	if fresh {
+		err = ext4.Identify("/var")
+	}
+	go m.grow("data", "/var", size) // while the node starts: this takes a minute on large disks
+	return errors.Join(err, m.disk.markUsed())
+}
+
+func (m *machine) grow(part, dir string, size int64) {
+	if err := ext4.Grow(dir, size); err != nil {
+		m.journal.log("%s: %v", part, err)
+		m.problems.set(part, err.Error())
+	}
+}
+
+func mountLive() error {
+	defer makeVarDirs()
+	return unix.Mount("tmpfs", "/var", "tmpfs", unix.MS_NODEV, "mode=0755,size=80%")
+}
+
+// makeVarDirs makes the directories that programs expect in /var, and those that / has links to.
+func makeVarDirs() {
+	for _, dir := range append(config.KeptDirs(), "/lib") {
+		_ = os.MkdirAll("/var"+dir, 0o755)
+	}
+	_ = os.MkdirAll("/var/tmp", 0o1777)
+	_ = os.Symlink("/run", "/var/run")
+}

@@ -1,0 +1,107 @@
+package boot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
+
+	"skep/appliance/boot/blockdev"
+	"skep/appliance/boot/ext4"
+	"skep/appliance/config"
+)
+
+// ownLabel is the label of further disks that this process has formatted, and templateLabel the one
+// that they have until their first mount.
+const ownLabel, templateLabel = "skep-disk", "SWARMDATA"
+
+// mountDisks mounts the further disks of the node file.
+func (m *machine) mountDisks(ctx context.Context) error {
+	if len(m.cfg.Disks) == 0 || m.noData {
+		return nil
+	}
+	if m.loader != nil {
+		_ = m.loader.Load(m.cfg.Modules...) // a disk may need one; the node reports failures
+	}
+	var devices []blockdev.Device
+	_ = m.await(ctx, diskTimeout, func() bool { // each missing one is reported below
+		devices = blockdev.List()
+		return !slices.ContainsFunc(m.cfg.Disks, func(d config.Disk) bool { _, err := blockdev.Find(devices, d); return err != nil })
+	})
+	for _, d := range m.cfg.Disks {
+		if err := m.mountDisk(ctx, devices, d); err != nil {
+			m.journal.log("disk %s: %v", d, err)
+			m.problems.set("disk "+d.String(), err.Error())
+		}
+	}
+	return nil
+}
+
+// mountDisk mounts a disk. If that fails, the directory becomes read-only: otherwise a database would
+// start there without its data.
+func (m *machine) mountDisk(ctx context.Context, devices []blockdev.Device, d config.Disk) error {
+	dir := d.MountPoint()
+	mode := os.FileMode(0o755)
+	if filepath.Dir(dir) == m.cfg.DataDir {
+		mode = 0o700
+	}
+	if err := os.MkdirAll(dir, mode); err != nil {
+		return err
+	}
+	if files, _ := os.ReadDir(dir); len(files) > 0 {
+		return fmt.Errorf("it is not mounted, because it would hide the files in %s", d.Mount)
+	}
+	device, err := blockdev.ToMount(devices, d, m.diskName())
+	if err == nil {
+		err = m.mountDevice(ctx, device, d)
+	}
+	if isMounted, _ := mountinfo.Mounted(dir); err != nil && !isMounted {
+		return errors.Join(fmt.Errorf("%w\n%s is empty and read-only", err, d.Mount), unix.Mount("missing", dir, "tmpfs", safe|unix.MS_RDONLY, "mode=0755"))
+	}
+	return err
+}
+
+func (m *machine) mountDevice(ctx context.Context, device blockdev.Device, d config.Disk) (err error) {
+	dir := d.MountPoint()
+	switch device.Kind {
+	case "":
+		m.journal.log("disk %s: formatting the empty %s", d, device.Name)
+		if err = format(device.Path()); err != nil {
+			return err
+		}
+	case "ext4":
+	default:
+		if err = unix.Mount(device.Path(), dir, device.Kind, dataFlags, ""); err != nil {
+			return fmt.Errorf("mount %s (%s): %w", device.Name, device.Kind, err)
+		}
+		return nil
+	}
+	if err = m.mountChecked(ctx, device.Path(), dir); err != nil {
+		return err
+	}
+	if device.Kind == "" || device.Label == templateLabel && device.Parent == "" { // or the power failed after the formatting
+		device.Label = ownLabel
+		err = errors.Join(ext4.Identify(dir), ext4.Label(dir, ownLabel))
+	}
+	if device.Label == ownLabel { // other file systems are left as they are
+		go m.grow("disk "+d.String(), dir, device.Size)
+	}
+	return err
+}
+
+// dataMounts returns the mount points of the data partition and the further disks.
+func (m *machine) dataMounts() (dirs []string) {
+	all, _ := mountinfo.GetMounts(mountinfo.PrefixFilter("/var")) // then there are none
+	seen := map[string]bool{}
+	for _, mount := range all {
+		if slices.Contains([]string{"ext4", "xfs", "btrfs"}, mount.FSType) && !seen[mount.Source] {
+			seen[mount.Source], dirs = true, append(dirs, mount.Mountpoint)
+		}
+	}
+	return dirs
+}

@@ -1,0 +1,138 @@
+package boot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"runtime/debug"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"skep/appliance/boot/ext4"
+	"skep/appliance/boot/findings"
+	"skep/appliance/boot/luks"
+	"skep/appliance/boot/vault"
+	"skep/appliance/config"
+)
+
+// replyTime is how long the node has to answer its client before it is stopped.
+const replyTime = time.Second
+
+// encryption says what opens the partition, in the words of the node file.
+func (d *data) encryption() string {
+	switch {
+	case d.vault != nil:
+		return d.vault.Mode()
+	case d.state == waitsForKey:
+		return config.ByKey
+	}
+	return ""
+}
+
+// openVault opens and mounts an encrypted partition, if it needs no operator.
+func (m *machine) openVault(ctx context.Context) error {
+	d := &m.data
+	if d.vault.Mode() != config.ByTPM {
+		d.state = waitsForKey
+		return errors.New("the data partition waits for its key")
+	}
+	anyState, err := d.vault.OpenWithTPM()
+	if err != nil {
+		d.state = waitsForKey
+		return fmt.Errorf("the data partition waits for its recovery key: %w", err)
+	}
+	if anyState {
+		m.sealForThisState()
+	}
+	return m.mountVault(ctx)
+}
+
+func (m *machine) sealForThisState() {
+	if err := m.data.vault.Seal(false); err != nil {
+		m.problems.set("TPM", "it has no key for the present Secure Boot state: "+err.Error())
+	}
+}
+
+// sealForAnyState lets the next start open the partition whatever its Secure Boot state is.
+func (d *data) sealForAnyState() error {
+	if d.encryption() != config.ByTPM {
+		return nil
+	}
+	return d.vault.Seal(true)
+}
+
+// mountVault mounts the partition of an open vault. It formats one that was never used.
+func (m *machine) mountVault(ctx context.Context) error {
+	d := &m.data
+	if m.loader == nil {
+		return errors.New("the kernel's modules are missing")
+	}
+	_ = m.loader.Load("aesni_intel", "aes_ce_blk") // a processor has one of them at most
+	if err := m.loader.Load("dm_crypt", "xts"); err != nil {
+		return err
+	}
+	device, err := luks.Map("data", d.partition.Name(), d.size, d.vault.Key())
+	if err != nil {
+		return err
+	}
+	if !d.used {
+		if err = format(device); err != nil {
+			return err
+		}
+	}
+	if d.vault.Mode() == config.ByTPM {
+		if err = writeFile(findings.RecoveryKey, []byte(d.vault.RecoveryKey()), 0o600); err != nil {
+			return err
+		}
+	}
+	return m.mountData(ctx, device, d.size-luks.DataOffset, !d.used)
+}
+
+func format(device string) error {
+	f, err := os.OpenFile(device, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(ext4.Format(f), f.Close())
+}
+
+// unlock takes an operator's key. If it is right, the node is started again on the partition.
+func (m *machine) unlock(ctx context.Context, key string) (err error) {
+	d := &m.data
+	defer debug.FreeOSMemory() // of the key's derivation
+	switch {
+	case m.unlocked || d.state != waitsForKey:
+		return errors.New("the data partition does not wait for a key")
+	case d.vault == nil:
+		d.vault, err = vault.CreateWithKey(d.partition, key)
+	default:
+		err = d.vault.OpenWithKey(key)
+	}
+	if err != nil {
+		return err
+	}
+	if m.unlocked = true; d.vault.Mode() == config.ByTPM {
+		m.sealForThisState()
+	}
+	m.after(ctx, replyTime, func() { m.child.interrupt(func() { m.moveToVault(ctx) }) })
+	return nil
+}
+
+// moveToVault replaces /var in memory by the partition, and repeats the steps that depend on it.
+func (m *machine) moveToVault(ctx context.Context) {
+	m.problems.set("data", "")
+	m.runSteps(ctx, []step{
+		{"data", false, func(ctx context.Context) error {
+			m.data.state = inMemory
+			if err := unix.Unmount("/var", unix.MNT_DETACH); err != nil {
+				return fmt.Errorf("unmount /var: %w", err)
+			}
+			return m.orMemory(m.mountVault(ctx))
+		}},
+		{"identity", false, m.identify},
+		{"disks", false, m.mountDisks},
+		{"findings", false, m.publishFindings},
+	})
+}

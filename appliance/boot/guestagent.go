@@ -1,0 +1,30 @@
+package boot
+
+import (
+	"context"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"skep/appliance/boot/guestagent"
+)
+
+// serveGuestAgent answers a hypervisor that has given the machine the port of QEMU's guest agent.
+func (m *machine) serveGuestAgent(ctx context.Context) {
+	if _, err := os.Stat("/sys/class/virtio-ports"); err != nil {
+		return
+	}
+	var device string
+	// The host names the port a moment after the driver is loaded.
+	if m.await(ctx, 30*time.Second, func() (ok bool) { device, ok = guestagent.Find(); return ok }) != nil {
+		return
+	}
+	agent := guestagent.Agent{
+		Interfaces: m.network.Interfaces, Version: m.version, Mounts: m.dataMounts,
+		PowerOff: func() { requestEnd(unix.SIGPWR) }, Reboot: func() { requestEnd(unix.SIGTERM) },
+	}
+	if err := agent.Run(ctx, device); err != nil {
+		m.journal.log("%v", err)
+	}
+}

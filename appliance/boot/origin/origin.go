@@ -1,0 +1,107 @@
+// Package origin decides which of the sources of a node file counts.
+//
+// The node file is on the partition SWARM-CONFIG. If somebody put it there, no other source replaces
+// it. Otherwise it is a copy from the first source that has one. The copy is renewed when that
+// source's file changes, and not before: so a change through the API outlasts a reboot, and so does
+// the file when its drive is removed. The last host name and network of a source are kept likewise.
+package origin
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"skep/appliance/base"
+	"skep/appliance/boot/seed"
+	"skep/appliance/config"
+)
+
+const fileName = ".origin"
+
+// Origin is what a machine remembers of its sources.
+type Origin struct {
+	// Source is where the node file was copied from. It is empty if it was not.
+	Source string `json:",omitempty"`
+	// Digest identifies what was copied.
+	Digest string `json:",omitempty"`
+	// Cloud is set if the source is a metadata service.
+	Cloud bool `json:",omitempty"`
+	// Hostname and Network stand in for those that the node file does not have.
+	Hostname string          `json:",omitempty"`
+	Network  *config.Network `json:",omitempty"`
+}
+
+// Read returns the origin that is stored in a directory, or the zero one.
+func Read(dir string) (o Origin) {
+	if text, err := os.ReadFile(filepath.Join(dir, fileName)); err == nil && json.Unmarshal(text, &o) != nil {
+		return Origin{}
+	}
+	return o
+}
+
+// Write stores the origin in a directory.
+func (o Origin) Write(dir string) error {
+	text, err := json.Marshal(o)
+	if err != nil {
+		return err
+	}
+	return base.ReplaceFile(filepath.Join(dir, fileName), text, 0o600)
+}
+
+// Offer is what a source has.
+type Offer struct {
+	seed.Seed
+	Cloud bool
+}
+
+// Open reports whether a source may provide the node file. hasFile is set if the partition has one.
+func (o Origin) Open(hasFile bool) bool { return !hasFile || o.Source != "" }
+
+// Next returns the origin after the given offers, which are in the order of their sources. take is the
+// offer whose node file has to be copied, or nil.
+func (o Origin) Next(hasFile bool, offers []Offer) (next Origin, take *Offer) {
+	next = o
+	if i := slices.IndexFunc(offers, func(s Offer) bool { return s.NodeFile != nil }); i >= 0 && o.Open(hasFile) {
+		next.Source, next.Digest, next.Cloud = offers[i].Source, digest(offers[i].Seed), offers[i].Cloud
+		if next.Digest != o.Digest || !hasFile {
+			take = &offers[i]
+		}
+	}
+	for _, s := range slices.Backward(offers) {
+		if s.Hostname != "" {
+			next.Hostname = s.Hostname
+		}
+		if s.Network != nil {
+			next.Network = s.Network
+		}
+	}
+	return next, take
+}
+
+func digest(s seed.Seed) string {
+	h := sha256.New()
+	h.Write(s.NodeFile)
+	for _, name := range slices.Sorted(maps.Keys(s.Files)) {
+		sum := sha256.Sum256(s.Files[name])
+		h.Write(append([]byte("\x00"+name+"\x00"), sum[:]...))
+	}
+	return hex.EncodeToString(h.Sum(nil))
+}
+
+// NetworkOf returns the network of a machine whose node file has the given one.
+func (o Origin) NetworkOf(file config.Network) config.Network {
+	if o.Network == nil {
+		return file
+	}
+	if len(file.Interfaces) == 0 {
+		file.Interfaces = o.Network.Interfaces
+	}
+	if len(file.NTP) == 0 {
+		file.NTP = o.Network.NTP
+	}
+	return file
+}

@@ -1,0 +1,175 @@
+package boot
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"skep/appliance/base"
+	"skep/appliance/boot/blockdev"
+	"skep/appliance/boot/isofiles"
+	"skep/appliance/boot/netconf"
+	"skep/appliance/boot/origin"
+	"skep/appliance/boot/seed"
+	"skep/appliance/config"
+)
+
+const (
+	// fetchTime is how long a machine without a node file waits for a server before it goes on.
+	fetchTime = time.Minute
+	// fetchPause is the time between two tries after that.
+	fetchPause = 15 * time.Second
+)
+
+// offer adds what a source has returned to a list.
+func (m *machine) offer(all []origin.Offer, name string, s seed.Seed, err error) []origin.Offer {
+	text := s.Warning
+	if err != nil {
+		text = err.Error()
+	}
+	if text != "" {
+		m.journal.log("%s: %s", name, text)
+	}
+	if err != nil || s.NodeFile != nil || !m.hasFile() { // else it is meant for another program
+		m.problems.set(name, text)
+	}
+	if err != nil || s.NodeFile == nil && s.Files == nil && s.Hostname == "" && s.Network == nil {
+		return all
+	}
+	return append(all, origin.Offer{Seed: s})
+}
+
+// localOffers returns what the sources have that need no network, in their order.
+func (m *machine) localOffers() (all []origin.Offer) {
+	m.cloud = seed.Cloud{Platform: seed.Detect(os.DirFS("/sys/class/dmi/id")), Address: m.args["skep.metadata"]}
+	s, err := seed.FromFirmware()
+	all = m.offer(all, seed.FirmwareSource, s, err)
+	devices := blockdev.List()
+	if i := slices.IndexFunc(devices, func(d blockdev.Device) bool { return d.Kind == "iso9660" && d.Label == "SWARM" }); i >= 0 && m.args["skep.live"] == "1" {
+		s, err = readISO(devices[i])
+		all = m.offer(all, "ISO", s, err)
+	}
+	if i := slices.IndexFunc(devices, m.isDrive); i >= 0 {
+		s, err = m.readDrive(devices[i])
+		all = m.offer(all, "cloud-init drive", s, err)
+	}
+	return all
+}
+
+func readISO(d blockdev.Device) (seed.Seed, error) {
+	f, err := d.Open()
+	if err != nil {
+		return seed.Seed{}, err
+	}
+	defer func() { _ = f.Close() }()
+	files, err := isofiles.Read(f)
+	s := seed.Seed{Source: "the ISO", Files: files}
+	if text := files["swarm.yaml"]; !config.IsEmpty(text) {
+		s.NodeFile = text
+	}
+	delete(files, "swarm.yaml")
+	return s, err
+}
+
+// isDrive reports whether a device is a NoCloud drive, a config drive or Azure's provisioning disk.
+func (m *machine) isDrive(d blockdev.Device) bool {
+	if m.cloud.Platform == seed.Azure && strings.HasPrefix(d.Name, "sr") {
+		return true
+	}
+	return (d.Kind == "iso9660" || d.Kind == "vfat") && (strings.EqualFold(d.Label, "cidata") || strings.EqualFold(d.Label, "config-2"))
+}
+
+func (m *machine) readDrive(d blockdev.Device) (seed.Seed, error) {
+	const dir = "/run/skep/drive"
+	err := os.MkdirAll(dir, 0o700)
+	for _, kind := range []string{d.Kind, "udf"} {
+		if err = unix.Mount(d.Path(), dir, kind, safe|unix.MS_RDONLY, ""); err == nil {
+			defer func() { _ = unix.Unmount(dir, 0) }()
+			return seed.FromDrive(os.DirFS(dir))
+		}
+	}
+	return seed.Seed{}, fmt.Errorf("mount %s: %w", d.Path(), err)
+}
+
+// fetch asks the sources that are servers. A machine that expects its node file from one and does
+// not get it goes on asking, and restarts when it is there.
+func (m *machine) fetch(ctx context.Context) error {
+	if m.cloud.Platform == seed.None && m.args["skep.config"] == "" {
+		return nil
+	}
+	offers, ok := m.remoteOffers(ctx)
+	for end := time.Now().Add(fetchTime); !ok && !m.hasFile() && time.Now().Before(end) && base.Pause(ctx, time.Second) == nil; {
+		offers, ok = m.remoteOffers(ctx)
+	}
+	err := m.accept(offers)
+	m.chooseConfig()
+	if m.expectsFile = !ok && !m.hasFile(); m.expectsFile {
+		go m.awaitFile(ctx) // until it is there
+	}
+	go m.reportReady(ctx) // until that has worked
+	return errors.Join(err, m.follow(m.settingsOfFile()))
+}
+
+// remoteOffers returns what the servers have, in their order, and whether all have answered.
+func (m *machine) remoteOffers(ctx context.Context) (all []origin.Offer, ok bool) {
+	ok = true
+	ask := func(name string, source func() (seed.Seed, error)) {
+		s, err := source()
+		all, ok = m.offer(all, name, s, err), ok && err == nil
+	}
+	wanted := func() bool {
+		return m.origin.Open(m.hasFile()) && !slices.ContainsFunc(slices.Concat(m.offers, all), func(o origin.Offer) bool { return o.NodeFile != nil })
+	}
+	if m.cloud.Platform == seed.VMware {
+		ask("guestinfo", func() (seed.Seed, error) { return seed.FromVMware(ctx, seed.DialVMware) })
+	}
+	if url := m.args["skep.config"]; url != "" && wanted() {
+		m.awaitNetwork(ctx)
+		ask("skep.config", func() (seed.Seed, error) { return seed.FromURL(ctx, url, firstMAC()) })
+	}
+	complete := m.cfg.Hostname != "" && len(m.cfg.Network.Interfaces) > 0
+	if m.cloud.Platform != seed.None && m.cloud.Platform != seed.VMware && (wanted() || !complete) {
+		m.awaitNetwork(ctx)
+		before := len(all)
+		if ask("metadata service", func() (seed.Seed, error) { return m.cloud.Fetch(ctx) }); len(all) > before {
+			all[before].Cloud = true
+		}
+	}
+	return all, ok
+}
+
+func firstMAC() string {
+	return append(netconf.PhysicalCards(), netconf.Card{})[0].MAC
+}
+
+func (m *machine) awaitFile(ctx context.Context) {
+	for base.Pause(ctx, fetchPause) == nil && !m.hasFile() {
+		if _, ok := m.remoteOffers(ctx); ok {
+			m.journal.log("the source of the node file answers now; the machine restarts")
+			requestEnd(unix.SIGTERM)
+			return
+		}
+	}
+}
+
+// reportReady tells a platform that waits for it that the machine has started.
+func (m *machine) reportReady(ctx context.Context) {
+	for {
+		m.awaitNetwork(ctx)
+		err := m.cloud.ReportReady(ctx)
+		if err == nil {
+			m.problems.set("cloud", "")
+			return
+		}
+		m.problems.set("cloud", "it has not been told that the machine is ready: "+err.Error())
+		if base.Pause(ctx, fetchPause) != nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,50 @@
+package appliance
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"path/filepath"
+
+	"skep/appliance/boot/blockdev"
+	"skep/appliance/config"
+	"skep/appliance/upgrade"
+)
+
+// installUnattended installs a system that runs from memory as the node file says, and restarts the
+// machine. It never overwrites a disk that is not empty. A failure is a flaw.
+func (s *osImage) installUnattended(ctx context.Context) error {
+	n, f := s.n, machineFindings()
+	if n.cfg.Install.Disk == "" || f.Disk != "" || f.NoData {
+		return nil
+	}
+	if err := n.file.AwaitKept(ctx); err != nil { // the installation copies the stored file
+		return err
+	}
+	err := install(ctx, n.cfg.Install, func(step string) { n.logger.InfoContext(ctx, "installing", "step", step) })
+	if err != nil {
+		n.noteFlaw(ctx, "install", fmt.Errorf("install: %w", err))
+		return nil
+	}
+	_ = s.Restart(ctx) // or an operator has asked for that already
+	return nil
+}
+
+func install(ctx context.Context, i config.Install, progress func(string)) error {
+	disk, err := blockdev.FindWhole(blockdev.List(), i.Disk)
+	if err != nil {
+		return err
+	}
+	if !disk.Empty() {
+		return fmt.Errorf("disk %s is not empty; skep os install --force overwrites it", disk.Name)
+	}
+	mount := filepath.Join(filepath.Dir(espMount), "install")
+	if i.Image == "" {
+		return upgrade.InstallFromMedium(ctx, upgrade.Unattended{Disk: disk.Name, NodeFile: nodeFile, Beside: besideNodeFile, Mount: mount}, progress)
+	}
+	return from(ctx, i.Image, nil, func(image io.Reader) error {
+		return upgrade.Install(ctx, upgrade.Installation{
+			Image: image, SHA256: i.SHA256, Disk: disk.Name, NodeFile: nodeFile, Beside: besideNodeFile, Mount: mount,
+		}, progress)
+	})
+}

@@ -1,0 +1,68 @@
+package membership
+
+import (
+	"context"
+	"time"
+
+	"skep/appliance/config"
+)
+
+// fileRetry is the pause before the node file's init is tried again: a card may get its address late.
+const fileRetry = 2 * time.Second
+
+// Fresh reports whether the node has never been in a swarm, so that the node file's init and join count.
+func (m *Membership) Fresh() bool {
+	st := m.cfg.Keys.State()
+	return st.ClusterID == "" && !st.Left
+}
+
+// CheckFile returns why a fresh node could not found a swarm with this section of a node file.
+func (m *Membership) CheckFile(file config.Swarm) error {
+	if file.Init == nil || !m.Fresh() {
+		return nil
+	}
+	other := &Membership{cfg: Config{File: file, Links: m.cfg.Links}}
+	_, err := other.addresses(addressesOf(initRequest(file)))
+	return err
+}
+
+// callOfFile returns the node file's init or join, or nil. A file that cannot be followed does not end
+// the node: its API is the way to correct it.
+func (m *Membership) callOfFile(ctx context.Context) *call {
+	c, err := m.initialCall()
+	if err == nil {
+		m.refused.Store(nil)
+		return c
+	}
+	why := "the node file's swarm.init is not carried out: " + err.Error() + "; set swarm.advertise with skep node-file edit"
+	if before := m.refused.Swap(&why); before == nil || *before != why {
+		m.cfg.Logger.ErrorContext(ctx, "could not found the swarm of the node file", "err", err)
+	}
+	return nil
+}
+
+// initialCall returns the node file's init or join. It is nil if the node has state, which
+// takes precedence.
+func (m *Membership) initialCall() (*call, error) {
+	if !m.Fresh() {
+		return nil, nil
+	}
+	c := &call{reply: make(chan error, 1)}
+	switch {
+	case m.cfg.File.Init != nil:
+		req := initRequest(m.cfg.File)
+		if _, err := m.addresses(addressesOf(req)); err != nil {
+			return nil, err
+		}
+		c.init = &req
+	case m.cfg.File.Join != nil:
+		j, err := m.joiningOfFile()
+		if err != nil {
+			return nil, err
+		}
+		c.join = j
+	default:
+		return nil, nil
+	}
+	return c, nil
+}

@@ -1,0 +1,78 @@
+package nodefile
+
+import (
+	"reflect"
+	"slices"
+
+	"skep/admin/machine"
+	"skep/appliance/config"
+)
+
+// key is a part of the node file, with the effect of changing it.
+type key struct {
+	name   string
+	effect machine.Effect
+	value  any
+}
+
+// keysOf returns all parts of a configuration. entering is the effect of the keys by which a node
+// enters a swarm.
+func keysOf(c *config.Config, entering machine.Effect) []key {
+	const now, restart = machine.AtOnce, machine.Restart
+	return []key{
+		{"hostname", restart, c.Hostname},
+		{"data_dir", restart, c.DataDir},
+		{"swarm.listen", restart, c.Swarm.Listen},
+		{"swarm.advertise", restart, c.Swarm.Advertise},
+		{"swarm.data_path.address", restart, c.Swarm.DataPath.Address},
+		{"swarm.data_path.port", entering, c.Swarm.DataPath.Port},
+		{"swarm.availability", entering, c.Swarm.Availability},
+		{"swarm.labels", now, c.Swarm.Labels},
+		{"swarm.generic_resources", restart, c.Swarm.GenericResources},
+		{"swarm.init", entering, c.Swarm.Init},
+		{"swarm.join", entering, c.Swarm.Join},
+		{"admin.listen", restart, c.Admin.Listen},
+		{"admin.hosts", restart, c.Admin.Hosts},
+		{"admin.tls", now, c.Admin.TLS},
+		{"admin.groups", restart, c.Admin.Groups},
+		{"admin.local_exec_only", restart, c.Admin.LocalExecOnly},
+		{"registries", now, c.Registries},
+		{"images.preload", restart, c.Images.Preload},
+		{"images.trust", now, c.Images.Trust},
+		{"pool", restart, c.Pool},
+		{"network.interfaces", restart, c.Network.Interfaces}, // the node chooses its addresses when it starts
+		{"network.ntp", now, c.Network.NTP},
+		{"os", now, c.OS},
+		{"log.level", now, c.Log.Level},
+		{"log.format", restart, c.Log.Format},
+		{"proxy", restart, c.Proxy},
+		{"authorities", restart, c.Authorities},
+		{"sysctls", now, c.Sysctls},
+		{"modules", now, c.Modules},
+		{"disks", machine.Reboot, c.Disks},
+		{"encryption", machine.Reset, c.Encryption},
+		{"unlock", now, c.Unlock},
+		{"install", restart, c.Install},
+		{"metadata", now, c.Metadata},
+	}
+}
+
+// Changes returns the keys in which two configurations differ. fresh is set for a node that has
+// never been in a swarm.
+func Changes(from, to *config.Config, fresh bool) (all []machine.KeyChange) {
+	entering := machine.Never
+	if fresh {
+		entering = machine.Restart
+	}
+	before := keysOf(from, entering)
+	for i, k := range keysOf(to, entering) {
+		if !reflect.DeepEqual(k.value, before[i].value) {
+			all = append(all, machine.KeyChange{Key: k.name, Effect: k.effect})
+		}
+	}
+	return all
+}
+
+func needsRestart(changes []machine.KeyChange) bool {
+	return slices.ContainsFunc(changes, func(c machine.KeyChange) bool { return c.Effect == machine.Restart })
+}

@@ -1,0 +1,136 @@
+package nodefile
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/containerd/errdefs"
+
+	"skep/admin/machine"
+	"skep/appliance/base"
+	"skep/appliance/config"
+)
+
+// draft is the file that a change asks for.
+type draft struct {
+	// former is the text on the disk.
+	former, text []byte
+	// files has, by path, the contents of those files that change with it.
+	files map[string][]byte
+}
+
+func digest(text []byte) string {
+	sum := sha256.Sum256(text)
+	return hex.EncodeToString(sum[:])
+}
+
+func invalid(format string, args ...any) error {
+	return base.Errorf(errdefs.ErrInvalidArgument, format, args...)
+}
+
+// draft returns the result of a change. Its text parses.
+func (s *Store) draft(c machine.Change) (d draft, err error) {
+	if d.former, err = s.Read(); err != nil && !errors.Is(err, fs.ErrNotExist) && c.Patch != nil {
+		return d, err
+	}
+	if c.Base != "" && c.Base != digest(d.former) {
+		return d, base.Errorf(errdefs.ErrConflict, "the node file was changed meanwhile: begin again with skep node-file edit")
+	}
+	history, name := s.revisions(), cmp.Or(c.Name, s.Name)
+	switch {
+	case c.Text != nil && c.Patch == nil && c.Rollback == nil:
+		d.text = config.PlainText([]byte(*c.Text))
+	case c.Patch != nil && c.Text == nil && c.Rollback == nil:
+		d.text, err = config.Patch(d.former, []byte(*c.Patch))
+		name = s.Name + " with the patch"
+	case c.Rollback != nil && c.Text == nil && c.Patch == nil:
+		d.text, d.files, err = earlier(history, d.former, *c.Rollback)
+	default:
+		err = errors.New("want one of Text, Patch and Rollback")
+	}
+	var cfg *config.Config
+	if err == nil {
+		cfg, err = d.reveal(name, history)
+	}
+	if err == nil {
+		err = d.place(s, cfg.Files(), c.Files)
+	}
+	if err != nil {
+		return d, invalid("%v", err)
+	}
+	return d, nil
+}
+
+// reveal puts the secrets back into the text, and parses it. Errors have the operator's line
+// numbers, because placeholders are shorter than keys.
+func (d *draft) reveal(name string, history []revision) (*config.Config, error) {
+	if _, err := config.Parse(d.text, name); err != nil {
+		return nil, err
+	}
+	known := [][]byte{d.former}
+	for _, r := range slices.Backward(history) {
+		known = append(known, r.Text)
+	}
+	var err error
+	if d.text, err = config.Reveal(d.text, name, known...); err != nil {
+		return nil, err
+	}
+	return config.Parse(d.text, name)
+}
+
+// earlier returns a revision's text, and the files that later revisions replaced. Number 0 is the
+// last good revision but the present one.
+func earlier(history []revision, present []byte, number int) (text []byte, files map[string][]byte, err error) {
+	files = map[string][]byte{}
+	for _, r := range slices.Backward(history) {
+		if r.Number == number || number == 0 && r.Good && (len(files) > 0 || !bytes.Equal(r.Text, present)) {
+			return r.Text, files, nil
+		}
+		maps.Copy(files, r.Replaced)
+	}
+	return nil, nil, errors.New("there is no such earlier file: see skep node-file history")
+}
+
+// place finds the paths of the sent files among the named ones, and keeps the files that change.
+func (d *draft) place(s *Store, named []string, sent map[string][]byte) error {
+	wanted, size := map[string][]byte{}, 0
+	for _, path := range named {
+		if content, ok := d.files[path]; ok {
+			wanted[path] = content
+		}
+	}
+	for name, content := range sent {
+		paths := slices.DeleteFunc(slices.Clone(named), func(path string) bool { return filepath.Base(path) != name })
+		if len(paths) != 1 {
+			return invalid("--file %s: want a file that the node file names once, such as %s/%s; it names: %s",
+				name, config.FilesDir, name, cmp.Or(strings.Join(named, ", "), "none"))
+		}
+		if size += len(content); size > machine.MaxFiles {
+			return invalid("--file %s: the files have more than %d MiB", name, machine.MaxFiles>>20)
+		}
+		wanted[paths[0]] = content
+	}
+	d.files = map[string][]byte{}
+	for path, content := range wanted {
+		if _, err := s.places(path); err != nil {
+			return err
+		}
+		info, err := os.Stat(path)
+		if err == nil && (!info.Mode().IsRegular() || info.Size() > machine.MaxFiles) {
+			return invalid("%s is a directory or a large file on the node, and is not replaced; want another name", path)
+		}
+		if present, err := os.ReadFile(path); err != nil || !bytes.Equal(present, content) {
+			d.files[path] = content
+		}
+	}
+	return nil
+}

@@ -1,0 +1,254 @@
+// Package nodefile changes the node file while the node runs, and keeps its history.
+//
+// A change must not lock the operator out. So it is first on trial: the node runs with it, but it
+// is stored only in memory. It reaches the disk when a client has reached the node again and
+// confirms it. A timeout, a crash and a power cut all end with the former file.
+//
+// A file that was changed by hand has no trial. If the node cannot start with it, the node starts
+// with the last good one, and reports that. A file is good once the node has answered with it.
+package nodefile
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"skep/appliance/base"
+	"skep/appliance/config"
+)
+
+const (
+	// keptRevisions is the length of the history.
+	keptRevisions = 20
+	// keptBytes limits the history further, because SWARM-CONFIG is small.
+	keptBytes = 4 << 20
+	// pendingName is the revision that is being written; see [Store.Finish].
+	pendingName = "pending"
+	// byHand is the author of revisions that did not come through the API.
+	byHand = "found at a start"
+)
+
+// Store is the node file on the disk, with its history. Only one goroutine may use it at a time.
+type Store struct {
+	// Path is the node file, and History the directory of its revisions.
+	Path, History string
+	// Name is what the operator calls the file. Revisions of another name are not its history.
+	Name string
+	// Optional is set if a missing file counts as an empty one.
+	Optional bool
+	// Write calls do while Path and History can be written. Nil means that they always can.
+	Write func(do func() error) error
+	// Places returns where a file that the node file names is written, or why it cannot be.
+	// Nil means at its own path.
+	Places func(path string) ([]string, error)
+}
+
+// revision is one state of the node file.
+type revision struct {
+	Number   int
+	Name, By string
+	Time     time.Time
+	Text     []byte
+	Good     bool
+	// Replaced has the former contents of the files that this revision overwrote, by path.
+	Replaced map[string][]byte `json:",omitempty"`
+	// Files has their new contents, while the revision is pending.
+	Files map[string][]byte `json:",omitempty"`
+}
+
+// Read returns the text of the node file, in UTF-8.
+func (s *Store) Read() ([]byte, error) { return config.ReadText(s.Path) }
+
+// revisions returns the history, the oldest first. It leaves out what cannot be read.
+func (s *Store) revisions() (all []revision) {
+	entries, _ := os.ReadDir(s.History) // there may be none
+	for _, e := range entries {
+		if r, err := s.revision(e.Name()); err == nil && e.Name() == fileOf(r.Number) {
+			all = append(all, r)
+		}
+	}
+	return all
+}
+
+func fileOf(number int) string { return fmt.Sprintf("%08d", number) }
+
+func (s *Store) revision(name string) (r revision, err error) {
+	text, err := os.ReadFile(filepath.Join(s.History, name))
+	if err == nil {
+		err = json.Unmarshal(text, &r)
+	}
+	if err == nil && r.Name != s.Name {
+		err = fs.ErrNotExist
+	}
+	return r, err
+}
+
+// LastGood returns the last text with which the node has answered and that this version parses.
+func (s *Store) LastGood() (text []byte, ok bool) {
+	for _, r := range slices.Backward(s.revisions()) {
+		if _, err := config.Parse(r.Text, s.Name); r.Good && err == nil {
+			return r.Text, true
+		}
+	}
+	return nil, false
+}
+
+// IsNew reports whether the node file has no history.
+func (s *Store) IsNew() bool { return len(s.revisions()) == 0 }
+
+// MarkGood records that the node has answered with a text.
+func (s *Store) MarkGood(text []byte) error {
+	all := s.revisions()
+	r := revision{Number: next(all), Name: s.Name, By: byHand, Time: time.Now(), Text: text}
+	if n := len(all); n > 0 && bytes.Equal(all[n-1].Text, text) {
+		r = all[n-1]
+	}
+	if r.Good {
+		return nil
+	}
+	r.Good = true
+	return s.write(func() error { return errors.Join(s.save(fileOf(r.Number), r), s.prune()) })
+}
+
+func next(all []revision) int {
+	if len(all) == 0 {
+		return 1
+	}
+	return all[len(all)-1].Number + 1
+}
+
+// Replace makes a text the node file, with files by their paths, without a trial. The present ones
+// stay in the history.
+func (s *Store) Replace(text []byte, files map[string][]byte, by string) error {
+	return s.commit(revision{By: by, Text: config.PlainText(text), Files: files})
+}
+
+// commit stores a revision: its text as the node file, and its files.
+func (s *Store) commit(r revision) error {
+	return s.write(func() error {
+		all := s.revisions()
+		if now, err := s.Read(); err == nil && !config.IsEmpty(now) && !slices.ContainsFunc(all, func(o revision) bool { return bytes.Equal(o.Text, now) }) {
+			found := revision{Number: next(all), Name: s.Name, By: "found on the disk", Time: time.Now(), Text: now}
+			if err := s.save(fileOf(found.Number), found); err != nil {
+				return err
+			}
+			all = append(all, found)
+		}
+		r.Number, r.Name, r.Time, r.Replaced = next(all), s.Name, time.Now(), map[string][]byte{}
+		for path := range r.Files {
+			if former, err := os.ReadFile(path); err == nil {
+				r.Replaced[path] = former
+			}
+		}
+		if err := s.save(pendingName, r); err != nil {
+			return err
+		}
+		return s.finish(r)
+	})
+}
+
+// Finish completes a commit that a crash has interrupted. The node file and the files that it
+// names cannot be replaced in one step, so a commit first writes all of them to the history.
+func (s *Store) Finish() error {
+	r, err := s.revision(pendingName)
+	if err != nil {
+		return nil //nolint:nilerr // no commit has begun
+	}
+	return s.write(func() error { return s.finish(r) })
+}
+
+// finish writes the files of a pending revision. It gives the revision up if that fails: otherwise
+// a change that was reported as failed would appear at the next start.
+func (s *Store) finish(r revision) (err error) {
+	defer func() { err = errors.Join(err, os.Remove(filepath.Join(s.History, pendingName))) }()
+	if err = s.putFiles(r.Files); err == nil {
+		err = replace(s.Path, r.Text)
+	}
+	if err != nil {
+		_ = s.putFiles(r.Replaced) // as far as that is possible
+		return err
+	}
+	r.Files = nil
+	return errors.Join(s.save(fileOf(r.Number), r), s.prune())
+}
+
+func (s *Store) putFiles(files map[string][]byte) error {
+	for path, content := range files {
+		places, err := s.places(path)
+		for _, place := range places {
+			err = errors.Join(err, replace(place, content))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Store) places(path string) ([]string, error) {
+	if s.Places == nil {
+		return []string{path}, nil
+	}
+	return s.Places(path)
+}
+
+// prune removes the oldest revisions, but never the last good one.
+func (s *Store) prune() (err error) {
+	size, good := 0, false
+	for age, r := range reversed(s.revisions()) {
+		size += len(r.Text)
+		for _, content := range r.Replaced {
+			size += len(content)
+		}
+		if good && (age >= keptRevisions || age > 1 && size > keptBytes) {
+			err = errors.Join(err, os.Remove(filepath.Join(s.History, fileOf(r.Number))))
+		}
+		good = good || r.Good
+	}
+	return err
+}
+
+func reversed(all []revision) []revision {
+	slices.Reverse(all)
+	return all
+}
+
+func (s *Store) write(do func() error) error {
+	if s.Write == nil {
+		return do()
+	}
+	return s.Write(do)
+}
+
+func (s *Store) save(name string, r revision) error {
+	return saveJSON(filepath.Join(s.History, name), r)
+}
+
+func saveJSON(path string, v any) error {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return replace(path, text)
+}
+
+// replace replaces a file, or the one that it is a link to, and keeps its mode.
+func replace(path string, content []byte) error {
+	mode := fs.FileMode(0o600)
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		path = target
+	}
+	if info, err := os.Stat(path); err == nil {
+		mode = info.Mode().Perm()
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	return base.ReplaceFile(path, content, mode)
+}
