@@ -19,7 +19,7 @@ import (
 func (v view) findProblems(ctx context.Context, c client.APIClient) ([]problems.Problem, error) {
 	var all []problems.Problem
 	err := api.Get(ctx, c, "/skep/problems", &all)
-	if !errors.Is(err, api.ErrNoRoute) && !v.locked() {
+	if err == nil || !errors.Is(err, api.ErrNoRoute) && !v.locked() {
 		return all, err
 	}
 	all = problems.Find(problems.Facts{

@@ -10,6 +10,8 @@ import (
 	"github.com/docker/cli/cli/flags"
 	"github.com/spf13/cobra"
 
+	"skep/admin/cli/auditcmd"
+	"skep/admin/cli/filecmd"
 	"skep/admin/cli/oscmd"
 )
 
@@ -59,11 +61,12 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	refuseSwapUpdates(root)
 	warnOfTakenPorts(root, docker)
 	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c), statusCommand(docker), credentialsCommand(docker, c.Stdout), oscmd.Command(docker))
-	root.AddCommand(manualCommand(c.Version))
+	root.AddCommand(filecmd.Command(docker), auditcmd.Command(docker), manualCommand(c.Version))
 	for parent, own := range map[string][]*cobra.Command{
 		"config": {checkCommand(docker), showCommand(docker)}, "network": {networkCheckCommand(docker)},
-		"image": {imageConfigCommand(), imageWriteCommand(docker), imageTrustCommand(docker)},
-		"swarm": {swarmLevelCommand(docker), swarmReaddressCommand(docker)},
+		"image":       {imageConfigCommand(), imageWriteCommand(docker), imageTrustCommand(docker)},
+		"credentials": {auditcmd.RevokeCommand(docker)},
+		"swarm":       {swarmLevelCommand(docker), swarmReaddressCommand(docker)},
 	} {
 		if cmd, _, err := root.Find([]string{parent}); err == nil {
 			cmd.AddCommand(own...)

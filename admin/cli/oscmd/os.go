@@ -28,7 +28,7 @@ import (
 func Command(docker command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "os",
-		Short: "Update, restart and install the OS image",
+		Short: "Update, restart, inspect and install a machine",
 		Args:  dockercli.NoArgs,
 		RunE:  command.ShowHelp(docker.Err()),
 	}
@@ -37,6 +37,9 @@ func Command(docker command.Cli) *cobra.Command {
 		osPowerCommand(docker, "reboot", "Restart a node; its tasks go elsewhere, or wait if they have a local volume"),
 		osPowerCommand(docker, "poweroff", "Power a node off; its tasks go elsewhere, or wait if they have a local volume"),
 		osInstallCommand(docker), osResetCommand(docker), osKeyCommand(docker), osSignCommand(docker),
+		listCommand(docker, "disks", "List a machine's disks and what is on them", diskRows),
+		listCommand(docker, "network", "Show a machine's network cards, addresses and routes", networkRows),
+		osDebugCommand(docker), osReportCommand(docker), osUnlockCommand(docker), osRecoveryKeyCommand(docker),
 	)
 	return cmd
 }

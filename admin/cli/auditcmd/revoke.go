@@ -1,0 +1,67 @@
+package auditcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"text/tabwriter"
+	"time"
+
+	dockercli "github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+
+	"skep/admin/cli/api"
+	"skep/admin/machine"
+)
+
+const revocations = "/skep/revocations"
+
+// RevokeCommand returns skep credentials revoke.
+func RevokeCommand(docker command.Cli) *cobra.Command {
+	var force, list bool
+	cmd := &cobra.Command{
+		Use:   "revoke [OPTIONS] USER",
+		Short: "Shut a user out of all nodes of the swarm",
+		Long: "Shut a user out of all nodes of the swarm.\n\n" +
+			"All certificates that were made for USER until now are refused, and their connections are closed. A certificate that is made later works.",
+		Args: dockercli.RequiresMaxArgs(1),
+
+		DisableFlagsInUseLine: true,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if list == (len(args) == 1) {
+				return errors.New("want the name of a user, or --list")
+			}
+			if list {
+				return listRevoked(cmd.Context(), docker)
+			}
+			var result machine.Revoked
+			if err := api.Post(cmd.Context(), docker.Client(), revocations, machine.Revoke{User: args[0], Time: time.Now(), Force: force}, &result); err != nil {
+				return err
+			}
+			_, _ = fmt.Fprintf(docker.Out(), "%s is shut out of %d of %d nodes.\n", args[0], result.Nodes, result.Nodes+len(result.Missed))
+			for _, name := range slices.Sorted(maps.Keys(result.Missed)) {
+				_, _ = fmt.Fprintln(docker.Err(), api.Printable(name+": "+result.Missed[name]))
+			}
+			return nil
+		},
+	}
+	cmd.Flags().BoolVarP(&force, "force", "f", false, "Revoke your own certificates, too")
+	cmd.Flags().BoolVar(&list, "list", false, "List the revoked users")
+	return cmd
+}
+
+func listRevoked(ctx context.Context, docker command.Cli) error {
+	var users machine.Revocations
+	if err := api.Get(ctx, docker.Client(), revocations, &users); err != nil {
+		return err
+	}
+	w := tabwriter.NewWriter(docker.Out(), 0, 8, 2, ' ', 0)
+	_, _ = fmt.Fprintln(w, "USER\tREVOKED")
+	for _, user := range slices.Sorted(maps.Keys(users)) {
+		_, _ = fmt.Fprintf(w, "%s\t%s\n", api.Printable(user), users[user].Local().Format(time.DateTime))
+	}
+	return w.Flush()
+}

@@ -1,0 +1,87 @@
+package oscmd
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+
+	dockercli "github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+
+	"skep/admin/cli/api"
+	"skep/admin/machine"
+)
+
+// listCommand returns a command that shows the reply of the route of its name.
+func listCommand[T any](docker command.Cli, name, short string, rows func(T) [][]string) *cobra.Command {
+	var node, format string
+	cmd := &cobra.Command{
+		Use:   name + " [OPTIONS]",
+		Short: short,
+		Args:  dockercli.NoArgs,
+
+		DisableFlagsInUseLine: true,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if format != "table" && format != "json" {
+				return fmt.Errorf("invalid format %q: want table or json", format)
+			}
+			var reply T
+			if err := api.Get(cmd.Context(), docker.Client(), api.Query("/skep/os/"+name, "node", node), &reply); err != nil {
+				return err
+			}
+			if format == "json" {
+				return json.NewEncoder(docker.Out()).Encode(reply)
+			}
+			return printRows(docker.Out(), rows(reply))
+		},
+	}
+	api.NodeFlag(cmd, &node)
+	cmd.Flags().StringVar(&format, "format", "table", `Format output ("table" or "json")`)
+	return cmd
+}
+
+func printRows(out io.Writer, rows [][]string) error {
+	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	for _, row := range rows {
+		for i, cell := range row {
+			row[i] = api.Printable(cell)
+		}
+		_, _ = fmt.Fprintln(w, strings.Join(row, "\t"))
+	}
+	return w.Flush()
+}
+
+func diskRows(disks []machine.Disk) [][]string {
+	rows := [][]string{{"NAME", "SIZE", "MODEL", "SERIAL", "CONTENT", "LABEL", "USE"}}
+	for _, d := range disks {
+		if d.Parent != "" {
+			d.Name = "  " + d.Name
+		}
+		rows = append(rows, []string{d.Name, fmt.Sprintf("%.1f GB", float64(d.Size)/1e9), d.Model, d.Serial, d.Content, d.Label, d.Use})
+	}
+	return rows
+}
+
+func networkRows(n machine.Network) [][]string {
+	rows := [][]string{{"INTERFACE", "MAC", "DRIVER", "STATE", "MTU", "ADDRESSES"}}
+	for _, i := range n.Interfaces {
+		addresses := strings.Trim(fmt.Sprint(i.Addresses), "[]")
+		if i.Bond != "" {
+			addresses = strings.TrimSpace(addresses + " part of " + i.Bond)
+		}
+		rows = append(rows, []string{i.Name, i.MAC, i.Driver, i.State, fmt.Sprint(i.MTU), addresses})
+	}
+	rows = append(rows, nil, []string{"ROUTE", "VIA", "INTERFACE", "METRIC"})
+	for _, r := range n.Routes {
+		via := ""
+		if r.Via.IsValid() {
+			via = r.Via.String()
+		}
+		rows = append(rows, []string{r.To.String(), via, r.Interface, fmt.Sprint(r.Metric)})
+	}
+	return append(rows, nil, []string{"DNS", cmp.Or(strings.Join(n.DNS, " "), "none")}, []string{"SEARCH", cmp.Or(strings.Join(n.Search, " "), "none")})
+}

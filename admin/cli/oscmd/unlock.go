@@ -1,0 +1,84 @@
+package oscmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	dockercli "github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+
+	"skep/admin/cli/api"
+	"skep/admin/machine"
+	"skep/appliance/config"
+)
+
+func osUnlockCommand(docker command.Cli) *cobra.Command {
+	return &cobra.Command{
+		Use:   "unlock",
+		Short: "Give a machine the key of its encrypted data partition",
+		Long: "Give a machine the key of its encrypted data partition, or its recovery key.\n\n" +
+			"The key is read from the terminal or the standard input. The first key that a new machine gets becomes that of its partition.",
+		Args: dockercli.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			const route = "/skep/os/unlock"
+			var lock machine.DataLock
+			if err := api.Get(cmd.Context(), docker.Client(), route, &lock); err != nil {
+				return err
+			}
+			if !lock.Locked {
+				return errors.New("this machine does not wait for the key of its data partition; a swarm's key goes to skep swarm unlock")
+			}
+			key, err := readKey(docker, lock.New)
+			if err == nil {
+				err = api.Post(cmd.Context(), docker.Client(), route, machine.DiskKey{Key: key}, nil)
+			}
+			if err == nil {
+				_, err = fmt.Fprintln(docker.Out(), "The data partition is open, and the node starts.")
+			}
+			return err
+		},
+	}
+}
+
+func readKey(docker command.Cli, isNew bool) (string, error) {
+	if !docker.In().IsTerminal() {
+		text, err := io.ReadAll(io.LimitReader(docker.In(), 4096))
+		key, _, _ := strings.Cut(string(config.PlainText(text)), "\n")
+		return key, err
+	}
+	if !isNew {
+		return api.PromptSecret(docker, "Key: ")
+	}
+	key, err := api.PromptSecret(docker, "New key; without it the data is lost: ")
+	if err != nil {
+		return "", err
+	}
+	if again, err := api.PromptSecret(docker, "Again: "); err != nil || again != key {
+		return "", errors.Join(errors.New("the keys differ"), err)
+	}
+	return key, nil
+}
+
+func osRecoveryKeyCommand(docker command.Cli) *cobra.Command {
+	var node string
+	cmd := &cobra.Command{
+		Use:   "recovery-key [OPTIONS]",
+		Short: "Show the key that opens a machine's data partition without its TPM",
+		Args:  dockercli.NoArgs,
+
+		DisableFlagsInUseLine: true,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var reply machine.DiskKey
+			if err := api.Post(cmd.Context(), docker.Client(), api.Query("/skep/os/recovery-key", "node", node), nil, &reply); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintln(docker.Out(), api.Printable(reply.Key))
+			return err
+		},
+	}
+	api.NodeFlag(cmd, &node)
+	return cmd
+}
