@@ -30,8 +30,11 @@ const (
 	keySize    = 64
 )
 
-// ErrNoVolume is the error for a device on which no copy of the header is whole.
+// ErrNoVolume is the error for a device without a volume. A device that cannot be read, or whose
+// header is damaged, has another error: it may have data.
 var ErrNoVolume = errors.New("no LUKS2 header")
+
+var errDamaged = errors.New("the LUKS header is damaged, or has a form that only cryptsetup reads")
 
 // Device is a partition or a file.
 type Device interface {
@@ -78,39 +81,48 @@ type Volume struct {
 	device Device
 	binary binaryHeader
 	meta   metadata
+	// whole is the offset of the copy that was last read or written. The other one may be damaged
+	// or old, so it is overwritten first.
+	whole int64
 }
 
 // Read reads the newer one of the whole copies of a volume's header.
 func Read(d Device) (*Volume, error) {
-	var newest *Volume
-	for _, offset := range []int64{0, headerSize} {
-		if v, ok := readCopy(d, offset); ok && (newest == nil || v.binary.Sequence > newest.binary.Sequence) {
-			newest = v
-		}
-	}
-	if newest == nil {
-		return nil, ErrNoVolume
+	first, firstErr := readCopy(d, 0)
+	v, err := readCopy(d, headerSize)
+	switch {
+	case firstErr == nil && (err != nil || first.binary.Sequence >= v.binary.Sequence):
+		v = first
+	case err == nil:
+	case errors.Is(firstErr, ErrNoVolume) && !errors.Is(err, errDamaged):
+		return nil, err
+	default:
+		// The first Save begins with the second copy, so damage to that alone is no volume yet.
+		return nil, firstErr
 	}
 	var s segment
-	if json.Unmarshal(newest.meta.Segments["0"], &s) != nil || s != dataSegment() || len(newest.meta.Segments) != 1 || newest.meta.Digests["0"] == nil {
+	if json.Unmarshal(v.meta.Segments["0"], &s) != nil || s != dataSegment() || len(v.meta.Segments) != 1 || v.meta.Digests["0"] == nil {
 		return nil, errors.New("the LUKS2 volume was encrypted anew with other settings, and only cryptsetup opens it")
 	}
-	return newest, nil
+	return v, nil
 }
 
-func readCopy(d Device, offset int64) (*Volume, bool) {
-	raw, v := make([]byte, headerSize), &Volume{device: d}
+func readCopy(d Device, offset int64) (*Volume, error) {
+	raw, v := make([]byte, headerSize), &Volume{device: d, whole: offset}
 	if _, err := d.ReadAt(raw, offset); err != nil {
-		return nil, false
+		return nil, fmt.Errorf("read the LUKS2 header: %w", err)
 	}
-	if _, err := binary.Decode(raw, binary.BigEndian, &v.binary); err != nil || v.binary.Magic != magicOf(offset) || v.binary.Version != 2 {
-		return nil, false
+	if _, err := binary.Decode(raw, binary.BigEndian, &v.binary); err != nil || v.binary.Magic != magicOf(offset) {
+		return nil, ErrNoVolume
 	}
 	clear(raw[checksumAt : checksumAt+64])
-	if sum := sha256.Sum256(raw); !bytes.HasPrefix(v.binary.Checksum[:], sum[:]) {
-		return nil, false
+	if sum := sha256.Sum256(raw); v.binary.Version != 2 || !bytes.HasPrefix(v.binary.Checksum[:], sum[:]) {
+		return nil, errDamaged
 	}
-	return v, json.Unmarshal(bytes.TrimRight(raw[binarySize:], "\x00"), &v.meta) == nil
+	if json.Unmarshal(bytes.TrimRight(raw[binarySize:], "\x00"), &v.meta) != nil || v.meta.Keyslots == nil || v.meta.Tokens == nil {
+		return nil, errDamaged
+	}
+	return v, nil
 }
 
 // Save writes the header. Changes of keys and tokens count from then on.
@@ -123,20 +135,26 @@ func (v *Volume) Save() error {
 		return errors.New("the LUKS2 header has no room for more keys")
 	}
 	v.binary.Sequence++
-	for _, offset := range []int64{0, headerSize} {
-		h, raw := v.binary, make([]byte, headerSize)
-		h.Magic, h.Offset, h.Checksum, h.Salt = magicOf(offset), uint64(offset), [64]byte{}, [64]byte(random(64))
-		if _, err := binary.Encode(raw, binary.BigEndian, h); err != nil {
-			return err
-		}
-		copy(raw[binarySize:], text)
-		sum := sha256.Sum256(raw)
-		copy(raw[checksumAt:], sum[:])
-		if err := v.write(raw, offset); err != nil {
+	for range 2 {
+		other := headerSize - v.whole
+		if err := v.writeCopy(text, other); err != nil {
 			return fmt.Errorf("write the LUKS2 header: %w", err)
 		}
+		v.whole = other
 	}
 	return nil
+}
+
+func (v *Volume) writeCopy(text []byte, offset int64) error {
+	h, raw := v.binary, make([]byte, headerSize)
+	h.Magic, h.Offset, h.Checksum, h.Salt = magicOf(offset), uint64(offset), [64]byte{}, [64]byte(random(64))
+	if _, err := binary.Encode(raw, binary.BigEndian, h); err != nil {
+		return err
+	}
+	copy(raw[binarySize:], text)
+	sum := sha256.Sum256(raw)
+	copy(raw[checksumAt:], sum[:])
+	return v.write(raw, offset)
 }
 
 // write writes after all earlier writes are on the disk, and returns when this one is.
@@ -189,39 +207,4 @@ func New(d Device, label string) (*Volume, []byte) {
 func marshal(v any) json.RawMessage {
 	text, _ := json.Marshal(v)
 	return text
-}
-
-// token is data that belongs to a keyslot and is readable without a key.
-type token struct {
-	Type     string   `json:"type"`
-	Keyslots []string `json:"keyslots"`
-	Data     []byte   `json:"data"`
-}
-
-// Token returns the data of the token of a kind and its keyslot. The data is nil if there is none.
-func (v *Volume) Token(kind string) (data []byte, slot string) {
-	for _, raw := range v.meta.Tokens {
-		if t := (token{}); json.Unmarshal(raw, &t) == nil && t.Type == kind && len(t.Keyslots) == 1 {
-			return t.Data, t.Keyslots[0]
-		}
-	}
-	return nil, ""
-}
-
-// SetToken replaces the token of a kind.
-func (v *Volume) SetToken(kind, slot string, data []byte) {
-	for id, raw := range v.meta.Tokens {
-		if t := (struct{ Type string }{}); json.Unmarshal(raw, &t) == nil && t.Type == kind {
-			delete(v.meta.Tokens, id)
-		}
-	}
-	v.meta.Tokens[freeID(v.meta.Tokens)] = marshal(token{Type: kind, Keyslots: []string{slot}, Data: data})
-}
-
-func freeID(taken map[string]json.RawMessage) string {
-	for n := 0; ; n++ {
-		if id := fmt.Sprint(n); taken[id] == nil {
-			return id
-		}
-	}
 }

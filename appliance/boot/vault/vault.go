@@ -55,7 +55,10 @@ func CreateWithKey(d luks.Device, key string) (*Vault, error) {
 	if _, err := v.volume.AddKey(v.key, key, luks.Chosen); err != nil {
 		return nil, err
 	}
-	return v, v.volume.Save()
+	if err := v.volume.Save(); err != nil {
+		return nil, err
+	}
+	return v, nil
 }
 
 // CreateWithTPM makes an open vault that the TPM and a recovery key open.
@@ -94,13 +97,19 @@ func (v *Vault) RecoveryKey() string {
 }
 
 // OpenWithKey opens the vault with a person's key or the recovery key.
-func (v *Vault) OpenWithKey(key string) (err error) {
-	if v.Mode() == config.ByTPM {
-		if v.key, err = v.volume.Unlock(strings.ToLower(strings.TrimSpace(key))); err == nil {
-			return nil
-		}
+func (v *Vault) OpenWithKey(key string) error {
+	if plain := strings.ToLower(strings.TrimSpace(key)); plain != key && v.Mode() == config.ByTPM && v.unlock(plain) == nil {
+		return nil
 	}
-	v.key, err = v.volume.Unlock(key)
+	return v.unlock(key)
+}
+
+// unlock leaves the vault as it is if the key is wrong.
+func (v *Vault) unlock(key string, slots ...string) error {
+	volumeKey, err := v.volume.Unlock(key, slots...)
+	if err == nil {
+		v.key = volumeKey
+	}
 	return err
 }
 
@@ -114,7 +123,7 @@ func (v *Vault) OpenWithTPM() (anyState bool, err error) {
 	sealed, slot := v.volume.Token(tokenKind)
 	key, anyState, err := t.Unseal(sealed)
 	if err == nil {
-		v.key, err = v.volume.Unlock(string(key), slot)
+		err = v.unlock(string(key), slot)
 	}
 	return anyState, err
 }
