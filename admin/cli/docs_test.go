@@ -72,7 +72,7 @@ func unknown(t *testing.T, line string) string {
 	if wrong, ok := errors.AsType[*pflag.NotExistError](err); ok {
 		return wrong.Error()
 	}
-	if left := cmd.Flags().Args(); cmd.HasSubCommands() && len(left) > 0 {
+	if left := cmd.Flags().Args(); cmd.HasSubCommands() && len(left) > 0 && cmd.Name() != "credentials" { // it takes a swarm's name, too
 		return "no command " + left[0]
 	}
 	return ""

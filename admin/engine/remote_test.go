@@ -206,11 +206,14 @@ func TestRemote_ReadsTheContainersOfTasksOnOtherNodes(t *testing.T) {
 			t.Errorf("logs of %s: %q, %q, %v", ref, stdout.String(), stderr.String(), err)
 		}
 	}
-	for _, ref := range []string{p.task.ID, p.box.id[:11], "web.1", "web.2." + p.task.ID, "nosuch"} {
+	for _, ref := range []string{p.task.ID, p.box.id[:11], "web", "web.2." + p.task.ID, "nosuch"} {
 		status, text := p.near.call(t, "GET /containers/"+ref+"/json", "")
 		if want := fmt.Sprintf(`{"message":"No such container: %s"}`, ref); status != 404 || text != want {
 			t.Errorf("inspect %s: %d %s", ref, status, text)
 		}
+	}
+	if status, text := p.near.call(t, "GET /containers/web.1/json", ""); status != 200 || !strings.Contains(text, p.box.id) {
+		t.Errorf("inspect web.1: %d %s", status, text)
 	}
 	if status, text := p.near.call(t, "GET /containers/"+p.name+"/logs?stdout=0", ""); status != 400 || !strings.Contains(text, "must specify at least one") {
 		t.Errorf("the node's refusal: %d %s", status, text)
@@ -391,7 +394,10 @@ func TestRemote_IsOnRecordOnBothNodes(t *testing.T) {
 
 func TestRemote_ANodeMayKeepItsContainersToItself(t *testing.T) {
 	p := newPairWith(t, func(c *engine.Config) { c.LocalExecOnly = true })
-	for _, methodPath := range []string{"POST /containers/" + p.name + "/exec", "POST /containers/" + p.name + "/attach?stream=1"} {
+	for _, methodPath := range []string{
+		"POST /containers/" + p.name + "/exec", "POST /containers/" + p.name + "/attach?stream=1",
+		"GET /containers/" + p.name + "/archive?path=/", "PUT /containers/" + p.name + "/archive?path=/",
+	} {
 		if status, text := p.near.call(t, methodPath, `{"Cmd":["echo"]}`); status != 403 || !strings.Contains(text, "admin.local_exec_only") {
 			t.Errorf("%s: %d %s", methodPath, status, text)
 		}
@@ -412,7 +418,8 @@ func TestPeerRoutes_AreTheTableInReview(t *testing.T) {
 	}
 	want := "GET /containers/{id}/json GET /containers/{id}/top GET /containers/{id}/stats " +
 		"POST /containers/{id}/wait POST /containers/{id}/attach POST /containers/{id}/resize POST /containers/{id}/exec " +
-		"POST /exec/{id}/start POST /exec/{id}/resize GET /exec/{id}/json GET /skep/networks/{id}/check GET /skep/load GET /skep/trust " +
+		"POST /exec/{id}/start POST /exec/{id}/resize GET /exec/{id}/json " +
+		"HEAD /containers/{id}/archive GET /containers/{id}/archive PUT /containers/{id}/archive GET /skep/networks/{id}/check GET /skep/load GET /skep/trust " +
 		"GET /skep/os/status GET /skep/os/logs POST /skep/os/update POST /skep/os/rollback POST /skep/os/reboot POST /skep/os/poweroff"
 	if strings.Join(got, " ") != want {
 		t.Errorf("got %s", strings.Join(got, " "))

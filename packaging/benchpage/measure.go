@@ -26,7 +26,7 @@ func repeated() []benchmark {
 		{"exec/containers", "^BenchmarkStart$", "20x"},
 		{"appliance", "^BenchmarkEngine$", "1x"},
 		{"appliance", "^BenchmarkFullNode$", "1x"},
-		{"appliance", "^Benchmark(Boot|Version|Startup|RunOnOwnBridge)$", "15x"},
+		{"appliance", "^Benchmark(Boot|Version|NodeFile|Startup|RunOnOwnBridge)$", "15x"},
 		{"appliance", "^BenchmarkMetrics$", "100x"},
 		{"store/replica", "^BenchmarkPropose$/^(disk|members=3|bare)$", "500ms"},
 		{"store/replica", "^BenchmarkServed$", "500ms"},

@@ -87,6 +87,7 @@ func ofNodes() []metric {
 			name: "`skep version`", method: "the whole process, with a node", why: whyVersion,
 			value: "Version ns/op", unit: "ms", scale: 1e6, figure: atMost(30),
 		},
+		{name: "`skep node-file apply`", method: "the whole process; a change that needs no restart", value: "NodeFile apply-s", unit: "s", figure: atMost(1)},
 		{name: "init functions of the binary", method: "`GODEBUG=inittrace=1`", value: "Startup binary-ms", unit: "ms"},
 		{name: "of this, JSON Schema", method: "a library of docker/cli's Compose loader", value: "Startup jsonschema-ms", unit: "ms"},
 		{name: "OS image, download", method: "`.img.zst`", value: "Image MB", unit: "MB", figure: atMost(70)},

@@ -4,7 +4,7 @@
 #     skep swarm init                    # a new swarm
 #     skep swarm join --token … ADDRESS  # as "skep swarm join-token worker" says it
 #
-# After a change: skep config check /etc/swarm.yaml && systemctl restart skep
+# To change it: skep node-file edit
 # (containers run on meanwhile).
 
 #hostname: mgr1                          # the machine's own, unless it is given

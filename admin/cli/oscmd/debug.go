@@ -39,7 +39,7 @@ func osDebugCommand(docker command.Cli) *cobra.Command {
 // debug runs docker's command run. Another node is reached through the pool.
 func debug(ctx context.Context, docker command.Cli, node string, args []string) error {
 	line := []string{
-		"run", "--rm", "--interactive", "--privileged", "--pid=host", "--network=host", "--ipc=host", "--uts=host", "--cgroupns=host",
+		"run", "--rm", "--interactive", "--privileged", "--pid=host", "--network=host", "--uts=host", "--cgroupns=host",
 		"--volume=/:/host", "--entrypoint=",
 	}
 	if docker.In().IsTerminal() && docker.Out().IsTerminal() {
