@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"slices"
 
+	"skep/admin"
 	"skep/appliance/boot/initctl"
 	"skep/appliance/boot/modules"
 	"skep/appliance/config"
@@ -69,7 +70,15 @@ func (n *node) Check(ctx context.Context, from, to *config.Config) error {
 	if n.unlocked.Load() {
 		m.Addresses = n.membership.CheckFile
 	}
-	return errors.Join(checkFiles(to), n.checkLaterFiles(from, to), m.Check(ctx, from, to))
+	return errors.Join(checkCaller(admin.Caller(ctx), to), checkFiles(to), n.checkLaterFiles(from, to), m.Check(ctx, from, to))
+}
+
+// checkCaller refuses a change that its author could not confirm.
+func checkCaller(caller admin.Principal, to *config.Config) error {
+	if caller.Transport == "swarm" && to.Admin.LocalExecOnly {
+		return errors.New("admin.local_exec_only: with it no manager can reach this node's file; set it at the node's own address")
+	}
+	return nil
 }
 
 // Healthy implements [nodefile.Node].

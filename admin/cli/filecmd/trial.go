@@ -90,6 +90,8 @@ func (t *trial) say(err error) {
 	text := "the node does not answer yet"
 	if why, ok := errors.AsType[notYet](err); ok {
 		text = string(why)
+	} else if refused, ok := errors.AsType[*api.ServerError](err); ok && refused.Status == http.StatusForbidden {
+		text = refused.Error()
 	}
 	if text != t.said {
 		t.said = text
