@@ -35,7 +35,7 @@ func ToMount(all []Device, want config.Disk, system string) (Device, error) {
 		return d, fmt.Errorf("%s has the partitions %s; name one by its label or its path", d.Name, strings.Join(names, ", "))
 	case d.Mountable():
 		return d, nil
-	case d.Kind != "" || !d.Empty():
+	case !d.Empty():
 		return d, fmt.Errorf("%s has data that is no ext4, XFS, Btrfs or FAT file system, and is not formatted; "+
 			"to give that data up, fill the disk with zeros in skep os debug", d.Name)
 	case d.Size < minSize:
@@ -46,6 +46,9 @@ func ToMount(all []Device, want config.Disk, system string) (Device, error) {
 
 // Empty reports whether the device is blank, or has only what an interrupted formatting left.
 func (d Device) Empty() bool {
+	if d.Kind != "" {
+		return false
+	}
 	f, err := d.Open()
 	if err != nil {
 		return false

@@ -30,9 +30,9 @@ type signature struct {
 func signatures() []signature {
 	return []signature{
 		{"luks", 0, "LUKS\xba\xbe", 0, 0},
+		{"iso9660", 32768, "\x01CD001", 32768 + 40, 32},
 		{"gpt", 512, "EFI PART", 0, 0},
 		{"gpt", 4096, "EFI PART", 0, 0},
-		{"iso9660", 32768, "\x01CD001", 32768 + 40, 32},
 		{"udf", 32768, "\x00BEA01", 0, 0},
 		{"xfs", 0, "XFSB", 108, 12},
 		{"ext4", 1024 + 56, "\x53\xef", 1024 + 120, 16},
@@ -50,6 +50,9 @@ func Probe(r io.ReaderAt) Content {
 	for _, s := range signatures() {
 		if bytes.HasPrefix(head[s.at:], []byte(s.magic)) {
 			label, _, _ := bytes.Cut(head[s.labelAt:s.labelAt+s.labelSize], []byte{0})
+			if s.kind == "vfat" && clean(label) == "NO NAME" {
+				label = nil
+			}
 			return Content{Kind: s.kind, Label: clean(label)}
 		}
 	}
@@ -61,6 +64,9 @@ func Probe(r io.ReaderAt) Content {
 // disk whose headers were wiped by mistake.
 func IsBlank(r io.ReaderAt, size int64) (bool, error) {
 	const edge, sample, samples = 4 << 20, 64 << 10, 256
+	if size < sample {
+		return false, nil
+	}
 	zeros, got := make([]byte, sample), make([]byte, sample)
 	var offsets []int64
 	for at := int64(0); at < edge; at += sample {

@@ -1,0 +1,67 @@
+package origin_test
+
+import (
+	"reflect"
+	"testing"
+
+	"skep/appliance/boot/origin"
+	"skep/appliance/boot/seed"
+	"skep/appliance/config"
+)
+
+func offer(source, text string) origin.Offer {
+	return origin.Offer{Seed: seed.Seed{Source: source, NodeFile: []byte(text)}, Cloud: source == "cloud"}
+}
+
+func TestNext_CopiesOnlyWhatIsNew(t *testing.T) {
+	drive, cloud := offer("drive", "a"), offer("cloud", "b")
+	withFile := offer("drive", "a")
+	withFile.Files = map[string][]byte{"ca.pem": nil}
+	copied, _ := origin.Origin{}.Next(false, []origin.Offer{drive})
+	for _, c := range []struct {
+		name         string
+		before       origin.Origin
+		hasFile      bool
+		offers       []origin.Offer
+		take, source string
+	}{
+		{name: "no source"},
+		{name: "the first source counts", offers: []origin.Offer{drive, cloud}, take: "drive", source: "drive"},
+		{name: "a source without a file", offers: []origin.Offer{{}, cloud}, take: "cloud", source: "cloud"},
+		{name: "the operator's own file", hasFile: true, offers: []origin.Offer{drive}},
+		{name: "an unchanged source", before: copied, hasFile: true, offers: []origin.Offer{drive}, source: "drive"},
+		{name: "a removed drive", before: copied, hasFile: true, source: "drive"},
+		{name: "the same file elsewhere", before: copied, hasFile: true, offers: []origin.Offer{offer("cloud", "a")}, source: "cloud"},
+		{name: "a changed source", before: copied, hasFile: true, offers: []origin.Offer{offer("drive", "c")}, take: "drive", source: "drive"},
+		{name: "a further file", before: copied, hasFile: true, offers: []origin.Offer{withFile}, take: "drive", source: "drive"},
+		{name: "a lost copy", before: copied, offers: []origin.Offer{drive}, take: "drive", source: "drive"},
+	} {
+		next, take := c.before.Next(c.hasFile, c.offers)
+		if take == nil {
+			take = &origin.Offer{}
+		}
+		if take.Source != c.take || next.Source != c.source || next.Cloud != (c.source == "cloud") {
+			t.Errorf("%s: takes %q, and remembers %+v", c.name, take.Source, next)
+		}
+	}
+}
+
+func TestOrigin_NameAndNetworkOutlastTheirSource(t *testing.T) {
+	cfg, err := config.Parse([]byte("network: {interfaces: [{match: {name: eth0}, addresses: [10.0.0.2/24], gateway: 10.0.0.1}], ntp: [10.0.0.1]}"), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	o, _ := origin.Read(dir).Next(true, []origin.Offer{{Seed: seed.Seed{Hostname: "first"}}, {Seed: seed.Seed{Hostname: "second", Network: &cfg.Network}}})
+	if err = o.Write(dir); err != nil {
+		t.Fatal(err)
+	}
+	o, _ = origin.Read(dir).Next(true, nil)
+	if got := o.NetworkOf(config.Network{}); o.Hostname != "first" || !reflect.DeepEqual(got, cfg.Network) {
+		t.Errorf("got %s, %+v", o.Hostname, got)
+	}
+	own := config.Network{Interfaces: []config.Interface{{Name: "eth1"}}, NTP: []string{"own"}}
+	if got := o.NetworkOf(own); !reflect.DeepEqual(got, own) {
+		t.Errorf("the node file's network became %+v", got)
+	}
+}
