@@ -130,7 +130,8 @@ func (f *File) propose(ctx context.Context, c machine.Change, by string) (machin
 	if err = f.node.Check(ctx, f.Config(), t.config()); err != nil {
 		err = invalid("%s", t.explain(err))
 	}
-	if same := len(p.Changes)+len(d.files) == 0 && bytes.Equal(d.text, d.former); err != nil || c.DryRun || same {
+	same := len(p.Changes)+len(d.files) == 0 && bytes.Equal(d.text, d.former) && bytes.Equal(d.text, f.text)
+	if err != nil || c.DryRun || same {
 		t.unstage()
 		return p, nil, err
 	}
@@ -141,7 +142,8 @@ func (f *File) propose(ctx context.Context, c machine.Change, by string) (machin
 }
 
 // begin makes [File.Run] start a trial.
-func (f *File) begin(t *trial) {
+func (f *File) begin(ctx context.Context, t *trial) {
+	f.markGood(ctx) // this may be the node's first answer
 	f.trial = t
 	f.notify()
 }
@@ -178,16 +180,20 @@ func (f *File) confirm(ctx context.Context, id string) error {
 	if why := f.waiting(ctx); why != "" {
 		return base.Errorf(errdefs.ErrUnavailable, "%s", why)
 	}
-	if err := f.store.commit(revision{By: t.By, Text: t.Text, Files: t.Files, Good: true}); err != nil {
+	stored, err := f.store.commit(revision{By: t.By, Text: t.Text, Files: t.Files, Good: true})
+	if !stored {
 		t.Deadline = time.Time{}
 		f.last = machine.Outcome{ID: t.ID, Reason: "it could not be stored: " + err.Error()}
 		f.notify()
 		return fmt.Errorf("store the node file: %w", err)
 	}
+	if err != nil {
+		f.logger.WarnContext(ctx, "could not clean up after storing the node file", "err", err)
+	}
+	f.config.Store(mustParse(t.Text))
 	if !t.Restart { // else the node's parts have the paths of the staged files
 		t.unstage()
 	}
-	f.config.Store(mustParse(t.Text))
 	f.problem.Store(new(""))
 	f.text, f.trial, f.last = t.Text, nil, machine.Outcome{ID: t.ID}
 	f.logger.InfoContext(ctx, "kept the changed node file", "by", t.By)
@@ -216,7 +222,9 @@ func (f *File) Run(ctx context.Context) error {
 			f.expire()
 		case <-answered:
 			answered = nil
+			f.mu.Lock()
 			f.markGood(ctx)
+			f.mu.Unlock()
 		}
 	}
 }
@@ -231,8 +239,6 @@ func (f *File) expire() {
 }
 
 func (f *File) markGood(ctx context.Context) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
 	if f.trial != nil || f.Problem() != "" || f.node.Flawed() != nil {
 		return
 	}
@@ -306,7 +312,7 @@ func (f *File) handOver(h handover) error {
 func (f *File) Failed(cause error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	var h handover
+	h := handover{Last: f.last}
 	good, ok := f.store.LastGood()
 	switch {
 	case cause == nil || errors.Is(cause, ErrRestart):

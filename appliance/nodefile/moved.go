@@ -32,6 +32,8 @@ func moved(local string, before, after *config.Config) (from string, to []string
 		for _, a := range candidates {
 			if address := net.JoinHostPort(a.String(), port); address != at.String() {
 				to = append(to, "tcp://"+address)
+			} else if len(hosts) == 1 {
+				return "", nil
 			}
 		}
 	}

@@ -144,6 +144,6 @@ func (f *File) change(w http.ResponseWriter, r *http.Request) error {
 		t.unstage()
 		return err
 	}
-	f.begin(t)
+	f.begin(r.Context(), t)
 	return nil
 }

@@ -86,7 +86,12 @@ func (s *Start) fromDisk(refused string, usable func(*config.Config) error) erro
 		flaw = unusable.Error()
 	}
 	if flaw != "" {
-		if good, ok := s.store.LastGood(); ok && !bytes.Equal(good, text) && (err != nil || usable(mustParse(good)) == nil) {
+		good, ok := s.store.LastGood()
+		if ok && err == nil {
+			// An empty file opens no port, so it is better only than one that ends the node.
+			ok = usable(mustParse(good)) == nil && (refused != "" || !config.IsEmpty(good))
+		}
+		if ok && !bytes.Equal(good, text) {
 			s.Text, s.Problem = good, flaw+"\nThe node runs with its last good file."
 			return nil
 		}

@@ -126,31 +126,40 @@ func next(all []revision) int {
 // Replace makes a text the node file, with files by their paths, without a trial. The present ones
 // stay in the history.
 func (s *Store) Replace(text []byte, files map[string][]byte, by string) error {
-	return s.commit(revision{By: by, Text: config.PlainText(text), Files: files})
+	_, err := s.commit(revision{By: by, Text: config.PlainText(text), Files: files})
+	return err
 }
 
-// commit stores a revision: its text as the node file, and its files.
-func (s *Store) commit(r revision) error {
-	return s.write(func() error {
-		all := s.revisions()
-		if now, err := s.Read(); err == nil && !config.IsEmpty(now) && !slices.ContainsFunc(all, func(o revision) bool { return bytes.Equal(o.Text, now) }) {
-			found := revision{Number: next(all), Name: s.Name, By: "found on the disk", Time: time.Now(), Text: now}
-			if err := s.save(fileOf(found.Number), found); err != nil {
-				return err
-			}
-			all = append(all, found)
+// commit stores a revision: its text as the node file, and its files. If they are stored, an error
+// is about what came after that.
+func (s *Store) commit(r revision) (stored bool, err error) {
+	err = s.write(func() (failed error) {
+		if r.Number, failed = s.keepPresent(); failed != nil {
+			return failed
 		}
-		r.Number, r.Name, r.Time, r.Replaced = next(all), s.Name, time.Now(), map[string][]byte{}
+		r.Name, r.Time, r.Replaced = s.Name, time.Now(), map[string][]byte{}
 		for path := range r.Files {
-			if former, err := os.ReadFile(path); err == nil {
+			if former, unread := os.ReadFile(path); unread == nil {
 				r.Replaced[path] = former
 			}
 		}
-		if err := s.save(pendingName, r); err != nil {
-			return err
+		if failed = s.save(pendingName, r); failed == nil {
+			stored, failed = s.finish(r)
 		}
-		return s.finish(r)
+		return failed
 	})
+	return stored, err
+}
+
+// keepPresent adds the node file to the history unless it is there, and returns the next number.
+func (s *Store) keepPresent() (int, error) {
+	all := s.revisions()
+	number := next(all)
+	now, err := s.Read()
+	if err != nil || config.IsEmpty(now) || slices.ContainsFunc(all, func(r revision) bool { return bytes.Equal(r.Text, now) }) {
+		return number, nil //nolint:nilerr // a file that cannot be read has to be replaceable
+	}
+	return number + 1, s.save(fileOf(number), revision{Number: number, Name: s.Name, By: "found on the disk", Time: time.Now(), Text: now})
 }
 
 // Finish completes a commit that a crash has interrupted. The node file and the files that it
@@ -160,22 +169,31 @@ func (s *Store) Finish() error {
 	if err != nil {
 		return nil //nolint:nilerr // no commit has begun
 	}
-	return s.write(func() error { return s.finish(r) })
+	stored := false
+	err = s.write(func() (failed error) {
+		stored, failed = s.finish(r)
+		return failed
+	})
+	if stored {
+		return nil
+	}
+	return err
 }
 
 // finish writes the files of a pending revision. It gives the revision up if that fails: otherwise
 // a change that was reported as failed would appear at the next start.
-func (s *Store) finish(r revision) (err error) {
-	defer func() { err = errors.Join(err, os.Remove(filepath.Join(s.History, pendingName))) }()
+func (s *Store) finish(r revision) (stored bool, err error) {
+	pending := filepath.Join(s.History, pendingName)
 	if err = s.putFiles(r.Files); err == nil {
 		err = replace(s.Path, r.Text)
 	}
 	if err != nil {
 		_ = s.putFiles(r.Replaced) // as far as that is possible
-		return err
+		return false, errors.Join(err, os.Remove(pending), base.SyncDir(s.History))
 	}
+	// Renaming needs no room. Saving again only drops the copies of the files.
 	r.Files = nil
-	return errors.Join(s.save(fileOf(r.Number), r), s.prune())
+	return true, errors.Join(os.Rename(pending, filepath.Join(s.History, fileOf(r.Number))), s.prune(), s.save(fileOf(r.Number), r))
 }
 
 func (s *Store) putFiles(files map[string][]byte) error {
@@ -206,7 +224,7 @@ func (s *Store) prune() (err error) {
 		for _, content := range r.Replaced {
 			size += len(content)
 		}
-		if good && (age >= keptRevisions || age > 1 && size > keptBytes) {
+		if lastGood := r.Good && !good; !lastGood && (age >= keptRevisions || age > 1 && size > keptBytes) {
 			err = errors.Join(err, os.Remove(filepath.Join(s.History, fileOf(r.Number))))
 		}
 		good = good || r.Good

@@ -36,7 +36,7 @@ func stage(d draft, run string) (*trial, error) {
 	t := &trial{ID: strings.ToLower(rand.Text()), Text: d.text, Files: d.files}
 	t.Dir = filepath.Join(run, stagedDir, t.ID)
 	for path, content := range d.files {
-		if err := replace(filepath.Join(t.Dir, path), content); err != nil {
+		if err := replace(t.staged(path), content); err != nil {
 			t.unstage()
 			return nil, err
 		}
@@ -44,13 +44,16 @@ func stage(d draft, run string) (*trial, error) {
 	return t, nil
 }
 
+// staged returns where a file is during the trial. No ".." leads out of Dir.
+func (t *trial) staged(path string) string { return filepath.Join(t.Dir, filepath.Clean("/"+path)) }
+
 func (t *trial) unstage() { _ = os.RemoveAll(t.Dir) } // else the next start removes it
 
 // config returns the configuration of the trial, which names the staged files.
 func (t *trial) config() *config.Config {
 	cfg, staged := mustParse(t.Text), map[string]string{}
 	for path := range t.Files {
-		staged[path] = filepath.Join(t.Dir, path)
+		staged[path] = t.staged(path)
 	}
 	cfg.Redirect(staged)
 	return cfg
