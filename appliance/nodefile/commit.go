@@ -1,0 +1,106 @@
+package nodefile
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"skep/appliance/base"
+	"skep/appliance/config"
+)
+
+// Replace makes a text the node file, with files by their paths, without a trial. The present ones
+// stay in the history.
+func (s *Store) Replace(text []byte, files map[string][]byte, by string) error {
+	_, err := s.commit(revision{By: by, Text: config.PlainText(text), Files: files})
+	return err
+}
+
+// commit stores a revision: its text as the node file, and its files. If they are stored, an error
+// is about what came after that.
+func (s *Store) commit(r revision) (stored bool, err error) {
+	err = s.write(func() (failed error) {
+		if r.Number, failed = s.keepPresent(); failed != nil {
+			return failed
+		}
+		r.Name, r.Time, r.Replaced = s.Name, time.Now(), map[string][]byte{}
+		for path := range r.Files {
+			if former, unread := os.ReadFile(path); unread == nil {
+				r.Replaced[path] = former
+			}
+		}
+		if failed = s.save(pendingName, r); failed == nil {
+			stored, failed = s.finish(r)
+		}
+		return failed
+	})
+	return stored, err
+}
+
+// keepPresent adds the node file to the history unless it is there, and returns the next number.
+func (s *Store) keepPresent() (int, error) {
+	all := s.revisions()
+	number := next(all)
+	now, err := s.Read()
+	if err != nil || config.IsEmpty(now) || slices.ContainsFunc(all, func(r revision) bool { return bytes.Equal(r.Text, now) }) {
+		return number, nil //nolint:nilerr // a file that cannot be read has to be replaceable
+	}
+	return number + 1, s.save(fileOf(number), revision{Number: number, Name: s.Name, By: "found on the disk", Time: time.Now(), Text: now})
+}
+
+// Finish completes a commit that a crash has interrupted. The node file and the files that it
+// names cannot be replaced in one step, so a commit first writes all of them to the history.
+func (s *Store) Finish() error {
+	r, err := s.revision(pendingName)
+	if err != nil {
+		return nil //nolint:nilerr // no commit has begun
+	}
+	stored := false
+	err = s.write(func() (failed error) {
+		stored, failed = s.finish(r)
+		return failed
+	})
+	if stored {
+		return nil
+	}
+	return err
+}
+
+// finish writes the files of a pending revision. It gives the revision up if that fails: otherwise
+// a change that was reported as failed would appear at the next start.
+func (s *Store) finish(r revision) (stored bool, err error) {
+	pending := filepath.Join(s.History, pendingName)
+	if err = s.putFiles(r.Files); err == nil {
+		err = replace(s.Path, r.Text)
+	}
+	if err != nil {
+		_ = s.putFiles(r.Replaced) // as far as that is possible
+		return false, errors.Join(err, os.Remove(pending), base.SyncDir(s.History))
+	}
+	// Renaming needs no room. Saving again only drops the copies of the files.
+	r.Files = nil
+	return true, errors.Join(os.Rename(pending, filepath.Join(s.History, fileOf(r.Number))), s.prune(), s.save(fileOf(r.Number), r))
+}
+
+func (s *Store) putFiles(files map[string][]byte) error {
+	for path, content := range files {
+		places, err := s.places(path)
+		for _, place := range places {
+			err = errors.Join(err, replace(place, content))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Store) places(path string) ([]string, error) {
+	if s.Places == nil {
+		return []string{path}, nil
+	}
+	return s.Places(path)
+}

@@ -1,0 +1,116 @@
+package nodefile
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/aymanbagabas/go-udiff"
+	"github.com/containerd/errdefs"
+
+	"skep/admin/machine"
+	"skep/appliance/base"
+	"skep/appliance/config"
+)
+
+// propose checks a change and stages its trial, which begins with [File.begin].
+func (f *File) propose(ctx context.Context, c machine.Change, by string) (machine.Plan, *trial, error) {
+	if c.Trial = cmp.Or(c.Trial, machine.MaxTrial); c.Trial < time.Second || c.Trial > machine.MaxTrial {
+		return machine.Plan{}, nil, invalid("a trial of %v; want from 1s to %v", c.Trial, machine.MaxTrial)
+	}
+	if f.trial != nil {
+		return machine.Plan{}, nil, base.Errorf(errdefs.ErrConflict,
+			"a change by %s is on trial for %v more: wait, or keep it with skep node-file confirm", f.trial.By, f.trial.left().Round(time.Second))
+	}
+	d, err := f.store.draft(c)
+	if err != nil {
+		return machine.Plan{}, nil, err
+	}
+	t, err := stage(d, f.run)
+	if err != nil {
+		return machine.Plan{}, nil, err
+	}
+	p := machine.Plan{
+		Diff:    udiff.Unified(f.store.Name, cmp.Or(c.Name, f.store.Name), string(config.Hide(d.former)), string(config.Hide(d.text))),
+		Changes: Changes(f.Config(), t.config(), f.node.Fresh()), Files: slices.Sorted(maps.Keys(d.files)),
+	}
+	if f.node.Flawed() != nil && !needsRestart(p.Changes) {
+		p.Changes = append(p.Changes, machine.KeyChange{Key: "what failed at the last start", Effect: machine.Restart})
+	}
+	if err = f.node.Check(ctx, f.Config(), t.config()); err != nil {
+		err = invalid("%s", t.explain(err))
+	}
+	same := len(p.Changes)+len(d.files) == 0 && bytes.Equal(d.text, d.former) && bytes.Equal(d.text, f.text)
+	if err != nil || c.DryRun || same {
+		t.unstage()
+		return p, nil, err
+	}
+	t.By, t.Restart, t.WasHealthy = by, needsRestart(p.Changes), !f.node.Fresh() && f.node.Healthy(ctx) == nil
+	t.Length, t.Deadline = c.Trial, time.Now().Add(c.Trial)
+	p.Trial = &machine.Trial{ID: t.ID, Left: t.Length}
+	return p, t, nil
+}
+
+// begin makes [File.Run] start a trial.
+func (f *File) begin(ctx context.Context, t *trial) {
+	f.markGood(ctx) // this may be the node's first answer
+	f.trial = t
+	f.notify()
+}
+
+func (f *File) notify() {
+	select {
+	case f.wake <- struct{}{}:
+	default:
+	}
+}
+
+// waiting says why the trial cannot be confirmed yet, or is empty.
+func (f *File) waiting(ctx context.Context) string {
+	if !f.trial.active {
+		return "the change is not in effect yet"
+	}
+	if err := f.node.Flawed(); err != nil && f.trial.Restart {
+		return f.trial.explain(err)
+	}
+	if f.trial.Restart && f.trial.WasHealthy {
+		if err := f.node.Healthy(ctx); err != nil {
+			return "the node is not back in its swarm: " + err.Error()
+		}
+	}
+	return ""
+}
+
+// confirm stores the change that is on trial. An empty id means any.
+func (f *File) confirm(ctx context.Context, id string) error {
+	t := f.trial
+	if t == nil || id != "" && id != t.ID {
+		return base.Errorf(errdefs.ErrNotFound, "no such change is on trial: it was kept or taken back; see skep node-file history")
+	}
+	if why := f.waiting(ctx); why != "" {
+		return base.Errorf(errdefs.ErrUnavailable, "%s", why)
+	}
+	stored, err := f.store.commit(revision{By: t.By, Text: t.Text, Files: t.Files, Good: true})
+	if !stored {
+		t.Deadline = time.Time{}
+		f.last = machine.Outcome{ID: t.ID, Reason: "it could not be stored: " + err.Error()}
+		f.notify()
+		return fmt.Errorf("store the node file: %w", err)
+	}
+	if err != nil {
+		f.logger.WarnContext(ctx, "could not clean up after storing the node file", "err", err)
+	}
+	f.config.Store(mustParse(t.Text))
+	if !t.Restart { // else the node's parts have the paths of the staged files
+		t.unstage()
+	}
+	f.problem.Store(new(""))
+	f.text, f.trial, f.last = t.Text, nil, machine.Outcome{ID: t.ID}
+	f.logger.InfoContext(ctx, "kept the changed node file", "by", t.By)
+	f.notify()
+	return nil
+}

@@ -1,0 +1,150 @@
+package nodefile
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"skep/admin/machine"
+	"skep/appliance/base"
+)
+
+// ErrRestart is the error of [File.Run] when the process has to start again.
+var ErrRestart = errors.New("the node restarts for its node file")
+
+// replyTime is how long a reply may take to leave the node before the process ends.
+const replyTime = 300 * time.Millisecond
+
+// Run puts trials into effect, and takes back those that are not confirmed in time. It returns
+// [ErrRestart] if either needs a new process.
+func (f *File) Run(ctx context.Context) error {
+	answered := f.answered
+	for {
+		left, err := f.step(ctx)
+		if err != nil {
+			return errors.Join(err, base.Pause(ctx, replyTime))
+		}
+		var deadline <-chan time.Time
+		if left > 0 {
+			deadline = time.After(left)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-f.wake:
+		case <-deadline:
+			f.expire()
+		case <-answered:
+			answered = nil
+			f.mu.Lock()
+			f.markGood(ctx)
+			f.mu.Unlock()
+		}
+	}
+}
+
+// expire ends the time of a trial, whatever the wall clock says.
+func (f *File) expire() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.trial != nil && f.trial.active {
+		f.trial.Deadline = time.Time{}
+	}
+}
+
+func (f *File) markGood(ctx context.Context) {
+	if f.trial != nil || f.Problem() != "" || f.node.Flawed() != nil {
+		return
+	}
+	if err := f.store.MarkGood(f.text); err != nil {
+		f.logger.WarnContext(ctx, "could not keep a copy of the node file", "err", err)
+	}
+}
+
+// step advances the trial, and returns the time that it has left; 0 if there is none.
+func (f *File) step(ctx context.Context) (time.Duration, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	t := f.trial
+	switch {
+	case t == nil:
+		return 0, nil
+	case t.active && t.Restart && f.node.Flawed() != nil:
+		return 0, f.takeBack(ctx, f.waiting(ctx))
+	case t.active && t.left() == 0:
+		return 0, f.takeBack(ctx, cmp.Or(f.waiting(ctx), fmt.Sprintf("nobody confirmed it within %v", t.Length)))
+	case t.active:
+	case t.Restart:
+		f.logger.InfoContext(ctx, "restarting with a changed node file on trial", "by", t.By)
+		if err := f.handOver(handover{Trial: t}); !errors.Is(err, ErrRestart) {
+			t.Restart = false
+			return 0, f.takeBack(ctx, err.Error())
+		}
+		return 0, ErrRestart
+	default:
+		f.logger.InfoContext(ctx, "trying a changed node file", "by", t.By)
+		f.config.Store(t.config())
+		if err := f.node.Configure(ctx, f.Config()); err != nil {
+			return 0, f.takeBack(ctx, t.explain(err))
+		}
+		t.active = true
+	}
+	return max(t.left(), time.Nanosecond), nil
+}
+
+// takeBack ends a trial and returns to the former file.
+func (f *File) takeBack(ctx context.Context, reason string) error {
+	t := f.trial
+	if f.last.ID != t.ID {
+		f.last = machine.Outcome{ID: t.ID, Reason: reason}
+	}
+	f.logger.WarnContext(ctx, "took a change of the node file back", "by", t.By, "reason", f.last.Reason)
+	if t.Restart {
+		t.active = false                       // so it is not confirmed meanwhile
+		_ = f.handOver(handover{Last: f.last}) // without it only the reason is lost
+		return ErrRestart
+	}
+	f.trial = nil
+	f.config.Store(mustParse(f.text))
+	if err := f.node.Configure(ctx, f.Config()); err != nil {
+		f.logger.ErrorContext(ctx, "could not return to all of the former node file", "err", err)
+	}
+	t.unstage()
+	return nil
+}
+
+// handOver leaves h for the next process. It returns [ErrRestart] if that worked.
+func (f *File) handOver(h handover) error {
+	if err := saveJSON(filepath.Join(f.run, handoverName), h); err != nil {
+		return err
+	}
+	return ErrRestart
+}
+
+// Failed takes the error with which the node has ended. It returns [ErrRestart] if a new file may
+// be the cause, and the next process will have the former one. Otherwise it returns the error.
+func (f *File) Failed(cause error) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	h := handover{Last: f.last}
+	good, ok := f.store.LastGood()
+	switch {
+	case cause == nil || errors.Is(cause, ErrRestart):
+		return cause
+	case f.trial != nil:
+		h.Last = machine.Outcome{ID: f.trial.ID, Reason: "the node ended with it: " + f.trial.explain(cause)}
+	case ok && !bytes.Equal(good, f.text) && !f.retried:
+		h.Refused = "the node ended with it: " + cause.Error()
+	default:
+		return cause
+	}
+	if err := f.handOver(h); !errors.Is(err, ErrRestart) {
+		return cause
+	}
+	f.logger.Error("starting again with the former node file", "err", cause)
+	return ErrRestart
+}
