@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net"
 	"net/http"
@@ -57,11 +58,32 @@ func (g *Gate) SetRevoked(users map[string]time.Time) {
 // evict closes the connections of refused clients. The request that caused it gets its reply.
 func (g *Gate) evict() {
 	for r, conn := range g.running {
-		causes := r.Method == http.MethodPost && (strings.HasSuffix(r.URL.Path, "/skep/revocations") || strings.HasSuffix(r.URL.Path, "/skep/node-file"))
-		if !causes && g.refusal(r.TLS.VerifiedChains) != nil {
+		if !changesGate(r) && g.refusal(r.TLS.VerifiedChains) != nil {
 			_ = conn.Close()
 		}
 	}
+}
+
+func changesGate(r *http.Request) bool {
+	return r.Method == http.MethodPost && (strings.HasSuffix(r.URL.Path, "/skep/revocations") || strings.HasSuffix(r.URL.Path, "/skep/node-file"))
+}
+
+// gatedBody is the body of a request that [Gate.evict] spares. It fails once the client is refused:
+// otherwise the client could hold the body back, and send it after its revocation.
+type gatedBody struct {
+	io.ReadCloser
+	gate   *Gate
+	chains [][]*x509.Certificate
+}
+
+func (b gatedBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	b.gate.mu.Lock()
+	defer b.gate.mu.Unlock()
+	if refused := b.gate.refusal(b.chains); n > 0 && refused != nil {
+		return 0, refused
+	}
+	return n, err
 }
 
 func (g *Gate) refusal(chains [][]*x509.Certificate) error {
@@ -97,6 +119,9 @@ func (g *Gate) enter(r *http.Request) (leave func(), err error) {
 	}
 	if g.running == nil {
 		g.running = map[*http.Request]net.Conn{}
+	}
+	if changesGate(r) {
+		r.Body = gatedBody{r.Body, g, r.TLS.VerifiedChains}
 	}
 	// Handlers may change their request.
 	entry := &http.Request{Method: r.Method, URL: new(*r.URL), TLS: r.TLS}
