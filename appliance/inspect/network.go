@@ -27,7 +27,7 @@ func Network(own func(name string) bool) (n machine.Network, err error) {
 		if own(a.Name) || own(names[a.MasterIndex]) {
 			continue
 		}
-		i := machine.Interface{Name: a.Name, MAC: a.HardwareAddr.String(), Driver: driver(l), State: state(a), MTU: a.MTU, Bond: names[a.MasterIndex]}
+		i := machine.Interface{Name: a.Name, MAC: mac(a), Driver: driver(l), State: state(a), MTU: a.MTU, Bond: names[a.MasterIndex]}
 		addresses, _ := netlink.AddrList(l, netlink.FAMILY_ALL) // the interface may be gone
 		for _, address := range addresses {
 			i.Addresses = append(i.Addresses, prefix(address.IPNet))
@@ -43,6 +43,14 @@ func Network(own func(name string) bool) (n machine.Network, err error) {
 	}
 	n.DNS, n.Search = resolver()
 	return n, nil
+}
+
+// mac returns a card's own address, also while a bond gives it another.
+func mac(a *netlink.LinkAttrs) string {
+	if member, ok := a.Slave.(*netlink.BondSlave); ok && len(member.PermHardwareAddr) > 0 {
+		return member.PermHardwareAddr.String()
+	}
+	return a.HardwareAddr.String()
 }
 
 func prefix(n *net.IPNet) netip.Prefix {

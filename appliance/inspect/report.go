@@ -33,6 +33,7 @@ type section struct {
 // The archive has no secrets: it has no specs of services and containers, whose variables and
 // arguments may be secret, and all text passes [config.Hide].
 func Report(ctx context.Context, w io.Writer, api http.Handler, image bool) error {
+	cmdline, _ := os.ReadFile("/proc/cmdline") // then it has named no node file
 	packed := gzip.NewWriter(w)
 	archive := tar.NewWriter(packed)
 	for _, s := range sections(api, image) {
@@ -42,7 +43,7 @@ func Report(ctx context.Context, w io.Writer, api http.Handler, image bool) erro
 		if err != nil {
 			text = fmt.Appendf(text, "not available: %v\n", err)
 		}
-		text = withoutSecrets(text)
+		text = withoutSecrets(text, string(cmdline))
 		if err = archive.WriteHeader(&tar.Header{Name: "report/" + s.name, Mode: 0o600, Size: int64(len(text)), ModTime: time.Now()}); err == nil {
 			_, err = archive.Write(text)
 		}
@@ -56,9 +57,14 @@ func Report(ctx context.Context, w io.Writer, api http.Handler, image bool) erro
 	return errors.Join(archive.Close(), packed.Close())
 }
 
-// withoutSecrets also hides the path of a URL with a node file: knowing it may be all that is needed.
-func withoutSecrets(text []byte) []byte {
-	return regexp.MustCompile(`(skep\.config=\w+://[^/\s]+/)\S+`).ReplaceAll(config.Hide(text), []byte("${1}HIDDEN"))
+// withoutSecrets also hides all but the host of the node file's URL, which the kernel's command line
+// and the log have: knowing it may be all that is needed.
+func withoutSecrets(text []byte, cmdline string) []byte {
+	for _, found := range regexp.MustCompile(`skep\.config="?\w+://(?:[^/\s]*@)?([\w.:\[\]-]+)`).FindAllStringSubmatch(cmdline, -1) {
+		address := regexp.MustCompile(`://(?:[^/\s]*@)?` + regexp.QuoteMeta(found[1]) + `(?:[/?][^\s"\\]*)?`)
+		text = address.ReplaceAllLiteral(text, []byte("://"+found[1]+"/HIDDEN"))
+	}
+	return config.Hide(text)
 }
 
 func sections(api http.Handler, image bool) []section {

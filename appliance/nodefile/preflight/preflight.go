@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"os"
@@ -43,8 +44,8 @@ func (m Machine) Check(ctx context.Context, from, to *config.Config) error {
 			"to move it, stop the node, move the directory and edit the file by hand", from.DataDir))
 	}
 	if !m.Image {
-		for key, value := range ImageKeys(to) {
-			if key != "network" || !reflect.DeepEqual(value, from.Network) { // a file for both kinds of machines may have it
+		for _, key := range slices.Sorted(maps.Keys(ImageKeys(to))) {
+			if key != "network" || !reflect.DeepEqual(to.Network, from.Network) { // a file for both kinds of machines may have it
 				errs = append(errs, fmt.Errorf("%s: only the OS image has this; here the machine's own system does it", key))
 			}
 		}
@@ -128,7 +129,7 @@ func (m Machine) swarm(ctx context.Context, from, to config.Swarm) (err error) {
 	if err != nil {
 		return err
 	}
-	if _, notAddress := netip.ParseAddr(listenHost); notAddress == nil && to.Listen != from.Listen {
+	if _, notAddress := netip.ParseAddr(listenHost); (notAddress == nil || listenHost == "") && to.Listen != from.Listen {
 		if listenPort == formerPort {
 			listenPort = "0" // the node itself has the port
 		}
@@ -181,7 +182,7 @@ func kernel(from, to *config.Config, sameNetwork bool) (err error) {
 			err = errors.Join(err, fmt.Errorf("modules: this machine's kernel has no module %s", name))
 		}
 	}
-	for name := range to.Sysctls {
+	for _, name := range slices.Sorted(maps.Keys(to.Sysctls)) {
 		if info, missing := os.Stat(environment.SysctlPath(name)); len(added) == 0 && sameNetwork && (missing != nil || info.IsDir()) {
 			err = errors.Join(err, fmt.Errorf("sysctls: this machine's kernel has no setting %s", name))
 		}
