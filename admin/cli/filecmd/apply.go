@@ -138,7 +138,7 @@ func (c *changing) run(ctx context.Context) error {
 		return err
 	}
 	if !c.nodes.all {
-		return c.changeNode(ctx, nodes[0])
+		return c.changeNode(ctx, nodes[0].byID(ctx, c.docker))
 	}
 	check := c.change
 	check.DryRun = true

@@ -65,6 +65,18 @@ func (s *selection) list(ctx context.Context, docker command.Cli) ([]node, error
 	return nodes, nil
 }
 
+// byID returns the node with its ID as the reference, because a change may rename it. If the ID
+// cannot be had, the request itself reports why.
+func (n node) byID(ctx context.Context, docker command.Cli) node {
+	if n.ref == "" {
+		return n
+	}
+	if found, err := docker.Client().NodeInspect(ctx, n.ref, client.NodeInspectOptions{}); err == nil {
+		n.ref = found.Node.ID
+	}
+	return n
+}
+
 // show calls do for each chosen node, also after an error.
 func (s *selection) show(ctx context.Context, docker command.Cli, do func(node) error) error {
 	nodes, err := s.list(ctx, docker)
