@@ -69,7 +69,7 @@ func locateNodeFile(path string) (s *nodefile.Store, run string, err error) {
 }
 
 // restarting makes the first process of the OS image start the node again.
-type restarting struct{} //nolint:errname // it is no failure
+type restarting struct{}
 
 func (restarting) Error() string   { return "" }
 func (restarting) ExitStatus() int { return initctl.RestartStatus }
