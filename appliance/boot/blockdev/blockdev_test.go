@@ -34,6 +34,7 @@ func device(t *testing.T, size int64, prepare func(*os.File)) blockdev.Device {
 }
 
 func write(t *testing.T, at int64, data string) func(*os.File) {
+	t.Helper()
 	return func(f *os.File) {
 		_, err := f.WriteAt([]byte(data), at)
 		check(t, err)

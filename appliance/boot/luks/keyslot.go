@@ -107,7 +107,10 @@ type Strength bool
 
 // A Random key has 128 random bits or more. One that a person has Chosen is stretched by Argon2id
 // with 64 MiB, the second setting of RFC 9106, which the smallest machines can afford.
-const Random, Chosen Strength = true, false
+const (
+	Random Strength = true
+	Chosen Strength = false
+)
 
 // AddKey adds a keyslot in which key encrypts the volume's key, and returns its ID.
 func (v *Volume) AddKey(volumeKey []byte, key string, strength Strength) (string, error) {
