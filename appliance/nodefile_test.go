@@ -61,6 +61,16 @@ func TestNodeFile_ProxyAndAuthoritiesCarryAPull(t *testing.T) {
 	n.Stop(t)
 }
 
+func TestNodeFile_AnInitThatFailsIsCorrectedByTheAPI(t *testing.T) {
+	t.Parallel()
+	n := nodetest.New(t, nodeBinary(t), "init", strings.Replace(nodetest.File, "advertise: 127.0.0.1", "advertise: eth7", 1))
+	n.Launch(t)
+	n.AwaitNamed(t, "swarm.init is not carried out: .*set swarm.advertise")
+	patchNodeFile(t, n.CLI(t, nodeBinary(t)), "swarm: {advertise: 127.0.0.1}")
+	n.AwaitWell(t)
+	n.Stop(t)
+}
+
 // BenchmarkNodeFile is what skep node-file apply takes for a change that needs no restart.
 func BenchmarkNodeFile(b *testing.B) {
 	n := nodetest.New(b, nodeBinary(b), "node-file", nodetest.File)
