@@ -8,6 +8,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"skep/appliance/boot/modules"
 	"skep/appliance/dataplane"
@@ -30,8 +32,10 @@ type network struct {
 	overlay *overlay.Overlay
 	mesh    *ingress.Mesh
 	names   *dns.Resolver
-	ipsec   *ipsec.ESP // nil if the kernel cannot encrypt
-	noESP   error      // why it cannot
+	// kernel calls [node.prepareSwarmKernel] once; prepared is set after that.
+	kernel   func() dataplane.Kernel
+	prepared atomic.Bool
+	ipsec    *ipsec.ESP // nil before that, and if the kernel cannot encrypt
 	// plane joins the other parts. Containers connect to networks through it.
 	plane *dataplane.Plane
 	lacks []string // what the kernel lacks
@@ -45,12 +49,36 @@ type network struct {
 func (n *node) prepareKernel(ctx context.Context) error {
 	// An error does not matter: the file system may be built in.
 	_ = modules.Load("overlay")
-	n.network.lacks = nil
-	for _, l := range kernel.Prepare(ctx) {
-		n.logger.WarnContext(ctx, "found a part of the kernel missing", "part", l.Part, "err", l.Err, "without", l.Without)
-		n.network.lacks = append(n.network.lacks, l.String())
-	}
+	n.network.lacks = n.logLacks(ctx, kernel.Prepare(ctx))
+	n.network.kernel = sync.OnceValue(func() dataplane.Kernel { return n.prepareSwarmKernel(context.WithoutCancel(ctx)) })
 	return nil
+}
+
+// prepareSwarmKernel does the same for the swarm's networks. The API does not wait for it.
+func (n *node) prepareSwarmKernel(ctx context.Context) (k dataplane.Kernel) {
+	p := &n.network
+	defer p.prepared.Store(true)
+	k.Lacks = slices.Concat(p.lacks, n.logLacks(ctx, kernel.PrepareSwarm(ctx)))
+	if k.NoESP = ipsec.Probe(); k.NoESP != nil {
+		return k
+	}
+	p.ipsec, k.NoESP = ipsec.Open(ipsec.Config{
+		Scope: n.dir.scope(), File: n.dir.join("run", "tunnels"), Lost: n.membership.Refresh, Logger: n.logger.With("part", "network"),
+	})
+	if k.NoESP != nil {
+		k.Lacks = append(k.Lacks, "there are no encrypted networks: "+k.NoESP.Error())
+		return k
+	}
+	k.ESP = p.ipsec
+	return k
+}
+
+func (n *node) logLacks(ctx context.Context, lacks []kernel.Lack) (lines []string) {
+	for _, l := range lacks {
+		n.logger.WarnContext(ctx, "found a part of the kernel missing", "part", l.Part, "err", l.Err, "without", l.Without)
+		lines = append(lines, l.String())
+	}
+	return lines
 }
 
 func (n *node) openNetworks(ctx context.Context) (err error) {
@@ -81,9 +109,8 @@ func (n *node) openNetworks(ctx context.Context) (err error) {
 		Balance: func(ctx context.Context, path string) (dataplane.Balancer, error) {
 			return balance.Open(ctx, balance.Config{Namespace: path, Table: "skep-vip", Logger: logger})
 		},
-		NoESP:     n.network.noESP,
+		Kernel:    n.network.kernel,
 		Mode:      balance.Probe,
-		Lacks:     n.network.lacks,
 		Echo:      echo.Ping,
 		Lookup:    dns.Lookup,
 		MTU:       deviceMTU,
@@ -91,9 +118,6 @@ func (n *node) openNetworks(ctx context.Context) (err error) {
 		PortTaken: link.UDPPortTaken,
 		Acked:     n.membership.NetworksApplied,
 		Logger:    logger,
-	}
-	if n.network.ipsec != nil {
-		c.ESP = n.network.ipsec
 	}
 	n.network.plane = dataplane.New(c)
 	return nil
@@ -111,15 +135,6 @@ func (n *node) openSwarmNetworks(ctx context.Context, logger *slog.Logger) (err 
 	p.mesh, err = ingress.OpenMesh(ctx, ingress.Config{
 		Scope: n.dir.scope(), Bridge: bridge.Name, BridgeSubnet: bridge.Subnet, BridgeGateway: bridge.Gateway,
 		Sandbox: bridge.Sandbox, Logger: logger,
-	})
-	if err != nil {
-		return err
-	}
-	if p.noESP = ipsec.Probe(); p.noESP != nil {
-		return nil //nolint:nilerr // [node.prepareKernel] has logged it
-	}
-	p.ipsec, err = ipsec.Open(ipsec.Config{
-		Scope: n.dir.scope(), File: n.dir.join("run", "tunnels"), Lost: n.membership.Refresh, Logger: logger,
 	})
 	return err
 }
@@ -139,7 +154,7 @@ func (p *network) run() []part {
 // destroy removes all networks from the kernel. No container is left.
 func (p *network) destroy(ctx context.Context) error {
 	err := errors.Join(p.keeper.EndEarlier(), p.mesh.Destroy(ctx), p.overlay.Destroy(ctx))
-	if p.ipsec != nil {
+	if p.kernel().ESP != nil {
 		err = errors.Join(err, p.ipsec.Destroy(ctx))
 	}
 	return errors.Join(err, p.own.Destroy(ctx))

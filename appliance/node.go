@@ -64,6 +64,7 @@ type node struct {
 	host       *host
 	system     *osImage // nil unless the machine runs the OS image
 	exe        string   // path of the program that starts containers
+	exeReady   func() error
 	journal    *engine.Journal
 	recorder   *exporter.Recorder
 	network    network
@@ -228,6 +229,7 @@ func (n *node) lockedParts() []part {
 func (n *node) parts() []part {
 	return append(n.network.run(), []part{
 		{"containers", n.containers.Run},
+		{"runtime program", n.installEarly},
 		{"builder", n.builder.Run},
 		{"standalone", n.standalone.Run},
 		{"swarm", func(ctx context.Context) error { return n.membership.Run(ctx, n.membershipParts()) }},
@@ -297,8 +299,17 @@ func (n *node) install(context.Context) (err error) {
 	if p, ok := embedded.Find(); ok {
 		program = p
 	}
-	n.exe, err = shim.Install(n.dir.join("bin"), Version, program)
+	n.exe, n.exeReady, err = shim.Install(n.dir.join("bin"), Version, program)
 	return err
+}
+
+// installEarly does not leave the installation to the first container: the disk may be full by then.
+func (n *node) installEarly(ctx context.Context) error {
+	n.network.kernel() // a node with one processor answers first
+	if err := n.exeReady(); err != nil {
+		n.logger.WarnContext(ctx, "could not install the program that starts containers", "err", err)
+	}
+	return nil
 }
 
 func (n *node) openImages(context.Context) (err error) {
@@ -332,6 +343,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		Dir:                   n.dir.join("containers"),
 		RunDir:                n.dir.join("run"),
 		Exe:                   n.exe,
+		ExeReady:              n.exeReady,
 		CgroupParent:          n.cgroup(),
 		Images:                n.images,
 		Admit:                 n.images.Admit,
@@ -410,31 +422,32 @@ func (n *node) membershipParts() membership.Parts {
 
 func (n *node) openAPI(ctx context.Context) (err error) {
 	n.api, err = engine.New(engine.Config{
-		Swarm:         n.swarmAPI(),
-		Backups:       n.membership,
-		Containers:    n.containers,
-		Builder:       n.builder,
-		Files:         n.containers,
-		Images:        watchedImages{n.images, &n.pulls, userPullTime},
-		Volumes:       n.volumes,
-		NamedVolumes:  n.serviceVolumes,
-		Networks:      n.network.plane,
-		LocalNetworks: n.network.own,
-		Machine:       n.machine,
-		Reports:       n.otherNodes,
-		Readdress:     n.membership.Readdress,
-		ReadCompose:   compose.Read,
-		OS:            n.os(),
-		MachineRoutes: append(n.machineRoutes(), n.revoked.Routes(n.membership)...),
-		Volatile:      inMemory,
-		TaskLogs:      n.newLogReader(),
-		Host:          n.host,
-		Events:        n.journal,
-		Connect:       n.membership.Connect,
-		Trust:         n.checkTrust,
-		LocalExecOnly: n.cfg.Admin.LocalExecOnly,
-		Version:       Version,
-		Logger:        n.logger.With("part", "api"),
+		Swarm:            n.swarmAPI(),
+		Backups:          n.membership,
+		Containers:       n.containers,
+		Builder:          n.builder,
+		Files:            n.containers,
+		Images:           watchedImages{n.images, &n.pulls, userPullTime},
+		Volumes:          n.volumes,
+		NamedVolumes:     n.serviceVolumes,
+		Networks:         n.network.plane,
+		LocalNetworks:    n.network.own,
+		NetworksPrepared: n.network.prepared.Load,
+		Machine:          n.machine,
+		Reports:          n.otherNodes,
+		Readdress:        n.membership.Readdress,
+		ReadCompose:      compose.Read,
+		OS:               n.os(),
+		MachineRoutes:    append(n.machineRoutes(), n.revoked.Routes(n.membership)...),
+		Volatile:         inMemory,
+		TaskLogs:         n.newLogReader(),
+		Host:             n.host,
+		Events:           n.journal,
+		Connect:          n.membership.Connect,
+		Trust:            n.checkTrust,
+		LocalExecOnly:    n.cfg.Admin.LocalExecOnly,
+		Version:          Version,
+		Logger:           n.logger.With("part", "api"),
 	})
 	if err != nil {
 		return err

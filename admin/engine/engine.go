@@ -33,6 +33,8 @@ type Config struct {
 	// Connect opens a connection to another node, which serves [API.PeerRoutes] on
 	// it. Only managers may connect. Nil means that other nodes are not reachable.
 	Connect func(ctx context.Context, node string) (net.Conn, error)
+	// NetworksPrepared reports whether Networks.Health answers at once. Nil means that it always does.
+	NetworksPrepared func() bool
 	// Machine returns the problems of this machine. It may be nil.
 	Machine func() problems.Machine
 	// NamedVolumes returns those of the volumes that a service names. It may be nil.

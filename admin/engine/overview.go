@@ -119,7 +119,7 @@ func (v *viewer) event(ctx context.Context, ch store.Changes, status overview.St
 			delete(v.services, id)
 		}
 	}
-	f := v.api.facts(ctx, v.api.Swarm.Info(ctx))
+	f := v.api.facts(ctx, v.api.Swarm.Info(ctx), false)
 	for o := range ch.Snapshot.Services.All() {
 		v.services[o.ID].addTo(&f)
 	}

@@ -24,7 +24,7 @@ func (a *API) listProblems(w http.ResponseWriter, r *http.Request) error {
 // Facts returns all facts, from this node's own copy of the state. It waits for the
 // leader only to get the other nodes' reports.
 func (a *API) Facts(ctx context.Context, info swarm.Info) problems.Facts {
-	f := a.facts(ctx, info)
+	f := a.facts(ctx, info, false)
 	s, err := a.Swarm.Replica()
 	if err == nil && f.Info.ControlAvailable {
 		for o := range s.Services.All() {
@@ -99,9 +99,12 @@ func (s *serviceFacts) addTo(f *problems.Facts) {
 }
 
 // facts returns all facts except services and tasks: "docker info" is frequent,
-// and there may be many of them.
-func (a *API) facts(ctx context.Context, info swarm.Info) problems.Facts {
-	f := problems.Facts{Now: time.Now(), Info: info, Stale: stale(ctx), Network: new(a.Networks.Health(ctx))}
+// and there may be many of them. If brief is set, it does not wait for the networks of a node that starts.
+func (a *API) facts(ctx context.Context, info swarm.Info, brief bool) problems.Facts {
+	f := problems.Facts{Now: time.Now(), Info: info, Stale: stale(ctx)}
+	if !brief || a.NetworksPrepared == nil || a.NetworksPrepared() {
+		f.Network = new(a.Networks.Health(ctx))
+	}
 	if a.Machine != nil {
 		f.Machine = a.Machine()
 	}

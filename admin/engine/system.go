@@ -105,7 +105,7 @@ func (a *API) info(w http.ResponseWriter, r *http.Request) error {
 	info.NEventsListener = a.Events.Readers()
 	info.Swarm = a.swarmInfo(ctx)
 	// Clients only show warnings from this list.
-	info.Warnings = slices.Concat(info.Warnings, info.Swarm.Warnings, problems.Warnings(a.facts(ctx, info.Swarm)))
+	info.Warnings = slices.Concat(info.Warnings, info.Swarm.Warnings, problems.Warnings(a.facts(ctx, info.Swarm, true)))
 	return writeJSON(w, http.StatusOK, info)
 }
 

@@ -12,7 +12,7 @@ import (
 // Health returns the state of this node's networks for 'skep status'.
 func (p *Plane) Health(ctx context.Context) object.NetworkHealth {
 	h := object.NetworkHealth{
-		Encrypts: p.cfg.ESP != nil, Repaired: p.repaired.Load() + p.cfg.Overlay.Repaired(), Lacks: p.cfg.Lacks,
+		Encrypts: p.cfg.Kernel().ESP != nil, Repaired: p.repaired.Load() + p.cfg.Overlay.Repaired(), Lacks: p.cfg.Kernel().Lacks,
 	}
 	mode, reason, err := p.cfg.Mode(ctx)
 	if h.Balancer, h.BalancerReason = string(mode), oneLine(reason); err != nil {

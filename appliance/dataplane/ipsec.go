@@ -21,10 +21,10 @@ func (p *Plane) SetIPsecKeys(t *wire.IPsecKeys) {
 // Boot returns another value whenever the kernel has lost the keys of encrypted
 // networks; empty if it cannot encrypt.
 func (p *Plane) Boot() string {
-	if p.cfg.ESP == nil {
+	if p.cfg.Kernel().ESP == nil {
 		return ""
 	}
-	return p.cfg.ESP.Boot()
+	return p.cfg.Kernel().ESP.Boot()
 }
 
 // setIPsec makes the kernel encrypt the traffic of encrypted networks, before any of
@@ -34,8 +34,8 @@ func (p *Plane) Boot() string {
 // or encrypted their traffic since they were made. This also holds after a restart.
 func (p *Plane) setIPsec(ctx context.Context, in *input, last *desired) error {
 	in.existing = map[string]bool{}
-	if p.cfg.ESP == nil {
-		in.self.noESP = p.cfg.NoESP.Error()
+	if p.cfg.Kernel().ESP == nil {
+		in.self.noESP = p.cfg.Kernel().NoESP.Error()
 		return nil
 	}
 	if in.view == nil {
@@ -56,7 +56,7 @@ func (p *Plane) setIPsec(ctx context.Context, in *input, last *desired) error {
 	p.encrypting = true
 	s := ipsec.State{Port: dataPort(in.view) + 1, Local: own}
 	s.Peers = in.ipsecPeers(own.Unmap())
-	if err := p.cfg.ESP.Set(ctx, s); err != nil {
+	if err := p.cfg.Kernel().ESP.Set(ctx, s); err != nil {
 		return fmt.Errorf("encrypted networks: %w", err)
 	}
 	in.protected = true
@@ -98,10 +98,10 @@ func ipsecPeer(p wire.IPsecPair) ipsec.Peer {
 
 // clearIPsec ends the encryption when there is no encrypted network any more.
 func (p *Plane) clearIPsec(ctx context.Context, d *desired) error {
-	if p.cfg.ESP == nil || !p.encrypting || d.hasEncrypted() || d.wantsEncrypted() {
+	if p.cfg.Kernel().ESP == nil || !p.encrypting || d.hasEncrypted() || d.wantsEncrypted() {
 		return nil
 	}
-	if err := p.cfg.ESP.Set(ctx, ipsec.State{}); err != nil {
+	if err := p.cfg.Kernel().ESP.Set(ctx, ipsec.State{}); err != nil {
 		return err
 	}
 	p.encrypting = false

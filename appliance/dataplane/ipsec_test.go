@@ -24,7 +24,7 @@ func keys(version uint64) *wire.IPsecKeys {
 func TestEncryption_BeginsBeforeTheNetworkAndEndsAfterIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		w.cfg.ESP = espPart{w}
+		w.cfg.Kernel = func() Kernel { return Kernel{ESP: espPart{w}} }
 		w.run(t)
 		w.Set(view(1))
 		want(t, w, "frames", "names", "encrypt 0, 0 peers") // an earlier process may have left some
@@ -54,7 +54,7 @@ func TestEncryption_BeginsBeforeTheNetworkAndEndsAfterIt(t *testing.T) {
 func TestEncryption_AnExistingNetworkWaitsForKeysAfterARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		w.cfg.ESP = espPart{w}
+		w.cfg.Kernel = func() Kernel { return Kernel{ESP: espPart{w}} }
 		w.made = map[string]bool{"front": true}
 		w.run(t)
 		w.Set(view(2, secret()))

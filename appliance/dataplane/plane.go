@@ -22,10 +22,9 @@ type Config struct {
 	Overlay Overlay
 	Mesh    Mesh
 	DNS     Resolver
-	// ESP is nil if the kernel cannot encrypt. Then there are no encrypted networks,
-	// and NoESP says why.
-	ESP   Encryption
-	NoESP error
+	// Kernel prepares the kernel for the swarm's networks. Only its first call may take long,
+	// and all return the same.
+	Kernel func() Kernel
 	// Balance opens the balancer of the namespace at path. It goes on with what an
 	// earlier process left there.
 	Balance func(ctx context.Context, path string) (Balancer, error)
@@ -38,8 +37,6 @@ type Config struct {
 	// Mode returns the kernel's balancer, and why it is not IPVS if it is not. It is
 	// implemented by net/balance's Probe.
 	Mode func(context.Context) (mode balance.Mode, reason string, err error)
-	// Lacks describes the parts that the kernel does not have.
-	Lacks []string
 	// Echo and Lookup send the probes of [Plane.Check] from the namespace at path.
 	// They are implemented by net/echo and net/dns.
 	Echo   func(ctx context.Context, path string, sources, targets []netip.Addr) (map[netip.Addr]time.Duration, error)
@@ -48,6 +45,16 @@ type Config struct {
 	// now. It must not block. It may be nil.
 	Acked  func(wire.NetworksApplied)
 	Logger *slog.Logger
+}
+
+// Kernel is what the kernel has for networks.
+type Kernel struct {
+	// ESP is nil if the kernel cannot encrypt. Then there are no encrypted networks,
+	// and NoESP says why.
+	ESP   Encryption
+	NoESP error
+	// Lacks describes the parts that the kernel does not have.
+	Lacks []string
 }
 
 // Plane manages the swarm's networks on this node. Its methods may be called from any

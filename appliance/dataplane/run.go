@@ -32,6 +32,7 @@ func (p *Plane) Run(ctx context.Context) error {
 	retry := time.NewTimer(storedViewTimeout) // a first view that was held back
 	defer retry.Stop()
 	p.reopenLocalDNS(ctx)
+	p.cfg.Kernel() // before the first plan, and without a lock
 	wait := retryMin
 	for {
 		select {
@@ -133,8 +134,8 @@ func (p *Plane) repair(ctx context.Context) {
 	}
 	p.repairPart(ctx, "mesh", p.cfg.Mesh.Check)
 	p.repairPart(ctx, "names", p.cfg.DNS.Check)
-	if p.cfg.ESP != nil && p.encrypting {
-		p.repairPart(ctx, "encryption", p.cfg.ESP.Check)
+	if p.cfg.Kernel().ESP != nil && p.encrypting {
+		p.repairPart(ctx, "encryption", p.cfg.Kernel().ESP.Check)
 	}
 	_ = each(containers, func(c *attachedContainer) error {
 		p.repairPart(ctx, "services of "+short(c.endpoint.ID), c.check)

@@ -142,8 +142,8 @@ func newWorld(t *testing.T, found ...base.Endpoint) *world {
 		Balance: func(_ context.Context, path string) (Balancer, error) {
 			return &balancerPart{w, path}, w.note("balancer %s", path)
 		},
-		NoESP: errors.New("no xfrm"),
-		Mode:  func(context.Context) (balance.Mode, string, error) { return balance.NFT, "no IPVS", nil },
+		Kernel: func() Kernel { return Kernel{NoESP: errors.New("no xfrm")} },
+		Mode:   func(context.Context) (balance.Mode, string, error) { return balance.NFT, "no IPVS", nil },
 		Echo: func(_ context.Context, path string, sources, targets []netip.Addr) (map[netip.Addr]time.Duration, error) {
 			return w.echoes, w.note("echo from %s %v to %v", path, sources, sorted(targets))
 		},

@@ -62,8 +62,10 @@ type Config struct {
 	// RunDir has the files that are void after a reboot, in "containers" and
 	// "libcontainer"; it belongs on a tmpfs.
 	Dir, RunDir string
-	// Exe is the program that shims run from; see shim.Install.
-	Exe string
+	// Exe is the program that shims run from. ExeReady, if it is not nil, is called before each
+	// use. See shim.Install.
+	Exe      string
+	ExeReady func() error
 	// CgroupParent is the absolute path of the cgroup that holds all containers.
 	CgroupParent string
 	Images       Images

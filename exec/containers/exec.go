@@ -212,7 +212,7 @@ func (e *Engine) spawnExec(ctx context.Context, x *execution, run string, size [
 	if err := os.MkdirAll(run, 0o700); err != nil {
 		return nil, fmt.Errorf("make run directory: %w", err)
 	}
-	return shim.Start(ctx, shim.Plan{
+	return e.startShim(ctx, shim.Plan{
 		Exe: e.cfg.Exe, Name: x.inst.id[:12], RunDir: run, Job: j,
 		Terminal: x.req.Tty, Stdin: x.req.AttachStdin, Wants: []shim.Want{0, want}, Started: e.moveShim,
 	})

@@ -169,7 +169,7 @@ func (e *Engine) launch(ctx context.Context, c *instance) (*shim.Process, error)
 	for _, a := range waiting {
 		plan.Wants = append(plan.Wants, a.want)
 	}
-	proc, err := shim.Start(ctx, plan)
+	proc, err := e.startShim(ctx, plan)
 	if err != nil {
 		for _, a := range waiting {
 			a.conn <- nil
@@ -180,6 +180,15 @@ func (e *Engine) launch(ctx context.Context, c *instance) (*shim.Process, error)
 		a.conn <- proc.Conns[i+1]
 	}
 	return proc, nil
+}
+
+func (e *Engine) startShim(ctx context.Context, p shim.Plan) (*shim.Process, error) {
+	if e.cfg.ExeReady != nil {
+		if err := e.cfg.ExeReady(); err != nil {
+			return nil, err
+		}
+	}
+	return shim.Start(ctx, p)
 }
 
 func (e *Engine) plan(r *record, j *reexec.Job) (shim.Plan, error) {

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 )
 
 // Program is the program of shims.
@@ -35,19 +36,32 @@ func (Self) Open() (io.ReadCloser, error) { return os.Open(self) }
 // programs from which no process runs. Shims run from that file and not from the node's binary,
 // because an upgrade replaces that one, and the runtime needs the file of a running container to
 // stay as it is.
-func Install(dir, version string, p Program) (exe string, err error) {
+//
+// It only returns the path. The work is done by ready, when it is first called: it takes seconds on a
+// slow processor. After an error the next call tries again.
+func Install(dir, version string, p Program) (exe string, ready func() error, err error) {
 	sum, err := p.Sum()
 	if err != nil {
-		return "", fmt.Errorf("install in %s: %w", dir, err)
+		return "", nil, fmt.Errorf("install in %s: %w", dir, err)
 	}
 	name := fileName(version, sum)
 	exe = filepath.Join(dir, name, "skep")
-	if found, unreadable := sumOf(exe); unreadable != nil || !bytes.Equal(found, sum) {
-		if err := copyProgram(p, exe, sum); err != nil {
-			return "", fmt.Errorf("install in %s: %w", dir, err)
+	var mu sync.Mutex
+	var done bool
+	return exe, func() error {
+		mu.Lock()
+		defer mu.Unlock()
+		if done {
+			return nil
 		}
-	}
-	return exe, prune(dir, name)
+		if found, unreadable := sumOf(exe); unreadable != nil || !bytes.Equal(found, sum) {
+			if err := copyProgram(p, exe, sum); err != nil {
+				return fmt.Errorf("install in %s: %w", dir, err)
+			}
+		}
+		done = true
+		return prune(dir, name)
+	}, nil
 }
 
 func fileName(version string, sum []byte) string {

@@ -233,6 +233,31 @@ func TestShim_LogOfLongLinesIsWhole(t *testing.T) {
 	}
 }
 
+func install(dir, version string, p shim.Program) (string, error) {
+	exe, ready, err := shim.Install(dir, version, p)
+	if err != nil {
+		return "", err
+	}
+	return exe, ready()
+}
+
+func TestInstall_TriesAgainAfterAnError(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "bin")
+	exe, ready, err := shim.Install(dir, "v1", program{"#!", "#!"})
+	if err = errors.Join(err, os.WriteFile(dir, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if ready() == nil {
+		t.Fatal("installed below a file")
+	}
+	if err = errors.Join(os.Remove(dir), ready()); err != nil {
+		t.Fatal(err)
+	}
+	if b, err := os.ReadFile(exe); err != nil || string(b) != "#!" {
+		t.Errorf("installed %q, %v", b, err)
+	}
+}
+
 func TestInstall(t *testing.T) {
 	dir := t.TempDir()
 	old := filepath.Join(dir, "v0-0000", "skep")
@@ -251,7 +276,7 @@ func TestInstall(t *testing.T) {
 	if err = cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	exe, err := shim.Install(dir, "v2/x", shim.Self{})
+	exe, err := install(dir, "v2/x", shim.Self{})
 	if err != nil || !strings.HasPrefix(exe, filepath.Join(dir, "v2-x-")) || filepath.Base(exe) != "skep" {
 		t.Fatalf("installed %s, %v", exe, err)
 	}
@@ -266,7 +291,7 @@ func TestInstall(t *testing.T) {
 	if err = os.WriteFile(exe, []byte("damaged"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	again, err := shim.Install(dir, "v2/x", shim.Self{})
+	again, err := install(dir, "v2/x", shim.Self{})
 	if err != nil || again != exe {
 		t.Fatalf("installed %s, %v", again, err)
 	}
@@ -294,14 +319,14 @@ func (p program) Open() (io.ReadCloser, error) {
 
 func TestInstall_PlacesWhatItIsGivenAndNothingElse(t *testing.T) {
 	dir := t.TempDir()
-	exe, err := shim.Install(dir, "v1", program{"#!", "#!"})
+	exe, err := install(dir, "v1", program{"#!", "#!"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if b, err := os.ReadFile(exe); err != nil || string(b) != "#!" {
 		t.Errorf("installed %q, %v", b, err)
 	}
-	if exe, err = shim.Install(dir, "v1", program{"damaged", "whole"}); err == nil {
+	if exe, err = install(dir, "v1", program{"damaged", "whole"}); err == nil {
 		t.Errorf("installed another program as %s", exe)
 	}
 }

@@ -34,15 +34,22 @@ func (l Lack) String() string {
 	return fmt.Sprintf("this kernel has no %s: %s (%s)", l.Part, l.Without, strings.ReplaceAll(l.Err.Error(), "\n", "; "))
 }
 
-// Prepare loads the modules and returns the missing parts, the most important first.
-// It is called before anything of a node's networks is made. A missing part is no
+// Prepare loads the modules of a node's own networks and returns the missing parts, the most
+// important first. It is called before anything of them is made. A missing part is no
 // error here: what needs it fails later.
-func Prepare(ctx context.Context) []Lack {
+func Prepare(ctx context.Context) []Lack { return prepare(ctx, localParts()) }
+
+// PrepareSwarm does the same for the parts that only a swarm's networks need. On a slow processor
+// that takes seconds, most of them for the random generator of IPsec.
+func PrepareSwarm(ctx context.Context) []Lack { return prepare(ctx, swarmParts()) }
+
+func prepare(ctx context.Context, parts []part) []Lack {
 	var lacks []Lack
-	for _, p := range parts() {
-		loading := modules.Load(p.modules...)
+	var batch modules.Batch
+	for _, p := range parts {
+		loading := batch.Load(p.modules...)
 		// Not every kernel has these.
-		_ = modules.Load(p.optional...)
+		_ = batch.Load(p.optional...)
 		if err := p.try(ctx); err != nil {
 			lacks = append(lacks, Lack{Part: p.name, Without: p.without, Err: errors.Join(err, loading)})
 		}
@@ -53,7 +60,7 @@ func Prepare(ctx context.Context) []Lack {
 // Modules returns the modules that a kernel needs if it has nothing of this built in.
 func Modules() []string {
 	var all []string
-	for _, p := range parts() {
+	for _, p := range append(localParts(), swarmParts()...) {
 		all = append(all, p.modules...)
 	}
 	return all

@@ -34,7 +34,7 @@ func TestPrepare(t *testing.T) {
 		t.Skip("runs in a virtual machine: see TestInVM")
 	}
 	for range 2 { // loading a loaded module is no error
-		lacks := kernel.Prepare(t.Context())
+		lacks := append(kernel.Prepare(t.Context()), kernel.PrepareSwarm(t.Context())...)
 		if len(lacks) != 1 || lacks[0].Part != "VXLAN" || !errors.Is(lacks[0].Err, fs.ErrNotExist) {
 			t.Fatalf("the kernel lacks %q, want VXLAN", lacks)
 		}

@@ -28,7 +28,7 @@ type part struct {
 	try func(context.Context) error
 }
 
-func parts() []part {
+func localParts() []part {
 	return []part{{
 		name: "network devices of containers (bridge, veth)", without: "containers have no networks",
 		modules: []string{"bridge", "veth"}, optional: []string{"macvlan", "ipvlan"},
@@ -36,16 +36,23 @@ func parts() []part {
 	}, {
 		name: "nftables", without: "containers have no networks",
 		modules: []string{
-			"nf_tables", "nf_conntrack_netlink", "nft_chain_nat", "nft_ct", "nft_nat", "nft_masq", "nft_redir", "nft_numgen",
-			"nft_fib_ipv4", "nft_fib_ipv6", "nft_fib_inet", "nft_reject_ipv4", "nft_reject_ipv6", "nft_reject_inet", "nft_meta_bridge",
+			"nf_tables", "nf_conntrack_netlink", "nft_chain_nat", "nft_ct", "nft_nat", "nft_masq",
+			"nft_fib_ipv4", "nft_fib_ipv6", "nft_fib_inet", "nft_reject_ipv4", "nft_reject_ipv6", "nft_reject_inet",
 		},
 		try: filter,
-	}, {
+	}}
+}
+
+func swarmParts() []part {
+	return []part{{
 		name: "VXLAN", without: "there are no networks across nodes, nor ports that all nodes publish",
 		modules: []string{"vxlan"}, try: devices(&netlink.Vxlan{VxlanId: 1, Port: 4789, Proxy: true}),
 	}, {
+		name: "nftables for bridges", without: "there are no networks across nodes, nor ports that all nodes publish",
+		modules: []string{"nft_meta_bridge"}, try: filterFrames,
+	}, {
 		name: "balancer (IPVS, nor all of nftables)", without: "services have no addresses, nor ports that all nodes publish",
-		modules: []string{"ip_vs", "ip_vs_rr"}, try: balancer,
+		modules: []string{"ip_vs", "ip_vs_rr", "nft_redir", "nft_numgen"}, try: balancer,
 	}, {
 		name: "encryption (IPsec ESP with AES-GCM)", without: "there are no encrypted networks",
 		modules:  []string{"xfrm_user", "esp4", "gcm", "ctr", "ghash_generic", "sha512_generic", "drbg", "seqiv"},
@@ -77,19 +84,25 @@ func devices(all ...netlink.Link) func(context.Context) error {
 	}
 }
 
-// filter writes a table like the node's own, and one for frames.
+// filter writes a table like the node's own.
 func filter(context.Context) error {
-	subnet := netip.MustParsePrefix("192.0.2.0/24")
-	packets := publish.Plan(publish.Network{Table: "probe", Bridge: "probe", Subnet: subnet}, nil)
-	frames := nft.Table{Family: nft.Bridge, Name: "probe", Chains: []nft.Chain{{
+	return write(publish.Plan(publish.Network{Table: "probe", Bridge: "probe", Subnet: netip.MustParsePrefix("192.0.2.0/24")}, nil))
+}
+
+// filterFrames writes a table for the frames of a bridge.
+func filterFrames(context.Context) error {
+	return write(nft.Table{Family: nft.Bridge, Name: "probe", Chains: []nft.Chain{{
 		Name: "prerouting", Hook: &nft.Hook{Type: "filter", Point: nft.Prerouting}, Rules: []nft.Rule{nft.Rule{}.IfName("lo").Accept()},
-	}}}
+	}}})
+}
+
+func write(t nft.Table) error {
 	return link.WithinNew(func() error {
 		c, err := nft.Open()
 		if err != nil {
 			return err
 		}
-		return errors.Join(c.Replace(packets), c.Replace(frames), c.Close())
+		return errors.Join(c.Replace(t), c.Close())
 	})
 }
 

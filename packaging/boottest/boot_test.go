@@ -20,7 +20,7 @@ func TestMachine_RunsScripts(t *testing.T) {
 	switch stage := os.Getenv(stageVariable); stage {
 	case "":
 	case "swarm":
-		for _, l := range kernel.Prepare(t.Context()) { // for the switch
+		for _, l := range append(kernel.Prepare(t.Context()), kernel.PrepareSwarm(t.Context())...) { // for the switch
 			t.Error(l)
 		}
 		nodetest.SwarmScripts(t, "/scripts/"+stage, "/bin/skep", "/bin/docker")

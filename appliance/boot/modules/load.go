@@ -21,13 +21,7 @@ import (
 // Load loads modules of the running kernel, by name or alias, with their dependencies. A
 // module that is loaded or built in is no error; an unknown one is an error of the kind
 // fs.ErrNotExist. After an error Load goes on with the next name.
-func Load(names ...string) error {
-	dir, err := Dir()
-	if err != nil {
-		return err
-	}
-	return LoadFrom(dir, names...)
-}
+func Load(names ...string) error { return new(Batch).Load(names...) }
 
 // Exists reports whether the running kernel has a module, loaded or not.
 func Exists(name string) bool {
@@ -45,15 +39,33 @@ func Exists(name string) bool {
 
 // LoadFrom is [Load] with the modules of the given directory.
 func LoadFrom(dir string, names ...string) error {
-	names = slices.DeleteFunc(slices.Clone(names), live)
-	if len(names) == 0 {
+	return (&Batch{dir: dir}).Load(names...)
+}
+
+// Batch is for several calls of [Load] in a row: it reads the database once at most.
+type Batch struct {
+	dir    string
+	loader *Loader
+}
+
+// Load is like the function [Load].
+func (b *Batch) Load(names ...string) (err error) {
+	if names = slices.DeleteFunc(slices.Clone(names), live); len(names) == 0 {
 		return nil
 	}
-	db, err := Open(dir)
-	if err != nil {
-		return fmt.Errorf("load modules %s: %w", strings.Join(names, ", "), err)
+	if b.dir == "" {
+		if b.dir, err = Dir(); err != nil {
+			return err
+		}
 	}
-	return NewLoader(db).Load(names...)
+	if b.loader == nil {
+		db, err := Open(b.dir)
+		if err != nil {
+			return fmt.Errorf("load modules %s: %w", strings.Join(names, ", "), err)
+		}
+		b.loader = NewLoader(db)
+	}
+	return b.loader.Load(names...)
 }
 
 // Loader loads modules, each at most once. It may be used by several goroutines.
