@@ -17,6 +17,7 @@ func TestPatch_KeepsCommentsAndOtherSections(t *testing.T) {
 		"removed": {file, "pool:\nhostname: null", strings.NewReplacer("pool: {exclude: true}", "", "hostname:   a   # spaced\n", "").Replace(file)},
 		"a list":  {"modules: [a, b] # mine\n", "modules: [c]", "modules: [c] # mine\n"},
 		"flow":    {"{hostname: a}", "log: {level: warn}", "{hostname: a, log: {level: warn}}\n"},
+		"null":    {"swarm: {init: }\n", "swarm: {advertise: eth0}", "swarm: {init: null, advertise: eth0}\n"},
 		"empty":   {"# nothing\r\n", "\ufeffhostname: b\r\n", "# nothing\nhostname: b\n"},
 		"fenced":  {"```yaml\nhostname: a\n```\n", "hostname: b", "```yaml\nhostname: b\n```\n"},
 	} {

@@ -142,7 +142,18 @@ func sectionOf(root *yaml.Node, key string, lines []string) (from, to int) {
 	return from, to
 }
 
+// spellNulls writes out the empty values between braces, which the encoder would make strings.
+func spellNulls(n *yaml.Node, flow bool) {
+	if flow && n.Kind == yaml.ScalarNode && null(n) && n.Value == "" {
+		n.Value = "null"
+	}
+	for _, child := range n.Content {
+		spellNulls(child, flow || n.Style == yaml.FlowStyle)
+	}
+}
+
 func encode(n *yaml.Node) ([]byte, error) {
+	spellNulls(n, false)
 	var text bytes.Buffer
 	enc := yaml.NewEncoder(&text)
 	enc.SetIndent(2)
