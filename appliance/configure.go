@@ -68,7 +68,7 @@ func (n *node) Check(ctx context.Context, from, to *config.Config) error {
 	}
 	m := preflight.Machine{Image: upgrade.OnImage(), Disk: machineFindings().Disk, Interfaces: network.Interfaces, Listening: n.listening}
 	if n.unlocked.Load() {
-		m.Addresses = n.membership.CheckFile
+		m.Addresses = func(s config.Swarm) error { return n.membership.CheckFile(ctx, s) }
 	}
 	return errors.Join(checkCaller(admin.Caller(ctx), to), checkFiles(to), n.checkLaterFiles(from, to), m.Check(ctx, from, to))
 }
@@ -87,6 +87,14 @@ func (n *node) Healthy(ctx context.Context) error {
 		return errors.New("it is locked")
 	}
 	return n.membership.Healthy(ctx)
+}
+
+// OwnAddress implements [nodefile.Node].
+func (n *node) OwnAddress(ctx context.Context) error {
+	if !n.unlocked.Load() {
+		return errors.New("it is locked")
+	}
+	return n.membership.OwnAddress(ctx)
 }
 
 // Fresh implements [nodefile.Node].

@@ -32,7 +32,7 @@ func address(f Facts) []Problem {
 	case !a.InFile:
 		p.Hint = "skep swarm readdress --advertise-addr " + a.Instead.String()
 	case a.File == "":
-		p.Details = []string{fmt.Sprintf("set swarm.advertise in the node file to %s or to the name of a card, and restart the machine", a.Instead)}
+		p.Hint = fmt.Sprintf("echo 'swarm: {advertise: \"%s\"}' | skep node-file apply --patch -", a.Instead)
 	default:
 		old := strings.ReplaceAll(a.Advertised.String(), ".", `\.`)
 		p.Hint = fmt.Sprintf(`sed -i 's/\b%s\b/%s/g' %s && systemctl restart skep`, old, a.Instead, quoted(a.File))

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"skep/appliance/config"
@@ -16,13 +17,34 @@ func (m *Membership) Fresh() bool {
 	return st.ClusterID == "" && !st.Left
 }
 
-// CheckFile returns why a fresh node could not found a swarm with this section of a node file.
-func (m *Membership) CheckFile(file config.Swarm) error {
+// CheckFile returns why a fresh node could not found a swarm with this section of a node file, or
+// why the other nodes would lose a member.
+func (m *Membership) CheckFile(ctx context.Context, file config.Swarm) error {
+	other := &Membership{cfg: Config{File: file, Links: m.cfg.Links, Keys: m.cfg.Keys, Logger: m.cfg.Logger}}
 	if file.Init == nil || !m.Fresh() {
+		if m.OwnAddress(ctx) != nil {
+			return nil // its address is translated, or this file is to mend it
+		}
+		return other.OwnAddress(ctx)
+	}
+	if _, err := other.addresses(addressesOf(initRequest(file))); err != nil {
+		return fmt.Errorf("%w; set swarm.advertise", err)
+	}
+	return nil
+}
+
+// OwnAddress returns an error if a member of a swarm advertises an address that its machine lacks.
+func (m *Membership) OwnAddress(ctx context.Context) error {
+	st := m.cfg.Keys.State()
+	if st.ClusterID == "" {
 		return nil
 	}
-	other := &Membership{cfg: Config{File: file, Links: m.cfg.Links}}
-	_, err := other.addresses(addressesOf(initRequest(file)))
+	at, err := m.currentAddresses(ctx, st)
+	links, _ := m.cfg.Links() // then the call above has failed
+	if err == nil && !hasAddress(links, at.advertise.Addr()) {
+		err = fmt.Errorf("other nodes would look for this one at %s, which the machine does not have; want one of its addresses or cards as swarm.advertise, "+
+			"or, for an address that is translated on its way, skep swarm readdress", at.advertise.Addr())
+	}
 	return err
 }
 

@@ -80,7 +80,7 @@ func (m *Membership) Readdress(ctx context.Context, advertise string, managers [
 // addresses of the control port and the data path follow if they were the advertised one.
 func (s *clusterSession) advertiseAs(ctx context.Context, text string) error {
 	if s.cfg.File.Advertise != "" {
-		return base.Errorf(errdefs.ErrInvalidArgument, "the node file sets this node's address: change swarm.advertise there, and start the node again")
+		return base.Errorf(errdefs.ErrInvalidArgument, "the node file sets this node's address: change swarm.advertise with skep node-file edit")
 	}
 	old, err := s.currentAddresses(ctx, s.cfg.Keys.State())
 	if err != nil {

@@ -20,6 +20,8 @@ type Node interface {
 	Configure(ctx context.Context, c *config.Config) error
 	// Healthy returns nil if the node is well in its swarm, or in none.
 	Healthy(ctx context.Context) error
+	// OwnAddress returns an error if the node advertises an address that its machine lacks.
+	OwnAddress(ctx context.Context) error
 	// Fresh reports whether the node has never been in a swarm.
 	Fresh() bool
 	// Flawed returns what the file asks for and the node runs without, or nil.

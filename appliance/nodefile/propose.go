@@ -50,6 +50,7 @@ func (f *File) propose(ctx context.Context, c machine.Change, by string) (machin
 		return p, nil, err
 	}
 	t.By, t.Restart, t.WasHealthy = by, needsRestart(p.Changes), !f.node.Fresh() && f.node.Healthy(ctx) == nil
+	t.HadAddress = f.node.OwnAddress(ctx) == nil
 	t.Length, t.Deadline = c.Trial, time.Now().Add(c.Trial)
 	p.Trial = &machine.Trial{ID: t.ID, Left: t.Length}
 	return p, t, nil
@@ -76,6 +77,11 @@ func (f *File) waiting(ctx context.Context) string {
 	}
 	if err := f.node.Flawed(); err != nil && f.trial.Restart {
 		return f.trial.explain(err)
+	}
+	if f.trial.Restart && f.trial.HadAddress {
+		if err := f.node.OwnAddress(ctx); err != nil {
+			return err.Error()
+		}
 	}
 	if f.trial.Restart && f.trial.WasHealthy {
 		if err := f.node.Healthy(ctx); err != nil {

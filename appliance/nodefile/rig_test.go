@@ -28,7 +28,7 @@ const (
 )
 
 // faults are the errors of a node's methods.
-type faults struct{ check, configure, healthy, flawed error }
+type faults struct{ check, configure, healthy, address, flawed error }
 
 // rig is a machine whose node does nothing but follow its file.
 type rig struct {
@@ -58,6 +58,7 @@ func (r *rig) now() faults {
 
 func (r *rig) Check(context.Context, *config.Config, *config.Config) error { return r.now().check }
 func (r *rig) Healthy(context.Context) error                               { return r.now().healthy }
+func (r *rig) OwnAddress(context.Context) error                            { return r.now().address }
 func (r *rig) Flawed() error                                               { return r.now().flawed }
 func (r *rig) Fresh() bool                                                 { return false }
 

@@ -24,6 +24,8 @@ type trial struct {
 	Restart bool
 	// WasHealthy is set if the node was well in its swarm before. It has to be so again.
 	WasHealthy bool
+	// HadAddress is the same for [Node.OwnAddress].
+	HadAddress bool
 	Length     time.Duration
 	Deadline   time.Time
 

@@ -55,6 +55,8 @@ func TestTrial_WithARestartIsKeptOnceTheNodeIsBackInItsSwarm(t *testing.T) {
 		r.restarts()
 		r.runsWith(restarting)
 		r.fails(r.confirm(plan.Trial.ID), "no leader")
+		r.set(faults{address: errors.New("it lacks its address")})
+		r.fails(r.confirm(plan.Trial.ID), "it lacks its address")
 		r.holds("swarm.yaml", first)
 		r.set(faults{})
 		r.check(r.confirm(plan.Trial.ID))

@@ -139,7 +139,7 @@ func (m Machine) swarm(ctx context.Context, from, to config.Swarm) (err error) {
 	}
 	if m.Addresses != nil && !reflect.DeepEqual(from, to) {
 		if failed := m.Addresses(to); failed != nil {
-			return fmt.Errorf("swarm: %w; set swarm.advertise", failed)
+			return fmt.Errorf("swarm: %w", failed)
 		}
 	}
 	return nil

@@ -46,7 +46,7 @@ func TestCheck(t *testing.T) {
 		{to: cards("{bond: {of: [eth0, eth9]}, dhcp: true}"), image: true, want: "no card eth9"},
 		{to: "swarm: {advertise: eth0}"},
 		{to: "swarm: {advertise: eth9}", want: "swarm.advertise: this machine has no card eth9"},
-		{to: "swarm: {init: {}}", want: "two cards; set swarm.advertise"},
+		{to: "swarm: {init: {}}", want: "swarm: two cards"},
 		{to: "swarm: {listen: '127.0.0.1:TAKEN'}", want: "already in use"},
 		{to: "swarm: {listen: ':TAKEN'}", want: "already in use"},
 		{from: "swarm: {listen: ':TAKEN'}", to: "swarm: {listen: '127.0.0.1:TAKEN'}"},
