@@ -24,7 +24,9 @@ func (n *node) serve(ctx context.Context) error {
 	}
 	answering := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		n.handler.ServeHTTP(w, r)
-		n.file.Answered()
+		if n.unlocked.Load() { // only then has all of the file been used
+			n.file.Answered()
+		}
 	})
 	server := &admin.Server{Listeners: n.listeners, Handler: answering, Gate: &n.gate, Logger: n.logger.With("part", "admin"), Grace: time.Second}
 	return n.serveWithPool(ctx, server)

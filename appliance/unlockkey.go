@@ -1,6 +1,7 @@
 package appliance
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
 	"os"
@@ -64,7 +65,12 @@ func (n *node) keepUnlockKey() {
 	defer n.keyFile.Unlock()
 	var err error
 	if key := n.keys.UnlockKey(); key != nil && n.file.Config().Unlock == config.ByTPM && opensItself(f) {
-		err = base.ReplaceFile(keptKey, key, 0o600)
+		if kept, _ := os.ReadFile(keptKey); bytes.Equal(kept, key) {
+			return
+		}
+		if err = base.ReplaceFile(keptKey, key, 0o600); err == nil {
+			n.logger.Info("kept the unlock key on the encrypted data partition")
+		}
 	} else if err = os.Remove(keptKey); errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}

@@ -39,7 +39,7 @@ func (m *machine) configure(context.Context) error {
 	m.origin = origin.Read(findings.ConfigDir)
 	err = errors.Join(mounting, err, os.Symlink(m.store.Path, nodeFilePath), putBeside(own.Files, true), m.store.Finish())
 	offers := m.localOffers()
-	err = errors.Join(err, m.migrate(offers), m.accept(offers))
+	err = errors.Join(err, m.migrate(formerGood, offers), m.accept(offers))
 	m.chooseConfig()
 	return err
 }
@@ -67,8 +67,8 @@ func (m *machine) hasFile() bool {
 
 // migrate keeps the node file of a machine that comes from a version without a history. That version
 // had its last good file on the data partition, and preferred fw_cfg to SWARM-CONFIG.
-func (m *machine) migrate(offers []origin.Offer) error {
-	former, err := config.ReadText(formerGood)
+func (m *machine) migrate(good string, offers []origin.Offer) error {
+	former, err := config.ReadText(good)
 	if err != nil || config.IsEmpty(former) || !m.store.IsNew() {
 		return nil //nolint:nilerr // there is nothing to keep
 	}

@@ -34,6 +34,7 @@ const (
 	waiting    state = "waiting: not in a swarm"
 	locked     state = "locked: it waits for the swarm's unlock key"
 	dataLocked state = "locked: it waits for the key of its data partition"
+	installing state = "installing itself"
 	joining    state = "joining a swarm"
 	manager    state = "manager"
 	worker     state = "worker"
@@ -90,6 +91,8 @@ func (m *machine) requestStatus(ctx context.Context) (status, error) {
 		s.problems = info.fileProblems()
 		if f, _ := findings.Read(findings.File); f.Locked { // without the file nothing is locked
 			s.state = dataLocked
+		} else if s.state == waiting && m.disk == nil && m.currentSettings().Installs && len(s.problems) == 0 {
+			s.state = installing
 		}
 	}
 	return s, err
@@ -159,7 +162,7 @@ func (s status) next() string {
 	address, _, _ := strings.Cut(strings.Join(s.addresses, ""), " ")
 	docker := "docker --context SWARM " // the context that skep credentials makes
 	switch {
-	case s.state == starting:
+	case s.state == starting, s.state == installing:
 		return "wait a moment"
 	case s.api == "":
 		return "on your computer: skep credentials SWARM --host " + cmp.Or(address, "ADDRESS") + "\nand put the lines that it prints into the node file"

@@ -42,11 +42,13 @@ type Settings struct {
 	Metadata config.Metadata
 	// Listen has the addresses of the admin API, for the screen.
 	Listen []config.Listener
+	// Installs is set if a system that runs from memory is to install itself.
+	Installs bool
 }
 
 // SettingsOf returns the settings in a configuration.
 func SettingsOf(c *config.Config) Settings {
-	return Settings{c.Hostname, c.Network, c.Metadata, c.Admin.Listen}
+	return Settings{c.Hostname, c.Network, c.Metadata, c.Admin.Listen, c.Install.Disk != ""}
 }
 
 // SameInterfaces reports whether two settings have the same interfaces.

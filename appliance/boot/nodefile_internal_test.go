@@ -1,0 +1,38 @@
+package boot
+
+import (
+	"errors"
+	"os"
+	"testing"
+
+	"skep/appliance/boot/origin"
+	"skep/appliance/boot/seed"
+	"skep/appliance/nodefile"
+)
+
+func TestMigrate_KeepsTheFileThatAVersionWithoutHistoryRanWith(t *testing.T) {
+	const ofFirmware, onPartition = "hostname: firmware\r\n", "hostname: partition\n"
+	offers := []origin.Offer{{Seed: seed.Seed{Source: seed.FirmwareSource, NodeFile: []byte(ofFirmware)}}}
+	for _, c := range []struct {
+		name, ranWith, good string
+		takesFirmware       bool
+	}{
+		{"it came from fw_cfg", ofFirmware, "hostname: firmware\n", true},
+		{"it came from the partition", onPartition, onPartition, false},
+		{"a new machine", "", "", false},
+	} {
+		dir := t.TempDir()
+		m := &machine{store: &nodefile.Store{Path: dir + "/swarm.yaml", History: dir + "/history"}}
+		if err := errors.Join(
+			os.WriteFile(m.store.Path, []byte(onPartition), 0o600), os.WriteFile(dir+"/good", []byte(c.ranWith), 0o600), m.migrate(dir+"/good", offers),
+		); err != nil {
+			t.Fatal(err)
+		}
+		if _, take := m.origin.Next(m.hasFile(), offers); (take != nil) != c.takesFirmware {
+			t.Errorf("%s: takes %+v", c.name, take)
+		}
+		if good, _ := m.store.LastGood(); string(good) != c.good {
+			t.Errorf("%s: the last good file is %q, want %q", c.name, good, c.good)
+		}
+	}
+}
