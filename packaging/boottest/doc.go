@@ -25,8 +25,8 @@
 //
 // The tests of the OS image (TestImage, TestISO, TestFirstProcess) run only with -vm, as make
 // test-image has it: they take minutes, and need ovmf and the packages of packages.lock, of
-// which Debian removes old ones. With -short they take the smaller kernel and fewer cases.
-// With -image FILE.img.zst they use an image that exists:
+// which Debian removes old ones. With -short they take the smaller kernel and fewer cases. Machines
+// with a TPM need swtpm. With -image FILE.img.zst they use an image that exists, and the files beside it:
 //
 //	SKEP_BINARY=$PWD/bin/skep go test ./packaging/boottest -run 'TestImage|TestISO' -timeout 90m -v -args -vm
 //

@@ -27,22 +27,26 @@ func TestImage_IsInstalledOnEachKindOfDisk(t *testing.T) {
 	needsVM(t)
 	t.Parallel()
 	dir, api := t.TempDir(), port(t)
-	buildImage(t, dir)
+	files := built(t, "image", "test")
+	tool(t, files, "cp", "vmlinuz", "initrd.zst", dir)
 	hardware := hardware
 	if testing.Short() {
 		hardware = hardware[:1]
 	}
 	o := newOperator(t, api)
-	o.nodeFile()
-	script := "#!ipxe\nkernel vmlinuz skep.live=1 console=ttyS0\ninitrd initrd.zst\nboot\n"
-	if err := os.WriteFile(dir+"/start", []byte(script), 0o600); err != nil {
+	file, err := os.ReadFile(o.nodeFile())
+	if err != nil {
+		t.Fatal(err)
+	}
+	script := "#!ipxe\nkernel vmlinuz skep.live=1 skep.config=http://10.0.2.100/vm1.yaml console=ttyS0\ninitrd initrd.zst\nboot\n"
+	if err = os.WriteFile(dir+"/start", []byte(script), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	network := fmt.Sprintf("user,id=u,restrict=on,hostfwd=tcp:127.0.0.1:%d-:2376", api)
 	disks := make([][]string, len(hardware))
 	live := []string{
-		"-fw_cfg", "name=opt/skep/swarm.yaml,file=" + o.dir + "/swarm.yaml",
-		"-netdev", network + ",bootfile=start,tftp=" + dir, "-device", "virtio-net-pci,netdev=u,bootindex=0",
+		"-netdev", network + ",bootfile=start,tftp=" + dir + "," + serve(t, map[string]string{"/vm1.yaml": string(file)}),
+		"-device", "virtio-net-pci,netdev=u,bootindex=0",
 	}
 	for i, h := range hardware {
 		path := fmt.Sprintf("%s/disk%d", dir, i)
@@ -64,7 +68,7 @@ func TestImage_IsInstalledOnEachKindOfDisk(t *testing.T) {
 		t.Fatalf("want %d disks: %s", len(hardware), told)
 	}
 	for _, name := range names {
-		m.once("Copying the node file", o.skep("os", "install", name[1], dir+"/skep-test-amd64.img.zst"))
+		m.once("Copying the node file", o.skep("os", "install", name[1], files+"/skep-test-amd64.img.zst"))
 	}
 	m.powerOff()
 
@@ -83,7 +87,7 @@ func TestImage_TellsOfACrash(t *testing.T) {
 	needsVM(t)
 	t.Parallel()
 	dir, api := t.TempDir(), port(t)
-	disk := buildImage(t, dir)
+	disk := testDisk(t)
 	o := newOperator(t, api)
 	o.writeNodeFile(disk + "@@1M")
 	tool(t, "", "qemu-img", "resize", "-q", "-f", "raw", disk, "1G")

@@ -3,6 +3,7 @@ package boottest_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -54,13 +55,13 @@ type firmware struct {
 }
 
 // arguments are QEMU's, with variables of this machine's own.
-func (f firmware) arguments(t *testing.T) []string {
-	t.Helper()
+func (f firmware) arguments(tb testing.TB) []string {
+	tb.Helper()
 	if f.variables == "" {
 		return f.args
 	}
-	own := t.TempDir() + "/variables"
-	tool(t, "", "cp", f.variables, own)
+	own := tb.TempDir() + "/variables"
+	tool(tb, "", "cp", f.variables, own)
 	return append(slices.Clone(f.args), "-drive", "if=pflash,format=raw,file="+own)
 }
 
@@ -130,25 +131,6 @@ func checkDisk(t *testing.T, dir string) {
 	}
 }
 
-// buildImage builds what make image does, less compressed, and returns the disk.
-func buildImage(tb testing.TB, dir string, args ...string) string {
-	tb.Helper()
-	tool(tb, "../..", "go", append([]string{"run", "./packaging/disk", "image", "-version", "test", "-level", "3", "-binary", nodetest.Binary(tb), "-out", dir}, args...)...)
-	tool(tb, dir, "zstd", "-qd", "skep-test-amd64.img.zst", "-o", "disk.img")
-	return dir + "/disk.img"
-}
-
-// imageDisk returns the disk of -image, or of an image that is built with args.
-func imageDisk(tb testing.TB, args ...string) string {
-	tb.Helper()
-	dir := tb.TempDir()
-	if *image == "" {
-		return buildImage(tb, dir, args...)
-	}
-	tool(tb, "", "zstd", "-qd", *image, "-o", dir+"/disk.img")
-	return dir + "/disk.img"
-}
-
 // ownDisk makes a machine's copy of a disk in dir, and returns QEMU's arguments for it.
 func ownDisk(tb testing.TB, dir, disk string) []string {
 	tb.Helper()
@@ -168,11 +150,11 @@ func tool(tb testing.TB, dir, name string, args ...string) string {
 }
 
 // port returns a free one of this machine.
-func port(t *testing.T) int {
-	t.Helper()
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+func port(tb testing.TB) int {
+	tb.Helper()
+	l, err := new(net.ListenConfig).Listen(tb.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
-		t.Fatal(err)
+		tb.Fatal(err)
 	}
 	defer l.Close()
 	return l.Addr().(*net.TCPAddr).Port
@@ -180,18 +162,18 @@ func port(t *testing.T) int {
 
 // operator has a certificate and a context for the machines.
 type operator struct {
-	t                  *testing.T
+	t                  testing.TB
 	binary, dir, lines string
 }
 
-func newOperator(t *testing.T, api int) operator {
-	t.Helper()
-	o := operator{t: t, binary: nodetest.Binary(t), dir: t.TempDir()}
-	c := exec.CommandContext(t.Context(), o.binary, "--config", o.dir, "credentials", "image", "--host", fmt.Sprint("127.0.0.1:", api))
-	c.Stderr = t.Output()
+func newOperator(tb testing.TB, api int) operator {
+	tb.Helper()
+	o := operator{t: tb, binary: nodetest.Binary(tb), dir: tb.TempDir()}
+	c := exec.CommandContext(tb.Context(), o.binary, "--config", o.dir, "credentials", "image", "--host", fmt.Sprint("127.0.0.1:", api))
+	c.Stderr = tb.Output()
 	out, err := c.Output()
 	if err != nil {
-		t.Fatal(err)
+		tb.Fatal(err)
 	}
 	// QEMU forwards the port to the usual one.
 	o.lines = strings.ReplaceAll(string(out), fmt.Sprint(":", api), ":2376")
@@ -222,9 +204,27 @@ func (o operator) writeNodeFile(fat string) {
 
 // skep returns a command on the machine, over its network.
 func (o operator) skep(args ...string) func(ctx context.Context) (string, error) {
+	return o.typing("", args...)
+}
+
+// typing returns such a command with its standard input.
+func (o operator) typing(input string, args ...string) func(ctx context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
-		out, err := exec.CommandContext(ctx, o.binary, append([]string{"--config", o.dir, "--context", "image"}, args...)...).CombinedOutput()
+		c := exec.CommandContext(ctx, o.binary, append([]string{"--config", o.dir, "--context", "image"}, args...)...)
+		c.Stdin = strings.NewReader(input)
+		out, err := c.CombinedOutput()
 		return string(out), err
+	}
+}
+
+// failing returns a command that has to fail.
+func failing(do func(context.Context) (string, error)) func(context.Context) (string, error) {
+	return func(ctx context.Context) (string, error) {
+		out, err := do(ctx)
+		if err == nil {
+			return out, errors.New("it did not fail")
+		}
+		return out, ctx.Err()
 	}
 }
 
@@ -259,7 +259,7 @@ func TestImage_IsTheSameEachTime(t *testing.T) {
 	var sums [2][]byte
 	for i := range sums {
 		dir := t.TempDir()
-		buildImage(t, dir, "-cloud", "-level", "1")
+		runBuilder(t, "image", "test", dir, "-cloud", "-level", "1")
 		var err error
 		if sums[i], err = os.ReadFile(dir + "/SHA256SUMS"); err != nil {
 			t.Fatal(err)
@@ -275,8 +275,7 @@ func TestImage_IsTheSameEachTime(t *testing.T) {
 func TestISO_RunsFromMemory(t *testing.T) {
 	needsVM(t)
 	t.Parallel()
-	dir := t.TempDir()
-	buildImage(t, dir, "-cloud")
+	dir := built(t, "image", "test", "-cloud")
 	api := port(t)
 	o := newOperator(t, api)
 	o.nodeFile()

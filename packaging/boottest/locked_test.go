@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
@@ -32,12 +31,7 @@ func TestImage_IsUpdatedWhileLocked(t *testing.T) {
 	key := m.until("SWMKEY", o.skep("swarm", "unlock-key", "-q"))
 	m.once("runs next", o.skep("os", "update", o.nextUpdate()))
 	m.once("^locked", o.skep("info", "--format", "{{.Swarm.LocalNodeState}}"))
-	m.once("", func(ctx context.Context) (string, error) {
-		unlock := exec.CommandContext(ctx, o.binary, "--config", o.dir, "--context", "image", "swarm", "unlock")
-		unlock.Stdin = strings.NewReader(key)
-		out, err := unlock.CombinedOutput()
-		return string(out), err
-	})
+	m.once("", o.typing(key, "swarm", "unlock"))
 	m.until("Ready +Active +Leader", o.skep("node", "ls"))
 	m.once("B +next +runs\nA +.* is kept", o.skep("os", "status"))
 	m.powerOff()

@@ -7,7 +7,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"regexp"
-	"strings"
 	"testing"
 	"time"
 
@@ -20,7 +19,7 @@ func TestImage_ObeysItsOperator(t *testing.T) {
 	needsVM(t)
 	t.Parallel()
 	dir, api := t.TempDir(), port(t)
-	disk := buildImage(t, dir, "-cloud")
+	disk := testDisk(t, "-cloud")
 	o := newOperator(t, api)
 	o.lines += tool(t, o.dir, o.binary, "os", "key", "key")
 	o.writeNodeFile(disk + "@@1M")
@@ -31,8 +30,7 @@ func TestImage_ObeysItsOperator(t *testing.T) {
 	tool(t, "", "qemu-img", "resize", "-q", "-f", "raw", disk, "1G")
 	m := start(
 		t, dir, "operated", "-m", roomy, "-drive", "if=none,id=d,format=raw,file="+disk, "-device", "virtio-blk-pci,drive=d",
-		"-netdev", fmt.Sprintf("user,id=u,restrict=on,hostfwd=tcp:127.0.0.1:%d-:2376,guestfwd=tcp:10.0.2.100:80-cmd:busybox nc %s",
-			api, strings.Replace(strings.TrimPrefix(web.URL, "http://"), ":", " ", 1)),
+		"-netdev", fmt.Sprintf("user,id=u,restrict=on,hostfwd=tcp:127.0.0.1:%d-:2376,%s", api, forward(web)),
 		"-device", "virtio-net-pci,netdev=u,romfile=",
 	)
 	node := m.until(".", o.skep("node", "ls", "-q"))

@@ -58,6 +58,7 @@ func TestMain(m *testing.M) {
 		}
 	}
 	m.Run()
+	_ = os.RemoveAll(builds.root)
 }
 
 // firstProcess is the first process of the machine: it runs the stages and powers off.

@@ -11,23 +11,20 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"skep/appliance/nodetest"
 )
 
 // update makes a signed update of a kernel and an initramfs.
-func (o operator) update(name, kernel, initramfs string) string {
+func (o operator) update(name string, files ...string) string {
 	o.t.Helper()
 	path := o.dir + "/" + name + ".update"
-	tool(o.t, o.dir, o.binary, "os", "sign", "--key", "key", "--version", name, "-o", path, kernel, initramfs)
+	tool(o.t, o.dir, o.binary, append([]string{"os", "sign", "--key", "key", "--version", name, "-o", path}, files...)...)
 	return path
 }
 
 // nextUpdate makes a signed update to the version "next", with the smaller kernel.
 func (o operator) nextUpdate() string {
 	o.t.Helper()
-	dir := o.t.TempDir()
-	tool(o.t, "../..", "go", "run", "./packaging/disk", "initramfs", "-cloud", "-version", "next", "-level", "3", "-binary", o.binary, "-out", dir)
+	dir := built(o.t, "initramfs", "next", "-cloud")
 	return o.update("next", dir+"/vmlinuz", dir+"/initrd.zst")
 }
 
@@ -38,15 +35,12 @@ func TestImage_KeepsWhatIsHealthyAndStartsAfterAnyPowerCut(t *testing.T) {
 	needsVM(t)
 	t.Parallel()
 	dir, api := t.TempDir(), port(t)
-	disk := buildImage(t, dir, smallIfShort()...)
-	tool(t, "../..", "go", append([]string{
-		"run", "./packaging/disk", "initramfs", "-version", "next", "-level", "3", "-binary", nodetest.Binary(t), "-out", dir + "/next",
-	}, smallIfShort()...)...)
+	disk, files := testDisk(t, smallIfShort()...), built(t, "initramfs", "next", smallIfShort()...)
 	o := newOperator(t, api)
 	o.lines += tool(t, o.dir, o.binary, "os", "key", "key")
 	o.writeNodeFile(disk + "@@1M")
 
-	kernel, initramfs := dir+"/next/vmlinuz", dir+"/next/initrd.zst"
+	kernel, initramfs := files+"/vmlinuz", files+"/initrd.zst"
 	next, err := os.ReadFile(initramfs)
 	if err != nil {
 		t.Fatal(err)
@@ -75,8 +69,8 @@ func TestImage_KeepsWhatIsHealthyAndStartsAfterAnyPowerCut(t *testing.T) {
 		delete(broken, "truncated")
 		cuts = cuts[:1]
 	}
-	for name, files := range broken {
-		m.once("Restarting with "+name, o.skep("os", "update", "--detach", o.update(name, files[0], files[1])))
+	for name, parts := range broken {
+		m.once("Restarting with "+name, o.skep("os", "update", "--detach", o.update(name, parts[0], parts[1])))
 		m.until("A +test +runs\n(.*\n)*\nThe update to "+name+" failed", o.skep("os", "status"))
 	}
 	keepsAll(m, "an update that failed")
