@@ -90,12 +90,17 @@ func ofNodes() []metric {
 		{name: "`skep node-file apply`", method: "the whole process; a change that needs no restart", value: "NodeFile apply-s", unit: "s", figure: atMost(1)},
 		{name: "init functions of the binary", method: "`GODEBUG=inittrace=1`", value: "Startup binary-ms", unit: "ms"},
 		{name: "of this, JSON Schema", method: "a library of docker/cli's Compose loader", value: "Startup jsonschema-ms", unit: "ms"},
-		{name: "OS image, download", method: "`.img.zst`", value: "Image MB", unit: "MB", figure: atMost(70)},
+		{name: "OS image, download", method: "`.img.zst`, with firmware", value: "Image MB", unit: "MB", figure: atMost(80)},
 		{
 			name: "OS image, first start", method: "kernel to API; QEMU without KVM, one processor", why: whyImage,
 			value: "Image api-s", unit: "s", figure: atMost(10),
 		},
 		{name: "of this, Debian's kernel and its drivers", method: "until PID 1 has the disk", value: "Image disk-s", unit: "s"},
+		{
+			name: "of this, Skep", method: "from there to the API", why: whyOwnStart,
+			value: "Image own-s", unit: "s", peer: "the kernel's part", peerValue: "Image disk-s", ratio: atMost(0.5),
+		},
+		{name: "update of a machine with 384 MB", method: "UEFI, with a service, until that answers again", value: "Image update-s", unit: "s"},
 		{name: "metrics", method: "one scrape of a leader with 200 containers", value: "Metrics ns/op", unit: "ms", scale: 1e6, figure: atMost(20)},
 		{
 			name: "dashboard, first picture", method: "Chromium; 100 simulated nodes, 2,000 tasks",

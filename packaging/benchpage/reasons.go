@@ -2,12 +2,13 @@ package main
 
 // Why targets are missed. The rows beside them have the measurements.
 const (
-	whyStart   = "Skep and runc both start a container by libcontainer, here with the same configuration, and Skep adds a shim. Single runs fall on either side of the target."
-	whyMemory  = "Most of an idle node's memory is the binary in the page cache. The kernel maps more of it than is used, and can take it back."
-	whyVersion = "docker/cli's JSON Schema library compiles its own schemas at every start of the binary."
-	whyImage   = "On an emulated processor the image spends most of its start in Debian's kernel, and in loading the signed modules for disks and networks."
-	whyReplica = "The replica also seals each entry and applies it to three stores, on the same cores. Bare Raft does neither."
-	whyAPI     = "A write by the API is a read and then a commit, with TLS between the managers and a record in the audit log. " +
+	whyStart    = "Skep and runc both start a container by libcontainer, here with the same configuration, and Skep adds a shim. Single runs fall on either side of the target."
+	whyMemory   = "Most of an idle node's memory is the binary in the page cache. The kernel maps more of it than is used, and can take it back."
+	whyVersion  = "docker/cli's JSON Schema library compiles its own schemas at every start of the binary."
+	whyImage    = "On an emulated processor the image spends most of its start in Debian's kernel, and in loading the signed modules for disks and networks."
+	whyOwnStart = "Skep's part has the formatting of the data partition, and loading the signed modules for bridges and nftables."
+	whyReplica  = "The replica also seals each entry and applies it to three stores, on the same cores. Bare Raft does neither."
+	whyAPI      = "A write by the API is a read and then a commit, with TLS between the managers and a record in the audit log. " +
 		"The read keeps a manager without a quorum from making a change whose outcome is unknown. Many clients fill the cores that they share with the managers. " +
 		"The bare API shows what HTTP and the read alone cost."
 	whyIdle    = "Idle managers pay for the timers of Raft and gossip, which alone take more than the target. Longer timers would delay the election after a loss."
