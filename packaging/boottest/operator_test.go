@@ -92,10 +92,15 @@ var nodeStarted = regexp.MustCompile(`MARK \S+ api`)
 func (m *bootedMachine) starts(n int) {
 	m.t.Helper()
 	m.until("", func(context.Context) (string, error) {
-		log, err := os.ReadFile(m.log)
-		if got := len(nodeStarted.FindAll(log, -1)); got < n {
-			err = fmt.Errorf("%d starts", got)
+		if got := m.started(); got < n {
+			return "", fmt.Errorf("%d starts", got)
 		}
-		return "", err
+		return "", nil
 	})
+}
+
+// started returns how often the machine has started its node.
+func (m *bootedMachine) started() int {
+	log, _ := os.ReadFile(m.log) // QEMU may not have made it yet
+	return len(nodeStarted.FindAll(log, -1))
 }

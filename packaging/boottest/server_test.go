@@ -48,8 +48,9 @@ disks:
 
 	nodetest.BusyboxArchive(t, dir+"/busybox.tar")
 	m.once("busybox", o.skep("load", "-i", dir+"/busybox.tar"))
+	const limits = "ulimit -n; ulimit -u; cat /proc/sys/vm/max_map_count /proc/sys/vm/overcommit_memory /sys/kernel/mm/transparent_hugepage/enabled"
 	const ask = "timeout 3 wget -qO- http://10.0.2.100/hetzner/v1/metadata || echo kept out"
-	m.once("(?s)^1048576\n.*kept out", o.skep("run", "--rm", "-v", "db:/db", "-v", "/srv/site:/site", "busybox", "sh", "-c", "ulimit -n; echo rows >/db/f; echo page >/site/f; "+ask))
+	m.once(`(?s)^1048576\nunlimited\n1048576\n1\n.*\[madvise\].*kept out`, o.skep("run", "--rm", "-v", "db:/db", "-v", "/srv/site:/site", "busybox", "sh", "-c", limits+"; echo rows >/db/f; echo page >/site/f; "+ask))
 	m.once("^1234\nlive\n", o.skep("os", "debug", "busybox", "cat", "/proc/sys/net/core/somaxconn", "/sys/module/wireguard/initstate"))
 	m.once("The change is kept", o.typing("metadata: {containers: true}", "node-file", "apply", "--patch", "-"))
 	m.once("", o.skep("os", "report", "-o", dir+"/report.tar.gz"))

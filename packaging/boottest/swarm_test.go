@@ -3,7 +3,6 @@ package boottest_test
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -12,9 +11,9 @@ import (
 
 // TestImage_ThreeMachinesAreASwarm starts three machines from one unchanged qcow2, and configures
 // them by cloud-init drives alone. One gets a wrong address and takes it back; all are updated while
-// their service answers. The first has Secure Boot and an encrypted disk: it loses its power, and
-// comes back alone although the swarm has autolock. No other test runs meanwhile: they need all
-// processors.
+// they have a service. The swarm has autolock. The first machine has Secure Boot and an encrypted disk,
+// so it needs no operator after its update and after a power cut. No other test runs meanwhile: they
+// need all processors.
 func TestImage_ThreeMachinesAreASwarm(t *testing.T) {
 	needsVM(t)
 	r := newRack(t)
@@ -37,18 +36,16 @@ func TestImage_ThreeMachinesAreASwarm(t *testing.T) {
 
 	takesAWrongAddressBack(t, vm3)
 
+	vm1.once("SWMKEY", vm1.skep("swarm", "update", "--autolock"))
+	vm1.until("kept the unlock key", vm1.skep("os", "logs"))
 	vm1.until(`PROBLEMS\s+none`, vm1.skep("status"))
-	stop := timeDrains(t, vm1.skep("node", "ls", "--format", "{{.Hostname}} {{.Availability}}"))
-	vm1.once(`(?s)(vm\d: runs next.*){3}`, vm1.skep("os", "update", "--all", r.nextUpdate()))
-	stop()
+	updateAll(t, r, vm1.until("SWMKEY", vm1.skep("swarm", "unlock-key", "-q")))
 	vm1.until("3/3", vm1.skep("service", "ls"))
 	placed := strings.Fields(vm1.until("", vm1.skep("service", "ps", "-f", "desired-state=running", "--format", "{{.Node}}", "web")))
 	if len(slices.Compact(placed)) < 2 {
 		t.Errorf("one node has all tasks:\n%s", vm1.until("", vm1.skep("service", "ps", "--no-trunc", "web")))
 	}
 
-	vm1.once("SWMKEY", vm1.skep("swarm", "update", "--autolock"))
-	vm1.until("kept the unlock key", vm1.skep("os", "logs"))
 	vm1.until(`PROBLEMS\s+none`, vm1.skep("status"))
 	vm1.cutPower()
 	vm2.until("vm1 +Down", vm2.skep("node", "ls"))
@@ -62,6 +59,39 @@ func TestImage_ThreeMachinesAreASwarm(t *testing.T) {
 	}
 	for _, m := range r.machines {
 		m.powerOff()
+	}
+}
+
+// updateAll updates the machines through the first one, and unlocks the others when they have restarted.
+func updateAll(t *testing.T, r *rack, key string) {
+	t.Helper()
+	first, locked := r.machines[0], slices.Clone(r.machines[1:])
+	if !testing.Short() { // its requests slow the machines down
+		defer timeDrains(t, first.skep("node", "ls", "--format", "{{.Hostname}} {{.Availability}}"))()
+	}
+	update, ended := first.skep("os", "update", "--all", r.nextUpdate()), make(chan struct{})
+	ctx, cancel := context.WithTimeout(t.Context(), 3*bootTime)
+	defer cancel()
+	var said string
+	var err error
+	go func() { // until ctx ends
+		defer close(ended)
+		said, err = update(ctx)
+	}()
+	for {
+		select {
+		case <-ended:
+			if err != nil || strings.Count(said, ": runs next") != len(r.machines) || len(locked) > 0 {
+				t.Fatalf("the update ended with %v, and %d machines have not restarted:\n%s", err, len(locked), said)
+			}
+			return
+		case <-time.After(time.Second):
+		}
+		if i := slices.IndexFunc(locked, func(m *racked) bool { return m.started() > 1 }); i >= 0 {
+			locked[i].until("^locked", locked[i].skep("info", "--format", "{{.Swarm.LocalNodeState}}"))
+			locked[i].once("", locked[i].typing(key, "swarm", "unlock"))
+			locked = slices.Delete(locked, i, i+1)
+		}
 	}
 }
 
@@ -81,86 +111,6 @@ func takesAWrongAddressBack(t *testing.T, m *racked) {
 	}
 	m.once("^"+tasks+"$", m.skep("ps", "-q"))
 	m.once("The change is kept", m.typing("swarm: {labels: {rack: b}}", "node-file", "apply", "--patch", "-"))
-}
-
-// rack is machines with two cards each: one for their operator, and one for each other.
-type rack struct {
-	operator
-	qcow2, wire string
-	machines    []*racked
-}
-
-// racked is a machine of a rack. It can be started again.
-type racked struct {
-	*bootedMachine
-	operator    operator
-	number, web int
-	disk        string
-	// tpm is the directory with the state of its TPM, if it has one.
-	tpm  string
-	args []string
-}
-
-func newRack(t *testing.T) *rack {
-	t.Helper()
-	r := &rack{operator: newOperator(t, port(t)), qcow2: imageFile(t, ".qcow2", "-cloud")}
-	r.lines += tool(t, r.dir, r.binary, "os", "key", "key")
-	// Frames in packets on this machine's loopback.
-	r.wire = fmt.Sprintf("socket,id=w,mcast=230.0.0.1:%d,localaddr=127.0.0.1", port(t))
-	return r
-}
-
-// add makes a machine whose cloud-init drive has a node file, its name, and its addresses.
-func (r *rack) add(userData string, args ...string) *racked {
-	t := r.t
-	t.Helper()
-	n, dir, api := len(r.machines)+1, t.TempDir(), port(t)
-	m := &racked{operator: r.operator, number: n, web: port(t), disk: dir + "/disk"}
-	// Its context knows only this machine, so that no other one answers for it.
-	m.operator.dir = dir + "/operator"
-	tool(t, "", "cp", "-r", r.dir, m.operator.dir)
-	tool(t, "", r.binary, "--config", m.operator.dir, "credentials", "image", "--host", fmt.Sprint("127.0.0.1:", api))
-	for name, text := range map[string]string{
-		"user-data": userData + r.lines,
-		"meta-data": fmt.Sprintf("instance-id: i-%d\nlocal-hostname: vm%[1]d\n", n),
-		"network-config": fmt.Sprintf(`version: 2
-ethernets:
-  outer: {match: {macaddress: "52:54:00:00:00:%02d"}, dhcp4: true}
-  inner: {match: {macaddress: "52:54:00:00:01:%02[1]d"}, addresses: [10.50.0.%[1]d/24], mtu: 1400}
-`, n),
-	} {
-		if err := os.WriteFile(dir+"/"+name, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	tool(t, dir, "genisoimage", "-quiet", "-R", "-V", "cidata", "-o", "drive.iso", "user-data", "meta-data", "network-config")
-	tool(t, "", "qemu-img", "create", "-q", "-f", "qcow2", "-b", r.qcow2, "-F", "qcow2", m.disk)
-	m.args = append(args,
-		"-drive", "if=none,id=d,format=qcow2,file="+m.disk, "-device", "virtio-blk-pci,drive=d,bootindex=0",
-		"-drive", "if=none,id=c,media=cdrom,format=raw,readonly=on,file="+dir+"/drive.iso", "-device", "virtio-scsi-pci", "-device", "scsi-cd,drive=c",
-		"-netdev", fmt.Sprintf("user,id=u,restrict=on,hostfwd=tcp:127.0.0.1:%d-:2376,hostfwd=tcp:127.0.0.1:%d-:8080", api, m.web),
-		"-device", fmt.Sprintf("virtio-net-pci,netdev=u,romfile=,mac=52:54:00:00:00:%02d", n),
-		"-netdev", r.wire, "-device", fmt.Sprintf("virtio-net-pci,netdev=w,romfile=,mac=52:54:00:00:01:%02d", n))
-	r.machines = append(r.machines, m)
-	return m
-}
-
-func (m *racked) start(name string) {
-	t := m.operator.t
-	t.Helper()
-	args := m.args
-	if m.tpm != "" {
-		args = append(startTPM(t, m.tpm), args...)
-	}
-	m.bootedMachine = start(t, t.TempDir(), name, args...)
-}
-
-func (m *racked) skep(args ...string) func(context.Context) (string, error) {
-	return m.operator.skep(args...)
-}
-
-func (m *racked) typing(input string, args ...string) func(context.Context) (string, error) {
-	return m.operator.typing(input, args...)
 }
 
 // timeDrains logs how long each node is drained, as far as the manager that is asked

@@ -224,6 +224,12 @@ func TestVsock_UnlocksALockedNode(t *testing.T) {
 	if out, err := docker(root, "", "node", "ls"); err != nil || !strings.Contains(out, "Leader") {
 		t.Errorf("node ls: %v %s", err, out)
 	}
+	if out, err := docker(root, "swarm: {labels: {by: vsock}}", "node-file", "apply", "--patch", "-"); err != nil || !strings.Contains(out, "The change is kept") {
+		t.Errorf("node-file apply: %v %s", err, out)
+	}
+	if out, err := docker(user, "", "node-file", "get"); err == nil {
+		t.Errorf("a user of the hypervisor who is not root read the node file: %s", out)
+	}
 }
 
 func lockedGuest(t *testing.T, k vmtest.Kernel, binary string) string {
