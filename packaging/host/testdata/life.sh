@@ -25,6 +25,8 @@ if [ ! -e /test/objects ]; then
 
 	systemctl restart skep
 	say "same container after a restart: $([ "$container" = "$(until_ok container)" ] && echo yes)"
+	say "$(echo 'log: {format: json}' | skep node-file apply --patch - | tail -n 1) $(systemctl show --property NRestarts skep)," \
+		"comments: $(grep -c '^# The node file' /etc/swarm.yaml), same container: $([ "$container" = "$(until_ok container)" ] && echo yes)"
 	echo '# mine' >>/etc/swarm.yaml
 	dpkg -i /test/2.deb
 	say "version $(dpkg-query -f "\${Version}" -W skep), same container after the upgrade: $([ "$container" = "$(until_ok container)" ] && echo yes)"
