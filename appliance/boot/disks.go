@@ -2,6 +2,7 @@ package boot
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
+	"skep/appliance/base"
 	"skep/appliance/boot/blockdev"
 	"skep/appliance/boot/ext4"
 	"skep/appliance/config"
@@ -22,8 +24,12 @@ const ownLabel, templateLabel = "skep-disk", "SWARMDATA"
 
 // mountDisks mounts the further disks of the node file.
 func (m *machine) mountDisks(ctx context.Context) error {
-	if len(m.cfg.Disks) == 0 || m.noData {
+	if m.noData {
 		return nil
+	}
+	disks, unsaved := rememberDisks(stateDir+"/disks", m.cfg.Disks, m.withoutFile)
+	if len(disks) == 0 {
+		return unsaved
 	}
 	if m.loader != nil {
 		_ = m.loader.Load(m.cfg.Modules...) // a disk may need one; the node reports failures
@@ -31,15 +37,28 @@ func (m *machine) mountDisks(ctx context.Context) error {
 	var devices []blockdev.Device
 	_ = m.await(ctx, diskTimeout, func() bool { // each missing one is reported below
 		devices = blockdev.List()
-		return !slices.ContainsFunc(m.cfg.Disks, func(d config.Disk) bool { _, err := blockdev.Find(devices, d); return err != nil })
+		return !slices.ContainsFunc(disks, func(d config.Disk) bool { _, err := blockdev.Find(devices, d); return err != nil })
 	})
-	for _, d := range m.cfg.Disks {
+	for _, d := range disks {
 		if err := m.mountDisk(ctx, devices, d); err != nil {
 			m.journal.log("disk %s: %v", d, err)
 			m.problems.set("disk "+d.String(), err.Error())
 		}
 	}
-	return nil
+	return unsaved
+}
+
+// rememberDisks returns the disks to mount, and keeps them in a file. A machine that has lost its node
+// file mounts those of its last start: its services would otherwise start with empty volumes.
+func rememberDisks(file string, named []config.Disk, withoutFile bool) (disks []config.Disk, err error) {
+	if text, missing := os.ReadFile(file); missing == nil {
+		_ = json.Unmarshal(text, &disks) // then it is written again
+	}
+	if withoutFile || slices.Equal(disks, named) {
+		return disks, nil
+	}
+	text, _ := json.Marshal(named) // cannot fail
+	return named, base.ReplaceFile(file, text, 0o600)
 }
 
 // mountDisk mounts a disk. If that fails, the directory becomes read-only: otherwise a database would

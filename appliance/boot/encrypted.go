@@ -110,7 +110,9 @@ func (m *machine) unlock(ctx context.Context, key string) (err error) {
 	default:
 		err = d.vault.OpenWithKey(key)
 	}
-	if err != nil {
+	if errors.Is(err, luks.ErrWrongKey) {
+		return errors.New("the key does not open the data partition")
+	} else if err != nil {
 		return err
 	}
 	if m.unlocked = true; d.vault.Mode() == config.ByTPM {

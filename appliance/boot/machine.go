@@ -38,6 +38,8 @@ type machine struct {
 	origin   origin.Origin
 	// expectsFile is set if the server that should have the node file does not answer.
 	expectsFile bool
+	// withoutFile is set if cfg has only defaults, because there is no usable file.
+	withoutFile bool
 	// cfg is the node file at the start. The node sends later changes.
 	cfg      *config.Config
 	network  *netconf.Network

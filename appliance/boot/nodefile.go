@@ -114,7 +114,8 @@ func (m *machine) copyNodeFile(s seed.Seed) error {
 	if err := m.store.Write(func() error { return begun.Write(findings.ConfigDir) }); err != nil {
 		return err
 	}
-	return m.store.Replace(s.NodeFile, files, s.Source)
+	present, _ := m.usableText()
+	return m.store.Replace(m.origin.Renewed(present, s.NodeFile), files, s.Source)
 }
 
 // putBeside writes files to the directory in which the node file names them.
@@ -128,19 +129,28 @@ func putBeside(files map[string][]byte, replace bool) (err error) {
 	return err
 }
 
-// chooseConfig sets the configuration that the machine starts with: that of the node file, else the
-// last good one, else the defaults. The node makes the same choice, and reports it.
-func (m *machine) chooseConfig() {
+// usableText returns the node file, or else the last good one and what is wrong. The text parses.
+func (m *machine) usableText() ([]byte, error) {
 	text, err := m.store.Read()
 	if errors.Is(err, os.ErrNotExist) {
 		err = nil
 	}
 	if err == nil {
-		m.cfg, err = config.Parse(text, filepath.Base(m.store.Path))
+		_, err = config.Parse(text, filepath.Base(m.store.Path))
 	}
 	if err != nil {
-		m.journal.log("%v", err)
-		good, _ := m.store.LastGood()
-		m.cfg, _ = config.Parse(good, "") // it parses, also if it is empty
+		text, _ = m.store.LastGood()
 	}
+	return text, err
+}
+
+// chooseConfig sets the configuration that the machine starts with. The node makes the same choice,
+// and reports it.
+func (m *machine) chooseConfig() {
+	text, err := m.usableText()
+	if err != nil {
+		m.journal.log("%v", err)
+	}
+	m.cfg, _ = config.Parse(text, "")
+	m.withoutFile = config.IsEmpty(text)
 }

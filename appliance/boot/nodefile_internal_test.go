@@ -3,10 +3,12 @@ package boot
 import (
 	"errors"
 	"os"
+	"slices"
 	"testing"
 
 	"skep/appliance/boot/origin"
 	"skep/appliance/boot/seed"
+	"skep/appliance/config"
 	"skep/appliance/nodefile"
 )
 
@@ -33,6 +35,18 @@ func TestMigrate_KeepsTheFileThatAVersionWithoutHistoryRanWith(t *testing.T) {
 		}
 		if good, _ := m.store.LastGood(); string(good) != c.good {
 			t.Errorf("%s: the last good file is %q, want %q", c.name, good, c.good)
+		}
+	}
+}
+
+func TestRememberDisks_ForAMachineThatHasLostItsFile(t *testing.T) {
+	file, disks := t.TempDir()+"/disks", []config.Disk{{Serial: "A", Mount: "/srv"}}
+	for i, start := range []struct {
+		named, want []config.Disk
+		withoutFile bool
+	}{{disks, disks, false}, {nil, disks, true}, {nil, nil, false}, {nil, nil, true}} {
+		if got, err := rememberDisks(file, start.named, start.withoutFile); err != nil || !slices.Equal(got, start.want) {
+			t.Errorf("start %d mounts %v, %v", i, got, err)
 		}
 	}
 }

@@ -35,7 +35,7 @@ const (
 	locked     state = "locked: it waits for the swarm's unlock key"
 	dataLocked state = "locked: it waits for the key of its data partition"
 	installing state = "installing itself"
-	joining    state = "joining a swarm"
+	joining    state = "entering its swarm"
 	manager    state = "manager"
 	worker     state = "worker"
 	failing    state = "in a swarm, with an error"
@@ -162,7 +162,7 @@ func (s status) next() string {
 	address, _, _ := strings.Cut(strings.Join(s.addresses, ""), " ")
 	docker := "docker --context SWARM " // the context that skep credentials makes
 	switch {
-	case s.state == starting, s.state == installing:
+	case s.state == starting, s.state == installing, s.state == joining:
 		return "wait a moment"
 	case s.api == "":
 		return "on your computer: skep credentials SWARM --host " + cmp.Or(address, "ADDRESS") + "\nand put the lines that it prints into the node file"

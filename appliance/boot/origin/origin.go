@@ -1,9 +1,11 @@
 // Package origin decides which of the sources of a node file counts.
 //
 // The node file is on the partition SWARM-CONFIG. If somebody put it there, no other source replaces
-// it. Otherwise it is a copy from the first source that has one. The copy is renewed when that
-// source's file changes, and not before: so a change through the API outlasts a reboot, and so does
-// the file when its drive is removed. The last host name and network of a source are kept likewise.
+// it. Otherwise it is a copy from the first source that has one. When that source's file changes,
+// the same changes are made in the copy. So a change through the API outlasts a reboot and other
+// changes of the source, and so does the file when its drive is removed.
+//
+// The last host name and network of a source are kept likewise.
 package origin
 
 import (
@@ -28,6 +30,8 @@ type Origin struct {
 	Source string `json:",omitempty"`
 	// Digest identifies what was copied.
 	Digest string `json:",omitempty"`
+	// Text is the last file of the source that parsed.
+	Text []byte `json:",omitempty"`
 	// Cloud is set if the source is a metadata service.
 	Cloud bool `json:",omitempty"`
 	// Hostname and Network stand in for those that the node file does not have.
@@ -70,6 +74,9 @@ func (o Origin) Next(hasFile bool, offers []Offer) (next Origin, take *Offer) {
 		if next.Digest != o.Digest || !hasFile {
 			take = &offers[i]
 		}
+		if parses(offers[i].NodeFile) {
+			next.Text = offers[i].NodeFile
+		}
 	}
 	for _, s := range slices.Backward(offers) {
 		if s.Hostname != "" {
@@ -80,6 +87,20 @@ func (o Origin) Next(hasFile bool, offers []Offer) (next Origin, take *Offer) {
 		}
 	}
 	return next, take
+}
+
+// Renewed returns the node file after a source has changed its own. present is the file that the
+// node has run with. A file that does not parse is taken as it is, so that the node reports its lines.
+func (o Origin) Renewed(present, offered []byte) []byte {
+	if o.Text == nil || config.IsEmpty(present) || !parses(offered) {
+		return offered
+	}
+	return config.Rebase(present, o.Text, offered)
+}
+
+func parses(text []byte) bool {
+	_, err := config.Parse(text, "")
+	return err == nil
 }
 
 func digest(s seed.Seed) string {

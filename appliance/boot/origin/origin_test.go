@@ -65,3 +65,16 @@ func TestOrigin_NameAndNetworkOutlastTheirSource(t *testing.T) {
 		t.Errorf("the node file's network became %+v", got)
 	}
 }
+
+func TestRenewed_KeepsChangesThroughTheAPIAlsoAfterATypo(t *testing.T) {
+	const disks = "disks: [{serial: A, mount: /srv}]\n"
+	o, _ := origin.Origin{}.Next(false, []origin.Offer{offer("drive", "hostname: a\n")})
+	present := []byte("hostname: a\n" + disks)
+	if got := o.Renewed(present, []byte("hostnam: b\n")); string(got) != "hostnam: b\n" {
+		t.Errorf("a wrong file became %q", got)
+	}
+	o, _ = o.Next(true, []origin.Offer{offer("drive", "hostnam: b\n")})
+	if got := o.Renewed(present, []byte("hostname: b\n")); string(got) != "hostname: b\n"+disks {
+		t.Errorf("got %q", got)
+	}
+}
