@@ -7,10 +7,29 @@ import (
 
 	"skep/admin"
 	"skep/admin/machine"
+	"skep/appliance/boot/logs"
 	"skep/appliance/inspect"
+	"skep/appliance/reserve"
 	"skep/appliance/revocation"
 	"skep/appliance/upgrade"
 )
+
+// debugRoom is the OS image's room for skep os debug.
+const debugRoom = reserve.File(logs.Dir + "/reserve")
+
+func keepReserve(ctx context.Context) error {
+	if f := machineFindings(); f.Disk == "" || f.NoData { // it would take memory
+		return nil
+	}
+	return debugRoom.Run(ctx)
+}
+
+func releaseReserve(http.ResponseWriter, *http.Request) error {
+	if !upgrade.OnImage() {
+		return nil
+	}
+	return debugRoom.Release()
+}
 
 func (n *node) openRevoked(context.Context) (err error) {
 	n.revoked, err = revocation.Open(n.dir.join("revoked"), n.gate.SetRevoked)
@@ -37,13 +56,14 @@ func (n *node) machineRoutes() []machine.Route {
 			}
 			return inspect.Report(r.Context(), w, &n.handler, upgrade.OnImage())
 		}},
+		{Pattern: "DELETE /skep/os/reserve", Role: admin.Admin, Audited: true, Callers: machine.Trusted, Handle: releaseReserve},
 		{Pattern: "GET /skep/audit", Role: admin.Admin, Handle: func(w http.ResponseWriter, _ *http.Request) error {
-			logs := []inspect.AuditLog{{Dir: n.dir.join("audit-locked"), Keys: n.preUnlock.Keyring()}}
+			all := []inspect.AuditLog{{Dir: n.dir.join("audit-locked"), Keys: n.preUnlock.Keyring()}}
 			if n.unlocked.Load() {
-				logs = append(logs, inspect.AuditLog{Dir: n.dir.join("audit"), Keys: n.keys.Keyring()})
+				all = append(all, inspect.AuditLog{Dir: n.dir.join("audit"), Keys: n.keys.Keyring()})
 			}
 			w.Header().Set("Content-Type", "application/x-ndjson")
-			return inspect.Audit(w, logs...)
+			return inspect.Audit(w, all...)
 		}},
 	}...)
 }

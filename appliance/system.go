@@ -100,6 +100,7 @@ func (n *node) followSystem(ctx context.Context) error {
 			})
 		}},
 		{"install", s.installUnattended},
+		{"reserve", keepReserve},
 		{"power", func(ctx context.Context) error {
 			select {
 			case <-ctx.Done():

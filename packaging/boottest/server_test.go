@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -19,25 +20,28 @@ func TestImage_IsAServerInACloud(t *testing.T) {
 	dir, api, files := t.TempDir(), port(t), built(t, "image", "test", "-cloud")
 	o := newOperator(t, api)
 	const key = "correct horse battery"
-	metadata := serve(t, map[string]string{"/hetzner/v1/metadata": "hostname: cloud1\n", "/hetzner/v1/userdata": o.lines + `encryption: key
+	userData := o.lines + `encryption: key
 swarm: {advertise: eth0, init: {}}
 modules: [wireguard]
 sysctls: {net.core.somaxconn: 1234}
 disks:
   - {serial: new, mount: /var/lib/skep/volumes}
   - {serial: used, mount: /mnt/used}
-`})
+`
 	const foreign = "data of somebody"
 	if err := os.WriteFile(dir+"/used", []byte(foreign), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	tool(t, dir, "truncate", "-s", "300M", "new", "used")
-	args := append(ownDisk(t, dir, testDisk(t, "-cloud")), "-smbios", "type=1,manufacturer=Hetzner",
+	hardware := append(ownDisk(t, dir, testDisk(t, "-cloud")), "-smbios", "type=1,manufacturer=Hetzner",
 		"-kernel", files+"/vmlinuz", "-initrd", files+"/initrd.zst", "-append", "console=ttyS0 printk.devkmsg=on cryptomgr.notests skep.metadata=10.0.2.100",
 		"-drive", "if=none,id=n,format=raw,file="+dir+"/new", "-device", "virtio-blk-pci,drive=n,serial=new",
-		"-drive", "if=none,id=o,format=raw,file="+dir+"/used", "-device", "virtio-blk-pci,drive=o,serial=used",
-		"-netdev", fmt.Sprintf("user,id=u,restrict=on,hostfwd=tcp:127.0.0.1:%d-:2376,%s", api, metadata), "-device", "virtio-net-pci,netdev=u,romfile=")
-	m := start(t, dir, "first", args...)
+		"-drive", "if=none,id=o,format=raw,file="+dir+"/used", "-device", "virtio-blk-pci,drive=o,serial=used", "-device", "virtio-net-pci,netdev=u,romfile=")
+	with := func(text string) []string {
+		metadata := serve(t, map[string]string{"/hetzner/v1/metadata": "hostname: cloud1\n", "/hetzner/v1/userdata": text})
+		return append(slices.Clone(hardware), "-netdev", fmt.Sprintf("user,id=u,restrict=on,hostfwd=tcp:127.0.0.1:%d-:2376,%s", api, metadata))
+	}
+	m := start(t, dir, "first", with(userData)...)
 	m.until("skep os unlock", o.skep("status"))
 	m.once("want at least 12", failing(o.typing("short", "os", "unlock")))
 	m.once("is open", o.typing(key+"\n", "os", "unlock"))
@@ -60,11 +64,15 @@ disks:
 	m.powerOff()
 	opensWithCryptsetup(t, dir+"/disk", key)
 
-	m = start(t, dir, "second", args...)
-	m.until("the key does not open", failing(o.typing("another long key", "os", "unlock")))
+	// A change of the user-data does not undo the one through the API.
+	m = start(t, dir, "second", with(strings.Replace(userData, "1234", "2345", 1))...)
+	m.until("the key does not open the data partition", failing(o.typing("another long key", "os", "unlock")))
 	m.once("is open", o.typing(key, "os", "unlock"))
 	m.until("cloud1 +Ready +Active +Leader", o.skep("node", "ls"))
 	m.once("^rows\npage\nhostname: cloud1", o.skep("run", "--rm", "-v", "db:/db", "-v", "/srv/site:/site", "busybox", "sh", "-c", "cat /db/f /site/f; "+ask))
+	// A full disk is repaired from a container.
+	m.once("No space left", failing(o.skep("run", "-v", "/srv/site:/site", "busybox", "sh", "-c", fill)))
+	m.once("^2345\n", o.skep("os", "debug", "busybox", "sh", "-c", "rm /host/var/srv/site/big* && cat /proc/sys/net/core/somaxconn"))
 	m.powerOff()
 	if out := tool(t, dir, "debugfs", "-R", "ls", "new"); !strings.Contains(out, " db ") {
 		t.Errorf("the volume is not on its disk:\n%s", out)
@@ -73,6 +81,9 @@ disks:
 		t.Errorf("the disk with data was changed: %v", err)
 	}
 }
+
+// fill takes all room on a disk without writing it, in ever smaller files.
+const fill = "for size in 256M 64M 16M 4M 1M 256K 64K 16K 4K; do while fallocate -l $size /site/big$((++n)); do :; done; done; exit 1"
 
 // serve serves documents by their paths, and returns the option of QEMU's network that makes them
 // those of http://10.0.2.100.

@@ -1,0 +1,68 @@
+// Package reserve keeps room on the data partition for skep os debug. The OS image has no other way
+// to remove files that fill its disk, and a container cannot start on a full one.
+package reserve
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"skep/appliance/base"
+)
+
+const (
+	// Size is enough to pull a small image and start it.
+	Size = 64 << 20
+	// plenty is the free room from which on a reserve is made.
+	plenty = 8 * Size
+)
+
+// File is the path of a reserve.
+type File string
+
+// Run makes the reserve whenever it is missing and there is plenty of room.
+func (f File) Run(ctx context.Context) error {
+	for {
+		_ = f.Make() // it is tried again
+		if err := base.Pause(ctx, time.Minute); err != nil {
+			return err
+		}
+	}
+}
+
+// Make makes the reserve if there is plenty of room.
+func (f File) Make() error {
+	if info, err := os.Stat(string(f)); err == nil && info.Size() == Size || f.free() < plenty {
+		return nil
+	}
+	file, err := os.OpenFile(string(f), os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	return errors.Join(unix.Fallocate(int(file.Fd()), 0, 0, Size), file.Close())
+}
+
+// Release gives the reserve up if the disk has less room than that.
+func (f File) Release() error {
+	if f.free() >= Size {
+		return nil
+	}
+	if err := os.Remove(string(f)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// free returns the bytes that root may still write, or 0.
+func (f File) free() uint64 {
+	var s unix.Statfs_t
+	if unix.Statfs(filepath.Dir(string(f)), &s) != nil {
+		return 0
+	}
+	return s.Bfree * uint64(s.Bsize)
+}
