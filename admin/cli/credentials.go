@@ -58,7 +58,7 @@ that sign are kept in the directory of docker's configuration, in skep/SWARM.`,
 			return makeCredentials(docker, stdout, args[0], o)
 		},
 	}
-	cmd.Flags().StringArrayVar(&o.hosts, "host", nil, "Address or name of a manager, with its port if that is not "+apiPort+"; repeat it for more managers")
+	cmd.Flags().StringArrayVar(&o.hosts, "host", nil, "Address or name of a manager, and the port that nodes are to listen on if that is not "+apiPort+"; repeat it for more managers")
 	cmd.Flags().StringVar(&o.nodeFile, "node-file", "", "Add or update the admin section of this node file, and print nothing")
 	cmd.Flags().StringVar(&o.user, "user", "", "Whom the certificate is for, as the audit names them (default: you)")
 	cmd.Flags().StringVar(&o.role, "role", "admin", `What they may do ("admin", "operator", "viewer")`)

@@ -132,6 +132,7 @@ func (a *API) findContainer(ctx context.Context, ref string, wide bool) (contain
 	if t == nil && !errdefs.IsNotFound(local) {
 		return here, nil
 	}
+	byName := t != nil
 	if t == nil && err == nil {
 		t, err = taskOfContainer(s, ref)
 	}
@@ -141,6 +142,11 @@ func (a *API) findContainer(ctx context.Context, ref string, wide bool) (contain
 	name := taskName(s, t)
 	if c := t.Status.ContainerStatus; c != nil && c.ContainerID != "" {
 		name = c.ContainerID
+	}
+	if byName && t.Status.State != swarm.TaskStateRunning && t.NodeID == a.Swarm.Info(ctx).NodeID {
+		if _, gone := a.Containers.Inspect(ctx, name, false); errdefs.IsNotFound(gone) {
+			return here, base.Errorf(errdefs.ErrNotFound, "No such container: %s has no running task, and the container of its last one is gone; see docker service ps", ref)
+		}
 	}
 	if t.NodeID == "" {
 		return here, base.Errorf(errdefs.ErrUnavailable, "task %s has not been scheduled", t.ID)

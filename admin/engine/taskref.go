@@ -50,8 +50,10 @@ func taskByName(s *store.Snapshot, ref string, wide bool) (*object.Task, error) 
 func bestTask(s *store.Snapshot, service *object.Service, slot string) (best *object.Task, err error) {
 	idle := func(t *object.Task) int {
 		switch {
-		case t.Status.State != swarm.TaskStateRunning:
+		case t.Status.State != swarm.TaskStateRunning && t.Status.State != swarm.TaskStateStarting:
 			return 2
+		case t.Status.State == swarm.TaskStateStarting:
+			return 1
 		case t.DesiredState != swarm.TaskStateRunning:
 			return 1
 		}

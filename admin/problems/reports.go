@@ -2,6 +2,7 @@ package problems
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -106,10 +107,15 @@ func reported(f Facts) (all []Problem) {
 	return all
 }
 
+// takesNode matches the hints that can be given to a manager: the OS image has no shell.
+var takesNode = regexp.MustCompile(`^skep (node-file edit|os (logs \w+|disks|reboot|recovery-key))$`)
+
 func (r Report) of(f Facts, n swarm.Node) (all []Problem) {
 	add := func(p Problem) {
 		p.Node, p.What = name(n), fmt.Sprintf("node %s: %s", name(n), p.What)
-		if p.Hint != "" && !strings.HasPrefix(p.Hint, "on ") {
+		if command, comment, _ := strings.Cut(p.Hint, "  #"); takesNode.MatchString(command) {
+			p.Hint = strings.TrimSuffix(fmt.Sprintf("%s --node %s  #%s", command, quoted(name(n)), comment), "  #")
+		} else if p.Hint != "" && !strings.HasPrefix(p.Hint, "on ") {
 			p.Hint = fmt.Sprintf("on %s: %s", name(n), p.Hint)
 		}
 		all = append(all, p)

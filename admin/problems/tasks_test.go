@@ -181,3 +181,17 @@ func TestShorten_BoundsAReport(t *testing.T) {
 		t.Errorf("%d problems, the first of %d bytes, the last %+v", len(short), len(short[0].What), short[len(short)-1])
 	}
 }
+
+func TestFind_GivesAHintForAnotherNodeThatNeedsNoShellThere(t *testing.T) {
+	for hint, want := range map[string]string{
+		"skep node-file edit":             "skep node-file edit --node m2",
+		"skep os recovery-key  # keep it": "skep os recovery-key --node m2  # keep it",
+		"skep os unlock":                  "on m2: skep os unlock",
+	} {
+		f := well()
+		f.Reports.Nodes = []problems.Report{{NodeID: f.Nodes[1].ID, Problems: []problems.Problem{{What: "something", Hint: hint}}}}
+		if found := problems.Find(f); len(found) != 1 || found[0].Hint != want {
+			t.Errorf("got %+v, want the hint %q", found, want)
+		}
+	}
+}

@@ -61,6 +61,9 @@ func (s *Store) draft(c machine.Change) (d draft, err error) {
 	if err == nil {
 		cfg, err = d.reveal(name, history)
 	}
+	if c.Patch != nil {
+		err = inPatch(err, *c.Patch, cmp.Or(c.Name, "the patch"))
+	}
 	if err == nil {
 		err = d.place(s, cfg.Files(), c.Files)
 	}
@@ -68,6 +71,23 @@ func (s *Store) draft(c machine.Change) (d draft, err error) {
 		return d, invalid("%v", err)
 	}
 	return d, nil
+}
+
+// inPatch returns the problems of a patched file with their places in the patch, if that has them all.
+func inPatch(err error, patch, name string) error {
+	_, alone := config.Parse([]byte(patch), name)
+	whole, ok := errors.AsType[*config.Error](err)
+	own, has := errors.AsType[*config.Error](alone)
+	if !ok || !has {
+		return err
+	}
+	own.Problems = slices.DeleteFunc(own.Problems, func(p config.Problem) bool {
+		return !slices.ContainsFunc(whole.Problems, func(q config.Problem) bool { return p.Key == q.Key && p.Text == q.Text })
+	})
+	if len(own.Problems) < len(whole.Problems) {
+		return err
+	}
+	return own
 }
 
 // reveal puts the secrets back into the text, and parses it. Errors have the operator's line

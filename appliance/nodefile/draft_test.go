@@ -15,7 +15,7 @@ func TestChange_RefusesWhatIsWrong(t *testing.T) {
 		for want, c := range map[string]machine.Change{
 			"want one of":             {Text: new(atOnce), Patch: new(atOnce)},
 			"mine.yaml:2":             {Text: new("\nhostnme: a\n"), Name: "mine.yaml"},
-			"with the patch":          {Patch: new("log: {level: loud}")},
+			"the patch:1:14: log.level":          {Patch: new("log: {level: loud}")},
 			"no such earlier file":    {Rollback: new(7)},
 			"want from 1s":            {Text: new(atOnce), Trial: time.Hour},
 			"it names: none":          {Text: new(atOnce), Files: map[string][]byte{"key": nil}},

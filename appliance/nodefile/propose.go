@@ -85,7 +85,7 @@ func (f *File) waiting(ctx context.Context) string {
 	}
 	if f.trial.Restart && f.trial.WasHealthy {
 		if err := f.node.Healthy(ctx); err != nil {
-			return "the node is not back in its swarm: " + err.Error()
+			return "the node is not back in its swarm yet (" + err.Error() + ")"
 		}
 	}
 	return ""

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"text/tabwriter"
 	"time"
@@ -37,6 +38,7 @@ func RevokeCommand(docker command.Cli) *cobra.Command {
 			if list {
 				return listRevoked(cmd.Context(), docker)
 			}
+			seen := isInAudit(cmd.Context(), docker, args[0]) // first: the caller may lose the right to ask
 			var result machine.Revoked
 			if err := api.Post(cmd.Context(), docker.Client(), revocations, machine.Revoke{User: args[0], Time: time.Now(), Force: force}, &result); err != nil {
 				return err
@@ -45,12 +47,26 @@ func RevokeCommand(docker command.Cli) *cobra.Command {
 			for _, name := range slices.Sorted(maps.Keys(result.Missed)) {
 				_, _ = fmt.Fprintln(docker.Err(), api.Printable(name+": "+result.Missed[name]))
 			}
+			if !seen {
+				_, _ = fmt.Fprintf(docker.Err(), "WARNING: this node's audit has no request of %s. If that is a typo, the user is not shut out: skep audit shows the names.\n", args[0])
+			}
 			return nil
 		},
 	}
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "Revoke your own certificates, too")
 	cmd.Flags().BoolVar(&list, "list", false, "List the revoked users")
 	return cmd
+}
+
+// isInAudit reports whether the node has recorded a request of a user.
+func isInAudit(ctx context.Context, docker command.Cli, user string) bool {
+	resp, err := api.Request(ctx, docker.Client(), http.MethodGet, "/skep/audit", http.NoBody)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = resp.Body.Close() }()
+	records, _, _ := options{user: user, tail: 1}.read(resp.Body) // then there are none
+	return len(records) > 0
 }
 
 func listRevoked(ctx context.Context, docker command.Cli) error {

@@ -10,6 +10,7 @@ import (
 
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
+	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/api"
@@ -61,7 +62,7 @@ func diskRows(disks []machine.Disk) [][]string {
 		if d.Parent != "" {
 			d.Name = "  " + d.Name
 		}
-		rows = append(rows, []string{d.Name, fmt.Sprintf("%.1f GB", float64(d.Size)/1e9), d.Model, d.Serial, d.Content, d.Label, d.Use})
+		rows = append(rows, []string{d.Name, units.HumanSizeWithPrecision(float64(d.Size), 3), d.Model, d.Serial, d.Content, d.Label, d.Use})
 	}
 	return rows
 }
