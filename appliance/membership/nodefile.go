@@ -23,7 +23,7 @@ func (m *Membership) CheckFile(ctx context.Context, file config.Swarm) error {
 	other := &Membership{cfg: Config{File: file, Links: m.cfg.Links, Keys: m.cfg.Keys, Logger: m.cfg.Logger}}
 	if file.Init == nil || !m.Fresh() {
 		if m.OwnAddress(ctx) != nil {
-			return nil // its address is translated, or this file is to mend it
+			return nil //nolint:nilerr // its address is translated, or this file is to mend it
 		}
 		return other.OwnAddress(ctx)
 	}

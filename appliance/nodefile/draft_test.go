@@ -13,15 +13,15 @@ func TestChange_RefusesWhatIsWrong(t *testing.T) {
 	with(t, first, func(r *rig) {
 		named := new(r.expand("os: {update_key: DIR/history}\n"))
 		for want, c := range map[string]machine.Change{
-			"want one of":             {Text: new(atOnce), Patch: new(atOnce)},
-			"mine.yaml:2":             {Text: new("\nhostnme: a\n"), Name: "mine.yaml"},
-			"the patch:1:14: log.level":          {Patch: new("log: {level: loud}")},
-			"no such earlier file":    {Rollback: new(7)},
-			"want from 1s":            {Text: new(atOnce), Trial: time.Hour},
-			"it names: none":          {Text: new(atOnce), Files: map[string][]byte{"key": nil}},
-			"more than 2 MiB":         {Text: named, Files: map[string][]byte{"history": make([]byte, machine.MaxFiles+1)}},
-			"is a directory":          {Text: named, Files: map[string][]byte{"history": nil}},
-			"this node does not have": {Text: new("proxy: {url: 'http://me:HIDDEN-PASSWORD@proxy:3128'}")},
+			"want one of":               {Text: new(atOnce), Patch: new(atOnce)},
+			"mine.yaml:2":               {Text: new("\nhostnme: a\n"), Name: "mine.yaml"},
+			"the patch:1:14: log.level": {Patch: new("log: {level: loud}")},
+			"no such earlier file":      {Rollback: new(7)},
+			"want from 1s":              {Text: new(atOnce), Trial: time.Hour},
+			"it names: none":            {Text: new(atOnce), Files: map[string][]byte{"key": nil}},
+			"more than 2 MiB":           {Text: named, Files: map[string][]byte{"history": make([]byte, machine.MaxFiles+1)}},
+			"is a directory":            {Text: named, Files: map[string][]byte{"history": nil}},
+			"this node does not have":   {Text: new("proxy: {url: 'http://me:HIDDEN-PASSWORD@proxy:3128'}")},
 		} {
 			get[machine.NodeFile](r, "")
 			_, err := r.post(c)

@@ -58,9 +58,10 @@ func (r *rig) now() faults {
 
 func (r *rig) Check(context.Context, *config.Config, *config.Config) error { return r.now().check }
 func (r *rig) Healthy(context.Context) error                               { return r.now().healthy }
-func (r *rig) OwnAddress(context.Context) error                            { return r.now().address }
 func (r *rig) Flawed() error                                               { return r.now().flawed }
 func (r *rig) Fresh() bool                                                 { return false }
+
+func (r *rig) OwnAddress(context.Context) error { return r.now().address }
 
 func (r *rig) Configure(_ context.Context, c *config.Config) error {
 	r.configured = c
