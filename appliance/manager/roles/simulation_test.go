@@ -218,6 +218,11 @@ func TestDeaths(t *testing.T) {
 				t.Fatal(err)
 			}
 			<-time.After(100 * time.Millisecond)
+			// Not in the milliseconds with four voters, when two deaths are too many.
+			even := func(name string) bool { return g.voters(name) == 4 }
+			for end := time.Now().Add(100 * time.Millisecond); slices.ContainsFunc([]string{"a", "c", "e"}, even) && time.Now().Before(end); {
+				<-time.After(100 * time.Microsecond)
+			}
 			g.crash("a")
 		},
 	}
