@@ -10,11 +10,12 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"skep/admin/machine"
+	"skep/net/link"
 )
 
 // Network returns the machine's network, without the interfaces for which own returns true.
 func Network(own func(name string) bool) (n machine.Network, err error) {
-	links, err := netlink.LinkList()
+	links, err := link.List(netlink.LinkList)
 	if err != nil {
 		return n, err
 	}
@@ -28,12 +29,12 @@ func Network(own func(name string) bool) (n machine.Network, err error) {
 			continue
 		}
 		i := machine.Interface{Name: a.Name, MAC: mac(a), Driver: driver(l), State: state(a), MTU: a.MTU, Bond: names[a.MasterIndex]}
-		addresses, _ := netlink.AddrList(l, netlink.FAMILY_ALL) // the interface may be gone
+		addresses, _ := link.List(func() ([]netlink.Addr, error) { return netlink.AddrList(l, netlink.FAMILY_ALL) }) // the interface may be gone
 		for _, address := range addresses {
 			i.Addresses = append(i.Addresses, prefix(address.IPNet))
 		}
 		n.Interfaces = append(n.Interfaces, i)
-		routes, _ := netlink.RouteList(l, netlink.FAMILY_ALL)
+		routes, _ := link.List(func() ([]netlink.Route, error) { return netlink.RouteList(l, netlink.FAMILY_ALL) })
 		for _, r := range routes {
 			if to := prefix(r.Dst); !to.Addr().IsLinkLocalUnicast() || to.Addr().Is4() {
 				via, _ := netip.AddrFromSlice(r.Gw)

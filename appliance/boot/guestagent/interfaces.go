@@ -3,13 +3,15 @@ package guestagent
 import (
 	"net"
 	"net/netip"
+
+	"skep/net/link"
 )
 
 // interfaces describes those of the names that exist.
 func interfaces(names []string) ([]object, error) {
 	all := []object{}
 	for _, name := range names {
-		i, err := net.InterfaceByName(name)
+		i, err := link.List(func() (*net.Interface, error) { return net.InterfaceByName(name) })
 		if err != nil {
 			continue
 		}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"skep/net/link"
 )
 
 // wantedAddresses returns the addresses with the ends of their leases, the fixed ones first.
@@ -75,13 +77,8 @@ func (d *device) removeAddress(link netlink.Link, p netip.Prefix) error {
 	return nil
 }
 
-// listAddresses repeats a listing that containers disturb by starting or ending.
-func listAddresses(link netlink.Link) (all []netlink.Addr, err error) {
-	for range 10 {
-		if all, err = netlink.AddrList(link, netlink.FAMILY_ALL); !errors.Is(err, netlink.ErrDumpInterrupted) {
-			break
-		}
-	}
+func listAddresses(of netlink.Link) ([]netlink.Addr, error) {
+	all, err := link.List(func() ([]netlink.Addr, error) { return netlink.AddrList(of, netlink.FAMILY_ALL) })
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}

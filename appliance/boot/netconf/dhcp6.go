@@ -12,6 +12,8 @@ import (
 	"github.com/insomniacslk/dhcp/dhcpv6/nclient6"
 	"github.com/insomniacslk/dhcp/iana"
 	"golang.org/x/sys/unix"
+
+	"skep/net/link"
 )
 
 // session6 is a DHCPv6 exchange. The client's identifiers are derived from the card's
@@ -23,7 +25,7 @@ type session6 struct {
 }
 
 func (c client) open6(ctx context.Context) (s session6, err error) {
-	card, err := net.InterfaceByIndex(c.d.index)
+	card, err := link.List(func() (*net.Interface, error) { return net.InterfaceByIndex(c.d.index) })
 	if err != nil {
 		return s, err
 	}
