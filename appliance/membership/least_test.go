@@ -39,7 +39,11 @@ func (w *world) serve(m *node, name, on string) *object.Task {
 	config.ID, config.Spec.Name, config.Spec.Data = base.NewID(), "config-"+name, []byte("the config of "+name)
 	spec := swarm.ServiceSpec{Mode: swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: new(uint64(1))}}}
 	spec.Name = name
-	spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname==" + on}}
+	for n := range p.Snapshot().Nodes.All() {
+		if n.Description.Hostname == on { // by its ID: a node that lies about its name would lose the task
+			spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.id==" + n.ID}}
+		}
+	}
 	spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{
 		Image:   "image-" + name,
 		Secrets: []*swarm.SecretReference{{SecretID: secret.ID, SecretName: secret.Spec.Name, File: &swarm.SecretReferenceFileTarget{Name: "s"}}},
