@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"regexp"
 	"testing"
 	"time"
@@ -14,7 +15,7 @@ import (
 )
 
 // TestImage_ObeysItsOperator goes through the commands that end in another start: an
-// update that the machine fetches, the way back (not with -short), a restart, a reset, and the end.
+// update that the machine fetches and the way back (not with -short), a restart, a reset, and the end.
 func TestImage_ObeysItsOperator(t *testing.T) {
 	needsVM(t)
 	t.Parallel()
@@ -23,7 +24,6 @@ func TestImage_ObeysItsOperator(t *testing.T) {
 	o := newOperator(t, api)
 	o.lines += tool(t, o.dir, o.binary, "os", "key", "key")
 	o.writeNodeFile(disk + "@@1M")
-	update := o.nextUpdate()
 	web := httptest.NewServer(http.FileServer(http.Dir(o.dir)))
 	defer web.Close()
 
@@ -35,14 +35,14 @@ func TestImage_ObeysItsOperator(t *testing.T) {
 	)
 	node := m.until(".", o.skep("node", "ls", "-q"))
 	keepsAll := o.makeEveryKind(m)
-	m.once("Restarting with next", o.skep("os", "update", "--detach", "http://10.0.2.100/"+update[len(o.dir)+1:]))
-	m.until("B +next +runs\nA +test +is kept", o.skep("os", "status"))
-	keepsAll(m, "an update")
-	starts := 2
+	starts := 1
 	if !testing.Short() {
+		m.once("Restarting with next", o.skep("os", "update", "--detach", "http://10.0.2.100/"+filepath.Base(o.nextUpdate())))
+		m.until("B +next +runs\nA +test +is kept", o.skep("os", "status"))
+		keepsAll(m, "an update")
 		m.once("Restarting with slot A test", o.skep("os", "rollback"))
 		m.until("A +test +runs\n", o.skep("os", "status"))
-		starts++
+		starts += 2
 	}
 	m.until("(?s)MARK.* api", o.skep("os", "logs", "kernel"))
 	m.once("", o.skep("os", "reboot"))

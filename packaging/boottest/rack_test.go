@@ -3,6 +3,8 @@ package boottest_test
 import (
 	"context"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"testing"
 )
@@ -11,7 +13,9 @@ import (
 type rack struct {
 	operator
 	qcow2, wire string
-	machines    []*racked
+	// web serves the operator's files.
+	web      *httptest.Server
+	machines []*racked
 }
 
 // racked is a machine of a rack. It can be started again.
@@ -31,6 +35,8 @@ func newRack(t *testing.T) *rack {
 	r.lines += tool(t, r.dir, r.binary, "os", "key", "key")
 	// Frames in packets on this machine's loopback.
 	r.wire = fmt.Sprintf("socket,id=w,mcast=230.0.0.1:%d,localaddr=127.0.0.1", port(t))
+	r.web = httptest.NewServer(http.FileServer(http.Dir(r.dir)))
+	t.Cleanup(r.web.Close)
 	return r
 }
 
@@ -62,7 +68,7 @@ ethernets:
 	m.args = append(args,
 		"-drive", "if=none,id=d,format=qcow2,file="+m.disk, "-device", "virtio-blk-pci,drive=d,bootindex=0",
 		"-drive", "if=none,id=c,media=cdrom,format=raw,readonly=on,file="+dir+"/drive.iso", "-device", "virtio-scsi-pci", "-device", "scsi-cd,drive=c",
-		"-netdev", fmt.Sprintf("user,id=u,restrict=on,hostfwd=tcp:127.0.0.1:%d-:2376,hostfwd=tcp:127.0.0.1:%d-:8080", api, m.web),
+		"-netdev", fmt.Sprintf("user,id=u,restrict=on,hostfwd=tcp:127.0.0.1:%d-:2376,hostfwd=tcp:127.0.0.1:%d-:8080,%s", api, m.web, forward(r.web)),
 		"-device", fmt.Sprintf("virtio-net-pci,netdev=u,romfile=,mac=52:54:00:00:00:%02d", n),
 		"-netdev", r.wire, "-device", fmt.Sprintf("virtio-net-pci,netdev=w,romfile=,mac=52:54:00:00:01:%02d", n))
 	r.machines = append(r.machines, m)

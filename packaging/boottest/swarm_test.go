@@ -3,6 +3,7 @@ package boottest_test
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -11,13 +12,17 @@ import (
 
 // TestImage_ThreeMachinesAreASwarm starts three machines from one unchanged qcow2, and configures
 // them by cloud-init drives alone. One gets a wrong address and takes it back; all are updated while
-// they have a service. The swarm has autolock. The first machine has Secure Boot and an encrypted disk,
-// so it needs no operator after its update and after a power cut. No other test runs meanwhile: they
-// need all processors.
+// they have a service. The swarm has autolock. The first machine has an encrypted disk, so it needs no
+// operator after its update and after a power cut. Without -short it also has Secure Boot, and passes
+// the update on. No other test runs meanwhile: they need all processors.
 func TestImage_ThreeMachinesAreASwarm(t *testing.T) {
 	needsVM(t)
 	r := newRack(t)
-	vm1 := r.add("encryption: tpm\nunlock: tpm\nswarm: {advertise: eth1, init: {}}\n", firmwares[2].arguments(t)...)
+	starts := firmwares[2]
+	if testing.Short() {
+		starts = firmwares[0]
+	}
+	vm1 := r.add("encryption: tpm\nunlock: tpm\nswarm: {advertise: eth1, init: {}}\n", starts.arguments(t)...)
 	vm1.tpm = t.TempDir()
 	vm1.start("vm1")
 	vm1.until("Ready +Active +Leader", vm1.skep("node", "ls"))
@@ -66,10 +71,16 @@ func TestImage_ThreeMachinesAreASwarm(t *testing.T) {
 func updateAll(t *testing.T, r *rack, key string) {
 	t.Helper()
 	first, locked := r.machines[0], slices.Clone(r.machines[1:])
-	if !testing.Short() { // its requests slow the machines down
+	file := r.nextUpdate()
+	if testing.Short() { // TLS and further requests slow the machines down
+		file = "http://10.0.2.100/" + filepath.Base(file)
+		// The command line reads the manifest, too. Its request must stay on loopback.
+		t.Setenv("HTTP_PROXY", r.web.URL)
+		t.Setenv("NO_PROXY", "localhost")
+	} else {
 		defer timeDrains(t, first.skep("node", "ls", "--format", "{{.Hostname}} {{.Availability}}"))()
 	}
-	update, ended := first.skep("os", "update", "--all", r.nextUpdate()), make(chan struct{})
+	update, ended := first.skep("os", "update", "--all", file), make(chan struct{})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*bootTime)
 	defer cancel()
 	var said string
