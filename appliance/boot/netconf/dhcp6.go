@@ -42,11 +42,18 @@ func (c client) open6(ctx context.Context) (s session6, err error) {
 	return s, err
 }
 
-// listenAt returns a socket that sends and receives only by one device.
+// listenAt returns a socket that sends and receives only by one device. It shares its
+// port, because a child process that is just starting may still hold the socket of the
+// last exchange. The kernel delivers to the newest.
 func listenAt(ctx context.Context, index int, network, address string) (net.PacketConn, error) {
 	lc := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
 		var err error
-		failed := raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_BINDTOIFINDEX, index) })
+		failed := raw.Control(func(fd uintptr) {
+			err = errors.Join(
+				unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_BINDTOIFINDEX, index),
+				unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEADDR, 1),
+			)
+		})
 		return errors.Join(failed, err)
 	}}
 	return lc.ListenPacket(ctx, network, address)

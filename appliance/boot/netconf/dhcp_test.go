@@ -122,6 +122,22 @@ func TestDHCP6_IsForcedRenewedAndRebound(t *testing.T) {
 	}
 }
 
+// A child process has a copy of every socket between its fork and its exec.
+func TestDHCP6_RenewsWhileTheLastSocketIsStillOpen(t *testing.T) {
+	t.Parallel()
+	card, s := served(t, "d6", "2001:db8:6::1/64")
+	s.dnsmasq(t, "--dhcp-range=2001:db8:6::7,2001:db8:6::7")
+	r := start(t, "{match: {name: d6}, dhcp6: true}", card)
+	r.await(t)
+	c, held := r.leaseOf("d6", dhcp6)
+	last, err := listenAt(t.Context(), c.d.index, "udp6", "[::]:546")
+	check(t, err)
+	defer func() { _ = last.Close() }()
+	next, err := c.ask6(t.Context(), held, false)
+	check(t, err)
+	expect(t, next.address.String(), "2001:db8:6::7/128")
+}
+
 func TestRequest_KeepsALeaseUnlessItIsRefused(t *testing.T) {
 	held := newLease(time.Now(), 0, 0, time.Hour)
 	for failure, want := range map[error]*lease{errNoAnswer: held, errRefused: nil} {
