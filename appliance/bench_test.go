@@ -42,10 +42,10 @@ func BenchmarkVersion(b *testing.B) {
 func BenchmarkStartup(b *testing.B) {
 	n := nodetest.New(b, nodeBinary(b), "startup", nodetest.File)
 	n.Start(b)
-	installed, _ := filepath.Glob(n.Path("data", "bin", "*", "skep"))
+	installed := n.RuntimeProgram(b)
 	took := map[string][]time.Duration{}
 	for b.Loop() {
-		for name, program := range map[string]string{"binary": nodeBinary(b), "runtime": installed[0]} {
+		for name, program := range map[string]string{"binary": nodeBinary(b), "runtime": installed} {
 			cmd := exec.CommandContext(b.Context(), program, "--version")
 			cmd.Env = []string{"GODEBUG=inittrace=1"}
 			out, _ := cmd.CombinedOutput() // the runtime program refuses it

@@ -310,6 +310,20 @@ func (n *Node) Processes() []int {
 	return pids
 }
 
+// RuntimeProgram waits until the node has installed the program that starts containers, which it
+// does after it is ready, and returns its path.
+func (n *Node) RuntimeProgram(tb testing.TB) string {
+	tb.Helper()
+	var found []string
+	if !Eventually(func() bool {
+		found, _ = filepath.Glob(n.Path("data", "bin", "*", "skep"))
+		return len(found) == 1
+	}) {
+		tb.Fatalf("the node installed %v", found)
+	}
+	return found[0]
+}
+
 // Mounts are the mount points below the node's directory, innermost last.
 func (n *Node) Mounts() []string {
 	mounts := mountinfo.GetMounts

@@ -43,11 +43,7 @@ func benchWorld(b *testing.B) (*world, *containers.Engine) {
 	if exe := os.Getenv("SKEP_BINARY"); exe != "" {
 		n := nodetest.New(b, exe, "bench", nodetest.File)
 		n.Start(b)
-		found, err := filepath.Glob(n.Path("data", "bin", "*", "skep"))
-		if err != nil || len(found) != 1 {
-			b.Fatalf("the node installed %v, %v", found, err)
-		}
-		data, err := os.ReadFile(found[0])
+		data, err := os.ReadFile(n.RuntimeProgram(b))
 		n.Stop(b)
 		at := filepath.Join(w.dir, "bin", "skep")
 		if err = errors.Join(err, os.Remove(at), os.WriteFile(at, data, 0o755)); err != nil {
