@@ -10,27 +10,51 @@ import (
 	"skep/exec/registry"
 )
 
-// registryHosts returns the registries of the node file, with their passwords and certificates. A
-// registry whose authority cannot be read trusts none, and one without its password has no login.
+// registryHosts returns the registries of the node file, with their logins and certificates. A
+// registry whose authority cannot be read has only the machine's, and one without its password
+// has no login until the file is there.
 func registryHosts(rs []config.Registry) (hosts []registry.Host, unread error) {
 	for _, r := range rs {
-		h := registry.Host{Host: r.Host, Mirrors: r.Mirrors, Insecure: r.Insecure}
-		if r.CA != "" {
-			certs, err := r.CA.Certificates()
+		note := func(key string, err error) {
 			if err != nil {
-				unread = errors.Join(unread, fmt.Errorf("registries: ca of %s: %w", r.Host, err))
+				unread = errors.Join(unread, fmt.Errorf("registries: %s of %s: %w", key, r.Host, err))
 			}
-			h.CA = x509.NewCertPool()
-			h.CA.AppendCertsFromPEM(certs)
+		}
+		var err error
+		h := registry.Host{Host: r.Host, Mirrors: r.Mirrors, Insecure: r.Insecure, Helper: r.Helper}
+		if r.CA != "" {
+			h.CA, err = withMachineRoots(r.CA)
+			note("ca", err)
 		}
 		if r.Password != "" {
-			if secret, err := r.Password.Read(); err != nil {
-				unread = errors.Join(unread, fmt.Errorf("registries: password of %s: %w", r.Host, err))
-			} else {
-				h.Username, h.Password = r.Username, strings.TrimRight(string(secret), "\r\n")
-			}
+			h.Username, h.ReadPassword = r.Username, passwordReader(r.Password)
+			h.Password, err = h.ReadPassword()
+			note("password", err)
+		}
+		if r.Helper != "" {
+			_, err = registry.FindHelper(r.Helper)
+			note("helper", err)
 		}
 		hosts = append(hosts, h)
 	}
 	return hosts, unread
+}
+
+// withMachineRoots adds an authority to the machine's: a registry may send downloads to a store
+// with a public certificate.
+func withMachineRoots(ca config.Material) (*x509.CertPool, error) {
+	pool, err := x509.SystemCertPool()
+	if err != nil {
+		pool = x509.NewCertPool()
+	}
+	certs, err := ca.Certificates()
+	pool.AppendCertsFromPEM(certs)
+	return pool, err
+}
+
+func passwordReader(file config.Material) func() (string, error) {
+	return func() (string, error) {
+		secret, err := file.Read()
+		return strings.TrimRight(string(secret), "\r\n"), err
+	}
 }

@@ -44,3 +44,17 @@ func TestRegistryHosts_HaveAllThatTheNodeFileSays(t *testing.T) {
 		t.Errorf("a file without a certificate: %v", err)
 	}
 }
+
+func TestRegistryHosts_ReadThePasswordAgainAndFindTheirHelper(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "password")
+	got, err := registryHosts([]config.Registry{{Host: "a", Username: "u", Password: config.Material(file)}, {Host: "b", Helper: "missing"}})
+	if err == nil || !strings.Contains(err.Error(), "password of a") || !strings.Contains(err.Error(), "docker-credential-missing") {
+		t.Errorf("got %v", err)
+	}
+	if err = os.WriteFile(file, []byte("later\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if password, failed := got[0].ReadPassword(); failed != nil || password != "later" {
+		t.Errorf("the password is %q, %v", password, failed)
+	}
+}

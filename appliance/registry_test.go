@@ -37,7 +37,7 @@ func testRegistry(t *testing.T, auth bool) {
 	ref := addr + "/team/box:1"
 	docker.Run("tag", "busybox", ref)
 	if auth {
-		if out, err := docker.Try("push", ref); err == nil || !strings.Contains(out, "denied: requested access to the resource is denied") {
+		if out, err := docker.Try("push", ref); err == nil || !strings.Contains(out, "unauthorized: authentication required") {
 			t.Errorf("push without credentials: %v %s", err, out)
 		}
 		if out, err := docker.Try("login", "-u", "me", "-p", "wrong", addr); err == nil {

@@ -118,6 +118,8 @@ type Registry struct {
 	CA       Material
 	Username string
 	Password Material
+	// Helper names the program docker-credential-HELPER, which has the login.
+	Helper string
 }
 
 // Images says which images a node loads at its start, and which it runs.

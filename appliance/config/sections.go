@@ -209,8 +209,12 @@ func (d *decoder) registry(n *yaml.Node, key string) Registry {
 				n, key,
 				d.str("username", "a name", &r.Username, nil),
 				d.str("password_file", "an absolute path", &file, absolute),
+				d.str("helper", "a name such as ecr-login, for the program docker-credential-ecr-login", &r.Helper, helperName),
 			)
-			if r.Username == "" || file == "" {
+			switch {
+			case r.Helper != "" && r.Username+file != "":
+				d.add(n, key, "has two logins; want either helper, or username and password_file")
+			case r.Helper == "" && (r.Username == "" || file == ""):
 				d.add(n, key, "incomplete; want username and password_file")
 			}
 		}},

@@ -81,8 +81,9 @@ type (
 		Auth     *shownAuth `yaml:"auth,omitempty"`
 	}
 	shownAuth struct {
-		Username     string `yaml:"username"`
-		PasswordFile string `yaml:"password_file"`
+		Username     string `yaml:"username,omitempty"`
+		PasswordFile string `yaml:"password_file,omitempty"`
+		Helper       string `yaml:"helper,omitempty"`
 	}
 )
 
@@ -151,8 +152,8 @@ func (l Listener) String() string {
 
 func showRegistry(r Registry) shownRegistry {
 	out := shownRegistry{Host: r.Host, Mirrors: r.Mirrors, Insecure: r.Insecure, CA: r.CA.String()}
-	if r.Username != "" {
-		out.Auth = &shownAuth{r.Username, r.Password.String()}
+	if r.Username != "" || r.Helper != "" {
+		out.Auth = &shownAuth{r.Username, r.Password.String(), r.Helper}
 	}
 	return out
 }

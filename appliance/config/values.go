@@ -208,6 +208,11 @@ func hostname(s string) bool {
 // registryHost reports whether s can be the host in an image's name.
 func registryHost(s string) bool { return hostname(s) || address(s) || hostPort(s) }
 
+// helperName reports whether s can end the name of a credential helper.
+func helperName(s string) bool {
+	return s != "" && strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.") == ""
+}
+
 // mirrorURL reports whether s can be the URL of a mirror.
 func mirrorURL(s string) bool {
 	u, err := url.Parse(s)

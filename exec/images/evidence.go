@@ -14,7 +14,7 @@ import (
 )
 
 // maxReferrers is how many manifests that refer to an image are read.
-const maxReferrers = 64
+const maxReferrers = 256
 
 // searchEvidence decides about an image. While the evidence is not enough, it adds to img what
 // other nodes and the registry have about the given manifests.
@@ -86,14 +86,9 @@ func searchSignatures(ctx context.Context, repo *registry.Repository, d digest.D
 	if try(trust.Tag(d)) {
 		return true, nil
 	}
-	var index ocispec.Index
-	body, err := repo.Referrers(ctx, d)
-	if err == nil {
-		index, err = decodeIndex(body)
-	}
+	referrers, err := repo.Referrers(ctx, d, maxReferrers)
 	note(err)
 	// The artifact types in the index are not used: cosign writes wrong ones under the tag.
-	referrers := index.Manifests[:min(len(index.Manifests), maxReferrers)]
 	done = slices.ContainsFunc(referrers, func(m ocispec.Descriptor) bool { return try(m.Digest.String()) })
 	return done, failed
 }

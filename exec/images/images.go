@@ -54,6 +54,7 @@ import (
 
 	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	"github.com/moby/moby/api/types/events"
+	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/exec/content"
@@ -172,8 +173,20 @@ func Open(c Config) (*Store, error) {
 
 // Configure replaces [Config.Registries] and [Config.Trust]. Pulls that have begun keep their registries.
 func (s *Store) Configure(registries []registry.Host, rules trust.Policy) {
-	s.registry.Store(registry.New(registry.Config{Hosts: registries, Transport: s.config.Transport}))
+	s.registry.Store(registry.New(registry.Config{Hosts: registries, Transport: s.config.Transport, Stored: s.stored}))
 	s.rules.Store(&rules)
+}
+
+// stored returns a manifest or config if the store has it, and else nil.
+func (s *Store) stored(d digest.Digest) []byte {
+	if size, err := s.blobs.Size(d); err != nil || size > maxDocument {
+		return nil
+	}
+	body, err := s.blobs.Bytes(d, maxDocument)
+	if err != nil {
+		return nil
+	}
+	return body
 }
 
 func (s *Store) policy() trust.Policy { return *s.rules.Load() }

@@ -143,8 +143,8 @@ func TestPull_ExplainsWhatIsMissing(t *testing.T) {
 	push(t, host+"/app:1", image(t, runtime.GOARCH, layer(t, file{name: "a"})))
 	n := open(t)
 	for _, tt := range []struct{ ref, want string }{
-		{host + "/app:2", "manifest for " + host + "/app:2 not found: manifest unknown: manifest unknown"},
-		{host + "/nope:1", "pull access denied for " + host + "/nope, repository does not exist or may require 'docker login': denied: requested access to the resource is denied"},
+		{host + "/app:2", "manifest for " + host + "/app:2 not found: manifest unknown: Unknown manifest"},
+		{host + "/nope:1", "pull access denied for " + host + "/nope, repository does not exist or may require 'docker login': name unknown: Unknown name"},
 	} {
 		err := n.Pull(t.Context(), tt.ref, "", nil, nil)
 		if err == nil || err.Error() != tt.want || !errors.Is(err, errdefs.ErrNotFound) {

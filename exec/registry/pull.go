@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -16,62 +15,9 @@ import (
 	"skep/appliance/base"
 )
 
-// maxManifest is the largest manifest that is read.
-const maxManifest = 4 << 20
-
 // idle is how long a blob's transfer may stall, and a manifest may take, before it is requested
 // again.
 const idle = time.Minute
-
-// Manifest reads a manifest or an index by its tag or digest.
-func (r *Repository) Manifest(ctx context.Context, ref string) ([]byte, ocispec.Descriptor, error) {
-	return r.document(ctx, "manifests", ref)
-}
-
-// document reads a manifest or an index from the given endpoint of the registry's API.
-func (r *Repository) document(ctx context.Context, kind, ref string) ([]byte, ocispec.Descriptor, error) {
-	var body []byte
-	var desc ocispec.Descriptor
-	err := r.each(ctx, func(ctx context.Context, e *endpoint, client *http.Client) error {
-		limited, cancel := context.WithTimeout(ctx, idle)
-		defer cancel()
-		req, err := http.NewRequestWithContext(limited, http.MethodGet, e.url(kind, ref).String(), nil)
-		if err != nil {
-			return err
-		}
-		req.Header.Set("Accept", strings.Join([]string{
-			ocispec.MediaTypeImageIndex, ocispec.MediaTypeImageManifest,
-			"application/vnd.docker.distribution.manifest.list.v2+json",
-			"application/vnd.docker.distribution.manifest.v2+json",
-		}, ", "))
-		resp, err := client.Do(req)
-		if err != nil {
-			return err
-		}
-		defer resp.Body.Close()
-		if err = transport.CheckError(resp, http.StatusOK); err != nil {
-			return err
-		}
-		if body, err = io.ReadAll(io.LimitReader(resp.Body, maxManifest+1)); err != nil {
-			return err
-		}
-		if len(body) > maxManifest {
-			return base.Errorf(errdefs.ErrInvalidArgument, "manifest %s is larger than %d bytes", ref, maxManifest)
-		}
-		mediaType, _, _ := strings.Cut(resp.Header.Get("Content-Type"), ";")
-		desc = ocispec.Descriptor{MediaType: mediaType, Digest: digest.FromBytes(body), Size: int64(len(body))}
-		// The digest in the response's header is not used: for a request by digest this
-		// check is enough, and for one by tag there is nothing to compare with.
-		if want := digest.Digest(ref); kind == "manifests" && want.Validate() == nil && want != desc.Digest {
-			return base.Errorf(errdefs.ErrDataLoss, "manifest %s: its content is %s", want, desc.Digest)
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, ocispec.Descriptor{}, r.explain(ref, err)
-	}
-	return body, desc, nil
-}
 
 // Bytes reads a small blob and verifies it.
 func (r *Repository) Bytes(ctx context.Context, desc ocispec.Descriptor) ([]byte, error) {
@@ -98,7 +44,7 @@ func (r *Repository) Bytes(ctx context.Context, desc ocispec.Descriptor) ([]byte
 func (r *Repository) Blob(ctx context.Context, desc ocispec.Descriptor) (io.ReadCloser, error) {
 	b := &blob{ctx: ctx, r: r, desc: desc}
 	if err := b.open(); err != nil {
-		return nil, r.explain(desc.Digest.String(), err)
+		return nil, r.explainBlob(desc.Digest, err)
 	}
 	return b, nil
 }

@@ -9,13 +9,9 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/containerd/errdefs"
-	"github.com/distribution/reference"
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
-
-	"skep/appliance/base"
 )
 
 // Outcome is how a blob was added to a repository.
@@ -42,7 +38,8 @@ func (r *Repository) HasBlob(ctx context.Context, d digest.Digest) (bool, error)
 		}
 		defer resp.Body.Close()
 		found = resp.StatusCode == http.StatusOK
-		return transport.CheckError(resp, http.StatusOK, http.StatusNotFound)
+		// The response to HEAD has no reason for a refusal; that to the upload has.
+		return transport.CheckError(resp, http.StatusOK, http.StatusNotFound, http.StatusUnauthorized, http.StatusForbidden)
 	})
 	return found, r.explainPush(err)
 }
@@ -81,12 +78,12 @@ func (r *Repository) PutBlob(ctx context.Context, desc ocispec.Descriptor, from 
 		if err != nil {
 			return err
 		}
-		req.ContentLength = desc.Size
+		req.ContentLength, req.GetBody = desc.Size, open
 		if desc.Size == 0 {
 			req.Body = http.NoBody
 		}
 		req.Header.Set("Content-Type", "application/octet-stream")
-		return do(client, req, http.StatusCreated)
+		return do(client, req)
 	})
 	return outcome, r.explainPush(err)
 }
@@ -112,7 +109,7 @@ func start(ctx context.Context, e *endpoint, client *http.Client, d digest.Diges
 		return nil, false, err
 	}
 	defer resp.Body.Close()
-	if err = transport.CheckError(resp, http.StatusAccepted, http.StatusCreated); err != nil {
+	if err = checkWritten(resp); err != nil {
 		return nil, false, err
 	}
 	if resp.StatusCode == http.StatusCreated {
@@ -133,28 +130,39 @@ func (r *Repository) PutManifest(ctx context.Context, ref, mediaType string, bod
 			return err
 		}
 		req.Header.Set("Content-Type", mediaType)
-		return do(client, req, http.StatusCreated, http.StatusOK, http.StatusAccepted)
+		return do(client, req)
 	})
 	return r.explainPush(err)
 }
 
-func do(client *http.Client, req *http.Request, codes ...int) error {
+func do(client *http.Client, req *http.Request) error {
 	resp, err := client.Do(req)
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
-	return transport.CheckError(resp, codes...)
+	return checkWritten(resp)
 }
 
-// explainPush gives errors of pushing the texts that users know.
-func (r *Repository) explainPush(err error) error {
-	if err == nil {
-		return nil
+// checkWritten accepts each status by which registries report success.
+func checkWritten(resp *http.Response) error {
+	return transport.CheckError(resp, http.StatusOK, http.StatusCreated, http.StatusAccepted, http.StatusNoContent)
+}
+
+// freshBody sends a request's body from its start. The library repeats a request whose token
+// has expired with the body that it has read already.
+type freshBody struct{ next http.RoundTripper }
+
+func (t freshBody) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.GetBody == nil || r.Body == nil || r.Body == http.NoBody {
+		return t.next.RoundTrip(r)
 	}
-	if denied(err) {
-		return base.Errorf(errdefs.ErrPermissionDenied,
-			"push access denied for %s: denied: requested access to the resource is denied", reference.FamiliarName(r.named))
+	_ = r.Body.Close()
+	body, err := r.GetBody()
+	if err != nil {
+		return nil, err
 	}
-	return fmt.Errorf("push to %s: %w", reference.FamiliarName(r.named), err)
+	r = r.Clone(r.Context())
+	r.Body = body
+	return t.next.RoundTrip(r)
 }

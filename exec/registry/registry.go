@@ -30,6 +30,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 	"github.com/moby/moby/api/types/registry"
+	"github.com/opencontainers/go-digest"
 
 	"skep/appliance/base"
 )
@@ -42,6 +43,10 @@ type Host struct {
 	// certificates apply to them, too, unless they are hosts of the node file themselves.
 	Mirrors            []string
 	Username, Password string
+	// ReadPassword, if not nil, returns the password as it is now. If it fails, Password is used.
+	ReadPassword func() (string, error)
+	// Helper names the program docker-credential-HELPER, which has the login.
+	Helper string
 	// Insecure allows plain HTTP and any certificate.
 	Insecure bool
 	// CA has the trusted authorities; nil means those of the machine.
@@ -53,6 +58,8 @@ type Config struct {
 	Hosts []Host
 	// Transport carries the requests; nil means one of its own.
 	Transport http.RoundTripper
+	// Stored returns the verified manifest with a digest if the node has it, and else nil. It may be nil.
+	Stored func(digest.Digest) []byte
 }
 
 // Client is a client of all registries. It is safe for concurrent use.
@@ -80,6 +87,12 @@ func New(c Config) *Client {
 	return &Client{config: c, hosts: hosts, bases: map[transportKey]http.RoundTripper{}}
 }
 
+// Configured reports whether the node file has settings for a registry.
+func (c *Client) Configured(host string) bool {
+	_, ok := c.hosts[host]
+	return ok
+}
+
 // base returns the transport to a registry. It keeps connections between pulls.
 func (c *Client) base(p transportKey) http.RoundTripper {
 	c.mu.Lock()
@@ -92,7 +105,7 @@ func (c *Client) base(p transportKey) http.RoundTripper {
 	if next == nil {
 		next = connections(h, p.mirror)
 	}
-	next = &guard{next: &busyRetrier{next: next}, insecure: h.Insecure}
+	next = &guard{next: freshBody{&busyRetrier{next: next}}, insecure: h.Insecure}
 	t := transport.NewUserAgent(&realms{next: next, registry: p.registry, known: known}, "skep")
 	c.bases[p] = t
 	return t
@@ -102,6 +115,7 @@ func (c *Client) base(p transportKey) http.RoundTripper {
 type Repository struct {
 	named     reference.Named
 	endpoints []*endpoint
+	stored    func(digest.Digest) []byte
 }
 
 // endpoint is a repository on one host: the registry's or a mirror's.
@@ -109,6 +123,7 @@ type endpoint struct {
 	registry name.Registry
 	path     string
 	auth     authn.Authenticator
+	spare    authn.Authenticator // tried if auth is refused; may be nil
 	base     http.RoundTripper
 	scopes   []string
 
@@ -120,9 +135,9 @@ type endpoint struct {
 }
 
 // Pull returns the repository of named, to read from. auth has the user's credentials; nil or
-// empty ones mean those of the node file.
+// empty ones mean those of the node file, which are also tried if the user's are refused.
 func (c *Client) Pull(named reference.Named, auth *registry.AuthConfig) (*Repository, error) {
-	r := &Repository{named: named}
+	r := &Repository{named: named, stored: c.config.Stored}
 	for _, m := range c.hosts[reference.Domain(named)].Mirrors {
 		e, err := c.mirror(m, named)
 		if err != nil {
@@ -133,6 +148,9 @@ func (c *Client) Pull(named reference.Named, auth *registry.AuthConfig) (*Reposi
 	origin, err := c.origin(named, auth, transport.PullScope)
 	if err != nil {
 		return nil, err
+	}
+	if host := reference.Domain(named); hasLogin(auth) && c.hosts[host].hasLogin() {
+		origin.spare = c.credentials(host, nil)
 	}
 	r.endpoints = append(r.endpoints, origin)
 	return r, nil
@@ -192,20 +210,6 @@ func (c *Client) mirror(mirror string, named reference.Named) (*endpoint, error)
 		base:   c.base(transportKey{registry: reg.RegistryStr(), settings: settings, mirror: true}),
 		scopes: []string{scope(p, transport.PullScope)},
 	}, nil
-}
-
-// credentials returns the user's, or else the node file's.
-func (c *Client) credentials(host string, auth *registry.AuthConfig) authn.Authenticator {
-	if auth != nil && (auth.Username != "" || auth.Auth != "" || auth.IdentityToken != "" || auth.RegistryToken != "") {
-		return authn.FromConfig(authn.AuthConfig{
-			Username: auth.Username, Password: auth.Password, Auth: auth.Auth,
-			IdentityToken: auth.IdentityToken, RegistryToken: auth.RegistryToken,
-		})
-	}
-	if h := c.hosts[host]; h.Username != "" {
-		return &authn.Basic{Username: h.Username, Password: h.Password}
-	}
-	return authn.Anonymous
 }
 
 // connect finds out the scheme and the kind of credentials, once.
@@ -273,7 +277,7 @@ func (c *Client) Login(ctx context.Context, auth registry.AuthConfig) (registry.
 	if err != nil {
 		if denied(err) {
 			return registry.AuthResponse{}, base.Errorf(errdefs.ErrUnauthenticated,
-				"Get \"%s://%s/v2/\": unauthorized: incorrect username or password", reg.Scheme(), reg.RegistryStr())
+				"Get \"%s://%s/v2/\": %s", reg.Scheme(), reg.RegistryStr(), reason(err, "unauthorized: incorrect username or password"))
 		}
 		return registry.AuthResponse{}, fmt.Errorf("log in to %s: %w", host, err)
 	}

@@ -10,10 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/containerd/errdefs"
-	"github.com/distribution/reference"
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
-	"github.com/opencontainers/go-digest"
 
 	"skep/appliance/base"
 )
@@ -55,6 +52,9 @@ func (e *endpoint) tryEndpoint(ctx context.Context, others int, f func(context.C
 		if err == nil {
 			err = f(ctx, e, client)
 		}
+		if denied(err) && e.useSpare() {
+			continue
+		}
 		if err == nil || n >= attempts || ctx.Err() != nil || !isTemporary(err) || others > 0 && isTimeout(err) {
 			return err
 		}
@@ -89,38 +89,4 @@ func isTemporary(err error) bool {
 func isTimeout(err error) bool {
 	var timeout net.Error
 	return errors.As(err, &timeout) && timeout.Timeout()
-}
-
-// denied reports whether the registry did not accept the credentials.
-func denied(err error) bool {
-	var status *transport.Error
-	return errors.As(err, &status) &&
-		(status.StatusCode == http.StatusUnauthorized || status.StatusCode == http.StatusForbidden)
-}
-
-// explain gives errors of registries the texts that users know.
-func (r *Repository) explain(ref string, err error) error {
-	var status *transport.Error
-	if !errors.As(err, &status) {
-		return err
-	}
-	familiar := reference.FamiliarName(r.named)
-	code := transport.UnknownErrorCode
-	if len(status.Errors) > 0 {
-		code = status.Errors[0].Code
-	}
-	switch {
-	case denied(err), code == transport.NameUnknownErrorCode:
-		return base.Errorf(errdefs.ErrNotFound, "pull access denied for %s, repository does not exist or may require 'docker login': "+
-			"denied: requested access to the resource is denied", familiar)
-	case code == transport.ManifestUnknownErrorCode, status.StatusCode == http.StatusNotFound:
-		sep := ":"
-		if digest.Digest(ref).Validate() == nil {
-			sep = "@"
-		}
-		return base.Errorf(errdefs.ErrNotFound, "manifest for %s%s%s not found: manifest unknown: manifest unknown", familiar, sep, ref)
-	case status.StatusCode == http.StatusTooManyRequests:
-		return base.Errorf(errdefs.ErrResourceExhausted, "toomanyrequests: %v", err)
-	}
-	return err
 }

@@ -40,7 +40,7 @@ func (c *Client) Search(ctx context.Context, term string, limit int, auth *regis
 	if err != nil || strings.Contains(term, "://") {
 		return nil, base.Errorf(errdefs.ErrInvalidArgument, "invalid search term %q: want TERM or REGISTRY/TERM, without a scheme", term)
 	}
-	user, err := c.credentials(host, auth).Authorization()
+	user, err := authn.Authorization(ctx, c.credentials(host, auth))
 	if err != nil {
 		return nil, err
 	}
