@@ -39,8 +39,8 @@ func imageInventory(s *images.Store) (map[digest.Digest]wire.Image, <-chan struc
 	images := make(map[digest.Digest]wire.Image, len(held))
 	for _, h := range held {
 		images[h.Target.Digest] = wire.Image{
-			// Annotations and the like steer nothing, and cost frames.
-			Descriptor: ocispec.Descriptor{MediaType: h.Target.MediaType, Digest: h.Target.Digest, Size: h.Target.Size},
+			// The other fields steer nothing, and cost frames.
+			Descriptor: ocispec.Descriptor{MediaType: h.Target.MediaType, Digest: h.Target.Digest, Size: h.Target.Size, Annotations: h.Target.Annotations},
 			Names:      h.Names,
 			Platforms:  h.Platforms,
 		}

@@ -445,6 +445,8 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		Events:           n.journal,
 		Connect:          n.membership.Connect,
 		Trust:            n.checkTrust,
+		ResolveImage:     n.images.Resolve,
+		TaggedAt:         n.images.TaggedAt,
 		LocalExecOnly:    n.cfg.Admin.LocalExecOnly,
 		Version:          Version,
 		Logger:           n.logger.With("part", "api"),

@@ -73,11 +73,28 @@ func testRegistry(t *testing.T, auth bool) {
 	if out := docker.Run("service", "inspect", "svc", "--format", "{{.Spec.TaskTemplate.ContainerSpec.Image}}"); strings.TrimSpace(out) != ref+"@"+m[1] {
 		t.Errorf("the service runs %s, want it pinned to %s", out, m[1])
 	}
+	if auth {
+		checkStaleTag(t, docker, addr, ref)
+	}
 	docker.Run("service", "rm", "svc")
 	if out, err := docker.Try("pull", addr+"/team/none:1"); err == nil || !strings.Contains(out, "repository does not exist") {
 		t.Errorf("pull of what is not there: %v %s", err, out)
 	}
 	n.Stop(t)
+}
+
+// checkStaleTag deploys a tag that the node has pulled and that the registry now refuses.
+func checkStaleTag(t *testing.T, docker *nodetest.CLI, addr, ref string) {
+	t.Helper()
+	docker.Run("pull", ref)
+	docker.Run("logout", addr)
+	if out, err := docker.Try("service", "create", "-d", "--replicas", "0", ref); err != nil || !strings.Contains(out, "may have a newer one: pull access denied") {
+		t.Errorf("a service without a login: %v %s", err, out)
+	}
+	if out, err := docker.Try("service", "update", "-d", "--image", ref, "svc"); err != nil || strings.Contains(out, "newer") {
+		t.Errorf("a service with its own login: %v %s", err, out)
+	}
+	docker.Run("login", "-u", "me", "-p", "sesame", addr)
 }
 
 // serveRegistry serves a registry on the node's loopback and returns its address.

@@ -84,7 +84,7 @@ type Images interface {
 	// Prune removes the images that no container uses and for which keep is false.
 	// With dangling it removes only images without a name.
 	Prune(ctx context.Context, dangling bool, keep func(image.Summary) bool) (image.PruneReport, error)
-	// Distribution looks in the store first, then in the registry.
+	// Distribution returns the image that a name means for a service.
 	Distribution(ctx context.Context, ref string, auth *registry.AuthConfig) (registry.DistributionInspect, error)
 	Login(ctx context.Context, auth registry.AuthConfig) (registry.AuthResponse, error)
 	// DiskUsage returns the size of all layers in bytes, each counted once.

@@ -22,9 +22,10 @@ func (a *API) distribution(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	found, err := a.Images.Distribution(r.Context(), name, auth)
+	found, err := a.resolveImage(r.Context(), name, auth)
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, http.StatusOK, found)
+	a.lookups.add(name, found)
+	return writeJSON(w, http.StatusOK, found.DistributionInspect)
 }

@@ -7,12 +7,16 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/registry"
 
 	"skep/admin"
 	"skep/admin/machine"
 	"skep/admin/overview"
 	"skep/admin/problems"
 	"skep/admin/stack"
+	"skep/appliance/base/imagetag"
 )
 
 // Config holds what the API uses. All fields are required unless they say otherwise.
@@ -51,6 +55,10 @@ type Config struct {
 	MachineRoutes []machine.Route
 	// Volatile reports whether a path of the machine is in memory. It may be nil.
 	Volatile func(path string) bool
+	// ResolveImage is Images.Distribution with the origin of its answer. It may be nil.
+	ResolveImage func(ctx context.Context, ref string, auth *registry.AuthConfig) (imagetag.Resolution, error)
+	// TaggedAt returns when the image name:tag@digest got its tag, or the zero time. It may be nil.
+	TaggedAt func(ctx context.Context, ref string) time.Time
 	// Trust decides whether this node runs an image. Nil means that it runs all.
 	Trust TrustCheck
 	// LocalExecOnly refuses exec and attach by way of [API.PeerRoutes].
@@ -65,6 +73,7 @@ type API struct {
 	Config
 	remote   *http.Transport
 	versions versions
+	lookups  lookups
 	meter    overview.Meter
 	loads    overview.Loads
 	reports  overview.Reports

@@ -35,6 +35,9 @@ func (a *API) imagePull(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if strings.HasPrefix(ref, "docker.io/library/scratch:") {
+		return base.Errorf(errdefs.ErrPermissionDenied, "'scratch' is a reserved name")
+	}
 	if _, err = platformParams(r, "platform"); err != nil {
 		return err
 	}

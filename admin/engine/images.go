@@ -7,6 +7,7 @@ import (
 
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/image"
+	"github.com/opencontainers/go-digest"
 
 	"skep/admin"
 )
@@ -61,6 +62,9 @@ func (a *API) imagePost(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (a *API) imageInspect(w http.ResponseWriter, r *http.Request, name string) error {
+	if minorOf(r) >= 49 && flag(r, "manifests") && param(r, "platform") != "" {
+		return invalid("conflicting options: manifests and platform options cannot both be set")
+	}
 	if err := a.requirePlatforms(r, "platform", name); err != nil {
 		return err
 	}
@@ -95,19 +99,17 @@ func (a *API) imageCreate(w http.ResponseWriter, r *http.Request) error {
 func withTag(name, tag string) (string, error) {
 	// "docker pull --all-tags" may leave a colon behind.
 	named, err := reference.ParseNormalizedNamed(strings.TrimSuffix(name, ":"))
+	switch d, notDigest := digest.Parse(tag); {
+	case err != nil:
+	case tag == "":
+		named = reference.TagNameOnly(named)
+	case notDigest == nil:
+		named, err = reference.WithDigest(reference.TrimNamed(named), d)
+	default:
+		named, err = reference.WithTag(reference.TrimNamed(named), tag)
+	}
 	if err != nil {
-		return "", invalid("invalid reference format: %v", err)
-	}
-	if tag == "" {
-		return reference.TagNameOnly(named).String(), nil
-	}
-	separator := ":"
-	if strings.Contains(tag, ":") {
-		separator = "@"
-	}
-	named, err = reference.ParseNormalizedNamed(reference.TrimNamed(named).Name() + separator + tag)
-	if err != nil {
-		return "", invalid("invalid reference format: %v", err)
+		return "", invalid("%v", err)
 	}
 	return named.String(), nil
 }
@@ -128,6 +130,9 @@ func (a *API) imageTag(w http.ResponseWriter, r *http.Request, name string) erro
 }
 
 func (a *API) imageRemove(w http.ResponseWriter, r *http.Request) error {
+	if strings.TrimSpace(r.PathValue("name")) == "" {
+		return invalid("image name cannot be blank")
+	}
 	if err := a.requirePlatforms(r, "platforms", r.PathValue("name")); err != nil {
 		return err
 	}
@@ -152,7 +157,7 @@ func (a *API) imagePrune(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	report, err := a.Images.Prune(r.Context(), dangling, func(i image.Summary) bool {
-		return !matchesLabels(f, i.Labels) || !until.IsZero() && !time.Unix(i.Created, 0).Before(until)
+		return !matchesLabels(f, i.Labels) || !until.IsZero() && a.createdAt(r.Context(), i, until).After(until)
 	})
 	if err != nil {
 		return err

@@ -2,14 +2,12 @@ package engine
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
@@ -266,39 +264,6 @@ func pinsForClient(r *http.Request) bool { return minorOf(r) < 30 }
 func needsPin(old, now swarm.ServiceSpec) bool {
 	o, n := old.TaskTemplate.ContainerSpec, now.TaskTemplate.ContainerSpec
 	return o == nil || n == nil || o.Image != n.Image || old.TaskTemplate.ForceUpdate != now.TaskTemplate.ForceUpdate
-}
-
-// pin adds the digest to a spec's image, so that all tasks run the same image. If
-// the digest cannot be found, the image stays as it is and a warning is returned.
-func (a *API) pin(ctx context.Context, spec *swarm.ServiceSpec, auth *registry.AuthConfig) (warnings []string) {
-	c := spec.TaskTemplate.ContainerSpec
-	if c == nil {
-		return nil
-	}
-	ref, err := reference.ParseNormalizedNamed(c.Image)
-	if err != nil {
-		return nil
-	}
-	if _, ok := ref.(reference.Digested); ok {
-		return nil
-	}
-	ref = reference.TagNameOnly(ref)
-	ctx, cancel := context.WithTimeout(ctx, pinTimeout)
-	defer cancel()
-	found, err := a.Images.Distribution(ctx, reference.FamiliarString(ref), auth)
-	if err == nil && found.Descriptor.Digest.Validate() != nil {
-		err = fmt.Errorf("no digest known")
-	}
-	if err != nil {
-		return []string{fmt.Sprintf("unable to pin image %s to digest: %v", c.Image, err)}
-	}
-	pinned, err := reference.WithDigest(ref, found.Descriptor.Digest)
-	if err != nil {
-		return []string{fmt.Sprintf("unable to pin image %s to digest: %v", c.Image, err)}
-	}
-	c.Image = reference.FamiliarString(pinned)
-	setPlatforms(spec, found)
-	return nil
 }
 
 // setPlatforms restricts the service to nodes that the image has a variant for.

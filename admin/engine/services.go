@@ -242,10 +242,7 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 	if err = allowHost(r.Context(), hostService(spec)); err != nil {
 		return err
 	}
-	var warnings []string
-	if pinsForClient(r) {
-		warnings = a.pin(r.Context(), &spec, auth)
-	}
+	warnings := a.pinner(nil, &spec, auth).settle(r)
 	var o *object.Service
 	err = a.change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		if conflict := refer(s, tx, "", spec); conflict != nil {
@@ -350,9 +347,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 			auth = old.PreviousAuth
 		}
 	}
-	if pinsForClient(r) && needsPin(old.Spec, spec) {
-		warnings = a.pin(r.Context(), &spec, auth)
-	}
+	warnings = a.pinner(old, &spec, auth).settle(r)
 	return append(warnings, a.serviceWarnings(spec)...), a.change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		old, err := findService(s, ref)
 		if err != nil {

@@ -38,8 +38,11 @@ func (a *API) planStack(w http.ResponseWriter, r *http.Request) error {
 	if len(wanted.Services) == 0 { // files are missing
 		return writeJSON(w, http.StatusOK, p.Plan)
 	}
-	p.Warnings = append(p.Warnings, a.pinAll(ctx, wanted.Services)...)
 	if p.state, err = a.state(ctx); err != nil {
+		return err
+	}
+	p.Warnings = append(p.Warnings, a.pinAll(ctx, p.state, wanted.Services)...)
+	if p.state, err = a.state(ctx); err != nil { // registries may have taken long
 		return err
 	}
 	p.addOtherServices(wanted.Services, req.Prune)
@@ -49,13 +52,17 @@ func (a *API) planStack(w http.ResponseWriter, r *http.Request) error {
 	return writeJSON(w, http.StatusOK, p.Plan)
 }
 
-func (a *API) pinAll(ctx context.Context, specs []swarm.ServiceSpec) []string {
+func (a *API) pinAll(ctx context.Context, s *store.Snapshot, specs []swarm.ServiceSpec) []string {
 	warnings := make([][]string, len(specs))
 	var g errgroup.Group
 	g.SetLimit(maxPins)
 	for i := range specs {
 		g.Go(func() error {
-			warnings[i] = append(a.pin(ctx, &specs[i], nil), a.serviceWarnings(specs[i])...)
+			old, exists := exactlyNamed(s.Services, specs[i].Name)
+			if !exists || old.PendingDelete {
+				old = nil
+			}
+			warnings[i] = append(a.pinner(old, &specs[i], nil).pin(ctx), a.serviceWarnings(specs[i])...)
 			return nil
 		})
 	}

@@ -126,6 +126,8 @@ type Registry struct {
 type Images struct {
 	// Preload lists archives, layouts and directories of them.
 	Preload []string
+	// Keep stops the removal of unused images from a disk that fills up.
+	Keep bool
 	// Trust has the rules for the images that may run. Without rules all may.
 	Trust []TrustRule
 }

@@ -180,6 +180,9 @@ f:2:23: registries[0].mirrors[1]: "https://u:p@h"; want https://HOST
 f:2:51: registries[0].insecure: given together with ca; want one of them
 f:3:21: registries[1].auth: incomplete; want username and password_file
 f:4:10: registries[2].host: "a.b" is listed twice`},
+		{"helper", "registries:\n- {host: a.b, auth: {helper: ../sh}}\n- {host: c.d, auth: {helper: gcr, username: u}}\n", `f:2:21: registries[0].auth: incomplete; want username and password_file
+f:2:30: registries[0].auth.helper: "../sh"; want a name such as ecr-login, for the program docker-credential-ecr-login
+f:3:21: registries[1].auth: has two logins; want either helper, or username and password_file`},
 		{"interfaces", "network:\n  interfaces:\n  - {dhcp: true, addresses: [10.0.0.1/24]}\n  - {match: {name: eth0}, addresses: [10.0.0.1], gateway: 10.9.0.1}\n  - {match: {name: eth1}, addresses: [10.0.0.1/24], gateway: 10.9.0.1}\n  - {match: {name: eth0}}\n", `f:3:5: network.interfaces[0]: match is missing; want a name or a mac
 f:4:39: network.interfaces[1].addresses[0]: "10.0.0.1"; want an address with its prefix such as 10.0.0.1/24
 f:6:5: network.interfaces[3]: matches the same interface as an earlier item`},

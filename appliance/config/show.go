@@ -17,6 +17,7 @@ type (
 		Registries []shownRegistry `yaml:"registries,omitempty"`
 		Images     struct {
 			Preload []string    `yaml:"preload,omitempty"`
+			Keep    bool        `yaml:"keep,omitempty"`
 			Trust   []TrustRule `yaml:"trust,omitempty"`
 		} `yaml:"images,omitempty"`
 		Pool    NodePool `yaml:"pool"`
@@ -96,6 +97,7 @@ func (c *Config) YAML() ([]byte, error) {
 		out.Registries = append(out.Registries, showRegistry(r))
 	}
 	out.Images.Preload, out.Images.Trust = c.Images.Preload, c.Images.Trust
+	out.Images.Keep = c.Images.Keep
 	for _, i := range c.Network.Interfaces {
 		out.Network.Interfaces = append(out.Network.Interfaces, showInterface(i))
 	}

@@ -14,8 +14,7 @@
 // node and 8 from one. Blobs have connections of their own: four stalled transfers would
 // fill the window of the session's connection and block heartbeats.
 //
-// A tag is resolved by the node's own store, then the swarm, then the registry. A
-// worker's tags do not count before those of a registry that answers, or an intruder on
-// one worker could have their image run on managers. Only what a manager has under a tag
-// goes before the registry.
+// A worker's tags do not count before those of a registry that answers, or an intruder on
+// one worker could have their image run on managers. Only a tag that was made on a manager
+// goes before the registry; see package imagetag.
 package imageshare

@@ -14,7 +14,7 @@ import (
 // Question is the request for the image that has a name in the swarm.
 type Question struct{ Name string }
 
-// Answer is that image. Vouched says that a manager has it under this name.
+// Answer is that image. Vouched says that a manager has it under this name, and not as a copy.
 type Answer struct {
 	Image   wire.Image
 	Vouched bool

@@ -38,6 +38,7 @@ func keysOf(c *config.Config, entering machine.Effect) []key {
 		{"admin.local_exec_only", restart, c.Admin.LocalExecOnly},
 		{"registries", now, c.Registries},
 		{"images.preload", restart, c.Images.Preload},
+		{"images.keep", now, c.Images.Keep},
 		{"images.trust", now, c.Images.Trust},
 		{"pool", restart, c.Pool},
 		{"network.interfaces", restart, c.Network.Interfaces}, // the node chooses its addresses when it starts

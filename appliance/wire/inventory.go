@@ -45,6 +45,9 @@ func (i Image) size() int {
 	for _, name := range i.Names {
 		n += len(name) + 8
 	}
+	for key, text := range i.Descriptor.Annotations {
+		n += len(key) + len(text) + 16
+	}
 	for _, p := range i.Platforms {
 		n += 128 + len(p.Architecture) + len(p.OS) + len(p.OSVersion) + len(p.Variant)
 		for _, f := range p.OSFeatures {

@@ -109,7 +109,7 @@ type ImageInventory struct {
 
 // Image is an image of which a node has all blobs.
 type Image struct {
-	// Descriptor describes the manifest or the index.
+	// Descriptor describes the manifest or the index. Its annotations are those of package imagetag.
 	Descriptor ocispec.Descriptor
 	Names      []string // canonical, with a tag
 	Platforms  []ocispec.Platform

@@ -250,7 +250,7 @@ func (e *Engine) find(ref string) (*instance, error) {
 func (e *Engine) ImageUsers(imageID string) (users []images.User) {
 	for _, c := range e.all() {
 		if c.rec().ImageID == imageID {
-			users = append(users, images.User{Container: c.id, Running: c.status().Running})
+			users = append(users, images.User{Container: c.id, Image: c.rec().Config.Image, Running: c.status().Running})
 		}
 	}
 	return users

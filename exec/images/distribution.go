@@ -2,7 +2,6 @@ package images
 
 import (
 	"context"
-	"errors"
 	"net/http/httptrace"
 	"time"
 
@@ -40,43 +39,6 @@ func (s *Store) Tags(ctx context.Context, name string, auth *apiregistry.AuthCon
 	return repo.Tags(ctx)
 }
 
-// Distribution resolves a name in this store, or else on other nodes, or else in its
-// registry. skep/hello is made if it does not exist.
-func (s *Store) Distribution(ctx context.Context, ref string, auth *apiregistry.AuthConfig) (apiregistry.DistributionInspect, error) {
-	named, err := parse(ref)
-	if err != nil {
-		return apiregistry.DistributionInspect{}, err
-	}
-	rec, _, ok := s.state.Load().named(named)
-	if !ok && s.isHello(named) {
-		rec, err = s.makeHello(ctx, named)
-		if err != nil && !errors.Is(err, errdefs.ErrNotFound) {
-			return apiregistry.DistributionInspect{}, err
-		}
-		ok = err == nil
-	}
-	if ok {
-		return s.local(rec)
-	}
-	if s.config.Source == nil {
-		return s.remote(ctx, named, auth)
-	}
-	found, err := s.config.Source.Resolve(ctx, named.String())
-	if err != nil {
-		return s.remote(ctx, named, auth)
-	}
-	answer := apiregistry.DistributionInspect{Descriptor: found.Descriptor, Platforms: found.Platforms}
-	if found.Vouched {
-		return answer, nil
-	}
-	hurried, cancel := context.WithTimeout(ctx, registryTimeout/2)
-	defer cancel()
-	if d, err := s.remote(hurried, named, auth); err == nil {
-		return d, nil
-	}
-	return answer, ctx.Err()
-}
-
 // remote asks the registry. Clients wait for this before they create a service, and can do
 // without: so the registry has half of registryTimeout for its first byte, and all of it for
 // the rest.
@@ -111,6 +73,9 @@ func (s *Store) ask(ctx context.Context, named reference.Named, auth *apiregistr
 	}
 	d := apiregistry.DistributionInspect{Descriptor: desc}
 	d.Platforms, err = platformsOf(desc.MediaType, body, func(config ocispec.Descriptor) ([]byte, error) {
+		if stored := s.stored(config.Digest); stored != nil {
+			return stored, nil
+		}
 		return repo.Bytes(ctx, config)
 	})
 	return d, err

@@ -23,7 +23,7 @@
 // An image that is named by digest is looked up here, then on other nodes, then in the
 // registry: bytes that match a digest cannot be stale. A tag is resolved by the registry. If
 // that does not have it, or does not answer within 10 s while another node has the image, the
-// other node's is used. A transfer that breaks off or stalls continues at another node. Blobs
+// other node's is used, unless this node's own is newer (see package imagetag). A transfer that breaks off or stalls continues at another node. Blobs
 // from another node are always kept, so that the next node can fetch them here.
 //
 // # Archives
@@ -66,6 +66,7 @@ import (
 // User is a container that uses an image.
 type User struct {
 	Container string // ID
+	Image     string // the name or ID that it was created with
 	Running   bool
 }
 
@@ -107,6 +108,8 @@ type Store struct {
 	making           chan struct{} // size 1: held while a blob is made
 	// write is held while state changes, and during a sweep.
 	write sync.Mutex
+	// using is read-locked while an image is found and marked as used, and locked by Evict before write.
+	using sync.RWMutex
 	// offered has the Rootfs of drafts by ID; see [Workspace.Offer].
 	offered sync.Map
 }
@@ -173,8 +176,17 @@ func Open(c Config) (*Store, error) {
 
 // Configure replaces [Config.Registries] and [Config.Trust]. Pulls that have begun keep their registries.
 func (s *Store) Configure(registries []registry.Host, rules trust.Policy) {
-	s.registry.Store(registry.New(registry.Config{Hosts: registries, Transport: s.config.Transport, Stored: s.stored}))
+	s.registry.Store(registry.New(registry.Config{Hosts: registries, Transport: s.config.Transport, Stored: s.served}))
 	s.rules.Store(&rules)
+}
+
+// served returns the manifest of an image that a registry has served to this node, or nil. Others
+// are downloaded once: a registry may accept a push and refuse the pull.
+func (s *Store) served(d digest.Digest) []byte {
+	if !s.state.Load().Images[d].Served {
+		return nil
+	}
+	return s.stored(d)
 }
 
 // stored returns a manifest or config if the store has it, and else nil.
@@ -198,7 +210,10 @@ func (s *Store) Rootfs(ctx context.Context, ref string) (Rootfs, error) {
 		return draft.(Rootfs), nil
 	}
 	lease := s.blobs.Lease()
+	s.using.RLock()
 	rec, err := s.findOrMake(ctx, ref)
+	s.blobs.Touch(rec.Config)
+	s.using.RUnlock()
 	if err != nil {
 		lease.Release()
 		return Rootfs{}, err

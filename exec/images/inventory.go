@@ -18,7 +18,8 @@ import (
 // SharedImage is an image that other nodes can fetch from this one: all its blobs are in
 // the store, or can be made from its files.
 type SharedImage struct {
-	// Target is the manifest or index that its names refer to.
+	// Target is the manifest or index that its names refer to. Its annotations are those of
+	// package imagetag.
 	Target ocispec.Descriptor
 	// Names are canonical and have a tag (docker.io/library/nginx:latest).
 	Names []string
@@ -90,6 +91,7 @@ func (s *Store) inventory() *inventory {
 		h.items[target] = i
 		maps.Copy(h.blobs, i.blobs)
 		names := slices.DeleteFunc(st.names(target), func(key string) bool { return strings.Contains(key, "@") })
+		rec.Target.Annotations = st.annotations(rec, names)
 		h.images = append(h.images, SharedImage{Target: rec.Target, Names: names, Platforms: i.platforms})
 	}
 	s.currentInventory.Store(h)

@@ -70,20 +70,25 @@ func unique(ds []digest.Digest) map[digest.Digest]bool {
 	return set
 }
 
+// keys returns the keys of all names of an ID in Docker's order, that of the canonical names.
+func (st *state) keys(id digest.Digest) (keys []string) {
+	for _, target := range st.targets(id) {
+		keys = append(keys, st.names(target)...)
+	}
+	slices.Sort(keys)
+	return keys
+}
+
 // repo returns the names of an ID as users write them.
 func (st *state) repo(id digest.Digest) (tags, digests []string) {
 	tags, digests = []string{}, []string{}
-	for _, target := range st.targets(id) {
-		for _, key := range st.names(target) {
-			if strings.Contains(key, "@") {
-				digests = append(digests, familiar(key))
-			} else {
-				tags = append(tags, familiar(key))
-			}
+	for _, key := range st.keys(id) {
+		if isTag(key) {
+			tags = append(tags, familiar(key))
+		} else {
+			digests = append(digests, familiar(key))
 		}
 	}
-	slices.Sort(tags)
-	slices.Sort(digests)
 	return tags, digests
 }
 

@@ -12,6 +12,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/appliance/base"
+	"skep/appliance/base/imagetag"
 	"skep/exec/content"
 )
 
@@ -159,9 +160,15 @@ func (s *Store) unpackMissing(ctx context.Context, img loadedImage) error {
 	return nil
 }
 
-// commit adds an image to the state under the given keys. If the target had an image of
-// another platform, that stays as an image of its own: containers may use it.
+// commit adds an image that was made on this node.
 func (s *Store) commit(rec record, keys ...string) error {
+	rec.From = madeHere
+	return s.commitAs(rec, madeNow(), keys...)
+}
+
+// commitAs adds an image to the state under the given keys. If the target had an image of
+// another platform, that stays as an image of its own: containers may use it.
+func (s *Store) commitAs(rec record, claim imagetag.Claim, keys ...string) error {
 	return s.change(func(st *state) error {
 		if old, ok := st.Images[rec.Target.Digest]; ok && old.Config != rec.Config && old.Manifest != rec.Manifest {
 			size, err := s.blobs.Size(old.Manifest)
@@ -171,10 +178,7 @@ func (s *Store) commit(rec record, keys ...string) error {
 			old.Target = ocispec.Descriptor{MediaType: ocispec.MediaTypeImageManifest, Digest: old.Manifest, Size: size}
 			st.Images[old.Manifest] = old
 		}
-		st.Images[rec.Target.Digest] = rec
-		for _, key := range keys {
-			st.Names[key] = rec.Target.Digest
-		}
+		st.add(rec, claim, keys...)
 		return nil
 	})
 }

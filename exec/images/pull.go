@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/appliance/base"
+	"skep/appliance/base/imagetag"
 	"skep/exec/content"
 	"skep/exec/layers"
 )
@@ -48,7 +49,7 @@ func (s *Store) Pull(ctx context.Context, ref, platform string, auth *apiregistr
 	report := newReporter(progress)
 	if digestOf(named) != "" && platform == "" {
 		if rec, _, ok := s.state.Load().named(named); ok && s.complete(rec) {
-			return s.finishPull(named, rec, rec.Target.Digest, report)
+			return s.finishPull(named, rec, nil, rec.Target.Digest, report)
 		}
 	}
 	if s.isHello(named) {
@@ -58,13 +59,14 @@ func (s *Store) Pull(ctx context.Context, ref, platform string, auth *apiregistr
 		}
 	}
 	p := puller{s: s, report: report, lease: s.blobs.Lease(), named: named, want: want, explicit: platform != ""}
-	if p.origins, err = s.origins(ctx, named, auth); err != nil {
+	if err = p.findOrigins(ctx, auth); err != nil {
 		return err
 	}
 	rec, err := p.pull(ctx)
 	if err == nil {
+		p.noteOrigin(ctx, &rec)
 		before := s.state.Load().Names[tagged(named, tagOf(named))]
-		err = s.finishPull(named, rec, before, report)
+		err = s.finishPull(named, rec, p.claim, before, report)
 	}
 	if err == nil {
 		err = p.carrySignatures(ctx, rec)
@@ -79,23 +81,49 @@ func (s *Store) Pull(ctx context.Context, ref, platform string, auth *apiregistr
 	return err
 }
 
-// origins returns the places to fetch an image from, in order.
-func (s *Store) origins(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig) ([]origin, error) {
-	repo, err := s.registry.Load().Pull(named, auth)
+// findOrigins sets the places to fetch the image from, in order.
+func (p *puller) findOrigins(ctx context.Context, auth *apiregistry.AuthConfig) error {
+	repo, err := p.s.registry.Load().Pull(p.named, auth)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if s.config.Source == nil {
-		return []origin{repo}, nil
+	p.origins = []origin{repo}
+	source := p.s.config.Source
+	if source == nil {
+		return nil
 	}
-	if d := digestOf(named); d != "" {
-		return []origin{newPeers(s.config.Source, d), repo}, nil
+	if d := digestOf(p.named); d != "" {
+		p.origins = []origin{newPeers(source, d), repo}
+		return nil
 	}
-	found, err := s.config.Source.Resolve(ctx, named.String())
-	if err != nil {
-		return []origin{repo}, nil //nolint:nilerr // the registry decides
+	var held bool
+	if p.holder, held = p.s.bestHolder(ctx, p.named); held {
+		p.origins = []origin{timeLimited{repo, registryTimeout}}
 	}
-	return []origin{timeLimited{repo, registryTimeout}, newPeers(s.config.Source, found.Descriptor.Digest)}, nil
+	// Only its registry can say that a pulled tag is up to date.
+	if held && (!p.holder.claim.Registry || p.holder.Descriptor.Digest != p.s.state.Load().Names[p.named.String()]) {
+		p.origins = append(p.origins, newPeers(source, p.holder.Descriptor.Digest))
+	}
+	return nil
+}
+
+// noteOrigin records where the image came from, and decides whether it gets the tag.
+func (p *puller) noteOrigin(ctx context.Context, rec *record) {
+	_, peer := p.origins[0].(*peers)
+	rec.From, rec.Served = fromRegistry, !peer
+	if peer {
+		p.learnOrigin(ctx, rec)
+	}
+	switch {
+	case digestOf(p.named) != "": // the registry has not confirmed the tag
+	case !peer:
+		p.claim = &imagetag.Claim{Registry: true, At: time.Now()}
+	default:
+		p.claim = new(p.holder.copied())
+		if p.claim.Registry {
+			p.report.status("", "Warning: "+staleWarning(p.named, p.refusal))
+		}
+	}
 }
 
 // parsePlatform parses a platform of the CLI. An empty one is this node's.
@@ -110,15 +138,16 @@ func parsePlatform(platform string) (ocispec.Platform, error) {
 	return platforms.Normalize(p), nil
 }
 
-// finishPull adds the image to the state and reports the result as Docker does.
-func (s *Store) finishPull(named reference.Named, rec record, before digest.Digest, report *reporter) error {
+// finishPull adds the image to the state and reports the result as Docker does. With a claim
+// the image gets the name's tag.
+func (s *Store) finishPull(named reference.Named, rec record, claim *imagetag.Claim, before digest.Digest, report *reporter) error {
 	rec.Tagged = time.Now()
 	keys := []string{digested(named, rec.Target.Digest)}
-	// With a digest, the registry has not confirmed the tag.
-	if tag := tagOf(named); tag != "" && digestOf(named) == "" {
-		keys = append(keys, tagged(named, tag))
+	var as imagetag.Claim
+	if claim != nil {
+		as, keys = *claim, append(keys, tagged(named, tagOf(named)))
 	}
-	if err := s.commit(rec, keys...); err != nil {
+	if err := s.commitAs(rec, as, keys...); err != nil {
 		return err
 	}
 	name := reference.FamiliarString(named)
@@ -139,7 +168,7 @@ func (s *Store) pullHello(ctx context.Context, named reference.Named, report *re
 	if err != nil {
 		return err
 	}
-	return s.finishPull(named, rec, before, report)
+	return s.finishPull(named, rec, nil, before, report)
 }
 
 // label returns the digest of a name, or else its tag.
@@ -159,6 +188,10 @@ type puller struct {
 	named    reference.Named
 	want     ocispec.Platform
 	explicit bool // the user asked for the platform
+
+	holder  holder          // has the tag, if the registry does not answer
+	refusal error           // why the registry gave no manifest
+	claim   *imagetag.Claim // nil unless the image gets the tag
 }
 
 // each calls f for the origins until one succeeds; for other nodes, until all have been
@@ -187,7 +220,9 @@ func (p *puller) manifest(ctx context.Context) (body []byte, target ocispec.Desc
 	var from origin
 	err = p.each(ctx, digestOf(p.named), func(o origin) (err error) {
 		from = o
-		body, target, err = o.Manifest(ctx, label(p.named))
+		if body, target, err = o.Manifest(ctx, label(p.named)); p.refusal == nil {
+			p.refusal = err
+		}
 		return err
 	})
 	if err != nil {

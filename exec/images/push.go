@@ -53,10 +53,8 @@ func (s *Store) Push(ctx context.Context, ref string, auth *apiregistry.AuthConf
 	}
 	p.report.status("", to+": digest: "+target.String()+" size: "+strconv.Itoa(len(doc.body)))
 	p.report.aux(apiPushResult{Tag: to, Digest: target.String(), Size: len(doc.body)})
-	if target == rec.Target.Digest {
-		if err := s.commit(rec, digested(named, target)); err != nil {
-			return err
-		}
+	if err := s.notePush(named, rec.Target.Digest, target); err != nil {
+		return err
 	}
 	s.publishName(events.ActionPush, reference.FamiliarString(named), rec)
 	return nil

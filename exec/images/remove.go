@@ -30,13 +30,13 @@ func (s *Store) Tag(_ context.Context, ref, target string) error {
 	named = reference.TagNameOnly(named)
 	var rec record
 	err = s.change(func(st *state) error {
+		var source string
 		var missing error
-		if rec, _, missing = st.find(ref); missing != nil {
+		if rec, source, missing = st.find(ref); missing != nil {
 			return missing
 		}
 		rec.Tagged = time.Now()
-		st.Images[rec.Target.Digest] = rec
-		st.Names[tagged(named, tagOf(named))] = rec.Target.Digest
+		st.add(rec, claimOfTag(rec, source, named), tagged(named, tagOf(named)))
 		return nil
 	})
 	if err != nil {
@@ -65,7 +65,7 @@ func (s *Store) Remove(ctx context.Context, ref string, force, _ bool) ([]image.
 			return err
 		}
 		labels = s.labels(rec)
-		done, err = s.remove(st, rec, key, force)
+		done, err = s.remove(st, rec, ref, key, force)
 		return err
 	})
 	if err != nil {
@@ -74,12 +74,8 @@ func (s *Store) Remove(ctx context.Context, ref string, force, _ bool) ([]image.
 	return done, s.finishRemove(rec.id(), done, labels)
 }
 
-func (s *Store) remove(st *state, rec record, key string, force bool) ([]image.DeleteResponse, error) {
-	targets := st.targets(rec.Config)
-	keys := []string{}
-	for _, t := range targets {
-		keys = append(keys, st.names(t)...)
-	}
+func (s *Store) remove(st *state, rec record, ref, key string, force bool) ([]image.DeleteResponse, error) {
+	keys := st.keys(rec.Config)
 	drop := keys
 	if key != "" {
 		drop = []string{key}
@@ -98,28 +94,20 @@ func (s *Store) remove(st *state, rec record, key string, force bool) ([]image.D
 	}
 	last := len(drop) == len(keys)
 	users := s.config.InUse(rec.id())
-	if err := conflict(rec, key, keys, users, last, force); err != nil {
+	if err := conflict(rec, ref, key, keys, users, last, force); err != nil {
 		return nil, err
 	}
-	var done []image.DeleteResponse
-	for _, k := range drop {
-		delete(st.Names, k)
-		done = append(done, image.DeleteResponse{Untagged: familiar(k)})
-	}
+	done := st.untag(drop)
 	if !last || len(users) > 0 {
 		return done, nil
 	}
-	for _, t := range targets {
-		delete(st.Images, t)
-	}
-	return append(done, image.DeleteResponse{Deleted: rec.id()}), nil
+	return append(done, st.drop(rec.Config)...), nil
 }
 
 // conflict is the reason why a removal may not be.
-func conflict(rec record, key string, keys []string, users []User, last, force bool) error {
+func conflict(rec record, ref, key string, keys []string, users []User, last, force bool) error {
 	short := rec.Config.Encoded()[:12]
 	for _, u := range users {
-		name := familiar(key)
 		id := u.Container[:min(12, len(u.Container))]
 		switch {
 		case u.Running && key == "":
@@ -133,7 +121,7 @@ func conflict(rec record, key string, keys []string, users []User, last, force b
 		default:
 			return base.Errorf(errdefs.ErrConflict,
 				"conflict: unable to remove repository reference %q (must force) - container %s is using its referenced image %s",
-				name, id, short)
+				ref, id, short)
 		}
 	}
 	if key == "" && !force {
@@ -162,7 +150,15 @@ func repository(key string) string {
 
 // finishRemove tells of what was removed and frees its content.
 func (s *Store) finishRemove(id string, done []image.DeleteResponse, labels map[string]string) error {
-	deleted := false
+	if !s.publishRemoval(id, done, labels) {
+		return nil
+	}
+	_, err := s.sweep()
+	return err
+}
+
+// publishRemoval sends the events of a removal, and reports whether the image was deleted.
+func (s *Store) publishRemoval(id string, done []image.DeleteResponse, labels map[string]string) (deleted bool) {
 	for _, d := range done {
 		if d.Untagged != "" {
 			s.publish(events.ActionUnTag, id, d.Untagged, labels)
@@ -172,66 +168,5 @@ func (s *Store) finishRemove(id string, done []image.DeleteResponse, labels map[
 			s.publish(events.ActionDelete, id, id, labels)
 		}
 	}
-	if !deleted {
-		return nil
-	}
-	_, err := s.sweep()
-	return err
-}
-
-// Prune removes images that no container uses and keep does not hold back;
-// dangling limits it to those without a tag.
-func (s *Store) Prune(ctx context.Context, dangling bool, keep func(image.Summary) bool) (image.PruneReport, error) {
-	list, err := s.List(ctx)
-	if err != nil {
-		return image.PruneReport{}, err
-	}
-	report := image.PruneReport{}
-	for _, summary := range list {
-		if dangling && len(summary.RepoTags) > 0 || keep != nil && keep(summary) {
-			continue
-		}
-		done, pruneErr := s.pruneOne(summary)
-		if pruneErr != nil {
-			return report, pruneErr
-		}
-		report.ImagesDeleted = append(report.ImagesDeleted, done...)
-	}
-	freed, err := s.sweep()
-	report.SpaceReclaimed = uint64(max(freed, 0))
-	return report, err
-}
-
-// pruneOne removes an image unless it is in use, or was changed meanwhile.
-func (s *Store) pruneOne(summary image.Summary) ([]image.DeleteResponse, error) {
-	var done []image.DeleteResponse
-	err := s.change(func(st *state) error {
-		id := digest.Digest(summary.ID)
-		tags, digests := st.repo(id)
-		if len(s.config.InUse(summary.ID)) > 0 || !slices.Equal(tags, summary.RepoTags) {
-			return nil
-		}
-		for _, name := range append(tags, digests...) {
-			done = append(done, image.DeleteResponse{Untagged: name})
-		}
-		for _, t := range st.targets(id) {
-			for _, k := range st.names(t) {
-				delete(st.Names, k)
-			}
-			delete(st.Images, t)
-		}
-		done = append(done, image.DeleteResponse{Deleted: summary.ID})
-		return nil
-	})
-	if err != nil || len(done) == 0 {
-		return nil, err
-	}
-	for _, d := range done {
-		if d.Untagged != "" {
-			s.publish(events.ActionUnTag, summary.ID, d.Untagged, summary.Labels)
-		} else {
-			s.publish(events.ActionDelete, summary.ID, summary.ID, summary.Labels)
-		}
-	}
-	return done, nil
+	return deleted
 }

@@ -19,10 +19,10 @@ type Source interface {
 
 // Found is an image that other nodes have.
 type Found struct {
+	// Descriptor has the annotations of package imagetag.
 	Descriptor ocispec.Descriptor
 	Platforms  []ocispec.Platform
-	// Vouched says that the image may be used without asking the registry what the name
-	// means.
+	// Vouched says that a manager has the image under the name, and not as a copy.
 	Vouched bool
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"skep/appliance/base/imagetag"
 	"skep/exec/trust"
 )
 
@@ -20,6 +21,8 @@ type state struct {
 	// Names maps canonical names (docker.io/library/nginx:latest, or with
 	// @sha256:…) to targets.
 	Names map[string]digest.Digest
+	// Claims say where the tags among the names come from; see [state.claim].
+	Claims map[string]imagetag.Claim `json:",omitempty"`
 	// Images are by target.
 	Images map[digest.Digest]record
 	// Seen are the archives that LoadDir loaded, so that it loads each once.
@@ -40,6 +43,9 @@ type record struct {
 	// Config is the digest of the config, which is the image's ID.
 	Config digest.Digest
 	Tagged time.Time
+	From   provenance `json:",omitempty"`
+	// Served says that this node has pulled the image from a registry, wherever it was made.
+	Served bool `json:",omitempty"`
 	// Parent is the ID of the image of the container that this one was committed from.
 	Parent string `json:",omitempty"`
 }
@@ -66,7 +72,7 @@ func readState(path string) (*state, error) {
 func (st *state) clone() *state {
 	c := &state{
 		Names: maps.Clone(st.Names), Images: maps.Clone(st.Images), Seen: maps.Clone(st.Seen),
-		Evidence: st.Evidence,
+		Claims: maps.Clone(st.Claims), Evidence: st.Evidence,
 		replaced: make(chan struct{}),
 	}
 	if c.Names == nil {
@@ -74,6 +80,9 @@ func (st *state) clone() *state {
 	}
 	if c.Images == nil {
 		c.Images = map[digest.Digest]record{}
+	}
+	if c.Claims == nil {
+		c.Claims = map[string]imagetag.Claim{}
 	}
 	if c.Seen == nil {
 		c.Seen = map[string]string{}
@@ -94,6 +103,7 @@ func (s *Store) changeLocked(change func(*state) error) error {
 	if err := change(st); err != nil {
 		return err
 	}
+	maps.DeleteFunc(st.Claims, func(key string, _ imagetag.Claim) bool { return st.Names[key] == "" })
 	b, err := json.Marshal(st)
 	if err != nil {
 		return err

@@ -11,6 +11,14 @@ import (
 // sweep removes blobs and layers that no image needs and no lease holds. It returns how many
 // bytes that freed.
 func (s *Store) sweep() (int64, error) {
+	freed, err := s.sweepParts()
+	return freed.blobs + freed.layers, err
+}
+
+// swept is the bytes that a sweep has freed.
+type swept struct{ blobs, layers int64 }
+
+func (s *Store) sweepParts() (swept, error) {
 	freed, files, err := s.detach()
 	errs := []error{err}
 	for _, remove := range files {
@@ -20,12 +28,12 @@ func (s *Store) sweep() (int64, error) {
 }
 
 // detach is sweep without the deletion of layers' files, which takes long.
-func (s *Store) detach() (freed int64, files []func() error, err error) {
+func (s *Store) detach() (freed swept, files []func() error, err error) {
 	s.write.Lock()
 	defer s.write.Unlock()
 	live, known := s.live(s.state.Load())
 	if !known {
-		return 0, nil, nil
+		return freed, nil, nil
 	}
 	var errs []error
 	for d := range s.blobs.All() {
@@ -33,7 +41,7 @@ func (s *Store) detach() (freed int64, files []func() error, err error) {
 			continue
 		}
 		n, err := s.blobs.Remove(d)
-		freed += n
+		freed.blobs += n
 		errs = append(errs, err)
 	}
 	for d := range s.layers.All() {
@@ -45,7 +53,7 @@ func (s *Store) detach() (freed int64, files []func() error, err error) {
 			remove, err := s.layers.Detach(d)
 			if err == nil {
 				files = append(files, remove)
-				freed += info.Size
+				freed.layers += info.Size
 			}
 			return err
 		})

@@ -67,14 +67,45 @@ func (s *Store) CheckTrust(ctx context.Context, ref string, auth *apiregistry.Au
 		return trust.Decision{}, err
 	}
 	img := trust.Image{Repository: named.Name()}
+	var manifests []digest.Digest
 	if rule := s.policy().Rule(img.Repository); !rule.Allow && !rule.Deny {
-		found, missing := s.Distribution(ctx, ref, auth)
-		if missing != nil {
-			return trust.Decision{}, missing
+		if rec, err = s.peek(ctx, named, auth); err != nil {
+			return trust.Decision{}, err
 		}
-		img.Digests = []digest.Digest{found.Descriptor.Digest}
+		manifests = slices.Compact([]digest.Digest{rec.Target.Digest, rec.Manifest})
+		img.Digests = append(slices.Clone(manifests), rec.Config)
 	}
-	return s.searchEvidence(ctx, &img, img.Digests, auth), nil
+	return s.searchEvidence(ctx, &img, manifests, auth), nil
+}
+
+// peek returns the record that a task's pull would store, without fetching config and layers.
+func (s *Store) peek(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig) (record, error) {
+	found, err := s.Distribution(ctx, named.String(), auth)
+	if err != nil {
+		return record{}, err
+	}
+	p := puller{s: s, report: newReporter(nil), lease: s.blobs.Lease()}
+	defer p.lease.Release()
+	p.want, _ = parsePlatform("") // this node's is valid
+	if p.named, err = reference.WithDigest(named, found.Descriptor.Digest); err != nil {
+		return record{}, err
+	}
+	if err = p.findOrigins(ctx, auth); err != nil {
+		return record{}, err
+	}
+	return p.peek(ctx)
+}
+
+func (p *puller) peek(ctx context.Context) (record, error) {
+	body, target, err := p.manifest(ctx)
+	if err == nil && isIndex(mediaTypeOf(body)) {
+		_, body, err = p.choose(ctx, body)
+	}
+	if err != nil {
+		return record{}, err
+	}
+	m, err := decodeManifest(body)
+	return record{Target: target, Manifest: digest.FromBytes(body), Config: m.Config.Digest}, err
 }
 
 func refusal(ref string, d trust.Decision) error {

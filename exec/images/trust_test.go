@@ -2,11 +2,13 @@ package images_test
 
 import (
 	"bytes"
+	"encoding/json"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -15,6 +17,7 @@ import (
 	"github.com/moby/moby/api/types/jsonstream"
 	apiregistry "github.com/moby/moby/api/types/registry"
 	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/exec/images"
 	"skep/exec/trust"
@@ -136,4 +139,28 @@ func TestTrust_ATagGivesNoTrust(t *testing.T) {
 		n.admits(t, name, refusal)
 	}
 	n.admits(t, other, "untrusted image")
+}
+
+func TestCheckTrust_AgreesWithTheNodeAboutAnIndex(t *testing.T) {
+	registry := ggcr.New(ggcr.Logger(slog.NewLogLogger(slog.DiscardHandler, 0)))
+	host := serve(t, func(http.Handler) http.Handler { return registry })
+	upload(t, registry, cosignImage+" signed", "68ef sha256-"+cosignImage+".sig")
+	body, err := os.ReadFile(cosignLayout + "/blobs/sha256/" + cosignImage)
+	succeeds(t, err)
+	var signed ocispec.Manifest
+	succeeds(t, json.Unmarshal(body, &signed))
+	index, err := json.Marshal(ocispec.Index{MediaType: ocispec.MediaTypeImageIndex, Manifests: []ocispec.Descriptor{{
+		MediaType: ocispec.MediaTypeImageManifest, Digest: digest.FromBytes(body), Size: int64(len(body)),
+		Platform: &ocispec.Platform{OS: "linux", Architecture: runtime.GOARCH},
+	}}})
+	succeeds(t, err)
+	registry.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPut, "/v2/app/manifests/multi", bytes.NewReader(index)))
+	for _, rules := range []func(*images.Config){onlySigned(t), withRules(trust.Rule{Match: "**", Digests: []digest.Digest{signed.Config.Digest}})} {
+		n := open(t, rules)
+		if d, failed := n.CheckTrust(t.Context(), host+"/app:multi", nil); failed != nil || !d.Trusted {
+			t.Errorf("without a pull: %+v, %v", d, failed)
+		}
+		succeeds(t, n.PullForUse(t.Context(), host+"/app:multi", "", nil, noProgress))
+		n.admits(t, host+"/app:multi", "")
+	}
 }

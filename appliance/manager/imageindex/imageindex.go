@@ -21,6 +21,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"skep/appliance/base/imagetag"
 	"skep/appliance/wire"
 )
 
@@ -55,6 +56,7 @@ type Index struct {
 	nodes   map[string]*nodeImages                // guarded by mu
 	names   map[string]map[digest.Digest]int      // guarded by mu: number of nodes, by name and image
 	holders map[digest.Digest]map[string]struct{} // guarded by mu: by node
+	leaving map[replica]time.Time                 // guarded by mu: when [Index.Release] agreed
 }
 
 // nodeImages holds the images of one node.
@@ -70,6 +72,7 @@ func New(cfg Config) *Index {
 		nodes:   map[string]*nodeImages{},
 		names:   map[string]map[digest.Digest]int{},
 		holders: map[digest.Digest]map[string]struct{}{},
+		leaving: map[replica]time.Time{},
 	}
 }
 
@@ -196,6 +199,12 @@ func checked(i wire.Image) (wire.Image, bool) {
 			return kept, false
 		}
 	}
+	kept.Descriptor.Annotations = map[string]string{}
+	for _, key := range append([]string{imagetag.InRegistry}, kept.Names...) {
+		if text := i.Descriptor.Annotations[key]; text != "" && len(text) <= imagetag.MaxText {
+			kept.Descriptor.Annotations[key] = text
+		}
+	}
 	return kept, true
 }
 
@@ -205,6 +214,7 @@ func size(i wire.Image) int {
 	for _, name := range i.Names {
 		n += 64 + len(name)
 	}
+	n += len(i.Descriptor.Annotations) * (64 + imagetag.MaxText)
 	for _, p := range i.Platforms {
 		n += 96 + len(p.Architecture) + len(p.OS) + len(p.OSVersion) + len(p.Variant)
 		for _, f := range p.OSFeatures {
@@ -224,75 +234,6 @@ func complete(name string) (string, digest.Digest, error) {
 		return "", pinned.Digest(), nil
 	}
 	return reference.TagNameOnly(named).String(), "", nil
-}
-
-// Lookup returns the image with a name. If a tag means different images on different nodes,
-// those of managers come first, then the image that more nodes have, then the smaller digest.
-//
-// vouched says that a manager has the image under this name, or that the name is a digest. A
-// compromised worker can give any tag to any image, so callers must prefer a registry to a
-// tag that only workers have.
-func (d *Index) Lookup(name string) (image wire.Image, vouched, ok bool) {
-	name, id, err := complete(name)
-	if err != nil {
-		return wire.Image{}, false, false
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if id != "" {
-		image, ok = d.imageLocked(id)
-		return image, ok, ok
-	}
-	var best candidate
-	for id, nodes := range d.names[name] {
-		c := candidate{id: id, nodes: nodes, vouched: d.vouchedLocked(name, id)}
-		if best.id == "" || c.before(best) {
-			best = c
-		}
-	}
-	image, ok = d.imageLocked(best.id)
-	return image, best.vouched, ok
-}
-
-// candidate is an image that a tag may mean.
-type candidate struct {
-	id      digest.Digest
-	nodes   int
-	vouched bool
-}
-
-func (c candidate) before(o candidate) bool {
-	if c.vouched != o.vouched {
-		return c.vouched
-	}
-	if c.nodes != o.nodes {
-		return c.nodes > o.nodes
-	}
-	return c.id < o.id
-}
-
-// vouchedLocked reports whether a manager has the image under the name.
-func (d *Index) vouchedLocked(name string, id digest.Digest) bool {
-	for node := range d.holders[id] {
-		if slices.Contains(d.nodes[node].images[id].Names, name) && d.cfg.Manager(node) {
-			return true
-		}
-	}
-	return false
-}
-
-// imageLocked returns an image as the first manager that has it describes it, or else the
-// first node.
-func (d *Index) imageLocked(id digest.Digest) (wire.Image, bool) {
-	nodes := slices.Sorted(maps.Keys(d.holders[id]))
-	if len(nodes) == 0 {
-		return wire.Image{}, false
-	}
-	first := nodes[0]
-	if i := slices.IndexFunc(nodes, d.cfg.Manager); i >= 0 {
-		first = nodes[i]
-	}
-	return d.nodes[first].images[id], true
 }
 
 // Complete reports whether an image that is not in the index is on no node: all nodes have

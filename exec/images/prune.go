@@ -1,0 +1,93 @@
+package images
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/moby/moby/api/types/events"
+	"github.com/moby/moby/api/types/image"
+	"github.com/opencontainers/go-digest"
+)
+
+// Prune removes images that no container uses and keep does not hold back;
+// dangling limits it to those without a tag. Without dangling, an image in use loses the
+// tags that no container names. Like DiskUsage, the report counts unpacked layers only.
+func (s *Store) Prune(ctx context.Context, dangling bool, keep func(image.Summary) bool) (image.PruneReport, error) {
+	list, err := s.List(ctx)
+	if err != nil {
+		return image.PruneReport{}, err
+	}
+	report := image.PruneReport{}
+	for _, summary := range list {
+		if dangling && len(summary.RepoTags) > 0 || keep != nil && keep(summary) {
+			continue
+		}
+		done, pruneErr := s.pruneOne(summary)
+		if pruneErr != nil {
+			return report, pruneErr
+		}
+		report.ImagesDeleted = append(report.ImagesDeleted, done...)
+	}
+	freed, err := s.sweepParts()
+	report.SpaceReclaimed = uint64(max(freed.layers, 0))
+	now := time.Now()
+	s.config.Publish(events.Message{
+		Type: events.ImageEventType, Action: events.ActionPrune, Scope: "local", Time: now.Unix(), TimeNano: now.UnixNano(),
+		Actor: events.Actor{Attributes: map[string]string{"reclaimed": strconv.FormatUint(report.SpaceReclaimed, 10)}},
+	})
+	return report, err
+}
+
+// pruneOne removes an image, or its unused tags if it is in use. It leaves one that was changed meanwhile.
+func (s *Store) pruneOne(summary image.Summary) ([]image.DeleteResponse, error) {
+	var done []image.DeleteResponse
+	err := s.change(func(st *state) error {
+		id := digest.Digest(summary.ID)
+		if tags, _ := st.repo(id); !slices.Equal(tags, summary.RepoTags) {
+			return nil
+		}
+		if users := s.config.InUse(summary.ID); len(users) > 0 {
+			done = st.untag(unusedTags(st.keys(id), users))
+		} else {
+			done = st.drop(id)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	s.publishRemoval(summary.ID, done, summary.Labels)
+	return done, nil
+}
+
+// unusedTags returns the tags by which no container names its image. One tag always stays.
+func unusedTags(keys []string, users []User) []string {
+	tags := slices.DeleteFunc(keys, func(key string) bool { return !isTag(key) })
+	used := map[string]bool{}
+	for _, u := range users {
+		if named, err := parse(u.Image); err == nil {
+			used[tagged(named, tagOf(named))] = true
+		}
+	}
+	unused := slices.DeleteFunc(slices.Clone(tags), func(key string) bool { return used[key] })
+	return unused[:max(0, min(len(unused), len(tags)-1))]
+}
+
+func (st *state) untag(keys []string) (done []image.DeleteResponse) {
+	for _, key := range keys {
+		delete(st.Names, key)
+		done = append(done, image.DeleteResponse{Untagged: familiar(key)})
+	}
+	return done
+}
+
+// drop removes an image with all its names.
+func (st *state) drop(id digest.Digest) []image.DeleteResponse {
+	done := st.untag(st.keys(id))
+	for _, t := range st.targets(id) {
+		delete(st.Images, t)
+	}
+	return append(done, image.DeleteResponse{Deleted: id.String()})
+}

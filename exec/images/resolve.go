@@ -1,0 +1,109 @@
+package images
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/distribution/reference"
+	apiregistry "github.com/moby/moby/api/types/registry"
+
+	"skep/appliance/base/imagetag"
+)
+
+// compareTimeout is how long a registry may take for a tag that was made in the swarm.
+const compareTimeout = 2 * time.Second
+
+// Distribution is [Store.Resolve] without its warning.
+func (s *Store) Distribution(ctx context.Context, ref string, auth *apiregistry.AuthConfig) (apiregistry.DistributionInspect, error) {
+	r, err := s.Resolve(ctx, ref, auth)
+	return r.DistributionInspect, err
+}
+
+// Resolve returns the image that a name means for a service; docs/names.md has the rules.
+// skep/hello is made if it does not exist.
+func (s *Store) Resolve(ctx context.Context, ref string, auth *apiregistry.AuthConfig) (imagetag.Resolution, error) {
+	named, err := parse(ref)
+	if err != nil {
+		return imagetag.Resolution{}, err
+	}
+	if digestOf(named) != "" || s.isHello(named) {
+		d, failed := s.resolveFixed(ctx, named, auth)
+		return imagetag.Resolution{DistributionInspect: d, Source: imagetag.Fixed}, failed
+	}
+	best, ok := s.bestHolder(ctx, named)
+	if ok {
+		var held apiregistry.DistributionInspect
+		if held, err = s.describe(best); err == nil {
+			return s.resolveHeld(ctx, named, auth, best, held), ctx.Err()
+		}
+	}
+	d, err := s.remote(ctx, named, auth)
+	return imagetag.Resolution{DistributionInspect: d}, err
+}
+
+// resolveFixed takes the first answer of this store, other nodes and the registry.
+func (s *Store) resolveFixed(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig) (apiregistry.DistributionInspect, error) {
+	rec, _, ok := s.state.Load().named(named)
+	if !ok && s.isHello(named) {
+		var err error
+		if rec, err = s.makeHello(ctx, named); err != nil && !errors.Is(err, errdefs.ErrNotFound) {
+			return apiregistry.DistributionInspect{}, err
+		}
+		ok = err == nil
+	}
+	if ok {
+		return s.local(rec)
+	}
+	if other, found := s.otherHolder(ctx, named); found {
+		return s.describe(other)
+	}
+	return s.remote(ctx, named, auth)
+}
+
+// resolveHeld decides between the registry and the image that a node has under a tag.
+func (s *Store) resolveHeld(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig, h holder, held apiregistry.DistributionInspect) imagetag.Resolution {
+	r := imagetag.Resolution{DistributionInspect: held, Source: imagetag.Made, At: h.claim.At}
+	if h.Vouched && !h.claim.Registry && !h.claim.At.IsZero() {
+		r.Warning = s.compare(ctx, named, auth, held)
+		return r
+	}
+	d, err := s.remote(ctx, named, auth)
+	if err == nil {
+		return imagetag.Resolution{DistributionInspect: d}
+	}
+	if h.claim.Registry {
+		r.Source, r.Warning = imagetag.Stale, staleWarning(named, err)
+	}
+	return r
+}
+
+func staleWarning(named reference.Named, err error) string {
+	return fmt.Sprintf("image %s could not be looked up in its registry, which may have a newer one: %v", reference.FamiliarString(named), err)
+}
+
+// compare returns a warning if the registry has another image under a tag that was made in the
+// swarm. Names such as app are not sent to Docker Hub, unless the node file has that.
+func (s *Store) compare(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig, made apiregistry.DistributionInspect) string {
+	if host := reference.Domain(named); host == "docker.io" && !s.registry.Load().Configured(host) {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
+	defer cancel()
+	if d, err := s.ask(ctx, named, auth); err != nil || d.Descriptor.Digest == made.Descriptor.Digest {
+		return ""
+	}
+	return fmt.Sprintf("image %[1]s means the one that was built, loaded or tagged in the swarm, but its registry has another: "+
+		"push it, or take the registry's with docker pull %[1]s", reference.FamiliarString(named))
+}
+
+// describe returns a holder's image as clients get it.
+func (s *Store) describe(h holder) (apiregistry.DistributionInspect, error) {
+	if h.here {
+		return s.local(record{Target: h.Descriptor})
+	}
+	h.Descriptor.Annotations = nil
+	return apiregistry.DistributionInspect{Descriptor: h.Descriptor, Platforms: h.Platforms}, nil
+}

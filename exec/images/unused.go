@@ -1,0 +1,111 @@
+package images
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/image"
+	"github.com/opencontainers/go-digest"
+)
+
+// Unused is an image that no container has and that was not preloaded.
+type Unused struct {
+	ID digest.Digest
+	// Targets are what its names refer to; Manifests are those that this node uses of them.
+	Targets, Manifests []digest.Digest
+	// Tags are canonical.
+	Tags []string
+	// Pulled says that the image and all its tags came from a registry.
+	Pulled bool
+	// Used is when it was last stored, tagged or used for a container or a build.
+	Used time.Time
+	// Layers has the bytes of its layers, packed and unpacked, that no image in use shares.
+	Layers map[digest.Digest]int64
+}
+
+// Changed returns a channel that is closed when images or names change.
+func (s *Store) Changed() <-chan struct{} { return s.state.Load().replaced }
+
+// Unused returns the images that [Store.Evict] would remove. It records that the others are in use now.
+func (s *Store) Unused() (all []Unused) {
+	st, shared := s.state.Load(), map[digest.Digest]bool{}
+	for _, id := range st.ids() {
+		rec, _ := st.image(id)
+		img, err := s.open(rec)
+		if err != nil {
+			continue
+		}
+		u, ok := s.unused(st, id)
+		if !ok {
+			s.blobs.Touch(id)
+		}
+		u.Layers = map[digest.Digest]int64{}
+		for i, diffID := range img.config.RootFS.DiffIDs {
+			packed, _ := s.blobs.Size(img.manifest.Layers[i].Digest) // it need not be here
+			u.Layers[diffID] = s.layerSize(diffID) + packed
+			shared[diffID] = shared[diffID] || !ok
+		}
+		if ok {
+			all = append(all, u)
+		}
+	}
+	for _, u := range all {
+		for diffID := range u.Layers {
+			if shared[diffID] {
+				delete(u.Layers, diffID)
+			}
+		}
+	}
+	return all
+}
+
+// unused describes an image without its layers. The time of its last use is that of its config's file.
+func (s *Store) unused(st *state, id digest.Digest) (Unused, bool) {
+	u := Unused{ID: id, Targets: st.targets(id), Pulled: true, Used: s.blobs.Touched(id)}
+	for _, target := range u.Targets {
+		rec := st.Images[target]
+		u.Manifests = append(u.Manifests, rec.Manifest)
+		u.Pulled = u.Pulled && rec.From == fromRegistry
+		if rec.Tagged.After(u.Used) {
+			u.Used = rec.Tagged
+		}
+	}
+	for _, key := range st.keys(id) {
+		if isTag(key) {
+			u.Tags = append(u.Tags, key)
+			u.Pulled = u.Pulled && st.claim(key).Registry
+		}
+	}
+	return u, len(u.Targets) > 0 && !slices.ContainsFunc(u.Targets, st.preloaded) && len(s.config.InUse(id.String())) == 0
+}
+
+func (st *state) preloaded(target digest.Digest) bool {
+	for _, seen := range st.Seen {
+		if strings.Contains(seen, target.String()) {
+			return true
+		}
+	}
+	return false
+}
+
+// Evict removes an image unless it was used or changed since [Store.Unused] returned it, and
+// reports whether it did.
+func (s *Store) Evict(u Unused) (bool, error) {
+	var done []image.DeleteResponse
+	var labels map[string]string
+	s.using.Lock()
+	err := s.change(func(st *state) error {
+		now, ok := s.unused(st, u.ID)
+		if ok && now.Used.Equal(u.Used) && now.Pulled == u.Pulled && slices.Equal(now.Tags, u.Tags) && slices.Equal(now.Targets, u.Targets) {
+			labels = s.labels(st.Images[u.Targets[0]])
+			done = st.drop(u.ID)
+		}
+		return nil
+	})
+	s.using.Unlock()
+	if err != nil || done == nil {
+		return false, err
+	}
+	return true, s.finishRemove(u.ID.String(), done, labels)
+}
