@@ -8,6 +8,7 @@
 //   - manager: the leader's loops: orchestrator, scheduler, allocator, dispatcher, …
 //   - wire: messages between nodes; wire/control: the port that they go through
 //   - dataplane: joins what net/* does into the networks of the node's containers
+//   - imagegc: removes unused images from a disk that fills up
 //   - imageshare, logstream, standalone: images, logs and standalone containers over nodes
 //   - pool: all nodes as one Docker host
 //   - boot, upgrade: the machine below, where it runs the OS image

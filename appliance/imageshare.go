@@ -35,6 +35,7 @@ func (n *node) controlRoutes() []control.Route {
 	return []control.Route{
 		{For: nodes, Pattern: imageshare.Pattern, Handler: relay},
 		{For: nodes, Pattern: "POST /lookup", Handler: control.Handle(lookup)},
+		{For: nodes, Pattern: "POST /images/release", Handler: control.Handle(n.answerRelease)},
 		{For: nodes, Pattern: "POST /volumes", Handler: control.Handle(n.answerVolumes)},
 		{For: nodes, Pattern: "POST /report", Handler: control.Handle(n.takeReport)},
 		{For: []control.Class{control.Manager}, Pattern: "POST /reports", Handler: control.Handle(n.listReports)},

@@ -235,6 +235,7 @@ func (n *node) parts() []part {
 		{"swarm", func(ctx context.Context) error { return n.membership.Run(ctx, n.membershipParts()) }},
 		{"gossip", n.gossip.Run},
 		{"preload", n.preload},
+		{"old images", n.collectImages},
 		{"clocks", n.followClocks},
 		{"reports", n.reporter.Run},
 		{"maintenance", n.endMaintenance},
