@@ -43,6 +43,7 @@ func (b *bundle) readArchive(ctx context.Context, r io.Reader, limits layers.Lim
 	plain := layers.Plain(ctx, r, limits)
 	defer plain.Close()
 	tr := tar.NewReader(plain)
+	var size int64 // sparse files are larger than their part of the tar
 	for n := 0; ; n++ {
 		h, err := tr.Next()
 		if errors.Is(err, io.EOF) {
@@ -54,12 +55,12 @@ func (b *bundle) readArchive(ctx context.Context, r io.Reader, limits layers.Lim
 		if n > maxEntries {
 			return badImage("archive of more than %d files", maxEntries)
 		}
-		if layers.Sparse(h) {
-			return badImage("archive holds a sparse file: %q", h.Name)
+		if size += h.Size; size > limits.Bytes || size < 0 {
+			return badImage("archive of more than %d bytes", limits.Bytes)
 		}
 		name := clean(h.Name)
 		switch h.Typeflag {
-		case tar.TypeReg:
+		case tar.TypeReg, tar.TypeGNUSparse:
 			d, err := b.ingest(ctx, name, tr, h.Size)
 			if err != nil {
 				return fmt.Errorf("read %q: %w", name, err)
@@ -87,11 +88,8 @@ func clean(name string) string { return strings.TrimPrefix(path.Clean("/"+name),
 // ingest stores a file. The name of a blob of an OCI layout is its digest.
 func (b *bundle) ingest(ctx context.Context, name string, r io.Reader, size int64) (digest.Digest, error) {
 	var want digest.Digest
-	if hex, ok := strings.CutPrefix(name, "blobs/sha256/"); ok {
+	if hex, ok := strings.CutPrefix(name, "blobs/sha256/"); ok && digest.SHA256.Validate(hex) == nil {
 		want = digest.NewDigestFromEncoded(digest.SHA256, hex)
-		if err := content.Check(want); err != nil {
-			return "", err
-		}
 		b.lease.Hold(want)
 		if b.blobs.Has(want) {
 			return want, nil

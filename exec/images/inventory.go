@@ -111,6 +111,9 @@ func (s *Store) inventoryItem(rec record) (inventoryItem, bool) {
 	i := inventoryItem{of: rec, platforms: target.Platforms, blobs: map[digest.Digest]digest.Digest{
 		rec.Target.Digest: "", rec.Manifest: "", rec.Config: "",
 	}}
+	for _, index := range rec.Via {
+		i.blobs[index] = ""
+	}
 	for n, l := range img.manifest.Layers {
 		diffID := img.config.RootFS.DiffIDs[n]
 		switch {

@@ -25,6 +25,9 @@ func (l *loader) readLayout(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if len(index.Manifests) == 0 && l.bundle.has("manifest.json") {
+		return l.readDocker(ctx) // some versions of Docker leave images without a name out of the index
+	}
 	docker, err := l.dockerNames(ctx)
 	if err != nil {
 		return err
@@ -46,8 +49,8 @@ func (l *loader) entries(index ocispec.Index) []ocispec.Descriptor {
 	}
 	if platforms {
 		want, err := parsePlatform("")
-		if chosen, ok := choose(index, want); ok && err == nil {
-			return []ocispec.Descriptor{chosen}
+		if chosen, ok := choose(entriesOf(index), want); ok && err == nil {
+			return []ocispec.Descriptor{chosen.Descriptor}
 		}
 	}
 	return index.Manifests
@@ -67,8 +70,10 @@ func (l *loader) layoutImage(ctx context.Context, desc ocispec.Descriptor, docke
 	}
 	if m, other := decodeManifest(body); other == nil && trust.IsArtifact(m) {
 		return l.readArtifact(ctx, m)
+	} else if other == nil && isArtifact(m) {
+		return nil
 	}
-	chosen := target
+	chosen := entry{Descriptor: target}
 	if isIndex(target.MediaType) {
 		if chosen, err = l.present(ctx, body); err != nil {
 			return err
@@ -76,10 +81,11 @@ func (l *loader) layoutImage(ctx context.Context, desc ocispec.Descriptor, docke
 	} else if !isManifest(target.MediaType) {
 		return nil // an artifact
 	}
-	rec, err := l.image(ctx, target, chosen)
+	rec, err := l.image(ctx, target, chosen.Descriptor)
 	if err != nil {
 		return err
 	}
+	rec.Via = chosen.via
 	var keys []string
 	if name := layoutName(desc); name != "" {
 		keys, err = dockerKeys([]string{name})
@@ -106,21 +112,20 @@ func (l *loader) add(rec record, keys []string) {
 
 // present chooses the manifest of an index for this node's platform, or else
 // the first whose blob is here: archives need not hold all platforms.
-func (l *loader) present(ctx context.Context, body []byte) (ocispec.Descriptor, error) {
-	index, err := decodeIndex(body)
+func (l *loader) present(ctx context.Context, body []byte) (entry, error) {
+	candidates, err := l.manifestsOf(ctx, body)
 	if err != nil {
-		return ocispec.Descriptor{}, err
+		return entry{}, err
 	}
 	if len(l.bundle.only) > 0 {
-		return l.requested(ctx, index)
+		return l.requested(ctx, candidates)
 	}
 	want, err := parsePlatform("")
 	if err != nil {
-		return ocispec.Descriptor{}, err
+		return entry{}, err
 	}
-	candidates := index.Manifests
-	if chosen, ok := choose(index, want); ok {
-		candidates = append([]ocispec.Descriptor{chosen}, candidates...)
+	if chosen, ok := choose(candidates, want); ok {
+		candidates = append([]entry{chosen}, candidates...)
 	}
 	for _, m := range candidates {
 		if m.Platform != nil && m.Platform.OS == "unknown" {
@@ -130,7 +135,26 @@ func (l *loader) present(ctx context.Context, body []byte) (ocispec.Descriptor, 
 			return m, nil
 		}
 	}
-	return ocispec.Descriptor{}, badImage("the archive has none of the manifests of its index")
+	return entry{}, badImage("the archive has none of the manifests of its index")
+}
+
+// manifestsOf returns the manifests of an index, and of the indexes in it that the archive has.
+func (l *loader) manifestsOf(ctx context.Context, body []byte) ([]entry, error) {
+	index, err := decodeIndex(body)
+	if err != nil {
+		return nil, err
+	}
+	read := func(d ocispec.Descriptor) ([]byte, error) {
+		if missing := l.bundle.blob(ctx, d.Digest); missing != nil {
+			return nil, missing
+		}
+		return l.s.blobs.Bytes(d.Digest, maxDocument)
+	}
+	w := indexWalk{manifest: read, config: read, wanted: l.bundle.only.allow}
+	if list := w.expand(entriesOf(index)); len(list) > 0 {
+		return list, nil
+	}
+	return nil, w.err
 }
 
 // layoutName is the whole name of an image in a layout. The annotation of OCI

@@ -21,7 +21,7 @@ import (
 )
 
 // Load loads all images of an archive: of docker save since version 1.10, or a tar of an
-// OCI layout. The archive and its layers may be plain or compressed with gzip or zstd.
+// OCI layout. The archive and its layers may be plain or compressed with gzip, zstd, bzip2 or xz.
 // If platforms are given, images for other platforms are left out.
 func (s *Store) Load(ctx context.Context, archive io.Reader, progress func(jsonstream.Message), only ...ocispec.Platform) error {
 	return s.load(ctx, newReporter(progress), nil, func(b *bundle) error {
@@ -267,17 +267,24 @@ func dockerKeys(names []string) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		keys = append(keys, key)
+		if key != "" {
+			keys = append(keys, key)
+		}
 	}
 	return keys, nil
 }
 
+// nameKey returns the key of a name's tag. A name with only a digest has none: images are found by
+// their digests without it.
 func nameKey(name string) (string, error) {
 	named, err := parse(name)
 	if err != nil {
 		return "", fmt.Errorf("name of an image: %w", err)
 	}
-	if digestOf(named) != "" || reference.FamiliarName(named) == digest.SHA256.String() {
+	if _, hasTag := named.(reference.Tagged); !hasTag && digestOf(named) != "" {
+		return "", nil
+	}
+	if reference.FamiliarName(named) == digest.SHA256.String() {
 		return "", badImage("name %q of an image is no tag", name)
 	}
 	return tagged(named, tagOf(named)), nil

@@ -199,7 +199,7 @@ func TestLoad_RefusesWhatIsNoImageAndLeavesNothing(t *testing.T) {
 	if err := os.WriteFile(spoiled, []byte("spoiled"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	device := image(t, runtime.GOARCH, layer(t, file{name: "f"}), layer(t, file{name: "dev/sda", typ: tar.TypeBlock}))
+	climbing := image(t, runtime.GOARCH, layer(t, file{name: "f"}), layer(t, file{name: "../f"}))
 	lostDirs := legacy(t, "x:1", tarOf(t, file{name: "f", body: "one"}))
 	lostDirs = bytes.Replace(lostDirs, []byte("one"), []byte("two"), 1)
 	for _, tt := range []struct {
@@ -211,7 +211,7 @@ func TestLoad_RefusesWhatIsNoImageAndLeavesNothing(t *testing.T) {
 		{"no tar", []byte(strings.Repeat("no tar ", 200)), "read archive"},
 		{"cut off", good[:600], "EOF"},
 		{"a spoiled blob", tarDir(t, dir), "content does not match its digest"},
-		{"a layer with a device", saved(t, "x:1", device), "device node"},
+		{"a name that leads out of its layer", saved(t, "x:1", climbing), "outside of the layer"},
 		{"a layer with another diffID", lostDirs, "layer refused"},
 		{"a missing layer", tarOf(t, file{name: "manifest.json", body: `[{"Config":"c","Layers":["l"]}]`}, file{name: "c", body: `{"rootfs":{"type":"layers","diff_ids":[]}}`}), `has no "l"`},
 		{"links in a ring", tarOf(t, file{name: "manifest.json", body: `[{"Config":"a"}]`}, file{name: "a", typ: tar.TypeSymlink, link: "b"}, file{name: "b", typ: tar.TypeSymlink, link: "a"}), `has no "`},

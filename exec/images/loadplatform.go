@@ -33,15 +33,15 @@ func (f platformFilter) missing() error {
 }
 
 // requested returns the manifest of an index that is in the archive and for a requested platform.
-func (l *loader) requested(ctx context.Context, index ocispec.Index) (ocispec.Descriptor, error) {
-	found := slices.DeleteFunc(index.Manifests, func(m ocispec.Descriptor) bool {
+func (l *loader) requested(ctx context.Context, list []entry) (entry, error) {
+	found := slices.DeleteFunc(list, func(m entry) bool {
 		return m.Platform != nil && !l.bundle.only.allow(*m.Platform) || l.bundle.blob(ctx, m.Digest) != nil
 	})
 	switch {
 	case len(found) == 0:
-		return ocispec.Descriptor{}, errOtherPlatform
+		return entry{}, errOtherPlatform
 	case len(found) > 1 && len(l.bundle.only) > 1:
-		return ocispec.Descriptor{}, base.Errorf(errdefs.ErrNotImplemented, "a node keeps one platform of an image: load it with one --platform")
+		return entry{}, base.Errorf(errdefs.ErrNotImplemented, "a node keeps one platform of an image: load it with one --platform")
 	}
 	return found[0], nil
 }

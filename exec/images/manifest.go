@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -26,6 +27,7 @@ const (
 const (
 	dockerManifest = "application/vnd.docker.distribution.manifest.v2+json"
 	dockerIndex    = "application/vnd.docker.distribution.manifest.list.v2+json"
+	dockerConfig   = "application/vnd.docker.container.image.v1+json"
 )
 
 // open reads and checks an image's manifest and config.
@@ -55,8 +57,8 @@ func decodeManifest(b []byte) (ocispec.Manifest, error) {
 	if err := json.Unmarshal(b, &m); err != nil {
 		return m, badImage("manifest: %v", err)
 	}
-	if m.SchemaVersion != 2 {
-		return m, badImage("manifest: schema version %d is not supported", m.SchemaVersion)
+	if m.SchemaVersion == 1 {
+		return m, badImage("manifest: schema version 1 is not supported: convert the image, for example with skopeo copy --format v2s2")
 	}
 	if m.MediaType != "" && m.MediaType != ocispec.MediaTypeImageManifest && m.MediaType != dockerManifest {
 		return m, badImage("manifest: media type %q is not an image's", m.MediaType)
@@ -72,7 +74,8 @@ func decodeManifest(b []byte) (ocispec.Manifest, error) {
 	return m, nil
 }
 
-// decodeIndex reads an index or manifest list and checks it.
+// decodeIndex reads an index or manifest list and checks it. It leaves out entries whose digests
+// are of another algorithm than SHA-256, if there are others.
 func decodeIndex(b []byte) (ocispec.Index, error) {
 	var x ocispec.Index
 	if len(b) > maxDocument {
@@ -80,6 +83,10 @@ func decodeIndex(b []byte) (ocispec.Index, error) {
 	}
 	if err := json.Unmarshal(b, &x); err != nil {
 		return x, badImage("index: %v", err)
+	}
+	otherAlgorithm := func(d ocispec.Descriptor) bool { return !strings.HasPrefix(string(d.Digest), "sha256:") }
+	if known := slices.DeleteFunc(slices.Clone(x.Manifests), otherAlgorithm); len(known) > 0 {
+		x.Manifests = known
 	}
 	for _, d := range x.Manifests {
 		if err := checkDescriptor(d); err != nil {
@@ -119,6 +126,14 @@ func checkDescriptor(d ocispec.Descriptor) error {
 // isIndex reports whether a media type is that of an index.
 func isIndex(mediaType string) bool {
 	return mediaType == ocispec.MediaTypeImageIndex || mediaType == dockerIndex
+}
+
+// isArtifact reports whether a manifest describes something other than an image, such as an
+// attestation or a chart.
+func isArtifact(m ocispec.Manifest) bool {
+	config := m.Config.MediaType
+	return strings.HasPrefix(config, "application/vnd.") && config != ocispec.MediaTypeImageConfig && config != dockerConfig ||
+		slices.ContainsFunc(m.Layers, func(l ocispec.Descriptor) bool { return l.MediaType == "application/vnd.in-toto+json" })
 }
 
 // mediaTypeOf returns the media type in a document, or else a guess by its fields.
@@ -176,6 +191,7 @@ func (s *Store) commitAs(rec record, claim imagetag.Claim, keys ...string) error
 				return err
 			}
 			old.Target = ocispec.Descriptor{MediaType: ocispec.MediaTypeImageManifest, Digest: old.Manifest, Size: size}
+			old.Via = nil
 			st.Images[old.Manifest] = old
 		}
 		st.add(rec, claim, keys...)

@@ -92,7 +92,7 @@ type layerMeter struct {
 	limits     layers.Limits
 	plain      int64
 	compressed counter
-	// tooDense says that the layer compresses better than nodes accept.
+	// tooDense says that the layer compresses better than older nodes accept.
 	tooDense bool
 }
 

@@ -249,7 +249,7 @@ func (p *puller) pull(ctx context.Context) (record, error) {
 	if err = p.keep(target.Digest, body); err != nil {
 		return record{}, err
 	}
-	chosen := target
+	chosen := entry{Descriptor: target}
 	if isIndex(target.MediaType) {
 		if chosen, body, err = p.choose(ctx, body); err != nil {
 			return record{}, err
@@ -266,7 +266,7 @@ func (p *puller) pull(ctx context.Context) (record, error) {
 	if err := p.layers(ctx, manifest, config); err != nil {
 		return record{}, err
 	}
-	return record{Target: target, Manifest: chosen.Digest, Config: manifest.Config.Digest}, nil
+	return record{Target: target, Manifest: chosen.Digest, Via: chosen.via, Config: manifest.Config.Digest}, nil
 }
 
 // keep leases and stores a document.
@@ -274,50 +274,6 @@ func (p *puller) keep(d digest.Digest, body []byte) error {
 	p.lease.Hold(d)
 	_, err := p.s.blobs.Write(body)
 	return err
-}
-
-// choose finds the manifest of the wanted platform and reads it.
-func (p *puller) choose(ctx context.Context, body []byte) (ocispec.Descriptor, []byte, error) {
-	index, err := decodeIndex(body)
-	if err != nil {
-		return ocispec.Descriptor{}, nil, err
-	}
-	chosen, ok := choose(index, p.want)
-	if !ok {
-		return ocispec.Descriptor{}, nil, base.Errorf(errdefs.ErrNotFound,
-			"no matching manifest for %s in the manifest list entries", platforms.Format(p.want))
-	}
-	p.lease.Hold(chosen.Digest)
-	if body, err = p.s.blobs.Bytes(chosen.Digest, maxDocument); err == nil {
-		return chosen, body, nil
-	}
-	err = p.each(ctx, chosen.Digest, func(o origin) (err error) {
-		body, _, err = o.Manifest(ctx, chosen.Digest.String())
-		return err
-	})
-	if err != nil {
-		return chosen, nil, err
-	}
-	return chosen, body, p.keep(chosen.Digest, body)
-}
-
-// choose is the manifest of an index that fits a platform best.
-func choose(index ocispec.Index, want ocispec.Platform) (ocispec.Descriptor, bool) {
-	match := platforms.Only(want)
-	var best ocispec.Descriptor
-	found := false
-	for _, m := range index.Manifests {
-		if m.Platform == nil || !match.Match(*m.Platform) {
-			continue
-		}
-		if !found || match.Less(*m.Platform, *best.Platform) {
-			best, found = m, true
-		}
-	}
-	if !found && len(index.Manifests) == 1 && index.Manifests[0].Platform == nil {
-		return index.Manifests[0], true // its config has the platform
-	}
-	return best, found
 }
 
 // config reads the config and checks that it can run here, or is what was asked for.
@@ -343,7 +299,7 @@ func (p *puller) config(ctx context.Context, m ocispec.Manifest) (dockerspec.Doc
 	if c.OS != "" && c.OS != "linux" {
 		return c, base.Errorf(errdefs.ErrInvalidArgument, "image operating system %q cannot be used on this platform", c.OS)
 	}
-	if p.explicit && c.Architecture != "" && !platforms.Only(p.want).Match(c.Platform) {
+	if p.explicit && c.Architecture != "" && !matcherOf(p.want).Match(c.Platform) {
 		return c, base.Errorf(errdefs.ErrNotFound,
 			"image with reference %s was found but its platform (%s) does not match the specified platform (%s)",
 			reference.FamiliarString(p.named), platforms.Format(c.Platform), platforms.Format(p.want))

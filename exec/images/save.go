@@ -39,6 +39,7 @@ func (s *Store) Save(ctx context.Context, refs []string, w io.Writer) error {
 		}
 		docs[i] = doc
 		lease.Hold(p.Target.Digest, doc.manifest.Config.Digest)
+		lease.Hold(p.Via...)
 		for _, l := range doc.manifest.Layers {
 			lease.Hold(l.Digest)
 		}
@@ -119,8 +120,10 @@ func (sv *saver) image(p namedImage, doc document) error {
 		// The index is saved, too, though not all of its manifests: so the image keeps the
 		// digest that services are pinned to.
 		desc = p.Target
-		if err := sv.blob(desc.Digest); err != nil {
-			return err
+		for _, index := range append([]digest.Digest{desc.Digest}, p.Via...) {
+			if err := sv.blob(index); err != nil {
+				return err
+			}
 		}
 	}
 	if len(p.keys) == 0 {

@@ -40,6 +40,8 @@ type record struct {
 	// Manifest is the manifest that this node uses: the target, or one of the target's if
 	// that is an index.
 	Manifest digest.Digest
+	// Via are the indexes between the target and the manifest, if the target has indexes in it.
+	Via []digest.Digest `json:",omitempty"`
 	// Config is the digest of the config, which is the image's ID.
 	Config digest.Digest
 	Tagged time.Time

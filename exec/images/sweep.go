@@ -69,6 +69,9 @@ func (s *Store) live(st *state) (live map[digest.Digest]bool, known bool) {
 	live = map[digest.Digest]bool{}
 	for target, rec := range st.Images {
 		live[target], live[rec.Manifest], live[rec.Config] = true, true, true
+		for _, index := range rec.Via {
+			live[index] = true
+		}
 		img, err := s.open(rec)
 		if err != nil && len(s.config.InUse(rec.id())) > 0 {
 			s.log.Warn("no image's files are removed until this one is pulled again: it is damaged, and in use", "image", rec.id(), "err", err)

@@ -3,7 +3,6 @@ package layers_test
 import (
 	"archive/tar"
 	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/opencontainers/go-digest"
@@ -36,6 +35,7 @@ func FuzzUnpack(f *testing.F) {
 		{symlink("d", "../../.."), {name: "d/canary", body: "x"}},
 		{symlink("d", "/"), {name: "h", typ: tar.TypeLink, link: "d/canary"}},
 		{{name: "caps", pax: map[string]string{"SCHILY.xattr.user.a": "b"}}},
+		{symlink("d", "/../.."), {name: "/d/canary", body: "x"}},
 		{{name: "dev", typ: tar.TypeBlock}},
 		{{name: "fifo", typ: tar.TypeFifo}},
 	} {
@@ -45,7 +45,7 @@ func FuzzUnpack(f *testing.F) {
 		f.Add(zstded(f, plain))
 	}
 	f.Add(sparse(1 << 14))
-	limits := layers.Limits{Bytes: 1 << 20, Ratio: 100, Free: 64 << 10, Entries: 1000, Window: 1 << 20}
+	limits := layers.Limits{Bytes: 1 << 20, Entries: 1000, Window: 1 << 20}
 	f.Fuzz(func(t *testing.T, blob []byte) {
 		s, top := storeIn(t, memory(t), limits)
 		// First with a digest that it cannot have: everything is done but the end.
@@ -58,14 +58,6 @@ func FuzzUnpack(f *testing.F) {
 			clean(t, s, top)
 			return
 		}
-		err := filepath.WalkDir(s.Path(d), func(p string, e os.DirEntry, err error) error {
-			if err == nil && e.Type()&os.ModeDevice != 0 && stat(t, p).Rdev != 0 {
-				t.Errorf("%s is a device", p)
-			}
-			return err
-		})
-		if err != nil {
-			t.Error(err)
-		}
+		nothingOutside(t, top)
 	})
 }

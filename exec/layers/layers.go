@@ -6,9 +6,12 @@
 // and synced. The package does not fetch layers, and does not mount them.
 //
 // A tar is untrusted. It is unpacked in a thread whose root is the layer's directory, so no
-// path in it can leave that. Refused with [ErrRefused], which names the entry, are: too large
-// layers (see [Limits]), large sparse files, device nodes, names and hard links that lead out
-// of the layer, and files that would be made through a link that is absolute or does so.
+// path in it can leave that; absolute names and links start there. Refused with [ErrRefused],
+// which names the entry, are: too large layers (see [Limits]), names and hard links that lead out
+// of the layer, and files that would be made through a relative link that does so.
+//
+// Device nodes are made. They give no access: a container's cgroup decides which devices it may
+// open, and the node opens only regular files of an image.
 //
 // Whiteouts become those of overlayfs. A path that a layer both deletes and has replaces the
 // one below. A layer that occurs twice in an image counts where it is topmost.
@@ -41,12 +44,12 @@ var ErrRefused = errors.New("layer refused")
 type Limits struct {
 	// Bytes is the largest uncompressed size.
 	Bytes int64
-	// Ratio is how many times larger than its compressed form a layer may be. It does not
-	// apply below Free bytes, because small layers may compress very well.
+	// Ratio is how many times larger than its compressed form a new layer of more than Free
+	// bytes may be: older nodes of the swarm unpack no denser ones. The store itself does.
 	Ratio, Free int64
 	// Entries is the largest number of files.
 	Entries int
-	// Window is the largest window of a zstd frame.
+	// Window is the largest window of a zstd frame, or dictionary of an xz block.
 	Window uint64
 }
 

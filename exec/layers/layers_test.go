@@ -16,6 +16,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 	"github.com/opencontainers/go-digest"
+	"github.com/ulikunitz/xz"
 
 	"skep/appliance/base/needs"
 	"skep/exec/layers"
@@ -32,6 +33,7 @@ type file struct {
 	typ              byte
 	mode             int64
 	uid              int
+	major, minor     int64
 	pax              map[string]string
 	format           tar.Format
 }
@@ -51,7 +53,7 @@ func tarOf(tb testing.TB, files ...file) []byte {
 	for _, f := range files {
 		h := &tar.Header{
 			Name: f.name, Linkname: f.link, Typeflag: f.typ, Mode: f.mode, Uid: f.uid,
-			Size: int64(len(f.body)), PAXRecords: f.pax, Format: f.format,
+			Size: int64(len(f.body)), PAXRecords: f.pax, Format: f.format, Devmajor: f.major, Devminor: f.minor,
 		}
 		if h.Typeflag == 0 {
 			h.Typeflag = tar.TypeReg
@@ -92,6 +94,19 @@ func zstded(tb testing.TB, b []byte, opts ...zstd.EOption) []byte {
 		tb.Fatal(err)
 	}
 	return w.EncodeAll(b, nil)
+}
+
+func xzed(tb testing.TB, b []byte) []byte {
+	tb.Helper()
+	var out bytes.Buffer
+	w, err := xz.NewWriter(&out)
+	if err == nil {
+		_, err = w.Write(b)
+	}
+	if err != nil || w.Close() != nil {
+		tb.Fatal("xz:", err)
+	}
+	return out.Bytes()
 }
 
 // store is a store in a directory with a canary beside it.
@@ -137,6 +152,12 @@ func clean(t *testing.T, s *layers.Store, top string) {
 	if err != nil || len(left) > 0 {
 		t.Errorf("left in tmp: %v, %v", left, err)
 	}
+	nothingOutside(t, top)
+}
+
+// nothingOutside fails the test if something was written beside the store.
+func nothingOutside(t *testing.T, top string) {
+	t.Helper()
 	entries, err := os.ReadDir(top)
 	if err != nil {
 		t.Fatal(err)
@@ -158,20 +179,15 @@ func TestUnpack_RefusesHostileLayers(t *testing.T) {
 	}{
 		{"a name that climbs", []file{{name: up + "canary", body: "x"}}, "outside of the layer"},
 		{"a name that climbs later", []file{{name: "a/../../canary", body: "x"}}, "outside of the layer"},
-		{"an absolute name", []file{{name: "/etc/passwd", body: "x"}}, "outside of the layer"},
-		{"a file through an absolute link", []file{symlink("d", "/etc"), {name: "d/passwd", body: "x"}}, "through the link"},
 		{"a file through a climbing link", []file{symlink("d", up+"tmp"), {name: "d/x", body: "x"}}, "leads out of the layer"},
 		{"a file through a chain of links", []file{dir("a", 0o755), symlink("a/b", ".."), symlink("c", "a/b/.."), {name: "c/x", body: "x"}}, "leads out of the layer"},
+		{"a file through a ring of links", []file{symlink("a", "/b"), symlink("b", "/a"), {name: "a/x", body: "x"}}, "too many links"},
 		{"a hard link that climbs", []file{{name: "h", typ: tar.TypeLink, link: up + "canary"}}, "outside of the layer"},
 		{"an absolute hard link", []file{{name: "h", typ: tar.TypeLink, link: "/etc/passwd"}}, "no such file"},
 		{"a hard link through a link", []file{symlink("d", "/etc"), {name: "h", typ: tar.TypeLink, link: "d/passwd"}}, "no such file"},
 		{"a whiteout of the parent", []file{{name: "a/.wh..."}}, "hides no file"},
 		{"a whiteout of dot", []file{{name: "a/.wh.."}}, "hides no file"},
 		{"a whiteout of nothing", []file{{name: "a/.wh."}}, "hides no file"},
-		{"a block device", []file{{name: "dev/sda", typ: tar.TypeBlock}}, "device node"},
-		{"a character device", []file{{name: "kmem", typ: tar.TypeChar}}, "device node"},
-		{"a whiteout of its own make", []file{{name: "etc", typ: tar.TypeChar}}, "device node"},
-		{"a root that is a file", []file{{name: "./", typ: tar.TypeSymlink, link: "/etc"}}, "not a directory"},
 		{"a directory in place of a parent", []file{{name: "f", body: "x"}, {name: "f/g", body: "x"}}, "not a directory"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -187,8 +203,8 @@ func TestUnpack_RefusesHostileLayers(t *testing.T) {
 }
 
 func TestUnpack_RefusesBombs(t *testing.T) {
-	small := layers.Limits{Bytes: 1 << 20, Ratio: 10, Free: 64 << 10, Entries: 100, Window: 1 << 20}
-	zeros := tarOf(t, file{name: "f", body: string(make([]byte, 512<<10))})
+	small := layers.Limits{Bytes: 1 << 20, Entries: 100, Window: 1 << 20}
+	zeros := tarOf(t, file{name: "f", body: string(make([]byte, 2<<20))})
 	var many []file
 	for range 101 {
 		many = append(many, file{name: "f"})
@@ -198,13 +214,14 @@ func TestUnpack_RefusesBombs(t *testing.T) {
 		blob []byte
 		want string
 	}{
-		{"ratio of gzip", gzipped(t, zeros), "no layer may grow"},
-		{"ratio of zstd", zstded(t, zeros), "no layer may grow"},
+		{"size of gzip", gzipped(t, zeros), "larger than 1048576 bytes"},
+		{"size of zstd", zstded(t, zeros, zstd.WithWindowSize(1<<19)), "larger than 1048576 bytes"},
+		{"xz dictionary", xzed(t, zeros), "dictionary"},
 		{"size", tarOf(t, file{name: "f", body: string(make([]byte, 1<<20))}), "larger than 1048576 bytes"},
 		{"size of what follows the archive", append(tarOf(t, file{name: "f"}), make([]byte, 1<<20)...), "larger than 1048576 bytes"},
 		{"files", tarOf(t, many...), "more than 100 files"},
 		{"zstd window", zstded(t, bytes.Repeat([]byte("0123456789abcdefg"), 1<<18), zstd.WithWindowSize(4<<20)), "window"},
-		{"sparse file", sparse(1 << 19), "sparse"},
+		{"sparse file", sparse(1 << 21), "larger than 1048576 bytes"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s, top := store(t, small)
@@ -286,7 +303,7 @@ func TestUnpack_TakesEveryCompression(t *testing.T) {
 	gz := gzipped(t, plain)
 	half := len(plain) / 2
 	for name, blob := range map[string][]byte{
-		"plain": plain, "gzip": gz, "zstd": zstded(t, plain),
+		"plain": plain, "gzip": gz, "zstd": zstded(t, plain), "xz": xzed(t, plain),
 		"gzip of two members": append(gzipped(t, plain[:half]), gzipped(t, plain[half:])...),
 		"zstd of two frames":  append(zstded(t, plain[:half]), zstded(t, plain[half:])...),
 	} {

@@ -32,7 +32,6 @@ type policy struct {
 	limits  Limits
 	entries int
 	bytes   int64
-	sparse  int64
 
 	root      *tar.Header     // of the root directory itself
 	described map[string]bool // directories with an entry
@@ -48,27 +47,21 @@ func (p *policy) filter(h *tar.Header) (bool, error) {
 	if p.bytes += h.Size; p.bytes > p.limits.Bytes || h.Size < 0 {
 		return false, refuse("larger than %d bytes", p.limits.Bytes)
 	}
-	if Sparse(h) {
-		if p.sparse += h.Size; p.sparse > p.limits.Free {
-			return false, refuse("sparse files of more than %d bytes", p.limits.Free)
-		}
-	}
 	for key := range h.PAXRecords {
 		if strings.HasPrefix(key, adminAttr) {
 			delete(h.PAXRecords, key)
 		}
 	}
 	switch h.Typeflag {
-	case tar.TypeChar, tar.TypeBlock:
-		return false, refuse("%q is a device node, images may not hold any", h.Name)
+	case tar.TypeGNUSparse, tar.TypeCont:
+		h.Typeflag = tar.TypeReg
 	case tar.TypeXGlobalHeader:
 		return false, nil
 	}
-	if h.Name == "." || h.Name == "/" {
-		if h.Typeflag != tar.TypeDir {
-			return false, refuse("%q is not a directory", h.Name)
+	if h.Name = path.Clean(strings.TrimLeft(h.Name, "/")); h.Name == "." {
+		if h.Typeflag == tar.TypeDir { // nothing else can replace the root
+			p.root = h
 		}
-		p.root = h
 		return false, nil
 	}
 	if err := checkName(h.Name); err != nil {
@@ -83,9 +76,9 @@ func (p *policy) filter(h *tar.Header) (bool, error) {
 }
 
 // checkName refuses names that lead out of the layer, and whiteouts without a valid name. The
-// name is clean.
+// name is clean and relative.
 func checkName(name string) error {
-	if path.IsAbs(name) || climbs(name) {
+	if climbs(name) {
 		return refuse("%q is outside of the layer", name)
 	}
 	base := path.Base(name)
@@ -101,19 +94,6 @@ func checkName(name string) error {
 func climbs(name string) bool {
 	clean := path.Clean(name)
 	return clean == ".." || strings.HasPrefix(clean, "../")
-}
-
-// Sparse reports whether an entry is a sparse file, which is larger than its part of the tar.
-func Sparse(h *tar.Header) bool {
-	if h.Typeflag == tar.TypeGNUSparse {
-		return true
-	}
-	for key := range h.PAXRecords {
-		if strings.HasPrefix(key, "GNU.sparse.") {
-			return true
-		}
-	}
-	return false
 }
 
 // admit is called when an entry is about to be made at a path whose parents exist. It returns
@@ -164,11 +144,11 @@ func (p *policy) note(h *tar.Header, at string) {
 	}
 }
 
-// checkFollowed refuses to make a file through a link that is absolute or
-// leads out of the layer. Other links to directories of the layer, such as lib
-// for usr/lib, do no harm.
+// checkFollowed refuses to make a file through a relative link that leads out of the layer. An
+// absolute link starts at the layer's root, and from there ".." stays inside, as in a container.
 func checkFollowed(name string) error {
 	var at []string // the path so far, without links
+	absolute := false
 	rest := strings.Split(path.Dir(name), "/")
 	for links := 0; len(rest) > 0; {
 		part := rest[0]
@@ -177,10 +157,10 @@ func checkFollowed(name string) error {
 		case "", ".":
 			continue
 		case "..":
-			if len(at) == 0 {
+			if len(at) == 0 && !absolute {
 				return refuse("%q would be made through a link that leads out of the layer", name)
 			}
-			at = at[:len(at)-1]
+			at = at[:max(len(at)-1, 0)]
 			continue
 		}
 		here := "/" + path.Join(append(slices.Clone(at), part)...)
@@ -193,8 +173,11 @@ func checkFollowed(name string) error {
 		if err != nil {
 			return err
 		}
-		if links++; path.IsAbs(target) || links > maxLinks {
-			return refuse("%q would be made through the link %q to %q", name, here, target)
+		if links++; links > maxLinks {
+			return refuse("%q would be made through more than %d links", name, maxLinks)
+		}
+		if path.IsAbs(target) {
+			at, absolute = nil, true
 		}
 		rest = append(strings.Split(target, "/"), rest...)
 	}

@@ -1,17 +1,12 @@
 package layers
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"hash"
 	"io"
-	"sync/atomic"
 
-	"github.com/klauspost/compress/gzip"
-	"github.com/klauspost/compress/zstd"
 	"github.com/opencontainers/go-digest"
 )
 
@@ -24,10 +19,9 @@ const (
 // stream is the uncompressed tar of a layer, decompressed, counted and hashed
 // in a goroutine of its own a few chunks ahead of its reader.
 type stream struct {
-	limits     Limits
-	compressed atomic.Int64
-	total      int64 // written by pump only, until done is closed
-	hash       hash.Hash
+	limits Limits
+	total  int64 // written by pump only, until done is closed
+	hash   hash.Hash
 
 	full, empty chan []byte
 	done        chan struct{} // pump returned; err, total and hash are final
@@ -65,7 +59,7 @@ func newStream(ctx context.Context, src io.Reader, limits Limits, h hash.Hash) *
 
 // pump decompresses the source into full.
 func (s *stream) pump(ctx context.Context, src io.Reader) error {
-	r, closer, err := Decompress(&meter{r: src, n: &s.compressed}, s.limits.Window)
+	r, closer, err := Decompress(src, s.limits.Window)
 	if err != nil {
 		return err
 	}
@@ -82,8 +76,8 @@ func (s *stream) pump(ctx context.Context, src io.Reader) error {
 			s.hash.Write(buf[:n])
 		}
 		s.total += int64(n)
-		if limitErr := s.check(); limitErr != nil {
-			return limitErr
+		if s.total > s.limits.Bytes {
+			return refuse("larger than %d bytes", s.limits.Bytes)
 		}
 		if n > 0 {
 			s.full <- buf[:n] // as many places as buffers: never blocks
@@ -106,17 +100,6 @@ func fill(r io.Reader, p []byte) (n int, err error) {
 		n += m
 	}
 	return n, err
-}
-
-// check compares the stream with the limits.
-func (s *stream) check() error {
-	if s.total > s.limits.Bytes {
-		return refuse("larger than %d bytes", s.limits.Bytes)
-	}
-	if in := s.compressed.Load(); s.total > s.limits.Free && s.total/s.limits.Ratio > in {
-		return refuse("%d bytes unpack to more than %d, no layer may grow more than %d times", in, s.total, s.limits.Ratio)
-	}
-	return nil
 }
 
 func (s *stream) Read(p []byte) (int, error) {
@@ -160,47 +143,4 @@ func (s *stream) Close() error {
 	s.cancel()
 	<-s.done
 	return nil
-}
-
-// Decompress returns the uncompressed content of r, which is gzip, zstd or plain by its first
-// bytes. The returned function frees the decompressor.
-func Decompress(r io.Reader, window uint64) (io.Reader, func(), error) {
-	br := bufio.NewReaderSize(r, 64<<10)
-	magic, err := br.Peek(4)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, nil, fmt.Errorf("read: %w", err)
-	}
-	switch {
-	case bytes.HasPrefix(magic, []byte{0x1f, 0x8b}):
-		z, err := gzip.NewReader(br)
-		if err != nil {
-			return nil, nil, fmt.Errorf("read gzip: %w", err)
-		}
-		return z, func() { _ = z.Close() }, nil
-	case bytes.Equal(magic, []byte{0x28, 0xb5, 0x2f, 0xfd}), skippable(magic):
-		z, err := zstd.NewReader(br, zstd.WithDecoderMaxWindow(window),
-			zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true))
-		if err != nil {
-			return nil, nil, fmt.Errorf("read zstd: %w", err)
-		}
-		return z, z.Close, nil
-	}
-	return br, func() {}, nil
-}
-
-// skippable reports whether a zstd stream starts with a skippable frame.
-func skippable(magic []byte) bool {
-	return len(magic) == 4 && magic[0]&0xf0 == 0x50 && bytes.Equal(magic[1:], []byte{0x2a, 0x4d, 0x18})
-}
-
-// meter counts what is read through it.
-type meter struct {
-	r io.Reader
-	n *atomic.Int64
-}
-
-func (m *meter) Read(p []byte) (int, error) {
-	n, err := m.r.Read(p)
-	m.n.Add(int64(n))
-	return n, err
 }

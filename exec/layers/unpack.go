@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"runtime"
+	"strings"
 
 	"github.com/containerd/containerd/v2/pkg/archive"
 	"github.com/containerd/errdefs"
@@ -15,7 +16,7 @@ import (
 )
 
 // Unpack adds a layer unless the store has it. open, which is called at most once, returns the
-// layer's tar: plain, gzip or zstd. It is read to its end, so that a reader can verify it
+// layer's tar: plain or compressed. It is read to its end, so that a reader can verify it
 // there. blob is recorded as the layer's blob.
 func (s *Store) Unpack(ctx context.Context, diffID, blob digest.Digest, open func() (io.ReadCloser, error)) error {
 	return s.Make(ctx, diffID, func(root string) (Info, error) {
@@ -105,6 +106,8 @@ func explain(err error) error {
 	switch {
 	case errors.Is(err, ErrRefused), errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
 		return err
+	case strings.HasSuffix(err.Error(), "too many links"): // containerd's error has no type
+		return refuse("%v", err)
 	case errors.As(err, &linkErr):
 		return refuse("cannot link %q to %q: %v", linkErr.New, linkErr.Old, linkErr.Err)
 	case errors.As(err, &pathErr):

@@ -78,22 +78,27 @@ func (a accounts) Passwd() io.Reader { return a.open("etc/passwd") }
 func (a accounts) Group() io.Reader  { return a.open("etc/group") }
 
 func (a accounts) open(path string) io.Reader {
-	f, err := openIn(a.root, path, unix.O_RDONLY)
+	// The file is examined before it is opened: to open a device has effects of its own.
+	at, err := openIn(a.root, path, unix.O_PATH)
 	if err != nil {
 		return nil
 	}
-	// The file is closed with the process, which is short-lived.
-	if st, err := f.Stat(); err != nil || !st.Mode().IsRegular() {
+	defer at.Close()
+	if st, failed := at.Stat(); failed != nil || !st.Mode().IsRegular() {
 		return nil
 	}
-	return f
+	f, err := os.OpenFile("/proc/self/fd/"+strconv.Itoa(int(at.Fd())), os.O_RDONLY|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return nil
+	}
+	return f // it is closed with the process, which is short-lived
 }
 
 // openIn opens a path below a root. Links in it, absolute ones too, are
 // resolved as a process in that root would.
 func openIn(root *os.File, path string, flags int) (*os.File, error) {
 	fd, err := unix.Openat2(int(root.Fd()), path, &unix.OpenHow{
-		Flags:   uint64(flags | unix.O_CLOEXEC | unix.O_NONBLOCK),
+		Flags:   uint64(flags | unix.O_CLOEXEC),
 		Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS,
 	})
 	if err != nil {

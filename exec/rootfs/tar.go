@@ -3,13 +3,9 @@ package rootfs
 import (
 	"archive/tar"
 	"bufio"
-	"bytes"
-	"compress/bzip2"
 	"context"
 	"errors"
 	"io"
-
-	"github.com/ulikunitz/xz"
 
 	"skep/exec/layers"
 )
@@ -48,7 +44,7 @@ func copyContent(w io.Writer, h *tar.Header, content io.Reader) error {
 // ReadTar passes the entries of a tar to a sink. The tar is plain, or compressed by gzip,
 // bzip2, xz or zstd.
 func ReadTar(ctx context.Context, r io.Reader, to Sink) error {
-	plain, done, err := decompress(r)
+	plain, done, err := layers.Decompress(r, layers.DefaultLimits().Window)
 	if err != nil {
 		return badArchive(err)
 	}
@@ -86,19 +82,4 @@ func badArchive(err error) error {
 		return nil
 	}
 	return invalid("read archive: %w; want a tar, plain or compressed by gzip, bzip2, xz or zstd", err)
-}
-
-func decompress(r io.Reader) (plain io.Reader, done func(), err error) {
-	buffered := bufio.NewReaderSize(r, 64<<10)
-	magic, err := buffered.Peek(10)
-	switch {
-	case err != nil && !errors.Is(err, io.EOF):
-		return nil, nil, err
-	case bytes.HasPrefix(magic, []byte("BZh")) && bytes.HasSuffix(magic, []byte("1AY&SY")):
-		return bzip2.NewReader(buffered), func() {}, nil
-	case bytes.HasPrefix(magic, []byte("\xfd7zXZ\x00")):
-		plain, err = xz.NewReader(buffered)
-		return plain, func() {}, err
-	}
-	return layers.Decompress(buffered, layers.DefaultLimits().Window)
 }
