@@ -48,9 +48,7 @@ func (e *Engine) haltOne(ctx context.Context, id string, maxGrace time.Duration)
 	if c != nil {
 		r := c.rec()
 		grace = r.grace()
-		if own, err := r.stopSignal(); err == nil {
-			s = own
-		}
+		s = r.stopSignal()
 	}
 	if maxGrace > 0 && (grace < 0 || grace > maxGrace) {
 		grace = maxGrace

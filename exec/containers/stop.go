@@ -49,7 +49,8 @@ func (e *Engine) Stop(ctx context.Context, ref, sig string, timeout *time.Durati
 // stop ends a running container. The caller holds op.
 func (e *Engine) stop(ctx context.Context, c *instance, sig string, timeout *time.Duration) error {
 	r := c.rec()
-	s, err := r.stopSignal()
+	var err error
+	s := r.stopSignal()
 	if sig != "" {
 		s, err = parseSignal(sig)
 	}
@@ -182,9 +183,12 @@ func (e *Engine) waitEnd(c *instance, until func() time.Time) (ended bool, err e
 
 func stopping() error { return base.Errorf(errdefs.ErrUnavailable, "this node is shutting down") }
 
-// stopSignal is the signal that asks the container to end.
-func (r *record) stopSignal() (syscall.Signal, error) {
-	return parseSignal(cmp.Or(r.Config.StopSignal, "SIGTERM"))
+// stopSignal is the signal that asks the container to end. An image may name one that does not exist.
+func (r *record) stopSignal() syscall.Signal {
+	if s, err := parseSignal(r.Config.StopSignal); err == nil {
+		return s
+	}
+	return unix.SIGTERM
 }
 
 func parseSignal(text string) (syscall.Signal, error) {
@@ -281,7 +285,7 @@ func (e *Engine) Kill(_ context.Context, ref, sig string) error {
 		return base.Errorf(errdefs.ErrConflict, "cannot kill container: %s: container %s is not running", ref, c.id)
 	}
 	r := c.rec()
-	if own, err := r.stopSignal(); s == unix.SIGKILL || err == nil && s == own {
+	if s == unix.SIGKILL || s == r.stopSignal() {
 		c.update(func(s *status) { s.Stopped = true })
 	}
 	if err := e.signal(c, s); err != nil {

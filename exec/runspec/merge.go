@@ -9,7 +9,6 @@ import (
 	"github.com/containerd/errdefs"
 	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/network"
 
 	"skep/appliance/base"
 )
@@ -38,18 +37,12 @@ func Merge(req container.Config, img dockerspec.DockerOCIImageConfig) (container
 		}
 	}
 	c.Labels = overlay(img.Labels, req.Labels)
-	c.Volumes = overlay(img.Volumes, req.Volumes)
-	c.ExposedPorts = maps.Clone(req.ExposedPorts)
-	for text := range img.ExposedPorts {
-		p, err := network.ParsePort(text)
-		if err != nil {
-			return c, base.Errorf(errdefs.ErrInvalidArgument, "image exposes port %q: %w", text, err)
-		}
-		if c.ExposedPorts == nil {
-			c.ExposedPorts = network.PortSet{}
-		}
-		c.ExposedPorts[p] = struct{}{}
+	c.Volumes = overlay(imageVolumes(img.Volumes), req.Volumes)
+	ports, err := imagePorts(img.ExposedPorts)
+	if err != nil {
+		return c, err
 	}
+	c.ExposedPorts = overlay(ports, req.ExposedPorts)
 	c.Healthcheck = mergeHealth(req.Healthcheck, img.Healthcheck)
 	// A new entrypoint does not get the image's command.
 	if len(c.Entrypoint) == 0 {
@@ -74,7 +67,7 @@ func Command(c *container.Config) []string {
 	return append(slices.Clone(c.Entrypoint), c.Cmd...)
 }
 
-func overlay[V any](under, over map[string]V) map[string]V {
+func overlay[M ~map[K]V, K comparable, V any](under, over M) M {
 	if len(under) == 0 {
 		return maps.Clone(over)
 	}
