@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"time"
 
 	cfs "github.com/containerd/continuity/fs"
@@ -16,9 +17,26 @@ import (
 type cacheMount struct {
 	id             string
 	uid, gid, mode int
+	// seed, which may be nil, makes the files that the mount begins with and returns their path.
+	seed func() (string, error)
 }
 
-func (m cacheMount) key() string { return digest.FromString(fmt.Sprint("mount", m)).Encoded() }
+// key is a format: stored mounts have such names.
+func (m cacheMount) key() string {
+	return digest.FromString(fmt.Sprintf("mount{%s %d %d %d}", m.id, m.uid, m.gid, m.mode)).Encoded()
+}
+
+// make makes the mount's directory.
+func (m cacheMount) make(dir string) error {
+	if m.seed == nil {
+		return errors.Join(os.MkdirAll(dir, 0o700), os.Chown(dir, m.uid, m.gid), unix.Chmod(dir, uint32(m.mode)))
+	}
+	files, err := m.seed()
+	if err != nil {
+		return err
+	}
+	return errors.Join(os.MkdirAll(filepath.Dir(dir), 0o700), os.Rename(files, dir))
+}
 
 // lockMounts waits until no other step uses any of the mounts, and makes those that are missing.
 func (c *cache) lockMounts(ctx context.Context, mounts []cacheMount) (unlock func(), err error) {
@@ -33,7 +51,7 @@ func (c *cache) lockMounts(ctx context.Context, mounts []cacheMount) (unlock fun
 	for _, m := range mounts {
 		dir := c.mountDir(m.key())
 		if _, missing := os.Stat(dir); missing != nil {
-			err = errors.Join(err, os.MkdirAll(dir, 0o700), os.Chown(dir, m.uid, m.gid), unix.Chmod(dir, uint32(m.mode)))
+			err = errors.Join(err, m.make(dir))
 		}
 	}
 	unlock = func() { c.unlock(context.WithoutCancel(ctx), mounts, mine) }

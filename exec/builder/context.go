@@ -38,7 +38,7 @@ func (j *job) unpackContext(ctx context.Context) error {
 		}
 		fill = remote.read
 	}
-	return j.context.Write("/", rootfs.WriteOptions{Owner: &rootfs.Owner{}}, fill)
+	return j.context.Write("/", rootfs.WriteOptions{Owner: &rootfs.Owner{}, Devices: true}, fill)
 }
 
 func (j *job) readDockerfile() ([]byte, error) {

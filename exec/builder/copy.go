@@ -97,18 +97,18 @@ func (s *stage) transfer(ctx context.Context, line string, t transfer) error {
 	}
 	dest := s.absolute(t.DestPath)
 	return s.changeFiles(ctx, line+sum, func(root *rootfs.Root) error {
-		owner, failed := lookupOwner(root, t.chown)
+		owner := s.lookupOwner(root, t.chown)
 		intoDir := strings.HasSuffix(t.DestPath, "/") || path.Base(t.DestPath) == "." || root.IsDir(dest)
 		for _, src := range sources {
-			if failed != nil {
-				break
-			}
 			if !intoDir && !src.tree && len(sources) > 1 {
 				return invalid("with more than one source file, the destination must be a directory and end with a /")
 			}
-			failed = place(root, src.edited(chmod), dest, intoDir, rootfs.WriteOptions{Owner: owner, KeepKinds: true, Top: t.chmod != ""})
+			o := rootfs.WriteOptions{Owner: owner, KeepKinds: true, Top: t.chmod != "", Devices: true}
+			if failed := place(root, src.edited(chmod), dest, intoDir, o); failed != nil {
+				return failed
+			}
 		}
-		return failed
+		return nil
 	})
 }
 
@@ -142,15 +142,31 @@ func place(root *rootfs.Root, src source, dest string, intoDir bool, o rootfs.Wr
 	return root.Write(dest, o, src.read)
 }
 
-// lookupOwner reads --chown; nil means that it is empty. A number alone is also the group.
-func lookupOwner(root *rootfs.Root, text string) (*rootfs.Owner, error) {
+// lookupOwner reads --chown; nil means that it is empty. A number alone is also the group. As with
+// BuildKit, a user that the image does not have is root, and such a group is the user's own.
+func (j *job) lookupOwner(root *rootfs.Root, text string) *rootfs.Owner {
 	if text == "" {
-		return nil, nil
+		return nil
 	}
-	if _, err := strconv.Atoi(text); err == nil {
-		text += ":" + text
+	user, group, _ := strings.Cut(text, ":")
+	owner := &rootfs.Owner{}
+	if found, err := root.LookupOwner(user); err == nil {
+		owner = found
+	} else {
+		j.say("[Warning] the files belong to root: %v", err)
 	}
-	return root.LookupOwner(text)
+	if _, err := strconv.Atoi(user); err == nil {
+		owner.GID = owner.UID
+	}
+	if group == "" {
+		return owner
+	}
+	if found, err := root.LookupOwner("0:" + group); err == nil {
+		owner.GID = found.GID
+	} else {
+		j.say("[Warning] the files belong to the group %d: %v", owner.GID, err)
+	}
+	return owner
 }
 
 // parseChmod returns a function that applies --chmod.
@@ -186,10 +202,7 @@ func (s *stage) workdir(ctx context.Context, line string, c *instructions.Workdi
 		if before.IsDir(dir) {
 			return s.addStep(ctx, line, nil)
 		}
-		owner, err := lookupOwner(before, s.image.Config.User)
-		if err != nil {
-			return err
-		}
+		owner := s.lookupOwner(before, s.image.Config.User)
 		return s.changeFiles(ctx, line, func(root *rootfs.Root) error { return root.MkdirAll(dir, owner) })
 	})
 }

@@ -83,10 +83,12 @@ func (j *job) withFiles(ctx context.Context, from string, f func(*rootfs.Root) e
 		if d, err = j.openImage(ctx, from); err != nil {
 			return err
 		}
-	case j.built[i] == nil:
-		return needsBuildKit("a stage that only ONBUILD uses (" + from + ")")
 	default:
-		d = j.built[i].image
+		s, failed := j.stage(ctx, i)
+		if failed != nil {
+			return failed
+		}
+		d = s.image
 	}
 	return j.withImage(ctx, d, f)
 }

@@ -27,7 +27,7 @@ type job struct {
 	context  *rootfs.Root
 	plan     *plan
 
-	built     map[int]*stage
+	built     map[int]*stage           // nil while a stage is being built
 	opened    map[string]*images.Draft // by the name in the Dockerfile
 	cacheFrom []*images.Draft
 	declared  map[string]bool // the names of ARG in the stages so far
@@ -52,10 +52,9 @@ func (b *Builder) Build(ctx context.Context, req buildspec.Build, progress func(
 	}
 	var last *stage
 	for _, i := range j.plan.order {
-		if last, err = j.buildStage(ctx, i); err != nil {
+		if last, err = j.stage(ctx, i); err != nil {
 			return "", err
 		}
-		j.built[i] = last
 	}
 	if len(last.image.History) == 0 {
 		return "", invalid("No image was generated. Is your Dockerfile empty?")

@@ -18,13 +18,14 @@ func (s *stage) checkMounts(ctx context.Context, mounts []*instructions.Mount) (
 	var sums strings.Builder
 	for _, m := range mounts {
 		switch {
-		case m.Type == instructions.MountTypeSecret, m.Type == instructions.MountTypeSSH:
-			err = needsBuildKit("RUN --mount=type=" + string(m.Type))
-		case m.Type != instructions.MountTypeBind && m.From+m.Source != "":
-			err = needsBuildKit("RUN --mount=type=" + string(m.Type) + " with from or source")
-		case m.Target == "" || s.absolute(m.Target) == "/":
-			err = invalid("RUN --mount needs a target other than /")
-		case m.Type == instructions.MountTypeBind:
+		case m.Type == instructions.MountTypeSSH && m.Required:
+			err = needsBuildKit("RUN --mount=type=ssh,required")
+		case m.Type == instructions.MountTypeSSH:
+			s.say("[Warning] RUN --mount=type=ssh: the node's builder forwards no agent")
+		case m.Type == instructions.MountTypeSecret:
+		case s.absolute(m.Target) == "/":
+			err = invalid("RUN --mount needs a target other than /: give it one, or set WORKDIR")
+		case m.Type == instructions.MountTypeBind, m.Type == instructions.MountTypeCache && m.From != "":
 			err = s.withBound(ctx, m, func(src source) error {
 				sum, unreadable := fingerprint(src)
 				sums.WriteString(sum)
@@ -38,7 +39,7 @@ func (s *stage) checkMounts(ctx context.Context, mounts []*instructions.Mount) (
 	return sums.String(), nil
 }
 
-// withBound calls f with the source of a bind mount.
+// withBound calls f with the source of a bind mount, or the files that a cache mount begins with.
 func (s *stage) withBound(ctx context.Context, m *instructions.Mount, f func(source) error) error {
 	return s.withFiles(ctx, m.From, func(root *rootfs.Root) error {
 		found, err := findSources(ctx, root, m.Source, nil)
@@ -59,10 +60,13 @@ func (s *stage) makeMounts(ctx context.Context, mounts []*instructions.Mount, sc
 	for _, m := range mounts {
 		next := mount.Mount{Type: mount.TypeBind, Target: s.absolute(m.Target), ReadOnly: m.ReadOnly}
 		switch m.Type {
+		case instructions.MountTypeSecret, instructions.MountTypeSSH:
+			continue
 		case instructions.MountTypeTmpfs:
 			next.Type, next.TmpfsOptions = mount.TypeTmpfs, &mount.TmpfsOptions{SizeBytes: m.SizeLimit, Options: [][]string{{"exec"}}}
 		case instructions.MountTypeCache:
-			c := cacheMount{cmp.Or(m.CacheID, next.Target), valueOr(m.UID, 0), valueOr(m.GID, 0), valueOr(m.Mode, 0o755)}
+			var c cacheMount
+			c, err = s.cacheMount(ctx, m)
 			next.Source, caches = s.cache.mountDir(c.key()), append(caches, c)
 		default:
 			err = s.withBound(ctx, m, func(src source) (failed error) {
@@ -86,6 +90,31 @@ func (s *stage) makeMounts(ctx context.Context, mounts []*instructions.Mount, sc
 	return made, release, err
 }
 
+// cacheMount describes a mount of the type cache. One with from begins as a copy of those files,
+// and anew when they change.
+func (s *stage) cacheMount(ctx context.Context, m *instructions.Mount) (cacheMount, error) {
+	c := cacheMount{id: cmp.Or(m.CacheID, s.absolute(m.Target)), uid: valueOr(m.UID, 0), gid: valueOr(m.GID, 0), mode: valueOr(m.Mode, 0o755)}
+	if m.Source != "" {
+		c.id += " " + m.Source
+	}
+	if m.From == "" {
+		return c, nil
+	}
+	c.seed = func() (dir string, err error) {
+		err = s.withBound(ctx, m, func(src source) (failed error) {
+			dir, failed = s.copyForMount(src)
+			return failed
+		})
+		return dir, err
+	}
+	err := s.withBound(ctx, m, func(src source) error {
+		sum, unreadable := fingerprint(src)
+		c.id += sum
+		return unreadable
+	})
+	return c, err
+}
+
 // copyForMount returns the path of a copy, so that a container changes neither the context nor
 // a layer. The path is no link, because no source is one.
 func (j *job) copyForMount(src source) (string, error) {
@@ -94,7 +123,7 @@ func (j *job) copyForMount(src source) (string, error) {
 		return "", err
 	}
 	defer root.Close()
-	return filepath.Join(dir, "mount"), place(root, src, "/mount", false, rootfs.WriteOptions{Top: true})
+	return filepath.Join(dir, "mount"), place(root, src, "/mount", false, rootfs.WriteOptions{Top: true, Devices: true})
 }
 
 func valueOr(value *uint64, missing int) int {

@@ -2,6 +2,7 @@ package builder
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"runtime"
 	"slices"
@@ -46,7 +47,7 @@ func newPlan(text []byte, req *buildspec.Build) (*plan, error) {
 	if len(stages) == 0 {
 		return nil, invalid("the Dockerfile has no FROM")
 	}
-	p := &plan{escape: parsed.EscapeToken, global: platformArgs(), stages: stages}
+	p := &plan{escape: parsed.EscapeToken, global: builtinArgs(cmp.Or(req.Target, stages[len(stages)-1].Name, "default"), req.Args), stages: stages}
 	if err = p.expand(args, req.Args); err != nil {
 		return nil, invalid("%w", err)
 	}
@@ -89,7 +90,7 @@ func (p *plan) expand(args []instructions.ArgCommand, given map[string]*string) 
 // need adds a stage to the order, after those that it uses. waiting are the stages that use it.
 func (p *plan) need(stage int, waiting []int) error {
 	if slices.Contains(waiting, stage) {
-		return invalid("circular dependency: the stage %q uses itself", p.stages[stage].SourceCode)
+		return p.circular(stage)
 	}
 	if slices.Contains(p.order, stage) {
 		return nil
@@ -118,6 +119,10 @@ func (p *plan) need(stage int, waiting []int) error {
 	return nil
 }
 
+func (p *plan) circular(stage int) error {
+	return invalid("circular dependency: the stage %q uses itself", p.stages[stage].SourceCode)
+}
+
 // base returns the earlier stage that a stage begins with, or -1.
 func (p *plan) base(stage int) int { return stageNamed(p.stages[:stage], p.stages[stage].BaseName) }
 
@@ -129,9 +134,12 @@ func (p *plan) find(from string) int {
 	return stageNamed(p.stages, from)
 }
 
+// stageNamed returns the last stage with a name, or -1.
 func stageNamed(stages []instructions.Stage, name string) int {
-	if i, ok := instructions.HasStage(stages, name); ok && name != "" {
-		return i
+	for i, s := range slices.Backward(stages) {
+		if name != "" && strings.EqualFold(s.Name, name) {
+			return i
+		}
 	}
 	return -1
 }
@@ -148,11 +156,18 @@ func thisPlatform() ocispec.Platform {
 	return ocispec.Platform{OS: "linux", Architecture: runtime.GOARCH}
 }
 
-// platformArgs returns the arguments that every Dockerfile has.
-func platformArgs() variables {
-	v, p := variables{}, thisPlatform()
+// builtinArgs returns the arguments that every Dockerfile has. The request may override them.
+func builtinArgs(target string, given map[string]*string) variables {
+	v, p := variables{"TARGETSTAGE": target}, thisPlatform()
 	for _, side := range []string{"BUILD", "TARGET"} {
-		v[side+"PLATFORM"], v[side+"OS"], v[side+"ARCH"], v[side+"VARIANT"] = platforms.Format(p), p.OS, p.Architecture, ""
+		maps.Copy(v, variables{
+			side + "PLATFORM": platforms.Format(p), side + "OS": p.OS, side + "OSVERSION": "", side + "ARCH": p.Architecture, side + "VARIANT": "",
+		})
+	}
+	for name := range v {
+		if value := given[name]; value != nil {
+			v[name] = *value
+		}
 	}
 	return v
 }

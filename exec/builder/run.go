@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -34,19 +35,17 @@ func (s *stage) run(ctx context.Context, line string, c *instructions.RunCommand
 	if err != nil {
 		return err
 	}
-	args, env := maps.Clone(s.args), s.environment()
-	maps.DeleteFunc(args, func(name, _ string) bool { _, overridden := env[name]; return overridden })
 	command, script := withHeredocs(c.ShellDependantCmdLine)
 	if len(command.CmdLine) == 0 {
 		return invalid("RUN needs a command")
 	}
-	return s.addStep(ctx, line+args.comment()+mounted+heredocs(c.Files), func(w io.Writer) error {
+	return s.addStep(ctx, line+s.args.comment()+mounted+heredocs(c.Files), func(w io.Writer) error {
 		var release func()
 		if host.Mounts, release, err = s.makeMounts(ctx, instructions.GetMounts(c), script); err != nil {
 			return err
 		}
 		defer release()
-		return s.runContainer(ctx, &container.Config{Cmd: s.commandLine(command), Env: s.runEnv(args)}, &host, w)
+		return s.runContainer(ctx, &container.Config{Cmd: s.commandLine(command), Env: s.runEnv()}, &host, w)
 	})
 }
 
@@ -66,11 +65,18 @@ func (s *stage) runHost(c *instructions.RunCommand) (container.HostConfig, error
 	return host, nil
 }
 
-// runEnv returns the variables that RUN has beside those of the image.
-func (s *stage) runEnv(args variables) (env []string) {
-	for name, value := range s.req.Args {
-		if _, overridden := s.environment()[name]; isProxy(name) && value != nil && !overridden {
-			args[name] = *value
+// runEnv returns the variables that RUN has beside those of the image. A proxy is set in upper
+// and lower case, because programs read either.
+func (s *stage) runEnv() (env []string) {
+	args, scope := maps.Clone(s.args), s.scope()
+	for _, name := range slices.Sorted(maps.Keys(s.req.Args)) {
+		if !isProxy(name) || s.req.Args[name] == nil {
+			continue
+		}
+		for _, spelling := range []string{strings.ToUpper(name), strings.ToLower(name)} {
+			if _, set := scope[spelling]; !set && (spelling == name || s.req.Args[spelling] == nil) {
+				args[spelling] = *s.req.Args[name]
+			}
 		}
 	}
 	for _, name := range args.Keys() {

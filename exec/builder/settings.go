@@ -106,6 +106,7 @@ func set[V any](m *map[string]V, key string, value V) {
 }
 
 func (s *settings) setEnv(name, value string) {
+	delete(s.args, name)
 	cfg := &s.image.Config
 	if i := slices.IndexFunc(cfg.Env, func(e string) bool { return strings.HasPrefix(e, name+"=") }); i >= 0 {
 		cfg.Env[i] = name + "=" + value

@@ -122,8 +122,8 @@ func (s source) unpacked(ctx context.Context) source {
 	}}
 }
 
-// withoutDev leaves out the devices in /dev, which many root file systems have. No image may
-// have devices, and every container gets a /dev of its own.
+// withoutDev leaves out the devices in /dev, which many root file systems have. Every container
+// gets a /dev of its own, and older nodes of the swarm unpack no layer with devices.
 func withoutDev(to rootfs.Sink) rootfs.Sink {
 	return func(h *tar.Header, content io.Reader) error {
 		if (h.Typeflag == tar.TypeChar || h.Typeflag == tar.TypeBlock) && strings.HasPrefix(path.Join("/", h.Name), "/dev/") {
@@ -141,6 +141,9 @@ func fingerprint(sources ...source) (string, error) {
 		fmt.Fprintln(sum.Hash(), s.tree)
 		err := s.read(func(h *tar.Header, content io.Reader) (err error) {
 			fmt.Fprintf(sum.Hash(), "%q %c %o %d:%d %q %q %d\n", h.Name, h.Typeflag, h.Mode, h.Uid, h.Gid, h.Linkname, h.PAXRecords, h.Size)
+			if h.Typeflag == tar.TypeChar || h.Typeflag == tar.TypeBlock {
+				fmt.Fprintln(sum.Hash(), h.Devmajor, h.Devminor)
+			}
 			if h.Size > 0 {
 				_, err = io.CopyBuffer(sum.Hash(), io.LimitReader(content, h.Size), buf)
 			}

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/moby/buildkit/frontend/dockerfile/instructions"
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
+	"github.com/moby/buildkit/frontend/dockerfile/shell"
 
 	"skep/appliance/base"
 	"skep/exec/runspec"
@@ -17,6 +19,23 @@ import (
 type stage struct {
 	*job
 	settings
+}
+
+// stage returns a stage, and builds it if that has not happened. The plan has no place for one
+// that only ONBUILD instructions use.
+func (j *job) stage(ctx context.Context, i int) (*stage, error) {
+	if s, begun := j.built[i]; s != nil {
+		return s, nil
+	} else if begun {
+		return nil, j.plan.circular(i)
+	}
+	j.built[i] = nil
+	if !slices.Contains(j.plan.order, i) {
+		j.plan.order = append(j.plan.order, i) // for the number of steps
+	}
+	s, err := j.buildStage(ctx, i)
+	j.built[i] = s
+	return s, err
 }
 
 func (j *job) buildStage(ctx context.Context, i int) (*stage, error) {
@@ -52,9 +71,7 @@ func (s *stage) begin(ctx context.Context, i int) (err error) {
 	if err = checkPlatform(from.Platform); err != nil {
 		return err
 	}
-	if parent := s.built[s.plan.base(i)]; parent != nil {
-		s.image, s.args = parent.image, maps.Clone(parent.args)
-	} else if s.image, err = s.openImage(ctx, from.BaseName); err != nil {
+	if err = s.inherit(ctx, i); err != nil {
 		return err
 	}
 	s.image = s.image.Clone()
@@ -71,6 +88,24 @@ func (s *stage) begin(ctx context.Context, i int) (err error) {
 		if err = s.execute(ctx, c); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// inherit takes the image that a stage begins with, and the arguments of an earlier stage that
+// its ENV does not have.
+func (s *stage) inherit(ctx context.Context, i int) (err error) {
+	if s.plan.base(i) < 0 {
+		s.image, err = s.openImage(ctx, s.plan.stages[i].BaseName)
+		return err
+	}
+	parent, err := s.stage(ctx, s.plan.base(i))
+	if err != nil {
+		return err
+	}
+	s.image, s.args = parent.image, maps.Clone(parent.args)
+	for name := range s.environment() {
+		delete(s.args, name)
 	}
 	return nil
 }
@@ -94,7 +129,9 @@ func (s *stage) execute(ctx context.Context, command instructions.Command) error
 	case *instructions.WorkdirCommand:
 		return s.workdir(ctx, line, c)
 	case *instructions.ArgCommand:
-		s.declare(c)
+		if err = s.declare(c); err != nil {
+			return err
+		}
 		return s.addStep(ctx, c.String(), nil)
 	}
 	if err = s.apply(command); err != nil {
@@ -103,17 +140,23 @@ func (s *stage) execute(ctx context.Context, command instructions.Command) error
 	return s.addStep(ctx, line, nil)
 }
 
-// declare executes ARG. The value is that of the request, or the default, or the global one.
-func (s *stage) declare(c *instructions.ArgCommand) {
+// declare executes ARG. The value is that of the request, or the default, or the global one. A
+// default sees the arguments before it in the same instruction.
+func (s *stage) declare(c *instructions.ArgCommand) error {
 	for _, arg := range c.Args {
 		s.declared[arg.Key] = true
 		switch global, isGlobal := s.plan.global[arg.Key]; {
 		case s.req.Args[arg.Key] != nil:
 			s.args[arg.Key] = *s.req.Args[arg.Key]
 		case arg.Value != nil:
-			s.args[arg.Key] = *arg.Value
+			value, err := s.scope().expander(shell.NewLex(s.escape))(*arg.Value)
+			if err != nil {
+				return invalid("%w", err)
+			}
+			s.args[arg.Key] = value
 		case isGlobal:
 			s.args[arg.Key] = global
 		}
 	}
+	return nil
 }

@@ -53,12 +53,17 @@ func (s *settings) environment() variables {
 	return v
 }
 
-// expand replaces the variables in an instruction, and returns its line for the history. ENV
-// overrides ARG.
-func (s *settings) expand(command instructions.Command) (line string, err error) {
-	v, lex, raw := variables{}, shell.NewLex(s.escape), shell.NewLex(s.escape)
+// scope returns the variables that an instruction sees. Of ARG and ENV with one name the later
+// counts: ENV removes the argument.
+func (s *settings) scope() variables {
+	v := s.environment()
 	maps.Copy(v, s.args)
-	maps.Copy(v, s.environment())
+	return v
+}
+
+// expand replaces the variables in an instruction, and returns its line for the history.
+func (s *settings) expand(command instructions.Command) (line string, err error) {
+	v, lex, raw := s.scope(), shell.NewLex(s.escape), shell.NewLex('\\')
 	raw.SkipProcessQuotes = true
 	line = fmt.Sprint(command)
 	used := variables{}
@@ -69,6 +74,7 @@ func (s *settings) expand(command instructions.Command) (line string, err error)
 		}
 	}
 	switch c := command.(type) {
+	case *instructions.ArgCommand: // see declare
 	case *instructions.ExposeCommand:
 		note(strings.Join(c.Ports, " "))
 		c.Ports, err = lex.ProcessWords(strings.Join(c.Ports, " "), v)

@@ -22,11 +22,12 @@ type WriteOptions struct {
 	KeepKinds bool
 	// Top lets an entry "." set the mode and owner of the directory that is written to.
 	Top bool
+	// Devices allows device nodes.
+	Devices bool
 }
 
 // Write makes the entries that fill passes to its sink below dir, and missing directories
 // above them. Files are replaced and directories merged; a link to a directory counts as one.
-// Device nodes are refused.
 func (r *Root) Write(dir string, o WriteOptions, fill func(Sink) error) error {
 	w := writer{root: r, dir: dir, WriteOptions: o, dirTimes: map[string]time.Time{}}
 	if err := fill(w.add); err != nil {
@@ -62,7 +63,8 @@ func (w *writer) add(h *tar.Header, content io.Reader) error {
 	if err != nil || name == "/" || name == path.Join("/", w.dir) && !w.Top {
 		return err
 	}
-	if !slices.Contains([]byte{tar.TypeReg, tar.TypeDir, tar.TypeSymlink, tar.TypeLink, tar.TypeFifo}, h.Typeflag) {
+	device := w.Devices && (h.Typeflag == tar.TypeChar || h.Typeflag == tar.TypeBlock)
+	if !device && !slices.Contains([]byte{tar.TypeReg, tar.TypeDir, tar.TypeSymlink, tar.TypeLink, tar.TypeFifo}, h.Typeflag) {
 		return invalid("cannot make %s: only files, directories, links and pipes can be copied, no devices", name)
 	}
 	if w.Owner != nil {
@@ -120,6 +122,10 @@ func (w *writer) create(at string, h *tar.Header) error {
 		return os.Symlink(h.Linkname, at)
 	case tar.TypeFifo:
 		return unix.Mkfifo(at, 0o600)
+	case tar.TypeChar:
+		return unix.Mknod(at, unix.S_IFCHR, int(unix.Mkdev(uint32(h.Devmajor), uint32(h.Devminor))))
+	case tar.TypeBlock:
+		return unix.Mknod(at, unix.S_IFBLK, int(unix.Mkdev(uint32(h.Devmajor), uint32(h.Devminor))))
 	case tar.TypeLink:
 		return w.link(at, h.Linkname)
 	}
