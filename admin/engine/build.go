@@ -39,8 +39,7 @@ func (a *API) buildRoutes() []admin.Route {
 }
 
 func noBuildKit(what string) error {
-	return base.Errorf(errdefs.ErrNotImplemented, "%s is not supported: the node has no BuildKit. "+
-		"Set DOCKER_BUILDKIT=0, or run BuildKit in a container with 'docker buildx create --use'", what)
+	return base.Errorf(errdefs.ErrNotImplemented, "%s is not supported: the node has no BuildKit. %s", what, buildAdvice)
 }
 
 // maxQuiet is how many of its last messages a quiet build shows when it fails.

@@ -103,3 +103,25 @@ func TestBuild_TheHostIsForAdmins(t *testing.T) {
 		}
 	}
 }
+
+func TestCreate_TellsUsersOfBuildxWhatToType(t *testing.T) {
+	n := newNode(t)
+	for _, tt := range []struct {
+		role    admin.Role
+		name    string
+		status  int
+		advised bool
+	}{
+		{role: admin.Admin, name: "buildx_buildkit_default", status: 201, advised: true},
+		{role: admin.Admin, name: "buildx_buildkit_my-swarm", status: 201, advised: true},
+		{role: admin.Admin, name: "buildx_buildkit_skep0", status: 201},
+		{role: admin.Operator, name: "buildx_buildkit_default", status: 403, advised: true},
+		{role: admin.Operator, name: "other", status: 403},
+	} {
+		n.role = tt.role
+		status, answer := n.call(t, "POST /containers/create?name="+tt.name, `{"Image":"base","HostConfig":{"Privileged":true}}`)
+		if status != tt.status || strings.Contains(answer, "export DOCKER_BUILDKIT=0") != tt.advised {
+			t.Errorf("%+v: got %d %s", tt, status, answer)
+		}
+	}
+}

@@ -11,7 +11,7 @@ func (a *API) containerRoutes() []admin.Route {
 	return slices.Concat([]admin.Route{
 		a.read("GET /containers/json", a.containerList),
 		a.read("GET /containers/{id}/logs", a.logsOnItsNode),
-		a.write(admin.Operator, "POST /containers/create", a.containerCreate),
+		a.write(admin.Operator, "POST /containers/create", withBuildxAdvice(a.containerCreate)),
 		a.write(admin.Operator, "POST /containers/prune", a.containerPrune),
 		a.write(admin.Operator, "POST /containers/{id}/start", verb(a.containerStart)),
 		a.write(admin.Operator, "POST /containers/{id}/stop", verb(a.containerStop)),
