@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/auditcmd"
+	"skep/admin/cli/buildcmd"
 	"skep/admin/cli/filecmd"
 	"skep/admin/cli/oscmd"
 )
@@ -56,6 +57,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	root.Annotations["additionalHelp"] = ""
 
 	adopt(root, docker)
+	buildcmd.Replace(root, docker)
 	root.AddCommand(dashboardCommand(docker))
 	takeDates(root, docker)
 	refuseSwapUpdates(root)

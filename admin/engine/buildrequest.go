@@ -20,6 +20,9 @@ func buildRequest(r *http.Request) (req buildspec.Build, err error) {
 		KeepFailed: !flag(r, "forcerm"), KeepSucceeded: !flag(r, "forcerm") && param(r, "rm") != "" && !flag(r, "rm"),
 		AllowHost: func(what string) error { return allowHost(r.Context(), what) },
 	}
+	if param(r, "version") == buildspec.InputsVersion {
+		req.Context, req.Inputs = nil, buildspec.ReadInputs(r.Body)
+	}
 	for _, tag := range r.URL.Query()["t"] {
 		if tag, err = newTag(tag, ""); err != nil {
 			return req, err
@@ -59,7 +62,7 @@ func checkClassic(r *http.Request) error {
 	switch version := cmp.Or(param(r, "version"), "1"); {
 	case version == "2":
 		return noBuildKit("version 2 of the builder")
-	case version != "1":
+	case version != "1" && version != buildspec.InputsVersion:
 		return invalid("invalid version %q of the builder: want 1", version)
 	case jsonParam(r, "outputs", &outputs) != nil || len(outputs) > 0:
 		return noBuildKit("the parameter outputs")

@@ -7,7 +7,8 @@
 // Each step adds a line to the image's history, which has all that the step depends on: the
 // instruction, its variables, and the digest of its files. That line and the image before it
 // are the key of the cache. The cache also has the step's time, so a build that changes
-// nothing makes the same image, and services that use it are not updated.
+// nothing makes the same image, and services that use it are not updated. The values of secrets
+// are not in that line.
 package builder
 
 import (
@@ -24,11 +25,13 @@ import (
 
 	"skep/appliance/base"
 	"skep/exec/images"
+	"skep/exec/reexec"
 )
 
 // Containers is the node's container runtime.
 type Containers interface {
-	Create(ctx context.Context, name string, req container.CreateRequest) (container.CreateResponse, error)
+	// CreateWithSecrets makes a container with files and variables that it does not show or commit.
+	CreateWithSecrets(ctx context.Context, req container.CreateRequest, files []reexec.File, env []string) (container.CreateResponse, error)
 	Attach(ctx context.Context, ref string, s base.Streams) error
 	Start(ctx context.Context, ref string) error
 	Wait(ctx context.Context, ref string, until container.WaitCondition) (func(context.Context) (container.WaitResponse, error), error)
@@ -96,5 +99,5 @@ func invalid(format string, args ...any) error {
 
 // needsBuildKit returns the error of a feature that this builder does not have.
 func needsBuildKit(what string) error {
-	return base.Errorf(errdefs.ErrNotImplemented, "%s is not supported by the node's builder: run 'docker buildx create --use', then 'docker buildx build --load'", what)
+	return base.Errorf(errdefs.ErrNotImplemented, "%s is not supported by the node's builder: for BuildKit, type 'docker buildx create --name skep --driver-opt default-load=true' and 'export BUILDX_BUILDER=skep DOCKER_BUILDKIT=1'", what)
 }

@@ -31,7 +31,8 @@ type fixture struct {
 	store   *images.Store
 	tags    []string
 	pull    bool
-	refusal error // of downloads
+	refusal error             // of downloads
+	inputs  []buildspec.Input // beside the main context
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -58,7 +59,13 @@ func (b *fixture) build(t *testing.T, files ...string) string {
 		}
 		return nil
 	})
-	id, err := b.Build(t.Context(), buildspec.Build{Context: &context, Tags: b.tags, Pull: b.pull, AllowHost: func(string) error { return b.refusal }}, func(jsonstream.Message) {})
+	req := buildspec.Build{Context: &context, Tags: b.tags, Pull: b.pull, AllowHost: func(string) error { return b.refusal }}
+	if b.inputs != nil {
+		var body bytes.Buffer
+		_ = buildspec.WriteInputs(&body, append(b.inputs, buildspec.Input{Kind: buildspec.MainContext, Data: &context}))
+		req.Inputs = buildspec.ReadInputs(&body)
+	}
+	id, err := b.Build(t.Context(), req, func(jsonstream.Message) {})
 	if err != nil {
 		return err.Error()
 	}

@@ -26,8 +26,8 @@ const (
 )
 
 // unpackContext unpacks the request's tar, or what its URL has. All files belong to root.
-func (j *job) unpackContext(ctx context.Context) error {
-	fill := func(to rootfs.Sink) error { return rootfs.ReadTar(ctx, j.req.Context, to) }
+func (j *job) unpackContext(ctx context.Context, archive io.Reader) error {
+	fill := func(to rootfs.Sink) error { return rootfs.ReadTar(ctx, archive, to) }
 	if j.req.Remote != "" {
 		remote, err := j.download(ctx, j.req.Remote, "")
 		if err != nil {

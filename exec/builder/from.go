@@ -70,17 +70,20 @@ func credentials(all map[string]registry.AuthConfig, ref string) *registry.AuthC
 	return nil
 }
 
-// withFiles calls f with the files that --from names: those of a stage or an image, or of the
-// context if from is empty.
+// withFiles calls f with the files that --from names: those of a stage, a named context or an
+// image, or of the main context if from is empty.
 func (j *job) withFiles(ctx context.Context, from string, f func(*rootfs.Root) error) (err error) {
 	var d *images.Draft
+	named, _ := j.contexts.find(from)
 	switch i := j.plan.find(from); {
 	case from == "":
 		return f(j.context)
 	case strings.Contains(from, "$"):
 		return invalid("--from=%s takes no variables: add a stage 'FROM %[1]s AS name', and use its name", from)
+	case named.files != nil:
+		return f(named.files)
 	case i < 0:
-		if d, err = j.openImage(ctx, from); err != nil {
+		if d, err = j.openBase(ctx, from); err != nil {
 			return err
 		}
 	default:

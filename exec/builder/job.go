@@ -25,6 +25,8 @@ type job struct {
 	work     *images.Workspace
 	dir      string // removed at the end
 	context  *rootfs.Root
+	contexts namedContexts
+	secrets  map[string][]byte // by ID; they are never written to the disk unsealed
 	plan     *plan
 
 	built     map[int]*stage           // nil while a stage is being built
@@ -45,6 +47,7 @@ func (b *Builder) Build(ctx context.Context, req buildspec.Build, progress func(
 	j := &job{
 		Builder: b, req: req, progress: progress, work: b.cfg.Images.Workspace(),
 		built: map[int]*stage{}, opened: map[string]*images.Draft{}, declared: map[string]bool{},
+		contexts: namedContexts{}, secrets: map[string][]byte{},
 	}
 	defer j.close(ctx)
 	if err = j.prepare(ctx); err != nil {
@@ -63,7 +66,7 @@ func (b *Builder) Build(ctx context.Context, req buildspec.Build, progress func(
 	return last.image.ID().String(), j.work.Save(ctx, last.image, events.ActionCreate, req.Tags...)
 }
 
-// prepare unpacks the context, reads the Dockerfile, and opens the images of --cache-from.
+// prepare reads the inputs and the Dockerfile, and opens the images of --cache-from.
 func (j *job) prepare(ctx context.Context) (err error) {
 	if err = os.MkdirAll(j.empty(), 0o700); err != nil {
 		return fmt.Errorf("begin build: %w", err)
@@ -74,14 +77,14 @@ func (j *job) prepare(ctx context.Context) (err error) {
 	if _, j.context, err = j.newRoot(); err != nil {
 		return err
 	}
-	if err = j.unpackContext(ctx); err != nil {
+	if err = j.readInputs(ctx); err != nil {
 		return err
 	}
 	text, err := j.readDockerfile()
 	if err != nil {
 		return err
 	}
-	if j.plan, err = newPlan(text, &j.req); err != nil {
+	if j.plan, err = newPlan(text, &j.req, j.contexts); err != nil {
 		return err
 	}
 	if err = j.applyIgnoreFile(ctx); err != nil {
@@ -100,6 +103,11 @@ func (j *job) prepare(ctx context.Context) (err error) {
 func (j *job) close(ctx context.Context) {
 	if j.context != nil {
 		_ = j.context.Close()
+	}
+	for _, c := range j.contexts {
+		if c.files != nil {
+			_ = c.files.Close()
+		}
 	}
 	j.work.Close()
 	if j.dir == "" {

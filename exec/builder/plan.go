@@ -30,8 +30,8 @@ type plan struct {
 	order []int
 }
 
-// newPlan reads a Dockerfile.
-func newPlan(text []byte, req *buildspec.Build) (*plan, error) {
+// newPlan reads a Dockerfile. A context replaces the stage of its name.
+func newPlan(text []byte, req *buildspec.Build, contexts namedContexts) (*plan, error) {
 	text = config.PlainText(text)
 	if syntax, _, _, ok := parser.DetectSyntax(text); ok && !strings.Contains("/"+syntax, "/docker/dockerfile") {
 		return nil, needsBuildKit("# syntax=" + syntax)
@@ -50,6 +50,11 @@ func newPlan(text []byte, req *buildspec.Build) (*plan, error) {
 	p := &plan{escape: parsed.EscapeToken, global: builtinArgs(cmp.Or(req.Target, stages[len(stages)-1].Name, "default"), req.Args), stages: stages}
 	if err = p.expand(args, req.Args); err != nil {
 		return nil, invalid("%w", err)
+	}
+	for i, s := range stages {
+		if _, replaced := contexts.find(s.Name); replaced {
+			stages[i] = instructions.Stage{Name: s.Name, BaseName: s.Name, SourceCode: "FROM " + s.Name, Location: s.Location}
+		}
 	}
 	target := len(stages) - 1
 	if req.Target != "" {

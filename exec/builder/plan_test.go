@@ -26,7 +26,7 @@ func TestPlan_HasTheStagesThatTheTargetNeeds(t *testing.T) {
 		{"# syntax=docker/dockerfile:1;FROM x", "", "[0]"},
 		{"# syntax=other;FROM x", "", "not supported"},
 	} {
-		p, err := newPlan([]byte(strings.ReplaceAll(tt.text, ";", "\n")), &buildspec.Build{Target: tt.target})
+		p, err := newPlan([]byte(strings.ReplaceAll(tt.text, ";", "\n")), &buildspec.Build{Target: tt.target}, nil)
 		got := fmt.Sprint(err)
 		if err == nil {
 			got = fmt.Sprint(p.order)

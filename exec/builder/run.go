@@ -40,12 +40,16 @@ func (s *stage) run(ctx context.Context, line string, c *instructions.RunCommand
 		return invalid("RUN needs a command")
 	}
 	return s.addStep(ctx, line+s.args.comment()+mounted+heredocs(c.Files), func(w io.Writer) error {
+		secrets, missing := s.secretsOf(instructions.GetMounts(c))
+		if missing != nil {
+			return missing
+		}
 		var release func()
 		if host.Mounts, release, err = s.makeMounts(ctx, instructions.GetMounts(c), script); err != nil {
 			return err
 		}
 		defer release()
-		return s.runContainer(ctx, &container.Config{Cmd: s.commandLine(command), Env: s.runEnv()}, &host, w)
+		return s.runContainer(ctx, &container.Config{Cmd: s.commandLine(command), Env: s.runEnv()}, &host, secrets, w)
 	})
 }
 
@@ -115,8 +119,9 @@ func heredocs(files []instructions.ShellInlineFile) string {
 	return b.String()
 }
 
-// runContainer runs a command on the image so far, and writes its changes as a layer.
-func (s *stage) runContainer(ctx context.Context, cfg *container.Config, host *container.HostConfig, layer io.Writer) error {
+// runContainer runs a command on the image so far, and writes its changes as a layer. A container
+// with secrets has no log, and is never kept.
+func (s *stage) runContainer(ctx context.Context, cfg *container.Config, host *container.HostConfig, secrets stepSecrets, layer io.Writer) error {
 	// Entrypoint, volumes, labels and health check are not for RUN. The label gives the image an
 	// ID that no other build has.
 	image, now := s.image.Clone(), s.image.Config
@@ -129,7 +134,10 @@ func (s *stage) runContainer(ctx context.Context, cfg *container.Config, host *c
 	}
 	defer withdraw()
 	cfg.Image = image.ID().String()
-	made, err := s.cfg.Containers.Create(ctx, "", container.CreateRequest{Config: cfg, HostConfig: host})
+	if secrets.given {
+		host.LogConfig = container.LogConfig{Type: "none"}
+	}
+	made, err := s.cfg.Containers.CreateWithSecrets(ctx, container.CreateRequest{Config: cfg, HostConfig: host}, secrets.files, secrets.env)
 	if err != nil {
 		return err
 	}
@@ -145,7 +153,7 @@ func (s *stage) runContainer(ctx context.Context, cfg *container.Config, host *c
 		}
 		err = s.cfg.Containers.Commit(ctx, made.ID, mountPoints, layer)
 	}
-	keep := err == nil && (code == 0 && s.req.KeepSucceeded || code != 0 && s.req.KeepFailed)
+	keep := err == nil && !secrets.given && (code == 0 && s.req.KeepSucceeded || code != 0 && s.req.KeepFailed)
 	if code != 0 {
 		err = base.Errorf(&base.ExitError{Code: code}, "The command '%s' returned a non-zero code: %d", strings.Join(cfg.Cmd, " "), code)
 	}

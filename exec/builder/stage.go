@@ -96,7 +96,7 @@ func (s *stage) begin(ctx context.Context, i int) (err error) {
 // its ENV does not have.
 func (s *stage) inherit(ctx context.Context, i int) (err error) {
 	if s.plan.base(i) < 0 {
-		s.image, err = s.openImage(ctx, s.plan.stages[i].BaseName)
+		s.image, err = s.openBase(ctx, s.plan.stages[i].BaseName)
 		return err
 	}
 	parent, err := s.stage(ctx, s.plan.base(i))

@@ -91,6 +91,8 @@ type Config struct {
 type Extra struct {
 	// Files are read-only, on a tmpfs.
 	Files []File
+	// Env are variables of the first process that neither inspect nor commit shows.
+	Env []string `json:",omitempty"`
 	// Ports are published in addition to those of the request.
 	Ports []base.Port
 	// Overlays are a task's endpoints on networks of the swarm.

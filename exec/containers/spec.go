@@ -18,6 +18,7 @@ import (
 // containers, and the node's mounts.
 func (e *Engine) startSpec(r *record, netns string) (_ *specs.Spec, _ []reexec.Bind, err error) {
 	in := e.input(r, netns)
+	in.Config.Env = slices.Concat(in.Config.Env, r.Extra.Env)
 	if in.Paths.Disks, err = disks(&r.Host.Resources); err != nil {
 		return nil, nil, err
 	}

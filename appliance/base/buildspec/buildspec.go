@@ -3,6 +3,7 @@ package buildspec
 
 import (
 	"io"
+	"iter"
 
 	"github.com/moby/moby/api/types/build"
 	"github.com/moby/moby/api/types/container"
@@ -11,6 +12,8 @@ import (
 
 // Build makes an image of a Dockerfile.
 type Build struct {
+	// Inputs replaces Context unless it is nil. It can be read once.
+	Inputs iter.Seq2[Input, error]
 	// Context is a tar, unless Remote is the URL of one, or of a Dockerfile.
 	Context io.Reader
 	Remote  string

@@ -1,0 +1,119 @@
+package builder
+
+import (
+	"context"
+	"io"
+
+	"skep/appliance/base/buildspec"
+	"skep/exec/images"
+	"skep/exec/rootfs"
+)
+
+// maxAddress is the largest size of an input that is the name of an image or a URL.
+const maxAddress = 8 << 10
+
+// namedContext stands for a stage or an image of the Dockerfile. It has one of its fields.
+type namedContext struct {
+	files *rootfs.Root
+	image string
+}
+
+// namedContexts are by [buildspec.ContextName].
+type namedContexts map[string]namedContext
+
+func (all namedContexts) find(name string) (namedContext, bool) {
+	name, _ = buildspec.ContextName(name) // then it is compared as it is
+	c, ok := all[name]
+	return c, ok
+}
+
+// readInputs unpacks the contexts, and reads the secrets into memory.
+func (j *job) readInputs(ctx context.Context) error {
+	if j.req.Inputs == nil {
+		return j.unpackContext(ctx, j.req.Context)
+	}
+	for in, err := range j.req.Inputs {
+		if err != nil {
+			return err
+		}
+		switch in.Kind {
+		case buildspec.MainContext:
+			err = j.unpackContext(ctx, in.Data)
+		case buildspec.Secret:
+			j.secrets[in.Name], err = readInput(in, buildspec.MaxSecret)
+		case buildspec.FilesContext, buildspec.ImageContext, buildspec.URLContext:
+			err = j.addContext(ctx, in)
+		default:
+			err = invalid("unknown kind of input %.40q: the command line is newer than the node", in.Kind)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func readInput(in buildspec.Input, limit int64) ([]byte, error) {
+	data, err := io.ReadAll(io.LimitReader(in.Data, limit+1))
+	if int64(len(data)) > limit {
+		return nil, invalid("%s %s is larger than %d bytes", in.Kind, in.Name, limit)
+	}
+	return data, err
+}
+
+func (j *job) addContext(ctx context.Context, in buildspec.Input) error {
+	name, err := buildspec.ContextName(in.Name)
+	if err != nil {
+		return invalid("invalid name of a build context %q: %w", in.Name, err)
+	}
+	if _, twice := j.contexts[name]; twice {
+		return invalid("the build context %s is given twice", name)
+	}
+	if in.Kind == buildspec.FilesContext {
+		return j.addFiles(name, func(to rootfs.Sink) error { return rootfs.ReadTar(ctx, in.Data, to) })
+	}
+	address, err := readInput(in, maxAddress)
+	if err != nil {
+		return err
+	}
+	if in.Kind == buildspec.ImageContext {
+		j.contexts[name] = namedContext{image: string(address)}
+		return nil
+	}
+	remote, err := j.download(ctx, string(address), "")
+	if err != nil {
+		return err
+	}
+	return j.addFiles(name, remote.renamed("context").unpacked(ctx).read)
+}
+
+// addFiles adds a named context of files, which belong to root.
+func (j *job) addFiles(name string, fill func(rootfs.Sink) error) error {
+	_, root, err := j.newRoot()
+	if err != nil {
+		return err
+	}
+	j.contexts[name] = namedContext{files: root}
+	return root.Write("/", rootfs.WriteOptions{Owner: &rootfs.Owner{}, Devices: true}, fill)
+}
+
+// openBase returns the image that a name means in FROM or --from, if it is no stage's.
+func (j *job) openBase(ctx context.Context, name string) (*images.Draft, error) {
+	c, named := j.contexts.find(name)
+	switch {
+	case !named:
+		return j.openImage(ctx, name)
+	case c.files == nil:
+		return j.openImage(ctx, c.image)
+	}
+	files := source{true, func(to rootfs.Sink) error { return c.files.Read(ctx, "/", ".", nil, to) }}
+	sum, err := fingerprint(files)
+	if err != nil {
+		return nil, err
+	}
+	s := &stage{job: j, settings: settings{image: scratch()}}
+	err = s.changeFiles(ctx, "FROM "+name+sum, func(root *rootfs.Root) error {
+		return root.Write("/", rootfs.WriteOptions{Devices: true}, files.read)
+	})
+	return s.image, err
+}

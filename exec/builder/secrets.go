@@ -1,0 +1,50 @@
+package builder
+
+import (
+	"bytes"
+	"cmp"
+	"io/fs"
+	"path"
+
+	"github.com/moby/buildkit/frontend/dockerfile/instructions"
+
+	"skep/exec/reexec"
+)
+
+// stepSecrets are the secrets of one RUN. The container has them outside of its writable layer
+// and of its config.
+type stepSecrets struct {
+	files []reexec.File
+	env   []string
+	// given says that they have a value of the request.
+	given bool
+}
+
+// secretsOf returns the secrets that mounts ask for. For an optional one that the request does
+// not have, there is no file, and its variable is empty.
+func (s *stage) secretsOf(mounts []*instructions.Mount) (all stepSecrets, err error) {
+	for _, m := range mounts {
+		if m.Type != instructions.MountTypeSecret {
+			continue
+		}
+		id := cmp.Or(m.Source, m.CacheID, path.Base(m.Target))
+		data, given := s.secrets[id]
+		if !given && m.Required {
+			return all, invalid("secret %s: not found; give it with 'skep build --secret id=%[1]s,src=FILE'", id)
+		}
+		all.given = all.given || given
+		if m.Env != nil {
+			if bytes.IndexByte(data, 0) >= 0 {
+				return all, invalid("secret %s has a zero byte, which no variable can have: mount it as a file", id)
+			}
+			all.env = append(all.env, cmp.Or(*m.Env, id)+"="+string(data))
+		}
+		if given && (m.Env == nil || m.Target != "") {
+			all.files = append(all.files, reexec.File{
+				Target: s.absolute(cmp.Or(m.Target, "/run/secrets/"+path.Base(id))), Data: data,
+				UID: valueOr(m.UID, 0), GID: valueOr(m.GID, 0), Mode: fs.FileMode(valueOr(m.Mode, 0o400)),
+			})
+		}
+	}
+	return all, nil
+}
