@@ -126,7 +126,7 @@ func (m *Mux) guard(route Route) http.Handler {
 			defer rec.end()
 			w, r = rec, r.WithContext(context.WithValue(r.Context(), recorderKey{}, rec))
 		}
-		if caller.Role < route.Role {
+		if !route.allows(caller.Role, r) {
 			if rec, ok := w.(*recorder); ok {
 				rec.line.Decision = "deny"
 			}

@@ -53,12 +53,20 @@ type Route struct {
 	Pattern string
 	// Role is the lowest role that may use the route. Required.
 	Role Role
+	// ForOperator, if not nil, reports whether an operator may make this request of a route that
+	// is for admins.
+	ForOperator func(*http.Request) bool
 	// Mutates marks a request that changes something: it is audited.
 	Mutates bool
 	// Stream removes the limit on the request's body, for archives and for
 	// connections that become streams.
 	Stream  bool
 	Handler http.Handler
+}
+
+// allows reports whether a caller with a role may make a request of the route.
+func (r Route) allows(role Role, req *http.Request) bool {
+	return role >= r.Role || role == Operator && r.ForOperator != nil && r.ForOperator(req)
 }
 
 // check returns an error if the route is not valid.

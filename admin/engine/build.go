@@ -9,6 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/build"
+	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/jsonstream"
 
 	"skep/admin"
@@ -48,6 +49,9 @@ const maxQuiet = 500
 func (a *API) imageBuild(w http.ResponseWriter, r *http.Request) error {
 	req, err := buildRequest(r)
 	if err != nil {
+		return err
+	}
+	if err = a.allowContainer(r.Context(), container.CreateRequest{HostConfig: &req.Host}); err != nil {
 		return err
 	}
 	admin.NameObject(r.Context(), strings.Join(req.Tags, " "))

@@ -37,7 +37,7 @@ func buildRequest(r *http.Request) (req buildspec.Build, err error) {
 	if req.Host, err = buildHost(r); err != nil {
 		return req, err
 	}
-	err = cmp.Or(checkClassic(r), req.AllowHost(hostAccess(&req.Host)),
+	err = cmp.Or(checkClassic(r),
 		jsonParam(r, "buildargs", &req.Args), jsonParam(r, "labels", &req.Labels), jsonParam(r, "cachefrom", &req.CacheFrom))
 	return req, err
 }

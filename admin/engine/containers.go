@@ -116,7 +116,7 @@ func (a *API) containerCreate(w http.ResponseWriter, r *http.Request) error {
 	if req.HostConfig == nil {
 		req.HostConfig = &container.HostConfig{}
 	}
-	if err = allowHost(r.Context(), hostAccess(req.HostConfig)); err != nil {
+	if err = a.allowContainer(r.Context(), req); err != nil {
 		return err
 	}
 	adaptCreate(&req, minorOf(r))
@@ -138,6 +138,7 @@ func (a *API) containerCreate(w http.ResponseWriter, r *http.Request) error {
 	}
 	admin.NameObject(r.Context(), created.ID)
 	created.Warnings = append(created.Warnings, buildxWarnings(r)...)
+	a.runs.created(r.Context(), created.ID)
 	created.Warnings = listed(append(created.Warnings, a.volatileWarnings(req.HostConfig)...))
 	return writeJSON(w, http.StatusCreated, created)
 }

@@ -15,6 +15,9 @@ func (a *API) containerUpdate(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if err = a.allowUpdate(ctx, ref, &u); err != nil {
+		return err
+	}
 	if minorOf(r) < 40 {
 		u.PidsLimit = nil // these clients always send one
 	}

@@ -8,6 +8,6 @@
 // change unseen.
 //
 // Package admin enforces the role that each route declares; only access to the
-// host through a container is checked here (hostAccess). The package runs nothing
-// by itself: a request changes the store, and the manager's loops act on that.
+// host through a container is checked here, with package rights. The package runs
+// nothing by itself: a request changes the store, and the manager's loops act on that.
 package engine

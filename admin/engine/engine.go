@@ -77,6 +77,7 @@ type API struct {
 	meter    overview.Meter
 	loads    overview.Loads
 	reports  overview.Reports
+	runs     operatorRuns
 }
 
 // New returns an API, or an error if a required field of c is missing.

@@ -2,24 +2,21 @@ package engine
 
 import (
 	"context"
-	"slices"
-	"strings"
+	"sync"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
-	"github.com/moby/moby/api/types/volume"
 
 	"skep/admin"
+	"skep/admin/rights"
 	"skep/appliance/base"
-	"skep/appliance/base/logconfig"
-	"skep/store/object"
+	"skep/store"
 )
 
-// allowHost refuses callers below admin a container option that gives access to
-// the host: with a host mount or a device, anyone is root. what names the option;
-// it is empty if there is none.
+// allowHost refuses callers below admin an option that gives access to the host: with a host
+// mount or a device, anyone is root. what names the option; it is empty if there is none.
 func allowHost(ctx context.Context, what string) error {
 	if what == "" || admin.Caller(ctx).Role >= admin.Admin {
 		return nil
@@ -27,79 +24,64 @@ func allowHost(ctx context.Context, what string) error {
 	return base.Errorf(errdefs.ErrPermissionDenied, "access denied: %s gives access to the host and is for %s", what, admin.Admin)
 }
 
-// logAddress gives access to the host: the node connects to it as root, from its own network.
-const logAddress = "the address of a log driver"
-
-// hostAccess names the first option of a container that gives access to the host.
-// It is empty if there is none.
-func hostAccess(h *container.HostConfig) string {
-	switch {
-	case h.Privileged:
-		return "a privileged container"
-	case len(h.Devices)+len(h.DeviceCgroupRules)+len(h.DeviceRequests) > 0:
-		return "a device"
-	case len(h.CapAdd) > 0:
-		return "an added capability"
-	case slices.ContainsFunc(h.SecurityOpt, func(o string) bool { return !strings.HasPrefix(o, "no-new-privileges") }):
-		return "a security option"
-	case base.Without(h.MaskedPaths, base.MaskedPaths()) || base.Without(h.ReadonlyPaths, base.ReadonlyPaths()):
-		return "a choice of masked paths"
-	case h.NetworkMode.IsHost() || h.PidMode.IsHost() || h.IpcMode.IsHost() || h.UTSMode.IsHost() ||
-		h.UsernsMode.IsHost() || h.CgroupnsMode.IsHost():
-		return "a namespace of the host"
-	case h.PidMode.IsContainer() || h.IpcMode.IsContainer():
-		return "a namespace of another container"
-	case h.CgroupParent != "":
-		return "a cgroup of the host"
-	case logconfig.ChoosesReceiver(h.LogConfig.Config):
-		return logAddress
-	case len(h.VolumesFrom) > 0:
-		return "the mounts of another container"
+// allow is allowHost for a decision of package rights. For an admin no object is looked up.
+func allow[T any](ctx context.Context, decide func(T, rights.Objects) (string, error), req T, o rights.Objects) error {
+	if admin.Caller(ctx).Role >= admin.Admin {
+		return nil
 	}
-	for _, b := range h.Binds {
-		if strings.HasPrefix(b, "/") {
-			return "a mount of a host's directory"
-		}
+	what, err := decide(req, o)
+	if err != nil {
+		return err
 	}
-	for _, m := range h.Mounts {
-		if m.Type == mount.TypeBind {
-			return "a mount of a host's directory"
-		}
-		if v := m.VolumeOptions; v != nil && v.DriverConfig != nil && len(v.DriverConfig.Options) > 0 {
-			return "a volume with mount options"
-		}
-	}
-	return ""
+	return allowHost(ctx, what)
 }
 
-// hostService does the same as hostAccess for a service.
-func hostService(spec swarm.ServiceSpec) string {
-	for _, n := range spec.TaskTemplate.Networks {
-		if n.Target == "host" {
-			return "a namespace of the host"
-		}
-	}
-	if len(object.GenericResources(&spec.TaskTemplate)) > 0 {
-		return "a generic resource, which may be a device,"
-	}
-	if d := spec.TaskTemplate.LogDriver; d != nil && logconfig.ChoosesReceiver(d.Options) {
-		return logAddress
-	}
-	c := spec.TaskTemplate.ContainerSpec
-	if c == nil {
-		return ""
-	}
-	if p := c.Privileges; p != nil && (p.Seccomp != nil || p.AppArmor != nil || p.SELinuxContext != nil) {
-		return "a security option"
-	}
-	return hostAccess(&container.HostConfig{CapAdd: c.CapabilityAdd, Mounts: c.Mounts})
+func (a *API) allowContainer(ctx context.Context, req container.CreateRequest) error {
+	return allow(ctx, rights.Container, req, a.nodeObjects(ctx))
 }
 
-// hostVolume does the same as hostAccess for a volume, whose options are mount
-// options.
-func hostVolume(req volume.CreateRequest) string {
-	if len(req.DriverOpts) > 0 {
-		return "a volume with mount options"
+func (a *API) allowService(ctx context.Context, s *store.Snapshot, spec swarm.ServiceSpec) error {
+	return allow(ctx, rights.Service, spec, a.swarmObjects(ctx, s))
+}
+
+// allowUpdate accepts what the container has already, because clients send back what they have
+// read. The runtime refuses to change these settings.
+func (a *API) allowUpdate(ctx context.Context, ref string, u *container.UpdateConfig) error {
+	denied := allowHost(ctx, rights.Resources(&u.Resources))
+	if denied == nil {
+		return nil
 	}
-	return ""
+	c, err := a.Containers.Inspect(ctx, ref, false)
+	if err != nil || c.HostConfig != nil && rights.Resources(&c.HostConfig.Resources) != "" {
+		return err
+	}
+	return denied
+}
+
+// nodeObjects returns what a container of this node can name.
+func (a *API) nodeObjects(ctx context.Context) rights.Objects {
+	return rights.Objects{
+		Networks: sync.OnceValues(func() ([]network.Inspect, error) { return a.Networks.List(ctx) }),
+		Volumes: func() ([]rights.VolumeName, error) {
+			names, err := a.guardedVolumes(ctx)
+			return appendNamed(nil, names), err
+		},
+	}
+}
+
+// swarmObjects returns what a service can name. The nodes are asked once at most.
+func (a *API) swarmObjects(ctx context.Context, s *store.Snapshot) rights.Objects {
+	o := a.nodeObjects(ctx)
+	o.Volumes = sync.OnceValues(func() ([]rights.VolumeName, error) {
+		names, err := a.guardedInSwarm(ctx, s)
+		return appendNamed(rights.OfServices(s.Services.All()), names), err
+	})
+	return o
+}
+
+func appendNamed(all []rights.VolumeName, names []string) []rights.VolumeName {
+	for _, name := range names {
+		all = append(all, rights.Named(name))
+	}
+	return all
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
 
+	"skep/admin/rights"
 	"skep/appliance/base"
 )
 
@@ -18,6 +19,9 @@ func (a *API) networkConnect(w http.ResponseWriter, r *http.Request) error {
 	}
 	names, err := a.attachable(r.Context(), r.PathValue("id"))
 	if err != nil {
+		return err
+	}
+	if err = allow(r.Context(), rights.Join, names, a.nodeObjects(r.Context())); err != nil {
 		return err
 	}
 	if err = a.Containers.ConnectNetwork(r.Context(), req.Container, names[0], req.EndpointConfig); err != nil {

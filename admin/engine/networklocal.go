@@ -3,13 +3,13 @@ package engine
 import (
 	"context"
 	"net/http"
-	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
 
+	"skep/admin/rights"
 	"skep/appliance/base"
 	"skep/store"
 	"skep/store/object"
@@ -28,7 +28,7 @@ func (a *API) createLocalNetwork(ctx context.Context, req network.CreateRequest)
 	if err := object.CheckLimits(req, nil); err != nil {
 		return "", err
 	}
-	if err := allowHost(ctx, hostNetwork(req)); err != nil {
+	if err := allow(ctx, rights.Network, req, a.nodeObjects(ctx)); err != nil {
 		return "", err
 	}
 	if s, err := a.Swarm.Replica(); err == nil {
@@ -39,31 +39,6 @@ func (a *API) createLocalNetwork(ctx context.Context, req network.CreateRequest)
 		}
 	}
 	return a.LocalNetworks.CreateNetwork(ctx, req)
-}
-
-// hostNetwork does the same as hostAccess for a network. A bridge takes the host's traffic
-// to its subnet, and firewalls trust interfaces by their names.
-func hostNetwork(req network.CreateRequest) string {
-	public := func(c network.IPAMConfig) bool { return c.Subnet.IsValid() && !private(c.Subnet) }
-	switch {
-	case req.Driver == "macvlan" || req.Driver == "ipvlan":
-		return "a network on an interface of the host"
-	case req.Options["com.docker.network.bridge.name"] != "":
-		return "the name of a bridge"
-	case req.Options["com.docker.network.host_ipv4"]+req.Options["com.docker.network.host_ipv6"] != "":
-		return "a source address"
-	case req.IPAM != nil && slices.ContainsFunc(req.IPAM.Config, public):
-		return "a subnet that is not private"
-	}
-	return ""
-}
-
-// private reports whether a whole subnet is in the blocks of RFC 1918 or RFC 4193.
-func private(subnet netip.Prefix) bool {
-	return slices.ContainsFunc([]string{"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"}, func(text string) bool {
-		block := netip.MustParsePrefix(text)
-		return block.Contains(subnet.Addr()) && block.Bits() <= subnet.Bits()
-	})
 }
 
 // findLocalFirst is findNetwork for changes. A network of this node with exactly this name or

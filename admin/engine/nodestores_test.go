@@ -158,7 +158,7 @@ func (s *imageStore) DiskUsage(context.Context) (int64, error) { return 2000, ni
 type volumeStore struct{ all []volume.Volume }
 
 func (s *volumeStore) Create(_ context.Context, req volume.CreateRequest) (volume.Volume, error) {
-	v := volume.Volume{Name: req.Name, Driver: "local", Labels: req.Labels, Scope: "local", Mountpoint: "/x/" + req.Name}
+	v := volume.Volume{Name: req.Name, Driver: "local", Labels: req.Labels, Options: req.DriverOpts, Scope: "local", Mountpoint: "/x/" + req.Name}
 	s.all = append(s.all, v)
 	return v, nil
 }

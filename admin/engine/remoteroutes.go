@@ -27,8 +27,8 @@ func (a *API) reachableRoutes(wrap func(pattern string, h handler) handler) []ad
 		read("GET /containers/{id}/top", a.containerTop),
 		read("GET /containers/{id}/stats", a.containerStats),
 		a.wait(wait, wrap(wait, a.containerWait)),
-		stream(enter("POST /containers/{id}/attach", a.containerAttach)),
-		enter("POST /containers/{id}/resize", a.containerResize),
+		a.forRun(stream(enter("POST /containers/{id}/attach", a.containerAttach)), true),
+		a.forRun(enter("POST /containers/{id}/resize", a.containerResize), false),
 		enter("POST /containers/{id}/exec", a.execCreate),
 		stream(enter("POST /exec/{id}/start", a.execStart)),
 		enter("POST /exec/{id}/resize", a.execResize),
@@ -53,11 +53,11 @@ func entersContainer(pattern string) bool {
 }
 
 // PeerRoutes returns what managers may request of this node: access to the
-// containers of tasks (and no others), the checks of networks and images, and the routes of
+// containers of tasks (and no others), the checks of networks, images and volumes, and the routes of
 // the operating system. Serve them on a mux of their own that only managers can
 // reach.
 func (a *API) PeerRoutes() []admin.Route {
-	return slices.Concat(a.reachableRoutes(a.forTasks), []admin.Route{a.read(checkPattern, a.localCheck), a.loadRoute(), a.read(trustPattern, a.imageTrust)},
+	return slices.Concat(a.reachableRoutes(a.forTasks), []admin.Route{a.read(checkPattern, a.localCheck), a.loadRoute(), a.read(trustPattern, a.imageTrust), a.guardedRoute()},
 		a.osManagerRoutes(), a.machinePeerRoutes())
 }
 

@@ -26,6 +26,9 @@ func TestRoutes_AreTheTableInReview(t *testing.T) {
 		if r.Stream {
 			line += "  (stream)"
 		}
+		if r.ForOperator != nil {
+			line += "  (operators in their docker run)"
+		}
 		lines = append(lines, line)
 	}
 	slices.Sort(lines)

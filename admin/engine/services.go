@@ -239,7 +239,7 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 	if err = a.checkService(r.Context(), s, "", &spec); err != nil {
 		return err
 	}
-	if err = allowHost(r.Context(), hostService(spec)); err != nil {
+	if err = a.allowService(r.Context(), s, spec); err != nil {
 		return err
 	}
 	warnings := a.pinner(nil, &spec, auth).settle(r)
@@ -309,7 +309,7 @@ func (a *API) rollBack(ctx context.Context, ref string, version swarm.Version) e
 		case !a.versions.current(old, version):
 			return store.ErrSequence
 		}
-		if err := allowHost(ctx, hostService(*old.PreviousSpec)); err != nil {
+		if err := a.allowService(ctx, s, *old.PreviousSpec); err != nil {
 			return err
 		}
 		if err := refer(s, tx, old.ID, *old.PreviousSpec); err != nil {
@@ -335,7 +335,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 	}
 	// Operators may scale a service with access to the host, but not change what it runs.
 	if !sameWork(old.Spec.TaskTemplate, nil, swarm.ServiceSpec{TaskTemplate: spec.TaskTemplate}) {
-		if err := allowHost(r.Context(), hostService(spec)); err != nil {
+		if err := a.allowService(r.Context(), s, spec); err != nil {
 			return nil, err
 		}
 	}

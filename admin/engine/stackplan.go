@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
+	"skep/admin/rights"
 	"skep/admin/stack"
 	"skep/appliance/base"
 	"skep/store"
@@ -45,6 +46,7 @@ func (a *API) planStack(w http.ResponseWriter, r *http.Request) error {
 	if p.state, err = a.state(ctx); err != nil { // registries may have taken long
 		return err
 	}
+	p.objects = a.swarmObjects(ctx, p.state)
 	p.addOtherServices(wanted.Services, req.Prune)
 	if err = p.addObjects(ctx, wanted); err != nil {
 		return err
@@ -76,6 +78,8 @@ type stackPlanner struct {
 	api   *API
 	state *store.Snapshot
 	name  string
+	// objects are what the services can name.
+	objects rights.Objects
 	// freed are the ports that earlier steps stop publishing.
 	freed []swarm.PortConfig
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/rights"
 	"skep/admin/stack"
 	"skep/appliance/base"
 	"skep/store/object"
@@ -22,7 +23,7 @@ func (p *stackPlanner) addService(ctx context.Context, spec swarm.ServiceSpec) e
 	if ok && !old.PendingDelete {
 		return p.addUpdate(ctx, old, spec)
 	}
-	if err := allowHost(ctx, hostService(spec)); err != nil {
+	if err := allow(ctx, rights.Service, spec, p.objects); err != nil {
 		return err
 	}
 	p.Steps = append(p.Steps, stack.Step{Kind: "service", Name: spec.Name, Action: stack.Create, Body: spec, Changes: stack.Diff(nil, spec)})
@@ -49,7 +50,7 @@ func (p *stackPlanner) addUpdate(ctx context.Context, old *object.Service, spec 
 		task.Placement.Platforms = was.Placement.Platforms
 	}
 	if len(stack.Diff(was.ContainerSpec, task.ContainerSpec)) > 0 {
-		if err := allowHost(ctx, hostService(spec)); err != nil {
+		if err := allow(ctx, rights.Service, spec, p.objects); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 
 	"skep/admin"
+	"skep/admin/rights"
 	"skep/appliance/base"
 )
 
@@ -118,7 +119,7 @@ func (a *API) volumeCreate(w http.ResponseWriter, r *http.Request) error {
 	if req.ClusterVolumeSpec != nil {
 		return unbuilt("cluster volumes are")
 	}
-	if err = allowHost(r.Context(), hostVolume(req)); err != nil {
+	if err = allowHost(r.Context(), rights.Volume(req)); err != nil {
 		return err
 	}
 	v, err := a.Volumes.Create(r.Context(), req)

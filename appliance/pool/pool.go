@@ -104,6 +104,9 @@ func (p *Pool) routes() []admin.Route {
 		if h := p.handler(r); h != nil {
 			routes[i].Handler = p.api.Handle(h)
 		}
+		if r.ForOperator != nil {
+			routes[i].ForOperator = func(*http.Request) bool { return true } // the container's node decides
+		}
 	}
 	return routes
 }

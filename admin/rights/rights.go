@@ -1,0 +1,126 @@
+// Package rights decides whether a request gives access to a node's machine, which is for admins.
+//
+// The decision is about what a container gets, and not about the words of the request: a name of a
+// volume or a network is followed to its object, which an admin may have made. Each function
+// returns the first thing that gives access, in words for an error, or "" if there is none.
+//
+// The package does no I/O. The caller provides the objects, and compares roles.
+package rights
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/appliance/base"
+	"skep/appliance/base/logconfig"
+	"skep/store/object"
+)
+
+const (
+	hostNamespace = "a namespace of the host"
+	hostDirectory = "a mount of a host's directory"
+	securityOpt   = "a security option"
+	// logAddress gives access because the node connects to it as root, from its own network.
+	logAddress = "the address of a log driver"
+)
+
+// Container decides on a new container, or on the containers of a build.
+func Container(req container.CreateRequest, o Objects) (string, error) {
+	h := cmp.Or(req.HostConfig, &container.HostConfig{})
+	if what := cmp.Or(privileges(h), namespaces(h), Resources(&h.Resources), mounts(h)); what != "" {
+		return what, nil
+	}
+	networks := []string{string(h.NetworkMode)}
+	if req.NetworkingConfig != nil {
+		networks = append(networks, slices.Sorted(maps.Keys(req.NetworkingConfig.EndpointsConfig))...)
+	}
+	if what, err := Join(networks, o); what != "" || err != nil {
+		return what, err
+	}
+	return o.mounted(volumeNames(h))
+}
+
+// Service decides on the containers of a service. The volumes of o are those of all nodes.
+func Service(spec swarm.ServiceSpec, o Objects) (string, error) {
+	t := &spec.TaskTemplate
+	c := cmp.Or(t.ContainerSpec, &swarm.ContainerSpec{})
+	h := &container.HostConfig{CapAdd: c.CapabilityAdd, Mounts: c.Mounts}
+	if t.LogDriver != nil {
+		h.LogConfig.Config = t.LogDriver.Options
+	}
+	if len(object.GenericResources(t)) > 0 {
+		return "a generic resource, which may be a device,", nil
+	}
+	if p := c.Privileges; p != nil && (p.Seccomp != nil || p.AppArmor != nil || p.SELinuxContext != nil) {
+		return securityOpt, nil
+	}
+	if what := cmp.Or(privileges(h), mounts(h)); what != "" {
+		return what, nil
+	}
+	var networks []string
+	for _, n := range t.Networks {
+		networks = append(networks, n.Target)
+	}
+	if what, err := Join(networks, o); what != "" || err != nil {
+		return what, err
+	}
+	return o.mounted(serviceVolumes(&spec, func(mount.Mount) bool { return true }))
+}
+
+// Resources decides on the part of a container's settings that an update has, too.
+func Resources(r *container.Resources) string {
+	switch {
+	case len(r.Devices)+len(r.DeviceCgroupRules)+len(r.DeviceRequests) > 0:
+		return "a device"
+	case r.CgroupParent != "":
+		return "a cgroup of the host"
+	}
+	return ""
+}
+
+func privileges(h *container.HostConfig) string {
+	switch {
+	case h.Privileged:
+		return "a privileged container"
+	case len(h.CapAdd) > 0:
+		return "an added capability"
+	case slices.ContainsFunc(h.SecurityOpt, func(o string) bool { return !strings.HasPrefix(o, "no-new-privileges") }):
+		return securityOpt
+	case base.Without(h.MaskedPaths, base.MaskedPaths()) || base.Without(h.ReadonlyPaths, base.ReadonlyPaths()):
+		return "a choice of masked paths"
+	case logconfig.ChoosesReceiver(h.LogConfig.Config):
+		return logAddress
+	}
+	return ""
+}
+
+// namespaces refuses those of every other container. It may have the host's, and its name may
+// be another container's by the next start.
+func namespaces(h *container.HostConfig) string {
+	switch {
+	case h.PidMode.IsHost() || h.IpcMode.IsHost() || h.UTSMode.IsHost() || h.UsernsMode.IsHost() || h.CgroupnsMode.IsHost():
+		return hostNamespace
+	case h.PidMode.IsContainer() || h.IpcMode.IsContainer() || h.Cgroup.IsContainer():
+		return otherNamespace
+	}
+	return ""
+}
+
+func mounts(h *container.HostConfig) string {
+	switch {
+	case len(h.VolumesFrom) > 0:
+		return "the mounts of another container"
+	case slices.ContainsFunc(h.Binds, func(b string) bool { return strings.HasPrefix(b, "/") }),
+		slices.ContainsFunc(h.Mounts, func(m mount.Mount) bool { return m.Type == mount.TypeBind }):
+		return hostDirectory
+	case slices.ContainsFunc(h.Mounts, hasOptions):
+		return mountOptions
+	}
+	return ""
+}
