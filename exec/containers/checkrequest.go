@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/container"
+
+	"skep/appliance/base"
 )
 
 // maxHostname is the kernel's limit, in bytes.
@@ -31,6 +33,14 @@ func checkRequest(req container.CreateRequest) error {
 		return err
 	}
 	return checkHostValues(cmp.Or(req.HostConfig, &container.HostConfig{}))
+}
+
+// checkNames rejects names that would add lines to the files hosts and resolv.conf, also to those
+// of a container that links to this one.
+func checkNames(cfg *container.Config, h *container.HostConfig) error {
+	return cmp.Or(
+		base.OneLine("--hostname", cfg.Hostname), base.OneLine("--domainname", cfg.Domainname), base.OneLine("--add-host", h.ExtraHosts...),
+		base.OneLine("--dns-search", h.DNSSearch...), base.OneLine("--dns-option", h.DNSOptions...))
 }
 
 func checkHealthConfig(h *container.HealthConfig) error {

@@ -37,6 +37,9 @@ func (e *Engine) CreateWith(ctx context.Context, name string, req container.Crea
 	if req.HostConfig != nil {
 		r.Host = *req.HostConfig
 	}
+	if err = checkNames(req.Config, &r.Host); err != nil {
+		return container.CreateResponse{}, err
+	}
 	if req.NetworkDisabled {
 		r.Host.NetworkMode = "none"
 	}

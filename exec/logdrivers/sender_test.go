@@ -76,6 +76,7 @@ func TestFormats(t *testing.T) {
 		"syslog": {fmt.Sprintf("<27>%s 0123456789ab[%d]: hi\n", stamp, pid)},
 		"syslog syslog-format=rfc3164 syslog-facility=local0": {"<131>" + stamp + " n1 0123456789ab["},
 		"syslog syslog-format=rfc5424micro tag={{.Name}}":     {fmt.Sprintf("<27>1 2021-10-10T03:52:04.016909Z n1 web %d web - hi\n", pid)},
+		`syslog syslog-format=rfc5424 tag=a{{"\x20"}}b`:       {fmt.Sprintf(" n1 a_b %d a_b - hi\n", pid)},
 		"journald": {"MESSAGE=hi\n", "PRIORITY=3\n", "CONTAINER_NAME=web\n", "MY_COLOUR\n\x03\x00\x00\x00\x00\x00\x00\x00a\nb\n"},
 		"fluentd fluentd-address=unix:///s tag=t":                             {"\x94\xa1t", "abcd\x85", "\xa3log\xa2hi", "\xa6source\xa6stderr", "\xa4/web"},
 		"fluentd fluentd-address=unix:///s fluentd-sub-second-precision=true": {"\xd7\x00abcd\x01\x02\x03\x04"},

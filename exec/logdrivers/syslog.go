@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // syslog sends one line of text. Without a format it has the form for a local socket, which
@@ -14,7 +15,7 @@ func (s *Sender) syslog(m *message) error {
 		return nil
 	}
 	b := fmt.Appendf(nil, "<%d>", s.cfg.Facility<<3|m.severity())
-	tag := strings.ReplaceAll(s.tag, "\n", " ")
+	tag := strings.Map(inHeader, s.tag)
 	switch s.cfg.Format {
 	case "":
 		return s.write(fmt.Appendf(b, "%s %s[%d]: %s\n", m.Time.Local().Format(time.Stamp), tag, os.Getpid(), m.Text))
@@ -30,4 +31,12 @@ func (s *Sender) syslog(m *message) error {
 		b = fmt.Appendf(nil, "%d %s", len(b), b)
 	}
 	return s.write(b)
+}
+
+// inHeader replaces a character that would end a field of the header.
+func inHeader(r rune) rune {
+	if unicode.IsSpace(r) || unicode.IsControl(r) {
+		return '_'
+	}
+	return r
 }

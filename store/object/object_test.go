@@ -310,6 +310,9 @@ func TestValidateService_SaysWhatSwarmSays(t *testing.T) {
 		"unrecognized update order x":                                             func(s *spec, c *swarm.ContainerSpec) { s.UpdateConfig = &swarm.UpdateConfig{Order: "x"} },
 		"mismatched Runtime and *Spec fields":                                     func(s *spec, c *swarm.ContainerSpec) { s.TaskTemplate.ContainerSpec = nil },
 		"unsupported runtime":                                                     func(s *spec, c *swarm.ContainerSpec) { s.TaskTemplate.Runtime = "x" },
+		`invalid --hostname "a\nb": it has a line break or another control character`: func(_ *spec, c *swarm.ContainerSpec) {
+			c.Hostname = "a\nb"
+		},
 		"constraint expected one operator from ==, !=": func(s *spec, c *swarm.ContainerSpec) {
 			s.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"x"}}
 		},

@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -127,7 +128,7 @@ func containerSpec(c *swarm.ContainerSpec) error {
 	if _, err := reference.ParseNormalizedNamed(c.Image); err != nil {
 		return invalid("ContainerSpec: %q is not a valid repository/tag", c.Image)
 	}
-	if err := mounts(c.Mounts); err != nil {
+	if err := cmp.Or(hostNames(c), mounts(c.Mounts)); err != nil {
 		return err
 	}
 	if err := healthConfig(c.Healthcheck); err != nil {
@@ -137,6 +138,12 @@ func containerSpec(c *swarm.ContainerSpec) error {
 		return err
 	}
 	return configReferences(c.Configs)
+}
+
+// hostNames refuses what every node would refuse for the files hosts and resolv.conf.
+func hostNames(c *swarm.ContainerSpec) error {
+	dns := cmp.Or(c.DNSConfig, &swarm.DNSConfig{})
+	return cmp.Or(base.OneLine("--hostname", c.Hostname), base.OneLine("--dns-search", dns.Search...), base.OneLine("--dns-option", dns.Options...))
 }
 
 func mounts(ms []mount.Mount) error {
