@@ -17,7 +17,8 @@ import (
 
 // trustPolicy returns the rules of the node file with their keys. A key that cannot be read is
 // left out, so its rule trusts less.
-func trustPolicy(rules []config.TrustRule) (policy trust.Policy, unread error) {
+func trustPolicy(rules []config.TrustRule) (policy trust.Policy, _ error) {
+	var unread []error
 	for i, r := range rules {
 		rule := trust.Rule{Match: r.Match, FromRegistry: r.FromRegistry, Allow: r.Allow, Deny: r.Deny}
 		for _, d := range r.Digests {
@@ -26,13 +27,13 @@ func trustPolicy(rules []config.TrustRule) (policy trust.Policy, unread error) {
 		for j, m := range r.Keys {
 			keys, err := trustKeys(m, j)
 			if err != nil {
-				unread = errors.Join(unread, fmt.Errorf("images.trust[%d].keys: %w", i, err))
+				unread = append(unread, fmt.Errorf("images.trust[%d].keys: %w", i, err))
 			}
 			rule.Keys = append(rule.Keys, keys...)
 		}
 		policy = append(policy, rule)
 	}
-	return policy, unread
+	return policy, errors.Join(unread...)
 }
 
 func trustKeys(m config.Material, position int) ([]trust.Key, error) {

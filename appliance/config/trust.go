@@ -4,6 +4,7 @@ import (
 	"path"
 	"regexp"
 	"strings"
+	"sync"
 
 	"gopkg.in/yaml.v3"
 )
@@ -21,34 +22,59 @@ type TrustRule struct {
 // trust returns the field with the rules.
 func (d *decoder) trust(rules *[]TrustRule) field {
 	return field{"trust", func(n *yaml.Node, key string) {
+		first := map[string]int{} // the rules so far, by their patterns
 		d.items(n, key, func(n *yaml.Node, key string) {
 			r := d.trustRule(n, key)
-			for i, before := range *rules {
-				prefix, open := strings.CutSuffix(before.Match, "**")
-				if r.Match != "" && (before.Match == r.Match || open && strings.HasPrefix(r.Match, prefix)) {
-					d.add(n, key, "is never used: rule %d (%s) matches first; want the narrower rule before it", i, before.Match)
-					break
-				}
+			if i, ok := shadowedBy(first, r.Match); ok {
+				d.add(n, key, "is never used: rule %d (%s) matches first; want the narrower rule before it", i, (*rules)[i].Match)
+			} else {
+				first[r.Match] = len(*rules)
 			}
 			*rules = append(*rules, r)
 		})
 	}}
 }
 
+// shadowedBy returns the first rule that has the same pattern, or a prefix of it and then **.
+func shadowedBy(first map[string]int, match string) (rule int, ok bool) {
+	if match == "" {
+		return 0, false
+	}
+	rule, ok = first[match]
+	open := make([]byte, 0, len(match)+2)
+	for end := range min(len(match), maxRepository) + 1 {
+		open = append(append(open[:0], match[:end]...), "**"...)
+		if i, has := first[string(open)]; has && (!ok || i < rule) {
+			rule, ok = i, true
+		}
+	}
+	return rule, ok
+}
+
+// maxRepository is longer than the name of any repository.
+const maxRepository = 512
+
+// They are compiled at first use, and not for each rule.
+var (
+	validMatch = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^([\w.*\[\]:-]+/)?[a-z0-9._*-]+(/[a-z0-9._*-]+)*$`)
+	})
+	validDigest = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^sha256:[0-9a-f]{64}$`) })
+)
+
 func (d *decoder) trustRule(n *yaml.Node, key string) (r TrustRule) {
 	var keys []string
 	problems := len(d.problems)
 	d.mapping(
 		n, key,
-		d.str("match", "repositories without a tag, such as registry.example/team/**", &r.Match,
-			regexp.MustCompile(`^([\w.*\[\]:-]+/)?[a-z0-9._*-]+(/[a-z0-9._*-]+)*$`).MatchString),
+		d.str("match", "repositories without a tag, such as registry.example/team/**", &r.Match, validMatch().MatchString),
 		d.strs("keys", "the PEM public key, its absolute path, or the name of its file in "+FilesDir, &keys, func(s string) bool {
 			if Material(s).inline() {
 				return strings.Contains(s, pemBegin+"PUBLIC KEY") && !strings.Contains(s, "PRIVATE KEY")
 			}
 			return absolute(s) || s != "" && !strings.Contains(s, "/")
 		}),
-		d.strs("digests", "sha256: and 64 digits", &r.Digests, regexp.MustCompile(`^sha256:[0-9a-f]{64}$`).MatchString),
+		d.strs("digests", "sha256: and 64 digits", &r.Digests, validDigest().MatchString),
 		d.boolean("from_registry", &r.FromRegistry),
 		d.boolean("allow", &r.Allow),
 		d.boolean("deny", &r.Deny),

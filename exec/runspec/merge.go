@@ -108,18 +108,30 @@ func mergeHealth(req, img *container.HealthConfig) *container.HealthConfig {
 // mergeEnv keeps the order of under and appends new variables. An entry of over without "="
 // removes its variable.
 func mergeEnv(under, over []string) []string {
-	out := slices.Clone(under)
+	out, removed := slices.Clone(under), map[int]bool{}
+	places := map[string][]int{} // in out, by name; under may have a name twice
+	for i, e := range under {
+		if name, _, set := strings.Cut(e, "="); set {
+			places[name] = append(places[name], i)
+		}
+	}
 	for _, e := range over {
 		name, _, set := strings.Cut(e, "=")
-		at := slices.IndexFunc(out, func(o string) bool { return strings.HasPrefix(o, name+"=") })
-		switch {
-		case !set && at >= 0:
-			out = slices.Delete(out, at, at+1)
-		case set && at >= 0:
-			out[at] = e
+		switch at := places[name]; {
+		case !set && len(at) > 0:
+			removed[at[0]], places[name] = true, at[1:]
+		case set && len(at) > 0:
+			out[at[0]] = e
 		case set:
+			places[name] = []int{len(out)}
 			out = append(out, e)
 		}
 	}
-	return out
+	kept := out[:0]
+	for i, e := range out {
+		if !removed[i] {
+			kept = append(kept, e)
+		}
+	}
+	return kept
 }

@@ -17,6 +17,8 @@ type Key struct {
 	// Name is what decisions call it.
 	Name   string
 	public crypto.PublicKey
+	// encoded is public in DER.
+	encoded string
 }
 
 // ParseKeys returns the public keys of a text in PEM, at least one.
@@ -33,7 +35,7 @@ func ParseKeys(name string, text []byte) ([]Key, error) {
 		}
 		switch public.(type) {
 		case *ecdsa.PublicKey, *rsa.PublicKey, ed25519.PublicKey:
-			keys = append(keys, Key{name, public})
+			keys = append(keys, Key{name, public, string(block.Bytes)})
 		default:
 			return nil, fmt.Errorf("%s: has a key of another kind; want ECDSA, RSA or Ed25519", name)
 		}

@@ -10,7 +10,6 @@ package trust
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -87,11 +86,31 @@ func (p Policy) index(repository string) int {
 	return slices.IndexFunc(p, func(r Rule) bool { return matches(r.Match, repository) })
 }
 
+// matches ignores case: host names do, and the rest of a repository is in lower case.
 func matches(pattern, repository string) bool {
-	expr := strings.NewReplacer(`\*\*`, `.*`, `\*`, `[^/]*`).Replace(regexp.QuoteMeta(canonical(pattern)))
-	// Host names ignore case, and the rest of a repository is in lower case.
-	ok, _ := regexp.MatchString("(?i)^"+expr+"$", repository) // quoted, so it is valid
-	return ok
+	pattern, repository = strings.ToLower(canonical(pattern)), strings.ToLower(repository)
+	literal, _, open := strings.Cut(pattern, "*")
+	rest, ok := strings.CutPrefix(repository, literal)
+	if !ok || !open {
+		return ok && rest == ""
+	}
+	// ends[i] says that the pattern so far matches rest[:i].
+	ends := make([]bool, len(rest)+1)
+	ends[0] = true
+	for p := len(literal); p < len(pattern); p++ {
+		if pattern[p] == '*' {
+			slashes := pattern[p+1:] != "" && pattern[p+1] == '*'
+			for i := range len(rest) {
+				ends[i+1] = ends[i+1] || ends[i] && (slashes || rest[i] != '/')
+			}
+			continue
+		}
+		for i := len(rest); i > 0; i-- {
+			ends[i] = ends[i-1] && rest[i-1] == pattern[p]
+		}
+		ends[0] = false
+	}
+	return ends[len(rest)]
 }
 
 // canonical completes a pattern as Docker completes a name.
@@ -159,11 +178,11 @@ const maxSignatures = 16
 // Signatures by keys of the policy come first, so that others cannot displace them.
 func (p Policy) Merge(img Image, more Evidence) Evidence {
 	var known, others []Signature
+	keys := p.keys()
 	for _, s := range slices.Concat(img.Signatures, more.Signatures) {
-		signed := func(r Rule) bool { return slices.ContainsFunc(r.Keys, func(k Key) bool { return k.signed(s) }) }
 		switch {
 		case !s.Covers(img.Digests), slices.ContainsFunc(known, s.equal), slices.ContainsFunc(others, s.equal):
-		case slices.ContainsFunc(p, signed):
+		case slices.ContainsFunc(keys, func(k Key) bool { return k.signed(s) }):
 			known = append(known, s)
 		case len(others) < maxSignatures:
 			others = append(others, s)
@@ -174,4 +193,18 @@ func (p Policy) Merge(img Image, more Evidence) Evidence {
 		Signatures:   all[:min(len(all), maxSignatures)],
 		Repositories: slices.Compact(slices.Sorted(slices.Values(slices.Concat(img.Repositories, more.Repositories)))),
 	}
+}
+
+// keys returns the keys of all rules, each once: many rules have the same.
+func (p Policy) keys() (all []Key) {
+	seen := map[string]bool{}
+	for _, r := range p {
+		for _, k := range r.Keys {
+			if !seen[k.encoded] {
+				seen[k.encoded] = true
+				all = append(all, k)
+			}
+		}
+	}
+	return all
 }
