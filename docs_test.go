@@ -101,7 +101,7 @@ func TestDocs_LimitsAreTheCodes(t *testing.T) {
 		code += text
 	}
 	for name, row := range map[string]string{
-		"maxSecret": "data of a secret", "maxConfig": "data of a config", "maxSpec": "description, as a whole",
+		"maxSecret": "data of a secret", "maxConfig": "data of a config", "MaxSpec": "description, as a whole",
 		"maxText": "an argument or a variable", "maxPairs": "of another map", "maxElements": "such as variables",
 		"maxIngressPorts": "on all nodes", "KeptPorts": "own addresses", "LastSlot": "answer on published ports", "MaxBody": "but for images",
 	} {

@@ -28,7 +28,7 @@ func (a *API) Handle(h func(http.ResponseWriter, *http.Request) error) http.Hand
 
 // Peek decodes the body of a request, and returns its text too. The body can be read again.
 func Peek[T any](r *http.Request) (v T, text []byte, err error) {
-	if text, err = decode[json.RawMessage](r); err != nil {
+	if text, err = readBody(r); err != nil {
 		return v, nil, err
 	}
 	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(text)), int64(len(text))

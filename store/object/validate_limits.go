@@ -15,10 +15,10 @@ const (
 	maxElements = 20_000    // of a list
 	maxText     = 128 << 10 // bytes: the kernel's limit for an argument or an environment variable
 	maxReplicas = math.MaxInt32
-	// maxSpec limits the whole spec in bytes, without the data of secrets and
+	// MaxSpec limits the whole spec in bytes, without the data of secrets and
 	// configs. A service is proposed together with its previous spec and a
 	// revision.
-	maxSpec = 512 << 10
+	MaxSpec = 512 << 10
 	// maxIngressPorts is the number of ports that fit into one message to the
 	// nodes.
 	maxIngressPorts = 3_000
@@ -41,6 +41,13 @@ func limitOf(field string) limit {
 	return limit{maxElements, maxText}
 }
 
+// LimitsOf returns how many entries a list and a map in a field of this name may have, and how many
+// bytes each of its texts.
+func LimitsOf(field string) (elements, pairs, text int) {
+	most := limitOf(field)
+	return most.elements, min(most.elements, maxPairs), most.text
+}
+
 // CheckLimits refuses a spec or request if a part of it is too long, and names
 // that part. data is the data of a secret or config, which does not count towards
 // the size of the whole.
@@ -52,8 +59,8 @@ func CheckLimits(spec any, data []byte) error {
 	if err != nil {
 		return invalid("encode spec: %v", err)
 	}
-	if size := len(b) - len(data); size > maxSpec {
-		return invalid("spec has %d bytes, more than %d", size, maxSpec)
+	if size := len(b) - len(data); size > MaxSpec {
+		return invalid("spec has %d bytes, more than %d", size, MaxSpec)
 	}
 	return nil
 }

@@ -1,0 +1,86 @@
+// Package jsonbody reads the JSON of a request, within the limits that hold for every kind of object.
+//
+// A few bytes of JSON can stand for a large struct. So the text is first scanned along the type that
+// it is for, which builds no values, and decoded only if it is within the limits.
+//
+// Keys that the type does not have are ignored, because newer clients send them. A key that comes
+// twice is refused, also in upper and lower case: another parser might read the other value.
+package jsonbody
+
+import (
+	"bytes"
+	"encoding/json"
+	"reflect"
+
+	"github.com/containerd/errdefs"
+
+	"skep/appliance/base"
+	"skep/store/object"
+)
+
+const (
+	// MaxSize limits the text in bytes. The largest is a config of 1000 KiB in base64.
+	MaxSize = 4 << 20
+	// maxDepth limits the nesting.
+	maxDepth = 64
+	// maxMemory limits the entries of all lists and maps together, in bytes of their Go types.
+	maxMemory = 16 << 20
+)
+
+// Parse decodes a text that is one JSON value. Its errors are of the kind invalid argument.
+func Parse[T any](text []byte) (v T, err error) {
+	if err = checkSyntax(text); err != nil {
+		return v, err
+	}
+	s := scanner{text: text}
+	if err = s.value(reflect.TypeFor[T](), limitOf(""), 0); err != nil {
+		return v, invalid("%v", err)
+	}
+	if s.size > object.MaxSpec {
+		return v, invalid("spec has at least %d bytes, more than %d", s.size, object.MaxSpec)
+	}
+	if err = json.Unmarshal(text, &v); err != nil {
+		return v, invalid("invalid JSON: %v", err)
+	}
+	return v, nil
+}
+
+func checkSyntax(text []byte) error {
+	switch {
+	case len(text) > MaxSize:
+		return invalid("request body larger than %d bytes", MaxSize)
+	case len(bytes.TrimSpace(text)) == 0:
+		return invalid("invalid JSON: got EOF while reading request body")
+	case json.Valid(text):
+		return nil
+	}
+	if err := json.NewDecoder(bytes.NewReader(text)).Decode(new(json.RawMessage)); err != nil {
+		return invalid("invalid JSON: %v", err)
+	}
+	return invalid("unexpected content after JSON")
+}
+
+// limit holds for a field, down to the next struct.
+type limit struct {
+	elements, pairs, text int
+	// bulk does not count towards the size of the whole.
+	bulk bool
+}
+
+// limitOf returns the limit for the fields of a name.
+func limitOf(field string) limit {
+	elements, pairs, text := object.LimitsOf(field)
+	switch field {
+	case "ExposedPorts", "PortBindings": // a range of ports has an entry for each
+		return limit{elements, 3 << 16, text, true}
+	case "Compose", "Files": // package compose has their limits
+		return limit{elements, pairs, MaxSize, true}
+	case "Data":
+		return limit{elements, pairs, text, true}
+	}
+	return limit{elements, pairs, text, false}
+}
+
+func invalid(format string, args ...any) error {
+	return base.Errorf(errdefs.ErrInvalidArgument, format, args...)
+}
