@@ -35,7 +35,7 @@ func (a *API) planStack(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return invalid("Compose file: %v", err)
 	}
-	p := stackPlanner{api: a, name: name, Plan: stack.Plan{Notes: wanted.Notes}}
+	p := stackPlanner{api: a, name: name, Plan: stack.Plan{Notes: wanted.Notes}, freed: map[publishedPort]bool{}, created: map[string]bool{}}
 	if len(wanted.Services) == 0 { // files are missing
 		return writeJSON(w, http.StatusOK, p.Plan)
 	}
@@ -81,18 +81,24 @@ type stackPlanner struct {
 	// objects are what the services can name.
 	objects rights.Objects
 	// freed are the ports that earlier steps stop publishing.
-	freed []swarm.PortConfig
+	freed map[publishedPort]bool
+	// created are the objects that earlier steps create, as "KIND NAME".
+	created map[string]bool
 }
 
 // addOtherServices handles the stack's services that the file does not have.
 func (p *stackPlanner) addOtherServices(wanted []swarm.ServiceSpec, prune bool) {
+	names := map[string]bool{}
+	for _, spec := range wanted {
+		names[spec.Name] = true
+	}
 	for o := range p.state.Services.All() {
 		switch {
 		case o.PendingDelete || o.Spec.Labels[stack.Label] != p.name:
-		case slices.ContainsFunc(wanted, func(spec swarm.ServiceSpec) bool { return spec.Name == o.Spec.Name }):
+		case names[o.Spec.Name]:
 		case prune:
 			p.Steps = append(p.Steps, stack.Step{Kind: "service", Name: o.Spec.Name, Action: stack.Remove, ID: o.ID})
-			p.freed = append(p.freed, o.Endpoint.Ports...)
+			p.free(o.Endpoint.Ports, nil)
 		default:
 			p.Warnings = append(p.Warnings, "service "+o.Spec.Name+" is not in the file and keeps running")
 		}
@@ -113,6 +119,11 @@ func (p *stackPlanner) addObjects(ctx context.Context, wanted stack.Objects) err
 	for _, spec := range wanted.Configs {
 		if err := p.api.configPayloads().plan(p, spec); err != nil {
 			return fmt.Errorf("config %s: %w", spec.Name, err)
+		}
+	}
+	for _, s := range p.Steps {
+		if s.Action == stack.Create {
+			p.created[s.Kind+" "+s.Name] = true
 		}
 	}
 	for _, spec := range wanted.Services {

@@ -1,10 +1,12 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/rights"
@@ -61,11 +63,7 @@ func (p *stackPlanner) addUpdate(ctx context.Context, old *object.Service, spec 
 		changes = append(changes, stack.Change{Field: "Job", To: "runs again"})
 	}
 	p.Steps = append(p.Steps, step.Existing(old.ID, old.Version, changes))
-	for _, port := range old.Endpoint.Ports {
-		if spec.EndpointSpec == nil || !publishes(spec.EndpointSpec.Ports, port) {
-			p.freed = append(p.freed, port)
-		}
-	}
+	p.free(old.Endpoint.Ports, spec.EndpointSpec)
 	return p.check(ctx, old.ID, spec)
 }
 
@@ -88,9 +86,7 @@ func (p *stackPlanner) resolvePayloads(c *swarm.ContainerSpec) error {
 	return nil
 }
 
-func (p *stackPlanner) creates(kind, name string) bool {
-	return slices.ContainsFunc(p.Steps, func(s stack.Step) bool { return s.Action == stack.Create && s.Kind == kind && s.Name == name })
-}
+func (p *stackPlanner) creates(kind, name string) bool { return p.created[kind+" "+name] }
 
 // check checks a spec without the parts that depend on earlier steps.
 func (p *stackPlanner) check(ctx context.Context, id string, spec swarm.ServiceSpec) error {
@@ -100,13 +96,29 @@ func (p *stackPlanner) check(ctx context.Context, id string, spec swarm.ServiceS
 	c.Secrets = slices.DeleteFunc(c.Secrets, func(ref *swarm.SecretReference) bool { return ref.SecretID == "" })
 	c.Configs = slices.DeleteFunc(c.Configs, func(ref *swarm.ConfigReference) bool { return ref.ConfigID == "" })
 	if e := spec.EndpointSpec; e != nil {
-		e.Ports = slices.DeleteFunc(e.Ports, func(port swarm.PortConfig) bool { return publishes(p.freed, port) })
+		e.Ports = slices.DeleteFunc(e.Ports, func(port swarm.PortConfig) bool { return p.freed[publishedOf(port)] })
 	}
 	return p.api.checkService(ctx, p.state, id, &spec)
 }
 
-func publishes(ports []swarm.PortConfig, port swarm.PortConfig) bool {
-	return slices.ContainsFunc(ports, func(o swarm.PortConfig) bool {
-		return o.PublishedPort == port.PublishedPort && protocolOf(o) == protocolOf(port)
-	})
+type publishedPort struct {
+	number   uint32
+	protocol network.IPProtocol
+}
+
+func publishedOf(p swarm.PortConfig) publishedPort {
+	return publishedPort{p.PublishedPort, protocolOf(p)}
+}
+
+// free notes that a service stops publishing the ports that next does not have. next may be nil.
+func (p *stackPlanner) free(ports []swarm.PortConfig, next *swarm.EndpointSpec) {
+	kept := map[publishedPort]bool{}
+	for _, port := range cmp.Or(next, &swarm.EndpointSpec{}).Ports {
+		kept[publishedOf(port)] = true
+	}
+	for _, port := range ports {
+		if !kept[publishedOf(port)] {
+			p.freed[publishedOf(port)] = true
+		}
+	}
 }

@@ -14,7 +14,6 @@ import (
 	"maps"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/distribution/reference"
 	"github.com/docker/cli/cli/compose/convert"
@@ -32,18 +31,21 @@ type reader struct {
 	req       stack.Request
 	namespace convert.Namespace
 	out       stack.Objects
+	budget    budget
+	// defaulted are the variables that have a default somewhere in the file.
+	defaulted map[string]bool
 }
 
 // Read returns the objects of a stack. Each error is a mistake in the request.
 func Read(ctx context.Context, name string, req stack.Request) (stack.Objects, error) {
-	r := &reader{req: req, namespace: convert.NewNamespace(name)}
+	r := &reader{req: req, namespace: convert.NewNamespace(name), defaulted: withDefaults(req.Compose)}
 	r.out.Files = map[string]bool{}
 	config, err := r.load()
-	if err != nil {
+	if err = cmp.Or(r.budget.spend(0), err); err != nil { // beyond the budget, variables and files are empty
 		return stack.Objects{}, err
 	}
 	r.addNetworks(config)
-	if err = errors.Join(r.addPayloads(config), r.addServices(ctx, config)); err != nil {
+	if err = cmp.Or(errors.Join(r.addPayloads(config), r.addServices(ctx, config)), r.budget.spend(0)); err != nil {
 		return stack.Objects{}, err
 	}
 	slices.Sort(r.out.Warnings)
@@ -55,8 +57,11 @@ func Read(ctx context.Context, name string, req stack.Request) (stack.Objects, e
 }
 
 func (r *reader) load() (*types.Config, error) {
-	file, err := loader.ParseYAML([]byte(r.req.Compose))
+	file, err := r.budget.parse(r.req.Compose)
 	if err != nil {
+		return nil, err
+	}
+	if err = r.checkPorts(file); err != nil {
 		return nil, err
 	}
 	envFiles := takeEnvFiles(file)
@@ -79,6 +84,7 @@ func (r *reader) load() (*types.Config, error) {
 		if err = r.addEnvFiles(s.Environment, envFiles[s.Name]); err != nil {
 			return nil, fmt.Errorf("service %s: env_file: %w", s.Name, err)
 		}
+		r.budget.addEnvironment(s.Environment)
 	}
 	return config, nil
 }
@@ -87,8 +93,12 @@ func (r *reader) load() (*types.Config, error) {
 // value nor a default.
 func (r *reader) variable(name string) (string, bool) {
 	value, ok := r.req.Variables[name]
-	if !ok && !strings.Contains(r.req.Compose, "${"+name+":-") && !strings.Contains(r.req.Compose, "${"+name+"-") {
+	if !ok && !r.defaulted[name] {
+		r.defaulted[name] = true // one warning is enough
 		r.out.Warnings = append(r.out.Warnings, "variable "+name+" is not set, so it is empty")
+	}
+	if r.budget.spend(len(value)) != nil {
+		return "", ok
 	}
 	return value, ok
 }

@@ -24,6 +24,9 @@ func (r *reader) file(name string) []byte {
 	name = path.Clean(name)
 	data, ok := r.req.Files[name]
 	r.out.Files[name] = ok
+	if r.budget.spend(len(data)) != nil {
+		return nil
+	}
 	return data
 }
 
@@ -70,6 +73,15 @@ func (r *reader) addEnvFiles(env types.MappingWithEquals, paths []any) error {
 		}
 	}
 	return nil
+}
+
+// addEnvironment accounts for a service's variables, which may have got their values by name.
+func (b *budget) addEnvironment(env types.MappingWithEquals) {
+	for _, value := range env {
+		if value != nil {
+			b.bytes += len(*value)
+		}
+	}
 }
 
 // addPayloads adds the secrets and configs that are not external.
