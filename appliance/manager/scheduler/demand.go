@@ -98,6 +98,8 @@ type demand struct {
 	local       bool // mounts volumes that keep data on the node
 	descriptors []string
 	format      object.Format // the level that a node needs to decode the revision
+	// image is that of the revision, and repository its name in full, without tag and digest.
+	image, repository string
 	// active counts on each node the tasks of the whole service that are to run.
 	active map[*candidateNode]int
 }
@@ -109,6 +111,7 @@ func newDemand(rev *object.Revision) *demand {
 	}
 	d.reserved = Reserved(&rev.Spec)
 	d.format = object.Needs(rev)
+	d.image, d.repository = imageOf(rev)
 	d.local = len(homes.Volumes(&rev.Spec)) > 0
 	if p := rev.Spec.Placement; p != nil {
 		cs, err := object.ParseConstraints(p.Constraints)

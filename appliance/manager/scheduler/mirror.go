@@ -19,6 +19,8 @@ type candidateNode struct {
 	ports    map[hostPort]int
 	total    int // tasks that are to run
 	failures map[group][]time.Time
+	// untrusted has, by image or repository, when the node's trust rules last refused it.
+	untrusted map[string]time.Time
 }
 
 // use adds n times what a task needs to what is used of the node.
@@ -40,7 +42,7 @@ func (c *candidateNode) count(d *demand, n int) {
 // mirror sums up a snapshot for the scheduler, and is updated by the changes.
 //
 // Invariant: it depends only on the snapshot and on the assignments of the last
-// plan, but for the failures, which count what this mirror has seen.
+// plan, but for the failures and refusals, which count what this mirror has seen.
 type mirror struct {
 	snap     *store.Snapshot
 	nodes    map[string]*candidateNode
@@ -171,6 +173,9 @@ func (m *mirror) setTask(old, t *object.Task, now time.Time) {
 		return
 	}
 	m.account(t, 1)
+	if old == nil || old.Status.State != t.Status.State {
+		m.noteTrust(t, now)
+	}
 	if t.Status.State == swarm.TaskStatePending && wanted(t) {
 		g := groupOf(t)
 		w := m.waiting[g]

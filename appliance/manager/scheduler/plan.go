@@ -179,7 +179,7 @@ func (s *Scheduler) few(g group, d *demand, count int, now time.Time) []*candida
 			continue
 		}
 		seen = append(seen, *top)
-		if n := top.node; d.active[n] == 0 && d.check(n) == fit && n.failed(g, now) < flaky {
+		if n := top.node; d.active[n] == 0 && d.check(n) == fit && n.avoidance(g, d, now) < flaky {
 			out = append(out, n)
 		}
 		h.pop()

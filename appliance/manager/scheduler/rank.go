@@ -87,7 +87,7 @@ func (m *mirror) grow(g group, d *demand, why *tally, now time.Time) *branch {
 			why[f]++
 			continue
 		}
-		b.nodes.items = append(b.nodes.items, candidate{n, n.failed(g, now), same, n.total, at})
+		b.nodes.items = append(b.nodes.items, candidate{n, n.avoidance(g, d, now), same, n.total, at})
 	}
 	root.ripen()
 	return root
