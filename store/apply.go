@@ -203,6 +203,8 @@ func (d *draft) store(o object.Object) {
 		writable(d, &d.Networks).put(o)
 	case *object.StandaloneAttachment:
 		writable(d, &d.StandaloneAttachments).put(o)
+	case *object.PoolContainer:
+		writable(d, &d.PoolContainers).put(o)
 	}
 }
 
@@ -227,6 +229,8 @@ func (d *draft) remove(o object.Object) {
 		writable(d, &d.Networks).drop(o)
 	case *object.StandaloneAttachment:
 		writable(d, &d.StandaloneAttachments).drop(o)
+	case *object.PoolContainer:
+		writable(d, &d.PoolContainers).drop(o)
 	}
 }
 

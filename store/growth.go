@@ -3,7 +3,7 @@ package store
 import "skep/store/object"
 
 // Grows reports whether a command asks for more than the state s has: a new service,
-// secret, config or network, or more replicas. A command that cannot be decoded does not.
+// secret, config, network or record of the pool, or more replicas. A command that cannot be decoded does not.
 func Grows(s *Snapshot, command []byte) bool {
 	c, err := parse(command)
 	if err != nil {
@@ -12,7 +12,7 @@ func Grows(s *Snapshot, command []byte) bool {
 	for _, ch := range c.Changes {
 		switch {
 		case ch.Op == opCreate && (ch.Kind == object.KindService || ch.Kind == object.KindSecret ||
-			ch.Kind == object.KindConfig || ch.Kind == object.KindNetwork):
+			ch.Kind == object.KindConfig || ch.Kind == object.KindNetwork || ch.Kind == object.KindPoolContainer):
 			return true
 		case ch.Op == opUpdate && ch.Kind == object.KindService:
 			o, _ := ch.decode() // nil if it cannot be decoded

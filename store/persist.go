@@ -14,7 +14,8 @@ import (
 
 // A saved snapshot is a sequence of frames, each a length and CBOR: one header,
 // then for every kind a section and its objects in the order of their IDs. So
-// equal states are saved as equal bytes.
+// equal states are saved as equal bytes. A kind above the base level has no section
+// while it has no objects, so released versions can read the states of their level.
 
 const frameBuffer = 256 << 10
 
@@ -31,14 +32,19 @@ type savedSection struct {
 // savedTable is a table of any kind.
 type savedTable interface {
 	kind() object.Kind
+	Len() int
 	save(w *bufio.Writer) error
 	load(r *bufio.Reader, count int) error
 }
 
 // tables returns the tables in the order in which they are saved.
 func (s *Snapshot) tables() []savedTable {
-	return []savedTable{s.Clusters, s.Nodes, s.Services, s.Revisions, s.Tasks, s.Secrets, s.Configs, s.Networks, s.StandaloneAttachments}
+	return []savedTable{s.Clusters, s.Nodes, s.Services, s.Revisions, s.Tasks, s.Secrets, s.Configs, s.Networks, s.PoolContainers, s.StandaloneAttachments}
 }
+
+// optional reports whether a table has no section while it is empty. It is not the last one, so
+// that a snapshot which was cut off lacks a section.
+func optional(t savedTable) bool { return t.kind() == object.KindPoolContainer }
 
 func (t *Table[T]) kind() object.Kind { return t.schema.kind }
 
@@ -49,6 +55,9 @@ func (s *Snapshot) Save(w io.Writer) error {
 		return err
 	}
 	for _, t := range s.tables() {
+		if optional(t) && t.Len() == 0 {
+			continue
+		}
 		if err := t.save(bw); err != nil {
 			return err
 		}
@@ -148,14 +157,12 @@ func (s *Snapshot) load(r *bufio.Reader) error {
 		}
 		left = slices.Delete(left, i, i+1)
 	}
-	if len(left) > 0 {
-		return fmt.Errorf("%d of %d sections", kinds-len(left), kinds)
+	if left = slices.DeleteFunc(left, optional); len(left) > 0 {
+		return fmt.Errorf("the section %q is missing", left[0].kind())
 	}
 	s.countAll()
 	return nil
 }
-
-const kinds = 9
 
 // load fills an empty table.
 func (t *Table[T]) load(r *bufio.Reader, count int) error {

@@ -25,6 +25,8 @@ type Snapshot struct {
 	Configs               *Table[*object.Config]
 	Networks              *Table[*object.Network]
 	StandaloneAttachments *Table[*object.StandaloneAttachment]
+	// PoolContainers may not have all records of the pool: see [Snapshot.PoolRecords].
+	PoolContainers *Table[*object.PoolContainer]
 
 	counts   *btree.Map[string, TaskCounts] // by service
 	attached *btree.BTreeG[attached]
@@ -60,6 +62,8 @@ func (s *Snapshot) Get(k object.Kind, id string) object.Object {
 		return get(s.Networks, id)
 	case object.KindStandaloneAttachment:
 		return get(s.StandaloneAttachments, id)
+	case object.KindPoolContainer:
+		return get(s.PoolContainers, id)
 	}
 	return nil
 }
@@ -111,6 +115,8 @@ func empty() *Snapshot {
 		StandaloneAttachments: newTable(
 			by("", func(g *object.StandaloneAttachment) *string { return &g.ID }),
 			by(ByNode, func(g *object.StandaloneAttachment) *string { return &g.NodeID })),
+		PoolContainers: newTable(
+			by("", func(p *object.PoolContainer) *string { return &p.ID })),
 	}
 	return s
 }

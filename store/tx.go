@@ -167,6 +167,8 @@ func shallow(o object.Object) object.Object {
 		return new(*o)
 	case *object.StandaloneAttachment:
 		return new(*o)
+	case *object.PoolContainer:
+		return new(*o)
 	default:
 		panic(fmt.Sprintf("object of unknown type %T", o))
 	}

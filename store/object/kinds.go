@@ -153,6 +153,8 @@ func New(k Kind) Object {
 		return new(Network)
 	case KindStandaloneAttachment:
 		return new(StandaloneAttachment)
+	case KindPoolContainer:
+		return new(PoolContainer)
 	}
 	return nil
 }

@@ -21,6 +21,7 @@ const (
 	KindConfig               Kind = "config"
 	KindNetwork              Kind = "network"
 	KindStandaloneAttachment Kind = "guest"
+	KindPoolContainer        Kind = "pool-container"
 )
 
 // Object is an object in a table of the store. Implementations are pointers to

@@ -1,0 +1,101 @@
+package object
+
+import (
+	"encoding/json"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+)
+
+// PoolPrefix begins the name of a [PoolContainer] as a config. No client can create a config with a
+// slash in its name or change the data of one, so the role in it can be believed.
+const PoolPrefix = "pool/"
+
+// PoolContainer is the record of a container of the pool that is rescheduled when its node fails.
+//
+// It has a second form, a config with the record in JSON. The API shows that form, and a swarm
+// below the format level of this kind stores it.
+type PoolContainer struct {
+	// ID stays the same when the container is replaced. The container has it as a label.
+	ID string `format:"3"`
+	swarm.Meta
+	// Since is when the record was made, if it was a config then.
+	Since time.Time
+	// Labels are those of the config.
+	Labels         map[string]string
+	Name, Platform string
+	// Request was sent with the API version 1.Minor by a client with Role. It is repeated with both.
+	Request []byte
+	Minor   int
+	Role    string
+	// Current is zero when the container was removed.
+	Current Instance
+	// Running says that the container ran when it was last seen.
+	Running bool
+	// Starting says that Current replaces a container that ran, and has not been started yet.
+	Starting bool
+	// Replaced are removed when their nodes come back.
+	Replaced []Instance
+	// Error is why the last step failed.
+	Error string
+}
+
+// Instance is a container on a node, by their IDs.
+type Instance struct{ Node, Container string }
+
+// Kind implements [Object].
+func (*PoolContainer) Kind() Kind { return KindPoolContainer }
+
+// Key implements [Object].
+func (p *PoolContainer) Key() string { return p.ID }
+
+// Metadata implements [Object].
+func (p *PoolContainer) Metadata() *swarm.Meta { return &p.Meta }
+
+// Clone implements [Object].
+func (p *PoolContainer) Clone() Object { return deepCopy(p) }
+
+// poolData is the data of the config. Released versions read and write these fields.
+type poolData struct {
+	ID, Name, Platform string
+	Request            json.RawMessage
+	Minor              int
+	Role               string
+	Current            Instance
+	Running            bool
+	Starting           bool       `json:",omitempty"`
+	Replaced           []Instance `json:",omitempty"`
+	Error              string     `json:",omitempty"`
+}
+
+// ConfigName returns the name of the record as a config.
+func (p *PoolContainer) ConfigName() string { return PoolPrefix + p.Name + "." + p.ID }
+
+// Config returns the record as a config of the same ID and version.
+func (p *PoolContainer) Config() *Config {
+	c := &Config{Config: swarm.Config{ID: p.ID, Meta: p.Meta}}
+	if !p.Since.IsZero() {
+		c.CreatedAt = p.Since
+	}
+	c.Spec.Name, c.Spec.Labels = p.ConfigName(), p.Labels
+	c.Spec.Data, _ = json.Marshal(poolData{ // the request is valid JSON
+		ID: p.ID, Name: p.Name, Platform: p.Platform, Request: p.Request, Minor: p.Minor, Role: p.Role,
+		Current: p.Current, Running: p.Running, Starting: p.Starting, Replaced: p.Replaced, Error: p.Error,
+	})
+	return c
+}
+
+// PoolContainer returns the record that a config holds, at the config's version. It is nil for a
+// config of a user.
+func (c *Config) PoolContainer() *PoolContainer {
+	var d poolData
+	if !strings.HasPrefix(c.Spec.Name, PoolPrefix) || json.Unmarshal(c.Spec.Data, &d) != nil {
+		return nil
+	}
+	return &PoolContainer{
+		ID: c.ID, Meta: c.Meta, Since: c.CreatedAt, Labels: c.Spec.Labels,
+		Name: d.Name, Platform: d.Platform, Request: d.Request, Minor: d.Minor, Role: d.Role,
+		Current: d.Current, Running: d.Running, Starting: d.Starting, Replaced: d.Replaced, Error: d.Error,
+	}
+}
