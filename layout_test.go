@@ -43,7 +43,7 @@ func may() map[string][]string {
 		"appliance/upgrade":      {"appliance/base", "appliance/config", "appliance/boot/slots", "appliance/boot/gpt", "store/object"},
 		"appliance/agent":        {"appliance/base", "appliance/wire", "store/object", "pki/identity"},
 		"appliance/manager":      {"appliance/base", "appliance/wire", "store", "pki", "net/ipam", "net/presence"},
-		"appliance/pool":         {"appliance/base", "appliance/manager/scheduler", "admin", "store"},
+		"appliance/pool":         {"appliance/base", "appliance/manager/loop", "appliance/manager/scheduler", "admin", "store"},
 		"appliance/dataplane":    {"appliance/base", "appliance/wire", "net", "store/object"},
 		"appliance":              {"store", "pki", "net", "exec", "admin"},
 		"admin":                  {"appliance/base", "store", "pki"},

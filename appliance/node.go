@@ -417,6 +417,7 @@ func (n *node) membershipParts() membership.Parts {
 		Rekey:       n.newKeyRotation().followKEK,
 		Committed:   n.recorder.Committed,
 		Scheduled:   n.recorder.Scheduled,
+		Rescheduler: n.pool.Reschedule,
 		WithReplica: []func(context.Context, store.Proposer) error{n.journal.Watch, n.recorder.Watch, n.pool.Run},
 	}
 }

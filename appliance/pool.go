@@ -15,7 +15,7 @@ import (
 // path.
 func (n *node) openPool(api http.Handler) (_ http.Handler, err error) {
 	n.pool, err = pool.New(pool.Config{
-		API: n.api, Audit: n.audit, Hosts: n.hosts(), Leading: n.membership.Leading,
+		API: n.api, Audit: n.audit, Hosts: n.hosts(),
 		Strategy: n.cfg.Pool.Strategy, Exclude: n.cfg.Pool.Exclude,
 		Logger: n.logger.With("part", "pool"),
 	})

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"net/http"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -23,7 +24,12 @@ type payloads[O object.Object, Spec any] struct {
 	// kind is the word for one of them in error texts.
 	kind  string
 	table func(*store.Snapshot) *store.Table[O]
-	spec  func(O) *Spec
+	// all and find also have the objects that are not in the table, and stored returns the object
+	// of the store that one of them stands for.
+	all    func(*store.Snapshot) []O
+	find   func(s *store.Snapshot, ref string) (O, error)
+	stored func(*store.Snapshot, O) object.Object
+	spec   func(O) *Spec
 	// common returns the fields that the specs of both kinds have.
 	common   func(*Spec) payloadSpec
 	validate func(Spec) error
@@ -61,7 +67,7 @@ func (p payloads[O, Spec]) list(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(w, http.StatusOK, listOf(p.table(s).All(), func(o O) bool {
+	return writeJSON(w, http.StatusOK, listOf(slices.Values(p.all(s)), func(o O) bool {
 		spec := p.common(p.spec(o))
 		return f.Prefix("id", store.KeyOf(o).ID) && f.Prefix("name", spec.Name) && f.Exact("names", spec.Name) &&
 			f.Labels("label", spec.Labels)
@@ -73,7 +79,7 @@ func (p payloads[O, Spec]) inspect(w http.ResponseWriter, r *http.Request) error
 	if err != nil {
 		return err
 	}
-	o, err := p.table(s).Find(r.PathValue("id"))
+	o, err := p.find(s, r.PathValue("id"))
 	if err != nil {
 		return err
 	}
@@ -139,7 +145,7 @@ func (p payloads[O, Spec]) update(_ http.ResponseWriter, r *http.Request) error 
 		return err
 	}
 	return p.api.change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
-		old, err := p.table(s).Find(r.PathValue("id"))
+		old, err := p.find(s, r.PathValue("id"))
 		if err != nil {
 			return err
 		}
@@ -151,7 +157,7 @@ func (p payloads[O, Spec]) update(_ http.ResponseWriter, r *http.Request) error 
 		}
 		o := clone(old)
 		p.common(p.spec(o)).Labels = labels(now.Labels)
-		tx.Update(o)
+		tx.Update(p.stored(s, o))
 		return nil
 	})
 }
@@ -167,7 +173,7 @@ func onlyLabels(old, now payloadSpec) bool {
 
 func (p payloads[O, Spec]) remove(w http.ResponseWriter, r *http.Request) error {
 	err := p.api.change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
-		o, err := p.table(s).Find(r.PathValue("id"))
+		o, err := p.find(s, r.PathValue("id"))
 		if err != nil {
 			return err
 		}
@@ -175,7 +181,7 @@ func (p payloads[O, Spec]) remove(w http.ResponseWriter, r *http.Request) error 
 			return err
 		}
 		tx.Unused(o)
-		tx.Delete(o)
+		tx.Delete(p.stored(s, o))
 		return nil
 	})
 	if err != nil {

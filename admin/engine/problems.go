@@ -121,6 +121,9 @@ func (a *API) facts(ctx context.Context, info swarm.Info, brief bool) problems.F
 		return shown
 	})
 	f.CA = a.authority(s)
+	if !brief {
+		f.Unmoved = slices.DeleteFunc(slices.Collect(s.PoolRecords()), func(p *object.PoolContainer) bool { return p.Error == "" })
+	}
 	return f
 }
 

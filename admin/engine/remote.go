@@ -294,7 +294,7 @@ func (a *API) request(r *http.Request, p containerLocation, body io.Reader) (*ht
 	if err != nil {
 		return nil, err
 	}
-	copyHeaders(req.Header, r.Header, "Content-Type", "X-Registry-Auth")
+	copyHeaders(req.Header, r.Header, "Content-Type", "X-Registry-Auth", "X-Registry-Config")
 	a.setCaller(r.Context(), req)
 	return req, nil
 }

@@ -17,7 +17,7 @@ import (
 const poolTransport = "pool"
 
 // PoolRoutes returns what the pool may request of this node: the API's own routes of
-// containers, images and volumes, with their roles and checks. Serve them on a mux of their
+// containers, images, builds and volumes, with their roles and checks. Serve them on a mux of their
 // own that only managers can reach, with the principal of [FromPool].
 func (a *API) PoolRoutes() (routes []admin.Route) {
 	for _, route := range a.Routes() {
@@ -41,7 +41,7 @@ func Pooled(pattern string) bool {
 	switch path {
 	case "/images/load", "/images/search", "/containers/{id}/attach/ws":
 		return false
-	case "/networks/{id}/connect", "/networks/{id}/disconnect":
+	case "/build", "/networks/{id}/connect", "/networks/{id}/disconnect":
 		return true
 	}
 	resource, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
@@ -82,6 +82,8 @@ func entering(r *http.Request) (string, error) {
 		return "exec and attach", nil
 	case verb == "/archive", verb == "/export", verb == "/commit":
 		return "cp, export and commit", nil
+	case verb == "/build" && container.NetworkMode(param(r, "networkmode")).IsContainer():
+		return "namespaces of other containers", nil
 	case r.Pattern != "POST /containers/create":
 		return "", nil
 	}

@@ -15,8 +15,11 @@ func (a *API) secretRoutes() []admin.Route { return a.secretPayloads().routes() 
 func (a *API) secretPayloads() payloads[*object.Secret, swarm.SecretSpec] {
 	return payloads[*object.Secret, swarm.SecretSpec]{
 		api: a, path: "/secrets", kind: "secret",
-		table: func(s *store.Snapshot) *store.Table[*object.Secret] { return s.Secrets },
-		spec:  func(o *object.Secret) *swarm.SecretSpec { return &o.Spec },
+		table:  func(s *store.Snapshot) *store.Table[*object.Secret] { return s.Secrets },
+		all:    func(s *store.Snapshot) []*object.Secret { return slices.Collect(s.Secrets.All()) },
+		find:   func(s *store.Snapshot, ref string) (*object.Secret, error) { return s.Secrets.Find(ref) },
+		stored: func(_ *store.Snapshot, o *object.Secret) object.Object { return o },
+		spec:   func(o *object.Secret) *swarm.SecretSpec { return &o.Spec },
 		common: func(s *swarm.SecretSpec) payloadSpec {
 			return payloadSpec{&s.Annotations, s.Data, s.Templating, s.Driver}
 		},

@@ -50,6 +50,8 @@ type Facts struct {
 	Updated []string
 	// LeftVolumes are the volumes from which tasks of Services have moved.
 	LeftVolumes []object.LeftVolume
+	// Unmoved are the records of the pool whose last step failed.
+	Unmoved []*object.PoolContainer
 	// Level is the swarm's format level; 0 on workers.
 	Level object.Format
 	// CA is the swarm's certificate authority; nil on workers.
@@ -158,6 +160,7 @@ func checks() []check {
 		{find: belowLevel},
 		{find: copies},
 		{find: leftBehind},
+		{find: unmoved},
 		{find: networks, own: true},
 		{find: unreached, own: true},
 		{find: reported},

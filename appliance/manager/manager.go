@@ -52,6 +52,8 @@ type Config struct {
 	Ask func(context.Context, []presence.Question) map[string]presence.Answer
 	// Outage reports whether the swarm was long without a leader: see [dispatcher.Config].
 	Outage func() bool
+	// Rescheduler is the loop that replaces the pool's containers.
+	Rescheduler func(context.Context, store.Proposer) error
 }
 
 // Manager is one manager of the swarm.
@@ -90,6 +92,9 @@ func (m *Manager) Run(ctx context.Context) error {
 	}
 	if m.cfg.Replica != nil {
 		loops = append(loops, duty{"roles", m.roles})
+	}
+	if m.cfg.Rescheduler != nil {
+		loops = append(loops, duty{"rescheduler", m.cfg.Rescheduler})
 	}
 	g, gctx := errgroup.WithContext(ctx)
 	for _, l := range loops {

@@ -160,7 +160,7 @@ func (s *clusterSession) newManagerRole(ctx context.Context) (h *managerRole, er
 	h.manager = manager.New(manager.Config{
 		Store: h.member, Replica: h.member, NodeID: st.NodeID, Reads: h.port.Reads(),
 		ImageInventory: s.parts.Images, Scheduled: s.parts.Scheduled, Ask: s.parts.Ask, Logger: s.cfg.Logger,
-		Outage: s.agent.Outage,
+		Outage: s.agent.Outage, Rescheduler: s.parts.Rescheduler,
 	})
 	h.standalone = standalone.New(h.member, s.cfg.Logger.With("part", "guests"))
 	h.ca = ca.New(ca.Config{Store: h.member, NodeID: s.node, Certificate: s.certificate, Logger: s.cfg.Logger.With("part", "ca")})

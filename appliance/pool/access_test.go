@@ -115,6 +115,8 @@ func TestPool_KeepsRolesAndTheRulesOfNodes(t *testing.T) {
 		{"local_exec_only", admin.Admin, "POST /commit?container=box", "local_exec_only"},
 		{"local_exec_only", admin.Admin, `POST /containers/create {"Image":"i","HostConfig":{"PidMode":"container:box"}}`, "local_exec_only"},
 		{"local_exec_only", admin.Operator, `POST /containers/create {"Image":"i"}`, "201 "},
+		{"", admin.Operator, "POST /containers/create " + `{"Image":"i","HostConfig":{"NetworkMode":"container:box"}}`, "gives access to the host"},
+		{"", admin.Operator, "POST /containers/box/resize?h=1&w=1", "403 "},
 		{"exclude", admin.Admin, "GET /containers/json", "pool.exclude"},
 		{"exclude", admin.Admin, "POST /containers/box/kill", "pool.exclude"},
 	} {
@@ -142,9 +144,9 @@ func TestPool_ReschedulesWithTheRoleOfTheCreator(t *testing.T) {
 	for role, allowed := range map[string]bool{"admin": true, "operator": false} {
 		p, _ := newPool(t, "")
 		ctx := asRescheduler(t.Context(), admin.Operator)
-		rec := &record{ID: "id", Name: "moved", Request: []byte(hostMount), Minor: 44, Role: role, Current: instance{"gone", "x"}}
+		rec := &record{ID: "id", Name: "moved", Request: []byte(hostMount), Minor: 44, Role: role, Current: at("gone", "x")}
 		err := p.apply(ctx, nil, rec, step{replace: true}, func() (view, error) { return p.view(ctx, nil) })
-		if (err == nil) != allowed || (rec.Current == instance{"a", "5678"}) != allowed {
+		if (err == nil) != allowed || (rec.Current == at("a", "5678")) != allowed {
 			t.Errorf("%s: %v, %+v", role, err, rec.Current)
 		}
 	}

@@ -2,6 +2,7 @@ package pool
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"strings"
 
@@ -99,6 +100,9 @@ func (p *Pool) changeContainer(w http.ResponseWriter, r *http.Request) error {
 			p.cfg.Logger.WarnContext(r.Context(), "could not update record of container", "container", c.Name, "err", failed)
 		}
 	}
+	if err == nil && r.Method == http.MethodDelete {
+		p.seen.forget(c.node.ID, c.ID)
+	}
 	if err == nil {
 		w.WriteHeader(http.StatusNoContent)
 	}
@@ -158,6 +162,9 @@ func (p *Pool) prune(w http.ResponseWriter, r *http.Request) error {
 	}
 	var sum report
 	for _, a := range replies {
+		for _, id := range a.value.ContainersDeleted {
+			p.seen.forget(a.node.ID, fmt.Sprint(id))
+		}
 		sum.ContainersDeleted = append(sum.ContainersDeleted, a.value.ContainersDeleted...)
 		sum.ImagesDeleted = append(sum.ImagesDeleted, a.value.ImagesDeleted...)
 		sum.VolumesDeleted = append(sum.VolumesDeleted, a.value.VolumesDeleted...)

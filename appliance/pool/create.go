@@ -1,6 +1,7 @@
 package pool
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,7 +44,7 @@ func (p *Pool) createContainer(w http.ResponseWriter, r *http.Request) error {
 	if s.reschedule {
 		err = p.addRecord(ctx, &record{
 			ID: s.Labels[idLabel], Name: s.name, Platform: s.platform, Request: s.body, Minor: engine.Minor(r),
-			Role: admin.Caller(ctx).Role.String(), Current: instance{n.ID, created.ID},
+			Role: admin.Caller(ctx).Role.String(), Current: at(n.ID, created.ID),
 		})
 	}
 	if err != nil {
@@ -75,7 +76,27 @@ func (p *Pool) view(ctx context.Context, query url.Values) (view, error) {
 // create makes a container on the best node, and returns that node also if it refuses. The node
 // fetches an image that another node has. With pull it also fetches one that no node has;
 // without, the client gets 404 and pulls with its credentials.
-func (p *Pool) create(ctx context.Context, v view, s *spec, pull bool) (_ *object.Node, created container.CreateResponse, err error) {
+//
+// A node whose trust rules refuse the image is left out, and the next one is tried. If none is left,
+// the error is the first refusal.
+func (p *Pool) create(ctx context.Context, v view, s *spec, pull bool) (*object.Node, container.CreateResponse, error) {
+	var refused error
+	for {
+		n, created, err := p.createOnBest(ctx, v, s, pull)
+		switch {
+		case n == nil:
+			return nil, created, cmp.Or(refused, err)
+		case err == nil || !base.Untrusted(err.Error()):
+			return n, created, err
+		}
+		refused = cmp.Or(refused, err)
+		s.exclude(n)
+		// A client's container must not get an empty volume because the node with its data refuses.
+		s.needsVolumes = !pull
+	}
+}
+
+func (p *Pool) createOnBest(ctx context.Context, v view, s *spec, pull bool) (_ *object.Node, created container.CreateResponse, err error) {
 	c, err := p.claim(v, s)
 	if err != nil {
 		return nil, created, err
@@ -92,6 +113,9 @@ func (p *Pool) create(ctx context.Context, v view, s *spec, pull bool) (_ *objec
 	if err == nil {
 		p.remember(created.ID, c.node)
 	}
+	if err == nil && !s.HostConfig.AutoRemove {
+		p.seen.note(c.node.ID, false, s.summary(created.ID, time.Now().Unix()))
+	}
 	return c.node, created, onNode(c.node, err)
 }
 
@@ -100,7 +124,8 @@ func (p *Pool) discard(ctx context.Context, n *object.Node, id string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readTimeout)
 	defer cancel()
 	err := p.call(ctx, n, request{method: http.MethodDelete, path: "/containers/" + id, query: url.Values{"force": {"1"}}}, nil)
-	if errdefs.IsNotFound(err) {
+	if err == nil || errdefs.IsNotFound(err) {
+		p.seen.forget(n.ID, id)
 		return nil
 	}
 	return err

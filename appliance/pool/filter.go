@@ -88,6 +88,11 @@ func (s *spec) addAffinity(text string) error {
 	return err
 }
 
+// exclude leaves out a node that has refused the container.
+func (s *spec) exclude(n *object.Node) {
+	s.filters = append(s.filters, filter{text: "an earlier attempt", match: func(h host) bool { return h.node != n }})
+}
+
 // affinityValues returns the names of a node's images or containers, or the values that its
 // containers have for a label.
 func affinityValues(h host, key string) (values []string) {
@@ -143,7 +148,7 @@ func (s *spec) dependencies(hosts []host) (all []filter) {
 		})
 	}
 	for _, name := range s.volumes() {
-		add("volume "+name, true, func(h host) bool { return slices.Contains(h.value.Volumes, name) })
+		add("volume "+name, !s.needsVolumes, func(h host) bool { return slices.Contains(h.value.Volumes, name) })
 	}
 	if s.AttachStdin || s.AttachStdout || s.AttachStderr {
 		add("attach", true, func(h host) bool { return !h.value.LocalExecOnly })

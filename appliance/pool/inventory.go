@@ -24,6 +24,8 @@ import (
 const (
 	inventoryPath = "/skep/inventory"
 	taskLabel     = "com.docker.swarm.task.id"
+	// excludeKey is in the replies of a node that is not part of the pool.
+	excludeKey = "pool.exclude"
 )
 
 // inventory is what a node has. Nodes send it as JSON under these field names.
@@ -44,6 +46,8 @@ type containerInfo struct {
 	State    container.ContainerState
 	Labels   map[string]string
 	Use      scheduler.Use
+	// Image and Command are empty from older versions.
+	Image, Command string
 }
 
 type imageInfo struct {
@@ -64,7 +68,7 @@ func (p *Pool) nodeRoutes() []admin.Route {
 	if p.cfg.Exclude {
 		for i := range routes {
 			routes[i].Handler = p.api.Handle(func(http.ResponseWriter, *http.Request) error {
-				return base.Errorf(errdefs.ErrUnavailable, "the node is not part of the pool (pool.exclude)")
+				return base.Errorf(errdefs.ErrUnavailable, "the node is not part of the pool (%s)", excludeKey)
 			})
 		}
 	}
@@ -109,7 +113,7 @@ func (p *Pool) ownContainers(ctx context.Context, query url.Values) (all []conta
 			for _, port := range c.Ports { // with those that the node chose
 				use.Ports = append(use.Ports, swarm.PortConfig{Protocol: network.IPProtocol(port.Type), PublishedPort: uint32(port.PublicPort)})
 			}
-			all = append(all, containerInfo{c.ID, strings.TrimPrefix(in.Name, "/"), c.Created, c.State, c.Labels, use})
+			all = append(all, containerInfo{c.ID, strings.TrimPrefix(in.Name, "/"), c.Created, c.State, c.Labels, use, c.Image, c.Command})
 		}
 	}
 	return all, err

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/moby/moby/api/types/container"
 
@@ -23,6 +24,8 @@ type listFilter struct {
 	nodes         filters.Filters
 	since, before int64
 	limit         int
+	// rest are the filters that the nodes get.
+	rest filters.Filters
 }
 
 // takeFilter removes these filters from a request.
@@ -49,6 +52,7 @@ func (p *Pool) takeFilter(ctx context.Context, q request) (f listFilter, err err
 		q.query.Set("all", "1")
 	}
 	q.query.Del("filters")
+	f.rest = args
 	rest, err := json.Marshal(args)
 	if len(args) > 0 {
 		q.query.Set("filters", string(rest))
@@ -62,7 +66,7 @@ func (p *Pool) listContainers(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	replies, err := broadcast[[]container.Summary](r.Context(), p, q)
+	replies, err := p.containersOfNodes(r.Context(), q, f.rest)
 	if err != nil {
 		return err
 	}
@@ -79,6 +83,32 @@ func (p *Pool) listContainers(w http.ResponseWriter, r *http.Request) error {
 		list = list[:min(len(list), f.limit)]
 	}
 	return engine.Reply(w, http.StatusOK, list)
+}
+
+// containersOfNodes returns the lists of the nodes. If q is for all containers, a node that does
+// not answer has those that were last seen there.
+func (p *Pool) containersOfNodes(ctx context.Context, q request, f filters.Filters) ([]answer[[]container.Summary], error) {
+	state, err := p.api.Swarm.Replica()
+	if err != nil {
+		return nil, err
+	}
+	answers := gather[[]container.Summary](ctx, p, nodesOf(state), q)
+	replies, err := repliesOf(answers, q)
+	if err != nil {
+		return nil, err
+	}
+	all := !slices.Contains([]string{"", "0", "no", "false", "none"}, strings.ToLower(q.query.Get("all")))
+	records := sync.OnceValue(func() []*object.PoolContainer { return slices.Collect(state.PoolRecords()) })
+	for _, a := range answers {
+		switch {
+		case a.err == nil:
+			p.seen.note(a.node.ID, all && len(f) == 0, a.value...)
+		case (all || f.Has("status")) && !strings.Contains(a.err.Error(), excludeKey):
+			a.value = keep(p.seen.on(a.node, records()), func(c container.Summary) bool { return selectsUnknown(f, c) })
+			replies = append(replies, a)
+		}
+	}
+	return replies, nil
 }
 
 // withNode adds the node to a container's names, and its address to the published ports.

@@ -151,9 +151,16 @@ func gather[T any](ctx context.Context, p *Pool, nodes []*object.Node, q request
 
 // broadcast sends a request to all nodes, and returns the replies. It fails if there is none, or
 // if an available node has refused a change. So no single node can make a list fail.
-func broadcast[T any](ctx context.Context, p *Pool, q request) (replies []answer[T], err error) {
+func broadcast[T any](ctx context.Context, p *Pool, q request) ([]answer[T], error) {
 	nodes, err := p.nodes("")
-	for _, a := range gather[T](ctx, p, nodes, q) {
+	if err != nil {
+		return nil, err
+	}
+	return repliesOf(gather[T](ctx, p, nodes, q), q)
+}
+
+func repliesOf[T any](answers []answer[T], q request) (replies []answer[T], err error) {
+	for _, a := range answers {
 		switch {
 		case a.err == nil:
 			replies = append(replies, a)
@@ -184,7 +191,13 @@ type host = answer[inventory]
 
 // survey returns the inventories of the nodes. See serveInventory for the query.
 func (p *Pool) survey(ctx context.Context, nodes []*object.Node, query url.Values) []host {
-	return gather[inventory](ctx, p, nodes, request{method: http.MethodGet, path: inventoryPath, query: query})
+	hosts := gather[inventory](ctx, p, nodes, request{method: http.MethodGet, path: inventoryPath, query: query})
+	for _, h := range hosts {
+		if h.err == nil && query.Get("container") == "" {
+			p.seen.noteInventory(h)
+		}
+	}
+	return hosts
 }
 
 // surveyContainers returns inventories with only the containers that have ref as their name or

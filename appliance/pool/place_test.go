@@ -140,8 +140,8 @@ func TestRecord_PlansTheNextStep(t *testing.T) {
 	seen := map[string]inventory{"a": {Containers: []containerInfo{
 		{ID: "runs", State: container.StateRunning}, {ID: "new", State: container.StateCreated}, {ID: "ended", State: container.StateExited},
 	}}}
-	ran := func(node, id string) record { return record{Current: instance{node, id}, Running: true} }
-	starting := func(id string) record { return record{Current: instance{"a", id}, Running: true, Starting: true} }
+	ran := func(node, id string) record { return record{Current: at(node, id), Running: true} }
+	starting := func(id string) record { return record{Current: at("a", id), Running: true, Starting: true} }
 	for name, tt := range map[string]struct {
 		before, after record
 		want          step
@@ -149,14 +149,14 @@ func TestRecord_PlansTheNextStep(t *testing.T) {
 		"node is down":     {ran("down", "x"), ran("down", "x"), step{replace: true}},
 		"node was removed": {ran("removed", "x"), ran("removed", "x"), step{replace: true}},
 		"node is slow":     {ran("silent", "x"), ran("silent", "x"), step{}},
-		"ended":            {ran("a", "ended"), record{Current: instance{"a", "ended"}}, step{}},
+		"ended":            {ran("a", "ended"), record{Current: at("a", "ended")}, step{}},
 		"removed":          {ran("a", "x"), record{}, step{}},
 		"replaced":         {starting("new"), starting("new"), step{start: true}},
 		"started":          {starting("runs"), ran("a", "runs"), step{}},
 		"old containers": {
-			record{Replaced: []instance{{"a", "runs"}, {"a", "x"}, {"down", "x"}, {"removed", "x"}}},
-			record{Replaced: []instance{{"a", "runs"}, {"down", "x"}}},
-			step{remove: []instance{{"a", "runs"}}},
+			record{Replaced: []instance{at("a", "runs"), at("a", "x"), at("down", "x"), at("removed", "x")}},
+			record{Replaced: []instance{at("a", "runs"), at("down", "x")}},
+			step{remove: []instance{at("a", "runs")}},
 		},
 	} {
 		if got := tt.before.plan(state, seen); !reflect.DeepEqual(got, tt.want) || !reflect.DeepEqual(tt.before, tt.after) {
@@ -166,7 +166,7 @@ func TestRecord_PlansTheNextStep(t *testing.T) {
 }
 
 func TestRecord_CannotComeFromAClient(t *testing.T) {
-	spec := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: recordPrefix + "a"}, Data: []byte("{}")}
+	spec := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: object.PoolPrefix + "a"}, Data: []byte("{}")}
 	if object.ValidateConfig(spec) == nil {
 		t.Error("an operator can make a record with the role admin")
 	}

@@ -30,17 +30,17 @@ func (rec *record) plan(state *store.Snapshot, seen map[string]inventory) (next 
 		rec.observe(inv)
 		next.start = rec.Starting
 	}
-	next.replace = rec.Current.lost(state)
+	next.replace = lost(state, rec.Current)
 	return next
 }
 
 // lost reports whether the container's node is down or was removed.
-func (i instance) lost(state *store.Snapshot) bool {
+func lost(state *store.Snapshot, i instance) bool {
 	n, member := state.Nodes.Get(i.Node)
 	return i.Node != "" && (!member || isDown(n))
 }
 
 // pending reports whether the state alone shows that a record needs a step.
 func (rec *record) pending(state *store.Snapshot) bool {
-	return rec.Starting || rec.Current.lost(state) || slices.ContainsFunc(rec.Replaced, func(old instance) bool { return !old.lost(state) })
+	return rec.Starting || lost(state, rec.Current) || slices.ContainsFunc(rec.Replaced, func(old instance) bool { return !lost(state, old) })
 }

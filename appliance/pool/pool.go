@@ -15,17 +15,21 @@
 package pool
 
 import (
+	"context"
 	"log/slog"
 	"net/http"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/containerd/errdefs"
 
 	"skep/admin"
 	"skep/admin/engine"
 	"skep/appliance/base"
+	"skep/appliance/manager/loop"
 	"skep/appliance/manager/scheduler"
+	"skep/store"
 )
 
 // Config is what a Pool needs.
@@ -34,8 +38,6 @@ type Config struct {
 	Audit *admin.Audit
 	// Hosts are the names by which tcp clients may address the node.
 	Hosts []string
-	// Leading returns nil while this node leads the swarm.
-	Leading func() error
 	// Strategy is spread, binpack or random.
 	Strategy string
 	// Exclude refuses all requests of the pool to this node.
@@ -53,6 +55,7 @@ type Pool struct {
 	cfg   Config
 	api   *engine.API
 	loads scheduler.Loads
+	seen  lastSeen
 
 	mu     sync.Mutex
 	claims []*claim          // guarded by mu
@@ -83,6 +86,19 @@ func New(c Config) (*Pool, error) {
 		managers.ServeHTTP(w, r.WithContext(admin.WithPrincipal(r.Context(), engine.FromPool(r))))
 	}))
 	return p, nil
+}
+
+// Run keeps the loads of the nodes up to date while this node is a manager, until ctx ends.
+func (p *Pool) Run(ctx context.Context, s store.Proposer) error {
+	defer p.loads.Reset()
+	for {
+		ch := s.Since(s.Snapshot().Index)
+		p.loads.Follow()
+		p.seen.keepMembers(ch.Snapshot)
+		if loop.Wait(ctx, ch.Changed, time.Time{}) != nil || base.Pause(ctx, time.Second) != nil {
+			return nil
+		}
+	}
 }
 
 // qualified replaces NODE/NAME in a path by NAME@NODE, which is one segment.
@@ -129,6 +145,7 @@ func (p *Pool) handler(route admin.Route) handler {
 		"POST /containers/{id}/rename":    p.renameContainer,
 		"DELETE /containers/{id}":         p.changeContainer,
 		"DELETE /containers/{id}/{alias}": notPooled,
+		"POST /build":                     p.build(route.Handler),
 		"POST /commit":                    p.commit,
 		"POST /networks/{id}/connect":     p.rewire,
 		"POST /networks/{id}/disconnect":  p.rewire,

@@ -1,85 +1,54 @@
 package pool
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
+	"reflect"
 	"slices"
 	"strings"
-
-	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
 	"skep/store/object"
 )
 
-// recordPrefix begins the names of the configs that hold records. A config is what managers of
-// every version replicate. No client can create one with a slash in its name or change its
-// data, so the role in a record can be believed.
-const recordPrefix = "pool/"
-
 // maxRecord limits a record's request, in bytes.
 const maxRecord = 512 << 10
 
 // instance is a container on a node, by their IDs.
-type instance struct{ Node, Container string }
+type instance = object.Instance
 
-// record is a container that is rescheduled when its node fails. It is stored as JSON under
-// these field names.
-type record struct {
-	// ID is that of the config, and the container's idLabel.
-	ID             string
-	Name, Platform string
-	// Request was sent with the API version Minor by a client with Role. It is repeated with both.
-	Request json.RawMessage
-	Minor   int
-	Role    string
-	// Current is zero when the container was removed.
-	Current instance
-	// Running says that the container ran when it was last seen.
-	Running bool
-	// Starting says that Current replaces a container that ran, and has not been started yet.
-	Starting bool `json:",omitempty"`
-	// Replaced are removed when their nodes come back.
-	Replaced []instance `json:",omitempty"`
-	// Error is why the last step failed.
-	Error string `json:",omitempty"`
+func at(node, container string) instance { return instance{Node: node, Container: container} }
 
-	stored *object.Config // nil for a new record
-}
+// record is a copy of a container's record that may be changed. Its ID is the container's idLabel.
+type record object.PoolContainer
 
-// recordOf returns nil for a config of a user.
-func recordOf(c *object.Config) *record {
-	rec := &record{stored: c}
-	if c == nil || !strings.HasPrefix(c.Spec.Name, recordPrefix) || json.Unmarshal(c.Spec.Data, rec) != nil {
+// recordOf returns nil for nil. The copy shares the request and the labels, which stay as they are.
+func recordOf(stored *object.PoolContainer) *record {
+	if stored == nil {
 		return nil
 	}
-	return rec
+	rec := record(*stored)
+	rec.Replaced = slices.Clone(rec.Replaced)
+	return &rec
 }
 
-// save writes a record if it has changed, and deletes one that has no containers left. It fails
-// if the record was written since it was read.
+// save writes a record if it has changed or is to leave its config, and deletes one that has no
+// containers left. It fails if the record was written since it was read.
 func (rec *record) save(ctx context.Context, s store.Proposer) error {
-	data, err := json.Marshal(rec)
-	if err != nil {
-		return err
+	state, next := s.Snapshot(), new(object.PoolContainer(*rec))
+	if len(next.Replaced) == 0 {
+		next.Replaced = nil // as it is read
 	}
-	c := &object.Config{Config: swarm.Config{ID: rec.ID, Spec: swarm.ConfigSpec{Data: data}}}
-	c.Spec.Name, c.Spec.Labels = recordPrefix+rec.Name+"."+rec.ID, map[string]string{}
-	tx := store.Begin(s.Snapshot())
+	tx := store.Begin(state)
 	switch {
-	case rec.stored == nil:
-		tx.Create(c)
 	case rec.Current == instance{} && len(rec.Replaced) == 0:
-		tx.Delete(rec.stored)
-	case bytes.Equal(data, rec.stored.Spec.Data):
+		store.DeletePoolRecord(tx, next)
+	case reflect.DeepEqual(next, state.PoolRecord(rec.ID)) && !state.PoolRecordMoves(rec.ID):
 		return nil
 	default:
-		c.Meta = rec.stored.Meta
-		tx.Update(c)
+		store.PutPoolRecord(tx, next)
 	}
-	_, err = s.Propose(ctx, tx)
+	_, err := s.Propose(ctx, tx)
 	return err
 }
 
@@ -93,7 +62,7 @@ func (rec *record) observe(inv inventory) {
 	}
 	c := inv.Containers[i]
 	rec.Starting = rec.Starting && !c.started() && !c.ended()
-	rec.Name, rec.Running = c.Name[:min(len(c.Name), 255)], c.started() || rec.Starting
+	rec.Name, rec.Running = strings.ToValidUTF8(c.Name[:min(len(c.Name), 255)], ""), c.started() || rec.Starting
 }
 
 func (p *Pool) addRecord(ctx context.Context, rec *record) error {
@@ -116,9 +85,8 @@ func (p *Pool) refreshRecord(ctx context.Context, c located) error {
 		if err != nil {
 			return err
 		}
-		stored, _ := s.Snapshot().Configs.Get(c.Labels[idLabel])
-		rec := recordOf(stored)
-		if rec == nil || rec.Current != (instance{c.node.ID, c.ID}) {
+		rec := recordOf(s.Snapshot().PoolRecord(c.Labels[idLabel]))
+		if rec == nil || rec.Current != at(c.node.ID, c.ID) {
 			return nil
 		}
 		h := p.surveyContainers(ctx, []*object.Node{c.node}, c.ID)[0]

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,18 +16,11 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine"
-	"skep/appliance/base"
 	"skep/store"
 	"skep/store/object"
 )
 
 const (
-	// roundPause is the time between two looks at the records and their nodes.
-	roundPause = time.Second
-	// restRounds is every how many rounds a record without pending work is looked at.
-	restRounds = 5
-	// retryPause is the time after a step that failed.
-	retryPause = 10 * time.Second
 	// stepTimeout limits a step, which may pull an image.
 	stepTimeout = 15 * time.Minute
 	// maxAttempts is how many nodes may refuse a container in one step.
@@ -35,51 +29,47 @@ const (
 	maxRefs = 100
 )
 
-// Run reschedules containers while this manager leads, until ctx ends. Each record has one step
-// at a time, and a slow one delays no other.
-func (p *Pool) Run(ctx context.Context, s store.Proposer) error {
-	defer p.loads.Reset()
-	var steps sync.WaitGroup
-	defer steps.Wait()
-	var busy sync.Map // by record ID
-	ctx = asRescheduler(ctx, admin.Operator)
-	for round := 0; base.Pause(ctx, roundPause) == nil; round++ {
-		p.loads.Follow()
-		if p.cfg.Leading() != nil {
-			continue
-		}
-		// Read before the state: a step that ends later has written a newer record.
-		skip := map[any]bool{}
-		for id := range busy.Range {
-			skip[id] = true
-		}
-		state := s.Snapshot()
-		records := keep(recordsOf(state), func(rec *record) bool { return !skip[rec.ID] && (round%restRounds == 0 || rec.pending(state)) })
-		query := replacementQuery(keep(records, func(rec *record) bool { return rec.Current.lost(state) }))
-		seen, all := p.observe(ctx, state, records), sync.OnceValues(func() (view, error) { return p.view(ctx, query) })
-		for _, rec := range records {
-			next := rec.plan(state, seen)
-			busy.Store(rec.ID, true)
-			steps.Go(func() {
-				defer busy.Delete(rec.ID)
-				p.finish(ctx, s, rec, p.apply(ctx, state, rec, next, all))
-			})
+// round is what the steps that begin together share. Nodes are asked when a step first needs them.
+type round struct {
+	state *store.Snapshot
+	// containers are those of the nodes that the records name, by the ID of the node.
+	containers map[string]func() host
+	all        func() (view, error)
+}
+
+func (p *Pool) newRound(ctx context.Context, state *store.Snapshot, records []*record) round {
+	r := round{state: state, containers: map[string]func() host{}}
+	for _, rec := range records {
+		for _, i := range rec.instances() {
+			if n, ok := state.Nodes.Get(i.Node); ok && r.containers[n.ID] == nil {
+				r.containers[n.ID] = sync.OnceValue(func() host { return p.surveyContainers(ctx, []*object.Node{n}, "")[0] })
+			}
 		}
 	}
-	return nil
+	if homeless := keep(records, func(rec *record) bool { return lost(state, rec.Current) }); len(homeless) > 0 {
+		query := replacementQuery(homeless)
+		r.all = sync.OnceValues(func() (view, error) { return p.view(ctx, query) })
+	}
+	return r
+}
+
+func (rec *record) instances() []instance { return append([]instance{rec.Current}, rec.Replaced...) }
+
+// step looks at the nodes of a record, does what it needs, and saves it with the result.
+func (p *Pool) step(ctx context.Context, s store.Proposer, r round, rec *record) error {
+	seen := map[string]inventory{}
+	for _, i := range rec.instances() {
+		if ask := r.containers[i.Node]; ask != nil && ask().err == nil {
+			seen[i.Node] = ask().value
+		}
+	}
+	err := p.apply(ctx, r.state, rec, rec.plan(r.state, seen), r.all)
+	p.finish(ctx, s, rec, err)
+	return err
 }
 
 func asRescheduler(ctx context.Context, role admin.Role) context.Context {
 	return admin.WithPrincipal(ctx, admin.Principal{Name: "rescheduler", Transport: "swarm", Role: role})
-}
-
-func recordsOf(state *store.Snapshot) (all []*record) {
-	for c := range state.Configs.All() {
-		if rec := recordOf(c); rec != nil {
-			all = append(all, rec)
-		}
-	}
-	return all
 }
 
 // replacementQuery returns one inventoryQuery for the containers of all records.
@@ -94,25 +84,6 @@ func replacementQuery(records []*record) url.Values {
 		}
 	}
 	return url.Values{"task": refs}
-}
-
-// observe returns the containers of the healthy nodes that the records name.
-func (p *Pool) observe(ctx context.Context, state *store.Snapshot, records []*record) map[string]inventory {
-	var nodes []*object.Node
-	for _, rec := range records {
-		for _, i := range append([]instance{rec.Current}, rec.Replaced...) {
-			if n, ok := state.Nodes.Get(i.Node); ok && !slices.Contains(nodes, n) {
-				nodes = append(nodes, n)
-			}
-		}
-	}
-	seen := map[string]inventory{}
-	for _, h := range p.surveyContainers(ctx, nodes, "") {
-		if h.err == nil {
-			seen[h.node.ID] = h.value
-		}
-	}
-	return seen
 }
 
 // apply takes a step with the role of the container's creator.
@@ -139,21 +110,18 @@ func (p *Pool) apply(ctx context.Context, state *store.Snapshot, rec *record, ne
 	return err
 }
 
-// finish saves a record with the result of its step. After an error it waits.
+// finish saves a record with the result of its step.
 func (p *Pool) finish(ctx context.Context, s store.Proposer, rec *record, err error) {
 	before := rec.Error
 	rec.Error = ""
 	if err != nil {
-		rec.Error = fmt.Sprintf("%.1000s", err)
+		rec.Error = strings.ToValidUTF8(fmt.Sprintf("%.1000s", err), "?")
 	}
 	if err != nil && rec.Error != before && ctx.Err() == nil {
 		p.cfg.Logger.WarnContext(ctx, "could not reschedule container", "container", rec.Name, "err", err)
 	}
-	if lost := rec.save(ctx, s); lost != nil {
-		p.cfg.Logger.DebugContext(ctx, "could not update record of container", "container", rec.Name, "err", lost)
-	}
-	if err != nil {
-		_ = base.Pause(ctx, retryPause)
+	if unsaved := rec.save(ctx, s); unsaved != nil {
+		p.cfg.Logger.DebugContext(ctx, "could not update record of container", "container", rec.Name, "err", unsaved)
 	}
 }
 
@@ -174,7 +142,7 @@ func (p *Pool) replacement(ctx context.Context, v view, rec *record) (instance, 
 		return c.Labels[idLabel] == rec.ID && c.Name == rec.Name && !c.started() && !c.ended() &&
 			!slices.ContainsFunc(rec.Replaced, func(old instance) bool { return old.Container == c.ID })
 	}); len(made) > 0 {
-		return instance{made[0].node.ID, made[0].ID}, nil
+		return at(made[0].node.ID, made[0].ID), nil
 	}
 	s, refused := parseSpec(rec.Request, rec.ID, rec.Name, rec.Platform)
 	if refused != nil {
@@ -183,13 +151,13 @@ func (p *Pool) replacement(ctx context.Context, v view, rec *record) (instance, 
 	for range maxAttempts {
 		n, created, err := p.create(ctx, v, s, true)
 		if err == nil {
-			return instance{n.ID, created.ID}, nil
+			return at(n.ID, created.ID), nil
 		}
 		// A node that did not answer may have made it.
 		if refused = cmp.Or(refused, err); n == nil || errdefs.IsUnavailable(err) {
 			break
 		}
-		s.filters = append(s.filters, filter{text: "an earlier attempt", match: func(h host) bool { return h.node != n }})
+		s.exclude(n)
 	}
 	return instance{}, refused
 }

@@ -32,6 +32,8 @@ type spec struct {
 	// searchesContainers: an affinity may match any container.
 	searchesContainers bool
 	reschedule         bool
+	// needsVolumes: nodes that have a named volume are required, and not only preferred.
+	needsVolumes bool
 }
 
 // parseSpec reads the body of a request for a container. Parsing the result's body gives the

@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"slices"
+	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/volume"
 
 	"skep/admin/engine"
+	"skep/admin/filters"
 	"skep/store/object"
 )
 
@@ -18,13 +21,25 @@ func (p *Pool) listVolumes(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	list := volume.ListResponse{Volumes: []volume.Volume{}, Warnings: []string{}}
+	plain, listed := forCompose(r), map[string]bool{}
 	for _, a := range replies {
 		for _, v := range a.value.Volumes {
-			v.Name = nameOf(a.node) + "/" + v.Name
-			list.Volumes = append(list.Volumes, v)
+			if !plain {
+				v.Name = nameOf(a.node) + "/" + v.Name
+			}
+			if !plain || !listed[v.Name] {
+				list.Volumes, listed[v.Name] = append(list.Volumes, v), true
+			}
 		}
 	}
 	return engine.Reply(w, http.StatusOK, list)
+}
+
+// forCompose reports whether a request asks for the volumes of a Compose project. Compose compares
+// their names with the mounts of its containers, and replaces a container if they differ.
+func forCompose(r *http.Request) bool {
+	f, _ := filters.Parse(r.URL.Query().Get("filters")) // the nodes have accepted them
+	return slices.ContainsFunc(f.Values("label"), func(label string) bool { return strings.HasPrefix(label, "com.docker.compose.project=") })
 }
 
 // locateVolume returns the one node that has a volume.

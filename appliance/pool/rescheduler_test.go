@@ -1,0 +1,118 @@
+package pool
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+
+	"skep/admin/filters"
+	"skep/store"
+	"skep/store/object"
+)
+
+func TestAgenda_GivesARecordOneStepAtATime(t *testing.T) {
+	s, start := swarmOf(t, "a", "down"), time.Now()
+	a := agenda{busy: map[string]bool{}, resting: map[string]time.Time{}}
+	expect := func(at time.Duration, want string) {
+		t.Helper()
+		a.follow(s.Since(0))
+		due, next := a.take(s.Snapshot(), start.Add(at))
+		got := ""
+		for _, rec := range due {
+			got += rec.ID + " "
+		}
+		if !next.IsZero() {
+			got += fmt.Sprint("next ", next.Sub(start))
+		}
+		if got != want {
+			t.Errorf("after %s: got %q, want %q", at, got, want)
+		}
+	}
+	expect(0, "") // no timer without records
+	s.Write(t, func(tx *store.Tx) {
+		store.PutPoolRecord(tx, &object.PoolContainer{ID: "lost", Request: []byte("{}"), Current: at("down", "x")})
+		store.PutPoolRecord(tx, &object.PoolContainer{ID: "well", Request: []byte("{}"), Current: at("a", "y")})
+	})
+	expect(time.Second, "lost next 5s")
+	expect(5*time.Second, "well next 10s")
+	a.finish(outcome{id: "well"}, start.Add(5*time.Second))
+	a.finish(outcome{id: "lost", failed: true}, start.Add(6*time.Second))
+	expect(12*time.Second, "well next 16s")
+	expect(16*time.Second, "lost next 17s")
+}
+
+func TestReschedule_MovesRecordsOutOfConfigsWhenTheLevelIsRaised(t *testing.T) {
+	p, _ := newPool(t, "")
+	s := must(p.api.Swarm.Store(t.Context()))
+	write := func(do func(*store.Tx)) {
+		tx := store.Begin(s.Snapshot())
+		do(tx)
+		must(s.Propose(t.Context(), tx))
+	}
+	write(func(tx *store.Tx) {
+		store.PutPoolRecord(tx, &object.PoolContainer{ID: "id", Name: "box", Request: []byte("{}"), Role: "admin", Current: at("a", "1234"), Running: true})
+	})
+	write(func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: object.CurrentFormat}) })
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	ended := make(chan error)
+	go func() { ended <- p.Reschedule(ctx, s) }()
+	for ch := s.Since(0); ch.Snapshot.PoolContainers.Len() == 0 && ctx.Err() == nil; ch = s.Since(0) {
+		_ = wait(ctx, ch.Changed, nil, time.Time{})
+	}
+	cancel()
+	if err := <-ended; !errors.Is(err, context.Canceled) {
+		t.Errorf("the loop ended with %v", err)
+	}
+	state := s.Snapshot()
+	rec := recordOf(state.PoolRecord("id"))
+	if state.Configs.Len() != 0 || rec == nil || rec.Current != at("a", "1234") {
+		t.Fatalf("%d configs, and the record %+v", state.Configs.Len(), rec)
+	}
+	rec.Replaced = []instance{}
+	if err := rec.save(t.Context(), s); err != nil || s.Snapshot().Index != state.Index {
+		t.Errorf("a record without changes is written again: %v", err)
+	}
+}
+
+func TestLastSeen_ListsTheContainersOfANodeThatIsDown(t *testing.T) {
+	var seen lastSeen
+	n, _ := swarmOf(t, "down").Snapshot().Nodes.Get("down")
+	seen.note("down", false, container.Summary{ID: "0", Names: []string{"/earlier"}})
+	seen.noteInventory(host{node: n, value: inventory{Containers: []containerInfo{
+		{ID: "1", Name: "plain", Labels: map[string]string{"a": "b"}},
+		{ID: "2", Name: "task", Labels: map[string]string{taskLabel: "t"}},
+		{ID: "3", Name: "moved"},
+		{ID: "4", Name: "removed"},
+	}}})
+	seen.forget("down", "4")
+	list := seen.on(n, []*object.PoolContainer{
+		{Name: "moved", Current: at("a", "9"), Replaced: []instance{at("down", "3")}},
+		{Name: "waits", Current: at("down", "5"), Request: []byte(`{"Image":"i"}`)},
+	})
+	for query, want := range map[string]string{
+		"": "[/plain /waits]", `{"label":["a=b"]}`: "[/plain]", `{"name":["^wa"]}`: "[/waits]", `{"status":["running"]}`: "[]", `{"volume":["v"]}`: "[]",
+	} {
+		var names []string
+		for _, c := range list {
+			if selectsUnknown(must(filters.Parse(query)), c) {
+				names = slices.Concat(names, c.Names)
+			}
+		}
+		if fmt.Sprint(names) != want {
+			t.Errorf("%s: got %s, want %s", query, names, want)
+		}
+	}
+}
+
+func TestBuild_TakesExpressionsFromItsArguments(t *testing.T) {
+	expressions, others := takeExpressions(`{"A":"1","B":null,"affinity:image!":"redis","constraint:node":"=a"}`)
+	if got := fmt.Sprint(expressions, others); got != `[affinity:image!=redis constraint:node==a]{"A":"1","B":null}` {
+		t.Errorf("got %s", got)
+	}
+}
