@@ -31,6 +31,7 @@ func (e *Engine) mountPoints(ctx context.Context, cfg *container.Config, host *c
 	if err != nil {
 		return nil, err
 	}
+	taken := map[string]bool{} // the targets of list
 	add := func(p mountPoint, err error) error {
 		if err != nil {
 			return err
@@ -39,10 +40,10 @@ func (e *Engine) mountPoints(ctx context.Context, cfg *container.Config, host *c
 		if target == "/" {
 			return invalid("invalid specification: destination can't be '/'")
 		}
-		if indexOfTarget(list, target) >= 0 {
+		if taken[target] {
 			return invalid("Duplicate mount point: %s", target)
 		}
-		list = append(list, p)
+		list, taken[target] = append(list, p), true
 		return nil
 	}
 	for _, b := range host.Binds {
@@ -65,12 +66,12 @@ func (e *Engine) mountPoints(ctx context.Context, cfg *container.Config, host *c
 		}
 	}
 	for _, p := range inherited {
-		if indexOfTarget(list, p.Mount.Target) < 0 {
-			list = append(list, p)
+		if target := path.Clean(p.Mount.Target); !taken[target] {
+			list, taken[target] = append(list, p), true
 		}
 	}
 	for target := range cfg.Volumes {
-		if indexOfTarget(list, target) >= 0 {
+		if taken[path.Clean(target)] {
 			continue
 		}
 		if !path.IsAbs(target) {
