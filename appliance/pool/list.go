@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"math"
 	"net/http"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/moby/moby/api/types/container"
 
@@ -22,7 +22,7 @@ import (
 // listFilter has the filters of a list of containers that no single node can apply.
 type listFilter struct {
 	nodes         filters.Filters
-	since, before int64
+	since, before time.Time // zero without the filter
 	limit         int
 	// rest are the filters that the nodes get.
 	rest filters.Filters
@@ -34,15 +34,15 @@ func (p *Pool) takeFilter(ctx context.Context, q request) (f listFilter, err err
 	if err != nil {
 		return f, err
 	}
-	f = listFilter{nodes: filters.Filters{"node": args["node"]}, since: math.MinInt64, before: math.MaxInt64}
+	f = listFilter{nodes: filters.Filters{"node": args["node"]}}
 	delete(args, "node")
-	for key, bound := range map[string]*int64{"since": &f.since, "before": &f.before} {
+	for key, bound := range map[string]*time.Time{"since": &f.since, "before": &f.before} {
 		for _, ref := range args.Values(key) {
 			c, unknown := p.locate(ctx, ref)
 			if unknown != nil {
 				return f, unknown
 			}
-			*bound = c.Created
+			*bound = p.createdAt(ctx, c.node, c.ID, c.Created)
 		}
 		delete(args, key)
 	}
@@ -73,7 +73,7 @@ func (p *Pool) listContainers(w http.ResponseWriter, r *http.Request) error {
 	list := []container.Summary{}
 	for _, a := range replies {
 		for _, c := range a.value {
-			if f.nodes.Exact("node", nameOf(a.node), a.node.ID) && f.since < c.Created && c.Created < f.before {
+			if f.nodes.Exact("node", nameOf(a.node), a.node.ID) && p.inPeriod(r.Context(), f, a.node, c) {
 				list = append(list, withNode(c, a.node, hidesSlashes(r.UserAgent())))
 			}
 		}
@@ -83,6 +83,25 @@ func (p *Pool) listContainers(w http.ResponseWriter, r *http.Request) error {
 		list = list[:min(len(list), f.limit)]
 	}
 	return engine.Reply(w, http.StatusOK, list)
+}
+
+// inPeriod applies the filters since and before. A list has seconds only, so the node is asked
+// about a container of the same second as one of them.
+func (p *Pool) inPeriod(ctx context.Context, f listFilter, n *object.Node, c container.Summary) bool {
+	created := time.Unix(c.Created, 0)
+	if c.Created == f.since.Unix() || c.Created == f.before.Unix() {
+		created = p.createdAt(ctx, n, c.ID, c.Created)
+	}
+	return created.After(f.since) && (f.before.IsZero() || created.Before(f.before))
+}
+
+// createdAt returns when a container was created: exactly if its node answers, else the second.
+func (p *Pool) createdAt(ctx context.Context, n *object.Node, id string, second int64) time.Time {
+	var in struct{ Created time.Time }
+	if p.call(ctx, n, request{method: http.MethodGet, path: "/containers/" + id + "/json"}, &in) != nil {
+		return time.Unix(second, 0)
+	}
+	return in.Created
 }
 
 // containersOfNodes returns the lists of the nodes. If q is for all containers, a node that does
