@@ -14,6 +14,7 @@ import (
 
 	"skep/admin/jsonbody"
 	"skep/appliance/base/costtest"
+	"skep/appliance/base/needs"
 )
 
 // times joins n entries, in which # stands for the number of the entry.
@@ -31,6 +32,7 @@ func parse[T any](text []byte) error {
 }
 
 func TestParse_RefusesBeforeItSpendsMemory(t *testing.T) {
+	needs.NoRace(t, "the detector changes what is allocated")
 	create, long := parse[container.CreateRequest], strings.Repeat("x", 128<<10)
 	for _, tt := range []struct {
 		parse      func([]byte) error

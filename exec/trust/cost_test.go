@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"skep/appliance/base/costtest"
+	"skep/appliance/base/needs"
 )
 
 // FuzzMatches compares with the regular expression that a pattern stands for.
@@ -29,6 +30,7 @@ func FuzzMatches(f *testing.F) {
 }
 
 func TestPolicy_ManyRulesCostLittle(t *testing.T) {
+	needs.NoRace(t, "the detector changes what is allocated")
 	p := make(Policy, 20_000)
 	for i := range p {
 		p[i] = Rule{Match: fmt.Sprintf("registry.example/team%d/**", i), Keys: []Key{{encoded: fmt.Sprint(i % 2)}}}

@@ -10,6 +10,7 @@ import (
 
 	"skep/admin/stack"
 	"skep/appliance/base/costtest"
+	"skep/appliance/base/needs"
 )
 
 // times repeats a text, in which # stands for the number of the repetition.
@@ -39,6 +40,7 @@ func TestParse_GivesWhatTheLoadersParserGives(t *testing.T) {
 }
 
 func TestRead_RefusesBeforeItSpendsMemory(t *testing.T) {
+	needs.NoRace(t, "the detector changes what is allocated")
 	large, doubling := strings.Repeat("x", 100<<10), "x-0: &0 [a, a]\n"
 	for i := range 30 {
 		doubling += fmt.Sprintf("x-%d: &%[1]d [*%d, *%[2]d]\n", i+1, i)

@@ -5,6 +5,8 @@ package costtest
 import (
 	"runtime"
 	"testing"
+
+	"skep/appliance/base/needs"
 )
 
 // Of returns the number and the bytes of the allocations of f.
@@ -20,6 +22,7 @@ func Of(f func()) (count, bytes uint64) {
 // prepare returns the work for a size.
 func Linear(tb testing.TB, n int, prepare func(n int) func()) {
 	tb.Helper()
+	needs.NoRace(tb, "the detector changes what is allocated")
 	const noise = 200 // of the runtime and of other goroutines
 	prepare(n)()      // fills caches
 	small, _ := Of(prepare(n))
