@@ -105,7 +105,7 @@ func TestRun_SecretsAreFilesInMemory(t *testing.T) {
 	start(t, e, c.ID)
 	wait(t, e, c.ID)
 	out, _ := output(t, e, c.ID, base.LogQuery{Stdout: true, Tail: -1})
-	for _, part := range []string{"canary-7731\n-r--r----- 5 6 key\nconf\n", "read-only file system", "tmpfs /run/secrets tmpfs ro,nosuid,nodev,noexec", "tmpfs /etc/app.conf tmpfs ro,nosuid,nodev,noexec"} {
+	for _, part := range []string{"canary-7731\n-r--r----- 5 6 key\nconf\n", "read-only file system", "tmpfs /run/secrets/key tmpfs ro,nosuid,nodev,relatime", "tmpfs /etc/app.conf tmpfs ro,nosuid,nodev,relatime"} {
 		if !strings.Contains(out, part) {
 			t.Errorf("container saw %q; want %q in it", out, part)
 		}

@@ -16,106 +16,51 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// secretsDir is mounted as one directory, so that it can be listed. Files at other paths are
-// mounted one by one.
-const secretsDir = "/run/secrets"
-
 // placeFiles writes the files to a tmpfs that only the container has, and adds read-only mounts of
-// them to the specification.
+// them to the specification. Each is mounted by itself, so that its directory takes further files.
 func placeFiles(r *Root) error {
 	if len(r.Files) == 0 {
 		return nil
 	}
-	if err := unix.Mount("tmpfs", r.FilesDir, "tmpfs", unix.MS_NOEXEC|unix.MS_NOSUID|unix.MS_NODEV, "mode=0711"); err != nil {
+	if err := unix.Mount("tmpfs", r.FilesDir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=0711"); err != nil {
 		return fmt.Errorf("mount files: %w", err)
 	}
-	s := secrets{root: r.Spec.Root.Path, dir: filepath.Join(r.FilesDir, "secrets")}
-	// If the user mounts something at secretsDir, the files are mounted in it one by one.
-	whole := !slices.ContainsFunc(r.Spec.Mounts, func(m specs.Mount) bool { return s.resolve(m.Destination) == secretsDir })
-	used := false
+	shared := r.sharedTargets()
 	for i, f := range r.Files {
-		if dir := s.sharedAbove(f.Target, r.Spec.Mounts); dir != "" {
-			return fmt.Errorf("place file %s: it would appear on the node, because the mount at %s is shared", f.Target, dir)
+		for _, dir := range shared {
+			if strings.HasPrefix(r.resolve(f.Target)+"/", r.resolve(dir)+"/") {
+				return fmt.Errorf("place file %s: it would appear on the node, because the mount at %s is shared", f.Target, dir)
+			}
 		}
-		at := s.path(f.Target)
-		if at == "" || !whole {
-			at = filepath.Join(r.FilesDir, strconv.Itoa(i))
-			r.Spec.Mounts = append(r.Spec.Mounts, readOnly(at, path.Clean(f.Target)))
-		} else {
-			used = true
-		}
+		at := filepath.Join(r.FilesDir, strconv.Itoa(i))
 		if err := f.write(at); err != nil {
 			return fmt.Errorf("place file %s: %w", f.Target, err)
 		}
+		r.Spec.Mounts = append(r.Spec.Mounts, specs.Mount{
+			Destination: path.Clean(f.Target), Type: "bind", Source: at,
+			Options: []string{"rbind", "rprivate", "ro", "nosuid", "nodev"},
+		})
 	}
-	if !used {
-		return nil
-	}
-	if err := s.mountPoints(r.Spec.Mounts); err != nil {
-		return fmt.Errorf("place files: %w", err)
-	}
-	r.Spec.Mounts = append(r.Spec.Mounts, readOnly(s.dir, secretsDir))
 	return nil
 }
 
-// secrets is the directory that is mounted as secretsDir.
-type secrets struct{ root, dir string }
-
 // resolve follows the image's links: /var/run is often one.
-func (s *secrets) resolve(target string) string {
-	at, err := securejoin.SecureJoin(s.root, target)
+func (r *Root) resolve(target string) string {
+	at, err := securejoin.SecureJoin(r.Spec.Root.Path, target)
 	if err != nil {
 		return target // its mount will fail, with a better error
 	}
-	return strings.TrimPrefix(at, s.root)
+	return strings.TrimPrefix(at, r.Spec.Root.Path)
 }
 
-// sharedAbove returns the target of a shared mount that has target below it, if there is one.
-func (s *secrets) sharedAbove(target string, mounts []specs.Mount) string {
-	for _, m := range mounts {
-		shared := m.Type == "bind" && (slices.Contains(m.Options, "shared") || slices.Contains(m.Options, "rshared"))
-		if shared && strings.HasPrefix(s.resolve(target)+"/", s.resolve(m.Destination)+"/") {
-			return m.Destination
+// sharedTargets returns the targets of the shared mounts.
+func (r *Root) sharedTargets() (dirs []string) {
+	for _, m := range r.Spec.Mounts {
+		if m.Type == "bind" && (slices.Contains(m.Options, "shared") || slices.Contains(m.Options, "rshared")) {
+			dirs = append(dirs, m.Destination)
 		}
 	}
-	return ""
-}
-
-// path returns the path of a target in the directory, empty if it is not below secretsDir.
-func (s *secrets) path(target string) string {
-	name, below := strings.CutPrefix(s.resolve(target), secretsDir+"/")
-	if !below {
-		return ""
-	}
-	return filepath.Join(s.dir, name)
-}
-
-// mountPoints makes the mount points of other mounts in the directory: the container's init
-// cannot, because it has the directory read-only.
-func (s *secrets) mountPoints(mounts []specs.Mount) error {
-	for _, m := range mounts {
-		at := s.path(m.Destination)
-		if at == "" {
-			continue
-		}
-		st, err := os.Stat(m.Source)
-		if m.Type == "bind" && err == nil && !st.IsDir() {
-			err = (&File{Mode: 0o444}).write(at)
-		} else {
-			err = os.MkdirAll(at, 0o755)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func readOnly(source, target string) specs.Mount {
-	return specs.Mount{
-		Destination: target, Type: "bind", Source: source,
-		Options: []string{"rbind", "rprivate", "ro", "nosuid", "nodev", "noexec"},
-	}
+	return dirs
 }
 
 func (f *File) write(at string) error {
