@@ -45,7 +45,8 @@ func (c *Client) clone() *Client {
 	out := *c
 	out.Networks = slices.Clone(c.Networks)
 	out.Search = slices.Clone(c.Search)
-	out.Upstreams = slices.Clone(c.Upstreams)
+	// The container's own resolver would forward each query to itself again.
+	out.Upstreams = slices.DeleteFunc(slices.Clone(c.Upstreams), func(s netip.AddrPort) bool { return s.Addr().Unmap().String() == Address })
 	out.Links = map[string]string{}
 	for alias, name := range c.Links {
 		out.Links[canonical(alias)] = canonical(name)
