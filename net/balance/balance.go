@@ -17,7 +17,7 @@
 //   - A service for all ports and protocols includes protocols without ports, such
 //     as ICMP, with nftables only.
 //   - IPVS takes the backends in turn, nftables chooses at random.
-//   - IPVS forgets an idle TCP connection after two hours. With nftables the timeout
+//   - IPVS forgets an idle TCP connection after five days. With nftables the timeout
 //     of connection tracking applies (by default five days).
 //
 // The files ipvs*.go and companion.go are about IPVS, nft*.go about nftables.

@@ -50,10 +50,11 @@ func (b *ipvsBalancer) prepare() error {
 }
 
 // timeouts returns how long IPVS remembers idle connections. Its default for TCP is
-// 15 minutes, which is less than programs wait before they send keep-alive probes.
-// The others are its defaults.
+// 15 minutes, which is less than the two hours that Linux waits before it sends
+// keep-alive probes. Five days are what connection tracking has. The others are
+// its defaults.
 func timeouts() ipvs.Config {
-	return ipvs.Config{TimeoutTCP: 2 * time.Hour, TimeoutTCPFin: 2 * time.Minute, TimeoutUDP: 5 * time.Minute}
+	return ipvs.Config{TimeoutTCP: 5 * 24 * time.Hour, TimeoutTCPFin: 2 * time.Minute, TimeoutUDP: 5 * time.Minute}
 }
 
 func (b *ipvsBalancer) setTimeouts() error {

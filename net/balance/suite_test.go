@@ -379,7 +379,7 @@ func keepsIdle(t *testing.T, w *world, o origin) {
 	w.set(t, w.to(at(o.v4, 80), "tcp", 0, 0))
 	c := w.dial(t, "tcp", at(o.v4, 80))
 	mustRequest(t, c)
-	if d := w.idleTimeout(t); d < 2*time.Hour {
+	if d := w.idleTimeout(t); d < 24*time.Hour { // the first keep-alive probe comes after two
 		t.Errorf("an idle connection is forgotten after %v", d)
 	}
 }
