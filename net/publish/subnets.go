@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"golang.org/x/sys/unix"
+
 	"skep/net/nft"
 )
 
@@ -21,7 +23,8 @@ type Subnet struct {
 	NoMasquerade bool
 	Source       netip.Addr
 	// Unprotected lets other networks reach all ports at the containers' own addresses.
-	// Routed lets them reach the published ones there, and Trusted does so for some devices.
+	// Routed lets them reach the published ones there, and send ICMP. Trusted opens the published
+	// ones to some devices.
 	Unprotected, Routed bool
 	Trusted             []string
 }
@@ -78,6 +81,11 @@ func (s Subnet) direct(endpoints []Endpoint) (rules []nft.Rule) {
 	}
 	if s.Routed {
 		sources = []nft.Rule{{}}
+		icmp := uint8(unix.IPPROTO_ICMP)
+		if s.Prefix.Addr().Is6() {
+			icmp = unix.IPPROTO_ICMPV6
+		}
+		rules = append(rules, nft.Rule{}.OutName(s.Bridge).Proto(icmp).Accept())
 	}
 	for _, from := range sources {
 		for _, e := range slices.SortedFunc(slices.Values(endpoints), func(x, y Endpoint) int { return x.Address.Compare(y.Address) }) {
