@@ -55,6 +55,12 @@ func (a *Attach) announce(old, next *record) {
 
 // shownNetworks returns the networks that the API shows an endpoint on.
 func (a *Attach) shownNetworks(r *record) (list []summary) {
+	switch name := r.Requested.Network; name {
+	case onHost:
+		list = append(list, summary{a.bridge.IDs[name], name, "host"})
+	case onNone:
+		list = append(list, summary{a.bridge.IDs[name], name, "null"})
+	}
 	for _, d := range r.Made.Devices {
 		if shown(r.Requested, d) {
 			list = append(list, a.network(d.Network).summary())

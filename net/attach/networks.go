@@ -157,6 +157,9 @@ const minPrefix = 8
 func (a *Attach) FindNetwork(ref string) (found network.Network, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if n := a.networks[ref]; n != nil {
+		return n.Network.Network, true
+	}
 	for _, n := range a.networks {
 		if n.Name == ref {
 			return n.Network.Network, true

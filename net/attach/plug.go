@@ -55,7 +55,9 @@ func route(old, next *record) error {
 		if d.Network == "" || d.Network == old.preferred(routes).Network {
 			continue
 		}
-		if err := link.SetDefaultRoute(d.Interface, d.Gateways[slices.IndexFunc(d.Gateways, family)]); err != nil {
+		err := link.SetDefaultRoute(d.Interface, d.Gateways[slices.IndexFunc(d.Gateways, family)])
+		// The container may have set a device down. That must not keep it on another network.
+		if _, had := old.Made.DeviceOn(d.Network); err != nil && !had {
 			return err
 		}
 	}
