@@ -26,7 +26,6 @@ func (a *API) containerAttach(w http.ResponseWriter, r *http.Request) error {
 	s := x.streams(q)
 	if replays(r, &c) {
 		x.begin()
-		x.awaitRead(ctx)
 		a.replay(r, c, s)
 	}
 	if !flag(r, "stream") {

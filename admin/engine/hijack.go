@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httputil"
+	"sync"
 	"syscall"
 	"time"
 
@@ -30,6 +31,9 @@ type hijackedConn struct {
 	// head is the header of the reply, which begin sends.
 	head  string
 	begun bool
+	// begunAt is when the header was sent. headRead waits once for the client to read it.
+	begunAt  time.Time
+	headRead sync.Once
 	// stdin is the client's input up to its half-close.
 	stdin *io.PipeReader
 	// drained closes when the client has closed its side.
@@ -100,18 +104,25 @@ func (x *hijackedConn) begin() {
 	if x.begun {
 		return
 	}
-	x.begun = true
+	x.begun, x.begunAt = true, time.Now()
 	// If the client is gone, writing the output fails.
 	_, _ = io.WriteString(x.conn, x.head)
 }
 
-// awaitRead gives the client time to read the header by itself: docker-py loses output that
-// comes with it. A unix socket tells when the client has.
-func (x *hijackedConn) awaitRead(ctx context.Context) {
-	for range 40 {
-		if base.Pause(ctx, 5*time.Millisecond) != nil || unreadBytes(x.conn) == 0 {
-			return
-		}
+// Write sends output, after the client had time to read the header by itself: docker-py loses
+// output that comes with it.
+func (x *hijackedConn) Write(p []byte) (int, error) {
+	x.headRead.Do(x.awaitRead)
+	return x.conn.Write(p)
+}
+
+// awaitRead waits until the header is 5 ms old. A unix socket tells whether the client has read it,
+// and a client that has not gets up to 200 ms.
+func (x *hijackedConn) awaitRead() {
+	const least, most = 5 * time.Millisecond, 200 * time.Millisecond
+	time.Sleep(least - time.Since(x.begunAt))
+	for unreadBytes(x.conn) > 0 && time.Since(x.begunAt) < most {
+		time.Sleep(least)
 	}
 }
 
@@ -178,7 +189,7 @@ func (x *hijackedConn) streams(q attachOptions) base.Streams {
 	} else {
 		x.stdin.Close()
 	}
-	out := &frames{w: x.conn, raw: q.tty}
+	out := &frames{w: x, raw: q.tty}
 	if q.stdout {
 		s.Stdout = out.stdout()
 	}

@@ -113,7 +113,7 @@ func (x *hijackedConn) connect(conn net.Conn, out io.Reader) {
 			_ = w.Close()
 		}
 	})
-	_, _ = io.Copy(x.conn, out)
+	_, _ = io.Copy(x, out)
 	_ = conn.Close()
 	_ = x.stdin.Close()
 	input.Wait()
