@@ -36,7 +36,7 @@ type containerFilter struct {
 	ancestors map[string]bool // image IDs
 	isTask    *bool
 	// before and since are containers' times of creation.
-	before, since *int64
+	before, since time.Time
 }
 
 // allStates reports whether the filter may select containers that do not run.
@@ -91,21 +91,31 @@ func (a *API) newContainerFilter(ctx context.Context, args filters.Filters) (*co
 	return f, nil
 }
 
-// created returns when the last of the containers was created, or nil.
-func (a *API) created(ctx context.Context, refs []string) (*int64, error) {
-	var at *int64
+// created returns when the last of the containers was created, or the zero time.
+func (a *API) created(ctx context.Context, refs []string) (at time.Time, err error) {
 	for _, ref := range refs {
 		c, err := a.Containers.Inspect(ctx, ref, false)
 		if err != nil {
-			return nil, err
+			return time.Time{}, err
 		}
-		t, err := time.Parse(time.RFC3339Nano, c.Created)
-		if err != nil {
-			return nil, err
+		if at, err = time.Parse(time.RFC3339Nano, c.Created); err != nil {
+			return time.Time{}, err
 		}
-		at = new(t.Unix())
 	}
 	return at, nil
+}
+
+// createdBetween reports whether a container was created after since and before before. A zero
+// time is no bound. The summary has only seconds, so in the second of a bound it inspects the container.
+func (a *API) createdBetween(ctx context.Context, c container.Summary, since, before time.Time) bool {
+	at := time.Unix(c.Created, 0)
+	if c.Created == since.Unix() || c.Created == before.Unix() {
+		var err error
+		if at, err = a.created(ctx, []string{c.ID}); err != nil {
+			return false // it was removed meanwhile
+		}
+	}
+	return at.After(since) && (before.IsZero() || at.Before(before))
 }
 
 // descendants returns the IDs of the containers' images that are one of refs or are
@@ -134,12 +144,10 @@ func (a *API) descendants(ctx context.Context, refs []string, list []container.S
 	return ids, nil
 }
 
-// matches does not check the exit code, which the summary does not have.
+// matches does not check the exit code and the exact time, which the summary does not have.
 func (f *containerFilter) matches(c container.Summary) bool {
 	switch {
-	case f.before != nil && c.Created >= *f.before,
-		f.since != nil && c.Created <= *f.since,
-		!anyMatch(f.ids, c.ID),
+	case !anyMatch(f.ids, c.ID),
 		!anyMatch(f.names, names(c)...),
 		!f.args.Exact("status", string(c.State)),
 		!f.args.Exact("health", string(health(c))),

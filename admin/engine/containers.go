@@ -59,7 +59,7 @@ func (a *API) containerList(w http.ResponseWriter, r *http.Request) error {
 func (a *API) selectContainers(ctx context.Context, list []container.Summary, f *containerFilter) ([]container.Summary, error) {
 	selected := []container.Summary{}
 	for _, c := range list {
-		if !f.matches(c) {
+		if !f.matches(c) || !a.createdBetween(ctx, c, f.since, f.before) {
 			continue
 		}
 		if len(f.exited) > 0 {
@@ -176,6 +176,11 @@ func adaptCreate(req *container.CreateRequest, minor int) {
 	}
 	if h.RestartPolicy.Name == "" {
 		h.RestartPolicy.Name = container.RestartPolicyDisabled
+	}
+	for port, bindings := range h.PortBindings {
+		if len(bindings) == 0 {
+			h.PortBindings[port] = []network.PortBinding{{}} // any free port
+		}
 	}
 }
 
@@ -332,7 +337,7 @@ func (a *API) containerPrune(w http.ResponseWriter, r *http.Request) error {
 	var report container.PruneReport
 	for _, c := range list {
 		stopped := c.State == container.StateCreated || c.State == container.StateExited || c.State == container.StateDead
-		if !stopped || !until.IsZero() && !time.Unix(c.Created, 0).Before(until) || !matchesLabels(args, c.Labels) {
+		if !stopped || !a.createdBetween(r.Context(), c, time.Time{}, until) || !matchesLabels(args, c.Labels) {
 			continue
 		}
 		err := a.Containers.Remove(r.Context(), c.ID, false, false)
