@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"net/netip"
 
 	"github.com/moby/moby/api/types/build"
@@ -23,8 +24,33 @@ const storageDriver = "overlay2"
 // the list of networks.
 type containerBefore152 struct {
 	container.InspectResponse
+	Config          *configBefore152
 	GraphDriver     storage.DriverData
 	NetworkSettings *settingsBefore152
+}
+
+// configBefore152 adds the hardware address that the user chose on the container's first network.
+type configBefore152 struct {
+	*container.Config
+	MacAddress network.HardwareAddr `json:",omitempty"`
+}
+
+func configShape(c *container.InspectResponse) *configBefore152 {
+	if c.Config == nil {
+		return nil
+	}
+	old := &configBefore152{Config: c.Config}
+	if c.HostConfig == nil {
+		return old
+	}
+	// The node makes addresses of 02:42 and the IPv4 address, or a hash if there is none.
+	if e := c.NetworkSettings.Networks[c.HostConfig.NetworkMode.NetworkName()]; e != nil {
+		rest, own := bytes.CutPrefix(e.MacAddress, []byte{0x02, 0x42})
+		if !own || e.EndpointID == "" || e.IPAddress.IsValid() && !bytes.Equal(rest, e.IPAddress.AsSlice()) {
+			old.MacAddress = e.MacAddress
+		}
+	}
+	return old
 }
 
 type settingsBefore152 struct {
@@ -60,6 +86,7 @@ func containerShape(c container.InspectResponse) any {
 	c.Mounts = listed(c.Mounts)
 	old := containerBefore152{
 		InspectResponse: c,
+		Config:          configShape(&c),
 		GraphDriver:     graphDriver(c.GraphDriver),
 		NetworkSettings: &settingsBefore152{NetworkSettings: *c.NetworkSettings},
 	}

@@ -75,7 +75,7 @@ func detailsOf(t *object.Task) string {
 func (a *API) logOf(ctx context.Context, t *object.Task, q base.LogQuery) iter.Seq2[logEntry, error] {
 	return func(yield func(logEntry, error) bool) {
 		details := strings.TrimPrefix(a.taskLogDetails(ctx, t)+","+detailsOf(t), ",")
-		for line, err := range a.TaskLogs.TaskLogs(ctx, t, q) {
+		for line, err := range wholeLines(a.TaskLogs.TaskLogs(ctx, t, q)) {
 			if !yield(logEntry{line, details}, err) {
 				return
 			}
