@@ -90,10 +90,8 @@ type Attachment struct {
 	Interface string // name of the node's end
 	// NetworkID and EndpointID are what the API calls the network and this.
 	NetworkID, EndpointID string
-	// Nameserver, Search and Options are the container's resolv.conf. Without a Nameserver
-	// it is a copy of the node's.
-	Nameserver      []string
-	Search, Options []string `json:",omitempty"`
+	// Nameserver has the servers of the container's resolv.conf. Without any they are the node's.
+	Nameserver []string
 	// Overlays are those of the Endpoint as they were made.
 	Overlays []OverlayAttachment `json:"Placed,omitempty"`
 }
@@ -154,7 +152,7 @@ func (e Endpoint) Clone() Endpoint {
 // Clone is a copy that shares nothing with a.
 func (a Attachment) Clone() Attachment {
 	a.Endpoint, a.Devices = a.Endpoint.Clone(), cloneAll(a.Devices)
-	a.Nameserver, a.Search, a.Options = slices.Clone(a.Nameserver), slices.Clone(a.Search), slices.Clone(a.Options)
+	a.Nameserver = slices.Clone(a.Nameserver)
 	a.Overlays = slices.Clone(a.Overlays)
 	for i := range a.Overlays {
 		a.Overlays[i].Overlay = a.Overlays[i].Clone()

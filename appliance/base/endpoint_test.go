@@ -24,7 +24,7 @@ func fullAttachment() base.Attachment {
 				Nameservers: []netip.Addr{netip.MustParseAddr("192.0.2.1")},
 			},
 		},
-		Interface: "vaaaaaa01020304", Nameserver: []string{"127.0.0.11"}, Search: []string{"example.com"},
+		Interface: "vaaaaaa01020304", Nameserver: []string{"127.0.0.11"},
 		Overlays: []base.OverlayAttachment{{Overlay: o.Clone(), Interface: "eth0", Gateways: []netip.Addr{netip.MustParseAddr("10.0.1.1")}}},
 	}
 }
@@ -50,7 +50,7 @@ func TestAttachment_CloneSharesNothing(t *testing.T) {
 	b := a.Clone()
 	b.Ports[0].Host, b.Endpoint.Overlays[0].Aliases[0], b.Overlays[0].Ports[0].Host = 1, "x", 1
 	b.DNS.Nameservers[0] = netip.Addr{}
-	b.Nameserver[0], b.Search[0], b.Overlays[0].Gateways[0] = "x", "x", netip.Addr{}
+	b.Nameserver[0], b.Overlays[0].Gateways[0] = "x", netip.Addr{}
 	b.Overlays[0].Addresses[0] = netip.Prefix{}
 	if diff := cmp.Diff(fullAttachment(), a, cmpopts.EquateComparable(netip.Addr{}, netip.Prefix{})); diff != "" {
 		t.Error(diff)

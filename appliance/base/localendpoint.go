@@ -3,6 +3,7 @@ package base
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/network"
 )
@@ -33,6 +34,14 @@ type Local struct {
 // UserDefined reports whether a user created the network. Only there containers have
 // names.
 func (l Local) UserDefined() bool { return l.Name != network.NetworkBridge }
+
+// DisableIPv6 is the item of [Local.Sysctls] that turns IPv6 off.
+const DisableIPv6 = "net.ipv6.conf.IFNAME.disable_ipv6=1"
+
+// DisablesIPv6 reports whether the device can have no IPv6 address.
+func (l Local) DisablesIPv6() bool {
+	return slices.ContainsFunc(l.Sysctls, func(s string) bool { return strings.EqualFold(s, DisableIPv6) })
+}
 
 // Clone is a copy that shares nothing with l.
 func (l Local) Clone() Local {

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
-	"strings"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
@@ -47,32 +45,23 @@ func (p *Plane) withOverlays(at base.Attachment) base.Attachment {
 		}
 		at.Overlays = append(at.Overlays, oa)
 	}
-	at.Nameserver, at.Search, at.Options = resolv(e, at.Nameserver)
+	at.Nameserver = nameservers(e, at.Nameserver)
 	return at
 }
 
-// resolv returns the contents of the container's resolv.conf. The name server is the
-// node's resolver if the container is on a network whose endpoints have names. The
-// search domains are those of the user. Names of the swarm have no dots, so ndots is
-// 0.
-func resolv(e base.Endpoint, own []string) (servers, search, options []string) {
-	servers = own
-	if c := e.DNS; c != nil {
-		search, options = slices.Clone(c.Search), slices.Clone(c.Options)
-		if len(c.Nameservers) > 0 {
-			servers = nil
-		}
-		for _, a := range c.Nameservers {
-			servers = append(servers, a.String())
-		}
+// nameservers returns the servers of the container's resolv.conf: the node's resolver on a
+// network whose endpoints have names, else the user's, else own.
+func nameservers(e base.Endpoint, own []string) (servers []string) {
+	if needsDNS(e) {
+		return []string{dns.Address}
 	}
-	if !needsDNS(e) {
-		return servers, search, options
+	if e.DNS == nil || len(e.DNS.Nameservers) == 0 {
+		return own
 	}
-	if !slices.ContainsFunc(options, func(o string) bool { return strings.HasPrefix(o, "ndots:") }) {
-		options = append(options, "ndots:0")
+	for _, a := range e.DNS.Nameservers {
+		servers = append(servers, a.String())
 	}
-	return []string{dns.Address}, search, options
+	return servers
 }
 
 // deviceName returns the name of a network's device inside the container. The swarm's

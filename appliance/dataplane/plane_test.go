@@ -192,8 +192,8 @@ func TestConnect_AgainChangesNothing(t *testing.T) {
 		if diff := cmp.Diff([]string{"front eth0 02:42:0a:00:01:09 10.0.1.1", "mesh eth2 02:42:0a:00:00:03 10.0.0.1"}, devices); diff != "" {
 			t.Error(diff)
 		}
-		if !slices.Equal(at.Nameserver, []string{"127.0.0.11"}) || !slices.Equal(at.Options, []string{"ndots:0"}) {
-			t.Errorf("resolver: %v %v", at.Nameserver, at.Options)
+		if !slices.Equal(at.Nameserver, []string{"127.0.0.11"}) {
+			t.Errorf("resolver: %v", at.Nameserver)
 		}
 		synctest.Wait()
 		if log := strings.Join(w.lines(), "; "); !strings.Contains(log, "join /ns/a eth2 10.0.0.3/24 [{tcp 8080 0}]") {

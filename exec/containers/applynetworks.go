@@ -13,7 +13,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/appliance/base"
-	"skep/exec/runspec"
 )
 
 // applyNetworks connects a running container to the networks of its record and returns its
@@ -96,16 +95,15 @@ func isNetwork(o base.Overlay, name string) bool {
 // rewriteNames updates hosts and resolv.conf of a running container. It changes only what
 // depends on networks: the container may have changed the rest.
 func (e *Engine) rewriteNames(r *record, before, after base.Attachment) error {
-	host := runspec.Hostname(r.ID, &r.Config)
-	old, failed := resolver(&r.Host, before)
-	resolv, err := resolver(&r.Host, after)
+	old, failed := e.resolver(r, before)
+	resolv, err := e.resolver(r, after)
 	if err = errors.Join(failed, err); err != nil {
 		return err
 	}
 	dir := e.dir(r.ID)
 	return errors.Join(
 		changeFile(filepath.Join(dir, "hosts"), func(now []byte) []byte {
-			return replaceLines(now, hosts(r, before, host), hosts(r, after, host))
+			return replaceLines(now, hosts(r, before), hosts(r, after))
 		}),
 		changeFile(filepath.Join(dir, "resolv.conf"), func(now []byte) []byte {
 			if !bytes.Equal(now, old) {

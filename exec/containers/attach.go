@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
@@ -22,7 +23,7 @@ type waitingClient struct {
 }
 
 // Attach joins a client to the container's first process. It returns when the
-// process ended, the client detached, or ctx ended.
+// end of the process is recorded, the client detached, or ctx ended.
 func (e *Engine) Attach(ctx context.Context, ref string, s base.Streams) error {
 	c, err := e.find(ref)
 	if err != nil {
@@ -41,6 +42,7 @@ func (e *Engine) Attach(ctx context.Context, ref string, s base.Streams) error {
 		return base.Errorf(errdefs.ErrConflict, "container %s is paused, unpause the container before attach", ref)
 	}
 	e.publish(c, events.ActionAttach)
+	exited := c.nextExit()
 	conn, err := e.dial(ctx, c, want, s.Attached)
 	if err != nil || conn == nil {
 		return err
@@ -51,8 +53,17 @@ func (e *Engine) Attach(ctx context.Context, ref string, s base.Streams) error {
 		e.publish(c, events.ActionDetach)
 		return nil
 	}
+	if err == nil {
+		// Clients read the exit code next.
+		recorded, cancel := context.WithTimeout(ctx, recordTimeout)
+		defer cancel()
+		_ = c.await(recorded, exited) // the output is whole in any case
+	}
 	return err
 }
+
+// recordTimeout is how long an attach waits for the record of the exit. A node that stops records none.
+const recordTimeout = 10 * time.Second
 
 func wantedOutput(s base.Streams) (w shim.Want) {
 	if s.Stdout != nil {

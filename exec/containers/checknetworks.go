@@ -17,11 +17,6 @@ import (
 // default mode, and settings only for other networks, is only on those.
 func (e *Engine) checkNewNetworks(r *record) error {
 	mode := r.Host.NetworkMode
-	if mode.IsContainer() {
-		if _, err := e.find(mode.ConnectedContainer()); err != nil {
-			return err
-		}
-	}
 	for ref := range r.endpoints() {
 		if own := container.NetworkMode(ref); own != mode && !userDefined(own) && (exclusive(own) || exclusive(mode)) {
 			return invalid("conflicting options: network %s and the network mode %s", ref, mode)

@@ -16,7 +16,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/appliance/base"
-	"skep/appliance/base/logconfig"
 	"skep/exec/runspec"
 )
 
@@ -58,7 +57,10 @@ func (e *Engine) CreateWith(ctx context.Context, name string, req container.Crea
 	if r.Config, err = runspec.Merge(*req.Config, rootfs.Config); err != nil {
 		return container.CreateResponse{}, err
 	}
-	if err = r.setHostname(); err != nil {
+	if err = e.cfg.Defaults.apply(&r); err != nil {
+		return container.CreateResponse{}, err
+	}
+	if err = e.setHostname(&r); err != nil {
 		return container.CreateResponse{}, err
 	}
 	if r.Name, err = e.reserveName(strings.TrimPrefix(name, "/"), r.ID); err != nil {
@@ -69,7 +71,7 @@ func (e *Engine) CreateWith(ctx context.Context, name string, req container.Crea
 			err = errors.Join(err, e.forget(&r))
 		}
 	}()
-	warnings, err := e.make(ctx, &r)
+	warnings, err := e.make(ctx, &r, rootfs.Lower)
 	if err != nil {
 		return container.CreateResponse{}, err
 	}
@@ -104,9 +106,6 @@ func (e *Engine) check(r *record, name string) error {
 	if name != "" && !validName(strings.TrimPrefix(name, "/")) {
 		return invalid("Invalid container name (%s), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed", name)
 	}
-	if _, err := logconfig.Parse(h.LogConfig.Type, h.LogConfig.Config); err != nil {
-		return err
-	}
 	for _, f := range r.Extra.Files {
 		if !filepath.IsAbs(f.Target) {
 			return invalid("invalid file target, must be an absolute path: %s", f.Target)
@@ -115,13 +114,13 @@ func (e *Engine) check(r *record, name string) error {
 	if err := runspec.Check(h); err != nil {
 		return err
 	}
-	if err := e.pinNamespaces(h); err != nil {
-		return err
-	}
 	if h.NetworkMode.IsDefault() || h.NetworkMode == "" {
 		h.NetworkMode = "bridge"
 	}
-	return e.checkNewNetworks(r)
+	if err := e.checkNewNetworks(r); err != nil {
+		return err
+	}
+	return e.pinNamespaces(h)
 }
 
 func validName(name string) bool {
@@ -150,8 +149,9 @@ func (e *Engine) reserveName(name, id string) (string, error) {
 	return name, nil
 }
 
-// make makes a container's volumes and directories and saves its record.
-func (e *Engine) make(ctx context.Context, r *record) (warnings []string, err error) {
+// make makes a container's volumes and directories and saves its record. lower are the layers of
+// its image.
+func (e *Engine) make(ctx context.Context, r *record, lower []string) (warnings []string, err error) {
 	if r.Mounts, err = e.mountPoints(ctx, &r.Config, &r.Host); err != nil {
 		return nil, err
 	}
@@ -177,6 +177,12 @@ func (e *Engine) make(ctx context.Context, r *record) (warnings []string, err er
 		if err := os.Mkdir(filepath.Join(e.dir(r.ID), d), 0o755); err != nil {
 			return nil, fmt.Errorf("create container: %w", err)
 		}
+	}
+	if err := e.writeBottomLayer(r); err != nil {
+		return nil, fmt.Errorf("create container: %w", err)
+	}
+	if err := e.fillVolumes(ctx, r, lower); err != nil {
+		return nil, err
 	}
 	return slices.Concat(warnings, r.slaveWarnings(), r.logConfig().Warnings), e.saveRecord(r)
 }

@@ -77,6 +77,7 @@ type Config struct {
 	StandaloneAttachments StandaloneAttachments
 	Volumes               *volumes.Store
 	Sealer                Sealer
+	Defaults              Defaults
 	// Admit refuses an image that may not run, by its name in the request and its ID. It is
 	// called for every creation and every start; nil admits all.
 	Admit func(ctx context.Context, ref, id string) error

@@ -113,5 +113,5 @@ func (e *Engine) overlay(ctx context.Context, r *record) (rootfs.Overlay, error)
 	image, err := e.cfg.Images.Rootfs(ctx, r.ImageID)
 	image.Release()
 	dir := e.dir(r.ID)
-	return rootfs.Overlay{Upper: filepath.Join(dir, "upper"), Lower: image.Lower, Empty: filepath.Join(dir, "lower")}, err
+	return rootfs.Overlay{Upper: filepath.Join(dir, "upper"), Lower: image.Lower, Empty: e.bottomLayer(r.ID)}, err
 }

@@ -46,6 +46,13 @@ func healthCommand(cfg *container.Config) []string {
 	return nil
 }
 
+// resetHealthLocked begins the health of a run. It is called before anybody sees the container run.
+func (c *instance) resetHealthLocked() {
+	if len(healthCommand(&c.record.Config)) > 0 {
+		c.health = &container.Health{Status: container.Starting}
+	}
+}
+
 // checkHealth runs the container's health check until ctx ends.
 func (e *Engine) checkHealth(ctx context.Context, c *instance) {
 	r := c.rec()
@@ -55,10 +62,6 @@ func (e *Engine) checkHealth(ctx context.Context, c *instance) {
 	}
 	h := *r.Config.Healthcheck
 	started := c.status().StartedAt
-	c.mu.Lock()
-	c.health = &container.Health{Status: container.Starting}
-	c.wakeLocked()
-	c.mu.Unlock()
 	for {
 		wait := cmp.Or(h.Interval, healthInterval)
 		starting := time.Since(started) < h.StartPeriod
@@ -101,7 +104,7 @@ func (c *instance) healthStatus() container.HealthStatus {
 func (c *instance) noteHealth(res *container.HealthcheckResult, retries int, starting bool) (was, is container.HealthStatus) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	h := *c.health
+	h := *cmp.Or(c.health, &container.Health{Status: container.Starting})
 	was = h.Status
 	h.Log = append(slices.Clone(h.Log), res)
 	h.Log = h.Log[max(0, len(h.Log)-healthLog):]

@@ -68,6 +68,12 @@ func (e *Engine) withDefaults(h container.HostConfig) container.HostConfig {
 	h.RestartPolicy.Name = cmp.Or(h.RestartPolicy.Name, container.RestartPolicyDisabled)
 	h.Runtime = cmp.Or(h.Runtime, "runc")
 	h.ShmSize = cmp.Or(h.ShmSize, runspec.DefaultShm)
+	if h.Memory > 0 && h.MemorySwap == 0 {
+		h.MemorySwap = 2 * h.Memory
+		if !e.machine.SwapLimit {
+			h.MemorySwap = -1
+		}
+	}
 	h.IpcMode = cmp.Or(h.IpcMode, container.IPCModePrivate)
 	h.CgroupnsMode = cmp.Or(h.CgroupnsMode, container.CgroupnsModePrivate)
 	h.MaskedPaths, h.ReadonlyPaths = e.machine.Paths(&h)

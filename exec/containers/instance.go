@@ -54,10 +54,14 @@ type instance struct {
 }
 
 func newInstance(r record, s status) *instance {
-	return &instance{
+	c := &instance{
 		id: r.ID, created: r.Created, op: make(chan struct{}, 1), record: r, st: s,
 		changed: make(chan struct{}), waiting: map[*waitingClient]bool{}, execs: map[string]bool{},
 	}
+	if s.Running {
+		c.resetHealthLocked()
+	}
+	return c
 }
 
 // lock takes op.
@@ -113,6 +117,14 @@ func (c *instance) await(ctx context.Context, done func() bool) error {
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// nextExit returns a condition for await: the container has ended or was removed after this call.
+func (c *instance) nextExit() func() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	before := c.exitCount
+	return func() bool { return c.exitCount > before || c.removed }
 }
 
 // whileRunning returns a context that also ends when the container's process does.

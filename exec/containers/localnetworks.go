@@ -98,6 +98,9 @@ func (c chosenNetwork) request(r *record) base.Local {
 		Network: c.local.ID, Name: c.local.Name, Internal: c.local.Internal, Addresses: wantedAddresses(s),
 		MAC: net.HardwareAddr(s.MacAddress).String(), Interface: options.Interface(), Sysctls: options.Sysctls(), Priority: s.GwPriority,
 	}
+	if c.local.EnableIPv6 && r.disablesIPv6() {
+		l.Sysctls = append(l.Sysctls, base.DisableIPv6)
+	}
 	if s.IPAMConfig != nil {
 		l.LinkLocal = s.IPAMConfig.LinkLocalIPs
 	}

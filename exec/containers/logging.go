@@ -16,7 +16,8 @@ func (r *record) logConfig() *logconfig.Config {
 	return c
 }
 
-// Logs yields the container's output. With q.Follow it ends when the container does.
+// Logs yields the container's output. With q.Follow it ends when the container does, even if that
+// is restarted: clients open a new stream for each run.
 func (e *Engine) Logs(ctx context.Context, ref string, q base.LogQuery) iter.Seq2[base.LogLine, error] {
 	return func(yield func(base.LogLine, error) bool) {
 		c, err := e.find(ref)
@@ -33,16 +34,24 @@ func (e *Engine) Logs(ctx context.Context, ref string, q base.LogQuery) iter.Seq
 		}
 		reading, stop := context.WithCancel(ctx)
 		defer stop()
-		logs.Read(ctx, e.logDir(c.id), q, c.whenStopped(reading))(yield)
+		exited := c.nextExit()
+		ended := c.when(reading, func() bool { return exited() || !c.st.Running || c.st.Restarting })
+		logs.Read(ctx, e.logDir(c.id), q, ended)(yield)
 	}
 }
 
 // whenStopped returns a channel that is closed when the container does not run, unless ctx ends
 // first.
 func (c *instance) whenStopped(ctx context.Context) <-chan struct{} {
+	return c.when(ctx, func() bool { return !c.st.Running || c.removed })
+}
+
+// when returns a channel that is closed when done returns true, unless ctx ends first. It calls
+// done with mu held.
+func (c *instance) when(ctx context.Context, done func() bool) <-chan struct{} {
 	ended := make(chan struct{})
 	go func() { // ends with ctx at the latest
-		if c.await(ctx, func() bool { return !c.st.Running || c.removed }) == nil {
+		if c.await(ctx, done) == nil {
 			close(ended)
 		}
 	}()

@@ -26,17 +26,25 @@ func machine(cgroupParent string) runspec.Machine {
 		}
 	}
 	m.Raise = slices.Contains(m.Capabilities, "CAP_SYS_RESOURCE")
-	swap, weight := base.CgroupRoot+"/memory/memory.memsw.limit_in_bytes", base.CgroupRoot+"/blkio/blkio*.weight"
+	weight := base.CgroupRoot + "/blkio/blkio*.weight"
 	if cgroups.IsCgroup2UnifiedMode() {
-		swap, weight = "/proc/swaps", base.CgroupRoot+"/*/io*.weight" // the root has no limits to look at
+		weight = base.CgroupRoot + "/*/io*.weight" // the root has no limits to look at
 	} else {
 		m.MemoryTuning, m.NoSoftLimit = true, ignoresSoftLimit(cgroupParent)
 	}
-	m.SwapLimit, m.BlockWeight = anyMatch(swap), anyMatch(weight)
+	m.SwapLimit, m.BlockWeight = CanLimitSwap(), anyMatch(weight)
 	m.ReadOnlyTrees = setsMountAttributes()
 	// The count of a processor's overheating reveals the load of other containers.
 	m.Masked, _ = filepath.Glob("/sys/devices/system/cpu/cpu[0-9]*/thermal_throttle") // the pattern is well formed
 	return m
+}
+
+// CanLimitSwap reports whether the kernel limits the swap of containers.
+func CanLimitSwap() bool {
+	if cgroups.IsCgroup2UnifiedMode() {
+		return anyMatch("/proc/swaps") // the root has no limits to look at
+	}
+	return anyMatch(base.CgroupRoot + "/memory/memory.memsw.limit_in_bytes")
 }
 
 // ignoresSoftLimit tries a soft limit on an empty cgroup of version 1. New kernels still have the

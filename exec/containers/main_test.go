@@ -394,14 +394,14 @@ func (n *networks) Connect(ctx context.Context, e base.Endpoint) (base.Attachmen
 
 // dress adds what is made on networks of the swarm.
 func dress(at base.Attachment) base.Attachment {
-	at.Overlays, at.Nameserver, at.Search, at.Options = nil, nil, nil, nil
+	at.Overlays, at.Nameserver = nil, nil
 	for i, o := range at.Endpoint.Overlays {
 		o.Name = cmp.Or(o.Name, "name-of-"+o.Network)
 		at.Overlays = append(at.Overlays, base.OverlayAttachment{
 			Overlay: o, EndpointID: "endpoint-" + o.Network, Interface: fmt.Sprint("eth", i), MAC: "02:42:0a:00:01:05",
 			Gateways: []netip.Addr{netip.MustParseAddr("10.0.1.1"), netip.MustParseAddr("fd00::1")},
 		})
-		at.Nameserver, at.Search, at.Options = []string{"127.0.0.11"}, []string{"example.com"}, []string{"ndots:0"}
+		at.Nameserver = []string{"127.0.0.11"}
 	}
 	return at
 }

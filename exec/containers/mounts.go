@@ -1,6 +1,7 @@
 package containers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,9 @@ import (
 	"skep/appliance/base"
 	"skep/exec/runspec"
 )
+
+// sharedLabel is the mode that Docker shows for a volume that was asked for without one.
+const sharedLabel = "z"
 
 func invalid(format string, args ...any) error {
 	return base.Errorf(errdefs.ErrInvalidArgument, format, args...)
@@ -126,7 +130,7 @@ func (e *Engine) bind(ctx context.Context, text, driver string) (mountPoint, err
 			return mountPoint{}, invalid("invalid volume specification: '%s': only a bind mount can be %s", text, opts[0])
 		}
 		p, err := e.volume(ctx, volume.CreateRequest{Name: source, Driver: driver}, target, readOnly, noCopy)
-		p.Point.Mode = mode
+		p.Point.Mode = cmp.Or(mode, sharedLabel)
 		return p, err
 	}
 	// A missing directory is created, as by Docker.
@@ -171,7 +175,7 @@ func (e *Engine) volume(ctx context.Context, req volume.CreateRequest, target st
 			Driver: "local", Mode: "", RW: !readOnly,
 		},
 		Mount:  runspec.Mount{Source: v.Mountpoint, Target: target, ReadOnly: readOnly},
-		Volume: v.Name, Fill: !noCopy && !readOnly, Anonymous: req.Name == "",
+		Volume: v.Name, Fill: !noCopy, Anonymous: req.Name == "",
 	}, nil
 }
 
@@ -254,7 +258,7 @@ func (e *Engine) volumeMount(ctx context.Context, m *mount.Mount, bad func(strin
 		req.Driver, req.DriverOpts = d.Name, d.Options
 	}
 	p, err := e.volume(ctx, req, m.Target, m.ReadOnly, o.NoCopy)
-	p.Subpath = o.Subpath
+	p.Subpath, p.Point.Mode = o.Subpath, sharedLabel
 	return p, err
 }
 

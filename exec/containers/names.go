@@ -4,13 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
-
-	"github.com/moby/moby/api/types/container"
 
 	"skep/appliance/base"
 	"skep/exec/runspec"
@@ -19,21 +16,44 @@ import (
 // writeNames writes the container's hostname, hosts and resolv.conf.
 func (e *Engine) writeNames(r *record, at base.Attachment) error {
 	dir := e.dir(r.ID)
-	host := runspec.Hostname(r.ID, &r.Config)
-	resolv, err := resolver(&r.Host, at)
+	resolv, err := e.resolver(r, at)
 	if err != nil {
 		return err
 	}
+	named := r
+	if len(r.Host.ExtraHosts) == 0 {
+		named = e.networkOwner(r)
+	}
 	return errors.Join(
-		os.WriteFile(filepath.Join(dir, "hostname"), []byte(host+"\n"), 0o644),
-		os.WriteFile(filepath.Join(dir, "hosts"), hosts(r, at, host), 0o644),
+		os.WriteFile(filepath.Join(dir, "hostname"), []byte(runspec.Hostname(r.ID, &r.Config)+"\n"), 0o644),
+		os.WriteFile(filepath.Join(dir, "hosts"), hosts(named, at), 0o644),
 		os.WriteFile(filepath.Join(dir, "resolv.conf"), resolv, 0o644),
 	)
 }
 
-func hosts(r *record, at base.Attachment, host string) []byte {
+// networkOwner returns the container whose network r shares, or else r.
+func (e *Engine) networkOwner(r *record) *record {
+	if mode := r.Host.NetworkMode; mode.IsContainer() {
+		if other, err := e.find(mode.ConnectedContainer()); err == nil {
+			return new(other.rec())
+		}
+	}
+	return r
+}
+
+// hosts returns the container's file hosts. On the node's network that is the node's, unless the
+// user has added hosts: they could not override its lines.
+func hosts(r *record, at base.Attachment) []byte {
+	if r.Host.NetworkMode.IsHost() && len(r.Host.ExtraHosts) == 0 {
+		if node, err := os.ReadFile("/etc/hosts"); err == nil {
+			return node
+		}
+	}
 	var b bytes.Buffer
-	b.WriteString("127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\nfe00::\tip6-localnet\nff00::\tip6-mcastprefix\nff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n")
+	b.WriteString("127.0.0.1\tlocalhost\n")
+	if !r.disablesIPv6() {
+		b.WriteString("::1\tlocalhost ip6-localhost ip6-loopback\nfe00::\tip6-localnet\nff00::\tip6-mcastprefix\nff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n")
+	}
 	for _, extra := range r.Host.ExtraHosts {
 		name, ip := splitExtraHost(extra)
 		if ip == hostGateway {
@@ -46,15 +66,28 @@ func hosts(r *record, at base.Attachment, host string) []byte {
 			fmt.Fprintf(&b, "%s\t%s\n", ip, name)
 		}
 	}
-	names := host
-	if d := r.Config.Domainname; d != "" {
-		names = host + "." + d + " " + host
-	}
 	for _, p := range ownAddresses(at) {
-		fmt.Fprintf(&b, "%s\t%s\n", p.Addr(), names)
+		if p.Addr().Is4() || !r.disablesIPv6() {
+			fmt.Fprintf(&b, "%s\t%s\n", p.Addr(), r.ownNames())
+		}
 	}
 	return b.Bytes()
 }
+
+// ownNames returns the container's full host name and, if that has dots, its first label.
+func (r *record) ownNames() string {
+	full := runspec.Hostname(r.ID, &r.Config)
+	if r.Config.Domainname != "" {
+		full += "." + r.Config.Domainname
+	}
+	if short, _, dotted := strings.Cut(full, "."); dotted {
+		return full + " " + short
+	}
+	return full
+}
+
+// disablesIPv6 reports whether the container turns IPv6 off for all of its interfaces.
+func (r *record) disablesIPv6() bool { return r.Host.Sysctls["net.ipv6.conf.all.disable_ipv6"] == "1" }
 
 // ownAddresses returns the addresses that the file hosts gives the container's name: those
 // on networks with names, or else the one on the default bridge. Those in the routing mesh have no
@@ -75,69 +108,4 @@ func ownAddresses(at base.Attachment) []netip.Prefix {
 		own = append(own, p)
 	}
 	return own
-}
-
-// resolver returns the container's resolv.conf: with the user's servers, else those of its
-// network, else those of the node without its loopback addresses. On networks with names
-// it has only the node's resolver, which forwards to the user's servers.
-func resolver(h *container.HostConfig, at base.Attachment) ([]byte, error) {
-	node, err := os.ReadFile("/etc/resolv.conf")
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("read node's resolver: %w", err)
-	}
-	var servers, search, options []string
-	named := len(at.Overlays) > 0 || at.OnUserDefined()
-	if !named {
-		for _, a := range h.DNS {
-			servers = append(servers, a.String())
-		}
-	}
-	if len(servers) == 0 {
-		servers = append(servers, at.Nameserver...)
-	}
-	own := at.Namespace == ""
-	mine := len(servers) == 0
-	for line := range strings.Lines(string(node)) {
-		f := strings.Fields(line)
-		if len(f) < 2 {
-			continue
-		}
-		switch f[0] {
-		case "nameserver":
-			ip, err := netip.ParseAddr(f[1])
-			if mine && err == nil && (own || !ip.IsLoopback()) {
-				servers = append(servers, f[1])
-			}
-		case "search":
-			search = f[1:]
-		case "options":
-			options = f[1:]
-		}
-	}
-	switch {
-	case len(at.Search) > 0:
-		search = at.Search
-	case len(h.DNSSearch) > 0:
-		search = h.DNSSearch
-	}
-	switch {
-	case len(at.Options) > 0:
-		options = at.Options
-	case len(h.DNSOptions) > 0:
-		options = h.DNSOptions
-	case named:
-		// A name without a dot is looked up as a service before search domains are tried.
-		options = []string{"ndots:0"}
-	}
-	var b bytes.Buffer
-	for _, s := range servers {
-		fmt.Fprintf(&b, "nameserver %s\n", s)
-	}
-	if len(search) > 0 && search[0] != "." {
-		fmt.Fprintf(&b, "search %s\n", strings.Join(search, " "))
-	}
-	if len(options) > 0 {
-		fmt.Fprintf(&b, "options %s\n", strings.Join(options, " "))
-	}
-	return b.Bytes(), nil
 }

@@ -12,9 +12,16 @@ import (
 	"skep/exec/runspec"
 )
 
-// pinNamespaces replaces the names in --pid=container:… and --ipc=container:… by IDs: a name
+// pinNamespaces replaces the names in --network, --pid and --ipc=container:… by IDs: a name
 // may later be another container's.
 func (e *Engine) pinNamespaces(h *container.HostConfig) error {
+	if h.NetworkMode.IsContainer() {
+		other, err := e.find(h.NetworkMode.ConnectedContainer())
+		if err != nil {
+			return err
+		}
+		h.NetworkMode = container.NetworkMode("container:" + other.id)
+	}
 	if h.PidMode.IsContainer() {
 		other, err := e.find(h.PidMode.Container())
 		if err != nil {

@@ -81,8 +81,10 @@ func (e *Engine) endpoint(r *record, standalone []base.Overlay) (base.Endpoint, 
 	if before > 0 {
 		ep.Interface = fmt.Sprintf("eth%d", before)
 	}
-	if h, links := &r.Host, e.dnsLinks(r); len(h.DNS)+len(h.DNSSearch)+len(h.DNSOptions)+len(links) > 0 {
-		ep.DNS = &base.ResolverConfig{Nameservers: h.DNS, Search: h.DNSSearch, Options: h.DNSOptions, Links: links}
+	dns := e.cfg.Defaults.resolver(&r.Host)
+	dns.Links = e.dnsLinks(r)
+	if len(dns.Nameservers)+len(dns.Search)+len(dns.Options)+len(dns.Links) > 0 {
+		ep.DNS = &dns
 	}
 	return ep, nil
 }

@@ -37,8 +37,8 @@ type record struct {
 type mountPoint struct {
 	Point container.MountPoint
 	Mount runspec.Mount
-	// Volume is the name of the volume, empty for other mounts. Fill says that an
-	// empty volume gets the files that the image has there. An Anonymous volume is
+	// Volume is the name of the volume, empty for other mounts. Fill says that at a
+	// start an empty volume gets the files that the image has there. An Anonymous volume is
 	// removed with the container.
 	Volume          string `json:",omitempty"`
 	Fill, Anonymous bool   `json:",omitempty"`

@@ -146,7 +146,7 @@ func (e *Engine) Rename(ctx context.Context, ref, name string) error {
 		return invalid("Renaming a container with the same name as its current name")
 	}
 	if _, err := e.reserveName(name, c.id); err != nil {
-		return err
+		return fmt.Errorf("Error when allocating new name: %w", err) //nolint:staticcheck // Docker's text
 	}
 	old := r.Name
 	r.Name = name

@@ -52,10 +52,12 @@ func (e *Engine) networkSettings(c *instance, r *record) *container.NetworkSetti
 }
 
 // setHostname sets the container's host name if the user did not: its short ID, or the
-// node's name on the node's own network.
-func (r *record) setHostname() (err error) {
+// name of the node or container whose network it shares.
+func (e *Engine) setHostname(r *record) (err error) {
 	switch {
 	case r.Config.Hostname != "" || r.Host.UTSMode.IsHost():
+	case r.Host.NetworkMode.IsContainer():
+		r.Config.Hostname = e.networkOwner(r).Config.Hostname
 	case r.Host.NetworkMode.IsHost():
 		if r.Config.Hostname, err = os.Hostname(); err != nil {
 			return fmt.Errorf("name container's host: %w", err)

@@ -172,9 +172,10 @@ func TestStandalone_SeesItsNetworkInItsFiles(t *testing.T) {
 	req := onNetwork(nil, "read", "/etc/resolv.conf", "read", "/etc/hosts")
 	req.Hostname = "myhost"
 	req.HostConfig.DNS = []netip.Addr{netip.MustParseAddr("192.0.2.53")}
+	req.HostConfig.DNSSearch, req.HostConfig.DNSOptions = []string{"example.com"}, []string{"rotate"}
 	req.HostConfig.ExtraHosts = []string{"gate:host-gateway"}
 	code, out, errs := run(t, e, req)
-	want := "nameserver 127.0.0.11\nsearch example.com\noptions ndots:0\n"
+	want := "nameserver 127.0.0.11\nsearch example.com\noptions rotate ndots:0\n"
 	if code != 0 || len(out) < len(want) || out[:len(want)] != want {
 		t.Errorf("resolv.conf: %d, %q, %s", code, out, errs)
 	}

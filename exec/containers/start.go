@@ -96,6 +96,7 @@ func (e *Engine) start(ctx context.Context, c *instance) error {
 		s.Running, s.Paused, s.Restarting, s.OOMKilled = true, false, false, false
 		s.Pid, s.ExitCode, s.Error, s.Stopped = proc.PID, 0, "", false
 		s.StartedAt = time.Now().UTC()
+		c.resetHealthLocked()
 	})
 	if err := e.saveState(c.id, &s); err != nil {
 		e.cfg.Logger.WarnContext(ctx, "could not save the start of a container", "container", c.id[:12], "err", err)
@@ -150,7 +151,7 @@ func (e *Engine) launch(ctx context.Context, c *instance) (*shim.Process, error)
 		ID: c.id, RunDir: run, StateRoot: e.stateRoot(),
 		Process: spec.Process, User: r.Config.User, Groups: r.Host.GroupAdd,
 		Root: &reexec.Root{
-			Spec: spec, Lower: append(slices.Clone(rootfs.Lower), filepath.Join(e.dir(c.id), "lower")),
+			Spec: spec, Lower: append(slices.Clone(rootfs.Lower), e.bottomLayer(c.id)),
 			Upper: filepath.Join(e.dir(c.id), "upper"), Work: filepath.Join(e.dir(c.id), "work"),
 			Files: r.Extra.Files, FilesDir: filepath.Join(run, "files"), Binds: binds,
 		},
@@ -217,7 +218,9 @@ func (e *Engine) notStarted(ctx context.Context, c *instance, cause error) error
 	e.clean(ctx, c.id)
 	text := cause.Error()
 	if _, ok := errors.AsType[*shim.CreateError](cause); ok {
-		text = "failed to create task for container: failed to create shim task: OCI runtime create failed: runc create failed: " + text + ": unknown"
+		if !strings.HasPrefix(strings.ToLower(text), "unable to find") { // Docker looks up users and groups itself
+			text = "failed to create task for container: failed to create shim task: OCI runtime create failed: runc create failed: " + text + ": unknown"
+		}
 		cause = base.Errorf(errdefs.ErrInvalidArgument, "%s", text)
 	}
 	s := c.update(func(s *status) {

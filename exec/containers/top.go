@@ -30,7 +30,7 @@ func (e *Engine) Top(ctx context.Context, ref, psArgs string) (container.TopResp
 	case s.Restarting:
 		return container.TopResponse{}, base.Errorf(errdefs.ErrConflict, "container %s is restarting, wait until the container is running", c.id)
 	case !s.Running:
-		return container.TopResponse{}, base.Errorf(errdefs.ErrConflict, "container %s is not running", ref)
+		return container.TopResponse{}, base.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
 	}
 	columns, err := psColumns(psArgs)
 	if err != nil {

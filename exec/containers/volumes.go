@@ -43,7 +43,7 @@ func (e *Engine) prepareVolumes(ctx context.Context, r *record, root *reexec.Roo
 			return done, invalid("volume %s is in memory and has no subpath %s: mount all of it", p.Volume, p.Subpath)
 		}
 		if p.Fill && (m == nil || !m.Shared) {
-			root.CopyUp = append(root.CopyUp, reexec.CopyUp{Volume: e.volumeSource(r, p), Target: p.Mount.Target})
+			root.CopyUp = append(root.CopyUp, e.copyUp(r, p, m == nil))
 		}
 	}
 	return done, nil
@@ -90,7 +90,8 @@ func (e *Engine) volumesFrom(from []string) (list []mountPoint, err error) {
 				continue
 			}
 			p.Mount.ReadOnly = p.Mount.ReadOnly || readOnly
-			// A container that only holds volumes is never started, so it has not filled them.
+			// A container that only holds volumes is never started, so it has not filled
+			// those with mount options.
 			p.Fill = p.Fill && other.status().StartedAt.IsZero()
 			p.Point.RW, p.Point.Mode = !p.Mount.ReadOnly, ""
 			list = append(list, p)

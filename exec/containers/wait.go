@@ -16,10 +16,7 @@ func (e *Engine) Wait(_ context.Context, ref string, until container.WaitConditi
 	if err != nil {
 		return nil, err
 	}
-	c.mu.Lock()
-	exitCount := c.exitCount
-	c.mu.Unlock()
-	ended := func() bool { return c.exitCount > exitCount || c.removed }
+	ended := c.nextExit()
 	var done func() bool
 	switch until {
 	case "", container.WaitConditionNotRunning:

@@ -42,9 +42,3 @@ type File struct {
 	UID, GID int
 	Mode     fs.FileMode
 }
-
-// CopyUp fills an empty volume with the files that the image has at its mount point.
-type CopyUp struct {
-	Volume string // directory on the node
-	Target string // path in the container
-}

@@ -1,14 +1,11 @@
 package reexec
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"strconv"
 	"strings"
 
-	cfs "github.com/containerd/continuity/fs"
 	"golang.org/x/sys/unix"
 )
 
@@ -45,38 +42,4 @@ func overlayOptions(lower []string, upper, work string) string {
 		return options
 	}
 	return options + ",upperdir=" + escape.Replace(upper) + ",workdir=" + escape.Replace(work)
-}
-
-func (c CopyUp) do(root string) error {
-	if empty, err := isEmpty(c.Volume); err != nil || !empty {
-		return err
-	}
-	r, err := os.Open(root)
-	if err != nil {
-		return fmt.Errorf("fill volume: %w", err)
-	}
-	defer r.Close()
-	src, err := openIn(r, c.Target, unix.O_DIRECTORY)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) {
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("fill volume: %w", err)
-	}
-	defer src.Close()
-	if err := cfs.CopyDir(c.Volume, "/proc/self/fd/"+strconv.Itoa(int(src.Fd()))+"/."); err != nil {
-		return fmt.Errorf("fill volume from %s: %w", c.Target, err)
-	}
-	return nil
-}
-
-func isEmpty(dir string) (bool, error) {
-	entries, err := os.ReadDir(dir)
-	if errors.Is(err, unix.ENOTDIR) { // a subpath may be a file
-		return false, nil
-	}
-	if err != nil {
-		return false, fmt.Errorf("look into volume: %w", err)
-	}
-	return len(entries) == 0, nil
 }

@@ -24,7 +24,7 @@ type Overlay struct {
 	// Merged is the mounted overlay, without other mounts in it.
 	Merged *Root
 	// Upper is the directory of the writable layer, Lower are those of the image, the topmost
-	// first. Empty is an empty directory.
+	// first. Empty is a directory below them, with no more than the files that every container has.
 	Upper string
 	Lower []string
 	Empty string

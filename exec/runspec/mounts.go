@@ -46,7 +46,7 @@ func (in *Input) mounts() []specs.Mount {
 		{"/etc/resolv.conf", in.Paths.Resolv}, {"/etc/hostname", in.Paths.Hostname}, {"/etc/hosts", in.Paths.Hosts},
 	} {
 		if f[1] != "" {
-			list = append(list, specs.Mount{Destination: f[0], Type: "bind", Source: f[1], Options: []string{"rbind", "rprivate"}})
+			list = append(list, Mount{Source: f[1], ReadOnly: in.Host.ReadonlyRootfs}.spec(f[0], false))
 		}
 	}
 	if in.wantsInit() {

@@ -28,6 +28,14 @@ type Mounting struct {
 	Done func()
 }
 
+// IsDirectory reports whether a volume is a plain directory, without mount options.
+func (s *Store) IsDirectory(name string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	v := s.vols[name]
+	return v != nil && len(v.metadata.Options) == 0
+}
+
 // Mount returns how to mount a volume, with the address of its server. It returns nil for a
 // volume that is a plain directory. To avoid a deadlock, call it for the volumes of a container
 // in the order of their names.

@@ -75,7 +75,7 @@ func TestCreate_RefusesOptions(t *testing.T) {
 	for _, tt := range tests {
 		var told []string
 		s := open(t, t.TempDir(), &told)
-		if v, err := s.Create(t.Context(), volume.CreateRequest{Name: "vol", DriverOpts: tt.opts}); err == nil || !strings.HasPrefix(err.Error(), tt.want) {
+		if v, err := s.Create(t.Context(), volume.CreateRequest{Name: "vol", DriverOpts: tt.opts}); err == nil || !strings.HasPrefix(err.Error(), "create vol: "+tt.want) {
 			t.Errorf("%v: made %+v, %v; want %s", tt.opts, v, err, tt.want)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 // ownNames returns what the store puts into a volume's directory, the metadata last.
 func ownNames() []string {
-	return []string{dataDir, metadataFile + ".new", metadataFile + ".damaged", metadataFile}
+	return []string{dataDir, stagingDir, metadataFile + ".new", metadataFile + ".damaged", metadataFile}
 }
 
 // hasForeign reports whether a directory has something that the store did not put there.

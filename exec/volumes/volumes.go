@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -35,6 +36,7 @@ const Anonymous = "com.docker.volume.anonymous"
 const (
 	metadataFile = "volume.json"
 	dataDir      = "_data"
+	stagingDir   = "_data.new"
 )
 
 // Store is the node's local volumes. Its methods may be called from any goroutine.
@@ -86,6 +88,9 @@ func Open(cfg Config) (*Store, error) {
 
 // Path returns the directory with a volume's data.
 func (s *Store) Path(name string) string { return filepath.Join(s.cfg.Dir, name, dataDir) }
+
+// Staging returns where an image's files are put together before they move into a new volume.
+func (s *Store) Staging(name string) string { return filepath.Join(s.cfg.Dir, name, stagingDir) }
 
 // Hold records that a container uses a volume, which prevents its removal.
 func (s *Store) Hold(name, container string) error {
@@ -147,7 +152,7 @@ func check(req *volume.CreateRequest) error {
 		return base.Errorf(errdefs.ErrNotImplemented, "cluster volumes are not supported by this node")
 	}
 	if _, err := parseOptions(req.DriverOpts); err != nil {
-		return err
+		return fmt.Errorf("create %s: %w", cmp.Or(req.Name, "volume"), err)
 	}
 	if len(req.Name) == 1 {
 		return base.Errorf(errdefs.ErrInvalidArgument, "volume name is too short, names should be at least two alphanumeric characters")

@@ -23,6 +23,9 @@ import (
 // has to be released.
 func (n *nodeNetwork) allocate(container string, l base.Local, d *base.Device) (err error) {
 	for i, c := range n.IPAM.Config {
+		if i > 0 && l.DisablesIPv6() {
+			break // the subnet of IPv4 comes first
+		}
 		var addr netip.Addr
 		if j := slices.IndexFunc(l.Addresses, func(a netip.Addr) bool { return a.Is4() == c.Gateway.Is4() }); j >= 0 {
 			addr, err = l.Addresses[j], n.pools[i].Claim(l.Addresses[j])

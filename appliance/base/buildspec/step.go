@@ -1,0 +1,4 @@
+package buildspec
+
+// StepLabel is on the containers that run the steps of a build.
+const StepLabel = "skep.build"
