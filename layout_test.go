@@ -33,7 +33,7 @@ func may() map[string][]string {
 		"exec/tasks": {"appliance/base", "store/object", "exec"},
 		// Every container's start pays for what exec/reexec imports.
 		"exec/reexec":      {"exec/shim"},
-		"appliance/config": {},
+		"appliance/config": {"appliance/base/logconfig"},
 		"appliance/wire":   {"appliance/base", "store/object", "pki", "appliance/boot/gpt"},
 		"appliance/boot":   {"appliance/base", "appliance/config", "appliance/nodefile", "net/link"},
 		// It keeps containers from the metadata service.

@@ -3,6 +3,7 @@ package appliance
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -20,8 +21,10 @@ import (
 	"github.com/opencontainers/cgroups"
 	"golang.org/x/sys/unix"
 
+	"skep/appliance/base"
 	"skep/appliance/base/logconfig"
 	"skep/appliance/config"
+	"skep/exec/containers"
 	"skep/exec/tasks"
 	"skep/store/object"
 )
@@ -43,11 +46,13 @@ type host struct {
 	kernel   string
 	os       string
 	osID     string
+	// logDriver is the node file's, or empty.
+	logDriver string
 }
 
-func readHost(id, hostname, root string, file config.Swarm) (*host, error) {
-	h := &host{id: id, hostname: hostname, root: root, generic: genericResources(file.GenericResources)}
-	h.labels.Store(&file.Labels)
+func readHost(id, root string, file *config.Config) (*host, error) {
+	h := &host{id: id, hostname: file.Hostname, root: root, generic: genericResources(file.Swarm.GenericResources), logDriver: file.Containers.Log.Driver}
+	h.labels.Store(&file.Swarm.Labels)
 	var u unix.Utsname
 	if err := unix.Uname(&u); err != nil {
 		return nil, fmt.Errorf("uname: %w", err)
@@ -118,7 +123,7 @@ func (h *host) Info(context.Context) (system.Info, error) {
 		DriverStatus:    [][2]string{{"Supports d_type", "true"}, {"Native Overlay Diff", "true"}},
 		Plugins:         system.PluginsInfo{Volume: []string{"local"}, Network: []string{"bridge", "host", "ipvlan", "macvlan", "null", "overlay"}, Log: logconfig.Drivers()},
 		MemoryLimit:     true,
-		SwapLimit:       true,
+		SwapLimit:       containers.CanLimitSwap(),
 		CPUCfsPeriod:    true,
 		CPUCfsQuota:     true,
 		CPUShares:       true,
@@ -127,7 +132,7 @@ func (h *host) Info(context.Context) (system.Info, error) {
 		IPv4Forwarding:  true,
 		NGoroutines:     runtime.NumGoroutine(),
 		SystemTime:      time.Now().UTC().Format(time.RFC3339Nano),
-		LoggingDriver:   "json-file",
+		LoggingDriver:   cmp.Or(h.logDriver, logconfig.JSONFile),
 		CgroupDriver:    "cgroupfs",
 		CgroupVersion:   cgroupVersion,
 		KernelVersion:   h.kernel,
@@ -140,7 +145,7 @@ func (h *host) Info(context.Context) (system.Info, error) {
 		DockerRootDir:   h.root,
 		Name:            h.hostname,
 		Labels:          labels,
-		ServerVersion:   Version,
+		ServerVersion:   base.DockerVersion,
 		Runtimes:        map[string]system.RuntimeWithStatus{"libcontainer": {Runtime: system.Runtime{Path: "libcontainer"}}},
 		DefaultRuntime:  "libcontainer",
 		// Containers go on when the daemon stops, as with Docker's live restore.
@@ -156,7 +161,6 @@ func (h *host) Info(context.Context) (system.Info, error) {
 // Version returns what `docker version` shows of the server. The API adds its own versions.
 func (h *host) Version(context.Context) (system.VersionResponse, error) {
 	return system.VersionResponse{
-		Platform:      system.PlatformInfo{Name: "Skep"},
 		Version:       Version,
 		Os:            "linux",
 		Arch:          runtime.GOARCH,

@@ -89,6 +89,8 @@ func (n *node) openNetworks(ctx context.Context) (err error) {
 		Dir:     n.dir.join("network"),
 		RunDir:  n.dir.join("run"),
 		Scope:   n.dir.scope(),
+		Subnet:  n.cfg.Containers.Subnet,
+		Ranges:  bridgeRanges(n.cfg.Containers.AddressPools),
 		Name:    func(id string) string { return n.containerName(ctx, id) },
 		Names:   n.network.names.SetLocal,
 		Publish: n.journal.Publish,
@@ -97,6 +99,7 @@ func (n *node) openNetworks(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	n.noteFlaw(ctx, "containers.subnet", n.network.own.Bridge().Refused)
 	if err := n.openSwarmNetworks(ctx, logger); err != nil {
 		return err
 	}

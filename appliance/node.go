@@ -269,7 +269,7 @@ func (n *node) openPreUnlock(context.Context) (err error) {
 		n.logger.Warn("started without a damaged file", "lost", lost)
 		n.lost = append(n.lost, lost)
 	}
-	n.host, err = readHost(n.dir.scope(), n.cfg.Hostname, n.dir.path, n.cfg.Swarm)
+	n.host, err = readHost(n.dir.scope(), n.dir.path, n.cfg)
 	return err
 }
 
@@ -353,6 +353,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		StandaloneAttachments: n.standalone,
 		Volumes:               n.volumes,
 		Sealer:                n.keys.Keyring(),
+		Defaults:              containerDefaults(n.cfg.Containers),
 		Publish:               n.journal.Publish,
 		Started:               n.network.keeper.ContainerStarted,
 		Logger:                n.logger.With("part", "containers"),

@@ -88,6 +88,7 @@ func look(ctx context.Context, c client.APIClient) (view, error) {
 		return view{}, err
 	}
 	v := view{info: info.Info, api: c.ClientVersion()}
+	v.info.ServerVersion = cmp.Or(ownVersion(ctx, c), v.info.ServerVersion)
 	if v.network, err = health(ctx, c, v.info.Swarm.LocalNodeState); err != nil {
 		return view{}, err
 	}

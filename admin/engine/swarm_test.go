@@ -2,6 +2,7 @@ package engine_test
 
 import (
 	"net/netip"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -96,7 +97,8 @@ func TestSystem_AnswersAsClientsExpect(t *testing.T) {
 	}
 	c := m.client(t)
 	v, err := c.ServerVersion(t.Context(), client.ServerVersionOptions{})
-	if err != nil || v.APIVersion != "1.56" || v.MinAPIVersion != "1.24" || len(v.Components) != 1 {
+	if err != nil || v.APIVersion != "1.56" || v.MinAPIVersion != "1.24" || v.Version != v.Components[0].Version ||
+		!regexp.MustCompile(`^\d\d\.\d+\.\d+$`).MatchString(v.Version) || v.Components[1].Name != "Skep" || v.Platform.Name != "Skep "+v.Components[1].Version {
 		t.Errorf("version %+v, %v", v, err)
 	}
 	var info system.Info

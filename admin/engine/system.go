@@ -11,6 +11,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/problems"
+	"skep/appliance/base"
 )
 
 func (a *API) systemRoutes() []admin.Route {
@@ -57,6 +58,8 @@ func (a *API) version(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	own := v.Version
+	v.Version, v.Platform.Name = base.DockerVersion, base.Product+" "+own
 	v.APIVersion, v.MinAPIVersion = versionString(maxVersion), versionString(minVersion)
 	v.Components = []system.ComponentVersion{{
 		Name:    "Engine",
@@ -72,7 +75,7 @@ func (a *API) version(w http.ResponseWriter, r *http.Request) error {
 			"KernelVersion": v.KernelVersion,
 			"Experimental":  "false",
 		},
-	}}
+	}, {Name: base.Product, Version: own}}
 	return writeJSON(w, http.StatusOK, v)
 }
 

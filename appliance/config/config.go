@@ -26,6 +26,7 @@ type Config struct {
 	Admin      Admin
 	Registries []Registry
 	Images     Images
+	Containers Containers
 	Pool       NodePool
 	Network    Network
 	OS         OS

@@ -27,6 +27,7 @@ func (d *decoder) config(n *yaml.Node, c *Config) {
 		{"images", func(n *yaml.Node, key string) {
 			d.mapping(n, key, d.strs("preload", "an absolute path", &c.Images.Preload, absolute), d.boolean("keep", &c.Images.Keep), d.trust(&c.Images.Trust))
 		}},
+		d.containers(&c.Containers),
 		d.pool(&c.Pool),
 		{"network", func(n *yaml.Node, key string) { d.network(n, key, &c.Network) }},
 		{"os", func(n *yaml.Node, key string) { d.os(n, key, &c.OS) }},

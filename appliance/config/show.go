@@ -20,8 +20,9 @@ type (
 			Keep    bool        `yaml:"keep,omitempty"`
 			Trust   []TrustRule `yaml:"trust,omitempty"`
 		} `yaml:"images,omitempty"`
-		Pool    NodePool `yaml:"pool"`
-		Network struct {
+		Containers shownContainers `yaml:"containers,omitempty"`
+		Pool       NodePool        `yaml:"pool"`
+		Network    struct {
 			Interfaces []shownInterface `yaml:"interfaces,omitempty"`
 			NTP        []string         `yaml:"ntp,omitempty"`
 		} `yaml:"network,omitempty"`
@@ -101,7 +102,7 @@ func (c *Config) YAML() ([]byte, error) {
 	for _, i := range c.Network.Interfaces {
 		out.Network.Interfaces = append(out.Network.Interfaces, showInterface(i))
 	}
-	out.Pool = c.Pool
+	out.Containers, out.Pool = showContainers(c.Containers), c.Pool
 	out.Network.NTP = c.Network.NTP
 	out.OS.UpdateKey = c.OS.UpdateKey
 	out.Log.Level, out.Log.Format = c.Log.Level, c.Log.Format

@@ -40,6 +40,11 @@ func keysOf(c *config.Config, entering machine.Effect) []key {
 		{"images.preload", restart, c.Images.Preload},
 		{"images.keep", now, c.Images.Keep},
 		{"images.trust", now, c.Images.Trust},
+		{"containers.subnet", machine.Reboot, c.Containers.Subnet}, // running containers have its addresses
+		{"containers.address_pools", restart, c.Containers.AddressPools},
+		{"containers.dns", restart, c.Containers.DNS},
+		{"containers.ulimits", restart, c.Containers.Ulimits},
+		{"containers.log", restart, c.Containers.Log},
 		{"pool", restart, c.Pool},
 		{"network.interfaces", restart, c.Network.Interfaces}, // the node chooses its addresses when it starts
 		{"network.ntp", now, c.Network.NTP},

@@ -33,6 +33,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -61,6 +62,8 @@ type Config struct {
 	// Ranges are the blocks that the bridges' subnets are chosen from. The default is
 	// [ipam.NodeRanges].
 	Ranges []ipam.Range
+	// Subnet, if it is valid, is the user's choice for the default bridge.
+	Subnet netip.Prefix
 	// Name returns the name of a container, for lists and errors. The default is none.
 	Name func(id string) string
 	// Names takes the names on the users' networks whenever they change, and Publish the
@@ -157,7 +160,9 @@ func (a *Attach) open(ctx context.Context, c Config) (err error) {
 	}
 	name := "sk" + c.Scope
 	a.bridge, err = bridge.Open(ctx, bridge.Config{
-		Dir: c.Dir, Name: name, Ranges: c.Ranges, Link: a.link, Taken: local.Allocated(defs), Busy: anyOnBridge(found),
+		// The node needs this bridge, even if the user's ranges have no room for it.
+		Ranges: slices.Concat(c.Ranges, ipam.NodeRanges()),
+		Dir:    c.Dir, Name: name, Wanted: c.Subnet, Link: a.link, Taken: local.Allocated(defs), Busy: anyOnBridge(found),
 	})
 	if err != nil {
 		return err
@@ -244,11 +249,13 @@ type Bridge struct {
 	Gateway netip.Addr
 	// Sandbox is the address of the routing mesh, which no container gets.
 	Sandbox netip.Addr
+	// Refused says why the bridge cannot have [Config.Subnet].
+	Refused error
 }
 
 // Bridge returns the network of endpoints on "bridge".
 func (a *Attach) Bridge() Bridge {
-	return Bridge{Name: a.bridge.Name, Subnet: a.bridge.Subnet, Gateway: a.bridge.Gateway, Sandbox: a.sandbox()}
+	return Bridge{Name: a.bridge.Name, Subnet: a.bridge.Subnet, Gateway: a.bridge.Gateway, Sandbox: a.sandbox(), Refused: a.bridge.Refused}
 }
 
 func (a *Attach) sandbox() netip.Addr { return a.bridge.Gateway.Next() }

@@ -210,13 +210,20 @@ func TestOpen_RefusesABadScope(t *testing.T) {
 	}
 }
 
-func TestOpen_FailsWithoutAFreeSubnet(t *testing.T) {
-	_, err := attach.Open(t.Context(), attach.Config{
+func TestOpen_FindsASubnetIfTheUsersAreInUse(t *testing.T) {
+	a, err := attach.Open(t.Context(), attach.Config{
 		Dir: t.TempDir(), RunDir: t.TempDir(), Scope: "bbbbbb", Logger: slog.New(slog.DiscardHandler),
 		Ranges: []ipam.Range{{Base: netip.MustParsePrefix("127.0.0.0/16"), Bits: 24}},
+		Subnet: netip.MustParsePrefix("127.9.0.0/16"),
 	})
-	if !errors.Is(err, errdefs.ErrResourceExhausted) {
-		t.Errorf("got %v", err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if b := a.Bridge(); !b.Subnet.Addr().IsPrivate() || b.Refused == nil {
+		t.Errorf("the bridge is %+v", b)
+	}
+	if err = errors.Join(a.Destroy(t.Context()), a.Close()); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -36,6 +37,8 @@ type Config struct {
 	Name   string // of the device
 	Ranges []ipam.Range
 	Link   *link.Conn
+	// Wanted, if it is valid, is the user's subnet.
+	Wanted netip.Prefix
 	// Taken are the subnets of the node's other networks, whose bridges may not exist yet.
 	Taken []netip.Prefix
 	// Busy is set if there are endpoints, so that the subnet cannot be changed.
@@ -51,6 +54,8 @@ type Bridge struct {
 	// IDs are the API's IDs of the networks bridge, host and none.
 	IDs     map[string]string
 	Created time.Time
+	// Refused is set if the wanted subnet is in use.
+	Refused error
 
 	link *link.Conn
 }
@@ -65,8 +70,8 @@ type choice struct {
 // networks returns the names of the networks that every node has.
 func networks() []string { return []string{"bridge", "host", "none"} }
 
-// Open makes the device. Its subnet is the one on disk, or a new one if there is none,
-// or if the machine has got a route into it and there are no endpoints.
+// Open makes the device. While there are endpoints, its subnet is the one on disk. Otherwise it
+// is the first that the machine does not use of: the wanted one, the one on disk, a new one.
 func Open(ctx context.Context, c Config) (*Bridge, error) {
 	// Two nodes of one machine must not choose at the same time, since neither would
 	// see the other's device yet.
@@ -123,10 +128,12 @@ func choose(c Config) (*Bridge, error) {
 		return nil, err
 	}
 	taken = append(taken, c.Taken...)
-	if !ch.Subnet.IsValid() || (!c.Busy && overlaps(ch.Subnet, taken)) {
-		if ch.Subnet, err = ipam.FirstFree(c.Ranges, taken); err != nil {
-			return nil, err
-		}
+	subnet, err := c.subnet(ch.Subnet, taken)
+	if err != nil {
+		return nil, err
+	}
+	if subnet != ch.Subnet {
+		ch.Subnet = subnet
 		if err = save(path, ch); err != nil {
 			return nil, fmt.Errorf("save networks: %w", err)
 		}
@@ -137,8 +144,29 @@ func choose(c Config) (*Bridge, error) {
 	}
 	return &Bridge{
 		Name: c.Name, Subnet: ch.Subnet, Gateway: ch.Subnet.Addr().Next(), MTU: mtu,
-		IDs: ch.IDs, Created: ch.Created, link: c.Link,
+		IDs: ch.IDs, Created: ch.Created, Refused: c.refusal(subnet, taken), link: c.Link,
 	}, nil
+}
+
+// subnet chooses the bridge's subnet. last is the one on disk.
+func (c Config) subnet(last netip.Prefix, taken []netip.Prefix) (netip.Prefix, error) {
+	if last.IsValid() && c.Busy {
+		return last, nil
+	}
+	for _, s := range []netip.Prefix{c.Wanted, last} {
+		if s.IsValid() && !slices.ContainsFunc(taken, s.Overlaps) {
+			return s, nil
+		}
+	}
+	return ipam.FirstFree(c.Ranges, taken)
+}
+
+func (c Config) refusal(chosen netip.Prefix, taken []netip.Prefix) error {
+	i := slices.IndexFunc(taken, c.Wanted.Overlaps)
+	if i < 0 || chosen == c.Wanted {
+		return nil
+	}
+	return fmt.Errorf("containers.subnet: %s overlaps %s, which the machine uses; the default bridge has %s", c.Wanted, taken[i], chosen)
 }
 
 // Ensure makes the device with its address and settings, and enables forwarding on the
@@ -154,15 +182,6 @@ func (b *Bridge) Ensure() (made bool, err error) {
 
 // Remove removes the device.
 func (b *Bridge) Remove() error { return b.link.Remove(b.Name) }
-
-func overlaps(s netip.Prefix, taken []netip.Prefix) bool {
-	for _, t := range taken {
-		if t.Overlaps(s) {
-			return true
-		}
-	}
-	return false
-}
 
 // load reads the choice, if there is one. A damaged file is renamed: a new choice is
 // likely to be the same.

@@ -56,7 +56,17 @@ func (m Machine) Check(ctx context.Context, from, to *config.Config) error {
 	} else { // else the addresses are not known yet, and the trial shows
 		errs = append(errs, m.swarm(ctx, from.Swarm, to.Swarm), m.listeners(ctx, to.Admin.Listen))
 	}
-	return errors.Join(append(errs, kernel(from, to, sameNetwork), m.disks(from, to))...)
+	return errors.Join(append(errs, kernel(from, to, sameNetwork), m.disks(from, to), m.bridge(from.Containers.Subnet, to.Containers.Subnet))...)
+}
+
+// bridge refuses a new subnet for containers that has an address of the machine.
+func (m Machine) bridge(from, to netip.Prefix) error {
+	for _, i := range m.Interfaces {
+		if j := slices.IndexFunc(i.Addresses, to.Overlaps); j >= 0 && to != from {
+			return fmt.Errorf("containers.subnet: %s overlaps %s of %s; choose a range that the machine does not use", to, i.Addresses[j], i.Name)
+		}
+	}
+	return nil
 }
 
 // ImageKeys returns the keys of c that only the OS image has, with their values.
