@@ -3,7 +3,7 @@ VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
 COMMIT ?= $(shell git rev-parse --short HEAD 2>/dev/null || echo unknown)
 export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL WITH
 
-.PHONY: build clients image packages install demo test test-race test-image test-clients soak chaos bench lint fuzz
+.PHONY: build clients image packages install demo test test-race test-image test-clients compare soak chaos bench lint fuzz
 
 build: ## bin/skep, static, with the program that containers start from in it
 	.ci/build
@@ -38,6 +38,9 @@ test-image: build ## nodes, the OS image and the packages on emulated machines; 
 
 test-clients: ## the command line for macOS and Windows is vetted, and runs under Wine
 	.ci/test-clients
+
+compare: build ## the same containers, services and requests on a node and on Debian's dockerd
+	.ci/compare
 
 soak: build ## five nodes through 20,000 task changes: nothing may grow
 	.ci/soak
