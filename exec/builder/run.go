@@ -17,10 +17,11 @@ import (
 	"github.com/moby/moby/api/types/events"
 
 	"skep/appliance/base"
+	"skep/appliance/base/buildspec"
 )
 
 // stepLabel marks the containers of RUN. Its value names the build.
-const stepLabel = "skep.build"
+const stepLabel = buildspec.StepLabel
 
 // scriptPath is where a container has the here-document that it executes.
 const scriptPath = "/dev/pipes/script"
