@@ -102,6 +102,9 @@ func (p *Pool) createOnBest(ctx context.Context, v view, s *spec, pull bool) (_ 
 		return nil, created, err
 	}
 	defer func() { p.settle(c, err == nil) }()
+	if pull {
+		p.refreshImage(ctx, c.node, s)
+	}
 	q := request{method: http.MethodPost, path: "/containers/create", query: url.Values{"name": {s.name}, "platform": {s.platform}}, body: s.body}
 	err = p.call(ctx, c.node, q, &created)
 	if errdefs.IsNotFound(err) && (pull || hasImage(v.hosts, s.Image)) {

@@ -13,6 +13,7 @@ import (
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/jsonstream"
 
+	"skep/appliance/base/imagetag"
 	"skep/store/object"
 )
 
@@ -83,6 +84,31 @@ func (p *Pool) pull(ctx context.Context, n *object.Node, q request, found func()
 func hasImage(hosts []host, ref string) bool {
 	named, err := reference.ParseDockerRef(ref)
 	return err == nil && slices.ContainsFunc(hosts, func(h host) bool { return slices.Contains(affinityValues(h, "image"), named.String()) })
+}
+
+// refreshImage makes a tag mean on a node what it means for a new service. Otherwise a container
+// that is rescheduled would get whatever that node once had under the tag. If it fails, the node's
+// image is used.
+func (p *Pool) refreshImage(ctx context.Context, n *object.Node, s *spec) {
+	named, err := reference.ParseDockerRef(s.Image)
+	tagged, isTag := named.(reference.Tagged)
+	if err != nil || !isTag || p.api.ResolveImage == nil {
+		return
+	}
+	found, err := p.api.ResolveImage(ctx, s.Image, nil)
+	switch {
+	case err != nil:
+	case found.Source == imagetag.Registry: // by its tag, so that the node knows where that is from
+		query := url.Values{"fromImage": {named.Name()}, "tag": {tagged.Tag()}, "platform": {s.platform}}
+		_, err = p.pull(ctx, n, request{method: http.MethodPost, path: "/images/create", query: query}, func() {})
+	case found.Source == imagetag.Made:
+		err = p.fetchImage(ctx, n, s.Image, s.platform)
+	default:
+		err = errors.New(found.Warning)
+	}
+	if err != nil {
+		p.cfg.Logger.WarnContext(ctx, "a rescheduled container may get an old image", "container", s.name, "image", s.Image, "err", err)
+	}
 }
 
 // fetchImage brings an image to a node. The name is resolved as that of a service is.
