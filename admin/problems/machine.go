@@ -13,10 +13,14 @@ func disk(f Facts) []Problem {
 		return nil
 	}
 	const hint = "docker system df --verbose  # shows what takes the room; docker image prune removes only images without a name"
+	effect := "containers may not start"
+	if f.Info.ControlAvailable {
+		effect = "new services are refused and " + effect
+	}
 	switch {
 	case d.Free < base.SpaceForChanges(d.Size):
 		return []Problem{{
-			What: fmt.Sprintf("the disk is full: %s has %s left, so new services are refused and containers may not start", d.Path, size(d.Free)), Hint: hint,
+			What: fmt.Sprintf("the disk is full: %s has %s left, so %s", d.Path, size(d.Free), effect), Hint: hint,
 		}}
 	case d.Files > 0 && d.FreeFiles < d.Files/100:
 		return []Problem{{What: fmt.Sprintf("the disk is full: %s has room for %d more files", d.Path, d.FreeFiles), Hint: hint}}

@@ -223,3 +223,11 @@ func TestFind_DownManagerIsDemotedFirst(t *testing.T) {
 		t.Errorf("no hint %q in %+v", want, all)
 	}
 }
+
+func TestWarnings_FullDiskOfAWorkerRefusesNoService(t *testing.T) {
+	var f problems.Facts
+	f.Machine.Disk = problems.Disk{Path: "/data", Free: 1 << 20, Size: 100 * gb}
+	if got := strings.Join(problems.Warnings(f), "\n"); !strings.Contains(got, "1 MB left, so containers may not start") {
+		t.Errorf("docker info warns %q", got)
+	}
+}
