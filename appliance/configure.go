@@ -70,7 +70,8 @@ func (n *node) Check(ctx context.Context, from, to *config.Config) error {
 	if n.unlocked.Load() {
 		m.Addresses = func(s config.Swarm) error { return n.membership.CheckFile(ctx, s) }
 	}
-	return errors.Join(checkCaller(admin.Caller(ctx), to), checkFiles(to), n.checkLaterFiles(from, to), m.Check(ctx, from, to))
+	_, limits := containerDefaults(to)
+	return errors.Join(checkCaller(admin.Caller(ctx), to), limits, checkFiles(to), n.checkLaterFiles(from, to), m.Check(ctx, from, to))
 }
 
 // checkCaller refuses a change that its author could not confirm.

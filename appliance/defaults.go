@@ -1,9 +1,15 @@
 package appliance
 
 import (
+	"cmp"
+	"errors"
+	"fmt"
 	"maps"
 	"net/netip"
+	"os"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/docker/go-units"
 	"github.com/moby/moby/api/types/container"
@@ -14,9 +20,11 @@ import (
 	"skep/net/ipam"
 )
 
-// containerDefaults converts the node file's section, which [config.Parse] has checked.
-func containerDefaults(c config.Containers) containers.Defaults {
-	d := containers.Defaults{
+// containerDefaults converts the node file's section, which [config.Parse] has checked. The error
+// names the limits that it has left out, because no container could start with them.
+func containerDefaults(file *config.Config) (d containers.Defaults, unmet error) {
+	c := file.Containers
+	d = containers.Defaults{
 		Log: container.LogConfig{Type: c.Log.Driver, Config: c.Log.Options},
 		DNS: base.ResolverConfig{Search: c.DNS.Search, Options: c.DNS.Options},
 	}
@@ -24,11 +32,27 @@ func containerDefaults(c config.Containers) containers.Defaults {
 		d.DNS.Nameservers = append(d.DNS.Nameservers, netip.MustParseAddr(s))
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Ulimits)) {
-		if u, err := units.ParseUlimit(name + "=" + c.Ulimits[name]); err == nil {
-			d.Ulimits = append(d.Ulimits, u)
+		u, err := units.ParseUlimit(name + "=" + c.Ulimits[name])
+		if err == nil && name == "nofile" {
+			err = checkOpenFiles(u.Hard, file.Sysctls)
 		}
+		if err != nil {
+			unmet = errors.Join(unmet, fmt.Errorf("containers.ulimits.%s: %w", name, err))
+			continue
+		}
+		d.Ulimits = append(d.Ulimits, u)
 	}
-	return d
+	return d, unmet
+}
+
+// checkOpenFiles refuses more open files than the kernel gives a process.
+func checkOpenFiles(limit int64, sysctls map[string]string) error {
+	now, _ := os.ReadFile("/proc/sys/fs/nr_open") // without it nothing is known
+	most, unknown := strconv.ParseInt(cmp.Or(sysctls["fs.nr_open"], strings.TrimSpace(string(now))), 10, 64)
+	if unknown == nil && (limit < 0 || limit > most) {
+		return fmt.Errorf("the kernel allows at most %d (the sysctl fs.nr_open)", most)
+	}
+	return nil
 }
 
 func bridgeRanges(pools []config.Pool) (ranges []ipam.Range) {

@@ -340,6 +340,8 @@ func (n *node) cgroup() string { return "/skep-" + n.dir.scope() }
 
 func (n *node) openContainers(ctx context.Context) (err error) {
 	n.standalone = standalone.NewClient(standalone.Config{Managers: n.membership, Logger: n.logger.With("part", "standalone")})
+	defaults, unmet := containerDefaults(n.cfg)
+	n.noteFlaw(ctx, "containers.ulimits", unmet)
 	n.containers, err = containers.Open(ctx, containers.Config{
 		Dir:                   n.dir.join("containers"),
 		RunDir:                n.dir.join("run"),
@@ -353,7 +355,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		StandaloneAttachments: n.standalone,
 		Volumes:               n.volumes,
 		Sealer:                n.keys.Keyring(),
-		Defaults:              containerDefaults(n.cfg.Containers),
+		Defaults:              defaults,
 		Publish:               n.journal.Publish,
 		Started:               n.network.keeper.ContainerStarted,
 		Logger:                n.logger.With("part", "containers"),

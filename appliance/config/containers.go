@@ -2,7 +2,10 @@ package config
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"net/netip"
+	"strconv"
 	"strings"
 
 	"github.com/docker/go-units"
@@ -42,7 +45,7 @@ func (d *decoder) containers(c *Containers) field {
 		d.mapping(
 			n, key,
 			// dockerd's bip has the gateway's address in place of the subnet's.
-			d.prefix("subnet", "an IPv4 range from /8 to /29, such as 172.30.0.0/16; the node has its first address", &c.Subnet, func(p netip.Prefix) bool {
+			d.prefix("subnet", "an IPv4 range from /8 to /29, such as 172.30.0.0/16; the node has its first address and can have no other", &c.Subnet, func(p netip.Prefix) bool {
 				first := p.Masked().Addr()
 				return forContainers(p) && p.Bits() <= 29 && (p.Addr() == first || p.Addr() == first.Next())
 			}),
@@ -82,7 +85,7 @@ func (d *decoder) bridgePools(n *yaml.Node, key string) (pools []Pool) {
 func (d *decoder) containerDNS(n *yaml.Node, key string, c *ContainerDNS) {
 	d.mapping(
 		n, key,
-		d.strs("servers", "an address that containers reach, which 127.0.0.1 is not", &c.Servers, func(s string) bool {
+		d.strs("servers", "an IP address that containers reach, so none of the loopback", &c.Servers, func(s string) bool {
 			return address(s) && !netip.MustParseAddr(s).IsLoopback() && !netip.MustParseAddr(s).IsUnspecified()
 		}),
 		d.strs("search", "a domain, or . for none", &c.Search, func(s string) bool { return s == "." || hostname(strings.TrimSuffix(s, ".")) }),
@@ -115,8 +118,12 @@ func (d *decoder) containerLog(n *yaml.Node, key string, l *ContainerLog) {
 func (d *decoder) ulimits(n *yaml.Node, key string) map[string]string {
 	all := d.settings(n, key)
 	for name, value := range all {
-		if _, err := units.ParseUlimit(name + "=" + value); err != nil {
-			d.add(d.nodes[join(key, name)], clip(join(key, name)), `%s; want a limit as for docker run --ulimit, such as nofile: "1024:4096"`, clip(err.Error()))
+		_, err := units.ParseUlimit(name + "=" + value)
+		if _, is := errors.AsType[*strconv.NumError](err); is {
+			err = fmt.Errorf("%q is no number", value)
+		}
+		if err != nil {
+			d.add(d.nodes[join(key, name)], clip(join(key, name)), `%s; want a limit as for docker run --ulimit, such as nofile: "1024:4096", or -1 for none`, clip(err.Error()))
 		}
 	}
 	return all

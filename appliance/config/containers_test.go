@@ -25,6 +25,7 @@ func TestContainers_AreChecked(t *testing.T) {
 		`dns: {options: ["a\nnameserver 10.0.0.1"]}`:     "one option",
 		"ulimits: {nofile: 1024, core: '-1:-1'}":         "",
 		"ulimits: {nofile: 1024:4096}":                   "",
+		"ulimits: {memlock: unlimited}":                  "or -1 for none",
 		"ulimits: {nofiles: 1}":                          "containers.ulimits.nofiles: invalid ulimit type",
 		"ulimits: {nofile: '2:1'}":                       "soft limit must be less",
 		"ulimits: {nofile: {soft: 1}}":                   "is a mapping",
