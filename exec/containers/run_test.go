@@ -524,3 +524,25 @@ func TestRun_ManyLayers(t *testing.T) {
 		t.Errorf("container of 121 layers: %d, %q, %q", code, out, errs)
 	}
 }
+
+func TestRun_SecretsDirectoryIsAsWritableAsTheRoot(t *testing.T) {
+	w := newWorld(t)
+	e := w.engine(t)
+	dir := filepath.Join(w.root, "run", "secrets")
+	if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, "old"), []byte("image "), 0o644), os.Chown(dir, 1000, 0)); err != nil {
+		t.Fatal(err)
+	}
+	for readOnly, want := range map[bool]string{false: "image secret more", true: "read-only file system"} {
+		r := request("read", "/run/secrets/old", "read", "/run/secrets/key", "write", "/run/secrets/new", "more", "read", "/run/secrets/new")
+		r.User, r.HostConfig.ReadonlyRootfs = "alice", readOnly
+		c, err := e.CreateWith(t.Context(), "", r, containers.Extra{Files: []containers.File{{Target: "/run/secrets/key", Data: []byte("secret "), Mode: 0o444}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		start(t, e, c.ID)
+		wait(t, e, c.ID)
+		if out, _ := output(t, e, c.ID, base.LogQuery{Stdout: true, Tail: -1}); !strings.HasPrefix(out, "image secret ") || !strings.Contains(out, want) {
+			t.Errorf("read-only %v: container saw %q, want %q", readOnly, out, want)
+		}
+	}
+}

@@ -25,6 +25,7 @@ func placeFiles(r *Root) error {
 	if err := unix.Mount("tmpfs", r.FilesDir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=0711"); err != nil {
 		return fmt.Errorf("mount files: %w", err)
 	}
+	r.mountSecretsDir()
 	shared := r.sharedTargets()
 	for i, f := range r.Files {
 		for _, dir := range shared {
@@ -42,6 +43,27 @@ func placeFiles(r *Root) error {
 		})
 	}
 	return nil
+}
+
+// secretsDir has the secrets whose targets are only names.
+const secretsDir = "/run/secrets"
+
+// mountSecretsDir keeps the mount points of secrets, and so their names, off the disk: the
+// directory becomes a tmpfs with the owner and the files that the image has there.
+func (r *Root) mountSecretsDir() {
+	dir := r.resolve(secretsDir)
+	used := slices.ContainsFunc(r.Files, func(f File) bool { return strings.HasPrefix(r.resolve(f.Target), dir+"/") })
+	mounted := slices.ContainsFunc(r.Spec.Mounts, func(m specs.Mount) bool { return r.resolve(m.Destination) == dir })
+	if !used || mounted {
+		return
+	}
+	st := unix.Stat_t{Mode: 0o755}
+	_ = unix.Stat(r.Spec.Root.Path+dir, &st) // most images have none
+	options := []string{"nosuid", "nodev", "tmpcopyup", fmt.Sprintf("mode=%o", st.Mode&0o7777), fmt.Sprint("uid=", st.Uid), fmt.Sprint("gid=", st.Gid)}
+	if r.Spec.Root.Readonly {
+		options = append(options, "ro")
+	}
+	r.Spec.Mounts = append(r.Spec.Mounts, specs.Mount{Destination: dir, Type: "tmpfs", Source: "tmpfs", Options: options})
 }
 
 // resolve follows the image's links: /var/run is often one.
