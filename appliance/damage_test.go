@@ -274,7 +274,7 @@ func ownFiles(t *testing.T, dir string) (files []string) {
 		switch {
 		case err != nil:
 			return err
-		case e.IsDir() && slices.Contains([]string{"bin", "blobs", "layers", "upper", "rootfs", "logs", "_data"}, e.Name()):
+		case e.IsDir() && slices.Contains([]string{"bin", "blobs", "layers", "lower", "upper", "rootfs", "logs", "_data"}, e.Name()):
 			return filepath.SkipDir
 		case e.Type().IsRegular() && !slices.Contains([]string{"hosts", "hostname", "resolv.conf"}, e.Name()):
 			files = append(files, strings.TrimPrefix(path, dir+"/"))
