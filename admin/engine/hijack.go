@@ -120,9 +120,9 @@ func (x *hijackedConn) Write(p []byte) (int, error) {
 // and a client that has not gets up to 200 ms.
 func (x *hijackedConn) awaitRead() {
 	const least, most = 5 * time.Millisecond, 200 * time.Millisecond
-	time.Sleep(least - time.Since(x.begunAt))
+	<-time.After(least - time.Since(x.begunAt))
 	for unreadBytes(x.conn) > 0 && time.Since(x.begunAt) < most {
-		time.Sleep(least)
+		<-time.After(least)
 	}
 }
 

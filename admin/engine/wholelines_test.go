@@ -23,7 +23,9 @@ func TestWholeLines(t *testing.T) {
 		var got []int
 		for line := range wholeLines(func(yield func(base.LogLine, error) bool) {
 			for _, line := range tt.in {
-				yield(line, nil)
+				if !yield(line, nil) {
+					return
+				}
 			}
 		}) {
 			got = append(got, len(line.Text))

@@ -57,7 +57,7 @@ func (c CopyUp) fill(from string) error {
 		return err
 	}
 	if c.IfWritable && unix.Access(c.Volume, unix.W_OK) != nil {
-		return nil //nolint:nilerr // the container only reads it
+		return nil // the container only reads it
 	}
 	if c.Staging != "" {
 		// EXDEV: somebody has mounted another file system at the volume.
