@@ -32,8 +32,8 @@ type hijackedConn struct {
 	head  string
 	begun bool
 	// begunAt is when the header was sent. headRead waits once for the client to read it.
-	begunAt  time.Time
-	headRead sync.Once
+	begunAt            time.Time
+	headSent, headRead sync.Once
 	// stdin is the client's input up to its half-close.
 	stdin *io.PipeReader
 	// drained closes when the client has closed its side.
@@ -101,17 +101,17 @@ func streamHead(r *http.Request, mediaType string) string {
 
 // begin sends the header, once. The stream follows.
 func (x *hijackedConn) begin() {
-	if x.begun {
-		return
-	}
-	x.begun, x.begunAt = true, time.Now()
-	// If the client is gone, writing the output fails.
-	_, _ = io.WriteString(x.conn, x.head)
+	x.headSent.Do(func() {
+		x.begun, x.begunAt = true, time.Now()
+		// If the client is gone, writing the output fails.
+		_, _ = io.WriteString(x.conn, x.head)
+	})
 }
 
 // Write sends output, after the client had time to read the header by itself: docker-py loses
 // output that comes with it.
 func (x *hijackedConn) Write(p []byte) (int, error) {
+	x.begin()
 	x.headRead.Do(x.awaitRead)
 	return x.conn.Write(p)
 }
