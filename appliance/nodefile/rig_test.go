@@ -64,8 +64,17 @@ func (r *rig) Fresh() bool                                                 { ret
 func (r *rig) OwnAddress(context.Context) error { return r.now().address }
 
 func (r *rig) Configure(_ context.Context, c *config.Config) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.configured = c
-	return r.now().configure
+	return r.faults.configure
+}
+
+// config returns the configuration that the node got last.
+func (r *rig) config() *config.Config {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.configured
 }
 
 // with runs a test in fake time, on a node that has started with a text and has not answered yet.
@@ -212,7 +221,7 @@ func (r *rig) runsWith(text string) {
 	r.t.Helper()
 	want, err := config.Parse([]byte(r.expand(text)), "")
 	r.check(err)
-	for _, got := range []*config.Config{r.file.Config(), r.configured} {
+	for _, got := range []*config.Config{r.file.Config(), r.config()} {
 		if differences := nodefile.Changes(got, want, true); differences != nil {
 			r.t.Fatalf("the node differs from %q in %v", text, differences)
 		}

@@ -119,7 +119,7 @@ func TestTrial_ReadsItsFilesFromTheRunDirectory(t *testing.T) {
 			c := r.text("os: {update_key: " + path + "}\n")
 			c.Files = map[string][]byte{"key": []byte("new")}
 			r.try(c)
-			staged := r.configured.Files()[0]
+			staged := r.config().Files()[0]
 			if got, _ := os.ReadFile(staged); string(got) != "new" {
 				t.Errorf("%s has %q", staged, got)
 			}
