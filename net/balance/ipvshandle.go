@@ -8,7 +8,7 @@ import (
 	"net/netip"
 
 	"github.com/moby/ipvs"
-	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"skep/net/link"
@@ -22,7 +22,7 @@ var errNoIPVS = errors.New("this kernel has no IPVS")
 // module was loaded when the node started. moby/ipvs runs modprobe for it once per
 // process, which then has nothing to do; without the module it is not called.
 func openIPVS() (*ipvs.Handle, error) {
-	_, err := netlink.GenlFamilyGet("IPVS")
+	err := findFamily("IPVS")
 	if errors.Is(err, unix.ENOENT) {
 		return nil, errNoIPVS
 	}
@@ -34,6 +34,16 @@ func openIPVS() (*ipvs.Handle, error) {
 		return nil, fmt.Errorf("open IPVS: %w", err)
 	}
 	return handle, nil
+}
+
+// findFamily asks the kernel for a family of generic netlink. It writes the header itself:
+// netlink.GenlFamilyGet sends two bytes of the heap that lie behind its own.
+func findFamily(name string) error {
+	req := nl.NewNetlinkRequest(nl.GENL_ID_CTRL, 0)
+	req.AddRawData([]byte{nl.GENL_CTRL_CMD_GETFAMILY, nl.GENL_CTRL_VERSION, 0, 0})
+	req.AddRawData(nl.NewRtAttr(nl.GENL_CTRL_ATTR_FAMILY_NAME, nl.ZeroTerminated(name)).Serialize())
+	_, err := req.Execute(unix.NETLINK_GENERIC, 0)
+	return err
 }
 
 // listIPVS lists all services of the namespace with their destinations, sorted.
