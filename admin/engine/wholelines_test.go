@@ -21,13 +21,16 @@ func TestWholeLines(t *testing.T) {
 		{slices.Repeat([]base.LogLine{piece}, maxLine/longLine+1), []int{maxLine, longLine}},
 	} {
 		var got []int
-		for line := range wholeLines(func(yield func(base.LogLine, error) bool) {
+		for line, err := range wholeLines(func(yield func(base.LogLine, error) bool) {
 			for _, line := range tt.in {
 				if !yield(line, nil) {
 					return
 				}
 			}
 		}) {
+			if err != nil {
+				t.Fatal(err)
+			}
 			got = append(got, len(line.Text))
 		}
 		if !slices.Equal(got, tt.want) {
