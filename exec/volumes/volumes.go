@@ -36,7 +36,7 @@ const Anonymous = "com.docker.volume.anonymous"
 const (
 	metadataFile = "volume.json"
 	dataDir      = "_data"
-	stagingDir   = "_data.new"
+	stagingDir   = ".skep-fill" // it is removed without a question, so no person may choose this name
 )
 
 // Store is the node's local volumes. Its methods may be called from any goroutine.
