@@ -21,7 +21,8 @@ type CopyUp struct {
 	// copy, so that a second container finds the volume empty or whole.
 	Lock string
 	// Staging, if it is set, is a path beside Volume. The files are copied there and then moved,
-	// so that a copy that fails or is killed leaves the volume empty.
+	// so that a copy that fails or is killed leaves the volume empty. A move that is killed is
+	// finished by the next fill.
 	Staging string
 	// IfWritable leaves a volume empty whose file system refuses writes.
 	IfWritable bool
@@ -53,6 +54,11 @@ func (c CopyUp) fill(from string) error {
 		return err
 	}
 	defer unlock()
+	if c.Staging != "" {
+		if err := c.moveIn(); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.EXDEV) {
+			return err
+		}
+	}
 	if empty, err := isEmpty(c.Volume); err != nil || !empty {
 		return err
 	}
@@ -68,32 +74,52 @@ func (c CopyUp) fill(from string) error {
 	return cfs.CopyDir(c.Volume, from)
 }
 
+// whole returns the name that the staged copy gets once it is complete.
+func (c CopyUp) whole() string { return filepath.Join(c.Staging, "whole") }
+
 func (c CopyUp) fillInTwoSteps(from string) error {
 	if err := os.RemoveAll(c.Staging); err != nil {
 		return err
 	}
-	defer os.RemoveAll(c.Staging)
-	if err := cfs.CopyDir(c.Staging, from); err != nil {
+	if err := os.Mkdir(c.Staging, 0o700); err != nil {
 		return err
 	}
-	entries, err := os.ReadDir(c.Staging)
+	partial := filepath.Join(c.Staging, "partial")
+	err := cfs.CopyDir(partial, from)
+	if err == nil {
+		err = os.Rename(partial, c.whole())
+	}
+	if err != nil {
+		return errors.Join(err, os.RemoveAll(c.Staging))
+	}
+	return c.moveIn()
+}
+
+// moveIn moves a complete copy into the volume. It returns fs.ErrNotExist if there is none, and
+// EXDEV, without the copy, if files cannot be moved there. After other errors the copy stays for
+// the next attempt.
+func (c CopyUp) moveIn() error {
+	entries, err := os.ReadDir(c.whole())
 	if err != nil {
 		return err
 	}
 	for _, e := range entries {
-		// A container that runs with the empty volume may have made the name meanwhile.
-		err = unix.Renameat2(unix.AT_FDCWD, filepath.Join(c.Staging, e.Name()), unix.AT_FDCWD, filepath.Join(c.Volume, e.Name()), unix.RENAME_NOREPLACE)
-		if errors.Is(err, unix.EEXIST) {
-			err = os.RemoveAll(filepath.Join(c.Staging, e.Name()))
-		}
-		if errors.Is(err, unix.EINVAL) { // NFS has no such rename
-			err = unix.EXDEV
+		from := filepath.Join(c.whole(), e.Name())
+		err = unix.Renameat2(unix.AT_FDCWD, from, unix.AT_FDCWD, filepath.Join(c.Volume, e.Name()), unix.RENAME_NOREPLACE)
+		switch {
+		case errors.Is(err, unix.EEXIST): // a container that runs with the volume has made the name meanwhile
+			err = os.RemoveAll(from)
+		case errors.Is(err, unix.EXDEV), errors.Is(err, unix.EINVAL): // EINVAL: NFS has no such rename
+			err = errors.Join(unix.EXDEV, os.RemoveAll(c.Staging))
 		}
 		if err != nil {
 			return fmt.Errorf("move %s: %w", e.Name(), err)
 		}
 	}
-	return cfs.CopyDir(c.Volume, c.Staging) // it is empty now: this copies owner, mode and attributes
+	if err := cfs.CopyDir(c.Volume, c.whole()); err != nil { // it is empty now: this copies owner, mode and attributes
+		return err
+	}
+	return os.RemoveAll(c.Staging)
 }
 
 // lockDir waits for the lock of a directory, which ends with the process at the latest.

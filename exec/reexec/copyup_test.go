@@ -68,3 +68,19 @@ func TestCopyUp_FullDiskLeavesTheVolumeEmpty(t *testing.T) {
 		t.Errorf("with room: %d files, %v", len(files), err)
 	}
 }
+
+func TestCopyUp_FinishesAMoveThatWasKilled(t *testing.T) {
+	root, c := newCopyUp(t, t.TempDir())
+	whole := filepath.Join(c.Staging, "whole")
+	err := errors.Join(os.Mkdir(c.Staging, 0o700), os.CopyFS(whole, os.DirFS(filepath.Join(root, "www"))))
+	if err = errors.Join(err, os.Rename(filepath.Join(whole, "0"), filepath.Join(c.Volume, "0"))); err != nil {
+		t.Fatal(err)
+	}
+	err = c.do(root)
+	if files, _ := os.ReadDir(c.Volume); err != nil || len(files) != imageFiles {
+		t.Errorf("%d files, %v", len(files), err)
+	}
+	if _, err := os.Lstat(c.Staging); err == nil {
+		t.Error("the staging directory is left")
+	}
+}
