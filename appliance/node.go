@@ -23,6 +23,7 @@ import (
 	"skep/admin/stack/compose"
 	"skep/appliance/agent"
 	"skep/appliance/config"
+	"skep/appliance/imagegc"
 	"skep/appliance/imageshare"
 	"skep/appliance/logstream"
 	"skep/appliance/manager/imageindex"
@@ -101,6 +102,8 @@ type node struct {
 	lost   []string
 	clocks clocks
 	pulls  pulls
+	// oldImages removes unused images from a disk that fills up.
+	oldImages imagegc.Collector
 	// reporter sends the node's problems to the leader; board has those of all nodes while it leads.
 	reporter *reports.Reporter
 	board    reports.Board

@@ -15,7 +15,11 @@ import (
 
 // collectImages removes unused images when the disk fills up, until ctx ends.
 func (n *node) collectImages(ctx context.Context) error {
-	c := imagegc.Collector{Store: n.images, Disk: n.imageDisk, Ask: n.requestRelease, Logger: n.logger.With("part", "images")}
+	c := &n.oldImages
+	c.Store = n.images
+	c.Disk = n.imageDisk
+	c.Ask = n.requestRelease
+	c.Logger = n.logger.With("part", "images")
 	return c.Run(ctx)
 }
 

@@ -17,7 +17,8 @@ func (n *node) openPool(api http.Handler) (_ http.Handler, err error) {
 	n.pool, err = pool.New(pool.Config{
 		API: n.api, Audit: n.audit, Hosts: n.hosts(),
 		Strategy: n.cfg.Pool.Strategy, Exclude: n.cfg.Pool.Exclude,
-		Logger: n.logger.With("part", "pool"),
+		OldImage: n.pulls.noteUnattended,
+		Logger:   n.logger.With("part", "pool"),
 	})
 	if err != nil {
 		return nil, err

@@ -34,6 +34,7 @@ func (n *node) machine() problems.Machine {
 		Lost:      slices.Concat(n.lost, n.containers.Warnings(), n.containers.LogProblems()),
 		Clocks:    n.clocks.list(),
 		Pulls:     n.pulls.list(time.Now(), n.images.Complete),
+		OldImages: n.oldImages.Failure(),
 		Gossip:    n.gossip.Failure(),
 		DataPort:  n.network.plane.TakenPort(),
 		Address:   n.lackedAddress(),

@@ -40,14 +40,24 @@ type failedPull struct {
 }
 
 func (p *pulls) note(f failedPull, err error) {
+	if errors.Is(err, context.Canceled) || errdefs.IsNotFound(err) || errdefs.IsInvalidArgument(err) ||
+		errdefs.IsUnauthorized(err) || errdefs.IsPermissionDenied(err) {
+		return
+	}
+	p.record(f, err)
+}
+
+// noteUnattended records a failure of any kind, because no user was there to see it.
+func (p *pulls) noteUnattended(image string, err error) {
+	p.record(failedPull{Pull: problems.Pull{Image: image, At: time.Now()}, lasts: userPullTime}, err)
+}
+
+// record remembers a failure, or forgets the image's last one if err is nil.
+func (p *pulls) record(f failedPull, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err == nil {
 		delete(p.failed, f.Image)
-		return
-	}
-	if errors.Is(err, context.Canceled) || errdefs.IsNotFound(err) || errdefs.IsInvalidArgument(err) ||
-		errdefs.IsUnauthorized(err) || errdefs.IsPermissionDenied(err) {
 		return
 	}
 	if p.failed == nil {

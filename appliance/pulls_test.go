@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	"skep/admin/problems"
 )
 
@@ -25,5 +27,13 @@ func TestPulls_AreNamedUntilTheyNoLongerMatter(t *testing.T) {
 		if got := p.list(at.Add(time.Minute), func(string) bool { return tt.has }); len(got) != tt.want {
 			t.Errorf("%s: got %v", name, got)
 		}
+	}
+}
+
+func TestPulls_ARefusalThatNoUserSawIsAProblem(t *testing.T) {
+	var p pulls
+	p.noteUnattended("app", errdefs.ErrUnauthenticated)
+	if got := p.list(time.Now(), func(string) bool { return true }); len(got) != 1 || got[0].Image != "app" {
+		t.Errorf("the problems are %v", got)
 	}
 }

@@ -30,6 +30,16 @@ func disk(f Facts) []Problem {
 	return nil
 }
 
+func oldImages(f Facts) []Problem {
+	if f.Machine.OldImages == nil {
+		return nil
+	}
+	return []Problem{{
+		What: "the disk is filling up, and unused images could not be removed: " + f.Machine.OldImages.Error(),
+		Hint: "docker system df --verbose  # shows what takes the room",
+	}}
+}
+
 func size(b uint64) string {
 	if b >= 1<<30 {
 		return fmt.Sprintf("%.1f GB", float64(b)/(1<<30))

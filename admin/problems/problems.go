@@ -100,6 +100,8 @@ type Machine struct {
 	Clocks map[string]time.Duration
 	// Pulls are the images that could not be pulled, the last first.
 	Pulls []Pull
+	// OldImages is why unused images are not removed from a disk that fills up, if that is so.
+	OldImages error
 	// Address is set if the node advertises an address that the machine does not have.
 	Address *Address
 	// DataPort is the UDP port of overlay networks if something else has it.
@@ -142,6 +144,7 @@ func checks() []check {
 		{find: even},
 		{find: quorum, brief: true},
 		{find: disk, brief: true, own: true},
+		{find: oldImages, brief: true, own: true},
 		{find: slowDisk, brief: true, own: true},
 		{find: controlGroups, brief: true, own: true},
 		{find: firewall, brief: true, own: true},

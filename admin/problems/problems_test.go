@@ -2,6 +2,7 @@ package problems_test
 
 import (
 	"crypto/x509"
+	"errors"
 	"net/netip"
 	"os/exec"
 	"regexp"
@@ -143,6 +144,7 @@ func TestFind_NamesWhatIsWrongAndWhatHelps(t *testing.T) {
 		{"below the level", func(f *problems.Facts) { f.Level, f.Nodes[1].Spec.Role = 3, swarm.NodeRoleManager }, "node m2 cannot be a manager: it has format level 2, and the swarm has level 3", "docker node demote m2", false},
 		{"damaged", func(f *problems.Facts) { f.Machine.Damaged = []string{"/data/tasks.damaged"} }, "a damaged file was put aside, and the node goes on without it: /data/tasks.damaged", "remove the file", true},
 		{"lost", func(f *problems.Facts) { f.Machine.Lost = []string{"container x is lost."} }, "container x is lost", "", true},
+		{"old images", func(f *problems.Facts) { f.Machine.OldImages = errors.New("no leader") }, "the disk is filling up, and unused images could not be removed: no leader", "docker system df --verbose", true},
 		{"pull", func(f *problems.Facts) {
 			f.Machine.Pulls = []problems.Pull{{Image: "old", Reason: "timeout", At: now().Add(-time.Minute)}}
 		}, "image old could not be pulled at 11:59 UTC: timeout", "docker pull old", true},

@@ -12,6 +12,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/opencontainers/go-digest"
@@ -43,7 +44,7 @@ type Store interface {
 	Evict(images.Unused) (bool, error)
 }
 
-// Collector removes the images of one node. All fields are required.
+// Collector removes the images of one node. All exported fields are required.
 type Collector struct {
 	Store Store
 	// Disk returns the state of the store's file system, or the zero value if nothing is to be removed.
@@ -51,6 +52,16 @@ type Collector struct {
 	// Ask returns the leader's decision.
 	Ask    func(context.Context, *Request) (*Reply, error)
 	Logger *slog.Logger
+
+	failure atomic.Pointer[error]
+}
+
+// Failure returns why the last look at a disk that fills up could not remove an image, or nil.
+func (c *Collector) Failure() error {
+	if err := c.failure.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 // Run removes images until ctx ends.
@@ -76,6 +87,12 @@ func (c *Collector) Run(ctx context.Context) error {
 
 // Collect looks at the disk once, and removes what is due.
 func (c *Collector) Collect(ctx context.Context, now time.Time) error {
+	err := c.collect(ctx, now)
+	c.failure.Store(&err)
+	return err
+}
+
+func (c *Collector) collect(ctx context.Context, now time.Time) error {
 	disk := c.Disk()
 	if disk.Used <= disk.share(high) {
 		return nil

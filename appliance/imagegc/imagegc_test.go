@@ -64,6 +64,9 @@ func TestCollect_RemovesTheLeastRecentlyUsed(t *testing.T) {
 		if err := c.Collect(t.Context(), d.now); !errors.Is(err, tt.away) || d.removed != tt.want {
 			t.Errorf("%s: removed %q, %v; want %q", tt.name, d.removed, err, tt.want)
 		}
+		if err := c.Failure(); !errors.Is(err, tt.away) {
+			t.Errorf("%s: the failure for status is %v", tt.name, err)
+		}
 	}
 }
 

@@ -42,7 +42,9 @@ type Config struct {
 	Strategy string
 	// Exclude refuses all requests of the pool to this node.
 	Exclude bool
-	Logger  *slog.Logger
+	// OldImage, if set, is told why a rescheduled container may have got an old image.
+	OldImage func(image string, why error)
+	Logger   *slog.Logger
 }
 
 // Pool is one node's part in the pool.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -106,8 +107,12 @@ func (p *Pool) refreshImage(ctx context.Context, n *object.Node, s *spec) {
 	default:
 		err = errors.New(found.Warning)
 	}
-	if err != nil {
-		p.cfg.Logger.WarnContext(ctx, "a rescheduled container may get an old image", "container", s.name, "image", s.Image, "err", err)
+	if err == nil {
+		return
+	}
+	p.cfg.Logger.WarnContext(ctx, "a rescheduled container may get an old image", "container", s.name, "image", s.Image, "err", err)
+	if p.cfg.OldImage != nil {
+		p.cfg.OldImage(s.Image, fmt.Errorf("the rescheduled container %s may run an older one: %w", s.name, err))
 	}
 }
 
