@@ -76,7 +76,7 @@ func document(ctx context.Context, client *http.Client, method string, u *url.UR
 		return nil, nil, err
 	}
 	defer resp.Body.Close()
-	if err = transport.CheckError(resp, http.StatusOK); err != nil {
+	if err = transport.CheckError(resp, http.StatusOK, http.StatusNonAuthoritativeInfo); err != nil {
 		return nil, resp.Header, err
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxManifest+1))

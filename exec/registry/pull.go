@@ -1,10 +1,12 @@
 package registry
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -42,11 +44,19 @@ func (r *Repository) Bytes(ctx context.Context, desc ocispec.Descriptor) ([]byte
 // Blob opens a blob. The reader requests the rest when a transfer breaks off. It does not
 // verify.
 func (r *Repository) Blob(ctx context.Context, desc ocispec.Descriptor) (io.ReadCloser, error) {
+	if Embedded(desc) {
+		return io.NopCloser(bytes.NewReader(desc.Data)), nil
+	}
 	b := &blob{ctx: ctx, r: r, desc: desc}
 	if err := b.open(); err != nil {
 		return nil, r.explainBlob(desc.Digest, err)
 	}
 	return b, nil
+}
+
+// Embedded reports whether a descriptor has its content in Data. The registry then need not have it.
+func Embedded(desc ocispec.Descriptor) bool {
+	return int64(len(desc.Data)) == desc.Size && digest.FromBytes(desc.Data) == desc.Digest
 }
 
 // blob is the body of a blob. It may come in several responses.
@@ -90,11 +100,12 @@ func (b *blob) request(ctx context.Context, e *endpoint, client *http.Client) (i
 	if err != nil {
 		return nil, err
 	}
-	if err := transport.CheckError(resp, http.StatusOK, http.StatusPartialContent); err != nil {
+	if err := transport.CheckError(resp, http.StatusOK, http.StatusNonAuthoritativeInfo, http.StatusPartialContent); err != nil {
 		_ = resp.Body.Close()
 		return nil, err
 	}
-	if b.n > 0 && resp.StatusCode == http.StatusOK { // the server does not support ranges
+	ranged := resp.StatusCode == http.StatusPartialContent || strings.HasPrefix(resp.Header.Get("Content-Range"), fmt.Sprintf("bytes %d-", b.n))
+	if b.n > 0 && !ranged { // the server does not support ranges
 		if _, err := io.CopyN(io.Discard, resp.Body, b.n); err != nil {
 			_ = resp.Body.Close()
 			return nil, err

@@ -129,9 +129,12 @@ type endpoint struct {
 
 	// gone is set when a mirror has failed: it is not used for the rest of the pull.
 	gone atomic.Bool
+	// challenge is set once, if the registry asks for a token after its [handshake].
+	challenge atomic.Pointer[string]
 
 	mu     sync.Mutex
 	client *http.Client // nil until connected
+	met    *string      // the challenge that was known when client was made
 }
 
 // Pull returns the repository of named, to read from. auth has the user's credentials; nil or
@@ -185,7 +188,7 @@ func (c *Client) origin(named reference.Named, auth *registry.AuthConfig, action
 }
 
 func (c *Client) registry(host string, plain bool) (name.Registry, error) {
-	if plain {
+	if plain || loopback((&url.URL{Host: host}).Hostname()) {
 		return name.NewRegistry(host, name.Insecure)
 	}
 	return name.NewRegistry(host)
@@ -212,23 +215,28 @@ func (c *Client) mirror(mirror string, named reference.Named) (*endpoint, error)
 	}, nil
 }
 
-// connect finds out the scheme and the kind of credentials, once.
+// connect finds out the scheme and the kind of credentials: once, and again after a challenge.
 func (e *endpoint) connect(ctx context.Context) (*http.Client, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.client != nil {
+	challenge := e.challenge.Load()
+	if e.client != nil && e.met == challenge {
 		return e.client, nil
 	}
-	rt, err := transport.NewWithContext(ctx, e.registry, e.auth, e.base, e.scopes)
+	next := e.base
+	if e.path != "" { // a login has no repository, and depends on the true response
+		next = &handshake{next: next, host: e.registry.RegistryStr(), late: &e.challenge}
+	}
+	rt, err := transport.NewWithContext(ctx, e.registry, e.auth, next, e.scopes)
 	if len(e.scopes) > 1 && denied(err) {
 		// Some token servers refuse all scopes if they refuse one.
 		e.scopes = e.scopes[:1]
-		rt, err = transport.NewWithContext(ctx, e.registry, e.auth, e.base, e.scopes)
+		rt, err = transport.NewWithContext(ctx, e.registry, e.auth, next, e.scopes)
 	}
 	if err != nil {
 		return nil, err
 	}
-	e.client = &http.Client{Transport: rt}
+	e.client, e.met = &http.Client{Transport: rt}, challenge
 	return e.client, nil
 }
 

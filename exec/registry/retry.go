@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"slices"
 	"syscall"
 	"time"
 
@@ -48,11 +49,12 @@ func (e *endpoint) tryEndpoint(ctx context.Context, others int, f func(context.C
 		defer cancel()
 	}
 	for n := 1; ; n++ {
+		known := e.challenge.Load()
 		client, err := e.connect(ctx)
 		if err == nil {
 			err = f(ctx, e, client)
 		}
-		if denied(err) && e.useSpare() {
+		if denied(err) && (e.challenge.Load() != known || e.useSpare()) {
 			continue
 		}
 		if err == nil || n >= attempts || ctx.Err() != nil || !isTemporary(err) || others > 0 && isTimeout(err) {
@@ -70,13 +72,16 @@ func backoff(ctx context.Context, n int) error {
 	return base.Pause(ctx, d/2+rand.N(d))
 }
 
+// outages are the statuses that are temporary whatever error code comes with them.
+var outages = []int{http.StatusRequestTimeout, http.StatusInternalServerError, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
+
 // isTemporary reports whether a request may succeed at the next try.
 func isTemporary(err error) bool {
 	if _, ok := errors.AsType[*busyError](err); ok {
 		return false
 	}
 	if status, ok := errors.AsType[*transport.Error](err); ok {
-		return status.Temporary()
+		return status.Temporary() || slices.Contains(outages, status.StatusCode)
 	}
 	if dns, ok := errors.AsType[*net.DNSError](err); ok {
 		return dns.IsTemporary || dns.IsTimeout
