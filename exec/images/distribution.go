@@ -72,12 +72,18 @@ func (s *Store) ask(ctx context.Context, named reference.Named, auth *apiregistr
 		desc.MediaType = t
 	}
 	d := apiregistry.DistributionInspect{Descriptor: desc}
+	valid := false // the manifest is, if its config is asked for
 	d.Platforms, err = platformsOf(desc.MediaType, body, func(config ocispec.Descriptor) ([]byte, error) {
+		valid = true
 		if stored := s.stored(config.Digest); stored != nil {
 			return stored, nil
 		}
 		return repo.Bytes(ctx, config)
 	})
+	if err != nil && valid && ctx.Err() == nil {
+		// As in Docker, the digest is enough. An error would make a service get an older image.
+		d.Platforms, err = []ocispec.Platform{}, nil
+	}
 	return d, err
 }
 

@@ -11,6 +11,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/appliance/base"
+	"skep/exec/registry"
 )
 
 // maxLookups is how many entries of an index are read to find a platform's manifest: indexes in
@@ -27,6 +28,9 @@ type entry struct {
 func entriesOf(index ocispec.Index) []entry {
 	list := make([]entry, len(index.Manifests))
 	for i, d := range index.Manifests {
+		if d.Platform != nil && d.Platform.OS == "" && d.Platform.Architecture == "" {
+			d.Platform = nil
+		}
 		list[i].Descriptor = d
 	}
 	return list
@@ -45,6 +49,16 @@ func choose(list []entry, want ocispec.Platform) (entry, bool) {
 		}
 	}
 	return best, best.Platform != nil
+}
+
+// chooseOrUnnamed is choose for an expanded list. If nothing fits, it returns the first image
+// whose config names no architecture either.
+func chooseOrUnnamed(list []entry, want ocispec.Platform) (entry, bool) {
+	best, ok := choose(list, want)
+	if i := slices.IndexFunc(list, func(e entry) bool { return e.Platform == nil }); !ok && i >= 0 {
+		return list[i], true
+	}
+	return best, ok
 }
 
 // matcherOf returns the platforms that can stand for one. An image that is not made for plain
@@ -138,7 +152,7 @@ func (p *puller) choose(ctx context.Context, body []byte) (entry, []byte, error)
 	w := p.walk(ctx)
 	chosen, ok := choose(entriesOf(index), p.want)
 	if !ok || isIndex(chosen.MediaType) {
-		chosen, ok = choose(w.expand(entriesOf(index)), p.want)
+		chosen, ok = chooseOrUnnamed(w.expand(entriesOf(index)), p.want)
 	}
 	if !ok {
 		return entry{}, nil, cmp.Or(w.err, base.Errorf(errdefs.ErrNotFound,
@@ -154,6 +168,9 @@ func (p *puller) walk(ctx context.Context) *indexWalk {
 		wanted: matcherOf(p.want).Match,
 		manifest: func(d ocispec.Descriptor) ([]byte, error) {
 			return p.fetchOnce(ctx, d.Digest, func(o origin) ([]byte, error) {
+				if registry.Embedded(d) {
+					return d.Data, nil
+				}
 				body, _, err := o.Manifest(ctx, d.Digest.String())
 				return body, err
 			})

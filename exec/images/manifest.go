@@ -60,7 +60,7 @@ func decodeManifest(b []byte) (ocispec.Manifest, error) {
 	if m.SchemaVersion == 1 {
 		return m, badImage("manifest: schema version 1 is not supported: convert the image, for example with skopeo copy --format v2s2")
 	}
-	if m.MediaType != "" && m.MediaType != ocispec.MediaTypeImageManifest && m.MediaType != dockerManifest {
+	if isIndex(m.MediaType) || m.MediaType != "" && m.Config.Digest == "" {
 		return m, badImage("manifest: media type %q is not an image's", m.MediaType)
 	}
 	if len(m.Layers) > maxLayers {
@@ -74,8 +74,8 @@ func decodeManifest(b []byte) (ocispec.Manifest, error) {
 	return m, nil
 }
 
-// decodeIndex reads an index or manifest list and checks it. It leaves out entries whose digests
-// are of another algorithm than SHA-256, if there are others.
+// decodeIndex reads an index or manifest list and checks it. It leaves out entries that are
+// invalid or whose digests are not SHA-256, if there are others.
 func decodeIndex(b []byte) (ocispec.Index, error) {
 	var x ocispec.Index
 	if len(b) > maxDocument {
@@ -84,8 +84,8 @@ func decodeIndex(b []byte) (ocispec.Index, error) {
 	if err := json.Unmarshal(b, &x); err != nil {
 		return x, badImage("index: %v", err)
 	}
-	otherAlgorithm := func(d ocispec.Descriptor) bool { return !strings.HasPrefix(string(d.Digest), "sha256:") }
-	if known := slices.DeleteFunc(slices.Clone(x.Manifests), otherAlgorithm); len(known) > 0 {
+	unusable := func(d ocispec.Descriptor) bool { return checkDescriptor(d) != nil }
+	if known := slices.DeleteFunc(slices.Clone(x.Manifests), unusable); len(known) > 0 {
 		x.Manifests = known
 	}
 	for _, d := range x.Manifests {
@@ -136,19 +136,21 @@ func isArtifact(m ocispec.Manifest) bool {
 		slices.ContainsFunc(m.Layers, func(l ocispec.Descriptor) bool { return l.MediaType == "application/vnd.in-toto+json" })
 }
 
-// mediaTypeOf returns the media type in a document, or else a guess by its fields.
+// mediaTypeOf returns the media type in a document if that is a known one, or else a guess by its fields.
 func mediaTypeOf(b []byte) string {
 	var probe struct {
 		MediaType string            `json:"mediaType"`
 		Manifests []json.RawMessage `json:"manifests"`
+		Layers    []json.RawMessage `json:"layers"`
 	}
 	if err := json.Unmarshal(b, &probe); err != nil {
 		return ""
 	}
-	if probe.MediaType == "" && probe.Manifests != nil {
+	switch {
+	case isIndex(probe.MediaType), probe.MediaType == ocispec.MediaTypeImageManifest, probe.MediaType == dockerManifest:
+	case probe.Manifests != nil:
 		return ocispec.MediaTypeImageIndex
-	}
-	if probe.MediaType == "" {
+	case probe.MediaType == "", probe.Layers != nil:
 		return ocispec.MediaTypeImageManifest
 	}
 	return probe.MediaType
