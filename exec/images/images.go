@@ -112,6 +112,7 @@ type Store struct {
 	using sync.RWMutex
 	// offered has the Rootfs of drafts by ID; see [Workspace.Offer].
 	offered sync.Map
+	answers answers
 }
 
 // Rootfs has the parts of an image that a container needs.

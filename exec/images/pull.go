@@ -218,13 +218,20 @@ func (p *puller) each(ctx context.Context, d digest.Digest, f func(origin) error
 // manifest resolves the name, and puts the origin that has the image first.
 func (p *puller) manifest(ctx context.Context) (body []byte, target ocispec.Descriptor, err error) {
 	var from origin
+	missing := p.s.config.Source != nil && digestOf(p.named) == "" && p.holder.Descriptor.Digest == "" // on all nodes
 	err = p.each(ctx, digestOf(p.named), func(o origin) (err error) {
 		from = o
 		if body, target, err = o.Manifest(ctx, label(p.named)); p.refusal == nil {
 			p.refusal = err
 		}
+		if _, peer := o.(*peers); peer {
+			missing = errdefs.IsNotFound(err) || errdefs.IsUnavailable(err)
+		}
 		return err
 	})
+	if err != nil && missing {
+		return nil, target, onNoNodeError{err}
+	}
 	if err != nil {
 		return nil, target, err
 	}

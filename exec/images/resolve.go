@@ -40,7 +40,18 @@ func (s *Store) Resolve(ctx context.Context, ref string, auth *apiregistry.AuthC
 			return s.resolveHeld(ctx, named, auth, best, held), ctx.Err()
 		}
 	}
+	return s.resolveRemote(ctx, named, auth, time.Time{})
+}
+
+// resolveRemote asks the registry for a tag. If that fails, it takes an answer that the registry
+// gave after since.
+func (s *Store) resolveRemote(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig, since time.Time) (imagetag.Resolution, error) {
 	d, err := s.remote(ctx, named, auth)
+	if err == nil {
+		s.answers.add(tagged(named, tagOf(named)), d)
+	} else if last, ok := s.lastAnswer(ctx, named, since); ok {
+		return imagetag.Resolution{DistributionInspect: last.image, Source: imagetag.Stale, At: last.at, Warning: staleWarning(named, err)}, nil
+	}
 	return imagetag.Resolution{DistributionInspect: d}, err
 }
 
@@ -70,9 +81,9 @@ func (s *Store) resolveHeld(ctx context.Context, named reference.Named, auth *ap
 		r.Warning = s.compare(ctx, named, auth, held)
 		return r
 	}
-	d, err := s.remote(ctx, named, auth)
+	newer, err := s.resolveRemote(ctx, named, auth, h.claim.At)
 	if err == nil {
-		return imagetag.Resolution{DistributionInspect: d}
+		return newer
 	}
 	if h.claim.Registry {
 		r.Source, r.Warning = imagetag.Stale, staleWarning(named, err)

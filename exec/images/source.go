@@ -2,6 +2,7 @@ package images
 
 import (
 	"context"
+	"errors"
 	"io"
 
 	"github.com/opencontainers/go-digest"
@@ -16,6 +17,15 @@ type Source interface {
 	// Blob opens a blob. It does not verify.
 	Blob(ctx context.Context, q Query) (Part, error)
 }
+
+// ErrOnNoNode marks the error of a pull whose image no reachable node has. The text and kind of
+// that error are the registry's.
+var ErrOnNoNode = errors.New("no reachable node has it")
+
+// onNoNodeError adds [ErrOnNoNode] to an error.
+type onNoNodeError struct{ error }
+
+func (e onNoNodeError) Unwrap() []error { return []error{e.error, ErrOnNoNode} }
 
 // Found is an image that other nodes have.
 type Found struct {

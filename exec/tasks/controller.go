@@ -3,7 +3,6 @@ package tasks
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"strconv"
 	"time"
@@ -95,8 +94,8 @@ func (c *Controller) pull(ctx context.Context, ref string) error {
 		c.logger.WarnContext(ctx, "could not pull image, using the one that is here", "image", ref, "err", err)
 		return nil
 	}
-	if err != nil && !here && ctx.Err() == nil && !errdefs.IsPermissionDenied(err) {
-		return fmt.Errorf("No such image: %s: %w", ref, err) //nolint:staticcheck // Docker's text, which clients look for
+	if err != nil && ctx.Err() == nil {
+		return explainPull(ref, c.a.Revision.Service.Name, err)
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -15,6 +16,8 @@ import (
 	"github.com/moby/moby/api/types/jsonstream"
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/exec/images"
 )
 
 // box is a container that runs in this process, as far as sockets tell.
@@ -74,6 +77,27 @@ func TestPull_OnlyWhatIsNotWhole(t *testing.T) {
 		c.x.Images = &tt.shelf
 		if err := c.pull(t.Context(), tt.ref); !errors.Is(err, tt.err) || tt.shelf.pulled != tt.pulled {
 			t.Errorf("%s, %+v: pulled %d times, %v", tt.ref, tt.shelf, tt.shelf.pulled, err)
+		}
+	}
+}
+
+func TestPull_SaysWhatToDoIfNoNodeHasTheImage(t *testing.T) {
+	denied := errors.New("pull access denied")
+	nowhere := errors.Join(denied, images.ErrOnNoNode)
+	pinned := "app:1@sha256:" + strings.Repeat("ab", 32)
+	for _, tt := range []struct {
+		ref   string
+		fails error
+		want  string
+	}{
+		{pinned, nowhere, "^No such image: app:1@.*: no reachable node has it. If it was built or loaded .* update --image app:1 .*: pull access denied"},
+		{"app:1", nowhere, "(?s)^No such image: app:1: pull access denied.*no reachable node has it. If it was built or loaded"},
+		{pinned, denied, "^No such image: app:1@[^ ]*: pull access denied$"},
+	} {
+		c := controller(t, &box{}, 80)
+		c.x.Images = &shelf{fails: tt.fails}
+		if err := c.pull(t.Context(), tt.ref); !errors.Is(err, denied) || !regexp.MustCompile(tt.want).MatchString(err.Error()) {
+			t.Errorf("%s: %v, want %s", tt.ref, err, tt.want)
 		}
 	}
 }
