@@ -19,6 +19,8 @@
 //   - IPVS takes the backends in turn, nftables chooses at random.
 //   - IPVS forgets an idle TCP connection after five days. With nftables the timeout
 //     of connection tracking applies (by default five days).
+//   - A half-closed TCP connection may be silent for [link.HalfClosedTimeout]. But IPVS
+//     forgets it after a minute if it is the client that has closed.
 //
 // The files ipvs*.go and companion.go are about IPVS, nft*.go about nftables.
 package balance

@@ -51,10 +51,13 @@ func (b *ipvsBalancer) prepare() error {
 
 // timeouts returns how long IPVS remembers idle connections. Its default for TCP is
 // 15 minutes, which is less than the two hours that Linux waits before it sends
-// keep-alive probes. Five days are what connection tracking has. The others are
-// its defaults.
+// keep-alive probes. Five days are what connection tracking has. UDP has its default.
+//
+// TimeoutTCPFin is for FIN_WAIT, where only the backend has closed its direction; the
+// client's FIN leads on to TIME_WAIT. If only the client has closed, the state is
+// CLOSE_WAIT, whose minute cannot be set.
 func timeouts() ipvs.Config {
-	return ipvs.Config{TimeoutTCP: 5 * 24 * time.Hour, TimeoutTCPFin: 2 * time.Minute, TimeoutUDP: 5 * time.Minute}
+	return ipvs.Config{TimeoutTCP: 5 * 24 * time.Hour, TimeoutTCPFin: link.HalfClosedTimeout, TimeoutUDP: 5 * time.Minute}
 }
 
 func (b *ipvsBalancer) setTimeouts() error {

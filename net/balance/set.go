@@ -30,9 +30,15 @@ func (b *Balancer) set(ctx context.Context, next []service) error {
 		return nil
 	}
 	// If this fails half-way, the next call compares nothing and sets everything.
+	first := !b.ready
 	b.ready = false
 	if err := b.kernel.set(ctx, next); err != nil {
 		return err
+	}
+	if first { // the rules may have loaded connection tracking only now
+		if err := link.KeepHalfClosed(); err != nil {
+			return err
+		}
 	}
 	if err := c.cutConnections(); err != nil {
 		return err

@@ -102,6 +102,7 @@ func suite(t *testing.T, mode balance.Mode) {
 		run("serves its own backends", servesBackends)
 		run("serves any address", servesAnyAddress)
 		run("keeps idle connections", keepsIdle)
+		run("keeps half-closed connections", keepsHalfClosed)
 		run("goes on while its process restarts", restarts)
 		run("repairs", repairs)
 		run("removes everything", removesEverything)

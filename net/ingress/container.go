@@ -71,6 +71,9 @@ func (c *attachedContainer) ensure(set func(*nft.Conn) error) (changed bool, err
 		if err = set(conn); err != nil {
 			return err
 		}
+		if err = link.KeepHalfClosed(); err != nil {
+			return err
+		}
 		changed, err = link.EnsureSourceRoute(link.SourceRoute{
 			Interface: c.config.Interface, Address: c.config.Address.Addr(), Subnet: c.config.Subnet,
 			Gateway: c.config.Gateway, GatewayMAC: gatewayMAC(), Table: routeTable, Priority: rulePriority,
