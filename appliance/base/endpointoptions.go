@@ -29,6 +29,12 @@ func (o EndpointOptions) Sysctls() []string {
 	return nil
 }
 
+// DisablesIPv6 reports whether the device can have no IPv6 address, by these options or by
+// the sysctls of its container.
+func (o EndpointOptions) DisablesIPv6(sysctls map[string]string) bool {
+	return sysctls["net.ipv6.conf.all.disable_ipv6"] == "1" || Local{Sysctls: o.Sysctls()}.DisablesIPv6()
+}
+
 // interfaceSysctl matches the setting of a sysctl of one interface.
 var interfaceSysctl = regexp.MustCompile(`^net\.(ipv4|ipv6|mpls)\.\w+\.IFNAME\.\w+=.+$`)
 

@@ -45,7 +45,7 @@ func names(m *wire.NetworkMembers, by map[string][]endpoint) *dns.Network {
 		n.Subnets = append(n.Subnets, s.Prefix)
 	}
 	for _, s := range byID(m.Services) {
-		n.Services = append(n.Services, dns.Service{ID: s.ID, Name: s.Name, VIPs: s.VIPs})
+		n.Services = append(n.Services, dns.Service{ID: s.ID, Name: s.Name, VIPs: servedVIPs(s.VIPs, by[s.ID])})
 	}
 	part := map[string]backendState{}
 	for _, list := range by {
@@ -60,4 +60,19 @@ func names(m *wire.NetworkMembers, by map[string][]endpoint) *dns.Network {
 		})
 	}
 	return n
+}
+
+// servedVIPs returns the virtual addresses that a service's name resolves to. Tasks that
+// turn IPv6 off have no such address, and connections to one that leads to no task are
+// dropped. The active endpoints decide, or all if none is active.
+func servedVIPs(vips []netip.Addr, endpoints []endpoint) []netip.Addr {
+	if len(vips) < 2 || len(endpoints) == 0 {
+		return vips
+	}
+	someActive := slices.ContainsFunc(endpoints, func(e endpoint) bool { return e.backend == active })
+	return slices.DeleteFunc(slices.Clone(vips), func(vip netip.Addr) bool {
+		return vip.Is6() && !slices.ContainsFunc(endpoints, func(e endpoint) bool {
+			return (e.backend == active || !someActive) && slices.ContainsFunc(e.Addresses, netip.Addr.Is6)
+		})
+	})
 }

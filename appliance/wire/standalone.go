@@ -20,6 +20,7 @@ type AttachmentRequest struct {
 	Network           string // its name, its ID, or a prefix of the ID
 	Aliases           []string
 	// Wanted are the addresses that the user chose; the managers choose the others.
+	// The address :: asks for none of IPv6.
 	Wanted []netip.Addr
 }
 

@@ -36,6 +36,7 @@ type AttachmentRequest struct {
 	Network           string // its name or ID
 	Aliases           []string
 	// Wanted are addresses that the user chose. The managers choose the others.
+	// The address :: asks for none of IPv6.
 	Wanted []netip.Addr
 }
 
@@ -76,6 +77,9 @@ func (e *Engine) attachStandalone(ctx context.Context, r *record) ([]base.Overla
 func attachmentRequest(r *record, name string) AttachmentRequest {
 	s := r.endpointSettings(name)
 	q := AttachmentRequest{ContainerID: r.ID, Name: r.Name, Network: name, Aliases: slices.Clone(s.Aliases), Wanted: wantedAddresses(s)}
+	if base.EndpointOptions(s.DriverOpts).DisablesIPv6(r.Host.Sysctls) {
+		q.Wanted = append(slices.DeleteFunc(q.Wanted, netip.Addr.Is6), netip.IPv6Unspecified())
+	}
 	if host := r.Config.Hostname; host != "" && host != r.ID[:12] && !slices.Contains(q.Aliases, host) {
 		q.Aliases = append(q.Aliases, host)
 	}

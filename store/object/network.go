@@ -98,7 +98,7 @@ type StandaloneAttachment struct {
 	// Name is the container's name.
 	Name string
 	// Wanted holds the addresses that the container must have. It gets no other
-	// address of their families.
+	// address of their families. With :: it gets none of IPv6, if the network has IPv4.
 	Wanted []netip.Addr
 	// Network has addresses as soon as they are allocated. If that fails, Problem
 	// says why.

@@ -427,6 +427,8 @@ func TestPlan_StandaloneContainers(t *testing.T) {
 	attachment("g4", "a", "10.8.0.1")
 	attachment("g5", "closed")
 	attachment("g6", "gone")
+	attachment("g7", "a", "::")
+	attachment("g8", "a", "10.9.0.78", "::")
 	plan(t, s)
 	var got []string
 	for g := range s.Snapshot().StandaloneAttachments.All() {
@@ -439,6 +441,8 @@ func TestPlan_StandaloneContainers(t *testing.T) {
 		"g4 [] no subnet of network a has the address 10.8.0.1",
 		"g5 [] network closed not manually attachable",
 		"g6 [] network gone not found",
+		"g7 [10.9.0.4/24]",
+		"g8 [10.9.0.78/24]",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("guests (-want +got):\n%s", diff)

@@ -93,9 +93,18 @@ func (r *round) take(s *site, f *family) (netip.Prefix, string) {
 	return netip.Prefix{}, s.full(f)
 }
 
+// familiesFor returns the families of which an endpoint gets an address. One that turns
+// IPv6 off gets none of it, unless the network has nothing else.
+func (s *site) familiesFor(noIPv6 bool) []*family {
+	if noIPv6 && len(s.families) > 1 {
+		return s.families[:1]
+	}
+	return s.families
+}
+
 // takeAll allocates one address of each family, or returns which family has none left.
-func (r *round) takeAll(s *site) (out []netip.Prefix, why string) {
-	for _, f := range s.families {
+func (r *round) takeAll(s *site, noIPv6 bool) (out []netip.Prefix, why string) {
+	for _, f := range s.familiesFor(noIPv6) {
 		p, why := r.take(s, f)
 		if why != "" {
 			return nil, why

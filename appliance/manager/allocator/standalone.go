@@ -45,14 +45,18 @@ func (r *round) standaloneAddresses(g *object.StandaloneAttachment) (out []netip
 	case !s.Spec.Attachable:
 		return nil, fmt.Sprintf("network %s not manually attachable", s.Spec.Name)
 	}
-	for _, a := range g.Wanted {
+	chosen, noIPv6 := g.Wanted, false
+	if i := slices.Index(chosen, netip.IPv6Unspecified()); i >= 0 {
+		chosen, noIPv6 = slices.Concat(chosen[:i], chosen[i+1:]), true
+	}
+	for _, a := range chosen {
 		if why := r.takeWanted(s, a); why != "" {
 			return nil, why
 		}
 	}
-	for _, f := range s.families {
+	for _, f := range s.familiesFor(noIPv6) {
 		wanted := false
-		for _, a := range g.Wanted {
+		for _, a := range chosen {
 			if f.has(a) {
 				wanted, out = true, append(out, f.prefix(a))
 			}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/appliance/base"
 	"skep/store/object"
 )
 
@@ -70,7 +71,7 @@ func (r *round) taskNetworks(spec *swarm.TaskSpec, ports []swarm.PortConfig) (ou
 			break
 		}
 		n := object.TaskNetwork{ID: id}
-		if n.Addresses, why = r.takeAll(s); why != "" {
+		if n.Addresses, why = r.takeAll(s, disablesIPv6(spec, id)); why != "" {
 			break
 		}
 		for _, t := range spec.Networks {
@@ -85,4 +86,15 @@ func (r *round) taskNetworks(spec *swarm.TaskSpec, ports []swarm.PortConfig) (ou
 		return nil, why
 	}
 	return out, ""
+}
+
+// disablesIPv6 reports whether a task turns IPv6 off on a network.
+func disablesIPv6(spec *swarm.TaskSpec, network string) bool {
+	var options base.EndpointOptions
+	for _, n := range spec.Networks {
+		if n.Target == network {
+			options = n.DriverOpts
+		}
+	}
+	return spec.ContainerSpec != nil && options.DisablesIPv6(spec.ContainerSpec.Sysctls)
 }
