@@ -63,6 +63,7 @@ func TestLogin_ComesFromAHelper(t *testing.T) {
 	for _, tt := range []struct{ helper, script, want string }{
 		{"good", `read h; [ "$1 $h" = "get ` + host + `" ] && echo '{"Username":"u","Secret":"p"}'`, ""},
 		{"empty", "echo credentials not found in native keychain; exit 1", "pull access denied"},
+		{"old", `echo '{"Username":"","Secret":""}'`, "pull access denied"}, // pass 0.6, for a registry that it does not know
 		{"failing", "echo the role has expired >&2; exit 1", "docker-credential-failing: exit status 1: the role has expired"},
 		{"confused", "echo p", "printed no JSON"},
 		{"missing", "", "executable file not found"},
