@@ -6,11 +6,12 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
+
+	"skep/appliance/base/buildspec"
 )
 
 // buildAdvice is for users whose docker build went to buildx.
-const buildAdvice = "For the node's own builder, type 'export DOCKER_BUILDKIT=0' or use 'skep build'. " +
-	"For all of BuildKit, an admin types 'docker buildx create --name skep --driver-opt default-load=true' and 'export BUILDX_BUILDER=skep'"
+const buildAdvice = "For the node's own builder, type 'export DOCKER_BUILDKIT=0' or use 'skep build'. " + buildspec.UseBuildKit
 
 // buildxBuilder returns the name of the builder that buildx creates a container for.
 func buildxBuilder(r *http.Request) (string, bool) {

@@ -24,6 +24,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"skep/appliance/base"
+	"skep/appliance/base/buildspec"
 	"skep/exec/images"
 	"skep/exec/reexec"
 )
@@ -99,5 +100,5 @@ func invalid(format string, args ...any) error {
 
 // needsBuildKit returns the error of a feature that this builder does not have.
 func needsBuildKit(what string) error {
-	return base.Errorf(errdefs.ErrNotImplemented, "%s is not supported by the node's builder: for BuildKit, type 'docker buildx create --name skep --driver-opt default-load=true' and 'export BUILDX_BUILDER=skep DOCKER_BUILDKIT=1'", what)
+	return base.Errorf(errdefs.ErrNotImplemented, "%s is not supported by the node's builder. %s", what, buildspec.UseBuildKit)
 }
