@@ -33,6 +33,8 @@ type fixture struct {
 	pull    bool
 	refusal error             // of downloads
 	inputs  []buildspec.Input // beside the main context
+
+	warnings string // that builds have sent
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -65,7 +67,11 @@ func (b *fixture) build(t *testing.T, files ...string) string {
 		_ = buildspec.WriteInputs(&body, append(b.inputs, buildspec.Input{Kind: buildspec.MainContext, Data: &context}))
 		req.Inputs = buildspec.ReadInputs(&body)
 	}
-	id, err := b.Build(t.Context(), req, func(jsonstream.Message) {})
+	id, err := b.Build(t.Context(), req, func(m jsonstream.Message) {
+		if strings.HasPrefix(m.Stream, "[Warning]") {
+			b.warnings += m.Stream
+		}
+	})
 	if err != nil {
 		return err.Error()
 	}

@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/jsonstream"
@@ -33,6 +31,7 @@ type job struct {
 	opened    map[string]*images.Draft // by the name in the Dockerfile
 	cacheFrom []*images.Draft
 	declared  map[string]bool // the names of ARG in the stages so far
+	used      uses            // by the instructions so far
 	// step counts the instructions; instruction is the current one, without values of variables.
 	step        int
 	instruction string
@@ -47,12 +46,13 @@ func (b *Builder) Build(ctx context.Context, req buildspec.Build, progress func(
 	j := &job{
 		Builder: b, req: req, progress: progress, work: b.cfg.Images.Workspace(),
 		built: map[int]*stage{}, opened: map[string]*images.Draft{}, declared: map[string]bool{},
-		contexts: namedContexts{}, secrets: map[string][]byte{},
+		contexts: namedContexts{}, secrets: map[string][]byte{}, used: newUses(),
 	}
 	defer j.close(ctx)
 	if err = j.prepare(ctx); err != nil {
 		return "", err
 	}
+	defer j.warnOfUnusedInputs()
 	var last *stage
 	for _, i := range j.plan.order {
 		if last, err = j.stage(ctx, i); err != nil {
@@ -141,14 +141,4 @@ func (j *job) say(format string, args ...any) {
 func (j *job) announce(instruction any) {
 	j.step, j.instruction = j.step+1, fmt.Sprint(instruction)
 	j.say("Step %d/%d : %v", j.step, j.plan.steps(), instruction)
-}
-
-func (j *job) warnOfUnusedArgs() {
-	unused := slices.DeleteFunc(slices.Sorted(maps.Keys(j.req.Args)), func(name string) bool {
-		_, global := j.plan.global[name]
-		return global || j.declared[name] || isProxy(name)
-	})
-	if len(unused) > 0 {
-		j.say("[Warning] One or more build-args %v were not consumed", unused)
-	}
 }

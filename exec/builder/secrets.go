@@ -20,6 +20,11 @@ type stepSecrets struct {
 	given bool
 }
 
+// secretID returns the name of the secret that a mount asks for.
+func secretID(m *instructions.Mount) string {
+	return cmp.Or(m.Source, m.CacheID, path.Base(m.Target))
+}
+
 // secretsOf returns the secrets that mounts ask for. For an optional one that the request does
 // not have, there is no file, and its variable is empty.
 func (s *stage) secretsOf(mounts []*instructions.Mount) (all stepSecrets, err error) {
@@ -27,7 +32,7 @@ func (s *stage) secretsOf(mounts []*instructions.Mount) (all stepSecrets, err er
 		if m.Type != instructions.MountTypeSecret {
 			continue
 		}
-		id := cmp.Or(m.Source, m.CacheID, path.Base(m.Target))
+		id := secretID(m)
 		data, given := s.secrets[id]
 		if !given && m.Required {
 			return all, invalid("secret %s: not found; give it with 'skep build --secret id=%[1]s,src=FILE'", id)

@@ -119,6 +119,7 @@ func (s *stage) execute(ctx context.Context, command instructions.Command) error
 	if err != nil {
 		return err
 	}
+	s.used.addCommand(command)
 	switch c := command.(type) {
 	case *instructions.RunCommand:
 		return s.run(ctx, line, c)
