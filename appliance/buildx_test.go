@@ -53,3 +53,44 @@ func TestBuildx(t *testing.T) {
 		t.Errorf("left %s", left)
 	}
 }
+
+// TestBuildx_UsersAreToldWhatToType runs docker build with the plugin, on a node that reaches no
+// registry. It needs no BuildKit.
+func TestBuildx_UsersAreToldWhatToType(t *testing.T) {
+	if *buildx == "" {
+		needs.Extra(t, "it needs -buildx")
+	}
+	s := nodetest.NewSwarm(t, nodeBinary(t), dockerCLI(t))
+	s.Form(t, "m1")
+	n, dir := s.Node(t, "m1"), t.TempDir()
+	// typed runs a line of the shell in the node's network.
+	typed := func(line string) string {
+		cmd := n.Command("sh", "-c", "cd "+dir+" && "+line)
+		cmd.Env = []string{
+			"PATH=" + filepath.Dir(dockerCLI(t)) + ":" + os.Getenv("PATH"), "HOME=" + dir, "DOCKER_HOST=" + n.Host(),
+			"SKEP=" + nodeBinary(t), "BUILDX=" + *buildx,
+		}
+		var out []byte
+		err := n.Do(func() (failed error) {
+			out, failed = cmd.CombinedOutput()
+			return failed
+		})
+		t.Logf("$ %s\n%s(%v)", line, out, err)
+		return string(out)
+	}
+	typed(`mkdir -p app .docker/cli-plugins && ln -s "$BUILDX" .docker/cli-plugins/docker-buildx`)
+	typed(`printf 'FROM scratch\nCOPY Dockerfile /\n' >app/Dockerfile`)
+	typed(`"$SKEP" credentials one --user ann --host ` + n.Addr.String() + ` --node-file ` + n.Path("swarm.yaml"))
+	n.Stop(t)
+	n.Start(t)
+	typed(`"$SKEP" credentials one --user olga --role operator --output olga.tar && docker context import olga olga.tar`)
+	const advice = "export DOCKER_BUILDKIT=0"
+
+	contains(t, typed("docker build -t app app"), advice)
+	contains(t, typed("DOCKER_BUILDKIT=0 docker build -t app app"), "Successfully tagged app:latest")
+
+	// With the image on the node, buildx gets as far as its privileged container.
+	typed("docker tag app moby/buildkit:buildx-stable-1")
+	contains(t, typed("unset DOCKER_HOST; docker --context olga build -t app app"), advice)
+	contains(t, typed("unset DOCKER_HOST; DOCKER_BUILDKIT=0 docker --context olga build -t app app"), "Successfully tagged app:latest")
+}

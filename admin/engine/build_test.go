@@ -112,9 +112,7 @@ func TestCreate_TellsUsersOfBuildxWhatToType(t *testing.T) {
 		status  int
 		advised bool
 	}{
-		{role: admin.Admin, name: "buildx_buildkit_default", status: 201, advised: true},
-		{role: admin.Admin, name: "buildx_buildkit_my-swarm", status: 201, advised: true},
-		{role: admin.Admin, name: "buildx_buildkit_skep0", status: 201},
+		{role: admin.Admin, name: "buildx_buildkit_default", status: 201},
 		{role: admin.Operator, name: "buildx_buildkit_default", status: 403, advised: true},
 		{role: admin.Operator, name: "other", status: 403},
 	} {
@@ -122,6 +120,16 @@ func TestCreate_TellsUsersOfBuildxWhatToType(t *testing.T) {
 		status, answer := n.call(t, "POST /containers/create?name="+tt.name, `{"Image":"base","HostConfig":{"Privileged":true}}`)
 		if status != tt.status || strings.Contains(answer, "export DOCKER_BUILDKIT=0") != tt.advised {
 			t.Errorf("%+v: got %d %s", tt, status, answer)
+		}
+	}
+}
+
+func TestPull_TellsUsersOfBuildxWhatToType(t *testing.T) {
+	n := newNode(t)
+	for image, advised := range map[string]bool{"moby/buildkit&tag=buildx-stable-1": true, "broken&tag=1": false} {
+		_, answer := n.call(t, "POST /images/create?fromImage="+image, "")
+		if !strings.Contains(answer, "connection reset") || strings.Contains(answer, "export DOCKER_BUILDKIT=0") != advised {
+			t.Errorf("%s: got %s", image, answer)
 		}
 	}
 }

@@ -137,7 +137,6 @@ func (a *API) containerCreate(w http.ResponseWriter, r *http.Request) error {
 		return a.unlessImageMissing(r.Context(), req.Image, err)
 	}
 	admin.NameObject(r.Context(), created.ID)
-	created.Warnings = append(created.Warnings, buildxWarnings(r)...)
 	a.runs.created(r.Context(), created.ID)
 	created.Warnings = listed(append(created.Warnings, a.volatileWarnings(req.HostConfig)...))
 	return writeJSON(w, http.StatusCreated, created)

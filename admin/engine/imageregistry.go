@@ -54,7 +54,9 @@ func (a *API) imagePull(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	p := &progress{w: w}
-	return p.each(refs, func(ref string) error { return a.Images.Pull(r.Context(), ref, param(r, "platform"), auth, p.send) })
+	return p.each(refs, func(ref string) error {
+		return adviseOnPull(ref, a.Images.Pull(r.Context(), ref, param(r, "platform"), auth, p.send))
+	})
 }
 
 // remoteTags returns the references of all tags that a repository has in its registry.

@@ -72,7 +72,7 @@ func (s *imageStore) Pull(_ context.Context, ref, platform string, auth *registr
 	switch {
 	case strings.Contains(ref, "denied"):
 		return base.Errorf(errdefs.ErrNotFound, "pull access denied for %s", ref)
-	case strings.Contains(ref, "broken"):
+	case strings.Contains(ref, "broken"), strings.Contains(ref, "buildkit"):
 		progress(jsonstream.Message{Status: "Pulling", ID: "abcdefabcdef"})
 		return errors.New("connection reset")
 	}
