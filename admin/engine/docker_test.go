@@ -23,7 +23,12 @@ func (n *node) docker(t *testing.T, stdin string, args ...string) (stdout, stder
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, path, args...)
-	cmd.Env = []string{"DOCKER_HOST=unix://" + n.socket, "HOME=" + t.TempDir(), "PATH=" + os.Getenv("PATH")}
+	// With no entry in its file, the client would store logins with a credential helper of the machine.
+	home := t.TempDir()
+	if err = os.WriteFile(home+"/config.json", []byte(`{"auths":{"none.invalid":{}}}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cmd.Env = []string{"DOCKER_HOST=unix://" + n.socket, "HOME=" + home, "DOCKER_CONFIG=" + home, "PATH=" + os.Getenv("PATH")}
 	cmd.Stdin = strings.NewReader(stdin)
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
