@@ -64,10 +64,13 @@ func (p *Pool) remember(id string, n *object.Node) {
 	}
 }
 
-// findContainer returns the one container that has ref as its name or ID, or else as a prefix
-// of its ID.
+// findContainer returns the one container that has ref as its ID, or else as its name, or else
+// as a prefix of its ID.
 func findContainer(hosts []host, ref string) (located, error) {
-	found := selectContainers(hosts, func(c containerInfo) bool { return c.Name == ref || c.ID == ref })
+	found := selectContainers(hosts, func(c containerInfo) bool { return c.ID == ref })
+	if len(found) == 0 {
+		found = selectContainers(hosts, func(c containerInfo) bool { return c.Name == ref })
+	}
 	if len(found) == 0 {
 		found = selectContainers(hosts, func(c containerInfo) bool { return strings.HasPrefix(c.ID, ref) })
 	}
