@@ -25,6 +25,8 @@ const (
 	connectTimeout = 5 * time.Second
 	// replyTimeout limits how long another node takes to begin its reply.
 	replyTimeout = 15 * time.Second
+	// containerIDLength is the length of a container's full ID.
+	containerIDLength = 64
 )
 
 // These headers name the manager and its client, for the other node's audit log.
@@ -117,11 +119,12 @@ func (a *API) locateByContainer(ctx context.Context, ref string) (containerLocat
 }
 
 // findContainer looks for a container on this node, then among the swarm's tasks.
-// Names come before prefixes of IDs, which a service called db would match.
+// Full IDs come before names, and names before prefixes of IDs, which a service called db would match.
 func (a *API) findContainer(ctx context.Context, ref string, wide bool) (containerLocation, error) {
 	here := containerLocation{ref: ref}
 	c, local := a.Containers.Inspect(ctx, ref, false)
-	if local == nil && (c.ID == ref || !strings.HasPrefix(c.ID, ref) || c.Name == "/"+ref) {
+	fullID := len(ref) == containerIDLength
+	if local == nil && (c.ID == ref || !fullID && (!strings.HasPrefix(c.ID, ref) || c.Name == "/"+ref)) {
 		return here, nil
 	}
 	s, err := a.Swarm.Replica()
@@ -129,7 +132,7 @@ func (a *API) findContainer(ctx context.Context, ref string, wide bool) (contain
 		return here, nil //nolint:nilerr // Only managers can look on other nodes.
 	}
 	t, err := taskByName(s, ref, wide)
-	if t == nil && !errdefs.IsNotFound(local) {
+	if t == nil && !fullID && !errdefs.IsNotFound(local) {
 		return here, nil
 	}
 	byName := t != nil
@@ -176,7 +179,7 @@ func (a *API) locationOn(ctx context.Context, s *store.Snapshot, node, ref strin
 // of its ID, or nil.
 func taskOfContainer(s *store.Snapshot, ref string) (found *object.Task, err error) {
 	ref = strings.TrimPrefix(ref, "/")
-	if t, ok := s.Tasks.Get(ref[strings.LastIndexByte(ref, '.')+1:]); ok && taskName(s, t) == ref {
+	if t := taskWithFullName(s, ref); t != nil {
 		return t, nil
 	}
 	for t := range s.TasksOfContainer(ref) {

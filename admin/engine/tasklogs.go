@@ -29,7 +29,7 @@ func (a *API) taskLogs(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	t, err := s.Tasks.Find(r.PathValue("id"))
+	t, err := findTask(s, r.PathValue("id"))
 	if err != nil {
 		return err
 	}

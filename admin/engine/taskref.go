@@ -16,6 +16,22 @@ import (
 // "docker inspect" tries containers first, and without the header these must reach their own objects.
 const tasksHeader = "Skep-Tasks"
 
+// findTask finds a task by its ID, its full name, or a prefix of its ID.
+func findTask(s *store.Snapshot, ref string) (*object.Task, error) {
+	if t := taskWithFullName(s, ref); t != nil {
+		return t, nil
+	}
+	return s.Tasks.Find(ref)
+}
+
+// taskWithFullName returns the task with a name such as web.1.ID, or nil. No ID has a dot.
+func taskWithFullName(s *store.Snapshot, name string) *object.Task {
+	if t, ok := s.Tasks.Get(name[strings.LastIndexByte(name, '.')+1:]); ok && taskName(s, t) == name {
+		return t
+	}
+	return nil
+}
+
 // taskByName returns the task that a reference such as web.1 means, as "service ps" prints it, or
 // nil. If wide is set, the reference may also be a service's name, or a task's ID or a prefix of it.
 func taskByName(s *store.Snapshot, ref string, wide bool) (*object.Task, error) {
