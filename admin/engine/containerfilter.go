@@ -151,7 +151,7 @@ func (f *containerFilter) matches(c container.Summary) bool {
 		!anyMatch(f.names, names(c)...),
 		!f.args.Exact("status", string(c.State)),
 		!f.args.Exact("health", string(health(c))),
-		!f.args.Exact("network", networksOf(c)...),
+		!f.matchNetwork(c),
 		!f.args.Exact("volume", mountsOf(c)...),
 		!f.args.Labels("label", c.Labels),
 		!f.args.Labels("annotation", c.HostConfig.Annotations),
@@ -197,17 +197,17 @@ func health(c container.Summary) container.HealthStatus {
 	return c.Health.Status
 }
 
-func networksOf(c container.Summary) (all []string) {
+// matchNetwork takes a network's name or a prefix of its ID.
+func (f *containerFilter) matchNetwork(c container.Summary) bool {
 	if c.NetworkSettings == nil {
-		return []string{c.HostConfig.NetworkMode}
+		return f.args.Exact("network", c.HostConfig.NetworkMode)
 	}
 	for name, e := range c.NetworkSettings.Networks {
-		all = append(all, name)
-		if e != nil {
-			all = append(all, e.NetworkID)
+		if f.args.Exact("network", name) || e != nil && f.args.Prefix("network", e.NetworkID) {
+			return true
 		}
 	}
-	return all
+	return !f.args.Has("network")
 }
 
 func mountsOf(c container.Summary) (all []string) {
@@ -248,15 +248,14 @@ func parsePortRange(s string) (portRange, error) {
 	return portRange{uint16(first), uint16(last), strings.ToLower(protocol)}, nil
 }
 
+// matchPorts reports whether any port matches: publish means the node's port, expose the container's.
 func (f *containerFilter) matchPorts(c container.Summary) bool {
-	for key, want := range f.ports {
-		if !slices.ContainsFunc(c.Ports, func(p container.PortSummary) bool {
-			return (key == "expose" || p.PublicPort != 0) && slices.ContainsFunc(want, func(r portRange) bool {
-				return p.Type == r.protocol && r.first <= p.PrivatePort && p.PrivatePort <= r.last
-			})
-		}) {
-			return false
-		}
+	has := func(key string, port uint16, protocol string) bool {
+		return port != 0 && slices.ContainsFunc(f.ports[key], func(r portRange) bool {
+			return protocol == r.protocol && r.first <= port && port <= r.last
+		})
 	}
-	return true
+	return len(f.ports) == 0 || slices.ContainsFunc(c.Ports, func(p container.PortSummary) bool {
+		return has("publish", p.PublicPort, p.Type) || has("expose", p.PrivatePort, p.Type)
+	})
 }
