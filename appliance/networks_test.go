@@ -31,7 +31,7 @@ func TestNetworks_AnswerAsDockerDoes(t *testing.T) {
 		{"POST /networks/wide/connect", `{"Container":"box","EndpointConfig":{"Aliases":["second"]}}`, 200, "", ""},
 		{"POST /containers/box/start", "", 204, "", ""},
 		{"GET /containers/box/json", "", 200, `"Aliases":["second"]`, `"bridge"`},
-		{"POST /networks/wide/connect", box, 403, "already exists in network wide", ""},
+		{"POST /networks/wide/connect", box, 409, "box is already attached to network wide", ""},
 		{"GET /networks/wide", "", 200, `"box"`, ""},
 		{"POST /networks/wide/disconnect", box, 200, "", ""},
 		{"GET /networks/wide", "", 200, "", `"box"`},

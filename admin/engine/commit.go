@@ -40,6 +40,9 @@ func (a *API) imageImport(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return invalid("invalid fromSrc: %v", err)
 	}
+	if err = checkImportPlatform(param(r, "platform")); err != nil {
+		return err
+	}
 	req := buildspec.Import{Archive: r.Body, Platform: param(r, "platform")}
 	if req.Image, err = newImage(r, cmp.Or(param(r, "message"), "Imported from "+from.Redacted())); err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"net/http"
 	"slices"
 	"strconv"
@@ -101,10 +102,16 @@ func (a *API) containerInspect(w http.ResponseWriter, r *http.Request) error {
 		execs = append(execs, a.execName(r.Context(), c.ID, id))
 	}
 	c.ExecIDs = execs
+	if minorOf(r) < 45 {
+		c = withAliasesBefore145(c)
+	}
 	return writeJSON(w, http.StatusOK, containerShape(c))
 }
 
 func (a *API) containerCreate(w http.ResponseWriter, r *http.Request) error {
+	if r.ContentLength == 0 {
+		return invalid("invalid JSON: EOF") // Docker's text differs from that of other routes
+	}
 	sent, err := decode[createBefore144](r)
 	if err != nil {
 		return err
@@ -236,7 +243,7 @@ func (a *API) checkPlatform(ctx context.Context, ref, platform string) error {
 	have := ocispec.Platform{OS: i.Os, Architecture: i.Architecture, Variant: i.Variant}
 	if !platforms.Only(want).Match(have) {
 		return base.Errorf(errdefs.ErrNotFound,
-			"image with reference %s was found but does not provide the specified platform (%s)", ref, platform)
+			"image with reference %s was found but its platform (%s) does not match the specified platform (%s)", ref, platforms.Format(have), platform)
 	}
 	return nil
 }
@@ -357,10 +364,14 @@ func sizeParams(r *http.Request) (height, width uint, err error) {
 	for _, p := range []struct {
 		name string
 		to   *uint
-	}{{"h", &height}, {"w", &width}} {
-		n, err := strconv.ParseUint(param(r, p.name), 10, 16)
+	}{{"height", &height}, {"width", &width}} {
+		text := param(r, p.name[:1])
+		n, err := strconv.ParseInt(text, 10, 32)
 		if err != nil {
-			return 0, 0, invalid("invalid resize %s %q", map[string]string{"h": "height", "w": "width"}[p.name], param(r, p.name))
+			return 0, 0, invalid("invalid resize %s %q: %v", p.name, text, errors.Unwrap(err))
+		}
+		if n < 0 || n > math.MaxUint16 {
+			return 0, 0, invalid("invalid resize %s %q: %v", p.name, text, strconv.ErrRange)
 		}
 		*p.to = uint(n)
 	}

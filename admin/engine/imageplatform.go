@@ -25,6 +25,18 @@ func parsePlatform(s string) (p ocispec.Platform, err error) {
 	return p, nil
 }
 
+// checkImportPlatform refuses a platform whose images no node runs.
+func checkImportPlatform(text string) error {
+	if text == "" {
+		return nil
+	}
+	p, err := parsePlatform(text)
+	if err == nil && p.OS != "linux" {
+		return invalid("operating system is not supported: %s: want a platform such as linux/amd64", p.OS)
+	}
+	return err
+}
+
 // platformParams returns the platforms of a query parameter, which may be repeated.
 func platformParams(r *http.Request, key string) (all []ocispec.Platform, _ error) {
 	for _, text := range r.URL.Query()[key] {

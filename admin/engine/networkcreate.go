@@ -24,7 +24,8 @@ func (a *API) networkCreate(w http.ResponseWriter, r *http.Request) error {
 	case req.Name == "":
 		return invalid("network name cannot be empty")
 	case object.Predefined(req.Name) || req.Name == "default":
-		return base.Errorf(errdefs.ErrPermissionDenied, "%s is a pre-defined network and cannot be created", req.Name)
+		return base.Errorf(errdefs.ErrPermissionDenied,
+			"operation is not permitted on predefined %[1]s network: %[1]s is a pre-defined network and cannot be created", req.Name)
 	}
 	create := a.createLocalNetwork
 	switch req.Driver {

@@ -248,7 +248,7 @@ func TestNetworks_WhatCannotBeIsRefused(t *testing.T) {
 		create(`"Options":{"encryptd":""}`):                                                         {400, `unknown option "encryptd" of an overlay network: there are encrypted, com.docker.network.driver.mtu and com.docker.network.driver.overlay.vxlanid_list`},
 		create(`"Options":{"com.docker.network.bridge.enable_icc":"false"}`):                        {400, `unknown option "com.docker.network.bridge.enable_icc" of an overlay network: there are encrypted, com.docker.network.driver.mtu and com.docker.network.driver.overlay.vxlanid_list`},
 		create(`"IPAM":{"Options":{"size":"24"}}`):                                                  {400, `unknown option "size" of the default IPAM driver: it has none`},
-		`{"Name":"default","Driver":"overlay"}`:                                                     {403, "default is a pre-defined network and cannot be created"},
+		`{"Name":"default","Driver":"overlay"}`:                                                     {403, "operation is not permitted on predefined default network: default is a pre-defined network and cannot be created"},
 	} {
 		m.refused(t, "POST", "/networks/create", body, want.status, want.text)
 	}

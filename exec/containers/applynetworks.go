@@ -50,13 +50,18 @@ func (e *Engine) applyNetworks(ctx context.Context, r *record, at base.Attachmen
 	return overlaysOf(next), nil
 }
 
+// alreadyAttached is the error for a second connection to a network of the swarm.
+func alreadyAttached(r *record, network string) error {
+	return base.Errorf(errdefs.ErrConflict, "%s is already attached to network %s", r.Name, network)
+}
+
 // completeOverlays returns the overlays that the record names: those that the container
 // has, and the one that it lacks, for which it requests an attachment. fresh is the ID of
 // that attachment.
 func (e *Engine) completeOverlays(ctx context.Context, r *record, has []base.Overlay) (overlays []base.Overlay, fresh string, err error) {
 	twice := func(o base.Overlay) error {
 		if slices.ContainsFunc(overlays, func(p base.Overlay) bool { return p.Network == o.Network }) {
-			return base.Errorf(errdefs.ErrPermissionDenied, "endpoint with name %s already exists in network %s", r.Name, cmp.Or(o.Name, o.Network))
+			return alreadyAttached(r, cmp.Or(o.Name, o.Network))
 		}
 		return nil
 	}

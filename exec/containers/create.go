@@ -103,8 +103,8 @@ func (e *Engine) check(r *record, name string) error {
 	if h.AutoRemove && !h.RestartPolicy.IsNone() {
 		return invalid("can't create 'AutoRemove' container with restart policy")
 	}
-	if name != "" && !validName(strings.TrimPrefix(name, "/")) {
-		return invalid("Invalid container name (%s), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed", name)
+	if err := checkName(strings.TrimPrefix(name, "/")); err != nil && name != "" {
+		return err
 	}
 	for _, f := range r.Extra.Files {
 		if !filepath.IsAbs(f.Target) {
@@ -131,6 +131,16 @@ func validName(name string) bool {
 		}
 	}
 	return len(name) >= 2
+}
+
+func checkName(name string) error {
+	switch {
+	case len(name) < 2:
+		return invalid("invalid container name (%s): name must be at least 2 characters", name)
+	case !validName(name):
+		return invalid("invalid container name (%s): only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed", name)
+	}
+	return nil
 }
 
 // reserveName reserves a name, or a random one if name is empty.

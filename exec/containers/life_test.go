@@ -180,7 +180,8 @@ func TestCreate_Refuses(t *testing.T) {
 		text      string
 	}{
 		{"name in use", "taken", nil, errdefs.IsConflict, `Conflict. The container name "/taken" is already in use by container`},
-		{"bad name", "a b", nil, errdefs.IsInvalidArgument, "Invalid container name (a b), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed"},
+		{"bad name", "a b", nil, errdefs.IsInvalidArgument, "invalid container name (a b): only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed"},
+		{"short name", "/a", nil, errdefs.IsInvalidArgument, "invalid container name (a): name must be at least 2 characters"},
 		{"no command", "", func(r *container.CreateRequest) { r.Entrypoint = []string{""}; r.Cmd = nil }, errdefs.IsInvalidArgument, "no command specified"},
 		{"little memory", "", func(r *container.CreateRequest) { r.HostConfig.Memory = 1 << 20 }, errdefs.IsInvalidArgument, "Minimum memory limit allowed is 6MB"},
 		{"unknown capability", "", func(r *container.CreateRequest) { r.HostConfig.CapAdd = []string{"FLY"} }, errdefs.IsInvalidArgument, `invalid CapAdd: unknown capability: "CAP_FLY"`},

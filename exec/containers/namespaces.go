@@ -43,7 +43,7 @@ func (e *Engine) pinNamespaces(h *container.HostConfig) error {
 // /dev/shm that comes with an IPC namespace.
 func (e *Engine) joinNamespaces(in *runspec.Input) ([]reexec.Bind, error) {
 	if in.Host.PidMode.IsContainer() {
-		_, pid, err := e.namespaceOwner("PID", in.Host.PidMode.Container())
+		_, pid, err := e.namespaceOwner("PID", in.Host.PidMode.Container(), errdefs.ErrInternal)
 		if err != nil {
 			return nil, err
 		}
@@ -52,12 +52,12 @@ func (e *Engine) joinNamespaces(in *runspec.Input) ([]reexec.Bind, error) {
 	if !in.Host.IpcMode.IsContainer() {
 		return nil, nil
 	}
-	other, pid, err := e.namespaceOwner("IPC", in.Host.IpcMode.Container())
+	other, pid, err := e.namespaceOwner("IPC", in.Host.IpcMode.Container(), errdefs.ErrConflict)
 	if err != nil {
 		return nil, err
 	}
 	if m := other.rec().Host.IpcMode; !m.IsShareable() && !m.IsHost() && !m.IsContainer() {
-		return nil, invalid("cannot join the IPC namespace of container %s: non-shareable IPC (create it with --ipc=shareable)", other.name())
+		return nil, invalid("failed to join IPC namespace: container %s: non-shareable IPC (create it with --ipc=shareable)", other.name())
 	}
 	in.Paths.IPCns = fmt.Sprintf("/proc/%d/ns/ipc", pid)
 	shm := reexec.Bind{PID: pid, Source: "/dev/shm", At: e.stagingPath(in.ID, "shm")}
@@ -65,16 +65,18 @@ func (e *Engine) joinNamespaces(in *runspec.Input) ([]reexec.Bind, error) {
 	return []reexec.Bind{shm}, nil
 }
 
-// namespaceOwner returns a running container and its first process.
-func (e *Engine) namespaceOwner(kind, id string) (*instance, int, error) {
+// namespaceOwner returns a running container and its first process. notRunning is the kind of
+// the error if it does not run, which in Docker differs between namespaces.
+func (e *Engine) namespaceOwner(kind, id string, notRunning error) (*instance, int, error) {
 	other, err := e.find(id)
 	if err != nil {
-		return nil, 0, invalid("cannot join the %s namespace: %v", kind, err)
+		return nil, 0, invalid("failed to join %s namespace: %v", kind, err)
 	}
 	pid := other.status().Pid
 	if e.signalProcess(other.id, pid, 0) != nil {
 		// After a reboot both start at once: the restart policy tries again.
-		return nil, 0, base.Errorf(errors.Join(errdefs.ErrConflict, base.ErrTemporary), "cannot join the %s namespace: container %s is not running", kind, other.name())
+		return nil, 0, base.Errorf(errors.Join(notRunning, base.ErrTemporary),
+			"failed to join %s namespace: container %s is not running: start %s first", kind, other.id, other.name())
 	}
 	return other, pid, nil
 }

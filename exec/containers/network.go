@@ -13,6 +13,9 @@ import (
 	"skep/appliance/base"
 )
 
+// taskLabel is the label of containers that run a service's task.
+const taskLabel = "com.docker.swarm.task.id"
+
 // connect makes the container's network namespace and connects it to its networks.
 func (e *Engine) connect(ctx context.Context, r *record) (base.Attachment, error) {
 	if r.Host.NetworkMode.IsContainer() {
@@ -29,7 +32,11 @@ func (e *Engine) connect(ctx context.Context, r *record) (base.Attachment, error
 	if err != nil {
 		return base.Attachment{}, err
 	}
-	return e.cfg.Networks.Connect(ctx, ep)
+	at, err := e.cfg.Networks.Connect(ctx, ep)
+	if err != nil && r.Config.Labels[taskLabel] == "" { // "service ps" shows only the beginning of an error
+		err = fmt.Errorf("failed to set up container networking: %w", err)
+	}
+	return at, err
 }
 
 // joined returns the attachment of the container whose network this one shares.
@@ -40,7 +47,7 @@ func (e *Engine) joined(r *record) (base.Attachment, error) {
 	}
 	at, ok := e.cfg.Networks.Attachment(other.id)
 	if !ok || !other.status().Running {
-		return at, base.Errorf(errdefs.ErrConflict, "cannot join network of a non running container: %s", other.id)
+		return at, base.Errorf(errdefs.ErrConflict, "cannot join network namespace of a non running container: container %s is not running", other.name())
 	}
 	return at, nil
 }

@@ -138,8 +138,8 @@ func (e *Engine) Rename(ctx context.Context, ref, name string) error {
 	if name == "" {
 		return invalid("Neither old nor new names may be empty")
 	}
-	if !validName(name) {
-		return invalid("Invalid container name (%s), only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed", name)
+	if err := checkName(name); err != nil {
+		return err
 	}
 	r := c.rec()
 	if r.Name == name {

@@ -29,6 +29,8 @@ func (e *Engine) ConnectNetwork(ctx context.Context, ref, name string, s *networ
 			return nil
 		case name == network.NetworkNone || mode.IsNone() && running && !r.Disconnected:
 			return invalid("container cannot be connected to multiple networks with one of the networks in private (none) mode")
+		case len(has) > 0 && running && e.findLocal(name) == nil:
+			return alreadyAttached(r, name)
 		case len(has) > 0 && running:
 			return base.Errorf(errdefs.ErrPermissionDenied, "endpoint with name %s already exists in network %s", r.Name, name)
 		case name == network.NetworkBridge && len(s.Links) > 0:

@@ -61,8 +61,10 @@ func TestJoin_NamespacesOfAnotherContainer(t *testing.T) {
 	if code := wait(t, e, second); code != 137 {
 		t.Errorf("ended with %d when its PID namespace did", code)
 	}
-	cannotRun(t, e, r, "is not running")
-	r.HostConfig.PidMode, r.HostConfig.IpcMode = "", container.IpcMode("container:"+startDeaf(t, e, request("deaf")))
+	cannotRun(t, e, r, "failed to join PID namespace: container "+owner+" is not running")
+	r.HostConfig.PidMode = ""
+	cannotRun(t, e, r, "failed to join IPC namespace: container "+owner+" is not running")
+	r.HostConfig.IpcMode = container.IpcMode("container:" + startDeaf(t, e, request("deaf")))
 	cannotRun(t, e, r, "--ipc=shareable")
 }
 

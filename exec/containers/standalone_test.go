@@ -195,7 +195,7 @@ func TestStandalone_ThatGetsNoPlaceDoesNotStart(t *testing.T) {
 	e := w.engine(t)
 	w.nets.refuse = func(base.Endpoint) error { return base.Errorf(errdefs.ErrFailedPrecondition, "no encryption here") }
 	id := create(t, e, onNetwork(nil, "deaf"))
-	if err := e.Start(t.Context(), id); !errdefs.IsFailedPrecondition(err) || err.Error() != "no encryption here" {
+	if err := e.Start(t.Context(), id); !errdefs.IsFailedPrecondition(err) || err.Error() != "failed to set up container networking: no encryption here" {
 		t.Errorf("got %v", err)
 	}
 	if w.standalone.held() != 0 {
