@@ -243,7 +243,8 @@ func (e *Engine) notStarted(ctx context.Context, c *instance, cause error) error
 
 func startCode(text string) int {
 	switch {
-	case strings.Contains(text, "executable file not found"), strings.Contains(text, "no such file or directory"):
+	case strings.Contains(text, "executable file not found"), strings.Contains(text, "no such file or directory"),
+		strings.Contains(text, "not a directory"):
 		return 127
 	case strings.Contains(text, "permission denied"), strings.Contains(text, "is a directory"):
 		return 126
