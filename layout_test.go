@@ -13,45 +13,50 @@ import (
 
 const module = "skep"
 
-// may lists, for each part of the tree, the parts that its packages may import.
+// leaves returns the small packages that every folder above store may import, whichever folder they
+// lie in. They hold values and helpers, and import nothing of ours but other leaves.
+func leaves() []string {
+	return []string{
+		"store/durable", "store/errkind", "store/ident", "store/meshspec", "store/pace", "store/plaintext",
+		"store/needs", "store/costtest",
+		"net/endpoint", "net/modules",
+		"exec/buildspec", "exec/imagetag", "exec/logconfig", "exec/logline", "exec/stdio", "exec/syspaths", "exec/taskerr",
+	}
+}
+
+// may lists, for each part of the tree, the parts that its packages may import beside the leaves.
 // The longest matching key wins and a part may always import itself, so a key
 // is also a wall: a package without one shares its parent's.
 func may() map[string][]string {
 	return map[string][]string{
-		"":    {"appliance", "admin/cli", "exec/reexec"},
-		"pki": {},
-		// What exec and net share with the rest.
-		"appliance/base": {},
-		"store/object":   {"appliance/base"},
-		"store":          {"pki/seal", "appliance/base"},
-		// It loads modules as PID 1 does.
-		"net":  {"appliance/base", "appliance/boot/modules"},
-		"exec": {"appliance/base"},
-		// It reads Dockerfiles in the encodings that the node file may have.
-		"exec/builder": {"appliance/base", "appliance/config", "exec"},
+		"":             {"appliance", "admin/cli", "exec/reexec"},
+		"pki":          {},
+		"store/object": {},
+		"store":        {"pki/seal"},
+		"net":          {},
+		"exec":         {},
 		// It alone knows the swarm's objects: it makes containers of tasks.
-		"exec/tasks": {"appliance/base", "store/object", "exec"},
+		"exec/tasks": {"store/object", "exec"},
 		// Every container's start pays for what exec/reexec imports.
-		"exec/reexec":      {"exec/shim"},
-		"appliance/config": {"appliance/base/logconfig"},
-		"appliance/wire":   {"appliance/base", "store/object", "pki", "appliance/boot/gpt"},
-		"appliance/boot":   {"appliance/base", "appliance/config", "appliance/nodefile", "net/link"},
+		"exec/reexec":    {"exec/shim"},
+		"appliance/wire": {"store/object", "pki", "admin/osimage"},
+		"appliance/boot": {"admin/config", "admin/osimage", "appliance/nodefile", "net/link"},
 		// It keeps containers from the metadata service.
-		"appliance/boot/seed": {"appliance/config", "net/nft"},
-		// Also the network's and the image builder's.
-		"appliance/boot/modules": {},
-		"appliance/upgrade":      {"appliance/base", "appliance/config", "appliance/boot/slots", "appliance/boot/gpt", "store/object"},
-		"appliance/agent":        {"appliance/base", "appliance/wire", "store/object", "pki/identity"},
-		"appliance/manager":      {"appliance/base", "appliance/wire", "store", "pki", "net/ipam", "net/presence"},
-		"appliance/pool":         {"appliance/base", "appliance/manager/loop", "appliance/manager/scheduler", "admin", "store"},
-		"appliance/dataplane":    {"appliance/base", "appliance/wire", "net", "store/object"},
-		"appliance":              {"store", "pki", "net", "exec", "admin"},
-		"admin":                  {"appliance/base", "store", "pki"},
+		"appliance/boot/seed": {"admin/config", "net/nft"},
+		"appliance/upgrade":   {"admin/config", "admin/osimage", "appliance/boot/slots", "store/object"},
+		"appliance/agent":     {"appliance/wire", "store/object", "pki/identity"},
+		"appliance/manager":   {"appliance/wire", "store", "pki", "net/ipam", "net/presence"},
+		"appliance/pool":      {"appliance/manager/loop", "appliance/manager/scheduler", "admin", "store"},
+		"appliance/dataplane": {"appliance/wire", "net", "store/object"},
+		"appliance":           {"store", "pki", "net", "exec", "admin"},
+		"admin":               {"store", "pki"},
+		"admin/config":        {},
+		"admin/osimage":       {},
 		// The command line links docker/cli: only main may pay for it.
-		"admin/cli": {"appliance/base", "appliance/config", "appliance/upgrade/bundle", "admin/client", "admin/dashboard", "admin/machine", "admin/problems", "store/object", "pki", "appliance/boot/gpt", "appliance/boot/isofiles", "appliance/boot/logs"},
+		"admin/cli": {"admin/config", "admin/dashboard", "admin/machine", "admin/osimage", "admin/problems", "admin/product", "store/object", "pki"},
 		// The command line has it, too.
-		"admin/problems": {"appliance/base", "pki", "store/object"},
-		"packaging":      {"appliance/boot", "appliance/config"},
+		"admin/problems": {"pki", "store/object"},
+		"packaging":      {"appliance/boot", "admin/config", "admin/osimage"},
 	}
 }
 
@@ -104,7 +109,7 @@ func TestLayout_ImportsFollowTheTable(t *testing.T) {
 		from := partOf(table, rel)
 		for _, imp := range p.Imports {
 			to, ours := strings.CutPrefix(imp, module+"/")
-			if !ours {
+			if !ours || slices.Contains(leaves(), to) {
 				continue
 			}
 			own := from != "" && within(to, from)
@@ -119,6 +124,28 @@ func TestLayout_ImportsFollowTheTable(t *testing.T) {
 			}
 			if !slices.ContainsFunc(table[from], allowed) {
 				t.Errorf("%s may not import %s", p.ImportPath, to)
+			}
+		}
+	}
+}
+
+// folderLevel orders the top folders. No folder imports one of a higher level.
+func folderLevel(pkg string) int {
+	folder, _, _ := strings.Cut(pkg, "/")
+	return map[string]int{"pki": 0, "store": 1, "net": 2, "exec": 2, "admin": 3, "appliance": 4, "packaging": 5, "": 6}[folder]
+}
+
+func TestLayout_ImportsPointDown(t *testing.T) {
+	for _, p := range goList(t, "./...") {
+		from := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")
+		for _, imp := range p.Imports {
+			to, ours := strings.CutPrefix(imp, module+"/")
+			switch {
+			case !ours:
+			case folderLevel(to) > folderLevel(from):
+				t.Errorf("%s imports %s, which is above it", p.ImportPath, to)
+			case slices.Contains(leaves(), from) && !slices.Contains(leaves(), to):
+				t.Errorf("the leaf %s imports %s", from, to)
 			}
 		}
 	}

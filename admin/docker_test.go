@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"skep/admin"
-	"skep/appliance/base/needs"
 	"skep/pki"
+	"skep/store/needs"
 )
 
 // TestServer_SpeaksWithDockerOverMutualTLS goes the whole way of an operator at

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/admin"
-	"skep/appliance/base/needs"
+	"skep/store/needs"
 )
 
 // TestAudit_WaitsForRoom appends on a full file system of 64 KiB.

@@ -23,8 +23,8 @@ import (
 	"time"
 
 	"skep/admin"
-	"skep/appliance/base/needs"
 	"skep/pki"
+	"skep/store/needs"
 )
 
 // TestMain is also the client of another user: the tests run it again.

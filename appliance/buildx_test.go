@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/base/needs"
 	"skep/appliance/nodetest"
+	"skep/store/needs"
 )
 
 var (

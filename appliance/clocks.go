@@ -9,10 +9,10 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/pki"
+	"skep/store/pace"
 )
 
 const (
@@ -79,7 +79,7 @@ func (n *node) followClocks(ctx context.Context) error {
 				pause = since + clockInterval
 			}
 		}
-		if base.Pause(ctx, clockLook) != nil {
+		if pace.Pause(ctx, clockLook) != nil {
 			return nil //nolint:nilerr // ctx has ended
 		}
 	}

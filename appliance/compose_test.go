@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/base/needs"
 	"skep/appliance/nodetest"
+	"skep/store/needs"
 )
 
 var compose = flag.String("compose", "", "path of the program docker-compose, version 2 or later, for TestCompose")

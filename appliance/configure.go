@@ -11,15 +11,15 @@ import (
 	"slices"
 
 	"skep/admin"
+	"skep/admin/config"
+	"skep/admin/osimage/bundle"
 	"skep/appliance/boot/initctl"
-	"skep/appliance/boot/modules"
-	"skep/appliance/config"
 	"skep/appliance/environment"
 	"skep/appliance/inspect"
 	"skep/appliance/nodefile"
 	"skep/appliance/nodefile/preflight"
 	"skep/appliance/upgrade"
-	"skep/appliance/upgrade/bundle"
+	"skep/net/modules"
 )
 
 var _ nodefile.Node = (*node)(nil)

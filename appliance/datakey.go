@@ -13,12 +13,13 @@ import (
 	"skep/admin"
 	"skep/admin/engine"
 	"skep/admin/machine"
+	"skep/admin/osimage/logs"
 	"skep/admin/problems"
-	"skep/appliance/base"
 	"skep/appliance/boot/findings"
 	"skep/appliance/boot/initctl"
-	"skep/appliance/boot/logs"
 	"skep/pki/seal"
+	"skep/store/durable"
+	"skep/store/errkind"
 )
 
 // keyFetched is a file that exists once the recovery key was shown.
@@ -42,31 +43,31 @@ func unlockData(_ http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if !machineFindings().Locked {
-		return base.Errorf(errdefs.ErrConflict, "this machine does not wait for the key of its data partition")
+		return errkind.Errorf(errdefs.ErrConflict, "this machine does not wait for the key of its data partition")
 	}
 	err = initctl.Send(r.Context(), initctl.Socket, initctl.Request{Unlock: &req.Key})
 	if refusal, ok := errors.AsType[*initctl.Refusal](err); ok {
-		return base.Errorf(errdefs.ErrUnauthenticated, "%s", refusal.Text)
+		return errkind.Errorf(errdefs.ErrUnauthenticated, "%s", refusal.Text)
 	}
 	return err
 }
 
 func showRecoveryKey(w http.ResponseWriter, _ *http.Request) error {
 	if !opensItself(machineFindings()) {
-		return base.Errorf(errdefs.ErrConflict, "only a running machine with encryption: tpm has a recovery key")
+		return errkind.Errorf(errdefs.ErrConflict, "only a running machine with encryption: tpm has a recovery key")
 	}
 	key, err := os.ReadFile(findings.RecoveryKey)
 	if err != nil {
 		return err
 	}
-	_ = base.ReplaceFile(keyFetched, nil, 0o600) // else the status asks again
+	_ = durable.ReplaceFile(keyFetched, nil, 0o600) // else the status asks again
 	return machine.Reply(w, machine.DiskKey{Key: string(key)})
 }
 
 // runWithoutData runs a node whose data partition waits for its key. Its data directory is in memory,
 // and it serves only the routes about the machine. The first process ends it when it has the key.
 func (n *node) runWithoutData(ctx context.Context) (err error) {
-	refusal := base.Errorf(errdefs.ErrUnavailable, `the data partition of this machine is locked: unlock it with "skep os unlock"`)
+	refusal := errkind.Errorf(errdefs.ErrUnavailable, `the data partition of this machine is locked: unlock it with "skep os unlock"`)
 	if n.lockedAudit, err = n.openAudit("audit-locked", n.preUnlock.Keyring()); err != nil {
 		return err
 	}

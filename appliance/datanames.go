@@ -11,7 +11,8 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"gopkg.in/yaml.v3"
 
-	"skep/appliance/config"
+	"skep/admin/config"
+	"skep/store/plaintext"
 )
 
 const (
@@ -99,7 +100,7 @@ func dataDirIn(nodeFile string) string {
 		return cfg.DataDir
 	}
 	text, _ := os.ReadFile(nodeFile) // a missing file names none
-	text = config.PlainText(text)
+	text = plaintext.Normalize(text)
 	for _, part := range append([][]byte{text}, bytes.Split(text, []byte("\n"))...) {
 		var file struct {
 			Dir string `yaml:"data_dir"`

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 func TestOwnNames_AreThoseThatThePackagePurges(t *testing.T) {

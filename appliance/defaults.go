@@ -14,9 +14,9 @@ import (
 	"github.com/docker/go-units"
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
-	"skep/appliance/config"
+	"skep/admin/config"
 	"skep/exec/containers"
+	"skep/net/endpoint"
 	"skep/net/ipam"
 )
 
@@ -26,7 +26,7 @@ func containerDefaults(file *config.Config) (d containers.Defaults, unmet error)
 	c := file.Containers
 	d = containers.Defaults{
 		Log: container.LogConfig{Type: c.Log.Driver, Config: c.Log.Options},
-		DNS: base.ResolverConfig{Search: c.DNS.Search, Options: c.DNS.Options},
+		DNS: endpoint.ResolverConfig{Search: c.DNS.Search, Options: c.DNS.Options},
 	}
 	for _, s := range c.DNS.Servers {
 		d.DNS.Nameservers = append(d.DNS.Nameservers, netip.MustParseAddr(s))

@@ -10,9 +10,9 @@ import (
 
 	"skep/admin/engine"
 	"skep/admin/problems"
-	"skep/appliance/base"
 	"skep/appliance/boot/findings"
 	"skep/appliance/upgrade"
+	"skep/store/errkind"
 )
 
 // machineFindings returns what the first process of the OS image knows. On other systems
@@ -68,7 +68,7 @@ func (n *node) swarmAPI() engine.Swarm {
 type withoutData struct{ engine.Swarm }
 
 func (withoutData) refusal() error {
-	return base.Errorf(errdefs.ErrUnavailable, `this machine cannot keep its data on its disk, so it enters no swarm: see "skep status"`)
+	return errkind.Errorf(errdefs.ErrUnavailable, `this machine cannot keep its data on its disk, so it enters no swarm: see "skep status"`)
 }
 
 // Init implements [engine.Swarm].

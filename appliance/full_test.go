@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base/needs"
 	"skep/appliance/nodetest"
+	"skep/store/needs"
 )
 
 // TestFullDisk_IsToldBorneAndLeftBehind fills a small file system under a node,

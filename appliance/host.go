@@ -21,10 +21,10 @@ import (
 	"github.com/opencontainers/cgroups"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
-	"skep/appliance/base/logconfig"
-	"skep/appliance/config"
+	"skep/admin/config"
+	"skep/admin/product"
 	"skep/exec/containers"
+	"skep/exec/logconfig"
 	"skep/exec/tasks"
 	"skep/store/object"
 )
@@ -145,7 +145,7 @@ func (h *host) Info(context.Context) (system.Info, error) {
 		DockerRootDir:   h.root,
 		Name:            h.hostname,
 		Labels:          labels,
-		ServerVersion:   base.DockerVersion,
+		ServerVersion:   product.DockerVersion,
 		Runtimes:        map[string]system.RuntimeWithStatus{"libcontainer": {Runtime: system.Runtime{Path: "libcontainer"}}},
 		DefaultRuntime:  "libcontainer",
 		// Containers go on when the daemon stops, as with Docker's live restore.

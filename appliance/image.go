@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 	"skep/appliance/upgrade"
 )
 

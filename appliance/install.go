@@ -6,8 +6,8 @@ import (
 	"io"
 	"path/filepath"
 
+	"skep/admin/config"
 	"skep/appliance/boot/blockdev"
-	"skep/appliance/config"
 	"skep/appliance/upgrade"
 )
 

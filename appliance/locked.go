@@ -17,10 +17,10 @@ import (
 	"skep/admin"
 	"skep/admin/dashboard"
 	"skep/admin/engine"
-	"skep/appliance/base"
 	"skep/exec/containers"
 	"skep/pki/identity"
 	"skep/pki/seal"
+	"skep/store/errkind"
 )
 
 const (
@@ -76,7 +76,7 @@ func (l *lock) unlock(ctx context.Context, key seal.Secret) error {
 		l.nextTry = time.Now().Add(attemptPause)
 		if errors.Is(err, identity.ErrWrongKey) {
 			l.logger.WarnContext(ctx, "refused an unlock key")
-			return nil, base.Errorf(errdefs.ErrUnauthenticated, "swarm could not be unlocked: invalid key provided")
+			return nil, errkind.Errorf(errdefs.ErrUnauthenticated, "swarm could not be unlocked: invalid key provided")
 		}
 		return k, err
 	})
@@ -92,7 +92,7 @@ func (l *lock) end(ctx context.Context, open func() (*identity.Keystore, error))
 	select {
 	case l.mu <- struct{}{}:
 	default:
-		return base.Errorf(errdefs.ErrResourceExhausted, "another attempt to unlock is under way: try again in a second")
+		return errkind.Errorf(errdefs.ErrResourceExhausted, "another attempt to unlock is under way: try again in a second")
 	}
 	err := l.take(open)
 	<-l.mu
@@ -116,7 +116,7 @@ func (l *lock) end(ctx context.Context, open func() (*identity.Keystore, error))
 
 func (l *lock) take(open func() (*identity.Keystore, error)) error {
 	if l.unlocked.Load() {
-		return base.Errorf(errdefs.ErrConflict, "swarm is not locked")
+		return errkind.Errorf(errdefs.ErrConflict, "swarm is not locked")
 	}
 	k, err := open()
 	if err != nil {

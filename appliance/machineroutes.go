@@ -7,7 +7,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/machine"
-	"skep/appliance/boot/logs"
+	"skep/admin/osimage/logs"
 	"skep/appliance/inspect"
 	"skep/appliance/reserve"
 	"skep/appliance/revocation"

@@ -10,11 +10,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/pki"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -49,7 +49,7 @@ func (n *node) answerMaintenance(ctx context.Context, from pki.Node, m *maintena
 		snapshot := s.Snapshot()
 		old, ok := snapshot.Nodes.Get(from.ID)
 		if !ok {
-			return nil, base.Errorf(errdefs.ErrNotFound, "node %s is not part of the swarm", from.ID)
+			return nil, errkind.Errorf(errdefs.ErrNotFound, "node %s is not part of the swarm", from.ID)
 		}
 		spec, changed := backInService(old.Spec)
 		if m.Begin {
@@ -61,7 +61,7 @@ func (n *node) answerMaintenance(ctx context.Context, from pki.Node, m *maintena
 		}
 		if !m.Begin && old.Status.State == swarm.NodeStateDown {
 			// Without the label, the tasks that wait for the node would move.
-			return nil, base.Errorf(errdefs.ErrUnavailable, "node %s has not connected yet", from.ID)
+			return nil, errkind.Errorf(errdefs.ErrUnavailable, "node %s has not connected yet", from.ID)
 		}
 		next := old.Clone().(*object.Node)
 		next.Spec = spec

@@ -11,7 +11,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"skep/appliance/boot/modules"
 	"skep/appliance/dataplane"
 	"skep/appliance/keeper"
 	"skep/net/attach"
@@ -22,6 +21,7 @@ import (
 	"skep/net/ipsec"
 	"skep/net/kernel"
 	"skep/net/link"
+	"skep/net/modules"
 	"skep/net/overlay"
 	"skep/net/presence"
 )

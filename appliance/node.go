@@ -17,12 +17,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/admin"
+	"skep/admin/config"
 	"skep/admin/dashboard"
 	"skep/admin/engine"
 	"skep/admin/exporter"
 	"skep/admin/stack/compose"
 	"skep/appliance/agent"
-	"skep/appliance/config"
 	"skep/appliance/imagegc"
 	"skep/appliance/imageshare"
 	"skep/appliance/logstream"

@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/admin/problems"
-	"skep/appliance/base"
 	"skep/appliance/membership"
 	"skep/appliance/upgrade"
+	"skep/exec/syspaths"
 	"skep/pki/identity"
 )
 
@@ -26,7 +26,7 @@ func (n *node) machine() problems.Machine {
 		Unreached: n.network.plane.Unreached(),
 		Alone:     n.alone(),
 		Disk:      diskOf(n.dir.path),
-		Cgroups:   noCgroups(base.CgroupRoot, unix.Statfs, cgroups.GetCgroupMounts),
+		Cgroups:   noCgroups(syspaths.CgroupRoot, unix.Statfs, cgroups.GetCgroupMounts),
 		Damaged:   n.dir.damaged(),
 		Earlier:   n.dir.glob(membership.EarlierPrefix + "*"),
 		System:    append(n.fileProblems(), systemProblems(machineFindings())...),

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 	"skep/exec/registry"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 func TestRegistryHosts_HaveAllThatTheNodeFileSays(t *testing.T) {

@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"skep/admin/config"
 	"skep/admin/engine"
-	"skep/appliance/base"
-	"skep/appliance/config"
 	"skep/exec/containers"
+	"skep/exec/syspaths"
 	"skep/exec/volumes"
 	"skep/pki/identity"
 )
@@ -131,11 +131,11 @@ func (n *node) removeContainers(ctx context.Context) error {
 
 // removeCgroups removes the node's empty cgroups from every hierarchy.
 func removeCgroups(name string) error {
-	v1, err := filepath.Glob(filepath.Join(base.CgroupRoot, "*", name))
+	v1, err := filepath.Glob(filepath.Join(syspaths.CgroupRoot, "*", name))
 	if err != nil {
 		return err
 	}
-	for _, dir := range append(v1, filepath.Join(base.CgroupRoot, name)) {
+	for _, dir := range append(v1, filepath.Join(syspaths.CgroupRoot, name)) {
 		err = errors.Join(err, cgroups.RemovePath(dir))
 	}
 	return err

@@ -3,7 +3,7 @@ package appliance
 import (
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 	"skep/exec/tasks"
 )
 

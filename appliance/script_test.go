@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/base/needs"
 	"skep/appliance/nodetest"
+	"skep/store/needs"
 )
 
 // TestScripts drives one real node per script by the real docker command line.

@@ -12,7 +12,7 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 
 	"skep/admin"
-	"skep/appliance/config"
+	"skep/admin/config"
 	"skep/pki"
 )
 

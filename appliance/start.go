@@ -8,10 +8,10 @@ import (
 	"os"
 	"path/filepath"
 
+	"skep/admin/config"
 	"skep/admin/engine"
 	"skep/admin/exporter"
 	"skep/appliance/boot/initctl"
-	"skep/appliance/config"
 	"skep/appliance/nodefile"
 	"skep/appliance/restart"
 	"skep/appliance/upgrade"

@@ -16,13 +16,13 @@ import (
 	"aead.dev/minisign"
 	"github.com/containerd/errdefs"
 
+	"skep/admin/config"
 	"skep/admin/engine"
-	"skep/appliance/base"
+	"skep/admin/osimage/bundle"
+	"skep/admin/osimage/logs"
 	"skep/appliance/boot/initctl"
-	"skep/appliance/boot/logs"
-	"skep/appliance/config"
 	"skep/appliance/upgrade"
-	"skep/appliance/upgrade/bundle"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -137,7 +137,7 @@ func wait(ctx context.Context, d time.Duration) {
 // end requests the signal to PID 1 that ends the machine's run.
 func (s *osImage) end(signal syscall.Signal) error {
 	if !s.ending.CompareAndSwap(false, true) {
-		return base.Errorf(errdefs.ErrConflict, "this machine is about to restart or power off")
+		return errkind.Errorf(errdefs.ErrConflict, "this machine is about to restart or power off")
 	}
 	s.next <- signal // does not block: size 1, and sent once
 	return nil
@@ -189,7 +189,7 @@ func (s *osImage) keys(also string) (keys []minisign.PublicKey, err error) {
 		}
 		key, err := bundle.ParseKey(text)
 		if err != nil {
-			return nil, base.Errorf(errdefs.ErrInvalidArgument, "%s: %v", name, err)
+			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "%s: %v", name, err)
 		}
 		keys = append(keys, key)
 	}
@@ -203,15 +203,15 @@ func from(ctx context.Context, url string, body io.Reader, do func(io.Reader) er
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
-		return base.Errorf(errdefs.ErrInvalidArgument, "%v", err)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return base.Errorf(errdefs.ErrUnavailable, "%v", err)
+		return errkind.Errorf(errdefs.ErrUnavailable, "%v", err)
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode != http.StatusOK {
-		return base.Errorf(errdefs.ErrUnavailable, "get %s: %s", url, resp.Status)
+		return errkind.Errorf(errdefs.ErrUnavailable, "get %s: %s", url, resp.Status)
 	}
 	return do(resp.Body)
 }
@@ -219,7 +219,7 @@ func from(ctx context.Context, url string, body io.Reader, do func(io.Reader) er
 // Logs implements [engine.OS].
 func (s *osImage) Logs(w io.Writer, kind string) error {
 	if !slices.Contains(logs.Kinds(), kind) {
-		return base.Errorf(errdefs.ErrInvalidArgument, "no log %q: want one of %s", kind, strings.Join(logs.Kinds(), ", "))
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "no log %q: want one of %s", kind, strings.Join(logs.Kinds(), ", "))
 	}
 	return logs.Copy(w, logs.Dir, kind)
 }
@@ -237,7 +237,7 @@ func (s *osImage) Install(ctx context.Context, i engine.OSInstall, tell func(str
 // Reset implements [engine.OS].
 func (s *osImage) Reset(ctx context.Context, force bool) error {
 	if m := s.n.membership; !force && s.health.Load() != nil && m.NodeID() != "" {
-		return base.Errorf(errdefs.ErrFailedPrecondition, "this node is part of a swarm: leave it first, or use --force")
+		return errkind.Errorf(errdefs.ErrFailedPrecondition, "this node is part of a swarm: leave it first, or use --force")
 	}
 	if err := upgrade.ForgetData(machineFindings().Disk); err != nil {
 		return err

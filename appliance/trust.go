@@ -10,8 +10,8 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"github.com/opencontainers/go-digest"
 
+	"skep/admin/config"
 	"skep/admin/engine"
-	"skep/appliance/config"
 	"skep/exec/trust"
 )
 

@@ -6,12 +6,12 @@ import (
 	"io/fs"
 	"os"
 
-	"skep/appliance/base"
+	"skep/admin/config"
+	"skep/admin/osimage/logs"
 	"skep/appliance/boot/findings"
-	"skep/appliance/boot/logs"
-	"skep/appliance/config"
 	"skep/appliance/nodefile"
 	"skep/pki/identity"
+	"skep/store/durable"
 )
 
 const (
@@ -68,7 +68,7 @@ func (n *node) keepUnlockKey() {
 		if kept, _ := os.ReadFile(keptKey); bytes.Equal(kept, key) {
 			return
 		}
-		if err = base.ReplaceFile(keptKey, key, 0o600); err == nil {
+		if err = durable.ReplaceFile(keptKey, key, 0o600); err == nil {
 			n.logger.Info("kept the unlock key on the encrypted data partition")
 		}
 	} else if err = os.Remove(keptKey); errors.Is(err, fs.ErrNotExist) {

@@ -8,7 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -130,7 +130,7 @@ func (d *draft) change(c *command, ch *change) (object.Object, error) {
 	switch ch.Op {
 	case opCreate:
 		if old != nil {
-			return nil, base.Errorf(errdefs.ErrAlreadyExists, "%s %s already exists", ch.Kind, id)
+			return nil, errkind.Errorf(errdefs.ErrAlreadyExists, "%s %s already exists", ch.Kind, id)
 		}
 		*o.Metadata() = swarm.Meta{CreatedAt: c.Time, UpdatedAt: c.Time}
 	case opUpdate, opDelete:
@@ -272,7 +272,7 @@ func (d *draft) checkName(o object.Object) error {
 func (d *draft) networkTaken(n *object.Network) error {
 	for other := range d.Networks.By(ByName, n.Spec.Name) {
 		if other.ID != n.ID && !other.PendingDelete && !n.PendingDelete {
-			return base.Errorf(errdefs.ErrAlreadyExists, "network with name %s already exists", n.Spec.Name)
+			return errkind.Errorf(errdefs.ErrAlreadyExists, "network with name %s already exists", n.Spec.Name)
 		}
 	}
 	return nil
@@ -281,7 +281,7 @@ func (d *draft) networkTaken(n *object.Network) error {
 func taken[T object.Object](t *Table[T], o T, prefix string) error {
 	for other := range t.By(ByName, Name(o)) {
 		if other.Key() != o.Key() {
-			return base.Errorf(errdefs.ErrAlreadyExists, "%s%s %s already exists", prefix, o.Kind(), Name(o))
+			return errkind.Errorf(errdefs.ErrAlreadyExists, "%s%s %s already exists", prefix, o.Kind(), Name(o))
 		}
 	}
 	return nil

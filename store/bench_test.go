@@ -11,8 +11,8 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 	"skep/store/storetest"
 )
@@ -20,7 +20,7 @@ import (
 // running is a task as most tasks are.
 func running(i int) *object.Task {
 	t := &object.Task{
-		ID: base.NewID(), ServiceID: fmt.Sprintf("%025d", i%100), NodeID: fmt.Sprintf("%025d", 1000+i%1000), Slot: i,
+		ID: ident.NewID(), ServiceID: fmt.Sprintf("%025d", i%100), NodeID: fmt.Sprintf("%025d", 1000+i%1000), Slot: i,
 		SpecVersion: swarm.Version{Index: 7}, DesiredState: swarm.TaskStateRunning,
 		Status: swarm.TaskStatus{
 			Timestamp: time.Unix(1e9, 0), State: swarm.TaskStateRunning, Message: "started",

@@ -8,7 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 const (
@@ -67,12 +67,12 @@ func (tx *Tx) blame(c command, why error) error {
 		}
 	}
 	if worst < 0 {
-		return base.Errorf(errdefs.ErrInvalidArgument, "%w", why)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "%w", why)
 	}
 	if size > MaxCommand-metaRoom {
 		why = tooLarge("it", size, MaxCommand-metaRoom)
 	}
 	o := tx.changes[worst].object
 	name := strings.ToValidUTF8(cmp.Or(Name(o), o.Key()), "?")
-	return base.Errorf(errdefs.ErrInvalidArgument, "%s %s cannot be stored: %w", o.Kind(), name, why)
+	return errkind.Errorf(errdefs.ErrInvalidArgument, "%s %s cannot be stored: %w", o.Kind(), name, why)
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 	"skep/store/object"
 	"skep/store/object/direct"
 )
@@ -148,7 +148,7 @@ func (ch *change) decode() (object.Object, error) {
 // ordinary error.
 func undecodable(what string, err error) error {
 	if errors.Is(err, object.ErrLimits) {
-		return base.Errorf(errdefs.ErrInvalidArgument, "%w", err)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "%w", err)
 	}
 	return &FatalError{fmt.Errorf("decode %s: %w", what, err)}
 }

@@ -3,7 +3,7 @@ package store
 import (
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -31,9 +31,9 @@ func (t *Table[T]) Find(ref string) (found T, err error) {
 	case 1:
 		return found, nil
 	case 0:
-		return none, base.Errorf(errdefs.ErrNotFound, "%s %s not found", t.schema.kind, ref)
+		return none, errkind.Errorf(errdefs.ErrNotFound, "%s %s not found", t.schema.kind, ref)
 	default:
-		return none, base.Errorf(errdefs.ErrInvalidArgument, "%s %s is ambiguous (%d matches found)", t.schema.kind, ref, n)
+		return none, errkind.Errorf(errdefs.ErrInvalidArgument, "%s %s is ambiguous (%d matches found)", t.schema.kind, ref, n)
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -31,10 +31,10 @@ func (tx *Tx) Require(level object.Format) error {
 		return nil
 	}
 	if c == nil {
-		return base.Errorf(errdefs.ErrUnavailable, "the swarm is not founded yet")
+		return errkind.Errorf(errdefs.ErrUnavailable, "the swarm is not founded yet")
 	}
 	if behind := tx.base.Behind(level); len(behind) > 0 {
-		return base.Errorf(errdefs.ErrFailedPrecondition,
+		return errkind.Errorf(errdefs.ErrFailedPrecondition,
 			"this needs format level %d, and the swarm has level %d. It can be raised when every manager is up and has been updated: %s",
 			level, c.Level(), strings.Join(behind, ", "))
 	}
@@ -67,7 +67,7 @@ func (tx *Tx) Promotable(n *object.Node) error {
 	c := tx.base.Cluster()
 	has := object.FormatOf(&n.Description)
 	if has < c.Level() {
-		return base.Errorf(errdefs.ErrFailedPrecondition, "node %s cannot become a manager: it has format level %d, and the swarm has level %d. Update Skep on it first",
+		return errkind.Errorf(errdefs.ErrFailedPrecondition, "node %s cannot become a manager: it has format level %d, and the swarm has level %d. Update Skep on it first",
 			cmp.Or(n.Description.Hostname, n.ID), has, c.Level())
 	}
 	if c != nil && has < object.CurrentFormat {
@@ -95,7 +95,7 @@ func (tx *Tx) version() (uint, error) {
 		return commandVersion, nil
 	}
 	if has := tx.cluster().Level(); needs > has {
-		return 0, base.Errorf(errdefs.ErrFailedPrecondition, "the change needs format level %d, and the swarm has level %d", needs, has)
+		return 0, errkind.Errorf(errdefs.ErrFailedPrecondition, "the change needs format level %d, and the swarm has level %d", needs, has)
 	}
 	return uint(needs), nil
 }

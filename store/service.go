@@ -8,7 +8,7 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -16,7 +16,7 @@ import (
 // (object.ValidateService). It is copied.
 func CreateService(tx *Tx, spec swarm.ServiceSpec, auth *registry.AuthConfig) *object.Service {
 	s := new(object.Service)
-	s.ID = base.NewID()
+	s.ID = ident.NewID()
 	s.Spec = object.Copy(spec)
 	s.Auth = auth
 	startJob(s, time.Now())

@@ -12,8 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 	"skep/store/storetest"
 )
@@ -334,7 +334,7 @@ func TestStore_SinceReturnsAllIfTooFarBehind(t *testing.T) {
 	for range 40 {
 		db.Write(t, func(tx *store.Tx) {
 			for range 1000 {
-				tx.Create(task(base.NewID(), "", ""))
+				tx.Create(task(ident.NewID(), "", ""))
 			}
 		})
 	}

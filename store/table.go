@@ -10,7 +10,6 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"skep/appliance/base"
 	"skep/store/object"
 )
 
@@ -247,7 +246,7 @@ func (t *Table[T]) fillIndexes() {
 			}
 			for _, key := range slices.Sorted(maps.Keys(groups)) {
 				if o.within != nil {
-					base.SortByRank(groups[key], o.rank, t.schema.compare(o))
+					SortByRank(groups[key], o.rank, t.schema.compare(o))
 				}
 				for _, row := range groups[key] {
 					t.orders[i].Load(row)

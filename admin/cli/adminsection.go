@@ -15,7 +15,8 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"skep/appliance/config"
+	"skep/admin/config"
+	"skep/store/plaintext"
 )
 
 // maxNodeFile limits a file in which the admin section is updated, in bytes.
@@ -166,7 +167,7 @@ func readNodeFile(path string) ([]byte, error) {
 		return nil, fmt.Errorf("%s is not a node file; want a regular file of at most %d MiB", path, maxNodeFile>>20)
 	}
 	text, err := os.ReadFile(path)
-	return config.PlainText(text), err
+	return plaintext.Normalize(text), err
 }
 
 // appendedTo returns the path of the file that out writes to, if that has an admin

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 	"skep/pki"
 )
 

@@ -17,9 +17,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/api"
-	"skep/appliance/base"
-	"skep/appliance/config"
 	"skep/pki/backup"
+	"skep/store/durable"
+	"skep/store/plaintext"
 )
 
 // maxKeyFile limits a file with a passphrase, in bytes.
@@ -66,7 +66,7 @@ func saveBackup(ctx context.Context, docker command.Cli, path, keyFile string) e
 		_, err = docker.Out().Write(file)
 		return err
 	}
-	if err = base.ReplaceFile(path, file, 0o600); err != nil {
+	if err = durable.ReplaceFile(path, file, 0o600); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(docker.Out(), "Saved the swarm to %s (%s). Keep the %s: the backup does not open without it.\n",
@@ -120,7 +120,7 @@ func readBackupKey(docker command.Cli, kind backup.Kind, path string) (string, e
 	if len(text) > maxKeyFile {
 		return "", fmt.Errorf("--passphrase-file: %s has more than %d bytes; want only the %s in it", path, maxKeyFile, kind.Name())
 	}
-	return strings.TrimSpace(string(config.PlainText(text))), err
+	return strings.TrimSpace(string(plaintext.Normalize(text))), err
 }
 
 // postWithKey sends a request with a backup's key, and returns the whole reply.

@@ -26,7 +26,7 @@ import (
 
 	"skep/admin/cli/connect"
 	"skep/admin/cli/hello"
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // DefaultHost is the address of the node on this machine.

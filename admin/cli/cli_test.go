@@ -24,9 +24,9 @@ import (
 	"github.com/moby/moby/api/types/system"
 
 	"skep/admin/cli"
+	"skep/admin/config"
 	"skep/admin/problems"
-	"skep/appliance/base/needs"
-	"skep/appliance/config"
+	"skep/store/needs"
 )
 
 // result is what a command left behind.

@@ -21,7 +21,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/cli"
-	"skep/appliance/config"
+	"skep/admin/config"
 	"skep/pki"
 )
 

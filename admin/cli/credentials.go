@@ -19,7 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/api"
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // apiPort is the port of the admin API on tcp. It is Docker's port for TLS.

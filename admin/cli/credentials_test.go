@@ -10,7 +10,7 @@ import (
 	dockerconfig "github.com/docker/cli/cli/config"
 
 	"skep/admin/cli"
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 func TestCredentials_AreKeptAndRenewed(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
-	"skep/appliance/base"
+	"skep/store/pace"
 )
 
 // A node learns the data port from the leader, a moment after it has joined. So its warnings are
@@ -37,7 +37,7 @@ func warnOfTakenPorts(root *cobra.Command, docker command.Cli) {
 }
 
 func portWarnings(ctx context.Context, c client.APIClient) (lines []string) {
-	for look := 0; look < portLooks && len(lines) == 0 && base.Pause(ctx, portPause) == nil; look++ {
+	for look := 0; look < portLooks && len(lines) == 0 && pace.Pause(ctx, portPause) == nil; look++ {
 		info, err := c.Info(ctx, client.InfoOptions{})
 		if err != nil {
 			return nil // the command has done its work

@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/pflag"
 	"gopkg.in/yaml.v3"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // takeDates makes the stack commands accept dates without quotes. The schema of

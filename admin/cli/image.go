@@ -14,7 +14,8 @@ import (
 
 	"skep/admin/cli/api"
 	"skep/admin/cli/diskimage"
-	"skep/appliance/config"
+	"skep/admin/config"
+	"skep/store/plaintext"
 )
 
 const (
@@ -136,7 +137,7 @@ func (o *imageFiles) read() (files []diskimage.File, check func(names []string) 
 // withClientCA adds an admin section to a node file, which lets operators in on
 // tcp.
 func withClientCA(text []byte, name string) ([]byte, *config.Config, error) {
-	text = append(config.PlainText(text), fmt.Sprintf("\nadmin:\n  listen: [%q, %q, %q]\n  tls: {client_ca: %s/%s}\n",
+	text = append(plaintext.Normalize(text), fmt.Sprintf("\nadmin:\n  listen: [%q, %q, %q]\n  tls: {client_ca: %s/%s}\n",
 		DefaultHost, "vsock://:2375", "tcp://:"+apiPort, config.FilesDir, operatorsFile)...)
 	c, err := config.Parse(text, name)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"skep/admin/cli"
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 func TestImage_SaysWhatIsWrongBeforeItTouchesADisk(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 	"skep/admin/cli/api"
 	"skep/admin/cli/hello"
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // nodeFile is the default path of the node file.

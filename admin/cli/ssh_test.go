@@ -14,7 +14,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/cli"
-	"skep/appliance/base/needs"
+	"skep/store/needs"
 )
 
 // serveSSH runs sshd on loopback with that environment for its sessions, and gives

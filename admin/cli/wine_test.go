@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/base/needs"
-	"skep/appliance/boot/gpt"
+	"skep/admin/osimage/gpt"
+	"skep/store/needs"
 )
 
 func mustRun(t *testing.T, name string, args ...string) string {

@@ -16,7 +16,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"skep/appliance/base/needs"
+	"skep/store/needs"
 )
 
 var shots = flag.String("shots", "", "directory for screenshots of each view: light, dark and on a phone")

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/base/needs"
 	"skep/appliance/nodetest"
+	"skep/store/needs"
 )
 
 func TestCommand_HasTheConnectionAndRoleOfTheCommandLine(t *testing.T) {

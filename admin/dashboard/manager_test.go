@@ -24,8 +24,9 @@ import (
 	"skep/admin/dashboard"
 	"skep/admin/engine"
 	"skep/admin/stack/compose"
-	"skep/appliance/base"
+	"skep/exec/logline"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 	"skep/store/storetest"
 )
@@ -119,7 +120,7 @@ func (m *manager) grow(tb testing.TB) {
 
 func newNode(name string) *object.Node {
 	return &object.Node{Node: swarm.Node{
-		ID: base.NewID(), Spec: swarm.NodeSpec{Role: swarm.NodeRoleWorker, Availability: swarm.NodeAvailabilityActive},
+		ID: ident.NewID(), Spec: swarm.NodeSpec{Role: swarm.NodeRoleWorker, Availability: swarm.NodeAvailabilityActive},
 		Description: swarm.NodeDescription{Hostname: name, Resources: swarm.Resources{NanoCPUs: 8e9, MemoryBytes: 32 << 30}},
 		Status:      swarm.NodeStatus{State: swarm.NodeStateReady},
 	}}
@@ -143,7 +144,7 @@ func (m *manager) addService(tb testing.TB, spec swarm.ServiceSpec, nodes ...str
 	m.state.Write(tb, func(tx *store.Tx) {
 		for i, node := range nodes {
 			tx.Create(&object.Task{
-				ID: base.NewID(), ServiceID: s.ID, SpecVersion: s.SpecVersion, Slot: i + 1, NodeID: node, DesiredState: swarm.TaskStateRunning,
+				ID: ident.NewID(), ServiceID: s.ID, SpecVersion: s.SpecVersion, Slot: i + 1, NodeID: node, DesiredState: swarm.TaskStateRunning,
 				Status: swarm.TaskStatus{State: swarm.TaskStateRunning, Timestamp: time.Now()},
 			})
 		}
@@ -186,9 +187,9 @@ func (machine) Info(context.Context) (system.Info, error)       { return system.
 func (machine) List(context.Context) ([]network.Inspect, error) { return nil, nil }
 func (machine) Health(context.Context) object.NetworkHealth     { return object.NetworkHealth{} }
 
-func (machine) TaskLogs(context.Context, *object.Task, base.LogQuery) iter.Seq2[base.LogLine, error] {
-	return func(yield func(base.LogLine, error) bool) {
-		yield(base.LogLine{Time: time.Now(), Text: []byte(hostile + "\n")}, nil)
+func (machine) TaskLogs(context.Context, *object.Task, logline.Query) iter.Seq2[logline.Line, error] {
+	return func(yield func(logline.Line, error) bool) {
+		yield(logline.Line{Time: time.Now(), Text: []byte(hostile + "\n")}, nil)
 	}
 }
 

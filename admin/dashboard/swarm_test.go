@@ -11,8 +11,8 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"skep/appliance/base/needs"
 	"skep/appliance/nodetest"
+	"skep/store/needs"
 )
 
 // realSwarm is three real nodes, with the docker command line for the manager.

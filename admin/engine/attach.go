@@ -6,7 +6,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
+	"skep/exec/stdio"
+	"skep/store/errkind"
 )
 
 // containerAttach connects the client to the container's streams. It waits for a
@@ -58,9 +60,9 @@ func (a *API) attachRequest(r *http.Request) (c container.InspectResponse, q att
 	if c.State != nil {
 		switch {
 		case c.State.Paused:
-			return c, q, base.Errorf(errdefs.ErrConflict, "container %s is paused, unpause the container before attach", r.PathValue("id"))
+			return c, q, errkind.Errorf(errdefs.ErrConflict, "container %s is paused, unpause the container before attach", r.PathValue("id"))
 		case c.State.Restarting:
-			return c, q, base.Errorf(errdefs.ErrConflict, "container %s is restarting, wait until the container is running", r.PathValue("id"))
+			return c, q, errkind.Errorf(errdefs.ErrConflict, "container %s is restarting, wait until the container is running", r.PathValue("id"))
 		}
 	}
 	q = attachOptions{
@@ -77,8 +79,8 @@ func replays(r *http.Request, c *container.InspectResponse) bool {
 }
 
 // replay writes the container's existing log to the streams.
-func (a *API) replay(r *http.Request, c container.InspectResponse, s base.Streams) {
-	q := base.LogQuery{Stdout: s.Stdout != nil, Stderr: s.Stderr != nil, Tail: -1}
+func (a *API) replay(r *http.Request, c container.InspectResponse, s stdio.Streams) {
+	q := logline.Query{Stdout: s.Stdout != nil, Stderr: s.Stderr != nil, Tail: -1}
 	for line, err := range a.Containers.Logs(r.Context(), c.ID, q) {
 		if err != nil {
 			writeStreamError(r.Context(), s, err)

@@ -13,7 +13,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"golang.org/x/net/websocket"
 
-	"skep/appliance/base"
+	"skep/exec/stdio"
 )
 
 // containerAttachWebsocket is containerAttach for browsers. Stdout and stderr are one stream.
@@ -51,7 +51,7 @@ func (a *API) serveWebsocket(r *http.Request, ws *websocket.Conn, c *container.I
 	var reading sync.WaitGroup
 	defer reading.Wait()
 	defer ws.Close()
-	s, in := base.Streams{Attached: begin}, endingReader{ws, cancel}
+	s, in := stdio.Streams{Attached: begin}, endingReader{ws, cancel}
 	if q.stdin && c.Config != nil && c.Config.OpenStdin {
 		s.Stdin, s.DetachKeys = in, q.detachKeys
 	} else {

@@ -16,7 +16,8 @@ import (
 	"github.com/moby/moby/api/types/volume"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
+	"skep/exec/stdio"
 	"skep/store"
 	"skep/store/object"
 )
@@ -49,17 +50,17 @@ type Containers interface {
 	// Stats returns one sample, without the fields of the previous one. It returns
 	// a conflict if the container does not run.
 	Stats(ctx context.Context, ref string) (container.StatsResponse, error)
-	Logs(ctx context.Context, ref string, q base.LogQuery) iter.Seq2[base.LogLine, error]
+	Logs(ctx context.Context, ref string, q logline.Query) iter.Seq2[logline.Line, error]
 	// Attach returns when the process ended, the client detached or ctx ended. It
 	// waits for a container that was created and not started yet. It calls
 	// Streams.Attached as soon as no byte of output can be missed.
-	Attach(ctx context.Context, ref string, s base.Streams) error
+	Attach(ctx context.Context, ref string, s stdio.Streams) error
 	Resize(ctx context.Context, ref string, height, width uint) error
 
 	CreateExec(ctx context.Context, ref string, req container.ExecCreateRequest) (id string, err error)
 	// StartExec returns at once if detach is set, else when the process ended
 	// or the client detached. A size of 0, 0 leaves the terminal as it is.
-	StartExec(ctx context.Context, id string, detach bool, height, width uint, s base.Streams) error
+	StartExec(ctx context.Context, id string, detach bool, height, width uint, s stdio.Streams) error
 	// InspectExec returns the detach keys as the text that was requested.
 	InspectExec(ctx context.Context, id string) (container.ExecInspectResponse, error)
 	ResizeExec(ctx context.Context, id string, height, width uint) error
@@ -138,7 +139,7 @@ type Swarm interface {
 
 // TaskLogs reads the log of a task's container, on any node.
 type TaskLogs interface {
-	TaskLogs(ctx context.Context, task *object.Task, q base.LogQuery) iter.Seq2[base.LogLine, error]
+	TaskLogs(ctx context.Context, task *object.Task, q logline.Query) iter.Seq2[logline.Line, error]
 }
 
 // Host describes the machine.

@@ -10,8 +10,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine"
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -41,7 +41,7 @@ func BenchmarkTaskList(b *testing.B) {
 					o = web
 				}
 				tx.Create(&object.Task{
-					ID: base.NewID(), ServiceID: o.ID, SpecVersion: o.SpecVersion, Slot: slot + 1, NodeID: m.nodeID,
+					ID: ident.NewID(), ServiceID: o.ID, SpecVersion: o.SpecVersion, Slot: slot + 1, NodeID: m.nodeID,
 					DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning},
 				})
 			}

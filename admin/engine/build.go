@@ -13,14 +13,15 @@ import (
 	"github.com/moby/moby/api/types/jsonstream"
 
 	"skep/admin"
-	"skep/appliance/base"
-	"skep/appliance/base/buildspec"
+	"skep/exec/buildspec"
+	"skep/exec/taskerr"
+	"skep/store/errkind"
 )
 
 // Builder makes images on this node. Its methods that do so return the image's ID.
 type Builder interface {
 	// Build reads the whole context before it calls progress. The error of a command that
-	// failed is a [base.ExitError].
+	// failed is a [taskerr.ExitError].
 	Build(ctx context.Context, req buildspec.Build, progress func(jsonstream.Message)) (string, error)
 	Commit(ctx context.Context, req buildspec.Commit) (string, error)
 	Import(ctx context.Context, req buildspec.Import) (string, error)
@@ -40,7 +41,7 @@ func (a *API) buildRoutes() []admin.Route {
 }
 
 func noBuildKit(what string) error {
-	return base.Errorf(errdefs.ErrNotImplemented, "%s is not supported: the node has no BuildKit. %s", what, buildAdvice)
+	return errkind.Errorf(errdefs.ErrNotImplemented, "%s is not supported: the node has no BuildKit. %s", what, buildAdvice)
 }
 
 // maxQuiet is how many of its last messages a quiet build shows when it fails.
@@ -69,7 +70,7 @@ func (a *API) imageBuild(w http.ResponseWriter, r *http.Request) error {
 		for _, m := range unsent {
 			p.send(m)
 		}
-		if exit, ok := errors.AsType[*base.ExitError](err); ok { // the docker CLI exits with the code
+		if exit, ok := errors.AsType[*taskerr.ExitError](err); ok { // the docker CLI exits with the code
 			p.send(jsonstream.Message{Error: &jsonstream.Error{Code: exit.Code, Message: err.Error()}})
 		}
 	case quiet:

@@ -13,7 +13,7 @@ import (
 	"github.com/moby/moby/api/types/jsonstream"
 
 	"skep/admin"
-	"skep/appliance/base/buildspec"
+	"skep/exec/buildspec"
 )
 
 // echoBuilder answers with the requests that it gets.

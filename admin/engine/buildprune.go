@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/build"
 
 	"skep/admin/filters"
-	"skep/appliance/base/buildspec"
+	"skep/exec/buildspec"
 )
 
 func (a *API) buildPrune(w http.ResponseWriter, r *http.Request) error {

@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/registry"
 
-	"skep/appliance/base/buildspec"
+	"skep/exec/buildspec"
 )
 
 // buildRequest reads the parameters of POST /build.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base/buildspec"
+	"skep/exec/buildspec"
 )
 
 // What users are told whose docker build went to buildx.

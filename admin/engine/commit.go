@@ -12,7 +12,7 @@ import (
 	"github.com/moby/moby/api/types/jsonstream"
 
 	"skep/admin"
-	"skep/appliance/base/buildspec"
+	"skep/exec/buildspec"
 )
 
 func (a *API) containerCommit(w http.ResponseWriter, r *http.Request) (err error) {

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"os"
 
-	"skep/appliance/base/logconfig"
+	"skep/exec/logconfig"
 )
 
 func (a *API) containerLogs(w http.ResponseWriter, r *http.Request) error {
@@ -23,5 +23,5 @@ func (a *API) containerLogs(w http.ResponseWriter, r *http.Request) error {
 	}
 	host, _ := os.Hostname() // it does not fail on Linux
 	tty := c.Config != nil && c.Config.Tty
-	return writeLog(w, r, q, tty, withDetails(a.Containers.Logs(r.Context(), c.ID, q.LogQuery), logDetails(&c, host)))
+	return writeLog(w, r, q, tty, withDetails(a.Containers.Logs(r.Context(), c.ID, q.Query), logDetails(&c, host)))
 }

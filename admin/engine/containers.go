@@ -17,8 +17,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/admin"
-	"skep/appliance/base"
-	"skep/appliance/base/logconfig"
+	"skep/exec/logconfig"
+	"skep/store/errkind"
 )
 
 func (a *API) containerList(w http.ResponseWriter, r *http.Request) error {
@@ -242,7 +242,7 @@ func (a *API) checkPlatform(ctx context.Context, ref, platform string) error {
 	}
 	have := ocispec.Platform{OS: i.Os, Architecture: i.Architecture, Variant: i.Variant}
 	if !platforms.Only(want).Match(have) {
-		return base.Errorf(errdefs.ErrNotFound,
+		return errkind.Errorf(errdefs.ErrNotFound,
 			"image with reference %s was found but its platform (%s) does not match the specified platform (%s)", ref, platforms.Format(have), platform)
 	}
 	return nil
@@ -261,7 +261,7 @@ func verb(do func(ctx context.Context, r *http.Request, ref string) error) handl
 
 func (a *API) containerStart(ctx context.Context, r *http.Request, ref string) error {
 	if param(r, "checkpoint") != "" {
-		return base.Errorf(errdefs.ErrNotImplemented, "checkpoints are not supported")
+		return errkind.Errorf(errdefs.ErrNotImplemented, "checkpoints are not supported")
 	}
 	return a.Containers.Start(ctx, ref)
 }

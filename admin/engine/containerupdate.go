@@ -6,7 +6,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 func (a *API) containerUpdate(w http.ResponseWriter, r *http.Request) error {
@@ -22,7 +22,7 @@ func (a *API) containerUpdate(w http.ResponseWriter, r *http.Request) error {
 		u.PidsLimit = nil // these clients always send one
 	}
 	if !u.RestartPolicy.IsNone() && a.checkTaskContainer(ctx, ref) == nil {
-		return base.Errorf(errdefs.ErrConflict, "container %s is a service's: use docker service update --restart-condition", ref)
+		return errkind.Errorf(errdefs.ErrConflict, "container %s is a service's: use docker service update --restart-condition", ref)
 	}
 	warnings, err := a.Containers.Update(ctx, ref, u)
 	if err != nil {

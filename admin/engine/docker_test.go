@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/base/needs"
+	"skep/store/needs"
 )
 
 // docker runs the real command line against the node.

@@ -12,9 +12,10 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/opencontainers/go-digest"
 
-	"skep/appliance/base"
 	"skep/appliance/manager/allocator"
+	"skep/exec/logline"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -79,7 +80,7 @@ func (m *manager) reconcile(s *store.Snapshot, tx *store.Tx, o *object.Service) 
 	for slot := 1; slot <= want; slot++ {
 		if !slots[slot] {
 			tx.Create(&object.Task{
-				ID: base.NewID(), ServiceID: o.ID, SpecVersion: o.SpecVersion, Slot: slot, NodeID: m.nodeID, DesiredState: swarm.TaskStateRunning,
+				ID: ident.NewID(), ServiceID: o.ID, SpecVersion: o.SpecVersion, Slot: slot, NodeID: m.nodeID, DesiredState: swarm.TaskStateRunning,
 				Status: swarm.TaskStatus{State: swarm.TaskStateNew, Message: "created", Timestamp: time.Now()},
 			})
 		}
@@ -186,7 +187,7 @@ func TestDocker_DrivesTheSwarm(t *testing.T) {
 		}
 		if strings.HasPrefix(tt.args, "service create --name web") {
 			for task := range m.store.Snapshot().Tasks.All() {
-				m.logs.add(task.ID, line(1, "hello\n"), base.LogLine{Time: time.Unix(2, 0), Stderr: true, Text: []byte("oh no\n")})
+				m.logs.add(task.ID, line(1, "hello\n"), logline.Line{Time: time.Unix(2, 0), Stderr: true, Text: []byte("oh no\n")})
 			}
 		}
 		if strings.HasPrefix(tt.args, "swarm init --adv") {

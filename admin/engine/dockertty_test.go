@@ -12,7 +12,7 @@ import (
 
 	"github.com/creack/pty"
 
-	"skep/appliance/base/needs"
+	"skep/store/needs"
 )
 
 // terminal runs docker on a terminal: typed is what the user types once

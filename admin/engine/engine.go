@@ -16,7 +16,7 @@ import (
 	"skep/admin/overview"
 	"skep/admin/problems"
 	"skep/admin/stack"
-	"skep/appliance/base/imagetag"
+	"skep/exec/imagetag"
 )
 
 // Config holds what the API uses. All fields are required unless they say otherwise.

@@ -10,8 +10,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/common"
 
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/errkind"
 )
 
 // statuses is the only table from kinds of errors to status codes. The first row
@@ -80,13 +80,13 @@ func NotFound(w http.ResponseWriter, _ *http.Request) {
 
 // invalid returns an error for a request that is wrong, status 400.
 func invalid(format string, args ...any) error {
-	return base.Errorf(errdefs.ErrInvalidArgument, format, args...)
+	return errkind.Errorf(errdefs.ErrInvalidArgument, format, args...)
 }
 
 // unbuilt returns the error for something that is not implemented, status 501. what
 // ends in "is" or "are".
 func unbuilt(what string) error {
-	return base.Errorf(errdefs.ErrNotImplemented, "%s not supported yet", what)
+	return errkind.Errorf(errdefs.ErrNotImplemented, "%s not supported yet", what)
 }
 
 // writeJSON replies with v. After an error of the connection no other reply is possible.

@@ -8,7 +8,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"skep/admin"
-	"skep/appliance/base"
+	"skep/exec/stdio"
+	"skep/store/errkind"
 )
 
 func (a *API) execCreate(w http.ResponseWriter, r *http.Request) error {
@@ -56,7 +57,7 @@ func (a *API) execStart(w http.ResponseWriter, r *http.Request) error {
 		height, width = req.ConsoleSize[0], req.ConsoleSize[1]
 	}
 	if req.Detach {
-		if err = a.Containers.StartExec(ctx, id, true, height, width, base.Streams{}); err != nil {
+		if err = a.Containers.StartExec(ctx, id, true, height, width, stdio.Streams{}); err != nil {
 			return err
 		}
 		w.WriteHeader(http.StatusOK)
@@ -85,18 +86,18 @@ func (a *API) startable(ctx context.Context, id string) (container.ExecInspectRe
 	case err != nil:
 		return e, err
 	case e.Running:
-		return e, base.Errorf(errdefs.ErrConflict, "Error: Exec command %s is already running", id)
+		return e, errkind.Errorf(errdefs.ErrConflict, "Error: Exec command %s is already running", id)
 	case e.ExitCode != nil:
-		return e, base.Errorf(errdefs.ErrConflict, "Error: Exec command %s has already run", id)
+		return e, errkind.Errorf(errdefs.ErrConflict, "Error: Exec command %s has already run", id)
 	}
 	c, err := a.Containers.Inspect(ctx, e.ContainerID, false)
 	switch {
 	case err != nil:
 		return e, err
 	case c.State != nil && c.State.Paused:
-		return e, base.Errorf(errdefs.ErrConflict, "container %s is paused, unpause the container before exec", c.ID)
+		return e, errkind.Errorf(errdefs.ErrConflict, "container %s is paused, unpause the container before exec", c.ID)
 	case c.State != nil && !c.State.Running:
-		return e, base.Errorf(errdefs.ErrConflict, "container %s is not running", c.ID)
+		return e, errkind.Errorf(errdefs.ErrConflict, "container %s is not running", c.ID)
 	}
 	return e, nil
 }

@@ -19,8 +19,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/admin"
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -115,6 +115,6 @@ func (a *API) guardedByPool(ctx context.Context, n *object.Node) ([]string, erro
 }
 
 func unknownVolumes(n *object.Node, err error) error {
-	return base.Errorf(errdefs.ErrUnavailable, "cannot tell whether a volume of the service has mount options on node %s: %v. Try again, or ask an admin",
+	return errkind.Errorf(errdefs.ErrUnavailable, "cannot tell whether a volume of the service has mount options on node %s: %v. Try again, or ask an admin",
 		cmp.Or(n.Description.Hostname, n.ID), err)
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/moby/term"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/exec/stdio"
 )
 
 // drainTimeout limits how long the client takes to close the connection after the
@@ -181,8 +181,8 @@ type attachOptions struct {
 }
 
 // streams returns the process's side of the connection.
-func (x *hijackedConn) streams(q attachOptions) base.Streams {
-	var s base.Streams
+func (x *hijackedConn) streams(q attachOptions) stdio.Streams {
+	var s stdio.Streams
 	if q.stdin {
 		s.Stdin = x.stdin
 		s.DetachKeys = q.detachKeys
@@ -201,7 +201,7 @@ func (x *hijackedConn) streams(q attachOptions) base.Streams {
 
 // writeStreamError writes an error into the output. After the reply's header
 // there is no other way to report it.
-func writeStreamError(ctx context.Context, s base.Streams, err error) {
+func writeStreamError(ctx context.Context, s stdio.Streams, err error) {
 	to := s.Stdout
 	if to == nil {
 		to = s.Stderr

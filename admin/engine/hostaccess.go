@@ -11,8 +11,8 @@ import (
 
 	"skep/admin"
 	"skep/admin/rights"
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/errkind"
 )
 
 // allowHost refuses callers below admin an option that gives access to the host: with a host
@@ -21,7 +21,7 @@ func allowHost(ctx context.Context, what string) error {
 	if what == "" || admin.Caller(ctx).Role >= admin.Admin {
 		return nil
 	}
-	return base.Errorf(errdefs.ErrPermissionDenied, "access denied: %s gives access to the host and is for %s", what, admin.Admin)
+	return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: %s gives access to the host and is for %s", what, admin.Admin)
 }
 
 // allow is allowHost for a decision of package rights. For an admin no object is looked up.

@@ -13,7 +13,7 @@ import (
 	"github.com/moby/moby/api/types/registry"
 
 	"skep/admin"
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // The number of results of a search: without a limit, and at most.
@@ -36,7 +36,7 @@ func (a *API) imagePull(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if strings.HasPrefix(ref, "docker.io/library/scratch:") {
-		return base.Errorf(errdefs.ErrPermissionDenied, "'scratch' is a reserved name")
+		return errkind.Errorf(errdefs.ErrPermissionDenied, "'scratch' is a reserved name")
 	}
 	if _, err = platformParams(r, "platform"); err != nil {
 		return err
@@ -66,7 +66,7 @@ func (a *API) remoteTags(ctx context.Context, repo reference.Named, auth *regist
 		return nil, err
 	}
 	if len(tags) == 0 {
-		return nil, base.Errorf(errdefs.ErrNotFound, "repository %s has no tags", reference.FamiliarName(repo))
+		return nil, errkind.Errorf(errdefs.ErrNotFound, "repository %s has no tags", reference.FamiliarName(repo))
 	}
 	for _, tag := range tags {
 		ref, err := reference.WithTag(repo, tag)

@@ -13,10 +13,10 @@ import (
 
 	"skep/admin"
 	"skep/admin/machine"
-	"skep/appliance/base"
 	"skep/pki/identity"
 	"skep/pki/seal"
 	"skep/store"
+	"skep/store/errkind"
 )
 
 // textLocked is the error for everything that a locked node does not serve.
@@ -119,7 +119,7 @@ func (l *Locked) unlock(w http.ResponseWriter, r *http.Request) error {
 
 func (l *Locked) leave(_ http.ResponseWriter, r *http.Request) error {
 	if !flag(r, "force") {
-		return base.Errorf(errdefs.ErrUnavailable, "%s", "Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message.")
+		return errkind.Errorf(errdefs.ErrUnavailable, "%s", "Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message.")
 	}
 	return l.cfg.Leave(r.Context())
 }
@@ -132,7 +132,7 @@ type lockedSwarm struct {
 
 // Replica returns an error: the state is sealed.
 func (s lockedSwarm) Replica() (*store.Snapshot, error) {
-	return nil, base.Errorf(errdefs.ErrUnavailable, "%s", textLocked)
+	return nil, errkind.Errorf(errdefs.ErrUnavailable, "%s", textLocked)
 }
 
 func (s lockedSwarm) Info(context.Context) swarm.Info {

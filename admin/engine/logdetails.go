@@ -9,7 +9,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base/logconfig"
+	"skep/exec/logconfig"
 	"skep/store/object"
 )
 

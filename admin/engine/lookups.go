@@ -9,7 +9,7 @@ import (
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/registry"
 
-	"skep/appliance/base/imagetag"
+	"skep/exec/imagetag"
 )
 
 // Limits of [lookups].

@@ -7,7 +7,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/machine"
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // machineRoutes returns those of [Config.MachineRoutes] that the node's own clients may use.
@@ -31,7 +31,7 @@ func (a *API) machinePeerRoutes() (all []admin.Route) {
 		case r.Callers == machine.Clients:
 		case r.Callers == machine.Trusted && a.LocalExecOnly:
 			all = append(all, a.machineRoute(r, func(http.ResponseWriter, *http.Request) error {
-				return base.Errorf(errdefs.ErrPermissionDenied, "this node allows that only at its own address, not through a manager (admin.local_exec_only)")
+				return errkind.Errorf(errdefs.ErrPermissionDenied, "this node allows that only at its own address, not through a manager (admin.local_exec_only)")
 			}))
 		default:
 			all = append(all, a.machineRoute(r, r.Handle))

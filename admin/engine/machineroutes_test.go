@@ -11,8 +11,8 @@ import (
 	"skep/admin"
 	"skep/admin/engine"
 	"skep/admin/machine"
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -44,7 +44,7 @@ func TestRemote_ANameMeansTheTaskThatRuns(t *testing.T) {
 	p := newPair(t)
 	p.members.store.Write(t, func(tx *store.Tx) {
 		tx.Create(&object.Task{
-			ID: base.NewID(), ServiceID: p.task.ServiceID, Slot: 1, NodeID: p.task.NodeID, DesiredState: swarm.TaskStateShutdown,
+			ID: ident.NewID(), ServiceID: p.task.ServiceID, Slot: 1, NodeID: p.task.NodeID, DesiredState: swarm.TaskStateShutdown,
 			Status: swarm.TaskStatus{State: swarm.TaskStateFailed, ContainerStatus: &swarm.ContainerStatus{ContainerID: strings.Repeat("0", 64)}},
 		})
 	})

@@ -31,9 +31,11 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine"
-	"skep/appliance/base"
+	"skep/exec/logline"
 	"skep/pki"
 	"skep/store"
+	"skep/store/errkind"
+	"skep/store/ident"
 	"skep/store/object"
 	"skep/store/replica"
 	"skep/store/storetest"
@@ -66,7 +68,7 @@ func (m *membership) Init(ctx context.Context, req swarm.InitRequest) (string, e
 	defer m.mu.Unlock()
 	m.asked = req
 	if m.store != nil {
-		return "", base.Errorf(errdefs.ErrUnavailable, "%s", alreadyPart)
+		return "", errkind.Errorf(errdefs.ErrUnavailable, "%s", alreadyPart)
 	}
 	s := storetest.New(m.tb)
 	root, err := pki.NewRoot(time.Now())
@@ -74,7 +76,7 @@ func (m *membership) Init(ctx context.Context, req swarm.InitRequest) (string, e
 		return "", err
 	}
 	cluster := &object.Cluster{
-		ID: base.NewID(), Spec: req.Spec, SubnetSize: 24, DataPathPort: 4789,
+		ID: ident.NewID(), Spec: req.Spec, SubnetSize: 24, DataPathPort: 4789,
 		JoinTokens: swarm.JoinTokens{Worker: "SWMTKN-1-worker", Manager: "SWMTKN-1-manager"},
 		RootCA:     object.RootCA{Cert: root.PEM(), Key: []byte("canary of the key")},
 	}
@@ -83,7 +85,7 @@ func (m *membership) Init(ctx context.Context, req swarm.InitRequest) (string, e
 		cluster.DefaultAddrPool = append(cluster.DefaultAddrPool, p.String())
 	}
 	node := &object.Node{Node: swarm.Node{
-		ID:            base.NewID(),
+		ID:            ident.NewID(),
 		Spec:          swarm.NodeSpec{Role: swarm.NodeRoleManager, Availability: swarm.NodeAvailabilityActive},
 		Description:   swarm.NodeDescription{Hostname: "node1"},
 		Status:        swarm.NodeStatus{State: swarm.NodeStateReady, Addr: "192.168.78.1"},
@@ -93,7 +95,7 @@ func (m *membership) Init(ctx context.Context, req swarm.InitRequest) (string, e
 	tx.Create(cluster)
 	tx.Create(node)
 	ingress := storetest.Ingress()
-	ingress.ID = base.NewID()
+	ingress.ID = ident.NewID()
 	tx.Create(ingress)
 	if _, err := s.Propose(ctx, tx); err != nil {
 		return "", err
@@ -107,7 +109,7 @@ func (m *membership) Join(_ context.Context, req swarm.JoinRequest) error {
 	defer m.mu.Unlock()
 	m.asked = req
 	if m.store != nil {
-		return base.Errorf(errdefs.ErrUnavailable, "%s", alreadyPart)
+		return errkind.Errorf(errdefs.ErrUnavailable, "%s", alreadyPart)
 	}
 	return errors.New("invalid join token")
 }
@@ -117,9 +119,9 @@ func (m *membership) Leave(_ context.Context, force bool) error {
 	defer m.mu.Unlock()
 	switch {
 	case m.store == nil:
-		return base.Errorf(errdefs.ErrUnavailable, "%s", notPart)
+		return errkind.Errorf(errdefs.ErrUnavailable, "%s", notPart)
 	case !force:
-		return base.Errorf(errdefs.ErrUnavailable, "%s", lastManager)
+		return errkind.Errorf(errdefs.ErrUnavailable, "%s", lastManager)
 	}
 	m.store, m.nodeID = nil, ""
 	return nil
@@ -141,7 +143,7 @@ func (m *membership) Store(context.Context) (store.Proposer, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.store == nil {
-		return nil, base.Errorf(errdefs.ErrUnavailable, "%s", notManager)
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "%s", notManager)
 	}
 	if m.leaderless {
 		return nil, replica.NoLeader()
@@ -171,7 +173,7 @@ func (o overtaken) Propose(ctx context.Context, tx *store.Tx) (uint64, error) {
 
 func (m *membership) ReachCA(_ context.Context, cfg swarm.CAConfig, _, _ []byte, which string, _ bool) error {
 	if len(cfg.ExternalCAs) == 0 && which != "" {
-		return base.Errorf(errdefs.ErrInvalidArgument, "there must be at least one valid, reachable external CA corresponding to the %s CA certificate", which)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "there must be at least one valid, reachable external CA corresponding to the %s CA certificate", which)
 	}
 	return nil
 }
@@ -182,7 +184,7 @@ func (m *membership) Replica() (*store.Snapshot, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.store == nil {
-		return nil, base.Errorf(errdefs.ErrUnavailable, "%s", notManager)
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "%s", notManager)
 	}
 	return m.store.Snapshot(), nil
 }
@@ -212,7 +214,7 @@ func (c *catalogue) Distribution(_ context.Context, ref string, auth *registry.A
 
 func (c *catalogue) Login(_ context.Context, auth registry.AuthConfig) (registry.AuthResponse, error) {
 	if auth.Password != "right" {
-		return registry.AuthResponse{}, base.Errorf(errdefs.ErrUnauthenticated, "incorrect username or password")
+		return registry.AuthResponse{}, errkind.Errorf(errdefs.ErrUnauthenticated, "incorrect username or password")
 	}
 	return registry.AuthResponse{Status: "Login Succeeded"}, nil
 }
@@ -224,13 +226,13 @@ func (someContainers) List(context.Context, bool, bool) ([]container.Summary, er
 }
 
 func (someContainers) ConnectNetwork(_ context.Context, ref, name string, s *network.EndpointSettings) error {
-	return base.Errorf(errdefs.ErrConflict, "%s goes to %s as %v", ref, name, s.Aliases)
+	return errkind.Errorf(errdefs.ErrConflict, "%s goes to %s as %v", ref, name, s.Aliases)
 }
 
 // DisconnectNetwork knows the network by its ID only.
 func (someContainers) DisconnectNetwork(_ context.Context, ref, name string) error {
 	if name == "full" {
-		return base.Errorf(errdefs.ErrNotFound, "container %s is not connected to network %s", ref, name)
+		return errkind.Errorf(errdefs.ErrNotFound, "container %s is not connected to network %s", ref, name)
 	}
 	return nil
 }
@@ -250,11 +252,11 @@ func (localNetworks) CreateNetwork(_ context.Context, req network.CreateRequest)
 }
 
 func (localNetworks) RemoveNetwork(_ context.Context, id string) error {
-	return base.Errorf(errdefs.ErrPermissionDenied, "network %s has active endpoints", id)
+	return errkind.Errorf(errdefs.ErrPermissionDenied, "network %s has active endpoints", id)
 }
 
 func (localNetworks) Check(_ context.Context, id string) (object.NodeCheck, error) {
-	return object.NodeCheck{}, base.Errorf(errdefs.ErrNotFound, "network %s is not on this node", id)
+	return object.NodeCheck{}, errkind.Errorf(errdefs.ErrNotFound, "network %s is not on this node", id)
 }
 
 func (localNetworks) Health(context.Context) object.NetworkHealth {
@@ -264,7 +266,7 @@ func (localNetworks) Health(context.Context) object.NetworkHealth {
 // taskLogs are logs in memory, by task; a nil log cannot be read.
 type taskLogs struct {
 	mu      sync.Mutex
-	logs    map[string][]base.LogLine
+	logs    map[string][]logline.Line
 	changed chan struct{}
 	// open counts those that are being read, most is the most there ever were.
 	open, most int
@@ -277,7 +279,7 @@ func (l *taskLogs) count(n int) {
 	l.most = max(l.most, l.open)
 }
 
-func (l *taskLogs) add(task string, lines ...base.LogLine) {
+func (l *taskLogs) add(task string, lines ...logline.Line) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.logs[task] = append(l.logs[task], lines...)
@@ -285,8 +287,8 @@ func (l *taskLogs) add(task string, lines ...base.LogLine) {
 	l.changed = make(chan struct{})
 }
 
-func (l *taskLogs) TaskLogs(ctx context.Context, t *object.Task, q base.LogQuery) iter.Seq2[base.LogLine, error] {
-	return func(yield func(base.LogLine, error) bool) {
+func (l *taskLogs) TaskLogs(ctx context.Context, t *object.Task, q logline.Query) iter.Seq2[logline.Line, error] {
+	return func(yield func(logline.Line, error) bool) {
 		l.count(1)
 		defer l.count(-1)
 		for n := 0; ; {
@@ -295,7 +297,7 @@ func (l *taskLogs) TaskLogs(ctx context.Context, t *object.Task, q base.LogQuery
 			changed := l.changed
 			l.mu.Unlock()
 			if !ok {
-				yield(base.LogLine{}, errors.New("node is down"))
+				yield(logline.Line{}, errors.New("node is down"))
 				return
 			}
 			if n == 0 && q.Tail >= 0 {
@@ -312,7 +314,7 @@ func (l *taskLogs) TaskLogs(ctx context.Context, t *object.Task, q base.LogQuery
 			select {
 			case <-changed:
 			case <-ctx.Done():
-				yield(base.LogLine{}, ctx.Err())
+				yield(logline.Line{}, ctx.Err())
 				return
 			}
 		}
@@ -357,7 +359,7 @@ func offline(tb testing.TB) *manager {
 		membership: &membership{tb: tb},
 		events:     engine.NewJournal(),
 		images:     &catalogue{digests: map[string]digest.Digest{}},
-		logs:       &taskLogs{logs: map[string][]base.LogLine{}, changed: make(chan struct{})},
+		logs:       &taskLogs{logs: map[string][]logline.Line{}, changed: make(chan struct{})},
 		role:       admin.Admin,
 	}
 	api, err := engine.New(engine.Config{

@@ -16,8 +16,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine"
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/ident"
+	"skep/store/meshspec"
 	"skep/store/object"
 )
 
@@ -47,13 +48,13 @@ func sees(results map[string]object.CheckResult, faults ...string) func(context.
 func checkPair(t *testing.T, far func(context.Context, string) (object.NodeCheck, error)) (p *pair, net *object.Network, own *object.Task) {
 	t.Helper()
 	p = newPairWith(t, func(c *engine.Config) { c.Networks = checkedNetworks{check: far} })
-	net = &object.Network{Network: swarm.Network{ID: base.NewID()}}
+	net = &object.Network{Network: swarm.Network{ID: ident.NewID()}}
 	net.Spec.Name = "front"
 	at := object.TaskNetwork{ID: net.ID, Addresses: []netip.Prefix{netip.MustParsePrefix("10.0.9.3/24")}}
 	task := p.task.Clone().(*object.Task)
 	task.Networks = []object.TaskNetwork{at}
 	own = &object.Task{
-		ID: base.NewID(), ServiceID: p.task.ServiceID, Slot: 2, NodeID: p.members.Info(t.Context()).NodeID,
+		ID: ident.NewID(), ServiceID: p.task.ServiceID, Slot: 2, NodeID: p.members.Info(t.Context()).NodeID,
 		DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStateRunning},
 		Networks: []object.TaskNetwork{{ID: net.ID, Addresses: []netip.Prefix{netip.MustParsePrefix("10.0.9.4/24")}}},
 	}
@@ -182,10 +183,10 @@ func TestService_NotesUnexpectedBehaviour(t *testing.T) {
 		t.Errorf("got %d %s", status, text)
 	}
 	for label, want := range map[string]string{
-		base.SourceSNAT:     `"Skep":{"SourceAddress":"snat: the label skep.ingress.source says so","Unpublished":"1 of 2 published ports: the routing mesh carries tcp and udp"}`,
-		base.SourcePreserve: "",
+		meshspec.SourceSNAT:     `"Skep":{"SourceAddress":"snat: the label skep.ingress.source says so","Unpublished":"1 of 2 published ports: the routing mesh carries tcp and udp"}`,
+		meshspec.SourcePreserve: "",
 	} {
-		o := &object.Service{Service: swarm.Service{ID: base.NewID(), Spec: spec(label)}}
+		o := &object.Service{Service: swarm.Service{ID: ident.NewID(), Spec: spec(label)}}
 		o.Spec.Name = "web-" + label
 		o.Endpoint.Ports = []swarm.PortConfig{{Protocol: network.TCP, PublishedPort: 80, TargetPort: 80}}
 		if want != "" {

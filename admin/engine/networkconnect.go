@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"skep/admin/rights"
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 func (a *API) networkConnect(w http.ResponseWriter, r *http.Request) error {
@@ -69,7 +69,7 @@ func (a *API) attachable(ctx context.Context, ref string) ([]string, error) {
 	case n.swarm == nil:
 		return []string{n.Name}, nil
 	case !n.Attachable:
-		return nil, base.Errorf(errdefs.ErrPermissionDenied, "network %s not manually attachable", n.Name)
+		return nil, errkind.Errorf(errdefs.ErrPermissionDenied, "network %s not manually attachable", n.Name)
 	}
 	if other, _, failed := a.findLocalFirst(ctx, n.Name); failed == nil && other.ID != n.ID {
 		return []string{n.ID}, nil // a network of this node has the same name

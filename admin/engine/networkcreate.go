@@ -11,8 +11,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/errkind"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -24,7 +25,7 @@ func (a *API) networkCreate(w http.ResponseWriter, r *http.Request) error {
 	case req.Name == "":
 		return invalid("network name cannot be empty")
 	case object.Predefined(req.Name) || req.Name == "default":
-		return base.Errorf(errdefs.ErrPermissionDenied,
+		return errkind.Errorf(errdefs.ErrPermissionDenied,
 			"operation is not permitted on predefined %[1]s network: %[1]s is a pre-defined network and cannot be created", req.Name)
 	}
 	create := a.createLocalNetwork
@@ -33,9 +34,9 @@ func (a *API) networkCreate(w http.ResponseWriter, r *http.Request) error {
 	case "overlay":
 		create = a.createOverlay
 	case "host", "null":
-		return base.Errorf(errdefs.ErrPermissionDenied, "only one instance of %q network is allowed", req.Driver)
+		return errkind.Errorf(errdefs.ErrPermissionDenied, "only one instance of %q network is allowed", req.Driver)
 	default:
-		return base.Errorf(errdefs.ErrNotFound, "plugin %q not found", req.Driver)
+		return errkind.Errorf(errdefs.ErrNotFound, "plugin %q not found", req.Driver)
 	}
 	id, err := create(r.Context(), req)
 	if err != nil {
@@ -65,7 +66,7 @@ func (a *API) addNetwork(ctx context.Context, n *object.Network) error {
 	}
 	for _, other := range own {
 		if other.Name == n.Spec.Name {
-			return base.Errorf(errdefs.ErrAlreadyExists, "network with name %s already exists", n.Spec.Name)
+			return errkind.Errorf(errdefs.ErrAlreadyExists, "network with name %s already exists", n.Spec.Name)
 		}
 	}
 	err = a.change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
@@ -77,7 +78,7 @@ func (a *API) addNetwork(ctx context.Context, n *object.Network) error {
 	})
 	if errdefs.IsUnavailable(err) && !a.Swarm.Info(ctx).ControlAvailable {
 		// Docker's status for this route; elsewhere a worker replies 503.
-		return base.Errorf(errdefs.ErrPermissionDenied, "%v", err)
+		return errkind.Errorf(errdefs.ErrPermissionDenied, "%v", err)
 	}
 	return err
 }
@@ -91,7 +92,7 @@ func swarmNetwork(req network.CreateRequest) (*object.Network, error) {
 		return nil, invalid("IPv4 cannot be disabled in a Swarm scoped network")
 	}
 	n := &object.Network{}
-	n.ID = base.NewID()
+	n.ID = ident.NewID()
 	n.Spec = swarm.NetworkSpec{
 		Annotations:         swarm.Annotations{Name: req.Name, Labels: labels(req.Labels)},
 		DriverConfiguration: &swarm.Driver{Name: req.Driver, Options: req.Options},
@@ -111,7 +112,7 @@ func swarmNetwork(req network.CreateRequest) (*object.Network, error) {
 // unless the request turns it off: stack files have no other way to request IPv6.
 func fillIPAM(n *object.Network, ipam network.IPAM, enable *bool) error {
 	if ipam.Driver != "" && ipam.Driver != "default" {
-		return base.Errorf(errdefs.ErrNotFound, "plugin %q not found", ipam.Driver)
+		return errkind.Errorf(errdefs.ErrNotFound, "plugin %q not found", ipam.Driver)
 	}
 	o := &swarm.IPAMOptions{Driver: swarm.Driver{Name: "default", Options: ipam.Options}}
 	n.Spec.IPAMOptions = o
@@ -145,9 +146,9 @@ func checkNetwork(s *store.Snapshot, n *object.Network) error {
 		}
 		switch {
 		case n.Spec.Ingress && other.Spec.Ingress:
-			return base.Errorf(errdefs.ErrAlreadyExists, "ingress network (%s) is already present", other.ID)
+			return errkind.Errorf(errdefs.ErrAlreadyExists, "ingress network (%s) is already present", other.ID)
 		case other.Spec.Name == n.Spec.Name:
-			return base.Errorf(errdefs.ErrAlreadyExists, "network with name %s already exists", n.Spec.Name)
+			return errkind.Errorf(errdefs.ErrAlreadyExists, "network with name %s already exists", n.Spec.Name)
 		}
 		if numbered && other.VNI == vni {
 			return invalid("VXLAN ID %d is in use by network %s", vni, other.Spec.Name)

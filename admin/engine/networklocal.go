@@ -10,8 +10,8 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"skep/admin/rights"
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -34,7 +34,7 @@ func (a *API) createLocalNetwork(ctx context.Context, req network.CreateRequest)
 	if s, err := a.Swarm.Replica(); err == nil {
 		for n := range s.Networks.All() {
 			if n.Spec.Name == req.Name && !n.PendingDelete {
-				return "", base.Errorf(errdefs.ErrAlreadyExists, "network with name %s already exists", req.Name)
+				return "", errkind.Errorf(errdefs.ErrAlreadyExists, "network with name %s already exists", req.Name)
 			}
 		}
 	}
@@ -79,7 +79,7 @@ func (a *API) pruneLocalNetworks(ctx context.Context, match func(labels map[stri
 func (a *API) linkRemove(w http.ResponseWriter, r *http.Request) error {
 	ref, alias := r.PathValue("id"), r.PathValue("alias")
 	if !flag(r, "link") {
-		return base.Errorf(errdefs.ErrNotFound, "No such container: %s/%s", ref, alias)
+		return errkind.Errorf(errdefs.ErrNotFound, "No such container: %s/%s", ref, alias)
 	}
 	if err := a.Containers.RemoveLink(r.Context(), ref, alias); err != nil {
 		return err

@@ -11,8 +11,8 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -22,14 +22,14 @@ func (a *API) networkRemove(w http.ResponseWriter, r *http.Request) error {
 	case err != nil:
 		return err
 	case n.swarm == nil && object.Predefined(n.Name):
-		return base.Errorf(errdefs.ErrPermissionDenied, "%s is a pre-defined network and cannot be removed", n.Name)
+		return errkind.Errorf(errdefs.ErrPermissionDenied, "%s is a pre-defined network and cannot be removed", n.Name)
 	case n.swarm == nil:
 		err = a.LocalNetworks.RemoveNetwork(r.Context(), n.ID)
 	default:
 		err = a.change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 			o, ok := s.Networks.Get(n.ID)
 			if !ok || o.PendingDelete {
-				return base.Errorf(errdefs.ErrNotFound, "network %s not found", r.PathValue("id"))
+				return errkind.Errorf(errdefs.ErrNotFound, "network %s not found", r.PathValue("id"))
 			}
 			return removeNetwork(s, tx, o)
 		})
@@ -65,20 +65,20 @@ func checkUnused(s *store.Snapshot, n *object.Network) error {
 			continue
 		}
 		if n.Spec.Ingress && needsIngress(o.Spec) {
-			return base.Errorf(errdefs.ErrFailedPrecondition, "ingress network cannot be removed because service %s depends on it", o.ID)
+			return errkind.Errorf(errdefs.ErrFailedPrecondition, "ingress network cannot be removed because service %s depends on it", o.ID)
 		}
 		if usesNetwork(o.Spec.TaskTemplate, n.ID) || updating(o) && usesNetwork(o.PreviousSpec.TaskTemplate, n.ID) {
-			return base.Errorf(errdefs.ErrFailedPrecondition, "network %s is in use by service %s", n.ID, o.ID)
+			return errkind.Errorf(errdefs.ErrFailedPrecondition, "network %s is in use by service %s", n.ID, o.ID)
 		}
 	}
 	for t := range s.TasksOn(n.ID) {
 		if !ending(s, t) {
-			return base.Errorf(errdefs.ErrFailedPrecondition, "network %s is in use by task %s", n.ID, t.ID)
+			return errkind.Errorf(errdefs.ErrFailedPrecondition, "network %s is in use by task %s", n.ID, t.ID)
 		}
 	}
 	for g := range s.StandaloneAttachments.All() {
 		if g.Network.ID == n.ID {
-			return base.Errorf(errdefs.ErrFailedPrecondition, "network %s is in use by container %s", n.ID, g.ContainerID)
+			return errkind.Errorf(errdefs.ErrFailedPrecondition, "network %s is in use by container %s", n.ID, g.ContainerID)
 		}
 	}
 	return nil

@@ -11,8 +11,8 @@ import (
 
 	"skep/admin"
 	"skep/admin/filters"
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -160,7 +160,7 @@ func pickNetwork(all []someNetwork, ref, scope string) (someNetwork, error) {
 	}
 	switch len(found) {
 	case 0:
-		return someNetwork{}, base.Errorf(errdefs.ErrNotFound, "network %s not found", ref)
+		return someNetwork{}, errkind.Errorf(errdefs.ErrNotFound, "network %s not found", ref)
 	case 1:
 		return found[0], nil
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/store"
 	"skep/store/object"
 )
@@ -130,7 +130,7 @@ func attachmentTo(networks []object.TaskNetwork, id string) (object.TaskNetwork,
 }
 
 func networkEndpoint(name, id string, at object.TaskNetwork) network.EndpointResource {
-	r := network.EndpointResource{Name: name, EndpointID: base.OverlayEndpointID(id, at.ID)}
+	r := network.EndpointResource{Name: name, EndpointID: endpoint.OverlayEndpointID(id, at.ID)}
 	var addrs []netip.Addr
 	for _, p := range at.Addresses {
 		if addrs = append(addrs, p.Addr()); p.Addr().Is4() {
@@ -139,7 +139,7 @@ func networkEndpoint(name, id string, at object.TaskNetwork) network.EndpointRes
 			r.IPv6Address = p
 		}
 	}
-	r.MacAddress = network.HardwareAddr(base.OverlayMAC(addrs))
+	r.MacAddress = network.HardwareAddr(endpoint.OverlayMAC(addrs))
 	return r
 }
 
@@ -186,7 +186,7 @@ func networkServices(s *store.Snapshot, n *object.Network) map[string]network.Se
 
 func networkTask(s *store.Snapshot, t *object.Task, at object.TaskNetwork) network.Task {
 	shown := network.Task{
-		Name: taskName(s, t), EndpointID: base.OverlayEndpointID(t.ID, at.ID), Info: map[string]string{},
+		Name: taskName(s, t), EndpointID: endpoint.OverlayEndpointID(t.ID, at.ID), Info: map[string]string{},
 	}
 	if len(at.Addresses) > 0 {
 		shown.EndpointIP = at.Addresses[0].Addr()

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
 )
 
 // discard is a reply that is thrown away.
@@ -31,7 +31,7 @@ func BenchmarkLogs(b *testing.B) {
 	p := n.start(b, "web", false, "exit")
 	<-p.ended
 	for range lines {
-		p.logs = append(p.logs, base.LogLine{Time: time.Now(), Text: append(bytes.Repeat([]byte("x"), 99), '\n')})
+		p.logs = append(p.logs, logline.Line{Time: time.Now(), Text: append(bytes.Repeat([]byte("x"), 99), '\n')})
 	}
 	r := httptest.NewRequestWithContext(b.Context(), http.MethodGet, "/containers/web/logs?stdout=1&timestamps=1", nil)
 	b.ReportAllocs()

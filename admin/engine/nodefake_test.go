@@ -20,7 +20,9 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"skep/admin/engine"
-	"skep/appliance/base"
+	"skep/exec/logline"
+	"skep/exec/stdio"
+	"skep/store/errkind"
 )
 
 // runtime is a container runtime in memory: its processes are functions.
@@ -41,12 +43,12 @@ type proc struct {
 	created         time.Time
 	state           container.ContainerState
 	code            int
-	logs            []base.LogLine
+	logs            []logline.Line
 	height, width   uint
 
 	started, ended, removed chan struct{}
 	cancel                  context.CancelFunc
-	clients                 []base.Streams
+	clients                 []stdio.Streams
 	stdin                   io.Reader
 	changed                 chan struct{}
 }
@@ -102,7 +104,7 @@ type fanOut struct {
 
 func (f fanOut) Write(b []byte) (int, error) {
 	f.r.mu.Lock()
-	f.p.logs = append(f.p.logs, base.LogLine{Time: time.Now(), Stderr: f.stderr, Text: bytes.Clone(b)})
+	f.p.logs = append(f.p.logs, logline.Line{Time: time.Now(), Stderr: f.stderr, Text: bytes.Clone(b)})
 	close(f.p.changed)
 	f.p.changed = make(chan struct{})
 	clients := f.p.clients
@@ -150,7 +152,7 @@ func (r *runtime) find(ref string) (*proc, error) {
 			return p, nil
 		}
 	}
-	return nil, base.Errorf(errdefs.ErrNotFound, "No such container: %s", ref)
+	return nil, errkind.Errorf(errdefs.ErrNotFound, "No such container: %s", ref)
 }
 
 func (r *runtime) stateOf(p *proc) container.ContainerState {
@@ -164,7 +166,7 @@ func (r *runtime) Create(_ context.Context, name string, req container.CreateReq
 		return container.CreateResponse{}, err
 	}
 	if req.HostConfig.NetworkMode == "nosuch" {
-		return container.CreateResponse{}, base.Errorf(errdefs.ErrNotFound, "network %s not found", req.HostConfig.NetworkMode)
+		return container.CreateResponse{}, errkind.Errorf(errdefs.ErrNotFound, "network %s not found", req.HostConfig.NetworkMode)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -173,7 +175,7 @@ func (r *runtime) Create(_ context.Context, name string, req container.CreateReq
 	}
 	// Not find: an ID may begin as the name reads.
 	if slices.ContainsFunc(r.all, func(p *proc) bool { return p.name == name }) {
-		return container.CreateResponse{}, base.Errorf(errdefs.ErrConflict, "Conflict. The container name %q is already in use", "/"+name)
+		return container.CreateResponse{}, errkind.Errorf(errdefs.ErrConflict, "Conflict. The container name %q is already in use", "/"+name)
 	}
 	p := newProc(name)
 	p.req, p.image = req, "sha256:"+strings.Repeat("ab", 32)
@@ -199,7 +201,7 @@ func (r *runtime) Kill(_ context.Context, ref, _ string) error {
 		return err
 	}
 	if r.stateOf(p) != container.StateRunning {
-		return base.Errorf(errdefs.ErrConflict, "cannot kill container: %s: container %s is not running", ref, p.id)
+		return errkind.Errorf(errdefs.ErrConflict, "cannot kill container: %s: container %s is not running", ref, p.id)
 	}
 	p.cancel()
 	return nil
@@ -227,15 +229,15 @@ func (r *runtime) Rename(_ context.Context, ref, name string) error {
 }
 
 func (r *runtime) ConnectNetwork(_ context.Context, ref, name string, _ *network.EndpointSettings) error {
-	return base.Errorf(errdefs.ErrNotFound, "network %s not found", name)
+	return errkind.Errorf(errdefs.ErrNotFound, "network %s not found", name)
 }
 
 func (r *runtime) RemoveLink(_ context.Context, ref, alias string) error {
-	return base.Errorf(errdefs.ErrNotFound, "container %s has no link %s", ref, alias)
+	return errkind.Errorf(errdefs.ErrNotFound, "container %s has no link %s", ref, alias)
 }
 
 func (r *runtime) DisconnectNetwork(_ context.Context, ref, name string) error {
-	return base.Errorf(errdefs.ErrNotFound, "container %s is not connected to network %s", ref, name)
+	return errkind.Errorf(errdefs.ErrNotFound, "container %s is not connected to network %s", ref, name)
 }
 
 func (r *runtime) Remove(_ context.Context, ref string, force, _ bool) error {
@@ -245,7 +247,7 @@ func (r *runtime) Remove(_ context.Context, ref string, force, _ bool) error {
 	}
 	if r.stateOf(p) == container.StateRunning {
 		if !force {
-			return base.Errorf(errdefs.ErrConflict, "cannot remove container %q: container is running: stop the container before removing or force remove", "/"+p.name)
+			return errkind.Errorf(errdefs.ErrConflict, "cannot remove container %q: container is running: stop the container before removing or force remove", "/"+p.name)
 		}
 		p.cancel()
 		<-p.ended
@@ -331,7 +333,7 @@ func (r *runtime) Stats(_ context.Context, ref string) (s container.StatsRespons
 		return s, err
 	}
 	if r.stateOf(p) != container.StateRunning {
-		return s, base.Errorf(errdefs.ErrConflict, "container %s is not running", p.id)
+		return s, errkind.Errorf(errdefs.ErrConflict, "container %s is not running", p.id)
 	}
 	s.Read = time.Now()
 	s.CPUStats.CPUUsage.TotalUsage = uint64(time.Since(p.created))
@@ -340,11 +342,11 @@ func (r *runtime) Stats(_ context.Context, ref string) (s container.StatsRespons
 	return s, nil
 }
 
-func (r *runtime) Logs(ctx context.Context, ref string, q base.LogQuery) iter.Seq2[base.LogLine, error] {
-	return func(yield func(base.LogLine, error) bool) {
+func (r *runtime) Logs(ctx context.Context, ref string, q logline.Query) iter.Seq2[logline.Line, error] {
+	return func(yield func(logline.Line, error) bool) {
 		p, err := r.find(ref)
 		if err != nil {
-			yield(base.LogLine{}, err)
+			yield(logline.Line{}, err)
 			return
 		}
 		for n := 0; ; {
@@ -374,7 +376,7 @@ func (r *runtime) Logs(ctx context.Context, ref string, q base.LogQuery) iter.Se
 	}
 }
 
-func (r *runtime) Attach(ctx context.Context, ref string, s base.Streams) error {
+func (r *runtime) Attach(ctx context.Context, ref string, s stdio.Streams) error {
 	p, err := r.find(ref)
 	if err != nil {
 		return err
@@ -409,7 +411,7 @@ func (r *runtime) CreateExec(_ context.Context, ref string, req container.ExecCr
 		return "", err
 	}
 	if r.stateOf(c) != container.StateRunning {
-		return "", base.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
+		return "", errkind.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
 	}
 	p := newProc("")
 	p.exec, p.parent = req, c.id
@@ -435,10 +437,10 @@ func (r *runtime) exec(id string) (*proc, error) {
 	if p := r.execs[id]; p != nil {
 		return p, nil
 	}
-	return nil, base.Errorf(errdefs.ErrNotFound, "No such exec instance: %s", id)
+	return nil, errkind.Errorf(errdefs.ErrNotFound, "No such exec instance: %s", id)
 }
 
-func (r *runtime) StartExec(_ context.Context, id string, detach bool, height, width uint, s base.Streams) error {
+func (r *runtime) StartExec(_ context.Context, id string, detach bool, height, width uint, s stdio.Streams) error {
 	p, err := r.exec(id)
 	if err != nil {
 		return err
@@ -449,7 +451,7 @@ func (r *runtime) StartExec(_ context.Context, id string, detach bool, height, w
 		r.mu.Unlock()
 		return fmt.Errorf("OCI runtime exec failed: executable file not found in $PATH")
 	}
-	p.clients, p.stdin, p.height, p.width = []base.Streams{s}, s.Stdin, height, width
+	p.clients, p.stdin, p.height, p.width = []stdio.Streams{s}, s.Stdin, height, width
 	r.mu.Unlock()
 	r.launch(p, p.exec.Cmd)
 	if !detach {

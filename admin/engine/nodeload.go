@@ -9,8 +9,8 @@ import (
 
 	"skep/admin"
 	"skep/admin/overview"
-	"skep/appliance/base"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 const (
@@ -34,8 +34,8 @@ func (a *API) loadRoute() admin.Route {
 // when it has the first ones.
 func (a *API) pollLoads(ctx context.Context, loaded chan<- struct{}) {
 	a.refreshLoads(ctx)
-	base.Signal(loaded)
-	for base.Pause(ctx, time.Second) == nil {
+	pace.Signal(loaded)
+	for pace.Pause(ctx, time.Second) == nil {
 		a.refreshLoads(ctx)
 	}
 }

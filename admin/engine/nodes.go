@@ -9,8 +9,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -135,7 +135,7 @@ func (a *API) updateNode(_ http.ResponseWriter, r *http.Request) error {
 // user.
 func checkDemotion(s *store.Snapshot, n *object.Node) error {
 	if countManagers(s) == 1 {
-		return base.Errorf(errdefs.ErrFailedPrecondition, "attempting to demote the last manager of the swarm")
+		return errkind.Errorf(errdefs.ErrFailedPrecondition, "attempting to demote the last manager of the swarm")
 	}
 	if !replicated(n) {
 		return nil
@@ -151,7 +151,7 @@ func checkDemotion(s *store.Snapshot, n *object.Node) error {
 		}
 	}
 	if reachable < left/2+1 {
-		return base.Errorf(errdefs.ErrFailedPrecondition, "can't remove member from the raft: this would result in a loss of quorum")
+		return errkind.Errorf(errdefs.ErrFailedPrecondition, "can't remove member from the raft: this would result in a loss of quorum")
 	}
 	return nil
 }
@@ -174,7 +174,7 @@ func (a *API) awaitDemotion(ctx context.Context, ref string) error {
 		select {
 		case <-ch.Changed:
 		case <-ctx.Done():
-			return base.Errorf(errdefs.ErrFailedPrecondition,
+			return errkind.Errorf(errdefs.ErrFailedPrecondition,
 				"node %s was demoted, but is still a member of the raft cluster: the other managers cannot go on without it yet. Try again later", n.ID)
 		}
 	}
@@ -191,10 +191,10 @@ func (a *API) removeNode(_ http.ResponseWriter, r *http.Request) error {
 		}
 		switch {
 		case n.Spec.Role == swarm.NodeRoleManager || n.ManagerStatus != nil:
-			return base.Errorf(errdefs.ErrFailedPrecondition,
+			return errkind.Errorf(errdefs.ErrFailedPrecondition,
 				"node %s is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal", n.ID)
 		case n.Status.State == swarm.NodeStateReady && !flag(r, "force"):
-			return base.Errorf(errdefs.ErrFailedPrecondition, "node %s is not down and can't be removed", n.ID)
+			return errkind.Errorf(errdefs.ErrFailedPrecondition, "node %s is not down and can't be removed", n.ID)
 		}
 		tx.Delete(n)
 		tx.Depart()

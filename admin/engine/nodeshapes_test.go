@@ -17,7 +17,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 
 	"skep/admin"
-	"skep/appliance/base"
+	"skep/exec/syspaths"
 )
 
 // call is one request; body and header may be empty.
@@ -330,7 +330,7 @@ func TestCreate_KeepsTheHostForAdmins(t *testing.T) {
 		`{"Image":"base","HostConfig":{"CgroupParent":"/"}}`:                                                                                                403,
 		`{"HostConfig":{"Privileged":false}}`:                                                                                                               400,
 		`{}`:                                                                                                                                                400,
-		`{"Image":"base","HostConfig":{"MaskedPaths":` + usual(t, base.MaskedPaths()) + `,"ReadonlyPaths":` + usual(t, base.ReadonlyPaths()) + `}}`: 201, // as inspect tells them
+		`{"Image":"base","HostConfig":{"MaskedPaths":` + usual(t, syspaths.MaskedPaths()) + `,"ReadonlyPaths":` + usual(t, syspaths.ReadonlyPaths()) + `}}`: 201, // as inspect tells them
 	} {
 		if status, text := n.call(t, "POST /containers/create", body); status != want {
 			t.Errorf("%s: got %d %s, want %d", body, status, text, want)

@@ -29,8 +29,9 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine"
-	"skep/appliance/base"
+	"skep/exec/logline"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -56,7 +57,7 @@ func (s *imageStore) Inspect(_ context.Context, ref string) (image.InspectRespon
 			}, nil
 		}
 	}
-	return image.InspectResponse{}, base.Errorf(errdefs.ErrNotFound, "No such image: %s", ref)
+	return image.InspectResponse{}, errkind.Errorf(errdefs.ErrNotFound, "No such image: %s", ref)
 }
 
 func (s *imageStore) List(context.Context) ([]image.Summary, error) {
@@ -71,7 +72,7 @@ func (s *imageStore) Pull(_ context.Context, ref, platform string, auth *registr
 	s.asked, s.auth = ref+" "+platform, auth
 	switch {
 	case strings.Contains(ref, "denied"):
-		return base.Errorf(errdefs.ErrNotFound, "pull access denied for %s", ref)
+		return errkind.Errorf(errdefs.ErrNotFound, "pull access denied for %s", ref)
 	case strings.Contains(ref, "broken"), strings.Contains(ref, "buildkit"):
 		progress(jsonstream.Message{Status: "Pulling", ID: "abcdefabcdef"})
 		return errors.New("connection reset")
@@ -101,7 +102,7 @@ func (s *imageStore) Load(_ context.Context, archive io.Reader, progress func(js
 			return nil
 		}
 		if err != nil {
-			return base.Errorf(errdefs.ErrInvalidArgument, "archive: %v", err)
+			return errkind.Errorf(errdefs.ErrInvalidArgument, "archive: %v", err)
 		}
 		progress(jsonstream.Message{Stream: "Loaded image: " + h.Name + "\n"})
 	}
@@ -179,7 +180,7 @@ func (s *volumeStore) Inspect(_ context.Context, name string) (volume.Volume, er
 			return v, nil
 		}
 	}
-	return volume.Volume{}, base.Errorf(errdefs.ErrNotFound, "get %s: no such volume", name)
+	return volume.Volume{}, errkind.Errorf(errdefs.ErrNotFound, "get %s: no such volume", name)
 }
 
 func (s *volumeStore) Remove(_ context.Context, name string, _ bool) error {
@@ -189,7 +190,7 @@ func (s *volumeStore) Remove(_ context.Context, name string, _ bool) error {
 			return nil
 		}
 	}
-	return base.Errorf(errdefs.ErrNotFound, "get %s: no such volume", name)
+	return errkind.Errorf(errdefs.ErrNotFound, "get %s: no such volume", name)
 }
 
 func (s *volumeStore) Prune(_ context.Context, named bool, keep func(volume.Volume) bool) (r volume.PruneReport, err error) {
@@ -219,7 +220,7 @@ func (networkStore) List(context.Context) ([]network.Inspect, error) {
 }
 
 func (networkStore) Check(_ context.Context, id string) (object.NodeCheck, error) {
-	return object.NodeCheck{}, base.Errorf(errdefs.ErrNotFound, "network %s is not on this node", id)
+	return object.NodeCheck{}, errkind.Errorf(errdefs.ErrNotFound, "network %s is not on this node", id)
 }
 
 func (networkStore) Health(context.Context) object.NetworkHealth { return object.NetworkHealth{} }
@@ -231,11 +232,11 @@ func (loneNode) Info(context.Context) swarm.Info {
 }
 
 func (loneNode) Store(context.Context) (store.Proposer, error) {
-	return nil, base.Errorf(errdefs.ErrUnavailable, "%s", notManager)
+	return nil, errkind.Errorf(errdefs.ErrUnavailable, "%s", notManager)
 }
 
 func (loneNode) Replica() (*store.Snapshot, error) {
-	return nil, base.Errorf(errdefs.ErrUnavailable, "%s", notManager)
+	return nil, errkind.Errorf(errdefs.ErrUnavailable, "%s", notManager)
 }
 
 type host struct{ engine.Host }
@@ -244,8 +245,8 @@ func (host) Info(context.Context) (system.Info, error) { return system.Info{Name
 
 type noTaskLogs struct{}
 
-func (noTaskLogs) TaskLogs(context.Context, *object.Task, base.LogQuery) iter.Seq2[base.LogLine, error] {
-	return func(func(base.LogLine, error) bool) {}
+func (noTaskLogs) TaskLogs(context.Context, *object.Task, logline.Query) iter.Seq2[logline.Line, error] {
+	return func(func(logline.Line, error) bool) {}
 }
 
 // openSealer leaves records as they are.

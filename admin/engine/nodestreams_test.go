@@ -17,7 +17,7 @@ import (
 	"github.com/moby/moby/api/pkg/stdcopy"
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
 )
 
 // start makes and starts a container.
@@ -221,7 +221,7 @@ func TestLogs_PutTimeAndDetailsBeforeALineOnce(t *testing.T) {
 	p := n.start(t, "web", false, "sleep")
 	at := time.Date(2026, 11, 20, 21, 2, 47, 5, time.FixedZone("", 3600))
 	n.mu.Lock()
-	p.logs = []base.LogLine{
+	p.logs = []logline.Line{
 		{Time: at, Text: []byte("one, ")},
 		{Time: at, Text: []byte("error, "), Stderr: true},
 		{Time: at.Add(1), Text: []byte("two\n")},
@@ -266,7 +266,7 @@ func TestLogs_HaveTheDetailsOfTheLogOptions(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.mu.Lock()
-	p.logs = []base.LogLine{{Text: []byte("hello\n")}}
+	p.logs = []logline.Line{{Text: []byte("hello\n")}}
 	n.mu.Unlock()
 	_, _, resp := n.hijack(t, "GET /containers/logged/logs?plain=1&stdout=1&details=1", "")
 	var out bytes.Buffer

@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/jsonstream"
 
 	"skep/admin"
-	"skep/appliance/base"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -75,7 +75,7 @@ func (a *API) osManagerRoutes() []admin.Route {
 		a.read("GET /skep/os/logs", a.osLogs),
 		stream(a.write(admin.Admin, "POST /skep/os/update", func(w http.ResponseWriter, r *http.Request) error {
 			if a.LocalExecOnly && param(r, "key") != "" {
-				return base.Errorf(errdefs.ErrPermissionDenied, "this node takes no key for updates from other nodes (admin.local_exec_only): name it in its node file (os.update_key)")
+				return errkind.Errorf(errdefs.ErrPermissionDenied, "this node takes no key for updates from other nodes (admin.local_exec_only): name it in its node file (os.update_key)")
 			}
 			return a.osUpdate(w, r)
 		})),
@@ -116,7 +116,7 @@ func (a *API) onNode(h handler) handler {
 // image.
 func (a *API) system() (OS, error) {
 	if a.OS == nil {
-		return nil, base.Errorf(errdefs.ErrNotImplemented, "this machine has an operating system of its own: "+
+		return nil, errkind.Errorf(errdefs.ErrNotImplemented, "this machine has an operating system of its own: "+
 			"only the OS image of Skep is updated, restarted and reset by it")
 	}
 	return a.OS, nil

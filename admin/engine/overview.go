@@ -14,9 +14,9 @@ import (
 	"skep/admin"
 	"skep/admin/overview"
 	"skep/admin/problems"
-	"skep/appliance/base"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 const (
@@ -67,7 +67,7 @@ func (a *API) followOverview(w http.ResponseWriter, r *http.Request) error {
 		if err = send(changes); err != nil {
 			return err
 		}
-		_ = base.Pause(ctx, pause) // the loop ends with ctx
+		_ = pace.Pause(ctx, pause) // the loop ends with ctx
 		select {
 		case <-ch.Changed:
 		case <-loaded:

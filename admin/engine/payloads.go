@@ -10,8 +10,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -102,7 +102,7 @@ func (p payloads[O, Spec]) add(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	common.Labels = labels(common.Labels)
-	id := base.NewID()
+	id := ident.NewID()
 	o := p.create(id, spec)
 	err = p.api.change(r.Context(), func(_ *store.Snapshot, tx *store.Tx) error {
 		tx.Create(o)

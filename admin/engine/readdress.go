@@ -5,13 +5,13 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // readdress gives this node another address to advertise, or those of its managers.
 func (a *API) readdress(w http.ResponseWriter, r *http.Request) error {
 	if a.Readdress == nil {
-		return base.Errorf(errdefs.ErrUnavailable, "This node is not part of a swarm")
+		return errkind.Errorf(errdefs.ErrUnavailable, "This node is not part of a swarm")
 	}
 	q := r.URL.Query()
 	if err := a.Readdress(r.Context(), q.Get("advertise"), q["manager"]); err != nil {

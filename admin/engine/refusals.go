@@ -10,7 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/admin"
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // uploadTimeout is how long a client may go on sending a request that was refused.
@@ -72,5 +72,5 @@ func listPlugins(w http.ResponseWriter, _ *http.Request) error {
 // inspectPlugin replies 404, because docker inspect tries every kind of object.
 func inspectPlugin(_ http.ResponseWriter, r *http.Request) error {
 	name, _ := nameAndVerb(r)
-	return base.Errorf(errdefs.ErrNotFound, "plugin %q not found: plugins are not supported", name)
+	return errkind.Errorf(errdefs.ErrNotFound, "plugin %q not found: plugins are not supported", name)
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -102,7 +102,7 @@ func (a *API) logsOnItsNode(w http.ResponseWriter, r *http.Request) error {
 		if err != nil {
 			return err
 		}
-		return writeLog(w, r, q, hasTTY(s, p.task), withDetails(a.TaskLogs.TaskLogs(r.Context(), p.task, q.LogQuery), ""))
+		return writeLog(w, r, q, hasTTY(s, p.task), withDetails(a.TaskLogs.TaskLogs(r.Context(), p.task, q.Query), ""))
 	}
 	return a.route(w, r, a.locateContainer, a.containerLogs, read)
 }
@@ -148,11 +148,11 @@ func (a *API) findContainer(ctx context.Context, ref string, wide bool) (contain
 	}
 	if byName && t.Status.State != swarm.TaskStateRunning && t.NodeID == a.Swarm.Info(ctx).NodeID {
 		if _, gone := a.Containers.Inspect(ctx, name, false); errdefs.IsNotFound(gone) {
-			return here, base.Errorf(errdefs.ErrNotFound, "No such container: %s has no running task, and the container of its last one is gone; see docker service ps", ref)
+			return here, errkind.Errorf(errdefs.ErrNotFound, "No such container: %s has no running task, and the container of its last one is gone; see docker service ps", ref)
 		}
 	}
 	if t.NodeID == "" {
-		return here, base.Errorf(errdefs.ErrUnavailable, "task %s has not been scheduled", t.ID)
+		return here, errkind.Errorf(errdefs.ErrUnavailable, "task %s has not been scheduled", t.ID)
 	}
 	p, err := a.locationOn(ctx, s, t.NodeID, name)
 	p.task = t
@@ -168,7 +168,7 @@ func (a *API) locationOn(ctx context.Context, s *store.Snapshot, node, ref strin
 	n, ok := s.Nodes.Get(node)
 	switch {
 	case !ok:
-		return containerLocation{}, base.Errorf(errdefs.ErrUnavailable, "node %s is not available: it is not part of the swarm any more", node)
+		return containerLocation{}, errkind.Errorf(errdefs.ErrUnavailable, "node %s is not available: it is not part of the swarm any more", node)
 	case n.Status.State == swarm.NodeStateDown:
 		return containerLocation{}, notAvailable(n, errors.New("it is down"))
 	}
@@ -352,5 +352,5 @@ func notAvailable(n *object.Node, err error) error {
 		name = n.ID
 	}
 	// The kind of err does not matter to the client.
-	return base.Errorf(errdefs.ErrUnavailable, "node %s is not available: %v", name, err)
+	return errkind.Errorf(errdefs.ErrUnavailable, "node %s is not available: %v", name, err)
 }

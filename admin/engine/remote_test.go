@@ -23,8 +23,10 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine"
-	"skep/appliance/base"
+	"skep/exec/logline"
 	"skep/store"
+	"skep/store/errkind"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -36,7 +38,7 @@ type inSwarm struct {
 
 func (s inSwarm) Info(context.Context) swarm.Info { return swarm.Info{NodeID: s.id} }
 func (inSwarm) Replica() (*store.Snapshot, error) {
-	return nil, base.Errorf(errdefs.ErrUnavailable, "%s", notManager)
+	return nil, errkind.Errorf(errdefs.ErrUnavailable, "%s", notManager)
 }
 
 // pipes is a listener of connections in memory, which have no half-close.
@@ -56,7 +58,7 @@ func (pipes) Addr() net.Addr { return &net.UnixAddr{} }
 // farLogs reads the logs of the pair's task.
 type farLogs struct{ *pair }
 
-func (f farLogs) TaskLogs(ctx context.Context, task *object.Task, q base.LogQuery) iter.Seq2[base.LogLine, error] {
+func (f farLogs) TaskLogs(ctx context.Context, task *object.Task, q logline.Query) iter.Seq2[logline.Line, error] {
 	if task.ID != f.task.ID {
 		panic("the log of task " + task.ID)
 	}
@@ -88,10 +90,10 @@ func newPairWith(t *testing.T, change func(*engine.Config), cmd ...string) *pair
 	if _, err := p.members.Init(t.Context(), swarm.InitRequest{}); err != nil {
 		t.Fatal(err)
 	}
-	worker := &object.Node{Node: swarm.Node{ID: base.NewID(), Description: swarm.NodeDescription{Hostname: "w1"}, Status: swarm.NodeStatus{State: swarm.NodeStateReady}}}
-	service := &object.Service{Service: swarm.Service{ID: base.NewID()}}
+	worker := &object.Node{Node: swarm.Node{ID: ident.NewID(), Description: swarm.NodeDescription{Hostname: "w1"}, Status: swarm.NodeStatus{State: swarm.NodeStateReady}}}
+	service := &object.Service{Service: swarm.Service{ID: ident.NewID()}}
 	service.Spec.Name = "web"
-	p.task = &object.Task{ID: base.NewID(), ServiceID: service.ID, Slot: 1, NodeID: worker.ID, DesiredState: swarm.TaskStateRunning}
+	p.task = &object.Task{ID: ident.NewID(), ServiceID: service.ID, Slot: 1, NodeID: worker.ID, DesiredState: swarm.TaskStateRunning}
 	p.name = "web.1." + p.task.ID
 
 	p.far = newNodeWith(t, func(c *engine.Config) {
@@ -308,7 +310,7 @@ func TestRemote_SaysWhichNodeIsNotThere(t *testing.T) {
 			}
 		}
 	}
-	p.refuse(base.Errorf(errdefs.ErrNotFound, "it has no session"))
+	p.refuse(errkind.Errorf(errdefs.ErrNotFound, "it has no session"))
 	check("node w1 is not available: it has no session")
 	p.refuse(context.DeadlineExceeded)
 	check("node w1 is not available: it does not answer")
@@ -332,7 +334,7 @@ func TestRemote_ChecksTheRoleAndServesOnlyContainersOfTasks(t *testing.T) {
 	}
 	// Even if a manager is made to believe that it is a task's.
 	p.members.store.Write(t, func(tx *store.Tx) {
-		tx.Create(&object.Task{ID: base.NewID(), ServiceID: p.task.ServiceID, Slot: 2, NodeID: p.task.NodeID, Status: swarm.TaskStatus{
+		tx.Create(&object.Task{ID: ident.NewID(), ServiceID: p.task.ServiceID, Slot: 2, NodeID: p.task.NodeID, Status: swarm.TaskStatus{
 			ContainerStatus: &swarm.ContainerStatus{ContainerID: private.id},
 		}})
 	})

@@ -13,7 +13,7 @@ import (
 	"github.com/moby/moby/api/types/common"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -76,8 +76,8 @@ func (a *API) Send(r *http.Request, n *object.Node) (io.ReadCloser, error) {
 	_ = json.NewDecoder(io.LimitReader(resp.Body, maxBody)).Decode(&reply) // else the status is the text
 	for _, row := range statuses() {
 		if row.status == resp.StatusCode && row.status != http.StatusInternalServerError {
-			return nil, base.Errorf(row.kind, "%s", reply.Message)
+			return nil, errkind.Errorf(row.kind, "%s", reply.Message)
 		}
 	}
-	return nil, base.Errorf(errdefs.ErrUnknown, "%s", reply.Message)
+	return nil, errkind.Errorf(errdefs.ErrUnknown, "%s", reply.Message)
 }

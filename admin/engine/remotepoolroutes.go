@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"skep/admin"
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // poolTransport is the transport of a principal whose request came through the pool.
@@ -70,7 +70,7 @@ func (a *API) unlessEntering(next http.Handler) http.Handler {
 		}
 		// Unread input would reset the connection.
 		_, _ = io.Copy(io.Discard, io.LimitReader(r.Body, maxBody))
-		return base.Errorf(errdefs.ErrPermissionDenied, "the container's node allows no %s through the pool (admin.local_exec_only)", what)
+		return errkind.Errorf(errdefs.ErrPermissionDenied, "the container's node allows no %s through the pool (admin.local_exec_only)", what)
 	})
 }
 

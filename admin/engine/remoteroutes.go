@@ -10,7 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/admin"
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 const inspectPattern = "GET /containers/{id}/json"
@@ -109,7 +109,7 @@ func (a *API) admit(r *http.Request, pattern string) error {
 		return err
 	}
 	if a.LocalExecOnly && entersContainer(pattern) {
-		return base.Errorf(errdefs.ErrPermissionDenied, "the node of container %s allows no exec, attach and cp from other nodes (admin.local_exec_only)", ref)
+		return errkind.Errorf(errdefs.ErrPermissionDenied, "the node of container %s allows no exec, attach and cp from other nodes (admin.local_exec_only)", ref)
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func (a *API) checkTaskContainer(ctx context.Context, ref string) error {
 		return err
 	}
 	if c.Config == nil || c.Config.Labels[taskLabel] == "" {
-		return base.Errorf(errdefs.ErrNotFound, "No such container: %s", ref)
+		return errkind.Errorf(errdefs.ErrNotFound, "No such container: %s", ref)
 	}
 	return nil
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -77,7 +77,7 @@ func (a *API) resolveNetworks(ctx context.Context, targets []swarm.NetworkAttach
 		case err != nil:
 			return err
 		case n.swarm == nil && !object.Predefined(n.Name):
-			return base.Errorf(errdefs.ErrPermissionDenied,
+			return errkind.Errorf(errdefs.ErrPermissionDenied,
 				"The network %s cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.", n.Name)
 		case n.Ingress:
 			return invalid("Service cannot be explicitly attached to the ingress network %q", n.Name)
@@ -184,7 +184,7 @@ func checkNetworks(s *store.Snapshot, spec swarm.ServiceSpec) error {
 			return nil
 		}
 	}
-	return base.Errorf(errdefs.ErrFailedPrecondition, "service needs ingress network, but no ingress network is present")
+	return errkind.Errorf(errdefs.ErrFailedPrecondition, "service needs ingress network, but no ingress network is present")
 }
 
 func missing(kind string, names []string) error {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/store/object"
 )
 
@@ -14,7 +14,7 @@ import (
 func checkEndpointOptions(networks []swarm.NetworkAttachmentConfig) error {
 	taken := map[string]bool{"lo": true}
 	for _, n := range networks {
-		options := base.EndpointOptions(n.DriverOpts)
+		options := endpoint.EndpointOptions(n.DriverOpts)
 		if len(options) > 0 && object.Predefined(n.Target) {
 			return unbuilt("driver-opt of a service on a predefined network is")
 		}
@@ -33,7 +33,7 @@ func checkEndpointOptions(networks []swarm.NetworkAttachmentConfig) error {
 // endpointWarnings names the driver-opt of a service's networks that have no effect.
 func endpointWarnings(spec swarm.ServiceSpec) (warnings []string) {
 	for _, n := range spec.TaskTemplate.Networks {
-		if err := base.EndpointOptions(n.DriverOpts).CheckKeys(); err != nil {
+		if err := endpoint.EndpointOptions(n.DriverOpts).CheckKeys(); err != nil {
 			warnings = append(warnings, fmt.Sprintf("service %s: %v", spec.Name, err))
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"skep/admin/stack"
-	"skep/appliance/base/imagetag"
+	"skep/exec/imagetag"
 	"skep/store/object"
 )
 

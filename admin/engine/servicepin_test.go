@@ -13,7 +13,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/opencontainers/go-digest"
 
-	"skep/appliance/base/imagetag"
+	"skep/exec/imagetag"
 	"skep/store/object"
 )
 

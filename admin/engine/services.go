@@ -10,9 +10,10 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/homes"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -43,7 +44,7 @@ func (a *API) showService(s *object.Service) swarm.Service {
 func findService(s *store.Snapshot, ref string) (*object.Service, error) {
 	o, err := s.Services.Find(ref)
 	if err == nil && o.PendingDelete {
-		return nil, base.Errorf(errdefs.ErrNotFound, "service %s not found", ref)
+		return nil, errkind.Errorf(errdefs.ErrNotFound, "service %s not found", ref)
 	}
 	return o, err
 }
@@ -213,7 +214,7 @@ func fillSpec(spec *swarm.ServiceSpec) {
 // unusedName returns a random name for a service without one.
 func unusedName(s *store.Snapshot) string {
 	for try := 0; ; try++ {
-		name := base.RandomName(try)
+		name := ident.RandomName(try)
 		taken := false
 		for range s.Services.By(store.ByName, name) {
 			taken = true
@@ -305,7 +306,7 @@ func (a *API) rollBack(ctx context.Context, ref string, version swarm.Version) e
 		case err != nil:
 			return err
 		case old.PreviousSpec == nil:
-			return base.Errorf(errdefs.ErrFailedPrecondition, "service %s does not have a previous spec", old.ID)
+			return errkind.Errorf(errdefs.ErrFailedPrecondition, "service %s does not have a previous spec", old.ID)
 		case !a.versions.current(old, version):
 			return store.ErrSequence
 		}
@@ -368,9 +369,9 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 func checkChange(old *object.Service, spec swarm.ServiceSpec) error {
 	switch {
 	case spec.Name != old.Spec.Name:
-		return base.Errorf(errdefs.ErrNotImplemented, "renaming services is not supported")
+		return errkind.Errorf(errdefs.ErrNotImplemented, "renaming services is not supported")
 	case modeOf(spec.Mode) != modeOf(old.Spec.Mode):
-		return base.Errorf(errdefs.ErrNotImplemented, "service mode change is not allowed")
+		return errkind.Errorf(errdefs.ErrNotImplemented, "service mode change is not allowed")
 	}
 	return nil
 }

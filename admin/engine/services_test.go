@@ -11,8 +11,8 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/opencontainers/go-digest"
 
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -36,7 +36,7 @@ func (m *manager) service(t *testing.T, ref string) *object.Service {
 func (m *manager) addTask(t *testing.T, o *object.Service, slot int, desired, state swarm.TaskState) *object.Task {
 	t.Helper()
 	task := &object.Task{
-		ID: base.NewID(), ServiceID: o.ID, SpecVersion: o.SpecVersion, Slot: slot, NodeID: m.nodeID, DesiredState: desired,
+		ID: ident.NewID(), ServiceID: o.ID, SpecVersion: o.SpecVersion, Slot: slot, NodeID: m.nodeID, DesiredState: desired,
 		Status: swarm.TaskStatus{State: state, Timestamp: time.Now(), ContainerStatus: &swarm.ContainerStatus{ContainerID: "c"}},
 	}
 	m.store.Write(t, func(tx *store.Tx) { tx.Create(task) })

@@ -13,8 +13,8 @@ import (
 
 	"skep/admin/rights"
 	"skep/admin/stack"
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -29,7 +29,7 @@ func (a *API) planStack(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if a.ReadCompose == nil {
-		return base.Errorf(errdefs.ErrNotImplemented, "this server reads no Compose files")
+		return errkind.Errorf(errdefs.ErrNotImplemented, "this server reads no Compose files")
 	}
 	wanted, err := a.ReadCompose(ctx, name, req)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 
 	"skep/admin/rights"
 	"skep/admin/stack"
-	"skep/appliance/base"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -34,7 +34,7 @@ func (p *stackPlanner) addService(ctx context.Context, spec swarm.ServiceSpec) e
 
 func (p *stackPlanner) addUpdate(ctx context.Context, old *object.Service, spec swarm.ServiceSpec) error {
 	if old.Spec.Labels[stack.Label] != p.name {
-		return base.Errorf(errdefs.ErrAlreadyExists, "it exists and is not part of stack %s", p.name)
+		return errkind.Errorf(errdefs.ErrAlreadyExists, "it exists and is not part of stack %s", p.name)
 	}
 	if err := checkChange(old, spec); err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
 )
 
 // The content types of streams: raw, or with stdout and stderr in frames.
@@ -75,7 +75,7 @@ func flushed(w http.ResponseWriter, contentType string) (flush func() error, err
 
 // logRequest is a request for a log: which lines, and in which form.
 type logRequest struct {
-	base.LogQuery
+	logline.Query
 	timestamps, details bool
 }
 
@@ -103,7 +103,7 @@ func parseLogRequest(r *http.Request) (logRequest, error) {
 
 // logEntry is a line together with its details, already escaped and joined.
 type logEntry struct {
-	base.LogLine
+	logline.Line
 	details string
 }
 
@@ -237,7 +237,7 @@ func (q logRequest) format(b []byte, line logEntry, continues bool) []byte {
 }
 
 // withDetails adds the same details to all lines.
-func withDetails(lines iter.Seq2[base.LogLine, error], details string) iter.Seq2[logEntry, error] {
+func withDetails(lines iter.Seq2[logline.Line, error], details string) iter.Seq2[logEntry, error] {
 	return func(yield func(logEntry, error) bool) {
 		for line, err := range lines {
 			if !yield(logEntry{line, details}, err) {

@@ -13,8 +13,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -37,11 +37,11 @@ func (a *API) inspectSwarm(w http.ResponseWriter, r *http.Request) error {
 	}
 	if stale(r.Context()) {
 		// The reply has no field to say that its tokens may be invalid.
-		return base.Errorf(errdefs.ErrUnavailable, "%s", noLeader)
+		return errkind.Errorf(errdefs.ErrUnavailable, "%s", noLeader)
 	}
 	c := s.Cluster()
 	if c == nil {
-		return base.Errorf(errdefs.ErrUnavailable, "the swarm is being set up")
+		return errkind.Errorf(errdefs.ErrUnavailable, "the swarm is being set up")
 	}
 	a.versions.show(c)
 	answer := swarm.Swarm{ClusterInfo: clusterInfo(c)}
@@ -191,7 +191,7 @@ func (a *API) updateSwarm(_ http.ResponseWriter, r *http.Request) error {
 		old := s.Cluster()
 		switch {
 		case old == nil:
-			return base.Errorf(errdefs.ErrUnavailable, "the swarm is being set up")
+			return errkind.Errorf(errdefs.ErrUnavailable, "the swarm is being set up")
 		case spec.Name != old.Spec.Name:
 			return invalid("modification of cluster name is not allowed")
 		case !a.versions.current(old, version):

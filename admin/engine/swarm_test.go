@@ -15,8 +15,8 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"skep/admin"
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -138,7 +138,7 @@ func TestDistribution_TakesNamesWithSlashes(t *testing.T) {
 func TestNodes_AreListedUpdatedAndRemoved(t *testing.T) {
 	m := initialised(t)
 	worker := &object.Node{Node: swarm.Node{
-		ID:          base.NewID(),
+		ID:          ident.NewID(),
 		Spec:        swarm.NodeSpec{Role: swarm.NodeRoleWorker, Availability: swarm.NodeAvailabilityActive, Annotations: swarm.Annotations{Labels: map[string]string{"zone": "a"}}},
 		Description: swarm.NodeDescription{Hostname: "node2", Engine: swarm.EngineDescription{Labels: map[string]string{"disk": "ssd"}}},
 		Status:      swarm.NodeStatus{State: swarm.NodeStateReady},

@@ -6,9 +6,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/pki/identity"
 	"skep/pki/seal"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -53,4 +53,4 @@ func (a *API) unlockSwarm(_ http.ResponseWriter, r *http.Request) error {
 	return errNotLocked()
 }
 
-func errNotLocked() error { return base.Errorf(errdefs.ErrConflict, "swarm is not locked") }
+func errNotLocked() error { return errkind.Errorf(errdefs.ErrConflict, "swarm is not locked") }

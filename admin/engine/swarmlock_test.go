@@ -16,9 +16,9 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine"
-	"skep/appliance/base"
 	"skep/pki/identity"
 	"skep/pki/seal"
+	"skep/store/errkind"
 )
 
 func TestUnlockKey_FollowsTheSpec(t *testing.T) {
@@ -186,9 +186,9 @@ func TestLocked_UnlocksAndLeavesForAdminsOnly(t *testing.T) {
 	if len(n.tried) > 0 || n.left {
 		t.Error("did what it had refused")
 	}
-	n.answer = base.Errorf(errdefs.ErrUnauthenticated, "swarm could not be unlocked: invalid key provided")
+	n.answer = errkind.Errorf(errdefs.ErrUnauthenticated, "swarm could not be unlocked: invalid key provided")
 	expect(admin.Admin, "/swarm/unlock", body, 401, "swarm could not be unlocked: invalid key provided")
-	n.answer = base.Errorf(errdefs.ErrResourceExhausted, "too many")
+	n.answer = errkind.Errorf(errdefs.ErrResourceExhausted, "too many")
 	expect(admin.Admin, "/swarm/unlock", body, 429, "too many")
 	n.answer = nil
 	expect(admin.Admin, "/swarm/unlock", body, 200, "")

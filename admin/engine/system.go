@@ -11,7 +11,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/problems"
-	"skep/appliance/base"
+	"skep/admin/product"
 )
 
 func (a *API) systemRoutes() []admin.Route {
@@ -59,7 +59,7 @@ func (a *API) version(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	own := v.Version
-	v.Version, v.Platform.Name = base.DockerVersion, base.Product+" "+own
+	v.Version, v.Platform.Name = product.DockerVersion, product.Name+" "+own
 	v.APIVersion, v.MinAPIVersion = versionString(maxVersion), versionString(minVersion)
 	v.Components = []system.ComponentVersion{{
 		Name:    "Engine",
@@ -75,7 +75,7 @@ func (a *API) version(w http.ResponseWriter, r *http.Request) error {
 			"KernelVersion": v.KernelVersion,
 			"Experimental":  "false",
 		},
-	}, {Name: base.Product, Version: own}}
+	}, {Name: product.Name, Version: own}}
 	return writeJSON(w, http.StatusOK, v)
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
 	"skep/store"
 	"skep/store/object"
 )
@@ -33,7 +33,7 @@ func (a *API) taskLogs(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return writeLog(w, r, q, hasTTY(s, t), a.logOf(r.Context(), t, q.LogQuery))
+	return writeLog(w, r, q, hasTTY(s, t), a.logOf(r.Context(), t, q.Query))
 }
 
 // hasTTY reports whether a task has a terminal, and so only one output.
@@ -57,9 +57,9 @@ func (a *API) serviceLogs(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	c := o.Spec.TaskTemplate.ContainerSpec
-	lines := a.mergedLogs(r.Context(), s, o.ID, q.LogQuery)
+	lines := a.mergedLogs(r.Context(), s, o.ID, q.Query)
 	if q.Follow {
-		lines = a.followedLogs(r.Context(), p, o.ID, q.LogQuery)
+		lines = a.followedLogs(r.Context(), p, o.ID, q.Query)
 	}
 	return writeLog(w, r, q, c != nil && c.TTY, lines)
 }
@@ -72,7 +72,7 @@ func detailsOf(t *object.Task) string {
 }
 
 // logOf returns a task's log.
-func (a *API) logOf(ctx context.Context, t *object.Task, q base.LogQuery) iter.Seq2[logEntry, error] {
+func (a *API) logOf(ctx context.Context, t *object.Task, q logline.Query) iter.Seq2[logEntry, error] {
 	return func(yield func(logEntry, error) bool) {
 		details := strings.TrimPrefix(a.taskLogDetails(ctx, t)+","+detailsOf(t), ",")
 		for line, err := range wholeLines(a.TaskLogs.TaskLogs(ctx, t, q)) {
@@ -86,7 +86,7 @@ func (a *API) logOf(ctx context.Context, t *object.Task, q base.LogQuery) iter.S
 // errorsAsLines returns a task's log with an error as its last line, so that one
 // task that cannot be read does not hide the others. A container that was removed
 // has no log.
-func (a *API) errorsAsLines(ctx context.Context, t *object.Task, q base.LogQuery) iter.Seq[logEntry] {
+func (a *API) errorsAsLines(ctx context.Context, t *object.Task, q logline.Query) iter.Seq[logEntry] {
 	return func(yield func(logEntry) bool) {
 		for line, err := range a.logOf(ctx, t, q) {
 			switch {
@@ -96,7 +96,7 @@ func (a *API) errorsAsLines(ctx context.Context, t *object.Task, q base.LogQuery
 				}
 				continue
 			case ctx.Err() == nil && !errors.Is(err, errdefs.ErrNotFound):
-				yield(logEntry{base.Warning(time.Now(), err), detailsOf(t)})
+				yield(logEntry{logline.Warning(time.Now(), err), detailsOf(t)})
 			}
 			return
 		}
@@ -121,7 +121,7 @@ const maxSources, maxNodeSources = 96, 24
 
 // mergedLogs returns the existing logs of a service's tasks, ordered by time. Of
 // many tasks on other nodes, only one batch at a time is merged.
-func (a *API) mergedLogs(ctx context.Context, s *store.Snapshot, service string, q base.LogQuery) iter.Seq2[logEntry, error] {
+func (a *API) mergedLogs(ctx context.Context, s *store.Snapshot, service string, q logline.Query) iter.Seq2[logEntry, error] {
 	return func(yield func(logEntry, error) bool) {
 		for _, tasks := range inBatches(s.Tasks.By(store.ByService, service), a.Swarm.Info(ctx).NodeID) {
 			if !a.merge(ctx, tasks, q, yield) {
@@ -156,7 +156,7 @@ func inBatches(tasks iter.Seq[*object.Task], here string) [][]*object.Task {
 
 // merge merges the logs of tasks by time. It returns false if the caller is to
 // stop.
-func (a *API) merge(ctx context.Context, tasks []*object.Task, q base.LogQuery, yield func(logEntry, error) bool) bool {
+func (a *API) merge(ctx context.Context, tasks []*object.Task, q logline.Query, yield func(logEntry, error) bool) bool {
 	var sources []*logSource
 	// Open all at once: each may wait for a node that does not reply.
 	var opening sync.WaitGroup
@@ -205,7 +205,7 @@ func (s *logSource) advance() {
 // followedLogs returns the logs of a service's tasks, present and future, as they
 // are written. It ends with ctx, or when the service is removed and its tasks
 // have ended.
-func (a *API) followedLogs(ctx context.Context, p store.Proposer, service string, q base.LogQuery) iter.Seq2[logEntry, error] {
+func (a *API) followedLogs(ctx context.Context, p store.Proposer, service string, q logline.Query) iter.Seq2[logEntry, error] {
 	return func(yield func(logEntry, error) bool) {
 		following, cancel := context.WithCancel(ctx)
 		f := follower{api: a, lines: make(chan logEntry)}
@@ -242,7 +242,7 @@ type follower struct {
 // watch follows the log of each task of the service as soon as it has one. It
 // returns when ctx ends, or when the service is removed or q.Until is reached and
 // all logs have ended.
-func (f *follower) watch(ctx context.Context, p store.Proposer, service string, q base.LogQuery) {
+func (f *follower) watch(ctx context.Context, p store.Proposer, service string, q logline.Query) {
 	var readers sync.WaitGroup
 	defer readers.Wait()
 	known := map[string]bool{}
@@ -279,7 +279,7 @@ func (f *follower) watch(ctx context.Context, p store.Proposer, service string, 
 	}
 }
 
-func (f *follower) read(ctx context.Context, t *object.Task, q base.LogQuery) {
+func (f *follower) read(ctx context.Context, t *object.Task, q logline.Query) {
 	for line := range f.api.errorsAsLines(ctx, t, q) {
 		select {
 		case f.lines <- line:

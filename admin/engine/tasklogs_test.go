@@ -14,12 +14,12 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
 	"skep/store/object"
 )
 
-func line(at int64, text string) base.LogLine {
-	return base.LogLine{Time: time.Unix(at, 0), Text: []byte(text)}
+func line(at int64, text string) logline.Line {
+	return logline.Line{Time: time.Unix(at, 0), Text: []byte(text)}
 }
 
 // unframe splits a multiplexed stream into its frames, each "1:" or "2:" and its payload.

@@ -7,8 +7,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -84,7 +84,7 @@ func bestTask(s *store.Snapshot, service *object.Service, slot string) (best *ob
 		}
 	}
 	if best == nil {
-		return nil, base.Errorf(errdefs.ErrNotFound, "No such container: %s has no task with a container; see docker service ps %s",
+		return nil, errkind.Errorf(errdefs.ErrNotFound, "No such container: %s has no task with a container; see docker service ps %s",
 			strings.TrimSuffix(service.Spec.Name+"."+slot, "."), service.Spec.Name)
 	}
 	return best, nil

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/net/websocket"
 
-	"skep/appliance/base"
+	"skep/exec/stdio"
 )
 
 // execTerminal starts an exec that has a terminal, on any node, and connects it to a
@@ -30,14 +30,14 @@ func (a *API) execTerminal(w http.ResponseWriter, r *http.Request) error {
 	websocket.Server{Handler: func(ws *websocket.Conn) {
 		defer ws.Close()
 		ws.PayloadType = websocket.BinaryFrame
-		s := base.Streams{Stdin: endingReader{ws, cancel}, Stdout: ws, Stderr: ws}
+		s := stdio.Streams{Stdin: endingReader{ws, cancel}, Stdout: ws, Stderr: ws}
 		writeStreamError(ctx, s, a.runTerminal(r.Clone(ctx), s))
 	}}.ServeHTTP(takenWriter{w, conn, in}, r)
 	return nil
 }
 
 // runTerminal returns when the process or the request's context has ended.
-func (a *API) runTerminal(r *http.Request, s base.Streams) error {
+func (a *API) runTerminal(r *http.Request, s stdio.Streams) error {
 	ctx := r.Context()
 	p, err := a.locateExec(ctx, r.PathValue("id"))
 	if err != nil {
@@ -54,7 +54,7 @@ func (a *API) runTerminal(r *http.Request, s base.Streams) error {
 
 // forwardTerminal starts the exec on another node by the request that docker would
 // send. It changes r.
-func (a *API) forwardTerminal(r *http.Request, p containerLocation, s base.Streams) error {
+func (a *API) forwardTerminal(r *http.Request, p containerLocation, s stdio.Streams) error {
 	r.Method, r.Pattern = http.MethodPost, "POST /exec/{id}/start"
 	r.Header.Set("Content-Type", "application/json")
 	req, err := a.request(r, p, strings.NewReader(`{"Tty":true}`))

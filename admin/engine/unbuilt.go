@@ -6,7 +6,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base/logconfig"
+	"skep/exec/logconfig"
 	"skep/store"
 )
 

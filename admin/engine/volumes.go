@@ -10,7 +10,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/rights"
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 func (a *API) volumeRoutes() []admin.Route {
@@ -93,7 +93,7 @@ func (a *API) freeOfServices(ctx context.Context, volumes []volume.Volume) (free
 		if _, anonymous := v.Labels["com.docker.volume.anonymous"]; anonymous || unknown == nil {
 			free[v.Name] = true
 		} else {
-			err = base.Errorf(errdefs.ErrUnavailable,
+			err = errkind.Errorf(errdefs.ErrUnavailable,
 				`cannot tell which volumes services need, so none was removed; "docker volume rm" removes one by its name: %v`, unknown)
 		}
 	}

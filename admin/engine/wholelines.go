@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"iter"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
 )
 
 const (
@@ -16,9 +16,9 @@ const (
 
 // wholeLines joins the pieces of long lines. Clients put the task's name in front of every frame
 // of a service's log.
-func wholeLines(lines iter.Seq2[base.LogLine, error]) iter.Seq2[base.LogLine, error] {
-	return func(yield func(base.LogLine, error) bool) {
-		begun := map[bool]base.LogLine{} // by LogLine.Stderr
+func wholeLines(lines iter.Seq2[logline.Line, error]) iter.Seq2[logline.Line, error] {
+	return func(yield func(logline.Line, error) bool) {
+		begun := map[bool]logline.Line{} // by LogLine.Stderr
 		flush := func() bool {
 			for _, line := range begun {
 				if !yield(line, nil) {

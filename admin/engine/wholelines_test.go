@@ -5,23 +5,23 @@ import (
 	"slices"
 	"testing"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
 )
 
 func TestWholeLines(t *testing.T) {
-	piece, end := base.LogLine{Text: bytes.Repeat([]byte("a"), longLine)}, base.LogLine{Text: []byte("z\n")}
-	other, prompt := base.LogLine{Text: []byte("e\n"), Stderr: true}, base.LogLine{Text: []byte("> ")}
+	piece, end := logline.Line{Text: bytes.Repeat([]byte("a"), longLine)}, logline.Line{Text: []byte("z\n")}
+	other, prompt := logline.Line{Text: []byte("e\n"), Stderr: true}, logline.Line{Text: []byte("> ")}
 	for _, tt := range []struct {
-		in   []base.LogLine
+		in   []logline.Line
 		want []int
 	}{
-		{[]base.LogLine{piece, other, piece, end, end}, []int{2, 2*longLine + 2, 2}},
-		{[]base.LogLine{prompt, end}, []int{2, 2}},
-		{[]base.LogLine{piece}, []int{longLine}},
-		{slices.Repeat([]base.LogLine{piece}, maxLine/longLine+1), []int{maxLine, longLine}},
+		{[]logline.Line{piece, other, piece, end, end}, []int{2, 2*longLine + 2, 2}},
+		{[]logline.Line{prompt, end}, []int{2, 2}},
+		{[]logline.Line{piece}, []int{longLine}},
+		{slices.Repeat([]logline.Line{piece}, maxLine/longLine+1), []int{maxLine, longLine}},
 	} {
 		var got []int
-		for line, err := range wholeLines(func(yield func(base.LogLine, error) bool) {
+		for line, err := range wholeLines(func(yield func(logline.Line, error) bool) {
 			for _, line := range tt.in {
 				if !yield(line, nil) {
 					return

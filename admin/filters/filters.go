@@ -13,7 +13,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // maxSize limits the encoded parameter.
@@ -27,7 +27,7 @@ func Parse(encoded string) (Filters, error) {
 	if encoded == "" {
 		return nil, nil
 	}
-	malformed := base.Errorf(errdefs.ErrInvalidArgument, "invalid filter")
+	malformed := errkind.Errorf(errdefs.ErrInvalidArgument, "invalid filter")
 	if len(encoded) > maxSize {
 		return nil, malformed
 	}
@@ -67,7 +67,7 @@ func parseValues(raw json.RawMessage) (map[string]bool, error) {
 func (f Filters) Check(accepted ...string) error {
 	for _, key := range slices.Sorted(maps.Keys(f)) {
 		if !slices.Contains(accepted, key) {
-			return base.Errorf(errdefs.ErrInvalidArgument, "invalid filter '%s'", key)
+			return errkind.Errorf(errdefs.ErrInvalidArgument, "invalid filter '%s'", key)
 		}
 	}
 	return nil
@@ -139,7 +139,7 @@ func (f Filters) Bool(key string, missing bool) (bool, error) {
 		}
 	}
 	if yes+no != len(values) || yes > 0 && no > 0 {
-		return false, base.Errorf(errdefs.ErrInvalidArgument, "invalid filter '%s=%v'", key, values)
+		return false, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid filter '%s=%v'", key, values)
 	}
 	return yes > 0, nil
 }

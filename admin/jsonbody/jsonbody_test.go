@@ -13,8 +13,8 @@ import (
 	"github.com/moby/moby/api/types/volume"
 
 	"skep/admin/jsonbody"
-	"skep/appliance/base/costtest"
-	"skep/appliance/base/needs"
+	"skep/store/costtest"
+	"skep/store/needs"
 )
 
 // times joins n entries, in which # stands for the number of the entry.

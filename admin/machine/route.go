@@ -10,7 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/admin"
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Route is a route about one node. Its parameter "node" makes a manager forward the request to
@@ -43,7 +43,7 @@ const (
 // Decode reads a request's JSON body. The mux limits its size.
 func Decode[T any](r *http.Request) (v T, err error) {
 	if err := json.NewDecoder(r.Body).Decode(&v); err != nil {
-		return v, base.Errorf(errdefs.ErrInvalidArgument, "invalid JSON: %v", err)
+		return v, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid JSON: %v", err)
 	}
 	return v, nil
 }

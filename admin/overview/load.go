@@ -11,7 +11,7 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sync/errgroup"
 
-	"skep/appliance/base"
+	"skep/store/pace"
 )
 
 const (
@@ -57,7 +57,7 @@ func (m *Meter) Read(ctx context.Context) (load Load, err error) {
 			return load, err
 		}
 	}
-	if err = base.Pause(ctx, minWindow-time.Since(m.last.at)); err != nil {
+	if err = pace.Pause(ctx, minWindow-time.Since(m.last.at)); err != nil {
 		return load, err
 	}
 	before := m.last

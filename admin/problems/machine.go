@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"skep/appliance/base"
+	"skep/store/durable"
 )
 
 func disk(f Facts) []Problem {
@@ -18,13 +18,13 @@ func disk(f Facts) []Problem {
 		effect = "new services are refused and " + effect
 	}
 	switch {
-	case d.Free < base.SpaceForChanges(d.Size):
+	case d.Free < durable.SpaceForChanges(d.Size):
 		return []Problem{{
 			What: fmt.Sprintf("the disk is full: %s has %s left, so %s", d.Path, size(d.Free), effect), Hint: hint,
 		}}
 	case d.Files > 0 && d.FreeFiles < d.Files/100:
 		return []Problem{{What: fmt.Sprintf("the disk is full: %s has room for %d more files", d.Path, d.FreeFiles), Hint: hint}}
-	case d.Free < 2*base.SpaceForChanges(d.Size):
+	case d.Free < 2*durable.SpaceForChanges(d.Size):
 		return []Problem{{What: fmt.Sprintf("the disk is nearly full: %s has %s of %s left", d.Path, size(d.Free), size(d.Size)), Hint: hint}}
 	}
 	return nil

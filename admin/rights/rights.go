@@ -17,8 +17,8 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
-	"skep/appliance/base/logconfig"
+	"skep/exec/logconfig"
+	"skep/exec/syspaths"
 	"skep/store/object"
 )
 
@@ -92,7 +92,7 @@ func privileges(h *container.HostConfig) string {
 		return "an added capability"
 	case slices.ContainsFunc(h.SecurityOpt, func(o string) bool { return !strings.HasPrefix(o, "no-new-privileges") }):
 		return securityOpt
-	case base.Without(h.MaskedPaths, base.MaskedPaths()) || base.Without(h.ReadonlyPaths, base.ReadonlyPaths()):
+	case syspaths.Without(h.MaskedPaths, syspaths.MaskedPaths()) || syspaths.Without(h.ReadonlyPaths, syspaths.ReadonlyPaths()):
 		return "a choice of masked paths"
 	case logconfig.ChoosesReceiver(h.LogConfig.Config):
 		return logAddress

@@ -30,9 +30,10 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
+	"skep/store/ident"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 // Executor runs tasks.
@@ -47,15 +48,15 @@ type Executor interface {
 
 // Controller runs one task, with one method for each phase. The methods are idempotent:
 // after a restart of the node they are called again, whether the phase was finished, half
-// finished or not begun. After an error that wraps [base.ErrTemporary] or a context's
+// finished or not begun. After an error that wraps [taskerr.ErrTemporary] or a context's
 // error the call is repeated. Any other error ends the task as failed, or as rejected if
-// Prepare returned it or it wraps [base.ErrUnfit].
+// Prepare returned it or it wraps [taskerr.ErrUnfit].
 type Controller interface {
 	// Prepare pulls the image and creates the container.
 	Prepare(ctx context.Context) error
 	// Start starts the task. If the task has a health check, Start returns when it is healthy.
 	Start(ctx context.Context) error
-	// Wait returns when the task has ended: nil if it succeeded, else a [base.ExitError].
+	// Wait returns when the task has ended: nil if it succeeded, else a [taskerr.ExitError].
 	Wait(ctx context.Context) error
 	// Shutdown stops the task: signal, grace period, kill.
 	Shutdown(ctx context.Context) error
@@ -165,7 +166,7 @@ type item struct {
 func New(cfg Config) *Agent {
 	return &Agent{
 		cfg:           cfg,
-		instance:      base.NewID(),
+		instance:      ident.NewID(),
 		leaving:       make(chan chan struct{}),
 		items:         map[item]wire.Item{},
 		workers:       map[string]*worker{},
@@ -182,7 +183,7 @@ func New(cfg Config) *Agent {
 
 // Refresh makes the agent describe the node again, Config.Replica included, and send the
 // manager the description if it has changed.
-func (a *Agent) Refresh() { base.Signal(a.refresh) }
+func (a *Agent) Refresh() { pace.Signal(a.refresh) }
 
 // Run runs the node's tasks until ctx ends. Their containers keep running after that.
 func (a *Agent) Run(ctx context.Context) error {
@@ -313,8 +314,8 @@ func (a *Agent) setUnsent(id string, s swarm.TaskStatus) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.unsent[id] = s
-	base.Signal(a.unsentChanged)
-	base.Signal(a.dirty)
+	pace.Signal(a.unsentChanged)
+	pace.Signal(a.dirty)
 }
 
 // forget drops a task that was removed.

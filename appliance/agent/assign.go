@@ -9,9 +9,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 // receiveAssignments collects the parts of a set of assignments, and applies the set when
@@ -40,7 +40,7 @@ func (s *session) receiveAssignments(ctx context.Context, part *wire.Assignments
 	s.mu.Lock()
 	s.acknowledge = set.ResultsIn
 	s.mu.Unlock()
-	base.Signal(s.acknowledgeChanged)
+	pace.Signal(s.acknowledgeChanged)
 	return nil
 }
 
@@ -108,5 +108,5 @@ func (a *Agent) reject(ctx context.Context, i item, cause error) {
 		Timestamp: time.Now(), State: swarm.TaskStateRejected, Message: "preparing",
 		Err: "this node cannot read the task: " + cause.Error(),
 	}
-	base.Signal(a.unsentChanged)
+	pace.Signal(a.unsentChanged)
 }

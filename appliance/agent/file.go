@@ -11,9 +11,10 @@ import (
 	"slices"
 	"time"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
+	"skep/store/durable"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 const (
@@ -80,7 +81,7 @@ func (a *Agent) save() error {
 	if err != nil {
 		return fmt.Errorf("encode task file: %w", err)
 	}
-	if err := base.ReplaceFile(a.cfg.File, a.cfg.Sealer.Seal(domain, plain), 0o600); err != nil {
+	if err := durable.ReplaceFile(a.cfg.File, a.cfg.Sealer.Seal(domain, plain), 0o600); err != nil {
 		return fmt.Errorf("write task file: %w", err)
 	}
 	return nil
@@ -92,13 +93,13 @@ func (a *Agent) save() error {
 func (a *Agent) dropOutdatedFile(ctx context.Context, cause error) {
 	a.fileMu.Lock()
 	defer a.fileMu.Unlock()
-	base.Signal(a.dirty) // it is written when there is room again
+	pace.Signal(a.dirty) // it is written when there is room again
 	err := os.Remove(a.cfg.File)
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
 	if err == nil {
-		err = base.SyncDir(filepath.Dir(a.cfg.File))
+		err = durable.SyncDir(filepath.Dir(a.cfg.File))
 	}
 	a.cfg.Logger.WarnContext(ctx, "following assignments that could not be stored", "err", errors.Join(cause, err))
 }
@@ -145,7 +146,7 @@ func (a *Agent) saveTasks(ctx context.Context) error {
 		}
 		failing = err != nil
 		if failing { // tasks keep running when the disk is full
-			base.Signal(a.dirty)
+			pace.Signal(a.dirty)
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base/needs"
 	"skep/appliance/wire"
+	"skep/store/needs"
 )
 
 func TestAgent_StopsTasksOnAFullDiskAndDoesNotStartThemAgain(t *testing.T) {

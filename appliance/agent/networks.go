@@ -9,9 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
+	"skep/store/durable"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 const (
@@ -66,7 +67,7 @@ func (a *Agent) setNetworks(v *wire.NetworkView) {
 	v.Port = n.port
 	n.view = v
 	n.mu.Unlock()
-	base.Signal(n.viewChanged)
+	pace.Signal(n.viewChanged)
 	if a.cfg.DataPlane == nil {
 		a.NetworksApplied(wire.NetworksApplied{Networks: v.Version})
 		return
@@ -92,7 +93,7 @@ func (a *Agent) NetworksApplied(p wire.NetworksApplied) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.applied = &p
-	base.Signal(n.appliedChanged)
+	pace.Signal(n.appliedChanged)
 }
 
 // takeApplied returns the acknowledgement to send, nil if it was sent.
@@ -173,7 +174,7 @@ func (a *Agent) saveNetworksWhenChanged(ctx context.Context) error {
 		if err := a.saveNetworks(); err != nil {
 			// Tasks keep running when the disk is full.
 			a.cfg.Logger.WarnContext(ctx, "could not store networks", "err", err)
-			base.Signal(a.networks.viewChanged)
+			pace.Signal(a.networks.viewChanged)
 		}
 		t := time.NewTimer(networksSaveInterval)
 		select {
@@ -202,7 +203,7 @@ func (a *Agent) saveNetworks() error {
 	if err != nil {
 		return fmt.Errorf("encode networks file: %w", err)
 	}
-	if err := base.ReplaceFile(a.cfg.NetworksFile, a.cfg.Sealer.Seal(networksDomain, plain), 0o600); err != nil {
+	if err := durable.ReplaceFile(a.cfg.NetworksFile, a.cfg.Sealer.Seal(networksDomain, plain), 0o600); err != nil {
 		return fmt.Errorf("write networks file: %w", err)
 	}
 	n.mu.Lock()

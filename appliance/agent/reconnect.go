@@ -5,7 +5,7 @@ import (
 	"net"
 	"time"
 
-	"skep/appliance/base"
+	"skep/store/pace"
 )
 
 // minDialTime is the time for which [Agent.ReconnectNow] does not interrupt an attempt to
@@ -17,7 +17,7 @@ const outageTime = 15 * time.Second
 
 // ReconnectNow makes an agent without a session connect at once, because managers seem to
 // be reachable again. An attempt that takes longer than a second is restarted.
-func (a *Agent) ReconnectNow() { base.Signal(a.reconnectNow) }
+func (a *Agent) ReconnectNow() { pace.Signal(a.reconnectNow) }
 
 // Connected reports whether the agent has a session with the leader.
 func (a *Agent) Connected() bool { return a.connected.Load() }
@@ -49,7 +49,7 @@ func (a *Agent) dial(ctx context.Context) (net.Conn, error) {
 		select {
 		case <-ctx.Done():
 		case <-a.reconnectNow:
-			base.Signal(a.reconnectNow) // for connect, which then does not wait before the next attempt
+			pace.Signal(a.reconnectNow) // for connect, which then does not wait before the next attempt
 			cancel()
 		}
 	}()

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"skep/appliance/base"
+	"skep/store/durable"
 )
 
 // Reseal seals the agent's files with the active key, and removes temporary and damaged
@@ -55,5 +55,5 @@ func (a *Agent) resealFile(path, domain string) error {
 	if err != nil {
 		return err
 	}
-	return base.ReplaceFile(path, a.cfg.Sealer.Seal(domain, plain), 0o600)
+	return durable.ReplaceFile(path, a.cfg.Sealer.Seal(domain, plain), 0o600)
 }

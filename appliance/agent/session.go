@@ -15,9 +15,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 const (
@@ -218,7 +218,7 @@ func (a *Agent) resendStatuses() {
 			a.unsent[id] = s
 		}
 	}
-	base.Signal(a.unsentChanged)
+	pace.Signal(a.unsentChanged)
 }
 
 // receive handles the manager's messages until the session ends.

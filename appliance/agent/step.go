@@ -7,7 +7,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
+	"skep/exec/taskerr"
 	"skep/store/object"
 )
 
@@ -58,7 +58,7 @@ func step(ctx context.Context, t *object.Task, c Controller) (swarm.TaskStatus, 
 	case swarm.TaskStateStarting:
 		if err := c.Start(ctx); err != nil {
 			state := swarm.TaskStateFailed
-			if errors.Is(err, base.ErrUnfit) {
+			if errors.Is(err, taskerr.ErrUnfit) {
 				state = swarm.TaskStateRejected
 			}
 			return fail(ctx, s, state, err, c)
@@ -97,12 +97,12 @@ func keepState(s swarm.TaskStatus, err error) swarm.TaskStatus {
 // fail ends the task in the given state, or has a temporary error retried. The message
 // stays that of the phase that failed, unless the container said why it ended.
 func fail(ctx context.Context, s swarm.TaskStatus, state swarm.TaskState, err error, c Controller) (swarm.TaskStatus, error) {
-	if errors.Is(err, base.ErrTemporary) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+	if errors.Is(err, taskerr.ErrTemporary) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return keepState(s, err), errAgain
 	}
 	s.Timestamp, s.State, s.Err = time.Now(), state, err.Error()
 	s = addContainerStatus(ctx, s, c)
-	if exit, ok := errors.AsType[*base.ExitError](err); ok {
+	if exit, ok := errors.AsType[*taskerr.ExitError](err); ok {
 		// If Status returned none, the last known status of the container is kept.
 		cs := swarm.ContainerStatus{}
 		if s.ContainerStatus != nil {

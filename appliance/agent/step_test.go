@@ -10,7 +10,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/agent"
-	"skep/appliance/base"
+	"skep/exec/taskerr"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -45,8 +46,8 @@ func TestStep(t *testing.T) {
 		remove    = swarm.TaskStateRemove
 	)
 	bad := errors.New("no such image")
-	unfit := base.Errorf(base.ErrUnfit, "no ESP")
-	temporary := fmt.Errorf("registry: %w", base.ErrTemporary)
+	unfit := errkind.Errorf(taskerr.ErrUnfit, "no ESP")
+	temporary := fmt.Errorf("registry: %w", taskerr.ErrTemporary)
 	tests := []struct {
 		state, desired swarm.TaskState
 		err            error
@@ -68,11 +69,11 @@ func TestStep(t *testing.T) {
 		{state: starting, desired: running, err: bad, want: failed, message: "was", text: "no such image", called: "start"},
 		{state: starting, desired: running, err: unfit, want: rejected, message: "was", text: "no ESP", called: "start"},
 		{
-			state: running, desired: running, err: &base.ExitError{Code: 137}, want: failed,
+			state: running, desired: running, err: &taskerr.ExitError{Code: 137}, want: failed,
 			message: "was", text: "task: non-zero exit (137)", called: "wait",
 		},
 		{
-			state: running, desired: running, err: &base.ExitError{Code: 1, Cause: errors.New("dockerexec: unhealthy container")}, want: failed,
+			state: running, desired: running, err: &taskerr.ExitError{Code: 1, Cause: errors.New("dockerexec: unhealthy container")}, want: failed,
 			message: "was", text: "task: non-zero exit (1): dockerexec: unhealthy container", called: "wait",
 		},
 
@@ -112,7 +113,7 @@ func TestStep(t *testing.T) {
 func TestStep_TellsOfTheContainer(t *testing.T) {
 	task := &object.Task{DesiredState: swarm.TaskStateRunning}
 	task.Status.State = swarm.TaskStateRunning
-	got, err := agent.Step(t.Context(), task, &script{err: &base.ExitError{Code: 3}})
+	got, err := agent.Step(t.Context(), task, &script{err: &taskerr.ExitError{Code: 3}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,9 +8,9 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 // retryInterval is the pause before a step is repeated.
@@ -47,7 +47,7 @@ func (w *worker) update(as *object.Assignment, data []byte) {
 	if object.Ended(as.Task.DesiredState) {
 		w.stopLocked()
 	}
-	base.Signal(w.wake)
+	pace.Signal(w.wake)
 }
 
 // remove ends the task and its worker.
@@ -57,7 +57,7 @@ func (w *worker) remove() {
 	if !w.removed {
 		w.removed = true
 		w.stopLocked()
-		base.Signal(w.wake)
+		pace.Signal(w.wake)
 	}
 }
 

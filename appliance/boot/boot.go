@@ -32,7 +32,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"skep/appliance/boot/modules"
+	"skep/net/modules"
 )
 
 // Main runs this process if it is the OS image's first process, or the modprobe that

@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 func TestStatus_SaysWhatIsNext(t *testing.T) {

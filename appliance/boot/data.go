@@ -9,12 +9,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skep/admin/config"
+	"skep/admin/osimage/gpt"
 	"skep/appliance/boot/ext4"
-	"skep/appliance/boot/gpt"
 	"skep/appliance/boot/luks"
 	"skep/appliance/boot/tpm"
 	"skep/appliance/boot/vault"
-	"skep/appliance/config"
 )
 
 // dataState is how far the data partition has come.

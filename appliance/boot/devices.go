@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/boot/modules"
+	"skep/net/modules"
 )
 
 // namedModules returns the modules that every machine gets: no device has an alias for

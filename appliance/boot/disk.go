@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skep/admin/osimage/gpt"
 	"skep/appliance/boot/ext4"
-	"skep/appliance/boot/gpt"
 )
 
 const (

@@ -12,10 +12,10 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/admin/config"
 	"skep/appliance/boot/blockdev"
 	"skep/appliance/boot/ext4"
-	"skep/appliance/config"
+	"skep/store/durable"
 )
 
 // ownLabel is the label of further disks that this process has formatted, and templateLabel the one
@@ -58,7 +58,7 @@ func rememberDisks(file string, named []config.Disk, withoutFile bool) (disks []
 		return disks, nil
 	}
 	text, _ := json.Marshal(named) // cannot fail
-	return named, base.ReplaceFile(file, text, 0o600)
+	return named, durable.ReplaceFile(file, text, 0o600)
 }
 
 // mountDisk mounts a disk. If that fails, the directory becomes read-only: otherwise a database would

@@ -10,11 +10,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skep/admin/config"
 	"skep/appliance/boot/ext4"
 	"skep/appliance/boot/findings"
 	"skep/appliance/boot/luks"
 	"skep/appliance/boot/vault"
-	"skep/appliance/config"
 )
 
 // replyTime is how long the node has to answer its client before it is stopped.

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
-	"skep/appliance/boot/logs"
+	"skep/admin/osimage/logs"
+	"skep/store/durable"
 )
 
 const (
@@ -28,7 +28,7 @@ func (m *machine) identify(context.Context) (err error) {
 	if _, bad := hex.DecodeString(id); bad != nil || len(id) != 32 {
 		id = newID()
 		if err = os.MkdirAll(stateDir, 0o700); err == nil {
-			err = base.ReplaceFile(machineID, []byte(id+"\n"), 0o444)
+			err = durable.ReplaceFile(machineID, []byte(id+"\n"), 0o444)
 		}
 	}
 	m.mu.Lock()

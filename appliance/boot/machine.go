@@ -11,14 +11,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skep/admin/config"
 	"skep/appliance/boot/findings"
 	"skep/appliance/boot/initctl"
-	"skep/appliance/boot/modules"
 	"skep/appliance/boot/netconf"
 	"skep/appliance/boot/origin"
 	"skep/appliance/boot/seed"
-	"skep/appliance/config"
 	"skep/appliance/nodefile"
+	"skep/net/modules"
 )
 
 // machine is the state of the boot. A step fills fields that later steps use.

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/exec/syspaths"
 )
 
 // leaveRootfs mounts the initramfs on itself and moves that mount over "/". The
@@ -50,7 +50,7 @@ func mounts() []mount {
 		{dir: "/dev/mqueue", kind: "mqueue", flags: safe, optional: true},
 		{dir: "/run", kind: "tmpfs", flags: unix.MS_NOSUID | unix.MS_NODEV, options: "mode=0755"},
 		{dir: "/tmp", kind: "tmpfs", flags: unix.MS_NOSUID | unix.MS_NODEV, options: "mode=1777"},
-		{dir: base.CgroupRoot, kind: "cgroup2", flags: safe, options: "nsdelegate,memory_recursiveprot"},
+		{dir: syspaths.CgroupRoot, kind: "cgroup2", flags: safe, options: "nsdelegate,memory_recursiveprot"},
 		{dir: "/sys/fs/bpf", kind: "bpf", flags: safe, options: "mode=0700", optional: true},
 		{dir: "/sys/kernel/security", kind: "securityfs", flags: safe, optional: true},
 	}
@@ -78,7 +78,7 @@ func (m *machine) mount(context.Context) error {
 		return fmt.Errorf("share mounts: %w", err)
 	}
 	controllers := []byte("+cpu +cpuset +io +memory +pids")
-	return os.WriteFile(base.CgroupRoot+"/cgroup.subtree_control", controllers, 0)
+	return os.WriteFile(syspaths.CgroupRoot+"/cgroup.subtree_control", controllers, 0)
 }
 
 // makeDevLinks makes the links that programs expect in /dev, and opens the console as

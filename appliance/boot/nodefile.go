@@ -12,11 +12,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skep/admin/config"
 	"skep/appliance/boot/findings"
 	"skep/appliance/boot/origin"
 	"skep/appliance/boot/seed"
-	"skep/appliance/config"
 	"skep/appliance/nodefile"
+	"skep/store/plaintext"
 )
 
 const (
@@ -72,7 +73,7 @@ func (m *machine) migrate(good string, offers []origin.Offer) error {
 	if err != nil || config.IsEmpty(former) || !m.store.IsNew() {
 		return nil //nolint:nilerr // there is nothing to keep
 	}
-	if len(offers) > 0 && offers[0].Source == seed.FirmwareSource && bytes.Equal(config.PlainText(offers[0].NodeFile), former) {
+	if len(offers) > 0 && offers[0].Source == seed.FirmwareSource && bytes.Equal(plaintext.Normalize(offers[0].NodeFile), former) {
 		m.origin.Source = offers[0].Source
 	}
 	return m.store.MarkGood(former)

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"testing"
 
+	"skep/admin/config"
 	"skep/appliance/boot/origin"
 	"skep/appliance/boot/seed"
-	"skep/appliance/config"
 	"skep/appliance/nodefile"
 )
 

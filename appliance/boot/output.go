@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/boot/logs"
+	"skep/admin/osimage/logs"
 )
 
 // keptLines is how many lines of the node's output a report of its crash has.

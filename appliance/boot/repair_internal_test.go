@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"skep/appliance/base/needs"
+	"skep/admin/osimage/gpt"
 	"skep/appliance/boot/ext4"
-	"skep/appliance/boot/gpt"
+	"skep/store/needs"
 )
 
 func TestRepair_MendsOnlyWhatIsSafe(t *testing.T) {

@@ -11,13 +11,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/admin/config"
+	"skep/admin/osimage/isofiles"
 	"skep/appliance/boot/blockdev"
-	"skep/appliance/boot/isofiles"
 	"skep/appliance/boot/netconf"
 	"skep/appliance/boot/origin"
 	"skep/appliance/boot/seed"
-	"skep/appliance/config"
+	"skep/store/pace"
 )
 
 const (
@@ -104,7 +104,7 @@ func (m *machine) fetch(ctx context.Context) error {
 		return nil
 	}
 	offers, ok := m.remoteOffers(ctx)
-	for end := time.Now().Add(fetchTime); !ok && !m.hasFile() && time.Now().Before(end) && base.Pause(ctx, time.Second) == nil; {
+	for end := time.Now().Add(fetchTime); !ok && !m.hasFile() && time.Now().Before(end) && pace.Pause(ctx, time.Second) == nil; {
 		offers, ok = m.remoteOffers(ctx)
 	}
 	err := m.accept(offers)
@@ -149,7 +149,7 @@ func firstMAC() string {
 }
 
 func (m *machine) awaitFile(ctx context.Context) {
-	for base.Pause(ctx, fetchPause) == nil && !m.hasFile() {
+	for pace.Pause(ctx, fetchPause) == nil && !m.hasFile() {
 		if _, ok := m.remoteOffers(ctx); ok {
 			m.journal.log("the source of the node file answers now; the machine restarts")
 			requestEnd(unix.SIGTERM)
@@ -168,7 +168,7 @@ func (m *machine) reportReady(ctx context.Context) {
 			return
 		}
 		m.problems.set("cloud", "it has not been told that the machine is ready: "+err.Error())
-		if base.Pause(ctx, fetchPause) != nil {
+		if pace.Pause(ctx, fetchPause) != nil {
 			return
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"skep/admin/config"
 	"skep/appliance/boot/findings"
-	"skep/appliance/config"
 )
 
 // status is what the screen shows.

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skep/admin/config"
 	"skep/appliance/boot/initctl"
-	"skep/appliance/config"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"testing"
 
-	"skep/appliance/base/needs"
 	"skep/appliance/nodetest"
+	"skep/store/needs"
 )
 
 func TestNode_DiffersFromDockerdOnlyAsListed(t *testing.T) {

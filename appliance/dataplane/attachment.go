@@ -8,13 +8,13 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
 	"skep/net/dns"
+	"skep/net/endpoint"
 )
 
 // Attachment returns the container's attachment to the node's and the swarm's
 // networks.
-func (p *Plane) Attachment(id string) (base.Attachment, bool) {
+func (p *Plane) Attachment(id string) (endpoint.Attachment, bool) {
 	at, ok := p.cfg.Attach.Attachment(id)
 	if !ok {
 		return at, false
@@ -23,7 +23,7 @@ func (p *Plane) Attachment(id string) (base.Attachment, bool) {
 }
 
 // withOverlays adds the swarm's networks and the name server to an attachment of net/attach.
-func (p *Plane) withOverlays(at base.Attachment) base.Attachment {
+func (p *Plane) withOverlays(at endpoint.Attachment) endpoint.Attachment {
 	e := at.Endpoint
 	if !followed(e) {
 		return at
@@ -32,11 +32,11 @@ func (p *Plane) withOverlays(at base.Attachment) base.Attachment {
 	d := p.current()
 	at.Overlays = nil
 	for _, o := range e.Overlays {
-		oa := base.OverlayAttachment{
-			Overlay: o.Clone(), EndpointID: base.OverlayEndpointID(o.Task, o.Network), Interface: deviceName(e, o.Network),
+		oa := endpoint.OverlayAttachment{
+			Overlay: o.Clone(), EndpointID: endpoint.OverlayEndpointID(o.Task, o.Network), Interface: deviceName(e, o.Network),
 		}
 		if addrs := addressesOf(o.Addresses); len(addrs) > 0 {
-			oa.MAC = base.OverlayMAC(addrs).String()
+			oa.MAC = endpoint.OverlayMAC(addrs).String()
 		}
 		if n := d.network(o.Network); n != nil {
 			for _, s := range n.spec.Subnets {
@@ -51,7 +51,7 @@ func (p *Plane) withOverlays(at base.Attachment) base.Attachment {
 
 // nameservers returns the servers of the container's resolv.conf: the node's resolver on a
 // network whose endpoints have names, else the user's, else own.
-func nameservers(e base.Endpoint, own []string) (servers []string) {
+func nameservers(e endpoint.Endpoint, own []string) (servers []string) {
 	if needsDNS(e) {
 		return []string{dns.Address}
 	}
@@ -68,7 +68,7 @@ func nameservers(e base.Endpoint, own []string) (servers []string) {
 // networks have the first numbers, in their order. The node's bridge follows, if the
 // container has a device there, and the routing mesh is last. A network that was
 // connected while the container ran has a name of its own.
-func deviceName(e base.Endpoint, id string) string {
+func deviceName(e endpoint.Endpoint, id string) string {
 	number := 0
 	for _, o := range e.Overlays {
 		switch {

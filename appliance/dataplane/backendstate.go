@@ -18,19 +18,19 @@ const (
 	active
 )
 
-// endpoint is an endpoint of the managers' view with its state as a backend.
-type endpoint struct {
+// backendRecord is an endpoint of the managers' view with its state as a backend.
+type backendRecord struct {
 	wire.Endpoint
 	backend backendState
 }
 
 // endpointsByService returns the endpoints of a network by service, in the order of
 // their IDs.
-func (in *input) endpointsByService(m *wire.NetworkMembers) map[string][]endpoint {
-	by := map[string][]endpoint{}
+func (in *input) endpointsByService(m *wire.NetworkMembers) map[string][]backendRecord {
+	by := map[string][]backendRecord{}
 	for _, id := range slices.Sorted(maps.Keys(m.Endpoints)) {
 		e := m.Endpoints[id]
-		by[e.Service] = append(by[e.Service], endpoint{e, in.backendState(e)})
+		by[e.Service] = append(by[e.Service], backendRecord{e, in.backendState(e)})
 	}
 	for service, list := range by {
 		in.restoreSuspected(service, list)
@@ -67,8 +67,8 @@ func backendStateOf(s wire.EndpointState) backendState {
 // restoreSuspected makes endpoints on suspected nodes active if their service has no
 // other active ones. The suspicion may be wrong, and acting on it would leave the
 // service without a backend.
-func (in *input) restoreSuspected(service string, list []endpoint) {
-	if service == "" || slices.ContainsFunc(list, func(t endpoint) bool { return t.backend == active }) {
+func (in *input) restoreSuspected(service string, list []backendRecord) {
+	if service == "" || slices.ContainsFunc(list, func(t backendRecord) bool { return t.backend == active }) {
 		return
 	}
 	for i, t := range list {

@@ -11,10 +11,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/net/ingress"
 	"skep/net/overlay"
+	"skep/store/errkind"
+	"skep/store/meshspec"
 	"skep/store/object"
 )
 
@@ -55,7 +56,7 @@ func (p *Plane) Check(ctx context.Context, ref string) (object.NodeCheck, error)
 	if n == nil {
 		m := findInView(view, ref)
 		if m == nil {
-			return c, base.Errorf(errdefs.ErrNotFound, "network %s is not on this node", ref)
+			return c, errkind.Errorf(errdefs.ErrNotFound, "network %s is not on this node", ref)
 		}
 		if reason := d.reasonMissing(m); reason != "" {
 			c.Faults = append(c.Faults, reason)
@@ -121,7 +122,7 @@ func (d *desired) reasonNoMesh(n *localNetwork) string {
 	if !n.spec.Ingress || d.mesh != nil {
 		return ""
 	}
-	return fmt.Sprintf("this node has none of the routing mesh's %d slots, and does not publish ports of the swarm", base.LastSlot)
+	return fmt.Sprintf("this node has none of the routing mesh's %d slots, and does not publish ports of the swarm", meshspec.LastSlot)
 }
 
 // inspect compares what this node has of a network with the plan.

@@ -10,8 +10,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/exec/taskerr"
+	"skep/net/endpoint"
 	"skep/net/overlay"
+	"skep/store/errkind"
 )
 
 // networkTimeout is how long Connect waits for the managers' view to have the
@@ -22,16 +24,16 @@ const networkTimeout = 20 * time.Second
 // sets up its balancer, then its name server. If a step fails, the others are undone.
 //
 // Connect waits for networks that the node does not have yet. The error of a timeout
-// wraps [base.ErrTemporary], and that of a network which the node can never have wraps
-// [base.ErrUnfit].
+// wraps [taskerr.ErrTemporary], and that of a network which the node can never have wraps
+// [taskerr.ErrUnfit].
 //
 // Invariant: a container follows every plan that is not older than the one it was
 // connected by. Connect registers the container before it reads the current plan, and
 // Run sets the current plan before it lists the containers that are to follow it.
-func (p *Plane) Connect(ctx context.Context, e base.Endpoint) (base.Attachment, error) {
+func (p *Plane) Connect(ctx context.Context, e endpoint.Endpoint) (endpoint.Attachment, error) {
 	done, err := p.lockContainer(ctx, e.ID)
 	if err != nil {
-		return base.Attachment{}, err
+		return endpoint.Attachment{}, err
 	}
 	defer done()
 	if c := p.container(e.ID); c != nil {
@@ -39,7 +41,7 @@ func (p *Plane) Connect(ctx context.Context, e base.Endpoint) (base.Attachment, 
 			return p.withOverlays(at), nil
 		}
 		if err = p.disconnect(ctx, c); err != nil {
-			return base.Attachment{}, err
+			return endpoint.Attachment{}, err
 		}
 	}
 	if !followed(e) {
@@ -50,19 +52,19 @@ func (p *Plane) Connect(ctx context.Context, e base.Endpoint) (base.Attachment, 
 	d, err := p.awaitNetworks(ctx, e)
 	if err != nil {
 		p.remove(waiting)
-		return base.Attachment{}, err
+		return endpoint.Attachment{}, err
 	}
 	c := &attachedContainer{endpoint: completed(e, d)}
 	p.add(c)
 	if err := c.build(ctx, p); err != nil {
-		return base.Attachment{}, errors.Join(err, p.disconnect(context.WithoutCancel(ctx), c))
+		return endpoint.Attachment{}, errors.Join(err, p.disconnect(context.WithoutCancel(ctx), c))
 	}
 	return p.withOverlays(c.attachment), nil
 }
 
 // unchanged returns the container's attachment, and whether e would be connected in
 // the same way.
-func (c *attachedContainer) unchanged(p *Plane, e base.Endpoint) (base.Attachment, bool) {
+func (c *attachedContainer) unchanged(p *Plane, e endpoint.Endpoint) (endpoint.Attachment, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.attachment, c.up && p.cfg.Attach.Serves(e)
@@ -70,7 +72,7 @@ func (c *attachedContainer) unchanged(p *Plane, e base.Endpoint) (base.Attachmen
 
 // completed returns the endpoint with the names of its networks. If all of them are
 // internal, so is the endpoint.
-func completed(e base.Endpoint, d *desired) base.Endpoint {
+func completed(e endpoint.Endpoint, d *desired) endpoint.Endpoint {
 	e = e.Clone()
 	inside := slices.ContainsFunc(e.Overlays, hasNames)
 	for i, o := range e.Overlays {
@@ -84,7 +86,7 @@ func completed(e base.Endpoint, d *desired) base.Endpoint {
 
 // withCompleted copies what [completed] had added to the existing endpoint into e, so
 // that the two can be compared.
-func withCompleted(e, made base.Endpoint) base.Endpoint {
+func withCompleted(e, made endpoint.Endpoint) endpoint.Endpoint {
 	e = e.Clone()
 	e.Internal = e.Internal || made.Internal
 	for i, o := range e.Overlays {
@@ -97,7 +99,7 @@ func withCompleted(e, made base.Endpoint) base.Endpoint {
 
 // awaitNetworks waits until the plan has all networks of an endpoint, and returns that
 // plan.
-func (p *Plane) awaitNetworks(ctx context.Context, e base.Endpoint) (*desired, error) {
+func (p *Plane) awaitNetworks(ctx context.Context, e endpoint.Endpoint) (*desired, error) {
 	if missing, err := p.current().missingFor(e); err == nil && missing != "" {
 		p.wake() // the ingress network is made on demand
 	}
@@ -114,7 +116,7 @@ func (p *Plane) awaitNetworks(ctx context.Context, e base.Endpoint) (*desired, e
 		select {
 		case <-changed:
 		case <-enough.C:
-			return nil, fmt.Errorf("network %s %s (%w)", missing, now.describeMissing(missing), base.ErrTemporary)
+			return nil, fmt.Errorf("network %s %s (%w)", missing, now.describeMissing(missing), taskerr.ErrTemporary)
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
@@ -134,7 +136,7 @@ func (d *desired) describeMissing(ref string) string {
 // missingFor returns the name of a network that the endpoint needs and the plan does
 // not have, if there is one. It returns an error if the node will never have the
 // network.
-func (d *desired) missingFor(e base.Endpoint) (missing string, err error) {
+func (d *desired) missingFor(e endpoint.Endpoint) (missing string, err error) {
 	for _, o := range e.Overlays {
 		name := o.Name
 		if name == "" {
@@ -143,7 +145,7 @@ func (d *desired) missingFor(e base.Endpoint) (missing string, err error) {
 		n := d.network(o.Network)
 		switch {
 		case n == nil && d.neverEncrypts(o.Network):
-			return "", base.Errorf(errors.Join(errdefs.ErrFailedPrecondition, base.ErrUnfit),
+			return "", errkind.Errorf(errors.Join(errdefs.ErrFailedPrecondition, taskerr.ErrUnfit),
 				"network %s is encrypted, which this node cannot do: %s", d.input.view.Networks[o.Network].Name, d.input.self.noESP)
 		case n == nil:
 			return name, nil
@@ -215,7 +217,7 @@ func (c *attachedContainer) attachDevices(ctx context.Context, p *Plane) error {
 		}
 		err := p.cfg.Overlay.Attach(ctx, overlay.Attachment{
 			ID: c.endpoint.ID, Network: o.Network, Namespace: c.attachment.Namespace, Interface: deviceName(c.endpoint, o.Network),
-			Addresses: o.Addresses, MAC: base.OverlayMAC(addrs), Sysctls: o.Options.Sysctls(),
+			Addresses: o.Addresses, MAC: endpoint.OverlayMAC(addrs), Sysctls: o.Options.Sysctls(),
 		})
 		if err != nil {
 			return fmt.Errorf("connect to network %s: %w", o.Name, err)
@@ -226,10 +228,10 @@ func (c *attachedContainer) attachDevices(ctx context.Context, p *Plane) error {
 }
 
 // overlayOn returns the endpoint's entry for a network of the swarm.
-func overlayOn(e base.Endpoint, network string) (base.Overlay, bool) {
-	i := slices.IndexFunc(e.Overlays, func(o base.Overlay) bool { return o.Network == network })
+func overlayOn(e endpoint.Endpoint, network string) (endpoint.Overlay, bool) {
+	i := slices.IndexFunc(e.Overlays, func(o endpoint.Overlay) bool { return o.Network == network })
 	if i < 0 {
-		return base.Overlay{}, false
+		return endpoint.Overlay{}, false
 	}
 	return e.Overlays[i], true
 }

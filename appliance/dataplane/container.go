@@ -8,20 +8,20 @@ import (
 	"slices"
 	"sync"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/net/balance"
 	"skep/net/dns"
+	"skep/net/endpoint"
 	"skep/net/ingress"
 )
 
 // attachedContainer is a container that is [followed], or one that waits for its networks.
 type attachedContainer struct {
-	endpoint base.Endpoint // is not changed
+	endpoint endpoint.Endpoint // is not changed
 
 	// mu is held while something in the container's namespace is changed.
 	mu         sync.Mutex
-	attachment base.Attachment // guarded by mu, as all below; what net/attach made
+	attachment endpoint.Attachment // guarded by mu, as all below; what net/attach made
 	// up is set while the container's namespace and devices exist. Then it follows
 	// plans.
 	up bool
@@ -110,17 +110,17 @@ func (c *attachedContainer) joinMesh(ctx context.Context, p *Plane, d *desired) 
 }
 
 // meshEndpoint returns the endpoint's entry for the ingress network.
-func meshEndpoint(e base.Endpoint) (base.Overlay, bool) {
-	i := slices.IndexFunc(e.Overlays, func(o base.Overlay) bool { return o.Ingress })
+func meshEndpoint(e endpoint.Endpoint) (endpoint.Overlay, bool) {
+	i := slices.IndexFunc(e.Overlays, func(o endpoint.Overlay) bool { return o.Ingress })
 	if i < 0 {
-		return base.Overlay{}, false
+		return endpoint.Overlay{}, false
 	}
 	return e.Overlays[i], true
 }
 
 // meshContainer returns the configuration of the task for the routing mesh, but for
 // the namespace and the device.
-func meshContainer(n *wire.NetworkMembers, o base.Overlay, ports []wire.MeshPort) (ingress.Container, error) {
+func meshContainer(n *wire.NetworkMembers, o endpoint.Overlay, ports []wire.MeshPort) (ingress.Container, error) {
 	for _, s := range n.Subnets {
 		for _, a := range o.Addresses {
 			if !a.Addr().Is4() || !s.Prefix.Contains(a.Addr()) {
@@ -158,19 +158,19 @@ func (c *attachedContainer) openDNSLocked(ctx context.Context, p *Plane) error {
 }
 
 // needsDNS reports whether the endpoint is on a network whose endpoints have names.
-func needsDNS(e base.Endpoint) bool {
+func needsDNS(e endpoint.Endpoint) bool {
 	return e.OnUserDefined() || slices.ContainsFunc(e.Overlays, hasNames)
 }
 
-func hasNames(o base.Overlay) bool { return !o.Ingress }
+func hasNames(o endpoint.Overlay) bool { return !o.Ingress }
 
 // followed reports whether an endpoint needs more than net/attach gives it: networks of
 // the swarm, or a name server.
-func followed(e base.Endpoint) bool { return len(e.Overlays) > 0 || needsDNS(e) }
+func followed(e endpoint.Endpoint) bool { return len(e.Overlays) > 0 || needsDNS(e) }
 
 // dnsClient returns the endpoint's configuration for net/dns.
-func (p *Plane) dnsClient(e base.Endpoint, namespace string) dns.Client {
-	c := dns.Client{ID: e.ID, Namespace: namespace, Internal: e.Internal || e.Network == base.OnlyLocals, Search: p.cfg.Search()}
+func (p *Plane) dnsClient(e endpoint.Endpoint, namespace string) dns.Client {
+	c := dns.Client{ID: e.ID, Namespace: namespace, Internal: e.Internal || e.Network == endpoint.OnlyLocals, Search: p.cfg.Search()}
 	for _, l := range e.Locals {
 		c.Networks, c.Internal = append(c.Networks, l.Network), c.Internal && l.Internal
 	}

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
+	"skep/net/endpoint"
 	"skep/net/ingress"
 	"skep/net/overlay"
 )
@@ -72,7 +72,7 @@ func (in *input) peers(m *wire.NetworkMembers) []overlay.Peer {
 		if slices.ContainsFunc(e.Addresses, func(a netip.Addr) bool { return owner[a].ID != e.ID }) {
 			continue
 		}
-		list = append(list, overlay.Peer{Addresses: e.Addresses, MAC: base.OverlayMAC(e.Addresses), VTEP: vtep})
+		list = append(list, overlay.Peer{Addresses: e.Addresses, MAC: endpoint.OverlayMAC(e.Addresses), VTEP: vtep})
 	}
 	return list
 }

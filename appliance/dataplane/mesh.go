@@ -42,7 +42,7 @@ type publishedPort struct {
 //
 // Two services may have the same port, while the tasks of a removed one end. Then the
 // port belongs to the other.
-func published(m *wire.NetworkMembers, by map[string][]endpoint) []ingress.Published {
+func published(m *wire.NetworkMembers, by map[string][]backendRecord) []ingress.Published {
 	ports := map[publishedPort]ingress.Published{}
 	for _, s := range byID(m.Services) {
 		for _, p := range s.Published {
@@ -67,7 +67,7 @@ func published(m *wire.NetworkMembers, by map[string][]endpoint) []ingress.Publi
 	return list
 }
 
-func meshBackends(l publishedPort, endpoints []endpoint) []ingress.Backend {
+func meshBackends(l publishedPort, endpoints []backendRecord) []ingress.Backend {
 	var list []ingress.Backend
 	for _, e := range endpoints {
 		a, ok := sameFamily(netip.IPv4Unspecified(), e.Addresses)

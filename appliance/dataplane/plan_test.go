@@ -6,10 +6,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/net/balance"
 	"skep/net/dns"
+	"skep/net/endpoint"
 	"skep/net/ingress"
 	"skep/net/overlay"
 )
@@ -41,8 +41,8 @@ func TestPlan_Frames(t *testing.T) {
 			{Prefix: netip.MustParsePrefix("fd00::/64"), Gateway: addr("fd00::1")},
 		},
 		Peers: []overlay.Peer{
-			{Addresses: addrs("10.0.1.4", "fd00::4"), MAC: base.OverlayMAC(addrs("10.0.1.4")), VTEP: addr("192.0.2.2")},
-			{Addresses: addrs("10.0.1.5"), MAC: base.OverlayMAC(addrs("10.0.1.5")), VTEP: addr("192.0.2.3")},
+			{Addresses: addrs("10.0.1.4", "fd00::4"), MAC: endpoint.OverlayMAC(addrs("10.0.1.4")), VTEP: addr("192.0.2.2")},
+			{Addresses: addrs("10.0.1.5"), MAC: endpoint.OverlayMAC(addrs("10.0.1.5")), VTEP: addr("192.0.2.3")},
 		},
 	}}
 	if diff := cmp.Diff(want, got, values()); diff != "" {

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/net/balance"
+	"skep/store/pace"
 )
 
 // Config configures a Plane. All fields are required unless they say otherwise.
@@ -158,7 +158,7 @@ func (p *Plane) Suspect(node string, dead bool) {
 
 // wake makes Run apply the current state.
 func (p *Plane) wake() {
-	base.Signal(p.wakeup)
+	pace.Signal(p.wakeup)
 }
 
 // input returns the input of the next plan, and the last plan. ok is false if no plan

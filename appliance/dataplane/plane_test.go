@@ -14,22 +14,23 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/google/go-cmp/cmp"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
+	"skep/exec/taskerr"
+	"skep/net/endpoint"
 )
 
 // inFront is container id of task t<id> on the network front.
-func inFront(id, address string) base.Endpoint {
-	return base.Endpoint{
+func inFront(id, address string) endpoint.Endpoint {
+	return endpoint.Endpoint{
 		ID: id, Network: "bridge", Interface: "eth1",
-		Overlays: []base.Overlay{{Network: "front", Name: "Front", Task: "t" + id, Addresses: []netip.Prefix{netip.MustParsePrefix(address)}}},
+		Overlays: []endpoint.Overlay{{Network: "front", Name: "Front", Task: "t" + id, Addresses: []netip.Prefix{netip.MustParsePrefix(address)}}},
 	}
 }
 
 // inMesh is such a container, a, that is in the mesh, too.
-func inMesh() base.Endpoint {
+func inMesh() endpoint.Endpoint {
 	e := inFront("a", "10.0.1.9/24")
-	e.Overlays = append(e.Overlays, base.Overlay{
+	e.Overlays = append(e.Overlays, endpoint.Overlay{
 		Network: "mesh", Name: "ingress", Task: "ta", Ingress: true, Addresses: []netip.Prefix{netip.MustParsePrefix("10.0.0.3/24")},
 	})
 	return e
@@ -105,7 +106,7 @@ func TestConnect_WaitsForItsNetworks(t *testing.T) {
 		w.Set(view(1))
 		began := time.Now()
 		_, err := w.Connect(t.Context(), inFront("a", "10.0.1.3/24"))
-		if !errors.Is(err, base.ErrTemporary) || !strings.Contains(err.Error(), "network Front is not known on this node yet") {
+		if !errors.Is(err, taskerr.ErrTemporary) || !strings.Contains(err.Error(), "network Front is not known on this node yet") {
 			t.Error(err)
 		}
 		if time.Since(began) != networkTimeout {
@@ -132,7 +133,7 @@ func TestConnect_ToAnEncryptedNetworkIsRefused(t *testing.T) {
 		w.Set(view(1, members(n, nil)))
 		want(t, w, "frames", "names")
 		_, err := w.Connect(t.Context(), inFront("a", "10.0.1.3/24"))
-		if !errdefs.IsFailedPrecondition(err) || !errors.Is(err, base.ErrUnfit) || errors.Is(err, base.ErrTemporary) {
+		if !errdefs.IsFailedPrecondition(err) || !errors.Is(err, taskerr.ErrUnfit) || errors.Is(err, taskerr.ErrTemporary) {
 			t.Error(err)
 		}
 		if text := fmt.Sprint(err); text != "network Front is encrypted, which this node cannot do: no xfrm" {
@@ -287,9 +288,9 @@ func TestConnect_WhileAnotherNetworkHasTheVNI(t *testing.T) {
 		w.Set(view(2, members(second, nil)))
 		w.lines()
 		const reason = "its VXLAN ID 4097 is still used here by network Front, which was removed while containers were on it"
-		b := base.Endpoint{ID: "b", Network: "bridge", Interface: "eth1", Overlays: []base.Overlay{placeOf("back", "tb", "10.0.9.3/24")}}
+		b := endpoint.Endpoint{ID: "b", Network: "bridge", Interface: "eth1", Overlays: []endpoint.Overlay{placeOf("back", "tb", "10.0.9.3/24")}}
 		_, err := w.Connect(t.Context(), b)
-		if !errors.Is(err, base.ErrTemporary) || !strings.Contains(err.Error(), reason) {
+		if !errors.Is(err, taskerr.ErrTemporary) || !strings.Contains(err.Error(), reason) {
 			t.Error(err)
 		}
 		if h := w.Health(t.Context()); len(h.Missing) != 1 || h.Missing[0].Reason != reason {
@@ -348,7 +349,7 @@ func TestDisconnect_IsTriedAgain(t *testing.T) {
 
 func TestRestart_FollowsTheContainersOfAnEarlierProcess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, inFront("a", "10.0.1.3/24"), base.Endpoint{ID: "plain", Network: "bridge"})
+		w := newWorld(t, inFront("a", "10.0.1.3/24"), endpoint.Endpoint{ID: "plain", Network: "bridge"})
 		w.run(t)
 		if err := w.Retain(t.Context(), []string{"a", "plain"}); err != nil {
 			t.Fatal(err)

@@ -29,7 +29,7 @@ type probeSource struct {
 
 // probe pings the active endpoints of a network and looks up their names. It adds the
 // results to f.
-func (p *Plane) probe(ctx context.Context, n *localNetwork, by map[string][]endpoint, f *observed) {
+func (p *Plane) probe(ctx context.Context, n *localNetwork, by map[string][]backendRecord, f *observed) {
 	if f.source.path == "" {
 		return
 	}
@@ -77,7 +77,7 @@ func (p *Plane) probe(ctx context.Context, n *localNetwork, by map[string][]endp
 
 // lookupName returns the name that resolves to the endpoint, maybe among others of its
 // service. It is empty if there is none.
-func lookupName(m *wire.NetworkMembers, e endpoint) string {
+func lookupName(m *wire.NetworkMembers, e backendRecord) string {
 	if s, ok := m.Services[e.Service]; ok && s.Name != "" {
 		return "tasks." + s.Name
 	}

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/net/ingress"
+	"skep/store/pace"
 )
 
 // A node can have its session while the traffic between containers does not reach it, as when a
@@ -42,7 +42,7 @@ type silence struct {
 // WatchReach finds the nodes whose tasks do not answer, until ctx ends.
 func (p *Plane) WatchReach(ctx context.Context) error {
 	var silent map[route]silence
-	for interval := reachInterval; base.Pause(ctx, interval) == nil; {
+	for interval := reachInterval; pace.Pause(ctx, interval) == nil; {
 		last := silent
 		silent, interval = map[route]silence{}, reachInterval
 		unreached := map[string][]netip.Addr{}

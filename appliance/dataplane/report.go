@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/net/balance"
+	"skep/net/endpoint"
 	"skep/net/ingress"
 	"skep/net/link"
 	"skep/store/object"
@@ -62,7 +62,7 @@ type reporter struct {
 	peers map[link.MAC]bool // the endpoints on other nodes in the plan
 }
 
-func (r *reporter) endpoint(e endpoint) object.EndpointCheck {
+func (r *reporter) endpoint(e backendRecord) object.EndpointCheck {
 	c := object.EndpointCheck{
 		ID: e.ID, Name: e.ID, Node: e.Node, Addresses: e.Addresses, State: string(e.State),
 		Frames: object.CheckYes, Names: object.CheckNone, Balancer: object.CheckNone,
@@ -73,7 +73,7 @@ func (r *reporter) endpoint(e endpoint) object.EndpointCheck {
 	var why []string
 	for _, part := range []struct {
 		mark *object.CheckMark
-		of   func(endpoint) (object.CheckMark, string)
+		of   func(backendRecord) (object.CheckMark, string)
 	}{{&c.Frames, r.frames}, {&c.Names, r.names}, {&c.Balancer, r.balancer}} {
 		mark, reason := part.of(e)
 		*part.mark = mark
@@ -90,12 +90,12 @@ func (r *reporter) endpoint(e endpoint) object.EndpointCheck {
 }
 
 // frames reports whether the kernel sends frames to the endpoint.
-func (r *reporter) frames(e endpoint) (object.CheckMark, string) {
+func (r *reporter) frames(e backendRecord) (object.CheckMark, string) {
 	if len(e.Addresses) == 0 {
 		return object.CheckNo, "it has no address"
 	}
 	here := e.Node == r.in.self.node
-	mac := link.MAC(base.OverlayMAC(e.Addresses))
+	mac := link.MAC(endpoint.OverlayMAC(e.Addresses))
 	lost := r.missing(mac, e.Addresses)
 	switch {
 	case r.readErr != nil:
@@ -127,7 +127,7 @@ func (r *reporter) missing(mac link.MAC, addrs []netip.Addr) (lost []link.Entry)
 
 // names reports whether the name of the endpoint's service, or that of a standalone
 // container, resolves to it.
-func (r *reporter) names(e endpoint) (object.CheckMark, string) {
+func (r *reporter) names(e backendRecord) (object.CheckMark, string) {
 	name := lookupName(r.spec, e)
 	if e.backend != active || name == "" || !r.source.hasDNS {
 		return object.CheckNone, ""
@@ -145,7 +145,7 @@ func (r *reporter) names(e endpoint) (object.CheckMark, string) {
 
 // balancer reports whether every balancer of this node leads connections to the
 // endpoint.
-func (r *reporter) balancer(e endpoint) (object.CheckMark, string) {
+func (r *reporter) balancer(e backendRecord) (object.CheckMark, string) {
 	if e.backend != active || r.balancers == 0 || !r.serves(e.Addresses) {
 		return object.CheckNone, ""
 	}
@@ -165,7 +165,7 @@ func (r *reporter) serves(addrs []netip.Addr) bool {
 }
 
 // echo reports whether the endpoint answered a ping.
-func (r *reporter) echo(e endpoint) (object.CheckResult, time.Duration, string) {
+func (r *reporter) echo(e backendRecord) (object.CheckResult, time.Duration, string) {
 	h := r.in.view.Hosts[e.Node]
 	switch {
 	case e.State != wire.EndpointActive:

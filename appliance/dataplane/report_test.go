@@ -12,10 +12,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/google/go-cmp/cmp"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
+	"skep/net/endpoint"
 	"skep/net/link"
 	"skep/net/overlay"
+	"skep/store/meshspec"
 	"skep/store/object"
 )
 
@@ -65,7 +66,7 @@ func well() observed {
 	return f
 }
 
-func mac(a string) link.MAC { return link.MAC(base.OverlayMAC(addrs(a))) }
+func mac(a string) link.MAC { return link.MAC(endpoint.OverlayMAC(addrs(a))) }
 
 func TestReport(t *testing.T) {
 	for _, tt := range []struct {
@@ -207,7 +208,7 @@ func TestCheck_OfTheMeshPingsFromItsRouter(t *testing.T) {
 		w := newWorld(t)
 		w.run(t)
 		published := wire.MeshPort{Protocol: "tcp", Published: 8080, Target: 80}
-		s := wire.NetworkService{Network: "mesh", ID: "web", Name: "Web", Source: base.SourcePreserve, Published: []wire.MeshPort{published}}
+		s := wire.NetworkService{Network: "mesh", ID: "web", Name: "Web", Source: meshspec.SourcePreserve, Published: []wire.MeshPort{published}}
 		e := wire.Endpoint{Network: "mesh", ID: "tb", Service: "web", Node: "n2", State: wire.EndpointActive, Addresses: addrs("10.0.0.4"), Ports: []wire.MeshPort{published}}
 		w.Set(view(7, members(meshNetwork(), []wire.NetworkService{s}, e)))
 		synctest.Wait()

@@ -8,24 +8,25 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
+	"skep/store/errkind"
 )
 
 // Rewire changes the networks and the DNS configuration of a connected
 // container. Other fields of e are ignored, and devices that stay are not touched.
 // Rewire waits for networks as Connect does. If it fails, everything is as it was.
-func (p *Plane) Rewire(ctx context.Context, e base.Endpoint) (base.Attachment, error) {
+func (p *Plane) Rewire(ctx context.Context, e endpoint.Endpoint) (endpoint.Attachment, error) {
 	done, err := p.lockContainer(ctx, e.ID)
 	if err != nil {
-		return base.Attachment{}, err
+		return endpoint.Attachment{}, err
 	}
 	defer done()
 	at, ok := p.cfg.Attach.Attachment(e.ID)
 	switch {
 	case !ok:
-		return at, base.Errorf(errdefs.ErrNotFound, "container %s is on no network", short(e.ID))
+		return at, errkind.Errorf(errdefs.ErrNotFound, "container %s is on no network", short(e.ID))
 	case at.Namespace == "":
-		return at, base.Errorf(errdefs.ErrConflict, "container %s uses the node's network", short(e.ID))
+		return at, errkind.Errorf(errdefs.ErrConflict, "container %s uses the node's network", short(e.ID))
 	}
 	old := at.Endpoint.Clone()
 	c := p.container(e.ID)
@@ -46,14 +47,14 @@ func (p *Plane) Rewire(ctx context.Context, e base.Endpoint) (base.Attachment, e
 		err = errors.Join(err, c.unfollow(p))
 	}
 	if err != nil {
-		return base.Attachment{}, err
+		return endpoint.Attachment{}, err
 	}
 	return p.withOverlays(c.attachment), nil
 }
 
 // rewired returns the endpoint with the networks of e. Existing devices keep their
 // names, and each new one gets the name that the user chose, or the first free one.
-func rewired(at base.Attachment, e base.Endpoint) base.Endpoint {
+func rewired(at endpoint.Attachment, e endpoint.Endpoint) endpoint.Endpoint {
 	old, next := at.Endpoint, at.Endpoint.Clone()
 	next.Network, next.Locals, next.Internal = cmp.Or(e.Network, old.Network), e.Clone().Locals, e.Internal
 	next.Overlays, next.DNS = nil, e.Clone().DNS
@@ -82,7 +83,7 @@ func rewired(at base.Attachment, e base.Endpoint) base.Endpoint {
 
 // replaceBy registers the container anew with another endpoint, and returns it. c
 // follows no plan any more.
-func (c *attachedContainer) replaceBy(p *Plane, e base.Endpoint) *attachedContainer {
+func (c *attachedContainer) replaceBy(p *Plane, e endpoint.Endpoint) *attachedContainer {
 	c.mu.Lock()
 	h := &attachedContainer{endpoint: e, attachment: c.attachment, up: c.up, devicesChecked: c.devicesChecked, balancer: c.balancer, balancedFor: c.balancedFor, meshPorts: c.meshPorts}
 	c.up, c.balancer = false, nil

@@ -12,8 +12,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/google/go-cmp/cmp"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
+	"skep/exec/taskerr"
+	"skep/net/endpoint"
 	"skep/net/overlay"
 )
 
@@ -23,8 +24,8 @@ func back() wire.Network {
 }
 
 // placeOf is a place on a network.
-func placeOf(network, task, address string) base.Overlay {
-	return base.Overlay{Network: network, Task: task, Addresses: []netip.Prefix{netip.MustParsePrefix(address)}}
+func placeOf(network, task, address string) endpoint.Overlay {
+	return endpoint.Overlay{Network: network, Task: task, Addresses: []netip.Prefix{netip.MustParsePrefix(address)}}
 }
 
 // rewiring is a node with the networks front and back, and the container "c" on
@@ -34,7 +35,7 @@ func rewiring(t *testing.T) *world {
 	w := newWorld(t)
 	w.run(t)
 	w.Set(view(1, members(front(), []wire.NetworkService{web("10.0.1.2")}, task("ta", "n2", wire.EndpointActive, "10.0.1.3")), members(back(), nil)))
-	if _, err := w.Connect(t.Context(), base.Endpoint{ID: "c", Network: "bridge"}); err != nil {
+	if _, err := w.Connect(t.Context(), endpoint.Endpoint{ID: "c", Network: "bridge"}); err != nil {
 		t.Fatal(err)
 	}
 	synctest.Wait()
@@ -67,17 +68,17 @@ func TestRewire_WhileItRuns(t *testing.T) {
 		w := rewiring(t)
 		inFront, inBack := placeOf("front", "g1", "10.0.1.9/24"), placeOf("back", "g2", "10.0.9.9/24")
 		for _, step := range []struct {
-			places []base.Overlay
+			places []endpoint.Overlay
 			want   string
 			lines  []string
 		}{
-			{[]base.Overlay{inFront}, "Front eth1, 127.0.0.11", []string{"amend c front", "plug c front eth1", "balancer /ns/c", "services /ns/c 10.0.1.2:10.0.1.3", "answer c [front]"}},
-			{[]base.Overlay{inFront, inBack}, "Front eth1, Back eth2, 127.0.0.11", []string{"amend c front back", "plug c back eth2", "services /ns/c 10.0.1.2:10.0.1.3", "answer c [front back]"}},
-			{[]base.Overlay{inBack}, "Back eth2, 127.0.0.11", []string{"amend c back", "unplug c front", "services /ns/c", "answer c [back]"}},
-			{[]base.Overlay{inBack, inFront}, "Back eth2, Front eth1, 127.0.0.11", nil},
+			{[]endpoint.Overlay{inFront}, "Front eth1, 127.0.0.11", []string{"amend c front", "plug c front eth1", "balancer /ns/c", "services /ns/c 10.0.1.2:10.0.1.3", "answer c [front]"}},
+			{[]endpoint.Overlay{inFront, inBack}, "Front eth1, Back eth2, 127.0.0.11", []string{"amend c front back", "plug c back eth2", "services /ns/c 10.0.1.2:10.0.1.3", "answer c [front back]"}},
+			{[]endpoint.Overlay{inBack}, "Back eth2, 127.0.0.11", []string{"amend c back", "unplug c front", "services /ns/c", "answer c [back]"}},
+			{[]endpoint.Overlay{inBack, inFront}, "Back eth2, Front eth1, 127.0.0.11", nil},
 			{nil, "192.0.2.53", []string{"amend c", "unplug c back front", "services /ns/c", "shut c", "close /ns/c"}},
 		} {
-			at, err := w.Rewire(t.Context(), base.Endpoint{ID: "c", Overlays: step.places})
+			at, err := w.Rewire(t.Context(), endpoint.Endpoint{ID: "c", Overlays: step.places})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -101,25 +102,25 @@ func TestRewire_ThatFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := rewiring(t)
 		inFront, inBack := placeOf("front", "g1", "10.0.1.9/24"), placeOf("back", "g2", "10.0.9.9/24")
-		if _, err := w.Rewire(t.Context(), base.Endpoint{ID: "c", Overlays: []base.Overlay{inFront}}); err != nil {
+		if _, err := w.Rewire(t.Context(), endpoint.Endpoint{ID: "c", Overlays: []endpoint.Overlay{inFront}}); err != nil {
 			t.Fatal(err)
 		}
 		w.failing("plug c back", errors.New("no"))
-		if _, err := w.Rewire(t.Context(), base.Endpoint{ID: "c", Overlays: []base.Overlay{inBack}}); err == nil || !strings.Contains(err.Error(), "no") {
+		if _, err := w.Rewire(t.Context(), endpoint.Endpoint{ID: "c", Overlays: []endpoint.Overlay{inBack}}); err == nil || !strings.Contains(err.Error(), "no") {
 			t.Errorf("got %v", err)
 		}
 		if got := devices(t, w); got != "Front eth1, 127.0.0.11" {
 			t.Errorf("it is on %q", got)
 		}
 		began := time.Now()
-		_, err := w.Rewire(t.Context(), base.Endpoint{ID: "c", Overlays: []base.Overlay{inFront, placeOf("other", "g3", "10.0.7.9/24")}})
-		if !errors.Is(err, base.ErrTemporary) || time.Since(began) != networkTimeout {
+		_, err := w.Rewire(t.Context(), endpoint.Endpoint{ID: "c", Overlays: []endpoint.Overlay{inFront, placeOf("other", "g3", "10.0.7.9/24")}})
+		if !errors.Is(err, taskerr.ErrTemporary) || time.Since(began) != networkTimeout {
 			t.Errorf("a network that is not known, after %v: %v", time.Since(began), err)
 		}
 		if got := devices(t, w); got != "Front eth1, 127.0.0.11" {
 			t.Errorf("it is on %q", got)
 		}
-		if _, err := w.Rewire(t.Context(), base.Endpoint{ID: "d", Overlays: []base.Overlay{inFront}}); !errdefs.IsNotFound(err) {
+		if _, err := w.Rewire(t.Context(), endpoint.Endpoint{ID: "d", Overlays: []endpoint.Overlay{inFront}}); !errdefs.IsNotFound(err) {
 			t.Errorf("a container that is not there: %v", err)
 		}
 	})
@@ -133,7 +134,7 @@ func TestRewire_OfAContainerOnInternalNetworks(t *testing.T) {
 		inner := back()
 		inner.Internal = true
 		w.Set(view(1, members(front(), nil), members(inner, nil)))
-		e := base.Endpoint{ID: "c", Network: "bridge", Interface: "eth1", Overlays: []base.Overlay{placeOf("back", "g2", "10.0.9.9/24")}}
+		e := endpoint.Endpoint{ID: "c", Network: "bridge", Interface: "eth1", Overlays: []endpoint.Overlay{placeOf("back", "g2", "10.0.9.9/24")}}
 		if _, err := w.Connect(t.Context(), e); err != nil {
 			t.Fatal(err)
 		}
@@ -150,7 +151,7 @@ func TestRewire_OfAContainerOnInternalNetworks(t *testing.T) {
 // A process that ended between the record and the devices.
 func TestRestart_FinishesTheDevicesOfAContainer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		e := base.Endpoint{ID: "c", Network: "bridge", Overlays: []base.Overlay{placeOf("front", "g1", "10.0.1.9/24")}}
+		e := endpoint.Endpoint{ID: "c", Network: "bridge", Overlays: []endpoint.Overlay{placeOf("front", "g1", "10.0.1.9/24")}}
 		e.Overlays[0].Interface = "eth2"
 		w := newWorld(t, e)
 		w.plugs["c"] = []overlay.Attachment{{ID: "c", Network: "back", Interface: "eth1"}}

@@ -10,7 +10,7 @@ import (
 )
 
 // services returns the virtual addresses of a network's services with their backends.
-func services(m *wire.NetworkMembers, by map[string][]endpoint) []balance.Service {
+func services(m *wire.NetworkMembers, by map[string][]backendRecord) []balance.Service {
 	var list []balance.Service
 	for _, s := range byID(m.Services) {
 		for _, vip := range s.VIPs {
@@ -20,7 +20,7 @@ func services(m *wire.NetworkMembers, by map[string][]endpoint) []balance.Servic
 	return list
 }
 
-func backends(vip netip.Addr, endpoints []endpoint) []balance.Backend {
+func backends(vip netip.Addr, endpoints []backendRecord) []balance.Backend {
 	var list []balance.Backend
 	for _, e := range endpoints {
 		if a, ok := sameFamily(vip, e.Addresses); ok && e.backend != absent {
@@ -39,7 +39,7 @@ func sameFamily(as netip.Addr, list []netip.Addr) (netip.Addr, bool) {
 }
 
 // names returns a network's configuration for net/dns.
-func names(m *wire.NetworkMembers, by map[string][]endpoint) *dns.Network {
+func names(m *wire.NetworkMembers, by map[string][]backendRecord) *dns.Network {
 	n := &dns.Network{ID: m.ID, Name: m.Name}
 	for _, s := range m.Subnets {
 		n.Subnets = append(n.Subnets, s.Prefix)
@@ -65,13 +65,13 @@ func names(m *wire.NetworkMembers, by map[string][]endpoint) *dns.Network {
 // servedVIPs returns the virtual addresses that a service's name resolves to. Tasks that
 // turn IPv6 off have no such address, and connections to one that leads to no task are
 // dropped. The active endpoints decide, or all if none is active.
-func servedVIPs(vips []netip.Addr, endpoints []endpoint) []netip.Addr {
+func servedVIPs(vips []netip.Addr, endpoints []backendRecord) []netip.Addr {
 	if len(vips) < 2 || len(endpoints) == 0 {
 		return vips
 	}
-	someActive := slices.ContainsFunc(endpoints, func(e endpoint) bool { return e.backend == active })
+	someActive := slices.ContainsFunc(endpoints, func(e backendRecord) bool { return e.backend == active })
 	return slices.DeleteFunc(slices.Clone(vips), func(vip netip.Addr) bool {
-		return vip.Is6() && !slices.ContainsFunc(endpoints, func(e endpoint) bool {
+		return vip.Is6() && !slices.ContainsFunc(endpoints, func(e backendRecord) bool {
 			return (e.backend == active || !someActive) && slices.ContainsFunc(e.Addresses, netip.Addr.Is6)
 		})
 	})

@@ -6,9 +6,9 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
 	"skep/net/balance"
 	"skep/net/dns"
+	"skep/net/endpoint"
 	"skep/net/ingress"
 	"skep/net/ipsec"
 	"skep/net/overlay"
@@ -16,15 +16,15 @@ import (
 
 // Attach manages the node's own networks. It is implemented by net/attach.
 type Attach interface {
-	Connect(ctx context.Context, e base.Endpoint) (base.Attachment, error)
+	Connect(ctx context.Context, e endpoint.Endpoint) (endpoint.Attachment, error)
 	Disconnect(ctx context.Context, id string) error
 	Retain(ctx context.Context, ids []string) error
-	Attachment(id string) (base.Attachment, bool)
-	Attachments() []base.Attachment
+	Attachment(id string) (endpoint.Attachment, bool)
+	Attachments() []endpoint.Attachment
 	// Amend changes the networks and the DNS configuration of an endpoint.
-	Amend(ctx context.Context, e base.Endpoint) (base.Attachment, error)
+	Amend(ctx context.Context, e endpoint.Endpoint) (endpoint.Attachment, error)
 	// Serves reports whether Connect would change nothing.
-	Serves(e base.Endpoint) bool
+	Serves(e endpoint.Endpoint) bool
 	// Firewall describes a firewall of the machine that blocks containers' traffic, if
 	// there is one.
 	Firewall(ctx context.Context) (problem string, err error)

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"time"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
+	"skep/net/endpoint"
 )
 
 // withdrawWait limits how long Withdraw waits.
@@ -60,7 +60,7 @@ func (p *Plane) awaitRound(ctx context.Context, round uint64, done chan struct{}
 
 // demote lowers the state of this node's endpoints of a container. It reports whether
 // that changes anything. The caller holds mu.
-func (p *Plane) demote(e base.Endpoint, to backendState) (changed bool) {
+func (p *Plane) demote(e endpoint.Endpoint, to backendState) (changed bool) {
 	next := maps.Clone(p.leaving)
 	for _, o := range e.Overlays {
 		now := p.wantedState(o)
@@ -79,7 +79,7 @@ func (p *Plane) demote(e base.Endpoint, to backendState) (changed bool) {
 }
 
 // wantedState returns the state that the managers want for an endpoint.
-func (p *Plane) wantedState(o base.Overlay) backendState {
+func (p *Plane) wantedState(o endpoint.Overlay) backendState {
 	if p.view == nil || p.view.Networks[o.Network] == nil {
 		return absent
 	}
@@ -87,7 +87,7 @@ func (p *Plane) wantedState(o base.Overlay) backendState {
 }
 
 // restore ends the effect of demote. The caller holds mu.
-func (p *Plane) restore(e base.Endpoint) {
+func (p *Plane) restore(e endpoint.Endpoint) {
 	next := maps.Clone(p.leaving)
 	for _, o := range e.Overlays {
 		delete(next, o.Task)

@@ -19,10 +19,10 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/net/balance"
 	"skep/net/dns"
+	"skep/net/endpoint"
 	"skep/net/ingress"
 	"skep/net/ipsec"
 	"skep/net/overlay"
@@ -111,7 +111,7 @@ type world struct {
 	fail map[string]error // by the prefix of a line of the log
 	// hooks run once, before a line with the prefix is logged.
 	hooks map[string]func()
-	ends  map[string]base.Attachment
+	ends  map[string]endpoint.Attachment
 	acked []uint64
 	// leaving are the tasks of the last acknowledgement that get no connections.
 	leaving []string
@@ -128,11 +128,11 @@ type world struct {
 }
 
 // newWorld returns the node n1, with the endpoints that an earlier process connected.
-func newWorld(t *testing.T, found ...base.Endpoint) *world {
+func newWorld(t *testing.T, found ...endpoint.Endpoint) *world {
 	t.Helper()
-	w := &world{fail: map[string]error{}, hooks: map[string]func(){}, ends: map[string]base.Attachment{}, plugs: map[string][]overlay.Attachment{}, frames: map[string][]string{}}
+	w := &world{fail: map[string]error{}, hooks: map[string]func(){}, ends: map[string]endpoint.Attachment{}, plugs: map[string][]overlay.Attachment{}, frames: map[string][]string{}}
 	for _, e := range found {
-		w.ends[e.ID] = base.Attachment{Endpoint: e, Namespace: "/ns/" + e.ID}
+		w.ends[e.ID] = endpoint.Attachment{Endpoint: e, Namespace: "/ns/" + e.ID}
 		for _, o := range e.Overlays {
 			w.plugs[e.ID] = append(w.plugs[e.ID], overlay.Attachment{ID: e.ID, Network: o.Network, Interface: deviceName(e, o.Network)})
 		}
@@ -238,10 +238,10 @@ func (w *world) linesOf(id string) []string {
 
 type attachPart struct{ *world }
 
-func (w attachPart) Connect(_ context.Context, e base.Endpoint) (base.Attachment, error) {
-	at := base.Attachment{Endpoint: e.Clone(), Namespace: "/ns/" + e.ID, Nameserver: []string{"192.0.2.53"}}
+func (w attachPart) Connect(_ context.Context, e endpoint.Endpoint) (endpoint.Attachment, error) {
+	at := endpoint.Attachment{Endpoint: e.Clone(), Namespace: "/ns/" + e.ID, Nameserver: []string{"192.0.2.53"}}
 	if err := w.note("attach %s", e.ID); err != nil {
-		return base.Attachment{}, err
+		return endpoint.Attachment{}, err
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -260,26 +260,26 @@ func (w attachPart) Retain(_ context.Context, ids []string) error {
 	return w.note("attach retains %v", ids)
 }
 
-func (w attachPart) Attachment(id string) (base.Attachment, bool) {
+func (w attachPart) Attachment(id string) (endpoint.Attachment, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	at, ok := w.ends[id]
 	return at, ok
 }
 
-func (w attachPart) Attachments() []base.Attachment {
+func (w attachPart) Attachments() []endpoint.Attachment {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Collect(maps.Values(w.ends))
 }
 
-func (w attachPart) Amend(_ context.Context, e base.Endpoint) (base.Attachment, error) {
+func (w attachPart) Amend(_ context.Context, e endpoint.Endpoint) (endpoint.Attachment, error) {
 	text := ""
 	for _, o := range e.Overlays {
 		text += " " + o.Network
 	}
 	if err := w.note("amend %s%s", e.ID, text); err != nil {
-		return base.Attachment{}, err
+		return endpoint.Attachment{}, err
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -289,7 +289,7 @@ func (w attachPart) Amend(_ context.Context, e base.Endpoint) (base.Attachment, 
 	return at, nil
 }
 
-func (w attachPart) Serves(e base.Endpoint) bool {
+func (w attachPart) Serves(e endpoint.Endpoint) bool {
 	at, ok := w.Attachment(e.ID)
 	return ok && cmp.Equal(at.Endpoint, e, values())
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 	"skep/appliance/environment"
 	"skep/net/link/linktest"
 	"skep/pki"

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"skep/appliance/base"
+	"skep/store/durable"
 )
 
 // SysctlPath returns the file of a setting. In a name a slash stands for a dot, as in sysctl(8).
@@ -44,7 +44,7 @@ func SetSysctls(wanted map[string]string, file string) error {
 		}
 	}
 	text, _ := json.Marshal(former) // cannot fail
-	errs = append(errs, base.ReplaceFile(file, text, 0o600))
+	errs = append(errs, durable.ReplaceFile(file, text, 0o600))
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		errs = append(errs, setSysctl(name, wanted[name]))
 	}

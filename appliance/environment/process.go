@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"skep/appliance/base"
-	"skep/appliance/config"
+	"skep/admin/config"
+	"skep/store/durable"
 )
 
 // SetProxy makes the process's HTTP clients use a proxy. Go reads the variables once, so this has
@@ -46,6 +46,6 @@ func Trust(all []config.Material, dir string) error {
 		return err
 	}
 	const variable, usual = "SSL_CERT_DIR", "/etc/ssl/certs:/etc/pki/tls/certs"
-	return errors.Join(unread, base.ReplaceFile(filepath.Join(dir, "node-file.pem"), pem, 0o600),
+	return errors.Join(unread, durable.ReplaceFile(filepath.Join(dir, "node-file.pem"), pem, 0o600),
 		os.Setenv(variable, cmp.Or(os.Getenv(variable), usual)+":"+dir))
 }

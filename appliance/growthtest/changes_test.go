@@ -7,7 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	"skep/appliance/base"
+	"skep/store/ident"
 )
 
 const (
@@ -98,7 +98,7 @@ func (s *largeSwarm) startAndRemove(name string, services int, seconds map[strin
 	var all []swarm.Service
 	size, began, used := len(s.workers)/services, time.Now(), s.leader.ProcessorTime(s.b)
 	for range services {
-		next := spec(base.NewID(), uint64(size))
+		next := spec(ident.NewID(), uint64(size))
 		add("p99", s.create(next, size)[size*99/100].Seconds())
 		all = append(all, s.awaitRunning(next))
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/moby/moby/client"
 	"golang.org/x/time/rate"
 
-	"skep/appliance/base"
+	"skep/store/ident"
 )
 
 func (s *largeSwarm) measureLeaderChange() {
@@ -15,7 +15,7 @@ func (s *largeSwarm) measureLeaderChange() {
 	s.use(s.machines.Node(s.b, "m2"))
 	s.time("next-write", func() {
 		s.until(func() bool {
-			config := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: base.NewID()}, Data: []byte("x")}
+			config := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: ident.NewID()}, Data: []byte("x")}
 			_, err := s.api.ConfigCreate(s.b.Context(), client.ConfigCreateOptions{Spec: config})
 			return err == nil
 		})

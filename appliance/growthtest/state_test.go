@@ -13,10 +13,10 @@ import (
 	"github.com/fxamacker/cbor/v2"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/nodetest"
 	"skep/pki/backup"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -84,7 +84,7 @@ func (s savedSwarm) addWorkers(b *testing.B, count int) (all []*object.Node) {
 	check(b, err)
 	for i := range count {
 		n := &object.Node{CertRole: swarm.NodeRoleWorker}
-		n.ID, n.Description = base.NewID(), manager.Description
+		n.ID, n.Description = ident.NewID(), manager.Description
 		n.Description.Hostname = fmt.Sprint("worker-", i)
 		n.Spec.Role, n.Spec.Availability = swarm.NodeRoleWorker, swarm.NodeAvailabilityActive
 		n.Status = swarm.NodeStatus{State: swarm.NodeStateUnknown, Addr: workerAddr(i + 1).String()}
@@ -103,7 +103,7 @@ func (s savedSwarm) addTasks(b *testing.B, count int, nodes []*object.Node) {
 		s.write(b, func(tx *store.Tx) {
 			for slot := range replicas {
 				tx.Create(&object.Task{
-					ID: base.NewID(), ServiceID: id, SpecVersion: swarm.Version{Index: tx.Base().Index}, Slot: slot + 1,
+					ID: ident.NewID(), ServiceID: id, SpecVersion: swarm.Version{Index: tx.Base().Index}, Slot: slot + 1,
 					NodeID: nodes[(i*replicas+slot)%len(nodes)].ID, DesiredState: swarm.TaskStateRunning, Status: running(),
 				})
 			}

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
-	"skep/appliance/base/imagetag"
 	"skep/exec/images"
+	"skep/exec/imagetag"
 )
 
 func TestNames_MeanTheRegistrysLastAnswerThatANodeHas(t *testing.T) {

@@ -14,10 +14,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/exec/images"
+	"skep/store/errkind"
+	"skep/store/pace"
 )
 
 // answerWait is how long the leader may take until a blob begins. It may have to try
@@ -57,7 +58,7 @@ func (c *Client) Resolve(ctx context.Context, name string) (images.Found, error)
 	ctx, cancel := context.WithTimeout(ctx, lookupWait)
 	defer cancel()
 	a, err := c.lookup(ctx, name)
-	for errdefs.IsUnavailable(err) && base.Pause(ctx, lookupPause) == nil {
+	for errdefs.IsUnavailable(err) && pace.Pause(ctx, lookupPause) == nil {
 		a, err = c.lookup(ctx, name)
 	}
 	if err != nil {
@@ -95,7 +96,7 @@ func (c *Client) withLeader(f func(leader wire.Peer) error) error {
 // Blob requests a blob from the leader. It waits while this node reads [maxPerNode] others.
 func (c *Client) Blob(ctx context.Context, q images.Query) (images.Part, error) {
 	if err := errors.Join(q.Image.Validate(), q.Digest.Validate()); err != nil {
-		return images.Part{}, base.Errorf(errdefs.ErrInvalidArgument, "blob %q of image %q: %v", q.Digest, q.Image, err)
+		return images.Part{}, errkind.Errorf(errdefs.ErrInvalidArgument, "blob %q of image %q: %v", q.Digest, q.Image, err)
 	}
 	select {
 	case c.slots <- struct{}{}:
@@ -108,7 +109,7 @@ func (c *Client) Blob(ctx context.Context, q images.Query) (images.Part, error) 
 		<-c.slots
 	})
 	timer := time.AfterFunc(answerWait, func() {
-		cancel(base.Errorf(errdefs.ErrUnavailable, "the manager does not answer"))
+		cancel(errkind.Errorf(errdefs.ErrUnavailable, "the manager does not answer"))
 	})
 	part, err := c.blob(ctx, q)
 	if !timer.Stop() && err == nil {

@@ -6,9 +6,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/pki"
+	"skep/store/errkind"
 )
 
 // Question is the request for the image that has a name in the swarm.
@@ -31,9 +31,9 @@ type Directory interface {
 // notFound returns the error for an image or blob that is not in the directory.
 func notFound(dir Directory, format string, args ...any) error {
 	if !dir.Complete() {
-		return base.Errorf(errdefs.ErrUnavailable, "not all nodes have sent their list of images yet")
+		return errkind.Errorf(errdefs.ErrUnavailable, "not all nodes have sent their list of images yet")
 	}
-	return base.Errorf(errdefs.ErrNotFound, format, args...)
+	return errkind.Errorf(errdefs.ErrNotFound, format, args...)
 }
 
 // Lookup returns the handler of a [Question]. It answers only while this manager leads.

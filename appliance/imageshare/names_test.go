@@ -12,8 +12,8 @@ import (
 	ggcr "github.com/google/go-containerregistry/pkg/registry"
 	"github.com/opencontainers/go-digest"
 
-	"skep/appliance/base/imagetag"
 	"skep/exec/images"
+	"skep/exec/imagetag"
 )
 
 // names is a swarm beside a registry. All its images have one tag, ref.

@@ -17,8 +17,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 
-	"skep/appliance/base"
 	"skep/appliance/wire/control"
+	"skep/store/errkind"
 )
 
 const (
@@ -108,7 +108,7 @@ func (r *Relay) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 func (r *Relay) serve(w http.ResponseWriter, req *http.Request) error {
 	d := digest.Digest(req.PathValue("digest"))
 	if err := d.Validate(); err != nil {
-		return base.Errorf(errdefs.ErrInvalidArgument, "digest %.100q: %v", string(d), err)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "digest %.100q: %v", string(d), err)
 	}
 	avoid := req.URL.Query()["avoid"]
 	if len(avoid) > maxAvoid {
@@ -176,7 +176,7 @@ func (r *Relay) begin(ctx context.Context, from string) error {
 }
 
 func errBusy() error {
-	return base.Errorf(errdefs.ErrResourceExhausted, "too many blobs are on their way, try again")
+	return errkind.Errorf(errdefs.ErrResourceExhausted, "too many blobs are on their way, try again")
 }
 
 func (r *Relay) end(from string) {

@@ -26,7 +26,6 @@ import (
 	"github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/appliance/base/needs"
 	"skep/appliance/imageshare"
 	"skep/appliance/manager/imageindex"
 	"skep/appliance/wire"
@@ -34,6 +33,7 @@ import (
 	"skep/appliance/wire/control/controltest"
 	"skep/exec/images"
 	"skep/pki"
+	"skep/store/needs"
 )
 
 // swarm is nodes with real image stores, joined by the control port of m1, the

@@ -15,7 +15,7 @@ import (
 	"regexp"
 	"time"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // sectionTimeout limits one file of a report, so that a node in trouble still gives the others.

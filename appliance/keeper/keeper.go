@@ -20,10 +20,10 @@ import (
 	"sync"
 	"time"
 
-	"skep/appliance/base"
 	"skep/net/dns"
 	"skep/net/gossip"
 	"skep/net/presence"
+	"skep/store/pace"
 )
 
 const (
@@ -178,7 +178,7 @@ func acceptAll(ctx context.Context, l net.Listener, to chan<- *net.UnixConn) {
 	for {
 		conn, err := l.Accept()
 		if err != nil {
-			if base.Pause(ctx, tickInterval) != nil { // the process may have too many open files
+			if pace.Pause(ctx, tickInterval) != nil { // the process may have too many open files
 				return
 			}
 			continue

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"skep/appliance/base"
 	"skep/net/dns"
+	"skep/store/pace"
 )
 
 const (
@@ -51,11 +51,11 @@ func NewLink(cfg Config) *Link { return &Link{cfg: cfg, wake: make(chan struct{}
 // NamesChanged notes a change of the resolver. It does not block.
 func (l *Link) NamesChanged() {
 	l.namesChanged.Store(true)
-	base.Signal(l.wake)
+	pace.Signal(l.wake)
 }
 
 // ContainerStarted notes that a keeper may be needed now. It does not block.
-func (l *Link) ContainerStarted() { base.Signal(l.wake) }
+func (l *Link) ContainerStarted() { pace.Signal(l.wake) }
 
 // TakeOver gives the resolver the sockets and the swarm's names of an earlier process's
 // keeper, if there is one. That keeper goes on until [Link.Run] has started the next.
@@ -93,7 +93,7 @@ func (l *Link) Run(ctx context.Context) error {
 		if l.needed() {
 			if err := l.keep(ctx); err != nil {
 				l.cfg.Logger.WarnContext(ctx, "the node has no keeper", "err", err)
-				if err := base.Pause(ctx, retryPause); err != nil {
+				if err := pace.Pause(ctx, retryPause); err != nil {
 					return err
 				}
 				continue
@@ -146,7 +146,7 @@ func (l *Link) follow(ctx context.Context, conn *net.UnixConn) (err error) {
 			began := time.Now()
 			err = l.update(conn)
 			// Many names take long to write.
-			_ = base.Pause(ctx, min(max(updatePause, 10*time.Since(began)), tickInterval))
+			_ = pace.Pause(ctx, min(max(updatePause, 10*time.Since(began)), tickInterval))
 		case <-tick.C:
 			if !l.cfg.HasSession() {
 				noSession = time.Now()

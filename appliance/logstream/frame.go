@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
+	"skep/exec/logline"
 	"skep/store/object"
 )
 
@@ -17,7 +17,7 @@ const maxFrame = 64 << 10
 // frame is a part of the response: the length as four bytes in big endian, and then the
 // value. A frame without a value is a keepalive.
 type frame struct {
-	Line *base.LogLine
+	Line *logline.Line
 	// End marks the last frame. If it is missing, the log was broken off.
 	End bool
 	// Err is the error that ended the log, if there was one.

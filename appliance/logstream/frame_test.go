@@ -15,8 +15,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
+	"skep/exec/logline"
 	"skep/store/object"
 )
 
@@ -24,8 +24,8 @@ func samples() []*frame {
 	at := time.Unix(1, 2).UTC()
 	return []*frame{
 		nil,
-		{Line: &base.LogLine{Time: at, Text: []byte("hello\n")}},
-		{Line: &base.LogLine{Time: at, Stderr: true, Text: []byte{0xff, 0}}},
+		{Line: &logline.Line{Time: at, Text: []byte("hello\n")}},
+		{Line: &logline.Line{Time: at, Stderr: true, Text: []byte{0xff, 0}}},
 		{End: true},
 		{End: true, Err: &wire.Error{Kind: wire.NotFound, Text: "no such task"}},
 	}
@@ -59,7 +59,7 @@ func TestFrames_StrangeOnesAreRefused(t *testing.T) {
 		}
 		return string([]byte{0, 0, byte(len(b) >> 8), byte(len(b))}) + string(b)
 	}
-	line := &base.LogLine{Text: []byte("x")}
+	line := &logline.Line{Text: []byte("x")}
 	tests := []struct{ name, stream, want string }{
 		{"too large", "\x00\x01\x00\x01", "more than 65536"},
 		{"huge", "\xff\xff\xff\xff", "more than 65536"},
@@ -78,7 +78,7 @@ func TestFrames_StrangeOnesAreRefused(t *testing.T) {
 			}
 		})
 	}
-	if _, err := appendFrame(nil, &frame{Line: &base.LogLine{Text: make([]byte, maxFrame)}}); err == nil {
+	if _, err := appendFrame(nil, &frame{Line: &logline.Line{Text: make([]byte, maxFrame)}}); err == nil {
 		t.Error("a frame that is too large is sent")
 	}
 }
@@ -97,7 +97,7 @@ func TestTaskLogs_GoesOnAfterALineThatCannotBeRead(t *testing.T) {
 		in := bufio.NewReader(there)
 		_, err := http.ReadRequest(in)
 		out := []byte("HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: x\r\n\r\n")
-		for _, f := range []*frame{{Line: &base.LogLine{Text: []byte("a")}}, {}, {Line: &base.LogLine{Text: []byte("b")}}, {End: true}} {
+		for _, f := range []*frame{{Line: &logline.Line{Text: []byte("a")}}, {}, {Line: &logline.Line{Text: []byte("b")}}, {End: true}} {
 			var bad error
 			out, bad = appendFrame(out, f)
 			err = errors.Join(err, bad)
@@ -110,7 +110,7 @@ func TestTaskLogs_GoesOnAfterALineThatCannotBeRead(t *testing.T) {
 		Connect: func(context.Context, string) (net.Conn, error) { return here, nil },
 	})
 	var got []string
-	for line, err := range r.TaskLogs(t.Context(), &object.Task{ID: "t", NodeID: "there"}, base.LogQuery{Follow: true}) {
+	for line, err := range r.TaskLogs(t.Context(), &object.Task{ID: "t", NodeID: "there"}, logline.Query{Follow: true}) {
 		got = append(got, fmt.Sprint(string(line.Text), err))
 	}
 	if err := <-served; err != nil {
@@ -122,7 +122,7 @@ func TestTaskLogs_GoesOnAfterALineThatCannotBeRead(t *testing.T) {
 }
 
 func TestQuery_ComesBackAsItWas(t *testing.T) {
-	for _, q := range []base.LogQuery{
+	for _, q := range []logline.Query{
 		{}, {Stdout: true, Tail: -1}, {Stderr: true, Follow: true, Tail: 5, Since: time.Unix(3, 4).UTC(), Until: time.Unix(5, 0).UTC()},
 	} {
 		text, err := formatQuery(q)

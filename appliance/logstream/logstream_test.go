@@ -18,27 +18,28 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/appliance/imageshare"
 	"skep/appliance/logstream"
+	"skep/exec/logline"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
 // logs are a node's logs: each function writes one until it returns.
-type logs map[string]func(ctx context.Context, q base.LogQuery, say func(string) bool) error
+type logs map[string]func(ctx context.Context, q logline.Query, say func(string) bool) error
 
-func (l logs) TaskLogs(ctx context.Context, task *object.Task, q base.LogQuery) iter.Seq2[base.LogLine, error] {
-	return func(yield func(base.LogLine, error) bool) {
+func (l logs) TaskLogs(ctx context.Context, task *object.Task, q logline.Query) iter.Seq2[logline.Line, error] {
+	return func(yield func(logline.Line, error) bool) {
 		write := l[task.ID]
 		if write == nil {
-			yield(base.LogLine{}, base.Errorf(errdefs.ErrNotFound, "no log of %s", task.ID))
+			yield(logline.Line{}, errkind.Errorf(errdefs.ErrNotFound, "no log of %s", task.ID))
 			return
 		}
 		err := write(ctx, q, func(text string) bool {
-			return yield(base.LogLine{Time: time.Now(), Text: []byte(text)}, nil)
+			return yield(logline.Line{Time: time.Now(), Text: []byte(text)}, nil)
 		})
 		if err != nil {
-			yield(base.LogLine{}, err)
+			yield(logline.Line{}, err)
 		}
 	}
 }
@@ -112,7 +113,7 @@ func (w *world) crash() {
 	w.conns = nil
 }
 
-func (w *world) read(ctx context.Context, task string, q base.LogQuery) iter.Seq2[base.LogLine, error] {
+func (w *world) read(ctx context.Context, task string, q logline.Query) iter.Seq2[logline.Line, error] {
 	r := logstream.NewReader(logstream.Config{
 		NodeID: func() string { return "here" }, Local: logs{"local": say("from here\n")},
 		Connect: w.connect, Directory: w,
@@ -124,8 +125,8 @@ func (w *world) read(ctx context.Context, task string, q base.LogQuery) iter.Seq
 	return r.TaskLogs(ctx, &object.Task{ID: task, NodeID: node}, q)
 }
 
-func say(lines ...string) func(context.Context, base.LogQuery, func(string) bool) error {
-	return func(_ context.Context, _ base.LogQuery, say func(string) bool) error {
+func say(lines ...string) func(context.Context, logline.Query, func(string) bool) error {
+	return func(_ context.Context, _ logline.Query, say func(string) bool) error {
 		for _, l := range lines {
 			if !say(l) {
 				break
@@ -136,7 +137,7 @@ func say(lines ...string) func(context.Context, base.LogQuery, func(string) bool
 }
 
 // all is the log, its warnings and its error as text.
-func all(lines iter.Seq2[base.LogLine, error]) (got []string) {
+func all(lines iter.Seq2[logline.Line, error]) (got []string) {
 	for line, err := range lines {
 		if err != nil {
 			return append(got, "error: "+err.Error())
@@ -159,16 +160,16 @@ func inBubble(t *testing.T, there logs, f func(w *world)) {
 }
 
 func TestTaskLogs_ReadsWhatTheNodeHas(t *testing.T) {
-	asked := base.LogQuery{Stdout: true, Tail: 7, Since: time.Unix(5, 6).UTC()}
+	asked := logline.Query{Stdout: true, Tail: 7, Since: time.Unix(5, 6).UTC()}
 	there := logs{
 		"few":  say("one\n", "two\n"),
 		"none": say(),
 		"big":  say(slices.Repeat([]string{strings.Repeat("x", 16<<10)}, 100)...),
-		"bad": func(_ context.Context, _ base.LogQuery, say func(string) bool) error {
+		"bad": func(_ context.Context, _ logline.Query, say func(string) bool) error {
 			say("one\n")
-			return base.Errorf(errdefs.ErrNotImplemented, "cannot be read")
+			return errkind.Errorf(errdefs.ErrNotImplemented, "cannot be read")
 		},
-		"query": func(_ context.Context, q base.LogQuery, _ func(string) bool) error {
+		"query": func(_ context.Context, q logline.Query, _ func(string) bool) error {
 			if q != asked {
 				return fmt.Errorf("asked for %v", q)
 			}
@@ -193,7 +194,7 @@ func TestTaskLogs_ReadsWhatTheNodeHas(t *testing.T) {
 			}
 		}
 		// It is not the node that is missing, and nothing is tried again.
-		if got := all(w.read(w.t.Context(), "bad", base.LogQuery{Follow: true})); !slices.Equal(got, []string{"one\n", "error: cannot be read"}) {
+		if got := all(w.read(w.t.Context(), "bad", logline.Query{Follow: true})); !slices.Equal(got, []string{"one\n", "error: cannot be read"}) {
 			t.Errorf("following what cannot be read: got %q", got)
 		}
 		if n := len(all(w.read(w.t.Context(), "big", asked))); n != 100 {
@@ -203,7 +204,7 @@ func TestTaskLogs_ReadsWhatTheNodeHas(t *testing.T) {
 }
 
 func TestTaskLogs_NeverHangsOnANodeThatIsNotThere(t *testing.T) {
-	hang := logs{"x": func(ctx context.Context, _ base.LogQuery, say func(string) bool) error {
+	hang := logs{"x": func(ctx context.Context, _ logline.Query, say func(string) bool) error {
 		say("begun\n")
 		<-ctx.Done()
 		return ctx.Err()
@@ -216,7 +217,7 @@ func TestTaskLogs_NeverHangsOnANodeThatIsNotThere(t *testing.T) {
 	}{
 		{"down", func(w *world) { w.down = true }, 0, []string{"error: node host-of-there is not available: it is down"}},
 		{
-			"no session", func(w *world) { w.dial = base.Errorf(errdefs.ErrNotFound, "no session") }, 0,
+			"no session", func(w *world) { w.dial = errkind.Errorf(errdefs.ErrNotFound, "no session") }, 0,
 			[]string{"error: node host-of-there is not available: no session"},
 		},
 		{"silent", func(w *world) { w.silent = true }, 5 * time.Second, []string{"error: node host-of-there is not available: it does not answer"}},
@@ -232,7 +233,7 @@ func TestTaskLogs_NeverHangsOnANodeThatIsNotThere(t *testing.T) {
 				began := time.Now()
 				var last error
 				var got []string
-				for line, err := range w.read(w.t.Context(), "x", base.LogQuery{Stdout: true}) {
+				for line, err := range w.read(w.t.Context(), "x", logline.Query{Stdout: true}) {
 					if last = err; err != nil {
 						got = append(got, "error: "+err.Error())
 						break
@@ -266,7 +267,7 @@ func (f frozen) Read(b []byte) (int, error) {
 }
 
 func TestTaskLogs_NoticesANodeThatStopsInTheMiddle(t *testing.T) {
-	quiet := logs{"x": func(ctx context.Context, _ base.LogQuery, say func(string) bool) error {
+	quiet := logs{"x": func(ctx context.Context, _ logline.Query, say func(string) bool) error {
 		say("begun\n")
 		<-ctx.Done()
 		return ctx.Err()
@@ -280,7 +281,7 @@ func TestTaskLogs_NoticesANodeThatStopsInTheMiddle(t *testing.T) {
 				return frozen{c, began.Add(time.Hour)}, err
 			},
 		})
-		got := all(r.TaskLogs(w.t.Context(), &object.Task{ID: "x", NodeID: "there"}, base.LogQuery{}))
+		got := all(r.TaskLogs(w.t.Context(), &object.Task{ID: "x", NodeID: "there"}, logline.Query{}))
 		want := []string{"begun\n", "error: node host-of-there disconnected unexpectedly: it does not answer"}
 		// A node that is only quiet for an hour is none that does not answer.
 		if took := time.Since(began); !slices.Equal(got, want) || took < time.Hour || took > time.Hour+10*time.Second {
@@ -291,7 +292,7 @@ func TestTaskLogs_NoticesANodeThatStopsInTheMiddle(t *testing.T) {
 
 func TestTaskLogs_GoesOnWhenTheNodeIsBack(t *testing.T) {
 	start := time.Time{}
-	there := logs{"x": func(ctx context.Context, q base.LogQuery, say func(string) bool) error {
+	there := logs{"x": func(ctx context.Context, q logline.Query, say func(string) bool) error {
 		// It writes its age every ten minutes, and all of it is kept.
 		for age := 10 * time.Minute; age <= 50*time.Minute; age += 10 * time.Minute {
 			at := start.Add(age)
@@ -319,7 +320,7 @@ func TestTaskLogs_GoesOnWhenTheNodeIsBack(t *testing.T) {
 		})
 		time.AfterFunc(16*time.Minute, func() { w.set(func() { w.down = true }) })
 		time.AfterFunc(35*time.Minute, func() { w.set(func() { w.down, w.dial = false, nil }) })
-		got := all(w.read(w.t.Context(), "x", base.LogQuery{Stdout: true, Follow: true, Tail: -1}))
+		got := all(w.read(w.t.Context(), "x", logline.Query{Stdout: true, Follow: true, Tail: -1}))
 		want := []string{
 			"10m0s\n", "warning: incomplete log stream: node host-of-there disconnected unexpectedly: read frame: EOF\n",
 			"20m0s\n", "30m0s\n", "40m0s\n", "50m0s\n",
@@ -335,7 +336,7 @@ func TestTaskLogs_FollowingEndsWithTheTask(t *testing.T) {
 		w.down = true
 		time.AfterFunc(time.Hour, func() { w.set(func() { w.gone = true }) })
 		began := time.Now()
-		got := all(w.read(w.t.Context(), "x", base.LogQuery{Follow: true}))
+		got := all(w.read(w.t.Context(), "x", logline.Query{Follow: true}))
 		want := []string{"warning: incomplete log stream: node host-of-there is not available: it is down\n"}
 		if !slices.Equal(got, want) || time.Since(began) > time.Hour+time.Minute {
 			t.Errorf("after %v got %q, want %q", time.Since(began), got, want)
@@ -347,7 +348,7 @@ func TestTaskLogs_FollowingEndsAtItsTimeWithoutTheNode(t *testing.T) {
 	inBubble(t, nil, func(w *world) {
 		w.down = true
 		began := time.Now()
-		got := all(w.read(w.t.Context(), "x", base.LogQuery{Follow: true, Until: began.Add(time.Hour)}))
+		got := all(w.read(w.t.Context(), "x", logline.Query{Follow: true, Until: began.Add(time.Hour)}))
 		if took := time.Since(began); len(got) != 1 || took < time.Hour || took > time.Hour+time.Minute {
 			t.Errorf("after %v got %q", took, got)
 		}
@@ -356,7 +357,7 @@ func TestTaskLogs_FollowingEndsAtItsTimeWithoutTheNode(t *testing.T) {
 
 // The bubble fails if the node still reads the log when nobody does.
 func TestTaskLogs_NothingIsLeftWhenTheReaderGoes(t *testing.T) {
-	there := logs{"x": func(ctx context.Context, _ base.LogQuery, say func(string) bool) error {
+	there := logs{"x": func(ctx context.Context, _ logline.Query, say func(string) bool) error {
 		for say("again\n") {
 			select {
 			case <-time.After(time.Second):
@@ -372,7 +373,7 @@ func TestTaskLogs_NothingIsLeftWhenTheReaderGoes(t *testing.T) {
 				ctx, cancel := context.WithCancel(w.t.Context())
 				defer cancel()
 				n := 0
-				for line, err := range w.read(ctx, "x", base.LogQuery{Follow: true}) {
+				for line, err := range w.read(ctx, "x", logline.Query{Follow: true}) {
 					if err != nil && ctx.Err() == nil {
 						t.Error(err)
 					}
@@ -397,7 +398,7 @@ func TestServer_LimitsWhatItSends(t *testing.T) {
 	there := logs{"x": say(slices.Repeat([]string{strings.Repeat("y", 10<<10)}, lines)...)}
 	inBubble(t, there, func(w *world) {
 		began := time.Now()
-		if n := len(all(w.read(w.t.Context(), "x", base.LogQuery{}))); n != lines {
+		if n := len(all(w.read(w.t.Context(), "x", logline.Query{}))); n != lines {
 			t.Fatalf("got %d lines of %d", n, lines)
 		}
 		if took := time.Since(began); took < 3*time.Second || took > 5*time.Second {
@@ -409,7 +410,7 @@ func TestServer_LimitsWhatItSends(t *testing.T) {
 // A log that is not read on leaves room on a connection that it shares.
 func TestServer_SendsLittleAhead(t *testing.T) {
 	said := 0
-	there := logs{"x": func(_ context.Context, _ base.LogQuery, say func(string) bool) error {
+	there := logs{"x": func(_ context.Context, _ logline.Query, say func(string) bool) error {
 		for range 1000 {
 			if !say(strings.Repeat("z", 1<<10)) {
 				break
@@ -425,7 +426,7 @@ func TestServer_SendsLittleAhead(t *testing.T) {
 				c, err := w.connect(ctx, node)
 				return buffered(c), err
 			},
-		}).TaskLogs(w.t.Context(), &object.Task{ID: "x", NodeID: "there"}, base.LogQuery{}))
+		}).TaskLogs(w.t.Context(), &object.Task{ID: "x", NodeID: "there"}, logline.Query{}))
 		defer stop()
 		if _, err, ok := next(); !ok || err != nil {
 			t.Fatal(err)
@@ -506,7 +507,7 @@ func buffered(c net.Conn) net.Conn {
 }
 
 func TestServer_HasRoomForSoMany(t *testing.T) {
-	there := logs{"x": func(ctx context.Context, _ base.LogQuery, say func(string) bool) error {
+	there := logs{"x": func(ctx context.Context, _ logline.Query, say func(string) bool) error {
 		say("begun\n")
 		<-ctx.Done()
 		return ctx.Err()
@@ -519,13 +520,13 @@ func TestServer_HasRoomForSoMany(t *testing.T) {
 		var reading sync.WaitGroup
 		for range 48 {
 			reading.Go(func() {
-				if got := all(w.read(ctx, "x", base.LogQuery{})); len(got) == 0 || got[0] != "begun\n" {
+				if got := all(w.read(ctx, "x", logline.Query{})); len(got) == 0 || got[0] != "begun\n" {
 					t.Errorf("got %q", got)
 				}
 			})
 		}
 		time.Sleep(time.Second)
-		if got := all(w.read(ctx, "x", base.LogQuery{Follow: true})); len(got) != 1 || got[0] != "error: too many logs of the node are being read" {
+		if got := all(w.read(ctx, "x", logline.Query{Follow: true})); len(got) != 1 || got[0] != "error: too many logs of the node are being read" {
 			t.Errorf("one more: got %q", got)
 		}
 		cancel()
@@ -533,7 +534,7 @@ func TestServer_HasRoomForSoMany(t *testing.T) {
 		synctest.Wait()
 		ctx, cancel = context.WithTimeout(w.t.Context(), time.Second)
 		defer cancel()
-		if got := all(w.read(ctx, "x", base.LogQuery{})); len(got) == 0 || got[0] != "begun\n" {
+		if got := all(w.read(ctx, "x", logline.Query{})); len(got) == 0 || got[0] != "begun\n" {
 			t.Errorf("after they have gone: got %q", got)
 		}
 	})

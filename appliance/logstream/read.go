@@ -14,8 +14,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
+	"skep/exec/logline"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -57,19 +58,19 @@ func NewReader(cfg Config) *Reader { return &Reader{cfg: cfg} }
 // TaskLogs reads a task's log. If the node does not answer, the error is of the kind
 // unavailable and names the node. With q.Follow this error is a line on stderr instead, and
 // the log goes on when the node is back, until it ends or the task is removed.
-func (r *Reader) TaskLogs(ctx context.Context, task *object.Task, q base.LogQuery) iter.Seq2[base.LogLine, error] {
+func (r *Reader) TaskLogs(ctx context.Context, task *object.Task, q logline.Query) iter.Seq2[logline.Line, error] {
 	if task.NodeID == r.cfg.NodeID() {
 		return r.cfg.Local.TaskLogs(ctx, task, q)
 	}
 	if q.Follow {
 		return r.follow(ctx, task, q)
 	}
-	return func(yield func(base.LogLine, error) bool) { r.read(ctx, task, q)(yield) }
+	return func(yield func(logline.Line, error) bool) { r.read(ctx, task, q)(yield) }
 }
 
 // follow reads a log, and reads on when a node that did not answer is back.
-func (r *Reader) follow(ctx context.Context, task *object.Task, q base.LogQuery) iter.Seq2[base.LogLine, error] {
-	return func(yield func(base.LogLine, error) bool) {
+func (r *Reader) follow(ctx context.Context, task *object.Task, q logline.Query) iter.Seq2[logline.Line, error] {
+	return func(yield func(logline.Line, error) bool) {
 		warned := false // whether the client got the line that the node does not answer
 		for {
 			var broken error
@@ -89,14 +90,14 @@ func (r *Reader) follow(ctx context.Context, task *object.Task, q base.LogQuery)
 			case broken == nil:
 				return
 			case ctx.Err() != nil:
-				yield(base.LogLine{}, context.Cause(ctx))
+				yield(logline.Line{}, context.Cause(ctx))
 				return
 			case !errors.Is(broken, errUnavailable):
-				yield(base.LogLine{}, broken)
+				yield(logline.Line{}, broken)
 				return
 			case !warned:
 				warned = true
-				if !yield(base.Warning(time.Now(), broken), nil) {
+				if !yield(logline.Warning(time.Now(), broken), nil) {
 					return
 				}
 			}
@@ -128,8 +129,8 @@ func (r *Reader) awaitNode(ctx context.Context, task *object.Task, until time.Ti
 }
 
 // read reads a log from another node, without a retry.
-func (r *Reader) read(outer context.Context, task *object.Task, q base.LogQuery) iter.Seq2[base.LogLine, error] {
-	return func(yield func(base.LogLine, error) bool) {
+func (r *Reader) read(outer context.Context, task *object.Task, q logline.Query) iter.Seq2[logline.Line, error] {
+	return func(yield func(logline.Line, error) bool) {
 		ctx, cancel := context.WithCancelCause(outer)
 		defer cancel(nil)
 		// The watchdog ends the request if the next frame does not arrive in time.
@@ -137,7 +138,7 @@ func (r *Reader) read(outer context.Context, task *object.Task, q base.LogQuery)
 		defer watchdog.Stop()
 		conn, in, err := r.request(ctx, task, q)
 		if err != nil {
-			yield(base.LogLine{}, err)
+			yield(logline.Line{}, err)
 			return
 		}
 		buf, size, last := make([]byte, maxFrame), 0, q.Since
@@ -145,7 +146,7 @@ func (r *Reader) read(outer context.Context, task *object.Task, q base.LogQuery)
 			watchdog.Reset(frameTimeout)
 			f, n, err := readFrame(in, buf)
 			if errors.Is(err, errDecode) { // a retry would get the same frame
-				err, f = nil, &frame{Line: new(base.Warning(last, err))}
+				err, f = nil, &frame{Line: new(logline.Warning(last, err))}
 			}
 			if err == nil && f != nil && f.Line != nil {
 				acknowledge(conn, &size, n)
@@ -154,7 +155,7 @@ func (r *Reader) read(outer context.Context, task *object.Task, q base.LogQuery)
 			watchdog.Stop()
 			switch {
 			case err != nil:
-				yield(base.LogLine{}, r.broken(ctx, task.NodeID, "disconnected unexpectedly", err))
+				yield(logline.Line{}, r.broken(ctx, task.NodeID, "disconnected unexpectedly", err))
 				return
 			case f == nil:
 			case f.Line != nil:
@@ -163,7 +164,7 @@ func (r *Reader) read(outer context.Context, task *object.Task, q base.LogQuery)
 				}
 			default:
 				if f.Err != nil {
-					yield(base.LogLine{}, f.Err.Err())
+					yield(logline.Line{}, f.Err.Err())
 				}
 				return
 			}
@@ -191,9 +192,9 @@ var (
 
 // request requests a log, and returns the connection with a reader for its frames. The
 // connection is closed when ctx ends.
-func (r *Reader) request(ctx context.Context, task *object.Task, q base.LogQuery) (net.Conn, *bufio.Reader, error) {
+func (r *Reader) request(ctx context.Context, task *object.Task, q logline.Query) (net.Conn, *bufio.Reader, error) {
 	if name, down := r.cfg.Directory.Node(task.NodeID); down {
-		return nil, nil, base.Errorf(errUnavailable, "node %s is not available: it is down", name)
+		return nil, nil, errkind.Errorf(errUnavailable, "node %s is not available: it is down", name)
 	}
 	query, err := formatQuery(q)
 	if err != nil {
@@ -255,5 +256,5 @@ func (r *Reader) broken(ctx context.Context, node, what string, err error) error
 	case down:
 		err = errors.New("it is down")
 	}
-	return base.Errorf(errUnavailable, "node %s %s: %v", name, what, err)
+	return errkind.Errorf(errUnavailable, "node %s %s: %v", name, what, err)
 }

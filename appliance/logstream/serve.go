@@ -14,9 +14,10 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/time/rate"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
+	"skep/exec/logline"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -45,7 +46,7 @@ const (
 
 // Local reads the logs of a node's own tasks. It uses only the ID of the task.
 type Local interface {
-	TaskLogs(ctx context.Context, task *object.Task, q base.LogQuery) iter.Seq2[base.LogLine, error]
+	TaskLogs(ctx context.Context, task *object.Task, q logline.Query) iter.Seq2[logline.Line, error]
 }
 
 // Server serves the logs of this node's tasks to managers.
@@ -66,13 +67,13 @@ func (s *Server) Route(mux *http.ServeMux) {
 	mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 		q, err := parseQuery(r.URL.Query().Get("query"))
 		if err != nil {
-			control.Refuse(w, base.Errorf(errdefs.ErrInvalidArgument, "query of a log: %v", err))
+			control.Refuse(w, errkind.Errorf(errdefs.ErrInvalidArgument, "query of a log: %v", err))
 			return
 		}
 		select {
 		case s.slots <- struct{}{}:
 		default:
-			control.Refuse(w, base.Errorf(errdefs.ErrResourceExhausted, "too many logs of the node are being read"))
+			control.Refuse(w, errkind.Errorf(errdefs.ErrResourceExhausted, "too many logs of the node are being read"))
 			return
 		}
 		defer func() { <-s.slots }()
@@ -82,12 +83,12 @@ func (s *Server) Route(mux *http.ServeMux) {
 	})
 }
 
-func formatQuery(q base.LogQuery) (string, error) {
+func formatQuery(q logline.Query) (string, error) {
 	b, err := object.Encode(q)
 	return base64.RawURLEncoding.EncodeToString(b), err
 }
 
-func parseQuery(text string) (q base.LogQuery, err error) {
+func parseQuery(text string) (q logline.Query, err error) {
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil {
 		return q, err
@@ -97,7 +98,7 @@ func parseQuery(text string) (q base.LogQuery, err error) {
 
 // serve sends a log. It sends the end frame only if the log is complete or its error is in
 // that frame.
-func (s *Server) serve(w http.ResponseWriter, r *http.Request, q base.LogQuery) error {
+func (s *Server) serve(w http.ResponseWriter, r *http.Request, q logline.Query) error {
 	conn, rw, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		return err
@@ -181,7 +182,7 @@ func (s *sender) start() error {
 }
 
 // sendLine sends a line. It waits while [maxParts] parts are unacknowledged.
-func (s *sender) sendLine(ctx context.Context, line *base.LogLine) error {
+func (s *sender) sendLine(ctx context.Context, line *logline.Line) error {
 	if s.size >= part {
 		s.size = 0
 		select {

@@ -11,11 +11,11 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base/needs"
 	"skep/appliance/manager/enforcer"
 	"skep/appliance/manager/loop"
 	"skep/appliance/manager/scheduler"
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/object"
 )
 

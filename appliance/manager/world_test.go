@@ -18,9 +18,9 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"skep/appliance/agent"
-	"skep/appliance/base"
 	"skep/appliance/manager"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 	"skep/store/replica"
 	"skep/store/storetest"
@@ -53,7 +53,7 @@ func newWorld(tb testing.TB, dir string) *world {
 		log:   slog.New(slog.DiscardHandler),
 	}
 	w.store.Write(tb, func(tx *store.Tx) {
-		tx.Create(&object.Cluster{ID: base.NewID()})
+		tx.Create(&object.Cluster{ID: ident.NewID()})
 		tx.Create(storetest.Ingress())
 		n := &object.Node{}
 		n.ID, n.Description.Hostname, n.Spec.Role = "m", "m", swarm.NodeRoleManager

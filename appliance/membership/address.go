@@ -8,8 +8,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/net/link"
+	"skep/store/errkind"
 )
 
 const defaultPort = 2377
@@ -183,5 +183,5 @@ func hasPort(text string) bool {
 }
 
 func badAddress(format string, args ...any) error {
-	return base.Errorf(errdefs.ErrInvalidArgument, format, args...)
+	return errkind.Errorf(errdefs.ErrInvalidArgument, format, args...)
 }

@@ -11,9 +11,10 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/pki/join"
+	"skep/store/errkind"
+	"skep/store/pace"
 )
 
 // After a recovery or new leases, the managers may have addresses that no node knows. So a manager
@@ -62,7 +63,7 @@ func (h *managerRole) announce(ctx context.Context) {
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	text := fmt.Appendf(nil, announcement, h.cluster, h.currentIdentity().Epoch, own.Port())
 	led := time.Now()
-	for round, pause := 0, announcePeriod; base.Pause(ctx, pause) == nil; round++ {
+	for round, pause := 0, announcePeriod; pace.Pause(ctx, pause) == nil; round++ {
 		if h.member.Leader() != "" {
 			led = time.Now()
 		}
@@ -115,7 +116,7 @@ func broadcast(from netip.Addr, text []byte) {
 // followAnnouncements listens while the node has lost its managers.
 func (s *clusterSession) followAnnouncements(ctx context.Context) {
 	tried := map[netip.AddrPort]time.Time{}
-	for connected, lost := time.Now(), time.Now(); base.Pause(ctx, announcePeriod) == nil; {
+	for connected, lost := time.Now(), time.Now(); pace.Pause(ctx, announcePeriod) == nil; {
 		if s.agent.Connected() {
 			connected = time.Now()
 		} else {
@@ -212,11 +213,11 @@ func (s *clusterSession) rejoin(ctx context.Context, managers []string) (err err
 	}
 	for err == nil && !s.agent.Connected() {
 		if err = s.trouble(); err == nil {
-			err = base.Pause(ctx, minRetry)
+			err = pace.Pause(ctx, minRetry)
 		}
 	}
 	if err != nil {
-		return base.Errorf(errdefs.ErrUnavailable, `This node is already part of a swarm, and could not reconnect to it: %v. Use "docker swarm leave" to join as a new node.`, err)
+		return errkind.Errorf(errdefs.ErrUnavailable, `This node is already part of a swarm, and could not reconnect to it: %v. Use "docker swarm leave" to join as a new node.`, err)
 	}
 	return nil
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/fxamacker/cbor/v2"
 
-	"skep/appliance/base"
 	"skep/pki/backup"
 	"skep/pki/identity"
 	"skep/pki/seal"
 	"skep/store"
+	"skep/store/errkind"
 )
 
 // origin is the first value in a backup's stream. A saved snapshot follows it.
@@ -37,7 +37,7 @@ func (m *Membership) Backup(ctx context.Context, w io.Writer, passphrase seal.Se
 	snap, st := p.Snapshot(), m.cfg.Keys.State()
 	kind, key, err := backupKey(passphrase, snap.Cluster().UnlockKey)
 	if err != nil {
-		return base.Errorf(errdefs.ErrInvalidArgument, "%w", err)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "%w", err)
 	}
 	from := origin{Made: time.Now().Unix(), Node: st.NodeID}
 	if len(snap.Cluster().Spec.CAConfig.ExternalCAs) > 0 {

@@ -12,10 +12,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/appliance/agent"
-	"skep/appliance/base"
 	"skep/appliance/wire/control"
 	"skep/pki"
 	"skep/pki/identity"
+	"skep/store/pace"
 )
 
 var (
@@ -271,5 +271,5 @@ func (m *Membership) Suspect(node string, dead bool) {
 }
 
 func (s *clusterSession) requestRenewal() {
-	base.Signal(s.renewal)
+	pace.Signal(s.renewal)
 }

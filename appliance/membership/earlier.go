@@ -8,7 +8,7 @@ import (
 	"strings"
 	"syscall"
 
-	"skep/appliance/base"
+	"skep/store/durable"
 )
 
 // EarlierPrefix and a number name a directory with Raft data that the node does not use, and
@@ -71,6 +71,6 @@ func (m *Membership) keepEarlier(dir string) error {
 			return fmt.Errorf("set Raft data aside that the node does not use: %w", err)
 		}
 		m.cfg.Logger.Warn("set Raft data aside that the node does not use", "from", dir, "kept", to)
-		return base.SyncDir(m.cfg.Dir)
+		return durable.SyncDir(m.cfg.Dir)
 	}
 }

@@ -9,12 +9,13 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
-	"skep/appliance/config"
+	"skep/admin/config"
 	"skep/pki"
 	"skep/pki/identity"
 	"skep/pki/join"
 	"skep/pki/seal"
+	"skep/store/errkind"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -76,8 +77,8 @@ func newSwarm(req swarm.InitRequest, d swarm.NodeDescription, at addresses, now 
 	if err != nil {
 		return identity.State{}, err
 	}
-	id := identity.State{ClusterID: cluster.ID, NodeID: base.NewID(), Advertise: at.advertise.String()}
-	id.RaftID = base.NewID()
+	id := identity.State{ClusterID: cluster.ID, NodeID: ident.NewID(), Advertise: at.advertise.String()}
+	id.RaftID = ident.NewID()
 	if err = issueFirst(&id, cluster, now); err != nil {
 		return identity.State{}, err
 	}
@@ -107,7 +108,7 @@ func newCluster(req swarm.InitRequest, now time.Time) (*object.Cluster, error) {
 		return nil, err
 	}
 	c := &object.Cluster{
-		ID:           base.NewID(),
+		ID:           ident.NewID(),
 		Spec:         clusterSpec(req.Spec),
 		SubnetSize:   req.SubnetSize,
 		DataPathPort: req.DataPathPort,
@@ -121,19 +122,19 @@ func newCluster(req swarm.InitRequest, now time.Time) (*object.Cluster, error) {
 	}
 	c.JoinTokens.Worker, c.JoinTokens.Manager = join.Pair(root.Cert.Raw)
 	if err = pki.CheckExpiry(c.Spec.CAConfig.NodeCertExpiry); err != nil {
-		return nil, base.Errorf(errdefs.ErrInvalidArgument, "%v", err)
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}
 	if c.SubnetSize == 0 {
 		c.SubnetSize = defaultSubnetSize
 	}
 	if c.SubnetSize > 29 {
-		return nil, base.Errorf(errdefs.ErrInvalidArgument, "subnet size is out of range: %d", c.SubnetSize)
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "subnet size is out of range: %d", c.SubnetSize)
 	}
 	if c.DataPathPort == 0 {
 		c.DataPathPort = defaultDataPort
 	}
 	if c.DataPathPort < 1024 || c.DataPathPort > 49151 {
-		return nil, base.Errorf(errdefs.ErrInvalidArgument, "Datapath port number is not in valid range (1024-49151) : %d", c.DataPathPort)
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "Datapath port number is not in valid range (1024-49151) : %d", c.DataPathPort)
 	}
 	if c.DefaultAddrPool, err = addressPools(req.DefaultAddrPool, c.SubnetSize); err != nil {
 		return nil, err
@@ -146,13 +147,13 @@ func addressPools(pools []netip.Prefix, bits uint32) (out []string, err error) {
 	for i, pool := range pools {
 		switch {
 		case !pool.IsValid() || !pool.Addr().Is4():
-			return nil, base.Errorf(errdefs.ErrInvalidArgument, "invalid CIDR: %q. Address pools are of IPv4", pool)
+			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid CIDR: %q. Address pools are of IPv4", pool)
 		case uint32(pool.Bits()) > bits:
-			return nil, base.Errorf(errdefs.ErrInvalidArgument, "invalid CIDR: %q. Subnet size is too small for pool: %d", pool, bits)
+			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid CIDR: %q. Subnet size is too small for pool: %d", pool, bits)
 		}
 		for _, other := range pools[:i] {
 			if other.Overlaps(pool) {
-				return nil, base.Errorf(errdefs.ErrInvalidArgument, "invalid CIDR: %q. It overlaps %q", pool, other)
+				return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid CIDR: %q. It overlaps %q", pool, other)
 			}
 		}
 		out = append(out, pool.Masked().String())
@@ -188,7 +189,7 @@ func clusterSpec(s swarm.Spec) swarm.Spec {
 // allocator chooses its subnet.
 func ingressNetwork() *object.Network {
 	n := &object.Network{}
-	n.ID = base.NewID()
+	n.ID = ident.NewID()
 	n.Spec.Name, n.Spec.Labels = "ingress", map[string]string{}
 	n.Spec.DriverConfiguration = &swarm.Driver{}
 	n.Spec.IPAMOptions = &swarm.IPAMOptions{}

@@ -10,9 +10,10 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/pki"
 	"skep/store"
+	"skep/store/errkind"
+	"skep/store/pace"
 	"skep/store/replica"
 )
 
@@ -26,7 +27,7 @@ func (m *Membership) Init(ctx context.Context, req swarm.InitRequest) (string, e
 		return s.node, m.force(ctx, s, addressesOf(req))
 	}
 	if req.ForceNewCluster && m.isMember() {
-		return "", base.Errorf(errdefs.ErrUnavailable, "This node is starting: its swarm is not open yet. Try again in a moment.")
+		return "", errkind.Errorf(errdefs.ErrUnavailable, "This node is starting: its swarm is not open yet. Try again in a moment.")
 	}
 	if err := m.checkFree(); err != nil {
 		return "", err
@@ -49,7 +50,7 @@ func (m *Membership) Init(ctx context.Context, req swarm.InitRequest) (string, e
 func canListen(ctx context.Context, a netip.AddrPort) error {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", a.String())
 	if err != nil {
-		return base.Errorf(errdefs.ErrInvalidArgument, "%v", err)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}
 	return l.Close()
 }
@@ -57,7 +58,7 @@ func canListen(ctx context.Context, a netip.AddrPort) error {
 // checkFree returns an error while the node is in a swarm or joins one.
 func (m *Membership) checkFree() error {
 	if m.isMember() || m.session.Load() != nil || m.trying.Load() != nil {
-		return base.Errorf(errdefs.ErrUnavailable, `This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.`)
+		return errkind.Errorf(errdefs.ErrUnavailable, `This node is already part of a swarm. Use "docker swarm leave" to leave this swarm and join another one.`)
 	}
 	return nil
 }
@@ -92,7 +93,7 @@ func (m *Membership) Join(ctx context.Context, req swarm.JoinRequest) error {
 	defer cancel()
 	err = m.ask(ctx, &call{join: j, reply: make(chan error, 1)})
 	if errors.Is(err, context.DeadlineExceeded) {
-		return base.Errorf(errdefs.ErrUnavailable, "%s", `Timeout was reached before node joined. The attempt to join the swarm will continue in the background. Use the "docker info" command to see the current swarm status of your node.`+m.joinProgress())
+		return errkind.Errorf(errdefs.ErrUnavailable, "%s", `Timeout was reached before node joined. The attempt to join the swarm will continue in the background. Use the "docker info" command to see the current swarm status of your node.`+m.joinProgress())
 	}
 	return err
 }
@@ -127,7 +128,7 @@ func (m *Membership) joinProgress() string {
 // manager alone.
 func (m *Membership) force(ctx context.Context, s *clusterSession, as requestedAddresses) error {
 	if !s.isManager() {
-		return base.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. A swarm can be recovered only from what a manager has of it.")
+		return errkind.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. A swarm can be recovered only from what a manager has of it.")
 	}
 	if _, err := m.addresses(as); err != nil {
 		return err
@@ -146,7 +147,7 @@ func (m *Membership) force(ctx context.Context, s *clusterSession, as requestedA
 	}
 	next := m.session.Load()
 	for ; next == nil; next = m.session.Load() {
-		if err := base.Pause(ctx, minRetry); err != nil {
+		if err := pace.Pause(ctx, minRetry); err != nil {
 			return err
 		}
 	}
@@ -154,7 +155,7 @@ func (m *Membership) force(ctx context.Context, s *clusterSession, as requestedA
 	case <-next.accepted:
 		return nil
 	case <-next.ended:
-		return base.Errorf(errdefs.ErrUnavailable, "the node stopped")
+		return errkind.Errorf(errdefs.ErrUnavailable, "the node stopped")
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
@@ -239,23 +240,23 @@ func (m *Membership) Replica() (*store.Snapshot, error) {
 // manager returns the manager role, or an error that says why there is none.
 func (m *Membership) manager() (*managerRole, error) {
 	if m.starting() {
-		return nil, base.Errorf(errdefs.ErrUnavailable, "This manager is starting, and has no leader yet. Try again in a moment.")
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "This manager is starting, and has no leader yet. Try again in a moment.")
 	}
 	s := m.session.Load()
 	if s == nil {
-		return nil, base.Errorf(errdefs.ErrUnavailable, `This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.`)
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, `This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.`)
 	}
 	h := s.role.Load()
 	switch unfit, _ := s.unfit.get(); {
 	case h == nil && isFull(unfit):
-		return nil, base.Errorf(errdefs.ErrUnavailable, "%v", unfit)
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "%v", unfit)
 	case h == nil && !s.isManager():
-		return nil, base.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.")
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.")
 	case h != nil && !h.isReady() && h.member.Leader() == "" && len(h.member.Members()) > 1:
 		// Only a leader knows which of this replica's last entries are committed.
 		return nil, replica.NoLeader()
 	case h == nil || !h.isReady():
-		return nil, base.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. Manager is being prepared or has trouble connecting to the cluster.")
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. Manager is being prepared or has trouble connecting to the cluster.")
 	}
 	return h, nil
 }

@@ -9,13 +9,14 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/manager/ca"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/pki"
 	"skep/pki/identity"
 	"skep/pki/join"
+	"skep/store/errkind"
+	"skep/store/pace"
 )
 
 const (
@@ -49,10 +50,10 @@ func (m *Membership) joiningOf(req swarm.JoinRequest) (*joining, error) {
 		requested: requestedAddresses{req.ListenAddr, req.AdvertiseAddr, req.DataPathAddr},
 	}
 	if req.JoinToken == "" {
-		return nil, base.Errorf(errdefs.ErrInvalidArgument, "A valid join token is necessary to join this cluster")
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "A valid join token is necessary to join this cluster")
 	}
 	if _, err := join.Parse(req.JoinToken); err != nil {
-		return nil, base.Errorf(errdefs.ErrInvalidArgument, "%v", err)
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}
 	if _, err := m.addressesFor(j.requested, j.managers[0]); err != nil {
 		return nil, err
@@ -96,7 +97,7 @@ func (m *Membership) join(ctx context.Context, j *joining) error {
 		}
 		a.problem.set(err)
 		m.cfg.Logger.WarnContext(ctx, "could not join the swarm", "managers", j.managers, "err", err)
-		if err := base.Pause(ctx, retry); err != nil {
+		if err := pace.Pause(ctx, retry); err != nil {
 			return err
 		}
 	}
@@ -125,7 +126,7 @@ func (m *Membership) joinOnce(ctx context.Context, j *joining) error {
 	}
 	token, err := join.Parse(text)
 	if err != nil {
-		return base.Errorf(errdefs.ErrInvalidArgument, "%v", err)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}
 	var errs []error
 	tried := map[string]bool{}

@@ -18,11 +18,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/pki"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -35,8 +35,8 @@ func (w *world) serve(m *node, name, on string) *object.Task {
 		w.Fatal(err)
 	}
 	secret, config := &object.Secret{}, &object.Config{}
-	secret.ID, secret.Spec.Name, secret.Spec.Data = base.NewID(), "secret-"+name, []byte("the secret of "+name)
-	config.ID, config.Spec.Name, config.Spec.Data = base.NewID(), "config-"+name, []byte("the config of "+name)
+	secret.ID, secret.Spec.Name, secret.Spec.Data = ident.NewID(), "secret-"+name, []byte("the secret of "+name)
+	config.ID, config.Spec.Name, config.Spec.Data = ident.NewID(), "config-"+name, []byte("the config of "+name)
 	spec := swarm.ServiceSpec{Mode: swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: new(uint64(1))}}}
 	spec.Name = name
 	for n := range p.Snapshot().Nodes.All() {

@@ -9,8 +9,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -27,11 +27,11 @@ func (m *Membership) Leave(ctx context.Context, force bool) error {
 	}
 	s := m.session.Load()
 	if s == nil {
-		return base.Errorf(errdefs.ErrUnavailable, "This node is not part of a swarm")
+		return errkind.Errorf(errdefs.ErrUnavailable, "This node is not part of a swarm")
 	}
 	if h := s.role.Load(); h != nil {
 		if !force {
-			return base.Errorf(errdefs.ErrUnavailable, "%s", h.leaveWarning(ctx))
+			return errkind.Errorf(errdefs.ErrUnavailable, "%s", h.leaveWarning(ctx))
 		}
 		if h.demoteBeforeLeaving(ctx) {
 			s.sendLeave(ctx)

@@ -9,7 +9,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
-	"skep/appliance/base"
 	"skep/appliance/manager"
 	"skep/appliance/manager/ca"
 	"skep/appliance/manager/roles"
@@ -19,6 +18,7 @@ import (
 	"skep/pki/identity"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/pace"
 	"skep/store/replica"
 )
 
@@ -94,7 +94,7 @@ func (s *clusterSession) runManagerRole(ctx context.Context) error {
 				s.cfg.Logger.ErrorContext(ctx, "cannot be a manager", "err", err)
 			}
 			s.unfit.set(err)
-			_ = base.Pause(ctx, maxRetry) // or ctx has ended
+			_ = pace.Pause(ctx, maxRetry) // or ctx has ended
 		default:
 			return err
 		}
@@ -141,7 +141,7 @@ func (h *managerRole) watchForRecovery(ctx context.Context, end context.CancelCa
 				return nil
 			}
 		}
-		if base.Pause(ctx, recoveryPeriod) != nil {
+		if pace.Pause(ctx, recoveryPeriod) != nil {
 			return nil
 		}
 	}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/config"
 	"skep/appliance/agent"
-	"skep/appliance/config"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/net/presence"

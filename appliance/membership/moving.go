@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"skep/appliance/base"
 	"skep/pki/identity"
+	"skep/store/pace"
 )
 
 // errMoved ends a cluster session because the node has another address. The next one begins at once.
@@ -24,7 +24,7 @@ func (s *clusterSession) followAddress(ctx context.Context) error {
 	if links, err := s.cfg.Links(); err == nil && hasAddress(links, first.advertise.Addr()) {
 		s.hadAddress.Store(true)
 	}
-	for base.Pause(ctx, addressLook) == nil {
+	for pace.Pause(ctx, addressLook) == nil {
 		now, err := s.currentAddresses(ctx, s.cfg.Keys.State())
 		if err != nil || now.advertise == first.advertise {
 			continue

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // fileRetry is the pause before the node file's init is tried again: a card may get its address late.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/store"
+	"skep/store/errkind"
 )
 
 // peers are the known managers, and which of them is believed to lead.
@@ -157,7 +157,7 @@ func onLeader[T any](ctx context.Context, p *peers, ask func(context.Context, wi
 	}
 	var none T
 	if len(errs) == 0 {
-		return none, base.Errorf(errdefs.ErrUnavailable, "no manager of the swarm is known")
+		return none, errkind.Errorf(errdefs.ErrUnavailable, "no manager of the swarm is known")
 	}
 	return none, errors.Join(errs...)
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
+	"skep/store/errkind"
 )
 
 // NodeID returns the node's ID in its swarm, "" if it is in none.
@@ -34,7 +34,7 @@ func (m *Membership) Dialer() *control.Dialer { return m.bulk }
 func (m *Membership) Leader() (wire.Peer, error) {
 	s := m.session.Load()
 	if s == nil {
-		return wire.Peer{}, base.Errorf(errdefs.ErrNotFound, "This node is not part of a swarm")
+		return wire.Peer{}, errkind.Errorf(errdefs.ErrNotFound, "This node is not part of a swarm")
 	}
 	if h := s.role.Load(); h != nil {
 		if leader := h.member.Leader(); leader != "" {
@@ -44,7 +44,7 @@ func (m *Membership) Leader() (wire.Peer, error) {
 	for _, p := range s.peers.inOrder() {
 		return p, nil
 	}
-	return wire.Peer{}, base.Errorf(errdefs.ErrUnavailable, "no manager of the swarm is known")
+	return wire.Peer{}, errkind.Errorf(errdefs.ErrUnavailable, "no manager of the swarm is known")
 }
 
 // Leading returns nil while this node leads its swarm, and else [control.NotLeader].

@@ -10,8 +10,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/pki/identity"
+	"skep/store/errkind"
+	"skep/store/pace"
 )
 
 // LackedAddress is an address that the node advertises and its machine does not have.
@@ -57,20 +58,20 @@ func (m *Membership) Readdress(ctx context.Context, advertise string, managers [
 			return err
 		}
 		for was := s; (s == nil || s == was) && m.isMember(); s = m.session.Load() {
-			if err := base.Pause(ctx, minRetry); err != nil {
+			if err := pace.Pause(ctx, minRetry); err != nil {
 				return err
 			}
 		}
 	}
 	if s == nil {
-		return base.Errorf(errdefs.ErrUnavailable, "This node is not part of a swarm")
+		return errkind.Errorf(errdefs.ErrUnavailable, "This node is not part of a swarm")
 	}
 	for _, addr := range managers {
 		bounded, cancel := context.WithTimeout(ctx, answerTimeout)
 		err := s.tryManager(bounded, withPort(addr))
 		cancel()
 		if err != nil {
-			return base.Errorf(errdefs.ErrUnavailable, "no manager of this swarm answers at %s: %v", addr, err)
+			return errkind.Errorf(errdefs.ErrUnavailable, "no manager of this swarm answers at %s: %v", addr, err)
 		}
 	}
 	return nil
@@ -80,7 +81,7 @@ func (m *Membership) Readdress(ctx context.Context, advertise string, managers [
 // addresses of the control port and the data path follow if they were the advertised one.
 func (s *clusterSession) advertiseAs(ctx context.Context, text string) error {
 	if s.cfg.File.Advertise != "" {
-		return base.Errorf(errdefs.ErrInvalidArgument, "the node file sets this node's address: change swarm.advertise with skep node-file edit")
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "the node file sets this node's address: change swarm.advertise with skep node-file edit")
 	}
 	old, err := s.currentAddresses(ctx, s.cfg.Keys.State())
 	if err != nil {

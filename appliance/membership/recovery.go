@@ -9,9 +9,9 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/pki/identity"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 	"skep/store/replica"
 )
@@ -31,7 +31,7 @@ func (m *Membership) recover(ctx context.Context, why error) error {
 		as = f.as
 	}
 	st := m.cfg.Keys.State()
-	to := base.NewID()
+	to := ident.NewID()
 	err := replica.Recover(ctx, m.replica(st.RaftID, st), m.replica(to, st))
 	for _, aside := range m.replicasAside(st) {
 		if err != nil { // its replacement never got the state

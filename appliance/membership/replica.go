@@ -8,13 +8,13 @@ import (
 	"os"
 	"strings"
 
-	"skep/appliance/base"
 	"skep/appliance/manager"
 	"skep/appliance/manager/ca"
 	"skep/appliance/manager/standalone"
 	"skep/appliance/wire/control"
 	"skep/pki/identity"
 	"skep/pki/seal"
+	"skep/store/ident"
 	"skep/store/replica"
 )
 
@@ -97,7 +97,7 @@ func (s *clusterSession) listen(ctx context.Context) (net.Listener, error) {
 	}
 	id := st.RaftID
 	if id == "" {
-		id = base.NewID()
+		id = ident.NewID()
 		if err = os.MkdirAll(s.replicaDir(id), 0o700); err != nil {
 			return nil, fmt.Errorf("make replica: %w", err)
 		}

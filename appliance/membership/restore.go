@@ -11,13 +11,14 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sync/errgroup"
 
-	"skep/appliance/base"
 	"skep/appliance/manager/ca"
 	"skep/appliance/wire/control"
 	"skep/pki/backup"
 	"skep/pki/identity"
 	"skep/pki/seal"
 	"skep/store"
+	"skep/store/errkind"
+	"skep/store/ident"
 	"skep/store/replica"
 )
 
@@ -34,7 +35,7 @@ type restoring struct {
 // node takes the ID of one of the former managers.
 func (m *Membership) Restore(ctx context.Context, file io.Reader, o backup.RestoreOptions) (backup.Summary, error) {
 	if !o.DryRun && m.checkFree() != nil {
-		return backup.Summary{}, base.Errorf(errdefs.ErrConflict,
+		return backup.Summary{}, errkind.Errorf(errdefs.ErrConflict,
 			`This node is already part of a swarm. Restore the backup on a new node, or after "docker swarm leave --force" on this one.`)
 	}
 	b, err := readBackup(file, o.Key)
@@ -42,7 +43,7 @@ func (m *Membership) Restore(ctx context.Context, file io.Reader, o backup.Resto
 		err = errors.New("the backup is damaged or incomplete: take another copy of it")
 	}
 	if err != nil {
-		return backup.Summary{}, base.Errorf(errdefs.ErrInvalidArgument, "%w", err)
+		return backup.Summary{}, errkind.Errorf(errdefs.ErrInvalidArgument, "%w", err)
 	}
 	summary := b.summary()
 	if o.DryRun {
@@ -75,7 +76,7 @@ func (m *Membership) prepareRestore(ctx context.Context, b *savedSwarm, as reque
 	self := replacedManager(snap, b.Node, at)
 	index, epoch := restorePoint(snap, now)
 	id := identity.State{
-		ClusterID: snap.Cluster().ID, NodeID: self.ID, RaftID: base.NewID(), Epoch: epoch, Roots: ca.Roots(&snap.Cluster().RootCA),
+		ClusterID: snap.Cluster().ID, NodeID: self.ID, RaftID: ident.NewID(), Epoch: epoch, Roots: ca.Roots(&snap.Cluster().RootCA),
 		Advertise: at.advertise.String(), ListenAs: as.listen, AdvertiseAs: as.advertise, DataPathAs: as.dataPath,
 	}
 	authority := ca.New(ca.Config{
@@ -112,7 +113,7 @@ func checkGone(ctx context.Context, id identity.State, managers []backup.Manager
 	for _, p := range managers {
 		g.Go(func() error {
 			if _, gone := self.Identify(ctx, p.Addr); gone == nil {
-				return base.Errorf(errdefs.ErrConflict, `a manager of this swarm still runs at %s: let this node join it, `+
+				return errkind.Errorf(errdefs.ErrConflict, `a manager of this swarm still runs at %s: let this node join it, `+
 					`after "docker swarm init --force-new-cluster" there if it has no quorum. To go back to the backup, stop all managers first`, p.Addr)
 			}
 			return nil

@@ -6,9 +6,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
+	"skep/store/errkind"
 )
 
 // AttachStandalone requests addresses on a network for a standalone container.
@@ -40,9 +40,9 @@ func callLeader[Req, Resp any](ctx context.Context, m *Membership, path string, 
 	switch {
 	case s != nil:
 	case m.isMember():
-		return nil, base.Errorf(errdefs.ErrUnavailable, "the node is not back in its swarm yet")
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "the node is not back in its swarm yet")
 	default:
-		return nil, base.Errorf(errdefs.ErrNotFound, "This node is not part of a swarm")
+		return nil, errkind.Errorf(errdefs.ErrNotFound, "This node is not part of a swarm")
 	}
 	if h := s.role.Load(); h != nil && h.member.Leading() {
 		return here(h)
@@ -56,7 +56,7 @@ func callLeader[Req, Resp any](ctx context.Context, m *Membership, path string, 
 		return reply, err
 	})
 	if err != nil {
-		return nil, base.Errorf(errdefs.ErrUnavailable, "no manager of the swarm answers: %v", err)
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "no manager of the swarm answers: %v", err)
 	}
 	return reply, errors.Join(err, no)
 }

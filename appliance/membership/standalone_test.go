@@ -8,9 +8,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -23,7 +23,7 @@ func (n *node) addNetwork(name string, attachable bool) {
 	}
 	tx := store.Begin(p.Snapshot())
 	o := &object.Network{}
-	o.ID = base.NewID()
+	o.ID = ident.NewID()
 	o.Spec = swarm.NetworkSpec{DriverConfiguration: &swarm.Driver{Name: "overlay"}, Attachable: attachable, Scope: "swarm", IPAMOptions: &swarm.IPAMOptions{}}
 	o.Spec.Name = name
 	o.IPAMOptions = &swarm.IPAMOptions{Driver: swarm.Driver{Name: "default"}}
@@ -34,7 +34,7 @@ func (n *node) addNetwork(name string, attachable bool) {
 }
 
 func attachmentOn(name string) *wire.AttachmentRequest {
-	return &wire.AttachmentRequest{ID: base.NewID(), ContainerID: strings.Repeat("c", 64), Name: "box", Network: name}
+	return &wire.AttachmentRequest{ID: ident.NewID(), ContainerID: strings.Repeat("c", 64), Name: "box", Network: name}
 }
 
 // A container of a worker, of a follower and of the leader gets its place, and

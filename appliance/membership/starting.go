@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"skep/appliance/base"
+	"skep/store/pace"
 )
 
 const (
@@ -33,7 +33,7 @@ func (m *Membership) starting() bool {
 // awaitStart waits while the manager starts, so that no client is told that it is none.
 func (m *Membership) awaitStart(ctx context.Context) {
 	for m.starting() {
-		if base.Pause(ctx, startLook) != nil {
+		if pace.Pause(ctx, startLook) != nil {
 			return
 		}
 	}

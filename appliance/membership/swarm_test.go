@@ -16,8 +16,8 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/config"
 	"skep/appliance/agent"
-	"skep/appliance/config"
 	"skep/appliance/membership"
 	"skep/pki/identity"
 	"skep/store"

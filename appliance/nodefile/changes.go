@@ -4,8 +4,8 @@ import (
 	"reflect"
 	"slices"
 
+	"skep/admin/config"
 	"skep/admin/machine"
-	"skep/appliance/config"
 )
 
 // key is a part of the node file, with the effect of changing it.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // A field that keysOf lacks would be stored, and never take effect.

@@ -8,14 +8,15 @@ import (
 	"slices"
 	"time"
 
-	"skep/appliance/base"
-	"skep/appliance/config"
+	"skep/admin/config"
+	"skep/store/durable"
+	"skep/store/plaintext"
 )
 
 // Replace makes a text the node file, with files by their paths, without a trial. The present ones
 // stay in the history.
 func (s *Store) Replace(text []byte, files map[string][]byte, by string) error {
-	_, err := s.commit(revision{By: by, Text: config.PlainText(text), Files: files})
+	_, err := s.commit(revision{By: by, Text: plaintext.Normalize(text), Files: files})
 	return err
 }
 
@@ -78,7 +79,7 @@ func (s *Store) finish(r revision) (stored bool, err error) {
 	}
 	if err != nil {
 		_ = s.putFiles(r.Replaced) // as far as that is possible
-		return false, errors.Join(err, os.Remove(pending), base.SyncDir(s.History))
+		return false, errors.Join(err, os.Remove(pending), durable.SyncDir(s.History))
 	}
 	// Renaming needs no room. Saving again only drops the copies of the files.
 	r.Files = nil

@@ -15,9 +15,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"skep/admin/config"
 	"skep/admin/machine"
-	"skep/appliance/base"
-	"skep/appliance/config"
+	"skep/store/errkind"
+	"skep/store/plaintext"
 )
 
 // draft is the file that a change asks for.
@@ -34,7 +35,7 @@ func digest(text []byte) string {
 }
 
 func invalid(format string, args ...any) error {
-	return base.Errorf(errdefs.ErrInvalidArgument, format, args...)
+	return errkind.Errorf(errdefs.ErrInvalidArgument, format, args...)
 }
 
 // draft returns the result of a change. Its text parses.
@@ -43,12 +44,12 @@ func (s *Store) draft(c machine.Change) (d draft, err error) {
 		return d, err
 	}
 	if c.Base != "" && c.Base != digest(d.former) {
-		return d, base.Errorf(errdefs.ErrConflict, "the node file was changed meanwhile: begin again with skep node-file edit")
+		return d, errkind.Errorf(errdefs.ErrConflict, "the node file was changed meanwhile: begin again with skep node-file edit")
 	}
 	history, name := s.revisions(), cmp.Or(c.Name, s.Name)
 	switch {
 	case c.Text != nil && c.Patch == nil && c.Rollback == nil:
-		d.text = config.PlainText([]byte(*c.Text))
+		d.text = plaintext.Normalize([]byte(*c.Text))
 	case c.Patch != nil && c.Text == nil && c.Rollback == nil:
 		d.text, err = config.Patch(d.former, []byte(*c.Patch))
 		name = s.Name + " with the patch"

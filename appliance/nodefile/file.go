@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"skep/admin/config"
 	"skep/admin/machine"
-	"skep/appliance/base"
-	"skep/appliance/config"
+	"skep/store/pace"
 )
 
 // Node is the node that a file configures.
@@ -83,7 +83,7 @@ func (f *File) AwaitKept(ctx context.Context) error {
 		if t == nil {
 			return nil
 		}
-		if err := base.Pause(ctx, time.Second); err != nil {
+		if err := pace.Pause(ctx, time.Second); err != nil {
 			return err
 		}
 	}

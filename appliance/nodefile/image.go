@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // OnImage returns the store of the OS image, for a node file on the partition SWARM-CONFIG. The

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // moved returns the tcp addresses at which a client may find the node after a change, if the

@@ -12,9 +12,9 @@ import (
 	"github.com/aymanbagabas/go-udiff"
 	"github.com/containerd/errdefs"
 
+	"skep/admin/config"
 	"skep/admin/machine"
-	"skep/appliance/base"
-	"skep/appliance/config"
+	"skep/store/errkind"
 )
 
 // propose checks a change and stages its trial, which begins with [File.begin].
@@ -23,7 +23,7 @@ func (f *File) propose(ctx context.Context, c machine.Change, by string) (machin
 		return machine.Plan{}, nil, invalid("a trial of %v; want from 1s to %v", c.Trial, machine.MaxTrial)
 	}
 	if f.trial != nil {
-		return machine.Plan{}, nil, base.Errorf(errdefs.ErrConflict,
+		return machine.Plan{}, nil, errkind.Errorf(errdefs.ErrConflict,
 			"a change by %s is on trial for %v more: wait, or keep it with skep node-file confirm", f.trial.By, f.trial.left().Round(time.Second))
 	}
 	d, err := f.store.draft(c)
@@ -95,10 +95,10 @@ func (f *File) waiting(ctx context.Context) string {
 func (f *File) confirm(ctx context.Context, id string) error {
 	t := f.trial
 	if t == nil || id != "" && id != t.ID {
-		return base.Errorf(errdefs.ErrNotFound, "no such change is on trial: it was kept or taken back; see skep node-file history")
+		return errkind.Errorf(errdefs.ErrNotFound, "no such change is on trial: it was kept or taken back; see skep node-file history")
 	}
 	if why := f.waiting(ctx); why != "" {
-		return base.Errorf(errdefs.ErrUnavailable, "%s", why)
+		return errkind.Errorf(errdefs.ErrUnavailable, "%s", why)
 	}
 	stored, err := f.store.commit(revision{By: t.By, Text: t.Text, Files: t.Files, Good: true})
 	if !stored {

@@ -15,8 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"skep/admin/config"
 	"skep/admin/machine"
-	"skep/appliance/config"
 	"skep/appliance/nodefile"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strconv"
 
 	"skep/admin"
+	"skep/admin/config"
 	"skep/admin/machine"
-	"skep/appliance/config"
 )
 
 // Routes returns the routes of the node file. All are for admins.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"skep/admin/machine"
-	"skep/appliance/base"
+	"skep/store/pace"
 )
 
 // ErrRestart is the error of [File.Run] when the process has to start again.
@@ -26,7 +26,7 @@ func (f *File) Run(ctx context.Context) error {
 	for {
 		left, err := f.step(ctx)
 		if err != nil {
-			return errors.Join(err, base.Pause(ctx, replyTime))
+			return errors.Join(err, pace.Pause(ctx, replyTime))
 		}
 		var deadline <-chan time.Time
 		if left > 0 {

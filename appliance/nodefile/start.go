@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"skep/admin/config"
 	"skep/admin/machine"
-	"skep/appliance/config"
 )
 
 // handoverName is the file in the run directory that a process leaves for the next one.

@@ -19,8 +19,8 @@ import (
 	"slices"
 	"time"
 
-	"skep/appliance/base"
-	"skep/appliance/config"
+	"skep/admin/config"
+	"skep/store/durable"
 )
 
 const (
@@ -175,5 +175,5 @@ func replace(path string, content []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	return base.ReplaceFile(path, content, mode)
+	return durable.ReplaceFile(path, content, mode)
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // stagedDir is the directory in the run directory with the files of trials.

@@ -15,7 +15,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 
-	"skep/appliance/base/needs"
+	"skep/store/needs"
 )
 
 // Busybox is an image of Debian's static busybox: /bin with all its applets,

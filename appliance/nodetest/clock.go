@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/base/needs"
+	"skep/store/needs"
 )
 
 // Linux has no namespace for the wall clock, and a static program loads no library that could fake

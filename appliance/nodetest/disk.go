@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base/needs"
+	"skep/store/needs"
 )
 
 // mountSmallDisk gives the data directory a file system of its own, which outlives the machine's power.

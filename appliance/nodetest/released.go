@@ -9,7 +9,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"skep/appliance/base/needs"
+	"skep/store/needs"
 )
 
 // cmdReleased makes machines whose nodes are of a released commit.

@@ -24,7 +24,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base/needs"
+	"skep/store/needs"
 )
 
 // ready bounds how long a node may take to answer /skep/health.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"skep/appliance/base/needs"
+	"skep/store/needs"
 )
 
 // Member is the node file of a node of a [Swarm] that founds or joins the swarm by

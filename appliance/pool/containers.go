@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"skep/admin/engine"
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // document is a node's object in JSON. It keeps the fields of every version of the API.
@@ -35,7 +35,7 @@ func (p *Pool) onContainer(w http.ResponseWriter, r *http.Request) error {
 func (p *Pool) onExec(w http.ResponseWriter, r *http.Request) error {
 	node, _, ok := strings.Cut(r.PathValue("id"), "-")
 	if !ok || node == "" {
-		return base.Errorf(errdefs.ErrNotFound, "No such exec instance: %s", r.PathValue("id"))
+		return errkind.Errorf(errdefs.ErrNotFound, "No such exec instance: %s", r.PathValue("id"))
 	}
 	nodes, err := p.nodes(node)
 	if err != nil {

@@ -16,9 +16,10 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine"
-	"skep/appliance/base"
 	"skep/appliance/manager/scheduler"
+	"skep/exec/taskerr"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -28,7 +29,7 @@ func (p *Pool) createContainer(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	s, err := parseSpec(body, base.NewID(), query.Get("name"), query.Get("platform"))
+	s, err := parseSpec(body, ident.NewID(), query.Get("name"), query.Get("platform"))
 	if err != nil {
 		return err
 	}
@@ -86,7 +87,7 @@ func (p *Pool) create(ctx context.Context, v view, s *spec, pull bool) (*object.
 		switch {
 		case n == nil:
 			return nil, created, cmp.Or(refused, err)
-		case err == nil || !base.Untrusted(err.Error()):
+		case err == nil || !taskerr.Untrusted(err.Error()):
 			return n, created, err
 		}
 		refused = cmp.Or(refused, err)
@@ -150,7 +151,7 @@ func (p *Pool) claim(v view, s *spec) (*claim, error) {
 	defer p.mu.Unlock()
 	hosts := withClaims(v, p.claims)
 	for try := 0; s.name == ""; try++ {
-		if name := base.RandomName(try); checkName(hosts, name) == nil {
+		if name := ident.RandomName(try); checkName(hosts, name) == nil {
 			s.name = name
 		}
 	}

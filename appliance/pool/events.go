@@ -12,8 +12,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 
-	"skep/appliance/base"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 // stream is a reply of values in JSON that several goroutines write to.
@@ -62,7 +62,7 @@ func (p *Pool) events(w http.ResponseWriter, r *http.Request) error {
 			feed.readers.Wait()
 			return nil
 		}
-		if err := base.Pause(ctx, 2*time.Second); err != nil {
+		if err := pace.Pause(ctx, 2*time.Second); err != nil {
 			return err
 		}
 	}

@@ -17,8 +17,8 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine"
-	"skep/appliance/base"
 	"skep/appliance/manager/scheduler"
+	"skep/store/errkind"
 )
 
 const (
@@ -68,7 +68,7 @@ func (p *Pool) nodeRoutes() []admin.Route {
 	if p.cfg.Exclude {
 		for i := range routes {
 			routes[i].Handler = p.api.Handle(func(http.ResponseWriter, *http.Request) error {
-				return base.Errorf(errdefs.ErrUnavailable, "the node is not part of the pool (%s)", excludeKey)
+				return errkind.Errorf(errdefs.ErrUnavailable, "the node is not part of the pool (%s)", excludeKey)
 			})
 		}
 	}

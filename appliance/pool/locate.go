@@ -6,7 +6,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -113,17 +113,17 @@ func missing[T any](answers []answer[T], text string) error {
 	}
 	switch len(silent) {
 	case 0:
-		return base.Errorf(errdefs.ErrNotFound, "%s", text)
+		return errkind.Errorf(errdefs.ErrNotFound, "%s", text)
 	case len(answers):
 		return answers[0].err
 	}
-	return base.Errorf(errdefs.ErrNotFound, "%s (not available: %s)", text, strings.Join(silent, ", "))
+	return errkind.Errorf(errdefs.ErrNotFound, "%s (not available: %s)", text, strings.Join(silent, ", "))
 }
 
 // checkName refuses a name that a container on any node has.
 func checkName(hosts []host, name string) error {
 	if found := selectContainers(hosts, func(c containerInfo) bool { return c.Name == name }); len(found) > 0 {
-		return base.Errorf(errdefs.ErrConflict, "Conflict. The container name %q is already in use on node %s. "+
+		return errkind.Errorf(errdefs.ErrConflict, "Conflict. The container name %q is already in use on node %s. "+
 			"You have to remove (or rename) that container to be able to reuse that name.", "/"+name, nameOf(found[0].node))
 	}
 	return nil

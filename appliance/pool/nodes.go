@@ -16,8 +16,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -36,7 +36,7 @@ func isDown(n *object.Node) bool { return n.Status.State == swarm.NodeStateDown 
 
 func checkUp(n *object.Node) error {
 	if isDown(n) {
-		return base.Errorf(errdefs.ErrUnavailable, "node %s is not available: it is down", nameOf(n))
+		return errkind.Errorf(errdefs.ErrUnavailable, "node %s is not available: it is down", nameOf(n))
 	}
 	return nil
 }
@@ -89,7 +89,7 @@ func (p *Pool) open(ctx context.Context, n *object.Node, q request) (io.ReadClos
 	r.Header.Set("X-Registry-Auth", q.auth)
 	body, err := p.api.Send(r, n)
 	if errdefs.IsNotFound(err) && err.Error() == "page not found" {
-		err = base.Errorf(errdefs.ErrUnavailable, "node %s is not available: its version has no pool", nameOf(n))
+		err = errkind.Errorf(errdefs.ErrUnavailable, "node %s is not available: its version has no pool", nameOf(n))
 	}
 	return body, err
 }
@@ -98,7 +98,7 @@ func (p *Pool) open(ctx context.Context, n *object.Node, q request) (io.ReadClos
 func (p *Pool) call(ctx context.Context, n *object.Node, q request, reply any) error {
 	if q.method == http.MethodGet {
 		var cancel context.CancelFunc
-		late := base.Errorf(errdefs.ErrUnavailable, "node %s is not available: it does not answer", nameOf(n))
+		late := errkind.Errorf(errdefs.ErrUnavailable, "node %s is not available: it does not answer", nameOf(n))
 		ctx, cancel = context.WithTimeoutCause(ctx, readTimeout, late)
 		defer cancel()
 	}
@@ -113,7 +113,7 @@ func (p *Pool) call(ctx context.Context, n *object.Node, q request, reply any) e
 	d := json.NewDecoder(io.LimitReader(body, maxReply))
 	d.UseNumber()
 	if err = d.Decode(reply); err != nil {
-		return base.Errorf(errdefs.ErrUnavailable, "read reply of node %s: %v", nameOf(n), err)
+		return errkind.Errorf(errdefs.ErrUnavailable, "read reply of node %s: %v", nameOf(n), err)
 	}
 	return nil
 }

@@ -9,8 +9,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/appliance/manager/scheduler"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -78,7 +78,7 @@ func required(hosts []host, filters []filter) ([]host, error) {
 		hosts = left
 	}
 	if len(hosts) == 0 {
-		return nil, base.Errorf(errdefs.ErrUnavailable, "no suitable node (%s)", strings.Join(reasons, "; "))
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "no suitable node (%s)", strings.Join(reasons, "; "))
 	}
 	return hosts, nil
 }

@@ -26,10 +26,11 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine"
-	"skep/appliance/base"
 	"skep/appliance/manager/loop"
 	"skep/appliance/manager/scheduler"
 	"skep/store"
+	"skep/store/errkind"
+	"skep/store/pace"
 )
 
 // Config is what a Pool needs.
@@ -97,7 +98,7 @@ func (p *Pool) Run(ctx context.Context, s store.Proposer) error {
 		ch := s.Since(s.Snapshot().Index)
 		p.loads.Follow()
 		p.seen.keepMembers(ch.Snapshot)
-		if loop.Wait(ctx, ch.Changed, time.Time{}) != nil || base.Pause(ctx, time.Second) != nil {
+		if loop.Wait(ctx, ch.Changed, time.Time{}) != nil || pace.Pause(ctx, time.Second) != nil {
 			return nil
 		}
 	}
@@ -176,9 +177,9 @@ func (p *Pool) handler(route admin.Route) handler {
 }
 
 func notPooled(_ http.ResponseWriter, r *http.Request) error {
-	return base.Errorf(errdefs.ErrNotImplemented, "the pool does not support %s: use the API of one node", r.Pattern)
+	return errkind.Errorf(errdefs.ErrNotImplemented, "the pool does not support %s: use the API of one node", r.Pattern)
 }
 
 func invalid(format string, args ...any) error {
-	return base.Errorf(errdefs.ErrInvalidArgument, format, args...)
+	return errkind.Errorf(errdefs.ErrInvalidArgument, format, args...)
 }

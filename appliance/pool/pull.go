@@ -14,7 +14,7 @@ import (
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/jsonstream"
 
-	"skep/appliance/base/imagetag"
+	"skep/exec/imagetag"
 	"skep/store/object"
 )
 

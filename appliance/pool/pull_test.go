@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/registry"
 
 	"skep/admin"
-	"skep/appliance/base/imagetag"
+	"skep/exec/imagetag"
 )
 
 type pulledImages struct {

@@ -11,7 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/admin/problems"
-	"skep/appliance/base"
+	"skep/store/pace"
 )
 
 const (
@@ -56,7 +56,7 @@ type Reporter struct {
 func (r *Reporter) Run(ctx context.Context) error {
 	for {
 		r.look(ctx)
-		if err := base.Pause(ctx, lookInterval); err != nil {
+		if err := pace.Pause(ctx, lookInterval); err != nil {
 			return err
 		}
 	}

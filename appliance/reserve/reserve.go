@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/store/pace"
 )
 
 const (
@@ -29,7 +29,7 @@ type File string
 func (f File) Run(ctx context.Context) error {
 	for {
 		_ = f.Make() // it is tried again
-		if err := base.Pause(ctx, time.Minute); err != nil {
+		if err := pace.Pause(ctx, time.Minute); err != nil {
 			return err
 		}
 	}

@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base/needs"
 	"skep/appliance/reserve"
+	"skep/store/needs"
 )
 
 func TestReserve_IsGivenUpOnlyOnAFullDisk(t *testing.T) {

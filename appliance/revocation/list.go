@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"skep/admin/machine"
-	"skep/appliance/base"
+	"skep/store/durable"
 )
 
 // List is a node's copy of the revocations.
@@ -71,7 +71,7 @@ func (l *List) Add(users map[string]int64) error {
 	l.users = next
 	l.enforce(timesOf(next))
 	text, _ := json.Marshal(next) // cannot fail
-	err := base.ReplaceFile(l.path, text, 0o600)
+	err := durable.ReplaceFile(l.path, text, 0o600)
 	if l.unsaved = err != nil; l.unsaved {
 		return fmt.Errorf("save the revoked users: %w", err)
 	}

@@ -19,8 +19,8 @@ import (
 
 	"skep/admin"
 	"skep/admin/machine"
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -68,9 +68,9 @@ func (l *List) revoke(w http.ResponseWriter, r *http.Request, s Swarm) error {
 	admin.NameObject(ctx, req.User)
 	switch caller := admin.Caller(ctx); {
 	case req.User == "" || len(req.User) > 256:
-		return base.Errorf(errdefs.ErrInvalidArgument, "want the name of a user, as skep audit shows it")
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "want the name of a user, as skep audit shows it")
 	case caller.Transport == "tcp" && caller.Name == req.User && !req.Force:
-		return base.Errorf(errdefs.ErrConflict, "%s is you: use --force, and then make a new certificate with skep credentials", req.User)
+		return errkind.Errorf(errdefs.ErrConflict, "%s is you: use --force, and then make a new certificate with skep credentials", req.User)
 	}
 	at := time.Now()
 	if req.Time.After(at) && req.Time.Sub(at) < 24*time.Hour {
@@ -105,7 +105,7 @@ func record(ctx context.Context, s Swarm, users map[string]int64) (*store.Snapsh
 			all[user] = max(all[user], at)
 		}
 		if cluster.Revoked = all; len(all) > maxUsers {
-			return nil, base.Errorf(errdefs.ErrResourceExhausted, "%d users are revoked, and that is the limit: make new authorities instead", maxUsers)
+			return nil, errkind.Errorf(errdefs.ErrResourceExhausted, "%d users are revoked, and that is the limit: make new authorities instead", maxUsers)
 		}
 		tx.Update(cluster)
 		if err = tx.Require(tx.Needs()); err != nil {

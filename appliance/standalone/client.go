@@ -23,9 +23,12 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/exec/containers"
+	"skep/net/endpoint"
+	"skep/store/errkind"
+	"skep/store/ident"
+	"skep/store/pace"
 )
 
 const (
@@ -84,13 +87,13 @@ func NewClient(cfg Config) *Client {
 }
 
 // Attach implements [containers.StandaloneAttachments].
-func (c *Client) Attach(ctx context.Context, r containers.AttachmentRequest) (base.Overlay, error) {
+func (c *Client) Attach(ctx context.Context, r containers.AttachmentRequest) (endpoint.Overlay, error) {
 	q := &wire.AttachmentRequest{
-		ID: base.NewID(), ContainerID: r.ContainerID, Name: r.Name,
+		ID: ident.NewID(), ContainerID: r.ContainerID, Name: r.Name,
 		Network: r.Network, Aliases: r.Aliases, Wanted: r.Wanted,
 	}
 	if err := q.Check(); err != nil {
-		return base.Overlay{}, err
+		return endpoint.Overlay{}, err
 	}
 	c.mu.Lock()
 	c.held[r.ContainerID] = append(c.held[r.ContainerID], q.ID)
@@ -102,9 +105,9 @@ func (c *Client) Attach(ctx context.Context, r containers.AttachmentRequest) (ba
 	}
 	if err != nil {
 		c.ReleaseOne(r.ContainerID, q.ID) // the answer may have been lost
-		return base.Overlay{}, err
+		return endpoint.Overlay{}, err
 	}
-	return base.Overlay{Network: reply.Network, Name: reply.NetworkName, Task: q.ID, Addresses: reply.Addresses, Aliases: r.Aliases}, nil
+	return endpoint.Overlay{Network: reply.Network, Name: reply.NetworkName, Task: q.ID, Addresses: reply.Addresses, Aliases: r.Aliases}, nil
 }
 
 // attach sends a request until a leader answers it.
@@ -114,11 +117,11 @@ func (c *Client) attach(ctx context.Context, q *wire.AttachmentRequest) (reply *
 	for wait := minRetry; ; wait = min(2*wait, maxAttachRetry) {
 		reply, err = c.cfg.Managers.AttachStandalone(ctx, q)
 		switch {
-		case errdefs.IsUnavailable(err) && base.Pause(ctx, wait) == nil:
+		case errdefs.IsUnavailable(err) && pace.Pause(ctx, wait) == nil:
 			continue
 		case errdefs.IsNotFound(err):
 			// The text is the same whether there is no swarm or no such network.
-			err = base.Errorf(errdefs.ErrNotFound, "network %s not found", q.Network)
+			err = errkind.Errorf(errdefs.ErrNotFound, "network %s not found", q.Network)
 		}
 		return reply, err
 	}
@@ -158,7 +161,7 @@ func (c *Client) Retain(byContainer map[string][]string) {
 }
 
 func (c *Client) wakeLocked() {
-	base.Signal(c.wake)
+	pace.Signal(c.wake)
 }
 
 // due returns attachments that the leader has to release, as many as fit into a request.

@@ -14,10 +14,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/appliance/standalone"
 	"skep/appliance/wire"
 	"skep/exec/containers"
+	"skep/net/endpoint"
+	"skep/store/errkind"
 )
 
 // managers are a leader's memory of standalone containers.
@@ -54,7 +55,7 @@ func (m *managers) AttachStandalone(_ context.Context, r *wire.AttachmentRequest
 		return nil, m.fail
 	}
 	if slices.Contains(r.Wanted, netip.IPv6Unspecified()) { // as earlier versions answer
-		return nil, base.Errorf(errdefs.ErrResourceExhausted, "no subnet of network %s has the address ::", r.Network)
+		return nil, errkind.Errorf(errdefs.ErrResourceExhausted, "no subnet of network %s has the address ::", r.Network)
 	}
 	m.known[r.ID] = r.Network
 	if m.lost != nil {
@@ -83,8 +84,8 @@ func (m *managers) ReleaseStandalone(_ context.Context, r *wire.AttachmentReleas
 }
 
 var (
-	errAway = base.Errorf(errdefs.ErrUnavailable, "no manager answers")
-	errNone = base.Errorf(errdefs.ErrNotFound, "This node is not part of a swarm")
+	errAway = errkind.Errorf(errdefs.ErrUnavailable, "no manager answers")
+	errNone = errkind.Errorf(errdefs.ErrNotFound, "This node is not part of a swarm")
 )
 
 func run(t *testing.T, do func(t *testing.T, m *managers, c *standalone.Client)) {
@@ -111,7 +112,7 @@ func box(n byte) containers.AttachmentRequest {
 	return containers.AttachmentRequest{ContainerID: strings.Repeat(string(n), 64), Name: "box", Network: "front", Aliases: []string{"www"}}
 }
 
-func attach(t *testing.T, c *standalone.Client) base.Overlay {
+func attach(t *testing.T, c *standalone.Client) endpoint.Overlay {
 	t.Helper()
 	o, err := c.Attach(t.Context(), box('a'))
 	if err != nil {
@@ -187,7 +188,7 @@ func TestClient_WithoutASwarmThereIsNoSuchNetwork(t *testing.T) {
 
 func TestClient_GivesBackWhatItNeverHeardOf(t *testing.T) {
 	run(t, func(t *testing.T, m *managers, c *standalone.Client) { //nolint:thelper // the body of the test
-		m.lose(base.Errorf(errdefs.ErrPermissionDenied, "revoked meanwhile"))
+		m.lose(errkind.Errorf(errdefs.ErrPermissionDenied, "revoked meanwhile"))
 		if _, err := c.Attach(t.Context(), box('a')); err == nil {
 			t.Fatal("it got a place")
 		}

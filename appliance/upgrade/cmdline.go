@@ -5,8 +5,8 @@ import (
 	"os"
 	"strings"
 
+	"skep/admin/config"
 	"skep/appliance/boot/slots"
-	"skep/appliance/config"
 )
 
 // Booted says how the OS image was started.

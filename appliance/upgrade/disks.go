@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"skep/appliance/boot/gpt"
+	"skep/admin/osimage/gpt"
 )
 
 const (

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/base/needs"
 	"skep/appliance/boot/slots"
 	"skep/appliance/upgrade"
 	"skep/net/link/umltest"
+	"skep/store/needs"
 )
 
 // TestInUML has a kernel that knows FAT, which the machine's own may not.

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/boot/gpt"
+	"skep/admin/osimage/gpt"
 )
 
 // headless is a disk whose beginning, with the partition table, is kept in memory until

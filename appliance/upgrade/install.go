@@ -18,8 +18,9 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
-	"skep/appliance/boot/gpt"
+	"skep/admin/osimage/gpt"
+	"skep/store/errkind"
+	"skep/store/pace"
 )
 
 const (
@@ -49,7 +50,7 @@ type Installation struct {
 }
 
 func invalid(format string, args ...any) error {
-	return base.Errorf(errdefs.ErrInvalidArgument, format, args...)
+	return errkind.Errorf(errdefs.ErrInvalidArgument, format, args...)
 }
 
 // Install writes a disk image and the node's configuration to a disk. It calls progress
@@ -234,7 +235,7 @@ func (i Installation) configure(ctx context.Context, disk string) error {
 	defer cancel()
 	device, err := partition(disk, configName)
 	for err != nil || !exists(device) {
-		if base.Pause(ctx, 100*time.Millisecond) != nil {
+		if pace.Pause(ctx, 100*time.Millisecond) != nil {
 			return errors.Join(err, fmt.Errorf("the kernel does not show partition %s of the new disk", configName))
 		}
 		device, err = partition(disk, configName)

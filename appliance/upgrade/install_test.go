@@ -13,7 +13,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"skep/appliance/boot/gpt"
+	"skep/admin/osimage/gpt"
 	"skep/appliance/upgrade"
 )
 

@@ -11,10 +11,10 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
-	"skep/appliance/boot/gpt"
+	"skep/admin/osimage/bundle"
+	"skep/admin/osimage/gpt"
 	"skep/appliance/boot/slots"
-	"skep/appliance/upgrade/bundle"
+	"skep/store/errkind"
 )
 
 const (
@@ -27,7 +27,7 @@ const (
 
 var (
 	// ErrNoMedium means that no drive has the ISO. A USB drive may appear seconds after the start.
-	ErrNoMedium = base.Errorf(errdefs.ErrNotFound, "no CD or stick has Skep's ISO (the volume SWARM): use skep os install DISK IMAGE")
+	ErrNoMedium = errkind.Errorf(errdefs.ErrNotFound, "no CD or stick has Skep's ISO (the volume SWARM): use skep os install DISK IMAGE")
 	// ErrNotEmpty means that the disk has a partition table or a file system, and was left alone.
 	ErrNotEmpty = refuse("it is not empty: use skep os install --force to overwrite it")
 )

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/boot/gpt"
+	"skep/admin/osimage/gpt"
 	"skep/appliance/upgrade"
 	"skep/net/link/umltest"
 )

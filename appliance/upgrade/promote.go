@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"skep/appliance/base"
 	"skep/appliance/boot/slots"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 const (
@@ -47,7 +47,7 @@ func (s *System) Run(ctx context.Context, healthy func() error) error {
 func (s *System) await(ctx context.Context, healthy func() error) bool {
 	since, last := time.Now(), ""
 	for time.Since(since) < healthyFor {
-		if base.Pause(ctx, checkInterval) != nil {
+		if pace.Pause(ctx, checkInterval) != nil {
 			return false
 		}
 		err := healthy()

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"skep/appliance/boot/gpt"
+	"skep/admin/osimage/gpt"
 )
 
 // ForgetData removes the data partition from the table of a disk, which is named as in

@@ -32,9 +32,9 @@ import (
 	"aead.dev/minisign"
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/admin/osimage/bundle"
 	"skep/appliance/boot/slots"
-	"skep/appliance/upgrade/bundle"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -86,7 +86,7 @@ type System struct {
 func New(c Config) *System { return &System{cfg: c} }
 
 func refuse(format string, args ...any) error {
-	return base.Errorf(errdefs.ErrConflict, format, args...)
+	return errkind.Errorf(errdefs.ErrConflict, format, args...)
 }
 
 // exclusively calls do unless another update or rollback is under way.
@@ -178,7 +178,7 @@ func unpack(r io.Reader, dir string, keys []minisign.PublicKey) (bundle.Manifest
 	}
 	m, err := bundle.Unpack(r, dir, keys)
 	if err != nil {
-		return m, base.Errorf(errdefs.ErrInvalidArgument, "%w", err)
+		return m, errkind.Errorf(errdefs.ErrInvalidArgument, "%w", err)
 	}
 	return m, nil
 }

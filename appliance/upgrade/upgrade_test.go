@@ -15,9 +15,9 @@ import (
 
 	"aead.dev/minisign"
 
+	"skep/admin/osimage/bundle"
 	"skep/appliance/boot/slots"
 	"skep/appliance/upgrade"
-	"skep/appliance/upgrade/bundle"
 	"skep/store/object"
 )
 

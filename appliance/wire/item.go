@@ -8,7 +8,7 @@ import (
 	"reflect"
 	"slices"
 
-	"skep/appliance/base"
+	"skep/store/meshspec"
 	"skep/store/object"
 )
 
@@ -122,7 +122,7 @@ func (s *NetworkService) check(gone bool) error {
 		return checkDeletion(s, &NetworkService{Network: s.Network, ID: s.ID})
 	case slices.ContainsFunc(s.VIPs, invalid):
 		return fmt.Errorf("service %q: VIPs %v", s.ID, s.VIPs)
-	case s.Source != "" && s.Source != base.SourcePreserve && s.Source != base.SourceSNAT:
+	case s.Source != "" && s.Source != meshspec.SourcePreserve && s.Source != meshspec.SourceSNAT:
 		return fmt.Errorf("service %q: source %q", s.ID, s.Source)
 	}
 	return nil

@@ -12,8 +12,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/appliance/base"
 	"skep/pki/identity"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -203,14 +203,14 @@ const (
 
 var (
 	// ErrRemoved says that the node was removed from its swarm.
-	ErrRemoved = base.Errorf(errdefs.ErrPermissionDenied, "the node was removed from the swarm")
+	ErrRemoved = errkind.Errorf(errdefs.ErrPermissionDenied, "the node was removed from the swarm")
 	// ErrSuperseded says that the swarm was recovered by force without this node, which
 	// is a manager of the earlier epoch.
-	ErrSuperseded = base.Errorf(errdefs.ErrPermissionDenied, "the swarm was recovered without the node")
+	ErrSuperseded = errkind.Errorf(errdefs.ErrPermissionDenied, "the swarm was recovered without the node")
 )
 
 // Err returns the message as a Go error of its kind.
-func (r *Error) Err() error { return base.Errorf(r.kind(), "%s", r.Text) }
+func (r *Error) Err() error { return errkind.Errorf(r.kind(), "%s", r.Text) }
 
 func (r *Error) kind() error {
 	switch r.Kind {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // AttachmentRequest requests from the leader that a standalone container is attached to an
@@ -56,7 +56,7 @@ const (
 // Check rejects a request that is invalid whatever the state of the swarm.
 func (r *AttachmentRequest) Check() error {
 	bad := func(format string, args ...any) error {
-		return base.Errorf(errdefs.ErrInvalidArgument, "attach to a network: "+format, args...)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "attach to a network: "+format, args...)
 	}
 	switch {
 	case !consists(r.ID, idLength, "0123456789abcdefghijklmnopqrstuvwxyz"):
@@ -103,7 +103,7 @@ func checkName(name string) error {
 // Check rejects a request that is too large.
 func (r *AttachmentRelease) Check() error {
 	if len(r.IDs) > MaxAttachments {
-		return base.Errorf(errdefs.ErrInvalidArgument, "release of %d attachments, more than %d", len(r.IDs), MaxAttachments)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "release of %d attachments, more than %d", len(r.IDs), MaxAttachments)
 	}
 	return nil
 }

@@ -7,14 +7,14 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
 func attachmentRequest() *wire.AttachmentRequest {
 	return &wire.AttachmentRequest{
-		ID: base.NewID(), ContainerID: strings.Repeat("0a", 32), Name: "box", Network: "front", Aliases: []string{"www"},
+		ID: ident.NewID(), ContainerID: strings.Repeat("0a", 32), Name: "box", Network: "front", Aliases: []string{"www"},
 		Wanted: []netip.Addr{netip.MustParseAddr("10.0.1.5"), netip.MustParseAddr("fd00::5")},
 	}
 }

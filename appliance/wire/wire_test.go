@@ -16,8 +16,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/opencontainers/go-digest"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -186,7 +186,7 @@ func TestRefuse_KeepsKindAndText(t *testing.T) {
 	for _, kind := range []error{
 		errdefs.ErrNotFound, errdefs.ErrResourceExhausted, errdefs.ErrInvalidArgument, errdefs.ErrPermissionDenied, errdefs.ErrUnavailable,
 	} {
-		b, err := send(&wire.Message{Error: wire.Refuse(base.Errorf(kind, "because"))})
+		b, err := send(&wire.Message{Error: wire.Refuse(errkind.Errorf(kind, "because"))})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -23,17 +23,18 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
-	"skep/appliance/base/buildspec"
+	"skep/exec/buildspec"
 	"skep/exec/images"
 	"skep/exec/reexec"
+	"skep/exec/stdio"
+	"skep/store/errkind"
 )
 
 // Containers is the node's container runtime.
 type Containers interface {
 	// CreateWithSecrets makes a container with files and variables that it does not show or commit.
 	CreateWithSecrets(ctx context.Context, req container.CreateRequest, files []reexec.File, env []string) (container.CreateResponse, error)
-	Attach(ctx context.Context, ref string, s base.Streams) error
+	Attach(ctx context.Context, ref string, s stdio.Streams) error
 	Start(ctx context.Context, ref string) error
 	Wait(ctx context.Context, ref string, until container.WaitCondition) (func(context.Context) (container.WaitResponse, error), error)
 	Pause(ctx context.Context, ref string) error
@@ -95,10 +96,10 @@ func (b *Builder) Run(ctx context.Context) error {
 }
 
 func invalid(format string, args ...any) error {
-	return base.Errorf(errdefs.ErrInvalidArgument, format, args...)
+	return errkind.Errorf(errdefs.ErrInvalidArgument, format, args...)
 }
 
 // needsBuildKit returns the error of a feature that this builder does not have.
 func needsBuildKit(what string) error {
-	return base.Errorf(errdefs.ErrNotImplemented, "%s is not supported by the node's builder. %s", what, buildspec.UseBuildKit)
+	return errkind.Errorf(errdefs.ErrNotImplemented, "%s is not supported by the node's builder. %s", what, buildspec.UseBuildKit)
 }

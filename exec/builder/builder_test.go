@@ -17,12 +17,12 @@ import (
 	"github.com/google/go-containerregistry/pkg/registry"
 	"github.com/moby/moby/api/types/jsonstream"
 
-	"skep/appliance/base/buildspec"
-	"skep/appliance/base/needs"
 	"skep/exec/builder"
+	"skep/exec/buildspec"
 	"skep/exec/images"
 	"skep/exec/layers"
 	"skep/exec/rootfs"
+	"skep/store/needs"
 )
 
 // fixture builds Dockerfiles without RUN.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
-	"skep/appliance/base"
 	"skep/exec/images"
+	"skep/store/durable"
 )
 
 // record is a step or a cache mount. It is stored as JSON under these field names.
@@ -75,7 +75,7 @@ func (c *cache) save() error {
 	if err != nil {
 		return err
 	}
-	return base.ReplaceFile(c.file(), data, 0o600)
+	return durable.ReplaceFile(c.file(), data, 0o600)
 }
 
 // add adds or replaces a record, unless its layer is gone. The caller holds mu.

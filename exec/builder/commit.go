@@ -19,7 +19,7 @@ import (
 	"github.com/moby/moby/api/types/events"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/appliance/base/buildspec"
+	"skep/exec/buildspec"
 	"skep/exec/images"
 	"skep/exec/rootfs"
 	"skep/exec/runspec"

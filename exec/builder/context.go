@@ -15,8 +15,8 @@ import (
 	"github.com/moby/patternmatcher/ignorefile"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/config"
 	"skep/exec/rootfs"
+	"skep/store/plaintext"
 )
 
 const (
@@ -84,7 +84,7 @@ func (j *job) applyIgnoreFile(ctx context.Context) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	patterns, unreadable := ignorefile.ReadAll(bytes.NewReader(config.PlainText(text)))
+	patterns, unreadable := ignorefile.ReadAll(bytes.NewReader(plaintext.Normalize(text)))
 	ignored, bad := matcher(patterns)
 	if err = errors.Join(err, unreadable, bad); err != nil {
 		return invalid("%s: %w", name, err)

@@ -4,7 +4,7 @@ import (
 	"context"
 	"io"
 
-	"skep/appliance/base/buildspec"
+	"skep/exec/buildspec"
 	"skep/exec/images"
 	"skep/exec/rootfs"
 )

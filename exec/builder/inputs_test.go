@@ -12,7 +12,7 @@ import (
 
 	"github.com/moby/moby/api/types/jsonstream"
 
-	"skep/appliance/base/buildspec"
+	"skep/exec/buildspec"
 	"skep/exec/rootfs"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/jsonstream"
 
-	"skep/appliance/base/buildspec"
+	"skep/exec/buildspec"
 	"skep/exec/images"
 	"skep/exec/rootfs"
 )
@@ -38,7 +38,7 @@ type job struct {
 }
 
 // Build builds an image and returns its ID. It reads the whole context before it reports any
-// progress. The error of a RUN that failed is a [base.ExitError].
+// progress. The error of a RUN that failed is a [taskerr.ExitError].
 func (b *Builder) Build(ctx context.Context, req buildspec.Build, progress func(jsonstream.Message)) (id string, err error) {
 	if err = checkPlatform(req.Platform); err != nil {
 		return "", err

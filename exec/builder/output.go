@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/jsonstream"
 
-	"skep/appliance/base"
+	"skep/exec/stdio"
 )
 
 // follow starts a container, sends its output to the client, and returns its exit code.
@@ -25,7 +25,7 @@ func (j *job) follow(ctx context.Context, id string) (int, error) {
 	)
 	attached, detach := context.WithCancel(ctx)
 	defer detach()
-	err = j.cfg.Containers.Attach(attached, id, base.Streams{
+	err = j.cfg.Containers.Attach(attached, id, stdio.Streams{
 		Stdout: &output{send: j.progress, format: "%s"},
 		Stderr: &output{send: j.progress, format: "\x1b[91m%s\x1b[0m"}, // red, as from Docker
 		Attached: func() {

@@ -15,8 +15,8 @@ import (
 	"github.com/moby/buildkit/frontend/dockerfile/shell"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/appliance/base/buildspec"
-	"skep/appliance/config"
+	"skep/exec/buildspec"
+	"skep/store/plaintext"
 )
 
 // plan is a Dockerfile with the stages to build.
@@ -32,7 +32,7 @@ type plan struct {
 
 // newPlan reads a Dockerfile. A context replaces the stage of its name.
 func newPlan(text []byte, req *buildspec.Build, contexts namedContexts) (*plan, error) {
-	text = config.PlainText(text)
+	text = plaintext.Normalize(text)
 	if syntax, _, _, ok := parser.DetectSyntax(text); ok && !strings.Contains("/"+syntax, "/docker/dockerfile") {
 		return nil, needsBuildKit("# syntax=" + syntax)
 	}

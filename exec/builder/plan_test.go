@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/jsonstream"
 	"github.com/moby/moby/api/types/registry"
 
-	"skep/appliance/base/buildspec"
+	"skep/exec/buildspec"
 )
 
 func TestPlan_HasTheStagesThatTheTargetNeeds(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/build"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base/buildspec"
+	"skep/exec/buildspec"
 )
 
 // After each build the cache is cut to these limits. Layers that images have do not count.

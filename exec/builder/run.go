@@ -16,8 +16,9 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
 
-	"skep/appliance/base"
-	"skep/appliance/base/buildspec"
+	"skep/exec/buildspec"
+	"skep/exec/taskerr"
+	"skep/store/errkind"
 )
 
 // stepLabel marks the containers of RUN. Its value names the build.
@@ -156,7 +157,7 @@ func (s *stage) runContainer(ctx context.Context, cfg *container.Config, host *c
 	}
 	keep := err == nil && !secrets.given && (code == 0 && s.req.KeepSucceeded || code != 0 && s.req.KeepFailed)
 	if code != 0 {
-		err = base.Errorf(&base.ExitError{Code: code}, "The command '%s' returned a non-zero code: %d", strings.Join(cfg.Cmd, " "), code)
+		err = errkind.Errorf(&taskerr.ExitError{Code: code}, "The command '%s' returned a non-zero code: %d", strings.Join(cfg.Cmd, " "), code)
 	}
 	if keep {
 		return errors.Join(err, s.work.Save(ctx, image, events.ActionCreate))

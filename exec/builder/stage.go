@@ -11,8 +11,8 @@ import (
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 	"github.com/moby/buildkit/frontend/dockerfile/shell"
 
-	"skep/appliance/base"
 	"skep/exec/runspec"
+	"skep/exec/taskerr"
 )
 
 // stage is a stage that is being built.
@@ -56,7 +56,7 @@ func (j *job) buildStage(ctx context.Context, i int) (*stage, error) {
 
 // locate adds the line of the Dockerfile to an error. That of a failed command keeps Docker's text.
 func (j *job) locate(at []parser.Range, err error) error {
-	if _, exited := errors.AsType[*base.ExitError](err); exited || len(at) == 0 {
+	if _, exited := errors.AsType[*taskerr.ExitError](err); exited || len(at) == 0 {
 		return err
 	}
 	return fmt.Errorf("%s:%d: %w", j.req.Dockerfile, at[0].Start.Line, err)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/moby/buildkit/frontend/dockerfile/instructions"
 
-	"skep/appliance/base/buildspec"
+	"skep/exec/buildspec"
 )
 
 // uses are the names by which instructions ask for secrets and named contexts.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/base/buildspec"
+	"skep/exec/buildspec"
 )
 
 func TestBuild_WarnsOfUnusedInputs(t *testing.T) {

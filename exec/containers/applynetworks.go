@@ -12,19 +12,20 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
+	"skep/store/errkind"
 )
 
 // applyNetworks connects a running container to the networks of its record and returns its
 // overlays. If it fails, the container keeps those of before.
 //
 // Devices that exist keep their names, and a new one gets the first free name.
-func (e *Engine) applyNetworks(ctx context.Context, r *record, at base.Attachment) ([]base.Overlay, error) {
+func (e *Engine) applyNetworks(ctx context.Context, r *record, at endpoint.Attachment) ([]endpoint.Overlay, error) {
 	overlays, fresh, err := e.completeOverlays(ctx, r, at.Endpoint.Overlays)
 	if err != nil {
 		return nil, err
 	}
-	var next base.Attachment
+	var next endpoint.Attachment
 	ep, err := e.endpoint(r, overlays)
 	if err == nil && fresh != "" {
 		err = interfacesOf(at).claim(overlays[len(overlays)-1].Options.Interface())
@@ -39,7 +40,7 @@ func (e *Engine) applyNetworks(ctx context.Context, r *record, at base.Attachmen
 		return nil, err
 	}
 	for _, o := range at.Endpoint.Overlays {
-		if !slices.ContainsFunc(overlays, func(p base.Overlay) bool { return p.Task == o.Task }) {
+		if !slices.ContainsFunc(overlays, func(p endpoint.Overlay) bool { return p.Task == o.Task }) {
 			e.cfg.StandaloneAttachments.ReleaseOne(r.ID, o.Task)
 		}
 	}
@@ -52,22 +53,22 @@ func (e *Engine) applyNetworks(ctx context.Context, r *record, at base.Attachmen
 
 // alreadyAttached is the error for a second connection to a network of the swarm.
 func alreadyAttached(r *record, network string) error {
-	return base.Errorf(errdefs.ErrConflict, "%s is already attached to network %s", r.Name, network)
+	return errkind.Errorf(errdefs.ErrConflict, "%s is already attached to network %s", r.Name, network)
 }
 
 // completeOverlays returns the overlays that the record names: those that the container
 // has, and the one that it lacks, for which it requests an attachment. fresh is the ID of
 // that attachment.
-func (e *Engine) completeOverlays(ctx context.Context, r *record, has []base.Overlay) (overlays []base.Overlay, fresh string, err error) {
-	twice := func(o base.Overlay) error {
-		if slices.ContainsFunc(overlays, func(p base.Overlay) bool { return p.Network == o.Network }) {
+func (e *Engine) completeOverlays(ctx context.Context, r *record, has []endpoint.Overlay) (overlays []endpoint.Overlay, fresh string, err error) {
+	twice := func(o endpoint.Overlay) error {
+		if slices.ContainsFunc(overlays, func(p endpoint.Overlay) bool { return p.Network == o.Network }) {
 			return alreadyAttached(r, cmp.Or(o.Name, o.Network))
 		}
 		return nil
 	}
 	missing := ""
 	for _, name := range e.swarmNetworks(r) {
-		i := slices.IndexFunc(has, func(o base.Overlay) bool { return isNetwork(o, name) })
+		i := slices.IndexFunc(has, func(o endpoint.Overlay) bool { return isNetwork(o, name) })
 		if i < 0 {
 			missing = name
 			continue
@@ -93,13 +94,13 @@ func (e *Engine) completeOverlays(ctx context.Context, r *record, has []base.Ove
 }
 
 // isNetwork reports whether name is the overlay's name, its ID, or the beginning of its ID.
-func isNetwork(o base.Overlay, name string) bool {
+func isNetwork(o endpoint.Overlay, name string) bool {
 	return name == o.Name || name == o.Network || len(name) >= 12 && strings.HasPrefix(o.Network, name)
 }
 
 // rewriteNames updates hosts and resolv.conf of a running container. It changes only what
 // depends on networks: the container may have changed the rest.
-func (e *Engine) rewriteNames(r *record, before, after base.Attachment) error {
+func (e *Engine) rewriteNames(r *record, before, after endpoint.Attachment) error {
 	old, failed := e.resolver(r, before)
 	resolv, err := e.resolver(r, after)
 	if err = errors.Join(failed, err); err != nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 
-	"skep/appliance/base"
 	"skep/exec/shim"
 	"skep/exec/stdio"
+	"skep/store/errkind"
 )
 
 // waitingClient is a client that waits to be attached to a container that is not started
@@ -24,7 +24,7 @@ type waitingClient struct {
 
 // Attach joins a client to the container's first process. It returns when the
 // end of the process is recorded, the client detached, or ctx ended.
-func (e *Engine) Attach(ctx context.Context, ref string, s base.Streams) error {
+func (e *Engine) Attach(ctx context.Context, ref string, s stdio.Streams) error {
 	c, err := e.find(ref)
 	if err != nil {
 		return err
@@ -39,7 +39,7 @@ func (e *Engine) Attach(ctx context.Context, ref string, s base.Streams) error {
 	}
 	st := c.status()
 	if st.Paused {
-		return base.Errorf(errdefs.ErrConflict, "container %s is paused, unpause the container before attach", ref)
+		return errkind.Errorf(errdefs.ErrConflict, "container %s is paused, unpause the container before attach", ref)
 	}
 	e.publish(c, events.ActionAttach)
 	exited := c.nextExit()
@@ -65,7 +65,7 @@ func (e *Engine) Attach(ctx context.Context, ref string, s base.Streams) error {
 // recordTimeout is how long an attach waits for the record of the exit. A node that stops records none.
 const recordTimeout = 10 * time.Second
 
-func wantedOutput(s base.Streams) (w shim.Want) {
+func wantedOutput(s stdio.Streams) (w shim.Want) {
 	if s.Stdout != nil {
 		w |= shim.WantStdout
 	}
@@ -139,7 +139,7 @@ func (c *instance) takeWaiting() (list []*waitingClient) {
 
 // stream copies data between a client and a process until one of them ends, or ctx does.
 // With closeStdin, the end of the client's input closes the process's stdin.
-func stream(ctx context.Context, conn *shim.Conn, s base.Streams, closeStdin bool) error {
+func stream(ctx context.Context, conn *shim.Conn, s stdio.Streams, closeStdin bool) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
@@ -188,7 +188,7 @@ func (e *Engine) Resize(_ context.Context, ref string, height, width uint) error
 	conn, running := c.conn, c.st.Running
 	c.mu.Unlock()
 	if !running || conn == nil {
-		return base.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
+		return errkind.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
 	}
 	return conn.Resize(height, width)
 }

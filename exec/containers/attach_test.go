@@ -13,8 +13,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
 	"skep/exec/containers"
+	"skep/exec/logline"
+	"skep/exec/stdio"
 )
 
 // screen is a client's end, safe to look at while it is written to.
@@ -49,7 +50,7 @@ func enter(t *testing.T, to io.Writer, text string) {
 
 // attach attaches in the background and returns when the client has its place;
 // the channel has the result.
-func attach(e *containers.Engine, id string, s base.Streams) <-chan error {
+func attach(e *containers.Engine, id string, s stdio.Streams) <-chan error {
 	done, there := make(chan error, 1), make(chan struct{})
 	s.Attached = func() { close(there) }
 	go func() { done <- e.Attach(context.Background(), id, s) }()
@@ -73,7 +74,7 @@ func TestAttach_BeforeStartMissesNothing(t *testing.T) {
 	for range 5 {
 		id := create(t, e, request("out", "first", "err", "second", "count", "500"))
 		var out, errs screen
-		done := attach(e, id, base.Streams{Stdout: &out, Stderr: &errs})
+		done := attach(e, id, stdio.Streams{Stdout: &out, Stderr: &errs})
 		start(t, e, id)
 		if err := result(t, done); err != nil {
 			t.Error(err)
@@ -91,7 +92,7 @@ func TestAttach_Stdin(t *testing.T) {
 	id := create(t, e, r)
 	var out screen
 	big := strings.Repeat("0123456789abcde\n", 20_000)
-	done := attach(e, id, base.Streams{Stdin: strings.NewReader(big), Stdout: &out})
+	done := attach(e, id, stdio.Streams{Stdin: strings.NewReader(big), Stdout: &out})
 	start(t, e, id)
 	if err := result(t, done); err != nil {
 		t.Error(err)
@@ -110,7 +111,7 @@ func TestAttach_Terminal(t *testing.T) {
 	id := create(t, e, r)
 	var out screen
 	in, typed := io.Pipe()
-	done := attach(e, id, base.Streams{Stdin: in, Stdout: &out, DetachKeys: []byte{16, 17}})
+	done := attach(e, id, stdio.Streams{Stdin: in, Stdout: &out, DetachKeys: []byte{16, 17}})
 	start(t, e, id)
 	out.shows(t, "size 43 132 true\r\n")
 	enter(t, typed, "hello\r")
@@ -122,7 +123,7 @@ func TestAttach_Terminal(t *testing.T) {
 	// The container goes on, and another client comes.
 	var out2 screen
 	in2, typed2 := io.Pipe()
-	done = attach(e, id, base.Streams{Stdin: in2, Stdout: &out2})
+	done = attach(e, id, stdio.Streams{Stdin: in2, Stdout: &out2})
 	if err := e.Resize(t.Context(), id, 10, 20); err != nil {
 		t.Error(err)
 	}
@@ -137,7 +138,7 @@ func TestAttach_Terminal(t *testing.T) {
 	eventually(t, "events", func() bool {
 		return strings.Contains(strings.Join(w.actions(id), " "), "attach start detach attach die")
 	})
-	if log, _ := output(t, e, id, base.LogQuery{Stdout: true, Tail: -1}); !strings.Contains(log, "got hello\r\n") {
+	if log, _ := output(t, e, id, logline.Query{Stdout: true, Tail: -1}); !strings.Contains(log, "got hello\r\n") {
 		t.Errorf("log has %q", log)
 	}
 }
@@ -147,7 +148,7 @@ func TestAttach_SlowReader(t *testing.T) {
 	e := newWorld(t).engine(t)
 	id := create(t, e, request("count", "5000"))
 	out, into := io.Pipe()
-	done := attach(e, id, base.Streams{Stdout: into})
+	done := attach(e, id, stdio.Streams{Stdout: into})
 	start(t, e, id)
 	time.Sleep(300 * time.Millisecond)
 	read := make(chan int, 1)
@@ -165,12 +166,12 @@ func TestAttach_SlowReader(t *testing.T) {
 	if n := <-read; n != 5000 {
 		t.Errorf("slow reader saw %d lines, want 5000", n)
 	}
-	if log, _ := output(t, e, id, base.LogQuery{Stdout: true, Tail: -1}); strings.Count(log, "\n") != 5000 {
+	if log, _ := output(t, e, id, logline.Query{Stdout: true, Tail: -1}); strings.Count(log, "\n") != 5000 {
 		t.Errorf("log has %d lines, want 5000", strings.Count(log, "\n"))
 	}
 }
 
-func execute(t *testing.T, e *containers.Engine, id string, req container.ExecCreateRequest, s base.Streams) (code int, err error) {
+func execute(t *testing.T, e *containers.Engine, id string, req container.ExecCreateRequest, s stdio.Streams) (code int, err error) {
 	t.Helper()
 	x, err := e.CreateExec(t.Context(), id, req)
 	if err != nil {
@@ -224,7 +225,7 @@ func TestExec(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			var out screen
 			tt.req.AttachStdout, tt.req.AttachStderr = true, true
-			code, err := execute(t, e, id, tt.req, base.Streams{Stdin: strings.NewReader(tt.stdin), Stdout: &out, Stderr: &out})
+			code, err := execute(t, e, id, tt.req, stdio.Streams{Stdin: strings.NewReader(tt.stdin), Stdout: &out, Stderr: &out})
 			if code != tt.code || !strings.Contains(out.String(), tt.out) || (err == nil) != (tt.err == "") || err != nil && !strings.Contains(err.Error(), tt.err) {
 				t.Errorf("got %d, %.200q, %v; want %d, %.200q, %q", code, out.String(), err, tt.code, tt.out, tt.err)
 			}
@@ -251,7 +252,7 @@ func TestExec_Terminal(t *testing.T) {
 	in, typed := io.Pipe()
 	done := make(chan error, 1)
 	go func() {
-		done <- e.StartExec(context.Background(), x, false, 24, 80, base.Streams{Stdin: in, Stdout: &out})
+		done <- e.StartExec(context.Background(), x, false, 24, 80, stdio.Streams{Stdin: in, Stdout: &out})
 	}()
 	out.shows(t, "size 24 80 true\r\n")
 	if err := e.ResizeExec(t.Context(), x, 50, 100); err != nil {
@@ -278,13 +279,13 @@ func TestExec_Detached(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := e.StartExec(t.Context(), x, true, 0, 0, base.Streams{}); err != nil {
+	if err := e.StartExec(t.Context(), x, true, 0, 0, stdio.Streams{}); err != nil {
 		t.Fatal(err)
 	}
 	if i, err := e.InspectExec(t.Context(), x); err != nil || !i.Running || i.Pid == 0 {
 		t.Errorf("detached exec: %+v, %v", i, err)
 	}
-	if err := e.StartExec(t.Context(), x, true, 0, 0, base.Streams{}); !errdefs.IsConflict(err) {
+	if err := e.StartExec(t.Context(), x, true, 0, 0, stdio.Streams{}); !errdefs.IsConflict(err) {
 		t.Errorf("second start: %v", err)
 	}
 	eventually(t, "end of exec", func() bool {
@@ -316,7 +317,7 @@ func TestHealth(t *testing.T) {
 		return i.State.Health.Status, i.State.Health
 	}
 	eventually(t, "unhealthy", func() bool { s, _ := health(); return s == container.Unhealthy })
-	if code, err := execute(t, e, id, container.ExecCreateRequest{Cmd: []string{"/testbox", "write", "/tmp/ok", "x", "exit", "0"}}, base.Streams{}); code != 0 || err != nil {
+	if code, err := execute(t, e, id, container.ExecCreateRequest{Cmd: []string{"/testbox", "write", "/tmp/ok", "x", "exit", "0"}}, stdio.Streams{}); code != 0 || err != nil {
 		t.Fatalf("exec: %d, %v", code, err)
 	}
 	eventually(t, "healthy", func() bool { s, _ := health(); return s == container.Healthy })

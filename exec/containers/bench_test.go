@@ -18,10 +18,10 @@ import (
 	"github.com/moby/profiles/seccomp"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"skep/appliance/base"
 	"skep/appliance/nodetest"
 	"skep/exec/containers"
 	"skep/exec/runspec"
+	"skep/exec/stdio"
 )
 
 // firstByte tells when something is written to it.
@@ -100,7 +100,7 @@ func BenchmarkExec(b *testing.B) {
 		begin := time.Now()
 		x, err := e.CreateExec(b.Context(), id, container.ExecCreateRequest{AttachStdout: true, Cmd: []string{"/testbox", "out", "x"}})
 		if err == nil {
-			err = e.StartExec(b.Context(), x, false, 0, 0, base.Streams{Stdout: first})
+			err = e.StartExec(b.Context(), x, false, 0, 0, stdio.Streams{Stdout: first})
 		}
 		if err != nil {
 			b.Fatal(err)
@@ -182,7 +182,7 @@ func first(b *testing.B, e *containers.Engine) (time.Duration, string) {
 	first := &firstByte{at: make(chan time.Time, 1)}
 	begin := time.Now()
 	id := create(b, e, request("out", "x"))
-	attached := attach(e, id, base.Streams{Stdout: first})
+	attached := attach(e, id, stdio.Streams{Stdout: first})
 	start(b, e, id)
 	if err := <-attached; err != nil {
 		b.Fatal(err)

@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"skep/appliance/base/buildspec"
+	"skep/exec/buildspec"
 )
 
 // bottomLayer returns the container's own layer below those of its image. What is in it is no

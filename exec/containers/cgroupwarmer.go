@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"skep/appliance/base"
+	"skep/exec/syspaths"
 )
 
 // cgroupWarmer makes it faster to move a process to another cgroup while containers are
@@ -81,7 +81,7 @@ func ownCgroup() *os.File {
 		if !unified {
 			continue
 		}
-		for _, mount := range []string{base.CgroupRoot, base.CgroupRoot + "/unified"} {
+		for _, mount := range []string{syspaths.CgroupRoot, syspaths.CgroupRoot + "/unified"} {
 			f, err := os.OpenFile(filepath.Join(mount, string(own), "cgroup.procs"), os.O_WRONLY, 0)
 			if err == nil {
 				return f

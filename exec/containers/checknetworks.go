@@ -10,7 +10,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
+	"skep/store/errkind"
 )
 
 // checkNewNetworks checks the networks and links of a new container. One that has the
@@ -47,7 +48,7 @@ func (e *Engine) checkNetworks(r *record) error {
 			return err
 		}
 		if c.local == nil && e.cfg.StandaloneAttachments == nil {
-			return base.Errorf(errdefs.ErrNotFound, "network %s not found", c.refs[0])
+			return errkind.Errorf(errdefs.ErrNotFound, "network %s not found", c.refs[0])
 		}
 		if exclusive(r.Host.NetworkMode) {
 			return invalid("conflicting options: cannot attach both user-defined and non-user-defined network-modes")
@@ -59,7 +60,7 @@ func (e *Engine) checkNetworks(r *record) error {
 // check rejects settings that a network does not have. It accepts all that inspect returns:
 // clients send that back when they replace a container.
 func (c chosenNetwork) check() error {
-	if err := base.EndpointOptions(c.settings.DriverOpts).CheckValues(); err != nil {
+	if err := endpoint.EndpointOptions(c.settings.DriverOpts).CheckValues(); err != nil {
 		return invalid("invalid config for network %s: %w", c.refs[0], err)
 	}
 	var lacks []string
@@ -67,7 +68,7 @@ func (c chosenNetwork) check() error {
 	case c.local == nil:
 		return checkSettings(c.refs[0], c.settings, "--mac-address", "--link-local-ip", "gw-priority")
 	case c.local.ConfigOnly:
-		return base.Errorf(errdefs.ErrPermissionDenied, "network %[1]s only holds a configuration: create a network with --config-from %[1]s", c.local.Name)
+		return errkind.Errorf(errdefs.ErrPermissionDenied, "network %[1]s only holds a configuration: create a network with --config-from %[1]s", c.local.Name)
 	case c.isDefaultBridge():
 		lacks = []string{"--ip", "--ip6", "--network-alias"}
 	case c.local.Driver == "ipvlan" && len(c.settings.MacAddress) > 0:
@@ -92,7 +93,7 @@ func checkSettings(name string, s *network.EndpointSettings, lacks ...string) er
 	}
 	for _, flag := range lacks {
 		if requested[flag] {
-			return base.Errorf(errdefs.ErrNotImplemented, "%s is not supported on network %s: it is on a bridge network that you create", flag, name)
+			return errkind.Errorf(errdefs.ErrNotImplemented, "%s is not supported on network %s: it is on a bridge network that you create", flag, name)
 		}
 	}
 	return nil
@@ -134,7 +135,7 @@ func (e *Engine) networkWarnings(r *record) (warnings []string) {
 		if len(s.MacAddress) > 0 && e.findLocal(ref) == nil {
 			warnings = append(warnings, fmt.Sprintf("The hardware address %s was not used on network %s: containers have one by their IP address.", s.MacAddress, ref))
 		}
-		if err := base.EndpointOptions(s.DriverOpts).CheckKeys(); err != nil {
+		if err := endpoint.EndpointOptions(s.DriverOpts).CheckKeys(); err != nil {
 			warnings = append(warnings, fmt.Sprintf("On network %s, %v.", ref, err))
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
+	"skep/store/plaintext"
 )
 
 // maxHostname is the kernel's limit, in bytes.
@@ -39,8 +39,8 @@ func checkRequest(req container.CreateRequest) error {
 // of a container that links to this one.
 func checkNames(cfg *container.Config, h *container.HostConfig) error {
 	return cmp.Or(
-		base.OneLine("--hostname", cfg.Hostname), base.OneLine("--domainname", cfg.Domainname), base.OneLine("--add-host", h.ExtraHosts...),
-		base.OneLine("--dns-search", h.DNSSearch...), base.OneLine("--dns-option", h.DNSOptions...))
+		plaintext.OneLine("--hostname", cfg.Hostname), plaintext.OneLine("--domainname", cfg.Domainname), plaintext.OneLine("--add-host", h.ExtraHosts...),
+		plaintext.OneLine("--dns-search", h.DNSSearch...), plaintext.OneLine("--dns-option", h.DNSOptions...))
 }
 
 func checkHealthConfig(h *container.HealthConfig) error {

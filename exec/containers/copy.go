@@ -13,8 +13,8 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
 	"skep/exec/rootfs"
+	"skep/store/errkind"
 )
 
 // StatPath describes a file of a container. A link at the end of the path is followed only if
@@ -117,7 +117,7 @@ func statPath(root *rootfs.Root, ref, name string) (container.PathStat, error) {
 func pathError(err error, ref, name string) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return base.Errorf(errdefs.ErrNotFound, "Could not find the file %s in container %s", name, ref)
+		return errkind.Errorf(errdefs.ErrNotFound, "Could not find the file %s in container %s", name, ref)
 	case errors.Is(err, unix.ENOTDIR), errors.Is(err, unix.ELOOP), errors.Is(err, unix.ENAMETOOLONG), errors.Is(err, unix.EINVAL):
 		return invalid("%w", err)
 	}

@@ -15,8 +15,9 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
 	"skep/exec/runspec"
+	"skep/store/errkind"
+	"skep/store/ident"
 )
 
 // Create makes a container.
@@ -148,12 +149,12 @@ func (e *Engine) reserveName(name, id string) (string, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for try := 0; name == ""; try++ {
-		if n := base.RandomName(try); e.names[n] == "" {
+		if n := ident.RandomName(try); e.names[n] == "" {
 			name = n
 		}
 	}
 	if other := e.names[name]; other != "" {
-		return "", base.Errorf(errdefs.ErrConflict, "Conflict. The container name %q is already in use by container %q. You have to remove (or rename) that container to be able to reuse that name.", "/"+name, other)
+		return "", errkind.Errorf(errdefs.ErrConflict, "Conflict. The container name %q is already in use by container %q. You have to remove (or rename) that container to be able to reuse that name.", "/"+name, other)
 	}
 	e.names[name] = id
 	return name, nil

@@ -14,8 +14,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
 	"skep/exec/containers"
+	"skep/exec/logline"
 )
 
 // Each file that the node reads at its start is damaged in each way, in turn, while
@@ -36,7 +36,7 @@ func TestOpen_BearsDamagedFiles(t *testing.T) {
 				id := create(t, e, request("term", "7"))
 				start(t, e, id)
 				eventually(t, "it waits", func() bool {
-					out, _ := output(t, e, id, base.LogQuery{Stdout: true, Tail: -1})
+					out, _ := output(t, e, id, logline.Query{Stdout: true, Tail: -1})
 					return out != ""
 				})
 				stop()

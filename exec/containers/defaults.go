@@ -6,8 +6,8 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
-	"skep/appliance/base/logconfig"
+	"skep/exec/logconfig"
+	"skep/net/endpoint"
 )
 
 // Defaults are the node's settings for containers that have none of their own.
@@ -16,7 +16,7 @@ type Defaults struct {
 	Log     container.LogConfig
 	Ulimits []*container.Ulimit
 	// DNS is used at each start.
-	DNS base.ResolverConfig
+	DNS endpoint.ResolverConfig
 }
 
 // apply completes a new container, and checks its log options.
@@ -46,8 +46,8 @@ func (d *Defaults) logOf(own container.LogConfig) container.LogConfig {
 }
 
 // resolver returns the user's name servers, domains and options, or else the node file's.
-func (d *Defaults) resolver(h *container.HostConfig) base.ResolverConfig {
-	return base.ResolverConfig{
+func (d *Defaults) resolver(h *container.HostConfig) endpoint.ResolverConfig {
+	return endpoint.ResolverConfig{
 		Nameservers: orElse(h.DNS, d.DNS.Nameservers),
 		Search:      orElse(h.DNSSearch, d.DNS.Search),
 		Options:     orElse(h.DNSOptions, d.DNS.Options),

@@ -15,8 +15,8 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
 	"skep/exec/runspec"
+	"skep/store/errkind"
 )
 
 // devices looks up the node's devices for a container. A directory means all devices in it.
@@ -45,7 +45,7 @@ func devices(list []container.DeviceMapping) (out []runspec.Device, err error) {
 			return nil
 		})
 		if errors.Is(err, fs.ErrNotExist) || err == nil && found == 0 {
-			return nil, base.Errorf(errdefs.ErrInvalidArgument, "error gathering device information while adding custom device %q: no such file or directory", d.PathOnHost)
+			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "error gathering device information while adding custom device %q: no such file or directory", d.PathOnHost)
 		}
 		if err != nil {
 			return nil, err

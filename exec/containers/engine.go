@@ -17,13 +17,15 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
 	"skep/exec/images"
 	"skep/exec/logs"
 	"skep/exec/reexec"
 	"skep/exec/runspec"
 	"skep/exec/shim"
+	"skep/exec/syspaths"
 	"skep/exec/volumes"
+	"skep/net/endpoint"
+	"skep/store/errkind"
 )
 
 // Images gives containers their root file systems.
@@ -35,17 +37,17 @@ type Images interface {
 type Networks interface {
 	// Connect makes a namespace with addresses and published ports. It is idempotent.
 	// It waits a while for networks of the swarm that the node does not have yet.
-	Connect(ctx context.Context, e base.Endpoint) (base.Attachment, error)
+	Connect(ctx context.Context, e endpoint.Endpoint) (endpoint.Attachment, error)
 	Disconnect(ctx context.Context, id string) error
 	// Rewire changes the networks of an endpoint and its resolver settings; the rest
 	// stays as it is. If it fails, nothing has changed.
-	Rewire(ctx context.Context, e base.Endpoint) (base.Attachment, error)
+	Rewire(ctx context.Context, e endpoint.Endpoint) (endpoint.Attachment, error)
 	// Withdraw stops new connections from this node to one of its containers. Those
 	// that exist go on.
 	Withdraw(ctx context.Context, id string) error
 	// Retain removes all endpoints but these.
 	Retain(ctx context.Context, ids []string) error
-	Attachment(id string) (base.Attachment, bool)
+	Attachment(id string) (endpoint.Attachment, bool)
 }
 
 // Sealer encrypts what is written to disk.
@@ -95,9 +97,9 @@ type Extra struct {
 	// Env are variables of the first process that neither inspect nor commit shows.
 	Env []string `json:",omitempty"`
 	// Ports are published in addition to those of the request.
-	Ports []base.Port
+	Ports []endpoint.Port
 	// Overlays are a task's endpoints on networks of the swarm.
-	Overlays []base.Overlay `json:",omitempty"`
+	Overlays []endpoint.Overlay `json:",omitempty"`
 	// StopGrace is the time between the stop signal and the kill; 0 means the request's
 	// StopTimeout.
 	StopGrace time.Duration
@@ -183,10 +185,10 @@ func (e *Engine) Run(ctx context.Context) error {
 // removeParent removes the parent of the containers' cgroups if it is empty. The next
 // container makes it again.
 func (e *Engine) removeParent() {
-	dirs := []string{filepath.Join(base.CgroupRoot, e.cfg.CgroupParent), filepath.Join(base.CgroupRoot, e.cfg.CgroupParent+shimsSuffix)}
-	if entries, err := os.ReadDir(base.CgroupRoot); err == nil {
+	dirs := []string{filepath.Join(syspaths.CgroupRoot, e.cfg.CgroupParent), filepath.Join(syspaths.CgroupRoot, e.cfg.CgroupParent+shimsSuffix)}
+	if entries, err := os.ReadDir(syspaths.CgroupRoot); err == nil {
 		for _, d := range entries {
-			dir := filepath.Join(base.CgroupRoot, d.Name(), e.cfg.CgroupParent)
+			dir := filepath.Join(syspaths.CgroupRoot, d.Name(), e.cfg.CgroupParent)
 			dirs = append(dirs, dir, dir+shimsSuffix)
 		}
 	}
@@ -239,12 +241,12 @@ func (e *Engine) find(ref string) (*instance, error) {
 			continue
 		}
 		if found != nil {
-			return nil, base.Errorf(errdefs.ErrInvalidArgument, "multiple IDs found with provided prefix: %s", ref)
+			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "multiple IDs found with provided prefix: %s", ref)
 		}
 		found = c
 	}
 	if found == nil {
-		return nil, base.Errorf(errdefs.ErrNotFound, "No such container: %s", ref)
+		return nil, errkind.Errorf(errdefs.ErrNotFound, "No such container: %s", ref)
 	}
 	return found, nil
 }

@@ -20,11 +20,11 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"skep/appliance/base"
 	"skep/exec/reexec"
 	"skep/exec/runspec"
 	"skep/exec/shim"
 	"skep/exec/stdio"
+	"skep/store/errkind"
 )
 
 // execRetention is how long clients can read the exit code of an execution.
@@ -92,11 +92,11 @@ func (c *instance) checkExec() error {
 	s := c.status()
 	switch {
 	case s.Restarting:
-		return base.Errorf(errdefs.ErrConflict, "container %s is restarting, wait until the container is running", c.id)
+		return errkind.Errorf(errdefs.ErrConflict, "container %s is restarting, wait until the container is running", c.id)
 	case s.Paused:
-		return base.Errorf(errdefs.ErrConflict, "container %s is paused, unpause the container before exec", c.id)
+		return errkind.Errorf(errdefs.ErrConflict, "container %s is paused, unpause the container before exec", c.id)
 	case !s.Running:
-		return base.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
+		return errkind.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
 	}
 	return nil
 }
@@ -107,12 +107,12 @@ func (e *Engine) findExec(id string) (*execution, error) {
 	if x := e.execs[id]; x != nil {
 		return x, nil
 	}
-	return nil, base.Errorf(errdefs.ErrNotFound, "No such exec instance: %s", id)
+	return nil, errkind.Errorf(errdefs.ErrNotFound, "No such exec instance: %s", id)
 }
 
 // StartExec starts a prepared process. It returns at once if detach is set, else when the
 // process has ended or the client has detached.
-func (e *Engine) StartExec(ctx context.Context, id string, detach bool, height, width uint, s base.Streams) error {
+func (e *Engine) StartExec(ctx context.Context, id string, detach bool, height, width uint, s stdio.Streams) error {
 	x, err := e.findExec(id)
 	if err != nil {
 		return err
@@ -123,15 +123,15 @@ func (e *Engine) StartExec(ctx context.Context, id string, detach bool, height, 
 	x.mu.Unlock()
 	switch {
 	case ended:
-		return base.Errorf(errdefs.ErrConflict, "exec command %s has already run", id)
+		return errkind.Errorf(errdefs.ErrConflict, "exec command %s has already run", id)
 	case again:
-		return base.Errorf(errdefs.ErrConflict, "exec command %s is already running", id)
+		return errkind.Errorf(errdefs.ErrConflict, "exec command %s is already running", id)
 	}
 	if err := x.inst.checkExec(); err != nil {
 		return err
 	}
 	if detach {
-		s = base.Streams{}
+		s = stdio.Streams{}
 	}
 	e.publish(x.inst, events.Action(string(events.ActionExecStart)+": "+strings.Join(x.req.Cmd, " ")), "execID", x.id)
 	size := [2]uint{height, width}
@@ -146,7 +146,7 @@ func (e *Engine) StartExec(ctx context.Context, id string, detach bool, height, 
 
 // runExec starts the process and, unless detach is set, serves the client until the
 // process ends or the client leaves.
-func (e *Engine) runExec(ctx context.Context, x *execution, size [2]uint, s base.Streams, detach bool) error {
+func (e *Engine) runExec(ctx context.Context, x *execution, size [2]uint, s stdio.Streams, detach bool) error {
 	if !x.req.AttachStdin {
 		s.Stdin = nil
 	}
@@ -156,7 +156,7 @@ func (e *Engine) runExec(ctx context.Context, x *execution, size [2]uint, s base
 	if err != nil {
 		code, text := execFailure(err)
 		e.finishExec(x, code)
-		return errors.Join(base.Errorf(errdefs.ErrInvalidArgument, "%s", text), os.RemoveAll(run))
+		return errors.Join(errkind.Errorf(errdefs.ErrInvalidArgument, "%s", text), os.RemoveAll(run))
 	}
 	x.mu.Lock()
 	x.running, x.pid, x.control = true, proc.PID, proc.Conns[0]
@@ -356,7 +356,7 @@ func (e *Engine) ResizeExec(_ context.Context, id string, height, width uint) er
 	case x.control != nil:
 		return x.control.Resize(height, width)
 	case x.code != nil:
-		return base.Errorf(errdefs.ErrConflict, "exec process is not running")
+		return errkind.Errorf(errdefs.ErrConflict, "exec process is not running")
 	}
 	x.size = [2]uint{height, width}
 	return nil

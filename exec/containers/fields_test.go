@@ -13,8 +13,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
 	"skep/exec/containers"
+	"skep/exec/logline"
 	"skep/store/object/fieldtest"
 )
 
@@ -123,7 +123,7 @@ func sees(script string, parts ...string) outcome {
 		id := create(t, e, r)
 		start(t, e, id)
 		wait(t, e, id)
-		out, errs := output(t, e, id, base.LogQuery{Stdout: true, Stderr: true, Tail: -1})
+		out, errs := output(t, e, id, logline.Query{Stdout: true, Stderr: true, Tail: -1})
 		for _, part := range parts {
 			whole, is := strings.CutPrefix(part, "=")
 			not, no := strings.CutPrefix(part, "!")
@@ -199,7 +199,7 @@ func stopped(code int) outcome {
 		id := create(t, e, f.request(t, "deaf"))
 		start(t, e, id)
 		eventually(t, "output", func() bool {
-			out, _ := output(t, e, id, base.LogQuery{Stdout: true, Tail: -1})
+			out, _ := output(t, e, id, logline.Query{Stdout: true, Tail: -1})
 			return out == "deaf\n"
 		})
 		begin := time.Now()

@@ -9,8 +9,8 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
 	"skep/exec/containers"
+	"skep/exec/stdio"
 	"skep/store/object/fieldtest"
 )
 
@@ -46,7 +46,7 @@ func TestFields_Exec(t *testing.T) {
 				return
 			}
 			var out screen
-			if _, err := execute(t, e, id, req, base.Streams{Stdin: strings.NewReader("typed"), Stdout: &out, Stderr: &out}); err != nil {
+			if _, err := execute(t, e, id, req, stdio.Streams{Stdin: strings.NewReader("typed"), Stdout: &out, Stderr: &out}); err != nil {
 				t.Fatal(err)
 			}
 			if !strings.Contains(out.String(), f.out) {

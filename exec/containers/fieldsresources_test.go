@@ -4,8 +4,8 @@ import (
 	"os"
 	"testing"
 
-	"skep/appliance/base/needs"
 	"skep/exec/containers"
+	"skep/store/needs"
 )
 
 // withDisk is for limits of /dev/loop0. They hold only for the container.

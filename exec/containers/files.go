@@ -13,10 +13,10 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
 	"skep/exec/reexec"
 	"skep/exec/rootfs"
 	"skep/exec/runspec"
+	"skep/store/errkind"
 )
 
 // withFiles calls f with the files of a container, with or without its mounts. A container that
@@ -42,7 +42,7 @@ func (e *Engine) withFiles(ctx context.Context, ref string, mounts bool, f func(
 	}
 	defer root.Close()
 	if err = f(c, root); err == nil && c.isRemoved() {
-		return base.Errorf(errdefs.ErrConflict, "container %s was removed while its files were copied", ref)
+		return errkind.Errorf(errdefs.ErrConflict, "container %s was removed while its files were copied", ref)
 	}
 	return err
 }
@@ -67,7 +67,7 @@ func (e *Engine) runningFiles(ctx context.Context, c *instance, mounts bool) (*r
 // stoppedFiles mounts the files that a container would see after a start. The caller holds op.
 func (e *Engine) stoppedFiles(ctx context.Context, c *instance, mounts bool) (*rootfs.Root, error) {
 	if c.isRemoved() {
-		return nil, base.Errorf(errdefs.ErrNotFound, "No such container: %s", c.id)
+		return nil, errkind.Errorf(errdefs.ErrNotFound, "No such container: %s", c.id)
 	}
 	r := c.rec()
 	o, err := e.overlay(ctx, &r)

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
 )
 
 // A machine ends its containers after Engine.Run has returned. At the next start
@@ -19,7 +19,7 @@ func TestHalt_EndsAllAfterRun(t *testing.T) {
 	for i, id := range ids {
 		start(t, e, id)
 		eventually(t, "output", func() bool {
-			out, _ := output(t, e, id, base.LogQuery{Stdout: true, Tail: -1})
+			out, _ := output(t, e, id, logline.Query{Stdout: true, Tail: -1})
 			return strings.TrimSpace(out) == []string{"waiting", "deaf"}[i]
 		})
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/exec/stdio"
 )
 
 // The defaults of a health check.
@@ -129,7 +129,7 @@ func (e *Engine) probeOnce(ctx context.Context, c *instance, cmd []string, timeo
 	out := &limited{max: healthOutput}
 	run, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
-	err := e.runExec(run, x, [2]uint{}, base.Streams{Stdout: out, Stderr: out}, false)
+	err := e.runExec(run, x, [2]uint{}, stdio.Streams{Stdout: out, Stderr: out}, false)
 	output := out.buf.String()
 	res.End, res.Output = time.Now(), output
 	x.mu.Lock()

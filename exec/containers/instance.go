@@ -9,8 +9,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
 	"skep/exec/shim"
+	"skep/store/errkind"
 )
 
 // instance is one container in memory.
@@ -136,7 +136,7 @@ func (c *instance) whileRunning(ctx context.Context) (context.Context, func()) {
 	go func() { // ends with the context
 		select {
 		case <-over:
-			cancel(base.Errorf(errdefs.ErrConflict, "container %s is not running", c.id))
+			cancel(errkind.Errorf(errdefs.ErrConflict, "container %s is not running", c.id))
 		case <-ctx.Done():
 		}
 	}()

@@ -6,14 +6,15 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
+	"skep/store/errkind"
 )
 
 // interfaceNames are the names that are taken in a container.
 type interfaceNames map[string]bool
 
 // interfacesOf returns the names of an attachment's devices.
-func interfacesOf(at base.Attachment) interfaceNames {
+func interfacesOf(at endpoint.Attachment) interfaceNames {
 	taken := interfaceNames{"lo": true}
 	for _, d := range at.Devices {
 		taken[d.Interface] = true
@@ -27,7 +28,7 @@ func interfacesOf(at base.Attachment) interfaceNames {
 // claim takes the name that a user chose, if any.
 func (taken interfaceNames) claim(name string) error {
 	if name != "" && taken[name] {
-		return base.Errorf(errdefs.ErrConflict, "the container has an interface %s already", name)
+		return errkind.Errorf(errdefs.ErrConflict, "the container has an interface %s already", name)
 	}
 	taken[name] = true
 	return nil
@@ -44,8 +45,8 @@ func (taken interfaceNames) next() string {
 
 // nameInterfaces names the devices of a starting container, if the user named one on an
 // overlay. Without that, their order names them.
-func nameInterfaces(ep *base.Endpoint) error {
-	if !slices.ContainsFunc(ep.Overlays, func(o base.Overlay) bool { return o.Options.Interface() != "" }) {
+func nameInterfaces(ep *endpoint.Endpoint) error {
+	if !slices.ContainsFunc(ep.Overlays, func(o endpoint.Overlay) bool { return o.Options.Interface() != "" }) {
 		return nil
 	}
 	taken := interfaceNames{"lo": true}

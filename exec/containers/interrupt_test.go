@@ -17,8 +17,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
 	"skep/exec/containers"
+	"skep/exec/logline"
+	"skep/exec/stdio"
 )
 
 // soon is far less than the times that the tests ask for, on any machine.
@@ -46,7 +47,7 @@ func deaf(t *testing.T, w *world, e *containers.Engine) (id string, stopped <-ch
 	id = create(t, e, request("deaf"))
 	start(t, e, id)
 	eventually(t, "it is deaf", func() bool {
-		out, _ := output(t, e, id, base.LogQuery{Stdout: true, Tail: -1})
+		out, _ := output(t, e, id, logline.Query{Stdout: true, Tail: -1})
 		return out != ""
 	})
 	done := make(chan error, 1)
@@ -237,11 +238,11 @@ func TestExec_SharesWhatTheContainerHas(t *testing.T) {
 	start(t, e, id)
 	var first string
 	eventually(t, "it is there", func() bool {
-		first, _ = output(t, e, id, base.LogQuery{Stdout: true, Tail: -1})
+		first, _ = output(t, e, id, logline.Query{Stdout: true, Tail: -1})
 		return strings.HasSuffix(first, "deaf\n")
 	})
 	var out screen
-	if _, err := execute(t, e, id, container.ExecCreateRequest{Cmd: append([]string{"/testbox"}, append(show, "out", "deaf")...)}, base.Streams{Stdout: &out, Stderr: io.Discard}); err != nil {
+	if _, err := execute(t, e, id, container.ExecCreateRequest{Cmd: append([]string{"/testbox"}, append(show, "out", "deaf")...)}, stdio.Streams{Stdout: &out, Stderr: io.Discard}); err != nil {
 		t.Fatal(err)
 	}
 	same := func(text string) (list []string) {

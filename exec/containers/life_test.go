@@ -11,7 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
 )
 
 func TestLife(t *testing.T) {
@@ -46,7 +46,7 @@ func TestLife(t *testing.T) {
 		t.Errorf("unpause: %v, %+v", err, state())
 	}
 	eventually(t, "handler of SIGTERM", func() bool {
-		out, _ := output(t, e, id, base.LogQuery{Stdout: true, Tail: -1})
+		out, _ := output(t, e, id, logline.Query{Stdout: true, Tail: -1})
 		return out == "waiting\n"
 	})
 	if err := e.Stop(t.Context(), id, "", nil); err != nil {
@@ -92,7 +92,7 @@ func TestStop_KillsTheDeaf(t *testing.T) {
 	id := create(t, e, request("deaf"))
 	start(t, e, id)
 	eventually(t, "output", func() bool {
-		out, _ := output(t, e, id, base.LogQuery{Stdout: true, Tail: -1})
+		out, _ := output(t, e, id, logline.Query{Stdout: true, Tail: -1})
 		return out == "deaf\n"
 	})
 	grace := 100 * time.Millisecond

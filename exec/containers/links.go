@@ -16,8 +16,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
 	"skep/exec/runspec"
+	"skep/store/errkind"
 )
 
 // parseLink splits a link: name, name:alias, or /name:/container/alias as inspect shows it.
@@ -31,7 +31,7 @@ func parseLink(link string) (name, alias string) {
 func (e *Engine) findLinked(ref string) (*instance, error) {
 	c, err := e.find(ref)
 	if len(ref) < 12 && (err != nil || c.rec().Name != ref) {
-		return nil, base.Errorf(errdefs.ErrNotFound, "No such container: %s", ref)
+		return nil, errkind.Errorf(errdefs.ErrNotFound, "No such container: %s", ref)
 	}
 	return c, err
 }
@@ -214,7 +214,7 @@ func (e *Engine) RemoveLink(ctx context.Context, ref, alias string) error {
 			return has == alias
 		})
 		if len(kept) == len(r.Host.Links) {
-			return base.Errorf(errdefs.ErrNotFound, "container %s has no link %s", r.Name, alias)
+			return errkind.Errorf(errdefs.ErrNotFound, "container %s has no link %s", r.Name, alias)
 		}
 		r.Host.Links = kept
 		return e.setLinkLine(r.ID, alias, "")

@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 )
 
 // LocalNetworks knows the default bridge and the networks that users created on this node.
@@ -92,14 +92,14 @@ func (c chosenNetwork) isDefaultBridge() bool {
 }
 
 // request returns what the container is to have on a network of this node.
-func (c chosenNetwork) request(r *record) base.Local {
-	s, options := c.settings, base.EndpointOptions(c.settings.DriverOpts)
-	l := base.Local{
+func (c chosenNetwork) request(r *record) endpoint.Local {
+	s, options := c.settings, endpoint.EndpointOptions(c.settings.DriverOpts)
+	l := endpoint.Local{
 		Network: c.local.ID, Name: c.local.Name, Internal: c.local.Internal, Addresses: wantedAddresses(s),
 		MAC: net.HardwareAddr(s.MacAddress).String(), Interface: options.Interface(), Sysctls: options.Sysctls(), Priority: s.GwPriority,
 	}
 	if c.local.EnableIPv6 && r.disablesIPv6() {
-		l.Sysctls = append(l.Sysctls, base.DisableIPv6)
+		l.Sysctls = append(l.Sysctls, endpoint.DisableIPv6)
 	}
 	if s.IPAMConfig != nil {
 		l.LinkLocal = s.IPAMConfig.LinkLocalIPs
@@ -128,7 +128,7 @@ func wantedAddresses(s *network.EndpointSettings) (list []netip.Addr) {
 }
 
 // describe returns the container's endpoint on a network of this node, as the API shows it.
-func (c chosenNetwork) describe(r *record, at base.Attachment) *network.EndpointSettings {
+func (c chosenNetwork) describe(r *record, at endpoint.Attachment) *network.EndpointSettings {
 	s := c.settings.Copy()
 	ep := &network.EndpointSettings{
 		IPAMConfig: s.IPAMConfig, Links: s.Links, Aliases: s.Aliases, DriverOpts: s.DriverOpts, GwPriority: s.GwPriority,

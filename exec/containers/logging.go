@@ -5,8 +5,8 @@ import (
 	"iter"
 	"time"
 
-	"skep/appliance/base"
-	"skep/appliance/base/logconfig"
+	"skep/exec/logconfig"
+	"skep/exec/logline"
 	"skep/exec/logs"
 )
 
@@ -18,15 +18,15 @@ func (r *record) logConfig() *logconfig.Config {
 
 // Logs yields the container's output. With q.Follow it ends when the container does, even if that
 // is restarted: clients open a new stream for each run.
-func (e *Engine) Logs(ctx context.Context, ref string, q base.LogQuery) iter.Seq2[base.LogLine, error] {
-	return func(yield func(base.LogLine, error) bool) {
+func (e *Engine) Logs(ctx context.Context, ref string, q logline.Query) iter.Seq2[logline.Line, error] {
+	return func(yield func(logline.Line, error) bool) {
 		c, err := e.find(ref)
 		if err != nil {
-			yield(base.LogLine{}, err)
+			yield(logline.Line{}, err)
 			return
 		}
 		if r := c.rec(); r.logConfig().Unreadable {
-			yield(base.LogLine{}, logconfig.ErrUnreadable)
+			yield(logline.Line{}, logconfig.ErrUnreadable)
 			return
 		}
 		if !q.Follow {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
 )
 
 func TestLogs_GiveANewProcessTimeToWrite(t *testing.T) {
@@ -12,7 +12,7 @@ func TestLogs_GiveANewProcessTimeToWrite(t *testing.T) {
 	id := create(t, e, request("term", "0"))
 	before := time.Now()
 	start(t, e, id)
-	output(t, e, id, base.LogQuery{Stdout: true, Tail: -1})
+	output(t, e, id, logline.Query{Stdout: true, Tail: -1})
 	if age := time.Since(before); age < 100*time.Millisecond {
 		t.Errorf("the log was read %v after the start", age)
 	}

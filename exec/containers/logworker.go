@@ -9,9 +9,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
-	"skep/appliance/base/logconfig"
+	"skep/exec/logconfig"
 	"skep/exec/logdrivers"
+	"skep/exec/logline"
+	"skep/store/errkind"
+	"skep/store/pace"
 )
 
 const (
@@ -49,7 +51,7 @@ func (w *logWorker) connect(ctx context.Context) error {
 		return nil
 	}
 	if err := w.sender.Connect(ctx); err != nil {
-		return base.Errorf(errdefs.ErrUnavailable, "failed to initialize logging driver: %s: %v", w.cfg.Driver, err)
+		return errkind.Errorf(errdefs.ErrUnavailable, "failed to initialize logging driver: %s: %v", w.cfg.Driver, err)
 	}
 	return nil
 }
@@ -99,7 +101,7 @@ func (e *Engine) workOnLog(ctx context.Context, c *instance, w *logWorker) {
 	untilDone := func(job func() error) {
 		for err := job(); err != nil; err = job() {
 			e.cfg.Logger.WarnContext(ctx, "could not process the log of a container", "container", c.id[:12], "err", err)
-			if base.Pause(ctx, logRetry) != nil {
+			if pace.Pause(ctx, logRetry) != nil {
 				return
 			}
 		}
@@ -109,7 +111,7 @@ func (e *Engine) workOnLog(ctx context.Context, c *instance, w *logWorker) {
 	}
 	if w.sender != nil {
 		untilDone(func() error {
-			return e.forwarder.Run(ctx, dir, ended, func(l base.LogLine) bool { return w.sender.Send(ctx, l) })
+			return e.forwarder.Run(ctx, dir, ended, func(l logline.Line) bool { return w.sender.Send(ctx, l) })
 		})
 	}
 }

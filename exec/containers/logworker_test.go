@@ -12,7 +12,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
 )
 
 func TestLog_BlockingLosesNoLine(t *testing.T) {
@@ -77,12 +77,12 @@ func TestLog_LocalIsCompressed(t *testing.T) {
 	r.HostConfig.LogConfig = container.LogConfig{Type: "local", Config: map[string]string{"max-size": "100k", "max-file": "20"}}
 	id := create(t, e, r)
 	start(t, e, id)
-	followed, _ := output(t, e, id, base.LogQuery{Stdout: true, Tail: -1, Follow: true})
+	followed, _ := output(t, e, id, logline.Query{Stdout: true, Tail: -1, Follow: true})
 	eventually(t, "compression", func() bool {
 		b, _ := os.ReadFile(inspect(t, e, id).LogPath + ".1")
 		return strings.HasPrefix(string(b), "\x1f\x8b")
 	})
-	if read, _ := output(t, e, id, base.LogQuery{Stdout: true, Tail: -1}); read != followed || strings.Count(read, "\n") != 3000 {
+	if read, _ := output(t, e, id, logline.Query{Stdout: true, Tail: -1}); read != followed || strings.Count(read, "\n") != 3000 {
 		t.Errorf("followed %d lines and read %d", strings.Count(followed, "\n"), strings.Count(read, "\n"))
 	}
 }

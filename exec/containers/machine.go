@@ -11,8 +11,8 @@ import (
 	"github.com/opencontainers/cgroups"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
 	"skep/exec/runspec"
+	"skep/exec/syspaths"
 )
 
 // machine finds out what this node can do.
@@ -26,9 +26,9 @@ func machine(cgroupParent string) runspec.Machine {
 		}
 	}
 	m.Raise = slices.Contains(m.Capabilities, "CAP_SYS_RESOURCE")
-	weight := base.CgroupRoot + "/blkio/blkio*.weight"
+	weight := syspaths.CgroupRoot + "/blkio/blkio*.weight"
 	if cgroups.IsCgroup2UnifiedMode() {
-		weight = base.CgroupRoot + "/*/io*.weight" // the root has no limits to look at
+		weight = syspaths.CgroupRoot + "/*/io*.weight" // the root has no limits to look at
 	} else {
 		m.MemoryTuning, m.NoSoftLimit = true, ignoresSoftLimit(cgroupParent)
 	}
@@ -44,14 +44,14 @@ func CanLimitSwap() bool {
 	if cgroups.IsCgroup2UnifiedMode() {
 		return anyMatch("/proc/swaps") // the root has no limits to look at
 	}
-	return anyMatch(base.CgroupRoot + "/memory/memory.memsw.limit_in_bytes")
+	return anyMatch(syspaths.CgroupRoot + "/memory/memory.memsw.limit_in_bytes")
 }
 
 // ignoresSoftLimit tries a soft limit on an empty cgroup of version 1. New kernels still have the
 // file, without an effect.
 func ignoresSoftLimit(parent string) bool {
 	const limit = "1073741824\n"
-	dir := filepath.Join(base.CgroupRoot, "memory", parent+"-probe")
+	dir := filepath.Join(syspaths.CgroupRoot, "memory", parent+"-probe")
 	_ = os.Mkdir(dir, 0o755) // if it is missing, the write fails
 	defer os.Remove(dir)
 	if cgroups.WriteFile(dir, "memory.soft_limit_in_bytes", limit) != nil {

@@ -29,12 +29,13 @@ import (
 	"github.com/opencontainers/cgroups"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
-	"skep/appliance/base/needs"
 	"skep/exec/containers"
 	"skep/exec/images"
+	"skep/exec/logline"
 	"skep/exec/reexec"
 	"skep/exec/volumes"
+	"skep/net/endpoint"
+	"skep/store/needs"
 )
 
 func TestMain(m *testing.M) {
@@ -306,11 +307,11 @@ func run(tb testing.TB, e *containers.Engine, req container.CreateRequest) (code
 	id := create(tb, e, req)
 	start(tb, e, id)
 	code = wait(tb, e, id)
-	stdout, stderr = output(tb, e, id, base.LogQuery{Stdout: true, Stderr: true, Tail: -1})
+	stdout, stderr = output(tb, e, id, logline.Query{Stdout: true, Stderr: true, Tail: -1})
 	return code, stdout, stderr
 }
 
-func output(tb testing.TB, e *containers.Engine, id string, q base.LogQuery) (stdout, stderr string) {
+func output(tb testing.TB, e *containers.Engine, id string, q logline.Query) (stdout, stderr string) {
 	tb.Helper()
 	var out, errs bytes.Buffer
 	for l, err := range e.Logs(tb.Context(), id, q) {
@@ -341,36 +342,36 @@ func eventually(tb testing.TB, what string, ok func() bool) {
 type networks struct {
 	dir string
 	// refuse is why an endpoint cannot be connected; nil means that all can.
-	refuse func(base.Endpoint) error
+	refuse func(endpoint.Endpoint) error
 	// wait, if not nil, is how long that takes.
 	wait      func(context.Context) error
 	mu        sync.Mutex
-	all       map[string]base.Attachment
+	all       map[string]endpoint.Attachment
 	withdrawn map[string]time.Time
 }
 
-func (n *networks) Connect(ctx context.Context, e base.Endpoint) (base.Attachment, error) {
+func (n *networks) Connect(ctx context.Context, e endpoint.Endpoint) (endpoint.Attachment, error) {
 	if n.wait != nil {
 		if err := n.wait(ctx); err != nil {
-			return base.Attachment{}, err
+			return endpoint.Attachment{}, err
 		}
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.all == nil {
-		n.all = map[string]base.Attachment{}
+		n.all = map[string]endpoint.Attachment{}
 	}
 	if at, ok := n.all[e.ID]; ok {
 		return at, nil
 	}
 	if n.refuse != nil {
 		if err := n.refuse(e); err != nil {
-			return base.Attachment{}, err
+			return endpoint.Attachment{}, err
 		}
 	}
 	path := filepath.Join(n.dir, e.ID)
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
-		return base.Attachment{}, err
+		return endpoint.Attachment{}, err
 	}
 	err := make(chan error)
 	go func() { // the thread is not given back: it is in the namespace
@@ -382,10 +383,10 @@ func (n *networks) Connect(ctx context.Context, e base.Endpoint) (base.Attachmen
 		err <- unix.Mount("/proc/thread-self/ns/net", path, "", unix.MS_BIND, "")
 	}()
 	if err := <-err; err != nil {
-		return base.Attachment{}, err
+		return endpoint.Attachment{}, err
 	}
-	at := base.Attachment{Endpoint: e, Namespace: path, Address: "10.1.2.3/24", Gateway: "10.1.2.1", MAC: "02:42:0a:01:02:03"}
-	at.Devices = []base.Device{{
+	at := endpoint.Attachment{Endpoint: e, Namespace: path, Address: "10.1.2.3/24", Gateway: "10.1.2.1", MAC: "02:42:0a:01:02:03"}
+	at.Devices = []endpoint.Device{{
 		Network: "bridge", MAC: at.MAC, Addresses: []netip.Prefix{netip.MustParsePrefix(at.Address)}, Gateways: []netip.Addr{netip.MustParseAddr(at.Gateway)},
 	}}
 	n.all[e.ID] = dress(at)
@@ -393,11 +394,11 @@ func (n *networks) Connect(ctx context.Context, e base.Endpoint) (base.Attachmen
 }
 
 // dress adds what is made on networks of the swarm.
-func dress(at base.Attachment) base.Attachment {
+func dress(at endpoint.Attachment) endpoint.Attachment {
 	at.Overlays, at.Nameserver = nil, nil
 	for i, o := range at.Endpoint.Overlays {
 		o.Name = cmp.Or(o.Name, "name-of-"+o.Network)
-		at.Overlays = append(at.Overlays, base.OverlayAttachment{
+		at.Overlays = append(at.Overlays, endpoint.OverlayAttachment{
 			Overlay: o, EndpointID: "endpoint-" + o.Network, Interface: fmt.Sprint("eth", i), MAC: "02:42:0a:00:01:05",
 			Gateways: []netip.Addr{netip.MustParseAddr("10.0.1.1"), netip.MustParseAddr("fd00::1")},
 		})
@@ -407,12 +408,12 @@ func dress(at base.Attachment) base.Attachment {
 }
 
 // Rewire changes the overlays alone.
-func (n *networks) Rewire(_ context.Context, e base.Endpoint) (base.Attachment, error) {
+func (n *networks) Rewire(_ context.Context, e endpoint.Endpoint) (endpoint.Attachment, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.refuse != nil {
 		if err := n.refuse(e); err != nil {
-			return base.Attachment{}, err
+			return endpoint.Attachment{}, err
 		}
 	}
 	at := n.all[e.ID]
@@ -457,17 +458,17 @@ func (n *networks) Retain(ctx context.Context, ids []string) error {
 		}
 		n.mu.Lock()
 		if n.all == nil {
-			n.all = map[string]base.Attachment{}
+			n.all = map[string]endpoint.Attachment{}
 		}
 		if _, ok := n.all[d.Name()]; !ok {
-			n.all[d.Name()] = base.Attachment{Endpoint: base.Endpoint{ID: d.Name()}, Namespace: filepath.Join(n.dir, d.Name())}
+			n.all[d.Name()] = endpoint.Attachment{Endpoint: endpoint.Endpoint{ID: d.Name()}, Namespace: filepath.Join(n.dir, d.Name())}
 		}
 		n.mu.Unlock()
 	}
 	return err
 }
 
-func (n *networks) Attachment(id string) (base.Attachment, bool) {
+func (n *networks) Attachment(id string) (endpoint.Attachment, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	at, ok := n.all[id]

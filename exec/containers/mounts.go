@@ -18,15 +18,15 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/volume"
 
-	"skep/appliance/base"
 	"skep/exec/runspec"
+	"skep/store/errkind"
 )
 
 // sharedLabel is the mode that Docker shows for a volume that was asked for without one.
 const sharedLabel = "z"
 
 func invalid(format string, args ...any) error {
-	return base.Errorf(errdefs.ErrInvalidArgument, format, args...)
+	return errkind.Errorf(errdefs.ErrInvalidArgument, format, args...)
 }
 
 // mountPoints returns all mounts of a container. Volumes that do not exist are created.

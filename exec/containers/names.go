@@ -9,12 +9,12 @@ import (
 	"path/filepath"
 	"strings"
 
-	"skep/appliance/base"
 	"skep/exec/runspec"
+	"skep/net/endpoint"
 )
 
 // writeNames writes the container's hostname, hosts and resolv.conf.
-func (e *Engine) writeNames(r *record, at base.Attachment) error {
+func (e *Engine) writeNames(r *record, at endpoint.Attachment) error {
 	dir := e.dir(r.ID)
 	resolv, err := e.resolver(r, at)
 	if err != nil {
@@ -43,7 +43,7 @@ func (e *Engine) networkOwner(r *record) *record {
 
 // hosts returns the container's file hosts. On the node's network that is the node's, unless the
 // user has added hosts: they could not override its lines.
-func hosts(r *record, at base.Attachment) []byte {
+func hosts(r *record, at endpoint.Attachment) []byte {
 	if r.Host.NetworkMode.IsHost() && len(r.Host.ExtraHosts) == 0 {
 		if node, err := os.ReadFile("/etc/hosts"); err == nil {
 			return node
@@ -92,7 +92,7 @@ func (r *record) disablesIPv6() bool { return r.Host.Sysctls["net.ipv6.conf.all.
 // ownAddresses returns the addresses that the file hosts gives the container's name: those
 // on networks with names, or else the one on the default bridge. Those in the routing mesh have no
 // names.
-func ownAddresses(at base.Attachment) []netip.Prefix {
+func ownAddresses(at endpoint.Attachment) []netip.Prefix {
 	var own []netip.Prefix
 	for _, o := range at.Overlays {
 		if !o.Ingress {

@@ -7,9 +7,10 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
 	"skep/exec/reexec"
 	"skep/exec/runspec"
+	"skep/exec/taskerr"
+	"skep/store/errkind"
 )
 
 // pinNamespaces replaces the names in --network, --pid and --ipc=container:… by IDs: a name
@@ -75,7 +76,7 @@ func (e *Engine) namespaceOwner(kind, id string, notRunning error) (*instance, i
 	pid := other.status().Pid
 	if e.signalProcess(other.id, pid, 0) != nil {
 		// After a reboot both start at once: the restart policy tries again.
-		return nil, 0, base.Errorf(errors.Join(notRunning, base.ErrTemporary),
+		return nil, 0, errkind.Errorf(errors.Join(notRunning, taskerr.ErrTemporary),
 			"failed to join %s namespace: container %s is not running: start %s first", kind, other.id, other.name())
 	}
 	return other, pid, nil

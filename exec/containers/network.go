@@ -10,27 +10,28 @@ import (
 	"github.com/containerd/errdefs"
 	mobynet "github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
+	"skep/store/errkind"
 )
 
 // taskLabel is the label of containers that run a service's task.
 const taskLabel = "com.docker.swarm.task.id"
 
 // connect makes the container's network namespace and connects it to its networks.
-func (e *Engine) connect(ctx context.Context, r *record) (base.Attachment, error) {
+func (e *Engine) connect(ctx context.Context, r *record) (endpoint.Attachment, error) {
 	if r.Host.NetworkMode.IsContainer() {
 		return e.joined(r)
 	}
 	standalone, err := e.attachStandalone(ctx, r)
 	if err != nil {
-		return base.Attachment{}, err
+		return endpoint.Attachment{}, err
 	}
 	ep, err := e.endpoint(r, standalone)
 	if err == nil {
 		err = nameInterfaces(&ep)
 	}
 	if err != nil {
-		return base.Attachment{}, err
+		return endpoint.Attachment{}, err
 	}
 	at, err := e.cfg.Networks.Connect(ctx, ep)
 	if err != nil && r.Config.Labels[taskLabel] == "" { // "service ps" shows only the beginning of an error
@@ -40,26 +41,26 @@ func (e *Engine) connect(ctx context.Context, r *record) (base.Attachment, error
 }
 
 // joined returns the attachment of the container whose network this one shares.
-func (e *Engine) joined(r *record) (base.Attachment, error) {
+func (e *Engine) joined(r *record) (endpoint.Attachment, error) {
 	other, err := e.find(r.Host.NetworkMode.ConnectedContainer())
 	if err != nil {
-		return base.Attachment{}, err
+		return endpoint.Attachment{}, err
 	}
 	at, ok := e.cfg.Networks.Attachment(other.id)
 	if !ok || !other.status().Running {
-		return at, base.Errorf(errdefs.ErrConflict, "cannot join network namespace of a non running container: container %s is not running", other.name())
+		return at, errkind.Errorf(errdefs.ErrConflict, "cannot join network namespace of a non running container: container %s is not running", other.name())
 	}
 	return at, nil
 }
 
 // endpoint returns the container's endpoint on the node's networks and on its overlays.
 // Devices are named in this order: overlays, the node's networks, the routing mesh.
-func (e *Engine) endpoint(r *record, standalone []base.Overlay) (base.Endpoint, error) {
+func (e *Engine) endpoint(r *record, standalone []endpoint.Overlay) (endpoint.Endpoint, error) {
 	ports, err := publishedPorts(r)
 	if err != nil {
-		return base.Endpoint{}, err
+		return endpoint.Endpoint{}, err
 	}
-	ep := base.Endpoint{ID: r.ID, Network: base.OnlyLocals, Ports: ports, Overlays: slices.Concat(r.Extra.Overlays, standalone)}
+	ep := endpoint.Endpoint{ID: r.ID, Network: endpoint.OnlyLocals, Ports: ports, Overlays: slices.Concat(r.Extra.Overlays, standalone)}
 	chosen := e.networksOf(r)
 	switch {
 	case exclusive(r.Host.NetworkMode) && !r.Disconnected:
@@ -71,7 +72,7 @@ func (e *Engine) endpoint(r *record, standalone []base.Overlay) (base.Endpoint, 
 		// The network may have been created, or replaced, after the container.
 		if c.local != nil {
 			if err = c.check(); err != nil {
-				return base.Endpoint{}, err
+				return endpoint.Endpoint{}, err
 			}
 			ep.Locals = append(ep.Locals, c.request(r))
 		}
@@ -97,8 +98,8 @@ func (e *Engine) endpoint(r *record, standalone []base.Overlay) (base.Endpoint, 
 }
 
 // publishedPorts returns the ports that the container publishes on the node.
-func publishedPorts(r *record) ([]base.Port, error) {
-	ports := append([]base.Port(nil), r.Extra.Ports...)
+func publishedPorts(r *record) ([]endpoint.Port, error) {
+	ports := append([]endpoint.Port(nil), r.Extra.Ports...)
 	for _, p := range slices.SortedFunc(maps.Keys(r.Host.PortBindings), comparePorts) {
 		for _, b := range r.Host.PortBindings[p] {
 			port, err := publishedPort(p, b)
@@ -113,19 +114,19 @@ func publishedPorts(r *record) ([]base.Port, error) {
 	if r.Host.PublishAllPorts {
 		for _, p := range slices.SortedFunc(maps.Keys(r.Config.ExposedPorts), comparePorts) {
 			if len(r.Host.PortBindings[p]) == 0 {
-				ports = append(ports, base.Port{Protocol: p.Proto(), Container: p.Num()})
+				ports = append(ports, endpoint.Port{Protocol: p.Proto(), Container: p.Num()})
 			}
 		}
 	}
 	return ports, nil
 }
 
-func publishedPort(p mobynet.Port, b mobynet.PortBinding) (base.Port, error) {
+func publishedPort(p mobynet.Port, b mobynet.PortBinding) (endpoint.Port, error) {
 	host, err := mobynet.ParsePortRange(cmp.Or(b.HostPort, "0"))
 	if err != nil {
-		return base.Port{}, invalid("invalid host port %q: it is a number or a range, such as 8000-8010", b.HostPort)
+		return endpoint.Port{}, invalid("invalid host port %q: it is a number or a range, such as 8000-8010", b.HostPort)
 	}
-	port := base.Port{Protocol: p.Proto(), Host: host.Start(), Container: p.Num()}
+	port := endpoint.Port{Protocol: p.Proto(), Host: host.Start(), Container: p.Num()}
 	if host.End() > host.Start() {
 		port.HostLast = host.End()
 	}

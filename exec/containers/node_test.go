@@ -19,8 +19,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
 	"skep/exec/containers"
+	"skep/exec/logline"
+	"skep/exec/stdio"
 )
 
 // node is a process of its own that runs an engine, to be killed. It reads
@@ -64,7 +65,7 @@ func node(dir string) error {
 		case "exec":
 			var x string
 			if x, err = e.CreateExec(context.Background(), c.ID, container.ExecCreateRequest{Cmd: []string{"/testbox", "ms", "50"}}); err == nil {
-				err = e.StartExec(context.Background(), x, false, 0, 0, base.Streams{Stdout: io.Discard})
+				err = e.StartExec(context.Background(), x, false, 0, 0, stdio.Streams{Stdout: io.Discard})
 			}
 		case "restart":
 			err = e.Restart(context.Background(), c.ID, "KILL", nil)
@@ -168,13 +169,13 @@ func TestNode_IsKilledAndContainersGoOn(t *testing.T) {
 	}
 	// Everything works on what was adopted.
 	var out screen
-	code, err := execute(t, e, ids["term"], container.ExecCreateRequest{Cmd: []string{"/testbox", "out", "hi", "exit", "4"}}, base.Streams{Stdout: &out})
+	code, err := execute(t, e, ids["term"], container.ExecCreateRequest{Cmd: []string{"/testbox", "out", "hi", "exit", "4"}}, stdio.Streams{Stdout: &out})
 	if code != 4 || out.String() != "hi\n" || err != nil {
 		t.Errorf("exec after restart: %d, %q, %v", code, out.String(), err)
 	}
 	var term screen
 	in, typed := io.Pipe()
-	done := attach(e, ids["tty"], base.Streams{Stdin: in, Stdout: &term})
+	done := attach(e, ids["tty"], stdio.Streams{Stdin: in, Stdout: &term})
 	enter(t, typed, "still there\r")
 	term.shows(t, "got still there\r\n")
 	enter(t, typed, "\x04")
@@ -187,7 +188,7 @@ func TestNode_IsKilledAndContainersGoOn(t *testing.T) {
 	if code := wait(t, e, ids["ticks"]); code != 3 {
 		t.Errorf("ticks: exit code %d, want 3", code)
 	}
-	log, _ := output(t, e, ids["ticks"], base.LogQuery{Stdout: true, Tail: -1})
+	log, _ := output(t, e, ids["ticks"], logline.Query{Stdout: true, Tail: -1})
 	var want strings.Builder
 	for i := range 100 {
 		fmt.Fprintln(&want, "tick", i)

@@ -6,14 +6,15 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
+	"skep/exec/stdio"
 )
 
 func TestAttach_EndsAfterTheExitIsRecorded(t *testing.T) {
 	e := newWorld(t).engine(t)
 	for range 5 {
 		id := create(t, e, request("out", "no", "exit", "7"))
-		done := attach(e, id, base.Streams{Stdout: new(screen)})
+		done := attach(e, id, stdio.Streams{Stdout: new(screen)})
 		started := make(chan error, 1)
 		go func() { started <- e.Start(t.Context(), id) }()
 		if err := result(t, done); err != nil {
@@ -38,7 +39,7 @@ func TestLogs_FollowEndsWithTheRun(t *testing.T) {
 	done := make(chan error, 1)
 	go func() {
 		var last error
-		for _, err := range e.Logs(t.Context(), id, base.LogQuery{Stdout: true, Tail: -1, Follow: true}) {
+		for _, err := range e.Logs(t.Context(), id, logline.Query{Stdout: true, Tail: -1, Follow: true}) {
 			last = err
 		}
 		done <- last

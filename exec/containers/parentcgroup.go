@@ -11,7 +11,7 @@ import (
 	"github.com/opencontainers/cgroups"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/exec/syspaths"
 )
 
 // prepareParentCgroup moves all processes out of the cgroups above the containers' own,
@@ -25,14 +25,14 @@ func prepareParentCgroup(parent string) error {
 	if !cgroups.IsCgroup2UnifiedMode() {
 		return nil
 	}
-	dir := base.CgroupRoot
+	dir := syspaths.CgroupRoot
 	for _, elem := range append([]string{""}, strings.Split(strings.Trim(parent, "/"), "/")...) {
 		dir = filepath.Join(dir, elem)
 		// The root of the hierarchy has no such file, and needs nothing.
 		if _, err := os.Stat(filepath.Join(dir, "cgroup.type")); errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		if err := vacate(dir, filepath.Join(base.CgroupRoot, parent)+"-node"); err != nil {
+		if err := vacate(dir, filepath.Join(syspaths.CgroupRoot, parent)+"-node"); err != nil {
 			return fmt.Errorf("move processes out of cgroup %s: %w", dir, err)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"github.com/opencontainers/runc/libcontainer"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Pause freezes all of a container's processes.
@@ -35,11 +35,11 @@ func (e *Engine) freeze(ctx context.Context, ref string, on bool) error {
 	s := c.status()
 	switch {
 	case on && (!s.Running || s.Restarting):
-		return base.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
+		return errkind.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
 	case on && s.Paused:
-		return base.Errorf(errdefs.ErrConflict, "container %s is already paused", c.id)
+		return errkind.Errorf(errdefs.ErrConflict, "container %s is already paused", c.id)
 	case !on && !s.Paused:
-		return base.Errorf(errdefs.ErrInvalidArgument, "container %s is not paused", c.id)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "container %s is not paused", c.id)
 	}
 	ctr, err := libcontainer.Load(e.stateRoot(), c.id)
 	if err != nil {
@@ -60,7 +60,7 @@ func (e *Engine) freeze(ctx context.Context, ref string, on bool) error {
 // unlessEnded returns err, or a conflict if the container's process has just ended.
 func (e *Engine) unlessEnded(c *instance, err error) error {
 	if errors.Is(err, libcontainer.ErrNotRunning) || errors.Is(e.signalProcess(c.id, c.status().Pid, 0), os.ErrProcessDone) {
-		return base.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
+		return errkind.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
 	}
 	return err
 }

@@ -13,9 +13,10 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
 	"skep/exec/reexec"
 	"skep/exec/runspec"
+	"skep/exec/taskerr"
+	"skep/store/errkind"
 )
 
 // shareMounts has the creator copy shared bind mounts from the node's mount namespace. Its own
@@ -30,7 +31,7 @@ func (e *Engine) shareMounts(r *record, in *runspec.Input) (binds []reexec.Bind,
 			return nil, err
 		}
 		if !strings.Contains(m.Optional, "shared:") {
-			return nil, base.Errorf(errors.Join(errdefs.ErrInvalidArgument, base.ErrUnfit),
+			return nil, errkind.Errorf(errors.Join(errdefs.ErrInvalidArgument, taskerr.ErrUnfit),
 				"path %s is mounted on %s but it is not a shared mount: mount --make-shared %[2]s", p.Mount.Source, m.Mountpoint)
 		}
 		b := reexec.Bind{PID: os.Getpid(), Source: filepath.Clean(p.Mount.Source), At: e.stagingPath(r.ID, strconv.Itoa(i))}

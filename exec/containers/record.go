@@ -11,8 +11,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
 	"skep/exec/runspec"
+	"skep/net/endpoint"
 )
 
 // record is the configuration of a container. Only its name, networks, limits and restart
@@ -58,7 +58,7 @@ type status struct {
 	StartedAt, FinishedAt       time.Time
 	Restarts                    int
 	// Overlays are its endpoints on networks of the swarm since it was last started.
-	Overlays []base.Overlay `json:",omitempty"`
+	Overlays []endpoint.Overlay `json:",omitempty"`
 	// Stopped says that a user stopped it: no restart policy applies.
 	Stopped bool
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Remove deletes a container. With force, a running one is killed first. With volumes,
@@ -32,17 +32,17 @@ func (e *Engine) Remove(ctx context.Context, ref string, force, volumes bool) er
 	}
 	defer c.unlock()
 	if c.isRemoved() {
-		return base.Errorf(errdefs.ErrNotFound, "No such container: %s", ref)
+		return errkind.Errorf(errdefs.ErrNotFound, "No such container: %s", ref)
 	}
 	s := c.status()
 	if s.Running && !force {
 		switch {
 		case s.Paused:
-			return base.Errorf(errdefs.ErrConflict, "cannot remove container %q: container is paused and must be unpaused first", ref)
+			return errkind.Errorf(errdefs.ErrConflict, "cannot remove container %q: container is paused and must be unpaused first", ref)
 		case s.Restarting:
-			return base.Errorf(errdefs.ErrConflict, "cannot remove container %q: container is restarting: stop the container before removing or force remove", ref)
+			return errkind.Errorf(errdefs.ErrConflict, "cannot remove container %q: container is restarting: stop the container before removing or force remove", ref)
 		}
-		return base.Errorf(errdefs.ErrConflict, "cannot remove container %q: container is running: stop the container before removing or force remove", ref)
+		return errkind.Errorf(errdefs.ErrConflict, "cannot remove container %q: container is running: stop the container before removing or force remove", ref)
 	}
 	ctx = context.WithoutCancel(ctx)
 	if s.Running {

@@ -10,11 +10,11 @@ import (
 	"slices"
 	"strings"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 )
 
 // resolver returns the container's resolv.conf.
-func (e *Engine) resolver(r *record, at base.Attachment) ([]byte, error) {
+func (e *Engine) resolver(r *record, at endpoint.Attachment) ([]byte, error) {
 	node, err := os.ReadFile("/etc/resolv.conf")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read node's resolver: %w", err)
@@ -49,7 +49,7 @@ func parseResolvConf(text string) (c resolvConf) {
 
 // planResolvConf takes each part from the user if it is given, and else from the node. On networks
 // with names the only server is the node's resolver, which forwards to the user's servers.
-func planResolvConf(node resolvConf, user base.ResolverConfig, at base.Attachment) resolvConf {
+func planResolvConf(node resolvConf, user endpoint.ResolverConfig, at endpoint.Attachment) resolvConf {
 	c := resolvConf{servers: at.Nameserver, search: orElse(user.Search, node.search), options: orElse(user.Options, node.options)}
 	named := len(at.Overlays) > 0 || at.OnUserDefined()
 	if !named && len(user.Nameservers) > 0 {

@@ -4,17 +4,17 @@ import (
 	"net/netip"
 	"testing"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 )
 
 func TestPlanResolvConf(t *testing.T) {
 	const node = "nameserver 127.0.0.53\nnameserver 10.0.0.1\ndomain lan\noptions rotate\noptions timeout:1\n"
-	host, bridge := base.Attachment{}, base.Attachment{Namespace: "own"}
-	named := base.Attachment{Namespace: "own", Nameserver: []string{"127.0.0.11"}, Overlays: []base.OverlayAttachment{{}}}
-	user := base.ResolverConfig{Nameservers: []netip.Addr{netip.MustParseAddr("10.0.0.9")}, Search: []string{"."}, Options: []string{"ndots:2"}}
+	host, bridge := endpoint.Attachment{}, endpoint.Attachment{Namespace: "own"}
+	named := endpoint.Attachment{Namespace: "own", Nameserver: []string{"127.0.0.11"}, Overlays: []endpoint.OverlayAttachment{{}}}
+	user := endpoint.ResolverConfig{Nameservers: []netip.Addr{netip.MustParseAddr("10.0.0.9")}, Search: []string{"."}, Options: []string{"ndots:2"}}
 	for _, tt := range []struct {
-		at   base.Attachment
-		user base.ResolverConfig
+		at   endpoint.Attachment
+		user endpoint.ResolverConfig
 		want string
 	}{
 		{at: host, want: "nameserver 127.0.0.53\nnameserver 10.0.0.1\nsearch lan\noptions rotate timeout:1\n"},

@@ -10,7 +10,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
+	"skep/store/errkind"
 )
 
 // ConnectNetwork connects a container to a network: at once if it runs, else at its next
@@ -23,7 +24,7 @@ func (e *Engine) ConnectNetwork(ctx context.Context, ref, name string, s *networ
 		case mode.IsContainer() || mode.IsHost():
 			return invalid("container sharing network namespace with another container or host cannot be connected to any other network")
 		case name == network.NetworkHost:
-			return base.Errorf(errdefs.ErrPermissionDenied, "container cannot be disconnected from host network or connected to host network")
+			return errkind.Errorf(errdefs.ErrPermissionDenied, "container cannot be disconnected from host network or connected to host network")
 		case name == network.NetworkNone && r.Disconnected:
 			r.Disconnected = false
 			return nil
@@ -32,7 +33,7 @@ func (e *Engine) ConnectNetwork(ctx context.Context, ref, name string, s *networ
 		case len(has) > 0 && running && e.findLocal(name) == nil:
 			return alreadyAttached(r, name)
 		case len(has) > 0 && running:
-			return base.Errorf(errdefs.ErrPermissionDenied, "endpoint with name %s already exists in network %s", r.Name, name)
+			return errkind.Errorf(errdefs.ErrPermissionDenied, "endpoint with name %s already exists in network %s", r.Name, name)
 		case name == network.NetworkBridge && len(s.Links) > 0:
 			return invalid("links on the default bridge are given when the container is created")
 		}
@@ -40,7 +41,7 @@ func (e *Engine) ConnectNetwork(ctx context.Context, ref, name string, s *networ
 		if err := e.checkNetworks(r); err != nil {
 			return err
 		}
-		if err := base.EndpointOptions(s.DriverOpts).CheckKeys(); err != nil {
+		if err := endpoint.EndpointOptions(s.DriverOpts).CheckKeys(); err != nil {
 			return invalid("%w", err)
 		}
 		return nil
@@ -53,11 +54,11 @@ func (e *Engine) DisconnectNetwork(ctx context.Context, ref, name string) error 
 	err := e.rewire(ctx, ref, func(c *instance, r *record) error {
 		switch has := e.refsTo(c, r, name); {
 		case name == network.NetworkHost && r.Host.NetworkMode.IsHost():
-			return base.Errorf(errdefs.ErrPermissionDenied, "container cannot be disconnected from host network or connected to host network")
+			return errkind.Errorf(errdefs.ErrPermissionDenied, "container cannot be disconnected from host network or connected to host network")
 		case name == network.NetworkNone && r.Host.NetworkMode.IsNone() && !r.Disconnected:
 			r.disconnect([]string{name})
 		case len(has) == 0:
-			return base.Errorf(errdefs.ErrNotFound, "container %s is not connected to network %s", r.Name, name)
+			return errkind.Errorf(errdefs.ErrNotFound, "container %s is not connected to network %s", r.Name, name)
 		default:
 			r.disconnect(has)
 		}
@@ -89,7 +90,7 @@ func (e *Engine) LeaveSwarm(ctx context.Context) {
 func (e *Engine) refsTo(c *instance, r *record, name string) []string {
 	local := e.findLocal(name)
 	for _, n := range e.networksOf(r) {
-		same := func(o base.Overlay) bool { return isNetwork(o, name) && isNetwork(o, n.refs[0]) }
+		same := func(o endpoint.Overlay) bool { return isNetwork(o, name) && isNetwork(o, n.refs[0]) }
 		if n.is(local) || n.refs[0] == name || local == nil && n.local == nil && slices.ContainsFunc(c.status().Overlays, same) {
 			return n.refs
 		}
@@ -110,9 +111,9 @@ func (e *Engine) rewire(ctx context.Context, ref string, change func(*instance, 
 	old := c.rec()
 	switch {
 	case c.isRemoved():
-		return base.Errorf(errdefs.ErrNotFound, "No such container: %s", ref)
+		return errkind.Errorf(errdefs.ErrNotFound, "No such container: %s", ref)
 	case len(old.Extra.Overlays) > 0:
-		return base.Errorf(errdefs.ErrConflict, "container %s is a service's; change the networks of the service", old.Name)
+		return errkind.Errorf(errdefs.ErrConflict, "container %s is a service's; change the networks of the service", old.Name)
 	}
 	r := old
 	if err = change(c, &r); err != nil {
@@ -121,7 +122,7 @@ func (e *Engine) rewire(ctx context.Context, ref string, change func(*instance, 
 	if err = e.saveRecord(&r); err != nil {
 		return err
 	}
-	var overlays []base.Overlay
+	var overlays []endpoint.Overlay
 	if at, connected := e.cfg.Networks.Attachment(c.id); connected && c.status().Running {
 		// The change goes on if the client disconnects.
 		overlays, err = e.applyNetworks(context.WithoutCancel(ctx), &r, at)

@@ -14,7 +14,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 )
 
 func TestStandalone_ChangesItsNetworksWhileItRuns(t *testing.T) {
@@ -42,7 +42,7 @@ func TestStandalone_ChangesItsNetworksWhileItRuns(t *testing.T) {
 		{"connect to another", func() error { return e.ConnectNetwork(t.Context(), id, "back", nil) }, false, "back bridge front; 192.0.2.1 mine 10.0.1.5 fd00::5 10.0.1.6", 2},
 		{"connect by the ID", func() error { return e.ConnectNetwork(t.Context(), id, "id-back", nil) }, true, "back bridge front; 192.0.2.1 mine 10.0.1.5 fd00::5 10.0.1.6", 2},
 		{"a network that fails", func() error {
-			w.nets.refuse = func(base.Endpoint) error { return errors.New("no") }
+			w.nets.refuse = func(endpoint.Endpoint) error { return errors.New("no") }
 			defer func() { w.nets.refuse = nil }()
 			return e.ConnectNetwork(t.Context(), id, "third", nil)
 		}, true, "back bridge front; 192.0.2.1 mine 10.0.1.5 fd00::5 10.0.1.6", 2},
@@ -140,7 +140,7 @@ func TestStandalone_ThatEndsWhileItIsConnectedKeepsTheNetwork(t *testing.T) {
 	id := create(t, e, onNetwork(nil, "deaf"))
 	start(t, e, id)
 	at, _ := w.nets.Attachment(id)
-	w.nets.refuse = func(base.Endpoint) error {
+	w.nets.refuse = func(endpoint.Endpoint) error {
 		delete(w.nets.all, id)
 		return errdefs.ErrNotFound
 	}

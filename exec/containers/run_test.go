@@ -18,8 +18,9 @@ import (
 	"github.com/moby/moby/api/types/volume"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
 	"skep/exec/containers"
+	"skep/exec/logline"
+	"skep/exec/taskerr"
 )
 
 // What a container sees and may do, each with one script.
@@ -104,7 +105,7 @@ func TestRun_SecretsAreFilesInMemory(t *testing.T) {
 	}
 	start(t, e, c.ID)
 	wait(t, e, c.ID)
-	out, _ := output(t, e, c.ID, base.LogQuery{Stdout: true, Tail: -1})
+	out, _ := output(t, e, c.ID, logline.Query{Stdout: true, Tail: -1})
 	for _, part := range []string{"canary-7731\n-r--r----- 5 6 key\nconf\n", "read-only file system", "tmpfs /run/secrets/key tmpfs ro,nosuid,nodev,relatime", "tmpfs /etc/app.conf tmpfs ro,nosuid,nodev,relatime"} {
 		if !strings.Contains(out, part) {
 			t.Errorf("container saw %q; want %q in it", out, part)
@@ -161,7 +162,7 @@ func TestRun_FilesAtAnyDepth(t *testing.T) {
 			}
 			start(t, e, c.ID)
 			wait(t, e, c.ID)
-			if out, _ := output(t, e, c.ID, base.LogQuery{Stdout: true, Tail: -1}); out != want+"called\n" {
+			if out, _ := output(t, e, c.ID, logline.Query{Stdout: true, Tail: -1}); out != want+"called\n" {
 				t.Errorf("%s: container read %q, want %q", name, out, want+"called\n")
 			}
 		}
@@ -210,7 +211,7 @@ func TestRun_Volumes(t *testing.T) {
 	id := create(t, e, r)
 	start(t, e, id)
 	wait(t, e, id)
-	if out, _ := output(t, e, id, base.LogQuery{Stdout: true, Tail: -1}); out != "the image" {
+	if out, _ := output(t, e, id, logline.Query{Stdout: true, Tail: -1}); out != "the image" {
 		t.Errorf("volume was not filled from the image: %q", out)
 	}
 	if err := w.vols.Remove(t.Context(), "vol", false); err == nil || !strings.HasPrefix(err.Error(), "remove vol: volume is in use - ["+id) {
@@ -294,7 +295,7 @@ func TestRun_VolumeThatIsABind(t *testing.T) {
 		r = request("out", "never")
 		r.HostConfig.Mounts = volumeOf("gone-"+tt.opts["type"], false, tt.opts)
 		err = e.Start(t.Context(), create(t, e, r))
-		if want := "mount volume gone-" + tt.opts["type"] + ": " + tt.want; err == nil || err.Error() != want || !errors.Is(err, base.ErrUnfit) {
+		if want := "mount volume gone-" + tt.opts["type"] + ": " + tt.want; err == nil || err.Error() != want || !errors.Is(err, taskerr.ErrUnfit) {
 			t.Errorf("start without the volume: %v; want %s", err, want)
 		}
 	}
@@ -403,7 +404,7 @@ func TestRun_LogIsWholeAndRotates(t *testing.T) {
 			t.Errorf("%s has %d bytes, want at most 50k: %v", f, st.Size(), err)
 		}
 	}
-	out, _ = output(t, e, id, base.LogQuery{Stdout: true, Tail: 2})
+	out, _ = output(t, e, id, logline.Query{Stdout: true, Tail: 2})
 	if lines := strings.Split(want.String(), "\n"); out != lines[2998]+"\n"+lines[2999]+"\n" {
 		t.Errorf("tail is %q", out)
 	}
@@ -418,7 +419,7 @@ func TestRun_LogIsFollowed(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	var got strings.Builder
-	for l, err := range e.Logs(ctx, id, base.LogQuery{Stdout: true, Follow: true, Tail: -1}) {
+	for l, err := range e.Logs(ctx, id, logline.Query{Stdout: true, Follow: true, Tail: -1}) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -500,7 +501,7 @@ func TestRun_HostileImages(t *testing.T) {
 				return
 			}
 			wait(t, e, id)
-			out, errs := output(t, e, id, base.LogQuery{Stdout: true, Stderr: true, Tail: -1})
+			out, errs := output(t, e, id, logline.Query{Stdout: true, Stderr: true, Tail: -1})
 			t.Logf("wrote %q, %q", out, errs)
 			if strings.Contains(out, "of the node") || strings.Contains(out, "started") {
 				t.Errorf("container got %q", out)
@@ -541,7 +542,7 @@ func TestRun_SecretsDirectoryIsAsWritableAsTheRoot(t *testing.T) {
 		}
 		start(t, e, c.ID)
 		wait(t, e, c.ID)
-		if out, _ := output(t, e, c.ID, base.LogQuery{Stdout: true, Tail: -1}); !strings.HasPrefix(out, "image secret ") || !strings.Contains(out, want) {
+		if out, _ := output(t, e, c.ID, logline.Query{Stdout: true, Tail: -1}); !strings.HasPrefix(out, "image secret ") || !strings.Contains(out, want) {
 			t.Errorf("read-only %v: container saw %q, want %q", readOnly, out, want)
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
 	"skep/exec/runspec"
+	"skep/net/endpoint"
 )
 
 // networkSettings describes the container's endpoints and published ports.
@@ -70,7 +70,7 @@ func (e *Engine) setHostname(r *record) (err error) {
 
 // fillOverlays adds the networks of the swarm: those that the container is on, or else
 // those of its last run, or of its next one.
-func (e *Engine) fillOverlays(s *container.NetworkSettings, c *instance, r *record, at base.Attachment) {
+func (e *Engine) fillOverlays(s *container.NetworkSettings, c *instance, r *record, at endpoint.Attachment) {
 	overlays, wanted := at.Overlays, e.swarmNetworks(r)
 	if len(overlays) == 0 {
 		overlays = c.formerOverlays(r, wanted)
@@ -87,32 +87,32 @@ func (e *Engine) fillOverlays(s *container.NetworkSettings, c *instance, r *reco
 
 // formerOverlays returns the overlays of the container's last run, or else of its next one,
 // without addresses. Their order is that of a running container's.
-func (c *instance) formerOverlays(r *record, wanted []string) []base.OverlayAttachment {
+func (c *instance) formerOverlays(r *record, wanted []string) []endpoint.OverlayAttachment {
 	last := c.status().Overlays
 	if len(last) == 0 {
 		last = slices.Clone(r.Extra.Overlays)
 		for _, name := range wanted {
 			s := r.endpointSettings(name)
-			last = append(last, base.Overlay{Name: name, Aliases: s.Aliases, Options: s.DriverOpts})
+			last = append(last, endpoint.Overlay{Name: name, Aliases: s.Aliases, Options: s.DriverOpts})
 		}
 	}
-	var out []base.OverlayAttachment
+	var out []endpoint.OverlayAttachment
 	for _, o := range last {
-		out = append(out, base.OverlayAttachment{Overlay: base.Overlay{Network: o.Network, Name: o.Name, Aliases: o.Aliases, Options: o.Options}})
+		out = append(out, endpoint.OverlayAttachment{Overlay: endpoint.Overlay{Network: o.Network, Name: o.Name, Aliases: o.Aliases, Options: o.Options}})
 	}
 	return out
 }
 
 // overlaysOf returns the overlays of an attachment.
-func overlaysOf(at base.Attachment) []base.Overlay {
-	var overlays []base.Overlay
+func overlaysOf(at endpoint.Attachment) []endpoint.Overlay {
+	var overlays []endpoint.Overlay
 	for _, o := range at.Overlays {
 		overlays = append(overlays, o.Overlay)
 	}
 	return overlays
 }
 
-func overlaySettings(r *record, o base.OverlayAttachment) *network.EndpointSettings {
+func overlaySettings(r *record, o endpoint.OverlayAttachment) *network.EndpointSettings {
 	ep := &network.EndpointSettings{
 		NetworkID: o.Network, EndpointID: o.EndpointID, MacAddress: hardwareAddr(o.MAC),
 		Aliases: slices.Clone(o.Aliases), DNSNames: dnsNames(r, o.Aliases), DriverOpts: maps.Clone(o.Options),
@@ -157,7 +157,7 @@ func hardwareAddr(text string) network.HardwareAddr {
 	return network.HardwareAddr(mac)
 }
 
-func hostIP(p base.Port) netip.Addr {
+func hostIP(p endpoint.Port) netip.Addr {
 	if ip, err := netip.ParseAddr(p.HostIP); err == nil {
 		return ip
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/moby/moby/api/types/volume"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
 	"skep/exec/containers"
+	"skep/exec/logline"
 )
 
 // startDeaf starts a container whose script ends with "deaf", and waits until it is there.
@@ -24,7 +24,7 @@ func startDeaf(t *testing.T, e *containers.Engine, r container.CreateRequest) st
 	id := create(t, e, r)
 	start(t, e, id)
 	eventually(t, "output", func() bool {
-		out, _ := output(t, e, id, base.LogQuery{Stdout: true, Tail: -1})
+		out, _ := output(t, e, id, logline.Query{Stdout: true, Tail: -1})
 		return strings.HasSuffix(out, "deaf\n")
 	})
 	return id
@@ -86,7 +86,7 @@ func TestVolumesFrom(t *testing.T) {
 	}
 	start(t, e, id)
 	wait(t, e, id)
-	if out, _ := output(t, e, id, base.LogQuery{Stdout: true, Tail: -1}); out != "!error: open /data/new: read-only file system\n" {
+	if out, _ := output(t, e, id, logline.Query{Stdout: true, Tail: -1}); out != "!error: open /data/new: read-only file system\n" {
 		t.Errorf("saw %q", out)
 	}
 	cannotRun(t, e, r, "No such container")
@@ -148,7 +148,7 @@ func TestCgroupParent_IsFoundWithoutTheRecord(t *testing.T) {
 		t.Errorf("it is in %s, %v", b, err)
 	}
 	eventually(t, "output", func() bool {
-		out, _ := output(t, e, id, base.LogQuery{Stdout: true, Tail: -1})
+		out, _ := output(t, e, id, logline.Query{Stdout: true, Tail: -1})
 		return out != ""
 	})
 	if err := containers.HaltSealed(t.Context(), w.config(slog.New(slog.DiscardHandler))); err != nil {

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/exec/syspaths"
 )
 
 // shimsSuffix ends the name of the shims' cgroup, which is a sibling of the containers'
@@ -53,12 +53,12 @@ func shimCgroups(parent string) (list []shimCgroup, err error) {
 // shims may stay in this process's cgroup there.
 func hierarchy(controllers string) string {
 	names := strings.Split(controllers, ",")
-	dirs := []string{filepath.Join(base.CgroupRoot, controllers)}
+	dirs := []string{filepath.Join(syspaths.CgroupRoot, controllers)}
 	switch {
 	case controllers == "": // version 2, alone or beside version 1
-		dirs = []string{base.CgroupRoot, filepath.Join(base.CgroupRoot, "unified")}
+		dirs = []string{syspaths.CgroupRoot, filepath.Join(syspaths.CgroupRoot, "unified")}
 	case controllers == "name=systemd":
-		dirs = []string{filepath.Join(base.CgroupRoot, "systemd")}
+		dirs = []string{filepath.Join(syspaths.CgroupRoot, "systemd")}
 	case !slices.Contains(names, "memory") && !slices.Contains(names, "pids"):
 		return ""
 	}

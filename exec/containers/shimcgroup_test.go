@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
-	"skep/appliance/base/needs"
+	"skep/exec/logline"
+	"skep/store/needs"
 )
 
 // service makes the cgroup that a service manager would put the node in: where it
@@ -77,7 +77,7 @@ func TestNode_ContainersOutliveTheService(t *testing.T) {
 		t.Fatalf("after the service's end: %+v, %v", i.State, err)
 	}
 	eventually(t, "it waits", func() bool {
-		out, _ := output(t, e, id, base.LogQuery{Stdout: true, Tail: -1})
+		out, _ := output(t, e, id, logline.Query{Stdout: true, Tail: -1})
 		return out == "waiting\n"
 	})
 	if err := e.Stop(t.Context(), id, "", nil); err != nil {

@@ -10,7 +10,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
+	"skep/store/errkind"
 )
 
 // StandaloneAttachments attaches standalone containers, which belong to no service, to
@@ -18,10 +19,10 @@ import (
 type StandaloneAttachments interface {
 	// Attach requests an attachment and waits until it has addresses. It lasts until it is
 	// released.
-	Attach(ctx context.Context, r AttachmentRequest) (base.Overlay, error)
+	Attach(ctx context.Context, r AttachmentRequest) (endpoint.Overlay, error)
 	// Release releases all attachments of a container, if it has any. It does not block.
 	Release(containerID string)
-	// ReleaseOne releases one attachment, by its ID ([base.Overlay.Task]).
+	// ReleaseOne releases one attachment, by its ID ([endpoint.Overlay.Task]).
 	ReleaseOne(containerID, id string)
 	// Flush waits until the managers know of all releases, or for a few seconds.
 	Flush(ctx context.Context)
@@ -55,17 +56,17 @@ func (r *record) endpointSettings(name string) *network.EndpointSettings {
 
 // attachStandalone requests the attachments of a standalone container. If one fails, those
 // before it are released after the failed start.
-func (e *Engine) attachStandalone(ctx context.Context, r *record) ([]base.Overlay, error) {
-	var overlays []base.Overlay
+func (e *Engine) attachStandalone(ctx context.Context, r *record) ([]endpoint.Overlay, error) {
+	var overlays []endpoint.Overlay
 	for _, name := range e.swarmNetworks(r) {
 		if e.cfg.StandaloneAttachments == nil {
-			return nil, base.Errorf(errdefs.ErrNotFound, "network %s not found", name)
+			return nil, errkind.Errorf(errdefs.ErrNotFound, "network %s not found", name)
 		}
 		o, err := e.cfg.StandaloneAttachments.Attach(ctx, attachmentRequest(r, name))
 		if err != nil {
 			return nil, err
 		}
-		if slices.ContainsFunc(overlays, func(p base.Overlay) bool { return p.Network == o.Network }) {
+		if slices.ContainsFunc(overlays, func(p endpoint.Overlay) bool { return p.Network == o.Network }) {
 			return nil, invalid("container is already connected to network %s", o.Name)
 		}
 		o.Options = r.endpointSettings(name).DriverOpts
@@ -77,7 +78,7 @@ func (e *Engine) attachStandalone(ctx context.Context, r *record) ([]base.Overla
 func attachmentRequest(r *record, name string) AttachmentRequest {
 	s := r.endpointSettings(name)
 	q := AttachmentRequest{ContainerID: r.ID, Name: r.Name, Network: name, Aliases: slices.Clone(s.Aliases), Wanted: wantedAddresses(s)}
-	if base.EndpointOptions(s.DriverOpts).DisablesIPv6(r.Host.Sysctls) {
+	if endpoint.EndpointOptions(s.DriverOpts).DisablesIPv6(r.Host.Sysctls) {
 		q.Wanted = append(slices.DeleteFunc(q.Wanted, netip.Addr.Is6), netip.IPv6Unspecified())
 	}
 	if host := r.Config.Hostname; host != "" && host != r.ID[:12] && !slices.Contains(q.Aliases, host) {

@@ -18,8 +18,11 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
 	"skep/exec/containers"
+	"skep/exec/logline"
+	"skep/exec/taskerr"
+	"skep/net/endpoint"
+	"skep/store/errkind"
 )
 
 // standalone are managers that give every container a place, the first one with 5.
@@ -32,19 +35,19 @@ type standalone struct {
 	retained []map[string][]string
 }
 
-func (g *standalone) Attach(_ context.Context, r containers.AttachmentRequest) (base.Overlay, error) {
+func (g *standalone) Attach(_ context.Context, r containers.AttachmentRequest) (endpoint.Overlay, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.asked = append(g.asked, r)
 	if g.refuse != nil {
-		return base.Overlay{}, g.refuse
+		return endpoint.Overlay{}, g.refuse
 	}
 	if g.given == nil {
 		g.given = map[string][]string{}
 	}
 	id := fmt.Sprint("attachment", len(g.asked))
 	g.given[r.ContainerID] = append(g.given[r.ContainerID], id)
-	return base.Overlay{
+	return endpoint.Overlay{
 		Network: "id-" + r.Network, Name: r.Network, Task: id, Aliases: r.Aliases,
 		Addresses: []netip.Prefix{netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, 1, byte(4 + len(g.asked))}), 24), netip.MustParsePrefix("fd00::5/64")},
 	}, nil
@@ -193,7 +196,9 @@ func TestStandalone_ThatGetsNoPlaceDoesNotStart(t *testing.T) {
 	w := newWorld(t)
 	w.standalone = &standalone{}
 	e := w.engine(t)
-	w.nets.refuse = func(base.Endpoint) error { return base.Errorf(errdefs.ErrFailedPrecondition, "no encryption here") }
+	w.nets.refuse = func(endpoint.Endpoint) error {
+		return errkind.Errorf(errdefs.ErrFailedPrecondition, "no encryption here")
+	}
 	id := create(t, e, onNetwork(nil, "deaf"))
 	if err := e.Start(t.Context(), id); !errdefs.IsFailedPrecondition(err) || err.Error() != "failed to set up container networking: no encryption here" {
 		t.Errorf("got %v", err)
@@ -201,7 +206,7 @@ func TestStandalone_ThatGetsNoPlaceDoesNotStart(t *testing.T) {
 	if w.standalone.held() != 0 {
 		t.Error("the place was kept")
 	}
-	w.standalone.set(base.Errorf(errdefs.ErrPermissionDenied, "network front not manually attachable"))
+	w.standalone.set(errkind.Errorf(errdefs.ErrPermissionDenied, "network front not manually attachable"))
 	if err := e.Start(t.Context(), id); !errdefs.IsPermissionDenied(err) {
 		t.Errorf("got %v", err)
 	}
@@ -224,7 +229,7 @@ func TestStandalone_IsStartedAgainWhenManagersAreBack(t *testing.T) {
 	if err := unix.Kill(p, unix.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	w.standalone.set(base.Errorf(errdefs.ErrUnavailable, "no manager of the swarm is known"))
+	w.standalone.set(errkind.Errorf(errdefs.ErrUnavailable, "no manager of the swarm is known"))
 	e = w.engine(t)
 	eventually(t, "managers are asked", func() bool {
 		w.standalone.mu.Lock()
@@ -247,7 +252,7 @@ func TestStandalone_PlacesOfRunningContainersAreRetained(t *testing.T) {
 	ended := create(t, e, onNetwork(nil, "ms", "1"))
 	start(t, e, ended)
 	wait(t, e, ended)
-	task, err := e.CreateWith(t.Context(), "", request("deaf"), containers.Extra{Overlays: []base.Overlay{{Network: "n", Task: "t"}}})
+	task, err := e.CreateWith(t.Context(), "", request("deaf"), containers.Extra{Overlays: []endpoint.Overlay{{Network: "n", Task: "t"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -308,9 +313,9 @@ func TestOverlays_OfATask(t *testing.T) {
 		r := request("read", "/etc/hosts")
 		r.HostConfig.NetworkMode = "bridge"
 		return r
-	}(), containers.Extra{Overlays: []base.Overlay{
+	}(), containers.Extra{Overlays: []endpoint.Overlay{
 		{Network: "n1", Task: "x", Addresses: []netip.Prefix{netip.MustParsePrefix("10.0.1.9/24")}, Aliases: []string{"www"}},
-		{Network: "n0", Task: "x", Addresses: []netip.Prefix{netip.MustParsePrefix("10.0.0.9/24")}, Ingress: true, Ports: []base.Port{{Protocol: "tcp", Host: 8080, Container: 80}}},
+		{Network: "n0", Task: "x", Addresses: []netip.Prefix{netip.MustParsePrefix("10.0.0.9/24")}, Ingress: true, Ports: []endpoint.Port{{Protocol: "tcp", Host: 8080, Container: 80}}},
 	}})
 	if err != nil {
 		t.Fatal(err)
@@ -318,14 +323,14 @@ func TestOverlays_OfATask(t *testing.T) {
 	if n := inspect(t, e, c.ID).NetworkSettings.Networks; n["n1"] == nil || n["n1"].NetworkID != "n1" || n["bridge"] != nil {
 		t.Errorf("before the start it is on %v", n)
 	}
-	var seen base.Endpoint
-	w.nets.refuse = func(ep base.Endpoint) error {
+	var seen endpoint.Endpoint
+	w.nets.refuse = func(ep endpoint.Endpoint) error {
 		seen = ep
 		return nil
 	}
 	start(t, e, c.ID)
 	wait(t, e, c.ID)
-	out, _ := output(t, e, c.ID, base.LogQuery{Stdout: true, Tail: -1})
+	out, _ := output(t, e, c.ID, logline.Query{Stdout: true, Tail: -1})
 	if !strings.Contains(out, "10.0.1.9\t") || strings.Contains(out, "10.0.0.9\t") || seen.Interface != "eth1" {
 		t.Errorf("hosts: %q; endpoint: %+v", out, seen)
 	}
@@ -337,7 +342,7 @@ func TestOverlays_OfATask(t *testing.T) {
 func TestStop_LeadsNothingMoreToTheContainerFirst(t *testing.T) {
 	w := newWorld(t)
 	e := w.engine(t)
-	task, err := e.CreateWith(t.Context(), "", request("term", "3"), containers.Extra{Overlays: []base.Overlay{{Network: "n1", Task: "x"}}})
+	task, err := e.CreateWith(t.Context(), "", request("term", "3"), containers.Extra{Overlays: []endpoint.Overlay{{Network: "n1", Task: "x"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -363,13 +368,13 @@ func TestStop_LeadsNothingMoreToTheContainerFirst(t *testing.T) {
 func TestOverlays_ATemporaryErrorOfATaskIsTheAgentsAffair(t *testing.T) {
 	w := newWorld(t)
 	e := w.engine(t)
-	w.nets.refuse = func(base.Endpoint) error { return base.Errorf(base.ErrTemporary, "not yet") }
-	c, err := e.CreateWith(t.Context(), "", request("deaf"), containers.Extra{Overlays: []base.Overlay{{Network: "n1", Task: "x"}}})
+	w.nets.refuse = func(endpoint.Endpoint) error { return errkind.Errorf(taskerr.ErrTemporary, "not yet") }
+	c, err := e.CreateWith(t.Context(), "", request("deaf"), containers.Extra{Overlays: []endpoint.Overlay{{Network: "n1", Task: "x"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	began := time.Now()
-	if err := e.Start(t.Context(), c.ID); !errors.Is(err, base.ErrTemporary) || time.Since(began) > 5*time.Second {
+	if err := e.Start(t.Context(), c.ID); !errors.Is(err, taskerr.ErrTemporary) || time.Since(began) > 5*time.Second {
 		t.Errorf("after %v: %v", time.Since(began), err)
 	}
 	if s := inspect(t, e, c.ID).State; s.Status != container.StateCreated {

@@ -14,10 +14,10 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 
-	"skep/appliance/base"
-	"skep/appliance/base/logconfig"
+	"skep/exec/logconfig"
 	"skep/exec/reexec"
 	"skep/exec/shim"
+	"skep/store/errkind"
 )
 
 // startTimeout bounds a start, without the time in the queue.
@@ -52,11 +52,11 @@ func (e *Engine) startFor(ctx context.Context, ref string, l priority) error {
 	s := c.status()
 	switch {
 	case s.Paused:
-		return base.Errorf(errdefs.ErrConflict, "cannot start a paused container, try unpause instead")
+		return errkind.Errorf(errdefs.ErrConflict, "cannot start a paused container, try unpause instead")
 	case s.Restarting:
 		e.cancelRestart(ctx, c)
 	case s.Running:
-		return base.Errorf(errdefs.ErrNotModified, "container %s is already running", c.id)
+		return errkind.Errorf(errdefs.ErrNotModified, "container %s is already running", c.id)
 	}
 	c.mu.Lock()
 	c.st.Restarts, c.delay = 0, 0
@@ -72,7 +72,7 @@ func (e *Engine) start(ctx context.Context, c *instance) error {
 	limited, abort := context.WithCancelCause(limited)
 	defer abort(nil)
 	if !c.begin(abort) {
-		return base.Errorf(errdefs.ErrNotFound, "No such container: %s", c.id)
+		return errkind.Errorf(errdefs.ErrNotFound, "No such container: %s", c.id)
 	}
 	var proc *shim.Process
 	log := e.newLogWorker(c)
@@ -221,7 +221,7 @@ func (e *Engine) notStarted(ctx context.Context, c *instance, cause error) error
 		if !strings.HasPrefix(strings.ToLower(text), "unable to find") { // Docker looks up users and groups itself
 			text = "failed to create task for container: failed to create shim task: OCI runtime create failed: runc create failed: " + text + ": unknown"
 		}
-		cause = base.Errorf(errdefs.ErrInvalidArgument, "%s", text)
+		cause = errkind.Errorf(errdefs.ErrInvalidArgument, "%s", text)
 	}
 	s := c.update(func(s *status) {
 		s.Running, s.Restarting, s.Pid = false, false, 0

@@ -17,7 +17,7 @@ import (
 	"github.com/opencontainers/runc/libcontainer"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // defaultGrace is the time between the stop signal and the kill, by default.
@@ -41,7 +41,7 @@ func (e *Engine) Stop(ctx context.Context, ref, sig string, timeout *time.Durati
 	}
 	defer c.unlock()
 	if !c.status().Running {
-		return base.Errorf(errdefs.ErrNotModified, "container %s is already stopped", c.id)
+		return errkind.Errorf(errdefs.ErrNotModified, "container %s is already stopped", c.id)
 	}
 	return e.stop(ctx, c, sig, timeout)
 }
@@ -181,7 +181,7 @@ func (e *Engine) waitEnd(c *instance, until func() time.Time) (ended bool, err e
 	}
 }
 
-func stopping() error { return base.Errorf(errdefs.ErrUnavailable, "this node is shutting down") }
+func stopping() error { return errkind.Errorf(errdefs.ErrUnavailable, "this node is shutting down") }
 
 // stopSignal is the signal that asks the container to end. An image may name one that does not exist.
 func (r *record) stopSignal() syscall.Signal {
@@ -282,7 +282,7 @@ func (e *Engine) Kill(_ context.Context, ref, sig string) error {
 	}
 	st := c.status()
 	if !st.Running || st.Restarting {
-		return base.Errorf(errdefs.ErrConflict, "cannot kill container: %s: container %s is not running", ref, c.id)
+		return errkind.Errorf(errdefs.ErrConflict, "cannot kill container: %s: container %s is not running", ref, c.id)
 	}
 	r := c.rec()
 	if s == unix.SIGKILL || s == r.stopSignal() {

@@ -17,8 +17,8 @@ import (
 	"github.com/opencontainers/cgroups/manager"
 	"github.com/opencontainers/runc/libcontainer"
 
-	"skep/appliance/base"
 	"skep/exec/shim"
+	"skep/exec/taskerr"
 )
 
 // lostCode is the exit code of a container whose exit status is lost.
@@ -197,7 +197,7 @@ func (e *Engine) retry(ctx context.Context, c *instance, cause error) {
 // when the machine is less busy than at its own start.
 func mayPass(err error) bool {
 	return errdefs.IsUnavailable(err) || errdefs.IsResourceExhausted(err) ||
-		errors.Is(err, base.ErrTemporary) || errors.Is(err, context.DeadlineExceeded)
+		errors.Is(err, taskerr.ErrTemporary) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // restarting sets the state of a stopped container to restarting. The channel that it

@@ -15,7 +15,8 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"github.com/opencontainers/runc/libcontainer"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
+	"skep/store/pace"
 )
 
 // Top lists the container's processes, from /proc: the node runs no ps. Of its arguments
@@ -28,9 +29,9 @@ func (e *Engine) Top(ctx context.Context, ref, psArgs string) (container.TopResp
 	s := c.status()
 	switch {
 	case s.Restarting:
-		return container.TopResponse{}, base.Errorf(errdefs.ErrConflict, "container %s is restarting, wait until the container is running", c.id)
+		return container.TopResponse{}, errkind.Errorf(errdefs.ErrConflict, "container %s is restarting, wait until the container is running", c.id)
 	case !s.Running:
-		return container.TopResponse{}, base.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
+		return container.TopResponse{}, errkind.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
 	}
 	columns, err := psColumns(psArgs)
 	if err != nil {
@@ -72,7 +73,7 @@ func awaitProgram(ctx context.Context, pid int) {
 	for range 200 {
 		p, ok := readProc(pid)
 		executed := p.args != "["+p.comm+"]" // it has no arguments during the call
-		if !ok || executed && p.field(flags)&forkedWithoutExec == 0 || base.Pause(ctx, 5*time.Millisecond) != nil {
+		if !ok || executed && p.field(flags)&forkedWithoutExec == 0 || pace.Pause(ctx, 5*time.Millisecond) != nil {
 			return
 		}
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/opencontainers/runc/libcontainer"
 	"github.com/opencontainers/runc/libcontainer/specconv"
 
-	"skep/appliance/base"
 	"skep/exec/runspec"
+	"skep/store/errkind"
 )
 
 // Update changes a container's limits and restart policy, at once if it runs. If the kernel
@@ -30,7 +30,7 @@ func (e *Engine) Update(ctx context.Context, ref string, u container.UpdateConfi
 	}
 	defer c.unlock()
 	if c.isRemoved() {
-		return nil, base.Errorf(errdefs.ErrNotFound, "No such container: %s", ref)
+		return nil, errkind.Errorf(errdefs.ErrNotFound, "No such container: %s", ref)
 	}
 	old := c.rec()
 	r := old

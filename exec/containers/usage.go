@@ -14,7 +14,7 @@ import (
 	"github.com/opencontainers/cgroups"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/exec/syspaths"
 )
 
 // Usage is a container's state and the resources that it uses.
@@ -47,7 +47,7 @@ func (e *Engine) Usages() ([]Usage, error) {
 	var wg sync.WaitGroup
 	for first := range readers {
 		wg.Go(func() {
-			r := &usageReader{root: base.CgroupRoot, unified: cgroups.IsCgroup2UnifiedMode()}
+			r := &usageReader{root: syspaths.CgroupRoot, unified: cgroups.IsCgroup2UnifiedMode()}
 			for i := first; i < len(all); i += readers {
 				out[i], errs[i] = r.usage(all[i], e.cgroup(all[i].id))
 			}

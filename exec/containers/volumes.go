@@ -9,11 +9,12 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/exec/reexec"
 	"skep/exec/runspec"
 	"skep/exec/shim"
+	"skep/exec/taskerr"
 	"skep/exec/volumes"
+	"skep/store/errkind"
 )
 
 // prepareVolumes adds the volumes to root that the creator has to mount, and those that it
@@ -113,12 +114,12 @@ func (e *Engine) volumeJob(id string, p mountPoint, m *volumes.Mounting) reexec.
 	return v
 }
 
-// markUnfit adds [base.ErrUnfit] to the error of a volume that could not be mounted: the
+// markUnfit adds [taskerr.ErrUnfit] to the error of a volume that could not be mounted: the
 // task may run on another node.
 func markUnfit(err error) error {
 	c, ok := errors.AsType[*shim.CreateError](err)
 	if !ok || !strings.HasPrefix(c.Text, reexec.NoVolume) {
 		return err
 	}
-	return base.Errorf(errors.Join(errdefs.ErrInvalidArgument, base.ErrUnfit), "%s", c.Text)
+	return errkind.Errorf(errors.Join(errdefs.ErrInvalidArgument, taskerr.ErrUnfit), "%s", c.Text)
 }

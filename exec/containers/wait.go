@@ -6,7 +6,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Wait returns a function that blocks until the condition holds. What happens between
@@ -26,7 +26,7 @@ func (e *Engine) Wait(_ context.Context, ref string, until container.WaitConditi
 	case container.WaitConditionRemoved:
 		done = func() bool { return c.removed }
 	default:
-		return nil, base.Errorf(errdefs.ErrInvalidArgument, "invalid condition: %q", until)
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid condition: %q", until)
 	}
 	return func(ctx context.Context) (container.WaitResponse, error) {
 		if err := c.await(ctx, done); err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 
-	"skep/appliance/base"
+	"skep/store/durable"
 )
 
 // ErrMismatch is the error of a blob whose content does not match its digest or size.
@@ -87,7 +87,7 @@ func (w *Writer) Commit() (digest.Digest, int64, error) {
 	if err := os.Rename(w.f.Name(), p); err != nil {
 		return "", 0, fmt.Errorf("store blob %s: %w", d, err)
 	}
-	if err := base.SyncDir(w.s.blobs()); err != nil {
+	if err := durable.SyncDir(w.s.blobs()); err != nil {
 		return "", 0, fmt.Errorf("store blob %s: %w", d, err)
 	}
 	return d, w.n, nil

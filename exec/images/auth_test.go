@@ -22,9 +22,9 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"golang.org/x/crypto/bcrypt"
 
-	"skep/appliance/base/needs"
 	"skep/exec/images"
 	registries "skep/exec/registry"
+	"skep/store/needs"
 )
 
 // withBasic asks for a user and a password.

@@ -9,7 +9,7 @@ import (
 	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
 
-	"skep/appliance/base/imagetag"
+	"skep/exec/imagetag"
 )
 
 // provenance says how an image came to this node. It is empty if the version that stored the

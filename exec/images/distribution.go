@@ -10,7 +10,7 @@ import (
 	apiregistry "github.com/moby/moby/api/types/registry"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Login checks credentials with their registry.
@@ -43,7 +43,7 @@ func (s *Store) Tags(ctx context.Context, name string, auth *apiregistry.AuthCon
 // without: so the registry has half of registryTimeout for its first byte, and all of it for
 // the rest.
 func (s *Store) remote(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig) (apiregistry.DistributionInspect, error) {
-	late := base.Errorf(errdefs.ErrUnavailable, "registry %s does not answer", reference.Domain(named))
+	late := errkind.Errorf(errdefs.ErrUnavailable, "registry %s does not answer", reference.Domain(named))
 	ctx, cancel := context.WithTimeoutCause(ctx, registryTimeout, late)
 	defer cancel()
 	ctx, giveUp := context.WithCancelCause(ctx)

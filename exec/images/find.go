@@ -11,7 +11,7 @@ import (
 	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // parse reads a name as a user writes it and completes it: nginx is
@@ -19,7 +19,7 @@ import (
 func parse(ref string) (reference.Named, error) {
 	named, err := reference.ParseNormalizedNamed(ref)
 	if err != nil {
-		return nil, base.Errorf(errdefs.ErrInvalidArgument, "%v", err)
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}
 	return reference.TagNameOnly(named), nil
 }
@@ -60,7 +60,7 @@ func noSuchImage(ref string) error {
 	if named, err := parse(ref); err == nil {
 		ref = reference.FamiliarString(named)
 	}
-	return base.Errorf(errdefs.ErrNotFound, "No such image: %s", ref)
+	return errkind.Errorf(errdefs.ErrNotFound, "No such image: %s", ref)
 }
 
 // byID returns the ID that ref is, and false if ref may be a name or a prefix.
@@ -78,13 +78,13 @@ func byID(ref string) (digest.Digest, bool) {
 // was found by its ID.
 func (st *state) find(ref string) (record, string, error) {
 	if ref == "" {
-		return record{}, "", base.Errorf(errdefs.ErrInvalidArgument, "invalid reference format")
+		return record{}, "", errkind.Errorf(errdefs.ErrInvalidArgument, "invalid reference format")
 	}
 	if id, ok := byID(ref); ok {
 		if rec, ok := st.image(id); ok {
 			return rec, "", nil
 		}
-		return record{}, "", base.Errorf(errdefs.ErrNotFound, "No such image: %s", ref)
+		return record{}, "", errkind.Errorf(errdefs.ErrNotFound, "No such image: %s", ref)
 	}
 	named, err := parse(ref)
 	if err == nil {
@@ -190,7 +190,7 @@ func (st *state) prefix(ref string) (record, bool, error) {
 		}
 	}
 	if len(found) > 1 {
-		return record{}, false, base.Errorf(errdefs.ErrInvalidArgument, "image ID prefix %s is ambiguous", ref)
+		return record{}, false, errkind.Errorf(errdefs.ErrInvalidArgument, "image ID prefix %s is ambiguous", ref)
 	}
 	if len(found) == 0 {
 		return record{}, false, nil

@@ -27,8 +27,8 @@ import (
 	"github.com/moby/moby/api/types/jsonstream"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/appliance/base/needs"
 	"skep/exec/images"
+	"skep/store/needs"
 )
 
 // node is a store with what it told.

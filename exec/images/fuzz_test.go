@@ -12,9 +12,9 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/base/needs"
 	"skep/exec/images"
 	"skep/exec/layers"
+	"skep/store/needs"
 )
 
 // small is a store for inputs of a fuzzer.

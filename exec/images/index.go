@@ -10,8 +10,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/appliance/base"
 	"skep/exec/registry"
+	"skep/store/errkind"
 )
 
 // maxLookups is how many entries of an index are read to find a platform's manifest: indexes in
@@ -155,7 +155,7 @@ func (p *puller) choose(ctx context.Context, body []byte) (entry, []byte, error)
 		chosen, ok = chooseOrUnnamed(w.expand(entriesOf(index)), p.want)
 	}
 	if !ok {
-		return entry{}, nil, cmp.Or(w.err, base.Errorf(errdefs.ErrNotFound,
+		return entry{}, nil, cmp.Or(w.err, errkind.Errorf(errdefs.ErrNotFound,
 			"no matching manifest for %s in the manifest list entries", platforms.Format(p.want)))
 	}
 	body, err = w.manifest(chosen.Descriptor)

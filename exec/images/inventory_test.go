@@ -18,9 +18,9 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 	"github.com/opencontainers/go-digest"
 
-	"skep/appliance/base"
 	"skep/exec/images"
 	registries "skep/exec/registry"
+	"skep/store/errkind"
 )
 
 // held are the names of what a node holds whole; an image without one is its digest.
@@ -135,13 +135,13 @@ func (n *neighbour) Resolve(_ context.Context, name string) (images.Found, error
 			return images.Found{Descriptor: h.Target, Platforms: h.Platforms}, nil
 		}
 	}
-	return images.Found{}, base.Errorf(errdefs.ErrNotFound, "no %s", name)
+	return images.Found{}, errkind.Errorf(errdefs.ErrNotFound, "no %s", name)
 }
 
 func (n *neighbour) Blob(ctx context.Context, q images.Query) (images.Part, error) {
 	f, err := n.node.Blob(ctx, q.Digest)
 	if err != nil || len(q.Avoid) > 0 {
-		return images.Part{}, base.Errorf(errdefs.ErrNotFound, "no %s", q.Digest)
+		return images.Part{}, errkind.Errorf(errdefs.ErrNotFound, "no %s", q.Digest)
 	}
 	n.asked = append(n.asked, q.Digest)
 	fi, err := f.Stat()

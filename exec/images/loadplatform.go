@@ -10,7 +10,7 @@ import (
 	"github.com/containerd/platforms"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // errOtherPlatform marks an image of an archive that a load leaves out.
@@ -29,7 +29,7 @@ func (f platformFilter) missing() error {
 	for _, p := range f {
 		names = append(names, platforms.Format(p))
 	}
-	return base.Errorf(errdefs.ErrNotFound, "the archive does not provide the specified platform (%s)", strings.Join(names, ", "))
+	return errkind.Errorf(errdefs.ErrNotFound, "the archive does not provide the specified platform (%s)", strings.Join(names, ", "))
 }
 
 // requested returns the manifest of an index that is in the archive and for a requested platform.
@@ -41,7 +41,7 @@ func (l *loader) requested(ctx context.Context, list []entry) (entry, error) {
 	case len(found) == 0:
 		return entry{}, errOtherPlatform
 	case len(found) > 1 && len(l.bundle.only) > 1:
-		return entry{}, base.Errorf(errdefs.ErrNotImplemented, "a node keeps one platform of an image: load it with one --platform")
+		return entry{}, errkind.Errorf(errdefs.ErrNotImplemented, "a node keeps one platform of an image: load it with one --platform")
 	}
 	return found[0], nil
 }

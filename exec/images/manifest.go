@@ -12,9 +12,9 @@ import (
 	"github.com/moby/moby/api/types/events"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/appliance/base"
-	"skep/appliance/base/imagetag"
 	"skep/exec/content"
+	"skep/exec/imagetag"
+	"skep/store/errkind"
 )
 
 // Limits for manifests, indexes and configs.
@@ -157,7 +157,7 @@ func mediaTypeOf(b []byte) string {
 }
 
 func badImage(format string, args ...any) error {
-	return base.Errorf(errdefs.ErrInvalidArgument, "invalid image: "+format, args...)
+	return errkind.Errorf(errdefs.ErrInvalidArgument, "invalid image: "+format, args...)
 }
 
 // unpackMissing unpacks missing layers again from their blobs.
@@ -168,7 +168,7 @@ func (s *Store) unpackMissing(ctx context.Context, img loadedImage) error {
 		}
 		desc := img.manifest.Layers[i]
 		if !s.blobs.Has(desc.Digest) {
-			return base.Errorf(errdefs.ErrNotFound, "layer %s of image %s is missing, pull it again", diffID, img.Config)
+			return errkind.Errorf(errdefs.ErrNotFound, "layer %s of image %s is missing, pull it again", diffID, img.Config)
 		}
 		if err := s.unpackBlob(ctx, diffID, desc, nil); err != nil {
 			return err

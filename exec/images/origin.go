@@ -12,9 +12,10 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/appliance/base"
 	"skep/exec/content"
 	"skep/exec/layers"
+	"skep/store/errkind"
+	"skep/store/pace"
 )
 
 // origin is a place to fetch an image from: a registry's repository, or other nodes.
@@ -95,7 +96,7 @@ func (p *peers) bytes(ctx context.Context, desc ocispec.Descriptor) ([]byte, err
 		return nil, badImage("blob %s is larger than %d bytes", desc.Digest, maxDocument)
 	}
 	if got := digest.FromBytes(body); got != desc.Digest {
-		return nil, base.Errorf(content.ErrMismatch, "blob %s: its content is %s", desc.Digest, got)
+		return nil, errkind.Errorf(content.ErrMismatch, "blob %s: its content is %s", desc.Digest, got)
 	}
 	return body, nil
 }
@@ -168,7 +169,7 @@ func (t *transfer) open() error {
 
 // wait pauses, longer each time.
 func (t *transfer) wait() error {
-	return base.Pause(t.ctx, 100*time.Millisecond<<min(t.broken, 5))
+	return pace.Pause(t.ctx, 100*time.Millisecond<<min(t.broken, 5))
 }
 
 func (t *transfer) ask() error {

@@ -20,10 +20,10 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sync/errgroup"
 
-	"skep/appliance/base"
-	"skep/appliance/base/imagetag"
 	"skep/exec/content"
+	"skep/exec/imagetag"
 	"skep/exec/layers"
+	"skep/store/errkind"
 )
 
 // parallel is how many layers are fetched and unpacked at a time.
@@ -133,7 +133,7 @@ func parsePlatform(platform string) (ocispec.Platform, error) {
 	}
 	p, err := platforms.Parse(platform)
 	if err != nil {
-		return p, base.Errorf(errdefs.ErrInvalidArgument, "%v", err)
+		return p, errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}
 	return platforms.Normalize(p), nil
 }
@@ -304,15 +304,15 @@ func (p *puller) config(ctx context.Context, m ocispec.Manifest) (dockerspec.Doc
 		return c, err
 	}
 	if c.OS != "" && c.OS != "linux" {
-		return c, base.Errorf(errdefs.ErrInvalidArgument, "image operating system %q cannot be used on this platform", c.OS)
+		return c, errkind.Errorf(errdefs.ErrInvalidArgument, "image operating system %q cannot be used on this platform", c.OS)
 	}
 	if p.explicit && c.Architecture != "" && !matcherOf(p.want).Match(c.Platform) {
-		return c, base.Errorf(errdefs.ErrNotFound,
+		return c, errkind.Errorf(errdefs.ErrNotFound,
 			"image with reference %s was found but its platform (%s) does not match the specified platform (%s)",
 			reference.FamiliarString(p.named), platforms.Format(c.Platform), platforms.Format(p.want))
 	}
 	if !p.explicit && is32Bit(c.Architecture) {
-		return c, base.Errorf(errdefs.ErrNotImplemented,
+		return c, errkind.Errorf(errdefs.ErrNotImplemented,
 			"image %s is for %s, and containers of this node cannot make 32-bit system calls; --platform %s pulls it all the same",
 			reference.FamiliarString(p.named), platforms.Format(c.Platform), platforms.Format(c.Platform))
 	}

@@ -16,8 +16,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sync/errgroup"
 
-	"skep/appliance/base"
 	"skep/exec/registry"
+	"skep/store/errkind"
 )
 
 // Push writes an image to the registry of its name: of an index, the manifest
@@ -30,7 +30,7 @@ func (s *Store) Push(ctx context.Context, ref string, auth *apiregistry.AuthConf
 	st := s.state.Load()
 	rec, _, ok := st.named(named)
 	if !ok {
-		return base.Errorf(errdefs.ErrNotFound, "An image does not exist locally with the tag: %s", reference.FamiliarName(named))
+		return errkind.Errorf(errdefs.ErrNotFound, "An image does not exist locally with the tag: %s", reference.FamiliarName(named))
 	}
 	lease := s.blobs.Lease()
 	defer lease.Release()

@@ -12,20 +12,20 @@ import (
 	"github.com/moby/moby/api/types/image"
 	"github.com/opencontainers/go-digest"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Tag gives an image another name. A name that was another image's moves.
 func (s *Store) Tag(_ context.Context, ref, target string) error {
 	named, err := reference.ParseNormalizedNamed(target)
 	if err != nil {
-		return base.Errorf(errdefs.ErrInvalidArgument, "%v", err)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}
 	if digestOf(named) != "" {
-		return base.Errorf(errdefs.ErrInvalidArgument, "refusing to create a tag with a digest reference")
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "refusing to create a tag with a digest reference")
 	}
 	if reference.FamiliarName(named) == digest.SHA256.String() {
-		return base.Errorf(errdefs.ErrInvalidArgument, "refusing to create an ambiguous tag using digest algorithm as name")
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "refusing to create an ambiguous tag using digest algorithm as name")
 	}
 	named = reference.TagNameOnly(named)
 	var rec record
@@ -111,15 +111,15 @@ func conflict(rec record, ref, key string, keys []string, users []User, last, fo
 		id := u.Container[:min(12, len(u.Container))]
 		switch {
 		case u.Running && key == "":
-			return base.Errorf(errdefs.ErrConflict,
+			return errkind.Errorf(errdefs.ErrConflict,
 				"conflict: unable to delete %s (cannot be forced) - image is being used by running container %s", short, id)
 		case !last || force:
 			continue
 		case key == "":
-			return base.Errorf(errdefs.ErrConflict,
+			return errkind.Errorf(errdefs.ErrConflict,
 				"conflict: unable to delete %s (must be forced) - image is being used by stopped container %s", short, id)
 		default:
-			return base.Errorf(errdefs.ErrConflict,
+			return errkind.Errorf(errdefs.ErrConflict,
 				"conflict: unable to remove repository reference %q (must force) - container %s is using its referenced image %s",
 				ref, id, short)
 		}
@@ -133,7 +133,7 @@ func conflict(rec record, ref, key string, keys []string, users []User, last, fo
 			}
 		}
 		if len(repos) > 1 || tags > 1 { // docker's text does not tell them apart
-			return base.Errorf(errdefs.ErrConflict,
+			return errkind.Errorf(errdefs.ErrConflict,
 				"conflict: unable to delete %s (must be forced) - image is referenced in multiple repositories", short)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/distribution/reference"
 	apiregistry "github.com/moby/moby/api/types/registry"
 
-	"skep/appliance/base/imagetag"
+	"skep/exec/imagetag"
 )
 
 // compareTimeout is how long a registry may take for a tag that was made in the swarm.

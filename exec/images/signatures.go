@@ -17,8 +17,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
 	"skep/exec/trust"
+	"skep/store/errkind"
 )
 
 const (
@@ -59,7 +59,7 @@ func (s *Store) signaturesBlob(key digest.Digest) (*os.File, error) {
 		}
 		return f, nil
 	}
-	return nil, base.Errorf(errdefs.ErrNotFound, "no image of this node has blob %s", key)
+	return nil, errkind.Errorf(errdefs.ErrNotFound, "no image of this node has blob %s", key)
 }
 
 // searchNodes passes the signatures of one node after the other to enough, until that returns

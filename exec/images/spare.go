@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/store/durable"
 )
 
 // spareSuffix ends the name of a file that only reserves room. Removing an image is the
@@ -17,7 +17,7 @@ const spareSuffix = ".spare"
 
 // writeState replaces the file of the names. On a full disk it uses the spare file.
 func writeState(path string, text []byte) error {
-	err := base.ReplaceFile(path, text, 0o600)
+	err := durable.ReplaceFile(path, text, 0o600)
 	if err == nil {
 		reserveFor(path)
 		return nil
@@ -60,5 +60,5 @@ func swapIn(path string, text []byte) error {
 	if err := unix.Renameat2(unix.AT_FDCWD, path+spareSuffix, unix.AT_FDCWD, path, unix.RENAME_EXCHANGE); err != nil {
 		return err
 	}
-	return base.SyncDir(filepath.Dir(path))
+	return durable.SyncDir(filepath.Dir(path))
 }

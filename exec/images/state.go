@@ -11,7 +11,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/appliance/base/imagetag"
+	"skep/exec/imagetag"
 	"skep/exec/trust"
 )
 

@@ -13,8 +13,8 @@ import (
 	apiregistry "github.com/moby/moby/api/types/registry"
 	"github.com/opencontainers/go-digest"
 
-	"skep/appliance/base"
 	"skep/exec/trust"
+	"skep/store/errkind"
 )
 
 // Admit returns an error unless the trust policy lets a container run the image with this
@@ -112,7 +112,7 @@ func refusal(ref string, d trust.Decision) error {
 	if d.Trusted {
 		return nil
 	}
-	return base.Errorf(errdefs.ErrPermissionDenied, "untrusted image %s: %s: %s", ref, d.Rule, d.Reason)
+	return errkind.Errorf(errdefs.ErrPermissionDenied, "untrusted image %s: %s: %s", ref, d.Rule, d.Reason)
 }
 
 // decide checks an image of the store, and keeps the evidence that it finds.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
-	"skep/appliance/base/imagetag"
 	"skep/exec/images"
+	"skep/exec/imagetag"
 )
 
 func TestUnused_KnowsWhatCanBePulledAgain(t *testing.T) {

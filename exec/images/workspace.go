@@ -13,9 +13,9 @@ import (
 	"github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/appliance/base"
 	"skep/exec/content"
 	"skep/exec/layers"
+	"skep/store/errkind"
 )
 
 // Draft is an image that is being made.
@@ -127,7 +127,7 @@ func (w *Workspace) Save(ctx context.Context, d *Draft, action events.Action, ta
 	}
 	rec := record{Target: target, Manifest: target.Digest, Config: config.Digest, Parent: d.Origin}
 	if _, err = w.s.open(rec); err != nil {
-		return base.Errorf(errdefs.ErrInvalidArgument, "store image: %w", err)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "store image: %w", err)
 	}
 	if _, known := w.s.state.Load().Images[target.Digest]; !known {
 		if err = w.s.commit(rec); err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	"golang.org/x/sync/errgroup"
 
-	"skep/appliance/base/needs"
 	"skep/exec/layers"
+	"skep/store/needs"
 )
 
 // content is bytes that compress about as binaries do.

@@ -32,8 +32,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
 	"skep/exec/content"
+	"skep/store/durable"
 )
 
 // ErrRefused is the error of a layer that does not match its digest, or that has content
@@ -236,7 +236,7 @@ func (s *Store) make(diffID digest.Digest, fill func(root string) (Info, error))
 	if err := os.Rename(tmp, s.home(diffID)); err != nil {
 		return fmt.Errorf("store layer: %w", err)
 	}
-	return base.SyncDir(s.layers())
+	return durable.SyncDir(s.layers())
 }
 
 // Detach removes a layer from the store by a rename. The returned function deletes its files,

@@ -18,8 +18,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	"github.com/ulikunitz/xz"
 
-	"skep/appliance/base/needs"
 	"skep/exec/layers"
+	"skep/store/needs"
 )
 
 func needRoot(tb testing.TB) {

@@ -12,8 +12,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base/needs"
 	"skep/exec/layers"
+	"skep/store/needs"
 )
 
 // mount is the layers as a container sees them.

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
-	"skep/appliance/base/logconfig"
+	"skep/exec/logconfig"
 )
 
 const (

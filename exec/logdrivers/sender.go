@@ -21,8 +21,9 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
-	"skep/appliance/base/logconfig"
+	"skep/exec/logconfig"
+	"skep/exec/logline"
+	"skep/store/pace"
 )
 
 // minRetryWait keeps a wait of 0 from using a whole processor.
@@ -50,7 +51,7 @@ type Sender struct {
 
 // message is a line without its newline, or a piece of a long one.
 type message struct {
-	base.LogLine
+	logline.Line
 	piece
 }
 
@@ -90,7 +91,7 @@ func (s *Sender) Count() uint64 { return s.count.Load() }
 
 // Send sends a line, or drops it when the retries are used up or it is too long for the
 // receiver. It returns false if ctx has ended before that.
-func (s *Sender) Send(ctx context.Context, line base.LogLine) bool {
+func (s *Sender) Send(ctx context.Context, line logline.Line) bool {
 	m := s.message(line)
 	for try := 0; ctx.Err() == nil; try++ {
 		err := s.attempt(ctx, m)
@@ -104,13 +105,13 @@ func (s *Sender) Send(ctx context.Context, line base.LogLine) bool {
 		if try == s.cfg.Receiver.Retries || errors.Is(err, unix.EMSGSIZE) {
 			return ctx.Err() == nil
 		}
-		_ = base.Pause(ctx, max(s.cfg.Receiver.RetryWait, minRetryWait))
+		_ = pace.Pause(ctx, max(s.cfg.Receiver.RetryWait, minRetryWait))
 	}
 	return false
 }
 
-func (s *Sender) message(line base.LogLine) *message {
-	m := &message{LogLine: line}
+func (s *Sender) message(line logline.Line) *message {
+	m := &message{Line: line}
 	var whole bool
 	m.Text, whole = bytes.CutSuffix(line.Text, []byte("\n"))
 	before, continues := s.open[line.Stderr]

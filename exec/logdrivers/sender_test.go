@@ -22,9 +22,9 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
-	"skep/appliance/base/logconfig"
+	"skep/exec/logconfig"
 	"skep/exec/logdrivers"
+	"skep/exec/logline"
 )
 
 func must[T any](v T, err error) T {
@@ -53,8 +53,8 @@ func sender(t *testing.T, to net.Addr, request string) *logdrivers.Sender {
 	return s
 }
 
-func line(text string) base.LogLine {
-	return base.LogLine{Time: time.Unix(0x61626364, 0x01020304).UTC(), Stderr: true, Text: []byte(text)}
+func line(text string) logline.Line {
+	return logline.Line{Time: time.Unix(0x61626364, 0x01020304).UTC(), Stderr: true, Text: []byte(text)}
 }
 
 // listen returns an address for datagrams, and a function that returns the next one.

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
 )
 
 const (
@@ -28,7 +28,7 @@ type Forwarder struct{ watcher watcher }
 // Run calls send for each line of the log in dir that no earlier call has forwarded. It returns
 // when ended is closed and all is sent, when send returns false, or when ctx ends. Only one
 // caller at a time may forward a log.
-func (w *Forwarder) Run(ctx context.Context, dir string, ended <-chan struct{}, send func(base.LogLine) bool) error {
+func (w *Forwarder) Run(ctx context.Context, dir string, ended <-chan struct{}, send func(logline.Line) bool) error {
 	changed, stop, err := w.watcher.watch(dir, writes)
 	if err != nil {
 		return err
@@ -41,12 +41,12 @@ func (w *Forwarder) Run(ctx context.Context, dir string, ended <-chan struct{}, 
 	defer f.Close()
 	c := readCursor(f)
 	defer c.save()
-	r := &reader{dir: dir, q: base.LogQuery{Stdout: true, Stderr: true}}
+	r := &reader{dir: dir, q: logline.Query{Stdout: true, Stderr: true}}
 	defer r.close()
 	err = r.resume(c.last)
 	for done := false; err == nil; {
 		_, free := os.Stat(filepath.Join(dir, holdFile))
-		err = cmp.Or(r.drain(ctx, func(l base.LogLine, _ error) bool { return send(l) && c.advance(l.Time) }), ctx.Err())
+		err = cmp.Or(r.drain(ctx, func(l logline.Line, _ error) bool { return send(l) && c.advance(l.Time) }), ctx.Err())
 		c.save()
 		if err == nil && free == nil {
 			err = os.Remove(filepath.Join(dir, holdFile))
@@ -78,7 +78,7 @@ func (r *reader) resume(last time.Time) error {
 	for i := 0; i < len(parts) && err == nil && r.f == nil; i++ {
 		p := &parts[i]
 		if err = p.uncompress(); err == nil {
-			p.at, _, err = seekTail(p.f, p.end, 0, func(l base.LogLine) bool { return l.Time.Equal(last) })
+			p.at, _, err = seekTail(p.f, p.end, 0, func(l logline.Line) bool { return l.Time.Equal(last) })
 		}
 		if p.at > 0 {
 			r.f = p.f

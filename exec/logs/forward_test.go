@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
 	"skep/exec/logs"
 )
 
@@ -32,7 +32,7 @@ func TestForwarder_GoesOnWhereItStopped(t *testing.T) {
 		got := ""
 		for range 6 {
 			left := lines
-			err := new(logs.Forwarder).Run(t.Context(), dir, closed(), func(l base.LogLine) bool {
+			err := new(logs.Forwarder).Run(t.Context(), dir, closed(), func(l logline.Line) bool {
 				if left--; left < 0 {
 					return false
 				}
@@ -61,7 +61,7 @@ func TestCompressor_LeavesTheLogReadable(t *testing.T) {
 	}
 	for tail, old := range map[int]int{-1: 1000, 3: 2} {
 		var got strings.Builder
-		for l, err := range logs.Read(t.Context(), dir, both(base.LogQuery{Tail: tail}), nil) {
+		for l, err := range logs.Read(t.Context(), dir, both(logline.Query{Tail: tail}), nil) {
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
 	"skep/exec/logs"
 )
 
@@ -39,7 +39,7 @@ func rec(sec int, stream, flag, text string) string {
 
 func at(sec int) time.Time { return time.Date(2026, 11, 20, 10, 0, sec, 0, time.UTC) }
 
-func both(q base.LogQuery) base.LogQuery {
+func both(q logline.Query) logline.Query {
 	q.Stdout, q.Stderr = true, true
 	return q
 }
@@ -51,22 +51,22 @@ func TestRead(t *testing.T) {
 	write(t, dir, "log", rec(5, "stderr", "F", "five")+rec(6, "stdout", "F", "six ")+rec(7, "stdout", "P", "last"))
 	tests := []struct {
 		name string
-		q    base.LogQuery
+		q    logline.Query
 		want string
 	}{
-		{"all", both(base.LogQuery{Tail: -1}), "one\ntwo\nthrbetween\nee\n\nfive\nsix \nlast"},
-		{"stdout", base.LogQuery{Stdout: true, Tail: -1}, "one\nthree\n\nsix \nlast"},
-		{"stderr", base.LogQuery{Stderr: true, Tail: -1}, "two\nbetween\nfive\n"},
-		{"since", both(base.LogQuery{Tail: -1, Since: at(5)}), "five\nsix \nlast"},
-		{"until", both(base.LogQuery{Tail: -1, Until: at(2)}), "one\ntwo\n"},
-		{"no lines", both(base.LogQuery{}), ""},
-		{"last one", both(base.LogQuery{Tail: 1}), "last"},
-		{"last two", both(base.LogQuery{Tail: 2}), "six \nlast"},
-		{"tail over files", both(base.LogQuery{Tail: 5}), "ee\n\nfive\nsix \nlast"},
-		{"tail of stdout", base.LogQuery{Stdout: true, Tail: 4}, "three\n\nsix \nlast"},
-		{"tail of stderr", base.LogQuery{Stderr: true, Tail: 2}, "between\nfive\n"},
-		{"tail beyond the beginning", both(base.LogQuery{Tail: 99}), "one\ntwo\nthrbetween\nee\n\nfive\nsix \nlast"},
-		{"tail and since", both(base.LogQuery{Tail: 3, Since: at(6)}), "six \nlast"},
+		{"all", both(logline.Query{Tail: -1}), "one\ntwo\nthrbetween\nee\n\nfive\nsix \nlast"},
+		{"stdout", logline.Query{Stdout: true, Tail: -1}, "one\nthree\n\nsix \nlast"},
+		{"stderr", logline.Query{Stderr: true, Tail: -1}, "two\nbetween\nfive\n"},
+		{"since", both(logline.Query{Tail: -1, Since: at(5)}), "five\nsix \nlast"},
+		{"until", both(logline.Query{Tail: -1, Until: at(2)}), "one\ntwo\n"},
+		{"no lines", both(logline.Query{}), ""},
+		{"last one", both(logline.Query{Tail: 1}), "last"},
+		{"last two", both(logline.Query{Tail: 2}), "six \nlast"},
+		{"tail over files", both(logline.Query{Tail: 5}), "ee\n\nfive\nsix \nlast"},
+		{"tail of stdout", logline.Query{Stdout: true, Tail: 4}, "three\n\nsix \nlast"},
+		{"tail of stderr", logline.Query{Stderr: true, Tail: 2}, "between\nfive\n"},
+		{"tail beyond the beginning", both(logline.Query{Tail: 99}), "one\ntwo\nthrbetween\nee\n\nfive\nsix \nlast"},
+		{"tail and since", both(logline.Query{Tail: 3, Since: at(6)}), "six \nlast"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -96,7 +96,7 @@ func TestRead_TailOfAnyLengthInAnyBlock(t *testing.T) {
 	write(t, dir, "log", text.String())
 	for _, n := range []int{1, 2, 500, 1234, 2999, 3000, 3001} {
 		var got strings.Builder
-		for l, err := range logs.Read(t.Context(), dir, both(base.LogQuery{Tail: n}), nil) {
+		for l, err := range logs.Read(t.Context(), dir, both(logline.Query{Tail: n}), nil) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -115,7 +115,7 @@ func TestRead_FollowsThroughRotation(t *testing.T) {
 	lines := make(chan string, 100) // more than the test writes
 	go func() {
 		defer close(lines)
-		for l, err := range logs.Read(context.Background(), dir, both(base.LogQuery{Follow: true}), ended) {
+		for l, err := range logs.Read(context.Background(), dir, both(logline.Query{Follow: true}), ended) {
 			if err != nil {
 				t.Error(err)
 			}
@@ -177,7 +177,7 @@ func TestRead_EndsWhereTheLogDid(t *testing.T) {
 		write(t, dir, "log.1", rec(1, "stdout", "F", "old"))
 		write(t, dir, "log", rec(2, "stdout", "F", "a")+rec(3, "stdout", "F", "b")+"2026-11-20T10:00:04.0Z stdout F not who")
 		got, i := "", 0
-		for l, err := range logs.Read(t.Context(), dir, both(base.LogQuery{Tail: tail}), nil) {
+		for l, err := range logs.Read(t.Context(), dir, both(logline.Query{Tail: tail}), nil) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -210,7 +210,7 @@ func TestRead_FollowEndsAtItsTime(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		until, got := time.Now().Add(left), ""
-		for l, err := range logs.Read(ctx, dir, both(base.LogQuery{Follow: true, Tail: -1, Until: until}), nil) {
+		for l, err := range logs.Read(ctx, dir, both(logline.Query{Follow: true, Tail: -1, Until: until}), nil) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -225,7 +225,7 @@ func TestRead_FollowEndsAtItsTime(t *testing.T) {
 func TestRead_FollowEndsWithItsReader(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	time.AfterFunc(50*time.Millisecond, cancel)
-	for l, err := range logs.Read(ctx, t.TempDir(), both(base.LogQuery{Follow: true, Tail: -1}), nil) {
+	for l, err := range logs.Read(ctx, t.TempDir(), both(logline.Query{Follow: true, Tail: -1}), nil) {
 		t.Errorf("got %v, %v from nothing", l, err)
 	}
 }
@@ -254,7 +254,7 @@ func FuzzRead(f *testing.F) {
 		dir := t.TempDir()
 		write(t, dir, "log", string(b))
 		read := func(n int) (text string) {
-			for l, err := range logs.Read(t.Context(), dir, base.LogQuery{Stdout: true, Tail: n}, nil) {
+			for l, err := range logs.Read(t.Context(), dir, logline.Query{Stdout: true, Tail: n}, nil) {
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -277,7 +277,7 @@ func BenchmarkRead(b *testing.B) {
 			b.ReportAllocs()
 			n := 0
 			for b.Loop() {
-				for _, err := range logs.Read(b.Context(), dir, both(base.LogQuery{Tail: tail}), nil) {
+				for _, err := range logs.Read(b.Context(), dir, both(logline.Query{Tail: tail}), nil) {
 					if err != nil {
 						b.Fatal(err)
 					}

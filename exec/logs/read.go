@@ -13,18 +13,18 @@ import (
 	"slices"
 	"time"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
 )
 
 // Read yields the lines that q selects from the log in dir, up to its end at the time of the
 // call. With q.Follow it continues until ended is closed and all is read, until q.Until, or
 // until ctx ends.
-func Read(ctx context.Context, dir string, q base.LogQuery, ended <-chan struct{}) iter.Seq2[base.LogLine, error] {
-	return func(yield func(base.LogLine, error) bool) {
+func Read(ctx context.Context, dir string, q logline.Query, ended <-chan struct{}) iter.Seq2[logline.Line, error] {
+	return func(yield func(logline.Line, error) bool) {
 		r := &reader{dir: dir, q: q}
 		defer r.close()
 		if err := r.run(ctx, ended, yield); err != nil && !errors.Is(err, errEnough) {
-			yield(base.LogLine{}, fmt.Errorf("read log: %w", err))
+			yield(logline.Line{}, fmt.Errorf("read log: %w", err))
 		}
 	}
 }
@@ -34,7 +34,7 @@ var errEnough = errors.New("enough")
 
 type reader struct {
 	dir   string
-	q     base.LogQuery
+	q     logline.Query
 	f     *os.File
 	buf   []byte // the beginning of a record that was read from f
 	block []byte
@@ -46,7 +46,7 @@ func (r *reader) close() {
 	}
 }
 
-func (r *reader) run(ctx context.Context, ended <-chan struct{}, yield func(base.LogLine, error) bool) error {
+func (r *reader) run(ctx context.Context, ended <-chan struct{}, yield func(logline.Line, error) bool) error {
 	if !r.q.Follow || !r.q.Until.IsZero() && !r.q.Until.After(time.Now()) {
 		_, err := r.readExisting(ctx, false, yield)
 		return err
@@ -91,7 +91,7 @@ func (r *reader) run(ctx context.Context, ended <-chan struct{}, yield func(base
 
 // readExisting yields the records that the log has now. With more it does not read the newest
 // file, but returns it, at the position where reading starts.
-func (r *reader) readExisting(ctx context.Context, more bool, yield func(base.LogLine, error) bool) (newest *os.File, err error) {
+func (r *reader) readExisting(ctx context.Context, more bool, yield func(logline.Line, error) bool) (newest *os.File, err error) {
 	parts, err := openAll(r.dir)
 	defer func() { closeAll(parts, newest) }()
 	if err != nil || len(parts) == 0 {
@@ -144,12 +144,12 @@ func (r *reader) seek(parts []part) (first int, err error) {
 	return 0, nil
 }
 
-func (r *reader) wants(l base.LogLine) bool {
+func (r *reader) wants(l logline.Line) bool {
 	return l.Stderr && r.q.Stderr || !l.Stderr && r.q.Stdout
 }
 
 // drain yields all records up to the end of the newest file.
-func (r *reader) drain(ctx context.Context, yield func(base.LogLine, error) bool) error {
+func (r *reader) drain(ctx context.Context, yield func(logline.Line, error) bool) error {
 	for ctx.Err() == nil {
 		if r.f == nil {
 			if moved, err := r.next(); err != nil || !moved {
@@ -175,7 +175,7 @@ func (r *reader) drain(ctx context.Context, yield func(base.LogLine, error) bool
 }
 
 // readAll yields the records up to the end of a file.
-func (r *reader) readAll(ctx context.Context, in io.Reader, yield func(base.LogLine, error) bool) error {
+func (r *reader) readAll(ctx context.Context, in io.Reader, yield func(logline.Line, error) bool) error {
 	if r.block == nil {
 		r.block = make([]byte, 32<<10)
 	}
@@ -195,7 +195,7 @@ func (r *reader) readAll(ctx context.Context, in io.Reader, yield func(base.LogL
 	return nil
 }
 
-func (r *reader) records(yield func(base.LogLine, error) bool) error {
+func (r *reader) records(yield func(logline.Line, error) bool) error {
 	rest := r.buf
 	for {
 		rec, after, found := bytes.Cut(rest, []byte("\n"))

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"time"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
 )
 
 // maxRecord bounds a record: a shim writes at most 16 KiB of text in one.
@@ -18,7 +18,7 @@ const stampLayout = "2006-01-02T15:04:05.000000000Z"
 //	2026-11-20T22:43:12.123456789Z stdout F text
 //
 // F is a full line, P a part of one that continues in the next record of its stream.
-func Parse(rec []byte) (line base.LogLine, ok bool) {
+func Parse(rec []byte) (line logline.Line, ok bool) {
 	stamp, rest, ok1 := bytes.Cut(rec, []byte(" "))
 	stream, rest, ok2 := bytes.Cut(rest, []byte(" "))
 	flag, text, ok3 := bytes.Cut(rest, []byte(" "))
@@ -45,4 +45,4 @@ func Parse(rec []byte) (line base.LogLine, ok bool) {
 	return line, true
 }
 
-func whole(l base.LogLine) bool { return len(l.Text) > 0 && l.Text[len(l.Text)-1] == '\n' }
+func whole(l logline.Line) bool { return len(l.Text) > 0 && l.Text[len(l.Text)-1] == '\n' }

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"os"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
 )
 
 // seekTail returns where the last n lines before end begin that are wanted, and how many there
 // are, up to n. It reads the file backwards.
-func seekTail(f *os.File, end int64, n int, wants func(base.LogLine) bool) (at int64, found int, err error) {
+func seekTail(f *os.File, end int64, n int, wants func(logline.Line) bool) (at int64, found int, err error) {
 	const block = 64 << 10
 	var tail []byte // what follows pos and has not been parsed yet
 	pos := end      // end is where the record after tail begins

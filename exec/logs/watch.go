@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/store/pace"
 )
 
 // writes are the events of a log that grows or is rotated.
@@ -77,10 +77,10 @@ func (w *watcher) signal(wd int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if wd >= 0 {
-		base.Signal(w.changed[wd])
+		pace.Signal(w.changed[wd])
 		return
 	}
 	for _, c := range w.changed { // events were lost
-		base.Signal(c)
+		pace.Signal(c)
 	}
 }

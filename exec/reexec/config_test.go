@@ -12,9 +12,9 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/opencontainers/runc/libcontainer/seccomp"
 
-	"skep/appliance/base/needs"
 	"skep/exec/reexec"
 	"skep/exec/runspec"
+	"skep/store/needs"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base/needs"
+	"skep/store/needs"
 )
 
 const imageFiles = 300

@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 	"github.com/opencontainers/go-digest"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // accessDenied stands in for the reason of a registry that gives none.
@@ -65,16 +65,16 @@ func (r *Repository) explain(ref string, err error) error {
 	}
 	switch {
 	case denied(err), code == transport.NameUnknownErrorCode:
-		return base.Errorf(errdefs.ErrNotFound, "pull access denied for %s, repository does not exist or may require 'docker login': %s",
+		return errkind.Errorf(errdefs.ErrNotFound, "pull access denied for %s, repository does not exist or may require 'docker login': %s",
 			familiar, reason(err, accessDenied))
 	case code == transport.ManifestUnknownErrorCode, status.StatusCode == http.StatusNotFound:
 		sep := ":"
 		if digest.Digest(ref).Validate() == nil {
 			sep = "@"
 		}
-		return base.Errorf(errdefs.ErrNotFound, "manifest for %s%s%s not found: %s", familiar, sep, ref, reason(err, "manifest unknown: manifest unknown"))
+		return errkind.Errorf(errdefs.ErrNotFound, "manifest for %s%s%s not found: %s", familiar, sep, ref, reason(err, "manifest unknown: manifest unknown"))
 	case status.StatusCode == http.StatusTooManyRequests:
-		return base.Errorf(errdefs.ErrResourceExhausted, "toomanyrequests: %v", err)
+		return errkind.Errorf(errdefs.ErrResourceExhausted, "toomanyrequests: %v", err)
 	}
 	return err
 }
@@ -82,7 +82,7 @@ func (r *Repository) explain(ref string, err error) error {
 // explainBlob is explain for a blob.
 func (r *Repository) explainBlob(d digest.Digest, err error) error {
 	if status, ok := errors.AsType[*transport.Error](err); ok && status.StatusCode == http.StatusNotFound {
-		return base.Errorf(errdefs.ErrNotFound, "blob %s of %s not found: %s", d, reference.FamiliarName(r.named), reason(err, "blob unknown"))
+		return errkind.Errorf(errdefs.ErrNotFound, "blob %s of %s not found: %s", d, reference.FamiliarName(r.named), reason(err, "blob unknown"))
 	}
 	return r.explain(d.String(), err)
 }
@@ -93,7 +93,7 @@ func (r *Repository) explainPush(err error) error {
 		return nil
 	}
 	if denied(err) {
-		return base.Errorf(errdefs.ErrPermissionDenied, "push access denied for %s: %s", reference.FamiliarName(r.named), reason(err, accessDenied))
+		return errkind.Errorf(errdefs.ErrPermissionDenied, "push access denied for %s: %s", reference.FamiliarName(r.named), reason(err, accessDenied))
 	}
 	return fmt.Errorf("push to %s: %w", reference.FamiliarName(r.named), err)
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // guard refuses plain HTTP to other machines, whether by a name, a mirror, a redirect or a token
@@ -21,7 +21,7 @@ type guard struct {
 
 func (g *guard) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL.Scheme != "https" && !g.insecure && !loopback(r.URL.Hostname()) {
-		return nil, base.Errorf(errdefs.ErrPermissionDenied,
+		return nil, errkind.Errorf(errdefs.ErrPermissionDenied,
 			"%s does not speak HTTPS, and plain HTTP is only for registries on this machine and those that are insecure in the node file", r.URL.Host)
 	}
 	return g.next.RoundTrip(r)

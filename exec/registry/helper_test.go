@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"skep/appliance/base/needs"
 	"skep/exec/registry"
+	"skep/store/needs"
 )
 
 // runWith runs a program with an input.

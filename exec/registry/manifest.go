@@ -12,7 +12,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // maxManifest is the largest manifest that is read.
@@ -36,7 +36,7 @@ func (r *Repository) Manifest(ctx context.Context, ref string) (body []byte, des
 		mediaType, _, _ := strings.Cut(header.Get("Content-Type"), ";")
 		desc = ocispec.Descriptor{MediaType: mediaType, Digest: digest.FromBytes(body), Size: int64(len(body))}
 		if want := digest.Digest(ref); want.Validate() == nil && want != desc.Digest {
-			return base.Errorf(errdefs.ErrDataLoss, "manifest %s: its content is %s", want, desc.Digest)
+			return errkind.Errorf(errdefs.ErrDataLoss, "manifest %s: its content is %s", want, desc.Digest)
 		}
 		return nil
 	})
@@ -81,7 +81,7 @@ func document(ctx context.Context, client *http.Client, method string, u *url.UR
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxManifest+1))
 	if err == nil && len(body) > maxManifest {
-		err = base.Errorf(errdefs.ErrInvalidArgument, "manifest %s is larger than %d bytes", u.Path, maxManifest)
+		err = errkind.Errorf(errdefs.ErrInvalidArgument, "manifest %s is larger than %d bytes", u.Path, maxManifest)
 	}
 	return body, resp.Header, err
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // idle is how long a blob's transfer may stall, and a manifest may take, before it is requested
@@ -24,7 +24,7 @@ const idle = time.Minute
 // Bytes reads a small blob and verifies it.
 func (r *Repository) Bytes(ctx context.Context, desc ocispec.Descriptor) ([]byte, error) {
 	if desc.Size > maxManifest {
-		return nil, base.Errorf(errdefs.ErrInvalidArgument, "blob %s is larger than %d bytes", desc.Digest, maxManifest)
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "blob %s is larger than %d bytes", desc.Digest, maxManifest)
 	}
 	blob, err := r.Blob(ctx, desc)
 	if err != nil {
@@ -36,7 +36,7 @@ func (r *Repository) Bytes(ctx context.Context, desc ocispec.Descriptor) ([]byte
 		return nil, fmt.Errorf("read blob %s: %w", desc.Digest, err)
 	}
 	if got := digest.FromBytes(b); got != desc.Digest {
-		return nil, base.Errorf(errdefs.ErrDataLoss, "blob %s: its content is %s", desc.Digest, got)
+		return nil, errkind.Errorf(errdefs.ErrDataLoss, "blob %s: its content is %s", desc.Digest, got)
 	}
 	return b, nil
 }

@@ -32,7 +32,7 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"github.com/opencontainers/go-digest"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Host is the node file's settings of a registry.
@@ -178,7 +178,7 @@ func (c *Client) origin(named reference.Named, auth *registry.AuthConfig, action
 	host := reference.Domain(named)
 	reg, err := c.registry(host, c.hosts[host].Insecure)
 	if err != nil {
-		return nil, base.Errorf(errdefs.ErrInvalidArgument, "%v", err)
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}
 	return &endpoint{
 		registry: reg, path: reference.Path(named), auth: c.credentials(host, auth),
@@ -197,11 +197,11 @@ func (c *Client) registry(host string, plain bool) (name.Registry, error) {
 func (c *Client) mirror(mirror string, named reference.Named) (*endpoint, error) {
 	u, err := url.Parse(mirror)
 	if err != nil || u.Host == "" || (u.Scheme != "https" && u.Scheme != "http") {
-		return nil, base.Errorf(errdefs.ErrInvalidArgument, "mirror %q is not an http or https URL", mirror)
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "mirror %q is not an http or https URL", mirror)
 	}
 	reg, err := c.registry(u.Host, u.Scheme == "http")
 	if err != nil {
-		return nil, base.Errorf(errdefs.ErrInvalidArgument, "mirror %q: %v", mirror, err)
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "mirror %q: %v", mirror, err)
 	}
 	settings := u.Host
 	if _, own := c.hosts[settings]; !own {
@@ -278,13 +278,13 @@ func (c *Client) Login(ctx context.Context, auth registry.AuthConfig) (registry.
 	}
 	reg, err := c.registry(host, c.hosts[host].Insecure)
 	if err != nil {
-		return registry.AuthResponse{}, base.Errorf(errdefs.ErrInvalidArgument, "%v", err)
+		return registry.AuthResponse{}, errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}
 	e := &endpoint{registry: reg, auth: c.credentials(host, &auth), base: c.base(transportKey{registry: reg.RegistryStr(), settings: host})}
 	client, err := e.connect(ctx)
 	if err != nil {
 		if denied(err) {
-			return registry.AuthResponse{}, base.Errorf(errdefs.ErrUnauthenticated,
+			return registry.AuthResponse{}, errkind.Errorf(errdefs.ErrUnauthenticated,
 				"Get \"%s://%s/v2/\": %s", reg.Scheme(), reg.RegistryStr(), reason(err, "unauthorized: incorrect username or password"))
 		}
 		return registry.AuthResponse{}, fmt.Errorf("log in to %s: %w", host, err)
@@ -300,7 +300,7 @@ func (c *Client) Login(ctx context.Context, auth registry.AuthConfig) (registry.
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return registry.AuthResponse{}, base.Errorf(errdefs.ErrUnauthenticated,
+		return registry.AuthResponse{}, errkind.Errorf(errdefs.ErrUnauthenticated,
 			"login attempt to %s failed with status: %s", u, resp.Status)
 	}
 	return registry.AuthResponse{Status: "Login Succeeded"}, nil

@@ -13,7 +13,7 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
-	"skep/appliance/base"
+	"skep/store/pace"
 )
 
 // attempts is how often a request is tried at one endpoint.
@@ -69,7 +69,7 @@ func (e *endpoint) tryEndpoint(ctx context.Context, others int, f func(context.C
 // backoff pauses before the n-th repetition: 0.2 s at first, doubled each time, with jitter.
 func backoff(ctx context.Context, n int) error {
 	d := 200 * time.Millisecond << min(n-1, 5)
-	return base.Pause(ctx, d/2+rand.N(d))
+	return pace.Pause(ctx, d/2+rand.N(d))
 }
 
 // outages are the statuses that are temporary whatever error code comes with them.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
-	"skep/appliance/base"
+	"skep/store/pace"
 )
 
 const (
@@ -37,7 +37,7 @@ func (p *busyRetrier) RoundTrip(r *http.Request) (*http.Response, error) {
 			_ = resp.Body.Close()
 			return nil, &busyError{err, pause}
 		}
-		if err := base.Pause(r.Context(), pause); err != nil {
+		if err := pace.Pause(r.Context(), pause); err != nil {
 			_ = resp.Body.Close()
 			return nil, err
 		}

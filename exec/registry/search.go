@@ -17,7 +17,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 	"github.com/moby/moby/api/types/registry"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Tags returns the tags of the repository.
@@ -38,7 +38,7 @@ func (c *Client) Search(ctx context.Context, term string, limit int, auth *regis
 	insecure := c.hosts[host].Insecure
 	reg, err := c.registry(host, insecure)
 	if err != nil || strings.Contains(term, "://") {
-		return nil, base.Errorf(errdefs.ErrInvalidArgument, "invalid search term %q: want TERM or REGISTRY/TERM, without a scheme", term)
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid search term %q: want TERM or REGISTRY/TERM, without a scheme", term)
 	}
 	user, err := authn.Authorization(ctx, c.credentials(host, auth))
 	if err != nil {
@@ -94,9 +94,9 @@ func explainSearch(host string, err error) error {
 	case err == nil:
 		return nil
 	case denied(err):
-		return base.Errorf(errdefs.ErrUnauthenticated, "search access denied for %s: it may require 'docker login'", host)
+		return errkind.Errorf(errdefs.ErrUnauthenticated, "search access denied for %s: it may require 'docker login'", host)
 	case answered && status.StatusCode == http.StatusNotFound:
-		return base.Errorf(errdefs.ErrNotFound, "registry %s has no search", host)
+		return errkind.Errorf(errdefs.ErrNotFound, "registry %s has no search", host)
 	}
 	return fmt.Errorf("search %s: %w", host, err)
 }

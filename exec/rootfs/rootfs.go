@@ -23,7 +23,7 @@ import (
 	securejoin "github.com/cyphar/filepath-securejoin"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Root is a tree of files that no path leads out of.
@@ -170,5 +170,5 @@ func named(op, name string, err error) error {
 }
 
 func invalid(format string, args ...any) error {
-	return base.Errorf(errdefs.ErrInvalidArgument, format, args...)
+	return errkind.Errorf(errdefs.ErrInvalidArgument, format, args...)
 }

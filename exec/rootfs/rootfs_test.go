@@ -15,8 +15,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base/needs"
 	"skep/exec/rootfs"
+	"skep/store/needs"
 )
 
 func check(t *testing.T, errs ...error) {

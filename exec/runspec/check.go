@@ -9,7 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // refusal is a part of a request that is not supported. name is its flag on the command
@@ -67,7 +67,7 @@ func checkLimits(r *container.Resources) error {
 	default:
 		return nil
 	}
-	return base.Errorf(errdefs.ErrInvalidArgument, "%s", text)
+	return errkind.Errorf(errdefs.ErrInvalidArgument, "%s", text)
 }
 
 // Unsupported returns the error for a part of a request that is not supported. instead
@@ -76,7 +76,7 @@ func Unsupported(name, instead string) error {
 	if instead != "" {
 		instead = ": " + instead
 	}
-	return base.Errorf(errdefs.ErrNotImplemented, "%s is not supported%s", name, instead)
+	return errkind.Errorf(errdefs.ErrNotImplemented, "%s is not supported%s", name, instead)
 }
 
 func checkModes(h *container.HostConfig) error {
@@ -91,7 +91,7 @@ func checkModes(h *container.HostConfig) error {
 		{h.UsernsMode.Valid(), "user namespace", string(h.UsernsMode)},
 	} {
 		if !m.valid {
-			return base.Errorf(errdefs.ErrInvalidArgument, "invalid %s mode: %s", m.what, m.mode)
+			return errkind.Errorf(errdefs.ErrInvalidArgument, "invalid %s mode: %s", m.what, m.mode)
 		}
 	}
 	return nil
@@ -135,7 +135,7 @@ func checkSecurity(opts []string) error {
 		case key == "apparmor" && value != "unconfined" && value != "docker-default":
 			return Unsupported("--security-opt "+opt, "this node does not use AppArmor")
 		case key == "systempaths" && value != "unconfined":
-			return base.Errorf(errdefs.ErrInvalidArgument, "invalid --security-opt 2: %q", opt)
+			return errkind.Errorf(errdefs.ErrInvalidArgument, "invalid --security-opt 2: %q", opt)
 		}
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/moby/moby/api/types/blkiodev"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 var deviceRule = regexp.MustCompile(`^([acb]) (\d{1,9}|\*):(\d{1,9}|\*) ([rwm]{1,3})$`)
@@ -24,7 +24,7 @@ func (in *Input) deviceRules() ([]specs.LinuxDeviceCgroup, error) {
 	for _, text := range in.Host.DeviceCgroupRules {
 		m := deviceRule.FindStringSubmatch(text)
 		if m == nil {
-			return nil, base.Errorf(errdefs.ErrInvalidArgument, "invalid device cgroup rule format: '%s': want one like 'c 188:* rwm'", text)
+			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid device cgroup rule format: '%s': want one like 'c 188:* rwm'", text)
 		}
 		kinds := []string{m[1]}
 		if m[1] == "a" { // to the kernel it is all access to all devices, whatever follows

@@ -7,7 +7,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Generate makes a container's specification. Its process has no user yet: exec/reexec
@@ -16,7 +16,7 @@ import (
 func Generate(in *Input) (_ *specs.Spec, warnings []string, err error) {
 	warn := func(text string) { warnings = append(warnings, text) }
 	if in.Host.UTSMode.IsHost() && in.Config.Hostname != "" {
-		return nil, nil, base.Errorf(errdefs.ErrInvalidArgument, "conflicting options: hostname and the UTS mode")
+		return nil, nil, errkind.Errorf(errdefs.ErrInvalidArgument, "conflicting options: hostname and the UTS mode")
 	}
 	if err = in.checkTrees(); err != nil {
 		return nil, nil, err

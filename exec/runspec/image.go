@@ -6,7 +6,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // maxImagePorts is how many ports an image may expose: all of TCP, UDP and SCTP.
@@ -22,7 +22,7 @@ func imagePorts(exposed map[string]struct{}) (network.PortSet, error) {
 			continue
 		}
 		if count += int(r.End()-r.Start()) + 1; count > maxImagePorts {
-			return nil, base.Errorf(errdefs.ErrInvalidArgument, "the image exposes more than %d ports", maxImagePorts)
+			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "the image exposes more than %d ports", maxImagePorts)
 		}
 		for p := range r.All() {
 			ports[p] = struct{}{}

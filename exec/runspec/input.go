@@ -73,6 +73,6 @@ type Machine struct {
 	// below it (Linux 5.12).
 	ReadOnlyTrees bool
 	// Masked are paths of this machine to hide from containers, in addition to
-	// [base.MaskedPaths].
+	// [syspaths.MaskedPaths].
 	Masked []string
 }

@@ -10,7 +10,7 @@ import (
 	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Merge completes the request with the settings of the image.
@@ -57,7 +57,7 @@ func Merge(req container.Config, img dockerspec.DockerOCIImageConfig) (container
 		c.Entrypoint = nil
 	}
 	if len(c.Entrypoint)+len(c.Cmd) == 0 {
-		return c, base.Errorf(errdefs.ErrInvalidArgument, "no command specified")
+		return c, errkind.Errorf(errdefs.ErrInvalidArgument, "no command specified")
 	}
 	return c, nil
 }

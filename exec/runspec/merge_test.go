@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/base/costtest"
+	"skep/store/costtest"
 )
 
 func TestMergeEnv_KeepsTheOrder(t *testing.T) {

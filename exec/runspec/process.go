@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // DefaultPath is the PATH of an image that has none.
@@ -61,7 +61,7 @@ func (in *Input) process() (*specs.Process, error) {
 	}
 	for _, u := range in.Host.Ulimits {
 		if u.Soft > u.Hard && u.Hard >= 0 {
-			return nil, base.Errorf(errdefs.ErrInvalidArgument, "ulimit soft limit must be less than or equal to hard limit: %d > %d", u.Soft, u.Hard)
+			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "ulimit soft limit must be less than or equal to hard limit: %d > %d", u.Soft, u.Hard)
 		}
 		p.Rlimits = append(p.Rlimits, specs.POSIXRlimit{
 			Type: "RLIMIT_" + upper(u.Name), Soft: uint64(u.Soft), Hard: uint64(u.Hard),
@@ -109,7 +109,7 @@ func (in *Input) capabilities() ([]string, error) {
 	}
 	for _, c := range add {
 		if !slices.Contains(in.Machine.Capabilities, c) {
-			return nil, base.Errorf(errdefs.ErrInvalidArgument, "invalid CapAdd: this node itself does not have capability %q", c)
+			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid CapAdd: this node itself does not have capability %q", c)
 		}
 	}
 	caps := defaultCapabilities()
@@ -142,7 +142,7 @@ func (in *Input) parseCapabilities(field string, names []string) (caps []string,
 			n = "CAP_" + n
 		}
 		if !slices.Contains(in.Machine.Known, n) {
-			return nil, false, base.Errorf(errdefs.ErrInvalidArgument, "invalid %s: unknown capability: %q", field, n)
+			return nil, false, errkind.Errorf(errdefs.ErrInvalidArgument, "invalid %s: unknown capability: %q", field, n)
 		}
 		caps = append(caps, n)
 	}

@@ -4,7 +4,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 const cpuPeriod = 100_000 // µs
@@ -32,10 +32,10 @@ func (in *Input) resources(warn func(string)) (*specs.LinuxResources, error) {
 func (in *Input) cpu(c *specs.LinuxCPU) error {
 	h := &in.Host.Resources
 	if h.NanoCPUs < 0 {
-		return base.Errorf(errdefs.ErrInvalidArgument, "invalid NanoCPUs: value must not be negative")
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "invalid NanoCPUs: value must not be negative")
 	}
 	if h.NanoCPUs > 0 && (h.CPUPeriod > 0 || h.CPUQuota > 0) {
-		return base.Errorf(errdefs.ErrInvalidArgument, "Conflicting options: Nano CPUs and CPU Period cannot both be set")
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "Conflicting options: Nano CPUs and CPU Period cannot both be set")
 	}
 	if h.CPUShares > 0 {
 		c.Shares = new(uint64(h.CPUShares))
@@ -58,7 +58,7 @@ const minMemory = 6 << 20
 
 func (in *Input) memory(m *specs.LinuxMemory, warn func(string)) error {
 	h := &in.Host.Resources
-	bad := func(text string) error { return base.Errorf(errdefs.ErrInvalidArgument, "%s", text) }
+	bad := func(text string) error { return errkind.Errorf(errdefs.ErrInvalidArgument, "%s", text) }
 	switch {
 	case h.Memory != 0 && h.Memory < minMemory:
 		return bad("Minimum memory limit allowed is 6MB")

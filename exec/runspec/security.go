@@ -14,7 +14,8 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/exec/syspaths"
+	"skep/store/errkind"
 )
 
 func upper(s string) string { return strings.ToUpper(s) }
@@ -29,7 +30,7 @@ func (in *Input) secure(s *specs.Spec) error {
 		case "no-new-privileges":
 			on, err := strconv.ParseBool(val)
 			if val != "" && err != nil {
-				return base.Errorf(errdefs.ErrInvalidArgument, "invalid --security-opt 2: %q", opt)
+				return errkind.Errorf(errdefs.ErrInvalidArgument, "invalid --security-opt 2: %q", opt)
 			}
 			s.Process.NoNewPrivileges = val == "" || on
 		case "seccomp":
@@ -37,7 +38,7 @@ func (in *Input) secure(s *specs.Spec) error {
 		case "writable-cgroups":
 			on, err := strconv.ParseBool(cmp.Or(val, "true"))
 			if err != nil {
-				return base.Errorf(errdefs.ErrInvalidArgument, "invalid --security-opt 2: %q", opt)
+				return errkind.Errorf(errdefs.ErrInvalidArgument, "invalid --security-opt 2: %q", opt)
 			}
 			if on {
 				writableCgroups(s)
@@ -46,7 +47,7 @@ func (in *Input) secure(s *specs.Spec) error {
 			// Check has accepted only values that switch SELinux or AppArmor off, which
 			// the node does not use. Machine.Paths applies systempaths.
 		default:
-			return base.Errorf(errdefs.ErrInvalidArgument, "invalid --security-opt 2: %q", opt)
+			return errkind.Errorf(errdefs.ErrInvalidArgument, "invalid --security-opt 2: %q", opt)
 		}
 	}
 	if in.Host.Privileged && profile == "" {
@@ -66,7 +67,7 @@ func filter(s *specs.Spec, profile string) (err error) {
 		s.Linux.Seccomp, err = seccomp.LoadProfile(profile, s)
 	}
 	if err != nil {
-		return base.Errorf(errdefs.ErrInvalidArgument, "%w", err)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "%w", err)
 	}
 	if s.Linux.Seccomp == nil || profile != "" && profile != "builtin" && profile != "default" {
 		return nil
@@ -120,10 +121,10 @@ func (m *Machine) Paths(h *container.HostConfig) (masked, readOnly []string) {
 	}
 	masked, readOnly = h.MaskedPaths, h.ReadonlyPaths
 	if masked == nil {
-		masked = append(base.MaskedPaths(), m.Masked...)
+		masked = append(syspaths.MaskedPaths(), m.Masked...)
 	}
 	if readOnly == nil {
-		readOnly = base.ReadonlyPaths()
+		readOnly = syspaths.ReadonlyPaths()
 	}
 	return masked, readOnly
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Update returns a container's configuration with the changes of u. Fields that u does not
@@ -17,19 +17,19 @@ func Update(h container.HostConfig, u *container.UpdateConfig) (container.HostCo
 		return h, err
 	}
 	if name := changesFixed(&h.Resources, &u.Resources); name != "" {
-		return h, base.Errorf(errdefs.ErrInvalidArgument, "%s cannot be updated: create the container again", name)
+		return h, errkind.Errorf(errdefs.ErrInvalidArgument, "%s cannot be updated: create the container again", name)
 	}
 	if what := conflict(&h.Resources, &u.Resources); what != "" {
-		return h, base.Errorf(errdefs.ErrConflict, "%s", what)
+		return h, errkind.Errorf(errdefs.ErrConflict, "%s", what)
 	}
 	if u.RestartPolicy != (container.RestartPolicy{}) {
 		h.RestartPolicy = u.RestartPolicy
 		h.RestartPolicy.Name = cmp.Or(h.RestartPolicy.Name, container.RestartPolicyDisabled)
 		if err := container.ValidateRestartPolicy(h.RestartPolicy); err != nil {
-			return h, base.Errorf(errdefs.ErrInvalidArgument, "%w", err)
+			return h, errkind.Errorf(errdefs.ErrInvalidArgument, "%w", err)
 		}
 		if h.AutoRemove && !h.RestartPolicy.IsNone() {
-			return h, base.Errorf(errdefs.ErrConflict, "Restart policy cannot be updated because AutoRemove is enabled for the container")
+			return h, errkind.Errorf(errdefs.ErrConflict, "Restart policy cannot be updated because AutoRemove is enabled for the container")
 		}
 	}
 	updateLimits(&h.Resources, &u.Resources)

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
 	"skep/exec/logs"
 	"skep/exec/shim"
 )
@@ -222,7 +222,7 @@ func TestShim_LogOfLongLinesIsWhole(t *testing.T) {
 	finish(t, proc.Conns[0])
 	proc.Reap()
 	var got bytes.Buffer
-	for l, err := range logs.Read(t.Context(), p.LogDir, base.LogQuery{Stdout: true, Tail: -1}, nil) {
+	for l, err := range logs.Read(t.Context(), p.LogDir, logline.Query{Stdout: true, Tail: -1}, nil) {
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,8 +13,8 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/exec/containers"
+	"skep/exec/taskerr"
 	"skep/store/object"
 )
 
@@ -144,7 +144,7 @@ func (c *Controller) awaitHealth(ctx context.Context) error {
 // exited is the state of health of a container that has ended.
 const exited container.HealthStatus = "exited"
 
-// health returns the container's state of health, and an *base.ExitError if it failed.
+// health returns the container's state of health, and an *taskerr.ExitError if it failed.
 func (c *Controller) health(ctx context.Context) (container.HealthStatus, error) {
 	in, err := c.x.Containers.Inspect(ctx, c.name, false)
 	if err != nil {
@@ -171,11 +171,11 @@ func (c *Controller) unhealthy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return &base.ExitError{Code: in.State.ExitCode, Cause: errUnhealthy, Detail: healthOutput(in.State)}
+	return &taskerr.ExitError{Code: in.State.ExitCode, Cause: errUnhealthy, Detail: healthOutput(in.State)}
 }
 
 // Wait blocks until the container ends: nil when it exited with 0, an
-// *base.ExitError otherwise. A container that becomes unhealthy is stopped.
+// *taskerr.ExitError otherwise. A container that becomes unhealthy is stopped.
 func (c *Controller) Wait(ctx context.Context) error {
 	in, err := c.x.Containers.Inspect(ctx, c.name, false)
 	if err != nil {
@@ -315,5 +315,5 @@ func ended(s *container.State) error {
 	case s.Error != "":
 		cause = errors.New(s.Error)
 	}
-	return &base.ExitError{Code: s.ExitCode, Cause: cause}
+	return &taskerr.ExitError{Code: s.ExitCode, Cause: cause}
 }

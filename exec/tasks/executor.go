@@ -13,7 +13,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -36,7 +37,7 @@ type Executor struct {
 
 // Logs reads what a container wrote.
 type Logs interface {
-	Logs(ctx context.Context, ref string, q base.LogQuery) iter.Seq2[base.LogLine, error]
+	Logs(ctx context.Context, ref string, q logline.Query) iter.Seq2[logline.Line, error]
 }
 
 // Describe returns the description of this node for the scheduler.
@@ -47,7 +48,7 @@ func (x *Executor) Describe(ctx context.Context) (swarm.NodeDescription, error) 
 // Controller returns the controller of one task. It does nothing else.
 func (x *Executor) Controller(a *object.Assignment) (*Controller, error) {
 	if a.Revision == nil || a.Revision.Spec.ContainerSpec == nil {
-		return nil, base.Errorf(errdefs.ErrInvalidArgument, "task %s has no container spec", a.Task.ID)
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "task %s has no container spec", a.Task.ID)
 	}
 	return &Controller{
 		a:      a,
@@ -88,15 +89,15 @@ func (x *Executor) Retain(ctx context.Context, ids []string) error {
 
 // TaskLogs yields the output of the task's container on this node. With q.Follow it waits until the
 // container is started.
-func (x *Executor) TaskLogs(ctx context.Context, task *object.Task, q base.LogQuery) iter.Seq2[base.LogLine, error] {
-	return func(yield func(base.LogLine, error) bool) {
+func (x *Executor) TaskLogs(ctx context.Context, task *object.Task, q logline.Query) iter.Seq2[logline.Line, error] {
+	return func(yield func(logline.Line, error) bool) {
 		id, err := x.containerOf(ctx, task.ID)
 		if err == nil && id != "" && q.Follow {
 			err = x.awaitStart(ctx, id)
 		}
 		switch {
 		case err != nil:
-			yield(base.LogLine{}, err)
+			yield(logline.Line{}, err)
 		case id != "":
 			x.Logs.Logs(ctx, id, q)(yield)
 		}

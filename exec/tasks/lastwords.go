@@ -8,7 +8,8 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
+	"skep/exec/logline"
+	"skep/exec/taskerr"
 	"skep/store/object"
 )
 
@@ -24,7 +25,7 @@ const (
 // exitOf returns nil for a container that exited with 0, else its error with the last line of its log.
 func (c *Controller) exitOf(ctx context.Context, state *container.State) error {
 	err := ended(state)
-	if exit, ok := errors.AsType[*base.ExitError](err); ok {
+	if exit, ok := errors.AsType[*taskerr.ExitError](err); ok {
 		exit.Detail = lastWords(object.LastLogLine, c.lastLogLine(ctx))
 	}
 	return err
@@ -37,7 +38,7 @@ func (c *Controller) lastLogLine(ctx context.Context) (last string) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, lastWordsTimeout)
 	defer cancel()
-	for line, err := range c.x.Logs.Logs(ctx, c.name, base.LogQuery{Stdout: true, Stderr: true, Tail: lastLines}) {
+	for line, err := range c.x.Logs.Logs(ctx, c.name, logline.Query{Stdout: true, Stderr: true, Tail: lastLines}) {
 		if err != nil {
 			break
 		}

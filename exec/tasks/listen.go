@@ -13,7 +13,7 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 )
 
 // The interval of checks whether a container listens grows from listenFirst to listenLast.
@@ -65,8 +65,8 @@ func (c *Controller) awaitListen(ctx context.Context) error {
 
 // listens reports whether sockets are open for all ports in the network namespace of a process. It
 // returns false if the process has ended.
-func listens(pid int, ps []base.Port) (bool, error) {
-	open := map[base.Port]bool{}
+func listens(pid int, ps []endpoint.Port) (bool, error) {
+	open := map[endpoint.Port]bool{}
 	for _, table := range []struct {
 		file, state string
 		proto       network.IPProtocol
@@ -85,7 +85,7 @@ func listens(pid int, ps []base.Port) (bool, error) {
 		}
 		for sc := bufio.NewScanner(f); sc.Scan(); {
 			if port, ok := socketPort(sc.Text(), table.state); ok {
-				open[base.Port{Protocol: table.proto, Container: port}] = true
+				open[endpoint.Port{Protocol: table.proto, Container: port}] = true
 			}
 		}
 		_ = f.Close()
@@ -94,7 +94,7 @@ func listens(pid int, ps []base.Port) (bool, error) {
 		if p.Protocol != network.TCP && p.Protocol != network.UDP {
 			continue // the kernel has no list of listeners
 		}
-		if !open[base.Port{Protocol: p.Protocol, Container: p.Container}] {
+		if !open[endpoint.Port{Protocol: p.Protocol, Container: p.Container}] {
 			return false, nil
 		}
 	}

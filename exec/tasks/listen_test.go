@@ -7,7 +7,7 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 )
 
 func TestSocketPort(t *testing.T) {
@@ -40,7 +40,7 @@ func TestListens_SeesRealSockets(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer udp.Close()
-	ps := []base.Port{
+	ps := []endpoint.Port{
 		{Protocol: network.TCP, Container: uint16(tcp.Addr().(*net.TCPAddr).Port)},
 		{Protocol: network.UDP, Container: uint16(udp.LocalAddr().(*net.UDPAddr).Port)},
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/store/object"
 )
 
@@ -24,13 +24,13 @@ func networkMode(a *object.Assignment) container.NetworkMode {
 
 // endpoints returns the task's ports on the node and its overlays. Ports in ingress mode belong to
 // the overlay of the routing mesh. A task on the host's network, or on none, is not in the mesh.
-func endpoints(a *object.Assignment) (ports []base.Port, overlays []base.Overlay) {
+func endpoints(a *object.Assignment) (ports []endpoint.Port, overlays []endpoint.Overlay) {
 	ports, mesh := splitPorts(a)
 	if networkMode(a) != network.NetworkBridge {
 		return ports, nil
 	}
 	for i, n := range a.Task.Networks {
-		o := base.Overlay{Network: n.ID, Task: a.Task.ID, Addresses: n.Addresses, Aliases: n.Aliases}
+		o := endpoint.Overlay{Network: n.ID, Task: a.Task.ID, Addresses: n.Addresses, Aliases: n.Aliases}
 		config, named := networkConfig(a, n.ID)
 		o.Options = config.DriverOpts
 		if last := i == len(a.Task.Networks)-1; last && len(mesh) > 0 && !named {
@@ -43,7 +43,7 @@ func endpoints(a *object.Assignment) (ports []base.Port, overlays []base.Overlay
 
 // publishedPorts returns the ports that the task publishes, on its node and in the routing mesh. It
 // returns none for a task on the host's network, where other processes listen, too.
-func publishedPorts(a *object.Assignment) []base.Port {
+func publishedPorts(a *object.Assignment) []endpoint.Port {
 	if networkMode(a) != network.NetworkBridge {
 		return nil
 	}
@@ -63,13 +63,13 @@ func networkConfig(a *object.Assignment, id string) (swarm.NetworkAttachmentConf
 }
 
 // splitPorts returns the task's published ports: those in host mode, and those of the routing mesh.
-func splitPorts(a *object.Assignment) (host, mesh []base.Port) {
+func splitPorts(a *object.Assignment) (host, mesh []endpoint.Port) {
 	for _, p := range a.Task.Ports {
 		proto := p.Protocol
 		if proto == "" {
 			proto = network.TCP
 		}
-		port := base.Port{Protocol: proto, Host: uint16(p.PublishedPort), Container: uint16(p.TargetPort)}
+		port := endpoint.Port{Protocol: proto, Host: uint16(p.PublishedPort), Container: uint16(p.TargetPort)}
 		if p.PublishMode == swarm.PortConfigPublishModeHost {
 			host = append(host, port)
 		} else {

@@ -12,7 +12,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -30,7 +30,7 @@ const (
 func request(a *object.Assignment) (container.CreateRequest, error) {
 	spec := a.Revision.Spec.ContainerSpec
 	if spec == nil {
-		return container.CreateRequest{}, base.Errorf(errdefs.ErrInvalidArgument, "task %s has no container spec", a.Task.ID)
+		return container.CreateRequest{}, errkind.Errorf(errdefs.ErrInvalidArgument, "task %s has no container spec", a.Task.ID)
 	}
 	s := scopeOf(a)
 	env, err := s.expandAll("env", spec.Env)
@@ -225,7 +225,7 @@ func (s scope) expandMap(what string, in map[string]string) (map[string]string, 
 
 func checkMount(m *mount.Mount) error {
 	bad := func(format string, args ...any) error {
-		return base.Errorf(errdefs.ErrInvalidArgument, format, args...)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, format, args...)
 	}
 	if !path.IsAbs(m.Target) {
 		return bad("invalid mount target, must be an absolute path: %s", m.Target)

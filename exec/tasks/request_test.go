@@ -15,7 +15,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/store/object"
 )
 
@@ -124,23 +124,23 @@ func TestRequest_IsWhatTheSpecSays(t *testing.T) {
 }
 
 func TestPlaces(t *testing.T) {
-	mesh := base.Port{Protocol: "tcp", Host: 8080, Container: 80}
-	host := base.Port{Protocol: "udp", Container: 53}
-	overlay := func(id string, ports ...base.Port) base.Overlay {
-		return base.Overlay{Network: id, Task: "task1", Ingress: len(ports) > 0, Ports: ports}
+	mesh := endpoint.Port{Protocol: "tcp", Host: 8080, Container: 80}
+	host := endpoint.Port{Protocol: "udp", Container: 53}
+	overlay := func(id string, ports ...endpoint.Port) endpoint.Overlay {
+		return endpoint.Overlay{Network: id, Task: "task1", Ingress: len(ports) > 0, Ports: ports}
 	}
 	tests := []struct {
 		name     string
 		change   func(*object.Assignment)
-		ports    []base.Port
-		overlays []base.Overlay
+		ports    []endpoint.Port
+		overlays []endpoint.Overlay
 	}{
-		{"in the mesh", func(*object.Assignment) {}, []base.Port{host}, []base.Overlay{overlay("net1"), overlay("net0", mesh)}},
-		{"no place in the mesh", func(a *object.Assignment) { a.Task.Networks = a.Task.Networks[:1] }, []base.Port{host}, []base.Overlay{overlay("net1")}},
-		{"nothing for the mesh", func(a *object.Assignment) { a.Task.Ports = a.Task.Ports[1:] }, []base.Port{host}, []base.Overlay{overlay("net1"), overlay("net0")}},
+		{"in the mesh", func(*object.Assignment) {}, []endpoint.Port{host}, []endpoint.Overlay{overlay("net1"), overlay("net0", mesh)}},
+		{"no place in the mesh", func(a *object.Assignment) { a.Task.Networks = a.Task.Networks[:1] }, []endpoint.Port{host}, []endpoint.Overlay{overlay("net1")}},
+		{"nothing for the mesh", func(a *object.Assignment) { a.Task.Ports = a.Task.Ports[1:] }, []endpoint.Port{host}, []endpoint.Overlay{overlay("net1"), overlay("net0")}},
 		{"the node's own network", func(a *object.Assignment) {
 			a.Revision.Spec.Networks = []swarm.NetworkAttachmentConfig{{Target: "host"}}
-		}, []base.Port{host}, nil},
+		}, []endpoint.Port{host}, nil},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

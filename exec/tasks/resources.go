@@ -12,8 +12,9 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/exec/containers"
+	"skep/exec/taskerr"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -53,11 +54,11 @@ func (rs Resources) Describe() (all []swarm.GenericResource) {
 // The error is temporary if the node has enough, but not enough are free.
 func (rs Resources) choose(want []swarm.GenericResource, used map[string]bool) (Resources, error) {
 	if _, missing := rs.match(want, nil); missing != "" {
-		return nil, base.Errorf(errdefs.ErrFailedPrecondition, "swarm.generic_resources in the node file has too few of %s", missing)
+		return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "swarm.generic_resources in the node file has too few of %s", missing)
 	}
 	chosen, missing := rs.match(want, used)
 	if missing != "" {
-		return nil, base.Errorf(base.ErrTemporary, "waiting for generic resource %s, which another task has", missing)
+		return nil, errkind.Errorf(taskerr.ErrTemporary, "waiting for generic resource %s, which another task has", missing)
 	}
 	return chosen, nil
 }
@@ -155,7 +156,7 @@ func (c *Controller) release(ctx context.Context, in container.InspectResponse) 
 // startFailed returns the error of a start, and releases the resources unless the agent
 // will repeat the start.
 func (c *Controller) startFailed(ctx context.Context, in container.InspectResponse, err error) error {
-	if errors.Is(err, base.ErrTemporary) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+	if errors.Is(err, taskerr.ErrTemporary) || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
 	return errors.Join(err, c.release(ctx, in))

@@ -9,7 +9,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/base"
+	"skep/exec/taskerr"
 )
 
 func TestResources_GoToOneContainerAtATime(t *testing.T) {
@@ -38,7 +38,7 @@ func TestResources_GoToOneContainerAtATime(t *testing.T) {
 		req := container.CreateRequest{Config: &container.Config{Labels: map[string]string{}}, HostConfig: &container.HostConfig{}}
 		chosen.addTo(req)
 		got := fmt.Sprintf("%v %s, %d devices, %v", req.Env, req.Labels[labelResources], len(req.HostConfig.Devices), err)
-		if !strings.Contains(got, tt.want) || errors.Is(err, base.ErrTemporary) != strings.HasPrefix(tt.want, "waiting") {
+		if !strings.Contains(got, tt.want) || errors.Is(err, taskerr.ErrTemporary) != strings.HasPrefix(tt.want, "waiting") {
 			t.Errorf("%v beside a container that is %s: got %s, want %s", tt.reserved, tt.other, got, tt.want)
 		}
 	}
@@ -66,7 +66,7 @@ func TestResources_AreFreeWhenTheTaskEndsWithoutAStart(t *testing.T) {
 	}{
 		{(*Controller).Shutdown, nil, true},
 		{(*Controller).Start, errors.New("no such program"), true},
-		{(*Controller).Start, base.ErrTemporary, false},
+		{(*Controller).Start, taskerr.ErrTemporary, false},
 	} {
 		u := &unstarted{err: tt.err}
 		u.state.Status, u.config.Labels = container.StateCreated, map[string]string{labelResources: "gpu=a"}

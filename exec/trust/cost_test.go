@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/base/costtest"
-	"skep/appliance/base/needs"
+	"skep/store/costtest"
+	"skep/store/needs"
 )
 
 // FuzzMatches compares with the regular expression that a pattern stands for.

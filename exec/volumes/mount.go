@@ -12,7 +12,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/exec/taskerr"
+	"skep/store/errkind"
 )
 
 // lookupTimeout bounds the search for a server's address.
@@ -54,7 +55,7 @@ func (s *Store) Mount(ctx context.Context, name string) (*Mounting, error) {
 		return nil, nil //nolint:nilnil // a plain directory
 	}
 	if err := m.findAddress(ctx, net.DefaultResolver.LookupNetIP); err != nil {
-		return nil, base.Errorf(errors.Join(errdefs.ErrUnavailable, base.ErrUnfit), "mount volume %s: %s: %w", name, m.Text, err)
+		return nil, errkind.Errorf(errors.Join(errdefs.ErrUnavailable, taskerr.ErrUnfit), "mount volume %s: %s: %w", name, m.Text, err)
 	}
 	if !m.Shared {
 		return &Mounting{Mount: *m, Done: func() {}}, nil

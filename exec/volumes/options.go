@@ -10,7 +10,7 @@ import (
 	"github.com/docker/go-units"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Mount has the arguments of mount(2) for a volume.
@@ -35,7 +35,7 @@ var inMemory = []string{"tmpfs", "ramfs", "hugetlbfs", "overlay"}
 // It returns nil for a volume that is a plain directory.
 func parseOptions(opts map[string]string) (*Mount, error) {
 	bad := func(format string, args ...any) (*Mount, error) {
-		return nil, base.Errorf(errdefs.ErrInvalidArgument, format, args...)
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, format, args...)
 	}
 	for _, k := range slices.Sorted(maps.Keys(opts)) {
 		if !slices.Contains([]string{"type", "o", "device", "size"}, k) {

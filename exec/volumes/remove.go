@@ -19,7 +19,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 	"github.com/moby/sys/mountinfo"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Remove deletes a volume and its data. With force, it is no error if there is none.
@@ -35,7 +35,7 @@ func (s *Store) Remove(_ context.Context, name string, force bool) error {
 	}
 	if len(v.users) > 0 {
 		ids := slices.Sorted(maps.Keys(v.users))
-		return base.Errorf(errdefs.ErrConflict, "remove %s: volume is in use - [%s]", name, strings.Join(ids, ", "))
+		return errkind.Errorf(errdefs.ErrConflict, "remove %s: volume is in use - [%s]", name, strings.Join(ids, ", "))
 	}
 	return s.removeLocked(name)
 }
@@ -88,7 +88,7 @@ func unmounted(dir string, at bool) error {
 	}
 	for _, m := range found {
 		if at || m.Mountpoint != dir {
-			return base.Errorf(errdefs.ErrConflict, "something is mounted at %s: unmount it first", m.Mountpoint)
+			return errkind.Errorf(errdefs.ErrConflict, "something is mounted at %s: unmount it first", m.Mountpoint)
 		}
 	}
 	return nil

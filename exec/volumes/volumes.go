@@ -18,7 +18,8 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/volume"
 
-	"skep/appliance/base"
+	"skep/store/durable"
+	"skep/store/errkind"
 )
 
 // Config is what a Store needs.
@@ -146,19 +147,19 @@ func (s *Store) Create(ctx context.Context, req volume.CreateRequest) (volume.Vo
 
 func check(req *volume.CreateRequest) error {
 	if req.Driver != "" && req.Driver != "local" {
-		return base.Errorf(errdefs.ErrNotFound, "plugin %q not found", req.Driver)
+		return errkind.Errorf(errdefs.ErrNotFound, "plugin %q not found", req.Driver)
 	}
 	if req.ClusterVolumeSpec != nil {
-		return base.Errorf(errdefs.ErrNotImplemented, "cluster volumes are not supported by this node")
+		return errkind.Errorf(errdefs.ErrNotImplemented, "cluster volumes are not supported by this node")
 	}
 	if _, err := parseOptions(req.DriverOpts); err != nil {
 		return fmt.Errorf("create %s: %w", cmp.Or(req.Name, "volume"), err)
 	}
 	if len(req.Name) == 1 {
-		return base.Errorf(errdefs.ErrInvalidArgument, "volume name is too short, names should be at least two alphanumeric characters")
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "volume name is too short, names should be at least two alphanumeric characters")
 	}
 	if req.Name != "" && !valid(req.Name) {
-		return base.Errorf(errdefs.ErrInvalidArgument, "create %[1]s: %[1]q includes invalid characters for a local volume name, only \"[a-zA-Z0-9][a-zA-Z0-9_.-]\" are allowed. If you intended to pass a host directory, use absolute path", req.Name)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "create %[1]s: %[1]q includes invalid characters for a local volume name, only \"[a-zA-Z0-9][a-zA-Z0-9_.-]\" are allowed. If you intended to pass a host directory, use absolute path", req.Name)
 	}
 	return nil
 }
@@ -183,7 +184,7 @@ func (s *Store) make(n metadata) error {
 	if err := os.MkdirAll(filepath.Join(dir, dataDir), 0o755); err != nil {
 		return err
 	}
-	return base.ReplaceFile(filepath.Join(dir, metadataFile), b, 0o666)
+	return durable.ReplaceFile(filepath.Join(dir, metadataFile), b, 0o666)
 }
 
 // List returns all volumes, by name.
@@ -249,5 +250,5 @@ func (s *Store) publish(action events.Action, name string) {
 }
 
 func noSuch(name string) error {
-	return base.Errorf(errdefs.ErrNotFound, "get %s: no such volume", name)
+	return errkind.Errorf(errdefs.ErrNotFound, "get %s: no such volume", name)
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/moby/moby/api/types/volume"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base/needs"
 	"skep/exec/volumes"
+	"skep/store/needs"
 )
 
 func open(t *testing.T, dir string, told *[]string) *volumes.Store {

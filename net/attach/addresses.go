@@ -14,14 +14,15 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/net/ipam"
 	"skep/net/local"
+	"skep/store/errkind"
 )
 
 // allocate gives a container's device its addresses and its MAC. After an error the device
 // has to be released.
-func (n *nodeNetwork) allocate(container string, l base.Local, d *base.Device) (err error) {
+func (n *nodeNetwork) allocate(container string, l endpoint.Local, d *endpoint.Device) (err error) {
 	for i, c := range n.IPAM.Config {
 		if i > 0 && l.DisablesIPv6() {
 			break // the subnet of IPv4 comes first
@@ -58,7 +59,7 @@ func (n *nodeNetwork) chooseMAC(wanted string, addr netip.Addr) (string, error) 
 	case !slices.Contains(used, wanted):
 		return wanted, nil
 	case !strings.HasPrefix(wanted, "02:42:"):
-		return "", base.Errorf(errdefs.ErrConflict, "MAC address %s: already in use", wanted)
+		return "", errkind.Errorf(errdefs.ErrConflict, "MAC address %s: already in use", wanted)
 	}
 	mac := ipam.MAC(shortAddress(addr))
 	for slices.Contains(used, mac.String()) {
@@ -72,7 +73,7 @@ func (n *nodeNetwork) bridgeMAC() net.HardwareAddr {
 }
 
 // claim reserves the addresses of a device that an earlier process made.
-func (n *nodeNetwork) claim(container string, d base.Device) error {
+func (n *nodeNetwork) claim(container string, d endpoint.Device) error {
 	for i, p := range d.Addresses {
 		if err := n.pools[i].Claim(p.Addr()); err != nil {
 			return err
@@ -82,7 +83,7 @@ func (n *nodeNetwork) claim(container string, d base.Device) error {
 	return nil
 }
 
-func (n *nodeNetwork) release(container string, d base.Device) {
+func (n *nodeNetwork) release(container string, d endpoint.Device) {
 	for i, p := range d.Addresses {
 		n.pools[i].Release(p.Addr(), time.Now())
 	}

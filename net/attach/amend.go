@@ -9,43 +9,44 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/net/link"
+	"skep/store/errkind"
 )
 
 // Amend changes the networks and the DNS configuration of a connected endpoint. Its ports
 // stay as they were requested, and devices that it keeps are not touched. The devices of
 // overlays are added by others.
-func (a *Attach) Amend(ctx context.Context, e base.Endpoint) (base.Attachment, error) {
+func (a *Attach) Amend(ctx context.Context, e endpoint.Endpoint) (endpoint.Attachment, error) {
 	done, err := a.lockEndpoint(ctx, e.ID)
 	if err != nil {
-		return base.Attachment{}, err
+		return endpoint.Attachment{}, err
 	}
 	defer done()
 	a.mu.Lock()
 	old := a.records[e.ID]
 	a.mu.Unlock()
 	if old == nil {
-		return base.Attachment{}, base.Errorf(errdefs.ErrNotFound, "endpoint %s not found", shortID(e.ID))
+		return endpoint.Attachment{}, errkind.Errorf(errdefs.ErrNotFound, "endpoint %s not found", shortID(e.ID))
 	}
 	e.Network, e.Ports, e.Interface = cmp.Or(e.Network, old.Requested.Network), old.Requested.Ports, old.Requested.Interface
 	if err = checkKept(old, e); err != nil {
-		return base.Attachment{}, err
+		return endpoint.Attachment{}, err
 	}
 	next := a.newRecord(e)
 	if err = a.amend(context.WithoutCancel(ctx), old, next); err != nil {
-		return base.Attachment{}, err
+		return endpoint.Attachment{}, err
 	}
 	return next.attachment(), nil
 }
 
 // checkKept refuses settings for a device that exists without them: the one on the default
 // bridge that a container on the swarm's networks has.
-func checkKept(old *record, e base.Endpoint) error {
+func checkKept(old *record, e endpoint.Endpoint) error {
 	for _, d := range old.Made.Devices {
 		l := localOn(e, d.Network)
 		if !shown(old.Requested, d) && len(l.MAC)+len(l.Interface)+len(l.LinkLocal)+len(l.Sysctls) > 0 {
-			return base.Errorf(errdefs.ErrConflict, "the container has the interface %s on network %s already; stop it to give that other settings", d.Interface, l.Name)
+			return errkind.Errorf(errdefs.ErrConflict, "the container has the interface %s on network %s already; stop it to give that other settings", d.Interface, l.Name)
 		}
 	}
 	return nil

@@ -9,8 +9,8 @@ import (
 
 	"github.com/moby/moby/api/types/events"
 
-	"skep/appliance/base"
 	"skep/net/dns"
+	"skep/net/endpoint"
 )
 
 // summary is what an event says about a network.
@@ -74,7 +74,7 @@ func (a *Attach) shownNetworks(r *record) (list []summary) {
 
 // shown reports whether the API shows a device. It hides the one that containers on the
 // swarm's networks have only for outgoing traffic.
-func shown(e base.Endpoint, d base.Device) bool {
+func shown(e endpoint.Endpoint, d endpoint.Device) bool {
 	return len(e.Overlays) == 0 || localOn(e, d.Network).Network != ""
 }
 
@@ -104,7 +104,7 @@ func (a *Attach) setNames() {
 	a.names(all)
 }
 
-func addressesOf(d base.Device) (list []netip.Addr) {
+func addressesOf(d endpoint.Device) (list []netip.Addr) {
 	for _, p := range d.Addresses {
 		list = append(list, p.Addr())
 	}

@@ -40,9 +40,9 @@ import (
 
 	"github.com/moby/moby/api/types/events"
 
-	"skep/appliance/base"
 	"skep/net/bridge"
 	"skep/net/dns"
+	"skep/net/endpoint"
 	"skep/net/ipam"
 	"skep/net/link"
 	"skep/net/local"
@@ -221,21 +221,21 @@ func (a *Attach) Destroy(ctx context.Context) error {
 }
 
 // Attachment returns the attachment of an endpoint.
-func (a *Attach) Attachment(id string) (base.Attachment, bool) {
+func (a *Attach) Attachment(id string) (endpoint.Attachment, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	r, ok := a.records[id]
 	if !ok {
-		return base.Attachment{}, false
+		return endpoint.Attachment{}, false
 	}
 	return r.attachment(), true
 }
 
 // Attachments returns all attachments, in no order.
-func (a *Attach) Attachments() []base.Attachment {
+func (a *Attach) Attachments() []endpoint.Attachment {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	list := make([]base.Attachment, 0, len(a.records))
+	list := make([]endpoint.Attachment, 0, len(a.records))
 	for _, r := range a.records {
 		list = append(list, r.attachment())
 	}

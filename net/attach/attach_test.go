@@ -20,7 +20,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/net/ipam"
 	"skep/net/link"
 	"skep/net/link/linktest"
@@ -109,7 +109,7 @@ func TestConnect_Bridge(t *testing.T) {
 func TestConnect_NamesTheDeviceAsRequested(t *testing.T) {
 	n := newNode(t, "bbbbbb")
 	for _, name := range []string{"eth2", "eth1"} {
-		at, err := n.Connect(t.Context(), base.Endpoint{ID: "a", Interface: name})
+		at, err := n.Connect(t.Context(), endpoint.Endpoint{ID: "a", Interface: name})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -132,8 +132,8 @@ func TestConnect_NamesTheDeviceAsRequested(t *testing.T) {
 // here, but what it asked for is found again.
 func TestConnect_KeepsOverlays(t *testing.T) {
 	n := newNode(t, "bbbbbb")
-	place := base.Overlay{Network: "net1", Task: "t1", Addresses: []netip.Prefix{netip.MustParsePrefix("10.0.1.2/24")}}
-	e := base.Endpoint{ID: "a", Overlays: []base.Overlay{place}, Internal: true}
+	place := endpoint.Overlay{Network: "net1", Task: "t1", Addresses: []netip.Prefix{netip.MustParsePrefix("10.0.1.2/24")}}
+	e := endpoint.Endpoint{ID: "a", Overlays: []endpoint.Overlay{place}, Internal: true}
 	at, err := n.Connect(t.Context(), e)
 	if err != nil {
 		t.Fatal(err)
@@ -152,7 +152,7 @@ func TestConnect_KeepsOverlays(t *testing.T) {
 	if !n.Serves(e) {
 		t.Error("is not there as it was asked for")
 	}
-	e.Ports = []base.Port{port("tcp", 8080, 80)}
+	e.Ports = []endpoint.Port{port("tcp", 8080, 80)}
 	if n.Serves(e) {
 		t.Error("is there with ports that nobody asked for yet")
 	}
@@ -251,11 +251,11 @@ func retransmits(t *testing.T, to string) (n uint32) {
 
 func TestConnect_HostAndNone(t *testing.T) {
 	n := newNode(t, "bbbbbb")
-	h, err := n.Connect(t.Context(), base.Endpoint{ID: "h", Network: "host", Ports: []base.Port{port("tcp", 80, 80)}})
+	h, err := n.Connect(t.Context(), endpoint.Endpoint{ID: "h", Network: "host", Ports: []endpoint.Port{port("tcp", 80, 80)}})
 	if err != nil || h.Namespace != "" || h.Address != "" || len(h.Ports) != 0 {
 		t.Errorf("host: %+v, %v", h, err)
 	}
-	none, err := n.Connect(t.Context(), base.Endpoint{ID: "n", Network: "none", Ports: []base.Port{port("tcp", 80, 80)}})
+	none, err := n.Connect(t.Context(), endpoint.Endpoint{ID: "n", Network: "none", Ports: []endpoint.Port{port("tcp", 80, 80)}})
 	if err != nil || none.Address != "" || len(none.Ports) != 0 {
 		t.Errorf("none: %+v, %v", none, err)
 	}
@@ -277,11 +277,11 @@ func TestConnect_HostAndNone(t *testing.T) {
 			t.Errorf("%s was forgotten", id)
 		}
 	}
-	if _, err := n.Connect(t.Context(), base.Endpoint{ID: "x", Network: "front"}); !errors.Is(err, errdefs.ErrNotFound) || err.Error() != "network front not found" {
+	if _, err := n.Connect(t.Context(), endpoint.Endpoint{ID: "x", Network: "front"}); !errors.Is(err, errdefs.ErrNotFound) || err.Error() != "network front not found" {
 		t.Errorf("unknown network: %v", err)
 	}
 	for _, id := range []string{"", "../x", "a/b", ".", "a.b"} {
-		if _, err := n.Connect(t.Context(), base.Endpoint{ID: id, Network: "none"}); !errors.Is(err, errdefs.ErrInvalidArgument) {
+		if _, err := n.Connect(t.Context(), endpoint.Endpoint{ID: id, Network: "none"}); !errors.Is(err, errdefs.ErrInvalidArgument) {
 			t.Errorf("ID %q: %v", id, err)
 		}
 	}
@@ -373,7 +373,7 @@ func TestTwoNodes_SideBySide(t *testing.T) {
 			mustGet(t, from, "tcp", at(client.Gateway, p), want)
 		}
 	}
-	_, err := two.Connect(t.Context(), base.Endpoint{ID: "x", Ports: []base.Port{port("tcp", 8081, 80)}})
+	_, err := two.Connect(t.Context(), endpoint.Endpoint{ID: "x", Ports: []endpoint.Port{port("tcp", 8081, 80)}})
 	if !errors.Is(err, errdefs.ErrConflict) {
 		t.Errorf("a port of the other node: %v", err)
 	}
@@ -421,7 +421,7 @@ func TestSubnet_AvoidsTheMachinesOwn(t *testing.T) {
 func TestList_HasDockersShape(t *testing.T) {
 	n := newNode(t, "bbbbbb")
 	web := n.connect(t, "web")
-	if _, err := n.Connect(t.Context(), base.Endpoint{ID: "h", Network: "host"}); err != nil {
+	if _, err := n.Connect(t.Context(), endpoint.Endpoint{ID: "h", Network: "host"}); err != nil {
 		t.Fatal(err)
 	}
 	list, err := n.List(t.Context())
@@ -485,7 +485,7 @@ func TestConnect_ManyAtOnce(t *testing.T) {
 		wg.Go(func() {
 			id := fmt.Sprint("c", i)
 			for range rounds {
-				at, err := n.Connect(t.Context(), base.Endpoint{ID: id, Ports: []base.Port{port("tcp", uint16(8080+i), 80), port("tcp", 0, 80)}})
+				at, err := n.Connect(t.Context(), endpoint.Endpoint{ID: id, Ports: []endpoint.Port{port("tcp", uint16(8080+i), 80), port("tcp", 0, 80)}})
 				if err != nil {
 					t.Error(err)
 					return

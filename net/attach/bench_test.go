@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"testing"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 )
 
 func BenchmarkConnectDisconnect(b *testing.B) {
 	for _, others := range []int{0, 100} {
-		for _, ports := range [][]base.Port{nil, {port("tcp", 8080, 80)}} {
+		for _, ports := range [][]endpoint.Port{nil, {port("tcp", 8080, 80)}} {
 			b.Run(fmt.Sprintf("others=%d/ports=%d", others, len(ports)), func(b *testing.B) {
 				n := newNode(b, "cccccc")
 				for i := range others {

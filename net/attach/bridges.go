@@ -11,10 +11,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/net/ipam"
 	"skep/net/link"
 	"skep/net/local"
+	"skep/store/errkind"
 )
 
 // nodeNetwork is the default bridge or a network that a user created.
@@ -68,13 +68,13 @@ func (a *Attach) checkDevices(n *nodeNetwork) error {
 	case n.bridge != "":
 		_, exists, err := a.link.Device(n.bridge)
 		if exists || a.HasBridge(n.bridge) {
-			return base.Errorf(errdefs.ErrConflict, "the machine has an interface %s already: choose another name for the bridge", n.bridge)
+			return errkind.Errorf(errdefs.ErrConflict, "the machine has an interface %s already: choose another name for the bridge", n.bridge)
 		}
 		return err
 	}
 	return link.WithinNew(func() error {
 		if err := a.link.AddSubdevice(n.subdevice(eth0)); err != nil {
-			return base.Errorf(errdefs.ErrInvalidArgument, "network %s: %w", n.Name, err)
+			return errkind.Errorf(errdefs.ErrInvalidArgument, "network %s: %w", n.Name, err)
 		}
 		return link.RemoveDevice(eth0)
 	})

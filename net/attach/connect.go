@@ -16,8 +16,9 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"golang.org/x/sync/errgroup"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/net/link"
+	"skep/store/errkind"
 )
 
 // The node's networks.
@@ -36,14 +37,14 @@ const eth0 = "eth0"
 //
 // Connect only records the endpoint's overlays. Their devices are added by
 // net/overlay.
-func (a *Attach) Connect(ctx context.Context, e base.Endpoint) (base.Attachment, error) {
+func (a *Attach) Connect(ctx context.Context, e endpoint.Endpoint) (endpoint.Attachment, error) {
 	if err := checkID(e.ID); err != nil {
-		return base.Attachment{}, err
+		return endpoint.Attachment{}, err
 	}
 	e = withDefaultNetwork(e)
 	done, err := a.lockEndpoint(ctx, e.ID)
 	if err != nil {
-		return base.Attachment{}, err
+		return endpoint.Attachment{}, err
 	}
 	defer done()
 	a.mu.Lock()
@@ -54,22 +55,22 @@ func (a *Attach) Connect(ctx context.Context, e base.Endpoint) (base.Attachment,
 			return r.attachment(), nil
 		}
 		if err = a.disconnect(ctx, r); err != nil {
-			return base.Attachment{}, err
+			return endpoint.Attachment{}, err
 		}
 	}
-	if !slices.Contains([]string{onBridge, onHost, onNone, base.OnlyLocals}, e.Network) {
-		return base.Attachment{}, base.Errorf(errdefs.ErrNotFound, "network %s not found", e.Network)
+	if !slices.Contains([]string{onBridge, onHost, onNone, endpoint.OnlyLocals}, e.Network) {
+		return endpoint.Attachment{}, errkind.Errorf(errdefs.ErrNotFound, "network %s not found", e.Network)
 	}
 	r = a.newRecord(e)
 	if err = a.connect(ctx, r); err != nil {
-		return base.Attachment{}, err
+		return endpoint.Attachment{}, err
 	}
 	return r.attachment(), nil
 }
 
 // newRecord returns the record of an endpoint, without devices and ports.
-func (a *Attach) newRecord(e base.Endpoint) *record {
-	r := &record{Requested: e.Clone(), Made: base.Attachment{Endpoint: e.Clone()}}
+func (a *Attach) newRecord(e endpoint.Endpoint) *record {
+	r := &record{Requested: e.Clone(), Made: endpoint.Attachment{Endpoint: e.Clone()}}
 	r.Made.EndpointID, r.Made.NetworkID, r.Made.Ports = endpointID(e.ID), a.bridge.IDs[e.Network], nil
 	if e.Network != onHost {
 		r.Made.Namespace = a.store.namespace(e.ID)
@@ -79,20 +80,20 @@ func (a *Attach) newRecord(e base.Endpoint) *record {
 
 // Serves reports whether the endpoint is connected in this way, so that Connect would
 // change nothing.
-func (a *Attach) Serves(e base.Endpoint) bool {
+func (a *Attach) Serves(e endpoint.Endpoint) bool {
 	a.mu.Lock()
 	r, ok := a.records[e.ID]
 	a.mu.Unlock()
 	return ok && a.serves(r, withDefaultNetwork(e))
 }
 
-func (a *Attach) serves(r *record, e base.Endpoint) bool {
+func (a *Attach) serves(r *record, e endpoint.Endpoint) bool {
 	return bytes.Equal(requestKey(r.Requested), requestKey(e)) && a.namespaceExists(r)
 }
 
 // withDefaultNetwork returns the endpoint with the network that an empty name stands
 // for.
-func withDefaultNetwork(e base.Endpoint) base.Endpoint {
+func withDefaultNetwork(e endpoint.Endpoint) endpoint.Endpoint {
 	if e.Network == "" || e.Network == "default" {
 		e.Network = onBridge
 	}
@@ -101,7 +102,7 @@ func withDefaultNetwork(e base.Endpoint) base.Endpoint {
 
 // requestKey returns the same bytes for endpoints that are requested in the same way,
 // whether they were read from a record or not.
-func requestKey(e base.Endpoint) []byte {
+func requestKey(e endpoint.Endpoint) []byte {
 	if len(e.Ports) == 0 {
 		e.Ports = nil
 	}

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/base"
 	"skep/net/attach"
+	"skep/net/endpoint"
 	"skep/net/link"
 )
 
@@ -89,7 +89,7 @@ func untilKilled(t *testing.T, dirs string) {
 	_, _ = fmt.Fprintln(os.Stdout, "ready")
 	for i := 0; ; i++ {
 		id := fmt.Sprintf("r%s-%d", os.Getenv("ROUND"), i)
-		_, err := a.Connect(t.Context(), base.Endpoint{ID: id, Ports: []base.Port{port("tcp", 0, 80)}})
+		_, err := a.Connect(t.Context(), endpoint.Endpoint{ID: id, Ports: []endpoint.Port{port("tcp", 0, 80)}})
 		_, _ = fmt.Fprintln(os.Stdout, "connected", id)
 		if i%2 == 1 {
 			_, _ = fmt.Fprintln(os.Stdout, "disconnecting", id)

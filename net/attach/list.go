@@ -16,8 +16,9 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/net/link"
+	"skep/store/errkind"
 )
 
 // List returns the node's networks in the form of the API, with their containers.
@@ -66,7 +67,7 @@ func (a *Attach) predefined(name, driver string) network.Network {
 	}
 }
 
-func resource(d base.Device, name string) network.EndpointResource {
+func resource(d endpoint.Device, name string) network.EndpointResource {
 	r := network.EndpointResource{Name: name, EndpointID: d.EndpointID}
 	if mac, err := net.ParseMAC(d.MAC); err == nil {
 		r.MacAddress = network.HardwareAddr(mac)
@@ -94,7 +95,7 @@ func (a *Attach) Stats(id string) (map[string]container.NetworkStats, error) {
 	r, ok := a.records[id]
 	a.mu.Unlock()
 	if !ok {
-		return nil, base.Errorf(errdefs.ErrNotFound, "endpoint %s not found", id)
+		return nil, errkind.Errorf(errdefs.ErrNotFound, "endpoint %s not found", id)
 	}
 	all := map[string]container.NetworkStats{}
 	for _, d := range r.Made.Devices {

@@ -19,10 +19,10 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
 	"skep/net/bridge"
 	"skep/net/ipam"
 	"skep/net/local"
+	"skep/store/errkind"
 )
 
 // CreateNetwork makes a network of this node and returns its ID.
@@ -101,11 +101,11 @@ func (a *Attach) RemoveNetwork(ctx context.Context, id string) error {
 func (a *Attach) closeNetwork(id string) (*nodeNetwork, error) {
 	n := a.network(id)
 	if n == nil || n.Name == onBridge {
-		return nil, base.Errorf(errdefs.ErrNotFound, "network %s not found", id)
+		return nil, errkind.Errorf(errdefs.ErrNotFound, "network %s not found", id)
 	}
 	for _, other := range a.allNetworks() {
 		if other.ConfigFrom.Network == n.Name {
-			return nil, base.Errorf(errdefs.ErrPermissionDenied, "configuration network %q is in use by network %s", n.Name, other.Name)
+			return nil, errkind.Errorf(errdefs.ErrPermissionDenied, "configuration network %q is in use by network %s", n.Name, other.Name)
 		}
 	}
 	a.mu.Lock()
@@ -118,7 +118,7 @@ func (a *Attach) closeNetwork(id string) (*nodeNetwork, error) {
 	for i, user := range users {
 		users[i] = cmp.Or(a.name(user), shortID(user))
 	}
-	return nil, base.Errorf(errdefs.ErrPermissionDenied, "error while removing network: network %s has active endpoints (%s)", n.Name, strings.Join(users, ", "))
+	return nil, errkind.Errorf(errdefs.ErrPermissionDenied, "error while removing network: network %s has active endpoints (%s)", n.Name, strings.Join(users, ", "))
 }
 
 // dismantleNetwork removes a network's bridge, its file and its rules, in this order. So

@@ -16,13 +16,13 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/net/link"
 	"skep/net/link/linktest"
 )
 
 // create makes a network with options, each key=value without "com.docker.network.".
-func (n *node) create(tb testing.TB, req network.CreateRequest, options ...string) base.Local {
+func (n *node) create(tb testing.TB, req network.CreateRequest, options ...string) endpoint.Local {
 	tb.Helper()
 	req.Options = map[string]string{}
 	for _, o := range options {
@@ -33,13 +33,13 @@ func (n *node) create(tb testing.TB, req network.CreateRequest, options ...strin
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return base.Local{Network: id, Name: req.Name, Internal: req.Internal}
+	return endpoint.Local{Network: id, Name: req.Name, Internal: req.Internal}
 }
 
 // connectTo connects a container that serves on port 80. Its Address is its last one.
-func (n *node) connectTo(tb testing.TB, l base.Local, id string, ports ...base.Port) box {
+func (n *node) connectTo(tb testing.TB, l endpoint.Local, id string, ports ...endpoint.Port) box {
 	tb.Helper()
-	at, err := n.Connect(tb.Context(), base.Endpoint{ID: id, Network: base.OnlyLocals, Locals: []base.Local{l}, Ports: ports})
+	at, err := n.Connect(tb.Context(), endpoint.Endpoint{ID: id, Network: endpoint.OnlyLocals, Locals: []endpoint.Local{l}, Ports: ports})
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func TestAmend_ThatFailsChangesNothing(t *testing.T) {
 	front, back := n.create(t, network.CreateRequest{Name: "front"}), n.create(t, network.CreateRequest{Name: "back"})
 	n.connectTo(t, front, "web", port("tcp", 8080, 80))
 	back.Sysctls = []string{"net.ipv4.conf.IFNAME.nothing=1"}
-	if _, err := n.Amend(t.Context(), base.Endpoint{ID: "web", Locals: []base.Local{back}}); !errdefs.IsInvalidArgument(err) {
+	if _, err := n.Amend(t.Context(), endpoint.Endpoint{ID: "web", Locals: []endpoint.Local{back}}); !errdefs.IsInvalidArgument(err) {
 		t.Errorf("got %v", err)
 	}
 	mustGet(t, here{}, "tcp", "127.0.0.1:8080", "web")

@@ -9,8 +9,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/net/link"
+	"skep/store/errkind"
 )
 
 // plug makes the devices that next has and old has not, and sets the default routes. The
@@ -22,13 +23,13 @@ func (a *Attach) plug(old, next *record, hairpin bool) error {
 			return err
 		}
 		if err := link.DeviceSysctls(d.Interface, l.Sysctls); err != nil {
-			return base.Errorf(errdefs.ErrInvalidArgument, "%w", err)
+			return errkind.Errorf(errdefs.ErrInvalidArgument, "%w", err)
 		}
 	}
 	return route(old, next)
 }
 
-func (a *Attach) addDevice(d base.Device, l base.Local, hairpin bool) error {
+func (a *Attach) addDevice(d endpoint.Device, l endpoint.Local, hairpin bool) error {
 	n := a.network(d.Network)
 	mac, _ := net.ParseMAC(d.MAC) // an ipvlan device has none
 	addrs := slices.Clone(d.Addresses)
@@ -50,7 +51,7 @@ func (a *Attach) addDevice(d base.Device, l base.Local, hairpin bool) error {
 // in the container's namespace.
 func route(old, next *record) error {
 	for _, family := range []func(netip.Addr) bool{netip.Addr.Is4, netip.Addr.Is6} {
-		routes := func(d base.Device) bool { return slices.ContainsFunc(d.Gateways, family) }
+		routes := func(d endpoint.Device) bool { return slices.ContainsFunc(d.Gateways, family) }
 		d := next.preferred(routes)
 		if d.Network == "" || d.Network == old.preferred(routes).Network {
 			continue
@@ -66,8 +67,8 @@ func route(old, next *record) error {
 
 // preferred returns, of the devices that fit, the one with the highest priority, and of
 // those the oldest. It is the zero value if none fits.
-func (r *record) preferred(fits func(base.Device) bool) (best base.Device) {
-	priority := func(d base.Device) int { return localOn(r.Requested, d.Network).Priority }
+func (r *record) preferred(fits func(endpoint.Device) bool) (best endpoint.Device) {
+	priority := func(d endpoint.Device) int { return localOn(r.Requested, d.Network).Priority }
 	for _, d := range r.Made.Devices {
 		if fits(d) && (best.Network == "" || priority(d) > priority(best)) {
 			best = d
@@ -78,22 +79,22 @@ func (r *record) preferred(fits func(base.Device) bool) (best base.Device) {
 
 // publisher returns the device that published ports lead to: one on a bridge with a gateway
 // of IPv4. It is the zero value if there is none.
-func (r *record) publisher() base.Device {
-	return r.preferred(func(d base.Device) bool { return d.Veth != "" && slices.ContainsFunc(d.Gateways, netip.Addr.Is4) })
+func (r *record) publisher() endpoint.Device {
+	return r.preferred(func(d endpoint.Device) bool { return d.Veth != "" && slices.ContainsFunc(d.Gateways, netip.Addr.Is4) })
 }
 
 // devicesBeyond returns the devices of r on networks where other has none.
-func (r *record) devicesBeyond(other *record) []base.Device {
-	return slices.DeleteFunc(slices.Clone(r.Made.Devices), func(d base.Device) bool {
+func (r *record) devicesBeyond(other *record) []endpoint.Device {
+	return slices.DeleteFunc(slices.Clone(r.Made.Devices), func(d endpoint.Device) bool {
 		_, ok := other.Made.DeviceOn(d.Network)
 		return ok
 	})
 }
 
 // localOn returns the user's settings for a network, or the zero value.
-func localOn(e base.Endpoint, id string) base.Local {
-	if i := slices.IndexFunc(e.Locals, func(l base.Local) bool { return l.Network == id }); i >= 0 {
+func localOn(e endpoint.Endpoint, id string) endpoint.Local {
+	if i := slices.IndexFunc(e.Locals, func(l endpoint.Local) bool { return l.Network == id }); i >= 0 {
 		return e.Locals[i]
 	}
-	return base.Local{}
+	return endpoint.Local{}
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
-	"skep/appliance/base/needs"
+	"skep/net/endpoint"
 	"skep/net/link/linktest"
+	"skep/store/needs"
 )
 
 func TestPublish_ReachesTheContainerFromEverywhere(t *testing.T) {
@@ -169,8 +169,8 @@ func TestUDP_SenderFromBeforeReachesAPortPublishedLater(t *testing.T) {
 
 func TestPorts_AreReserved(t *testing.T) {
 	n := newNode(t, "aaaaaa")
-	connect := func(id string, p base.Port) error {
-		_, err := n.Connect(t.Context(), base.Endpoint{ID: id, Network: "bridge", Ports: []base.Port{p}})
+	connect := func(id string, p endpoint.Port) error {
+		_, err := n.Connect(t.Context(), endpoint.Endpoint{ID: id, Network: "bridge", Ports: []endpoint.Port{p}})
 		return err
 	}
 	n.connect(t, "one", port("tcp", 8080, 80), port("udp", 8080, 80))
@@ -179,7 +179,7 @@ func TestPorts_AreReserved(t *testing.T) {
 	local.HostIP = "127.0.0.1"
 	for _, tt := range []struct {
 		name, bind string
-		port       base.Port
+		port       endpoint.Port
 	}{
 		{"another container", "0.0.0.0:8080", port("tcp", 8080, 81)},
 		{"one of all addresses", "127.0.0.1:8080", local},
@@ -218,7 +218,7 @@ func TestPorts_AreReserved(t *testing.T) {
 	if err := listen(t, "tcp", ":8080"); err != nil {
 		t.Errorf("the port is still taken: %v", err)
 	}
-	for _, p := range []base.Port{
+	for _, p := range []endpoint.Port{
 		{Protocol: "sctp", Host: 80, Container: 80},
 		{Protocol: "tcp", Host: 80, Container: 80, HostIP: "::1"},
 	} {
@@ -226,7 +226,7 @@ func TestPorts_AreReserved(t *testing.T) {
 			t.Errorf("%v: %v", p, err)
 		}
 	}
-	if err := connect("x", base.Port{Protocol: "tcp", Host: 80, Container: 80, HostIP: "203.0.113.1"}); !errors.Is(err, unix.EADDRNOTAVAIL) {
+	if err := connect("x", endpoint.Port{Protocol: "tcp", Host: 80, Container: 80, HostIP: "203.0.113.1"}); !errors.Is(err, unix.EADDRNOTAVAIL) {
 		t.Errorf("an address that is not the node's: %v", err)
 	}
 }
@@ -303,7 +303,7 @@ func TestPorts_AreChosen(t *testing.T) {
 	if fmt.Sprint(got) != "[20000 20002 20003]" {
 		t.Errorf("chose %v", got)
 	}
-	_, err = n.Connect(t.Context(), base.Endpoint{ID: "d", Ports: []base.Port{port(network.TCP, 0, 80)}})
+	_, err = n.Connect(t.Context(), endpoint.Endpoint{ID: "d", Ports: []endpoint.Port{port(network.TCP, 0, 80)}})
 	if !errors.Is(err, errdefs.ErrResourceExhausted) {
 		t.Errorf("no port is left, but: %v", err)
 	}

@@ -16,20 +16,21 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/net/link"
+	"skep/store/errkind"
 )
 
 // record is an endpoint as it was requested and as it was connected.
 type record struct {
 	// Requested is the argument of Connect. A second call with the same argument finds
 	// this record, although dynamic ports were chosen since.
-	Requested base.Endpoint `json:"Asked"`
-	Made      base.Attachment
+	Requested endpoint.Endpoint `json:"Asked"`
+	Made      endpoint.Attachment
 }
 
 // attachment returns a copy of the attachment.
-func (r *record) attachment() base.Attachment { return r.Made.Clone() }
+func (r *record) attachment() endpoint.Attachment { return r.Made.Clone() }
 
 // completeDevices adds the device on the default bridge to a record without Devices, as
 // earlier versions write them.
@@ -39,7 +40,7 @@ func (r *record) completeDevices(bridge string) {
 		return
 	}
 	if len(r.Made.Devices) == 0 {
-		r.Made.Devices = []base.Device{{
+		r.Made.Devices = []endpoint.Device{{
 			EndpointID: r.Made.EndpointID, Interface: cmp.Or(r.Requested.Interface, eth0), Veth: r.Made.Interface, MAC: r.Made.MAC,
 			Addresses: []netip.Prefix{address}, Gateways: []netip.Addr{address.Masked().Addr().Next()},
 		}}
@@ -77,7 +78,7 @@ const (
 // checkID refuses an ID that is not safe as the name of a file.
 func checkID(id string) error {
 	if id == "" || len(id) > 128 || strings.Trim(id, "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_-") != "" {
-		return base.Errorf(errdefs.ErrInvalidArgument, "endpoint %q: not an ID", id)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "endpoint %q: not an ID", id)
 	}
 	return nil
 }

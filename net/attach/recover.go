@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/net/link"
 	"skep/net/nft"
 )
@@ -53,7 +53,7 @@ func (a *Attach) restore(ctx context.Context, r *record) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	r.completeDevices(a.bridge.IDs[onBridge])
-	r.Made.Devices = slices.DeleteFunc(r.Made.Devices, func(d base.Device) bool {
+	r.Made.Devices = slices.DeleteFunc(r.Made.Devices, func(d endpoint.Device) bool {
 		n := a.networks[d.Network] // it is missing if its file was damaged
 		return n == nil || len(n.pools) != len(d.Addresses)
 	})

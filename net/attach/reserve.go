@@ -10,8 +10,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/net/publish"
+	"skep/store/errkind"
 )
 
 // reserve gives next its devices and ports: those of old that it still needs, and new ones
@@ -49,19 +50,19 @@ func (a *Attach) unreserve(r, kept *record) {
 }
 
 // wanted returns the networks on which an endpoint has devices.
-func (a *Attach) wanted(e base.Endpoint) []base.Local {
+func (a *Attach) wanted(e endpoint.Endpoint) []endpoint.Local {
 	id := a.bridge.IDs[onBridge]
 	if e.Network != onBridge || e.Internal && len(e.Ports) == 0 || localOn(e, id).Network != "" {
 		return e.Locals
 	}
-	return append(slices.Clip(e.Locals), base.Local{Network: id, Name: onBridge})
+	return append(slices.Clip(e.Locals), endpoint.Local{Network: id, Name: onBridge})
 }
 
 // reserveDevices sets the devices of next, the oldest first. The caller holds mu.
 func (a *Attach) reserveDevices(old, next *record) error {
 	wanted := a.wanted(next.Requested)
 	for _, d := range old.Made.Devices {
-		if slices.ContainsFunc(wanted, func(l base.Local) bool { return l.Network == d.Network }) {
+		if slices.ContainsFunc(wanted, func(l endpoint.Local) bool { return l.Network == d.Network }) {
 			next.Made.Devices = append(next.Made.Devices, d)
 		}
 	}
@@ -71,15 +72,15 @@ func (a *Attach) reserveDevices(old, next *record) error {
 		}
 		n := a.networks[l.Network]
 		if n == nil || !n.open || n.ConfigOnly {
-			return base.Errorf(errdefs.ErrNotFound, "network %s not found", l.Name)
+			return errkind.Errorf(errdefs.ErrNotFound, "network %s not found", l.Name)
 		}
 		name, err := interfaceName(next.Requested, slices.Concat(old.Made.Devices, next.Made.Devices), l, n.Settings.Prefix)
 		if err != nil {
 			return err
 		}
-		d := base.Device{Network: n.ID, Interface: name, EndpointID: next.Made.EndpointID}
+		d := endpoint.Device{Network: n.ID, Interface: name, EndpointID: next.Made.EndpointID}
 		if l.UserDefined() {
-			d.EndpointID = base.OverlayEndpointID(next.Requested.ID, n.ID)
+			d.EndpointID = endpoint.OverlayEndpointID(next.Requested.ID, n.ID)
 		}
 		if err = n.allocate(next.Requested.ID, l, &d); err != nil {
 			n.release(next.Requested.ID, d)
@@ -95,7 +96,7 @@ func (a *Attach) reserveDevices(old, next *record) error {
 
 // interfaceName returns the name of a new device inside the container: the user's, or the
 // first free one.
-func interfaceName(e base.Endpoint, devices []base.Device, l base.Local, prefix string) (string, error) {
+func interfaceName(e endpoint.Endpoint, devices []endpoint.Device, l endpoint.Local, prefix string) (string, error) {
 	used := map[string]bool{"lo": true}
 	for i, o := range e.Overlays {
 		if !o.Ingress {
@@ -111,11 +112,11 @@ func interfaceName(e base.Endpoint, devices []base.Device, l base.Local, prefix 
 		}
 	}
 	if l.Interface != "" {
-		if err := base.CheckInterfaceName(l.Interface); err != nil {
-			return "", base.Errorf(errdefs.ErrInvalidArgument, "interface %q: %w", l.Interface, err)
+		if err := endpoint.CheckInterfaceName(l.Interface); err != nil {
+			return "", errkind.Errorf(errdefs.ErrInvalidArgument, "interface %q: %w", l.Interface, err)
 		}
 		if used[l.Interface] {
-			return "", base.Errorf(errdefs.ErrConflict, "the container has an interface %s already", l.Interface)
+			return "", errkind.Errorf(errdefs.ErrConflict, "the container has an interface %s already", l.Interface)
 		}
 		return l.Interface, nil
 	}

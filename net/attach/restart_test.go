@@ -18,8 +18,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/vishvananda/netlink"
 
-	"skep/appliance/base"
 	"skep/net/attach"
+	"skep/net/endpoint"
 	"skep/net/ipam"
 	"skep/net/link"
 	"skep/net/link/linktest"
@@ -68,7 +68,7 @@ func TestAmend(t *testing.T) {
 	client := linktest.NewHost(t)
 	web := n.connect(t, "web", port("tcp", 8080, 80))
 	serve(t, web, "web", 80)
-	e := base.Endpoint{ID: "web", Overlays: []base.Overlay{{Network: "front", Interface: "eth1"}}, DNS: &base.ResolverConfig{Search: []string{"example.org"}}}
+	e := endpoint.Endpoint{ID: "web", Overlays: []endpoint.Overlay{{Network: "front", Interface: "eth1"}}, DNS: &endpoint.ResolverConfig{Search: []string{"example.org"}}}
 	if _, err := n.Amend(t.Context(), e); err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func TestAmend(t *testing.T) {
 		n.shut(t)
 		n.open(t)
 	}
-	if _, err := n.Amend(t.Context(), base.Endpoint{ID: "other"}); !errdefs.IsNotFound(err) {
+	if _, err := n.Amend(t.Context(), endpoint.Endpoint{ID: "other"}); !errdefs.IsNotFound(err) {
 		t.Errorf("of one that is not there: %v", err)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"net/netip"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/net/link"
 )
 
@@ -20,7 +20,7 @@ type removal struct {
 }
 
 // unplug removes devices of the namespace at path.
-func (a *Attach) unplug(ctx context.Context, path string, devices []base.Device) error {
+func (a *Attach) unplug(ctx context.Context, path string, devices []endpoint.Device) error {
 	veths := &removal{}
 	for _, d := range devices {
 		if d.Veth != "" {

@@ -20,8 +20,8 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
 	"skep/net/attach"
+	"skep/net/endpoint"
 	"skep/net/link"
 	"skep/net/link/linktest"
 	"skep/net/nft"
@@ -139,21 +139,21 @@ func devices(tb testing.TB, prefix string) []string {
 }
 
 // connect makes a container on the bridge.
-func (n *node) connect(tb testing.TB, id string, ports ...base.Port) box {
+func (n *node) connect(tb testing.TB, id string, ports ...endpoint.Port) box {
 	tb.Helper()
-	at, err := n.Connect(tb.Context(), base.Endpoint{ID: id, Network: "bridge", Ports: ports})
+	at, err := n.Connect(tb.Context(), endpoint.Endpoint{ID: id, Network: "bridge", Ports: ports})
 	if err != nil {
 		tb.Fatal(err)
 	}
 	return box{at}
 }
 
-func port(proto network.IPProtocol, host, container uint16) base.Port {
-	return base.Port{Protocol: proto, Host: host, Container: container}
+func port(proto network.IPProtocol, host, container uint16) endpoint.Port {
+	return endpoint.Port{Protocol: proto, Host: host, Container: container}
 }
 
 // box is a container: its namespace is what matters here.
-type box struct{ base.Attachment }
+type box struct{ endpoint.Attachment }
 
 func (b box) Within(tb testing.TB, f func() error) {
 	tb.Helper()

@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/base/needs"
 	"skep/net/balance"
 	"skep/net/kernel"
 	"skep/net/link/umltest"
 	"skep/net/link/vmtest"
+	"skep/store/needs"
 )
 
 // The suite tests what holds in every mode. It runs in each mode that the kernel has.

@@ -26,9 +26,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
 	"skep/net/ipam"
 	"skep/net/link"
+	"skep/store/durable"
 )
 
 // Config configures a Bridge.
@@ -220,5 +220,5 @@ func save(path string, ch choice) error {
 	if err != nil {
 		return err
 	}
-	return base.ReplaceFile(path, b, 0o600)
+	return durable.ReplaceFile(path, b, 0o600)
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Client is a container with a name server.
@@ -57,7 +57,7 @@ func (c *Client) clone() *Client {
 // check refuses an ID that is not safe as the name of a file.
 func (c *Client) check() error {
 	if c.ID == "" || len(c.ID) > 128 || strings.Trim(c.ID, "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ_-") != "" {
-		return base.Errorf(errdefs.ErrInvalidArgument, "container %q: not an ID", c.ID)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "container %q: not an ID", c.ID)
 	}
 	return nil
 }

@@ -16,8 +16,8 @@ import (
 	wire "github.com/miekg/dns"
 	"github.com/vishvananda/netlink"
 
-	"skep/appliance/base/needs"
 	"skep/net/dns"
+	"skep/store/needs"
 )
 
 // Resolvers of C libraries query IPv4 and IPv6 addresses at once, from one socket.

@@ -55,7 +55,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"skep/appliance/base"
+	"skep/store/pace"
 )
 
 // Config configures a Resolver.
@@ -173,7 +173,7 @@ func (r *Resolver) serve(s *sockets) {
 	r.mu.Lock()
 	r.idle = append(r.idle, s)
 	r.mu.Unlock()
-	base.Signal(r.wake)
+	pace.Signal(r.wake)
 }
 
 // Open opens the container's name server. If it is open already, it goes on with the

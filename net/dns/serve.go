@@ -15,7 +15,7 @@ import (
 
 	"github.com/miekg/dns"
 
-	"skep/appliance/base"
+	"skep/store/pace"
 )
 
 // Limits for one container.
@@ -88,7 +88,7 @@ func (s *sockets) serveUDP(ctx context.Context, running *sync.WaitGroup) {
 			return
 		}
 		if err != nil {
-			_ = base.Pause(ctx, acceptPause) // or ctx has ended
+			_ = pace.Pause(ctx, acceptPause) // or ctx has ended
 			continue
 		}
 		reply, forward := s.answerLocally(&q, in[:n], out, true)
@@ -167,7 +167,7 @@ func (s *sockets) serveTCP(ctx context.Context, running *sync.WaitGroup) {
 			return
 		}
 		if err != nil {
-			_ = base.Pause(ctx, acceptPause) // or ctx has ended
+			_ = pace.Pause(ctx, acceptPause) // or ctx has ended
 			continue
 		}
 		select {

@@ -26,7 +26,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"skep/appliance/base"
+	"skep/store/pace"
 )
 
 const (
@@ -107,7 +107,7 @@ func (g *Gossip) Set(s State) {
 	g.mu.Lock()
 	g.want = s
 	g.mu.Unlock()
-	base.Signal(g.changed)
+	pace.Signal(g.changed)
 }
 
 // Alive returns the IDs of the nodes that seem to be alive, this one too, sorted.

@@ -13,12 +13,12 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
 	"skep/net/balance"
 	"skep/net/ingress"
 	"skep/net/link"
 	"skep/net/link/linktest"
 	"skep/net/nft"
+	"skep/store/meshspec"
 )
 
 func mustDial(tb testing.TB, from netns, proto string, to netip.AddrPort) net.Conn {
@@ -146,9 +146,9 @@ func TestMesh_SNAT(t *testing.T) {
 	a.join(t, append(both(0, 80), both(40, 81)...)...)
 	a.serve(t, 80)
 	a.serve(t, 81)
-	w.publish(8080, base.SourceSNAT, 0, 80, a)
+	w.publish(8080, meshspec.SourceSNAT, 0, 80, a)
 	w.publish(8081, "", 40, 81, a)
-	w.publish(8082, base.SourcePreserve, 0, 80, a)
+	w.publish(8082, meshspec.SourcePreserve, 0, 80, a)
 	w.set()
 	for _, n := range w.nodes {
 		for _, proto := range protocols() {

@@ -10,9 +10,10 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
 	"skep/net/balance"
+	"skep/net/endpoint"
 	"skep/net/publish"
+	"skep/store/meshspec"
 )
 
 // State configures a node's part of the routing mesh.
@@ -34,8 +35,8 @@ type Published struct {
 	Protocol network.IPProtocol
 	Port     uint16
 	Service  string // its ID
-	// Source is what a task sees of its clients: their addresses ([base.SourcePreserve],
-	// the default) or that of a router ([base.SourceSNAT]).
+	// Source is what a task sees of its clients: their addresses ([meshspec.SourcePreserve],
+	// the default) or that of a router ([meshspec.SourceSNAT]).
 	Source string
 	// Backends are the tasks that serve the port. If none is active, new connections
 	// are dropped.
@@ -70,8 +71,8 @@ func (p Published) compare(o Published) int {
 }
 
 // portSpec returns the port as [publish.Ports] reserves it.
-func (p Published) portSpec() []base.Port {
-	return []base.Port{{Protocol: p.Protocol, Host: p.Port, Container: p.Port}}
+func (p Published) portSpec() []endpoint.Port {
+	return []endpoint.Port{{Protocol: p.Protocol, Host: p.Port, Container: p.Port}}
 }
 
 func (p Published) conflict(format string, args ...any) Conflict {
@@ -128,10 +129,10 @@ func (r *routing) service(p Published, sandbox netip.Addr, slot int) balance.Ser
 	out := balance.Service{Address: sandbox, Protocol: p.Protocol, Port: p.Port}
 	for _, b := range p.Backends {
 		port, ok := WirePort(b.Index, slot)
-		if !ok && p.Source != base.SourceSNAT {
+		if !ok && p.Source != meshspec.SourceSNAT {
 			r.fallbacks[p.Service] = fmt.Sprintf("its tasks publish more than %d ports", maxPorts)
 		}
-		if !ok || p.Source == base.SourceSNAT {
+		if !ok || p.Source == meshspec.SourceSNAT {
 			port = b.Target
 			r.snat = append(r.snat, target{b.Address, p.nodePort().Number(), port})
 		}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Book tracks which addresses of a network are in use, and allocates others. It
@@ -138,7 +138,7 @@ func (b *Book) Take(spans []Span, now time.Time) (netip.Addr, error) {
 	if oldest.IsValid() {
 		return b.give(oldest), nil
 	}
-	return netip.Addr{}, base.Errorf(errdefs.ErrResourceExhausted, "no address is free")
+	return netip.Addr{}, errkind.Errorf(errdefs.ErrResourceExhausted, "no address is free")
 }
 
 func (b *Book) give(a netip.Addr) netip.Addr {

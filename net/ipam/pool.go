@@ -16,7 +16,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Quarantine is how long a released address is not reused. By then, neighbour entries
@@ -43,7 +43,7 @@ type Pool struct {
 // such as the gateway's, are never allocated.
 func New(subnet netip.Prefix, reserved ...netip.Addr) (*Pool, error) {
 	if !subnet.IsValid() || !subnet.Addr().Is4() || subnet.Bits() > 30 {
-		return nil, base.Errorf(errdefs.ErrInvalidArgument, "subnet %s: not an IPv4 subnet of at least four addresses", subnet)
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "subnet %s: not an IPv4 subnet of at least four addresses", subnet)
 	}
 	return NewWithin(subnet, netip.Prefix{}, reserved...)
 }
@@ -70,7 +70,7 @@ func NewWithin(subnet, within netip.Prefix, reserved ...netip.Addr) (*Pool, erro
 	p.next = p.first
 	for _, a := range reserved {
 		if !hosts.Contains(a) {
-			return nil, base.Errorf(errdefs.ErrInvalidArgument, "address %s: not a host of %s", a, subnet)
+			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "address %s: not a host of %s", a, subnet)
 		}
 		p.used[a] = true
 	}
@@ -94,7 +94,7 @@ func (p *Pool) Take(now time.Time) (netip.Addr, error) {
 			if oldest.IsValid() {
 				return p.give(oldest), nil
 			}
-			return netip.Addr{}, base.Errorf(errdefs.ErrResourceExhausted, "subnet %s: no address is free", p.subnet)
+			return netip.Addr{}, errkind.Errorf(errdefs.ErrResourceExhausted, "subnet %s: no address is free", p.subnet)
 		}
 	}
 }
@@ -110,9 +110,9 @@ func (p *Pool) give(a netip.Addr) netip.Addr {
 func (p *Pool) Claim(a netip.Addr) error {
 	switch {
 	case !p.hosts.Contains(a):
-		return base.Errorf(errdefs.ErrInvalidArgument, "address %s: not a host of %s", a, p.subnet)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "address %s: not a host of %s", a, p.subnet)
 	case p.used[a]:
-		return base.Errorf(errdefs.ErrAlreadyExists, "address %s: already in use", a)
+		return errkind.Errorf(errdefs.ErrAlreadyExists, "address %s: already in use", a)
 	}
 	delete(p.resting, a)
 	p.used[a] = true

@@ -9,7 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Span is a range of addresses of one family, First and Last included.
@@ -20,7 +20,7 @@ type Span struct{ First, Last netip.Addr }
 // IPv4, the broadcast address.
 func Hosts(subnet, within netip.Prefix) (Span, error) {
 	if !subnet.IsValid() || subnet.Addr().Is4In6() || subnet.Bits() > subnet.Addr().BitLen()-2 {
-		return Span{}, base.Errorf(errdefs.ErrInvalidArgument, "subnet %s: not a subnet of at least four addresses", subnet)
+		return Span{}, errkind.Errorf(errdefs.ErrInvalidArgument, "subnet %s: not a subnet of at least four addresses", subnet)
 	}
 	subnet = subnet.Masked()
 	s := Span{First: subnet.Addr().Next(), Last: Last(subnet)}
@@ -32,7 +32,7 @@ func Hosts(subnet, within netip.Prefix) (Span, error) {
 	}
 	within = within.Masked()
 	if within.Bits() < subnet.Bits() || !subnet.Contains(within.Addr()) {
-		return Span{}, base.Errorf(errdefs.ErrInvalidArgument, "range %s: not in subnet %s", within, subnet)
+		return Span{}, errkind.Errorf(errdefs.ErrInvalidArgument, "range %s: not in subnet %s", within, subnet)
 	}
 	if s.First.Less(within.Addr()) {
 		s.First = within.Addr()
@@ -41,7 +41,7 @@ func Hosts(subnet, within netip.Prefix) (Span, error) {
 		s.Last = last
 	}
 	if s.Last.Less(s.First) {
-		return Span{}, base.Errorf(errdefs.ErrInvalidArgument, "range %s: holds no host of subnet %s", within, subnet)
+		return Span{}, errkind.Errorf(errdefs.ErrInvalidArgument, "range %s: holds no host of subnet %s", within, subnet)
 	}
 	return s, nil
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Range is a block of addresses that is divided into subnets of one size.
@@ -37,13 +37,13 @@ func FirstFree(ranges []Range, taken []netip.Prefix) (netip.Prefix, error) {
 	for _, r := range ranges {
 		first := r.Base.Addr()
 		if !r.Base.IsValid() || first.Is4In6() || r.Bits < r.Base.Bits() || r.Bits > first.BitLen()-2 {
-			return netip.Prefix{}, base.Errorf(errdefs.ErrInvalidArgument, "address pool %s, subnets of /%d: not a division of a block", r.Base, r.Bits)
+			return netip.Prefix{}, errkind.Errorf(errdefs.ErrInvalidArgument, "address pool %s, subnets of /%d: not a division of a block", r.Base, r.Bits)
 		}
 		if s := firstFree(r, sorted); s.IsValid() {
 			return s, nil
 		}
 	}
-	return netip.Prefix{}, base.Errorf(errdefs.ErrResourceExhausted, "address pools: no subnet is free")
+	return netip.Prefix{}, errkind.Errorf(errdefs.ErrResourceExhausted, "address pools: no subnet is free")
 }
 
 // firstFree searches one range. taken is sorted by first address.

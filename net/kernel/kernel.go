@@ -18,7 +18,7 @@ import (
 	"fmt"
 	"strings"
 
-	"skep/appliance/boot/modules"
+	"skep/net/modules"
 )
 
 // Lack is a part that the kernel does not have.

@@ -19,8 +19,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
 	"skep/net/ipam"
+	"skep/store/errkind"
 )
 
 // The drivers.
@@ -88,7 +88,7 @@ func checkRequest(req network.CreateRequest, node Node) error {
 	case strings.TrimSpace(req.Name) == "" || len(req.Name) > maxName || strings.ContainsAny(req.Name, "/:") || strings.ContainsFunc(req.Name, unicode.IsControl):
 		return invalid("invalid network name %q: it has 1 to %d characters, without / and :", req.Name, maxName)
 	case slices.ContainsFunc(node.Networks, func(n *Network) bool { return n.Name == req.Name }):
-		return base.Errorf(errdefs.ErrAlreadyExists, "network with name %s already exists", req.Name)
+		return errkind.Errorf(errdefs.ErrAlreadyExists, "network with name %s already exists", req.Name)
 	case req.Ingress:
 		return invalid("an ingress network needs the driver overlay")
 	case req.Scope != "" && req.Scope != "local":
@@ -97,7 +97,7 @@ func checkRequest(req network.CreateRequest, node Node) error {
 		return invalid("a configuration network cannot be internal or attachable: say that of the network that uses it")
 	case req.IPAM == nil:
 	case req.IPAM.Driver != "" && req.IPAM.Driver != "default":
-		return base.Errorf(errdefs.ErrNotFound, "plugin %q not found", req.IPAM.Driver)
+		return errkind.Errorf(errdefs.ErrNotFound, "plugin %q not found", req.IPAM.Driver)
 	case len(req.IPAM.Options) > 0:
 		return invalid("unknown option %q of the default IPAM driver", slices.Min(slices.Collect(maps.Keys(req.IPAM.Options))))
 	}
@@ -112,7 +112,7 @@ func (n *Network) configureFrom(req *network.CreateRequest, node Node) error {
 	case n.ConfigOnly:
 		return invalid("a configuration network cannot depend on another configuration network")
 	case i < 0:
-		return base.Errorf(errdefs.ErrNotFound, "configuration network %q not found: create it with --config-only", ref)
+		return errkind.Errorf(errdefs.ErrNotFound, "configuration network %q not found: create it with --config-only", ref)
 	case len(n.IPAM.Config)+len(n.Options) > 0 || req.EnableIPv6 != nil && *req.EnableIPv6 || req.EnableIPv4 != nil && !*req.EnableIPv4:
 		return invalid("a network with --config-from has the addresses and options of %s, and none of its own", ref)
 	}
@@ -131,5 +131,5 @@ func (n *Network) Subnets() (list []netip.Prefix) {
 }
 
 func invalid(format string, args ...any) error {
-	return base.Errorf(errdefs.ErrInvalidArgument, format, args...)
+	return errkind.Errorf(errdefs.ErrInvalidArgument, format, args...)
 }

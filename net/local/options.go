@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 )
 
 // Settings are a network's options. The zero value has the defaults.
@@ -133,13 +133,13 @@ func (s *Settings) parseMTU(v string) (err error) {
 
 func (s *Settings) parsePrefix(v string) error {
 	s.Prefix = v
-	return base.CheckInterfaceName(v + "99")
+	return endpoint.CheckInterfaceName(v + "99")
 }
 
 func (s *Settings) parseTrusted(v string) error {
 	s.Trusted = strings.Split(v, ":")
 	for _, name := range s.Trusted {
-		if err := base.CheckInterfaceName(name); err != nil {
+		if err := endpoint.CheckInterfaceName(name); err != nil {
 			return err
 		}
 	}
@@ -169,7 +169,7 @@ func oneOf(to *string, values ...string) parser {
 func device(to *string) parser {
 	return func(v string) error {
 		*to = v
-		return base.CheckInterfaceName(v)
+		return endpoint.CheckInterfaceName(v)
 	}
 }
 

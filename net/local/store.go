@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"skep/appliance/base"
+	"skep/store/durable"
 )
 
 // Store is a directory with a file for each network, <id>.json.
@@ -76,7 +76,7 @@ func (s Store) Save(n *Network) error {
 	if err != nil {
 		return err
 	}
-	return base.ReplaceFile(s.path(n.ID), b, 0o600)
+	return durable.ReplaceFile(s.path(n.ID), b, 0o600)
 }
 
 // Remove removes a network's file, if there is one.
@@ -84,5 +84,5 @@ func (s Store) Remove(id string) error {
 	if err := os.Remove(s.path(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return base.SyncDir(string(s))
+	return durable.SyncDir(string(s))
 }

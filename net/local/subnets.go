@@ -11,8 +11,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
 	"skep/net/ipam"
+	"skep/store/errkind"
 )
 
 // setFamilies decides on IPv4 and IPv6. An IPv6 subnet turns IPv6 on unless the request
@@ -98,11 +98,11 @@ func (n *Network) checkFree(subnet netip.Prefix, node Node) error {
 	}
 	for _, other := range node.Networks {
 		if i := slices.IndexFunc(other.Subnets(), subnet.Overlaps); i >= 0 && !other.ConfigOnly {
-			return base.Errorf(errdefs.ErrPermissionDenied, overlaps, other.Subnets()[i], "network "+other.Name)
+			return errkind.Errorf(errdefs.ErrPermissionDenied, overlaps, other.Subnets()[i], "network "+other.Name)
 		}
 	}
 	if i := slices.IndexFunc(node.Connected, subnet.Overlaps); i >= 0 && n.Driver == Bridge {
-		return base.Errorf(errdefs.ErrPermissionDenied, overlaps, node.Connected[i], "an interface of the machine")
+		return errkind.Errorf(errdefs.ErrPermissionDenied, overlaps, node.Connected[i], "an interface of the machine")
 	}
 	return nil
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
 	"skep/net/link"
 	"skep/net/nft"
+	"skep/store/errkind"
 )
 
 // Attachment is a container's connection to a network.
@@ -89,7 +89,7 @@ func (o *Overlay) Attach(ctx context.Context, a Attachment) error {
 		return err
 	}
 	if s == nil {
-		return base.Errorf(errdefs.ErrNotFound, "network %s is not on this node", a.Network)
+		return errkind.Errorf(errdefs.ErrNotFound, "network %s is not on this node", a.Network)
 	}
 	defer s.unlock()
 	if err := o.attach(ctx, s, newEndpoint(a)); err != nil {

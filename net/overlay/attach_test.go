@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/net/link"
 	"skep/net/overlay"
 )
@@ -33,7 +33,7 @@ func TestAttach_DifferentlyReconnects(t *testing.T) {
 	a := c1.Attachment
 	a.Interface = "eth7"
 	a.Addresses = []netip.Prefix{netip.MustParsePrefix("10.0.9.15/24")}
-	a.MAC = base.OverlayMAC([]netip.Addr{a.Addresses[0].Addr()})
+	a.MAC = endpoint.OverlayMAC([]netip.Addr{a.Addresses[0].Addr()})
 	if err := n1.Attach(t.Context(), a); err != nil {
 		t.Fatal(err)
 	}

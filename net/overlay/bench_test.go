@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/net/link/linktest"
 	"skep/net/overlay"
 )
@@ -59,7 +59,7 @@ func manyPeers(count int) []overlay.Peer {
 	for i := range out {
 		a := netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)})
 		node := netip.AddrFrom4([4]byte{198, 19, byte(i % 1000 >> 8), byte(i % 1000)})
-		out[i] = overlay.Peer{Addresses: []netip.Addr{a}, MAC: base.OverlayMAC([]netip.Addr{a}), VTEP: node}
+		out[i] = overlay.Peer{Addresses: []netip.Addr{a}, MAC: endpoint.OverlayMAC([]netip.Addr{a}), VTEP: node}
 	}
 	return out
 }

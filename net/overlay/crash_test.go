@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/net/link"
 	"skep/net/link/linktest"
 	"skep/net/overlay"
@@ -156,7 +156,7 @@ func untilKilled(t *testing.T, at string) {
 		addr := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, 9, byte(10 + i%8)}), 24)
 		err := o.Attach(t.Context(), overlay.Attachment{
 			ID: id, Network: "net0", Namespace: home, Interface: "eth0",
-			Addresses: []netip.Prefix{addr}, MAC: base.OverlayMAC([]netip.Addr{addr.Addr()}),
+			Addresses: []netip.Prefix{addr}, MAC: endpoint.OverlayMAC([]netip.Addr{addr.Addr()}),
 		})
 		if err != nil {
 			say("failed", err)

@@ -7,8 +7,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/net/link"
+	"skep/store/errkind"
 )
 
 // State is the state of a network in the kernel.
@@ -33,7 +33,7 @@ func (o *Overlay) Inspect(ctx context.Context, network string) (State, error) {
 		return State{}, err
 	}
 	if s == nil {
-		return State{}, base.Errorf(errdefs.ErrNotFound, "network %s is not on this node", network)
+		return State{}, errkind.Errorf(errdefs.ErrNotFound, "network %s is not on this node", network)
 	}
 	defer s.unlock()
 	ends := o.endpointsOf(s.id)

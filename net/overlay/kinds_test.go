@@ -14,7 +14,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/net/link"
 	"skep/net/link/linktest"
 	"skep/net/link/umltest"
@@ -53,7 +53,7 @@ func TestInspect_Golden(t *testing.T) {
 			n.attach(t, "c1", webID, "10.0.9.5/24", "fd00:9::5/64")
 			n.attach(t, "c2", webID, "10.0.9.6/24")
 			six := []netip.Addr{netip.MustParseAddr("10.0.9.100"), netip.MustParseAddr("fd00:9::100")}
-			n.set(t, test.of(n, overlay.Peer{Addresses: six, MAC: base.OverlayMAC(six), VTEP: netip.MustParseAddr("198.18.9.9")}))
+			n.set(t, test.of(n, overlay.Peer{Addresses: six, MAC: endpoint.OverlayMAC(six), VTEP: netip.MustParseAddr("198.18.9.9")}))
 			st, err := n.Inspect(t.Context(), webID)
 			if err != nil {
 				t.Fatal(err)

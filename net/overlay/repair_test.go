@@ -11,7 +11,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/net/link"
 	"skep/net/nft"
 )
@@ -60,7 +60,7 @@ func damage(tb testing.TB, port string, c2 *box) map[string]func() error {
 			return entry("vxlan0", n, netlink.NeighSet)
 		},
 		"station forgotten": func() error {
-			return entry(port, netlink.Neigh{Family: unix.AF_BRIDGE, Flags: netlink.NTF_MASTER, HardwareAddr: base.OverlayMAC([]netip.Addr{netip.MustParseAddr("10.0.9.5")})}, netlink.NeighDel)
+			return entry(port, netlink.Neigh{Family: unix.AF_BRIDGE, Flags: netlink.NTF_MASTER, HardwareAddr: endpoint.OverlayMAC([]netip.Addr{netip.MustParseAddr("10.0.9.5")})}, netlink.NeighDel)
 		},
 		"another tunnel": func() error {
 			if err := netlink.LinkDel(mustLink(tb, "vxlan0")); err != nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/net/link"
 	"skep/net/link/linktest"
 	"skep/net/overlay"
@@ -214,8 +214,8 @@ func TestSet_AnInvalidNetworkDoesNotAffectOthers(t *testing.T) {
 	v6.ID, v6.VNI = "v6", 4100
 	v6.Peers = []overlay.Peer{
 		{MAC: []byte{1}, VTEP: n.Address},
-		{Addresses: []netip.Addr{netip.MustParseAddr("10.0.9.9")}, MAC: base.OverlayMAC([]netip.Addr{netip.MustParseAddr("10.0.9.9")}), VTEP: n.Address6},
-		{Addresses: []netip.Addr{netip.MustParseAddr("10.0.9.10")}, MAC: base.OverlayMAC([]netip.Addr{netip.MustParseAddr("10.0.9.10")}), VTEP: netip.MustParseAddr("198.18.0.77")},
+		{Addresses: []netip.Addr{netip.MustParseAddr("10.0.9.9")}, MAC: endpoint.OverlayMAC([]netip.Addr{netip.MustParseAddr("10.0.9.9")}), VTEP: n.Address6},
+		{Addresses: []netip.Addr{netip.MustParseAddr("10.0.9.10")}, MAC: endpoint.OverlayMAC([]netip.Addr{netip.MustParseAddr("10.0.9.10")}), VTEP: netip.MustParseAddr("198.18.0.77")},
 	}
 	err := n.Set(t.Context(), []*overlay.Network{web(n), same, bad, v6})
 	if err == nil {
@@ -355,7 +355,7 @@ func TestSet_ManyAtOnce(t *testing.T) {
 		wg.Go(func() {
 			addr := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 0, 9, byte(50 + i)}), 24)
 			for range 3 {
-				a := overlay.Attachment{ID: id, Network: webID, Namespace: ns, Interface: "eth0", Addresses: []netip.Prefix{addr}, MAC: base.OverlayMAC([]netip.Addr{addr.Addr()})}
+				a := overlay.Attachment{ID: id, Network: webID, Namespace: ns, Interface: "eth0", Addresses: []netip.Prefix{addr}, MAC: endpoint.OverlayMAC([]netip.Addr{addr.Addr()})}
 				if err := n1.Attach(t.Context(), a); err != nil {
 					t.Error(err)
 				}

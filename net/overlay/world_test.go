@@ -20,7 +20,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/net/link"
 	"skep/net/link/linktest"
 	"skep/net/link/umltest"
@@ -184,7 +184,7 @@ func (n *node) attachIn(tb testing.TB, ns, device, id, network string, addrs ...
 	for _, a := range addrs {
 		b.Addresses = append(b.Addresses, netip.MustParsePrefix(a))
 	}
-	b.MAC = base.OverlayMAC(b.addrs())
+	b.MAC = endpoint.OverlayMAC(b.addrs())
 	if err := n.Attach(tb.Context(), b.Attachment); err != nil {
 		tb.Fatal(err)
 	}

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"skep/appliance/base"
+	"skep/store/pace"
 )
 
 const (
@@ -52,7 +52,7 @@ func (f *Filter) Suspect(node string, dead bool) {
 	switch {
 	case dead && s == nil:
 		f.suspects[node] = &suspect{misses: firstMisses}
-		base.Signal(f.wake)
+		pace.Signal(f.wake)
 	case !dead && s != nil:
 		delete(f.suspects, node)
 		if s.misses == 0 {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"skep/appliance/base/needs"
 	"skep/net/presence"
+	"skep/store/needs"
 )
 
 func TestAsk_LearnsWhichContainersRun(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/net/nft"
 )
 
@@ -38,7 +38,7 @@ type Network struct {
 // Endpoint is a container on the node's own network.
 type Endpoint struct {
 	Address netip.Addr
-	Ports   []base.Port
+	Ports   []endpoint.Port
 }
 
 // Chains and maps that the table always has.
@@ -101,7 +101,7 @@ type NodePort struct {
 	Port     uint16
 }
 
-func nodePort(p base.Port) NodePort {
+func nodePort(p endpoint.Port) NodePort {
 	a, err := netip.ParseAddr(p.HostIP)
 	if err != nil || a.IsUnspecified() {
 		a = netip.Addr{}

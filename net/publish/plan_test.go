@@ -16,7 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/net/link/linktest"
 	"skep/net/link/vmtest"
 	"skep/net/nft"
@@ -31,12 +31,12 @@ func local() publish.Network {
 	return publish.Network{Table: "skep-0a1b2c", Bridge: "sk0a1b2c", Subnet: netip.MustParsePrefix("172.17.0.0/20")}
 }
 
-func end(addr string, ports ...base.Port) publish.Endpoint {
+func end(addr string, ports ...endpoint.Port) publish.Endpoint {
 	return publish.Endpoint{Address: netip.MustParseAddr(addr), Ports: ports}
 }
 
-func own(proto network.IPProtocol, ip string, host, container uint16) base.Port {
-	return base.Port{Protocol: proto, HostIP: ip, Host: host, Container: container}
+func own(proto network.IPProtocol, ip string, host, container uint16) endpoint.Port {
+	return endpoint.Port{Protocol: proto, HostIP: ip, Host: host, Container: container}
 }
 
 type plan struct {

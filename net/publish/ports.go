@@ -13,7 +13,8 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
+	"skep/store/errkind"
 )
 
 // The range of dynamic ports if the kernel does not report its own.
@@ -54,32 +55,32 @@ func (e *InUseError) Unwrap() error { return errdefs.ErrConflict }
 func NewPorts() *Ports { return &Ports{held: map[NodePort]*reservation{}} }
 
 // Check returns an error if a port cannot be published on any node.
-func Check(p base.Port) error {
+func Check(p endpoint.Port) error {
 	if p.Protocol != network.TCP && p.Protocol != network.UDP {
-		return base.Errorf(errdefs.ErrNotImplemented, "publish port %d/%s: only tcp and udp", p.Container, p.Protocol)
+		return errkind.Errorf(errdefs.ErrNotImplemented, "publish port %d/%s: only tcp and udp", p.Container, p.Protocol)
 	}
 	if p.Container == 0 {
-		return base.Errorf(errdefs.ErrInvalidArgument, "publish port %d: no port of the container", p.Host)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "publish port %d: no port of the container", p.Host)
 	}
 	if p.HostIP == "" {
 		return nil
 	}
 	a, err := netip.ParseAddr(p.HostIP)
 	if err != nil {
-		return base.Errorf(errdefs.ErrInvalidArgument, "publish port %d: host address: %v", p.Host, err)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "publish port %d: host address: %v", p.Host, err)
 	}
 	if !a.Unmap().Is4() {
-		return base.Errorf(errdefs.ErrNotImplemented, "publish port %d at %s: IPv6", p.Host, a)
+		return errkind.Errorf(errdefs.ErrNotImplemented, "publish port %d at %s: IPv6", p.Host, a)
 	}
 	return nil
 }
 
 // Take reserves all ports or none. It returns them with the dynamic ports that it
 // chose.
-func (s *Ports) Take(ports []base.Port) ([]base.Port, error) {
+func (s *Ports) Take(ports []endpoint.Port) ([]endpoint.Port, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var taken []base.Port
+	var taken []endpoint.Port
 	for _, p := range ports {
 		got, err := s.take(p)
 		if err != nil {
@@ -93,7 +94,7 @@ func (s *Ports) Take(ports []base.Port) ([]base.Port, error) {
 
 // Retake reserves ports that were published before a restart, even if another program
 // has one: their rules are in place. It returns an error for each of those.
-func (s *Ports) Retake(ports []base.Port) error {
+func (s *Ports) Retake(ports []endpoint.Port) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var errs []error
@@ -117,13 +118,13 @@ func (s *Ports) Retake(ports []base.Port) error {
 }
 
 // Release ends the reservations of ports.
-func (s *Ports) Release(ports []base.Port) {
+func (s *Ports) Release(ports []endpoint.Port) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.release(ports)
 }
 
-func (s *Ports) release(ports []base.Port) {
+func (s *Ports) release(ports []endpoint.Port) {
 	for _, p := range ports {
 		l := nodePort(p)
 		h := s.held[l]
@@ -149,7 +150,7 @@ func (s *Ports) Close() {
 	clear(s.held)
 }
 
-func (s *Ports) take(p base.Port) (base.Port, error) {
+func (s *Ports) take(p endpoint.Port) (endpoint.Port, error) {
 	if err := Check(p); err != nil {
 		return p, err
 	}
@@ -173,7 +174,7 @@ func (s *Ports) take(p base.Port) (base.Port, error) {
 }
 
 // choose reserves a free port of a range. It tries next first, and advances it.
-func (s *Ports) choose(p base.Port, first, last uint16, next *uint16) (base.Port, error) {
+func (s *Ports) choose(p endpoint.Port, first, last uint16, next *uint16) (endpoint.Port, error) {
 	for range int(last) - int(first) + 1 {
 		if *next < first || *next > last {
 			*next = first
@@ -186,7 +187,7 @@ func (s *Ports) choose(p base.Port, first, last uint16, next *uint16) (base.Port
 		}
 		return got, err
 	}
-	return p, base.Errorf(errdefs.ErrResourceExhausted, "publish port %d: every port from %d to %d is in use", p.Container, first, last)
+	return p, errkind.Errorf(errdefs.ErrResourceExhausted, "publish port %d: every port from %d to %d is in use", p.Container, first, last)
 }
 
 func dynamicRange() (first, last uint16) {

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/base/needs"
 	"skep/appliance/nodetest"
 	"skep/net/kernel"
 	"skep/net/link/vmtest"
+	"skep/store/needs"
 )
 
 // TestMachine_RunsScripts boots machines that have only cgroup version 2. In such a machine

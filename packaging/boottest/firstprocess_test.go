@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/boot/gpt"
+	"skep/admin/osimage/gpt"
 	"skep/appliance/nodetest"
 	"skep/net/kernel"
 	"skep/net/link/vmtest"

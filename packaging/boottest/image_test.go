@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/base/needs"
 	"skep/appliance/nodetest"
+	"skep/store/needs"
 )
 
 // vm turns on what takes minutes of a processor.

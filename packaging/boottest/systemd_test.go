@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/base/needs"
 	"skep/appliance/nodetest"
 	"skep/net/kernel"
 	"skep/net/link/vmtest"
+	"skep/store/needs"
 )
 
 // survived is what test.sh prints: the container's process before and after the

@@ -18,10 +18,10 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/base/needs"
 	"skep/appliance/nodetest"
 	"skep/net/kernel"
 	"skep/net/link/vmtest"
+	"skep/store/needs"
 )
 
 var vsockToo = flag.Bool("vsock", false, "also unlock a node by vsock; takes a processor for half a minute")

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/base/needs"
-	"skep/appliance/boot/gpt"
+	"skep/admin/config"
+	"skep/admin/osimage/gpt"
 	"skep/appliance/boot/slots"
-	"skep/appliance/config"
+	"skep/store/needs"
 )
 
 func TestArchive_IsWhatCpioReads(t *testing.T) {

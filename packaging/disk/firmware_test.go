@@ -10,8 +10,8 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"skep/appliance/base/needs"
 	"skep/packaging/kernel"
+	"skep/store/needs"
 )
 
 func TestFindFirmware_TakesWhatModulesName(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"skep/appliance/boot/gpt"
+	"skep/admin/osimage/gpt"
 	"skep/appliance/boot/slots"
 )
 

@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strings"
 
-	"skep/appliance/boot/modules"
+	"skep/net/modules"
 	"skep/packaging/kernel"
 )
 

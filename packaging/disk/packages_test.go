@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/base/needs"
 	"skep/packaging/kernel"
+	"skep/store/needs"
 )
 
 // mirror makes a repository in a directory, of packages given as "name version [dependency]".

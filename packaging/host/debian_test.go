@@ -15,7 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"skep/appliance/base/needs"
+	"skep/store/needs"
 )
 
 var (

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"skep/appliance/boot/modules"
+	"skep/net/modules"
 )
 
 var (

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/boot/modules"
+	"skep/net/modules"
 	"skep/packaging/kernel"
 )
 

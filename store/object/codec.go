@@ -9,7 +9,7 @@ import (
 
 	"github.com/fxamacker/cbor/v2"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 	"skep/store/object/direct"
 )
 
@@ -52,16 +52,16 @@ func Decode(data []byte, v any) error {
 		return nil
 	}
 	if _, ok := errors.AsType[*cbor.MaxMapPairsError](err); ok {
-		return base.Errorf(ErrLimits, "more than %d entries in one map", codecPairs)
+		return errkind.Errorf(ErrLimits, "more than %d entries in one map", codecPairs)
 	}
 	if _, ok := errors.AsType[*cbor.MaxArrayElementsError](err); ok {
-		return base.Errorf(ErrLimits, "more than %d entries in one list", codecElements)
+		return errkind.Errorf(ErrLimits, "more than %d entries in one list", codecElements)
 	}
 	if _, ok := errors.AsType[*cbor.MaxNestedLevelError](err); ok {
-		return base.Errorf(ErrLimits, "more than %d levels", codecLevels)
+		return errkind.Errorf(ErrLimits, "more than %d levels", codecLevels)
 	}
 	if _, ok := errors.AsType[*cbor.SemanticError](err); ok {
-		return base.Errorf(ErrLimits, "text that is not UTF-8")
+		return errkind.Errorf(ErrLimits, "text that is not UTF-8")
 	}
 	return err
 }

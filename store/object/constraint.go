@@ -7,7 +7,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Constraint is a placement constraint of a service, as in "node.labels.zone==a".
@@ -27,14 +27,14 @@ func ParseConstraints(exprs []string) ([]Constraint, error) {
 		}
 		key, value, ok := strings.Cut(e, op)
 		if !ok {
-			return nil, base.Errorf(errdefs.ErrInvalidArgument, "constraint expected one operator from ==, !=")
+			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "constraint expected one operator from ==, !=")
 		}
 		c.key, c.value = strings.TrimSpace(key), strings.TrimSpace(value)
 		if !validKey(c.key) {
-			return nil, base.Errorf(errdefs.ErrInvalidArgument, "key '%s' is invalid", c.key)
+			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "key '%s' is invalid", c.key)
 		}
 		if !validValue(c.value) {
-			return nil, base.Errorf(errdefs.ErrInvalidArgument, "value '%s' is invalid", c.value)
+			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "value '%s' is invalid", c.value)
 		}
 		cs = append(cs, c)
 	}

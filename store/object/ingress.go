@@ -6,31 +6,31 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
+	"skep/store/meshspec"
 )
 
 // LabelSource is the label by which a service chooses how its published ports
-// treat the addresses of clients: [base.SourcePreserve] (the default) or
-// [base.SourceSNAT].
+// treat the addresses of clients: [meshspec.SourcePreserve] (the default) or
+// [meshspec.SourceSNAT].
 const LabelSource = "skep.ingress.source"
 
 // ValidateSource returns an error if the value of [LabelSource] is not valid.
 func ValidateSource(labels map[string]string) error {
 	switch value, ok := labels[LabelSource]; {
-	case !ok, value == base.SourcePreserve, value == base.SourceSNAT:
+	case !ok, value == meshspec.SourcePreserve, value == meshspec.SourceSNAT:
 		return nil
 	default:
-		return invalid("label %s: %q is neither %q nor %q", LabelSource, value, base.SourcePreserve, base.SourceSNAT)
+		return invalid("label %s: %q is neither %q nor %q", LabelSource, value, meshspec.SourcePreserve, meshspec.SourceSNAT)
 	}
 }
 
 // Source returns how a service with these labels wants clients' addresses
 // treated.
 func Source(labels map[string]string) string {
-	if labels[LabelSource] == base.SourceSNAT {
-		return base.SourceSNAT
+	if labels[LabelSource] == meshspec.SourceSNAT {
+		return meshspec.SourceSNAT
 	}
-	return base.SourcePreserve
+	return meshspec.SourcePreserve
 }
 
 // InMesh reports whether a port is published by the routing mesh, on all nodes.
@@ -57,7 +57,7 @@ func PublishedAs(labels map[string]string, ports []swarm.PortConfig) (source, un
 		switch {
 		case !Carried(p.Protocol):
 			foreign++
-		case published > base.KeptPorts:
+		case published > meshspec.KeptPorts:
 			late = true
 		}
 	}
@@ -66,10 +66,10 @@ func PublishedAs(labels map[string]string, ports []swarm.PortConfig) (source, un
 	}
 	switch {
 	case published == foreign:
-	case Source(labels) == base.SourceSNAT:
+	case Source(labels) == meshspec.SourceSNAT:
 		source = fmt.Sprintf("snat: the label %s says so", LabelSource)
 	case late:
-		source = fmt.Sprintf("snat on all but the first %d published ports", base.KeptPorts)
+		source = fmt.Sprintf("snat on all but the first %d published ports", meshspec.KeptPorts)
 	}
 	return source, unserved
 }

@@ -17,7 +17,9 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
+	"skep/exec/taskerr"
+	"skep/store/errkind"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -187,7 +189,7 @@ func shared(t *testing.T, path string, a, b reflect.Value) {
 func TestNewID_HasSwarmsForm(t *testing.T) {
 	seen := map[string]bool{}
 	for range 1000 {
-		id := base.NewID()
+		id := ident.NewID()
 		if len(id) != 25 || strings.Trim(id, "0123456789abcdefghijklmnopqrstuvwxyz") != "" || seen[id] {
 			t.Fatalf("bad ID %q", id)
 		}
@@ -197,14 +199,14 @@ func TestNewID_HasSwarmsForm(t *testing.T) {
 
 func TestErrorf_ReadsAsTheTextAndIsOfTheKind(t *testing.T) {
 	cause := errors.New("cause")
-	err := fmt.Errorf("wrapped: %w", base.Errorf(errdefs.ErrNotFound, "service %s not found: %w", "x", cause))
+	err := fmt.Errorf("wrapped: %w", errkind.Errorf(errdefs.ErrNotFound, "service %s not found: %w", "x", cause))
 	if got, want := err.Error(), "wrapped: service x not found: cause"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if !errdefs.IsNotFound(err) || !errors.Is(err, cause) || errdefs.IsConflict(err) {
 		t.Error("the kind or the cause is lost")
 	}
-	if got, want := (&base.ExitError{Code: 3, Cause: cause}).Error(), "task: non-zero exit (3): cause"; got != want {
+	if got, want := (&taskerr.ExitError{Code: 3, Cause: cause}).Error(), "task: non-zero exit (3): cause"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

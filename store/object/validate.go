@@ -6,7 +6,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // The maximum sizes of secrets and configs, in bytes.
@@ -16,7 +16,7 @@ const (
 )
 
 func invalid(format string, args ...any) error {
-	return base.Errorf(errdefs.ErrInvalidArgument, format, args...)
+	return errkind.Errorf(errdefs.ErrInvalidArgument, format, args...)
 }
 
 // ValidateSecret returns an error if a secret's spec is not valid.

@@ -11,7 +11,8 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
+	"skep/store/plaintext"
 )
 
 func taskTemplate(s *swarm.ServiceSpec) error {
@@ -22,7 +23,7 @@ func taskTemplate(s *swarm.ServiceSpec) error {
 			return invalid("mismatched Runtime and *Spec fields")
 		}
 	case swarm.RuntimePlugin:
-		return base.Errorf(errdefs.ErrNotImplemented, "services that run plugins are not implemented")
+		return errkind.Errorf(errdefs.ErrNotImplemented, "services that run plugins are not implemented")
 	default:
 		return invalid("unsupported runtime")
 	}
@@ -143,7 +144,7 @@ func containerSpec(c *swarm.ContainerSpec) error {
 // hostNames refuses what every node would refuse for the files hosts and resolv.conf.
 func hostNames(c *swarm.ContainerSpec) error {
 	dns := cmp.Or(c.DNSConfig, &swarm.DNSConfig{})
-	return cmp.Or(base.OneLine("--hostname", c.Hostname), base.OneLine("--dns-search", dns.Search...), base.OneLine("--dns-option", dns.Options...))
+	return cmp.Or(plaintext.OneLine("--hostname", c.Hostname), plaintext.OneLine("--dns-search", dns.Search...), plaintext.OneLine("--dns-option", dns.Options...))
 }
 
 func mounts(ms []mount.Mount) error {

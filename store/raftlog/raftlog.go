@@ -28,8 +28,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
-	"skep/appliance/base"
 	"skep/pki/seal"
+	"skep/store/durable"
 	"skep/store/object"
 )
 
@@ -207,7 +207,7 @@ func create(path string) error {
 		return err
 	}
 	dir := filepath.Dir(path)
-	return errors.Join(base.SyncDir(dir), base.SyncDir(filepath.Dir(dir)))
+	return errors.Join(durable.SyncDir(dir), durable.SyncDir(filepath.Dir(dir)))
 }
 
 // prepare writes all blocks of the file in advance. A write to an unallocated

@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"skep/appliance/base"
 	"skep/pki/seal"
+	"skep/store/durable"
 )
 
 // resealBatch is the number of entries that are resealed at a time. Writers of
@@ -209,7 +209,7 @@ func (s *Snapshots) resealOne(ctx context.Context, id string) error {
 		if err := os.Rename(part, s.path(id)); err != nil {
 			return err
 		}
-		return base.SyncDir(s.dir)
+		return durable.SyncDir(s.dir)
 	})
 }
 

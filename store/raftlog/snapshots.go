@@ -16,8 +16,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"skep/appliance/base"
 	"skep/pki/seal"
+	"skep/store/durable"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -192,7 +193,7 @@ func damaged(err error) error {
 // Create implements raft.SnapshotStore.
 func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	meta := raft.SnapshotMeta{
-		Version: version, ID: fmt.Sprintf("%d-%d-%s", term, index, base.NewID()), Index: index, Term: term,
+		Version: version, ID: fmt.Sprintf("%d-%d-%s", term, index, ident.NewID()), Index: index, Term: term,
 		Configuration: conf, ConfigurationIndex: confIndex,
 	}
 	k := &sink{id: meta.ID, index: index, store: s, path: s.path(meta.ID) + partSuffix, ended: make(chan struct{})}
@@ -303,7 +304,7 @@ func (k *sink) Close() error {
 		if err := os.Rename(k.path, k.store.path(k.id)); err != nil {
 			return err
 		}
-		if err := base.SyncDir(k.store.dir); err != nil {
+		if err := durable.SyncDir(k.store.dir); err != nil {
 			return err
 		}
 		if err := k.store.log.SetUint64([]byte(notedKey), k.index); err != nil {

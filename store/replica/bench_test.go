@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 	"skep/store/replica"
 )
@@ -59,7 +59,7 @@ func BenchmarkPropose(b *testing.B) {
 				m := g.members[g.leader()]
 				flood(b, writers, func() error {
 					tx := store.Begin(m.Snapshot())
-					tx.Create(&object.Task{ID: base.NewID(), ServiceID: "s"})
+					tx.Create(&object.Task{ID: ident.NewID(), ServiceID: "s"})
 					_, err := m.Propose(b.Context(), tx)
 					return err
 				})

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"skep/appliance/base"
+	"skep/store/pace"
 )
 
 // Raft sends the commit index to a follower only with the next entries, or on a
@@ -68,7 +68,7 @@ func (c *commitNotices) need(index uint64) {
 
 func (c *commitNotices) wakeIfNeeded(n *notice) {
 	if n.request.LeaderCommitIndex < c.needed {
-		base.Signal(n.wake)
+		pace.Signal(n.wake)
 	}
 }
 

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base/needs"
 	"skep/store"
+	"skep/store/needs"
 	"skep/store/replica"
 )
 

@@ -106,7 +106,7 @@ type Member struct {
 	readIndexes   sharedCall
 	outcomes      outcomes
 	space         spaceState
-	pace          pace
+	pace          pacer
 	terms         termGuard
 	tuning        sync.Mutex    // held while Raft's settings are changed
 	lag           lag           // of the followers; owned by the leader's session
@@ -134,7 +134,7 @@ type Member struct {
 func Open(cfg Config) (*Member, error) {
 	m := &Member{
 		Store: store.New(), cfg: cfg, changing: make(chan struct{}, 1), saving: make(chan struct{}, 1),
-		pace:   pace{slowed: make(chan struct{}, 1)},
+		pace:   pacer{slowed: make(chan struct{}, 1)},
 		failed: make(chan error, 1), ready: make(chan struct{}), started: make(chan struct{}), over: make(chan struct{}),
 	}
 	transport := cfg.Transport

@@ -10,7 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // Server is a member of the group.
@@ -73,7 +73,7 @@ func (m *Member) AddVoter(ctx context.Context, id, nodeID string) error {
 // it would neither stand for election nor vote for members without the change.
 func (m *Member) DemoteVoter(ctx context.Context, id string) error {
 	if id == m.cfg.ID && m.Leading() && !m.alone() {
-		return base.Errorf(errdefs.ErrFailedPrecondition, "demote voter %s: it leads: transfer the leadership first", id)
+		return errkind.Errorf(errdefs.ErrFailedPrecondition, "demote voter %s: it leads: transfer the leadership first", id)
 	}
 	return m.change(ctx, "demote voter "+id, func() raft.IndexFuture {
 		return m.raft.DemoteVoter(raft.ServerID(id), 0, requestTimeout)
@@ -103,7 +103,7 @@ func (m *Member) change(ctx context.Context, what string, call func() raft.Index
 	case m.changing <- struct{}{}:
 		defer func() { <-m.changing }()
 	case <-ctx.Done():
-		return base.Errorf(errdefs.ErrUnavailable, "%s: another change of the managers is in progress", what)
+		return errkind.Errorf(errdefs.ErrUnavailable, "%s: another change of the managers is in progress", what)
 	}
 	if !m.enter() {
 		return shuttingDown()
@@ -121,7 +121,7 @@ func (m *Member) change(ctx context.Context, what string, call func() raft.Index
 	}
 	// Raft has no error variable for it.
 	if strings.Contains(err.Error(), "at least one voter") {
-		return base.Errorf(errdefs.ErrFailedPrecondition, "%s: it is the last manager that votes", what)
+		return errkind.Errorf(errdefs.ErrFailedPrecondition, "%s: it is the last manager that votes", what)
 	}
 	return fmt.Errorf("%s: %w: %w", what, ErrUnknownOutcome, err)
 }

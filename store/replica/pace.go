@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"skep/appliance/base"
+	"skep/store/pace"
 )
 
 // In an election the candidate writes its term and its vote, and then each voter does.
@@ -25,8 +25,8 @@ const (
 	probeKey   = "skep probe"
 )
 
-// pace holds how long the disks take.
-type pace struct {
+// pacer holds how long the disks take.
+type pacer struct {
 	slowed chan struct{} // signals a slow write; size 1
 
 	mu    sync.Mutex
@@ -39,7 +39,7 @@ type pace struct {
 }
 
 // wrote records a write of the log or the vote.
-func (p *pace) wrote(began time.Time) {
+func (p *pacer) wrote(began time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.write, p.at = time.Since(began), time.Now()
@@ -48,7 +48,7 @@ func (p *pace) wrote(began time.Time) {
 		return
 	}
 	p.slow++
-	base.Signal(p.slowed)
+	pace.Signal(p.slowed)
 }
 
 // SlowDisk returns how long a write takes if the disk is slow, and else 0.
@@ -93,21 +93,21 @@ func (m *Member) voteTook(d time.Duration) {
 	if leader, since, _ := m.leader.get(); leader != "" || time.Since(since) < d {
 		return
 	}
-	m.paceElection(func(p *pace) { p.others = max(p.others, d) })
+	m.paceElection(func(p *pacer) { p.others = max(p.others, d) })
 }
 
 // wroteVote records a write of the term or the vote.
 func (m *Member) wroteVote(began time.Time) {
 	m.pace.wrote(began)
-	m.paceElection(func(p *pace) { p.own = max(p.own, time.Since(began)) })
+	m.paceElection(func(p *pacer) { p.own = max(p.own, time.Since(began)) })
 }
 
 func (m *Member) electionEnded() {
-	m.paceElection(func(p *pace) { p.own, p.others = 0, 0 })
+	m.paceElection(func(p *pacer) { p.own, p.others = 0, 0 })
 }
 
 // paceElection changes the measurements, and sets the election timeout by them.
-func (m *Member) paceElection(measure func(*pace)) {
+func (m *Member) paceElection(measure func(*pacer)) {
 	if !m.running() {
 		return
 	}

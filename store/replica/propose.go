@@ -9,8 +9,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
 
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/errkind"
 )
 
 // requestTimeout limits a proposal or a read.
@@ -26,11 +26,11 @@ var ErrUnknownOutcome = errors.New("the outcome is unknown")
 
 // NoLeader returns the error for requests that need a leader while there is none.
 func NoLeader() error {
-	return base.Errorf(errdefs.ErrUnavailable, "The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online.")
+	return errkind.Errorf(errdefs.ErrUnavailable, "The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online.")
 }
 
 func shuttingDown() error {
-	return base.Errorf(errdefs.ErrUnavailable, "the manager is shutting down")
+	return errkind.Errorf(errdefs.ErrUnavailable, "the manager is shutting down")
 }
 
 // Propose implements store.Proposer.
@@ -101,7 +101,7 @@ func (m *Member) Accept(ctx context.Context, command []byte) (uint64, error) {
 	defer cancel()
 	// A command in the log that a member cannot apply stops that member.
 	if err := store.Check(command); err != nil {
-		return 0, base.Errorf(errdefs.ErrInvalidArgument, "%w", err)
+		return 0, errkind.Errorf(errdefs.ErrInvalidArgument, "%w", err)
 	}
 	if !m.enter() {
 		return 0, ErrNotLeader

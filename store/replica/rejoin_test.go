@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/replica"
 )
 
@@ -136,7 +136,7 @@ func TestMember_WithADamagedLogIsReplacedByAnother(t *testing.T) {
 	if err := leader.Remove(t.Context(), cfg.ID); err != nil {
 		t.Fatal(err)
 	}
-	cfg.ID, cfg.Dir = base.NewID(), cfg.Dir+".new"
+	cfg.ID, cfg.Dir = ident.NewID(), cfg.Dir+".new"
 	g.start(bad, cfg)
 	if err := leader.AddNonvoter(t.Context(), cfg.ID, cfg.NodeID); err != nil {
 		t.Fatal(err)

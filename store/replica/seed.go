@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/durable"
 	"skep/store/raftlog"
 )
 
@@ -21,7 +21,7 @@ func Seed(cfg Config, state *store.Snapshot) error {
 		return fmt.Errorf("seed group: %w", err)
 	}
 	err = seed(cfg, Stores{log, log, snaps}, state)
-	if err = errors.Join(err, log.Close(), base.SyncDir(filepath.Dir(cfg.Dir))); err != nil {
+	if err = errors.Join(err, log.Close(), durable.SyncDir(filepath.Dir(cfg.Dir))); err != nil {
 		return fmt.Errorf("seed group: %w", err)
 	}
 	return nil

@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"testing"
 
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 	"skep/store/replica"
 )
@@ -38,7 +38,7 @@ func BenchmarkServed(b *testing.B) {
 				return 0, err
 			}
 			tx, c := store.Begin(s), new(object.Config)
-			c.ID, c.Spec.Name, c.Spec.Data = base.NewID(), base.NewID(), data
+			c.ID, c.Spec.Name, c.Spec.Data = ident.NewID(), ident.NewID(), data
 			tx.Create(c)
 			return m.Propose(ctx, tx)
 		})

@@ -9,8 +9,9 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/durable"
+	"skep/store/errkind"
 )
 
 const spaceCheck = time.Second
@@ -22,7 +23,7 @@ type Space struct{ Free, Total uint64 }
 // write its log, and a full disk is hard to repair. So the leader refuses to add to the
 // state while some space is left: for its own duties, for the removals and stops that
 // make room, for entries of other leaders, and for snapshots, which shorten the log.
-func (s Space) low() uint64 { return base.SpaceForChanges(s.Total) }
+func (s Space) low() uint64 { return durable.SpaceForChanges(s.Total) }
 
 // spaceOf returns the space of a directory's file system.
 func spaceOf(dir string) (Space, error) {
@@ -69,7 +70,7 @@ func (m *Member) full() error {
 	case err != nil:
 		m.cfg.Logger.Warn("cannot tell how much of the disk is free", "err", err)
 	case s.Free < s.low():
-		m.space.err = base.Errorf(errdefs.ErrResourceExhausted,
+		m.space.err = errkind.Errorf(errdefs.ErrResourceExhausted,
 			"the disk of manager %s is full: %d MiB are free, changes need %d MiB; free some space and try again", m.cfg.NodeID, s.Free>>20, s.low()>>20)
 	}
 	if (was == nil) != (m.space.err == nil) {

@@ -10,7 +10,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
+	"skep/store/pace"
 )
 
 // Raft takes no change during a transfer of the leadership, and ends a transfer only when
@@ -45,7 +46,7 @@ func (m *Member) Transfer(ctx context.Context, nodeID string) error {
 		return ErrNotLeader
 	}
 	if nodeID != "" && len(m.voters(nodeID)) == 0 {
-		return base.Errorf(errdefs.ErrNotFound, "no other manager that votes is on node %s", nodeID)
+		return errkind.Errorf(errdefs.ErrNotFound, "no other manager that votes is on node %s", nodeID)
 	}
 	return m.transfer(ctx, nodeID)
 }
@@ -60,11 +61,11 @@ func (m *Member) transfer(ctx context.Context, nodeID string) error {
 		if errors.Is(err, errNoSuccessor) {
 			break
 		}
-		if ended := base.Pause(ctx, beginPause); ended != nil { // Raft answers before the transfer is over
+		if ended := pace.Pause(ctx, beginPause); ended != nil { // Raft answers before the transfer is over
 			return ended
 		}
 	}
-	return base.Errorf(errdefs.ErrUnavailable, "transfer leadership: %w", err)
+	return errkind.Errorf(errdefs.ErrUnavailable, "transfer leadership: %w", err)
 }
 
 func (m *Member) tryTransfer(ctx context.Context, nodeID string) error {
@@ -105,7 +106,7 @@ func (m *Member) successor(ctx context.Context, nodeID string) (to raft.Server, 
 		if !heard.IsZero() {
 			return to, nil
 		}
-		if base.Pause(ctx, successorLook) != nil {
+		if pace.Pause(ctx, successorLook) != nil {
 			return to, errNoSuccessor
 		}
 	}
@@ -145,7 +146,7 @@ func (m *Member) begin(ctx context.Context) error {
 			m.fail(fmt.Errorf("begin to lead: %w", err))
 			return err
 		}
-		if err := base.Pause(ctx, beginPause); err != nil {
+		if err := pace.Pause(ctx, beginPause); err != nil {
 			return err
 		}
 	}

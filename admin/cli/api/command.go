@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // Local is the annotation of commands that need no server, even if their parents

@@ -13,7 +13,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
-	"skep/appliance/base/buildspec"
+	"skep/exec/buildspec"
 )
 
 // Replace replaces the commands build, image build and builder build.

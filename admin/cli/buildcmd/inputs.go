@@ -14,7 +14,7 @@ import (
 	"github.com/docker/cli/cli/command/image/build"
 	"github.com/moby/go-archive"
 
-	"skep/appliance/base/buildspec"
+	"skep/exec/buildspec"
 )
 
 // parseInputs reads the values of the flags. The caller closes the data of the inputs, also after

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/base/buildspec"
+	"skep/exec/buildspec"
 )
 
 // sent returns the inputs of one flag as the node reads them, or the error.

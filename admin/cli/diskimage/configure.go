@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"skep/appliance/boot/gpt"
+	"skep/admin/osimage/gpt"
 )
 
 // ConfigName is the name of the partition from which a machine reads its node

@@ -12,8 +12,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"skep/admin/cli/diskimage"
-	"skep/appliance/base/needs"
-	"skep/appliance/boot/gpt"
+	"skep/admin/osimage/gpt"
+	"skep/store/needs"
 )
 
 const offset = "1M" // of SWARM-CONFIG, as mtools have it

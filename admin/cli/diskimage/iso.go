@@ -8,7 +8,7 @@ import (
 	"os"
 	"slices"
 
-	"skep/appliance/boot/isofiles"
+	"skep/admin/osimage/isofiles"
 )
 
 // isISO reports whether a file has an ISO 9660 volume.

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"skep/appliance/boot/gpt"
+	"skep/admin/osimage/gpt"
 )
 
 // CheckName fails if the image cannot be written in the format that a new file's

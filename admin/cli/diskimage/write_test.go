@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"skep/admin/cli/diskimage"
-	"skep/appliance/boot/isofiles"
+	"skep/admin/osimage/isofiles"
 )
 
 func anyNames([]string) error { return nil }

@@ -14,8 +14,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/api"
+	"skep/admin/config"
 	"skep/admin/machine"
-	"skep/appliance/config"
+	"skep/store/plaintext"
 )
 
 // changing is what the commands that change node files share.
@@ -72,7 +73,7 @@ func readNodeFile(stdin io.Reader, name string) (string, error) {
 	if err == nil {
 		err = config.CheckText(name, text)
 	}
-	return string(config.PlainText(text)), err
+	return string(plaintext.Normalize(text)), err
 }
 
 func readLimited(stdin io.Reader, name string, limit int64) ([]byte, error) {

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/api"
+	"skep/admin/config"
 	"skep/admin/machine"
-	"skep/appliance/config"
 )
 
 func editCommand(docker command.Cli) *cobra.Command {

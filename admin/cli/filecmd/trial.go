@@ -13,7 +13,7 @@ import (
 	"skep/admin/cli/api"
 	"skep/admin/cli/connect"
 	"skep/admin/machine"
-	"skep/appliance/base"
+	"skep/store/pace"
 )
 
 const (
@@ -31,7 +31,7 @@ func (c *changing) proposeWhenReachable(ctx context.Context, n node) (machine.Pl
 	for end := time.Now().Add(awayTime); ; {
 		plan, err := c.propose(ctx, n, c.change)
 		refused, ok := errors.AsType[*api.ServerError](err)
-		if !c.nodes.all || !ok || refused.Status != http.StatusServiceUnavailable || time.Now().After(end) || base.Pause(ctx, time.Second) != nil {
+		if !c.nodes.all || !ok || refused.Status != http.StatusServiceUnavailable || time.Now().After(end) || pace.Pause(ctx, time.Second) != nil {
 			return plan, err
 		}
 	}
@@ -74,7 +74,7 @@ func (t *trial) settle(ctx context.Context) error {
 		if time.Since(began) > askTimeout {
 			t.say(err)
 		}
-		if base.Pause(ctx, pause) != nil {
+		if pace.Pause(ctx, pause) != nil {
 			return errors.New("interrupted: the node takes the change back, unless skep node-file confirm reaches it")
 		}
 		pause = min(2*pause, time.Second)

@@ -20,7 +20,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/api"
-	"skep/appliance/boot/logs"
+	"skep/admin/osimage/logs"
 	"skep/store/object"
 )
 

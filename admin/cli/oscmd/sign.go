@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/api"
-	"skep/appliance/upgrade/bundle"
+	"skep/admin/osimage/bundle"
 )
 
 func osKeyCommand(docker command.Cli) *cobra.Command {

@@ -12,7 +12,7 @@ import (
 
 	"skep/admin/cli/api"
 	"skep/admin/machine"
-	"skep/appliance/config"
+	"skep/store/plaintext"
 )
 
 func osUnlockCommand(docker command.Cli) *cobra.Command {
@@ -46,7 +46,7 @@ func osUnlockCommand(docker command.Cli) *cobra.Command {
 func readKey(docker command.Cli, isNew bool) (string, error) {
 	if !docker.In().IsTerminal() {
 		text, err := io.ReadAll(io.LimitReader(docker.In(), 4096))
-		key, _, _ := strings.Cut(string(config.PlainText(text)), "\n")
+		key, _, _ := strings.Cut(string(plaintext.Normalize(text)), "\n")
 		return key, err
 	}
 	if !isNew {

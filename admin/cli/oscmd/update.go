@@ -20,7 +20,7 @@ import (
 
 	"skep/admin/cli/api"
 	"skep/admin/cli/rolling"
-	"skep/appliance/upgrade/bundle"
+	"skep/admin/osimage/bundle"
 	"skep/store/object"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/docker/cli/cli/compose/loader"
 
 	"skep/admin/stack"
-	"skep/appliance/base/costtest"
-	"skep/appliance/base/needs"
+	"skep/store/costtest"
+	"skep/store/needs"
 )
 
 // times repeats a text, in which # stands for the number of the repetition.

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // Device is a disk or a partition.

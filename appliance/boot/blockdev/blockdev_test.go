@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/base/needs"
+	"skep/admin/config"
 	"skep/appliance/boot/blockdev"
 	"skep/appliance/boot/ext4"
-	"skep/appliance/config"
+	"skep/store/needs"
 )
 
 const size = 300 << 20

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"skep/admin/config"
 	"skep/appliance/boot/ext4"
-	"skep/appliance/config"
 )
 
 // minSize is the size in bytes that a disk must have to be formatted.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"skep/appliance/base/needs"
 	"skep/appliance/boot/ext4"
+	"skep/store/needs"
 )
 
 var update = flag.Bool("update", false, "make the template anew, with mkfs.ext4")

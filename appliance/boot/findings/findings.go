@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"skep/appliance/base"
+	"skep/store/durable"
 )
 
 // File is where the findings are on the OS image.
@@ -52,7 +52,7 @@ func Write(path string, f Findings) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	return base.ReplaceFile(path, text, 0o600)
+	return durable.ReplaceFile(path, text, 0o600)
 }
 
 // Read reads the file.

@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base/needs"
 	"skep/net/link/linktest"
+	"skep/store/needs"
 )
 
 func TestMain(m *testing.M) { linktest.Main(m) }

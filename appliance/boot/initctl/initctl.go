@@ -11,7 +11,7 @@ import (
 	"reflect"
 	"time"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 const (

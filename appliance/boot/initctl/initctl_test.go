@@ -8,8 +8,8 @@ import (
 	"sync"
 	"testing"
 
+	"skep/admin/config"
 	"skep/appliance/boot/initctl"
-	"skep/appliance/config"
 )
 
 func serve(t *testing.T, do func(initctl.Request) error) (socket string) {

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"skep/appliance/base/needs"
 	"skep/appliance/boot/luks"
+	"skep/store/needs"
 )
 
 const secondCopy = 16 << 10

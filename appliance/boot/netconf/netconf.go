@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // Config connects a [Network] to the machine.

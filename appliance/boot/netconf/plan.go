@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // spec is the settings of one device. Name is always set, and a VLAN is on a name.

@@ -15,10 +15,10 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"skep/appliance/base/needs"
-	"skep/appliance/config"
+	"skep/admin/config"
 	"skep/net/link/linktest"
 	"skep/net/link/vmtest"
+	"skep/store/needs"
 )
 
 func TestMain(m *testing.M) { vmtest.Main(m, linktest.Main) }

@@ -10,7 +10,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // firstMetric plus the index of a device is the default metric of its routes. So if

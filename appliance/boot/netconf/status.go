@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"skep/appliance/base"
+	"skep/store/durable"
 )
 
 // Programs read no more name servers and search domains than this.
@@ -116,7 +116,7 @@ func (n *Network) writeResolvConf() error {
 	if n.resolv != nil && bytes.Equal(text, n.resolv) {
 		return nil
 	}
-	if err := base.ReplaceFile(n.cfg.ResolvConf, text, 0o644); err != nil {
+	if err := durable.ReplaceFile(n.cfg.ResolvConf, text, 0o644); err != nil {
 		return err
 	}
 	n.resolv = text

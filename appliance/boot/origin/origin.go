@@ -17,9 +17,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"skep/appliance/base"
+	"skep/admin/config"
 	"skep/appliance/boot/seed"
-	"skep/appliance/config"
+	"skep/store/durable"
 )
 
 const fileName = ".origin"
@@ -53,7 +53,7 @@ func (o Origin) Write(dir string) error {
 	if err != nil {
 		return err
 	}
-	return base.ReplaceFile(filepath.Join(dir, fileName), text, 0o600)
+	return durable.ReplaceFile(filepath.Join(dir, fileName), text, 0o600)
 }
 
 // Offer is what a source has.

@@ -4,9 +4,9 @@ import (
 	"reflect"
 	"testing"
 
+	"skep/admin/config"
 	"skep/appliance/boot/origin"
 	"skep/appliance/boot/seed"
-	"skep/appliance/config"
 )
 
 func offer(source, text string) origin.Offer {

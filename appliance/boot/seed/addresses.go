@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 func (n *network) address(s string) netip.Addr {

@@ -10,7 +10,7 @@ import (
 	"net/netip"
 	"strings"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // Platform is the name of a cloud or hypervisor.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // stanza is an "iface" of /etc/network/interfaces with its options.

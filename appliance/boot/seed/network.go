@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strconv"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // maxLinks limits the interfaces of a source.

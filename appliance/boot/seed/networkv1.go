@@ -9,7 +9,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // parseNetworkConfig reads cloud-init's network-config of version 1 or 2.

@@ -7,7 +7,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // deviceV2 is an interface in network-config of version 2, which is netplan's format.

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // networkData is OpenStack's network_data.json.

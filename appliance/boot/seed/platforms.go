@@ -10,7 +10,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 // aws uses version 2 of the instance metadata service, which needs a token.

@@ -14,7 +14,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 )
 
 const (

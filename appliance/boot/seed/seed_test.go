@@ -16,7 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"skep/appliance/config"
+	"skep/admin/config"
 	"skep/net/link/linktest"
 )
 

@@ -14,7 +14,8 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"skep/appliance/config"
+	"skep/admin/config"
+	"skep/store/plaintext"
 )
 
 var errForeign = errors.New("want a node file, or a #cloud-config that writes /etc/swarm.yaml")
@@ -22,7 +23,7 @@ var errForeign = errors.New("want a node file, or a #cloud-config that writes /e
 // addUserData takes what user-data or vendor-data has and the seed has not.
 func (s *Seed) addUserData(part string, data []byte) {
 	data, err := unwrap(data)
-	text := config.PlainText(data)
+	text := plaintext.Normalize(data)
 	first, _, _ := strings.Cut(string(bytes.TrimSpace(text)), "\n")
 	switch first = strings.ToLower(strings.TrimSpace(first)); {
 	case err != nil:

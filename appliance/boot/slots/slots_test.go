@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/base/needs"
 	"skep/appliance/boot/slots"
+	"skep/store/needs"
 )
 
 const a, b = slots.A, slots.B

@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-tpm/tpm2"
 	"github.com/google/go-tpm/tpm2/transport"
 
-	"skep/appliance/base/needs"
 	"skep/appliance/boot/tpm"
+	"skep/store/needs"
 )
 
 // chip is a TPM that swtpm emulates. No resource manager frees what a user leaves in it.

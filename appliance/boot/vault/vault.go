@@ -17,9 +17,9 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"skep/admin/config"
 	"skep/appliance/boot/luks"
 	"skep/appliance/boot/tpm"
-	"skep/appliance/config"
 )
 
 const (

@@ -10,11 +10,11 @@ import (
 	"syscall"
 	"testing"
 
-	"skep/appliance/base/needs"
+	"skep/admin/config"
 	"skep/appliance/boot/luks"
 	"skep/appliance/boot/tpm"
 	"skep/appliance/boot/vault"
-	"skep/appliance/config"
+	"skep/store/needs"
 )
 
 func check(t *testing.T, err error) {

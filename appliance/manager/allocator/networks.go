@@ -11,9 +11,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/net/ipam"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -175,7 +175,7 @@ func (l *land) subnets(n *object.Network) (out []swarm.IPAMConfig, err error) {
 	if o := n.Spec.IPAMOptions; o != nil {
 		for _, c := range o.Configs {
 			if other := l.overlapping(c.Subnet); other != nil {
-				return nil, base.Errorf(errdefs.ErrInvalidArgument, "subnet %s overlaps with one of network %s", c.Subnet, called(other))
+				return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "subnet %s overlaps with one of network %s", c.Subnet, called(other))
 			}
 			if c.Subnet.Addr().Is6() {
 				has[1] = true
@@ -222,7 +222,7 @@ func gateway(n *object.Network, c swarm.IPAMConfig) (netip.Addr, error) {
 		}
 	}
 	if !hosts.Contains(g) {
-		return netip.Addr{}, base.Errorf(errdefs.ErrInvalidArgument, "no matching subnet for gateway %s", g)
+		return netip.Addr{}, errkind.Errorf(errdefs.ErrInvalidArgument, "no matching subnet for gateway %s", g)
 	}
 	return g, nil
 }
@@ -266,7 +266,7 @@ func called(n *object.Network) string {
 func (l *land) vni(n *object.Network) (uint32, error) {
 	if want, ok, err := n.WantedVNI(); ok || err != nil {
 		if other := l.vnis[want]; other != nil {
-			return 0, base.Errorf(errdefs.ErrInvalidArgument, "VXLAN ID %d is in use by network %s", want, called(other))
+			return 0, errkind.Errorf(errdefs.ErrInvalidArgument, "VXLAN ID %d is in use by network %s", want, called(other))
 		}
 		return want, err
 	}
@@ -278,5 +278,5 @@ func (l *land) vni(n *object.Network) (uint32, error) {
 			return l.lastVNI, nil
 		}
 	}
-	return 0, base.Errorf(errdefs.ErrResourceExhausted, "no VXLAN ID is free")
+	return 0, errkind.Errorf(errdefs.ErrResourceExhausted, "no VXLAN ID is free")
 }

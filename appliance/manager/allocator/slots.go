@@ -3,14 +3,14 @@ package allocator
 import (
 	"slices"
 
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/meshspec"
 	"skep/store/object"
 )
 
 // allocateSlots allocates the nodes' slots in the routing mesh. Slots are allocated in
 // turn, so that remaining traffic of a removed node is not mistaken for that of a new one.
-// Nodes beyond [base.LastSlot] get none and are not part of the mesh.
+// Nodes beyond [meshspec.LastSlot] get none and are not part of the mesh.
 func (r *round) allocateSlots() {
 	taken := map[int]bool{}
 	var todo []*object.Node
@@ -31,10 +31,10 @@ func (r *round) allocateSlots() {
 		last = newest.Slot
 	}
 	for _, n := range todo {
-		if len(taken) >= base.LastSlot {
+		if len(taken) >= meshspec.LastSlot {
 			return
 		}
-		for last = last%base.LastSlot + 1; taken[last]; last = last%base.LastSlot + 1 {
+		for last = last%meshspec.LastSlot + 1; taken[last]; last = last%meshspec.LastSlot + 1 {
 		}
 		taken[last] = true
 		n = n.Clone().(*object.Node)

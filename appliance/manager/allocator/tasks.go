@@ -7,7 +7,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
+	"skep/net/endpoint"
 	"skep/store/object"
 )
 
@@ -90,7 +90,7 @@ func (r *round) taskNetworks(spec *swarm.TaskSpec, ports []swarm.PortConfig) (ou
 
 // disablesIPv6 reports whether a task turns IPv6 off on a network.
 func disablesIPv6(spec *swarm.TaskSpec, network string) bool {
-	var options base.EndpointOptions
+	var options endpoint.EndpointOptions
 	for _, n := range spec.Networks {
 		if n.Target == network {
 			options = n.DriverOpts

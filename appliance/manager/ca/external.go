@@ -18,8 +18,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/pki"
+	"skep/store/errkind"
+	"skep/store/ident"
 )
 
 const (
@@ -52,7 +53,7 @@ func (c *CA) external(cfg *swarm.CAConfig, root *x509.Certificate, current []byt
 func Reach(ctx context.Context, cfg *swarm.CAConfig, root, current []byte, which string, follows bool, own func() (tls.Certificate, error)) error {
 	certs, err := pki.ParseChain(root)
 	if err != nil {
-		return base.Errorf(errdefs.ErrInvalidArgument, "%w", err)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "%w", err)
 	}
 	e := &external{root: certs[0], urls: urls(cfg, certs[0], current), certificate: own}
 	conf, err := e.tls()
@@ -71,7 +72,7 @@ func Reach(ctx context.Context, cfg *swarm.CAConfig, root, current []byte, which
 		errs = append(errs, err)
 	}
 	if len(errs) > 0 {
-		return base.Errorf(errdefs.ErrInvalidArgument, "%w", errors.Join(errs...))
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "%w", errors.Join(errs...))
 	}
 	if which == "" {
 		return nil
@@ -114,7 +115,7 @@ func (e *external) tryRole(ctx context.Context, cluster, role string) error {
 	if err != nil {
 		return err
 	}
-	_, err = e.sign(ctx, pki.Node{ID: base.NewID(), Cluster: cluster, Role: role}, r)
+	_, err = e.sign(ctx, pki.Node{ID: ident.NewID(), Cluster: cluster, Role: role}, r)
 	return err
 }
 
@@ -270,7 +271,7 @@ func (e *external) request(ctx context.Context, req signRequest, check func(cert
 		}
 		errs = append(errs, fmt.Errorf("external CA %s: %w", u, err))
 	}
-	return nil, base.Errorf(kind, "%w", errors.Join(errs...))
+	return nil, errkind.Errorf(kind, "%w", errors.Join(errs...))
 }
 
 // tls returns the configuration with which the authority and this manager authenticate each
@@ -343,5 +344,5 @@ func parseAnswer(status int, body []byte) ([]byte, error) {
 }
 
 func errUnreachable(which string) error {
-	return base.Errorf(errdefs.ErrInvalidArgument, "there must be at least one valid, reachable external CA corresponding to the %s CA certificate", which)
+	return errkind.Errorf(errdefs.ErrInvalidArgument, "there must be at least one valid, reachable external CA corresponding to the %s CA certificate", which)
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/pki"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -227,4 +227,4 @@ func (c *CA) answer(i *issued, err error) (*wire.JoinReply, error) {
 	return reply, nil
 }
 
-func errNoSwarm() error { return base.Errorf(errdefs.ErrUnavailable, "the swarm is being set up") }
+func errNoSwarm() error { return errkind.Errorf(errdefs.ErrUnavailable, "the swarm is being set up") }

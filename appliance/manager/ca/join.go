@@ -11,10 +11,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/pki/join"
 	"skep/store"
+	"skep/store/errkind"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -75,7 +76,7 @@ func (c *CA) join(ctx context.Context, source netip.Addr, req *wire.JoinRequest,
 		// A repeated request gets the same certificate, or nothing. A copied one does, too: the
 		// certificate is useless without the key.
 		if n.Status.State != swarm.NodeStateUnknown || n.Spec.Role != role || now.Sub(n.CreatedAt) > repeatable {
-			return nil, base.Errorf(errdefs.ErrAlreadyExists, "a node with this key is already part of the swarm: it is %s", n.ID)
+			return nil, errkind.Errorf(errdefs.ErrAlreadyExists, "a node with this key is already part of the swarm: it is %s", n.ID)
 		}
 		return c.answer(c.again(ctx, snap, n, r))
 	}
@@ -88,7 +89,7 @@ func (c *CA) join(ctx context.Context, source netip.Addr, req *wire.JoinRequest,
 
 func newNode(source netip.Addr, req *wire.JoinRequest, role swarm.NodeRole, r *request) *object.Node {
 	n := &object.Node{CertRole: role, KeyHash: r.hash[:]}
-	n.ID = base.NewID()
+	n.ID = ident.NewID()
 	n.Spec = swarm.NodeSpec{Role: role, Availability: req.Availability}
 	n.Spec.Labels = map[string]string{}
 	if n.Spec.Availability == "" {
@@ -106,7 +107,7 @@ func newNode(source netip.Addr, req *wire.JoinRequest, role swarm.NodeRole, r *r
 // grant returns the role that a token gives. It compares in constant time.
 func grant(tokens swarm.JoinTokens, text string) (swarm.NodeRole, error) {
 	if _, err := join.Parse(text); err != nil {
-		return "", &tokenError{base.Errorf(errdefs.ErrInvalidArgument, "%w", err)}
+		return "", &tokenError{errkind.Errorf(errdefs.ErrInvalidArgument, "%w", err)}
 	}
 	sum := sha256.Sum256([]byte(text))
 	match := func(live string) int {
@@ -120,7 +121,7 @@ func grant(tokens swarm.JoinTokens, text string) (swarm.NodeRole, error) {
 	case manager == 1:
 		return swarm.NodeRoleManager, nil
 	}
-	return "", &tokenError{base.Errorf(errdefs.ErrPermissionDenied, "A valid join token is necessary to join this cluster")}
+	return "", &tokenError{errkind.Errorf(errdefs.ErrPermissionDenied, "A valid join token is necessary to join this cluster")}
 }
 
 // checkClock rejects nodes whose clock is so wrong that their certificate would seem invalid.
@@ -136,7 +137,7 @@ func checkClock(theirs, now time.Time) error {
 	if off < 0 {
 		word = "behind"
 	}
-	return base.Errorf(errdefs.ErrInvalidArgument,
+	return errkind.Errorf(errdefs.ErrInvalidArgument,
 		"the node's clock is %s %s the swarm's; certificates bear %s: set the clock and try again", off.Abs(), word, maxSkew)
 }
 
@@ -147,10 +148,10 @@ func checkJoin(req *wire.JoinRequest) error {
 	switch req.Availability {
 	case "", swarm.NodeAvailabilityActive, swarm.NodeAvailabilityPause, swarm.NodeAvailabilityDrain:
 	default:
-		return base.Errorf(errdefs.ErrInvalidArgument, "invalid Availability: %q", req.Availability)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "invalid Availability: %q", req.Availability)
 	}
 	if n := max(len(req.Hostname), len(req.Addr)); n > longest {
-		return base.Errorf(errdefs.ErrInvalidArgument, "a name or address of %d bytes is too long", n)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "a name or address of %d bytes is too long", n)
 	}
 	return nil
 }

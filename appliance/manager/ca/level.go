@@ -7,8 +7,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -34,7 +34,7 @@ func checkLevel(snap *store.Snapshot, n *object.Node) error {
 		return nil
 	}
 	if err := store.Begin(snap).Promotable(n); err != nil {
-		return base.Errorf(errdefs.ErrInvalidArgument, "%v, or let it join as a worker", err)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v, or let it join as a worker", err)
 	}
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/time/rate"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 const (
@@ -73,7 +73,7 @@ func (l *limiter[K]) prune(now time.Time) bool {
 }
 
 func errBusy() error {
-	return base.Errorf(errdefs.ErrResourceExhausted, "too many requests for certificates; try again in a while")
+	return errkind.Errorf(errdefs.ErrResourceExhausted, "too many requests for certificates; try again in a while")
 }
 
 // network returns the prefix of an address that counts as one source.

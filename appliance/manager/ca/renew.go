@@ -11,10 +11,10 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/pki"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -34,7 +34,7 @@ func (c *CA) Renew(ctx context.Context, from pki.Node, req *wire.RenewRequest) (
 		}
 		repeated := string(n.KeyHash) == string(r.hash[:])
 		if repeated && from.Generation >= n.Generation {
-			return nil, false, base.Errorf(errdefs.ErrInvalidArgument, "a renewal needs a new key")
+			return nil, false, errkind.Errorf(errdefs.ErrInvalidArgument, "a renewal needs a new key")
 		}
 		return n, repeated, nil
 	})
@@ -58,11 +58,11 @@ func (c *CA) Reenrol(ctx context.Context, source netip.Addr, req *wire.ReenrolRe
 	}
 	chain, err := pki.ParseChain(req.Chain)
 	if err != nil || len(chain) > maxChain {
-		return nil, base.Errorf(errdefs.ErrInvalidArgument, "the former certificate cannot be read")
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "the former certificate cannot be read")
 	}
 	if err = pki.CheckEndorsement(req.CSR, req.Signature, chain[0]); err != nil {
 		c.sources.punish(from, now)
-		return nil, base.Errorf(errdefs.ErrPermissionDenied, "enrol again: %w", err)
+		return nil, errkind.Errorf(errdefs.ErrPermissionDenied, "enrol again: %w", err)
 	}
 	i, err := c.replace(ctx, req.CSR, func(snap *store.Snapshot, r *request) (*object.Node, bool, error) {
 		return returning(snap, chain, r, now)
@@ -100,7 +100,7 @@ func (c *CA) replace(ctx context.Context, csr []byte, find func(*store.Snapshot,
 			return c.again(ctx, snap, n, r)
 		}
 		if other := byKey(snap, r.hash); other != nil && other.ID != n.ID {
-			return nil, base.Errorf(errdefs.ErrAlreadyExists, "the key is that of another node")
+			return nil, errkind.Errorf(errdefs.ErrAlreadyExists, "the key is that of another node")
 		}
 		n = n.Clone().(*object.Node)
 		n.CertRole = Role(n)
@@ -109,7 +109,7 @@ func (c *CA) replace(ctx context.Context, csr []byte, find func(*store.Snapshot,
 			return i, err
 		}
 	}
-	return nil, base.Errorf(errdefs.ErrUnavailable, "the node conflicts with other changes; try again")
+	return nil, errkind.Errorf(errdefs.ErrUnavailable, "the node conflicts with other changes; try again")
 }
 
 // standing returns the node of a certificate that was not revoked.
@@ -121,11 +121,11 @@ func standing(snap *store.Snapshot, from pki.Node) (*object.Node, error) {
 	n, ok := snap.Nodes.Get(from.ID)
 	switch {
 	case from.Cluster != c.ID:
-		return nil, base.Errorf(errdefs.ErrPermissionDenied, "Permission denied: node %s is of another swarm", from.ID)
+		return nil, errkind.Errorf(errdefs.ErrPermissionDenied, "Permission denied: node %s is of another swarm", from.ID)
 	case !ok:
-		return nil, base.Errorf(wire.ErrRemoved, "Permission denied: node %s was removed from swarm", from.ID)
+		return nil, errkind.Errorf(wire.ErrRemoved, "Permission denied: node %s was removed from swarm", from.ID)
 	case from.Generation < n.MinGeneration:
-		return nil, base.Errorf(errdefs.ErrPermissionDenied, "Permission denied: the certificate of node %s was revoked", from.ID)
+		return nil, errkind.Errorf(errdefs.ErrPermissionDenied, "Permission denied: the certificate of node %s was revoked", from.ID)
 	}
 	return n, nil
 }
@@ -138,7 +138,7 @@ func returning(snap *store.Snapshot, chain []*x509.Certificate, r *request, now 
 	}
 	who, err := former(&c.RootCA, chain, now)
 	if err != nil {
-		return nil, false, base.Errorf(errdefs.ErrPermissionDenied, "enrol again: %w", err)
+		return nil, false, errkind.Errorf(errdefs.ErrPermissionDenied, "enrol again: %w", err)
 	}
 	n, err := standing(snap, who)
 	if err != nil {
@@ -148,7 +148,7 @@ func returning(snap *store.Snapshot, chain []*x509.Certificate, r *request, now 
 	// An older certificate of a manager may have been stolen. Only the last one is
 	// accepted, or a repeated request with the key that came after it.
 	if Role(n) == swarm.NodeRoleManager && who.Generation < n.Generation && !repeated {
-		return nil, false, base.Errorf(errdefs.ErrPermissionDenied, "enrol again: it is not the last certificate of manager %s", n.ID)
+		return nil, false, errkind.Errorf(errdefs.ErrPermissionDenied, "enrol again: it is not the last certificate of manager %s", n.ID)
 	}
 	return n, repeated, nil
 }

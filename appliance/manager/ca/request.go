@@ -8,9 +8,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/pki"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -24,11 +24,11 @@ type request struct {
 func parseRequest(csr []byte) (*request, error) {
 	key, err := pki.ParseRequest(csr)
 	if err != nil {
-		return nil, base.Errorf(errdefs.ErrInvalidArgument, "%w", err)
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "%w", err)
 	}
 	der, err := x509.MarshalPKIXPublicKey(key)
 	if err != nil {
-		return nil, base.Errorf(errdefs.ErrInvalidArgument, "parse request: %w", err)
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "parse request: %w", err)
 	}
 	return &request{csr: csr, key: key, hash: sha256.Sum256(der)}, nil
 }

@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"time"
 
-	"skep/appliance/base"
 	"skep/appliance/manager/loop"
 	"skep/pki"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 // retryInterval is how long to wait after a rotation could not begin.
@@ -46,7 +47,7 @@ func (c *CA) Run(ctx context.Context) error {
 			continue
 		}
 		// During a rotation a plan looks at all nodes, and each node changes three times.
-		if err := base.Pause(ctx, time.Duration(ch.Snapshot.Nodes.Len()/100)*time.Millisecond); err != nil {
+		if err := pace.Pause(ctx, time.Duration(ch.Snapshot.Nodes.Len()/100)*time.Millisecond); err != nil {
 			return ctx.Err()
 		}
 		if err := loop.Wait(ctx, ch.Changed, s.next); err != nil {
@@ -93,7 +94,7 @@ func (c *CA) begin(ctx context.Context, cluster *object.Cluster, now time.Time) 
 	r.Forced = cfg.ForceRotate
 	cfg.SigningCACert, cfg.SigningCAKey = "", ""
 	rot := &object.RootRotation{
-		ID: base.NewID(), Phase: object.RotationTrust, Cert: next.PEM(), Key: key,
+		ID: ident.NewID(), Phase: object.RotationTrust, Cert: next.PEM(), Key: key,
 		Started: now.UnixNano(), Deadline: now.Add(trustGrace).UnixNano(),
 	}
 	switch {

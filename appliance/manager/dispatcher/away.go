@@ -9,11 +9,12 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
+	"skep/exec/taskerr"
 	"skep/net/presence"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 const (
@@ -107,7 +108,7 @@ func (t *term) answered(node string, c *clock, a presence.Answer, now time.Time)
 	}
 	if ended := endedTasks(t.cfg.Store.Snapshot(), node, a.Exited, now); len(ended) > 0 {
 		t.reports = append(t.reports, report{node: node, tasks: ended})
-		base.Signal(t.reportsReady)
+		pace.Signal(t.reportsReady)
 	}
 }
 
@@ -127,7 +128,7 @@ func endedTasks(snap *store.Snapshot, node string, exited map[string]int, now ti
 		if code == 0 {
 			s.State, s.Message = swarm.TaskStateComplete, "finished"
 		} else {
-			s.State, s.Err = swarm.TaskStateFailed, (&base.ExitError{Code: code}).Error()
+			s.State, s.Err = swarm.TaskStateFailed, (&taskerr.ExitError{Code: code}).Error()
 		}
 		ended = append(ended, wire.TaskStatus{ID: task.ID, Status: s})
 	}
@@ -146,5 +147,5 @@ func (t *term) markAway(node string, c *clock) {
 	}
 	t.cfg.Logger.Warn("a node is away and keeps its tasks", "node", node, "hostname", t.hostname(node))
 	t.reports = append(t.reports, report{node: node, state: swarm.NodeStateDisconnected, message: object.MessageAway})
-	base.Signal(t.reportsReady)
+	pace.Signal(t.reportsReady)
 }

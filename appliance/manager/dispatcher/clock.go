@@ -8,10 +8,10 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/manager/loop"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 const (
@@ -98,7 +98,7 @@ func (d *Dispatcher) Suspect(node string, dead bool) {
 		if dead {
 			t.probe(node, time.Now())
 		}
-		base.Signal(t.clocksChanged)
+		pace.Signal(t.clocksChanged)
 	}
 }
 
@@ -154,7 +154,7 @@ func (t *term) start(now time.Time) {
 			t.reports = append(t.reports, report{node: n.ID, state: swarm.NodeStateUnknown, message: message})
 		}
 	}
-	base.Signal(t.reportsReady)
+	pace.Signal(t.reportsReady)
 }
 
 // connectTime is the time for the handshakes of many nodes.
@@ -232,7 +232,7 @@ func (t *term) expire(now time.Time) (next time.Time) {
 		}
 		c.lost = time.Time{}
 		t.reports = append(t.reports, report{node: node, state: swarm.NodeStateDisconnected, message: msgLost})
-		base.Signal(t.reportsReady)
+		pace.Signal(t.reportsReady)
 	}
 	if soonest := now.Add(time.Duration(len(t.clocks)/100) * time.Millisecond); !next.IsZero() && next.Before(soonest) {
 		next = soonest // many nodes that are lost together share one check
@@ -244,7 +244,7 @@ func (t *term) expire(now time.Time) (next time.Time) {
 // watchAt has the clocks checked at a time, or before. The caller holds mu.
 func (t *term) watchAt(at time.Time) {
 	if t.nextWatch.IsZero() || at.Before(t.nextWatch) {
-		base.Signal(t.clocksChanged)
+		pace.Signal(t.clocksChanged)
 	}
 }
 
@@ -258,7 +258,7 @@ func (t *term) nodeLeft(s *session) {
 	delete(t.sessions, s.node)
 	delete(t.clocks, s.node)
 	t.reports = append(t.reports, report{node: s.node, state: swarm.NodeStateDown, message: msgGone})
-	base.Signal(t.reportsReady)
+	pace.Signal(t.reportsReady)
 }
 
 // markDown reports a node as down and ends its session. The caller holds mu.
@@ -280,7 +280,7 @@ func (t *term) markDown(node string, now time.Time) {
 		}
 	}
 	t.reports = append(t.reports, report{node: node, state: swarm.NodeStateDown, message: message})
-	base.Signal(t.reportsReady)
+	pace.Signal(t.reportsReady)
 }
 
 func (t *term) hostname(node string) string {

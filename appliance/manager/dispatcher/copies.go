@@ -3,8 +3,8 @@ package dispatcher
 import (
 	"time"
 
-	"skep/appliance/base"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 // copyTime is how long a copy is remembered after its last attempt. An agent tries every 8 s.
@@ -48,12 +48,12 @@ func (t *term) followCopies(now time.Time) {
 		case now.Sub(c.last) > copyTime:
 			delete(t.copies, node)
 			t.reports = append(t.reports, report{node: node, copyAt: new("")})
-			base.Signal(t.reportsReady)
+			pace.Signal(t.reportsReady)
 		case !c.certain && s != nil && own != nil && s.address != c.address && own.heard.After(c.first):
 			c.certain = true
 			t.cfg.Logger.Warn("refused a copy of a node", "node", node, "original", s.address, "copy", c.address)
 			t.reports = append(t.reports, report{node: node, copyAt: new(c.address)})
-			base.Signal(t.reportsReady)
+			pace.Signal(t.reportsReady)
 		}
 	}
 }

@@ -64,11 +64,11 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sync/errgroup"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/net/presence"
 	"skep/pki"
 	"skep/store"
+	"skep/store/errkind"
 )
 
 const (
@@ -268,7 +268,7 @@ func (d *Dispatcher) accept(ctx context.Context, g *errgroup.Group) error {
 }
 
 func errNotLeading() error {
-	return base.Errorf(errdefs.ErrUnavailable, "this manager does not lead the swarm")
+	return errkind.Errorf(errdefs.ErrUnavailable, "this manager does not lead the swarm")
 }
 
 // period returns the time between the heartbeats of a node.

@@ -9,11 +9,11 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/manager/endpoints"
 	"skep/appliance/wire"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 // applyTime is how long the next set of network changes waits for the node to
@@ -91,7 +91,7 @@ func (t *term) networksApplied(s *session, p *wire.NetworksApplied) {
 	t.release(released)
 	if len(changed) > 0 {
 		t.reports = append(t.reports, report{node: s.node, leaving: changed})
-		base.Signal(t.reportsReady)
+		pace.Signal(t.reportsReady)
 	}
 }
 

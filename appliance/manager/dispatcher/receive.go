@@ -8,8 +8,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
+	"skep/store/errkind"
 )
 
 // receiveLoop handles the node's messages until the session ends. Decoding grows its stack to
@@ -89,7 +89,7 @@ func (t *term) logRejected(s *session, err error) {
 // reports wait, so that a node cannot fill the manager's memory.
 func (t *term) take(s *session, r report) error {
 	if s.pending.Add(1) > maxPending {
-		return base.Errorf(errdefs.ErrResourceExhausted, "node %s reports faster than can be stored", s.node)
+		return errkind.Errorf(errdefs.ErrResourceExhausted, "node %s reports faster than can be stored", s.node)
 	}
 	done := r.done
 	r.done = func() {

@@ -11,11 +11,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/manager/restart"
 	"skep/appliance/wire"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 // batch is the most objects that are written at once.
@@ -47,7 +47,7 @@ func (t *term) report(r report) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.reports = append(t.reports, r)
-	base.Signal(t.reportsReady)
+	pace.Signal(t.reportsReady)
 }
 
 // write writes the reports, in order.

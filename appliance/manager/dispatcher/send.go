@@ -6,13 +6,13 @@ import (
 	"strconv"
 	"time"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
+	"skep/store/ident"
 )
 
 // welcome accepts a session.
 func (t *term) welcome(s *session) error {
-	welcome := &wire.Welcome{Session: base.NewID(), Period: t.nextPeriod()}
+	welcome := &wire.Welcome{Session: ident.NewID(), Period: t.nextPeriod()}
 	s.period.Store(int64(welcome.Period))
 	return s.send(&wire.Message{Welcome: welcome})
 }

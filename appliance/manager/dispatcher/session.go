@@ -13,11 +13,12 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/manager/endpoints"
 	"skep/appliance/wire"
 	"skep/pki"
+	"skep/store/errkind"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 // session is one connection of one node.
@@ -89,7 +90,7 @@ func (s *session) queue(change func(*outbox)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change(&s.out)
-	base.Signal(s.changed)
+	pace.Signal(s.changed)
 	if s.sender != nil && !s.sending {
 		s.sending = true
 		s.senders.Go(s.sender)
@@ -161,9 +162,9 @@ func (t *term) begin(s *session) error {
 	}
 	switch {
 	case m.Hello == nil:
-		err = base.Errorf(errdefs.ErrInvalidArgument, "session of node %s does not begin with a hello", s.node)
+		err = errkind.Errorf(errdefs.ErrInvalidArgument, "session of node %s does not begin with a hello", s.node)
 	case m.Hello.Protocol != wire.Protocol:
-		err = base.Errorf(errdefs.ErrInvalidArgument, "node %s speaks protocol %d, this manager %d", s.node, m.Hello.Protocol, wire.Protocol)
+		err = errkind.Errorf(errdefs.ErrInvalidArgument, "node %s speaks protocol %d, this manager %d", s.node, m.Hello.Protocol, wire.Protocol)
 	default:
 		t.logRejected(s, m.Prune())
 		s.replica, s.instance = m.Hello.Replica, m.Hello.Instance

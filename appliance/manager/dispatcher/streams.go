@@ -13,7 +13,7 @@ import (
 	"github.com/containerd/errdefs"
 	"golang.org/x/sync/errgroup"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // openTimeout is how long a node has to open a requested stream.
@@ -52,7 +52,7 @@ func (d *Dispatcher) Connect(ctx context.Context, node string) (net.Conn, error)
 // await requests the stream from the node and waits for it.
 func (t *term) await(ctx context.Context, name string, p *pairing) (net.Conn, error) {
 	if !t.invite(p.node, name) {
-		return nil, base.Errorf(errdefs.ErrUnavailable, "node %s is not available", p.node)
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "node %s is not available", p.node)
 	}
 	timer := time.NewTimer(openTimeout)
 	defer timer.Stop()
@@ -62,7 +62,7 @@ func (t *term) await(ctx context.Context, name string, p *pairing) (net.Conn, er
 	case <-t.ended:
 		return nil, errNotLeading()
 	case <-timer.C:
-		return nil, base.Errorf(errdefs.ErrUnavailable, "node %s does not answer", p.node)
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "node %s does not answer", p.node)
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
@@ -108,7 +108,7 @@ func (s *streams) pair(node, stream string, conn net.Conn) error {
 	defer s.pairing.Unlock()
 	p := s.wanted[stream]
 	if p == nil || p.node != node {
-		return base.Errorf(errdefs.ErrNotFound, "node %s opened a stream that was not requested", node)
+		return errkind.Errorf(errdefs.ErrNotFound, "node %s opened a stream that was not requested", node)
 	}
 	delete(s.wanted, stream)
 	p.conn <- conn

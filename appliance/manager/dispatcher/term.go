@@ -10,12 +10,13 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/manager/endpoints"
 	"skep/appliance/manager/loop"
 	"skep/appliance/wire"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 // term is the state of a dispatcher while its manager leads.
@@ -77,7 +78,7 @@ func (t *term) end() {
 // register makes a session the node's current one and ends the one before.
 func (t *term) register(s *session, now time.Time) error {
 	if _, ok := t.cfg.Store.Snapshot().Nodes.Get(s.node); !ok {
-		return base.Errorf(errdefs.ErrNotFound, "node %s not found", s.node)
+		return errkind.Errorf(errdefs.ErrNotFound, "node %s not found", s.node)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -88,7 +89,7 @@ func (t *term) register(s *session, now time.Time) error {
 	}
 	if original, refused := t.refuseCopy(s, now); refused {
 		// Not counted as a registration: it does not come from the node itself.
-		return base.Errorf(errdefs.ErrPermissionDenied,
+		return errkind.Errorf(errdefs.ErrPermissionDenied,
 			"node %s is connected from elsewhere (%s): another machine has the same identity, as after its data directory was copied; run \"docker swarm leave --force\" on the one that is not to be the node",
 			s.node, cmp.Or(original, "this manager"))
 	}
@@ -99,7 +100,7 @@ func (t *term) register(s *session, now time.Time) error {
 		}
 	}
 	if len(late) >= maxRegistrations {
-		return base.Errorf(errdefs.ErrResourceExhausted, "node %s exceeded rate limit count of registrations", s.node)
+		return errkind.Errorf(errdefs.ErrResourceExhausted, "node %s exceeded rate limit count of registrations", s.node)
 	}
 	t.registered[s.node] = append(late, now)
 	if old := t.sessions[s.node]; old != nil {
@@ -265,7 +266,7 @@ func (t *term) endIfRemoved(snap *store.Snapshot, node string) {
 	delete(t.registered, node)
 	delete(t.copies, node)
 	t.wake(node, func(o *outbox) {
-		o.refuse = base.Errorf(wire.ErrRemoved, "Permission denied: node %s was removed from swarm", node)
+		o.refuse = errkind.Errorf(wire.ErrRemoved, "Permission denied: node %s was removed from swarm", node)
 	})
 }
 
@@ -278,5 +279,5 @@ func (t *term) repeatReplica(snap *store.Snapshot, node string) {
 		return
 	}
 	t.reports = append(t.reports, report{node: node, replica: s.replica})
-	base.Signal(t.reportsReady)
+	pace.Signal(t.reportsReady)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
+	"skep/store/meshspec"
 	"skep/store/object"
 )
 
@@ -341,7 +341,7 @@ func (h *history) toggle(kind object.Kind, id string, create func(id string) obj
 
 // beyondMesh returns as many workers as the mesh has slots: n10, n20 and so on.
 func beyondMesh() (all []object.Object) {
-	for i := range base.LastSlot {
+	for i := range meshspec.LastSlot {
 		n := node(fmt.Sprintf("n%d0", i+1), swarm.NodeStateReady) // without a slot
 		n.Spec.Role = swarm.NodeRoleWorker
 		all = append(all, n)

@@ -21,8 +21,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/appliance/base/imagetag"
 	"skep/appliance/wire"
+	"skep/exec/imagetag"
 )
 
 // Limits for the memory that one node's images may take. Images beyond them are ignored.

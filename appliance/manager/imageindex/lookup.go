@@ -7,8 +7,8 @@ import (
 	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
 
-	"skep/appliance/base/imagetag"
 	"skep/appliance/wire"
+	"skep/exec/imagetag"
 )
 
 // Lookup returns the image with a name. If a tag means different images on different nodes,

@@ -6,8 +6,8 @@ import (
 
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/appliance/base/imagetag"
 	"skep/appliance/wire"
+	"skep/exec/imagetag"
 )
 
 func TestRelease_LeavesOneCopy(t *testing.T) {

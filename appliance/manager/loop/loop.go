@@ -20,8 +20,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -129,7 +129,7 @@ func Write(ctx context.Context, s store.Proposer, snap *store.Snapshot, c Change
 		}
 		for _, o := range window(c.Create, i, size) {
 			if t, ok := o.(*object.Task); ok && t.ID == "" {
-				t.ID = base.NewID()
+				t.ID = ident.NewID()
 			}
 			tx.Create(o)
 		}

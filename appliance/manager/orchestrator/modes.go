@@ -6,7 +6,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/manager/updater"
 	"skep/store"
 	"skep/store/object"
@@ -205,6 +204,6 @@ func (r *round) placeable(n *object.Node) bool {
 	}
 	return object.Match(r.constraints, n) && (len(p.Platforms) == 0 ||
 		slices.ContainsFunc(p.Platforms, func(want swarm.Platform) bool {
-			return base.PlatformMatches(want, n.Description.Platform)
+			return object.PlatformMatches(want, n.Description.Platform)
 		}))
 }

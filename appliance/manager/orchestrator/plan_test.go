@@ -10,10 +10,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/appliance/manager/loop"
 	"skep/appliance/manager/orchestrator"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 	"skep/store/storetest"
 )
@@ -201,7 +201,7 @@ func (s *state) apply(t *testing.T, c loop.Changes) {
 		}
 		for _, o := range c.Create {
 			if task, ok := o.(*object.Task); ok {
-				task.ID = base.NewID()
+				task.ID = ident.NewID()
 			}
 			tx.Create(o)
 		}

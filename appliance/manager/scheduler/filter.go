@@ -8,7 +8,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/store/object"
 )
 
@@ -53,7 +52,7 @@ func (d *demand) check(n *candidateNode) filter {
 // runsOn reports whether the node has one of the platforms.
 func (d *demand) runsOn(n *object.Node) bool {
 	return len(d.platforms) == 0 || slices.ContainsFunc(d.platforms, func(p swarm.Platform) bool {
-		return base.PlatformMatches(p, n.Description.Platform)
+		return object.PlatformMatches(p, n.Description.Platform)
 	})
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -114,7 +114,7 @@ func Fit(nodes []Load, want Use, platforms []swarm.Platform) (fitting []Load, er
 		fitting = append(fitting, l)
 	}
 	if len(fitting) == 0 {
-		return nil, base.Errorf(errdefs.ErrUnavailable, "%s", why.explain())
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "%s", why.explain())
 	}
 	return fitting, nil
 }

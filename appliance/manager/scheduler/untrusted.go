@@ -10,7 +10,7 @@ import (
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/base"
+	"skep/exec/taskerr"
 	"skep/store/object"
 )
 
@@ -34,13 +34,13 @@ func (m *mirror) noteTrust(t *object.Task, now time.Time) {
 	n, at := m.nodes[t.NodeID], time.Unix(0, t.AppliedAt)
 	switch {
 	case n == nil:
-	case failed(t) && base.Untrusted(t.Status.Err) && now.Sub(at) < distrust:
+	case failed(t) && taskerr.Untrusted(t.Status.Err) && now.Sub(at) < distrust:
 		d := m.demand(groupOf(t))
 		if n.untrusted == nil {
 			n.untrusted = map[string]time.Time{}
 		}
 		maps.DeleteFunc(n.untrusted, func(_ string, at time.Time) bool { return now.Sub(at) >= distrust })
-		if n.untrusted[d.image] = at; base.UntrustedName(t.Status.Err) {
+		if n.untrusted[d.image] = at; taskerr.UntrustedName(t.Status.Err) {
 			n.untrusted[d.repository] = at
 		}
 	case len(n.untrusted) > 0 && t.Status.State == swarm.TaskStateRunning:

@@ -11,7 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/agent"
-	"skep/appliance/base"
+	"skep/exec/taskerr"
 	"skep/store/object"
 )
 
@@ -152,7 +152,7 @@ func (c *controller) Wait(ctx context.Context) error {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
 	if c.b.code != 0 {
-		return &base.ExitError{Code: c.b.code}
+		return &taskerr.ExitError{Code: c.b.code}
 	}
 	return nil
 }

@@ -20,9 +20,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/store"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -77,13 +77,13 @@ func network(snap *store.Snapshot, ref string) (*object.Network, error) {
 		}
 	}
 	if errdefs.IsNotFound(err) || err == nil && n.PendingDelete {
-		return nil, base.Errorf(errdefs.ErrNotFound, "network %s not found", ref)
+		return nil, errkind.Errorf(errdefs.ErrNotFound, "network %s not found", ref)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if !n.Spec.Attachable || n.Spec.Ingress {
-		return nil, base.Errorf(errdefs.ErrPermissionDenied, "network %s not manually attachable", ref)
+		return nil, errkind.Errorf(errdefs.ErrPermissionDenied, "network %s not manually attachable", ref)
 	}
 	return n, nil
 }
@@ -94,12 +94,12 @@ func (g *Attachments) create(ctx context.Context, node string, r *wire.Attachmen
 		snap := g.store.Snapshot()
 		if old, ok := snap.StandaloneAttachments.Get(r.ID); ok {
 			if old.NodeID != node {
-				return base.Errorf(errdefs.ErrPermissionDenied, "attachment %s belongs to another node than %s", r.ID, node)
+				return errkind.Errorf(errdefs.ErrPermissionDenied, "attachment %s belongs to another node than %s", r.ID, node)
 			}
 			return nil
 		}
 		if count(snap, node) >= wire.MaxAttachments {
-			return base.Errorf(errdefs.ErrResourceExhausted, "node %s has %d containers on networks of the swarm", node, wire.MaxAttachments)
+			return errkind.Errorf(errdefs.ErrResourceExhausted, "node %s has %d containers on networks of the swarm", node, wire.MaxAttachments)
 		}
 		n, err := network(snap, r.Network)
 		if err != nil {
@@ -120,7 +120,7 @@ func (g *Attachments) create(ctx context.Context, node string, r *wire.Attachmen
 		}
 		return nil
 	}
-	return base.Errorf(errdefs.ErrUnavailable, "the attachment conflicts with other changes; try again")
+	return errkind.Errorf(errdefs.ErrUnavailable, "the attachment conflicts with other changes; try again")
 }
 
 func count(snap *store.Snapshot, node string) (n int) {
@@ -166,7 +166,7 @@ func (g *Attachments) await(ctx context.Context, id string) (*object.StandaloneA
 
 // attaching returns an error with Docker's text.
 func attaching(why string) error {
-	return base.Errorf(errdefs.ErrResourceExhausted, "attaching to network failed, make sure your network options are correct and check manager logs: %s", why)
+	return errkind.Errorf(errdefs.ErrResourceExhausted, "attaching to network failed, make sure your network options are correct and check manager logs: %s", why)
 }
 
 // List returns the attachments of a node.
@@ -212,5 +212,5 @@ func (g *Attachments) release(ctx context.Context, node string, ids []string) er
 		}
 		return nil
 	}
-	return base.Errorf(errdefs.ErrUnavailable, "the attachments conflict with other changes; try again")
+	return errkind.Errorf(errdefs.ErrUnavailable, "the attachments conflict with other changes; try again")
 }

@@ -13,10 +13,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/appliance/manager/standalone"
 	"skep/appliance/wire"
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 	"skep/store/storetest"
 )
@@ -248,7 +248,7 @@ func TestAttach_ANodeHasNotMoreThanItsShare(t *testing.T) {
 	run(t, func(w *world) {
 		w.store.Write(w.T, func(tx *store.Tx) {
 			for range wire.MaxAttachments {
-				tx.Create(&object.StandaloneAttachment{ID: base.NewID(), NodeID: "n1", Network: object.TaskNetwork{ID: "id-of-front"}})
+				tx.Create(&object.StandaloneAttachment{ID: ident.NewID(), NodeID: "n1", Network: object.TaskNetwork{ID: "id-of-front"}})
 			}
 		})
 		if _, err := w.standalone.Attach(w.Context(), "n1", request('a')); !errdefs.IsResourceExhausted(err) {

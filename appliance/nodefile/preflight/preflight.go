@@ -16,11 +16,11 @@ import (
 	"strings"
 
 	"skep/admin"
+	"skep/admin/config"
 	"skep/admin/machine"
 	"skep/appliance/boot/blockdev"
-	"skep/appliance/boot/modules"
-	"skep/appliance/config"
 	"skep/appliance/environment"
+	"skep/net/modules"
 )
 
 // Machine is what the checks need to know.

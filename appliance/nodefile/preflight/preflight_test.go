@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"skep/admin/config"
 	"skep/admin/machine"
-	"skep/appliance/config"
 	"skep/appliance/nodefile/preflight"
 )
 

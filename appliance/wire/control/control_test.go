@@ -14,11 +14,11 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/pki"
 	"skep/pki/join"
+	"skep/store/errkind"
 )
 
 func TestCall_AnswersAndRefuses(t *testing.T) {
@@ -26,7 +26,7 @@ func TestCall_AnswersAndRefuses(t *testing.T) {
 		control.Route{For: members(), Pattern: "POST /echo", Handler: control.Handle(echo)},
 		control.Route{For: []control.Class{control.Manager}, Pattern: "POST /fail", Handler: control.Handle(
 			func(context.Context, pki.Node, *ask) (*reply, error) {
-				return nil, base.Errorf(errdefs.ErrNotFound, "node x not found")
+				return nil, errkind.Errorf(errdefs.ErrNotFound, "node x not found")
 			})},
 		control.Route{For: members(), Pattern: "POST /lead", Handler: control.Handle(
 			func(context.Context, pki.Node, *ask) (*reply, error) {
@@ -83,7 +83,7 @@ func TestJoin_TrustsTheTokensRootOnly(t *testing.T) {
 
 func echoStream(ctx context.Context, _ pki.Node, r *http.Request, conn net.Conn) error {
 	if r.PathValue("id") == "no" {
-		return base.Errorf(errdefs.ErrNotFound, "stream no not found")
+		return errkind.Errorf(errdefs.ErrNotFound, "stream no not found")
 	}
 	_, err := io.Copy(conn, conn)
 	return err

@@ -15,9 +15,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/pki"
+	"skep/store/errkind"
 )
 
 const (
@@ -92,7 +92,7 @@ func (d *Dialer) locate(to wire.Peer) (string, error) {
 		to.Addr = d.cfg.Resolve(to.NodeID)
 	}
 	if to.Addr == "" {
-		return "", base.Errorf(errdefs.ErrUnavailable, "dial node %s: its address is not known", to.NodeID)
+		return "", errkind.Errorf(errdefs.ErrUnavailable, "dial node %s: its address is not known", to.NodeID)
 	}
 	return to.Addr, nil
 }
@@ -105,7 +105,7 @@ func (d *Dialer) connect(ctx context.Context, id *Identity, in *links, proto, to
 		return nil, err
 	}
 	if id.own() == nil {
-		return nil, base.Errorf(errdefs.ErrUnavailable, "dial %s: this node has no certificate", addr)
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "dial %s: this node has no certificate", addr)
 	}
 	conn, err := shake(ctx, d.cfg.Dial, in, addr, id.clientTLS(proto, to))
 	if err != nil {
@@ -320,7 +320,7 @@ var ErrUnanswered = errors.New("no answer")
 func roundTrip(conn *http.ClientConn, req *http.Request) (*http.Response, error) {
 	resp, err := conn.RoundTrip(req)
 	if err != nil {
-		return nil, base.Errorf(errdefs.ErrUnavailable, "%s %s: %w: %w", req.Method, req.URL.Path, ErrUnanswered, err)
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "%s %s: %w: %w", req.Method, req.URL.Path, ErrUnanswered, err)
 	}
 	if err := refused(resp); err != nil {
 		return nil, err

@@ -8,9 +8,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/pki"
+	"skep/store/errkind"
 )
 
 // linkKey is the key of a request's connection in its context.
@@ -78,7 +78,7 @@ func asClass(class Class, r *http.Request) *http.Request {
 func (p *Port) pass(class Class, r *http.Request) error {
 	l := linkFrom(r.Context())
 	if l == nil {
-		return base.Errorf(errdefs.ErrPermissionDenied, "the connection is not known")
+		return errkind.Errorf(errdefs.ErrPermissionDenied, "the connection is not known")
 	}
 	now, id, text := p.authorize(l), p.cfg.Identity(), r.Header.Get(helloHeader)
 	if class == Anonymous && now == Anonymous {
@@ -89,7 +89,7 @@ func (p *Port) pass(class Class, r *http.Request) error {
 	}
 	h, err := parseHeader(text)
 	if err != nil {
-		return base.Errorf(errdefs.ErrInvalidArgument, "%w", err)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "%w", err)
 	}
 	// The hello is checked first, because its error explains more.
 	if err := id.check(h, l.node); err != nil {
@@ -105,7 +105,7 @@ func (p *Port) pass(class Class, r *http.Request) error {
 // denied returns the error for a node that is not served, and has the class now.
 func denied(n pki.Node, now Class) error {
 	if now == Removed {
-		return base.Errorf(wire.ErrRemoved, "Permission denied: node %s was removed from swarm", n.ID)
+		return errkind.Errorf(wire.ErrRemoved, "Permission denied: node %s was removed from swarm", n.ID)
 	}
-	return base.Errorf(errdefs.ErrPermissionDenied, "node %s may not use this manager with its certificate", n.ID)
+	return errkind.Errorf(errdefs.ErrPermissionDenied, "node %s may not use this manager with its certificate", n.ID)
 }

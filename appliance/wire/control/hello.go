@@ -10,9 +10,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/pki"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -43,7 +43,7 @@ func (i *Identity) hello(to string) hello {
 // A worker may have an earlier epoch: it adopts the swarm's later in the session.
 func (i *Identity) check(h hello, n pki.Node) error {
 	refuse := func(format string, args ...any) error {
-		return base.Errorf(errdefs.ErrPermissionDenied, format, args...)
+		return errkind.Errorf(errdefs.ErrPermissionDenied, format, args...)
 	}
 	switch {
 	case h.Protocol != Protocol:
@@ -55,7 +55,7 @@ func (i *Identity) check(h hello, n pki.Node) error {
 	case h.To != "" && h.To != i.NodeID:
 		return refuse("this is manager %s, not %.64s", i.NodeID, h.To)
 	case h.Epoch < i.Epoch && n.Role == pki.Manager:
-		return base.Errorf(wire.ErrSuperseded, "the swarm was recovered with --force-new-cluster without node %s: run \"docker swarm leave --force\" on it and let it join again", h.From)
+		return errkind.Errorf(wire.ErrSuperseded, "the swarm was recovered with --force-new-cluster without node %s: run \"docker swarm leave --force\" on it and let it join again", h.From)
 	case h.Epoch > i.Epoch:
 		return refuse("the swarm was recovered with --force-new-cluster without manager %s: run \"docker swarm leave --force\" on it and let it join again", i.NodeID)
 	}

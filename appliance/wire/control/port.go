@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/pki"
+	"skep/store/pace"
 )
 
 const (
@@ -81,7 +81,7 @@ func (p *Port) Table() []Row { return p.table }
 // Reauthorize authorizes all open connections again, in the background, and closes those
 // whose class has changed. It is cheap enough to be called after each change of a node.
 func (p *Port) Reauthorize() {
-	base.Signal(p.reauthorize)
+	pace.Signal(p.reauthorize)
 }
 
 // Serve serves connections of ln until ctx ends, and then closes them all. It is called

@@ -11,7 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/hashicorp/raft"
 
-	"skep/appliance/base"
+	"skep/store/errkind"
 )
 
 // layer is the transport of one replica on a port. Raft addresses are node IDs.
@@ -111,7 +111,7 @@ func (p *Port) welcomeRaft(ctx context.Context, k *link, conn *tls.Conn) error {
 	}
 	err := p.cfg.Identity().answer(conn, k.node, func() error {
 		if l == nil || l.take(k) != nil {
-			return base.Errorf(errdefs.ErrUnavailable, "node %s runs no replica", p.cfg.Identity().NodeID)
+			return errkind.Errorf(errdefs.ErrUnavailable, "node %s runs no replica", p.cfg.Identity().NodeID)
 		}
 		return nil
 	})
@@ -148,7 +148,7 @@ func (p *Port) dialRaft(ctx context.Context, l *layer, to string) (net.Conn, err
 		return nil, fmt.Errorf("dial raft of node %s: %w", to, err)
 	}
 	if p.classify(k) != Manager {
-		return fail(base.Errorf(errdefs.ErrPermissionDenied, "it is no manager"))
+		return fail(errkind.Errorf(errdefs.ErrPermissionDenied, "it is no manager"))
 	}
 	if err := l.take(k); err != nil {
 		return fail(err)

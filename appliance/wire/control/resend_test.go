@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base/needs"
+	"skep/store/needs"
 )
 
 func TestLinks_SendAgainWithinASecond(t *testing.T) {

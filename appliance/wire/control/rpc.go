@@ -11,9 +11,9 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/base"
 	"skep/appliance/wire"
 	"skep/pki"
+	"skep/store/errkind"
 	"skep/store/object"
 )
 
@@ -53,12 +53,12 @@ func Handle[Req, Resp any](f func(ctx context.Context, from pki.Node, req *Req) 
 		_ = rc.SetReadDeadline(time.Now().Add(sendTime))
 		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, MaxBody))
 		if err != nil {
-			Refuse(w, base.Errorf(errdefs.ErrInvalidArgument, "read request: %w", err))
+			Refuse(w, errkind.Errorf(errdefs.ErrInvalidArgument, "read request: %w", err))
 			return
 		}
 		req := new(Req)
 		if err = object.Decode(body, req); err != nil {
-			Refuse(w, base.Errorf(errdefs.ErrInvalidArgument, "decode request: %w", err))
+			Refuse(w, errkind.Errorf(errdefs.ErrInvalidArgument, "decode request: %w", err))
 			return
 		}
 		resp, err := f(r.Context(), Caller(r.Context()), req)
@@ -94,7 +94,7 @@ func exchange(ctx context.Context, path string, req, resp any, do func(*http.Req
 		return fmt.Errorf("encode request: %w", err)
 	}
 	if len(b) > MaxBody {
-		return base.Errorf(errdefs.ErrInvalidArgument, "encode request: it has %d bytes, more than %d", len(b), MaxBody)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "encode request: it has %d bytes, more than %d", len(b), MaxBody)
 	}
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, path, bytes.NewReader(b))
 	if err != nil {

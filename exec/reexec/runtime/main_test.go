@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/base/needs"
+	"skep/store/needs"
 )
 
 // Every start of a container and every exec pays for the initialisation of

@@ -4,7 +4,7 @@
 // they can change the network without any effect on the machine.
 //
 // It needs no privileges if the kernel lets users make namespaces. Otherwise no test
-// runs, and the output says so; see skep/appliance/base/needs.
+// runs, and the output says so; see skep/store/needs.
 package linktest
 
 import (
@@ -24,8 +24,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base/needs"
 	"skep/net/link"
+	"skep/store/needs"
 )
 
 const inside = "SKEP_LINKTEST_INSIDE"

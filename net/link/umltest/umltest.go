@@ -30,7 +30,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/base/needs"
+	"skep/store/needs"
 )
 
 // Environment variables that tell the test binary which of its three roles it has.

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/base/needs"
+	"skep/store/needs"
 )
 
 // Initrd writes the first file system of a machine: a cpio archive in the format

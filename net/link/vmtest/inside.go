@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/boot/modules"
 	"skep/net/link"
 	"skep/net/link/umltest"
+	"skep/net/modules"
 )
 
 // inside is the init process: it prepares the machine and runs the tests. It does not

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/base/needs"
+	"skep/store/needs"
 )
 
 // Kernel is an unpacked kernel package.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/base/needs"
+	"skep/store/needs"
 )
 
 // bootTimeout limits how long a machine may run.

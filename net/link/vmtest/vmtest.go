@@ -22,8 +22,8 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/base/needs"
 	"skep/net/link/umltest"
+	"skep/store/needs"
 )
 
 // envInside is set for the init process inside.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/boot/modules"
 	"skep/net/link/vmtest"
+	"skep/net/modules"
 )
 
 func TestMain(m *testing.M) {

@@ -1,0 +1,10 @@
+// Package product has the names and versions that the API reports.
+package product
+
+const (
+	// Name is the name of the component in the API's version that has Skep's own version.
+	Name = "Skep"
+	// DockerVersion is the release of Docker whose API Skep speaks. The API gives it as the
+	// server's version, because clients choose their features by that number.
+	DockerVersion = "29.8.2"
+)

@@ -1,9 +1,0 @@
-package base
-
-const (
-	// Product is the name of the component in the API's version that has Skep's own version.
-	Product = "Skep"
-	// DockerVersion is the release of Docker whose API Skep speaks. The API gives it as the
-	// server's version, because clients choose their features by that number.
-	DockerVersion = "29.8.2"
-)

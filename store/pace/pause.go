@@ -1,0 +1,19 @@
+// Package pace lets loops wait, and wakes them.
+package pace
+
+import (
+	"context"
+	"time"
+)
+
+// Pause waits for d. It returns early with the cause if ctx ends first.
+func Pause(ctx context.Context, d time.Duration) error {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
