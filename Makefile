@@ -6,10 +6,10 @@ export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL WITH
 .PHONY: build clients image packages install demo test test-race test-image test-clients compare soak chaos bench lint fuzz
 
 build: ## bin/skep, static, with the program that containers start from in it
-	.ci/build
+	packaging/scripts/build
 
 clients: ## the command line for macOS and Windows in bin/clients
-	.ci/clients
+	packaging/scripts/clients
 
 packages: build ## .deb, .rpm and .tar.gz in bin
 	packaging/host/packages
@@ -18,14 +18,14 @@ install: $(if $(shell command -v go),build) ## skep and its service below PREFIX
 	packaging/host/install
 
 image: build ## the OS image, to flash, to boot over the network or from a CD
-	.ci/image "$(VERSION)"
+	packaging/scripts/image "$(VERSION)"
 
 .PHONY: release
 release: ## all that is published, signed with KEY=FILE, in bin/release
-	.ci/release
+	packaging/scripts/release
 
 demo: build ## a node, a service, a page; ctrl-C cleans up
-	.ci/demo
+	packaging/scripts/demo
 
 test: build ## all packages, real nodes, and a second of each fuzz target
 	.ci/test

@@ -25,7 +25,7 @@ import (
 func TestServer_SpeaksWithDockerOverMutualTLS(t *testing.T) {
 	docker, err := exec.LookPath("docker")
 	if err != nil {
-		needs.Missing(t, "docker is missing: put what .ci/docker-cli prints into PATH")
+		needs.Missing(t, "docker is missing: put what packaging/scripts/docker-cli prints into PATH")
 	}
 	certPEM, keyPEM, err := pki.SelfSigned([]string{"127.0.0.1"}, time.Now(), time.Hour)
 	if err != nil {

@@ -30,7 +30,7 @@ var told = []struct{ path, fields string }{
 }
 
 // TestReleased opens what each released version stored, with an object of every
-// kind, and compares what is told of it. .ci/state makes such a state.
+// kind, and compares what is told of it. packaging/scripts/state makes such a state.
 func TestReleased(t *testing.T) {
 	t.Parallel()
 	archives, err := filepath.Glob("testdata/released/*.tar.gz")

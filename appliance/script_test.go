@@ -27,7 +27,7 @@ func nodeBinary(tb testing.TB) string {
 // dockerCLI is the path of the docker command line.
 func dockerCLI(tb testing.TB) string {
 	tb.Helper()
-	out, err := exec.Command("../.ci/docker-cli").Output()
+	out, err := exec.Command("../packaging/scripts/docker-cli").Output()
 	if err != nil {
 		tb.Fatal(err)
 	}

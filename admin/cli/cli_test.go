@@ -446,7 +446,7 @@ func TestRun_StatusOfANodeInNoSwarm(t *testing.T) {
 func TestRun_MisuseEndsAsWithTheRealClient(t *testing.T) {
 	docker, err := exec.LookPath("docker")
 	if err != nil {
-		needs.Missing(t, "docker is missing: put what .ci/docker-cli prints into PATH")
+		needs.Missing(t, "docker is missing: put what packaging/scripts/docker-cli prints into PATH")
 	}
 	is, err := exec.CommandContext(t.Context(), docker, "--version").Output()
 	if err != nil || !strings.Contains(string(is), "version 28.") && !strings.Contains(string(is), "version 29.") {

@@ -28,7 +28,7 @@ func TestSwarm(t *testing.T) {
 	needs.Root(t)
 	needs.Program(t, "chromium")
 	skep := nodetest.Binary(t)
-	s := realSwarm{Swarm: nodetest.NewSwarm(t, skep, strings.TrimSpace(string(must(exec.Command("../../.ci/docker-cli").Output()))))}
+	s := realSwarm{Swarm: nodetest.NewSwarm(t, skep, strings.TrimSpace(string(must(exec.Command("../../packaging/scripts/docker-cli").Output()))))}
 	s.Form(t, "m1", "w1", "w2")
 	s.docker = s.Node(t, "m1").CLI(t, s.Docker)
 	s.docker.LoadBusybox()

@@ -18,7 +18,7 @@ func (n *node) docker(t *testing.T, stdin string, args ...string) (stdout, stder
 	t.Helper()
 	path, err := exec.LookPath("docker")
 	if err != nil {
-		needs.Missing(t, "docker is missing: put what .ci/docker-cli prints into PATH")
+		needs.Missing(t, "docker is missing: put what packaging/scripts/docker-cli prints into PATH")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()

@@ -21,7 +21,7 @@ func (n *node) terminal(t *testing.T, prompt, typed string, args ...string) (out
 	t.Helper()
 	path, err := exec.LookPath("docker")
 	if err != nil {
-		needs.Missing(t, "docker is missing: put what .ci/docker-cli prints into PATH")
+		needs.Missing(t, "docker is missing: put what packaging/scripts/docker-cli prints into PATH")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()

@@ -18,7 +18,7 @@ PATH=$SKEP_DOCKERD_PATH exec dockerd --config-file "$1/daemon.json" --data-root 
 func (n *Node) StartDockerd(tb testing.TB) {
 	tb.Helper()
 	if n.machine == nil || os.Getenv("SKEP_DOCKERD_PATH") == "" {
-		tb.Fatal("dockerd needs a machine of a Swarm, and SKEP_DOCKERD_PATH=$(.ci/dockerd)")
+		tb.Fatal("dockerd needs a machine of a Swarm, and SKEP_DOCKERD_PATH=$(packaging/scripts/dockerd)")
 	}
 	n.launch(tb, "/bin/sh", "-ec", runDockerd, "sh", n.Dir, n.Host())
 	var err error

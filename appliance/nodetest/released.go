@@ -29,7 +29,7 @@ func releasedBinary(ts *testscript.TestScript, commit string) string {
 	if exec.Command("git", "cat-file", "-e", commit).Run() != nil {
 		needs.Missing(failing(ts), "the checkout lacks the released commit %s: git fetch --unshallow", commit)
 	}
-	out, err := exec.Command("../.ci/released", commit).Output()
+	out, err := exec.Command("../packaging/scripts/released", commit).Output()
 	if err != nil {
 		ts.Fatalf("build %s: %v", commit, err)
 	}

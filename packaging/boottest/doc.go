@@ -31,5 +31,5 @@
 //	SKEP_BINARY=$PWD/bin/skep go test ./packaging/boottest -run 'TestImage|TestISO' -timeout 90m -v -args -vm
 //
 // The package needs qemu-system-x86, busybox-static, ipvsadm, iproute2, systemd and the kernel
-// that .ci/kernel unpacks. It needs neither root nor KVM. A test fails if any of this is missing.
+// that packaging/scripts/kernel unpacks. It needs neither root nor KVM. A test fails if any of this is missing.
 package boottest

@@ -57,7 +57,7 @@ func TestOthers_LiveAsWell(t *testing.T) {
 func clean(t *testing.T, script string, packages ...string) string {
 	t.Helper()
 	root := t.TempDir()
-	system := strings.TrimSpace(output(t, "../../.ci/debian", packages...))
+	system := strings.TrimSpace(output(t, "../../packaging/scripts/debian", packages...))
 	output(t, "tar", "-C", root, "-xf", system)
 	output(t, "mkdir", "-p", root+"/test", root+"/etc/systemd/system/multi-user.target.wants")
 	output(t, "cp", "testdata/"+script+".sh", root+"/test/test.sh")

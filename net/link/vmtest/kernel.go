@@ -20,7 +20,7 @@ type Kernel struct{ image, modules string }
 // Image returns the path of the kernel image.
 func (k Kernel) Image() string { return k.image }
 
-// FindKernel returns Debian's kernel for clouds, which .ci/kernel downloads once. Without
+// FindKernel returns Debian's kernel for clouds, which packaging/scripts/kernel downloads once. Without
 // it, or without QEMU, the test is skipped.
 func FindKernel(t *testing.T) Kernel {
 	t.Helper()
@@ -64,7 +64,7 @@ func (k Kernel) files(t *testing.T, names ...string) []string {
 	return list
 }
 
-// unpack returns the directory that .ci/kernel prints.
+// unpack returns the directory that packaging/scripts/kernel prints.
 func unpack(t *testing.T) string {
 	t.Helper()
 	top, err := os.Getwd()
@@ -75,9 +75,9 @@ func unpack(t *testing.T) string {
 		top = filepath.Dir(top)
 	}
 	if !needs.All() && !exists(filepath.Join(top, "bin", "kernel")) {
-		needs.Missing(t, "a kernel to boot is missing: run .ci/kernel, which downloads Debian's into bin")
+		needs.Missing(t, "a kernel to boot is missing: run packaging/scripts/kernel, which downloads Debian's into bin")
 	}
-	cmd := exec.CommandContext(t.Context(), filepath.Join(top, ".ci", "kernel"))
+	cmd := exec.CommandContext(t.Context(), filepath.Join(top, "packaging", "scripts", "kernel"))
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {

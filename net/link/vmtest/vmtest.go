@@ -12,7 +12,7 @@
 // for, all in memory. Tests are about ten times slower than outside and begin after
 // two seconds. The machine's clock counts its instructions, so the load of the host
 // does not cause timeouts, and waiting takes no time. The package needs
-// qemu-system-x86 and what .ci/kernel unpacks, but neither root nor hardware
+// qemu-system-x86 and what packaging/scripts/kernel unpacks, but neither root nor hardware
 // virtualisation. If a smaller kernel is enough, skep/net/link/umltest is faster.
 package vmtest
 
