@@ -46,13 +46,17 @@ func Binary(tb testing.TB) string {
 }
 
 var built = sync.OnceValues(func() (string, error) {
-	mod, err := exec.Command("go", "env", "GOMOD").Output()
+	top, err := needs.Top()
+	if err != nil {
+		return "", err
+	}
+	tags, err := needs.BuildTags()
 	if err != nil {
 		return "", err
 	}
 	// Each tested package builds its own binary, because packages are tested in parallel.
-	path := filepath.Join(filepath.Dir(string(mod)), "bin", "tested", filepath.Base(os.Args[0]), "skep")
-	cmd := exec.Command("go", "build", "-trimpath", "-tags", "seccomp netgo osusergo",
+	path := filepath.Join(top, "bin", "tested", filepath.Base(os.Args[0]), "skep")
+	cmd := exec.Command("go", "build", "-trimpath", "-tags", tags,
 		"-ldflags", "-s -w -linkmode external -extldflags -static", "-o", path, "skep")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=1")
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -71,10 +71,14 @@ var built = sync.OnceValues(func() (dir string, err error) {
 	if dir = os.Getenv("SKEP_TEST_BUILT"); dir != "" {
 		return dir, nil
 	}
+	tags, err := needs.BuildTags()
+	if err != nil {
+		return "", err
+	}
 	dir = buildDir()
 	for name, args := range map[string][]string{
 		"./testdata/testbox": {"CGO_ENABLED=0"},
-		"../reexec/runtime":  {"CGO_ENABLED=1", "-tags", "seccomp netgo osusergo", "-ldflags", "-s -w -linkmode external -extldflags -static"},
+		"../reexec/runtime":  {"CGO_ENABLED=1", "-tags", tags, "-ldflags", "-s -w -linkmode external -extldflags -static"},
 	} {
 		args = append(args, "-o", filepath.Join(dir, filepath.Base(name), "skep"), name)
 		cmd := exec.Command("go", append([]string{"build"}, args[1:]...)...)

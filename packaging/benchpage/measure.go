@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"time"
 )
 
@@ -87,7 +88,11 @@ func (b benchmark) run(ctx context.Context, file string) error {
 	if err != nil {
 		return err
 	}
-	build := exec.CommandContext(ctx, "go", "test", "-vet=off", "-tags", "seccomp netgo osusergo", "-c", "-o", program, "./"+b.pkg)
+	tags, err := os.ReadFile("packaging/scripts/tags")
+	if err != nil {
+		return err
+	}
+	build := exec.CommandContext(ctx, "go", "test", "-vet=off", "-tags", strings.TrimSpace(string(tags)), "-c", "-o", program, "./"+b.pkg)
 	build.Stderr = os.Stderr
 	if err = build.Run(); err != nil { // which does nothing the second time
 		return fmt.Errorf("build the tests of %s: %w", b.pkg, err)

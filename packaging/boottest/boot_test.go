@@ -58,7 +58,7 @@ var (
 func machine(t *testing.T, k vmtest.Kernel) string {
 	t.Helper()
 	self := filepath.Join(t.TempDir(), "init")
-	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-trimpath", "-tags", "netgo osusergo", "-ldflags", "-s -w", "-o", self, ".")
+	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-trimpath", "-ldflags", "-s -w", "-o", self, ".")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)

@@ -17,8 +17,12 @@ import (
 func TestRuntime_InitialisesLittle(t *testing.T) {
 	const maxPackages, maxBytes, maxAllocs = 85, 48 << 10, 330
 	needs.Libseccomp(t)
+	tags, err := needs.BuildTags()
+	if err != nil {
+		t.Fatal(err)
+	}
 	exe := filepath.Join(t.TempDir(), "skep")
-	build := exec.CommandContext(t.Context(), "go", "build", "-tags", "seccomp netgo osusergo", "-o", exe, ".")
+	build := exec.CommandContext(t.Context(), "go", "build", "-tags", tags, "-o", exe, ".")
 	build.Env = append(os.Environ(), "CGO_ENABLED=1")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build: %v: %s", err, out)

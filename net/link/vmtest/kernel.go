@@ -67,12 +67,9 @@ func (k Kernel) files(t *testing.T, names ...string) []string {
 // unpack returns the directory that packaging/scripts/kernel prints.
 func unpack(t *testing.T) string {
 	t.Helper()
-	top, err := os.Getwd()
+	top, err := needs.Top()
 	if err != nil {
 		t.Fatal(err)
-	}
-	for !exists(filepath.Join(top, "go.mod")) && top != "/" {
-		top = filepath.Dir(top)
 	}
 	if !needs.All() && !exists(filepath.Join(top, "bin", "kernel")) {
 		needs.Missing(t, "a kernel to boot is missing: run packaging/scripts/kernel, which downloads Debian's into bin")
