@@ -51,8 +51,9 @@ chaos: build ## ROUNDS (20) of faults on real nodes, and a lock of ten minutes: 
 bench: build ## the numbers, beside their peers
 	.ci/bench
 
-lint: ## the linters of .golangci.yml, pinned
-	go tool -modfile=.ci/tools.mod golangci-lint run
+lint: ## the linters of .golangci.yml, pinned; shellcheck, ESLint and tsc
+	go tool -modfile=.ci/tools.mod golangci-lint run --build-tags "$$(cat packaging/scripts/tags)"
+	.ci/lint-scripts
 
 fuzz: ## every fuzz target for FUZZTIME (10s)
 	.ci/fuzz
