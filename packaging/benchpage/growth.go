@@ -8,15 +8,16 @@ import (
 )
 
 const growthHead = "\n## Growth\n\n" +
-	"Three real managers and simulated workers, each with its own address, certificate and connection; *one run*. " +
-	"The swarm begins with services of 1,000 tasks. A large service has a task for each node; its figures are means over 30,000 tasks. The workers use the managers' cores, and leave out the few requests beside a session. " +
-	"They call a new leader directly, 1,000 at once and then 400 a second, with an agent's timeouts, and report all their tasks; the run fails if it loses its lease or replaces a task. " +
-	"The last four rows are without nodes and disk, as above.\n\n" +
+	"These figures are from *one run* with three real managers and simulated workers. Each worker has its own address, certificate and connection. " +
+	"The workers share the managers' cores, and leave out the few requests that a real worker makes outside its session.\n\n" +
+	"The swarm starts with services of 1,000 tasks. A large service has one task for each node; its figures are means over 30,000 tasks. " +
+	"After the leader is lost, the workers call the new leader directly, 1,000 at once and then 400 a second, with a real agent's timeouts, and report all their tasks. " +
+	"The run fails if the new leader loses its lease or replaces a task. The last four rows are measured without nodes or a disk, as in the table above.\n\n" +
 	"An exponent compares two neighbouring sizes. At 1, ten times the size costs ten times as much; at 0, the same. It differs by about 0.1 between runs.\n\n" +
 	"| | 1,000 nodes, 10,000 tasks | 10,000 nodes, 100,000 tasks | 10,000 nodes, 1,000,000 tasks | exponents |\n|---|---|---|---|---|\n"
 
-const changeHead = "\nThe heartbeats of 10,000 workers leave less of the cores than those of 1,000. " +
-	"Here only the change grows: both sizes take turns in the swarm of 10,000 nodes and 100,000 tasks.\n\n" +
+const changeHead = "\nThe heartbeats of 10,000 workers use more processor time than those of 1,000, which distorts the exponents above. " +
+	"In the next table only the service grows: both sizes alternate in the swarm of 10,000 nodes and 100,000 tasks.\n\n" +
 	"| | a service of 1,000 tasks | of 10,000 tasks | exponent |\n|---|---|---|---|\n"
 
 // series is one value of a benchmark at sizes that grow tenfold.
@@ -28,7 +29,7 @@ type series struct {
 }
 
 func (all runs) growth() (string, error) {
-	swarms := []string{"Growth/nodes=1000/tasks=10000 ", "Growth/nodes=10000/tasks=100000 ", "Growth/nodes=10000/tasks=1000000 "}
+	swarms := []string{smallSwarm + " ", middleSwarm + " ", largeSwarm + " "}
 	plans := []string{smallPlan + " ", middlePlan + " ", largePlan + " "}
 	snapshots := []string{"Snapshot/tasks=10000 ", "Snapshot/tasks=100000 ", "Snapshot/tasks=1000000 "}
 	bySwarm, errSwarm := all.rows([]series{

@@ -28,11 +28,15 @@ func run(ctx context.Context, runs int, again string) error {
 	if err != nil {
 		return err
 	}
+	docker, err := dockerVersion(ctx)
+	if err != nil {
+		return err
+	}
 	all, err := measure(ctx, runs, chosen)
 	if err != nil {
 		return err
 	}
-	text, err := all.page()
+	text, err := all.page(docker)
 	if err != nil {
 		return err
 	}
@@ -40,7 +44,7 @@ func run(ctx context.Context, runs int, again string) error {
 	if err != nil {
 		return err
 	}
-	if readme, err = all.withHeadline(readme); err != nil {
+	if readme, err = all.withHeadline(readme, docker); err != nil {
 		return err
 	}
 	return errors.Join(os.WriteFile("docs/performance.md", []byte(text), 0o644), os.WriteFile("README.md", readme, 0o644))

@@ -53,6 +53,7 @@ func single() []benchmark {
 		{"admin/dashboard", "^Benchmark(FirstPicture|Watching)$", "5s"},
 		{"packaging/boottest", "^BenchmarkImage$", "1x"},
 		{"appliance", "^Benchmark(LeaderLost|BusyManagers|ChangesUnderLoad)$", "1x"},
+		{"appliance", "^BenchmarkEndpointProgrammed$", "20x"},
 		{"appliance/manager/scheduler", "^BenchmarkPlan$///^tasks=1000000$", "5x"},
 		{"store", "^BenchmarkSnapshot$/^tasks=1000000$", "1x"},
 		{"appliance/manager/ca", "^BenchmarkRotation$", "1x"},

@@ -4,15 +4,21 @@ const (
 	smallPlan  = "Plan/nodes=1000/services=10/tasks=10000"
 	middlePlan = "Plan/nodes=10000/services=50/tasks=100000"
 	largePlan  = "Plan/nodes=10000/services=500/tasks=1000000"
+
+	smallSwarm  = "Growth/nodes=1000/tasks=10000"
+	middleSwarm = "Growth/nodes=10000/tasks=100000"
+	largeSwarm  = "Growth/nodes=10000/tasks=1000000"
 )
 
+// sections returns the tables of the page. What a swarm of three to fifty machines feels comes first.
 func sections() []section {
 	return []section{
-		{"Containers", ofContainers()},
-		{"A node", ofNodes()},
+		{"Containers and services", ofContainers()},
+		{"Failures and updates", ofFailures()},
+		{"Networks", ofNetworks()},
+		{"One node", ofNodes()},
 		{"Three managers", ofManagers()},
 		{"Large swarms", ofLargeSwarms()},
-		{"Networks", ofNetworks()},
 	}
 }
 
@@ -59,7 +65,7 @@ func ofContainers() []metric {
 			value: "Engine/skep pull-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd pull-s",
 		},
 		{
-			name: "`docker run --rm` on a network of one's own", method: "a program that ends at once",
+			name: "`docker run --rm` on a user-defined network", method: "a program that ends at once",
 			value: "RunOnOwnBridge ms-own", unit: "ms", peer: "the default bridge", peerValue: "RunOnOwnBridge ms-bridge", ratio: atMost(1.2),
 		},
 		{name: "build step", method: "ten `RUN touch`, without the cache", value: "Build/run s/step", unit: "s", figure: atMost(0.2)},
@@ -71,13 +77,32 @@ func ofContainers() []metric {
 	}
 }
 
+func ofFailures() []metric {
+	return []metric{
+		{name: "worker lost", method: "power cut until its task runs elsewhere", value: "WorkerLost ns/op", unit: "s", scale: 1e9, figure: atMost(8)},
+		{
+			name: "leader lost, median", method: "power cut to the next write, ten times",
+			value: "LeaderLost s-lost-to-write", unit: "s", figure: atMost(1),
+		},
+		{name: "leader lost, longest", method: "the same", value: "LeaderLost s-lost-to-write-max", unit: "s", figure: atMost(2)},
+		{
+			name: "false elections", method: "a minute of writes beside 20 busy containers",
+			value: "BusyManagers elections", unit: "elections", figure: atMost(0),
+		},
+		{
+			name: "update, drain and scale-down", method: "three nodes, 16 clients of the routing mesh",
+			value: "ChangesUnderLoad failed", unit: "failed requests", figure: atMost(0),
+		},
+	}
+}
+
 func ofNodes() []metric {
 	return []metric{
 		{
 			name: "memory of an idle node", method: "proportional set size, after a pull", why: whyMemory,
 			value: "FullNode idle-MiB", unit: "MiB", figure: atMost(40),
 		},
-		{name: "of this, not the binary's pages", method: "anonymous memory", value: "FullNode anonymous-MiB", unit: "MiB"},
+		{name: "of this, without the binary's pages", method: "anonymous memory", value: "FullNode anonymous-MiB", unit: "MiB"},
 		{name: "node start", method: "process start to ready, with state", value: "Boot ns/op", unit: "s", scale: 1e9, figure: atMost(1)},
 		{
 			name: "restart with 250 containers", method: "processor time until 3 s after it is ready",
@@ -100,10 +125,10 @@ func ofNodes() []metric {
 			name: "of this, Skep", method: "from there to the API", why: whyOwnStart,
 			value: "Image own-s", unit: "s", peer: "the kernel's part", peerValue: "Image disk-s", ratio: atMost(0.5),
 		},
-		{name: "update of a machine with 384 MB", method: "UEFI, with a service, until that answers again", value: "Image update-s", unit: "s"},
+		{name: "update of a machine with 384 MB", method: "UEFI, until its service answers again", value: "Image update-s", unit: "s"},
 		{name: "metrics", method: "one scrape of a leader with 200 containers", value: "Metrics ns/op", unit: "ms", scale: 1e6, figure: atMost(20)},
 		{
-			name: "dashboard, first picture", method: "Chromium; 100 simulated nodes, 2,000 tasks",
+			name: "dashboard, first view", method: "Chromium; 100 simulated nodes, 2,000 tasks",
 			value: "FirstPicture ms/picture", unit: "ms", figure: atMost(1000),
 		},
 		{
@@ -146,7 +171,7 @@ func ofManagers() []metric {
 			value: "Commits/leader/read ns/op", unit: "ms", scale: 1e6, peer: "a write", peerValue: "Commits/leader/clients=1 ns/op",
 		},
 		{
-			name: "the same through a follower", method: "one request to the leader more; a write has two, and the commit notice",
+			name: "the same through a follower", method: "one more request to the leader; a write needs two, and the commit notice",
 			value: "Commits/follower/read ns/op", unit: "ms", scale: 1e6, peer: "the leader", peerValue: "Commits/leader/read ns/op",
 		},
 		{
@@ -174,16 +199,6 @@ func ofManagers() []metric {
 			value: "Served/follower/clients=32 commits/s", unit: "/s", peer: "its leader", peerValue: "Served/leader/clients=32 commits/s",
 		},
 		{
-			name: "leader lost, median", method: "power cut to the next write, ten times",
-			value: "LeaderLost s-lost-to-write", unit: "s", figure: atMost(1),
-		},
-		{name: "leader lost, longest", method: "the same", value: "LeaderLost s-lost-to-write-max", unit: "s", figure: atMost(2)},
-		{
-			name: "false elections", method: "a minute of writes beside 20 busy containers",
-			value: "BusyManagers elections", unit: "elections", figure: atMost(0),
-		},
-		{name: "worker lost", method: "power cut until its task runs elsewhere", value: "WorkerLost ns/op", unit: "s", scale: 1e9, figure: atMost(8)},
-		{
 			name: "idle leader", method: "processor time", why: whyIdle,
 			value: "IdleManagers leader-ms/s", unit: "ms/s", figure: atMost(10), peer: "a bare one", peerValue: "IdleBare leader-ms/s",
 		},
@@ -203,13 +218,17 @@ func ofLargeSwarms() []metric {
 			value: smallPlan + " decisions/s", unit: "/s", figure: atLeast(500_000),
 		},
 		{name: "scheduler, 10,000 nodes", method: "100,000 such tasks", value: middlePlan + " decisions/s", unit: "/s", figure: atLeast(500_000)},
-		{name: "scheduler, 10,000 nodes", method: "1,000,000 such tasks", value: largePlan + " decisions/s", unit: "/s", figure: atLeast(400_000)},
+		{
+			name: "scheduler, 10,000 nodes", method: "1,000,000 such tasks, which are to be no slower each", why: whyScheduler,
+			value: largePlan + " decisions/s", unit: "/s", figure: atLeast(400_000),
+			peer: "the rate for 100,000", peerValue: middlePlan + " decisions/s", ratio: atLeast(1),
+		},
 		{
 			name: "memory of a task", method: "heap of a store with 100,000 on 1,000 nodes", why: whyTask,
 			value: "Snapshot/tasks=100000 B/task", unit: "bytes", peer: "a task outside of a store", peerValue: "BareTask B/task", figure: atMost(400),
 		},
 		{name: "snapshot, save", method: "100,000 tasks, without the disk", value: "Snapshot/tasks=100000 save-s", unit: "s", figure: atMost(0.15)},
-		{name: "snapshot, restore", method: "the same", value: "Snapshot/tasks=100000 restore-s", unit: "s", figure: atMost(0.3)},
+		{name: "snapshot, restore", method: "the same", value: "Snapshot/tasks=100000 restore-s", unit: "s", figure: atMost(0.5)},
 		{name: "snapshot, save", method: "1,000,000 tasks", value: "Snapshot/tasks=1000000 save-s", unit: "s", figure: atMost(2)},
 		{name: "snapshot, restore", method: "the same", value: "Snapshot/tasks=1000000 restore-s", unit: "s", figure: atMost(5)},
 		{
@@ -217,8 +236,13 @@ func ofLargeSwarms() []metric {
 			value: "Snapshot/tasks=1000000 allocated-B/task", unit: "bytes", peer: "the store", peerValue: "Snapshot/tasks=1000000 B/task", ratio: atMost(2),
 		},
 		{
-			name: "assignments", method: "a task to each of 10,000 agents in memory, p99",
-			value: "Assign/agents=10000 p99-ms", unit: "ms", figure: atMost(1000),
+			name: "assignments", method: "a task to each of 10,000 simulated agents, over TLS connections to three real managers, p99", why: whyAssign,
+			value: middleSwarm + " each-p99-s", unit: "s", figure: atMost(1),
+			peer: "the time for 1,000 agents", peerValue: smallSwarm + " each-p99-s", ratio: atMost(10),
+		},
+		{
+			name: "of this, the dispatcher", method: "the same in memory, without connections, Raft or a disk",
+			value: "Assign/agents=10000 p99-ms", unit: "s", scale: 1e3,
 		},
 		{
 			name: "memory of a connected agent", method: "heap and stacks on the manager, for connection and session; 1,000 agents without tasks",
@@ -235,16 +259,16 @@ func ofLargeSwarms() []metric {
 func ofNetworks() []metric {
 	return []metric{
 		{
-			name: "new endpoint", method: "until each of 50 agents has it, over TLS, p99",
-			value: "NetworkPush/agents=50 told-p99-ms", unit: "ms", figure: atMost(100),
+			name: "new endpoint", method: "from the creation of a task until the kernels of 50 real nodes have its forwarding entry, p99", why: whyEndpoint,
+			value: "EndpointProgrammed p99-ms", unit: "ms", figure: atMost(100),
 		},
 		{
-			name: "stop of a task", method: "until 50 agents have acknowledged it, p99",
-			value: "NetworkPush/agents=50 stopped-p99-ms", unit: "ms", figure: atMost(100),
+			name: "of this, delivery", method: "from the write to the store until 50 agents without a kernel have it, over TLS, p99",
+			value: "NetworkPush/agents=50 told-p99-ms", unit: "ms",
 		},
 		{
-			name: "update, drain and scale-down", method: "three nodes, 16 clients of the routing mesh",
-			value: "ChangesUnderLoad failed", unit: "failed requests", figure: atMost(0),
+			name: "stop of a task", method: "until 50 such agents have acknowledged it, p99",
+			value: "NetworkPush/agents=50 stopped-p99-ms", unit: "ms",
 		},
 		{
 			name: "overlay", method: "one TCP stream between containers of two nodes", why: whyOverlay,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"regexp"
 	"runtime"
 	"slices"
@@ -12,9 +13,9 @@ import (
 
 const (
 	introduction = "# Performance\n\n" +
-		"`make bench` writes this page. All nodes and clients share one machine with %d cores (%s). " +
-		"Figures and ratios are medians of %d runs, unless a method says *one run*. A ratio compares with a peer " +
-		"or a limit in the same run, and so depends less on the machine than a figure does. dockerd is Debian's.\n"
+		"`make bench` writes this page. All nodes and clients share one machine with %d cores (%s). %s " +
+		"A ratio compares Skep with a peer or a physical limit in the same run, so it depends less on the machine than a figure does. " +
+		"The peer called dockerd is Debian's Docker %s; later versions of Docker may be faster.\n"
 	usage = "\n`RUNS=1 make bench` is quicker. `AGAIN=Name make bench` repeats some benchmarks and keeps the other results. " +
 		"`BENCH=Name make bench` runs benchmarks by name, also those without a row, and only prints them.\n"
 )
@@ -52,9 +53,13 @@ func (t target) missed(v float64) bool {
 	return t.sign == "≤" && v > t.bound || t.sign == "≥" && v < t.bound
 }
 
-func (all runs) page() (string, error) {
+func (all runs) page(docker string) (string, error) {
 	var page strings.Builder
-	fmt.Fprintf(&page, introduction, runtime.NumCPU(), runtime.GOARCH, len(all))
+	method := fmt.Sprintf("Figures and ratios are medians of %d runs, unless a method says *one run*.", len(all))
+	if len(all) == 1 {
+		method = "Figures and ratios are from a single run, so those close to a target may fall on its other side in the next."
+	}
+	fmt.Fprintf(&page, introduction, runtime.NumCPU(), runtime.GOARCH, method, docker)
 	for _, s := range sections() {
 		fmt.Fprintf(&page, "\n## %s\n\n| metric | method | figure | ratio | target | met |\n|---|---|---|---|---|---|\n", s.title)
 		var reasons []string
@@ -107,7 +112,7 @@ func (m metric) row(all runs) (row string, missed bool, err error) {
 func tableRow(cells ...string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
 
 // withHeadline replaces the paragraph of the README that repeats three figures.
-func (all runs) withHeadline(readme []byte) ([]byte, error) {
+func (all runs) withHeadline(readme []byte, docker string) ([]byte, error) {
 	start, err1 := all.of("Engine/skep start-s", "Engine/dockerd start-s")
 	tasks, err2 := all.of("Engine/skep tasks=100-s", "Engine/dockerd tasks=100-s")
 	lost, err3 := all.of("LeaderLost s-lost-to-write", "")
@@ -118,7 +123,26 @@ func (all runs) withHeadline(readme []byte) ([]byte, error) {
 	if !paragraph.Match(readme) {
 		return nil, errors.New("README.md has no paragraph that begins with **Speed.**")
 	}
-	return paragraph.ReplaceAllLiteral(readme, fmt.Appendf(nil, "**Speed.** A container starts in %.2f of dockerd's time, and a service of 100 tasks in %.2f. "+
-		"A swarm that loses its leader takes changes again after %s s. [Performance](docs/performance.md) has the methods.",
-		median(start), median(tasks), number(median(lost)))), nil
+	return paragraph.ReplaceAllLiteral(readme, fmt.Appendf(nil, "**Speed.** A container starts %s with Docker %s, and a service of 100 tasks %s with its swarm mode. "+
+		"A swarm that loses its leader accepts changes again after %.1f s. [Performance](docs/performance.md) has the methods and the missed targets.",
+		spoken(median(start)), docker, spoken(median(tasks)), median(lost))), nil
+}
+
+// spoken says a ratio of two times in words: 0.17 is "six times faster than".
+func spoken(ratio float64) string {
+	times, comparison := 1/ratio, "faster than"
+	if ratio > 1 {
+		times, comparison = ratio, "slower than"
+	}
+	words := []string{2: "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten"}
+	switch n := int(math.Round(times)); {
+	case times < 1.05:
+		return "as fast as"
+	case times < 2:
+		return fmt.Sprintf("%.1f times %s", times, comparison)
+	case n < len(words):
+		return words[n] + " times " + comparison
+	default:
+		return fmt.Sprintf("%d times %s", n, comparison)
+	}
 }

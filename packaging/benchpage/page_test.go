@@ -32,3 +32,17 @@ func TestSeries_HasTheExponents(t *testing.T) {
 		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }
+
+func TestSpoken_SaysARatioInWords(t *testing.T) {
+	for ratio, want := range map[float64]string{
+		0.17: "six times faster than",
+		0.05: "20 times faster than",
+		0.7:  "1.4 times faster than",
+		1:    "as fast as",
+		3:    "three times slower than",
+	} {
+		if got := spoken(ratio); got != want {
+			t.Errorf("%v: got %q, want %q", ratio, got, want)
+		}
+	}
+}
