@@ -101,9 +101,9 @@ func TestDocs_LimitsAreTheCodes(t *testing.T) {
 		code += text
 	}
 	for name, row := range map[string]string{
-		"maxSecret": "data of a secret", "maxConfig": "data of a config", "MaxSpec": "description, as a whole",
-		"maxText": "an argument or a variable", "maxPairs": "of another map", "maxElements": "such as variables",
-		"maxIngressPorts": "on all nodes", "KeptPorts": "own addresses", "LastSlot": "answer on published ports", "MaxBody": "but for images",
+		"maxSecret": "Size of a secret", "maxConfig": "Size of a config", "MaxSpec": "volume or other object",
+		"maxText": "an argument or a variable", "maxPairs": "except a container's ports", "maxElements": "such as variables",
+		"maxIngressPorts": "on all nodes", "KeptPorts": "the client's address", "LastSlot": "answer on published ports", "MaxBody": "except for images",
 	} {
 		var sizes []string // there may be others of that name
 		for _, m := range regexp.MustCompile(`(?m)^(?:const)?\s*`+name+`\s*= (.*?)\s*(?://.*)?$`).FindAllStringSubmatch(code, -1) {
