@@ -115,7 +115,7 @@ func (n *node) Configure(ctx context.Context, c *config.Config) error {
 	if n.unlocked.Load() { // before that the kernel may lack the modules that have the settings
 		hosts, registries := registryHosts(c.Registries)
 		policy, keys := trustPolicy(c.Images.Trust)
-		n.images.Configure(hosts, policy)
+		n.transfers.Configure(hosts, policy)
 		n.membership.Refresh()
 		n.keepUnlockKey()
 		failed = append(failed, sysctls, registries, keys)

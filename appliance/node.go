@@ -38,6 +38,7 @@ import (
 	"skep/exec/containers"
 	"skep/exec/embedded"
 	"skep/exec/images"
+	"skep/exec/images/transfer"
 	"skep/exec/shim"
 	"skep/exec/tasks"
 	"skep/exec/volumes"
@@ -71,6 +72,7 @@ type node struct {
 	network    network
 	imageIndex *imageindex.Index
 	images     *images.Store
+	transfers  *transfer.Service
 	volumes    *volumes.Store
 	standalone *standalone.Client
 	containers *containers.Engine
@@ -322,18 +324,21 @@ func (n *node) openImages(context.Context) (err error) {
 	policy, _ := trustPolicy(n.cfg.Images.Trust)
 	n.imageIndex = n.newImageIndex()
 	n.images, err = images.Open(images.Config{
-		Source:     imageshare.NewClient(imageshare.ClientConfig{Dialer: n.membership.Dialer(), Leader: n.membership.Leader}),
-		Dir:        n.dir.join("images"),
-		Registries: hosts,
-		Trust:      policy,
-		Hello:      func() string { return "/proc/self/exe" }, // also when its path holds a newer one
-		InUse:      n.usersOf,
-		Publish:    n.journal.Publish,
-		Logger:     n.logger.With("part", "images"),
+		Dir:     n.dir.join("images"),
+		Hello:   func() string { return "/proc/self/exe" }, // also when its path holds a newer one
+		InUse:   n.usersOf,
+		Publish: n.journal.Publish,
+		Logger:  n.logger.With("part", "images"),
 	})
 	if err != nil {
 		return err
 	}
+	n.transfers = transfer.New(n.images, transfer.Config{
+		Source:     imageshare.NewClient(imageshare.ClientConfig{Dialer: n.membership.Dialer(), Leader: n.membership.Leader}),
+		Registries: hosts,
+		Trust:      policy,
+		Logger:     n.logger.With("part", "images"),
+	})
 	n.volumes, err = volumes.Open(volumes.Config{Dir: n.dir.join("volumes"), Publish: n.journal.Publish, Logger: n.logger.With("part", "volumes")})
 	return err
 }
@@ -352,7 +357,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		ExeReady:              n.exeReady,
 		CgroupParent:          n.cgroup(),
 		Images:                n.images,
-		Admit:                 n.images.Admit,
+		Admit:                 n.transfers.Admit,
 		Networks:              n.network.plane,
 		LocalNetworks:         n.network.own,
 		StandaloneAttachments: n.standalone,
@@ -368,7 +373,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 	}
 	n.tasks = &tasks.Executor{
 		Containers: n.containers,
-		Images:     taskImages{watchedImages{n.images, &n.pulls, taskPullTime}},
+		Images:     taskImages{watchedImages{n.images, n.transfers, &n.pulls, taskPullTime}},
 		Logs:       n.containers,
 		Resources:  n.host.generic,
 		Description: func(context.Context) (swarm.NodeDescription, error) {
@@ -435,7 +440,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		Containers:       n.containers,
 		Builder:          n.builder,
 		Files:            n.containers,
-		Images:           watchedImages{n.images, &n.pulls, userPullTime},
+		Images:           watchedImages{n.images, n.transfers, &n.pulls, userPullTime},
 		Volumes:          n.volumes,
 		NamedVolumes:     n.serviceVolumes,
 		Networks:         n.network.plane,
@@ -453,8 +458,8 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		Events:           n.journal,
 		Connect:          n.membership.Connect,
 		Trust:            n.checkTrust,
-		ResolveImage:     n.images.Resolve,
-		TaggedAt:         n.images.TaggedAt,
+		ResolveImage:     n.transfers.Resolve,
+		TaggedAt:         n.transfers.TaggedAt,
 		LocalExecOnly:    n.cfg.Admin.LocalExecOnly,
 		Version:          Version,
 		Logger:           n.logger.With("part", "api"),
@@ -571,7 +576,7 @@ func (n *node) usersOf(imageID string) []images.User {
 // preload loads the images that the node file names, unless they are here already.
 func (n *node) preload(ctx context.Context) error {
 	for _, path := range n.cfg.Images.Preload {
-		if err := n.images.LoadDir(ctx, path); err != nil {
+		if err := n.transfers.LoadDir(ctx, path); err != nil {
 			// The node works without them. Tasks that need them report it.
 			n.logger.ErrorContext(ctx, "could not preload images", "path", path, "err", err)
 		}

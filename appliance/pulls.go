@@ -14,6 +14,7 @@ import (
 
 	"skep/admin/problems"
 	"skep/exec/images"
+	"skep/exec/images/transfer"
 )
 
 const (
@@ -87,9 +88,11 @@ func (p *pulls) list(now time.Time, has func(image string) bool) (all []problems
 	return all
 }
 
-// watchedImages is the image store, with failed pulls recorded for a time.
+// watchedImages joins the image store and its transfers for the API and for tasks. It records
+// failed pulls for a time.
 type watchedImages struct {
 	*images.Store
+	*transfer.Service
 	pulls *pulls
 	lasts time.Duration
 }

@@ -50,7 +50,7 @@ func trustKeys(m config.Material, position int) ([]trust.Key, error) {
 
 // checkTrust returns this node's decision about an image.
 func (n *node) checkTrust(ctx context.Context, ref string, auth *registry.AuthConfig) (engine.TrustDecision, error) {
-	d, err := n.images.CheckTrust(ctx, ref, auth)
+	d, err := n.transfers.CheckTrust(ctx, ref, auth)
 	return engine.TrustDecision{Image: ref, Node: n.host.hostname, Trusted: d.Trusted, Rule: d.Rule, Reason: d.Reason}, err
 }
 

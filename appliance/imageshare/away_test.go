@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"skep/exec/images"
+	"skep/exec/images/transfer"
 	"skep/exec/imagetag"
 )
 
@@ -40,7 +40,7 @@ func TestPull_TellsThatNoNodeHasTheImage(t *testing.T) {
 	pinned := s.ref + "@" + s.digest("own").String()
 	s.gone("w1")
 	for _, ref := range []string{pinned, s.ref} {
-		if err := s.node("w2").Pull(t.Context(), ref, "", nil, nil); !errors.Is(err, images.ErrOnNoNode) {
+		if err := s.node("w2").Pull(t.Context(), ref, "", nil, nil); !errors.Is(err, transfer.ErrOnNoNode) {
 			t.Errorf("%s: %v", ref, err)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"skep/appliance/imageshare"
-	"skep/exec/images"
+	"skep/exec/images/transfer"
 )
 
 // imageSize is that of the image in the benchmarks, in four layers.
@@ -38,7 +38,7 @@ func BenchmarkFetch(b *testing.B) {
 		b.SetBytes(imageSize)
 		for b.Loop() {
 			for _, l := range p.layers {
-				fetch(b, client, images.Query{Image: p.target, Digest: l})
+				fetch(b, client, transfer.Query{Image: p.target, Digest: l})
 			}
 		}
 	})
@@ -56,7 +56,7 @@ func BenchmarkFetch(b *testing.B) {
 }
 
 // fetch gets a blob and writes it to a file.
-func fetch(b *testing.B, c *imageshare.Client, q images.Query) {
+func fetch(b *testing.B, c *imageshare.Client, q transfer.Query) {
 	b.Helper()
 	part, err := c.Blob(b.Context(), q)
 	if err != nil {

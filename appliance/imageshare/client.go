@@ -16,7 +16,7 @@ import (
 
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
-	"skep/exec/images"
+	"skep/exec/images/transfer"
 	"skep/store/errkind"
 	"skep/store/pace"
 )
@@ -46,7 +46,7 @@ type Client struct {
 	slots chan struct{} // one in it for each blob that is being read
 }
 
-var _ images.Source = (*Client)(nil)
+var _ transfer.Source = (*Client)(nil)
 
 // NewClient returns a client.
 func NewClient(cfg ClientConfig) *Client {
@@ -54,7 +54,7 @@ func NewClient(cfg ClientConfig) *Client {
 }
 
 // Resolve returns the image that has the given name in the swarm.
-func (c *Client) Resolve(ctx context.Context, name string) (images.Found, error) {
+func (c *Client) Resolve(ctx context.Context, name string) (transfer.Found, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookupWait)
 	defer cancel()
 	a, err := c.lookup(ctx, name)
@@ -62,13 +62,13 @@ func (c *Client) Resolve(ctx context.Context, name string) (images.Found, error)
 		a, err = c.lookup(ctx, name)
 	}
 	if err != nil {
-		return images.Found{}, err
+		return transfer.Found{}, err
 	}
 	d := a.Image.Descriptor
 	if err := d.Digest.Validate(); err != nil {
-		return images.Found{}, fmt.Errorf("image %s: digest of its manifest: %w", name, err)
+		return transfer.Found{}, fmt.Errorf("image %s: digest of its manifest: %w", name, err)
 	}
-	return images.Found{Descriptor: d, Platforms: a.Image.Platforms, Vouched: a.Vouched}, nil
+	return transfer.Found{Descriptor: d, Platforms: a.Image.Platforms, Vouched: a.Vouched}, nil
 }
 
 func (c *Client) lookup(ctx context.Context, name string) (a *Answer, err error) {
@@ -94,14 +94,14 @@ func (c *Client) withLeader(f func(leader wire.Peer) error) error {
 }
 
 // Blob requests a blob from the leader. It waits while this node reads [maxPerNode] others.
-func (c *Client) Blob(ctx context.Context, q images.Query) (images.Part, error) {
+func (c *Client) Blob(ctx context.Context, q transfer.Query) (transfer.Part, error) {
 	if err := errors.Join(q.Image.Validate(), q.Digest.Validate()); err != nil {
-		return images.Part{}, errkind.Errorf(errdefs.ErrInvalidArgument, "blob %q of image %q: %v", q.Digest, q.Image, err)
+		return transfer.Part{}, errkind.Errorf(errdefs.ErrInvalidArgument, "blob %q of image %q: %v", q.Digest, q.Image, err)
 	}
 	select {
 	case c.slots <- struct{}{}:
 	case <-ctx.Done():
-		return images.Part{}, context.Cause(ctx)
+		return transfer.Part{}, context.Cause(ctx)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	end := sync.OnceFunc(func() {
@@ -117,18 +117,18 @@ func (c *Client) Blob(ctx context.Context, q images.Query) (images.Part, error) 
 	}
 	if err != nil {
 		end()
-		return images.Part{}, fmt.Errorf("get blob %s: %w", q.Digest, err)
+		return transfer.Part{}, fmt.Errorf("get blob %s: %w", q.Digest, err)
 	}
 	part.Body = &body{ReadCloser: part.Body, end: end}
 	return part, nil
 }
 
-func (c *Client) blob(ctx context.Context, q images.Query) (images.Part, error) {
+func (c *Client) blob(ctx context.Context, q transfer.Query) (transfer.Part, error) {
 	query := url.Values{"image": {q.Image.String()}, "avoid": q.Avoid}
 	u := url.URL{Path: "/blobs/" + q.Digest.String(), RawQuery: query.Encode()}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
-		return images.Part{}, err
+		return transfer.Part{}, err
 	}
 	if q.Offset > 0 {
 		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", q.Offset))
@@ -139,7 +139,7 @@ func (c *Client) blob(ctx context.Context, q images.Query) (images.Part, error) 
 		return err
 	})
 	if err != nil {
-		return images.Part{}, err
+		return transfer.Part{}, err
 	}
 	part, err := partOf(resp, q)
 	if err != nil {
@@ -161,8 +161,8 @@ func (b *body) Close() error {
 }
 
 // partOf returns the part of the blob that a response has, without its body.
-func partOf(resp *http.Response, q images.Query) (images.Part, error) {
-	part := images.Part{From: resp.Header.Get(holderHeader)}
+func partOf(resp *http.Response, q transfer.Query) (transfer.Part, error) {
+	part := transfer.Part{From: resp.Header.Get(holderHeader)}
 	switch {
 	case resp.StatusCode == http.StatusPartialContent && q.Offset > 0:
 		start, size, err := contentRange(resp.Header.Get("Content-Range"))

@@ -21,7 +21,6 @@ import (
 	"skep/appliance/imageshare"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
-	"skep/exec/images"
 )
 
 func TestShare_ImageOfOneNodeIsEveryNodes(t *testing.T) {
@@ -280,12 +279,12 @@ func TestShare_LayerThatIsHereIsFetchedOnlyToGoOn(t *testing.T) {
 
 func TestShare_HelloOfAnotherVersion(t *testing.T) {
 	s := newSwarm(t)
-	binary := func(content string) func(*images.Config) {
+	binary := func(content string) func(*options) {
 		path := filepath.Join(t.TempDir(), "skep")
 		if err := os.WriteFile(path, bytes.Repeat([]byte(content), 10_000), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		return func(c *images.Config) { c.Hello = func() string { return path } }
+		return func(c *options) { c.Hello = func() string { return path } }
 	}
 	old, next := s.add("m2", binary("old")), s.add("w1", binary("new"))
 	found, err := old.Distribution(t.Context(), "skep/hello", nil)
@@ -323,7 +322,7 @@ func TestShare_DistributionAsksTheSwarmBeforeTheRegistry(t *testing.T) {
 	host := strings.TrimPrefix(registry.URL, "http://")
 	theirs := digest.FromString(`{"schemaVersion":2,"manifests":[]}`)
 	s := newSwarm(t)
-	reach := func(c *images.Config) { c.Transport = http.DefaultTransport }
+	reach := func(c *options) { c.transfers.Transport = http.DefaultTransport }
 	w1, m2 := s.add("w1"), s.add("m2", reach)
 	p := paint(t, "app:1", 1000)
 	w1.load(t, p)

@@ -12,7 +12,6 @@ import (
 	ggcr "github.com/google/go-containerregistry/pkg/registry"
 	"github.com/opencontainers/go-digest"
 
-	"skep/exec/images"
 	"skep/exec/imagetag"
 )
 
@@ -53,7 +52,7 @@ func (s *names) node(id string) *node {
 	if n := s.nodes[id]; n != nil {
 		return n
 	}
-	return s.add(id, func(c *images.Config) { c.Transport = s })
+	return s.add(id, func(c *options) { c.transfers.Transport = s })
 }
 
 func (s *names) must(err error) {

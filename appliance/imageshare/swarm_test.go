@@ -32,6 +32,7 @@ import (
 	"skep/appliance/wire/control"
 	"skep/appliance/wire/control/controltest"
 	"skep/exec/images"
+	"skep/exec/images/transfer"
 	"skep/pki"
 	"skep/store/needs"
 )
@@ -57,9 +58,16 @@ type swarm struct {
 	broken  map[string]func(http.Handler) http.Handler
 }
 
+// options configure a node's store and its transfers.
+type options struct {
+	images.Config
+	transfers transfer.Config
+}
+
 // node is one node of it.
 type node struct {
 	*images.Store
+	*transfer.Service
 	id, path string
 	dialer   *control.Dialer
 	dial     func() *control.Dialer // another one
@@ -132,7 +140,7 @@ func (s *swarm) leader() (wire.Peer, error) { return s.m1, nil }
 func caller(ctx context.Context) string { return control.Caller(ctx).ID }
 
 // add starts a node.
-func (s *swarm) add(id string, change ...func(*images.Config)) *node {
+func (s *swarm) add(id string, change ...func(*options)) *node {
 	s.tb.Helper()
 	n := &node{id: id, path: filepath.Join(s.tb.TempDir(), id)}
 	identity := s.certs.Worker(s.tb, id, 1)
@@ -145,18 +153,19 @@ func (s *swarm) add(id string, change ...func(*images.Config)) *node {
 		return d
 	}
 	n.dialer = n.dial()
-	c := images.Config{
-		Dir: n.path, Transport: down{}, Logger: s.log,
+	c := options{Config: images.Config{Dir: n.path, Logger: s.log}}
+	c.transfers = transfer.Config{
+		Transport: down{}, Logger: s.log,
 		Source: imageshare.NewClient(imageshare.ClientConfig{Dialer: n.dialer, Leader: s.leader}),
 	}
 	for _, f := range change {
 		f(&c)
 	}
-	store, err := images.Open(c)
+	store, err := images.Open(c.Config)
 	if err != nil {
 		s.tb.Fatal(err)
 	}
-	n.Store = store
+	n.Store, n.Service = store, transfer.New(store, c.transfers)
 	s.nodes[id] = n
 	return n
 }

@@ -22,6 +22,8 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/jsonstream"
+	"github.com/moby/moby/api/types/registry"
 
 	"skep/exec/buildspec"
 	"skep/exec/images"
@@ -46,11 +48,18 @@ type Containers interface {
 	Commit(ctx context.Context, ref string, mountPoints []string, w io.Writer) error
 }
 
+// Puller pulls base images into the store, and applies the trust policy to them.
+type Puller interface {
+	PullForUse(ctx context.Context, ref, platform string, auth *registry.AuthConfig, progress func(jsonstream.Message)) error
+	Admit(ctx context.Context, ref, id string) error
+}
+
 // Config is what a Builder needs. All of it is required.
 type Config struct {
 	// Dir has the cache's records and mounts, and the files of running builds.
 	Dir        string
 	Images     *images.Store
+	Puller     Puller
 	Containers Containers
 	Logger     *slog.Logger
 }

@@ -20,6 +20,7 @@ import (
 	"skep/exec/builder"
 	"skep/exec/buildspec"
 	"skep/exec/images"
+	"skep/exec/images/transfer"
 	"skep/exec/layers"
 	"skep/exec/rootfs"
 	"skep/store/needs"
@@ -47,7 +48,8 @@ func newFixture(t *testing.T) *fixture {
 		t.Fatal(err)
 	}
 	logger := slog.New(slog.NewTextHandler(t.Output(), nil))
-	return &fixture{Builder: builder.Open(t.Context(), builder.Config{Dir: t.TempDir(), Images: store, Logger: logger}), store: store}
+	c := builder.Config{Dir: t.TempDir(), Images: store, Puller: transfer.New(store, transfer.Config{}), Logger: logger}
+	return &fixture{Builder: builder.Open(t.Context(), c), store: store}
 }
 
 // build takes names and contents of files. It returns the config and the files of the image, or
@@ -196,7 +198,7 @@ func TestBuild_PullsItsBaseIfItIsMissingOrAskedTo(t *testing.T) {
 		pull         bool
 	}{{"/one", "[/one]", false}, {"/two", "[/one]", false}, {"/two", "[/two]", true}} {
 		maker.build(t, "Dockerfile", "FROM scratch\nCOPY Dockerfile "+tt.pushed)
-		if err := maker.store.Push(t.Context(), name, nil, nil); err != nil {
+		if err := transfer.New(maker.store, transfer.Config{}).Push(t.Context(), name, nil, nil); err != nil {
 			t.Fatal(err)
 		}
 		user.pull = tt.pull

@@ -37,7 +37,7 @@ func (j *job) openImage(ctx context.Context, ref string) (*images.Draft, error) 
 	}
 	d, err := j.work.Open(ctx, ref)
 	if errdefs.IsNotFound(err) || err == nil && (j.req.Pull || foreign(d)) {
-		if err = j.cfg.Images.PullForUse(ctx, ref, "", credentials(j.req.Auths, ref), j.progress); err != nil {
+		if err = j.cfg.Puller.PullForUse(ctx, ref, "", credentials(j.req.Auths, ref), j.progress); err != nil {
 			return nil, err
 		}
 		d, err = j.work.Open(ctx, ref)
@@ -49,7 +49,7 @@ func (j *job) openImage(ctx context.Context, ref string) (*images.Draft, error) 
 		return nil, invalid("image %s is for %s, this node is %s", ref, d.Architecture, thisPlatform().Architecture)
 	}
 	j.opened[ref] = d
-	return d, j.cfg.Images.Admit(ctx, ref, d.Origin)
+	return d, j.cfg.Puller.Admit(ctx, ref, d.Origin)
 }
 
 // credentials returns those for the registry of an image, or nil. Their keys are hosts or URLs.

@@ -22,7 +22,6 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"golang.org/x/crypto/bcrypt"
 
-	"skep/exec/images"
 	registries "skep/exec/registry"
 	"skep/store/needs"
 )
@@ -127,8 +126,8 @@ func tryCredentials(t *testing.T, kind string, guard func(http.Handler) http.Han
 	if err := n.Push(t.Context(), host+"/other:1", &good, nil); err != nil {
 		t.Errorf("push with credentials: %v", err)
 	}
-	m := open(t, func(c *images.Config) {
-		c.Registries = []registries.Host{{Host: host, Username: "u", Password: "p"}}
+	m := open(t, func(c *options) {
+		c.transfers.Registries = []registries.Host{{Host: host, Username: "u", Password: "p"}}
 	})
 	if err := m.Pull(t.Context(), host+"/other:1", "", &registry.AuthConfig{}, nil); err != nil {
 		t.Errorf("pull with the node file's credentials: %v", err)

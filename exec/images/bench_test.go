@@ -11,6 +11,7 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 
 	"skep/exec/images"
+	"skep/exec/images/transfer"
 )
 
 // BenchmarkRootfs is what every start of a container asks of the store.
@@ -26,7 +27,7 @@ func BenchmarkRootfs(b *testing.B) {
 				b.Fatal(err)
 			}
 			archive := saved(b, "x:1", image(b, runtime.GOARCH, all...))
-			if err := s.Load(b.Context(), bytes.NewReader(archive), nil); err != nil {
+			if err := transfer.New(s, transfer.Config{}).Load(b.Context(), bytes.NewReader(archive), nil); err != nil {
 				b.Fatal(err)
 			}
 			b.ReportAllocs()

@@ -28,19 +28,27 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/exec/images"
+	"skep/exec/images/transfer"
 	"skep/store/needs"
 )
+
+// options configure a node's store and its transfers.
+type options struct {
+	images.Config
+	transfers transfer.Config
+}
 
 // node is a store with what it told.
 type node struct {
 	*images.Store
+	*transfer.Service
 	dir    string
 	mu     sync.Mutex
 	events []events.Message
 	users  map[string][]images.User
 }
 
-func open(t *testing.T, change ...func(*images.Config)) *node {
+func open(t *testing.T, change ...func(*options)) *node {
 	t.Helper()
 	needs.Root(t)
 	n := &node{dir: filepath.Join(t.TempDir(), "images"), users: map[string][]images.User{}}
@@ -48,9 +56,9 @@ func open(t *testing.T, change ...func(*images.Config)) *node {
 	return n
 }
 
-func (n *node) reopen(t *testing.T, change ...func(*images.Config)) {
+func (n *node) reopen(t *testing.T, change ...func(*options)) {
 	t.Helper()
-	c := images.Config{
+	c := options{Config: images.Config{
 		Dir:    n.dir,
 		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 		InUse: func(id string) []images.User {
@@ -63,15 +71,16 @@ func (n *node) reopen(t *testing.T, change ...func(*images.Config)) {
 			defer n.mu.Unlock()
 			n.events = append(n.events, m)
 		},
-	}
+	}}
 	for _, f := range change {
 		f(&c)
 	}
-	s, err := images.Open(c)
+	s, err := images.Open(c.Config)
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.Store = s
+	c.transfers.Logger = c.Logger
+	n.Store, n.Service = s, transfer.New(s, c.transfers)
 }
 
 // Has says whether an image can be used.

@@ -8,17 +8,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"skep/exec/images"
 )
 
-func withHello(t *testing.T, content string) func(*images.Config) {
+func withHello(t *testing.T, content string) func(*options) {
 	t.Helper()
 	binary := filepath.Join(t.TempDir(), "skep")
 	if err := os.WriteFile(binary, []byte(content), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	return func(c *images.Config) { c.Hello = func() string { return binary } }
+	return func(c *options) { c.Hello = func() string { return binary } }
 }
 
 func TestHelloIsMadeOnDemand(t *testing.T) {
@@ -59,7 +57,7 @@ func TestHelloIsMadeOnDemand(t *testing.T) {
 // The path under which a node knows its own binary is a magic link.
 func TestHello_IsTheRunningBinary(t *testing.T) {
 	const self = "/proc/self/exe"
-	n := open(t, func(c *images.Config) { c.Hello = func() string { return self } })
+	n := open(t, func(c *options) { c.Hello = func() string { return self } })
 	fs, err := n.Rootfs(t.Context(), "skep/hello")
 	if err != nil {
 		t.Fatal(err)

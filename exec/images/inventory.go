@@ -2,7 +2,9 @@ package images
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"os"
 	"slices"
@@ -11,8 +13,11 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+	"golang.org/x/sys/unix"
 
+	"skep/exec/images/catalog"
 	"skep/exec/layers"
+	"skep/store/errkind"
 )
 
 // SharedImage is an image that other nodes can fetch from this one: all its blobs are in
@@ -31,7 +36,7 @@ type SharedImage struct {
 // and a channel that is closed when they may have changed. The caller must not modify them.
 func (s *Store) Inventory() ([]SharedImage, <-chan struct{}) {
 	h := s.inventory()
-	return h.images, h.of.replaced
+	return h.images, h.of.Replaced()
 }
 
 // Blob opens a blob of an image of the inventory, or its signatures. It refuses all other
@@ -56,7 +61,7 @@ func (s *Store) Blob(ctx context.Context, d digest.Digest) (*os.File, error) {
 
 // inventory is the shared images of one state.
 type inventory struct {
-	of     *state
+	of     *catalog.Catalog
 	images []SharedImage
 	items  map[digest.Digest]inventoryItem // by target
 	// blobs are all blobs of the images. The value is the diffID if the blob can be made
@@ -66,7 +71,7 @@ type inventory struct {
 
 // inventoryItem is a complete image. It stays complete as long as the state has it.
 type inventoryItem struct {
-	of        record
+	of        catalog.Record
 	platforms []ocispec.Platform
 	blobs     map[digest.Digest]digest.Digest
 }
@@ -80,7 +85,7 @@ func (s *Store) inventory() *inventory {
 		return before
 	}
 	h := &inventory{of: st, items: map[digest.Digest]inventoryItem{}, blobs: map[digest.Digest]digest.Digest{}}
-	for _, target := range st.sortedTargets() {
+	for _, target := range st.SortedTargets() {
 		rec := st.Images[target]
 		i, ok := before.items[target]
 		if !ok || i.of.Manifest != rec.Manifest || i.of.Config != rec.Config {
@@ -90,8 +95,8 @@ func (s *Store) inventory() *inventory {
 		}
 		h.items[target] = i
 		maps.Copy(h.blobs, i.blobs)
-		names := slices.DeleteFunc(st.names(target), func(key string) bool { return strings.Contains(key, "@") })
-		rec.Target.Annotations = st.annotations(rec, names)
+		names := slices.DeleteFunc(st.KeysOfTarget(target), func(key string) bool { return strings.Contains(key, "@") })
+		rec.Target.Annotations = st.Annotations(rec, names)
 		h.images = append(h.images, SharedImage{Target: rec.Target, Names: names, Platforms: i.platforms})
 	}
 	s.currentInventory.Store(h)
@@ -99,12 +104,12 @@ func (s *Store) inventory() *inventory {
 }
 
 // inventoryItem returns an image for the inventory, if it is complete.
-func (s *Store) inventoryItem(rec record) (inventoryItem, bool) {
-	img, err := s.open(rec)
+func (s *Store) inventoryItem(rec catalog.Record) (inventoryItem, bool) {
+	img, err := s.Read(rec)
 	if err != nil {
 		return inventoryItem{}, false
 	}
-	target, err := s.local(rec)
+	target, err := s.Describe(rec)
 	if err != nil {
 		return inventoryItem{}, false
 	}
@@ -114,10 +119,10 @@ func (s *Store) inventoryItem(rec record) (inventoryItem, bool) {
 	for _, index := range rec.Via {
 		i.blobs[index] = ""
 	}
-	for n, l := range img.manifest.Layers {
-		diffID := img.config.RootFS.DiffIDs[n]
+	for n, l := range img.Content.Layers {
+		diffID := img.Spec.RootFS.DiffIDs[n]
 		switch {
-		case s.canMake(diffID, l.Digest):
+		case s.CanMake(diffID, l.Digest):
 			i.blobs[l.Digest] = diffID
 		case s.blobs.Has(l.Digest):
 			i.blobs[l.Digest] = ""
@@ -128,9 +133,9 @@ func (s *Store) inventoryItem(rec record) (inventoryItem, bool) {
 	return i, true
 }
 
-// canMake reports whether a layer's blob can be made: it is not compressed, and the layer is
+// CanMake reports whether a layer's blob can be made: it is not compressed, and the layer is
 // that of skep/hello or has a compressed blob in the store.
-func (s *Store) canMake(diffID, blob digest.Digest) bool {
+func (s *Store) CanMake(diffID, blob digest.Digest) bool {
 	if diffID != blob {
 		return false
 	}
@@ -163,5 +168,36 @@ func (s *Store) makeBlob(ctx context.Context, diffID digest.Digest) error {
 	defer f.Close()
 	plain := layers.Plain(ctx, f, s.config.Limits)
 	defer plain.Close()
-	return s.keepBlob(ctx, ocispec.Descriptor{Digest: diffID, Size: -1}, plain, nil)
+	return s.KeepBlob(ctx, ocispec.Descriptor{Digest: diffID, Size: -1}, plain, nil)
+}
+
+// SignaturesKey returns the digest under which nodes request the signatures of a target as a
+// blob. It is not that of the content. So every version of the leader relays them.
+func SignaturesKey(target digest.Digest) digest.Digest {
+	return digest.FromString("signatures of " + target.String())
+}
+
+// signaturesBlob returns the list of a key, also an empty one, as a file in memory.
+func (s *Store) signaturesBlob(key digest.Digest) (*os.File, error) {
+	st := s.state.Load()
+	for target, rec := range st.Images {
+		if SignaturesKey(target) != key {
+			continue
+		}
+		list, err := json.Marshal(st.Evidence[rec.Config].Signatures)
+		if err != nil {
+			return nil, err
+		}
+		const name = "signatures.json"
+		fd, err := unix.MemfdCreate(name, unix.MFD_CLOEXEC)
+		if err != nil {
+			return nil, fmt.Errorf("make list of signatures: %w", err)
+		}
+		f := os.NewFile(uintptr(fd), name)
+		if _, err = f.WriteAt(list, 0); err != nil {
+			return nil, errors.Join(err, f.Close())
+		}
+		return f, nil
+	}
+	return nil, errkind.Errorf(errdefs.ErrNotFound, "no image of this node has blob %s", key)
 }

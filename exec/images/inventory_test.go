@@ -18,7 +18,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 	"github.com/opencontainers/go-digest"
 
-	"skep/exec/images"
+	"skep/exec/images/transfer"
 	registries "skep/exec/registry"
 	"skep/store/errkind"
 )
@@ -128,28 +128,28 @@ type neighbour struct {
 	asked []digest.Digest
 }
 
-func (n *neighbour) Resolve(_ context.Context, name string) (images.Found, error) {
+func (n *neighbour) Resolve(_ context.Context, name string) (transfer.Found, error) {
 	holdings, _ := n.Inventory()
 	for _, h := range holdings {
 		if slices.Contains(h.Names, name) {
-			return images.Found{Descriptor: h.Target, Platforms: h.Platforms}, nil
+			return transfer.Found{Descriptor: h.Target, Platforms: h.Platforms}, nil
 		}
 	}
-	return images.Found{}, errkind.Errorf(errdefs.ErrNotFound, "no %s", name)
+	return transfer.Found{}, errkind.Errorf(errdefs.ErrNotFound, "no %s", name)
 }
 
-func (n *neighbour) Blob(ctx context.Context, q images.Query) (images.Part, error) {
+func (n *neighbour) Blob(ctx context.Context, q transfer.Query) (transfer.Part, error) {
 	f, err := n.node.Blob(ctx, q.Digest)
 	if err != nil || len(q.Avoid) > 0 {
-		return images.Part{}, errkind.Errorf(errdefs.ErrNotFound, "no %s", q.Digest)
+		return transfer.Part{}, errkind.Errorf(errdefs.ErrNotFound, "no %s", q.Digest)
 	}
 	n.asked = append(n.asked, q.Digest)
 	fi, err := f.Stat()
-	return images.Part{Body: f, From: "neighbour", Size: fi.Size()}, err
+	return transfer.Part{Body: f, From: "neighbour", Size: fi.Size()}, err
 }
 
-func beside(n *neighbour, registry http.RoundTripper) func(*images.Config) {
-	return func(c *images.Config) { c.Source, c.Transport = n, registry }
+func beside(n *neighbour, registry http.RoundTripper) func(*options) {
+	return func(c *options) { c.transfers.Source, c.transfers.Transport = n, registry }
 }
 
 type nothing struct{}
@@ -240,8 +240,8 @@ func TestPull_SilentMirrorMakesNoOlderImageBeTaken(t *testing.T) {
 	push(t, host+"/app:1", now)
 	mirror := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
 	defer mirror.Close()
-	n := open(t, func(c *images.Config) {
-		c.Source, c.Registries = other, []registries.Host{{Host: host, Mirrors: []string{mirror.URL}}}
+	n := open(t, func(c *options) {
+		c.transfers.Source, c.transfers.Registries = other, []registries.Host{{Host: host, Mirrors: []string{mirror.URL}}}
 	})
 	if err := n.Pull(t.Context(), host+"/app:1", "", nil, nil); err != nil {
 		t.Fatal(err)

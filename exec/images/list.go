@@ -2,7 +2,6 @@ package images
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -15,35 +14,35 @@ import (
 // List returns all images, one entry for each ID.
 func (s *Store) List(ctx context.Context) ([]image.Summary, error) {
 	st := s.state.Load()
-	ids := st.ids()
+	ids := st.IDs()
 	list := make([]image.Summary, 0, len(ids))
 	shared := map[digest.Digest]int{} // how many images have a layer
-	loaded := make([]loadedImage, 0, len(ids))
+	loaded := make([]Image, 0, len(ids))
 	for _, id := range ids {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		rec, _ := st.image(id)
-		img, err := s.open(rec)
+		rec, _ := st.Image(id)
+		img, err := s.Read(rec)
 		if err != nil {
 			s.log.WarnContext(ctx, "read image", "image", id, "err", err)
 			continue
 		}
 		loaded = append(loaded, img)
-		for d := range unique(img.config.RootFS.DiffIDs) {
+		for d := range unique(img.Spec.RootFS.DiffIDs) {
 			shared[d]++
 		}
 	}
 	for _, img := range loaded {
-		tags, digests := st.repo(img.Config)
+		tags, digests := st.FamiliarNames(img.Config)
 		summary := image.Summary{
-			ID: img.id(), ParentID: img.Parent, RepoTags: tags, RepoDigests: digests,
-			Labels:     img.config.Config.Labels,
+			ID: img.ID(), ParentID: img.Parent, RepoTags: tags, RepoDigests: digests,
+			Labels:     img.Spec.Config.Labels,
 			Size:       s.size(img),
-			Containers: int64(len(s.config.InUse(img.id()))),
-			Created:    unixTime(img.config.Created),
+			Containers: int64(len(s.config.InUse(img.ID()))),
+			Created:    unixTime(img.Spec.Created),
 		}
-		for d := range unique(img.config.RootFS.DiffIDs) {
+		for d := range unique(img.Spec.RootFS.DiffIDs) {
 			if shared[d] > 1 {
 				summary.SharedSize += s.layerSize(d)
 			}
@@ -70,32 +69,10 @@ func unique(ds []digest.Digest) map[digest.Digest]bool {
 	return set
 }
 
-// keys returns the keys of all names of an ID in Docker's order, that of the canonical names.
-func (st *state) keys(id digest.Digest) (keys []string) {
-	for _, target := range st.targets(id) {
-		keys = append(keys, st.names(target)...)
-	}
-	slices.Sort(keys)
-	return keys
-}
-
-// repo returns the names of an ID as users write them.
-func (st *state) repo(id digest.Digest) (tags, digests []string) {
-	tags, digests = []string{}, []string{}
-	for _, key := range st.keys(id) {
-		if isTag(key) {
-			tags = append(tags, familiar(key))
-		} else {
-			digests = append(digests, familiar(key))
-		}
-	}
-	return tags, digests
-}
-
 // size returns the bytes of an image's files. A layer that occurs twice counts once.
-func (s *Store) size(img loadedImage) int64 {
+func (s *Store) size(img Image) int64 {
 	var n int64
-	for d := range unique(img.config.RootFS.DiffIDs) {
+	for d := range unique(img.Spec.RootFS.DiffIDs) {
 		n += s.layerSize(d)
 	}
 	return n
@@ -127,18 +104,18 @@ func (s *Store) DiskUsage(ctx context.Context) (int64, error) {
 // Inspect describes an image.
 func (s *Store) Inspect(_ context.Context, ref string) (image.InspectResponse, error) {
 	st := s.state.Load()
-	rec, _, err := st.find(ref)
+	rec, _, err := st.Find(ref)
 	if err != nil {
 		return image.InspectResponse{}, err
 	}
-	img, err := s.open(rec)
+	img, err := s.Read(rec)
 	if err != nil {
 		return image.InspectResponse{}, err
 	}
-	c := img.config
-	tags, digests := st.repo(rec.Config)
+	c := img.Spec
+	tags, digests := st.FamiliarNames(rec.Config)
 	r := image.InspectResponse{
-		ID: rec.id(), RepoTags: tags, RepoDigests: digests,
+		ID: rec.ID(), RepoTags: tags, RepoDigests: digests,
 		Author: c.Author, Config: &c.Config,
 		Architecture: c.Architecture, Variant: c.Variant, Os: c.OS, OsVersion: c.OSVersion,
 		Size:        s.size(img),
@@ -178,17 +155,17 @@ func driverData(dirs []string) map[string]string {
 // History returns the steps that built an image, the newest first.
 func (s *Store) History(_ context.Context, ref string) ([]image.HistoryResponseItem, error) {
 	st := s.state.Load()
-	rec, _, err := st.find(ref)
+	rec, _, err := st.Find(ref)
 	if err != nil {
 		return nil, err
 	}
-	img, err := s.open(rec)
+	img, err := s.Read(rec)
 	if err != nil {
 		return nil, err
 	}
 	items := []image.HistoryResponseItem{}
-	layers := img.config.RootFS.DiffIDs
-	for _, h := range img.config.History {
+	layers := img.Spec.RootFS.DiffIDs
+	for _, h := range img.Spec.History {
 		item := image.HistoryResponseItem{ID: "<missing>", Created: unixTime(h.Created), CreatedBy: h.CreatedBy, Comment: h.Comment}
 		if !h.EmptyLayer && len(layers) > 0 {
 			item.Size = s.layerSize(layers[0])
@@ -201,17 +178,12 @@ func (s *Store) History(_ context.Context, ref string) ([]image.HistoryResponseI
 	}
 	slices.Reverse(items)
 	if len(items) > 0 {
-		tags, _ := st.repo(rec.Config)
-		items[0].ID, items[0].Tags = rec.id(), tags
+		tags, _ := st.FamiliarNames(rec.Config)
+		items[0].ID, items[0].Tags = rec.ID(), tags
 	}
 	if len(items) > 1 && rec.Parent != "" {
 		items[1].ID = rec.Parent
-		items[1].Tags, _ = st.repo(digest.Digest(rec.Parent))
+		items[1].Tags, _ = st.FamiliarNames(digest.Digest(rec.Parent))
 	}
 	return items, nil
-}
-
-// sortedTargets returns the targets of all images, in order.
-func (st *state) sortedTargets() []digest.Digest {
-	return slices.Sorted(maps.Keys(st.Images))
 }

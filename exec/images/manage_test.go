@@ -282,8 +282,8 @@ func TestDistribution_AnswersFromTheStoreFirst(t *testing.T) {
 func TestDistribution_DoesNotWaitForASilentRegistry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for said, want := range map[bool]time.Duration{false: 5 * time.Second, true: 10 * time.Second} {
-			n := open(t, func(c *images.Config) {
-				c.Transport = roundTripper(func(r *http.Request) (*http.Response, error) {
+			n := open(t, func(c *options) {
+				c.transfers.Transport = roundTripper(func(r *http.Request) (*http.Response, error) {
 					if said {
 						httptrace.ContextClientTrace(r.Context()).GotFirstResponseByte()
 					}

@@ -10,6 +10,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"skep/exec/content"
+	"skep/exec/images/manifest"
 	"skep/exec/layers"
 )
 
@@ -33,7 +35,7 @@ func (w *Workspace) Size(l Layer) int64 { return w.s.layerSize(l.DiffID) + l.Blo
 // layer holds an unpacked layer, with the given blob or else the one that the store has.
 func (w *Workspace) layer(ctx context.Context, diffID digest.Digest, blob ocispec.Descriptor) (Layer, error) {
 	w.Hold(Layer{diffID, blob})
-	f, blob, err := w.s.layerBlob(ctx, diffID, blob)
+	f, blob, err := w.s.LayerBlob(ctx, diffID, blob)
 	if err != nil {
 		return Layer{}, err
 	}
@@ -51,7 +53,7 @@ func (w *Workspace) AddLayer(ctx context.Context, write func(io.Writer) error) (
 	}
 	defer blob.Close()
 	buffered, diffID := bufio.NewWriterSize(blob, 256<<10), digest.SHA256.Digester()
-	m := &layerMeter{limits: w.s.config.Limits, compressed: counter{w: buffered}}
+	m := &layerMeter{limits: w.s.config.Limits, compressed: content.Counter{W: buffered}}
 	z := gzip.NewWriter(&m.compressed)
 	if err = write(io.MultiWriter(m, z, diffID.Hash())); err != nil {
 		return Layer{}, err
@@ -59,7 +61,7 @@ func (w *Workspace) AddLayer(ctx context.Context, write func(io.Writer) error) (
 	if err = errors.Join(z.Close(), buffered.Flush()); err != nil {
 		return Layer{}, err
 	}
-	l := Layer{diffID.Digest(), ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayerGzip, Digest: blob.Digest(), Size: m.compressed.n}}
+	l := Layer{diffID.Digest(), ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayerGzip, Digest: blob.Digest(), Size: m.compressed.N}}
 	if !w.Hold(l) {
 		_, _, err = blob.Commit()
 	}
@@ -69,7 +71,7 @@ func (w *Workspace) AddLayer(ctx context.Context, write func(io.Writer) error) (
 	if err != nil {
 		return Layer{}, err
 	}
-	return l, w.s.unpackBlob(ctx, l.DiffID, l.Blob, nil)
+	return l, w.s.UnpackBlob(ctx, l.DiffID, l.Blob, nil)
 }
 
 // uncompressed stores the plain tar of a layer as a blob.
@@ -84,22 +86,22 @@ func (w *Workspace) uncompressed(ctx context.Context, l Layer, size int64) (ocis
 	if err != nil {
 		return plain, err
 	}
-	return plain, w.s.keepBlob(ctx, plain, z, nil)
+	return plain, w.s.KeepBlob(ctx, plain, z, nil)
 }
 
 // layerMeter compares a new layer with the limits.
 type layerMeter struct {
 	limits     layers.Limits
 	plain      int64
-	compressed counter
+	compressed content.Counter
 	// tooDense says that the layer compresses better than older nodes accept.
 	tooDense bool
 }
 
 func (m *layerMeter) Write(p []byte) (int, error) {
 	if m.plain += int64(len(p)); m.plain > m.limits.Bytes {
-		return 0, badImage("a layer is larger than %d bytes", m.limits.Bytes)
+		return 0, manifest.Invalid("a layer is larger than %d bytes", m.limits.Bytes)
 	}
-	m.tooDense = m.tooDense || m.plain > m.limits.Free && m.plain/m.limits.Ratio > m.compressed.n
+	m.tooDense = m.tooDense || m.plain > m.limits.Free && m.plain/m.limits.Ratio > m.compressed.N
 	return len(p), nil
 }

@@ -9,6 +9,9 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/image"
 	"github.com/opencontainers/go-digest"
+
+	"skep/exec/images/catalog"
+	"skep/exec/images/imagename"
 )
 
 // Prune removes images that no container uses and keep does not hold back;
@@ -43,15 +46,15 @@ func (s *Store) Prune(ctx context.Context, dangling bool, keep func(image.Summar
 // pruneOne removes an image, or its unused tags if it is in use. It leaves one that was changed meanwhile.
 func (s *Store) pruneOne(summary image.Summary) ([]image.DeleteResponse, error) {
 	var done []image.DeleteResponse
-	err := s.change(func(st *state) error {
+	err := s.Change(func(st *catalog.Catalog) error {
 		id := digest.Digest(summary.ID)
-		if tags, _ := st.repo(id); !slices.Equal(tags, summary.RepoTags) {
+		if tags, _ := st.FamiliarNames(id); !slices.Equal(tags, summary.RepoTags) {
 			return nil
 		}
 		if users := s.config.InUse(summary.ID); len(users) > 0 {
-			done = st.untag(unusedTags(st.keys(id), users))
+			done = st.Untag(unusedTags(st.KeysOfImage(id), users))
 		} else {
-			done = st.drop(id)
+			done = st.Drop(id)
 		}
 		return nil
 	})
@@ -64,30 +67,13 @@ func (s *Store) pruneOne(summary image.Summary) ([]image.DeleteResponse, error) 
 
 // unusedTags returns the tags by which no container names its image. One tag always stays.
 func unusedTags(keys []string, users []User) []string {
-	tags := slices.DeleteFunc(keys, func(key string) bool { return !isTag(key) })
+	tags := slices.DeleteFunc(keys, func(key string) bool { return !imagename.IsTag(key) })
 	used := map[string]bool{}
 	for _, u := range users {
-		if named, err := parse(u.Image); err == nil {
-			used[tagged(named, tagOf(named))] = true
+		if named, err := imagename.Parse(u.Image); err == nil {
+			used[imagename.TagKey(named, imagename.TagOf(named))] = true
 		}
 	}
 	unused := slices.DeleteFunc(slices.Clone(tags), func(key string) bool { return used[key] })
 	return unused[:max(0, min(len(unused), len(tags)-1))]
-}
-
-func (st *state) untag(keys []string) (done []image.DeleteResponse) {
-	for _, key := range keys {
-		delete(st.Names, key)
-		done = append(done, image.DeleteResponse{Untagged: familiar(key)})
-	}
-	return done
-}
-
-// drop removes an image with all its names.
-func (st *state) drop(id digest.Digest) []image.DeleteResponse {
-	done := st.untag(st.keys(id))
-	for _, t := range st.targets(id) {
-		delete(st.Images, t)
-	}
-	return append(done, image.DeleteResponse{Deleted: id.String()})
 }

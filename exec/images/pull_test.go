@@ -18,7 +18,6 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/moby/moby/api/types/jsonstream"
 
-	"skep/exec/images"
 	registries "skep/exec/registry"
 )
 
@@ -171,8 +170,8 @@ func TestMirrorsAreAskedFirst(t *testing.T) {
 	})
 	push(t, mirror+"/library/app:1", image(t, runtime.GOARCH, layer(t, file{name: "a", body: "mirrored"})))
 	asked.Store(0)
-	n := open(t, func(c *images.Config) {
-		c.Registries = []registries.Host{{Host: "docker.io", Mirrors: []string{"http://" + mirror}}}
+	n := open(t, func(c *options) {
+		c.transfers.Registries = []registries.Host{{Host: "docker.io", Mirrors: []string{"http://" + mirror}}}
 	})
 	if err := n.Pull(t.Context(), "app:1", "", nil, nil); err != nil {
 		t.Fatal(err)
@@ -189,8 +188,8 @@ func TestMirrorsAreAskedFirst(t *testing.T) {
 
 func TestPlainHTTPIsOnlyForThisMachine(t *testing.T) {
 	asked := false
-	n := open(t, func(c *images.Config) {
-		c.Transport = roundTripper(func(r *http.Request) (*http.Response, error) {
+	n := open(t, func(c *options) {
+		c.transfers.Transport = roundTripper(func(r *http.Request) (*http.Response, error) {
 			if r.URL.Scheme == "http" {
 				asked = true
 			}

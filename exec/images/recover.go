@@ -6,6 +6,9 @@ import (
 	"time"
 
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"skep/exec/images/catalog"
+	"skep/exec/images/manifest"
 )
 
 // readNames reads the images' names. If the file is damaged or missing, the images are found
@@ -13,7 +16,7 @@ import (
 // Containers can still use them. A damaged file is renamed.
 func (s *Store) readNames() error {
 	path := s.statePath()
-	st, err := readState(path)
+	st, err := catalog.Read(path)
 	if err == nil && st != nil {
 		s.state.Store(st)
 		return nil
@@ -31,22 +34,22 @@ func (s *Store) readNames() error {
 }
 
 // rebuildState finds images among the blobs.
-func (s *Store) rebuildState() *state {
-	st := new(state).clone()
+func (s *Store) rebuildState() *catalog.Catalog {
+	st := new(catalog.Catalog).Clone()
 	for d, size := range s.blobs.All() {
-		if size > maxDocument {
+		if size > manifest.MaxSize {
 			continue
 		}
-		img, err := s.open(record{Manifest: d, Tagged: time.Now()})
+		img, err := s.Read(catalog.Record{Manifest: d, Tagged: time.Now()})
 		if err != nil {
 			continue // it is no manifest, or the image is incomplete
 		}
-		img.Target = ocispec.Descriptor{MediaType: img.manifest.MediaType, Digest: d, Size: size}
+		img.Target = ocispec.Descriptor{MediaType: img.Content.MediaType, Digest: d, Size: size}
 		if img.Target.MediaType == "" {
 			img.Target.MediaType = ocispec.MediaTypeImageManifest
 		}
-		img.Config = img.manifest.Config.Digest
-		st.Images[d] = img.record
+		img.Config = img.Content.Config.Digest
+		st.Images[d] = img.Record
 	}
 	return st
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/moby/moby/api/types/image"
 	"github.com/opencontainers/go-digest"
 
+	"skep/exec/images/catalog"
+	"skep/exec/images/imagename"
 	"skep/store/errkind"
 )
 
@@ -21,28 +23,28 @@ func (s *Store) Tag(_ context.Context, ref, target string) error {
 	if err != nil {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}
-	if digestOf(named) != "" {
+	if imagename.DigestOf(named) != "" {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "refusing to create a tag with a digest reference")
 	}
 	if reference.FamiliarName(named) == digest.SHA256.String() {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "refusing to create an ambiguous tag using digest algorithm as name")
 	}
 	named = reference.TagNameOnly(named)
-	var rec record
-	err = s.change(func(st *state) error {
+	var rec catalog.Record
+	err = s.Change(func(st *catalog.Catalog) error {
 		var source string
 		var missing error
-		if rec, source, missing = st.find(ref); missing != nil {
+		if rec, source, missing = st.Find(ref); missing != nil {
 			return missing
 		}
 		rec.Tagged = time.Now()
-		st.add(rec, claimOfTag(rec, source, named), tagged(named, tagOf(named)))
+		st.Add(rec, claimOfTag(rec, source, named), imagename.TagKey(named, imagename.TagOf(named)))
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	s.publish(events.ActionTag, rec.id(), reference.FamiliarString(named), s.labels(rec))
+	s.Publish(events.ActionTag, rec.ID(), reference.FamiliarString(named), s.Labels(rec))
 	return nil
 }
 
@@ -56,56 +58,56 @@ func (s *Store) Remove(ctx context.Context, ref string, force, _ bool) ([]image.
 		return nil, err
 	}
 	var done []image.DeleteResponse
-	var rec record
+	var rec catalog.Record
 	var labels map[string]string
-	err := s.change(func(st *state) error {
+	err := s.Change(func(st *catalog.Catalog) error {
 		var key string
 		var err error
-		if rec, key, err = st.find(ref); err != nil {
+		if rec, key, err = st.Find(ref); err != nil {
 			return err
 		}
-		labels = s.labels(rec)
+		labels = s.Labels(rec)
 		done, err = s.remove(st, rec, ref, key, force)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	return done, s.finishRemove(rec.id(), done, labels)
+	return done, s.finishRemove(rec.ID(), done, labels)
 }
 
-func (s *Store) remove(st *state, rec record, ref, key string, force bool) ([]image.DeleteResponse, error) {
-	keys := st.keys(rec.Config)
+func (s *Store) remove(st *catalog.Catalog, rec catalog.Record, ref, key string, force bool) ([]image.DeleteResponse, error) {
+	keys := st.KeysOfImage(rec.Config)
 	drop := keys
 	if key != "" {
 		drop = []string{key}
 		// Digests go with the last tag of their repository.
-		repo := repository(key)
+		repo := imagename.Repository(key)
 		others := slices.ContainsFunc(keys, func(k string) bool {
-			return k != key && repository(k) == repo && !strings.Contains(k, "@")
+			return k != key && imagename.Repository(k) == repo && !strings.Contains(k, "@")
 		})
 		if !others {
 			for _, k := range keys {
-				if k != key && repository(k) == repo {
+				if k != key && imagename.Repository(k) == repo {
 					drop = append(drop, k)
 				}
 			}
 		}
 	}
 	last := len(drop) == len(keys)
-	users := s.config.InUse(rec.id())
+	users := s.config.InUse(rec.ID())
 	if err := conflict(rec, ref, key, keys, users, last, force); err != nil {
 		return nil, err
 	}
-	done := st.untag(drop)
+	done := st.Untag(drop)
 	if !last || len(users) > 0 {
 		return done, nil
 	}
-	return append(done, st.drop(rec.Config)...), nil
+	return append(done, st.Drop(rec.Config)...), nil
 }
 
 // conflict is the reason why a removal may not be.
-func conflict(rec record, ref, key string, keys []string, users []User, last, force bool) error {
+func conflict(rec catalog.Record, ref, key string, keys []string, users []User, last, force bool) error {
 	short := rec.Config.Encoded()[:12]
 	for _, u := range users {
 		id := u.Container[:min(12, len(u.Container))]
@@ -127,7 +129,7 @@ func conflict(rec record, ref, key string, keys []string, users []User, last, fo
 	if key == "" && !force {
 		repos, tags := map[string]bool{}, 0
 		for _, k := range keys {
-			repos[repository(k)] = true
+			repos[imagename.Repository(k)] = true
 			if !strings.Contains(k, "@") {
 				tags++
 			}
@@ -140,20 +142,12 @@ func conflict(rec record, ref, key string, keys []string, users []User, last, fo
 	return nil
 }
 
-// repository is a key of state.Names without its tag or digest.
-func repository(key string) string {
-	if repo, _, ok := strings.Cut(key, "@"); ok {
-		return repo
-	}
-	return key[:strings.LastIndex(key, ":")]
-}
-
 // finishRemove tells of what was removed and frees its content.
 func (s *Store) finishRemove(id string, done []image.DeleteResponse, labels map[string]string) error {
 	if !s.publishRemoval(id, done, labels) {
 		return nil
 	}
-	_, err := s.sweep()
+	_, err := s.Sweep()
 	return err
 }
 
@@ -161,11 +155,11 @@ func (s *Store) finishRemove(id string, done []image.DeleteResponse, labels map[
 func (s *Store) publishRemoval(id string, done []image.DeleteResponse, labels map[string]string) (deleted bool) {
 	for _, d := range done {
 		if d.Untagged != "" {
-			s.publish(events.ActionUnTag, id, d.Untagged, labels)
+			s.Publish(events.ActionUnTag, id, d.Untagged, labels)
 		}
 		if d.Deleted != "" {
 			deleted = true
-			s.publish(events.ActionDelete, id, id, labels)
+			s.Publish(events.ActionDelete, id, id, labels)
 		}
 	}
 	return deleted

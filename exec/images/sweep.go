@@ -5,12 +5,13 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
+	"skep/exec/images/catalog"
 	"skep/exec/layers"
 )
 
-// sweep removes blobs and layers that no image needs and no lease holds. It returns how many
+// Sweep removes blobs and layers that no image needs and no lease holds. It returns how many
 // bytes that freed.
-func (s *Store) sweep() (int64, error) {
+func (s *Store) Sweep() (int64, error) {
 	freed, err := s.sweepParts()
 	return freed.blobs + freed.layers, err
 }
@@ -27,7 +28,7 @@ func (s *Store) sweepParts() (swept, error) {
 	return freed, errors.Join(errs...)
 }
 
-// detach is sweep without the deletion of layers' files, which takes long.
+// detach is Sweep without the deletion of layers' files, which takes long.
 func (s *Store) detach() (freed swept, files []func() error, err error) {
 	s.write.Lock()
 	defer s.write.Unlock()
@@ -65,25 +66,25 @@ func (s *Store) detach() (freed swept, files []func() error, err error) {
 // live returns the digests of all content of all images. known is false while an image that
 // containers use is damaged: its layers must stay, and its manifest does not say which they
 // are. A damaged image without containers has to be pulled again in any case.
-func (s *Store) live(st *state) (live map[digest.Digest]bool, known bool) {
+func (s *Store) live(st *catalog.Catalog) (live map[digest.Digest]bool, known bool) {
 	live = map[digest.Digest]bool{}
 	for target, rec := range st.Images {
 		live[target], live[rec.Manifest], live[rec.Config] = true, true, true
 		for _, index := range rec.Via {
 			live[index] = true
 		}
-		img, err := s.open(rec)
-		if err != nil && len(s.config.InUse(rec.id())) > 0 {
-			s.log.Warn("no image's files are removed until this one is pulled again: it is damaged, and in use", "image", rec.id(), "err", err)
+		img, err := s.Read(rec)
+		if err != nil && len(s.config.InUse(rec.ID())) > 0 {
+			s.log.Warn("no image's files are removed until this one is pulled again: it is damaged, and in use", "image", rec.ID(), "err", err)
 			return nil, false
 		}
 		if err != nil {
 			continue
 		}
-		for _, l := range img.manifest.Layers {
+		for _, l := range img.Content.Layers {
 			live[l.Digest] = true
 		}
-		diffIDs := img.config.RootFS.DiffIDs
+		diffIDs := img.Spec.RootFS.DiffIDs
 		live[layers.DirLayerID(diffIDs)] = true
 		for _, d := range diffIDs {
 			live[d] = true

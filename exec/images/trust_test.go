@@ -19,7 +19,6 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/exec/images"
 	"skep/exec/trust"
 )
 
@@ -38,11 +37,11 @@ func succeeds(t *testing.T, err error) {
 	}
 }
 
-func withRules(rules ...trust.Rule) func(*images.Config) {
-	return func(c *images.Config) { c.Trust = rules }
+func withRules(rules ...trust.Rule) func(*options) {
+	return func(c *options) { c.transfers.Trust = rules }
 }
 
-func onlySigned(t *testing.T) func(*images.Config) {
+func onlySigned(t *testing.T) func(*options) {
 	t.Helper()
 	text, err := os.ReadFile(cosignLayout + ".pub")
 	succeeds(t, err)
@@ -120,7 +119,7 @@ func TestTrust_SignaturesGoThroughArchivesAndNodesWithoutRules(t *testing.T) {
 	succeeds(t, second.Load(t.Context(), &archive, noProgress))
 	third := open(t, beside(&neighbour{node: second}, nothing{}))
 	succeeds(t, third.Pull(t.Context(), "app", "", nil, noProgress))
-	third.reopen(t, onlySigned(t), func(c *images.Config) { c.Transport = nothing{} })
+	third.reopen(t, onlySigned(t), func(c *options) { c.transfers.Transport = nothing{} })
 	third.admits(t, "app", "")
 }
 
@@ -155,7 +154,7 @@ func TestCheckTrust_AgreesWithTheNodeAboutAnIndex(t *testing.T) {
 	}}})
 	succeeds(t, err)
 	registry.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPut, "/v2/app/manifests/multi", bytes.NewReader(index)))
-	for _, rules := range []func(*images.Config){onlySigned(t), withRules(trust.Rule{Match: "**", Digests: []digest.Digest{signed.Config.Digest}})} {
+	for _, rules := range []func(*options){onlySigned(t), withRules(trust.Rule{Match: "**", Digests: []digest.Digest{signed.Config.Digest}})} {
 		n := open(t, rules)
 		if d, failed := n.CheckTrust(t.Context(), host+"/app:multi", nil); failed != nil || !d.Trusted {
 			t.Errorf("without a pull: %+v, %v", d, failed)

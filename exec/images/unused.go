@@ -2,11 +2,13 @@ package images
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/image"
 	"github.com/opencontainers/go-digest"
+
+	"skep/exec/images/catalog"
+	"skep/exec/images/imagename"
 )
 
 // Unused is an image that no container has and that was not preloaded.
@@ -25,14 +27,14 @@ type Unused struct {
 }
 
 // Changed returns a channel that is closed when images or names change.
-func (s *Store) Changed() <-chan struct{} { return s.state.Load().replaced }
+func (s *Store) Changed() <-chan struct{} { return s.state.Load().Replaced() }
 
 // Unused returns the images that [Store.Evict] would remove. It records that the others are in use now.
 func (s *Store) Unused() (all []Unused) {
 	st, shared := s.state.Load(), map[digest.Digest]bool{}
-	for _, id := range st.ids() {
-		rec, _ := st.image(id)
-		img, err := s.open(rec)
+	for _, id := range st.IDs() {
+		rec, _ := st.Image(id)
+		img, err := s.Read(rec)
 		if err != nil {
 			continue
 		}
@@ -41,8 +43,8 @@ func (s *Store) Unused() (all []Unused) {
 			s.blobs.Touch(id)
 		}
 		u.Layers = map[digest.Digest]int64{}
-		for i, diffID := range img.config.RootFS.DiffIDs {
-			packed, _ := s.blobs.Size(img.manifest.Layers[i].Digest) // it need not be here
+		for i, diffID := range img.Spec.RootFS.DiffIDs {
+			packed, _ := s.blobs.Size(img.Content.Layers[i].Digest) // it need not be here
 			u.Layers[diffID] = s.layerSize(diffID) + packed
 			shared[diffID] = shared[diffID] || !ok
 		}
@@ -61,32 +63,23 @@ func (s *Store) Unused() (all []Unused) {
 }
 
 // unused describes an image without its layers. The time of its last use is that of its config's file.
-func (s *Store) unused(st *state, id digest.Digest) (Unused, bool) {
-	u := Unused{ID: id, Targets: st.targets(id), Pulled: true, Used: s.blobs.Touched(id)}
+func (s *Store) unused(st *catalog.Catalog, id digest.Digest) (Unused, bool) {
+	u := Unused{ID: id, Targets: st.Targets(id), Pulled: true, Used: s.blobs.Touched(id)}
 	for _, target := range u.Targets {
 		rec := st.Images[target]
 		u.Manifests = append(u.Manifests, rec.Manifest)
-		u.Pulled = u.Pulled && rec.From == fromRegistry
+		u.Pulled = u.Pulled && rec.From == catalog.FromRegistry
 		if rec.Tagged.After(u.Used) {
 			u.Used = rec.Tagged
 		}
 	}
-	for _, key := range st.keys(id) {
-		if isTag(key) {
+	for _, key := range st.KeysOfImage(id) {
+		if imagename.IsTag(key) {
 			u.Tags = append(u.Tags, key)
-			u.Pulled = u.Pulled && st.claim(key).Registry
+			u.Pulled = u.Pulled && st.Claim(key).Registry
 		}
 	}
-	return u, len(u.Targets) > 0 && !slices.ContainsFunc(u.Targets, st.preloaded) && len(s.config.InUse(id.String())) == 0
-}
-
-func (st *state) preloaded(target digest.Digest) bool {
-	for _, seen := range st.Seen {
-		if strings.Contains(seen, target.String()) {
-			return true
-		}
-	}
-	return false
+	return u, len(u.Targets) > 0 && !slices.ContainsFunc(u.Targets, st.Preloaded) && len(s.config.InUse(id.String())) == 0
 }
 
 // Evict removes an image unless it was used or changed since [Store.Unused] returned it, and
@@ -95,11 +88,11 @@ func (s *Store) Evict(u Unused) (bool, error) {
 	var done []image.DeleteResponse
 	var labels map[string]string
 	s.using.Lock()
-	err := s.change(func(st *state) error {
+	err := s.Change(func(st *catalog.Catalog) error {
 		now, ok := s.unused(st, u.ID)
 		if ok && now.Used.Equal(u.Used) && now.Pulled == u.Pulled && slices.Equal(now.Tags, u.Tags) && slices.Equal(now.Targets, u.Targets) {
-			labels = s.labels(st.Images[u.Targets[0]])
-			done = st.drop(u.ID)
+			labels = s.Labels(st.Images[u.Targets[0]])
+			done = st.Drop(u.ID)
 		}
 		return nil
 	})

@@ -111,9 +111,9 @@ func TestResolve_KnowsThePulledTagsOfOlderVersions(t *testing.T) {
 	text, err = json.Marshal(refs)
 	succeeds(t, err)
 	succeeds(t, os.WriteFile(filepath.Join(n.dir, "refs.json"), text, 0o600))
-	n.reopen(t, func(c *images.Config) { c.Transport = nothing{} })
+	n.reopen(t, func(c *options) { c.transfers.Transport = nothing{} })
 	for ref, want := range map[string]imagetag.Source{host + "/app:1": imagetag.Stale, "loaded:1": imagetag.Made} {
-		if r, failed := n.Store.Resolve(t.Context(), ref, nil); failed != nil || r.Source != want {
+		if r, failed := n.Service.Resolve(t.Context(), ref, nil); failed != nil || r.Source != want {
 			t.Errorf("%s: %+v, %v", ref, r, failed)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/exec/content"
+	"skep/exec/images/catalog"
 	"skep/exec/layers"
 	"skep/store/errkind"
 )
@@ -70,17 +71,17 @@ func (w *Workspace) Open(ctx context.Context, ref string) (*Draft, error) {
 		return nil, err
 	}
 	defer fs.Release()
-	rec, _, err := w.s.state.Load().find(fs.ID)
+	rec, _, err := w.s.state.Load().Find(fs.ID)
 	if err != nil {
 		return nil, err
 	}
-	img, err := w.s.open(rec)
+	img, err := w.s.Read(rec)
 	if err != nil {
 		return nil, err
 	}
-	d := &Draft{DockerOCIImage: img.config, Origin: fs.ID}
+	d := &Draft{DockerOCIImage: img.Spec, Origin: fs.ID}
 	for i, diffID := range d.RootFS.DiffIDs {
-		l, missing := w.layer(ctx, diffID, img.manifest.Layers[i])
+		l, missing := w.layer(ctx, diffID, img.Content.Layers[i])
 		if missing != nil {
 			return nil, missing
 		}
@@ -125,16 +126,16 @@ func (w *Workspace) Save(ctx context.Context, d *Draft, action events.Action, ta
 	if err != nil {
 		return err
 	}
-	rec := record{Target: target, Manifest: target.Digest, Config: config.Digest, Parent: d.Origin}
-	if _, err = w.s.open(rec); err != nil {
+	rec := catalog.Record{Target: target, Manifest: target.Digest, Config: config.Digest, Parent: d.Origin}
+	if _, err = w.s.Read(rec); err != nil {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "store image: %w", err)
 	}
 	if _, known := w.s.state.Load().Images[target.Digest]; !known {
-		if err = w.s.commit(rec); err != nil {
+		if err = w.s.Commit(rec); err != nil {
 			return err
 		}
 	}
-	w.s.publish(action, rec.id(), rec.id(), d.Config.Labels)
+	w.s.Publish(action, rec.ID(), rec.ID(), d.Config.Labels)
 	for _, tag := range tags {
 		err = errors.Join(err, w.s.Tag(ctx, target.Digest.String(), tag))
 	}
@@ -150,9 +151,6 @@ func (w *Workspace) write(mediaType string, document any) (ocispec.Descriptor, e
 	d, err := w.s.blobs.Write(b)
 	return ocispec.Descriptor{MediaType: mediaType, Digest: d, Size: int64(len(b))}, err
 }
-
-// Sweep removes what no image and no workspace has, and returns how many bytes that freed.
-func (s *Store) Sweep() (int64, error) { return s.sweep() }
 
 // Referenced returns the digests of all that images have, among them the diffIDs of their layers.
 func (s *Store) Referenced() map[digest.Digest]bool {

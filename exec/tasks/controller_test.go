@@ -17,7 +17,7 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/exec/images"
+	"skep/exec/images/transfer"
 )
 
 // box is a container that runs in this process, as far as sockets tell.
@@ -83,7 +83,7 @@ func TestPull_OnlyWhatIsNotWhole(t *testing.T) {
 
 func TestPull_SaysWhatToDoIfNoNodeHasTheImage(t *testing.T) {
 	denied := errors.New("pull access denied")
-	nowhere := errors.Join(denied, images.ErrOnNoNode)
+	nowhere := errors.Join(denied, transfer.ErrOnNoNode)
 	pinned := "app:1@sha256:" + strings.Repeat("ab", 32)
 	for _, tt := range []struct {
 		ref   string

@@ -7,7 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/exec/images"
+	"skep/exec/images/transfer"
 )
 
 // noImage is Docker's text, which clients look for.
@@ -19,7 +19,7 @@ const noImage = "No such image"
 func explainPull(ref, service string, err error) error {
 	const advice = "If it was built or loaded on a node, start that node, or build or load it again"
 	name, _, pinned := strings.Cut(ref, "@")
-	switch nowhere := errors.Is(err, images.ErrOnNoNode); {
+	switch nowhere := errors.Is(err, transfer.ErrOnNoNode); {
 	case nowhere && pinned:
 		return fmt.Errorf("%s: %s: no reachable node has it. %s and run `docker service update --image %s %s`. If it is from a registry: %w",
 			noImage, ref, advice, name, service, err)

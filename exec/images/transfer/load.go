@@ -1,4 +1,4 @@
-package images
+package transfer
 
 import (
 	"context"
@@ -17,22 +17,25 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/exec/content"
+	"skep/exec/images/catalog"
+	"skep/exec/images/imagename"
+	"skep/exec/images/manifest"
 	"skep/exec/trust"
 )
 
 // Load loads all images of an archive: of docker save since version 1.10, or a tar of an
 // OCI layout. The archive and its layers may be plain or compressed with gzip, zstd, bzip2 or xz.
 // If platforms are given, images for other platforms are left out.
-func (s *Store) Load(ctx context.Context, archive io.Reader, progress func(jsonstream.Message), only ...ocispec.Platform) error {
+func (s *Service) Load(ctx context.Context, archive io.Reader, progress func(jsonstream.Message), only ...ocispec.Platform) error {
 	return s.load(ctx, newReporter(progress), nil, func(b *bundle) error {
 		b.only = only
-		return b.readArchive(ctx, archive, s.config.Limits)
+		return b.readArchive(ctx, archive, s.store.Limits())
 	})
 }
 
 // load loads the images that fill puts into a bundle: all of them or none. It calls note
 // with their targets in the change that adds them to the state.
-func (s *Store) load(ctx context.Context, report *reporter, note func(*state, []digest.Digest), fill func(*bundle) error) error {
+func (s *Service) load(ctx context.Context, report *reporter, note func(*catalog.Catalog, []digest.Digest), fill func(*bundle) error) error {
 	lease := s.blobs.Lease()
 	err := func() error {
 		defer lease.Release()
@@ -46,13 +49,13 @@ func (s *Store) load(ctx context.Context, report *reporter, note func(*state, []
 		}
 		return l.finish(note)
 	}()
-	_, sweepErr := s.sweep()
+	_, sweepErr := s.store.Sweep()
 	return errors.Join(err, sweepErr)
 }
 
 // loader is one load.
 type loader struct {
-	s      *Store
+	s      *Service
 	bundle *bundle
 	lease  *content.Lease
 	report *reporter
@@ -63,7 +66,7 @@ type loader struct {
 
 // namedImage is one image of a bundle, with the keys of its names.
 type namedImage struct {
-	record
+	catalog.Record
 	keys []string
 }
 
@@ -79,7 +82,7 @@ func (l *loader) read(ctx context.Context) error {
 	case l.bundle.has("manifest.json"):
 		return l.readDocker(ctx)
 	}
-	return badImage("the archive has neither index.json nor manifest.json")
+	return manifest.Invalid("the archive has neither index.json nor manifest.json")
 }
 
 // dockerEntry is one image in Docker's manifest.json.
@@ -92,11 +95,11 @@ type dockerEntry struct {
 func decodeDockerManifest(b []byte) ([]dockerEntry, error) {
 	var entries []dockerEntry
 	if err := json.Unmarshal(b, &entries); err != nil {
-		return nil, badImage("manifest.json: %v", err)
+		return nil, manifest.Invalid("manifest.json: %v", err)
 	}
 	for _, e := range entries {
-		if len(e.Layers) > maxLayers {
-			return nil, badImage("manifest.json: %d layers, no more than %d are possible", len(e.Layers), maxLayers)
+		if len(e.Layers) > manifest.MaxLayers {
+			return nil, manifest.Invalid("manifest.json: %d layers, no more than %d are possible", len(e.Layers), manifest.MaxLayers)
 		}
 	}
 	return entries, nil
@@ -130,10 +133,10 @@ func (l *loader) readDocker(ctx context.Context) error {
 
 // dockerImage makes the manifest that Docker's archives do not have, for the
 // layers as they are in the archive.
-func (l *loader) dockerImage(ctx context.Context, e dockerEntry) (record, error) {
+func (l *loader) dockerImage(ctx context.Context, e dockerEntry) (catalog.Record, error) {
 	config, err := l.bundle.find(ctx, e.Config)
 	if err != nil {
-		return record{}, err
+		return catalog.Record{}, err
 	}
 	m := ocispec.Manifest{
 		Versioned: specs.Versioned{SchemaVersion: 2},
@@ -141,19 +144,19 @@ func (l *loader) dockerImage(ctx context.Context, e dockerEntry) (record, error)
 		Config:    ocispec.Descriptor{MediaType: ocispec.MediaTypeImageConfig, Digest: config},
 	}
 	if m.Config.Size, err = l.s.blobs.Size(config); err != nil {
-		return record{}, err
+		return catalog.Record{}, err
 	}
 	if m.Layers, err = l.describe(ctx, e.Layers); err != nil {
-		return record{}, err
+		return catalog.Record{}, err
 	}
 	body, err := json.Marshal(m)
 	if err != nil {
-		return record{}, err
+		return catalog.Record{}, err
 	}
 	target := ocispec.Descriptor{MediaType: m.MediaType, Digest: digest.FromBytes(body), Size: int64(len(body))}
 	l.lease.Hold(target.Digest)
 	if _, err := l.s.blobs.Write(body); err != nil {
-		return record{}, err
+		return catalog.Record{}, err
 	}
 	return l.image(ctx, target, target)
 }
@@ -166,7 +169,7 @@ func (l *loader) describe(ctx context.Context, names []string) ([]ocispec.Descri
 		if err != nil {
 			return nil, err
 		}
-		f, desc, err := l.s.otherBlob(d, ocispec.Descriptor{})
+		f, desc, err := l.s.store.OtherBlob(d, ocispec.Descriptor{})
 		if err != nil {
 			return nil, err
 		}
@@ -178,13 +181,13 @@ func (l *loader) describe(ctx context.Context, names []string) ([]ocispec.Descri
 
 // image loads an image whose manifest is in the store: it checks its documents and unpacks
 // its layers.
-func (l *loader) image(ctx context.Context, target, chosen ocispec.Descriptor) (record, error) {
-	rec := record{Target: target, Manifest: chosen.Digest, Tagged: time.Now()}
-	body, err := l.s.blobs.Bytes(chosen.Digest, maxDocument)
+func (l *loader) image(ctx context.Context, target, chosen ocispec.Descriptor) (catalog.Record, error) {
+	rec := catalog.Record{Target: target, Manifest: chosen.Digest, Tagged: time.Now()}
+	body, err := l.s.blobs.Bytes(chosen.Digest, manifest.MaxSize)
 	if err != nil {
 		return rec, err
 	}
-	m, err := decodeManifest(body)
+	m, err := manifest.Decode(body)
 	if err != nil {
 		return rec, err
 	}
@@ -192,17 +195,17 @@ func (l *loader) image(ctx context.Context, target, chosen ocispec.Descriptor) (
 		return rec, err
 	}
 	rec.Config = m.Config.Digest
-	img, err := l.s.open(rec)
+	img, err := l.s.store.Read(rec)
 	if err != nil {
 		return rec, err
 	}
-	if !l.bundle.only.allow(img.config.Platform) {
+	if !l.bundle.only.allow(img.Spec.Platform) {
 		return rec, errOtherPlatform
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(parallel)
 	for i, desc := range m.Layers {
-		diffID := img.config.RootFS.DiffIDs[i]
+		diffID := img.Spec.RootFS.DiffIDs[i]
 		l.lease.Hold(diffID, desc.Digest)
 		if l.s.layers.Has(diffID) {
 			continue
@@ -212,23 +215,23 @@ func (l *loader) image(ctx context.Context, target, chosen ocispec.Descriptor) (
 		}
 		group.Go(func() error {
 			bar := l.report.bar(short(diffID), "Loading layer", desc.Size)
-			return l.s.unpackBlob(ctx, diffID, desc, bar.step)
+			return l.s.store.UnpackBlob(ctx, diffID, desc, bar.step)
 		})
 	}
 	return rec, group.Wait()
 }
 
 // finish adds the images to the state and reports them.
-func (l *loader) finish(note func(*state, []digest.Digest)) error {
+func (l *loader) finish(note func(*catalog.Catalog, []digest.Digest)) error {
 	if len(l.found) == 0 && len(l.bundle.only) > 0 {
 		return l.bundle.only.missing()
 	}
 	if len(l.found) == 0 {
-		return badImage("the archive holds no image")
+		return manifest.Invalid("the archive holds no image")
 	}
 	var targets []digest.Digest
 	for _, f := range l.found {
-		if err := l.s.commit(f.record, f.keys...); err != nil {
+		if err := l.s.store.Commit(f.Record, f.keys...); err != nil {
 			return err
 		}
 		if err := l.s.keepEvidence(f.Config, trust.Evidence{Signatures: l.signatures}); err != nil {
@@ -237,7 +240,7 @@ func (l *loader) finish(note func(*state, []digest.Digest)) error {
 		targets = append(targets, f.Target.Digest)
 	}
 	if note != nil {
-		err := l.s.change(func(st *state) error {
+		err := l.s.store.Change(func(st *catalog.Catalog) error {
 			note(st, targets)
 			return nil
 		})
@@ -246,14 +249,14 @@ func (l *loader) finish(note func(*state, []digest.Digest)) error {
 		}
 	}
 	for _, f := range l.found {
-		labels := l.s.labels(f.record)
+		labels := l.s.store.Labels(f.Record)
 		if len(f.keys) == 0 {
-			l.report.line("Loaded image ID: " + f.id())
-			l.s.publish(events.ActionLoad, f.id(), f.id(), labels)
+			l.report.line("Loaded image ID: " + f.ID())
+			l.s.store.Publish(events.ActionLoad, f.ID(), f.ID(), labels)
 		}
 		for _, key := range f.keys {
-			l.report.line("Loaded image: " + familiar(key))
-			l.s.publish(events.ActionLoad, f.id(), familiar(key), labels)
+			l.report.line("Loaded image: " + imagename.Familiar(key))
+			l.s.store.Publish(events.ActionLoad, f.ID(), imagename.Familiar(key), labels)
 		}
 	}
 	return nil
@@ -277,15 +280,15 @@ func dockerKeys(names []string) ([]string, error) {
 // nameKey returns the key of a name's tag. A name with only a digest has none: images are found by
 // their digests without it.
 func nameKey(name string) (string, error) {
-	named, err := parse(name)
+	named, err := imagename.Parse(name)
 	if err != nil {
 		return "", fmt.Errorf("name of an image: %w", err)
 	}
-	if _, hasTag := named.(reference.Tagged); !hasTag && digestOf(named) != "" {
+	if _, hasTag := named.(reference.Tagged); !hasTag && imagename.DigestOf(named) != "" {
 		return "", nil
 	}
 	if reference.FamiliarName(named) == digest.SHA256.String() {
-		return "", badImage("name %q of an image is no tag", name)
+		return "", manifest.Invalid("name %q of an image is no tag", name)
 	}
-	return tagged(named, tagOf(named)), nil
+	return imagename.TagKey(named, imagename.TagOf(named)), nil
 }

@@ -1,4 +1,4 @@
-package images
+package transfer
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
@@ -16,19 +17,24 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sync/errgroup"
 
+	"skep/exec/content"
+	"skep/exec/images/catalog"
+	"skep/exec/images/imagename"
+	"skep/exec/images/manifest"
+	"skep/exec/imagetag"
 	"skep/exec/registry"
 	"skep/store/errkind"
 )
 
 // Push writes an image to the registry of its name: of an index, the manifest
 // that is kept here.
-func (s *Store) Push(ctx context.Context, ref string, auth *apiregistry.AuthConfig, progress func(jsonstream.Message)) error {
-	named, err := parse(ref)
+func (s *Service) Push(ctx context.Context, ref string, auth *apiregistry.AuthConfig, progress func(jsonstream.Message)) error {
+	named, err := imagename.Parse(ref)
 	if err != nil {
 		return err
 	}
-	st := s.state.Load()
-	rec, _, ok := st.named(named)
+	st := s.store.Catalog()
+	rec, _, ok := st.Named(named)
 	if !ok {
 		return errkind.Errorf(errdefs.ErrNotFound, "An image does not exist locally with the tag: %s", reference.FamiliarName(named))
 	}
@@ -38,7 +44,7 @@ func (s *Store) Push(ctx context.Context, ref string, auth *apiregistry.AuthConf
 	if err != nil {
 		return err
 	}
-	p := pusher{s: s, report: newReporter(progress), from: st.siblings(rec, named)}
+	p := pusher{s: s, report: newReporter(progress), from: siblings(st, rec, named)}
 	if p.repo, err = s.registry.Load().Push(named, auth, p.from...); err != nil {
 		return err
 	}
@@ -47,7 +53,7 @@ func (s *Store) Push(ctx context.Context, ref string, auth *apiregistry.AuthConf
 		return err
 	}
 	target := digest.FromBytes(doc.body)
-	to := label(named)
+	to := imagename.Label(named)
 	if err := p.repo.PutManifest(ctx, to, doc.mediaType, doc.body); err != nil {
 		return err
 	}
@@ -79,16 +85,16 @@ type document struct {
 // document returns an image's manifest for a push or a save. It is the image's own, unless
 // the blob of a layer was never fetched because the layer was already there in another
 // compression.
-func (s *Store) document(ctx context.Context, rec record) (document, error) {
-	img, err := s.open(rec)
+func (s *Service) document(ctx context.Context, rec catalog.Record) (document, error) {
+	img, err := s.store.Read(rec)
 	if err != nil {
 		return document{}, err
 	}
-	d := document{manifest: img.manifest, diffIDs: img.config.RootFS.DiffIDs}
+	d := document{manifest: img.Content, diffIDs: img.Spec.RootFS.DiffIDs}
 	d.manifest.Layers = slices.Clone(d.manifest.Layers)
 	changed := false
 	for i, l := range d.manifest.Layers {
-		f, desc, layerErr := s.layerBlob(ctx, d.diffIDs[i], l)
+		f, desc, layerErr := s.store.LayerBlob(ctx, d.diffIDs[i], l)
 		if layerErr != nil {
 			return d, layerErr
 		}
@@ -101,7 +107,7 @@ func (s *Store) document(ctx context.Context, rec record) (document, error) {
 		d.mediaType = ocispec.MediaTypeImageManifest
 	}
 	if d.own = !changed; d.own {
-		d.body, err = s.blobs.Bytes(rec.Manifest, maxDocument)
+		d.body, err = s.blobs.Bytes(rec.Manifest, manifest.MaxSize)
 		return d, err
 	}
 	d.mediaType, d.manifest.MediaType = ocispec.MediaTypeImageManifest, ocispec.MediaTypeImageManifest
@@ -112,11 +118,11 @@ func (s *Store) document(ctx context.Context, rec record) (document, error) {
 
 // siblings returns the repositories of the same registry that have the image: the registry may
 // mount its blobs from there.
-func (st *state) siblings(rec record, named reference.Named) []string {
+func siblings(st *catalog.Catalog, rec catalog.Record, named reference.Named) []string {
 	var from []string
-	for _, key := range st.names(rec.Target.Digest) {
+	for _, key := range st.KeysOfTarget(rec.Target.Digest) {
 		other, err := reference.ParseNormalizedNamed(key)
-		if err != nil || reference.Domain(other) != reference.Domain(named) || digestOf(other) == "" {
+		if err != nil || reference.Domain(other) != reference.Domain(named) || imagename.DigestOf(other) == "" {
 			continue
 		}
 		if p := reference.Path(other); p != reference.Path(named) && !slices.Contains(from, p) {
@@ -128,7 +134,7 @@ func (st *state) siblings(rec record, named reference.Named) []string {
 
 // pusher is one push.
 type pusher struct {
-	s      *Store
+	s      *Service
 	repo   *registry.Repository
 	report *reporter
 	from   []string
@@ -177,7 +183,7 @@ func (p *pusher) blob(ctx context.Context, id string, desc ocispec.Descriptor) e
 		if openErr != nil || id == "" {
 			return f, openErr
 		}
-		return &stepReader{ReadCloser: f, step: p.report.bar(id, "Pushing", desc.Size).step}, nil
+		return content.WithProgress(f, p.report.bar(id, "Pushing", desc.Size).step), nil
 	})
 	switch {
 	case err != nil:
@@ -188,4 +194,17 @@ func (p *pusher) blob(ctx context.Context, id string, desc ocispec.Descriptor) e
 		report("Pushed")
 	}
 	return nil
+}
+
+// notePush records that the registry has an image under a name. Of an index it has only one manifest.
+func (s *Service) notePush(named reference.Named, target, pushed digest.Digest) error {
+	return s.store.Change(func(st *catalog.Catalog) error {
+		if _, here := st.Images[target]; here && pushed == target {
+			st.Names[imagename.DigestKey(named, target)] = target
+		}
+		if key := imagename.TagKey(named, imagename.TagOf(named)); imagename.DigestOf(named) == "" && st.Names[key] == target {
+			st.Claims[key] = imagetag.Claim{Registry: true, At: time.Now()}
+		}
+		return nil
+	})
 }

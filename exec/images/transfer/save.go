@@ -1,4 +1,4 @@
-package images
+package transfer
 
 import (
 	"archive/tar"
@@ -13,19 +13,23 @@ import (
 	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/image-spec/specs-go"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"skep/exec/content"
+	"skep/exec/images/catalog"
+	"skep/exec/images/imagename"
 )
 
 // Save writes images as an archive that is an OCI layout and can be read by docker load of any
 // version. A repository without a tag means all its tags.
-func (s *Store) Save(ctx context.Context, refs []string, w io.Writer) error {
-	st := s.state.Load()
+func (s *Service) Save(ctx context.Context, refs []string, w io.Writer) error {
+	st := s.store.Catalog()
 	sv := saver{ctx: ctx, s: s, tar: tar.NewWriter(w), written: map[digest.Digest]bool{}}
 	lease := s.blobs.Lease()
 	defer lease.Release()
 
 	var picked []namedImage
 	for _, ref := range refs {
-		found, err := st.pick(ref)
+		found, err := pick(st, ref)
 		if err != nil {
 			return err
 		}
@@ -33,7 +37,7 @@ func (s *Store) Save(ctx context.Context, refs []string, w io.Writer) error {
 	}
 	docs := make([]document, len(picked))
 	for i, p := range picked { // before the first byte, so that errors are plain
-		doc, err := s.document(ctx, p.record)
+		doc, err := s.document(ctx, p.Record)
 		if err != nil {
 			return err
 		}
@@ -56,19 +60,19 @@ func (s *Store) Save(ctx context.Context, refs []string, w io.Writer) error {
 		return err
 	}
 	for _, p := range picked {
-		s.publish(events.ActionSave, p.id(), p.id(), nil)
+		s.store.Publish(events.ActionSave, p.ID(), p.ID(), nil)
 	}
 	return nil
 }
 
 // pick returns the images of a reference, with their names.
-func (st *state) pick(ref string) ([]namedImage, error) {
+func pick(st *catalog.Catalog, ref string) ([]namedImage, error) {
 	if named, err := reference.ParseNormalizedNamed(ref); err == nil && reference.IsNameOnly(named) {
 		var all []namedImage
-		for _, target := range st.sortedTargets() {
+		for _, target := range st.SortedTargets() {
 			var keys []string
-			for _, key := range st.names(target) {
-				if !strings.Contains(key, "@") && repository(key) == named.Name() {
+			for _, key := range st.KeysOfTarget(target) {
+				if !strings.Contains(key, "@") && imagename.Repository(key) == named.Name() {
 					keys = append(keys, key)
 				}
 			}
@@ -80,7 +84,7 @@ func (st *state) pick(ref string) ([]namedImage, error) {
 			return all, nil
 		}
 	}
-	rec, key, err := st.find(ref)
+	rec, key, err := st.Find(ref)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +97,7 @@ func (st *state) pick(ref string) ([]namedImage, error) {
 // saver is one archive.
 type saver struct {
 	ctx     context.Context //nolint:containedctx // of the call of Save, which it does not outlive
-	s       *Store
+	s       *Service
 	tar     *tar.Writer
 	written map[digest.Digest]bool
 	index   []ocispec.Descriptor
@@ -102,7 +106,7 @@ type saver struct {
 
 // image writes the blobs of an image and notes it under its names.
 func (sv *saver) image(p namedImage, doc document) error {
-	entry := dockerEntry{Config: blobName(doc.manifest.Config.Digest), Layers: []string{}}
+	listed := dockerEntry{Config: blobName(doc.manifest.Config.Digest), Layers: []string{}}
 	if err := sv.blob(doc.manifest.Config.Digest); err != nil {
 		return err
 	}
@@ -110,7 +114,7 @@ func (sv *saver) image(p namedImage, doc document) error {
 		if err := sv.blob(l.Digest); err != nil {
 			return err
 		}
-		entry.Layers = append(entry.Layers, blobName(l.Digest))
+		listed.Layers = append(listed.Layers, blobName(l.Digest))
 	}
 	desc := ocispec.Descriptor{MediaType: doc.mediaType, Digest: digest.FromBytes(doc.body), Size: int64(len(doc.body))}
 	if err := sv.document(desc.Digest, doc.body); err != nil {
@@ -130,7 +134,7 @@ func (sv *saver) image(p namedImage, doc document) error {
 		sv.index = append(sv.index, desc)
 	}
 	for _, key := range p.keys {
-		entry.RepoTags = append(entry.RepoTags, familiar(key))
+		listed.RepoTags = append(listed.RepoTags, imagename.Familiar(key))
 		d := desc
 		d.Annotations = map[string]string{
 			containerdName:            key,
@@ -138,7 +142,7 @@ func (sv *saver) image(p namedImage, doc document) error {
 		}
 		sv.index = append(sv.index, d)
 	}
-	sv.docker = append(sv.docker, entry)
+	sv.docker = append(sv.docker, listed)
 	return nil
 }
 
@@ -171,7 +175,7 @@ func (sv *saver) blob(d digest.Digest) error {
 	if err = sv.header(blobName(d), fi.Size()); err != nil {
 		return err
 	}
-	_, err = io.Copy(sv.tar, &ctxReader{sv.ctx, f})
+	_, err = io.Copy(sv.tar, content.WithContext(sv.ctx, f))
 	return err
 }
 

@@ -1,4 +1,4 @@
-package images
+package transfer
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/platforms"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"skep/exec/images/manifest"
 	"skep/store/errkind"
 )
 
@@ -33,15 +34,15 @@ func (f platformFilter) missing() error {
 }
 
 // requested returns the manifest of an index that is in the archive and for a requested platform.
-func (l *loader) requested(ctx context.Context, list []entry) (entry, error) {
-	found := slices.DeleteFunc(list, func(m entry) bool {
+func (l *loader) requested(ctx context.Context, list []manifest.Entry) (manifest.Entry, error) {
+	found := slices.DeleteFunc(list, func(m manifest.Entry) bool {
 		return m.Platform != nil && !l.bundle.only.allow(*m.Platform) || l.bundle.blob(ctx, m.Digest) != nil
 	})
 	switch {
 	case len(found) == 0:
-		return entry{}, errOtherPlatform
+		return manifest.Entry{}, errOtherPlatform
 	case len(found) > 1 && len(l.bundle.only) > 1:
-		return entry{}, errkind.Errorf(errdefs.ErrNotImplemented, "a node keeps one platform of an image: load it with one --platform")
+		return manifest.Entry{}, errkind.Errorf(errdefs.ErrNotImplemented, "a node keeps one platform of an image: load it with one --platform")
 	}
 	return found[0], nil
 }

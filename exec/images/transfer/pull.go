@@ -1,4 +1,4 @@
-package images
+package transfer
 
 import (
 	"context"
@@ -21,6 +21,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/exec/content"
+	"skep/exec/images/catalog"
+	"skep/exec/images/imagename"
+	"skep/exec/images/manifest"
 	"skep/exec/imagetag"
 	"skep/exec/layers"
 	"skep/store/errkind"
@@ -37,24 +40,24 @@ const registryTimeout = 10 * time.Second
 // one that is named by tag from the registry, or from other nodes if the
 // registry does not have it or does not answer. An empty platform means this
 // node's.
-func (s *Store) Pull(ctx context.Context, ref, platform string, auth *apiregistry.AuthConfig, progress func(jsonstream.Message)) error {
-	named, err := parse(ref)
+func (s *Service) Pull(ctx context.Context, ref, platform string, auth *apiregistry.AuthConfig, progress func(jsonstream.Message)) error {
+	named, err := imagename.Parse(ref)
 	if err != nil {
 		return err
 	}
-	want, err := parsePlatform(platform)
+	want, err := manifest.ParsePlatform(platform)
 	if err != nil {
 		return err
 	}
 	report := newReporter(progress)
-	if digestOf(named) != "" && platform == "" {
-		if rec, _, ok := s.state.Load().named(named); ok && s.complete(rec) {
+	if imagename.DigestOf(named) != "" && platform == "" {
+		if rec, _, ok := s.store.Catalog().Named(named); ok && s.store.IsUnpacked(rec) {
 			return s.finishPull(named, rec, nil, rec.Target.Digest, report)
 		}
 	}
-	if s.isHello(named) {
+	if s.store.IsHello(named) {
 		// With another digest, it was made from another version of the binary.
-		if err = s.pullHello(ctx, named, report); err == nil || digestOf(named) == "" || !errors.Is(err, errdefs.ErrNotFound) {
+		if err = s.pullHello(ctx, named, report); err == nil || imagename.DigestOf(named) == "" || !errors.Is(err, errdefs.ErrNotFound) {
 			return err
 		}
 	}
@@ -65,7 +68,7 @@ func (s *Store) Pull(ctx context.Context, ref, platform string, auth *apiregistr
 	rec, err := p.pull(ctx)
 	if err == nil {
 		p.noteOrigin(ctx, &rec)
-		before := s.state.Load().Names[tagged(named, tagOf(named))]
+		before := s.store.Catalog().Names[imagename.TagKey(named, imagename.TagOf(named))]
 		err = s.finishPull(named, rec, p.claim, before, report)
 	}
 	if err == nil {
@@ -75,7 +78,7 @@ func (s *Store) Pull(ctx context.Context, ref, platform string, auth *apiregistr
 	if errors.Is(err, layers.ErrRefused) || errors.Is(err, content.ErrMismatch) {
 		// Blobs of an invalid image are removed. Those of a pull that broke off stay for
 		// the next try.
-		_, sweepErr := s.sweep()
+		_, sweepErr := s.store.Sweep()
 		return errors.Join(err, sweepErr)
 	}
 	return err
@@ -92,7 +95,7 @@ func (p *puller) findOrigins(ctx context.Context, auth *apiregistry.AuthConfig) 
 	if source == nil {
 		return nil
 	}
-	if d := digestOf(p.named); d != "" {
+	if d := imagename.DigestOf(p.named); d != "" {
 		p.origins = []origin{newPeers(source, d), repo}
 		return nil
 	}
@@ -101,21 +104,21 @@ func (p *puller) findOrigins(ctx context.Context, auth *apiregistry.AuthConfig) 
 		p.origins = []origin{timeLimited{repo, registryTimeout}}
 	}
 	// Only its registry can say that a pulled tag is up to date.
-	if held && (!p.holder.claim.Registry || p.holder.Descriptor.Digest != p.s.state.Load().Names[p.named.String()]) {
+	if held && (!p.holder.claim.Registry || p.holder.Descriptor.Digest != p.s.store.Catalog().Names[p.named.String()]) {
 		p.origins = append(p.origins, newPeers(source, p.holder.Descriptor.Digest))
 	}
 	return nil
 }
 
 // noteOrigin records where the image came from, and decides whether it gets the tag.
-func (p *puller) noteOrigin(ctx context.Context, rec *record) {
+func (p *puller) noteOrigin(ctx context.Context, rec *catalog.Record) {
 	_, peer := p.origins[0].(*peers)
-	rec.From, rec.Served = fromRegistry, !peer
+	rec.From, rec.Served = catalog.FromRegistry, !peer
 	if peer {
 		p.learnOrigin(ctx, rec)
 	}
 	switch {
-	case digestOf(p.named) != "": // the registry has not confirmed the tag
+	case imagename.DigestOf(p.named) != "": // the registry has not confirmed the tag
 	case !peer:
 		p.claim = &imagetag.Claim{Registry: true, At: time.Now()}
 	default:
@@ -126,28 +129,16 @@ func (p *puller) noteOrigin(ctx context.Context, rec *record) {
 	}
 }
 
-// parsePlatform parses a platform of the CLI. An empty one is this node's.
-func parsePlatform(platform string) (ocispec.Platform, error) {
-	if platform == "" {
-		return platforms.Normalize(ocispec.Platform{OS: "linux", Architecture: runtime.GOARCH}), nil
-	}
-	p, err := platforms.Parse(platform)
-	if err != nil {
-		return p, errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
-	}
-	return platforms.Normalize(p), nil
-}
-
 // finishPull adds the image to the state and reports the result as Docker does. With a claim
 // the image gets the name's tag.
-func (s *Store) finishPull(named reference.Named, rec record, claim *imagetag.Claim, before digest.Digest, report *reporter) error {
+func (s *Service) finishPull(named reference.Named, rec catalog.Record, claim *imagetag.Claim, before digest.Digest, report *reporter) error {
 	rec.Tagged = time.Now()
-	keys := []string{digested(named, rec.Target.Digest)}
+	keys := []string{imagename.DigestKey(named, rec.Target.Digest)}
 	var as imagetag.Claim
 	if claim != nil {
-		as, keys = *claim, append(keys, tagged(named, tagOf(named)))
+		as, keys = *claim, append(keys, imagename.TagKey(named, imagename.TagOf(named)))
 	}
-	if err := s.commitAs(rec, as, keys...); err != nil {
+	if err := s.store.CommitAs(rec, as, keys...); err != nil {
 		return err
 	}
 	name := reference.FamiliarString(named)
@@ -161,27 +152,19 @@ func (s *Store) finishPull(named reference.Named, rec record, claim *imagetag.Cl
 	return nil
 }
 
-func (s *Store) pullHello(ctx context.Context, named reference.Named, report *reporter) error {
-	before := s.state.Load().Names[tagged(named, tagOf(named))]
-	report.status(label(named), "Pulling from "+reference.Path(named))
-	rec, err := s.makeHello(ctx, named)
+func (s *Service) pullHello(ctx context.Context, named reference.Named, report *reporter) error {
+	before := s.store.Catalog().Names[imagename.TagKey(named, imagename.TagOf(named))]
+	report.status(imagename.Label(named), "Pulling from "+reference.Path(named))
+	rec, err := s.store.MakeHello(ctx, named)
 	if err != nil {
 		return err
 	}
 	return s.finishPull(named, rec, nil, before, report)
 }
 
-// label returns the digest of a name, or else its tag.
-func label(named reference.Named) string {
-	if d := digestOf(named); d != "" {
-		return d.String()
-	}
-	return tagOf(named)
-}
-
 // puller is one pull.
 type puller struct {
-	s        *Store
+	s        *Service
 	origins  []origin // the one that had the manifest is the first
 	report   *reporter
 	lease    *content.Lease
@@ -218,10 +201,10 @@ func (p *puller) each(ctx context.Context, d digest.Digest, f func(origin) error
 // manifest resolves the name, and puts the origin that has the image first.
 func (p *puller) manifest(ctx context.Context) (body []byte, target ocispec.Descriptor, err error) {
 	var from origin
-	missing := p.s.config.Source != nil && digestOf(p.named) == "" && p.holder.Descriptor.Digest == "" // on all nodes
-	err = p.each(ctx, digestOf(p.named), func(o origin) (err error) {
+	missing := p.s.config.Source != nil && imagename.DigestOf(p.named) == "" && p.holder.Descriptor.Digest == "" // on all nodes
+	err = p.each(ctx, imagename.DigestOf(p.named), func(o origin) (err error) {
 		from = o
-		if body, target, err = o.Manifest(ctx, label(p.named)); p.refusal == nil {
+		if body, target, err = o.Manifest(ctx, imagename.Label(p.named)); p.refusal == nil {
 			p.refusal = err
 		}
 		if _, peer := o.(*peers); peer {
@@ -238,42 +221,42 @@ func (p *puller) manifest(ctx context.Context) (body []byte, target ocispec.Desc
 	i := slices.Index(p.origins, from)
 	p.origins = slices.Concat(p.origins[i:], p.origins[:i])
 	if _, peer := from.(*peers); peer {
-		p.report.status(label(p.named), "Pulling from other nodes of the swarm")
+		p.report.status(imagename.Label(p.named), "Pulling from other nodes of the swarm")
 	} else {
-		p.report.status(label(p.named), "Pulling from "+reference.Path(p.named))
+		p.report.status(imagename.Label(p.named), "Pulling from "+reference.Path(p.named))
 	}
 	return body, target, nil
 }
 
-func (p *puller) pull(ctx context.Context) (record, error) {
+func (p *puller) pull(ctx context.Context) (catalog.Record, error) {
 	body, target, err := p.manifest(ctx)
 	if err != nil {
-		return record{}, err
+		return catalog.Record{}, err
 	}
-	if t := mediaTypeOf(body); target.MediaType == "" || t != "" {
+	if t := manifest.MediaTypeOf(body); target.MediaType == "" || t != "" {
 		target.MediaType = t
 	}
 	if err = p.keep(target.Digest, body); err != nil {
-		return record{}, err
+		return catalog.Record{}, err
 	}
-	chosen := entry{Descriptor: target}
-	if isIndex(target.MediaType) {
+	chosen := manifest.Entry{Descriptor: target}
+	if manifest.IsIndex(target.MediaType) {
 		if chosen, body, err = p.choose(ctx, body); err != nil {
-			return record{}, err
+			return catalog.Record{}, err
 		}
 	}
-	manifest, err := decodeManifest(body)
+	m, err := manifest.Decode(body)
 	if err != nil {
-		return record{}, err
+		return catalog.Record{}, err
 	}
-	config, err := p.config(ctx, manifest)
+	config, err := p.config(ctx, m)
 	if err != nil {
-		return record{}, err
+		return catalog.Record{}, err
 	}
-	if err := p.layers(ctx, manifest, config); err != nil {
-		return record{}, err
+	if err := p.layers(ctx, m, config); err != nil {
+		return catalog.Record{}, err
 	}
-	return record{Target: target, Manifest: chosen.Digest, Via: chosen.via, Config: manifest.Config.Digest}, nil
+	return catalog.Record{Target: target, Manifest: chosen.Digest, Via: chosen.Via, Config: m.Config.Digest}, nil
 }
 
 // keep leases and stores a document.
@@ -286,7 +269,7 @@ func (p *puller) keep(d digest.Digest, body []byte) error {
 // config reads the config and checks that it can run here, or is what was asked for.
 func (p *puller) config(ctx context.Context, m ocispec.Manifest) (dockerspec.DockerOCIImage, error) {
 	p.lease.Hold(m.Config.Digest)
-	body, err := p.s.blobs.Bytes(m.Config.Digest, maxDocument)
+	body, err := p.s.blobs.Bytes(m.Config.Digest, manifest.MaxSize)
 	if err != nil {
 		err = p.each(ctx, m.Config.Digest, func(o origin) (err error) {
 			body, err = o.Bytes(ctx, m.Config)
@@ -299,14 +282,14 @@ func (p *puller) config(ctx context.Context, m ocispec.Manifest) (dockerspec.Doc
 			return dockerspec.DockerOCIImage{}, err
 		}
 	}
-	c, err := decodeConfig(body, len(m.Layers))
+	c, err := manifest.DecodeConfig(body, len(m.Layers))
 	if err != nil {
 		return c, err
 	}
 	if c.OS != "" && c.OS != "linux" {
 		return c, errkind.Errorf(errdefs.ErrInvalidArgument, "image operating system %q cannot be used on this platform", c.OS)
 	}
-	if p.explicit && c.Architecture != "" && !matcherOf(p.want).Match(c.Platform) {
+	if p.explicit && c.Architecture != "" && !manifest.MatcherOf(p.want).Match(c.Platform) {
 		return c, errkind.Errorf(errdefs.ErrNotFound,
 			"image with reference %s was found but its platform (%s) does not match the specified platform (%s)",
 			reference.FamiliarString(p.named), platforms.Format(c.Platform), platforms.Format(p.want))
@@ -336,7 +319,7 @@ func (p *puller) layers(ctx context.Context, m ocispec.Manifest, c dockerspec.Do
 			p.report.status(short(desc.Digest), "Pulling fs layer")
 		}
 	}
-	_, known := p.s.state.Load().image(m.Config.Digest)
+	_, known := p.s.store.Catalog().Image(m.Config.Digest)
 	for i, desc := range m.Layers {
 		if diffID := c.RootFS.DiffIDs[i]; p.s.layers.Has(diffID) && p.shareable(diffID, desc) {
 			if !known { // clients take any line about a layer for a change
@@ -354,7 +337,7 @@ func (p *puller) layer(ctx context.Context, diffID digest.Digest, desc ocispec.D
 	has := p.s.layers.Has(diffID)
 	if p.s.blobs.Has(desc.Digest) {
 		bar := p.report.bar(id, "Extracting", desc.Size)
-		err := p.s.unpackBlob(ctx, diffID, desc, bar.step)
+		err := p.s.store.UnpackBlob(ctx, diffID, desc, bar.step)
 		if err == nil {
 			p.report.status(id, "Pull complete")
 		}
@@ -362,8 +345,8 @@ func (p *puller) layer(ctx context.Context, diffID digest.Digest, desc ocispec.D
 			return err
 		}
 	}
-	if desc.Size > p.s.config.Limits.Bytes {
-		return badImage("layer %s is larger than %d bytes", id, p.s.config.Limits.Bytes)
+	if desc.Size > p.s.store.Limits().Bytes {
+		return manifest.Invalid("layer %s is larger than %d bytes", id, p.s.store.Limits().Bytes)
 	}
 	err := p.each(ctx, desc.Digest, func(o origin) error {
 		bar := p.report.bar(id, "Downloading", desc.Size)
@@ -387,7 +370,7 @@ func (p *puller) layer(ctx context.Context, diffID digest.Digest, desc ocispec.D
 // that came from another node must be complete, so that the next node can fetch it here.
 func (p *puller) shareable(diffID digest.Digest, desc ocispec.Descriptor) bool {
 	_, peer := p.origins[0].(*peers)
-	return !peer || p.s.blobs.Has(desc.Digest) || p.s.canMake(diffID, desc.Digest)
+	return !peer || p.s.blobs.Has(desc.Digest) || p.s.store.CanMake(diffID, desc.Digest)
 }
 
 // keepLayer fetches the blob of a layer that is unpacked already.
@@ -397,28 +380,8 @@ func (p *puller) keepLayer(ctx context.Context, o origin, desc ocispec.Descripto
 		return err
 	}
 	defer blob.Close()
-	return p.s.keepBlob(ctx, desc, blob, step)
+	return p.s.store.KeepBlob(ctx, desc, blob, step)
 }
 
 // short returns a digest as docker prints that of a layer.
 func short(d digest.Digest) string { return d.Encoded()[:12] }
-
-// Complete reports whether the store has an image with all its layers.
-func (s *Store) Complete(ref string) bool {
-	rec, _, err := s.state.Load().find(ref)
-	return err == nil && s.complete(rec)
-}
-
-// complete reports whether all layers of an image are unpacked.
-func (s *Store) complete(rec record) bool {
-	img, err := s.open(rec)
-	if err != nil {
-		return false
-	}
-	for _, d := range img.config.RootFS.DiffIDs {
-		if !s.layers.Has(d) {
-			return false
-		}
-	}
-	return true
-}

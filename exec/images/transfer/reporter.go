@@ -1,4 +1,4 @@
-package images
+package transfer
 
 import (
 	"encoding/json"

@@ -1,4 +1,4 @@
-package images
+package transfer
 
 import (
 	"context"
@@ -10,26 +10,28 @@ import (
 	"github.com/distribution/reference"
 	apiregistry "github.com/moby/moby/api/types/registry"
 
+	"skep/exec/images/catalog"
+	"skep/exec/images/imagename"
 	"skep/exec/imagetag"
 )
 
 // compareTimeout is how long a registry may take for a tag that was made in the swarm.
 const compareTimeout = 2 * time.Second
 
-// Distribution is [Store.Resolve] without its warning.
-func (s *Store) Distribution(ctx context.Context, ref string, auth *apiregistry.AuthConfig) (apiregistry.DistributionInspect, error) {
+// Distribution is [Service.Resolve] without its warning.
+func (s *Service) Distribution(ctx context.Context, ref string, auth *apiregistry.AuthConfig) (apiregistry.DistributionInspect, error) {
 	r, err := s.Resolve(ctx, ref, auth)
 	return r.DistributionInspect, err
 }
 
 // Resolve returns the image that a name means for a service; docs/names.md has the rules.
 // skep/hello is made if it does not exist.
-func (s *Store) Resolve(ctx context.Context, ref string, auth *apiregistry.AuthConfig) (imagetag.Resolution, error) {
-	named, err := parse(ref)
+func (s *Service) Resolve(ctx context.Context, ref string, auth *apiregistry.AuthConfig) (imagetag.Resolution, error) {
+	named, err := imagename.Parse(ref)
 	if err != nil {
 		return imagetag.Resolution{}, err
 	}
-	if digestOf(named) != "" || s.isHello(named) {
+	if imagename.DigestOf(named) != "" || s.store.IsHello(named) {
 		d, failed := s.resolveFixed(ctx, named, auth)
 		return imagetag.Resolution{DistributionInspect: d, Source: imagetag.Fixed}, failed
 	}
@@ -45,10 +47,10 @@ func (s *Store) Resolve(ctx context.Context, ref string, auth *apiregistry.AuthC
 
 // resolveRemote asks the registry for a tag. If that fails, it takes an answer that the registry
 // gave after since.
-func (s *Store) resolveRemote(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig, since time.Time) (imagetag.Resolution, error) {
+func (s *Service) resolveRemote(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig, since time.Time) (imagetag.Resolution, error) {
 	d, err := s.remote(ctx, named, auth)
 	if err == nil {
-		s.answers.add(tagged(named, tagOf(named)), d)
+		s.answers.add(imagename.TagKey(named, imagename.TagOf(named)), d)
 	} else if last, ok := s.lastAnswer(ctx, named, since); ok {
 		return imagetag.Resolution{DistributionInspect: last.image, Source: imagetag.Stale, At: last.at, Warning: staleWarning(named, err)}, nil
 	}
@@ -56,17 +58,17 @@ func (s *Store) resolveRemote(ctx context.Context, named reference.Named, auth *
 }
 
 // resolveFixed takes the first answer of this store, other nodes and the registry.
-func (s *Store) resolveFixed(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig) (apiregistry.DistributionInspect, error) {
-	rec, _, ok := s.state.Load().named(named)
-	if !ok && s.isHello(named) {
+func (s *Service) resolveFixed(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig) (apiregistry.DistributionInspect, error) {
+	rec, _, ok := s.store.Catalog().Named(named)
+	if !ok && s.store.IsHello(named) {
 		var err error
-		if rec, err = s.makeHello(ctx, named); err != nil && !errors.Is(err, errdefs.ErrNotFound) {
+		if rec, err = s.store.MakeHello(ctx, named); err != nil && !errors.Is(err, errdefs.ErrNotFound) {
 			return apiregistry.DistributionInspect{}, err
 		}
 		ok = err == nil
 	}
 	if ok {
-		return s.local(rec)
+		return s.store.Describe(rec)
 	}
 	if other, found := s.otherHolder(ctx, named); found {
 		return s.describe(other)
@@ -75,7 +77,7 @@ func (s *Store) resolveFixed(ctx context.Context, named reference.Named, auth *a
 }
 
 // resolveHeld decides between the registry and the image that a node has under a tag.
-func (s *Store) resolveHeld(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig, h holder, held apiregistry.DistributionInspect) imagetag.Resolution {
+func (s *Service) resolveHeld(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig, h holder, held apiregistry.DistributionInspect) imagetag.Resolution {
 	r := imagetag.Resolution{DistributionInspect: held, Source: imagetag.Made, At: h.claim.At}
 	if h.Vouched && !h.claim.Registry && !h.claim.At.IsZero() {
 		r.Warning = s.compare(ctx, named, auth, held)
@@ -97,7 +99,7 @@ func staleWarning(named reference.Named, err error) string {
 
 // compare returns a warning if the registry has another image under a tag that was made in the
 // swarm. Names such as app are not sent to Docker Hub, unless the node file has that.
-func (s *Store) compare(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig, made apiregistry.DistributionInspect) string {
+func (s *Service) compare(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig, made apiregistry.DistributionInspect) string {
 	if host := reference.Domain(named); host == "docker.io" && !s.registry.Load().Configured(host) {
 		return ""
 	}
@@ -111,9 +113,9 @@ func (s *Store) compare(ctx context.Context, named reference.Named, auth *apireg
 }
 
 // describe returns a holder's image as clients get it.
-func (s *Store) describe(h holder) (apiregistry.DistributionInspect, error) {
+func (s *Service) describe(h holder) (apiregistry.DistributionInspect, error) {
 	if h.here {
-		return s.local(record{Target: h.Descriptor})
+		return s.store.Describe(catalog.Record{Target: h.Descriptor})
 	}
 	h.Descriptor.Annotations = nil
 	return apiregistry.DistributionInspect{Descriptor: h.Descriptor, Platforms: h.Platforms}, nil

@@ -1,4 +1,4 @@
-package images
+package transfer
 
 import (
 	"archive/tar"
@@ -13,6 +13,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"skep/exec/content"
+	"skep/exec/images/manifest"
 	"skep/exec/layers"
 )
 
@@ -33,7 +34,7 @@ type bundle struct {
 	only platformFilter
 }
 
-func (s *Store) newBundle(lease *content.Lease) *bundle {
+func (s *Service) newBundle(lease *content.Lease) *bundle {
 	return &bundle{blobs: s.blobs, lease: lease, files: map[string]digest.Digest{}, links: map[string]string{}}
 }
 
@@ -53,10 +54,10 @@ func (b *bundle) readArchive(ctx context.Context, r io.Reader, limits layers.Lim
 			return badArchive(err)
 		}
 		if n > maxEntries {
-			return badImage("archive of more than %d files", maxEntries)
+			return manifest.Invalid("archive of more than %d files", maxEntries)
 		}
 		if size += h.Size; size > limits.Bytes || size < 0 {
-			return badImage("archive of more than %d bytes", limits.Bytes)
+			return manifest.Invalid("archive of more than %d bytes", limits.Bytes)
 		}
 		name := clean(h.Name)
 		switch h.Typeflag {
@@ -79,7 +80,7 @@ func badArchive(err error) error {
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
-	return badImage("read archive: %v", err)
+	return manifest.Invalid("read archive: %v", err)
 }
 
 // clean returns a name of an archive without a leading "/" or "./".
@@ -100,7 +101,7 @@ func (b *bundle) ingest(ctx context.Context, name string, r io.Reader, size int6
 		return "", err
 	}
 	defer w.Close()
-	if _, err = io.Copy(w, &ctxReader{ctx, r}); err != nil {
+	if _, err = io.Copy(w, content.WithContext(ctx, r)); err != nil {
 		return "", err
 	}
 	b.lease.Hold(w.Digest())
@@ -124,13 +125,13 @@ func (b *bundle) find(ctx context.Context, name string) (digest.Digest, error) {
 		}
 		name = to
 	}
-	return "", badImage("the archive has no %q", name)
+	return "", manifest.Invalid("the archive has no %q", name)
 }
 
 func (b *bundle) fromDir(ctx context.Context, name string) (digest.Digest, error) {
 	f, err := b.root.Open(name)
 	if err != nil {
-		return "", badImage("%v", err)
+		return "", manifest.Invalid("%v", err)
 	}
 	defer f.Close()
 	fi, err := f.Stat()
@@ -138,7 +139,7 @@ func (b *bundle) fromDir(ctx context.Context, name string) (digest.Digest, error
 		return "", err
 	}
 	if !fi.Mode().IsRegular() {
-		return "", badImage("%q is not a file", name)
+		return "", manifest.Invalid("%q is not a file", name)
 	}
 	d, err := b.ingest(ctx, name, f, fi.Size())
 	if err != nil {
@@ -165,7 +166,7 @@ func (b *bundle) document(ctx context.Context, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return b.blobs.Bytes(d, maxDocument)
+	return b.blobs.Bytes(d, manifest.MaxSize)
 }
 
 // blob makes sure that the store has a blob, and takes it from the bundle if needed.

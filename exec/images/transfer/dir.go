@@ -1,4 +1,4 @@
-package images
+package transfer
 
 import (
 	"context"
@@ -10,12 +10,14 @@ import (
 	"strings"
 
 	"github.com/opencontainers/go-digest"
+
+	"skep/exec/images/catalog"
 )
 
 // LoadDir loads the images of a directory: an OCI layout, or archives and OCI layouts side by
 // side. It skips those that it has loaded before, unless they have changed or an image of them
 // has been removed. If one fails, it still loads the others.
-func (s *Store) LoadDir(ctx context.Context, path string) error {
+func (s *Service) LoadDir(ctx context.Context, path string) error {
 	fi, err := os.Stat(path)
 	if err != nil {
 		return fmt.Errorf("load images: %w", err)
@@ -60,18 +62,18 @@ func isArchive(name string) bool {
 	return false
 }
 
-func (s *Store) loadFile(ctx context.Context, path string) error {
+func (s *Service) loadFile(ctx context.Context, path string) error {
 	return s.loadOnce(ctx, path, path, func(b *bundle) error {
 		f, err := os.Open(path)
 		if err != nil {
 			return err
 		}
 		defer f.Close()
-		return b.readArchive(ctx, f, s.config.Limits)
+		return b.readArchive(ctx, f, s.store.Limits())
 	})
 }
 
-func (s *Store) loadLayout(ctx context.Context, path string) error {
+func (s *Service) loadLayout(ctx context.Context, path string) error {
 	root, err := os.OpenRoot(path)
 	if err != nil {
 		return fmt.Errorf("load images: %w", err)
@@ -85,16 +87,16 @@ func (s *Store) loadLayout(ctx context.Context, path string) error {
 
 // loadOnce loads a path unless it was loaded before: then file has not changed, which stands
 // for all of path, and the state has all images.
-func (s *Store) loadOnce(ctx context.Context, path, file string, fill func(*bundle) error) error {
+func (s *Service) loadOnce(ctx context.Context, path, file string, fill func(*bundle) error) error {
 	fi, err := os.Stat(file)
 	if err != nil {
 		return fmt.Errorf("load images: %w", err)
 	}
 	mark := fmt.Sprintf("%d@%d", fi.Size(), fi.ModTime().UnixNano())
-	if s.state.Load().seen(path, mark) {
+	if s.store.Catalog().HasLoaded(path, mark) {
 		return nil
 	}
-	note := func(st *state, targets []digest.Digest) {
+	note := func(st *catalog.Catalog, targets []digest.Digest) {
 		var seen strings.Builder
 		seen.WriteString(mark)
 		for _, t := range targets {
@@ -107,17 +109,4 @@ func (s *Store) loadOnce(ctx context.Context, path, file string, fill func(*bund
 	}
 	s.log.InfoContext(ctx, "loaded images", "path", path)
 	return nil
-}
-
-func (st *state) seen(path, mark string) bool {
-	fields := strings.Fields(st.Seen[path])
-	if len(fields) == 0 || fields[0] != mark {
-		return false
-	}
-	for _, f := range fields[1:] {
-		if _, ok := st.Images[digest.Digest(f)]; !ok {
-			return false
-		}
-	}
-	return true
 }

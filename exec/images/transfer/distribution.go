@@ -1,4 +1,4 @@
-package images
+package transfer
 
 import (
 	"context"
@@ -10,27 +10,29 @@ import (
 	apiregistry "github.com/moby/moby/api/types/registry"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"skep/exec/images/imagename"
+	"skep/exec/images/manifest"
 	"skep/store/errkind"
 )
 
 // Login checks credentials with their registry.
-func (s *Store) Login(ctx context.Context, auth apiregistry.AuthConfig) (apiregistry.AuthResponse, error) {
+func (s *Service) Login(ctx context.Context, auth apiregistry.AuthConfig) (apiregistry.AuthResponse, error) {
 	return s.registry.Load().Login(ctx, auth)
 }
 
 // Search searches Docker Hub, or the registry that the term begins with.
-func (s *Store) Search(ctx context.Context, term string, limit int, auth *apiregistry.AuthConfig) ([]apiregistry.SearchResult, error) {
+func (s *Service) Search(ctx context.Context, term string, limit int, auth *apiregistry.AuthConfig) ([]apiregistry.SearchResult, error) {
 	return s.registry.Load().Search(ctx, term, limit, auth)
 }
 
 // Tags returns the tags that a repository has in its registry.
-func (s *Store) Tags(ctx context.Context, name string, auth *apiregistry.AuthConfig) ([]string, error) {
-	named, err := parse(name)
+func (s *Service) Tags(ctx context.Context, name string, auth *apiregistry.AuthConfig) ([]string, error) {
+	named, err := imagename.Parse(name)
 	if err != nil {
 		return nil, err
 	}
-	if s.isHello(named) {
-		return []string{tagOf(named)}, nil
+	if s.store.IsHello(named) {
+		return []string{imagename.TagOf(named)}, nil
 	}
 	repo, err := s.registry.Load().Pull(named, auth)
 	if err != nil {
@@ -42,7 +44,7 @@ func (s *Store) Tags(ctx context.Context, name string, auth *apiregistry.AuthCon
 // remote asks the registry. Clients wait for this before they create a service, and can do
 // without: so the registry has half of registryTimeout for its first byte, and all of it for
 // the rest.
-func (s *Store) remote(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig) (apiregistry.DistributionInspect, error) {
+func (s *Service) remote(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig) (apiregistry.DistributionInspect, error) {
 	late := errkind.Errorf(errdefs.ErrUnavailable, "registry %s does not answer", reference.Domain(named))
 	ctx, cancel := context.WithTimeoutCause(ctx, registryTimeout, late)
 	defer cancel()
@@ -59,21 +61,21 @@ func (s *Store) remote(ctx context.Context, named reference.Named, auth *apiregi
 }
 
 // ask reads a name's manifest and its platforms from the registry.
-func (s *Store) ask(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig) (apiregistry.DistributionInspect, error) {
+func (s *Service) ask(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig) (apiregistry.DistributionInspect, error) {
 	repo, err := s.registry.Load().Pull(named, auth)
 	if err != nil {
 		return apiregistry.DistributionInspect{}, err
 	}
-	body, desc, err := repo.Manifest(ctx, label(named))
+	body, desc, err := repo.Manifest(ctx, imagename.Label(named))
 	if err != nil {
 		return apiregistry.DistributionInspect{}, err
 	}
-	if t := mediaTypeOf(body); t != "" {
+	if t := manifest.MediaTypeOf(body); t != "" {
 		desc.MediaType = t
 	}
 	d := apiregistry.DistributionInspect{Descriptor: desc}
 	valid := false // the manifest is, if its config is asked for
-	d.Platforms, err = platformsOf(desc.MediaType, body, func(config ocispec.Descriptor) ([]byte, error) {
+	d.Platforms, err = manifest.PlatformsOf(desc.MediaType, body, func(config ocispec.Descriptor) ([]byte, error) {
 		valid = true
 		if stored := s.stored(config.Digest); stored != nil {
 			return stored, nil
@@ -85,50 +87,4 @@ func (s *Store) ask(ctx context.Context, named reference.Named, auth *apiregistr
 		d.Platforms, err = []ocispec.Platform{}, nil
 	}
 	return d, err
-}
-
-// local answers for an image of this store.
-func (s *Store) local(rec record) (apiregistry.DistributionInspect, error) {
-	d := apiregistry.DistributionInspect{Descriptor: rec.Target}
-	body, err := s.blobs.Bytes(rec.Target.Digest, maxDocument)
-	if err != nil {
-		return d, err
-	}
-	d.Platforms, err = platformsOf(rec.Target.MediaType, body, func(config ocispec.Descriptor) ([]byte, error) {
-		return s.blobs.Bytes(config.Digest, maxDocument)
-	})
-	return d, err
-}
-
-// platformsOf returns the platforms of a manifest or index.
-func platformsOf(mediaType string, body []byte, read func(ocispec.Descriptor) ([]byte, error)) ([]ocispec.Platform, error) {
-	found := []ocispec.Platform{}
-	if isIndex(mediaType) {
-		index, err := decodeIndex(body)
-		if err != nil {
-			return nil, err
-		}
-		for _, m := range index.Manifests {
-			if m.Platform != nil && m.Platform.OS != "unknown" {
-				found = append(found, *m.Platform)
-			}
-		}
-		return found, nil
-	}
-	m, err := decodeManifest(body)
-	if err != nil {
-		return nil, err
-	}
-	config, err := read(m.Config)
-	if err != nil {
-		return nil, err
-	}
-	c, err := decodeConfig(config, len(m.Layers))
-	if err != nil {
-		return nil, err
-	}
-	if c.OS != "" && c.Architecture != "" {
-		found = append(found, c.Platform)
-	}
-	return found, nil
 }

@@ -1,25 +1,22 @@
-package images
-
-// Signatures go with their image to other nodes and into archives, as a list in JSON. Every
-// node verifies them itself, so their source does not matter.
+package transfer
 
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"io"
-	"os"
 	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
-	"golang.org/x/sys/unix"
 
+	"skep/exec/images"
+	"skep/exec/images/catalog"
+	"skep/exec/images/manifest"
 	"skep/exec/trust"
-	"skep/store/errkind"
 )
+
+// Signatures go with their image to other nodes and into archives, as a list in JSON. Every
+// node verifies them itself, so their source does not matter.
 
 const (
 	// signaturesFile is the list in an archive. Other programs ignore it.
@@ -32,42 +29,12 @@ const (
 	signatureWait = 15 * time.Second
 )
 
-// signaturesKey returns the digest under which nodes request the signatures of a target as a
-// blob. It is not that of the content. So every version of the leader relays them.
-func signaturesKey(target digest.Digest) digest.Digest {
-	return digest.FromString("signatures of " + target.String())
-}
-
-// signaturesBlob returns the list of a key, also an empty one, as a file in memory.
-func (s *Store) signaturesBlob(key digest.Digest) (*os.File, error) {
-	st := s.state.Load()
-	for target, rec := range st.Images {
-		if signaturesKey(target) != key {
-			continue
-		}
-		list, err := json.Marshal(st.Evidence[rec.Config].Signatures)
-		if err != nil {
-			return nil, err
-		}
-		fd, err := unix.MemfdCreate(signaturesFile, unix.MFD_CLOEXEC)
-		if err != nil {
-			return nil, fmt.Errorf("make list of signatures: %w", err)
-		}
-		f := os.NewFile(uintptr(fd), signaturesFile)
-		if _, err = f.WriteAt(list, 0); err != nil {
-			return nil, errors.Join(err, f.Close())
-		}
-		return f, nil
-	}
-	return nil, errkind.Errorf(errdefs.ErrNotFound, "no image of this node has blob %s", key)
-}
-
 // searchNodes passes the signatures of one node after the other to enough, until that returns
 // true.
-func (s *Store) searchNodes(ctx context.Context, target digest.Digest, enough func(trust.Evidence) bool) {
+func (s *Service) searchNodes(ctx context.Context, target digest.Digest, enough func(trust.Evidence) bool) {
 	ctx, cancel := context.WithTimeout(ctx, signatureWait)
 	defer cancel()
-	q := Query{Image: target, Digest: signaturesKey(target)}
+	q := Query{Image: target, Digest: images.SignaturesKey(target)}
 	for s.config.Source != nil && len(q.Avoid) < signatureNodes {
 		part, err := s.config.Source.Blob(ctx, q)
 		if err != nil {
@@ -85,7 +52,7 @@ func (s *Store) searchNodes(ctx context.Context, target digest.Digest, enough fu
 
 // carrySignatures fetches the signatures of an image that came from another node. A node
 // without rules does that too: the next node may fetch the image from it.
-func (p *puller) carrySignatures(ctx context.Context, rec record) (err error) {
+func (p *puller) carrySignatures(ctx context.Context, rec catalog.Record) (err error) {
 	if _, peer := p.origins[0].(*peers); peer {
 		p.s.searchNodes(ctx, rec.Target.Digest, func(found trust.Evidence) bool {
 			err = p.s.keepEvidence(rec.Config, found)
@@ -96,7 +63,7 @@ func (p *puller) carrySignatures(ctx context.Context, rec record) (err error) {
 }
 
 // signatures writes the signatures of the saved images, if they have any.
-func (sv *saver) signatures(st *state, saved []namedImage) error {
+func (sv *saver) signatures(st *catalog.Catalog, saved []namedImage) error {
 	var all []trust.Signature
 	for _, img := range saved {
 		all = append(all, st.Evidence[img.Config].Signatures...)
@@ -121,7 +88,7 @@ func (l *loader) readSignatureList(ctx context.Context) error {
 		return err
 	}
 	if err = json.Unmarshal(list, &l.signatures); err != nil {
-		return badImage("%s: %v", signaturesFile, err)
+		return manifest.Invalid("%s: %v", signaturesFile, err)
 	}
 	return nil
 }

@@ -1,15 +1,48 @@
-package images
+package catalog
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
+	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
+	"skep/exec/imagetag"
 	"skep/store/durable"
 )
+
+// Read reads the catalog at path. It returns nil if there is no file.
+func Read(path string) (*Catalog, error) {
+	b, err := os.ReadFile(path)
+	if os.IsNotExist(err) {
+		return nil, nil //nolint:nilnil // as documented
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read image names: %w", err)
+	}
+	st := &Catalog{}
+	if err := json.Unmarshal(b, st); err != nil {
+		return nil, fmt.Errorf("read image names %s: %w", path, err)
+	}
+	return st.Clone(), nil
+}
+
+// Write replaces the file at path with the catalog. It first drops the claims of removed tags.
+func (st *Catalog) Write(path string) error {
+	maps.DeleteFunc(st.Claims, func(key string, _ imagetag.Claim) bool { return st.Names[key] == "" })
+	b, err := json.Marshal(st)
+	if err != nil {
+		return err
+	}
+	if err := writeState(path, b); err != nil {
+		return fmt.Errorf("write image names: %w", err)
+	}
+	return nil
+}
 
 // spareSuffix ends the name of a file that only reserves room. Removing an image is the
 // remedy for a full disk, so it must be possible to write the names without a free block.
@@ -19,7 +52,7 @@ const spareSuffix = ".spare"
 func writeState(path string, text []byte) error {
 	err := durable.ReplaceFile(path, text, 0o600)
 	if err == nil {
-		reserveFor(path)
+		ReserveFor(path)
 		return nil
 	}
 	if (errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT)) && swapIn(path, text) == nil {
@@ -28,8 +61,8 @@ func writeState(path string, text []byte) error {
 	return err
 }
 
-// reserveFor makes the spare file as large as the file at path, if the disk has the room.
-func reserveFor(path string) {
+// ReserveFor makes the spare file as large as the file at path, if the disk has the room.
+func ReserveFor(path string) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return

@@ -1,4 +1,4 @@
-package images
+package transfer
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 	"github.com/distribution/reference"
 	apiregistry "github.com/moby/moby/api/types/registry"
 	"github.com/opencontainers/go-digest"
+
+	"skep/exec/images/imagename"
 )
 
 // maxAnswers limits [answers].
@@ -49,10 +51,10 @@ func (a *answers) since(tag string, t time.Time) (found []answer) {
 }
 
 // lastAnswer returns the registry's newest answer for a tag after t whose image a node has.
-func (s *Store) lastAnswer(ctx context.Context, named reference.Named, t time.Time) (answer, bool) {
+func (s *Service) lastAnswer(ctx context.Context, named reference.Named, t time.Time) (answer, bool) {
 	ctx, cancel := context.WithTimeout(ctx, quickLookup)
 	defer cancel()
-	for _, a := range s.answers.since(tagged(named, tagOf(named)), t) {
+	for _, a := range s.answers.since(imagename.TagKey(named, imagename.TagOf(named)), t) {
 		if s.inSwarm(ctx, named, a.image.Descriptor.Digest) {
 			return a, true
 		}
@@ -61,8 +63,8 @@ func (s *Store) lastAnswer(ctx context.Context, named reference.Named, t time.Ti
 }
 
 // inSwarm reports whether this node or another has an image.
-func (s *Store) inSwarm(ctx context.Context, named reference.Named, d digest.Digest) bool {
-	if _, here := s.state.Load().Images[d]; here {
+func (s *Service) inSwarm(ctx context.Context, named reference.Named, d digest.Digest) bool {
+	if _, here := s.store.Catalog().Images[d]; here {
 		return true
 	}
 	pinned, err := reference.WithDigest(named, d)

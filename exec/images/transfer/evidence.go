@@ -1,4 +1,4 @@
-package images
+package transfer
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"skep/exec/images/imagename"
+	"skep/exec/images/manifest"
 	"skep/exec/registry"
 	"skep/exec/trust"
 )
@@ -18,7 +20,7 @@ const maxReferrers = 256
 
 // searchEvidence decides about an image. While the evidence is not enough, it adds to img what
 // other nodes and the registry have about the given manifests.
-func (s *Store) searchEvidence(ctx context.Context, img *trust.Image, manifests []digest.Digest, auth *apiregistry.AuthConfig) trust.Decision {
+func (s *Service) searchEvidence(ctx context.Context, img *trust.Image, manifests []digest.Digest, auth *apiregistry.AuthConfig) trust.Decision {
 	policy := s.policy()
 	d, rule := policy.Check(*img), policy.Rule(img.Repository)
 	enough := func(more trust.Evidence) bool {
@@ -44,10 +46,10 @@ func (s *Store) searchEvidence(ctx context.Context, img *trust.Image, manifests 
 }
 
 // searchRegistry passes evidence from a repository to enough, until that returns true.
-func (s *Store) searchRegistry(ctx context.Context, name string, manifests []digest.Digest, auth *apiregistry.AuthConfig, enough func(trust.Evidence) bool) error {
+func (s *Service) searchRegistry(ctx context.Context, name string, manifests []digest.Digest, auth *apiregistry.AuthConfig, enough func(trust.Evidence) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*registryTimeout)
 	defer cancel()
-	named, err := parse(name)
+	named, err := imagename.Parse(name)
 	if err != nil {
 		return err
 	}
@@ -98,7 +100,7 @@ func readSignatures(ctx context.Context, repo *registry.Repository, ref string) 
 	if err != nil {
 		return nil, err
 	}
-	m, err := decodeManifest(body)
+	m, err := manifest.Decode(body)
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-package images
+package transfer
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"skep/exec/images/catalog"
+	"skep/exec/images/manifest"
 	"skep/exec/trust"
 )
 
@@ -21,7 +23,7 @@ func (l *loader) readLayout(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	index, err := decodeIndex(b)
+	index, err := manifest.DecodeIndex(b)
 	if err != nil {
 		return err
 	}
@@ -48,8 +50,8 @@ func (l *loader) entries(index ocispec.Index) []ocispec.Descriptor {
 		platforms = platforms && m.Platform != nil && layoutName(m) == ""
 	}
 	if platforms {
-		want, err := parsePlatform("")
-		if chosen, ok := choose(entriesOf(index), want); ok && err == nil {
+		want, err := manifest.ParsePlatform("")
+		if chosen, ok := manifest.Choose(manifest.EntriesOf(index), want); ok && err == nil {
 			return []ocispec.Descriptor{chosen.Descriptor}
 		}
 	}
@@ -61,31 +63,31 @@ func (l *loader) layoutImage(ctx context.Context, desc ocispec.Descriptor, docke
 		return err
 	}
 	target := ocispec.Descriptor{MediaType: desc.MediaType, Digest: desc.Digest, Size: desc.Size}
-	body, err := l.s.blobs.Bytes(desc.Digest, maxDocument)
+	body, err := l.s.blobs.Bytes(desc.Digest, manifest.MaxSize)
 	if err != nil {
 		return err
 	}
 	if target.MediaType == "" {
-		target.MediaType = mediaTypeOf(body)
+		target.MediaType = manifest.MediaTypeOf(body)
 	}
-	if m, other := decodeManifest(body); other == nil && trust.IsArtifact(m) {
+	if m, other := manifest.Decode(body); other == nil && trust.IsArtifact(m) {
 		return l.readArtifact(ctx, m)
-	} else if other == nil && isArtifact(m) {
+	} else if other == nil && manifest.IsArtifact(m) {
 		return nil
 	}
-	chosen := entry{Descriptor: target}
-	if isIndex(target.MediaType) {
+	chosen := manifest.Entry{Descriptor: target}
+	if manifest.IsIndex(target.MediaType) {
 		if chosen, err = l.present(ctx, body); err != nil {
 			return err
 		}
-	} else if !isManifest(target.MediaType) {
+	} else if !manifest.IsManifest(target.MediaType) {
 		return nil // an artifact
 	}
 	rec, err := l.image(ctx, target, chosen.Descriptor)
 	if err != nil {
 		return err
 	}
-	rec.Via = chosen.via
+	rec.Via = chosen.Via
 	var keys []string
 	if name := layoutName(desc); name != "" {
 		keys, err = dockerKeys([]string{name})
@@ -100,7 +102,7 @@ func (l *loader) layoutImage(ctx context.Context, desc ocispec.Descriptor, docke
 }
 
 // add notes an image, once for all its names.
-func (l *loader) add(rec record, keys []string) {
+func (l *loader) add(rec catalog.Record, keys []string) {
 	for i, f := range l.found {
 		if f.Target.Digest == rec.Target.Digest {
 			l.found[i].keys = slices.Compact(slices.Sorted(slices.Values(append(f.keys, keys...))))
@@ -112,20 +114,20 @@ func (l *loader) add(rec record, keys []string) {
 
 // present chooses the manifest of an index for this node's platform, or else
 // the first whose blob is here: archives need not hold all platforms.
-func (l *loader) present(ctx context.Context, body []byte) (entry, error) {
+func (l *loader) present(ctx context.Context, body []byte) (manifest.Entry, error) {
 	candidates, err := l.manifestsOf(ctx, body)
 	if err != nil {
-		return entry{}, err
+		return manifest.Entry{}, err
 	}
 	if len(l.bundle.only) > 0 {
 		return l.requested(ctx, candidates)
 	}
-	want, err := parsePlatform("")
+	want, err := manifest.ParsePlatform("")
 	if err != nil {
-		return entry{}, err
+		return manifest.Entry{}, err
 	}
-	if chosen, ok := choose(candidates, want); ok {
-		candidates = append([]entry{chosen}, candidates...)
+	if chosen, ok := manifest.Choose(candidates, want); ok {
+		candidates = append([]manifest.Entry{chosen}, candidates...)
 	}
 	for _, m := range candidates {
 		if m.Platform != nil && m.Platform.OS == "unknown" {
@@ -135,12 +137,12 @@ func (l *loader) present(ctx context.Context, body []byte) (entry, error) {
 			return m, nil
 		}
 	}
-	return entry{}, badImage("the archive has none of the manifests of its index")
+	return manifest.Entry{}, manifest.Invalid("the archive has none of the manifests of its index")
 }
 
 // manifestsOf returns the manifests of an index, and of the indexes in it that the archive has.
-func (l *loader) manifestsOf(ctx context.Context, body []byte) ([]entry, error) {
-	index, err := decodeIndex(body)
+func (l *loader) manifestsOf(ctx context.Context, body []byte) ([]manifest.Entry, error) {
+	index, err := manifest.DecodeIndex(body)
 	if err != nil {
 		return nil, err
 	}
@@ -148,13 +150,13 @@ func (l *loader) manifestsOf(ctx context.Context, body []byte) ([]entry, error) 
 		if missing := l.bundle.blob(ctx, d.Digest); missing != nil {
 			return nil, missing
 		}
-		return l.s.blobs.Bytes(d.Digest, maxDocument)
+		return l.s.blobs.Bytes(d.Digest, manifest.MaxSize)
 	}
-	w := indexWalk{manifest: read, config: read, wanted: l.bundle.only.allow}
-	if list := w.expand(entriesOf(index)); len(list) > 0 {
+	w := manifest.IndexWalk{Manifest: read, Config: read, Wanted: l.bundle.only.allow}
+	if list := w.Expand(manifest.EntriesOf(index)); len(list) > 0 {
 		return list, nil
 	}
-	return nil, w.err
+	return nil, w.Err
 }
 
 // layoutName is the whole name of an image in a layout. The annotation of OCI
@@ -189,8 +191,4 @@ func (l *loader) dockerNames(ctx context.Context) (map[digest.Digest][]string, e
 		}
 	}
 	return names, nil
-}
-
-func isManifest(mediaType string) bool {
-	return mediaType == ocispec.MediaTypeImageManifest || mediaType == dockerManifest
 }

@@ -1,11 +1,10 @@
-package images
+package transfer
 
 import (
 	"context"
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/distribution/reference"
@@ -13,6 +12,9 @@ import (
 	apiregistry "github.com/moby/moby/api/types/registry"
 	"github.com/opencontainers/go-digest"
 
+	"skep/exec/images/catalog"
+	"skep/exec/images/imagename"
+	"skep/exec/images/manifest"
 	"skep/exec/trust"
 	"skep/store/errkind"
 )
@@ -20,7 +22,7 @@ import (
 // Admit returns an error unless the trust policy lets a container run the image with this
 // ID. ref is what the container calls the image. It only selects the rule, so a tag that
 // moves meanwhile changes nothing.
-func (s *Store) Admit(ctx context.Context, ref, id string) error {
+func (s *Service) Admit(ctx context.Context, ref, id string) error {
 	if len(s.policy()) == 0 {
 		return nil
 	}
@@ -28,15 +30,15 @@ func (s *Store) Admit(ctx context.Context, ref, id string) error {
 }
 
 // PullForUse is Pull under the trust policy. It refuses a name that is denied, and fetches
-// the evidence for the image with the same credentials. [Store.Admit] decides later.
-func (s *Store) PullForUse(ctx context.Context, ref, platform string, auth *apiregistry.AuthConfig, progress func(jsonstream.Message)) error {
-	if named, err := parse(ref); err == nil && s.policy().Rule(named.Name()).Deny {
+// the evidence for the image with the same credentials. [Service.Admit] decides later.
+func (s *Service) PullForUse(ctx context.Context, ref, platform string, auth *apiregistry.AuthConfig, progress func(jsonstream.Message)) error {
+	if named, err := imagename.Parse(ref); err == nil && s.policy().Rule(named.Name()).Deny {
 		return refusal(reference.FamiliarString(named), s.policy().Check(trust.Image{Repository: named.Name()}))
 	}
 	if err := s.Pull(ctx, ref, platform, auth, progress); err != nil {
 		return err
 	}
-	if rec, _, err := s.state.Load().find(ref); err == nil {
+	if rec, _, err := s.store.Catalog().Find(ref); err == nil {
 		s.decide(ctx, ref, rec.Config, auth)
 	}
 	return nil
@@ -44,26 +46,26 @@ func (s *Store) PullForUse(ctx context.Context, ref, platform string, auth *apir
 
 // LacksEvidence reports whether the store has an image that the policy refuses with the
 // evidence that is here.
-func (s *Store) LacksEvidence(ref string) bool {
-	st := s.state.Load()
-	rec, _, err := st.find(ref)
+func (s *Service) LacksEvidence(ref string) bool {
+	st := s.store.Catalog()
+	rec, _, err := st.Find(ref)
 	if err != nil {
 		return false
 	}
-	img := st.trustImage(rec.Config)
-	img.Repository = st.repositoriesOf(ref, rec.Config)[0]
+	img := st.TrustImage(rec.Config)
+	img.Repository = st.RepositoriesOf(ref, rec.Config)[0]
 	return !s.policy().Check(img).Trusted
 }
 
 // CheckTrust returns the decision about an image. One that this node does not have is looked
 // up, and not pulled.
-func (s *Store) CheckTrust(ctx context.Context, ref string, auth *apiregistry.AuthConfig) (trust.Decision, error) {
-	rec, err := s.findOrMake(ctx, ref)
+func (s *Service) CheckTrust(ctx context.Context, ref string, auth *apiregistry.AuthConfig) (trust.Decision, error) {
+	rec, err := s.store.FindOrMake(ctx, ref)
 	if err == nil {
 		return s.decide(ctx, ref, rec.Config, auth), nil
 	}
-	named, invalid := parse(ref)
-	if _, isID := byID(ref); isID || invalid != nil {
+	named, invalid := imagename.Parse(ref)
+	if _, isID := imagename.AsID(ref); isID || invalid != nil {
 		return trust.Decision{}, err
 	}
 	img := trust.Image{Repository: named.Name()}
@@ -79,33 +81,33 @@ func (s *Store) CheckTrust(ctx context.Context, ref string, auth *apiregistry.Au
 }
 
 // peek returns the record that a task's pull would store, without fetching config and layers.
-func (s *Store) peek(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig) (record, error) {
+func (s *Service) peek(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig) (catalog.Record, error) {
 	found, err := s.Distribution(ctx, named.String(), auth)
 	if err != nil {
-		return record{}, err
+		return catalog.Record{}, err
 	}
 	p := puller{s: s, report: newReporter(nil), lease: s.blobs.Lease()}
 	defer p.lease.Release()
-	p.want, _ = parsePlatform("") // this node's is valid
+	p.want, _ = manifest.ParsePlatform("") // this node's is valid
 	if p.named, err = reference.WithDigest(named, found.Descriptor.Digest); err != nil {
-		return record{}, err
+		return catalog.Record{}, err
 	}
 	if err = p.findOrigins(ctx, auth); err != nil {
-		return record{}, err
+		return catalog.Record{}, err
 	}
 	return p.peek(ctx)
 }
 
-func (p *puller) peek(ctx context.Context) (record, error) {
+func (p *puller) peek(ctx context.Context) (catalog.Record, error) {
 	body, target, err := p.manifest(ctx)
-	if err == nil && isIndex(mediaTypeOf(body)) {
+	if err == nil && manifest.IsIndex(manifest.MediaTypeOf(body)) {
 		_, body, err = p.choose(ctx, body)
 	}
 	if err != nil {
-		return record{}, err
+		return catalog.Record{}, err
 	}
-	m, err := decodeManifest(body)
-	return record{Target: target, Manifest: digest.FromBytes(body), Config: m.Config.Digest}, err
+	m, err := manifest.Decode(body)
+	return catalog.Record{Target: target, Manifest: digest.FromBytes(body), Config: m.Config.Digest}, err
 }
 
 func refusal(ref string, d trust.Decision) error {
@@ -116,11 +118,11 @@ func refusal(ref string, d trust.Decision) error {
 }
 
 // decide checks an image of the store, and keeps the evidence that it finds.
-func (s *Store) decide(ctx context.Context, ref string, id digest.Digest, auth *apiregistry.AuthConfig) (d trust.Decision) {
-	st := s.state.Load()
-	img := st.trustImage(id)
-	for _, img.Repository = range st.repositoriesOf(ref, id) {
-		if d = s.searchEvidence(ctx, &img, st.manifestsOf(id), auth); d.Trusted {
+func (s *Service) decide(ctx context.Context, ref string, id digest.Digest, auth *apiregistry.AuthConfig) (d trust.Decision) {
+	st := s.store.Catalog()
+	img := st.TrustImage(id)
+	for _, img.Repository = range st.RepositoriesOf(ref, id) {
+		if d = s.searchEvidence(ctx, &img, st.ManifestsOf(id), auth); d.Trusted {
 			break
 		}
 	}
@@ -130,49 +132,17 @@ func (s *Store) decide(ctx context.Context, ref string, id digest.Digest, auth *
 	return d
 }
 
-// repositoriesOf returns the repository of ref or, if ref is the ID, those of all names of
-// the image. An image without a name has the empty one.
-func (st *state) repositoriesOf(ref string, id digest.Digest) []string {
-	_, isID := byID(ref)
-	isID = isID || strings.HasPrefix(id.Encoded(), strings.TrimPrefix(ref, "sha256:"))
-	if named, err := parse(ref); err == nil && !isID {
-		return []string{named.Name()}
-	}
-	var all []string
-	for _, target := range st.targets(id) {
-		for _, key := range st.names(target) {
-			all = append(all, repository(key))
-		}
-	}
-	if len(all) == 0 {
-		return []string{""}
-	}
-	return slices.Compact(all)
-}
-
-// manifestsOf returns the digests of the indexes and manifests of an image.
-func (st *state) manifestsOf(id digest.Digest) (all []digest.Digest) {
-	for _, target := range st.targets(id) {
-		all = append(all, target, st.Images[target].Manifest)
-	}
-	return slices.Compact(all)
-}
-
-func (st *state) trustImage(id digest.Digest) trust.Image {
-	return trust.Image{Digests: append(st.manifestsOf(id), id), Evidence: st.Evidence[id]}
-}
-
 // keepEvidence adds to the evidence of an image, and forgets that of removed images.
-func (s *Store) keepEvidence(id digest.Digest, more trust.Evidence) error {
-	before := s.state.Load().trustImage(id)
+func (s *Service) keepEvidence(id digest.Digest, more trust.Evidence) error {
+	before := s.store.Catalog().TrustImage(id)
 	if reflect.DeepEqual(before.Evidence, s.policy().Merge(before, more)) {
 		return nil
 	}
-	return s.change(func(st *state) error {
+	return s.store.Change(func(st *catalog.Catalog) error {
 		all := map[digest.Digest]trust.Evidence{}
 		maps.Copy(all, st.Evidence)
-		all[id] = s.policy().Merge(st.trustImage(id), more)
-		maps.DeleteFunc(all, func(other digest.Digest, _ trust.Evidence) bool { return len(st.targets(other)) == 0 })
+		all[id] = s.policy().Merge(st.TrustImage(id), more)
+		maps.DeleteFunc(all, func(other digest.Digest, _ trust.Evidence) bool { return len(st.Targets(other)) == 0 })
 		st.Evidence = all
 		return nil
 	})

@@ -1,0 +1,80 @@
+package images
+
+import (
+	"fmt"
+
+	dockerspec "github.com/moby/docker-image-spec/specs-go/v1"
+	apiregistry "github.com/moby/moby/api/types/registry"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"skep/exec/images/catalog"
+	"skep/exec/images/manifest"
+)
+
+// Image is an image with its manifest and config, which have been checked.
+type Image struct {
+	catalog.Record
+	Content ocispec.Manifest          // its manifest
+	Spec    dockerspec.DockerOCIImage // its config
+	size    int64                     // of the config
+}
+
+// Read reads and checks an image's manifest and config.
+func (s *Store) Read(rec catalog.Record) (Image, error) {
+	p := Image{Record: rec}
+	b, err := s.blobs.Bytes(rec.Manifest, manifest.MaxSize)
+	if err != nil {
+		return p, fmt.Errorf("read manifest: %w", err)
+	}
+	if p.Content, err = manifest.Decode(b); err != nil {
+		return p, err
+	}
+	if b, err = s.blobs.Bytes(p.Content.Config.Digest, manifest.MaxSize); err != nil {
+		return p, fmt.Errorf("read config: %w", err)
+	}
+	p.size = int64(len(b))
+	p.Spec, err = manifest.DecodeConfig(b, len(p.Content.Layers))
+	return p, err
+}
+
+// Describe returns the target and the platforms of an image.
+func (s *Store) Describe(rec catalog.Record) (apiregistry.DistributionInspect, error) {
+	d := apiregistry.DistributionInspect{Descriptor: rec.Target}
+	body, err := s.blobs.Bytes(rec.Target.Digest, manifest.MaxSize)
+	if err != nil {
+		return d, err
+	}
+	d.Platforms, err = manifest.PlatformsOf(rec.Target.MediaType, body, func(config ocispec.Descriptor) ([]byte, error) {
+		return s.blobs.Bytes(config.Digest, manifest.MaxSize)
+	})
+	return d, err
+}
+
+// Labels returns the labels of an image, or nil if it cannot be read.
+func (s *Store) Labels(rec catalog.Record) map[string]string {
+	img, err := s.Read(rec)
+	if err != nil {
+		return nil
+	}
+	return img.Spec.Config.Labels
+}
+
+// Complete reports whether the store has an image with all its layers.
+func (s *Store) Complete(ref string) bool {
+	rec, _, err := s.state.Load().Find(ref)
+	return err == nil && s.IsUnpacked(rec)
+}
+
+// IsUnpacked reports whether all layers of an image are unpacked.
+func (s *Store) IsUnpacked(rec catalog.Record) bool {
+	img, err := s.Read(rec)
+	if err != nil {
+		return false
+	}
+	for _, d := range img.Spec.RootFS.DiffIDs {
+		if !s.layers.Has(d) {
+			return false
+		}
+	}
+	return true
+}
