@@ -8,7 +8,7 @@ import (
 
 func (n *node) openBuilder(ctx context.Context) error {
 	n.builder = builder.Open(ctx, builder.Config{
-		Dir: n.dir.join("build"), Images: n.images, Puller: n.transfers, Containers: n.containers,
+		Dir: n.dir.Join("build"), Images: n.images, Puller: n.transfers, Containers: n.containers,
 		Logger: n.logger.With("part", "build"),
 	})
 	return nil

@@ -2,63 +2,24 @@ package appliance
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"maps"
-	"os"
-	"reflect"
 	"slices"
 
 	"skep/admin"
 	"skep/admin/config"
-	"skep/admin/osimage/bundle"
 	"skep/appliance/boot/initctl"
 	"skep/appliance/environment"
 	"skep/appliance/inspect"
 	"skep/appliance/nodefile"
+	"skep/appliance/nodefile/convert"
 	"skep/appliance/nodefile/preflight"
 	"skep/appliance/upgrade"
 	"skep/net/modules"
 )
 
 var _ nodefile.Node = (*node)(nil)
-
-// checkFiles returns an error for each file that a configuration needs and that is missing or wrong.
-func checkFiles(c *config.Config) error {
-	_, registries := registryHosts(c.Registries)
-	_, keys := trustPolicy(c.Images.Trust)
-	_, authorities := environment.Authorities(c.Authorities)
-	_, certificates := serverTLS(c.Admin, nil, func() (tls.Certificate, error) { return tls.Certificate{}, nil })
-	return errors.Join(registries, keys, authorities, certificates)
-}
-
-// checkLaterFiles checks the files that the node reads only when it needs them, if their keys change.
-func (n *node) checkLaterFiles(from, to *config.Config) (err error) {
-	note := func(key string, failed error) {
-		if failed != nil {
-			err = errors.Join(err, fmt.Errorf("%s: %w", key, failed))
-		}
-	}
-	if to.Swarm.Join != nil && n.Fresh() && !reflect.DeepEqual(from.Swarm.Join, to.Swarm.Join) {
-		_, failed := to.Swarm.Join.Token.Token()
-		note("swarm.join", failed)
-	}
-	if to.OS.UpdateKey != "" && to.OS != from.OS {
-		key, failed := to.OS.Key()
-		if failed == nil {
-			_, failed = bundle.ParseKey(key)
-		}
-		note("os.update_key", failed)
-	}
-	for _, path := range to.Images.Preload {
-		if !slices.Contains(from.Images.Preload, path) {
-			_, failed := os.Stat(path)
-			note("images.preload", failed)
-		}
-	}
-	return err
-}
 
 // Check implements [nodefile.Node].
 func (n *node) Check(ctx context.Context, from, to *config.Config) error {
@@ -70,8 +31,8 @@ func (n *node) Check(ctx context.Context, from, to *config.Config) error {
 	if n.unlocked.Load() {
 		m.Addresses = func(s config.Swarm) error { return n.membership.CheckFile(ctx, s) }
 	}
-	_, limits := containerDefaults(to)
-	return errors.Join(checkCaller(admin.Caller(ctx), to), limits, checkFiles(to), n.checkLaterFiles(from, to), m.Check(ctx, from, to))
+	_, limits := convert.ContainerDefaults(to)
+	return errors.Join(checkCaller(admin.Caller(ctx), to), limits, convert.CheckFiles(to), convert.CheckLaterFiles(from, to, n.Fresh), m.Check(ctx, from, to))
 }
 
 // checkCaller refuses a change that its author could not confirm.
@@ -109,12 +70,12 @@ func (n *node) Configure(ctx context.Context, c *config.Config) error {
 	n.flaws.configuring.Lock()
 	defer n.flaws.configuring.Unlock()
 	n.level.Set(levelOf(c).Level())
-	n.host.labels.Store(&c.Swarm.Labels)
+	n.host.SetLabels(c.Swarm.Labels)
 	failed := []error{n.configureAdmin(c.Admin), tellFirstProcess(ctx, c), modules.Load(c.Modules...)}
-	sysctls := environment.SetSysctls(c.Sysctls, n.dir.join("run", "sysctls"))
+	sysctls := environment.SetSysctls(c.Sysctls, n.dir.Join("run", "sysctls"))
 	if n.unlocked.Load() { // before that the kernel may lack the modules that have the settings
-		hosts, registries := registryHosts(c.Registries)
-		policy, keys := trustPolicy(c.Images.Trust)
+		hosts, registries := convert.RegistryHosts(c.Registries)
+		policy, keys := convert.TrustPolicy(c.Images.Trust)
 		n.transfers.Configure(hosts, policy)
 		n.membership.Refresh()
 		n.keepUnlockKey()
@@ -127,7 +88,7 @@ func (n *node) Configure(ctx context.Context, c *config.Config) error {
 
 // configureAdmin keeps the former certificates if the new ones cannot be read.
 func (n *node) configureAdmin(a config.Admin) error {
-	c, err := serverTLS(a, n.hosts(), n.ownCertificate)
+	c, err := convert.ServerTLS(a, n.hosts(), n.ownCertificate)
 	if c != nil {
 		n.gate.SetTLS(c)
 	}
@@ -136,7 +97,7 @@ func (n *node) configureAdmin(a config.Admin) error {
 
 // configureProcess applies the keys that only a new process takes.
 func (n *node) configureProcess(ctx context.Context) {
-	n.noteFlaw(ctx, "process", errors.Join(environment.SetProxy(n.cfg.Proxy), environment.Trust(n.cfg.Authorities, n.dir.join("run", "authorities"))))
+	n.noteFlaw(ctx, "process", errors.Join(environment.SetProxy(n.cfg.Proxy), environment.Trust(n.cfg.Authorities, n.dir.Join("run", "authorities"))))
 	if upgrade.OnImage() {
 		return
 	}

@@ -3,6 +3,7 @@ package appliance
 import (
 	"context"
 
+	"skep/appliance/clocks"
 	"skep/appliance/imageshare"
 	"skep/appliance/manager/imageindex"
 	"skep/appliance/wire/control"
@@ -39,7 +40,7 @@ func (n *node) controlRoutes() []control.Route {
 		{For: nodes, Pattern: "POST /volumes", Handler: control.Handle(n.answerVolumes)},
 		{For: nodes, Pattern: "POST /report", Handler: control.Handle(n.takeReport)},
 		{For: []control.Class{control.Manager}, Pattern: "POST /reports", Handler: control.Handle(n.listReports)},
-		{For: nodes, Pattern: "POST /clock", Handler: control.Handle(answerClock)},
-		{For: nodes, Pattern: "POST /maintenance", Handler: control.Handle(n.answerMaintenance)},
+		clocks.Route(),
+		n.maintenance.Route(),
 	}
 }

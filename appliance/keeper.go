@@ -11,11 +11,11 @@ import (
 // newKeeperLink returns the node's side of its keeper.
 func (n *node) newKeeperLink() *keeper.Link {
 	return keeper.NewLink(keeper.Config{
-		RunDir:     n.dir.join("run"),
+		RunDir:     n.dir.Join("run"),
 		Resolver:   func() *dns.Resolver { return n.network.names },
 		InSwarm:    func() bool { return n.membership.NodeID() != "" },
 		HasSession: func() bool { return n.membership.HasSession() },
-		Detach:     func(pid int) error { return containers.MoveToShims(n.cgroup(), pid) },
+		Detach:     func(pid int) error { return containers.MoveToShims(n.dir.Cgroup(), pid) },
 		Logger:     n.logger.With("part", "keeper"),
 	})
 }

@@ -142,7 +142,7 @@ func lostKey(why error) string {
 // other parts. The listeners stay open, and containers run all the time. why is the
 // keystore's error.
 func (n *node) runLocked(ctx context.Context, why error) error {
-	l := newLock(n.dir.path, n.logger.With("part", "lock"))
+	l := newLock(n.dir.Path(), n.logger.With("part", "lock"))
 	l.leave = n.abandon
 	l.settled = func() <-chan struct{} { return n.membership.Settled() }
 	hint := lostKey(why)
@@ -198,15 +198,15 @@ func (n *node) openLockedAPI(ctx context.Context, l *lock, hint string) (err err
 // The engine then removes these containers, which include standalone ones.
 func (n *node) abandon() (*identity.Keystore, error) {
 	n.logger.Warn("leaving the swarm without its key")
-	if err := containers.Discard(n.dir.join("containers")); err != nil {
+	if err := containers.Discard(n.dir.Join("containers")); err != nil {
 		return nil, err
 	}
 	for _, name := range []string{"raft", "tasks", "networks", "audit"} {
-		if err := os.RemoveAll(n.dir.join(name)); err != nil {
+		if err := os.RemoveAll(n.dir.Join(name)); err != nil {
 			return nil, err
 		}
 	}
-	return identity.Abandon(n.dir.path)
+	return identity.Abandon(n.dir.Path())
 }
 
 // switched is a handler that can be replaced while it serves.

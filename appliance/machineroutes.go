@@ -32,7 +32,7 @@ func releaseReserve(http.ResponseWriter, *http.Request) error {
 }
 
 func (n *node) openRevoked(context.Context) (err error) {
-	n.revoked, err = revocation.Open(n.dir.join("revoked"), n.gate.SetRevoked)
+	n.revoked, err = revocation.Open(n.dir.Join("revoked"), n.gate.SetRevoked)
 	return err
 }
 
@@ -58,9 +58,9 @@ func (n *node) machineRoutes() []machine.Route {
 		}},
 		{Pattern: "DELETE /skep/os/reserve", Role: admin.Admin, Audited: true, Callers: machine.Trusted, Handle: releaseReserve},
 		{Pattern: "GET /skep/audit", Role: admin.Admin, Handle: func(w http.ResponseWriter, _ *http.Request) error {
-			all := []inspect.AuditLog{{Dir: n.dir.join("audit-locked"), Keys: n.preUnlock.Keyring()}}
+			all := []inspect.AuditLog{{Dir: n.dir.Join("audit-locked"), Keys: n.preUnlock.Keyring()}}
 			if n.unlocked.Load() {
-				all = append(all, inspect.AuditLog{Dir: n.dir.join("audit"), Keys: n.keys.Keyring()})
+				all = append(all, inspect.AuditLog{Dir: n.dir.Join("audit"), Keys: n.keys.Keyring()})
 			}
 			w.Header().Set("Content-Type", "application/x-ndjson")
 			return inspect.Audit(w, all...)
@@ -73,5 +73,5 @@ func (n *node) hidesLink(name string) bool {
 	if n.unlocked.Load() {
 		return n.ownsLink(name)
 	}
-	return strings.Contains(name, n.dir.scope())
+	return strings.Contains(name, n.dir.Scope())
 }

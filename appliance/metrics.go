@@ -11,6 +11,7 @@ import (
 	"skep/admin"
 	"skep/admin/exporter"
 	"skep/admin/problems"
+	"skep/appliance/hostinfo"
 	"skep/net/link"
 )
 
@@ -23,14 +24,14 @@ func (n *node) metricsRoute() admin.Route {
 func (n *node) lockedMetricsRoute(l *lock) admin.Route {
 	return exporter.Route(func(context.Context) (exporter.Sample, error) {
 		s, err := n.sampleHost()
-		s.Facts = problems.Facts{Now: time.Now(), Info: swarm.Info{LocalNodeState: l.state()}, Machine: problems.Machine{Disk: diskOf(n.dir.path)}}
+		s.Facts = problems.Facts{Now: time.Now(), Info: swarm.Info{LocalNodeState: l.state()}, Machine: problems.Machine{Disk: hostinfo.Disk(n.dir.Path())}}
 		return s, err
 	}, n.recorder, l.logger)
 }
 
 func (n *node) sampleHost() (exporter.Sample, error) {
 	h, err := exporter.ReadHost()
-	return exporter.Sample{Version: Version, Hostname: n.host.hostname, Host: h}, err
+	return exporter.Sample{Version: Version, Hostname: n.host.Name(), Host: h}, err
 }
 
 // sample reads all parts of the node. After an error it has the other parts.

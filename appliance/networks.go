@@ -13,6 +13,7 @@ import (
 
 	"skep/appliance/dataplane"
 	"skep/appliance/keeper"
+	"skep/appliance/nodefile/convert"
 	"skep/net/attach"
 	"skep/net/balance"
 	"skep/net/dns"
@@ -63,7 +64,7 @@ func (n *node) prepareSwarmKernel(ctx context.Context) (k dataplane.Kernel) {
 		return k
 	}
 	p.ipsec, k.NoESP = ipsec.Open(ipsec.Config{
-		Scope: n.dir.scope(), File: n.dir.join("run", "tunnels"), Lost: n.membership.Refresh, Logger: n.logger.With("part", "network"),
+		Scope: n.dir.Scope(), File: n.dir.Join("run", "tunnels"), Lost: n.membership.Refresh, Logger: n.logger.With("part", "network"),
 	})
 	if k.NoESP != nil {
 		k.Lacks = append(k.Lacks, "there are no encrypted networks: "+k.NoESP.Error())
@@ -84,13 +85,13 @@ func (n *node) logLacks(ctx context.Context, lacks []kernel.Lack) (lines []strin
 func (n *node) openNetworks(ctx context.Context) (err error) {
 	logger := n.logger.With("part", "network")
 	n.network.keeper = n.newKeeperLink()
-	n.network.names = dns.New(dns.Config{RunDir: n.dir.join("run"), Changed: n.network.keeper.NamesChanged, Logger: logger})
+	n.network.names = dns.New(dns.Config{RunDir: n.dir.Join("run"), Changed: n.network.keeper.NamesChanged, Logger: logger})
 	n.network.own, err = attach.Open(ctx, attach.Config{
-		Dir:     n.dir.join("network"),
-		RunDir:  n.dir.join("run"),
-		Scope:   n.dir.scope(),
+		Dir:     n.dir.Join("network"),
+		RunDir:  n.dir.Join("run"),
+		Scope:   n.dir.Scope(),
 		Subnet:  n.cfg.Containers.Subnet,
-		Ranges:  bridgeRanges(n.cfg.Containers.AddressPools),
+		Ranges:  convert.BridgeRanges(n.cfg.Containers.AddressPools),
 		Name:    func(id string) string { return n.containerName(ctx, id) },
 		Names:   n.network.names.SetLocal,
 		Publish: n.journal.Publish,
@@ -130,13 +131,13 @@ func (n *node) openNetworks(ctx context.Context) (err error) {
 // process made.
 func (n *node) openSwarmNetworks(ctx context.Context, logger *slog.Logger) (err error) {
 	p := &n.network
-	p.overlay, err = overlay.Open(ctx, overlay.Config{RunDir: n.dir.join("run"), Scope: n.dir.scope(), Logger: logger})
+	p.overlay, err = overlay.Open(ctx, overlay.Config{RunDir: n.dir.Join("run"), Scope: n.dir.Scope(), Logger: logger})
 	if err != nil {
 		return err
 	}
 	bridge := p.own.Bridge()
 	p.mesh, err = ingress.OpenMesh(ctx, ingress.Config{
-		Scope: n.dir.scope(), Bridge: bridge.Name, BridgeSubnet: bridge.Subnet, BridgeGateway: bridge.Gateway,
+		Scope: n.dir.Scope(), Bridge: bridge.Name, BridgeSubnet: bridge.Subnet, BridgeGateway: bridge.Gateway,
 		Sandbox: bridge.Sandbox, Logger: logger,
 	})
 	return err

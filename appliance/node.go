@@ -23,13 +23,21 @@ import (
 	"skep/admin/exporter"
 	"skep/admin/stack/compose"
 	"skep/appliance/agent"
+	"skep/appliance/clocks"
+	"skep/appliance/datadir"
+	"skep/appliance/hostinfo"
 	"skep/appliance/imagegc"
 	"skep/appliance/imageshare"
+	"skep/appliance/keyrotation"
 	"skep/appliance/logstream"
+	"skep/appliance/maintenance"
 	"skep/appliance/manager/imageindex"
 	"skep/appliance/membership"
 	"skep/appliance/nodefile"
+	"skep/appliance/nodefile/convert"
 	"skep/appliance/pool"
+	"skep/appliance/pulls"
+	"skep/appliance/remount"
 	"skep/appliance/reports"
 	"skep/appliance/revocation"
 	"skep/appliance/standalone"
@@ -59,11 +67,11 @@ type node struct {
 	logger *slog.Logger
 	level  *slog.LevelVar
 
-	dir        *dataDir
+	dir        *datadir.Dir
 	preUnlock  *identity.PreUnlockIdentity
 	keys       *identity.Keystore
 	membership *membership.Membership
-	host       *host
+	host       *hostinfo.Host
 	system     *osImage // nil unless the machine runs the OS image
 	exe        string   // path of the program that starts containers
 	exeReady   func() error
@@ -102,14 +110,15 @@ type node struct {
 	poolListeners []net.Listener
 	// lost names the damaged files that the node replaced at its start.
 	lost   []string
-	clocks clocks
-	pulls  pulls
+	clocks clocks.Offsets
+	pulls  pulls.Failures
 	// oldImages removes unused images from a disk that fills up.
 	oldImages imagegc.Collector
 	// reporter sends the node's problems to the leader; board has those of all nodes while it leads.
-	reporter *reports.Reporter
-	board    reports.Board
-	unit     unit
+	reporter    *reports.Reporter
+	board       reports.Board
+	maintenance *maintenance.Node
+	unit        maintenance.Unit
 	// fatal receives an error after which the process must end at once.
 	fatal chan error
 }
@@ -117,7 +126,7 @@ type node struct {
 // live runs the node until ctx ends. Its containers keep running after that. The error is
 // [nodefile.ErrRestart] if the process has to start again.
 func (n *node) live(ctx context.Context) error {
-	ctx, cancel := n.throughReboot(ctx)
+	ctx, cancel := n.unit.ThroughReboot(ctx)
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() { // outlives Run only if the disk hangs; the process ends then
@@ -141,7 +150,7 @@ func (n *node) addRemedy(err error) error {
 	if n.dir == nil {
 		return err
 	}
-	return membership.WayOut(err, n.dir.join("raft"))
+	return membership.WayOut(err, n.dir.Join("raft"))
 }
 
 func (n *node) boot(ctx context.Context) error {
@@ -205,7 +214,12 @@ func (n *node) openUnlocked(ctx context.Context) error {
 	if err := n.openRuntime(ctx); err != nil {
 		return err
 	}
-	return n.open(ctx, []step{{"keeper", n.takeOverNames}, {"gossip", n.openGossip}, {"admin API", n.openAPI}, {"mounted sockets", n.remountSockets}})
+	return n.open(ctx, []step{
+		{"keeper", n.takeOverNames},
+		{"gossip", n.openGossip},
+		{"admin API", n.openAPI},
+		{"mounted sockets", func(ctx context.Context) error { return remount.Sockets(ctx, n.containers, n.cfg.Admin, n.logger) }},
+	})
 }
 
 func (n *node) open(ctx context.Context, steps []step) error {
@@ -241,7 +255,7 @@ func (n *node) parts() []part {
 		{"gossip", n.gossip.Run},
 		{"preload", n.preload},
 		{"old images", n.collectImages},
-		{"clocks", n.followClocks},
+		{"clocks", func(ctx context.Context) error { return n.clocks.Run(ctx, n.membership) }},
 		{"reports", n.reporter.Run},
 		{"maintenance", n.endMaintenance},
 	}...)
@@ -261,27 +275,24 @@ func (n *node) run(ctx context.Context, parts []part) error {
 }
 
 func (n *node) openDir(context.Context) (err error) {
-	n.dir, err = openDataDir(n.cfg.DataDir)
+	n.dir, err = datadir.Open(n.cfg.DataDir)
 	return err
 }
 
 // openPreUnlock opens what the node needs to serve its operator before it is unlocked.
 func (n *node) openPreUnlock(context.Context) (err error) {
-	if n.preUnlock, err = identity.OpenPreUnlock(n.dir.path); err != nil {
+	if n.preUnlock, err = identity.OpenPreUnlock(n.dir.Path()); err != nil {
 		return err
 	}
 	if lost := n.preUnlock.Lost(); lost != "" {
 		n.logger.Warn("started without a damaged file", "lost", lost)
 		n.lost = append(n.lost, lost)
 	}
-	n.host, err = readHost(n.dir.scope(), n.dir.path, n.cfg)
+	n.host, err = hostinfo.Read(hostinfo.Build{Version: Version, Commit: Commit}, n.dir.Scope(), n.dir.Path(), n.cfg)
 	return err
 }
 
 func (n *node) openKeys(context.Context) (err error) {
-	if err = n.dir.checkKeys(); err != nil {
-		return err
-	}
 	n.keys, err = n.openKeystore()
 	if errors.Is(err, seal.ErrDamaged) {
 		return fmt.Errorf("%w: put the file back from a backup, or begin anew with skep reset", err)
@@ -295,7 +306,7 @@ func (n *node) links() ([]membership.Link, error) {
 }
 
 func (n *node) ownsLink(name string) bool {
-	return strings.Contains(name, n.dir.scope()) || n.network.own != nil && n.network.own.HasBridge(name)
+	return strings.Contains(name, n.dir.Scope()) || n.network.own != nil && n.network.own.HasBridge(name)
 }
 
 // install installs the program that starts containers: the small one embedded in this
@@ -305,7 +316,7 @@ func (n *node) install(context.Context) (err error) {
 	if p, ok := embedded.Find(); ok {
 		program = p
 	}
-	n.exe, n.exeReady, err = shim.Install(n.dir.join("bin"), Version, program)
+	n.exe, n.exeReady, err = shim.Install(n.dir.Join("bin"), Version, program)
 	return err
 }
 
@@ -320,11 +331,11 @@ func (n *node) installEarly(ctx context.Context) error {
 
 func (n *node) openImages(context.Context) (err error) {
 	// [node.Configure] reports their errors.
-	hosts, _ := registryHosts(n.cfg.Registries)
-	policy, _ := trustPolicy(n.cfg.Images.Trust)
+	hosts, _ := convert.RegistryHosts(n.cfg.Registries)
+	policy, _ := convert.TrustPolicy(n.cfg.Images.Trust)
 	n.imageIndex = n.newImageIndex()
 	n.images, err = images.Open(images.Config{
-		Dir:     n.dir.join("images"),
+		Dir:     n.dir.Join("images"),
 		Hello:   func() string { return "/proc/self/exe" }, // also when its path holds a newer one
 		InUse:   n.usersOf,
 		Publish: n.journal.Publish,
@@ -339,23 +350,20 @@ func (n *node) openImages(context.Context) (err error) {
 		Trust:      policy,
 		Logger:     n.logger.With("part", "images"),
 	})
-	n.volumes, err = volumes.Open(volumes.Config{Dir: n.dir.join("volumes"), Publish: n.journal.Publish, Logger: n.logger.With("part", "volumes")})
+	n.volumes, err = volumes.Open(volumes.Config{Dir: n.dir.Join("volumes"), Publish: n.journal.Publish, Logger: n.logger.With("part", "volumes")})
 	return err
 }
 
-// cgroup returns the parent of the containers' cgroups.
-func (n *node) cgroup() string { return "/skep-" + n.dir.scope() }
-
 func (n *node) openContainers(ctx context.Context) (err error) {
 	n.standalone = standalone.NewClient(standalone.Config{Managers: n.membership, Logger: n.logger.With("part", "standalone")})
-	defaults, unmet := containerDefaults(n.cfg)
+	defaults, unmet := convert.ContainerDefaults(n.cfg)
 	n.noteFlaw(ctx, "containers.ulimits", unmet)
 	n.containers, err = containers.Open(ctx, containers.Config{
-		Dir:                   n.dir.join("containers"),
-		RunDir:                n.dir.join("run"),
+		Dir:                   n.dir.Join("containers"),
+		RunDir:                n.dir.Join("run"),
 		Exe:                   n.exe,
 		ExeReady:              n.exeReady,
-		CgroupParent:          n.cgroup(),
+		CgroupParent:          n.dir.Cgroup(),
 		Images:                n.images,
 		Admit:                 n.transfers.Admit,
 		Networks:              n.network.plane,
@@ -373,36 +381,37 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 	}
 	n.tasks = &tasks.Executor{
 		Containers: n.containers,
-		Images:     taskImages{watchedImages{n.images, n.transfers, &n.pulls, taskPullTime}},
+		Images:     n.pulls.ForTasks(n.images, n.transfers),
 		Logs:       n.containers,
-		Resources:  n.host.generic,
+		Resources:  n.host.GenericResources(),
 		Description: func(context.Context) (swarm.NodeDescription, error) {
-			return n.host.describe(n.membership.TLSInfo()), nil
+			return n.host.Describe(n.membership.TLSInfo()), nil
 		},
 		Logger: n.logger.With("part", "tasks"),
 	}
+	n.maintenance = &maintenance.Node{Swarm: n.membership, Containers: n.containers, Logger: n.logger}
 	n.logs = logstream.NewServer(n.tasks, n.logger.With("part", "logs"))
 	return nil
 }
 
 // newKeyRotation returns the rotation of the keystore's keys, with the parts that are
 // sealed whether the node is in a swarm or not.
-func (n *node) newKeyRotation() *keyRotation {
-	return &keyRotation{
-		keys: n.keys,
-		parts: []membership.Sealed{
+func (n *node) newKeyRotation() *keyrotation.Rotation {
+	return &keyrotation.Rotation{
+		Keys: n.keys,
+		Parts: []membership.Sealed{
 			{Name: "containers", Reseal: n.containers.Reseal},
 			{Name: "audit", Reseal: func(ctx context.Context) error { return n.audit.Reseal(ctx) }},
 		},
-		changed: n.keepUnlockKey,
-		logger:  n.logger.With("part", "keys"),
+		Changed: n.keepUnlockKey,
+		Logger:  n.logger.With("part", "keys"),
 	}
 }
 
 func (n *node) openMembership(context.Context) error {
 	n.membership = membership.New(membership.Config{
 		File:   n.cfg.Swarm,
-		Dir:    n.dir.path,
+		Dir:    n.dir.Path(),
 		Keys:   n.keys,
 		Links:  n.links,
 		Fatal:  func(err error) { n.fatal <- err },
@@ -418,14 +427,14 @@ func (n *node) membershipParts() membership.Parts {
 		Executor:    executor{n.tasks},
 		DataPlane:   n.network.plane,
 		Leaving:     n.containers.LeaveSwarm,
-		Describe:    n.host.describe,
+		Describe:    n.host.Describe,
 		Serve:       n.serveManagers,
 		SendImages:  sendImages(n.images),
 		Images:      n.imageIndex.Set,
 		Gossip:      func(m membership.Gossip) { n.gossip.Set(gossipAs(m)) },
 		Ask:         presence.Asker{Port: gossip.Port}.Ask,
 		Routes:      n.controlRoutes(),
-		Rekey:       n.newKeyRotation().followKEK,
+		Rekey:       n.newKeyRotation().Run,
 		Committed:   n.recorder.Committed,
 		Scheduled:   n.recorder.Scheduled,
 		Rescheduler: n.pool.Reschedule,
@@ -440,7 +449,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		Containers:       n.containers,
 		Builder:          n.builder,
 		Files:            n.containers,
-		Images:           watchedImages{n.images, n.transfers, &n.pulls, userPullTime},
+		Images:           n.pulls.ForUsers(n.images, n.transfers),
 		Volumes:          n.volumes,
 		NamedVolumes:     n.serviceVolumes,
 		Networks:         n.network.plane,
@@ -498,7 +507,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 // openAudit opens an audit log. A damaged one is renamed and a new one begun: nothing may
 // be appended to a log that cannot be verified.
 func (n *node) openAudit(name string, seal admin.Sealer) (*admin.Audit, error) {
-	dir := n.dir.join(name)
+	dir := n.dir.Join(name)
 	a, err := admin.OpenAudit(dir, seal)
 	if !errors.Is(err, admin.ErrDamaged) {
 		return a, err
@@ -582,6 +591,18 @@ func (n *node) preload(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// endMaintenance informs the managers that the node is back, if it runs the OS image or
+// under systemd, and so may have been drained for a restart.
+func (n *node) endMaintenance(ctx context.Context) error {
+	if n.system == nil {
+		if !n.unit.Started() {
+			return nil
+		}
+		n.unit.DrainOnReboot(n.maintenance)
+	}
+	return n.maintenance.End(ctx)
 }
 
 // executor adapts tasks.Executor to [agent.Executor].

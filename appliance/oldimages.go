@@ -5,9 +5,11 @@ import (
 	"errors"
 	"time"
 
+	"github.com/moby/moby/api/types/registry"
 	"github.com/opencontainers/go-digest"
 	"golang.org/x/sys/unix"
 
+	"skep/admin/engine"
 	"skep/appliance/imagegc"
 	"skep/appliance/wire/control"
 	"skep/pki"
@@ -25,7 +27,7 @@ func (n *node) collectImages(ctx context.Context) error {
 
 func (n *node) imageDisk() imagegc.Disk {
 	var fs unix.Statfs_t
-	if n.file.Config().Images.Keep || unix.Statfs(n.dir.join("images"), &fs) != nil {
+	if n.file.Config().Images.Keep || unix.Statfs(n.dir.Join("images"), &fs) != nil {
 		return imagegc.Disk{}
 	}
 	return imagegc.Disk{Used: (fs.Blocks - fs.Bfree) * uint64(fs.Bsize), Available: fs.Bavail * uint64(fs.Bsize)}
@@ -60,4 +62,10 @@ func (n *node) answerRelease(ctx context.Context, from pki.Node, req *imagegc.Re
 	return imagegc.Decide(req, s.Snapshot().Services.All(), func(target digest.Digest, tags []string) bool {
 		return n.imageIndex.Release(from.ID, target, tags, time.Now())
 	}), nil
+}
+
+// checkTrust returns this node's decision about an image.
+func (n *node) checkTrust(ctx context.Context, ref string, auth *registry.AuthConfig) (engine.TrustDecision, error) {
+	d, err := n.transfers.CheckTrust(ctx, ref, auth)
+	return engine.TrustDecision{Image: ref, Node: n.host.Name(), Trusted: d.Trusted, Rule: d.Rule, Reason: d.Reason}, err
 }

@@ -17,7 +17,7 @@ func (n *node) openPool(api http.Handler) (_ http.Handler, err error) {
 	n.pool, err = pool.New(pool.Config{
 		API: n.api, Audit: n.audit, Hosts: n.hosts(),
 		Strategy: n.cfg.Pool.Strategy, Exclude: n.cfg.Pool.Exclude,
-		OldImage: n.pulls.noteUnattended,
+		OldImage: n.pulls.NoteUnattended,
 		Logger:   n.logger.With("part", "pool"),
 	})
 	if err != nil {

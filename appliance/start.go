@@ -12,7 +12,10 @@ import (
 	"skep/admin/engine"
 	"skep/admin/exporter"
 	"skep/appliance/boot/initctl"
+	"skep/appliance/datadir"
 	"skep/appliance/nodefile"
+	"skep/appliance/nodefile/convert"
+	"skep/appliance/priority"
 	"skep/appliance/restart"
 	"skep/appliance/upgrade"
 )
@@ -26,7 +29,7 @@ func Boot(ctx context.Context, path string, logs io.Writer) error {
 	if err != nil {
 		return err
 	}
-	start, err := nodefile.Choose(store, run, checkFiles)
+	start, err := nodefile.Choose(store, run, convert.CheckFiles)
 	if err != nil && !upgrade.OnImage() {
 		return err
 	}
@@ -37,13 +40,13 @@ func Boot(ctx context.Context, path string, logs io.Writer) error {
 	if start.Problem != "" {
 		n.logger.ErrorContext(ctx, "the node file is not used", "reason", start.Problem)
 	}
-	raisePriority(ctx, n.logger)
+	priority.Raise(ctx, n.logger)
 	if err = onImage(cfg); err != nil {
 		return err
 	}
 	// This comes before the node reads its name and its addresses. [node.Configure] reports a failure.
 	_ = tellFirstProcess(ctx, cfg)
-	noteStart(cfg.DataDir, path)
+	datadir.NoteStart(cfg.DataDir, path)
 	switch err = n.live(ctx); {
 	case !errors.Is(err, nodefile.ErrRestart) || ctx.Err() != nil:
 		return err
@@ -61,9 +64,9 @@ func locateNodeFile(path string) (s *nodefile.Store, run string, err error) {
 	if path, err = filepath.Abs(path); err != nil {
 		return nil, "", err
 	}
-	dir := dataDirIn(path)
+	dir := datadir.NamedIn(path)
 	if _, wrong := config.Load(path); wrong != nil {
-		dir = append(startedWith(path), dir)[0]
+		dir = append(datadir.StartedWith(path), dir)[0]
 	}
 	return &nodefile.Store{Path: path, Name: path, History: filepath.Join(dir, "node-file")}, filepath.Join(dir, "run", "trial"), nil
 }

@@ -24,11 +24,8 @@ import (
 	"skep/appliance/upgrade"
 	"skep/store/errkind"
 	"skep/store/object"
+	"skep/store/pace"
 )
-
-// UpdateKey is the public key that updates of the OS image are signed with. The build
-// sets it; empty means none.
-var UpdateKey string
 
 const (
 	// healthyMarker is the file that confirms to PID 1 that an update is healthy.
@@ -62,7 +59,7 @@ func (n *node) openSystem(context.Context) error {
 		return err
 	}
 	n.system = &osImage{n: n, next: make(chan syscall.Signal, 1), System: upgrade.New(upgrade.Config{
-		Booted: booted, Version: Version, Dir: n.dir.join("os"), Marker: healthyMarker,
+		Booted: booted, Version: Version, Dir: n.dir.Join("os"), Marker: healthyMarker,
 		With:   upgrade.MountESP(machineFindings().Disk, espMount),
 		Logger: n.logger.With("part", "system"),
 		BeforeLoader: func(ctx context.Context) error {
@@ -116,22 +113,11 @@ func (n *node) followSystem(ctx context.Context) error {
 
 // leaveService moves the node's tasks to other nodes if possible.
 func (s *osImage) leaveService(ctx context.Context) {
-	wait(ctx, replyDelay)
+	_ = pace.Pause(ctx, replyDelay) // the next step fails if ctx has ended
 	if s.health.Load() == nil {
 		return // a locked node cannot reach managers
 	}
-	if err := s.n.beginMaintenance(ctx); err != nil {
-		s.n.logger.WarnContext(ctx, "restarting while tasks run on this node", "err", err)
-	}
-}
-
-func wait(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
+	s.n.maintenance.Begin(ctx)
 }
 
 // end requests the signal to PID 1 that ends the machine's run.

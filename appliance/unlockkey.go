@@ -25,9 +25,9 @@ const (
 
 // openKeystore opens the keystore, with an unlock key that the node has if it is locked.
 func (n *node) openKeystore() (*identity.Keystore, error) {
-	handed, _ := os.ReadFile(n.dir.join("run", handedKey)) // there is seldom one
-	_ = os.Remove(n.dir.join("run", handedKey))
-	keys, err := identity.Open(n.dir.path)
+	handed, _ := os.ReadFile(n.dir.Join("run", handedKey)) // there is seldom one
+	_ = os.Remove(n.dir.Join("run", handedKey))
+	keys, err := n.dir.OpenKeystore()
 	if !errors.Is(err, identity.ErrLocked) {
 		return keys, err
 	}
@@ -35,7 +35,7 @@ func (n *node) openKeystore() (*identity.Keystore, error) {
 		handed, _ = os.ReadFile(keptKey)
 	}
 	if handed != nil {
-		if unlocked, failed := identity.Unlock(n.dir.path, handed); failed == nil {
+		if unlocked, failed := identity.Unlock(n.dir.Path(), handed); failed == nil {
 			return unlocked, nil
 		}
 	}
@@ -50,7 +50,7 @@ func (n *node) prepareRestart(err error) error {
 	}
 	err = n.file.Failed(err)
 	if errors.Is(err, nodefile.ErrRestart) && n.keys != nil && n.keys.UnlockKey() != nil {
-		_ = os.WriteFile(n.dir.join("run", handedKey), n.keys.UnlockKey(), 0o600) // else the node waits for its key
+		_ = os.WriteFile(n.dir.Join("run", handedKey), n.keys.UnlockKey(), 0o600) // else the node waits for its key
 	}
 	return err
 }

@@ -1,4 +1,4 @@
-package appliance
+package maintenance
 
 import (
 	"context"
@@ -16,18 +16,22 @@ import (
 // rebootTimeout limits how long a node delays its machine's reboot. The unit allows 2 minutes.
 const rebootTimeout = 45 * time.Second
 
-// unit is the state of a node as a service of systemd.
-type unit struct {
-	// started: systemd has started the node.
+// Unit is the node as a service of systemd. The zero value is ready for use.
+type Unit struct {
 	started bool
-	// running: the node is unlocked, and its parts run.
-	running atomic.Bool
+	node    atomic.Pointer[Node] // nil until DrainOnReboot
 }
 
-// throughReboot returns a context that ends after ctx. If systemd stops the node to reboot the
+// Started reports whether systemd has started the node. It is valid after [Unit.ThroughReboot].
+func (u *Unit) Started() bool { return u.started }
+
+// DrainOnReboot names the node to drain, once it is unlocked and its parts run.
+func (u *Unit) DrainOnReboot(n *Node) { u.node.Store(n) }
+
+// ThroughReboot returns a context that ends after ctx. If systemd stops the node to reboot the
 // machine, the node begins maintenance in between, so that tasks wait for their volumes.
-func (n *node) throughReboot(ctx context.Context) (context.Context, context.CancelFunc) {
-	if n.unit.started = os.Getenv("NOTIFY_SOCKET") != ""; !n.unit.started {
+func (u *Unit) ThroughReboot(ctx context.Context) (context.Context, context.CancelFunc) {
+	if u.started = os.Getenv("NOTIFY_SOCKET") != ""; !u.started {
 		return ctx, func() {}
 	}
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
@@ -35,11 +39,8 @@ func (n *node) throughReboot(ctx context.Context) (context.Context, context.Canc
 		defer cancel()
 		bounded, done := context.WithTimeout(longer, rebootTimeout)
 		defer done()
-		if !n.unit.running.Load() || n.system != nil || !rebooting(bounded) || !n.tasksHaveVolumes(bounded) {
-			return
-		}
-		if err := n.beginMaintenance(bounded); err != nil {
-			n.logger.WarnContext(ctx, "restarting while tasks run on this node", "err", err)
+		if n := u.node.Load(); n != nil && rebooting(bounded) && n.tasksHaveVolumes(bounded) {
+			n.Begin(bounded)
 		}
 	})
 	return longer, func() { stop(); cancel() }
@@ -57,8 +58,8 @@ func rebooting(ctx context.Context) bool {
 }
 
 // tasksHaveVolumes reports whether a task on this node mounts a volume.
-func (n *node) tasksHaveVolumes(ctx context.Context) bool {
-	list, err := n.containers.List(ctx, true, false)
+func (n *Node) tasksHaveVolumes(ctx context.Context) bool {
+	list, err := n.Containers.List(ctx, true, false)
 	if err != nil {
 		return false
 	}

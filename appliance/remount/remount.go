@@ -1,8 +1,11 @@
-package appliance
+// Package remount mounts the API's sockets again in the containers that had those of an
+// earlier process of the node.
+package remount
 
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 	"path"
 	"slices"
@@ -11,28 +14,35 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"golang.org/x/sys/unix"
 
+	"skep/admin/config"
 	"skep/net/link"
 )
 
-// remountSockets gives running containers the sockets of this process. A bind mount holds a
+// Containers finds the node's containers.
+type Containers interface {
+	List(ctx context.Context, all, size bool) ([]container.Summary, error)
+	Inspect(ctx context.Context, ref string, size bool) (container.InspectResponse, error)
+}
+
+// Sockets gives running containers the sockets of this process. A bind mount holds a
 // file and not its path, and each start of the node makes new sockets. Without this a
 // container such as Traefik would keep one on which nothing listens.
-func (n *node) remountSockets(ctx context.Context) error {
-	running, err := n.containers.List(ctx, false, false)
+func Sockets(ctx context.Context, all Containers, api config.Admin, logger *slog.Logger) error {
+	running, err := all.List(ctx, false, false)
 	if err != nil {
 		return err
 	}
 	for _, c := range running {
 		for _, m := range c.Mounts {
-			if m.Type != mount.TypeBind || !n.listensOn(m.Source) {
+			if m.Type != mount.TypeBind || !listensOn(api, m.Source) {
 				continue
 			}
-			in, failed := n.containers.Inspect(ctx, c.ID, false)
+			in, failed := all.Inspect(ctx, c.ID, false)
 			if failed == nil && in.State.Pid != 0 {
 				failed = remountSocket(in.State.Pid, m)
 			}
 			if failed != nil {
-				n.logger.WarnContext(ctx, "could not mount the API's socket again: restart the container", "container", c.ID, "err", failed)
+				logger.WarnContext(ctx, "could not mount the API's socket again: restart the container", "container", c.ID, "err", failed)
 			}
 		}
 	}
@@ -40,13 +50,13 @@ func (n *node) remountSockets(ctx context.Context) error {
 }
 
 // listensOn reports whether a file is a socket of the admin API, by whatever path.
-func (n *node) listensOn(file string) bool {
+func listensOn(api config.Admin, file string) bool {
 	info, err := os.Stat(file)
 	if err != nil {
 		return false
 	}
-	pooled, _ := n.cfg.Admin.PoolSocket()
-	for _, l := range append(slices.Clip(n.cfg.Admin.Listen), pooled) {
+	pooled, _ := api.PoolSocket()
+	for _, l := range append(slices.Clip(api.Listen), pooled) {
 		if own, err := os.Stat(l.Address); err == nil && l.Network == "unix" && os.SameFile(info, own) {
 			return true
 		}

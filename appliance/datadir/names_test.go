@@ -1,4 +1,4 @@
-package appliance
+package datadir
 
 import (
 	"os"
@@ -12,7 +12,7 @@ import (
 )
 
 func TestOwnNames_AreThoseThatThePackagePurges(t *testing.T) {
-	script, err := os.ReadFile("../packaging/host/postremove")
+	script, err := os.ReadFile("../../packaging/host/postremove")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,11 +23,11 @@ func TestOwnNames_AreThoseThatThePackagePurges(t *testing.T) {
 
 func TestDataDir_WithForeignFilesUnderItsNamesIsRefused(t *testing.T) {
 	for file, refused := range map[string]bool{"bin/tool": true, "build/out": true, "tasks": true, "notes/a": false, "volumes/db/_data/a": false} {
-		d := &dataDir{path: t.TempDir()}
-		if err := os.MkdirAll(filepath.Dir(d.join(file)), 0o700); err != nil {
+		d := &Dir{path: t.TempDir()}
+		if err := os.MkdirAll(filepath.Dir(d.Join(file)), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(d.join(file), nil, 0o600); err != nil {
+		if err := os.WriteFile(d.Join(file), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if err := d.checkForeign(); (err != nil) != refused {
@@ -47,7 +47,7 @@ func TestDataDirIn_ReadsAWrongNodeFile(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got := dataDirIn(path); got != want {
+		if got := NamedIn(path); got != want {
 			t.Errorf("%q: got %s; want %s", text, got, want)
 		}
 	}

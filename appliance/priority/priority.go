@@ -1,4 +1,5 @@
-package appliance
+// Package priority gives the node's process more processor time than its containers.
+package priority
 
 import (
 	"context"
@@ -15,9 +16,9 @@ import (
 // and lose the leadership.
 const ahead = -10
 
-// raisePriority gives the node priority over containers, which begin at 0 (see exec/shim).
+// Raise gives the node priority over containers, which begin at 0 (see exec/shim).
 // A nice value other than 0, which somebody chose, stays.
-func raisePriority(ctx context.Context, logger *slog.Logger) {
+func Raise(ctx context.Context, logger *slog.Logger) {
 	if err := niceThreads(); err != nil {
 		logger.WarnContext(ctx, "the node has no priority over its containers", "err", err)
 	}

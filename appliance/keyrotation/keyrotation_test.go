@@ -1,4 +1,4 @@
-package appliance
+package keyrotation
 
 import (
 	"context"
@@ -70,11 +70,11 @@ func (f *follower) set(t *testing.T, key seal.Secret, version uint64) {
 // follow runs as a manager, or as a worker, for as long as the test.
 func (f *follower) follow(t *testing.T, p store.Proposer) (stop func()) {
 	t.Helper()
-	r := &keyRotation{keys: f.keys, logger: slog.New(slog.DiscardHandler)}
+	r := &Rotation{Keys: f.keys, Logger: slog.New(slog.DiscardHandler)}
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() {
-		done <- r.followKEK(ctx, p, func() { f.stale.Add(1) }, membership.Sealed{Name: "file", Reseal: f.reseal})
+		done <- r.Run(ctx, p, func() { f.stale.Add(1) }, membership.Sealed{Name: "file", Reseal: f.reseal})
 	}()
 	return func() {
 		cancel()

@@ -1,4 +1,6 @@
-package appliance
+// Package keyrotation locks a node's keystore with the swarm's unlock key, and seals the
+// node's files anew whenever that key changes.
+package keyrotation
 
 import (
 	"context"
@@ -15,26 +17,26 @@ import (
 // resealRetry is the pause after a failed resealing.
 const resealRetry = 10 * time.Second
 
-// keyRotation makes the node's keystore follow its swarm: a manager's is locked with the
+// Rotation makes the node's keystore follow its swarm: a manager's is locked with the
 // swarm's unlock key, a worker's is not locked. After each change of the keystore's DEK
 // it has all of the node's files sealed anew, and then removes the old DEK. A file that
 // is sealed with the keyring and has no [membership.Sealed] here or in the membership is
 // lost by the first rotation.
-type keyRotation struct {
-	keys *identity.Keystore
-	// parts are those of the node itself, whatever its part in a swarm.
-	parts []membership.Sealed
-	// changed is called after each change of the keystore's key. It may be nil.
-	changed func()
-	logger  *slog.Logger
+type Rotation struct {
+	Keys *identity.Keystore
+	// Parts are those of the node itself, whatever its part in a swarm.
+	Parts []membership.Sealed
+	// Changed is called after each change of the keystore's key. It may be nil.
+	Changed func()
+	Logger  *slog.Logger
 }
 
-// followKEK runs while the node is in a swarm. p is the store of a manager, nil on a
+// Run runs while the node is in a swarm. p is the store of a manager, nil on a
 // worker; parts are what the membership has sealed. It calls stale, which must not block,
 // when the node's TLS key is to be replaced.
-func (r *keyRotation) followKEK(ctx context.Context, p store.Proposer, stale func(), parts ...membership.Sealed) error {
-	parts = append(parts, r.parts...)
-	if r.keys.State().StaleKey { // the last run did not finish this
+func (r *Rotation) Run(ctx context.Context, p store.Proposer, stale func(), parts ...membership.Sealed) error {
+	parts = append(parts, r.Parts...)
+	if r.Keys.State().StaleKey { // the last run did not finish this
 		stale()
 	}
 	for index := uint64(0); ; {
@@ -42,18 +44,18 @@ func (r *keyRotation) followKEK(ctx context.Context, p store.Proposer, stale fun
 		if p != nil {
 			c := p.Since(index)
 			index, storeChanged = c.Snapshot.Index, c.Changed
-			want = wantedKEK(c.Snapshot, r.keys.State())
+			want = wantedKEK(c.Snapshot, r.Keys.State())
 		}
 		changed, err := r.apply(ctx, want)
 		if err != nil {
 			return err
 		}
-		if changed && r.keys.State().StaleKey {
+		if changed && r.Keys.State().StaleKey {
 			stale()
 		}
 		var retry <-chan time.Time
 		if err := r.reseal(ctx, parts); err != nil && ctx.Err() == nil {
-			r.logger.WarnContext(ctx, "could not seal all files anew", "err", err, "retry", resealRetry)
+			r.Logger.WarnContext(ctx, "could not seal all files anew", "err", err, "retry", resealRetry)
 			storeChanged, retry = nil, time.After(resealRetry)
 		}
 		select {
@@ -83,29 +85,29 @@ func wantedKEK(s *store.Snapshot, now identity.State) kek {
 
 // apply changes the keystore's key if its version is not the wanted one. A worker's
 // version is 0.
-func (r *keyRotation) apply(ctx context.Context, want kek) (changed bool, err error) {
-	switch now := r.keys.State(); {
+func (r *Rotation) apply(ctx context.Context, want kek) (changed bool, err error) {
+	switch now := r.Keys.State(); {
 	case now.KEKVersion == want.version:
 		return false, nil
 	case len(want.key) > 0:
-		err = r.keys.Lock(want.key, want.version)
+		err = r.Keys.Lock(want.key, want.version)
 	default:
-		err = r.keys.Unlocked(want.version)
+		err = r.Keys.Unlocked(want.version)
 	}
 	if err != nil {
 		return false, fmt.Errorf("change the keystore's key: %w", err)
 	}
-	if r.changed != nil {
-		r.changed()
+	if r.Changed != nil {
+		r.Changed()
 	}
-	r.logger.InfoContext(ctx, "changed the key of the keystore", "locked", len(want.key) > 0, "version", want.version)
+	r.Logger.InfoContext(ctx, "changed the key of the keystore", "locked", len(want.key) > 0, "version", want.version)
 	return true, nil
 }
 
 // reseal seals the node's files with the active DEK and then removes the older ones,
 // unless there is only one.
-func (r *keyRotation) reseal(ctx context.Context, parts []membership.Sealed) error {
-	if len(r.keys.State().DEKs) == 1 {
+func (r *Rotation) reseal(ctx context.Context, parts []membership.Sealed) error {
+	if len(r.Keys.State().DEKs) == 1 {
 		return nil
 	}
 	began := time.Now()
@@ -114,9 +116,9 @@ func (r *keyRotation) reseal(ctx context.Context, parts []membership.Sealed) err
 			return fmt.Errorf("%s: %w", p.Name, err)
 		}
 	}
-	if err := r.keys.RetireDEKs(); err != nil {
+	if err := r.Keys.RetireDEKs(); err != nil {
 		return fmt.Errorf("forget old keys: %w", err)
 	}
-	r.logger.InfoContext(ctx, "sealed all files anew", "took", time.Since(began))
+	r.Logger.InfoContext(ctx, "sealed all files anew", "took", time.Since(began))
 	return nil
 }

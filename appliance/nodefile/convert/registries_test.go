@@ -1,4 +1,4 @@
-package appliance
+package convert
 
 import (
 	"bytes"
@@ -21,7 +21,7 @@ func TestRegistryHosts_HaveAllThatTheNodeFileSays(t *testing.T) {
 	if err := os.WriteFile(file, cert, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	got, err := registryHosts([]config.Registry{
+	got, err := RegistryHosts([]config.Registry{
 		{Host: "a", CA: config.Material(file), Mirrors: []string{"https://m"}},
 		{Host: "b", Insecure: true, Username: "u", Password: config.Material(file)},
 	})
@@ -34,20 +34,20 @@ func TestRegistryHosts_HaveAllThatTheNodeFileSays(t *testing.T) {
 	if err := os.WriteFile(file, marked, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := registryHosts([]config.Registry{{Host: "a", CA: config.Material(file)}}); err != nil || got[0].CA.Equal(x509.NewCertPool()) {
+	if got, err := RegistryHosts([]config.Registry{{Host: "a", CA: config.Material(file)}}); err != nil || got[0].CA.Equal(x509.NewCertPool()) {
 		t.Errorf("a file with a byte-order mark: %+v, %v", got, err)
 	}
 	if err := os.WriteFile(file, []byte("nothing"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := registryHosts([]config.Registry{{Host: "a", CA: config.Material(file)}}); err == nil || !strings.Contains(err.Error(), "ca of a: "+file) {
+	if _, err := RegistryHosts([]config.Registry{{Host: "a", CA: config.Material(file)}}); err == nil || !strings.Contains(err.Error(), "ca of a: "+file) {
 		t.Errorf("a file without a certificate: %v", err)
 	}
 }
 
 func TestRegistryHosts_ReadThePasswordAgainAndFindTheirHelper(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "password")
-	got, err := registryHosts([]config.Registry{{Host: "a", Username: "u", Password: config.Material(file)}, {Host: "b", Helper: "missing"}})
+	got, err := RegistryHosts([]config.Registry{{Host: "a", Username: "u", Password: config.Material(file)}, {Host: "b", Helper: "missing"}})
 	if err == nil || !strings.Contains(err.Error(), "password of a") || !strings.Contains(err.Error(), "docker-credential-missing") {
 		t.Errorf("got %v", err)
 	}

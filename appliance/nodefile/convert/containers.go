@@ -1,4 +1,6 @@
-package appliance
+// Package convert turns the sections of a node file into the settings of the packages that
+// use them. It reads the files that the sections name, and changes nothing.
+package convert
 
 import (
 	"cmp"
@@ -16,13 +18,14 @@ import (
 
 	"skep/admin/config"
 	"skep/exec/containers"
+	"skep/exec/tasks"
 	"skep/net/endpoint"
 	"skep/net/ipam"
 )
 
-// containerDefaults converts the node file's section, which [config.Parse] has checked. The error
+// ContainerDefaults converts the node file's section, which [config.Parse] has checked. The error
 // names the limits that it has left out, because no container could start with them.
-func containerDefaults(file *config.Config) (d containers.Defaults, unmet error) {
+func ContainerDefaults(file *config.Config) (d containers.Defaults, unmet error) {
 	c := file.Containers
 	d = containers.Defaults{
 		Log: container.LogConfig{Type: c.Log.Driver, Config: c.Log.Options},
@@ -55,9 +58,23 @@ func checkOpenFiles(limit int64, sysctls map[string]string) error {
 	return nil
 }
 
-func bridgeRanges(pools []config.Pool) (ranges []ipam.Range) {
+// BridgeRanges returns the ranges from which bridge networks get their subnets.
+func BridgeRanges(pools []config.Pool) (ranges []ipam.Range) {
 	for _, p := range pools {
 		ranges = append(ranges, ipam.Range{Base: p.Base, Bits: p.Size})
 	}
 	return ranges
+}
+
+// GenericResources returns the generic resources of the node file.
+func GenericResources(declared []config.GenericResource) (all tasks.Resources) {
+	for _, g := range declared {
+		r := tasks.Resource{Kind: g.Kind, Name: g.Name, Count: int64(g.Count)}
+		for _, text := range g.Devices {
+			d, _ := config.ParseDevice(text) // checked with the node file
+			r.Devices = append(r.Devices, container.DeviceMapping{PathOnHost: d.Host, PathInContainer: d.Container, CgroupPermissions: d.Access})
+		}
+		all = append(all, r)
+	}
+	return all
 }

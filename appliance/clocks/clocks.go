@@ -1,4 +1,6 @@
-package appliance
+// Package clocks compares this machine's clock with those of the managers, so that
+// `skep status` can report a difference before certificates fail because of it.
+package clocks
 
 import (
 	"context"
@@ -40,41 +42,54 @@ func answerClock(context.Context, pki.Node, *clock) (*clock, error) {
 	return &clock{time.Now().UnixNano()}, nil
 }
 
-// clocks holds how far the clocks of other managers are ahead of this machine's.
-type clocks struct {
+// Swarm is the node's membership in its swarm.
+type Swarm interface {
+	Settled() <-chan struct{}
+	Info(context.Context) swarm.Info
+	Dialer() *control.Dialer
+}
+
+// Route returns the route at which a manager tells its time.
+func Route() control.Route {
+	return control.Route{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST /clock", Handler: control.Handle(answerClock)}
+}
+
+// Offsets holds how far the clocks of other managers are ahead of this machine's.
+type Offsets struct {
 	mu    sync.Mutex
 	ahead map[string]time.Duration // by the manager's address
 }
 
-func (c *clocks) list() map[string]time.Duration {
+// Ahead returns the result of the last comparison, by the manager's address.
+func (c *Offsets) Ahead() map[string]time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Clone(c.ahead)
 }
 
-func (c *clocks) set(ahead map[string]time.Duration) {
+func (c *Offsets) set(ahead map[string]time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.ahead = ahead
 }
 
-// followClocks compares the managers' clocks with this machine's until ctx ends.
-func (n *node) followClocks(ctx context.Context) error {
+// Run compares the managers' clocks with this machine's until ctx ends.
+func (c *Offsets) Run(ctx context.Context, s Swarm) error {
 	select {
 	case <-ctx.Done():
 		return nil
-	case <-n.membership.Settled():
+	case <-s.Settled():
 	}
 	var last time.Time
 	for pause := time.Duration(0); ; {
 		now := time.Now()
 		since, byClock := now.Sub(last), now.Round(0).Sub(last)
 		if set := (byClock - since).Abs() > agreement; set || since >= pause {
-			info := n.membership.Info(ctx)
-			if info.ControlAvailable || !mayRest(n.clocks.list(), info.RemoteManagers, since, byClock) {
-				before := n.clocks.list()
-				n.clocks.set(compareClocks(ctx, n.membership.Dialer(), info.NodeID, info.RemoteManagers))
-				last, pause = now, nextComparison(before, n.clocks.list(), pause)
+			info := s.Info(ctx)
+			if info.ControlAvailable || !mayRest(c.Ahead(), info.RemoteManagers, since, byClock) {
+				before := c.Ahead()
+				c.set(compareClocks(ctx, s.Dialer(), info.NodeID, info.RemoteManagers))
+				last, pause = now, nextComparison(before, c.Ahead(), pause)
 			} else {
 				pause = since + clockInterval
 			}

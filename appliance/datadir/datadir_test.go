@@ -1,4 +1,4 @@
-package appliance
+package datadir
 
 import (
 	"os"
@@ -9,35 +9,34 @@ import (
 )
 
 func TestDataDir_ScopeFollowsItsPath(t *testing.T) {
-	a, b := &dataDir{path: "/one"}, &dataDir{path: "/other"}
-	if len(a.scope()) != 6 || a.scope() == b.scope() || a.scope() != (&dataDir{path: "/one"}).scope() {
-		t.Errorf("got %q and %q", a.scope(), b.scope())
+	a, b := &Dir{path: "/one"}, &Dir{path: "/other"}
+	if len(a.Scope()) != 6 || a.Scope() == b.Scope() || a.Scope() != (&Dir{path: "/one"}).Scope() {
+		t.Errorf("got %q and %q", a.Scope(), b.Scope())
 	}
-	if got := b.join("raft", "log"); got != "/other/raft/log" {
+	if got := b.Join("raft", "log"); got != "/other/raft/log" {
 		t.Errorf("got %q", got)
 	}
 }
 
 func TestDataDir_ThatLostItsKeystoreIsNotTouched(t *testing.T) {
-	d := &dataDir{path: t.TempDir()}
-	n := &node{dir: d}
+	d := &Dir{path: t.TempDir()}
 	open := func() error {
-		err := n.openKeys(t.Context())
+		keys, err := d.OpenKeystore()
 		if err == nil {
-			err = n.keys.Close()
+			err = keys.Close()
 		}
 		return err
 	}
 	if err := open(); err != nil {
 		t.Fatalf("an empty directory: %v", err)
 	}
-	if err := os.Mkdir(d.join("audit"), 0o700); err != nil {
+	if err := os.Mkdir(d.Join("audit"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if err := open(); err != nil {
 		t.Errorf("its own: %v", err)
 	}
-	if err := os.Rename(d.join("keystore"), d.join("saved")); err != nil {
+	if err := os.Rename(d.Join("keystore"), d.Join("saved")); err != nil {
 		t.Fatal(err)
 	}
 	if err := open(); err == nil || !strings.Contains(err.Error(), "has no keystore, which has the keys of what lies in audit") {
@@ -46,7 +45,7 @@ func TestDataDir_ThatLostItsKeystoreIsNotTouched(t *testing.T) {
 	if has, err := identity.Exists(d.path); has || err != nil {
 		t.Errorf("it has a new keystore: %v", err)
 	}
-	if err := os.Rename(d.join("saved"), d.join("keystore")); err != nil {
+	if err := os.Rename(d.Join("saved"), d.Join("keystore")); err != nil {
 		t.Fatal(err)
 	}
 	if err := open(); err != nil {

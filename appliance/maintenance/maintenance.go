@@ -1,13 +1,16 @@
-package appliance
+// Package maintenance takes a node out of service before its machine restarts, and puts it
+// back afterwards. A manager drains the node and records its former availability in a label.
+package maintenance
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
+	"log/slog"
 	"time"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/wire"
@@ -16,6 +19,7 @@ import (
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 const (
@@ -30,6 +34,32 @@ const (
 	maxConflicts = 20
 )
 
+// Swarm is the node's membership in its swarm.
+type Swarm interface {
+	Settled() <-chan struct{}
+	Healthy(context.Context) error
+	Info(context.Context) swarm.Info
+	Store(context.Context) (store.Proposer, error)
+	Dialer() *control.Dialer
+}
+
+// Containers lists the node's containers.
+type Containers interface {
+	List(ctx context.Context, all, size bool) ([]container.Summary, error)
+}
+
+// Node requests maintenance for this node. On a manager it also answers other nodes.
+type Node struct {
+	Swarm      Swarm
+	Containers Containers
+	Logger     *slog.Logger
+}
+
+// Route returns the route at which a manager takes the requests.
+func (n *Node) Route() control.Route {
+	return control.Route{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST /maintenance", Handler: control.Handle(n.answerMaintenance)}
+}
+
 // maintenance is a node's request to a manager before and after it restarts, and the
 // response. Managers of earlier versions do not have this route.
 type maintenance struct {
@@ -40,8 +70,8 @@ type maintenance struct {
 }
 
 // answerMaintenance drains the calling node or restores its availability.
-func (n *node) answerMaintenance(ctx context.Context, from pki.Node, m *maintenance) (*maintenance, error) {
-	s, err := n.membership.Store(ctx)
+func (n *Node) answerMaintenance(ctx context.Context, from pki.Node, m *maintenance) (*maintenance, error) {
+	s, err := n.Swarm.Store(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -74,50 +104,10 @@ func (n *node) answerMaintenance(ctx context.Context, from pki.Node, m *maintena
 	return nil, err
 }
 
-// elsewhere reports whether another node could take a node's tasks.
-func elsewhere(s *store.Snapshot, node string) bool {
-	for n := range s.Nodes.All() {
-		if n.ID != node && n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive {
-			return true
-		}
-	}
-	return false
-}
-
-// outOfService drains a node and records its availability in a label. If no other node
-// can take the tasks, the node is not drained: the tasks would only be down for longer.
-func outOfService(spec swarm.NodeSpec, elsewhere bool) (swarm.NodeSpec, bool) {
-	if _, noted := spec.Labels[object.MaintenanceLabel]; noted || !elsewhere || spec.Availability == swarm.NodeAvailabilityDrain {
-		return spec, false
-	}
-	spec.Labels = maps.Clone(spec.Labels)
-	if spec.Labels == nil {
-		spec.Labels = map[string]string{}
-	}
-	spec.Labels[object.MaintenanceLabel] = string(spec.Availability)
-	spec.Availability = swarm.NodeAvailabilityDrain
-	return spec, true
-}
-
-// backInService restores a node's recorded availability, unless a user has changed it
-// since.
-func backInService(spec swarm.NodeSpec) (swarm.NodeSpec, bool) {
-	was, noted := spec.Labels[object.MaintenanceLabel]
-	if !noted {
-		return spec, false
-	}
-	spec.Labels = maps.Clone(spec.Labels)
-	delete(spec.Labels, object.MaintenanceLabel)
-	if spec.Availability == swarm.NodeAvailabilityDrain {
-		spec.Availability = swarm.NodeAvailability(was)
-	}
-	return spec, true
-}
-
 // requestMaintenance sends the request to the managers, to this node itself first, until
 // one accepts it.
-func (n *node) requestMaintenance(ctx context.Context, m maintenance) (*maintenance, error) {
-	info := n.membership.Info(ctx)
+func (n *Node) requestMaintenance(ctx context.Context, m maintenance) (*maintenance, error) {
+	info := n.Swarm.Info(ctx)
 	if info.NodeID == "" {
 		return &m, nil
 	}
@@ -134,14 +124,22 @@ func (n *node) requestMaintenance(ctx context.Context, m maintenance) (*maintena
 			continue
 		}
 		answer, err = request(func(ctx context.Context) (*maintenance, error) {
-			return control.Call[maintenance, maintenance](ctx, n.membership.Dialer(), wire.Peer{NodeID: p.NodeID, Addr: p.Addr}, "/maintenance", &m)
+			return control.Call[maintenance, maintenance](ctx, n.Swarm.Dialer(), wire.Peer{NodeID: p.NodeID, Addr: p.Addr}, "/maintenance", &m)
 		})
 	}
 	return answer, err
 }
 
-// beginMaintenance has the node drained and returns when no task runs here any more.
-func (n *node) beginMaintenance(ctx context.Context) error {
+// Begin drains the node before a restart. A failure is only logged, because the machine
+// restarts in any case.
+func (n *Node) Begin(ctx context.Context) {
+	if err := n.drain(ctx); err != nil {
+		n.Logger.WarnContext(ctx, "restarting while tasks run on this node", "err", err)
+	}
+}
+
+// drain has the node drained and returns when no task runs here any more.
+func (n *Node) drain(ctx context.Context) error {
 	answer, err := n.requestMaintenance(ctx, maintenance{Begin: true})
 	if err != nil {
 		return fmt.Errorf("drain the node: %w", err)
@@ -152,7 +150,7 @@ func (n *node) beginMaintenance(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	for {
-		list, err := n.containers.List(ctx, false, false)
+		list, err := n.Containers.List(ctx, false, false)
 		if err != nil {
 			return err
 		}
@@ -165,34 +163,29 @@ func (n *node) beginMaintenance(ctx context.Context) error {
 		if left == 0 {
 			return nil
 		}
-		if wait(ctx, time.Second/4); ctx.Err() != nil {
+		if pace.Pause(ctx, time.Second/4) != nil {
 			return fmt.Errorf("%d tasks are still here", left)
 		}
 	}
 }
 
-// endMaintenance informs the managers that the node is back, if it runs the OS image or
-// under systemd, and so may have been drained for a restart.
-func (n *node) endMaintenance(ctx context.Context) error {
-	n.unit.running.Store(true)
-	if n.system == nil && !n.unit.started {
-		return nil
-	}
+// End informs the managers that the node is back. It retries until one has accepted that.
+func (n *Node) End(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return nil
-	case <-n.membership.Settled():
+	case <-n.Swarm.Settled():
 	}
 	for ctx.Err() == nil {
-		err := n.membership.Healthy(ctx)
+		err := n.Swarm.Healthy(ctx)
 		if err == nil {
 			_, err = n.requestMaintenance(ctx, maintenance{})
 		}
 		if err == nil || errdefs.IsNotFound(err) {
 			return nil
 		}
-		n.logger.DebugContext(ctx, "could not inform the managers that the node is back", "err", err)
-		wait(ctx, maintenanceRetry)
+		n.Logger.DebugContext(ctx, "could not inform the managers that the node is back", "err", err)
+		_ = pace.Pause(ctx, maintenanceRetry) // the loop checks ctx
 	}
 	return nil
 }

@@ -1,4 +1,6 @@
-package appliance
+// Package hostinfo describes the node's machine to `docker info`, to the scheduler and to
+// `skep status`.
+package hostinfo
 
 import (
 	"bufio"
@@ -23,20 +25,19 @@ import (
 
 	"skep/admin/config"
 	"skep/admin/product"
+	"skep/appliance/nodefile/convert"
 	"skep/exec/containers"
 	"skep/exec/logconfig"
 	"skep/exec/tasks"
 	"skep/store/object"
 )
 
-// Version and Commit are those of the binary; the build sets them.
-var (
-	Version = "dev"     //nolint:gochecknoglobals // the linker can set nothing else
-	Commit  = "unknown" //nolint:gochecknoglobals // as above
-)
+// Build identifies the node's binary.
+type Build struct{ Version, Commit string }
 
-// host describes the machine.
-type host struct {
+// Host describes the machine.
+type Host struct {
+	build    Build
 	id       string // stays the same for a data directory
 	hostname string
 	root     string
@@ -50,8 +51,9 @@ type host struct {
 	logDriver string
 }
 
-func readHost(id, root string, file *config.Config) (*host, error) {
-	h := &host{id: id, hostname: file.Hostname, root: root, generic: genericResources(file.Swarm.GenericResources), logDriver: file.Containers.Log.Driver}
+// Read describes this machine. id identifies the node, and root is its data directory.
+func Read(build Build, id, root string, file *config.Config) (*Host, error) {
+	h := &Host{build: build, id: id, hostname: file.Hostname, root: root, generic: convert.GenericResources(file.Swarm.GenericResources), logDriver: file.Containers.Log.Driver}
 	h.labels.Store(&file.Swarm.Labels)
 	var u unix.Utsname
 	if err := unix.Uname(&u); err != nil {
@@ -73,6 +75,15 @@ func readHost(id, root string, file *config.Config) (*host, error) {
 	}
 	return h, nil
 }
+
+// Name returns the host name of the node file, or else the machine's.
+func (h *Host) Name() string { return h.hostname }
+
+// GenericResources returns the generic resources of the node file.
+func (h *Host) GenericResources() tasks.Resources { return h.generic }
+
+// SetLabels replaces the engine's labels.
+func (h *Host) SetLabels(labels map[string]string) { h.labels.Store(&labels) }
 
 // osRelease reads /etc/os-release. It returns an empty map if there is none.
 func osRelease() map[string]string {
@@ -107,7 +118,7 @@ func arch() string {
 
 // Info returns what `docker info` shows of the machine. The API adds the swarm and the
 // numbers of containers and images.
-func (h *host) Info(context.Context) (system.Info, error) {
+func (h *Host) Info(context.Context) (system.Info, error) {
 	cgroupVersion := "1"
 	if cgroups.IsCgroup2UnifiedMode() {
 		cgroupVersion = "2"
@@ -159,19 +170,19 @@ func (h *host) Info(context.Context) (system.Info, error) {
 }
 
 // Version returns what `docker version` shows of the server. The API adds its own versions.
-func (h *host) Version(context.Context) (system.VersionResponse, error) {
+func (h *Host) Version(context.Context) (system.VersionResponse, error) {
 	return system.VersionResponse{
-		Version:       Version,
+		Version:       h.build.Version,
 		Os:            "linux",
 		Arch:          runtime.GOARCH,
-		GitCommit:     Commit,
+		GitCommit:     h.build.Commit,
 		GoVersion:     runtime.Version(),
 		KernelVersion: h.kernel,
 	}, nil
 }
 
-// describe returns the node's description for the scheduler.
-func (h *host) describe(tls swarm.TLSInfo) swarm.NodeDescription {
+// Describe returns the node's description for the scheduler.
+func (h *Host) Describe(tls swarm.TLSInfo) swarm.NodeDescription {
 	return swarm.NodeDescription{
 		Hostname: h.hostname,
 		Platform: swarm.Platform{Architecture: arch(), OS: "linux"},
@@ -181,7 +192,7 @@ func (h *host) describe(tls swarm.TLSInfo) swarm.NodeDescription {
 			GenericResources: h.generic.Describe(),
 		},
 		Engine: swarm.EngineDescription{
-			EngineVersion: Version,
+			EngineVersion: h.build.Version,
 			Labels:        object.WithFormat(*h.labels.Load()),
 			Plugins: append(logPlugins(), []swarm.PluginDescription{
 				{Type: "Network", Name: "bridge"},

@@ -1,4 +1,6 @@
-package appliance
+// Package datadir manages the directory of a node's data: its lock, the tmpfs in it, the
+// names that belong to the node, and its removal.
+package datadir
 
 import (
 	"crypto/sha256"
@@ -15,16 +17,16 @@ import (
 	"skep/pki/identity"
 )
 
-// dataDir is the directory of a node's persistent data. Its subdirectory run is a tmpfs:
+// Dir is the directory of a node's persistent data. Its subdirectory run is a tmpfs:
 // it outlives the process, but not the machine.
-type dataDir struct {
+type Dir struct {
 	path string
 	lock *os.File
 }
 
-// openDataDir creates and locks the directory and mounts its run directory. It fails if
+// Open creates and locks the directory and mounts its run directory. It fails if
 // another node uses the directory.
-func openDataDir(path string) (*dataDir, error) {
+func Open(path string) (*Dir, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
 		return nil, err
@@ -36,11 +38,11 @@ func openDataDir(path string) (*dataDir, error) {
 	if path, err = filepath.EvalSymlinks(path); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
-	d := &dataDir{path: path}
+	d := &Dir{path: path}
 	if err = d.checkForeign(); err != nil {
 		return nil, err
 	}
-	if d.lock, err = os.OpenFile(d.join(lockName), os.O_RDWR|os.O_CREATE, 0o600); err != nil {
+	if d.lock, err = os.OpenFile(d.Join(lockName), os.O_RDWR|os.O_CREATE, 0o600); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
 	if err := unix.Flock(int(d.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
@@ -54,31 +56,46 @@ func openDataDir(path string) (*dataDir, error) {
 		d.lock.Close()
 		return nil, err
 	}
-	_ = keeper.Claim(d.join("run")) // else a keeper ends early, and the node starts another
+	_ = keeper.Claim(d.Join("run")) // else a keeper ends early, and the node starts another
 	return d, nil
 }
 
-func (d *dataDir) join(elem ...string) string {
+// Path returns the absolute path of the directory, without symbolic links.
+func (d *Dir) Path() string { return d.path }
+
+// Join returns the path of a file in the directory.
+func (d *Dir) Join(elem ...string) string {
 	return filepath.Join(append([]string{d.path}, elem...)...)
 }
 
-// scope returns six hexadecimal digits that distinguish the node's names in the kernel
+// Scope returns six hexadecimal digits that distinguish the node's names in the kernel
 // (bridge, tables, cgroups) from those of other nodes on the machine.
-func (d *dataDir) scope() string {
+func (d *Dir) Scope() string {
 	sum := sha256.Sum256([]byte(d.path))
 	return hex.EncodeToString(sum[:3])
 }
 
+// Cgroup returns the parent of the containers' cgroups.
+func (d *Dir) Cgroup() string { return "/skep-" + d.Scope() }
+
+// OpenKeystore opens the directory's keystore, or creates one if the directory is new.
+func (d *Dir) OpenKeystore() (*identity.Keystore, error) {
+	if err := d.checkKeys(); err != nil {
+		return nil, err
+	}
+	return identity.Open(d.path)
+}
+
 // checkKeys rejects a directory that has lost its keystore: new keys could not open the
 // other files, which would then seem damaged.
-func (d *dataDir) checkKeys() error {
+func (d *Dir) checkKeys() error {
 	if has, err := identity.Exists(d.path); has || err != nil {
 		return err
 	}
 	for _, name := range []string{"raft", "tasks", "networks", "audit"} {
-		if _, err := os.Stat(d.join(name)); err == nil {
+		if _, err := os.Stat(d.Join(name)); err == nil {
 			return fmt.Errorf("data directory %s has no keystore, which has the keys of what lies in %s: put %s back, or begin anew with skep reset",
-				d.path, name, d.join("keystore"))
+				d.path, name, d.Join("keystore"))
 		}
 	}
 	return nil
@@ -86,8 +103,8 @@ func (d *dataDir) checkKeys() error {
 
 // mountRun mounts a tmpfs on run, unless an earlier process did. It holds secrets, so it
 // is kept out of swap if the kernel supports that.
-func (d *dataDir) mountRun() error {
-	run := d.join("run")
+func (d *Dir) mountRun() error {
+	run := d.Join("run")
 	if err := os.MkdirAll(run, 0o700); err != nil {
 		return fmt.Errorf("run directory: %w", err)
 	}
@@ -109,4 +126,4 @@ func (d *dataDir) mountRun() error {
 }
 
 // Close unlocks the directory. run stays mounted for the containers.
-func (d *dataDir) Close() error { return d.lock.Close() }
+func (d *Dir) Close() error { return d.lock.Close() }

@@ -1,4 +1,4 @@
-package appliance
+package convert
 
 import (
 	"crypto/x509"
@@ -10,10 +10,10 @@ import (
 	"skep/exec/registry"
 )
 
-// registryHosts returns the registries of the node file, with their logins and certificates. A
+// RegistryHosts returns the registries of the node file, with their logins and certificates. A
 // registry whose authority cannot be read has only the machine's, and one without its password
 // has no login until the file is there.
-func registryHosts(rs []config.Registry) (hosts []registry.Host, unread error) {
+func RegistryHosts(rs []config.Registry) (hosts []registry.Host, unread error) {
 	for _, r := range rs {
 		note := func(key string, err error) {
 			if err != nil {

@@ -1,10 +1,12 @@
-package appliance
+// Package pulls remembers the pulls of images that have failed, for `skep status`.
+package pulls
 
 import (
 	"context"
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -26,9 +28,9 @@ const (
 	taskPullTime = 10 * time.Second
 )
 
-// pulls remembers images that could not be pulled because of the registry or the network.
+// Failures remembers images that could not be pulled because of the registry or the network.
 // A wrong name or password is reported to the user only.
-type pulls struct {
+type Failures struct {
 	mu     sync.Mutex
 	failed map[string]failedPull // by the image
 }
@@ -40,7 +42,7 @@ type failedPull struct {
 	lacked bool
 }
 
-func (p *pulls) note(f failedPull, err error) {
+func (p *Failures) note(f failedPull, err error) {
 	if errors.Is(err, context.Canceled) || errdefs.IsNotFound(err) || errdefs.IsInvalidArgument(err) ||
 		errdefs.IsUnauthorized(err) || errdefs.IsPermissionDenied(err) {
 		return
@@ -48,13 +50,13 @@ func (p *pulls) note(f failedPull, err error) {
 	p.record(f, err)
 }
 
-// noteUnattended records a failure of any kind, because no user was there to see it.
-func (p *pulls) noteUnattended(image string, err error) {
+// NoteUnattended records a failure of any kind, because no user was there to see it.
+func (p *Failures) NoteUnattended(image string, err error) {
 	p.record(failedPull{Pull: problems.Pull{Image: image, At: time.Now()}, lasts: userPullTime}, err)
 }
 
 // record remembers a failure, or forgets the image's last one if err is nil.
-func (p *pulls) record(f failedPull, err error) {
+func (p *Failures) record(f failedPull, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err == nil {
@@ -71,12 +73,12 @@ func (p *pulls) record(f failedPull, err error) {
 	}
 }
 
-func (p *pulls) newest() []failedPull {
+func (p *Failures) newest() []failedPull {
 	return slices.SortedFunc(maps.Values(p.failed), func(a, b failedPull) int { return b.At.Compare(a.At) })
 }
 
-// list returns the failures that still matter, the last first.
-func (p *pulls) list(now time.Time, has func(image string) bool) (all []problems.Pull) {
+// List returns the failures that still matter, the last first.
+func (p *Failures) List(now time.Time, has func(image string) bool) (all []problems.Pull) {
 	p.mu.Lock()
 	failed := p.newest()
 	p.mu.Unlock()
@@ -88,18 +90,37 @@ func (p *pulls) list(now time.Time, has func(image string) bool) (all []problems
 	return all
 }
 
-// watchedImages joins the image store and its transfers for the API and for tasks. It records
+// ForUsers returns the images for the API.
+func (p *Failures) ForUsers(s *images.Store, t *transfer.Service) Images {
+	return Images{s, t, p, userPullTime}
+}
+
+// ForTasks returns the images for tasks.
+func (p *Failures) ForTasks(s *images.Store, t *transfer.Service) TaskImages {
+	return TaskImages{Images{s, t, p, taskPullTime}}
+}
+
+// Images joins the image store and its transfers for the API and for tasks. It records
 // failed pulls for a time.
-type watchedImages struct {
+type Images struct {
 	*images.Store
 	*transfer.Service
-	pulls *pulls
+	pulls *Failures
 	lasts time.Duration
 }
 
 // Pull pulls an image and records a failure.
-func (w watchedImages) Pull(ctx context.Context, ref, platform string, auth *registry.AuthConfig, progress func(jsonstream.Message)) error {
+func (w Images) Pull(ctx context.Context, ref, platform string, auth *registry.AuthConfig, progress func(jsonstream.Message)) error {
 	err := w.PullForUse(ctx, ref, platform, auth, progress)
 	w.pulls.note(failedPull{problems.Pull{Image: ref, At: time.Now()}, w.lasts, err != nil && !w.Complete(ref)}, err)
 	return err
+}
+
+// TaskImages is the image store for tasks.
+type TaskImages struct{ Images }
+
+// Complete is false for a pinned image that lacks evidence. The task then pulls it, and so
+// looks for signatures with its service's credentials. A tag is pulled in any case.
+func (t TaskImages) Complete(ref string) bool {
+	return t.Store.Complete(ref) && (!strings.Contains(ref, "@") || !t.LacksEvidence(ref))
 }

@@ -1,4 +1,4 @@
-package appliance
+package pulls
 
 import (
 	"errors"
@@ -21,19 +21,19 @@ func TestPulls_AreNamedUntilTheyNoLongerMatter(t *testing.T) {
 		"the node has only an old one":  {lasts: userPullTime, has: true, want: 1},
 		"no task has asked for a while": {lasts: taskPullTime, lacked: true},
 	} {
-		var p pulls
+		var p Failures
 		at := time.Now()
 		p.note(failedPull{problems.Pull{Image: "pg", At: at}, tt.lasts, tt.lacked}, errors.New("timeout"))
-		if got := p.list(at.Add(time.Minute), func(string) bool { return tt.has }); len(got) != tt.want {
+		if got := p.List(at.Add(time.Minute), func(string) bool { return tt.has }); len(got) != tt.want {
 			t.Errorf("%s: got %v", name, got)
 		}
 	}
 }
 
 func TestPulls_ARefusalThatNoUserSawIsAProblem(t *testing.T) {
-	var p pulls
-	p.noteUnattended("app", errdefs.ErrUnauthenticated)
-	if got := p.list(time.Now(), func(string) bool { return true }); len(got) != 1 || got[0].Image != "app" {
+	var p Failures
+	p.NoteUnattended("app", errdefs.ErrUnauthenticated)
+	if got := p.List(time.Now(), func(string) bool { return true }); len(got) != 1 || got[0].Image != "app" {
 		t.Errorf("the problems are %v", got)
 	}
 }

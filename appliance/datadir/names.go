@@ -1,0 +1,76 @@
+package datadir
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+const (
+	lockName = "lock"
+	// startedName is the file in the run directory with the path of the node file.
+	startedName = "node-file"
+)
+
+// ownNames returns what a node makes at the top of its data directory, apart from volumes.
+// The Debian package's purge (packaging/host/postremove) has the same list.
+func ownNames() []string {
+	return []string{
+		"audit", "audit-locked", "bin", "build", "containers", "front", "front.key", "images", "kek", "keystore",
+		"lock", "locked", "network", "networks", "node-file", "os", "raft", "revoked", "run", "tasks",
+	}
+}
+
+// isOwnName reports whether the node makes a name at the top of its data directory, also
+// while it writes a file or when it sets one aside. An operator's raft.bak is foreign.
+func isOwnName(name string) bool {
+	name, _, _ = strings.Cut(name, ".damaged")
+	return slices.Contains(ownNames(), strings.TrimSuffix(strings.TrimSuffix(name, ".new"), ".tmp"))
+}
+
+// Used reports whether a node has ever started in a directory.
+func Used(dir string) bool {
+	return slices.ContainsFunc([]string{lockName, "keystore", "front.key"}, func(name string) bool {
+		info, err := os.Stat(filepath.Join(dir, name))
+		return err == nil && !info.IsDir()
+	})
+}
+
+// checkForeign rejects a directory that is new to Skep and has files under a name that the
+// node needs. The node would take them for its own leftovers, and remove them.
+func (d *Dir) checkForeign() error {
+	if Used(d.path) {
+		return nil
+	}
+	for _, name := range ownNames() {
+		entries, err := os.ReadDir(d.Join(name))
+		if os.IsNotExist(err) {
+			continue
+		}
+		if err != nil || slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() != "lost+found" }) {
+			return fmt.Errorf("data directory %s is no node's, but has %s, a name that a node needs: move that away, or set data_dir to an empty directory", d.path, name)
+		}
+	}
+	return nil
+}
+
+// Damaged returns the files and directories that were renamed because they were damaged.
+// The containers' engine reports those of containers. A volume may have any name.
+func (d *Dir) Damaged() (found []string) {
+	for _, pattern := range []string{"*.damaged*", "images/*.damaged*", "network/*.damaged*", "volumes/*/*.damaged*"} {
+		for _, p := range d.Glob(pattern) {
+			if filepath.Base(p) != "containers.damaged" {
+				found = append(found, p)
+			}
+		}
+	}
+	return found
+}
+
+// Glob returns the paths in the directory that match a pattern.
+func (d *Dir) Glob(pattern string) []string {
+	paths, _ := filepath.Glob(filepath.Join(strings.NewReplacer("*", `\*`, "?", `\?`, "[", `\[`, `\`, `\\`).Replace(d.path), pattern))
+	return paths
+}
