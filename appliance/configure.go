@@ -9,8 +9,8 @@ import (
 
 	"skep/admin"
 	"skep/admin/config"
-	"skep/appliance/boot/initctl"
 	"skep/appliance/environment"
+	"skep/appliance/hostos"
 	"skep/appliance/inspect"
 	"skep/appliance/nodefile"
 	"skep/appliance/nodefile/convert"
@@ -27,7 +27,7 @@ func (n *node) Check(ctx context.Context, from, to *config.Config) error {
 	if err != nil {
 		return err
 	}
-	m := preflight.Machine{Image: upgrade.OnImage(), Disk: machineFindings().Disk, Interfaces: network.Interfaces, Listening: n.listening}
+	m := preflight.Machine{Image: upgrade.OnImage(), Disk: hostos.Findings().Disk, Interfaces: network.Interfaces, Listening: n.front.Listening()}
 	if n.unlocked.Load() {
 		m.Addresses = func(s config.Swarm) error { return n.membership.CheckFile(ctx, s) }
 	}
@@ -63,41 +63,32 @@ func (n *node) OwnAddress(ctx context.Context) error {
 func (n *node) Fresh() bool { return n.unlocked.Load() && n.membership.Fresh() }
 
 // Flawed implements [nodefile.Node].
-func (n *node) Flawed() error { return n.flaws.all() }
+func (n *node) Flawed() error { return n.flaws.Err() }
 
 // Configure implements [nodefile.Node]. What fails is a flaw until a later call works.
 func (n *node) Configure(ctx context.Context, c *config.Config) error {
-	n.flaws.configuring.Lock()
-	defer n.flaws.configuring.Unlock()
+	n.configuring.Lock()
+	defer n.configuring.Unlock()
 	n.level.Set(levelOf(c).Level())
 	n.host.SetLabels(c.Swarm.Labels)
-	failed := []error{n.configureAdmin(c.Admin), tellFirstProcess(ctx, c), modules.Load(c.Modules...)}
+	failed := []error{n.front.SetCertificates(c.Admin, n.hosts(), n.ownCertificate), hostos.Configure(ctx, c), modules.Load(c.Modules...)}
 	sysctls := environment.SetSysctls(c.Sysctls, n.dir.Join("run", "sysctls"))
 	if n.unlocked.Load() { // before that the kernel may lack the modules that have the settings
 		hosts, registries := convert.RegistryHosts(c.Registries)
 		policy, keys := convert.TrustPolicy(c.Images.Trust)
 		n.transfers.Configure(hosts, policy)
 		n.membership.Refresh()
-		n.keepUnlockKey()
+		n.unlockKey.Update()
 		failed = append(failed, sysctls, registries, keys)
 	}
 	err := errors.Join(failed...)
-	n.noteFlaw(ctx, "configuration", err)
-	return err
-}
-
-// configureAdmin keeps the former certificates if the new ones cannot be read.
-func (n *node) configureAdmin(a config.Admin) error {
-	c, err := convert.ServerTLS(a, n.hosts(), n.ownCertificate)
-	if c != nil {
-		n.gate.SetTLS(c)
-	}
+	n.flaws.Note(ctx, "configuration", err)
 	return err
 }
 
 // configureProcess applies the keys that only a new process takes.
 func (n *node) configureProcess(ctx context.Context) {
-	n.noteFlaw(ctx, "process", errors.Join(environment.SetProxy(n.cfg.Proxy), environment.Trust(n.cfg.Authorities, n.dir.Join("run", "authorities"))))
+	n.flaws.Note(ctx, "process", errors.Join(environment.SetProxy(n.cfg.Proxy), environment.Trust(n.cfg.Authorities, n.dir.Join("run", "authorities"))))
 	if upgrade.OnImage() {
 		return
 	}
@@ -106,14 +97,6 @@ func (n *node) configureProcess(ctx context.Context) {
 			n.logger.WarnContext(ctx, "the node file's network section has no effect: this machine's own system configures its network")
 			continue
 		}
-		n.noteFlaw(ctx, key, fmt.Errorf("%s has no effect: only the OS image has it", key))
+		n.flaws.Note(ctx, key, fmt.Errorf("%s has no effect: only the OS image has it", key))
 	}
-}
-
-// tellFirstProcess makes the first process of the OS image follow a configuration.
-func tellFirstProcess(ctx context.Context, c *config.Config) error {
-	if !upgrade.OnImage() {
-		return nil
-	}
-	return initctl.Send(ctx, initctl.Socket, initctl.Request{Configure: new(initctl.SettingsOf(c))})
 }

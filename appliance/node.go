@@ -4,16 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"os"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/moby/moby/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
 	"skep/admin"
@@ -22,40 +20,39 @@ import (
 	"skep/admin/engine"
 	"skep/admin/exporter"
 	"skep/admin/stack/compose"
-	"skep/appliance/agent"
 	"skep/appliance/clocks"
 	"skep/appliance/datadir"
+	"skep/appliance/flaws"
+	"skep/appliance/front"
 	"skep/appliance/hostinfo"
+	"skep/appliance/hostos"
 	"skep/appliance/imagegc"
-	"skep/appliance/imageshare"
-	"skep/appliance/keyrotation"
 	"skep/appliance/logstream"
 	"skep/appliance/maintenance"
 	"skep/appliance/manager/imageindex"
 	"skep/appliance/membership"
+	"skep/appliance/monitor"
+	"skep/appliance/netstack"
 	"skep/appliance/nodefile"
-	"skep/appliance/nodefile/convert"
 	"skep/appliance/pool"
 	"skep/appliance/pulls"
 	"skep/appliance/remount"
 	"skep/appliance/reports"
 	"skep/appliance/revocation"
 	"skep/appliance/standalone"
+	"skep/appliance/unlock"
 	"skep/appliance/upgrade"
+	"skep/appliance/volumeuse"
 	"skep/exec/builder"
 	"skep/exec/containers"
-	"skep/exec/embedded"
 	"skep/exec/images"
 	"skep/exec/images/transfer"
-	"skep/exec/shim"
 	"skep/exec/tasks"
 	"skep/exec/volumes"
 	"skep/net/gossip"
 	"skep/net/presence"
 	"skep/pki/identity"
 	"skep/pki/seal"
-	"skep/store"
-	"skep/store/object"
 )
 
 // node has the parts of a node. They are opened in the order of the fields.
@@ -63,7 +60,7 @@ type node struct {
 	// cfg is the configuration that the process started with, file the one in effect.
 	cfg    *config.Config
 	file   *nodefile.File
-	flaws  flaws
+	flaws  flaws.List
 	logger *slog.Logger
 	level  *slog.LevelVar
 
@@ -72,12 +69,12 @@ type node struct {
 	keys       *identity.Keystore
 	membership *membership.Membership
 	host       *hostinfo.Host
-	system     *osImage // nil unless the machine runs the OS image
-	exe        string   // path of the program that starts containers
+	system     *hostos.System // nil unless the machine runs the OS image
+	exe        string         // path of the program that starts containers
 	exeReady   func() error
 	journal    *engine.Journal
 	recorder   *exporter.Recorder
-	network    network
+	network    netstack.Stack
 	imageIndex *imageindex.Index
 	images     *images.Store
 	transfers  *transfer.Service
@@ -88,39 +85,47 @@ type node struct {
 	tasks      *tasks.Executor
 	logs       *logstream.Server
 	gossip     *gossip.Gossip
-	api        *engine.API
-	mux        *admin.Mux
+	// suspects tells the data plane which nodes are lost.
+	suspects *presence.Filter
+	api      *engine.API
+	mux      *admin.Mux
 	// peers serves the part of the API that managers may use.
 	peers http.Handler
 	pool  *pool.Pool
 	audit *admin.Audit
 	// lockedAudit records requests before the node was unlocked; nil if it was not locked.
 	lockedAudit *admin.Audit
-	handler     switched
-	gate        admin.Gate
+	front       front.Front
 	revoked     *revocation.List
-	listeners   []net.Listener
-	// listening are the addresses of listeners.
-	listening []config.Listener
 	// unlocked is set once the parts that need the keystore are open.
-	unlocked atomic.Bool
-	// keyFile is held while [keptKey] changes.
-	keyFile sync.Mutex
-	// poolListeners has the socket of the pool, if the API has one.
-	poolListeners []net.Listener
+	unlocked  atomic.Bool
+	unlockKey *unlock.Keeper
 	// lost names the damaged files that the node replaced at its start.
 	lost   []string
 	clocks clocks.Offsets
 	pulls  pulls.Failures
 	// oldImages removes unused images from a disk that fills up.
 	oldImages imagegc.Collector
-	// reporter sends the node's problems to the leader; board has those of all nodes while it leads.
+	releases  imagegc.Releases
+	// reporter sends the node's problems to the leader, through reports.
 	reporter    *reports.Reporter
-	board       reports.Board
+	reports     *reports.Exchange
+	volumeUse   volumeuse.Query
 	maintenance *maintenance.Node
 	unit        maintenance.Unit
+	// configuring is held during [node.Configure].
+	configuring sync.Mutex
 	// fatal receives an error after which the process must end at once.
 	fatal chan error
+}
+
+// newNode returns a node of which no part is open yet.
+func newNode(cfg *config.Config, logs io.Writer) *node {
+	n := &node{cfg: cfg, level: levelOf(cfg), journal: engine.NewJournal(), recorder: exporter.NewRecorder(), fatal: make(chan error, 1)}
+	n.logger = newLogger(cfg, n.level, logs)
+	n.flaws = flaws.List{Unused: func() string { return n.file.Problem() }, Logger: n.logger}
+	n.front = front.Front{Config: &cfg.Admin, Flaws: &n.flaws, Logger: n.logger.With("part", "admin")}
+	return n
 }
 
 // live runs the node until ctx ends. Its containers keep running after that. The error is
@@ -159,7 +164,7 @@ func (n *node) boot(ctx context.Context) error {
 		n.configureProcess(ctx)
 		_ = n.Configure(ctx, n.file.Config()) // a failure is a flaw
 	}
-	if err == nil && machineFindings().Locked {
+	if err == nil && hostos.Findings().Locked {
 		return n.runWithoutData(ctx)
 	}
 	if errors.Is(err, identity.ErrLocked) {
@@ -175,7 +180,7 @@ func (n *node) boot(ctx context.Context) error {
 	if upgrade.OnImage() {
 		return n.runWithMachine(ctx, parts)
 	}
-	return n.run(ctx, parts)
+	return run(ctx, parts)
 }
 
 // step opens one part of a node.
@@ -202,7 +207,7 @@ func (n *node) openRuntime(ctx context.Context) error {
 		{"swarm", n.openMembership},
 		{"runtime program", n.install},
 		{"kernel", n.prepareKernel},
-		{"network", n.openNetworks},
+		{"network", n.network.Open},
 		{"images", n.openImages},
 		{"containers", n.openContainers},
 		{"builder", n.openBuilder},
@@ -215,7 +220,7 @@ func (n *node) openUnlocked(ctx context.Context) error {
 		return err
 	}
 	return n.open(ctx, []step{
-		{"keeper", n.takeOverNames},
+		{"keeper", n.network.TakeOverNames},
 		{"gossip", n.openGossip},
 		{"admin API", n.openAPI},
 		{"mounted sockets", func(ctx context.Context) error { return remount.Sockets(ctx, n.containers, n.cfg.Admin, n.logger) }},
@@ -246,7 +251,13 @@ func (n *node) lockedParts() []part {
 
 // parts returns the other parts, which run once all is open.
 func (n *node) parts() []part {
-	return append(n.network.run(), []part{
+	return []part{
+		{"networks", n.network.Own.Run},
+		{"names", n.network.Names.Run},
+		{"data plane", n.network.Plane.Run},
+		{"reach", n.network.Plane.WatchReach},
+		{"suspects", n.suspects.Run},
+		{"keeper", n.network.Keeper.Run},
 		{"containers", n.containers.Run},
 		{"runtime program", n.installEarly},
 		{"builder", n.builder.Run},
@@ -258,10 +269,11 @@ func (n *node) parts() []part {
 		{"clocks", func(ctx context.Context) error { return n.clocks.Run(ctx, n.membership) }},
 		{"reports", n.reporter.Run},
 		{"maintenance", n.endMaintenance},
-	}...)
+	}
 }
 
-func (n *node) run(ctx context.Context, parts []part) error {
+// run runs parts until ctx ends or one of them fails.
+func run(ctx context.Context, parts []part) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for _, p := range parts {
 		g.Go(func() error {
@@ -293,175 +305,33 @@ func (n *node) openPreUnlock(context.Context) (err error) {
 }
 
 func (n *node) openKeys(context.Context) (err error) {
-	n.keys, err = n.openKeystore()
+	n.keys, err = unlock.OpenKeystore(n.dir, n.cfg)
 	if errors.Is(err, seal.ErrDamaged) {
 		return fmt.Errorf("%w: put the file back from a backup, or begin anew with skep reset", err)
 	}
 	return err
 }
 
-// links returns the machine's network links, without those that the node made.
-func (n *node) links() ([]membership.Link, error) {
-	return membership.MachineLinks(n.ownsLink)
-}
-
-func (n *node) ownsLink(name string) bool {
-	return strings.Contains(name, n.dir.Scope()) || n.network.own != nil && n.network.own.HasBridge(name)
-}
-
-// install installs the program that starts containers: the small one embedded in this
-// binary, or else the binary itself.
-func (n *node) install(context.Context) (err error) {
-	var program shim.Program = shim.Self{}
-	if p, ok := embedded.Find(); ok {
-		program = p
-	}
-	n.exe, n.exeReady, err = shim.Install(n.dir.Join("bin"), Version, program)
-	return err
-}
-
-// installEarly does not leave the installation to the first container: the disk may be full by then.
-func (n *node) installEarly(ctx context.Context) error {
-	n.network.kernel() // a node with one processor answers first
-	if err := n.exeReady(); err != nil {
-		n.logger.WarnContext(ctx, "could not install the program that starts containers", "err", err)
-	}
-	return nil
-}
-
-func (n *node) openImages(context.Context) (err error) {
-	// [node.Configure] reports their errors.
-	hosts, _ := convert.RegistryHosts(n.cfg.Registries)
-	policy, _ := convert.TrustPolicy(n.cfg.Images.Trust)
-	n.imageIndex = n.newImageIndex()
-	n.images, err = images.Open(images.Config{
-		Dir:     n.dir.Join("images"),
-		Hello:   func() string { return "/proc/self/exe" }, // also when its path holds a newer one
-		InUse:   n.usersOf,
-		Publish: n.journal.Publish,
-		Logger:  n.logger.With("part", "images"),
-	})
-	if err != nil {
-		return err
-	}
-	n.transfers = transfer.New(n.images, transfer.Config{
-		Source:     imageshare.NewClient(imageshare.ClientConfig{Dialer: n.membership.Dialer(), Leader: n.membership.Leader}),
-		Registries: hosts,
-		Trust:      policy,
-		Logger:     n.logger.With("part", "images"),
-	})
-	n.volumes, err = volumes.Open(volumes.Config{Dir: n.dir.Join("volumes"), Publish: n.journal.Publish, Logger: n.logger.With("part", "volumes")})
-	return err
-}
-
-func (n *node) openContainers(ctx context.Context) (err error) {
-	n.standalone = standalone.NewClient(standalone.Config{Managers: n.membership, Logger: n.logger.With("part", "standalone")})
-	defaults, unmet := convert.ContainerDefaults(n.cfg)
-	n.noteFlaw(ctx, "containers.ulimits", unmet)
-	n.containers, err = containers.Open(ctx, containers.Config{
-		Dir:                   n.dir.Join("containers"),
-		RunDir:                n.dir.Join("run"),
-		Exe:                   n.exe,
-		ExeReady:              n.exeReady,
-		CgroupParent:          n.dir.Cgroup(),
-		Images:                n.images,
-		Admit:                 n.transfers.Admit,
-		Networks:              n.network.plane,
-		LocalNetworks:         n.network.own,
-		StandaloneAttachments: n.standalone,
-		Volumes:               n.volumes,
-		Sealer:                n.keys.Keyring(),
-		Defaults:              defaults,
-		Publish:               n.journal.Publish,
-		Started:               n.network.keeper.ContainerStarted,
-		Logger:                n.logger.With("part", "containers"),
-	})
-	if err != nil {
-		return err
-	}
-	n.tasks = &tasks.Executor{
-		Containers: n.containers,
-		Images:     n.pulls.ForTasks(n.images, n.transfers),
-		Logs:       n.containers,
-		Resources:  n.host.GenericResources(),
-		Description: func(context.Context) (swarm.NodeDescription, error) {
-			return n.host.Describe(n.membership.TLSInfo()), nil
-		},
-		Logger: n.logger.With("part", "tasks"),
-	}
-	n.maintenance = &maintenance.Node{Swarm: n.membership, Containers: n.containers, Logger: n.logger}
-	n.logs = logstream.NewServer(n.tasks, n.logger.With("part", "logs"))
-	return nil
-}
-
-// newKeyRotation returns the rotation of the keystore's keys, with the parts that are
-// sealed whether the node is in a swarm or not.
-func (n *node) newKeyRotation() *keyrotation.Rotation {
-	return &keyrotation.Rotation{
-		Keys: n.keys,
-		Parts: []membership.Sealed{
-			{Name: "containers", Reseal: n.containers.Reseal},
-			{Name: "audit", Reseal: func(ctx context.Context) error { return n.audit.Reseal(ctx) }},
-		},
-		Changed: n.keepUnlockKey,
-		Logger:  n.logger.With("part", "keys"),
-	}
-}
-
-func (n *node) openMembership(context.Context) error {
-	n.membership = membership.New(membership.Config{
-		File:   n.cfg.Swarm,
-		Dir:    n.dir.Path(),
-		Keys:   n.keys,
-		Links:  n.links,
-		Fatal:  func(err error) { n.fatal <- err },
-		Logger: n.logger.With("part", "swarm"),
-	})
-	n.reporter = n.newReporter()
-	return nil
-}
-
-// membershipParts returns the parts of the node that the membership drives.
-func (n *node) membershipParts() membership.Parts {
-	return membership.Parts{
-		Executor:    executor{n.tasks},
-		DataPlane:   n.network.plane,
-		Leaving:     n.containers.LeaveSwarm,
-		Describe:    n.host.Describe,
-		Serve:       n.serveManagers,
-		SendImages:  sendImages(n.images),
-		Images:      n.imageIndex.Set,
-		Gossip:      func(m membership.Gossip) { n.gossip.Set(gossipAs(m)) },
-		Ask:         presence.Asker{Port: gossip.Port}.Ask,
-		Routes:      n.controlRoutes(),
-		Rekey:       n.newKeyRotation().Run,
-		Committed:   n.recorder.Committed,
-		Scheduled:   n.recorder.Scheduled,
-		Rescheduler: n.pool.Reschedule,
-		WithReplica: []func(context.Context, store.Proposer) error{n.journal.Watch, n.recorder.Watch, n.pool.Run},
-	}
-}
-
 func (n *node) openAPI(ctx context.Context) (err error) {
 	n.api, err = engine.New(engine.Config{
-		Swarm:            n.swarmAPI(),
+		Swarm:            hostos.GuardSwarm(n.membership),
 		Backups:          n.membership,
 		Containers:       n.containers,
 		Builder:          n.builder,
 		Files:            n.containers,
 		Images:           n.pulls.ForUsers(n.images, n.transfers),
 		Volumes:          n.volumes,
-		NamedVolumes:     n.serviceVolumes,
-		Networks:         n.network.plane,
-		LocalNetworks:    n.network.own,
-		NetworksPrepared: n.network.prepared.Load,
+		NamedVolumes:     n.volumeUse.InServices,
+		Networks:         n.network.Plane,
+		LocalNetworks:    n.network.Own,
+		NetworksPrepared: n.network.Prepared.Load,
 		Machine:          n.machine,
-		Reports:          n.otherNodes,
+		Reports:          n.reports.All,
 		Readdress:        n.membership.Readdress,
 		ReadCompose:      compose.Read,
 		OS:               n.os(),
 		MachineRoutes:    append(n.machineRoutes(), n.revoked.Routes(n.membership)...),
-		Volatile:         inMemory,
+		Volatile:         hostos.InMemory,
 		TaskLogs:         n.newLogReader(),
 		Host:             n.host,
 		Events:           n.journal,
@@ -479,8 +349,12 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 	if n.audit, err = n.openAudit("audit", n.keys.Keyring()); err != nil {
 		return err
 	}
+	observed := monitor.Node{
+		Version: Version, Hostname: n.host.Name(), DataDir: n.dir.Path(), Recorder: n.recorder, Logger: n.logger,
+		Membership: n.membership, Reporter: n.reporter, Containers: n.containers, Networks: n.network.Sample, Facts: n.api.Facts,
+	}
 	n.mux, err = admin.NewMux(admin.MuxConfig{
-		Routes: append(append(n.api.Routes(), dashboard.Routes()...), admin.Health(n.healthy), n.metricsRoute()),
+		Routes: append(append(n.api.Routes(), dashboard.Routes()...), admin.Health(observed.Healthy), observed.Metrics()),
 		Audit:  n.audit,
 		Hosts:  n.hosts(),
 		Logger: n.logger.With("part", "admin"),
@@ -492,7 +366,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		return err
 	}
 	if n.system != nil {
-		n.system.health.Store(new(n.membership.Healthy))
+		n.system.SetNode(hostos.Node{Healthy: n.membership.Healthy, ID: n.membership.NodeID, Drain: n.maintenance.Begin})
 	}
 	handler, err := n.openPool(n.api.Versioned(n.mux))
 	if err != nil {
@@ -500,8 +374,8 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 	}
 	n.unlocked.Store(true)
 	_ = n.Configure(ctx, n.file.Config()) // a failure is a flaw
-	n.handler.set(handler)
-	return n.listen(ctx)
+	n.front.SetHandler(handler)
+	return n.front.Listen(ctx)
 }
 
 // openAudit opens an audit log. A damaged one is renamed and a new one begun: nothing may
@@ -520,30 +394,14 @@ func (n *node) openAudit(name string, seal admin.Sealer) (*admin.Audit, error) {
 	return admin.OpenAudit(dir, seal)
 }
 
-// ready returns nil when the node has found its containers again and is in its swarm, if
-// it has one.
-func (n *node) ready() error {
-	select {
-	case <-n.membership.Settled():
-		return nil
-	default:
-	}
-	if err := n.membership.Trouble(); err != nil {
-		return fmt.Errorf("the swarm is not ready: %w", err)
-	}
-	return errors.New("the swarm is not ready")
-}
-
 func (n *node) close() {
-	for _, l := range append(n.poolListeners, n.listeners...) {
-		_ = l.Close()
-	}
+	n.front.Close()
 	for _, a := range []*admin.Audit{n.audit, n.lockedAudit} {
 		if a != nil {
 			n.logClose("audit", a.Close())
 		}
 	}
-	n.logClose("networks", n.network.close())
+	n.logClose("networks", n.network.Close())
 	if n.keys != nil {
 		n.logClose("keystore", n.keys.Close())
 	}
@@ -559,60 +417,4 @@ func (n *node) logClose(part string, err error) {
 	if err != nil {
 		n.logger.Warn("could not close", "part", part, "err", err)
 	}
-}
-
-// containerName returns a container's name for the network. The network opens before the
-// containers.
-func (n *node) containerName(ctx context.Context, id string) string {
-	if n.containers == nil {
-		return ""
-	}
-	c, err := n.containers.Inspect(ctx, id, false)
-	if err != nil {
-		return ""
-	}
-	return strings.TrimPrefix(c.Name, "/")
-}
-
-// usersOf returns the containers that keep an image from being removed.
-func (n *node) usersOf(imageID string) []images.User {
-	if n.containers == nil {
-		return nil
-	}
-	return n.containers.ImageUsers(imageID)
-}
-
-// preload loads the images that the node file names, unless they are here already.
-func (n *node) preload(ctx context.Context) error {
-	for _, path := range n.cfg.Images.Preload {
-		if err := n.transfers.LoadDir(ctx, path); err != nil {
-			// The node works without them. Tasks that need them report it.
-			n.logger.ErrorContext(ctx, "could not preload images", "path", path, "err", err)
-		}
-	}
-	return nil
-}
-
-// endMaintenance informs the managers that the node is back, if it runs the OS image or
-// under systemd, and so may have been drained for a restart.
-func (n *node) endMaintenance(ctx context.Context) error {
-	if n.system == nil {
-		if !n.unit.Started() {
-			return nil
-		}
-		n.unit.DrainOnReboot(n.maintenance)
-	}
-	return n.maintenance.End(ctx)
-}
-
-// executor adapts tasks.Executor to [agent.Executor].
-type executor struct{ *tasks.Executor }
-
-// Controller returns the controller of one task.
-func (e executor) Controller(a *object.Assignment) (agent.Controller, error) {
-	c, err := e.Executor.Controller(a)
-	if err != nil {
-		return nil, err
-	}
-	return c, nil
 }

@@ -1,13 +1,18 @@
 package appliance
 
 import (
+	"context"
 	"crypto/x509"
 	"slices"
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	"skep/admin/problems"
 	"skep/appliance/hostinfo"
+	"skep/appliance/hostos"
 	"skep/appliance/membership"
+	"skep/appliance/reports"
 	"skep/appliance/upgrade"
 	"skep/pki/identity"
 )
@@ -16,20 +21,20 @@ import (
 func (n *node) machine() problems.Machine {
 	return problems.Machine{
 		Name:      n.host.Name(),
-		Unreached: n.network.plane.Unreached(),
-		Alone:     n.alone(),
+		Unreached: n.network.Plane.Unreached(),
+		Alone:     n.reporter.Isolated(),
 		Disk:      hostinfo.Disk(n.dir.Path()),
 		Cgroups:   hostinfo.NoCgroups(),
 		Damaged:   n.dir.Damaged(),
 		Earlier:   n.dir.Glob(membership.EarlierPrefix + "*"),
-		System:    append(n.fileProblems(), systemProblems(machineFindings())...),
+		System:    append(n.flaws.Problems(), hostos.Problems()...),
 		Strays:    n.volumes.Strays(),
 		Lost:      slices.Concat(n.lost, n.containers.Warnings(), n.containers.LogProblems()),
 		Clocks:    n.clocks.Ahead(),
 		Pulls:     n.pulls.List(time.Now(), n.images.Complete),
 		OldImages: n.oldImages.Failure(),
 		Gossip:    n.gossip.Failure(),
-		DataPort:  n.network.plane.TakenPort(),
+		DataPort:  n.network.Plane.TakenPort(),
 		Address:   n.lackedAddress(),
 
 		SlowWrite:   n.membership.SlowDisk(),
@@ -57,4 +62,34 @@ func certificateOf(s identity.State) *x509.Certificate {
 		return nil
 	}
 	return cert.Leaf
+}
+
+// newReporter returns the part that sends this node's problems to the leader.
+func (n *node) newReporter() *reports.Reporter {
+	return &reports.Reporter{
+		Session: func() reports.Session {
+			s := n.membership.Stats()
+			if s == nil {
+				return reports.Session{}
+			}
+			return reports.Session{Member: true, Connected: s.Connected, Count: s.Sessions}
+		},
+		Find: func(ctx context.Context) []problems.Problem {
+			return problems.Own(problems.Facts{
+				Now: time.Now(), Info: n.membership.Info(ctx), Network: new(n.network.Plane.Health(ctx)), Machine: n.machine(),
+			})
+		},
+		Send: func(ctx context.Context, r *reports.Report) (*reports.Receipt, error) {
+			receipt, err := n.reports.Send(ctx, r)
+			if err == nil {
+				_ = n.revoked.Add(receipt.Revoked) // they hold, and are saved with the next receipt
+			}
+			return receipt, err
+		},
+		HasVolume: func(ctx context.Context, name string) bool {
+			_, err := n.volumes.Inspect(ctx, name)
+			return !errdefs.IsNotFound(err)
+		},
+		Logger: n.logger.With("part", "reports"),
+	}
 }

@@ -6,7 +6,6 @@ import (
 	"io"
 
 	"skep/admin/config"
-	"skep/admin/engine"
 	"skep/appliance/datadir"
 	"skep/appliance/reset"
 	"skep/exec/containers"
@@ -20,7 +19,7 @@ func Reset(ctx context.Context, path string, logs io.Writer) error {
 	if err != nil {
 		return err
 	}
-	n := &node{cfg: cfg, logger: newLogger(cfg, levelOf(cfg), logs), journal: engine.NewJournal()}
+	n := newNode(cfg, logs)
 	defer n.close()
 	err = n.openLocked(ctx)
 	if n.host != nil && err != nil && !errors.Is(err, identity.ErrFormat) {
@@ -37,7 +36,7 @@ func Reset(ctx context.Context, path string, logs io.Writer) error {
 
 // remains returns the open parts that a reset or a halt removes.
 func (n *node) remains() reset.Node {
-	return reset.Node{Dir: n.dir, Containers: n.containers, Volumes: n.volumes, DestroyNetworks: n.network.destroy, Logger: n.logger}
+	return reset.Node{Dir: n.dir, Containers: n.containers, Volumes: n.volumes, DestroyNetworks: n.network.Destroy, Logger: n.logger}
 }
 
 // Halt kills the containers of a stopped node and removes everything that it made in the
@@ -59,7 +58,7 @@ func Halt(ctx context.Context, path string, logs io.Writer) error {
 }
 
 func halt(ctx context.Context, cfg *config.Config, logs io.Writer) error {
-	n := &node{cfg: cfg, logger: newLogger(cfg, levelOf(cfg), logs), journal: engine.NewJournal()}
+	n := newNode(cfg, logs)
 	defer n.close()
 	err := n.openLocked(ctx)
 	switch {
@@ -70,7 +69,7 @@ func halt(ctx context.Context, cfg *config.Config, logs io.Writer) error {
 	case n.host != nil: // the keystore is locked, damaged or gone
 		err = n.open(ctx, []step{{"swarm", n.openMembership}, {"kernel", n.prepareKernel}, {"containers", func(ctx context.Context) error {
 			return containers.HaltSealed(ctx, containers.Config{RunDir: n.dir.Join("run"), CgroupParent: n.dir.Cgroup()})
-		}}, {"network", n.openNetworks}})
+		}}, {"network", n.network.Open}})
 	}
 	if err != nil {
 		return err

@@ -3,13 +3,13 @@ package appliance
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"net/http"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
-	"skep/admin"
+	"skep/appliance/front"
+	"skep/appliance/pool"
 )
 
 // serve serves the admin API on all listeners until ctx ends. It notifies systemd that
@@ -18,43 +18,15 @@ func (n *node) serve(ctx context.Context) error {
 	if _, err := daemon.SdNotify(true, daemon.SdNotifyReady); err != nil {
 		n.logger.WarnContext(ctx, "could not notify the service manager that the node is ready", "err", err)
 	}
-	answering := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		n.handler.ServeHTTP(w, r)
+	answered := func() {
 		if n.unlocked.Load() { // only then has all of the file been used
 			n.file.Answered()
 		}
+	}
+	return run(ctx, []part{
+		{"listeners", func(ctx context.Context) error { return n.front.Serve(ctx, answered) }},
+		{"socket of the pool", func(ctx context.Context) error { return n.front.ServePool(ctx, answered) }},
 	})
-	server := &admin.Server{Listeners: n.listeners, Handler: answering, Gate: &n.gate, Logger: n.logger.With("part", "admin"), Grace: time.Second}
-	return n.serveWithPool(ctx, server)
-}
-
-// listen opens the node's listeners, unless they are open. One that fails is a flaw, as long as
-// another one works.
-func (n *node) listen(ctx context.Context) error {
-	if n.listeners != nil {
-		return nil
-	}
-	c := admin.ListenConfig{Groups: map[uint32]admin.Role{}, Open: inheritedSockets(), TLS: n.gate.TLS()}
-	for gid, name := range n.cfg.Admin.Groups {
-		c.Groups[gid], _ = admin.ParseRole(name) // the node file has valid ones only
-	}
-	var failed error
-	for _, l := range n.cfg.Admin.Listen {
-		c.Endpoints = []admin.Endpoint{{Network: l.Network, Address: l.Address}}
-		opened, err := admin.Listen(ctx, c)
-		if failed = errors.Join(failed, err); err == nil {
-			n.listeners, n.listening = append(n.listeners, opened...), append(n.listening, l)
-		}
-	}
-	if n.listeners == nil {
-		return failed
-	}
-	var err error
-	if n.poolListeners, err = n.listenForPool(ctx, c); failed == nil {
-		failed = err
-	}
-	n.noteFlaw(ctx, "admin.listen", failed)
-	return nil
 }
 
 // hosts returns the names by which clients may address the node over tcp: its host name,
@@ -74,4 +46,20 @@ func (n *node) ownCertificate() (tls.Certificate, error) {
 		}
 	}
 	return n.preUnlock.Server(hosts, time.Now())
+}
+
+// openPool makes both sides of the pool, and returns the node's API with the pool at its base
+// path.
+func (n *node) openPool(api http.Handler) (_ http.Handler, err error) {
+	n.pool, err = pool.New(pool.Config{
+		API: n.api, Audit: n.audit, Hosts: n.hosts(),
+		Strategy: n.cfg.Pool.Strategy, Exclude: n.cfg.Pool.Exclude,
+		OldImage: n.pulls.NoteUnattended,
+		Logger:   n.logger.With("part", "pool"),
+	})
+	if err != nil {
+		return nil, err
+	}
+	n.peers = front.WithPool(n.peers, n.pool.ForManagers)
+	return front.WithPool(api, n.pool.ForClients), nil
 }

@@ -9,10 +9,9 @@ import (
 	"path/filepath"
 
 	"skep/admin/config"
-	"skep/admin/engine"
-	"skep/admin/exporter"
 	"skep/appliance/boot/initctl"
 	"skep/appliance/datadir"
+	"skep/appliance/hostos"
 	"skep/appliance/nodefile"
 	"skep/appliance/nodefile/convert"
 	"skep/appliance/priority"
@@ -34,18 +33,17 @@ func Boot(ctx context.Context, path string, logs io.Writer) error {
 		return err
 	}
 	cfg := start.Config()
-	n := &node{cfg: cfg, level: levelOf(cfg), journal: engine.NewJournal(), recorder: exporter.NewRecorder(), fatal: make(chan error, 1)}
-	n.logger = newLogger(cfg, n.level, logs)
+	n := newNode(cfg, logs)
 	n.file = nodefile.New(start, n, n.logger.With("part", "node file"))
 	if start.Problem != "" {
 		n.logger.ErrorContext(ctx, "the node file is not used", "reason", start.Problem)
 	}
 	priority.Raise(ctx, n.logger)
-	if err = onImage(cfg); err != nil {
+	if err = hostos.Adapt(cfg); err != nil {
 		return err
 	}
 	// This comes before the node reads its name and its addresses. [node.Configure] reports a failure.
-	_ = tellFirstProcess(ctx, cfg)
+	_ = hostos.Configure(ctx, cfg)
 	datadir.NoteStart(cfg.DataDir, path)
 	switch err = n.live(ctx); {
 	case !errors.Is(err, nodefile.ErrRestart) || ctx.Err() != nil:
@@ -59,7 +57,7 @@ func Boot(ctx context.Context, path string, logs io.Writer) error {
 // locateNodeFile returns the store of a node file, and the directory for its trials.
 func locateNodeFile(path string) (s *nodefile.Store, run string, err error) {
 	if upgrade.OnImage() {
-		return nodefile.OnImage(machineFindings().NodeFile), filepath.Join(initctl.Dir, "trial"), nil
+		return nodefile.OnImage(hostos.Findings().NodeFile), filepath.Join(initctl.Dir, "trial"), nil
 	}
 	if path, err = filepath.Abs(path); err != nil {
 		return nil, "", err

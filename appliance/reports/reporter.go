@@ -110,3 +110,11 @@ func (r *Reporter) look(ctx context.Context) {
 	r.sent, r.session, r.due = found, s.Count, time.Now().Add(receipt.Next)
 	r.volumes = slices.DeleteFunc(receipt.Volumes, func(name string) bool { return slices.Contains(gone, name) })
 }
+
+// Isolated returns how long the node has reached no leader, once that is a problem; else 0.
+func (r *Reporter) Isolated() time.Duration {
+	if alone := r.Alone(); alone >= AloneAfter {
+		return alone
+	}
+	return 0
+}

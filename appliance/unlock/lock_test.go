@@ -1,4 +1,4 @@
-package appliance
+package unlock
 
 import (
 	"errors"
@@ -17,7 +17,7 @@ import (
 )
 
 // locked is a lock over a keystore that key opens; boot makes it serve.
-func locked(t *testing.T) (l *lock, key seal.Secret, boot func()) {
+func locked(t *testing.T) (l *Lock, key seal.Secret, boot func()) {
 	t.Helper()
 	dir := t.TempDir()
 	k, err := identity.Open(dir)
@@ -28,10 +28,9 @@ func locked(t *testing.T) (l *lock, key seal.Secret, boot func()) {
 	if err := errors.Join(k.Lock(key, 1), k.Close()); err != nil {
 		t.Fatal(err)
 	}
-	l = newLock(dir, slog.New(slog.DiscardHandler))
-	l.leave = func() (*identity.Keystore, error) { return identity.Abandon(dir) }
 	settled := make(chan struct{})
-	l.settled = func() <-chan struct{} { return settled }
+	leave := func() (*identity.Keystore, error) { return identity.Abandon(dir) }
+	l = NewLock(dir, leave, func() <-chan struct{} { return settled }, slog.New(slog.DiscardHandler))
 	return l, key, func() { close(l.booted); close(settled) }
 }
 
@@ -46,7 +45,7 @@ func TestLock_TakesOneKeyASecond(t *testing.T) {
 				copy(wrong, key)
 				wrong[i%seal.KeySize] ^= 1
 			}
-			err := l.unlock(t.Context(), wrong)
+			err := l.Unlock(t.Context(), wrong)
 			if !errdefs.IsUnauthorized(err) || err.Error() != "swarm could not be unlocked: invalid key provided" {
 				t.Fatalf("try %d: got %v", i, err)
 			}
@@ -54,21 +53,21 @@ func TestLock_TakesOneKeyASecond(t *testing.T) {
 		if took := time.Since(began); took < (tries-1)*attemptPause {
 			t.Errorf("%d tries took %s", tries, took)
 		}
-		if l.state() != swarm.LocalNodeStateLocked {
+		if l.State() != swarm.LocalNodeStateLocked {
 			t.Error("a wrong key opened it")
 		}
 		go func() { time.Sleep(3 * time.Second); boot() }()
 		before := time.Now()
-		if err := l.unlock(t.Context(), key); err != nil {
+		if err := l.Unlock(t.Context(), key); err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(before); took != 3*time.Second {
 			t.Errorf("answered after %s, the node was up after 3 s", took)
 		}
-		if l.state() != swarm.LocalNodeStatePending {
+		if l.State() != swarm.LocalNodeStatePending {
 			t.Error("is still locked")
 		}
-		if err := l.unlock(t.Context(), key); !errdefs.IsConflict(err) {
+		if err := l.Unlock(t.Context(), key); !errdefs.IsConflict(err) {
 			t.Errorf("unlocked twice: %v", err)
 		}
 		if err := (<-l.opened).Close(); err != nil {
@@ -80,14 +79,14 @@ func TestLock_TakesOneKeyASecond(t *testing.T) {
 func TestLock_RefusesAllButOneAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, key, _ := locked(t)
-		if err := l.unlock(t.Context(), seal.NewSecret()); !errdefs.IsUnauthorized(err) {
+		if err := l.Unlock(t.Context(), seal.NewSecret()); !errdefs.IsUnauthorized(err) {
 			t.Fatal(err)
 		}
 		var tried, refused atomic.Int64
 		var wg sync.WaitGroup
 		for range 100 {
 			wg.Go(func() {
-				switch err := l.unlock(t.Context(), seal.NewSecret()); {
+				switch err := l.Unlock(t.Context(), seal.NewSecret()); {
 				case errdefs.IsUnauthorized(err):
 					tried.Add(1)
 				case errdefs.IsResourceExhausted(err):
@@ -104,7 +103,7 @@ func TestLock_RefusesAllButOneAtATime(t *testing.T) {
 		// A swarm without a quorum does not keep the operator waiting for ever.
 		close(l.booted)
 		before := time.Now()
-		if err := l.unlock(t.Context(), key); err != nil {
+		if err := l.Unlock(t.Context(), key); err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(before); took != attemptPause+settleTimeout {
@@ -119,14 +118,14 @@ func TestLock_RefusesAllButOneAtATime(t *testing.T) {
 func TestLock_EndsWhenTheNodeLeaves(t *testing.T) {
 	l, key, boot := locked(t)
 	boot()
-	if err := l.leaveLocked(t.Context()); err != nil {
+	if err := l.Leave(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	k := <-l.opened
 	if s := k.State(); s.Locked || !s.Left {
 		t.Errorf("got %+v", s)
 	}
-	if err := l.unlock(t.Context(), key); !errdefs.IsConflict(err) {
+	if err := l.Unlock(t.Context(), key); !errdefs.IsConflict(err) {
 		t.Errorf("unlocked what it left: %v", err)
 	}
 	if err := k.Close(); err != nil {

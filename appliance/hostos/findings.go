@@ -1,4 +1,4 @@
-package appliance
+package hostos
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/config"
 	"skep/admin/engine"
 	"skep/admin/problems"
 	"skep/appliance/boot/findings"
@@ -15,9 +16,9 @@ import (
 	"skep/store/errkind"
 )
 
-// machineFindings returns what the first process of the OS image knows. On other systems
+// Findings returns what the first process of the OS image knows. On other systems
 // that is nothing.
-func machineFindings() findings.Findings {
+func Findings() findings.Findings {
 	if !upgrade.OnImage() {
 		return findings.Findings{}
 	}
@@ -28,9 +29,10 @@ func machineFindings() findings.Findings {
 	return f
 }
 
-// systemProblems returns the problems that the machine's screen shows.
-func systemProblems(f findings.Findings) (all []problems.Problem) {
-	if _, err := os.Stat(keyFetched); opensItself(f) && err != nil {
+// Problems returns the problems that the machine's screen shows.
+func Problems() (all []problems.Problem) {
+	f := Findings()
+	if _, err := os.Stat(keyFetched); OpensItself(f) && err != nil {
 		all = append(all, problems.Problem{
 			What: "nobody has fetched the recovery key of the data partition: without it, a new mainboard or TPM means that the data is lost",
 			Hint: "skep os recovery-key  # keep it elsewhere",
@@ -56,12 +58,12 @@ func systemProblems(f findings.Findings) (all []problems.Problem) {
 	return all
 }
 
-// swarmAPI returns the membership for the API.
-func (n *node) swarmAPI() engine.Swarm {
-	if machineFindings().NoData {
-		return withoutData{n.membership}
+// GuardSwarm returns a membership that enters no swarm if the machine cannot use its disk.
+func GuardSwarm(s engine.Swarm) engine.Swarm {
+	if Findings().NoData {
+		return withoutData{s}
 	}
-	return n.membership
+	return s
 }
 
 // withoutData is the membership of a machine that cannot use its disk.
@@ -76,3 +78,6 @@ func (w withoutData) Init(context.Context, swarm.InitRequest) (string, error) { 
 
 // Join implements [engine.Swarm].
 func (w withoutData) Join(context.Context, swarm.JoinRequest) error { return w.refusal() }
+
+// OpensItself reports whether the TPM has opened the data partition.
+func OpensItself(f findings.Findings) bool { return f.Encryption == config.ByTPM && !f.NoData }

@@ -1,4 +1,4 @@
-package appliance
+package hostos
 
 import (
 	"context"
@@ -11,19 +11,19 @@ import (
 	"skep/appliance/upgrade"
 )
 
-// installUnattended installs a system that runs from memory as the node file says, and restarts the
+// InstallUnattended installs a system that runs from memory as the node file says, and restarts the
 // machine. It never overwrites a disk that is not empty. A failure is a flaw.
-func (s *osImage) installUnattended(ctx context.Context) error {
-	n, f := s.n, machineFindings()
-	if n.cfg.Install.Disk == "" || f.Disk != "" || f.NoData {
+func (s *System) InstallUnattended(ctx context.Context) error {
+	f := Findings()
+	if s.cfg.Install.Disk == "" || f.Disk != "" || f.NoData {
 		return nil
 	}
-	if err := n.file.AwaitKept(ctx); err != nil { // the installation copies the stored file
+	if err := s.cfg.File.AwaitKept(ctx); err != nil { // the installation copies the stored file
 		return err
 	}
-	err := install(ctx, n.cfg.Install, func(step string) { n.logger.InfoContext(ctx, "installing", "step", step) })
+	err := install(ctx, s.cfg.Install, func(step string) { s.cfg.Logger.InfoContext(ctx, "installing", "step", step) })
 	if err != nil {
-		n.noteFlaw(ctx, "install", fmt.Errorf("install: %w", err))
+		s.cfg.Flaws.Note(ctx, "install", fmt.Errorf("install: %w", err))
 		return nil
 	}
 	_ = s.Restart(ctx) // or an operator has asked for that already

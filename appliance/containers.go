@@ -1,0 +1,85 @@
+package appliance
+
+import (
+	"context"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/appliance/logstream"
+	"skep/appliance/maintenance"
+	"skep/appliance/nodefile/convert"
+	"skep/appliance/standalone"
+	"skep/exec/builder"
+	"skep/exec/containers"
+	"skep/exec/embedded"
+	"skep/exec/shim"
+	"skep/exec/tasks"
+)
+
+// install installs the program that starts containers: the small one embedded in this
+// binary, or else the binary itself.
+func (n *node) install(context.Context) (err error) {
+	var program shim.Program = shim.Self{}
+	if p, ok := embedded.Find(); ok {
+		program = p
+	}
+	n.exe, n.exeReady, err = shim.Install(n.dir.Join("bin"), Version, program)
+	return err
+}
+
+// installEarly does not leave the installation to the first container: the disk may be full by then.
+func (n *node) installEarly(ctx context.Context) error {
+	n.network.Kernel() // a node with one processor answers first
+	if err := n.exeReady(); err != nil {
+		n.logger.WarnContext(ctx, "could not install the program that starts containers", "err", err)
+	}
+	return nil
+}
+
+func (n *node) openContainers(ctx context.Context) (err error) {
+	n.standalone = standalone.NewClient(standalone.Config{Managers: n.membership, Logger: n.logger.With("part", "standalone")})
+	defaults, unmet := convert.ContainerDefaults(n.cfg)
+	n.flaws.Note(ctx, "containers.ulimits", unmet)
+	n.containers, err = containers.Open(ctx, containers.Config{
+		Dir:                   n.dir.Join("containers"),
+		RunDir:                n.dir.Join("run"),
+		Exe:                   n.exe,
+		ExeReady:              n.exeReady,
+		CgroupParent:          n.dir.Cgroup(),
+		Images:                n.images,
+		Admit:                 n.transfers.Admit,
+		Networks:              n.network.Plane,
+		LocalNetworks:         n.network.Own,
+		StandaloneAttachments: n.standalone,
+		Volumes:               n.volumes,
+		Sealer:                n.keys.Keyring(),
+		Defaults:              defaults,
+		Publish:               n.journal.Publish,
+		Started:               n.network.Keeper.ContainerStarted,
+		Logger:                n.logger.With("part", "containers"),
+	})
+	if err != nil {
+		return err
+	}
+	n.tasks = &tasks.Executor{
+		Containers: n.containers,
+		Images:     n.pulls.ForTasks(n.images, n.transfers),
+		Logs:       n.containers,
+		Resources:  n.host.GenericResources(),
+		Description: func(context.Context) (swarm.NodeDescription, error) {
+			return n.host.Describe(n.membership.TLSInfo()), nil
+		},
+		Logger: n.logger.With("part", "tasks"),
+	}
+	n.maintenance = &maintenance.Node{Swarm: n.membership, Containers: n.containers, Logger: n.logger}
+	n.logs = logstream.NewServer(n.tasks, n.logger.With("part", "logs"))
+	return nil
+}
+
+func (n *node) openBuilder(ctx context.Context) error {
+	n.builder = builder.Open(ctx, builder.Config{
+		Dir: n.dir.Join("build"), Images: n.images, Puller: n.transfers, Containers: n.containers,
+		Logger: n.logger.With("part", "build"),
+	})
+	return nil
+}

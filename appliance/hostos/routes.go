@@ -1,0 +1,81 @@
+package hostos
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"os"
+
+	"github.com/containerd/errdefs"
+
+	"skep/admin"
+	"skep/admin/machine"
+	"skep/admin/osimage/logs"
+	"skep/appliance/boot/findings"
+	"skep/appliance/boot/initctl"
+	"skep/appliance/reserve"
+	"skep/appliance/upgrade"
+	"skep/store/durable"
+	"skep/store/errkind"
+)
+
+// keyFetched is a file that exists once the recovery key was shown.
+const keyFetched = logs.Dir + "/recovery-key-fetched"
+
+// Routes returns the routes for the key of an encrypted data partition, and for the reserve.
+func Routes() []machine.Route {
+	return []machine.Route{
+		{Pattern: "GET /skep/os/unlock", Role: admin.Viewer, Callers: machine.Clients, Handle: func(w http.ResponseWriter, _ *http.Request) error {
+			f := Findings()
+			return machine.Reply(w, machine.DataLock{Locked: f.Locked, New: f.New})
+		}},
+		{Pattern: "POST /skep/os/unlock", Role: admin.Admin, Audited: true, Callers: machine.Clients, Handle: unlockData},
+		{Pattern: "POST /skep/os/recovery-key", Role: admin.Admin, Audited: true, Callers: machine.Trusted, Handle: showRecoveryKey},
+		{Pattern: "DELETE /skep/os/reserve", Role: admin.Admin, Audited: true, Callers: machine.Trusted, Handle: releaseReserve},
+	}
+}
+
+func unlockData(_ http.ResponseWriter, r *http.Request) error {
+	req, err := machine.Decode[machine.DiskKey](r)
+	if err != nil {
+		return err
+	}
+	if !Findings().Locked {
+		return errkind.Errorf(errdefs.ErrConflict, "this machine does not wait for the key of its data partition")
+	}
+	err = initctl.Send(r.Context(), initctl.Socket, initctl.Request{Unlock: &req.Key})
+	if refusal, ok := errors.AsType[*initctl.Refusal](err); ok {
+		return errkind.Errorf(errdefs.ErrUnauthenticated, "%s", refusal.Text)
+	}
+	return err
+}
+
+func showRecoveryKey(w http.ResponseWriter, _ *http.Request) error {
+	if !OpensItself(Findings()) {
+		return errkind.Errorf(errdefs.ErrConflict, "only a running machine with encryption: tpm has a recovery key")
+	}
+	key, err := os.ReadFile(findings.RecoveryKey)
+	if err != nil {
+		return err
+	}
+	_ = durable.ReplaceFile(keyFetched, nil, 0o600) // else the status asks again
+	return machine.Reply(w, machine.DiskKey{Key: string(key)})
+}
+
+// debugRoom is the OS image's room for skep os debug.
+const debugRoom = reserve.File(logs.Dir + "/reserve")
+
+// KeepReserve keeps room on the data partition free for skep os debug.
+func KeepReserve(ctx context.Context) error {
+	if f := Findings(); f.Disk == "" || f.NoData { // it would take memory
+		return nil
+	}
+	return debugRoom.Run(ctx)
+}
+
+func releaseReserve(http.ResponseWriter, *http.Request) error {
+	if !upgrade.OnImage() {
+		return nil
+	}
+	return debugRoom.Release()
+}

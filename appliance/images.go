@@ -1,0 +1,137 @@
+package appliance
+
+import (
+	"context"
+
+	"github.com/moby/moby/api/types/registry"
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+	"golang.org/x/sys/unix"
+
+	"skep/admin/engine"
+	"skep/appliance/imagegc"
+	"skep/appliance/imageshare"
+	"skep/appliance/manager/imageindex"
+	"skep/appliance/nodefile/convert"
+	"skep/appliance/wire"
+	"skep/exec/images"
+	"skep/exec/images/transfer"
+	"skep/exec/volumes"
+)
+
+func (n *node) openImages(context.Context) (err error) {
+	// [node.Configure] reports their errors.
+	hosts, _ := convert.RegistryHosts(n.cfg.Registries)
+	policy, _ := convert.TrustPolicy(n.cfg.Images.Trust)
+	n.imageIndex = n.newImageIndex()
+	n.releases = imagegc.Releases{Swarm: n.membership, InSwarm: n.inSwarm, Release: n.imageIndex.Release}
+	n.images, err = images.Open(images.Config{
+		Dir:     n.dir.Join("images"),
+		Hello:   func() string { return "/proc/self/exe" }, // also when its path holds a newer one
+		InUse:   n.usersOf,
+		Publish: n.journal.Publish,
+		Logger:  n.logger.With("part", "images"),
+	})
+	if err != nil {
+		return err
+	}
+	n.transfers = transfer.New(n.images, transfer.Config{
+		Source:     imageshare.NewClient(imageshare.ClientConfig{Dialer: n.membership.Dialer(), Leader: n.membership.Leader}),
+		Registries: hosts,
+		Trust:      policy,
+		Logger:     n.logger.With("part", "images"),
+	})
+	n.volumes, err = volumes.Open(volumes.Config{Dir: n.dir.Join("volumes"), Publish: n.journal.Publish, Logger: n.logger.With("part", "volumes")})
+	return err
+}
+
+// usersOf returns the containers that keep an image from being removed.
+func (n *node) usersOf(imageID string) []images.User {
+	if n.containers == nil {
+		return nil
+	}
+	return n.containers.ImageUsers(imageID)
+}
+
+// preload loads the images that the node file names, unless they are here already.
+func (n *node) preload(ctx context.Context) error {
+	for _, path := range n.cfg.Images.Preload {
+		if err := n.transfers.LoadDir(ctx, path); err != nil {
+			// The node works without them. Tasks that need them report it.
+			n.logger.ErrorContext(ctx, "could not preload images", "path", path, "err", err)
+		}
+	}
+	return nil
+}
+
+// newImageIndex makes the index of the images that the nodes of the swarm have, which is
+// filled while this node leads.
+func (n *node) newImageIndex() *imageindex.Index {
+	return imageindex.New(imageindex.Config{
+		Manager: n.membership.IsManager,
+		Nodes:   n.membership.Expected,
+		Logger:  n.logger.With("part", "images"),
+	})
+}
+
+// collectImages removes unused images when the disk fills up, until ctx ends.
+func (n *node) collectImages(ctx context.Context) error {
+	c := &n.oldImages
+	c.Store = n.images
+	c.Disk = n.imageDisk
+	c.Ask = n.releases.Ask
+	c.Logger = n.logger.With("part", "images")
+	return c.Run(ctx)
+}
+
+func (n *node) imageDisk() imagegc.Disk {
+	var fs unix.Statfs_t
+	if n.file.Config().Images.Keep || unix.Statfs(n.dir.Join("images"), &fs) != nil {
+		return imagegc.Disk{}
+	}
+	return imagegc.Disk{Used: (fs.Blocks - fs.Bfree) * uint64(fs.Bsize), Available: fs.Bavail * uint64(fs.Bsize)}
+}
+
+// checkTrust returns this node's decision about an image.
+func (n *node) checkTrust(ctx context.Context, ref string, auth *registry.AuthConfig) (engine.TrustDecision, error) {
+	d, err := n.transfers.CheckTrust(ctx, ref, auth)
+	return engine.TrustDecision{Image: ref, Node: n.host.Name(), Trusted: d.Trusted, Rule: d.Rule, Reason: d.Reason}, err
+}
+
+// sendImages sends the leader this node's images, all of them first and then what
+// changes, until ctx ends.
+func sendImages(s *images.Store) func(ctx context.Context, send func(*wire.ImageInventory) error) error {
+	return func(ctx context.Context, send func(*wire.ImageInventory) error) error {
+		var sent map[digest.Digest]wire.Image
+		for {
+			now, changed := imageInventory(s)
+			for _, h := range wire.InventoryMessages(sent, now) {
+				if err := send(h); err != nil {
+					return err
+				}
+			}
+			sent = now
+			select {
+			case <-ctx.Done():
+				return ctx.Err()
+			case <-changed:
+			}
+		}
+	}
+}
+
+// imageInventory returns the images of this node by digest, as the leader gets them, and a
+// channel that closes when they may have changed.
+func imageInventory(s *images.Store) (map[digest.Digest]wire.Image, <-chan struct{}) {
+	held, changed := s.Inventory()
+	images := make(map[digest.Digest]wire.Image, len(held))
+	for _, h := range held {
+		images[h.Target.Digest] = wire.Image{
+			// The other fields steer nothing, and cost frames.
+			Descriptor: ocispec.Descriptor{MediaType: h.Target.MediaType, Digest: h.Target.Digest, Size: h.Target.Size, Annotations: h.Target.Annotations},
+			Names:      h.Names,
+			Platforms:  h.Platforms,
+		}
+	}
+	return images, changed
+}

@@ -1,0 +1,121 @@
+package appliance
+
+import (
+	"context"
+
+	"skep/appliance/agent"
+	"skep/appliance/clocks"
+	"skep/appliance/imageshare"
+	"skep/appliance/keyrotation"
+	"skep/appliance/membership"
+	"skep/appliance/reports"
+	"skep/appliance/unlock"
+	"skep/appliance/volumeuse"
+	"skep/appliance/wire/control"
+	"skep/exec/tasks"
+	"skep/net/gossip"
+	"skep/net/presence"
+	"skep/store"
+	"skep/store/object"
+)
+
+func (n *node) openMembership(context.Context) error {
+	n.membership = membership.New(membership.Config{
+		File:   n.cfg.Swarm,
+		Dir:    n.dir.Path(),
+		Keys:   n.keys,
+		Links:  n.links,
+		Fatal:  func(err error) { n.fatal <- err },
+		Logger: n.logger.With("part", "swarm"),
+	})
+	n.reporter = n.newReporter()
+	n.reports = &reports.Exchange{Membership: n.membership, Logger: n.logger}
+	n.volumeUse = volumeuse.Query{Swarm: n.membership, InSwarm: n.inSwarm}
+	n.unlockKey = &unlock.Keeper{Keys: n.keys, File: n.file, Logger: n.logger}
+	return nil
+}
+
+func (n *node) inSwarm() bool { return n.keys.State().ClusterID != "" }
+
+// membershipParts returns the parts of the node that the membership drives.
+func (n *node) membershipParts() membership.Parts {
+	return membership.Parts{
+		Executor:    executor{n.tasks},
+		DataPlane:   n.network.Plane,
+		Leaving:     n.containers.LeaveSwarm,
+		Describe:    n.host.Describe,
+		Serve:       n.serveManagers,
+		SendImages:  sendImages(n.images),
+		Images:      n.imageIndex.Set,
+		Gossip:      func(m membership.Gossip) { n.gossip.Set(gossipAs(m)) },
+		Ask:         presence.Asker{Port: gossip.Port}.Ask,
+		Routes:      n.controlRoutes(),
+		Rekey:       n.newKeyRotation().Run,
+		Committed:   n.recorder.Committed,
+		Scheduled:   n.recorder.Scheduled,
+		Rescheduler: n.pool.Reschedule,
+		WithReplica: []func(context.Context, store.Proposer) error{n.journal.Watch, n.recorder.Watch, n.pool.Run},
+	}
+}
+
+// newKeyRotation returns the rotation of the keystore's keys, with the parts that are
+// sealed whether the node is in a swarm or not.
+func (n *node) newKeyRotation() *keyrotation.Rotation {
+	return &keyrotation.Rotation{
+		Keys: n.keys,
+		Parts: []membership.Sealed{
+			{Name: "containers", Reseal: n.containers.Reseal},
+			{Name: "audit", Reseal: func(ctx context.Context) error { return n.audit.Reseal(ctx) }},
+		},
+		Changed: n.unlockKey.Update,
+		Logger:  n.logger.With("part", "keys"),
+	}
+}
+
+// endMaintenance informs the managers that the node is back, if it runs the OS image or
+// under systemd, and so may have been drained for a restart.
+func (n *node) endMaintenance(ctx context.Context) error {
+	if n.system == nil {
+		if !n.unit.Started() {
+			return nil
+		}
+		n.unit.DrainOnReboot(n.maintenance)
+	}
+	return n.maintenance.End(ctx)
+}
+
+// executor adapts tasks.Executor to [agent.Executor].
+type executor struct{ *tasks.Executor }
+
+// Controller returns the controller of one task.
+func (e executor) Controller(a *object.Assignment) (agent.Controller, error) {
+	c, err := e.Executor.Controller(a)
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// controlRoutes returns what this node serves at its control port while it is a manager,
+// beside the membership's own routes.
+func (n *node) controlRoutes() []control.Route {
+	nodes := []control.Class{control.Worker, control.Manager}
+	relay := imageshare.NewRelay(imageshare.RelayConfig{
+		NodeID:    n.membership.NodeID,
+		Local:     n.images,
+		Leading:   n.membership.Leading,
+		Directory: n.imageIndex,
+		Connect:   n.membership.Connect,
+		From:      func(ctx context.Context) string { return control.Caller(ctx).ID },
+		Logger:    n.logger.With("part", "images"),
+	})
+	lookup := imageshare.Lookup(n.imageIndex, n.membership.Leading)
+	return append(n.reports.Routes(), []control.Route{
+		{For: nodes, Pattern: imageshare.Pattern, Handler: relay},
+		{For: nodes, Pattern: "POST /lookup", Handler: control.Handle(lookup)},
+		n.releases.Route(),
+		n.volumeUse.Route(),
+		clocks.Route(),
+		n.maintenance.Route(),
+	}...)
+}
