@@ -7,6 +7,7 @@ import (
 
 	"skep/appliance/keeper"
 	"skep/appliance/membership"
+	"skep/appliance/membership/address"
 	"skep/appliance/netstack"
 	"skep/exec/containers"
 	"skep/net/dns"
@@ -89,8 +90,8 @@ func (n *node) containerName(ctx context.Context, id string) string {
 }
 
 // links returns the machine's network links, without those that the node made.
-func (n *node) links() ([]membership.Link, error) {
-	return membership.MachineLinks(n.ownsLink)
+func (n *node) links() ([]address.Link, error) {
+	return address.MachineLinks(n.ownsLink)
 }
 
 func (n *node) ownsLink(name string) bool {

@@ -11,7 +11,7 @@ import (
 	"skep/admin/problems"
 	"skep/appliance/hostinfo"
 	"skep/appliance/hostos"
-	"skep/appliance/membership"
+	"skep/appliance/membership/raftdir"
 	"skep/appliance/reports"
 	"skep/appliance/upgrade"
 	"skep/pki/identity"
@@ -26,7 +26,7 @@ func (n *node) machine() problems.Machine {
 		Disk:      hostinfo.Disk(n.dir.Path()),
 		Cgroups:   hostinfo.NoCgroups(),
 		Damaged:   n.dir.Damaged(),
-		Earlier:   n.dir.Glob(membership.EarlierPrefix + "*"),
+		Earlier:   n.dir.Glob(raftdir.EarlierPrefix + "*"),
 		System:    append(n.flaws.Problems(), hostos.Problems()...),
 		Strays:    n.volumes.Strays(),
 		Lost:      slices.Concat(n.lost, n.containers.Warnings(), n.containers.LogProblems()),

@@ -59,8 +59,8 @@ func (s *clusterSession) dial(ctx context.Context) (net.Conn, error) {
 
 func (s *clusterSession) dialLeader(ctx context.Context) (net.Conn, error) {
 	if h := s.role.Load(); h != nil {
-		if h.awaitLeader(ctx) == s.node {
-			return h.manager.Dial(ctx, s.node)
+		if h.AwaitLeader(ctx) == s.node {
+			return h.Manager.Dial(ctx, s.node)
 		}
 	}
 	s.peers.loseLeader() // the last session ended, or there would be no new one
@@ -178,14 +178,14 @@ func (s *clusterSession) serveStream(ctx context.Context, stream string) {
 
 func (s *clusterSession) openStream(ctx context.Context, stream string) (net.Conn, error) {
 	h := s.role.Load()
-	if h == nil || !h.member.Leading() {
+	if h == nil || !h.Member.Leading() {
 		return onLeader(ctx, s.peers, func(ctx context.Context, to wire.Peer) (net.Conn, error) {
 			return s.bulk.Stream(ctx, to, "/streams/"+stream)
 		})
 	}
 	here, there := net.Pipe()
 	go func() { // ends with the stream
-		if err := h.manager.Attach(ctx, s.node, stream, there); err != nil {
+		if err := h.Manager.Attach(ctx, s.node, stream, there); err != nil {
 			_ = there.Close()
 		}
 	}()
@@ -194,12 +194,12 @@ func (s *clusterSession) openStream(ctx context.Context, stream string) (net.Con
 
 // dataPath returns the node's address for traffic between containers.
 func (s *clusterSession) dataPath(ctx context.Context) string {
-	a, err := s.currentAddresses(ctx, s.cfg.Keys.State())
+	a, err := s.chooser().Current(ctx, s.cfg.Keys.State())
 	if err != nil {
 		s.cfg.Logger.WarnContext(ctx, "no data path address", "err", err)
 		return ""
 	}
-	return a.dataPath.String()
+	return a.DataPath.String()
 }
 
 // asReplica returns the node's replica as the managers know it, nil if it has none.
@@ -208,5 +208,5 @@ func (s *clusterSession) asReplica() *wire.Replica {
 	if h == nil {
 		return nil
 	}
-	return &wire.Replica{RaftID: h.raftID, Addr: h.advertise}
+	return &wire.Replica{RaftID: h.RaftID, Addr: h.Advertise}
 }

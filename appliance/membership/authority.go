@@ -23,7 +23,7 @@ func (m *Membership) ReachCA(ctx context.Context, cfg swarm.CAConfig, root, curr
 func (m *Membership) AuthorityProblem() string {
 	if s := m.session.Load(); s != nil {
 		if h := s.role.Load(); h != nil {
-			return h.ca.Problem()
+			return h.CA.Problem()
 		}
 	}
 	return ""

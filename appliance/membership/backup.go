@@ -3,29 +3,17 @@ package membership
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
-	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/fxamacker/cbor/v2"
 
+	"skep/appliance/membership/address"
+	"skep/appliance/membership/swarmbackup"
 	"skep/pki/backup"
-	"skep/pki/identity"
 	"skep/pki/seal"
-	"skep/store"
 	"skep/store/errkind"
+	"skep/store/replica"
 )
-
-// origin is the first value in a backup's stream. A saved snapshot follows it.
-type origin struct {
-	Made int64  `cbor:"made"` // Unix seconds
-	Node string `cbor:"node"`
-	// Certificate and Key are that node's, in PEM, if the swarm has an external CA: it
-	// signs only for managers.
-	Certificate []byte      `cbor:"certificate,omitempty"`
-	Key         seal.Secret `cbor:"key,omitempty"`
-}
 
 // Backup writes the swarm's state, with every acknowledged change. Without a passphrase
 // it is sealed with the unlock key.
@@ -34,77 +22,65 @@ func (m *Membership) Backup(ctx context.Context, w io.Writer, passphrase seal.Se
 	if err != nil {
 		return err
 	}
-	snap, st := p.Snapshot(), m.cfg.Keys.State()
-	kind, key, err := backupKey(passphrase, snap.Cluster().UnlockKey)
+	return swarmbackup.Write(w, p.Snapshot(), m.cfg.Keys.State(), passphrase)
+}
+
+// Restore makes a node that is in no swarm the only manager of the swarm in a backup. The
+// node takes the ID of one of the former managers.
+func (m *Membership) Restore(ctx context.Context, file io.Reader, o backup.RestoreOptions) (backup.Summary, error) {
+	if !o.DryRun && m.checkFree() != nil {
+		return backup.Summary{}, errkind.Errorf(errdefs.ErrConflict,
+			`This node is already part of a swarm. Restore the backup on a new node, or after "docker swarm leave --force" on this one.`)
+	}
+	b, err := swarmbackup.Read(file, o.Key)
+	if errors.Is(err, seal.ErrDamaged) {
+		err = errors.New("the backup is damaged or incomplete: take another copy of it")
+	}
 	if err != nil {
-		return errkind.Errorf(errdefs.ErrInvalidArgument, "%w", err)
+		return backup.Summary{}, errkind.Errorf(errdefs.ErrInvalidArgument, "%w", err)
 	}
-	from := origin{Made: time.Now().Unix(), Node: st.NodeID}
-	if len(snap.Cluster().Spec.CAConfig.ExternalCAs) > 0 {
-		from.Certificate, from.Key = st.Certificate, st.Key
+	summary := b.Summary()
+	if o.DryRun {
+		return summary, nil
 	}
-	sealed, err := backup.NewWriter(w, kind, key)
+	r, err := m.prepareRestore(ctx, b, address.Requested{Listen: o.ListenAddr, Advertise: o.AdvertiseAddr, DataPath: o.DataPathAddr})
 	if err != nil {
-		return fmt.Errorf("write backup: %w", err)
+		return summary, err
 	}
-	if err = errors.Join(cbor.NewEncoder(sealed).Encode(from), snap.Save(sealed)); err != nil {
-		return fmt.Errorf("write backup: %w", err)
+	if err = swarmbackup.CheckGone(ctx, r.Identity, summary.Managers); err != nil {
+		return summary, err
 	}
-	return sealed.Close()
+	if err = m.checkFree(); err != nil { // again: seconds have passed
+		return summary, err
+	}
+	summary.Restored = new(r.Manager())
+	return summary, m.ask(ctx, &call{restore: r, reply: make(chan error, 1)})
 }
 
-// backupKey chooses the key of a new backup.
-func backupKey(passphrase, unlockKey seal.Secret) (backup.Kind, seal.Secret, error) {
-	switch {
-	case len(passphrase) > 0:
-		return backup.Passphrase, passphrase, backup.CheckPassphrase(passphrase)
-	case len(unlockKey) > 0:
-		return backup.UnlockKey, seal.Secret(identity.FormatUnlockKey(unlockKey)), nil
+// restore writes a restored swarm to the disk. After its last write the node is a member,
+// also if the process ends. The rest is a forced recovery: see package managerrole.
+func (m *Membership) restore(ctx context.Context, r *swarmbackup.Restored) error {
+	if err := m.makeRoom(); err != nil {
+		return err
 	}
-	return "", nil, errors.New("the swarm has no unlock key, so the backup needs a passphrase")
+	if err := replica.Seed(m.replicas.Replica(r.Identity.RaftID, r.Identity), r.State); err != nil {
+		return err
+	}
+	if err := m.become(r.Identity); err != nil {
+		return err
+	}
+	m.cfg.Logger.WarnContext(ctx, "restored the swarm from a backup", "node", r.Identity.NodeID, "epoch", r.Identity.Epoch)
+	return nil
 }
 
-// savedSwarm is the content of a backup.
-type savedSwarm struct {
-	origin
-	state *store.Store
-}
-
-// readBackup reads and verifies a whole backup.
-func readBackup(r io.Reader, key seal.Secret) (*savedSwarm, error) {
-	plain, err := backup.NewReader(r, key)
+// prepareRestore makes this node's identity and the swarm's first state, in memory.
+func (m *Membership) prepareRestore(ctx context.Context, b *swarmbackup.Backup, as address.Requested) (*swarmbackup.Restored, error) {
+	at, err := m.chooser().Choose(as)
 	if err != nil {
 		return nil, err
 	}
-	b := &savedSwarm{state: store.New()}
-	first := cbor.NewDecoder(plain)
-	if err = first.Decode(&b.origin); err != nil {
+	if err = address.CanListen(ctx, at.Listen); err != nil {
 		return nil, err
 	}
-	if err = b.state.Restore(io.MultiReader(first.Buffered(), plain)); err != nil {
-		return nil, err
-	}
-	snap := b.state.Snapshot()
-	if _, ok := snap.Nodes.Get(b.Node); !ok || snap.Cluster() == nil {
-		return nil, seal.ErrDamaged
-	}
-	return b, nil
-}
-
-func (b *savedSwarm) summary() backup.Summary {
-	snap := b.state.Snapshot()
-	s := backup.Summary{
-		Swarm: snap.Cluster().ID, Made: time.Unix(b.Made, 0).UTC(), Autolock: len(snap.Cluster().UnlockKey) > 0,
-		Nodes: snap.Nodes.Len(), Services: snap.Services.Len(), Networks: snap.Networks.Len(),
-		Secrets: snap.Secrets.Len(), Configs: snap.Configs.Len(),
-	}
-	for _, p := range managersOf(snap) {
-		s.Managers = append(s.Managers, describeManager(snap, p.NodeID, p.Addr))
-	}
-	return s
-}
-
-func describeManager(snap *store.Snapshot, id, addr string) backup.Manager {
-	n, _ := snap.Nodes.Get(id)
-	return backup.Manager{ID: id, Hostname: n.Description.Hostname, Addr: addr}
+	return b.Prepare(ctx, as, at, checkIssued, m.cfg.Logger)
 }

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/appliance/agent"
+	"skep/appliance/membership/managerrole"
 	"skep/appliance/wire/control"
 	"skep/pki"
 	"skep/pki/identity"
@@ -42,7 +43,7 @@ type clusterSession struct {
 	peers      *peers
 	agent      *agent.Agent
 	// role is the manager's part, while the node is one.
-	role atomic.Pointer[managerRole]
+	role atomic.Pointer[managerrole.Role]
 	// renewal requests a new certificate; size 1.
 	renewal chan struct{}
 	// denied counts refusals since a manager last accepted the session.
@@ -128,7 +129,7 @@ func (m *Membership) participateOnce(ctx context.Context, pending *call) error {
 		s.left = m.leave(ctx)
 		return errLeft
 	case errors.Is(err, errForced):
-		if s.left = m.recover(ctx, err); s.left != nil {
+		if s.left = m.replicas.Recover(ctx, forcedAddresses(err)); s.left != nil {
 			m.cfg.Logger.ErrorContext(ctx, "could not recover the swarm by force", "err", s.left)
 		}
 		return errForced
@@ -216,7 +217,7 @@ func (s *clusterSession) resolve(node string) string {
 		return addr
 	}
 	if h := s.role.Load(); h != nil {
-		if n, ok := h.member.Snapshot().Nodes.Get(node); ok && n.ManagerStatus != nil && n.ManagerStatus.Addr != "" {
+		if n, ok := h.Member.Snapshot().Nodes.Get(node); ok && n.ManagerStatus != nil && n.ManagerStatus.Addr != "" {
 			return n.ManagerStatus.Addr
 		}
 	}
@@ -263,7 +264,7 @@ func (m *Membership) Suspect(node string, dead bool) {
 		return
 	}
 	if h := s.role.Load(); h != nil {
-		h.manager.Suspect(node, dead)
+		h.Manager.Suspect(node, dead)
 	}
 	if !dead && s.peers.addr(node) != "" {
 		s.agent.ReconnectNow()
@@ -272,4 +273,9 @@ func (m *Membership) Suspect(node string, dead bool) {
 
 func (s *clusterSession) requestRenewal() {
 	pace.Signal(s.renewal)
+}
+
+// certificate returns the node's certificate.
+func (s *clusterSession) certificate() (tls.Certificate, error) {
+	return s.currentIdentity().Certificate, nil
 }

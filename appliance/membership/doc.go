@@ -4,7 +4,7 @@
 // A [Membership] waits for a swarm to found or to join, or takes up the one
 // that the keystore names. A cluster session (cluster_session.go) is an agent, a session
 // with the leader, and a certificate that is renewed in time. While
-// the certificate is a manager's there is also the manager role (manager_role.go):
+// the certificate is a manager's there is also the manager role (package managerrole):
 // the control port, a replica of the store and, while it leads, the loops. A
 // promotion or a demotion is a new certificate, on which that role starts or
 // ends; the agent goes on all the time.

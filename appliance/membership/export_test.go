@@ -3,11 +3,11 @@ package membership
 import "skep/appliance/wire/control"
 
 // Table is what the control port serves.
-func (m *Membership) Table() []control.Row { return m.session.Load().role.Load().port.Table() }
+func (m *Membership) Table() []control.Row { return m.session.Load().role.Load().Port.Table() }
 
 // Replicas are the names of the swarm's replicas.
 func (m *Membership) Replicas() (ids []string) {
-	for _, s := range m.session.Load().role.Load().member.Members() {
+	for _, s := range m.session.Load().role.Load().Member.Members() {
 		ids = append(ids, s.ID)
 	}
 	return ids
@@ -23,16 +23,13 @@ func (m *Membership) Voters() int {
 		return 0
 	}
 	n := 0
-	for _, s := range h.member.Members() {
+	for _, s := range h.Member.Members() {
 		if s.Voter {
 			n++
 		}
 	}
 	return n
 }
-
-// Authorize is what the control port asks.
-var Authorize = authorize
 
 // RefuseAgain has the node hear once more why it is not wanted.
 func (m *Membership) RefuseAgain() {

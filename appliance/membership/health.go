@@ -59,7 +59,7 @@ func (m *Membership) Stats() *Stats {
 	}
 	stats := &Stats{Connected: s.agent.Connected(), Sessions: s.agent.Sessions()}
 	if h := s.role.Load(); h != nil {
-		stats.Raft, stats.State, stats.OpenSessions = new(h.member.Stats()), h.member.Snapshot(), h.manager.Sessions()
+		stats.Raft, stats.State, stats.OpenSessions = new(h.Member.Stats()), h.Member.Snapshot(), h.Manager.Sessions()
 	}
 	return stats
 }
@@ -68,7 +68,7 @@ func (m *Membership) Stats() *Stats {
 func (m *Membership) SlowDisk() time.Duration {
 	if s := m.session.Load(); s != nil {
 		if h := s.role.Load(); h != nil {
-			return h.member.SlowDisk()
+			return h.Member.SlowDisk()
 		}
 	}
 	return 0

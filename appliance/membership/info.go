@@ -3,13 +3,14 @@ package membership
 import (
 	"context"
 	"errors"
-	"net"
 	"net/netip"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/appliance/membership/address"
+	"skep/appliance/membership/managerrole"
 	"skep/pki"
 	"skep/store"
 	"skep/store/errkind"
@@ -32,27 +33,17 @@ func (m *Membership) Init(ctx context.Context, req swarm.InitRequest) (string, e
 	if err := m.checkFree(); err != nil {
 		return "", err
 	}
-	a, err := m.addresses(addressesOf(req))
+	a, err := m.chooser().Choose(addressesOf(req))
 	if err != nil {
 		return "", err
 	}
-	if err := canListen(ctx, a.listen); err != nil {
+	if err := address.CanListen(ctx, a.Listen); err != nil {
 		return "", err
 	}
 	if err := m.ask(ctx, &call{init: &req, reply: make(chan error, 1)}); err != nil {
 		return "", err
 	}
 	return m.cfg.Keys.State().NodeID, nil
-}
-
-// canListen refuses an address that this machine does not have, or that is taken,
-// before anything is founded on it.
-func canListen(ctx context.Context, a netip.AddrPort) error {
-	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", a.String())
-	if err != nil {
-		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
-	}
-	return l.Close()
 }
 
 // checkFree returns an error while the node is in a swarm or joins one.
@@ -115,9 +106,9 @@ func (m *Membership) joinProgress() string {
 		return " Last error: " + err.Error()
 	case h == nil:
 		return " The node was let in, and no manager has taken it up yet."
-	case h.member.Leader() == "":
+	case h.Member.Leader() == "":
 		return " The node was let in, and hears of no manager that leads."
-	case !h.isReady():
+	case !h.IsReady():
 		return " The node was let in, and does not have the state of the swarm yet."
 	default:
 		return " The node has the state of the swarm, and does not vote yet: the other managers do not count on it."
@@ -126,15 +117,15 @@ func (m *Membership) joinProgress() string {
 
 // force recovers the swarm: it ends the cluster session and begins another with this
 // manager alone.
-func (m *Membership) force(ctx context.Context, s *clusterSession, as requestedAddresses) error {
+func (m *Membership) force(ctx context.Context, s *clusterSession, as address.Requested) error {
 	if !s.isManager() {
 		return errkind.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. A swarm can be recovered only from what a manager has of it.")
 	}
-	if _, err := m.addresses(as); err != nil {
+	if _, err := m.chooser().Choose(as); err != nil {
 		return err
 	}
-	if as.listen == usualListen {
-		as.listen = ""
+	if as.Listen == address.UsualListen {
+		as.Listen = ""
 	}
 	s.finish(&forced{as})
 	select {
@@ -191,9 +182,9 @@ func (m *Membership) Info(ctx context.Context) swarm.Info {
 		info.LocalNodeState = swarm.LocalNodeStateActive
 	default:
 	}
-	if h := s.role.Load(); h != nil && h.isReady() {
+	if h := s.role.Load(); h != nil && h.IsReady() {
 		info.LocalNodeState, info.ControlAvailable = swarm.LocalNodeStateActive, true
-	} else if h != nil && h.member.Leader() == "" && len(h.member.Members()) > 1 {
+	} else if h != nil && h.Member.Leader() == "" && len(h.Member.Members()) > 1 {
 		info.Error = noQuorum
 	}
 	if err := s.trouble(); err != nil {
@@ -222,10 +213,10 @@ func (m *Membership) Store(ctx context.Context) (store.Proposer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := h.member.Read(ctx); err != nil {
+	if _, err := h.Member.Read(ctx); err != nil {
 		return nil, err
 	}
-	return h.member, nil
+	return h.Member, nil
 }
 
 // Replica returns this manager's copy of the replicated state, which may be old.
@@ -234,31 +225,37 @@ func (m *Membership) Replica() (*store.Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	return h.member.Snapshot(), nil
+	return h.Member.Snapshot(), nil
 }
 
 // manager returns the manager role, or an error that says why there is none.
-func (m *Membership) manager() (*managerRole, error) {
+func (m *Membership) manager() (*managerrole.Role, error) {
+	_, h, err := m.managerSession()
+	return h, err
+}
+
+// managerSession is manager, and also returns the cluster session that runs the role.
+func (m *Membership) managerSession() (*clusterSession, *managerrole.Role, error) {
 	if m.starting() {
-		return nil, errkind.Errorf(errdefs.ErrUnavailable, "This manager is starting, and has no leader yet. Try again in a moment.")
+		return nil, nil, errkind.Errorf(errdefs.ErrUnavailable, "This manager is starting, and has no leader yet. Try again in a moment.")
 	}
 	s := m.session.Load()
 	if s == nil {
-		return nil, errkind.Errorf(errdefs.ErrUnavailable, `This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.`)
+		return nil, nil, errkind.Errorf(errdefs.ErrUnavailable, `This node is not a swarm manager. Use "docker swarm init" or "docker swarm join" to connect this node to swarm and try again.`)
 	}
 	h := s.role.Load()
 	switch unfit, _ := s.unfit.get(); {
-	case h == nil && isFull(unfit):
-		return nil, errkind.Errorf(errdefs.ErrUnavailable, "%v", unfit)
+	case h == nil && managerrole.IsDiskFull(unfit):
+		return nil, nil, errkind.Errorf(errdefs.ErrUnavailable, "%v", unfit)
 	case h == nil && !s.isManager():
-		return nil, errkind.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.")
-	case h != nil && !h.isReady() && h.member.Leader() == "" && len(h.member.Members()) > 1:
+		return nil, nil, errkind.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.")
+	case h != nil && !h.IsReady() && h.Member.Leader() == "" && len(h.Member.Members()) > 1:
 		// Only a leader knows which of this replica's last entries are committed.
-		return nil, replica.NoLeader()
-	case h == nil || !h.isReady():
-		return nil, errkind.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. Manager is being prepared or has trouble connecting to the cluster.")
+		return nil, nil, replica.NoLeader()
+	case h == nil || !h.IsReady():
+		return nil, nil, errkind.Errorf(errdefs.ErrUnavailable, "This node is not a swarm manager. Manager is being prepared or has trouble connecting to the cluster.")
 	}
-	return h, nil
+	return s, h, nil
 }
 
 // TLSInfo describes the node's certificate to other nodes.

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/ca"
+	"skep/appliance/membership/address"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/pki"
@@ -29,7 +30,7 @@ const (
 type joining struct {
 	token        func() (string, error)
 	managers     []string // host:port
-	requested    requestedAddresses
+	requested    address.Requested
 	availability swarm.NodeAvailability
 	csr, key     []byte
 	// persistent requests, those of a node file, are repeated after every error: the
@@ -47,7 +48,7 @@ func (m *Membership) joiningOf(req swarm.JoinRequest) (*joining, error) {
 	j := &joining{
 		token:    func() (string, error) { return req.JoinToken, nil },
 		managers: req.RemoteAddrs, availability: req.Availability,
-		requested: requestedAddresses{req.ListenAddr, req.AdvertiseAddr, req.DataPathAddr},
+		requested: address.Requested{Listen: req.ListenAddr, Advertise: req.AdvertiseAddr, DataPath: req.DataPathAddr},
 	}
 	if req.JoinToken == "" {
 		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "A valid join token is necessary to join this cluster")
@@ -55,7 +56,7 @@ func (m *Membership) joiningOf(req swarm.JoinRequest) (*joining, error) {
 	if _, err := join.Parse(req.JoinToken); err != nil {
 		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}
-	if _, err := m.addressesFor(j.requested, j.managers[0]); err != nil {
+	if _, err := m.chooser().ChooseFor(j.requested, j.managers[0]); err != nil {
 		return nil, err
 	}
 	var err error
@@ -68,7 +69,7 @@ func (m *Membership) joiningOfFile() (*joining, error) {
 	f := m.cfg.File
 	j := &joining{
 		token:    f.Join.Token.Token,
-		managers: f.Join.Managers, requested: requestedAddresses{f.Listen, f.Advertise, f.DataPath.Address},
+		managers: f.Join.Managers, requested: address.Requested{Listen: f.Listen, Advertise: f.Advertise, DataPath: f.DataPath.Address},
 		availability: swarm.NodeAvailability(f.Availability), persistent: true,
 	}
 	var err error
@@ -131,7 +132,7 @@ func (m *Membership) joinOnce(ctx context.Context, j *joining) error {
 	var errs []error
 	tried := map[string]bool{}
 	for queue := j.managers; len(queue) > 0; {
-		to := withPort(queue[0])
+		to := address.WithPort(queue[0])
 		queue = queue[1:]
 		if tried[to] {
 			continue
@@ -155,13 +156,13 @@ func (m *Membership) joinOnce(ctx context.Context, j *joining) error {
 // joinAt sends the request to one manager, which must prove that it belongs to the
 // token's swarm.
 func (m *Membership) joinAt(ctx context.Context, j *joining, token join.Token, to string) error {
-	addrs, err := m.addressesFor(j.requested, to)
+	addrs, err := m.chooser().ChooseFor(j.requested, to)
 	if err != nil {
 		return err
 	}
 	d := m.parts.Describe(swarm.TLSInfo{})
 	req := &wire.JoinRequest{
-		Token: token.Text(), CSR: j.csr, Availability: j.availability, Addr: addrs.advertise.String(),
+		Token: token.Text(), CSR: j.csr, Availability: j.availability, Addr: addrs.Advertise.String(),
 		Hostname: d.Hostname, Version: ca.JoinVersion(d.Engine.EngineVersion), Clock: time.Now(),
 	}
 	reply := new(wire.JoinReply)
@@ -170,7 +171,7 @@ func (m *Membership) joinAt(ctx context.Context, j *joining, token join.Token, t
 	}
 	id := identity.State{
 		ClusterID: reply.ClusterID, NodeID: reply.NodeID, Epoch: reply.Epoch,
-		Advertise: addrs.advertise.String(), ListenAs: j.requested.listen, AdvertiseAs: j.requested.advertise, DataPathAs: j.requested.dataPath,
+		Advertise: addrs.Advertise.String(), ListenAs: j.requested.Listen, AdvertiseAs: j.requested.Advertise, DataPathAs: j.requested.DataPath,
 		Key: j.key, Certificate: reply.Certificate, Roots: reply.Roots, Peers: reply.Managers,
 	}
 	if err := checkIssued(id); err != nil {

@@ -2,21 +2,13 @@ package membership
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/moby/api/types/swarm"
 
-	"skep/store"
 	"skep/store/errkind"
-	"skep/store/object"
 )
-
-// demotionTimeout limits how long a manager that leaves waits until the others have
-// demoted it.
-const demotionTimeout = 10 * time.Second
 
 // Leave takes the node out of its swarm. It removes the tasks' containers and
 // all of the swarm's state.
@@ -31,9 +23,9 @@ func (m *Membership) Leave(ctx context.Context, force bool) error {
 	}
 	if h := s.role.Load(); h != nil {
 		if !force {
-			return errkind.Errorf(errdefs.ErrUnavailable, "%s", h.leaveWarning(ctx))
+			return errkind.Errorf(errdefs.ErrUnavailable, "%s", h.LeaveWarning(ctx))
 		}
-		if h.demoteBeforeLeaving(ctx) {
+		if h.DemoteBeforeLeaving(ctx) {
 			s.sendLeave(ctx)
 		}
 	} else {
@@ -45,59 +37,6 @@ func (m *Membership) Leave(ctx context.Context, force bool) error {
 		return s.left
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	}
-}
-
-// leaveWarning says what is lost when this manager leaves.
-func (h *managerRole) leaveWarning(ctx context.Context) string {
-	const (
-		begin = "You are attempting to leave the swarm on a node that is participating as a manager. "
-		end   = "The only way to restore a swarm that has lost consensus is to reinitialize it with `--force-new-cluster`. Use `--force` to suppress this message."
-	)
-	if _, err := h.member.Read(ctx); err != nil {
-		return begin + "Doing so may lose the consensus of your cluster. " + end
-	}
-	reachable, voters := h.reachable()
-	switch {
-	case voters <= 1 && len(h.member.Members()) <= 1:
-		return begin + "Removing the last manager erases all current state of the swarm. Use `--force` to ignore this message. "
-	case reachable-1 < (voters+1)/2:
-		return begin + fmt.Sprintf("Removing this node leaves %v managers out of %v. Without a Raft quorum your swarm will be inaccessible. ", reachable-1, voters) + end
-	}
-	return begin + end
-}
-
-// reachable counts the managers: the reachable ones, and all.
-func (h *managerRole) reachable() (up, all int) {
-	for n := range h.member.Snapshot().Nodes.All() {
-		if n.ManagerStatus == nil {
-			continue
-		}
-		all++
-		if n.ManagerStatus.Reachability == swarm.ReachabilityReachable || n.ID == h.node {
-			up++
-		}
-	}
-	return up, all
-}
-
-// demoteBeforeLeaving lets the other managers take this one out of the Raft group, and
-// reports whether they did. A replica that disappears without it counts as down.
-func (h *managerRole) demoteBeforeLeaving(ctx context.Context) bool {
-	if len(h.member.Members()) <= 1 {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, demotionTimeout)
-	defer cancel()
-	if err := h.requestDemotion(ctx); err != nil {
-		h.cfg.Logger.WarnContext(ctx, "leaving without the other managers' knowing", "err", err)
-		return false
-	}
-	select {
-	case <-h.over:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 
@@ -117,28 +56,6 @@ func (s *clusterSession) sendLeave(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
 	s.agent.Leave(ctx)
-}
-
-// requestDemotion changes this node's role to worker in the store.
-func (h *managerRole) requestDemotion(ctx context.Context) error {
-	for {
-		snap, err := h.member.Read(ctx)
-		if err != nil {
-			return err
-		}
-		n, ok := snap.Nodes.Get(h.node)
-		if !ok || n.Spec.Role == swarm.NodeRoleWorker {
-			return nil
-		}
-		n = n.Clone().(*object.Node)
-		n.Spec.Role = swarm.NodeRoleWorker
-		tx := store.Begin(snap)
-		tx.Update(n)
-		tx.Depart()
-		if _, err := h.member.Propose(ctx, tx); !errors.Is(err, store.ErrSequence) {
-			return err
-		}
-	}
 }
 
 // leave removes the swarm's tasks, networks and state from the node.
@@ -167,7 +84,7 @@ func (m *Membership) forget() error {
 	if err := m.cfg.Keys.Forget(); err != nil {
 		return err
 	}
-	if err := m.removeReplicas(st.ClusterID, st.RaftID); err != nil {
+	if err := m.replicas.Remove(st.ClusterID, st.RaftID); err != nil {
 		return err
 	}
 	return m.makeRoom()

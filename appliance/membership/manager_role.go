@@ -4,50 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
-	"github.com/moby/moby/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
-	"skep/appliance/manager"
-	"skep/appliance/manager/ca"
-	"skep/appliance/manager/roles"
-	"skep/appliance/manager/standalone"
+	"skep/appliance/membership/managerrole"
 	"skep/appliance/wire"
-	"skep/appliance/wire/control"
-	"skep/pki/identity"
-	"skep/store"
-	"skep/store/object"
+	"skep/pki/seal"
 	"skep/store/pace"
+	"skep/store/raftlog"
 	"skep/store/replica"
 )
 
 // errNoManager ends the manager role because the node is a worker now.
 var errNoManager = errors.New("no longer a manager")
-
-// managerRole is what a cluster session adds while the node's certificate is a manager's.
-type managerRole struct {
-	*clusterSession
-	raftID     string
-	advertise  string // host:port
-	port       *control.Port
-	member     *replica.Member
-	manager    *manager.Manager
-	ca         *ca.CA
-	standalone *standalone.Attachments
-	// ready closes when the swarm's own object is in this replica.
-	ready chan struct{}
-	over  chan struct{} // closes when the role has ended
-}
-
-func (h *managerRole) isReady() bool {
-	select {
-	case <-h.ready:
-		return true
-	default:
-		return false
-	}
-}
 
 // runManagerRole runs the manager role while the node's certificate is a manager's, and
 // else the worker's part.
@@ -55,7 +24,7 @@ func (s *clusterSession) runManagerRole(ctx context.Context) error {
 	for ctx.Err() == nil {
 		_, changed := s.identity.get()
 		if !s.isManager() {
-			if err := s.dropReplica(); err != nil {
+			if err := s.replicas.Drop(); err != nil {
 				return err
 			}
 			if err := s.runWorker(ctx, changed); err != nil {
@@ -76,7 +45,7 @@ func (s *clusterSession) runManagerRole(ctx context.Context) error {
 			<-ctx.Done()
 		case s.isLost(err):
 			s.cfg.Logger.WarnContext(ctx, "replacing a damaged replica", "err", err)
-			if err = s.setReplicaAside(); err != nil {
+			if err = s.replicas.SetAside(); err != nil {
 				return err
 			}
 			s.requestRenewal()
@@ -84,7 +53,7 @@ func (s *clusterSession) runManagerRole(ctx context.Context) error {
 			// The swarm goes on without this replica. If the node is to be a
 			// manager all the same, it comes back as another one.
 			s.cfg.Logger.WarnContext(ctx, "this replica is no longer part of the swarm", "err", err)
-			if err = s.dropReplica(); err != nil {
+			if err = s.replicas.Drop(); err != nil {
 				return err
 			}
 			s.requestRenewal()
@@ -124,37 +93,6 @@ func WayOut(err error, dir string) error {
 		"If there are none, put the directory back from a backup, or go on with what can be read: docker swarm init --force-new-cluster", err, dir)
 }
 
-// recoveryPeriod lies between two requests to managers that are not reachable.
-const recoveryPeriod = 5 * time.Second
-
-// watchForRecovery finds out from managers that are not reachable by Raft whether the
-// swarm was recovered by force without this one, which ends the role.
-func (h *managerRole) watchForRecovery(ctx context.Context, end context.CancelCauseFunc) error {
-	for {
-		for n := range h.member.Snapshot().Nodes.All() {
-			if n.ID == h.node || n.ManagerStatus == nil || n.ManagerStatus.Reachability == swarm.ReachabilityReachable && h.member.Leader() != "" {
-				continue
-			}
-			if err := h.ask(ctx, n.ID); errors.Is(err, wire.ErrSuperseded) {
-				h.problem.set(err)
-				end(err)
-				return nil
-			}
-		}
-		if pace.Pause(ctx, recoveryPeriod) != nil {
-			return nil
-		}
-	}
-}
-
-// ask returns why another manager refuses this one, nil if it does not.
-func (h *managerRole) ask(ctx context.Context, node string) error {
-	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
-	defer cancel()
-	_, err := control.Call[indexRequest, replica.Answer](ctx, h.dialer, h.peer(node), "/readindex", &indexRequest{})
-	return err
-}
-
 // runWorker runs what a worker has beside the agent, until the certificate changes.
 func (s *clusterSession) runWorker(ctx context.Context, changed <-chan struct{}) error {
 	ctx, end := context.WithCancel(ctx)
@@ -185,16 +123,16 @@ func (s *clusterSession) runManagerRoleOnce(ctx context.Context) error {
 	// The port stays open longer than the replica, which hands its leadership over at the end.
 	pctx, closePort := context.WithCancel(context.WithoutCancel(ctx))
 	defer closePort()
-	h, err := s.newManagerRole(pctx)
+	h, err := managerrole.Open(pctx, s.roleConfig())
 	if err != nil {
-		return unfit(WayOut(err, s.dir("raft")))
+		return unfit(WayOut(err, s.replicas.Path()))
 	}
 	s.unfit.set(nil)
 	hctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	var ports errgroup.Group
 	ports.Go(func() error {
-		ended := h.port.Serve(pctx, l)
+		ended := h.Port.Serve(pctx, l)
 		if pctx.Err() == nil {
 			end(fmt.Errorf("control port: %w", ended))
 		}
@@ -202,9 +140,9 @@ func (s *clusterSession) runManagerRoleOnce(ctx context.Context) error {
 	})
 	s.role.Store(h)
 	s.agent.Refresh() // the leader learns that there is a replica
-	err = h.run(hctx, end)
+	err = h.Run(hctx, end, s.besideRole(h, end)...)
 	s.role.Store(nil)
-	close(h.over)
+	h.MarkEnded()
 	closePort()
 	_ = ports.Wait()
 	s.agent.Refresh()
@@ -212,166 +150,28 @@ func (s *clusterSession) runManagerRoleOnce(ctx context.Context) error {
 		return cause
 	}
 	if errors.Is(err, replica.ErrDamaged) {
-		return unfit(WayOut(err, s.dir("raft")))
+		return unfit(WayOut(err, s.replicas.Path()))
 	}
 	return err
 }
 
-// run runs the replica and what belongs to it. end ends it for a reason.
-func (h *managerRole) run(ctx context.Context, end context.CancelCauseFunc) error {
-	g, gctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return h.replicate(gctx, end) })
-	g.Go(func() error { return h.follow(gctx) })
-	g.Go(func() error { return h.awaitReady(gctx) })
-	g.Go(func() error { return h.watchForRecovery(gctx, end) })
-	g.Go(func() error { return h.ca.Watch(gctx) })
-	g.Go(func() error { h.announce(gctx); return nil })
-	g.Go(func() error {
-		for gctx.Err() == nil {
-			_, changed := h.identity.get()
-			if !h.isManager() {
-				end(errNoManager)
-			}
-			h.port.Reauthorize()
-			select {
-			case <-changed:
-			case <-gctx.Done():
-			}
-		}
-		return nil
-	})
-	if h.parts.Rekey != nil {
-		g.Go(func() error {
-			return h.parts.Rekey(gctx, h.member, h.requestRenewal, append(h.sealed(), Sealed{"replica", h.member.Reseal})...)
-		})
-	}
-	for _, run := range h.parts.WithReplica {
-		g.Go(func() error { return run(gctx, h.member) })
-	}
-	return g.Wait()
+// isLost reports whether the replica's data is damaged while the swarm goes on without it: the
+// node has a session with another leader. Data that another key sealed is not damaged,
+// though it cannot be read.
+func (s *clusterSession) isLost(err error) bool {
+	return errors.Is(err, replica.ErrDamaged) && !errors.Is(err, seal.ErrNoKey) && errors.As(err, new(*unfitError)) && s.agent.Connected()
 }
 
-// awaitLeader returns the leader's node ID, "" if there is none in time.
-func (h *managerRole) awaitLeader(ctx context.Context) string {
-	t := time.NewTimer(answerTimeout)
-	defer t.Stop()
-	for {
-		changed := h.member.LeaderChanged()
-		if leader := h.member.Leader(); leader != "" {
-			return leader
-		}
-		select {
-		case <-changed:
-		case <-t.C:
-			return ""
-		case <-ctx.Done():
-			return ""
-		}
+// pausedByFullDisk turns the end of the manager role on a full disk into a reason to try again.
+// Opening the replica checks all of its files, as another process would.
+func (s *clusterSession) pausedByFullDisk(err error) error {
+	before, _ := s.unfit.get()
+	switch {
+	case managerrole.IsDiskFull(err):
+		return &unfitError{fmt.Errorf("the disk of this manager is full: it takes part again when there is room in %s (%w)", s.cfg.Dir, err)}
+	case managerrole.IsDiskFull(before) && errors.Is(err, raftlog.ErrInUse):
+		// The replica did not close, so only another process can open it.
+		s.cfg.Fatal(errors.Join(before, err))
 	}
-}
-
-// awaitReady marks the role as ready once the replica has the swarm's state, and the node
-// as accepted once the swarm has it as a manager that is up.
-func (h *managerRole) awaitReady(ctx context.Context) error {
-	select {
-	case <-h.member.Ready():
-	case <-ctx.Done():
-		return nil
-	}
-	for {
-		ch := h.member.Since(h.member.Snapshot().Index)
-		if ch.Snapshot.Cluster() != nil && !h.isReady() {
-			close(h.ready)
-		}
-		if n, ok := ch.Snapshot.Nodes.Get(h.node); ok && n.Status.State == swarm.NodeStateReady && roles.Counts(n) {
-			h.markAccepted()
-			if n.RaftID == h.raftID {
-				h.removeReplaced(ctx)
-				return nil
-			}
-		}
-		select {
-		case <-ch.Changed:
-		case <-ctx.Done():
-			return nil
-		}
-	}
-}
-
-// follow applies changes of nodes in the store: to the authorisation of open connections
-// and to the known managers.
-func (h *managerRole) follow(ctx context.Context) error {
-	for after := uint64(0); ; {
-		ch := h.member.Since(after)
-		after = ch.Snapshot.Index
-		if ch.All || touches(ch.Keys, object.KindNode) {
-			h.port.Reauthorize()
-			if all := managersOf(ch.Snapshot); len(all) > 0 && h.peers.set(all) {
-				if err := h.saveSwarm(wire.Swarm{Managers: all}); err != nil {
-					return err
-				}
-			}
-		}
-		select {
-		case <-ch.Changed:
-		case <-ctx.Done():
-			return nil
-		}
-	}
-}
-
-func touches(keys []store.Key, kind object.Kind) bool {
-	for _, k := range keys {
-		if k.Kind == kind {
-			return true
-		}
-	}
-	return false
-}
-
-// lead runs while this node leads: it writes the objects of a new swarm, and then runs the
-// manager's loops.
-func (h *managerRole) lead(ctx context.Context) error {
-	if err := h.establish(ctx); err != nil {
-		return fmt.Errorf("establish swarm: %w", err)
-	}
-	if h.expired() {
-		h.requestRenewal()
-	}
-	g, gctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return h.manager.Run(gctx) })
-	g.Go(func() error { return h.ca.Run(gctx) })
-	return g.Wait()
-}
-
-// establish writes the objects of a new swarm, if they are not in the store yet. The
-// keystore drops them only after that.
-func (h *managerRole) establish(ctx context.Context) error {
-	id := h.cfg.Keys.State()
-	if err := h.recovered(ctx, id); err != nil {
-		return err
-	}
-	if len(id.Founding) == 0 {
-		return nil
-	}
-	snap := h.member.Snapshot()
-	if snap.Cluster() == nil {
-		var f founding
-		if err := object.Decode(id.Founding, &f); err != nil {
-			return err
-		}
-		tx := store.Begin(snap)
-		tx.Create(f.Cluster)
-		tx.Create(f.Node)
-		if f.Ingress != nil { // as in what an earlier version left half done
-			tx.Create(f.Ingress)
-		}
-		if _, err := h.member.Propose(ctx, tx); err != nil {
-			return err
-		}
-	}
-	return h.cfg.Keys.Update(func(st *identity.State) error {
-		st.Founding = nil
-		return nil
-	})
+	return err
 }

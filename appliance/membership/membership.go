@@ -13,6 +13,9 @@ import (
 
 	"skep/admin/config"
 	"skep/appliance/agent"
+	"skep/appliance/membership/address"
+	"skep/appliance/membership/raftdir"
+	"skep/appliance/membership/swarmbackup"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/net/presence"
@@ -28,7 +31,7 @@ type Config struct {
 	// Dir is the node's data directory, where the swarm's state lies.
 	Dir   string
 	Keys  *identity.Keystore
-	Links func() ([]Link, error)
+	Links func() ([]address.Link, error)
 	// Fatal takes a failure of the disk after which the process must end at once.
 	Fatal  func(error)
 	Logger *slog.Logger
@@ -95,10 +98,11 @@ type Sealed struct {
 // a swarm, joins one, or runs a cluster session. Other goroutines reach it through calls
 // and the cluster session.
 type Membership struct {
-	cfg     Config
-	parts   Parts // set by Run before anything reads it
-	calls   chan *call
-	session atomic.Pointer[clusterSession]
+	cfg      Config
+	parts    Parts // set by Run before anything reads it
+	calls    chan *call
+	session  atomic.Pointer[clusterSession]
+	replicas *raftdir.Dir
 	// dialer connects to the managers of the node's swarm. Large transfers use bulk, which
 	// has connections of its own: a few streams that are not read fill a connection's
 	// window, and the session's heartbeats would wait.
@@ -117,7 +121,7 @@ type Membership struct {
 type call struct {
 	init    *swarm.InitRequest
 	join    *joining
-	restore *restoring
+	restore *swarmbackup.Restored
 	// reply takes the one answer; it is buffered.
 	reply chan error
 }
@@ -132,6 +136,7 @@ func (c *call) answer(err error) {
 // New makes a membership that does not run yet.
 func New(c Config) *Membership {
 	m := &Membership{cfg: c, calls: make(chan *call), settled: make(chan struct{}), made: time.Now()}
+	m.replicas = &raftdir.Dir{Root: c.Dir, Keys: c.Keys, Logger: c.Logger}
 	m.dialer, m.bulk = m.newDialer(), m.newDialer()
 	return m
 }
@@ -239,3 +244,7 @@ func (m *Membership) settle() {
 
 // dir returns a path in the data directory.
 func (m *Membership) dir(name string) string { return filepath.Join(m.cfg.Dir, name) }
+
+func (m *Membership) chooser() *address.Chooser {
+	return &address.Chooser{File: m.cfg.File, Links: m.cfg.Links, Logger: m.cfg.Logger}
+}

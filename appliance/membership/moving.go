@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/netip"
-	"slices"
 	"time"
 
 	"skep/pki/identity"
@@ -19,18 +18,18 @@ const addressLook = 5 * time.Second
 
 // followAddress returns errMoved when the address to advertise is no longer the same.
 func (s *clusterSession) followAddress(ctx context.Context) error {
-	first, _ := s.currentAddresses(ctx, s.cfg.Keys.State()) // a manager reports the error
-	s.keepAddress(ctx, first.advertise)
-	if links, err := s.cfg.Links(); err == nil && hasAddress(links, first.advertise.Addr()) {
+	first, _ := s.chooser().Current(ctx, s.cfg.Keys.State()) // a manager reports the error
+	s.keepAddress(ctx, first.Advertise)
+	if links, err := s.cfg.Links(); err == nil && hasAddress(links, first.Advertise.Addr()) {
 		s.hadAddress.Store(true)
 	}
 	for pace.Pause(ctx, addressLook) == nil {
-		now, err := s.currentAddresses(ctx, s.cfg.Keys.State())
-		if err != nil || now.advertise == first.advertise {
+		now, err := s.chooser().Current(ctx, s.cfg.Keys.State())
+		if err != nil || now.Advertise == first.Advertise {
 			continue
 		}
-		s.cfg.Logger.InfoContext(ctx, "following a new address", "addr", now.advertise)
-		if s.keepAddress(ctx, now.advertise) {
+		s.cfg.Logger.InfoContext(ctx, "following a new address", "addr", now.Advertise)
+		if s.keepAddress(ctx, now.Advertise) {
 			return errMoved
 		}
 	}
@@ -50,21 +49,4 @@ func (s *clusterSession) keepAddress(ctx context.Context, addr netip.AddrPort) b
 		s.cfg.Logger.WarnContext(ctx, "could not keep the new address", "err", err)
 	}
 	return err == nil
-}
-
-// successor returns the address that takes the place of was on a machine with several: was
-// itself while the machine has it, or else the only one that shares its first 16 bits and
-// the most after them.
-func successor(was netip.Addr, links []Link) netip.Addr {
-	var all []netip.Addr
-	for _, l := range links {
-		all = append(all, l.Addrs...)
-	}
-	for bits := was.BitLen(); bits >= 16; bits-- {
-		near := slices.DeleteFunc(slices.Clone(all), func(a netip.Addr) bool { return !netip.PrefixFrom(was, bits).Contains(a) })
-		if len(near) == 1 {
-			return near[0]
-		}
-	}
-	return was
 }

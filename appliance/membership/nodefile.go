@@ -27,7 +27,7 @@ func (m *Membership) CheckFile(ctx context.Context, file config.Swarm) error {
 		}
 		return other.OwnAddress(ctx)
 	}
-	if _, err := other.addresses(addressesOf(initRequest(file))); err != nil {
+	if _, err := other.chooser().Choose(addressesOf(initRequest(file))); err != nil {
 		return fmt.Errorf("%w; set swarm.advertise", err)
 	}
 	return nil
@@ -39,11 +39,11 @@ func (m *Membership) OwnAddress(ctx context.Context) error {
 	if st.ClusterID == "" {
 		return nil
 	}
-	at, err := m.currentAddresses(ctx, st)
+	at, err := m.chooser().Current(ctx, st)
 	links, _ := m.cfg.Links() // then the call above has failed
-	if err == nil && !hasAddress(links, at.advertise.Addr()) {
+	if err == nil && !hasAddress(links, at.Advertise.Addr()) {
 		err = fmt.Errorf("other nodes would look for this one at %s, which the machine does not have; want one of its addresses or cards as swarm.advertise, "+
-			"or, for an address that is translated on its way, skep swarm readdress", at.advertise.Addr())
+			"or, for an address that is translated on its way, skep swarm readdress", at.Advertise.Addr())
 	}
 	return err
 }
@@ -73,7 +73,7 @@ func (m *Membership) initialCall() (*call, error) {
 	switch {
 	case m.cfg.File.Init != nil:
 		req := initRequest(m.cfg.File)
-		if _, err := m.addresses(addressesOf(req)); err != nil {
+		if _, err := m.chooser().Choose(addressesOf(req)); err != nil {
 			return nil, err
 		}
 		c.init = &req

@@ -12,7 +12,6 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/appliance/wire"
-	"skep/store"
 	"skep/store/errkind"
 )
 
@@ -160,15 +159,4 @@ func onLeader[T any](ctx context.Context, p *peers, ask func(context.Context, wi
 		return none, errkind.Errorf(errdefs.ErrUnavailable, "no manager of the swarm is known")
 	}
 	return none, errors.Join(errs...)
-}
-
-// managersOf returns the managers that have an address in the store.
-func managersOf(s *store.Snapshot) []wire.Peer {
-	var all []wire.Peer
-	for n := range s.Managers() {
-		if n.ManagerStatus != nil && n.ManagerStatus.Addr != "" {
-			all = append(all, wire.Peer{NodeID: n.ID, Addr: n.ManagerStatus.Addr})
-		}
-	}
-	return all
 }

@@ -37,8 +37,8 @@ func (m *Membership) Leader() (wire.Peer, error) {
 		return wire.Peer{}, errkind.Errorf(errdefs.ErrNotFound, "This node is not part of a swarm")
 	}
 	if h := s.role.Load(); h != nil {
-		if leader := h.member.Leader(); leader != "" {
-			return s.peer(leader), nil
+		if leader := h.Member.Leader(); leader != "" {
+			return wire.Peer{NodeID: leader, Addr: s.resolve(leader)}, nil
 		}
 	}
 	for _, p := range s.peers.inOrder() {
@@ -53,7 +53,7 @@ func (m *Membership) Leading() error {
 	if err != nil {
 		return err
 	}
-	return h.checkLeading()
+	return h.CheckLeading()
 }
 
 // IsManager reports whether a node is a manager, by this node's replica.
@@ -83,14 +83,14 @@ func (m *Membership) Expected() (n int) {
 // Connect connects a manager to what another node serves to managers ([Parts].Serve). The
 // caller closes the connection.
 func (m *Membership) Connect(ctx context.Context, node string) (net.Conn, error) {
-	h, err := m.manager()
+	s, h, err := m.managerSession()
 	if err != nil {
 		return nil, err
 	}
-	if h.member.Leading() {
-		return h.manager.Connect(ctx, node)
+	if h.Member.Leading() {
+		return h.Manager.Connect(ctx, node)
 	}
-	return onLeader(ctx, h.peers, func(ctx context.Context, to wire.Peer) (net.Conn, error) {
-		return h.bulk.Stream(ctx, to, "/nodes/"+node+"/connect")
+	return onLeader(ctx, s.peers, func(ctx context.Context, to wire.Peer) (net.Conn, error) {
+		return m.bulk.Stream(ctx, to, "/nodes/"+node+"/connect")
 	})
 }

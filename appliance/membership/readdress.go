@@ -10,6 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"skep/appliance/membership/address"
 	"skep/pki/identity"
 	"skep/store/errkind"
 	"skep/store/pace"
@@ -35,18 +36,18 @@ func (m *Membership) LackedAddress() (LackedAddress, bool) {
 	if err != nil || unknown != nil || hasAddress(links, own) {
 		return LackedAddress{}, false
 	}
-	if fixed, _, _ := splitPort(cmp.Or(m.cfg.File.Advertise, m.cfg.Keys.State().AdvertiseAs)); fixed != own.String() && successor(own, links) != own {
+	if fixed, _, _ := address.SplitPort(cmp.Or(m.cfg.File.Advertise, m.cfg.Keys.State().AdvertiseAs)); fixed != own.String() && address.Successor(own, links) != own {
 		return LackedAddress{}, false // the node is about to follow
 	}
-	a := LackedAddress{Advertised: own, Instead: successor(own, links), Had: s.hadAddress.Load(), InFile: m.cfg.File.Advertise != ""}
+	a := LackedAddress{Advertised: own, Instead: address.Successor(own, links), Had: s.hadAddress.Load(), InFile: m.cfg.File.Advertise != ""}
 	if a.Instead == own {
-		a.Instead, _ = onlyAddress(links) // of several it is the first
+		a.Instead, _ = address.OnlyOf(links) // of several it is the first
 	}
 	return a, true
 }
 
-func hasAddress(links []Link, addr netip.Addr) bool {
-	return addr.IsLoopback() || slices.ContainsFunc(links, func(l Link) bool { return slices.Contains(l.Addrs, addr) })
+func hasAddress(links []address.Link, addr netip.Addr) bool {
+	return addr.IsLoopback() || slices.ContainsFunc(links, func(l address.Link) bool { return slices.Contains(l.Addrs, addr) })
 }
 
 // Readdress gives the node another address to advertise, unless that is empty, and tells it where
@@ -68,7 +69,7 @@ func (m *Membership) Readdress(ctx context.Context, advertise string, managers [
 	}
 	for _, addr := range managers {
 		bounded, cancel := context.WithTimeout(ctx, answerTimeout)
-		err := s.tryManager(bounded, withPort(addr))
+		err := s.tryManager(bounded, address.WithPort(addr))
 		cancel()
 		if err != nil {
 			return errkind.Errorf(errdefs.ErrUnavailable, "no manager of this swarm answers at %s: %v", addr, err)
@@ -83,7 +84,7 @@ func (s *clusterSession) advertiseAs(ctx context.Context, text string) error {
 	if s.cfg.File.Advertise != "" {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "the node file sets this node's address: change swarm.advertise with skep node-file edit")
 	}
-	old, err := s.currentAddresses(ctx, s.cfg.Keys.State())
+	old, err := s.chooser().Current(ctx, s.cfg.Keys.State())
 	if err != nil {
 		return err
 	}
@@ -91,17 +92,17 @@ func (s *clusterSession) advertiseAs(ctx context.Context, text string) error {
 	if err != nil {
 		return err
 	}
-	next, err := resolveAdvertise(text, old.listen, links)
+	next, err := address.ResolveAdvertise(text, old.Listen, links)
 	if err != nil {
 		return err
 	}
-	host, _, _ := splitPort(text) // it was resolved
+	host, _, _ := address.SplitPort(text) // it was resolved
 	err = s.cfg.Keys.Update(func(st *identity.State) error {
 		st.AdvertiseAs, st.Advertise = text, next.String()
-		if at, port, invalid := splitPort(st.ListenAs); invalid == nil && at == old.advertise.Addr().String() {
+		if at, port, invalid := address.SplitPort(st.ListenAs); invalid == nil && at == old.Advertise.Addr().String() {
 			st.ListenAs = net.JoinHostPort(host, strconv.Itoa(int(port)))
 		}
-		if st.DataPathAs == old.advertise.Addr().String() {
+		if st.DataPathAs == old.Advertise.Addr().String() {
 			st.DataPathAs = host
 		}
 		return nil

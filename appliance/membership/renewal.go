@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"skep/appliance/membership/managerrole"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/pki"
@@ -78,7 +79,7 @@ func (s *clusterSession) checkOwnClock(ctx context.Context) error {
 		return nil
 	}
 	h := s.leading()
-	if h != nil && h.member.Stats().Voters > 1 && !s.yielded.Swap(true) && h.member.Transfer(ctx, "") == nil {
+	if h != nil && h.Member.Stats().Voters > 1 && !s.yielded.Swap(true) && h.Member.Transfer(ctx, "") == nil {
 		return errors.New("handed over the leadership: the certificate is not valid by this machine's clock")
 	}
 	return nil
@@ -146,8 +147,8 @@ func (s *clusterSession) expired() bool {
 }
 
 // leading returns the manager role while this node leads, else nil.
-func (s *clusterSession) leading() *managerRole {
-	if h := s.role.Load(); h != nil && h.member.Leading() {
+func (s *clusterSession) leading() *managerrole.Role {
+	if h := s.role.Load(); h != nil && h.Member.Leading() {
 		return h
 	}
 	return nil
@@ -160,7 +161,7 @@ func (s *clusterSession) renewAtLeader(ctx context.Context, req *wire.RenewReque
 		if err != nil {
 			return nil, err
 		}
-		return h.ca.Renew(ctx, self, req)
+		return h.CA.Renew(ctx, self, req)
 	}
 	return onLeader(ctx, s.peers, func(ctx context.Context, to wire.Peer) (*wire.RenewReply, error) {
 		ctx, cancel := context.WithTimeout(ctx, answerTimeout)

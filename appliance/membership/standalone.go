@@ -6,6 +6,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"skep/appliance/membership/managerrole"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/store/errkind"
@@ -13,29 +14,29 @@ import (
 
 // AttachStandalone requests addresses on a network for a standalone container.
 func (m *Membership) AttachStandalone(ctx context.Context, req *wire.AttachmentRequest) (*wire.AttachmentReply, error) {
-	return callLeader(ctx, m, "/guests/attach", req, func(h *managerRole) (*wire.AttachmentReply, error) {
-		return h.standalone.Attach(ctx, h.node, req)
+	return callLeader(ctx, m, "/guests/attach", req, func(h *managerrole.Role) (*wire.AttachmentReply, error) {
+		return h.Standalone.Attach(ctx, h.NodeID, req)
 	})
 }
 
 // ListStandalone lists the standalone containers of this node that the leader has.
 func (m *Membership) ListStandalone(ctx context.Context) (*wire.AttachmentList, error) {
-	return callLeader(ctx, m, "/guests/list", &wire.AttachmentQuery{}, func(h *managerRole) (*wire.AttachmentList, error) {
-		return h.standalone.List(h.node), nil
+	return callLeader(ctx, m, "/guests/list", &wire.AttachmentQuery{}, func(h *managerrole.Role) (*wire.AttachmentList, error) {
+		return h.Standalone.List(h.NodeID), nil
 	})
 }
 
 // ReleaseStandalone releases the addresses of standalone containers.
 func (m *Membership) ReleaseStandalone(ctx context.Context, req *wire.AttachmentRelease) error {
-	_, err := callLeader(ctx, m, "/guests/release", req, func(h *managerRole) (*wire.AttachmentReleased, error) {
-		return &wire.AttachmentReleased{}, h.standalone.Release(ctx, h.node, req)
+	_, err := callLeader(ctx, m, "/guests/release", req, func(h *managerrole.Role) (*wire.AttachmentReleased, error) {
+		return &wire.AttachmentReleased{}, h.Standalone.Release(ctx, h.NodeID, req)
 	})
 	return err
 }
 
 // callLeader calls the leader, which may be this process. The error is of the kind
 // not found while the node is in no swarm.
-func callLeader[Req, Resp any](ctx context.Context, m *Membership, path string, req *Req, here func(*managerRole) (*Resp, error)) (*Resp, error) {
+func callLeader[Req, Resp any](ctx context.Context, m *Membership, path string, req *Req, here func(*managerrole.Role) (*Resp, error)) (*Resp, error) {
 	s := m.session.Load()
 	switch {
 	case s != nil:
@@ -44,7 +45,7 @@ func callLeader[Req, Resp any](ctx context.Context, m *Membership, path string, 
 	default:
 		return nil, errkind.Errorf(errdefs.ErrNotFound, "This node is not part of a swarm")
 	}
-	if h := s.role.Load(); h != nil && h.member.Leading() {
+	if h := s.role.Load(); h != nil && h.Member.Leading() {
 		return here(h)
 	}
 	var no error

@@ -27,7 +27,7 @@ func (m *Membership) starting() bool {
 		return false
 	}
 	h := s.role.Load()
-	return (h == nil || !h.isReady()) && time.Since(s.began) < startWait
+	return (h == nil || !h.IsReady()) && time.Since(s.began) < startWait
 }
 
 // awaitStart waits while the manager starts, so that no client is told that it is none.

@@ -19,6 +19,7 @@ import (
 	"skep/admin/config"
 	"skep/appliance/agent"
 	"skep/appliance/membership"
+	"skep/appliance/membership/address"
 	"skep/pki/identity"
 	"skep/store"
 	"skep/store/object"
@@ -68,8 +69,8 @@ func (n *node) start() {
 		n.t.Fatal(err)
 	}
 	n.keys, n.m = keys, &machine{tasks: map[string]bool{}}
-	links := func() ([]membership.Link, error) {
-		return []membership.Link{{Name: "lo", Addrs: []netip.Addr{netip.MustParseAddr(n.addr)}}}, nil
+	links := func() ([]address.Link, error) {
+		return []address.Link{{Name: "lo", Addrs: []netip.Addr{netip.MustParseAddr(n.addr)}}}, nil
 	}
 	n.Membership = membership.New(membership.Config{
 		File: n.file, Dir: n.dir, Keys: keys, Links: links,

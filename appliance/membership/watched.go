@@ -1,6 +1,8 @@
 package membership
 
-import "sync"
+import (
+	"sync"
+)
 
 // watched is a value with notification of changes.
 type watched[T any] struct {

@@ -1,4 +1,4 @@
-package membership
+package managerrole
 
 import (
 	"github.com/moby/moby/api/types/swarm"

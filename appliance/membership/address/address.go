@@ -1,6 +1,10 @@
-package membership
+// Package address chooses the addresses at which a node listens and is reached in its swarm.
+// It accepts addresses and names of interfaces, with Docker's rules and errors.
+package address
 
 import (
+	"context"
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -12,7 +16,8 @@ import (
 	"skep/store/errkind"
 )
 
-const defaultPort = 2377
+// DefaultPort is Swarm's control port.
+const DefaultPort = 2377
 
 // Answers to addresses that cannot be used, as in Docker.
 const (
@@ -49,35 +54,35 @@ func resolveListen(text string, links []Link) (netip.AddrPort, error) {
 	if text == "" {
 		text = "0.0.0.0"
 	}
-	host, port, err := splitPort(text)
+	host, port, err := SplitPort(text)
 	if err != nil {
-		return netip.AddrPort{}, badAddress("%s", listenUsage)
+		return netip.AddrPort{}, Invalid("%s", listenUsage)
 	}
 	addr, err := resolveHost(host, links, listenUsage)
 	return netip.AddrPortFrom(addr, port), err
 }
 
-// resolveAdvertise turns an address or an interface's name into what other
+// ResolveAdvertise turns an address or an interface's name into what other
 // nodes reach this one at. Without one it is the address that is listened on
 // or, when that is all of them, the machine's only one.
-func resolveAdvertise(text string, listen netip.AddrPort, links []Link) (netip.AddrPort, error) {
+func ResolveAdvertise(text string, listen netip.AddrPort, links []Link) (netip.AddrPort, error) {
 	if text == "" {
 		if !listen.Addr().IsUnspecified() {
 			return listen, nil
 		}
-		addr, err := onlyAddress(links)
+		addr, err := OnlyOf(links)
 		return netip.AddrPortFrom(addr, listen.Port()), err
 	}
-	host, port, err := splitPort(text)
+	host, port, err := SplitPort(text)
 	if err != nil {
-		return netip.AddrPort{}, badAddress("%s", advertiseUsage)
+		return netip.AddrPort{}, Invalid("%s", advertiseUsage)
 	}
 	if !hasPort(text) {
 		port = listen.Port()
 	}
 	addr, err := resolveHost(host, links, advertiseUsage)
 	if err == nil && addr.IsUnspecified() {
-		err = badAddress("%s", advertiseUsage)
+		err = Invalid("%s", advertiseUsage)
 	}
 	return netip.AddrPortFrom(addr, port), err
 }
@@ -91,7 +96,7 @@ func resolveDataPath(text string, advertise netip.Addr, links []Link) (netip.Add
 	}
 	addr, err := resolveHost(text, links, dataPathUsage)
 	if err == nil && addr.IsUnspecified() {
-		err = badAddress("%s", dataPathUsage)
+		err = Invalid("%s", dataPathUsage)
 	}
 	return addr, err
 }
@@ -121,7 +126,7 @@ func ofInterface(name string, links []Link, usage string) (netip.Addr, error) {
 					continue
 				}
 				if found.IsValid() {
-					return netip.Addr{}, badAddress("interface %s has more than one %s address (%s and %s)", name, family.name, found, a)
+					return netip.Addr{}, Invalid("interface %s has more than one %s address (%s and %s)", name, family.name, found, a)
 				}
 				found = a
 			}
@@ -129,13 +134,13 @@ func ofInterface(name string, links []Link, usage string) (netip.Addr, error) {
 				return found, nil
 			}
 		}
-		return netip.Addr{}, badAddress("interface %s has no usable IPv4 or IPv6 address", name)
+		return netip.Addr{}, Invalid("interface %s has no usable IPv4 or IPv6 address", name)
 	}
-	return netip.Addr{}, badAddress("%s", usage)
+	return netip.Addr{}, Invalid("%s", usage)
 }
 
-// onlyAddress returns the machine's only address beside loopback, IPv4 first.
-func onlyAddress(links []Link) (netip.Addr, error) {
+// OnlyOf returns the machine's only address beside loopback, IPv4 first.
+func OnlyOf(links []Link) (netip.Addr, error) {
 	for _, is := range []func(netip.Addr) bool{netip.Addr.Is4, netip.Addr.Is6} {
 		var found netip.Addr
 		var on string
@@ -148,9 +153,9 @@ func onlyAddress(links []Link) (netip.Addr, error) {
 				case !found.IsValid():
 					found, on = a, l.Name
 				case on == l.Name:
-					return found, badAddress("could not choose an IP address to advertise since this system has multiple addresses on interface %s (%s and %s)", on, found, a)
+					return found, Invalid("could not choose an IP address to advertise since this system has multiple addresses on interface %s (%s and %s)", on, found, a)
 				default:
-					return found, badAddress("could not choose an IP address to advertise since this system has multiple addresses on different interfaces (%s on %s and %s on %s)", found, on, a, l.Name)
+					return found, Invalid("could not choose an IP address to advertise since this system has multiple addresses on different interfaces (%s on %s and %s on %s)", found, on, a, l.Name)
 				}
 			}
 		}
@@ -158,13 +163,13 @@ func onlyAddress(links []Link) (netip.Addr, error) {
 			return found, nil
 		}
 	}
-	return netip.Addr{}, badAddress("could not find the system's IP address")
+	return netip.Addr{}, Invalid("could not find the system's IP address")
 }
 
-// splitPort separates a port, by default Swarm's.
-func splitPort(text string) (host string, port uint16, err error) {
+// SplitPort separates a port, by default Swarm's.
+func SplitPort(text string) (host string, port uint16, err error) {
 	if !hasPort(text) {
-		return text, defaultPort, nil
+		return text, DefaultPort, nil
 	}
 	host, service, err := net.SplitHostPort(text)
 	if err != nil {
@@ -182,6 +187,42 @@ func hasPort(text string) bool {
 	return err == nil
 }
 
-func badAddress(format string, args ...any) error {
+// Invalid returns the error for an address that cannot be used.
+func Invalid(format string, args ...any) error {
 	return errkind.Errorf(errdefs.ErrInvalidArgument, format, args...)
+}
+
+// Successor returns the address that takes the place of was on a machine with several: was
+// itself while the machine has it, or else the only one that shares its first 16 bits and
+// the most after them.
+func Successor(was netip.Addr, links []Link) netip.Addr {
+	var all []netip.Addr
+	for _, l := range links {
+		all = append(all, l.Addrs...)
+	}
+	for bits := was.BitLen(); bits >= 16; bits-- {
+		near := slices.DeleteFunc(slices.Clone(all), func(a netip.Addr) bool { return !netip.PrefixFrom(was, bits).Contains(a) })
+		if len(near) == 1 {
+			return near[0]
+		}
+	}
+	return was
+}
+
+// CanListen refuses an address that this machine does not have, or that is taken,
+// before anything is founded on it.
+func CanListen(ctx context.Context, a netip.AddrPort) error {
+	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", a.String())
+	if err != nil {
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
+	}
+	return l.Close()
+}
+
+// WithPort adds Swarm's port to an address that has none.
+func WithPort(addr string) string {
+	if hasPort(addr) {
+		return addr
+	}
+	return net.JoinHostPort(addr, fmt.Sprint(DefaultPort))
 }

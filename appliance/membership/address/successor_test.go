@@ -1,4 +1,4 @@
-package membership
+package address
 
 import (
 	"net/netip"
@@ -16,7 +16,7 @@ func TestSuccessor_IsTheOnlyNearestAddress(t *testing.T) {
 		"10.0.2.1":    "10.0.2.1", // both are as near
 		"192.168.0.1": "192.168.0.1",
 	} {
-		if got := successor(netip.MustParseAddr(was), links); got.String() != want {
+		if got := Successor(netip.MustParseAddr(was), links); got.String() != want {
 			t.Errorf("%s is followed by %s, want %s", was, got, want)
 		}
 	}

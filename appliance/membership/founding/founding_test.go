@@ -1,4 +1,4 @@
-package membership
+package founding
 
 import (
 	"net/netip"
@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/appliance/membership/address"
 	"skep/store/object"
 )
 
@@ -36,11 +37,11 @@ func TestClusterSpec_FillsInWhatIsNotAskedFor(t *testing.T) {
 
 func TestNewSwarm_HasANetworkForItsMesh(t *testing.T) {
 	req := swarm.InitRequest{DefaultAddrPool: []netip.Prefix{netip.MustParsePrefix("10.20.0.0/16"), netip.MustParsePrefix("10.30.7.7/20")}, SubnetSize: 26}
-	id, err := newSwarm(req, swarm.NodeDescription{}, addresses{}, time.Now())
+	id, err := NewSwarm(req, swarm.NodeDescription{}, address.Set{}, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	var f founding
+	var f Objects
 	if err := object.Decode(id.Founding, &f); err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package membership
+package address
 
 import (
 	"net/netip"
@@ -40,7 +40,7 @@ func TestResolveAddresses(t *testing.T) {
 			listen, err := resolveListen(tt.listen, tt.links)
 			if err == nil {
 				var advertise netip.AddrPort
-				advertise, err = resolveAdvertise(tt.advertise, listen, tt.links)
+				advertise, err = ResolveAdvertise(tt.advertise, listen, tt.links)
 				got = listen.String() + " " + advertise.String()
 			}
 			if err != nil {

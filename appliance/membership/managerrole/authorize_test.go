@@ -1,11 +1,10 @@
-package membership_test
+package managerrole
 
 import (
 	"testing"
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/membership"
 	"skep/appliance/wire/control"
 	"skep/pki"
 	"skep/store"
@@ -41,7 +40,7 @@ func TestJudge_BelievesOnlyTheLastOfExpiredCertificates(t *testing.T) {
 		{4, false, control.Manager}, // on its way to the next
 	} {
 		n := pki.Node{ID: "m1", Cluster: "c1", Role: pki.Manager, Generation: tt.generation, Expired: tt.expired}
-		if got := membership.Authorize(db.Snapshot(), n, true); got != tt.want {
+		if got := authorize(db.Snapshot(), n, true); got != tt.want {
 			t.Errorf("generation %d, expired %t: got %v, want %v", tt.generation, tt.expired, got, tt.want)
 		}
 	}

@@ -1,8 +1,7 @@
-package membership
+package managerrole
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"net"
 	"net/http"
@@ -23,54 +22,54 @@ type (
 
 // routes returns the routes of the control port. On a follower, those of the leader answer
 // with the leader's address.
-func (h *managerRole) routes() []control.Route {
+func (h *Role) routes() []control.Route {
 	anonymous, nodes, managers := []control.Class{control.Anonymous}, []control.Class{control.Worker, control.Manager}, []control.Class{control.Manager}
 	return append([]control.Route{
 		{For: anonymous, Pattern: "POST /join", Handler: leaderOnly(h, func(ctx context.Context, _ pki.Node, req *wire.JoinRequest) (*wire.JoinReply, error) {
-			return h.ca.Join(ctx, control.Source(ctx), req)
+			return h.CA.Join(ctx, control.Source(ctx), req)
 		})},
 		{For: anonymous, Pattern: "POST /reenrol", Handler: leaderOnly(h, func(ctx context.Context, _ pki.Node, req *wire.ReenrolRequest) (*wire.JoinReply, error) {
-			return h.ca.Reenrol(ctx, control.Source(ctx), req)
+			return h.CA.Reenrol(ctx, control.Source(ctx), req)
 		})},
 		{For: nodes, Pattern: "POST /renew", Handler: leaderOnly(h, func(ctx context.Context, from pki.Node, req *wire.RenewRequest) (*wire.RenewReply, error) {
-			return h.ca.Renew(ctx, from, req)
+			return h.CA.Renew(ctx, from, req)
 		})},
 		{For: nodes, Pattern: "POST /guests/attach", Handler: leaderOnly(h, func(ctx context.Context, from pki.Node, req *wire.AttachmentRequest) (*wire.AttachmentReply, error) {
-			return h.standalone.Attach(ctx, from.ID, req)
+			return h.Standalone.Attach(ctx, from.ID, req)
 		})},
 		{For: nodes, Pattern: "POST /guests/list", Handler: leaderOnly(h, func(_ context.Context, from pki.Node, _ *wire.AttachmentQuery) (*wire.AttachmentList, error) {
-			return h.standalone.List(from.ID), nil
+			return h.Standalone.List(from.ID), nil
 		})},
 		{For: nodes, Pattern: "POST /guests/release", Handler: leaderOnly(h, func(ctx context.Context, from pki.Node, req *wire.AttachmentRelease) (*wire.AttachmentReleased, error) {
-			return &wire.AttachmentReleased{}, h.standalone.Release(ctx, from.ID, req)
+			return &wire.AttachmentReleased{}, h.Standalone.Release(ctx, from.ID, req)
 		})},
 		{For: nodes, Pattern: "POST " + control.SessionPath, Handler: leaderStream(h, func(ctx context.Context, from pki.Node, _ *http.Request, conn net.Conn) error {
-			return h.manager.Serve(ctx, conn, from)
+			return h.Manager.Serve(ctx, conn, from)
 		})},
 		{For: nodes, Pattern: "POST /streams/{id}", Handler: leaderStream(h, func(ctx context.Context, from pki.Node, r *http.Request, conn net.Conn) error {
-			return h.manager.Attach(ctx, from.ID, r.PathValue("id"), conn)
+			return h.Manager.Attach(ctx, from.ID, r.PathValue("id"), conn)
 		})},
 		{For: managers, Pattern: "POST /propose", Handler: control.Handle(func(ctx context.Context, _ pki.Node, p *proposal) (*replica.Answer, error) {
-			return new(replica.NewAnswer(h.member.Accept(ctx, p.Command))), nil
+			return new(replica.NewAnswer(h.Member.Accept(ctx, p.Command))), nil
 		})},
 		{For: managers, Pattern: "POST /readindex", Handler: control.Handle(func(ctx context.Context, _ pki.Node, _ *indexRequest) (*replica.Answer, error) {
-			return new(replica.NewAnswer(h.member.ReadIndex(ctx))), nil
+			return new(replica.NewAnswer(h.Member.ReadIndex(ctx))), nil
 		})},
 		{For: managers, Pattern: "POST /nodes/{id}/connect", Handler: leaderStream(h, func(ctx context.Context, _ pki.Node, r *http.Request, conn net.Conn) error {
-			return h.manager.Reach(ctx, r.PathValue("id"), conn)
+			return h.Manager.Reach(ctx, r.PathValue("id"), conn)
 		})},
-	}, h.parts.Routes...)
+	}, h.cfg.Routes...)
 }
 
 // sessions serves the sessions of agents.
-func (h *managerRole) sessions() *control.Sessions {
+func (h *Role) sessions() *control.Sessions {
 	return &control.Sessions{Redirect: h.redirect, Serve: func(ctx context.Context, conn net.Conn, from pki.Node) error {
-		return h.manager.Serve(ctx, conn, from)
+		return h.Manager.Serve(ctx, conn, from)
 	}}
 }
 
-// checkLeading is redirect as an error.
-func (h *managerRole) checkLeading() error {
+// CheckLeading returns nil while this manager leads, and else an error that names the leader.
+func (h *Role) CheckLeading() error {
 	if other := h.redirect(); other != nil {
 		return other
 	}
@@ -78,18 +77,18 @@ func (h *managerRole) checkLeading() error {
 }
 
 // redirect returns nil while this manager leads, else the leader.
-func (h *managerRole) redirect() *control.NotLeader {
-	if h.member.Leading() {
+func (h *Role) redirect() *control.NotLeader {
+	if h.Member.Leading() {
 		return nil
 	}
-	leader := h.member.Leader()
-	return &control.NotLeader{Leader: wire.Peer{NodeID: leader, Addr: h.resolve(leader)}}
+	leader := h.Member.Leader()
+	return &control.NotLeader{Leader: wire.Peer{NodeID: leader, Addr: h.cfg.Session.Resolve(leader)}}
 }
 
 // leaderOnly makes a handler that only the leader answers.
-func leaderOnly[Req, Resp any](h *managerRole, f func(context.Context, pki.Node, *Req) (*Resp, error)) http.Handler {
+func leaderOnly[Req, Resp any](h *Role, f func(context.Context, pki.Node, *Req) (*Resp, error)) http.Handler {
 	return control.Handle(func(ctx context.Context, from pki.Node, req *Req) (*Resp, error) {
-		if err := h.checkLeading(); err != nil {
+		if err := h.CheckLeading(); err != nil {
 			return nil, err
 		}
 		return f(ctx, from, req)
@@ -97,9 +96,9 @@ func leaderOnly[Req, Resp any](h *managerRole, f func(context.Context, pki.Node,
 }
 
 // leaderStream makes a handler for a stream to the leader.
-func leaderStream(h *managerRole, f func(context.Context, pki.Node, *http.Request, net.Conn) error) http.Handler {
+func leaderStream(h *Role, f func(context.Context, pki.Node, *http.Request, net.Conn) error) http.Handler {
 	return control.Stream(func(ctx context.Context, from pki.Node, r *http.Request, conn net.Conn) error {
-		if err := h.checkLeading(); err != nil {
+		if err := h.CheckLeading(); err != nil {
 			return err
 		}
 		return f(ctx, from, r, conn)
@@ -107,17 +106,12 @@ func leaderStream(h *managerRole, f func(context.Context, pki.Node, *http.Reques
 }
 
 // authorize returns what the owner of a valid certificate may do now.
-func (h *managerRole) authorize(n pki.Node, raft bool) control.Class {
-	return authorize(h.member.Snapshot(), n, raft)
-}
-
-// certificate returns the node's certificate.
-func (s *clusterSession) certificate() (tls.Certificate, error) {
-	return s.currentIdentity().Certificate, nil
+func (h *Role) authorize(n pki.Node, raft bool) control.Class {
+	return authorize(h.Member.Snapshot(), n, raft)
 }
 
 // forwarder sends a follower's requests to the leader.
-type forwarder struct{ *clusterSession }
+type forwarder struct{ role *Role }
 
 // Propose implements replica.Forwarder.
 func (f forwarder) Propose(ctx context.Context, leader string, command []byte) (uint64, error) {
@@ -130,7 +124,7 @@ func (f forwarder) ReadIndex(ctx context.Context, leader string) (uint64, error)
 }
 
 func forward[Req any](ctx context.Context, f forwarder, leader, path string, req *Req) (uint64, error) {
-	a, err := control.Call[Req, replica.Answer](ctx, f.dialer, f.peer(leader), path, req)
+	a, err := control.Call[Req, replica.Answer](ctx, f.role.cfg.Dialer, f.role.peer(leader), path, req)
 	switch {
 	case err == nil:
 		return a.Result()
@@ -140,6 +134,6 @@ func forward[Req any](ctx context.Context, f forwarder, leader, path string, req
 	return 0, errors.Join(replica.ErrNotSent, err)
 }
 
-func (s *clusterSession) peer(node string) wire.Peer {
-	return wire.Peer{NodeID: node, Addr: s.resolve(node)}
+func (h *Role) peer(node string) wire.Peer {
+	return wire.Peer{NodeID: node, Addr: h.cfg.Session.Resolve(node)}
 }

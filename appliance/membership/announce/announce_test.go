@@ -1,4 +1,4 @@
-package membership
+package announce
 
 import "testing"
 
@@ -12,7 +12,7 @@ func TestAnnouncement_CountsForNoEarlierEpochOfTheSameSwarm(t *testing.T) {
 		"skep-manager ours 8":         false,
 		"":                            false,
 	} {
-		if port, ok := announcedPort(text, "ours", 7); ok != want || ok && port != 2377 {
+		if port, ok := Port(text, "ours", 7); ok != want || ok && port != 2377 {
 			t.Errorf("%q: got %d, %v", text, port, ok)
 		}
 	}

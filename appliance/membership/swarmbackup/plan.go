@@ -1,10 +1,12 @@
-package membership
+package swarmbackup
 
 import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/appliance/membership/address"
+	"skep/appliance/membership/managerrole"
 	"skep/store"
 	"skep/store/object"
 )
@@ -25,17 +27,17 @@ func restorePoint(snap *store.Snapshot, now time.Time) (index, epoch uint64) {
 // replacedManager returns a copy of the manager whose ID a restored node takes, moved to
 // the node's addresses. Workers expect a certain ID at each manager's address, so it is the
 // manager that had this address, or else the one that made the backup.
-func replacedManager(snap *store.Snapshot, id string, at addresses) *object.Node {
-	for _, p := range managersOf(snap) {
-		if p.Addr == at.advertise.String() {
+func replacedManager(snap *store.Snapshot, id string, at address.Set) *object.Node {
+	for _, p := range managerrole.ManagersOf(snap) {
+		if p.Addr == at.Advertise.String() {
 			id = p.NodeID
 		}
 	}
 	n, _ := snap.Nodes.Get(id)
 	n = n.Clone().(*object.Node)
 	n.Spec.Role, n.CertRole = swarm.NodeRoleManager, swarm.NodeRoleManager
-	n.Status = swarm.NodeStatus{State: swarm.NodeStateUnknown, Addr: at.advertise.Addr().String()}
-	n.DataPath = at.dataPath.String()
+	n.Status = swarm.NodeStatus{State: swarm.NodeStateUnknown, Addr: at.Advertise.Addr().String()}
+	n.DataPath = at.DataPath.String()
 	return n
 }
 

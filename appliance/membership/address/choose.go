@@ -1,0 +1,112 @@
+package address
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+
+	"skep/admin/config"
+	"skep/pki/identity"
+)
+
+// Chooser chooses the node's addresses from a request, the node file and the machine's interfaces.
+type Chooser struct {
+	// File is the node file's section.
+	File   config.Swarm
+	Links  func() ([]Link, error)
+	Logger *slog.Logger
+}
+
+// Requested are addresses or names of interfaces, as in a request or the node file.
+type Requested struct{ Listen, Advertise, DataPath string }
+
+// Set is the node's own addresses: Listen is the control port's, Advertise is what other
+// nodes connect to, DataPath is for the traffic between containers.
+type Set struct {
+	Listen, Advertise netip.AddrPort
+	DataPath          netip.Addr
+}
+
+// UsualListen is the docker command line's default.
+const UsualListen = "0.0.0.0:2377"
+
+// Choose returns the addresses of a node that founds or restores a swarm.
+func (c *Chooser) Choose(as Requested) (a Set, err error) {
+	return c.ChooseFor(as, "")
+}
+
+func (c *Chooser) listenAddress(listen string, links []Link) (netip.AddrPort, error) {
+	if listen == "" || listen == UsualListen {
+		listen = c.File.Listen
+	}
+	return resolveListen(listen, links)
+}
+
+// ChooseFor returns the node's addresses. If the node has several and none was
+// requested, it advertises the one from which remote is reached.
+func (c *Chooser) ChooseFor(as Requested, remote string) (a Set, err error) {
+	links, err := c.Links()
+	if err != nil {
+		return a, err
+	}
+	if a.Listen, err = c.listenAddress(as.Listen, links); err != nil {
+		return a, err
+	}
+	advertise := cmp.Or(as.Advertise, c.File.Advertise)
+	if a.Advertise, err = ResolveAdvertise(advertise, a.Listen, links); err != nil {
+		local := localAddressTo(remote)
+		if advertise != "" || !local.IsValid() {
+			return a, err
+		}
+		a.Advertise = netip.AddrPortFrom(local, a.Listen.Port())
+	}
+	a.DataPath, err = resolveDataPath(cmp.Or(as.DataPath, c.File.DataPath.Address), a.Advertise.Addr(), links)
+	return a, err
+}
+
+// localAddressTo returns the address from which this machine connects to remote, if
+// there is a route.
+func localAddressTo(remote string) netip.Addr {
+	if remote == "" {
+		return netip.Addr{}
+	}
+	// This sends nothing: the kernel only chooses a route.
+	c, err := net.Dial("udp", WithPort(remote)) //nolint:noctx // sends nothing and waits for nobody
+	if err != nil {
+		return netip.Addr{}
+	}
+	defer func() { _ = c.Close() }()
+	local, ok := c.LocalAddr().(*net.UDPAddr)
+	if !ok {
+		return netip.Addr{}
+	}
+	return local.AddrPort().Addr().Unmap()
+}
+
+// Current returns the addresses of a node that starts again in its swarm. If
+// none can be chosen now, it keeps the one that it advertised before, or its successor.
+func (c *Chooser) Current(ctx context.Context, st identity.State) (a Set, err error) {
+	links, err := c.Links()
+	if err != nil {
+		return a, err
+	}
+	if a.Listen, err = c.listenAddress(st.ListenAs, links); err != nil {
+		return a, err
+	}
+	if a.Advertise, err = ResolveAdvertise(cmp.Or(c.File.Advertise, st.AdvertiseAs), a.Listen, links); err != nil {
+		if a.Advertise, err = netip.ParseAddrPort(st.Advertise); err != nil {
+			return a, fmt.Errorf("read address: %w", err)
+		}
+		if cmp.Or(c.File.Advertise, st.AdvertiseAs) == "" {
+			a.Advertise = netip.AddrPortFrom(Successor(a.Advertise.Addr(), links), a.Advertise.Port())
+		}
+	}
+	if a.DataPath, err = resolveDataPath(cmp.Or(c.File.DataPath.Address, st.DataPathAs), a.Advertise.Addr(), links); err != nil {
+		c.Logger.WarnContext(ctx, "no data path address of its own", "err", err)
+		a.DataPath = a.Advertise.Addr()
+	}
+	return a, nil
+}

@@ -1,0 +1,52 @@
+// Package announce has the datagram by which nodes find managers that have moved.
+//
+// After a recovery or new leases, the managers may have addresses that no node knows. So a manager
+// sends a datagram to the nodes that it misses and to its link, and a node that has lost its
+// managers listens for one. The datagram proves nothing: the node uses its source
+// address only if a manager's certificate of its own swarm is shown there.
+package announce
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"time"
+
+	"skep/appliance/membership/address"
+)
+
+const (
+	// format is the text of the datagram: the swarm's ID, its epoch, the control port.
+	format = "skep-manager %s %d %d\n"
+	// Period is the least time between two announcements to one node.
+	Period = time.Second
+	// LostAfter is how long a node has no leader before it counts its managers as lost: longer
+	// than an election.
+	LostAfter = 5 * time.Second
+)
+
+// Text returns the datagram of a manager.
+func Text(cluster string, epoch uint64, port uint16) []byte {
+	return fmt.Appendf(nil, format, cluster, epoch, port)
+}
+
+// Port returns the port of an announcement that is of this swarm and no earlier epoch.
+func Port(text, cluster string, epoch uint64) (port uint16, ok bool) {
+	var theirCluster string
+	var theirEpoch uint64
+	_, err := fmt.Sscanf(text, format, &theirCluster, &theirEpoch, &port)
+	return port, err == nil && theirCluster == cluster && theirEpoch >= epoch
+}
+
+// Broadcast sends a datagram to the link on which the machine has an address of IPv4.
+func Broadcast(from netip.Addr, text []byte) {
+	if !from.Is4() || from.IsLoopback() {
+		return
+	}
+	conn, err := net.ListenUDP("udp4", net.UDPAddrFromAddrPort(netip.AddrPortFrom(from, 0)))
+	if err != nil {
+		return // the address is a router's
+	}
+	defer conn.Close()
+	_, _ = conn.WriteToUDP(text, &net.UDPAddr{IP: net.IPv4bcast, Port: address.DefaultPort}) // not every link can
+}
