@@ -20,7 +20,7 @@ import (
 	"skep/appliance/monitor"
 	"skep/appliance/nodefile"
 	"skep/appliance/unlock"
-	"skep/exec/containers"
+	"skep/exec/containers/record"
 	"skep/pki/identity"
 	"skep/pki/seal"
 	"skep/store/errkind"
@@ -86,7 +86,7 @@ func (n *node) openLockedAPI(ctx context.Context, l *unlock.Lock, hint string) (
 // The engine then removes these containers, which include standalone ones.
 func (n *node) abandon() (*identity.Keystore, error) {
 	n.logger.Warn("leaving the swarm without its key")
-	if err := containers.Discard(n.dir.Join("containers")); err != nil {
+	if err := record.Discard(n.dir.Join("containers")); err != nil {
 		return nil, err
 	}
 	for _, name := range []string{"raft", "tasks", "networks", "audit"} {

@@ -9,7 +9,7 @@ import (
 	"skep/appliance/membership"
 	"skep/appliance/membership/address"
 	"skep/appliance/netstack"
-	"skep/exec/containers"
+	"skep/exec/containers/nodecgroup"
 	"skep/net/dns"
 	"skep/net/gossip"
 	"skep/net/presence"
@@ -36,7 +36,7 @@ func (n *node) newKeeperLink() *keeper.Link {
 		Resolver:   func() *dns.Resolver { return n.network.Names },
 		InSwarm:    func() bool { return n.membership.NodeID() != "" },
 		HasSession: func() bool { return n.membership.HasSession() },
-		Detach:     func(pid int) error { return containers.MoveToShims(n.dir.Cgroup(), pid) },
+		Detach:     func(pid int) error { return nodecgroup.MoveToShims(n.dir.Cgroup(), pid) },
 		Logger:     n.logger.With("part", "keeper"),
 	})
 }

@@ -8,7 +8,7 @@
 // applies the configurations in an order in which no name and no service leads to an
 // address that frames do not reach yet. Then it acknowledges the view.
 //
-// A [Plane] also is the Networks interface of exec/containers: it connects containers
+// A [Plane] also is the Networks interface of exec/containers/netconf: it connects containers
 // to the node's own networks (net/attach) and to the swarm's.
 //
 // It allocates nothing and decides nothing about tasks. What it knows of other nodes

@@ -26,7 +26,7 @@ import (
 	"skep/admin/config"
 	"skep/admin/product"
 	"skep/appliance/nodefile/convert"
-	"skep/exec/containers"
+	"skep/exec/containers/jobs"
 	"skep/exec/logconfig"
 	"skep/exec/tasks"
 	"skep/store/object"
@@ -134,7 +134,7 @@ func (h *Host) Info(context.Context) (system.Info, error) {
 		DriverStatus:    [][2]string{{"Supports d_type", "true"}, {"Native Overlay Diff", "true"}},
 		Plugins:         system.PluginsInfo{Volume: []string{"local"}, Network: []string{"bridge", "host", "ipvlan", "macvlan", "null", "overlay"}, Log: logconfig.Drivers()},
 		MemoryLimit:     true,
-		SwapLimit:       containers.CanLimitSwap(),
+		SwapLimit:       jobs.CanLimitSwap(),
 		CPUCfsPeriod:    true,
 		CPUCfsQuota:     true,
 		CPUShares:       true,

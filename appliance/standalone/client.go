@@ -24,7 +24,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/appliance/wire"
-	"skep/exec/containers"
+	"skep/exec/containers/netconf"
 	"skep/net/endpoint"
 	"skep/store/errkind"
 	"skep/store/ident"
@@ -79,15 +79,15 @@ type Client struct {
 	released map[string]bool // guarded by mu
 }
 
-var _ containers.StandaloneAttachments = (*Client)(nil)
+var _ netconf.StandaloneAttachments = (*Client)(nil)
 
 // NewClient returns a client without attachments.
 func NewClient(cfg Config) *Client {
 	return &Client{cfg: cfg, wake: make(chan struct{}, 1), held: map[string][]string{}, released: map[string]bool{}}
 }
 
-// Attach implements [containers.StandaloneAttachments].
-func (c *Client) Attach(ctx context.Context, r containers.AttachmentRequest) (endpoint.Overlay, error) {
+// Attach implements [netconf.StandaloneAttachments].
+func (c *Client) Attach(ctx context.Context, r netconf.AttachmentRequest) (endpoint.Overlay, error) {
 	q := &wire.AttachmentRequest{
 		ID: ident.NewID(), ContainerID: r.ContainerID, Name: r.Name,
 		Network: r.Network, Aliases: r.Aliases, Wanted: r.Wanted,
@@ -127,7 +127,7 @@ func (c *Client) attach(ctx context.Context, q *wire.AttachmentRequest) (reply *
 	}
 }
 
-// ReleaseOne implements [containers.StandaloneAttachments].
+// ReleaseOne implements [netconf.StandaloneAttachments].
 func (c *Client) ReleaseOne(container, id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -139,7 +139,7 @@ func (c *Client) ReleaseOne(container, id string) {
 	c.wakeLocked()
 }
 
-// Release implements [containers.StandaloneAttachments].
+// Release implements [netconf.StandaloneAttachments].
 func (c *Client) Release(container string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -150,7 +150,7 @@ func (c *Client) Release(container string) {
 	delete(c.held, container)
 }
 
-// Retain implements [containers.StandaloneAttachments].
+// Retain implements [netconf.StandaloneAttachments].
 func (c *Client) Retain(byContainer map[string][]string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -16,7 +16,7 @@ import (
 
 	"skep/appliance/standalone"
 	"skep/appliance/wire"
-	"skep/exec/containers"
+	"skep/exec/containers/netconf"
 	"skep/net/endpoint"
 	"skep/store/errkind"
 )
@@ -108,8 +108,8 @@ func run(t *testing.T, do func(t *testing.T, m *managers, c *standalone.Client))
 	})
 }
 
-func box(n byte) containers.AttachmentRequest {
-	return containers.AttachmentRequest{ContainerID: strings.Repeat(string(n), 64), Name: "box", Network: "front", Aliases: []string{"www"}}
+func box(n byte) netconf.AttachmentRequest {
+	return netconf.AttachmentRequest{ContainerID: strings.Repeat(string(n), 64), Name: "box", Network: "front", Aliases: []string{"www"}}
 }
 
 func attach(t *testing.T, c *standalone.Client) endpoint.Overlay {

@@ -3,13 +3,12 @@ package containers
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/opencontainers/runc/libcontainer"
 
+	"skep/exec/containers/record"
 	"skep/exec/shim"
 )
 
@@ -20,21 +19,17 @@ func (e *Engine) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	lost := damagedRecords{why: map[string]error{}}
+	lost := record.Damaged{Why: map[string]error{}}
 	for _, d := range entries {
-		if len(d.Name()) != idLength {
+		if len(d.Name()) != record.IDLength {
 			continue // not ours
 		}
-		var r record
-		err := e.read(d.Name(), recordFile, &r)
-		if err == nil && r.ID != d.Name() {
-			err = fmt.Errorf("read container %s: it is %q", d.Name(), r.ID)
-		}
+		r, err := e.store.Load(d.Name())
 		switch {
-		case gone(err) && !e.hasState(d.Name()): // its creation was not finished
-			err = os.RemoveAll(e.dir(d.Name()))
+		case gone(err) && !e.store.HasState(d.Name()): // its creation was not finished
+			err = os.RemoveAll(e.dirs.Dir(d.Name()))
 		case err != nil:
-			lost.note(e, d.Name(), err)
+			lost.Note(e.store, d.Name(), err)
 			continue
 		default:
 			e.add(ctx, &r)
@@ -43,12 +38,12 @@ func (e *Engine) load(ctx context.Context) error {
 			e.cfg.Logger.WarnContext(ctx, "could not remove a leftover of a container", "container", d.Name()[:12], "err", err)
 		}
 	}
-	if err := lost.wrongKey(len(e.byID)); err != nil {
+	if err := lost.WrongKey(len(e.index.byID)); err != nil {
 		return err
 	}
 	e.setAside(ctx, &lost)
 	var running []string
-	e.found = e.all()
+	e.found = e.index.all()
 	for _, c := range e.found {
 		if e.adopt(ctx, c) {
 			running = append(running, c.id)
@@ -57,12 +52,12 @@ func (e *Engine) load(ctx context.Context) error {
 	if err := e.cfg.Networks.Retain(ctx, running); err != nil {
 		return err
 	}
-	e.retainAttachments(running)
+	e.nets.RetainAttachments(running)
 	return e.removeStrays(ctx)
 }
 
 // add adds a container that an earlier run of the node created.
-func (e *Engine) add(ctx context.Context, r *record) {
+func (e *Engine) add(ctx context.Context, r *record.Container) {
 	for _, m := range r.Mounts {
 		if m.Volume == "" {
 			continue
@@ -71,17 +66,17 @@ func (e *Engine) add(ctx context.Context, r *record) {
 			e.cfg.Logger.WarnContext(ctx, "a container's volume is missing", "container", r.ID[:12], "err", err)
 		}
 	}
-	e.byID[r.ID], e.names[r.Name] = newInstance(*r, e.stateOf(ctx, r)), r.ID
+	e.index.byID[r.ID], e.index.names[r.Name] = newInstance(*r, e.store.LoadState(ctx, r)), r.ID
 }
 
 // adopt connects to a container's shim, if there is one.
 func (e *Engine) adopt(ctx context.Context, c *instance) bool {
-	run := e.runDir(c.id)
+	run := e.dirs.RunDir(c.id)
 	conn, err := shim.Dial(run)
 	if err != nil {
 		return false // resume finds out how it ended
 	}
-	pid, err := e.awaitPID(ctx, c.id)
+	pid, err := e.procs.AwaitPID(ctx, c.id)
 	if err != nil {
 		e.cfg.Logger.WarnContext(ctx, "could not adopt a container", "container", c.id[:12], "err", err)
 		conn.Close()
@@ -89,11 +84,11 @@ func (e *Engine) adopt(ctx context.Context, c *instance) bool {
 	}
 	c.conn, c.over = conn, make(chan struct{})
 	if c.st.Running && !c.st.Restarting && c.st.Pid == pid { // as nearly always; the runtime's state is slow to read
-		c.st.Paused = e.frozen(c.id)
+		c.st.Paused = e.procs.Frozen(c.id)
 		return true
 	}
 	c.st.Running, c.st.Restarting, c.st.Pid = true, false, pid
-	if ctr, err := libcontainer.Load(e.stateRoot(), c.id); err == nil {
+	if ctr, err := libcontainer.Load(e.dirs.StateRoot(), c.id); err == nil {
 		st, err := ctr.Status()
 		c.st.Paused = err == nil && st == libcontainer.Paused
 		if state, err := ctr.State(); err == nil && c.st.StartedAt.Before(state.Created) {
@@ -101,46 +96,6 @@ func (e *Engine) adopt(ctx context.Context, c *instance) bool {
 		}
 	}
 	return true
-}
-
-// awaitPID waits for a creator that an earlier run of the node started, and returns the
-// ID of the container's process.
-func (e *Engine) awaitPID(ctx context.Context, id string) (int, error) {
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for range 250 {
-		pid, err := shim.ReadPID(e.runDir(id))
-		if !gone(err) { // the file is written whole, and may be damaged since
-			return e.checkPID(id, pid, err)
-		}
-		if _, err := shim.ReadExit(e.runDir(id)); err == nil || errors.Is(err, shim.ErrNotCreated) {
-			return 0, shim.ErrNotCreated
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return 0, context.Cause(ctx)
-		}
-	}
-	return 0, fmt.Errorf("container %s was not created in time", id[:12])
-}
-
-// checkPID compares the file "pid" with the runtime's state and corrects it if it is
-// damaged: the shim needs it to tell the container's process from its other children.
-func (e *Engine) checkPID(id string, pid int, damaged error) (int, error) {
-	if damaged == nil && e.signalProcess(id, pid, 0) == nil {
-		return pid, nil
-	}
-	ctr, err := libcontainer.Load(e.stateRoot(), id)
-	if err != nil {
-		return pid, damaged
-	}
-	state, err := ctr.State()
-	if err != nil || e.signalProcess(id, state.InitProcessPid, 0) != nil {
-		return pid, damaged // it has ended
-	}
-	pid = state.InitProcessPid
-	return pid, os.WriteFile(filepath.Join(e.runDir(id), "pid"), fmt.Append(nil, pid), 0o600)
 }
 
 // resume continues with a container in the state in which an earlier run left it.
@@ -173,12 +128,12 @@ func (e *Engine) cleanStopped(ctx context.Context, c *instance) (cancelRestart c
 		return nil
 	}
 	defer c.unlock()
-	s := c.status()
+	s := c.Status()
 	if c.isRemoved() || s.Running && !s.Restarting {
 		return nil // a client has started or removed it meanwhile
 	}
 	e.clean(ctx, c.id)
-	policy := c.rec().Host.RestartPolicy
+	policy := c.Record().Host.RestartPolicy
 	if always := policy.IsAlways() && !s.StartedAt.IsZero(); !s.Restarting && !always {
 		return nil
 	}
@@ -202,22 +157,22 @@ func awaitShim(conn *shim.Conn) {
 // removeStrays ends the processes and removes the run directories of containers that
 // have no record.
 func (e *Engine) removeStrays(ctx context.Context) error {
-	for _, dir := range []string{e.runDir(""), e.stateRoot()} {
+	for _, dir := range []string{e.dirs.RunDir(""), e.dirs.StateRoot()} {
 		entries, err := os.ReadDir(dir)
 		if err != nil {
 			return err
 		}
 		for _, d := range entries {
-			if e.byID[d.Name()] != nil || len(d.Name()) != idLength {
+			if e.index.byID[d.Name()] != nil || len(d.Name()) != record.IDLength {
 				continue
 			}
-			conn, gone := shim.Dial(e.runDir(d.Name()))
-			err := e.kill(ctx, d.Name())
+			conn, gone := shim.Dial(e.dirs.RunDir(d.Name()))
+			err := e.procs.Kill(ctx, d.Name())
 			if gone == nil {
 				awaitShim(conn)
 			}
 			e.clean(ctx, d.Name())
-			if err = errors.Join(err, os.RemoveAll(e.runDir(d.Name()))); err != nil {
+			if err = errors.Join(err, os.RemoveAll(e.dirs.RunDir(d.Name()))); err != nil {
 				e.cfg.Logger.ErrorContext(ctx, "could not remove an unknown container", "container", d.Name()[:12], "err", err)
 			}
 		}

@@ -25,11 +25,11 @@ type waitingClient struct {
 // Attach joins a client to the container's first process. It returns when the
 // end of the process is recorded, the client detached, or ctx ended.
 func (e *Engine) Attach(ctx context.Context, ref string, s stdio.Streams) error {
-	c, err := e.find(ref)
+	c, err := e.index.find(ref)
 	if err != nil {
 		return err
 	}
-	r := c.rec()
+	r := c.Record()
 	if !r.Config.OpenStdin {
 		s.Stdin = nil
 	}
@@ -37,11 +37,11 @@ func (e *Engine) Attach(ctx context.Context, ref string, s stdio.Streams) error 
 	if s.Stdin != nil && r.Config.StdinOnce {
 		want |= shim.WantClose
 	}
-	st := c.status()
+	st := c.Status()
 	if st.Paused {
 		return errkind.Errorf(errdefs.ErrConflict, "container %s is paused, unpause the container before attach", ref)
 	}
-	e.publish(c, events.ActionAttach)
+	e.events.publish(c, events.ActionAttach)
 	exited := c.nextExit()
 	conn, err := e.dial(ctx, c, want, s.Attached)
 	if err != nil || conn == nil {
@@ -50,7 +50,7 @@ func (e *Engine) Attach(ctx context.Context, ref string, s stdio.Streams) error 
 	defer conn.Close()
 	err = stream(ctx, conn, s, r.Config.StdinOnce && !r.Config.Tty)
 	if errors.Is(err, stdio.ErrDetached) {
-		e.publish(c, events.ActionDetach)
+		e.events.publish(c, events.ActionDetach)
 		return nil
 	}
 	if err == nil {
@@ -84,7 +84,7 @@ func (e *Engine) dial(ctx context.Context, c *instance, want shim.Want, attached
 	c.mu.Lock()
 	if c.st.Running && c.conn != nil {
 		c.mu.Unlock()
-		conn, err := shim.Dial(e.runDir(c.id))
+		conn, err := shim.Dial(e.dirs.RunDir(c.id))
 		if err != nil {
 			return nil, fmt.Errorf("attach to container %s: %w", c.id, err)
 		}
@@ -180,7 +180,7 @@ func stream(ctx context.Context, conn *shim.Conn, s stdio.Streams, closeStdin bo
 
 // Resize sets the size of the container's terminal.
 func (e *Engine) Resize(_ context.Context, ref string, height, width uint) error {
-	c, err := e.find(ref)
+	c, err := e.index.find(ref)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
+	"skep/exec/containers/record"
 	"skep/exec/logconfig"
 	"skep/net/endpoint"
 )
@@ -20,14 +21,14 @@ type Defaults struct {
 }
 
 // apply completes a new container, and checks its log options.
-func (d *Defaults) apply(r *record) error {
+func (d *Defaults) apply(r *record.Container) error {
 	h := &r.Host
 	for _, u := range d.Ulimits {
 		if !slices.ContainsFunc(h.Ulimits, func(own *container.Ulimit) bool { return own.Name == u.Name }) {
 			h.Ulimits = append(slices.Clip(h.Ulimits), u)
 		}
 	}
-	if !r.isBuildStep() {
+	if !r.IsBuildStep() {
 		h.LogConfig = d.logOf(h.LogConfig)
 	}
 	_, err := logconfig.Parse(h.LogConfig.Type, h.LogConfig.Config)
@@ -43,13 +44,4 @@ func (d *Defaults) logOf(own container.LogConfig) container.LogConfig {
 	maps.Copy(options, d.Log.Config)
 	maps.Copy(options, own.Config)
 	return container.LogConfig{Type: d.Log.Type, Config: options}
-}
-
-// resolver returns the user's name servers, domains and options, or else the node file's.
-func (d *Defaults) resolver(h *container.HostConfig) endpoint.ResolverConfig {
-	return endpoint.ResolverConfig{
-		Nameservers: orElse(h.DNS, d.DNS.Nameservers),
-		Search:      orElse(h.DNSSearch, d.DNS.Search),
-		Options:     orElse(h.DNSOptions, d.DNS.Options),
-	}
 }

@@ -7,8 +7,12 @@
 //
 // Creating a container and joining one need a process of their own: they are in
 // exec/reexec. This package uses libcontainer for what an existing container needs:
-// signals, pause, statistics and the removal of its cgroups. It does not fetch images
-// and does not make networks, see [Images] and [Networks].
+// signals and pause. It does not fetch images and does not make networks, see [Images]
+// and [netconf.Networks].
+//
+// This package has the life of a container: its locks, its state and the order of the steps.
+// The steps themselves are in the packages below it, which work on a copy of the container's
+// record and never take its locks, except to read it through [record.Live].
 //
 // # Start
 //
@@ -40,9 +44,11 @@
 //
 // A container is on one of the node's own networks and on any number of the swarm's. A
 // task's overlays come with its assignment. Those of a standalone container are requested
-// from the managers at each start and released at its end. Both go to [Networks] as one
-// endpoint, and come back as one attachment, from which inspect, hosts and resolv.conf are
-// made. Devices are named in this order: overlays as the service or the user names them,
+// from the managers at each start and released at its end. Both go to
+// [netconf.Networks] as one endpoint, and come back as one attachment, from which inspect,
+// hosts and resolv.conf are made.
+//
+// Devices are named in this order: overlays as the service or the user names them,
 // the bridge, the routing mesh. The file hosts has the container's addresses on overlays, or
 // the bridge's if it is on none.
 package containers

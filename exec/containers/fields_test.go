@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"skep/exec/containers"
+	"skep/exec/containers/netconf"
 	"skep/exec/logline"
 	"skep/store/object/fieldtest"
 )
@@ -159,7 +160,7 @@ func asks(parts ...string) outcome {
 		start(t, e, id)
 		at, _ := w.nets.Attachment(id)
 		w.standalone.mu.Lock()
-		asked := slices.DeleteFunc(slices.Clone(w.standalone.asked), func(r containers.AttachmentRequest) bool { return r.ContainerID != id })
+		asked := slices.DeleteFunc(slices.Clone(w.standalone.asked), func(r netconf.AttachmentRequest) bool { return r.ContainerID != id })
 		w.standalone.mu.Unlock()
 		got, err := json.Marshal([]any{at.Endpoint, asked})
 		if err != nil {

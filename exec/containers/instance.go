@@ -9,6 +9,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
+	"skep/exec/containers/logworker"
+	"skep/exec/containers/record"
 	"skep/exec/shim"
 	"skep/store/errkind"
 )
@@ -27,11 +29,11 @@ type instance struct {
 	// supervise never takes it, because a stop that holds it waits for the end.
 	op chan struct{}
 	// logWorker is nil until the log needs one. It is replaced with op held.
-	logWorker atomic.Pointer[logWorker]
+	logWorker atomic.Pointer[logworker.Worker]
 
 	mu     sync.Mutex
-	record record
-	st     status
+	record record.Container
+	st     record.Status
 	// changed is closed, and replaced, whenever st changes.
 	changed   chan struct{}
 	exitCount int
@@ -53,7 +55,7 @@ type instance struct {
 	health        *container.Health
 }
 
-func newInstance(r record, s status) *instance {
+func newInstance(r record.Container, s record.Status) *instance {
 	c := &instance{
 		id: r.ID, created: r.Created, op: make(chan struct{}, 1), record: r, st: s,
 		changed: make(chan struct{}), waiting: map[*waitingClient]bool{}, execs: map[string]bool{},
@@ -76,20 +78,22 @@ func (c *instance) lock(ctx context.Context) error {
 
 func (c *instance) unlock() { <-c.op }
 
-func (c *instance) rec() record {
+// Record returns a copy of the container's record.
+func (c *instance) Record() record.Container {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.record
 }
 
-func (c *instance) status() status {
+// Status returns a copy of the container's status.
+func (c *instance) Status() record.Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.st
 }
 
 // update changes the status and wakes all calls of await.
-func (c *instance) update(f func(*status)) status {
+func (c *instance) update(f func(*record.Status)) record.Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f(&c.st)
@@ -153,4 +157,4 @@ func (c *instance) begin(abort context.CancelCauseFunc) bool {
 }
 
 // name returns the container's name.
-func (c *instance) name() string { return c.rec().Name }
+func (c *instance) name() string { return c.Record().Name }

@@ -2,30 +2,29 @@ package containers
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"time"
 
+	"github.com/moby/moby/api/types/container"
+
+	"skep/exec/containers/inspect"
+	"skep/exec/containers/logworker"
 	"skep/exec/logconfig"
 	"skep/exec/logline"
 	"skep/exec/logs"
 )
 
-// logConfig returns the container's log driver. Its options were checked at the creation.
-func (r *record) logConfig() *logconfig.Config {
-	c, _ := logconfig.Parse(r.Host.LogConfig.Type, r.Host.LogConfig.Config)
-	return c
-}
-
 // Logs yields the container's output. With q.Follow it ends when the container does, even if that
 // is restarted: clients open a new stream for each run.
 func (e *Engine) Logs(ctx context.Context, ref string, q logline.Query) iter.Seq2[logline.Line, error] {
 	return func(yield func(logline.Line, error) bool) {
-		c, err := e.find(ref)
+		c, err := e.index.find(ref)
 		if err != nil {
 			yield(logline.Line{}, err)
 			return
 		}
-		if r := c.rec(); r.logConfig().Unreadable {
+		if r := c.Record(); r.LogConfig().Unreadable {
 			yield(logline.Line{}, logconfig.ErrUnreadable)
 			return
 		}
@@ -36,7 +35,7 @@ func (e *Engine) Logs(ctx context.Context, ref string, q logline.Query) iter.Seq
 		defer stop()
 		exited := c.nextExit()
 		ended := c.when(reading, func() bool { return exited() || !c.st.Running || c.st.Restarting })
-		logs.Read(ctx, e.logDir(c.id), q, ended)(yield)
+		logs.Read(ctx, e.dirs.LogDir(c.id), q, ended)(yield)
 	}
 }
 
@@ -70,4 +69,42 @@ func (c *instance) awaitStartup(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, startupTime-age)
 	defer cancel()
 	_ = c.await(ctx, func() bool { return !c.st.Running }) // the timeout is no failure
+}
+
+func (e *Engine) newLogWorker(c *instance) *logworker.Worker {
+	r := c.Record()
+	describe := func() container.InspectResponse { return inspect.Record(&r, e.dirs, &e.jobs.Machine) }
+	return logworker.New(c.id, e.dirs.LogDir(c.id), r.LogConfig(), describe)
+}
+
+// runLogWorker replaces the container's worker by w. The caller holds op.
+func (e *Engine) runLogWorker(ctx context.Context, c *instance, w *logworker.Worker) {
+	if w.Idle() {
+		return
+	}
+	c.logWorker.Load().Stop()
+	if e.logs.Start(ctx, w, c.whenStopped) {
+		c.logWorker.Store(w)
+	}
+}
+
+// resumeLog goes on with a log where an earlier run of the node has left it.
+func (e *Engine) resumeLog(ctx context.Context, c *instance) {
+	if c.lock(ctx) != nil {
+		return
+	}
+	defer c.unlock()
+	if !c.isRemoved() && c.logWorker.Load() == nil {
+		e.runLogWorker(ctx, c, e.newLogWorker(c))
+	}
+}
+
+// LogProblems names the containers whose log does not reach its receiver.
+func (e *Engine) LogProblems() (list []string) {
+	for _, c := range e.index.all() {
+		if err := c.logWorker.Load().Problem(); err != nil {
+			list = append(list, fmt.Sprintf("the log of container %s cannot be sent to %v", c.name(), err))
+		}
+	}
+	return list
 }

@@ -2,14 +2,13 @@ package containers
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 	"github.com/opencontainers/runc/libcontainer"
 
+	"skep/exec/containers/record"
 	"skep/store/errkind"
 )
 
@@ -24,7 +23,7 @@ func (e *Engine) Unpause(ctx context.Context, ref string) error {
 }
 
 func (e *Engine) freeze(ctx context.Context, ref string, on bool) error {
-	c, err := e.find(ref)
+	c, err := e.index.find(ref)
 	if err != nil {
 		return err
 	}
@@ -32,7 +31,7 @@ func (e *Engine) freeze(ctx context.Context, ref string, on bool) error {
 		return err
 	}
 	defer c.unlock()
-	s := c.status()
+	s := c.Status()
 	switch {
 	case on && (!s.Running || s.Restarting):
 		return errkind.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
@@ -41,26 +40,18 @@ func (e *Engine) freeze(ctx context.Context, ref string, on bool) error {
 	case !on && !s.Paused:
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "container %s is not paused", c.id)
 	}
-	ctr, err := libcontainer.Load(e.stateRoot(), c.id)
+	ctr, err := libcontainer.Load(e.dirs.StateRoot(), c.id)
 	if err != nil {
-		return e.unlessEnded(c, fmt.Errorf("pause container %s: %w", c.id, err))
+		return e.signals.unlessEnded(c, fmt.Errorf("pause container %s: %w", c.id, err))
 	}
 	verb, action := ctr.Pause, events.ActionPause
 	if !on {
 		verb, action = ctr.Resume, events.ActionUnPause
 	}
 	if err := verb(); err != nil {
-		return e.unlessEnded(c, fmt.Errorf("%s container %s: %w", action, c.id, err))
+		return e.signals.unlessEnded(c, fmt.Errorf("%s container %s: %w", action, c.id, err))
 	}
-	s = c.update(func(s *status) { s.Paused = on && s.Running && !s.Restarting })
-	e.publish(c, action)
-	return e.saveState(c.id, &s)
-}
-
-// unlessEnded returns err, or a conflict if the container's process has just ended.
-func (e *Engine) unlessEnded(c *instance, err error) error {
-	if errors.Is(err, libcontainer.ErrNotRunning) || errors.Is(e.signalProcess(c.id, c.status().Pid, 0), os.ErrProcessDone) {
-		return errkind.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
-	}
-	return err
+	s = c.update(func(s *record.Status) { s.Paused = on && s.Running && !s.Restarting })
+	e.events.publish(c, action)
+	return e.store.SaveState(c.id, &s)
 }

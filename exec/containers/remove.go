@@ -4,22 +4,22 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 	"golang.org/x/sys/unix"
 
+	"skep/exec/containers/record"
+	"skep/exec/containers/validate"
 	"skep/store/errkind"
 )
 
 // Remove deletes a container. With force, a running one is killed first. With volumes,
 // its anonymous volumes are removed, too.
 func (e *Engine) Remove(ctx context.Context, ref string, force, volumes bool) error {
-	c, err := e.find(ref)
+	c, err := e.index.find(ref)
 	if err != nil {
 		return err
 	}
@@ -34,7 +34,7 @@ func (e *Engine) Remove(ctx context.Context, ref string, force, volumes bool) er
 	if c.isRemoved() {
 		return errkind.Errorf(errdefs.ErrNotFound, "No such container: %s", ref)
 	}
-	s := c.status()
+	s := c.Status()
 	if s.Running && !force {
 		switch {
 		case s.Paused:
@@ -65,18 +65,18 @@ func (c *instance) abortStart() {
 
 // end kills a container before its removal.
 func (e *Engine) end(ctx context.Context, c *instance) error {
-	c.update(func(s *status) { s.Stopped = true })
-	if c.status().Restarting {
+	c.update(func(s *record.Status) { s.Stopped = true })
+	if c.Status().Restarting {
 		e.cancelRestart(ctx, c)
 		return nil
 	}
-	if err := e.signal(c, unix.SIGKILL); err != nil {
+	if err := e.signals.signal(c, unix.SIGKILL); err != nil {
 		return err
 	}
-	if err := e.thaw(c); err != nil {
+	if err := e.signals.thaw(c); err != nil {
 		return err
 	}
-	if err := e.waitKilled(c); err != nil {
+	if err := e.signals.waitKilled(c); err != nil {
 		return fmt.Errorf("cannot remove container %s: %w", c.id, err)
 	}
 	return nil
@@ -84,21 +84,17 @@ func (e *Engine) end(ctx context.Context, c *instance) error {
 
 // remove deletes a container that does not run. The caller holds op.
 func (e *Engine) remove(ctx context.Context, c *instance, volumes bool) error {
-	if c.isRemoved() || c.status().Running {
+	if c.isRemoved() || c.Status().Running {
 		return nil
 	}
-	r := c.rec()
-	e.flushLog(ctx, c)
+	r := c.Record()
+	e.logs.Flush(ctx, c.logWorker.Load())
 	// The record is removed first: a directory without one is a leftover, which the next
 	// start of the node removes.
-	e.saving.RLock()                                     // else Reseal could write it back
-	_ = os.Remove(filepath.Join(e.dir(c.id), stateFile)) // one that never started has none
-	err := os.Remove(filepath.Join(e.dir(c.id), recordFile))
-	e.saving.RUnlock()
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := e.store.Remove(c.id); err != nil {
 		return fmt.Errorf("remove container: %w", err)
 	}
-	if err := errors.Join(os.RemoveAll(e.runDir(c.id)), e.forget(&r)); err != nil {
+	if err := errors.Join(os.RemoveAll(e.dirs.RunDir(c.id)), e.forget(&r)); err != nil {
 		return fmt.Errorf("remove container: %w", err)
 	}
 	for _, m := range r.Mounts {
@@ -118,13 +114,13 @@ func (e *Engine) remove(ctx context.Context, c *instance, volumes bool) error {
 	}
 	c.wakeLocked()
 	c.mu.Unlock()
-	e.publish(c, events.ActionDestroy)
+	e.events.publish(c, events.ActionDestroy)
 	return nil
 }
 
 // Rename gives a container another name.
 func (e *Engine) Rename(ctx context.Context, ref, name string) error {
-	c, err := e.find(ref)
+	c, err := e.index.find(ref)
 	if err != nil {
 		return err
 	}
@@ -138,33 +134,27 @@ func (e *Engine) Rename(ctx context.Context, ref, name string) error {
 	if name == "" {
 		return invalid("Neither old nor new names may be empty")
 	}
-	if err := checkName(name); err != nil {
+	if err := validate.Name(name); err != nil {
 		return err
 	}
-	r := c.rec()
+	r := c.Record()
 	if r.Name == name {
 		return invalid("Renaming a container with the same name as its current name")
 	}
-	if _, err := e.reserveName(name, c.id); err != nil {
+	if _, err := e.index.reserveName(name, c.id); err != nil {
 		return fmt.Errorf("Error when allocating new name: %w", err) //nolint:staticcheck // Docker's text
 	}
 	old := r.Name
 	r.Name = name
-	if err := e.saveRecord(&r); err != nil {
-		e.release(name)
+	if err := e.store.SaveRecord(&r); err != nil {
+		e.index.release(name)
 		return err
 	}
 	c.mu.Lock()
 	c.record.Name = name
 	c.mu.Unlock()
-	e.release(old)
-	e.renameEndpoints(ctx, &r)
-	e.publish(c, events.ActionRename, "oldName", "/"+old)
+	e.index.release(old)
+	e.nets.RenameEndpoints(ctx, &r)
+	e.events.publish(c, events.ActionRename, "oldName", "/"+old)
 	return nil
-}
-
-func (e *Engine) release(name string) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	delete(e.names, name)
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"skep/exec/containers"
+	"skep/exec/containers/record"
 )
 
 // sealedWith are the keys that the containers' files are sealed with.
@@ -79,7 +80,7 @@ func TestDiscard_HasTheNextStartRemoveWhatNoKeyOpens(t *testing.T) {
 	if _, err := containers.Open(t.Context(), w.config(nil)); err == nil {
 		t.Fatal("opened without the key")
 	}
-	if err := containers.Discard(filepath.Join(w.dir, "containers")); err != nil {
+	if err := record.Discard(filepath.Join(w.dir, "containers")); err != nil {
 		t.Fatal(err)
 	}
 	e, stop = w.open(t)
@@ -95,7 +96,7 @@ func TestDiscard_HasTheNextStartRemoveWhatNoKeyOpens(t *testing.T) {
 		}
 	}
 	eventually(t, "what was killed is gone", func() bool { return len(running(t, w.dir)) == 0 })
-	if err := containers.Discard(filepath.Join(w.dir, "nowhere")); err != nil {
+	if err := record.Discard(filepath.Join(w.dir, "nowhere")); err != nil {
 		t.Error(err)
 	}
 }

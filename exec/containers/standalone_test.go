@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/exec/containers"
+	"skep/exec/containers/netconf"
 	"skep/exec/logline"
 	"skep/exec/taskerr"
 	"skep/net/endpoint"
@@ -30,12 +31,12 @@ type standalone struct {
 	mu sync.Mutex
 	// refuse is why no place can be given.
 	refuse   error
-	asked    []containers.AttachmentRequest
+	asked    []netconf.AttachmentRequest
 	given    map[string][]string // IDs by container
 	retained []map[string][]string
 }
 
-func (g *standalone) Attach(_ context.Context, r containers.AttachmentRequest) (endpoint.Overlay, error) {
+func (g *standalone) Attach(_ context.Context, r netconf.AttachmentRequest) (endpoint.Overlay, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.asked = append(g.asked, r)
@@ -127,7 +128,7 @@ func TestStandalone_IsOnTheNetworkWhileItRuns(t *testing.T) {
 	}
 	start(t, e, id)
 
-	wantAsked := []containers.AttachmentRequest{{
+	wantAsked := []netconf.AttachmentRequest{{
 		ContainerID: id, Name: "box", Network: "front", Aliases: []string{"www", "myhost"}, Wanted: []netip.Addr{netip.MustParseAddr("10.0.1.5")},
 	}}
 	if diff := cmp.Diff(wantAsked, w.standalone.asked, compareAddresses()); diff != "" {

@@ -2,146 +2,68 @@ package containers
 
 import (
 	"context"
-	"fmt"
-	"os"
-	"runtime"
-	"strconv"
-	"strings"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
-	"github.com/opencontainers/cgroups"
-	"github.com/opencontainers/runc/libcontainer"
+	"github.com/moby/moby/api/types/events"
+
+	"skep/exec/containers/stats"
+	"skep/store/errkind"
 )
 
 // Stats returns one sample of the resources that the container uses: zero if it does not
 // run.
 func (e *Engine) Stats(_ context.Context, ref string) (container.StatsResponse, error) {
-	c, err := e.find(ref)
+	c, err := e.index.find(ref)
 	if err != nil {
 		return container.StatsResponse{}, err
 	}
-	s := c.status()
+	s := c.Status()
 	out := container.StatsResponse{ID: c.id, Name: "/" + c.name(), OSType: "linux", Read: time.Now().UTC()}
 	if !s.Running || s.Restarting {
 		return out, nil
 	}
-	ctr, err := libcontainer.Load(e.stateRoot(), c.id)
+	return stats.Sample(out, e.dirs.StateRoot(), s.Pid, c.Record().Host.NetworkMode.IsHost())
+}
+
+// Top lists the container's processes, from /proc: the node runs no ps. Of its arguments
+// those are supported that choose columns: "-ef" (the default), "aux", and "-o NAME,NAME".
+func (e *Engine) Top(ctx context.Context, ref, psArgs string) (container.TopResponse, error) {
+	c, err := e.index.find(ref)
 	if err != nil {
-		return out, fmt.Errorf("measure container %s: %w", c.id, err)
+		return container.TopResponse{}, err
 	}
-	st, err := ctr.Stats()
-	if err != nil {
-		return out, fmt.Errorf("measure container %s: %w", c.id, err)
+	s := c.Status()
+	switch {
+	case s.Restarting:
+		return container.TopResponse{}, errkind.Errorf(errdefs.ErrConflict, "container %s is restarting, wait until the container is running", c.id)
+	case !s.Running:
+		return container.TopResponse{}, errkind.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
 	}
-	cg := st.CgroupStats
-	out.CPUStats = container.CPUStats{
-		CPUUsage: container.CPUUsage{
-			TotalUsage: cg.CpuStats.CpuUsage.TotalUsage, PercpuUsage: cg.CpuStats.CpuUsage.PercpuUsage,
-			UsageInKernelmode: cg.CpuStats.CpuUsage.UsageInKernelmode, UsageInUsermode: cg.CpuStats.CpuUsage.UsageInUsermode,
-		},
-		OnlineCPUs: uint32(runtime.NumCPU()),
-		ThrottlingData: container.ThrottlingData{
-			Periods: cg.CpuStats.ThrottlingData.Periods, ThrottledPeriods: cg.CpuStats.ThrottlingData.ThrottledPeriods,
-			ThrottledTime: cg.CpuStats.ThrottlingData.ThrottledTime,
-		},
+	out, err := stats.Top(ctx, e.dirs.StateRoot(), c.id, s.Pid, psArgs)
+	if err == nil {
+		e.events.publish(c, events.ActionTop)
 	}
-	if out.CPUStats.SystemUsage, err = systemUsage(); err != nil {
-		return out, err
-	}
-	out.MemoryStats = memoryStats(cg)
-	out.PidsStats = container.PidsStats{Current: cg.PidsStats.Current, Limit: cg.PidsStats.Limit}
-	out.BlkioStats.IoServiceBytesRecursive = ioEntries(cg.BlkioStats.IoServiceBytesRecursive)
-	out.BlkioStats.IoServicedRecursive = ioEntries(cg.BlkioStats.IoServicedRecursive)
-	if b, err := os.ReadFile("/proc/" + strconv.Itoa(s.Pid) + "/net/dev"); err == nil && !c.rec().Host.NetworkMode.IsHost() {
-		out.Networks = interfaces(string(b))
-	}
-	return out, nil
+	return out, err
 }
 
-func memoryStats(cg *cgroups.Stats) container.MemoryStats {
-	m := cg.MemoryStats
-	out := container.MemoryStats{
-		Usage: m.Usage.Usage, MaxUsage: m.Usage.MaxUsage, Failcnt: m.Usage.Failcnt,
-		Limit: m.Usage.Limit, Stats: m.Stats,
-	}
-	// Without a limit of its own, the machine's memory is the limit.
-	if total := machineMemory(); total > 0 && (out.Limit == 0 || out.Limit > total) {
-		out.Limit = total
-	}
-	return out
+// Usages measures all containers. It reads four or five files for each, where
+// [Engine.Stats] reads dozens. After an error the other containers are still measured.
+func (e *Engine) Usages() ([]stats.Usage, error) {
+	all := e.index.all()
+	return stats.Measure(len(all), func(i int) stats.Target { return all[i].usageTarget(e.procs.Cgroup(all[i].id)) })
 }
 
-func machineMemory() uint64 {
-	b, err := os.ReadFile("/proc/meminfo")
-	if err != nil {
-		return 0
+func (c *instance) usageTarget(cgroup string) stats.Target {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	u := stats.Usage{
+		Name: c.record.Name, Labels: c.record.Config.Labels, State: c.st.State(), Started: c.st.StartedAt, Restarts: c.st.Restarts,
+		MemoryLimit: uint64(max(c.record.Host.Memory, 0)), CPULimited: c.record.Host.NanoCPUs > 0 || c.record.Host.CPUQuota > 0,
 	}
-	for line := range strings.Lines(string(b)) {
-		if f := strings.Fields(line); len(f) >= 2 && f[0] == "MemTotal:" {
-			n, err := strconv.ParseUint(f[1], 10, 64)
-			if err == nil {
-				return n << 10
-			}
-		}
+	if c.health != nil {
+		u.Health = c.health.Status
 	}
-	return 0
-}
-
-func ioEntries(in []cgroups.BlkioStatEntry) []container.BlkioStatEntry {
-	out := make([]container.BlkioStatEntry, 0, len(in))
-	for _, s := range in {
-		out = append(out, container.BlkioStatEntry(s))
-	}
-	return out
-}
-
-// systemUsage returns the time that all processors have spent, in nanoseconds.
-func systemUsage() (uint64, error) {
-	b, err := os.ReadFile("/proc/stat")
-	if err != nil {
-		return 0, fmt.Errorf("measure machine: %w", err)
-	}
-	line, _, _ := strings.Cut(string(b), "\n")
-	f := strings.Fields(line)
-	if len(f) < 8 || f[0] != "cpu" {
-		return 0, fmt.Errorf("measure machine: %q is not the processors' time", line)
-	}
-	var ticks uint64
-	for _, v := range f[1:8] {
-		n, err := strconv.ParseUint(v, 10, 64)
-		if err != nil {
-			return 0, fmt.Errorf("measure machine: %w", err)
-		}
-		ticks += n
-	}
-	return ticks * uint64(time.Second) / clockTicks, nil
-}
-
-// clockTicks is USER_HZ, which is 100 on every architecture that Skep runs on.
-const clockTicks = 100
-
-// interfaces reads /proc/net/dev.
-func interfaces(text string) map[string]container.NetworkStats {
-	out := map[string]container.NetworkStats{}
-	for line := range strings.Lines(text) {
-		name, rest, ok := strings.Cut(line, ":")
-		name = strings.TrimSpace(name)
-		f := strings.Fields(rest)
-		if !ok || name == "lo" || len(f) < 12 {
-			continue
-		}
-		at := func(i int) uint64 {
-			n, err := strconv.ParseUint(f[i], 10, 64)
-			if err != nil {
-				return 0
-			}
-			return n
-		}
-		out[name] = container.NetworkStats{
-			RxBytes: at(0), RxPackets: at(1), RxErrors: at(2), RxDropped: at(3),
-			TxBytes: at(8), TxPackets: at(9), TxErrors: at(10), TxDropped: at(11),
-		}
-	}
-	return out
+	return stats.Target{Known: u, Cgroup: cgroup, PID: c.st.Pid, NetworkMode: c.record.Host.NetworkMode}
 }

@@ -3,20 +3,14 @@ package containers
 import (
 	"context"
 	"errors"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
-	"github.com/opencontainers/cgroups"
-	"github.com/opencontainers/cgroups/manager"
-	"github.com/opencontainers/runc/libcontainer"
 
+	"skep/exec/containers/record"
+	"skep/exec/containers/startqueue"
 	"skep/exec/shim"
 	"skep/exec/taskerr"
 )
@@ -37,7 +31,7 @@ func (e *Engine) supervise(ctx context.Context, c *instance) {
 	healthDone := make(chan struct{})
 	go func() { // ends with stopHealth, awaited below
 		defer close(healthDone)
-		e.checkHealth(health, c)
+		e.execs.checkHealth(health, c)
 	}()
 
 	kind, _, err := conn.Read()
@@ -63,7 +57,7 @@ func (e *Engine) supervise(ctx context.Context, c *instance) {
 
 // ended records the end of a container's process.
 func (e *Engine) ended(ctx context.Context, c *instance) {
-	exit, err := shim.ReadExit(e.runDir(c.id))
+	exit, err := shim.ReadExit(e.dirs.RunDir(c.id))
 	text := ""
 	if err != nil {
 		// The shim was killed. The container has neither a log nor a parent any more.
@@ -71,12 +65,12 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 		exit = shim.Exit{Code: lostCode, Time: time.Now().UTC()}
 	}
 	// A process of an exec may be in the cgroup, and not yet in the PID namespace.
-	if err := e.kill(ctx, c.id); err != nil {
+	if err := e.procs.Kill(ctx, c.id); err != nil {
 		e.cfg.Logger.ErrorContext(ctx, "could not kill a container", "container", c.id[:12], "err", err)
 	}
-	oom := oomKilled(e.stateRoot(), c.id)
+	oom := e.procs.OOMKilled(c.id)
 	e.clean(ctx, c.id)
-	e.endExecs(c)
+	e.execs.endExecs(c)
 	// Invariant: all other methods see the container run until its end is saved and its
 	// events are published.
 	c.mu.Lock()
@@ -89,13 +83,13 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 	if again {
 		next.Restarts++
 	}
-	if err := e.saveState(c.id, &next); err != nil {
+	if err := e.store.SaveState(c.id, &next); err != nil {
 		e.cfg.Logger.WarnContext(ctx, "could not save the end of a container", "container", c.id[:12], "err", err)
 	}
 	if oom {
-		e.publish(c, events.ActionOOM)
+		e.events.publish(c, events.ActionOOM)
 	}
-	e.publishDie(c, next)
+	e.events.publishDie(c, next)
 	c.mu.Lock()
 	// A user may have stopped it meanwhile: then it is not restarted.
 	if next.Stopped = c.st.Stopped; next.Stopped {
@@ -104,17 +98,17 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 	cancelRestart := make(chan struct{})
 	c.st, c.cancelRestart, c.conn, c.proc = next, cancelRestart, nil, nil
 	c.exitCount++
-	c.exited = next.response()
+	c.exited = next.Response()
 	c.wakeLocked()
 	c.mu.Unlock()
 	switch {
 	case again:
-		if err := e.background(ctx, func(ctx context.Context) { e.restartLater(ctx, c, cancelRestart, wait) }); err != nil {
+		if err := e.runner.background(ctx, func(ctx context.Context) { e.restartLater(ctx, c, cancelRestart, wait) }); err != nil {
 			return
 		}
-	case c.rec().Host.AutoRemove:
+	case c.Record().Host.AutoRemove:
 		// In a goroutine: a stop may hold op while it waits for this end.
-		_ = e.background(ctx, func(ctx context.Context) { e.autoRemove(ctx, c) }) // fails only at shutdown
+		_ = e.runner.background(ctx, func(ctx context.Context) { e.autoRemove(ctx, c) }) // fails only at shutdown
 	}
 }
 
@@ -161,7 +155,7 @@ func (e *Engine) restartLater(ctx context.Context, c *instance, cancelRestart ch
 	case <-ctx.Done():
 		return
 	}
-	release, err := e.queue.acquire(ctx, byNode)
+	release, err := e.queue.Acquire(ctx, startqueue.ByNode)
 	if err != nil {
 		return
 	}
@@ -170,7 +164,7 @@ func (e *Engine) restartLater(ctx context.Context, c *instance, cancelRestart ch
 		return
 	}
 	defer c.unlock()
-	if !c.status().Restarting {
+	if !c.Status().Restarting {
 		return // stopped or started meanwhile
 	}
 	if err := e.start(ctx, c); err != nil && ctx.Err() == nil {
@@ -190,7 +184,7 @@ func (e *Engine) retry(ctx context.Context, c *instance, cause error) {
 		return
 	}
 	cancelRestart := c.restarting()
-	_ = e.background(ctx, func(ctx context.Context) { e.restartLater(ctx, c, cancelRestart, retryPause) }) // fails only at shutdown
+	_ = e.runner.background(ctx, func(ctx context.Context) { e.restartLater(ctx, c, cancelRestart, retryPause) }) // fails only at shutdown
 }
 
 // mayPass reports whether a start that failed may succeed later. One that took too long does,
@@ -218,12 +212,12 @@ func (e *Engine) cancelRestart(ctx context.Context, c *instance) {
 		c.cancelRestart = nil
 	}
 	c.mu.Unlock()
-	s := c.update(func(s *status) {
+	s := c.update(func(s *record.Status) {
 		if s.Restarting {
 			s.Running, s.Restarting = false, false
 		}
 	})
-	if err := e.saveState(c.id, &s); err != nil {
+	if err := e.store.SaveState(c.id, &s); err != nil {
 		e.cfg.Logger.WarnContext(ctx, "could not save that a restart was cancelled", "container", c.id[:12], "err", err)
 	}
 }
@@ -231,60 +225,14 @@ func (e *Engine) cancelRestart(ctx context.Context, c *instance) {
 // clean removes the cgroups, the runtime's state and the network of a container that has
 // ended or did not start. It may be called again.
 func (e *Engine) clean(ctx context.Context, id string) {
-	ctr, err := libcontainer.Load(e.stateRoot(), id)
-	if err == nil {
-		err = ctr.Destroy()
-	}
-	if err != nil {
-		// A creator that was killed leaves a cgroup, and state that cannot be read.
-		err = errors.Join(e.removeCgroup(id), os.RemoveAll(filepath.Join(e.stateRoot(), id)))
-	}
+	err := e.procs.Destroy(id)
 	if _, own := e.cfg.Networks.Attachment(id); own {
 		err = errors.Join(err, e.cfg.Networks.Disconnect(context.WithoutCancel(ctx), id))
 	}
-	e.releaseAttachments(id)
+	e.nets.ReleaseAttachments(id)
 	if err != nil {
 		e.cfg.Logger.WarnContext(ctx, "could not clean up after a container", "container", id[:12], "err", err)
 	}
-}
-
-func (e *Engine) removeCgroup(id string) error {
-	m, err := manager.New(&cgroups.Cgroup{Path: e.cgroup(id), Resources: &cgroups.Resources{}})
-	if err != nil {
-		return err
-	}
-	if !m.Exists() {
-		return nil
-	}
-	return m.Destroy()
-}
-
-// oomKilled reports whether the kernel killed a process of the container because memory
-// ran out. The container's cgroup must still exist.
-func oomKilled(root, id string) bool {
-	ctr, err := libcontainer.Load(root, id)
-	if err != nil {
-		return false
-	}
-	st, err := ctr.State()
-	if err != nil {
-		return false
-	}
-	dir, file := st.CgroupPaths["memory"], "memory.oom_control"
-	if dir == "" {
-		dir, file = st.CgroupPaths[""], "memory.events"
-	}
-	b, err := os.ReadFile(filepath.Join(dir, file))
-	if err != nil {
-		return false
-	}
-	for line := range strings.Lines(string(b)) {
-		if f := strings.Fields(line); len(f) == 2 && f[0] == "oom_kill" {
-			n, err := strconv.Atoi(f[1])
-			return err == nil && n > 0
-		}
-	}
-	return false
 }
 
 func (c *instance) isRemoved() bool {
@@ -292,5 +240,3 @@ func (c *instance) isRemoved() bool {
 	defer c.mu.Unlock()
 	return c.removed
 }
-
-func gone(err error) bool { return errors.Is(err, fs.ErrNotExist) }

@@ -12,7 +12,7 @@ import (
 // Wait returns a function that blocks until the condition holds. What happens between
 // the two calls counts. An end counts, also if the container is restarted after it.
 func (e *Engine) Wait(_ context.Context, ref string, until container.WaitCondition) (func(context.Context) (container.WaitResponse, error), error) {
-	c, err := e.find(ref)
+	c, err := e.index.find(ref)
 	if err != nil {
 		return nil, err
 	}
@@ -37,15 +37,6 @@ func (e *Engine) Wait(_ context.Context, ref string, until container.WaitConditi
 		if c.st.Running { // it was restarted
 			return c.exited, nil
 		}
-		return c.st.response(), nil
+		return c.st.Response(), nil
 	}, nil
-}
-
-// response returns how the container ended, as the API has it.
-func (s *status) response() container.WaitResponse {
-	r := container.WaitResponse{StatusCode: int64(s.ExitCode)}
-	if s.Error != "" {
-		r.Error = &container.WaitExitError{Message: s.Error}
-	}
-	return r
 }

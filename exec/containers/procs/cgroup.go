@@ -1,0 +1,140 @@
+package procs
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/opencontainers/cgroups"
+	"github.com/opencontainers/cgroups/manager"
+	"github.com/opencontainers/runc/libcontainer"
+
+	"skep/exec/containers/record"
+)
+
+// cgroupParentFile is in the run directory of a container with --cgroup-parent. Its processes
+// must be found also when its record is damaged or the node is locked.
+const cgroupParentFile = "cgroup-parent"
+
+// SaveCgroupParent notes a container's own cgroup parent in its run directory, if it has one.
+func (t *Table) SaveCgroupParent(r *record.Container) error {
+	if r.Host.CgroupParent == "" {
+		return nil
+	}
+	return os.WriteFile(filepath.Join(t.Dirs.RunDir(r.ID), cgroupParentFile), []byte(r.Host.CgroupParent), 0o600)
+}
+
+// Cgroup returns the path of a container's cgroup below the root of the hierarchy.
+func (t *Table) Cgroup(id string) string {
+	var parent string
+	if c, err := t.Index.Find(id); err == nil {
+		parent = c.Record().Host.CgroupParent
+	} else if b, unread := os.ReadFile(filepath.Join(t.Dirs.RunDir(id), cgroupParentFile)); unread == nil {
+		parent = string(b)
+	}
+	return path.Join("/", cmp.Or(parent, t.CgroupParent), id)
+}
+
+func (t *Table) cgroupManager(id string) (cgroups.Manager, error) {
+	return manager.New(&cgroups.Cgroup{Path: t.Cgroup(id), Resources: &cgroups.Resources{}})
+}
+
+// Frozen reports whether a container is paused.
+func (t *Table) Frozen(id string) bool {
+	m, err := t.cgroupManager(id)
+	if err != nil {
+		return false
+	}
+	state, _ := m.GetFreezerState() // undefined after an error
+	return state == cgroups.Frozen
+}
+
+// cgroups returns the directories of a container's cgroup, one for each hierarchy. It does
+// not use the runtime's state, which may be damaged or not written yet.
+func (t *Table) cgroups(id string) ([]string, error) {
+	m, err := t.cgroupManager(id)
+	if err != nil {
+		return nil, fmt.Errorf("find cgroup: %w", err)
+	}
+	var dirs []string
+	for _, d := range m.GetPaths() {
+		if !slices.Contains(dirs, d) {
+			dirs = append(dirs, d)
+		}
+	}
+	return dirs, nil
+}
+
+// Thaw unpauses a container without the runtime's state.
+func (t *Table) Thaw(id string) {
+	dirs, err := t.cgroups(id)
+	if err != nil {
+		return
+	}
+	for _, d := range dirs { // each file is in one hierarchy only
+		for file, text := range map[string]string{"freezer.state": "THAWED", "cgroup.freeze": "0"} {
+			if f, err := os.OpenFile(filepath.Join(d, file), os.O_WRONLY, 0); err == nil {
+				_, _ = f.WriteString(text) // if it fails, the processes do not end, which is reported
+				f.Close()
+			}
+		}
+	}
+}
+
+// Destroy removes a container's cgroups and the runtime's state. It may be called again.
+func (t *Table) Destroy(id string) error {
+	ctr, err := libcontainer.Load(t.Dirs.StateRoot(), id)
+	if err == nil {
+		err = ctr.Destroy()
+	}
+	if err != nil {
+		// A creator that was killed leaves a cgroup, and state that cannot be read.
+		err = errors.Join(t.removeCgroup(id), os.RemoveAll(filepath.Join(t.Dirs.StateRoot(), id)))
+	}
+	return err
+}
+
+func (t *Table) removeCgroup(id string) error {
+	m, err := manager.New(&cgroups.Cgroup{Path: t.Cgroup(id), Resources: &cgroups.Resources{}})
+	if err != nil {
+		return err
+	}
+	if !m.Exists() {
+		return nil
+	}
+	return m.Destroy()
+}
+
+// OOMKilled reports whether the kernel killed a process of the container because memory
+// ran out. The container's cgroup must still exist.
+func (t *Table) OOMKilled(id string) bool {
+	ctr, err := libcontainer.Load(t.Dirs.StateRoot(), id)
+	if err != nil {
+		return false
+	}
+	st, err := ctr.State()
+	if err != nil {
+		return false
+	}
+	dir, file := st.CgroupPaths["memory"], "memory.oom_control"
+	if dir == "" {
+		dir, file = st.CgroupPaths[""], "memory.events"
+	}
+	b, err := os.ReadFile(filepath.Join(dir, file))
+	if err != nil {
+		return false
+	}
+	for line := range strings.Lines(string(b)) {
+		if f := strings.Fields(line); len(f) == 2 && f[0] == "oom_kill" {
+			n, err := strconv.Atoi(f[1])
+			return err == nil && n > 0
+		}
+	}
+	return false
+}

@@ -1,0 +1,125 @@
+// Package record defines what is stored about a container, its record and its status, and
+// keeps both in sealed files. It also knows where a container's other files are.
+package record
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+
+	"skep/exec/buildspec"
+	"skep/exec/logconfig"
+	"skep/exec/reexec"
+	"skep/exec/runspec"
+	"skep/net/endpoint"
+	"skep/store/errkind"
+)
+
+// Container is the configuration of a container. Only its name, networks, limits and restart
+// policy can change. It is stored as JSON under these field names.
+type Container struct {
+	ID, Name string
+	Created  time.Time
+	// Config is merged with the image's.
+	Config  container.Config
+	Host    container.HostConfig
+	Network *network.NetworkingConfig `json:",omitempty"`
+	ImageID string
+	Extra   Extra
+	Mounts  []Mount
+	Devices []runspec.Device `json:",omitempty"`
+	// Disconnected says that the network mode is "none" because the container left its last network.
+	Disconnected bool `json:",omitempty"`
+}
+
+// Mount is a mount of the container: Point is for the API, Mount for the
+// specification.
+type Mount struct {
+	Point container.MountPoint
+	Mount runspec.Mount
+	// Volume is the name of the volume, empty for other mounts. Fill says that at a
+	// start an empty volume gets the files that the image has there. An Anonymous volume is
+	// removed with the container.
+	Volume          string `json:",omitempty"`
+	Fill, Anonymous bool   `json:",omitempty"`
+	// Subpath is the part of the volume that is mounted; empty means all.
+	Subpath string `json:",omitempty"`
+	// Hidden mounts are not shown by the API, as in Docker: those of --tmpfs.
+	Hidden bool `json:",omitempty"`
+}
+
+// Status is the state of a container. It is stored as JSON under these field names.
+type Status struct {
+	Running, Paused, Restarting bool
+	OOMKilled                   bool `json:",omitempty"`
+	Pid                         int
+	ExitCode                    int
+	Error                       string `json:",omitempty"`
+	StartedAt, FinishedAt       time.Time
+	Restarts                    int
+	// Overlays are its endpoints on networks of the swarm since it was last started.
+	Overlays []endpoint.Overlay `json:",omitempty"`
+	// Stopped says that a user stopped it: no restart policy applies.
+	Stopped bool
+}
+
+// Response returns how the container ended, as the API has it.
+func (s *Status) Response() container.WaitResponse {
+	r := container.WaitResponse{StatusCode: int64(s.ExitCode)}
+	if s.Error != "" {
+		r.Error = &container.WaitExitError{Message: s.Error}
+	}
+	return r
+}
+
+// IsBuildStep reports whether the container runs a step of a build.
+func (r *Container) IsBuildStep() bool { return r.Config.Labels[buildspec.StepLabel] != "" }
+
+// State returns the state as the API names it.
+func (s *Status) State() container.ContainerState {
+	switch {
+	case s.Restarting:
+		return container.StateRestarting
+	case s.Paused:
+		return container.StatePaused
+	case s.Running:
+		return container.StateRunning
+	case s.StartedAt.IsZero():
+		return container.StateCreated
+	}
+	return container.StateExited
+}
+
+// IDLength is the length of a container's ID.
+const IDLength = 64
+
+// NewID returns a random ID for a container or an execution.
+func NewID() string {
+	var b [IDLength / 2]byte
+	rand.Read(b[:]) // never fails
+	return hex.EncodeToString(b[:])
+}
+
+// LogConfig returns the container's log driver. Its options were checked at the creation.
+func (r *Container) LogConfig() *logconfig.Config {
+	c, _ := logconfig.Parse(r.Host.LogConfig.Type, r.Host.LogConfig.Config)
+	return c
+}
+
+// Extra is the stored form of the settings that the Engine API does not have. The type of the
+// same name in package containers describes the fields.
+type Extra struct {
+	Files     []reexec.File
+	Env       []string `json:",omitempty"`
+	Ports     []endpoint.Port
+	Overlays  []endpoint.Overlay `json:",omitempty"`
+	StopGrace time.Duration
+}
+
+func invalid(format string, args ...any) error {
+	return errkind.Errorf(errdefs.ErrInvalidArgument, format, args...)
+}

@@ -1,0 +1,148 @@
+package stats
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"io/fs"
+	"runtime"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/opencontainers/cgroups"
+	"golang.org/x/sys/unix"
+
+	"skep/exec/syspaths"
+)
+
+// Usage is a container's state and the resources that it uses.
+type Usage struct {
+	Name     string
+	Labels   map[string]string // shared; must not be changed
+	State    container.ContainerState
+	Health   container.HealthStatus // empty without a health check
+	Started  time.Time
+	Restarts int
+	// CPULimited is set if it can be throttled.
+	CPULimited bool
+	// Measured is set if the fields below are known: the container's process runs.
+	Measured            bool
+	CPU, Throttled      time.Duration
+	Memory, MemoryLimit uint64 // bytes; the limit is 0 if there is none
+	// Network is the sum of its devices, nil without a network namespace of its own.
+	Network *container.NetworkStats
+}
+
+// maxUsageReaders limits the goroutines that measure containers.
+const maxUsageReaders = 4
+
+// usageReader reads the kernel's counters into one buffer.
+type usageReader struct {
+	root    string
+	unified bool  // cgroup version 2
+	err     error // the first one for the current container
+	buffer  [16 << 10]byte
+}
+
+// Target is a container to be measured.
+type Target struct {
+	// Known has the fields that need no measurement.
+	Known       Usage
+	Cgroup      string
+	PID         int
+	NetworkMode container.NetworkMode
+}
+
+func (r *usageReader) usage(t Target) (Usage, error) {
+	u, pid, mode := t.Known, t.PID, t.NetworkMode
+	if u.State != container.StateRunning && u.State != container.StatePaused {
+		return u, nil
+	}
+	r.err = nil
+	r.readCgroup(t.Cgroup, &u)
+	if !mode.IsHost() && !mode.IsContainer() {
+		u.Network = sumOfDevices(interfaces(string(r.read("/proc/" + strconv.Itoa(pid) + "/net/dev"))))
+	}
+	u.Measured = r.err == nil
+	if r.err != nil && errors.Is(unix.Access("/proc/"+strconv.Itoa(pid)+"/net/dev", unix.F_OK), fs.ErrNotExist) {
+		return u, nil // it has just ended
+	}
+	return u, r.err
+}
+
+func (r *usageReader) readCgroup(cgroup string, u *Usage) {
+	var inactive uint64
+	if dir := r.root + cgroup; r.unified {
+		cpu := r.read(dir + "/cpu.stat")
+		u.CPU = time.Duration(counterIn(cpu, "usage_usec ")) * time.Microsecond
+		u.Throttled = time.Duration(counterIn(cpu, "throttled_usec ")) * time.Microsecond
+		u.Memory = counterIn(r.read(dir+"/memory.current"), "")
+		inactive = counterIn(r.read(dir+"/memory.stat"), "inactive_file ")
+	} else {
+		u.CPU = time.Duration(counterIn(r.read(r.root+"/cpuacct"+cgroup+"/cpuacct.usage"), ""))
+		if u.CPULimited {
+			u.Throttled = time.Duration(counterIn(r.read(r.root+"/cpu"+cgroup+"/cpu.stat"), "throttled_time "))
+		}
+		u.Memory = counterIn(r.read(r.root+"/memory"+cgroup+"/memory.usage_in_bytes"), "")
+		inactive = counterIn(r.read(r.root+"/memory"+cgroup+"/memory.stat"), "total_inactive_file ")
+	}
+	u.Memory -= min(inactive, u.Memory)
+}
+
+// read returns a file's content, which is valid until the next call. os.ReadFile would
+// need twice as many system calls.
+func (r *usageReader) read(path string) []byte {
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	size := 0
+	if err == nil {
+		for n := 1; n > 0 && size < len(r.buffer); size += max(n, 0) {
+			n, err = unix.Read(fd, r.buffer[size:])
+		}
+		_ = unix.Close(fd)
+	}
+	if err != nil && r.err == nil {
+		r.err = &fs.PathError{Op: "read", Path: path, Err: err}
+	}
+	return r.buffer[:size]
+}
+
+// counterIn returns the number in the first line that begins with key, 0 if there is none.
+func counterIn(text []byte, key string) uint64 {
+	for line := range bytes.Lines(text) {
+		if value, ok := bytes.CutPrefix(line, []byte(key)); ok {
+			n, _ := strconv.ParseUint(string(bytes.TrimSpace(value)), 10, 64)
+			return n
+		}
+	}
+	return 0
+}
+
+func sumOfDevices(devices map[string]container.NetworkStats) *container.NetworkStats {
+	var sum container.NetworkStats
+	for _, d := range devices {
+		sum.RxBytes, sum.TxBytes = sum.RxBytes+d.RxBytes, sum.TxBytes+d.TxBytes
+		sum.RxPackets, sum.TxPackets = sum.RxPackets+d.RxPackets, sum.TxPackets+d.TxPackets
+		sum.RxErrors, sum.TxErrors = sum.RxErrors+d.RxErrors, sum.TxErrors+d.TxErrors
+		sum.RxDropped, sum.TxDropped = sum.RxDropped+d.RxDropped, sum.TxDropped+d.TxDropped
+	}
+	return &sum
+}
+
+// Measure measures n containers. It calls target for each just before, from several goroutines.
+func Measure(n int, target func(i int) Target) ([]Usage, error) {
+	out, errs := make([]Usage, n), make([]error, n)
+	readers := min(runtime.GOMAXPROCS(0), maxUsageReaders)
+	var wg sync.WaitGroup
+	for first := range readers {
+		wg.Go(func() {
+			r := &usageReader{root: syspaths.CgroupRoot, unified: cgroups.IsCgroup2UnifiedMode()}
+			for i := first; i < n; i += readers {
+				out[i], errs[i] = r.usage(target(i))
+			}
+		})
+	}
+	wg.Wait()
+	return out, cmp.Or(errs...)
+}

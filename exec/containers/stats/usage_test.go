@@ -1,0 +1,33 @@
+package stats
+
+import (
+	"os"
+	"testing"
+	"testing/fstest"
+	"time"
+)
+
+func TestUsage_IsTheSameInBothVersionsOfCgroups(t *testing.T) {
+	root := t.TempDir()
+	err := os.CopyFS(root, fstest.MapFS{
+		"c/cpu.stat":                     {Data: []byte("usage_usec 3000\nuser_usec 1\nnr_throttled 1\nthrottled_usec 2000\n")},
+		"c/memory.current":               {Data: []byte("500\n")},
+		"c/memory.stat":                  {Data: []byte("active_file 1\ninactive_file 100\n")},
+		"cpuacct/c/cpuacct.usage":        {Data: []byte("3000000\n")},
+		"cpu/c/cpu.stat":                 {Data: []byte("nr_throttled 1\nthrottled_time 2000000\n")},
+		"memory/c/memory.usage_in_bytes": {Data: []byte("500\n")},
+		"memory/c/memory.stat":           {Data: []byte("inactive_file 1\ntotal_inactive_file 100\n")},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, unified := range []bool{false, true} {
+		r, u := &usageReader{root: root, unified: unified}, Usage{CPULimited: true}
+		if r.readCgroup("/c", &u); r.err != nil || u.CPU != 3*time.Millisecond || u.Throttled != 2*time.Millisecond || u.Memory != 400 {
+			t.Errorf("version 2 %v: got %+v, %v", unified, u, r.err)
+		}
+		if r.readCgroup("/gone", &u); r.err == nil {
+			t.Errorf("version 2 %v: no error for a missing cgroup", unified)
+		}
+	}
+}
