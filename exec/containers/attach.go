@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 
+	"skep/exec/containers/shims"
 	"skep/exec/shim"
 	"skep/exec/stdio"
 	"skep/store/errkind"
@@ -33,7 +33,7 @@ func (e *Engine) Attach(ctx context.Context, ref string, s stdio.Streams) error 
 	if !r.Config.OpenStdin {
 		s.Stdin = nil
 	}
-	want := wantedOutput(s)
+	want := shims.WantedOutput(s)
 	if s.Stdin != nil && r.Config.StdinOnce {
 		want |= shim.WantClose
 	}
@@ -41,16 +41,16 @@ func (e *Engine) Attach(ctx context.Context, ref string, s stdio.Streams) error 
 	if st.Paused {
 		return errkind.Errorf(errdefs.ErrConflict, "container %s is paused, unpause the container before attach", ref)
 	}
-	e.events.publish(c, events.ActionAttach)
+	e.events.Container(c, events.ActionAttach)
 	exited := c.nextExit()
-	conn, err := e.dial(ctx, c, want, s.Attached)
+	conn, err := c.dial(ctx, e.dirs.RunDir(c.id), want, s.Attached)
 	if err != nil || conn == nil {
 		return err
 	}
 	defer conn.Close()
-	err = stream(ctx, conn, s, r.Config.StdinOnce && !r.Config.Tty)
+	err = shims.Stream(ctx, conn, s, r.Config.StdinOnce && !r.Config.Tty)
 	if errors.Is(err, stdio.ErrDetached) {
-		e.events.publish(c, events.ActionDetach)
+		e.events.Container(c, events.ActionDetach)
 		return nil
 	}
 	if err == nil {
@@ -65,26 +65,16 @@ func (e *Engine) Attach(ctx context.Context, ref string, s stdio.Streams) error 
 // recordTimeout is how long an attach waits for the record of the exit. A node that stops records none.
 const recordTimeout = 10 * time.Second
 
-func wantedOutput(s stdio.Streams) (w shim.Want) {
-	if s.Stdout != nil {
-		w |= shim.WantStdout
-	}
-	if s.Stderr != nil {
-		w |= shim.WantStderr
-	}
-	return w
-}
-
 // dial connects to a running container's shim, or waits for the start. It calls attached,
 // if not nil, when no output can be missed any more.
-func (e *Engine) dial(ctx context.Context, c *instance, want shim.Want, attached func()) (*shim.Conn, error) {
+func (c *instance) dial(ctx context.Context, runDir string, want shim.Want, attached func()) (*shim.Conn, error) {
 	if attached == nil {
 		attached = func() {}
 	}
 	c.mu.Lock()
 	if c.st.Running && c.conn != nil {
 		c.mu.Unlock()
-		conn, err := shim.Dial(e.dirs.RunDir(c.id))
+		conn, err := shim.Dial(runDir)
 		if err != nil {
 			return nil, fmt.Errorf("attach to container %s: %w", c.id, err)
 		}
@@ -135,47 +125,6 @@ func (c *instance) takeWaiting() (list []*waitingClient) {
 		delete(c.waiting, a)
 	}
 	return list
-}
-
-// stream copies data between a client and a process until one of them ends, or ctx does.
-// With closeStdin, the end of the client's input closes the process's stdin.
-func stream(ctx context.Context, conn *shim.Conn, s stdio.Streams, closeStdin bool) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	defer stop()
-	if s.Stdin != nil {
-		// It ends when the client's end of the stream is closed, which its
-		// owner does after we return.
-		go func() {
-			_, err := io.Copy(conn, stdio.Detachable(s.Stdin, s.DetachKeys))
-			switch {
-			case errors.Is(err, stdio.ErrDetached):
-				cancel(stdio.ErrDetached)
-			case closeStdin:
-				_ = conn.CloseStdin() // the process may have ended
-			}
-		}()
-	}
-	for {
-		kind, data, err := conn.Read()
-		switch {
-		case ctx.Err() != nil:
-			return context.Cause(ctx)
-		case err != nil, kind == shim.Ended:
-			return nil
-		}
-		to := s.Stdout
-		if kind == shim.Stderr {
-			to = s.Stderr
-		}
-		if to == nil {
-			continue
-		}
-		if _, err := to.Write(data); err != nil {
-			return fmt.Errorf("write to client: %w", err)
-		}
-	}
 }
 
 // Resize sets the size of the container's terminal.

@@ -13,15 +13,15 @@ import (
 
 // Export writes all files of a container as a tar, without those in its mounts.
 func (e *Engine) Export(ctx context.Context, ref string, w io.Writer) error {
-	return e.withFiles(ctx, ref, false, func(c *instance, root *rootfs.Root) error {
-		e.events.publish(c, events.ActionExport)
+	return e.files.withFiles(ctx, ref, false, func(c *instance, root *rootfs.Root) error {
+		e.events.Container(c, events.ActionExport)
 		return layers.Export(ctx, root, w)
 	})
 }
 
 // Changes returns the files of a container that differ from its image.
 func (e *Engine) Changes(ctx context.Context, ref string) (changes []container.FilesystemChange, err error) {
-	err = e.withOverlay(ctx, ref, func(_ *instance, o rootfs.Overlay) (failed error) {
+	err = e.files.withOverlay(ctx, ref, func(_ *instance, o rootfs.Overlay) (failed error) {
 		changes, failed = o.Changes(ctx)
 		return failed
 	})
@@ -31,25 +31,12 @@ func (e *Engine) Changes(ctx context.Context, ref string) (changes []container.F
 // Commit writes the changes of a container as the tar of a layer. The given mount points are
 // left out, like those that every container has.
 func (e *Engine) Commit(ctx context.Context, ref string, mountPoints []string, w io.Writer) error {
-	return e.withOverlay(ctx, ref, func(c *instance, o rootfs.Overlay) error {
+	return e.files.withOverlay(ctx, ref, func(c *instance, o rootfs.Overlay) error {
 		o.MountPoints = append(o.MountPoints, mountPoints...)
 		err := o.WriteLayer(ctx, w)
 		if err == nil {
-			e.events.publish(c, events.ActionCommit)
+			e.events.Container(c, events.ActionCommit)
 		}
 		return err
-	})
-}
-
-func (e *Engine) withOverlay(ctx context.Context, ref string, f func(*instance, rootfs.Overlay) error) error {
-	return e.withFiles(ctx, ref, false, func(c *instance, root *rootfs.Root) error {
-		r := c.Record()
-		o, err := e.layers.Overlay(ctx, &r)
-		if err != nil {
-			return err
-		}
-		o.Merged = root
-		o.MountPoints = layers.OwnMountPoints(&r)
-		return f(c, o)
 	})
 }

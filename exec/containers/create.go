@@ -80,7 +80,7 @@ func (e *Engine) CreateWith(ctx context.Context, name string, req container.Crea
 	}
 	c := newInstance(r, record.Status{})
 	e.index.put(c)
-	e.events.publish(c, events.ActionCreate)
+	e.events.Container(c, events.ActionCreate)
 	return container.CreateResponse{ID: r.ID, Warnings: append([]string{}, append(warnings, e.nets.Warnings(&r)...)...)}, nil
 }
 

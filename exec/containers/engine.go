@@ -11,6 +11,8 @@ import (
 
 	"github.com/moby/moby/api/types/events"
 
+	"skep/exec/containers/announce"
+	"skep/exec/containers/execs"
 	"skep/exec/containers/jobs"
 	"skep/exec/containers/layers"
 	"skep/exec/containers/logworker"
@@ -19,6 +21,7 @@ import (
 	"skep/exec/containers/nodecgroup"
 	"skep/exec/containers/procs"
 	"skep/exec/containers/record"
+	"skep/exec/containers/shims"
 	"skep/exec/containers/startqueue"
 	"skep/exec/images"
 	"skep/exec/reexec"
@@ -91,17 +94,18 @@ type Engine struct {
 	index  *index
 	runner *runner
 	queue  *startqueue.Queue
-	events publisher
+	events announce.Publisher
 
 	procs    *procs.Table
 	nets     *netconf.Connector
 	mounts   *mounts.Mounter
 	jobs     *jobs.Builder
 	layers   *layers.Opener
-	shims    *shimStarter
+	shims    *shims.Starter
 	launcher *launcher
 	signals  *signaller
-	execs    *executor
+	execs    *execs.Executor
+	files    *fileAccess
 	logs     *logworker.Pool
 
 	// found are the containers of an earlier run, which Run resumes.
@@ -111,7 +115,7 @@ type Engine struct {
 // newEngine assembles an engine without containers. It touches nothing on the machine.
 func newEngine(cfg Config, m runspec.Machine) *Engine {
 	dirs, logger := record.Dirs{Data: cfg.Dir, Run: cfg.RunDir}, cfg.Logger
-	e := &Engine{cfg: cfg, dirs: dirs, queue: startqueue.New(), events: publisher{send: cfg.Publish}}
+	e := &Engine{cfg: cfg, dirs: dirs, queue: startqueue.New(), events: announce.Publisher{Send: cfg.Publish}}
 	e.store = &record.Store{Dirs: dirs, Sealer: cfg.Sealer, Logger: logger}
 	e.index = &index{byID: map[string]*instance{}, names: map[string]string{}}
 	e.runner = &runner{work: make(chan func(context.Context)), stopped: make(chan struct{})}
@@ -123,16 +127,17 @@ func newEngine(cfg Config, m runspec.Machine) *Engine {
 	e.mounts = &mounts.Mounter{Dirs: dirs, Volumes: cfg.Volumes, Index: e.index}
 	e.jobs = &jobs.Builder{Dirs: dirs, Machine: m, Exe: cfg.Exe, Index: e.index, Procs: e.procs, Mounts: e.mounts}
 	e.layers = &layers.Opener{Dirs: dirs, Images: cfg.Images, Mounts: e.mounts, Jobs: e.jobs}
-	e.shims = &shimStarter{exe: cfg.Exe, exeReady: cfg.ExeReady, runner: e.runner, logger: logger}
+	e.shims = &shims.Starter{Exe: cfg.Exe, ExeReady: cfg.ExeReady, Background: e.runner.background, Logger: logger}
 	e.launcher = &launcher{
 		dirs: dirs, images: cfg.Images, trust: cfg.Admit,
 		procs: e.procs, nets: e.nets, mounts: e.mounts, jobs: e.jobs, shims: e.shims,
 	}
 	e.signals = &signaller{dirs: dirs, procs: e.procs, events: e.events, runner: e.runner}
-	e.execs = &executor{
-		dirs: dirs, procs: e.procs, nets: e.nets, jobs: e.jobs, shims: e.shims,
-		events: e.events, runner: e.runner, logger: logger, byID: map[string]*execution{},
+	e.execs = &execs.Executor{
+		Dirs: dirs, Procs: e.procs, Nets: e.nets, Jobs: e.jobs, Shims: e.shims,
+		Events: e.events, Background: e.runner.background, Logger: logger,
 	}
+	e.files = &fileAccess{index: e.index, procs: e.procs, signals: e.signals, layers: e.layers}
 	e.logs = &logworker.Pool{Background: e.runner.background, Logger: logger}
 	return e
 }
@@ -151,7 +156,7 @@ func Open(ctx context.Context, cfg Config) (*Engine, error) {
 		cfg.Logger.WarnContext(ctx, "could not prepare the cgroup of containers", "err", err)
 	}
 	var err error
-	if e.shims.cgroups, err = nodecgroup.FindShims(cfg.CgroupParent, filepath.Dir(filepath.Dir(cfg.Exe))); err != nil {
+	if e.shims.Cgroups, err = nodecgroup.FindShims(cfg.CgroupParent, filepath.Dir(filepath.Dir(cfg.Exe))); err != nil {
 		cfg.Logger.WarnContext(ctx, "containers end with the node's service", "err", err)
 	}
 	if err := e.load(ctx); err != nil {

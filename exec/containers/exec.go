@@ -2,42 +2,14 @@ package containers
 
 import (
 	"context"
+	"maps"
 	"slices"
-	"strings"
-	"sync"
-	"time"
 
-	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/events"
 
-	"skep/exec/containers/record"
-	"skep/exec/shim"
+	"skep/exec/containers/execs"
 	"skep/exec/stdio"
-	"skep/store/errkind"
 )
-
-// execRetention is how long clients can read the exit code of an execution.
-const execRetention = 5 * time.Minute
-
-// execution is a process that is executed in a running container. It is forgotten
-// execRetention after its end, or after the container's.
-type execution struct {
-	id   string
-	inst *instance
-	req  container.ExecCreateRequest
-	// internal says that this is a health check of the node: it has no events.
-	internal bool
-
-	mu      sync.Mutex
-	started bool
-	running bool
-	pid     int
-	code    *int
-	control *shim.Conn
-	// size is the terminal's, if a client set it before there was a terminal.
-	size [2]uint
-}
 
 // CreateExec prepares a process to be executed in a container.
 func (e *Engine) CreateExec(ctx context.Context, ref string, req container.ExecCreateRequest) (string, error) {
@@ -48,114 +20,54 @@ func (e *Engine) CreateExec(ctx context.Context, ref string, req container.ExecC
 	if len(req.Cmd) == 0 {
 		return "", invalid("no exec command specified")
 	}
-	x := &execution{id: record.NewID(), inst: c, req: req}
-	if err := c.checkExec(); err != nil {
+	if err := execs.CheckRunning(c); err != nil {
 		return "", err
 	}
-	if err := e.checkUser(ctx, c, req.User); err != nil {
+	if err := e.files.checkUser(ctx, c, req.User); err != nil {
 		return "", err
 	}
-	e.execs.add(x)
-	c.mu.Lock()
-	c.execs[x.id] = true
-	c.mu.Unlock()
-	e.events.publish(c, events.Action(string(events.ActionExecCreate)+": "+strings.Join(req.Cmd, " ")), "execID", x.id)
-	return x.id, nil
-}
-
-// checkUser rejects a user that a running container does not have. If its files cannot be
-// read now, the start of the process finds out.
-func (e *Engine) checkUser(ctx context.Context, c *instance, user string) (err error) {
-	if user == "" {
-		return nil
-	}
-	if root, failed := e.runningFiles(ctx, c, true); failed == nil {
-		defer root.Close()
-		_, err = root.LookupOwner(user)
-	}
-	return err
-}
-
-func (c *instance) checkExec() error {
-	s := c.Status()
-	switch {
-	case s.Restarting:
-		return errkind.Errorf(errdefs.ErrConflict, "container %s is restarting, wait until the container is running", c.id)
-	case s.Paused:
-		return errkind.Errorf(errdefs.ErrConflict, "container %s is paused, unpause the container before exec", c.id)
-	case !s.Running:
-		return errkind.Errorf(errdefs.ErrConflict, "container %s is not running", c.id)
-	}
-	return nil
+	return e.execs.Create(c, req), nil
 }
 
 // StartExec starts a prepared process. It returns at once if detach is set, else when the
 // process has ended or the client has detached.
 func (e *Engine) StartExec(ctx context.Context, id string, detach bool, height, width uint, s stdio.Streams) error {
-	x, err := e.execs.findExec(id)
-	if err != nil {
-		return err
-	}
-	x.mu.Lock()
-	again, ended := x.started, x.code != nil
-	x.started = true
-	x.mu.Unlock()
-	switch {
-	case ended:
-		return errkind.Errorf(errdefs.ErrConflict, "exec command %s has already run", id)
-	case again:
-		return errkind.Errorf(errdefs.ErrConflict, "exec command %s is already running", id)
-	}
-	if err := x.inst.checkExec(); err != nil {
-		return err
-	}
-	if detach {
-		s = stdio.Streams{}
-	}
-	e.events.publish(x.inst, events.Action(string(events.ActionExecStart)+": "+strings.Join(x.req.Cmd, " ")), "execID", x.id)
-	size := [2]uint{height, width}
-	if x.req.ConsoleSize != nil && size == [2]uint{} {
-		size = *x.req.ConsoleSize
-	}
-	if err := e.execs.runExec(ctx, x, size, s, detach); err != nil {
-		return err
-	}
-	return nil
+	return e.execs.Start(ctx, id, detach, height, width, s)
 }
 
 // InspectExec describes an executed process.
 func (e *Engine) InspectExec(_ context.Context, id string) (container.ExecInspectResponse, error) {
-	x, err := e.execs.findExec(id)
-	if err != nil {
-		return container.ExecInspectResponse{}, err
-	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	return container.ExecInspectResponse{
-		ID: x.id, ContainerID: x.inst.id, Running: x.running, ExitCode: x.code, Pid: x.pid,
-		OpenStdin: x.req.AttachStdin, OpenStdout: x.req.AttachStdout, OpenStderr: x.req.AttachStderr,
-		DetachKeys: []byte(x.req.DetachKeys), CanRemove: x.code != nil,
-		ProcessConfig: &container.ExecProcessConfig{
-			Tty: x.req.Tty, Entrypoint: x.req.Cmd[0], Arguments: slices.Clone(x.req.Cmd[1:]),
-			Privileged: &x.req.Privileged, User: x.req.User,
-		},
-	}, nil
+	return e.execs.Inspect(id)
 }
 
 // ResizeExec sets the size of the process's terminal.
 func (e *Engine) ResizeExec(_ context.Context, id string, height, width uint) error {
-	x, err := e.execs.findExec(id)
-	if err != nil {
-		return err
+	return e.execs.Resize(id, height, width)
+}
+
+// AddExec implements [execs.Container].
+func (c *instance) AddExec(id string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.execs[id] = true
+}
+
+// ExecIDs implements [execs.Container].
+func (c *instance) ExecIDs() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Keys(c.execs))
+}
+
+// RemoveExecs implements [execs.Container].
+func (c *instance) RemoveExecs(ids []string) (had []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, id := range ids {
+		if c.execs[id] {
+			delete(c.execs, id)
+			had = append(had, id)
+		}
 	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	switch {
-	case x.control != nil:
-		return x.control.Resize(height, width)
-	case x.code != nil:
-		return errkind.Errorf(errdefs.ErrConflict, "exec process is not running")
-	}
-	x.size = [2]uint{height, width}
-	return nil
+	return had
 }

@@ -10,25 +10,35 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"skep/exec/containers/layers"
+	"skep/exec/containers/procs"
 	"skep/exec/rootfs"
 	"skep/store/errkind"
 )
 
+// fileAccess opens the files of containers, whether they run or not.
+type fileAccess struct {
+	index   *index
+	procs   *procs.Table
+	signals *signaller
+	layers  *layers.Opener
+}
+
 // withFiles calls f with the files of a container, with or without its mounts. A container that
 // runs may end meanwhile. One that does not run is locked, because its writable layer must not
 // be mounted twice.
-func (e *Engine) withFiles(ctx context.Context, ref string, withMounts bool, f func(*instance, *rootfs.Root) error) error {
-	c, err := e.index.find(ref)
+func (fa *fileAccess) withFiles(ctx context.Context, ref string, withMounts bool, f func(*instance, *rootfs.Root) error) error {
+	c, err := fa.index.find(ref)
 	if err != nil {
 		return err
 	}
 	if err = c.lock(ctx); err != nil {
 		return err
 	}
-	root, err := e.runningFiles(ctx, c, withMounts)
+	root, err := fa.runningFiles(ctx, c, withMounts)
 	if errors.Is(err, os.ErrProcessDone) {
 		defer c.unlock()
-		root, err = e.stoppedFiles(ctx, c, withMounts)
+		root, err = fa.stoppedFiles(ctx, c, withMounts)
 	} else {
 		c.unlock()
 	}
@@ -43,27 +53,53 @@ func (e *Engine) withFiles(ctx context.Context, ref string, withMounts bool, f f
 }
 
 // runningFiles returns the files that a container's process sees, or [os.ErrProcessDone].
-func (e *Engine) runningFiles(ctx context.Context, c *instance, withMounts bool) (*rootfs.Root, error) {
+func (fa *fileAccess) runningFiles(ctx context.Context, c *instance, withMounts bool) (*rootfs.Root, error) {
 	pid := c.Status().Pid
 	ns, err := os.Open("/proc/" + strconv.Itoa(pid) + "/ns/mnt")
-	if errors.Is(err, fs.ErrNotExist) || err != nil && errdefs.IsConflict(e.signals.unlessEnded(c, err)) {
+	if errors.Is(err, fs.ErrNotExist) || err != nil && errdefs.IsConflict(fa.signals.unlessEnded(c, err)) {
 		return nil, os.ErrProcessDone
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open the container's mounts: %w", err)
 	}
 	defer ns.Close()
-	if err = e.procs.Signal(c.id, pid, 0); err != nil { // the number may be another process's by now
+	if err = fa.procs.Signal(c.id, pid, 0); err != nil { // the number may be another process's by now
 		return nil, err
 	}
 	return rootfs.OfNamespace(ctx, ns, withMounts)
 }
 
 // stoppedFiles mounts the files that a container would see after a start. The caller holds op.
-func (e *Engine) stoppedFiles(ctx context.Context, c *instance, withMounts bool) (*rootfs.Root, error) {
+func (fa *fileAccess) stoppedFiles(ctx context.Context, c *instance, withMounts bool) (*rootfs.Root, error) {
 	if c.isRemoved() {
 		return nil, errkind.Errorf(errdefs.ErrNotFound, "No such container: %s", c.id)
 	}
 	r := c.Record()
-	return e.layers.MountStopped(ctx, &r, withMounts)
+	return fa.layers.MountStopped(ctx, &r, withMounts)
+}
+
+func (fa *fileAccess) withOverlay(ctx context.Context, ref string, f func(*instance, rootfs.Overlay) error) error {
+	return fa.withFiles(ctx, ref, false, func(c *instance, root *rootfs.Root) error {
+		r := c.Record()
+		o, err := fa.layers.Overlay(ctx, &r)
+		if err != nil {
+			return err
+		}
+		o.Merged = root
+		o.MountPoints = layers.OwnMountPoints(&r)
+		return f(c, o)
+	})
+}
+
+// checkUser rejects a user that a running container does not have. If its files cannot be
+// read now, the start of the process finds out.
+func (fa *fileAccess) checkUser(ctx context.Context, c *instance, user string) (err error) {
+	if user == "" {
+		return nil
+	}
+	if root, failed := fa.runningFiles(ctx, c, true); failed == nil {
+		defer root.Close()
+		_, err = root.LookupOwner(user)
+	}
+	return err
 }

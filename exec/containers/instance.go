@@ -131,8 +131,8 @@ func (c *instance) nextExit() func() bool {
 	return func() bool { return c.exitCount > before || c.removed }
 }
 
-// whileRunning returns a context that also ends when the container's process does.
-func (c *instance) whileRunning(ctx context.Context) (context.Context, func()) {
+// WhileRunning returns a context that also ends when the container's process does.
+func (c *instance) WhileRunning(ctx context.Context) (context.Context, func()) {
 	c.mu.Lock()
 	over := c.over
 	c.mu.Unlock()

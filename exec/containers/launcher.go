@@ -12,6 +12,7 @@ import (
 	"skep/exec/containers/netconf"
 	"skep/exec/containers/procs"
 	"skep/exec/containers/record"
+	"skep/exec/containers/shims"
 	"skep/exec/shim"
 )
 
@@ -24,14 +25,14 @@ type launcher struct {
 	nets   *netconf.Connector
 	mounts *mounts.Mounter
 	jobs   *jobs.Builder
-	shims  *shimStarter
+	shims  *shims.Starter
 }
 
 // launch prepares network, names, specification and run directory, and starts the shim.
 // Its first connection is the engine's, the others are for the clients that wait to be
 // attached.
 func (la *launcher) launch(ctx context.Context, c *instance) (*shim.Process, error) {
-	defer la.shims.warmCgroups(ctx)()
+	defer la.shims.WarmCgroups(ctx)()
 	r := c.Record()
 	if err := la.admit(ctx, r.Config.Image, r.ImageID); err != nil {
 		return nil, err
@@ -78,7 +79,7 @@ func (la *launcher) launch(ctx context.Context, c *instance) (*shim.Process, err
 	for _, a := range waiting {
 		plan.Wants = append(plan.Wants, a.want)
 	}
-	proc, err := la.shims.startShim(ctx, plan)
+	proc, err := la.shims.Start(ctx, plan)
 	if err != nil {
 		for _, a := range waiting {
 			a.conn <- nil

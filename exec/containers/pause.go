@@ -52,6 +52,6 @@ func (e *Engine) freeze(ctx context.Context, ref string, on bool) error {
 		return e.signals.unlessEnded(c, fmt.Errorf("%s container %s: %w", action, c.id, err))
 	}
 	s = c.update(func(s *record.Status) { s.Paused = on && s.Running && !s.Restarting })
-	e.events.publish(c, action)
+	e.events.Container(c, action)
 	return e.store.SaveState(c.id, &s)
 }

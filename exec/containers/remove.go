@@ -114,7 +114,7 @@ func (e *Engine) remove(ctx context.Context, c *instance, volumes bool) error {
 	}
 	c.wakeLocked()
 	c.mu.Unlock()
-	e.events.publish(c, events.ActionDestroy)
+	e.events.Container(c, events.ActionDestroy)
 	return nil
 }
 
@@ -155,6 +155,6 @@ func (e *Engine) Rename(ctx context.Context, ref, name string) error {
 	c.mu.Unlock()
 	e.index.release(old)
 	e.nets.RenameEndpoints(ctx, &r)
-	e.events.publish(c, events.ActionRename, "oldName", "/"+old)
+	e.events.Container(c, events.ActionRename, "oldName", "/"+old)
 	return nil
 }

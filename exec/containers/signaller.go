@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"github.com/opencontainers/runc/libcontainer"
 
+	"skep/exec/containers/announce"
 	"skep/exec/containers/procs"
 	"skep/exec/containers/record"
 	"skep/store/errkind"
@@ -21,7 +22,7 @@ import (
 type signaller struct {
 	dirs   record.Dirs
 	procs  *procs.Table
-	events publisher
+	events announce.Publisher
 	runner *runner
 }
 
@@ -104,7 +105,7 @@ func (sg *signaller) signal(c *instance, s syscall.Signal) error {
 	if err != nil {
 		return fmt.Errorf("signal container %s: %w", c.id, err)
 	}
-	sg.events.publish(c, events.ActionKill, "signal", strconv.Itoa(int(s)))
+	sg.events.Container(c, events.ActionKill, "signal", strconv.Itoa(int(s)))
 	return nil
 }
 

@@ -12,13 +12,11 @@ import (
 	"skep/exec/containers/jobs"
 	"skep/exec/containers/netconf"
 	"skep/exec/containers/record"
+	"skep/exec/containers/shims"
 	"skep/exec/containers/startqueue"
 	"skep/exec/shim"
 	"skep/store/errkind"
 )
-
-// startTimeout bounds a start, without the time in the queue.
-const startTimeout = 2 * time.Minute
 
 // errRemoving cancels a start because the container is being removed.
 var errRemoving = errors.New("the container is being removed")
@@ -66,7 +64,7 @@ func (e *Engine) startFor(ctx context.Context, ref string, l startqueue.Priority
 
 // start runs the container's process. The caller holds op and a place in the queue.
 func (e *Engine) start(ctx context.Context, c *instance) error {
-	limited, cancel := context.WithTimeout(ctx, startTimeout)
+	limited, cancel := context.WithTimeout(ctx, shims.StartTimeout)
 	defer cancel()
 	limited, abort := context.WithCancelCause(limited)
 	defer abort(nil)
@@ -104,8 +102,8 @@ func (e *Engine) start(ctx context.Context, c *instance) error {
 		e.cfg.Started()
 	}
 	e.nets.UpdateLinkers(ctx, c.id)
-	e.events.publishVolumes(c, events.ActionMount)
-	e.events.publish(c, events.ActionStart)
+	e.events.Volumes(c, events.ActionMount)
+	e.events.Container(c, events.ActionStart)
 	e.runLogWorker(ctx, c, log)
 	return e.runner.background(ctx, func(ctx context.Context) { e.supervise(ctx, c) })
 }

@@ -43,7 +43,7 @@ func (e *Engine) Top(ctx context.Context, ref, psArgs string) (container.TopResp
 	}
 	out, err := stats.Top(ctx, e.dirs.StateRoot(), c.id, s.Pid, psArgs)
 	if err == nil {
-		e.events.publish(c, events.ActionTop)
+		e.events.Container(c, events.ActionTop)
 	}
 	return out, err
 }

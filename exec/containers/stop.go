@@ -73,7 +73,7 @@ func (e *Engine) stop(ctx context.Context, c *instance, sig string, timeout *tim
 	if err != nil {
 		return fmt.Errorf("cannot stop container %s: %w", c.id, err)
 	}
-	e.events.publish(c, events.ActionStop)
+	e.events.Container(c, events.ActionStop)
 	return nil
 }
 
@@ -129,7 +129,7 @@ func (e *Engine) Restart(ctx context.Context, ref, sig string, timeout *time.Dur
 	if err := e.start(ctx, c); err != nil {
 		return err
 	}
-	e.events.publish(c, events.ActionRestart)
+	e.events.Container(c, events.ActionRestart)
 	return nil
 }
 

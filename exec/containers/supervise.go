@@ -10,13 +10,11 @@ import (
 	"github.com/moby/moby/api/types/events"
 
 	"skep/exec/containers/record"
+	"skep/exec/containers/shims"
 	"skep/exec/containers/startqueue"
 	"skep/exec/shim"
 	"skep/exec/taskerr"
 )
-
-// lostCode is the exit code of a container whose exit status is lost.
-const lostCode = 255
 
 // supervise waits for the end of a running container, records it, and then follows the
 // restart policy. When ctx ends it returns; the container goes on.
@@ -31,7 +29,7 @@ func (e *Engine) supervise(ctx context.Context, c *instance) {
 	healthDone := make(chan struct{})
 	go func() { // ends with stopHealth, awaited below
 		defer close(healthDone)
-		e.execs.checkHealth(health, c)
+		e.checkHealth(health, c)
 	}()
 
 	kind, _, err := conn.Read()
@@ -62,7 +60,7 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 	if err != nil {
 		// The shim was killed. The container has neither a log nor a parent any more.
 		text = "exit status lost: the container's shim is gone"
-		exit = shim.Exit{Code: lostCode, Time: time.Now().UTC()}
+		exit = shim.Exit{Code: shims.LostCode, Time: time.Now().UTC()}
 	}
 	// A process of an exec may be in the cgroup, and not yet in the PID namespace.
 	if err := e.procs.Kill(ctx, c.id); err != nil {
@@ -70,7 +68,7 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 	}
 	oom := e.procs.OOMKilled(c.id)
 	e.clean(ctx, c.id)
-	e.execs.endExecs(c)
+	e.execs.EndAll(c)
 	// Invariant: all other methods see the container run until its end is saved and its
 	// events are published.
 	c.mu.Lock()
@@ -87,9 +85,9 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 		e.cfg.Logger.WarnContext(ctx, "could not save the end of a container", "container", c.id[:12], "err", err)
 	}
 	if oom {
-		e.events.publish(c, events.ActionOOM)
+		e.events.Container(c, events.ActionOOM)
 	}
-	e.events.publishDie(c, next)
+	e.events.Die(c, next)
 	c.mu.Lock()
 	// A user may have stopped it meanwhile: then it is not restarted.
 	if next.Stopped = c.st.Stopped; next.Stopped {

@@ -54,7 +54,7 @@ func (e *Engine) Update(ctx context.Context, ref string, u container.UpdateConfi
 	if r.Host.RestartPolicy.IsNone() && c.Status().Restarting {
 		e.cancelRestart(ctx, c)
 	}
-	e.events.publish(c, events.ActionUpdate)
+	e.events.Container(c, events.ActionUpdate)
 	return slices.DeleteFunc(warnings, func(w string) bool { return slices.Contains(known, w) }), nil
 }
 

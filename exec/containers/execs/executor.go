@@ -1,4 +1,6 @@
-package containers
+// Package execs runs further processes in running containers: those of docker exec, and health
+// checks. Each has a shim of its own.
+package execs
 
 import (
 	"context"
@@ -6,10 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -17,37 +17,55 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 
+	"skep/exec/containers/announce"
 	"skep/exec/containers/jobs"
 	"skep/exec/containers/netconf"
 	"skep/exec/containers/procs"
 	"skep/exec/containers/record"
+	"skep/exec/containers/shims"
 	"skep/exec/shim"
 	"skep/exec/stdio"
 	"skep/store/errkind"
 )
 
-// executor runs further processes in containers: those of clients, and health checks.
-type executor struct {
-	dirs   record.Dirs
-	procs  *procs.Table
-	nets   *netconf.Connector
-	jobs   *jobs.Builder
-	shims  *shimStarter
-	events publisher
-	runner *runner
-	logger *slog.Logger
+// Container is a container in which processes are executed.
+type Container interface {
+	record.Live
+	// WhileRunning returns a context that also ends when the container's process does.
+	WhileRunning(ctx context.Context) (context.Context, func())
+	// AddExec, ExecIDs and RemoveExecs keep the executions that the container shows as its own.
+	// RemoveExecs returns those of ids that it had.
+	AddExec(id string)
+	ExecIDs() []string
+	RemoveExecs(ids []string) []string
+}
+
+// Executor has the executions of all containers.
+type Executor struct {
+	Dirs   record.Dirs
+	Procs  *procs.Table
+	Nets   *netconf.Connector
+	Jobs   *jobs.Builder
+	Shims  *shims.Starter
+	Events announce.Publisher
+	// Background runs a function in a goroutine, with a context that ends when the node stops.
+	Background func(context.Context, func(context.Context)) error
+	Logger     *slog.Logger
 
 	mu   sync.Mutex
 	byID map[string]*execution
 }
 
-func (ex *executor) add(x *execution) {
+func (ex *Executor) add(x *execution) {
 	ex.mu.Lock()
 	defer ex.mu.Unlock()
+	if ex.byID == nil {
+		ex.byID = map[string]*execution{}
+	}
 	ex.byID[x.id] = x
 }
 
-func (ex *executor) findExec(id string) (*execution, error) {
+func (ex *Executor) findExec(id string) (*execution, error) {
 	ex.mu.Lock()
 	defer ex.mu.Unlock()
 	if x := ex.byID[id]; x != nil {
@@ -58,12 +76,12 @@ func (ex *executor) findExec(id string) (*execution, error) {
 
 // runExec starts the process and, unless detach is set, serves the client until the
 // process ends or the client leaves.
-func (ex *executor) runExec(ctx context.Context, x *execution, size [2]uint, s stdio.Streams, detach bool) error {
+func (ex *Executor) runExec(ctx context.Context, x *execution, size [2]uint, s stdio.Streams, detach bool) error {
 	if !x.req.AttachStdin {
 		s.Stdin = nil
 	}
 	run := ex.execDir(x)
-	want := wantedOutput(s) | shim.WantClose
+	want := shims.WantedOutput(s) | shim.WantClose
 	proc, err := ex.spawnExec(context.WithoutCancel(ctx), x, run, size, want)
 	if err != nil {
 		code, text := jobs.ExecFailure(err)
@@ -77,7 +95,7 @@ func (ex *executor) runExec(ctx context.Context, x *execution, size [2]uint, s s
 	x.mu.Unlock()
 	done := make(chan struct{})
 	// The process is supervised also after its client has left.
-	err = ex.runner.background(context.WithoutCancel(ctx), func(ctx context.Context) {
+	err = ex.Background(context.WithoutCancel(ctx), func(ctx context.Context) {
 		defer close(done)
 		ex.superviseExec(ctx, x, proc, run)
 	})
@@ -88,9 +106,9 @@ func (ex *executor) runExec(ctx context.Context, x *execution, size [2]uint, s s
 		return proc.Conns[1].Close()
 	}
 	defer proc.Conns[1].Close()
-	err = stream(ctx, proc.Conns[1], s, !x.req.Tty)
+	err = shims.Stream(ctx, proc.Conns[1], s, !x.req.Tty)
 	if errors.Is(err, stdio.ErrDetached) {
-		ex.events.publish(x.inst, events.ActionExecDetach, "execID", x.id)
+		ex.Events.Container(x.inst, events.ActionExecDetach, "execID", x.id)
 		return nil
 	}
 	if err != nil {
@@ -103,19 +121,19 @@ func (ex *executor) runExec(ctx context.Context, x *execution, size [2]uint, s s
 	return nil
 }
 
-func (ex *executor) execDir(x *execution) string {
-	return filepath.Join(ex.dirs.RunDir(x.inst.id), "exec", x.id)
+func (ex *Executor) execDir(x *execution) string {
+	return filepath.Join(ex.Dirs.RunDir(x.inst.Record().ID), "exec", x.id)
 }
 
-func (ex *executor) spawnExec(ctx context.Context, x *execution, run string, size [2]uint, want shim.Want) (*shim.Process, error) {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+func (ex *Executor) spawnExec(ctx context.Context, x *execution, run string, size [2]uint, want shim.Want) (*shim.Process, error) {
+	ctx, cancel := context.WithTimeout(ctx, shims.StartTimeout)
 	defer cancel()
-	ctx, stop := x.inst.whileRunning(ctx)
+	ctx, stop := x.inst.WhileRunning(ctx)
 	defer stop()
-	defer ex.shims.warmCgroups(ctx)()
+	defer ex.Shims.WarmCgroups(ctx)()
 	r := x.inst.Record()
-	_ = ex.nets.AddLinks(&r) // a linked container that has stopped gives no variables
-	job, err := ex.jobs.ExecJob(&r, &x.req, run, size)
+	_ = ex.Nets.AddLinks(&r) // a linked container that has stopped gives no variables
+	job, err := ex.Jobs.ExecJob(&r, &x.req, run, size)
 	if err != nil {
 		return nil, err
 	}
@@ -126,14 +144,14 @@ func (ex *executor) spawnExec(ctx context.Context, x *execution, run string, siz
 	if err := os.MkdirAll(run, 0o700); err != nil {
 		return nil, fmt.Errorf("make run directory: %w", err)
 	}
-	return ex.shims.startShim(ctx, shim.Plan{
-		Name: x.inst.id[:12], RunDir: run, Job: j,
+	return ex.Shims.Start(ctx, shim.Plan{
+		Name: r.ID[:12], RunDir: run, Job: j,
 		Terminal: x.req.Tty, Stdin: x.req.AttachStdin, Wants: []shim.Want{0, want},
 	})
 }
 
 // superviseExec waits for the end of the process.
-func (ex *executor) superviseExec(ctx context.Context, x *execution, proc *shim.Process, run string) {
+func (ex *Executor) superviseExec(ctx context.Context, x *execution, proc *shim.Process, run string) {
 	conn := proc.Conns[0]
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
@@ -144,16 +162,16 @@ func (ex *executor) superviseExec(ctx context.Context, x *execution, proc *shim.
 	if ctx.Err() != nil {
 		return
 	}
-	code := lostCode
+	code := shims.LostCode
 	if exit, lost := shim.ReadExit(run); lost == nil {
 		code = exit.Code
 	}
 	ex.finishExec(x, code)
 	if !x.internal {
-		ex.events.publish(x.inst, events.ActionExecDie, "execID", x.id, "exitCode", strconv.Itoa(code))
+		ex.Events.Container(x.inst, events.ActionExecDie, "execID", x.id, "exitCode", strconv.Itoa(code))
 	}
 	// The shim ends when its clients have read all output.
-	_ = ex.runner.background(ctx, func(ctx context.Context) { // fails only at shutdown
+	_ = ex.Background(ctx, func(ctx context.Context) { // fails only at shutdown
 		for err == nil {
 			_, _, err = conn.Read()
 		}
@@ -165,31 +183,22 @@ func (ex *executor) superviseExec(ctx context.Context, x *execution, proc *shim.
 	})
 }
 
-func (ex *executor) finishExec(x *execution, code int) {
+func (ex *Executor) finishExec(x *execution, code int) {
 	ex.expireExecs(x.inst, x.id)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.running, x.pid, x.code, x.control = false, 0, &code, nil
 }
 
-// endExecs removes the executions of a container that has ended. Their shims end by
+// EndAll removes the executions of a container that has ended. Their shims end by
 // themselves.
-func (ex *executor) endExecs(c *instance) {
-	c.mu.Lock()
-	ids := slices.Collect(maps.Keys(c.execs))
-	c.mu.Unlock()
-	ex.expireExecs(c, ids...)
+func (ex *Executor) EndAll(c Container) {
+	ex.expireExecs(c, c.ExecIDs()...)
 }
 
-// expireExecs removes executions from their container now, and from the engine later.
-func (ex *executor) expireExecs(c *instance, ids ...string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, id := range ids {
-		if !c.execs[id] {
-			continue
-		}
-		delete(c.execs, id)
+// expireExecs removes executions from their container now, and from the executor later.
+func (ex *Executor) expireExecs(c Container, ids ...string) {
+	for _, id := range c.RemoveExecs(ids) {
 		time.AfterFunc(execRetention, func() {
 			ex.mu.Lock()
 			defer ex.mu.Unlock()
