@@ -12,6 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/prometheus/procfs"
+
 	"skep/exec/syspaths"
 )
 
@@ -28,20 +30,19 @@ type Shims struct{ from, to string }
 // which a limit of the service would count the shims. Where this process is in the root,
 // shims may stay there.
 func shimCgroups(parent string) (list []Shims, err error) {
-	own, err := os.ReadFile("/proc/self/cgroup")
+	own, err := ownCgroups()
 	if err != nil {
 		return nil, fmt.Errorf("find own cgroup: %w", err)
 	}
-	for line := range strings.Lines(string(own)) {
-		f := strings.SplitN(strings.TrimSpace(line), ":", 3) // number, controllers, path
-		if len(f) < 3 || f[2] == "/" {
+	for _, group := range own {
+		if group.Path == "/" {
 			continue
 		}
-		mount := hierarchy(f[1])
+		mount := hierarchy(strings.Join(group.Controllers, ","))
 		if mount == "" {
 			continue
 		}
-		x := Shims{from: filepath.Join(mount, f[2]), to: filepath.Join(mount, parent+shimsSuffix)}
+		x := Shims{from: filepath.Join(mount, group.Path), to: filepath.Join(mount, parent+shimsSuffix)}
 		if err := os.MkdirAll(x.to, 0o755); err != nil {
 			return nil, fmt.Errorf("make the shims' cgroup: %w", err)
 		}
@@ -120,3 +121,12 @@ func MoveToShims(parent string, pid int) error {
 
 // Add moves a process to the shims' cgroup.
 func (x Shims) Add(pid int) error { return x.add(strconv.Itoa(pid)) }
+
+// ownCgroups returns the cgroups of this process, one for each hierarchy.
+func ownCgroups() ([]procfs.Cgroup, error) {
+	self, err := procfs.Self()
+	if err != nil {
+		return nil, err
+	}
+	return self.Cgroups()
+}

@@ -1,7 +1,6 @@
 package nodecgroup
 
 import (
-	"bytes"
 	"context"
 	"os"
 	"path/filepath"
@@ -72,17 +71,16 @@ func keepWarm(ctx context.Context, stop <-chan struct{}) {
 // ownCgroup opens cgroup.procs of the cgroup that this process is in, in the unified
 // hierarchy. It returns nil if there is none.
 func ownCgroup() *os.File {
-	list, err := os.ReadFile("/proc/self/cgroup")
+	list, err := ownCgroups()
 	if err != nil {
 		return nil
 	}
-	for line := range bytes.Lines(list) {
-		own, unified := bytes.CutPrefix(bytes.TrimSpace(line), []byte("0::"))
-		if !unified {
+	for _, group := range list {
+		if group.HierarchyID != 0 {
 			continue
 		}
 		for _, mount := range []string{syspaths.CgroupRoot, syspaths.CgroupRoot + "/unified"} {
-			f, err := os.OpenFile(filepath.Join(mount, string(own), "cgroup.procs"), os.O_WRONLY, 0)
+			f, err := os.OpenFile(filepath.Join(mount, group.Path, "cgroup.procs"), os.O_WRONLY, 0)
 			if err == nil {
 				return f
 			}

@@ -139,7 +139,7 @@ func (t *Table) Signal(id string, pid int, s syscall.Signal) error {
 }
 
 // Describe returns the names of processes, their states, and the kernel functions in which
-// they wait.
+// they wait. It reads the file status itself: procfs has a state only as a letter, without its words.
 func Describe(pids []int) string {
 	var list []string
 	for _, pid := range pids[:min(len(pids), 5)] {

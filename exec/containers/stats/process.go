@@ -8,63 +8,49 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/prometheus/procfs"
 )
 
 // proc is a process as /proc describes it.
 type proc struct {
-	pid, uid   int
-	comm, args string
-	stat       []string // the fields from the state on
+	stat procfs.ProcStat
+	uid  int
+	args string
 }
 
+// readProc reports false if the process has ended.
 func readProc(pid int) (p proc, ok bool) {
-	dir := "/proc/" + strconv.Itoa(pid)
-	b, err := os.ReadFile(dir + "/stat")
+	dir, err := procfs.NewProc(pid)
 	if err != nil {
 		return p, false
 	}
-	// The name may contain any character, also parentheses.
-	open, end := strings.IndexByte(string(b), '('), strings.LastIndexByte(string(b), ')')
-	if open < 0 || end < open {
+	if p.stat, err = dir.Stat(); err != nil {
 		return p, false
 	}
-	p = proc{pid: pid, comm: string(b[open+1 : end]), stat: strings.Fields(string(b[end+1:]))}
-	if len(p.stat) < 22 {
-		return p, false
-	}
-	if st, gone := os.Stat(dir); gone == nil {
+	if st, gone := os.Stat("/proc/" + strconv.Itoa(pid)); gone == nil {
 		if sys, ok := st.Sys().(*syscall.Stat_t); ok {
 			p.uid = int(sys.Uid)
 		}
 	}
-	cmd, err := os.ReadFile(dir + "/cmdline")
-	p.args = strings.TrimSpace(strings.ReplaceAll(string(cmd), "\x00", " "))
+	cmd, err := dir.CmdLine()
+	p.args = strings.TrimSpace(strings.Join(cmd, " "))
 	if err != nil || p.args == "" {
-		p.args = "[" + p.comm + "]"
+		p.args = "[" + p.stat.Comm + "]"
 	}
 	return p, true
 }
 
-// field returns a number of /proc/PID/stat. Field 0 is the state.
-func (p *proc) field(i int) uint64 {
-	n, err := strconv.ParseUint(p.stat[i], 10, 64)
-	if err != nil {
-		return 0
-	}
-	return n
-}
-
 func (p *proc) column(col string, boot time.Time, memory uint64) string {
-	const state, ppid, tty, utime, stime, start, vsize, rss = 0, 1, 4, 11, 12, 19, 20, 21
-	cpu := time.Duration(p.field(utime)+p.field(stime)) * time.Second / clockTicks
-	began := boot.Add(time.Duration(p.field(start)) * time.Second / clockTicks)
+	cpu := time.Duration(p.stat.UTime+p.stat.STime) * time.Second / clockTicks
+	began := boot.Add(time.Duration(p.stat.Starttime) * time.Second / clockTicks)
 	age := max(time.Since(began), time.Millisecond)
-	resident := p.field(rss) * uint64(os.Getpagesize())
+	resident := uint64(p.stat.ResidentMemory())
 	switch col {
 	case "pid":
-		return strconv.Itoa(p.pid)
+		return strconv.Itoa(p.stat.PID)
 	case "ppid":
-		return p.stat[ppid]
+		return strconv.Itoa(p.stat.PPID)
 	case "uid", "user":
 		return userName(p.uid)
 	case "c":
@@ -74,11 +60,11 @@ func (p *proc) column(col string, boot time.Time, memory uint64) string {
 	case "%mem", "pmem":
 		return fmt.Sprintf("%.1f", 100*float64(resident)/float64(max(memory, 1)))
 	case "vsz":
-		return strconv.FormatUint(p.field(vsize)>>10, 10)
+		return strconv.FormatUint(uint64(p.stat.VSize)>>10, 10)
 	case "rss":
 		return strconv.FormatUint(resident>>10, 10)
 	case "stat":
-		return p.stat[state]
+		return p.stat.State
 	case "stime", "start":
 		return began.Format("15:04")
 	case "etime":
@@ -88,9 +74,9 @@ func (p *proc) column(col string, boot time.Time, memory uint64) string {
 	case "time":
 		return clock(cpu)
 	case "tty":
-		return ttyName(p.field(tty))
+		return ttyName(uint64(p.stat.TTY))
 	case "comm":
-		return p.comm
+		return p.stat.Comm
 	default:
 		return p.args
 	}

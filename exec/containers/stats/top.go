@@ -15,11 +15,11 @@ import (
 // awaitProgram waits until a process has executed its program. A start returns just before
 // that, while the process is still the runtime's init.
 func awaitProgram(ctx context.Context, pid int) {
-	const flags, forkedWithoutExec = 6, 0x40
+	const forkedWithoutExec = 0x40
 	for range 200 {
 		p, ok := readProc(pid)
-		executed := p.args != "["+p.comm+"]" // it has no arguments during the call
-		if !ok || executed && p.field(flags)&forkedWithoutExec == 0 || pace.Pause(ctx, 5*time.Millisecond) != nil {
+		executed := p.args != "["+p.stat.Comm+"]" // it has no arguments during the call
+		if !ok || executed && p.stat.Flags&forkedWithoutExec == 0 || pace.Pause(ctx, 5*time.Millisecond) != nil {
 			return
 		}
 	}

@@ -63,7 +63,9 @@ func (r *usageReader) usage(t Target) (Usage, error) {
 	r.err = nil
 	r.readCgroup(t.Cgroup, &u)
 	if !mode.IsHost() && !mode.IsContainer() {
-		u.Network = sumOfDevices(interfaces(string(r.read("/proc/" + strconv.Itoa(pid) + "/net/dev"))))
+		devices, err := interfaces(pid)
+		u.Network = sumOfDevices(devices)
+		r.err = cmp.Or(r.err, err)
 	}
 	u.Measured = r.err == nil
 	if r.err != nil && errors.Is(unix.Access("/proc/"+strconv.Itoa(pid)+"/net/dev", unix.F_OK), fs.ErrNotExist) {
