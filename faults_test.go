@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/nodetest/scripttest"
 )
 
 // The scripts fail for this when they run, too. Here it needs no nodes.
@@ -21,7 +21,7 @@ func TestScripts_ShowThatStatusIsTrueAtEachFault(t *testing.T) {
 	for _, script := range slices.Concat(scripts, reboots, single, booted) {
 		text, err := os.ReadFile(script)
 		if err == nil {
-			err = nodetest.CheckFaults(string(text))
+			err = scripttest.CheckFaults(string(text))
 		}
 		if err != nil {
 			t.Errorf("%s: %v", script, err)

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/nodetest/scripttest"
 )
 
 // TestSwarmReboot runs nodes as if systemd had started them and were rebooting the machine
@@ -18,5 +18,5 @@ func TestSwarmReboot(t *testing.T) {
 	}
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	t.Setenv("NOTIFY_SOCKET", filepath.Join(dir, "notify"))
-	nodetest.SwarmScripts(t, "testdata/reboot", binary, docker)
+	scripttest.SwarmScripts(t, "testdata/reboot", binary, docker)
 }

@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"skep/appliance/nodetest"
+	"skep/appliance/nodetest/scripttest"
 	"skep/store/needs"
 )
 
 // TestScripts drives one real node per script by the real docker command line.
 func TestScripts(t *testing.T) {
 	t.Parallel()
-	nodetest.Scripts(t, "testdata", nodeBinary(t), dockerCLI(t))
+	scripttest.Scripts(t, "testdata", nodeBinary(t), dockerCLI(t))
 }
 
 // nodeBinary is the path of the binary under test, for those who can run a node.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"skep/appliance/nodetest"
+	"skep/appliance/nodetest/scripttest"
 )
 
 var swarmKills = flag.Int("swarm-kills", 200, "how often TestSwarmCrash_LosesNoAcknowledgedWrite kills a manager")
@@ -21,7 +22,7 @@ var swarmKills = flag.Int("swarm-kills", 200, "how often TestSwarmCrash_LosesNoA
 // docker command line.
 func TestSwarmScripts(t *testing.T) {
 	t.Parallel()
-	nodetest.SwarmScripts(t, "testdata/swarm", nodeBinary(t), dockerCLI(t))
+	scripttest.SwarmScripts(t, "testdata/swarm", nodeBinary(t), dockerCLI(t))
 }
 
 // TestSwarmCrash_LosesNoAcknowledgedWrite kills managers of three, one or two

@@ -20,7 +20,7 @@ type CLI struct {
 // registry logins, of its own.
 func (n *Node) CLI(tb testing.TB, path string) *CLI {
 	tb.Helper()
-	return &CLI{tb: tb, path: path, env: append(os.Environ(), "DOCKER_HOST="+n.Host(), "DOCKER_CONFIG="+tb.TempDir(), "TERM=xterm", n.raceSetting())}
+	return &CLI{tb: tb, path: path, env: append(os.Environ(), "DOCKER_HOST="+n.Host(), "DOCKER_CONFIG="+tb.TempDir(), "TERM=xterm", n.RaceSetting())}
 }
 
 // Command is a docker command that was not started.

@@ -50,8 +50,8 @@ func (n *Node) Unfill(tb testing.TB) {
 	}
 }
 
-// slowDisk makes each sync of the node's process take a quarter of a second, until undo is called.
-func (n *Node) slowDisk(tb testing.TB) (undo func()) {
+// SlowDisk makes each sync of the node's process take a quarter of a second, until undo is called.
+func (n *Node) SlowDisk(tb testing.TB) (undo func()) {
 	tb.Helper()
 	const calls = "fsync,fdatasync"
 	cmd := exec.Command(needs.Program(tb, "strace"), "-f", "-qq", "-o", os.DevNull, "-p", strconv.Itoa(n.PID()),

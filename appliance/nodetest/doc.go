@@ -1,5 +1,6 @@
 // Package nodetest runs real nodes for tests: the real binary, in a network
-// namespace of its own, driven by the real docker command line.
+// namespace of its own, driven by the real docker command line. Package scripttest
+// runs scripts against such nodes.
 //
 // A [Swarm] has several nodes. Each node runs on a machine, which is a set of namespaces of
 // every kind. A test can switch the power of a machine off and on. All machines are

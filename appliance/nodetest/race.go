@@ -6,10 +6,10 @@ import (
 	"testing"
 )
 
-// raceSetting makes each process of a node that was built with the race detector write its
+// RaceSetting makes each process of a node that was built with the race detector write its
 // reports to a file of its own, at once. They are there also if the process is killed later,
 // or if nobody reads its output.
-func (n *Node) raceSetting() string {
+func (n *Node) RaceSetting() string {
 	return "GORACE=atexit_sleep_ms=0 log_path=" + n.Path("race")
 }
 

@@ -1,73 +1,9 @@
 package nodetest
 
 import (
-	"os/exec"
-	"regexp"
-	"strings"
 	"testing"
 	"time"
-
-	"github.com/rogpeppe/go-internal/testscript"
-
-	"skep/store/needs"
 )
-
-// cmdReleased makes machines whose nodes are of a released commit.
-func cmdReleased(ts *testscript.TestScript, _ bool, args []string) {
-	if len(args) < 2 {
-		ts.Fatalf("usage: released COMMIT NAME...")
-	}
-	binary := releasedBinary(ts, args[0])
-	for _, name := range args[1:] {
-		n := onStage(ts).swarm.Add(failing(ts), name, "")
-		n.binary = binary
-		n.Start(failing(ts))
-	}
-}
-
-func releasedBinary(ts *testscript.TestScript, commit string) string {
-	if exec.Command("git", "cat-file", "-e", commit).Run() != nil {
-		needs.Missing(failing(ts), "the checkout lacks the released commit %s: git fetch --unshallow", commit)
-	}
-	out, err := exec.Command("../packaging/scripts/released", commit).Output()
-	if err != nil {
-		ts.Fatalf("build %s: %v", commit, err)
-	}
-	return strings.TrimSpace(string(out))
-}
-
-// cmdDowngrade stops a node and starts it again, of the program of a released commit.
-func cmdDowngrade(ts *testscript.TestScript, _ bool, args []string) {
-	if len(args) != 2 {
-		ts.Fatalf("usage: downgrade COMMIT NAME")
-	}
-	binary, n := releasedBinary(ts, args[0]), onStage(ts).swarm.Node(failing(ts), args[1])
-	n.Stop(failing(ts))
-	n.binary = binary
-	n.Start(failing(ts))
-}
-
-// cmdRefuses stops a node and runs the program of a released commit on its data. That must end by
-// itself with a reason.
-func cmdRefuses(ts *testscript.TestScript, _ bool, args []string) {
-	if len(args) != 3 {
-		ts.Fatalf("usage: refuses COMMIT NAME REGEXP")
-	}
-	binary, n := releasedBinary(ts, args[0]), onStage(ts).swarm.Node(failing(ts), args[1])
-	reason, err := regexp.Compile(args[2])
-	ts.Check(err)
-	n.Stop(failing(ts))
-	n.launch(failing(ts), binary, "boot", "--config", n.Path("swarm.yaml"))
-	select {
-	case err = <-n.ended:
-		n.cmd = nil
-	case <-time.After(Timeout):
-		ts.Fatalf("%s runs on %s:\n%s", args[0], n.Name, n.Log())
-	}
-	if err == nil || !reason.MatchString(n.Log()) {
-		ts.Fatalf("%s ended with %v:\n%s", args[0], err, n.Log())
-	}
-}
 
 // Upgrade stops the node and starts it again, of the program under test. Its
 // containers go on.
@@ -76,4 +12,21 @@ func (n *Node) Upgrade(tb testing.TB) {
 	n.Stop(tb)
 	n.binary = n.swarm.binary
 	n.Start(tb)
+}
+
+// SetBinary sets the program that the node runs from its next start.
+func (n *Node) SetBinary(path string) { n.binary = path }
+
+// RunUntilExit runs a program as the stopped node, and returns the error with which it exits.
+// The test fails if the program does not exit by itself.
+func (n *Node) RunUntilExit(tb testing.TB, binary string) (err error) {
+	tb.Helper()
+	n.launch(tb, binary, "boot", "--config", n.Path("swarm.yaml"))
+	select {
+	case err = <-n.ended:
+		n.cmd = nil
+	case <-time.After(Timeout):
+		tb.Fatalf("%s runs on %s:\n%s", binary, n.Name, n.Log())
+	}
+	return err
 }

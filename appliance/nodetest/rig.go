@@ -174,7 +174,7 @@ func (n *Node) launch(tb testing.TB, program string, args ...string) {
 	tb.Helper()
 	cmd := n.Command(program, args...)
 	cmd.Stdout, cmd.Stderr = n.log, n.log
-	cmd.Env = append(os.Environ(), "GOTRACEBACK=all", n.raceSetting())
+	cmd.Env = append(os.Environ(), "GOTRACEBACK=all", n.RaceSetting())
 	if err := n.Do(cmd.Start); err != nil {
 		tb.Fatal(err)
 	}
@@ -361,7 +361,7 @@ func (n *Node) destroy(tb testing.TB) {
 	}
 	if n.ns > 0 && isDir(n.Path("data")) {
 		reset := n.Command(n.binary, "reset", "--force", "--config", n.Path("swarm.yaml"))
-		reset.Env = append(os.Environ(), n.raceSetting())
+		reset.Env = append(os.Environ(), n.RaceSetting())
 		var out []byte
 		if err := n.Do(func() (err error) {
 			out, err = reset.CombinedOutput()
@@ -494,3 +494,12 @@ func (n *Node) Settle(tb testing.TB, cause string) (reason string) {
 	tb.Fatalf("node %s is neither ready nor says why, but %q\n%s", n.Name, last, n.Log())
 	return ""
 }
+
+// Timeout is how long a test waits for a condition.
+const Timeout = 60 * time.Second
+
+// FileText returns the text of the node file, with its placeholders.
+func (n *Node) FileText() string { return n.file }
+
+// DoInNetwork is [Node.Do] in the node's network namespace alone.
+func (n *Node) DoInNetwork(f func() error) error { return inside(n.ns, f) }

@@ -18,9 +18,9 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/static"
 )
 
-// signedBusybox writes an archive with an image and its signature, as cosign save
+// SignedBusybox writes an archive with an image and its signature, as cosign save
 // lays them out, and the public key.
-func signedBusybox(tb testing.TB, archive, key string) {
+func SignedBusybox(tb testing.TB, archive, key string) {
 	tb.Helper()
 	check := func(errs ...error) {
 		if err := errors.Join(errs...); err != nil {

@@ -6,13 +6,12 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
 
-// tap records the frames at a port of the switch.
-type tap struct {
+// Tap records the frames at a port of the switch.
+type Tap struct {
 	fd     int
 	frames [][]byte // what was taken from the socket
 }
@@ -21,10 +20,10 @@ type tap struct {
 // read.
 const tapRoom = 64 << 20
 
-// openTap starts to record frames. The caller closes the tap.
-func (s *netSwitch) openTap(port string) (*tap, error) {
-	t := &tap{fd: -1}
-	err := inside(s.ns, func() error {
+// OpenTap starts to record the frames of a machine. The caller closes the tap.
+func (s *Swarm) OpenTap(port string) (*Tap, error) {
+	t := &Tap{fd: -1}
+	err := inside(s.net.ns, func() error {
 		l, err := netlink.LinkByName(port)
 		if err != nil {
 			return err
@@ -39,20 +38,21 @@ func (s *netSwitch) openTap(port string) (*tap, error) {
 		)
 	})
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("tap %s: %w", port, err), t.close())
+		return nil, errors.Join(fmt.Errorf("tap %s: %w", port, err), t.Close())
 	}
 	return t, nil
 }
 
-func (t *tap) close() error {
+// Close ends the recording.
+func (t *Tap) Close() error {
 	if t.fd < 0 {
 		return nil
 	}
 	return unix.Close(t.fd)
 }
 
-// read reads the frames since the last call. It fails if the buffer was too small for them.
-func (t *tap) read() error {
+// Read reads the frames since the last call. It fails if the buffer was too small for them.
+func (t *Tap) Read() error {
 	b := make([]byte, 1<<17)
 	for {
 		n, _, err := unix.Recvfrom(t.fd, b, unix.MSG_DONTWAIT)
@@ -71,8 +71,8 @@ func (t *tap) read() error {
 	return err
 }
 
-// count returns how many of the frames are encrypted, and how many contain a text.
-func (t *tap) count(text string) (encrypted, legible int) {
+// Count returns how many frames were read, how many of them are encrypted, and how many contain a text.
+func (t *Tap) Count(text string) (frames, encrypted, legible int) {
 	const protocol = 14 + 9 // in the header of IPv4
 	for _, f := range t.frames {
 		if len(f) > protocol && binary.BigEndian.Uint16(f[12:]) == unix.ETH_P_IP && f[protocol] == unix.IPPROTO_ESP {
@@ -82,28 +82,5 @@ func (t *tap) count(text string) (encrypted, legible int) {
 			legible++
 		}
 	}
-	return encrypted, legible
-}
-
-func cmdTap(ts *testscript.TestScript, _ bool, args []string) {
-	s := onStage(ts)
-	for _, name := range args {
-		t, err := s.swarm.net.openTap(name)
-		ts.Check(err)
-		ts.Defer(func() { _ = t.close() })
-		s.taps[name] = t
-	}
-}
-
-func cmdTapped(ts *testscript.TestScript, neg bool, args []string) {
-	if len(args) != 2 || onStage(ts).taps[args[0]] == nil {
-		ts.Fatalf("usage: tapped NAME TEXT, after tap NAME")
-	}
-	t := onStage(ts).taps[args[0]]
-	ts.Check(t.read())
-	encrypted, legible := t.count(args[1])
-	fmt.Fprintf(ts.Stdout(), "%d frames, %d encrypted, %d with %s\n", len(t.frames), encrypted, legible, args[1])
-	if neg == (legible > 0) || neg && encrypted == 0 {
-		ts.Fatalf("of %d frames %d were encrypted, and %d had %s", len(t.frames), encrypted, legible, args[1])
-	}
+	return len(t.frames), encrypted, legible
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"skep/appliance/nodetest"
+	"skep/appliance/nodetest/scripttest"
 	"skep/net/kernel"
 	"skep/net/link/vmtest"
 	"skep/store/needs"
@@ -23,10 +24,10 @@ func TestMachine_RunsScripts(t *testing.T) {
 		for _, l := range append(kernel.Prepare(t.Context()), kernel.PrepareSwarm(t.Context())...) { // for the switch
 			t.Error(l)
 		}
-		nodetest.SwarmScripts(t, "/scripts/"+stage, "/bin/skep", "/bin/docker")
+		scripttest.SwarmScripts(t, "/scripts/"+stage, "/bin/skep", "/bin/docker")
 		return
 	default:
-		nodetest.Scripts(t, "/scripts/"+stage, "/bin/skep", "/bin/docker")
+		scripttest.Scripts(t, "/scripts/"+stage, "/bin/skep", "/bin/docker")
 		return
 	}
 	k := vmtest.FindKernel(t)

@@ -1,4 +1,4 @@
-package nodetest
+package scripttest
 
 import (
 	"bytes"
@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"skep/appliance/nodetest"
 )
 
 // cmdUnlock gives the node the unlock key that is in a file.
@@ -15,7 +17,7 @@ func cmdUnlock(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: unlock FILE")
 	}
 	var out, errs bytes.Buffer
-	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), nodetest.Timeout)
 	defer cancel()
 	cmd := program(ctx, ts, []string{"docker", "swarm", "unlock"})
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(ts.ReadFile(args[0])), &out, &errs
@@ -31,7 +33,7 @@ func cmdResealed(ts *testscript.TestScript, _ bool, args []string) {
 	}
 	times, err := strconv.Atoi(args[0])
 	ts.Check(err)
-	if !Eventually(func() bool { return strings.Count(node(ts).Log(), "sealed all files anew") >= times }) {
+	if !nodetest.Eventually(func() bool { return strings.Count(node(ts).Log(), "sealed all files anew") >= times }) {
 		ts.Fatalf("the node did not change its key %d times", times)
 	}
 }

@@ -1,4 +1,4 @@
-package nodetest
+package scripttest
 
 import (
 	"bytes"
@@ -17,11 +17,9 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"skep/appliance/nodetest"
 	"skep/net/ipsec"
 )
-
-// Timeout is how long a test waits for a condition.
-const Timeout = 60 * time.Second
 
 // Scripts runs the scripts of a directory, each with one real node, which it drives by the
 // docker command line at the given path. If a script has a file swarm.yaml, that is the node
@@ -32,23 +30,23 @@ func Scripts(t *testing.T, dir, binary, docker string) {
 	runScripts(t, dir, binary, docker, func(e *testscript.Env, s *stage) error {
 		text, err := os.ReadFile(filepath.Join(e.WorkDir, "swarm.yaml"))
 		if os.IsNotExist(err) {
-			text, err = []byte(File), nil
+			text, err = []byte(nodetest.File), nil
 		}
 		if err != nil {
 			return err
 		}
-		s.node = New(s.tb, binary, "n1", string(text))
+		s.node = nodetest.New(s.tb, binary, "n1", string(text))
 		e.Setenv("NODE", s.node.Dir)
 		return nil
 	})
 }
 
-// SwarmScripts is [Scripts] for scripts with a [Swarm] each. Their further commands are in
+// SwarmScripts is [Scripts] for scripts with a [nodetest.Swarm] each. Their further commands are in
 // [swarmCommands] and [harmCommands].
 func SwarmScripts(t *testing.T, dir, binary, docker string) {
 	t.Helper()
 	runScripts(t, dir, binary, docker, func(_ *testscript.Env, s *stage) error {
-		s.swarm = NewSwarm(s.tb, binary, docker)
+		s.swarm = nodetest.NewSwarm(s.tb, binary, docker)
 		return nil
 	})
 }
@@ -64,7 +62,7 @@ func runScripts(t *testing.T, dir, binary, docker string, setup func(*testscript
 		Setup: func(e *testscript.Env) error {
 			e.Setenv("DOCKER_CONFIG", filepath.Join(e.WorkDir, ".docker"))
 			e.Setenv("PATH", strings.Join([]string{filepath.Dir(binary), filepath.Dir(docker), os.Getenv("PATH")}, ":"))
-			s := &stage{tb: e.T().(testing.TB), pollers: map[string]*poller{}, taps: map[string]*tap{}, undo: map[*Node]func(){}}
+			s := &stage{tb: e.T().(testing.TB), pollers: map[string]*poller{}, taps: map[string]*nodetest.Tap{}, undo: map[*nodetest.Node]func(){}}
 			e.Values[stageKey{}] = s
 			text, err := os.ReadFile(filepath.Join(dir, filepath.Base(s.tb.Name())+".txtar"))
 			if err == nil {
@@ -89,11 +87,11 @@ func runScripts(t *testing.T, dir, binary, docker string, setup func(*testscript
 // stage is the state of a running script.
 type stage struct {
 	tb      testing.TB
-	swarm   *Swarm // in a script of several nodes
-	node    *Node  // the node that commands use
+	swarm   *nodetest.Swarm // in a script of several nodes
+	node    *nodetest.Node  // the node that commands use
 	pollers map[string]*poller
-	taps    map[string]*tap  // by machine
-	undo    map[*Node]func() // ends the last fault of a node
+	taps    map[string]*nodetest.Tap  // by machine
+	undo    map[*nodetest.Node]func() // ends the last fault of a node
 }
 
 type stageKey struct{}
@@ -102,7 +100,7 @@ func onStage(ts *testscript.TestScript) *stage {
 	return ts.Value(stageKey{}).(*stage)
 }
 
-func node(ts *testscript.TestScript) *Node {
+func node(ts *testscript.TestScript) *nodetest.Node {
 	n := onStage(ts).node
 	if n == nil {
 		ts.Fatalf("on which node? on NAME COMMAND...")
@@ -156,7 +154,7 @@ func commands() map[string]command {
 		},
 		"extend": func(ts *testscript.TestScript, _ bool, args []string) {
 			const listen = "skep.sock\"]\n"
-			node(ts).WriteFile(failing(ts), strings.Replace(node(ts).file, listen, listen+os.Expand(ts.ReadFile(args[0]), ts.Getenv), 1))
+			node(ts).WriteFile(failing(ts), strings.Replace(node(ts).FileText(), listen, listen+os.Expand(ts.ReadFile(args[0]), ts.Getenv), 1))
 		},
 		"skep": func(ts *testscript.TestScript, neg bool, args []string) {
 			run(ts, neg, append([]string{"skep"}, args...))
@@ -172,16 +170,16 @@ func commands() map[string]command {
 		"nameserver": cmdNameserver,
 		"busybox": func(ts *testscript.TestScript, _ bool, _ []string) {
 			archive := ts.MkAbs("busybox.tar")
-			BusyboxArchive(failing(ts), archive)
+			nodetest.BusyboxArchive(failing(ts), archive)
 			run(ts, false, []string{"docker", "load", "-q", "-i", archive})
 		},
 		"busyboxarchive": func(ts *testscript.TestScript, _ bool, args []string) {
 			path := node(ts).Path(args[0])
 			ts.Check(os.MkdirAll(filepath.Dir(path), 0o755))
-			BusyboxArchive(failing(ts), path)
+			nodetest.BusyboxArchive(failing(ts), path)
 		},
 		"signedbusybox": func(ts *testscript.TestScript, _ bool, args []string) {
-			signedBusybox(failing(ts), ts.MkAbs(args[0]), ts.MkAbs(args[1]))
+			nodetest.SignedBusybox(failing(ts), ts.MkAbs(args[0]), ts.MkAbs(args[1]))
 		},
 		"unlock":   cmdUnlock,
 		"resealed": cmdResealed,
@@ -261,14 +259,14 @@ func cmdLogged(ts *testscript.TestScript, neg bool, args []string) {
 	if neg && logged() {
 		ts.Fatalf("the log of %s has %s: %s", node(ts).Name, args[0], want.FindString(node(ts).Log()))
 	}
-	if !neg && !Eventually(logged) {
+	if !neg && !nodetest.Eventually(logged) {
 		ts.Fatalf("the log of %s does not have %s", node(ts).Name, args[0])
 	}
 }
 
 // output runs a command with the script's environment and returns its output.
 func output(ts *testscript.TestScript, args []string) (stdout, stderr string, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), nodetest.Timeout)
 	defer cancel()
 	var out, errs bytes.Buffer
 	cmd := program(ctx, ts, args)
@@ -292,7 +290,7 @@ func program(ctx context.Context, ts *testscript.TestScript, args []string) *exe
 	}
 	cmd := exec.CommandContext(ctx, path, args[1:]...)
 	cmd.Dir = ts.MkAbs(".")
-	cmd.Env = append(os.Environ(), "DOCKER_HOST="+node(ts).Host(), "DOCKER_CONFIG="+ts.Getenv("DOCKER_CONFIG"), "PATH="+ts.Getenv("PATH"), node(ts).raceSetting())
+	cmd.Env = append(os.Environ(), "DOCKER_HOST="+node(ts).Host(), "DOCKER_CONFIG="+ts.Getenv("DOCKER_CONFIG"), "PATH="+ts.Getenv("PATH"), node(ts).RaceSetting())
 	return cmd
 }
 
@@ -349,7 +347,7 @@ func cmdUntil(ts *testscript.TestScript, neg bool, args []string) {
 		args = args[2:]
 	}
 	var out, errs string
-	for end := time.Now().Add(Timeout); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(nodetest.Timeout); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		switch args[0] {
 		case "get":
 			out, err = get(ts, args[1:])
@@ -412,7 +410,7 @@ func cmdRestarts(ts *testscript.TestScript, _ bool, args []string) {
 func cmdClean(ts *testscript.TestScript, _ bool, _ []string) {
 	n := node(ts)
 	var left []string
-	for end := time.Now().Add(Timeout); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(nodetest.Timeout); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		if left = n.Leftovers(); len(left) == 0 {
 			return
 		}

@@ -1,4 +1,4 @@
-package nodetest
+package scripttest
 
 import (
 	"errors"

@@ -1,4 +1,4 @@
-package nodetest
+package scripttest
 
 import (
 	"fmt"
@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"skep/appliance/nodetest"
 )
 
 // swarmCommands are the words for several nodes. Names that begin with m are
@@ -43,7 +45,7 @@ import (
 //	forget NETWORK ADDR    the node's kernel forgets what leads to an address of a network
 //	file NAME PATH         copies a file of a node to the script's directory
 func swarmCommands(words map[string]command) map[string]command {
-	each := func(f func(n *Node, t tb)) command {
+	each := func(f func(n *nodetest.Node, t tb)) command {
 		return func(ts *testscript.TestScript, _ bool, args []string) {
 			for _, name := range args {
 				t := failing(ts)
@@ -63,8 +65,8 @@ func swarmCommands(words map[string]command) map[string]command {
 		"released":  cmdReleased,
 		"downgrade": cmdDowngrade,
 		"refuses":   cmdRefuses,
-		"upgrade":   each(func(n *Node, t tb) { n.Upgrade(t) }),
-		"install":   each(func(n *Node, t tb) { n.Install(t) }),
+		"upgrade":   each(func(n *nodetest.Node, t tb) { n.Upgrade(t) }),
+		"install":   each(func(n *nodetest.Node, t tb) { n.Install(t) }),
 		"client": func(ts *testscript.TestScript, _ bool, args []string) {
 			for _, name := range args {
 				onStage(ts).swarm.Add(failing(ts), name, "")
@@ -72,12 +74,12 @@ func swarmCommands(words map[string]command) map[string]command {
 		},
 		"joiner": func(ts *testscript.TestScript, _ bool, args []string) {
 			t, s := failing(ts), onStage(ts).swarm
-			s.Add(t, args[0], Joiner).WriteToken(t, s.Node(t, args[1]))
+			s.Add(t, args[0], nodetest.Joiner).WriteToken(t, s.Node(t, args[1]))
 		},
-		"boot":     each(func(n *Node, t tb) { n.Start(t) }),
-		"poweroff": each(func(n *Node, t tb) { n.PowerOff(t) }),
-		"freeze":   each(func(n *Node, t tb) { n.Freeze(t) }),
-		"thaw":     each(func(n *Node, t tb) { n.Thaw(t) }),
+		"boot":     each(func(n *nodetest.Node, t tb) { n.Start(t) }),
+		"poweroff": each(func(n *nodetest.Node, t tb) { n.PowerOff(t) }),
+		"freeze":   each(func(n *nodetest.Node, t tb) { n.Freeze(t) }),
+		"thaw":     each(func(n *nodetest.Node, t tb) { n.Thaw(t) }),
 		"readdress": func(ts *testscript.TestScript, _ bool, args []string) {
 			addr, err := netip.ParseAddr(args[1])
 			ts.Check(err)
@@ -175,7 +177,7 @@ func cmdLeader(ts *testscript.TestScript, _ bool, args []string) {
 	}
 	defer on(ts, args[1])()
 	line := regexp.MustCompile(`(?m)^(\S+) (Leader|Reachable)$`)
-	ok := Eventually(func() bool {
+	ok := nodetest.Eventually(func() bool {
 		out, _, err := output(ts, []string{"docker", "node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}"})
 		if err != nil {
 			return false

@@ -1,10 +1,10 @@
-package nodetest_test
+package scripttest_test
 
 import (
 	"strings"
 	"testing"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/nodetest/scripttest"
 )
 
 func TestCheckFaults_WantsBothHalves(t *testing.T) {
@@ -29,7 +29,7 @@ func TestCheckFaults_WantsBothHalves(t *testing.T) {
 		"freeze w1; named m1 w1; thaw w1; freeze w2; named m1 w; well": "line 4",
 		"freeze w1; unnamed; thaw w1; well":                            "want a reason",
 	} {
-		err := nodetest.CheckFaults(strings.ReplaceAll(script, "; ", "\n"))
+		err := scripttest.CheckFaults(strings.ReplaceAll(script, "; ", "\n"))
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", script, err, want)
 		}

@@ -1,4 +1,4 @@
-package nodetest
+package scripttest
 
 import (
 	"io"
@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"skep/appliance/nodetest"
 )
 
 // harmCommands are the words for faults of a machine's disk, clock and ports.
@@ -20,40 +22,40 @@ import (
 //	occupy NAME udp|tcp PORT   another program has that port
 //	vacate NAME             it has ended
 func harmCommands() map[string]command {
-	at := func(f func(ts *testscript.TestScript, n *Node, args []string)) command {
+	at := func(f func(ts *testscript.TestScript, n *nodetest.Node, args []string)) command {
 		return func(ts *testscript.TestScript, _ bool, args []string) {
 			f(ts, onStage(ts).swarm.Node(failing(ts), args[0]), args[1:])
 		}
 	}
-	undo := at(func(ts *testscript.TestScript, n *Node, _ []string) { onStage(ts).undo[n]() })
+	undo := at(func(ts *testscript.TestScript, n *nodetest.Node, _ []string) { onStage(ts).undo[n]() })
 	return map[string]command{
 		"smalldisks": func(ts *testscript.TestScript, _ bool, _ []string) { onStage(ts).swarm.SmallDisks = true },
 		"dhcp":       func(ts *testscript.TestScript, _ bool, _ []string) { onStage(ts).swarm.DHCP = true },
-		"fill":       at(func(ts *testscript.TestScript, n *Node, _ []string) { n.Fill(failing(ts)) }),
-		"unfill":     at(func(ts *testscript.TestScript, n *Node, _ []string) { n.Unfill(failing(ts)) }),
-		"slow":       at(func(ts *testscript.TestScript, n *Node, _ []string) { until(ts, n, n.slowDisk(failing(ts))) }),
+		"fill":       at(func(ts *testscript.TestScript, n *nodetest.Node, _ []string) { n.Fill(failing(ts)) }),
+		"unfill":     at(func(ts *testscript.TestScript, n *nodetest.Node, _ []string) { n.Unfill(failing(ts)) }),
+		"slow":       at(func(ts *testscript.TestScript, n *nodetest.Node, _ []string) { until(ts, n, n.SlowDisk(failing(ts))) }),
 		"fast":       undo,
-		"jump": at(func(ts *testscript.TestScript, n *Node, args []string) {
+		"jump": at(func(ts *testscript.TestScript, n *nodetest.Node, args []string) {
 			by, err := time.ParseDuration(args[0])
 			ts.Check(err)
 			n.SetClock(failing(ts), by)
 		}),
-		"setclock": at(func(ts *testscript.TestScript, n *Node, _ []string) { n.SetClock(failing(ts), 0) }),
+		"setclock": at(func(ts *testscript.TestScript, n *nodetest.Node, _ []string) { n.SetClock(failing(ts), 0) }),
 		"occupy":   at(cmdOccupy),
 		"vacate":   undo,
 	}
 }
 
 // until notes how a fault of a node ends: by its word, or with the script.
-func until(ts *testscript.TestScript, n *Node, undo func()) {
+func until(ts *testscript.TestScript, n *nodetest.Node, undo func()) {
 	once := sync.OnceFunc(undo)
 	ts.Defer(once)
 	onStage(ts).undo[n] = once
 }
 
-func cmdOccupy(ts *testscript.TestScript, n *Node, args []string) {
+func cmdOccupy(ts *testscript.TestScript, n *nodetest.Node, args []string) {
 	var socket io.Closer
-	ts.Check(inside(n.ns, func() (err error) {
+	ts.Check(n.DoInNetwork(func() (err error) {
 		if args[0] == "udp" {
 			socket, err = net.ListenPacket("udp4", ":"+args[1])
 		} else {
