@@ -22,6 +22,3 @@ func (e *Engine) setAside(ctx context.Context, d *record.Damaged) {
 	}
 	wg.Wait()
 }
-
-// Reseal seals every container's files with the active key.
-func (e *Engine) Reseal(context.Context) error { return e.store.Reseal() }

@@ -197,3 +197,6 @@ func (e *Engine) ImageUsers(imageID string) (users []images.User) {
 	}
 	return users
 }
+
+// Reseal seals every container's files with the active key.
+func (e *Engine) Reseal(context.Context) error { return e.store.Reseal() }
