@@ -25,10 +25,10 @@ func (r *round) dirty(t *object.Task) bool {
 	if t.SpecVersion == r.svc.SpecVersion {
 		return false
 	}
-	like, ok := r.same[t.SpecVersion.Index]
+	like, ok := r.revisions[t.SpecVersion.Index]
 	if !ok {
 		like = r.compare(t)
-		r.same[t.SpecVersion.Index] = like
+		r.revisions[t.SpecVersion.Index] = like
 	}
 	switch like {
 	case equal:

@@ -45,16 +45,17 @@ func parallelMoves(svc *object.Service) int {
 	return int(min(cmp.Or(updater.Config(svc).Parallelism, unlimited), unlimited))
 }
 
-// count sets r.room, the number of further slots that may move now.
-func (r *round) count(slots []*slot) {
-	if r.room = parallelMoves(r.svc); r.room == unlimited {
+// countMoves sets r.movesLeft, the number of further slots that may move now.
+func (r *round) countMoves(slots []*slot) {
+	r.movesLeft = parallelMoves(r.svc)
+	if r.movesLeft == unlimited {
 		return
 	}
-	r.room -= r.rest.moving
+	r.movesLeft -= r.idle.total.moving
 	for _, s := range slots {
 		if !s.leaving && r.moves(s) {
 			s.counts.moving = 1
-			r.room--
+			r.movesLeft--
 		}
 	}
 }
@@ -111,12 +112,12 @@ func (r *round) evict(s *slot, a *attempt) eviction {
 	}
 	next := s.after(a)
 	if next == nil {
-		if r.room <= 0 {
+		if r.movesLeft <= 0 {
 			s.stays = true
 			return stays
 		}
-		s.restless = true
-		r.room--
+		s.revisit = true
+		r.movesLeft--
 		return then
 	}
 	until := next.CreatedAt.Add(evacuation)

@@ -47,8 +47,8 @@ func (r *round) finish(s *slot) {
 // MaxConcurrent are active. A slot that its restart policy has given up is not active. No
 // slot begins while a task of an earlier run is stopping.
 func (r *round) replicatedJob() {
-	r.count(r.slots)
-	all := r.rest.counts
+	r.countMoves(r.slots)
+	all := r.idle.total
 	for _, s := range r.slots {
 		if !s.leaving && !s.done {
 			r.supervise(s)
@@ -68,7 +68,7 @@ func (r *round) replicatedJob() {
 	if all.earlier > 0 {
 		concurrent = 0
 	}
-	r.begin(min(concurrent-all.active, r.vacancies(r.slots)), total)
+	r.fillSlots(min(concurrent-all.active, r.vacancies(r.slots)), total)
 }
 
 // jobSize returns the number of slots of a replicated job, and how many may be active.

@@ -32,8 +32,8 @@
 //
 // # Cost
 //
-// A round looks at the slots that changed and at a sum of the others ([rest]). It decides
-// the same as one on all slots, which is made only for a change of the service itself.
+// A decision ([round]) usually reads only the slots that changed, and a summary of the others
+// ([idleSlots]). It reads all slots when the service itself changes or is scaled down.
 package orchestrator
 
 import (
@@ -51,44 +51,58 @@ func Run(ctx context.Context, s store.Proposer) error {
 
 // New returns the orchestrator's plan for one term of leadership.
 func New() loop.Plan {
-	o := &orchestrator{agenda: loop.Agenda{}, rests: map[string]*rest{}}
+	o := &orchestrator{agenda: loop.Agenda{}, idle: map[string]*idleSlots{}}
 	return loop.Each(o.follow, o.plan)
 }
 
 type orchestrator struct {
 	seen   *store.Snapshot
 	agenda loop.Agenda
-	rests  map[string]*rest // by service
+	idle   map[string]*idleSlots // by service ID
 }
 
 // follow takes in changes and returns the services to decide on.
 func (o *orchestrator) follow(_ *store.Snapshot, ch store.Changes) []string {
 	if ch.All {
-		clear(o.rests)
+		clear(o.idle)
 	}
 	concerned(o.agenda, o.seen, ch)
 	o.seen = ch.Snapshot
 	return o.agenda.Services()
 }
 
-// plan decides what to write for one service.
+// plan decides what to write for one service, and when to decide again.
 func (o *orchestrator) plan(snap *store.Snapshot, id string, now time.Time) (loop.Changes, time.Time) {
-	var r *round
-	if slots, others := o.agenda.Take(id), o.rests[id]; slots != nil && others != nil {
-		others.wake(slots, now)
-		r = decide(snap, id, slots, others, now)
-	}
-	if r == nil || r.whole {
+	r := o.decideOnChanged(snap, id, now)
+	if r == nil {
 		svc, _ := snap.Services.Get(id)
-		r = decide(snap, id, nil, newRest(svc), now)
+		r = decide(snap, id, nil, newIdleSlots(svc), now)
 	}
-	if r.whole || r.rest.svc == nil && len(r.slots)+len(r.rest.shares) == 0 {
-		delete(o.rests, id)
+	// After a decision on the service as a whole, the next round reads all slots again.
+	gone := r.idle.svc == nil && !r.hasTasks()
+	if r.needsAllSlots || gone {
+		delete(o.idle, id)
 		return r.changes, r.next
 	}
 	for _, s := range r.slots {
-		r.rest.put(s, now)
+		r.idle.put(s, now)
 	}
-	o.rests[id] = r.rest
-	return r.changes, loop.Earliest(r.next, r.rest.next())
+	o.idle[id] = r.idle
+	return r.changes, loop.Earliest(r.next, r.idle.nextTimer())
+}
+
+// decideOnChanged runs a round on only the slots that need one. It returns nil if that is not
+// enough: the service itself has changed, it has no summary yet, or the decision needs all slots.
+func (o *orchestrator) decideOnChanged(snap *store.Snapshot, id string, now time.Time) *round {
+	awake := o.agenda.Take(id)
+	idle := o.idle[id]
+	if awake == nil || idle == nil {
+		return nil
+	}
+	idle.wake(awake, now)
+	r := decide(snap, id, awake, idle, now)
+	if r.needsAllSlots {
+		return nil
+	}
+	return r
 }

@@ -37,48 +37,69 @@ func (r *round) replicated() {
 			slots = append(slots, s)
 		}
 	}
-	have := len(slots) + r.rest.taken
-	r.whole = have > want
+	have := len(slots) + r.idle.total.taken
+	r.needsAllSlots = have > want // surplus compares all slots
 	if len(slots) > want {
 		for _, s := range surplus(slots, want) {
 			r.remove(s)
 		}
 	}
-	r.count(slots)
+	r.countMoves(slots)
 	for _, s := range slots {
 		if !s.leaving {
 			r.supervise(s)
 		}
 	}
-	r.begin(min(want-have, r.vacancies(slots)), maxSlots)
+	r.fillSlots(min(want-have, r.vacancies(slots)), maxSlots)
 }
 
-// begin creates a task in each of the n lowest free slots, up to the number last.
-func (r *round) begin(n, last int) {
-	for k := range r.awake {
-		if s := find(r.slots, k); s == nil || s.leaving {
-			r.rest.full = max(0, min(r.rest.full, k.Number-1))
-		}
-	}
-	for known := r.slots; n > 0 && r.rest.full < last; r.rest.full++ {
-		k := store.SlotKey{Number: r.rest.full + 1}
-		s := find(known, k)
-		switch share, rests := r.rest.shares[k]; {
-		case rests && share.Value().taken > 0, s != nil && !s.leaving:
+// fillSlots creates a task in each of the n lowest free slots, up to the number last. A slot is
+// free if it has no tasks, or only tasks that are being removed.
+func (r *round) fillSlots(n, last int) {
+	r.rewindToFreeSlots()
+	sorted := r.slots // claim appends to r.slots, out of order
+	for n > 0 && r.idle.takenUpTo < last {
+		r.idle.takenUpTo++
+		s := r.claim(sorted, store.SlotKey{Number: r.idle.takenUpTo})
+		if s == nil {
 			continue
-		case rests:
-			r.rest.remove(k)
-			r.gather(r.snap.TasksIn(r.svc.ID, k))
-			s = r.slots[len(r.slots)-1]
-		case s == nil:
-			s = &slot{SlotKey: k}
-			r.slots = append(r.slots, s)
 		}
 		s.leaving = false // the new task waits for those that are being removed
 		r.create(s, r.task(s))
 		n--
 	}
 	r.sort()
+}
+
+// rewindToFreeSlots lowers takenUpTo below each awake slot that is free.
+func (r *round) rewindToFreeSlots() {
+	for k := range r.awake {
+		if s := find(r.slots, k); s == nil || s.leaving {
+			r.idle.takenUpTo = max(0, min(r.idle.takenUpTo, k.Number-1))
+		}
+	}
+}
+
+// claim returns the slot k if it is free, and nil if it is taken. A free slot that is not among
+// the sorted slots of the round is appended to r.slots.
+func (r *round) claim(sorted []*slot, k store.SlotKey) *slot {
+	if s := find(sorted, k); s != nil {
+		if !s.leaving {
+			return nil
+		}
+		return s
+	}
+	entry, isIdle := r.idle.slots[k]
+	switch {
+	case !isIdle: // it has no tasks
+		r.slots = append(r.slots, &slot{SlotKey: k})
+	case entry.counts.taken > 0:
+		return nil
+	default: // its tasks are being removed: wake it
+		r.idle.remove(k)
+		r.gather(r.snap.TasksIn(r.svc.ID, k))
+	}
+	return r.slots[len(r.slots)-1]
 }
 
 // find returns one of the ordered slots, or nil.
@@ -91,7 +112,7 @@ func find(slots []*slot, k store.SlotKey) *slot {
 
 // vacancies returns how many more tasks may be created for the service now.
 func (r *round) vacancies(slots []*slot) int {
-	waiting, starting := r.rest.waiting, r.rest.starting
+	waiting, starting := r.idle.total.waiting, r.idle.total.starting
 	for _, s := range slots {
 		for _, a := range s.attempts {
 			switch rank := object.Rank(a.Status.State); {
@@ -102,7 +123,8 @@ func (r *round) vacancies(slots []*slot) int {
 				s.counts.starting++
 			}
 		}
-		waiting, starting = waiting+s.counts.waiting, starting+s.counts.starting
+		waiting += s.counts.waiting
+		starting += s.counts.starting
 	}
 	return max(0, min(unplaced-waiting, coming*max(1, r.snap.Nodes.Len())-waiting-starting))
 }

@@ -11,31 +11,79 @@ import (
 	"skep/store/object"
 )
 
-// decide makes one round on some slots of a service. All others are at rest.
-func decide(snap *store.Snapshot, id string, awake loop.Slots, others *rest, now time.Time) *round {
-	r := &round{snap: snap, now: now, awake: awake, rest: others}
-	svc, ok := snap.Services.Get(id)
+// round is one decision on one service: it reads some or all of the service's slots from a
+// snapshot and works out what to write. It lives for one call of [decide].
+//
+// A round has several steps (scaling, restarts, the update, the release of held tasks), and each
+// must see what the earlier ones did. So the steps change copies of the tasks in slots, and
+// [round.collect] turns these into writes at the end.
+type round struct {
+	snap *store.Snapshot
+	now  time.Time
+
+	// svc is the service, and constraints are its parsed placement constraints. Both are nil if
+	// the service is being deleted.
+	svc         *object.Service
+	constraints []object.Constraint
+
+	// awake names the slots that the round was asked to decide on, including those that have
+	// no task. It is nil if the round decides on all slots.
+	awake loop.Slots
+
+	// slots holds the awake slots that have tasks, and those that the round fills.
+	//
+	// Invariant: between steps, slots is sorted by number and then by node.
+	slots []*slot
+
+	// idle summarises all other slots. It is empty if the round decides on all slots.
+	//
+	// Invariant: no slot is in both slots and idle, so a total for the service is the count
+	// over slots plus idle.total.
+	idle *idleSlots
+
+	// needsAllSlots is set by a decision that totals are not enough for: choosing the slots to
+	// remove when scaling down, changing the update's status, or rolling back. If the round saw
+	// only some slots, the caller must discard it and decide again on all of them.
+	needsAllSlots bool
+
+	// revisions caches how older revisions compare with the current spec, by their version.
+	revisions map[uint64]likeness
+
+	// movesLeft is how many more slots may start to leave a drained node in this round.
+	movesLeft int
+
+	// changes is the result: the objects to write.
+	changes loop.Changes
+
+	// next is when the awake slots need another round even if nothing changes. Zero is never.
+	next time.Time
+}
+
+// decide runs a round on the awake slots of a service, or on all slots if awake is nil. idle must
+// summarise the others.
+func decide(snap *store.Snapshot, id string, awake loop.Slots, idle *idleSlots, now time.Time) *round {
+	r := &round{snap: snap, now: now, awake: awake, idle: idle}
+	svc, exists := snap.Services.Get(id)
 	r.gather(awake.Tasks(snap, id))
 	switch {
-	case !ok || svc.PendingDelete:
+	case !exists:
 		r.removeAll()
-		if ok && len(r.slots)+len(others.shares) == 0 {
-			r.changes.Delete = append(r.changes.Delete, svc)
-			for rev := range snap.Revisions.By(store.ByService, id) {
-				r.changes.Delete = append(r.changes.Delete, rev)
-			}
+	case svc.PendingDelete:
+		r.removeAll()
+		if !r.hasTasks() {
+			r.deleteService(svc)
 		}
 	case object.IsJob(svc.Spec.Mode):
-		r.use(svc)
+		r.setService(svc)
 		r.job()
 		r.release()
 	case svc.Spec.Mode.Replicated != nil:
-		r.use(svc)
+		r.setService(svc)
 		r.replicated()
 		r.update()
 		r.release()
 	case svc.Spec.Mode.Global != nil:
-		r.use(svc)
+		r.setService(svc)
 		r.global()
 		r.update()
 		r.release()
@@ -44,30 +92,23 @@ func decide(snap *store.Snapshot, id string, awake loop.Slots, others *rest, now
 	return r
 }
 
-// round is one decision on one service. Its slots hold the tasks as the
-// decision has changed them so far.
-type round struct {
-	snap        *store.Snapshot
-	now         time.Time
-	svc         *object.Service
-	constraints []object.Constraint
-	slots       []*slot // ordered by number, then node
-	same        map[uint64]likeness
-	room        int // number of further slots that may leave drained nodes now
-	changes     loop.Changes
-	next        time.Time
-	awake       loop.Slots // those that the round began with, empty ones included
-	rest        *rest      // the others
-	// whole: the decision is about the service as a whole. It holds only if no slot is at rest.
-	whole bool
+// hasTasks reports whether the service has a task in any slot, awake or idle.
+func (r *round) hasTasks() bool { return len(r.slots) > 0 || len(r.idle.slots) > 0 }
+
+// deleteService deletes a service and its revisions.
+func (r *round) deleteService(svc *object.Service) {
+	r.changes.Delete = append(r.changes.Delete, svc)
+	for rev := range r.snap.Revisions.By(store.ByService, svc.ID) {
+		r.changes.Delete = append(r.changes.Delete, rev)
+	}
 }
 
-func (r *round) use(svc *object.Service) {
+func (r *round) setService(svc *object.Service) {
 	r.svc = svc
-	r.same = map[uint64]likeness{}
+	r.revisions = map[uint64]likeness{}
 	if p := svc.Spec.TaskTemplate.Placement; p != nil {
-		// The API has checked the constraints. The scheduler reports those that are
-		// invalid all the same.
+		// The API has validated the constraints. Should one be invalid anyway, the
+		// scheduler reports it.
 		if cs, err := object.ParseConstraints(p.Constraints); err == nil {
 			r.constraints = cs
 		}
@@ -99,35 +140,40 @@ func (r *round) removeTask(a *attempt) {
 	}
 }
 
-// release starts tasks that were held at ready.
+// release starts the tasks that need not wait any longer. Every task is created with the desired
+// state "ready", so that its node can prepare it while its predecessor stops or its restart
+// delay passes. A task with nothing to wait for is released in the round that creates it.
 func (r *round) release() {
 	for _, s := range r.slots {
 		if s.leaving {
 			continue
 		}
-		for _, a := range s.attempts {
-			if a.wanted() && a.DesiredState == swarm.TaskStateReady && r.free(s, a) {
+		for i, a := range s.attempts {
+			if a.DesiredState != swarm.TaskStateReady {
+				continue
+			}
+			mayRun, retryAt := restart.Release(r.policy(), a.Task, r.predecessors(s, i), r.lost, r.now)
+			s.dueAt(retryAt)
+			if mayRun {
 				r.desire(a, swarm.TaskStateRunning)
 			}
 		}
 	}
 }
 
-// free reports whether a task that is held at ready may run. Of two held tasks of a
-// slot, the later one waits for the other.
-func (r *round) free(s *slot, a *attempt) bool {
-	var before []*object.Task
-	earlier := true
-	for _, b := range s.attempts {
-		if b == a {
-			earlier = false
-			continue
-		}
-		if !r.startFirst() && (earlier || b.DesiredState != swarm.TaskStateReady) {
-			before = append(before, b.Task)
+// predecessors returns the tasks that must have stopped before the slot's i-th task may run. With
+// start-first there are none. Otherwise they are all other tasks of the slot, except for later
+// ones that are held too: two held tasks would wait for each other forever.
+func (r *round) predecessors(s *slot, i int) []*object.Task {
+	if r.startFirst() {
+		return nil
+	}
+	var tasks []*object.Task
+	for j, other := range s.attempts {
+		held := other.DesiredState == swarm.TaskStateReady
+		if j < i || (j > i && !held) {
+			tasks = append(tasks, other.Task)
 		}
 	}
-	ok, next := restart.Release(r.policy(), a.Task, before, r.lost, r.now)
-	s.dueAt(next)
-	return ok
+	return tasks
 }

@@ -20,77 +20,110 @@ import (
 
 var start = time.Unix(1e9, 0)
 
-// state is a service with one revision, the nodes n1 to n4 and tasks.
+// The nodes of every test. deletedNode is not in the store.
+const (
+	activeNode  = "n1"
+	drainedNode = "n2"
+	downNode    = "n3"
+	pausedNode  = "n4"
+	deletedNode = "n9"
+)
+
+// state is a store with four nodes and a service that has one revision.
 type state struct {
 	*storetest.Local
 	service *object.Service
 }
 
-func set(t *testing.T, spec swarm.ServiceSpec, tasks ...string) *state {
+func set(t *testing.T, spec swarm.ServiceSpec, tasks ...task) *state {
 	t.Helper()
 	s := &state{Local: storetest.New(t)}
 	spec.Name = "web"
 	s.Write(t, func(tx *store.Tx) {
-		for i, n := range []struct {
+		for _, n := range []struct {
+			id           string
 			state        swarm.NodeState
 			availability swarm.NodeAvailability
-		}{{"ready", "active"}, {"ready", "drain"}, {"down", "active"}, {"ready", "pause"}} {
+		}{
+			{id: activeNode, state: "ready", availability: "active"},
+			{id: drainedNode, state: "ready", availability: "drain"},
+			{id: downNode, state: "down", availability: "active"},
+			{id: pausedNode, state: "ready", availability: "pause"},
+		} {
 			o := &object.Node{}
-			o.ID, o.Status.State, o.Spec.Availability = fmt.Sprintf("n%d", i+1), n.state, n.availability
+			o.ID = n.id
+			o.Status.State = n.state
+			o.Spec.Availability = n.availability
 			tx.Create(o)
 		}
 		s.service = store.CreateService(tx, spec, nil)
 	})
 	s.reload()
-	for _, text := range tasks { // each later than the one before
-		s.Write(t, func(tx *store.Tx) { tx.Create(s.task(text)) })
+	for _, from := range tasks { // each later than the one before
+		s.Write(t, func(tx *store.Tx) { tx.Create(s.task(from)) })
 	}
 	return s
 }
 
 func (s *state) reload() { s.service, _ = s.Snapshot().Services.Get(s.service.ID) }
 
-// task reads "id slot node desired state".
-func (s *state) task(text string) *object.Task {
-	t := &object.Task{ServiceID: s.service.ID, SpecVersion: s.service.SpecVersion}
-	if _, err := fmt.Sscan(text, &t.ID, &t.Slot, &t.NodeID, &t.DesiredState, &t.Status.State); err != nil {
-		panic(err)
+// task is a task that exists before a plan, or one that the plan writes.
+type task struct {
+	id      string
+	slot    int
+	node    string
+	desired swarm.TaskState
+	state   swarm.TaskState
+	delay   time.Duration // until a created task may run
+}
+
+func (s *state) task(from task) *object.Task {
+	t := &object.Task{
+		ID: from.id, ServiceID: s.service.ID, SpecVersion: s.service.SpecVersion,
+		Slot: from.slot, NodeID: from.node, DesiredState: from.desired,
+		Status: swarm.TaskStatus{State: from.state, Timestamp: start}, AppliedAt: start.UnixNano(),
 	}
 	if j := s.service.JobStatus; j != nil {
 		t.JobIteration = new(j.JobIteration)
 	}
-	t.NodeID = strings.Trim(t.NodeID, "-")
-	t.AppliedAt, t.Status.Timestamp = start.UnixNano(), start
 	return t
 }
 
-// describe says what is to be written, one line for each object.
-func describe(c loop.Changes, now time.Time) (out []string) {
+// writes is what a plan writes.
+type writes struct {
+	update       []task // with id, desired and state
+	create       []task // with slot or node, desired and delay
+	updateStatus swarm.UpdateState
+	delete       []object.Kind
+}
+
+// diffWrites compares a plan with the expected writes, in any order.
+func diffWrites(want writes, c loop.Changes, now time.Time) string {
+	var got writes
 	for _, o := range c.Update {
 		switch o := o.(type) {
 		case *object.Task:
-			out = append(out, fmt.Sprintf("%s %s %s", o.ID, o.DesiredState, o.Status.State))
+			got.update = append(got.update, task{id: o.ID, desired: o.DesiredState, state: o.Status.State})
 		case *object.Service:
-			out = append(out, "service "+string(o.UpdateStatus.State))
+			got.updateStatus = o.UpdateStatus.State
 		}
 	}
 	for _, o := range c.Create {
 		t := o.(*object.Task)
-		line := fmt.Sprintf("new %d", t.Slot)
-		if t.NodeID != "" {
-			line = "new on " + t.NodeID
-		}
-		line += " " + string(t.DesiredState)
+		created := task{slot: t.Slot, node: t.NodeID, desired: t.DesiredState}
 		if t.NotBefore != 0 {
-			line += " in " + time.Unix(0, t.NotBefore).Sub(now).String()
+			created.delay = time.Unix(0, t.NotBefore).Sub(now)
 		}
-		out = append(out, line)
+		got.create = append(got.create, created)
 	}
 	for _, o := range c.Delete {
-		out = append(out, fmt.Sprintf("delete %s", o.Kind()))
+		got.delete = append(got.delete, o.Kind())
 	}
-	slices.Sort(out)
-	return out
+	byText := func(a, b task) int { return strings.Compare(fmt.Sprint(a), fmt.Sprint(b)) }
+	slices.SortFunc(got.update, byText)
+	slices.SortFunc(got.create, byText)
+	slices.Sort(got.delete)
+	return cmp.Diff(want, got, cmp.AllowUnexported(writes{}, task{}))
 }
 
 func replicas(n uint64) swarm.ServiceSpec {
@@ -104,90 +137,27 @@ func with(spec swarm.ServiceSpec, do func(*swarm.ServiceSpec)) swarm.ServiceSpec
 	return spec
 }
 
-func job(total, concurrent uint64) swarm.ServiceSpec {
+type job struct{ completions, concurrent uint64 }
+
+func (j job) spec() swarm.ServiceSpec {
 	return with(replicas(0), func(s *swarm.ServiceSpec) {
-		s.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{TotalCompletions: &total, MaxConcurrent: &concurrent}}
+		s.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{TotalCompletions: &j.completions, MaxConcurrent: &j.concurrent}}
 	})
 }
 
 func TestPlan(t *testing.T) {
-	once := func(s *swarm.ServiceSpec) { s.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: "none"} }
-	globalJob := with(replicas(0), func(s *swarm.ServiceSpec) { s.Mode = swarm.ServiceMode{GlobalJob: &swarm.GlobalJob{}} })
-	global := with(replicas(0), func(s *swarm.ServiceSpec) { s.Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}} })
-	tests := []struct {
-		name  string
-		spec  swarm.ServiceSpec
-		tasks []string
-		want  []string
-	}{
-		{name: "new", spec: replicas(2), want: []string{"new 1 running", "new 2 running"}},
-		{name: "as it is", spec: replicas(1), tasks: []string{"a 1 n1 running running"}},
-		{name: "the lowest free slot", spec: replicas(3), tasks: []string{"a 1 n1 running running", "c 3 n1 running running"}, want: []string{"new 2 running"}},
-		{
-			name: "a slot that is being left waits", spec: replicas(1), tasks: []string{"a 1 n1 remove running"},
-			want: []string{"new 1 ready"},
-		},
-		{
-			name: "fewer: not running, then fullest node, then highest", spec: replicas(2),
-			tasks: []string{"a 1 n1 running running", "b 2 n1 running running", "c 3 n4 running running", "d 4 n1 running preparing"},
-			want:  []string{"b remove running", "d remove preparing"},
-		},
-		{name: "fewer, never started", spec: replicas(0), tasks: []string{"a 1 - running pending"}, want: []string{"a remove shutdown"}},
-		{
-			name: "history of a slot that goes", spec: replicas(0), tasks: []string{"a 1 n1 shutdown failed", "b 1 n1 running running"},
-			want: []string{"a remove failed", "b remove running"},
-		},
-		{name: "died", spec: replicas(1), tasks: []string{"a 1 n1 running failed"}, want: []string{"a shutdown failed", "new 1 ready in 5s"}},
-		{name: "died, delay over", spec: replicas(1), tasks: []string{"a 1 n1 shutdown failed", "b 1 n1 ready ready"}, want: []string{"b running ready"}},
-		{
-			name: "died, and that is it", tasks: []string{"a 1 n1 running failed"}, want: []string{"a shutdown failed"},
-			spec: with(replicas(1), func(s *swarm.ServiceSpec) { s.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: "none"} }),
-		},
-		{
-			name: "spent", tasks: []string{"a 1 n1 shutdown failed"},
-			spec: with(replicas(1), func(s *swarm.ServiceSpec) { s.TaskTemplate.RestartPolicy = &swarm.RestartPolicy{Condition: "none"} }),
-		},
-		{name: "drained", spec: replicas(1), tasks: []string{"a 1 n2 running running"}, want: []string{"a shutdown running", "new 1 ready"}},
-		{name: "down", spec: replicas(1), tasks: []string{"a 1 n3 running running"}, want: []string{"a shutdown running", "new 1 running"}},
-		{name: "deleted node", spec: replicas(1), tasks: []string{"a 1 n9 running running"}, want: []string{"a shutdown orphaned", "new 1 running"}},
-		{name: "paused node", spec: replicas(1), tasks: []string{"a 1 n4 running running"}},
-		{name: "the one before still runs", spec: replicas(1), tasks: []string{"a 1 n2 shutdown running", "b 1 n1 ready ready"}},
-		{name: "global", spec: global, want: []string{"new on n1 running"}},
-		{
-			name: "global, nodes that do not suit", spec: global,
-			tasks: []string{"a 0 n1 running running", "b 0 n2 running running", "c 0 n3 running running", "d 0 n4 running running"},
-			want:  []string{"b shutdown running", "c shutdown running"},
-		},
-		{name: "global, node is back", spec: global, tasks: []string{"a 0 n1 shutdown shutdown"}, want: []string{"new on n1 running"}},
-		{name: "global, died", spec: global, tasks: []string{"a 0 n1 running complete"}, want: []string{"a shutdown complete", "new on n1 ready in 5s"}},
-		{name: "global, deleted node", spec: global, tasks: []string{"a 0 n1 running running", "b 0 n9 running running"}, want: []string{"b remove orphaned"}},
-		{name: "job", spec: job(5, 2), want: []string{"new 1 running", "new 2 running"}},
-		{name: "job, without a limit", spec: job(2, 0), want: []string{"new 1 running", "new 2 running"}},
-		{name: "job, of nothing", spec: job(0, 2)},
-		{name: "job, next slot", spec: job(5, 2), tasks: []string{"a 1 n1 running complete", "b 2 n1 running running"}, want: []string{"new 3 running"}},
-		{name: "job, done on nodes that are gone", spec: job(2, 2), tasks: []string{"a 1 n9 running complete", "b 2 n3 running complete"}},
-		{name: "job, failed", spec: job(2, 1), tasks: []string{"a 1 n1 running failed"}, want: []string{"a shutdown failed", "new 1 ready in 5s"}},
-		{name: "job, node down", spec: job(2, 1), tasks: []string{"a 1 n3 running running"}, want: []string{"a shutdown running", "new 1 running"}},
-		{name: "job, drained", spec: job(2, 1), tasks: []string{"a 1 n2 running running"}, want: []string{"a shutdown running", "new 1 ready"}},
-		{name: "job, completed late", spec: job(2, 1), tasks: []string{"a 1 n1 shutdown complete", "b 1 n4 running running"}, want: []string{"b shutdown running"}},
-		{name: "job, slot given up", spec: with(job(2, 1), once), tasks: []string{"a 1 n1 running failed"}, want: []string{"a shutdown failed", "new 2 running"}},
-		{name: "global job", spec: globalJob, want: []string{"new on n1 running"}},
-		{name: "global job, done", spec: globalJob, tasks: []string{"a 0 n1 running complete", "b 0 n2 running complete"}},
-		{name: "global job, node is back", spec: globalJob, tasks: []string{"a 0 n1 shutdown shutdown"}, want: []string{"new on n1 running"}},
-		{name: "global job, at most once", spec: with(globalJob, once), tasks: []string{"a 0 n1 shutdown shutdown"}},
-	}
-	for _, tt := range tests {
+	for _, tt := range planCases {
 		t.Run(tt.name, func(t *testing.T) {
 			s := set(t, tt.spec, tt.tasks...)
 			now := time.Now()
 			c, _ := orchestrator.Plan(s.Snapshot(), s.service.ID, now)
-			if diff := cmp.Diff(tt.want, describe(c, now)); diff != "" {
+			if diff := diffWrites(tt.want, c, now); diff != "" {
 				t.Errorf("plan (-want +got):\n%s", diff)
 			}
 			s.apply(t, c)
 			again, _ := orchestrator.Plan(s.Snapshot(), s.service.ID, now)
-			if twice := describe(again, now); len(twice) > 0 {
-				t.Errorf("decided twice: %v", twice)
+			if diff := diffWrites(writes{}, again, now); diff != "" {
+				t.Errorf("second plan (-want +got):\n%s", diff)
 			}
 		})
 	}
@@ -238,7 +208,7 @@ func TestPlan_Dirty(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			s := set(t, replicas(1), "a 1 n1 running running")
+			s := set(t, replicas(1), task{id: "a", slot: 1, node: activeNode, desired: "running", state: "running"})
 			s.Write(t, func(tx *store.Tx) {
 				spec := s.service.Clone().(*object.Service).Spec
 				tt.edit(&spec)
@@ -246,11 +216,15 @@ func TestPlan_Dirty(t *testing.T) {
 			})
 			now := time.Now()
 			c, _ := orchestrator.Plan(s.Snapshot(), s.service.ID, now)
-			var want []string
+			var want writes
 			if tt.dirty {
-				want = []string{"a shutdown running", "new 1 ready", "service updating"}
+				want = writes{
+					update:       []task{{id: "a", desired: "shutdown", state: "running"}},
+					create:       []task{{slot: 1, desired: "ready"}},
+					updateStatus: "updating",
+				}
 			}
-			if diff := cmp.Diff(want, describe(c, now)); diff != "" {
+			if diff := diffWrites(want, c, now); diff != "" {
 				t.Errorf("plan (-want +got):\n%s", diff)
 			}
 		})
@@ -262,20 +236,25 @@ func TestPlan_Dirty(t *testing.T) {
 func TestPlan_MakesTasksAsTheyFindPlaces(t *testing.T) {
 	s := set(t, replicas(1_000_000)) // on 4 nodes
 	now := time.Now()
-	step := func(from, to swarm.TaskState, count int) {
+	type move struct {
+		from, to swarm.TaskState
+		tasks    int
+	}
+	step := func(m move) {
 		t.Helper()
 		s.Write(t, func(tx *store.Tx) {
 			for task := range s.Snapshot().Tasks.All() {
-				if task.Status.State == from && count > 0 {
+				if task.Status.State == m.from && m.tasks > 0 {
 					task = task.Clone().(*object.Task)
-					task.Status.State, task.NodeID = to, "n1"
+					task.Status.State = m.to
+					task.NodeID = activeNode
 					tx.Update(task)
-					count--
+					m.tasks--
 				}
 			}
 		})
 	}
-	expect := func(want int) {
+	expectCreated := func(want int) {
 		t.Helper()
 		c, _ := orchestrator.Plan(s.Snapshot(), s.service.ID, now)
 		if len(c.Create) != want || len(c.Update) > 0 {
@@ -283,12 +262,12 @@ func TestPlan_MakesTasksAsTheyFindPlaces(t *testing.T) {
 		}
 		s.apply(t, c)
 	}
-	expect(400)
-	expect(0)
-	step(swarm.TaskStateNew, swarm.TaskStateStarting, 300)
-	expect(0)
-	step(swarm.TaskStateStarting, swarm.TaskStateRunning, 250)
-	expect(250)
+	expectCreated(400)
+	expectCreated(0)
+	step(move{from: swarm.TaskStateNew, to: swarm.TaskStateStarting, tasks: 300})
+	expectCreated(0)
+	step(move{from: swarm.TaskStateStarting, to: swarm.TaskStateRunning, tasks: 250})
+	expectCreated(250)
 	s.Write(t, func(tx *store.Tx) {
 		spec := s.service.Clone().(*object.Service).Spec
 		spec.Mode.Replicated.Replicas = new(uint64(250))
@@ -301,7 +280,12 @@ func TestPlan_MakesTasksAsTheyFindPlaces(t *testing.T) {
 }
 
 func TestPlan_Delete(t *testing.T) {
-	s := set(t, replicas(3), "a 1 n1 running running", "b 2 n3 running running", "c 3 - running pending", "d 1 n1 shutdown failed")
+	s := set(t, replicas(3),
+		task{id: "a", slot: 1, node: activeNode, desired: "running", state: "running"},
+		task{id: "b", slot: 2, node: downNode, desired: "running", state: "running"},
+		task{id: "c", slot: 3, desired: "running", state: "pending"},
+		task{id: "d", slot: 1, node: activeNode, desired: "shutdown", state: "failed"},
+	)
 	s.Write(t, func(tx *store.Tx) {
 		svc := s.service.Clone().(*object.Service)
 		svc.PendingDelete = true
@@ -309,8 +293,13 @@ func TestPlan_Delete(t *testing.T) {
 	})
 	now := time.Now()
 	c, _ := orchestrator.Plan(s.Snapshot(), s.service.ID, now)
-	want := []string{"a remove running", "b remove orphaned", "c remove shutdown", "d remove failed"}
-	if diff := cmp.Diff(want, describe(c, now)); diff != "" {
+	want := writes{update: []task{
+		{id: "a", desired: "remove", state: "running"},
+		{id: "b", desired: "remove", state: "orphaned"},
+		{id: "c", desired: "remove", state: "shutdown"},
+		{id: "d", desired: "remove", state: "failed"},
+	}}
+	if diff := diffWrites(want, c, now); diff != "" {
 		t.Errorf("plan (-want +got):\n%s", diff)
 	}
 	s.Write(t, func(tx *store.Tx) {
@@ -319,7 +308,7 @@ func TestPlan_Delete(t *testing.T) {
 		}
 	})
 	c, _ = orchestrator.Plan(s.Snapshot(), s.service.ID, now)
-	if diff := cmp.Diff([]string{"delete revision", "delete service"}, describe(c, now)); diff != "" {
+	if diff := diffWrites(writes{delete: []object.Kind{object.KindRevision, object.KindService}}, c, now); diff != "" {
 		t.Errorf("plan without tasks (-want +got):\n%s", diff)
 	}
 }

@@ -28,14 +28,15 @@ type slot struct {
 	// done: a task of the slot has completed in the current run of its job.
 	done bool
 
-	// restless: the round has changed the slot, or has let it move.
-	restless bool
+	// revisit is set if the round has changed a task of the slot, or has let the slot leave a
+	// drained node. Such a slot does not become idle.
+	revisit bool
 	// stays: it is on a drained node until other slots have moved.
 	stays bool
 	// due is when to decide on the slot again even if nothing changes; zero is never.
 	due time.Time
-	// counts and update are how the round has seen the slot, for the time that it rests.
-	counts counts
+	// counts and update describe the slot as the round saw it. [idleSlots.put] keeps them.
+	counts slotCounts
 	update updater.Slot
 }
 
@@ -194,7 +195,9 @@ func (r *round) collect() {
 	for _, s := range r.slots {
 		r.next = loop.Earliest(r.next, s.due)
 		for _, a := range s.attempts {
-			s.restless = s.restless || a.created || a.changed
+			if a.created || a.changed {
+				s.revisit = true
+			}
 			switch {
 			case a.created:
 				r.changes.Create = append(r.changes.Create, a.Task)

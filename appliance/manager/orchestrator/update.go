@@ -10,86 +10,108 @@ import (
 	"skep/store/object"
 )
 
-// update makes the next step of the service's update.
+// update takes the next step of the service's rolling update. Package updater chooses the step,
+// from a description of each awake slot and the totals of the idle ones.
 func (r *round) update() {
-	var kept []*slot
-	var seen []updater.Slot
+	var slots []*slot
+	var described []updater.Slot // described[i] describes slots[i]
 	for _, s := range r.slots {
 		if s.leaving || s.frozen {
 			continue
 		}
-		r.settle(s)
+		r.stopReplaced(s)
 		s.update = r.describe(s)
-		kept, seen = append(kept, s), append(seen, s.update)
+		slots = append(slots, s)
+		described = append(described, s.update)
 	}
-	d := updater.Plan(r.svc, seen, r.rest.update, r.now)
-	r.whole = r.whole || d.Rollback != "" || d.Status != nil
-	if d.Rollback != "" {
-		// The other changes wait for the spec after the rollback.
-		svc, now := r.svc, r.now
-		r.slots = nil
-		r.changes.Also = append(r.changes.Also, func(tx *store.Tx) { store.RollbackService(tx, svc, true, d.Rollback, now) })
+	step := updater.Plan(r.svc, described, r.idle.total.update, r.now)
+	if step.Rollback != "" {
+		r.rollBack(step.Rollback)
 		return
 	}
-	for _, i := range d.Replace {
-		r.change(kept[i])
+	for _, i := range step.Replace {
+		r.replace(slots[i])
 	}
-	if d.Status != nil {
+	if step.Status != nil {
+		r.needsAllSlots = true
 		svc := r.svc.Clone().(*object.Service)
-		svc.UpdateStatus = d.Status
+		svc.UpdateStatus = step.Status
 		r.changes.Update = append(r.changes.Update, svc)
 	}
-	r.next = loop.Earliest(r.next, d.Next)
+	r.next = loop.Earliest(r.next, step.Next)
 }
 
+// rollBack returns the service to its previous spec. It drops the round's changes to tasks,
+// because they were made for the spec that is being abandoned.
+func (r *round) rollBack(reason string) {
+	r.needsAllSlots = true
+	r.slots = nil
+	r.changes.Also = append(r.changes.Also, func(tx *store.Tx) { store.RollbackService(tx, r.svc, true, reason, r.now) })
+}
+
+// describe returns what the updater needs to know about a slot.
 func (r *round) describe(s *slot) updater.Slot {
-	u := updater.Slot{Dirty: true}
+	u := updater.Slot{Dirty: true, Live: s.running()}
 	for _, a := range s.attempts {
-		if a.Status.State == swarm.TaskStateRunning && a.wanted() {
-			u.Live = true
+		if r.dirty(a.Task) {
+			continue
 		}
-		if !r.dirty(a.Task) {
-			u.New = append(u.New, a.Task)
-			if a.wanted() {
-				u.Dirty = false
-			}
+		u.New = append(u.New, a.Task)
+		if a.wanted() {
+			u.Dirty = false
 		}
 	}
 	if newest := s.newest(); newest != nil && !s.wanted() && !r.dirty(newest.Task) {
-		u.Dirty = false // it ended, and its policy leaves it at that
+		u.Dirty = false // the new task has ended, and the restart policy does not replace it
 	}
 	return u
 }
 
-// settle stops the tasks of a slot that a newer task has replaced.
-func (r *round) settle(s *slot) {
-	var heir *attempt
+// stopReplaced stops the other tasks of a slot that has an up-to-date task. With start-first, it
+// waits until that task runs.
+func (r *round) stopReplaced(s *slot) {
+	keep := r.successor(s)
+	if keep == nil {
+		return
+	}
+	if r.startFirst() && keep.Status.State != swarm.TaskStateRunning {
+		return
+	}
+	for _, a := range s.attempts {
+		if a != keep && a.wanted() {
+			r.desire(a, swarm.TaskStateShutdown)
+		}
+	}
+}
+
+// successor returns the task that a slot should keep. Of the up-to-date tasks that are to run and
+// are not leaving a drained node, it is the oldest that runs, or else the oldest, or else nil.
+func (r *round) successor(s *slot) *attempt {
+	var oldest *attempt
 	for _, a := range s.attempts {
 		if !a.wanted() || a.moving || r.dirty(a.Task) {
 			continue
 		}
-		if heir == nil || (a.Status.State == swarm.TaskStateRunning && heir.Status.State != swarm.TaskStateRunning) {
-			heir = a
+		if a.Status.State == swarm.TaskStateRunning {
+			return a
+		}
+		if oldest == nil {
+			oldest = a
 		}
 	}
-	if heir == nil || (r.startFirst() && heir.Status.State != swarm.TaskStateRunning) {
-		return
-	}
-	for _, a := range s.attempts {
-		if a != heir && a.wanted() {
-			r.desire(a, swarm.TaskStateShutdown)
-		}
-	}
+	return oldest
 }
 
 func (r *round) startFirst() bool {
 	return updater.Config(r.svc).Order == swarm.UpdateOrderStartFirst
 }
 
-// change replaces the task of a slot by one of the new revision.
-func (r *round) change(s *slot) {
+// replace creates a task of the current revision in a slot. With stop-first it also stops the
+// old tasks; with start-first, [round.stopReplaced] does so later.
+func (r *round) replace(s *slot) {
 	t := r.task(s)
 	for _, a := range s.attempts {
+		// If the current revision has already died here, this is also a restart.
 		if restart.Died(a.Task) && !r.dirty(a.Task) {
 			t.NotBefore = restart.NotBefore(r.policy(), r.now).UnixNano()
 		}
