@@ -42,8 +42,8 @@ type Config struct {
 	// Replica is the Raft group whose members this manager manages while it leads;
 	// nil in tests that have none.
 	Replica roles.Replica
-	// Reads are the turns of the control port: see [dispatcher.Config].
-	Reads wire.Turns
+	// Reads is the throttle of the control port: see [dispatcher.Config].
+	Reads wire.Throttle
 	// ImageInventory receives the image inventories of nodes: see [dispatcher.Config].
 	ImageInventory func(node string, h *wire.ImageInventory)
 	// Scheduled takes the durations of the scheduler's plans: see [scheduler.Run].

@@ -9,15 +9,16 @@ import (
 	"skep/appliance/wire"
 )
 
-func TestTurns_KeepTheRunQueueShort(t *testing.T) {
+func TestThrottle_KeepsTheRunQueueShort(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	const sessions = 5000
-	turns, start := wire.NewTurns(), make(chan struct{})
+	throttle := wire.NewThrottle()
+	start := make(chan struct{})
 	var done atomic.Int64
 	for range sessions {
 		go func() {
 			<-start
-			turns.Wait()
+			throttle.Wait()
 			done.Add(1)
 		}()
 	}
@@ -31,27 +32,27 @@ func TestTurns_KeepTheRunQueueShort(t *testing.T) {
 	}
 }
 
-func TestLongTurns_GiveWayToShortWork(t *testing.T) {
+func TestBulkThrottle_GivesWayToShortWork(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	synctest.Test(t, func(t *testing.T) {
 		const each = 2000
-		short := wire.NewTurns()
-		long := short.Long()
-		for range cap(short) {
+		short := wire.NewThrottle()
+		bulk := short.Bulk()
+		for range cap(short) { // block the throttle until all goroutines have queued
 			short <- struct{}{}
 		}
-		var longDone, overtook atomic.Int64
+		var bulkDone, bulkBeforeLastShort atomic.Int64
 		for range each {
 			go func() {
-				long.Wait()
-				longDone.Add(1)
+				bulk.Wait()
+				bulkDone.Add(1)
 			}()
 		}
 		synctest.Wait()
 		for range each {
 			go func() {
 				short.Wait()
-				overtook.Store(longDone.Load())
+				bulkBeforeLastShort.Store(bulkDone.Load())
 			}()
 		}
 		synctest.Wait()
@@ -59,8 +60,8 @@ func TestLongTurns_GiveWayToShortWork(t *testing.T) {
 			<-short
 		}
 		synctest.Wait()
-		if overtook.Load() > each/20 || longDone.Load() != each {
-			t.Errorf("%d long turns came before the last short one, %d in all", overtook.Load(), longDone.Load())
+		if bulkBeforeLastShort.Load() > each/20 || bulkDone.Load() != each {
+			t.Errorf("%d bulk turns came before the last short one, %d in all", bulkBeforeLastShort.Load(), bulkDone.Load())
 		}
 	})
 }

@@ -97,8 +97,8 @@ const (
 type Config struct {
 	Store  store.Proposer
 	Logger *slog.Logger
-	// Reads are the turns in which the sessions' connections are read, if there are any.
-	Reads wire.Turns
+	// Reads is the throttle for reads from the sessions' connections. It may be nil.
+	Reads wire.Throttle
 	// ImageInventory, if not nil, receives the image inventories of nodes, in order
 	// for each node, and nil when a node's session has ended. It must not block.
 	ImageInventory func(node string, h *wire.ImageInventory)
@@ -128,7 +128,7 @@ type dialed struct {
 // New returns a dispatcher that does not lead yet.
 func New(cfg Config) *Dispatcher {
 	if cfg.Reads == nil {
-		cfg.Reads = wire.NewTurns()
+		cfg.Reads = wire.NewThrottle()
 	}
 	return &Dispatcher{
 		cfg: cfg, dialed: make(chan dialed),

@@ -24,7 +24,7 @@ func (t *term) sendLoop(ctx context.Context, s *session, sent *sent) error {
 		var turn chan struct{}
 		var hasTurn bool
 		if due.swarm || due.nodes || due.networks || due.ipsec || due.assign || len(sent.networks) > 0 {
-			turn = t.turns.Places
+			turn = t.throttle.Tokens
 		} else if s.rest() {
 			return nil
 		}
@@ -32,7 +32,7 @@ func (t *term) sendLoop(ctx context.Context, s *session, sent *sent) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case turn <- struct{}{}:
-			t.turns.Pass()
+			t.throttle.WaitWithToken()
 			hasTurn = true
 		case <-s.changed:
 		}

@@ -27,7 +27,7 @@ type term struct {
 
 	clocksChanged chan struct{} // size 1: clocks or suspects have changed
 	suspects      *suspects
-	turns         wire.LongTurns // for all that sessions send, but answers
+	throttle      wire.BulkThrottle // for all that sessions send, but answers
 	// managers is the list that all nodes are sent; follow replaces it.
 	managers      atomic.Pointer[[]wire.Peer]
 	nodeAddresses *nodeAddresses
@@ -58,7 +58,7 @@ func newTerm(cfg Config, b *suspects) *term {
 		clocks:        map[string]*clock{},
 		copies:        map[string]*copied{},
 		suspects:      b,
-		turns:         cfg.Reads.Long(),
+		throttle:      cfg.Reads.Bulk(),
 		nodeAddresses: newNodeAddresses(),
 		registered:    map[string][]time.Time{},
 		networkPush:   networkPush{subscribers: endpoints.NewSubscribers()},

@@ -19,20 +19,20 @@ import (
 // when its client has given up.
 const maxWaiting = 128
 
-// handshakes are the turns of new connections.
+// handshakes throttles new connections, and counts those that wait.
 type handshakes struct {
-	turns   wire.LongTurns
-	waiting atomic.Int32
+	throttle wire.BulkThrottle
+	waiting  atomic.Int32
 }
 
 func (h *handshakes) wait() {
 	h.waiting.Add(1)
 	defer h.waiting.Add(-1)
-	h.turns.Wait()
+	h.throttle.Wait()
 }
 
-// Reads returns the turns in which the port reads from all peers but managers.
-func (p *Port) Reads() wire.Turns { return p.reads }
+// Reads returns the throttle for the port's reads from all peers but managers.
+func (p *Port) Reads() wire.Throttle { return p.reads }
 
 // accept registers a new connection. It returns nil if the port is too busy for it.
 func (p *Port) accept(conn net.Conn) *link {

@@ -37,14 +37,14 @@ func busyWorld(t *testing.T) (w *world, worker, manager func(time.Duration) erro
 }
 
 // takeAll holds all turns, as a load without end would.
-func takeAll(t *testing.T, turns wire.Turns) (release func()) {
+func takeAll(t *testing.T, throttle wire.Throttle) (release func()) {
 	t.Helper()
-	for range cap(turns) {
-		turns <- struct{}{}
+	for range cap(throttle) {
+		throttle <- struct{}{}
 	}
 	release = sync.OnceFunc(func() {
-		for range cap(turns) {
-			<-turns
+		for range cap(throttle) {
+			<-throttle
 		}
 	})
 	t.Cleanup(release)

@@ -3,8 +3,8 @@ package control
 // MaxWaiting is how many handshakes may wait.
 const MaxWaiting = maxWaiting
 
-// Handshakes returns the places of the handshakes' turns.
-func (p *Port) Handshakes() chan struct{} { return p.handshakes.turns.Places }
+// Handshakes returns the tokens of the handshakes' throttle.
+func (p *Port) Handshakes() chan struct{} { return p.handshakes.throttle.Tokens }
 
 // Waiting returns how many handshakes wait for a turn.
 func (p *Port) Waiting() int { return int(p.handshakes.waiting.Load()) }

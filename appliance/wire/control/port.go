@@ -56,7 +56,7 @@ type Port struct {
 	links       *links
 	reauthorize chan struct{}
 	handshakes  handshakes
-	reads       wire.Turns
+	reads       wire.Throttle
 
 	mu    sync.Mutex
 	layer *layer // the last that was made
@@ -68,10 +68,10 @@ func New(cfg Config) (*Port, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make control port: %w", err)
 	}
-	reads := wire.NewTurns()
+	reads := wire.NewThrottle()
 	return &Port{
 		cfg: cfg, muxes: muxes, table: table, links: newLinks(), reauthorize: make(chan struct{}, 1),
-		handshakes: handshakes{turns: reads.Long()}, reads: reads,
+		handshakes: handshakes{throttle: reads.Bulk()}, reads: reads,
 	}, nil
 }
 
