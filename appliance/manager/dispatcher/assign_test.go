@@ -30,7 +30,7 @@ func TestServe_SetsAddUpToWhatTheNodeNeeds(t *testing.T) {
 		random, has := rand.New(rand.NewPCG(1, 2)), map[string]bool{}
 		for step := range 500 {
 			among, changes := 6, 1+random.IntN(3)
-			if step > 495 { // more than a session keeps the IDs of
+			if step > 495 { // many changes in one set
 				among, changes = 2000, 2000
 			}
 			for range 1 + random.IntN(3) {

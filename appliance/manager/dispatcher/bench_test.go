@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -26,14 +27,44 @@ import (
 // BenchmarkAssign gives each of many agents another task, and is over when all
 // have it. p50 and p99 are the times from the first write until an agent has its
 // task, B/agent what an agent's session keeps in memory: the agents themselves
-// are not there but for a few bytes each.
+// are not there but for a few bytes each. In some cases each agent also has tasks
+// that do not change.
 func BenchmarkAssign(b *testing.B) {
 	for _, n := range []int{1000, 10000} {
-		b.Run(fmt.Sprintf("agents=%d", n), func(b *testing.B) { benchmarkAssign(b, n) })
+		b.Run(fmt.Sprintf("agents=%d", n), func(b *testing.B) { benchmarkAssign(b, n, 0) })
+	}
+	b.Run("agents=10000,unchanged=10", func(b *testing.B) { benchmarkAssign(b, 10000, 10) })
+	b.Run("agents=1000,unchanged=100", func(b *testing.B) { benchmarkAssign(b, 1000, 100) })
+}
+
+// createRunning gives each node count running tasks of one revision.
+func createRunning(b *testing.B, db *storetest.Local, nodes []string, count int) {
+	b.Helper()
+	db.Write(b, func(tx *store.Tx) { tx.Create(&object.Revision{ServiceID: "unchanged"}) })
+	for i := range count {
+		for some := range slices.Chunk(nodes, 500) {
+			db.Write(b, func(tx *store.Tx) {
+				for _, id := range some {
+					t := &object.Task{ID: fmt.Sprintf("%s.%d", id, i), ServiceID: "unchanged", NodeID: id, DesiredState: swarm.TaskStateRunning}
+					t.Status.State = swarm.TaskStateRunning
+					tx.Create(t)
+				}
+			})
+		}
 	}
 }
 
-func benchmarkAssign(b *testing.B, n int) {
+// processorTime returns the processor time that the process has used.
+func processorTime(b *testing.B) time.Duration {
+	b.Helper()
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+		b.Fatal(err)
+	}
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}
+
+func benchmarkAssign(b *testing.B, n, unchanged int) {
 	b.Helper()
 	db := storetest.New(b)
 	nodes := make([]string, n)
@@ -49,6 +80,7 @@ func benchmarkAssign(b *testing.B, n int) {
 			}
 		})
 	}
+	createRunning(b, db, nodes, unchanged)
 	d := dispatcher.New(dispatcher.Config{Store: db, Logger: slog.New(slog.DiscardHandler)})
 	ctx, cancel := context.WithCancel(b.Context())
 	var all sync.WaitGroup
@@ -71,6 +103,7 @@ func benchmarkAssign(b *testing.B, n int) {
 	sink.await(n)
 	each := (memory() - before) / uint64(n)
 	var took []time.Duration
+	setup := processorTime(b)
 	for round := 1; b.Loop(); round++ {
 		sink.begin()
 		for some := range slices.Chunk(nodes, 250) {
@@ -87,6 +120,7 @@ func benchmarkAssign(b *testing.B, n int) {
 		}
 		took = append(took, sink.await(n)...)
 	}
+	b.ReportMetric((processorTime(b)-setup).Seconds()*1000/float64(b.N), "cpu-ms/op")
 	slices.Sort(took)
 	b.ReportMetric(float64(took[len(took)/2].Microseconds())/1000, "p50-ms")
 	b.ReportMetric(float64(took[len(took)*99/100].Microseconds())/1000, "p99-ms")

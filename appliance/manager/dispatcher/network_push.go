@@ -72,7 +72,7 @@ func (p *networkPush) leave(s *session) {
 // release wakes the sessions of the nodes whose tasks may stop now. The caller holds mu.
 func (t *term) release(stops []endpoints.Stop) {
 	for _, s := range stops {
-		t.reassign(s.Node, s.Task)
+		t.wake(s.Node, func(o *outbox) { o.assign = true })
 	}
 }
 

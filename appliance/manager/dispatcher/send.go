@@ -2,6 +2,7 @@ package dispatcher
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"strconv"
 	"time"
@@ -9,6 +10,21 @@ import (
 	"skep/appliance/wire"
 	"skep/store/ident"
 )
+
+// sent records what a node was sent in a session. It belongs to the sending goroutine.
+type sent struct {
+	assignments assigner
+	swarm       [sha256.Size]byte // hash of the last wire.Swarm
+	nodes       uint64            // position in the nodeAddresses
+	// noNodes reports that the node was sent an empty list of nodes, which ends its gossip.
+	noNodes bool
+	// ipsec is the hash of the last keys of encrypted networks.
+	ipsec [sha256.Size]byte
+	// networks are the parts of the current set that are still to be sent. When
+	// applyTimer fires, the next set is sent although the last one was not confirmed.
+	networks   []*wire.Networks
+	applyTimer *time.Timer
+}
 
 // welcome accepts a session.
 func (t *term) welcome(s *session) error {
@@ -19,19 +35,20 @@ func (t *term) welcome(s *session) error {
 
 // sendLoop sends what is queued, and returns nil when nothing is left.
 func (t *term) sendLoop(ctx context.Context, s *session, sent *sent) error {
-	var due outbox // what of the state waits for a turn
+	var due outbox // the changes of state that wait for a turn
 	for {
-		var turn chan struct{}
+		// Urgent messages are also sent while the session waits for its turn.
+		var tokens chan struct{} // nil if no turn is needed
 		var hasTurn bool
 		if due.swarm || due.nodes || due.networks || due.ipsec || due.assign || len(sent.networks) > 0 {
-			turn = t.throttle.Tokens
+			tokens = t.throttle.Tokens
 		} else if s.rest() {
 			return nil
 		}
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case turn <- struct{}{}:
+		case tokens <- struct{}{}:
 			t.throttle.WaitWithToken()
 			hasTurn = true
 		case <-s.changed:
@@ -43,7 +60,8 @@ func (t *term) sendLoop(ctx context.Context, s *session, sent *sent) error {
 		due.addState(o)
 		err := t.sendUrgent(s, o)
 		if err == nil && hasTurn {
-			err, due = t.sendState(s, sent, due), outbox{}
+			err = t.sendState(s, sent, due)
+			due = outbox{}
 		}
 		if err != nil {
 			return err
@@ -100,9 +118,6 @@ func (t *term) sendState(s *session, sent *sent, o outbox) error {
 			return err
 		}
 	}
-	if o.assign {
-		t.takeTasks(s, &sent.changed) // before the snapshot is read, which must have their changes
-	}
 	snap := t.networkPush.followed.Load() // read before the networks are sent, so that these are of this state or a later one
 	whole, err := t.sendNetworks(s, sent, o.networks || o.assign)
 	if err != nil || !o.assign {
@@ -112,7 +127,7 @@ func (t *term) sendState(s *session, sent *sent, o outbox) error {
 		s.queue(func(o *outbox) { o.assign, o.unacknowledged = true, false })
 		return nil
 	}
-	set, err := sent.nextAssignments(snap, s.node, t.networkPush.held, &t.packer)
+	set, err := sent.assignments.next(snap, t.networkPush.held)
 	if err != nil {
 		return err
 	}

@@ -41,8 +41,6 @@ type session struct {
 	hasIPsecKeys bool
 	ipsec        uint64
 
-	tasks changedTasks // guarded by the term's mu
-
 	// lastRejected is the last reason that logRejected logged. It belongs to the
 	// receiving goroutine.
 	lastRejected string
@@ -189,7 +187,7 @@ func (t *term) converse(ctx context.Context, s *session) {
 		s.end(err)
 		return
 	}
-	sent := &sent{format: s.format, tasks: map[string]sentTask{}, items: map[item]sentItem{}, changed: changedTasks{all: true}}
+	sent := &sent{assignments: assigner{node: s.node, format: s.format}}
 	sent.applyTimer = time.AfterFunc(time.Hour, func() { s.queue(func(o *outbox) { o.unapplied = false }) })
 	defer sent.applyTimer.Stop()
 	s.setSender(func() {

@@ -27,12 +27,11 @@ type term struct {
 
 	clocksChanged chan struct{} // size 1: clocks or suspects have changed
 	suspects      *suspects
-	throttle      wire.BulkThrottle // for all that sessions send, but answers
+	throttle      wire.BulkThrottle // for everything that sessions send, except answers
 	// managers is the list that all nodes are sent; follow replaces it.
 	managers      atomic.Pointer[[]wire.Peer]
 	nodeAddresses *nodeAddresses
 	networkPush   networkPush
-	packer        packer
 	inventoryMu   sync.Mutex // held while Config.ImageInventory is called
 
 	mu         sync.Mutex // guards all below
@@ -210,7 +209,6 @@ func (t *term) follow(ctx context.Context) error {
 					o.addState(outbox{swarm: peers, nodes: moved, assign: ch.All})
 				})
 				if ch.All {
-					s.tasks = changedTasks{all: true}
 					t.endIfRemoved(ch.Snapshot, node)
 				}
 			}
@@ -223,7 +221,7 @@ func (t *term) follow(ctx context.Context) error {
 		}
 		for was, is := range ch.Tasks(prev) {
 			if from, to := assignmentOf(was), assignmentOf(is); from != to {
-				t.reassign(cmp.Or(to.node, from.node), cmp.Or(is, was).ID) // a task never moves
+				t.wake(cmp.Or(to.node, from.node), func(o *outbox) { o.assign = true }) // a task never moves
 			}
 		}
 		t.release(result.Released)
