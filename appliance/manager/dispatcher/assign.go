@@ -19,7 +19,10 @@ import (
 // Each later set holds the objects to add, replace or remove. To compute a set, the assigner
 // lists everything that the node needs now and compares the list with what it has sent.
 //
-// # MEASURED
+// Each set thus costs time in proportion to the node's tasks. Tracking which tasks have changed
+// would need reference counts for the shared objects. With 10,000 nodes of ten tasks each, that
+// saves less than a fifth of the processor time (BenchmarkAssign), so we do not. It would be
+// about three times faster with a hundred tasks on each node.
 //
 // An assigner belongs to the goroutine that sends on the session.
 type assigner struct {

@@ -27,15 +27,17 @@ func TestServe_SetsAddUpToWhatTheNodeNeeds(t *testing.T) {
 			}
 		})
 		a, _ := w.dial()
-		random, has := rand.New(rand.NewPCG(1, 2)), map[string]bool{}
+		random := rand.New(rand.NewPCG(1, 2))
+		has := map[string]bool{} // the keys of the objects that the node holds
+		type write struct{ tasks, changed int }
 		for step := range 500 {
-			among, changes := 6, 1+random.IntN(3)
+			each := write{tasks: 6, changed: 1 + random.IntN(3)}
 			if step > 495 { // many changes in one set
-				among, changes = 2000, 2000
+				each = write{tasks: 2000, changed: 2000}
 			}
 			for range 1 + random.IntN(3) {
 				w.store.Write(t, func(tx *store.Tx) {
-					for _, i := range random.Perm(among)[:changes] {
+					for _, i := range random.Perm(each.tasks)[:each.changed] {
 						advance(tx, i)
 					}
 				})
@@ -62,9 +64,11 @@ func advance(tx *store.Tx, i int) {
 		tx.Create(&object.Task{ID: fmt.Sprint("t", i), ServiceID: fmt.Sprint(i % 3), SpecVersion: swarm.Version{Index: 1}, DesiredState: swarm.TaskStateRunning})
 		return
 	}
-	switch t = t.Clone().(*object.Task); {
+	t = t.Clone().(*object.Task)
+	switch {
 	case t.NodeID == "":
-		t.NodeID, t.Status.State = "n1", swarm.TaskStateAssigned
+		t.NodeID = "n1"
+		t.Status.State = swarm.TaskStateAssigned
 	case object.Ended(t.Status.State):
 		tx.Delete(t)
 		return
@@ -76,11 +80,13 @@ func advance(tx *store.Tx, i int) {
 	tx.Update(t)
 }
 
+// needed returns the keys of the objects that n1 must hold.
 func needed(s *store.Snapshot) map[string]bool {
 	keys := map[string]bool{}
 	for t := range s.Tasks.By(store.ByNode, "n1") {
 		rev := s.Revision(t.ServiceID, t.SpecVersion)
-		keys[t.ID], keys[rev.Key()] = true, true
+		keys[t.ID] = true
+		keys[rev.Key()] = true
 		for _, ref := range rev.Spec.ContainerSpec.Secrets {
 			if !object.Ended(t.DesiredState) && !object.Ended(t.Status.State) {
 				keys[ref.SecretID] = true
