@@ -251,6 +251,23 @@ func (d *draft) intern(t *object.Task) {
 	if n, ok := d.Nodes.Get(t.NodeID); ok {
 		t.NodeID = n.ID
 	}
+	shareStates(t)
+}
+
+// shareStates replaces the decoder's copies of the words that most tasks have by constants.
+func shareStates(t *object.Task) {
+	t.DesiredState = commonWord(t.DesiredState)
+	t.Status.State = commonWord(t.Status.State)
+	t.Status.Message = commonWord(t.Status.Message)
+}
+
+func commonWord[S ~string](s S) S {
+	for _, word := range []S{"running", "started", "shutdown", "complete", "finished", "failed"} {
+		if s == word {
+			return word
+		}
+	}
+	return s
 }
 
 func (d *draft) checkName(o object.Object) error {

@@ -9,7 +9,6 @@ import (
 
 	"skep/store/errkind"
 	"skep/store/object"
-	"skep/store/object/direct"
 )
 
 // command is a transaction as it is stored in the log.
@@ -37,74 +36,6 @@ type change struct {
 	Version uint64 `cbor:"version,omitempty"`
 	// Object is the encoded object. A delete has none.
 	Object []byte `cbor:"object,omitempty"`
-}
-
-// WriteDirect implements [object.Direct]. Changes must not be nil.
-func (c *command) WriteDirect(w *direct.Writer) {
-	top := w.Struct()
-	w.Name(top, "v").Uint(uint64(c.V))
-	w.Name(top, "time").Time(c.Time)
-	w.Name(top, "type").Text(c.Type)
-	w.Name(top, "changes").List(len(c.Changes))
-	for _, ch := range c.Changes {
-		at := w.Struct()
-		w.OptionalText(at, "id", ch.ID)
-		w.Name(at, "op").Text(string(ch.Op))
-		w.Name(at, "kind").Text(string(ch.Kind))
-		if len(ch.Object) > 0 {
-			w.Name(at, "object").Bytes(ch.Object)
-		}
-		w.OptionalUint(at, "version", ch.Version)
-	}
-	if len(c.Expects) > 0 {
-		w.Name(top, "expects").List(len(c.Expects))
-	}
-	for _, e := range c.Expects {
-		at := w.Struct()
-		w.Name(at, "id").Text(e.ID)
-		w.Name(at, "kind").Text(string(e.Kind))
-		w.OptionalUint(at, "version", e.Version)
-	}
-}
-
-// ReadDirect implements [object.Direct]. It leaves commands with expectations, which are rare,
-// to the general decoder.
-func (c *command) ReadDirect(r *direct.Reader) {
-	f := r.Struct()
-	if f.Name("v") {
-		c.V = uint(r.Uint32())
-	}
-	if f.Name("time") {
-		c.Time = r.Time()
-	}
-	if f.Name("type") {
-		c.Type = r.Word(commandChange)
-	}
-	if f.Name("changes") {
-		c.Changes = direct.List(r, readChange)
-	}
-	f.End()
-}
-
-func readChange(r *direct.Reader) (c change) {
-	f := r.Struct()
-	if f.Name("id") {
-		c.ID = r.Text()
-	}
-	if f.Name("op") {
-		c.Op = op(r.Word(string(opUpdate), string(opCreate), string(opDelete)))
-	}
-	if f.Name("kind") {
-		c.Kind = object.Kind(r.Word(string(object.KindTask)))
-	}
-	if f.Name("object") {
-		c.Object = r.Bytes()
-	}
-	if f.Name("version") {
-		c.Version = r.Uint()
-	}
-	f.End()
-	return c
 }
 
 func parse(encoded []byte) (*command, error) {

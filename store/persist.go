@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"skep/store/object"
-	"skep/store/object/direct"
 )
 
 // A saved snapshot is a sequence of frames, each a length and CBOR: one header,
@@ -72,23 +71,8 @@ func (t *Table[T]) save(w *bufio.Writer) error {
 	if err := writeFrame(w, savedSection{t.schema.kind, t.Len()}); err != nil {
 		return err
 	}
-	if tasks, ok := any(t).(*Table[*object.Task]); ok {
-		return saveTasks(w, tasks)
-	}
 	for o := range t.All() {
 		if err := writeFrame(w, o); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func saveTasks(w *bufio.Writer, tasks *Table[*object.Task]) error {
-	var b direct.Writer
-	for t := range object.Prefetched(tasks.All()) {
-		b = b[:0]
-		t.WriteDirect(&b)
-		if err := writeEncoded(w, b); err != nil {
 			return err
 		}
 	}
@@ -100,10 +84,6 @@ func writeFrame(w *bufio.Writer, v any) error {
 	if err != nil {
 		return fmt.Errorf("save snapshot: encode %T: %w", v, err)
 	}
-	return writeEncoded(w, b)
-}
-
-func writeEncoded(w *bufio.Writer, b []byte) error {
 	if _, err := w.Write(binary.AppendUvarint(w.AvailableBuffer(), uint64(len(b)))); err != nil {
 		return fmt.Errorf("save snapshot: %w", err)
 	}
@@ -174,6 +154,7 @@ func (t *Table[T]) load(r *bufio.Reader, count int) error {
 		}
 		if task, ok := o.(*object.Task); ok {
 			task.ServiceID, task.NodeID = ids.of(task.ServiceID), ids.of(task.NodeID)
+			shareStates(task)
 		}
 		if _, twice := t.rows.Load(t.schema.row(o.(T))); twice {
 			return fmt.Errorf("%s %s is there twice", t.kind(), o.Key())

@@ -34,7 +34,6 @@ func (k SlotKey) Compare(other SlotKey) int {
 func tasksByService() order[*object.Task] {
 	o := by(ByService, func(t *object.Task) *string { return &t.ServiceID })
 	o.within = func(a, b *object.Task) int { return SlotOf(a).Compare(SlotOf(b)) }
-	o.rank = func(t *object.Task) int { return t.Slot }
 	o.search = func(t *object.Task, key string) { t.ServiceID, t.Slot = key, math.MinInt }
 	return o
 }

@@ -69,8 +69,6 @@ type order[T object.Object] struct {
 	group func(a, b T) int
 	// within, if not nil, orders the objects of a group before their IDs do.
 	within func(a, b T) int
-	// rank is set with within. It decides most of its comparisons, in the same way.
-	rank func(t T) int
 	// search puts an object at the beginning of the group of a key.
 	search func(t T, key string)
 	// key returns the key of an object's group. Keys are ordered as the groups are.
@@ -246,7 +244,7 @@ func (t *Table[T]) fillIndexes() {
 			}
 			for _, key := range slices.Sorted(maps.Keys(groups)) {
 				if o.within != nil {
-					SortByRank(groups[key], o.rank, t.schema.compare(o))
+					slices.SortFunc(groups[key], t.schema.compare(o))
 				}
 				for _, row := range groups[key] {
 					t.orders[i].Load(row)

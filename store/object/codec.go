@@ -3,50 +3,21 @@ package object
 import (
 	"errors"
 	"fmt"
-	"reflect"
-	"slices"
 	"sync"
 
 	"github.com/fxamacker/cbor/v2"
 
 	"skep/store/errkind"
-	"skep/store/object/direct"
 )
 
 // Encode is the encoding of everything that nodes store or send. It is
 // deterministic CBOR, so equal values have equal encodings.
-func Encode(v any) ([]byte, error) {
-	d, ok := v.(Direct)
-	if !ok {
-		return codec().enc.Marshal(v)
-	}
-	w := writers.Get().(*direct.Writer)
-	defer writers.Put(w)
-	*w = (*w)[:0]
-	d.WriteDirect(w)
-	return slices.Clone(*w), nil
-}
-
-var writers = sync.Pool{New: func() any { return new(direct.Writer) }}
-
-// Direct is a pointer to a type that is encoded and decoded without reflection, with the same
-// results.
-type Direct interface {
-	WriteDirect(w *direct.Writer)
-	ReadDirect(r *direct.Reader)
-}
+func Encode(v any) ([]byte, error) { return codec().enc.Marshal(v) }
 
 // Decode decodes the result of Encode. Unknown and duplicate fields, tags,
 // indefinite lengths and trailing bytes are errors. The caller must limit the
 // length of data, and discard v after an error.
 func Decode(data []byte, v any) error {
-	if d, ok := v.(Direct); ok {
-		r := direct.NewReader(data)
-		if d.ReadDirect(r); r.Done() {
-			return nil
-		}
-		reflect.ValueOf(v).Elem().SetZero()
-	}
 	err := codec().dec.Unmarshal(data, v)
 	if err == nil {
 		return nil

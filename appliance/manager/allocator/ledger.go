@@ -194,12 +194,12 @@ func (l *ledger) rebuild(snap *store.Snapshot, now time.Time) (freed bool) {
 		l.hold(g)
 		latest.see(g)
 	}
-	for t := range object.Prefetched(snap.Tasks.All()) {
+	for t := range snap.Tasks.All() {
 		l.hold(t)
 		latest.see(t)
 	}
 	latest.resume(l)
-	for t := range object.Prefetched(snap.Tasks.All()) {
+	for t := range snap.Tasks.All() {
 		l.restEnded(t, now)
 	}
 	for id, b := range before {

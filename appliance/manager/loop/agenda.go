@@ -15,7 +15,7 @@ type Slots map[store.SlotKey]bool
 // Tasks returns the tasks in the slots, ordered by slot.
 func (s Slots) Tasks(snap *store.Snapshot, service string) iter.Seq[*object.Task] {
 	if s == nil {
-		return object.Prefetched(snap.Tasks.By(store.ByService, service))
+		return snap.Tasks.By(store.ByService, service)
 	}
 	return snap.TasksIn(service, slices.SortedFunc(maps.Keys(s), store.SlotKey.Compare)...)
 }

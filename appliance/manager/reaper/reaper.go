@@ -66,7 +66,7 @@ type revision struct {
 func (r *reaper) follow(_ *store.Snapshot, ch store.Changes) []string {
 	if ch.All {
 		r.kept, r.ran = map[revision]int{}, map[revision]int{}
-		for t := range object.Prefetched(ch.Snapshot.Tasks.Ordered(store.ByService)) {
+		for t := range ch.Snapshot.Tasks.Ordered(store.ByService) {
 			r.count(t, 1)
 		}
 	}

@@ -63,7 +63,7 @@ func timeToCopy(s *store.Snapshot, runs int) time.Duration {
 	began := time.Now()
 	for range runs {
 		copies := make([]object.Object, 0, s.Tasks.Len())
-		for t := range object.Prefetched(s.Tasks.Ordered(store.ByService)) {
+		for t := range s.Tasks.Ordered(store.ByService) {
 			copies = append(copies, t.Clone())
 		}
 		runtime.KeepAlive(copies)

@@ -75,7 +75,7 @@ func newMirror(s *store.Snapshot, now time.Time) *mirror {
 	for n := range s.Nodes.All() {
 		m.addNode(n, len(m.order))
 	}
-	for t := range object.Prefetched(s.Tasks.Ordered(store.ByService)) {
+	for t := range s.Tasks.Ordered(store.ByService) {
 		m.setTask(nil, t, now)
 	}
 	return m

@@ -105,7 +105,7 @@ func (s *Scheduler) place(g group, now time.Time, c *loop.Changes) (next time.Ti
 	d, limit := s.mirror.demand(g), len(c.Update)+loop.UnitLimit
 	tasks := bySlot(s.mirror.waiting[g])
 	free := tasks[:0]
-	for t := range object.Prefetched(slices.Values(tasks)) {
+	for _, t := range tasks {
 		switch {
 		case t.NodeID == "" && !d.local:
 			free = append(free, t)

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"skep/store"
 	"skep/store/object"
 )
 
@@ -149,6 +148,11 @@ func (n *candidateNode) failed(g group, now time.Time) int {
 // bySlot returns tasks by slot, then by ID.
 func bySlot(tasks map[*object.Task]struct{}) []*object.Task {
 	all := slices.AppendSeq(make([]*object.Task, 0, len(tasks)), maps.Keys(tasks))
-	store.SortByRank(all, func(t *object.Task) int { return t.Slot }, func(a, b *object.Task) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(all, func(a, b *object.Task) int {
+		if a.Slot != b.Slot {
+			return cmp.Compare(a.Slot, b.Slot)
+		}
+		return cmp.Compare(a.ID, b.ID)
+	})
 	return all
 }
