@@ -108,7 +108,7 @@ func (d *draft) run(encoded []byte) error {
 		}
 	}
 	for _, o := range puts {
-		if err := d.checkName(o); err != nil {
+		if err := kindByName[o.Kind()].checkName(&d.Snapshot, o); err != nil {
 			return err
 		}
 	}
@@ -184,63 +184,30 @@ func fillSpecVersion(o object.Object, index uint64) {
 }
 
 func (d *draft) store(o object.Object) {
-	switch o := o.(type) {
-	case *object.Cluster:
-		writable(d, &d.Clusters).put(o)
-	case *object.Node:
-		writable(d, &d.Nodes).put(o)
-	case *object.Service:
-		writable(d, &d.Services).put(o)
-	case *object.Revision:
-		writable(d, &d.Revisions).put(o)
-	case *object.Task:
-		d.recount(d.writableTasks().put(o), o)
-	case *object.Secret:
-		writable(d, &d.Secrets).put(o)
-	case *object.Config:
-		writable(d, &d.Configs).put(o)
-	case *object.Network:
-		writable(d, &d.Networks).put(o)
-	case *object.StandaloneAttachment:
-		writable(d, &d.StandaloneAttachments).put(o)
-	case *object.PoolContainer:
-		writable(d, &d.PoolContainers).put(o)
+	if t, ok := o.(*object.Task); ok {
+		d.recount(d.writableTasks().put(t), t)
+		return
 	}
+	d.writable(o.Kind()).putObject(o)
 }
 
 func (d *draft) remove(o object.Object) {
-	switch o := o.(type) {
-	case *object.Cluster:
-		writable(d, &d.Clusters).drop(o)
-	case *object.Node:
-		writable(d, &d.Nodes).drop(o)
-	case *object.Service:
-		writable(d, &d.Services).drop(o)
-	case *object.Revision:
-		writable(d, &d.Revisions).drop(o)
-	case *object.Task:
-		d.writableTasks().drop(o)
-		d.recount(o, nil)
-	case *object.Secret:
-		writable(d, &d.Secrets).drop(o)
-	case *object.Config:
-		writable(d, &d.Configs).drop(o)
-	case *object.Network:
-		writable(d, &d.Networks).drop(o)
-	case *object.StandaloneAttachment:
-		writable(d, &d.StandaloneAttachments).drop(o)
-	case *object.PoolContainer:
-		writable(d, &d.PoolContainers).drop(o)
+	if t, ok := o.(*object.Task); ok {
+		d.writableTasks().drop(t)
+		d.recount(t, nil)
+		return
 	}
+	d.writable(o.Kind()).dropObject(o)
 }
 
-// writable copies a table at its first change in this draft.
-func writable[T object.Object](d *draft, t **Table[T]) *Table[T] {
-	if k := (*t).schema.kind; !d.drafted[k] {
-		d.drafted[k] = true
-		*t = (*t).draft()
+// writable returns the table of a kind. It copies the table at its first change in this draft.
+func (d *draft) writable(name object.Kind) anyTable {
+	k := kindByName[name]
+	if !d.drafted[name] {
+		d.drafted[name] = true
+		k.copyTable(&d.Snapshot)
 	}
-	return *t
+	return k.tableIn(&d.Snapshot)
 }
 
 // intern makes tasks share equal strings, because there are thousands of them.
@@ -270,36 +237,19 @@ func commonWord[S ~string](s S) S {
 	return s
 }
 
-func (d *draft) checkName(o object.Object) error {
-	switch o := o.(type) {
-	case *object.Service:
-		return taken(d.Services, o, "name conflicts with an existing object: ")
-	case *object.Secret:
-		return taken(d.Secrets, o, "")
-	case *object.Config:
-		return taken(d.Configs, o, "")
-	case *object.Network:
-		return d.networkTaken(o)
-	default:
+// nameConflict is the [kind] conflict of objects whose names are unique.
+func nameConflict[T object.Object](o, _ T, name string) error {
+	return errkind.Errorf(errdefs.ErrAlreadyExists, "%s %s already exists", o.Kind(), name)
+}
+
+func serviceConflict(_, _ *object.Service, name string) error {
+	return errkind.Errorf(errdefs.ErrAlreadyExists, "name conflicts with an existing object: service %s already exists", name)
+}
+
+// networkConflict allows a network to have the name of one that is being removed.
+func networkConflict(n, other *object.Network, name string) error {
+	if n.PendingDelete || other.PendingDelete {
 		return nil
 	}
-}
-
-// networkTaken allows a network to have the name of one that is being removed.
-func (d *draft) networkTaken(n *object.Network) error {
-	for other := range d.Networks.By(ByName, n.Spec.Name) {
-		if other.ID != n.ID && !other.PendingDelete && !n.PendingDelete {
-			return errkind.Errorf(errdefs.ErrAlreadyExists, "network with name %s already exists", n.Spec.Name)
-		}
-	}
-	return nil
-}
-
-func taken[T object.Object](t *Table[T], o T, prefix string) error {
-	for other := range t.By(ByName, Name(o)) {
-		if other.Key() != o.Key() {
-			return errkind.Errorf(errdefs.ErrAlreadyExists, "%s%s %s already exists", prefix, o.Kind(), Name(o))
-		}
-	}
-	return nil
+	return errkind.Errorf(errdefs.ErrAlreadyExists, "network with name %s already exists", name)
 }

@@ -64,10 +64,11 @@ func (ch *change) decode() (object.Object, error) {
 	default:
 		return nil, &FatalError{fmt.Errorf("unknown change %q", ch.Op)}
 	}
-	o := object.New(ch.Kind)
-	if o == nil {
+	k, ok := kindByName[ch.Kind]
+	if !ok {
 		return nil, &FatalError{fmt.Errorf("unknown kind %q", ch.Kind)}
 	}
+	o := k.newObject()
 	if err := object.Decode(ch.Object, o); err != nil {
 		return nil, undecodable(string(ch.Kind), err)
 	}

@@ -36,13 +36,14 @@ func (c *TaskCounts) add(t *object.Task, n int) {
 	}
 }
 
-// writableTasks is [writable] for the tasks and their counts.
+// writableTasks is [draft.writable] for the tasks and their counts.
 func (d *draft) writableTasks() *Table[*object.Task] {
 	if !d.drafted[object.KindTask] {
 		d.counts, d.attached, d.states = d.counts.Copy(), d.attached.Copy(), maps.Clone(d.states)
 		d.containers = d.containers.Copy()
+		d.writable(object.KindTask)
 	}
-	return writable(d, &d.Tasks)
+	return d.Tasks
 }
 
 // recount notes the change of a task in a snapshot that is not published. One of the two may be nil.

@@ -37,7 +37,7 @@ func (tx *Tx) expect(e expectation) {
 // check returns a [FatalError] for a kind of object that this program does not
 // have.
 func (e expectation) check() error {
-	if object.New(e.Kind) == nil {
+	if kindByName[e.Kind] == nil {
 		return &FatalError{fmt.Errorf("unknown kind %q", e.Kind)}
 	}
 	return nil

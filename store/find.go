@@ -39,20 +39,8 @@ func (t *Table[T]) Find(ref string) (found T, err error) {
 
 // Name returns an object's name. It is empty if the kind has no names.
 func Name(o object.Object) string {
-	switch o := o.(type) {
-	case *object.Cluster:
-		return o.Spec.Name
-	case *object.Node:
-		return o.Description.Hostname
-	case *object.Service:
-		return o.Spec.Name
-	case *object.Secret:
-		return o.Spec.Name
-	case *object.Config:
-		return o.Spec.Name
-	case *object.Network:
-		return o.Spec.Name
-	default:
+	if o == nil {
 		return ""
 	}
+	return kindByName[o.Kind()].nameOf(o)
 }

@@ -10,9 +10,9 @@ func Grows(s *Snapshot, command []byte) bool {
 		return false
 	}
 	for _, ch := range c.Changes {
+		k, known := kindByName[ch.Kind]
 		switch {
-		case ch.Op == opCreate && (ch.Kind == object.KindService || ch.Kind == object.KindSecret ||
-			ch.Kind == object.KindConfig || ch.Kind == object.KindNetwork || ch.Kind == object.KindPoolContainer):
+		case ch.Op == opCreate && known && k.countsAsGrowth():
 			return true
 		case ch.Op == opUpdate && ch.Kind == object.KindService:
 			o, _ := ch.decode() // nil if it cannot be decoded

@@ -28,33 +28,15 @@ type savedSection struct {
 	Count int         `cbor:"count"`
 }
 
-// savedTable is a table of any kind.
-type savedTable interface {
-	kind() object.Kind
-	Len() int
-	save(w *bufio.Writer) error
-	load(r *bufio.Reader, count int) error
-}
-
-// tables returns the tables in the order in which they are saved.
-func (s *Snapshot) tables() []savedTable {
-	return []savedTable{s.Clusters, s.Nodes, s.Services, s.Revisions, s.Tasks, s.Secrets, s.Configs, s.Networks, s.PoolContainers, s.StandaloneAttachments}
-}
-
-// optional reports whether a table has no section while it is empty. It is not the last one, so
-// that a snapshot which was cut off lacks a section.
-func optional(t savedTable) bool { return t.kind() == object.KindPoolContainer }
-
-func (t *Table[T]) kind() object.Kind { return t.schema.kind }
-
 // Save writes the whole state.
 func (s *Snapshot) Save(w io.Writer) error {
 	bw := bufio.NewWriterSize(w, frameBuffer)
 	if err := writeFrame(bw, savedHeader{uint(s.Cluster().Level()), s.Index}); err != nil {
 		return err
 	}
-	for _, t := range s.tables() {
-		if optional(t) && t.Len() == 0 {
+	for _, k := range kinds {
+		t := k.tableIn(s)
+		if t.Len() == 0 && k.optional() {
 			continue
 		}
 		if err := t.save(bw); err != nil {
@@ -119,7 +101,7 @@ func (s *Snapshot) load(r *bufio.Reader) error {
 		return fmt.Errorf("it has format %d, which no released version wrote", h.V)
 	}
 	s.Index = h.Index
-	left := s.tables()
+	left := slices.Clone(kinds)
 	for {
 		if _, err := r.Peek(1); errors.Is(err, io.EOF) {
 			break
@@ -128,16 +110,16 @@ func (s *Snapshot) load(r *bufio.Reader) error {
 		if err := readFrame(r, &section); err != nil {
 			return err
 		}
-		i := slices.IndexFunc(left, func(t savedTable) bool { return t.kind() == section.Kind })
+		i := slices.IndexFunc(left, func(k anyKind) bool { return k.kind() == section.Kind })
 		if i < 0 {
 			return fmt.Errorf("unexpected section %q", section.Kind)
 		}
-		if err := left[i].load(r, section.Count); err != nil {
+		if err := left[i].tableIn(s).load(r, section.Count); err != nil {
 			return err
 		}
 		left = slices.Delete(left, i, i+1)
 	}
-	if left = slices.DeleteFunc(left, optional); len(left) > 0 {
+	if left = slices.DeleteFunc(left, anyKind.optional); len(left) > 0 {
 		return fmt.Errorf("the section %q is missing", left[0].kind())
 	}
 	s.countAll()
@@ -148,16 +130,16 @@ func (s *Snapshot) load(r *bufio.Reader) error {
 func (t *Table[T]) load(r *bufio.Reader, count int) error {
 	ids := sharedStrings{}
 	for range count {
-		o := object.New(t.kind())
+		o := t.schema.pool.New().(T)
 		if err := readFrame(r, o); err != nil {
-			return fmt.Errorf("%s: %w", t.kind(), err)
+			return fmt.Errorf("%s: %w", t.schema.kind, err)
 		}
-		if task, ok := o.(*object.Task); ok {
+		if task, ok := any(o).(*object.Task); ok {
 			task.ServiceID, task.NodeID = ids.of(task.ServiceID), ids.of(task.NodeID)
 			shareStates(task)
 		}
-		if _, twice := t.rows.Load(t.schema.row(o.(T))); twice {
-			return fmt.Errorf("%s %s is there twice", t.kind(), o.Key())
+		if _, twice := t.rows.Load(t.schema.row(o)); twice {
+			return fmt.Errorf("%s %s is there twice", t.schema.kind, o.Key())
 		}
 	}
 	t.fillIndexes()

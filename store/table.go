@@ -95,6 +95,8 @@ func by[T object.Object](ix Index, field func(T) *string) order[T] {
 	}
 }
 
+func byID[T object.Object](field func(T) *string) order[T] { return by("", field) }
+
 func byName[T object.Object](field func(T) *string) order[T] {
 	return byDerived(ByName, func(t T) string { return strings.ToLower(*field(t)) }, func(t T, key string) { *field(t) = key })
 }
@@ -104,10 +106,7 @@ func byDerived[T object.Object](ix Index, key func(T) string, search func(T, str
 	return order[T]{by: ix, group: func(a, b T) int { return strings.Compare(key(a), key(b)) }, search: search, key: key}
 }
 
-func newTable[S any, T interface {
-	*S
-	object.Object
-}](id order[T], orders ...order[T]) *Table[T] {
+func newTable[S any, T pointerTo[S]](id order[T], orders ...order[T]) *Table[T] {
 	s := &schema[T]{kind: T(nil).Kind(), id: id, orders: orders}
 	s.pool.New = func() any { return T(new(S)) }
 	t := &Table[T]{schema: s, rows: tree(func(a, b row[T]) bool {

@@ -137,39 +137,11 @@ func (tx *Tx) Encode(now time.Time) ([]byte, error) {
 
 // encodeObject omits the version and times, which Apply sets.
 func encodeObject(o object.Object) ([]byte, error) {
-	bare := shallow(o)
+	bare := kindByName[o.Kind()].shallowCopy(o)
 	*bare.Metadata() = swarm.Meta{}
 	b, err := object.Encode(bare)
 	if err != nil {
 		return nil, fmt.Errorf("encode %s %s: %w", o.Kind(), o.Key(), err)
 	}
 	return b, nil
-}
-
-// shallow returns a copy of the outermost struct.
-func shallow(o object.Object) object.Object {
-	switch o := o.(type) {
-	case *object.Cluster:
-		return new(*o)
-	case *object.Node:
-		return new(*o)
-	case *object.Service:
-		return new(*o)
-	case *object.Revision:
-		return new(*o)
-	case *object.Task:
-		return new(*o)
-	case *object.Secret:
-		return new(*o)
-	case *object.Config:
-		return new(*o)
-	case *object.Network:
-		return new(*o)
-	case *object.StandaloneAttachment:
-		return new(*o)
-	case *object.PoolContainer:
-		return new(*o)
-	default:
-		panic(fmt.Sprintf("object of unknown type %T", o))
-	}
 }

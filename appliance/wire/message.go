@@ -279,7 +279,7 @@ func Pack(o object.Object) (Item, error) {
 
 // Unpack decodes the object of an item.
 func (i Item) Unpack() (object.Object, error) {
-	o := object.New(i.Kind)
+	o := object.NewAssigned(i.Kind)
 	if o == nil {
 		return nil, fmt.Errorf("decode assignment: kind %q is not known", i.Kind)
 	}

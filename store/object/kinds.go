@@ -132,29 +132,19 @@ func RevisionKey(serviceID string, v swarm.Version) string {
 	return serviceID + "/" + strconv.FormatUint(v.Index, 10)
 }
 
-// New returns an empty object of a kind, or nil if there is no such kind.
-func New(k Kind) Object {
+// NewAssigned returns an empty object of a kind that is part of an [Assignment], and nil for any
+// other kind.
+func NewAssigned(k Kind) Object {
 	switch k {
-	case KindCluster:
-		return new(Cluster)
-	case KindNode:
-		return new(Node)
-	case KindService:
-		return new(Service)
-	case KindRevision:
-		return new(Revision)
 	case KindTask:
 		return new(Task)
+	case KindRevision:
+		return new(Revision)
 	case KindSecret:
 		return new(Secret)
 	case KindConfig:
 		return new(Config)
-	case KindNetwork:
-		return new(Network)
-	case KindStandaloneAttachment:
-		return new(StandaloneAttachment)
-	case KindPoolContainer:
-		return new(PoolContainer)
+	default:
+		return nil
 	}
-	return nil
 }

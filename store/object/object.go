@@ -10,7 +10,7 @@ import (
 // Kind names a table of the store.
 type Kind string
 
-// The kinds of objects.
+// The kinds of the base format level. A later kind is declared in the file of its type.
 const (
 	KindCluster              Kind = "cluster"
 	KindNode                 Kind = "node"
@@ -21,7 +21,6 @@ const (
 	KindConfig               Kind = "config"
 	KindNetwork              Kind = "network"
 	KindStandaloneAttachment Kind = "guest"
-	KindPoolContainer        Kind = "pool-container"
 )
 
 // Object is an object in a table of the store. Implementations are pointers to

@@ -18,14 +18,30 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/exec/taskerr"
+	"skep/store"
 	"skep/store/errkind"
 	"skep/store/ident"
 	"skep/store/object"
 )
 
-var kinds = []object.Kind{
-	object.KindCluster, object.KindNode, object.KindService, object.KindRevision,
-	object.KindTask, object.KindSecret, object.KindConfig,
+// kinds are those of the tables of a snapshot, and structs has their types.
+var kinds, structs = storedKinds()
+
+func storedKinds() (all []object.Kind, types map[object.Kind]reflect.Type) {
+	types = map[object.Kind]reflect.Type{}
+	for field := range reflect.TypeFor[store.Snapshot]().Fields() {
+		if find, ok := field.Type.MethodByName("Find"); ok {
+			pointer := find.Type.Out(0)
+			k := reflect.Zero(pointer).Interface().(object.Object).Kind()
+			all = append(all, k)
+			types[k] = pointer.Elem()
+		}
+	}
+	return all, types
+}
+
+func newObject(k object.Kind) object.Object {
+	return reflect.New(structs[k]).Interface().(object.Object)
 }
 
 // fill sets everything that v holds to something that is not zero.
@@ -81,7 +97,7 @@ func fill(r *rand.Rand, v reflect.Value) {
 }
 
 func filled(r *rand.Rand, k object.Kind) object.Object {
-	o := object.New(k)
+	o := newObject(k)
 	fill(r, reflect.ValueOf(o).Elem())
 	return o
 }
@@ -91,12 +107,12 @@ var exact = cmp.Options{cmpopts.EquateComparable(netip.Addr{}, netip.Prefix{})}
 func TestCodec_KeepsEveryFieldOfEveryKind(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for _, k := range kinds {
-		for name, o := range map[string]object.Object{"filled": filled(r, k), "zero": object.New(k)} {
+		for name, o := range map[string]object.Object{"filled": filled(r, k), "zero": newObject(k)} {
 			b, err := object.Encode(o)
 			if err != nil {
 				t.Fatalf("%s %s: %v", name, k, err)
 			}
-			got := object.New(k)
+			got := newObject(k)
 			if err = object.Decode(b, got); err != nil {
 				t.Fatalf("%s %s: %v", name, k, err)
 			}
@@ -384,7 +400,7 @@ func FuzzDecode(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, k uint8, b []byte) {
 		kind := kinds[int(k)%len(kinds)]
-		o := object.New(kind)
+		o := newObject(kind)
 		if object.Decode(b, o) != nil {
 			return
 		}
@@ -392,7 +408,7 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			t.Fatalf("encode what was decoded: %v", err)
 		}
-		o2 := object.New(kind)
+		o2 := newObject(kind)
 		if err := object.Decode(once, o2); err != nil {
 			t.Fatalf("decode what was encoded: %v", err)
 		}

@@ -8,6 +8,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
+// KindPoolContainer is the kind of [PoolContainer].
+const KindPoolContainer Kind = "pool-container"
+
 // PoolPrefix begins the name of a [PoolContainer] as a config. No client can create a config with a
 // slash in its name or change the data of one, so the role in it can be believed.
 const PoolPrefix = "pool/"

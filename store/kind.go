@@ -1,0 +1,148 @@
+package store
+
+// Tables are typed, but commands and saved snapshots name an object's kind by a string. This file
+// connects the two without reflection: each entry of [kinds] is a generic value behind an interface.
+
+import (
+	"bufio"
+
+	"skep/store/object"
+)
+
+// kind describes how the objects of type T are stored. Only table and id are required.
+type kind[T object.Object] struct {
+	// table returns the address of the kind's field in a snapshot.
+	table func(*Snapshot) **Table[T]
+	// id orders the objects by their keys.
+	id order[T]
+	// name returns the address of an object's name. A kind with names has the index [ByName].
+	name func(T) *string
+	// indexes are the other indexes.
+	indexes []order[T]
+	// conflict returns an error if o may not have the same name as other. If it is nil, names
+	// need not be unique.
+	conflict func(o, other T, name string) error
+	// grows is set if users create such objects, which a leader with a full disk refuses: see [Grows].
+	grows bool
+}
+
+// anyKind is a [kind] of any type. Methods that take an object panic if it is of another kind.
+type anyKind interface {
+	kind() object.Kind
+	// newObject returns an empty object.
+	newObject() object.Object
+	// shallowCopy returns a copy of the outermost struct of o.
+	shallowCopy(o object.Object) object.Object
+	nameOf(o object.Object) string
+	// checkName returns an error if the name of o conflicts with that of another object in s.
+	checkName(s *Snapshot, o object.Object) error
+	countsAsGrowth() bool
+	// optional reports whether the kind is above the base format level. A saved snapshot has no
+	// section for such a kind while it has no objects.
+	optional() bool
+
+	// tableIn returns the kind's table in s.
+	tableIn(s *Snapshot) anyTable
+	// createTable gives s an empty table.
+	createTable(s *Snapshot)
+	// copyTable replaces the table in s by a copy that may be changed until s is published.
+	copyTable(s *Snapshot)
+}
+
+// anyTable is a [Table] of any type.
+type anyTable interface {
+	Len() int
+	// getObject returns nil if there is no object with this ID.
+	getObject(id string) object.Object
+	putObject(o object.Object)
+	dropObject(o object.Object)
+	save(w *bufio.Writer) error
+	load(r *bufio.Reader, count int) error
+}
+
+// kindByName has the entries of [kinds].
+var kindByName = func() map[object.Kind]anyKind {
+	all := map[object.Kind]anyKind{}
+	for _, k := range kinds {
+		all[k.kind()] = k
+	}
+	return all
+}()
+
+// pointerTo is an object whose struct is S. Generic code needs S to allocate and copy objects.
+type pointerTo[S any] interface {
+	*S
+	object.Object
+}
+
+// definedKind implements [anyKind].
+type definedKind[S any, T pointerTo[S]] struct{ def kind[T] }
+
+func define[S any, T pointerTo[S]](k kind[T]) anyKind {
+	if k.name != nil {
+		k.indexes = append([]order[T]{byName(k.name)}, k.indexes...)
+	}
+	return &definedKind[S, T]{k}
+}
+
+func (*definedKind[S, T]) kind() object.Kind { return T(nil).Kind() }
+
+func (*definedKind[S, T]) newObject() object.Object { return T(new(S)) }
+
+func (*definedKind[S, T]) shallowCopy(o object.Object) object.Object {
+	c := *o.(T)
+	return T(&c)
+}
+
+func (k *definedKind[S, T]) nameOf(o object.Object) string {
+	if k.def.name == nil {
+		return ""
+	}
+	return *k.def.name(o.(T))
+}
+
+func (k *definedKind[S, T]) checkName(s *Snapshot, o object.Object) error {
+	if k.def.conflict == nil {
+		return nil
+	}
+	name := k.nameOf(o)
+	for other := range (*k.def.table(s)).By(ByName, name) {
+		if other.Key() == o.Key() {
+			continue
+		}
+		if err := k.def.conflict(o.(T), other, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (k *definedKind[S, T]) countsAsGrowth() bool { return k.def.grows }
+
+func (k *definedKind[S, T]) optional() bool {
+	o := T(new(S))
+	k.def.id.search(o, "id") // the level of a kind is that of its ID field
+	return object.Needs(o) > object.BaseFormat
+}
+
+func (k *definedKind[S, T]) tableIn(s *Snapshot) anyTable { return *k.def.table(s) }
+
+func (k *definedKind[S, T]) createTable(s *Snapshot) {
+	*k.def.table(s) = newTable[S](k.def.id, k.def.indexes...)
+}
+
+func (k *definedKind[S, T]) copyTable(s *Snapshot) {
+	t := k.def.table(s)
+	*t = (*t).draft()
+}
+
+func (t *Table[T]) getObject(id string) object.Object {
+	if o, ok := t.Get(id); ok {
+		return o
+	}
+	return nil // not a nil T, which would be a non-nil interface
+}
+
+func (t *Table[T]) putObject(o object.Object) { t.put(o.(T)) }
+
+func (t *Table[T]) dropObject(o object.Object) { t.drop(o.(T)) }

@@ -1,0 +1,97 @@
+package store
+
+import (
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/tidwall/btree"
+
+	"skep/store/object"
+)
+
+// Snapshot is the state at one moment. It never changes.
+type Snapshot struct {
+	// Index is the version of the last change, and of the objects that it
+	// changed.
+	Index                 uint64
+	Clusters              *Table[*object.Cluster]
+	Nodes                 *Table[*object.Node]
+	Services              *Table[*object.Service]
+	Revisions             *Table[*object.Revision]
+	Tasks                 *Table[*object.Task]
+	Secrets               *Table[*object.Secret]
+	Configs               *Table[*object.Config]
+	Networks              *Table[*object.Network]
+	StandaloneAttachments *Table[*object.StandaloneAttachment]
+	// PoolContainers may not have all records of the pool: see [Snapshot.PoolRecords].
+	PoolContainers *Table[*object.PoolContainer]
+
+	counts   *btree.Map[string, TaskCounts] // by service
+	attached *btree.BTreeG[attached]
+	states   map[swarm.TaskState]int
+
+	containers *btree.Map[containerKey, int]
+}
+
+// kinds is the only list of the stored kinds. Its order is that of the sections of a saved
+// snapshot. Add a new kind before the last entry: a snapshot must end with a section that is
+// never left out, so that a truncated one is noticed.
+var kinds = []anyKind{
+	define(kind[*object.Cluster]{
+		table: func(s *Snapshot) **Table[*object.Cluster] { return &s.Clusters },
+		id:    byID(func(c *object.Cluster) *string { return &c.ID }),
+		name:  func(c *object.Cluster) *string { return &c.Spec.Name },
+	}),
+	define(kind[*object.Node]{
+		table:   func(s *Snapshot) **Table[*object.Node] { return &s.Nodes },
+		id:      byID(func(n *object.Node) *string { return &n.ID }),
+		name:    func(n *object.Node) *string { return &n.Description.Hostname },
+		indexes: []order[*object.Node]{nodesByRole(), nodesByKey()},
+	}),
+	define(kind[*object.Service]{
+		table:    func(s *Snapshot) **Table[*object.Service] { return &s.Services },
+		id:       byID(func(s *object.Service) *string { return &s.ID }),
+		name:     func(s *object.Service) *string { return &s.Spec.Name },
+		conflict: serviceConflict,
+		grows:    true,
+	}),
+	define(kind[*object.Revision]{
+		table:   func(s *Snapshot) **Table[*object.Revision] { return &s.Revisions },
+		id:      revisionsByKey(),
+		indexes: []order[*object.Revision]{by(ByService, func(r *object.Revision) *string { return &r.ServiceID })},
+	}),
+	define(kind[*object.Task]{
+		table:   func(s *Snapshot) **Table[*object.Task] { return &s.Tasks },
+		id:      byID(func(t *object.Task) *string { return &t.ID }),
+		indexes: taskIndexes(),
+	}),
+	define(kind[*object.Secret]{
+		table:    func(s *Snapshot) **Table[*object.Secret] { return &s.Secrets },
+		id:       byID(func(s *object.Secret) *string { return &s.ID }),
+		name:     func(s *object.Secret) *string { return &s.Spec.Name },
+		conflict: nameConflict[*object.Secret],
+		grows:    true,
+	}),
+	define(kind[*object.Config]{
+		table:    func(s *Snapshot) **Table[*object.Config] { return &s.Configs },
+		id:       byID(func(c *object.Config) *string { return &c.ID }),
+		name:     func(c *object.Config) *string { return &c.Spec.Name },
+		conflict: nameConflict[*object.Config],
+		grows:    true,
+	}),
+	define(kind[*object.Network]{
+		table:    func(s *Snapshot) **Table[*object.Network] { return &s.Networks },
+		id:       byID(func(n *object.Network) *string { return &n.ID }),
+		name:     func(n *object.Network) *string { return &n.Spec.Name },
+		conflict: networkConflict,
+		grows:    true,
+	}),
+	define(kind[*object.PoolContainer]{
+		table: func(s *Snapshot) **Table[*object.PoolContainer] { return &s.PoolContainers },
+		id:    byID(func(p *object.PoolContainer) *string { return &p.ID }),
+		grows: true,
+	}),
+	define(kind[*object.StandaloneAttachment]{
+		table:   func(s *Snapshot) **Table[*object.StandaloneAttachment] { return &s.StandaloneAttachments },
+		id:      byID(func(a *object.StandaloneAttachment) *string { return &a.ID }),
+		indexes: []order[*object.StandaloneAttachment]{by(ByNode, func(a *object.StandaloneAttachment) *string { return &a.NodeID })},
+	}),
+}
