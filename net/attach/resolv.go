@@ -3,9 +3,9 @@
 package attach
 
 import (
-	"net/netip"
 	"os"
-	"strings"
+
+	"skep/net/dns"
 )
 
 // Nameservers returns the node's name servers that containers can reach: those of
@@ -18,25 +18,19 @@ func Nameservers() []string {
 		if err != nil {
 			continue
 		}
-		if servers := parseNameservers(string(b)); len(servers) > 0 {
+		if servers := reachableServers(string(b)); len(servers) > 0 {
 			return servers
 		}
 	}
 	return nil
 }
 
-func parseNameservers(conf string) []string {
+func reachableServers(conf string) []string {
 	var servers []string
-	for line := range strings.Lines(conf) {
-		fields := strings.Fields(line)
-		if len(fields) < 2 || fields[0] != "nameserver" {
-			continue
+	for _, server := range dns.ParseServers(conf) {
+		if a := server.Addr(); a.Is4() && !a.IsLoopback() {
+			servers = append(servers, a.String())
 		}
-		a, err := netip.ParseAddr(fields[1])
-		if err != nil || !a.Unmap().Is4() || a.Unmap().IsLoopback() || a.IsUnspecified() {
-			continue
-		}
-		servers = append(servers, a.Unmap().String())
 	}
 	return servers
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestParseNameservers(t *testing.T) {
+func TestReachableServers(t *testing.T) {
 	for conf, want := range map[string][]string{
 		"": nil,
 		"search example.org\nnameserver 10.0.0.53\nnameserver 10.0.1.53 # second\n": {"10.0.0.53", "10.0.1.53"},
@@ -17,7 +17,7 @@ func TestParseNameservers(t *testing.T) {
 		"#nameserver 192.0.2.1\nnameservers 192.0.2.2\nnameserver\nnameserver x":    nil,
 		"nameserver 0.0.0.0\nnameserver ::ffff:192.0.2.9":                           {"192.0.2.9"},
 	} {
-		if got := parseNameservers(conf); !slices.Equal(got, want) {
+		if got := reachableServers(conf); !slices.Equal(got, want) {
 			t.Errorf("%q: got %v, want %v", conf, got, want)
 		}
 	}

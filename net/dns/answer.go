@@ -17,18 +17,18 @@ type view struct {
 	links  map[string]string
 }
 
-// answer appends the answer to out, with at most limit bytes. It returns nil if the
+// answer returns the answer, with at most limit bytes. It returns nil if the
 // query is to be forwarded.
-func (v *view) answer(q *query, out []byte, limit int) []byte {
+func (v *view) answer(q *query, limit int) []byte {
 	switch {
 	case q.class != dns.ClassINET && q.class != dns.ClassANY,
 		q.kind == dns.TypeAXFR, q.kind == dns.TypeIXFR, q.kind == dns.TypeMAILA, q.kind == dns.TypeMAILB:
-		return q.fail(out, dns.RcodeNotImplemented)
+		return q.fail(dns.RcodeNotImplemented)
 	case q.dotInLabel:
 		return nil
 	}
 	if a, ok := reverse(q.name); ok {
-		return v.reverse(q, a, out, limit)
+		return v.reverse(q, a, limit)
 	}
 	r, known := v.find(q.name, q.kind)
 	if name, ok := v.links[string(q.name)]; ok && !known {
@@ -36,11 +36,11 @@ func (v *view) answer(q *query, out []byte, limit int) []byte {
 	}
 	switch {
 	case r != nil:
-		return q.addresses(out, r, limit)
+		return q.addresses(r, limit)
 	case known:
-		return q.fail(out, dns.RcodeSuccess)
+		return q.fail(dns.RcodeSuccess)
 	case v.reserved(q):
-		return q.fail(out, dns.RcodeNameError)
+		return q.fail(dns.RcodeNameError)
 	}
 	return nil
 }
@@ -73,20 +73,20 @@ func (r *records) has(kind uint16) bool {
 
 // reverse answers a query for the name of an address. Queries for addresses of the
 // client's networks and for loopback addresses are never forwarded.
-func (v *view) reverse(q *query, a netip.Addr, out []byte, limit int) []byte {
+func (v *view) reverse(q *query, a netip.Addr, limit int) []byte {
 	inside := a.IsLoopback()
 	for _, x := range v.networks {
 		h, ok := x.holders[a]
 		switch {
 		case ok && (q.kind == dns.TypePTR || q.kind == dns.TypeANY):
-			return q.holder(out, h, limit)
+			return q.holder(h, limit)
 		case ok:
-			return q.fail(out, dns.RcodeSuccess)
+			return q.fail(dns.RcodeSuccess)
 		}
 		inside = inside || x.contains(a)
 	}
 	if inside {
-		return q.fail(out, dns.RcodeNameError)
+		return q.fail(dns.RcodeNameError)
 	}
 	return nil
 }

@@ -109,7 +109,7 @@ func answers(sent, reply []byte) bool {
 		rcode := int(reply[3] & 0xf)
 		return rcode == dns.RcodeFormatError || rcode == dns.RcodeNotImplemented || rcode == dns.RcodeServerFailure || rcode == dns.RcodeRefused
 	case 1:
-		_, ok := r.question(headerLen)
+		_, ok := r.question()
 		return ok && bytes.Equal(q.name, r.name) && q.kind == r.kind && q.class == r.class
 	}
 	return false
@@ -140,7 +140,7 @@ func (q *query) shorten(reply []byte) []byte {
 			return b
 		}
 	}
-	out := q.fail(nil, dns.RcodeSuccess)
-	out[2] |= flagTruncated >> 8
-	return out
+	empty := q.reply(dns.RcodeSuccess)
+	empty.Truncated = true
+	return pack(empty)
 }

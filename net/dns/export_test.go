@@ -12,7 +12,6 @@ import (
 var (
 	Plan            = plan
 	Reverse         = reverse
-	ParseServers    = parseServers
 	Answers         = answers
 	MaxAsking       = maxInFlight
 	MaxAskingEach   = maxInFlightEach
@@ -30,14 +29,13 @@ var (
 type Local struct {
 	sockets sockets
 	q       query
-	out     []byte
 }
 
 // NewLocal returns the view that c has of s.
 func NewLocal(s State, c Client) *Local {
 	r := New(Config{})
 	r.Set(s)
-	l := &Local{out: make([]byte, 0, maxMessage)}
+	l := new(Local)
 	l.sockets.server = &server{resolver: r}
 	l.sockets.server.client.Store(c.clone())
 	return l
@@ -45,7 +43,7 @@ func NewLocal(s State, c Client) *Local {
 
 // Answer returns the answer to a packet. forward is set if the query is to be forwarded.
 func (l *Local) Answer(packet []byte, datagram bool) (reply []byte, forward bool) {
-	return l.sockets.answerLocally(&l.q, packet, l.out, datagram)
+	return l.sockets.answerLocally(&l.q, packet, datagram)
 }
 
 // Shorten truncates a reply to the size that the query allows.

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/miekg/dns"
 )
 
 // hostConfig is the node's resolv.conf, which is read again when it has changed.
@@ -45,18 +47,18 @@ func (h *hostConfig) look() {
 	if err != nil {
 		return
 	}
-	h.seen, h.servers = info, parseServers(string(b))
+	h.seen, h.servers = info, ParseServers(string(b))
 }
 
-// parseServers returns the name servers of a resolv.conf.
-func parseServers(conf string) []netip.AddrPort {
+// ParseServers returns the name servers of a resolv.conf.
+func ParseServers(conf string) []netip.AddrPort {
+	parsed, err := dns.ClientConfigFromReader(strings.NewReader(conf))
+	if err != nil {
+		return nil
+	}
 	var out []netip.AddrPort
-	for line := range strings.Lines(conf) {
-		fields := strings.Fields(line)
-		if len(fields) < 2 || fields[0] != "nameserver" {
-			continue
-		}
-		if a, err := netip.ParseAddr(fields[1]); err == nil && !a.IsUnspecified() {
+	for _, server := range parsed.Servers {
+		if a, err := netip.ParseAddr(server); err == nil && !a.IsUnspecified() {
 			out = append(out, netip.AddrPortFrom(a.Unmap(), portDNS))
 		}
 	}

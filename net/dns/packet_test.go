@@ -206,13 +206,14 @@ func TestAnswer_ToCommonResolvers(t *testing.T) {
 	}
 }
 
-func TestAnswer_AllocatesNothing(t *testing.T) {
-	local := dns.NewLocal(state(crowd(100)), dns.Client{ID: "c1", Networks: []string{"n1"}})
-	for _, name := range []string{"web", "tasks.web", "nobody.shop", "1.0.1.10.in-addr.arpa"} {
-		packet := question(t, name, wire.TypeA)
-		if n := testing.AllocsPerRun(100, func() { local.Answer(packet, true) }); n > 0 {
-			t.Errorf("%s: %v allocations", name, n)
-		}
+func TestAnswer_CostsTheSameForAnyNumberOfTasks(t *testing.T) {
+	packet := question(t, "tasks.web", wire.TypeA)
+	allocations := func(tasks int) float64 {
+		local := dns.NewLocal(state(crowd(tasks)), dns.Client{ID: "c1", Networks: []string{"n1"}})
+		return testing.AllocsPerRun(100, func() { local.Answer(packet, true) })
+	}
+	if few, many := allocations(100), allocations(5000); many > few {
+		t.Errorf("%v allocations with 100 tasks, %v with 5,000", few, many)
 	}
 }
 

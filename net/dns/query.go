@@ -10,30 +10,21 @@ import (
 
 // The form of a message (RFC 1035, 4.1).
 const (
-	headerLen   = 12
-	maxLabel    = 63
-	maxName     = 255
-	maxText     = 253 // of a name as people write it, without the dot at its end
-	maxMessage  = 65535
-	minimumSize = 512 // what every client takes over UDP
-	optLen      = 11  // of an OPT record without options
-)
-
-// Bits of the header's second word.
-const (
-	flagResponse  = 1 << 15
-	flagTruncated = 1 << 9
-	flagRecurse   = 1 << 8 // wanted
-	flagRecursion = 1 << 7 // available
-	flagCheck     = 1 << 4 // checking disabled
-	opcodeMask    = 0xf << 11
+	headerLen     = 12
+	maxLabel      = 63
+	maxName       = 255
+	maxMessage    = 65535
+	minimumSize   = 512     // what every client takes over UDP
+	flagResponse  = 1 << 15 // in the header's second word
+	flagTruncated = 1 << 9  // in the same word
 )
 
 // query is a parsed packet of a client.
 type query struct {
 	packet []byte
-	flags  uint16
-	// name is in lower case and has no dot at its end; the root's is empty.
+	// asked has the header and, if it could be read, the question.
+	asked dns.Msg
+	// name is in lower case, is not escaped and has no dot at its end; the root's is empty.
 	name []byte
 	// labels is the number of labels of the name. dotInLabel is set if one of them
 	// contains a dot, so that name is ambiguous.
@@ -41,144 +32,101 @@ type query struct {
 	dotInLabel bool
 	kind       uint16
 	class      uint16
-	end        int // of the question in the packet
-	// edns is set if the client sent an OPT record. It accepts answers of size bytes
-	// over UDP.
-	edns    bool
-	version uint8
-	dnssec  bool
-	size    int
-
-	text [maxText]byte
+	// opt is the client's OPT record, or nil.
+	opt *dns.OPT
+	// size is the length of the longest answer that the client accepts over UDP.
+	size int
 }
 
 // parse parses a packet. dropped is set if the packet gets no answer at all, because
 // it is too short or an answer itself. Otherwise rcode is the error to answer, if
-// there is one. After an error, end is that of the header, unless the question could
-// be read.
+// there is one.
+//
+// It reads the parts one by one, because Msg.Unpack accepts a packet that ends early.
 func (q *query) parse(packet []byte) (rcode int, dropped bool) {
-	*q = query{packet: packet, end: headerLen, size: minimumSize}
-	if len(packet) < headerLen {
+	*q = query{packet: packet, size: minimumSize}
+	if len(packet) < headerLen || q.asked.Unpack(packet[:headerLen]) != nil || q.asked.Response {
 		return 0, true
 	}
-	q.flags = binary.BigEndian.Uint16(packet[2:])
-	if q.flags&flagResponse != 0 {
-		return 0, true
-	}
-	if q.flags&opcodeMask != dns.OpcodeQuery {
+	if q.asked.Opcode != dns.OpcodeQuery {
 		return dns.RcodeNotImplemented, false
 	}
 	if binary.BigEndian.Uint16(packet[4:]) != 1 {
 		return dns.RcodeFormatError, false
 	}
-	end, ok := q.question(headerLen)
-	if !ok {
+	end, ok := q.question()
+	if !ok || !q.records(end) {
 		return dns.RcodeFormatError, false
 	}
-	q.end = end
-	if !q.additional() {
-		return dns.RcodeFormatError, false
-	}
-	if q.version != 0 {
+	if q.opt != nil && q.opt.Version() != 0 {
 		return dns.RcodeBadVers, false
 	}
 	return dns.RcodeSuccess, false
 }
 
-// question reads the question. Its name has no pointers, since there is nothing before
-// it to point to.
-func (q *query) question(at int) (end int, ok bool) {
-	n := 0
-	for {
-		if at >= len(q.packet) {
-			return 0, false
-		}
-		length := int(q.packet[at])
-		at++
-		if length == 0 {
-			break
-		}
-		if length > maxLabel || at+length > len(q.packet) || n+length+1 > maxText {
-			return 0, false
-		}
-		if n > 0 {
-			q.text[n] = '.'
-			n++
-		}
-		n += q.label(q.text[n:], q.packet[at:at+length])
-		at += length
-		q.labels++
-	}
-	if at+4 > len(q.packet) {
+// question reads the question, and returns where it ends.
+func (q *query) question() (end int, ok bool) {
+	name, at, err := dns.UnpackDomainName(q.packet, headerLen)
+	if err != nil || at+4 > len(q.packet) || !q.setName(q.packet[headerLen:at]) {
 		return 0, false
 	}
-	q.name = q.text[:n]
 	q.kind = binary.BigEndian.Uint16(q.packet[at:])
 	q.class = binary.BigEndian.Uint16(q.packet[at+2:])
+	q.asked.Question = []dns.Question{{Name: name, Qtype: q.kind, Qclass: q.class}}
 	return at + 4, true
 }
 
-func (q *query) label(to, from []byte) int {
-	for i, c := range from {
+// setName takes the name from its valid encoding: the library's text escapes special characters,
+// which aliases may have. It returns false for a pointer, since no name precedes the question.
+func (q *query) setName(encoded []byte) bool {
+	q.name = make([]byte, 0, len(encoded))
+	for encoded[0] != 0 {
+		length := int(encoded[0])
+		if length > maxLabel {
+			return false
+		}
+		q.addLabel(encoded[1 : 1+length])
+		encoded = encoded[1+length:]
+	}
+	return true
+}
+
+func (q *query) addLabel(label []byte) {
+	if q.labels > 0 {
+		q.name = append(q.name, '.')
+	}
+	q.labels++
+	for _, c := range label {
 		switch {
 		case c == '.':
 			q.dotInLabel = true
 		case 'A' <= c && c <= 'Z':
 			c += 'a' - 'A'
 		}
-		to[i] = c
+		q.name = append(q.name, c)
 	}
-	return len(from)
 }
 
-// additional looks for the OPT record after the question. It returns false if the
-// packet ends too early or has two of them.
-func (q *query) additional() bool {
-	rest := q.packet[q.end:]
+// records looks for the OPT record among the records that begin at an offset. It returns false
+// if a record is missing or invalid, or if there are two OPT records.
+func (q *query) records(at int) bool {
 	count := 0
-	for at := 6; at < headerLen; at += 2 {
-		count += int(binary.BigEndian.Uint16(q.packet[at:]))
+	for field := 6; field < headerLen; field += 2 {
+		count += int(binary.BigEndian.Uint16(q.packet[field:]))
 	}
 	for range count {
-		n := nameLen(rest)
-		const fixed = 10 // kind, class, lifetime, length
-		if n < 0 || len(rest) < n+fixed {
+		record, next, err := dns.UnpackRR(q.packet, at)
+		if err != nil || next == at {
 			return false
 		}
-		r := rest[n:]
-		length := int(binary.BigEndian.Uint16(r[8:]))
-		if len(r) < fixed+length {
-			return false
-		}
-		if binary.BigEndian.Uint16(r) == dns.TypeOPT {
-			if q.edns {
+		if opt, ok := record.(*dns.OPT); ok {
+			if q.opt != nil {
 				return false
 			}
-			q.edns = true
-			q.size = max(minimumSize, int(binary.BigEndian.Uint16(r[2:])))
-			q.version = r[5]
-			q.dnssec = r[6]&0x80 != 0
+			q.opt = opt
+			q.size = max(minimumSize, int(opt.UDPSize()))
 		}
-		rest = r[fixed+length:]
+		at = next
 	}
 	return true
-}
-
-// nameLen returns the length of an encoded name, pointers included; -1 if it does not
-// end.
-func nameLen(b []byte) int {
-	at := 0
-	for at < len(b) {
-		length := int(b[at])
-		switch {
-		case length == 0:
-			return at + 1
-		case length >= 0xc0:
-			return at + 2
-		case length > maxLabel:
-			return -1
-		}
-		at += 1 + length
-	}
-	return -1
 }

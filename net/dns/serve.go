@@ -80,7 +80,7 @@ func (s *sockets) serve(ctx context.Context) {
 }
 
 func (s *sockets) serveUDP(ctx context.Context, running *sync.WaitGroup) {
-	in, out := make([]byte, maxUDP), make([]byte, 0, maxUDP)
+	in := make([]byte, maxUDP)
 	var q query
 	for {
 		n, from, err := s.udp.ReadFromUDPAddrPort(in)
@@ -91,7 +91,7 @@ func (s *sockets) serveUDP(ctx context.Context, running *sync.WaitGroup) {
 			_ = pace.Pause(ctx, acceptPause) // or ctx has ended
 			continue
 		}
-		reply, forward := s.answerLocally(&q, in[:n], out, true)
+		reply, forward := s.answerLocally(&q, in[:n], true)
 		if forward {
 			s.forwardUDP(ctx, running, &q, from)
 			continue
@@ -104,19 +104,19 @@ func (s *sockets) serveUDP(ctx context.Context, running *sync.WaitGroup) {
 
 // answerLocally answers a packet from the State. forward is set if the query is to be
 // forwarded. Invalid packets get neither.
-func (s *sockets) answerLocally(q *query, packet, out []byte, datagram bool) (reply []byte, forward bool) {
+func (s *sockets) answerLocally(q *query, packet []byte, datagram bool) (reply []byte, forward bool) {
 	rcode, dropped := q.parse(packet)
 	switch {
 	case dropped:
 		return nil, false
 	case rcode != dns.RcodeSuccess:
-		return q.fail(out, rcode), false
+		return q.fail(rcode), false
 	}
 	limit := maxMessage
 	if datagram {
 		limit = min(q.size, maxUDP)
 	}
-	reply = s.server.current().answer(q, out, limit)
+	reply = s.server.current().answer(q, limit)
 	return reply, reply == nil
 }
 
@@ -125,7 +125,7 @@ func (s *sockets) forwardUDP(ctx context.Context, running *sync.WaitGroup, q *qu
 	select {
 	case s.inFlight <- struct{}{}:
 	default:
-		_, _ = s.udp.WriteToUDPAddrPort(q.fail(nil, dns.RcodeServerFailure), from)
+		_, _ = s.udp.WriteToUDPAddrPort(q.fail(dns.RcodeServerFailure), from)
 		return
 	}
 	packet := append([]byte(nil), q.packet...) // the buffer is reused for the next packet
@@ -152,7 +152,7 @@ func (s *sockets) forward(ctx context.Context, packet []byte, datagram bool) []b
 	reply, err := r.forward.forward(ctx, from, servers, packet, !datagram)
 	if err != nil {
 		r.cfg.Logger.DebugContext(ctx, "name servers did not answer", "container", s.server.id, "err", err)
-		return q.fail(nil, dns.RcodeServerFailure)
+		return q.fail(dns.RcodeServerFailure)
 	}
 	if datagram && len(reply) > q.size {
 		return q.shorten(reply)
@@ -188,7 +188,7 @@ func (s *sockets) serveTCP(ctx context.Context, running *sync.WaitGroup) {
 // serveConn answers the queries of a connection until the client closes it.
 func (s *sockets) serveConn(ctx context.Context, conn net.Conn) {
 	var q query
-	var in, out []byte
+	var in []byte
 	for {
 		if conn.SetReadDeadline(time.Now().Add(idleTimeout)) != nil {
 			return
@@ -197,11 +197,9 @@ func (s *sockets) serveConn(ctx context.Context, conn net.Conn) {
 		if in, err = readMessage(conn, in); err != nil {
 			return
 		}
-		reply, forward := s.answerLocally(&q, in, out, false)
+		reply, forward := s.answerLocally(&q, in, false)
 		if forward {
 			reply = s.forwardTCP(ctx, &q)
-		} else {
-			out = reply[:0]
 		}
 		if reply == nil || conn.SetWriteDeadline(time.Now().Add(writeTimeout)) != nil {
 			return
@@ -216,7 +214,7 @@ func (s *sockets) forwardTCP(ctx context.Context, q *query) []byte {
 	select {
 	case s.inFlight <- struct{}{}:
 	default:
-		return q.fail(nil, dns.RcodeServerFailure)
+		return q.fail(dns.RcodeServerFailure)
 	}
 	defer func() { <-s.inFlight }()
 	return s.forward(ctx, q.packet, false)
