@@ -33,7 +33,7 @@ func stranger(runDir string) string {
 		return ""
 	}
 	claimed, _ := os.ReadFile(filepath.Join(runDir, claimName))
-	locks, _ := os.ReadFile("/proc/locks")
+	locks, _ := os.ReadFile("/proc/locks") // procfs has no parser for it
 	inode := fmt.Sprintf(":%d", lock.Sys().(*syscall.Stat_t).Ino)
 	for line := range strings.Lines(string(locks)) {
 		// 1: FLOCK ADVISORY WRITE PID MAJOR:MINOR:INODE 0 EOF

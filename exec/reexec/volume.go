@@ -1,14 +1,13 @@
 package reexec
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"os"
 	"strconv"
-	"strings"
 	"time"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 )
 
@@ -126,17 +125,12 @@ func findMount(pid int, device string) (id uint64, point string, err error) {
 		return 0, "", err
 	}
 	defer f.Close()
-	for lines := bufio.NewScanner(f); lines.Scan(); {
-		// 36 35 98:0 /root /point options optional… - type device options
-		mount, system, _ := strings.Cut(lines.Text(), " - ")
-		m, s := strings.Fields(mount), strings.Fields(system)
-		if len(m) < 5 || len(s) < 2 || s[1] != device {
-			continue
-		}
-		id, err = strconv.ParseUint(m[0], 10, 64)
-		return id, unescape.Replace(m[4]), err
+	mounts, err := mountinfo.GetMountsFromReader(f, func(m *mountinfo.Info) (skip, stop bool) {
+		found := m.Source == device
+		return !found, found
+	})
+	if err != nil || len(mounts) == 0 {
+		return 0, "", err // a process that has just ended has no mounts
 	}
-	return 0, "", nil // also for a process that has just ended
+	return uint64(mounts[0].ID), mounts[0].Mountpoint, nil
 }
-
-var unescape = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)

@@ -1,17 +1,16 @@
 package tasks
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"strconv"
-	"strings"
+	"syscall"
 	"time"
 
 	"github.com/moby/moby/api/types/network"
+	"github.com/prometheus/procfs"
 
 	"skep/net/endpoint"
 )
@@ -66,29 +65,9 @@ func (c *Controller) awaitListen(ctx context.Context) error {
 // listens reports whether sockets are open for all ports in the network namespace of a process. It
 // returns false if the process has ended.
 func listens(pid int, ps []endpoint.Port) (bool, error) {
-	open := map[endpoint.Port]bool{}
-	for _, table := range []struct {
-		file, state string
-		proto       network.IPProtocol
-	}{
-		{"tcp", tcpListen, network.TCP},
-		{"tcp6", tcpListen, network.TCP},
-		{"udp", "", network.UDP},
-		{"udp6", "", network.UDP},
-	} {
-		f, err := os.Open("/proc/" + strconv.Itoa(pid) + "/net/" + table.file)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue // the process is gone, or has no IPv6
-		}
-		if err != nil {
-			return false, fmt.Errorf("read sockets: %w", err)
-		}
-		for sc := bufio.NewScanner(f); sc.Scan(); {
-			if port, ok := socketPort(sc.Text(), table.state); ok {
-				open[endpoint.Port{Protocol: table.proto, Container: port}] = true
-			}
-		}
-		_ = f.Close()
+	open, err := openPorts(pid)
+	if err != nil {
+		return false, fmt.Errorf("read sockets: %w", err)
 	}
 	for _, p := range ps {
 		if p.Protocol != network.TCP && p.Protocol != network.UDP {
@@ -101,20 +80,45 @@ func listens(pid int, ps []endpoint.Port) (bool, error) {
 	return true, nil
 }
 
-// tcpListen is the state of a listening socket in /proc/net/tcp.
-const tcpListen = "0A"
+// tcpListen is the kernel's state TCP_LISTEN.
+const tcpListen = 10
 
-// socketPort is the local port in a line of /proc/net/tcp and its like (see
-// proc_net_tcp.rst of the kernel), if the socket is in the state.
-func socketPort(line, state string) (uint16, bool) {
-	fields := strings.Fields(line)
-	if len(fields) < 4 || state != "" && fields[3] != state {
-		return 0, false
+// openPorts returns the ports of the listening TCP sockets and of all UDP sockets in the network
+// namespace of a process. A table is missing if the process has ended or the kernel has no IPv6.
+func openPorts(pid int) (map[endpoint.Port]bool, error) {
+	open := map[endpoint.Port]bool{}
+	proc, err := procfs.NewFS("/proc/" + strconv.Itoa(pid))
+	if err != nil {
+		return open, unlessMissing(err)
 	}
-	_, text, ok := strings.Cut(fields[1], ":")
-	if !ok {
-		return 0, false
+	//nolint:staticcheck // netlink, which procfs recommends instead, would have to enter the namespace
+	for _, table := range []func() (procfs.NetTCP, error){proc.NetTCP, proc.NetTCP6} {
+		sockets, err := table()
+		if unlessMissing(err) != nil {
+			return nil, err
+		}
+		for _, s := range sockets {
+			if s.St == tcpListen {
+				open[endpoint.Port{Protocol: network.TCP, Container: uint16(s.LocalPort)}] = true
+			}
+		}
 	}
-	port, err := strconv.ParseUint(text, 16, 16)
-	return uint16(port), err == nil
+	for _, table := range []func() (procfs.NetUDP, error){proc.NetUDP, proc.NetUDP6} {
+		sockets, err := table()
+		if unlessMissing(err) != nil {
+			return nil, err
+		}
+		for _, s := range sockets {
+			open[endpoint.Port{Protocol: network.UDP, Container: uint16(s.LocalPort)}] = true
+		}
+	}
+	return open, nil
+}
+
+// unlessMissing returns nil for the errors of a file in /proc that does not exist any more.
+func unlessMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESRCH) {
+		return nil
+	}
+	return err
 }

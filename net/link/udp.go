@@ -2,19 +2,18 @@
 
 package link
 
-import (
-	"fmt"
-	"os"
-	"strings"
-)
+import "github.com/prometheus/procfs"
 
 // UDPPortTaken reports whether a program or a VXLAN device has a UDP port of IPv4 in the
 // thread's namespace. It binds nothing, so it never keeps a device from being made.
 func UDPPortTaken(port uint16) bool {
-	table, _ := os.ReadFile("/proc/thread-self/net/udp") // without it nothing is known
-	suffix := fmt.Sprintf(":%04X", port)
-	for line := range strings.Lines(string(table)) {
-		if f := strings.Fields(line); len(f) > 1 && strings.HasSuffix(f[1], suffix) {
+	thread, err := procfs.NewFS("/proc/thread-self")
+	if err != nil {
+		return false
+	}
+	sockets, _ := thread.NetUDP() // without them nothing is known
+	for _, s := range sockets {
+		if s.LocalPort == uint64(port) {
 			return true
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 )
 
@@ -50,15 +51,15 @@ func OpenDevice(path string) (*Device, error) {
 // mounts returns where a disk or one of its partitions is mounted, or nothing.
 func mounts(sys string) string {
 	numbers, _ := filepath.Glob(sys + "/*/dev")
-	table, _ := os.ReadFile("/proc/self/mountinfo")
+	table, _ := mountinfo.GetMounts(nil)
 	for _, path := range append(numbers, sys+"/dev") {
 		number, err := os.ReadFile(path)
 		if err != nil {
 			continue
 		}
-		for line := range strings.Lines(string(table)) {
-			if f := strings.Fields(line); len(f) > 4 && f[2] == strings.TrimSpace(string(number)) {
-				return fmt.Sprintf(": %s is mounted at %s", filepath.Base(filepath.Dir(path)), f[4])
+		for _, m := range table {
+			if fmt.Sprintf("%d:%d", m.Major, m.Minor) == strings.TrimSpace(string(number)) {
+				return fmt.Sprintf(": %s is mounted at %s", filepath.Base(filepath.Dir(path)), m.Mountpoint)
 			}
 		}
 	}
