@@ -76,7 +76,7 @@ func anchors(text string) map[string]bool {
 // What the code refuses as not built is in the page of limits, in the same words.
 func TestDocs_LimitsNameWhatIsRefused(t *testing.T) {
 	page := strings.ToLower(sources(t, ".md")["docs/limits.md"])
-	refusal := regexp.MustCompile(`(?:unbuilt|refuse)\("(.+?)(?: is| are)?,?"\)|, "(--[a-z-]+)(?:="|=container|", ")`)
+	refusal := regexp.MustCompile(`(?:Unbuilt|Refuse|unbuilt|refuse)\("(.+?)(?: is| are)?,?"\)|, "(--[a-z-]+)(?:="|=container|", ")`)
 	found := 0
 	for path, text := range sources(t, ".go") {
 		if !strings.HasPrefix(path, "admin/engine/") && !strings.HasPrefix(path, "exec/runspec/") {

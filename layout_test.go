@@ -190,7 +190,7 @@ func TestLayout_TopLevelIsFixed(t *testing.T) {
 // There may be a million tasks, so no change may cost a look at all of them.
 func TestLayout_FewPlacesReadAllTasks(t *testing.T) {
 	reasons := map[string]string{
-		"admin/engine/tasks.go":                 "a list of all",
+		"admin/engine/swarmapi/tasks.go":        "a list of all",
 		"admin/exporter/recorder.go":            "when the change log does not reach back",
 		"appliance/manager/allocator/ledger.go": "the same, and for a new leader",
 		"appliance/manager/endpoints/state.go":  "the same",

@@ -8,7 +8,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sys/unix"
 
-	"skep/admin/engine"
+	"skep/admin/engine/skepapi"
 	"skep/appliance/imagegc"
 	"skep/appliance/imageshare"
 	"skep/appliance/manager/imageindex"
@@ -93,9 +93,9 @@ func (n *node) imageDisk() imagegc.Disk {
 }
 
 // checkTrust returns this node's decision about an image.
-func (n *node) checkTrust(ctx context.Context, ref string, auth *registry.AuthConfig) (engine.TrustDecision, error) {
+func (n *node) checkTrust(ctx context.Context, ref string, auth *registry.AuthConfig) (skepapi.TrustDecision, error) {
 	d, err := n.transfers.CheckTrust(ctx, ref, auth)
-	return engine.TrustDecision{Image: ref, Node: n.host.Name(), Trusted: d.Trusted, Rule: d.Rule, Reason: d.Reason}, err
+	return skepapi.TrustDecision{Image: ref, Node: n.host.Name(), Trusted: d.Trusted, Rule: d.Rule, Reason: d.Reason}, err
 }
 
 // sendImages sends the leader this node's images, all of them first and then what

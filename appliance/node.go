@@ -18,6 +18,7 @@ import (
 	"skep/admin/config"
 	"skep/admin/dashboard"
 	"skep/admin/engine"
+	"skep/admin/engine/eventlog"
 	"skep/admin/exporter"
 	"skep/admin/stack/compose"
 	"skep/appliance/clocks"
@@ -72,7 +73,7 @@ type node struct {
 	system     *hostos.System // nil unless the machine runs the OS image
 	exe        string         // path of the program that starts containers
 	exeReady   func() error
-	journal    *engine.Journal
+	journal    *eventlog.Journal
 	recorder   *exporter.Recorder
 	network    netstack.Stack
 	imageIndex *imageindex.Index
@@ -121,7 +122,7 @@ type node struct {
 
 // newNode returns a node of which no part is open yet.
 func newNode(cfg *config.Config, logs io.Writer) *node {
-	n := &node{cfg: cfg, level: levelOf(cfg), journal: engine.NewJournal(), recorder: exporter.NewRecorder(), fatal: make(chan error, 1)}
+	n := &node{cfg: cfg, level: levelOf(cfg), journal: eventlog.NewJournal(), recorder: exporter.NewRecorder(), fatal: make(chan error, 1)}
 	n.logger = newLogger(cfg, n.level, logs)
 	n.flaws = flaws.List{Unused: func() string { return n.file.Problem() }, Logger: n.logger}
 	n.front = front.Front{Config: &cfg.Admin, Flaws: &n.flaws, Logger: n.logger.With("part", "admin")}

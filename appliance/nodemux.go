@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
-	"skep/admin/engine"
+	"skep/admin/engine/remote"
 	"skep/appliance/imageshare"
 	"skep/appliance/logstream"
 	"skep/appliance/membership"
@@ -34,7 +34,7 @@ func (n *node) newPeers() (http.Handler, error) {
 	}
 	versioned := n.api.Versioned(mux)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		versioned.ServeHTTP(w, r.WithContext(admin.WithPrincipal(r.Context(), engine.FromManager(r))))
+		versioned.ServeHTTP(w, r.WithContext(admin.WithPrincipal(r.Context(), remote.FromManager(r))))
 	}), nil
 }
 

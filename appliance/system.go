@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"skep/admin/engine"
+	"skep/admin/engine/skepapi"
 	"skep/appliance/hostos"
 )
 
@@ -18,7 +18,7 @@ func (n *node) openSystem(context.Context) (err error) {
 }
 
 // os returns the OS image for the API, nil if the machine does not run one.
-func (n *node) os() engine.OS {
+func (n *node) os() skepapi.OS {
 	if n.system == nil {
 		return nil
 	}

@@ -23,6 +23,11 @@ import (
 	"skep/admin"
 	"skep/admin/dashboard"
 	"skep/admin/engine"
+	"skep/admin/engine/eventlog"
+	"skep/admin/engine/hostapi"
+	"skep/admin/engine/imageapi"
+	"skep/admin/engine/networkapi"
+	"skep/admin/engine/swarmapi"
 	"skep/admin/stack/compose"
 	"skep/exec/logline"
 	"skep/store"
@@ -33,7 +38,7 @@ import (
 
 // manager is the real API, with roles and audit, on a state in memory and without real nodes.
 type manager struct {
-	engine.Swarm
+	swarmapi.Swarm
 	*httptest.Server
 	state      *storetest.Local
 	auditDir   string
@@ -49,8 +54,8 @@ func newManager(tb testing.TB) *manager {
 	m.state.Write(tb, func(tx *store.Tx) { tx.Create(storetest.Ingress()) })
 	logger := slog.New(slog.DiscardHandler)
 	api := must(engine.New(engine.Config{
-		Swarm: m, Containers: struct{ engine.Containers }{}, Volumes: struct{ engine.Volumes }{}, Images: noRegistry{}, Networks: machine{},
-		TaskLogs: machine{}, Host: machine{}, Events: engine.NewJournal(), Connect: connect, ReadCompose: compose.Read, Logger: logger,
+		Swarm: m, Containers: struct{ hostapi.Containers }{}, Volumes: struct{ hostapi.Volumes }{}, Images: noRegistry{}, Networks: machine{},
+		TaskLogs: machine{}, Host: machine{}, Events: eventlog.NewJournal(), Connect: connect, ReadCompose: compose.Read, Logger: logger,
 	}))
 	audit := must(admin.OpenAudit(m.auditDir, unsealed{}))
 	handler := api.Versioned(must(admin.NewMux(admin.MuxConfig{Routes: append(api.Routes(), dashboard.Routes()...), Audit: audit, Logger: logger})))
@@ -179,8 +184,8 @@ func connect(_ context.Context, node string) (net.Conn, error) {
 }
 
 type machine struct {
-	engine.Host
-	engine.Networks
+	hostapi.Host
+	networkapi.Networks
 }
 
 func (machine) Info(context.Context) (system.Info, error)       { return system.Info{Name: "node-00"}, nil }
@@ -193,7 +198,7 @@ func (machine) TaskLogs(context.Context, *object.Task, logline.Query) iter.Seq2[
 	}
 }
 
-type noRegistry struct{ engine.Images }
+type noRegistry struct{ imageapi.Images }
 
 func (noRegistry) Distribution(context.Context, string, *registry.AuthConfig) (registry.DistributionInspect, error) {
 	return registry.DistributionInspect{}, errors.New("no registry")

@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/engine"
+	"skep/admin/engine/eventlog"
 	"skep/store"
 	"skep/store/ident"
 	"skep/store/object"
@@ -61,7 +61,7 @@ func BenchmarkTaskList(b *testing.B) {
 }
 
 func BenchmarkJournal_Publish(b *testing.B) {
-	j := engine.NewJournal()
+	j := eventlog.NewJournal()
 	b.ReportAllocs()
 	for b.Loop() {
 		j.Publish(events.Message{Type: events.ContainerEventType, Action: events.ActionStart})

@@ -10,10 +10,20 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/registry"
+	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
+	"skep/admin/engine/eventlog"
+	"skep/admin/engine/hostaccess"
+	"skep/admin/engine/hostapi"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/imageapi"
+	"skep/admin/engine/networkapi"
+	"skep/admin/engine/remote"
+	"skep/admin/engine/skepapi"
+	"skep/admin/engine/swarmapi"
+	"skep/admin/engine/swarmstate"
 	"skep/admin/machine"
-	"skep/admin/overview"
 	"skep/admin/problems"
 	"skep/admin/stack"
 	"skep/exec/imagetag"
@@ -21,19 +31,19 @@ import (
 
 // Config holds what the API uses. All fields are required unless they say otherwise.
 type Config struct {
-	Swarm      Swarm
-	Backups    Backups
-	Containers Containers
-	Files      Files
-	Builder    Builder
-	Images     Images
-	Volumes    Volumes
-	Networks   Networks
-	TaskLogs   TaskLogs
-	Host       Host
-	Events     *Journal
+	Swarm      swarmapi.Swarm
+	Backups    skepapi.Backups
+	Containers hostapi.Containers
+	Files      hostapi.Files
+	Builder    imageapi.Builder
+	Images     imageapi.Images
+	Volumes    hostapi.Volumes
+	Networks   networkapi.Networks
+	TaskLogs   hostapi.TaskLogs
+	Host       hostapi.Host
+	Events     *eventlog.Journal
 	// LocalNetworks changes those of Networks that are not the swarm's.
-	LocalNetworks LocalNetworks
+	LocalNetworks networkapi.LocalNetworks
 	// Connect opens a connection to another node, which serves [API.PeerRoutes] on
 	// it. Only managers may connect. Nil means that other nodes are not reachable.
 	Connect func(ctx context.Context, node string) (net.Conn, error)
@@ -50,7 +60,7 @@ type Config struct {
 	// ReadCompose returns the objects of a Compose file. It may be nil.
 	ReadCompose func(ctx context.Context, name string, req stack.Request) (stack.Objects, error)
 	// OS is nil unless the machine runs the OS image.
-	OS OS
+	OS skepapi.OS
 	// MachineRoutes are the routes about one node that other packages serve.
 	MachineRoutes []machine.Route
 	// Volatile reports whether a path of the machine is in memory. It may be nil.
@@ -60,7 +70,7 @@ type Config struct {
 	// TaggedAt returns when the image name:tag@digest got its tag, or the zero time. It may be nil.
 	TaggedAt func(ctx context.Context, ref string) time.Time
 	// Trust decides whether this node runs an image. Nil means that it runs all.
-	Trust TrustCheck
+	Trust skepapi.TrustCheck
 	// LocalExecOnly refuses exec and attach by way of [API.PeerRoutes].
 	LocalExecOnly bool
 	// Version is the product's version, for the Server header.
@@ -68,16 +78,14 @@ type Config struct {
 	Logger  *slog.Logger
 }
 
-// API serves the Engine API's routes.
+// API is the assembled Engine API of a node.
 type API struct {
 	Config
-	remote   *http.Transport
-	versions versions
-	lookups  lookups
-	meter    overview.Meter
-	loads    overview.Loads
-	reports  overview.Reports
-	runs     operatorRuns
+	Router *httpapi.Router
+	State  *swarmstate.State
+	Nodes  *remote.Client
+
+	parts parts
 }
 
 // New returns an API, or an error if a required field of c is missing.
@@ -88,87 +96,62 @@ func New(c Config) (*API, error) {
 	case c.Containers == nil, c.Images == nil, c.Volumes == nil, c.Networks == nil, c.TaskLogs == nil:
 		return nil, errors.New("engine: the node's runtime is required")
 	}
-	return &API{Config: c, remote: newRemote(c.Connect)}, nil
+	a := &API{
+		Config: c,
+		Router: &httpapi.Router{Version: c.Version, Logger: c.Logger},
+		State:  &swarmstate.State{Swarm: c.Swarm, Logger: c.Logger},
+		Nodes:  remote.NewClient(c.Swarm, c.Connect),
+	}
+	locator := &remote.Locator{Swarm: c.Swarm, Containers: c.Containers, Nodes: a.Nodes}
+	a.parts.gate = &remote.Gate{Router: a.Router, Locator: locator, LocalExecOnly: c.LocalExecOnly}
+	a.parts.guard = &hostaccess.Guard{Router: a.Router, Swarm: c.Swarm, Nodes: a.Nodes, Networks: c.Networks, Volumes: c.Volumes}
+	a.addSkep(&c)
+	a.addHost(&c)
+	a.addSwarm(&c)
+	return a, nil
 }
-
-// handler serves one route. If it returns an error, the error becomes the reply.
-type handler func(w http.ResponseWriter, r *http.Request) error
 
 // Routes returns every route of the API. Their patterns have no API version: wrap
 // the mux that serves them in [API.Versioned].
 func (a *API) Routes() []admin.Route {
+	p := &a.parts
 	return slices.Concat(
-		a.systemRoutes(),
-		a.pluginRoutes(),
-		a.swarmRoutes(),
-		a.formatRoutes(),
-		a.backupRoutes(),
-		a.nodeRoutes(),
-		a.serviceRoutes(),
-		a.taskRoutes(),
-		a.secretRoutes(),
-		a.configRoutes(),
-		a.distributionRoutes(),
-		a.trustRoutes(),
-		a.containerRoutes(),
-		a.fileRoutes(),
-		a.buildRoutes(),
-		a.imageRoutes(),
-		a.volumeRoutes(),
-		a.networkRoutes(),
-		a.checkRoutes(),
-		a.dashboardRoutes(),
-		a.usageRoutes(),
-		a.osRoutes(),
-		a.machineRoutes(),
+		p.ping.Routes(),
+		p.host.Routes(),
+		p.containers.Routes(),
+		p.volumes.Routes(),
+		p.images.Routes(),
+		p.networks.Routes(),
+		p.cluster.Routes(),
+		p.own.Routes(),
+		p.machines.Routes(),
+		p.monitor.Routes(),
 	)
 }
 
-// read returns a route that changes nothing and is open to viewers.
-func (a *API) read(pattern string, h handler) admin.Route {
-	return admin.Route{Pattern: pattern, Role: admin.Viewer, Handler: a.serve(h)}
+// PeerRoutes returns what managers may request of this node: access to the
+// containers of tasks (and no others), the checks of networks, images and volumes, and the routes of
+// the operating system. Serve them on a mux of their own that only managers can
+// reach.
+func (a *API) PeerRoutes() []admin.Route {
+	p := &a.parts
+	return slices.Concat(
+		p.containers.PeerRoutes(p.gate),
+		p.networks.PeerRoutes(),
+		p.monitor.PeerRoutes(),
+		p.own.PeerRoutes(),
+		[]admin.Route{p.guard.PeerRoute()},
+		p.machines.PeerRoutes(),
+	)
 }
 
-// write returns a route that changes something, for role and above.
-func (a *API) write(role admin.Role, pattern string, h handler) admin.Route {
-	return admin.Route{Pattern: pattern, Role: role, Mutates: true, Handler: a.serve(h)}
-}
+// PoolRoutes returns what the pool may request of this node; see [remote.Gate.PoolRoutes].
+func (a *API) PoolRoutes() []admin.Route { return a.parts.gate.PoolRoutes(a.Routes()) }
 
-// stream returns r without a limit on the request's body, for archives and for
-// connections that become a stream.
-func stream(r admin.Route) admin.Route {
-	r.Stream = true
-	return r
-}
+// Versioned handles the API version of requests to next; see [httpapi.Router.Versioned].
+func (a *API) Versioned(next http.Handler) http.Handler { return a.Router.Versioned(next) }
 
-// serve turns a handler's error into a reply.
-func (a *API) serve(h handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		t := &tracked{ResponseWriter: w}
-		if r.Method == http.MethodGet || r.Method == http.MethodHead {
-			r = r.WithContext(context.WithValue(r.Context(), readKey{}, http.ResponseWriter(t)))
-		}
-		if err := h(t, r); err != nil {
-			a.fail(t, r, err)
-		}
-	})
+// Facts returns what the checks for problems need; see [skepapi.MonitorAPI.Facts].
+func (a *API) Facts(ctx context.Context, info swarm.Info) problems.Facts {
+	return a.parts.monitor.Facts(ctx, info)
 }
-
-// tracked records whether the reply has begun: then an error cannot be its status.
-type tracked struct {
-	http.ResponseWriter
-	begun bool
-}
-
-func (t *tracked) WriteHeader(status int) {
-	t.begun = true
-	t.ResponseWriter.WriteHeader(status)
-}
-
-func (t *tracked) Write(p []byte) (int, error) {
-	t.begun = true
-	return t.ResponseWriter.Write(p)
-}
-
-// Unwrap lets [http.ResponseController] flush and hijack.
-func (t *tracked) Unwrap() http.ResponseWriter { return t.ResponseWriter }

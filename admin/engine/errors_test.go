@@ -116,7 +116,7 @@ func TestErrors_InASwarmAreDockers(t *testing.T) {
 		{"POST", "/services/create", image(`,"Networks":[{"Target":"nonet"}]`), 400, "network nonet not found"},
 		{"POST", "/services/create", image(`,"Networks":[{"Target":"mine"}]`), 403, "The network mine cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver."},
 		{"POST", "/services/create", `{"Name":"bads","TaskTemplate":{"ContainerSpec":{"Image":"busybox","Secrets":[{"SecretID":"zzz","SecretName":"zzz","File":{"Name":"z","UID":"0","GID":"0","Mode":292}}]}}}`, 400, "secret not found: zzz"},
-		{"POST", "/services/create", `"notjson"`, 400, "invalid JSON: json: cannot unmarshal string into Go value of type engine.serviceRequest"},
+		{"POST", "/services/create", `"notjson"`, 400, "invalid JSON: json: cannot unmarshal string into Go value of type swarmapi.serviceRequest"},
 		{"POST", "/services/create", web + "{}", 400, "unexpected content after JSON"},
 		{"POST", "/services/create", `{"Name":"a","name":"b"}`, 400, `invalid JSON: duplicate key "name"`},
 		{"POST", "/services/create", `{"Name":"a","Labels":{"x":"1","x":"2"}}`, 400, `invalid JSON: duplicate key "x"`},

@@ -15,12 +15,12 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	"skep/admin/engine"
+	"skep/admin/engine/eventlog"
 	"skep/store"
 	"skep/store/object"
 )
 
-func publish(j *engine.Journal, at int64, kind events.Type, action events.Action, id string, attributes map[string]string) {
+func publish(j *eventlog.Journal, at int64, kind events.Type, action events.Action, id string, attributes map[string]string) {
 	j.Publish(events.Message{Type: kind, Action: action, Actor: events.Actor{ID: id, Attributes: attributes}, Time: at, TimeNano: at * 1e9})
 }
 

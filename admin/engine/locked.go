@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -12,6 +13,11 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
+	"skep/admin/engine/hostapi"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
+	"skep/admin/engine/skepapi"
+	"skep/admin/engine/swarmapi"
 	"skep/admin/machine"
 	"skep/pki/identity"
 	"skep/pki/seal"
@@ -24,7 +30,7 @@ const textLocked = `Swarm is encrypted and needs to be unlocked before it can be
 
 // LockedConfig holds what the API of a locked node uses.
 type LockedConfig struct {
-	Host Host
+	Host hostapi.Host
 	// State is the node's state in its swarm: locked, or pending after unlocking.
 	State func() swarm.LocalNodeState
 	// Unlock tries a key. It returns when the node has rejoined its swarm. A
@@ -35,7 +41,7 @@ type LockedConfig struct {
 	// is done.
 	Leave func(ctx context.Context) error
 	// OS is nil unless the machine runs the OS image.
-	OS OS
+	OS skepapi.OS
 	// MachineRoutes are those of [Config].
 	MachineRoutes []machine.Route
 	// Hint is advice for an operator who does not have the key.
@@ -52,35 +58,33 @@ type LockedConfig struct {
 // routes to see that state and to end it; [Locked.Refuse] replies to all other
 // requests.
 type Locked struct {
-	cfg LockedConfig
-	api *API // serves the routes that an unlocked node also has
+	cfg    LockedConfig
+	router *httpapi.Router
 }
 
 // NewLocked returns the API of a locked node.
 func NewLocked(c LockedConfig) *Locked {
-	l := &Locked{cfg: c}
-	l.api = &API{Config: Config{Swarm: lockedSwarm{state: c.State}, Host: c.Host, OS: c.OS, MachineRoutes: c.MachineRoutes, Version: c.Version, Logger: c.Logger}}
-	return l
+	return &Locked{cfg: c, router: &httpapi.Router{Version: c.Version, Logger: c.Logger}}
 }
 
 // Routes returns every route that a locked node serves.
 func (l *Locked) Routes() []admin.Route {
-	a := l.api
-	return append([]admin.Route{
-		a.read("GET /_ping", a.ping),
-		a.read("GET /version", a.version),
-		a.read("GET /info", l.info),
-		a.write(admin.Admin, "POST /swarm/unlock", l.unlock),
-		a.write(admin.Admin, "POST /swarm/leave", l.leave),
-	}, append(a.osRoutes(), a.machineRoutes()...)...)
+	member := lockedSwarm{state: l.cfg.State}
+	ping := &hostapi.PingAPI{Router: l.router, Host: l.cfg.Host, Swarm: member}
+	machines := &skepapi.MachineAPI{Router: l.router, Nodes: remote.NewClient(member, nil), OS: l.cfg.OS, MachineRoutes: l.cfg.MachineRoutes}
+	return slices.Concat(ping.Routes(), machines.Routes(), []admin.Route{
+		l.router.Read("GET /info", l.info),
+		l.router.Write(admin.Admin, "POST /swarm/unlock", l.unlock),
+		l.router.Write(admin.Admin, "POST /swarm/leave", l.leave),
+	})
 }
 
 // Versioned does the same as [API.Versioned].
-func (l *Locked) Versioned(next http.Handler) http.Handler { return l.api.Versioned(next) }
+func (l *Locked) Versioned(next http.Handler) http.Handler { return l.router.Versioned(next) }
 
 // Refuse replies to requests that a locked node does not serve.
 func (l *Locked) Refuse(w http.ResponseWriter, _ *http.Request) {
-	_ = writeJSON(w, http.StatusServiceUnavailable, common.ErrorResponse{Message: cmp.Or(l.cfg.Instead, strings.TrimSpace(textLocked+"\n"+l.cfg.Hint))})
+	_ = httpapi.WriteJSON(w, http.StatusServiceUnavailable, common.ErrorResponse{Message: cmp.Or(l.cfg.Instead, strings.TrimSpace(textLocked+"\n"+l.cfg.Hint))})
 }
 
 func (l *Locked) info(w http.ResponseWriter, r *http.Request) error {
@@ -88,37 +92,37 @@ func (l *Locked) info(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	info.Swarm = l.api.Swarm.Info(r.Context())
+	info.Swarm = swarm.Info{LocalNodeState: l.cfg.State()}
 	if l.cfg.Hint != "" {
 		info.Warnings = append(info.Warnings, l.cfg.Hint)
 	}
 	if l.cfg.Warnings != nil {
 		info.Warnings = append(info.Warnings, l.cfg.Warnings()...)
 	}
-	return writeJSON(w, http.StatusOK, info)
+	return httpapi.WriteJSON(w, http.StatusOK, info)
 }
 
 func (l *Locked) unlock(w http.ResponseWriter, r *http.Request) error {
-	req, err := decode[swarm.UnlockRequest](r)
+	req, err := httpapi.Decode[swarm.UnlockRequest](r)
 	if err != nil {
 		return err
 	}
 	if l.cfg.State() != swarm.LocalNodeStateLocked {
-		return errNotLocked()
+		return swarmapi.ErrNotLocked()
 	}
 	key, err := identity.ParseUnlockKey(req.UnlockKey)
 	if err != nil {
-		return invalid("%v", err)
+		return httpapi.Invalid("%v", err)
 	}
 	err = l.cfg.Unlock(r.Context(), key)
 	if errdefs.IsResourceExhausted(err) {
-		return writeJSON(w, http.StatusTooManyRequests, common.ErrorResponse{Message: err.Error()})
+		return httpapi.WriteJSON(w, http.StatusTooManyRequests, common.ErrorResponse{Message: err.Error()})
 	}
 	return err
 }
 
 func (l *Locked) leave(_ http.ResponseWriter, r *http.Request) error {
-	if !flag(r, "force") {
+	if !httpapi.Flag(r, "force") {
 		return errkind.Errorf(errdefs.ErrUnavailable, "%s", "Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message.")
 	}
 	return l.cfg.Leave(r.Context())
@@ -126,7 +130,6 @@ func (l *Locked) leave(_ http.ResponseWriter, r *http.Request) error {
 
 // lockedSwarm is the membership of a locked node: only its state is known.
 type lockedSwarm struct {
-	Swarm
 	state func() swarm.LocalNodeState
 }
 

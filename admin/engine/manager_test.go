@@ -31,6 +31,10 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine"
+	"skep/admin/engine/eventlog"
+	"skep/admin/engine/hostapi"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/imageapi"
 	"skep/exec/logline"
 	"skep/pki"
 	"skep/store"
@@ -191,9 +195,9 @@ func (m *membership) Replica() (*store.Snapshot, error) {
 
 // catalogue knows the digests of some images.
 type catalogue struct {
-	engine.Images // what is not here is not called
-	digests       map[string]digest.Digest
-	auth          *registry.AuthConfig // of the last look-up
+	imageapi.Images // what is not here is not called
+	digests         map[string]digest.Digest
+	auth            *registry.AuthConfig // of the last look-up
 }
 
 func (c *catalogue) List(context.Context) ([]image.Summary, error) {
@@ -219,7 +223,7 @@ func (c *catalogue) Login(_ context.Context, auth registry.AuthConfig) (registry
 	return registry.AuthResponse{Status: "Login Succeeded"}, nil
 }
 
-type someContainers struct{ engine.Containers }
+type someContainers struct{ hostapi.Containers }
 
 func (someContainers) List(context.Context, bool, bool) ([]container.Summary, error) {
 	return []container.Summary{{State: container.StateRunning}, {State: container.StatePaused}, {State: container.StateExited}}, nil
@@ -331,13 +335,13 @@ func (hostFacts) Version(context.Context) (system.VersionResponse, error) {
 	return system.VersionResponse{Version: "0.1", Os: "linux", Arch: "amd64"}, nil
 }
 
-type noVolumes struct{ engine.Volumes }
+type noVolumes struct{ hostapi.Volumes }
 
 // manager is a node's API on a unix socket.
 type manager struct {
 	*membership
 	api    *engine.API
-	events *engine.Journal
+	events *eventlog.Journal
 	images *catalogue
 	logs   *taskLogs
 	socket string
@@ -357,7 +361,7 @@ func offline(tb testing.TB) *manager {
 	tb.Helper()
 	m := &manager{
 		membership: &membership{tb: tb},
-		events:     engine.NewJournal(),
+		events:     eventlog.NewJournal(),
 		images:     &catalogue{digests: map[string]digest.Digest{}},
 		logs:       &taskLogs{logs: map[string][]logline.Line{}, changed: make(chan struct{})},
 		role:       admin.Admin,
@@ -382,7 +386,7 @@ func (m *manager) handler() http.Handler {
 	}
 	return m.api.Versioned(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, pattern := mux.Handler(r); pattern == "" {
-			engine.NotFound(w, r)
+			httpapi.NotFound(w, r)
 			return
 		}
 		mux.ServeHTTP(w, r.WithContext(admin.WithPrincipal(r.Context(), admin.Principal{Role: m.role})))

@@ -19,7 +19,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/admin/engine"
+	"skep/admin/engine/hostapi"
 	"skep/exec/logline"
 	"skep/exec/stdio"
 	"skep/store/errkind"
@@ -27,11 +27,11 @@ import (
 
 // runtime is a container runtime in memory: its processes are functions.
 type runtime struct {
-	engine.Containers // what is not here is not called
-	mu                sync.Mutex
-	all               []*proc
-	execs             map[string]*proc
-	images            *imageStore
+	hostapi.Containers // what is not here is not called
+	mu                 sync.Mutex
+	all                []*proc
+	execs              map[string]*proc
+	images             *imageStore
 }
 
 // proc is a container, or a process that was started in one.

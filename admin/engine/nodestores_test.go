@@ -29,6 +29,10 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine"
+	"skep/admin/engine/eventlog"
+	"skep/admin/engine/hostapi"
+	"skep/admin/engine/imageapi"
+	"skep/admin/engine/swarmapi"
 	"skep/exec/logline"
 	"skep/store"
 	"skep/store/errkind"
@@ -41,7 +45,7 @@ func addr(s string) netip.Addr { return netip.MustParseAddr(s) }
 
 // imageStore holds one image under some names.
 type imageStore struct {
-	engine.Images
+	imageapi.Images
 	names []string
 	auth  *registry.AuthConfig // of the last pull or push
 	asked string               // reference of the last call
@@ -225,7 +229,7 @@ func (networkStore) Check(_ context.Context, id string) (object.NodeCheck, error
 
 func (networkStore) Health(context.Context) object.NetworkHealth { return object.NetworkHealth{} }
 
-type loneNode struct{ engine.Swarm }
+type loneNode struct{ swarmapi.Swarm }
 
 func (loneNode) Info(context.Context) swarm.Info {
 	return swarm.Info{LocalNodeState: swarm.LocalNodeStateInactive}
@@ -239,7 +243,7 @@ func (loneNode) Replica() (*store.Snapshot, error) {
 	return nil, errkind.Errorf(errdefs.ErrUnavailable, "%s", notManager)
 }
 
-type host struct{ engine.Host }
+type host struct{ hostapi.Host }
 
 func (host) Info(context.Context) (system.Info, error) { return system.Info{Name: "n1"}, nil }
 
@@ -287,7 +291,7 @@ func newNodeWith(tb testing.TB, change func(*engine.Config)) *node {
 	}
 	cfg := engine.Config{
 		Swarm: loneNode{}, Containers: n.runtime, Images: images, Volumes: n.volumes, Networks: networkStore{}, LocalNetworks: localNetworks{},
-		Builder: echoBuilder{}, TaskLogs: noTaskLogs{}, Host: host{}, Events: engine.NewJournal(),
+		Builder: echoBuilder{}, TaskLogs: noTaskLogs{}, Host: host{}, Events: eventlog.NewJournal(),
 		Version: "test", Logger: slog.New(slog.NewTextHandler(tb.Output(), nil)),
 	}
 	change(&cfg)

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"skep/admin"
-	"skep/admin/engine"
+	"skep/admin/engine/skepapi"
 	"skep/store/object"
 )
 
@@ -22,7 +22,7 @@ func (i *osImage) Status(context.Context) (object.OS, error) {
 	return object.OS{Running: object.OSSystem{Slot: "A", Version: "v1"}}, nil
 }
 
-func (i *osImage) Update(_ context.Context, u engine.OSUpdate, report func(string)) error {
+func (i *osImage) Update(_ context.Context, u skepapi.OSUpdate, report func(string)) error {
 	b, err := io.ReadAll(u.Body)
 	if err != nil {
 		return err
@@ -39,7 +39,7 @@ func (i *osImage) Rollback(context.Context) (object.OSSystem, error) {
 func (i *osImage) Restart(context.Context) error  { i.note("restart"); return nil }
 func (i *osImage) PowerOff(context.Context) error { i.note("poweroff"); return nil }
 
-func (i *osImage) Install(_ context.Context, in engine.OSInstall, _ func(string)) error {
+func (i *osImage) Install(_ context.Context, in skepapi.OSInstall, _ func(string)) error {
 	i.note("install", in.Disk, in.URL)
 	return nil
 }

@@ -23,6 +23,8 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine"
+	"skep/admin/engine/remote"
+	"skep/admin/engine/swarmapi"
 	"skep/exec/logline"
 	"skep/store"
 	"skep/store/errkind"
@@ -32,7 +34,7 @@ import (
 
 // inSwarm is a node that knows its ID and nothing else of its swarm.
 type inSwarm struct {
-	engine.Swarm
+	swarmapi.Swarm
 	id string
 }
 
@@ -143,7 +145,7 @@ func (p *pair) serve(t *testing.T, n *node) pipes {
 	}
 	versioned := n.api.Versioned(mux)
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		versioned.ServeHTTP(w, r.WithContext(admin.WithPrincipal(r.Context(), engine.FromManager(r))))
+		versioned.ServeHTTP(w, r.WithContext(admin.WithPrincipal(r.Context(), remote.FromManager(r))))
 	})}
 	l := make(pipes)
 	go func() { _ = server.Serve(l) }()

@@ -16,6 +16,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine"
+	"skep/admin/engine/skepapi"
 	"skep/pki/identity"
 	"skep/pki/seal"
 	"skep/store/errkind"
@@ -84,7 +85,7 @@ type lockedNode struct {
 	left    bool
 }
 
-func newLocked(t *testing.T, system ...engine.OS) *lockedNode {
+func newLocked(t *testing.T, system ...skepapi.OS) *lockedNode {
 	t.Helper()
 	n := &lockedNode{state: swarm.LocalNodeStateLocked}
 	c := engine.LockedConfig{

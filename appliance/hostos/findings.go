@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/config"
-	"skep/admin/engine"
+	"skep/admin/engine/swarmapi"
 	"skep/admin/problems"
 	"skep/appliance/boot/findings"
 	"skep/appliance/upgrade"
@@ -59,7 +59,7 @@ func Problems() (all []problems.Problem) {
 }
 
 // GuardSwarm returns a membership that enters no swarm if the machine cannot use its disk.
-func GuardSwarm(s engine.Swarm) engine.Swarm {
+func GuardSwarm(s swarmapi.Swarm) swarmapi.Swarm {
 	if Findings().NoData {
 		return withoutData{s}
 	}
@@ -67,16 +67,16 @@ func GuardSwarm(s engine.Swarm) engine.Swarm {
 }
 
 // withoutData is the membership of a machine that cannot use its disk.
-type withoutData struct{ engine.Swarm }
+type withoutData struct{ swarmapi.Swarm }
 
 func (withoutData) refusal() error {
 	return errkind.Errorf(errdefs.ErrUnavailable, `this machine cannot keep its data on its disk, so it enters no swarm: see "skep status"`)
 }
 
-// Init implements [engine.Swarm].
+// Init implements [swarmapi.Swarm].
 func (w withoutData) Init(context.Context, swarm.InitRequest) (string, error) { return "", w.refusal() }
 
-// Join implements [engine.Swarm].
+// Join implements [swarmapi.Swarm].
 func (w withoutData) Join(context.Context, swarm.JoinRequest) error { return w.refusal() }
 
 // OpensItself reports whether the TPM has opened the data partition.

@@ -18,7 +18,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/admin/config"
-	"skep/admin/engine"
+	"skep/admin/engine/skepapi"
 	"skep/admin/osimage/logs"
 	"skep/appliance/boot/initctl"
 	"skep/appliance/flaws"
@@ -37,7 +37,7 @@ const (
 	replyDelay = time.Second
 )
 
-var _ engine.OS = (*System)(nil)
+var _ skepapi.OS = (*System)(nil)
 
 // Config has what the system needs of a node that may still be locked.
 type Config struct {
@@ -134,13 +134,13 @@ func (s *System) end(signal syscall.Signal) error {
 	return nil
 }
 
-// Restart implements [engine.OS].
+// Restart implements [skepapi.OS].
 func (s *System) Restart(context.Context) error { return s.end(syscall.SIGTERM) }
 
-// PowerOff implements [engine.OS].
+// PowerOff implements [skepapi.OS].
 func (s *System) PowerOff(context.Context) error { return s.end(syscall.SIGUSR2) }
 
-// Rollback implements [engine.OS].
+// Rollback implements [skepapi.OS].
 func (s *System) Rollback(ctx context.Context) (object.OSSystem, error) {
 	to, err := s.System.Rollback(ctx)
 	if err != nil {
@@ -149,7 +149,7 @@ func (s *System) Rollback(ctx context.Context) (object.OSSystem, error) {
 	return to, s.Restart(ctx)
 }
 
-// Logs implements [engine.OS].
+// Logs implements [skepapi.OS].
 func (s *System) Logs(w io.Writer, kind string) error {
 	if !slices.Contains(logs.Kinds(), kind) {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "no log %q: want one of %s", kind, strings.Join(logs.Kinds(), ", "))
@@ -157,8 +157,8 @@ func (s *System) Logs(w io.Writer, kind string) error {
 	return logs.Copy(w, logs.Dir, kind)
 }
 
-// Install implements [engine.OS].
-func (s *System) Install(ctx context.Context, i engine.OSInstall, tell func(string)) error {
+// Install implements [skepapi.OS].
+func (s *System) Install(ctx context.Context, i skepapi.OSInstall, tell func(string)) error {
 	return from(ctx, i.URL, i.Body, func(r io.Reader) error {
 		return upgrade.Install(ctx, upgrade.Installation{
 			Image: r, SHA256: i.SHA256, Disk: i.Disk, Force: i.Force,
@@ -167,7 +167,7 @@ func (s *System) Install(ctx context.Context, i engine.OSInstall, tell func(stri
 	})
 }
 
-// Reset implements [engine.OS].
+// Reset implements [skepapi.OS].
 func (s *System) Reset(ctx context.Context, force bool) error {
 	if n := s.node.Load(); !force && n != nil && n.ID() != "" {
 		return errkind.Errorf(errdefs.ErrFailedPrecondition, "this node is part of a swarm: leave it first, or use --force")

@@ -10,13 +10,13 @@ import (
 	"aead.dev/minisign"
 	"github.com/containerd/errdefs"
 
-	"skep/admin/engine"
+	"skep/admin/engine/skepapi"
 	"skep/admin/osimage/bundle"
 	"skep/store/errkind"
 )
 
-// Update implements [engine.OS].
-func (s *System) Update(ctx context.Context, u engine.OSUpdate, tell func(string)) error {
+// Update implements [skepapi.OS].
+func (s *System) Update(ctx context.Context, u skepapi.OSUpdate, tell func(string)) error {
 	keys, err := s.keys(u.Key)
 	if err != nil {
 		return err

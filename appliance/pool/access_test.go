@@ -19,21 +19,27 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine"
+	"skep/admin/engine/eventlog"
+	"skep/admin/engine/hostapi"
+	"skep/admin/engine/imageapi"
+	"skep/admin/engine/networkapi"
+	"skep/admin/engine/remote"
+	"skep/admin/engine/swarmapi"
 	"skep/store"
 )
 
 // The backends of a node with one container, box. A call of any other method panics.
 type (
 	member struct {
-		engine.Swarm
+		swarmapi.Swarm
 		state store.Proposer
 	}
-	oneContainer struct{ engine.Containers }
-	noImages     struct{ engine.Images }
-	noVolumes    struct{ engine.Volumes }
-	noNetworks   struct{ engine.Networks }
-	machine      struct{ engine.Host }
-	taskLogs     = engine.TaskLogs
+	oneContainer struct{ hostapi.Containers }
+	noImages     struct{ imageapi.Images }
+	noVolumes    struct{ hostapi.Volumes }
+	noNetworks   struct{ networkapi.Networks }
+	machine      struct{ hostapi.Host }
+	taskLogs     = hostapi.TaskLogs
 	noLogs       struct{ taskLogs }
 	unsealed     struct{ admin.Sealer }
 )
@@ -63,20 +69,24 @@ func (oneContainer) Create(context.Context, string, container.CreateRequest) (co
 
 // newPool returns a pool of one node, and the directory of its audit log. option is a key of the
 // node file that is true.
-func newPool(t *testing.T, option string) (*Pool, string) {
+func newPool(t *testing.T, option string, changes ...func(*engine.Config)) (*Pool, string) {
 	t.Helper()
 	dir, logger, server := t.TempDir(), slog.New(slog.DiscardHandler), httptest.NewUnstartedServer(nil)
-	api := must(engine.New(engine.Config{
+	c := engine.Config{
 		Swarm: member{state: swarmOf(t, "a")}, Containers: oneContainer{}, Images: noImages{}, Volumes: noVolumes{}, Networks: noNetworks{},
-		TaskLogs: noLogs{}, Host: machine{}, Events: engine.NewJournal(), Logger: logger, LocalExecOnly: option == "local_exec_only",
+		TaskLogs: noLogs{}, Host: machine{}, Events: eventlog.NewJournal(), Logger: logger, LocalExecOnly: option == "local_exec_only",
 		Connect: func(context.Context, string) (net.Conn, error) {
 			return net.Dial("tcp", server.Listener.Addr().String())
 		},
-	}))
+	}
+	for _, change := range changes {
+		change(&c)
+	}
+	api := must(engine.New(c))
 	audit := must(admin.OpenAudit(dir, unsealed{}))
 	t.Cleanup(func() { _ = audit.Close() })
 	p := must(New(Config{API: api, Audit: audit, Exclude: option == "exclude", Logger: logger}))
-	server.Config.Handler = http.StripPrefix(engine.PoolPath, p.ForManagers)
+	server.Config.Handler = http.StripPrefix(remote.PoolPath, p.ForManagers)
 	server.Start()
 	t.Cleanup(server.Close)
 	return p, dir

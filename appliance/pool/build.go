@@ -28,7 +28,7 @@ func (p *Pool) build(local http.Handler) handler {
 		query.Set("buildargs", args)
 		r = r.Clone(r.Context())
 		r.URL.RawQuery = query.Encode()
-		return p.api.Forward(w, r, n, "/build")
+		return p.api.Nodes.ForwardToPool(w, r, n, "/build")
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/admin/engine"
+	"skep/admin/engine/httpapi"
 	"skep/store/errkind"
 )
 
@@ -28,7 +28,7 @@ func (p *Pool) onContainer(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return p.api.Forward(w, r, c.node, pathFor(r, c.ID))
+	return p.api.Nodes.ForwardToPool(w, r, c.node, pathFor(r, c.ID))
 }
 
 // onExec passes a request to the node whose ID is before that of the exec.
@@ -41,7 +41,7 @@ func (p *Pool) onExec(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return p.api.Forward(w, r, nodes[0], r.URL.Path)
+	return p.api.Nodes.ForwardToPool(w, r, nodes[0], r.URL.Path)
 }
 
 // callContainer sends a request without a body to the container's node.
@@ -69,7 +69,7 @@ func (p *Pool) inspectContainer(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	publishAt(in, c.node.Status.Addr)
-	return engine.Reply(w, http.StatusOK, in)
+	return httpapi.WriteJSON(w, http.StatusOK, in)
 }
 
 // publishAt replaces "all addresses" in the ports of an inspected container by addr.
@@ -130,12 +130,12 @@ func (p *Pool) commit(w http.ResponseWriter, r *http.Request) error {
 	query.Set("container", c.ID)
 	r = r.Clone(r.Context())
 	r.URL.RawQuery = query.Encode()
-	return p.api.Forward(w, r, c.node, r.URL.Path)
+	return p.api.Nodes.ForwardToPool(w, r, c.node, r.URL.Path)
 }
 
 // rewire connects a container to a network, or disconnects it.
 func (p *Pool) rewire(_ http.ResponseWriter, r *http.Request) error {
-	req, text, err := engine.Peek[network.ConnectRequest](r)
+	req, text, err := httpapi.Peek[network.ConnectRequest](r)
 	if err != nil {
 		return err
 	}
@@ -170,5 +170,5 @@ func (p *Pool) prune(w http.ResponseWriter, r *http.Request) error {
 		sum.VolumesDeleted = append(sum.VolumesDeleted, a.value.VolumesDeleted...)
 		sum.SpaceReclaimed += a.value.SpaceReclaimed
 	}
-	return engine.Reply(w, http.StatusOK, sum)
+	return httpapi.WriteJSON(w, http.StatusOK, sum)
 }

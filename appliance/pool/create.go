@@ -15,7 +15,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"skep/admin"
-	"skep/admin/engine"
+	"skep/admin/engine/httpapi"
 	"skep/appliance/manager/scheduler"
 	"skep/exec/taskerr"
 	"skep/store"
@@ -25,7 +25,7 @@ import (
 
 func (p *Pool) createContainer(w http.ResponseWriter, r *http.Request) error {
 	ctx, query := r.Context(), r.URL.Query()
-	_, body, err := engine.Peek[container.CreateRequest](r)
+	_, body, err := httpapi.Peek[container.CreateRequest](r)
 	if err != nil {
 		return err
 	}
@@ -44,14 +44,14 @@ func (p *Pool) createContainer(w http.ResponseWriter, r *http.Request) error {
 	admin.NameObject(ctx, created.ID)
 	if s.reschedule {
 		err = p.addRecord(ctx, &record{
-			ID: s.Labels[idLabel], Name: s.name, Platform: s.platform, Request: s.body, Minor: engine.Minor(r),
+			ID: s.Labels[idLabel], Name: s.name, Platform: s.platform, Request: s.body, Minor: httpapi.Minor(r),
 			Role: admin.Caller(ctx).Role.String(), Current: at(n.ID, created.ID),
 		})
 	}
 	if err != nil {
 		return errors.Join(fmt.Errorf("record container for rescheduling: %w", err), p.discard(ctx, n, created.ID))
 	}
-	return engine.Reply(w, http.StatusCreated, created)
+	return httpapi.WriteJSON(w, http.StatusCreated, created)
 }
 
 // view is the swarm's state and the inventories of its nodes.

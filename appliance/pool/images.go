@@ -12,7 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/image"
 
-	"skep/admin/engine"
+	"skep/admin/engine/httpapi"
 	"skep/store/object"
 )
 
@@ -39,7 +39,7 @@ func (p *Pool) listImages(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	slices.SortStableFunc(list, func(a, b *summary) int { return cmp.Compare(b.Created, a.Created) })
-	return engine.Reply(w, http.StatusOK, list)
+	return httpapi.WriteJSON(w, http.StatusOK, list)
 }
 
 func union(a, b []string) []string {
@@ -90,7 +90,7 @@ func (p *Pool) onImage(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if verb != "tag" {
-		return p.api.Forward(w, r, nodes[0], r.URL.Path)
+		return p.api.Nodes.ForwardToPool(w, r, nodes[0], r.URL.Path)
 	}
 	for _, a := range each(nodes, func(n *object.Node) (any, error) { return nil, p.call(r.Context(), n, like(r), nil) }) {
 		if a.err != nil {
@@ -106,7 +106,7 @@ func (p *Pool) saveImages(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return p.api.Forward(w, r, nodes[0], r.URL.Path)
+	return p.api.Nodes.ForwardToPool(w, r, nodes[0], r.URL.Path)
 }
 
 // removeImage removes an image from every node that can do without it.
@@ -122,5 +122,5 @@ func (p *Pool) removeImage(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return engine.Reply(w, http.StatusOK, removed)
+	return httpapi.WriteJSON(w, http.StatusOK, removed)
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/system"
 
-	"skep/admin/engine"
+	"skep/admin/engine/httpapi"
 	"skep/appliance/manager/scheduler"
 )
 
@@ -26,7 +26,7 @@ func (p *Pool) info(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	info.Swarm, info.NCPU, info.MemTotal = p.api.SwarmInfo(ctx), 0, 0
+	info.Swarm, info.NCPU, info.MemTotal = p.api.State.Info(ctx), 0, 0
 	info.SystemStatus = [][2]string{
 		{"Strategy", p.cfg.Strategy},
 		{"Filters", "health, port, resources, dependency, affinity, constraint"},
@@ -43,7 +43,7 @@ func (p *Pool) info(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	info.Images = len(images)
-	return engine.Reply(w, http.StatusOK, info)
+	return httpapi.WriteJSON(w, http.StatusOK, info)
 }
 
 func addTotals(info *system.Info, h host) {

@@ -16,7 +16,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
-	"skep/admin/engine"
+	"skep/admin/engine/httpapi"
 	"skep/appliance/manager/scheduler"
 	"skep/store/errkind"
 )
@@ -64,10 +64,10 @@ func (c containerInfo) started() bool { return !c.ended() && c.State != containe
 
 // nodeRoutes returns what this node serves to the pool.
 func (p *Pool) nodeRoutes() []admin.Route {
-	routes := append(p.api.PoolRoutes(), admin.Route{Pattern: "GET " + inventoryPath, Role: admin.Viewer, Handler: p.api.Handle(p.serveInventory)})
+	routes := append(p.api.PoolRoutes(), admin.Route{Pattern: "GET " + inventoryPath, Role: admin.Viewer, Handler: p.api.Router.Serve(p.serveInventory)})
 	if p.cfg.Exclude {
 		for i := range routes {
-			routes[i].Handler = p.api.Handle(func(http.ResponseWriter, *http.Request) error {
+			routes[i].Handler = p.api.Router.Serve(func(http.ResponseWriter, *http.Request) error {
 				return errkind.Errorf(errdefs.ErrUnavailable, "the node is not part of the pool (%s)", excludeKey)
 			})
 		}
@@ -87,7 +87,7 @@ func (p *Pool) serveInventory(w http.ResponseWriter, r *http.Request) (err error
 	if err != nil {
 		return err
 	}
-	return engine.Reply(w, http.StatusOK, inv)
+	return httpapi.WriteJSON(w, http.StatusOK, inv)
 }
 
 // selects reports whether a query for an inventory asks for a container.

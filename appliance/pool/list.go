@@ -14,7 +14,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
-	"skep/admin/engine"
+	"skep/admin/engine/httpapi"
 	"skep/admin/filters"
 	"skep/store/object"
 )
@@ -82,7 +82,7 @@ func (p *Pool) listContainers(w http.ResponseWriter, r *http.Request) error {
 	if f.limit > 0 {
 		list = list[:min(len(list), f.limit)]
 	}
-	return engine.Reply(w, http.StatusOK, list)
+	return httpapi.WriteJSON(w, http.StatusOK, list)
 }
 
 // inPeriod applies the filters since and before. A list has seconds only, so the node is asked

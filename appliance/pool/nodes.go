@@ -87,7 +87,7 @@ func (p *Pool) open(ctx context.Context, n *object.Node, q request) (io.ReadClos
 	}
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("X-Registry-Auth", q.auth)
-	body, err := p.api.Send(r, n)
+	body, err := p.api.Nodes.SendToPool(r, n)
 	if errdefs.IsNotFound(err) && err.Error() == "page not found" {
 		err = errkind.Errorf(errdefs.ErrUnavailable, "node %s is not available: its version has no pool", nameOf(n))
 	}

@@ -26,6 +26,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine"
+	"skep/admin/engine/remote"
 	"skep/appliance/manager/loop"
 	"skep/appliance/manager/scheduler"
 	"skep/store"
@@ -86,7 +87,7 @@ func New(c Config) (*Pool, error) {
 		clients.ServeHTTP(w, r)
 	}))
 	p.ForManagers = p.api.Versioned(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		managers.ServeHTTP(w, r.WithContext(admin.WithPrincipal(r.Context(), engine.FromPool(r))))
+		managers.ServeHTTP(w, r.WithContext(admin.WithPrincipal(r.Context(), remote.FromPool(r))))
 	}))
 	return p, nil
 }
@@ -121,7 +122,7 @@ func (p *Pool) routes() []admin.Route {
 	routes := p.api.Routes()
 	for i, r := range routes {
 		if h := p.handler(r); h != nil {
-			routes[i].Handler = p.api.Handle(h)
+			routes[i].Handler = p.api.Router.Serve(h)
 		}
 		if r.ForOperator != nil {
 			routes[i].ForOperator = func(*http.Request) bool { return true } // the container's node decides
@@ -164,7 +165,7 @@ func (p *Pool) handler(route admin.Route) handler {
 		"POST /volumes/prune":             p.prune,
 	}[route.Pattern]
 	switch {
-	case h != nil, !engine.Pooled(route.Pattern):
+	case h != nil, !remote.Pooled(route.Pattern):
 		return h
 	case strings.Contains(route.Pattern, " /containers/{id}"):
 		return p.onContainer

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/registry"
 
 	"skep/admin"
+	"skep/admin/engine"
 	"skep/exec/imagetag"
 )
 
@@ -25,12 +26,13 @@ func (i pulledImages) Pull(_ context.Context, ref, _ string, _ *registry.AuthCon
 
 func TestReschedule_PullsATagThatTheNodeHasAlready(t *testing.T) {
 	for away, want := range map[error][]string{nil: {"registry.test/web:latest"}, errors.New("no answer"): nil} {
-		p, _ := newPool(t, "")
 		images := pulledImages{refs: make(chan string, 4)}
-		p.api.Images = images
-		p.api.ResolveImage = func(context.Context, string, *registry.AuthConfig) (imagetag.Resolution, error) {
-			return imagetag.Resolution{Source: imagetag.Registry}, away
-		}
+		p, _ := newPool(t, "", func(c *engine.Config) {
+			c.Images = images
+			c.ResolveImage = func(context.Context, string, *registry.AuthConfig) (imagetag.Resolution, error) {
+				return imagetag.Resolution{Source: imagetag.Registry}, away
+			}
+		})
 		ctx := asRescheduler(t.Context(), admin.Operator)
 		rec := &record{ID: "id", Name: "moved", Request: []byte(`{"Image":"registry.test/web"}`), Minor: 44, Role: "operator", Current: at("gone", "x")}
 		err := p.apply(ctx, nil, rec, step{replace: true}, func() (view, error) { return p.view(ctx, nil) })

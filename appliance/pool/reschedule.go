@@ -15,7 +15,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/admin"
-	"skep/admin/engine"
+	"skep/admin/engine/httpapi"
 	"skep/store"
 	"skep/store/object"
 )
@@ -89,7 +89,7 @@ func replacementQuery(records []*record) url.Values {
 // apply takes a step with the role of the container's creator.
 func (p *Pool) apply(ctx context.Context, state *store.Snapshot, rec *record, next step, all func() (view, error)) error {
 	role, err := admin.ParseRole(rec.Role)
-	ctx, cancel := context.WithTimeout(engine.WithMinor(asRescheduler(ctx, role), rec.Minor), stepTimeout)
+	ctx, cancel := context.WithTimeout(httpapi.WithMinor(asRescheduler(ctx, role), rec.Minor), stepTimeout)
 	defer cancel()
 	for _, old := range next.remove {
 		n, _ := state.Nodes.Get(old.Node)

@@ -10,7 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/volume"
 
-	"skep/admin/engine"
+	"skep/admin/engine/httpapi"
 	"skep/admin/filters"
 	"skep/store/object"
 )
@@ -32,7 +32,7 @@ func (p *Pool) listVolumes(w http.ResponseWriter, r *http.Request) error {
 			}
 		}
 	}
-	return engine.Reply(w, http.StatusOK, list)
+	return httpapi.WriteJSON(w, http.StatusOK, list)
 }
 
 // forCompose reports whether a request asks for the volumes of a Compose project. Compose compares
@@ -70,7 +70,7 @@ func (p *Pool) onVolume(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return p.api.Forward(w, r, n, "/volumes/"+name)
+	return p.api.Nodes.ForwardToPool(w, r, n, "/volumes/"+name)
 }
 
 // volumeNode returns the given node, or the one that has the volume, or else this manager.
@@ -88,7 +88,7 @@ func (p *Pool) volumeNode(ctx context.Context, node, name string) (*object.Node,
 }
 
 func (p *Pool) createVolume(w http.ResponseWriter, r *http.Request) error {
-	req, text, err := engine.Peek[volume.CreateRequest](r)
+	req, text, err := httpapi.Peek[volume.CreateRequest](r)
 	if err != nil {
 		return err
 	}
@@ -105,5 +105,5 @@ func (p *Pool) createVolume(w http.ResponseWriter, r *http.Request) error {
 	if err = p.call(r.Context(), n, q, &created); err != nil {
 		return onNode(n, err)
 	}
-	return engine.Reply(w, http.StatusCreated, created)
+	return httpapi.WriteJSON(w, http.StatusCreated, created)
 }

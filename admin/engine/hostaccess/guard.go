@@ -1,0 +1,92 @@
+package hostaccess
+
+import (
+	"context"
+	"sync"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/api/types/volume"
+
+	"skep/admin"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
+	"skep/admin/engine/swarmstate"
+	"skep/admin/rights"
+	"skep/store"
+	"skep/store/errkind"
+)
+
+// Guard checks the requests that name networks or volumes.
+type Guard struct {
+	Router   *httpapi.Router
+	Swarm    swarmstate.Membership
+	Nodes    *remote.Client
+	Networks interface {
+		List(ctx context.Context) ([]network.Inspect, error)
+	}
+	Volumes interface {
+		List(ctx context.Context, size bool) ([]volume.Volume, error)
+	}
+}
+
+// AllowHost refuses callers below admin an option that gives access to the host: with a host
+// mount or a device, anyone is root. what names the option; it is empty if there is none.
+func AllowHost(ctx context.Context, what string) error {
+	if what == "" || admin.Caller(ctx).Role >= admin.Admin {
+		return nil
+	}
+	return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: %s gives access to the host and is for %s", what, admin.Admin)
+}
+
+// Allow is [AllowHost] for a decision of package rights. For an admin no object is looked up.
+func Allow[T any](ctx context.Context, decide func(T, rights.Objects) (string, error), req T, o rights.Objects) error {
+	if admin.Caller(ctx).Role >= admin.Admin {
+		return nil
+	}
+	what, err := decide(req, o)
+	if err != nil {
+		return err
+	}
+	return AllowHost(ctx, what)
+}
+
+// AllowContainer refuses a container with access to the host, unless the caller is an admin.
+func (gd *Guard) AllowContainer(ctx context.Context, req container.CreateRequest) error {
+	return Allow(ctx, rights.Container, req, gd.NodeObjects(ctx))
+}
+
+// AllowService refuses a service with access to the host, unless the caller is an admin.
+func (gd *Guard) AllowService(ctx context.Context, s *store.Snapshot, spec swarm.ServiceSpec) error {
+	return Allow(ctx, rights.Service, spec, gd.SwarmObjects(ctx, s))
+}
+
+// NodeObjects returns what a container of this node can name.
+func (gd *Guard) NodeObjects(ctx context.Context) rights.Objects {
+	return rights.Objects{
+		Networks: sync.OnceValues(func() ([]network.Inspect, error) { return gd.Networks.List(ctx) }),
+		Volumes: func() ([]rights.VolumeName, error) {
+			names, err := gd.guardedVolumes(ctx)
+			return appendNamed(nil, names), err
+		},
+	}
+}
+
+// SwarmObjects returns what a service can name. The nodes are asked once at most.
+func (gd *Guard) SwarmObjects(ctx context.Context, s *store.Snapshot) rights.Objects {
+	o := gd.NodeObjects(ctx)
+	o.Volumes = sync.OnceValues(func() ([]rights.VolumeName, error) {
+		names, err := gd.guardedInSwarm(ctx, s)
+		return appendNamed(rights.OfServices(s.Services.All()), names), err
+	})
+	return o
+}
+
+func appendNamed(all []rights.VolumeName, names []string) []rights.VolumeName {
+	for _, name := range names {
+		all = append(all, rights.Named(name))
+	}
+	return all
+}

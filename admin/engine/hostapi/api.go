@@ -1,0 +1,41 @@
+// Package hostapi is the API of one Docker host: its containers with their processes and files,
+// its volumes, and the routes that describe the host. Images are in package imageapi, and networks
+// in package networkapi.
+package hostapi
+
+import (
+	"slices"
+
+	"skep/admin"
+	"skep/admin/engine/hostaccess"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
+	"skep/admin/engine/swarmstate"
+)
+
+// ContainerAPI serves the routes of containers and execs.
+type ContainerAPI struct {
+	Router     *httpapi.Router
+	Containers Containers
+	Files      Files
+	Images     ImageStore
+	Guard      *hostaccess.Guard
+	// Locator, Swarm and TaskLogs reach the containers of tasks on other nodes.
+	Locator  *remote.Locator
+	Swarm    swarmstate.Membership
+	TaskLogs TaskLogs
+	// Volatile reports whether a path of the machine is in memory. It may be nil.
+	Volatile func(path string) bool
+
+	runs operatorRuns
+}
+
+// Routes returns the routes for clients.
+func (a *ContainerAPI) Routes() []admin.Route {
+	return slices.Concat(a.containerRoutes(), a.fileRoutes())
+}
+
+// PeerRoutes returns the routes by which managers reach the containers of tasks, and no others.
+func (a *ContainerAPI) PeerRoutes(gate *remote.Gate) []admin.Route {
+	return a.reachableRoutes(gate.ForTasks)
+}

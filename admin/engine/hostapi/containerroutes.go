@@ -1,0 +1,66 @@
+package hostapi
+
+import (
+	"slices"
+
+	"skep/admin"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/imageapi"
+	"skep/admin/engine/remote"
+)
+
+func (a *ContainerAPI) containerRoutes() []admin.Route {
+	return slices.Concat([]admin.Route{
+		a.Router.Read("GET /containers/json", a.containerList),
+		a.Router.Read("GET /containers/{id}/logs", a.logsOnItsNode),
+		a.Router.Write(admin.Operator, "POST /containers/create", imageapi.WithBuildxAdvice(a.containerCreate)),
+		a.Router.Write(admin.Operator, "POST /containers/prune", a.containerPrune),
+		a.Router.Write(admin.Operator, "POST /containers/{id}/start", verb(a.containerStart)),
+		a.Router.Write(admin.Operator, "POST /containers/{id}/stop", verb(a.containerStop)),
+		a.Router.Write(admin.Operator, "POST /containers/{id}/restart", verb(a.containerRestart)),
+		a.Router.Write(admin.Operator, "POST /containers/{id}/kill", verb(a.containerKill)),
+		a.Router.Write(admin.Operator, "POST /containers/{id}/pause", verb(a.containerPause)),
+		a.Router.Write(admin.Operator, "POST /containers/{id}/unpause", verb(a.containerUnpause)),
+		a.Router.Write(admin.Operator, "POST /containers/{id}/rename", verb(a.containerRename)),
+		a.Router.Write(admin.Operator, "POST /containers/{id}/update", a.containerUpdate),
+		httpapi.Stream(a.Router.Write(admin.Admin, "GET /containers/{id}/attach/ws", a.containerAttachWebsocket)),
+		a.Router.Write(admin.Operator, "DELETE /containers/{id}", verb(a.containerRemove)),
+		a.Router.Write(admin.Operator, "DELETE /containers/{id}/{alias}", a.linkRemove),
+		httpapi.Stream(a.Router.Write(admin.Admin, "GET /skep/exec/{id}/terminal", a.execTerminal)),
+	}, a.reachableRoutes(a.Locator.OnItsNode), a.unbuiltContainerRoutes())
+}
+
+func (a *ContainerAPI) unbuiltContainerRoutes() []admin.Route {
+	return []admin.Route{
+		a.Router.Read("GET /containers/{id}/checkpoints", httpapi.Refuse("checkpoints are")),
+		a.Router.Write(admin.Operator, "DELETE /containers/{id}/checkpoints/{name}", httpapi.Refuse("checkpoints are")),
+		a.Router.Write(admin.Operator, "POST /containers/{id}/checkpoints", httpapi.Refuse("checkpoints are")),
+	}
+}
+
+// reachableRoutes returns the routes about one container that are forwarded to
+// its node. None of them creates, stops or changes a container: only the
+// orchestrator does that to tasks.
+func (a *ContainerAPI) reachableRoutes(wrap func(pattern string, h httpapi.Handler) httpapi.Handler) []admin.Route {
+	read := func(pattern string, h httpapi.Handler) admin.Route { return a.Router.Read(pattern, wrap(pattern, h)) }
+	enter := func(pattern string, h httpapi.Handler) admin.Route {
+		return a.Router.Write(admin.Admin, pattern, wrap(pattern, h))
+	}
+	const wait, stat = "POST /containers/{id}/wait", "HEAD /containers/{id}/archive"
+	return []admin.Route{
+		read(remote.InspectPattern, a.containerInspect),
+		read("GET /containers/{id}/top", a.containerTop),
+		read("GET /containers/{id}/stats", a.containerStats),
+		a.Router.Wait(wait, wrap(wait, a.containerWait)),
+		a.forRun(httpapi.Stream(enter("POST /containers/{id}/attach", a.containerAttach)), true),
+		a.forRun(enter("POST /containers/{id}/resize", a.containerResize), false),
+		enter("POST /containers/{id}/exec", a.execCreate),
+		httpapi.Stream(enter("POST /exec/{id}/start", a.execStart)),
+		enter("POST /exec/{id}/resize", a.execResize),
+		read("GET /exec/{id}/json", a.execInspect),
+		// For admins, as in [ContainerAPI.fileRoutes].
+		{Pattern: stat, Role: admin.Admin, Handler: a.Router.Serve(wrap(stat, withPath(a.archiveStat)))},
+		enter("GET /containers/{id}/archive", withPath(a.archiveGet)),
+		httpapi.Stream(enter("PUT /containers/{id}/archive", withPath(a.archivePut))),
+	}
+}

@@ -1,0 +1,63 @@
+package hostapi
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+
+	"skep/admin/engine/httpapi"
+)
+
+// CheckMounts refuses types of mounts that are not implemented, and options of
+// another type.
+func CheckMounts(all []mount.Mount) error {
+	for _, m := range all {
+		switch m.Type {
+		case mount.TypeCluster:
+			return httpapi.Unbuilt("cluster volumes are")
+		case mount.TypeImage, mount.TypeNamedPipe:
+			return httpapi.Unbuilt(string(m.Type) + " mounts are")
+		default:
+		}
+		for _, o := range []struct {
+			name  string
+			given bool
+			of    mount.Type
+		}{
+			{"BindOptions", m.BindOptions != nil, mount.TypeBind},
+			{"VolumeOptions", m.VolumeOptions != nil, mount.TypeVolume},
+			{"TmpfsOptions", m.TmpfsOptions != nil, mount.TypeTmpfs},
+			{"ImageOptions", m.ImageOptions != nil, mount.TypeImage},
+			{"ClusterOptions", m.ClusterOptions != nil, mount.TypeCluster},
+		} {
+			if o.given && m.Type != o.of {
+				return httpapi.Invalid("%s must not be specified on mount type %q", o.name, m.Type)
+			}
+		}
+	}
+	return nil
+}
+
+// VolatileWarnings names the writable mounts of directories whose content ends with the machine's run.
+// volatile reports whether a path is in memory; it may be nil.
+func VolatileWarnings(volatile func(path string) bool, h *container.HostConfig) (warnings []string) {
+	var sources []string
+	for _, b := range h.Binds {
+		if parts := strings.Split(b, ":"); len(parts) < 3 || !strings.Contains(","+parts[2]+",", ",ro,") {
+			sources = append(sources, parts[0])
+		}
+	}
+	for _, m := range h.Mounts {
+		if m.Type == mount.TypeBind && !m.ReadOnly {
+			sources = append(sources, m.Source)
+		}
+	}
+	for _, source := range sources {
+		if volatile != nil && volatile(source) {
+			warnings = append(warnings, fmt.Sprintf("%s is in memory on the OS image: what is written there is lost at a reboot; use a volume, or a directory in /srv", source))
+		}
+	}
+	return warnings
+}

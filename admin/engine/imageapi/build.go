@@ -1,0 +1,92 @@
+package imageapi
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"strings"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/build"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/jsonstream"
+
+	"skep/admin"
+	"skep/admin/engine/httpapi"
+	"skep/exec/buildspec"
+	"skep/exec/taskerr"
+	"skep/store/errkind"
+)
+
+// Builder makes images on this node. Its methods that do so return the image's ID.
+type Builder interface {
+	// Build reads the whole context before it calls progress. The error of a command that
+	// failed is a [taskerr.ExitError].
+	Build(ctx context.Context, req buildspec.Build, progress func(jsonstream.Message)) (string, error)
+	Commit(ctx context.Context, req buildspec.Commit) (string, error)
+	Import(ctx context.Context, req buildspec.Import) (string, error)
+	CacheUsage(ctx context.Context) []build.CacheRecord
+	PruneCache(ctx context.Context, p buildspec.Prune) (build.CachePruneReport, error)
+}
+
+func (a *API) buildRoutes() []admin.Route {
+	refuseSession := func(http.ResponseWriter, *http.Request) error { return noBuildKit("a session") }
+	return []admin.Route{
+		httpapi.Stream(a.Router.Write(admin.Operator, "POST /build", a.imageBuild)),
+		a.Router.Write(admin.Operator, "POST /build/prune", a.buildPrune),
+		a.Router.Write(admin.Admin, "POST /commit", a.containerCommit), // an image shows the container's files
+		httpapi.Stream(a.Router.Write(admin.Operator, "POST /session", refuseSession)),
+		httpapi.Stream(a.Router.Write(admin.Operator, "POST /grpc", refuseSession)),
+	}
+}
+
+func noBuildKit(what string) error {
+	return errkind.Errorf(errdefs.ErrNotImplemented, "%s is not supported: the node has no BuildKit. %s", what, buildAdvice)
+}
+
+// maxQuiet is how many of its last messages a quiet build shows when it fails.
+const maxQuiet = 500
+
+func (a *API) imageBuild(w http.ResponseWriter, r *http.Request) error {
+	req, err := buildRequest(r)
+	if err != nil {
+		return err
+	}
+	if err = a.Guard.AllowContainer(r.Context(), container.CreateRequest{HostConfig: &req.Host}); err != nil {
+		return err
+	}
+	admin.NameObject(r.Context(), strings.Join(req.Tags, " "))
+	p, quiet := httpapi.NewProgress(w), httpapi.Flag(r, "q")
+	var unsent []jsonstream.Message
+	id, err := a.Builder.Build(r.Context(), req, func(m jsonstream.Message) {
+		if quiet {
+			unsent = append(unsent[max(len(unsent)-maxQuiet, 0):], m)
+		} else {
+			p.Send(m)
+		}
+	})
+	switch {
+	case err != nil:
+		for _, m := range unsent {
+			p.Send(m)
+		}
+		if exit, ok := errors.AsType[*taskerr.ExitError](err); ok { // the docker CLI exits with the code
+			p.Send(jsonstream.Message{Error: &jsonstream.Error{Code: exit.Code, Message: err.Error()}})
+		}
+	case quiet:
+		p.Send(jsonstream.Message{Stream: id + "\n"})
+	default:
+		reportBuilt(p, id, req.Tags)
+	}
+	return p.End(err)
+}
+
+// reportBuilt sends the messages in which clients look for the image's ID.
+func reportBuilt(p *httpapi.Progress, id string, tags []string) {
+	p.Send(jsonstream.Message{Aux: new(json.RawMessage(`{"ID":"` + id + `"}`))})
+	p.Send(jsonstream.Message{Stream: "Successfully built " + strings.TrimPrefix(id, "sha256:")[:12] + "\n"})
+	for _, tag := range tags {
+		p.Send(jsonstream.Message{Stream: "Successfully tagged " + tag + "\n"})
+	}
+}

@@ -1,0 +1,78 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/moby/moby/api/types/registry"
+
+	"skep/admin/engine/hostaccess"
+	"skep/admin/engine/hostapi"
+	"skep/admin/engine/imageapi"
+	"skep/admin/engine/networkapi"
+	"skep/admin/engine/remote"
+	"skep/admin/engine/skepapi"
+	"skep/admin/engine/swarmapi"
+	"skep/exec/imagetag"
+)
+
+// parts are the types that have routes.
+type parts struct {
+	ping       *hostapi.PingAPI
+	host       *hostapi.SystemAPI
+	containers *hostapi.ContainerAPI
+	volumes    *hostapi.VolumeAPI
+	images     *imageapi.API
+	networks   *networkapi.API
+	cluster    *swarmapi.API
+	own        *skepapi.API
+	machines   *skepapi.MachineAPI
+	monitor    *skepapi.MonitorAPI
+	guard      *hostaccess.Guard
+	gate       *remote.Gate
+}
+
+// addSkep adds Skep's own routes.
+func (a *API) addSkep(c *Config) {
+	a.parts.own = &skepapi.API{Router: a.Router, State: a.State, Nodes: a.Nodes, Backups: c.Backups, Readdress: c.Readdress, Trust: c.Trust}
+	a.parts.machines = &skepapi.MachineAPI{Router: a.Router, Nodes: a.Nodes, OS: c.OS, MachineRoutes: c.MachineRoutes, LocalExecOnly: c.LocalExecOnly}
+	a.parts.monitor = &skepapi.MonitorAPI{
+		Router: a.Router, Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, Host: c.Host, Networks: c.Networks,
+		NetworksPrepared: c.NetworksPrepared, Machine: c.Machine, Reports: c.Reports, Version: c.Version,
+	}
+}
+
+// addHost adds the routes of one Docker host. It needs the monitor of addSkep.
+func (a *API) addHost(c *Config) {
+	a.parts.ping = &hostapi.PingAPI{Router: a.Router, Host: c.Host, Swarm: c.Swarm}
+	a.parts.containers = &hostapi.ContainerAPI{
+		Router: a.Router, Containers: c.Containers, Files: c.Files, Images: c.Images, Guard: a.parts.guard,
+		Locator: a.parts.gate.Locator, Swarm: c.Swarm, TaskLogs: c.TaskLogs, Volatile: c.Volatile,
+	}
+	a.parts.images = &imageapi.API{Router: a.Router, Images: c.Images, Builder: c.Builder, Guard: a.parts.guard}
+	a.parts.volumes = &hostapi.VolumeAPI{Router: a.Router, Volumes: c.Volumes, Containers: c.Containers, NamedVolumes: c.NamedVolumes}
+	a.parts.host = &hostapi.SystemAPI{
+		Router: a.Router, Host: c.Host, Containers: c.Containers, Images: c.Images, Builder: c.Builder,
+		Volumes: a.parts.volumes, Events: c.Events, State: a.State, Warnings: a.parts.monitor.Warnings,
+	}
+}
+
+// addSwarm adds the routes of the swarm and of networks.
+func (a *API) addSwarm(c *Config) {
+	a.parts.networks = &networkapi.API{
+		Router: a.Router, Networks: c.Networks, LocalNetworks: c.LocalNetworks, Containers: c.Containers,
+		Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, Guard: a.parts.guard, Events: c.Events,
+	}
+	a.parts.cluster = &swarmapi.API{
+		Router: a.Router, Swarm: c.Swarm, State: a.State, Networks: a.parts.networks, Guard: a.parts.guard,
+		TaskLogs: c.TaskLogs, Containers: c.Containers, Nodes: a.Nodes,
+		ResolveImage: c.resolveImage, TaggedAt: c.TaggedAt, ReadCompose: c.ReadCompose, Volatile: c.Volatile,
+	}
+}
+
+func (c *Config) resolveImage(ctx context.Context, ref string, auth *registry.AuthConfig) (imagetag.Resolution, error) {
+	if c.ResolveImage != nil {
+		return c.ResolveImage(ctx, ref, auth)
+	}
+	d, err := c.Images.Distribution(ctx, ref, auth)
+	return imagetag.Resolution{DistributionInspect: d}, err
+}

@@ -1,0 +1,61 @@
+package skepapi
+
+import (
+	"context"
+
+	"github.com/moby/moby/api/types/system"
+
+	"skep/admin"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
+	"skep/admin/engine/swarmstate"
+	"skep/admin/overview"
+	"skep/admin/problems"
+	"skep/store/object"
+)
+
+// Swarm is the node's membership, as far as problems show in it.
+type Swarm interface {
+	swarmstate.Source
+	AuthorityProblem() string
+}
+
+// MonitorAPI serves the problems of the node and its swarm, and what the dashboard needs besides
+// Docker's routes.
+type MonitorAPI struct {
+	Router *httpapi.Router
+	Swarm  Swarm
+	State  *swarmstate.State
+	Nodes  *remote.Client
+	Host   interface {
+		Info(ctx context.Context) (system.Info, error)
+	}
+	Networks interface {
+		Health(ctx context.Context) object.NetworkHealth
+	}
+	// NetworksPrepared reports whether Networks.Health answers at once. Nil means that it always does.
+	NetworksPrepared func() bool
+	// Machine returns the problems of this machine. It may be nil.
+	Machine func() problems.Machine
+	// Reports returns the problems that the swarm's nodes find of themselves. It may be nil.
+	Reports func(context.Context) problems.Reports
+	// Version is the product's version.
+	Version string
+
+	meter   overview.Meter
+	loads   overview.Loads
+	reports overview.Reports
+}
+
+// Routes returns the routes for clients.
+func (a *MonitorAPI) Routes() []admin.Route {
+	return []admin.Route{
+		a.Router.Read("GET /skep/problems", a.listProblems),
+		a.Router.Read("GET /skep/overview", a.followOverview),
+		a.Router.Read("GET /skep/services/{id}/history", a.serviceHistory),
+		a.loadRoute(),
+	}
+}
+
+// PeerRoutes returns the routes for managers.
+func (a *MonitorAPI) PeerRoutes() []admin.Route { return []admin.Route{a.loadRoute()} }

@@ -1,0 +1,59 @@
+package skepapi
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
+	"skep/admin/engine/swarmstate"
+	"skep/admin/overview"
+	"skep/store/object"
+	"skep/store/pace"
+)
+
+const (
+	loadPath = "/skep/load"
+	// maxLoad limits a node's reply, in bytes.
+	maxLoad = 4 << 10
+)
+
+// loadRoute replies with the CPU and memory that this machine has in use.
+func (a *MonitorAPI) loadRoute() admin.Route {
+	return a.Router.Read("GET "+loadPath, func(w http.ResponseWriter, r *http.Request) error {
+		load, err := a.meter.Read(r.Context())
+		if err != nil {
+			return err
+		}
+		return httpapi.WriteJSON(w, http.StatusOK, load)
+	})
+}
+
+// pollLoads keeps the loads of all nodes current until ctx ends. It signals loaded
+// when it has the first ones.
+func (a *MonitorAPI) pollLoads(ctx context.Context, loaded chan<- struct{}) {
+	a.refreshLoads(ctx)
+	pace.Signal(loaded)
+	for pace.Pause(ctx, time.Second) == nil {
+		a.refreshLoads(ctx)
+	}
+}
+
+func (a *MonitorAPI) refreshLoads(ctx context.Context) {
+	s, err := a.Swarm.Replica()
+	if err != nil {
+		return
+	}
+	self := a.Swarm.Info(ctx).NodeID
+	ready := swarmstate.ListOf(s.Nodes.All(), func(n *object.Node) bool { return n.Status.State == swarm.NodeStateReady }, (*object.Node).Key)
+	a.loads.Refresh(ctx, ready, func(ctx context.Context, node string) (overview.Load, error) {
+		if node == self {
+			return a.meter.Read(ctx)
+		}
+		return remote.Get[overview.Load](ctx, a.Nodes, node, loadPath, maxLoad)
+	})
+}

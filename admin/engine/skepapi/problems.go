@@ -1,0 +1,147 @@
+package skepapi
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/pem"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmstate"
+	"skep/admin/problems"
+	"skep/store"
+	"skep/store/homes"
+	"skep/store/object"
+)
+
+// listProblems replies with all problems of the node and its swarm.
+func (a *MonitorAPI) listProblems(w http.ResponseWriter, r *http.Request) error {
+	return httpapi.WriteJSON(w, http.StatusOK, problems.Find(a.Facts(r.Context(), a.State.Info(r.Context()))))
+}
+
+// Facts returns all facts, from this node's own copy of the state. It waits for the
+// leader only to get the other nodes' reports.
+func (a *MonitorAPI) Facts(ctx context.Context, info swarm.Info) problems.Facts {
+	f := a.facts(ctx, info, false)
+	s, err := a.Swarm.Replica()
+	if err == nil && f.Info.ControlAvailable {
+		for o := range s.Services.All() {
+			factsOf(s, o.ID).addTo(&f)
+		}
+	}
+	if a.hasReports(f) {
+		f.Reports = a.Reports(ctx)
+	}
+	return f
+}
+
+// hasReports reports whether the leader can be asked for the problems of other nodes.
+func (a *MonitorAPI) hasReports(f problems.Facts) bool {
+	return a.Reports != nil && !f.Stale && len(f.Nodes) > 1
+}
+
+// serviceFacts are a service with its status, and the tasks that may show why it does not run.
+type serviceFacts struct {
+	service swarm.Service
+	tasks   []swarm.Task
+	left    []object.LeftVolume
+	updated bool
+}
+
+// factsOf returns nil for a removed service.
+func factsOf(s *store.Snapshot, id string) *serviceFacts {
+	o, ok := s.Services.Get(id)
+	if !ok || o.PendingDelete {
+		return nil
+	}
+	f, status := &serviceFacts{service: o.Service, left: homes.Left(s, o)}, swarmstate.ServiceStatus(s, o)
+	f.service.ServiceStatus = status
+	f.updated = problems.Paused(o.Service) && allUpToDate(s, id)
+	if o.JobStatus == nil && status.RunningTasks >= status.DesiredTasks && s.CountTasks(id).Died == 0 {
+		return f
+	}
+	troubled := map[store.SlotKey]bool{}
+	for t := range s.Tasks.By(store.ByService, id) {
+		if t.Status.State != swarm.TaskStateRunning {
+			troubled[store.SlotOf(t)] = true
+		}
+	}
+	f.tasks = swarmstate.ListOf(s.Tasks.By(store.ByService, id),
+		func(t *object.Task) bool { return troubled[store.SlotOf(t)] },
+		func(t *object.Task) swarm.Task { return swarmstate.TaskWithSpec(s, t) })
+	if o.JobStatus != nil && !slices.ContainsFunc(f.tasks, func(t swarm.Task) bool { return t.Status.Err != "" }) {
+		f.tasks = nil
+	}
+	return f
+}
+
+// allUpToDate reports whether every task of a service that is to run has its current spec.
+func allUpToDate(s *store.Snapshot, service string) bool {
+	known := map[string]bool{}
+	for t := range s.Tasks.By(store.ByService, service) {
+		if !object.Ended(t.DesiredState) && !swarmstate.UpToDate(s, t, known) {
+			return false
+		}
+	}
+	return true
+}
+
+func (s *serviceFacts) addTo(f *problems.Facts) {
+	if s != nil {
+		f.Services, f.Tasks = append(f.Services, s.service), append(f.Tasks, s.tasks...)
+		f.LeftVolumes = append(f.LeftVolumes, s.left...)
+		if s.updated {
+			f.Updated = append(f.Updated, s.service.ID)
+		}
+	}
+}
+
+// facts returns all facts except services and tasks: "docker info" is frequent,
+// and there may be many of them. If brief is set, it does not wait for the networks of a node that starts.
+func (a *MonitorAPI) facts(ctx context.Context, info swarm.Info, brief bool) problems.Facts {
+	f := problems.Facts{Now: time.Now(), Info: info, Stale: swarmstate.Stale(ctx)}
+	if !brief || a.NetworksPrepared == nil || a.NetworksPrepared() {
+		f.Network = new(a.Networks.Health(ctx))
+	}
+	if a.Machine != nil {
+		f.Machine = a.Machine()
+	}
+	s, err := a.Swarm.Replica()
+	if err != nil || !info.ControlAvailable {
+		return f
+	}
+	f.Level = s.Cluster().Level()
+	f.Nodes = swarmstate.ListOf(s.Nodes.All(), func(*object.Node) bool { return true }, func(n *object.Node) swarm.Node {
+		shown := n.Node
+		if !swarmstate.Replicated(n) {
+			shown.ManagerStatus = nil
+		}
+		return shown
+	})
+	f.CA = a.authority(s)
+	if !brief {
+		f.Unmoved = slices.DeleteFunc(slices.Collect(s.PoolRecords()), func(p *object.PoolContainer) bool { return p.Error == "" })
+	}
+	return f
+}
+
+func (a *MonitorAPI) authority(s *store.Snapshot) *problems.CA {
+	c := s.Cluster()
+	if c == nil {
+		return nil
+	}
+	ca := &problems.CA{External: a.Swarm.AuthorityProblem()}
+	if block, _ := pem.Decode(c.RootCA.Cert); block != nil {
+		ca.Root, _ = x509.ParseCertificate(block.Bytes) // nil if it is invalid
+	}
+	return ca
+}
+
+// Warnings returns the problems for docker info. It does not look at services and tasks.
+func (a *MonitorAPI) Warnings(ctx context.Context, info swarm.Info) []string {
+	return problems.Warnings(a.facts(ctx, info, true))
+}

@@ -1,0 +1,68 @@
+// Package swarmapi is the API of the swarm: its settings, nodes, services, tasks, secrets and
+// configs, and the plan for a stack.
+//
+// It runs nothing by itself: a request changes the store, and the manager's loops act on that. A
+// change names the object's version that it is based on, so that no client overwrites another's
+// change unseen.
+package swarmapi
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/registry"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin"
+	"skep/admin/engine/hostaccess"
+	"skep/admin/engine/hostapi"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
+	"skep/admin/engine/swarmstate"
+	"skep/admin/stack"
+	"skep/exec/imagetag"
+)
+
+// Networks finds the networks that a service names.
+type Networks interface {
+	ResolveTargets(ctx context.Context, targets []swarm.NetworkAttachmentConfig) error
+}
+
+// API serves the routes of the swarm.
+type API struct {
+	Router   *httpapi.Router
+	Swarm    Swarm
+	State    *swarmstate.State
+	Networks Networks
+	Guard    *hostaccess.Guard
+	// TaskLogs reads the logs of tasks. Containers and Nodes describe their containers.
+	TaskLogs   hostapi.TaskLogs
+	Containers remote.Containers
+	Nodes      *remote.Client
+	// ResolveImage returns the image that a name means for a service.
+	ResolveImage func(ctx context.Context, ref string, auth *registry.AuthConfig) (imagetag.Resolution, error)
+	// TaggedAt returns when the image name:tag@digest got its tag, or the zero time. It may be nil.
+	TaggedAt func(ctx context.Context, ref string) time.Time
+	// ReadCompose returns the objects of a Compose file. It may be nil.
+	ReadCompose func(ctx context.Context, name string, req stack.Request) (stack.Objects, error)
+	// Volatile reports whether a path of the machine is in memory. It may be nil.
+	Volatile func(path string) bool
+
+	versions versions
+	lookups  lookups
+}
+
+// Routes returns the routes for clients.
+func (a *API) Routes() []admin.Route {
+	return slices.Concat(
+		a.swarmRoutes(),
+		a.nodeRoutes(),
+		a.serviceRoutes(),
+		a.taskRoutes(),
+		a.secretRoutes(),
+		a.configRoutes(),
+		a.distributionRoutes(),
+		a.stackRoutes(),
+	)
+}

@@ -1,0 +1,212 @@
+package swarmapi
+
+import (
+	"bytes"
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmstate"
+	"skep/store"
+	"skep/store/ident"
+	"skep/store/object"
+)
+
+// payloads serves the secrets or the configs: named data for the containers of
+// services, of which only the labels can be changed. Its fields are what differs
+// between the two kinds.
+type payloads[O object.Object, Spec any] struct {
+	api  *API
+	path string
+	// kind is the word for one of them in error texts.
+	kind  string
+	table func(*store.Snapshot) *store.Table[O]
+	// all and find also have the objects that are not in the table, and stored returns the object
+	// of the store that one of them stands for.
+	all    func(*store.Snapshot) []O
+	find   func(s *store.Snapshot, ref string) (O, error)
+	stored func(*store.Snapshot, O) object.Object
+	spec   func(O) *Spec
+	// common returns the fields that the specs of both kinds have.
+	common   func(*Spec) payloadSpec
+	validate func(Spec) error
+	create   func(id string, spec Spec) O
+	// show returns the object as the API shows it.
+	show func(O) any
+	// usedBy reports whether a container refers to the object with this ID.
+	usedBy func(c *swarm.ContainerSpec, id string) bool
+}
+
+// payloadSpec is the spec of a secret or a config. Configs have no driver.
+type payloadSpec struct {
+	*swarm.Annotations
+	data               []byte
+	templating, driver *swarm.Driver
+}
+
+func (p payloads[O, Spec]) routes() []admin.Route {
+	a := p.api
+	return []admin.Route{
+		a.Router.Read("GET "+p.path, p.list),
+		a.Router.Read("GET "+p.path+"/{id}", p.inspect),
+		a.Router.Write(admin.Operator, "POST "+p.path+"/create", p.add),
+		a.Router.Write(admin.Operator, "POST "+p.path+"/{id}/update", p.update),
+		a.Router.Write(admin.Operator, "DELETE "+p.path+"/{id}", p.remove),
+	}
+}
+
+func (p payloads[O, Spec]) list(w http.ResponseWriter, r *http.Request) error {
+	f, err := httpapi.FilterBy(r, "id", "label", "name", "names")
+	if err != nil {
+		return err
+	}
+	s, err := p.api.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, swarmstate.ListOf(slices.Values(p.all(s)), func(o O) bool {
+		spec := p.common(p.spec(o))
+		return f.Prefix("id", store.KeyOf(o).ID) && f.Prefix("name", spec.Name) && f.Exact("names", spec.Name) &&
+			f.Labels("label", spec.Labels)
+	}, p.show))
+}
+
+func (p payloads[O, Spec]) inspect(w http.ResponseWriter, r *http.Request) error {
+	s, err := p.api.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	o, err := p.find(s, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, p.show(o))
+}
+
+func (p payloads[O, Spec]) add(w http.ResponseWriter, r *http.Request) error {
+	spec, err := httpapi.Decode[Spec](r)
+	if err != nil {
+		return err
+	}
+	common := p.common(&spec)
+	if err = checkTemplating(r, common.templating); err != nil {
+		return err
+	}
+	if common.driver != nil {
+		return httpapi.Unbuilt("secret drivers are")
+	}
+	if err = p.validate(spec); err != nil {
+		return err
+	}
+	common.Labels = httpapi.OrEmpty(common.Labels)
+	id := ident.NewID()
+	o := p.create(id, spec)
+	err = p.api.State.Change(r.Context(), func(_ *store.Snapshot, tx *store.Tx) error {
+		tx.Create(o)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	admin.NameObject(r.Context(), id)
+	// swarm.ConfigCreateResponse has the same fields.
+	return httpapi.WriteJSON(w, http.StatusCreated, swarm.SecretCreateResponse{ID: id})
+}
+
+// checkTemplating refuses templates that no node would fill in.
+func checkTemplating(r *http.Request, t *swarm.Driver) error {
+	switch {
+	case t == nil:
+		return nil
+	case httpapi.Minor(r) < 37:
+		return httpapi.Invalid("templating is not supported on API versions below 1.37")
+	case t.Name != "golang":
+		return httpapi.Invalid("unrecognized template type")
+	case len(t.Options) > 0:
+		return httpapi.Unbuilt("options of templates are")
+	}
+	return nil
+}
+
+func (p payloads[O, Spec]) update(_ http.ResponseWriter, r *http.Request) error {
+	spec, err := httpapi.Decode[Spec](r)
+	if err != nil {
+		return err
+	}
+	now := p.common(&spec)
+	if err = object.CheckLimits(spec, now.data); err != nil {
+		return err
+	}
+	version, err := objectVersion(r, p.kind)
+	if err != nil {
+		return err
+	}
+	return p.api.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+		old, err := p.find(s, r.PathValue("id"))
+		if err != nil {
+			return err
+		}
+		if version != old.Metadata().Version {
+			return store.ErrSequence
+		}
+		if !onlyLabels(p.common(p.spec(old)), now) {
+			return httpapi.Invalid("only updates to Labels are allowed")
+		}
+		o := swarmstate.Clone(old)
+		p.common(p.spec(o)).Labels = httpapi.OrEmpty(now.Labels)
+		tx.Update(p.stored(s, o))
+		return nil
+	})
+}
+
+// onlyLabels reports whether an update changes nothing but labels. A field that the
+// client leaves out stays as it was.
+func onlyLabels(old, now payloadSpec) bool {
+	return (now.Name == "" || now.Name == old.Name) &&
+		(now.data == nil || bytes.Equal(now.data, old.data)) &&
+		(now.templating == nil || reflect.DeepEqual(now.templating, old.templating)) &&
+		(now.driver == nil || reflect.DeepEqual(now.driver, old.driver))
+}
+
+func (p payloads[O, Spec]) remove(w http.ResponseWriter, r *http.Request) error {
+	err := p.api.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+		o, err := p.find(s, r.PathValue("id"))
+		if err != nil {
+			return err
+		}
+		if err := p.checkUnused(s, o); err != nil {
+			return err
+		}
+		tx.Unused(o)
+		tx.Delete(p.stored(s, o))
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// checkUnused refuses to remove an object that services refer to.
+func (p payloads[O, Spec]) checkUnused(s *store.Snapshot, o O) error {
+	var users []string
+	for service := range s.Services.All() {
+		if c := service.Spec.TaskTemplate.ContainerSpec; c != nil && p.usedBy(c, store.KeyOf(o).ID) {
+			users = append(users, service.Spec.Name)
+		}
+	}
+	plural := ""
+	switch {
+	case len(users) == 0:
+		return nil
+	case len(users) > 1:
+		plural = "s"
+	}
+	return httpapi.Invalid("%s '%s' is in use by the following service%s: %s", p.kind, store.Name(o), plural, strings.Join(users, ", "))
+}

@@ -1,0 +1,42 @@
+package swarmapi
+
+import (
+	"fmt"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/engine/httpapi"
+	"skep/net/endpoint"
+	"skep/store/object"
+)
+
+// checkEndpointOptions refuses the driver-opt of a service's networks with which no task
+// could start. The networks are resolved.
+func checkEndpointOptions(networks []swarm.NetworkAttachmentConfig) error {
+	taken := map[string]bool{"lo": true}
+	for _, n := range networks {
+		options := endpoint.EndpointOptions(n.DriverOpts)
+		if len(options) > 0 && object.Predefined(n.Target) {
+			return httpapi.Unbuilt("driver-opt of a service on a predefined network is")
+		}
+		if err := options.CheckValues(); err != nil {
+			return httpapi.Invalid("driver-opt: %v", err)
+		}
+		name := options.Interface()
+		if name != "" && taken[name] {
+			return httpapi.Invalid("driver-opt: two interfaces would have the name %s", name)
+		}
+		taken[name] = true
+	}
+	return nil
+}
+
+// endpointWarnings names the driver-opt of a service's networks that have no effect.
+func endpointWarnings(spec swarm.ServiceSpec) (warnings []string) {
+	for _, n := range spec.TaskTemplate.Networks {
+		if err := endpoint.EndpointOptions(n.DriverOpts).CheckKeys(); err != nil {
+			warnings = append(warnings, fmt.Sprintf("service %s: %v", spec.Name, err))
+		}
+	}
+	return warnings
+}

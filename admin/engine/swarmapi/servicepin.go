@@ -1,0 +1,197 @@
+package swarmapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/distribution/reference"
+	"github.com/moby/moby/api/types/registry"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/opencontainers/go-digest"
+
+	"skep/admin/engine/httpapi"
+	"skep/admin/stack"
+	"skep/exec/imagetag"
+	"skep/store/object"
+)
+
+// imageName is a service's image in its parts. Either may be empty.
+type imageName struct {
+	tag    string // as users write it, with the repository
+	digest digest.Digest
+}
+
+func splitImage(spec *swarm.ServiceSpec) (name imageName) {
+	c := spec.TaskTemplate.ContainerSpec
+	if c == nil {
+		return name
+	}
+	ref, err := reference.ParseNormalizedNamed(c.Image)
+	if err != nil {
+		return name
+	}
+	if t, ok := reference.TagNameOnly(ref).(reference.Tagged); ok {
+		name.tag = reference.FamiliarName(ref) + ":" + t.Tag()
+	}
+	if d, ok := ref.(reference.Digested); ok {
+		name.digest = d.Digest()
+	}
+	return name
+}
+
+// pinner decides which image a new spec gets; docs/names.md has the rules. Its methods return
+// warnings.
+type pinner struct {
+	api  *API
+	old  *object.Service // nil for a new service
+	spec *swarm.ServiceSpec
+	auth *registry.AuthConfig
+	name imageName
+	// running is the digest that the service has under the same tag, if any.
+	running digest.Digest
+}
+
+func (a *API) pinner(old *object.Service, spec *swarm.ServiceSpec, auth *registry.AuthConfig) *pinner {
+	p := &pinner{api: a, old: old, spec: spec, auth: auth, name: splitImage(spec)}
+	if old == nil {
+		return p
+	}
+	if was := splitImage(&old.Spec); was.tag == p.name.tag {
+		p.running = was.digest
+		if auth == nil {
+			p.auth = old.Auth
+		}
+	}
+	return p
+}
+
+// dropsLookup reports whether the request is service update of Docker's client 29, the only
+// one that sends this parameter. It does not look up --image.
+func dropsLookup(r *http.Request) bool { return httpapi.Param(r, "rollback") == "none" }
+
+// settle handles the image of a request to create or update a service.
+func (p *pinner) settle(r *http.Request) []string {
+	ctx := r.Context()
+	switch {
+	case p.name.tag == "":
+		return nil
+	case p.name.digest != "":
+		return p.checkPinned(ctx)
+	case pinsForClient(r) && (p.old == nil || needsPin(p.old.Spec, *p.spec)):
+		return p.pin(ctx)
+	case p.old == nil:
+		return nil
+	case dropsLookup(r) && splitImage(&p.old.Spec).digest != "":
+		return p.pin(ctx)
+	case dropsLookup(r) && len(stack.Diff(p.old.Spec, *p.spec)) == 0:
+		return []string{fmt.Sprintf("nothing has changed: image %s is not pinned to a digest, so only --force makes the tasks pull it again", p.name.tag)}
+	case p.running != "":
+		return p.unpin(ctx)
+	}
+	return nil
+}
+
+// pin adds the digest to the image, so that all tasks run the same one.
+func (p *pinner) pin(ctx context.Context) []string {
+	if p.name.tag == "" || p.name.digest != "" {
+		return nil
+	}
+	found, err := p.resolve(ctx)
+	if err != nil {
+		return p.keep(fmt.Sprintf("unable to pin image %s to digest: %v", p.spec.TaskTemplate.ContainerSpec.Image, err))
+	}
+	return p.take(ctx, found)
+}
+
+// unpin handles a tag that comes without the digest that it had. The client wants none, or
+// could not look it up; then each task would run whichever image its node has.
+func (p *pinner) unpin(ctx context.Context) []string {
+	found, err := p.resolve(ctx)
+	switch {
+	case err != nil:
+		return p.keep(fmt.Sprintf("image %s could not be looked up: %v", p.name.tag, err))
+	case found.Source == imagetag.Stale:
+		return p.take(ctx, found)
+	}
+	return nil
+}
+
+// checkPinned handles a digest that the client has chosen.
+func (p *pinner) checkPinned(ctx context.Context) []string {
+	if found, ok := p.api.lookups.take(p.name); ok {
+		if found.Source == imagetag.Stale && p.auth != nil { // the client may have asked without the service's login
+			if again, err := p.resolve(ctx); err == nil {
+				found = again
+			}
+		}
+		return p.take(ctx, found)
+	}
+	if p.running == p.name.digest && p.old.Spec.TaskTemplate.ForceUpdate != p.spec.TaskTemplate.ForceUpdate {
+		return p.force(ctx)
+	}
+	return nil
+}
+
+// force takes an image that was built or loaded since. As in Docker, it takes none from a registry.
+func (p *pinner) force(ctx context.Context) []string {
+	found, err := p.resolve(ctx)
+	switch {
+	case err != nil, found.Descriptor.Digest == p.running:
+	case found.Source == imagetag.Registry:
+		return []string{fmt.Sprintf("the registry has another image under %[1]s, and the service keeps its own: --image %[1]s takes it", p.name.tag)}
+	case found.Source == imagetag.Made && !p.older(ctx, found):
+		return p.take(ctx, found)
+	}
+	return nil
+}
+
+func (p *pinner) resolve(ctx context.Context) (imagetag.Resolution, error) {
+	ctx, cancel := context.WithTimeout(ctx, pinTimeout)
+	defer cancel()
+	found, err := p.api.ResolveImage(ctx, p.name.tag, p.auth)
+	if err == nil && found.Descriptor.Digest.Validate() != nil {
+		err = errors.New("no digest known")
+	}
+	return found, err
+}
+
+// take pins the image, unless it is stale and the service may have a newer one.
+func (p *pinner) take(ctx context.Context, found imagetag.Resolution) []string {
+	changes := p.running != "" && p.running != found.Descriptor.Digest
+	if changes && found.Source == imagetag.Stale && !found.At.After(p.old.UpdatedAt) {
+		return p.keep(found.Warning)
+	}
+	warnings := []string{found.Warning}
+	if changes && found.Source == imagetag.Made && p.older(ctx, found) {
+		warnings = append(warnings, fmt.Sprintf("image %s is older than the one that the service ran: docker service rollback %s returns to that", p.name.tag, p.spec.Name))
+	}
+	if found.Descriptor.Digest != p.name.digest {
+		p.spec.TaskTemplate.ContainerSpec.Image = p.name.tag + "@" + found.Descriptor.Digest.String()
+		setPlatforms(p.spec, found.DistributionInspect)
+	}
+	return slices.DeleteFunc(warnings, func(w string) bool { return w == "" })
+}
+
+// older reports whether the running image got the tag after the one that was found.
+func (p *pinner) older(ctx context.Context, found imagetag.Resolution) bool {
+	return p.api.TaggedAt != nil && !found.At.IsZero() && p.api.TaggedAt(ctx, p.name.tag+"@"+p.running.String()).After(found.At)
+}
+
+// keep leaves the service the digest that it has under the tag, if any.
+func (p *pinner) keep(why string) []string {
+	if p.running == "" {
+		return []string{why}
+	}
+	was, now := p.old.Spec.TaskTemplate, &p.spec.TaskTemplate
+	now.ContainerSpec.Image = was.ContainerSpec.Image
+	if was.Placement != nil {
+		if now.Placement == nil {
+			now.Placement = &swarm.Placement{}
+		}
+		now.Placement.Platforms = slices.Clone(was.Placement.Platforms)
+	}
+	return []string{why + "; the service keeps the image that it runs"}
+}

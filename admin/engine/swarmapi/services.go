@@ -1,0 +1,315 @@
+package swarmapi
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/registry"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin"
+	"skep/admin/engine/hostapi"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmstate"
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/homes"
+	"skep/store/ident"
+	"skep/store/object"
+)
+
+func (a *API) serviceRoutes() []admin.Route {
+	return []admin.Route{
+		a.Router.Read("GET /services", a.listServices),
+		a.Router.Read("GET /services/{id}", a.inspectService),
+		a.Router.Read("GET /services/{id}/logs", a.serviceLogs),
+		a.Router.Write(admin.Operator, "POST /services/create", a.createService),
+		a.Router.Write(admin.Operator, "POST /services/{id}/update", a.updateService),
+		a.Router.Write(admin.Operator, "DELETE /services/{id}", a.removeService),
+	}
+}
+
+// showService returns a service as the API shows it.
+func (a *API) showService(s *object.Service) swarm.Service {
+	a.versions.show(s)
+	shown := s.Service
+	shown.Spec.Labels = httpapi.OrEmpty(shown.Spec.Labels)
+	if shown.PreviousSpec != nil {
+		shown.PreviousSpec = new(*shown.PreviousSpec)
+		shown.PreviousSpec.Labels = httpapi.OrEmpty(shown.PreviousSpec.Labels)
+	}
+	return shown
+}
+
+func (a *API) listServices(w http.ResponseWriter, r *http.Request) error {
+	f, err := httpapi.FilterBy(r, "id", "label", "mode", "name", "runtime")
+	if err != nil {
+		return err
+	}
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	show := a.showService
+	if httpapi.Flag(r, "status") && httpapi.Minor(r) >= 41 {
+		show = func(o *object.Service) swarm.Service {
+			shown := a.showService(o)
+			shown.ServiceStatus = swarmstate.ServiceStatus(s, o)
+			return shown
+		}
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, swarmstate.ListOf(s.Services.All(), func(o *object.Service) bool {
+		runtime := o.Spec.TaskTemplate.Runtime
+		if runtime == "" {
+			runtime = swarm.RuntimeContainer
+		}
+		return !o.PendingDelete && f.Prefix("id", o.ID) && f.Prefix("name", o.Spec.Name) &&
+			f.Labels("label", o.Spec.Labels) && f.Exact("mode", swarmstate.ModeOf(o.Spec.Mode)) &&
+			f.Exact("runtime", string(runtime))
+	}, show))
+}
+
+func (a *API) inspectService(w http.ResponseWriter, r *http.Request) error {
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	o, err := swarmstate.FindService(s, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	shown := inspectedService{Service: a.showService(o), Skep: publishedAs(o)}
+	if httpapi.Flag(r, "insertDefaults") {
+		shown.Spec = object.WithDefaults(shown.Spec)
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, shown)
+}
+
+// serviceRequest adds the networks that clients below 1.44 send outside of the
+// task's spec.
+type serviceRequest struct {
+	swarm.ServiceSpec
+	Networks []swarm.NetworkAttachmentConfig `json:",omitempty"`
+}
+
+func decodeService(r *http.Request) (swarm.ServiceSpec, *registry.AuthConfig, error) {
+	req, err := httpapi.Decode[serviceRequest](r)
+	if err != nil {
+		return swarm.ServiceSpec{}, nil, err
+	}
+	auth, err := httpapi.RegistryAuth(r)
+	if err != nil {
+		return swarm.ServiceSpec{}, nil, err
+	}
+	spec := req.ServiceSpec
+	if httpapi.Minor(r) < 44 && len(spec.TaskTemplate.Networks) == 0 {
+		spec.TaskTemplate.Networks = req.Networks
+	}
+	gateSpec(&spec, httpapi.Minor(r))
+	fillSpec(&spec)
+	return spec, auth, nil
+}
+
+// fillSpec sets the few defaults that are stored. The others are added when a
+// spec is shown.
+func fillSpec(spec *swarm.ServiceSpec) {
+	spec.Labels = httpapi.OrEmpty(spec.Labels)
+	if c := spec.TaskTemplate.ContainerSpec; c != nil && c.Isolation == "" {
+		c.Isolation = "default"
+	}
+	if spec.TaskTemplate.Runtime == "" {
+		spec.TaskTemplate.Runtime = swarm.RuntimeContainer
+	}
+	object.FillMode(&spec.Mode)
+}
+
+// unusedName returns a random name for a service without one.
+func unusedName(s *store.Snapshot) string {
+	for try := 0; ; try++ {
+		name := ident.RandomName(try)
+		taken := false
+		for range s.Services.By(store.ByName, name) {
+			taken = true
+		}
+		if !taken {
+			return name
+		}
+	}
+}
+
+func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
+	spec, auth, err := decodeService(r)
+	if err != nil {
+		return err
+	}
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	if spec.Name == "" {
+		spec.Name = unusedName(s)
+	}
+	if err = a.checkService(r.Context(), s, "", &spec); err != nil {
+		return err
+	}
+	if err = a.Guard.AllowService(r.Context(), s, spec); err != nil {
+		return err
+	}
+	warnings := a.pinner(nil, &spec, auth).settle(r)
+	var o *object.Service
+	err = a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+		if conflict := refer(s, tx, "", spec); conflict != nil {
+			return conflict
+		}
+		o = store.CreateService(tx, spec, auth)
+		if e := spec.EndpointSpec; e == nil || len(e.Ports) == 0 {
+			// Without ports the allocator has nothing to add, and need not write.
+			o.Endpoint.Spec.Mode = swarm.ResolutionModeVIP
+			if e != nil && e.Mode != "" {
+				o.Endpoint.Spec.Mode = e.Mode
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	admin.NameObject(r.Context(), o.ID)
+	return httpapi.WriteJSON(w, http.StatusCreated, swarm.ServiceCreateResponse{ID: o.ID, Warnings: append(warnings, a.serviceWarnings(spec)...)})
+}
+
+func (a *API) updateService(w http.ResponseWriter, r *http.Request) error {
+	spec, auth, err := decodeService(r)
+	if err != nil {
+		return err
+	}
+	version, err := objectVersion(r, "service")
+	if err != nil {
+		return err
+	}
+	rollback := httpapi.Param(r, "rollback")
+	if rollback != "" && rollback != "previous" && rollback != "none" {
+		return httpapi.Invalid("unrecognized rollback option %s", rollback)
+	}
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	if _, err = swarmstate.FindService(s, r.PathValue("id")); err != nil {
+		return err
+	}
+	var warnings []string
+	if rollback == "previous" {
+		err = a.rollBack(r.Context(), r.PathValue("id"), version)
+	} else {
+		warnings, err = a.replaceSpec(r, s, version, spec, auth)
+	}
+	if err != nil {
+		return err
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, swarm.ServiceUpdateResponse{Warnings: warnings})
+}
+
+// rollBack swaps a service's spec and its previous spec.
+func (a *API) rollBack(ctx context.Context, ref string, version swarm.Version) error {
+	return a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
+		old, err := swarmstate.FindService(s, ref)
+		switch {
+		case err != nil:
+			return err
+		case old.PreviousSpec == nil:
+			return errkind.Errorf(errdefs.ErrFailedPrecondition, "service %s does not have a previous spec", old.ID)
+		case !a.versions.current(old, version):
+			return store.ErrSequence
+		}
+		if err := a.Guard.AllowService(ctx, s, *old.PreviousSpec); err != nil {
+			return err
+		}
+		if err := refer(s, tx, old.ID, *old.PreviousSpec); err != nil {
+			return err
+		}
+		store.RollbackService(tx, old, false, "manually requested rollback", time.Now())
+		return nil
+	})
+}
+
+// replaceSpec updates a service to a new spec.
+func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Version, spec swarm.ServiceSpec, auth *registry.AuthConfig) (warnings []string, err error) {
+	ref := r.PathValue("id")
+	old, err := swarmstate.FindService(s, ref)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.checkService(r.Context(), s, old.ID, &spec); err != nil {
+		return nil, err
+	}
+	if err := checkChange(old, spec); err != nil {
+		return nil, err
+	}
+	// Operators may scale a service with access to the host, but not change what it runs.
+	if !swarmstate.SameWork(old.Spec.TaskTemplate, nil, swarm.ServiceSpec{TaskTemplate: spec.TaskTemplate}) {
+		if err := a.Guard.AllowService(r.Context(), s, spec); err != nil {
+			return nil, err
+		}
+	}
+	if !a.versions.current(old, version) {
+		return nil, store.ErrSequence
+	}
+	if auth == nil {
+		if auth = old.Auth; httpapi.Param(r, "registryAuthFrom") == string(swarm.RegistryAuthFromPreviousSpec) {
+			auth = old.PreviousAuth
+		}
+	}
+	warnings = a.pinner(old, &spec, auth).settle(r)
+	return append(warnings, a.serviceWarnings(spec)...), a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+		old, err := swarmstate.FindService(s, ref)
+		if err != nil {
+			return err
+		}
+		if !a.versions.current(old, version) {
+			return store.ErrSequence
+		}
+		if err := refer(s, tx, old.ID, spec); err != nil {
+			return err
+		}
+		store.UpdateService(tx, old, spec, auth)
+		return nil
+	})
+}
+
+// checkChange refuses to change a service's name or mode.
+func checkChange(old *object.Service, spec swarm.ServiceSpec) error {
+	switch {
+	case spec.Name != old.Spec.Name:
+		return errkind.Errorf(errdefs.ErrNotImplemented, "renaming services is not supported")
+	case swarmstate.ModeOf(spec.Mode) != swarmstate.ModeOf(old.Spec.Mode):
+		return errkind.Errorf(errdefs.ErrNotImplemented, "service mode change is not allowed")
+	}
+	return nil
+}
+
+func (a *API) removeService(_ http.ResponseWriter, r *http.Request) error {
+	return a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+		o, err := swarmstate.FindService(s, r.PathValue("id"))
+		if err != nil {
+			return err
+		}
+		tx.Delete(o)
+		for _, n := range homes.Mark(s, o) {
+			tx.Update(n)
+		}
+		return nil
+	})
+}
+
+// serviceWarnings names what a service asks for in vain.
+func (a *API) serviceWarnings(spec swarm.ServiceSpec) []string {
+	warnings := endpointWarnings(spec)
+	if c := spec.TaskTemplate.ContainerSpec; c != nil {
+		warnings = append(warnings, hostapi.VolatileWarnings(a.Volatile, &container.HostConfig{Mounts: c.Mounts})...)
+	}
+	return warnings
+}

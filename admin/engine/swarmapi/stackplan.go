@@ -1,0 +1,188 @@
+package swarmapi
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+	"golang.org/x/sync/errgroup"
+
+	"skep/admin"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/networkapi"
+	"skep/admin/rights"
+	"skep/admin/stack"
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/object"
+)
+
+// maxPins limits how many images of a stack are looked up at once.
+const maxPins = 16
+
+func (a *API) stackRoutes() []admin.Route {
+	// Audited, because a plan shows whether a secret has the data that was sent.
+	return []admin.Route{a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/plan", a.planStack)}
+}
+
+// planStack replies with the steps that would deploy a Compose file. It changes nothing.
+func (a *API) planStack(w http.ResponseWriter, r *http.Request) error {
+	ctx, name := r.Context(), r.PathValue("name")
+	req, err := httpapi.Decode[stack.Request](r)
+	if err != nil {
+		return err
+	}
+	if a.ReadCompose == nil {
+		return errkind.Errorf(errdefs.ErrNotImplemented, "this server reads no Compose files")
+	}
+	wanted, err := a.ReadCompose(ctx, name, req)
+	if err != nil {
+		return httpapi.Invalid("Compose file: %v", err)
+	}
+	p := stackPlanner{api: a, name: name, Plan: stack.Plan{Notes: wanted.Notes}, freed: map[publishedPort]bool{}, created: map[string]bool{}}
+	if len(wanted.Services) == 0 { // files are missing
+		return httpapi.WriteJSON(w, http.StatusOK, p.Plan)
+	}
+	if p.state, err = a.State.Read(ctx); err != nil {
+		return err
+	}
+	p.Warnings = append(p.Warnings, a.pinAll(ctx, p.state, wanted.Services)...)
+	if p.state, err = a.State.Read(ctx); err != nil { // registries may have taken long
+		return err
+	}
+	p.objects = a.Guard.SwarmObjects(ctx, p.state)
+	p.addOtherServices(wanted.Services, req.Prune)
+	if err = p.addObjects(ctx, wanted); err != nil {
+		return err
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, p.Plan)
+}
+
+func (a *API) pinAll(ctx context.Context, s *store.Snapshot, specs []swarm.ServiceSpec) []string {
+	warnings := make([][]string, len(specs))
+	var g errgroup.Group
+	g.SetLimit(maxPins)
+	for i := range specs {
+		g.Go(func() error {
+			old, exists := exactlyNamed(s.Services, specs[i].Name)
+			if !exists || old.PendingDelete {
+				old = nil
+			}
+			warnings[i] = append(a.pinner(old, &specs[i], nil).pin(ctx), a.serviceWarnings(specs[i])...)
+			return nil
+		})
+	}
+	_ = g.Wait() // no function returns an error
+	return slices.Concat(warnings...)
+}
+
+// stackPlanner compares a stack's objects with the swarm's state.
+type stackPlanner struct {
+	stack.Plan
+	api   *API
+	state *store.Snapshot
+	name  string
+	// objects are what the services can name.
+	objects rights.Objects
+	// freed are the ports that earlier steps stop publishing.
+	freed map[publishedPort]bool
+	// created are the objects that earlier steps create, as "KIND NAME".
+	created map[string]bool
+}
+
+// addOtherServices handles the stack's services that the file does not have.
+func (p *stackPlanner) addOtherServices(wanted []swarm.ServiceSpec, prune bool) {
+	names := map[string]bool{}
+	for _, spec := range wanted {
+		names[spec.Name] = true
+	}
+	for o := range p.state.Services.All() {
+		switch {
+		case o.PendingDelete || o.Spec.Labels[stack.Label] != p.name:
+		case names[o.Spec.Name]:
+		case prune:
+			p.Steps = append(p.Steps, stack.Step{Kind: "service", Name: o.Spec.Name, Action: stack.Remove, ID: o.ID})
+			p.free(o.Endpoint.Ports, nil)
+		default:
+			p.Warnings = append(p.Warnings, "service "+o.Spec.Name+" is not in the file and keeps running")
+		}
+	}
+}
+
+func (p *stackPlanner) addObjects(ctx context.Context, wanted stack.Objects) error {
+	for _, n := range wanted.Networks {
+		if err := p.addNetwork(n); err != nil {
+			return fmt.Errorf("network %s: %w", n.Name, err)
+		}
+	}
+	for _, spec := range wanted.Secrets {
+		if err := p.api.secretPayloads().plan(p, spec); err != nil {
+			return fmt.Errorf("secret %s: %w", spec.Name, err)
+		}
+	}
+	for _, spec := range wanted.Configs {
+		if err := p.api.configPayloads().plan(p, spec); err != nil {
+			return fmt.Errorf("config %s: %w", spec.Name, err)
+		}
+	}
+	for _, s := range p.Steps {
+		if s.Action == stack.Create {
+			p.created[s.Kind+" "+s.Name] = true
+		}
+	}
+	for _, spec := range wanted.Services {
+		if err := p.addService(ctx, spec); err != nil {
+			return fmt.Errorf("service %s: %w", spec.Name, err)
+		}
+	}
+	return nil
+}
+
+func (p *stackPlanner) addNetwork(req network.CreateRequest) error {
+	if req.Driver != "overlay" {
+		return httpapi.Invalid("services need the driver overlay, not %s", req.Driver)
+	}
+	step := stack.Step{Kind: "network", Name: req.Name, Action: stack.Create, Body: req, Changes: stack.Diff(nil, req)}
+	n, err := networkapi.NewOverlay(req)
+	if err != nil {
+		return err
+	}
+	if old, ok := exactlyNamed(p.state.Networks, req.Name); ok && !old.PendingDelete && old.Spec.Labels[stack.Label] == p.name {
+		step = step.Existing(old.ID, old.Version, nil)
+		for _, c := range stack.Diff(old.Spec, n.Spec) {
+			p.Warnings = append(p.Warnings, fmt.Sprintf("network %s keeps its %s: networks cannot be changed", req.Name, c.Field))
+		}
+	} else if err = networkapi.CheckConflicts(p.state, n); err != nil {
+		return err
+	}
+	p.Steps = append(p.Steps, step)
+	return nil
+}
+
+// plan adds the step for a secret or a config.
+func (p payloads[O, Spec]) plan(planner *stackPlanner, spec Spec) error {
+	if err := p.validate(spec); err != nil {
+		return err
+	}
+	now := p.common(&spec)
+	step := stack.Step{Kind: p.kind, Name: now.Name, Action: stack.Create, Body: spec}
+	if o, ok := exactlyNamed(p.table(planner.state), now.Name); ok {
+		old := p.common(p.spec(o))
+		if !onlyLabels(old, now) {
+			return httpapi.Invalid("it exists with other data, which cannot be changed: give it a new name")
+		}
+		step = step.Existing(o.Key(), o.Metadata().Version, stack.Diff(old.Annotations, now.Annotations))
+	}
+	planner.Steps = append(planner.Steps, step)
+	return nil
+}
+
+// exactlyNamed returns the object with a name. Unlike Find it takes no prefix of an ID.
+func exactlyNamed[O object.Object](t *store.Table[O], name string) (O, bool) {
+	o, err := t.Find(name)
+	return o, err == nil && store.Name(o) == name
+}

@@ -1,0 +1,142 @@
+package swarmapi
+
+import (
+	"cmp"
+	"net/http"
+	"reflect"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmstate"
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/object"
+)
+
+func (a *API) swarmRoutes() []admin.Route {
+	return []admin.Route{
+		a.Router.Read("GET /swarm", a.inspectSwarm),
+		a.Router.Write(admin.Admin, "POST /swarm/init", a.initSwarm),
+		a.Router.Write(admin.Admin, "POST /swarm/join", a.joinSwarm),
+		a.Router.Write(admin.Admin, "POST /swarm/leave", a.leaveSwarm),
+		a.Router.Write(admin.Admin, "POST /swarm/update", a.updateSwarm),
+		a.Router.Write(admin.Admin, "GET /swarm/unlockkey", a.unlockKey), // a write route, so that it is audited
+		a.Router.Write(admin.Admin, "POST /swarm/unlock", a.unlockSwarm),
+	}
+}
+
+func (a *API) inspectSwarm(w http.ResponseWriter, r *http.Request) error {
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	if swarmstate.Stale(r.Context()) {
+		// The reply has no field to say that its tokens may be invalid.
+		return errkind.Errorf(errdefs.ErrUnavailable, "%s", swarmstate.NoLeader)
+	}
+	c := s.Cluster()
+	if c == nil {
+		return errkind.Errorf(errdefs.ErrUnavailable, "the swarm is being set up")
+	}
+	a.versions.show(c)
+	answer := swarm.Swarm{ClusterInfo: swarmstate.ClusterInfo(c)}
+	if admin.Caller(r.Context()).Role >= admin.Admin {
+		answer.JoinTokens = c.JoinTokens
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, answer)
+}
+
+func (a *API) initSwarm(w http.ResponseWriter, r *http.Request) error {
+	req, err := httpapi.Decode[swarm.InitRequest](r)
+	if err != nil {
+		return err
+	}
+	if httpapi.Minor(r) < 39 {
+		req.DefaultAddrPool, req.SubnetSize = nil, 0
+	}
+	if httpapi.Minor(r) < 40 {
+		req.DataPathPort = 0
+	}
+	if req.Spec.Name != "" && req.Spec.Name != "default" {
+		return httpapi.Invalid(`swarm spec must be named "default"`)
+	}
+	if err = object.CheckLimits(req, nil); err != nil {
+		return err
+	}
+	if err = object.ValidateSwarm(req.Spec); err != nil {
+		return err
+	}
+	if err = checkDefaults(&swarm.Spec{}, &req.Spec); err != nil {
+		return err
+	}
+	if err = checkFirstCA(&req.Spec.CAConfig); err != nil {
+		return err
+	}
+	id, err := a.Swarm.Init(r.Context(), req)
+	if err != nil {
+		return err
+	}
+	admin.NameObject(r.Context(), id)
+	return httpapi.WriteJSON(w, http.StatusOK, id)
+}
+
+func (a *API) joinSwarm(_ http.ResponseWriter, r *http.Request) error {
+	req, err := httpapi.Decode[swarm.JoinRequest](r)
+	if err != nil {
+		return err
+	}
+	if len(req.RemoteAddrs) == 0 {
+		return httpapi.Invalid("at least 1 RemoteAddr is required to join")
+	}
+	return a.Swarm.Join(r.Context(), req)
+}
+
+func (a *API) leaveSwarm(_ http.ResponseWriter, r *http.Request) error {
+	return a.Swarm.Leave(r.Context(), httpapi.Flag(r, "force"))
+}
+
+func (a *API) updateSwarm(_ http.ResponseWriter, r *http.Request) error {
+	spec, err := httpapi.Decode[swarm.Spec](r)
+	if err != nil {
+		return err
+	}
+	version, err := objectVersion(r, "swarm")
+	if err != nil {
+		return err
+	}
+	spec.Name = cmp.Or(spec.Name, "default") // the only valid name; many clients leave it out
+	if err = object.ValidateSwarm(spec); err != nil {
+		return err
+	}
+	return a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+		old := s.Cluster()
+		switch {
+		case old == nil:
+			return errkind.Errorf(errdefs.ErrUnavailable, "the swarm is being set up")
+		case spec.Name != old.Spec.Name:
+			return httpapi.Invalid("modification of cluster name is not allowed")
+		case !a.versions.current(old, version):
+			return store.ErrSequence
+		}
+		if err := checkDefaults(&old.Spec, &spec); err != nil {
+			return err
+		}
+		c := swarmstate.Clone(old)
+		if err := a.changeCA(r.Context(), c, &spec.CAConfig); err != nil {
+			return err
+		}
+		if err := rotateTokens(c, httpapi.Flag(r, "rotateWorkerToken"), httpapi.Flag(r, "rotateManagerToken")); err != nil {
+			return err
+		}
+		c.Spec = spec
+		setUnlockKey(c, s.Index, httpapi.Flag(r, "rotateManagerUnlockKey"))
+		if reflect.DeepEqual(old, c) {
+			return nil
+		}
+		tx.Update(c)
+		return nil
+	})
+}

@@ -1,0 +1,300 @@
+package swarmapi
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"iter"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmstate"
+	"skep/exec/logline"
+	"skep/store"
+	"skep/store/object"
+)
+
+func (a *API) taskLogs(w http.ResponseWriter, r *http.Request) error {
+	q, err := httpapi.ParseLogRequest(r)
+	if err != nil {
+		return err
+	}
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	t, err := swarmstate.FindTask(s, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	return httpapi.WriteLog(w, r, q, swarmstate.HasTTY(s, t), a.logOf(r.Context(), t, q.Query))
+}
+
+func (a *API) serviceLogs(w http.ResponseWriter, r *http.Request) error {
+	q, err := httpapi.ParseLogRequest(r)
+	if err != nil {
+		return err
+	}
+	p, err := a.Swarm.Store(r.Context())
+	if err != nil {
+		return err
+	}
+	s := p.Snapshot()
+	o, err := swarmstate.FindService(s, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	c := o.Spec.TaskTemplate.ContainerSpec
+	lines := a.mergedLogs(r.Context(), s, o.ID, q.Query)
+	if q.Follow {
+		lines = a.followedLogs(r.Context(), p, o.ID, q.Query)
+	}
+	return httpapi.WriteLog(w, r, q, c != nil && c.TTY, lines)
+}
+
+// detailsOf returns the details that identify the task of a log line to clients.
+func detailsOf(t *object.Task) string {
+	return "com.docker.swarm.node.id=" + url.QueryEscape(t.NodeID) +
+		",com.docker.swarm.service.id=" + url.QueryEscape(t.ServiceID) +
+		",com.docker.swarm.task.id=" + url.QueryEscape(t.ID)
+}
+
+// logOf returns a task's log.
+func (a *API) logOf(ctx context.Context, t *object.Task, q logline.Query) iter.Seq2[httpapi.LogEntry, error] {
+	return func(yield func(httpapi.LogEntry, error) bool) {
+		details := strings.TrimPrefix(a.taskLogDetails(ctx, t)+","+detailsOf(t), ",")
+		for line, err := range wholeLines(a.TaskLogs.TaskLogs(ctx, t, q)) {
+			if !yield(httpapi.LogEntry{Line: line, Details: details}, err) {
+				return
+			}
+		}
+	}
+}
+
+// errorsAsLines returns a task's log with an error as its last line, so that one
+// task that cannot be read does not hide the others. A container that was removed
+// has no log.
+func (a *API) errorsAsLines(ctx context.Context, t *object.Task, q logline.Query) iter.Seq[httpapi.LogEntry] {
+	return func(yield func(httpapi.LogEntry) bool) {
+		for line, err := range a.logOf(ctx, t, q) {
+			switch {
+			case err == nil:
+				if !yield(line) {
+					return
+				}
+				continue
+			case ctx.Err() == nil && !errors.Is(err, errdefs.ErrNotFound):
+				yield(httpapi.LogEntry{Line: logline.Warning(time.Now(), err), Details: detailsOf(t)})
+			}
+			return
+		}
+	}
+}
+
+// hasLog reports whether a task ever had a container.
+func hasLog(t *object.Task) bool {
+	if t.NodeID == "" {
+		return false
+	}
+	if c := t.Status.ContainerStatus; c != nil && c.ContainerID != "" {
+		return true
+	}
+	rank := object.Rank(t.Status.State)
+	return rank >= object.Rank(swarm.TaskStateStarting) && rank <= object.Rank(swarm.TaskStateFailed)
+}
+
+// maxSources and maxNodeSources limit how many logs are read at once from all
+// other nodes and from one of them. Each is a stream on a shared connection.
+const maxSources, maxNodeSources = 96, 24
+
+// mergedLogs returns the existing logs of a service's tasks, ordered by time. Of
+// many tasks on other nodes, only one batch at a time is merged.
+func (a *API) mergedLogs(ctx context.Context, s *store.Snapshot, service string, q logline.Query) iter.Seq2[httpapi.LogEntry, error] {
+	return func(yield func(httpapi.LogEntry, error) bool) {
+		for _, tasks := range inBatches(s.Tasks.By(store.ByService, service), a.Swarm.Info(ctx).NodeID) {
+			if !a.merge(ctx, tasks, q, yield) {
+				return
+			}
+		}
+	}
+}
+
+// inBatches returns the tasks that have a log, in batches that may be read at
+// once.
+func inBatches(tasks iter.Seq[*object.Task], here string) [][]*object.Task {
+	var rounds [][]*object.Task
+	n, of := 0, map[string]int{}
+	for t := range tasks {
+		if !hasLog(t) {
+			continue
+		}
+		i := 0
+		if t.NodeID != here {
+			i = max(n/maxSources, of[t.NodeID]/maxNodeSources)
+			n++
+			of[t.NodeID]++
+		}
+		for len(rounds) <= i {
+			rounds = append(rounds, nil)
+		}
+		rounds[i] = append(rounds[i], t)
+	}
+	return rounds
+}
+
+// merge merges the logs of tasks by time. It returns false if the caller is to
+// stop.
+func (a *API) merge(ctx context.Context, tasks []*object.Task, q logline.Query, yield func(httpapi.LogEntry, error) bool) bool {
+	var sources []*logSource
+	// Open all at once: each may wait for a node that does not reply.
+	var opening sync.WaitGroup
+	for _, t := range tasks {
+		next, stop := iter.Pull(a.errorsAsLines(ctx, t, q))
+		defer stop()
+		src := &logSource{next: next}
+		sources = append(sources, src)
+		opening.Go(src.advance)
+	}
+	opening.Wait()
+	sources = slices.DeleteFunc(sources, func(s *logSource) bool { return s.ended })
+	for len(sources) > 0 {
+		i := 0
+		for j, src := range sources {
+			// The rest of a line comes before anything else.
+			if src.open || !sources[i].open && src.head.Time.Before(sources[i].head.Time) {
+				i = j
+			}
+		}
+		src := sources[i]
+		src.open = !bytes.HasSuffix(src.head.Text, []byte("\n"))
+		if !yield(src.head, nil) {
+			return false
+		}
+		if src.advance(); src.ended {
+			sources = slices.Delete(sources, i, i+1)
+		}
+	}
+	return true
+}
+
+// logSource is one of the logs that are merged.
+type logSource struct {
+	next  func() (httpapi.LogEntry, bool)
+	head  httpapi.LogEntry
+	open  bool
+	ended bool
+}
+
+func (s *logSource) advance() {
+	head, ok := s.next()
+	s.head, s.ended = head, !ok
+}
+
+// followedLogs returns the logs of a service's tasks, present and future, as they
+// are written. It ends with ctx, or when the service is removed and its tasks
+// have ended.
+func (a *API) followedLogs(ctx context.Context, p store.Proposer, service string, q logline.Query) iter.Seq2[httpapi.LogEntry, error] {
+	return func(yield func(httpapi.LogEntry, error) bool) {
+		following, cancel := context.WithCancel(ctx)
+		f := follower{api: a, lines: make(chan httpapi.LogEntry)}
+		// Readers end with following, so cancel it before waiting.
+		defer f.Wait()
+		defer cancel()
+		silent := make(chan struct{})
+		f.Go(func() {
+			defer close(silent)
+			f.watch(following, p, service, q)
+		})
+		for {
+			select {
+			case line := <-f.lines:
+				if !yield(line, nil) {
+					return
+				}
+			case <-silent:
+				return
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+}
+
+// follower reads several logs at once.
+type follower struct {
+	sync.WaitGroup
+	api   *API
+	lines chan httpapi.LogEntry
+}
+
+// watch follows the log of each task of the service as soon as it has one. It
+// returns when ctx ends, or when the service is removed or q.Until is reached and
+// all logs have ended.
+func (f *follower) watch(ctx context.Context, p store.Proposer, service string, q logline.Query) {
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	known := map[string]bool{}
+	var over <-chan time.Time
+	if !q.Until.IsZero() {
+		timer := time.NewTimer(time.Until(q.Until))
+		defer timer.Stop()
+		over = timer.C
+	}
+	var after uint64
+	for {
+		ch := p.Since(after)
+		after = ch.Snapshot.Index
+		for t := range changedTasks(ch, service) {
+			if known[t.ID] || !hasLog(t) {
+				continue
+			}
+			known[t.ID] = true
+			own := q // q changes while the reader runs
+			readers.Go(func() { f.read(ctx, t, own) })
+		}
+		// Later tasks are new: show all of their log.
+		q.Tail = -1
+		if _, ok := ch.Snapshot.Services.Get(service); !ok {
+			return
+		}
+		select {
+		case <-ch.Changed:
+		case <-over:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (f *follower) read(ctx context.Context, t *object.Task, q logline.Query) {
+	for line := range f.api.errorsAsLines(ctx, t, q) {
+		select {
+		case f.lines <- line:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// changedTasks returns the tasks of a service that may have changed.
+func changedTasks(ch store.Changes, service string) iter.Seq[*object.Task] {
+	if ch.All {
+		return ch.Snapshot.Tasks.By(store.ByService, service)
+	}
+	return func(yield func(*object.Task) bool) {
+		for _, k := range ch.Keys {
+			if t, ok := ch.Snapshot.Get(k.Kind, k.ID).(*object.Task); ok && t.ServiceID == service && !yield(t) {
+				return
+			}
+		}
+	}
+}

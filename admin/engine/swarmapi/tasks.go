@@ -1,0 +1,152 @@
+package swarmapi
+
+import (
+	"context"
+	"iter"
+	"net/http"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmstate"
+	"skep/admin/filters"
+	"skep/store"
+	"skep/store/object"
+)
+
+func (a *API) taskRoutes() []admin.Route {
+	return []admin.Route{
+		a.Router.Read("GET /tasks", a.listTasks),
+		a.Router.Read("GET /tasks/{id}", a.inspectTask),
+		a.Router.Read("GET /tasks/{id}/logs", a.taskLogs),
+	}
+}
+
+// showTask returns a task as the API shows it. Without a leader it adds that the
+// task's state may be old.
+func showTask(ctx context.Context, s *store.Snapshot, t *object.Task) swarm.Task {
+	shown := swarmstate.TaskWithSpec(s, t)
+	if swarmstate.Stale(ctx) && shown.Status.Err == "" {
+		shown.Status.Err = "may be old: " + swarmstate.NoLeader
+	}
+	return shown
+}
+
+func (a *API) listTasks(w http.ResponseWriter, r *http.Request) error {
+	f, err := httpapi.FilterBy(r, "_up-to-date", "desired-state", "id", "label", "name", "node", "runtime", "service")
+	if err != nil {
+		return err
+	}
+	for _, v := range f.Values("desired-state") {
+		if object.Rank(swarm.TaskState(v)) < 0 {
+			return httpapi.Invalid("Invalid desired-state filter: '%s'", v)
+		}
+	}
+	current, err := f.Bool("_up-to-date", false)
+	if err != nil {
+		return err
+	}
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	if err := resolveTaskFilters(s, f); err != nil {
+		return err
+	}
+	same := map[string]bool{} // results of upToDate by revision
+	return httpapi.WriteJSON(w, http.StatusOK, swarmstate.ListOf(candidates(s, f), func(t *object.Task) bool {
+		return f.Exact("node", t.NodeID) && f.Prefix("id", t.ID) &&
+			f.Exact("desired-state", string(t.ShownDesiredState())) && f.Exact("runtime", string(swarm.RuntimeContainer)) &&
+			(!f.Has("name") || f.Prefix("name", swarmstate.TaskName(s, t))) && taskLabels(s, f, t) &&
+			(!current || swarmstate.UpToDate(s, t, same))
+	}, func(t *object.Task) swarm.Task { return showTask(r.Context(), s, t) }))
+}
+
+// candidates returns the tasks of the services or nodes in the filter, else those with its ID,
+// else those of the services with its labels, else all tasks.
+func candidates(s *store.Snapshot, f filters.Filters) iter.Seq[*object.Task] {
+	index, ids := store.ByService, f.Values("service")
+	switch {
+	case f.Has("service"):
+	case f.Has("node"):
+		index, ids = store.ByNode, f.Values("node")
+	case len(f.Values("id")) == 1:
+		return s.Tasks.WithPrefix(f.Values("id")[0])
+	case f.Has("label"):
+		ids = slices.DeleteFunc(slices.Collect(s.Tasks.Groups(index)), func(id string) bool { return !hadLabels(s, f, id) })
+	default:
+		return s.Tasks.All()
+	}
+	return func(yield func(*object.Task) bool) {
+		for _, id := range ids {
+			for t := range s.Tasks.By(index, id) {
+				if !yield(t) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// resolveTaskFilters replaces the services and nodes in the filter by their IDs.
+func resolveTaskFilters(s *store.Snapshot, f filters.Filters) error {
+	services, nodes := map[string]bool{}, map[string]bool{}
+	for _, ref := range f.Values("service") {
+		o, err := swarmstate.FindService(s, ref)
+		if err != nil {
+			return err
+		}
+		services[o.ID] = true
+	}
+	for _, ref := range f.Values("node") {
+		n, err := s.Nodes.Find(ref)
+		if err != nil {
+			return err
+		}
+		nodes[n.ID] = true
+	}
+	if len(services) > 0 {
+		f["service"] = services
+	}
+	if len(nodes) > 0 {
+		f["node"] = nodes
+	}
+	return nil
+}
+
+// hadLabels reports whether the labels of a service or of one of its revisions match.
+func hadLabels(s *store.Snapshot, f filters.Filters, service string) bool {
+	for rev := range s.Revisions.By(store.ByService, service) {
+		if f.Labels("label", rev.Service.Labels) {
+			return true
+		}
+	}
+	o, ok := s.Services.Get(service)
+	return ok && f.Labels("label", o.Spec.Labels)
+}
+
+// taskLabels matches the labels of the task's service.
+func taskLabels(s *store.Snapshot, f filters.Filters, t *object.Task) bool {
+	if !f.Has("label") {
+		return true
+	}
+	if rev := s.Revision(t.ServiceID, t.SpecVersion); rev != nil && f.Labels("label", rev.Service.Labels) {
+		return true
+	}
+	o, ok := s.Services.Get(t.ServiceID)
+	return ok && f.Labels("label", o.Spec.Labels)
+}
+
+func (a *API) inspectTask(w http.ResponseWriter, r *http.Request) error {
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	t, err := swarmstate.FindTask(s, r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, showTask(r.Context(), s, t))
+}

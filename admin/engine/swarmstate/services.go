@@ -1,0 +1,116 @@
+package swarmstate
+
+import (
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/object"
+)
+
+// FindService finds a service. One that is being removed is not found.
+func FindService(s *store.Snapshot, ref string) (*object.Service, error) {
+	o, err := s.Services.Find(ref)
+	if err == nil && o.PendingDelete {
+		return nil, errkind.Errorf(errdefs.ErrNotFound, "service %s not found", ref)
+	}
+	return o, err
+}
+
+// ModeOf returns a service's mode as filters name it.
+func ModeOf(m swarm.ServiceMode) string {
+	switch {
+	case m.Global != nil:
+		return "global"
+	case m.ReplicatedJob != nil:
+		return "replicated-job"
+	case m.GlobalJob != nil:
+		return "global-job"
+	}
+	return "replicated"
+}
+
+// ServiceStatus counts a service's tasks. Running tasks count even if they are to
+// stop, so that an update that starts the new task first shows 4/3. Tasks to stop
+// on a node that is down do not count: their state is unknown. Of a job only the
+// current run counts.
+func ServiceStatus(s *store.Snapshot, o *object.Service) *swarm.ServiceStatus {
+	if object.IsJob(o.Spec.Mode) {
+		return jobStatus(s, o)
+	}
+	c := s.CountTasks(o.ID)
+	for t := range s.Tasks.By(store.Unsettled, o.ID) {
+		if t.Status.State == swarm.TaskStateRunning && isDown(s, t.NodeID) {
+			c.Running--
+		}
+		if o.Spec.Mode.Global != nil && t.DesiredState == swarm.TaskStateReady && !slotIsToRun(s, t) {
+			c.Desired++ // it waits for the restart delay
+		}
+	}
+	status := &swarm.ServiceStatus{RunningTasks: uint64(c.Running)}
+	if m := o.Spec.Mode.Replicated; m != nil && m.Replicas != nil {
+		status.DesiredTasks = *m.Replicas
+	} else if o.Spec.Mode.Global != nil {
+		status.DesiredTasks = uint64(c.Desired)
+	}
+	return status
+}
+
+// slotIsToRun reports whether a task's slot has a task with the desired state running.
+func slotIsToRun(s *store.Snapshot, t *object.Task) bool {
+	for other := range s.TasksIn(t.ServiceID, store.SlotOf(t)) {
+		if other.DesiredState == swarm.TaskStateRunning {
+			return true
+		}
+	}
+	return false
+}
+
+// jobStatus looks at each task, since the store does not count by run.
+func jobStatus(s *store.Snapshot, o *object.Service) *swarm.ServiceStatus {
+	status := new(swarm.ServiceStatus)
+	completed := map[string]bool{} // by slot: a task and its replacement may both complete
+	for t := range s.Tasks.By(store.ByService, o.ID) {
+		if t.Superseded(o) {
+			continue
+		}
+		if t.Completed() {
+			completed[t.SlotName()] = true
+			continue
+		}
+		if t.Status.State == swarm.TaskStateRunning && (t.DesiredState == swarm.TaskStateRunning || !isDown(s, t.NodeID)) {
+			status.RunningTasks++
+		}
+		if o.Spec.Mode.GlobalJob != nil && !object.Ended(t.DesiredState) {
+			status.DesiredTasks++
+		}
+	}
+	status.CompletedTasks = uint64(len(completed))
+	if m := o.Spec.Mode.ReplicatedJob; m != nil && m.MaxConcurrent != nil {
+		status.DesiredTasks = *m.MaxConcurrent
+	}
+	return status
+}
+
+func isDown(s *store.Snapshot, node string) bool {
+	n, ok := s.Nodes.Get(node)
+	return !ok || n.Status.State == swarm.NodeStateDown
+}
+
+// NeedsIngress reports whether a service publishes ports on all nodes.
+func NeedsIngress(spec swarm.ServiceSpec) bool {
+	return spec.EndpointSpec != nil && slices.ContainsFunc(spec.EndpointSpec.Ports, func(p swarm.PortConfig) bool {
+		return ModeOfPort(p) == swarm.PortConfigPublishModeIngress
+	})
+}
+
+// ModeOfPort returns the mode in which a port is published. The default is ingress.
+func ModeOfPort(p swarm.PortConfig) swarm.PortConfigPublishMode {
+	if p.PublishMode == "" {
+		return swarm.PortConfigPublishModeIngress
+	}
+	return p.PublishMode
+}
