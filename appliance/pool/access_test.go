@@ -23,6 +23,7 @@ import (
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/imageapi"
 	"skep/admin/engine/networkapi"
+	"skep/admin/engine/poolapi"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/swarmapi"
 	"skep/store"
@@ -154,8 +155,8 @@ func TestPool_ReschedulesWithTheRoleOfTheCreator(t *testing.T) {
 	for role, allowed := range map[string]bool{"admin": true, "operator": false} {
 		p, _ := newPool(t, "")
 		ctx := asRescheduler(t.Context(), admin.Operator)
-		rec := &record{ID: "id", Name: "moved", Request: []byte(hostMount), Minor: 44, Role: role, Current: at("gone", "x")}
-		err := p.apply(ctx, nil, rec, step{replace: true}, func() (view, error) { return p.view(ctx, nil) })
+		rec := &poolapi.Record{ID: "id", Name: "moved", Request: []byte(hostMount), Minor: 44, Role: role, Current: at("gone", "x")}
+		err := p.apply(ctx, nil, rec, step{replace: true}, func() (poolapi.View, error) { return p.nodes.Survey(ctx, nil) })
 		if (err == nil) != allowed || (rec.Current == at("a", "5678")) != allowed {
 			t.Errorf("%s: %v, %+v", role, err, rec.Current)
 		}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"skep/admin/engine/poolapi"
+	"skep/admin/engine/remote"
 	"skep/appliance/manager/scheduler"
 	"skep/store/errkind"
 	"skep/store/object"
@@ -16,10 +18,10 @@ import (
 
 // loadsOf returns the loads of all nodes by their IDs. A container counts from its creation
 // until it has ended. Tasks are counted from the store.
-func loadsOf(tasks map[string]scheduler.Load, hosts []host) map[string]scheduler.Load {
+func loadsOf(tasks map[string]scheduler.Load, hosts []poolapi.Host) map[string]scheduler.Load {
 	used := map[string][]scheduler.Use{}
-	for _, c := range selectContainers(hosts, func(c containerInfo) bool { return !c.ended() && c.Labels[taskLabel] == "" }) {
-		used[c.node.ID] = append(used[c.node.ID], c.Use)
+	for _, c := range poolapi.SelectContainers(hosts, func(c poolapi.ContainerInfo) bool { return !c.Ended() && c.Labels[remote.TaskLabel] == "" }) {
+		used[c.Node.ID] = append(used[c.Node.ID], scheduler.Use(c.Use))
 	}
 	loads := maps.Clone(tasks)
 	for id, containers := range used {
@@ -29,22 +31,22 @@ func loadsOf(tasks map[string]scheduler.Load, hosts []host) map[string]scheduler
 }
 
 // place chooses the node for a container. tasks has the loads of all hosts; random is any number.
-func place(tasks map[string]scheduler.Load, hosts []host, s *spec, strategy string, random uint) (*object.Node, error) {
-	loads, filters := loadsOf(tasks, hosts), slices.Concat(s.dependencies(hosts), s.filters)
+func place(tasks map[string]scheduler.Load, hosts []poolapi.Host, s *poolapi.Spec, strategy string, random uint) (*object.Node, error) {
+	loads, filters := loadsOf(tasks, hosts), slices.Concat(s.Dependencies(hosts), s.Filters)
 	candidates, err := required(hosts, filters)
 	if err != nil {
 		return nil, err
 	}
 	var nodes []scheduler.Load
-	byID := map[string]host{}
+	byID := map[string]poolapi.Host{}
 	for _, h := range candidates {
-		nodes, byID[h.node.ID] = append(nodes, loads[h.node.ID]), h
+		nodes, byID[h.Node.ID] = append(nodes, loads[h.Node.ID]), h
 	}
-	if nodes, err = scheduler.Fit(nodes, useOf(s.HostConfig), s.platforms); err != nil {
+	if nodes, err = scheduler.Fit(nodes, scheduler.Use(poolapi.UseOf(s.HostConfig)), s.Platforms); err != nil {
 		return nil, err
 	}
 	for _, f := range filters {
-		if preferred := keep(nodes, func(l scheduler.Load) bool { return f.match(byID[l.Node().ID]) }); len(preferred) > 0 {
+		if preferred := poolapi.Keep(nodes, func(l scheduler.Load) bool { return f.Match(byID[l.Node().ID]) }); len(preferred) > 0 {
 			nodes = preferred
 		}
 	}
@@ -62,18 +64,18 @@ func place(tasks map[string]scheduler.Load, hosts []host, s *spec, strategy stri
 }
 
 // required returns the healthy nodes that pass all filters that are not soft.
-func required(hosts []host, filters []filter) ([]host, error) {
+func required(hosts []poolapi.Host, filters []poolapi.Filter) ([]poolapi.Host, error) {
 	var reasons []string
-	health := filter{text: "the health filter", match: func(h host) bool { return h.err == nil }}
-	for _, f := range append([]filter{health}, filters...) {
-		if f.soft {
+	health := poolapi.Filter{Text: "the health filter", Match: func(h poolapi.Host) bool { return h.Err == nil }}
+	for _, f := range append([]poolapi.Filter{health}, filters...) {
+		if f.Soft {
 			continue
 		}
-		left := keep(hosts, f.match)
+		left := poolapi.Keep(hosts, f.Match)
 		if n := len(hosts) - len(left); n == 1 {
-			reasons = append(reasons, f.text+" not satisfied on 1 node")
+			reasons = append(reasons, f.Text+" not satisfied on 1 node")
 		} else if n > 1 {
-			reasons = append(reasons, fmt.Sprintf("%s not satisfied on %d nodes", f.text, n))
+			reasons = append(reasons, fmt.Sprintf("%s not satisfied on %d nodes", f.Text, n))
 		}
 		hosts = left
 	}
@@ -88,9 +90,4 @@ func share(l scheduler.Load) float64 {
 	cpu, memory := l.Reserved()
 	all := l.Node().Description.Resources
 	return float64(cpu)/float64(max(all.NanoCPUs, 1)) + float64(memory)/float64(max(all.MemoryBytes, 1))
-}
-
-// keep returns a new list with the elements that match.
-func keep[T any](all []T, match func(T) bool) []T {
-	return slices.DeleteFunc(slices.Clone(all), func(x T) bool { return !match(x) })
 }

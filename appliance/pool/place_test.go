@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/url"
 	"reflect"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/engine/poolapi"
 	"skep/appliance/manager/scheduler"
 	"skep/store"
 	"skep/store/object"
@@ -54,13 +54,13 @@ func exampleView(t *testing.T) view {
 	t.Helper()
 	v := view{began: time.Now()}
 	v.state, v.tasks = new(scheduler.Loads).Of(swarmOf(t, "a", "b", "c", "drained", "silent"))
-	for _, n := range nodesOf(v.state) {
-		v.hosts = append(v.hosts, host{node: n})
+	for _, n := range poolapi.NodesOf(v.state) {
+		v.hosts = append(v.hosts, poolapi.Host{Node: n})
 	}
-	v.hosts[0].value.Containers = []containerInfo{{Name: "ended", State: container.StateExited, Use: scheduler.Use{Memory: 1000}}}
-	v.hosts[1].value.Containers = []containerInfo{{Name: "front", Labels: map[string]string{"tier": "web"}, Use: scheduler.Use{Memory: 600}}}
-	v.hosts[2].value = inventory{Images: []imageInfo{{"sha256:0123456789abcdef", []string{"redis:7"}}}, Volumes: []string{"data"}, Networks: []string{"own"}}
-	v.hosts[4].err = errors.New("no answer")
+	v.hosts[0].Value.Containers = []poolapi.ContainerInfo{{Name: "ended", State: container.StateExited, Use: poolapi.Use{Memory: 1000}}}
+	v.hosts[1].Value.Containers = []poolapi.ContainerInfo{{Name: "front", Labels: map[string]string{"tier": "web"}, Use: poolapi.Use{Memory: 600}}}
+	v.hosts[2].Value = poolapi.Inventory{Images: []poolapi.ImageInfo{{ID: "sha256:0123456789abcdef", Names: []string{"redis:7"}}}, Volumes: []string{"data"}, Networks: []string{"own"}}
+	v.hosts[4].Err = errors.New("no answer")
 	return v
 }
 
@@ -101,9 +101,9 @@ func TestPlace_ChoosesOrExplains(t *testing.T) {
 	} {
 		body := fmt.Appendf(nil, `{"env":%s,"HostConfig":{%s}}`, must(json.Marshal(strings.Fields(tt.env))), tt.host)
 		var n *object.Node
-		s, err := parseSpec(body, "id", "", tt.platform)
+		s, err := poolapi.ParseSpec(body, "id", "", tt.platform)
 		if err == nil { // a second time, as for rescheduling
-			n, err = place(v.tasks, v.hosts, must(parseSpec(s.body, "id", "", tt.platform)), cmp.Or(tt.strategy, "spread"), 5)
+			n, err = place(v.tasks, v.hosts, must(poolapi.ParseSpec(s.Body, "id", "", tt.platform)), cmp.Or(tt.strategy, "spread"), 5)
 		}
 		got := fmt.Sprint(err)
 		if err == nil {
@@ -116,9 +116,9 @@ func TestPlace_ChoosesOrExplains(t *testing.T) {
 }
 
 func TestClaim_CountsUntilInventoriesHaveTheContainer(t *testing.T) {
-	p, v := &Pool{}, exampleView(t)
+	p, v := &placer{}, exampleView(t)
 	claim := func(id, name string) (*claim, error) {
-		return p.claim(v, must(parseSpec([]byte(`{"Image":"i","HostConfig":{"Memory":700}}`), id, name, "")))
+		return p.claim(v, must(poolapi.ParseSpec([]byte(`{"Image":"i","HostConfig":{"Memory":700}}`), id, name, "")))
 	}
 	first := must(claim("1", "one"))
 	p.settle(first, true)
@@ -127,7 +127,7 @@ func TestClaim_CountsUntilInventoriesHaveTheContainer(t *testing.T) {
 	}
 	second := must(claim("3", ""))
 	if c, err := claim("4", ""); err == nil {
-		t.Errorf("the memory of %s is given twice", c.node.ID)
+		t.Errorf("the memory of %s is given twice", c.Node.ID)
 	}
 	p.settle(second, false)
 	must(claim("5", ""))
@@ -137,29 +137,31 @@ func TestClaim_CountsUntilInventoriesHaveTheContainer(t *testing.T) {
 
 func TestRecord_PlansTheNextStep(t *testing.T) {
 	state := swarmOf(t, "a", "down", "silent").Snapshot()
-	seen := map[string]inventory{"a": {Containers: []containerInfo{
+	seen := map[string]poolapi.Inventory{"a": {Containers: []poolapi.ContainerInfo{
 		{ID: "runs", State: container.StateRunning}, {ID: "new", State: container.StateCreated}, {ID: "ended", State: container.StateExited},
 	}}}
-	ran := func(node, id string) record { return record{Current: at(node, id), Running: true} }
-	starting := func(id string) record { return record{Current: at("a", id), Running: true, Starting: true} }
+	ran := func(node, id string) poolapi.Record { return poolapi.Record{Current: at(node, id), Running: true} }
+	starting := func(id string) poolapi.Record {
+		return poolapi.Record{Current: at("a", id), Running: true, Starting: true}
+	}
 	for name, tt := range map[string]struct {
-		before, after record
+		before, after poolapi.Record
 		want          step
 	}{
 		"node is down":     {ran("down", "x"), ran("down", "x"), step{replace: true}},
 		"node was removed": {ran("removed", "x"), ran("removed", "x"), step{replace: true}},
 		"node is slow":     {ran("silent", "x"), ran("silent", "x"), step{}},
-		"ended":            {ran("a", "ended"), record{Current: at("a", "ended")}, step{}},
-		"removed":          {ran("a", "x"), record{}, step{}},
+		"ended":            {ran("a", "ended"), poolapi.Record{Current: at("a", "ended")}, step{}},
+		"removed":          {ran("a", "x"), poolapi.Record{}, step{}},
 		"replaced":         {starting("new"), starting("new"), step{start: true}},
 		"started":          {starting("runs"), ran("a", "runs"), step{}},
 		"old containers": {
-			record{Replaced: []instance{at("a", "runs"), at("a", "x"), at("down", "x"), at("removed", "x")}},
-			record{Replaced: []instance{at("a", "runs"), at("down", "x")}},
-			step{remove: []instance{at("a", "runs")}},
+			poolapi.Record{Replaced: []object.Instance{at("a", "runs"), at("a", "x"), at("down", "x"), at("removed", "x")}},
+			poolapi.Record{Replaced: []object.Instance{at("a", "runs"), at("down", "x")}},
+			step{remove: []object.Instance{at("a", "runs")}},
 		},
 	} {
-		if got := tt.before.plan(state, seen); !reflect.DeepEqual(got, tt.want) || !reflect.DeepEqual(tt.before, tt.after) {
+		if got := plan(&tt.before, state, seen); !reflect.DeepEqual(got, tt.want) || !reflect.DeepEqual(tt.before, tt.after) {
 			t.Errorf("%s: %+v, %+v", name, got, tt.before)
 		}
 	}
@@ -169,30 +171,6 @@ func TestRecord_CannotComeFromAClient(t *testing.T) {
 	spec := swarm.ConfigSpec{Annotations: swarm.Annotations{Name: object.PoolPrefix + "a"}, Data: []byte("{}")}
 	if object.ValidateConfig(spec) == nil {
 		t.Error("an operator can make a record with the role admin")
-	}
-}
-
-func TestInventory_HasOnlyTheTasksThatMatter(t *testing.T) {
-	task := container.Summary{ID: "abc", Names: []string{"/web.1.x"}, Labels: map[string]string{taskLabel: "x"}}
-	for _, tt := range []struct {
-		name, body string
-		want       bool
-	}{
-		{"", `{"Image":"i"}`, false},
-		{"other", `{"Env":["affinity:image==redis"]}`, false},
-		{"web.1.x", `{"Image":"i"}`, true},
-		{"", `{"Env":["affinity:tier==web","affinity:image==redis"]}`, true},
-		{"", `{"Image":"i","HostConfig":{"NetworkMode":"container:ab"}}`, true},
-		{"", `{"Image":"i","HostConfig":{"VolumesFrom":["web.1.x:ro"]}}`, true},
-	} {
-		query := must(url.ParseQuery(must(parseSpec([]byte(tt.body), "id", tt.name, "")).inventoryQuery().Encode()))
-		if got, standalone := selects(query, task), selects(query, container.Summary{ID: "d"}); got != tt.want || !standalone {
-			t.Errorf("%+v: the task %v, a standalone container %v", tt, got, standalone)
-		}
-		lost := []*record{{Name: tt.name, Request: []byte(tt.body)}, {Name: "plain", Request: []byte(`{"Image":"i"}`)}}
-		if got := selects(replacementQuery(lost), task); got != tt.want {
-			t.Errorf("%+v: the task %v for a replacement", tt, got)
-		}
 	}
 }
 

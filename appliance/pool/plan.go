@@ -3,7 +3,9 @@ package pool
 import (
 	"slices"
 
+	"skep/admin/engine/poolapi"
 	"skep/store"
+	"skep/store/object"
 )
 
 // step is what is to be done for a record.
@@ -11,15 +13,15 @@ type step struct {
 	// replace makes a container on another node; start starts the current one.
 	replace, start bool
 	// remove are replaced containers whose nodes are back.
-	remove []instance
+	remove []object.Instance
 }
 
 // plan updates a record from the inventories of the healthy nodes, by node ID, and returns the
 // next step. A node that does not answer has not failed until the swarm says that it is down.
-func (rec *record) plan(state *store.Snapshot, seen map[string]inventory) (next step) {
-	rec.Replaced = keep(rec.Replaced, func(old instance) bool {
+func plan(rec *poolapi.Record, state *store.Snapshot, seen map[string]poolapi.Inventory) (next step) {
+	rec.Replaced = poolapi.Keep(rec.Replaced, func(old object.Instance) bool {
 		inv, back := seen[old.Node]
-		if slices.ContainsFunc(inv.Containers, func(c containerInfo) bool { return c.ID == old.Container }) {
+		if slices.ContainsFunc(inv.Containers, func(c poolapi.ContainerInfo) bool { return c.ID == old.Container }) {
 			next.remove = append(next.remove, old)
 			return true
 		}
@@ -27,7 +29,7 @@ func (rec *record) plan(state *store.Snapshot, seen map[string]inventory) (next 
 		return member && !back
 	})
 	if inv, ok := seen[rec.Current.Node]; ok {
-		rec.observe(inv)
+		rec.Observe(inv)
 		next.start = rec.Starting
 	}
 	next.replace = lost(state, rec.Current)
@@ -35,12 +37,16 @@ func (rec *record) plan(state *store.Snapshot, seen map[string]inventory) (next 
 }
 
 // lost reports whether the container's node is down or was removed.
-func lost(state *store.Snapshot, i instance) bool {
+func lost(state *store.Snapshot, i object.Instance) bool {
 	n, member := state.Nodes.Get(i.Node)
-	return i.Node != "" && (!member || isDown(n))
+	return i.Node != "" && (!member || poolapi.IsDown(n))
 }
 
 // pending reports whether the state alone shows that a record needs a step.
-func (rec *record) pending(state *store.Snapshot) bool {
-	return rec.Starting || lost(state, rec.Current) || slices.ContainsFunc(rec.Replaced, func(old instance) bool { return !lost(state, old) })
+func pending(rec *poolapi.Record, state *store.Snapshot) bool {
+	return rec.Starting || lost(state, rec.Current) || slices.ContainsFunc(rec.Replaced, func(old object.Instance) bool { return !lost(state, old) })
+}
+
+func at(node, container string) object.Instance {
+	return object.Instance{Node: node, Container: container}
 }

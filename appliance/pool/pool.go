@@ -1,36 +1,23 @@
-// Package pool shows the nodes of a swarm as one Docker host.
-//
-//	client ─► manager: role, audit, which node? ─► node: role, audit, the API's own handler
-//
-// The pool has the routes and roles of the Engine API. The manager finds or chooses a node,
-// and passes the request on with the client's role. So every check of the node applies: access
-// to the host, the trust policy, admin.local_exec_only. A manager reaches its own node the
-// same way as the others.
-//
-// Containers of the pool are standalone containers, and their nodes have the truth about them.
-// A request asks the nodes for their inventories; nothing runs until the pool is used.
-// Only a container that is to be rescheduled has a record in the swarm's store.
-//
-// A node is believed about itself only: a name or an ID that two nodes claim is an error.
+// Package pool runs the pool, in which the nodes of a swarm are one Docker host. Package poolapi
+// has its handlers. This package gives them the scheduler to place containers, and has the
+// leader's loop that replaces the containers of failed nodes.
 package pool
 
 import (
 	"context"
 	"log/slog"
 	"net/http"
-	"strings"
-	"sync"
+	"net/url"
 	"time"
 
-	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
 
 	"skep/admin"
 	"skep/admin/engine"
-	"skep/admin/engine/remote"
+	"skep/admin/engine/poolapi"
 	"skep/appliance/manager/loop"
-	"skep/appliance/manager/scheduler"
 	"skep/store"
-	"skep/store/errkind"
+	"skep/store/object"
 	"skep/store/pace"
 )
 
@@ -49,6 +36,16 @@ type Config struct {
 	Logger   *slog.Logger
 }
 
+// nodes is what the rescheduler asks of the pool's nodes.
+type nodes interface {
+	Survey(ctx context.Context, query url.Values) (poolapi.View, error)
+	SurveyNode(ctx context.Context, n *object.Node) poolapi.Host
+	Create(ctx context.Context, v poolapi.View, s *poolapi.Spec, pull bool) (*object.Node, container.CreateResponse, error)
+	Start(ctx context.Context, n *object.Node, id string) error
+	Discard(ctx context.Context, n *object.Node, id string) error
+	KeepMembers(state *store.Snapshot)
+}
+
 // Pool is one node's part in the pool.
 type Pool struct {
 	// ForClients is the Engine API of all nodes. It works on managers.
@@ -56,131 +53,35 @@ type Pool struct {
 	// ForManagers serves this node's containers. Only managers may reach it.
 	ForManagers http.Handler
 
-	cfg   Config
-	api   *engine.API
-	loads scheduler.Loads
-	seen  lastSeen
-
-	mu     sync.Mutex
-	claims []*claim          // guarded by mu
-	nodeOf map[string]string // guarded by mu: node IDs by container ID, a cache
+	cfg    Config
+	nodes  nodes
+	placer *placer
 }
-
-type handler = func(http.ResponseWriter, *http.Request) error
 
 // New returns a pool.
 func New(c Config) (*Pool, error) {
-	p := &Pool{cfg: c, api: c.API, nodeOf: map[string]string{}}
-	clients, err := admin.NewMux(admin.MuxConfig{Routes: p.routes(), Audit: c.Audit, Hosts: c.Hosts, Logger: c.Logger})
+	a, choice := c.API, &placer{strategy: c.Strategy}
+	api, err := poolapi.New(poolapi.Config{
+		Routes: a.Routes(), NodeRoutes: a.PoolRoutes(), Router: a.Router, Swarm: a.Swarm, State: a.State, Nodes: a.Nodes, Placer: choice,
+		Containers: a.Containers, Images: a.Images, Volumes: a.Volumes, Networks: a.Networks, Host: a.Host,
+		ResolveImage: a.ResolveImage, LocalExecOnly: a.LocalExecOnly,
+		Audit: c.Audit, Hosts: c.Hosts, Strategy: c.Strategy, Exclude: c.Exclude, OldImage: c.OldImage, Logger: c.Logger,
+	})
 	if err != nil {
 		return nil, err
 	}
-	managers, err := admin.NewMux(admin.MuxConfig{Routes: p.nodeRoutes(), Audit: c.Audit, Logger: c.Logger})
-	if err != nil {
-		return nil, err
-	}
-	p.ForClients = p.api.Versioned(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if path := qualified(r.Method, r.URL.Path); path != r.URL.Path && r.URL.Query().Get("link") != "1" {
-			r = r.Clone(r.Context())
-			r.URL.Path, r.URL.RawPath = path, ""
-		}
-		clients.ServeHTTP(w, r)
-	}))
-	p.ForManagers = p.api.Versioned(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		managers.ServeHTTP(w, r.WithContext(admin.WithPrincipal(r.Context(), remote.FromPool(r))))
-	}))
-	return p, nil
+	return &Pool{ForClients: api.ForClients, ForManagers: api.ForManagers, cfg: c, nodes: api, placer: choice}, nil
 }
 
 // Run keeps the loads of the nodes up to date while this node is a manager, until ctx ends.
 func (p *Pool) Run(ctx context.Context, s store.Proposer) error {
-	defer p.loads.Reset()
+	defer p.placer.loads.Reset()
 	for {
 		ch := s.Since(s.Snapshot().Index)
-		p.loads.Follow()
-		p.seen.keepMembers(ch.Snapshot)
+		p.placer.loads.Follow()
+		p.nodes.KeepMembers(ch.Snapshot)
 		if loop.Wait(ctx, ch.Changed, time.Time{}) != nil || pace.Pause(ctx, time.Second) != nil {
 			return nil
 		}
 	}
-}
-
-// qualified replaces NODE/NAME in a path by NAME@NODE, which is one segment.
-func qualified(method, path string) string {
-	s := strings.Split(path, "/")
-	switch {
-	case len(s) == 4 && (s[1] == "volumes" || s[1] == "containers" && method == http.MethodDelete):
-		return "/" + s[1] + "/" + s[3] + "@" + s[2]
-	case len(s) == 5 && s[1] == "containers" && s[4] != "ws":
-		return "/containers/" + s[3] + "@" + s[2] + "/" + s[4]
-	}
-	return path
-}
-
-// routes returns the API's routes, with other handlers for those that concern nodes.
-func (p *Pool) routes() []admin.Route {
-	routes := p.api.Routes()
-	for i, r := range routes {
-		if h := p.handler(r); h != nil {
-			routes[i].Handler = p.api.Router.Serve(h)
-		}
-		if r.ForOperator != nil {
-			routes[i].ForOperator = func(*http.Request) bool { return true } // the container's node decides
-		}
-	}
-	return routes
-}
-
-// handler returns nil for a route that the manager answers as it does outside the pool.
-func (p *Pool) handler(route admin.Route) handler {
-	h := map[string]handler{
-		"GET /info":                       p.info,
-		"GET /events":                     p.events,
-		"GET /system/df":                  notPooled,
-		"GET /containers/json":            p.listContainers,
-		"POST /containers/create":         p.createContainer,
-		"POST /containers/prune":          p.prune,
-		"GET /containers/{id}/json":       p.inspectContainer,
-		"GET /containers/{id}/attach/ws":  notPooled,
-		"POST /containers/{id}/start":     p.changeContainer,
-		"POST /containers/{id}/restart":   p.changeContainer,
-		"POST /containers/{id}/stop":      p.changeContainer,
-		"POST /containers/{id}/kill":      p.changeContainer,
-		"POST /containers/{id}/rename":    p.renameContainer,
-		"DELETE /containers/{id}":         p.changeContainer,
-		"DELETE /containers/{id}/{alias}": notPooled,
-		"POST /build":                     p.build(route.Handler),
-		"POST /commit":                    p.commit,
-		"POST /networks/{id}/connect":     p.rewire,
-		"POST /networks/{id}/disconnect":  p.rewire,
-		"GET /images/json":                p.listImages,
-		"POST /images/create":             p.pullImage(route.Handler),
-		"POST /images/prune":              p.prune,
-		"GET /images/get":                 p.saveImages,
-		"GET /images/{name...}":           p.onImage,
-		"POST /images/{name...}":          p.onImage,
-		"DELETE /images/{name...}":        p.removeImage,
-		"GET /volumes":                    p.listVolumes,
-		"POST /volumes/create":            p.createVolume,
-		"POST /volumes/prune":             p.prune,
-	}[route.Pattern]
-	switch {
-	case h != nil, !remote.Pooled(route.Pattern):
-		return h
-	case strings.Contains(route.Pattern, " /containers/{id}"):
-		return p.onContainer
-	case strings.Contains(route.Pattern, " /exec/{id}"):
-		return p.onExec
-	case strings.Contains(route.Pattern, " /volumes/{name}"):
-		return p.onVolume
-	}
-	return notPooled
-}
-
-func notPooled(_ http.ResponseWriter, r *http.Request) error {
-	return errkind.Errorf(errdefs.ErrNotImplemented, "the pool does not support %s: use the API of one node", r.Pattern)
-}
-
-func invalid(format string, args ...any) error {
-	return errkind.Errorf(errdefs.ErrInvalidArgument, format, args...)
 }

@@ -11,6 +11,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine"
+	"skep/admin/engine/poolapi"
 	"skep/exec/imagetag"
 )
 
@@ -34,8 +35,8 @@ func TestReschedule_PullsATagThatTheNodeHasAlready(t *testing.T) {
 			}
 		})
 		ctx := asRescheduler(t.Context(), admin.Operator)
-		rec := &record{ID: "id", Name: "moved", Request: []byte(`{"Image":"registry.test/web"}`), Minor: 44, Role: "operator", Current: at("gone", "x")}
-		err := p.apply(ctx, nil, rec, step{replace: true}, func() (view, error) { return p.view(ctx, nil) })
+		rec := &poolapi.Record{ID: "id", Name: "moved", Request: []byte(`{"Image":"registry.test/web"}`), Minor: 44, Role: "operator", Current: at("gone", "x")}
+		err := p.apply(ctx, nil, rec, step{replace: true}, func() (poolapi.View, error) { return p.nodes.Survey(ctx, nil) })
 		var got []string
 		for len(images.refs) > 0 {
 			got = append(got, <-images.refs)

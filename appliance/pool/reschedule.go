@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -16,6 +14,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/poolapi"
 	"skep/store"
 	"skep/store/object"
 )
@@ -25,45 +24,45 @@ const (
 	stepTimeout = 15 * time.Minute
 	// maxAttempts is how many nodes may refuse a container in one step.
 	maxAttempts = 8
-	// maxRefs is how many containers a query names. For more, the nodes send all.
-	maxRefs = 100
 )
 
 // round is what the steps that begin together share. Nodes are asked when a step first needs them.
 type round struct {
 	state *store.Snapshot
 	// containers are those of the nodes that the records name, by the ID of the node.
-	containers map[string]func() host
-	all        func() (view, error)
+	containers map[string]func() poolapi.Host
+	all        func() (poolapi.View, error)
 }
 
-func (p *Pool) newRound(ctx context.Context, state *store.Snapshot, records []*record) round {
-	r := round{state: state, containers: map[string]func() host{}}
+func (p *Pool) newRound(ctx context.Context, state *store.Snapshot, records []*poolapi.Record) round {
+	r := round{state: state, containers: map[string]func() poolapi.Host{}}
 	for _, rec := range records {
-		for _, i := range rec.instances() {
+		for _, i := range instances(rec) {
 			if n, ok := state.Nodes.Get(i.Node); ok && r.containers[n.ID] == nil {
-				r.containers[n.ID] = sync.OnceValue(func() host { return p.surveyContainers(ctx, []*object.Node{n}, "")[0] })
+				r.containers[n.ID] = sync.OnceValue(func() poolapi.Host { return p.nodes.SurveyNode(ctx, n) })
 			}
 		}
 	}
-	if homeless := keep(records, func(rec *record) bool { return lost(state, rec.Current) }); len(homeless) > 0 {
-		query := replacementQuery(homeless)
-		r.all = sync.OnceValues(func() (view, error) { return p.view(ctx, query) })
+	if homeless := poolapi.Keep(records, func(rec *poolapi.Record) bool { return lost(state, rec.Current) }); len(homeless) > 0 {
+		query := poolapi.ReplacementQuery(homeless)
+		r.all = sync.OnceValues(func() (poolapi.View, error) { return p.nodes.Survey(ctx, query) })
 	}
 	return r
 }
 
-func (rec *record) instances() []instance { return append([]instance{rec.Current}, rec.Replaced...) }
+func instances(rec *poolapi.Record) []object.Instance {
+	return append([]object.Instance{rec.Current}, rec.Replaced...)
+}
 
 // step looks at the nodes of a record, does what it needs, and saves it with the result.
-func (p *Pool) step(ctx context.Context, s store.Proposer, r round, rec *record) error {
-	seen := map[string]inventory{}
-	for _, i := range rec.instances() {
-		if ask := r.containers[i.Node]; ask != nil && ask().err == nil {
-			seen[i.Node] = ask().value
+func (p *Pool) step(ctx context.Context, s store.Proposer, r round, rec *poolapi.Record) error {
+	seen := map[string]poolapi.Inventory{}
+	for _, i := range instances(rec) {
+		if ask := r.containers[i.Node]; ask != nil && ask().Err == nil {
+			seen[i.Node] = ask().Value
 		}
 	}
-	err := p.apply(ctx, r.state, rec, rec.plan(r.state, seen), r.all)
+	err := p.apply(ctx, r.state, rec, plan(rec, r.state, seen), r.all)
 	p.finish(ctx, s, rec, err)
 	return err
 }
@@ -72,34 +71,19 @@ func asRescheduler(ctx context.Context, role admin.Role) context.Context {
 	return admin.WithPrincipal(ctx, admin.Principal{Name: "rescheduler", Transport: "swarm", Role: role})
 }
 
-// replacementQuery returns one inventoryQuery for the containers of all records.
-func replacementQuery(records []*record) url.Values {
-	var refs []string
-	for _, rec := range records {
-		if s, err := parseSpec(rec.Request, rec.ID, rec.Name, rec.Platform); err == nil { // else its step fails
-			own := s.inventoryQuery()
-			if refs = append(refs, own["task"]...); own == nil || len(refs) > maxRefs {
-				return nil
-			}
-		}
-	}
-	return url.Values{"task": refs}
-}
-
 // apply takes a step with the role of the container's creator.
-func (p *Pool) apply(ctx context.Context, state *store.Snapshot, rec *record, next step, all func() (view, error)) error {
+func (p *Pool) apply(ctx context.Context, state *store.Snapshot, rec *poolapi.Record, next step, all func() (poolapi.View, error)) error {
 	role, err := admin.ParseRole(rec.Role)
 	ctx, cancel := context.WithTimeout(httpapi.WithMinor(asRescheduler(ctx, role), rec.Minor), stepTimeout)
 	defer cancel()
 	for _, old := range next.remove {
 		n, _ := state.Nodes.Get(old.Node)
-		err = errors.Join(err, p.discard(ctx, n, old.Container))
+		err = errors.Join(err, p.nodes.Discard(ctx, n, old.Container))
 	}
 	switch {
 	case next.start:
 		n, _ := state.Nodes.Get(rec.Current.Node)
-		q := request{method: http.MethodPost, path: "/containers/" + rec.Current.Container + "/start"}
-		return errors.Join(err, onNode(n, p.call(ctx, n, q, nil)))
+		return errors.Join(err, p.nodes.Start(ctx, n, rec.Current.Container))
 	case next.replace && len(next.remove) == 0:
 		v, unknown := all()
 		if unknown != nil {
@@ -111,7 +95,7 @@ func (p *Pool) apply(ctx context.Context, state *store.Snapshot, rec *record, ne
 }
 
 // finish saves a record with the result of its step.
-func (p *Pool) finish(ctx context.Context, s store.Proposer, rec *record, err error) {
+func (p *Pool) finish(ctx context.Context, s store.Proposer, rec *poolapi.Record, err error) {
 	before := rec.Error
 	rec.Error = ""
 	if err != nil {
@@ -120,14 +104,14 @@ func (p *Pool) finish(ctx context.Context, s store.Proposer, rec *record, err er
 	if err != nil && rec.Error != before && ctx.Err() == nil {
 		p.cfg.Logger.WarnContext(ctx, "could not reschedule container", "container", rec.Name, "err", err)
 	}
-	if unsaved := rec.save(ctx, s); unsaved != nil {
+	if unsaved := rec.Save(ctx, s); unsaved != nil {
 		p.cfg.Logger.DebugContext(ctx, "could not update record of container", "container", rec.Name, "err", unsaved)
 	}
 }
 
 // replace creates the container on another node. A later step starts it, when the record is
 // saved: so a leader that fails in between leaves no second container running.
-func (p *Pool) replace(ctx context.Context, v view, rec *record) error {
+func (p *Pool) replace(ctx context.Context, v poolapi.View, rec *poolapi.Record) error {
 	c, err := p.replacement(ctx, v, rec)
 	if err == nil && c != rec.Current {
 		rec.Replaced, rec.Current, rec.Starting = append(rec.Replaced, rec.Current), c, rec.Running
@@ -136,20 +120,20 @@ func (p *Pool) replace(ctx context.Context, v view, rec *record) error {
 	return err
 }
 
-func (p *Pool) replacement(ctx context.Context, v view, rec *record) (instance, error) {
+func (p *Pool) replacement(ctx context.Context, v poolapi.View, rec *poolapi.Record) (object.Instance, error) {
 	// An earlier leader may have made it.
-	if made := selectContainers(v.hosts, func(c containerInfo) bool {
-		return c.Labels[idLabel] == rec.ID && c.Name == rec.Name && !c.started() && !c.ended() &&
-			!slices.ContainsFunc(rec.Replaced, func(old instance) bool { return old.Container == c.ID })
+	if made := poolapi.SelectContainers(v.Hosts(), func(c poolapi.ContainerInfo) bool {
+		return c.Labels[poolapi.IDLabel] == rec.ID && c.Name == rec.Name && !c.Started() && !c.Ended() &&
+			!slices.ContainsFunc(rec.Replaced, func(old object.Instance) bool { return old.Container == c.ID })
 	}); len(made) > 0 {
-		return at(made[0].node.ID, made[0].ID), nil
+		return at(made[0].Node.ID, made[0].ID), nil
 	}
-	s, refused := parseSpec(rec.Request, rec.ID, rec.Name, rec.Platform)
+	s, refused := poolapi.ParseSpec(rec.Request, rec.ID, rec.Name, rec.Platform)
 	if refused != nil {
-		return instance{}, refused
+		return object.Instance{}, refused
 	}
 	for range maxAttempts {
-		n, created, err := p.create(ctx, v, s, true)
+		n, created, err := p.nodes.Create(ctx, v, s, true)
 		if err == nil {
 			return at(n.ID, created.ID), nil
 		}
@@ -157,7 +141,7 @@ func (p *Pool) replacement(ctx context.Context, v view, rec *record) (instance, 
 		if refused = cmp.Or(refused, err); n == nil || errdefs.IsUnavailable(err) {
 			break
 		}
-		s.exclude(n)
+		s.Exclude(n)
 	}
-	return instance{}, refused
+	return object.Instance{}, refused
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"skep/admin"
+	"skep/admin/engine/poolapi"
 	"skep/appliance/manager/loop"
 	"skep/store"
 	"skep/store/object"
@@ -50,20 +51,20 @@ func (a *agenda) follow(ch store.Changes) bool {
 }
 
 // take returns the records that get a step now, and when to ask again. That is zero without records.
-func (a *agenda) take(state *store.Snapshot, now time.Time) (due []*record, next time.Time) {
+func (a *agenda) take(state *store.Snapshot, now time.Time) (due []*poolapi.Record, next time.Time) {
 	all := !a.look.After(now)
 	if all {
 		a.look = now.Add(lookPause)
 	}
 	for _, stored := range a.records {
 		next = loop.Earliest(next, a.look)
-		pending, until := (*record)(stored).pending(state), a.resting[stored.ID]
+		hasWork, until := pending((*poolapi.Record)(stored), state), a.resting[stored.ID]
 		switch {
-		case a.busy[stored.ID], !pending && !all:
+		case a.busy[stored.ID], !hasWork && !all:
 		case !until.After(now):
 			a.busy[stored.ID] = true
-			due = append(due, recordOf(stored))
-		case pending:
+			due = append(due, poolapi.RecordOf(stored))
+		case hasWork:
 			next = loop.Earliest(next, until)
 		}
 	}
@@ -127,7 +128,7 @@ func (p *Pool) Reschedule(ctx context.Context, s store.Proposer) error {
 			a.finish(o, now)
 		}
 		if a.follow(ch) || len(finished) > 0 || !next.After(now) {
-			var due []*record
+			var due []*poolapi.Record
 			due, next = a.take(ch.Snapshot, now)
 			r := p.newRound(ctx, ch.Snapshot, due)
 			for _, rec := range due {

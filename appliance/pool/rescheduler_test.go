@@ -4,13 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
-	"github.com/moby/moby/api/types/container"
-
-	"skep/admin/filters"
+	"skep/admin/engine/poolapi"
 	"skep/store"
 	"skep/store/object"
 )
@@ -48,7 +45,7 @@ func TestAgenda_GivesARecordOneStepAtATime(t *testing.T) {
 
 func TestReschedule_MovesRecordsOutOfConfigsWhenTheLevelIsRaised(t *testing.T) {
 	p, _ := newPool(t, "")
-	s := must(p.api.Swarm.Store(t.Context()))
+	s := must(p.cfg.API.Swarm.Store(t.Context()))
 	write := func(do func(*store.Tx)) {
 		tx := store.Begin(s.Snapshot())
 		do(tx)
@@ -70,49 +67,12 @@ func TestReschedule_MovesRecordsOutOfConfigsWhenTheLevelIsRaised(t *testing.T) {
 		t.Errorf("the loop ended with %v", err)
 	}
 	state := s.Snapshot()
-	rec := recordOf(state.PoolRecord("id"))
+	rec := poolapi.RecordOf(state.PoolRecord("id"))
 	if state.Configs.Len() != 0 || rec == nil || rec.Current != at("a", "1234") {
 		t.Fatalf("%d configs, and the record %+v", state.Configs.Len(), rec)
 	}
-	rec.Replaced = []instance{}
-	if err := rec.save(t.Context(), s); err != nil || s.Snapshot().Index != state.Index {
+	rec.Replaced = []object.Instance{}
+	if err := rec.Save(t.Context(), s); err != nil || s.Snapshot().Index != state.Index {
 		t.Errorf("a record without changes is written again: %v", err)
-	}
-}
-
-func TestLastSeen_ListsTheContainersOfANodeThatIsDown(t *testing.T) {
-	var seen lastSeen
-	n, _ := swarmOf(t, "down").Snapshot().Nodes.Get("down")
-	seen.note("down", false, container.Summary{ID: "0", Names: []string{"/earlier"}})
-	seen.noteInventory(host{node: n, value: inventory{Containers: []containerInfo{
-		{ID: "1", Name: "plain", Labels: map[string]string{"a": "b"}},
-		{ID: "2", Name: "task", Labels: map[string]string{taskLabel: "t"}},
-		{ID: "3", Name: "moved"},
-		{ID: "4", Name: "removed"},
-	}}})
-	seen.forget("down", "4")
-	list := seen.on(n, []*object.PoolContainer{
-		{Name: "moved", Current: at("a", "9"), Replaced: []instance{at("down", "3")}},
-		{Name: "waits", Current: at("down", "5"), Request: []byte(`{"Image":"i"}`)},
-	})
-	for query, want := range map[string]string{
-		"": "[/plain /waits]", `{"label":["a=b"]}`: "[/plain]", `{"name":["^wa"]}`: "[/waits]", `{"status":["running"]}`: "[]", `{"volume":["v"]}`: "[]",
-	} {
-		var names []string
-		for _, c := range list {
-			if selectsUnknown(must(filters.Parse(query)), c) {
-				names = slices.Concat(names, c.Names)
-			}
-		}
-		if fmt.Sprint(names) != want {
-			t.Errorf("%s: got %s, want %s", query, names, want)
-		}
-	}
-}
-
-func TestBuild_TakesExpressionsFromItsArguments(t *testing.T) {
-	expressions, others := takeExpressions(`{"A":"1","B":null,"affinity:image!":"redis","constraint:node":"=a"}`)
-	if got := fmt.Sprint(expressions, others); got != `[affinity:image!=redis constraint:node==a]{"A":"1","B":null}` {
-		t.Errorf("got %s", got)
 	}
 }

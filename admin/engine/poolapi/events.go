@@ -1,4 +1,4 @@
-package pool
+package poolapi
 
 import (
 	"bufio"
@@ -48,8 +48,8 @@ type eventFeed struct {
 
 // events begins its reply when all nodes listen, so that the client misses nothing that it
 // causes afterwards. Nodes that join or come back are followed from then on.
-func (p *Pool) events(w http.ResponseWriter, r *http.Request) error {
-	feed := &eventFeed{stream: stream{w: w}, self: p.api.Swarm.Info(r.Context()).NodeID}
+func (p *API) events(w http.ResponseWriter, r *http.Request) error {
+	feed := &eventFeed{stream: stream{w: w}, self: p.cfg.Swarm.Info(r.Context()).NodeID}
 	defer feed.readers.Wait()
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
@@ -69,18 +69,18 @@ func (p *Pool) events(w http.ResponseWriter, r *http.Request) error {
 }
 
 // follow starts a reader for each available node that has none.
-func (p *Pool) follow(ctx context.Context, feed *eventFeed, q request) error {
+func (p *API) follow(ctx context.Context, feed *eventFeed, q request) error {
 	nodes, err := p.nodes("")
-	nodes = keep(nodes, func(n *object.Node) bool {
+	nodes = Keep(nodes, func(n *object.Node) bool {
 		_, has := feed.following.Load(n.ID)
 		return !has
 	})
 	for _, a := range each(nodes, func(n *object.Node) (io.ReadCloser, error) { return p.open(ctx, n, q) }) {
-		if a.err == nil {
-			feed.following.Store(a.node.ID, true)
-			feed.readers.Go(func() { feed.read(a.node, a.value) })
-		} else if errdefs.IsInvalidArgument(a.err) {
-			err = a.err
+		if a.Err == nil {
+			feed.following.Store(a.Node.ID, true)
+			feed.readers.Go(func() { feed.read(a.Node, a.Value) })
+		} else if errdefs.IsInvalidArgument(a.Err) {
+			err = a.Err
 		}
 	}
 	return err

@@ -1,4 +1,4 @@
-package pool
+package poolapi
 
 import (
 	"cmp"
@@ -29,7 +29,7 @@ type listFilter struct {
 }
 
 // takeFilter removes these filters from a request.
-func (p *Pool) takeFilter(ctx context.Context, q request) (f listFilter, err error) {
+func (p *API) takeFilter(ctx context.Context, q request) (f listFilter, err error) {
 	args, err := filters.Parse(q.query.Get("filters"))
 	if err != nil {
 		return f, err
@@ -42,7 +42,7 @@ func (p *Pool) takeFilter(ctx context.Context, q request) (f listFilter, err err
 			if unknown != nil {
 				return f, unknown
 			}
-			*bound = p.createdAt(ctx, c.node, c.ID, c.Created)
+			*bound = p.createdAt(ctx, c.Node, c.ID, c.Created)
 		}
 		delete(args, key)
 	}
@@ -60,7 +60,7 @@ func (p *Pool) takeFilter(ctx context.Context, q request) (f listFilter, err err
 	return f, err
 }
 
-func (p *Pool) listContainers(w http.ResponseWriter, r *http.Request) error {
+func (p *API) listContainers(w http.ResponseWriter, r *http.Request) error {
 	q := like(r)
 	f, err := p.takeFilter(r.Context(), q)
 	if err != nil {
@@ -72,9 +72,9 @@ func (p *Pool) listContainers(w http.ResponseWriter, r *http.Request) error {
 	}
 	list := []container.Summary{}
 	for _, a := range replies {
-		for _, c := range a.value {
-			if f.nodes.Exact("node", nameOf(a.node), a.node.ID) && p.inPeriod(r.Context(), f, a.node, c) {
-				list = append(list, withNode(c, a.node, hidesSlashes(r.UserAgent())))
+		for _, c := range a.Value {
+			if f.nodes.Exact("node", nameOf(a.Node), a.Node.ID) && p.inPeriod(r.Context(), f, a.Node, c) {
+				list = append(list, withNode(c, a.Node, hidesSlashes(r.UserAgent())))
 			}
 		}
 	}
@@ -87,7 +87,7 @@ func (p *Pool) listContainers(w http.ResponseWriter, r *http.Request) error {
 
 // inPeriod applies the filters since and before. A list has seconds only, so the node is asked
 // about a container of the same second as one of them.
-func (p *Pool) inPeriod(ctx context.Context, f listFilter, n *object.Node, c container.Summary) bool {
+func (p *API) inPeriod(ctx context.Context, f listFilter, n *object.Node, c container.Summary) bool {
 	created := time.Unix(c.Created, 0)
 	if c.Created == f.since.Unix() || c.Created == f.before.Unix() {
 		created = p.createdAt(ctx, n, c.ID, c.Created)
@@ -96,7 +96,7 @@ func (p *Pool) inPeriod(ctx context.Context, f listFilter, n *object.Node, c con
 }
 
 // createdAt returns when a container was created: exactly if its node answers, else the second.
-func (p *Pool) createdAt(ctx context.Context, n *object.Node, id string, second int64) time.Time {
+func (p *API) createdAt(ctx context.Context, n *object.Node, id string, second int64) time.Time {
 	var in struct{ Created time.Time }
 	if p.call(ctx, n, request{method: http.MethodGet, path: "/containers/" + id + "/json"}, &in) != nil {
 		return time.Unix(second, 0)
@@ -106,12 +106,12 @@ func (p *Pool) createdAt(ctx context.Context, n *object.Node, id string, second 
 
 // containersOfNodes returns the lists of the nodes. If q is for all containers, a node that does
 // not answer has those that were last seen there.
-func (p *Pool) containersOfNodes(ctx context.Context, q request, f filters.Filters) ([]answer[[]container.Summary], error) {
-	state, err := p.api.Swarm.Replica()
+func (p *API) containersOfNodes(ctx context.Context, q request, f filters.Filters) ([]answer[[]container.Summary], error) {
+	state, err := p.cfg.Swarm.Replica()
 	if err != nil {
 		return nil, err
 	}
-	answers := gather[[]container.Summary](ctx, p, nodesOf(state), q)
+	answers := gather[[]container.Summary](ctx, p, NodesOf(state), q)
 	replies, err := repliesOf(answers, q)
 	if err != nil {
 		return nil, err
@@ -120,10 +120,10 @@ func (p *Pool) containersOfNodes(ctx context.Context, q request, f filters.Filte
 	records := sync.OnceValue(func() []*object.PoolContainer { return slices.Collect(state.PoolRecords()) })
 	for _, a := range answers {
 		switch {
-		case a.err == nil:
-			p.seen.note(a.node.ID, all && len(f) == 0, a.value...)
-		case (all || f.Has("status")) && !strings.Contains(a.err.Error(), excludeKey):
-			a.value = keep(p.seen.on(a.node, records()), func(c container.Summary) bool { return selectsUnknown(f, c) })
+		case a.Err == nil:
+			p.seen.note(a.Node.ID, all && len(f) == 0, a.Value...)
+		case (all || f.Has("status")) && !strings.Contains(a.Err.Error(), excludeKey):
+			a.Value = Keep(p.seen.on(a.Node, records()), func(c container.Summary) bool { return selectsUnknown(f, c) })
 			replies = append(replies, a)
 		}
 	}

@@ -1,4 +1,4 @@
-package pool
+package poolapi
 
 import (
 	"cmp"
@@ -15,7 +15,7 @@ import (
 	"skep/store/object"
 )
 
-func (p *Pool) listVolumes(w http.ResponseWriter, r *http.Request) error {
+func (p *API) listVolumes(w http.ResponseWriter, r *http.Request) error {
 	replies, err := broadcast[volume.ListResponse](r.Context(), p, like(r))
 	if err != nil {
 		return err
@@ -23,9 +23,9 @@ func (p *Pool) listVolumes(w http.ResponseWriter, r *http.Request) error {
 	list := volume.ListResponse{Volumes: []volume.Volume{}, Warnings: []string{}}
 	plain, listed := forCompose(r), map[string]bool{}
 	for _, a := range replies {
-		for _, v := range a.value.Volumes {
+		for _, v := range a.Value.Volumes {
 			if !plain {
-				v.Name = nameOf(a.node) + "/" + v.Name
+				v.Name = nameOf(a.Node) + "/" + v.Name
 			}
 			if !plain || !listed[v.Name] {
 				list.Volumes, listed[v.Name] = append(list.Volumes, v), true
@@ -43,7 +43,7 @@ func forCompose(r *http.Request) bool {
 }
 
 // locateVolume returns the one node that has a volume.
-func (p *Pool) locateVolume(ctx context.Context, name string) (found *object.Node, err error) {
+func (p *API) locateVolume(ctx context.Context, name string) (found *object.Node, err error) {
 	nodes, err := p.nodes("")
 	if err != nil {
 		return nil, err
@@ -51,8 +51,8 @@ func (p *Pool) locateVolume(ctx context.Context, name string) (found *object.Nod
 	var names []string
 	answers := gather[struct{}](ctx, p, nodes, request{method: http.MethodGet, path: "/volumes/" + name})
 	for _, a := range answers {
-		if a.err == nil {
-			found, names = a.node, append(names, nameOf(a.node)+"/"+name)
+		if a.Err == nil {
+			found, names = a.Node, append(names, nameOf(a.Node)+"/"+name)
 		}
 	}
 	switch len(names) {
@@ -64,30 +64,30 @@ func (p *Pool) locateVolume(ctx context.Context, name string) (found *object.Nod
 	return nil, ambiguous(name, names)
 }
 
-func (p *Pool) onVolume(w http.ResponseWriter, r *http.Request) error {
+func (p *API) onVolume(w http.ResponseWriter, r *http.Request) error {
 	node, name := splitRef(r.PathValue("name"))
 	n, err := p.volumeNode(r.Context(), node, name)
 	if err != nil {
 		return err
 	}
-	return p.api.Nodes.ForwardToPool(w, r, n, "/volumes/"+name)
+	return p.cfg.Nodes.ForwardToPool(w, r, n, "/volumes/"+name)
 }
 
 // volumeNode returns the given node, or the one that has the volume, or else this manager.
-func (p *Pool) volumeNode(ctx context.Context, node, name string) (*object.Node, error) {
+func (p *API) volumeNode(ctx context.Context, node, name string) (*object.Node, error) {
 	if node == "" && name != "" {
 		if n, err := p.locateVolume(ctx, name); !errdefs.IsNotFound(err) {
 			return n, err
 		}
 	}
-	nodes, err := p.nodes(cmp.Or(node, p.api.Swarm.Info(ctx).NodeID))
+	nodes, err := p.nodes(cmp.Or(node, p.cfg.Swarm.Info(ctx).NodeID))
 	if err != nil {
 		return nil, err
 	}
 	return nodes[0], nil
 }
 
-func (p *Pool) createVolume(w http.ResponseWriter, r *http.Request) error {
+func (p *API) createVolume(w http.ResponseWriter, r *http.Request) error {
 	req, text, err := httpapi.Peek[volume.CreateRequest](r)
 	if err != nil {
 		return err

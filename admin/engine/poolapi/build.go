@@ -1,9 +1,8 @@
-package pool
+package poolapi
 
 import (
 	"encoding/json"
 	"maps"
-	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strings"
@@ -13,7 +12,7 @@ import (
 
 // build passes a build with constraints or affinities among its arguments to a node that satisfies
 // them. Others are left to local, the manager's own handler.
-func (p *Pool) build(local http.Handler) handler {
+func (p *API) build(local http.Handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		query := r.URL.Query()
 		expressions, args := takeExpressions(query.Get("buildargs"))
@@ -28,7 +27,7 @@ func (p *Pool) build(local http.Handler) handler {
 		query.Set("buildargs", args)
 		r = r.Clone(r.Context())
 		r.URL.RawQuery = query.Encode()
-		return p.api.Nodes.ForwardToPool(w, r, n, "/build")
+		return p.cfg.Nodes.ForwardToPool(w, r, n, "/build")
 	}
 }
 
@@ -55,21 +54,21 @@ func takeExpressions(text string) (expressions []string, others string) {
 }
 
 // builder chooses the node for a build.
-func (p *Pool) builder(r *http.Request, expressions []string) (*object.Node, error) {
+func (p *API) builder(r *http.Request, expressions []string) (*object.Node, error) {
 	body, err := json.Marshal(document{"Env": expressions, "HostConfig": document{"NetworkMode": r.URL.Query().Get("networkmode")}})
 	if err != nil {
 		return nil, err
 	}
-	s, err := parseSpec(body, "", "", r.URL.Query().Get("platform"))
+	s, err := ParseSpec(body, "", "", r.URL.Query().Get("platform"))
 	if err != nil {
 		return nil, err
 	}
-	s.filters = append(s.filters, filter{text: "a version of Skep that builds for the pool", match: func(h host) bool {
-		return object.FormatOf(&h.node.Description) > object.BaseFormat
+	s.Filters = append(s.Filters, Filter{Text: "a version of Skep that builds for the pool", Match: func(h Host) bool {
+		return object.FormatOf(&h.Node.Description) > object.BaseFormat
 	}})
-	v, err := p.view(r.Context(), s.inventoryQuery())
+	v, err := p.Survey(r.Context(), s.inventoryQuery())
 	if err != nil {
 		return nil, err
 	}
-	return place(v.tasks, v.hosts, s, p.cfg.Strategy, rand.Uint())
+	return v.Place(s)
 }

@@ -1,4 +1,4 @@
-package pool
+package poolapi
 
 import (
 	"cmp"
@@ -14,21 +14,21 @@ import (
 
 // The labels are those of the first Swarm. All but the ID are lists in JSON.
 const (
-	// idLabel stays the same when a container is rescheduled.
-	idLabel         = "com.docker.swarm.id"
+	// IDLabel stays the same when a container is rescheduled.
+	IDLabel         = "com.docker.swarm.id"
 	constraintLabel = "com.docker.swarm.constraints"
 	affinityLabel   = "com.docker.swarm.affinities"
 	rescheduleLabel = "com.docker.swarm.reschedule-policies"
 )
 
-// spec is a request for a container.
-type spec struct {
+// Spec is a request for a container.
+type Spec struct {
 	container.CreateRequest
-	name, platform string
-	// body is the request for the node: the expressions have moved from variables to labels.
-	body      []byte
-	platforms []swarm.Platform
-	filters   []filter
+	Name, platform string
+	// Body is the request for the node: the expressions have moved from variables to labels.
+	Body      []byte
+	Platforms []swarm.Platform
+	Filters   []Filter
 	// searchesContainers: an affinity may match any container.
 	searchesContainers bool
 	reschedule         bool
@@ -36,10 +36,10 @@ type spec struct {
 	needsVolumes bool
 }
 
-// parseSpec reads the body of a request for a container. Parsing the result's body gives the
+// ParseSpec reads the body of a request for a container. Parsing the result's body gives the
 // same result.
-func parseSpec(body []byte, id, name, platform string) (*spec, error) {
-	s := &spec{name: strings.TrimPrefix(name, "/"), platform: platform}
+func ParseSpec(body []byte, id, name, platform string) (*Spec, error) {
+	s := &Spec{Name: strings.TrimPrefix(name, "/"), platform: platform}
 	if err := json.Unmarshal(body, &s.CreateRequest); err != nil {
 		return nil, invalid("invalid JSON: %v", err)
 	}
@@ -50,7 +50,7 @@ func parseSpec(body []byte, id, name, platform string) (*spec, error) {
 	if s.Labels == nil {
 		s.Labels = map[string]string{}
 	}
-	s.Labels[idLabel] = id
+	s.Labels[IDLabel] = id
 	err := cmp.Or(
 		s.take("constraint:", constraintLabel, s.addConstraint),
 		s.take("affinity:", affinityLabel, s.addAffinity),
@@ -58,13 +58,13 @@ func parseSpec(body []byte, id, name, platform string) (*spec, error) {
 		s.parsePlatform(),
 	)
 	if err == nil {
-		s.body, err = withFields(body, document{"Env": s.Env, "Labels": s.Labels})
+		s.Body, err = withFields(body, document{"Env": s.Env, "Labels": s.Labels})
 	}
 	return s, err
 }
 
 // take moves the variables with a prefix to a label, and passes all its entries to add.
-func (s *spec) take(prefix, label string, add func(string) error) error {
+func (s *Spec) take(prefix, label string, add func(string) error) error {
 	var list []string
 	if text, ok := s.Labels[label]; ok && json.Unmarshal([]byte(text), &list) != nil {
 		return invalid(`invalid label %s=%s: want a list in JSON, such as ["a==b"]`, label, text)
@@ -88,7 +88,7 @@ func (s *spec) take(prefix, label string, add func(string) error) error {
 	return err
 }
 
-func (s *spec) setPolicy(policy string) error {
+func (s *Spec) setPolicy(policy string) error {
 	s.reschedule = policy == "on-node-failure"
 	if !s.reschedule && policy != "off" {
 		return invalid("want on-node-failure or off")
@@ -96,7 +96,7 @@ func (s *spec) setPolicy(policy string) error {
 	return nil
 }
 
-func (s *spec) parsePlatform() error {
+func (s *Spec) parsePlatform() error {
 	if s.platform == "" {
 		return nil
 	}
@@ -104,7 +104,7 @@ func (s *spec) parsePlatform() error {
 	if err != nil {
 		return invalid("invalid platform: %v", err)
 	}
-	s.platforms = []swarm.Platform{{OS: p.OS, Architecture: p.Architecture}}
+	s.Platforms = []swarm.Platform{{OS: p.OS, Architecture: p.Architecture}}
 	return nil
 }
 

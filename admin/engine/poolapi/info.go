@@ -1,4 +1,4 @@
-package pool
+package poolapi
 
 import (
 	"fmt"
@@ -12,33 +12,32 @@ import (
 	"github.com/moby/moby/api/types/system"
 
 	"skep/admin/engine/httpapi"
-	"skep/appliance/manager/scheduler"
 )
 
 // info describes the manager's machine, with the totals of the healthy nodes and a list of all.
-func (p *Pool) info(w http.ResponseWriter, r *http.Request) error {
+func (p *API) info(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
-	v, err := p.view(ctx, nil)
+	v, err := p.Survey(ctx, nil)
 	if err != nil {
 		return err
 	}
-	info, err := p.api.Host.Info(ctx)
+	info, err := p.cfg.Host.Info(ctx)
 	if err != nil {
 		return err
 	}
-	info.Swarm, info.NCPU, info.MemTotal = p.api.State.Info(ctx), 0, 0
+	info.Swarm, info.NCPU, info.MemTotal = p.cfg.State.Info(ctx), 0, 0
 	info.SystemStatus = [][2]string{
 		{"Strategy", p.cfg.Strategy},
 		{"Filters", "health, port, resources, dependency, affinity, constraint"},
-		{"Nodes", strconv.Itoa(len(v.hosts))},
+		{"Nodes", strconv.Itoa(len(v.Hosts()))},
 	}
-	loads, images := loadsOf(v.tasks, v.hosts), map[string]bool{}
-	for _, h := range v.hosts {
-		info.SystemStatus = append(info.SystemStatus, describeHost(h, loads[h.node.ID])...)
-		if h.err == nil {
+	loads, images := v.Reserved(), map[string]bool{}
+	for _, h := range v.Hosts() {
+		info.SystemStatus = append(info.SystemStatus, describeHost(h, loads[h.Node.ID])...)
+		if h.Err == nil {
 			addTotals(&info, h)
 		}
-		for _, i := range h.value.Images {
+		for _, i := range h.Value.Images {
 			images[i.ID] = true
 		}
 	}
@@ -46,15 +45,15 @@ func (p *Pool) info(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, info)
 }
 
-func addTotals(info *system.Info, h host) {
-	info.NCPU += int(h.node.Description.Resources.NanoCPUs / 1e9)
-	info.MemTotal += h.node.Description.Resources.MemoryBytes
-	info.Containers += len(h.value.Containers)
-	for _, c := range h.value.Containers {
+func addTotals(info *system.Info, h Host) {
+	info.NCPU += int(h.Node.Description.Resources.NanoCPUs / 1e9)
+	info.MemTotal += h.Node.Description.Resources.MemoryBytes
+	info.Containers += len(h.Value.Containers)
+	for _, c := range h.Value.Containers {
 		switch {
 		case c.State == container.StatePaused:
 			info.ContainersPaused++
-		case c.started():
+		case c.Started():
 			info.ContainersRunning++
 		default:
 			info.ContainersStopped++
@@ -63,15 +62,15 @@ func addTotals(info *system.Info, h host) {
 }
 
 // describeHost returns a node's lines in docker info.
-func describeHost(h host, load scheduler.Load) [][2]string {
-	lines := [][2]string{{" " + nameOf(h.node), h.node.Status.Addr}}
+func describeHost(h Host, reserved Use) [][2]string {
+	lines := [][2]string{{" " + nameOf(h.Node), h.Node.Status.Addr}}
 	add := func(key, format string, args ...any) {
 		lines = append(lines, [2]string{"  └ " + key, fmt.Sprintf(format, args...)})
 	}
-	add("ID", "%s", h.node.ID)
-	if h.err != nil {
+	add("ID", "%s", h.Node.ID)
+	if h.Err != nil {
 		add("Status", "Unhealthy")
-		add("Error", "%v", h.err)
+		add("Error", "%v", h.Err)
 		return lines
 	}
 	var own system.Info
@@ -81,13 +80,13 @@ func describeHost(h host, load scheduler.Load) [][2]string {
 		labels = append(labels, key+"="+value)
 	}
 	slices.Sort(labels)
-	cpu, memory := load.Reserved()
+	cpu, memory := reserved.CPU, reserved.Memory
 	add("Status", "Healthy")
-	add("Availability", "%s", h.node.Spec.Availability)
+	add("Availability", "%s", h.Node.Spec.Availability)
 	add("Containers", "%d (%d Running, %d Paused, %d Stopped)", own.Containers, own.ContainersRunning, own.ContainersPaused, own.ContainersStopped)
 	add("Reserved CPUs", "%g / %d", float64(cpu)/1e9, own.NCPU)
 	add("Reserved Memory", "%s / %s", units.BytesSize(float64(memory)), units.BytesSize(float64(own.MemTotal)))
 	add("Labels", "%s", strings.Join(labels, ", "))
-	add("ServerVersion", "%s", h.node.Description.Engine.EngineVersion)
+	add("ServerVersion", "%s", h.Node.Description.Engine.EngineVersion)
 	return lines
 }

@@ -1,4 +1,4 @@
-package pool
+package poolapi
 
 import (
 	"context"
@@ -13,10 +13,10 @@ import (
 // maxCached is how many containers' nodes are remembered.
 const maxCached = 10_000
 
-// located is a container with its node.
-type located struct {
-	containerInfo
-	node *object.Node
+// Located is a container with its node.
+type Located struct {
+	ContainerInfo
+	Node *object.Node
 }
 
 // splitRef splits NODE/NAME or NAME@NODE. The node is empty for a plain name.
@@ -30,10 +30,10 @@ func splitRef(ref string) (node, name string) {
 }
 
 // locate finds a container by its name, its ID or a prefix of that, with or without its node.
-func (p *Pool) locate(ctx context.Context, ref string) (located, error) {
+func (p *API) locate(ctx context.Context, ref string) (Located, error) {
 	node, name := splitRef(ref)
 	if name == "" {
-		return located{}, invalid("invalid container name or ID: value is empty")
+		return Located{}, invalid("invalid container name or ID: value is empty")
 	}
 	if node == "" {
 		p.mu.Lock()
@@ -42,18 +42,18 @@ func (p *Pool) locate(ctx context.Context, ref string) (located, error) {
 	}
 	nodes, err := p.nodes(node)
 	if err != nil {
-		return located{}, err
+		return Located{}, err
 	}
 	c, err := findContainer(p.surveyContainers(ctx, nodes, name), name)
 	if err == nil && node == "" && c.ID == name {
-		p.remember(c.ID, c.node)
+		p.remember(c.ID, c.Node)
 	}
 	return c, err
 }
 
 // remember notes a container's node, so that requests by its ID ask no other. A node cannot
 // take over an ID that is known.
-func (p *Pool) remember(id string, n *object.Node) {
+func (p *API) remember(id string, n *object.Node) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.nodeOf) >= maxCached {
@@ -66,32 +66,33 @@ func (p *Pool) remember(id string, n *object.Node) {
 
 // findContainer returns the one container that has ref as its ID, or else as its name, or else
 // as a prefix of its ID.
-func findContainer(hosts []host, ref string) (located, error) {
-	found := selectContainers(hosts, func(c containerInfo) bool { return c.ID == ref })
+func findContainer(hosts []Host, ref string) (Located, error) {
+	found := SelectContainers(hosts, func(c ContainerInfo) bool { return c.ID == ref })
 	if len(found) == 0 {
-		found = selectContainers(hosts, func(c containerInfo) bool { return c.Name == ref })
+		found = SelectContainers(hosts, func(c ContainerInfo) bool { return c.Name == ref })
 	}
 	if len(found) == 0 {
-		found = selectContainers(hosts, func(c containerInfo) bool { return strings.HasPrefix(c.ID, ref) })
+		found = SelectContainers(hosts, func(c ContainerInfo) bool { return strings.HasPrefix(c.ID, ref) })
 	}
 	switch len(found) {
 	case 0:
-		return located{}, missing(hosts, "No such container: "+ref)
+		return Located{}, missing(hosts, "No such container: "+ref)
 	case 1:
 		return found[0], nil
 	}
 	var names []string
 	for _, c := range found {
-		names = append(names, nameOf(c.node)+"/"+c.Name)
+		names = append(names, nameOf(c.Node)+"/"+c.Name)
 	}
-	return located{}, ambiguous(ref, names)
+	return Located{}, ambiguous(ref, names)
 }
 
-func selectContainers(hosts []host, keep func(containerInfo) bool) (found []located) {
+// SelectContainers returns the containers of the hosts for which keep is true.
+func SelectContainers(hosts []Host, keep func(ContainerInfo) bool) (found []Located) {
 	for _, h := range hosts {
-		for _, c := range h.value.Containers {
+		for _, c := range h.Value.Containers {
 			if keep(c) {
-				found = append(found, located{c, h.node})
+				found = append(found, Located{c, h.Node})
 			}
 		}
 	}
@@ -107,24 +108,24 @@ func ambiguous(ref string, names []string) error {
 func missing[T any](answers []answer[T], text string) error {
 	var silent []string
 	for _, a := range answers {
-		if a.err != nil && !errdefs.IsNotFound(a.err) {
-			silent = append(silent, nameOf(a.node))
+		if a.Err != nil && !errdefs.IsNotFound(a.Err) {
+			silent = append(silent, nameOf(a.Node))
 		}
 	}
 	switch len(silent) {
 	case 0:
 		return errkind.Errorf(errdefs.ErrNotFound, "%s", text)
 	case len(answers):
-		return answers[0].err
+		return answers[0].Err
 	}
 	return errkind.Errorf(errdefs.ErrNotFound, "%s (not available: %s)", text, strings.Join(silent, ", "))
 }
 
-// checkName refuses a name that a container on any node has.
-func checkName(hosts []host, name string) error {
-	if found := selectContainers(hosts, func(c containerInfo) bool { return c.Name == name }); len(found) > 0 {
+// CheckName refuses a name that a container on any node has.
+func CheckName(hosts []Host, name string) error {
+	if found := SelectContainers(hosts, func(c ContainerInfo) bool { return c.Name == name }); len(found) > 0 {
 		return errkind.Errorf(errdefs.ErrConflict, "Conflict. The container name %q is already in use on node %s. "+
-			"You have to remove (or rename) that container to be able to reuse that name.", "/"+name, nameOf(found[0].node))
+			"You have to remove (or rename) that container to be able to reuse that name.", "/"+name, nameOf(found[0].Node))
 	}
 	return nil
 }

@@ -1,7 +1,4 @@
-package pool
-
-// A node has the only list of its containers. So that they do not vanish from ps -a with their node,
-// a manager keeps in memory what it has last seen of them.
+package poolapi
 
 import (
 	"cmp"
@@ -13,6 +10,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
+	"skep/admin/engine/remote"
 	"skep/admin/filters"
 	"skep/store"
 	"skep/store/object"
@@ -35,7 +33,7 @@ func (l *lastSeen) note(node string, complete bool, list ...container.Summary) {
 		l.byNode[node] = map[string]container.Summary{}
 	}
 	for _, c := range list {
-		if c.Labels[taskLabel] == "" && len(c.Names) > 0 && len(l.byNode[node]) < maxCached {
+		if c.Labels[remote.TaskLabel] == "" && len(c.Names) > 0 && len(l.byNode[node]) < maxCached {
 			l.byNode[node][c.ID] = container.Summary{
 				ID: c.ID, Names: []string{c.Names[0]}, Image: c.Image, Command: c.Command, Created: c.Created, Labels: c.Labels,
 			}
@@ -43,12 +41,12 @@ func (l *lastSeen) note(node string, complete bool, list ...container.Summary) {
 	}
 }
 
-func (l *lastSeen) noteInventory(h host) {
-	list := make([]container.Summary, len(h.value.Containers))
-	for i, c := range h.value.Containers {
+func (l *lastSeen) noteInventory(h Host) {
+	list := make([]container.Summary, len(h.Value.Containers))
+	for i, c := range h.Value.Containers {
 		list[i] = container.Summary{ID: c.ID, Names: []string{"/" + c.Name}, Image: c.Image, Command: c.Command, Created: c.Created, Labels: c.Labels}
 	}
-	l.note(h.node.ID, true, list...)
+	l.note(h.Node.ID, true, list...)
 }
 
 func (l *lastSeen) forget(node, id string) {
@@ -76,7 +74,7 @@ func (l *lastSeen) on(n *object.Node, records []*object.PoolContainer) (list []c
 			delete(all, old.Container)
 		}
 		if id := rec.Current.Container; rec.Current.Node == n.ID && all[id].ID == "" {
-			if s, err := parseSpec(rec.Request, rec.ID, rec.Name, rec.Platform); err == nil {
+			if s, err := ParseSpec(rec.Request, rec.ID, rec.Name, rec.Platform); err == nil {
 				all[id] = s.summary(id, cmp.Or(rec.Since, rec.CreatedAt).Unix())
 			}
 		}
@@ -85,7 +83,7 @@ func (l *lastSeen) on(n *object.Node, records []*object.PoolContainer) (list []c
 		c := all[id]
 		// Clients know no state for "unknown".
 		c.Names, c.Ports, c.State, c.Status = slices.Clone(c.Names), []container.PortSummary{}, container.StateDead, "Unknown (node does not answer)"
-		if isDown(n) {
+		if IsDown(n) {
 			c.Status = "Unknown (node is down)"
 		}
 		c.NetworkSettings, c.Mounts = &container.NetworkSettingsSummary{}, []container.MountPoint{}
@@ -94,9 +92,9 @@ func (l *lastSeen) on(n *object.Node, records []*object.PoolContainer) (list []c
 	return list
 }
 
-func (s *spec) summary(id string, created int64) container.Summary {
+func (s *Spec) summary(id string, created int64) container.Summary {
 	return container.Summary{
-		ID: id, Names: []string{"/" + s.name}, Image: s.Image, Command: strings.Join(slices.Concat(s.Entrypoint, s.Cmd), " "),
+		ID: id, Names: []string{"/" + s.Name}, Image: s.Image, Command: strings.Join(slices.Concat(s.Entrypoint, s.Cmd), " "),
 		Created: created, Labels: s.Labels,
 	}
 }
@@ -110,3 +108,6 @@ func selectsUnknown(f filters.Filters, c container.Summary) bool {
 	return f.Check("id", "label", "name", "status") == nil && named &&
 		f.Prefix("id", c.ID) && f.Labels("label", c.Labels) && f.Exact("status", string(c.State))
 }
+
+// KeepMembers forgets the containers of the nodes that have left the swarm.
+func (p *API) KeepMembers(state *store.Snapshot) { p.seen.keepMembers(state) }

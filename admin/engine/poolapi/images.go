@@ -1,4 +1,4 @@
-package pool
+package poolapi
 
 import (
 	"cmp"
@@ -17,7 +17,7 @@ import (
 )
 
 // listImages lists each image once, with its names on all nodes.
-func (p *Pool) listImages(w http.ResponseWriter, r *http.Request) error {
+func (p *API) listImages(w http.ResponseWriter, r *http.Request) error {
 	type summary struct {
 		image.Summary
 		VirtualSize int64 `json:",omitempty"` // for older clients
@@ -28,7 +28,7 @@ func (p *Pool) listImages(w http.ResponseWriter, r *http.Request) error {
 	}
 	list, byID := []*summary{}, map[string]*summary{}
 	for _, a := range replies {
-		for _, i := range keep(a.value, func(i *summary) bool { return i != nil }) {
+		for _, i := range Keep(a.Value, func(i *summary) bool { return i != nil }) {
 			first := byID[i.ID]
 			if first == nil {
 				list, byID[i.ID] = append(list, i), i
@@ -43,12 +43,12 @@ func (p *Pool) listImages(w http.ResponseWriter, r *http.Request) error {
 }
 
 func union(a, b []string) []string {
-	return append(a, keep(b, func(name string) bool { return !slices.Contains(a, name) })...)
+	return append(a, Keep(b, func(name string) bool { return !slices.Contains(a, name) })...)
 }
 
 // holders returns the nodes that have all the images: this one first, then other managers,
 // because a worker's tags count less.
-func (p *Pool) holders(ctx context.Context, refs ...string) ([]*object.Node, error) {
+func (p *API) holders(ctx context.Context, refs ...string) ([]*object.Node, error) {
 	nodes, err := p.nodes("")
 	if err != nil {
 		return nil, err
@@ -57,8 +57,8 @@ func (p *Pool) holders(ctx context.Context, refs ...string) ([]*object.Node, err
 		answers := gather[struct{}](ctx, p, nodes, request{method: http.MethodGet, path: "/images/" + ref + "/json"})
 		nodes = nil
 		for _, a := range answers {
-			if a.err == nil {
-				nodes = append(nodes, a.node)
+			if a.Err == nil {
+				nodes = append(nodes, a.Node)
 			}
 		}
 		if len(nodes) == 0 && i > 0 {
@@ -68,16 +68,16 @@ func (p *Pool) holders(ctx context.Context, refs ...string) ([]*object.Node, err
 			return nil, missing(answers, "No such image: "+ref)
 		}
 	}
-	self := p.api.Swarm.Info(ctx).NodeID
+	self := p.cfg.Swarm.Info(ctx).NodeID
 	return slices.Concat(
-		keep(nodes, func(n *object.Node) bool { return n.ID == self }),
-		keep(nodes, func(n *object.Node) bool { return n.ID != self && n.ManagerStatus != nil }),
-		keep(nodes, func(n *object.Node) bool { return n.ID != self && n.ManagerStatus == nil }),
+		Keep(nodes, func(n *object.Node) bool { return n.ID == self }),
+		Keep(nodes, func(n *object.Node) bool { return n.ID != self && n.ManagerStatus != nil }),
+		Keep(nodes, func(n *object.Node) bool { return n.ID != self && n.ManagerStatus == nil }),
 	), nil
 }
 
 // onImage tags an image on all nodes that have it, and passes other requests to one of them.
-func (p *Pool) onImage(w http.ResponseWriter, r *http.Request) error {
+func (p *API) onImage(w http.ResponseWriter, r *http.Request) error {
 	ref, verb := path.Dir(r.PathValue("name")), path.Base(r.PathValue("name"))
 	if tag := r.URL.Query().Get("tag"); verb == "push" && !strings.Contains(path.Base(ref), ":") {
 		if tag == "" {
@@ -90,34 +90,34 @@ func (p *Pool) onImage(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if verb != "tag" {
-		return p.api.Nodes.ForwardToPool(w, r, nodes[0], r.URL.Path)
+		return p.cfg.Nodes.ForwardToPool(w, r, nodes[0], r.URL.Path)
 	}
 	for _, a := range each(nodes, func(n *object.Node) (any, error) { return nil, p.call(r.Context(), n, like(r), nil) }) {
-		if a.err != nil {
-			return onNode(a.node, a.err)
+		if a.Err != nil {
+			return onNode(a.Node, a.Err)
 		}
 	}
 	w.WriteHeader(http.StatusCreated)
 	return nil
 }
 
-func (p *Pool) saveImages(w http.ResponseWriter, r *http.Request) error {
+func (p *API) saveImages(w http.ResponseWriter, r *http.Request) error {
 	nodes, err := p.holders(r.Context(), r.URL.Query()["names"]...)
 	if err != nil {
 		return err
 	}
-	return p.api.Nodes.ForwardToPool(w, r, nodes[0], r.URL.Path)
+	return p.cfg.Nodes.ForwardToPool(w, r, nodes[0], r.URL.Path)
 }
 
 // removeImage removes an image from every node that can do without it.
-func (p *Pool) removeImage(w http.ResponseWriter, r *http.Request) error {
+func (p *API) removeImage(w http.ResponseWriter, r *http.Request) error {
 	nodes, err := p.holders(r.Context(), r.PathValue("name"))
 	removed := []image.DeleteResponse{}
 	for _, a := range gather[[]image.DeleteResponse](r.Context(), p, nodes, like(r)) {
-		if !errdefs.IsNotFound(a.err) {
-			err = errors.Join(err, onNode(a.node, a.err))
+		if !errdefs.IsNotFound(a.Err) {
+			err = errors.Join(err, onNode(a.Node, a.Err))
 		}
-		removed = append(removed, keep(a.value, func(d image.DeleteResponse) bool { return !slices.Contains(removed, d) })...)
+		removed = append(removed, Keep(a.Value, func(d image.DeleteResponse) bool { return !slices.Contains(removed, d) })...)
 	}
 	if err != nil {
 		return err

@@ -1,4 +1,4 @@
-package pool
+package poolapi
 
 import (
 	"context"
@@ -20,7 +20,7 @@ import (
 
 // pullImage pulls on all nodes, and reports a line for each. It fails if no node has got the
 // image. An import is left to local, the manager's own handler.
-func (p *Pool) pullImage(local http.Handler) handler {
+func (p *API) pullImage(local http.Handler) handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		if r.URL.Query().Get("fromSrc") != "" {
 			local.ServeHTTP(w, r)
@@ -43,13 +43,13 @@ func (p *Pool) pullImage(local http.Handler) handler {
 }
 
 func reportPull(out *stream, results []answer[any]) error {
-	failed := keep(results, func(a answer[any]) bool { return a.err != nil })
+	failed := Keep(results, func(a answer[any]) bool { return a.Err != nil })
 	if !out.begun && len(failed) > 0 {
 		// The registry's error says more than that of a node that is down.
-		return failed[max(0, slices.IndexFunc(failed, func(a answer[any]) bool { return !errdefs.IsUnavailable(a.err) }))].err
+		return failed[max(0, slices.IndexFunc(failed, func(a answer[any]) bool { return !errdefs.IsUnavailable(a.Err) }))].Err
 	}
 	for _, a := range failed {
-		out.send(jsonstream.Message{ID: nameOf(a.node), Status: "Error: " + a.err.Error()})
+		out.send(jsonstream.Message{ID: nameOf(a.Node), Status: "Error: " + a.Err.Error()})
 	}
 	if len(failed) == len(results) {
 		const text = "no node could pull the image"
@@ -60,7 +60,7 @@ func reportPull(out *stream, results []answer[any]) error {
 
 // pull pulls on one node and returns its last status. It calls found when the node has found
 // the image.
-func (p *Pool) pull(ctx context.Context, n *object.Node, q request, found func()) (last string, err error) {
+func (p *API) pull(ctx context.Context, n *object.Node, q request, found func()) (last string, err error) {
 	body, err := p.open(ctx, n, q)
 	if err != nil {
 		return "", err
@@ -82,21 +82,21 @@ func (p *Pool) pull(ctx context.Context, n *object.Node, q request, found func()
 }
 
 // hasImage reports whether a node has an image under this name.
-func hasImage(hosts []host, ref string) bool {
+func hasImage(hosts []Host, ref string) bool {
 	named, err := reference.ParseDockerRef(ref)
-	return err == nil && slices.ContainsFunc(hosts, func(h host) bool { return slices.Contains(affinityValues(h, "image"), named.String()) })
+	return err == nil && slices.ContainsFunc(hosts, func(h Host) bool { return slices.Contains(affinityValues(h, "image"), named.String()) })
 }
 
 // refreshImage makes a tag mean on a node what it means for a new service. Otherwise a container
 // that is rescheduled would get whatever that node once had under the tag. If it fails, the node's
 // image is used.
-func (p *Pool) refreshImage(ctx context.Context, n *object.Node, s *spec) {
+func (p *API) refreshImage(ctx context.Context, n *object.Node, s *Spec) {
 	named, err := reference.ParseDockerRef(s.Image)
 	tagged, isTag := named.(reference.Tagged)
-	if err != nil || !isTag || p.api.ResolveImage == nil {
+	if err != nil || !isTag || p.cfg.ResolveImage == nil {
 		return
 	}
-	found, err := p.api.ResolveImage(ctx, s.Image, nil)
+	found, err := p.cfg.ResolveImage(ctx, s.Image, nil)
 	switch {
 	case err != nil:
 	case found.Source == imagetag.Registry: // by its tag, so that the node knows where that is from
@@ -110,19 +110,19 @@ func (p *Pool) refreshImage(ctx context.Context, n *object.Node, s *spec) {
 	if err == nil {
 		return
 	}
-	p.cfg.Logger.WarnContext(ctx, "a rescheduled container may get an old image", "container", s.name, "image", s.Image, "err", err)
+	p.cfg.Logger.WarnContext(ctx, "a rescheduled container may get an old image", "container", s.Name, "image", s.Image, "err", err)
 	if p.cfg.OldImage != nil {
-		p.cfg.OldImage(s.Image, fmt.Errorf("the rescheduled container %s may run an older one: %w", s.name, err))
+		p.cfg.OldImage(s.Image, fmt.Errorf("the rescheduled container %s may run an older one: %w", s.Name, err))
 	}
 }
 
 // fetchImage brings an image to a node. The name is resolved as that of a service is.
-func (p *Pool) fetchImage(ctx context.Context, n *object.Node, ref, platform string) error {
+func (p *API) fetchImage(ctx context.Context, n *object.Node, ref, platform string) error {
 	named, err := reference.ParseDockerRef(ref)
 	if err != nil {
 		return invalid("invalid reference format: %v", err)
 	}
-	found, err := p.api.Images.Distribution(ctx, ref, nil)
+	found, err := p.cfg.Images.Distribution(ctx, ref, nil)
 	if err != nil {
 		return err
 	}

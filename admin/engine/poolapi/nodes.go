@@ -1,4 +1,4 @@
-package pool
+package poolapi
 
 import (
 	"bytes"
@@ -32,28 +32,29 @@ const (
 
 func nameOf(n *object.Node) string { return cmp.Or(n.Description.Hostname, n.ID) }
 
-func isDown(n *object.Node) bool { return n.Status.State == swarm.NodeStateDown }
+// IsDown reports whether the swarm takes a node for down.
+func IsDown(n *object.Node) bool { return n.Status.State == swarm.NodeStateDown }
 
 func checkUp(n *object.Node) error {
-	if isDown(n) {
+	if IsDown(n) {
 		return errkind.Errorf(errdefs.ErrUnavailable, "node %s is not available: it is down", nameOf(n))
 	}
 	return nil
 }
 
-// nodesOf returns the nodes in the order of their names.
-func nodesOf(s *store.Snapshot) []*object.Node {
+// NodesOf returns the nodes in the order of their names.
+func NodesOf(s *store.Snapshot) []*object.Node {
 	return slices.SortedStableFunc(s.Nodes.All(), func(a, b *object.Node) int { return cmp.Compare(nameOf(a), nameOf(b)) })
 }
 
 // nodes returns the node with this name or ID, or all nodes if ref is empty.
-func (p *Pool) nodes(ref string) ([]*object.Node, error) {
-	s, err := p.api.Swarm.Replica()
+func (p *API) nodes(ref string) ([]*object.Node, error) {
+	s, err := p.cfg.Swarm.Replica()
 	if err != nil {
 		return nil, err
 	}
 	if ref == "" {
-		return nodesOf(s), nil
+		return NodesOf(s), nil
 	}
 	n, err := s.Nodes.Find(ref)
 	if err != nil {
@@ -76,7 +77,7 @@ func like(r *http.Request) request {
 }
 
 // open sends a request and returns the body of the reply.
-func (p *Pool) open(ctx context.Context, n *object.Node, q request) (io.ReadCloser, error) {
+func (p *API) open(ctx context.Context, n *object.Node, q request) (io.ReadCloser, error) {
 	if err := checkUp(n); err != nil {
 		return nil, err
 	}
@@ -87,7 +88,7 @@ func (p *Pool) open(ctx context.Context, n *object.Node, q request) (io.ReadClos
 	}
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("X-Registry-Auth", q.auth)
-	body, err := p.api.Nodes.SendToPool(r, n)
+	body, err := p.cfg.Nodes.SendToPool(r, n)
 	if errdefs.IsNotFound(err) && err.Error() == "page not found" {
 		err = errkind.Errorf(errdefs.ErrUnavailable, "node %s is not available: its version has no pool", nameOf(n))
 	}
@@ -95,7 +96,7 @@ func (p *Pool) open(ctx context.Context, n *object.Node, q request) (io.ReadClos
 }
 
 // call sends a request and decodes the reply, unless reply is nil.
-func (p *Pool) call(ctx context.Context, n *object.Node, q request, reply any) error {
+func (p *API) call(ctx context.Context, n *object.Node, q request, reply any) error {
 	if q.method == http.MethodGet {
 		var cancel context.CancelFunc
 		late := errkind.Errorf(errdefs.ErrUnavailable, "node %s is not available: it does not answer", nameOf(n))
@@ -120,9 +121,9 @@ func (p *Pool) call(ctx context.Context, n *object.Node, q request, reply any) e
 
 // answer is a node's reply, or why there is none.
 type answer[T any] struct {
-	node  *object.Node
-	value T
-	err   error
+	Node  *object.Node
+	Value T
+	Err   error
 }
 
 // each calls f for the nodes, several at a time, and returns the results in their order.
@@ -142,7 +143,7 @@ func each[T any](nodes []*object.Node, f func(*object.Node) (T, error)) []answer
 }
 
 // gather sends a request to the nodes.
-func gather[T any](ctx context.Context, p *Pool, nodes []*object.Node, q request) []answer[T] {
+func gather[T any](ctx context.Context, p *API, nodes []*object.Node, q request) []answer[T] {
 	return each(nodes, func(n *object.Node) (reply T, err error) {
 		err = p.call(ctx, n, q, &reply)
 		return reply, err
@@ -151,7 +152,7 @@ func gather[T any](ctx context.Context, p *Pool, nodes []*object.Node, q request
 
 // broadcast sends a request to all nodes, and returns the replies. It fails if there is none, or
 // if an available node has refused a change. So no single node can make a list fail.
-func broadcast[T any](ctx context.Context, p *Pool, q request) ([]answer[T], error) {
+func broadcast[T any](ctx context.Context, p *API, q request) ([]answer[T], error) {
 	nodes, err := p.nodes("")
 	if err != nil {
 		return nil, err
@@ -162,14 +163,14 @@ func broadcast[T any](ctx context.Context, p *Pool, q request) ([]answer[T], err
 func repliesOf[T any](answers []answer[T], q request) (replies []answer[T], err error) {
 	for _, a := range answers {
 		switch {
-		case a.err == nil:
+		case a.Err == nil:
 			replies = append(replies, a)
-		case errdefs.IsUnavailable(a.err):
-			err = cmp.Or(err, a.err)
+		case errdefs.IsUnavailable(a.Err):
+			err = cmp.Or(err, a.Err)
 		case q.method == http.MethodGet:
-			err = a.err
+			err = a.Err
 		default:
-			return nil, onNode(a.node, a.err)
+			return nil, onNode(a.Node, a.Err)
 		}
 	}
 	if len(replies) > 0 {
@@ -186,14 +187,14 @@ func onNode(n *object.Node, err error) error {
 	return fmt.Errorf("%w (node %s)", err, nameOf(n))
 }
 
-// host is a node with its inventory. It is healthy if it has no error.
-type host = answer[inventory]
+// Host is a node with its inventory. It is healthy if it has no error.
+type Host = answer[Inventory]
 
 // survey returns the inventories of the nodes. See serveInventory for the query.
-func (p *Pool) survey(ctx context.Context, nodes []*object.Node, query url.Values) []host {
-	hosts := gather[inventory](ctx, p, nodes, request{method: http.MethodGet, path: inventoryPath, query: query})
+func (p *API) survey(ctx context.Context, nodes []*object.Node, query url.Values) []Host {
+	hosts := gather[Inventory](ctx, p, nodes, request{method: http.MethodGet, path: inventoryPath, query: query})
 	for _, h := range hosts {
-		if h.err == nil && query.Get("container") == "" {
+		if h.Err == nil && query.Get("container") == "" {
 			p.seen.noteInventory(h)
 		}
 	}
@@ -202,6 +203,16 @@ func (p *Pool) survey(ctx context.Context, nodes []*object.Node, query url.Value
 
 // surveyContainers returns inventories with only the containers that have ref as their name or
 // as a prefix of their ID.
-func (p *Pool) surveyContainers(ctx context.Context, nodes []*object.Node, ref string) []host {
+func (p *API) surveyContainers(ctx context.Context, nodes []*object.Node, ref string) []Host {
 	return p.survey(ctx, nodes, url.Values{"container": {ref}})
+}
+
+// SurveyNode returns the inventory of one node, with only its containers.
+func (p *API) SurveyNode(ctx context.Context, n *object.Node) Host {
+	return p.surveyContainers(ctx, []*object.Node{n}, "")[0]
+}
+
+// Keep returns a new list with the elements that match.
+func Keep[T any](all []T, match func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(all), func(x T) bool { return !match(x) })
 }

@@ -1,4 +1,4 @@
-package pool
+package poolapi
 
 import (
 	"cmp"
@@ -17,21 +17,20 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine/httpapi"
-	"skep/appliance/manager/scheduler"
+	"skep/admin/engine/remote"
 	"skep/store/errkind"
 )
 
 const (
 	inventoryPath = "/skep/inventory"
-	taskLabel     = "com.docker.swarm.task.id"
 	// excludeKey is in the replies of a node that is not part of the pool.
 	excludeKey = "pool.exclude"
 )
 
-// inventory is what a node has. Nodes send it as JSON under these field names.
-type inventory struct {
-	Containers []containerInfo
-	Images     []imageInfo
+// Inventory is what a node has. Nodes send it as JSON under these field names.
+type Inventory struct {
+	Containers []ContainerInfo
+	Images     []ImageInfo
 	Volumes    []string
 	// Networks are the names and IDs of the node's local networks.
 	Networks []string
@@ -40,34 +39,45 @@ type inventory struct {
 	LocalExecOnly bool
 }
 
-type containerInfo struct {
+// ContainerInfo is a container in an inventory.
+type ContainerInfo struct {
 	ID, Name string
 	Created  int64
 	State    container.ContainerState
 	Labels   map[string]string
-	Use      scheduler.Use
+	Use      Use
 	// Image and Command are empty from older versions.
 	Image, Command string
 }
 
-type imageInfo struct {
+// Use is what a container takes of its node.
+type Use struct {
+	CPU, Memory int64
+	// Ports have a protocol and a published port.
+	Ports []swarm.PortConfig
+}
+
+// ImageInfo is an image in an inventory.
+type ImageInfo struct {
 	ID string
 	// Names have a tag or a digest.
 	Names []string
 }
 
-func (c containerInfo) ended() bool {
+// Ended reports whether the container has run and stopped.
+func (c ContainerInfo) Ended() bool {
 	return c.State == container.StateExited || c.State == container.StateDead
 }
 
-func (c containerInfo) started() bool { return !c.ended() && c.State != container.StateCreated }
+// Started reports whether the container was started and has not ended.
+func (c ContainerInfo) Started() bool { return !c.Ended() && c.State != container.StateCreated }
 
 // nodeRoutes returns what this node serves to the pool.
-func (p *Pool) nodeRoutes() []admin.Route {
-	routes := append(p.api.PoolRoutes(), admin.Route{Pattern: "GET " + inventoryPath, Role: admin.Viewer, Handler: p.api.Router.Serve(p.serveInventory)})
+func (p *API) nodeRoutes() []admin.Route {
+	routes := append(slices.Clone(p.cfg.NodeRoutes), admin.Route{Pattern: "GET " + inventoryPath, Role: admin.Viewer, Handler: p.cfg.Router.Serve(p.serveInventory)})
 	if p.cfg.Exclude {
 		for i := range routes {
-			routes[i].Handler = p.api.Router.Serve(func(http.ResponseWriter, *http.Request) error {
+			routes[i].Handler = p.cfg.Router.Serve(func(http.ResponseWriter, *http.Request) error {
 				return errkind.Errorf(errdefs.ErrUnavailable, "the node is not part of the pool (%s)", excludeKey)
 			})
 		}
@@ -78,8 +88,8 @@ func (p *Pool) nodeRoutes() []admin.Route {
 // serveInventory replies with the inventory. With the parameter container it has only the
 // containers that have that name or prefix of their ID. The parameter task, which may be repeated,
 // does the same for the containers of tasks alone; older versions ignore it.
-func (p *Pool) serveInventory(w http.ResponseWriter, r *http.Request) (err error) {
-	inv := inventory{LocalExecOnly: p.api.LocalExecOnly}
+func (p *API) serveInventory(w http.ResponseWriter, r *http.Request) (err error) {
+	inv := Inventory{LocalExecOnly: p.cfg.LocalExecOnly}
 	inv.Containers, err = p.ownContainers(r.Context(), r.URL.Query())
 	if err == nil && !r.URL.Query().Has("container") {
 		err = p.describe(r.Context(), &inv)
@@ -98,52 +108,52 @@ func selects(query url.Values, c container.Summary) bool {
 	if ref := query.Get("container"); ref != "" {
 		return is(ref)
 	}
-	return c.Labels[taskLabel] == "" || !query.Has("task") || slices.ContainsFunc(query["task"], is)
+	return c.Labels[remote.TaskLabel] == "" || !query.Has("task") || slices.ContainsFunc(query["task"], is)
 }
 
-func (p *Pool) ownContainers(ctx context.Context, query url.Values) (all []containerInfo, err error) {
-	list, err := p.api.Containers.List(ctx, true, false)
+func (p *API) ownContainers(ctx context.Context, query url.Values) (all []ContainerInfo, err error) {
+	list, err := p.cfg.Containers.List(ctx, true, false)
 	for _, c := range list {
 		if !selects(query, c) {
 			continue
 		}
 		// It may have been removed meanwhile.
-		if in, gone := p.api.Containers.Inspect(ctx, c.ID, false); gone == nil {
-			use := useOf(in.HostConfig)
+		if in, gone := p.cfg.Containers.Inspect(ctx, c.ID, false); gone == nil {
+			use := UseOf(in.HostConfig)
 			for _, port := range c.Ports { // with those that the node chose
 				use.Ports = append(use.Ports, swarm.PortConfig{Protocol: network.IPProtocol(port.Type), PublishedPort: uint32(port.PublicPort)})
 			}
-			all = append(all, containerInfo{c.ID, strings.TrimPrefix(in.Name, "/"), c.Created, c.State, c.Labels, use, c.Image, c.Command})
+			all = append(all, ContainerInfo{c.ID, strings.TrimPrefix(in.Name, "/"), c.Created, c.State, c.Labels, use, c.Image, c.Command})
 		}
 	}
 	return all, err
 }
 
 // describe fills in all but the containers.
-func (p *Pool) describe(ctx context.Context, inv *inventory) error {
-	images, errImages := p.api.Images.List(ctx)
+func (p *API) describe(ctx context.Context, inv *Inventory) error {
+	images, errImages := p.cfg.Images.List(ctx)
 	for _, i := range images {
-		inv.Images = append(inv.Images, imageInfo{i.ID, slices.Concat(i.RepoTags, i.RepoDigests)})
+		inv.Images = append(inv.Images, ImageInfo{i.ID, slices.Concat(i.RepoTags, i.RepoDigests)})
 	}
-	volumes, errVolumes := p.api.Volumes.List(ctx, false)
+	volumes, errVolumes := p.cfg.Volumes.List(ctx, false)
 	for _, v := range volumes {
 		inv.Volumes = append(inv.Volumes, v.Name)
 	}
-	networks, errNetworks := p.api.Networks.List(ctx)
+	networks, errNetworks := p.cfg.Networks.List(ctx)
 	for _, n := range networks {
 		if n.Scope == "local" {
 			inv.Networks = append(inv.Networks, n.Name, n.ID)
 		}
 	}
-	host, errHost := p.api.Host.Info(ctx)
+	host, errHost := p.cfg.Host.Info(ctx)
 	inv.Labels = map[string]string{
 		"kernelversion": host.KernelVersion, "operatingsystem": host.OperatingSystem, "ostype": host.OSType, "storagedriver": host.Driver,
 	}
 	return errors.Join(errImages, errVolumes, errNetworks, errHost)
 }
 
-// useOf returns what a container takes of its node.
-func useOf(h *container.HostConfig) (use scheduler.Use) {
+// UseOf returns what a container takes of its node.
+func UseOf(h *container.HostConfig) (use Use) {
 	if h == nil {
 		return use
 	}

@@ -1,4 +1,4 @@
-package pool
+package poolapi
 
 import (
 	"context"
@@ -23,16 +23,16 @@ func pathFor(r *http.Request, id string) string {
 }
 
 // onContainer passes a request to the container's node.
-func (p *Pool) onContainer(w http.ResponseWriter, r *http.Request) error {
+func (p *API) onContainer(w http.ResponseWriter, r *http.Request) error {
 	c, err := p.locate(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}
-	return p.api.Nodes.ForwardToPool(w, r, c.node, pathFor(r, c.ID))
+	return p.cfg.Nodes.ForwardToPool(w, r, c.Node, pathFor(r, c.ID))
 }
 
 // onExec passes a request to the node whose ID is before that of the exec.
-func (p *Pool) onExec(w http.ResponseWriter, r *http.Request) error {
+func (p *API) onExec(w http.ResponseWriter, r *http.Request) error {
 	node, _, ok := strings.Cut(r.PathValue("id"), "-")
 	if !ok || node == "" {
 		return errkind.Errorf(errdefs.ErrNotFound, "No such exec instance: %s", r.PathValue("id"))
@@ -41,34 +41,34 @@ func (p *Pool) onExec(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return p.api.Nodes.ForwardToPool(w, r, nodes[0], r.URL.Path)
+	return p.cfg.Nodes.ForwardToPool(w, r, nodes[0], r.URL.Path)
 }
 
 // callContainer sends a request without a body to the container's node.
-func (p *Pool) callContainer(r *http.Request, reply any) (located, error) {
+func (p *API) callContainer(r *http.Request, reply any) (Located, error) {
 	c, err := p.locate(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return c, err
 	}
 	q := like(r)
 	q.path = pathFor(r, c.ID)
-	return c, p.call(r.Context(), c.node, q, reply)
+	return c, p.call(r.Context(), c.Node, q, reply)
 }
 
 // inspectContainer adds the field Node, and the node's address to the published ports.
-func (p *Pool) inspectContainer(w http.ResponseWriter, r *http.Request) error {
+func (p *API) inspectContainer(w http.ResponseWriter, r *http.Request) error {
 	var in document
 	c, err := p.callContainer(r, &in)
 	if err != nil {
 		return err
 	}
-	if n := c.node; in != nil {
+	if n := c.Node; in != nil {
 		in["Node"] = document{
-			"ID": n.ID, "Name": nameOf(n), "IP": n.Status.Addr, "Addr": n.Status.Addr, "Labels": labelsOf(host{node: n}),
+			"ID": n.ID, "Name": nameOf(n), "IP": n.Status.Addr, "Addr": n.Status.Addr, "Labels": labelsOf(Host{Node: n}),
 			"Cpus": n.Description.Resources.NanoCPUs / 1e9, "Memory": n.Description.Resources.MemoryBytes,
 		}
 	}
-	publishAt(in, c.node.Status.Addr)
+	publishAt(in, c.Node.Status.Addr)
 	return httpapi.WriteJSON(w, http.StatusOK, in)
 }
 
@@ -92,7 +92,7 @@ func publishAt(in document, addr string) {
 
 // changeContainer starts, stops, renames or removes a container. Its record, if it has one,
 // is up to date before the client gets the reply.
-func (p *Pool) changeContainer(w http.ResponseWriter, r *http.Request) error {
+func (p *API) changeContainer(w http.ResponseWriter, r *http.Request) error {
 	c, err := p.callContainer(r, nil)
 	if (err == nil || errdefs.IsNotModified(err)) && c.Labels[rescheduleLabel] != "" {
 		if failed := p.refreshRecord(context.WithoutCancel(r.Context()), c); failed != nil {
@@ -101,7 +101,7 @@ func (p *Pool) changeContainer(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	if err == nil && r.Method == http.MethodDelete {
-		p.seen.forget(c.node.ID, c.ID)
+		p.seen.forget(c.Node.ID, c.ID)
 	}
 	if err == nil {
 		w.WriteHeader(http.StatusNoContent)
@@ -109,19 +109,19 @@ func (p *Pool) changeContainer(w http.ResponseWriter, r *http.Request) error {
 	return err
 }
 
-func (p *Pool) renameContainer(w http.ResponseWriter, r *http.Request) error {
+func (p *API) renameContainer(w http.ResponseWriter, r *http.Request) error {
 	nodes, err := p.nodes("")
 	if err != nil {
 		return err
 	}
 	name := strings.TrimPrefix(r.URL.Query().Get("name"), "/")
-	if err = checkName(p.surveyContainers(r.Context(), nodes, name), name); err != nil {
+	if err = CheckName(p.surveyContainers(r.Context(), nodes, name), name); err != nil {
 		return err
 	}
 	return p.changeContainer(w, r)
 }
 
-func (p *Pool) commit(w http.ResponseWriter, r *http.Request) error {
+func (p *API) commit(w http.ResponseWriter, r *http.Request) error {
 	query := r.URL.Query()
 	c, err := p.locate(r.Context(), query.Get("container"))
 	if err != nil {
@@ -130,11 +130,11 @@ func (p *Pool) commit(w http.ResponseWriter, r *http.Request) error {
 	query.Set("container", c.ID)
 	r = r.Clone(r.Context())
 	r.URL.RawQuery = query.Encode()
-	return p.api.Nodes.ForwardToPool(w, r, c.node, r.URL.Path)
+	return p.cfg.Nodes.ForwardToPool(w, r, c.Node, r.URL.Path)
 }
 
 // rewire connects a container to a network, or disconnects it.
-func (p *Pool) rewire(_ http.ResponseWriter, r *http.Request) error {
+func (p *API) rewire(_ http.ResponseWriter, r *http.Request) error {
 	req, text, err := httpapi.Peek[network.ConnectRequest](r)
 	if err != nil {
 		return err
@@ -147,11 +147,11 @@ func (p *Pool) rewire(_ http.ResponseWriter, r *http.Request) error {
 	if q.body, err = withFields(text, document{"Container": c.ID}); err != nil {
 		return err
 	}
-	return onNode(c.node, p.call(r.Context(), c.node, q, nil))
+	return onNode(c.Node, p.call(r.Context(), c.Node, q, nil))
 }
 
 // prune prunes containers, images or volumes on all nodes.
-func (p *Pool) prune(w http.ResponseWriter, r *http.Request) error {
+func (p *API) prune(w http.ResponseWriter, r *http.Request) error {
 	type report struct {
 		ContainersDeleted, ImagesDeleted, VolumesDeleted []any `json:",omitempty"`
 		SpaceReclaimed                                   uint64
@@ -162,13 +162,13 @@ func (p *Pool) prune(w http.ResponseWriter, r *http.Request) error {
 	}
 	var sum report
 	for _, a := range replies {
-		for _, id := range a.value.ContainersDeleted {
-			p.seen.forget(a.node.ID, fmt.Sprint(id))
+		for _, id := range a.Value.ContainersDeleted {
+			p.seen.forget(a.Node.ID, fmt.Sprint(id))
 		}
-		sum.ContainersDeleted = append(sum.ContainersDeleted, a.value.ContainersDeleted...)
-		sum.ImagesDeleted = append(sum.ImagesDeleted, a.value.ImagesDeleted...)
-		sum.VolumesDeleted = append(sum.VolumesDeleted, a.value.VolumesDeleted...)
-		sum.SpaceReclaimed += a.value.SpaceReclaimed
+		sum.ContainersDeleted = append(sum.ContainersDeleted, a.Value.ContainersDeleted...)
+		sum.ImagesDeleted = append(sum.ImagesDeleted, a.Value.ImagesDeleted...)
+		sum.VolumesDeleted = append(sum.VolumesDeleted, a.Value.VolumesDeleted...)
+		sum.SpaceReclaimed += a.Value.SpaceReclaimed
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, sum)
 }

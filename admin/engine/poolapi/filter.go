@@ -1,4 +1,4 @@
-package pool
+package poolapi
 
 import (
 	"maps"
@@ -13,11 +13,11 @@ import (
 	"skep/store/object"
 )
 
-// filter selects nodes. A soft one is skipped if it would leave none.
-type filter struct {
-	text  string
-	soft  bool
-	match func(host) bool
+// Filter selects nodes. A soft one is skipped if it would leave none.
+type Filter struct {
+	Text  string
+	Soft  bool
+	Match func(Host) bool
 }
 
 // expression is KEY==VALUE or KEY!=VALUE, with ~ before the value if it is soft. The value is
@@ -49,9 +49,9 @@ func (e expression) holds(values ...string) bool {
 
 // labelsOf returns the labels of the machine, of the node file, and of docker node update.
 // The later ones win.
-func labelsOf(h host) map[string]string {
+func labelsOf(h Host) map[string]string {
 	all := map[string]string{}
-	for _, labels := range []map[string]string{h.value.Labels, h.node.Description.Engine.Labels, h.node.Spec.Labels} {
+	for _, labels := range []map[string]string{h.Value.Labels, h.Node.Description.Engine.Labels, h.Node.Spec.Labels} {
 		maps.Copy(all, labels)
 	}
 	return all
@@ -65,46 +65,46 @@ func valueOf(labels map[string]string, key string) []string {
 	return nil
 }
 
-func (s *spec) addConstraint(text string) error {
+func (s *Spec) addConstraint(text string) error {
 	e, err := parseExpression(text)
-	match := func(h host) bool { return e.holds(valueOf(labelsOf(h), e.key)...) }
+	match := func(h Host) bool { return e.holds(valueOf(labelsOf(h), e.key)...) }
 	switch {
 	case err != nil:
 	case e.key == "node":
-		match = func(h host) bool { return e.holds(nameOf(h.node), h.node.ID) }
+		match = func(h Host) bool { return e.holds(nameOf(h.Node), h.Node.ID) }
 	case strings.HasPrefix(e.key, "node."), strings.HasPrefix(e.key, "engine."):
 		var constraints []object.Constraint
 		constraints, err = object.ParseConstraints([]string{e.key + e.operator + e.value})
-		match = func(h host) bool { return object.Match(constraints, h.node) }
+		match = func(h Host) bool { return object.Match(constraints, h.Node) }
 	}
-	s.filters = append(s.filters, filter{"constraint:" + text, e.soft, match})
+	s.Filters = append(s.Filters, Filter{"constraint:" + text, e.soft, match})
 	return err
 }
 
-func (s *spec) addAffinity(text string) error {
+func (s *Spec) addAffinity(text string) error {
 	e, err := parseExpression(text)
 	s.searchesContainers = s.searchesContainers || e.key != "image"
-	s.filters = append(s.filters, filter{"affinity:" + text, e.soft, func(h host) bool { return e.holds(affinityValues(h, e.key)...) }})
+	s.Filters = append(s.Filters, Filter{"affinity:" + text, e.soft, func(h Host) bool { return e.holds(affinityValues(h, e.key)...) }})
 	return err
 }
 
-// exclude leaves out a node that has refused the container.
-func (s *spec) exclude(n *object.Node) {
-	s.filters = append(s.filters, filter{text: "an earlier attempt", match: func(h host) bool { return h.node != n }})
+// Exclude leaves out a node that has refused the container.
+func (s *Spec) Exclude(n *object.Node) {
+	s.Filters = append(s.Filters, Filter{Text: "an earlier attempt", Match: func(h Host) bool { return h.Node != n }})
 }
 
 // affinityValues returns the names of a node's images or containers, or the values that its
 // containers have for a label.
-func affinityValues(h host, key string) (values []string) {
+func affinityValues(h Host, key string) (values []string) {
 	if key == "image" {
-		for _, i := range h.value.Images {
+		for _, i := range h.Value.Images {
 			values = append(values, i.spellings()...)
 		}
 		return values
 	}
-	for _, c := range h.value.Containers {
+	for _, c := range h.Value.Containers {
 		if key == "container" {
-			values = append(values, c.Name, nameOf(h.node)+"/"+c.Name, c.Name+"@"+nameOf(h.node), c.ID, short(c.ID))
+			values = append(values, c.Name, nameOf(h.Node)+"/"+c.Name, c.Name+"@"+nameOf(h.Node), c.ID, short(c.ID))
 		} else {
 			values = append(values, valueOf(c.Labels, key)...)
 		}
@@ -115,7 +115,7 @@ func affinityValues(h host, key string) (values []string) {
 func short(id string) string { return id[:min(len(id), 12)] }
 
 // spellings returns the ID and the names of an image, long and short, with and without tags.
-func (i imageInfo) spellings() []string {
+func (i ImageInfo) spellings() []string {
 	hex := strings.TrimPrefix(i.ID, "sha256:")
 	all := []string{i.ID, hex, short(hex)}
 	for _, name := range i.Names {
@@ -126,38 +126,38 @@ func (i imageInfo) spellings() []string {
 	return all
 }
 
-// dependencies returns the filters for what the container needs on its own node.
-func (s *spec) dependencies(hosts []host) (all []filter) {
+// Dependencies returns the filters for what the container needs on its own node.
+func (s *Spec) Dependencies(hosts []Host) (all []Filter) {
 	// If no node has the thing, the chosen node makes it or reports that it is missing.
-	add := func(text string, soft bool, has func(host) bool) {
+	add := func(text string, soft bool, has func(Host) bool) {
 		if slices.ContainsFunc(hosts, has) {
-			all = append(all, filter{text, soft, has})
+			all = append(all, Filter{text, soft, has})
 		}
 	}
 	for _, name := range s.containers() {
 		if other, err := findContainer(hosts, name); err == nil {
-			add("the dependency on container "+name, false, func(h host) bool { return h.node == other.node })
+			add("the dependency on container "+name, false, func(h Host) bool { return h.Node == other.Node })
 		}
 	}
 	for _, name := range s.networks() {
-		add("the dependency on network "+name, false, func(h host) bool { return slices.Contains(h.value.Networks, name) })
+		add("the dependency on network "+name, false, func(h Host) bool { return slices.Contains(h.Value.Networks, name) })
 	}
 	if hex := strings.TrimPrefix(s.Image, "sha256:"); len(hex) >= 12 {
-		add("the dependency on image "+s.Image, false, func(h host) bool {
-			return slices.ContainsFunc(h.value.Images, func(i imageInfo) bool { return strings.HasPrefix(i.ID, "sha256:"+hex) })
+		add("the dependency on image "+s.Image, false, func(h Host) bool {
+			return slices.ContainsFunc(h.Value.Images, func(i ImageInfo) bool { return strings.HasPrefix(i.ID, "sha256:"+hex) })
 		})
 	}
 	for _, name := range s.volumes() {
-		add("volume "+name, !s.needsVolumes, func(h host) bool { return slices.Contains(h.value.Volumes, name) })
+		add("volume "+name, !s.needsVolumes, func(h Host) bool { return slices.Contains(h.Value.Volumes, name) })
 	}
 	if s.AttachStdin || s.AttachStdout || s.AttachStderr {
-		add("attach", true, func(h host) bool { return !h.value.LocalExecOnly })
+		add("attach", true, func(h Host) bool { return !h.Value.LocalExecOnly })
 	}
 	return all
 }
 
 // containers returns those that the container has to be on one node with.
-func (s *spec) containers() (names []string) {
+func (s *Spec) containers() (names []string) {
 	c := s.HostConfig
 	for _, ref := range slices.Concat(c.VolumesFrom, c.Links, []string{c.NetworkMode.ConnectedContainer(), c.PidMode.Container(), c.IpcMode.Container()}) {
 		if name, _, _ := strings.Cut(strings.TrimPrefix(ref, "/"), ":"); name != "" {
@@ -168,14 +168,14 @@ func (s *spec) containers() (names []string) {
 }
 
 // inventoryQuery leaves out the containers of tasks that cannot matter for the choice of a node.
-func (s *spec) inventoryQuery() url.Values {
+func (s *Spec) inventoryQuery() url.Values {
 	if s.searchesContainers {
 		return nil
 	}
-	return url.Values{"task": append(s.containers(), s.name)}
+	return url.Values{"task": append(s.containers(), s.Name)}
 }
 
-func (s *spec) networks() []string {
+func (s *Spec) networks() []string {
 	names := []string{string(s.HostConfig.NetworkMode)}
 	if s.NetworkingConfig != nil {
 		names = append(names, slices.Sorted(maps.Keys(s.NetworkingConfig.EndpointsConfig))...)
@@ -183,7 +183,7 @@ func (s *spec) networks() []string {
 	return names
 }
 
-func (s *spec) volumes() (names []string) {
+func (s *Spec) volumes() (names []string) {
 	for _, b := range s.HostConfig.Binds {
 		source, _, _ := strings.Cut(b, ":")
 		names = append(names, source)
