@@ -11,6 +11,7 @@ import (
 	"skep/appliance/manager/loop"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 const (
@@ -95,10 +96,7 @@ func (o *outcomes) add(one outcome) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.list = append(o.list, one)
-	select {
-	case o.arrived <- struct{}{}:
-	default:
-	}
+	pace.Signal(o.arrived)
 }
 
 func (o *outcomes) take() []outcome {

@@ -104,17 +104,23 @@ func (a *ContainerAPI) created(ctx context.Context, refs []string) (at time.Time
 	return at, nil
 }
 
-// createdBetween reports whether a container was created after since and before before. A zero
-// time is no bound. The summary has only seconds, so in the second of a bound it inspects the container.
-func (a *ContainerAPI) createdBetween(ctx context.Context, c container.Summary, since, before time.Time) bool {
+// CreatedBetween reports whether a container was created after since and before before. A zero
+// time is no bound. The summary has only seconds, so in the second of a bound it calls exact, and
+// is false if that fails.
+func CreatedBetween(c container.Summary, since, before time.Time, exact func() (time.Time, error)) bool {
 	at := time.Unix(c.Created, 0)
 	if c.Created == since.Unix() || c.Created == before.Unix() {
 		var err error
-		if at, err = a.created(ctx, []string{c.ID}); err != nil {
+		if at, err = exact(); err != nil {
 			return false // it was removed meanwhile
 		}
 	}
 	return at.After(since) && (before.IsZero() || at.Before(before))
+}
+
+// createdBetween is [CreatedBetween] for a container of this node.
+func (a *ContainerAPI) createdBetween(ctx context.Context, c container.Summary, since, before time.Time) bool {
+	return CreatedBetween(c, since, before, func() (time.Time, error) { return a.created(ctx, []string{c.ID}) })
 }
 
 // descendants returns the IDs of the containers' images that are one of refs or are

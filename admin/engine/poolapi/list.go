@@ -14,6 +14,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
+	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
 	"skep/admin/filters"
 	"skep/store/object"
@@ -73,7 +74,8 @@ func (p *API) listContainers(w http.ResponseWriter, r *http.Request) error {
 	list := []container.Summary{}
 	for _, a := range replies {
 		for _, c := range a.Value {
-			if f.nodes.Exact("node", nameOf(a.Node), a.Node.ID) && p.inPeriod(r.Context(), f, a.Node, c) {
+			exact := func() (time.Time, error) { return p.createdAt(r.Context(), a.Node, c.ID, c.Created), nil }
+			if f.nodes.Exact("node", nameOf(a.Node), a.Node.ID) && hostapi.CreatedBetween(c, f.since, f.before, exact) {
 				list = append(list, withNode(c, a.Node, hidesSlashes(r.UserAgent())))
 			}
 		}
@@ -83,16 +85,6 @@ func (p *API) listContainers(w http.ResponseWriter, r *http.Request) error {
 		list = list[:min(len(list), f.limit)]
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, list)
-}
-
-// inPeriod applies the filters since and before. A list has seconds only, so the node is asked
-// about a container of the same second as one of them.
-func (p *API) inPeriod(ctx context.Context, f listFilter, n *object.Node, c container.Summary) bool {
-	created := time.Unix(c.Created, 0)
-	if c.Created == f.since.Unix() || c.Created == f.before.Unix() {
-		created = p.createdAt(ctx, n, c.ID, c.Created)
-	}
-	return created.After(f.since) && (f.before.IsZero() || created.Before(f.before))
 }
 
 // createdAt returns when a container was created: exactly if its node answers, else the second.
