@@ -9,6 +9,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+
+	"skep/store/durable"
 )
 
 // partSuffix ends the name of a segment that is being written.
@@ -78,11 +80,7 @@ func (a *Audit) resealSegment(ctx context.Context, name string) error {
 	if err = os.Rename(to.Name(), path); err != nil {
 		return err
 	}
-	dir, err := os.Open(a.dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return durable.SyncDir(a.dir)
 }
 
 // copyResealed copies complete lines. A line that does not open is damaged; it is

@@ -62,8 +62,8 @@ func (a *Agent) load() (items map[item]wire.Item, found bool, err error) {
 // moveAside renames a damaged file, so that it is not overwritten, and returns the new
 // path. It returns "" if the file cannot be renamed.
 func moveAside(file string) string {
-	aside := file + ".damaged"
-	if os.Rename(file, aside) != nil {
+	aside, err := durable.SetAside(file)
+	if err != nil {
 		return "" // the same error has probably prevented reading
 	}
 	return aside

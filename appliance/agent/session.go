@@ -30,14 +30,14 @@ const (
 
 // connect keeps a session with the leading manager until ctx ends.
 func (a *Agent) connect(ctx context.Context, g *errgroup.Group) error {
-	backoff := minBackoff
+	backoff := pace.Backoff{First: minBackoff, Max: maxBackoff}
 	for {
 		welcomed, err := a.runSession(ctx, g)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if welcomed {
-			backoff = minBackoff
+			backoff.Reset()
 			select {
 			case <-a.reconnectNow: // older than this session
 			default:
@@ -47,17 +47,18 @@ func (a *Agent) connect(ctx context.Context, g *errgroup.Group) error {
 		if a.cfg.Refused != nil && errdefs.IsPermissionDenied(err) {
 			a.cfg.Refused(ctx, err)
 		}
-		t := time.NewTimer(backoff/2 + rand.N(backoff/2))
+		pause := backoff.Next()
+		t := time.NewTimer(pause/2 + rand.N(pause/2))
 		select {
 		case <-ctx.Done():
 			t.Stop()
 			return ctx.Err()
 		case <-a.reconnectNow:
 			t.Stop()
-			backoff = minBackoff
+			backoff.Reset()
+			backoff.Next() // the attempt that follows at once counts as the first
 		case <-t.C:
 		}
-		backoff = min(2*backoff, maxBackoff)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"skep/admin/config"
 	"skep/appliance/boot/initctl"
+	"skep/store/pace"
 )
 
 const (
@@ -84,7 +85,7 @@ func (s *supervisor) start() (pid int, err error) {
 // run waits for children, and starts the node again when it ends.
 func (s *supervisor) run(pid int) {
 	defer close(s.done)
-	pause := firstPause
+	backoff := pace.Backoff{First: firstPause, Max: lastPause}
 	for pid != 0 {
 		began := time.Now()
 		why := reap(pid)
@@ -93,23 +94,28 @@ func (s *supervisor) run(pid int) {
 		stopping, between := s.stopping, s.between
 		s.between = nil
 		s.mu.Unlock()
+		planned := false
 		switch {
 		case stopping:
 			return
 		case between != nil:
 			between()
-			pause = 0
+			planned = true
 		case why == exited(initctl.RestartStatus):
-			pause = 0
+			planned = true
 		default:
 			s.ended(why, time.Since(began))
 			if time.Since(began) > stableAfter {
-				pause = firstPause
+				backoff.Reset()
 			}
 		}
 		for {
-			<-time.After(pause)
-			pause = min(max(2*pause, firstPause), lastPause)
+			if planned {
+				backoff.Reset()
+			} else {
+				<-time.After(backoff.Next())
+			}
+			planned = false
 			var err error
 			if pid, err = s.start(); err == nil {
 				break // pid is 0 if the machine is being shut down

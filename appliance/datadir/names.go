@@ -26,7 +26,7 @@ func ownNames() []string {
 // isOwnName reports whether the node makes a name at the top of its data directory, also
 // while it writes a file or when it sets one aside. An operator's raft.bak is foreign.
 func isOwnName(name string) bool {
-	name, _, _ = strings.Cut(name, ".damaged")
+	name, _, _ = strings.Cut(name, durable.DamagedSuffix)
 	return slices.Contains(ownNames(), strings.TrimSuffix(strings.TrimSuffix(name, ".new"), ".tmp"))
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"skep/appliance/wire"
 	"skep/net/ingress"
+	"skep/store/pace"
 )
 
 const (
@@ -33,7 +34,7 @@ func (p *Plane) Run(ctx context.Context) error {
 	defer retry.Stop()
 	p.reopenLocalDNS(ctx)
 	p.cfg.Kernel() // before the first plan, and without a lock
-	wait := retryMin
+	backoff := pace.Backoff{First: retryMin, Max: retryMax}
 	for {
 		select {
 		case <-ctx.Done():
@@ -47,15 +48,14 @@ func (p *Plane) Run(ctx context.Context) error {
 		err := p.apply(ctx)
 		p.setPlanErr(err)
 		if err == nil {
-			wait = retryMin
+			backoff.Reset()
 			continue
 		}
 		if ctx.Err() != nil {
 			return nil
 		}
 		p.cfg.Logger.WarnContext(ctx, "could not apply the configuration of networks", "err", err)
-		retry.Reset(wait)
-		wait = min(2*wait, retryMax)
+		retry.Reset(backoff.Next())
 	}
 }
 

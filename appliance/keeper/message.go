@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/net/dns"
+	"skep/store/durable"
 )
 
 const (
@@ -148,11 +149,7 @@ func saveNames(dir string, names dns.Names) error {
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(dir, namesName)
-	if err := os.WriteFile(path+".tmp", b, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(path+".tmp", path)
+	return durable.ReplaceVolatile(filepath.Join(dir, namesName), b)
 }
 
 func loadNames(dir string) (names dns.Names, err error) {

@@ -85,7 +85,8 @@ func (m *Membership) join(ctx context.Context, j *joining) error {
 	a := &attempt{cancel: cancel}
 	m.trying.Store(a)
 	defer m.trying.Store(nil)
-	for retry := minRetry; ; retry = min(2*retry, maxRetry) {
+	backoff := pace.Backoff{First: minRetry, Max: maxRetry}
+	for {
 		err := m.joinOnce(ctx, j)
 		if err == nil {
 			return nil
@@ -98,7 +99,7 @@ func (m *Membership) join(ctx context.Context, j *joining) error {
 		}
 		a.problem.set(err)
 		m.cfg.Logger.WarnContext(ctx, "could not join the swarm", "managers", j.managers, "err", err)
-		if err := pace.Pause(ctx, retry); err != nil {
+		if err := pace.Pause(ctx, backoff.Next()); err != nil {
 			return err
 		}
 	}

@@ -39,7 +39,7 @@ func Open(path string, enforce func(map[string]time.Time)) (*List, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		err = nil
 	case err == nil && json.Unmarshal(text, &l.users) != nil:
-		err = os.Rename(path, path+".damaged")
+		_, err = durable.SetAside(path)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the revoked users: %w", err)

@@ -114,10 +114,11 @@ func (c *Client) Attach(ctx context.Context, r netconf.AttachmentRequest) (endpo
 func (c *Client) attach(ctx context.Context, q *wire.AttachmentRequest) (reply *wire.AttachmentReply, err error) {
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
-	for wait := minRetry; ; wait = min(2*wait, maxAttachRetry) {
+	backoff := pace.Backoff{First: minRetry, Max: maxAttachRetry}
+	for {
 		reply, err = c.cfg.Managers.AttachStandalone(ctx, q)
 		switch {
-		case errdefs.IsUnavailable(err) && pace.Pause(ctx, wait) == nil:
+		case errdefs.IsUnavailable(err) && pace.Pause(ctx, backoff.Next()) == nil:
 			continue
 		case errdefs.IsNotFound(err):
 			// The text is the same whether there is no swarm or no such network.

@@ -7,13 +7,15 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/appliance/wire"
+	"skep/store/pace"
 )
 
 // Run releases attachments until ctx ends. At the start, and every few minutes, it also
 // releases those that the leader has because of an earlier process or a lost answer.
 func (c *Client) Run(ctx context.Context) error {
 	compare := time.Now()
-	for wait := minRetry; ; {
+	backoff := pace.Backoff{First: minRetry, Max: maxRetry}
+	for {
 		err := c.releaseDue(ctx)
 		if err == nil && !time.Now().Before(compare) {
 			if err = c.releaseUnused(ctx); err == nil {
@@ -23,9 +25,9 @@ func (c *Client) Run(ctx context.Context) error {
 		due := time.Until(compare)
 		if err != nil {
 			c.cfg.Logger.DebugContext(ctx, "did not reach a manager for containers' networks", "err", err)
-			due, wait = wait, min(2*wait, maxRetry)
+			due = backoff.Next()
 		} else {
-			wait = minRetry
+			backoff.Reset()
 		}
 		t := time.NewTimer(due)
 		select {

@@ -13,6 +13,7 @@ import (
 	"skep/exec/containers/record"
 	"skep/exec/shim"
 	"skep/store/errkind"
+	"skep/store/pace"
 )
 
 // instance is one container in memory.
@@ -49,7 +50,7 @@ type instance struct {
 	over chan struct{}
 	// cancelRestart is closed to end the delay before a restart.
 	cancelRestart chan struct{}
-	delay         time.Duration
+	backoff       pace.Backoff
 	waiting       map[*waitingClient]bool // attached, and not started yet
 	execs         map[string]bool
 	health        *container.Health
@@ -57,7 +58,8 @@ type instance struct {
 
 func newInstance(r record.Container, s record.Status) *instance {
 	c := &instance{
-		id: r.ID, created: r.Created, op: make(chan struct{}, 1), record: r, st: s,
+		backoff: pace.Backoff{First: 100 * time.Millisecond, Max: time.Minute},
+		id:      r.ID, created: r.Created, op: make(chan struct{}, 1), record: r, st: s,
 		changed: make(chan struct{}), waiting: map[*waitingClient]bool{}, execs: map[string]bool{},
 	}
 	if s.Running {

@@ -56,7 +56,8 @@ func (e *Engine) startFor(ctx context.Context, ref string, l startqueue.Priority
 		return errkind.Errorf(errdefs.ErrNotModified, "container %s is already running", c.id)
 	}
 	c.mu.Lock()
-	c.st.Restarts, c.delay = 0, 0
+	c.st.Restarts = 0
+	c.backoff.Reset()
 	c.mu.Unlock()
 	// The start goes on if the client disconnects.
 	return e.start(context.WithoutCancel(ctx), c)

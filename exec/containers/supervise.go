@@ -126,11 +126,10 @@ func (c *instance) restartsLocked(exit shim.Exit) (bool, time.Duration) {
 	if c.st.Stopped || !wantsRestart(c.record.Host.RestartPolicy, c.st.Restarts, exit.Code) {
 		return false, 0
 	}
-	if exit.Time.Sub(c.st.StartedAt) > 10*time.Second || c.delay == 0 {
-		c.delay = 50 * time.Millisecond
+	if exit.Time.Sub(c.st.StartedAt) > 10*time.Second {
+		c.backoff.Reset()
 	}
-	c.delay = min(2*c.delay, time.Minute)
-	return true, c.delay
+	return true, c.backoff.Next()
 }
 
 func wantsRestart(p container.RestartPolicy, restarts, code int) bool {

@@ -16,6 +16,8 @@ import (
 	"path/filepath"
 	"sync"
 
+	"skep/store/durable"
+
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
 )
@@ -134,7 +136,7 @@ func (s *Store) checkDigest(d, got digest.Digest, path string) error {
 	if got == d {
 		return nil
 	}
-	if err := os.Rename(path, path+".damaged"); err != nil && !os.IsNotExist(err) {
+	if _, err := durable.SetAside(path); err != nil && !os.IsNotExist(err) {
 		return fmt.Errorf("set damaged blob %s aside: %w", d, err)
 	}
 	return fmt.Errorf("read blob %s: its content is %s: %w", d, got, errdefs.ErrDataLoss)

@@ -2,13 +2,13 @@ package images
 
 import (
 	"fmt"
-	"os"
 	"time"
 
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/exec/images/catalog"
 	"skep/exec/images/manifest"
+	"skep/store/durable"
 )
 
 // readNames reads the images' names. If the file is damaged or missing, the images are found
@@ -22,7 +22,7 @@ func (s *Store) readNames() error {
 		return nil
 	}
 	if err != nil {
-		if moved := os.Rename(path, path+".damaged"); moved != nil {
+		if _, moved := durable.SetAside(path); moved != nil {
 			return fmt.Errorf("%w; set it aside: %w", err, moved)
 		}
 	}

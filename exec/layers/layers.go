@@ -102,9 +102,8 @@ func Open(dir string, limits Limits) (*Store, error) {
 // setAside renames a damaged layer, so that it can be unpacked again. It deletes a copy that was
 // set aside before.
 func (s *Store) setAside(d digest.Digest) {
-	aside := s.home(d) + ".damaged"
-	if os.RemoveAll(aside) == nil {
-		_ = os.Rename(s.home(d), aside) // if it fails, the next use of the layer does
+	if os.RemoveAll(s.home(d)+durable.DamagedSuffix) == nil {
+		_, _ = durable.SetAside(s.home(d)) // if it fails, the next use of the layer does
 	}
 }
 

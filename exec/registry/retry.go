@@ -68,7 +68,8 @@ func (e *endpoint) tryEndpoint(ctx context.Context, others int, f func(context.C
 
 // backoff pauses before the n-th repetition: 0.2 s at first, doubled each time, with jitter.
 func backoff(ctx context.Context, n int) error {
-	d := 200 * time.Millisecond << min(n-1, 5)
+	b := pace.Backoff{First: 200 * time.Millisecond, Max: 6400 * time.Millisecond}
+	d := b.After(n - 1)
 	return pace.Pause(ctx, d/2+rand.N(d))
 }
 

@@ -12,6 +12,8 @@ import (
 	"os"
 	"strconv"
 	"strings"
+
+	"skep/store/durable"
 )
 
 // Variable names the environment variable that makes a process a shim. A
@@ -65,11 +67,7 @@ func ReadJob() ([]byte, error) {
 // Created reports the container's process: first to the shim by the file "pid", which must exist
 // before the process becomes the shim's child, then to the node.
 func (c *Creator) Created(runDir string, pid int) error {
-	tmp := runDir + "/.pid"
-	if err := os.WriteFile(tmp, []byte(strconv.Itoa(pid)), 0o600); err != nil {
-		return fmt.Errorf("write pid: %w", err)
-	}
-	if err := os.Rename(tmp, runDir+"/pid"); err != nil {
+	if err := durable.ReplaceVolatile(runDir+"/pid", []byte(strconv.Itoa(pid))); err != nil {
 		return fmt.Errorf("write pid: %w", err)
 	}
 	// If the node has ended, the container runs all the same.

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"skep/store/durable"
 )
 
 // removed begins the name of a directory that is being removed. No volume can have such a
@@ -50,7 +52,7 @@ func (s *Store) load(name string) (*metadata, error) {
 	}
 	if !none {
 		path := filepath.Join(dir, metadataFile)
-		if failed := os.Rename(path, path+".damaged"); failed != nil {
+		if _, failed := durable.SetAside(path); failed != nil {
 			return nil, failed
 		}
 	}

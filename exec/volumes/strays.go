@@ -4,11 +4,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"skep/store/durable"
 )
 
 // ownNames returns what the store puts into a volume's directory, the metadata last.
 func ownNames() []string {
-	return []string{dataDir, stagingDir, metadataFile + ".new", metadataFile + ".damaged", metadataFile}
+	return []string{dataDir, stagingDir, metadataFile + ".new", metadataFile + durable.DamagedSuffix, metadataFile}
 }
 
 // hasForeign reports whether a directory has something that the store did not put there.

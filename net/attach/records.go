@@ -18,6 +18,7 @@ import (
 
 	"skep/net/endpoint"
 	"skep/net/link"
+	"skep/store/durable"
 	"skep/store/errkind"
 )
 
@@ -95,11 +96,7 @@ func (d recordStore) save(r *record) error {
 
 // write replaces a file atomically.
 func (d recordStore) write(name string, b []byte) error {
-	tmp := filepath.Join(d.dir, "."+name)
-	if err := os.WriteFile(tmp, b, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(tmp, filepath.Join(d.dir, name))
+	return durable.ReplaceVolatile(filepath.Join(d.dir, name), b)
 }
 
 func (d recordStore) remove(id string) error {

@@ -193,7 +193,7 @@ func load(path string) (choice, error) {
 	}
 	if err == nil && json.Unmarshal(b, &ch) != nil {
 		ch = choice{}
-		if err := os.Rename(path, path+".damaged"); err != nil {
+		if _, err := durable.SetAside(path); err != nil {
 			return choice{}, err
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"skep/store/durable"
 )
 
 // ports is the directory that keeps the containers' ports, in a file for each. They
@@ -41,11 +43,7 @@ func (d ports) save(id string, port uint16) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return fmt.Errorf("save port: %w", err)
 	}
-	tmp := filepath.Join(filepath.Dir(path), "."+id)
-	if err := os.WriteFile(tmp, fmt.Appendln(nil, port), 0o600); err != nil {
-		return fmt.Errorf("save port: %w", err)
-	}
-	if err := os.Rename(tmp, path); err != nil {
+	if err := durable.ReplaceVolatile(path, fmt.Appendln(nil, port)); err != nil {
 		return fmt.Errorf("save port: %w", err)
 	}
 	return nil

@@ -42,10 +42,11 @@ func (s Store) Load(log *slog.Logger) ([]*Network, error) {
 			list = append(list, n)
 			continue
 		}
-		log.Warn("forgot a damaged network", "file", s.path(id)+".damaged", "err", damage)
-		if err = os.Rename(s.path(id), s.path(id)+".damaged"); err != nil {
-			return nil, fmt.Errorf("load networks: %w", err)
+		aside, failed := durable.SetAside(s.path(id))
+		if failed != nil {
+			return nil, fmt.Errorf("load networks: %w", failed)
 		}
+		log.Warn("forgot a damaged network", "file", aside, "err", damage)
 	}
 	return list, nil
 }

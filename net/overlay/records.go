@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"skep/net/link"
+	"skep/store/durable"
 )
 
 // records are the files that keep networks and attachments for the next process.
@@ -69,12 +70,7 @@ func write(path string, v any) error {
 	if err != nil {
 		return err
 	}
-	dir, name := filepath.Split(path)
-	tmp := filepath.Join(dir, "."+name)
-	if err := os.WriteFile(tmp, b, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(tmp, path)
+	return durable.ReplaceVolatile(path, b)
 }
 
 // loadNetworks reads the records of networks whose namespaces exist, and removes the

@@ -1,4 +1,5 @@
-// Package durable writes files so that they survive a crash or a power cut.
+// Package durable writes files so that they survive a crash or a power cut, and sets aside those that
+// are damaged all the same.
 package durable
 
 import (
@@ -22,6 +23,18 @@ func ReplaceFile(path string, data []byte, mode fs.FileMode) error {
 		return err
 	}
 	return SyncDir(filepath.Dir(path))
+}
+
+// ReplaceVolatile writes a file so that readers, and a process that follows a crash, see either the
+// old content or the new one. It does not wait for the disk, so it is for state that a reboot ends.
+// A crash may leave a file whose name is that of path with a dot before it.
+func ReplaceVolatile(path string, data []byte) error {
+	dir, name := filepath.Split(path)
+	fresh := filepath.Join(dir, "."+name)
+	if err := os.WriteFile(fresh, data, 0o600); err != nil {
+		return err
+	}
+	return os.Rename(fresh, path)
 }
 
 func writeSynced(path string, data []byte, mode fs.FileMode) error {

@@ -1,4 +1,4 @@
-// Package pace lets loops wait, and wakes them.
+// Package pace lets loops wait, back off after failures, and wake each other.
 package pace
 
 import (

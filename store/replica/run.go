@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"skep/store/pace"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -101,7 +103,8 @@ func (m *Member) session(ctx context.Context, lead func(context.Context) error) 
 	defer wg.Wait()
 	wg.Go(func() { m.watchGroup(ctx) })
 	defer func() { log.InfoContext(context.WithoutCancel(ctx), "ceased to lead", "cause", context.Cause(ctx)) }()
-	for delay := time.Second; ctx.Err() == nil; delay = min(2*delay, 30*time.Second) {
+	backoff := pace.Backoff{First: time.Second, Max: 30 * time.Second}
+	for ctx.Err() == nil {
 		var err error
 		if lead != nil {
 			err = lead(context.WithValue(ctx, dutyKey{}, true))
@@ -111,6 +114,7 @@ func (m *Member) session(ctx context.Context, lead func(context.Context) error) 
 		if ctx.Err() != nil {
 			return
 		}
+		delay := backoff.Next()
 		log.ErrorContext(ctx, "leading failed", "err", err, "retry", delay)
 		if !m.alone() && m.Transfer(ctx, "") == nil {
 			<-ctx.Done()

@@ -59,7 +59,8 @@ func (t *trial) settle(ctx context.Context) error {
 			}
 		}
 	}
-	began, pause := time.Now(), 10*time.Millisecond
+	began := time.Now()
+	backoff := pace.Backoff{First: 10 * time.Millisecond, Max: time.Second}
 	for {
 		var err error
 		for _, way := range t.ways {
@@ -74,10 +75,9 @@ func (t *trial) settle(ctx context.Context) error {
 		if time.Since(began) > askTimeout {
 			t.say(err)
 		}
-		if pace.Pause(ctx, pause) != nil {
+		if pace.Pause(ctx, backoff.Next()) != nil {
 			return errors.New("interrupted: the node takes the change back, unless skep node-file confirm reaches it")
 		}
-		pause = min(2*pause, time.Second)
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"skep/store/pace"
 )
 
 const (
@@ -56,6 +58,7 @@ func (e statusError) Error() string {
 
 // do returns the body of the answer.
 func (r request) do(ctx context.Context) ([]byte, error) {
+	backoff := pace.Backoff{First: firstPause, Max: time.Minute}
 	for attempt := 1; ; attempt++ {
 		var errs []error
 		for _, u := range r.urls {
@@ -65,13 +68,8 @@ func (r request) do(ctx context.Context) ([]byte, error) {
 			}
 			errs = append(errs, err)
 		}
-		if attempt == attempts {
+		if attempt == attempts || pace.Pause(ctx, backoff.Next()) != nil {
 			return nil, errors.Join(errs...)
-		}
-		select {
-		case <-ctx.Done():
-			return nil, errors.Join(errs...)
-		case <-time.After(firstPause << (attempt - 1)):
 		}
 	}
 }

@@ -7,14 +7,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-)
 
-// damagedSuffix ends the name of a file that could not be read.
-const damagedSuffix = ".damaged"
+	"skep/store/durable"
+)
 
 // damagedDir has the containers whose record cannot be read, each with all its files. They
 // are kept for the user and never read again.
-func (st *Store) damagedDir() string { return st.Dirs.Data + damagedSuffix }
+func (st *Store) damagedDir() string { return st.Dirs.Data + durable.DamagedSuffix }
 
 // Warnings returns a line for each container that was set aside.
 func (st *Store) Warnings() []string {
@@ -65,9 +64,8 @@ func (st *Store) LoadState(ctx context.Context, r *Container) Status {
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
 		return s // it was never started, or the machine lost power when it had just been
 	}
-	path := filepath.Join(st.Dirs.Dir(r.ID), stateFile)
-	st.Logger.WarnContext(ctx, "lost the state of a container", "container", r.ID[:12], "err", err,
-		"kept", path+damagedSuffix, "kept_err", os.Rename(path, path+damagedSuffix))
+	aside, failed := durable.SetAside(filepath.Join(st.Dirs.Dir(r.ID), stateFile))
+	st.Logger.WarnContext(ctx, "lost the state of a container", "container", r.ID[:12], "err", err, "kept", aside, "kept_err", failed)
 	return Status{Running: true, StartedAt: r.Created}
 }
 

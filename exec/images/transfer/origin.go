@@ -170,7 +170,8 @@ func (t *transfer) open() error {
 
 // wait pauses, longer each time.
 func (t *transfer) wait() error {
-	return pace.Pause(t.ctx, 100*time.Millisecond<<min(t.broken, 5))
+	backoff := pace.Backoff{First: 100 * time.Millisecond, Max: 3200 * time.Millisecond}
+	return pace.Pause(t.ctx, backoff.After(t.broken))
 }
 
 func (t *transfer) ask() error {
