@@ -25,7 +25,9 @@ const (
 
 var errNoCertificate = errors.New("no certificate in it; want PEM, -----BEGIN CERTIFICATE-----")
 
-// inline reports whether m is the text itself and not a path.
+// inline reports whether m is the text itself and not a path. A token may be inside a longer
+// text, such as a whole docker swarm join command. An absolute path that contains the token's
+// prefix is still a path.
 func (m Material) inline() bool {
 	return strings.Contains(string(m), pemBegin) || strings.Contains(string(m), tokenPrefix) && !path.IsAbs(string(m))
 }

@@ -20,13 +20,15 @@ func (m *Membership) NodeID() string {
 	return ""
 }
 
-// HasSession reports whether the node's agent has a session with the leader.
+// HasSession reports whether the node's agent has a session with the leader. m.session is
+// something else: it is set while the node is in a swarm, connected or not.
 func (m *Membership) HasSession() bool {
 	s := m.session.Load()
 	return s != nil && s.agent.Connected()
 }
 
-// Dialer connects to the managers of the node's swarm, beside the session.
+// Dialer returns the dialer for large transfers to and from the managers. It has connections
+// of its own, so that a stalled transfer does not delay the agent's heartbeats.
 func (m *Membership) Dialer() *control.Dialer { return m.bulk }
 
 // Leader returns the manager to try first; it may redirect. The error is of
@@ -36,6 +38,7 @@ func (m *Membership) Leader() (wire.Peer, error) {
 	if s == nil {
 		return wire.Peer{}, errkind.Errorf(errdefs.ErrNotFound, "This node is not part of a swarm")
 	}
+	// A manager knows the leader from Raft. Otherwise, guess among the known managers.
 	if h := s.role.Load(); h != nil {
 		if leader := h.Member.Leader(); leader != "" {
 			return wire.Peer{NodeID: leader, Addr: s.resolve(leader)}, nil
@@ -56,7 +59,8 @@ func (m *Membership) Leading() error {
 	return h.CheckLeading()
 }
 
-// IsManager reports whether a node is a manager, by this node's replica.
+// IsManager reports whether a node is a manager, according to this node's replica of the
+// store. It returns false if this node has no replica.
 func (m *Membership) IsManager(node string) bool {
 	s, err := m.Replica()
 	if err != nil {
@@ -66,7 +70,8 @@ func (m *Membership) IsManager(node string) bool {
 	return ok && n.ManagerStatus != nil
 }
 
-// Expected counts the nodes that are not down, by this node's replica.
+// Expected returns how many nodes should have a session with the leader: those that are not
+// down in this node's replica of the store. It returns 0 if this node has no replica.
 func (m *Membership) Expected() (n int) {
 	s, err := m.Replica()
 	if err != nil {
@@ -80,8 +85,9 @@ func (m *Membership) Expected() (n int) {
 	return n
 }
 
-// Connect connects a manager to what another node serves to managers ([Parts].Serve). The
-// caller closes the connection.
+// Connect opens a connection from this node, which must be a manager, to [Parts].Serve on
+// another node. Only the leader has a session with that node, so other managers connect through
+// the leader. The caller closes the connection.
 func (m *Membership) Connect(ctx context.Context, node string) (net.Conn, error) {
 	s, h, err := m.managerSession()
 	if err != nil {

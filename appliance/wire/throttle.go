@@ -10,10 +10,11 @@ import "runtime"
 // messages cause this during a garbage collection, when each goroutine that allocates must first
 // scan 64 KiB of the heap.
 //
-// A goroutine therefore waits for its turn before it works for a worker. While it waits, it is
-// blocked on the channel and not in the run queue. Raft takes no turns, so only about as many
-// goroutines as the channel has capacity can be ahead of it. On a leader with 10,000 nodes and a
-// million tasks, this cut the longest round trip over a local socket from 1.25 s to 0.36 s.
+// A goroutine that serves a worker node therefore calls [Throttle.Wait] before each piece of work.
+// While it waits, it is blocked on the channel and not in the run queue. Raft does not call Wait,
+// so only about as many goroutines as the channel has capacity can be ahead of it. On a leader
+// with 10,000 nodes and a million tasks, this cut the longest round trip over a local socket from
+// 1.25 s to 0.36 s.
 //
 // Invariant: the channel holds one token for each goroutine that is yielding in [Throttle.Wait].
 // Unlike with a semaphore, no token is held during the work itself. A goroutine that blocks on a

@@ -19,9 +19,13 @@ import (
 // attempts is how often a request is tried at one endpoint.
 const attempts = 4
 
-// each calls f for the endpoints in their order until one succeeds, and again for the same one
-// while its errors are temporary. It returns the error of the last endpoint, which is the
-// registry itself. f may use ctx for all but the body of a response.
+// each calls f for the endpoints, first the mirrors and then the registry itself, until one
+// succeeds. Temporary errors are retried at the same endpoint. If all fail, it returns the
+// registry's error. A mirror that fails with anything but 404 is marked as gone, and later calls
+// skip it.
+//
+// The context that f gets may be canceled when f returns. A response whose body is read after
+// that must be requested with another context.
 func (r *Repository) each(ctx context.Context, f func(ctx context.Context, e *endpoint, client *http.Client) error) error {
 	var err error
 	for i, e := range r.endpoints {
@@ -54,6 +58,8 @@ func (e *endpoint) tryEndpoint(ctx context.Context, others int, f func(context.C
 		if err == nil {
 			err = f(ctx, e, client)
 		}
+		// Retry a refusal at once if there is a new way to log in: the registry has just asked
+		// for a token, or the node's own credentials can replace the user's.
 		if denied(err) && (e.challenge.Load() != known || e.useSpare()) {
 			continue
 		}
@@ -78,6 +84,7 @@ var outages = []int{http.StatusRequestTimeout, http.StatusInternalServerError, h
 
 // isTemporary reports whether a request may succeed at the next try.
 func isTemporary(err error) bool {
+	// The server's Retry-After is longer than a request may wait.
 	if _, ok := errors.AsType[*busyError](err); ok {
 		return false
 	}

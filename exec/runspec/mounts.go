@@ -12,11 +12,13 @@ import (
 )
 
 const (
-	initTarget = "/sbin/docker-init" // as in exec/shim
+	initTarget = "/sbin/docker-init" // must equal InitPath in exec/shim
 	// DefaultShm is the size of /dev/shm, in bytes.
 	DefaultShm = 64 << 20
 )
 
+// mounts returns the container's mounts in the order in which they are made: Docker's defaults,
+// then the user's.
 func (in *Input) mounts() []specs.Mount {
 	shm := cmp.Or(in.Host.ShmSize, DefaultShm)
 	sys, cgroup := "ro", "ro"
@@ -36,6 +38,7 @@ func (in *Input) mounts() []specs.Mount {
 		}
 	} else {
 		list = append(list, specs.Mount{Destination: "/dev/mqueue", Type: "mqueue", Source: "mqueue", Options: []string{"nosuid", "noexec", "nodev"}})
+		// A container that joins another's IPC namespace shares its /dev/shm, too.
 		if in.Paths.Shm != "" {
 			list = append(list, specs.Mount{Destination: "/dev/shm", Type: "bind", Source: in.Paths.Shm, Options: []string{"rbind", "rprivate"}})
 		} else if !in.Host.IpcMode.IsNone() {
@@ -91,8 +94,8 @@ func (in *Input) checkTrees() error {
 	return nil
 }
 
-// spec returns the mount for the specification. With trees, a read-only mount makes the
-// mounts below it read-only, too.
+// spec converts m to an OCI mount at target. The option "ro" leaves the mounts below a bind
+// mount writable. If trees is set, "rro" (Linux 5.12) makes them read-only, too.
 func (m Mount) spec(target string, trees bool) specs.Mount {
 	opts := slices.Clone(m.Options)
 	if m.Tmpfs {

@@ -26,7 +26,8 @@ import (
 	"skep/net/nft"
 )
 
-// Network is the node's own network, which the containers are on.
+// Network describes the node's bridges. Bridge and Subnet are those of the default bridge
+// network, and Table is the name of the nftables table.
 type Network struct {
 	Table  string
 	Bridge string
@@ -35,7 +36,7 @@ type Network struct {
 	Others []Subnet
 }
 
-// Endpoint is a container on the node's own network.
+// Endpoint is a container's address on one of the node's bridges, with its published ports.
 type Endpoint struct {
 	Address netip.Addr
 	Ports   []endpoint.Port
@@ -49,7 +50,8 @@ const (
 )
 
 // Plan returns the table that publishes the endpoints' ports. The order of the
-// endpoints makes no difference. No two endpoints may have the same port.
+// endpoints makes no difference. No two endpoints may publish the same port of the
+// node. Ports are published only over IPv4; [Plan6] returns the table for IPv6.
 func Plan(n Network, endpoints []Endpoint) nft.Table {
 	t := baseTable(n, endpoints)
 	bound := &t.Maps[0].Elements
@@ -67,16 +69,18 @@ func Plan(n Network, endpoints []Endpoint) nft.Table {
 	return t
 }
 
-// baseTable returns the table without the ports of the node.
+// baseTable returns the table with empty maps. [Plan] adds an element and a chain for each port.
 func baseTable(n Network, endpoints []Endpoint) nft.Table {
 	var r nft.Rule
 	subnets := append([]Subnet{{Bridge: n.Bridge, Prefix: n.Subnet}}, ofFamily(n.Others, netip.Addr.Is4)...)
 	var guard []nft.Rule
 	for _, s := range subnets {
-		// A bridge routes 127.0.0.0/8, for the node's own connections. Containers
-		// must neither reach the node's loopback addresses nor send from them.
+		// Bridges have route_localnet set, so that the node can reach published ports at
+		// 127.0.0.1. That would also let containers reach the node's loopback addresses
+		// and send from them, so drop such packets.
 		guard = append(guard, r.IfName(s.Bridge).To(Loopback()).Drop(), r.IfName(s.Bridge).From(Loopback()).Drop())
 	}
+	// In a map's key, address, protocol and port take four bytes each: see [nft.PortKey].
 	return nft.Table{
 		Name: n.Table,
 		Maps: []nft.Map{{Name: byAddress, Width: 12}, {Name: byPort, Width: 8}},

@@ -16,8 +16,9 @@ import (
 const (
 	keystoreName = "keystore"
 	kekName      = "kek"
-	// lockedName is an empty file that exists from before a lock until after the
-	// unlocking. If it does not exist and the kek is missing, the kek was lost.
+	// lockedName is an empty file that tells a locked keystore from one whose KEK
+	// was lost: the file kekName is missing in both cases. It is created before
+	// autolock is turned on, and removed after autolock is turned off.
 	lockedName = "locked"
 )
 
@@ -49,8 +50,13 @@ var ErrFormat = errors.New("data directory was written by another version of ske
 
 // Keystore is the open keystore of a data directory. No other process can open it
 // meanwhile. It is safe for concurrent use.
+//
+// There are two levels of keys. The data encryption keys (DEKs) in the keystore
+// encrypt ("seal") the node's other files. The key encryption key (KEK) encrypts
+// the keystore, and is normally in a file beside it. With autolock the keystore
+// is "locked": the KEK is the swarm's unlock key and is not stored beside it.
 type Keystore struct {
-	folder               // its directory is locked while the keystore is open
+	folder               // holds a file lock on the directory, unrelated to autolock
 	ring   *seal.Keyring // over state.DEKs
 
 	mu    sync.Mutex // guards what follows, and the files
@@ -65,6 +71,9 @@ func Open(dir string) (*Keystore, error) {
 	return open(dir, (*Keystore).fill)
 }
 
+// fill loads the keystore with the KEK from its file, or creates the keystore. An
+// unusable KEK is not an error at once, because a new or locked keystore needs no
+// such file. reason keeps the problem for the [LostKeyError].
 func (k *Keystore) fill() error {
 	kek, reason := k.read(kekName)
 	switch {
@@ -112,7 +121,8 @@ func Exists(dir string) (bool, error) {
 }
 
 // Unlock opens the locked keystore in dir. The error for a wrong key is
-// [ErrWrongKey].
+// [ErrWrongKey]. Autolock stays on, so the next start needs the key again;
+// [Keystore.Unlocked] turns it off.
 func Unlock(dir string, key seal.Secret) (*Keystore, error) {
 	return open(dir, func(k *Keystore) error {
 		sealed, err := k.read(keystoreName)
@@ -171,7 +181,7 @@ func (k *Keystore) create() error {
 	return k.save(k.kek, State{DEKs: []seal.Secret{seal.NewSecret()}})
 }
 
-// load decrypts the keystore's file with the key in the file beside it.
+// load decrypts the content of the keystore's file with k.kek.
 func (k *Keystore) load(sealed []byte) error {
 	ring, err := keystoreRing(k.kek)
 	if err != nil {
@@ -216,6 +226,9 @@ func (k *Keystore) Keyring() *seal.Keyring { return k.ring }
 // Update changes the keystore. When it returns nil, the change is on the disk. If
 // change returns an error, nothing was changed. After an error of the disk the
 // process must end, because the content of the disk is unknown.
+//
+// Changes to DEKs, Locked, KEKVersion and StaleKey are ignored. A new Key clears
+// StaleKey.
 func (k *Keystore) Update(change func(*State) error) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -260,6 +273,9 @@ func (k *Keystore) RetireDEKs() error {
 // works on until it is restarted. An older version of the keystore's file may
 // still be in free blocks of the disk, so the keys in it must be replaced: there
 // is a new DEK, and the node's TLS key is marked as stale.
+//
+// version is the swarm's KEKVersion for this key. It is stored so that the caller
+// can tell later whether the swarm has a newer key.
 func (k *Keystore) Lock(key seal.Secret, version uint64) error {
 	if len(key) != seal.KeySize {
 		return fmt.Errorf("lock keystore: a key of %d bytes", len(key))
@@ -279,7 +295,7 @@ func (k *Keystore) Lock(key seal.Secret, version uint64) error {
 	return k.remove(kekName)
 }
 
-// Unlocked reverts Lock: the keystore opens by itself again. The keys are
+// Unlocked turns autolock off: the keystore opens by itself again. The keys are
 // replaced as in Lock. If the keystore was not locked, only the version changes.
 func (k *Keystore) Unlocked(version uint64) error {
 	k.mu.Lock()
@@ -310,8 +326,8 @@ func (k *Keystore) Forget() error {
 	return k.unlock(next)
 }
 
-// renewed returns a copy of the state in which the keys are marked for
-// replacement.
+// renewed returns a copy of the state with a new active DEK, and with the node's
+// TLS key marked as stale.
 func (k *Keystore) renewed() State {
 	next := k.state.clone()
 	next.DEKs = append([]seal.Secret{seal.NewSecret()}, next.DEKs...)
@@ -319,9 +335,9 @@ func (k *Keystore) renewed() State {
 	return next
 }
 
-// unlock saves the state under a new key in the file beside the keystore. The
-// keystore must be locked: after a crash in between, the new key is left and
-// opens nothing.
+// unlock writes a new KEK to its file and then saves next under that KEK. The
+// keystore must be locked, so that the unlock key still opens it after a crash
+// between the two writes. Otherwise the first write would destroy its only key.
 func (k *Keystore) unlock(next State) error {
 	kek := seal.NewSecret()
 	if err := k.replace(kekName, kek); err != nil {

@@ -1,5 +1,5 @@
 // Package raftlog stores the log, the vote and the snapshots of a Raft replica on
-// the disk, sealed.
+// the disk, sealed: encrypted and authenticated by package seal.
 //
 // It returns exactly what was stored for an index of this replica in this cluster,
 // or an error. Any damage is detected at the latest when the log is opened and read
@@ -46,14 +46,15 @@ type failure struct{}
 
 func (failure) Error() string { return "the disk failed" }
 
-// ExitStatus is the exit code for the process.
+// ExitStatus is the exit code for the process: EX_IOERR of sysexits.h.
 func (failure) ExitStatus() int { return 74 }
 
 // Config holds what a Log needs.
 type Config struct {
 	// Dir holds only the log's files. It is created if it does not exist.
 	Dir string
-	// ClusterID and NodeID (the replica's ID) are part of every sealing domain.
+	// ClusterID and NodeID (the replica's ID) are authenticated with all sealed
+	// data, so data copied from another cluster or replica does not decrypt.
 	ClusterID, NodeID string
 	Keyring           *seal.Keyring
 	// Retain is the number of snapshots that are kept; 0 means 2.
@@ -74,9 +75,11 @@ type Log struct {
 	mu     sync.RWMutex
 	bounds bounds            // of the valid entries
 	stable map[string][]byte // as on the disk
-	// voteTerm is the term for the next vote that is stored.
+	// voteTerm is the term of a vote whose candidate is still to come. Raft sets the two
+	// one after the other, and [Log.Set] stores both in one write.
 	voteTerm []byte
-	// unreserved is the number of bytes that may be stored before the reserve is renewed.
+	// unreserved is the number of bytes that may be stored before [Log.keepReserve] again
+	// allocates spare space in the file, which keeps the log writable on a full disk.
 	unreserved int
 }
 
@@ -95,7 +98,8 @@ const (
 	// boundsIndex is the index under which the bounds are stored in the log. They
 	// are in the same page as the last entries, so storing them costs nothing.
 	boundsIndex = math.MaxUint64
-	stableKey   = "stable"
+	// stableKey is the bbolt key of the whole stable store, which is sealed as one value.
+	stableKey = "stable"
 	// notedKey is the key for the index of the newest snapshot, in the stable
 	// store.
 	notedKey = "skep snapshot"
@@ -132,9 +136,10 @@ func Open(cfg Config) (*Log, *Snapshots, error) {
 	return l, snaps, nil
 }
 
-// claimDir makes the directory this replica's, with an empty log. If the
-// directory has had a log and it is missing, that is damage: the replica must not
-// start anew.
+// claimDir creates an empty log in a new directory, and then records this replica
+// as the owner in the lock file. A recorded owner thus proves that there was a log.
+// If that log is missing, the error is [ErrDamaged]: with an empty one, the replica
+// would forget its vote and the entries that it acknowledged.
 func (l *Log) claimDir() error {
 	before, err := claimed(l.lock, l.cfg)
 	if err != nil {

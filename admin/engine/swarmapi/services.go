@@ -32,7 +32,8 @@ func (a *API) serviceRoutes() []admin.Route {
 	}
 }
 
-// showService returns a service as the API shows it.
+// showService returns a service as the API shows it. It also records the version that the
+// client sees, which stays valid for an update until the spec changes: see [versions].
 func (a *API) showService(s *object.Service) swarm.Service {
 	a.versions.show(s)
 	shown := s.Service
@@ -158,15 +159,18 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 	if err = a.Guard.AllowService(r.Context(), s, spec); err != nil {
 		return err
 	}
+	// This may change the image in spec, by pinning its tag to a digest.
 	warnings := a.pinner(nil, &spec, auth).settle(r)
 	var o *object.Service
 	err = a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+		// Fail if a network, secret or config of the spec is removed before the commit.
 		if conflict := refer(s, tx, "", spec); conflict != nil {
 			return conflict
 		}
 		o = store.CreateService(tx, spec, auth)
 		if e := spec.EndpointSpec; e == nil || len(e.Ports) == 0 {
-			// Without ports the allocator has nothing to add, and need not write.
+			// Set the mode as the allocator would. That saves it a write if the service
+			// needs no virtual IP either.
 			o.Endpoint.Spec.Mode = swarm.ResolutionModeVIP
 			if e != nil && e.Mode != "" {
 				o.Endpoint.Spec.Mode = e.Mode
@@ -249,7 +253,8 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 	if err := checkChange(old, spec); err != nil {
 		return nil, err
 	}
-	// Operators may scale a service with access to the host, but not change what it runs.
+	// Only admins may give a service access to the host. The check is skipped if the tasks
+	// run the same as before, so that the operator role can still scale such a service.
 	if !swarmstate.SameWork(old.Spec.TaskTemplate, nil, swarm.ServiceSpec{TaskTemplate: spec.TaskTemplate}) {
 		if err := a.Guard.AllowService(r.Context(), s, spec); err != nil {
 			return nil, err
@@ -298,6 +303,8 @@ func (a *API) removeService(_ http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		tx.Delete(o)
+		// The service's tasks are the only record of which nodes hold its local volumes. Keep
+		// that in node labels, so that a new service of the same name finds the data.
 		for _, n := range homes.Mark(s, o) {
 			tx.Update(n)
 		}
@@ -305,7 +312,8 @@ func (a *API) removeService(_ http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// serviceWarnings names what a service asks for in vain.
+// serviceWarnings warns of network driver options that have no effect, and of writable bind
+// mounts whose content is lost at a reboot.
 func (a *API) serviceWarnings(spec swarm.ServiceSpec) []string {
 	warnings := endpointWarnings(spec)
 	if c := spec.TaskTemplate.ContainerSpec; c != nil {

@@ -9,8 +9,8 @@ import (
 	"skep/store/object"
 )
 
-// noIngress is why a service that publishes ports on all nodes has no tasks
-// while there is no network for that.
+// noIngress is the error in the status of a service's tasks while the service publishes ports
+// in the routing mesh and there is no ingress network. The tasks stay in the state "new".
 const noIngress = "service needs ingress network, but no ingress network is present"
 
 // allocateServices allocates what services and their new tasks need, the oldest service first.
@@ -29,13 +29,17 @@ func (r *round) allocateServices(ids []string) {
 		before := len(r.changes.Update)
 		svc, why := r.endpoint(old)
 		waits := r.newTasks(svc, why) || why != ""
+		// Try the service again later if it lacks something. Do so also if this round changed
+		// it or its tasks, because the write may fail.
 		r.wait(store.KeyOf(svc), waits, len(r.changes.Update) > before)
 	}
 }
 
-// endpoint returns the service with the ports and virtual addresses of its spec, and why
-// something is missing. If the ports cannot be allocated, the service keeps its current
-// endpoint.
+// endpoint allocates the ports and virtual IPs that the service's spec asks for. If that changes
+// the service, it adds a copy to the round's writes and returns the copy. If the ports cannot be
+// allocated, the service keeps its current endpoint.
+//
+// Here and below, why tells the user what could not be allocated. It is empty on success.
 func (r *round) endpoint(svc *object.Service) (_ *object.Service, why string) {
 	want := wanted(svc)
 	have, next := svc.Endpoint, svc.Endpoint
@@ -90,7 +94,8 @@ func (r *round) virtualIPs(svc *object.Service, want swarm.EndpointSpec) (out []
 	return out, why
 }
 
-// virtualIP returns the service's address of one IP version on a network.
+// virtualIP returns the service's address on the network s for the IP version f. It allocates
+// one if the service has none. The string says why that failed.
 func (r *round) virtualIP(svc *object.Service, s *site, f *family) (swarm.EndpointVirtualIP, string) {
 	for _, v := range virtualIPsOn(svc, s.ID) {
 		if f.has(v.Addr.Addr()) {

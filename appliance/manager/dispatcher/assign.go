@@ -19,6 +19,9 @@ import (
 // Each later set holds the objects to add, replace or remove. To compute a set, the assigner
 // lists everything that the node needs now and compares the list with what it has sent.
 //
+// A task does not contain its spec. That is in an [object.Revision], which all tasks of one
+// version of a service share.
+//
 // Each set thus costs time in proportion to the node's tasks. Tracking which tasks have changed
 // would need reference counts for the shared objects. With 10,000 nodes of ten tasks each, that
 // saves less than a fifth of the processor time (BenchmarkAssign), so we do not. It would be
@@ -28,7 +31,8 @@ import (
 type assigner struct {
 	// node is the ID of the node.
 	node string
-	// format is the node's format level. The node cannot decode objects above that level.
+	// format is the node's format level: the kinds and fields that its version of Skep can
+	// decode. Objects that need a higher level are not sent.
 	format object.Format
 
 	// sent has an entry for each object that the node needed at the time of the last set. The

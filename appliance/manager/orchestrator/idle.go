@@ -13,6 +13,9 @@ import (
 // idleSlots summarises the slots of a service that need no work, so that one changed task does
 // not make us read the other 9,999.
 //
+// A slot is the place of one replica, with its current and earlier tasks. A [round] is one
+// decision on a service.
+//
 // Some decisions depend on all slots: whether the service has enough replicas, or whether an
 // update may replace one more task. They need only totals, however. A round therefore reads the
 // tasks of a few slots, which we call awake, and takes the totals of the others from here.
@@ -26,7 +29,7 @@ import (
 // takes 25 µs with the summary and 12 ms without it (BenchmarkRound).
 //
 // Invariant: between rounds, each slot that has a task is in slots, in revisit, or on the
-// orchestrator's agenda.
+// orchestrator's [loop.Agenda], the list of changed slots that wait for a round.
 type idleSlots struct {
 	// svc is the version of the service for which the summary was made. It is nil if the
 	// service was deleted and only its tasks are left.

@@ -16,7 +16,8 @@ import (
 //
 // A round has several steps (scaling, restarts, the update, the release of held tasks), and each
 // must see what the earlier ones did. So the steps change copies of the tasks in slots, and
-// [round.collect] turns these into writes at the end.
+// [round.collect] turns these into writes at the end. Such a copy is an [attempt]. A task is held
+// while its desired state is "ready": see [round.release].
 type round struct {
 	snap *store.Snapshot
 	now  time.Time
@@ -47,6 +48,7 @@ type round struct {
 	needsAllSlots bool
 
 	// revisions caches how older revisions compare with the current spec, by their version.
+	// A revision is a stored version of the task spec: see [object.Revision].
 	revisions map[uint64]likeness
 
 	// movesLeft is how many more slots may start to leave a drained node in this round.
@@ -133,8 +135,9 @@ func (r *round) remove(s *slot) {
 
 func (r *round) removeTask(a *attempt) {
 	r.desire(a, swarm.TaskStateRemove)
-	// A lost node removes the task when it returns, because its first, complete
-	// set of assignments does not have it.
+	// A node that is down or was removed will not report the task's end, so do not wait for
+	// that. If the node returns, it removes the task, because its first, complete set of
+	// assignments does not have it.
 	if r.lost(a.NodeID) {
 		r.orphan(a)
 	}

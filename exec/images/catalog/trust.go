@@ -10,8 +10,10 @@ import (
 	"skep/exec/trust"
 )
 
-// RepositoriesOf returns the repository of ref or, if ref is the ID, those of all names of
-// the image. An image without a name has the empty one.
+// RepositoriesOf returns the repositories under which the trust policy checks the image id,
+// which the user named as ref. If ref is a name, that is its repository. An ID, or a prefix of
+// one, names no repository, so the result is then the repositories of all the image's names. It
+// is never empty: for an image without a name it holds one empty string.
 func (st *Catalog) RepositoriesOf(ref string, id digest.Digest) []string {
 	_, isID := imagename.AsID(ref)
 	isID = isID || strings.HasPrefix(id.Encoded(), strings.TrimPrefix(ref, "sha256:"))
@@ -30,7 +32,8 @@ func (st *Catalog) RepositoriesOf(ref string, id digest.Digest) []string {
 	return slices.Compact(all)
 }
 
-// ManifestsOf returns the digests of the indexes and manifests of an image.
+// ManifestsOf returns the digests of an image's targets and manifests. A target is the index or
+// manifest that a name refers to, and several targets can lead to the same image ID.
 func (st *Catalog) ManifestsOf(id digest.Digest) (all []digest.Digest) {
 	for _, target := range st.Targets(id) {
 		all = append(all, target, st.Images[target].Manifest)
@@ -38,7 +41,9 @@ func (st *Catalog) ManifestsOf(id digest.Digest) (all []digest.Digest) {
 	return slices.Compact(all)
 }
 
-// TrustImage returns an image as the trust policy checks it.
+// TrustImage returns the trust policy's input for an image: the digests that determine its
+// content, and the signatures and repositories that this node has found for it. The caller sets
+// Repository: see [Catalog.RepositoriesOf].
 func (st *Catalog) TrustImage(id digest.Digest) trust.Image {
 	return trust.Image{Digests: append(st.ManifestsOf(id), id), Evidence: st.Evidence[id]}
 }
