@@ -50,7 +50,7 @@ func unknown(t *testing.T, line string) string {
 	line, _, _ = strings.Cut(line, " #")
 	line, _, _ = strings.Cut(line, " >")
 	line, _, _ = strings.Cut(line, " | ")
-	args := strings.Fields(line)
+	args := regexp.MustCompile(`'[^']*'|\S+`).FindAllString(line, -1) // a quoted text is one argument
 	if args[0] == "docker" && (args[1] == "buildx" || args[1] == "compose") {
 		return "" // plugins, which are not linked
 	}
