@@ -16,10 +16,10 @@ import (
 	"path/filepath"
 	"sync"
 
-	"skep/store/durable"
-
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
+
+	"skep/store/durable"
 )
 
 // Store is a directory of blobs. It is safe for concurrent use by one process.

@@ -22,6 +22,7 @@ import (
 )
 
 func keepsHalfClosed(t *testing.T, w *world, o origin) {
+	t.Helper()
 	w.set(t, w.to(at(o.v4, 90), "tcp", 0, 0))
 	var l net.Listener
 	w.backends[0].within(t, func() (err error) {

@@ -49,8 +49,8 @@ type Overlay struct {
 	Aliases   []string `json:",omitempty"`
 	// Interface names the device inside the container; empty means by the order of the
 	// networks.
-	Interface string          `json:",omitempty"`
-	Options   EndpointOptions `json:",omitempty"`
+	Interface string  `json:",omitempty"`
+	Options   Options `json:",omitempty"`
 	// Ingress is set for the routing mesh, and Ports are what the task publishes
 	// there: Host is the published port, Container the task's.
 	Ingress bool   `json:",omitempty"`

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// EndpointOptions are the driver-opt of a container or a service on one network.
-type EndpointOptions map[string]string
+// Options are the driver-opt of a container or a service on one network.
+type Options map[string]string
 
 const (
 	optionInterface = "com.docker.network.endpoint.ifname"
@@ -18,10 +18,10 @@ const (
 )
 
 // Interface returns the name that the user chose for the device, if any.
-func (o EndpointOptions) Interface() string { return o[optionInterface] }
+func (o Options) Interface() string { return o[optionInterface] }
 
 // Sysctls returns the device's settings, such as net.ipv4.conf.IFNAME.forwarding=1.
-func (o EndpointOptions) Sysctls() []string {
+func (o Options) Sysctls() []string {
 	if list := o[optionSysctls]; list != "" {
 		// The command line writes all options in lower case.
 		return strings.Split(strings.ReplaceAll(list, ".ifname.", ".IFNAME."), ",")
@@ -31,7 +31,7 @@ func (o EndpointOptions) Sysctls() []string {
 
 // DisablesIPv6 reports whether the device can have no IPv6 address, by these options or by
 // the sysctls of its container.
-func (o EndpointOptions) DisablesIPv6(sysctls map[string]string) bool {
+func (o Options) DisablesIPv6(sysctls map[string]string) bool {
 	return sysctls["net.ipv6.conf.all.disable_ipv6"] == "1" || Local{Sysctls: o.Sysctls()}.DisablesIPv6()
 }
 
@@ -39,7 +39,7 @@ func (o EndpointOptions) DisablesIPv6(sysctls map[string]string) bool {
 var interfaceSysctl = regexp.MustCompile(`^net\.(ipv4|ipv6|mpls)\.\w+\.IFNAME\.\w+=.+$`)
 
 // CheckValues rejects a name and sysctls that no device can have.
-func (o EndpointOptions) CheckValues() error {
+func (o Options) CheckValues() error {
 	if name := o.Interface(); name != "" {
 		if err := CheckInterfaceName(name); err != nil {
 			return fmt.Errorf("interface %q: %w", name, err)
@@ -54,7 +54,7 @@ func (o EndpointOptions) CheckValues() error {
 }
 
 // CheckKeys rejects options that no driver has.
-func (o EndpointOptions) CheckKeys() error {
+func (o Options) CheckKeys() error {
 	for _, key := range slices.Sorted(maps.Keys(o)) {
 		if key != optionInterface && key != optionSysctls {
 			return fmt.Errorf("driver-opt %s has no effect; there are %s and %s", key, optionInterface, optionSysctls)

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"skep/store/pace"
-
 	"github.com/hashicorp/raft"
+
+	"skep/store/pace"
 )
 
 // Run takes part in the group until ctx ends, and then returns nil, or until the

@@ -15,7 +15,7 @@ import (
 func checkEndpointOptions(networks []swarm.NetworkAttachmentConfig) error {
 	taken := map[string]bool{"lo": true}
 	for _, n := range networks {
-		options := endpoint.EndpointOptions(n.DriverOpts)
+		options := endpoint.Options(n.DriverOpts)
 		if len(options) > 0 && object.Predefined(n.Target) {
 			return httpapi.Unbuilt("driver-opt of a service on a predefined network is")
 		}
@@ -34,7 +34,7 @@ func checkEndpointOptions(networks []swarm.NetworkAttachmentConfig) error {
 // endpointWarnings names the driver-opt of a service's networks that have no effect.
 func endpointWarnings(spec swarm.ServiceSpec) (warnings []string) {
 	for _, n := range spec.TaskTemplate.Networks {
-		if err := endpoint.EndpointOptions(n.DriverOpts).CheckKeys(); err != nil {
+		if err := endpoint.Options(n.DriverOpts).CheckKeys(); err != nil {
 			warnings = append(warnings, fmt.Sprintf("service %s: %v", spec.Name, err))
 		}
 	}

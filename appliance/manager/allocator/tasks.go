@@ -90,7 +90,7 @@ func (r *round) taskNetworks(spec *swarm.TaskSpec, ports []swarm.PortConfig) (ou
 
 // disablesIPv6 reports whether a task turns IPv6 off on a network.
 func disablesIPv6(spec *swarm.TaskSpec, network string) bool {
-	var options endpoint.EndpointOptions
+	var options endpoint.Options
 	for _, n := range spec.Networks {
 		if n.Target == network {
 			options = n.DriverOpts

@@ -57,7 +57,7 @@ func (nc *Connector) AddNetwork(c record.Live, r *record.Container, name string,
 	if err := nc.checkNetworks(r); err != nil {
 		return err
 	}
-	if err := endpoint.EndpointOptions(s.DriverOpts).CheckKeys(); err != nil {
+	if err := endpoint.Options(s.DriverOpts).CheckKeys(); err != nil {
 		return invalid("%w", err)
 	}
 	return nil

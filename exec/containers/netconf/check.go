@@ -61,7 +61,7 @@ func (nc *Connector) checkNetworks(r *record.Container) error {
 // check rejects settings that a network does not have. It accepts all that inspect returns:
 // clients send that back when they replace a container.
 func (c chosenNetwork) check() error {
-	if err := endpoint.EndpointOptions(c.settings.DriverOpts).CheckValues(); err != nil {
+	if err := endpoint.Options(c.settings.DriverOpts).CheckValues(); err != nil {
 		return invalid("invalid config for network %s: %w", c.refs[0], err)
 	}
 	var lacks []string
@@ -136,7 +136,7 @@ func (nc *Connector) Warnings(r *record.Container) (warnings []string) {
 		if len(s.MacAddress) > 0 && nc.findLocal(ref) == nil {
 			warnings = append(warnings, fmt.Sprintf("The hardware address %s was not used on network %s: containers have one by their IP address.", s.MacAddress, ref))
 		}
-		if err := endpoint.EndpointOptions(s.DriverOpts).CheckKeys(); err != nil {
+		if err := endpoint.Options(s.DriverOpts).CheckKeys(); err != nil {
 			warnings = append(warnings, fmt.Sprintf("On network %s, %v.", ref, err))
 		}
 	}

@@ -66,7 +66,7 @@ func (c chosenNetwork) isDefaultBridge() bool {
 
 // request returns what the container is to have on a network of this node.
 func (c chosenNetwork) request(r *record.Container) endpoint.Local {
-	s, options := c.settings, endpoint.EndpointOptions(c.settings.DriverOpts)
+	s, options := c.settings, endpoint.Options(c.settings.DriverOpts)
 	l := endpoint.Local{
 		Network: c.local.ID, Name: c.local.Name, Internal: c.local.Internal, Addresses: wantedAddresses(s),
 		MAC: net.HardwareAddr(s.MacAddress).String(), Interface: options.Interface(), Sysctls: options.Sysctls(), Priority: s.GwPriority,

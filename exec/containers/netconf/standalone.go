@@ -72,7 +72,7 @@ func (nc *Connector) attachStandalone(ctx context.Context, r *record.Container) 
 func attachmentRequest(r *record.Container, name string) AttachmentRequest {
 	s := r.EndpointSettings(name)
 	q := AttachmentRequest{ContainerID: r.ID, Name: r.Name, Network: name, Aliases: slices.Clone(s.Aliases), Wanted: wantedAddresses(s)}
-	if endpoint.EndpointOptions(s.DriverOpts).DisablesIPv6(r.Host.Sysctls) {
+	if endpoint.Options(s.DriverOpts).DisablesIPv6(r.Host.Sysctls) {
 		q.Wanted = append(slices.DeleteFunc(q.Wanted, netip.Addr.Is6), netip.IPv6Unspecified())
 	}
 	if host := r.Config.Hostname; host != "" && host != r.ID[:12] && !slices.Contains(q.Aliases, host) {

@@ -10,9 +10,8 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
 
 	"skep/exec/syspaths"
 )
