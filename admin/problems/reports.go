@@ -69,9 +69,10 @@ func Shorten(all []Problem) (short []Problem) {
 	return short
 }
 
-// alone finds a node that reaches no leader. A manager that has none says so by [leader].
+// alone finds a node that reaches no leader. A manager that has none says so by [leader], and
+// a node that was removed by [membership].
 func alone(f Facts) []Problem {
-	if f.Machine.Alone == 0 || f.Stale {
+	if f.Machine.Alone == 0 || f.Stale || removed(f) {
 		return nil
 	}
 	var managers []string

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 )
@@ -66,8 +67,11 @@ func service(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 		return all
 	}
 	p := Problem{What: withReason(fmt.Sprintf("service %s: its update is paused", s.Spec.Name), s.UpdateStatus.Message)}
+	if len(all) == 0 {
+		p.Details = updateFailures(s, tasks, f.Now)
+	}
 	switch {
-	case len(all) == 0:
+	case len(all) == 0 && len(p.Details) == 0:
 		p.Details = []string{"all its tasks run, some of them as before the update"}
 		p.Hint = fmt.Sprintf("docker service update %s  # goes on with the update", s.Spec.Name)
 	case s.UpdateStatus.State == swarm.UpdateStatePaused:
@@ -76,6 +80,13 @@ func service(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 		p.Hint = fmt.Sprintf("docker service update %s  # goes on, once the cause is mended", s.Spec.Name)
 	}
 	return append([]Problem{p}, all...)
+}
+
+// updateFailures returns why tasks of an update have died, unless later ones run in their slots.
+// With start-first, the service lacks no task meanwhile, because the old ones run on.
+func updateFailures(s swarm.Service, tasks []swarm.Task, now time.Time) []string {
+	failed := slices.DeleteFunc(current(s, tasks, now), func(t swarm.Task) bool { return !died(t) || beforeUpdate(s, t) })
+	return reasons(failed)[s.ID]
 }
 
 // Paused reports whether a service's update or rollback is paused.

@@ -18,7 +18,26 @@ const rootNotice = 60 * 24 * time.Hour
 // startNode is the hint for a node that is absent.
 const startNode = "systemctl start skep  # or switch the machine on, or unlock the node"
 
+// Texts by which states are recognized. They come from managers, which may have another version.
+const (
+	// removedText is in the error with which a manager refuses a node that was removed.
+	removedText = "was removed from swarm"
+	// restoredText is the status message that a restore gives the other managers of its backup.
+	restoredText = "the swarm was restored from a backup without this manager"
+)
+
+// removed reports whether this node was removed from its swarm.
+func removed(f Facts) bool {
+	return f.Info.LocalNodeState == swarm.LocalNodeStateError && strings.Contains(f.Info.Error, removedText)
+}
+
 func membership(f Facts) (all []Problem) {
+	if removed(f) {
+		return []Problem{{
+			What: "this node was removed from its swarm",
+			Hint: "docker swarm leave  # keeps images and named volumes; then docker swarm join, to enter a swarm again",
+		}}
+	}
 	switch s := f.Info; s.LocalNodeState {
 	case swarm.LocalNodeStateActive:
 	case swarm.LocalNodeStateInactive, "":
@@ -101,14 +120,7 @@ func nodes(f Facts) (all []Problem) {
 	for _, n := range f.Nodes {
 		down := n.Status.State != swarm.NodeStateReady
 		if down {
-			all = append(all, Problem{
-				What: withReason(fmt.Sprintf("node %s is %s", name(n), n.Status.State), n.Status.Message),
-				Node: name(n),
-				Hint: absentHint(f, n),
-			})
-			if Unconfirmed(n) {
-				all[len(all)-1].Details = []string{"the states of its tasks are unknown"}
-			}
+			all = append(all, absent(f, n))
 		}
 		if m := n.ManagerStatus; m != nil && m.Reachability != swarm.ReachabilityReachable && !down {
 			all = append(all, Problem{
@@ -119,6 +131,26 @@ func nodes(f Facts) (all []Problem) {
 		}
 	}
 	return all
+}
+
+// absent describes a node that is not ready.
+func absent(f Facts, n swarm.Node) Problem {
+	p := Problem{
+		What: withReason(fmt.Sprintf("node %s is %s", name(n), n.Status.State), n.Status.Message),
+		Node: name(n),
+		Hint: absentHint(f, n),
+	}
+	switch {
+	case Unconfirmed(n):
+		p.Details = []string{"the states of its tasks are unknown"}
+	case n.Status.State == swarm.NodeStateDown && strings.HasPrefix(n.Status.Message, restoredText):
+		p.Details = []string{
+			"do not start the old managers: a majority of them would run a second copy of every service",
+			`if it does come back, run "docker swarm leave --force" on it, and join it again`,
+		}
+		p.Hint = "docker node rm " + nodeArgument(f, n)
+	}
+	return p
 }
 
 // absentHint says what to do about a node that is not ready. Only one that is down may be removed:

@@ -70,6 +70,30 @@ func TestFind_AdvisesARollbackOnlyWhileTheUpdateFails(t *testing.T) {
 	}
 }
 
+// With start-first, the old task runs on beside the new one that has failed.
+func TestFind_NamesTheFailureOfAnUpdateWhoseOldTasksRun(t *testing.T) {
+	const cause = "failed: task: non-zero exit (1); last line of its log: no database"
+	for _, c := range []struct {
+		name   string
+		state  swarm.UpdateState
+		failed time.Duration // ago; the update began 5 minutes ago, and the running task 1 minute ago
+		hint   string
+		shown  bool
+	}{
+		{name: "the new task has failed", state: swarm.UpdateStatePaused, failed: time.Second, hint: "docker service rollback web", shown: true},
+		{name: "a rollback has failed", state: swarm.UpdateStateRollbackPaused, failed: time.Second, hint: "docker service update web", shown: true},
+		{name: "a later task runs", state: swarm.UpdateStatePaused, failed: 2 * time.Minute, hint: "docker service update web"},
+	} {
+		f := well()
+		f.Services[0].UpdateStatus = &swarm.UpdateStatus{State: c.state, StartedAt: new(now().Add(-5 * time.Minute))}
+		f.Tasks = []swarm.Task{ran(swarm.TaskStateRunning), crashed(c.failed)}
+		found := problems.Find(f)
+		if len(found) != 1 || !strings.HasPrefix(found[0].Hint, c.hint) || (found[0].Details[0] == cause) != c.shown {
+			t.Errorf("%s: got %+v", c.name, found)
+		}
+	}
+}
+
 func TestFind_GoesToTheCauseOfAService(t *testing.T) {
 	const cause = "failed: task: non-zero exit (1); last line of its log: no database"
 	for _, c := range []struct {

@@ -1,0 +1,38 @@
+package problems_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/problems"
+)
+
+// Managers from before a restore would run a second copy of every service.
+func TestFind_DoesNotStartAManagerFromBeforeARestore(t *testing.T) {
+	f := well()
+	f.Nodes = f.Nodes[:2]
+	f.Nodes[1].ManagerStatus = nil
+	f.Nodes[1].Status = swarm.NodeStatus{State: swarm.NodeStateDown, Message: "the swarm was restored from a backup without this manager"}
+	found := problems.Find(f)
+	if len(found) != 1 || found[0].Hint != "docker node rm m2" || !strings.Contains(strings.Join(found[0].Details, "\n"), "swarm leave --force") {
+		t.Errorf("got %+v", found)
+	}
+}
+
+func TestFind_TellsARemovedNodeToLeave(t *testing.T) {
+	f := problems.Facts{
+		Info: swarm.Info{
+			LocalNodeState: swarm.LocalNodeStateError,
+			Error:          "connect to manager: connection refused; open session: Permission denied: node w1 was removed from swarm",
+		},
+		Machine: problems.Machine{Alone: time.Minute},
+	}
+	found := problems.Find(f)
+	if len(found) != 1 || found[0].What != "this node was removed from its swarm" || !strings.HasPrefix(found[0].Hint, "docker swarm leave  #") {
+		t.Fatalf("got %+v", found)
+	}
+	wantCommand(t, found[0].Hint)
+}
