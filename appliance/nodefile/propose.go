@@ -45,6 +45,9 @@ func (f *File) propose(ctx context.Context, c machine.Change, by string) (machin
 		err = invalid("%s", t.explain(err))
 	}
 	same := len(p.Changes)+len(d.files) == 0 && bytes.Equal(d.text, d.former) && bytes.Equal(d.text, f.text)
+	if same && err == nil && !c.DryRun {
+		f.problem.Store(new("")) // the file on the disk may have been corrected by hand since the start
+	}
 	if err != nil || c.DryRun || same {
 		t.unstage()
 		return p, nil, err

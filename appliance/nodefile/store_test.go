@@ -118,6 +118,22 @@ func TestChoose_TakesTheLastGoodFileForAWrongOne(t *testing.T) {
 	}
 }
 
+func TestChange_EndsTheProblemOfAFileThatWasCorrectedByHand(t *testing.T) {
+	with(t, first, func(r *rig) {
+		get[machine.NodeFile](r, "")
+		r.write("swarm.yaml", first+"hostnme: a\n")
+		r.start()
+		r.write("swarm.yaml", first)
+		for _, dryRun := range []bool{true, false} {
+			plan, err := r.post(machine.Change{Text: new(first), DryRun: dryRun})
+			r.check(err)
+			if plan.Trial != nil || (r.file.Problem() != "") != dryRun {
+				t.Errorf("dry run %v: the plan is %+v, and the problem %q", dryRun, plan, r.file.Problem())
+			}
+		}
+	})
+}
+
 // An empty file opens no port.
 func TestChoose_PrefersAFileWithAFlawToAnEmptyOne(t *testing.T) {
 	with(t, "", func(r *rig) {
