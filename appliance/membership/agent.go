@@ -58,7 +58,8 @@ func (s *clusterSession) dial(ctx context.Context) (net.Conn, error) {
 }
 
 func (s *clusterSession) dialLeader(ctx context.Context) (net.Conn, error) {
-	if h := s.role.Load(); h != nil {
+	// The leader contacts a new replica only after the agent has registered it.
+	if h := s.role.Load(); h != nil && !h.IsNew() {
 		if h.AwaitLeader(ctx) == s.node {
 			return h.Manager.Dial(ctx, s.node)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -37,6 +38,13 @@ func (h *Role) AwaitLeader(ctx context.Context) string {
 			return ""
 		}
 	}
+}
+
+// IsNew reports whether the swarm has other managers, and has not added this replica yet.
+func (h *Role) IsNew() bool {
+	managers := h.cfg.Session.Managers()
+	listed := slices.ContainsFunc(managers, func(p wire.Peer) bool { return p.NodeID == h.NodeID })
+	return len(managers) > 0 && !listed && len(h.Member.Members()) == 0
 }
 
 // awaitReady marks the role as ready once the replica has the swarm's state, and the node
