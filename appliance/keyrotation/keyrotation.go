@@ -14,8 +14,12 @@ import (
 	"skep/store"
 )
 
-// resealRetry is the pause after a failed resealing.
-const resealRetry = 10 * time.Second
+const (
+	// resealRetry is the pause after a failed resealing.
+	resealRetry = 10 * time.Second
+	// confirmRetry is the pause after the leader did not confirm a new key.
+	confirmRetry = time.Second
+)
 
 // Rotation makes the node's keystore follow its swarm: a manager's is locked with the
 // swarm's unlock key, a worker's is not locked. After each change of the keystore's DEK
@@ -34,17 +38,18 @@ type Rotation struct {
 // Run runs while the node is in a swarm. p is the store of a manager, nil on a
 // worker; parts are what the membership has sealed. It calls stale, which must not block,
 // when the node's TLS key is to be replaced.
-func (r *Rotation) Run(ctx context.Context, p store.Proposer, stale func(), parts ...membership.Sealed) error {
+func (r *Rotation) Run(ctx context.Context, p membership.Follower, stale func(), parts ...membership.Sealed) error {
 	parts = append(parts, r.Parts...)
 	if r.Keys.State().StaleKey { // the last run did not finish this
 		stale()
 	}
 	for index := uint64(0); ; {
 		want, storeChanged := kek{}, (<-chan struct{})(nil)
+		var retry <-chan time.Time
 		if p != nil {
 			c := p.Since(index)
 			index, storeChanged = c.Snapshot.Index, c.Changed
-			want = wantedKEK(c.Snapshot, r.Keys.State())
+			want, retry = r.confirmedKEK(ctx, p, c.Snapshot)
 		}
 		changed, err := r.apply(ctx, want)
 		if err != nil {
@@ -53,7 +58,6 @@ func (r *Rotation) Run(ctx context.Context, p store.Proposer, stale func(), part
 		if changed && r.Keys.State().StaleKey {
 			stale()
 		}
-		var retry <-chan time.Time
 		if err := r.reseal(ctx, parts); err != nil && ctx.Err() == nil {
 			r.Logger.WarnContext(ctx, "could not seal all files anew", "err", err, "retry", resealRetry)
 			storeChanged, retry = nil, time.After(resealRetry)
@@ -73,8 +77,24 @@ type kek struct {
 	version uint64
 }
 
-// wantedKEK returns the key that a manager's keystore should have. A replica that is
-// behind after a start does not replace a newer key.
+// confirmedKEK returns the key that a manager's keystore should have. A replica that catches up
+// passes through keys that the operator may have discarded, so a new key in s only leads to a read
+// of the current state. If that fails, the key stays, and retry fires when it is time to read again.
+func (r *Rotation) confirmedKEK(ctx context.Context, p membership.Follower, s *store.Snapshot) (want kek, retry <-chan time.Time) {
+	now := r.Keys.State()
+	if want = wantedKEK(s, now); want.version == now.KEKVersion {
+		return want, nil
+	}
+	current, err := p.Read(ctx)
+	if err != nil {
+		r.Logger.DebugContext(ctx, "could not confirm the unlock key", "err", err, "retry", confirmRetry)
+		return kek{version: now.KEKVersion}, time.After(confirmRetry)
+	}
+	return wantedKEK(current, now), nil
+}
+
+// wantedKEK returns the key that a manager's keystore should have according to s. A replica
+// that is behind after a start does not replace a newer key.
 func wantedKEK(s *store.Snapshot, now identity.State) kek {
 	c := s.Cluster()
 	if c == nil || c.KEKVersion <= now.KEKVersion {

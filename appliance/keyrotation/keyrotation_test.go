@@ -17,11 +17,24 @@ import (
 	"skep/store/storetest"
 )
 
+// replica is a store that cannot confirm its state while it is behind.
+type replica struct {
+	*storetest.Local
+	behind atomic.Bool
+}
+
+func (r *replica) Read(context.Context) (*store.Snapshot, error) {
+	if r.behind.Load() {
+		return nil, errors.New("no leader")
+	}
+	return r.Snapshot(), nil
+}
+
 // follower is a node that follows a swarm's unlock key. Its one file is resealed.
 type follower struct {
 	dir   string
 	keys  *identity.Keystore
-	store *storetest.Local
+	store *replica
 	file  atomic.Pointer[[]byte]
 	fails atomic.Int64 // so often does resealing fail
 	stale atomic.Int64 // so often was it told of
@@ -29,7 +42,7 @@ type follower struct {
 
 func newFollower(t *testing.T) *follower {
 	t.Helper()
-	f := &follower{dir: t.TempDir(), store: storetest.New(t)}
+	f := &follower{dir: t.TempDir(), store: &replica{Local: storetest.New(t)}}
 	var err error
 	if f.keys, err = identity.Open(f.dir); err != nil {
 		t.Fatal(err)
@@ -68,7 +81,7 @@ func (f *follower) set(t *testing.T, key seal.Secret, version uint64) {
 }
 
 // follow runs as a manager, or as a worker, for as long as the test.
-func (f *follower) follow(t *testing.T, p store.Proposer) (stop func()) {
+func (f *follower) follow(t *testing.T, p membership.Follower) (stop func()) {
 	t.Helper()
 	r := &Rotation{Keys: f.keys, Logger: slog.New(slog.DiscardHandler)}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -138,6 +151,33 @@ func TestKeyRotation_FollowsTheStore(t *testing.T) {
 		}
 		if _, err := identity.Unlock(f.dir, first); !errors.Is(err, identity.ErrWrongKey) {
 			t.Errorf("the key from before opens it: %v", err)
+		}
+	})
+}
+
+func TestKeyRotation_TakesNoKeyFromAReplicaThatIsBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFollower(t)
+		stop := f.follow(t, f.store)
+		f.store.behind.Store(true)
+		f.set(t, seal.NewSecret(), 7)
+		f.expect(t, false, 0, 0)
+		f.set(t, seal.NewSecret(), 9)
+		f.expect(t, false, 0, 0)
+		f.store.behind.Store(false)
+		time.Sleep(confirmRetry) // without another change of the store
+		f.expect(t, true, 9, 1)
+
+		// Nor does it put its key on the disk because autolock was off for a time.
+		f.store.behind.Store(true)
+		f.set(t, nil, 12)
+		f.expect(t, true, 9, 1)
+		f.store.behind.Store(false)
+		f.set(t, seal.NewSecret(), 15)
+		f.expect(t, true, 15, 2)
+		stop()
+		if err := f.keys.Close(); err != nil {
+			t.Fatal(err)
 		}
 	})
 }

@@ -66,7 +66,7 @@ type Parts struct {
 	// Rekey makes the keystore follow the swarm's unlock key, while the node is a manager
 	// with its replica, or a worker with nil. parts are what is sealed because the node is
 	// in a swarm; stale is called when the node's own key has to be replaced.
-	Rekey func(ctx context.Context, s store.Proposer, stale func(), parts ...Sealed) error
+	Rekey func(ctx context.Context, s Follower, stale func(), parts ...Sealed) error
 	// Committed and Scheduled take, on the leader, the duration of each change of the
 	// store and of each plan of the scheduler.
 	Committed, Scheduled func(time.Duration)
@@ -74,6 +74,14 @@ type Parts struct {
 	Rescheduler func(ctx context.Context, s store.Proposer) error
 	// WithReplica run while the node is a manager.
 	WithReplica []func(ctx context.Context, s store.Proposer) error
+}
+
+// Follower reads a manager's replica of the store, which may be behind the leader's.
+type Follower interface {
+	Since(after uint64) store.Changes
+	// Read returns the state with every change that was acknowledged before the call. It
+	// needs a leader.
+	Read(ctx context.Context) (*store.Snapshot, error)
 }
 
 // Gossip is what members of a swarm need to tell each other that they are alive.
