@@ -105,12 +105,13 @@ func TestReplies_ImageArchives(t *testing.T) {
 	c.Run("rmi", "busybox")
 	c.prints("load -q --platform linux/"+runtime.GOARCH+" -i "+file, "^Loaded image: busybox:latest\n$")
 
+	const mismatch = `does not match the specified platform \(linux/s390x\)`
 	for _, verb := range []string{"json", "history", "get"} {
-		c.call("GET /images/busybox/"+verb+"?platform"+s390x, "", "^404 .*"+other)
+		c.call("GET /images/busybox/"+verb+"?platform"+s390x, "", "^404 .*"+mismatch)
 	}
-	c.call("DELETE /images/busybox?platforms"+s390x, "", "^404 .*"+other)
+	c.call("DELETE /images/busybox?platforms"+s390x, "", "^404 .*"+mismatch)
 	for _, command := range []string{"image inspect", "history", "save -o " + file} {
-		c.fails(command+" --platform linux/s390x busybox", other)
+		c.fails(command+" --platform linux/s390x busybox", mismatch)
 		c.prints(command+" --platform linux/"+runtime.GOARCH+" busybox", "")
 	}
 	c.node.Stop(t)
