@@ -16,6 +16,7 @@ const (
 	whyScheduler = "The scheduler's data for a million tasks does not fit the processor's caches: under Growth, a bare loop that only copies the tasks slows down too."
 	whyAssign    = "The simulated agents share the cores with the managers, and their heartbeats alone take a part of them: see Growth. Swarms of this size are not tuned further."
 	whyEndpoint  = "The time includes the Raft commits that create the task, give it an address and choose its node. All 51 nodes, and the start of the task's container, share the machine's cores."
+	whySnapshot  = "Snapshots use the general CBOR library, which works by reflection. A hand-written codec saves them about five times faster, but would be a second implementation of the format."
 	whyOverlay   = "The overlay is the kernel's VXLAN, with a bridge and a veth pair at each end."
 	whyMesh      = "The routing mesh is in the kernel: a further hop with NAT and, for a remote task, VXLAN. Here all hops share the same cores."
 )
