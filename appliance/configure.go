@@ -72,7 +72,7 @@ func (n *node) Configure(ctx context.Context, c *config.Config) error {
 	n.level.Set(levelOf(c).Level())
 	n.host.SetLabels(c.Swarm.Labels)
 	failed := []error{n.front.SetCertificates(c.Admin, n.hosts(), n.ownCertificate), hostos.Configure(ctx, c), modules.Load(c.Modules...)}
-	sysctls := environment.SetSysctls(c.Sysctls, n.dir.Join("run", "sysctls"))
+	sysctls := n.setSysctls(c.Sysctls)
 	if n.unlocked.Load() { // before that the kernel may lack the modules that have the settings
 		hosts, registries := convert.RegistryHosts(c.Registries)
 		policy, keys := convert.TrustPolicy(c.Images.Trust)
@@ -84,6 +84,14 @@ func (n *node) Configure(ctx context.Context, c *config.Config) error {
 	err := errors.Join(failed...)
 	n.flaws.Note(ctx, "configuration", err)
 	return err
+}
+
+func (n *node) setSysctls(wanted map[string]string) error {
+	file := n.dir.Join("run", "sysctls")
+	if upgrade.OnImage() {
+		return environment.SetImageSysctls(wanted, file)
+	}
+	return environment.SetSysctls(wanted, file)
 }
 
 // configureProcess applies the keys that only a new process takes.

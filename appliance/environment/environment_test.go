@@ -14,6 +14,7 @@ import (
 	"skep/appliance/environment"
 	"skep/net/link/linktest"
 	"skep/pki"
+	"skep/store/needs"
 )
 
 // Only settings below net are the tests' own.
@@ -46,6 +47,30 @@ func TestSetSysctls_GivesBackWhatIsNoLongerWanted(t *testing.T) {
 		err := environment.SetSysctls(c.wanted, file)
 		if values() != c.want || (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
 			t.Errorf("%v: got %s, %v", c.wanted, values(), err)
+		}
+	}
+}
+
+func TestSetImageSysctls_KeepsHalfClosedConnections(t *testing.T) {
+	const name = "net.netfilter.nf_conntrack_tcp_timeout_close_wait"
+	if _, err := os.Stat(environment.SysctlPath(name)); err != nil {
+		needs.Extra(t, "the kernel's connection tracking is missing: %v", err)
+	}
+	file := filepath.Join(t.TempDir(), "sysctls")
+	for _, c := range []struct {
+		wanted map[string]string
+		want   string
+	}{
+		{wanted: map[string]string{name: "30"}, want: "30"},
+		{want: "3600"},
+		{wanted: map[string]string{name: "60"}, want: "60"},
+		{wanted: map[string]string{name: "60"}, want: "60"},
+		{want: "3600"},
+	} {
+		check(t, environment.SetImageSysctls(c.wanted, file))
+		got, err := os.ReadFile(environment.SysctlPath(name))
+		if strings.TrimSpace(string(got)) != c.want {
+			t.Errorf("%v: got %q, %v; want %s", c.wanted, got, err, c.want)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"skep/net/link"
 	"skep/store/durable"
 )
 
@@ -49,6 +50,13 @@ func SetSysctls(wanted map[string]string, file string) error {
 		errs = append(errs, setSysctl(name, wanted[name]))
 	}
 	return errors.Join(errs...)
+}
+
+// SetImageSysctls does as [SetSysctls] on the OS image, whose kernel is the node's alone. There
+// half-closed connections to published ports last as long as those to a service's address, unless
+// wanted says otherwise. PID 1 cannot set that: it is the node that loads connection tracking.
+func SetImageSysctls(wanted map[string]string, file string) error {
+	return errors.Join(link.KeepHalfClosed(), SetSysctls(wanted, file))
 }
 
 func setSysctl(name, value string) error {
