@@ -31,7 +31,7 @@ func CreateService(tx *Tx, spec swarm.ServiceSpec, auth *registry.AuthConfig) *o
 func UpdateService(tx *Tx, old *object.Service, spec swarm.ServiceSpec, auth *registry.AuthConfig) *object.Service {
 	s := old.Clone().(*object.Service)
 	s.PreviousSpec = &old.Clone().(*object.Service).Spec
-	s.PreviousAuth = old.Auth
+	s.PreviousAuth, s.PreviousRestricted = old.Auth, old.Restricted
 	s.Spec = object.Copy(spec)
 	if auth != nil {
 		s.Auth = auth
@@ -46,15 +46,28 @@ func UpdateService(tx *Tx, old *object.Service, spec swarm.ServiceSpec, auth *re
 // rollback of a failed update keeps none.
 func RollbackService(tx *Tx, old *object.Service, automatic bool, message string, now time.Time) *object.Service {
 	s := old.Clone().(*object.Service)
-	s.Spec, s.Auth = *s.PreviousSpec, old.PreviousAuth
-	s.PreviousSpec, s.PreviousAuth = nil, nil
+	s.Spec, s.Auth, s.Restricted = *s.PreviousSpec, old.PreviousAuth, old.PreviousRestricted
+	s.PreviousSpec, s.PreviousAuth, s.PreviousRestricted = nil, nil, false
 	if !automatic {
 		s.PreviousSpec = &old.Clone().(*object.Service).Spec
-		s.PreviousAuth = old.Auth
+		s.PreviousAuth, s.PreviousRestricted = old.Auth, old.Restricted
 	}
 	s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: &now, Message: message}
 	put(tx, old, s, now)
 	return s
+}
+
+// RestrictService sets [object.Revision.Restricted] for a service to which tx gives a new revision.
+// Below the format level of that field it does nothing, so that the level is not raised.
+func RestrictService(tx *Tx, s *object.Service, restricted bool) {
+	if object.Needs(object.Revision{Restricted: restricted}) > tx.cluster().Level() {
+		return
+	}
+	for _, p := range tx.changes {
+		if r, ok := p.object.(*object.Revision); ok && p.op == opCreate && r.ServiceID == s.ID {
+			s.Restricted, r.Restricted = restricted, restricted
+		}
+	}
 }
 
 func put(tx *Tx, old, s *object.Service, now time.Time) {
@@ -82,11 +95,12 @@ func startJob(s *object.Service, now time.Time) {
 // revisionOf returns what the tasks of a service run, without a version.
 func revisionOf(s *object.Service) *object.Revision {
 	return &object.Revision{
-		ServiceID: s.ID,
-		Service:   s.Spec.Annotations,
-		Spec:      s.Spec.TaskTemplate,
-		Endpoint:  s.Spec.EndpointSpec,
-		Auth:      s.Auth,
+		ServiceID:  s.ID,
+		Service:    s.Spec.Annotations,
+		Spec:       s.Spec.TaskTemplate,
+		Endpoint:   s.Spec.EndpointSpec,
+		Auth:       s.Auth,
+		Restricted: s.Restricted,
 	}
 }
 

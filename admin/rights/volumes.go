@@ -76,6 +76,11 @@ func OfServices(services iter.Seq[*object.Service]) (names []VolumeName) {
 	return names
 }
 
+// NamesVolumes reports whether a service mounts a volume by name.
+func NamesVolumes(spec swarm.ServiceSpec) bool {
+	return len(serviceVolumes(&spec, func(mount.Mount) bool { return true })) > 0
+}
+
 func hasOptions(m mount.Mount) bool {
 	v := m.VolumeOptions
 	return v != nil && v.DriverConfig != nil && len(v.DriverConfig.Options) > 0

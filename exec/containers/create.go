@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
 
@@ -17,6 +18,7 @@ import (
 	"skep/exec/containers/record"
 	"skep/exec/containers/validate"
 	"skep/exec/runspec"
+	"skep/store/errkind"
 )
 
 // Create makes a container.
@@ -112,7 +114,7 @@ func (e *Engine) make(ctx context.Context, r *record.Container, lower []string) 
 		if m.Volume == "" {
 			continue
 		}
-		if err = e.cfg.Volumes.Hold(m.Volume, r.ID); err != nil {
+		if err = e.hold(ctx, r, m.Volume); err != nil {
 			return nil, err
 		}
 	}
@@ -127,6 +129,20 @@ func (e *Engine) make(ctx context.Context, r *record.Container, lower []string) 
 		return nil, err
 	}
 	return slices.Concat(warnings, mounts.SlaveWarnings(r), r.LogConfig().Warnings), e.store.SaveRecord(r)
+}
+
+// hold reserves a volume for a new container. It checks the options afterwards, when the volume can
+// no longer be replaced.
+func (e *Engine) hold(ctx context.Context, r *record.Container, name string) error {
+	if err := e.cfg.Volumes.Hold(name, r.ID); err != nil || !r.Extra.PlainVolumes {
+		return err
+	}
+	v, err := e.cfg.Volumes.Inspect(ctx, name)
+	if err != nil || len(v.Options) == 0 {
+		return err
+	}
+	return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: volume %s has mount options on this node, which give access to the host, "+
+		"and an operator wrote this service. Use another volume, or ask an admin to update the service with --force", name)
 }
 
 // forget releases a container's name and volumes and removes its directory.

@@ -81,6 +81,8 @@ type Extra struct {
 	// StopGrace is the time between the stop signal and the kill; 0 means the request's
 	// StopTimeout.
 	StopGrace time.Duration
+	// PlainVolumes refuses the container if one of its volumes has mount options.
+	PlainVolumes bool
 }
 
 // File is a file that is given to a container.

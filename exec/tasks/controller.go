@@ -71,10 +71,11 @@ func (c *Controller) Prepare(ctx context.Context) error {
 	}
 	ports, overlays := endpoints(c.a)
 	err = c.create(ctx, req, containers.Extra{
-		Files:     fs,
-		Ports:     ports,
-		Overlays:  overlays,
-		StopGrace: c.grace(),
+		Files:        fs,
+		Ports:        ports,
+		Overlays:     overlays,
+		StopGrace:    c.grace(),
+		PlainVolumes: c.a.Revision.Restricted,
 	})
 	if errdefs.IsConflict(err) || errdefs.IsAlreadyExists(err) {
 		return nil

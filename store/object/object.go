@@ -196,6 +196,8 @@ type Service struct {
 	PendingDelete bool
 	// Auth and PreviousAuth are the registry's credentials for Spec and PreviousSpec.
 	Auth, PreviousAuth *registry.AuthConfig
+	// Restricted and PreviousRestricted are [Revision.Restricted] for Spec and PreviousSpec.
+	Restricted, PreviousRestricted bool `cbor:",omitempty" format:"3"`
 }
 
 // Revision is one version of what a service's tasks run. It is written together
@@ -208,6 +210,9 @@ type Revision struct {
 	Spec     swarm.TaskSpec
 	Endpoint *swarm.EndpointSpec
 	Auth     *registry.AuthConfig
+	// Restricted is set if Spec names volumes and was written without an admin's rights. A node
+	// then refuses a task that would get a volume with mount options.
+	Restricted bool `cbor:",omitempty" format:"3"`
 }
 
 // Task is one attempt to run a revision of a service. Its spec is that of the

@@ -63,6 +63,12 @@ func (gd *Guard) AllowService(ctx context.Context, s *store.Snapshot, spec swarm
 	return Allow(ctx, rights.Service, spec, gd.SwarmObjects(ctx, s))
 }
 
+// Restricts reports whether nodes have to check the volumes of a service that the caller writes.
+// [Guard.AllowService] sees only those that exist now, on nodes that are ready.
+func Restricts(ctx context.Context, spec swarm.ServiceSpec) bool {
+	return admin.Caller(ctx).Role < admin.Admin && rights.NamesVolumes(spec)
+}
+
 // NodeObjects returns what a container of this node can name.
 func (gd *Guard) NodeObjects(ctx context.Context) rights.Objects {
 	return rights.Objects{

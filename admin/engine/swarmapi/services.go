@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
+	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
@@ -168,6 +169,7 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 			return conflict
 		}
 		o = store.CreateService(tx, spec, auth)
+		store.RestrictService(tx, o, hostaccess.Restricts(r.Context(), spec))
 		if e := spec.EndpointSpec; e == nil || len(e.Ports) == 0 {
 			// Set the mode as the allocator would. That saves it a write if the service
 			// needs no virtual IP either.
@@ -235,7 +237,10 @@ func (a *API) rollBack(ctx context.Context, ref string, version swarm.Version) e
 		if err := refer(s, tx, old.ID, *old.PreviousSpec); err != nil {
 			return err
 		}
-		store.RollbackService(tx, old, false, "manually requested rollback", time.Now())
+		o := store.RollbackService(tx, old, false, "manually requested rollback", time.Now())
+		if changesWork(old, o.Spec) && hostaccess.Restricts(ctx, o.Spec) {
+			store.RestrictService(tx, o, true)
+		}
 		return nil
 	})
 }
@@ -255,7 +260,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 	}
 	// Only admins may give a service access to the host. The check is skipped if the tasks
 	// run the same as before, so that the operator role can still scale such a service.
-	if !swarmstate.SameWork(old.Spec.TaskTemplate, nil, swarm.ServiceSpec{TaskTemplate: spec.TaskTemplate}) {
+	if changesWork(old, spec) {
 		if err := a.Guard.AllowService(r.Context(), s, spec); err != nil {
 			return nil, err
 		}
@@ -280,9 +285,16 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 		if err := refer(s, tx, old.ID, spec); err != nil {
 			return err
 		}
-		store.UpdateService(tx, old, spec, auth)
+		if o := store.UpdateService(tx, old, spec, auth); changesWork(old, spec) {
+			store.RestrictService(tx, o, hostaccess.Restricts(r.Context(), spec))
+		}
 		return nil
 	})
+}
+
+// changesWork reports whether the tasks of a service run something else with spec.
+func changesWork(old *object.Service, spec swarm.ServiceSpec) bool {
+	return !swarmstate.SameWork(old.Spec.TaskTemplate, nil, swarm.ServiceSpec{TaskTemplate: spec.TaskTemplate})
 }
 
 // checkChange refuses to change a service's name or mode.

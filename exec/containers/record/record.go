@@ -118,6 +118,8 @@ type Extra struct {
 	Ports     []endpoint.Port
 	Overlays  []endpoint.Overlay `json:",omitempty"`
 	StopGrace time.Duration
+	// PlainVolumes is not saved: a volume keeps its options for as long as a container has it.
+	PlainVolumes bool `json:"-"`
 }
 
 func invalid(format string, args ...any) error {
