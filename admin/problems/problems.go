@@ -168,6 +168,7 @@ func checks() []check {
 		{find: unreached, own: true},
 		{find: reported},
 		{find: services},
+		{find: unconfirmedImages},
 	}
 }
 

@@ -52,6 +52,8 @@ type pinner struct {
 	name imageName
 	// running is the digest that the service has under the same tag, if any.
 	running digest.Digest
+	// taken is the lookup whose image the service gets, if any.
+	taken *imagetag.Resolution
 }
 
 func (a *API) pinner(old *object.Service, spec *swarm.ServiceSpec, auth *registry.AuthConfig) *pinner {
@@ -74,6 +76,12 @@ func dropsLookup(r *http.Request) bool { return httpapi.Param(r, "rollback") == 
 
 // settle handles the image of a request to create or update a service.
 func (p *pinner) settle(r *http.Request) []string {
+	warnings := p.choose(r)
+	p.mark(r.Context())
+	return warnings
+}
+
+func (p *pinner) choose(r *http.Request) []string {
 	ctx := r.Context()
 	switch {
 	case p.name.tag == "":
@@ -164,6 +172,7 @@ func (p *pinner) take(ctx context.Context, found imagetag.Resolution) []string {
 	if changes && found.Source == imagetag.Stale && !found.At.After(p.old.UpdatedAt) {
 		return p.keep(found.Warning)
 	}
+	p.taken = &found
 	warnings := []string{found.Warning}
 	if changes && found.Source == imagetag.Made && p.older(ctx, found) {
 		warnings = append(warnings, fmt.Sprintf("image %s is older than the one that the service ran: docker service rollback %s returns to that", p.name.tag, p.spec.Name))

@@ -1,0 +1,38 @@
+package problems
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+)
+
+// UnconfirmedLabel marks a service that was pinned to an image while the registry of its tag could
+// not be asked. The value is that image, a space and the cause. It is a label so that it works at
+// every format level, and follows a rollback.
+const UnconfirmedLabel = "skep.unconfirmed-image"
+
+// UnconfirmedImage returns the image and the cause from [UnconfirmedLabel], if the spec still has that image.
+func UnconfirmedImage(spec *swarm.ServiceSpec) (image, cause string, ok bool) {
+	image, cause, ok = strings.Cut(spec.Labels[UnconfirmedLabel], " ")
+	c := spec.TaskTemplate.ContainerSpec
+	return image, cause, ok && c != nil && c.Image == image
+}
+
+// unconfirmedImages finds services that may run an older image than their registry's. stack deploy does
+// not print that warning for a service that it creates.
+func unconfirmedImages(f Facts) (all []Problem) {
+	for _, s := range f.Services {
+		image, cause, ok := UnconfirmedImage(&s.Spec)
+		if !ok || s.ServiceStatus == nil || s.ServiceStatus.RunningTasks == 0 {
+			continue
+		}
+		tag, _, _ := strings.Cut(image, "@")
+		all = append(all, Problem{
+			What:    fmt.Sprintf("service %s: it may run an older image than the registry's", s.Spec.Name),
+			Details: []string{cause},
+			Hint:    fmt.Sprintf("docker service update --with-registry-auth --image %s %s  # once the registry responds", quoted(tag), s.Spec.Name),
+		})
+	}
+	return all
+}
