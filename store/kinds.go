@@ -23,6 +23,9 @@ type Snapshot struct {
 	StandaloneAttachments *Table[*object.StandaloneAttachment]
 	// PoolContainers may not have all records of the pool: see [Snapshot.PoolRecords].
 	PoolContainers *Table[*object.PoolContainer]
+	Volumes        *Table[*object.Volume]
+	StateBackups   *Table[*object.StateBackup]
+	Notifiers      *Table[*object.Notifier]
 
 	counts   *btree.Map[string, TaskCounts] // by service
 	attached *btree.BTreeG[attached]
@@ -88,6 +91,25 @@ var kinds = []anyKind{
 		table: func(s *Snapshot) **Table[*object.PoolContainer] { return &s.PoolContainers },
 		id:    byID(func(p *object.PoolContainer) *string { return &p.ID }),
 		grows: true,
+	}),
+	define(kind[*object.Volume]{
+		table:    func(s *Snapshot) **Table[*object.Volume] { return &s.Volumes },
+		id:       byID(func(v *object.Volume) *string { return &v.ID }),
+		name:     func(v *object.Volume) *string { return &v.Name },
+		conflict: nameConflict[*object.Volume],
+		grows:    true,
+	}),
+	define(kind[*object.StateBackup]{
+		table: func(s *Snapshot) **Table[*object.StateBackup] { return &s.StateBackups },
+		id:    byID(func(b *object.StateBackup) *string { return &b.ID }),
+		grows: true,
+	}),
+	define(kind[*object.Notifier]{
+		table:    func(s *Snapshot) **Table[*object.Notifier] { return &s.Notifiers },
+		id:       byID(func(n *object.Notifier) *string { return &n.ID }),
+		name:     func(n *object.Notifier) *string { return &n.Name },
+		conflict: nameConflict[*object.Notifier],
+		grows:    true,
 	}),
 	define(kind[*object.StandaloneAttachment]{
 		table:   func(s *Snapshot) **Table[*object.StandaloneAttachment] { return &s.StandaloneAttachments },

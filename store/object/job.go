@@ -10,6 +10,17 @@ import (
 // and a task that is to run has the desired state running. Users see them as in
 // Docker: slots begin at 0, and that desired state is complete.
 
+// CronStatus is the state of a job that runs on a schedule. Times are Unix nanoseconds.
+type CronStatus struct {
+	// Handled is the time up to which every due time has been run, skipped or missed.
+	Handled int64
+	// Started is when the last run began; 0 if there was none.
+	Started int64
+	// Skipped is the last due time that did not run, and Why the reason. A run resets both.
+	Skipped int64
+	Why     string
+}
+
 // IsJob reports whether the tasks of a service run until they complete.
 func IsJob(m swarm.ServiceMode) bool { return m.ReplicatedJob != nil || m.GlobalJob != nil }
 

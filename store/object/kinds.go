@@ -105,6 +105,7 @@ func (t *Task) Clone() Object {
 	c := *t
 	c.Ports = slices.Clone(t.Ports)
 	c.Networks = cloneTaskNetworks(t.Networks)
+	c.Volumes = slices.Clone(t.Volumes)
 	c.Status.PortStatus.Ports = slices.Clone(t.Status.PortStatus.Ports)
 	if cs := t.Status.ContainerStatus; cs != nil {
 		c.Status.ContainerStatus = new(*cs)

@@ -198,6 +198,8 @@ type Service struct {
 	Auth, PreviousAuth *registry.AuthConfig
 	// Restricted and PreviousRestricted are [Revision.Restricted] for Spec and PreviousSpec.
 	Restricted, PreviousRestricted bool `cbor:",omitempty" format:"3"`
+	// Cron is the state of a job that runs on a schedule, and else nil.
+	Cron *CronStatus `cbor:",omitempty" format:"3"`
 }
 
 // Revision is one version of what a service's tasks run. It is written together
@@ -246,6 +248,8 @@ type Task struct {
 	// Leaving is set if the task is stopping although the swarm did not request
 	// it. Its node then balances no new connections to it.
 	Leaving bool `cbor:"15,keyasint,omitempty"`
+	// Volumes are the volumes of the swarm that the task mounts, as they were when it was assigned.
+	Volumes []TaskVolume `cbor:"16,keyasint,omitempty" format:"3"`
 }
 
 // Secret is a secret with its data.

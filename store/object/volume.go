@@ -1,0 +1,149 @@
+package object
+
+import "github.com/moby/moby/api/types/swarm"
+
+// KindVolume is the kind of [Volume].
+const KindVolume Kind = "volume"
+
+// VolumeDriver is the name of the driver of the swarm's volumes.
+const VolumeDriver = "skep"
+
+// Volume is the record of a volume of the swarm. Its data is on one node, the home. Package
+// store/volumes has the rules for reading and changing a record. All times are Unix nanoseconds.
+type Volume struct {
+	ID string `format:"3"`
+	swarm.Meta
+	Name string
+	// Labels and Options are as the user wrote them.
+	Labels, Options map[string]string
+	// Target is the name of the secret that the option backup refers to.
+	Target string
+
+	// Home is the ID of the node that has the data. It is empty until the volume is first used.
+	Home string
+	// Epoch grows whenever a node becomes the home, or becomes it again. It is 0 without a home.
+	Epoch uint64
+	// Origin is where the home finds the data of this epoch. It is empty once the home has
+	// confirmed that its disk has the epoch.
+	Origin VolumeOrigin
+	// Chosen is one more than the swarm's epoch when a user last promoted a copy or restored a
+	// backup. Until the swarm is recovered again, no disk overrules that choice by a higher epoch.
+	Chosen uint64
+	// Size is the space that the data took in bytes, and Files their number, when last measured.
+	Size, Files int64
+
+	// Move is the move or restore that is under way, or nil.
+	Move *VolumeMove
+	// Copies are the copies on other nodes, at most one for each node.
+	Copies []VolumeCopy
+	Backup BackupStatus
+
+	// Removing is set from a user's request until the nodes have deleted the data.
+	Removing bool
+	// Rival is another node whose disk claims the same epoch as the home. No task uses the volume
+	// until a user has chosen one of them.
+	Rival string
+	// Error is why the home cannot provide the data, or why it could not be removed. No task
+	// is assigned with the volume meanwhile.
+	Error string
+	// MoveError is why the last move or restore was given up, or why the volume cannot leave a
+	// drained node. MoveFailed is when that happened.
+	MoveError  string
+	MoveFailed int64
+}
+
+// VolumeOrigin is where a new home finds a volume's data on its own disk.
+type VolumeOrigin string
+
+// The origins.
+const (
+	// OriginNew is an empty directory. It is possible only for a volume that was never mounted.
+	OriginNew VolumeOrigin = "new"
+	// OriginLocal is the node's local volume of the same name.
+	OriginLocal VolumeOrigin = "local"
+	// OriginHome is the directory that the node already had as the home.
+	OriginHome VolumeOrigin = "home"
+	// OriginCopy is the node's copy.
+	OriginCopy VolumeOrigin = "copy"
+	// OriginBackup is the backup that the node has unpacked.
+	OriginBackup VolumeOrigin = "backup"
+)
+
+// VolumeMove is a change of a volume's home. The data comes from the present home, or from a backup.
+type VolumeMove struct {
+	// ID tells one move from the next.
+	ID string
+	// To is the ID of the next home. For a restore it may be the present one.
+	To    string
+	Phase MovePhase
+	// Drain is set if the move was begun because the home is drained. It ends if the drain does.
+	Drain bool
+	// Rate is the most bytes to send in a second while tasks run; 0 leaves it to the options.
+	Rate int64
+	// Restore is nil for a move.
+	Restore *VolumeRestore
+	Started int64
+	// Done and Total are the bytes of the present phase.
+	Done, Total int64
+}
+
+// MovePhase is the phase of a [VolumeMove].
+type MovePhase string
+
+// The phases, in order.
+const (
+	// MoveCopying sends the data while tasks use the volume.
+	MoveCopying MovePhase = "copying"
+	// MoveCopied waits for the other volumes of those tasks.
+	MoveCopied MovePhase = "copied"
+	// MoveStopping stops the tasks, and sends what has changed.
+	MoveStopping MovePhase = "stopping"
+	// MoveSent waits until the other volumes of those tasks have arrived, too.
+	MoveSent MovePhase = "sent"
+)
+
+// VolumeRestore names a backup.
+type VolumeRestore struct {
+	// Target is the name of a secret, Volume that of the volume that was backed up, and Snapshot
+	// the backup's full ID.
+	Target, Volume, Snapshot string
+}
+
+// VolumeCopy is a copy of a volume on another node than the home.
+type VolumeCopy struct {
+	Node string
+	// Epoch is that of the data, and Taken the instant that it shows. Taken is 0 while the copy is
+	// not whole.
+	Epoch uint64
+	Taken int64
+	// Until is set for a copy that is no standby, and is when it is deleted.
+	Until int64
+	// Ahead is set if the copy has writes that the home lacks. It is set aside, never deleted.
+	Ahead bool
+	// Tried is when the last round began, and Error why it failed.
+	Tried int64
+	Error string
+}
+
+// Kind implements [Object].
+func (*Volume) Kind() Kind { return KindVolume }
+
+// Key implements [Object].
+func (v *Volume) Key() string { return v.ID }
+
+// Metadata implements [Object].
+func (v *Volume) Metadata() *swarm.Meta { return &v.Meta }
+
+// Clone implements [Object].
+func (v *Volume) Clone() Object { return deepCopy(v) }
+
+// TaskVolume is a volume of the swarm as a task may mount it. The node mounts it only if its disk
+// has the same ID and epoch.
+type TaskVolume struct {
+	Name, ID string
+	Epoch    uint64
+	// New allows the node to create the volume.
+	New bool
+	// Shared allows the task to write while another one does.
+	Shared bool
+}
