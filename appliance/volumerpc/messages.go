@@ -1,0 +1,141 @@
+// Package volumerpc is what the leader asks of nodes about the swarm's volumes, and how.
+//
+// The leader decides, and nodes carry out. Each request names the ID and the epoch that it was
+// decided on, and a node refuses one that its disk contradicts, so a request of a former leader
+// that arrives late does no harm. Every request can be repeated. One that is interrupted leaves
+// the disk as it was before or as it is after, except for a copy that was not whole anyway.
+// An error of the kind errdefs.ErrUnavailable means that the node was not reached, or that the
+// connection broke.
+package volumerpc
+
+import (
+	"context"
+	"time"
+
+	"skep/store/backupspec"
+	"skep/store/object"
+)
+
+// Ref names a volume at an epoch.
+type Ref struct {
+	ID, Name string
+	Epoch    uint64
+}
+
+// Role is what a node's directory is to a volume.
+type Role string
+
+// The roles. A node has at most one of Home, Closed and Copy for a volume, and may have Unpacked
+// beside it.
+const (
+	// Home may be mounted.
+	Home Role = "home"
+	// Closed was the home, and may not be mounted.
+	Closed Role = "closed"
+	// Copy is a standby copy, or the target of a move.
+	Copy Role = "copy"
+	// Unpacked is a backup that is being restored.
+	Unpacked Role = "unpacked"
+)
+
+// Held is a directory of a volume on a node.
+type Held struct {
+	Ref
+	Role Role
+	// Taken is the instant that a copy shows, in Unix nanoseconds; 0 while it is not whole.
+	Taken int64
+	// Size and Files are of a home, as last measured; -1 before that.
+	Size, Files int64
+}
+
+// Inventory is what a node has of the swarm's volumes.
+type Inventory struct {
+	Held []Held
+	// Free is the room for volumes in bytes.
+	Free int64
+}
+
+// Mode says how a round of copying treats the tasks of the volume.
+type Mode string
+
+// The modes.
+const (
+	// Live reads while tasks write. The result is not whole, so it is refused for a whole copy.
+	Live Mode = "live"
+	// Instant sends a snapshot, for which tasks are frozen. The copy is whole before and after.
+	Instant Mode = "instant"
+	// Final sends a closed home. A copy that was whole is whole if the round fails.
+	Final Mode = "final"
+)
+
+// Round is a request to bring a copy up to date.
+type Round struct {
+	Ref
+	From, To string
+	Mode     Mode
+	// Rate is in bytes per second; 0 is no limit.
+	Rate     int64
+	MaxPause time.Duration
+}
+
+// Result describes data that has arrived and is synced.
+type Result struct {
+	// Taken is the instant that it shows by the clock of its source, in Unix nanoseconds. It is 0
+	// after a live round.
+	Taken       int64
+	Size, Files int64
+}
+
+// Repository is the restic repository of one volume.
+type Repository struct {
+	// Target is the data of the target's secret, and Volume the name of the volume that is backed up.
+	Target []byte
+	Volume string
+}
+
+// BackupRequest is a request to back a home up, to check one pack, and to remove old backups.
+type BackupRequest struct {
+	Ref
+	Repository
+	MaxPause time.Duration
+	Keep     backupspec.Keep
+	Zone     string
+	// Dump is a shell command for the running container of a task, or empty.
+	Dump string
+}
+
+// Progress takes the bytes that are done, of how many.
+type Progress func(done, total int64)
+
+// Nodes reaches the nodes of the swarm by their IDs.
+type Nodes interface {
+	// List returns what a node has. It does not wait for a measurement or another request.
+	List(ctx context.Context, node string) (Inventory, error)
+	// Activate makes a node the home at an epoch, with the data of origin. It succeeds if the node
+	// is that already, and fails if the disk has a higher epoch, lacks the data, or has a copy that
+	// is not whole. For OriginCopy a closed home is as good as a copy. Other data that has the name
+	// is set aside, except that OriginNew fails then.
+	Activate(ctx context.Context, node string, ref Ref, origin object.VolumeOrigin) error
+	// Close forbids mounts of a home. It fails while a container that mounts the volume runs.
+	Close(ctx context.Context, node string, ref Ref) error
+	// Copy makes one round, after a check for room on the target. It fails if the target has the
+	// volume as a home, closed or not, or has a copy of a higher epoch.
+	Copy(ctx context.Context, r Round, progress Progress) (Result, error)
+	// Demote turns a closed home into a whole copy of the instant taken.
+	Demote(ctx context.Context, node string, ref Ref, taken int64) error
+	// SetAside turns a directory with exactly this epoch and role into a local volume
+	// NAME.diverged-EPOCH, which the node reports as a problem. It fails while a container that
+	// mounts it runs.
+	SetAside(ctx context.Context, node string, ref Ref, role Role) error
+	// Drop deletes a directory with exactly this epoch and role. It fails while a container that
+	// mounts it runs.
+	Drop(ctx context.Context, node string, ref Ref, role Role) error
+	// Backup makes a backup on the home. If only the check or the removal of old backups has failed,
+	// it returns both the backup and the error.
+	Backup(ctx context.Context, node string, req BackupRequest) (*object.Backup, error)
+	// Backups lists the backups in a repository as a node sees it, the oldest first. A repository
+	// that does not exist has none. It fails if the target cannot be reached or the password is wrong.
+	Backups(ctx context.Context, node string, repo Repository) ([]object.Backup, error)
+	// Unpack restores a backup into the directory with the role Unpacked, after a check for room.
+	Unpack(ctx context.Context, node string, ref Ref, repo Repository, snapshot string, progress Progress) (Result, error)
+}

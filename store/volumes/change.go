@@ -1,0 +1,163 @@
+package volumes
+
+import (
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/ident"
+	"skep/store/object"
+)
+
+// Settle returns a volume that has no home yet with node as its first.
+func Settle(v *object.Volume, node string, origin object.VolumeOrigin) *object.Volume {
+	v = object.Copy(v)
+	v.Home, v.Epoch, v.Origin = node, 1, origin
+	return v
+}
+
+// CopyOn returns the copy that a node has, or nil. It points into v.
+func CopyOn(v *object.Volume, node string) *object.VolumeCopy {
+	if i := slices.IndexFunc(v.Copies, func(c object.VolumeCopy) bool { return c.Node == node }); i >= 0 {
+		return &v.Copies[i]
+	}
+	return nil
+}
+
+// Rehome changes v, a copy of a record, so that its next epoch begins on node. It ends a move.
+func Rehome(v *object.Volume, node string, origin object.VolumeOrigin) {
+	for _, c := range v.Copies {
+		v.Epoch = max(v.Epoch, c.Epoch) // the record may be older than the disks
+	}
+	v.Copies = slices.DeleteFunc(v.Copies, func(c object.VolumeCopy) bool { return c.Node == node })
+	v.Home, v.Origin = node, origin
+	v.Epoch++
+	v.Move, v.Rival, v.Error, v.MoveError, v.MoveFailed = nil, "", "", "", 0
+}
+
+// Abandon changes v, a copy of a record, so that its move ends without a new home. A home that may
+// have been closed for the move opens again, in a new epoch.
+func Abandon(v *object.Volume, why string, now time.Time) {
+	if Halted(v) && v.Home != "" && v.Rival == "" && v.Origin == "" && v.Move.Restore == nil {
+		Rehome(v, v.Home, object.OriginHome)
+	}
+	v.Move, v.MoveError, v.MoveFailed = nil, why, 0
+	if why != "" {
+		v.MoveFailed = now.UnixNano()
+	}
+}
+
+// Move begins to move v to a node in tx, with all volumes that tasks mount together with it. It
+// returns those that are not there yet. rate may be 0.
+func Move(tx *store.Tx, v *object.Volume, to *object.Node, rate int64, now time.Time) (moved []*object.Volume, err error) {
+	s, id := tx.Base(), ident.NewID()
+	usage := NewUsage(s)
+	for _, m := range usage.Group(v) {
+		if m.Home == to.ID && m.Move == nil || m.Home == "" && m != v {
+			continue
+		}
+		if err := movable(s, usage, m, to); err != nil {
+			return nil, err
+		}
+		if m.Home == "" {
+			m = Settle(m, to.ID, object.OriginNew)
+		} else if m.Move == nil {
+			m = object.Copy(m)
+			m.Move = &object.VolumeMove{ID: id, To: to.ID, Phase: object.MoveCopying, Rate: rate, Started: now.UnixNano()}
+			m.MoveError, m.MoveFailed = "", 0
+		}
+		tx.Update(m)
+		moved = append(moved, m)
+	}
+	return moved, nil
+}
+
+func movable(s *store.Snapshot, usage *Usage, v *object.Volume, to *object.Node) error {
+	if v.Move != nil && v.Move.To == to.ID && v.Move.Restore == nil {
+		return nil
+	}
+	if err := idle(s, v); err != nil {
+		return err
+	}
+	switch {
+	case v.Rival != "":
+		return refuse("volume %s is on %s and on %s: choose one with skep volume promote %[1]s --node NODE", v.Name, NodeName(s, v.Home), NodeName(s, v.Rival))
+	case v.Home != "" && !Up(s, v.Home):
+		return refuse("volume %s is on %s, which is down: wait for it, or see skep volume promote %[1]s", v.Name, NodeName(s, v.Home))
+	}
+	return receives(s, usage, v, to)
+}
+
+// idle refuses a volume that is being changed.
+func idle(s *store.Snapshot, v *object.Volume) error {
+	switch {
+	case v.Removing:
+		return refuse("volume %s is being removed", v.Name)
+	case v.Move != nil:
+		return refuse("volume %s is on its way to %s: wait, or run skep volume move --cancel %[1]s", v.Name, NodeName(s, v.Move.To))
+	}
+	return nil
+}
+
+// receives refuses a node that cannot become the home of v now.
+func receives(s *store.Snapshot, usage *Usage, v *object.Volume, to *object.Node) error {
+	why := usage.Unfit(v, to)
+	switch {
+	case !Up(s, to.ID):
+		why = "it is " + string(to.Status.State)
+	case to.Spec.Availability != swarm.NodeAvailabilityActive:
+		why = "its availability is " + string(to.Spec.Availability)
+	}
+	if why != "" {
+		return refuse("volume %s cannot go to %s: %s", v.Name, NodeName(s, to.ID), why)
+	}
+	return nil
+}
+
+// Cancel ends the move or restore of v in tx, and of the volumes that move with it.
+func Cancel(tx *store.Tx, v *object.Volume, now time.Time) error {
+	s := tx.Base()
+	switch {
+	case v.Move == nil:
+		return refuse("volume %s is not being moved or restored", v.Name)
+	case v.Move.Drain:
+		return refuse("volume %s moves because %s is drained: run docker node update --availability active %[2]s", v.Name, NodeName(s, v.Home))
+	}
+	for m := range s.Volumes.All() {
+		if m.Move != nil && m.Move.ID == v.Move.ID {
+			m = object.Copy(m)
+			Abandon(m, "", now)
+			tx.Update(m)
+		}
+	}
+	return nil
+}
+
+// Restore begins in tx to replace the data of v, which must be in tx's snapshot, by a backup that
+// a node unpacks. The present data is set aside when that has succeeded.
+func Restore(tx *store.Tx, v *object.Volume, to *object.Node, from object.VolumeRestore, now time.Time) error {
+	s := tx.Base()
+	if err := idle(s, v); err != nil {
+		return err
+	}
+	if err := receives(s, NewUsage(s), v, to); err != nil {
+		return err
+	}
+	v = object.Copy(v)
+	v.Move, v.MoveError, v.MoveFailed = RestoreMove(to.ID, from, now), "", 0
+	tx.Update(v)
+	return nil
+}
+
+// RestoreMove returns the move of a restore, for a new record.
+func RestoreMove(node string, from object.VolumeRestore, now time.Time) *object.VolumeMove {
+	return &object.VolumeMove{ID: ident.NewID(), To: node, Phase: object.MoveCopying, Restore: &from, Started: now.UnixNano()}
+}
+
+func refuse(format string, args ...any) error {
+	return errkind.Errorf(errdefs.ErrConflict, format, args...)
+}

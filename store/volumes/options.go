@@ -1,0 +1,158 @@
+package volumes
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/go-units"
+
+	"skep/store/backupspec"
+	"skep/store/errkind"
+	"skep/store/object"
+	"skep/store/schedule"
+)
+
+const (
+	// MaxCopies is the most nodes that have a volume's data, the home among them.
+	MaxCopies = 5
+	// DefaultSchedule is when backups are made if nothing else is given.
+	DefaultSchedule = "0 3 * * *"
+
+	maxOption = 4096
+	minRate   = 1000
+	known     = "backup, copies, dump, every, keep, max_pause, rate, schedule, shared and zone"
+)
+
+// Options are the options of a volume, with their defaults.
+type Options struct {
+	// Shared allows several tasks to write at a time.
+	Shared bool
+	// Copies counts the home, too. Every is the interval of the standby copies.
+	Copies int
+	Every  time.Duration
+	// MaxPause is how long tasks may be frozen for a copy or a backup.
+	MaxPause time.Duration
+	// Rate is the most bytes to send to another node in a second while tasks run; 0 is no limit.
+	Rate int64
+	// Backup names the secret that describes the target. Without it there are no backups.
+	Backup   string
+	Schedule schedule.Schedule
+	// Zone is that of Schedule, and of the days of Keep.
+	Zone string
+	Keep backupspec.Keep
+	// Dump is a shell command whose output is backed up in place of the files.
+	Dump string
+}
+
+// ParseOptions reads the options of the driver. An error names the option.
+func ParseOptions(given map[string]string) (Options, error) {
+	o := Options{Copies: 1, Every: 5 * time.Minute, MaxPause: 10 * time.Second}
+	all := map[string]string{"keep": backupspec.DefaultKeep}
+	maps.Copy(all, given)
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		if len(key)+len(all[key]) > maxOption {
+			return o, errkind.Errorf(errdefs.ErrInvalidArgument, "option %.40q is longer than %d bytes", key, maxOption)
+		}
+		if err := o.set(key, strings.TrimSpace(all[key])); err != nil {
+			return o, errkind.Errorf(errdefs.ErrInvalidArgument, "option %q: %v", key, err)
+		}
+	}
+	if err := o.complete(given); err != nil {
+		return o, errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
+	}
+	return o, nil
+}
+
+// OptionsOf returns the options of a record, which were checked when it was written.
+func OptionsOf(v *object.Volume) Options {
+	o, _ := ParseOptions(v.Options)
+	return o
+}
+
+func (o *Options) set(key, value string) (err error) {
+	switch key {
+	case "shared":
+		if o.Shared, err = strconv.ParseBool(value); err != nil {
+			return fmt.Errorf("%q is neither true nor false", value)
+		}
+	case "copies":
+		if o.Copies, err = strconv.Atoi(value); err != nil || o.Copies < 1 || o.Copies > MaxCopies {
+			return fmt.Errorf("%q is not a number from 1 to %d", value, MaxCopies)
+		}
+	case "every":
+		o.Every, err = duration(value, time.Second, 30*24*time.Hour)
+	case "max_pause":
+		o.MaxPause, err = duration(value, time.Millisecond, time.Hour)
+	case "rate":
+		o.Rate, err = ParseRate(value)
+	case "keep":
+		o.Keep, err = backupspec.ParseKeep(value)
+	case "backup":
+		o.Backup, err = filled(value)
+	case "dump":
+		o.Dump, err = filled(value)
+	case "zone":
+		o.Zone, err = filled(value)
+	case "schedule":
+		_, err = filled(value)
+	case "failover":
+		return errors.New("a volume does not fail over by itself: give it copies: 2, and run skep volume promote after the loss of its home")
+	default:
+		return errors.New("the driver " + object.VolumeDriver + " has only " + known)
+	}
+	return err
+}
+
+// complete reads and checks what depends on more than one option.
+func (o *Options) complete(given map[string]string) (err error) {
+	for _, key := range []string{"dump", "keep", "schedule", "zone"} {
+		if _, ok := given[key]; ok && o.Backup == "" {
+			return fmt.Errorf("option %q needs the option backup, which names the secret with the target", key)
+		}
+	}
+	if _, ok := given["every"]; ok && o.Copies < 2 {
+		return errors.New(`option "every" is the interval of standby copies, and needs copies: 2 or more`)
+	}
+	if o.Backup == "" {
+		return nil
+	}
+	if o.Schedule, err = schedule.Parse(cmp.Or(given["schedule"], DefaultSchedule), o.Zone); err != nil {
+		return fmt.Errorf(`options "schedule" and "zone": %w`, err)
+	}
+	return nil
+}
+
+// ParseRate reads a number of bytes in a second, such as 20MB or 20MB/s.
+func ParseRate(text string) (int64, error) {
+	size, parse := strings.TrimSuffix(text, "/s"), units.FromHumanSize
+	if strings.ContainsAny(size, "iI") {
+		parse = units.RAMInBytes
+	}
+	n, err := parse(size)
+	if err != nil || n < minRate {
+		return 0, fmt.Errorf("%q is not a number of bytes in a second from 1kB on, such as 20MB", text)
+	}
+	return n, nil
+}
+
+func duration(text string, least, most time.Duration) (time.Duration, error) {
+	d, err := time.ParseDuration(text)
+	if err != nil || d < least || d > most {
+		return 0, fmt.Errorf("%q is not a duration from %v to %v, such as 30s or 5m", text, least, most)
+	}
+	return d, nil
+}
+
+func filled(text string) (string, error) {
+	if text == "" {
+		return "", errors.New("it is empty")
+	}
+	return text, nil
+}

@@ -1,0 +1,132 @@
+package volumes
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store"
+	"skep/store/object"
+)
+
+// User is a slot of a service that mounts a volume. Slot is 0 if all slots do.
+type User struct {
+	Service  *object.Service
+	Slot     int
+	ReadOnly bool
+}
+
+// Usage says which services mount which volumes, in one snapshot.
+type Usage struct {
+	snap *store.Snapshot
+	// users and companions are by a volume's ID. Companions are mounted by the same task.
+	users      map[string][]User
+	companions map[string][]string
+}
+
+// NewUsage reads the services of a snapshot.
+func NewUsage(s *store.Snapshot) *Usage {
+	u := &Usage{snap: s, users: map[string][]User{}, companions: map[string][]string{}}
+	if s.Volumes.Len() == 0 {
+		return u
+	}
+	for svc := range s.Services.All() {
+		if svc.PendingDelete {
+			continue
+		}
+		for _, slot := range Slots(s, svc) {
+			u.add(svc, slot)
+		}
+	}
+	return u
+}
+
+func (u *Usage) add(svc *object.Service, slot int) {
+	first := ""
+	for _, use := range UsesIn(u.snap, svc, slot) {
+		if use.Volume == nil {
+			continue
+		}
+		id, user := use.Volume.ID, User{Service: svc, ReadOnly: use.Mount.ReadOnly}
+		if BySlot(use.Mount) {
+			user.Slot = slot
+		}
+		if !slices.Contains(u.users[id], user) {
+			u.users[id] = append(u.users[id], user)
+		}
+		if first == "" {
+			first = id
+		} else if !slices.Contains(u.companions[id], first) {
+			u.companions[id], u.companions[first] = append(u.companions[id], first), append(u.companions[first], id)
+		}
+	}
+}
+
+// BySlot reports whether a mount names another volume in each slot.
+func BySlot(m *mount.Mount) bool {
+	return m.Type == mount.TypeVolume && strings.Contains(m.Source, "{{") && strings.Contains(m.Source, ".Task.Slot")
+}
+
+// Slots returns the slots of a service that can differ in their volumes: only the first, unless a
+// mount is [BySlot]. Then they are those up to its replicas, and those that have a wanted task.
+func Slots(s *store.Snapshot, svc *object.Service) []int {
+	slots := []int{1}
+	c, mode := svc.Spec.TaskTemplate.ContainerSpec, svc.Spec.Mode.Replicated
+	if c == nil || mode == nil || mode.Replicas == nil || !slices.ContainsFunc(c.Mounts, func(m mount.Mount) bool { return BySlot(&m) }) {
+		return slots
+	}
+	replicas := int(min(*mode.Replicas, MaxVolumes))
+	for slot := 2; slot <= replicas; slot++ {
+		slots = append(slots, slot)
+	}
+	for t := range s.Tasks.By(store.ByService, svc.ID) {
+		if t.Slot > slots[len(slots)-1] && !object.Ended(t.DesiredState) { // tasks come in the order of their slots
+			slots = append(slots, t.Slot)
+		}
+	}
+	return slots
+}
+
+// MaxVolumes is the most volumes that a swarm has.
+const MaxVolumes = 1000
+
+// Users returns the services that mount a volume.
+func (u *Usage) Users(v *object.Volume) []User { return u.users[v.ID] }
+
+// Group returns the volumes that must have the same home as v, because tasks mount them together.
+// The first is v.
+func (u *Usage) Group(v *object.Volume) []*object.Volume {
+	group, seen := []*object.Volume{v}, map[string]bool{v.ID: true}
+	for i := 0; i < len(group); i++ {
+		for _, id := range u.companions[group[i].ID] {
+			if other, ok := u.snap.Volumes.Get(id); ok && !seen[id] {
+				group, seen[id] = append(group, other), true
+			}
+		}
+	}
+	return group
+}
+
+// Unfit returns why a node cannot run the tasks of a volume, whatever its state is now. It is
+// empty if the node can.
+func (u *Usage) Unfit(v *object.Volume, n *object.Node) string {
+	if object.FormatOf(&n.Description) < object.Needs(v) {
+		return "it runs a version of Skep without volumes of the swarm"
+	}
+	for _, user := range u.Users(v) {
+		p := user.Service.Spec.TaskTemplate.Placement
+		if p == nil {
+			continue
+		}
+		if cs, err := object.ParseConstraints(p.Constraints); err != nil || !object.Match(cs, n) {
+			return "it does not satisfy the constraints of service " + user.Service.Spec.Name
+		}
+		runs := func(want swarm.Platform) bool { return object.PlatformMatches(want, n.Description.Platform) }
+		if len(p.Platforms) > 0 && !slices.ContainsFunc(p.Platforms, runs) {
+			return "it cannot run the image of service " + user.Service.Spec.Name
+		}
+	}
+	return ""
+}
