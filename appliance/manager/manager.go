@@ -27,6 +27,8 @@ import (
 	"skep/appliance/manager/reaper"
 	"skep/appliance/manager/roles"
 	"skep/appliance/manager/scheduler"
+	"skep/appliance/manager/volumes"
+	"skep/appliance/volumerpc"
 	"skep/appliance/wire"
 	"skep/net/presence"
 	"skep/pki"
@@ -54,6 +56,8 @@ type Config struct {
 	Outage func() bool
 	// Rescheduler is the loop that replaces the pool's containers.
 	Rescheduler func(context.Context, store.Proposer) error
+	// Volumes reaches the nodes that have the swarm's volumes.
+	Volumes volumerpc.Nodes
 }
 
 // Manager is one manager of the swarm.
@@ -95,6 +99,11 @@ func (m *Manager) Run(ctx context.Context) error {
 	}
 	if m.cfg.Rescheduler != nil {
 		loops = append(loops, duty{"rescheduler", m.cfg.Rescheduler})
+	}
+	if m.cfg.Volumes != nil {
+		loops = append(loops, duty{"volumes", func(ctx context.Context, s store.Proposer) error {
+			return volumes.Run(ctx, volumes.Config{Store: s, Nodes: m.cfg.Volumes, Logger: m.cfg.Logger})
+		}})
 	}
 	g, gctx := errgroup.WithContext(ctx)
 	for _, l := range loops {

@@ -26,7 +26,7 @@ func Promotions(s *store.Snapshot, v *object.Volume, node string) ([]Promotion, 
 		return nil, refuse("volume %s is being removed", v.Name)
 	case v.Rival != "" && node != v.Home && node != v.Rival:
 		return nil, refuse("volume %s is on %s and on %s: choose one with --node", v.Name, NodeName(s, v.Home), NodeName(s, v.Rival))
-	case v.Rival != "", v.Error != "" && node == v.Home && Up(s, node):
+	case v.Rival != "", v.Error != "" && node == v.Home && Up(s, node) && CopyOn(v, node) == nil:
 		return []Promotion{{Volume: v, Node: node}}, nil
 	case v.Home == "":
 		return nil, refuse("volume %s has no data yet", v.Name)

@@ -11,6 +11,9 @@ import (
 	"skep/store/object"
 )
 
+// Format is the format level of a node that can have volumes of the swarm.
+const Format object.Format = 3
+
 // Named returns the record of a name, or nil.
 func Named(s *store.Snapshot, name string) *object.Volume {
 	for v := range s.Volumes.By(store.ByName, name) {

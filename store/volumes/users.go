@@ -112,7 +112,7 @@ func (u *Usage) Group(v *object.Volume) []*object.Volume {
 // Unfit returns why a node cannot run the tasks of a volume, whatever its state is now. It is
 // empty if the node can.
 func (u *Usage) Unfit(v *object.Volume, n *object.Node) string {
-	if object.FormatOf(&n.Description) < object.Needs(v) {
+	if object.FormatOf(&n.Description) < Format {
 		return "it runs a version of Skep without volumes of the swarm"
 	}
 	for _, user := range u.Users(v) {

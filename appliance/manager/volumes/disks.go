@@ -1,0 +1,106 @@
+package volumes
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"skep/appliance/volumerpc"
+)
+
+// place is a volume on a node, by their IDs.
+type place struct{ volume, node string }
+
+// dir is a directory of a volume on a node.
+type dir struct {
+	volumerpc.Held
+	node string
+}
+
+// survey is the last answer of a node to a request for its inventory.
+type survey struct {
+	volumerpc.Inventory
+	// began is the value of disks.clock when the request was made.
+	began uint64
+	at    time.Time
+	// failed is set if there was no answer. stale is set if a step has ended on the node since.
+	failed, stale bool
+}
+
+// disks is what the leader knows of the nodes' disks.
+//
+// Steps change the disks, so an inventory counts for a volume only if it was requested after the
+// last step for that volume on that node had ended.
+type disks struct {
+	clock   uint64
+	surveys map[string]survey
+	// touched has the clock at which the last step ended, and busy counts the running ones.
+	touched map[place]uint64
+	busy    map[place]int
+}
+
+func newDisks() *disks {
+	return &disks{surveys: map[string]survey{}, touched: map[place]uint64{}, busy: map[place]int{}}
+}
+
+func (d *disks) tick() uint64 {
+	d.clock++
+	return d.clock
+}
+
+// begin and end enclose a step that changes a place.
+func (d *disks) begin(p place) { d.busy[p]++ }
+
+func (d *disks) end(p place) {
+	if d.busy[p]--; d.busy[p] == 0 {
+		delete(d.busy, p)
+	}
+	d.touched[p] = d.tick()
+	if s, ok := d.surveys[p.node]; ok {
+		s.stale = true
+		d.surveys[p.node] = s
+	}
+}
+
+// put stores the answer of a node.
+func (d *disks) put(node string, s survey) {
+	for p, at := range d.touched {
+		switch {
+		case p.node != node:
+		case at < s.began:
+			delete(d.touched, p)
+		default:
+			s.stale = true
+		}
+	}
+	d.surveys[node] = s
+}
+
+// known reports whether the inventory of a place's node is true of its volume.
+func (d *disks) known(p place) bool {
+	s, ok := d.surveys[p.node]
+	_, touched := d.touched[p]
+	return ok && !s.failed && !touched && d.busy[p] == 0
+}
+
+// free returns the room on a node, or the largest number if that is unknown.
+func (d *disks) free(node string) int64 {
+	if s, ok := d.surveys[node]; ok && !s.failed {
+		return s.Free
+	}
+	return math.MaxInt64
+}
+
+// byVolume returns the directories that are known to exist, in the order of their nodes.
+func (d *disks) byVolume() map[string][]dir {
+	dirs := map[string][]dir{}
+	for _, node := range slices.Sorted(maps.Keys(d.surveys)) {
+		for _, h := range d.surveys[node].Held {
+			if d.known(place{h.ID, node}) {
+				dirs[h.ID] = append(dirs[h.ID], dir{h, node})
+			}
+		}
+	}
+	return dirs
+}

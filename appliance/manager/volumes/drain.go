@@ -1,0 +1,67 @@
+package volumes
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/homes"
+	"skep/store/object"
+	rules "skep/store/volumes"
+)
+
+const (
+	// moveAgain is the pause after a failed move from a drained node. Each attempt may restart
+	// the tasks.
+	moveAgain = 5 * time.Minute
+	// forget is how long a record tells of a failed move.
+	forget = time.Hour
+)
+
+// drained reports whether a node is to be emptied. One that only restarts keeps its volumes.
+func (r *round) drained(node string) bool {
+	n, ok := r.snap.Nodes.Get(node)
+	return ok && n.Spec.Availability == swarm.NodeAvailabilityDrain && !homes.Restarting(n)
+}
+
+// drain begins to move a volume from a drained node, with those that tasks mount together with it.
+func (r *round) drain(v *object.Volume) {
+	if !r.drained(v.Home) {
+		if v.MoveError != "" && r.elapsed(v.MoveFailed, forget) {
+			v.MoveError, v.MoveFailed = "", 0
+		}
+		return
+	}
+	group := slices.DeleteFunc(r.group(v), func(m *object.Volume) bool { return m.Home != v.Home || m.Removing })
+	if slices.ContainsFunc(group, func(m *object.Volume) bool {
+		return m.Move != nil || !r.healthy(m) || !r.surveyed(m) || !r.elapsed(m.MoveFailed, moveAgain)
+	}) {
+		return
+	}
+	to, why := r.nextHome(group)
+	for _, m := range group {
+		m.MoveError, m.MoveFailed = "", 0
+		if to == "" {
+			m.MoveError = fmt.Sprintf("no node can take it from %s: %s", r.name(v.Home), why)
+			continue
+		}
+		id := fmt.Sprintf("%s-%d", v.ID, r.snap.Index)
+		m.Move = &object.VolumeMove{ID: id, To: to, Phase: object.MoveCopying, Drain: true, Started: r.now.UnixNano()}
+	}
+}
+
+// group returns the drafts of the volumes that must share a home with v.
+func (r *round) group(v *object.Volume) []*object.Volume {
+	group := r.usage.Group(v)
+	for i, m := range group {
+		group[i] = r.byID[m.ID]
+	}
+	return group
+}
+
+func wholeCopy(v *object.Volume, node string) bool {
+	c := rules.CopyOn(v, node)
+	return c != nil && c.Taken != 0 && !c.Ahead
+}

@@ -1,0 +1,209 @@
+package volumes
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"skep/appliance/volumerpc"
+	"skep/store"
+	"skep/store/object"
+	rules "skep/store/volumes"
+)
+
+const (
+	// patience is how many times a step is tried while its node cannot be reached.
+	patience = 10
+	// maxRounds is how many times a move copies before it stops the tasks, and quick the duration
+	// of a round after which it does not copy again.
+	maxRounds = 5
+	quick     = time.Second
+	// maxError limits the text of a node in a record.
+	maxError = 1000
+)
+
+// effect changes a copy of a record by the result of a step.
+type effect func(v *object.Volume, now time.Time)
+
+// job is a step that is being carried out.
+type job struct {
+	step
+	nodes volumerpc.Nodes
+	// snap is the state that the step was decided on, and v the record in it, or nil.
+	snap *store.Snapshot
+	v    *object.Volume
+	// failures counts the earlier attempts at this step.
+	failures    int
+	cancel      context.CancelFunc
+	done, total atomic.Int64
+}
+
+// places returns what the job changes on disks.
+func (j *job) places() []place {
+	switch j.action {
+	case backup:
+		return nil
+	case finish:
+		return []place{{j.ref.ID, j.node}, {j.ref.ID, j.v.Home}}
+	default:
+		return []place{{j.ref.ID, j.node}}
+	}
+}
+
+func (j *job) progress(done, total int64) {
+	j.done.Store(done)
+	j.total.Store(total)
+}
+
+// perform carries the step out. The effect may be nil, and may be that of the failure.
+func (j *job) perform(ctx context.Context) (effect, error) {
+	switch j.action {
+	case activate:
+		return j.activate(ctx)
+	case precopy:
+		return j.forMove(j.precopy(ctx))
+	case finish:
+		return j.forMove(j.finish(ctx))
+	case unpack:
+		return j.forMove(j.unpack(ctx))
+	case refresh:
+		return j.refresh(ctx)
+	case backup:
+		return j.backup(ctx)
+	case demote:
+		return nil, j.nodes.Demote(ctx, j.node, j.ref, rules.CopyOn(j.v, j.node).Taken)
+	case setAside:
+		return nil, j.nodes.SetAside(ctx, j.node, j.ref, j.role)
+	default:
+		return j.drop(ctx)
+	}
+}
+
+// passing reports whether an error may just be a change of leader, or a restart of a node.
+func (j *job) passing(err error) bool { return errdefs.IsUnavailable(err) && j.failures < patience }
+
+func (j *job) activate(ctx context.Context) (effect, error) {
+	err := j.nodes.Activate(ctx, j.node, j.ref, j.v.Origin)
+	if j.passing(err) {
+		return nil, err
+	}
+	return func(v *object.Volume, _ time.Time) {
+		if v.Home != j.node || v.Origin != j.v.Origin {
+			return
+		}
+		if v.Error = text(err); err == nil {
+			v.Origin = ""
+		}
+	}, err
+}
+
+func (j *job) drop(ctx context.Context) (effect, error) {
+	err := j.nodes.Drop(ctx, j.node, j.ref, j.role)
+	if err == nil || j.passing(err) {
+		return nil, err
+	}
+	return func(v *object.Volume, _ time.Time) {
+		if v.Removing {
+			v.Error = rules.NodeName(j.snap, j.node) + " cannot delete it: " + text(err)
+		}
+	}, err
+}
+
+// forMove returns the effect of a step of a move: the given one, or the end of the move.
+func (j *job) forMove(e effect, err error) (effect, error) {
+	switch {
+	case err == nil:
+		return e, nil
+	case j.passing(err):
+		return nil, err
+	}
+	return func(v *object.Volume, now time.Time) { rules.Abandon(v, text(err), now) }, err
+}
+
+func (j *job) copy(ctx context.Context, mode volumerpc.Mode, rate int64) (volumerpc.Result, error) {
+	return j.nodes.Copy(ctx, volumerpc.Round{
+		Ref: j.ref, From: j.v.Home, To: j.node, Mode: mode, Rate: rate, MaxPause: rules.OptionsOf(j.v).MaxPause,
+	}, j.progress)
+}
+
+// precopy sends the data while tasks run, again and again while that leaves much less to send.
+// A whole copy is the fallback if the home is lost now, so it is only given snapshots. If none
+// can be taken, the last round makes up for it.
+func (j *job) precopy(ctx context.Context) (effect, error) {
+	mode, rate := volumerpc.Live, cmp.Or(j.v.Move.Rate, rules.OptionsOf(j.v).Rate)
+	if wholeCopy(j.v, j.node) {
+		mode = volumerpc.Instant
+	}
+	var before time.Duration
+	for range maxRounds {
+		began := time.Now()
+		_, err := j.copy(ctx, mode, rate)
+		if err != nil && (mode == volumerpc.Live || errdefs.IsUnavailable(err)) {
+			return nil, err
+		}
+		took := time.Since(began)
+		if err != nil || took < quick || before != 0 && took > before*3/4 {
+			break
+		}
+		before = took
+	}
+	return func(v *object.Volume, _ time.Time) { v.Move.Phase = object.MoveCopied }, nil
+}
+
+// finish closes the home and sends the rest, as fast as it can, because the tasks wait.
+func (j *job) finish(ctx context.Context) (effect, error) {
+	if err := j.nodes.Close(ctx, j.v.Home, j.ref); err != nil {
+		return nil, err
+	}
+	sent, err := j.copy(ctx, volumerpc.Final, 0)
+	return func(v *object.Volume, now time.Time) {
+		if rules.CopyOn(v, j.node) == nil {
+			entry(v, j.node).Until = now.Add(spare).UnixNano()
+		}
+		c := entry(v, j.node)
+		c.Epoch, c.Taken, c.Error = j.ref.Epoch, sent.Taken, ""
+		v.Move.Phase, v.Size, v.Files = object.MoveSent, sent.Size, sent.Files
+	}, err
+}
+
+func (j *job) unpack(ctx context.Context) (effect, error) {
+	from := j.v.Move.Restore
+	repo, err := repository(j.snap, from.Target, from.Volume)
+	if err != nil {
+		return nil, err
+	}
+	_, err = j.nodes.Unpack(ctx, j.node, j.ref, repo, from.Snapshot, j.progress)
+	return func(v *object.Volume, _ time.Time) { v.Move.Phase = object.MoveCopied }, err
+}
+
+func (j *job) refresh(ctx context.Context) (effect, error) {
+	began := time.Now()
+	sent, err := j.copy(ctx, volumerpc.Instant, rules.OptionsOf(j.v).Rate)
+	if j.passing(err) {
+		return nil, err
+	}
+	return func(v *object.Volume, _ time.Time) {
+		c := rules.CopyOn(v, j.node)
+		if c == nil {
+			return
+		}
+		if c.Tried, c.Error = began.UnixNano(), text(err); err == nil {
+			c.Epoch, c.Taken = j.ref.Epoch, sent.Taken
+		} else {
+			c.Tried = time.Now().UnixNano() // the pause follows a failure, however long that took
+		}
+	}, err
+}
+
+// text returns an error as it can be stored.
+func text(err error) string {
+	if err == nil {
+		return ""
+	}
+	s := err.Error()
+	return strings.ToValidUTF8(s[:min(len(s), maxError)], "?")
+}

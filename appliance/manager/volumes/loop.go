@@ -1,0 +1,169 @@
+package volumes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"skep/appliance/manager/loop"
+	"skep/appliance/volumerpc"
+	"skep/store"
+	"skep/store/object"
+	rules "skep/store/volumes"
+)
+
+// Config is what the loop needs.
+type Config struct {
+	Store  store.Proposer
+	Nodes  volumerpc.Nodes
+	Logger *slog.Logger
+}
+
+// keeper is the state of the loop during one term. Only the loop's goroutine uses its maps.
+type keeper struct {
+	Config
+	disks  *disks
+	asking map[string]bool
+	jobs   map[step]*job
+	failed map[step]failure
+
+	wg sync.WaitGroup
+	// ended takes from each goroutine what the loop is to do with its result.
+	ended chan func() error
+}
+
+// Run looks after the swarm's volumes until ctx ends or the store fails. While there are none,
+// it asks no node and sets no timer.
+func Run(ctx context.Context, cfg Config) error {
+	k := &keeper{
+		Config: cfg, disks: newDisks(), asking: map[string]bool{}, jobs: map[step]*job{}, failed: map[step]failure{},
+		ended: make(chan func() error),
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer k.wg.Wait()
+	defer cancel()
+	for {
+		ch := k.Store.Since(0)
+		next, err := k.turn(ctx, ch.Snapshot)
+		if err == nil {
+			err = k.wait(ctx, ch, next)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// turn decides once. It either changes records, which makes the loop turn again, or begins steps.
+func (k *keeper) turn(ctx context.Context, s *store.Snapshot) (next time.Time, err error) {
+	if s.Volumes.Len() == 0 && len(k.jobs) == 0 {
+		clear(k.disks.surveys)
+		return next, nil
+	}
+	k.forgetAbsent(s.Nodes.Get)
+	r := newRound(s, k.disks, time.Now())
+	if tx := r.decide(); !tx.Empty() {
+		if _, err := k.Store.Propose(ctx, tx); err != nil && !errors.Is(err, store.ErrSequence) {
+			return next, fmt.Errorf("change volumes: %w", err)
+		}
+		return r.now, nil
+	}
+	for _, node := range r.surveysDue() {
+		k.survey(ctx, node)
+	}
+	k.work(ctx, r)
+	return r.next, nil
+}
+
+// wait returns when there may be something to decide.
+func (k *keeper) wait(ctx context.Context, ch store.Changes, next time.Time) error {
+	var due <-chan time.Time
+	if !next.IsZero() {
+		t := time.NewTimer(time.Until(next))
+		defer t.Stop()
+		due = t.C
+	}
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-due:
+			return nil
+		case take := <-k.ended:
+			return take()
+		case <-ch.Changed:
+			if ch = k.Store.Since(ch.Snapshot.Index); matters(ch) {
+				return nil
+			}
+		}
+	}
+}
+
+// matters reports whether changes can affect a decision. Most changes are of tasks, which count
+// only while a volume waits for them to stop, or for a node with resources.
+func matters(ch store.Changes) bool {
+	if ch.All || slices.ContainsFunc(ch.Keys, func(k store.Key) bool { return k.Kind != object.KindTask }) {
+		return true
+	}
+	for v := range ch.Snapshot.Volumes.All() {
+		if rules.Halted(v) || v.MoveError != "" {
+			return true
+		}
+	}
+	return false
+}
+
+// spawn runs f in a goroutine, and what f returns in the loop's.
+func (k *keeper) spawn(ctx context.Context, f func() func() error) {
+	k.wg.Go(func() {
+		select {
+		case k.ended <- f():
+		case <-ctx.Done():
+		}
+	})
+}
+
+// apply writes the effect of a step into its record, unless that has gone on meanwhile.
+func (k *keeper) apply(ctx context.Context, s step, e effect) error {
+	for {
+		snap := k.Store.Snapshot()
+		old, ok := snap.Volumes.Get(s.ref.ID)
+		if !ok || s.action != drop && !current(old, s) {
+			return nil
+		}
+		tx := effectOn(snap, old, e, time.Now())
+		if tx.Empty() {
+			return nil
+		}
+		if _, err := k.Store.Propose(ctx, tx); !errors.Is(err, store.ErrSequence) {
+			return err
+		}
+		if err := loop.Wait(ctx, nil, time.Now()); err != nil {
+			return err
+		}
+	}
+}
+
+// effectOn returns the transaction for an effect. One that ends a move ends it for all its volumes.
+func effectOn(s *store.Snapshot, old *object.Volume, e effect, now time.Time) *store.Tx {
+	tx, v := store.Begin(s), object.Copy(old)
+	if e(v, now); same(old, v) {
+		return tx
+	}
+	tx.Update(v)
+	if old.Move == nil || v.Move != nil {
+		return tx
+	}
+	for m := range s.Volumes.All() {
+		if m != old && m.Move != nil && m.Move.ID == old.Move.ID {
+			m = object.Copy(m)
+			rules.Abandon(m, "volume "+v.Name+": "+v.MoveError, now)
+			tx.Update(m)
+		}
+	}
+	return tx
+}

@@ -1,0 +1,86 @@
+package volumes
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"skep/store/object"
+	rules "skep/store/volumes"
+)
+
+const (
+	// absence is how long a node with a standby copy may be down before another one gets one.
+	absence = 10 * time.Minute
+	// copyAgain is the longest pause after a round that failed.
+	copyAgain = 30 * time.Second
+)
+
+func standby(c *object.VolumeCopy) bool { return c.Until == 0 && !c.Ahead }
+
+// chooseStandbys gives a volume as many standby copies as its options ask for. A copy on a node
+// that no longer suits is kept up to date until another one is whole.
+func (r *round) chooseStandbys(v *object.Volume) {
+	if !r.healthy(v) || v.Move != nil {
+		return
+	}
+	want := rules.OptionsOf(v).Copies - 1
+	chosen := r.suitingStandbys(v)
+	for len(chosen) < want {
+		node := r.nextStandby(v, chosen)
+		if node == "" {
+			break
+		}
+		entry(v, node).Until = 0
+		chosen = append(chosen, node)
+	}
+	chosen = chosen[:min(want, len(chosen))]
+	complete := len(chosen) == want && !slices.ContainsFunc(chosen, func(node string) bool { return !wholeCopy(v, node) })
+	for i := range v.Copies {
+		if c := &v.Copies[i]; standby(c) && !slices.Contains(chosen, c.Node) && (complete || c.Taken == 0) {
+			c.Until, c.Error = r.now.Add(spare).UnixNano(), ""
+		}
+	}
+}
+
+// suitingStandbys returns the nodes of the standby copies that may stay, the whole ones first.
+func (r *round) suitingStandbys(v *object.Volume) (nodes []string) {
+	copies := slices.Clone(v.Copies)
+	slices.SortStableFunc(copies, func(a, b object.VolumeCopy) int { return cmp.Compare(min(b.Taken, 1), min(a.Taken, 1)) })
+	for _, c := range copies {
+		n, ok := r.snap.Nodes.Get(c.Node)
+		if ok && standby(&c) && r.usage.Unfit(v, n) == "" && !r.drained(c.Node) && (!r.gone(c.Node) || !r.elapsed(n.StateSince, absence)) {
+			nodes = append(nodes, c.Node)
+		}
+	}
+	return nodes
+}
+
+// nextStandby prefers a node that has copies of the other volumes of the same tasks, because they
+// can only be promoted together.
+func (r *round) nextStandby(v *object.Volume, chosen []string) string {
+	cs, _ := r.candidates(r.group(v), func(n *object.Node) string {
+		if c := rules.CopyOn(v, n.ID); slices.Contains(chosen, n.ID) || c != nil && c.Ahead {
+			return "it has a copy"
+		}
+		return r.refuses([]*object.Volume{v}, n)
+	})
+	return best(cs)
+}
+
+// entry returns the entry of a node's copy, which it adds if there is none.
+func entry(v *object.Volume, node string) *object.VolumeCopy {
+	if rules.CopyOn(v, node) == nil {
+		v.Copies = append(v.Copies, object.VolumeCopy{Node: node})
+	}
+	return rules.CopyOn(v, node)
+}
+
+// roundDue reports whether a standby copy is to be brought up to date.
+func (r *round) roundDue(v *object.Volume, c *object.VolumeCopy) bool {
+	wait := rules.OptionsOf(v).Every
+	if c.Error != "" {
+		wait = min(wait, copyAgain)
+	}
+	return r.elapsed(c.Tried, wait)
+}

@@ -1,0 +1,133 @@
+package volumes
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"time"
+
+	"skep/store/object"
+	rules "skep/store/volumes"
+)
+
+const (
+	// perNode is how many long steps of one action a node does at a time. Steps that tasks wait
+	// for are not limited.
+	perNode = 2
+	// The pause before a step is tried again doubles from firstPause to lastPause.
+	firstPause = 250 * time.Millisecond
+	lastPause  = 8 * time.Second
+	// progressInterval is how often the progress of a move is written.
+	progressInterval = time.Second
+)
+
+// failure is the history of a step that has not succeeded yet.
+type failure struct {
+	count int
+	at    time.Time
+}
+
+func (f failure) pause() time.Duration { return min(firstPause<<min(f.count-1, 8), lastPause) }
+
+// work interrupts the steps that are obsolete, and begins those that are due.
+func (k *keeper) work(ctx context.Context, r *round) {
+	for s, j := range k.jobs {
+		if r.obsolete(s) {
+			j.cancel()
+		}
+	}
+	maps.DeleteFunc(k.failed, func(s step, f failure) bool { return k.jobs[s] == nil && r.now.Sub(f.at) > time.Hour })
+	for _, s := range r.steps() {
+		f, failed := k.failed[s]
+		if k.admits(s) && (!failed || r.reached(f.at.Add(f.pause()))) {
+			k.begin(ctx, &job{step: s, nodes: k.Nodes, snap: r.snap, v: r.byID[s.ref.ID], failures: f.count})
+		}
+	}
+}
+
+// admits reports whether a step may run beside those that do.
+func (k *keeper) admits(s step) bool {
+	alike := 0
+	for o := range k.jobs {
+		if o.node != s.node {
+			continue
+		}
+		if o.ref.ID == s.ref.ID && (o.action == backup) == (s.action == backup) {
+			return false
+		}
+		if o.action == s.action {
+			alike++
+		}
+	}
+	return alike < perNode || s.action == activate || s.action == finish
+}
+
+func (k *keeper) begin(ctx context.Context, j *job) {
+	running, cancel := context.WithCancel(ctx)
+	j.cancel, k.jobs[j.step] = cancel, j
+	for _, p := range j.places() {
+		k.disks.begin(p)
+	}
+	k.spawn(ctx, func() func() error {
+		defer cancel()
+		e, err := k.withProgress(running, j)
+		var fatal error
+		if running.Err() != nil {
+			err = nil // the result of an interrupted step is not the volume's
+		} else if e != nil {
+			fatal = k.apply(ctx, j.step, e)
+		}
+		k.log(ctx, j, running.Err() != nil, err)
+		return func() error { return k.end(j, err, fatal) }
+	})
+}
+
+// end notes the end of a job, which has failed with err. fatal is an error of the store.
+func (k *keeper) end(j *job, err, fatal error) error {
+	delete(k.jobs, j.step)
+	for _, p := range j.places() {
+		k.disks.end(p)
+	}
+	if delete(k.failed, j.step); err != nil {
+		k.failed[j.step] = failure{count: j.failures + 1, at: time.Now()}
+	}
+	if fatal != nil {
+		return fmt.Errorf("change volume %s: %w", j.ref.Name, fatal)
+	}
+	return nil
+}
+
+// withProgress performs a job, and meanwhile writes the progress of its move into the record.
+func (k *keeper) withProgress(ctx context.Context, j *job) (e effect, err error) {
+	if j.move == "" {
+		return j.perform(ctx)
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		e, err = j.perform(ctx)
+	}()
+	tick := time.NewTicker(progressInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-done:
+			return e, err
+		case <-tick.C:
+			// If the store fails, so does the loop's next write.
+			_ = k.apply(ctx, j.step, func(v *object.Volume, _ time.Time) { v.Move.Done, v.Move.Total = j.done.Load(), j.total.Load() })
+		}
+	}
+}
+
+func (k *keeper) log(ctx context.Context, j *job, interrupted bool, err error) {
+	logger := k.Logger.With("volume", j.ref.Name, "epoch", j.ref.Epoch, "step", string(j.action), "node", rules.NodeName(j.snap, j.node))
+	switch {
+	case interrupted || err != nil && j.failures > 0 || err == nil && j.action == refresh:
+		logger.DebugContext(ctx, "ended a step for a volume", "interrupted", interrupted, "err", err)
+	case err != nil:
+		logger.WarnContext(ctx, "could not make a step for a volume", "err", err)
+	default:
+		logger.InfoContext(ctx, "made a step for a volume")
+	}
+}
