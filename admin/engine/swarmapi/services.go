@@ -238,7 +238,7 @@ func (a *API) rollBack(ctx context.Context, ref string, version swarm.Version) e
 			return err
 		}
 		o := store.RollbackService(tx, old, false, "manually requested rollback", time.Now())
-		if changesWork(old, o.Spec) && hostaccess.Restricts(ctx, o.Spec) {
+		if changesWork(s, old, o.Spec) && hostaccess.Restricts(ctx, o.Spec) {
 			store.RestrictService(tx, o, true)
 		}
 		return nil
@@ -260,7 +260,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 	}
 	// Only admins may give a service access to the host. The check is skipped if the tasks
 	// run the same as before, so that the operator role can still scale such a service.
-	if changesWork(old, spec) {
+	if changesWork(s, old, spec) {
 		if err := a.Guard.AllowService(r.Context(), s, spec); err != nil {
 			return nil, err
 		}
@@ -285,16 +285,11 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 		if err := refer(s, tx, old.ID, spec); err != nil {
 			return err
 		}
-		if o := store.UpdateService(tx, old, spec, auth); changesWork(old, spec) {
+		if o := store.UpdateService(tx, old, spec, auth); changesWork(s, old, spec) {
 			store.RestrictService(tx, o, hostaccess.Restricts(r.Context(), spec))
 		}
 		return nil
 	})
-}
-
-// changesWork reports whether the tasks of a service run something else with spec.
-func changesWork(old *object.Service, spec swarm.ServiceSpec) bool {
-	return !swarmstate.SameWork(old.Spec.TaskTemplate, nil, swarm.ServiceSpec{TaskTemplate: spec.TaskTemplate})
 }
 
 // checkChange refuses to change a service's name or mode.

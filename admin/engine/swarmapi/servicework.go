@@ -1,0 +1,46 @@
+package swarmapi
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/engine/swarmstate"
+	"skep/admin/problems"
+	"skep/admin/rights"
+	"skep/store"
+	"skep/store/object"
+)
+
+// changesWork reports whether the tasks of a service run something else with spec. The labels are
+// the only input of templates that an update can change.
+func changesWork(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) bool {
+	if !swarmstate.SameWork(old.Spec.TaskTemplate, nil, swarm.ServiceSpec{TaskTemplate: spec.TaskTemplate}) {
+		return true
+	}
+	c := spec.TaskTemplate.ContainerSpec
+	if c == nil || maps.Equal(userLabels(old.Spec), userLabels(spec)) {
+		return false
+	}
+	return rights.ReadsLabels(c) || hasTemplatedFile(s, c)
+}
+
+// userLabels returns a service's labels without the one that only the API sets.
+func userLabels(spec swarm.ServiceSpec) map[string]string {
+	labels := maps.Clone(spec.Labels)
+	delete(labels, problems.UnconfirmedLabel)
+	return labels
+}
+
+// hasTemplatedFile reports whether a secret or config of the container is a template.
+func hasTemplatedFile(s *store.Snapshot, c *swarm.ContainerSpec) bool {
+	templated := func(d *swarm.Driver) bool { return d != nil && d.Name != "" }
+	return slices.ContainsFunc(c.Secrets, func(ref *swarm.SecretReference) bool {
+		o, ok := s.Secrets.Get(ref.SecretID)
+		return ok && templated(o.Spec.Templating)
+	}) || slices.ContainsFunc(c.Configs, func(ref *swarm.ConfigReference) bool {
+		o, ok := s.Configs.Get(ref.ConfigID)
+		return ok && templated(o.Spec.Templating)
+	})
+}
