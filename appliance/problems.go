@@ -14,6 +14,7 @@ import (
 	"skep/appliance/membership/raftdir"
 	"skep/appliance/reports"
 	"skep/appliance/upgrade"
+	"skep/exec/tasks"
 	"skep/pki/identity"
 )
 
@@ -32,6 +33,7 @@ func (n *node) machine() problems.Machine {
 		Lost:      slices.Concat(n.lost, n.containers.Warnings(), n.containers.LogProblems()),
 		Clocks:    n.clocks.Ahead(),
 		Pulls:     n.pulls.List(time.Now(), n.images.Complete),
+		Fallbacks: fallbacksOf(n.tasks),
 		OldImages: n.oldImages.Failure(),
 		Gossip:    n.gossip.Failure(),
 		DataPort:  n.network.Plane.TakenPort(),
@@ -40,6 +42,13 @@ func (n *node) machine() problems.Machine {
 		SlowWrite:   n.membership.SlowDisk(),
 		Certificate: certificateOf(n.keys.State()),
 	}
+}
+
+func fallbacksOf(x *tasks.Executor) (all []problems.Fallback) {
+	for _, f := range x.Fallbacks() {
+		all = append(all, problems.Fallback(f))
+	}
+	return all
 }
 
 // lackedAddress returns nil if the machine has the address that the node advertises.

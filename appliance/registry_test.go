@@ -75,6 +75,7 @@ func testRegistry(t *testing.T, auth bool) {
 	}
 	if auth {
 		checkStaleTag(t, docker, addr, ref)
+		checkStaleTasks(t, n, docker, addr, ref)
 	}
 	docker.Run("service", "rm", "svc")
 	if out, err := docker.Try("pull", addr+"/team/none:1"); err == nil || !strings.Contains(out, "repository does not exist") {
@@ -95,6 +96,21 @@ func checkStaleTag(t *testing.T, docker *nodetest.CLI, addr, ref string) {
 		t.Errorf("a service with its own login: %v %s", err, out)
 	}
 	docker.Run("login", "-u", "me", "-p", "sesame", addr)
+}
+
+// checkStaleTasks runs a tag that the registry refuses, with and without a digest.
+func checkStaleTasks(t *testing.T, n *nodetest.Node, docker *nodetest.CLI, addr, ref string) {
+	t.Helper()
+	docker.Run("logout", addr)
+	docker.Run("service", "create", "-d", "--stop-grace-period", "0s", "--name", "pinned", ref, "sleep", "1000")
+	docker.Run("service", "create", "-d", "--stop-grace-period", "0s", "--name", "loose", "--no-resolve-image", ref, "sleep", "1000")
+	n.AwaitNamed(t, "service pinned: it may run an older image")
+	n.AwaitNamed(t, "service loose: a task may run an older image")
+	docker.Run("login", "-u", "me", "-p", "sesame", addr)
+	docker.Run("service", "update", "-d", "--with-registry-auth", "--image", ref, "pinned")
+	docker.Run("service", "update", "-d", "--with-registry-auth", "--force", "loose")
+	n.AwaitWell(t)
+	docker.Run("service", "rm", "pinned", "loose")
 }
 
 // serveRegistry serves a registry on the node's loopback and returns its address.

@@ -100,6 +100,8 @@ type Machine struct {
 	Clocks map[string]time.Duration
 	// Pulls are the images that could not be pulled, the last first.
 	Pulls []Pull
+	// Fallbacks are the services whose tasks run a tag that its registry has not confirmed.
+	Fallbacks []Fallback
 	// OldImages is why unused images are not removed from a disk that fills up, if that is so.
 	OldImages error
 	// Address is set if the node advertises an address that the machine does not have.
@@ -159,6 +161,7 @@ func checks() []check {
 		{find: strays, brief: true, own: true},
 		{find: system, brief: true, own: true},
 		{find: pulls, brief: true, own: true},
+		{find: fallbacks, own: true},
 		{find: nodes},
 		{find: belowLevel},
 		{find: copies},

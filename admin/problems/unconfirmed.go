@@ -36,3 +36,18 @@ func unconfirmedImages(f Facts) (all []Problem) {
 	}
 	return all
 }
+
+// Fallback is a service that is not pinned, and whose task runs an earlier pull of its tag.
+type Fallback struct {
+	Service, Cause string
+}
+
+func fallbacks(f Facts) (all []Problem) {
+	for _, s := range f.Machine.Fallbacks {
+		all = append(all, Problem{
+			What:    fmt.Sprintf("service %s: a task may run an older image than the registry's", s.Service),
+			Details: []string{s.Cause, "once the registry responds, run on a manager: docker service update --force --with-registry-auth " + s.Service},
+		})
+	}
+	return all
+}

@@ -16,6 +16,7 @@ import (
 
 	"skep/admin/problems"
 	"skep/exec/images"
+	"skep/exec/images/imagename"
 	"skep/exec/images/transfer"
 )
 
@@ -123,4 +124,15 @@ type TaskImages struct{ Images }
 // looks for signatures with its service's credentials. A tag is pulled in any case.
 func (t TaskImages) Complete(ref string) bool {
 	return t.Store.Complete(ref) && (!strings.Contains(ref, "@") || !t.LacksEvidence(ref))
+}
+
+// FromRegistry reports whether the node has a tag that was pulled or pushed.
+func (t TaskImages) FromRegistry(ref string) bool {
+	named, err := imagename.Parse(ref)
+	if err != nil {
+		return false
+	}
+	st := t.Catalog()
+	_, key, ok := st.Named(named)
+	return ok && st.Claim(key).Registry
 }

@@ -3,8 +3,10 @@ package tasks
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -42,6 +44,8 @@ type Containers interface {
 type Images interface {
 	Pull(ctx context.Context, ref, platform string, auth *registry.AuthConfig, progress func(jsonstream.Message)) error
 	Complete(ref string) bool
+	// FromRegistry reports whether the node has a tag that was pulled or pushed.
+	FromRegistry(ref string) bool
 }
 
 // Controller drives the container of one task. Its methods are called one at
@@ -66,9 +70,11 @@ func (c *Controller) Prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err = c.pull(ctx, req.Image); err != nil {
+	doubt, err := c.pull(ctx, req.Image)
+	if err != nil {
 		return err
 	}
+	markFallback(req.Labels, doubt)
 	ports, overlays := endpoints(c.a)
 	err = c.create(ctx, req, containers.Extra{
 		Files:        fs,
@@ -84,21 +90,31 @@ func (c *Controller) Prepare(ctx context.Context) error {
 }
 
 // pull pulls the image, unless this node has it and it is named by digest. If the pull fails, an
-// image that the node has is used.
-func (c *Controller) pull(ctx context.Context, ref string) error {
+// image that the node has is used. doubt is why the registry may have a newer image.
+func (c *Controller) pull(ctx context.Context, ref string) (doubt string, err error) {
 	here := c.x.Images.Complete(ref)
 	if here && digested(ref) {
-		return nil
+		return "", nil
 	}
-	err := c.x.Images.Pull(ctx, ref, "", c.a.Revision.Auth, func(jsonstream.Message) {})
-	if err != nil && here && ctx.Err() == nil {
+	err = c.x.Images.Pull(ctx, ref, "", c.a.Revision.Auth, func(m jsonstream.Message) {
+		if warning, ok := strings.CutPrefix(m.Status, "Warning: "); ok { // the tag came from another node
+			doubt = warning
+		}
+	})
+	switch {
+	case err == nil:
+	case ctx.Err() != nil:
+		return "", err
+	case !here:
+		return "", explainPull(ref, c.a.Revision.Service.Name, err)
+	default:
 		c.logger.WarnContext(ctx, "could not pull image, using the one that is here", "image", ref, "err", err)
-		return nil
+		doubt = fmt.Sprintf("image %s could not be pulled: %v", ref, err)
 	}
-	if err != nil && ctx.Err() == nil {
-		return explainPull(ref, c.a.Revision.Service.Name, err)
+	if doubt == "" || digested(ref) || !c.x.Images.FromRegistry(ref) {
+		return "", nil
 	}
-	return err
+	return doubt, nil
 }
 
 // Start starts the container and returns when it is healthy or, without a health check, listens on the
@@ -186,6 +202,7 @@ func (c *Controller) Wait(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	defer c.reportFallback(in.Config)()
 	exits := make(chan error, 1)
 	waitCtx, cancel := context.WithCancel(ctx)
 	defer cancel()

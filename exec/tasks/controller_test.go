@@ -47,11 +47,17 @@ type shelf struct {
 	whole  bool
 	fails  error
 	pulled int
+	// registry is set if the tag came from there. status is what the pull prints.
+	registry bool
+	status   string
 }
+
+func (s *shelf) FromRegistry(string) bool { return s.registry }
 
 func (s *shelf) Complete(string) bool { return s.whole }
 
-func (s *shelf) Pull(context.Context, string, string, *registry.AuthConfig, func(jsonstream.Message)) error {
+func (s *shelf) Pull(_ context.Context, _, _ string, _ *registry.AuthConfig, progress func(jsonstream.Message)) error {
+	progress(jsonstream.Message{Status: s.status})
 	s.pulled++
 	return s.fails
 }
@@ -75,8 +81,27 @@ func TestPull_OnlyWhatIsNotWhole(t *testing.T) {
 	} {
 		c := controller(t, &box{}, 80)
 		c.x.Images = &tt.shelf
-		if err := c.pull(t.Context(), tt.ref); !errors.Is(err, tt.err) || tt.shelf.pulled != tt.pulled {
+		if _, err := c.pull(t.Context(), tt.ref); !errors.Is(err, tt.err) || tt.shelf.pulled != tt.pulled {
 			t.Errorf("%s, %+v: pulled %d times, %v", tt.ref, tt.shelf, tt.shelf.pulled, err)
+		}
+	}
+}
+
+func TestPull_DoubtsOnlyATagThatItsRegistryDidNotConfirm(t *testing.T) {
+	away := errors.New("no answer")
+	for name, tt := range map[string]struct {
+		shelf shelf
+		want  string
+	}{
+		"confirmed":         {shelf{whole: true, registry: true, status: "Status: Image is up to date"}, ""},
+		"the node's copy":   {shelf{whole: true, registry: true, fails: away}, "image app:1 could not be pulled: no answer"},
+		"from another node": {shelf{registry: true, status: "Warning: no answer"}, "no answer"},
+		"built or loaded":   {shelf{whole: true, fails: away}, ""},
+	} {
+		c := controller(t, &box{}, 80)
+		c.x.Images = &tt.shelf
+		if doubt, err := c.pull(t.Context(), "app:1"); err != nil || doubt != tt.want {
+			t.Errorf("%s: %q, %v", name, doubt, err)
 		}
 	}
 }
@@ -96,7 +121,7 @@ func TestPull_SaysWhatToDoIfNoNodeHasTheImage(t *testing.T) {
 	} {
 		c := controller(t, &box{}, 80)
 		c.x.Images = &shelf{fails: tt.fails}
-		if err := c.pull(t.Context(), tt.ref); !errors.Is(err, denied) || !regexp.MustCompile(tt.want).MatchString(err.Error()) {
+		if _, err := c.pull(t.Context(), tt.ref); !errors.Is(err, denied) || !regexp.MustCompile(tt.want).MatchString(err.Error()) {
 			t.Errorf("%s: %v, want %s", tt.ref, err, tt.want)
 		}
 	}

@@ -33,6 +33,8 @@ type Executor struct {
 
 	// choosing is held from the choice of a task's resources until its container exists.
 	choosing sync.Mutex
+
+	fallbacks fallbacks
 }
 
 // Logs reads what a container wrote.
