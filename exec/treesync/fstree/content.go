@@ -1,0 +1,165 @@
+package fstree
+
+import (
+	"errors"
+	"io"
+	"iter"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// BlockSize is the unit in which files are compared.
+	BlockSize = 16 << 10
+	// SpanSize is the most that is read at once.
+	SpanSize = 16 * BlockSize
+)
+
+// Span is a part of a file: data, or a hole if Data is nil.
+type Span struct {
+	Offset, Length int64
+	Data           []byte
+}
+
+// Blocks cuts the data at the multiples of BlockSize in the file.
+func (s Span) Blocks() iter.Seq2[int64, []byte] {
+	return func(yield func(int64, []byte) bool) {
+		for offset, data := s.Offset, s.Data; len(data) > 0; {
+			n := min(int64(len(data)), BlockSize-offset%BlockSize)
+			if !yield(offset, data[:n]) {
+				return
+			}
+			offset, data = offset+n, data[n:]
+		}
+	}
+}
+
+// Runs visits the longest series of blocks for which differs is true.
+func (s Span) Runs(differs func(offset int64, block []byte) bool, visit func(offset int64, data []byte) error) error {
+	start := s.Offset
+	flush := func(end int64) error {
+		if start == end {
+			return nil
+		}
+		return visit(start, s.Data[start-s.Offset:end-s.Offset])
+	}
+	for offset, block := range s.Blocks() {
+		if differs(offset, block) {
+			continue
+		}
+		if err := flush(offset); err != nil {
+			return err
+		}
+		start = offset + int64(len(block))
+	}
+	return flush(s.Offset + s.Length)
+}
+
+// Spans visits a regular file from its start to the size that it had when it was opened, or to
+// its end if it shrinks. The data lies in buf, which has SpanSize bytes.
+func (n *Node) Spans(buf []byte, visit func(Span) error) error {
+	for offset := int64(0); offset < n.Size; {
+		start, end, err := n.extent(offset, n.Size)
+		if err == nil && start > offset {
+			err = visit(Span{Offset: offset, Length: start - offset})
+		}
+		for offset = start; err == nil && offset < end; {
+			var data []byte
+			if data, err = n.Read(buf[:min(end-offset, SpanSize-offset%SpanSize)], offset); len(data) == 0 {
+				return err
+			}
+			err = visit(Span{offset, int64(len(data)), data})
+			offset += int64(len(data))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// extent returns the first range of data between two offsets, which is empty at limit if there is none.
+func (n *Node) extent(offset, limit int64) (start, end int64, err error) {
+	if start, err = unix.Seek(n.fd, offset, unix.SEEK_DATA); err == nil {
+		end, err = unix.Seek(n.fd, start, unix.SEEK_HOLE)
+	}
+	if errors.Is(err, unix.ENXIO) {
+		return limit, limit, nil
+	}
+	return min(start, limit), min(end, limit), pathError("seek in", n.Path, err)
+}
+
+// Read fills buf, except at the end of the file, and returns the part that it has filled.
+func (n *Node) Read(buf []byte, offset int64) ([]byte, error) {
+	filled := 0
+	for filled < len(buf) {
+		count, err := unix.Pread(n.fd, buf[filled:], offset+int64(filled))
+		if err != nil {
+			return nil, pathError("read", n.Path, err)
+		}
+		if count == 0 {
+			break
+		}
+		filled += count
+	}
+	return buf[:filled], nil
+}
+
+// Write writes all of data.
+func (n *Node) Write(data []byte, offset int64) error {
+	for len(data) > 0 {
+		count, err := unix.Pwrite(n.fd, data, offset)
+		if err == nil && count == 0 {
+			err = io.ErrShortWrite
+		}
+		if err != nil {
+			return pathError("write", n.Path, err)
+		}
+		data, offset = data[count:], offset+int64(count)
+	}
+	return nil
+}
+
+// StartWriting has the disk begin with what was written, so that a later sync has less to wait for.
+func (n *Node) StartWriting() {
+	_ = unix.SyncFileRange(n.fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE) // The sync reports failures.
+}
+
+// Resize sets the size, unless the file has it.
+func (n *Node) Resize(size int64) error {
+	if n.Size == size {
+		return nil
+	}
+	n.Size = size
+	return pathError("resize", n.Path, unix.Ftruncate(n.fd, size))
+}
+
+// Punch makes a range a hole, unless it is one.
+func (n *Node) Punch(offset, length int64) error {
+	limit := offset + length
+	start, _, err := n.extent(offset, limit)
+	if err != nil || start == limit {
+		return err
+	}
+	err = unix.Fallocate(n.fd, unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, start, limit-start)
+	if !errors.Is(err, unix.ENOTSUP) {
+		return pathError("make a hole in", n.Path, err)
+	}
+	zeros := make([]byte, SpanSize)
+	for err = nil; err == nil && start < limit; start += SpanSize {
+		err = n.Write(zeros[:min(SpanSize, limit-start)], start)
+	}
+	return err
+}
+
+// Clone makes the file share the blocks of another. It reports false if the file system cannot do
+// that, and the content is undefined then.
+func (n *Node) Clone(from *Node) (bool, error) {
+	// The last block of the source cannot be cloned into the middle of a file.
+	if err := n.Resize(0); err != nil {
+		return false, err
+	}
+	cloned := unix.IoctlFileClone(n.fd, from.fd) == nil
+	n.Size = from.Size
+	return cloned, pathError("resize", n.Path, unix.Ftruncate(n.fd, from.Size))
+}

@@ -1,0 +1,179 @@
+package treesync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+
+	"skep/exec/treesync/fstree"
+	"skep/exec/treesync/record"
+	"skep/exec/treesync/replica"
+)
+
+// ReceiveOptions are the options of Receive.
+type ReceiveOptions struct {
+	// Reserve is the room that must stay free. 0 means the reserve that Room leaves; negative, none.
+	Reserve int64
+	// Accept, if set, sees the sender's note, which is empty in a live round, before anything is
+	// changed. It may refuse.
+	Accept func(note []byte) error
+	// Progress is as for Send.
+	Progress func(done, total int64)
+}
+
+// Receive makes dir, whose parent must exist, equal to the tree of a Send at the other end of
+// conn. It calls Recover first. If it fails, a copy that was whole is whole after Recover, with the
+// old note or the new one. The caller closes conn afterwards, as after Send.
+func Receive(ctx context.Context, conn io.ReadWriter, dir string, o ReceiveOptions) (Result, error) {
+	r := &receiver{link: newLink(ctx, conn, "sender", 0), dir: dir, meter: meter{report: o.Progress}}
+	work, stop := context.WithCancel(ctx)
+	result, err := r.run(work, o)
+	stop()
+	err = r.close(ctx, err, r.asking.Wait)
+	if r.round != nil {
+		r.round.Close()
+	}
+	return result, err
+}
+
+type receiver struct {
+	*link
+
+	dir    string
+	hello  hello
+	whole  bool
+	round  *replica.Round
+	asking sync.WaitGroup
+	meter  meter
+	sent   int64
+}
+
+func (r *receiver) run(ctx context.Context, o ReceiveOptions) (Result, error) {
+	if err := r.greet(o); err != nil {
+		return Result{}, err
+	}
+	if err := r.plan(ctx, o.Reserve); err != nil {
+		return Result{}, err
+	}
+	if err := r.transfer(ctx); err != nil {
+		return Result{}, err
+	}
+	r.asking.Wait()
+	r.meter.finish()
+	result := Result{Totals: r.round.Totals, Note: r.hello.Note, Sent: r.sent}
+	_ = r.sendJSON(record.End, result) // The round has committed, whether or not the sender hears of it.
+	return result, nil
+}
+
+func (r *receiver) greet(o ReceiveOptions) error {
+	h := &r.hello
+	if err := r.readJSON(record.Header, h); err != nil {
+		return err
+	}
+	if h.Oldest > protocolVersion || h.Newest < protocolVersion {
+		return fmt.Errorf("the sender speaks versions %d to %d of the protocol, and this node %d: update the older node", h.Oldest, h.Newest, protocolVersion)
+	}
+	err := checkNote(h.Note, h.Live)
+	if err == nil && o.Accept != nil {
+		err = o.Accept(h.Note)
+	}
+	if err != nil {
+		return err
+	}
+	note, err := Recover(r.dir)
+	if err != nil {
+		return err
+	}
+	if r.whole = len(note) > 0; r.whole && h.Live {
+		return errors.New("the copy is whole, and would not be after a live round")
+	}
+	return r.sendJSON(record.Header, welcome{protocolVersion})
+}
+
+func (r *receiver) plan(ctx context.Context, reserve int64) (err error) {
+	r.round, err = replica.Dir(r.dir).Begin(replica.Options{Source: r.hello.Source, Live: r.hello.Live, Reserve: reserve})
+	if err != nil {
+		return err
+	}
+	if err = r.round.Plan(ctx, r.listed); err != nil {
+		return err
+	}
+	times := int64(1)
+	if r.whole {
+		times++ // New data is in the journal too.
+	}
+	if err = r.round.CheckRoom(times); err != nil {
+		return err
+	}
+	r.meter.total = r.round.Work
+	r.meter.add(0)
+	return r.send(&record.Record{Kind: record.Planned, Length: r.round.Work})
+}
+
+func (r *receiver) listed() (*fstree.Entry, error) {
+	next, err := r.next()
+	switch {
+	case err != nil:
+		return nil, err
+	case next.Kind == record.End:
+		return nil, io.EOF
+	case next.Kind != record.Listed:
+		return nil, next.Unexpected()
+	}
+	return next.Entry, nil
+}
+
+func (r *receiver) transfer(ctx context.Context) error {
+	hasher, err := record.NewHasher(r.hello.Key)
+	if err != nil {
+		return err
+	}
+	r.asking.Go(func() {
+		if askErr := ask(ctx, r.link, r.dir, r.round.Steps(), hasher); askErr != nil && ctx.Err() == nil {
+			r.in.interrupt(askErr)
+		}
+	})
+	if r.whole {
+		return r.round.Journaled(ctx, r.fetch, r.hello.Key, r.hello.Note)
+	}
+	return r.round.InPlace(ctx, r.fetch, hasher, r.hello.Note)
+}
+
+// fetch reads the answer for a step. The sender has no say in which path that is.
+func (r *receiver) fetch(step *record.Record, to record.Sink) (*record.Record, error) {
+	first, err := r.next()
+	if err != nil || first.Kind == record.Remove {
+		return nil, err
+	}
+	e := first.Entry
+	if first.Kind != step.Kind || e.Path != step.Entry.Path || e.Type() != step.Entry.Type() || e.Link != "" {
+		return nil, first.Unexpected()
+	}
+	if err = to.Put(first); err != nil {
+		return nil, err
+	}
+	var end, arrived int64
+	err = record.Each(r.next, func(part *record.Record) error {
+		length, ok := extent(part)
+		if !ok || part.Offset < end || length > e.Size-part.Offset {
+			return part.Unexpected()
+		}
+		end = part.Offset + length
+		arrived += int64(len(part.Data))
+		r.meter.add(int64(len(part.Data)))
+		return to.Put(part)
+	})
+	r.sent += arrived
+	r.meter.add(max(e.Used-arrived, 0))
+	return first, err
+}
+
+// extent returns the length of a record that is a part of a file.
+func extent(r *record.Record) (length int64, ok bool) {
+	if r.Kind == record.Hole {
+		return r.Length, r.Length > 0
+	}
+	return int64(len(r.Data)), r.Kind == record.Data && len(r.Data) > 0 && len(r.Data) <= fstree.SpanSize
+}

@@ -1,0 +1,175 @@
+package treesync
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"io"
+
+	"skep/exec/treesync/fstree"
+	"skep/exec/treesync/record"
+)
+
+// SendOptions are the options of Send.
+type SendOptions struct {
+	// Source identifies the directory, such as by node, volume and epoch. The receiver trusts the
+	// stamps of its last round only for the same source.
+	Source string
+	// Live says that the tree may change meanwhile. The copy is not whole afterwards, and a whole
+	// one refuses. Otherwise no process may have a file open for writing, or mapped.
+	Live bool
+	// Note commits with the round. It has 1 to 4096 bytes, and is ignored if Live is set.
+	Note []byte
+	// Rate is in bytes per second; 0 is no limit.
+	Rate int64
+	// Progress, if set, takes the bytes that have been compared or sent, of how many.
+	Progress func(done, total int64)
+}
+
+// Send makes one round with a Receive at the other end of conn, and returns its error too. An error
+// of the kind errdefs.ErrUnavailable means that the connection broke. The caller closes conn
+// afterwards, which ends a read that may still be waiting.
+func Send(ctx context.Context, conn io.ReadWriter, dir string, o SendOptions) (Result, error) {
+	s := &sender{link: newLink(ctx, conn, "receiver", o.Rate), live: o.Live, meter: meter{report: o.Progress}}
+	result, err := s.run(ctx, dir, o)
+	return result, s.close(ctx, err, func() {})
+}
+
+type sender struct {
+	*link
+
+	live   bool
+	tree   *fstree.Root
+	hasher record.Hasher
+	meter  meter
+	buf    []byte
+}
+
+func (s *sender) run(ctx context.Context, dir string, o SendOptions) (result Result, err error) {
+	if s.tree, err = fstree.OpenRoot(dir); err != nil {
+		return Result{}, err
+	}
+	defer s.tree.Close()
+	if err = s.greet(o); err != nil {
+		return Result{}, err
+	}
+	if err = s.list(ctx); err != nil {
+		return Result{}, err
+	}
+	s.buf = make([]byte, fstree.SpanSize)
+	if err = record.Each(s.next, func(want *record.Record) error { return s.answer(ctx, want) }); err != nil {
+		return Result{}, err
+	}
+	s.out.flush()
+	if err = s.readJSON(record.End, &result); err != nil {
+		return Result{}, err
+	}
+	s.meter.finish()
+	return result, nil
+}
+
+func (s *sender) greet(o SendOptions) (err error) {
+	h := hello{Oldest: protocolVersion, Newest: protocolVersion, Live: o.Live}
+	if !o.Live {
+		h.Note = o.Note
+	}
+	if err = checkNote(h.Note, h.Live); err != nil {
+		return err
+	}
+	if h.Source, err = identify(s.tree, o.Source); err != nil {
+		return err
+	}
+	_, _ = rand.Read(h.Key[:]) // It never fails.
+	if s.hasher, err = record.NewHasher(h.Key); err != nil {
+		return err
+	}
+	if err = s.sendJSON(record.Header, h); err != nil {
+		return err
+	}
+	var w welcome
+	if err = s.readJSON(record.Header, &w); err == nil && w.Version != protocolVersion {
+		return fmt.Errorf("the receiver has chosen the unknown version %d of the protocol", w.Version)
+	}
+	return err
+}
+
+func (s *sender) list(ctx context.Context) error {
+	err := walk(ctx, s.tree, func(e *fstree.Entry) error { return s.Put(&record.Record{Kind: record.Listed, Entry: e}) })
+	if err != nil {
+		return err
+	}
+	if err = s.send(&record.Record{Kind: record.End}); err != nil {
+		return err
+	}
+	planned, err := s.expect(record.Planned)
+	if err != nil {
+		return err
+	}
+	s.meter.total = planned.Length
+	s.meter.add(0)
+	return nil
+}
+
+// answer sends the entry that the receiver wants as it is now, and the blocks that it lacks.
+func (s *sender) answer(ctx context.Context, want *record.Record) error {
+	if want.Kind != record.Create && want.Kind != record.Update {
+		return want.Unexpected()
+	}
+	node, err := openSource(s.tree, want.Entry)
+	if err != nil {
+		return err
+	}
+	theirs := &sums{link: s.link, ended: !hasSums(want)}
+	if node == nil {
+		err = s.Put(&record.Record{Kind: record.Remove, Entry: want.Entry})
+	} else {
+		defer node.Close()
+		err = s.file(ctx, want.Kind, node, theirs)
+	}
+	if err != nil {
+		return err
+	}
+	return theirs.drain()
+}
+
+func (s *sender) file(ctx context.Context, kind record.Kind, node *fstree.Node, theirs *sums) error {
+	settled, err := node.Settled(s.live)
+	if err != nil {
+		return err
+	}
+	if err = s.Put(&record.Record{Kind: kind, Entry: node.Entry, Flag: settled}); err != nil {
+		return err
+	}
+	err = node.Spans(s.buf, func(span fstree.Span) error {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		return s.span(span, theirs)
+	})
+	if err == nil && !s.live {
+		err = checkStill(node)
+	}
+	if err != nil {
+		return err
+	}
+	return s.Put(&record.Record{Kind: record.End})
+}
+
+func (s *sender) span(span fstree.Span, theirs *sums) error {
+	if span.Data == nil {
+		return s.Put(&record.Record{Kind: record.Hole, Offset: span.Offset, Length: span.Length})
+	}
+	defer s.meter.add(span.Length)
+	var buf [record.SumSize]byte
+	differs := func(offset int64, block []byte) bool {
+		sum := theirs.at(offset)
+		return sum == nil || !bytes.Equal(sum, s.hasher.Append(buf[:0], offset, block))
+	}
+	return span.Runs(differs, func(offset int64, data []byte) error {
+		if theirs.err != nil {
+			return theirs.err
+		}
+		return s.Put(&record.Record{Kind: record.Data, Offset: offset, Data: data, Sum: s.hasher.Append(buf[:0], offset, data)})
+	})
+}

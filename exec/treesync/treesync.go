@@ -1,0 +1,158 @@
+// Package treesync copies the directory tree of a volume: to another node (Send, Receive), or into
+// a mirror that shows one instant (Snapshot). DESIGN.md has the protocol and the invariants.
+//
+// What a receiver or a mirror keeps about dir lies in StateDir(dir), on the same file system.
+// Rename or delete the two together. The caller lets only one call at a time write to a dir.
+package treesync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"skep/exec/treesync/fstree"
+	"skep/exec/treesync/replica"
+)
+
+var (
+	// ErrNoRoom is wrapped by the errors for a disk that is too full, on either side.
+	ErrNoRoom = replica.ErrNoRoom
+	// ErrPause is wrapped by the error for a snapshot that took longer than its pause may.
+	ErrPause = errors.New("the snapshot took too long")
+)
+
+const maxNote = 4096
+
+// Totals is the size of a tree.
+type Totals = replica.Totals
+
+// Result is what both sides return once the receiver has verified and synced a round.
+type Result struct {
+	Totals
+
+	// Note is the sender's.
+	Note []byte
+	// Sent is the bytes of files that crossed the connection.
+	Sent int64
+}
+
+// StateDir returns the directory beside dir that holds its manifest, journal and note.
+func StateDir(dir string) string { return replica.Dir(dir).State() }
+
+// Note returns the note of the last round that has committed. It is empty while the copy is not
+// whole. It is cheap, and may be called during Receive.
+func Note(dir string) ([]byte, error) { return replica.Dir(dir).Note() }
+
+// Recover replays or discards the journal, and returns the note. After a crash or a failed
+// Receive, the data is that of the note only once Recover has succeeded.
+func Recover(dir string) ([]byte, error) { return replica.Dir(dir).Recover() }
+
+// Adopt syncs a directory that was a home, and makes it a whole copy with a note and no manifest.
+func Adopt(dir string, note []byte) error {
+	if err := checkNote(note, false); err != nil {
+		return err
+	}
+	return replica.Dir(dir).Adopt(note)
+}
+
+// Release makes a copy a home: it recovers, and removes StateDir(dir), if that exists. The caller
+// has checked the note, and has noted elsewhere that the data is whole.
+func Release(dir string) error {
+	if _, err := Recover(dir); err != nil {
+		return err
+	}
+	return replica.Dir(dir).Forget()
+}
+
+// Measure returns the totals of a tree, which may change meanwhile.
+func Measure(ctx context.Context, dir string) (Totals, error) {
+	tree, err := fstree.OpenRoot(dir)
+	if err != nil {
+		return Totals{}, err
+	}
+	defer tree.Close()
+	var totals Totals
+	err = walk(ctx, tree, func(e *fstree.Entry) error {
+		totals.Add(e)
+		return nil
+	})
+	return totals, err
+}
+
+// Room returns the bytes that volumes may still take on the file system of dir: what is free,
+// less the reserve for the node's own state.
+func Room(dir string) (int64, error) {
+	free, reserve, err := (&replica.Room{Dir: dir}).Free()
+	return max(free-reserve, 0), err
+}
+
+// CheckRoom fails with ErrNoRoom, naming needed and free bytes, unless Room(dir) is at least need.
+func CheckRoom(dir string, need int64) error { return (&replica.Room{Dir: dir}).Check(need) }
+
+func checkNote(note []byte, live bool) error {
+	if live != (len(note) == 0) || len(note) > maxNote {
+		return fmt.Errorf("a whole copy needs a note of 1 to %d bytes, and a live round has none", maxNote)
+	}
+	return nil
+}
+
+func walk(ctx context.Context, tree *fstree.Root, visit func(*fstree.Entry) error) error {
+	for walker := tree.Walk(); ctx.Err() == nil; {
+		e, err := walker.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err == nil {
+			err = visit(e)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// identify returns what the stamps of a tree are valid for. That ends with the machine's next start,
+// since a power cut can lose a file's data and keep its stamp.
+func identify(tree *fstree.Root, name string) (string, error) {
+	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	if err != nil {
+		return "", err
+	}
+	root, err := tree.Open("")
+	if err != nil {
+		return "", err
+	}
+	defer root.Close()
+	return fmt.Sprintf("%s %d %q", strings.TrimSpace(string(boot)), root.Stamp.Inode, name), nil
+}
+
+// openSource opens the file of a step. It returns nil if the path has no file of that type any more.
+func openSource(tree *fstree.Root, listed *fstree.Entry) (*fstree.Node, error) {
+	node, err := tree.Open(listed.Path)
+	if fstree.Vanished(err) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if node.Type() == listed.Type() {
+		if err = node.Describe(); err == nil {
+			return node, nil
+		}
+	}
+	node.Close()
+	return nil, err
+}
+
+// checkStill fails if a file has changed since it was opened.
+func checkStill(node *fstree.Node) error {
+	changed, err := node.Changed()
+	if changed {
+		return fmt.Errorf("%.300q %w", "/"+node.Path, replica.ErrChanged)
+	}
+	return err
+}
