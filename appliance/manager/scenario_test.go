@@ -47,6 +47,7 @@ func TestScenarios(t *testing.T) {
 		"networks":     (*world).cmdNetworks,
 		"addresses":    (*world).cmdAddresses,
 		"guest":        (*world).cmdGuest,
+		"volume":       (*world).cmdVolume,
 		"secret":       (*world).cmdSecret,
 		"service":      (*world).cmdService,
 		"update":       (*world).cmdUpdate,

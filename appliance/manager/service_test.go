@@ -107,6 +107,9 @@ func (w *world) amend(ts *testscript.TestScript, spec *swarm.ServiceSpec, arg st
 		t.ContainerSpec.Image = v
 	case "volume":
 		spec.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: v, Target: "/data"}}
+	case "swarm-volume":
+		options := &mount.VolumeOptions{DriverConfig: &mount.Driver{Name: object.VolumeDriver}}
+		t.ContainerSpec.Mounts = append(t.ContainerSpec.Mounts, mount.Mount{Type: mount.TypeVolume, Source: v, Target: "/" + v, VolumeOptions: options})
 	case "secret":
 		t.ContainerSpec.Secrets = append(t.ContainerSpec.Secrets, &swarm.SecretReference{SecretID: v, SecretName: v})
 	case "port", "hostport":

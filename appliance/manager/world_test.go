@@ -78,7 +78,7 @@ func (w *world) cmdLeader(ts *testscript.TestScript, args []string) {
 	synctest.Wait()
 }
 
-// cmdNode makes a node and boots it: node NAME [cpu=N] [memory=SIZE] [label.KEY=VALUE].
+// cmdNode makes a node and boots it: node NAME [cpu=N] [memory=SIZE] [format=N] [label.KEY=VALUE].
 func (w *world) cmdNode(ts *testscript.TestScript, args []string) {
 	m := &machine{name: args[0], world: w, containers: map[string]*box{}}
 	n := &object.Node{}
@@ -109,6 +109,8 @@ func (w *world) resource(ts *testscript.TestScript, m *machine, k, v string) {
 		m.description.Resources.NanoCPUs, err = strconv.ParseInt(v+"000000000", 10, 64)
 	case "memory":
 		m.description.Resources.MemoryBytes, err = units.RAMInBytes(v)
+	case "format":
+		m.description.Engine.Labels = map[string]string{object.FormatLabel: v}
 	default:
 		ts.Fatalf("unknown resource %q", k)
 	}

@@ -1,6 +1,6 @@
 // Package homes finds the nodes that have the data of a replicated service's slots.
 //
-// Managers have no list of the volumes of nodes. They have the tasks of each slot: one that
+// Managers have no list of local volumes. They have the tasks of each slot: one that
 // ran with a named local volume is the trace of data on its node. The scheduler follows these
 // traces, the reaper keeps them, and skep status reports those that a slot has left. When a
 // service is removed, its traces become labels of their nodes.
@@ -18,6 +18,7 @@ import (
 	"skep/store"
 	"skep/store/lineage"
 	"skep/store/object"
+	swarmvolumes "skep/store/volumes"
 )
 
 // Volumes returns the names of the volumes of a spec that keep data on the node from one
@@ -52,7 +53,8 @@ func local(o *mount.VolumeOptions) bool {
 	}
 }
 
-// VolumesOf is [Volumes] for a task. It is empty unless the task's service is replicated.
+// VolumesOf is [Volumes] for a task, without volumes of the swarm. It is empty
+// unless the task's service is replicated.
 func VolumesOf(s *store.Snapshot, t *object.Task) []string {
 	if t.Slot == 0 || t.JobIteration != nil {
 		return nil
@@ -61,7 +63,17 @@ func VolumesOf(s *store.Snapshot, t *object.Task) []string {
 	if rev == nil {
 		return nil
 	}
-	return Volumes(&rev.Spec)
+	return slices.DeleteFunc(Volumes(&rev.Spec), func(v string) bool { return ofSwarm(s, Trace{t, v}) })
+}
+
+// ofSwarm reports whether the volume of a trace is one of the swarm, or was so for its task. The
+// record of such a volume says where its data is.
+func ofSwarm(s *store.Snapshot, tr Trace) bool {
+	if s.Volumes.Len() == 0 && len(tr.Task.Volumes) == 0 {
+		return false
+	}
+	name := Name(s, tr)
+	return swarmvolumes.Named(s, name) != nil || slices.ContainsFunc(tr.Task.Volumes, func(v object.TaskVolume) bool { return v.Name == name })
 }
 
 // Ran reports whether a task's process was started. One that ends at once is never seen

@@ -68,7 +68,7 @@ func marks(s *store.Snapshot, svc *object.Service, slot int, volumes []string, a
 			for _, v := range volumes {
 				tr := Trace{&object.Task{ID: key, ServiceID: svc.ID, Slot: slot, NodeID: n.ID, DesiredState: swarm.TaskStateShutdown}, v}
 				switch {
-				case !slices.Contains(marked(value), Name(s, tr)):
+				case !slices.Contains(marked(value), Name(s, tr)) || ofSwarm(s, tr):
 				case strings.HasPrefix(value, earlier):
 					rest = append(rest, tr)
 				default:

@@ -12,12 +12,13 @@ import (
 )
 
 // concerned adds the slots to decide on: those of changed services and tasks, those of global
-// services on changed nodes, and those with tasks on a node that changed for them.
+// services on changed nodes, and those with tasks on a node or a volume that changed for them.
 func concerned(agenda loop.Agenda, before *store.Snapshot, ch store.Changes) {
 	agenda.AddServices(ch)
 	for was, is := range ch.Tasks(before) {
 		agenda.AddTasks(was, is)
 	}
+	concernedByVolumes(agenda, before, ch)
 	var nodes []string
 	for _, k := range ch.Keys {
 		if k.Kind != object.KindNode {

@@ -11,6 +11,7 @@ import (
 	"skep/appliance/manager/updater"
 	"skep/store/homes"
 	"skep/store/object"
+	"skep/store/volumes"
 )
 
 // The tasks of a drained node are replaced as in an update of the service: with
@@ -30,7 +31,7 @@ type eviction int
 
 const (
 	stops    eviction = iota
-	stays             // until other slots have moved
+	stays             // until other slots have moved, or its volume halts
 	overlaps          // until its replacement runs
 )
 
@@ -89,10 +90,14 @@ func (r *round) restarting(node string) bool {
 	return ok && homes.Restarting(n)
 }
 
-// awaitsRestart reports whether a task has no node because the one with its data restarts.
+// awaitsRestart reports whether a task has no node because the one with its data restarts, or
+// because it waits for a volume of the swarm.
 func (r *round) awaitsRestart(s *slot, a *attempt) bool {
 	if a.NodeID != "" || len(s.attempts) < 2 {
 		return false
+	}
+	if len(volumes.UsesOf(r.snap, a.Task)) > 0 {
+		return true
 	}
 	traces := homes.Of(r.snap, a.Task)
 	return len(traces) > 0 && r.restarting(traces[0].Task.NodeID)
@@ -100,6 +105,12 @@ func (r *round) awaitsRestart(s *slot, a *attempt) bool {
 
 // evict decides on a task whose node is drained.
 func (r *round) evict(s *slot, a *attempt) eviction {
+	if volumes.AtHome(r.snap, a.Task) {
+		if r.restarting(a.NodeID) {
+			return stops // its replacement waits for this node
+		}
+		return stays // see displace
+	}
 	if a.Status.State != swarm.TaskStateRunning {
 		return stops // it serves nothing
 	}

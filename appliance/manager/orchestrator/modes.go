@@ -40,7 +40,7 @@ func (r *round) replicated() {
 	have := len(slots) + r.idle.total.taken
 	r.needsAllSlots = have > want // surplus compares all slots
 	if len(slots) > want {
-		for _, s := range surplus(slots, want) {
+		for _, s := range r.surplus(slots, want) {
 			r.remove(s)
 		}
 	}
@@ -130,8 +130,12 @@ func (r *round) vacancies(slots []*slot) int {
 }
 
 // surplus returns the slots to remove so that keep are left: first those that do not run, then
-// those on the nodes that have the most, the highest numbers first.
-func surplus(slots []*slot, keep int) []*slot {
+// those on the nodes that have the most, the highest numbers first. With a volume of the swarm for
+// each slot, only the numbers count.
+func (r *round) surplus(slots []*slot, keep int) []*slot {
+	if r.volumePerSlot(slots) {
+		return slots[keep:]
+	}
 	type ranked struct {
 		*slot
 		nth int // how many slots of the service its node has before it

@@ -67,6 +67,7 @@ func decide(snap *store.Snapshot, id string, awake loop.Slots, idle *idleSlots, 
 	r := &round{snap: snap, now: now, awake: awake, idle: idle}
 	svc, exists := snap.Services.Get(id)
 	r.gather(awake.Tasks(snap, id))
+	r.displace()
 	switch {
 	case !exists:
 		r.removeAll()
@@ -165,14 +166,14 @@ func (r *round) release() {
 }
 
 // predecessors returns the tasks that must have stopped before the slot's i-th task may run. With
-// start-first there are none. Otherwise they are all other tasks of the slot, except for later
-// ones that are held too: two held tasks would wait for each other forever.
+// start-first they are the displaced ones. Otherwise they are all other tasks of the slot, except
+// for later ones that are held too: two held tasks would wait for each other forever.
 func (r *round) predecessors(s *slot, i int) []*object.Task {
-	if r.startFirst() {
-		return nil
-	}
 	var tasks []*object.Task
 	for j, other := range s.attempts {
+		if r.startFirst() && !restart.Displaced(other.Task) {
+			continue
+		}
 		held := other.DesiredState == swarm.TaskStateReady
 		if j < i || (j > i && !held) {
 			tasks = append(tasks, other.Task)

@@ -231,7 +231,7 @@ func (r *round) supervise(s *slot) {
 	}
 	switch newest := s.newest(); {
 	case ended == nil:
-		if newest == nil || (r.dirty(newest.Task) && !r.paused()) {
+		if newest == nil || (r.dirty(newest.Task) && !r.paused() && !restart.Displaced(newest.Task)) {
 			return // an empty slot, or one that the updater will change
 		}
 		ended = newest
@@ -240,7 +240,7 @@ func (r *round) supervise(s *slot) {
 	}
 	var tried []*object.Task
 	for _, a := range s.attempts {
-		if !r.dirty(a.Task) && a.DesiredState != swarm.TaskStateRemove {
+		if !r.dirty(a.Task) && a.DesiredState != swarm.TaskStateRemove && !restart.Displaced(a.Task) {
 			tried = append(tried, a.Task)
 		}
 	}
@@ -253,9 +253,10 @@ func (r *round) supervise(s *slot) {
 		return
 	}
 	t := r.task(s)
-	t.NotBefore = ended.NotBefore
 	if died {
 		t.NotBefore = restart.NotBefore(r.policy(), r.now).UnixNano()
+	} else if !restart.Displaced(ended.Task) {
+		t.NotBefore = ended.NotBefore
 	}
 	r.create(s, t)
 }

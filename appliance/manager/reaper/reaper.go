@@ -191,6 +191,9 @@ func oldest(svc *object.Service, tasks []*object.Task, limit int) (out []object.
 	slices.SortFunc(tasks, func(a, b *object.Task) int {
 		return cmp.Or(earlier(a, b), a.Status.Timestamp.Compare(b.Status.Timestamp), cmp.Compare(a.ID, b.ID))
 	})
+	if restart.MaxAttempts(svc.Spec.TaskTemplate.RestartPolicy) > 0 {
+		displacedFirst(tasks[:len(tasks)-1])
+	}
 	var deciding *object.Task
 	if u := svc.UpdateStatus; updater.Active(u) && u.StartedAt != nil {
 		deciding = updater.Deciding(tasks, *u.StartedAt)
@@ -201,4 +204,10 @@ func oldest(svc *object.Service, tasks []*object.Task, limit int) (out []object.
 		}
 	}
 	return out
+}
+
+// displacedFirst moves displaced tasks to the front, so that they push no attempt out of the history.
+func displacedFirst(tasks []*object.Task) {
+	displaced := slices.DeleteFunc(slices.Clone(tasks), func(t *object.Task) bool { return !restart.Displaced(t) })
+	copy(tasks, append(displaced, slices.DeleteFunc(tasks, restart.Displaced)...))
 }

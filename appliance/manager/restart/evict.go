@@ -24,8 +24,11 @@ func Evict(t *object.Task, now time.Time) {
 func Evicted(t *object.Task) bool { return t.Status.Message == msgEvicted }
 
 // Reported returns the status to store for a task whose node reported status. An evicted
-// task keeps its message, and ends as rejected.
+// task keeps its message, and ends as rejected. A displaced one keeps its message.
 func Reported(t *object.Task, status swarm.TaskStatus) swarm.TaskStatus {
+	if Displaced(t) {
+		status.Message = msgDisplaced
+	}
 	if !Evicted(t) {
 		return status
 	}

@@ -46,7 +46,7 @@ func MaxAttempts(p *swarm.RestartPolicy) uint64 {
 
 // Died reports whether a task ended by itself.
 func Died(t *object.Task) bool {
-	if Evicted(t) {
+	if Evicted(t) || Displaced(t) {
 		return false
 	}
 	switch t.Status.State {
@@ -59,8 +59,11 @@ func Died(t *object.Task) bool {
 
 // Allowed reports whether the policy allows the replacement of the ended task dead.
 // tried are the tasks of its slot with the same revision, dead included: all but the
-// first are restart attempts.
+// first are restart attempts. Displaced tasks are left out.
 func Allowed(p *swarm.RestartPolicy, dead *object.Task, tried []*object.Task) bool {
+	if Displaced(dead) {
+		return true
+	}
 	switch Condition(p) {
 	case swarm.RestartPolicyConditionNone:
 		return false

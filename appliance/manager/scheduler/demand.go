@@ -96,6 +96,7 @@ type demand struct {
 	plugins     []swarm.PluginDescription
 	cluster     bool // asks for cluster volumes
 	local       bool // mounts volumes that keep data on the node
+	mounts      bool // mounts volumes, which may be the swarm's
 	descriptors []string
 	format      object.Format // the level that a node needs to decode the revision
 	// image is that of the revision, and repository its name in full, without tag and digest.
@@ -140,8 +141,9 @@ func newDemand(rev *object.Revision) *demand {
 	if c := rev.Spec.ContainerSpec; c != nil {
 		for _, m := range c.Mounts {
 			d.cluster = d.cluster || m.Type == mount.TypeCluster
+			d.mounts = d.mounts || m.Type == mount.TypeVolume
 			if m.Type == mount.TypeVolume && m.VolumeOptions != nil && m.VolumeOptions.DriverConfig != nil {
-				if name := m.VolumeOptions.DriverConfig.Name; name != "" && name != "local" {
+				if name := m.VolumeOptions.DriverConfig.Name; name != "" && name != "local" && name != object.VolumeDriver {
 					d.plugins = append(d.plugins, swarm.PluginDescription{Type: "Volume", Name: name})
 				}
 			}

@@ -5,7 +5,8 @@
 // fits on no node stays pending, and its status gives the reason.
 //
 // A task whose slot has data in a local volume goes to the node with that data, and waits for
-// it if it is expected to be fit again.
+// it if it is expected to be fit again. A task with volumes of the swarm goes only to their home, in a
+// transaction that depends on their records. Its first assignment gives them that home.
 //
 // No node is given more than it has, or a task that it is not fit for. The scheduler does
 // not move running tasks, and counts failures in memory only. A new leader waits up to 3 s for

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -88,6 +89,9 @@ func (m *mirror) follow(ch store.Changes, now time.Time) {
 	m.snap = s
 	for was, is := range ch.Tasks(before) {
 		m.setTask(was, is, now)
+	}
+	if slices.ContainsFunc(ch.Keys, func(k store.Key) bool { return k.Kind == object.KindVolume }) {
+		maps.DeleteFunc(m.stuck, func(g group, _ *refusal) bool { return m.demand(g).mounts })
 	}
 	for _, k := range ch.Keys {
 		switch k.Kind {

@@ -40,6 +40,8 @@ type Scheduler struct {
 	idlest heap[loaded]
 	// reconnectBy is when the wait for the nodes ends; see awaitsNodes.
 	reconnectBy time.Time
+	// mounting has the assignments of one plan that depend on volumes of the swarm.
+	mounting *mounting
 }
 
 // Plan is the scheduler's [loop.Plan].
@@ -58,14 +60,14 @@ func (s *Scheduler) Plan(_ *store.Snapshot, ch store.Changes, now time.Time) (lo
 	}
 	s.mirror.retry()
 	s.placed, s.refused = nil, map[group]bool{}
-	s.idlest.items = nil
+	s.idlest.items, s.mounting = nil, &mounting{snap: ch.Snapshot}
 	var c loop.Changes
 	if len(s.mirror.waiting) > 0 && s.awaitsNodes(now) {
 		return c, s.reconnectBy
 	}
 	var next time.Time
 	for _, g := range slices.SortedFunc(maps.Keys(s.mirror.waiting), func(a, b group) int {
-		if first := s.mirror.demand(a).local; first != s.mirror.demand(b).local {
+		if first := s.mirror.demand(a).mounts; first != s.mirror.demand(b).mounts {
 			if first {
 				return -1 // others must not take the room on its nodes
 			}
@@ -80,6 +82,9 @@ func (s *Scheduler) Plan(_ *store.Snapshot, ch store.Changes, now time.Time) (lo
 		next = loop.Earliest(next, again)
 	}
 	s.placed = c.Update
+	if tasks := s.mounting.tasks.Update; len(tasks) > 0 {
+		s.placed, c.Also = slices.Concat(c.Update, tasks), append(c.Also, s.mounting.write)
+	}
 	return c, next
 }
 
@@ -107,13 +112,15 @@ func (s *Scheduler) place(g group, now time.Time, c *loop.Changes) (next time.Ti
 	free := tasks[:0]
 	for _, t := range tasks {
 		switch {
-		case t.NodeID == "" && !d.local:
+		case t.NodeID == "" && !d.mounts:
 			free = append(free, t)
-		case len(c.Update) >= limit:
+		case len(c.Update) >= limit || d.mounts && len(s.mounting.tasks.Update) >= maxMounting:
+			delete(s.mirror.stuck, g) // some of its tasks were not tried
 			return now
+		case d.mounts && s.placeWithVolumes(t, d, now, c):
 		case t.NodeID != "":
 			s.confirm(t, d, now, c)
-		case !s.placeAtHome(t, d, now, c):
+		case !d.local || !s.placeAtHome(t, d, now, c):
 			free = append(free, t)
 		}
 	}

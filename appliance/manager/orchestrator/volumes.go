@@ -1,0 +1,98 @@
+package orchestrator
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/appliance/manager/loop"
+	"skep/appliance/manager/restart"
+	"skep/store"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+// displace stops the tasks that may no longer use their volumes. A task that has completed
+// is left to the restart policy.
+func (r *round) displace() {
+	if r.snap.Volumes.Len() == 0 {
+		return
+	}
+	for _, s := range r.slots {
+		for _, a := range s.attempts {
+			if a.wanted() && a.Status.State != swarm.TaskStateComplete && volumes.MustStop(r.snap, a.Task) {
+				r.desire(a, swarm.TaskStateShutdown)
+				restart.Displace(a.Task, r.now)
+			}
+		}
+	}
+}
+
+// volumePerSlot reports whether one of the slots has a volume of the swarm to itself.
+func (r *round) volumePerSlot(slots []*slot) bool {
+	if !hasMount(r.svc, volumes.BySlot) {
+		return false
+	}
+	return slices.ContainsFunc(slots, func(s *slot) bool {
+		return slices.ContainsFunc(volumes.UsesIn(r.snap, r.svc, s.Number), func(u volumes.Use) bool { return volumes.BySlot(u.Mount) })
+	})
+}
+
+func hasMount(svc *object.Service, match func(*mount.Mount) bool) bool {
+	c := svc.Spec.TaskTemplate.ContainerSpec
+	return c != nil && slices.ContainsFunc(c.Mounts, func(m mount.Mount) bool { return match(&m) })
+}
+
+// standing is what of a volume matters to the tasks that have a node.
+type standing struct {
+	name, home string
+	epoch      uint64
+	halted     bool
+}
+
+func standingOf(s *store.Snapshot, id string) standing {
+	v, ok := s.Volumes.Get(id)
+	if !ok {
+		return standing{}
+	}
+	return standing{name: v.Name, home: v.Home, epoch: v.Epoch, halted: volumes.Halted(v)}
+}
+
+// concernedByVolumes adds the slots whose tasks may mount a volume that has changed for them.
+func concernedByVolumes(agenda loop.Agenda, before *store.Snapshot, ch store.Changes) {
+	homes, adopted := map[string]bool{}, map[string]bool{}
+	for _, k := range ch.Keys {
+		if k.Kind != object.KindVolume {
+			continue
+		}
+		was, is := standingOf(before, k.ID), standingOf(ch.Snapshot, k.ID)
+		if was == is {
+			continue
+		}
+		homes[was.home], homes[is.home] = true, true
+		if was.home == "" { // tasks on any node may have a local volume of that name
+			adopted[is.name] = true
+		}
+	}
+	delete(homes, "")
+	for node := range homes {
+		agenda.AddTasks(slices.Collect(ch.Snapshot.Tasks.By(store.ByNode, node))...)
+	}
+	if len(adopted) > 0 {
+		concernedByNames(agenda, ch.Snapshot, adopted)
+	}
+}
+
+// concernedByNames adds the services that may mount local volumes of these names.
+func concernedByNames(agenda loop.Agenda, s *store.Snapshot, names map[string]bool) {
+	named := func(m mount.Mount) bool {
+		return m.Type == mount.TypeVolume && !volumes.OfDriver(&m) && (names[m.Source] || strings.Contains(m.Source, "{{"))
+	}
+	for rev := range s.Revisions.All() {
+		if c := rev.Spec.ContainerSpec; c != nil && slices.ContainsFunc(c.Mounts, named) {
+			agenda[rev.ServiceID] = nil
+		}
+	}
+}

@@ -1,0 +1,158 @@
+package scheduler
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"skep/appliance/manager/loop"
+	"skep/store"
+	"skep/store/homes"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+// maxMounting is the most tasks with volumes of the swarm that one plan assigns.
+const maxMounting = 128
+
+// mounting collects the assignments of one plan whose tasks mount volumes of the swarm. They are
+// written in one transaction, which fails if one of the records has changed.
+type mounting struct {
+	snap  *store.Snapshot
+	tasks loop.Changes
+	// read are the records that the assignments depend on, and settled those that get their first
+	// home, by ID.
+	read, settled map[string]*object.Volume
+	usage         *volumes.Usage // nil until it is needed
+}
+
+// current returns a record as the plan has left it so far.
+func (m *mounting) current(v *object.Volume) *object.Volume { return cmp.Or(m.settled[v.ID], v) }
+
+// group returns the volumes that decide where a task runs: its own and, for those without a home,
+// all that must have the same one.
+func (m *mounting) group(uses []volumes.Use) (all []*object.Volume) {
+	for _, use := range uses {
+		all = append(all, m.current(use.Volume))
+	}
+	if slices.ContainsFunc(all, func(v *object.Volume) bool { return v.Home != "" }) {
+		return all
+	}
+	if m.usage == nil {
+		m.usage = volumes.NewUsage(m.snap)
+	}
+	for _, use := range uses {
+		for _, v := range m.usage.Group(use.Volume)[1:] {
+			all = append(all, m.current(v))
+		}
+	}
+	return all
+}
+
+// give writes the volumes into a task that has just been assigned.
+func (m *mounting) give(t *object.Task, uses []volumes.Use, group []*object.Volume) {
+	if m.read == nil {
+		m.read, m.settled = map[string]*object.Volume{}, map[string]*object.Volume{}
+	}
+	for _, v := range group {
+		m.read[v.ID] = v
+	}
+	for _, use := range uses {
+		if m.current(use.Volume).Home == "" {
+			m.settled[use.Volume.ID] = volumes.Settle(use.Volume, t.NodeID, object.OriginNew)
+		}
+		if !volumes.Mounts(t, use.Volume.ID) {
+			t.Volumes = append(t.Volumes, volumes.ForTask(m.current(use.Volume)))
+		}
+	}
+}
+
+func (m *mounting) write(tx *store.Tx) {
+	for _, id := range slices.Sorted(maps.Keys(m.read)) {
+		if v := m.settled[id]; v != nil {
+			tx.Update(v)
+		} else {
+			tx.There(m.read[id])
+		}
+	}
+	for _, t := range m.tasks.Update {
+		tx.Update(t)
+	}
+}
+
+// placeWithVolumes assigns a task to the home of its volumes of the swarm, or lets it wait. It
+// returns false if the task has no such volume.
+func (s *Scheduler) placeWithVolumes(t *object.Task, d *demand, now time.Time, c *loop.Changes) bool {
+	uses := volumes.UsesOf(s.mirror.snap, t)
+	if len(uses) == 0 {
+		return false
+	}
+	if i := slices.IndexFunc(uses, func(u volumes.Use) bool { return u.Volume == nil }); i >= 0 {
+		s.refuse(t, groupOf(t), noRecord(uses[i].Name), now, c)
+		return true
+	}
+	group, need := s.mounting.group(uses), *d
+	need.format = max(d.format, object.Needs(group[0]))
+	n, why := s.nodeFor(t, &need, group, now)
+	if why != "" {
+		s.refuse(t, groupOf(t), why, now, c)
+		if r := s.mirror.stuck[groupOf(t)]; n != nil && !slices.Contains(r.homes, n.node.ID) {
+			r.homes = append(r.homes, n.node.ID)
+		}
+		return true
+	}
+	assigned := &s.mounting.tasks
+	s.assign(t, n, d, msgAssigned, now, assigned)
+	s.mounting.give(assigned.Update[len(assigned.Update)-1].(*object.Task), uses, group)
+	return true
+}
+
+// nodeFor returns the node for a task with a group of volumes, or why it has to wait. In that
+// case n is the node that it waits for, or nil.
+func (s *Scheduler) nodeFor(t *object.Task, d *demand, group []*object.Volume, now time.Time) (n *candidateNode, why string) {
+	snap := s.mirror.snap
+	var housed *object.Volume
+	for _, v := range group {
+		switch {
+		case !volumes.Mountable(v):
+			return s.mirror.nodes[v.Home], unmountable(snap, v)
+		case v.Move != nil && slices.ContainsFunc(group, func(o *object.Volume) bool { return o.Home == "" }):
+			return nil, moving(snap, v) // a volume that began here would be left behind
+		case v.Home == "":
+		case housed == nil:
+			housed = v
+		case housed.Home != v.Home:
+			return nil, apart(snap, housed, v)
+		}
+	}
+	if housed == nil {
+		return s.firstHome(t, d, group, now)
+	}
+	return s.mirror.nodes[housed.Home], s.mirror.unfitHome(t, d, housed)
+}
+
+// firstHome returns the best node for a task whose volumes have no home, or why there is none. It
+// prefers the node with the slot's local volumes, then those that suit the other users, too.
+func (s *Scheduler) firstHome(t *object.Task, d *demand, group []*object.Volume, now time.Time) (*candidateNode, string) {
+	for _, trace := range homes.Of(s.mirror.snap, t) {
+		if n := s.mirror.nodes[trace.Task.NodeID]; n != nil && d.check(n) == fit {
+			return n, ""
+		}
+	}
+	var why tally
+	for _, forAll := range []bool{true, false} {
+		why = tally{}
+		n := s.mirror.grow(groupOf(t), d, &why, now).pick(&why, func(n *candidateNode) filter {
+			unfit := func(v *object.Volume) bool { return s.mounting.usage.Unfit(v, n.node) != "" }
+			if t.NodeID != "" && t.NodeID != n.node.ID || forAll && slices.ContainsFunc(group, unfit) {
+				return noConstraint
+			}
+			return fit
+		})
+		if n != nil {
+			return n, ""
+		}
+	}
+	return nil, why.explain()
+}

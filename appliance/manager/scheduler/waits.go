@@ -1,0 +1,111 @@
+package scheduler
+
+// The reasons why a task waits for a volume of the swarm.
+
+import (
+	"fmt"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store"
+	"skep/store/homes"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+func noRecord(name string) string {
+	return fmt.Sprintf("the swarm has no volume %s: docker volume create -d %s %[1]s", name, object.VolumeDriver)
+}
+
+func moving(s *store.Snapshot, v *object.Volume) string {
+	if v.Move.Restore != nil {
+		return fmt.Sprintf("volume %s is being restored on %s", v.Name, volumes.NodeName(s, v.Move.To))
+	}
+	return fmt.Sprintf("volume %s is moving to %s", v.Name, volumes.NodeName(s, v.Move.To))
+}
+
+func apart(s *store.Snapshot, a, b *object.Volume) string {
+	return fmt.Sprintf("volume %s is on %s and volume %s is on %s: skep volume move %[3]s %[2]s",
+		a.Name, volumes.NodeName(s, a.Home), b.Name, volumes.NodeName(s, b.Home))
+}
+
+// unmountable returns why a volume is not [volumes.Mountable].
+func unmountable(s *store.Snapshot, v *object.Volume) string {
+	home := volumes.NodeName(s, v.Home)
+	switch {
+	case v.Removing:
+		return fmt.Sprintf("volume %s is being removed", v.Name)
+	case v.Rival != "":
+		return fmt.Sprintf("volume %s is on both %s and %s: skep volume promote %[1]s --node NODE chooses one", v.Name, home, volumes.NodeName(s, v.Rival))
+	case v.Move != nil:
+		return moving(s, v)
+	case v.Error != "":
+		return fmt.Sprintf("volume %s cannot be used on %s: %s", v.Name, home, v.Error)
+	case !volumes.Up(s, v.Home):
+		return fmt.Sprintf("volume %s is on %s, which %s", v.Name, home, unavailable(s, v.Home))
+	default:
+		return fmt.Sprintf("volume %s is being opened on %s", v.Name, home)
+	}
+}
+
+// unavailable returns why a node takes no tasks, to follow "which".
+func unavailable(s *store.Snapshot, id string) string {
+	switch n, ok := s.Nodes.Get(id); {
+	case !ok:
+		return "is no longer in the swarm"
+	case homes.Restarting(n):
+		return "is in maintenance"
+	case n.Status.State == swarm.NodeStateDown:
+		return "is down"
+	case n.Status.State != swarm.NodeStateReady:
+		return "is not connected"
+	case n.Spec.Availability == swarm.NodeAvailabilityDrain:
+		return "is drained"
+	default:
+		return "is paused"
+	}
+}
+
+// unfitHome returns why a task cannot be assigned to the home of v now, or "".
+func (m *mirror) unfitHome(t *object.Task, d *demand, v *object.Volume) string {
+	n, f := m.nodes[v.Home], notReady
+	if n != nil {
+		f = d.check(n)
+	}
+	where := fmt.Sprintf("volume %s is on %s", v.Name, volumes.NodeName(m.snap, v.Home))
+	advice := ": skep volume move " + v.Name + " NODE"
+	switch {
+	case t.NodeID != "" && t.NodeID != v.Home:
+		return where + ", and this task is for " + volumes.NodeName(m.snap, t.NodeID)
+	case f != fit && v.Move != nil:
+		return moving(m.snap, v)
+	case f == notReady:
+		return where + ", which " + unavailable(m.snap, v.Home)
+	case f == noConstraint:
+		return where + ", which does not satisfy the constraints" + advice
+	case f == noPlatform:
+		return where + ", which cannot run the image" + advice
+	case f == noResources:
+		return where + ", which has no room for the task's reservations"
+	case f != fit:
+		return where + ": " + f.explain(1)
+	case m.overlaps(t, v):
+		return where + ", where the previous task is still stopping"
+	default:
+		return ""
+	}
+}
+
+// overlaps reports whether a task would start while an earlier one of its slot still has v. The
+// orchestrator does not hold it for a task on a node that is down, and that node may return.
+func (m *mirror) overlaps(t *object.Task, v *object.Volume) bool {
+	if t.DesiredState != swarm.TaskStateRunning {
+		return false
+	}
+	for o := range m.snap.TasksIn(t.ServiceID, store.SlotOf(t)) {
+		if o.NodeID == v.Home && holds(o) && !wanted(o) {
+			return !volumes.OptionsOf(v).Shared
+		}
+	}
+	return false
+}
