@@ -3,7 +3,7 @@ VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
 COMMIT ?= $(shell git rev-parse --short HEAD 2>/dev/null || echo unknown)
 export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL WITH
 
-.PHONY: build clients image packages install demo test test-race test-image test-clients compare soak chaos bench lint fuzz
+.PHONY: build clients image packages install demo test test-race test-image test-clients test-volumes compare soak chaos bench lint fuzz
 
 build: ## bin/skep, static, with the program that containers start from in it
 	packaging/scripts/build
@@ -38,6 +38,9 @@ test-image: build ## nodes, the OS image and the packages on emulated machines; 
 
 test-clients: ## the command line for macOS and Windows is vetted, and runs under Wine
 	.ci/test-clients
+
+test-volumes: ## backups against a real S3 server, restic and sshd
+	.ci/test-volumes
 
 compare: build ## the same containers, services and requests on a node and on Debian's dockerd
 	.ci/compare

@@ -75,7 +75,12 @@ require (
 	github.com/ulikunitz/xz v0.5.18
 )
 
-require github.com/robfig/cron/v3 v3.0.1 // indirect
+require (
+	github.com/kr/fs v0.1.0 // indirect
+	github.com/pkg/sftp v1.13.13
+	github.com/restic/chunker v0.5.0
+	github.com/robfig/cron/v3 v3.0.1 // indirect
+)
 
 require (
 	github.com/agext/levenshtein v1.2.3 // indirect

@@ -1,0 +1,229 @@
+package restic
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+
+	"github.com/restic/chunker"
+
+	"skep/exec/restic/fstree"
+	"skep/exec/restic/repofile"
+)
+
+const (
+	// maxChunk is half of restic's limit, which halves the buffers. Few chunks reach it.
+	maxChunk = 4 << 20
+	readSize = chunker.MinSize
+)
+
+// archiver walks a directory beside its trees in the parent snapshot, and hands new blobs to the packer.
+type archiver struct {
+	tally
+	index   *index
+	packer  *packer
+	chunker *chunker.BaseChunker
+	buffer  []byte
+}
+
+// saveTreeOf saves the tree of a directory that has these sorted names. entry saves one of them.
+func (a *archiver) saveTreeOf(ctx context.Context, names []string, parent repofile.ID,
+	entry func(name string, old *repofile.Node) (*repofile.Node, error),
+) (repofile.ID, error) {
+	old, err := a.openParent(ctx, parent)
+	if err != nil {
+		return repofile.ID{}, err
+	}
+	defer old.close()
+	tree := a.index.repo.codec.NewTreeWriter()
+	for _, name := range names {
+		node, failed := entry(name, old.seek(name))
+		if failed != nil {
+			return repofile.ID{}, failed
+		}
+		node.Name = repofile.Name(name)
+		if err = tree.Add(node); err != nil {
+			return repofile.ID{}, err
+		}
+	}
+	blob, data, err := tree.Finish()
+	if err != nil {
+		return repofile.ID{}, err
+	}
+	return blob.ID, a.saveBlob(ctx, blob, data)
+}
+
+// saveEntry saves an entry of dir. where is its path, for errors.
+func (a *archiver) saveEntry(ctx context.Context, dir fstree.Dir, name, where string, old *repofile.Node) (*repofile.Node, error) {
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	node, err := dir.Stat(name)
+	if err != nil {
+		return nil, at(where, err)
+	}
+	if a.unchanged(node, old) {
+		node.Content = old.Content
+		node.Attributes = old.Attributes
+	} else if node.Attributes, err = dir.Attributes(name); err != nil {
+		return nil, at(where, err)
+	} else if node.Type == repofile.File {
+		err = a.saveFile(ctx, dir, name, node)
+	} else if node.Type == repofile.Dir {
+		node.Subtree, err = a.saveDir(ctx, dir, name, where, old)
+	}
+	a.count(node)
+	return node, at(where, err)
+}
+
+// entryError is an error with the path of the entry at which it happened.
+type entryError struct{ error }
+
+func (e entryError) Unwrap() error { return e.error }
+
+// at names a path in an error, unless it has one.
+func at(where string, err error) error {
+	if err == nil || errors.As(err, new(entryError)) {
+		return err
+	}
+	return entryError{fmt.Errorf("%q: %w", where, err)}
+}
+
+func (a *archiver) unchanged(node, old *repofile.Node) bool {
+	if old == nil || node.Type != repofile.File || old.Type != repofile.File || old.Content == nil {
+		return false
+	}
+	same := node.Inode == old.Inode && node.Size == old.Size && node.ModTime.Equal(old.ModTime) && node.ChangeTime.Equal(old.ChangeTime)
+	return same && !slices.ContainsFunc(old.Content, func(id repofile.ID) bool {
+		_, stored := a.index.find(keyOf(repofile.Data, id))
+		return !stored
+	})
+}
+
+func (a *archiver) saveDir(ctx context.Context, above fstree.Dir, name, where string, old *repofile.Node) (id repofile.ID, err error) {
+	dir, err := above.Enter(name)
+	if err != nil {
+		return id, err
+	}
+	defer dir.Close()
+	names, err := dir.Names()
+	if err != nil {
+		return id, err
+	}
+	if old != nil {
+		id = old.Subtree
+	}
+	return a.saveTreeOf(ctx, names, id, func(child string, was *repofile.Node) (*repofile.Node, error) {
+		return a.saveEntry(ctx, dir, child, path.Join(where, child), was)
+	})
+}
+
+func (a *archiver) saveFile(ctx context.Context, dir fstree.Dir, name string, node *repofile.Node) error {
+	src, err := dir.Read(name)
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	size := node.Size
+	if err = a.saveContent(ctx, src, node); err == nil && node.Size != size {
+		return errors.New("the file changed during the backup")
+	}
+	return err
+}
+
+// saveContent sets the content and the size of a node.
+func (a *archiver) saveContent(ctx context.Context, src io.Reader, node *repofile.Node) error {
+	node.Content = []repofile.ID{}
+	node.Size = 0
+	a.resetChunker()
+	pending := a.buffer[:0]
+	for scanned, ended := 0, false; !ended || len(pending) > 0; {
+		cut := len(pending)
+		if scanned < len(pending) {
+			if cut = a.chunker.NextSplitPoint(pending[scanned:]); cut < 0 {
+				scanned = len(pending)
+				continue
+			}
+			cut += scanned
+		} else if !ended {
+			n, err := src.Read(pending[len(pending) : len(pending)+readSize])
+			if ended = err == io.EOF; err != nil && !ended { //nolint:errorlint // A wrapped EOF is a stream that broke off.
+				return err
+			}
+			pending = pending[:len(pending)+n]
+			continue
+		}
+		if err := a.saveChunk(ctx, pending[:cut], node); err != nil {
+			return err
+		}
+		pending = pending[:copy(pending, pending[cut:])]
+		scanned = 0
+	}
+	return nil
+}
+
+func (a *archiver) resetChunker() {
+	polynomial := a.index.repo.codec.Config.Polynomial
+	if a.chunker == nil {
+		a.chunker = chunker.NewBase(polynomial)
+		a.buffer = make([]byte, maxChunk+readSize)
+	}
+	a.chunker.Reset(polynomial, chunker.WithBaseBoundaries(chunker.MinSize, maxChunk))
+}
+
+func (a *archiver) saveChunk(ctx context.Context, data []byte, node *repofile.Node) error {
+	id := repofile.Hash(data)
+	node.Content = append(node.Content, id)
+	node.Size += int64(len(data))
+	return a.saveBlob(ctx, repofile.Blob{ID: id, Type: repofile.Data}, data)
+}
+
+func (a *archiver) saveBlob(ctx context.Context, blob repofile.Blob, data []byte) error {
+	key := keyOf(blob.Type, blob.ID)
+	if _, stored := a.index.find(key); stored {
+		return context.Cause(ctx)
+	}
+	if err := a.index.add(key, place{}); err != nil {
+		return err
+	}
+	return a.packer.add(ctx, blob, data)
+}
+
+// parentTree is a position in a tree of the parent snapshot. The zero value has no nodes.
+type parentTree struct {
+	reader *repofile.TreeReader
+	next   *repofile.Node
+}
+
+// openParent does without a tree that is missing. One that is there but damaged fails the backup,
+// because the new snapshot could come to use it.
+func (a *archiver) openParent(ctx context.Context, id repofile.ID) (*parentTree, error) {
+	if p, _ := a.index.find(keyOf(repofile.Tree, id)); p.length == 0 {
+		return &parentTree{}, nil
+	}
+	reader, err := a.index.openTree(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	first, err := reader.Next()
+	return &parentTree{reader, first}, err
+}
+
+func (t *parentTree) seek(name string) *repofile.Node {
+	for t.next != nil && string(t.next.Name) < name {
+		t.next, _ = t.reader.Next() // Without the rest of the tree, the files are read again.
+	}
+	if t.next != nil && string(t.next.Name) == name {
+		return t.next
+	}
+	return nil
+}
+
+func (t *parentTree) close() {
+	if t.reader != nil {
+		_ = t.reader.Close()
+	}
+}

@@ -1,0 +1,110 @@
+package restic
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"skep/exec/restic/fstree"
+	"skep/exec/restic/repofile"
+)
+
+// topName is the name of the directory in a snapshot. The root of a snapshot has no owner or
+// mode, so the files are one level below it.
+const topName = "data"
+
+// Options describe a new snapshot.
+type Options struct {
+	// Series names the snapshots that belong together, for example by a volume's ID. Forget
+	// touches only one series. restic shows it as the host.
+	Series string
+	// Time is the instant that the data shows. Zero means now.
+	Time time.Time
+}
+
+// Backup saves a directory that does not change meanwhile. It does not read files that have the
+// same inode, size and times as in the last snapshot of the series.
+func (r *Repository) Backup(ctx context.Context, dir string, opts Options) (Snapshot, error) {
+	top, err := fstree.Open(dir)
+	if err != nil {
+		return Snapshot{}, err
+	}
+	defer top.Close()
+	return r.save(ctx, topName, []string{ownTag}, opts, func(running context.Context, a *archiver, old *repofile.Node) (*repofile.Node, error) {
+		return a.saveEntry(running, top, ".", ".", old)
+	})
+}
+
+// BackupStream saves src as one file. It writes no snapshot if src ends in an error. The caller
+// must see to it that a read of src ends when ctx does.
+func (r *Repository) BackupStream(ctx context.Context, name string, src io.Reader, opts Options) (Snapshot, error) {
+	if fstree.CheckName(name) != nil {
+		return Snapshot{}, fmt.Errorf("%q is not the name of a file", name)
+	}
+	opts.Time = cmp.Or(opts.Time, time.Now())
+	return r.save(ctx, name, []string{ownTag, dumpTag}, opts, func(running context.Context, a *archiver, _ *repofile.Node) (*repofile.Node, error) {
+		node := &repofile.Node{Type: repofile.File, Mode: 0o644, ModTime: opts.Time, AccessTime: opts.Time, ChangeTime: opts.Time}
+		err := a.saveContent(running, src, node)
+		a.count(node)
+		return node, err
+	})
+}
+
+// source saves the one entry at the root of a snapshot. old is that entry in the parent, or nil.
+type source func(ctx context.Context, a *archiver, old *repofile.Node) (*repofile.Node, error)
+
+func (r *Repository) save(ctx context.Context, name string, tags []string, opts Options, src source) (Snapshot, error) {
+	s := snapshotFile{Snapshot: repofile.Snapshot{
+		Time: cmp.Or(opts.Time, time.Now()).UTC(), Paths: []string{"/" + name}, Hostname: cmp.Or(opts.Series, ownTag), Tags: tags,
+	}}
+	err := r.locked(ctx, false, func(held context.Context) (err error) {
+		if err = r.saveTree(held, &s.Snapshot, name, src); err == nil {
+			s.file, err = r.saveDocument(held, snapshotsDir, s.Snapshot)
+		}
+		return err
+	})
+	if err != nil {
+		return Snapshot{}, err
+	}
+	return s.describe(), nil
+}
+
+func (r *Repository) saveTree(ctx context.Context, s *repofile.Snapshot, name string, src source) error {
+	parent, err := r.latestOf(ctx, s.Hostname)
+	if err != nil {
+		return err
+	}
+	x, err := r.loadIndex(ctx)
+	if err != nil {
+		return err
+	}
+	defer x.free()
+	a := &archiver{index: x, tally: newTally()}
+	a.Added, err = r.pack(ctx, func(running context.Context, p *packer) (failed error) {
+		a.packer = p
+		s.Tree, failed = a.saveTreeOf(running, []string{name}, parent.Tree, func(_ string, old *repofile.Node) (*repofile.Node, error) {
+			return src(running, a, old)
+		})
+		return failed
+	})
+	s.Parent = parent.id
+	s.Summary = &a.Summary
+	return err
+}
+
+// latestOf returns the last readable snapshot of a series, or the zero value.
+func (r *Repository) latestOf(ctx context.Context, series string) (latest snapshotFile, err error) {
+	all, err := r.loadSnapshots(ctx)
+	for _, s := range all {
+		if s.inSeries(series) {
+			latest = s
+		}
+	}
+	if errors.Is(err, ErrDamaged) {
+		err = nil
+	}
+	return latest, err
+}

@@ -1,0 +1,136 @@
+package restic
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"skep/exec/restic/repofile"
+)
+
+const (
+	batchBytes = 12 << 20
+	// batchSteps also bounds the files that a restore has open.
+	batchSteps = 512
+	// maxGap is the most bytes between two blobs that are read to save a request.
+	maxGap  = 32 << 10
+	maxSpan = 4 << 20
+)
+
+// fetcher runs steps in order, in batches. It reads the data blobs of a batch with few requests.
+type fetcher struct {
+	index  *index
+	steps  []func() error
+	wanted map[repofile.ID]*wantedBlob
+	bytes  int64
+}
+
+type wantedBlob struct {
+	repofile.Blob
+	pack  uint32
+	plain []byte
+}
+
+func (w *wantedBlob) end() int64 { return int64(w.Offset) + int64(w.Length) }
+
+func newFetcher(x *index) *fetcher { return &fetcher{index: x, wanted: map[repofile.ID]*wantedBlob{}} }
+
+// then queues a step.
+func (f *fetcher) then(ctx context.Context, step func() error) error {
+	f.steps = append(f.steps, step)
+	if len(f.steps) < batchSteps && f.bytes < batchBytes {
+		return nil
+	}
+	return f.flush(ctx)
+}
+
+// content queues a step for each blob of a file, and checks the file's size.
+func (f *fetcher) content(ctx context.Context, node *repofile.Node, use func(data []byte, offset int64) error) error {
+	var offset int64
+	for _, id := range node.Content {
+		w, err := f.want(id)
+		if err != nil {
+			return err
+		}
+		err = f.then(ctx, func() error {
+			start := offset
+			offset += int64(len(w.plain))
+			return use(w.plain, start)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return f.then(ctx, func() error {
+		if offset != node.Size {
+			return repofile.Damaged("%q has %d bytes in place of %d", node.Name, offset, node.Size)
+		}
+		return nil
+	})
+}
+
+func (f *fetcher) want(id repofile.ID) (*wantedBlob, error) {
+	if f.wanted[id] == nil {
+		blob, pack, err := f.index.locate(repofile.Data, id)
+		if err != nil {
+			return nil, err
+		}
+		f.wanted[id] = &wantedBlob{Blob: blob, pack: pack}
+		f.bytes += int64(max(blob.Length, blob.Uncompressed))
+	}
+	return f.wanted[id], nil
+}
+
+func (f *fetcher) flush(ctx context.Context) error {
+	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(4)
+	for _, span := range spans(slices.Collect(maps.Values(f.wanted))) {
+		group.Go(func() error { return f.load(running, span) })
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	for _, step := range f.steps {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	*f = *newFetcher(f.index)
+	return context.Cause(ctx)
+}
+
+// spans groups blobs that are close together in a pack.
+func spans(blobs []*wantedBlob) (groups [][]*wantedBlob) {
+	slices.SortFunc(blobs, func(a, b *wantedBlob) int {
+		return cmp.Or(cmp.Compare(a.pack, b.pack), cmp.Compare(a.Offset, b.Offset))
+	})
+	for len(blobs) > 0 {
+		n := 1
+		for ; n < len(blobs) && blobs[n].pack == blobs[0].pack; n++ {
+			gap := int64(blobs[n].Offset) - blobs[n-1].end()
+			if gap < 0 || gap > maxGap || blobs[n].end()-int64(blobs[0].Offset) > maxSpan {
+				break
+			}
+		}
+		groups = append(groups, blobs[:n])
+		blobs = blobs[n:]
+	}
+	return groups
+}
+
+func (f *fetcher) load(ctx context.Context, span []*wantedBlob) error {
+	start := span[0].Offset
+	data, err := f.index.repo.loadRange(ctx, f.index.packs[span[0].pack].id, int64(start), span[len(span)-1].end()-int64(start))
+	if err != nil {
+		return err
+	}
+	for _, w := range span {
+		if w.plain, err = f.index.repo.codec.OpenBlob(w.Blob, data[w.Offset-start:][:w.Length]); err != nil {
+			return err
+		}
+	}
+	return nil
+}

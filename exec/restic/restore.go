@@ -1,0 +1,181 @@
+package restic
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+
+	"skep/exec/restic/fstree"
+	"skep/exec/restic/repofile"
+)
+
+// Restore unpacks a snapshot into an empty directory, and syncs it. A dump becomes one file in it.
+// id is as for Find. progress may be nil. After an error the directory holds a part of the files.
+func (r *Repository) Restore(ctx context.Context, id, dir string, progress func(done, total int64)) (restored Snapshot, err error) {
+	root, err := fstree.Open(dir)
+	if err != nil {
+		return Snapshot{}, err
+	}
+	defer root.Close()
+	if err = root.Prepare(); err != nil {
+		return Snapshot{}, err
+	}
+	err = r.read(ctx, id, func(held context.Context, f *fetcher, s Snapshot, top *repofile.Node) error {
+		restored = s
+		u := &unpacker{fetcher: f, root: root, progress: progress, total: s.Size, links: map[inode]string{}, open: map[io.Closer]bool{}}
+		return u.run(held, top)
+	})
+	return restored, err
+}
+
+// ReadStream writes the file of a dump to w. id is as for Find.
+func (r *Repository) ReadStream(ctx context.Context, id string, w io.Writer) error {
+	return r.read(ctx, id, func(held context.Context, f *fetcher, s Snapshot, top *repofile.Node) error {
+		if !s.Dump {
+			return fmt.Errorf("the snapshot %.8s holds a directory, not one file", s.ID)
+		}
+		err := f.content(held, top, func(data []byte, _ int64) error {
+			_, failed := w.Write(data)
+			return failed
+		})
+		if err != nil {
+			return err
+		}
+		return f.flush(held)
+	})
+}
+
+// read does without a lock if it cannot write one, since a target may be full or read-only. A
+// removal at the same time can then fail the read, but not falsify it.
+func (r *Repository) read(ctx context.Context, id string, use func(context.Context, *fetcher, Snapshot, *repofile.Node) error) error {
+	begun := false
+	work := func(held context.Context) error {
+		begun = true
+		s, err := r.findSnapshot(held, id)
+		if err != nil {
+			return err
+		}
+		x, err := r.loadIndex(held)
+		if err != nil {
+			return err
+		}
+		defer x.free()
+		described, top, err := x.measure(held, s)
+		if err != nil {
+			return err
+		}
+		return use(held, newFetcher(x), described, top)
+	}
+	if err := r.locked(ctx, false, work); begun || errors.Is(err, ErrLocked) {
+		return err
+	}
+	return work(ctx)
+}
+
+// unpacker creates entries at once, and queues their contents and metadata. A directory gets its
+// metadata after all that is in it, so that its time stays and its default ACL is not inherited.
+type unpacker struct {
+	*fetcher
+	root        fstree.Dir
+	progress    func(done, total int64)
+	done, total int64
+	// links has the first path of each file with several links.
+	links map[inode]string
+	// open has the files and directories that queued steps will close.
+	open map[io.Closer]bool
+}
+
+func (u *unpacker) run(ctx context.Context, top *repofile.Node) (err error) {
+	defer func() {
+		for c := range u.open {
+			_ = c.Close()
+		}
+	}()
+	u.advance(0)
+	if top.Type == repofile.Dir {
+		err = u.children(ctx, u.root, "", top)
+	} else {
+		err = u.entry(ctx, u.root, "", top)
+	}
+	if err == nil {
+		err = u.flush(ctx)
+	}
+	if err == nil && top.Type == repofile.Dir && top.Name != "" {
+		err = at(".", u.root.Apply(".", top))
+	}
+	if err != nil {
+		return err
+	}
+	return u.root.Sync()
+}
+
+func (u *unpacker) advance(bytes int) {
+	u.done += int64(bytes)
+	if u.progress != nil {
+		u.progress(u.done, u.total)
+	}
+}
+
+func (u *unpacker) close(c io.Closer) error {
+	delete(u.open, c)
+	return c.Close()
+}
+
+func (u *unpacker) children(ctx context.Context, dir fstree.Dir, where string, node *repofile.Node) error {
+	return u.index.each(ctx, node.Subtree, func(child *repofile.Node) error { return u.entry(ctx, dir, where, child) })
+}
+
+func (u *unpacker) entry(ctx context.Context, dir fstree.Dir, above string, node *repofile.Node) error {
+	name := string(node.Name)
+	err := fstree.CheckName(name)
+	if err != nil {
+		return err
+	}
+	where := path.Join(above, name)
+	if node.Type != repofile.Dir && node.Links > 1 {
+		key := inode{node.DeviceID, node.Inode}
+		if first, seen := u.links[key]; seen {
+			return at(where, u.root.Link(first, dir, name))
+		}
+		u.links[key] = where
+	}
+	if node.Type == repofile.File {
+		err = u.file(ctx, dir, where, node)
+	} else if err = dir.Make(name, node); err == nil && node.Type == repofile.Dir {
+		err = u.directory(ctx, dir, where, node)
+	}
+	if err != nil {
+		return at(where, err)
+	}
+	return u.then(ctx, func() error { return at(where, dir.Apply(name, node)) })
+}
+
+func (u *unpacker) directory(ctx context.Context, above fstree.Dir, where string, node *repofile.Node) error {
+	dir, err := above.Enter(string(node.Name))
+	if err != nil {
+		return err
+	}
+	u.open[dir] = true
+	if err = u.children(ctx, dir, where, node); err != nil {
+		return err
+	}
+	return u.then(ctx, func() error { return u.close(dir) })
+}
+
+func (u *unpacker) file(ctx context.Context, dir fstree.Dir, where string, node *repofile.Node) error {
+	f, err := dir.Create(string(node.Name))
+	if err != nil {
+		return err
+	}
+	u.open[f] = true
+	err = u.content(ctx, node, func(data []byte, offset int64) error {
+		defer u.advance(len(data))
+		return at(where, fstree.WriteSparse(f, data, offset))
+	})
+	if err != nil {
+		return err
+	}
+	return u.then(ctx, func() error { return at(where, errors.Join(f.Truncate(node.Size), u.close(f))) })
+}

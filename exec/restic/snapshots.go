@@ -1,0 +1,238 @@
+package restic
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"skep/exec/restic/repofile"
+)
+
+// The tags of our snapshots.
+const (
+	ownTag  = "skep"
+	dumpTag = "dump"
+)
+
+// Snapshot describes a backup.
+type Snapshot struct {
+	ID, Series string
+	Time       time.Time
+	// Files counts all entries but directories, and Size the bytes of regular files, with their
+	// holes. Added is what the backup added to the repository, if that is known.
+	Files, Size, Added int64
+	// Dump is set if it holds one stream in place of a directory.
+	Dump bool
+}
+
+type snapshotFile struct {
+	file
+	repofile.Snapshot
+}
+
+func (s snapshotFile) ours() bool { return slices.Contains(s.Tags, ownTag) }
+
+func (s snapshotFile) inSeries(series string) bool { return s.ours() && s.Hostname == series }
+
+func (s snapshotFile) describe() Snapshot {
+	d := Snapshot{ID: s.id.String(), Series: s.Hostname, Time: s.Time, Dump: s.ours() && slices.Contains(s.Tags, dumpTag)}
+	if s.Summary != nil {
+		d.Files, d.Size, d.Added = s.Summary.Files, s.Summary.Size, s.Summary.Added
+	}
+	return d
+}
+
+// loadSnapshots returns them sorted by time. With ErrDamaged it also returns those that are whole.
+func (r *Repository) loadSnapshots(ctx context.Context) ([]snapshotFile, error) {
+	files, err := r.list(ctx, snapshotsDir)
+	if err != nil {
+		return nil, err
+	}
+	all := make([]snapshotFile, len(files))
+	damage := make([]error, len(files))
+	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(8)
+	for i, f := range files {
+		group.Go(func() error {
+			switch failed := r.loadDocument(running, f, &all[i].Snapshot); {
+			case failed == nil:
+				all[i].file = f
+			case errors.Is(failed, ErrDamaged):
+				damage[i] = failed
+			case !errors.Is(failed, fs.ErrNotExist):
+				return failed
+			}
+			return nil
+		})
+	}
+	if err = group.Wait(); err != nil {
+		return nil, err
+	}
+	all = slices.DeleteFunc(all, func(s snapshotFile) bool { return s.Path == "" })
+	slices.SortFunc(all, func(a, b snapshotFile) int { return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Path, b.Path)) })
+	return all, cmp.Or(damage...)
+}
+
+// Snapshots lists the snapshots, the oldest first. It leaves out those whose file is damaged,
+// unless all are, so that the others can be restored. Forget and CheckPack report them.
+func (r *Repository) Snapshots(ctx context.Context) ([]Snapshot, error) {
+	all, err := r.loadSnapshots(ctx)
+	if len(all) == 0 {
+		return nil, err
+	}
+	return r.describeAll(ctx, all)
+}
+
+// Find returns the snapshot whose ID begins with id, or the latest if id is empty.
+func (r *Repository) Find(ctx context.Context, id string) (Snapshot, error) {
+	s, err := r.findSnapshot(ctx, id)
+	if err != nil {
+		return Snapshot{}, err
+	}
+	described, err := r.describeAll(ctx, []snapshotFile{s})
+	if err != nil {
+		return Snapshot{}, err
+	}
+	return described[0], nil
+}
+
+func (r *Repository) findSnapshot(ctx context.Context, id string) (snapshotFile, error) {
+	all, err := r.loadSnapshots(ctx)
+	all = slices.DeleteFunc(all, func(s snapshotFile) bool { return !strings.HasPrefix(s.id.String(), id) })
+	switch {
+	case err != nil && (id == "" || len(all) == 0): // The damaged one may be the latest.
+		return snapshotFile{}, err
+	case len(all) == 0 && id == "":
+		return snapshotFile{}, errors.New("the repository has no snapshots")
+	case len(all) == 0:
+		return snapshotFile{}, fmt.Errorf("the repository has no snapshot %q", id)
+	case len(all) > 1 && id != "":
+		return snapshotFile{}, fmt.Errorf("several snapshots begin with %q: give more of the ID", id)
+	}
+	return all[len(all)-1], nil
+}
+
+// describeAll reads the trees of the snapshots that restic has made. Their figures stay 0 if
+// those are damaged.
+func (r *Repository) describeAll(ctx context.Context, all []snapshotFile) (described []Snapshot, err error) {
+	var x *index
+	for _, s := range all {
+		d := s.describe()
+		if !s.ours() || s.Summary == nil {
+			if x == nil {
+				if x, err = r.loadIndex(ctx); err != nil {
+					return nil, err
+				}
+				defer x.free()
+			}
+			if d, _, err = x.measure(ctx, s); err != nil && !errors.Is(err, ErrDamaged) {
+				return nil, err
+			}
+		}
+		described = append(described, d)
+	}
+	return described, nil
+}
+
+// measure returns the figures and the top of a snapshot. It fails if a blob is missing.
+func (x *index) measure(ctx context.Context, s snapshotFile) (Snapshot, *repofile.Node, error) {
+	d := s.describe()
+	top, err := x.top(ctx, s)
+	if err != nil {
+		return d, nil, err
+	}
+	t := newTally()
+	var visit func(*repofile.Node) error
+	visit = func(node *repofile.Node) error {
+		if node.Type == repofile.Dir {
+			return x.each(ctx, node.Subtree, visit)
+		}
+		t.count(node)
+		for _, id := range node.Content {
+			if _, _, missing := x.locate(repofile.Data, id); missing != nil {
+				return missing
+			}
+		}
+		return nil
+	}
+	if err = visit(top); err != nil {
+		return d, nil, err
+	}
+	d.Files, d.Size = t.Files, t.Size
+	d.Dump = top.Type == repofile.File
+	return d, top, nil
+}
+
+// top returns the directory or the stream that was backed up. restic puts it below the part of its
+// path that the user typed. If that was none, the result is the root, a directory without a name.
+func (x *index) top(ctx context.Context, s snapshotFile) (*repofile.Node, error) {
+	root := &repofile.Node{Type: repofile.Dir, Subtree: s.Tree}
+	if len(s.Paths) != 1 {
+		return root, nil
+	}
+	parts := strings.Split(strings.Trim(path.Clean(s.Paths[0]), "/"), "/")
+	for start := range parts {
+		node, err := x.descend(ctx, root, parts[start:])
+		if err != nil || node != nil && (node.Type == repofile.Dir || node.Type == repofile.File) {
+			return node, err
+		}
+	}
+	return root, nil
+}
+
+// descend follows names through directories that have no other entry. It returns nil if it cannot.
+func (x *index) descend(ctx context.Context, node *repofile.Node, names []string) (*repofile.Node, error) {
+	for _, name := range names {
+		if node.Type != repofile.Dir {
+			return nil, nil
+		}
+		tree, err := x.openTree(ctx, node.Subtree)
+		if err != nil {
+			return nil, err
+		}
+		first, err := tree.Next()
+		second, failed := tree.Next()
+		_ = tree.Close()
+		if err = cmp.Or(err, failed); err != nil || first == nil || second != nil || string(first.Name) != name {
+			return nil, err
+		}
+		node = first
+	}
+	return node, nil
+}
+
+type inode struct{ device, number uint64 }
+
+// tally adds up nodes. The size of a file with several links counts once.
+type tally struct {
+	repofile.Summary
+	linked map[inode]bool
+}
+
+func newTally() tally { return tally{linked: map[inode]bool{}} }
+
+func (t *tally) count(node *repofile.Node) {
+	if node.Type == repofile.Dir {
+		return
+	}
+	t.Files++
+	if node.Type != repofile.File {
+		return
+	}
+	if node.Links > 1 {
+		key := inode{node.DeviceID, node.Inode}
+		if t.linked[key] {
+			return
+		}
+		t.linked[key] = true
+	}
+	t.Size += node.Size
+}
