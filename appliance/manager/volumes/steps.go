@@ -35,7 +35,9 @@ type step struct {
 	move string
 }
 
-func refOf(v *object.Volume) volumerpc.Ref { return volumerpc.Ref{ID: v.ID, Name: v.Name, Epoch: v.Epoch} }
+func refOf(v *object.Volume) volumerpc.Ref {
+	return volumerpc.Ref{ID: v.ID, Name: v.Name, Epoch: v.Epoch}
+}
 
 // steps returns the steps that should begin. It is called only if decide has changed nothing.
 func (r *round) steps() (steps []step) {
