@@ -20,6 +20,8 @@ type machine struct {
 	host string
 	// stopping is called before what runs for a task ends because the agent says so.
 	stopping func(task string)
+	// mount, if set, gives a task that starts its volumes, until it calls release.
+	mount func(t *object.Task) (release func(), err error)
 
 	mu    sync.Mutex
 	boxes map[string]*box // by task
@@ -32,11 +34,16 @@ type box struct {
 	running bool
 	code    int
 	ended   chan struct{} // closed when it does not run any more
+	release func()
 }
 
 // Describe implements agent.Executor.
 func (m *machine) Describe(context.Context) (swarm.NodeDescription, error) {
-	return swarm.NodeDescription{Hostname: m.host, Platform: swarm.Platform{OS: "linux", Architecture: "x86_64"}}, nil
+	d := swarm.NodeDescription{Hostname: m.host, Platform: swarm.Platform{OS: "linux", Architecture: "x86_64"}}
+	if m.mount != nil {
+		d.Engine.Labels = object.WithFormat(nil)
+	}
+	return d, nil
 }
 
 // Controller implements agent.Executor.
@@ -102,6 +109,9 @@ func (b *box) stop(code int) {
 	if b.running {
 		b.running, b.code = false, code
 		close(b.ended)
+		if b.release != nil {
+			b.release()
+		}
 	}
 }
 
@@ -124,11 +134,16 @@ func (c *controller) Prepare(ctx context.Context) error {
 }
 
 // Start implements agent.Controller.
-func (c *controller) Start(context.Context) error {
+func (c *controller) Start(context.Context) (err error) {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
 	if !c.b.created {
 		return errors.New("container is not there")
+	}
+	if !c.b.running && c.m.mount != nil {
+		if c.b.release, err = c.m.mount(c.b.task.Task); err != nil {
+			return err
+		}
 	}
 	if !c.b.running {
 		c.b.running, c.b.ended = true, make(chan struct{})

@@ -53,6 +53,7 @@ func TestSimulation(t *testing.T) {
 type bugs struct {
 	leaky bool // managers send all nodes all secrets
 	hasty bool // nodes say that they have programmed what they are yet to
+	lazy  bool // the last round of a move sends nothing
 }
 
 func TestSimulation_Catches(t *testing.T) {
@@ -173,6 +174,9 @@ func (s *swarmed) unsettled() string {
 		if m := s.cluster.Member(j); m == nil {
 			return s.cluster.Name(j) + " is down"
 		}
+	}
+	if text := s.unsettledVolumes(snap); text != "" {
+		return text
 	}
 	boxes := map[string]string{} // the node, by task
 	active := 0

@@ -47,6 +47,8 @@ type swarmed struct {
 	addresses int
 	// ahead is the error of the dates that leaders give their changes.
 	ahead atomic.Int64
+	// storage is nil in a swarm without volumes.
+	storage *storage
 }
 
 // worker is a machine that is in the swarm, most of the time.
@@ -60,6 +62,7 @@ type worker struct {
 
 	address atomic.Pointer[netip.Addr]
 	conn    atomic.Pointer[net.Conn] // of its last session
+	serving atomic.Bool              // its process runs
 }
 
 const (
@@ -89,9 +92,16 @@ func (s *swarmed) begin(t *testing.T) {
 			tx.Create(o)
 		}
 	})
-	for i := range workers {
+	size := workers
+	if s.storage != nil {
+		size = volumeWorkers
+	}
+	for i := range size {
 		w := &worker{s: s, machine: machine{host: fmt.Sprint("w", i), boxes: map[string]*box{}}, plane: plane{hasty: s.bugs.hasty}}
 		w.stopping = func(task string) { s.stopped(w, task) }
+		if s.storage != nil {
+			w.mount = s.storage.mount
+		}
 		s.workers = append(s.workers, w)
 		s.move(w)
 		w.join()
@@ -107,7 +117,11 @@ func (s *swarmed) end() {
 
 // lead is what a manager does while it leads: the loops, and the sessions.
 func (s *swarmed) lead(ctx context.Context, c *storetest.Cluster, name string, m *replica.Member) error {
-	mgr := manager.New(manager.Config{Store: misdated{m, s}, NodeID: name, Logger: logger, Ask: s.keepers(name)})
+	cfg := manager.Config{Store: misdated{m, s}, NodeID: name, Logger: logger, Ask: s.keepers(name)}
+	if s.storage != nil {
+		cfg.Volumes = volumeNodes{s.storage, name}
+	}
+	mgr := manager.New(cfg)
 	end := c.Net.Listen(name+port, 0)
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -197,6 +211,7 @@ func (w *worker) boot() {
 	})
 	ctx, cancel := context.WithCancel(w.s.t.Context())
 	w.cancel, w.done = cancel, make(chan struct{})
+	w.serving.Store(true)
 	go func(done chan struct{}) { // until stop
 		defer close(done)
 		defer end.Close()
@@ -226,6 +241,7 @@ func (w *worker) stop() {
 	if w.cancel == nil {
 		return
 	}
+	w.serving.Store(false)
 	w.cancel()
 	<-w.done
 	w.cancel = nil
