@@ -2,11 +2,13 @@ package treesync_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -100,18 +102,47 @@ func memory(tb testing.TB, options string) string {
 	return dir
 }
 
-// disk mounts a new file system of that kind, in a file in memory.
+// disk mounts a new file system of that kind.
 func disk(tb testing.TB, kind string) string {
 	tb.Helper()
-	image, dir := filepath.Join(memory(tb, ""), "image"), tb.TempDir()
+	return mount(tb, format(tb, kind, 400<<20))
+}
+
+// format returns a file in memory with a new file system.
+func format(tb testing.TB, kind string, size int64) string {
+	tb.Helper()
+	image := filepath.Join(memory(tb, ""), "image")
 	must(tb, os.WriteFile(image, nil, 0o600))
-	must(tb, os.Truncate(image, 400<<20))
+	must(tb, os.Truncate(image, size))
 	run(tb, needs.Program(tb, "mkfs."+kind), "-q", image)
+	return image
+}
+
+func mount(tb testing.TB, image string) string {
+	tb.Helper()
+	dir := tb.TempDir()
 	if out, err := exec.CommandContext(tb.Context(), "mount", "-o", "loop", image, dir).CombinedOutput(); err != nil {
-		needs.Extra(tb, "cannot mount %s in a file: %s", kind, out)
+		needs.Extra(tb, "cannot mount a file system in a file: %s", out)
 	}
 	tb.Cleanup(func() { must(tb, unix.Unmount(dir, unix.MNT_DETACH)) })
 	return dir
+}
+
+func stamp(tb testing.TB, path string) string {
+	tb.Helper()
+	var st unix.Stat_t
+	must(tb, unix.Lstat(path, &st))
+	return fmt.Sprint(st.Ino, st.Ctim)
+}
+
+// wantError checks that an error has all the words.
+func wantError(tb testing.TB, err error, words ...string) {
+	tb.Helper()
+	for _, word := range words {
+		if err == nil || !strings.Contains(err.Error(), word) {
+			tb.Fatalf("got %v, want an error with %q", err, word)
+		}
+	}
 }
 
 func run(tb testing.TB, name string, args ...string) {

@@ -9,7 +9,6 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/containerd/errdefs"
 	"golang.org/x/sys/unix"
 
 	"skep/exec/treesync/record"
@@ -126,7 +125,7 @@ func (l *link) close(ctx context.Context, err error, quiet func()) error {
 		return nil
 	case ctx.Err() != nil:
 		err = context.Cause(ctx)
-	case errdefs.IsUnavailable(err):
+	case errors.Is(err, errBroken):
 		err = l.lastWords(err)
 	case !told:
 		go func() { _, _ = io.Copy(io.Discard, l.in) }() // The other side reads only while it can write.

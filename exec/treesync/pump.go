@@ -2,6 +2,7 @@ package treesync
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"slices"
 
@@ -16,9 +17,11 @@ const (
 	pumpBuffers = 4
 )
 
+var errBroken = errkind.Errorf(errdefs.ErrUnavailable, "the connection broke")
+
 // broken does not wrap its cause, so that no io.EOF is taken for the end of a list.
 func broken(cause error) error {
-	return errkind.Errorf(errdefs.ErrUnavailable, "the connection broke: %s", cause.Error())
+	return fmt.Errorf("%w: %s", errBroken, cause.Error())
 }
 
 func buffers() chan []byte {

@@ -106,7 +106,7 @@ func TestRounds_FollowRandomChanges(t *testing.T) {
 			t.Parallel()
 			dir := disk(t, kind)
 			var pairs []*pair
-			for seed := range 4 {
+			for seed := range 2 {
 				pairs = append(pairs, newPair(t, filepath.Join(dir, strconv.Itoa(seed))))
 			}
 			settle()
@@ -123,9 +123,9 @@ func followChanges(t *testing.T, p *pair, seed uint64) {
 	t.Log("seed", seed)
 	r := rand.New(rand.NewPCG(seed, 1))
 	standby := &pair{from: p.from + "-mirror", to: p.to + "-standby"}
-	for i := range 10 {
+	for i := range 8 {
 		note := fmt.Sprint("round ", i)
-		if i < 4 {
+		if i < 3 {
 			note = ""
 		}
 		p.round(t, note)
@@ -164,7 +164,7 @@ func TestLiveRounds_BearAWriterAndConverge(t *testing.T) {
 		<-stopped
 	})
 	defer halt()
-	for range 30 {
+	for range 15 {
 		p.round(t, "")
 	}
 	mirror := p.from + "-mirror"

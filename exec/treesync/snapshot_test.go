@@ -1,0 +1,103 @@
+package treesync_test
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strconv"
+	"testing"
+	"time"
+
+	"skep/exec/treesync"
+	"skep/exec/treesync/treetest"
+)
+
+func (p *pair) snapshot(tb testing.TB) {
+	tb.Helper()
+	_, err := treesync.Snapshot(tb.Context(), p.from, p.to, nobodyWrites, time.Minute)
+	must(tb, err)
+	treetest.Equal(tb, p.from, p.to)
+}
+
+func TestSnapshot_ChangesTheStampsOfChangedFilesOnly(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"ext4", "xfs"} {
+		p := newPair(t, disk(t, kind))
+		p.snapshot(t)
+		before := map[string]string{}
+		for name := range treetest.Describe(t, p.to) {
+			before[name] = stamp(t, filepath.Join(p.to, name))
+		}
+		large := filepath.Join(p.from, "large")
+		info, err := os.Stat(large)
+		must(t, err)
+		writeAt(t, large, 70_000, []byte("new"))
+		must(t, os.Chtimes(large, info.ModTime(), info.ModTime()))
+		p.snapshot(t)
+		for name, was := range before {
+			if changed := stamp(t, filepath.Join(p.to, name)) != was; changed != (name == "./large") {
+				t.Errorf("on %s, the stamp of %q has changed: %t", kind, name, changed)
+			}
+		}
+		must(t, treesync.RemoveMirror(p.to))
+		if left, _ := filepath.Glob(p.to + "*"); len(left) > 0 {
+			t.Errorf("%s are left", left)
+		}
+	}
+}
+
+func TestSnapshot_NeedsRoomUnlessItCanClone(t *testing.T) {
+	t.Parallel()
+	const size = 20 << 20
+	for kind, clones := range map[string]bool{"ext4": false, "xfs": true} {
+		dir := disk(t, kind)
+		p := newPair(t, dir)
+		writeAt(t, filepath.Join(p.from, "database"), 0, make([]byte, size))
+		room, err := treesync.Room(dir)
+		must(t, err)
+		run(t, "fallocate", "-l", strconv.FormatInt(room-size/2, 10), filepath.Join(dir, "filler"))
+		if clones {
+			p.snapshot(t)
+			writeAt(t, filepath.Join(p.from, "database"), 5, []byte("new"))
+			p.snapshot(t)
+			continue
+		}
+		_, err = treesync.Snapshot(t.Context(), p.from, p.to, nil, time.Minute)
+		if wantError(t, err, "are needed"); !errors.Is(err, treesync.ErrNoRoom) {
+			t.Error(err)
+		}
+	}
+}
+
+func TestSnapshot_ThawsWhenThePauseIsOver(t *testing.T) {
+	t.Parallel()
+	p := newPair(t, memory(t, ""))
+	thawed := 0
+	_, err := treesync.Snapshot(t.Context(), p.from, p.to, func(ctx context.Context) (func(), error) {
+		<-ctx.Done()
+		return func() { thawed++ }, nil
+	}, 10*time.Millisecond)
+	if wantError(t, err, "10ms", "max_pause", "dump:"); !errors.Is(err, treesync.ErrPause) || thawed != 1 {
+		t.Errorf("%v, and %d thaws", err, thawed)
+	}
+	p.snapshot(t)
+}
+
+func TestSnapshot_ShowsNothingFromAfterTheThaw(t *testing.T) {
+	t.Parallel()
+	p := newPair(t, memory(t, ""))
+	want := treetest.Describe(t, p.from)
+	var frozen, thawed time.Time
+	instant, err := treesync.Snapshot(t.Context(), p.from, p.to, func(context.Context) (func(), error) {
+		frozen = time.Now()
+		return func() {
+			thawed = time.Now()
+			must(t, os.RemoveAll(filepath.Join(p.from, "a")))
+		}, nil
+	}, time.Minute)
+	must(t, err)
+	if diff := want.Diff(treetest.Describe(t, p.to)); len(diff) > 0 || instant.Before(frozen) || instant.After(thawed) {
+		t.Errorf("frozen %s, instant %s, thawed %s: %s", frozen, instant, thawed, diff)
+	}
+}
