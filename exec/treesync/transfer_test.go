@@ -65,6 +65,7 @@ func TestRounds_SeeWritesThroughAMapping(t *testing.T) {
 		// One is sent and one mirrored, so that neither cleans the page for the other.
 		for _, name := range []string{"sent", "mirrored"} {
 			p := newPair(t, filepath.Join(dir, name))
+			p.to = filepath.Join(memory(t, ""), "to") // The receiver syncs its whole file system.
 			f, err := os.OpenFile(filepath.Join(p.from, "large"), os.O_RDWR, 0)
 			must(t, err)
 			page, err := unix.Mmap(int(f.Fd()), 0, 4096, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)

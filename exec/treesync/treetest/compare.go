@@ -110,6 +110,9 @@ func xattrs(tb testing.TB, path string) []string {
 	}
 	var all []string
 	for _, name := range strings.FieldsFunc(string(buf[:n]), func(r rune) bool { return r == 0 }) {
+		if strings.HasPrefix(name, "trusted.SGI_ACL_") {
+			continue // XFS shows each ACL under a second name.
+		}
 		if n, err = unix.Lgetxattr(path, name, buf); err != nil {
 			tb.Fatal(path, name, err)
 		}
