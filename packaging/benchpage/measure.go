@@ -43,6 +43,7 @@ func repeated() []benchmark {
 		{"appliance/manager", "^BenchmarkNetworkPush$/^agents=50$", "30x"},
 		{"net/overlay", "^BenchmarkThroughput$", "1x"},
 		{"appliance", "^BenchmarkMesh$", "2x"},
+		{"exec/treesync", "^BenchmarkTransfer$/^files=10000$", "1x"},
 	}
 }
 
@@ -57,6 +58,7 @@ func single() []benchmark {
 		{"appliance/manager/scheduler", "^BenchmarkPlan$///^tasks=1000000$", "5x"},
 		{"store", "^BenchmarkSnapshot$/^tasks=1000000$", "1x"},
 		{"appliance/manager/ca", "^BenchmarkRotation$", "1x"},
+		{"exec/treesync", "^BenchmarkMemory$/^files=1000000$", "1x"},
 		{"appliance/growthtest", "^BenchmarkGrowth$//^tasks=100000?$", "1x"},
 		{"appliance/growthtest", "^BenchmarkGrowth$//^tasks=1000000$", "1x"},
 	}

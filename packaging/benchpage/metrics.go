@@ -16,6 +16,7 @@ func sections() []section {
 		{"Containers and services", ofContainers()},
 		{"Failures and updates", ofFailures()},
 		{"Networks", ofNetworks()},
+		{"Copies of volumes", ofCopies()},
 		{"One node", ofNodes()},
 		{"Three managers", ofManagers()},
 		{"Large swarms", ofLargeSwarms()},
