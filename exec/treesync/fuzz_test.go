@@ -64,7 +64,10 @@ func FuzzReceive(f *testing.F) {
 		p.wrap = func(c net.Conn) io.ReadWriter { return duplex{c, io.MultiWriter(&stream, c)} }
 		oldCopy(f, p.to, note != "")
 		p.round(f, note)
-		for _, swap := range [][2]string{{"", ""}, {"ee/f", "../f"}, {"ee/f", "h/ff"}, {"ee/f", "/e/f"}, {"\x04ee", "\x04.."}, {"\x04ee", "\x04ef"}} {
+		for _, swap := range [][2]string{
+			{"\xfe\x87\x05", "\xfc\x87\x05"}, // A symbolic link with a mode that none can be given.
+			{"", ""}, {"ee/f", "../f"}, {"ee/f", "h/ff"}, {"ee/f", "/e/f"}, {"\x04ee", "\x04.."}, {"\x04ee", "\x04ef"},
+		} {
 			f.Add(bytes.ReplaceAll(stream.Bytes(), []byte(swap[0]), []byte(swap[1])), note != "")
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"hash/maphash"
 	"io"
 
+	"golang.org/x/sys/unix"
+
 	"skep/exec/treesync/fstree"
 	"skep/exec/treesync/record"
 )
@@ -68,7 +70,9 @@ func decide(e, local *fstree.Entry, known *record.Record) record.Kind {
 }
 
 func alike(a, b *fstree.Entry) bool {
-	return a.Mode == b.Mode && a.UID == b.UID && a.GID == b.GID && a.Size == b.Size
+	// The permissions of a symbolic link cannot be set.
+	mode := a.Mode == b.Mode || a.Type() == unix.S_IFLNK && b.Type() == unix.S_IFLNK
+	return mode && a.UID == b.UID && a.GID == b.GID && a.Size == b.Size
 }
 
 func (p *planner) run(ctx context.Context, next func() (*fstree.Entry, error)) error {
