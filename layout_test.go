@@ -50,7 +50,7 @@ func may() map[string][]string {
 		"appliance/boot/seed": {"admin/config", "net/nft"},
 		"appliance/upgrade":   {"admin/config", "admin/osimage", "appliance/boot/slots", "store/object"},
 		"appliance/agent":     {"appliance/wire", "store/object", "pki/identity"},
-		"appliance/manager":   {"appliance/wire", "store", "pki", "net/ipam", "net/presence"},
+		"appliance/manager":   {"appliance/wire", "appliance/volumerpc", "store", "pki", "net/ipam", "net/presence"},
 		"appliance/pool":      {"appliance/manager/loop", "appliance/manager/scheduler", "admin", "store"},
 		"appliance/dataplane": {"appliance/wire", "net", "store/object"},
 		"appliance":           {"store", "pki", "net", "exec", "admin"},
