@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -331,7 +332,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		Readdress:        n.membership.Readdress,
 		ReadCompose:      compose.Read,
 		OS:               n.os(),
-		MachineRoutes:    append(n.machineRoutes(), n.revoked.Routes(n.membership)...),
+		MachineRoutes:    slices.Concat(n.machineRoutes(), n.revoked.Routes(n.membership), notifierOf(n).Routes(n.membership)),
 		Volatile:         hostos.InMemory,
 		TaskLogs:         n.newLogReader(),
 		Host:             n.host,

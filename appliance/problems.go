@@ -12,6 +12,7 @@ import (
 	"skep/appliance/hostinfo"
 	"skep/appliance/hostos"
 	"skep/appliance/membership/raftdir"
+	"skep/appliance/notify"
 	"skep/appliance/reports"
 	"skep/appliance/upgrade"
 	"skep/exec/tasks"
@@ -100,5 +101,21 @@ func (n *node) newReporter() *reports.Reporter {
 			return !errdefs.IsNotFound(err)
 		},
 		Logger: n.logger.With("part", "reports"),
+	}
+}
+
+// notifierOf returns the part that posts the swarm's problems.
+func notifierOf(n *node) *notify.Service {
+	return &notify.Service{
+		Name: n.host.Name,
+		Role: func() (leads, hasLeader bool) {
+			s := n.membership.Stats()
+			if s == nil || s.Raft == nil {
+				return false, false
+			}
+			return s.Raft.Leading, s.Raft.HasLeader
+		},
+		Facts:  func(ctx context.Context) problems.Facts { return n.api.Facts(ctx, n.membership.Info(ctx)) },
+		Logger: n.logger.With("part", "notify"),
 	}
 }

@@ -54,7 +54,7 @@ func (n *node) membershipParts() membership.Parts {
 		Committed:   n.recorder.Committed,
 		Scheduled:   n.recorder.Scheduled,
 		Rescheduler: n.pool.Reschedule,
-		WithReplica: []func(context.Context, store.Proposer) error{n.journal.Watch, n.recorder.Watch, n.pool.Run},
+		WithReplica: []func(context.Context, store.Proposer) error{n.journal.Watch, n.recorder.Watch, n.pool.Run, notifierOf(n).Run},
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 // lists them before docker's.
 func own() []string {
 	return []string{
-		"status", "dashboard", "node-file", "os", "credentials", "audit", "backup", "restore",
+		"status", "notify", "dashboard", "node-file", "os", "credentials", "audit", "backup", "restore",
 		"image write", "image config", "config check", "network check", "boot", "reset",
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"skep/admin/cli/auditcmd"
 	"skep/admin/cli/buildcmd"
 	"skep/admin/cli/filecmd"
+	"skep/admin/cli/notifycmd"
 	"skep/admin/cli/oscmd"
 )
 
@@ -63,7 +64,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	refuseSwapUpdates(root)
 	warnOfTakenPorts(root, docker)
 	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c), statusCommand(docker), credentialsCommand(docker, c.Stdout), oscmd.Command(docker))
-	root.AddCommand(filecmd.Command(docker), auditcmd.Command(docker), manualCommand(c.Version))
+	root.AddCommand(filecmd.Command(docker), auditcmd.Command(docker), notifycmd.Command(docker), manualCommand(c.Version))
 	for parent, own := range map[string][]*cobra.Command{
 		"config": {checkCommand(docker), showCommand(docker)}, "network": {networkCheckCommand(docker)},
 		"image":       {imageConfigCommand(), imageWriteCommand(docker), imageTrustCommand(docker)},

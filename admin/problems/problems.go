@@ -52,6 +52,8 @@ type Facts struct {
 	LeftVolumes []object.LeftVolume
 	// Unmoved are the records of the pool whose last step failed.
 	Unmoved []*object.PoolContainer
+	// Notifiers are the swarm's notifiers.
+	Notifiers []*object.Notifier
 	// Level is the swarm's format level; 0 on workers.
 	Level object.Format
 	// CA is the swarm's certificate authority; nil on workers.
@@ -172,6 +174,7 @@ func checks() []check {
 		{find: reported},
 		{find: services},
 		{find: unconfirmedImages},
+		{find: notifiers},
 	}
 }
 

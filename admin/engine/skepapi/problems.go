@@ -123,6 +123,7 @@ func (a *MonitorAPI) facts(ctx context.Context, info swarm.Info, brief bool) pro
 		return shown
 	})
 	f.CA = a.authority(s)
+	f.Notifiers = slices.Collect(s.Notifiers.All())
 	if !brief {
 		f.Unmoved = slices.DeleteFunc(slices.Collect(s.PoolRecords()), func(p *object.PoolContainer) bool { return p.Error == "" })
 	}

@@ -1,0 +1,40 @@
+package machine
+
+import (
+	"errors"
+	"regexp"
+	"time"
+)
+
+// NewNotifier is the request of POST /skep/notifiers. Only URL is required.
+type NewNotifier struct {
+	URL, Name, Format, Template string
+	Headers                     map[string]string
+}
+
+// Notifier is what the API shows of a notifier. It has no secrets.
+type Notifier struct {
+	Name, Format string
+	// Server is the scheme and the host of the URL.
+	Server string
+	// Told counts the problems that were posted and have not ended.
+	Told int
+	// Error is why posts fail, and Failing is since when.
+	Error   string    `json:",omitempty"`
+	Failing time.Time `json:",omitzero"`
+}
+
+// NotifierAnswer is the reply of POST /skep/notifiers/{name}/test.
+type NotifierAnswer struct {
+	Status, Body string
+}
+
+var notifierName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$`)
+
+// CheckNotifierName refuses an invalid name. The error does not repeat it, because it may be a URL.
+func CheckNotifierName(name string) error {
+	if !notifierName.MatchString(name) {
+		return errors.New("invalid name of a notifier: want up to 63 letters, digits, dots, dashes and underscores, beginning with a letter or digit")
+	}
+	return nil
+}

@@ -1,0 +1,108 @@
+package notify
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"skep/admin/machine"
+	"skep/store/object"
+)
+
+const (
+	// postTimeout limits one request.
+	postTimeout = 10 * time.Second
+	// maxAnswer limits what is read of an answer, in bytes. It is longer than maxLine and any
+	// secret together, so that a secret that is cut off is not shown.
+	maxAnswer = 16 << 10
+)
+
+// post sends a message once. Neither the answer nor the error has the notifier's secrets.
+func (s *Service) post(ctx context.Context, n *object.Notifier, m message) (machine.NotifierAnswer, error) {
+	ctx, cancel := context.WithTimeout(ctx, postTimeout)
+	defer cancel()
+	req, err := request(ctx, n, m)
+	if err != nil {
+		return machine.NotifierAnswer{}, errors.New(line(err.Error()))
+	}
+	transport := s.Transport
+	if transport == nil {
+		transport = &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}
+	}
+	// Unlike a client, a transport follows no redirects and puts no URL into its errors.
+	resp, err := transport.RoundTrip(req)
+	if errors.Is(err, context.DeadlineExceeded) {
+		return machine.NotifierAnswer{}, fmt.Errorf("%s did not answer within %s", serverOf(n), postTimeout)
+	}
+	if err != nil {
+		return machine.NotifierAnswer{}, fmt.Errorf("post to %s: %s", serverOf(n), redacted(err.Error(), req, n))
+	}
+	defer func() { _ = resp.Body.Close() }()
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxAnswer)) // the status decides
+	answer := machine.NotifierAnswer{
+		Status: strings.TrimSpace(fmt.Sprintf("%d %s", resp.StatusCode, http.StatusText(resp.StatusCode))),
+		Body:   strings.TrimSpace(redacted(string(body), req, n)),
+	}
+	switch resp.StatusCode / 100 {
+	case 2:
+		return answer, nil
+	case 3:
+		return answer, fmt.Errorf("%s answered %s, and redirects are not followed", serverOf(n), answer.Status)
+	}
+	return answer, fmt.Errorf("%s answered %s", serverOf(n), answer.Status)
+}
+
+func request(ctx context.Context, n *object.Notifier, m message) (*http.Request, error) {
+	header, body, err := render(n, m)
+	if err != nil {
+		return nil, err
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, n.URL, bytes.NewReader(body))
+	if err != nil {
+		return nil, errors.New("invalid URL")
+	}
+	req.Header = header
+	if user := req.URL.User; user != nil && header.Get("Authorization") == "" {
+		password, _ := user.Password()
+		req.SetBasicAuth(user.Username(), password)
+	}
+	return req, nil
+}
+
+// serverOf returns the part of a notifier's URL that is not secret.
+func serverOf(n *object.Notifier) string {
+	u, err := url.Parse(n.URL)
+	if err != nil {
+		return ""
+	}
+	return u.Scheme + "://" + u.Host
+}
+
+// redacted returns a text from the server as one line, without the parts of the URL and of the
+// headers that it repeats. Parts of one or two characters are kept.
+func redacted(text string, req *http.Request, n *object.Notifier) string {
+	u := req.URL
+	password, _ := u.User.Password()
+	query, _ := url.QueryUnescape(u.RawQuery) // an invalid one is covered by its raw form
+	texts := []string{u.Path, u.EscapedPath(), u.RawQuery, query, u.User.Username(), password, req.Header.Get("Authorization")}
+	for _, value := range n.Headers {
+		texts = append(texts, value)
+	}
+	parts := strings.FieldsFunc(strings.Join(texts, " "), func(r rune) bool { return strings.ContainsRune(" /&=", r) })
+	slices.SortFunc(parts, func(a, b string) int { return cmp.Compare(len(b), len(a)) })
+	var pairs []string
+	for _, part := range parts {
+		if len(part) > 2 {
+			pairs = append(pairs, part, "***")
+		}
+	}
+	return line(strings.NewReplacer(pairs...).Replace(text))
+}

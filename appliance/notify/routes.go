@@ -1,0 +1,144 @@
+package notify
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"skep/admin"
+	"skep/admin/engine/swarmstate"
+	"skep/admin/machine"
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/ident"
+	"skep/store/object"
+)
+
+// maxNotifiers limits the notifiers of a swarm.
+const maxNotifiers = 16
+
+// Routes returns the routes below /skep/notifiers. All are for admins.
+func (s *Service) Routes(swarm swarmstate.Source) []machine.Route {
+	a := api{s, &swarmstate.State{Swarm: swarm, Logger: s.Logger}}
+	return []machine.Route{
+		{Pattern: "GET /skep/notifiers", Role: admin.Admin, Callers: machine.Clients, Handle: a.list},
+		{Pattern: "POST /skep/notifiers", Role: admin.Admin, Audited: true, Callers: machine.Clients, Handle: a.add},
+		{Pattern: "DELETE /skep/notifiers/{name}", Role: admin.Admin, Audited: true, Callers: machine.Clients, Handle: a.remove},
+		{Pattern: "POST /skep/notifiers/{name}/test", Role: admin.Admin, Audited: true, Callers: machine.Clients, Handle: a.test},
+	}
+}
+
+type api struct {
+	service *Service
+	state   *swarmstate.State
+}
+
+func show(n *object.Notifier) machine.Notifier {
+	shown := machine.Notifier{Name: n.Name, Format: n.Format, Server: serverOf(n), Told: len(n.Told), Error: n.Error}
+	if n.Error != "" {
+		shown.Failing = time.Unix(0, n.Failing).UTC()
+	}
+	return shown
+}
+
+func (a api) list(w http.ResponseWriter, r *http.Request) error {
+	s, err := a.state.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	all := swarmstate.ListOf(s.Notifiers.All(), func(*object.Notifier) bool { return true }, show)
+	slices.SortFunc(all, func(x, y machine.Notifier) int { return cmp.Compare(x.Name, y.Name) })
+	return machine.Reply(w, all)
+}
+
+func (a api) add(w http.ResponseWriter, r *http.Request) error {
+	req, err := machine.Decode[machine.NewNotifier](r)
+	if err != nil {
+		return err
+	}
+	checked, err := newNotifier(req)
+	if err != nil {
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
+	}
+	var n *object.Notifier
+	err = a.state.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+		if s.Notifiers.Len() >= maxNotifiers {
+			return errkind.Errorf(errdefs.ErrConflict, "the swarm has %d notifiers, and that is the limit: remove one first", maxNotifiers)
+		}
+		if named(s, checked.Name) != nil {
+			return errkind.Errorf(errdefs.ErrConflict, "notifier %s already exists: remove it first, or choose another name", checked.Name)
+		}
+		n = swarmstate.Clone(checked)
+		n.ID = ident.NewID()
+		n.Name = cmp.Or(n.Name, freeName(s, n.Format))
+		tx.Create(n)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	admin.NameObject(r.Context(), n.Name)
+	return machine.Reply(w, show(n))
+}
+
+// freeName returns base, with a number if that name is taken.
+func freeName(s *store.Snapshot, base string) string {
+	name := base
+	for i := 2; named(s, name) != nil; i++ {
+		name = fmt.Sprintf("%s-%d", base, i)
+	}
+	return name
+}
+
+func named(s *store.Snapshot, name string) *object.Notifier {
+	for n := range s.Notifiers.All() {
+		if strings.EqualFold(n.Name, name) {
+			return n
+		}
+	}
+	return nil
+}
+
+func find(s *store.Snapshot, r *http.Request) (*object.Notifier, error) {
+	name := r.PathValue("name")
+	if err := machine.CheckNotifierName(name); err != nil {
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
+	}
+	admin.NameObject(r.Context(), name)
+	if n := named(s, name); n != nil {
+		return n, nil
+	}
+	return nil, errkind.Errorf(errdefs.ErrNotFound, "notifier %s not found: skep notify ls shows the names", name)
+}
+
+func (a api) remove(_ http.ResponseWriter, r *http.Request) error {
+	return a.state.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+		n, err := find(s, r)
+		if err == nil {
+			tx.Delete(n)
+		}
+		return err
+	})
+}
+
+// test posts from this manager, and leaves the record alone.
+func (a api) test(w http.ResponseWriter, r *http.Request) error {
+	s, err := a.state.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	n, err := find(s, r)
+	if err != nil {
+		return err
+	}
+	answer, err := a.service.post(r.Context(), n, testMessage(a.service.Name(), time.Now()))
+	if err != nil {
+		return errkind.Errorf(errdefs.ErrUnavailable, "%s", strings.TrimSuffix(err.Error()+": "+answer.Body, ": "))
+	}
+	return machine.Reply(w, answer)
+}

@@ -1,0 +1,101 @@
+package notify
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"skep/admin/machine"
+	"skep/store/object"
+	"skep/store/plaintext"
+)
+
+// Limits of a notifier: the length of its URL and of each header, and the number of headers.
+const maxValue, maxHeaders = 4096, 16
+
+// newNotifier checks a request and returns its record. No error repeats a part of the request
+// that may be secret.
+func newNotifier(req machine.NewNotifier) (*object.Notifier, error) {
+	address := strings.TrimSpace(req.URL)
+	u, err := url.Parse(address)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || len(address) > maxValue || strings.Contains(address, " ") {
+		return nil, errors.New("invalid URL: want https://HOST/PATH or http://HOST/PATH, without spaces and of at most 4096 bytes")
+	}
+	n := &object.Notifier{Name: req.Name, URL: address, Template: string(plaintext.Normalize([]byte(req.Template)))}
+	if n.Name != "" {
+		if err = machine.CheckNotifierName(n.Name); err != nil {
+			return nil, err
+		}
+	}
+	if n.Headers, err = headersOf(req.Headers); err != nil {
+		return nil, err
+	}
+	if n.Format, err = formatOf(req, u); err != nil {
+		return nil, err
+	}
+	if n.Format != formatTemplate {
+		return n, nil
+	}
+	if len(n.Template) > maxTemplate || !utf8.ValidString(n.Template) || strings.TrimSpace(n.Template) == "" {
+		return nil, errors.New("invalid template: want a text of at most 16 KiB, in UTF-8 or UTF-16")
+	}
+	return n, checkTemplate(n)
+}
+
+func formatOf(req machine.NewNotifier, u *url.URL) (string, error) {
+	switch {
+	case req.Template != "" && req.Format != "":
+		return "", errors.New("a notifier has either a format or a template")
+	case req.Template != "":
+		return formatTemplate, nil
+	}
+	format := cmp.Or(req.Format, guessFormat(u))
+	switch {
+	case !slices.Contains([]string{formatJSON, formatNtfy, formatSlack}, format):
+		return "", errors.New("unknown format: want json, ntfy or slack")
+	case format == formatNtfy && strings.Trim(u.Path, "/") == "":
+		return "", errors.New("the URL of ntfy needs a topic: want https://HOST/TOPIC")
+	}
+	return format, nil
+}
+
+func guessFormat(u *url.URL) string {
+	switch host := strings.ToLower(u.Hostname()); {
+	case host == "hooks.slack.com", host == "hooks.slack-gov.com":
+		return formatSlack
+	case strings.HasPrefix(host, "ntfy."):
+		return formatNtfy
+	}
+	return formatJSON
+}
+
+var headerName = regexp.MustCompile(`^[A-Za-z0-9_.-]{1,128}$`)
+
+func headersOf(given map[string]string) (map[string]string, error) {
+	if len(given) > maxHeaders {
+		return nil, errors.New("a notifier has at most 16 headers")
+	}
+	headers := map[string]string{}
+	for name, value := range given {
+		name, value = http.CanonicalHeaderKey(name), strings.TrimSpace(value)
+		_, twice := headers[name]
+		switch {
+		case !headerName.MatchString(name):
+			return nil, errors.New("invalid name of a header: want letters, digits and dashes, as in Authorization=VALUE")
+		case twice:
+			return nil, errors.New("a header is given twice")
+		case slices.Contains([]string{"Host", "Content-Length", "Transfer-Encoding", "Connection", "Trailer", "Upgrade"}, name):
+			return nil, errors.New("the header " + name + " cannot be set")
+		case value == "" || len(value) > maxValue || strings.ContainsFunc(value, unicode.IsControl):
+			return nil, errors.New("invalid value of a header: want one line of 1 to 4096 bytes")
+		}
+		headers[name] = value
+	}
+	return headers, nil
+}
