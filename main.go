@@ -18,7 +18,7 @@ func main() {
 	version, commit := program.Version()
 	os.Exit(cli.Run(context.Background(), cli.Config{
 		Version: version, Commit: commit,
-		Boot: program.Boot, Reset: program.Reset, Halt: program.Halt,
+		Boot: program.Boot, Reset: program.Reset, Halt: program.Halt, SwarmVolumes: program.SwarmVolumes,
 		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr,
 	}, os.Args[1:]))
 }

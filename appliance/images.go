@@ -41,7 +41,9 @@ func (n *node) openImages(context.Context) (err error) {
 		Trust:      policy,
 		Logger:     n.logger.With("part", "images"),
 	})
-	n.volumes, err = volumes.Open(volumes.Config{Dir: n.dir.Join("volumes"), Publish: n.journal.Publish, Logger: n.logger.With("part", "volumes")})
+	n.volumes, err = volumes.Open(volumes.Config{
+		Dir: n.dir.Join("volumes"), Publish: n.journal.Publish, InSwarm: n.inSwarm, Node: n.host.Name, Logger: n.logger.With("part", "volumes"),
+	})
 	return err
 }
 

@@ -3,6 +3,7 @@ package appliance
 import (
 	"context"
 	"crypto/x509"
+	"maps"
 	"slices"
 	"time"
 
@@ -31,6 +32,7 @@ func (n *node) machine() problems.Machine {
 		Earlier:   n.dir.Glob(raftdir.EarlierPrefix + "*"),
 		System:    append(n.flaws.Problems(), hostos.Problems()...),
 		Strays:    n.volumes.Strays(),
+		Diverged:  n.divergedVolumes(),
 		Lost:      slices.Concat(n.lost, n.containers.Warnings(), n.containers.LogProblems()),
 		Clocks:    n.clocks.Ahead(),
 		Pulls:     n.pulls.List(time.Now(), n.images.Complete),
@@ -50,6 +52,15 @@ func fallbacksOf(x *tasks.Executor) (all []problems.Fallback) {
 		all = append(all, problems.Fallback(f))
 	}
 	return all
+}
+
+// divergedVolumes returns the volumes that were set aside.
+func (n *node) divergedVolumes() (list []problems.Diverged) {
+	from := n.volumes.Diverged()
+	for _, name := range slices.Sorted(maps.Keys(from)) {
+		list = append(list, problems.Diverged{Name: name, From: from[name], Path: n.volumes.Path(name)})
+	}
+	return list
 }
 
 // lackedAddress returns nil if the machine has the address that the node advertises.

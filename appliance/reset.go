@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"io"
+	"path/filepath"
 
 	"skep/admin/config"
 	"skep/appliance/datadir"
 	"skep/appliance/reset"
 	"skep/exec/containers"
+	"skep/exec/volumes"
 	"skep/pki/identity"
 )
 
@@ -32,6 +34,12 @@ func Reset(ctx context.Context, path string, logs io.Writer) error {
 		return err
 	}
 	return n.remains().Remove(ctx)
+}
+
+// SwarmVolumes describes what the node of a node file has of the swarm's volumes, which [Reset]
+// would delete.
+func SwarmVolumes(path string) []string {
+	return volumes.OfSwarm(filepath.Join(datadir.NamedIn(path), "volumes"))
 }
 
 // remains returns the open parts that a reset or a halt removes.

@@ -10,6 +10,7 @@ import (
 	"skep/appliance/membership"
 	"skep/appliance/reports"
 	"skep/appliance/unlock"
+	"skep/appliance/volumerpc"
 	"skep/appliance/volumeuse"
 	"skep/appliance/wire/control"
 	"skep/exec/tasks"
@@ -45,6 +46,7 @@ func (n *node) membershipParts() membership.Parts {
 		Leaving:     n.containers.LeaveSwarm,
 		Describe:    n.host.Describe,
 		Serve:       n.serveManagers,
+		Volumes:     volumerpc.NewClient(n.membership.Connect),
 		SendImages:  sendImages(n.images),
 		Images:      n.imageIndex.Set,
 		Gossip:      func(m membership.Gossip) { n.gossip.Set(gossipAs(m)) },

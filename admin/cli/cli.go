@@ -40,6 +40,8 @@ type Config struct {
 	Boot func(ctx context.Context, configPath string) error
 	// Reset removes this machine's node, which must be stopped.
 	Reset func(ctx context.Context, configPath string) error
+	// SwarmVolumes describes the data of the swarm's volumes that Reset would delete. It may be nil.
+	SwarmVolumes func(configPath string) []string
 	// Halt stops the containers of a stopped node and keeps its data.
 	Halt func(ctx context.Context, configPath string) error
 	// Stdin, Stdout and Stderr are the process's own, except in tests.

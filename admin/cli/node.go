@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
@@ -54,7 +55,7 @@ func resetCommand(c Config) *cobra.Command {
 			case keep:
 				return ended(cmd.Context(), c.Halt(cmd.Context(), path))
 			case !force:
-				return errors.New("this removes the node's containers, volumes, images and its part in its swarm for good; use --force to confirm")
+				return errors.New("this removes the node's containers, volumes, images and its part in its swarm for good; use --force to confirm" + swarmVolumesLost(c, path))
 			}
 			return ended(cmd.Context(), c.Reset(cmd.Context(), path))
 		},
@@ -63,6 +64,18 @@ func resetCommand(c Config) *cobra.Command {
 	cmd.Flags().BoolVarP(&force, "force", "f", false, "Do it")
 	cmd.Flags().BoolVar(&keep, "keep-data", false, "Stop the containers and remove the networks, as a shutdown of the machine does; all is there again when the node starts")
 	return cmd
+}
+
+// swarmVolumesLost returns a line that names the swarm's volumes on a node, or nothing.
+func swarmVolumesLost(c Config, path string) string {
+	if c.SwarmVolumes == nil {
+		return ""
+	}
+	lost := c.SwarmVolumes(path)
+	if len(lost) == 0 {
+		return ""
+	}
+	return "\nIt deletes data of the swarm's volumes: " + strings.Join(lost, ", ") + ". Drain the node first to move them."
 }
 
 func helloCommand(c Config) *cobra.Command {

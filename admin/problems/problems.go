@@ -91,6 +91,8 @@ type Machine struct {
 	Earlier []string
 	// Strays are directories among the volumes with files that are in no volume.
 	Strays []string
+	// Diverged are the volumes that were set aside.
+	Diverged []Diverged
 	// System has the problems that the first process of the OS image found.
 	System []Problem
 	// Lost describes other losses, of files at the start and of log lines, in whole sentences.
@@ -161,6 +163,7 @@ func checks() []check {
 		{find: damaged, brief: true, own: true},
 		{find: earlierState, brief: true, own: true},
 		{find: strays, brief: true, own: true},
+		{find: setAside, brief: true, own: true},
 		{find: system, brief: true, own: true},
 		{find: pulls, brief: true, own: true},
 		{find: fallbacks, own: true},

@@ -135,6 +135,9 @@ func TestFind_NamesWhatIsWrongAndWhatHelps(t *testing.T) {
 		{"data port", func(f *problems.Facts) { f.Machine.DataPort = 4789 }, "UDP port 4789 is in use", "--data-path-port 4790", true},
 		{"gossip", func(f *problems.Facts) { f.Machine.Gossip = "address already in use" }, "gossip does not run", ":7946", true},
 		{"strays", func(f *problems.Facts) { f.Machine.Strays = []string{"/data/volumes/it's"} }, "/data/volumes/it's has files", "_data", true},
+		{"set aside", func(f *problems.Facts) {
+			f.Machine.Diverged = []problems.Diverged{{Name: "pg.diverged-1", From: "pg", Path: "/data/pg"}}
+		}, "volume pg.diverged-1 was set aside", "ls -lA /data/pg", true},
 		{"not valid yet", func(f *problems.Facts) { f.Machine.Certificate = valid(day, 90*day) }, "this node's certificate is not valid before", "NTP", true},
 		{"unreached", func(f *problems.Facts) {
 			f.Machine.Unreached = map[string][]netip.Addr{"front": {gone("").Instead}, "back": {gone("").Instead}}

@@ -13,4 +13,20 @@ func strays(f Facts) (all []Problem) {
 	return all
 }
 
+// Diverged is a local volume with data that a volume of the swarm may lack.
+type Diverged struct {
+	// From is the name of that volume, and Path the directory with the data.
+	Name, From, Path string
+}
+
+func setAside(f Facts) (all []Problem) {
+	for _, d := range f.Machine.Diverged {
+		all = append(all, Problem{
+			What: fmt.Sprintf("volume %s was set aside: it may have data that volume %s lacks", d.Name, d.From),
+			Hint: fmt.Sprintf("ls -lA %s  # or mount the volume in a container; remove it on this node once nothing in it is needed", quoted(d.Path)),
+		})
+	}
+	return all
+}
+
 func system(f Facts) []Problem { return f.Machine.System }

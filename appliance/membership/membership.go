@@ -16,6 +16,7 @@ import (
 	"skep/appliance/membership/address"
 	"skep/appliance/membership/raftdir"
 	"skep/appliance/membership/swarmbackup"
+	"skep/appliance/volumerpc"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/net/presence"
@@ -51,6 +52,8 @@ type Parts struct {
 	// Serve answers what managers request from this node over one connection, which
 	// it closes.
 	Serve func(ctx context.Context, conn net.Conn) error
+	// Volumes reaches the nodes of the swarm's volumes while this one leads.
+	Volumes volumerpc.Nodes
 	// SendImages sends the leader the images that the node has.
 	SendImages func(ctx context.Context, send func(*wire.ImageInventory) error) error
 	// Images takes the images of each node while this one leads, and nil when a node's

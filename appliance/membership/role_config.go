@@ -55,7 +55,7 @@ func (s *clusterSession) roleConfig() managerrole.Config {
 		},
 		Manager: manager.Config{
 			ImageInventory: s.parts.Images, Scheduled: s.parts.Scheduled, Ask: s.parts.Ask,
-			Outage: s.agent.Outage, Rescheduler: s.parts.Rescheduler,
+			Outage: s.agent.Outage, Rescheduler: s.parts.Rescheduler, Volumes: s.parts.Volumes,
 		},
 		Routes: s.parts.Routes, Committed: s.parts.Committed, Fatal: s.cfg.Fatal, Logger: s.cfg.Logger,
 	}

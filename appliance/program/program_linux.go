@@ -35,6 +35,9 @@ func Reset(ctx context.Context, nodeFile string) error {
 	return appliance.Reset(ctx, nodeFile, os.Stderr)
 }
 
+// SwarmVolumes describes the data of the swarm's volumes that [Reset] would delete.
+func SwarmVolumes(nodeFile string) []string { return appliance.SwarmVolumes(nodeFile) }
+
 // Halt stops the containers of a stopped node and keeps its data.
 func Halt(ctx context.Context, nodeFile string) error {
 	return appliance.Halt(ctx, nodeFile, os.Stderr)

@@ -26,5 +26,8 @@ func Boot(context.Context, string) error { return errNeedsLinux }
 // Reset fails like [Boot].
 func Reset(context.Context, string) error { return errNeedsLinux }
 
+// SwarmVolumes returns nothing: no node runs here.
+func SwarmVolumes(string) []string { return nil }
+
 // Halt fails like [Boot].
 func Halt(context.Context, string) error { return errNeedsLinux }

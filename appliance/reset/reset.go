@@ -41,7 +41,13 @@ func (n Node) Remove(ctx context.Context) error {
 	if err := volumes.UnmountedBelow(n.Dir.Join("volumes")); err != nil {
 		return fmt.Errorf("remove volumes: %w", err)
 	}
+	if lost := volumes.OfSwarm(n.Dir.Join("volumes")); len(lost) > 0 {
+		n.Logger.WarnContext(ctx, "removing data of the swarm's volumes", "volumes", strings.Join(lost, ", "))
+	}
 	if _, err := n.Volumes.Prune(ctx, true, nil); err != nil {
+		return fmt.Errorf("remove volumes: %w", err)
+	}
+	if err := n.Volumes.Purge(); err != nil {
 		return fmt.Errorf("remove volumes: %w", err)
 	}
 	left, err := n.Dir.Remove()

@@ -13,7 +13,7 @@ import (
 
 // Export writes all files of a container as a tar, without those in its mounts.
 func (e *Engine) Export(ctx context.Context, ref string, w io.Writer) error {
-	return e.files.withFiles(ctx, ref, false, func(c *instance, root *rootfs.Root) error {
+	return e.files.withFiles(ctx, ref, noMounts, func(c *instance, root *rootfs.Root) error {
 		e.events.Container(c, events.ActionExport)
 		return layers.Export(ctx, root, w)
 	})

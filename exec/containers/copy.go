@@ -14,7 +14,7 @@ import (
 // StatPath describes a file of a container. A link at the end of the path is followed only if
 // "/" or "/." comes after it.
 func (e *Engine) StatPath(ctx context.Context, ref, name string) (stat container.PathStat, err error) {
-	err = e.files.withFiles(ctx, ref, true, func(_ *instance, root *rootfs.Root) (failed error) {
+	err = e.files.withFiles(ctx, ref, reading, func(_ *instance, root *rootfs.Root) (failed error) {
 		stat, failed = layers.StatPath(root, ref, name)
 		return failed
 	})
@@ -23,7 +23,7 @@ func (e *Engine) StatPath(ctx context.Context, ref, name string) (stat container
 
 // CopyFrom writes a file or directory of a container as a tar, to the writer that begin returns.
 func (e *Engine) CopyFrom(ctx context.Context, ref, name string, begin func(container.PathStat) io.Writer) error {
-	return e.files.withFiles(ctx, ref, true, func(c *instance, root *rootfs.Root) error {
+	return e.files.withFiles(ctx, ref, reading, func(c *instance, root *rootfs.Root) error {
 		stat, err := layers.StatPath(root, ref, name)
 		if err != nil {
 			return err
@@ -38,7 +38,7 @@ func (e *Engine) CopyFrom(ctx context.Context, ref, name string, begin func(cont
 // CopyTo unpacks a tar in a directory of a container. With asUser the files belong to the
 // container's user, if it has one. keepKinds is that of [rootfs.WriteOptions].
 func (e *Engine) CopyTo(ctx context.Context, ref, dir string, asUser, keepKinds bool, archive io.Reader) error {
-	return e.files.withFiles(ctx, ref, true, func(c *instance, root *rootfs.Root) error {
+	return e.files.withFiles(ctx, ref, writing, func(c *instance, root *rootfs.Root) error {
 		err := layers.Extract(ctx, root, new(c.Record()), ref, dir, asUser, keepKinds, archive)
 		if err == nil {
 			e.events.Container(c, events.ActionExtractToDir)

@@ -104,6 +104,11 @@ func (e *Engine) check(r *record.Container, name string) error {
 // make makes a container's volumes and directories and saves its record. lower are the layers of
 // its image.
 func (e *Engine) make(ctx context.Context, r *record.Container, lower []string) (warnings []string, err error) {
+	for _, g := range r.Extra.Volumes {
+		if err = e.cfg.Volumes.Provide(g); err != nil {
+			return nil, err
+		}
+	}
 	if r.Mounts, err = e.mounts.Resolve(ctx, &r.Config, &r.Host); err != nil {
 		return nil, err
 	}
@@ -118,6 +123,12 @@ func (e *Engine) make(ctx context.Context, r *record.Container, lower []string) 
 			return nil, err
 		}
 	}
+	bindHomes(e.cfg.Volumes, r)
+	leave, err := visitFiles(ctx, e.cfg.Volumes, r, true)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
 	// An error of the specification is reported now, not at the start.
 	if _, warnings, err = e.jobs.Limits(r); err != nil {
 		return nil, err

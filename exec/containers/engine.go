@@ -83,6 +83,8 @@ type Extra struct {
 	StopGrace time.Duration
 	// PlainVolumes refuses the container if one of its volumes has mount options.
 	PlainVolumes bool
+	// Volumes are the swarm's volumes among the container's. It starts with no others of their names.
+	Volumes []volumes.Grant
 }
 
 // File is a file that is given to a container.
@@ -139,7 +141,7 @@ func newEngine(cfg Config, m runspec.Machine) *Engine {
 		Dirs: dirs, Procs: e.procs, Nets: e.nets, Jobs: e.jobs, Shims: e.shims,
 		Events: e.events, Background: e.runner.background, Logger: logger,
 	}
-	e.files = &fileAccess{index: e.index, procs: e.procs, signals: e.signals, layers: e.layers}
+	e.files = &fileAccess{index: e.index, procs: e.procs, signals: e.signals, layers: e.layers, volumes: cfg.Volumes}
 	e.logs = &logworker.Pool{Background: e.runner.background, Logger: logger}
 	return e
 }

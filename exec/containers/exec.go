@@ -20,6 +20,7 @@ func (e *Engine) CreateExec(ctx context.Context, ref string, req container.ExecC
 	if len(req.Cmd) == 0 {
 		return "", invalid("no exec command specified")
 	}
+	c.frost.awaitThaw(ctx)
 	if err := execs.CheckRunning(c); err != nil {
 		return "", err
 	}

@@ -13,6 +13,7 @@ import (
 	"skep/exec/containers/layers"
 	"skep/exec/containers/procs"
 	"skep/exec/rootfs"
+	"skep/exec/volumes"
 	"skep/store/errkind"
 )
 
@@ -22,15 +23,33 @@ type fileAccess struct {
 	procs   *procs.Table
 	signals *signaller
 	layers  *layers.Opener
+	volumes *volumes.Store
 }
+
+// mountAccess says what is done to the mounts of a container whose files are opened.
+type mountAccess int
+
+const (
+	noMounts mountAccess = iota
+	reading
+	writing
+)
 
 // withFiles calls f with the files of a container, with or without its mounts. A container that
 // runs may end meanwhile. One that does not run is locked, because its writable layer must not
 // be mounted twice.
-func (fa *fileAccess) withFiles(ctx context.Context, ref string, withMounts bool, f func(*instance, *rootfs.Root) error) error {
+func (fa *fileAccess) withFiles(ctx context.Context, ref string, access mountAccess, f func(*instance, *rootfs.Root) error) error {
+	withMounts := access != noMounts
 	c, err := fa.index.find(ref)
 	if err != nil {
 		return err
+	}
+	if withMounts {
+		leave, refused := visitFiles(ctx, fa.volumes, new(c.Record()), access == writing)
+		if refused != nil {
+			return refused
+		}
+		defer leave()
 	}
 	if err = c.lock(ctx); err != nil {
 		return err
@@ -79,7 +98,7 @@ func (fa *fileAccess) stoppedFiles(ctx context.Context, c *instance, withMounts 
 }
 
 func (fa *fileAccess) withOverlay(ctx context.Context, ref string, f func(*instance, rootfs.Overlay) error) error {
-	return fa.withFiles(ctx, ref, false, func(c *instance, root *rootfs.Root) error {
+	return fa.withFiles(ctx, ref, noMounts, func(c *instance, root *rootfs.Root) error {
 		r := c.Record()
 		o, err := fa.layers.Overlay(ctx, &r)
 		if err != nil {

@@ -36,6 +36,7 @@ func (e *Engine) checkHealth(ctx context.Context, c *instance) {
 			timer.Stop()
 			return
 		}
+		freezes := c.frost.awaitThaw(ctx)
 		if c.Status().Paused {
 			continue
 		}
@@ -43,6 +44,9 @@ func (e *Engine) checkHealth(ctx context.Context, c *instance) {
 		res := e.execs.Probe(ctx, c, cmd, health.Timeout(&h))
 		if ctx.Err() != nil {
 			return
+		}
+		if c.frost.awaitThaw(ctx) != freezes {
+			continue // a snapshot has held the check up
 		}
 		was, is := c.noteHealth(res, h.Retries, begin.Sub(started) < h.StartPeriod)
 		if was != is {

@@ -12,6 +12,7 @@ import (
 	"skep/exec/containers/logworker"
 	"skep/exec/containers/record"
 	"skep/exec/shim"
+	"skep/exec/volumes"
 	"skep/store/errkind"
 	"skep/store/pace"
 )
@@ -31,6 +32,9 @@ type instance struct {
 	op chan struct{}
 	// logWorker is nil until the log needs one. It is replaced with op held.
 	logWorker atomic.Pointer[logworker.Worker]
+	// visit is set from the start of a container with volumes until its processes have ended.
+	visit atomic.Pointer[volumes.Visit]
+	frost frost
 
 	mu     sync.Mutex
 	record record.Container

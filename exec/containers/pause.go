@@ -31,6 +31,8 @@ func (e *Engine) freeze(ctx context.Context, ref string, on bool) error {
 		return err
 	}
 	defer c.unlock()
+	c.frost.mu.Lock()
+	defer c.frost.mu.Unlock()
 	s := c.Status()
 	switch {
 	case on && (!s.Running || s.Restarting):
@@ -47,6 +49,9 @@ func (e *Engine) freeze(ctx context.Context, ref string, on bool) error {
 	verb, action := ctr.Pause, events.ActionPause
 	if !on {
 		verb, action = ctr.Resume, events.ActionUnPause
+	}
+	if c.frost.over != nil { // it is frozen for a snapshot, whose end looks at the status
+		verb = func() error { return nil }
 	}
 	if err := verb(); err != nil {
 		return e.signals.unlessEnded(c, fmt.Errorf("%s container %s: %w", action, c.id, err))

@@ -70,6 +70,7 @@ func (e *Engine) end(ctx context.Context, c *instance) error {
 		e.cancelRestart(ctx, c)
 		return nil
 	}
+	defer c.melt(e.procs)()
 	if err := e.signals.signal(c, unix.SIGKILL); err != nil {
 		return err
 	}
@@ -101,7 +102,7 @@ func (e *Engine) remove(ctx context.Context, c *instance, volumes bool) error {
 		if !volumes || !m.Anonymous {
 			continue
 		}
-		if err := e.cfg.Volumes.Remove(ctx, m.Volume, true); err != nil && !errdefs.IsConflict(err) {
+		if err := e.cfg.Volumes.RemoveAnonymous(m.Volume); err != nil && !errdefs.IsConflict(err) {
 			e.cfg.Logger.WarnContext(ctx, "could not remove an anonymous volume", "container", c.id[:12], "err", err)
 		}
 	}

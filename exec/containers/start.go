@@ -15,6 +15,7 @@ import (
 	"skep/exec/containers/shims"
 	"skep/exec/containers/startqueue"
 	"skep/exec/shim"
+	"skep/exec/taskerr"
 	"skep/store/errkind"
 )
 
@@ -72,9 +73,16 @@ func (e *Engine) start(ctx context.Context, c *instance) error {
 	if !c.begin(abort) {
 		return errkind.Errorf(errdefs.ErrNotFound, "No such container: %s", c.id)
 	}
+	err := c.enterVolumes(limited, e.cfg.Volumes)
+	if errors.Is(err, taskerr.ErrTemporary) { // it has not failed: it waits for another task's end
+		c.begin(nil)
+		return err
+	}
 	var proc *shim.Process
 	log := e.newLogWorker(c)
-	err := log.Connect(limited)
+	if err == nil {
+		err = log.Connect(limited)
+	}
 	if err == nil {
 		proc, err = e.launcher.launch(limited, c)
 	}

@@ -52,6 +52,7 @@ func (e *Engine) stop(ctx context.Context, c *instance, sig string, timeout *tim
 		e.cancelRestart(ctx, c)
 		return nil
 	}
+	defer c.melt(e.procs)()
 	e.nets.Drain(ctx, c.id, e.runner.stopped)
 	if err = e.signals.signal(c, s); err != nil {
 		return err
@@ -150,6 +151,7 @@ func (e *Engine) Kill(_ context.Context, ref, sig string) error {
 	r := c.Record()
 	if s == unix.SIGKILL || s == r.StopSignal() {
 		c.update(func(s *record.Status) { s.Stopped = true })
+		defer c.melt(e.procs)()
 	}
 	if err := e.signals.signal(c, s); err != nil {
 		return err

@@ -223,6 +223,10 @@ func (e *Engine) cancelRestart(ctx context.Context, c *instance) {
 // ended or did not start. It may be called again.
 func (e *Engine) clean(ctx context.Context, id string) {
 	err := e.procs.Destroy(id)
+	if c := e.index.get(id); c != nil {
+		c.melt(e.procs)()
+		c.leaveVolumes(e.cfg.Volumes)
+	}
 	if _, own := e.cfg.Networks.Attachment(id); own {
 		err = errors.Join(err, e.cfg.Networks.Disconnect(context.WithoutCancel(ctx), id))
 	}

@@ -82,6 +82,7 @@ func (c *Controller) Prepare(ctx context.Context) error {
 		Overlays:     overlays,
 		StopGrace:    c.grace(),
 		PlainVolumes: c.a.Revision.Restricted,
+		Volumes:      grants(c.a.Task),
 	})
 	if errdefs.IsConflict(err) || errdefs.IsAlreadyExists(err) {
 		return nil

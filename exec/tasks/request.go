@@ -96,7 +96,7 @@ func hostConfig(a *object.Assignment, s scope) (*container.HostConfig, error) {
 		SecurityOpt:    securityOpt(spec.Privileges),
 		Sysctls:        spec.Sysctls,
 		Resources:      resources(a.Revision.Spec.Resources),
-		Mounts:         mounts,
+		Mounts:         withoutDrivers(mounts, a.Task),
 		Init:           spec.Init,
 	}
 	h.Ulimits = spec.Ulimits

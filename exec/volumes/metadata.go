@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -28,10 +29,24 @@ func beingRemoved(name string) bool {
 // it is: see [Store.Strays].
 func (s *Store) load(name string) (*metadata, error) {
 	dir := filepath.Join(s.cfg.Dir, name)
-	n, err := readMetadata(dir, name)
-	if err == nil {
+	n, err := parseMetadata(dir)
+	switch {
+	case err != nil:
+	case s.placeOf(*n) == dir:
 		return n, nil
+	case !s.straighten(dir, n):
+		err = fmt.Errorf("its note is of %q", n.Name)
+	case n.Swarm == nil:
+		return n, nil
+	default:
+		return nil, nil //nolint:nilnil // it is hidden now
 	}
+	return s.salvage(name, err)
+}
+
+// salvage makes what it can of a directory whose metadata could not be read because of err.
+func (s *Store) salvage(name string, err error) (*metadata, error) {
+	dir := filepath.Join(s.cfg.Dir, name)
 	if used := unmounted(dir, true); used != nil {
 		return nil, used
 	}
@@ -40,14 +55,16 @@ func (s *Store) load(name string) (*metadata, error) {
 	}
 	none := errors.Is(err, fs.ErrNotExist)
 	data, _ := os.ReadDir(filepath.Join(dir, dataDir)) // there may be none
-	if none && len(data) == 0 {
+	// A volume of the swarm had no options.
+	empty := len(data) == 0 && !exists(filepath.Join(dir, keepFile))
+	if none && empty {
 		// An interrupted creation leaves empty directories. Only such can be removed this way.
 		if valid(name) && !hasForeign(dir) && syscall.Rmdir(filepath.Join(dir, dataDir)) == nil {
 			_ = syscall.Rmdir(dir)
 		}
 		return nil, nil //nolint:nilnil // there is no volume
 	}
-	if len(data) == 0 {
+	if empty {
 		return nil, err // it may have had options, so it must be created again
 	}
 	if !none {
@@ -61,11 +78,11 @@ func (s *Store) load(name string) (*metadata, error) {
 	if err != nil {
 		return nil, err
 	}
-	n = &metadata{Name: name, Created: st.ModTime().UTC()}
+	n := &metadata{Name: name, Created: st.ModTime().UTC()}
 	return n, s.make(*n)
 }
 
-func readMetadata(dir, name string) (*metadata, error) {
+func parseMetadata(dir string) (*metadata, error) {
 	b, err := os.ReadFile(filepath.Join(dir, metadataFile))
 	if err != nil {
 		return nil, err
@@ -74,8 +91,8 @@ func readMetadata(dir, name string) (*metadata, error) {
 	if err := json.Unmarshal(b, &n); err != nil {
 		return nil, err
 	}
-	if n.Name != name {
-		return nil, fmt.Errorf("its note is of %q", n.Name)
+	if c := n.Swarm; !valid(n.Name) || c != nil && (!valid(c.ID) || !slices.Contains([]Role{Home, Closed, Copy, Unpacked}, c.Role)) {
+		return nil, fmt.Errorf("its note of %q is not valid", n.Name)
 	}
 	return &n, nil
 }

@@ -43,11 +43,15 @@ func (s *Store) IsDirectory(name string) bool {
 func (s *Store) Mount(ctx context.Context, name string) (*Mounting, error) {
 	s.mu.Lock()
 	v := s.vols[name]
+	var options map[string]string
+	if v != nil {
+		options = v.metadata.Options
+	}
 	s.mu.Unlock()
 	if v == nil {
 		return nil, noSuch(name)
 	}
-	m, err := parseOptions(v.metadata.Options)
+	m, err := parseOptions(options)
 	if err != nil {
 		return nil, fmt.Errorf("mount volume %s: %w", name, err)
 	}

@@ -22,7 +22,8 @@ import (
 	"skep/store/errkind"
 )
 
-// Remove deletes a volume and its data. With force, it is no error if there is none.
+// Remove deletes a volume and its data. With force, it is no error if there is none, and a node
+// that is in no swarm removes a volume of its former swarm.
 func (s *Store) Remove(_ context.Context, name string, force bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -33,9 +34,23 @@ func (s *Store) Remove(_ context.Context, name string, force bool) error {
 	if v == nil {
 		return noSuch(name)
 	}
+	if v.metadata.Swarm != nil && (!force || s.cfg.InSwarm != nil && s.cfg.InSwarm()) {
+		return errkind.Errorf(errdefs.ErrConflict, "remove %s: it is a volume of the swarm: run docker volume rm %[1]s on a manager, or use --force once this node is in no swarm", name)
+	}
 	if len(v.users) > 0 {
 		ids := slices.Sorted(maps.Keys(v.users))
 		return errkind.Errorf(errdefs.ErrConflict, "remove %s: volume is in use - [%s]", name, strings.Join(ids, ", "))
+	}
+	return s.removeLocked(name)
+}
+
+// RemoveAnonymous deletes the volume of a container that was removed, unless another container uses
+// it, or it has become the swarm's.
+func (s *Store) RemoveAnonymous(name string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if v := s.vols[name]; v == nil || len(v.users) > 0 || s.keptLocked(name) {
+		return nil
 	}
 	return s.removeLocked(name)
 }
@@ -52,9 +67,16 @@ func (s *Store) removeLocked(name string) error {
 	if err != nil {
 		return fmt.Errorf("remove volume %s: %w", name, err)
 	}
-	delete(s.vols, name)
-	s.publish(events.ActionDestroy, name)
-	if err := os.RemoveAll(gone); err != nil {
+	n := s.vols[name].metadata
+	s.strike(n)
+	if n.Swarm != nil || n.DivergedFrom != "" {
+		s.indexLocked()
+	}
+	if n.Swarm != nil {
+		err = os.RemoveAll(s.Mirror(n.Swarm.ID))
+		s.tidy(s.Mirror(n.Swarm.ID))
+	}
+	if err = errors.Join(err, os.RemoveAll(gone)); err != nil {
 		return fmt.Errorf("remove volume %s: %w", name, err)
 	}
 	return nil
@@ -95,7 +117,7 @@ func unmounted(dir string, at bool) error {
 }
 
 // Prune removes volumes that no container uses and keep does not hold back;
-// named includes those that were given a name.
+// named includes those that were given a name. What is or was the swarm's stays.
 func (s *Store) Prune(ctx context.Context, named bool, keep func(volume.Volume) bool) (volume.PruneReport, error) {
 	var report volume.PruneReport
 	s.mu.Lock()
@@ -103,7 +125,7 @@ func (s *Store) Prune(ctx context.Context, named bool, keep func(volume.Volume) 
 	for _, name := range slices.Sorted(maps.Keys(s.vols)) {
 		v := s.vols[name]
 		_, anonymous := v.metadata.Labels[Anonymous]
-		if len(v.users) > 0 || !anonymous && !named || keep != nil && keep(s.show(v)) {
+		if len(v.users) > 0 || !anonymous && !named || s.keptLocked(name) || keep != nil && keep(s.show(v)) {
 			continue
 		}
 		if errdefs.IsConflict(unmounted(filepath.Join(s.cfg.Dir, name), true)) {
@@ -119,7 +141,7 @@ func (s *Store) Prune(ctx context.Context, named bool, keep func(volume.Volume) 
 		report.VolumesDeleted = append(report.VolumesDeleted, name)
 		report.SpaceReclaimed += uint64(size)
 	}
-	s.publish(events.ActionPrune, "")
+	s.publish(events.ActionPrune, metadata{})
 	return report, nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -29,6 +30,9 @@ type Config struct {
 	// Publish takes the events of volumes; it may be nil.
 	Publish func(events.Message)
 	Logger  *slog.Logger
+	// InSwarm reports whether the node is in a swarm, and Node returns its name for hints. Both may be nil.
+	InSwarm func() bool
+	Node    func() string
 }
 
 // Anonymous is the label of volumes that were created without a name.
@@ -46,6 +50,18 @@ type Store struct {
 
 	mu   sync.Mutex
 	vols map[string]*entry
+	// hidden has the copies and unpacked backups of the swarm's volumes, by directory.
+	hidden map[string]metadata
+	visits map[*Visit]bool
+	// still has a channel for each volume that is held still, which is closed at the end of that.
+	still map[string]chan struct{}
+	// trash are directories to delete once mu is released.
+	trash []string
+	// step is called before each write and rename of a change of role. Tests make it fail.
+	step func() error
+
+	held     atomic.Pointer[[]Held]
+	diverged atomic.Pointer[map[string]string]
 }
 
 type entry struct {
@@ -65,11 +81,16 @@ type metadata struct {
 	Name            string
 	Created         time.Time
 	Labels, Options map[string]string `json:",omitempty"`
+	// Swarm is set for a directory of a volume of the swarm. It is replaced, never changed.
+	Swarm *claim `json:",omitempty"`
+	// DivergedFrom is the name that a volume had before it was set aside.
+	DivergedFrom string `json:",omitempty"`
 }
 
 // Open finds the volumes in the directory.
 func Open(cfg Config) (*Store, error) {
-	s := &Store{cfg: cfg, vols: map[string]*entry{}}
+	s := &Store{cfg: cfg, vols: map[string]*entry{}, hidden: map[string]metadata{}, visits: map[*Visit]bool{}, still: map[string]chan struct{}{}}
+	s.step = func() error { return nil }
 	if err := os.MkdirAll(cfg.Dir, 0o701); err != nil {
 		return nil, fmt.Errorf("open volumes: %w", err)
 	}
@@ -78,12 +99,21 @@ func Open(cfg Config) (*Store, error) {
 		return nil, fmt.Errorf("open volumes: %w", err)
 	}
 	for _, e := range entries {
+		if e.Name() == hiddenDir {
+			continue
+		}
 		if n, err := s.load(e.Name()); err != nil {
 			cfg.Logger.Warn("left out volume", "volume", e.Name(), "err", err)
 		} else if n != nil {
 			s.vols[n.Name] = newEntry(*n)
 		}
 	}
+	for _, dir := range hiddenDirs(cfg.Dir) {
+		if err := s.change(func() error { return s.loadHidden(dir) }); err != nil {
+			cfg.Logger.Warn("left out the copy of a volume", "dir", dir, "err", err)
+		}
+	}
+	s.indexLocked()
 	return s, nil
 }
 
@@ -118,6 +148,9 @@ func (s *Store) Release(name, container string) {
 // one.
 func (s *Store) Create(ctx context.Context, req volume.CreateRequest) (volume.Volume, error) {
 	n := metadata{Name: req.Name, Created: time.Now().UTC().Truncate(time.Second), Labels: maps.Clone(req.Labels), Options: maps.Clone(req.DriverOpts)}
+	if _, ok := s.GrantOf(req.Name); ok && req.Driver == SwarmDriver {
+		return s.Inspect(ctx, req.Name)
+	}
 	if err := check(&req); err != nil {
 		return volume.Volume{}, err
 	}
@@ -141,11 +174,14 @@ func (s *Store) Create(ctx context.Context, req volume.CreateRequest) (volume.Vo
 	}
 	v := newEntry(n)
 	s.vols[n.Name] = v
-	s.publish(events.ActionCreate, n.Name)
+	s.publish(events.ActionCreate, n)
 	return s.show(v), ctx.Err()
 }
 
 func check(req *volume.CreateRequest) error {
+	if req.Driver == SwarmDriver {
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "this node is not the home of a volume %q of the swarm: create it on a manager, and mount it in a service", req.Name)
+	}
 	if req.Driver != "" && req.Driver != "local" {
 		return errkind.Errorf(errdefs.ErrNotFound, "plugin %q not found", req.Driver)
 	}
@@ -230,21 +266,30 @@ func (s *Store) users(name string) int {
 }
 
 func (s *Store) show(v *entry) volume.Volume {
+	driver, scope := v.metadata.driver()
 	return volume.Volume{
-		Name: v.metadata.Name, Driver: "local", Scope: "local",
+		Name: v.metadata.Name, Driver: driver, Scope: scope,
 		Mountpoint: s.Path(v.metadata.Name), CreatedAt: v.metadata.Created.Format(time.RFC3339),
 		Labels: maps.Clone(v.metadata.Labels), Options: maps.Clone(v.metadata.Options),
 	}
 }
 
-func (s *Store) publish(action events.Action, name string) {
+func (n metadata) driver() (driver, scope string) {
+	if n.Swarm != nil {
+		return SwarmDriver, "global"
+	}
+	return "local", "local"
+}
+
+func (s *Store) publish(action events.Action, n metadata) {
 	if s.cfg.Publish == nil {
 		return
 	}
 	now := time.Now()
+	driver, _ := n.driver()
 	s.cfg.Publish(events.Message{
 		Type: events.VolumeEventType, Action: action, Scope: "local",
-		Actor: events.Actor{ID: name, Attributes: map[string]string{"driver": "local"}},
+		Actor: events.Actor{ID: n.Name, Attributes: map[string]string{"driver": driver}},
 		Time:  now.Unix(), TimeNano: now.UnixNano(),
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"skep/exec/logconfig"
 	"skep/exec/reexec"
 	"skep/exec/runspec"
+	"skep/exec/volumes"
 	"skep/net/endpoint"
 	"skep/store/errkind"
 )
@@ -119,7 +120,8 @@ type Extra struct {
 	Overlays  []endpoint.Overlay `json:",omitempty"`
 	StopGrace time.Duration
 	// PlainVolumes is not saved: a volume keeps its options for as long as a container has it.
-	PlainVolumes bool `json:"-"`
+	PlainVolumes bool            `json:"-"`
+	Volumes      []volumes.Grant `json:",omitempty"`
 }
 
 func invalid(format string, args ...any) error {

@@ -1,0 +1,115 @@
+package volumerpc
+
+import (
+	"context"
+	"io"
+	"sync"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sync/errgroup"
+
+	"skep/store/errkind"
+	"skep/store/object"
+)
+
+var _ Nodes = (*Client)(nil)
+
+// List implements [Nodes].
+func (c *Client) List(ctx context.Context, node string) (Inventory, error) {
+	r, err := c.do(ctx, node, request{Op: opList}, nil)
+	return r.Inventory, err
+}
+
+// Activate implements [Nodes].
+func (c *Client) Activate(ctx context.Context, node string, ref Ref, origin object.VolumeOrigin) error {
+	_, err := c.do(ctx, node, request{Op: opActivate, Ref: ref, Origin: origin}, nil)
+	return err
+}
+
+// Close implements [Nodes].
+func (c *Client) Close(ctx context.Context, node string, ref Ref) error {
+	_, err := c.do(ctx, node, request{Op: opClose, Ref: ref}, nil)
+	return err
+}
+
+// Demote implements [Nodes].
+func (c *Client) Demote(ctx context.Context, node string, ref Ref, taken int64) error {
+	_, err := c.do(ctx, node, request{Op: opDemote, Ref: ref, Taken: taken}, nil)
+	return err
+}
+
+// SetAside implements [Nodes].
+func (c *Client) SetAside(ctx context.Context, node string, ref Ref, role Role) error {
+	_, err := c.do(ctx, node, request{Op: opSetAside, Ref: ref, Role: role}, nil)
+	return err
+}
+
+// Drop implements [Nodes].
+func (c *Client) Drop(ctx context.Context, node string, ref Ref, role Role) error {
+	_, err := c.do(ctx, node, request{Op: opDrop, Ref: ref, Role: role}, nil)
+	return err
+}
+
+// Backup implements [Nodes].
+func (c *Client) Backup(ctx context.Context, node string, req BackupRequest) (*object.Backup, error) {
+	r, err := c.do(ctx, node, request{Op: opBackup, Backup: req}, nil)
+	return r.Backup, err
+}
+
+// Backups implements [Nodes].
+func (c *Client) Backups(ctx context.Context, node string, repo Repository) ([]object.Backup, error) {
+	r, err := c.do(ctx, node, request{Op: opBackups, Repository: repo}, nil)
+	return r.Backups, err
+}
+
+// Unpack implements [Nodes].
+func (c *Client) Unpack(ctx context.Context, node string, ref Ref, repo Repository, snapshot string, progress Progress) (Result, error) {
+	r, err := c.do(ctx, node, request{Op: opUnpack, Ref: ref, Repository: repo, Snapshot: snapshot}, progress)
+	return r.Result, err
+}
+
+// Copy implements [Nodes]. The source is asked once the target has agreed, so that no task is
+// frozen for a round that is refused.
+func (c *Client) Copy(ctx context.Context, r Round, progress Progress) (Result, error) {
+	var pipes sync.WaitGroup
+	defer pipes.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	both, ctx := errgroup.WithContext(ctx)
+	to, err := c.begin(ctx, r.To, request{Op: opReceive, Round: r}, nil)
+	if err != nil {
+		return Result{}, err
+	}
+	var arrived reply
+	both.Go(func() (failed error) {
+		arrived, failed = to.wait(ctx)
+		return failed
+	})
+	both.Go(func() error {
+		select {
+		case <-to.begun:
+		case <-to.stopped:
+			return nil
+		}
+		from, failed := c.begin(ctx, r.From, request{Op: opSend, Round: r}, progress)
+		if failed != nil {
+			return failed
+		}
+		pipes.Go(func() { pipe(to, from) })
+		pipes.Go(func() { pipe(from, to) })
+		_, failed = from.wait(ctx)
+		return failed
+	})
+	if err = both.Wait(); err == nil && r.Mode != Live && arrived.Result.Taken == 0 {
+		err = errkind.Errorf(errdefs.ErrDataLoss, "the copy of volume %s is not whole", r.Name)
+	}
+	if err != nil {
+		return Result{}, err
+	}
+	return arrived.Result, nil
+}
+
+// pipe passes data on until one of two calls ends. Their replies say why.
+func pipe(to io.Writer, from io.Reader) {
+	_, _ = io.CopyBuffer(to, from, make([]byte, maxData))
+}

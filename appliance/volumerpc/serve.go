@@ -1,0 +1,149 @@
+package volumerpc
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"skep/store/errkind"
+	"skep/store/object"
+)
+
+// progressEvery is the least time between two reports of progress.
+const progressEvery = 250 * time.Millisecond
+
+// Node is a node's side of [Nodes], which describes the methods.
+type Node interface {
+	List(ctx context.Context) (Inventory, error)
+	Activate(ctx context.Context, ref Ref, origin object.VolumeOrigin) error
+	Close(ctx context.Context, ref Ref) error
+	Demote(ctx context.Context, ref Ref, taken int64) error
+	SetAside(ctx context.Context, ref Ref, role Role) error
+	Drop(ctx context.Context, ref Ref, role Role) error
+	// Send and Receive are the two ends of a round, and conn leads to the other. Receive calls ready
+	// before it reads.
+	Send(ctx context.Context, conn io.ReadWriter, r Round, progress Progress) error
+	Receive(ctx context.Context, conn io.ReadWriter, r Round, ready func()) (Result, error)
+	Backup(ctx context.Context, req BackupRequest) (*object.Backup, error)
+	Backups(ctx context.Context, repo Repository) ([]object.Backup, error)
+	Unpack(ctx context.Context, ref Ref, repo Repository, snapshot string, progress Progress) (Result, error)
+}
+
+// Handler returns the handler that serves a node at [Pattern]. The work on a request is cancelled
+// when its connection ends or falls silent.
+func Handler(node Node) http.Handler { return handler{node: node, patience: silence} }
+
+type handler struct {
+	node     Node
+	patience time.Duration
+}
+
+func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Header.Get("Upgrade") != protocol {
+		http.Error(w, "this node speaks "+protocol, http.StatusUpgradeRequired)
+		return
+	}
+	conn, buffered, err := http.NewResponseController(w).Hijack()
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	defer conn.Close()
+	if _, err = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+protocol+"\r\n\r\n"); err != nil {
+		return
+	}
+	requests := make(chan request, 1)
+	l := newLink(conn, buffered.Reader, h.patience, func(b []byte) error {
+		var req request
+		if len(requests) > 0 || json.Unmarshal(b, &req) != nil {
+			return errors.New("invalid request")
+		}
+		requests <- req
+		return nil
+	})
+	defer l.end(errAnswered)
+	select {
+	case req := <-requests:
+		h.answer(r.Context(), l, req)
+	case <-l.ended:
+	}
+}
+
+// answer carries a request out, and returns when the client has closed the connection.
+func (h handler) answer(serving context.Context, l *link, req request) {
+	ctx, cancel := context.WithCancel(serving)
+	defer cancel()
+	go func() { // ends with the link
+		<-l.ended
+		cancel()
+	}()
+	r, err := h.carryOut(ctx, l, req)
+	if r.Last = true; err != nil {
+		r.setError(err)
+	}
+	if err != nil && ctx.Err() != nil {
+		r.Kind = kindEnding
+	}
+	if l.sendMessage(r) == nil {
+		<-ctx.Done()
+	}
+}
+
+func (h handler) carryOut(ctx context.Context, l *link, req request) (r reply, err error) {
+	switch req.Op {
+	case opList:
+		r.Inventory, err = h.node.List(ctx)
+	case opActivate:
+		err = h.node.Activate(ctx, req.Ref, req.Origin)
+	case opClose:
+		err = h.node.Close(ctx, req.Ref)
+	case opDemote:
+		err = h.node.Demote(ctx, req.Ref, req.Taken)
+	case opSetAside:
+		err = h.node.SetAside(ctx, req.Ref, req.Role)
+	case opDrop:
+		err = h.node.Drop(ctx, req.Ref, req.Role)
+	default:
+		return h.transfer(ctx, l, req)
+	}
+	return r, err
+}
+
+func (h handler) transfer(ctx context.Context, l *link, req request) (r reply, err error) {
+	switch req.Op {
+	case opSend:
+		err = h.node.Send(ctx, l, req.Round, progressTo(l))
+	case opReceive:
+		r.Result, err = h.node.Receive(ctx, l, req.Round, func() { progressTo(l)(0, 0) })
+	case opBackup:
+		r.Backup, err = h.node.Backup(ctx, req.Backup)
+	case opBackups:
+		r.Backups, err = h.node.Backups(ctx, req.Repository)
+	case opUnpack:
+		r.Result, err = h.node.Unpack(ctx, req.Ref, req.Repository, req.Snapshot, progressTo(l))
+	default:
+		err = errkind.Errorf(errdefs.ErrNotImplemented, "this node's version of Skep cannot %q a volume: update it", req.Op)
+	}
+	return r, err
+}
+
+// progressTo returns a function that reports the first progress, the end, and some between.
+func progressTo(l *link) Progress {
+	var mu sync.Mutex
+	var last time.Time
+	var ended bool
+	return func(done, total int64) {
+		mu.Lock()
+		defer mu.Unlock()
+		if time.Since(last) >= progressEvery || done == total && !ended {
+			last, ended = time.Now(), done == total
+			_ = l.sendMessage(reply{Done: done, Total: total}) // the reader notices a broken connection
+		}
+	}
+}

@@ -1,0 +1,106 @@
+package volumerpc
+
+import (
+	"errors"
+
+	"github.com/containerd/errdefs"
+
+	"skep/store/errkind"
+	"skep/store/object"
+)
+
+const (
+	path     = "/swarm-volumes"
+	protocol = "skep-volumes/1"
+)
+
+// Pattern is the pattern for the handler of [Handler].
+const Pattern = "POST " + path
+
+// The operations.
+const (
+	opList     = "list"
+	opActivate = "activate"
+	opClose    = "close"
+	opSend     = "send"
+	opReceive  = "receive"
+	opDemote   = "demote"
+	opSetAside = "set-aside"
+	opDrop     = "drop"
+	opBackup   = "backup"
+	opBackups  = "backups"
+	opUnpack   = "unpack"
+)
+
+// request has the arguments of all operations.
+type request struct {
+	Op         string
+	Ref        Ref                 `json:",omitzero"`
+	Origin     object.VolumeOrigin `json:",omitzero"`
+	Role       Role                `json:",omitzero"`
+	Taken      int64               `json:",omitzero"`
+	Round      Round               `json:",omitzero"`
+	Backup     BackupRequest       `json:",omitzero"`
+	Repository Repository          `json:",omitzero"`
+	Snapshot   string              `json:",omitzero"`
+}
+
+// reply reports progress, until the last one has the outcome.
+type reply struct {
+	Done, Total int64 `json:",omitzero"`
+	Last        bool  `json:",omitzero"`
+
+	Inventory Inventory       `json:",omitzero"`
+	Result    Result          `json:",omitzero"`
+	Backup    *object.Backup  `json:",omitzero"`
+	Backups   []object.Backup `json:",omitzero"`
+	// Error is the text of an error, and Kind a key of kinds.
+	Error, Kind string `json:",omitzero"`
+}
+
+// kindEnding is the kind of a request that ended because the node does. Nothing else that a node
+// says is [errdefs.ErrUnavailable], which is kept for a node that was not reached.
+const kindEnding = "ending"
+
+// kinds are the kinds of errors that cross a link, in the order in which they are tried.
+var kinds = []struct {
+	name string
+	err  error
+}{
+	{"precondition", errdefs.ErrFailedPrecondition},
+	{"conflict", errdefs.ErrConflict},
+	{"aborted", errdefs.ErrAborted},
+	{"exhausted", errdefs.ErrResourceExhausted},
+	{"denied", errdefs.ErrPermissionDenied},
+	{"unauthenticated", errdefs.ErrUnauthenticated},
+	{"invalid", errdefs.ErrInvalidArgument},
+	{"data-loss", errdefs.ErrDataLoss},
+	{"not-found", errdefs.ErrNotFound},
+	{"not-implemented", errdefs.ErrNotImplemented},
+}
+
+func (r *reply) setError(err error) {
+	r.Error = err.Error()
+	for _, k := range kinds {
+		if errors.Is(err, k.err) {
+			r.Kind = k.name
+			return
+		}
+	}
+}
+
+func (r *reply) err() error {
+	if r.Error == "" {
+		return nil
+	}
+	kind := error(errdefs.ErrUnknown)
+	if r.Kind == kindEnding {
+		kind = errdefs.ErrUnavailable
+	}
+	for _, k := range kinds {
+		if k.name == r.Kind {
+			kind = k.err
+		}
+	}
+	return errkind.Errorf(kind, "%s", r.Error)
+}

@@ -1,0 +1,144 @@
+package containers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/containerd/errdefs"
+
+	"skep/exec/containers/procs"
+	"skep/exec/volumes"
+	"skep/store/errkind"
+)
+
+// frost is the state of a container's freezes for snapshots. They are no part of its status.
+type frost struct {
+	// mu is held while the cgroup's freezer is changed, by a pause too.
+	mu sync.Mutex
+	// holds counts the freezes in effect. A stop ends them all.
+	holds int
+	// over is closed when the last of them ends; nil without one.
+	over chan struct{}
+	// count is the number of freezes so far.
+	count int
+	// stopping counts the stops and kills that are under way.
+	stopping int
+}
+
+// Freeze stops all processes that have a volume mounted, and keeps others from starting with it,
+// until thaw is called. thaw fails if something may have written meanwhile.
+func (e *Engine) Freeze(ctx context.Context, volume string) (thaw func() error, err error) {
+	visits, release, err := e.cfg.Volumes.HoldStill(volume)
+	if err != nil {
+		return nil, err
+	}
+	var thaws []func() error
+	thaw = sync.OnceValue(func() (failed error) {
+		defer release()
+		for _, f := range thaws {
+			failed = errors.Join(failed, f())
+		}
+		return failed
+	})
+	running, err := awaitStarts(ctx, e.index, volume, visits)
+	for i := 0; err == nil && i < len(running); i++ {
+		var one func() error
+		if one, err = running[i].holdFrozen(e.procs); err == nil {
+			thaws = append(thaws, one)
+		}
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("freeze the containers of volume %s: %w", volume, err), thaw())
+	}
+	return thaw, nil
+}
+
+// awaitStarts returns the containers of visits that run, once those that are starting do.
+func awaitStarts(ctx context.Context, ix *index, volume string, visits []*volumes.Visit) (running []*instance, err error) {
+	for _, v := range visits {
+		c := ix.get(v.Container)
+		if !v.Runs && v.Writes[volume] {
+			return nil, errkind.Errorf(errdefs.ErrConflict, "files of container %.12s are being copied", v.Container)
+		}
+		if !v.Runs || c == nil {
+			continue
+		}
+		if err = c.await(ctx, func() bool { return c.visit.Load() != v || c.st.Running && !c.st.Restarting }); err != nil {
+			return nil, err
+		}
+		if c.visit.Load() == v {
+			running = append(running, c)
+		}
+	}
+	return running, nil
+}
+
+// holdFrozen freezes a container until thaw is called.
+func (c *instance) holdFrozen(table *procs.Table) (thaw func() error, err error) {
+	f := &c.frost
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.stopping > 0 {
+		return nil, errkind.Errorf(errdefs.ErrConflict, "container %.12s is stopping", c.id)
+	}
+	if f.over == nil {
+		if err = table.Hold(c.id); err != nil {
+			table.Release(c.id, c.Status().Paused)
+			return nil, err
+		}
+		f.over, f.holds = make(chan struct{}), 0
+	}
+	over := f.over
+	f.holds++
+	f.count++
+	return func() error {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if f.over != over {
+			return errkind.Errorf(errdefs.ErrConflict, "container %.12s was stopped during the snapshot", c.id)
+		}
+		if f.holds--; f.holds == 0 {
+			c.meltLocked(table)
+		}
+		return nil
+	}, nil
+}
+
+// meltLocked ends all freezes for snapshots. A user's pause stays.
+func (c *instance) meltLocked(table *procs.Table) {
+	if f := &c.frost; f.over != nil {
+		table.Release(c.id, c.Status().Paused)
+		close(f.over)
+		f.over = nil
+	}
+}
+
+// melt ends all freezes for snapshots, and refuses new ones until done is called.
+func (c *instance) melt(table *procs.Table) (done func()) {
+	f := &c.frost
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	c.meltLocked(table)
+	f.stopping++
+	return func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		f.stopping--
+	}
+}
+
+// awaitThaw waits for the end of the freezes in effect, and returns the number of all so far.
+func (f *frost) awaitThaw(ctx context.Context) int {
+	f.mu.Lock()
+	over, count := f.over, f.count
+	f.mu.Unlock()
+	if over != nil {
+		select {
+		case <-over:
+		case <-ctx.Done():
+		}
+	}
+	return count
+}

@@ -1,0 +1,82 @@
+package containers
+
+import (
+	"context"
+	"slices"
+
+	"skep/exec/containers/record"
+	"skep/exec/volumes"
+)
+
+// labelTaskID marks the container of a task.
+const labelTaskID = "com.docker.swarm.task.id"
+
+// visitOf returns the visit of a container to its volumes, or nil if it has none.
+func visitOf(r *record.Container, runs bool) *volumes.Visit {
+	writes := map[string]bool{}
+	for _, m := range r.Mounts {
+		if m.Volume != "" {
+			writes[m.Volume] = writes[m.Volume] || !m.Mount.ReadOnly
+		}
+	}
+	if len(writes) == 0 {
+		return nil
+	}
+	return &volumes.Visit{Container: r.ID, Runs: runs, Task: r.Config.Labels[labelTaskID] != "", Writes: writes, Grants: r.Extra.Volumes}
+}
+
+// visitFiles keeps the volumes of a container in place while the node itself has them mounted.
+func visitFiles(ctx context.Context, store *volumes.Store, r *record.Container, writes bool) (leave func(), err error) {
+	v := visitOf(r, false)
+	if v == nil {
+		return func() {}, nil
+	}
+	for name := range v.Writes {
+		v.Writes[name] = v.Writes[name] && writes
+	}
+	return func() { store.Leave(v) }, store.Enter(ctx, v)
+}
+
+// enterVolumes begins the visit of a run. The caller holds op.
+func (c *instance) enterVolumes(ctx context.Context, store *volumes.Store) error {
+	v := visitOf(new(c.Record()), true)
+	if v == nil {
+		return nil
+	}
+	c.visit.Store(v)
+	err := store.Enter(ctx, v)
+	if err != nil {
+		c.visit.Store(nil)
+	}
+	return err
+}
+
+// resumeVisit notes the visit of a container that an earlier run of the node started.
+func (c *instance) resumeVisit(store *volumes.Store) {
+	if v := visitOf(&c.record, true); v != nil {
+		c.visit.Store(v)
+		store.Resume(v)
+	}
+}
+
+// leaveVolumes ends the visit of a run, if there is one.
+func (c *instance) leaveVolumes(store *volumes.Store) {
+	if v := c.visit.Swap(nil); v != nil {
+		store.Leave(v)
+	}
+}
+
+// bindHomes ties a new container to the volumes of the swarm that it names, so that it never starts
+// with another volume of the same name.
+func bindHomes(store *volumes.Store, r *record.Container) {
+	for i, m := range r.Mounts {
+		g, ok := store.GrantOf(m.Volume)
+		if !ok {
+			continue
+		}
+		r.Mounts[i].Point.Driver = volumes.SwarmDriver
+		if !slices.ContainsFunc(r.Extra.Volumes, func(has volumes.Grant) bool { return has.Name == g.Name }) {
+			r.Extra.Volumes = append(slices.Clip(r.Extra.Volumes), g)
+		}
+	}
+}

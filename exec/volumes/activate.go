@@ -1,0 +1,142 @@
+package volumes
+
+import (
+	"path/filepath"
+
+	"github.com/containerd/errdefs"
+
+	"skep/store/errkind"
+)
+
+// Origin is where a new home finds its data.
+type Origin string
+
+// The origins: an empty directory, the local volume of the name, the former home, the copy or
+// closed home, and the unpacked backup.
+const (
+	FromNothing Origin = "new"
+	FromLocal   Origin = "local"
+	FromHome    Origin = "home"
+	FromCopy    Origin = "copy"
+	FromBackup  Origin = "backup"
+)
+
+// Activate makes this node the home at an epoch. Other data that has the name is set aside, except
+// that [FromNothing] fails then.
+func (s *Store) Activate(ref Ref, origin Origin) error {
+	if err := ref.check(); err != nil {
+		return err
+	}
+	return s.change(func() error {
+		h, ok := s.Slot(ref.ID, Home)
+		switch {
+		case ok && h.Ref == ref && h.Role == Home:
+			return nil
+		case ok && (h.Epoch >= ref.Epoch || h.Name != ref.Name):
+			return contradicts(h, ref, Home)
+		}
+		n, err := s.source(ref, origin, h)
+		if err == nil {
+			err = s.makeWay(n, ref.Name, h)
+		}
+		if err != nil {
+			return err
+		}
+		return s.recast(n, n.as(ref, Home, 0))
+	})
+}
+
+// source returns the metadata of the directory that is to be the home. h is what the node has of
+// the volume, if anything.
+func (s *Store) source(ref Ref, origin Origin, h Held) (metadata, error) {
+	switch origin {
+	case FromNothing:
+		return s.emptySource(ref, h)
+	case FromLocal:
+		return s.localSource(ref.Name)
+	case FromHome:
+		if h.Role == Home || h.Role == Closed {
+			return s.metadataOf(h), nil
+		}
+	case FromCopy:
+		if h.Role == Closed || h.Role == Copy && h.Taken != 0 {
+			return s.metadataOf(h), nil
+		}
+		return metadata{}, refuse("this node has no whole copy of volume %s", ref.Name)
+	case FromBackup:
+		if u, ok := s.Slot(ref.ID, Unpacked); ok && u.Taken != 0 && u.Epoch <= ref.Epoch {
+			return s.metadataOf(u), nil
+		}
+		return metadata{}, refuse("this node has no whole unpacked backup of volume %s", ref.Name)
+	default:
+		return metadata{}, errkind.Errorf(errdefs.ErrInvalidArgument, "unknown origin %q of volume %s", origin, ref.Name)
+	}
+	return metadata{}, s.missing(ref.Name)
+}
+
+func (s *Store) emptySource(ref Ref, h Held) (metadata, error) {
+	v := s.vols[ref.Name]
+	switch {
+	case h.Role == Home || h.Role == Closed:
+		return s.metadataOf(h), nil
+	case h.Role == Copy:
+		return metadata{}, refuse("volume %s is not made anew: this node has a copy of it", ref.Name)
+	case v != nil && len(v.metadata.Options) > 0:
+		return s.localSource(ref.Name)
+	case hasData(filepath.Join(s.cfg.Dir, ref.Name)):
+		return metadata{}, refuse("this node has another volume %s with data: to use it, run %s", ref.Name, s.adoptHint(ref.Name))
+	case v != nil:
+		return v.metadata, nil
+	}
+	n := fresh()
+	n.Name = ref.Name
+	return n, nil
+}
+
+func (s *Store) localSource(name string) (metadata, error) {
+	switch v := s.vols[name]; {
+	case v == nil:
+		return metadata{}, refuse("this node has no local volume %s", name)
+	case len(v.metadata.Options) > 0:
+		return metadata{}, refuse("the local volume %s has mount options, so its data is not this node's to move: remove it, or choose another name", name)
+	default:
+		return v.metadata, nil
+	}
+}
+
+// makeWay sets aside what may not stay beside the new home n: another volume of the name, and the
+// copy h. One without data is deleted.
+func (s *Store) makeWay(n metadata, name string, h Held) error {
+	if v := s.vols[name]; v != nil && s.placeOf(v.metadata) != s.placeOf(n) {
+		how := s.setAside
+		if len(v.metadata.Options) == 0 && !hasData(s.placeOf(v.metadata)) {
+			how = s.drop
+		}
+		if err := how(v.metadata); err != nil {
+			return err
+		}
+	}
+	switch {
+	case h.Role != Copy || filepath.Dir(h.Data) == s.placeOf(n):
+		return nil
+	case h.Taken == 0:
+		return s.drop(s.metadataOf(h))
+	}
+	return s.setAside(s.metadataOf(h))
+}
+
+// missing is the error for a home that is not here.
+func (s *Store) missing(name string) error {
+	if s.vols[name] != nil {
+		return refuse("volume %s on this node is not the swarm's: if it has the right data, run %s", name, s.adoptHint(name))
+	}
+	return refuse("the data of volume %s is not on this node, and it is not made anew: see skep volume ls", name)
+}
+
+func (s *Store) adoptHint(name string) string {
+	node := "NODE"
+	if s.cfg.Node != nil {
+		node = s.cfg.Node()
+	}
+	return "skep volume adopt " + name + " --node " + node
+}

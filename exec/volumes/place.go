@@ -1,0 +1,198 @@
+package volumes
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/moby/moby/api/types/events"
+	"golang.org/x/sys/unix"
+
+	"skep/store/durable"
+)
+
+// A change of role is one write of the metadata and at most one rename of the directory. The write
+// decides: [Open] moves a directory to where its metadata say. A directory on its way to be a home
+// is renamed first, and every other is written first, so none is mountable in the wrong place.
+
+// change runs f with mu held. Afterwards it deletes what f has discarded, which may take long.
+func (s *Store) change(f func() error) error {
+	s.mu.Lock()
+	err := f()
+	s.indexLocked()
+	trash := s.trash
+	s.trash = nil
+	s.mu.Unlock()
+	for _, dir := range trash {
+		err = errors.Join(err, os.RemoveAll(dir))
+	}
+	return err
+}
+
+// write makes n the metadata of a directory, which it creates if need be.
+func (s *Store) write(dir string, n metadata) error {
+	b, err := json.Marshal(n)
+	if err == nil {
+		err = s.step()
+	}
+	if err == nil && !exists(filepath.Join(dir, keepFile)) {
+		err = s.furnish(dir)
+	}
+	if err != nil {
+		return err
+	}
+	return durable.ReplaceFile(filepath.Join(dir, metadataFile), b, 0o666)
+}
+
+// furnish creates a directory with room for data, and marks it.
+func (s *Store) furnish(dir string) error {
+	if err := s.makeParent(dir); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Join(dir, dataDir), 0o755); err != nil {
+		return err
+	}
+	return errors.Join(os.WriteFile(filepath.Join(dir, keepFile), nil, 0o600), durable.SyncDir(filepath.Dir(dir)))
+}
+
+// makeParent creates the directories above a hidden one.
+func (s *Store) makeParent(dir string) error {
+	parent := filepath.Dir(dir)
+	if exists(parent) {
+		return nil
+	}
+	if err := os.MkdirAll(parent, 0o700); err != nil {
+		return err
+	}
+	return errors.Join(durable.SyncDir(filepath.Dir(parent)), durable.SyncDir(s.cfg.Dir))
+}
+
+// move renames a directory to a name that is free.
+func (s *Store) move(from, to string) error {
+	if err := errors.Join(s.step(), s.makeParent(to)); err != nil {
+		return err
+	}
+	if exists(to) {
+		return fmt.Errorf("move %s: %s is in the way", from, to)
+	}
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	return errors.Join(durable.SyncDir(filepath.Dir(to)), durable.SyncDir(filepath.Dir(from)))
+}
+
+// discard takes a directory out of its place at once, for [Store.change] to delete it.
+func (s *Store) discard(dir string) error {
+	if !exists(dir) {
+		return nil
+	}
+	gone := filepath.Join(s.cfg.Dir, removed+randomName()[:16])
+	err := unmounted(dir, true)
+	if err == nil {
+		err = s.move(dir, gone)
+	}
+	if err == nil {
+		s.trash = append(s.trash, gone)
+		s.tidy(dir)
+	}
+	return err
+}
+
+// tidy removes the hidden directories above one that has left, if they are empty.
+func (s *Store) tidy(left string) {
+	if parent := filepath.Dir(left); parent != filepath.Clean(s.cfg.Dir) && unix.Rmdir(parent) == nil {
+		_ = unix.Rmdir(filepath.Dir(parent)) // another volume may have something there
+	}
+}
+
+// recast gives the directory with the metadata old the metadata n, and moves it to their place.
+func (s *Store) recast(old, n metadata) error {
+	from, to := s.placeOf(old), s.placeOf(n)
+	if n.Swarm == nil || n.Swarm.Role != Copy {
+		if err := s.discard(filepath.Join(from, workDir)); err != nil {
+			return err
+		}
+	}
+	if from == to {
+		if err := s.write(to, n); err != nil {
+			return err
+		}
+		s.enter(n)
+		return nil
+	}
+	if err := unmounted(from, true); err != nil {
+		return err
+	}
+	if err := s.relocate(old, n); err != nil {
+		return err
+	}
+	s.strike(old)
+	s.enter(n)
+	s.tidy(from)
+	return nil
+}
+
+// relocate writes and renames, and undoes the first of the two if the second fails.
+func (s *Store) relocate(old, n metadata) error {
+	from, to := s.placeOf(old), s.placeOf(n)
+	if n.Swarm != nil && n.Swarm.Role == Home {
+		if err := s.move(from, to); err != nil {
+			return err
+		}
+		if err := s.write(to, n); err != nil {
+			return errors.Join(err, s.write(to, old), s.move(to, from))
+		}
+		return nil
+	}
+	if err := s.write(from, n); err != nil {
+		return err
+	}
+	err := s.move(from, to)
+	if err != nil && exists(from) {
+		return errors.Join(err, s.write(from, old))
+	}
+	return nil
+}
+
+// enter notes a directory that is in its place.
+func (s *Store) enter(n metadata) {
+	switch v := s.vols[n.Name]; {
+	case n.Swarm != nil && n.Swarm.Role.hidden():
+		s.hidden[s.placeOf(n)] = n
+	case v != nil:
+		v.metadata = n
+	default:
+		s.vols[n.Name] = newEntry(n)
+		s.publish(events.ActionCreate, n)
+	}
+}
+
+// strike forgets a directory that has left its place.
+func (s *Store) strike(n metadata) {
+	if n.Swarm != nil && n.Swarm.Role.hidden() {
+		delete(s.hidden, s.placeOf(n))
+		return
+	}
+	delete(s.vols, n.Name)
+	s.publish(events.ActionDestroy, n)
+}
+
+// asideOf returns the metadata of a local volume with a free name, for data that is set aside.
+func (s *Store) asideOf(n metadata) metadata {
+	var epoch uint64
+	if n.Swarm != nil {
+		epoch = n.Swarm.Epoch
+	}
+	base := n.Name[:min(len(n.Name), 200)] + ".diverged-" + strconv.FormatUint(epoch, 10)
+	n.DivergedFrom, n.Name, n.Swarm = n.Name, base, nil
+	for i := 2; s.vols[n.Name] != nil || exists(s.placeOf(n)); i++ {
+		n.Name = base + "-" + strconv.Itoa(i)
+	}
+	return n
+}
+
+func fresh() metadata { return metadata{Created: time.Now().UTC().Truncate(time.Second)} }

@@ -1,0 +1,80 @@
+package volumes
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+)
+
+// hiddenDirs returns the directories of copies and unpacked backups.
+func hiddenDirs(dir string) (dirs []string) {
+	ids, _ := os.ReadDir(filepath.Join(dir, hiddenDir)) // most nodes have none
+	for _, id := range ids {
+		for _, role := range []Role{Copy, Unpacked} {
+			if path := filepath.Join(dir, hiddenDir, id.Name(), string(role)); exists(path) {
+				dirs = append(dirs, path)
+			}
+		}
+	}
+	return dirs
+}
+
+// straighten finishes or undoes the change of role that a directory was in when the node ended, and
+// reports whether it has moved the directory.
+func (s *Store) straighten(dir string, n *metadata) bool {
+	changing := n.DivergedFrom != "" || n.Swarm != nil && n.Swarm.Role.hidden()
+	if !changing || beingRemoved(filepath.Base(dir)) || exists(s.placeOf(*n)) {
+		return false
+	}
+	if err := s.move(dir, s.placeOf(*n)); err != nil {
+		s.cfg.Logger.Warn("could not move a volume to its place", "dir", dir, "err", err)
+		return false
+	}
+	s.tidy(dir)
+	return true
+}
+
+// loadHidden reads the metadata of a copy or an unpacked backup. If they are damaged, its data is
+// set aside: it may be the last.
+func (s *Store) loadHidden(dir string) error {
+	n, err := parseMetadata(dir)
+	switch {
+	case err == nil && s.placeOf(*n) == dir:
+		s.hidden[dir] = *n
+		return nil
+	case err == nil && n.DivergedFrom != "" && s.straighten(dir, n):
+		s.vols[n.Name] = newEntry(*n)
+		return nil
+	case !hasData(dir):
+		return s.discard(dir)
+	}
+	lost := fresh()
+	lost.Name = filepath.Base(filepath.Dir(dir))
+	lost = s.asideOf(lost)
+	if err = errors.Join(s.write(dir, lost), s.move(dir, s.placeOf(lost))); err == nil {
+		s.vols[lost.Name] = newEntry(lost)
+	}
+	return err
+}
+
+// OfSwarm describes what a directory of volumes has of the swarm's. It changes nothing.
+func OfSwarm(dir string) (found []string) {
+	dirs := hiddenDirs(dir)
+	entries, _ := os.ReadDir(dir) // then there is nothing to lose
+	for _, e := range entries {
+		if valid(e.Name()) {
+			dirs = append(dirs, filepath.Join(dir, e.Name()))
+		}
+	}
+	for _, d := range dirs {
+		switch n, err := parseMetadata(d); {
+		case err != nil:
+		case n.Swarm != nil:
+			found = append(found, fmt.Sprintf("%s (%s)", n.Name, n.Swarm.Role))
+		case n.DivergedFrom != "":
+			found = append(found, n.Name+" (set aside)")
+		}
+	}
+	return found
+}

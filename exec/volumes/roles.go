@@ -1,0 +1,168 @@
+package volumes
+
+import (
+	"os"
+	"path/filepath"
+
+	"github.com/containerd/errdefs"
+)
+
+// Close forbids mounts of a home. It fails while a container has it mounted.
+func (s *Store) Close(ref Ref) error {
+	return s.change(func() error {
+		if _, err := s.Find(ref, Closed); err == nil {
+			return nil
+		}
+		h, err := s.Find(ref, Home)
+		if err == nil {
+			err = s.unusedLocked(ref.Name)
+		}
+		if err != nil {
+			return err
+		}
+		n := s.metadataOf(h)
+		return s.recast(n, n.as(ref, Closed, 0))
+	})
+}
+
+// Demote turns a closed home, whose files are synced, into a whole copy of the instant taken.
+func (s *Store) Demote(ref Ref, taken int64) error {
+	return s.change(func() error {
+		if _, err := s.Find(ref, Copy); err == nil {
+			return nil
+		}
+		h, err := s.Find(ref, Closed)
+		if err == nil {
+			err = s.discard(s.Mirror(ref.ID))
+		}
+		if err != nil {
+			return err
+		}
+		n := s.metadataOf(h)
+		return s.recast(n, n.as(ref, Copy, taken))
+	})
+}
+
+// SetAside turns a directory into a local volume NAME.diverged-EPOCH. It succeeds if there is none.
+func (s *Store) SetAside(ref Ref, role Role) error { return s.dispose(ref, role, s.setAside) }
+
+// Drop deletes a directory. It succeeds if there is none.
+func (s *Store) Drop(ref Ref, role Role) error { return s.dispose(ref, role, s.drop) }
+
+func (s *Store) dispose(ref Ref, role Role, how func(metadata) error) error {
+	return s.change(func() error {
+		h, err := s.Find(ref, role)
+		if errdefs.IsNotFound(err) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		return how(s.metadataOf(h))
+	})
+}
+
+func (s *Store) setAside(n metadata) error {
+	if err := s.vacate(n); err != nil {
+		return err
+	}
+	return s.recast(n, s.asideOf(n))
+}
+
+// drop deletes a directory. One with files that somebody put beside the data is set aside.
+func (s *Store) drop(n metadata) error {
+	dir := s.placeOf(n)
+	if hasForeign(dir) {
+		return s.setAside(n)
+	}
+	if err := s.vacate(n); err != nil {
+		return err
+	}
+	if err := s.discard(dir); err != nil {
+		return err
+	}
+	s.strike(n)
+	return nil
+}
+
+// vacate checks that no container has a directory mounted, and discards its mirror.
+func (s *Store) vacate(n metadata) error {
+	if n.Swarm != nil && n.Swarm.Role.hidden() {
+		return nil
+	}
+	if err := s.unusedLocked(n.Name); err != nil || n.Swarm == nil {
+		return err
+	}
+	return s.discard(s.Mirror(n.Swarm.ID))
+}
+
+// DropMirror deletes the mirror of a volume.
+func (s *Store) DropMirror(id string) error {
+	return s.change(func() error { return s.discard(s.Mirror(id)) })
+}
+
+// MayReceive refuses data of ref's epoch for a role, [Copy] or [Unpacked], if the disk contradicts it.
+func (s *Store) MayReceive(ref Ref, role Role) error {
+	h, ok := s.Slot(ref.ID, role)
+	if ok && (h.Role != role || h.Epoch > ref.Epoch) {
+		return contradicts(h, ref, role)
+	}
+	return ref.check()
+}
+
+// Receive returns the directory for a role, [Copy] or [Unpacked], and makes it if need be. An earlier
+// unpacked backup is deleted. A copy that is whole keeps its epoch until [Store.Received].
+func (s *Store) Receive(ref Ref, role Role) (Held, error) {
+	err := s.change(func() error {
+		if err := s.MayReceive(ref, role); err != nil {
+			return err
+		}
+		h, ok := s.Slot(ref.ID, role)
+		if ok && role == Copy && (h.Taken != 0 || h.Epoch == ref.Epoch) {
+			return nil
+		}
+		if ok && role == Unpacked {
+			if err := s.drop(s.metadataOf(h)); err != nil {
+				return err
+			}
+		}
+		n := fresh().as(ref, role, 0)
+		return s.recast(n, n)
+	})
+	h, _ := s.Slot(ref.ID, role)
+	return h, err
+}
+
+// Received records that the directory of [Store.Receive] is whole and synced.
+func (s *Store) Received(ref Ref, role Role, taken int64) error {
+	return s.change(func() error {
+		h, ok := s.Slot(ref.ID, role)
+		if !ok || h.Role != role || h.Epoch > ref.Epoch {
+			return contradicts(h, ref, role)
+		}
+		n := s.metadataOf(h)
+		return s.recast(n, n.as(ref, role, taken))
+	})
+}
+
+// Purge deletes what [Store.Prune] spares: all that is or was the swarm's. No container is left.
+func (s *Store) Purge() error {
+	return s.change(func() error {
+		for name := range s.vols {
+			if !s.keptLocked(name) {
+				continue
+			}
+			if err := s.removeLocked(name); err != nil {
+				return err
+			}
+		}
+		clear(s.hidden)
+		return os.RemoveAll(filepath.Join(s.cfg.Dir, hiddenDir))
+	})
+}
+
+// keptLocked reports whether a volume is removed only by its name.
+func (s *Store) keptLocked(name string) bool {
+	n := s.vols[name].metadata
+	return n.Swarm != nil || n.DivergedFrom != "" || exists(filepath.Join(s.cfg.Dir, name, keepFile))
+}

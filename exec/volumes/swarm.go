@@ -1,0 +1,179 @@
+package volumes
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"skep/store/errkind"
+)
+
+// SwarmDriver is the driver that the swarm's volumes show.
+const SwarmDriver = "skep"
+
+const (
+	// hiddenDir has a directory for each ID, with the volume's copy, unpacked backup and mirror.
+	hiddenDir = ".swarm"
+	mirrorDir = "mirror"
+	// workDir lies beside the data of a copy. Package treesync keeps its journal there.
+	workDir = dataDir + ".sync"
+	// keepFile marks a directory that is not to be pruned, also if its metadata are lost.
+	keepFile = ".skep-keep"
+)
+
+// Ref names a volume of the swarm at an epoch.
+type Ref struct {
+	ID, Name string
+	Epoch    uint64
+}
+
+// Role is what a directory is to a volume of the swarm.
+type Role string
+
+// The roles. Only a home, closed or not, is among the node's volumes.
+const (
+	Home     Role = "home"
+	Closed   Role = "closed"
+	Copy     Role = "copy"
+	Unpacked Role = "unpacked"
+)
+
+func (r Role) hidden() bool { return r == Copy || r == Unpacked }
+
+// claim is the part of the metadata that makes a directory the swarm's.
+type claim struct {
+	ID    string
+	Epoch uint64
+	Role  Role
+	Taken int64 `json:",omitempty"`
+}
+
+// Held is a directory of a volume of the swarm.
+type Held struct {
+	Ref
+	Role Role
+	// Taken is the instant that a copy or an unpacked backup shows; 0 while it is not whole.
+	Taken int64
+	// Data is the directory with the files. Work, beside it, may be made by whoever fills a copy,
+	// and is deleted when the copy gets another role.
+	Data, Work string
+}
+
+// Held returns the directories of the swarm's volumes. It never waits.
+func (s *Store) Held() []Held { return slices.Clone(*s.held.Load()) }
+
+// Find returns the directory that has a role for exactly the epoch of ref.
+func (s *Store) Find(ref Ref, role Role) (Held, error) {
+	h, ok := s.Slot(ref.ID, role)
+	switch {
+	case !ok:
+		return h, errkind.Errorf(errdefs.ErrNotFound, "this node does not have volume %s", ref.Name)
+	case h.Ref != ref || h.Role != role:
+		return h, contradicts(h, ref, role)
+	}
+	return h, nil
+}
+
+// Slot returns the unpacked backup of a volume if role is [Unpacked], and else its other directory.
+func (s *Store) Slot(id string, role Role) (Held, bool) {
+	for _, h := range *s.held.Load() {
+		if h.ID == id && (h.Role == Unpacked) == (role == Unpacked) {
+			return h, true
+		}
+	}
+	return Held{}, false
+}
+
+// Dir returns the directory that holds all volumes.
+func (s *Store) Dir() string { return s.cfg.Dir }
+
+// Mirror returns where the home of a volume may keep a mirror, which is deleted with the home.
+func (s *Store) Mirror(id string) string { return filepath.Join(s.cfg.Dir, hiddenDir, id, mirrorDir) }
+
+// Diverged returns the names of the volumes that were set aside, with the names that they had.
+func (s *Store) Diverged() map[string]string { return *s.diverged.Load() }
+
+// indexLocked publishes what [Store.Held] and [Store.Diverged] return.
+func (s *Store) indexLocked() {
+	var held []Held
+	diverged := map[string]string{}
+	add := func(n metadata) {
+		if c := n.Swarm; c != nil {
+			dir := s.placeOf(n)
+			held = append(held, Held{Ref{c.ID, n.Name, c.Epoch}, c.Role, c.Taken, filepath.Join(dir, dataDir), filepath.Join(dir, workDir)})
+		}
+		if n.DivergedFrom != "" {
+			diverged[n.Name] = n.DivergedFrom
+		}
+	}
+	for _, v := range s.vols {
+		add(v.metadata)
+	}
+	for _, n := range s.hidden {
+		add(n)
+	}
+	slices.SortFunc(held, func(a, b Held) int { return cmp.Compare(a.Data, b.Data) })
+	s.held.Store(&held)
+	s.diverged.Store(&diverged)
+}
+
+// placeOf returns the directory in which metadata belong.
+func (s *Store) placeOf(n metadata) string {
+	if c := n.Swarm; c != nil && c.Role.hidden() {
+		return filepath.Join(s.cfg.Dir, hiddenDir, c.ID, string(c.Role))
+	}
+	return filepath.Join(s.cfg.Dir, n.Name)
+}
+
+// metadataOf returns the metadata of a directory that is held. The caller holds mu.
+func (s *Store) metadataOf(h Held) metadata {
+	if h.Role.hidden() {
+		return s.hidden[filepath.Dir(h.Data)]
+	}
+	return s.vols[h.Name].metadata
+}
+
+// as returns the metadata with another claim.
+func (n metadata) as(ref Ref, role Role, taken int64) metadata {
+	n.Name, n.DivergedFrom = ref.Name, ""
+	n.Swarm = &claim{ID: ref.ID, Epoch: ref.Epoch, Role: role, Taken: taken}
+	return n
+}
+
+// ValidName reports whether a volume may have a name.
+func ValidName(name string) bool { return valid(name) }
+
+// check refuses names that would lead out of the store's directory.
+func (r Ref) check() error {
+	if !valid(r.ID) || !valid(r.Name) {
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "invalid volume %q with the ID %q", r.Name, r.ID)
+	}
+	return nil
+}
+
+func contradicts(h Held, ref Ref, role Role) error {
+	return refuse("this node has volume %s as %s in epoch %d, not as %s in epoch %d", h.Name, h.Role, h.Epoch, role, ref.Epoch)
+}
+
+func refuse(format string, args ...any) error {
+	return errkind.Errorf(errdefs.ErrFailedPrecondition, format, args...)
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// hasData reports whether a volume's directory has files, or may have.
+func hasData(dir string) bool {
+	f, err := os.Open(filepath.Join(dir, dataDir))
+	if err != nil {
+		return !os.IsNotExist(err)
+	}
+	defer f.Close()
+	names, _ := f.Readdirnames(1) // the end is an error
+	return len(names) > 0
+}

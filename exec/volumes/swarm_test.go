@@ -1,0 +1,231 @@
+package volumes
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/volume"
+
+	"skep/exec/taskerr"
+)
+
+func at(epoch uint64) Ref { return Ref{ID: "id1", Name: "pg", Epoch: epoch} }
+
+func must(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func reopen(t *testing.T, dir string) *Store {
+	t.Helper()
+	s, err := Open(Config{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+	must(t, err)
+	return s
+}
+
+// give makes a directory with a role, whose only file has the name mark. No role is a local volume.
+func give(t *testing.T, s *Store, role Role, epoch uint64, mark string) {
+	t.Helper()
+	dir := s.Path("pg")
+	switch role {
+	case "":
+		_, err := s.Create(t.Context(), volume.CreateRequest{Name: "pg"})
+		must(t, err)
+	case Home:
+		must(t, s.Activate(at(epoch), FromNothing), os.MkdirAll(s.Mirror("id1"), 0o700))
+	case Closed:
+		must(t, s.Activate(at(epoch), FromNothing), s.Close(at(epoch)))
+	case Copy, Unpacked:
+		h, err := s.Receive(at(epoch), role)
+		must(t, err, s.Received(at(epoch), role, 7), os.Mkdir(h.Work, 0o700))
+		dir = h.Data
+	}
+	must(t, os.WriteFile(filepath.Join(dir, mark), nil, 0o600))
+}
+
+func describe(s *Store) string {
+	var all []string
+	add := func(what, dir string) {
+		files, _ := os.ReadDir(dir)
+		for _, f := range files {
+			what += "=" + f.Name()
+		}
+		all = append(all, what)
+	}
+	for _, h := range s.Held() {
+		add(fmt.Sprint(h.Role, h.Epoch), h.Data)
+	}
+	for name, v := range s.vols {
+		if v.metadata.Swarm == nil {
+			add(name, s.Path(name))
+		}
+	}
+	slices.Sort(all)
+	return strings.Join(all, " ")
+}
+
+type change struct {
+	name string
+	// has are the roles of directories of epoch 1, with the files a, b.
+	has []Role
+	do  func(*Store) error
+	// between is a state that an interruption may leave, beside the first and the last.
+	between, want string
+}
+
+func activate(o Origin) func(*Store) error {
+	return func(s *Store) error { return s.Activate(at(2), o) }
+}
+
+func changes() []change {
+	return []change{
+		{"new", nil, activate(FromNothing), "", "home2"},
+		{"adopt", []Role{""}, activate(FromLocal), "", "home2=a"},
+		{"reopen", []Role{Closed}, activate(FromHome), "", "home2=a"},
+		{"closed as copy", []Role{Closed}, activate(FromCopy), "", "home2=a"},
+		{"promote", []Role{Copy}, activate(FromCopy), "", "home2=a"},
+		{"promote over local", []Role{Copy, ""}, activate(FromCopy), "copy1=a pg.diverged-0=b", "home2=a pg.diverged-0=b"},
+		{"restore over home", []Role{Home, Unpacked}, activate(FromBackup), "pg.diverged-1=a unpacked1=b", "home2=b pg.diverged-1=a"},
+		{"restore over copy", []Role{Copy, Unpacked}, activate(FromBackup), "pg.diverged-1=a unpacked1=b", "home2=b pg.diverged-1=a"},
+		{"close", []Role{Home}, func(s *Store) error { return s.Close(at(1)) }, "", "closed1=a"},
+		{"demote", []Role{Closed}, func(s *Store) error { return s.Demote(at(1), 7) }, "", "copy1=a"},
+		{"set home aside", []Role{Home}, func(s *Store) error { return s.SetAside(at(1), Home) }, "", "pg.diverged-1=a"},
+		{"set copy aside", []Role{Copy}, func(s *Store) error { return s.SetAside(at(1), Copy) }, "", "pg.diverged-1=a"},
+		{"drop home", []Role{Home}, func(s *Store) error { return s.Drop(at(1), Home) }, "", ""},
+		{"drop copy", []Role{Copy, Unpacked}, func(s *Store) error { return s.Drop(at(1), Copy) }, "", "unpacked1=b"},
+	}
+}
+
+// interrupt fails a change at a step, and reports whether it had that many. After a crash all
+// later steps fail too, and the store is opened again.
+func interrupt(t *testing.T, c change, step int, crash bool) (reached bool) {
+	t.Helper()
+	s := reopen(t, t.TempDir())
+	for i, role := range c.has {
+		give(t, s, role, 1, string(rune('a'+i)))
+	}
+	before, n := describe(s), 0
+	s.step = func() error {
+		if n++; n == step || crash && n > step {
+			return errors.New("interrupted")
+		}
+		return nil
+	}
+	if err := c.do(s); (err != nil) != (n >= step) {
+		t.Fatalf("%s, step %d of %d: %v", c.name, step, n, err)
+	}
+	if reached = n >= step; crash {
+		s = reopen(t, s.Dir())
+	}
+	if got := describe(s); got != before && got != c.want && (got != c.between || got == "") {
+		t.Errorf("%s, step %d, crash %v: got %q", c.name, step, crash, got)
+	}
+	s.step = func() error { return nil }
+	must(t, c.do(s), c.do(s))
+	if got, again := describe(s), describe(reopen(t, s.Dir())); got != c.want || again != c.want || len(s.Strays()) > 0 {
+		t.Errorf("%s, repeated after step %d: got %q, then %q, want %q", c.name, step, got, again, c.want)
+	}
+	return reached
+}
+
+func TestRoles_SurviveAnInterruptionAtEachStep(t *testing.T) {
+	for _, c := range changes() {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			for step := 1; interrupt(t, c, step, true); step++ {
+				interrupt(t, c, step, false)
+			}
+		})
+	}
+}
+
+func TestRoles_RefuseWhatTheDiskContradicts(t *testing.T) {
+	receive := func(ref Ref) func(*Store) error {
+		return func(s *Store) error { return s.MayReceive(ref, Copy) }
+	}
+	for _, c := range []change{
+		{name: "new over data", has: []Role{""}, do: activate(FromNothing), want: "skep volume adopt pg --node"},
+		{name: "new over a copy", has: []Role{Copy}, do: activate(FromNothing), want: "not made anew"},
+		{name: "no home", do: activate(FromHome), want: "not made anew"},
+		{name: "open home as copy", has: []Role{Home}, do: activate(FromCopy), want: "no whole copy"},
+		{name: "no backup", has: []Role{Home}, do: activate(FromBackup), want: "no whole unpacked"},
+		{name: "late activation", has: []Role{Closed}, do: func(s *Store) error { return s.Activate(at(1), FromCopy) }, want: "as closed"},
+		{name: "demote open home", has: []Role{Home}, do: func(s *Store) error { return s.Demote(at(1), 1) }, want: "as home"},
+		{name: "drop other epoch", has: []Role{Home}, do: func(s *Store) error { return s.Drop(at(2), Home) }, want: "epoch 1"},
+		{name: "drop other role", has: []Role{Home}, do: func(s *Store) error { return s.Drop(at(1), Copy) }, want: "as home"},
+		{name: "copy onto home", has: []Role{Closed}, do: receive(at(2)), want: "as closed"},
+		{name: "older copy", has: []Role{Copy}, do: receive(at(0)), want: "epoch 1"},
+		{name: "path", do: receive(Ref{ID: "../x", Name: "pg"}), want: "invalid"},
+		{name: "rm", has: []Role{Home}, do: func(s *Store) error { return s.Remove(t.Context(), "pg", false) }, want: "on a manager"},
+		{name: "other epoch", has: []Role{Home}, do: func(s *Store) error { return s.Provide(Grant{"pg", "id1", 2, true, false}) }, want: "epoch 1"},
+		{name: "closed", has: []Role{Closed}, do: func(s *Store) error { return s.Provide(Grant{"pg", "id1", 1, true, false}) }, want: "closed"},
+		{name: "missing", do: func(s *Store) error { return s.Provide(Grant{Name: "pg", ID: "id1", Epoch: 1}) }, want: "volume pg is not on"},
+	} {
+		s := reopen(t, t.TempDir())
+		for _, role := range c.has {
+			give(t, s, role, 1, "a")
+		}
+		before := describe(s)
+		if err := c.do(s); err == nil || !strings.Contains(err.Error(), c.want) || describe(s) != before {
+			t.Errorf("%s: got %v, and %q", c.name, err, describe(s))
+		}
+	}
+}
+
+func TestDamagedMetadata_KeepTheDataFromPruning(t *testing.T) {
+	s := reopen(t, t.TempDir())
+	give(t, s, Home, 1, "a")
+	give(t, s, Unpacked, 1, "b")
+	for _, h := range s.Held() {
+		must(t, os.WriteFile(filepath.Join(h.Data, "..", metadataFile), []byte("{"), 0o600))
+	}
+	s = reopen(t, s.Dir())
+	_, err := s.Prune(t.Context(), true, nil)
+	must(t, err, s.RemoveAnonymous("pg"))
+	if got := describe(s); got != "id1.diverged-0=b pg=a" || s.Provide(Grant{"pg", "id1", 1, true, false}) == nil {
+		t.Fatalf("got %q", got)
+	}
+	must(t, s.Activate(at(2), FromLocal))
+	if got := OfSwarm(s.Dir()); !slices.Equal(got, []string{"id1.diverged-0 (set aside)", "pg (home)"}) {
+		t.Errorf("got %q", got)
+	}
+	must(t, s.Purge())
+	if left, _ := os.ReadDir(s.Dir()); len(left) > 0 {
+		t.Errorf("left %v", left)
+	}
+}
+
+func TestVisits_KeepAHomeOpenAndHaveOneWriter(t *testing.T) {
+	s := reopen(t, t.TempDir())
+	give(t, s, "", 0, "a")
+	task := func(writes bool, grants ...Grant) *Visit {
+		return &Visit{Container: "c", Runs: true, Task: true, Writes: map[string]bool{"pg": writes}, Grants: grants}
+	}
+	old, g := task(true), Grant{Name: "pg", ID: "id1", Epoch: 1}
+	must(t, s.Enter(t.Context(), old), s.Activate(at(1), FromLocal))
+	if err := s.Enter(t.Context(), task(true, g)); !errors.Is(err, taskerr.ErrTemporary) {
+		t.Errorf("a second writer: %v", err)
+	}
+	reader := task(false, g)
+	must(t, s.Enter(t.Context(), reader))
+	s.Leave(old)
+	for _, err := range []error{s.Close(at(1)), s.Drop(at(1), Home), s.SetAside(at(1), Home)} {
+		if !errdefs.IsConflict(err) {
+			t.Errorf("in use: %v", err)
+		}
+	}
+	s.Leave(reader)
+	must(t, s.Close(at(1)))
+	if s.Enter(t.Context(), old) == nil || s.Enter(t.Context(), reader) == nil {
+		t.Error("a closed home was mounted")
+	}
+}
