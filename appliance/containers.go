@@ -9,6 +9,7 @@ import (
 	"skep/appliance/maintenance"
 	"skep/appliance/nodefile/convert"
 	"skep/appliance/standalone"
+	"skep/appliance/volumehost"
 	"skep/exec/builder"
 	"skep/exec/containers"
 	"skep/exec/embedded"
@@ -71,6 +72,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		},
 		Logger: n.logger.With("part", "tasks"),
 	}
+	n.volumeHost = &volumehost.Host{Volumes: n.volumes, Containers: n.containers, Logger: n.logger.With("part", "volumes")}
 	n.maintenance = &maintenance.Node{Swarm: n.membership, Containers: n.containers, Logger: n.logger}
 	n.logs = logstream.NewServer(n.tasks, n.logger.With("part", "logs"))
 	return nil

@@ -44,6 +44,7 @@ import (
 	"skep/appliance/standalone"
 	"skep/appliance/unlock"
 	"skep/appliance/upgrade"
+	"skep/appliance/volumehost"
 	"skep/appliance/volumeuse"
 	"skep/exec/builder"
 	"skep/exec/containers"
@@ -85,6 +86,7 @@ type node struct {
 	containers *containers.Engine
 	builder    *builder.Builder
 	tasks      *tasks.Executor
+	volumeHost *volumehost.Host
 	logs       *logstream.Server
 	gossip     *gossip.Gossip
 	// suspects tells the data plane which nodes are lost.
@@ -398,6 +400,9 @@ func (n *node) openAudit(name string, seal admin.Sealer) (*admin.Audit, error) {
 
 func (n *node) close() {
 	n.front.Close()
+	if n.volumeHost != nil {
+		n.volumeHost.Stop()
+	}
 	for _, a := range []*admin.Audit{n.audit, n.lockedAudit} {
 		if a != nil {
 			n.logClose("audit", a.Close())

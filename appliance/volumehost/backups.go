@@ -1,0 +1,133 @@
+package volumehost
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"skep/appliance/volumerpc"
+	"skep/exec/restic"
+	"skep/exec/treesync"
+	"skep/exec/volumes"
+	"skep/store/backupspec"
+	"skep/store/errkind"
+	"skep/store/object"
+)
+
+type opener func(context.Context, backupspec.Target, string) (*restic.Repository, error)
+
+// withRepository calls use with the open repository of a volume.
+func withRepository(ctx context.Context, repo volumerpc.Repository, open opener, use func(*restic.Repository) error) error {
+	target, err := backupspec.ParseTarget(repo.Target)
+	if err != nil {
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "read the backup target: %w", err)
+	}
+	if !volumes.ValidName(repo.Volume) {
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "invalid volume name %q", repo.Volume)
+	}
+	r, err := open(ctx, target, backupspec.VolumeRepository(repo.Volume))
+	if err != nil {
+		return err
+	}
+	defer r.Close() //nolint:errcheck // what was written is confirmed by then
+	return use(r)
+}
+
+func backupOf(s restic.Snapshot) object.Backup {
+	return object.Backup{ID: s.ID, Taken: s.Time.UnixNano(), Files: s.Files, Size: s.Size, Added: s.Added, Dump: s.Dump}
+}
+
+// Backup implements [volumerpc.Node].
+func (h *Host) Backup(ctx context.Context, req volumerpc.BackupRequest) (made *object.Backup, err error) {
+	zone, err := time.LoadLocation(req.Zone)
+	if err != nil {
+		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "%q is no time zone", req.Zone)
+	}
+	err = h.onHome(ctx, req.Ref, volumes.Home, mirroring, func(ctx context.Context, home volumes.Held) error {
+		return withRepository(ctx, req.Repository, restic.OpenOrInit, func(r *restic.Repository) error {
+			s, failed := h.save(ctx, r, home, req)
+			if failed != nil {
+				return failed
+			}
+			made = new(backupOf(s))
+			return maintain(ctx, r, req.Keep, zone, s.ID)
+		})
+	})
+	return made, err
+}
+
+func (h *Host) save(ctx context.Context, r *restic.Repository, home volumes.Held, req volumerpc.BackupRequest) (restic.Snapshot, error) {
+	if req.Dump != "" {
+		return h.saveDump(ctx, r, home, req.Dump)
+	}
+	dir, taken, err := h.snapshot(ctx, home, req.MaxPause)
+	if err != nil {
+		return restic.Snapshot{}, err
+	}
+	return r.Backup(ctx, dir, restic.Options{Series: home.ID, Time: taken})
+}
+
+// maintain checks a pack and then removes old backups. A damaged repository keeps them all.
+func maintain(ctx context.Context, r *restic.Repository, keep backupspec.Keep, zone *time.Location, latest string) error {
+	if err := r.CheckPack(ctx); err != nil {
+		return fmt.Errorf("check the repository: %w", err)
+	}
+	if err := r.Forget(ctx, keep, zone, latest); err != nil && !errors.Is(err, restic.ErrLocked) {
+		return fmt.Errorf("remove old backups: %w", err)
+	}
+	return nil
+}
+
+// Backups implements [volumerpc.Node].
+func (h *Host) Backups(ctx context.Context, repo volumerpc.Repository) (list []object.Backup, err error) {
+	err = withRepository(ctx, repo, restic.Open, func(r *restic.Repository) error {
+		snapshots, failed := r.Snapshots(ctx)
+		for _, s := range snapshots {
+			list = append(list, backupOf(s))
+		}
+		return failed
+	})
+	if errors.Is(err, restic.ErrNoRepository) {
+		return nil, nil
+	}
+	return list, err
+}
+
+// Unpack implements [volumerpc.Node].
+func (h *Host) Unpack(ctx context.Context, r volumerpc.Ref, repo volumerpc.Repository, snapshot string, progress volumerpc.Progress) (res volumerpc.Result, err error) {
+	ref := volumes.Ref(r)
+	if err = h.Volumes.MayReceive(ref, volumes.Unpacked); err != nil {
+		return res, err
+	}
+	err = h.lanes.run(ctx, ref.ID, unpacking, true, func(ctx context.Context) error {
+		return withRepository(ctx, repo, restic.Open, func(from *restic.Repository) error {
+			s, failed := from.Find(ctx, snapshot)
+			if failed == nil {
+				failed = h.unpack(ctx, ref, from, s, progress)
+			}
+			if failed == nil {
+				res = volumerpc.Result{Taken: s.Time.UnixNano(), Size: s.Size, Files: s.Files}
+			}
+			return failed
+		})
+	})
+	return res, err
+}
+
+// unpack restores a snapshot, and leaves nothing if that fails.
+func (h *Host) unpack(ctx context.Context, ref volumes.Ref, from *restic.Repository, s restic.Snapshot, progress volumerpc.Progress) error {
+	held, err := h.Volumes.Receive(ref, volumes.Unpacked)
+	if err != nil {
+		return err
+	}
+	if err = treesync.CheckRoom(held.Data, s.Size); err == nil {
+		_, err = from.Restore(ctx, s.ID, held.Data, progress)
+	}
+	if err != nil {
+		return errors.Join(err, h.Volumes.Drop(ref, volumes.Unpacked))
+	}
+	return h.Volumes.Received(ref, volumes.Unpacked, s.Time.UnixNano())
+}

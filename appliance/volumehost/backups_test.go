@@ -1,0 +1,65 @@
+package volumehost_test
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"skep/appliance/volumerpc"
+	"skep/exec/volumes"
+	"skep/store/object"
+)
+
+func backupRequest(t *testing.T) volumerpc.BackupRequest {
+	t.Helper()
+	target := []byte("RESTIC_REPOSITORY=" + t.TempDir() + "\nRESTIC_PASSWORD=right\n")
+	return volumerpc.BackupRequest{Ref: at(1), Repository: volumerpc.Repository{Target: target, Volume: "pg"}, MaxPause: time.Minute}
+}
+
+func TestBackup_IsRestoredBesideThePresentData(t *testing.T) {
+	c, a, _ := pair(t)
+	ctx, req := t.Context(), backupRequest(t)
+	none, err := c.Backups(ctx, "b", req.Repository)
+	must(t, err)
+	made, err := c.Backup(ctx, "a", req)
+	must(t, err)
+	list, err := c.Backups(ctx, "b", req.Repository)
+	if err != nil || len(none) != 0 || len(list) != 1 || list[0].ID != made.ID || made.Files != 1 || made.Size != 5 {
+		t.Fatalf("got %+v, %v after %+v", list, err, made)
+	}
+	wrong := volumerpc.Repository{Target: bytes.Replace(req.Target, []byte("=right"), []byte("=wrong"), 1), Volume: "pg"}
+	if _, err = c.Backups(ctx, "b", wrong); err == nil || errdefs.IsUnavailable(err) {
+		t.Errorf("a wrong password: %v", err)
+	}
+	a.put(t, "second")
+	_, err = c.Unpack(ctx, "a", at(1), req.Repository, made.ID, nil)
+	must(t, err, c.Activate(ctx, "a", at(2), object.OriginBackup))
+	a.has(t, "pg", "f", "first")
+	a.has(t, "pg.diverged-1", "f", "second")
+}
+
+func TestDump_IsSavedOnlyIfItSucceeds(t *testing.T) {
+	c, a, b := pair(t)
+	ctx, req := t.Context(), backupRequest(t)
+	req.Dump = "pg_dumpall"
+	if _, err := c.Backup(ctx, "a", req); !errdefs.IsFailedPrecondition(err) {
+		t.Fatalf("without a task: %v", err)
+	}
+	a.Resume(&volumes.Visit{Container: "c", Runs: true, Task: true, Writes: map[string]bool{"pg": true}})
+	a.code = 3
+	if made, err := c.Backup(ctx, "a", req); made != nil || err == nil || !strings.Contains(err.Error(), `code 3: "last words"`) {
+		t.Fatalf("got %v, %v", made, err)
+	}
+	a.code = 0
+	made, err := c.Backup(ctx, "a", req)
+	must(t, err)
+	if list, failed := c.Backups(ctx, "a", req.Repository); len(list) != 1 || !list[0].Dump {
+		t.Fatalf("got %+v, %v", list, failed)
+	}
+	_, err = c.Unpack(ctx, "b", at(1), req.Repository, made.ID, nil)
+	must(t, err, c.Activate(ctx, "b", at(2), object.OriginBackup))
+	b.has(t, "pg", "dump", "sh -c pg_dumpall")
+}

@@ -1,0 +1,124 @@
+// Package volumehost carries out on a node what the leader asks about the swarm's volumes.
+//
+// Package exec/volumes keeps the directories and their roles, exec/treesync copies, and exec/restic
+// backs up. This package puts the requests for one volume in order. Each kind of long work has a
+// lane, in which one request runs at a time. A change of role cancels the work in the lanes that it
+// concerns, but only if the disk agrees with it: a late request of a former leader disturbs nothing.
+//
+// Nothing runs between requests. Homes are measured and old mirrors deleted after a request for
+// the inventory.
+package volumehost
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+
+	"skep/appliance/volumerpc"
+	"skep/exec/stdio"
+	"skep/exec/treesync"
+	"skep/exec/volumes"
+	"skep/store/object"
+)
+
+// Containers is what a host needs of the node's containers.
+type Containers interface {
+	// Freeze stops the containers of a volume. thaw fails if one may have written meanwhile.
+	Freeze(ctx context.Context, volume string) (thaw func() error, err error)
+	CreateExec(ctx context.Context, ref string, req container.ExecCreateRequest) (string, error)
+	StartExec(ctx context.Context, id string, detach bool, height, width uint, s stdio.Streams) error
+	InspectExec(ctx context.Context, id string) (container.ExecInspectResponse, error)
+}
+
+// Host implements [volumerpc.Node].
+type Host struct {
+	Volumes    *volumes.Store
+	Containers Containers
+	Logger     *slog.Logger
+
+	lanes lanes
+	sizes sizes
+}
+
+var _ volumerpc.Node = (*Host)(nil)
+
+// Stop cancels the snapshots that are being taken, and waits a while for their containers to thaw.
+func (h *Host) Stop() {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	for _, held := range h.Volumes.Held() {
+		_ = h.lanes.alone(ctx, held.ID, []lane{mirroring}, func() error { return nil }) // else the next start thaws them
+	}
+}
+
+// Activate implements [volumerpc.Node].
+func (h *Host) Activate(ctx context.Context, r volumerpc.Ref, origin object.VolumeOrigin) error {
+	ref := volumes.Ref(r)
+	activate := func() error { return h.Volumes.Activate(ref, volumes.Origin(origin)) }
+	if held, ok := h.Volumes.Slot(ref.ID, volumes.Home); ok && held.Epoch >= ref.Epoch {
+		return activate() // it changes nothing
+	}
+	return h.lanes.alone(ctx, ref.ID, []lane{mirroring, sending, receiving, unpacking}, func() error {
+		if err := h.settle(ref.ID); err != nil && origin == object.OriginCopy {
+			return err
+		}
+		h.sizes.forget(ref.ID)
+		return activate()
+	})
+}
+
+// Close implements [volumerpc.Node]. It does not wait for the work that it cancels.
+func (h *Host) Close(_ context.Context, ref volumerpc.Ref) error {
+	err := h.Volumes.Close(volumes.Ref(ref))
+	if err == nil {
+		h.lanes.cancel(ref.ID, mirroring)
+	}
+	return err
+}
+
+// Demote implements [volumerpc.Node].
+func (h *Host) Demote(ctx context.Context, r volumerpc.Ref, taken int64) error {
+	ref := volumes.Ref(r)
+	return h.changeRole(ctx, ref, volumes.Closed, func() error {
+		if held, err := h.Volumes.Find(ref, volumes.Closed); err == nil {
+			if err = treesync.Adopt(held.Data, note{Epoch: ref.Epoch, Taken: taken}.encode()); err != nil {
+				return err
+			}
+		}
+		return h.Volumes.Demote(ref, taken)
+	})
+}
+
+// SetAside implements [volumerpc.Node].
+func (h *Host) SetAside(ctx context.Context, r volumerpc.Ref, role volumerpc.Role) error {
+	ref := volumes.Ref(r)
+	return h.changeRole(ctx, ref, volumes.Role(role), func() error {
+		if held, err := h.Volumes.Find(ref, volumes.Copy); err == nil && role == volumerpc.Copy {
+			if _, err = treesync.Recover(held.Data); err != nil {
+				return err
+			}
+		}
+		return h.Volumes.SetAside(ref, volumes.Role(role))
+	})
+}
+
+// Drop implements [volumerpc.Node].
+func (h *Host) Drop(ctx context.Context, r volumerpc.Ref, role volumerpc.Role) error {
+	ref := volumes.Ref(r)
+	return h.changeRole(ctx, ref, volumes.Role(role), func() error { return h.Volumes.Drop(ref, volumes.Role(role)) })
+}
+
+// changeRole calls change without other work on the directory. If there is no such directory, change
+// only tells whether it is done already.
+func (h *Host) changeRole(ctx context.Context, ref volumes.Ref, role volumes.Role, change func() error) error {
+	if _, err := h.Volumes.Find(ref, role); err != nil {
+		return change()
+	}
+	concerned := []lane{mirroring, sending, receiving}
+	if role == volumes.Unpacked {
+		concerned = []lane{unpacking}
+	}
+	return h.lanes.alone(ctx, ref.ID, concerned, change)
+}
