@@ -23,6 +23,7 @@ import (
 	"skep/admin/engine/skepapi"
 	"skep/admin/engine/swarmapi"
 	"skep/admin/engine/swarmstate"
+	"skep/admin/engine/volumeapi"
 	"skep/admin/machine"
 	"skep/admin/problems"
 	"skep/admin/stack"
@@ -42,6 +43,8 @@ type Config struct {
 	TaskLogs   hostapi.TaskLogs
 	Host       hostapi.Host
 	Events     *eventlog.Journal
+	// VolumeBackups lists the backups of a volume of the swarm. It may be nil.
+	VolumeBackups volumeapi.ListBackups
 	// LocalNetworks changes those of Networks that are not the swarm's.
 	LocalNetworks networkapi.LocalNetworks
 	// Connect opens a connection to another node, which serves [API.PeerRoutes] on
@@ -105,6 +108,7 @@ func New(c Config) (*API, error) {
 	locator := &remote.Locator{Swarm: c.Swarm, Containers: c.Containers, Nodes: a.Nodes}
 	a.parts.gate = &remote.Gate{Router: a.Router, Locator: locator, LocalExecOnly: c.LocalExecOnly}
 	a.parts.guard = &hostaccess.Guard{Router: a.Router, Swarm: c.Swarm, Nodes: a.Nodes, Networks: c.Networks, Volumes: c.Volumes}
+	a.parts.swarmVolumes = &volumeapi.API{Router: a.Router, State: a.State, Nodes: a.Nodes, Local: c.Volumes, Backups: c.VolumeBackups}
 	a.addSkep(&c)
 	a.addHost(&c)
 	a.addSwarm(&c)
@@ -120,6 +124,7 @@ func (a *API) Routes() []admin.Route {
 		p.host.Routes(),
 		p.containers.Routes(),
 		p.volumes.Routes(),
+		p.swarmVolumes.Routes(),
 		p.images.Routes(),
 		p.networks.Routes(),
 		p.cluster.Routes(),
@@ -140,7 +145,7 @@ func (a *API) PeerRoutes() []admin.Route {
 		p.networks.PeerRoutes(),
 		p.monitor.PeerRoutes(),
 		p.own.PeerRoutes(),
-		[]admin.Route{p.guard.PeerRoute()},
+		[]admin.Route{p.guard.PeerRoute(), p.swarmVolumes.PeerRoute()},
 		p.machines.PeerRoutes(),
 	)
 }

@@ -12,6 +12,7 @@ import (
 	"skep/admin/engine/remote"
 	"skep/admin/engine/skepapi"
 	"skep/admin/engine/swarmapi"
+	"skep/admin/engine/volumeapi"
 	"skep/exec/imagetag"
 )
 
@@ -29,6 +30,8 @@ type parts struct {
 	monitor    *skepapi.MonitorAPI
 	guard      *hostaccess.Guard
 	gate       *remote.Gate
+
+	swarmVolumes *volumeapi.API
 }
 
 // addSkep adds Skep's own routes.
@@ -43,13 +46,14 @@ func (a *API) addSkep(c *Config) {
 
 // addHost adds the routes of one Docker host. It needs the monitor of addSkep.
 func (a *API) addHost(c *Config) {
+	merged := volumeapi.Merged{API: a.parts.swarmVolumes}
 	a.parts.ping = &hostapi.PingAPI{Router: a.Router, Host: c.Host, Swarm: c.Swarm}
 	a.parts.containers = &hostapi.ContainerAPI{
 		Router: a.Router, Containers: c.Containers, Files: c.Files, Images: c.Images, Guard: a.parts.guard,
-		Locator: a.parts.gate.Locator, Swarm: c.Swarm, TaskLogs: c.TaskLogs, Volatile: c.Volatile,
+		Locator: a.parts.gate.Locator, Swarm: c.Swarm, TaskLogs: c.TaskLogs, Volatile: c.Volatile, AllowMounts: merged.AllowMounts,
 	}
 	a.parts.images = &imageapi.API{Router: a.Router, Images: c.Images, Builder: c.Builder, Guard: a.parts.guard}
-	a.parts.volumes = &hostapi.VolumeAPI{Router: a.Router, Volumes: c.Volumes, Containers: c.Containers, NamedVolumes: c.NamedVolumes}
+	a.parts.volumes = &hostapi.VolumeAPI{Router: a.Router, Volumes: merged, Containers: c.Containers, NamedVolumes: c.NamedVolumes}
 	a.parts.host = &hostapi.SystemAPI{
 		Router: a.Router, Host: c.Host, Containers: c.Containers, Images: c.Images, Builder: c.Builder,
 		Volumes: a.parts.volumes, Events: c.Events, State: a.State, Warnings: a.parts.monitor.Warnings,
@@ -64,7 +68,7 @@ func (a *API) addSwarm(c *Config) {
 	}
 	a.parts.cluster = &swarmapi.API{
 		Router: a.Router, Swarm: c.Swarm, State: a.State, Networks: a.parts.networks, Guard: a.parts.guard,
-		TaskLogs: c.TaskLogs, Containers: c.Containers, Nodes: a.Nodes,
+		TaskLogs: c.TaskLogs, Containers: c.Containers, Nodes: a.Nodes, Volumes: a.parts.swarmVolumes,
 		ResolveImage: c.resolveImage, TaggedAt: c.TaggedAt, ReadCompose: c.ReadCompose, Volatile: c.Volatile,
 	}
 }

@@ -9,4 +9,6 @@ type Objects struct {
 	Networks func() ([]network.Inspect, error)
 	// Volumes returns the volumes that have mount options.
 	Volumes func() ([]VolumeName, error)
+	// Target returns the name of the secret with an ID if it is a backup target, or else "". It may be nil.
+	Target func(id string) string
 }

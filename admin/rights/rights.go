@@ -63,6 +63,11 @@ func Service(spec swarm.ServiceSpec, o Objects) (string, error) {
 	if what := cmp.Or(privileges(h), mounts(h)); what != "" {
 		return what, nil
 	}
+	for _, ref := range c.Secrets {
+		if ref != nil && o.Target != nil && o.Target(ref.SecretID) != "" {
+			return "secret " + o.Target(ref.SecretID) + ", which is a backup target,", nil
+		}
+	}
 	var networks []string
 	for _, n := range t.Networks {
 		networks = append(networks, n.Target)

@@ -18,7 +18,7 @@ const mountOptions = "a volume with mount options"
 
 // Volume decides on a new volume.
 func Volume(req volume.CreateRequest) string {
-	if len(req.DriverOpts) > 0 {
+	if len(req.DriverOpts) > 0 && req.Driver != object.VolumeDriver {
 		return mountOptions
 	}
 	return ""
@@ -83,7 +83,7 @@ func NamesVolumes(spec swarm.ServiceSpec) bool {
 
 func hasOptions(m mount.Mount) bool {
 	v := m.VolumeOptions
-	return v != nil && v.DriverConfig != nil && len(v.DriverConfig.Options) > 0
+	return v != nil && v.DriverConfig != nil && len(v.DriverConfig.Options) > 0 && v.DriverConfig.Name != object.VolumeDriver
 }
 
 func serviceVolumes(spec *swarm.ServiceSpec, keep func(mount.Mount) bool) (names []VolumeName) {

@@ -17,6 +17,7 @@ import (
 	"skep/admin/rights"
 	"skep/store"
 	"skep/store/errkind"
+	"skep/store/volumes"
 )
 
 // Guard checks the requests that name networks or volumes.
@@ -87,6 +88,12 @@ func (gd *Guard) SwarmObjects(ctx context.Context, s *store.Snapshot) rights.Obj
 		names, err := gd.guardedInSwarm(ctx, s)
 		return appendNamed(rights.OfServices(s.Services.All()), names), err
 	})
+	o.Target = func(id string) string {
+		if secret, ok := s.Secrets.Get(id); ok && volumes.IsTarget(s, secret.Spec.Name) {
+			return secret.Spec.Name
+		}
+		return ""
+	}
 	return o
 }
 

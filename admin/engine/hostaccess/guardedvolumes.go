@@ -51,7 +51,7 @@ func (gd *Guard) guardedVolumes(ctx context.Context) ([]string, error) {
 
 func withOptions(list []volume.Volume) (names []string) {
 	for _, v := range list {
-		if len(v.Options) > 0 {
+		if len(v.Options) > 0 && v.Driver != object.VolumeDriver {
 			names = append(names, v.Name)
 		}
 	}

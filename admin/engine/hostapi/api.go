@@ -4,7 +4,10 @@
 package hostapi
 
 import (
+	"context"
 	"slices"
+
+	"github.com/moby/moby/api/types/container"
 
 	"skep/admin"
 	"skep/admin/engine/hostaccess"
@@ -26,6 +29,8 @@ type ContainerAPI struct {
 	TaskLogs TaskLogs
 	// Volatile reports whether a path of the machine is in memory. It may be nil.
 	Volatile func(path string) bool
+	// AllowMounts refuses a container because of the volumes of the swarm that it names.
+	AllowMounts func(context.Context, *container.HostConfig) error
 
 	runs operatorRuns
 }

@@ -126,6 +126,9 @@ func (a *ContainerAPI) containerCreate(w http.ResponseWriter, r *http.Request) e
 	if err = a.Guard.AllowContainer(r.Context(), req); err != nil {
 		return err
 	}
+	if err = a.AllowMounts(r.Context(), req.HostConfig); err != nil {
+		return err
+	}
 	adaptCreate(&req, httpapi.Minor(r))
 	adaptAddress(&req, sent.MacAddress, httpapi.Minor(r))
 	if _, err = logconfig.Parse(req.HostConfig.LogConfig.Type, req.HostConfig.LogConfig.Config); err != nil {

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"context"
 	"io"
 	"net/http"
 	"slices"
@@ -17,6 +18,9 @@ import (
 
 // poolTransport is the transport of a principal whose request came through the pool.
 const poolTransport = "pool"
+
+// ViaPool reports whether a request came through the pool.
+func ViaPool(ctx context.Context) bool { return admin.Caller(ctx).Transport == poolTransport }
 
 // PoolRoutes returns what the pool may request of this node: of all its routes, those of
 // containers, images, builds and volumes, with their roles and checks. Serve them on a mux of their

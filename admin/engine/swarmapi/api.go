@@ -20,6 +20,7 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/swarmstate"
+	"skep/admin/engine/volumeapi"
 	"skep/admin/stack"
 	"skep/exec/imagetag"
 )
@@ -36,6 +37,7 @@ type API struct {
 	State    *swarmstate.State
 	Networks Networks
 	Guard    *hostaccess.Guard
+	Volumes  *volumeapi.API
 	// TaskLogs reads the logs of tasks. Containers and Nodes describe their containers.
 	TaskLogs   hostapi.TaskLogs
 	Containers remote.Containers

@@ -1,6 +1,7 @@
 package swarmapi
 
 import (
+	"context"
 	"net/http"
 	"slices"
 	"strings"
@@ -44,6 +45,7 @@ func (a *API) configPayloads() payloads[*object.Config, swarm.ConfigSpec] {
 			return &object.Config{Config: swarm.Config{ID: id, Spec: spec}}
 		},
 		show: func(o *object.Config) any { return showConfig(o) },
+		allow: func(context.Context, *store.Snapshot, string) error { return nil },
 		usedBy: func(c *swarm.ContainerSpec, id string) bool {
 			return slices.ContainsFunc(c.Configs, func(ref *swarm.ConfigReference) bool { return ref.ConfigID == id })
 		},

@@ -11,6 +11,7 @@ import (
 	"skep/admin"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
+	"skep/admin/engine/volumeapi"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
@@ -191,6 +192,9 @@ func (a *API) removeNode(_ http.ResponseWriter, r *http.Request) error {
 				"node %s is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal", n.ID)
 		case n.Status.State == swarm.NodeStateReady && !httpapi.Flag(r, "force"):
 			return errkind.Errorf(errdefs.ErrFailedPrecondition, "node %s is not down and can't be removed", n.ID)
+		}
+		if err := volumeapi.CheckNodeRemoval(s, n); err != nil && !httpapi.Flag(r, "force") {
+			return err
 		}
 		tx.Delete(n)
 		tx.Depart()

@@ -2,6 +2,7 @@ package swarmapi
 
 import (
 	"bytes"
+	"context"
 	"net/http"
 	"reflect"
 	"slices"
@@ -40,6 +41,8 @@ type payloads[O object.Object, Spec any] struct {
 	show func(O) any
 	// usedBy reports whether a container refers to the object with this ID.
 	usedBy func(c *swarm.ContainerSpec, id string) bool
+	// allow refuses the caller to create or remove an object of a name.
+	allow func(ctx context.Context, s *store.Snapshot, name string) error
 }
 
 // payloadSpec is the spec of a secret or a config. Configs have no driver.
@@ -106,9 +109,9 @@ func (p payloads[O, Spec]) add(w http.ResponseWriter, r *http.Request) error {
 	common.Labels = httpapi.OrEmpty(common.Labels)
 	id := ident.NewID()
 	o := p.create(id, spec)
-	err = p.api.State.Change(r.Context(), func(_ *store.Snapshot, tx *store.Tx) error {
+	err = p.api.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		tx.Create(o)
-		return nil
+		return p.allow(r.Context(), s, common.Name)
 	})
 	if err != nil {
 		return err
@@ -184,7 +187,7 @@ func (p payloads[O, Spec]) remove(w http.ResponseWriter, r *http.Request) error 
 		}
 		tx.Unused(o)
 		tx.Delete(p.stored(s, o))
-		return nil
+		return p.allow(r.Context(), s, store.Name(o))
 	})
 	if err != nil {
 		return err

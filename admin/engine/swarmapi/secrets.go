@@ -7,6 +7,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/volumeapi"
 	"skep/store"
 	"skep/store/object"
 )
@@ -25,6 +26,7 @@ func (a *API) secretPayloads() payloads[*object.Secret, swarm.SecretSpec] {
 			return payloadSpec{&s.Annotations, s.Data, s.Templating, s.Driver}
 		},
 		validate: object.ValidateSecret,
+		allow:    volumeapi.CheckSecret,
 		create: func(id string, spec swarm.SecretSpec) *object.Secret {
 			return &object.Secret{Secret: swarm.Secret{ID: id, Spec: spec}}
 		},

@@ -15,6 +15,7 @@ import (
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
+	"skep/admin/engine/volumeapi"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/homes"
@@ -160,6 +161,9 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 	if err = a.Guard.AllowService(r.Context(), s, spec); err != nil {
 		return err
 	}
+	if err = a.checkVolumes(r.Context(), volumeapi.Draft{State: s}, nil, spec); err != nil {
+		return err
+	}
 	// This may change the image in spec, by pinning its tag to a digest.
 	warnings := a.pinner(nil, &spec, auth).settle(r)
 	var o *object.Service
@@ -178,7 +182,7 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 				o.Endpoint.Spec.Mode = e.Mode
 			}
 		}
-		return nil
+		return volumeapi.WriteService(r.Context(), tx, nil, o)
 	})
 	if err != nil {
 		return err
@@ -204,12 +208,13 @@ func (a *API) updateService(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if _, err = swarmstate.FindService(s, r.PathValue("id")); err != nil {
+	old, err := swarmstate.FindService(s, r.PathValue("id"))
+	if err != nil {
 		return err
 	}
 	var warnings []string
 	if rollback == "previous" {
-		err = a.rollBack(r.Context(), r.PathValue("id"), version)
+		err = a.rollBack(r.Context(), s, old, version)
 	} else {
 		warnings, err = a.replaceSpec(r, s, version, spec, auth)
 	}
@@ -220,9 +225,14 @@ func (a *API) updateService(w http.ResponseWriter, r *http.Request) error {
 }
 
 // rollBack swaps a service's spec and its previous spec.
-func (a *API) rollBack(ctx context.Context, ref string, version swarm.Version) error {
+func (a *API) rollBack(ctx context.Context, seen *store.Snapshot, svc *object.Service, version swarm.Version) error {
+	if svc.PreviousSpec != nil {
+		if err := a.checkVolumes(ctx, volumeapi.Draft{State: seen}, svc, *svc.PreviousSpec); err != nil {
+			return err
+		}
+	}
 	return a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
-		old, err := swarmstate.FindService(s, ref)
+		old, err := swarmstate.FindService(s, svc.ID)
 		switch {
 		case err != nil:
 			return err
@@ -241,7 +251,7 @@ func (a *API) rollBack(ctx context.Context, ref string, version swarm.Version) e
 		if changesWork(s, old, o.Spec) && hostaccess.Restricts(ctx, o.Spec) {
 			store.RestrictService(tx, o, true)
 		}
-		return nil
+		return volumeapi.WriteService(ctx, tx, old, o)
 	})
 }
 
@@ -268,6 +278,9 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 	if !a.versions.current(old, version) {
 		return nil, store.ErrSequence
 	}
+	if err := a.checkVolumes(r.Context(), volumeapi.Draft{State: s}, old, spec); err != nil {
+		return nil, err
+	}
 	if auth == nil {
 		if auth = old.Auth; httpapi.Param(r, "registryAuthFrom") == string(swarm.RegistryAuthFromPreviousSpec) {
 			auth = old.PreviousAuth
@@ -285,11 +298,25 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 		if err := refer(s, tx, old.ID, spec); err != nil {
 			return err
 		}
-		if o := store.UpdateService(tx, old, spec, auth); changesWork(s, old, spec) {
+		o := store.UpdateService(tx, old, spec, auth)
+		if changesWork(s, old, spec) {
 			store.RestrictService(tx, o, hostaccess.Restricts(r.Context(), spec))
 		}
-		return nil
+		return volumeapi.WriteService(r.Context(), tx, old, o)
 	})
+}
+
+// checkVolumes refuses a spec because of the swarm's volumes. old is nil for a new service.
+func (a *API) checkVolumes(ctx context.Context, d volumeapi.Draft, old *object.Service, spec swarm.ServiceSpec) error {
+	return a.Volumes.CheckService(ctx, d, old, drafted(old, spec))
+}
+
+// drafted returns a service as it would be with spec. old may be nil.
+func drafted(old *object.Service, spec swarm.ServiceSpec) *object.Service {
+	if old == nil {
+		return &object.Service{Service: swarm.Service{ID: ident.NewID(), Spec: spec}}
+	}
+	return &object.Service{Service: swarm.Service{ID: old.ID, Spec: spec}}
 }
 
 // checkChange refuses to change a service's name or mode.

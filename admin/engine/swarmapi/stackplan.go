@@ -14,6 +14,7 @@ import (
 	"skep/admin"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/networkapi"
+	"skep/admin/engine/volumeapi"
 	"skep/admin/rights"
 	"skep/admin/stack"
 	"skep/store"
@@ -55,6 +56,7 @@ func (a *API) planStack(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	p.objects = a.Guard.SwarmObjects(ctx, p.state)
+	p.draft = volumeapi.Draft{State: p.state, Services: map[string]*object.Service{}, Secrets: map[string][]byte{}}
 	p.addOtherServices(wanted.Services, req.Prune)
 	if err = p.addObjects(ctx, wanted); err != nil {
 		return err
@@ -88,6 +90,8 @@ type stackPlanner struct {
 	name  string
 	// objects are what the services can name.
 	objects rights.Objects
+	// draft has the services and secrets of earlier steps.
+	draft volumeapi.Draft
 	// freed are the ports that earlier steps stop publishing.
 	freed map[publishedPort]bool
 	// created are the objects that earlier steps create, as "KIND NAME".
@@ -107,6 +111,7 @@ func (p *stackPlanner) addOtherServices(wanted []swarm.ServiceSpec, prune bool) 
 		case prune:
 			p.Steps = append(p.Steps, stack.Step{Kind: "service", Name: o.Spec.Name, Action: stack.Remove, ID: o.ID})
 			p.free(o.Endpoint.Ports, nil)
+			p.draft.Services[o.Spec.Name] = nil
 		default:
 			p.Warnings = append(p.Warnings, "service "+o.Spec.Name+" is not in the file and keeps running")
 		}
@@ -123,6 +128,10 @@ func (p *stackPlanner) addObjects(ctx context.Context, wanted stack.Objects) err
 		if err := p.api.secretPayloads().plan(p, spec); err != nil {
 			return fmt.Errorf("secret %s: %w", spec.Name, err)
 		}
+		if err := volumeapi.CheckSecret(ctx, p.state, spec.Name); err != nil && p.Steps[len(p.Steps)-1].Action == stack.Create {
+			return err
+		}
+		p.draft.Secrets[spec.Name] = spec.Data
 	}
 	for _, spec := range wanted.Configs {
 		if err := p.api.configPayloads().plan(p, spec); err != nil {

@@ -30,7 +30,7 @@ func (p *stackPlanner) addService(ctx context.Context, spec swarm.ServiceSpec) e
 		return err
 	}
 	p.Steps = append(p.Steps, stack.Step{Kind: "service", Name: spec.Name, Action: stack.Create, Body: spec, Changes: stack.Diff(nil, spec)})
-	return p.check(ctx, "", spec)
+	return p.check(ctx, nil, spec)
 }
 
 func (p *stackPlanner) addUpdate(ctx context.Context, old *object.Service, spec swarm.ServiceSpec) error {
@@ -65,7 +65,7 @@ func (p *stackPlanner) addUpdate(ctx context.Context, old *object.Service, spec 
 	}
 	p.Steps = append(p.Steps, step.Existing(old.ID, old.Version, changes))
 	p.free(old.Endpoint.Ports, spec.EndpointSpec)
-	return p.check(ctx, old.ID, spec)
+	return p.check(ctx, old, spec)
 }
 
 // resolvePayloads adds the IDs of the secrets and configs that exist.
@@ -89,8 +89,8 @@ func (p *stackPlanner) resolvePayloads(c *swarm.ContainerSpec) error {
 
 func (p *stackPlanner) creates(kind, name string) bool { return p.created[kind+" "+name] }
 
-// check checks a spec without the parts that depend on earlier steps.
-func (p *stackPlanner) check(ctx context.Context, id string, spec swarm.ServiceSpec) error {
+// check checks a spec without the parts that depend on earlier steps. old may be nil.
+func (p *stackPlanner) check(ctx context.Context, old *object.Service, spec swarm.ServiceSpec) error {
 	spec = object.Copy(spec)
 	t, c := &spec.TaskTemplate, spec.TaskTemplate.ContainerSpec
 	t.Networks = slices.DeleteFunc(t.Networks, func(n swarm.NetworkAttachmentConfig) bool { return p.creates("network", n.Target) })
@@ -99,7 +99,11 @@ func (p *stackPlanner) check(ctx context.Context, id string, spec swarm.ServiceS
 	if e := spec.EndpointSpec; e != nil {
 		e.Ports = slices.DeleteFunc(e.Ports, func(port swarm.PortConfig) bool { return p.freed[publishedOf(port)] })
 	}
-	return p.api.checkService(ctx, p.state, id, &spec)
+	if err := p.api.checkService(ctx, p.state, cmp.Or(old, &object.Service{}).ID, &spec); err != nil {
+		return err
+	}
+	p.draft.Services[spec.Name] = drafted(old, spec)
+	return p.api.checkVolumes(ctx, p.draft, old, spec)
 }
 
 type publishedPort struct {

@@ -1,0 +1,120 @@
+// Package volumeapi is the API of the swarm's volumes: their part in Docker's routes, and the
+// routes below /skep/volumes.
+//
+// A request only changes records, by the rules of package store/volumes, and the leader acts on
+// them. Nodes are asked nothing but which local volumes they have, and which backups a target has.
+package volumeapi
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"skep/admin"
+	"skep/admin/engine/hostapi"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
+	"skep/admin/engine/swarmstate"
+	"skep/admin/volumeview"
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+// ListBackups returns the backups of a volume as a node sees them, the oldest first. target is the
+// data of a secret. It fails if the target cannot be reached or the password is wrong.
+type ListBackups func(ctx context.Context, node string, target []byte, volume string) ([]object.Backup, error)
+
+// API serves the swarm's volumes.
+type API struct {
+	Router *httpapi.Router
+	State  *swarmstate.State
+	Nodes  *remote.Client
+	// Local are the volumes on this node's disk.
+	Local hostapi.Volumes
+	// Backups may be nil. Then no target is accepted.
+	Backups ListBackups
+}
+
+// Routes returns the routes for clients.
+func (a *API) Routes() []admin.Route {
+	const one = " /skep/volumes/{name}"
+	return []admin.Route{
+		a.Router.Read("GET /skep/volumes", a.list),
+		a.Router.Read("GET"+one, a.inspect),
+		a.Router.Read("GET"+one+"/backups", a.listBackups),
+		a.Router.Read("GET"+one+"/promotions", a.proposePromotions),
+		a.Router.Write(admin.Operator, "POST"+one+"/adopt", a.adopt),
+		a.Router.Write(admin.Operator, "POST"+one+"/update", a.update),
+		a.Router.Write(admin.Operator, "POST"+one+"/move", a.move),
+		a.Router.Write(admin.Operator, "POST"+one+"/cancel", a.cancel),
+		a.Router.Write(admin.Operator, "POST"+one+"/promote", a.promote),
+		a.Router.Write(admin.Operator, "POST"+one+"/backup", a.backUp),
+		a.Router.Write(admin.Admin, "POST"+one+"/restore", a.restore),
+	}
+}
+
+func (a *API) list(w http.ResponseWriter, r *http.Request) error {
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, httpapi.Listed(Views(s, time.Now())))
+}
+
+func (a *API) inspect(w http.ResponseWriter, r *http.Request) error {
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	v, err := find(s, r.PathValue("name"))
+	if err != nil {
+		return err
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, view(s, volumes.NewUsage(s), v, time.Now()))
+}
+
+// Views returns the volumes of a snapshot as users see them, by name.
+func Views(s *store.Snapshot, now time.Time) (list []volumeview.Volume) {
+	usage := volumes.NewUsage(s)
+	for v := range s.Volumes.All() {
+		list = append(list, view(s, usage, v, now))
+	}
+	slices.SortFunc(list, func(a, b volumeview.Volume) int { return strings.Compare(a.Name, b.Name) })
+	return list
+}
+
+func find(s *store.Snapshot, name string) (*object.Volume, error) {
+	if v := volumes.Named(s, name); v != nil {
+		return v, nil
+	}
+	return nil, errkind.Errorf(errdefs.ErrNotFound, "the swarm has no volume %s: see skep volume ls", name)
+}
+
+// change plans a transaction on the volume of a request, and replies with the volume after it.
+func (a *API) change(w http.ResponseWriter, r *http.Request, plan func(*store.Tx, *object.Volume) error) error {
+	err := a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+		v, err := find(s, r.PathValue("name"))
+		if err != nil {
+			return err
+		}
+		return plan(tx, v)
+	})
+	if err != nil {
+		return err
+	}
+	return a.inspect(w, r)
+}
+
+func claimsOn(s *store.Snapshot, name string) []volumes.Claim {
+	return volumes.ClaimsOf(s, slices.Collect(s.Services.All()))[name]
+}
+
+func refuse(format string, args ...any) error {
+	return errkind.Errorf(errdefs.ErrConflict, format, args...)
+}

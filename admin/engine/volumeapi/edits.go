@@ -1,0 +1,174 @@
+package volumeapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"golang.org/x/sync/errgroup"
+
+	"skep/store"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+// maxTried is how many repositories one request tries.
+const maxTried = 8
+
+// Draft is the state that a service is checked against. For a stack's plan it has the earlier steps.
+type Draft struct {
+	State *store.Snapshot
+	// Services replace those of their names. Nil means that the service is removed.
+	Services map[string]*object.Service
+	// Secrets has the data of secrets that do not exist yet, by name.
+	Secrets map[string][]byte
+}
+
+// CheckService refuses a service because of its volumes, and changes nothing. It asks nodes and
+// backup targets, so it comes before the transaction. old is the service before, or nil.
+func (a *API) CheckService(ctx context.Context, d Draft, old, svc *object.Service) error {
+	edits, err := d.declare(ctx, old, svc)
+	if err != nil {
+		return err
+	}
+	return a.try(ctx, d, edits)
+}
+
+// WriteService adds the records of a service's volumes to the transaction that writes it.
+func WriteService(ctx context.Context, tx *store.Tx, old, svc *object.Service) error {
+	edits, err := Draft{State: tx.Base()}.declare(ctx, old, svc)
+	if err == nil {
+		write(tx, edits)
+	}
+	return err
+}
+
+func (d Draft) declare(ctx context.Context, old, svc *object.Service) ([]*volumes.Edit, error) {
+	if !volumes.Concerns(d.State, svc) {
+		return nil, nil
+	}
+	var others []*object.Service
+	for o := range d.State.Services.All() {
+		if _, replaced := d.Services[o.Spec.Name]; !replaced && o.Spec.Name != svc.Spec.Name {
+			others = append(others, o)
+		}
+	}
+	for name, o := range d.Services {
+		if o != nil && name != svc.Spec.Name {
+			others = append(others, o)
+		}
+	}
+	edits, err := volumes.Declare(d.State, old, svc, others)
+	if err != nil {
+		return nil, err
+	}
+	return edits, d.complete(ctx, edits)
+}
+
+// edit checks the edit of one record outside of a transaction, and then plans it again and writes it.
+func (a *API) edit(ctx context.Context, plan func(*store.Snapshot) (*volumes.Edit, error)) error {
+	planned := func(s *store.Snapshot) ([]*volumes.Edit, error) {
+		e, err := plan(s)
+		if e == nil || err != nil {
+			return nil, err
+		}
+		edits := []*volumes.Edit{e}
+		return edits, cmp.Or(checkEdit(s, e), Draft{State: s}.complete(ctx, edits))
+	}
+	s, err := a.State.Read(ctx)
+	if err != nil {
+		return err
+	}
+	edits, err := planned(s)
+	if err != nil {
+		return err
+	}
+	if err = a.try(ctx, Draft{State: s}, edits); err != nil {
+		return err
+	}
+	return a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
+		if edits, err = planned(s); err != nil {
+			return err
+		}
+		write(tx, edits)
+		for _, e := range edits {
+			for _, c := range claimsOn(s, e.New.Name) {
+				tx.There(c.Service)
+			}
+		}
+		return nil
+	})
+}
+
+func checkEdit(s *store.Snapshot, e *volumes.Edit) error {
+	v, claims := e.New, claimsOn(s, e.New.Name)
+	switch {
+	case v.Removing:
+		return refuse("volume %s is being removed", v.Name)
+	case e.Old != nil:
+		return volumes.CheckWriters(v, claims)
+	case v.Origin == object.OriginLocal:
+		return cmp.Or(volumes.CheckRoom(s, 1), volumes.CheckWriters(v, claims))
+	}
+	return cmp.Or(volumes.CheckRoom(s, 1), volumes.CheckUnused(s, v.Name, claims), volumes.CheckWriters(v, claims))
+}
+
+func write(tx *store.Tx, edits []*volumes.Edit) {
+	volumes.Write(tx, edits)
+	for _, e := range edits {
+		if secret := volumes.SecretNamed(tx.Base(), e.New.Target); secret != nil && retargets(e) {
+			tx.There(secret)
+		}
+	}
+}
+
+func retargets(e *volumes.Edit) bool {
+	return e.New.Target != "" && (e.Old == nil || e.Old.Target != e.New.Target)
+}
+
+// complete sets the targets of edits, and refuses the options that are not for the caller.
+func (d Draft) complete(ctx context.Context, edits []*volumes.Edit) (err error) {
+	for _, e := range edits {
+		v := e.New
+		if dump := v.Options["dump"]; dump != "" && !e.Inherited && (e.Old == nil || e.Old.Options["dump"] != dump) {
+			if err = forAdmins(ctx, "the option dump of volume "+v.Name+" runs a command in a container, which"); err != nil {
+				return err
+			}
+		}
+		if name := v.Options["backup"]; name != "" && v.Target == "" {
+			if v.Target, err = d.resolve(ctx, name, e.Stack); err != nil {
+				return fmt.Errorf("volume %s: %w", v.Name, err)
+			}
+		}
+	}
+	return nil
+}
+
+// try asks the nodes for the names of new volumes, and new targets for their backups.
+func (a *API) try(ctx context.Context, d Draft, edits []*volumes.Edit) error {
+	var names []string
+	var targeted []*object.Volume
+	for _, e := range edits {
+		if e.Old == nil && e.New.Origin != object.OriginLocal {
+			names = append(names, e.New.Name)
+		}
+		if retargets(e) && len(targeted) < maxTried {
+			targeted = append(targeted, e.New)
+		}
+	}
+	if err := a.checkNames(ctx, d.State, names); err != nil {
+		return err
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	for _, v := range targeted {
+		if !volumes.Up(d.State, v.Home) && isFolder(d.secret(v.Target)) {
+			continue // only the home has to have the folder
+		}
+		g.Go(func() error {
+			_, err := a.backupsOn(ctx, d, a.reader(ctx, d.State, v), v.Target, v.Name)
+			return err
+		})
+	}
+	return g.Wait()
+}
+

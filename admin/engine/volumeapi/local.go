@@ -1,0 +1,115 @@
+package volumeapi
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sync/errgroup"
+
+	"skep/admin"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+const (
+	localPath = "/skep/local-volumes"
+	// localTimeout limits how long one node takes to name its local volumes.
+	localTimeout = 5 * time.Second
+	// parallel is how many nodes are asked at a time.
+	parallel = 64
+	// maxLocalList limits a node's reply, in bytes.
+	maxLocalList = 32 << 20
+)
+
+// localVolume is a volume of a node that is not the swarm's.
+type localVolume struct {
+	// Empty is set if it has no files, and Mounted if it has mount options.
+	Empty, Mounted bool
+}
+
+// PeerRoute returns the route by which managers ask this node for its local volumes.
+func (a *API) PeerRoute() admin.Route {
+	return a.Router.Read("GET "+localPath, func(w http.ResponseWriter, r *http.Request) error {
+		byName, err := a.localHere(r.Context())
+		if err != nil {
+			return err
+		}
+		return httpapi.WriteJSON(w, http.StatusOK, byName)
+	})
+}
+
+func (a *API) localHere(ctx context.Context) (map[string]localVolume, error) {
+	list, err := a.Local.List(ctx, false)
+	byName := map[string]localVolume{}
+	for _, v := range list {
+		if mounted := len(v.Options) > 0; v.Driver != object.VolumeDriver {
+			byName[v.Name] = localVolume{Empty: !mounted && isEmpty(v.Mountpoint), Mounted: mounted}
+		}
+	}
+	return byName, err
+}
+
+func isEmpty(dir string) bool {
+	f, err := os.Open(dir)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = f.Close() }()
+	_, err = f.Readdirnames(1)
+	return errors.Is(err, io.EOF)
+}
+
+func (a *API) localOn(ctx context.Context, s *store.Snapshot, node string) (map[string]localVolume, error) {
+	if node == a.State.Swarm.Info(ctx).NodeID {
+		return a.localHere(ctx)
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, localTimeout, remote.ErrNoAnswer)
+	defer cancel()
+	byName, err := remote.Get[map[string]localVolume](ctx, a.Nodes, node, localPath, maxLocalList)
+	if err != nil {
+		return nil, errkind.Errorf(errdefs.ErrUnavailable, "cannot tell which local volumes node %s has: %v. Try again", volumes.NodeName(s, node), err)
+	}
+	return byName, nil
+}
+
+// hasVolumes reports whether a node runs a version with volumes of the swarm.
+func hasVolumes(n *object.Node) bool {
+	return object.FormatOf(&n.Description) >= object.Needs(&object.Volume{ID: "any"})
+}
+
+// checkNames refuses new volumes if a node that is up has data in a local volume of such a name.
+func (a *API) checkNames(ctx context.Context, s *store.Snapshot, names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	self := a.State.Swarm.Info(ctx).NodeID
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(parallel)
+	for n := range s.Nodes.All() {
+		if n.ID != self && (!volumes.Up(s, n.ID) || !hasVolumes(n) || !a.Nodes.CanConnect()) {
+			continue
+		}
+		g.Go(func() error {
+			local, err := a.localOn(ctx, s, n.ID)
+			i := slices.IndexFunc(names, func(name string) bool {
+				v, ok := local[name]
+				return ok && !v.Empty
+			})
+			if i >= 0 {
+				return volumes.Taken(s, names[i], n.ID)
+			}
+			return err
+		})
+	}
+	return g.Wait()
+}

@@ -1,0 +1,76 @@
+package volumeapi
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+// removeTimeout is how long removing a volume waits for the nodes to delete its data.
+const removeTimeout = 15 * time.Second
+
+func (a *API) remove(ctx context.Context, id string) error {
+	err := a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
+		v, ok := s.Volumes.Get(id)
+		if !ok || v.Removing {
+			return nil
+		}
+		if users := userNames(volumes.NewUsage(s).Users(v)); len(users) > 0 {
+			return refuse("remove %s: volume is in use by service %s", v.Name, strings.Join(users, ", "))
+		}
+		if v.Home == "" && v.Move == nil && len(v.Copies) == 0 {
+			tx.Delete(v)
+			return nil
+		}
+		v = object.Copy(v)
+		v.Removing, v.Error = true, ""
+		tx.Update(v)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return a.awaitRemoval(ctx, id)
+}
+
+func (a *API) awaitRemoval(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
+	defer cancel()
+	p, err := a.State.Swarm.Store(ctx)
+	if err != nil {
+		return err
+	}
+	for {
+		ch := p.Since(p.Snapshot().Index)
+		v, ok := ch.Snapshot.Volumes.Get(id)
+		switch {
+		case !ok:
+			return nil
+		case v.Error != "":
+			return refuse("volume %s is not removed yet, and the swarm keeps trying: %s", v.Name, v.Error)
+		}
+		select {
+		case <-ch.Changed:
+		case <-ctx.Done():
+			return refuse("volume %s is not removed yet: it goes when %s has deleted its data", v.Name, volumes.NodeName(ch.Snapshot, v.Home))
+		}
+	}
+}
+
+// CheckNodeRemoval refuses to remove a node that is the home of volumes.
+func CheckNodeRemoval(s *store.Snapshot, n *object.Node) error {
+	names := volumes.HomedOn(s, n.ID)
+	if len(names) == 0 {
+		return nil
+	}
+	return errkind.Errorf(errdefs.ErrFailedPrecondition,
+		"node %s is the home of these volumes: %s. Move them with skep volume move, or promote their copies with skep volume promote. --force removes the node with their data",
+		volumes.NodeName(s, n.ID), strings.Join(names, ", "))
+}

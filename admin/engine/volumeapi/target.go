@@ -1,0 +1,91 @@
+package volumeapi
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"skep/admin"
+	"skep/admin/engine/httpapi"
+	"skep/store"
+	"skep/store/backupspec"
+	"skep/store/errkind"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+// targetTimeout limits how long a target takes to list the backups of a volume.
+const targetTimeout = time.Minute
+
+// resolve returns the name of the secret that the caller means as a target. Of two, it prefers the
+// one that is a target already.
+func (d Draft) resolve(ctx context.Context, name, stack string) (string, error) {
+	names := []string{name}
+	if stack != "" {
+		names = append(names, stack+"_"+name)
+	}
+	names = slices.DeleteFunc(names, func(n string) bool { return d.secret(n) == nil })
+	if len(names) == 0 {
+		return "", httpapi.Invalid("no secret %s describes the backup target: create it with docker secret create %[1]s FILE", name)
+	}
+	i := slices.IndexFunc(names, func(n string) bool { return volumes.IsTarget(d.State, n) })
+	name = names[max(i, 0)]
+	if err := forAdmins(ctx, "making secret "+name+" a backup target"); i < 0 && err != nil {
+		return "", err
+	}
+	if _, err := backupspec.ParseTarget(d.secret(name)); err != nil {
+		return "", httpapi.Invalid("secret %s is no backup target: %v", name, err)
+	}
+	return name, nil
+}
+
+func (d Draft) secret(name string) []byte {
+	if o := volumes.SecretNamed(d.State, name); o != nil {
+		return o.Spec.Data
+	}
+	return d.Secrets[name]
+}
+
+func isFolder(secret []byte) bool {
+	t, err := backupspec.ParseTarget(secret)
+	return err == nil && t.Kind == backupspec.Folder
+}
+
+// reader returns the node that reads the backups of v, which may be nil: its home, or else this one.
+func (a *API) reader(ctx context.Context, s *store.Snapshot, v *object.Volume) string {
+	if v != nil && volumes.Up(s, v.Home) {
+		return v.Home
+	}
+	return a.State.Swarm.Info(ctx).NodeID
+}
+
+func (a *API) backupsOn(ctx context.Context, d Draft, node, target, volume string) ([]object.Backup, error) {
+	if a.Backups == nil {
+		return nil, httpapi.Unbuilt("backups of volumes are")
+	}
+	ctx, cancel := context.WithTimeout(ctx, targetTimeout)
+	defer cancel()
+	list, err := a.Backups(ctx, node, d.secret(target), volume)
+	if err != nil {
+		return nil, errkind.Errorf(errdefs.ErrFailedPrecondition, "volume %s: node %s cannot use the backup target %s: %v",
+			volume, volumes.NodeName(d.State, node), target, err)
+	}
+	return list, nil
+}
+
+// CheckSecret refuses callers below admin to create or remove the secret of a backup target.
+func CheckSecret(ctx context.Context, s *store.Snapshot, name string) error {
+	if !volumes.IsTarget(s, name) {
+		return nil
+	}
+	return forAdmins(ctx, "secret "+name+" is a backup target, and creating or removing it")
+}
+
+func forAdmins(ctx context.Context, what string) error {
+	if admin.Caller(ctx).Role >= admin.Admin {
+		return nil
+	}
+	return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: %s is for %s", what, admin.Admin)
+}

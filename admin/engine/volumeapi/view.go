@@ -1,0 +1,111 @@
+package volumeapi
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"skep/admin/volumeview"
+	"skep/store"
+	"skep/store/homes"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+// backupGrace is how long after its time a backup is overdue.
+const backupGrace = time.Hour
+
+func view(s *store.Snapshot, usage *volumes.Usage, v *object.Volume, now time.Time) volumeview.Volume {
+	o := volumes.OptionsOf(v)
+	out := volumeview.Volume{
+		ID: v.ID, Name: v.Name, State: state(s, v), Now: now, Created: v.CreatedAt,
+		Home: volumes.NodeName(s, v.Home), HomeID: v.Home, HomeUp: volumes.Up(s, v.Home), Epoch: v.Epoch, Origin: v.Origin,
+		Size: v.Size, Files: v.Files, Options: v.Options, Users: userNames(usage.Users(v)),
+		Standbys: o.Copies - 1, Every: o.Every, Copies: copies(s, v), Backup: backupStatus(s, v, now),
+		Removing: v.Removing, Rival: volumes.NodeName(s, v.Rival), Error: v.Error, MoveError: v.MoveError,
+	}
+	if n, ok := s.Nodes.Get(v.Home); ok {
+		out.Restarting = homes.Restarting(n)
+	}
+	if m := v.Move; m != nil {
+		out.Move = &volumeview.Move{ID: m.ID, To: volumes.NodeName(s, m.To), Phase: m.Phase, Restore: m.Restore != nil, Done: m.Done, Total: m.Total}
+	}
+	return out
+}
+
+func state(s *store.Snapshot, v *object.Volume) string {
+	switch {
+	case v.Removing:
+		return "removing"
+	case v.Move != nil && v.Move.Restore != nil:
+		return "restoring on " + volumes.NodeName(s, v.Move.To)
+	case v.Rival != "":
+		return "two homes"
+	case v.Home == "":
+		return "new"
+	case !volumes.Up(s, v.Home):
+		return "home down"
+	case v.Error != "":
+		return "failed"
+	case v.Move != nil:
+		return "moving to " + volumes.NodeName(s, v.Move.To)
+	case v.Origin != "":
+		return "preparing"
+	}
+	return "ready"
+}
+
+func userNames(users []volumes.User) []string {
+	names := []string{}
+	for _, u := range users {
+		name := u.Service.Spec.Name
+		if u.Slot != 0 {
+			name += "." + strconv.Itoa(u.Slot)
+		}
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// copies leaves out those that are about to be set aside, because they cannot be promoted.
+func copies(s *store.Snapshot, v *object.Volume) []volumeview.Copy {
+	list := []volumeview.Copy{}
+	for _, c := range v.Copies {
+		if !c.Ahead {
+			list = append(list, volumeview.Copy{
+				Node: volumes.NodeName(s, c.Node), Up: volumes.Up(s, c.Node), Taken: instant(c.Taken), Standby: c.Until == 0, Error: c.Error,
+			})
+		}
+	}
+	return list
+}
+
+func backupStatus(s *store.Snapshot, v *object.Volume, now time.Time) *volumeview.BackupStatus {
+	if v.Target == "" {
+		return nil
+	}
+	b, since := v.Backup, v.Backup.Since
+	out := &volumeview.BackupStatus{
+		Target: v.Target, Missing: volumes.SecretNamed(s, v.Target) == nil, Asked: b.Asked, Answered: b.Answered, Error: b.Error, Emptied: b.Emptied,
+	}
+	if b.Last != nil {
+		out.Last, since = new(backupView(*b.Last)), max(since, b.Last.Taken)
+	}
+	if o := volumes.OptionsOf(v); b.Since != 0 && v.Home != "" && o.Backup != "" {
+		out.Due = o.Schedule.Next(instant(since))
+		out.Overdue = !out.Due.IsZero() && now.Sub(out.Due) > backupGrace
+	}
+	return out
+}
+
+func backupView(b object.Backup) volumeview.Backup {
+	return volumeview.Backup{ID: b.ID, Taken: instant(b.Taken), Files: b.Files, Size: b.Size, Added: b.Added, Dump: b.Dump}
+}
+
+func instant(nanos int64) time.Time {
+	if nanos == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, nanos).UTC()
+}

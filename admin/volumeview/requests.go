@@ -1,0 +1,53 @@
+package volumeview
+
+import "time"
+
+// AdoptRequest makes a node's local volume a volume of the swarm.
+type AdoptRequest struct {
+	Node    string
+	Options map[string]string
+}
+
+// UpdateRequest sets and removes options.
+type UpdateRequest struct {
+	Set    map[string]string
+	Remove []string
+}
+
+// MoveRequest moves a volume. Rate may be empty.
+type MoveRequest struct{ Node, Rate string }
+
+// Promotion is a copy that would replace a volume's home.
+type Promotion struct {
+	Volume, Node, NodeID string
+	// Taken is zero if the node has no copy but claims to be the home.
+	Taken time.Time `json:",omitzero"`
+}
+
+// Promotions is both the manager's proposal and the user's consent to it.
+type Promotions struct {
+	Now    time.Time `json:",omitzero"`
+	Copies []Promotion
+}
+
+// RestoreRequest restores a backup. All fields may be empty.
+type RestoreRequest struct {
+	// Snapshot is the start of a backup's ID. The default is the newest.
+	Snapshot string
+	// As is the name of a new volume, and From that of a target's secret.
+	Node, As, From string
+	// DryRun only resolves the request.
+	DryRun bool
+}
+
+// Restore is a resolved [RestoreRequest].
+type Restore struct {
+	Now          time.Time
+	Backup       Backup
+	Node, NodeID string
+	// Volume is the name of the volume that gets the data, and Replaces is set if it has data.
+	Volume   string
+	Replaces bool
+	// Epoch is the volume's epoch before the restore.
+	Epoch uint64
+}

@@ -1,0 +1,114 @@
+// Package volumeview has the bodies of the routes below /skep/volumes: the swarm's volumes as
+// users see them, and what users ask for. Nodes appear by their names.
+package volumeview
+
+import (
+	"strconv"
+	"time"
+
+	"skep/store/object"
+)
+
+// Volume is a volume of the swarm.
+type Volume struct {
+	ID, Name string
+	// State is one word or a few, such as "ready" or "home down".
+	State string
+	// Now is the manager's time, from which ages count.
+	Now time.Time
+	// Home is empty until the volume is first used.
+	Home, HomeID string
+	HomeUp       bool
+	// Restarting is set while the home is in maintenance.
+	Restarting bool
+	Epoch      uint64
+	// Origin is empty once the home has confirmed that it has the data.
+	Origin      object.VolumeOrigin
+	Size, Files int64
+	Options     map[string]string
+	// Users are the names of services, with the slot if each has its own volume.
+	Users  []string
+	Copies []Copy
+	// Standbys is the number of copies that the options ask for beside the home, and Every their interval.
+	Standbys int
+	Every    time.Duration
+	Created  time.Time
+	// Move and Backup are nil if there is no move, and no backups.
+	Move                    *Move
+	Backup                  *BackupStatus
+	Removing                bool
+	Rival, Error, MoveError string
+}
+
+// Copy is a copy on another node than the home.
+type Copy struct {
+	Node string
+	Up   bool
+	// Taken is the instant that it shows. It is zero while the copy is not whole.
+	Taken time.Time `json:",omitzero"`
+	// Standby is set if it is kept up to date.
+	Standby bool
+	Error   string
+}
+
+// Newest returns the newest whole copy on a node that is up, or nil.
+func (v *Volume) Newest() (newest *Copy) {
+	for i, c := range v.Copies {
+		if c.Up && !c.Taken.IsZero() && (newest == nil || c.Taken.After(newest.Taken)) {
+			newest = &v.Copies[i]
+		}
+	}
+	return newest
+}
+
+// Move is a move or a restore that is under way.
+type Move struct {
+	ID, To      string
+	Phase       object.MovePhase
+	Restore     bool
+	Done, Total int64
+}
+
+// BackupStatus is the state of a volume's backups.
+type BackupStatus struct {
+	// Target is the name of a secret, and Missing is set if there is none of that name.
+	Target  string
+	Missing bool
+	// Asked and Answered are those of [object.BackupStatus].
+	Asked, Answered uint64
+	// Error is why the last attempt failed.
+	Error string
+	// Last is nil until a backup has succeeded.
+	Last *Backup
+	// Due is when the backup after Last is to begin.
+	Due              time.Time `json:",omitzero"`
+	Overdue, Emptied bool
+}
+
+// Backup is a snapshot in a repository.
+type Backup struct {
+	ID                 string
+	Taken              time.Time
+	Files, Size, Added int64
+	// Dump is set if it holds the output of a command in place of the volume's files.
+	Dump bool
+}
+
+// ShortID returns the start of the ID, as restic shows it.
+func (b *Backup) ShortID() string { return b.ID[:min(len(b.ID), 8)] }
+
+// Age returns how long before now t was, rounded for people.
+func Age(now, t time.Time) string {
+	switch d := max(now.Sub(t), 0); {
+	case d < 2*time.Minute:
+		return count(d/time.Second, "s")
+	case d < 2*time.Hour:
+		return count(d/time.Minute, "m")
+	case d < 48*time.Hour:
+		return count(d/time.Hour, "h")
+	default:
+		return count(d/(24*time.Hour), "d")
+	}
+}
+
+func count(n time.Duration, unit string) string { return strconv.FormatInt(int64(n), 10) + unit }

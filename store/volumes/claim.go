@@ -1,0 +1,204 @@
+package volumes
+
+import (
+	"regexp"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/homes"
+	"skep/store/object"
+)
+
+// Claim is a mount of a named volume by one slot of a service, whether the name has a record or not.
+type Claim struct {
+	Service *object.Service
+	Slot    int
+	Name    string
+	Mount   *mount.Mount
+}
+
+// Claims are the claims of services, by the volume's name.
+type Claims map[string][]Claim
+
+// ClaimsOf returns the claims of those services that are not being removed.
+func ClaimsOf(s *store.Snapshot, services []*object.Service) Claims {
+	all := Claims{}
+	for _, svc := range services {
+		if svc.PendingDelete {
+			continue
+		}
+		for _, c := range claimsIn(svc, Slots(s, svc)) {
+			all[c.Name] = append(all[c.Name], c)
+		}
+	}
+	return all
+}
+
+func claimsIn(svc *object.Service, slots []int) (out []Claim) {
+	mounts := mountsOf(svc)
+	for _, slot := range slots {
+		scope := scopeOf(svc, slot, "")
+		for i := range mounts {
+			if m := &mounts[i]; m.Type == mount.TypeVolume && m.Source != "" {
+				if name, err := scope.ExpandFields(m.Source); err == nil {
+					out = append(out, Claim{Service: svc, Slot: slot, Name: name, Mount: m})
+				}
+			}
+		}
+	}
+	return out
+}
+
+func mountsOf(svc *object.Service) []mount.Mount {
+	if svc == nil || svc.Spec.TaskTemplate.ContainerSpec == nil {
+		return nil
+	}
+	return svc.Spec.TaskTemplate.ContainerSpec.Mounts
+}
+
+// scopeOf returns the scope of a slot's templates. All that varies between its tasks is filler.
+func scopeOf(svc *object.Service, slot int, filler string) object.Scope {
+	t := &object.Task{ID: filler, ServiceID: svc.ID, Slot: slot}
+	node := object.NodeInfo{ID: filler, Hostname: filler, Platform: swarm.Platform{Architecture: filler, OS: filler}}
+	return object.NewScope(t, &object.Revision{Service: svc.Spec.Annotations}, node)
+}
+
+var validName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,199}$`)
+
+// CheckName refuses a name that a new volume cannot have.
+func CheckName(name string) error {
+	if !validName.MatchString(name) {
+		return invalid("%q is no name for a volume of the swarm: use 2 to 200 letters, digits and _.-, and begin with a letter or digit", name)
+	}
+	return nil
+}
+
+// checkSource refuses a mount whose volume the managers cannot name before its task exists.
+func checkSource(svc *object.Service, m *mount.Mount) error {
+	if m.Source == "" {
+		return invalid("the volume at %s has the driver %s and no name: give it one", m.Target, object.VolumeDriver)
+	}
+	one, err := scopeOf(svc, 1, "").ExpandFields(m.Source)
+	if err != nil {
+		return invalid("volume %s: %v", m.Source, err)
+	}
+	other, _ := scopeOf(svc, 1, "x").ExpandFields(m.Source)
+	mode := svc.Spec.Mode.Replicated
+	switch {
+	case one != other:
+		return invalid("volume %s: the name of a volume of the swarm may use only {{.Task.Slot}} and the fields of .Service", m.Source)
+	case BySlot(m) && object.IsJob(svc.Spec.Mode):
+		return invalid("volume %s: a job cannot have a volume for each slot", m.Source)
+	case BySlot(m) && mode != nil && mode.Replicas != nil && *mode.Replicas > MaxVolumes:
+		return invalid("volume %s: a swarm has at most %d volumes", m.Source, MaxVolumes)
+	}
+	return nil
+}
+
+// CheckWriters refuses the claims of one volume if they cannot be met, or let two tasks write at a time.
+func CheckWriters(v *object.Volume, claims []Claim) error {
+	const mend = "mount it read-only, or set its option shared: true if the programs can share their files"
+	var first *Claim
+	for i, c := range claims {
+		spec, n := &c.Service.Spec, concurrent(c)
+		switch {
+		case object.IsGlobal(spec.Mode):
+			return invalid("volume %s is on one node, so the global service %s cannot mount it", v.Name, spec.Name)
+		case c.Mount.ReadOnly || n == 0 || OptionsOf(v).Shared:
+		case n > 1:
+			return invalid("%d tasks of service %s would write to volume %s at a time: give each its own by {{.Task.Slot}} in the name, %s", n, spec.Name, v.Name, mend)
+		case startsFirst(spec.UpdateConfig) || startsFirst(spec.RollbackConfig):
+			return invalid("with the order start-first, two tasks of service %s would write to volume %s at a time: use stop-first, %s", spec.Name, v.Name, mend)
+		case first == nil:
+			first = &claims[i]
+		case first.Service != c.Service:
+			return refuse("services %s and %s would both write to volume %s: let one %s", first.Service.Spec.Name, spec.Name, v.Name, mend)
+		case first.Slot != c.Slot && (BySlot(first.Mount) || BySlot(c.Mount)):
+			return invalid("slots %d and %d of service %s would both write to volume %s: %s", first.Slot, c.Slot, spec.Name, v.Name, mend)
+		}
+	}
+	return nil
+}
+
+// concurrent returns how many tasks have a claim at a time.
+func concurrent(c Claim) uint64 {
+	n, mode := uint64(1), c.Service.Spec.Mode
+	if r := mode.Replicated; r != nil && r.Replicas != nil {
+		n = *r.Replicas
+	}
+	if j := mode.ReplicatedJob; j != nil && j.MaxConcurrent != nil {
+		n = *j.MaxConcurrent
+		if j.TotalCompletions != nil {
+			n = min(n, *j.TotalCompletions)
+		}
+	}
+	if BySlot(c.Mount) {
+		return min(n, 1)
+	}
+	return n
+}
+
+func startsFirst(c *swarm.UpdateConfig) bool { return c != nil && c.Order == swarm.UpdateOrderStartFirst }
+
+// checkTogether refuses the volumes of one task if they have different homes.
+func checkTogether(s *store.Snapshot, together []*object.Volume) error {
+	var first *object.Volume
+	for _, v := range together {
+		switch {
+		case v.Home == "":
+		case first == nil:
+			first = v
+		case first.Home != v.Home:
+			return refuse("one task mounts volume %s, which is on %s, and volume %s, which is on %s: first run skep volume move %[3]s %[2]s",
+				first.Name, NodeName(s, first.Home), v.Name, NodeName(s, v.Home))
+		}
+	}
+	return nil
+}
+
+// CheckCompanions refuses a volume with a home if a task mounts it with one that has another.
+func CheckCompanions(s *store.Snapshot, v *object.Volume, claims []Claim) error {
+	for _, c := range claims {
+		for _, use := range UsesIn(s, c.Service, c.Slot) {
+			if o := use.Volume; o != nil && o.Name != v.Name && o.Home != "" && o.Home != v.Home && !Lost(s, o) {
+				return refuse("service %s mounts volume %s together with volume %s, which is on %s: first run skep volume move %[3]s %[5]s",
+					c.Service.Spec.Name, v.Name, o.Name, NodeName(s, o.Home), NodeName(s, v.Home))
+			}
+		}
+	}
+	return nil
+}
+
+// CheckUnused refuses a new volume if the state shows that a local volume has its name: a task of
+// one of the claims had it, or a removed service left it on a node that cannot be asked.
+func CheckUnused(s *store.Snapshot, name string, claims []Claim) error {
+	for _, c := range claims {
+		for t := range s.Tasks.By(store.ByService, c.Service.ID) {
+			if _, there := s.Nodes.Get(t.NodeID); there && !OfDriver(c.Mount) && (t.Slot == c.Slot || !BySlot(c.Mount)) &&
+				(homes.Ran(t) || !object.Ended(t.DesiredState)) {
+				return Taken(s, name, t.NodeID)
+			}
+		}
+	}
+	for n := range s.Nodes.All() {
+		if !Up(s, n.ID) && slices.Contains(homes.Marked(n), name) {
+			return Taken(s, name, n.ID)
+		}
+	}
+	return nil
+}
+
+// Taken returns the error for a new volume whose name a local volume of a node has.
+func Taken(s *store.Snapshot, name, node string) error {
+	return refuse("%s has a local volume %s, and a new volume of the swarm would be empty: keep the data with skep volume adopt %[2]s --node %[1]s, or choose another name",
+		NodeName(s, node), name)
+}
+
+func invalid(format string, args ...any) error {
+	return errkind.Errorf(errdefs.ErrInvalidArgument, format, args...)
+}

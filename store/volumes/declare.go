@@ -1,0 +1,252 @@
+package volumes
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/moby/moby/api/types/mount"
+
+	"skep/store"
+	"skep/store/ident"
+	"skep/store/object"
+)
+
+// StackLabel is the label that has the name of an object's stack.
+const StackLabel = "com.docker.stack.namespace"
+
+// Edit is a record before and after a user's request. Old is nil for a new volume.
+type Edit struct {
+	Old, New *object.Volume
+	// Stack is the stack among whose secrets the option backup is looked up, too.
+	Stack string
+	// Inherited is set if the options are those that the service's mount had before.
+	Inherited bool
+}
+
+// NewEdit returns the edit of a record that changes nothing yet.
+func NewEdit(v *object.Volume) *Edit {
+	return &Edit{Old: v, New: object.Copy(v), Stack: v.Labels[StackLabel]}
+}
+
+// Create returns the edit that makes a volume.
+func Create(name string, labels map[string]string) (*Edit, error) {
+	v := &object.Volume{ID: ident.NewID(), Name: name, Labels: maps.Clone(labels)}
+	return &Edit{New: v, Stack: labels[StackLabel]}, CheckName(name)
+}
+
+// SetOptions replaces the options. A new option backup leaves Target empty, for the caller to set.
+func (e *Edit) SetOptions(options map[string]string) error {
+	v := e.New
+	if _, err := ParseOptions(options); err != nil {
+		return invalid("volume %s: %v", v.Name, err)
+	}
+	differs := func(key string) bool { return options[key] != v.Options[key] }
+	if differs("backup") {
+		v.Target = ""
+		v.Backup = object.BackupStatus{Asked: v.Backup.Asked, Answered: v.Backup.Asked}
+	}
+	if differs("schedule") || differs("zone") {
+		v.Backup.Since = 0
+	}
+	v.Options = maps.Clone(options)
+	return nil
+}
+
+// Write puts edits into tx. A record that stays the same is written, too, so that of two requests
+// that were checked against the same state only one succeeds.
+func Write(tx *store.Tx, edits []*Edit) {
+	for _, e := range edits {
+		if e.Old == nil {
+			tx.Create(e.New)
+		} else {
+			tx.Update(e.New)
+		}
+	}
+}
+
+// CheckRoom refuses n more volumes if the swarm would have too many.
+func CheckRoom(s *store.Snapshot, n int) error {
+	if n > 0 && s.Volumes.Len()+n > MaxVolumes {
+		return refuse("a swarm has at most %d volumes, and this one has %d: remove some with docker volume rm", MaxVolumes, s.Volumes.Len())
+	}
+	return nil
+}
+
+// Concerns reports whether a service may mount a volume of the swarm.
+func Concerns(s *store.Snapshot, svc *object.Service) bool {
+	return slices.ContainsFunc(mountsOf(svc), func(m mount.Mount) bool {
+		return OfDriver(&m) || m.Type == mount.TypeVolume && s.Volumes.Len() > 0
+	})
+}
+
+// declaration works out what a service's new spec means for the records.
+type declaration struct {
+	snap     *store.Snapshot
+	old, svc *object.Service
+	// before are the claims of old, and others those of the other services.
+	before, others Claims
+	edits          map[string]*Edit
+	order          []*Edit
+}
+
+// Declare returns an edit for each volume of the swarm that svc mounts, or refuses the service.
+// old is the service before, or nil. others are all other services.
+func Declare(s *store.Snapshot, old, svc *object.Service, others []*object.Service) ([]*Edit, error) {
+	for _, m := range mountsOf(svc) {
+		if OfDriver(&m) {
+			if err := checkSource(svc, &m); err != nil {
+				return nil, err
+			}
+		}
+	}
+	d := declaration{snap: s, old: old, svc: svc, others: ClaimsOf(s, others), edits: map[string]*Edit{}}
+	if old != nil {
+		d.before = ClaimsOf(s, []*object.Service{old})
+	}
+	own := claimsIn(svc, Slots(s, svc))
+	for _, c := range slices.Concat(own, d.resting()) {
+		if err := d.add(c); err != nil {
+			return nil, err
+		}
+	}
+	return d.order, d.check(own)
+}
+
+// resting returns the claims of all slots that have a volume, for the mounts whose options change.
+// So a slot that is scaled away has the present options when it returns.
+func (d *declaration) resting() []Claim {
+	changes := func(m mount.Mount) bool { return OfDriver(&m) && BySlot(&m) && !d.inherits(&m) }
+	if d.snap.Volumes.Len() == 0 || !slices.ContainsFunc(mountsOf(d.svc), changes) {
+		return nil
+	}
+	slots := make([]int, MaxVolumes)
+	for i := range slots {
+		slots[i] = i + 1
+	}
+	return slices.DeleteFunc(claimsIn(d.svc, slots), func(c Claim) bool {
+		v := Named(d.snap, c.Name)
+		return !changes(*c.Mount) || v == nil || v.Removing
+	})
+}
+
+func optionsIn(m *mount.Mount) map[string]string {
+	if m == nil || m.VolumeOptions == nil || m.VolumeOptions.DriverConfig == nil {
+		return nil
+	}
+	return m.VolumeOptions.DriverConfig.Options
+}
+
+// former returns the options that the service's mounts of m's source had.
+func (d *declaration) former(m *mount.Mount) map[string]string {
+	for _, was := range mountsOf(d.old) {
+		if OfDriver(&was) && was.Source == m.Source && len(optionsIn(&was)) > 0 {
+			return optionsIn(&was)
+		}
+	}
+	return nil
+}
+
+func (d *declaration) inherits(m *mount.Mount) bool { return maps.Equal(d.former(m), d.given(m)) }
+
+// given returns the options that the service's mounts of m's source have.
+func (d *declaration) given(m *mount.Mount) map[string]string {
+	for _, now := range mountsOf(d.svc) {
+		if OfDriver(&now) && now.Source == m.Source && len(optionsIn(&now)) > 0 {
+			return optionsIn(&now)
+		}
+	}
+	return nil
+}
+
+func (d *declaration) add(c Claim) (err error) {
+	e := d.edits[c.Name]
+	if e == nil {
+		switch v := Named(d.snap, c.Name); {
+		case v != nil && v.Removing:
+			return refuse("volume %s is being removed: wait until it is gone, or choose another name", v.Name)
+		case v != nil:
+			e = NewEdit(v)
+		case !OfDriver(c.Mount):
+			return nil
+		default:
+			if e, err = Create(c.Name, c.Mount.VolumeOptions.Labels); err != nil {
+				return err
+			}
+		}
+		d.edits[c.Name], d.order = e, append(d.order, e)
+	}
+	if !OfDriver(c.Mount) || e.Old != nil && d.inherits(c.Mount) {
+		return nil // so scaling does not undo skep volume update
+	}
+	return d.setOptions(e, c)
+}
+
+// setOptions gives a record the options of a mount. Another service may still have those that this
+// one had, or be of the same stack: services get new options one after the other.
+func (d *declaration) setOptions(e *Edit, c Claim) error {
+	given, stack := d.given(c.Mount), d.svc.Spec.Labels[StackLabel]
+	for _, o := range d.others[c.Name] {
+		theirs := optionsIn(o.Mount)
+		switch {
+		case !OfDriver(o.Mount) || len(theirs) == 0 || maps.Equal(theirs, given):
+		case len(given) == 0:
+			return nil
+		case !maps.Equal(theirs, d.former(c.Mount)) && (stack == "" || stack != o.Service.Spec.Labels[StackLabel]):
+			return refuse("service %s mounts volume %s with other options: give both the same, or this one none", o.Service.Spec.Name, c.Name)
+		}
+	}
+	if stack != "" {
+		e.Stack = stack
+	}
+	e.Inherited = d.inherits(c.Mount)
+	return e.SetOptions(given)
+}
+
+func (d *declaration) check(own []Claim) error {
+	mine, bySlot := Claims{}, map[int][]*object.Volume{}
+	joins := map[int]bool{}
+	for _, c := range own {
+		if e := d.edits[c.Name]; e != nil {
+			mine[c.Name], bySlot[c.Slot] = append(mine[c.Name], c), append(bySlot[c.Slot], e.New)
+			joins[c.Slot] = joins[c.Slot] || !slices.ContainsFunc(d.before[c.Name], func(b Claim) bool { return b.Slot == c.Slot })
+		}
+	}
+	created := 0
+	for _, e := range d.order {
+		if e.Old == nil {
+			created++
+		}
+		if err := d.checkVolume(e, mine[e.New.Name]); err != nil {
+			return err
+		}
+	}
+	for _, slot := range slices.Sorted(maps.Keys(bySlot)) {
+		if err := checkTogether(d.snap, bySlot[slot]); err != nil && joins[slot] {
+			return err
+		}
+	}
+	return CheckRoom(d.snap, created)
+}
+
+func (d *declaration) checkVolume(e *Edit, mine []Claim) error {
+	name := e.New.Name
+	var given map[string]string
+	for _, c := range mine {
+		options := optionsIn(c.Mount)
+		switch {
+		case len(options) == 0:
+			continue
+		case !OfDriver(c.Mount):
+			return refuse("volume %s is a volume of the swarm, so its options need the driver %s", name, object.VolumeDriver)
+		case given != nil && !maps.Equal(given, options):
+			return invalid("two mounts of volume %s have different options", name)
+		}
+		given = options
+	}
+	if e.Old == nil {
+		if err := CheckUnused(d.snap, name, slices.Concat(d.before[name], d.others[name])); err != nil {
+			return err
+		}
+	}
+	return CheckWriters(e.New, slices.Concat(d.others[name], mine))
+}
