@@ -60,9 +60,9 @@ func may() map[string][]string {
 		// The command line links docker/cli: only main may pay for it.
 		"admin/cli": {"admin/config", "admin/dashboard", "admin/machine", "admin/osimage", "admin/problems", "admin/product", "admin/volumeview", "store/object", "pki"},
 		// The command line has it, too.
-		"admin/problems": {"admin/volumeview", "pki", "store/object"},
+		"admin/problems":   {"admin/volumeview", "pki", "store/object"},
 		"admin/volumeview": {"store/object"},
-		"packaging":      {"appliance/boot", "admin/config", "admin/osimage"},
+		"packaging":        {"appliance/boot", "admin/config", "admin/osimage"},
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"skep/admin/cli/filecmd"
 	"skep/admin/cli/notifycmd"
 	"skep/admin/cli/oscmd"
+	"skep/admin/cli/volumecmd"
 )
 
 // kept returns docker's commands that make sense for a node of a swarm.
@@ -59,6 +60,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 
 	adopt(root, docker)
 	buildcmd.Replace(root, docker)
+	volumecmd.Extend(root, docker)
 	root.AddCommand(dashboardCommand(docker))
 	takeDates(root, docker)
 	refuseSwapUpdates(root)

@@ -143,7 +143,9 @@ func concurrent(c Claim) uint64 {
 	return n
 }
 
-func startsFirst(c *swarm.UpdateConfig) bool { return c != nil && c.Order == swarm.UpdateOrderStartFirst }
+func startsFirst(c *swarm.UpdateConfig) bool {
+	return c != nil && c.Order == swarm.UpdateOrderStartFirst
+}
 
 // checkTogether refuses the volumes of one task if they have different homes.
 func checkTogether(s *store.Snapshot, together []*object.Volume) error {

@@ -171,4 +171,3 @@ func (a *API) try(ctx context.Context, d Draft, edits []*volumes.Edit) error {
 	}
 	return g.Wait()
 }
-

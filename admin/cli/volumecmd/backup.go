@@ -1,0 +1,135 @@
+package volumecmd
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/docker/cli/cli"
+	"github.com/spf13/cobra"
+
+	"skep/admin/cli/api"
+	"skep/admin/volumeview"
+)
+
+const fromUsage = "The secret of the backup target (default: the volume's own)"
+
+func (c commands) backup() *cobra.Command {
+	return &cobra.Command{
+		Use:   "backup VOLUME",
+		Short: "Back a volume of the swarm up now",
+		Long:  "Back a volume of the swarm up now, to the target in its option backup, and wait for the result.",
+		Args:  cli.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			v, err := c.post(cmd.Context(), args[0], "backup", struct{}{})
+			if err != nil {
+				return err
+			}
+			return c.await(cmd.Context(), v.Name, func(now volumeview.Volume) (bool, error) { return c.backedUp(v, now) })
+		},
+	}
+}
+
+// backedUp reports whether the backup has ended that was asked for in the state asked.
+func (c commands) backedUp(asked, v volumeview.Volume) (bool, error) {
+	switch b := v.Backup; {
+	case b == nil || asked.Backup == nil || b.Target != asked.Backup.Target:
+		return false, fmt.Errorf("the backup target of volume %s has changed: run the command again", v.Name)
+	case b.Answered < asked.Backup.Asked && (!v.HomeUp || v.Error != ""):
+		return false, fmt.Errorf("the backup of volume %s waits for its home: see skep status", v.Name)
+	case b.Answered < asked.Backup.Asked:
+		return false, nil
+	case b.Error != "" || b.Last == nil:
+		return false, fmt.Errorf("backup of volume %s: %s", v.Name, api.Printable(b.Error))
+	}
+	last := v.Backup.Last
+	c.say("Backup %s of volume %s has %d files and %s; it added %s to the target.", last.ShortID(), v.Name, last.Files, size(last.Size), size(last.Added))
+	if v.Backup.Emptied {
+		c.say("It is empty, although an earlier backup was not.")
+	}
+	return true, nil
+}
+
+func (c commands) backups() *cobra.Command {
+	var from string
+	cmd := &cobra.Command{
+		Use:   "backups [OPTIONS] VOLUME",
+		Short: "List the backups of a volume",
+		Long:  "List the backups of a volume, the oldest first. With --from the volume need not exist.",
+		Args:  cli.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var list []volumeview.Backup
+			if err := c.get(cmd.Context(), api.Query(path(args[0], "backups"), "from", from), &list); err != nil {
+				return err
+			}
+			rows := [][]string{{"ID", "TAKEN", "AGE", "FILES", "SIZE", "KIND"}}
+			for _, b := range list {
+				kind := "files"
+				if b.Dump {
+					kind = "dump"
+				}
+				rows = append(rows, []string{
+					b.ShortID(), b.Taken.Local().Format(time.DateTime), volumeview.Age(time.Now(), b.Taken), strconv.FormatInt(b.Files, 10), size(b.Size), kind,
+				})
+			}
+			return c.table(rows)
+		},
+	}
+	cmd.Flags().StringVar(&from, "from", "", fromUsage)
+	return cmd
+}
+
+func (c commands) restore() *cobra.Command {
+	var req volumeview.RestoreRequest
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "restore [OPTIONS] VOLUME",
+		Short: "Restore a volume from a backup",
+		Long: `Restore a volume from a backup.
+
+The command shows the age of the backup and asks. A node unpacks it while the tasks run. Then they
+restart with the restored data, and the data that they had is kept as a local volume. With --from
+the volume need not exist.`,
+		Args: cli.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error { return c.runRestore(cmd.Context(), args[0], req, yes) },
+	}
+	cmd.Flags().StringVar(&req.Snapshot, "snapshot", "", "The ID of the backup (default: the newest)")
+	cmd.Flags().StringVar(&req.Node, "node", "", "The node that gets the data (default: the home, if it is up)")
+	cmd.Flags().StringVar(&req.As, "as", "", "Restore into a new volume of this name")
+	cmd.Flags().StringVar(&req.From, "from", "", fromUsage)
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "Do not ask")
+	return cmd
+}
+
+func (c commands) runRestore(ctx context.Context, name string, req volumeview.RestoreRequest, yes bool) error {
+	var r volumeview.Restore
+	req.DryRun = true
+	if err := api.Post(ctx, c.docker.Client(), path(name, "restore"), req, &r); err != nil {
+		return explain(err)
+	}
+	c.describe(name, r)
+	if err := c.confirm("Restore?", yes); err != nil {
+		return err
+	}
+	req.DryRun, req.Snapshot, req.Node = false, r.Backup.ID, r.NodeID
+	if err := api.Post(ctx, c.docker.Client(), path(name, "restore"), req, &r); err != nil {
+		return err
+	}
+	err := c.awaitHome(ctx, r.Volume, r.NodeID, r.Epoch)
+	if err == nil && r.Backup.Dump {
+		c.say("It has one file, the output of the dump command. Mount it in the database's service, and feed the file to the database's client.")
+	}
+	return err
+}
+
+func (c commands) describe(name string, r volumeview.Restore) {
+	b := r.Backup
+	c.say("Backup %s of volume %s is %s old (%s), and has %d files and %s.",
+		b.ShortID(), name, volumeview.Age(r.Now, b.Taken), b.Taken.Local().Format(time.DateTime), b.Files, size(b.Size))
+	if r.Replaces {
+		c.say("It replaces the data of volume %s, on %s. The tasks restart, and their present data is set aside.", r.Volume, r.Node)
+		return
+	}
+	c.say("It becomes volume %s, on %s.", r.Volume, r.Node)
+}

@@ -1,0 +1,94 @@
+package volumecmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/docker/go-units"
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+
+	"skep/admin/cli/api"
+	"skep/admin/volumeview"
+	"skep/store/object"
+)
+
+// extendList gives the list more columns if it has no flags and the swarm has volumes.
+func (c commands) extendList(cmd *cobra.Command) {
+	plain := cmd.RunE
+	cmd.Long = "List volumes.\n\nWithout options, a manager also shows the home, size, users, copies, last backup and state\nof each volume of the swarm."
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		var list []volumeview.Volume
+		if cmd.Flags().NFlag() > 0 || c.docker.ConfigFile().VolumesFormat != "" || c.get(cmd.Context(), "/skep/volumes", &list) != nil || len(list) == 0 {
+			return plain(cmd, args)
+		}
+		return c.list(cmd.Context(), list)
+	}
+}
+
+func (c commands) list(ctx context.Context, list []volumeview.Volume) error {
+	all, err := c.docker.Client().VolumeList(ctx, client.VolumeListOptions{})
+	if err != nil {
+		return err
+	}
+	rows := [][]string{{"DRIVER", "VOLUME NAME", "HOME", "SIZE", "USED BY", "COPIES", "LAST BACKUP", "STATE"}}
+	for _, v := range list {
+		rows = append(rows, []string{object.VolumeDriver, v.Name, v.Home, size(v.Size), strings.Join(v.Users, ", "), copies(v), lastBackup(v), v.State})
+	}
+	for _, v := range all.Items {
+		if v.Driver != object.VolumeDriver {
+			rows = append(rows, []string{v.Driver, v.Name, "", "", "", "", "", ""})
+		}
+	}
+	return c.table(rows)
+}
+
+func (c commands) table(rows [][]string) error {
+	w := tabwriter.NewWriter(c.docker.Out(), 0, 0, 3, ' ', 0)
+	for _, row := range rows {
+		for i, cell := range row {
+			row[i] = cmp.Or(api.Printable(cell), "-")
+		}
+		_, _ = fmt.Fprintln(w, strings.Join(row, "\t"))
+	}
+	return w.Flush()
+}
+
+func size(bytes int64) string { return units.HumanSizeWithPrecision(float64(max(bytes, 0)), 3) }
+
+func copies(v volumeview.Volume) string {
+	var texts []string
+	for _, c := range v.Copies {
+		age := "not whole"
+		if !c.Taken.IsZero() {
+			age = volumeview.Age(v.Now, c.Taken) + " old"
+		}
+		if !c.Up {
+			age += ", down"
+		}
+		texts = append(texts, c.Node+" ("+age+")")
+	}
+	return strings.Join(texts, ", ")
+}
+
+func lastBackup(v volumeview.Volume) string {
+	b, text := v.Backup, "none yet"
+	if b == nil {
+		return ""
+	}
+	if b.Last != nil {
+		text = volumeview.Age(v.Now, b.Last.Taken) + " ago"
+	}
+	switch {
+	case b.Error != "":
+		text += " (the last attempt failed)"
+	case b.Overdue:
+		text += " (overdue)"
+	case b.Emptied:
+		text += " (empty)"
+	}
+	return text
+}

@@ -1,0 +1,68 @@
+package volumecmd
+
+import (
+	"errors"
+
+	"github.com/docker/cli/cli"
+	"github.com/spf13/cobra"
+
+	"skep/admin/volumeview"
+)
+
+func (c commands) adopt() *cobra.Command {
+	var node string
+	var pairs []string
+	cmd := &cobra.Command{
+		Use:   "adopt [OPTIONS] VOLUME --node NODE",
+		Short: "Make a node's local volume a volume of the swarm",
+		Long: `Make a node's local volume a volume of the swarm.
+
+The data stays where it is, and the node becomes the volume's home. From then on the name means this
+volume in all services, whatever driver their mounts name.`,
+		Args: cli.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			options, err := parseOptions(pairs)
+			if err != nil {
+				return err
+			}
+			if node == "" {
+				return errors.New("name the node that has the data with --node")
+			}
+			v, err := c.post(cmd.Context(), args[0], "adopt", volumeview.AdoptRequest{Node: node, Options: options})
+			if err != nil {
+				return err
+			}
+			return c.awaitHome(cmd.Context(), v.Name, v.HomeID, 0)
+		},
+	}
+	cmd.Flags().StringVar(&node, "node", "", "The node that has the local volume")
+	optionsFlag(cmd, &pairs)
+	return cmd
+}
+
+// extendUpdate lets Docker's command for cluster volumes change the options of a volume of the swarm.
+func (c commands) extendUpdate(cmd *cobra.Command) {
+	var pairs, remove []string
+	dockers := cmd.RunE
+	cmd.Short = "Change the options of a volume of the swarm"
+	cmd.Long = cmd.Short + ".\n\nThe change lasts until a service mounts the volume with new options."
+	optionsFlag(cmd, &pairs)
+	cmd.Flags().StringSliceVar(&remove, "rm", nil, "Remove an option, so that its default applies")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		switch {
+		case len(pairs)+len(remove) == 0:
+			return dockers(cmd, args)
+		case cmd.Flags().Changed("availability"):
+			return errors.New("a volume of the swarm has no availability")
+		}
+		options, err := parseOptions(pairs)
+		if err != nil {
+			return err
+		}
+		v, err := c.post(cmd.Context(), args[0], "update", volumeview.UpdateRequest{Set: options, Remove: remove})
+		if err == nil {
+			c.say("%s", v.Name)
+		}
+		return err
+	}
+}

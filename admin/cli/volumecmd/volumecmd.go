@@ -1,0 +1,100 @@
+// Package volumecmd adds the commands for the swarm's volumes to Docker's "volume" commands.
+//
+// A command asks a manager to change a volume's record, and then watches the record. The swarm
+// carries on if the command is interrupted.
+package volumecmd
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+
+	"skep/admin/cli/api"
+	"skep/admin/volumeview"
+)
+
+// Extend adds the commands below root's command "volume".
+func Extend(root *cobra.Command, docker command.Cli) {
+	parent, _, err := root.Find([]string{"volume"})
+	if err != nil {
+		return
+	}
+	c := commands{docker}
+	for _, sub := range parent.Commands() {
+		switch sub.Name() {
+		case "ls":
+			c.extendList(sub)
+		case "update":
+			c.extendUpdate(sub)
+		}
+	}
+	for _, sub := range []*cobra.Command{c.adopt(), c.move(), c.promote(), c.backup(), c.backups(), c.restore()} {
+		sub.DisableFlagsInUseLine = true
+		parent.AddCommand(sub)
+	}
+}
+
+type commands struct{ docker command.Cli }
+
+func path(name, verb string) string {
+	return strings.TrimSuffix("/skep/volumes/"+url.PathEscape(name)+"/"+verb, "/")
+}
+
+func (c commands) get(ctx context.Context, path string, to any) error {
+	return explain(api.Get(ctx, c.docker.Client(), path, to))
+}
+
+// post sends a request about a volume, and returns the volume after it.
+func (c commands) post(ctx context.Context, name, verb string, req any) (v volumeview.Volume, err error) {
+	err = api.Post(ctx, c.docker.Client(), path(name, verb), req, &v)
+	return v, explain(err)
+}
+
+func explain(err error) error {
+	if errors.Is(err, api.ErrNoRoute) {
+		return errors.New("the server has no volumes of the swarm: it is not a Skep node, or runs an earlier version")
+	}
+	return err
+}
+
+func (c commands) say(format string, args ...any) {
+	_, _ = fmt.Fprintln(c.docker.Out(), api.Printable(fmt.Sprintf(format, args...)))
+}
+
+// confirm fails unless the user agrees.
+func (c commands) confirm(question string, yes bool) error {
+	if yes {
+		return nil
+	}
+	if !c.docker.In().IsTerminal() {
+		return errors.New("nothing was changed: the input is not a terminal; use --yes to confirm")
+	}
+	_, _ = fmt.Fprint(c.docker.Err(), question+" [y/N] ")
+	answer, _ := bufio.NewReader(c.docker.In()).ReadString('\n')
+	if answer = strings.ToLower(strings.TrimSpace(answer)); answer != "y" && answer != "yes" {
+		return errors.New("nothing was changed")
+	}
+	return nil
+}
+
+func optionsFlag(cmd *cobra.Command, pairs *[]string) {
+	cmd.Flags().StringArrayVarP(pairs, "opt", "o", nil, "Set an option of the driver skep, as KEY=VALUE")
+}
+
+func parseOptions(pairs []string) (map[string]string, error) {
+	options := map[string]string{}
+	for _, pair := range pairs {
+		key, value, ok := strings.Cut(pair, "=")
+		if !ok {
+			return nil, fmt.Errorf("option %q is not of the form KEY=VALUE", pair)
+		}
+		options[key] = value
+	}
+	return options, nil
+}

@@ -1,0 +1,96 @@
+package volumecmd
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"skep/admin/cli/api"
+	"skep/admin/volumeview"
+	"skep/store/object"
+)
+
+// pollInterval is how often a command that waits reads the volume.
+const pollInterval = 200 * time.Millisecond
+
+// await reads a volume until done reports that it is, or fails.
+func (c commands) await(ctx context.Context, name string, done func(volumeview.Volume) (bool, error)) error {
+	for {
+		var v volumeview.Volume
+		if err := c.get(ctx, path(name, ""), &v); err != nil {
+			return fmt.Errorf("stopped waiting for volume %s; skep volume ls shows how it goes on: %w", name, err)
+		}
+		if ok, err := done(v); ok || err != nil {
+			return err
+		}
+		select {
+		case <-time.After(pollInterval):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// awaitHome waits until a volume's move has ended, and a node has confirmed that it is the home, in
+// an epoch after the given one.
+func (c commands) awaitHome(ctx context.Context, name, node string, after uint64) error {
+	var m meter
+	defer m.end()
+	return c.await(ctx, name, func(v volumeview.Volume) (bool, error) {
+		if v.Move != nil {
+			m.show(c, v)
+			return false, nil
+		}
+		m.end()
+		switch arrived := v.HomeID == node && v.Epoch > after; {
+		case !arrived && v.MoveError != "":
+			return false, fmt.Errorf("volume %s: %s", name, api.Printable(v.MoveError))
+		case !arrived:
+			return false, fmt.Errorf("volume %s: the operation was cancelled", name)
+		case v.Error != "":
+			return false, fmt.Errorf("volume %s on %s: %s", name, api.Printable(v.Home), api.Printable(v.Error))
+		case !v.HomeUp:
+			return false, fmt.Errorf("volume %s is on %s, which is down: see skep status", name, api.Printable(v.Home))
+		case v.Origin != "" && v.Origin != object.OriginNew:
+			return false, nil
+		}
+		c.say("Volume %s is on %s.", name, v.Home)
+		return true, nil
+	})
+}
+
+// meter shows the progress of a move, anew for each phase.
+type meter struct {
+	progress *api.Progress
+	last     volumeview.Move
+}
+
+func (m *meter) show(c commands, v volumeview.Volume) {
+	now := *v.Move
+	if m.progress == nil || now.Phase != m.last.Phase || now.Total != m.last.Total {
+		m.end()
+		m.progress, m.last = api.NewProgress(c.docker, api.Printable(activity(now)), now.Total), volumeview.Move{}
+	}
+	m.progress.Add(now.Done - m.last.Done)
+	m.last = now
+}
+
+func (m *meter) end() {
+	if m.progress != nil {
+		m.progress.End()
+	}
+}
+
+func activity(m volumeview.Move) string {
+	switch {
+	case m.Phase == object.MoveCopied || m.Phase == object.MoveSent:
+		return "Waiting for the other volumes of its tasks"
+	case m.Phase == object.MoveStopping && m.Restore:
+		return "Stopping its tasks"
+	case m.Phase == object.MoveStopping:
+		return "Stopping its tasks, and sending the rest to " + m.To
+	case m.Restore:
+		return "Unpacking on " + m.To
+	}
+	return "Copying to " + m.To
+}

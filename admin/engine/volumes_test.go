@@ -1,0 +1,403 @@
+package engine_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/api/types/volume"
+
+	"skep/admin"
+	"skep/admin/engine"
+	"skep/admin/stack"
+	"skep/admin/stack/compose"
+	"skep/store"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+// volumeSwarm is a manager, node1, with a worker, wrk1. Backup targets have the backups in the
+// field, unless their password is "wrong".
+type volumeSwarm struct {
+	*node
+	t       *testing.T
+	m       *membership
+	backups []object.Backup
+}
+
+func newVolumeSwarm(t *testing.T) *volumeSwarm {
+	t.Helper()
+	w := &volumeSwarm{t: t, m: initialised(t).membership}
+	w.node = newNodeWith(t, func(c *engine.Config) {
+		c.Swarm, c.ReadCompose = w.m, compose.Read
+		c.VolumeBackups = func(_ context.Context, _ string, target []byte, _ string) ([]object.Backup, error) {
+			if strings.Contains(string(target), "wrong") {
+				return nil, errors.New("wrong password")
+			}
+			return w.backups, nil
+		}
+	})
+	w.m.store.Write(t, func(tx *store.Tx) {
+		n := object.Copy(slices.Collect(tx.Base().Nodes.All())[0])
+		n.Description.Engine.Labels = object.WithFormat(nil)
+		tx.Update(n)
+		n = object.Copy(n)
+		n.ID, n.Description.Hostname, n.Spec.Role, n.ManagerStatus = "wrk1id", "wrk1", swarm.NodeRoleWorker, nil
+		tx.Create(n)
+	})
+	return w
+}
+
+// do makes a request that must succeed, or else be refused with a text that has refusal in it.
+func (w *volumeSwarm) do(request string, body any, refusal string) string {
+	w.t.Helper()
+	text, ok := body.(string)
+	if !ok {
+		b, err := json.Marshal(body)
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		text = string(b)
+	}
+	before := w.m.store.Snapshot().Index
+	status, answer := w.call(w.t, request, text)
+	switch {
+	case refusal == "" && status >= http.StatusMultipleChoices, refusal != "" && (status < http.StatusBadRequest || !strings.Contains(answer, refusal)):
+		w.t.Fatalf("%s: %d %s; want the refusal %q", request, status, answer, refusal)
+	case refusal != "" && w.m.store.Snapshot().Index != before:
+		w.t.Fatalf("%s was refused, and changed the state", request)
+	}
+	return answer
+}
+
+// put creates or updates a service.
+func (w *volumeSwarm) put(spec swarm.ServiceSpec, refusal string) {
+	w.t.Helper()
+	request := "POST /services/create"
+	if o, err := w.m.store.Snapshot().Services.Find(spec.Name); err == nil {
+		request = fmt.Sprintf("POST /services/%s/update?version=%d", o.ID, o.Version.Index)
+	}
+	w.do(request, spec, refusal)
+}
+
+func (w *volumeSwarm) record(name string) *object.Volume {
+	w.t.Helper()
+	v := volumes.Named(w.m.store.Snapshot(), name)
+	if v == nil {
+		w.t.Fatalf("there is no record of %s", name)
+	}
+	return v
+}
+
+// set changes a record as the leader would.
+func (w *volumeSwarm) set(name string, change func(*object.Volume)) {
+	w.t.Helper()
+	v := object.Copy(w.record(name))
+	change(v)
+	w.m.store.Write(w.t, func(tx *store.Tx) { tx.Update(v) })
+}
+
+func (w *volumeSwarm) settle(name, node string) {
+	w.t.Helper()
+	w.set(name, func(v *object.Volume) { v.Home, v.Epoch, v.Origin = node, 1, "" })
+}
+
+func (w *volumeSwarm) loseWorker() {
+	w.m.store.Write(w.t, func(tx *store.Tx) {
+		n, _ := tx.Base().Nodes.Get("wrk1id")
+		n = object.Copy(n)
+		n.Status.State = swarm.NodeStateDown
+		tx.Update(n)
+	})
+}
+
+func (w *volumeSwarm) target(name, password, refusal string) {
+	w.t.Helper()
+	data := "RESTIC_REPOSITORY=s3:http://127.0.0.1:1/bucket\nAWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=b\nRESTIC_PASSWORD=" + password + "\n"
+	w.do("POST /secrets/create", swarm.SecretSpec{Annotations: swarm.Annotations{Name: name}, Data: []byte(data)}, refusal)
+}
+
+func (w *volumeSwarm) wantOptions(name string, pairs ...string) {
+	w.t.Helper()
+	if got := w.record(name).Options; !maps.Equal(got, pairsOf(pairs)) {
+		w.t.Fatalf("volume %s has the options %v, want %v", name, got, pairs)
+	}
+}
+
+func pairsOf(pairs []string) map[string]string {
+	options := map[string]string{}
+	for _, pair := range pairs {
+		key, value, _ := strings.Cut(pair, "=")
+		options[key] = value
+	}
+	return options
+}
+
+func swarmMount(name string, options ...string) mount.Mount {
+	driver := &mount.Driver{Name: object.VolumeDriver, Options: pairsOf(options)}
+	return mount.Mount{Type: mount.TypeVolume, Source: name, VolumeOptions: &mount.VolumeOptions{DriverConfig: driver}}
+}
+
+func readOnly(m mount.Mount) mount.Mount {
+	m.ReadOnly = true
+	return m
+}
+
+func withMounts(name string, replicas uint64, mounts ...mount.Mount) swarm.ServiceSpec {
+	for i := range mounts {
+		mounts[i].Target = fmt.Sprint("/data", i)
+	}
+	return swarm.ServiceSpec{
+		Annotations:  swarm.Annotations{Name: name},
+		TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Image: "base", Mounts: mounts}},
+		Mode:         swarm.ServiceMode{Replicated: &swarm.ReplicatedService{Replicas: &replicas}},
+	}
+}
+
+func TestVolumes_ServicesAreRefusedBeforeAnythingChanges(t *testing.T) {
+	w := newVolumeSwarm(t)
+	w.put(withMounts("db", 1, swarmMount("pg", "copies=2")), "")
+	for _, name := range []string{"far", "near", "going"} {
+		w.do("POST /volumes/create", volume.CreateRequest{Name: name, Driver: "skep"}, "")
+	}
+	w.settle("far", "wrk1id")
+	w.settle("near", w.m.nodeID)
+	w.set("going", func(v *object.Volume) { v.Removing = true })
+	w.do("POST /volumes/create", `{"Name":"old"}`, "")
+	with := func(change func(*swarm.ServiceSpec)) swarm.ServiceSpec {
+		spec := withMounts("new", 1, swarmMount("data"))
+		change(&spec)
+		return spec
+	}
+	first := &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst}
+	job := swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{MaxConcurrent: new(uint64(2)), TotalCompletions: new(uint64(4))}}
+	for refusal, spec := range map[string]swarm.ServiceSpec{
+		"has only backup":                withMounts("new", 1, swarmMount("data", "copys=2")),
+		"and no name":                    withMounts("new", 1, swarmMount("")),
+		"is no name":                     withMounts("new", 1, swarmMount("a/../b")),
+		"may use only":                   withMounts("new", 1, swarmMount("d-{{.Node.Hostname}}")),
+		"at most 1000":                   withMounts("new", 1001, swarmMount("d-{{.Task.Slot}}")),
+		"3 tasks of service new":         withMounts("new", 3, swarmMount("data")),
+		"slots 1 and 2":                  withMounts("new", 2, swarmMount("dd{{len .Task.Slot}}")),
+		"services db and new":            withMounts("new", 1, mount.Mount{Type: mount.TypeVolume, Source: "pg"}),
+		"with other options":             withMounts("new", 1, readOnly(swarmMount("pg", "copies=3"))),
+		"is being removed":               withMounts("new", 1, swarmMount("going")),
+		"volume move near wrk1":          withMounts("new", 1, swarmMount("far"), swarmMount("near")),
+		"volume adopt old --node node1":  withMounts("new", 1, swarmMount("old")),
+		"no secret offsite":              withMounts("new", 1, swarmMount("data", "backup=offsite")),
+		"the global service":             with(func(s *swarm.ServiceSpec) { s.Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}} }),
+		"2 tasks of service new":         with(func(s *swarm.ServiceSpec) { s.Mode = job }),
+		"with the order start-first":     with(func(s *swarm.ServiceSpec) { s.UpdateConfig = first }),
+		"start-first, two tasks":         with(func(s *swarm.ServiceSpec) { s.RollbackConfig = first }),
+		"2 tasks of service db would wr": withMounts("db", 2, swarmMount("pg", "copies=2")),
+	} {
+		w.put(spec, refusal)
+	}
+	w.put(withMounts("readers", 3, readOnly(swarmMount("pg"))), "")
+	w.put(withMounts("sharers", 3, swarmMount("files", "shared=true")), "")
+	w.do("POST /skep/volumes/files/update", `{"Remove":["shared"]}`, "3 tasks of service sharers")
+}
+
+func TestVolumes_OptionsFollowTheMountsThatChange(t *testing.T) {
+	w := newVolumeSwarm(t)
+	w.put(withMounts("aa", 1, swarmMount("pg", "copies=2")), "")
+	w.put(withMounts("bb", 1, readOnly(swarmMount("pg", "copies=2"))), "")
+	w.put(withMounts("aa", 1, swarmMount("pg", "copies=3")), "")
+	w.put(withMounts("bb", 2, readOnly(swarmMount("pg", "copies=2"))), "")
+	w.wantOptions("pg", "copies=3")
+	w.put(withMounts("bb", 2, readOnly(swarmMount("pg", "copies=3"))), "")
+	w.do("POST /skep/volumes/pg/update", `{"Set":{"every":"1m"}}`, "")
+	w.put(withMounts("aa", 0, swarmMount("pg", "copies=3")), "")
+	w.wantOptions("pg", "copies=3", "every=1m")
+
+	shard := func(replicas uint64, option string) {
+		w.put(withMounts("cc", replicas, swarmMount("s-{{.Task.Slot}}", option)), "")
+	}
+	shard(3, "copies=2")
+	shard(1, "copies=2")
+	shard(1, "copies=4")
+	w.wantOptions("s-3", "copies=4")
+	o, _ := w.m.store.Snapshot().Services.Find("cc")
+	w.do(fmt.Sprintf("POST /services/cc/update?version=%d&rollback=previous", o.Version.Index), o.Spec, "")
+	w.wantOptions("s-1", "copies=2")
+	if level := w.m.store.Snapshot().Cluster().Level(); level != object.Needs(w.record("pg")) {
+		t.Errorf("the swarm has level %d", level)
+	}
+}
+
+func TestVolumes_OfTwoWritersAtOnceOneIsRefused(t *testing.T) {
+	w := newVolumeSwarm(t)
+	w.do("POST /volumes/create", `{"Name":"pg","Driver":"skep"}`, "")
+	w.m.meanwhile = func(tx *store.Tx) {
+		edits, err := volumes.Declare(tx.Base(), nil, store.CreateService(tx, withMounts("first", 1, swarmMount("pg")), nil), nil)
+		if err != nil {
+			t.Error(err)
+		}
+		volumes.Write(tx, edits)
+	}
+	body, _ := json.Marshal(withMounts("second", 1, swarmMount("pg")))
+	if status, text := w.call(t, "POST /services/create", string(body)); status != http.StatusConflict || !strings.Contains(text, "first and second") {
+		t.Errorf("%d %s", status, text)
+	}
+}
+
+func TestVolumes_DockersRoutesShowAndGuardRecords(t *testing.T) {
+	w := newVolumeSwarm(t)
+	w.role = admin.Operator
+	w.do("POST /volumes/create", `{"Name":"plain"}`, "")
+	w.do("POST /volumes/create", `{"Name":"pg","Driver":"skep","DriverOpts":{"copies":"2"}}`, "")
+	w.settle("pg", "wrk1id")
+	w.put(withMounts("db", 1, swarmMount("pg", "copies=2")), "")
+	w.do("DELETE /volumes/pg?force=1", "", "in use by service db")
+	w.do("POST /containers/create", `{"Image":"base","HostConfig":{"Binds":["pg:/d"]}}`, "is on wrk1")
+	w.do("POST /volumes/create", `{"Name":"pg","Driver":"local"}`, "is a volume of the swarm")
+	w.loseWorker()
+	w.do("DELETE /nodes/wrk1", "", "these volumes: pg")
+	w.m.leaderless = true
+	if list := w.do("GET /volumes", "", ""); !strings.Contains(list, `"plain"`) || !strings.Contains(list, `"home down"`) {
+		t.Errorf("without a leader: %s", list)
+	}
+	if list := w.do(`GET /volumes?filters={"driver":["skep"]}`, "", ""); strings.Contains(list, `"plain"`) {
+		t.Errorf("filtered: %s", list)
+	}
+	w.do("DELETE /volumes/plain", "", "")
+	w.m.leaderless = false
+	w.do("DELETE /services/db", "", "")
+	w.do(`POST /volumes/prune?filters={"all":["true"]}`, "", "")
+
+	// A local volume of the same name is removed first.
+	w.volumes.all = append(w.volumes.all, volume.Volume{Name: "pg", Driver: "local"})
+	w.do("DELETE /volumes/pg", "", "")
+	if w.record("pg").Removing {
+		t.Fatal("the swarm's volume is being removed")
+	}
+	changed, done := w.m.store.Since(w.m.store.Snapshot().Index).Changed, make(chan struct{})
+	go func() {
+		defer close(done)
+		<-changed
+		w.m.store.Write(t, func(tx *store.Tx) { tx.Delete(volumes.Named(tx.Base(), "pg")) })
+	}()
+	w.do("DELETE /volumes/pg", "", "")
+	<-done
+}
+
+func TestVolumes_TargetsAreTriedAndForAdmins(t *testing.T) {
+	w := newVolumeSwarm(t)
+	w.target("offsite", "right", "")
+	w.target("typo", "wrong", "")
+	w.do("POST /secrets/create", `{"Name":"other","Data":"eA=="}`, "")
+	w.put(withMounts("db", 1, swarmMount("pg", "backup=typo")), "wrong password")
+	w.put(withMounts("db", 1, swarmMount("pg", "backup=other")), "is no backup target")
+	w.role = admin.Operator
+	w.put(withMounts("db", 1, swarmMount("pg", "backup=offsite")), "access denied")
+	w.do("GET /skep/volumes/pg/backups?from=offsite", "", "access denied")
+	w.role = admin.Admin
+	w.put(withMounts("db", 1, swarmMount("pg-{{.Task.Slot}}", "backup=offsite", "dump=pg_dumpall")), "")
+	w.role = admin.Operator
+	w.put(withMounts("db", 2, swarmMount("pg-{{.Task.Slot}}", "backup=offsite", "dump=pg_dumpall")), "")
+	w.put(withMounts("web", 1, swarmMount("files", "backup=offsite")), "")
+	w.do("POST /skep/volumes/files/update", `{"Set":{"dump":"id"}}`, "access denied")
+	w.do("DELETE /secrets/offsite", "", "access denied")
+	spec := withMounts("reader", 1)
+	secret := volumes.SecretNamed(w.m.store.Snapshot(), "offsite")
+	spec.TaskTemplate.ContainerSpec.Secrets = []*swarm.SecretReference{
+		{SecretID: secret.ID, SecretName: "other", File: &swarm.SecretReferenceFileTarget{Name: "x", UID: "0", GID: "0"}},
+	}
+	w.put(spec, "which is a backup target")
+	w.role = admin.Admin
+	w.do("DELETE /secrets/offsite", "", "")
+	w.role = admin.Operator
+	w.target("offsite", "mine", "access denied")
+	w.role = admin.Admin
+	w.target("offsite", "new", "")
+	w.set("files", func(v *object.Volume) { v.Backup.Since = 1 })
+	w.do("POST /skep/volumes/files/update", `{"Set":{"schedule":"0 4 * * *"}}`, "")
+	if v := w.record("files"); v.Backup.Since != 0 || v.Target != "offsite" {
+		t.Errorf("after a new schedule: %+v", v)
+	}
+}
+
+func TestVolumes_StackPlanKnowsItsEarlierSteps(t *testing.T) {
+	w := newVolumeSwarm(t)
+	w.target("shop_offsite", "right", "")
+	plan := func(second, refusal string) string {
+		file := "services:\n  db: {image: base, volumes: ['pg:/d']}\n  web: {image: base, volumes: ['" + second + "']}\n" +
+			"volumes:\n  pg: {driver: skep, driver_opts: {copies: 2, backup: offsite}}\n"
+		return w.do("POST /skep/stacks/shop/plan", stack.Request{Compose: file}, refusal)
+	}
+	plan("pg:/d", "would both write to volume shop_pg")
+	if steps := plan("pg:/d:ro", ""); !strings.Contains(steps, `"DriverConfig":{"Name":"skep","Options":{"backup":"offsite","copies":"2"}}`) {
+		t.Errorf("the driver is not in %s", steps)
+	}
+}
+
+func TestVolumes_AdoptMovePromote(t *testing.T) {
+	w := newVolumeSwarm(t)
+	w.do("POST /skep/volumes/pg/adopt", `{"Node":"node1"}`, "has no local volume pg")
+	w.volumes.all = append(w.volumes.all, volume.Volume{Name: "pg", Driver: "local"})
+	w.put(withMounts("db", 2, mount.Mount{Type: mount.TypeVolume, Source: "pg"}), "")
+	w.do("POST /skep/volumes/pg/adopt", `{"Node":"node1"}`, "2 tasks of service db")
+	w.do("POST /skep/volumes/pg/adopt", `{"Node":"node1","Options":{"shared":"true"}}`, "")
+	if v := w.record("pg"); v.Home != w.m.nodeID || v.Origin != object.OriginLocal {
+		t.Fatalf("adopted: %+v", v)
+	}
+	w.settle("pg", w.m.nodeID)
+	w.do("POST /skep/volumes/pg/adopt", `{"Node":"node1"}`, "already")
+	w.do("POST /skep/volumes/pg/move", `{"Node":"wrk1","Rate":"fast"}`, "rate")
+	w.do("POST /skep/volumes/pg/move", `{"Node":"wrk1","Rate":"2MB"}`, "")
+	if m := w.record("pg").Move; m == nil || m.To != "wrk1id" || m.Rate != 2e6 {
+		t.Fatalf("move: %+v", m)
+	}
+	w.do("POST /skep/volumes/pg/cancel", "", "")
+
+	w.settle("pg", "wrk1id")
+	copied := func(age time.Duration) {
+		w.set("pg", func(v *object.Volume) {
+			v.Copies = []object.VolumeCopy{{Node: w.m.nodeID, Epoch: 1, Taken: time.Now().Add(-age).UnixNano()}}
+		})
+	}
+	copied(time.Minute)
+	w.do("GET /skep/volumes/pg/promotions", "", "which is up")
+	w.loseWorker()
+	shown := w.do("GET /skep/volumes/pg/promotions", "", "")
+	copied(time.Hour)
+	w.do("POST /skep/volumes/pg/promote", shown, "not the one that was shown")
+	copied(time.Second)
+	w.do("POST /skep/volumes/pg/promote", shown, "")
+	if v := w.record("pg"); v.Home != w.m.nodeID || v.Origin != object.OriginCopy {
+		t.Fatalf("promoted: %+v", v)
+	}
+}
+
+func TestVolumes_RestoreResolvesBackupAndNode(t *testing.T) {
+	w := newVolumeSwarm(t)
+	w.target("offsite", "right", "")
+	w.do("POST /skep/volumes/pg/restore", `{}`, "--from")
+	w.do("POST /skep/volumes/pg/restore", `{"From":"offsite"}`, "has no backup of volume pg")
+	w.backups = []object.Backup{{ID: "aa11", Taken: 1, Dump: true}, {ID: "aa22", Taken: 2}}
+	w.do("POST /skep/volumes/pg/restore", `{"From":"offsite","Snapshot":"aa"}`, "2 backups")
+	w.do("POST /skep/volumes/pg/restore", `{"From":"offsite","Snapshot":"aa1"}`, "--as NEWNAME")
+	w.do("POST /skep/volumes/pg/restore", `{"From":"offsite","DryRun":true}`, "")
+	w.do("POST /skep/volumes/pg/restore", `{"From":"offsite","Snapshot":"aa1","As":"dump","Node":"wrk1"}`, "")
+	if m := w.record("dump").Move; m.To != "wrk1id" || *m.Restore != (object.VolumeRestore{Target: "offsite", Volume: "pg", Snapshot: "aa11"}) {
+		t.Fatalf("restore: %+v", m)
+	}
+	w.put(withMounts("db", 1, swarmMount("pg", "backup=offsite"), swarmMount("wal")), "")
+	w.do("POST /skep/volumes/pg/backup", "", "no data yet")
+	w.settle("pg", "lost")
+	w.settle("wal", "wrk1id")
+	w.do("POST /skep/volumes/pg/restore", `{"Node":"node1"}`, "restore it there")
+	w.do("POST /skep/volumes/pg/restore", `{}`, "")
+	if m := w.record("pg").Move; m.To != "wrk1id" || m.Restore.Snapshot != "aa22" {
+		t.Fatalf("restore: %+v", m)
+	}
+}
