@@ -39,6 +39,7 @@ func newVolumeSwarm(t *testing.T) *volumeSwarm {
 	w := &volumeSwarm{t: t, m: initialised(t).membership}
 	w.node = newNodeWith(t, func(c *engine.Config) {
 		c.Swarm, c.ReadCompose = w.m, compose.Read
+		c.Images = &catalogue{}
 		c.VolumeBackups = func(_ context.Context, _ string, target []byte, _ string) ([]object.Backup, error) {
 			if strings.Contains(string(target), "wrong") {
 				return nil, errors.New("wrong password")

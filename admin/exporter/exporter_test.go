@@ -21,6 +21,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 
 	"skep/admin/problems"
+	"skep/admin/volumeview"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/replica"
@@ -43,6 +44,10 @@ func leader() Sample {
 		Facts: problems.Facts{
 			Nodes: []swarm.Node{{ID: "m2", ManagerStatus: &swarm.ManagerStatus{}}}, Services: []swarm.Service{job}, Network: &object.NetworkHealth{},
 			Machine: problems.Machine{Disk: problems.Disk{Size: 1}, Certificate: &x509.Certificate{}},
+			Volumes: []volumeview.Volume{{
+				Name: "pg", Copies: []volumeview.Copy{{Node: "w", Standby: true, Taken: time.Unix(1, 0)}},
+				Backup: &volumeview.BackupStatus{Missing: true, Last: &volumeview.Backup{}},
+			}},
 		},
 		Containers: []Container{
 			task("a", 1, container.StateRunning), task("b", 2, container.StateRunning), task("c", 3, container.StateExited),
@@ -85,6 +90,7 @@ func TestMetrics_ShowTheSample(t *testing.T) {
 		{scrape(leader(), errors.New("no cgroup")), "skep_service_running_tasks", `{service="job"} 2`},
 		{scrape(Sample{}, errors.New("no cgroup")), "skep_scrape_complete", " 0"},
 		{scrape(unheard, nil), "skep_service_unknown_tasks", `{service="job"} 1`},
+		{scrape(leader(), nil), "skep_volume_backup_failed", `{volume="pg"} 1`},
 		{scrape(follower, nil), "skep_service", ""},
 	} {
 		got := ""

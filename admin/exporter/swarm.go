@@ -39,6 +39,9 @@ func (f *families) membership(s Sample, rec *Recorder) {
 	f.gauge("skep_swarm_sessions", "Nodes that have a session with the leader.", float64(m.OpenSessions), nil)
 	f.nodes(s.Facts.Nodes, m.Raft.Lag)
 	f.tasks(m.State, s.Facts.Now)
+	for i := range s.Facts.Volumes {
+		f.volume(&s.Facts.Volumes[i], s.Facts.Now)
+	}
 	unknown := overview.UnconfirmedTasks(m.State)
 	for i := range s.Facts.Services {
 		f.service(&s.Facts.Services[i], unknown[s.Facts.Services[i].ID], rec)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/volumeview"
 	"skep/store/object"
 )
 
@@ -50,6 +51,8 @@ type Facts struct {
 	Updated []string
 	// LeftVolumes are the volumes from which tasks of Services have moved.
 	LeftVolumes []object.LeftVolume
+	// Volumes are the volumes of the swarm; empty on workers.
+	Volumes []volumeview.Volume
 	// Unmoved are the records of the pool whose last step failed.
 	Unmoved []*object.PoolContainer
 	// Notifiers are the swarm's notifiers.
@@ -170,6 +173,7 @@ func checks() []check {
 		{find: nodes},
 		{find: belowLevel},
 		{find: copies},
+		{find: volumes},
 		{find: leftBehind},
 		{find: unmoved},
 		{find: networks, own: true},

@@ -105,6 +105,8 @@ func shortfall(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 	why := reasons(current(s, tasks, f.Now))[s.ID]
 	p := Problem{Details: why, Hint: "docker service ps --no-trunc " + s.Spec.Name}
 	switch {
+	case waitsForVolume(f, why):
+		return nil
 	case st.RunningTasks+st.CompletedTasks+starting(tasks, f.Now) < st.DesiredTasks:
 		p.What = fmt.Sprintf("service %s: %d of %d tasks run", s.Spec.Name, st.RunningTasks, st.DesiredTasks)
 		p.Details = append(p.Details, unmet(s, f.Nodes)...)

@@ -15,7 +15,7 @@ type Volume struct {
 	// State is one word or a few, such as "ready" or "home down".
 	State string
 	// Now is the manager's time, from which ages count.
-	Now time.Time
+	Now time.Time `json:",omitzero"`
 	// Home is empty until the volume is first used.
 	Home, HomeID string
 	HomeUp       bool

@@ -132,7 +132,7 @@ func (h *Host) Info(context.Context) (system.Info, error) {
 		ID:              h.id,
 		Driver:          "overlay2",
 		DriverStatus:    [][2]string{{"Supports d_type", "true"}, {"Native Overlay Diff", "true"}},
-		Plugins:         system.PluginsInfo{Volume: []string{"local"}, Network: []string{"bridge", "host", "ipvlan", "macvlan", "null", "overlay"}, Log: logconfig.Drivers()},
+		Plugins:         system.PluginsInfo{Volume: []string{"local", object.VolumeDriver}, Network: []string{"bridge", "host", "ipvlan", "macvlan", "null", "overlay"}, Log: logconfig.Drivers()},
 		MemoryLimit:     true,
 		SwapLimit:       jobs.CanLimitSwap(),
 		CPUCfsPeriod:    true,

@@ -14,6 +14,7 @@ const sections = [
   ['Services', 'services', 'service', 'terminal'],
   ['Stacks', 'stacks', 'deploy'],
   ['Networks', 'networks'],
+  ['Volumes', 'volumes'],
   ['Secrets & configs', 'secrets'],
 ];
 const views = new Map([['', overview]]);

@@ -3,7 +3,7 @@
 import { call, follow, lines, request } from './api.js';
 import { byName } from './format.js';
 
-const tables = ['nodes', 'services', 'tasks', 'networks', 'secrets', 'configs', 'loads', 'status'];
+const tables = ['nodes', 'services', 'tasks', 'networks', 'secrets', 'configs', 'volumes', 'loads', 'status'];
 
 // The node sends an event every few seconds, also without changes.
 const maxSilence = 15000;

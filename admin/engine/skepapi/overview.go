@@ -12,6 +12,7 @@ import (
 	"skep/admin/engine/swarmstate"
 	"skep/admin/overview"
 	"skep/admin/problems"
+	"skep/admin/volumeview"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/pace"
@@ -117,10 +118,21 @@ func (v *viewer) event(ctx context.Context, ch store.Changes, status overview.St
 	others := swarm.Tables()
 	if others["status"] = (overview.Table{"": status}); status.Unavailable == "" {
 		others["loads"] = v.api.loads.Table()
+		others["volumes"] = volumeTable(f.Volumes)
 	}
 	maps.Copy(changes, overview.Changes(v.others, others))
 	v.others = others
 	return changes
+}
+
+// volumeTable leaves out the manager's time, so that a record is sent only when it changes.
+func volumeTable(list []volumeview.Volume) overview.Table {
+	table := overview.Table{}
+	for _, v := range list {
+		v.Now = time.Time{}
+		table[v.ID] = v
+	}
+	return table
 }
 
 func overviewOf(s *store.Snapshot) overview.Swarm {

@@ -12,6 +12,7 @@ import (
 
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
+	"skep/admin/engine/volumeapi"
 	"skep/admin/problems"
 	"skep/store"
 	"skep/store/homes"
@@ -125,6 +126,7 @@ func (a *MonitorAPI) facts(ctx context.Context, info swarm.Info, brief bool) pro
 	f.CA = a.authority(s)
 	f.Notifiers = slices.Collect(s.Notifiers.All())
 	if !brief {
+		f.Volumes = volumeapi.Views(s, f.Now)
 		f.Unmoved = slices.DeleteFunc(slices.Collect(s.PoolRecords()), func(p *object.PoolContainer) bool { return p.Error == "" })
 	}
 	return f

@@ -115,6 +115,6 @@ func claimsOn(s *store.Snapshot, name string) []volumes.Claim {
 	return volumes.ClaimsOf(s, slices.Collect(s.Services.All()))[name]
 }
 
-func refuse(format string, args ...any) error {
+func conflict(format string, args ...any) error {
 	return errkind.Errorf(errdefs.ErrConflict, format, args...)
 }

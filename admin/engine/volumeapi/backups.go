@@ -22,13 +22,13 @@ func (a *API) backUp(w http.ResponseWriter, r *http.Request) error {
 	return a.change(w, r, func(tx *store.Tx, v *object.Volume) error {
 		switch s := tx.Base(); {
 		case v.Target == "":
-			return refuse("volume %s has no backup target: run skep volume update %[1]s -o backup=SECRET", v.Name)
+			return conflict("volume %s has no backup target: run skep volume update %[1]s -o backup=SECRET", v.Name)
 		case volumes.SecretNamed(s, v.Target) == nil:
-			return refuse("the backup target of volume %s is missing: run docker secret create %s FILE", v.Name, v.Target)
+			return conflict("the backup target of volume %s is missing: run docker secret create %s FILE", v.Name, v.Target)
 		case v.Home == "":
-			return refuse("volume %s has no data yet", v.Name)
+			return conflict("volume %s has no data yet", v.Name)
 		case v.Removing || v.Rival != "" || volumes.Lost(s, v):
-			return refuse("volume %s cannot be backed up, because its state is %q: see skep status", v.Name, state(s, v))
+			return conflict("volume %s cannot be backed up, because its state is %q: see skep status", v.Name, state(s, v))
 		}
 		v = object.Copy(v)
 		v.Backup.Asked++
@@ -43,7 +43,7 @@ func targetOf(ctx context.Context, s *store.Snapshot, name, from string) (string
 		from = cmp.Or(from, v.Target)
 	}
 	if from == "" {
-		return "", refuse("the swarm has no volume %s with a backup target: name the target's secret with --from", name)
+		return "", conflict("the swarm has no volume %s with a backup target: name the target's secret with --from", name)
 	}
 	if err := volumes.CheckName(name); err != nil {
 		return "", err
@@ -85,7 +85,7 @@ func (q restoration) place(s *store.Snapshot) (e *volumes.Edit, n *object.Node, 
 	case v == nil:
 		e, err = volumes.Create(name, nil)
 	case q.As != "":
-		err = refuse("volume %s exists: --as needs a new name", name)
+		err = conflict("volume %s exists: --as needs a new name", name)
 	default:
 		e = volumes.NewEdit(v)
 	}
@@ -109,7 +109,7 @@ func (q restoration) choose(list []object.Backup) (b object.Backup, err error) {
 		return b, httpapi.Invalid("the IDs of %d backups begin with %s: give more of the ID", len(list), q.Snapshot)
 	}
 	if b = list[len(list)-1]; b.Dump && q.As == "" {
-		return b, refuse("this backup of volume %s is the output of its dump command, and cannot replace its files: "+
+		return b, conflict("this backup of volume %s is the output of its dump command, and cannot replace its files: "+
 			"restore it with --as NEWNAME, mount that volume beside the database's, and feed the file in it to the database's client", q.source)
 	}
 	return b, nil

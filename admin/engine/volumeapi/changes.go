@@ -53,18 +53,18 @@ func (a *API) checkLocal(ctx context.Context, s *store.Snapshot, n *object.Node,
 	node := volumes.NodeName(s, n.ID)
 	switch {
 	case !volumes.Up(s, n.ID):
-		return refuse("node %s is %s: bring it back first", node, n.Status.State)
+		return conflict("node %s is %s: bring it back first", node, n.Status.State)
 	case !hasVolumes(n):
-		return refuse("node %s runs a version of Skep without volumes of the swarm: update it first", node)
+		return conflict("node %s runs a version of Skep without volumes of the swarm: update it first", node)
 	}
 	local, err := a.localOn(ctx, s, n.ID)
 	switch v, ok := local[name]; {
 	case err != nil:
 		return err
 	case !ok:
-		return refuse("node %s has no local volume %s: see docker volume ls on that node", node, name)
+		return conflict("node %s has no local volume %s: see docker volume ls on that node", node, name)
 	case v.Mounted:
-		return refuse("volume %s on %s has mount options, so its data is not the node's to move or copy", name, node)
+		return conflict("volume %s on %s has mount options, so its data is not the node's to move or copy", name, node)
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ func adoption(s *store.Snapshot, name, node string, options map[string]string) (
 		volumes.Overtaken(e.New, 0)
 		volumes.Choose(s, e.New)
 	default:
-		return nil, refuse("volume %s is a volume of the swarm already: see skep volume ls", name)
+		return nil, conflict("volume %s is a volume of the swarm already: see skep volume ls", name)
 	}
 	claims := claimsOn(s, name)
 	for _, c := range claims {
@@ -207,7 +207,7 @@ func (a *API) promote(w http.ResponseWriter, r *http.Request) error {
 		}
 		for _, p := range ps {
 			if !slices.ContainsFunc(req.Copies, func(seen volumeview.Promotion) bool { return covers(seen, p) }) {
-				return refuse("the copy of volume %s is not the one that was shown: run skep volume promote %s again", p.Volume.Name, v.Name)
+				return conflict("the copy of volume %s is not the one that was shown: run skep volume promote %s again", p.Volume.Name, v.Name)
 			}
 		}
 		volumes.Promote(tx, ps)

@@ -115,7 +115,7 @@ func (m Merged) Create(ctx context.Context, req volume.CreateRequest) (volume.Vo
 		case req.Driver == "" && len(req.DriverOpts) == 0:
 			return m.show(ctx, s, v), nil
 		}
-		return volume.Volume{}, refuse("volume %s is a volume of the swarm: choose another name", req.Name)
+		return volume.Volume{}, conflict("volume %s is a volume of the swarm: choose another name", req.Name)
 	}
 	if err := m.API.edit(ctx, func(s *store.Snapshot) (*volumes.Edit, error) { return creation(s, req) }); err != nil {
 		return volume.Volume{}, err
@@ -136,9 +136,9 @@ func creation(s *store.Snapshot, req volume.CreateRequest) (*volumes.Edit, error
 	switch v := volumes.Named(s, req.Name); {
 	case v == nil:
 	case v.Removing:
-		return nil, refuse("volume %s is being removed", v.Name)
+		return nil, conflict("volume %s is being removed", v.Name)
 	case len(req.DriverOpts) > 0 && !maps.Equal(v.Options, req.DriverOpts):
-		return nil, refuse("volume %s exists with other options: change them with skep volume update", v.Name)
+		return nil, conflict("volume %s exists with other options: change them with skep volume update", v.Name)
 	default:
 		return nil, nil //nolint:nilnil // nothing is to be done
 	}
@@ -177,11 +177,11 @@ func (m Merged) AllowMounts(ctx context.Context, h *container.HostConfig) error 
 		switch v := m.record(ctx, s, name); {
 		case v == nil:
 		case v.Home == "":
-			return refuse("volume %s of the swarm is on no node yet: mount it in a service, or run skep volume move %[1]s NODE", name)
+			return conflict("volume %s of the swarm is on no node yet: mount it in a service, or run skep volume move %[1]s NODE", name)
 		case v.Home != m.API.State.Swarm.Info(ctx).NodeID:
-			return refuse("volume %s of the swarm is on %s: run the container there, or mount the volume in a service", name, volumes.NodeName(s, v.Home))
+			return conflict("volume %s of the swarm is on %s: run the container there, or mount the volume in a service", name, volumes.NodeName(s, v.Home))
 		case !volumes.Mountable(v) || v.Origin != "":
-			return refuse("volume %s of the swarm cannot be mounted now, because its state is %q: see skep volume ls", name, state(s, v))
+			return conflict("volume %s of the swarm cannot be mounted now, because its state is %q: see skep volume ls", name, state(s, v))
 		}
 	}
 	return nil

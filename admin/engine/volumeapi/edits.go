@@ -104,7 +104,7 @@ func checkEdit(s *store.Snapshot, e *volumes.Edit) error {
 	v, claims := e.New, claimsOn(s, e.New.Name)
 	switch {
 	case v.Removing:
-		return refuse("volume %s is being removed", v.Name)
+		return conflict("volume %s is being removed", v.Name)
 	case e.Old != nil:
 		return volumes.CheckWriters(v, claims)
 	case v.Origin == object.OriginLocal:

@@ -23,7 +23,7 @@ func (a *API) remove(ctx context.Context, id string) error {
 			return nil
 		}
 		if users := userNames(volumes.NewUsage(s).Users(v)); len(users) > 0 {
-			return refuse("remove %s: volume is in use by service %s", v.Name, strings.Join(users, ", "))
+			return conflict("remove %s: volume is in use by service %s", v.Name, strings.Join(users, ", "))
 		}
 		if v.Home == "" && v.Move == nil && len(v.Copies) == 0 {
 			tx.Delete(v)
@@ -54,12 +54,12 @@ func (a *API) awaitRemoval(ctx context.Context, id string) error {
 		case !ok:
 			return nil
 		case v.Error != "":
-			return refuse("volume %s is not removed yet, and the swarm keeps trying: %s", v.Name, v.Error)
+			return conflict("volume %s is not removed yet, and the swarm keeps trying: %s", v.Name, v.Error)
 		}
 		select {
 		case <-ch.Changed:
 		case <-ctx.Done():
-			return refuse("volume %s is not removed yet: it goes when %s has deleted its data", v.Name, volumes.NodeName(ch.Snapshot, v.Home))
+			return conflict("volume %s is not removed yet: it goes when %s has deleted its data", v.Name, volumes.NodeName(ch.Snapshot, v.Home))
 		}
 	}
 }

@@ -63,7 +63,7 @@ func (a *API) reader(ctx context.Context, s *store.Snapshot, v *object.Volume) s
 
 func (a *API) backupsOn(ctx context.Context, d Draft, node, target, volume string) ([]object.Backup, error) {
 	if a.Backups == nil {
-		return nil, httpapi.Unbuilt("backups of volumes are")
+		return nil, errkind.Errorf(errdefs.ErrNotImplemented, "this server reaches no backup targets")
 	}
 	ctx, cancel := context.WithTimeout(ctx, targetTimeout)
 	defer cancel()

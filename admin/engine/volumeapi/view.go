@@ -93,7 +93,7 @@ func backupStatus(s *store.Snapshot, v *object.Volume, now time.Time) *volumevie
 		out.Last, since = new(backupView(*b.Last)), max(since, b.Last.Taken)
 	}
 	if o := volumes.OptionsOf(v); b.Since != 0 && v.Home != "" && o.Backup != "" {
-		out.Due = o.Schedule.Next(instant(since))
+		out.Due = o.Schedule.Next(instant(since)).UTC()
 		out.Overdue = !out.Due.IsZero() && now.Sub(out.Due) > backupGrace
 	}
 	return out

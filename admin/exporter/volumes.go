@@ -1,0 +1,29 @@
+package exporter
+
+import (
+	"time"
+
+	"skep/admin/volumeview"
+)
+
+func (f *families) volume(v *volumeview.Volume, now time.Time) {
+	l := labels("volume", v.Name)
+	f.gauge("skep_volume_size_bytes", "Space that a volume of the swarm took when it was last measured.", float64(v.Size), l)
+	f.gauge("skep_volume_available", "Whether the volume's home can provide its data, or it needs none yet.",
+		is((v.Home == "" || v.HomeUp) && v.Error == "" && v.Rival == ""), l)
+	for _, c := range v.Copies {
+		if c.Standby && !c.Taken.IsZero() {
+			f.gauge("skep_volume_copy_age_seconds", "Age of a whole standby copy.", now.Sub(c.Taken).Seconds(), labels("hostname", c.Node, "volume", v.Name))
+		}
+	}
+	b := v.Backup
+	if b == nil {
+		return
+	}
+	if b.Last != nil {
+		f.gauge("skep_volume_backup_timestamp_seconds", "The instant that the volume's last backup shows.", float64(b.Last.Taken.Unix()), l)
+	}
+	f.gauge("skep_volume_backup_failed", "Whether the last attempt failed, or the target's secret is missing.", is(b.Error != "" || b.Missing), l)
+	f.gauge("skep_volume_backup_overdue", "Whether a backup is more than an hour late.", is(b.Overdue), l)
+	f.gauge("skep_volume_backup_emptied", "Whether the last backup is empty although an earlier one was not.", is(b.Emptied), l)
+}

@@ -1,0 +1,186 @@
+package problems
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/volumeview"
+)
+
+// copyGrace is how long a standby copy may be missing from a new volume, or later than three rounds.
+const copyGrace = time.Minute
+
+// volumes checks nothing without a leader: the nodes' states are then unknown.
+func volumes(f Facts) (all []Problem) {
+	if f.Stale {
+		return nil
+	}
+	for i := range f.Volumes {
+		v := &f.Volumes[i]
+		if p := unusable(f, v); p != nil {
+			all = append(all, *p)
+		} else if v.HomeUp && !v.Removing {
+			all = slices.Concat(all, standbys(f, v), backups(f, v))
+		}
+		if v.MoveError != "" && v.Move == nil && !v.Removing {
+			all = append(all, unmovable(f, v))
+		}
+		if b := v.Backup; b != nil && b.Missing && !v.Removing {
+			all = append(all, Problem{
+				What: fmt.Sprintf("volume %s is not backed up: the secret %s, which describes its target, is missing", v.Name, b.Target),
+				Hint: fmt.Sprintf("docker secret create %s FILE  # as an admin", quoted(b.Target)),
+			})
+		}
+	}
+	return all
+}
+
+// unusable returns why no task can mount a volume until somebody acts, or nil.
+func unusable(f Facts, v *volumeview.Volume) *Problem {
+	var p Problem
+	down := v.Home != "" && !v.HomeUp && !v.Restarting
+	switch {
+	case v.Removing && (v.Error != "" || down):
+		return &Problem{
+			What:    withReason(fmt.Sprintf("volume %s is not removed yet", v.Name), v.Error),
+			Details: []string{"it goes when " + v.Home + " has deleted its data"},
+			Hint:    "docker node ls",
+		}
+	case v.Removing, v.Move != nil && v.Move.Restore:
+		return nil
+	case v.Rival != "":
+		p.What = fmt.Sprintf("volume %s is on both %s and %s", v.Name, v.Home, v.Rival)
+		p.Details = []string{"look at the data on both nodes, and choose one; the data of the other is kept"}
+		p.Hint = fmt.Sprintf("skep volume promote %s --node NODE", v.Name)
+	case down:
+		p.What = fmt.Sprintf("volume %s is on %s, which is down", v.Name, v.Home)
+		p.Details = []string{"nothing is lost if " + v.Home + " comes back"}
+		offerOtherData(f, v, &p)
+	case v.Error != "":
+		p.What = fmt.Sprintf("volume %s cannot be used on %s: %s", v.Name, v.Home, v.Error)
+		p.Details = []string{fmt.Sprintf("if the node has the data as a local volume: skep volume adopt %s --node %s", v.Name, quoted(v.Home))}
+		offerOtherData(f, v, &p)
+	default:
+		return nil
+	}
+	if len(v.Users) > 0 {
+		p.Details = append(p.Details, "tasks wait for it: "+strings.Join(v.Users, ", "))
+	}
+	return &p
+}
+
+// offerOtherData adds to p what there is of a volume beside its home.
+func offerOtherData(f Facts, v *volumeview.Volume, p *Problem) {
+	p.Hint = "docker node inspect --pretty " + quoted(v.Home)
+	c, backedUp := v.Newest(), v.Backup != nil && v.Backup.Last != nil
+	if c != nil {
+		p.Details = append(p.Details, fmt.Sprintf("its newest copy is on %s, and is %s old", c.Node, volumeview.Age(f.Now, c.Taken)))
+	}
+	if backedUp {
+		p.Details = append(p.Details, fmt.Sprintf("its last backup is %s old", volumeview.Age(f.Now, v.Backup.Last.Taken)))
+	}
+	switch {
+	case c != nil:
+		p.Hint = fmt.Sprintf("skep volume promote %s  # asks before it gives up what was written since that copy", v.Name)
+	case v.Backup != nil:
+		p.Hint = fmt.Sprintf("skep volume backups %s  # skep volume restore brings one back", v.Name)
+	default:
+		p.Details = append(p.Details, "it has no backups, and no copy on a node that is up")
+	}
+}
+
+// waitsForVolume reports whether all reasons why a service's tasks do not run are volumes that are
+// problems of their own.
+func waitsForVolume(f Facts, reasons []string) bool {
+	other := func(reason string) bool {
+		return !strings.HasPrefix(reason, string(swarm.TaskStatePending)) || !slices.ContainsFunc(f.Volumes, func(v volumeview.Volume) bool {
+			return strings.Contains(reason, "volume "+v.Name+" ") && unusable(f, &v) != nil
+		})
+	}
+	return len(reasons) > 0 && !slices.ContainsFunc(reasons, other)
+}
+
+func unmovable(f Facts, v *volumeview.Volume) Problem {
+	drained := slices.ContainsFunc(f.Nodes, func(n swarm.Node) bool {
+		return n.ID == v.HomeID && n.Spec.Availability == swarm.NodeAvailabilityDrain
+	})
+	switch {
+	case v.Home == "":
+		return Problem{What: fmt.Sprintf("volume %s was not restored: %s", v.Name, v.MoveError), Hint: "skep volume ls"}
+	case drained:
+		return Problem{
+			What:    fmt.Sprintf("volume %s cannot leave the drained node %s: %s", v.Name, v.Home, v.MoveError),
+			Details: []string{"the data is still there; the volume moves when another node can take it"},
+			Hint:    fmt.Sprintf("docker node update --availability active %s  # ends the drain", quoted(v.Home)),
+		}
+	}
+	return Problem{
+		What:    fmt.Sprintf("the last move or restore of volume %s failed: %s", v.Name, v.MoveError),
+		Details: []string{"the data on " + v.Home + " is as it was; repeat the command once the cause is mended"},
+		Hint:    fmt.Sprintf("skep volume move %s %s  # leaves it where it is, and ends this notice", v.Name, quoted(v.Home)),
+	}
+}
+
+// standbys finds standby copies that are missing or old. A first round that is under way is no problem.
+func standbys(f Facts, v *volumeview.Volume) []Problem {
+	if v.Standbys == 0 || v.Move != nil || v.Origin != "" {
+		return nil
+	}
+	good, details := 0, []string(nil)
+	for _, c := range v.Copies {
+		switch why := faultOf(f, v, c); {
+		case !c.Standby:
+		case why == "":
+			good++
+		default:
+			details = append(details, withReason("the copy on "+c.Node+" "+why, c.Error))
+		}
+	}
+	if good >= v.Standbys || len(details) == 0 && f.Now.Sub(v.Created) < copyGrace {
+		return nil
+	}
+	if good+len(details) < v.Standbys {
+		details = append(details, "a copy needs another node that is ready and active, has room, and meets the constraints of the volume's services")
+	}
+	return []Problem{{What: fmt.Sprintf("volume %s has %d of %d standby copies up to date", v.Name, good, v.Standbys), Details: details, Hint: "skep volume ls; docker node ls"}}
+}
+
+func faultOf(f Facts, v *volumeview.Volume, c volumeview.Copy) string {
+	switch {
+	case !c.Up:
+		return "cannot be used, because that node is down"
+	case c.Taken.IsZero() && c.Error != "":
+		return "is not whole"
+	case !c.Taken.IsZero() && f.Now.Sub(c.Taken) > 3*v.Every+copyGrace:
+		return "is " + volumeview.Age(f.Now, c.Taken) + " old"
+	}
+	return ""
+}
+
+func backups(f Facts, v *volumeview.Volume) []Problem {
+	b := v.Backup
+	if b == nil || b.Missing {
+		return nil
+	}
+	p := Problem{Details: []string{"it has no backup yet"}, Hint: fmt.Sprintf("skep volume backup %s  # tries now", v.Name)}
+	if b.Last != nil {
+		p.Details[0] = fmt.Sprintf("its last backup is %s old", volumeview.Age(f.Now, b.Last.Taken))
+	}
+	switch {
+	case b.Error != "":
+		p.What = fmt.Sprintf("the backup of volume %s failed: %s", v.Name, b.Error)
+	case b.Overdue:
+		p.What = fmt.Sprintf("the backup of volume %s is overdue by %s", v.Name, volumeview.Age(f.Now, b.Due))
+	case b.Emptied:
+		p.What = fmt.Sprintf("the last backup of volume %s is empty, although an earlier one was not", v.Name)
+		p.Details = []string{"check that the service still has its data, and that a dump command prints it"}
+		p.Hint = "skep volume backups " + v.Name
+	default:
+		return nil
+	}
+	return []Problem{p}
+}

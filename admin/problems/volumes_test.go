@@ -1,0 +1,71 @@
+package problems_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/problems"
+	"skep/admin/volumeview"
+)
+
+func withVolume() problems.Facts {
+	f := well()
+	f.Volumes = []volumeview.Volume{{
+		Name: "pg", Home: "wrk1", HomeID: "id1", HomeUp: true, Users: []string{"db"}, Standbys: 1, Every: time.Minute,
+		Copies: []volumeview.Copy{{Node: "wrk2", Up: true, Standby: true, Taken: now().Add(-3 * time.Minute)}},
+		Backup: &volumeview.BackupStatus{Target: "offsite", Last: &volumeview.Backup{Taken: now().Add(-5 * time.Hour)}, Due: now().Add(-2 * time.Hour)},
+	}}
+	return f
+}
+
+func TestFind_VolumesHaveOneProblemForEachCause(t *testing.T) {
+	type volume = volumeview.Volume
+	for _, c := range []struct {
+		change     func(*volume)
+		text, hint string
+	}{
+		{change: func(*volume) {}},
+		{change: func(v *volume) { v.HomeUp, v.Restarting = false, true }},
+		{change: func(v *volume) { v.Copies[0].Taken = time.Time{} }},
+		{change: func(v *volume) { v.Copies, v.Created = nil, now() }},
+		{func(v *volume) { v.HomeUp, v.Backup.Overdue = false, true }, "on wrk2, and is 3m old", "skep volume promote pg"},
+		{func(v *volume) { v.HomeUp, v.Copies = false, nil }, "last backup is 5h old", "skep volume backups pg"},
+		{func(v *volume) { v.HomeUp, v.Copies, v.Backup = false, nil, nil }, "no backups", "docker node inspect"},
+		{func(v *volume) { v.Error = "it is missing" }, "cannot be used on wrk1: it is missing", "skep volume promote pg"},
+		{func(v *volume) { v.Error, v.Removing = "busy", true }, "not removed yet: busy", "docker node ls"},
+		{func(v *volume) { v.Rival = "wrk3" }, "on both wrk1 and wrk3", "skep volume promote pg --node"},
+		{func(v *volume) { v.MoveError = "no room" }, "failed: no room", "skep volume move pg wrk1"},
+		{func(v *volume) { v.Copies = nil }, "0 of 1 standby copies", "skep volume ls"},
+		{func(v *volume) { v.Every, v.Copies[0].Error = time.Second, "no room" }, "is 3m old: no room", "skep volume ls"},
+		{func(v *volume) { v.Backup.Error, v.Backup.Overdue = "refused", true }, "failed: refused", "skep volume backup pg"},
+		{func(v *volume) { v.Backup.Overdue = true }, "overdue by 2h", "skep volume backup pg"},
+		{func(v *volume) { v.Backup.Emptied = true }, "is empty", "skep volume backups pg"},
+		{func(v *volume) { v.Backup.Missing, v.Backup.Error = true, "no secret" }, "is missing", "docker secret create offsite"},
+	} {
+		f := withVolume()
+		c.change(&f.Volumes[0])
+		found := problems.Find(f)
+		if c.text == "" && len(found) == 0 {
+			continue
+		}
+		if len(found) != 1 || c.text == "" || !strings.Contains(fmt.Sprint(found[0]), c.text) || !strings.HasPrefix(found[0].Hint, c.hint) {
+			t.Errorf("got %+v, want %q and %q", found, c.text, c.hint)
+		}
+	}
+}
+
+func TestFind_TaskThatWaitsForItsVolumeIsNoSecondProblem(t *testing.T) {
+	f := withVolume()
+	f.Volumes[0].HomeUp = false
+	f.Services = []swarm.Service{{ID: "db", ServiceStatus: &swarm.ServiceStatus{DesiredTasks: 1}}}
+	for reason, want := range map[string]int{"volume pg is on wrk1, which is down": 1, "no suitable node": 2} {
+		f.Tasks = []swarm.Task{{ServiceID: "db", DesiredState: swarm.TaskStateRunning, Status: swarm.TaskStatus{State: swarm.TaskStatePending, Err: reason}}}
+		if found := problems.Find(f); len(found) != want {
+			t.Errorf("%s: %+v", reason, found)
+		}
+	}
+}
