@@ -2,7 +2,6 @@ package volumes
 
 import (
 	"regexp"
-	"slices"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/mount"
@@ -10,7 +9,6 @@ import (
 
 	"skep/store"
 	"skep/store/errkind"
-	"skep/store/homes"
 	"skep/store/object"
 )
 
@@ -174,31 +172,6 @@ func CheckCompanions(s *store.Snapshot, v *object.Volume, claims []Claim) error 
 		}
 	}
 	return nil
-}
-
-// CheckUnused refuses a new volume if the state shows that a local volume has its name: a task of
-// one of the claims had it, or a removed service left it on a node that cannot be asked.
-func CheckUnused(s *store.Snapshot, name string, claims []Claim) error {
-	for _, c := range claims {
-		for t := range s.Tasks.By(store.ByService, c.Service.ID) {
-			if _, there := s.Nodes.Get(t.NodeID); there && !OfDriver(c.Mount) && (t.Slot == c.Slot || !BySlot(c.Mount)) &&
-				(homes.Ran(t) || !object.Ended(t.DesiredState)) {
-				return Taken(s, name, t.NodeID)
-			}
-		}
-	}
-	for n := range s.Nodes.All() {
-		if !Up(s, n.ID) && slices.Contains(homes.Marked(n), name) {
-			return Taken(s, name, n.ID)
-		}
-	}
-	return nil
-}
-
-// Taken returns the error for a new volume whose name a local volume of a node has.
-func Taken(s *store.Snapshot, name, node string) error {
-	return refuse("%s has a local volume %s, and a new volume of the swarm would be empty: keep the data with skep volume adopt %[2]s --node %[1]s, or choose another name",
-		NodeName(s, node), name)
 }
 
 func invalid(format string, args ...any) error {

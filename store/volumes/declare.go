@@ -243,10 +243,5 @@ func (d *declaration) checkVolume(e *Edit, mine []Claim) error {
 		}
 		given = options
 	}
-	if e.Old == nil {
-		if err := CheckUnused(d.snap, name, slices.Concat(d.before[name], d.others[name])); err != nil {
-			return err
-		}
-	}
 	return CheckWriters(e.New, slices.Concat(d.others[name], mine))
 }

@@ -62,7 +62,24 @@ func (d Draft) declare(ctx context.Context, old, svc *object.Service) ([]*volume
 	if err != nil {
 		return nil, err
 	}
-	return edits, d.complete(ctx, edits)
+	if old != nil {
+		others = append(others, old)
+	}
+	return edits, cmp.Or(d.checkNew(edits, others), d.complete(ctx, edits))
+}
+
+// checkNew refuses new volumes whose names services have used for local ones.
+func (d Draft) checkNew(edits []*volumes.Edit, services []*object.Service) error {
+	claims := volumes.ClaimsOf(d.State, services)
+	for _, e := range edits {
+		if e.Old != nil {
+			continue
+		}
+		if err := checkUnused(d.State, e.New.Name, claims[e.New.Name]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // edit checks the edit of one record outside of a transaction, and then plans it again and writes it.
@@ -110,7 +127,7 @@ func checkEdit(s *store.Snapshot, e *volumes.Edit) error {
 	case v.Origin == object.OriginLocal:
 		return cmp.Or(volumes.CheckRoom(s, 1), volumes.CheckWriters(v, claims))
 	}
-	return cmp.Or(volumes.CheckRoom(s, 1), volumes.CheckUnused(s, v.Name, claims), volumes.CheckWriters(v, claims))
+	return cmp.Or(volumes.CheckRoom(s, 1), checkUnused(s, v.Name, claims), volumes.CheckWriters(v, claims))
 }
 
 func write(tx *store.Tx, edits []*volumes.Edit) {

@@ -17,6 +17,7 @@ import (
 	"skep/admin/engine/remote"
 	"skep/store"
 	"skep/store/errkind"
+	"skep/store/homes"
 	"skep/store/object"
 	"skep/store/volumes"
 )
@@ -106,10 +107,35 @@ func (a *API) checkNames(ctx context.Context, s *store.Snapshot, names []string)
 				return ok && !v.Empty
 			})
 			if i >= 0 {
-				return volumes.Taken(s, names[i], n.ID)
+				return taken(s, names[i], n.ID)
 			}
 			return err
 		})
 	}
 	return g.Wait()
+}
+
+// checkUnused refuses a new volume if the state shows that a local volume has its name: a task of
+// one of the claims had it, or a removed service left it on a node that cannot be asked.
+func checkUnused(s *store.Snapshot, name string, claims []volumes.Claim) error {
+	for _, c := range claims {
+		for t := range s.Tasks.By(store.ByService, c.Service.ID) {
+			if _, there := s.Nodes.Get(t.NodeID); there && !volumes.OfDriver(c.Mount) && (t.Slot == c.Slot || !volumes.BySlot(c.Mount)) &&
+				(homes.Ran(t) || !object.Ended(t.DesiredState)) {
+				return taken(s, name, t.NodeID)
+			}
+		}
+	}
+	for n := range s.Nodes.All() {
+		if !volumes.Up(s, n.ID) && slices.Contains(homes.Marked(n), name) {
+			return taken(s, name, n.ID)
+		}
+	}
+	return nil
+}
+
+// taken returns the error for a new volume whose name a local volume of a node has.
+func taken(s *store.Snapshot, name, node string) error {
+	return conflict("%s has a local volume %s, and a new volume of the swarm would be empty: keep the data with skep volume adopt %[2]s --node %[1]s, or choose another name",
+		volumes.NodeName(s, node), name)
 }
