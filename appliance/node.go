@@ -326,6 +326,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		Images:           n.pulls.ForUsers(n.images, n.transfers),
 		Volumes:          n.volumes,
 		NamedVolumes:     n.volumeUse.InServices,
+		VolumeBackups:    n.volumeBackups,
 		Networks:         n.network.Plane,
 		LocalNetworks:    n.network.Own,
 		NetworksPrepared: n.network.Prepared.Load,
