@@ -79,7 +79,6 @@ require (
 	github.com/kr/fs v0.1.0 // indirect
 	github.com/pkg/sftp v1.13.13
 	github.com/restic/chunker v0.5.0
-	github.com/robfig/cron/v3 v3.0.1 // indirect
 )
 
 require (
