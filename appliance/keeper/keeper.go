@@ -2,7 +2,8 @@
 // ended, crashed, stopped, being upgraded or locked.
 //
 // It answers the containers' name queries, from the last names that the node knew, and tells
-// other nodes that the containers run (net/presence). It has no keys and changes nothing.
+// other nodes that the containers run (net/presence). It has no keys. Its only change is to thaw
+// containers that the node has left frozen in the middle of a snapshot.
 //
 // A node has a keeper only while containers run that have a name server, or run in a swarm.
 // The node starts it from its own binary ([Link]) and gives it a copy of every name server's
@@ -20,6 +21,7 @@ import (
 	"sync"
 	"time"
 
+	"skep/exec/containers/procs"
 	"skep/net/dns"
 	"skep/net/gossip"
 	"skep/net/presence"
@@ -38,6 +40,8 @@ const (
 	// lingerTicks is how long a keeper without its node outlives the last container, so that
 	// the leader learns the exit code.
 	lingerTicks = 4
+	// hungTicks is how long a node that has not ended may be silent while it has containers frozen.
+	hungTicks = 20
 )
 
 // Main runs a keeper if the process was started as one. Then taken is true.
@@ -84,7 +88,7 @@ func (k *keeper) run(ctx context.Context, node *net.UnixConn, listener net.Liste
 			missed = 0
 			switch {
 			case !ok:
-				messages, missed = nil, missedTicks
+				messages, missed = nil, hungTicks
 			case m.Kind == kindEnd:
 				return
 			case m.Kind == kindTick:
@@ -99,7 +103,7 @@ func (k *keeper) run(ctx context.Context, node *net.UnixConn, listener net.Liste
 				return
 			}
 		case <-tick.C:
-			missed = min(missed+1, missedTicks)
+			missed = min(missed+1, hungTicks+1)
 			if messages == nil && !k.containers.anyRuns() {
 				idle++
 			}
@@ -110,7 +114,10 @@ func (k *keeper) run(ctx context.Context, node *net.UnixConn, listener net.Liste
 		if idle > lingerTicks {
 			return
 		}
-		away := missed == missedTicks
+		if missed == hungTicks {
+			_ = procs.ThawHeld(k.dir) // else the next start of the node does it
+		}
+		away := missed >= missedTicks
 		k.names.set(ctx, away, k.resolver)
 		k.witness.set(ctx, away || witness, func() func(context.Context) error {
 			return func(ctx context.Context) error { return presence.Serve(ctx, gossip.Port, k.containers.states) }

@@ -84,7 +84,7 @@ func (c *instance) holdFrozen(table *procs.Table) (thaw func() error, err error)
 		return nil, errkind.Errorf(errdefs.ErrConflict, "container %.12s is stopping", c.id)
 	}
 	if f.over == nil {
-		if err = table.Hold(c.id); err != nil {
+		if err = table.Hold(c.id, c.Status().Paused); err != nil {
 			table.Release(c.id, c.Status().Paused)
 			return nil, err
 		}
@@ -98,6 +98,10 @@ func (c *instance) holdFrozen(table *procs.Table) (thaw func() error, err error)
 		defer f.mu.Unlock()
 		if f.over != over {
 			return errkind.Errorf(errdefs.ErrConflict, "container %.12s was stopped during the snapshot", c.id)
+		}
+		if !table.Holds(c.id) {
+			c.meltLocked(table)
+			return errkind.Errorf(errdefs.ErrConflict, "container %.12s was thawed during the snapshot, because the node hung", c.id)
 		}
 		if f.holds--; f.holds == 0 {
 			c.meltLocked(table)

@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"skep/exec/containers"
+	"skep/exec/containers/procs"
 	"skep/exec/syspaths"
 	"skep/exec/taskerr"
 	"skep/exec/volumes"
@@ -87,6 +88,23 @@ func TestFreeze_EndsWithAStopAndWithTheNode(t *testing.T) {
 	e = w.engine(t)
 	if w.frozen(left) || inspect(t, e, left).State.Status != "running" || len(w.vols.Visits("pg")) != 1 {
 		t.Errorf("after the restart: %+v", inspect(t, e, left).State)
+	}
+}
+
+func TestFreeze_IsVoidOnceTheKeeperHasThawed(t *testing.T) {
+	w, ctx := newWorld(t), t.Context()
+	e := w.engine(t)
+	running, paused := create(t, e, onVolume("deaf")), create(t, e, onVolume("deaf"))
+	start(t, e, running)
+	start(t, e, paused)
+	succeed(t, e.Pause(ctx, paused))
+	thaw, err := e.Freeze(ctx, "pg")
+	succeed(t, err, procs.ThawHeld(filepath.Join(w.dir, "run")))
+	if w.frozen(running) || !w.frozen(paused) {
+		t.Error("only the paused container is to stay frozen")
+	}
+	if thaw() == nil {
+		t.Error("the snapshot has not failed")
 	}
 }
 
