@@ -20,6 +20,7 @@ import (
 
 	"skep/admin/cli/api"
 	"skep/admin/problems"
+	"skep/store/cron"
 	"skep/store/object"
 )
 
@@ -246,6 +247,9 @@ func mode(s swarm.Service) string {
 func (v view) running(s swarm.Service) string {
 	if v.stale() {
 		return "unknown (was " + count(s) + ")"
+	}
+	if due := cron.Next(&s.Spec, v.now()); !due.IsZero() {
+		return count(s) + due.Format(", next run 2006-01-02 15:04 MST")
 	}
 	known, unknown, since := v.confirmed(s)
 	if s.ServiceStatus = known; unknown == 0 {

@@ -43,7 +43,8 @@ func leader() Sample {
 		Host: &Host{},
 		Facts: problems.Facts{
 			Nodes: []swarm.Node{{ID: "m2", ManagerStatus: &swarm.ManagerStatus{}}}, Services: []swarm.Service{job}, Network: &object.NetworkHealth{},
-			Machine: problems.Machine{Disk: problems.Disk{Size: 1}, Certificate: &x509.Certificate{}},
+			Machine:   problems.Machine{Disk: problems.Disk{Size: 1}, Certificate: &x509.Certificate{}},
+			Schedules: map[string]object.CronStatus{job.ID: {}},
 			Volumes: []volumeview.Volume{{
 				Name: "pg", Copies: []volumeview.Copy{{Node: "w", Standby: true, Taken: time.Unix(1, 0)}},
 				Backup: &volumeview.BackupStatus{Missing: true, Last: &volumeview.Backup{}},

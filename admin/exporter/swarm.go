@@ -7,6 +7,7 @@ import (
 
 	"skep/admin/overview"
 	"skep/store"
+	"skep/store/object"
 	"skep/store/replica"
 )
 
@@ -45,6 +46,7 @@ func (f *families) membership(s Sample, rec *Recorder) {
 	unknown := overview.UnconfirmedTasks(m.State)
 	for i := range s.Facts.Services {
 		f.service(&s.Facts.Services[i], unknown[s.Facts.Services[i].ID], rec)
+		f.schedule(&s.Facts.Services[i], s.Facts.Schedules)
 	}
 }
 
@@ -102,4 +104,11 @@ func (f *families) service(s *swarm.Service, unknown uint64, rec *Recorder) {
 		is(update == swarm.UpdateStateUpdating || update == swarm.UpdateStateRollbackStarted), l)
 	f.gauge("skep_service_update_paused", "Whether an update or a rollback is paused after failures.",
 		is(update == swarm.UpdateStatePaused || update == swarm.UpdateStateRollbackPaused), l)
+}
+
+func (f *families) schedule(s *swarm.Service, all map[string]object.CronStatus) {
+	if c, ok := all[s.ID]; ok {
+		f.gauge("skep_service_last_success_timestamp_seconds", "When a run of a job with a schedule last succeeded; 0 if none has.",
+			time.Duration(c.Succeeded).Seconds(), labels("service", s.Spec.Name, "stack", s.Spec.Labels[stackLabel]))
+	}
 }

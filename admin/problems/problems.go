@@ -49,6 +49,8 @@ type Facts struct {
 	// Updated has the IDs of the services whose update is paused although no task of an earlier
 	// spec is left.
 	Updated []string
+	// Schedules has the state of the jobs that run on a schedule, by service ID.
+	Schedules map[string]object.CronStatus
 	// LeftVolumes are the volumes from which tasks of Services have moved.
 	LeftVolumes []object.LeftVolume
 	// Volumes are the volumes of the swarm; empty on workers.

@@ -52,6 +52,10 @@ func services(f Facts) (all []Problem) {
 		tasks[t.ServiceID] = append(tasks[t.ServiceID], t)
 	}
 	for _, s := range f.Services {
+		if c, ok := f.Schedules[s.ID]; ok {
+			all = append(all, scheduledJob(s, c, tasks[s.ID])...)
+			continue
+		}
 		if s.JobStatus != nil {
 			all = append(all, job(s, tasks[s.ID])...)
 			continue

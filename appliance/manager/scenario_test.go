@@ -48,6 +48,7 @@ func TestScenarios(t *testing.T) {
 		"addresses":    (*world).cmdAddresses,
 		"guest":        (*world).cmdGuest,
 		"volume":       (*world).cmdVolume,
+		"runs":         (*world).cmdRuns,
 		"secret":       (*world).cmdSecret,
 		"service":      (*world).cmdService,
 		"update":       (*world).cmdUpdate,

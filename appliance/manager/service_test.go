@@ -1,6 +1,7 @@
 package manager_test
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"testing/synctest"
@@ -12,19 +13,25 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"skep/store"
+	"skep/store/cron"
 	"skep/store/object"
 )
 
 // cmdService creates a service: service NAME [KEY=VALUE...], see amend.
 func (w *world) cmdService(ts *testscript.TestScript, args []string) {
 	spec := swarm.ServiceSpec{}
-	spec.Name = args[0]
+	spec.Name, spec.Labels = args[0], map[string]string{}
 	spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
 	spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "img"}
 	for _, a := range args[1:] {
 		w.amend(ts, &spec, a)
 	}
-	w.store.Write(w.t, func(tx *store.Tx) { store.CreateService(tx, spec, nil) })
+	if cron.Scheduled(&spec) {
+		w.raiseLevel()
+	}
+	w.store.Write(w.t, func(tx *store.Tx) {
+		cron.Created(store.CreateService(tx, spec, nil), time.Now())
+	})
 	synctest.Wait()
 }
 
@@ -35,7 +42,9 @@ func (w *world) cmdUpdate(ts *testscript.TestScript, args []string) {
 	for _, a := range args[1:] {
 		w.amend(ts, &spec, a)
 	}
-	w.store.Write(w.t, func(tx *store.Tx) { store.UpdateService(tx, old, spec, nil) })
+	w.store.Write(w.t, func(tx *store.Tx) {
+		cron.Changed(old, store.UpdateService(tx, old, spec, nil), slices.Contains(args, "force"), time.Now())
+	})
 	synctest.Wait()
 }
 
@@ -103,6 +112,9 @@ func (w *world) amend(ts *testscript.TestScript, spec *swarm.ServiceSpec, arg st
 		spec.Mode = swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{TotalCompletions: new(number())}}
 	case "concurrent":
 		spec.Mode.ReplicatedJob.MaxConcurrent = new(number())
+	case "label":
+		key, value, _ := strings.Cut(v, "=")
+		spec.Labels[key] = value
 	case "image":
 		t.ContainerSpec.Image = v
 	case "volume":

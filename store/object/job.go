@@ -16,10 +16,15 @@ type CronStatus struct {
 	Handled int64
 	// Started is when the last run began; 0 if there was none.
 	Started int64
-	// Skipped is the last due time that did not run, and Why the reason. A run resets both.
+	// Ended is when it ended, and 0 until then. Succeeded is the end of the last run that succeeded.
+	Ended, Succeeded int64
+	// Why says how the schedule was not kept, and Skipped at which due time. A run resets both.
 	Skipped int64
 	Why     string
 }
+
+// Failed reports whether the last run has ended without success.
+func (c *CronStatus) Failed() bool { return c.Ended != 0 && c.Ended != c.Succeeded }
 
 // IsJob reports whether the tasks of a service run until they complete.
 func IsJob(m swarm.ServiceMode) bool { return m.ReplicatedJob != nil || m.GlobalJob != nil }

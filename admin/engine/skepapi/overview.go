@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"skep/store"
 	"skep/store/object"
 	"skep/store/pace"
+	"skep/store/volumes"
 )
 
 const (
@@ -110,6 +112,8 @@ func (v *viewer) event(ctx context.Context, ch store.Changes, status overview.St
 	for o := range ch.Snapshot.Services.All() {
 		v.services[o.ID].addTo(&f)
 	}
+	// The adoption of a volume changes no service, so its facts are not read again.
+	f.LeftVolumes = slices.DeleteFunc(f.LeftVolumes, func(l object.LeftVolume) bool { return volumes.Named(ch.Snapshot, l.Name) != nil })
 	f.Stale = status.Stale
 	if v.api.hasReports(f) {
 		f.Reports = v.api.reports.Get(ctx, v.api.Reports)

@@ -51,6 +51,7 @@ type serviceFacts struct {
 	tasks   []swarm.Task
 	left    []object.LeftVolume
 	updated bool
+	cron    *object.CronStatus
 }
 
 // factsOf returns nil for a removed service.
@@ -59,7 +60,7 @@ func factsOf(s *store.Snapshot, id string) *serviceFacts {
 	if !ok || o.PendingDelete {
 		return nil
 	}
-	f, status := &serviceFacts{service: o.Service, left: homes.Left(s, o)}, swarmstate.ServiceStatus(s, o)
+	f, status := &serviceFacts{service: o.Service, left: homes.Left(s, o), cron: o.Cron}, swarmstate.ServiceStatus(s, o)
 	f.service.ServiceStatus = status
 	f.updated = problems.Paused(o.Service) && allUpToDate(s, id)
 	if o.JobStatus == nil && status.RunningTasks >= status.DesiredTasks && s.CountTasks(id).Died == 0 {
@@ -95,6 +96,12 @@ func (s *serviceFacts) addTo(f *problems.Facts) {
 	if s != nil {
 		f.Services, f.Tasks = append(f.Services, s.service), append(f.Tasks, s.tasks...)
 		f.LeftVolumes = append(f.LeftVolumes, s.left...)
+		if s.cron != nil {
+			if f.Schedules == nil {
+				f.Schedules = map[string]object.CronStatus{}
+			}
+			f.Schedules[s.service.ID] = *s.cron
+		}
 		if s.updated {
 			f.Updated = append(f.Updated, s.service.ID)
 		}

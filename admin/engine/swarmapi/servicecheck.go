@@ -15,6 +15,7 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
 	"skep/store"
+	"skep/store/cron"
 	"skep/store/errkind"
 	"skep/store/object"
 )
@@ -26,6 +27,9 @@ const pinTimeout = 15 * time.Second
 // is the service that the spec is for, empty for a new one.
 func (a *API) checkService(ctx context.Context, s *store.Snapshot, id string, spec *swarm.ServiceSpec) error {
 	if err := object.ValidateService(*spec); err != nil {
+		return err
+	}
+	if err := cron.Check(spec); err != nil {
 		return err
 	}
 	if spec.TaskTemplate.Runtime != swarm.RuntimeContainer || spec.TaskTemplate.PluginSpec != nil || spec.TaskTemplate.NetworkAttachmentSpec != nil {

@@ -17,6 +17,7 @@ import (
 	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
 	"skep/store"
+	"skep/store/cron"
 	"skep/store/errkind"
 	"skep/store/homes"
 	"skep/store/ident"
@@ -39,6 +40,7 @@ func (a *API) serviceRoutes() []admin.Route {
 func (a *API) showService(s *object.Service) swarm.Service {
 	a.versions.show(s)
 	shown := s.Service
+	shown.UpdateStatus = cron.ShownStatus(s)
 	shown.Spec.Labels = httpapi.OrEmpty(shown.Spec.Labels)
 	if shown.PreviousSpec != nil {
 		shown.PreviousSpec = new(*shown.PreviousSpec)
@@ -173,6 +175,7 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 			return conflict
 		}
 		o = store.CreateService(tx, spec, auth)
+		cron.Created(o, time.Now())
 		store.RestrictService(tx, o, hostaccess.Restricts(r.Context(), spec))
 		if e := spec.EndpointSpec; e == nil || len(e.Ports) == 0 {
 			// Set the mode as the allocator would. That saves it a write if the service
@@ -248,6 +251,7 @@ func (a *API) rollBack(ctx context.Context, seen *store.Snapshot, svc *object.Se
 			return err
 		}
 		o := store.RollbackService(tx, old, false, "manually requested rollback", time.Now())
+		cron.Changed(old, o, false, time.Now())
 		if changesWork(s, old, o.Spec) && hostaccess.Restricts(ctx, o.Spec) {
 			store.RestrictService(tx, o, true)
 		}
@@ -299,6 +303,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 			return err
 		}
 		o := store.UpdateService(tx, old, spec, auth)
+		cron.Changed(old, o, spec.TaskTemplate.ForceUpdate > old.Spec.TaskTemplate.ForceUpdate, time.Now())
 		if changesWork(s, old, spec) {
 			store.RestrictService(tx, o, hostaccess.Restricts(r.Context(), spec))
 		}

@@ -12,6 +12,7 @@ import (
 	"skep/admin/engine/hostaccess"
 	"skep/admin/rights"
 	"skep/admin/stack"
+	"skep/store/cron"
 	"skep/store/errkind"
 	"skep/store/object"
 )
@@ -60,7 +61,7 @@ func (p *stackPlanner) addUpdate(ctx context.Context, old *object.Service, spec 
 	p.api.versions.show(old)
 	step := stack.Step{Kind: "service", Name: spec.Name, Body: spec}
 	changes := stack.Diff(object.WithDefaults(before), object.WithDefaults(spec))
-	if old.JobStatus != nil {
+	if old.JobStatus != nil && !cron.Scheduled(&spec) {
 		changes = append(changes, stack.Change{Field: "Job", To: "runs again"})
 	}
 	p.Steps = append(p.Steps, step.Existing(old.ID, old.Version, changes))

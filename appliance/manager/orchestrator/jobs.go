@@ -6,6 +6,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store/cron"
 	"skep/store/object"
 )
 
@@ -22,10 +23,15 @@ func (r *round) job() {
 	r.replicatedJob()
 }
 
-// removeEarlierRuns removes the tasks that a slot has from before the job's last change.
+// removeEarlierRuns removes the tasks that a slot has from before the job's last change. Those
+// of the last runs of a schedule are only stopped.
 func (r *round) removeEarlierRuns(s *slot) {
 	for _, a := range s.attempts {
-		if a.Superseded(r.svc) {
+		switch a.earlier = a.Superseded(r.svc); {
+		case !a.earlier:
+		case cron.Kept(r.svc, a.Task):
+			r.desire(a, swarm.TaskStateShutdown)
+		default:
 			r.removeTask(a)
 		}
 	}

@@ -32,7 +32,8 @@
 //
 // A job has a slot for each completion, or for each node. A slot is supervised like that
 // of a service until one of its tasks completes. Every change of a job begins a new run:
-// the tasks of earlier runs are removed, and the updater has no part in it.
+// the tasks of earlier runs are removed, and the updater has no part in it. For a job with
+// a schedule, package cron says when a run begins and which runs stay.
 //
 // # Cost
 //

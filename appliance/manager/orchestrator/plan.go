@@ -76,6 +76,10 @@ func decide(snap *store.Snapshot, id string, awake loop.Slots, idle *idleSlots, 
 		if !r.hasTasks() {
 			r.deleteService(svc)
 		}
+	case svc.Cron != nil:
+		r.setService(svc)
+		r.scheduledJob()
+		r.release()
 	case object.IsJob(svc.Spec.Mode):
 		r.setService(svc)
 		r.job()

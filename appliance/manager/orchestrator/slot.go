@@ -48,7 +48,12 @@ type attempt struct {
 	created, changed bool
 	// moving: it runs on a drained node until its replacement runs.
 	moving bool
+	// earlier: it belongs to an earlier run of its job.
+	earlier bool
 }
+
+// counts reports whether the task is neither to be removed nor of an earlier run.
+func (a *attempt) counts() bool { return a.DesiredState != swarm.TaskStateRemove && !a.earlier }
 
 // wanted reports whether the task is to run, now or later.
 func (a *attempt) wanted() bool {
@@ -65,10 +70,10 @@ func (s *slot) running() bool {
 	})
 }
 
-// newest returns the latest task that is not to be removed.
+// newest returns the latest task that counts.
 func (s *slot) newest() *attempt {
 	for _, a := range slices.Backward(s.attempts) {
-		if a.DesiredState != swarm.TaskStateRemove {
+		if a.counts() {
 			return a
 		}
 	}
@@ -240,7 +245,7 @@ func (r *round) supervise(s *slot) {
 	}
 	var tried []*object.Task
 	for _, a := range s.attempts {
-		if !r.dirty(a.Task) && a.DesiredState != swarm.TaskStateRemove && !restart.Displaced(a.Task) {
+		if !r.dirty(a.Task) && a.counts() && !restart.Displaced(a.Task) {
 			tried = append(tried, a.Task)
 		}
 	}

@@ -125,12 +125,26 @@ func (r *reaper) plan(snap *store.Snapshot, id string, _ time.Time) (c loop.Chan
 	return c, next
 }
 
+// history identifies the tasks that share a history limit: those of a slot, in one run of a job.
+type history struct {
+	slot store.SlotKey
+	run  swarm.Version
+}
+
+func historyOf(t *object.Task) history {
+	h := history{slot: store.SlotOf(t)}
+	if t.JobIteration != nil {
+		h.run = *t.JobIteration
+	}
+	return h
+}
+
 // surplus returns the tasks to delete among those of some slots. svc is nil if it was deleted.
 func surplus(snap *store.Snapshot, svc *object.Service, tasks iter.Seq[*object.Task]) (out []object.Object) {
-	ended := map[store.SlotKey][]*object.Task{}
-	live := map[store.SlotKey]int{} // number of tasks that are not history
+	ended := map[history][]*object.Task{}
+	live := map[history]int{} // number of tasks that are not history
 	for t := range tasks {
-		switch slot := store.SlotOf(t); {
+		switch slot := historyOf(t); {
 		case removed(t):
 			out = append(out, t)
 		case object.Over(t) && !t.Completed() && object.Ended(t.DesiredState):
