@@ -36,6 +36,7 @@ import (
 	"skep/appliance/monitor"
 	"skep/appliance/netstack"
 	"skep/appliance/nodefile"
+	"skep/appliance/offsite"
 	"skep/appliance/pool"
 	"skep/appliance/pulls"
 	"skep/appliance/remount"
@@ -320,6 +321,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 	n.api, err = engine.New(engine.Config{
 		Swarm:            hostos.GuardSwarm(n.membership),
 		Backups:          n.membership,
+		Targets:          offsite.Targets{},
 		Containers:       n.containers,
 		Builder:          n.builder,
 		Files:            n.containers,

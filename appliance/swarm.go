@@ -8,6 +8,7 @@ import (
 	"skep/appliance/imageshare"
 	"skep/appliance/keyrotation"
 	"skep/appliance/membership"
+	"skep/appliance/offsite"
 	"skep/appliance/reports"
 	"skep/appliance/unlock"
 	"skep/appliance/volumerpc"
@@ -56,6 +57,7 @@ func (n *node) membershipParts() membership.Parts {
 		Committed:   n.recorder.Committed,
 		Scheduled:   n.recorder.Scheduled,
 		Rescheduler: n.pool.Reschedule,
+		SaveState:   offsite.Saver{Write: n.membership.Backup, Logger: n.logger.With("part", "backups")}.Run,
 		WithReplica: []func(context.Context, store.Proposer) error{n.journal.Watch, n.recorder.Watch, n.pool.Run, notifierOf(n).Run},
 	}
 }

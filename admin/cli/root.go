@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/auditcmd"
+	"skep/admin/cli/backupcmd"
 	"skep/admin/cli/buildcmd"
 	"skep/admin/cli/filecmd"
 	"skep/admin/cli/notifycmd"
@@ -71,7 +72,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 		"config": {checkCommand(docker), showCommand(docker)}, "network": {networkCheckCommand(docker)},
 		"image":       {imageConfigCommand(), imageWriteCommand(docker), imageTrustCommand(docker)},
 		"credentials": {auditcmd.RevokeCommand(docker)},
-		"swarm":       {swarmLevelCommand(docker), swarmReaddressCommand(docker)},
+		"swarm":       {swarmLevelCommand(docker), swarmReaddressCommand(docker), backupcmd.Command(docker)},
 	} {
 		if cmd, _, err := root.Find([]string{parent}); err == nil {
 			cmd.AddCommand(own...)

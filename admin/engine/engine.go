@@ -34,6 +34,7 @@ import (
 type Config struct {
 	Swarm      swarmapi.Swarm
 	Backups    skepapi.Backups
+	Targets    skepapi.Targets
 	Containers hostapi.Containers
 	Files      hostapi.Files
 	Builder    imageapi.Builder

@@ -22,6 +22,7 @@ import (
 
 	"skep/admin/problems"
 	"skep/admin/volumeview"
+	"skep/pki/backup"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/replica"
@@ -43,8 +44,9 @@ func leader() Sample {
 		Host: &Host{},
 		Facts: problems.Facts{
 			Nodes: []swarm.Node{{ID: "m2", ManagerStatus: &swarm.ManagerStatus{}}}, Services: []swarm.Service{job}, Network: &object.NetworkHealth{},
-			Machine:   problems.Machine{Disk: problems.Disk{Size: 1}, Certificate: &x509.Certificate{}},
-			Schedules: map[string]object.CronStatus{job.ID: {}},
+			Machine:      problems.Machine{Disk: problems.Disk{Size: 1}, Certificate: &x509.Certificate{}},
+			Schedules:    map[string]object.CronStatus{job.ID: {}},
+			StateBackups: []backup.TargetStatus{{Target: "offsite", Last: &backup.Stored{}}},
 			Volumes: []volumeview.Volume{{
 				Name: "pg", Copies: []volumeview.Copy{{Node: "w", Standby: true, Taken: time.Unix(1, 0)}},
 				Backup: &volumeview.BackupStatus{Missing: true, Last: &volumeview.Backup{}},

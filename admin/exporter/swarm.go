@@ -38,6 +38,7 @@ func (f *families) membership(s Sample, rec *Recorder) {
 		return
 	}
 	f.gauge("skep_swarm_sessions", "Nodes that have a session with the leader.", float64(m.OpenSessions), nil)
+	f.stateBackups(s.Facts.StateBackups)
 	f.nodes(s.Facts.Nodes, m.Raft.Lag)
 	f.tasks(m.State, s.Facts.Now)
 	for i := range s.Facts.Volumes {

@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/volumeview"
+	"skep/pki/backup"
 	"skep/store/object"
 )
 
@@ -59,6 +60,8 @@ type Facts struct {
 	Unmoved []*object.PoolContainer
 	// Notifiers are the swarm's notifiers.
 	Notifiers []*object.Notifier
+	// StateBackups are the targets of the swarm's own backups.
+	StateBackups []backup.TargetStatus
 	// Level is the swarm's format level; 0 on workers.
 	Level object.Format
 	// CA is the swarm's certificate authority; nil on workers.
@@ -178,6 +181,7 @@ func checks() []check {
 		{find: volumes},
 		{find: leftBehind},
 		{find: unmoved},
+		{find: stateBackups},
 		{find: networks, own: true},
 		{find: unreached, own: true},
 		{find: reported},

@@ -54,6 +54,8 @@ type Config struct {
 	Ask func(context.Context, []presence.Question) map[string]presence.Answer
 	// Outage reports whether the swarm was long without a leader: see [dispatcher.Config].
 	Outage func() bool
+	// SaveState is the loop that backs the swarm's state up to its targets.
+	SaveState func(context.Context, store.Proposer) error
 	// Rescheduler is the loop that replaces the pool's containers.
 	Rescheduler func(context.Context, store.Proposer) error
 	// Volumes reaches the nodes that have the swarm's volumes.
@@ -96,6 +98,9 @@ func (m *Manager) Run(ctx context.Context) error {
 	}
 	if m.cfg.Replica != nil {
 		loops = append(loops, duty{"roles", m.roles})
+	}
+	if m.cfg.SaveState != nil {
+		loops = append(loops, duty{"state backups", m.cfg.SaveState})
 	}
 	if m.cfg.Rescheduler != nil {
 		loops = append(loops, duty{"rescheduler", m.cfg.Rescheduler})

@@ -73,6 +73,8 @@ type Parts struct {
 	// Committed and Scheduled take, on the leader, the duration of each change of the
 	// store and of each plan of the scheduler.
 	Committed, Scheduled func(time.Duration)
+	// SaveState is a loop of the leader: see [manager.Config].
+	SaveState func(ctx context.Context, s store.Proposer) error
 	// Rescheduler is a loop of the leader: see [manager.Config].
 	Rescheduler func(ctx context.Context, s store.Proposer) error
 	// WithReplica run while the node is a manager.

@@ -54,6 +54,7 @@ func (s *clusterSession) roleConfig() managerrole.Config {
 			ListenUDP: s.listenUDP, Accepted: s.markAccepted, Superseded: s.problem.set,
 		},
 		Manager: manager.Config{
+			SaveState:      s.parts.SaveState,
 			ImageInventory: s.parts.Images, Scheduled: s.parts.Scheduled, Ask: s.parts.Ask,
 			Outage: s.agent.Outage, Rescheduler: s.parts.Rescheduler, Volumes: s.parts.Volumes,
 		},

@@ -41,6 +41,7 @@ func repeated() []benchmark {
 		{"appliance/wire/control", "^BenchmarkIdleHTTP2$", "1x"},
 		{"appliance/manager/ca", "^BenchmarkRenew$", "1s"},
 		{"appliance/manager", "^BenchmarkNetworkPush$/^agents=50$", "30x"},
+		{"exec/restic", "^BenchmarkBackup$", "1x"},
 		{"net/overlay", "^BenchmarkThroughput$", "1x"},
 		{"appliance", "^BenchmarkMesh$", "2x"},
 		{"exec/treesync", "^BenchmarkTransfer$/^files=10000$", "1x"},
@@ -52,6 +53,7 @@ func single() []benchmark {
 	return []benchmark{
 		{"appliance", "^BenchmarkBuild$/^run$", "5x"},
 		{"admin/dashboard", "^Benchmark(FirstPicture|Watching)$", "5s"},
+		{"exec/restic", "^BenchmarkMemory$", "1x"},
 		{"packaging/boottest", "^BenchmarkImage$", "1x"},
 		{"appliance", "^Benchmark(LeaderLost|BusyManagers|ChangesUnderLoad)$", "1x"},
 		{"appliance", "^BenchmarkEndpointProgrammed$", "20x"},

@@ -18,6 +18,7 @@ func sections() []section {
 		{"Networks", ofNetworks()},
 		{"Copies of volumes", ofCopies()},
 		{"One node", ofNodes()},
+		{"Backups", ofBackups()},
 		{"Three managers", ofManagers()},
 		{"Large swarms", ofLargeSwarms()},
 	}

@@ -28,6 +28,9 @@ type Summary struct {
 	Autolock bool
 
 	Nodes, Services, Networks, Secrets, Configs int
+	// Volumes are the names of the swarm's volumes that have data and a backup target, and
+	// Unprotected those that have data and no target.
+	Volumes, Unprotected []string `json:",omitempty"`
 	// Restored is the manager that this node has replaced, with its new address. It is nil
 	// after a dry run.
 	Restored *Manager `json:",omitempty"`

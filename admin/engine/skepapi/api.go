@@ -19,6 +19,7 @@ type API struct {
 	State   *swarmstate.State
 	Nodes   *remote.Client
 	Backups Backups
+	Targets Targets
 	// Readdress changes the address that the node advertises, and tells it those of managers. It may be nil.
 	Readdress func(ctx context.Context, advertise string, managers []string) error
 	// Trust decides whether this node runs an image. Nil means that it runs all.
@@ -28,7 +29,7 @@ type API struct {
 // Routes returns the routes for clients.
 func (a *API) Routes() []admin.Route {
 	readdress := a.Router.Write(admin.Admin, "POST /skep/readdress", a.readdress)
-	return slices.Concat(a.backupRoutes(), a.formatRoutes(), a.trustRoutes(), []admin.Route{readdress})
+	return slices.Concat(a.backupRoutes(), a.targetRoutes(), a.formatRoutes(), a.trustRoutes(), []admin.Route{readdress})
 }
 
 // PeerRoutes returns the routes for managers.

@@ -40,7 +40,11 @@ func (a *API) restoreSwarm(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	summary, err := a.Backups.Restore(r.Context(), r.Body, backup.RestoreOptions{
+	return a.restore(w, r, r.Body, key)
+}
+
+func (a *API) restore(w http.ResponseWriter, r *http.Request, file io.Reader, key seal.Secret) error {
+	summary, err := a.Backups.Restore(r.Context(), file, backup.RestoreOptions{
 		Key: key, DryRun: httpapi.Flag(r, "dryRun"),
 		ListenAddr: httpapi.Param(r, "listenAddr"), AdvertiseAddr: httpapi.Param(r, "advertiseAddr"), DataPathAddr: httpapi.Param(r, "dataPathAddr"),
 	})

@@ -130,6 +130,7 @@ func (a *MonitorAPI) facts(ctx context.Context, info swarm.Info, brief bool) pro
 		}
 		return shown
 	})
+	f.StateBackups = targetStatuses(s, f.Now)
 	f.CA = a.authority(s)
 	f.Notifiers = slices.Collect(s.Notifiers.All())
 	if !brief {

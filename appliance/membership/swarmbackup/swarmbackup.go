@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -99,6 +100,17 @@ func (b *Backup) Summary() backup.Summary {
 	for _, p := range managerrole.ManagersOf(snap) {
 		s.Managers = append(s.Managers, describeManager(snap, p.NodeID, p.Addr))
 	}
+	for v := range snap.Volumes.All() {
+		switch {
+		case v.Home == "" || v.Removing:
+		case v.Target == "":
+			s.Unprotected = append(s.Unprotected, v.Name)
+		default:
+			s.Volumes = append(s.Volumes, v.Name)
+		}
+	}
+	slices.Sort(s.Volumes)
+	slices.Sort(s.Unprotected)
 	return s
 }
 

@@ -1,0 +1,193 @@
+package skepapi
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"skep/admin"
+	"skep/admin/engine/httpapi"
+	"skep/pki/backup"
+	"skep/pki/seal"
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/object"
+	"skep/store/statebackup"
+)
+
+// Targets reads the backups of the state in the target that a text describes.
+type Targets interface {
+	// List fails if the target cannot be used.
+	List(ctx context.Context, target []byte) ([]backup.Stored, error)
+	// Fetch returns the latest backup if snapshot is empty.
+	Fetch(ctx context.Context, target []byte, snapshot string) (file []byte, passphrase seal.Secret, err error)
+}
+
+// overdueAfter is how late a backup may be before that is a problem.
+const overdueAfter = time.Hour
+
+func (a *API) targetRoutes() []admin.Route {
+	return []admin.Route{
+		a.Router.Read("GET /skep/backups", a.listTargets),
+		a.Router.Read("GET /skep/backups/{name}", a.listStored),
+		a.Router.Write(admin.Admin, "POST /skep/backups/{name}/enable", a.enableTarget),
+		a.Router.Write(admin.Admin, "POST /skep/backups/{name}/disable", a.disableTarget),
+		a.Router.Write(admin.Admin, "POST /skep/backups/{name}/now", a.askForBackup),
+		httpapi.Stream(a.Router.Write(admin.Admin, "POST /skep/restore/target", a.restoreFromTarget)),
+	}
+}
+
+func targetStatuses(s *store.Snapshot, now time.Time) (list []backup.TargetStatus) {
+	for b := range s.StateBackups.All() {
+		due := statebackup.Scheduled(b)
+		status := backup.TargetStatus{
+			Target: b.ID, Missing: statebackup.Secret(s, b.ID) == nil, Off: b.Schedule == statebackup.Off,
+			Plan:  backup.Plan{Schedule: cmp.Or(b.Schedule, statebackup.DefaultSchedule), Zone: b.Zone, Keep: cmp.Or(b.Keep, statebackup.DefaultKeep)},
+			Asked: b.Status.Asked, Answered: b.Status.Answered, Error: b.Status.Error, Overdue: !due.IsZero() && now.Sub(due) > overdueAfter,
+		}
+		if last := b.Status.Last; last != nil {
+			status.Last = &backup.Stored{ID: last.ID, Swarm: s.Cluster().ID, Taken: time.Unix(0, last.Taken).UTC(), Size: last.Size}
+		}
+		list = append(list, status)
+	}
+	return list
+}
+
+func (a *API) listTargets(w http.ResponseWriter, r *http.Request) error {
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, httpapi.Listed(targetStatuses(s, time.Now())))
+}
+
+func findTarget(s *store.Snapshot, name string) (*object.StateBackup, error) {
+	if b, ok := s.StateBackups.Get(name); ok {
+		return object.Copy(b), nil
+	}
+	return nil, errkind.Errorf(errdefs.ErrNotFound, "the swarm is not backed up to %s: see skep swarm backup ls", name)
+}
+
+func (a *API) storedIn(ctx context.Context, s *store.Snapshot, name string) ([]backup.Stored, error) {
+	secret := statebackup.Secret(s, name)
+	if secret == nil {
+		return nil, errkind.Errorf(errdefs.ErrNotFound, "no secret %s describes the backup target: create it with docker secret create %[1]s FILE", name)
+	}
+	list, err := a.Targets.List(ctx, secret.Spec.Data)
+	if err != nil {
+		return nil, httpapi.Invalid("this manager cannot use the backup target %s: %v", name, err)
+	}
+	return list, nil
+}
+
+func (a *API) listStored(w http.ResponseWriter, r *http.Request) error {
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	b, err := findTarget(s, r.PathValue("name"))
+	if err != nil {
+		return err
+	}
+	list, err := a.storedIn(r.Context(), s, b.ID)
+	if err != nil {
+		return err
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, httpapi.Listed(list))
+}
+
+// changeTarget replies with the state of all targets after the change.
+func (a *API) changeTarget(w http.ResponseWriter, r *http.Request, change func(*store.Tx, *object.StateBackup) error) error {
+	err := a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+		b, err := findTarget(s, r.PathValue("name"))
+		if err != nil {
+			return err
+		}
+		return change(tx, b)
+	})
+	if err != nil {
+		return err
+	}
+	return a.listTargets(w, r)
+}
+
+func (a *API) enableTarget(w http.ResponseWriter, r *http.Request) error {
+	plan, err := httpapi.Decode[backup.Plan](r)
+	if err != nil {
+		return err
+	}
+	s, err := a.State.Read(r.Context())
+	if err == nil {
+		_, err = a.storedIn(r.Context(), s, r.PathValue("name"))
+	}
+	if err == nil {
+		err = a.State.Change(r.Context(), func(_ *store.Snapshot, tx *store.Tx) error { return enable(tx, r.PathValue("name"), plan) })
+	}
+	if err != nil {
+		return err
+	}
+	return a.listTargets(w, r)
+}
+
+// enable also asks for a backup, which shows that the leader can write to the target.
+func enable(tx *store.Tx, name string, plan backup.Plan) error {
+	b := &object.StateBackup{ID: name}
+	write := tx.Create
+	if old, ok := tx.Base().StateBackups.Get(name); ok {
+		b = object.Copy(old)
+		write = tx.Update
+	}
+	if b.Schedule == statebackup.Off {
+		b.Schedule = ""
+	}
+	b.Chosen = true
+	b.Schedule = cmp.Or(plan.Schedule, b.Schedule)
+	b.Zone = cmp.Or(plan.Zone, b.Zone)
+	b.Keep = cmp.Or(plan.Keep, b.Keep)
+	b.Status.Since = time.Now().UnixNano()
+	b.Status.Asked++
+	if _, err := statebackup.OptionsOf(b); err != nil {
+		return httpapi.Invalid("%v", err)
+	}
+	write(b)
+	return nil
+}
+
+// disableTarget keeps the record of a volume's target, which the leader would create again.
+func (a *API) disableTarget(w http.ResponseWriter, r *http.Request) error {
+	return a.changeTarget(w, r, func(tx *store.Tx, b *object.StateBackup) error {
+		b.Chosen = false
+		b.Schedule = statebackup.Off
+		b.Status.Error = ""
+		tx.Update(b)
+		return nil
+	})
+}
+
+func (a *API) askForBackup(w http.ResponseWriter, r *http.Request) error {
+	return a.changeTarget(w, r, func(tx *store.Tx, b *object.StateBackup) error {
+		if b.Schedule == statebackup.Off {
+			return errkind.Errorf(errdefs.ErrConflict, "the swarm's backups to %s are off: run skep swarm backup enable %[1]s", b.ID)
+		}
+		b.Status.Asked++
+		tx.Update(b)
+		return nil
+	})
+}
+
+// restoreFromTarget takes the target's text in place of a key.
+func (a *API) restoreFromTarget(w http.ResponseWriter, r *http.Request) error {
+	target, err := backupKey(r)
+	if err != nil {
+		return err
+	}
+	file, passphrase, err := a.Targets.Fetch(r.Context(), target, httpapi.Param(r, "snapshot"))
+	if err != nil {
+		return httpapi.Invalid("%v", err)
+	}
+	return a.restore(w, r, bytes.NewReader(file), passphrase)
+}
