@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"skep/store/needs"
 )
 
 // upgradePackage calls the package's scripts ($1) as dpkg does for an upgrade. Stand-ins for the
@@ -29,10 +31,11 @@ sh "$1/postinstall" configure 1`
 // to the node alone, and a start that returns when the node has notified that it is ready.
 func (n *Node) Install(tb testing.TB) {
 	tb.Helper()
-	scripts, err := filepath.Abs("../packaging/host")
+	top, err := needs.Top()
 	if err != nil {
 		tb.Fatal(err)
 	}
+	scripts := filepath.Join(top, "packaging", "host")
 	var out []byte
 	err = n.Do(func() (err error) {
 		out, err = exec.Command("/bin/sh", "-ec", upgradePackage, "sh", scripts, n.Path("tools")).CombinedOutput()
