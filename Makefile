@@ -39,7 +39,7 @@ test-image: build ## nodes, the OS image and the packages on emulated machines; 
 test-clients: ## the command line for macOS and Windows is vetted, and runs under Wine
 	.ci/test-clients
 
-test-volumes: ## backups against a real S3 server, restic and sshd
+test-volumes: build ## backups against a real S3 server, restic and sshd; PostgreSQL and interrupted moves on real nodes
 	.ci/test-volumes
 
 compare: build ## the same containers, services and requests on a node and on Debian's dockerd
