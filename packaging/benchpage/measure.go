@@ -61,6 +61,10 @@ func single() []benchmark {
 		{"store", "^BenchmarkSnapshot$/^tasks=1000000$", "1x"},
 		{"appliance/manager/ca", "^BenchmarkRotation$", "1x"},
 		{"exec/treesync", "^BenchmarkMemory$/^files=1000000$", "1x"},
+		{"appliance/volumetest", "^BenchmarkVolumeIO$", "15x"},
+		{"appliance/volumetest", "^BenchmarkVolumeCopy$", "1x"},
+		{"appliance/volumetest", "^BenchmarkVolumePause$", "3x"},
+		{"appliance/volumetest", "^BenchmarkVolumeMemory$", "1x"},
 		{"appliance/growthtest", "^BenchmarkGrowth$//^tasks=100000?$", "1x"},
 		{"appliance/growthtest", "^BenchmarkGrowth$//^tasks=1000000$", "1x"},
 	}

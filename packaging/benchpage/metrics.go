@@ -16,6 +16,7 @@ func sections() []section {
 		{"Containers and services", ofContainers()},
 		{"Failures and updates", ofFailures()},
 		{"Networks", ofNetworks()},
+		{"Volumes on real nodes", ofVolumes()},
 		{"Copies of volumes", ofCopies()},
 		{"One node", ofNodes()},
 		{"Backups", ofBackups()},

@@ -1,0 +1,27 @@
+package main
+
+func ofVolumes() []metric {
+	const local = "a local volume"
+	return []metric{
+		{
+			name: "writes of a task", method: "256 MiB and `fsync`; the target of 1 allows 5 % for noise",
+			value: "VolumeIO swarm-write-MiB/s", unit: "MiB/s", peer: local, peerValue: "VolumeIO local-write-MiB/s", ratio: atLeast(0.95),
+		},
+		{
+			name: "reads of a task", method: "the same, past the page cache",
+			value: "VolumeIO swarm-read-MiB/s", unit: "MiB/s", peer: local, peerValue: "VolumeIO local-read-MiB/s", ratio: atLeast(0.95),
+		},
+		{
+			name: "first copy to another node", method: "`skep volume move` of 1 GB in 10,000 files between workers, over TLS through the leader",
+			value: "VolumeCopy skep-s", unit: "s", peer: "`rsync -aHAXS` to its daemon, unencrypted, and `sync`", peerValue: "VolumeCopy rsync-s", ratio: atMost(1.2),
+		},
+		{
+			name: "pause of a move", method: "that volume with 1 % changed; last answer to first, through the routing mesh",
+			value: "VolumePause pause-s", unit: "s", figure: atMost(2),
+		},
+		{
+			name: "memory of a node, a million files", method: "most anonymous memory above idle, in a move and a round for a standby copy",
+			value: "VolumeMemory above-idle-MiB", unit: "MiB", figure: atMost(150),
+		},
+	}
+}
