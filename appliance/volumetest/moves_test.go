@@ -120,7 +120,7 @@ func (r *rig) leader() (n *nodetest.Node) {
 }
 
 // interruptMove begins a move, and harms the node that has a role in it at a step.
-func (r *rig) interruptMove(role string, step object.MovePhase, harm func(*nodetest.Node, testing.TB)) {
+func (r *rig) interruptMove(role string, step object.MovePhase, harm func(*rig, *nodetest.Node)) {
 	r.tb.Helper()
 	source, leader := r.home("log"), r.leader()
 	target := r.other("w", source)
@@ -129,13 +129,22 @@ func (r *rig) interruptMove(role string, step object.MovePhase, harm func(*nodet
 	must(r.tb, os.WriteFile(filepath.Join(r.dir("bulk"), "early"), treetest.Bytes(uint64(time.Now().UnixNano()), 1<<20), 0o600))
 	r.skep().Run("volume", "move", "--detach", "--rate", "2MB", "log", target.Name)
 	seen := r.awaitStep(step, target.Name)
-	harm(victim, r.tb)
+	harm(r, victim)
 	victim.Start(r.tb)
 	r.tb.Logf("%s: the %s, at %s (seen: %s); the home was %s, and is %s", time.Now().Format(time.TimeOnly), role, step, seen, source.Name, r.home("log").Name)
 }
 
+// kill ends a node's process. It starts again so soon that the move goes on, and status has nothing to name.
+func (r *rig) kill(n *nodetest.Node) { n.Kill(r.tb) }
+
+// cutPower keeps a machine off until the swarm has noticed, which gives up a move that needs it.
+func (r *rig) cutPower(n *nodetest.Node) {
+	n.PowerOff(r.tb)
+	r.manager.AwaitNamed(r.tb, "node "+n.Name+" is down")
+}
+
 func TestMove_LosesNoSyncedRecord(t *testing.T) {
-	for name, harm := range map[string]func(*nodetest.Node, testing.TB){"kill": (*nodetest.Node).Kill, "power": (*nodetest.Node).PowerOff} {
+	for name, harm := range map[string]func(*rig, *nodetest.Node){"kill": (*rig).kill, "power": (*rig).cutPower} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t)
