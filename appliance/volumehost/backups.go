@@ -17,18 +17,12 @@ import (
 	"skep/store/object"
 )
 
-type opener func(context.Context, backupspec.Target, string) (*restic.Repository, error)
-
 // withRepository calls use with the open repository of a volume.
-func withRepository(ctx context.Context, repo volumerpc.Repository, open opener, use func(*restic.Repository) error) error {
-	target, err := backupspec.ParseTarget(repo.Target)
-	if err != nil {
-		return errkind.Errorf(errdefs.ErrInvalidArgument, "read the backup target: %w", err)
-	}
+func withRepository(ctx context.Context, repo volumerpc.Repository, create bool, use func(*restic.Repository) error) error {
 	if !volumes.ValidName(repo.Volume) {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "invalid volume name %q", repo.Volume)
 	}
-	r, err := open(ctx, target, backupspec.VolumeRepository(repo.Volume))
+	r, err := restic.Connect(ctx, repo.Access.Target, backupspec.VolumeRepository(repo.Volume), repo.Access.Derive, create)
 	if err != nil {
 		return err
 	}
@@ -47,7 +41,7 @@ func (h *Host) Backup(ctx context.Context, req volumerpc.BackupRequest) (made *o
 		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "%q is no time zone", req.Zone)
 	}
 	err = h.onHome(ctx, req.Ref, volumes.Home, mirroring, func(ctx context.Context, home volumes.Held) error {
-		return withRepository(ctx, req.Repository, restic.OpenOrInit, func(r *restic.Repository) error {
+		return withRepository(ctx, req.Repository, true, func(r *restic.Repository) error {
 			s, failed := h.save(ctx, r, home, req)
 			if failed != nil {
 				return failed
@@ -83,7 +77,7 @@ func maintain(ctx context.Context, r *restic.Repository, keep backupspec.Keep, z
 
 // Backups implements [volumerpc.Node].
 func (h *Host) Backups(ctx context.Context, repo volumerpc.Repository) (list []object.Backup, err error) {
-	err = withRepository(ctx, repo, restic.Open, func(r *restic.Repository) error {
+	err = withRepository(ctx, repo, false, func(r *restic.Repository) error {
 		snapshots, failed := r.Snapshots(ctx)
 		for _, s := range snapshots {
 			list = append(list, backupOf(s))
@@ -103,7 +97,7 @@ func (h *Host) Unpack(ctx context.Context, r volumerpc.Ref, repo volumerpc.Repos
 		return res, err
 	}
 	err = h.lanes.run(ctx, ref.ID, unpacking, true, func(ctx context.Context) error {
-		return withRepository(ctx, repo, restic.Open, func(from *restic.Repository) error {
+		return withRepository(ctx, repo, false, func(from *restic.Repository) error {
 			s, failed := from.Find(ctx, snapshot)
 			if failed == nil {
 				failed = h.unpack(ctx, ref, from, s, progress)

@@ -52,19 +52,19 @@ func (c *Client) Drop(ctx context.Context, node string, ref Ref, role Role) erro
 
 // Backup implements [Nodes].
 func (c *Client) Backup(ctx context.Context, node string, req BackupRequest) (*object.Backup, error) {
-	r, err := c.do(ctx, node, request{Op: opBackup, Backup: req}, nil)
+	r, err := c.doAt(ctx, node, request{Op: opBackup, Backup: req}, req.Repository, nil)
 	return r.Backup, err
 }
 
 // Backups implements [Nodes].
 func (c *Client) Backups(ctx context.Context, node string, repo Repository) ([]object.Backup, error) {
-	r, err := c.do(ctx, node, request{Op: opBackups, Repository: repo}, nil)
+	r, err := c.doAt(ctx, node, request{Op: opBackups, Repository: repo}, repo, nil)
 	return r.Backups, err
 }
 
 // Unpack implements [Nodes].
 func (c *Client) Unpack(ctx context.Context, node string, ref Ref, repo Repository, snapshot string, progress Progress) (Result, error) {
-	r, err := c.do(ctx, node, request{Op: opUnpack, Ref: ref, Repository: repo, Snapshot: snapshot}, progress)
+	r, err := c.doAt(ctx, node, request{Op: opUnpack, Ref: ref, Repository: repo, Snapshot: snapshot}, repo, progress)
 	return r.Result, err
 }
 

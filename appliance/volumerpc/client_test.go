@@ -76,7 +76,7 @@ func TestClient_KeepsKindsAndTextsOfErrors(t *testing.T) {
 		errdefs.ErrUnavailable: errdefs.ErrUnknown, io.EOF: errdefs.ErrUnknown,
 	} {
 		c := clientOf(t, Handler(fake{work: func(context.Context) error { return errkind.Errorf(sent, "why") }}), new(atomic.Bool))
-		if made, err := c.Backup(t.Context(), "n", BackupRequest{}); !errors.Is(err, want) || err.Error() != "why" || made.ID != "b" {
+		if made, err := c.Backup(t.Context(), "n", BackupRequest{Repository: Repository{Target: []byte("RESTIC_REPOSITORY=/b\nRESTIC_PASSWORD=p")}}); !errors.Is(err, want) || err.Error() != "why" || made.ID != "b" {
 			t.Errorf("%v: got %v, %v", sent, made, err)
 		}
 	}

@@ -88,9 +88,11 @@ type Result struct {
 
 // Repository is the restic repository of one volume.
 type Repository struct {
-	// Target is the data of the target's secret, and Volume the name of the volume that is backed up.
-	Target []byte
+	// Volume is the name of the volume that is backed up.
 	Volume string
+	// Target is the data of the target's secret. It stays on the manager, and the node has Access.
+	Target []byte  `json:"-"`
+	Access *Access `json:"-"`
 }
 
 // BackupRequest is a request to back a home up, to check one pack, and to remove old backups.

@@ -121,14 +121,27 @@ func (h handler) transfer(ctx context.Context, l *link, req request) (r reply, e
 		err = h.node.Send(ctx, l, req.Round, progressTo(l))
 	case opReceive:
 		r.Result, err = h.node.Receive(ctx, l, req.Round, func() { progressTo(l)(0, 0) })
+	case opBackup, opBackups, opUnpack:
+		return h.atRepository(ctx, l, req)
+	default:
+		err = errkind.Errorf(errdefs.ErrNotImplemented, "this node's version of Skep cannot %q a volume: update it", req.Op)
+	}
+	return r, err
+}
+
+func (h handler) atRepository(ctx context.Context, l *link, req request) (r reply, err error) {
+	access, err := req.Place.access(l)
+	if err != nil {
+		return r, err
+	}
+	req.Backup.Access, req.Repository.Access = access, access
+	switch req.Op {
 	case opBackup:
 		r.Backup, err = h.node.Backup(ctx, req.Backup)
 	case opBackups:
 		r.Backups, err = h.node.Backups(ctx, req.Repository)
-	case opUnpack:
-		r.Result, err = h.node.Unpack(ctx, req.Ref, req.Repository, req.Snapshot, progressTo(l))
 	default:
-		err = errkind.Errorf(errdefs.ErrNotImplemented, "this node's version of Skep cannot %q a volume: update it", req.Op)
+		r.Result, err = h.node.Unpack(ctx, req.Ref, req.Repository, req.Snapshot, progressTo(l))
 	}
 	return r, err
 }

@@ -42,6 +42,7 @@ type request struct {
 	Round      Round               `json:",omitzero"`
 	Backup     BackupRequest       `json:",omitzero"`
 	Repository Repository          `json:",omitzero"`
+	Place      *place              `json:",omitzero"`
 	Snapshot   string              `json:",omitzero"`
 }
 

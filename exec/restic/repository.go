@@ -52,22 +52,23 @@ type Repository struct {
 
 // Open opens the repository name below a target.
 func Open(ctx context.Context, target backupspec.Target, name string) (*Repository, error) {
-	return connect(ctx, target, name, false)
+	return Connect(ctx, target, name, repofile.FromPassword(string(target.Password)), false)
 }
 
 // OpenOrInit is Open, and creates a repository that does not exist.
 func OpenOrInit(ctx context.Context, target backupspec.Target, name string) (*Repository, error) {
-	return connect(ctx, target, name, true)
+	return Connect(ctx, target, name, repofile.FromPassword(string(target.Password)), true)
 }
 
-func connect(ctx context.Context, target backupspec.Target, name string, create bool) (*Repository, error) {
+// Connect is Open or OpenOrInit for a caller that lacks the target's password, and has keys derived.
+func Connect(ctx context.Context, target backupspec.Target, name string, password repofile.Derive, create bool) (*Repository, error) {
 	store, err := backend.Open(ctx, target, name)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", target.Address(name), err)
 	}
 	r := &Repository{store: store}
-	if err = r.open(ctx, string(target.Password)); create && errors.Is(err, ErrNoRepository) {
-		err = r.create(ctx, string(target.Password))
+	if err = r.open(ctx, password); create && errors.Is(err, ErrNoRepository) {
+		err = r.create(ctx, password)
 	}
 	if err != nil {
 		_ = store.Close()
@@ -79,7 +80,7 @@ func connect(ctx context.Context, target backupspec.Target, name string, create 
 // Close ends the connection to the target.
 func (r *Repository) Close() error { return r.store.Close() }
 
-func (r *Repository) open(ctx context.Context, password string) error {
+func (r *Repository) open(ctx context.Context, password repofile.Derive) error {
 	size, err := r.store.Size(ctx, configFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return r.explainMissingConfig(ctx)
@@ -116,7 +117,7 @@ func (r *Repository) explainMissingConfig(ctx context.Context) error {
 }
 
 // findKey returns nil if there are no keys.
-func (r *Repository) findKey(ctx context.Context, password string) (*repofile.Key, error) {
+func (r *Repository) findKey(ctx context.Context, password repofile.Derive) (*repofile.Key, error) {
 	files, err := r.list(ctx, keysDir)
 	for _, f := range files[:min(len(files), maxKeys)] {
 		data, failed := r.load(ctx, f)
@@ -135,7 +136,7 @@ func (r *Repository) findKey(ctx context.Context, password string) (*repofile.Ke
 
 // create uses the key of an interrupted attempt, because restic tries only the first key that its
 // password opens.
-func (r *Repository) create(ctx context.Context, password string) error {
+func (r *Repository) create(ctx context.Context, password repofile.Derive) error {
 	key, err := r.findKey(ctx, password)
 	if key == nil && (err == nil || errors.Is(err, ErrWrongPassword)) {
 		key, err = r.createKey(ctx, password)
@@ -155,7 +156,7 @@ func (r *Repository) create(ctx context.Context, password string) error {
 	return r.store.Save(ctx, configFile, sealed)
 }
 
-func (r *Repository) createKey(ctx context.Context, password string) (*repofile.Key, error) {
+func (r *Repository) createKey(ctx context.Context, password repofile.Derive) (*repofile.Key, error) {
 	key, data, err := repofile.NewKey(password, time.Now())
 	if err != nil {
 		return nil, err

@@ -93,15 +93,29 @@ type masterKey struct {
 	Encrypt []byte `json:"encrypt"`
 }
 
+// Derive stands for a password. It returns the 64 bytes that scrypt derives from it.
+type Derive = func(salt []byte, n, r, p int) ([]byte, error)
+
+// FromPassword returns the [Derive] of a password.
+func FromPassword(password string) Derive {
+	return func(salt []byte, n, r, p int) ([]byte, error) {
+		material, err := scrypt.Key([]byte(password), salt, n, r, p, 64)
+		if err != nil {
+			return nil, Damaged("a key file is invalid: %v", err)
+		}
+		return material, nil
+	}
+}
+
 // derive bounds the work, because a key file is not authenticated. The limit is 64 MiB of memory,
 // which is above restic's own.
-func (f keyFile) derive(password string) (*Key, error) {
+func (f keyFile) derive(password Derive) (*Key, error) {
 	if f.KDF != "scrypt" || f.R < 1 || f.R > 32 || f.N > (64<<20)/128/f.R || f.P < 1 || f.P > 128 {
 		return nil, fmt.Errorf("a key file asks for %.20q with N=%d, r=%d and p=%d, which is beyond the limits", f.KDF, f.N, f.R, f.P)
 	}
-	material, err := scrypt.Key([]byte(password), f.Salt, f.N, f.R, f.P, 64)
+	material, err := password(f.Salt, f.N, f.R, f.P)
 	if err != nil {
-		return nil, Damaged("a key file is invalid: %v", err)
+		return nil, err
 	}
 	return newKey(material)
 }
@@ -113,7 +127,7 @@ func random(n int) []byte {
 }
 
 // NewKey returns a new master key, and the key file that password opens.
-func NewKey(password string, now time.Time) (*Key, []byte, error) {
+func NewKey(password Derive, now time.Time) (*Key, []byte, error) {
 	material := random(64)
 	master := masterKey{Encrypt: material[:32]}
 	master.MAC.K = material[32:48]
@@ -137,7 +151,7 @@ func NewKey(password string, now time.Time) (*Key, []byte, error) {
 }
 
 // OpenKey returns the master key in a key file.
-func OpenKey(data []byte, password string) (*Key, error) {
+func OpenKey(data []byte, password Derive) (*Key, error) {
 	var file keyFile
 	if err := json.Unmarshal(data, &file); err != nil {
 		return nil, Damaged("a key file is invalid: %v", err)
