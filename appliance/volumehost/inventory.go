@@ -25,7 +25,7 @@ func (h *Host) List(ctx context.Context) (volumerpc.Inventory, error) {
 	}
 	inventory := volumerpc.Inventory{Free: free}
 	var homes []volumes.Held
-	for _, held := range h.Volumes.Held() {
+	for _, held := range h.Volumes.Present() {
 		size := unmeasured
 		if held.Role == volumes.Home || held.Role == volumes.Closed {
 			size, homes = h.sizes.of(held.ID), append(homes, held)

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -130,7 +131,7 @@ func (h *Host) prepareCopy(ref volumes.Ref, mode volumerpc.Mode) (volumes.Held, 
 // metadata say what it shows. The caller has the lane for receiving.
 func (h *Host) settle(id string) error {
 	held, ok := h.Volumes.Slot(id, volumes.Copy)
-	if !ok || held.Role != volumes.Copy {
+	if !ok || held.Role != volumes.Copy || !slices.Contains(h.Volumes.Present(), held) {
 		return nil
 	}
 	was := note{Epoch: held.Epoch, Taken: held.Taken}

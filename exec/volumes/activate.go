@@ -36,6 +36,9 @@ func (s *Store) Activate(ref Ref, origin Origin) error {
 			return contradicts(h, ref, Home)
 		}
 		n, err := s.source(ref, origin, h)
+		if err == nil && origin != FromNothing && s.vanished(n) {
+			err = lacksData(ref.Name)
+		}
 		if err == nil {
 			err = s.makeWay(n, ref.Name, h)
 		}
@@ -85,6 +88,10 @@ func (s *Store) emptySource(ref Ref, h Held) (metadata, error) {
 		return s.localSource(ref.Name)
 	case hasData(filepath.Join(s.cfg.Dir, ref.Name)):
 		return metadata{}, refuse("this node has another volume %s with data: to use it, run %s", ref.Name, s.adoptHint(ref.Name))
+	case v != nil && s.vanished(v.metadata):
+		if err := s.drop(v.metadata); err != nil {
+			return metadata{}, err
+		}
 	case v != nil:
 		return v.metadata, nil
 	}

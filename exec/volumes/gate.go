@@ -65,6 +65,8 @@ func (s *Store) admitLocked(g Grant) error {
 		return s.missing(g.Name)
 	case v == nil:
 		return noSuch(g.Name)
+	case c.ID != "" && s.vanished(v.metadata):
+		return lacksData(g.Name)
 	case c.Role == Closed:
 		return refuse("volume %s is closed on this node, because it moves to another: see skep volume ls", g.Name)
 	case g.Epoch != 0 && g.Epoch != c.Epoch:

@@ -14,6 +14,9 @@ func (s *Store) Close(ref Ref) error {
 			return nil
 		}
 		h, err := s.Find(ref, Home)
+		if err == nil && vanished(h.Data) {
+			err = lacksData(ref.Name)
+		}
 		if err == nil {
 			err = s.unusedLocked(ref.Name)
 		}
@@ -104,7 +107,7 @@ func (s *Store) DropMirror(id string) error {
 // MayReceive refuses data of ref's epoch for a role, [Copy] or [Unpacked], if the disk contradicts it.
 func (s *Store) MayReceive(ref Ref, role Role) error {
 	h, ok := s.Slot(ref.ID, role)
-	if ok && (h.Role != role || h.Epoch > ref.Epoch) {
+	if ok && (h.Role != role || h.Epoch > ref.Epoch) && !vanished(h.Data) {
 		return contradicts(h, ref, role)
 	}
 	return ref.check()
@@ -118,10 +121,11 @@ func (s *Store) Receive(ref Ref, role Role) (Held, error) {
 			return err
 		}
 		h, ok := s.Slot(ref.ID, role)
-		if ok && role == Copy && (h.Taken != 0 || h.Epoch == ref.Epoch) {
+		void := ok && (role == Unpacked || vanished(h.Data))
+		if ok && !void && (h.Taken != 0 || h.Epoch == ref.Epoch) {
 			return nil
 		}
-		if ok && role == Unpacked {
+		if void {
 			if err := s.drop(s.metadataOf(h)); err != nil {
 				return err
 			}

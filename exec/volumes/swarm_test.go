@@ -229,3 +229,40 @@ func TestVisits_KeepAHomeOpenAndHaveOneWriter(t *testing.T) {
 		t.Error("a closed home was mounted")
 	}
 }
+
+func TestVanishedData_IsNeverMadeAnew(t *testing.T) {
+	for _, below := range []string{"", dataDir} {
+		s := reopen(t, t.TempDir())
+		give(t, s, Home, 1, "rows")
+		must(t, os.RemoveAll(filepath.Join(s.Dir(), "pg", below)))
+		for what, err := range map[string]error{
+			"mount":  s.Provide(Grant{Name: "pg", ID: "id1", Epoch: 1, New: true}),
+			"close":  s.Close(at(1)),
+			"reopen": s.Activate(at(2), FromHome),
+			"adopt":  s.Activate(at(2), FromLocal),
+		} {
+			if err == nil || exists(s.Path("pg")) {
+				t.Errorf("%s without %q: %v", what, below, err)
+			}
+		}
+		if len(s.Present()) != 0 {
+			t.Errorf("without %q the node lists %v", below, s.Present())
+		}
+		// Once another node is the home, this one can have a copy, even if that vanishes, too.
+		give(t, s, Copy, 2, "first")
+		must(t, os.RemoveAll(s.Held()[0].Data))
+		if err := s.Activate(at(3), FromCopy); err == nil {
+			t.Error("a copy without data became the home")
+		}
+		give(t, s, Copy, 2, "second")
+		if got := describe(s); got != "copy2=second" {
+			t.Errorf("got %s", got)
+		}
+	}
+}
+
+func TestVanishedData_LeavesItsNameToANewVolume(t *testing.T) {
+	s := reopen(t, t.TempDir())
+	give(t, s, Home, 1, "rows")
+	must(t, os.RemoveAll(s.Path("pg")), s.Provide(Grant{Name: "pg", ID: "id2", Epoch: 1, New: true}))
+}
