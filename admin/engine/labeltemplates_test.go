@@ -41,7 +41,7 @@ func TestOperator_LabelsThatATemplateReadsAreCheckedLikeTheTask(t *testing.T) {
 	for name, tt := range tests {
 		m := initialised(t)
 		n := newNodeWith(t, func(c *engine.Config) { c.Swarm = m.membership })
-		m.membership.store.Write(t, func(tx *store.Tx) {
+		m.store.Write(t, func(tx *store.Tx) {
 			c := tx.Base().Cluster().Clone().(*object.Cluster)
 			c.Format = object.CurrentFormat
 			tx.Update(c)
@@ -50,7 +50,7 @@ func TestOperator_LabelsThatATemplateReadsAreCheckedLikeTheTask(t *testing.T) {
 			config.Spec = swarm.ConfigSpec{Annotations: swarm.Annotations{Name: "c"}, Data: []byte("x"), Templating: &swarm.Driver{Name: "golang"}}
 			tx.Create(config)
 		})
-		service := func() *object.Service { return slices.Collect(m.membership.store.Snapshot().Services.All())[0] }
+		service := func() *object.Service { return slices.Collect(m.store.Snapshot().Services.All())[0] }
 		body := merged(t, ordinaryService, `{"Name":"web","Labels":{"v":"a"},"TaskTemplate":{"ContainerSpec":{`+tt.container+`}}}`)
 		update := func(change string) (int, string) {
 			o := service()

@@ -34,7 +34,7 @@ func TestOperator_ServiceTellsNodesWhoChoseItsWork(t *testing.T) {
 		m := initialised(t)
 		n := newNodeWith(t, func(c *engine.Config) { c.Swarm = m.membership })
 		if level > object.BaseFormat {
-			m.membership.store.Write(t, func(tx *store.Tx) {
+			m.store.Write(t, func(tx *store.Tx) {
 				c := tx.Base().Cluster().Clone().(*object.Cluster)
 				c.Format = level
 				tx.Update(c)
@@ -47,7 +47,7 @@ func TestOperator_ServiceTellsNodesWhoChoseItsWork(t *testing.T) {
 			if status, text := n.call(t, request+step.query, body); status > http.StatusCreated {
 				t.Fatalf("level %d, %s: %d %s", level, step.name, status, text)
 			}
-			s := m.membership.store.Snapshot()
+			s := m.store.Snapshot()
 			o := slices.Collect(s.Services.All())[0]
 			if got := s.Revision(o.ID, o.SpecVersion).Restricted; got != (step.want && level > object.BaseFormat) || s.Cluster().Level() != level {
 				t.Errorf("level %d, %s: restricted is %t, at level %d", level, step.name, got, s.Cluster().Level())

@@ -26,7 +26,7 @@ func withRepository(ctx context.Context, repo volumerpc.Repository, create bool,
 	if err != nil {
 		return err
 	}
-	defer r.Close() //nolint:errcheck // what was written is confirmed by then
+	defer r.Close()
 	return use(r)
 }
 

@@ -46,7 +46,7 @@ var _ volumerpc.Node = (*Host)(nil)
 
 // Stop cancels the snapshots that are being taken, and waits a while for their containers to thaw.
 func (h *Host) Stop() {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second) //nolint:forbidigo // the node's context has ended
 	defer cancel()
 	for _, held := range h.Volumes.Held() {
 		_ = h.lanes.alone(ctx, held.ID, []lane{mirroring}, func() error { return nil }) // else the next start thaws them

@@ -150,7 +150,7 @@ func (a *archiver) saveContent(ctx context.Context, src io.Reader, node *repofil
 			cut += scanned
 		} else if !ended {
 			n, err := src.Read(pending[len(pending) : len(pending)+readSize])
-			if ended = err == io.EOF; err != nil && !ended { //nolint:errorlint // A wrapped EOF is a stream that broke off.
+			if ended = err == io.EOF; err != nil && !ended { // A wrapped EOF is a stream that broke off.
 				return err
 			}
 			pending = pending[:len(pending)+n]

@@ -68,9 +68,9 @@ func (f fixture) restic(t *testing.T, args ...string) string {
 	return restictest.Run(t, restictest.Command(t, f.target, repoName, args...))
 }
 
-func (f fixture) check(t *testing.T) string {
+func (f fixture) check(t *testing.T) {
 	t.Helper()
-	return f.restic(t, "check", "--read-data", "--no-lock", "--no-cache")
+	f.restic(t, "check", "--read-data", "--no-lock", "--no-cache")
 }
 
 func (f fixture) backup(t *testing.T, dir string) Snapshot {

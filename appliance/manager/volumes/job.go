@@ -142,11 +142,15 @@ func (j *job) precopy(ctx context.Context) (effect, error) {
 	for range maxRounds {
 		began := time.Now()
 		_, err := j.copy(ctx, mode, rate)
-		if err != nil && (mode == volumerpc.Live || errdefs.IsUnavailable(err)) {
+		noSnapshot := mode == volumerpc.Instant && err != nil && !errdefs.IsUnavailable(err)
+		if noSnapshot {
+			break
+		}
+		if err != nil {
 			return nil, err
 		}
 		took := time.Since(began)
-		if err != nil || took < quick || before != 0 && took > before*3/4 {
+		if took < quick || before != 0 && took > before*3/4 {
 			break
 		}
 		before = took

@@ -55,9 +55,10 @@ func (w *world) inventory(node string) (inv volumerpc.Inventory) {
 			role, number, _ := strings.Cut(rest, "/")
 			epoch, _ := strconv.ParseUint(number, 10, 64)
 			h := volumerpc.Held{Ref: volumerpc.Ref{ID: "id", Name: "pg", Epoch: epoch}, Role: volumerpc.Role(role), Size: 1000}
-			if role == "copy" {
+			switch role {
+			case "copy":
 				h.Taken = ago(time.Minute)
-			} else if role == "part" {
+			case "part":
 				h.Role = volumerpc.Copy
 			}
 			inv.Held = append(inv.Held, h)

@@ -98,7 +98,7 @@ func (r *Round) Remember() error {
 // awaitTick touches a directory until the clock of its file system has moved.
 func awaitTick(dir string) error {
 	var first, st unix.Stat_t
-	for i := 0; ; i++ {
+	for i := range 3000 { // some file systems count in whole seconds
 		if err := errors.Join(os.Chmod(dir, 0o700), unix.Stat(dir, &st)); err != nil {
 			return err
 		}
@@ -109,6 +109,7 @@ func awaitTick(dir string) error {
 		if st.Ctim != first.Ctim {
 			return nil
 		}
-		time.Sleep(time.Millisecond)
+		time.Sleep(time.Millisecond) //nolint:forbidigo // the kernel's clock has no event to wait for
 	}
+	return errors.New("the times of files on this disk do not advance")
 }
