@@ -45,7 +45,23 @@ func (s *Store) write(dir string, n metadata) error {
 	if err != nil {
 		return err
 	}
-	return durable.ReplaceFile(filepath.Join(dir, metadataFile), b, 0o666)
+	keep := filepath.Join(dir, keepFile)
+	err = durable.ReplaceFile(filepath.Join(dir, metadataFile), b, 0o666)
+	if errors.Is(err, unix.ENOSPC) && os.Truncate(keep, 0) == nil {
+		err = durable.ReplaceFile(filepath.Join(dir, metadataFile), b, 0o666)
+	}
+	reserve(keep)
+	return err
+}
+
+// reserve makes a file hold room for the next write of the metadata, as far as the disk has any.
+// A volume must be closed before it can leave a full disk.
+func reserve(path string) {
+	const room = 32 << 10
+	if f, err := os.OpenFile(path, os.O_WRONLY, 0); err == nil {
+		_ = unix.Fallocate(int(f.Fd()), 0, 0, room)
+		_ = f.Close()
+	}
 }
 
 // furnish creates a directory with room for data, and marks it.

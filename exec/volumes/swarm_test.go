@@ -12,8 +12,10 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/volume"
+	"golang.org/x/sys/unix"
 
 	"skep/exec/taskerr"
+	"skep/store/needs"
 )
 
 func at(epoch uint64) Ref { return Ref{ID: "id1", Name: "pg", Epoch: epoch} }
@@ -265,4 +267,18 @@ func TestVanishedData_LeavesItsNameToANewVolume(t *testing.T) {
 	s := reopen(t, t.TempDir())
 	give(t, s, Home, 1, "rows")
 	must(t, os.RemoveAll(s.Path("pg")), s.Provide(Grant{Name: "pg", ID: "id2", Epoch: 1, New: true}))
+}
+
+func TestClose_WorksOnAFullDisk(t *testing.T) {
+	dir := t.TempDir()
+	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=1m"); err != nil {
+		needs.Missing(t, "cannot mount a tmpfs, which needs root: %v", err)
+	}
+	t.Cleanup(func() { must(t, unix.Unmount(dir, 0)) })
+	s := reopen(t, dir)
+	give(t, s, Home, 1, "rows")
+	if err := os.WriteFile(filepath.Join(s.Path("pg"), "rows"), make([]byte, 2<<20), 0o600); !errors.Is(err, unix.ENOSPC) {
+		t.Fatal(err)
+	}
+	must(t, s.Close(at(1)), s.Activate(at(2), FromHome))
 }
