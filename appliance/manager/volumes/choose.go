@@ -73,11 +73,12 @@ func (r *round) refuses(group []*object.Volume, n *object.Node) string {
 		if why := r.usage.Unfit(v, n); why != "" {
 			return why
 		}
-		if !wholeCopy(v, n.ID) {
+		// A whole copy needs room only for changes, but one that fails may lack even that.
+		if !wholeCopy(v, n.ID) || rules.CopyOn(v, n.ID).Error != "" {
 			size += v.Size
 		}
 	}
-	if size > r.disks.free(n.ID) {
+	if size >= r.disks.free(n.ID) {
 		return "its disk has no room for the data"
 	}
 	return ""

@@ -57,9 +57,14 @@ func (d *disks) end(p place) {
 		delete(d.busy, p)
 	}
 	d.touched[p] = d.tick()
-	if s, ok := d.surveys[p.node]; ok {
+	d.doubt(p.node)
+}
+
+// doubt has a node asked for its inventory again.
+func (d *disks) doubt(node string) {
+	if s, ok := d.surveys[node]; ok {
 		s.stale = true
-		d.surveys[p.node] = s
+		d.surveys[node] = s
 	}
 }
 

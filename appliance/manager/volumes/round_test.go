@@ -122,6 +122,7 @@ func TestRound(t *testing.T) {
 	two := map[string]string{"copies": "2"}
 	nightly := map[string]string{"backup": "b"}
 	standbyOnB := []object.VolumeCopy{{Node: "b", Epoch: 2, Taken: ago(time.Minute), Tried: ago(time.Minute)}}
+	failing := []object.VolumeCopy{{Node: "b", Epoch: 2, Taken: ago(time.Minute), Tried: ago(time.Second), Error: "no"}}
 	expired := []object.VolumeCopy{{Node: "b", Epoch: 1, Taken: ago(time.Minute), Until: ago(time.Second)}}
 	move := func(p object.MovePhase) *object.VolumeMove { return &object.VolumeMove{ID: "m", To: "b", Phase: p} }
 	backups := func(b object.BackupStatus) object.Volume {
@@ -150,6 +151,8 @@ func TestRound(t *testing.T) {
 		"and then the record":        {world{v: object.Volume{Removing: true}}, ""},
 
 		"a standby needs room":      {world{v: object.Volume{Options: two}, disks: "a:home/2", nodes: nodes{"b": "full"}}, "a/2; standby c; copy to a standby on c"},
+		"a full one is replaced":    {world{v: object.Volume{Options: two, Copies: failing}, disks: "a:home/2 b:copy/2", nodes: nodes{"b": "full"}}, "a/2; standby b; standby c; copy to a standby on c"},
+		"but not for other faults":  {world{v: object.Volume{Options: two, Copies: failing}, disks: "a:home/2 b:copy/2"}, "a/2; standby b"},
 		"a fresh standby rests":     {world{v: object.Volume{Options: two, Copies: standbyOnB}, disks: "a:home/2 b:copy/2"}, "a/2; standby b"},
 		"a lost one is made again":  {world{v: object.Volume{Options: two, Copies: standbyOnB}, disks: "a:home/2"}, "a/2; standby b; copy to a standby on b"},
 		"an absent one is replaced": {world{v: object.Volume{Options: two, Copies: standbyOnB}, disks: "a:home/2", nodes: nodes{"b": "down"}}, "a/2; standby b; standby c; copy to a standby on c"},

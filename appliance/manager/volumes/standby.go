@@ -37,7 +37,7 @@ func (r *round) chooseStandbys(v *object.Volume) {
 	chosen = chosen[:min(want, len(chosen))]
 	complete := len(chosen) == want && !slices.ContainsFunc(chosen, func(node string) bool { return !wholeCopy(v, node) })
 	for i := range v.Copies {
-		if c := &v.Copies[i]; standby(c) && !slices.Contains(chosen, c.Node) && (complete || c.Taken == 0) {
+		if c := &v.Copies[i]; standby(c) && !slices.Contains(chosen, c.Node) && (complete || c.Taken == 0 && c.Error == "") {
 			c.Until, c.Error = r.now.Add(spare).UnixNano(), ""
 		}
 	}
@@ -49,11 +49,20 @@ func (r *round) suitingStandbys(v *object.Volume) (nodes []string) {
 	slices.SortStableFunc(copies, func(a, b object.VolumeCopy) int { return cmp.Compare(min(b.Taken, 1), min(a.Taken, 1)) })
 	for _, c := range copies {
 		n, ok := r.snap.Nodes.Get(c.Node)
-		if ok && standby(&c) && r.usage.Unfit(v, n) == "" && !r.drained(c.Node) && (!r.gone(c.Node) || !r.elapsed(n.StateSince, absence)) {
+		if ok && standby(&c) && r.suits(v, &c, n) {
 			nodes = append(nodes, c.Node)
 		}
 	}
 	return nodes
+}
+
+func (r *round) suits(v *object.Volume, c *object.VolumeCopy, n *object.Node) bool {
+	switch {
+	case r.usage.Unfit(v, n) != "", r.drained(n.ID), r.gone(n.ID) && r.elapsed(n.StateSince, absence):
+		return false
+	default:
+		return c.Error == "" || r.refuses([]*object.Volume{v}, n) == ""
+	}
 }
 
 // nextStandby prefers a node that has copies of the other volumes of the same tasks, because they

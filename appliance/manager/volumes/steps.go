@@ -132,6 +132,8 @@ func (r *round) tidyCopy(v *object.Volume, d *dir, c *object.VolumeCopy) action 
 	switch {
 	case c != nil && c.Ahead:
 		return setAside
+	case formerHome(c, d) && r.expired(v, c):
+		return drop // a disk that is full cannot make it a copy
 	case formerHome(c, d):
 		return demote
 	case d.Role != volumerpc.Copy:
@@ -140,10 +142,15 @@ func (r *round) tidyCopy(v *object.Volume, d *dir, c *object.VolumeCopy) action 
 		return ""
 	case d.Taken == 0:
 		return drop
-	case c != nil && r.reached(time.Unix(0, c.Until)) && r.healthy(v) && r.disks.known(place{v.ID, v.Home}):
+	case c != nil && r.expired(v, c):
 		return drop
 	}
 	return ""
+}
+
+// expired reports whether a copy's time is over, and the home has just been seen with the data.
+func (r *round) expired(v *object.Volume, c *object.VolumeCopy) bool {
+	return c.Until != 0 && r.reached(time.Unix(0, c.Until)) && r.healthy(v) && r.disks.known(place{v.ID, v.Home})
 }
 
 // obsolete reports whether a step that is running is to be interrupted.

@@ -91,6 +91,9 @@ func (k *keeper) end(j *job, err, fatal error) error {
 	if delete(k.failed, j.step); err != nil {
 		k.failed[j.step] = failure{count: j.failures + 1, at: time.Now()}
 	}
+	if err != nil && j.v != nil {
+		k.disks.doubt(j.v.Home) // its data may have vanished
+	}
 	if fatal != nil {
 		return fmt.Errorf("change volume %s: %w", j.ref.Name, fatal)
 	}
