@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// DefaultKeep is the retention of backups for which none is given.
-const DefaultKeep = "7d,4w,6m"
+// DefaultKeep is the retention of backups for which none is given. It keeps the latest few, so that a
+// backup made after an accident does not displace that day's good one.
+const DefaultKeep = "5,7d,4w,6m"
 
 // Keep says which backups are kept, as restic's --keep options do: the Last ones, and the last of
 // each of so many hours, days, weeks, months and years that have one. The zero value keeps all.

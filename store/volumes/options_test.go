@@ -24,7 +24,7 @@ func TestParseOptions_Reads(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if o.Copies != 2 || o.Every != time.Minute || !o.Shared || o.Rate != 2<<20 || o.MaxPause != 10*time.Second || o.Keep.Days != 7 || o.Dump != "pg_dumpall" {
+	if o.Copies != 2 || o.Every != time.Minute || !o.Shared || o.Rate != 2<<20 || o.MaxPause != 10*time.Second || o.Keep.Last != 5 || o.Dump != "pg_dumpall" {
 		t.Errorf("got %+v", o)
 	}
 	if next, want := o.Schedule.Next(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)), time.Date(2027, 1, 1, 18, 0, 0, 0, time.UTC); !next.Equal(want) {
