@@ -165,6 +165,7 @@ func describeRestore(s backup.Summary) string {
 	if s.Autolock {
 		text += "Autolock is on: after a restart this node needs the key that \"skep swarm unlock-key\" prints.\n"
 	}
+	text += describeVolumes(s) // a node is removed after its volumes have another home
 	var lost []string
 	for _, m := range s.Managers {
 		if m.ID != s.Restored.ID {
@@ -174,7 +175,7 @@ func describeRestore(s backup.Summary) string {
 	if len(lost) > 0 {
 		text += "To remove the lost managers:\n\n    skep node rm " + strings.Join(lost, " ") + "\n"
 	}
-	return text + describeVolumes(s)
+	return text
 }
 
 // describeVolumes says how the volumes come back whose nodes are lost, too.
@@ -186,6 +187,9 @@ func describeVolumes(s backup.Summary) string {
 	}
 	for _, name := range s.Volumes {
 		b.WriteString("    skep volume restore " + api.Printable(name) + "\n")
+	}
+	if len(s.Volumes) > 0 {
+		b.WriteString("\nA volume that is backed up by a dump command needs --as NEWNAME, and one that had no backup yet cannot be restored.\n")
 	}
 	if len(s.Unprotected) > 0 {
 		b.WriteString("These volumes have no backups, and need their node or a copy: " + api.Printable(strings.Join(s.Unprotected, ", ")) + "\n")

@@ -56,6 +56,10 @@ func unusable(f Facts, v *volumeview.Volume) *Problem {
 		p.What = fmt.Sprintf("volume %s is on both %s and %s", v.Name, v.Home, v.Rival)
 		p.Details = []string{"look at the data on both nodes, and choose one; the data of the other is kept"}
 		p.Hint = fmt.Sprintf("skep volume promote %s --node NODE", v.Name)
+	case down && departed(f, v.HomeID):
+		p.What = fmt.Sprintf("volume %s has lost its home: that node was removed from the swarm", v.Name)
+		p.Details = []string{"if you no longer need the volume, remove its services and run docker volume rm " + v.Name}
+		offerOtherData(f, v, &p)
 	case down:
 		p.What = fmt.Sprintf("volume %s is on %s, which is down", v.Name, v.Home)
 		p.Details = []string{"nothing is lost if " + v.Home + " comes back"}
@@ -73,9 +77,16 @@ func unusable(f Facts, v *volumeview.Volume) *Problem {
 	return &p
 }
 
+func departed(f Facts, node string) bool {
+	return len(f.Nodes) > 0 && !slices.ContainsFunc(f.Nodes, func(n swarm.Node) bool { return n.ID == node })
+}
+
 // offerOtherData adds to p what there is of a volume beside its home.
 func offerOtherData(f Facts, v *volumeview.Volume, p *Problem) {
 	p.Hint = "docker node inspect --pretty " + quoted(v.Home)
+	if departed(f, v.HomeID) {
+		p.Hint = "skep volume ls"
+	}
 	c, backedUp := v.Newest(), v.Backup != nil && v.Backup.Last != nil
 	if c != nil {
 		p.Details = append(p.Details, fmt.Sprintf("its newest copy is on %s, and is %s old", c.Node, volumeview.Age(f.Now, c.Taken)))

@@ -15,7 +15,7 @@ import (
 func withVolume() problems.Facts {
 	f := well()
 	f.Volumes = []volumeview.Volume{{
-		Name: "pg", Home: "wrk1", HomeID: "id1", HomeUp: true, Users: []string{"db"}, Standbys: 1, Every: time.Minute,
+		Name: "pg", Home: "wrk1", HomeID: f.Nodes[0].ID, HomeUp: true, Users: []string{"db"}, Standbys: 1, Every: time.Minute,
 		Copies: []volumeview.Copy{{Node: "wrk2", Up: true, Standby: true, Taken: now().Add(-3 * time.Minute)}},
 		Backup: &volumeview.BackupStatus{Target: "offsite", Last: &volumeview.Backup{Taken: now().Add(-5 * time.Hour)}, Due: now().Add(-2 * time.Hour)},
 	}}
@@ -35,6 +35,7 @@ func TestFind_VolumesHaveOneProblemForEachCause(t *testing.T) {
 		{func(v *volume) { v.HomeUp, v.Backup.Overdue = false, true }, "on wrk2, and is 3m old", "skep volume promote pg"},
 		{func(v *volume) { v.HomeUp, v.Copies = false, nil }, "last backup is 5h old", "skep volume backups pg"},
 		{func(v *volume) { v.HomeUp, v.Copies, v.Backup = false, nil, nil }, "no backups", "docker node inspect"},
+		{func(v *volume) { v.HomeUp, v.HomeID, v.Copies, v.Backup = false, "gone", nil, nil }, "was removed", "skep volume ls"},
 		{func(v *volume) { v.Error = "it is missing" }, "cannot be used on wrk1: it is missing", "skep volume promote pg"},
 		{func(v *volume) { v.Error, v.Removing = "busy", true }, "not removed yet: busy", "docker node ls"},
 		{func(v *volume) { v.Rival = "wrk3" }, "on both wrk1 and wrk3", "skep volume promote pg --node"},

@@ -71,6 +71,6 @@ func CheckNodeRemoval(s *store.Snapshot, n *object.Node) error {
 		return nil
 	}
 	return errkind.Errorf(errdefs.ErrFailedPrecondition,
-		"node %s is the home of these volumes: %s. Move them with skep volume move, or promote their copies with skep volume promote. --force removes the node with their data",
+		"node %s is the home of these volumes: %s. Move them with skep volume move. If the node is lost, use skep volume promote or skep volume restore. --force removes the node with their data",
 		volumes.NodeName(s, n.ID), strings.Join(names, ", "))
 }
