@@ -4,12 +4,12 @@ func ofVolumes() []metric {
 	const local = "a local volume"
 	return []metric{
 		{
-			name: "writes of a task", method: "256 MiB and `fsync`; the target of 1 allows 5 % for noise",
-			value: "VolumeIO swarm-write-MiB/s", unit: "MiB/s", peer: local, peerValue: "VolumeIO local-write-MiB/s", ratio: atLeast(0.95),
+			name: "writes of a task", method: "256 MiB and `fsync`",
+			value: "VolumeIO swarm-write-MiB/s", unit: "MiB/s", peer: local, peerValue: "VolumeIO local-write-MiB/s", ratio: atLeast(1),
 		},
 		{
 			name: "reads of a task", method: "the same, past the page cache",
-			value: "VolumeIO swarm-read-MiB/s", unit: "MiB/s", peer: local, peerValue: "VolumeIO local-read-MiB/s", ratio: atLeast(0.95),
+			value: "VolumeIO swarm-read-MiB/s", unit: "MiB/s", peer: local, peerValue: "VolumeIO local-read-MiB/s", ratio: atLeast(1),
 		},
 		{
 			name: "first copy to another node", method: "`skep volume move` of 1 GB in 10,000 files between workers, over TLS through the leader",
