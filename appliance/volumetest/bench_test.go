@@ -67,11 +67,11 @@ func BenchmarkVolumeIO(b *testing.B) {
 	docker.Run("service", "create", "-q", "--name", "io", "--mount", "src=swarm,dst=/swarm,volume-driver=skep", "--mount", "src=local,dst=/local",
 		"busybox", "sleep", "1d")
 	task := strings.TrimSpace(docker.Run("ps", "-q"))
-	times, volumes := map[string][]time.Duration{}, []string{"swarm", "local"}
+	times, volumes := map[string]time.Duration{}, []string{"swarm", "local"}
 	dd := func(metric string, args ...string) {
 		began := time.Now()
 		docker.Run(append([]string{"exec", task, "dd", "bs=1M", fmt.Sprint("count=", mebibytes)}, args...)...)
-		times[metric] = append(times[metric], time.Since(began))
+		times[metric] += time.Since(began)
 	}
 	for b.Loop() {
 		slices.Reverse(volumes)
@@ -80,8 +80,8 @@ func BenchmarkVolumeIO(b *testing.B) {
 			dd(v+"-read-MiB/s", "if=/"+v+"/file", "of=/dev/null", "iflag=direct")
 		}
 	}
-	for metric, all := range times {
-		b.ReportMetric(float64(mebibytes)/median(all).Seconds(), metric)
+	for metric, total := range times { // a sum, because each volume comes first in half of the rounds
+		b.ReportMetric(float64(b.N*mebibytes)/total.Seconds(), metric)
 	}
 }
 

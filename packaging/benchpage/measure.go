@@ -61,7 +61,7 @@ func single() []benchmark {
 		{"store", "^BenchmarkSnapshot$/^tasks=1000000$", "1x"},
 		{"appliance/manager/ca", "^BenchmarkRotation$", "1x"},
 		{"exec/treesync", "^BenchmarkMemory$/^files=1000000$", "1x"},
-		{"appliance/volumetest", "^BenchmarkVolumeIO$", "15x"},
+		{"appliance/volumetest", "^BenchmarkVolumeIO$", "30x"},
 		{"appliance/volumetest", "^BenchmarkVolumeCopy$", "1x"},
 		{"appliance/volumetest", "^BenchmarkVolumePause$", "3x"},
 		{"appliance/volumetest", "^BenchmarkVolumeMemory$", "1x"},

@@ -11,12 +11,14 @@ const (
 	whyAPI      = "A write by the API is a read and then a commit, with TLS between the managers and a record in the audit log. " +
 		"The read keeps a manager without a quorum from making a change whose outcome is unknown. Many clients fill the cores that they share with the managers. " +
 		"The bare API shows what HTTP and the read alone cost."
-	whyIdle      = "Idle managers pay for the timers of Raft and gossip, which alone take more than the target. Longer timers would delay the election after a loss."
-	whyTask      = "A task has the API's own types, so that nothing is converted. These alone take more than the target."
-	whyScheduler = "The scheduler's data for a million tasks does not fit the processor's caches: under Growth, a bare loop that only copies the tasks slows down too."
-	whyAssign    = "The simulated agents share the cores with the managers, and their heartbeats alone take a part of them: see Growth. Swarms of this size are not tuned further."
-	whyEndpoint  = "The time includes the Raft commits that create the task, give it an address and choose its node. All 51 nodes, and the start of the task's container, share the machine's cores."
-	whySnapshot  = "Snapshots use the general CBOR library, which works by reflection. A hand-written codec saves them about five times faster, but would be a second implementation of the format."
-	whyOverlay   = "The overlay is the kernel's VXLAN, with a bridge and a veth pair at each end."
-	whyMesh      = "The routing mesh is in the kernel: a further hop with NAT and, for a remote task, VXLAN. Here all hops share the same cores."
+	whyIdle       = "Idle managers pay for the timers of Raft and gossip, which alone take more than the target. Longer timers would delay the election after a loss."
+	whyTask       = "A task has the API's own types, so that nothing is converted. These alone take more than the target."
+	whyScheduler  = "The scheduler's data for a million tasks does not fit the processor's caches: under Growth, a bare loop that only copies the tasks slows down too."
+	whyAssign     = "The simulated agents share the cores with the managers, and their heartbeats alone take a part of them: see Growth. Swarms of this size are not tuned further."
+	whyEndpoint   = "The time includes the Raft commits that create the task, give it an address and choose its node. All 51 nodes, and the start of the task's container, share the machine's cores."
+	whySnapshot   = "Snapshots use the general CBOR library, which works by reflection. A hand-written codec saves them about five times faster, but would be a second implementation of the format."
+	whyVolumeIO   = "Both volumes are bind mounts of directories on one file system, so single runs fall on either side of the target."
+	whyVolumeCopy = "The copy itself is faster than rsync: see Copies of volumes. The rest is the way through the leader, with two TLS connections in HTTP/2 frames of 16 KB. Here all three nodes share the same cores."
+	whyOverlay    = "The overlay is the kernel's VXLAN, with a bridge and a veth pair at each end."
+	whyMesh       = "The routing mesh is in the kernel: a further hop with NAT and, for a remote task, VXLAN. Here all hops share the same cores."
 )

@@ -5,15 +5,15 @@ func ofVolumes() []metric {
 	return []metric{
 		{
 			name: "writes of a task", method: "256 MiB and `fsync`",
-			value: "VolumeIO swarm-write-MiB/s", unit: "MiB/s", peer: local, peerValue: "VolumeIO local-write-MiB/s", ratio: atLeast(1),
+			value: "VolumeIO swarm-write-MiB/s", unit: "MiB/s", peer: local, peerValue: "VolumeIO local-write-MiB/s", ratio: atLeast(1), why: whyVolumeIO,
 		},
 		{
 			name: "reads of a task", method: "the same, past the page cache",
-			value: "VolumeIO swarm-read-MiB/s", unit: "MiB/s", peer: local, peerValue: "VolumeIO local-read-MiB/s", ratio: atLeast(1),
+			value: "VolumeIO swarm-read-MiB/s", unit: "MiB/s", peer: local, peerValue: "VolumeIO local-read-MiB/s", ratio: atLeast(1), why: whyVolumeIO,
 		},
 		{
 			name: "first copy to another node", method: "`skep volume move` of 1 GB in 10,000 files between workers, over TLS through the leader",
-			value: "VolumeCopy skep-s", unit: "s", peer: "`rsync -aHAXS` to its daemon, unencrypted, and `sync`", peerValue: "VolumeCopy rsync-s", ratio: atMost(1.2),
+			value: "VolumeCopy skep-s", unit: "s", peer: "`rsync -aHAXS` to its daemon, unencrypted, and `sync`", peerValue: "VolumeCopy rsync-s", ratio: atMost(1.2), why: whyVolumeCopy,
 		},
 		{
 			name: "pause of a move", method: "that volume with 1 % changed; last answer to first, through the routing mesh",
