@@ -197,6 +197,7 @@ func (m *membership) Replica() (*store.Snapshot, error) {
 type catalogue struct {
 	imageapi.Images // what is not here is not called
 	digests         map[string]digest.Digest
+	mu              sync.Mutex           // a stack's images are looked up side by side
 	auth            *registry.AuthConfig // of the last look-up
 }
 
@@ -205,6 +206,8 @@ func (c *catalogue) List(context.Context) ([]image.Summary, error) {
 }
 
 func (c *catalogue) Distribution(_ context.Context, ref string, auth *registry.AuthConfig) (registry.DistributionInspect, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.auth = auth
 	d, ok := c.digests[ref]
 	if !ok {

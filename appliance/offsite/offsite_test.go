@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -41,20 +42,19 @@ func TestSaver_FollowsVolumesAndTheSchedule(t *testing.T) {
 				t.Fatal(err)
 			}
 		})
-		writes := 0
+		var writes atomic.Int64
 		saver := Saver{Logger: slog.New(slog.DiscardHandler), Write: func(_ context.Context, w io.Writer, passphrase seal.Secret) error {
-			writes++
-			_, err := fmt.Fprint(w, writes, " ", string(passphrase))
+			_, err := fmt.Fprint(w, writes.Add(1), " ", string(passphrase))
 			return err
 		}}
 		go func() { _ = saver.Run(t.Context(), s) }()
-		expect := func(step string, after time.Duration, want int, failure string) {
+		expect := func(step string, after time.Duration, want int64, failure string) {
 			t.Helper()
 			time.Sleep(after)
 			synctest.Wait()
 			b, ok := s.Snapshot().StateBackups.Get("offsite")
-			if !ok || writes != want || !strings.Contains(b.Status.Error, failure) || failure == "" && b.Status.Error != "" {
-				t.Fatalf("%s: %d backups, want %d; the record is %+v", step, writes, want, b)
+			if !ok || writes.Load() != want || !strings.Contains(b.Status.Error, failure) || failure == "" && b.Status.Error != "" {
+				t.Fatalf("%s: %d backups, want %d; the record is %+v", step, writes.Load(), want, b)
 			}
 		}
 		changeVolume := func(change func(*object.Volume)) {
