@@ -112,8 +112,8 @@ func NewClient(connect func(ctx context.Context, node string) (net.Conn, error))
 	return &Client{connect: connect, patience: silence}
 }
 
-func (c *Client) do(ctx context.Context, node string, req request, progress Progress) (reply, error) {
-	k, err := c.begin(ctx, node, req, progress)
+func (c *Client) do(ctx context.Context, node string, req request) (reply, error) {
+	k, err := c.begin(ctx, node, req, nil)
 	if err != nil {
 		return reply{}, err
 	}

@@ -16,37 +16,37 @@ var _ Nodes = (*Client)(nil)
 
 // List implements [Nodes].
 func (c *Client) List(ctx context.Context, node string) (Inventory, error) {
-	r, err := c.do(ctx, node, request{Op: opList}, nil)
+	r, err := c.do(ctx, node, request{Op: opList})
 	return r.Inventory, err
 }
 
 // Activate implements [Nodes].
 func (c *Client) Activate(ctx context.Context, node string, ref Ref, origin object.VolumeOrigin) error {
-	_, err := c.do(ctx, node, request{Op: opActivate, Ref: ref, Origin: origin}, nil)
+	_, err := c.do(ctx, node, request{Op: opActivate, Ref: ref, Origin: origin})
 	return err
 }
 
 // Close implements [Nodes].
 func (c *Client) Close(ctx context.Context, node string, ref Ref) error {
-	_, err := c.do(ctx, node, request{Op: opClose, Ref: ref}, nil)
+	_, err := c.do(ctx, node, request{Op: opClose, Ref: ref})
 	return err
 }
 
 // Demote implements [Nodes].
 func (c *Client) Demote(ctx context.Context, node string, ref Ref, taken int64) error {
-	_, err := c.do(ctx, node, request{Op: opDemote, Ref: ref, Taken: taken}, nil)
+	_, err := c.do(ctx, node, request{Op: opDemote, Ref: ref, Taken: taken})
 	return err
 }
 
 // SetAside implements [Nodes].
 func (c *Client) SetAside(ctx context.Context, node string, ref Ref, role Role) error {
-	_, err := c.do(ctx, node, request{Op: opSetAside, Ref: ref, Role: role}, nil)
+	_, err := c.do(ctx, node, request{Op: opSetAside, Ref: ref, Role: role})
 	return err
 }
 
 // Drop implements [Nodes].
 func (c *Client) Drop(ctx context.Context, node string, ref Ref, role Role) error {
-	_, err := c.do(ctx, node, request{Op: opDrop, Ref: ref, Role: role}, nil)
+	_, err := c.do(ctx, node, request{Op: opDrop, Ref: ref, Role: role})
 	return err
 }
 
