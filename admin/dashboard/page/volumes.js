@@ -6,34 +6,59 @@ import { badge, heading, list, nodeLink, search, serviceLink, table, when } from
 import { param } from './route.js';
 import { sorted, swarm } from './swarm.js';
 
+/**
+ * @typedef {{Node: string, Taken?: string, Up: boolean}} Copy
+ * @typedef {{Missing?: boolean, Error?: string, Overdue?: boolean, Emptied?: boolean, Last?: {Taken: string}}} Backup
+ * @typedef {object} Volume
+ * @property {string} Name
+ * @property {string} State
+ * @property {string} [Error]
+ * @property {string} [MoveError]
+ * @property {string} HomeID
+ * @property {number} Size
+ * @property {string[]} Users
+ * @property {Copy[]} Copies
+ * @property {Backup} [Backup]
+ */
+
+/** @type {Record<string, string>} */
 const tones = { ready: 'good', new: 'plain', 'home down': 'bad', 'two homes': 'bad', failed: 'bad' };
 
 export default function volumes() {
   const services = new Map([...swarm.services.values()].map((s) => [s.Name, s]));
+  /** @type {Record<string, (v: Volume) => unknown>} */
+  const columns = {
+    Volume: (v) => v.Name,
+    State: (v) => [badge(v.State, tones[v.State] ?? 'warn'), (v.Error || v.MoveError) && h('.reason', v.Error || v.MoveError)],
+    Home: (v) => nodeLink(v.HomeID),
+    Size: (v) => bytes(Math.max(0, v.Size)),
+    'Used by': (v) => list(v.Users.map((name) => user(name, services))) || h('small', 'no service'),
+    Copies: (v) => list(v.Copies.map(copy)) || h('small', 'none'),
+    'Last backup': (v) => (v.Backup ? backup(v.Backup) : h('small', 'not backed up')),
+  };
+  const shown = sorted(swarm.volumes).filter((v) => contains(v.Name, param('q')));
   return [
     heading('Volumes', null, search('Name')),
-    table(sorted(swarm.volumes).filter((v) => contains(v.Name, param('q'))), {
-      Volume: (v) => v.Name,
-      State: (v) => [badge(v.State, tones[v.State] ?? 'warn'), (v.Error || v.MoveError) && h('.reason', v.Error || v.MoveError)],
-      Home: (v) => nodeLink(v.HomeID),
-      Size: (v) => bytes(Math.max(0, v.Size)),
-      'Used by': (v) => list(v.Users.map((name) => user(name, services))) || h('small', 'no service'),
-      Copies: (v) => list(v.Copies.map(copy)) || h('small', 'none'),
-      'Last backup': (v) => (v.Backup ? backup(v.Backup) : h('small', 'not backed up')),
-    }, 'The swarm has no such volume. Those of the driver skep appear here, and local ones do not.'),
+    table(shown, columns, 'The swarm has no such volume. Those of the driver skep appear here, and local ones do not.'),
   ];
 }
 
-// user links to a service. Its name may be followed by a slot.
+/**
+ * user links to a service. Its name may be followed by a slot.
+ * @param {string} name
+ * @param {Map<string, object>} services
+ */
 function user(name, services) {
   const service = services.get(name.replace(/\.\d+$/, ''));
   return service ? serviceLink({ ...service, Name: name }) : name;
 }
 
+/** @param {Copy} c */
 function copy(c) {
   return [c.Node, ' ', h('small', c.Taken ? when(new Date(c.Taken)) : 'not whole'), !c.Up && [' ', badge('down', 'bad')]];
 }
 
+/** @param {Backup} b */
 function backup(b) {
   const fault = (b.Missing && 'no target') || (b.Error && 'failed') || (b.Overdue && 'overdue') || (b.Emptied && 'empty');
   return [b.Last ? when(new Date(b.Last.Taken)) : h('small', 'none yet'), fault && [' ', badge(fault, 'bad')], b.Error && h('.reason', b.Error)];
