@@ -26,6 +26,10 @@ type Snapshot struct {
 	Volumes        *Table[*object.Volume]
 	StateBackups   *Table[*object.StateBackup]
 	Notifiers      *Table[*object.Notifier]
+	Proxies        *Table[*object.Proxy]
+	Certificates   *Table[*object.Certificate]
+	Addresses      *Table[*object.Address]
+	Stacks         *Table[*object.Stack]
 
 	counts   *btree.Map[string, TaskCounts] // by service
 	attached *btree.BTreeG[attached]
@@ -110,6 +114,26 @@ var kinds = []anyKind{
 		name:     func(n *object.Notifier) *string { return &n.Name },
 		conflict: nameConflict[*object.Notifier],
 		grows:    true,
+	}),
+	define(kind[*object.Proxy]{
+		table: func(s *Snapshot) **Table[*object.Proxy] { return &s.Proxies },
+		id:    byID(func(p *object.Proxy) *string { return &p.ID }),
+		grows: true,
+	}),
+	define(kind[*object.Certificate]{
+		table: func(s *Snapshot) **Table[*object.Certificate] { return &s.Certificates },
+		id:    byID(func(c *object.Certificate) *string { return &c.ID }),
+		grows: true,
+	}),
+	define(kind[*object.Address]{
+		table: func(s *Snapshot) **Table[*object.Address] { return &s.Addresses },
+		id:    byID(func(a *object.Address) *string { return &a.ID }),
+		grows: true,
+	}),
+	define(kind[*object.Stack]{
+		table: func(s *Snapshot) **Table[*object.Stack] { return &s.Stacks },
+		id:    byID(func(s *object.Stack) *string { return &s.ID }),
+		grows: true,
 	}),
 	define(kind[*object.StandaloneAttachment]{
 		table:   func(s *Snapshot) **Table[*object.StandaloneAttachment] { return &s.StandaloneAttachments },

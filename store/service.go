@@ -3,11 +3,13 @@ package store
 import (
 	"bytes"
 	"fmt"
+	"iter"
 	"time"
 
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store/httpspec"
 	"skep/store/ident"
 	"skep/store/object"
 )
@@ -54,6 +56,12 @@ func RollbackService(tx *Tx, old *object.Service, automatic bool, message string
 	}
 	s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: &now, Message: message}
 	put(tx, old, s, now)
+	if automatic && tx.cluster().Level() == object.BaseFormat {
+		// The leader does not raise the level, so labels that an earlier version stored give no routes.
+		for r := range tx.newRevisions(s) {
+			r.Routed = nil
+		}
+	}
 	return s
 }
 
@@ -63,9 +71,18 @@ func RestrictService(tx *Tx, s *object.Service, restricted bool) {
 	if object.Needs(object.Revision{Restricted: restricted}) > tx.cluster().Level() {
 		return
 	}
-	for _, p := range tx.changes {
-		if r, ok := p.object.(*object.Revision); ok && p.op == opCreate && r.ServiceID == s.ID {
-			s.Restricted, r.Restricted = restricted, restricted
+	for r := range tx.newRevisions(s) {
+		s.Restricted, r.Restricted = restricted, restricted
+	}
+}
+
+// newRevisions returns the revisions that tx creates for a service.
+func (tx *Tx) newRevisions(s *object.Service) iter.Seq[*object.Revision] {
+	return func(yield func(*object.Revision) bool) {
+		for _, p := range tx.changes {
+			if r, ok := p.object.(*object.Revision); ok && p.op == opCreate && r.ServiceID == s.ID && !yield(r) {
+				return
+			}
 		}
 	}
 }
@@ -94,6 +111,7 @@ func startJob(s *object.Service, now time.Time) {
 
 // revisionOf returns what the tasks of a service run, without a version.
 func revisionOf(s *object.Service) *object.Revision {
+	routes, _ := httpspec.Parse(s.Spec.Labels) // wrong labels give no routes
 	return &object.Revision{
 		ServiceID:  s.ID,
 		Service:    s.Spec.Annotations,
@@ -101,6 +119,7 @@ func revisionOf(s *object.Service) *object.Revision {
 		Endpoint:   s.Spec.EndpointSpec,
 		Auth:       s.Auth,
 		Restricted: s.Restricted,
+		Routed:     httpspec.Ports(routes),
 	}
 }
 

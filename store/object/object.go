@@ -200,6 +200,8 @@ type Service struct {
 	Restricted, PreviousRestricted bool `cbor:",omitempty" format:"3"`
 	// Cron is the state of a job that runs on a schedule, and else nil.
 	Cron *CronStatus `cbor:",omitempty" format:"3"`
+	// Rebalance is when a user asked to spread the tasks evenly, in Unix nanoseconds, until that is done.
+	Rebalance int64 `cbor:",omitempty" format:"3"`
 }
 
 // Revision is one version of what a service's tasks run. It is written together
@@ -215,6 +217,9 @@ type Revision struct {
 	// Restricted is set if Spec names volumes and was written without an admin's rights. A node
 	// then refuses a task that would get a volume with mount options.
 	Restricted bool `cbor:",omitempty" format:"3"`
+	// Routed are the ports that the HTTP proxy may reach, sorted. Tasks with such ports are on the
+	// routing mesh.
+	Routed []uint16 `cbor:",omitempty" format:"3"`
 }
 
 // Task is one attempt to run a revision of a service. Its spec is that of the

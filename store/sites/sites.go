@@ -1,0 +1,87 @@
+// Package sites answers what the swarm's state says about the HTTP proxy: which routes there are,
+// which certificates they need, and whether a service may have the routes that it asks for.
+package sites
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store"
+	"skep/store/httpspec"
+	"skep/store/object"
+)
+
+const stackLabel = "com.docker.stack.namespace"
+
+// Proxy returns the proxy's settings, and nil while it is not enabled.
+func Proxy(s *store.Snapshot) *object.Proxy {
+	if p, ok := s.Proxies.Get(object.ProxyID); ok && p.Enabled {
+		return p
+	}
+	return nil
+}
+
+// Runs reports whether a node is to run the proxy, as far as its version can.
+func Runs(s *store.Snapshot, n *object.Node) bool {
+	p := Proxy(s)
+	if p == nil || s.BeyondMesh(n.ID) {
+		return false
+	}
+	constraints, err := object.ParseConstraints(p.Constraints)
+	return err == nil && object.Match(constraints, n)
+}
+
+// Routes returns a service's routes. Labels that were stored by a version without the proxy give none.
+func Routes(s *store.Snapshot, svc *object.Service) []httpspec.Route {
+	if rev := s.Revision(svc.ID, svc.SpecVersion); svc.PendingDelete || rev == nil || len(rev.Routed) == 0 {
+		return nil
+	}
+	routes, _ := httpspec.Parse(svc.Spec.Labels) // the revision's ports came from them
+	return routes
+}
+
+// Secret returns the secret that a service's label names, or nil. In a stack, the stack's own secret of
+// that name comes first.
+func Secret(s *store.Snapshot, service swarm.Annotations, name string) *object.Secret {
+	names := []string{name}
+	if stack := service.Labels[stackLabel]; stack != "" {
+		names = []string{stack + "_" + name, name}
+	}
+	for _, n := range names {
+		for secret := range s.Secrets.By(store.ByName, n) {
+			if secret.Spec.Name == n {
+				return secret
+			}
+		}
+	}
+	return nil
+}
+
+// Need is a certificate that the leader has to get.
+type Need struct {
+	// ID is that of the [object.Certificate].
+	ID, Host string
+	Mode     httpspec.TLS // Auto or Internal
+}
+
+// Needs returns the certificates that routes need from the leader, sorted by ID.
+func Needs(s *store.Snapshot) []Need {
+	if Proxy(s) == nil {
+		return nil
+	}
+	needs := map[string]Need{}
+	for svc := range s.Services.All() {
+		for _, r := range Routes(s, svc) {
+			if r.TLS != httpspec.Auto && r.TLS != httpspec.Internal {
+				continue
+			}
+			for _, host := range r.Names() {
+				needs[r.Certificate(host)] = Need{ID: r.Certificate(host), Host: host, Mode: r.TLS}
+			}
+		}
+	}
+	return slices.SortedFunc(maps.Values(needs), func(a, b Need) int { return cmp.Compare(a.ID, b.ID) })
+}
