@@ -11,6 +11,7 @@ import (
 
 	"skep/appliance/wire"
 	"skep/net/balance"
+	"skep/net/proxy"
 	"skep/store/pace"
 )
 
@@ -41,6 +42,11 @@ type Config struct {
 	// They are implemented by net/echo and net/dns.
 	Echo   func(ctx context.Context, path string, sources, targets []netip.Addr) (map[netip.Addr]time.Duration, error)
 	Lookup func(ctx context.Context, path, name string) ([]netip.Addr, error)
+	// Proxy returns when the HTTP proxy follows a configuration. A port that it can't have is no
+	// error, or no view would be acknowledged. It may be nil.
+	Proxy func(context.Context, proxy.Config) error
+	// Addresses is given the floating addresses with each plan. It must not block. It may be nil.
+	Addresses func(self string, all []wire.Address)
 	// Acked is called with the versions that the kernel and the name server follow
 	// now. It must not block. It may be nil.
 	Acked  func(wire.NetworksApplied)

@@ -91,7 +91,7 @@ func (p *Plane) apply(ctx context.Context) error {
 	errs = append(errs, p.cfg.Overlay.Set(ctx, list))
 	containers := p.setPlan(next)
 	errs = append(errs, eachContainer(containers, func(c *attachedContainer) error { return c.follow(ctx, p, next) }))
-	errs = append(errs, p.setMesh(ctx, next))
+	errs = append(errs, p.setMesh(ctx, next), p.setEdge(ctx, next))
 	p.cfg.DNS.Set(next.names())
 	errs = append(errs, eachContainer(containers, func(c *attachedContainer) error { return c.openDNS(ctx, p) }))
 	if more {

@@ -74,7 +74,7 @@ const (
 // check rejects items that are invalid whatever the state of the swarm.
 func (i *NetworkItem) check() error {
 	set := 0
-	for _, there := range []bool{i.Network != nil, i.Service != nil, i.Endpoint != nil, i.Host != nil} {
+	for _, there := range []bool{i.Network != nil, i.Service != nil, i.Endpoint != nil, i.Host != nil, i.Edge != nil} {
 		if there {
 			set++
 		}
@@ -89,6 +89,8 @@ func (i *NetworkItem) check() error {
 		return i.Service.check(i.Gone)
 	case i.Endpoint != nil:
 		return i.Endpoint.check(i.Gone)
+	case i.Edge != nil:
+		return i.Edge.check(i.Gone)
 	default:
 		return i.Host.check(i.Gone)
 	}

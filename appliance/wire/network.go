@@ -28,6 +28,7 @@ type NetworkItem struct {
 	Endpoint *Endpoint       `cbor:"3,keyasint,omitempty"`
 	Host     *Host           `cbor:"4,keyasint,omitempty"`
 	Gone     bool            `cbor:"5,keyasint,omitempty"`
+	Edge     *EdgeFact       `cbor:"6,keyasint,omitempty" format:"3"`
 
 	encoded []byte // see Encoded
 }
@@ -67,7 +68,8 @@ type NetworkService struct {
 // MaxSlot is the highest number of a node in the routing mesh.
 const MaxSlot = 1023
 
-// MeshPort is a port that is published on all nodes.
+// MeshPort is a port that is published on all nodes. Without a published number it is a port of a
+// task that only the proxy reaches.
 type MeshPort struct {
 	Protocol  network.IPProtocol `cbor:"1,keyasint,omitempty"`
 	Published uint16             `cbor:"2,keyasint,omitempty"`

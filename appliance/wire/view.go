@@ -25,6 +25,8 @@ type NetworkView struct {
 	Hosts map[string]Host
 	// Networks are by ID.
 	Networks map[string]*NetworkMembers
+	// Edge is by ID. It is nil if there is no such fact.
+	Edge map[string]EdgeFact
 }
 
 // NetworkMembers is a network with its services and endpoints. Two views share the
@@ -55,6 +57,9 @@ func (v *NetworkView) Parts() ([]*Networks, error) {
 		for _, e := range sorted(m.Endpoints) {
 			add(NetworkItem{Endpoint: &e})
 		}
+	}
+	for _, f := range sorted(v.Edge) {
+		add(NetworkItem{Edge: &f})
 	}
 	return all.Parts(), failed
 }
@@ -90,10 +95,10 @@ type draft struct {
 	view  NetworkView
 	// before is the last view, of which unchanged parts are shared.
 	before *NetworkView
-	// own are the networks that were copied for the draft and may be changed; hosts says
-	// the same of the map of hosts.
-	own   map[string]bool
-	hosts bool
+	// own are the networks that were copied for the draft and may be changed; hosts and edge say
+	// the same of those maps.
+	own         map[string]bool
+	hosts, edge bool
 }
 
 // NewView returns a View that continues from the view before the session, nil if there is
@@ -145,7 +150,7 @@ func (v *View) begin(p *Networks) error {
 	case p.Version <= v.now.Version:
 		return fmt.Errorf("networks of version %d follow those of version %d", p.Version, v.now.Version)
 	default:
-		d.view.Hosts, d.view.Networks = v.now.Hosts, maps.Clone(v.now.Networks)
+		d.view.Hosts, d.view.Networks, d.view.Edge = v.now.Hosts, maps.Clone(v.now.Networks), v.now.Edge
 	}
 	v.set = d
 	return nil
@@ -175,6 +180,8 @@ func (d *draft) item(i *NetworkItem) error {
 		d.network(i.Network, i.Gone)
 	case i.Host != nil:
 		d.host(i.Host, i.Gone)
+	case i.Edge != nil:
+		d.edgeFact(i.Edge, i.Gone)
 	case i.Service != nil:
 		return setOnNetwork(d, i.Service.Network, i.Service.ID, i.Service, i.Gone, func(m *NetworkMembers) map[string]NetworkService { return m.Services })
 	case i.Endpoint != nil:
@@ -205,6 +212,18 @@ func (d *draft) host(h *Host, gone bool) {
 		d.view.Hosts, d.hosts = maps.Clone(d.view.Hosts), true
 	}
 	put(d.view.Hosts, h.ID, h, gone)
+}
+
+func (d *draft) edgeFact(f *EdgeFact, gone bool) {
+	if same(d.view.Edge, f.ID, f, gone) {
+		return
+	}
+	if !d.edge {
+		before := d.view.Edge
+		d.view.Edge, d.edge = map[string]EdgeFact{}, true
+		maps.Copy(d.view.Edge, before)
+	}
+	put(d.view.Edge, f.ID, f, gone)
 }
 
 // setOnNetwork sets or deletes a service or endpoint of a network. Deleting one of a

@@ -63,6 +63,7 @@ func networkConfig(a *object.Assignment, id string) (swarm.NetworkAttachmentConf
 }
 
 // splitPorts returns the task's published ports: those in host mode, and those of the routing mesh.
+// The ports that only the HTTP proxy reaches come last, and have no number on the node.
 func splitPorts(a *object.Assignment) (host, mesh []endpoint.Port) {
 	for _, p := range a.Task.Ports {
 		proto := p.Protocol
@@ -75,6 +76,9 @@ func splitPorts(a *object.Assignment) (host, mesh []endpoint.Port) {
 		} else {
 			mesh = append(mesh, port)
 		}
+	}
+	for _, port := range a.Revision.Routed {
+		mesh = append(mesh, endpoint.Port{Protocol: network.TCP, Container: port})
 	}
 	return host, mesh
 }

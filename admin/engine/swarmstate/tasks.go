@@ -64,7 +64,8 @@ func UpToDate(s *store.Snapshot, t *object.Task, known map[string]bool) bool {
 	same, ok := known[key]
 	if !ok {
 		rev := s.Revision(t.ServiceID, t.SpecVersion)
-		same = rev != nil && SameWork(rev.Spec, rev.Endpoint, o.Spec)
+		now := s.Revision(o.ID, o.SpecVersion)
+		same = rev != nil && SameWork(rev.Spec, rev.Endpoint, o.Spec) && (now == nil || slices.Equal(rev.Routed, now.Routed))
 		known[key] = same
 	}
 	return same

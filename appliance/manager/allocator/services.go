@@ -68,7 +68,7 @@ func (r *round) virtualIPs(svc *object.Service, want swarm.EndpointSpec) (out []
 	if want.Mode == swarm.ResolutionModeDNSRR {
 		return nil, ""
 	}
-	ids, why := r.networksOf(svc.Spec.TaskTemplate.Networks, want.Ports)
+	ids, why := r.networksOf(svc.Spec.TaskTemplate.Networks, publishes(want.Ports))
 	for _, id := range ids {
 		s, missing := r.site(id)
 		if missing != "" {
@@ -115,10 +115,10 @@ func virtualIPsOn(svc *object.Service, network string) (out []swarm.EndpointVirt
 	return out
 }
 
-// networksOf returns the IDs of the swarm networks in targets. If ports are published in
-// the routing mesh, its network is the first.
-func (r *round) networksOf(targets []swarm.NetworkAttachmentConfig, ports []swarm.PortConfig) (ids []string, why string) {
-	if publishes(ports) {
+// networksOf returns the IDs of the swarm networks in targets. With mesh, the network
+// of the routing mesh is the first.
+func (r *round) networksOf(targets []swarm.NetworkAttachmentConfig, mesh bool) (ids []string, why string) {
+	if mesh {
 		if id := r.ingress(); id != "" {
 			ids = append(ids, id)
 		} else {

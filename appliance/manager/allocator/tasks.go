@@ -17,6 +17,7 @@ import (
 func (r *round) newTasks(svc *object.Service, why string) (waits bool) {
 	var spec *swarm.TaskSpec
 	var of swarm.Version
+	mesh := publishes(svc.Endpoint.Ports)
 	for _, t := range r.tasksOf(svc) {
 		if spec == nil || of != t.SpecVersion {
 			spec, of = r.taskSpec(svc, t), t.SpecVersion
@@ -24,7 +25,7 @@ func (r *round) newTasks(svc *object.Service, why string) (waits bool) {
 		var networks []object.TaskNetwork
 		reason := why
 		if reason == "" {
-			networks, reason = r.taskNetworks(spec, svc.Endpoint.Ports)
+			networks, reason = r.taskNetworks(spec, mesh || r.routed(t))
 		}
 		waits = waits || reason != ""
 		if reason != "" && t.Status.Err == reason {
@@ -57,11 +58,17 @@ func (r *round) taskSpec(svc *object.Service, t *object.Task) *swarm.TaskSpec {
 	return &svc.Spec.TaskTemplate
 }
 
+// routed reports whether the HTTP proxy is to reach a task.
+func (r *round) routed(t *object.Task) bool {
+	rev := r.snap.Revision(t.ServiceID, t.SpecVersion)
+	return rev != nil && len(rev.Routed) > 0
+}
+
 // taskNetworks returns a new task's network attachments, or why one of them is not
 // possible; then it gets none.
-func (r *round) taskNetworks(spec *swarm.TaskSpec, ports []swarm.PortConfig) (out []object.TaskNetwork, why string) {
-	ids, why := r.networksOf(spec.Networks, ports)
-	if len(ids) > 1 && publishes(ports) { // the mesh's is a task's last
+func (r *round) taskNetworks(spec *swarm.TaskSpec, mesh bool) (out []object.TaskNetwork, why string) {
+	ids, why := r.networksOf(spec.Networks, mesh)
+	if len(ids) > 1 && mesh { // the mesh's is a task's last
 		ids = append(ids[1:], ids[0])
 	}
 	mark := len(r.ledger.given)

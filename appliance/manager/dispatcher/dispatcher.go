@@ -203,6 +203,16 @@ func (d *Dispatcher) Generation(node string) (g uint64, ok bool) {
 	return 0, false
 }
 
+// Unconfirmed returns the nodes whose proxies are up and may not follow a version of the store yet. ok is
+// false while this manager does not lead.
+func (d *Dispatcher) Unconfirmed(version uint64) (nodes []string, ok bool) {
+	t := d.term.Load()
+	if t == nil || t.networkPush.followed.Load() == nil {
+		return nil, false
+	}
+	return t.networkPush.unconfirmed(version), true
+}
+
 // Sessions returns the number of nodes that have a session.
 func (d *Dispatcher) Sessions() int {
 	t := d.term.Load()

@@ -6,10 +6,12 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/wire"
 	"skep/store"
+	"skep/store/meshspec"
 	"skep/store/object"
 )
 
@@ -60,7 +62,7 @@ func taskEndpoints(snap *store.Snapshot, t *object.Task) (out []wire.Endpoint) {
 			Addresses: addresses(n.Addresses), Names: ownNames(names, service, n.Aliases), Aliases: n.Aliases,
 		}
 		if isIngress(snap, n.ID) {
-			e.Ports = meshPorts(t.Ports)
+			e.Ports = append(meshPorts(t.Ports), routedPorts(rev)...)
 		}
 		out = append(out, e)
 	}
@@ -165,6 +167,18 @@ func meshPorts(ports []swarm.PortConfig) (out []wire.MeshPort) {
 		if m.Published != 0 && uint32(m.Published) == p.PublishedPort && uint32(m.Target) == p.TargetPort {
 			out = append(out, m)
 		}
+	}
+	return out
+}
+
+// routedPorts returns the ports that only the proxy reaches. Their index has no wire port, so the mesh
+// leads nothing to them. rev may be nil.
+func routedPorts(rev *object.Revision) (out []wire.MeshPort) {
+	if rev == nil {
+		return nil
+	}
+	for _, port := range rev.Routed {
+		out = append(out, wire.MeshPort{Protocol: network.TCP, Target: port, Index: meshspec.KeptPorts})
 	}
 	return out
 }

@@ -19,6 +19,8 @@ const (
 	kindHost kind = iota
 	kindService
 	kindEndpoint
+	kindCommon // a [wire.EdgeFact] for all nodes
+	kindSite   // one for the nodes that run the proxy
 )
 
 type factKey struct {

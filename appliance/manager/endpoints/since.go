@@ -5,10 +5,14 @@ import (
 	"slices"
 
 	"skep/appliance/wire"
+	"skep/store/object"
 )
 
 // Cursor is the position of one session in the [State].
 type Cursor struct {
+	// Format is the node's level, which the session sets before the first call of Since.
+	Format object.Format
+
 	begun          bool
 	version, acked uint64
 	// hosts: the node was sent the hosts. They are many, and a node that is on no
@@ -16,6 +20,8 @@ type Cursor struct {
 	hosts bool
 	// networks are those that the node was sent, with their born versions.
 	networks map[string]uint64
+	// edge is how many of the feeds of edgeFeeds the node was sent.
+	edge int
 }
 
 // knows reports whether the node was sent the facts of a network.
@@ -29,14 +35,14 @@ func (c *Cursor) knows(b *State, network string) bool {
 // cursor on. It returns nil if there is nothing to send, and the complete set for a node
 // that is too far behind.
 func (b *State) Since(node string, c *Cursor) []*wire.Networks {
-	want := b.wanted(node)
-	if c.begun && len(want)+len(c.networks) == 0 && !c.hosts {
+	want, edge := b.wanted(node), b.edgeFeeds(node, c)
+	if c.begun && len(want)+len(c.networks)+len(edge)+c.edge == 0 && !c.hosts {
 		c.version = b.version // as for most nodes of a swarm without networks
 		return nil
 	}
-	set := &wire.Networks{Complete: !c.begun || b.forgot(c, want), Version: b.version}
+	set := &wire.Networks{Complete: !c.begun || b.forgot(c, want) || c.outOfStep(edge), Version: b.version}
 	if set.Complete {
-		*c = Cursor{begun: true, acked: c.acked}
+		*c = Cursor{Format: c.Format, begun: true, acked: c.acked}
 	}
 	switch {
 	case c.hosts:
@@ -61,11 +67,30 @@ func (b *State) Since(node string, c *Cursor) []*wire.Networks {
 		}
 		set.Items = slices.AppendSeq(set.Items, o.since(c.version))
 	}
+	set.Items = c.appendEdge(set.Items, edge)
 	c.version, c.networks = b.version, networks
 	if len(set.Items) == 0 && !set.Complete {
 		return nil
 	}
 	return set.Parts()
+}
+
+// outOfStep reports whether the node has facts that only a complete set can take from it.
+func (c *Cursor) outOfStep(edge []*feed) bool {
+	return len(edge) < c.edge || slices.ContainsFunc(edge[:c.edge], func(f *feed) bool { return c.version < f.base })
+}
+
+// appendEdge appends what the node lacks of the feeds.
+func (c *Cursor) appendEdge(to []wire.NetworkItem, edge []*feed) []wire.NetworkItem {
+	for i, f := range edge {
+		if i < c.edge {
+			to = slices.AppendSeq(to, f.since(c.version))
+		} else {
+			to = f.appendAll(to)
+		}
+	}
+	c.edge = len(edge)
+	return to
 }
 
 // wanted returns the networks that a node needs.

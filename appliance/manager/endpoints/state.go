@@ -4,7 +4,8 @@
 // [State] follows the store at a cost in proportion to the changes, and encodes each
 // fact once. A node is sent the facts of the networks that its own tasks and
 // standalone containers are on and of the routing mesh and, if there are any such
-// networks, all hosts. [Subscribers] tracks how far each node is, and holds back the
+// networks, all hosts. Routes and certificates go only to the nodes that run the proxy
+// (edge.go). [Subscribers] tracks how far each node is, and holds back the
 // stops of tasks until the nodes send no more connections to them.
 //
 // The package does no I/O, reads no clock and starts no goroutine. It derives from
@@ -46,6 +47,7 @@ type State struct {
 	// unconnected are the nodes beyond the mesh that have no endpoint. They are sent no
 	// network, and are not among the hosts.
 	unconnected map[string]bool
+	edge        edge
 }
 
 // counts are numbers of endpoints, by service or node and by network.
@@ -123,6 +125,7 @@ func NewState() *State {
 		hosts: newFeed(), up: map[string]bool{}, infos: map[string]object.NodeInfo{},
 		networks: map[string]*overlay{}, ingress: map[string]bool{}, unconnected: map[string]bool{},
 		attached: map[store.Key]*attachedContainer{}, services: map[string]map[string]bool{}, uses: counts{}, on: counts{},
+		edge: newEdge(),
 	}
 }
 
@@ -182,6 +185,7 @@ func (b *State) Follow(ch store.Changes) Changes {
 	for id := range r.dirtyServices {
 		r.service(id)
 	}
+	r.followEdge(keys)
 	for id := range r.touched {
 		if o := r.networks[id]; o != nil {
 			for node := range o.nodes {
@@ -221,7 +225,7 @@ func (b *State) all() (keys []store.Key) {
 	for s := range b.snap.Services.All() {
 		keys = append(keys, store.KeyOf(s))
 	}
-	return keys
+	return append(keys, b.edgeKeys()...)
 }
 
 // refused notes why a fact is not sent.

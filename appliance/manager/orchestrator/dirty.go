@@ -3,6 +3,7 @@ package orchestrator
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -44,6 +45,9 @@ func (r *round) dirty(t *object.Task) bool {
 func (r *round) compare(t *object.Task) likeness {
 	rev, ok := r.snap.Revisions.Get(object.RevisionKey(t.ServiceID, t.SpecVersion))
 	if !ok {
+		return differs
+	}
+	if now := r.snap.Revision(r.svc.ID, r.svc.SpecVersion); now != nil && !slices.Equal(rev.Routed, now.Routed) {
 		return differs
 	}
 	was := object.WithDefaults(swarm.ServiceSpec{TaskTemplate: rev.Spec, EndpointSpec: rev.Endpoint})

@@ -1,0 +1,152 @@
+package endpoints
+
+import (
+	"slices"
+
+	"skep/appliance/wire"
+	"skep/store"
+	"skep/store/object"
+	"skep/store/sites"
+)
+
+// edgeFormat is the format level of [wire.EdgeFact].
+const edgeFormat object.Format = 3
+
+// edge has the facts about the proxy, the relay and floating addresses.
+type edge struct {
+	// common are the facts for all nodes, and sites those for the nodes that run the proxy.
+	common, sites feed
+	// facts has the keys of the facts that each object gave.
+	facts map[store.Key][]factKey
+	// settings are those that the facts were derived with; nil while the proxy is not enabled.
+	settings *object.Proxy
+	proxies  map[string]bool // the nodes that are to run it
+}
+
+func newEdge() edge {
+	return edge{common: newFeed(), sites: newFeed(), facts: map[store.Key][]factKey{}, proxies: map[string]bool{}}
+}
+
+// followEdge updates the facts that the changed objects give.
+func (r *round) followEdge(keys []store.Key) {
+	dirty := map[store.Key]bool{}
+	everyService := false
+	if now := sites.Proxy(r.snap); now != r.edge.settings {
+		r.edge.settings, everyService = now, true
+		keys = slices.Concat(keys, r.edgeKeys())
+		for n := range r.snap.Nodes.All() {
+			r.proxyOn(n.ID)
+		}
+	}
+	for _, k := range keys {
+		switch k.Kind {
+		case object.KindNode:
+			r.proxyOn(k.ID)
+		case object.KindSecret:
+			everyService = everyService || r.edge.settings != nil
+		case object.KindService, object.KindProxy, object.KindCertificate, object.KindAddress:
+			dirty[k] = true
+		default:
+		}
+	}
+	if everyService {
+		for s := range r.snap.Services.All() {
+			dirty[store.KeyOf(s)] = true
+		}
+	}
+	for k := range dirty {
+		r.setEdge(k, edgeFacts(r.snap, k))
+	}
+}
+
+// edgeKeys returns the keys of all objects that gave facts or may do so, but for new services.
+func (b *State) edgeKeys() []store.Key {
+	keys := []store.Key{{Kind: object.KindProxy, ID: object.ProxyID}}
+	for k := range b.edge.facts {
+		keys = append(keys, k)
+	}
+	for c := range b.snap.Certificates.All() {
+		keys = append(keys, store.KeyOf(c))
+	}
+	for a := range b.snap.Addresses.All() {
+		keys = append(keys, store.KeyOf(a))
+	}
+	return keys
+}
+
+// proxyOn updates whether a node is to run the proxy.
+func (r *round) proxyOn(node string) {
+	n, ok := r.snap.Nodes.Get(node)
+	runs := ok && sites.Runs(r.snap, n)
+	if runs == r.edge.proxies[node] {
+		return
+	}
+	r.changed.Nodes[node] = true
+	if r.edge.proxies[node] = true; !runs {
+		delete(r.edge.proxies, node)
+	}
+}
+
+// setEdge replaces the facts of an object.
+func (r *round) setEdge(of store.Key, facts []wire.EdgeFact) {
+	var now []factKey
+	for i := range facts {
+		k := factKey{kindSite, facts[i].ID}
+		if facts[i].Relay != nil || facts[i].Address != nil {
+			k.kind = kindCommon
+		}
+		item, err := wire.NetworkItem{Edge: &facts[i]}.Encoded()
+		if err != nil {
+			r.refused(err)
+			continue
+		}
+		now = append(now, k)
+		r.changed.All = r.edge.feedOf(k).set(k, item, r.version) || r.changed.All
+	}
+	for _, k := range r.edge.facts[of] {
+		if !slices.Contains(now, k) {
+			r.edge.feedOf(k).drop(k, gone(wire.NetworkItem{Edge: &wire.EdgeFact{ID: k.id}}), r.version)
+			r.changed.All = true
+		}
+	}
+	if r.edge.facts[of] = now; len(now) == 0 {
+		delete(r.edge.facts, of)
+	}
+}
+
+func (e *edge) feedOf(k factKey) *feed {
+	if k.kind == kindCommon {
+		return &e.common
+	}
+	return &e.sites
+}
+
+// edgeFeeds returns the feeds that the node of a session is sent. The first is always the common one.
+func (b *State) edgeFeeds(node string, c *Cursor) []*feed {
+	switch {
+	case c.Format < edgeFormat || b.unconnected[node]:
+		return nil
+	case b.edge.proxies[node]:
+		return []*feed{&b.edge.common, &b.edge.sites}
+	case len(b.edge.common.facts) > 0:
+		return []*feed{&b.edge.common}
+	}
+	return nil
+}
+
+// Unconfirmed returns, in order, the nodes that are up and run the proxy, but have not confirmed that they
+// follow a version or a later one. The version must be one at which the facts for proxies changed.
+func (a *Subscribers) Unconfirmed(version uint64) (nodes []string) {
+	if a.state.version < version {
+		version = ^uint64(0)
+	}
+	for node := range a.state.edge.proxies {
+		c := a.cursors[node]
+		n, ok := a.state.snap.Nodes.Get(node)
+		if ok && a.state.up[node] && object.FormatOf(&n.Description) >= edgeFormat && (c == nil || c.acked < version) {
+			nodes = append(nodes, node)
+		}
+	}
+	slices.Sort(nodes)
+	return nodes
+}

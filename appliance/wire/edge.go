@@ -1,0 +1,89 @@
+package wire
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"reflect"
+
+	"skep/store/httpspec"
+)
+
+// EdgeFact is a fact about the ways into the swarm from outside: the proxy, the relay for IPv6, and
+// floating addresses. Its key is ID, and exactly one of the pointers is set. Only nodes that run the
+// proxy are sent Proxy, Site, Certificate and Challenge.
+type EdgeFact struct {
+	ID          string       `cbor:"1,keyasint,omitempty"`
+	Proxy       *Proxy       `cbor:"2,keyasint,omitempty"`
+	Site        *Site        `cbor:"3,keyasint,omitempty"`
+	Certificate *Certificate `cbor:"4,keyasint,omitempty"`
+	Challenge   *Challenge   `cbor:"5,keyasint,omitempty"`
+	Relay       *Relay       `cbor:"6,keyasint,omitempty"`
+	Address     *Address     `cbor:"7,keyasint,omitempty"`
+}
+
+// Proxy tells a node to run the proxy.
+type Proxy struct {
+	Trusted []netip.Prefix `cbor:"1,keyasint,omitempty"`
+}
+
+// Site is a service with routes. Its backends are the service's endpoints on the routing mesh.
+type Site struct {
+	Service string  `cbor:"1,keyasint,omitempty"`
+	Name    string  `cbor:"2,keyasint,omitempty"`
+	Created int64   `cbor:"3,keyasint,omitempty"` // Unix nanoseconds
+	Routes  []Route `cbor:"4,keyasint,omitempty"`
+}
+
+// Route is a route in which the secret of the certificate is named by its ID.
+type Route struct {
+	Spec httpspec.Route `cbor:"1,keyasint,omitempty"`
+	// Users are bcrypt hashes by name.
+	Users map[string]string `cbor:"2,keyasint,omitempty"`
+}
+
+// Certificate is a chain and its key, in PEM. Secret. Name is that of [httpspec.Route.Certificate].
+type Certificate struct {
+	Name  string `cbor:"1,keyasint,omitempty"`
+	Chain []byte `cbor:"2,keyasint,omitempty"`
+	Key   []byte `cbor:"3,keyasint,omitempty"`
+}
+
+// Challenge is the answer to a question of an ACME authority.
+type Challenge struct {
+	Token  string `cbor:"1,keyasint,omitempty"`
+	Answer string `cbor:"2,keyasint,omitempty"`
+}
+
+// Relay says that the published ports of a service answer on IPv6.
+type Relay struct {
+	Service string `cbor:"1,keyasint,omitempty"`
+}
+
+// Address is a floating address. Holder is empty if no node is to have it.
+type Address struct {
+	Address netip.Addr `cbor:"1,keyasint,omitempty"`
+	Holder  string     `cbor:"2,keyasint,omitempty"`
+	Epoch   uint64     `cbor:"3,keyasint,omitempty"`
+}
+
+func (f *EdgeFact) check(gone bool) error {
+	switch {
+	case f.ID == "":
+		return errors.New("fact has no ID")
+	case gone:
+		return checkDeletion(f, &EdgeFact{ID: f.ID})
+	case f.Address != nil && invalid(f.Address.Address):
+		return fmt.Errorf("floating address %v", f.Address.Address)
+	}
+	set := 0
+	for _, field := range reflect.ValueOf(f).Elem().Fields() {
+		if field.Kind() == reflect.Pointer && !field.IsNil() {
+			set++
+		}
+	}
+	if set != 1 {
+		return fmt.Errorf("fact %q does not have exactly one part", f.ID)
+	}
+	return nil
+}
