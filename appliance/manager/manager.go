@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/appliance/manager/allocator"
+	"skep/appliance/manager/certificates"
 	"skep/appliance/manager/dispatcher"
 	"skep/appliance/manager/enforcer"
 	"skep/appliance/manager/keys"
@@ -93,6 +94,9 @@ func (m *Manager) Run(ctx context.Context) error {
 		{"format level", func(ctx context.Context, s store.Proposer) error { return level.Run(ctx, s, m.cfg.Logger) }},
 		{"keys", func(ctx context.Context, s store.Proposer) error {
 			return keys.Run(ctx, s, m.dispatcher.HaveKeys, m.dispatcher.HaveIPsecKeys)
+		}},
+		{"certificates", func(ctx context.Context, s store.Proposer) error {
+			return certificates.Run(ctx, certificates.Config{Store: s, Unconfirmed: m.dispatcher.Unconfirmed, Logger: m.cfg.Logger})
 		}},
 		{"dispatcher", func(ctx context.Context, _ store.Proposer) error { return m.dispatcher.Run(ctx) }},
 	}

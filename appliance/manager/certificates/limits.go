@@ -1,0 +1,122 @@
+package certificates
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"skep/store"
+	"skep/store/object"
+)
+
+const (
+	day  = 24 * time.Hour
+	week = 7 * day
+)
+
+// These are the limits of Let's Encrypt. They are kept with every authority.
+const (
+	failuresPerHour = 5
+	issuedPerWeek   = 5
+	// ordersPerWindow leaves room for the jobs that look at the count at the same time.
+	ordersPerWindow = 300 - parallel
+	orderWindow     = 3 * time.Hour
+)
+
+// plausible returns a stored time to wait for. One that is further ahead than any wait was written
+// under a wrong clock, and is over.
+func plausible(t int64, now time.Time) time.Time {
+	if at(t).After(now.Add(week + day)) {
+		return now
+	}
+	return at(t)
+}
+
+// recent returns the times that lie within a period before now, in order. The clock of an earlier
+// leader may have been ahead by up to an hour.
+func recent(times []int64, period time.Duration, now time.Time) (within []int64) {
+	for _, t := range times {
+		if at(t).After(now.Add(-period)) && at(t).Before(now.Add(time.Hour)) {
+			within = append(within, t)
+		}
+	}
+	slices.Sort(within)
+	return within
+}
+
+// roomAt returns when fewer than limit of the times lie within the period; zero if that is so now.
+func roomAt(times []int64, limit int, period time.Duration, now time.Time) time.Time {
+	if times = recent(times, period, now); len(times) >= limit {
+		return at(times[len(times)-limit]).Add(period)
+	}
+	return time.Time{}
+}
+
+// limited returns the limit that forbids a new order for c, or nil.
+func limited(snap *store.Snapshot, c *object.Certificate, now time.Time) *attemptError {
+	if until := roomAt(c.Failed, failuresPerHour, time.Hour, now); !until.IsZero() {
+		text := c.Error // why they failed
+		if text == "" {
+			text = fmt.Sprintf("%d validations have failed within an hour, which is the authority's limit", failuresPerHour)
+		}
+		return &attemptError{text: text, until: until}
+	}
+	if until := issuableAt(c, now); until.After(now) {
+		return &attemptError{until: until, text: fmt.Sprintf("the name got %d certificates within a week, which is the authority's limit: "+
+			"the next is ordered at %s", issuedPerWeek, until.UTC().Format(time.RFC3339))}
+	}
+	if until := roomAt(orders(snap), ordersPerWindow, orderWindow, now); !until.IsZero() {
+		return &attemptError{until: until, text: "the swarm has reached the authority's limit of 300 orders in 3 hours: the name waits for its turn"}
+	}
+	return nil
+}
+
+// issuableAt returns when the weekly limit allows another certificate. A certificate may always be
+// renewed after a third of its life: an authority that issues them for a day has no such limit.
+func issuableAt(c *object.Certificate, now time.Time) time.Time {
+	until := roomAt(c.Issued, issuedPerWeek, week, now)
+	if until.IsZero() || len(c.Chain) == 0 {
+		return until
+	}
+	last := slices.Max(recent(c.Issued, week, now))
+	return at(min(until.UnixNano(), last+(c.NotAfter-c.NotBefore)/3))
+}
+
+// orders returns the times of the swarm's orders. Each has failed, has succeeded or is in progress.
+func orders(snap *store.Snapshot) (times []int64) {
+	for c := range snap.Certificates.All() {
+		times = append(append(times, c.Failed...), c.Issued...)
+		if len(c.Order.PrivateKey) > 0 {
+			times = append(times, c.UpdatedAt.UnixNano())
+		}
+	}
+	return times
+}
+
+// backoff returns how long to wait after the last of c's failed validations: two minutes, doubled
+// for each earlier one since the last certificate, and at most two hours.
+func backoff(c *object.Certificate) time.Duration {
+	wait := time.Minute
+	for _, t := range c.Failed {
+		if len(c.Issued) == 0 || t > slices.Max(c.Issued) {
+			wait = min(2*wait, 2*time.Hour)
+		}
+	}
+	return wait
+}
+
+// keepUntil returns when a record that no route needs is of no more use: its certificate has
+// expired, and nothing in it counts towards a limit.
+func keepUntil(c *object.Certificate, now time.Time) time.Time {
+	until := max(c.NotAfter, plausible(c.NotUntil, now).UnixNano())
+	for _, t := range recent(c.Failed, orderWindow, now) {
+		until = max(until, t+int64(orderWindow))
+	}
+	for _, t := range recent(c.Issued, week, now) {
+		until = max(until, t+int64(week))
+	}
+	if len(c.Order.PrivateKey) > 0 {
+		until = max(until, c.UpdatedAt.Add(orderWindow).UnixNano())
+	}
+	return at(until)
+}

@@ -1,0 +1,201 @@
+package certificates
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/appliance/manager/loop"
+	"skep/store/object"
+	"skep/store/sites"
+)
+
+const (
+	checkTimeout = 5 * time.Second
+	maxAddresses = 32
+)
+
+// rehearse presents a challenge of our own, before anything is spent at the authority. Its token
+// stays the same from one attempt to the next, so that a repetition writes nothing.
+func (j *job) rehearse(ctx context.Context) error {
+	if stored := j.record().Order; stored.Token != "" {
+		return j.present(ctx, stored.Token, stored.Answer)
+	}
+	return j.present(ctx, rand.Text(), rand.Text())
+}
+
+// present sends a challenge to the proxies, and returns when the authority could fetch it.
+func (j *job) present(ctx context.Context, token, answer string) error {
+	if j.record().Order.Token != token {
+		version, err := j.update(ctx, func(c *object.Certificate) { c.Order.Token, c.Order.Answer = token, answer })
+		if err != nil {
+			return err
+		}
+		j.memory.token, j.memory.version = token, version
+	}
+	version := uint64(1) // an earlier leader's challenge is in every view of this term
+	if j.memory.token == token {
+		version = j.memory.version
+	}
+	if err := j.confirmed(ctx, version); err != nil {
+		return err
+	}
+	if j.settings.NoSelfCheck || j.checked {
+		return nil
+	}
+	return j.selfCheck(ctx, token, answer)
+}
+
+// confirmed waits until all proxies follow a version of the store: the authority may ask any of them.
+func (j *job) confirmed(ctx context.Context, version uint64) error {
+	if !j.anyProxy() {
+		return &attemptError{local: true, text: "no node that is ready runs the proxy: check the constraints of skep http enable"}
+	}
+	deadline := time.Now().Add(j.keeper.patience)
+	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
+		nodes, ok := j.keeper.Unconfirmed(version)
+		if ok && len(nodes) == 0 {
+			return nil
+		}
+		if time.Now().After(deadline) || loop.Wait(ctx, nil, time.Now().Add(pause)) != nil {
+			return &attemptError{local: true, text: fmt.Sprintf("the proxy on %s has not confirmed the challenge, so the authority was not asked: "+
+				"look at that node's log, or exclude it with skep http enable --constraint", j.names(nodes))}
+		}
+	}
+}
+
+func (j *job) anyProxy() bool {
+	snap := j.keeper.Store.Snapshot()
+	for n := range snap.Nodes.All() {
+		if n.Status.State == swarm.NodeStateReady && sites.Runs(snap, n) {
+			return true
+		}
+	}
+	return false
+}
+
+func (j *job) names(nodes []string) string {
+	var names []string
+	for _, id := range nodes[:min(len(nodes), 5)] {
+		if n, ok := j.keeper.Store.Snapshot().Nodes.Get(id); ok && n.Description.Hostname != "" {
+			id = n.Description.Hostname
+		}
+		names = append(names, id)
+	}
+	if len(names) == 0 {
+		return "some node"
+	}
+	return strings.Join(names, ", ")
+}
+
+// validToken reports whether a token is base64url, as it must be to be part of a path.
+func validToken(token string) bool {
+	const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
+	return token != "" && len(token) <= 256 && strings.Trim(token, alphabet) == ""
+}
+
+// reply is what one address of a name did with the request for a challenge.
+type reply int
+
+const (
+	right   reply = iota
+	wrong         // another server answered
+	silent        // nothing answered
+	noRoute       // this node cannot tell
+)
+
+// selfCheck fetches the challenge from each address of the name.
+func (j *job) selfCheck(ctx context.Context, token, answer string) error {
+	host := j.record().Host
+	addrs, err := j.lookUp(ctx, host)
+	if err != nil {
+		return err
+	}
+	replies := make([]reply, len(addrs))
+	var requests sync.WaitGroup
+	for i, addr := range addrs {
+		requests.Go(func() { replies[i] = fetch(ctx, addr, host, token, answer) })
+	}
+	requests.Wait()
+	by := map[reply][]string{}
+	for i, r := range replies {
+		by[r] = append(by[r], addrs[i].String())
+	}
+	if text := judge(host, by); text != "" {
+		return &attemptError{local: true, text: text}
+	}
+	j.checked, j.silent = true, by[silent]
+	return nil
+}
+
+func (j *job) lookUp(ctx context.Context, host string) ([]netip.Addr, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*checkTimeout)
+	defer cancel()
+	addrs, err := j.keeper.resolver.LookupNetIP(ctx, "ip", host+".")
+	if dns, ok := errors.AsType[*net.DNSError](err); ok && !dns.Temporary() {
+		return nil, &attemptError{local: true, text: fmt.Sprintf("DNS has no address for %s: add an A or AAAA record that leads to the swarm", host)}
+	}
+	if err != nil {
+		return nil, &attemptError{local: true, text: fmt.Sprintf("DNS does not answer for %s: check the domain's name servers, and those of the managers", host)}
+	}
+	for i := range addrs {
+		addrs[i] = addrs[i].Unmap()
+	}
+	slices.SortFunc(addrs, netip.Addr.Compare)
+	return addrs[:min(len(addrs), maxAddresses)], nil
+}
+
+// judge returns why the authority should not be asked, or "".
+//
+// A machine that is down among others is no such reason. The authority picks an address and may
+// fail, but the limits allow for that, and waiting for the machine could let the certificate expire.
+func judge(host string, by map[reply][]string) string {
+	switch {
+	case len(by[wrong]) > 0:
+		return fmt.Sprintf("%s leads to %s, which is not this swarm's proxy: correct the DNS record", host, strings.Join(by[wrong], ", "))
+	case len(by[right]) == 0 && len(by[silent]) > 0:
+		return fmt.Sprintf("%s leads to %s, where nothing answers on port 80: correct the DNS record or open the port; "+
+			"if only the managers can't reach that address, run skep http enable --no-self-check", host, strings.Join(by[silent], ", "))
+	}
+	return ""
+}
+
+// fetch requests a challenge from one address. It follows no redirect, since the proxy sends none.
+func fetch(ctx context.Context, addr netip.Addr, host, token, answer string) reply {
+	if !addr.IsGlobalUnicast() && !addr.IsLoopback() {
+		return wrong
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	url := "http://" + netip.AddrPortFrom(addr, 80).String() + "/.well-known/acme-challenge/" + token
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return wrong
+	}
+	req.Host = host
+	resp, err := (&http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10}).RoundTrip(req)
+	if errors.Is(err, syscall.ENETUNREACH) || errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EAFNOSUPPORT) {
+		return noRoute
+	}
+	if err != nil {
+		return silent
+	}
+	defer resp.Body.Close()
+	body, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // a part of the answer is wrong
+	if resp.StatusCode != http.StatusOK || strings.TrimSpace(string(body)) != answer {
+		return wrong
+	}
+	return right
+}
