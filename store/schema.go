@@ -13,8 +13,9 @@ import (
 
 // Cluster returns the object about the swarm itself, or nil if there is none yet.
 func (s *Snapshot) Cluster() *object.Cluster {
-	c, _ := s.Clusters.rows.Min()
-	return c.object
+	first, _ := s.Clusters.rows.Min()
+	c, _ := first.object.(*object.Cluster)
+	return c
 }
 
 // Get returns the object of any kind with this key, or nil.
@@ -78,5 +79,6 @@ func (s *Snapshot) Revision(serviceID string, v swarm.Version) *object.Revision 
 	defer s.Revisions.schema.pool.Put(p)
 	p.ServiceID, p.SpecVersion = serviceID, v
 	r, _ := s.Revisions.rows.Get(s.Revisions.schema.row(p))
-	return r.object
+	revision, _ := r.object.(*object.Revision)
+	return revision
 }

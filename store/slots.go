@@ -45,7 +45,8 @@ func (s *Snapshot) TasksIn(service string, slots ...SlotKey) iter.Seq[*object.Ta
 		first, more := &object.Task{ServiceID: service}, true
 		for i := 0; more && i < len(slots); i++ {
 			first.Slot, first.NodeID = slots[i].Number, slots[i].Node
-			rows.Ascend(first, func(t *object.Task) bool {
+			rows.Ascend(first, func(v any) bool {
+				t := v.(*object.Task)
 				if t.ServiceID != service || SlotOf(t) != slots[i] {
 					return false
 				}

@@ -34,23 +34,26 @@ const (
 
 // Table holds all objects of one kind at one moment. It never changes, and its
 // objects must not be changed.
+//
+// Its trees hold each T as any. Every package that uses a [Snapshot] compiles all methods of each
+// type of tree in it, so a type for each kind would multiply the time of a build.
 type Table[T object.Object] struct {
 	schema *schema[T]
-	rows   *btree.BTreeG[row[T]]
-	orders []*btree.BTreeG[T] // as schema.orders
+	rows   *btree.BTreeG[row]
+	orders []*btree.BTreeG[any] // as schema.orders
 }
 
 // row is an object with the first bytes of its ID. They decide most comparisons, which
 // would else miss the processor's cache twice: for the object and for its ID.
-type row[T object.Object] struct {
+type row struct {
 	prefix uint64
-	object T
+	object any
 }
 
-func (s *schema[T]) row(o T) row[T] {
+func (s *schema[T]) row(o T) row {
 	var first [8]byte
 	copy(first[:], s.id.key(o))
-	return row[T]{binary.BigEndian.Uint64(first[:]), o}
+	return row{binary.BigEndian.Uint64(first[:]), o}
 }
 
 // schema defines how the objects of a kind are ordered. All tables of the kind in
@@ -109,12 +112,12 @@ func byDerived[T object.Object](ix Index, key func(T) string, search func(T, str
 func newTable[S any, T pointerTo[S]](id order[T], orders ...order[T]) *Table[T] {
 	s := &schema[T]{kind: T(nil).Kind(), id: id, orders: orders}
 	s.pool.New = func() any { return T(new(S)) }
-	t := &Table[T]{schema: s, rows: tree(func(a, b row[T]) bool {
-		return a.prefix < b.prefix || a.prefix == b.prefix && id.group(a.object, b.object) < 0
+	t := &Table[T]{schema: s, rows: tree(func(a, b row) bool {
+		return a.prefix < b.prefix || a.prefix == b.prefix && id.group(a.object.(T), b.object.(T)) < 0
 	})}
 	for _, o := range orders {
 		compare := s.compare(o)
-		t.orders = append(t.orders, tree(func(a, b T) bool { return compare(a, b) < 0 }))
+		t.orders = append(t.orders, tree(func(a, b any) bool { return compare(a.(T), b.(T)) < 0 }))
 	}
 	return t
 }
@@ -141,14 +144,15 @@ func tree[T any](less func(a, b T) bool) *btree.BTreeG[T] {
 func (t *Table[T]) Get(id string) (T, bool) {
 	p := t.schema.pool.Get().(T)
 	t.schema.id.search(p, id)
-	r, ok := t.rows.Get(t.schema.row(p))
+	r, _ := t.rows.Get(t.schema.row(p))
 	t.schema.pool.Put(p) // only the ID was set
-	return r.object, ok
+	o, ok := r.object.(T)
+	return o, ok
 }
 
 // All returns every object, ordered by ID.
 func (t *Table[T]) All() iter.Seq[T] {
-	return func(yield func(T) bool) { t.rows.Scan(func(r row[T]) bool { return yield(r.object) }) }
+	return func(yield func(T) bool) { t.rows.Scan(func(r row) bool { return yield(r.object.(T)) }) }
 }
 
 // WithPrefix returns the objects whose IDs begin with prefix, ordered by ID.
@@ -156,7 +160,7 @@ func (t *Table[T]) WithPrefix(prefix string) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		p := t.schema.pool.New().(T)
 		t.schema.id.search(p, prefix)
-		t.rows.Ascend(t.schema.row(p), func(r row[T]) bool { return strings.HasPrefix(r.object.Key(), prefix) && yield(r.object) })
+		t.rows.Ascend(t.schema.row(p), func(r row) bool { return strings.HasPrefix(r.object.(T).Key(), prefix) && yield(r.object.(T)) })
 	}
 }
 
@@ -170,14 +174,14 @@ func (t *Table[T]) By(ix Index, key string) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		p := t.schema.pool.New().(T)
 		o.search(p, key)
-		rows.Ascend(p, func(v T) bool { return o.group(v, p) == 0 && yield(v) })
+		rows.Ascend(p, func(v any) bool { return o.group(v.(T), p) == 0 && yield(v.(T)) })
 	}
 }
 
 // Ordered returns every object of an index, group after group.
 func (t *Table[T]) Ordered(ix Index) iter.Seq[T] {
 	_, rows := t.index(ix)
-	return rows.Scan
+	return func(yield func(T) bool) { rows.Scan(func(v any) bool { return yield(v.(T)) }) }
 }
 
 // Groups returns the keys of an index, without a look at each object.
@@ -185,10 +189,10 @@ func (t *Table[T]) Groups(ix Index) iter.Seq[string] {
 	o, rows := t.index(ix)
 	return func(yield func(string) bool) {
 		p := t.schema.pool.New().(T)
-		for first, more := rows.Min(); more && yield(o.key(first)); {
-			o.search(p, o.key(first)+"\x00") // the next possible key
+		for first, more := rows.Min(); more && yield(o.key(first.(T))); {
+			o.search(p, o.key(first.(T))+"\x00") // the next possible key
 			more = false
-			rows.Ascend(p, func(v T) bool {
+			rows.Ascend(p, func(v any) bool {
 				first, more = v, true
 				return false
 			})
@@ -196,7 +200,7 @@ func (t *Table[T]) Groups(ix Index) iter.Seq[string] {
 	}
 }
 
-func (t *Table[T]) index(ix Index) (order[T], *btree.BTreeG[T]) {
+func (t *Table[T]) index(ix Index) (order[T], *btree.BTreeG[any]) {
 	for i, o := range t.schema.orders {
 		if o.by == ix {
 			return o, t.orders[i]
@@ -207,7 +211,7 @@ func (t *Table[T]) index(ix Index) (order[T], *btree.BTreeG[T]) {
 
 // draft returns a copy that may be changed until it is published.
 func (t *Table[T]) draft() *Table[T] {
-	d := &Table[T]{schema: t.schema, rows: t.rows.Copy(), orders: make([]*btree.BTreeG[T], len(t.orders))}
+	d := &Table[T]{schema: t.schema, rows: t.rows.Copy(), orders: make([]*btree.BTreeG[any], len(t.orders))}
 	for i, o := range t.orders {
 		d.orders[i] = o.Copy()
 	}
@@ -216,17 +220,18 @@ func (t *Table[T]) draft() *Table[T] {
 
 // put returns the object that o replaces, or nil.
 func (t *Table[T]) put(o T) T {
-	old, had := t.rows.Set(t.schema.row(o))
+	replaced, _ := t.rows.Set(t.schema.row(o))
+	old, had := replaced.object.(T)
 	for i, tr := range t.orders {
 		index, inPlace := &t.schema.orders[i], false
 		if index.has(o) {
 			_, inPlace = tr.Set(o)
 		}
-		if had && !inPlace && index.has(old.object) {
-			tr.Delete(old.object)
+		if had && !inPlace && index.has(old) {
+			tr.Delete(old)
 		}
 	}
-	return old.object
+	return old
 }
 
 // fillIndexes adds all rows to the empty indexes. It sorts them into their groups first
