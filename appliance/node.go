@@ -336,6 +336,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		Reports:          n.reports.All,
 		Readdress:        n.membership.Readdress,
 		ReadCompose:      compose.Read,
+		Usages:           taskUsages(n.containers),
 		OS:               n.os(),
 		MachineRoutes:    slices.Concat(n.machineRoutes(), n.revoked.Routes(n.membership), notifierOf(n).Routes(n.membership)),
 		Volatile:         hostos.InMemory,

@@ -25,6 +25,7 @@ import (
 	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
 	"skep/admin/machine"
+	"skep/admin/overview"
 	"skep/admin/problems"
 	"skep/admin/stack"
 	"skep/exec/imagetag"
@@ -63,6 +64,8 @@ type Config struct {
 	Readdress func(ctx context.Context, advertise string, managers []string) error
 	// ReadCompose returns the objects of a Compose file. It may be nil.
 	ReadCompose func(ctx context.Context, name string, req stack.Request) (stack.Objects, error)
+	// Usages reads the counters of this node's tasks. It may be nil.
+	Usages func() overview.Usages
 	// OS is nil unless the machine runs the OS image.
 	OS skepapi.OS
 	// MachineRoutes are the routes about one node that other packages serve.
@@ -129,6 +132,7 @@ func (a *API) Routes() []admin.Route {
 		p.images.Routes(),
 		p.networks.Routes(),
 		p.cluster.Routes(),
+		p.stacks.Routes(),
 		p.own.Routes(),
 		p.machines.Routes(),
 		p.monitor.Routes(),

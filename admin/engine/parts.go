@@ -11,6 +11,7 @@ import (
 	"skep/admin/engine/networkapi"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/skepapi"
+	"skep/admin/engine/stackapi"
 	"skep/admin/engine/swarmapi"
 	"skep/admin/engine/volumeapi"
 	"skep/exec/imagetag"
@@ -25,6 +26,7 @@ type parts struct {
 	images     *imageapi.API
 	networks   *networkapi.API
 	cluster    *swarmapi.API
+	stacks     *stackapi.API
 	own        *skepapi.API
 	machines   *skepapi.MachineAPI
 	monitor    *skepapi.MonitorAPI
@@ -40,7 +42,7 @@ func (a *API) addSkep(c *Config) {
 	a.parts.machines = &skepapi.MachineAPI{Router: a.Router, Nodes: a.Nodes, OS: c.OS, MachineRoutes: c.MachineRoutes, LocalExecOnly: c.LocalExecOnly}
 	a.parts.monitor = &skepapi.MonitorAPI{
 		Router: a.Router, Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, Host: c.Host, Networks: c.Networks,
-		NetworksPrepared: c.NetworksPrepared, Machine: c.Machine, Reports: c.Reports, Version: c.Version,
+		NetworksPrepared: c.NetworksPrepared, Machine: c.Machine, Reports: c.Reports, Usages: c.Usages, Version: c.Version,
 	}
 }
 
@@ -66,6 +68,7 @@ func (a *API) addSwarm(c *Config) {
 		Router: a.Router, Networks: c.Networks, LocalNetworks: c.LocalNetworks, Containers: c.Containers,
 		Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, Guard: a.parts.guard, Events: c.Events,
 	}
+	a.parts.stacks = &stackapi.API{Router: a.Router, State: a.State}
 	a.parts.cluster = &swarmapi.API{
 		Router: a.Router, Swarm: c.Swarm, State: a.State, Networks: a.parts.networks, Guard: a.parts.guard,
 		TaskLogs: c.TaskLogs, Containers: c.Containers, Nodes: a.Nodes, Volumes: a.parts.swarmVolumes,

@@ -39,6 +39,8 @@ type MonitorAPI struct {
 	Machine func() problems.Machine
 	// Reports returns the problems that the swarm's nodes find of themselves. It may be nil.
 	Reports func(context.Context) problems.Reports
+	// Usages reads the counters of this node's tasks. It may be nil.
+	Usages func() overview.Usages
 	// Version is the product's version.
 	Version string
 
@@ -53,9 +55,11 @@ func (a *MonitorAPI) Routes() []admin.Route {
 		a.Router.Read("GET /skep/problems", a.listProblems),
 		a.Router.Read("GET /skep/overview", a.followOverview),
 		a.Router.Read("GET /skep/services/{id}/history", a.serviceHistory),
+		a.Router.Read("GET /skep/services/{id}/usage", a.serviceUsage),
+		a.Router.Read("GET /skep/nodes/{id}/usage", a.nodeUsage),
 		a.loadRoute(),
 	}
 }
 
 // PeerRoutes returns the routes for managers.
-func (a *MonitorAPI) PeerRoutes() []admin.Route { return []admin.Route{a.loadRoute()} }
+func (a *MonitorAPI) PeerRoutes() []admin.Route { return []admin.Route{a.loadRoute(), a.usageRoute()} }

@@ -14,8 +14,10 @@ import (
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/stackapi"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
+	"skep/admin/stack"
 	"skep/store"
 	"skep/store/cron"
 	"skep/store/errkind"
@@ -336,11 +338,13 @@ func checkChange(old *object.Service, spec swarm.ServiceSpec) error {
 }
 
 func (a *API) removeService(_ http.ResponseWriter, r *http.Request) error {
-	return a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+	hasFile := false
+	err := a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		o, err := swarmstate.FindService(s, r.PathValue("id"))
 		if err != nil {
 			return err
 		}
+		_, hasFile = s.Stacks.Get(o.Spec.Labels[stack.Label])
 		tx.Delete(o)
 		// The service's tasks are the only record of which nodes hold its local volumes. Keep
 		// that in node labels, so that a new service of the same name finds the data.
@@ -349,6 +353,10 @@ func (a *API) removeService(_ http.ResponseWriter, r *http.Request) error {
 		}
 		return nil
 	})
+	if err == nil && hasFile {
+		stackapi.Sweep(r.Context(), a.State)
+	}
+	return err
 }
 
 // serviceWarnings warns of network driver options that have no effect, and of writable bind

@@ -1,0 +1,127 @@
+// Package stackapi serves the Compose files that stacks were deployed from.
+//
+// A file is a note beside a stack: nothing that runs depends on it. So keeping one never raises the
+// swarm's format level, and a client sends it only after it has deployed the stack.
+package stackapi
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+
+	"github.com/containerd/errdefs"
+
+	"skep/admin"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmstate"
+	"skep/admin/stack"
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/object"
+)
+
+// API serves the files of stacks.
+type API struct {
+	Router *httpapi.Router
+	State  *swarmstate.State
+}
+
+// Routes returns the routes for clients. Viewers may read a file, as they may the variables of services.
+func (a *API) Routes() []admin.Route {
+	return []admin.Route{
+		a.Router.Read("GET /skep/stacks/{name}/file", a.show),
+		a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/file", a.keep),
+	}
+}
+
+func (a *API) show(w http.ResponseWriter, r *http.Request) error {
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	name := r.PathValue("name")
+	file := stack.File{NotKept: levelTooLow(s)}
+	now := digests(s, name)
+	if o, ok := s.Stacks.Get(name); ok && len(now) > 0 {
+		file = stack.File{Compose: o.Compose, By: o.By, Deployed: o.UpdatedAt, Since: changes(o.Services, now)}
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, file)
+}
+
+// keep stores the file of a stack that has just been deployed. The reply says if it did not.
+func (a *API) keep(w http.ResponseWriter, r *http.Request) error {
+	sent, err := httpapi.Decode[stack.File](r)
+	if err != nil {
+		return err
+	}
+	if sent.Compose == "" {
+		return httpapi.Invalid("Compose is empty: want the text of the stack's file")
+	}
+	name := r.PathValue("name")
+	admin.NameObject(r.Context(), name)
+	var reply stack.File
+	err = a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+		if reply.NotKept = whyNotKept(s, sent.Compose); reply.NotKept != "" {
+			return nil
+		}
+		return put(tx, &object.Stack{ID: name, Compose: sent.Compose, By: admin.Caller(r.Context()).Name, Services: digests(s, name)})
+	})
+	if err != nil {
+		return err
+	}
+	Sweep(r.Context(), a.State) // the stack may have been removed meanwhile
+	return httpapi.WriteJSON(w, http.StatusOK, reply)
+}
+
+func put(tx *store.Tx, o *object.Stack) error {
+	if len(o.Services) == 0 {
+		return errkind.Errorf(errdefs.ErrNotFound, "stack %.200s has no services: deploy it first", o.ID)
+	}
+	if old, ok := tx.Base().Stacks.Get(o.ID); ok {
+		o.Meta = old.Meta
+		tx.Update(o)
+	} else {
+		tx.Create(o)
+	}
+	return nil
+}
+
+func whyNotKept(s *store.Snapshot, text string) string {
+	if len(text) > stack.MaxFile {
+		return fmt.Sprintf("it has more than %d KiB", stack.MaxFile>>10)
+	}
+	return levelTooLow(s)
+}
+
+// levelTooLow says why the swarm cannot store files yet. It is empty if the swarm can.
+func levelTooLow(s *store.Snapshot) string {
+	needs, has := object.Needs(&object.Stack{ID: "any"}), s.Cluster().Level()
+	if has >= needs {
+		return ""
+	}
+	return fmt.Sprintf("files need format level %d, and the swarm has level %d. The level rises when all managers have run this version for a week, "+
+		"or at once with \"skep swarm level --raise\", after which you cannot downgrade", needs, has)
+}
+
+// Sweep removes the files of stacks that have no services. Call it after a service was removed: in the
+// same transaction, two clients that remove the last two services would each see the other's. If it
+// fails, the next call removes the files, and until then they are not shown.
+func Sweep(ctx context.Context, state *swarmstate.State) {
+	err := state.Change(context.WithoutCancel(ctx), func(s *store.Snapshot, tx *store.Tx) error {
+		used := map[string]bool{}
+		for o := range s.Services.All() {
+			if !o.PendingDelete {
+				used[o.Spec.Labels[stack.Label]] = true
+			}
+		}
+		for o := range s.Stacks.All() {
+			if !used[o.ID] {
+				tx.Delete(o)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		state.Logger.WarnContext(ctx, "kept the file of a removed stack", "err", err)
+	}
+}
