@@ -16,6 +16,7 @@ import (
 	"skep/admin/cli/filecmd"
 	"skep/admin/cli/notifycmd"
 	"skep/admin/cli/oscmd"
+	"skep/admin/cli/stackcmd"
 	"skep/admin/cli/volumecmd"
 )
 
@@ -62,6 +63,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	adopt(root, docker)
 	buildcmd.Replace(root, docker)
 	volumecmd.Extend(root, docker)
+	stackcmd.Extend(root, docker)
 	root.AddCommand(dashboardCommand(docker))
 	takeDates(root, docker)
 	refuseSwapUpdates(root)

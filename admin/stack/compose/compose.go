@@ -3,7 +3,7 @@
 // That code reads the disk and the environment, which here are the node's and not
 // the user's. So this package takes files and variables from the request only.
 //
-// It links much of docker/cli: only the node's assembly imports it.
+// It links much of docker/cli: only the node's assembly and the command line import it.
 package compose
 
 import (

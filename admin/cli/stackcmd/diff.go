@@ -1,0 +1,90 @@
+package stackcmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	dockercli "github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+
+	"skep/admin/cli/api"
+	"skep/admin/stack"
+)
+
+func diffCommand(docker command.Cli) *cobra.Command {
+	var paths []string
+	var prune bool
+	cmd := &cobra.Command{
+		Use:                   "diff [OPTIONS] STACK",
+		Short:                 "Show what deploying a Compose file would change",
+		Args:                  dockercli.ExactArgs(1),
+		DisableFlagsInUseLine: true,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if strings.TrimSpace(args[0]) == "" {
+				return fmt.Errorf("invalid stack name: %q", args[0])
+			}
+			req, warnings, err := load(paths, docker.In(), environment(os.Environ()))
+			if err != nil {
+				return err
+			}
+			req.Prune = prune
+			var plan stack.Plan
+			err = api.Post(cmd.Context(), docker.Client(), route(args[0], "plan"), req, &plan)
+			if errors.Is(err, api.ErrNoRoute) {
+				return errors.New("the server cannot compare stacks: it is not a Skep node, or an older one")
+			}
+			if err != nil {
+				return err
+			}
+			for _, text := range slices.Compact(slices.Sorted(slices.Values(append(warnings, plan.Warnings...)))) {
+				fmt.Fprintln(docker.Err(), "Warning:", api.Printable(text))
+			}
+			printSteps(docker.Out(), plan.Steps)
+			return nil
+		},
+	}
+	cmd.Flags().StringSliceVarP(&paths, "compose-file", "c", nil, `Path to a Compose file, or "-" to read from stdin`)
+	cmd.Flags().BoolVar(&prune, "prune", false, "Show the services that are no longer referenced as removed")
+	return cmd
+}
+
+// printSteps prints the steps and their changes. It never prints a step's body, which has the data of a secret.
+func printSteps(w io.Writer, steps []stack.Step) {
+	changes := 0
+	for _, step := range steps {
+		fmt.Fprintln(w, api.Printable(fmt.Sprintf("%-6s %s %s", step.Action, step.Kind, step.Name)))
+		for _, c := range step.Changes {
+			fmt.Fprintln(w, "  "+api.Printable(strings.ReplaceAll(describe(c), "\n", `\n`)))
+		}
+		if step.Action != stack.Keep {
+			changes++
+		}
+	}
+	switch changes {
+	case 0:
+		fmt.Fprintln(w, "Nothing changes.")
+	case 1:
+		fmt.Fprintln(w, "1 change.")
+	default:
+		fmt.Fprintln(w, changes, "changes.")
+	}
+}
+
+func describe(c stack.Change) string {
+	field := strings.TrimPrefix(c.Field, "TaskTemplate.")
+	if !strings.HasPrefix(field, "ContainerSpec.Labels") { // the service has labels, too
+		field = strings.TrimPrefix(field, "ContainerSpec.")
+	}
+	switch {
+	case c.From == "":
+		return "+ " + field + ": " + c.To
+	case c.To == "":
+		return "- " + field + ": " + c.From
+	}
+	return "~ " + field + ": " + c.From + " -> " + c.To
+}
