@@ -115,7 +115,7 @@ func (m *manager) previewIsBinding(b *browser) {
 	b.press("button", "Preview")
 	b.see(".change", "media_db:1 → db:latest")
 	b.press("button", "Copy")
-	b.until("String(getSelection()) === 'docker stack deploy -c compose.yaml media'")
+	b.until("String(getSelection()) === 'skep stack deploy -c compose.yaml media'")
 	m.state.Write(b, func(tx *store.Tx) {
 		store.UpdateService(tx, must(tx.Base().Services.Find("media_db")), newSpec("media_db", "media"), nil)
 	})
@@ -157,7 +157,8 @@ func (m *manager) outOfDate(b *browser) {
 		tx.Update(gone)
 	})
 	b.see(".notice", "no leader")
-	b.see("button:disabled", "Scale")
+	b.see(".session", "viewer")
+	b.count(".heading button", 0)
 	b.open("Stacks", "mail")
 	b.count(".map tbody tr", 4)
 }

@@ -19,6 +19,7 @@ import (
 type realSwarm struct {
 	*nodetest.Swarm
 	docker *nodetest.CLI
+	skep   *nodetest.CLI
 }
 
 // TestSwarm uses every view and action on real nodes, through skep dashboard.
@@ -33,7 +34,9 @@ func TestSwarm(t *testing.T) {
 	s.docker = s.Node(t, "m1").CLI(t, s.Docker)
 	s.docker.LoadBusybox()
 
-	gateway := s.Node(t, "m1").CLI(t, skep).Command("dashboard")
+	s.skep = s.Node(t, "m1").CLI(t, skep)
+
+	gateway := s.skep.Command("dashboard")
 	out := bufio.NewReader(must(gateway.StdoutPipe()))
 	if err := gateway.Start(); err != nil {
 		t.Fatal(err)
@@ -49,6 +52,9 @@ func TestSwarm(t *testing.T) {
 	b.part(t, "terminal on the manager", func(b *browser) { s.terminal(b, "m1") })
 	b.part(t, "terminal on a worker", func(b *browser) { s.terminal(b, "w1") })
 	b.part(t, "deploy again", s.deployAgain)
+	b.part(t, "usage", s.usage)
+	b.part(t, "the command line keeps and compares files", s.commandLine)
+	b.part(t, "the form does what its command does", s.form)
 	b.part(t, "service actions", s.serviceActions)
 	b.part(t, "node actions", s.nodeActions)
 	b.part(t, "a node dies", s.nodeDies)
@@ -74,7 +80,7 @@ func (s realSwarm) deploy(b *browser) {
 	b.do(chromedp.SetUploadFiles("[name='key.txt']", []string{must(filepath.Abs("testdata/key.txt"))}))
 	b.see(".empty", "The preview shows")
 	b.press("button", "Preview")
-	b.see("skep-deploy", "7 changes", "create secret shop_key", "GREETING='open up' docker stack deploy -c compose.yaml shop")
+	b.see("skep-deploy", "7 changes", "create secret shop_key", "GREETING='open up' skep stack deploy -c compose.yaml shop")
 	b.look("deploy")
 	if got := s.docker.Run("service", "ls", "-q"); got != "" {
 		b.Fatalf("the preview made services: %s", got)

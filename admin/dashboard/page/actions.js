@@ -2,9 +2,10 @@
 // sends the requests that this command would send.
 
 import { call } from './api.js';
-import { h, render } from './dom.js';
+import { bind } from './controls.js';
+import { openDialog } from './dialog.js';
+import { h } from './dom.js';
 import { docker, withoutDigest } from './format.js';
-import { command, failure, field } from './parts.js';
 import { status, swarm } from './swarm.js';
 
 const roles = ['viewer', 'operator', 'admin'];
@@ -12,40 +13,20 @@ const roles = ['viewer', 'operator', 'admin'];
 // may only decides what is offered. The node checks the role of each request.
 export const may = (role) => roles.indexOf(status().Role) >= roles.indexOf(role);
 
-export const button = (label, onclick) => h('button', { key: label, onclick, disabled: !may('operator'), title: !may('operator') && 'For operators and admins' }, label);
+// button is left out for viewers.
+export const button = (label, onclick) => may('operator') && h('button', { key: label, onclick }, label);
 
 // action returns the button for a dialog. line and run get the value of its input, if it has one.
-const action = (label, name, options) => button(label, () => openDialog(label, name, options));
+const action = (label, name, { text, input: { name: title, value, ...props } = {}, line, run }) => button(label, () => {
+  const typed = { value: String(value) };
+  openDialog(label, name, {
+    body: (redraw) => [text && h('p', text), title && bind(typed, redraw).input('value', title, { ...props, required: true })],
+    line: () => docker(line(typed.value.trim())),
+    run: () => run(typed.value.trim()),
+  });
+});
 
-function openDialog(label, name, { text, input, line, run }) {
-  const dialog = document.body.appendChild(document.createElement('dialog'));
-  let value = String(input?.value);
-  const oninput = (event) => {
-    value = event.target.value.trim();
-    draw({});
-  };
-  const onsubmit = (event) => {
-    event.preventDefault();
-    draw({ busy: true });
-    run(value).then(() => dialog.close(), (error) => draw({ error: error.message }));
-  };
-  const draw = ({ busy, error }) => render(dialog, h('form', { onsubmit },
-    h('h2', { id: 'dialog-title' }, `${label}: ${name}`),
-    text && h('p', text),
-    input && field(input.name, h('input', { ...input, required: true, autocomplete: 'off', spellcheck: 'false', oninput })),
-    command(docker(line(value))),
-    failure(error),
-    h('.actions',
-      h('button', { type: 'button', autofocus: !input, onclick: () => dialog.close() }, 'Cancel'),
-      h('button.primary', { disabled: busy }, label))));
-  draw({});
-  dialog.setAttribute('aria-labelledby', 'dialog-title');
-  dialog.onclose = () => dialog.remove();
-  dialog.showModal();
-  dialog.querySelector('input')?.select();
-}
-
-async function update(path, change, query = '') {
+export async function update(path, change, query = '') {
   const { Spec, Version } = await call('GET', path);
   change(Spec);
   await call('POST', `${path}/update?version=${Version.Index}${query}`, Spec);
@@ -63,12 +44,14 @@ async function pin(name) {
   };
 }
 
-async function updateImage(path, name) {
+// withImage looks an image up, and returns the function that puts it in a spec.
+export async function withImage(name) {
   const { image, platforms } = await pin(name);
-  await update(path, ({ TaskTemplate: task }) => {
+  return (spec) => {
+    const task = spec.TaskTemplate;
     task.ContainerSpec.Image = image;
     if (platforms) task.Placement = { ...task.Placement, Platforms: platforms };
-  });
+  };
 }
 
 export function serviceActions(s) {
@@ -82,7 +65,7 @@ export function serviceActions(s) {
     action('Update image', s.Name, {
       input: { name: 'Image', value: withoutDigest(s.Image) },
       line: (image) => ['service', 'update', '--image', image, s.Name],
-      run: (image) => updateImage(path, image),
+      run: async (image) => update(path, await withImage(image)),
     }),
     action('Restart', s.Name, {
       text: 'Replaces all tasks, as an update does.',

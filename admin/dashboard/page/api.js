@@ -11,9 +11,13 @@ export async function openSession() {
   history.replaceState(null, '', location.pathname + location.hash);
 }
 
+// A spec is read with all its fields. A node drops those that the version of a request does not have, so
+// services are written in the node's own version.
+const urlOf = (method, path) => (method === 'POST' && path.startsWith('/services/') ? path.slice(1) : prefix + path);
+
 export async function request(method, path, body, signal) {
   const headers = { 'Content-Type': 'application/json', 'Skep-Session': localStorage.session ?? '' };
-  const reply = await fetch(prefix + path, { method, headers, signal, cache: 'no-store', body: JSON.stringify(body) });
+  const reply = await fetch(urlOf(method, path), { method, headers, signal, cache: 'no-store', body: JSON.stringify(body) });
   if (reply.ok) return reply;
   const { message = reply.statusText } = await reply.json().catch(() => ({}));
   throw Object.assign(new Error(message), { status: reply.status });

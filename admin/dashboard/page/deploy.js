@@ -3,10 +3,11 @@
 import { may } from './actions.js';
 import { call } from './api.js';
 import { h, View } from './dom.js';
-import { count, docker, quote } from './format.js';
+import { count, quote, skep } from './format.js';
 import { command, empty, failure, field, heading } from './parts.js';
 import { carryOut, isChange, stepList } from './plan.js';
-import { href } from './route.js';
+import { go, href } from './route.js';
+import { filePath, origin } from './stackfile.js';
 
 // What was typed for a stack stays until the page is closed.
 const drafts = new Map();
@@ -15,8 +16,8 @@ const assignment = /^\s*(?:export )?([A-Za-z_]\w*)=(["']?)(.*)\2$/;
 
 export default function deploy(name = '') {
   if (!may('operator')) return empty('Operators and admins may deploy stacks.');
-  if (!drafts.has(name)) drafts.set(name, { name, compose: '', variables: '', prune: false, files: {} });
-  return [heading('Deploy a stack'), h('skep-deploy.columns', { '.draft': drafts.get(name) })];
+  if (!drafts.has(name)) drafts.set(name, { name, compose: '', kept: '', variables: '', prune: false, files: {} });
+  return [heading('Deploy a stack'), h('skep-deploy.columns', { '.draft': drafts.get(name), '.stack': name })];
 }
 
 // read returns a file as Text, in the encoding of its byte-order mark, or as DataURL.
@@ -37,6 +38,19 @@ function parseVariables(text) {
 
 customElements.define('skep-deploy', class extends View {
   paths = [];
+
+  // start shows the file that the stack keeps, unless the user has typed another. An older node has none.
+  async start() {
+    const file = await call('GET', filePath(this.stack || '-')).catch(() => null);
+    if (!file || (!this.stack && !file.NotKept)) return;
+    this.set({ file });
+    const untouched = this.draft.compose === this.draft.kept && !this.busy;
+    if (file.Compose && untouched && file.Compose !== this.draft.compose) this.showKept();
+  }
+
+  showKept() {
+    this.edit({ compose: this.file.Compose, kept: this.file.Compose });
+  }
 
   // An edit discards the plan, so that only what was previewed is deployed.
   edit(fields) {
@@ -67,9 +81,21 @@ customElements.define('skep-deploy', class extends View {
       await carryOut(step, this.plan.Steps);
       this.draw();
     }
-    drafts.delete('');
-    drafts.set(this.draft.name, this.draft);
-    if (this.isConnected) location.assign(href('stacks', this.draft.name));
+    const { name, compose } = this.draft;
+    const { NotKept } = await call('POST', filePath(name), { Compose: compose }).catch((error) => ({ NotKept: error.message }));
+    if (!NotKept) this.draft.kept = compose;
+    for (const [key, draft] of drafts) if (draft === this.draft) drafts.delete(key);
+    drafts.set(name, this.draft);
+    // The view of the stack says so itself if the swarm keeps no files.
+    const warnings = NotKept && NotKept !== this.file?.NotKept ? [`The stack is deployed, but does not keep this file: ${NotKept}.`] : [];
+    if (this.isConnected) go(href('stacks', name), warnings);
+  }
+
+  // isNews reports whether the stack would keep this file in place of another, or of none.
+  isNews() {
+    const { file, draft } = this;
+    if (file?.NotKept) return false;
+    return draft.name !== this.stack || Boolean(file && (file.Compose !== draft.compose || file.Since));
   }
 
   picker(label, form, use) {
@@ -84,10 +110,13 @@ customElements.define('skep-deploy', class extends View {
       this.work(() => this.preview());
     };
     return h('form', { onsubmit }, h('fieldset', { disabled: this.busy },
+      (this.draft.name === this.stack || this.file?.NotKept) && origin(this.file),
       field('Name of the stack', h('input', { ...bound('name'), required: true, pattern: '[a-zA-Z0-9][\\w\\-]*', title: 'Letters, digits, - and _' })),
       field('Compose file', h('textarea', { ...bound('compose'), required: true, rows: 14, wrap: 'off', placeholder: example })),
+      this.file?.Compose && this.file.Compose !== this.draft.compose
+        && h('button.add', { type: 'button', onclick: () => this.showKept() }, "Return to the stack's file"),
       this.picker('Or open it', 'Text', (compose) => ({ compose })),
-      field('Variables, one on each line', h('textarea', { ...bound('variables'), rows: 2, placeholder: 'TAG=1.2' })),
+      field('Variables, one on each line (the stack does not keep them)', h('textarea', { ...bound('variables'), rows: 2, placeholder: 'TAG=1.2' })),
       this.paths.map((path) => this.picker(path, 'DataURL', (url) => ({ files: { ...this.draft.files, [path]: url.split(',')[1] ?? '' } }))),
       h('label', h('input', { type: 'checkbox', name: 'prune', '.checked': this.draft.prune, onchange: (e) => this.edit({ prune: e.target.checked }) }),
         'Remove services that are not in the file'),
@@ -104,7 +133,7 @@ customElements.define('skep-deploy', class extends View {
       Warnings?.map((text) => h('p.warning', text)),
       stepList(Steps),
       h('.actions', h('small', changes ? count(changes, 'change') : 'Nothing changes'),
-        h('button.primary', { onclick, disabled: Boolean(this.busy || this.error || !changes) }, 'Deploy')),
+        h('button.primary', { onclick, disabled: Boolean(this.busy || this.error || !(changes || this.isNews())) }, !changes && this.isNews() ? 'Keep this file' : 'Deploy')),
     ];
   }
 
@@ -114,7 +143,7 @@ customElements.define('skep-deploy', class extends View {
     return [
       this.form(),
       h('section', { 'aria-live': 'polite' }, h('small', 'Preview'), failure(this.error), this.result(),
-        command(environment + docker('stack', 'deploy', '-c', 'compose.yaml', prune ? '--prune' : [], name || 'NAME'))),
+        command(environment + skep('stack', 'deploy', '-c', 'compose.yaml', prune ? '--prune' : [], name || 'NAME'))),
     ];
   }
 });

@@ -5,13 +5,13 @@ import { h, perFrame, render } from './dom.js';
 import { problems } from './health.js';
 import overview from './overview.js';
 import { empty } from './parts.js';
-import { href, param, path } from './route.js';
+import { href, param, path, warnings } from './route.js';
 import { paint, status, swarm, watch } from './swarm.js';
 
 // Each section has a title and its views. A view is the default export of the module of its name.
 const sections = [
   ['Overview', '', 'node'],
-  ['Services', 'services', 'service', 'terminal'],
+  ['Services', 'services', 'service', 'edit', 'terminal'],
   ['Stacks', 'stacks', 'deploy'],
   ['Networks', 'networks'],
   ['Volumes', 'volumes'],
@@ -68,7 +68,9 @@ function draw() {
   render(document.getElementById('app'),
     header(name, s),
     notice && h('p.notice', { role: 'alert' }, notice, swarm.error && s && ` This is the state of ${swarm.seen.toLocaleTimeString()}.`),
-    h('main', { key: path().join('/'), tabindex: -1, 'data-old': Boolean(notice) }, content(name, args, s)));
+    h('main', { key: path().join('/'), tabindex: -1, 'data-old': Boolean(notice) },
+      warnings().map((text) => h('p.warning', { role: 'status' }, text)),
+      content(name, args, s)));
 }
 
 swarm.addEventListener('change', redraw);

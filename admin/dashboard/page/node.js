@@ -7,6 +7,7 @@ import { problemsOf } from './health.js';
 import { empty, facts, heading, list, meters, nodeBadges, section } from './parts.js';
 import { swarm } from './swarm.js';
 import { taskTable } from './tasks.js';
+import { usageColumns } from './usage.js';
 
 export default function node(id) {
   const n = swarm.nodes.get(id);
@@ -24,6 +25,6 @@ export default function node(id) {
       ID: h('code', id),
       Labels: list(Object.entries(n.Labels).map(([key, value]) => h('code', `${key}=${value}`))),
     }),
-    section('Tasks', taskTable(n.tasks, { Node: () => null })),
+    section('Tasks', taskTable(n.tasks, { Node: () => null, ...usageColumns(`/nodes/${id}`) })),
   ];
 }

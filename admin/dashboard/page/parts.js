@@ -57,7 +57,9 @@ export function command(line) {
     // Without access to the clipboard the line is selected, for ctrl-C.
     await navigator.clipboard?.writeText(line).then(() => (target.dataset.copied = ''), () => {});
   };
-  return h('.command', h('code', line), h('button', { key: line, type: 'button', onclick: copy }, 'Copy'));
+  // A line would break after the dashes of a flag.
+  const words = line.split(/(?<= )(--[a-z-]{1,20})(?= )/).map((text, i) => (i % 2 ? h('span.flag', text) : text));
+  return h('.command', h('code', words), h('button', { key: line, type: 'button', onclick: copy }, 'Copy'));
 }
 
 export function nodeBadges(n) {

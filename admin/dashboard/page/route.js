@@ -15,6 +15,19 @@ export function path() {
   }
 }
 
+let arrival = {};
+
+// go opens a view. It shows the warnings of the action that leads there, until the user leaves it.
+export function go(to, warnings = /** @type {string[] | null} */ (null)) {
+  arrival = { to, warnings };
+  location.assign(to);
+}
+
+export function warnings() {
+  if (arrival.to !== href(...path())) arrival = {};
+  return arrival.warnings ?? [];
+}
+
 export function setParam(name, value) {
   const url = address();
   if (value) url.searchParams.set(name, value);

@@ -1,14 +1,16 @@
 // The view of one service: its tasks and their history, its logs, its spec.
 
-import { serviceActions } from './actions.js';
+import { button, serviceActions } from './actions.js';
 import { h } from './dom.js';
 import { count, distinct, docker, port, withoutDigest } from './format.js';
 import { isJob, problemsOf, replicas, updates } from './health.js';
 import './logs.js';
 import { badge, command, empty, facts, failure, heading, list, section, shape, stackLink } from './parts.js';
-import { href, param } from './route.js';
+import { removeService } from './remove.js';
+import { go, href, param } from './route.js';
 import { fetched, isRunning, phaseOf, swarm } from './swarm.js';
 import { taskTable } from './tasks.js';
+import { usageColumns } from './usage.js';
 
 const tabs = [['tasks', 'Tasks', tasks], ['logs', 'Logs', logs], ['spec', 'Spec', spec]];
 
@@ -17,7 +19,7 @@ export default function service(id, chosen = 'tasks') {
   if (!s) return empty('There is no such service.');
   const [, , content] = tabs.find(([name]) => name === chosen) ?? tabs[0];
   return [
-    heading([shape('running', s.colour), s.Name], [replicas(s), badge(s.Mode)], serviceActions(s)),
+    heading([shape('running', s.colour), s.Name], [replicas(s), badge(s.Mode)], [button('Edit', () => go(href('edit', id))), serviceActions(s), removeService(s)]),
     problemsOf('service', id),
     updates([s]),
     h('nav.tabs', { 'aria-label': 'Service' }, tabs.map(([name, title]) => h('a', { href: href('service', id, name), 'aria-current': name === chosen && 'page' }, title))),
@@ -55,7 +57,10 @@ function tasks(s) {
       "Without clients' addresses": Skep?.SourceAddress,
       'Not served': Skep?.Unpublished,
     }),
-    taskTable(s.tasks.filter((t) => phaseOf(t) !== 'failed'), { Answers: (t) => reachable && (isRunning(t) ? 'yes' : badge('no', 'warn')) }),
+    taskTable(s.tasks.filter((t) => phaseOf(t) !== 'failed'), {
+      Answers: (t) => reachable && (isRunning(t) ? 'yes' : badge('no', 'warn')),
+      ...usageColumns(`/services/${s.id}`),
+    }),
     section('History', failure(error) || taskTable(ended)),
   ];
 }

@@ -1,15 +1,16 @@
 // The list of services.
 
+import { button } from './actions.js';
 import { h } from './dom.js';
 import { contains, port, withoutDigest } from './format.js';
 import { replicas, updateState } from './health.js';
 import { badge, heading, list, search, serviceLink, stackLink, table } from './parts.js';
-import { href, param } from './route.js';
+import { go, href, param } from './route.js';
 import { sorted, swarm } from './swarm.js';
 
 export default function services() {
   const shown = sorted(swarm.services).filter((s) => contains(`${s.Name} ${s.Image}`, param('q')));
-  return [heading('Services', null, search('Name or image')), serviceTable(shown)];
+  return [heading('Services', null, [search('Name or image'), button('Create a service', () => go(href('edit')))]), serviceTable(shown)];
 }
 
 export function serviceTable(records) {

@@ -6,10 +6,12 @@ import { distinct, sum } from './format.js';
 import { isJob, problemsOf, ratio, updates } from './health.js';
 import { networkMap } from './networks.js';
 import { empty, heading, list, section, serviceLink, stackLink, table } from './parts.js';
+import { removeStack } from './remove.js';
 import { href } from './route.js';
 import { payloadTables } from './secrets.js';
 import { serviceTable } from './services.js';
-import { sorted, swarm } from './swarm.js';
+import { filePath, origin } from './stackfile.js';
+import { fetched, sorted, swarm } from './swarm.js';
 
 const deployButton = (label, name) => button(label, () => location.assign(href('deploy', name)));
 const tasksOf = (services) => ratio(...['RunningTasks', 'DesiredTasks'].map((key) => sum(services, (s) => (isJob(s) ? 0 : s[key]))));
@@ -30,12 +32,16 @@ export default function stacks(name) {
 function stack(name, services) {
   if (!services) return empty('This stack has no services.');
   const used = new Set(services.flatMap((s) => [s.Secrets, s.Configs].flat()));
+  // A deployment may change the file and no service, so the time counts, too.
+  const { value: file } = fetched(filePath(name), [services.map((s) => s.Version), Math.floor(Date.now() / 5000)].join());
   return [
-    heading(name, tasksOf(services), [h('a', { href: `${href()}?${new URLSearchParams({ stack: name })}` }, 'Show on the nodes'), deployButton('Deploy again', name)]),
+    heading(name, tasksOf(services), [h('a', { href: `${href()}?${new URLSearchParams({ stack: name })}` }, 'Show on the nodes'), deployButton('Deploy again', name), removeStack(name)]),
+    origin(file),
     services.map((s) => problemsOf('service', s.id)),
     updates(services),
     serviceTable(services),
     section('Networks', networkMap(services)),
     payloadTables((record) => record.Stack === name || used.has(record.id)),
+    file?.Compose && h('details', h('summary', 'Compose file'), h('pre.card.spec', file.Compose)),
   ];
 }

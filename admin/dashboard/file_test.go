@@ -1,0 +1,109 @@
+package dashboard_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin"
+	"skep/admin/stack"
+	"skep/store"
+	"skep/store/object"
+)
+
+// expect sends a request, and checks that the reply contains a text.
+func (m *manager) expect(tb testing.TB, route string, body any, want string) {
+	tb.Helper()
+	method, path, _ := strings.Cut(route, " ")
+	req := must(http.NewRequest(method, m.URL+path, bytes.NewReader(must(json.Marshal(body)))))
+	req.Header.Set("Content-Type", "application/json")
+	resp := must(m.Client().Do(req))
+	defer resp.Body.Close()
+	if got := resp.Status + " " + string(must(io.ReadAll(resp.Body))); !strings.Contains(got, want) {
+		tb.Errorf("%s: got %.500s, want %s", route, got, want)
+	}
+}
+
+// found gives the swarm its object, at the lowest format level.
+func (m *manager) found(tb testing.TB) {
+	tb.Helper()
+	m.state.Write(tb, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm"}) })
+}
+
+func (m *manager) raiseLevel(tb testing.TB) {
+	tb.Helper()
+	m.state.Write(tb, func(tx *store.Tx) {
+		if err := tx.Require(object.CurrentFormat); err != nil {
+			tb.Fatal(err)
+		}
+	})
+}
+
+func (m *manager) spec(name string) swarm.ServiceSpec {
+	return must(m.state.Snapshot().Services.Find(name)).Spec
+}
+
+// change changes a service's spec, as another client would.
+func (m *manager) change(tb testing.TB, name string, f func(*swarm.ServiceSpec)) {
+	tb.Helper()
+	m.state.Write(tb, func(tx *store.Tx) {
+		old := must(tx.Base().Services.Find(name))
+		spec := object.Copy(old.Spec)
+		f(&spec)
+		store.UpdateService(tx, old, spec, nil)
+	})
+}
+
+func TestFile_DoesNotRaiseTheLevel(t *testing.T) {
+	m := newManager(t)
+	m.found(t)
+	m.addService(t, newSpec("s_web", "s"))
+	index := m.state.Snapshot().Index
+	m.expect(t, "POST /skep/stacks/s/file", stack.File{Compose: "text"}, `200 OK {"Compose":"","NotKept":"files need format level 3, and the swarm has level 2`)
+	m.expect(t, "GET /skep/stacks/s/file", nil, "skep swarm level --raise")
+	if m.state.Snapshot().Index != index {
+		t.Error("the swarm was changed")
+	}
+}
+
+func TestFile_FollowsItsStack(t *testing.T) {
+	m := newManager(t)
+	m.found(t)
+	m.raiseLevel(t)
+	const get, post = "GET /skep/stacks/s/file", "POST /skep/stacks/s/file"
+	m.expect(t, post, stack.File{Compose: "one"}, "stack s has no services")
+	for _, name := range []string{"s_a", "s_b", "s_c"} {
+		m.addService(t, newSpec(name, "s"))
+	}
+	m.expect(t, post, stack.File{}, "400")
+	m.expect(t, post, stack.File{Compose: "one"}, `200 OK {"Compose":""}`)
+	m.expect(t, post, stack.File{Compose: "two", By: "mallory"}, `200 OK {"Compose":""}`)
+	m.expect(t, post, stack.File{Compose: strings.Repeat("#", stack.MaxFile+1)}, `"NotKept":"it has more than 256 KiB"`)
+
+	m.role.Store(int64(admin.Viewer))
+	m.expect(t, post, stack.File{Compose: "three"}, "403")
+	m.expect(t, get, nil, `{"Compose":"two","By":"alice"`)
+	m.role.Store(int64(admin.Operator))
+
+	m.change(t, "s_a", func(s *swarm.ServiceSpec) { s.TaskTemplate.ForceUpdate++ })
+	m.change(t, "s_b", func(s *swarm.ServiceSpec) { s.Mode.Replicated.Replicas = new(uint64(2)) })
+	m.expect(t, "DELETE /services/s_c", nil, "200")
+	m.addService(t, newSpec("s_d", "s"))
+	m.expect(t, get, nil, `"Since":[{"Kind":"service","Name":"s_b","Action":"update"},`+
+		`{"Kind":"service","Name":"s_c","Action":"remove"},{"Kind":"service","Name":"s_d","Action":"create"}]`)
+
+	var clients sync.WaitGroup
+	for _, name := range []string{"s_a", "s_b", "s_d"} {
+		clients.Go(func() { m.expect(t, "DELETE /services/"+name, nil, "200") })
+	}
+	clients.Wait()
+	if m.state.Snapshot().Stacks.Len() != 0 {
+		t.Error("the file outlives its stack")
+	}
+}

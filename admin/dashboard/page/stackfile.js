@@ -1,0 +1,31 @@
+// The Compose file that a stack keeps, and what has changed since it was deployed.
+
+import { h } from './dom.js';
+import { when } from './parts.js';
+
+/**
+ * @typedef {object} StackFile
+ * @property {string} Compose
+ * @property {string} [By]
+ * @property {string} [Deployed]
+ * @property {{Name: string, Action: string}[]} [Since]
+ * @property {string} [NotKept]
+ */
+
+/** @type {Record<string, string>} */
+const verbs = { create: 'added', update: 'changed', remove: 'removed' };
+
+/** @param {string} name */
+export const filePath = (name) => `/skep/stacks/${encodeURIComponent(name)}/file`;
+
+/** @param {StackFile} [file] */
+export function origin(file) {
+  if (!file) return null;
+  if (file.NotKept) return h('p.origin', `This swarm does not keep the Compose files of stacks yet: ${file.NotKept}.`);
+  if (!file.Compose) return h('p.origin', 'This stack has no Compose file. It keeps one when you deploy it here or with "skep stack deploy"; docker sends none.');
+  return [
+    h('p.origin', `Deployed from its Compose file by ${file.By} `, when(new Date(file.Deployed ?? 0)), '.'),
+    file.Since && h('p.warning', 'The stack was changed in another way since, so its file may be out of date: ',
+      file.Since.map(({ Name, Action }) => `${Name} was ${verbs[Action]}`).join(', '), '.'),
+  ];
+}
