@@ -8,18 +8,22 @@ import (
 	"skep/appliance/boot"
 	"skep/appliance/keeper"
 	"skep/exec/reexec"
+	"skep/net/proxy/process"
 )
 
 // Version returns the version and the commit of the binary.
 func Version() (version, commit string) { return appliance.Version, appliance.Commit }
 
 // Main runs the process if it was started as something other than the command
-// line: in a container, as the keeper, or as the machine's first process.
+// line: in a container, as the keeper or the proxy, or as the machine's first process.
 func Main(ctx context.Context) (code int, taken bool) {
 	if code, taken = reexec.Main(); taken { //nolint:contextcheck // it ends by exec or with its container
 		return code, true
 	}
 	if code, taken = keeper.Main(ctx); taken {
+		return code, true
+	}
+	if code, taken = process.Main(ctx); taken {
 		return code, true
 	}
 	return boot.Main(ctx, appliance.Version)

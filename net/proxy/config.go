@@ -1,14 +1,18 @@
 // Package proxy is the swarm's HTTP proxy, and the relay for published ports on IPv6.
+//
+// A [Server] follows a [Config] on sockets that it is given. It opens no listener and reads no file, so
+// it needs no privileges. Package process runs it for a node, and package upstream reaches the tasks.
 package proxy
 
 import (
+	"fmt"
 	"net/netip"
 
 	"skep/store/httpspec"
 )
 
 // Config is all that a proxy serves. It is not changed once it was handed over. With the zero value no
-// proxy runs.
+// proxy runs. The names of its fields are a format: a node also sends it to the proxy of another version.
 type Config struct {
 	// Namespace is the path of the network namespace from which backends are reached. It is empty if
 	// there is none, and then there is no backend.
@@ -45,4 +49,41 @@ type Relay struct {
 	Port    uint16
 	// Backends get new connections. Those to Draining ones go on, and all others are cut.
 	Backends, Draining []netip.AddrPort
+}
+
+// Port is a port on all addresses of one family.
+type Port struct {
+	Number    uint16
+	UDP, IPv6 bool
+}
+
+func (p Port) String() string {
+	protocol, family := "tcp", "IPv4"
+	if p.UDP {
+		protocol = "udp"
+	}
+	if p.IPv6 {
+		family = "IPv6"
+	}
+	return fmt.Sprintf("%d/%s on %s", p.Number, protocol, family)
+}
+
+func (p Port) web() bool {
+	return !p.UDP && (p.Number == httpspec.PortHTTP || p.Number == httpspec.PortHTTPS)
+}
+
+func (r *Relay) port() Port { return Port{Number: r.Port, UDP: r.UDP, IPv6: true} }
+
+// Ports returns the ports that c needs, each with the service that it relays, or "" for those of HTTP.
+func (c *Config) Ports() map[Port]string {
+	ports := map[Port]string{}
+	for i := range c.Relays {
+		ports[c.Relays[i].port()] = c.Relays[i].Service
+	}
+	if c.HTTP {
+		for _, number := range []uint16{httpspec.PortHTTP, httpspec.PortHTTPS} {
+			ports[Port{Number: number}], ports[Port{Number: number, IPv6: true}] = "", ""
+		}
+	}
+	return ports
 }

@@ -1,0 +1,79 @@
+package process
+
+import (
+	"errors"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// MemoryLimit is the limit for the cgroup of a node's proxies, in bytes. It leaves room for the
+	// buffers of sockets, which the kernel also counts.
+	MemoryLimit = 512 << 20
+	// heapLimit is the size at which the runtime does its utmost to collect garbage.
+	heapLimit = 400 << 20
+
+	// User is the user and group ID of a proxy. Distributions give it to nobody, not even to "nobody".
+	User = 65521
+
+	openFiles = 1 << 16
+	// maxOutput is the most that a proxy may write about its crash.
+	maxOutput = 64 << 10
+)
+
+// restrictThread prepares the thread that starts a proxy. These settings belong to a thread, so the proxy
+// could not make them for all of its own. The capabilities that stay are those for [dropPrivileges].
+func restrictThread() error {
+	for c := uintptr(0); ; c++ {
+		if c == unix.CAP_SETUID || c == unix.CAP_SETGID || c == unix.CAP_SYS_CHROOT || c == unix.CAP_SYS_RESOURCE {
+			continue
+		}
+		err := unix.Prctl(unix.PR_CAPBSET_DROP, c, 0, 0, 0)
+		if errors.Is(err, unix.EINVAL) { // past the last one
+			return unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// dropPrivileges leaves the process without root, capabilities and files.
+func dropPrivileges(root string) error {
+	var files syscall.Rlimit
+	if syscall.Getrlimit(unix.RLIMIT_NOFILE, &files) == nil && files.Cur < openFiles {
+		_ = syscall.Setrlimit(unix.RLIMIT_NOFILE, &syscall.Rlimit{Cur: openFiles, Max: openFiles}) // a container may forbid it
+	}
+	return errors.Join(
+		unix.Setrlimit(unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: maxOutput, Max: maxOutput}),
+		unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{}),
+		unix.Chroot(root), unix.Chdir("/"),
+		syscall.Setgroups(nil), syscall.Setgid(User), syscall.Setuid(User), // for all threads
+		unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0),
+	)
+}
+
+// forgetStart unmaps the pages of code and constants that the initialisation of the whole program has
+// touched. The kernel maps those again that the proxy uses.
+func forgetStart() {
+	program, _ := os.Readlink("/proc/self/exe")
+	mappings, _ := os.ReadFile("/proc/self/smaps")
+	var from, to uint64
+	for text := range strings.Lines(string(mappings)) {
+		switch f := strings.Fields(text); {
+		case len(f) > 5 && (f[1] == "r-xp" || f[1] == "r--p") && strings.HasSuffix(text, " "+program+"\n"):
+			first, last, _ := strings.Cut(f[0], "-")
+			from, _ = strconv.ParseUint(first, 16, 64)
+			to, _ = strconv.ParseUint(last, 16, 64)
+		case len(f) == 3 && f[0] == "Anonymous:":
+			if f[1] == "0" && from != 0 && from < to { // else it was written before it became read-only
+				_, _, _ = unix.Syscall(unix.SYS_MADVISE, uintptr(from), uintptr(to-from), unix.MADV_DONTNEED)
+			}
+			from, to = 0, 0
+		}
+	}
+}

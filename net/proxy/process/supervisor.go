@@ -1,0 +1,196 @@
+// Package process runs a node's proxy (net/proxy) as a process of its own, so that sites stay up while
+// the node restarts, and no parser of the internet's bytes shares memory with the swarm's keys.
+//
+// The node binds the ports in the machine's namespace, and starts its own program in the namespace from
+// which the tasks are reached ([Main]). That process gives up root and all files before it gets the
+// sockets. Both keep them, so whichever ends, they stay open: the next proxy gets them from the node,
+// and the next node fetches them from the proxy, which it finds by a socket in the run directory.
+//
+// A proxy whose program or namespace is outdated is retired once its successor serves the same sockets.
+// It finishes its requests and then ends.
+package process
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"skep/net/proxy"
+	"skep/store/pace"
+)
+
+// checkInterval is how often a proxy is asked for a sign of life, and taken ports are tried again.
+const checkInterval = 2 * time.Second
+
+// Config configures a Supervisor. All fields are required.
+type Config struct {
+	RunDir string
+	// Confine makes a process outlive the node's service, and limits it to [MemoryLimit].
+	Confine func(pid int) error
+	Logger  *slog.Logger
+}
+
+// Supervisor is the node's side of its proxy. It may be used by several goroutines.
+type Supervisor struct {
+	cfg    Config
+	dir    string
+	wake   chan struct{} // size 1
+	faults atomic.Pointer[[]Fault]
+	// current is changed under mu. It is nil if no proxy serves the sockets.
+	current atomic.Pointer[instance]
+
+	mu      sync.Mutex
+	adopted bool         // guarded by mu; the proxies of earlier processes were looked for
+	config  proxy.Config // guarded by mu
+	version uint64       // guarded by mu; it grows when config or sockets change
+	sockets sockets      // guarded by mu
+	retired []*instance  // guarded by mu
+	health  health       // guarded by mu
+}
+
+// New returns a Supervisor. It leaves the proxy of an earlier process alone until the first [Supervisor.Set].
+func New(cfg Config) *Supervisor {
+	return &Supervisor{cfg: cfg, dir: filepath.Join(cfg.RunDir, dirName), wake: make(chan struct{}, 1), sockets: sockets{}, version: 1}
+}
+
+// Set returns when the proxy follows c. A Config without HTTP and relays ends the proxy. A port that can't
+// be bound is a [Fault] and no error. After an error, [Supervisor.Run] goes on trying.
+func (s *Supervisor) Set(ctx context.Context, c proxy.Config) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if !reflect.DeepEqual(&c, &s.config) {
+		s.config = c
+		s.version++
+		pace.Signal(s.wake)
+	} else if s.adopted && !s.wanted() {
+		return nil
+	}
+	return s.converge(ctx)
+}
+
+func (s *Supervisor) wanted() bool { return s.config.HTTP || len(s.config.Relays) > 0 }
+
+// Run replaces a proxy that ends or hangs, and binds ports that become free. The proxy goes on when ctx ends.
+func (s *Supervisor) Run(ctx context.Context) error {
+	defer s.leave()
+	var check <-chan time.Time // nil while no proxy is wanted
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-s.wake:
+		case <-check:
+			check = nil
+			s.probe(ctx)
+		}
+		wanted, troubled := s.repair(ctx)
+		if wanted && check == nil {
+			check = time.After(checkInterval)
+		}
+		if troubled {
+			_ = pace.Pause(ctx, crashPause) // the loop notices the end of ctx
+		}
+	}
+}
+
+// probe gives up a proxy that hangs.
+func (s *Supervisor) probe(ctx context.Context) {
+	if in := s.current.Load(); in != nil {
+		if _, err := in.call(ctx, &message{Kind: kindHello}, longTimeout); errors.Is(err, errHangs) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			if s.current.Load() == in {
+				s.bury(ctx, err)
+			}
+		}
+	}
+}
+
+func (s *Supervisor) repair(ctx context.Context) (wanted, troubled bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.wanted() || ctx.Err() != nil {
+		return false, false
+	}
+	err := s.converge(ctx)
+	return true, err != nil || s.health.crashing(time.Now())
+}
+
+// leave lets the proxies go on without this process.
+func (s *Supervisor) leave() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, in := range s.takeAll() {
+		in.leave()
+	}
+	s.sockets.keep(nil)
+	s.adopted = false
+}
+
+func (s *Supervisor) takeAll() []*instance {
+	all := s.retired
+	if in := s.current.Swap(nil); in != nil {
+		all = append(all, in)
+	}
+	s.retired = nil
+	return all
+}
+
+// Destroy ends all proxies, also those of earlier processes, and removes their directory.
+func (s *Supervisor) Destroy() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.config, s.health, s.adopted = proxy.Config{}, health{}, true
+	s.faults.Store(nil)
+	s.endAll()
+	for _, in := range s.earlier() {
+		in.kill()
+	}
+	if err := os.RemoveAll(s.dir); err != nil {
+		return fmt.Errorf("remove the proxy's directory: %w", err)
+	}
+	return nil
+}
+
+// Stats returns the counters of the proxy, which start again with each one. They are zero if none runs.
+func (s *Supervisor) Stats(ctx context.Context) (proxy.Stats, error) {
+	reply, err := s.ask(ctx, &message{Kind: kindStats})
+	return reply.Stats, err
+}
+
+// Requests returns those of the latest requests whose sequence number is above after, the oldest first.
+func (s *Supervisor) Requests(ctx context.Context, after uint64) ([]proxy.Request, error) {
+	reply, err := s.ask(ctx, &message{Kind: kindRequests, After: after})
+	return reply.Requests, err
+}
+
+func (s *Supervisor) ask(ctx context.Context, m *message) (*message, error) {
+	in := s.current.Load()
+	if in == nil {
+		return &message{}, nil
+	}
+	reply, err := in.call(ctx, m, setTimeout)
+	if err != nil {
+		return &message{}, fmt.Errorf("ask the proxy: %w", err)
+	}
+	return reply, nil
+}
+
+// Faults returns what is wrong now. It does not block.
+func (s *Supervisor) Faults() []Fault {
+	if all := s.faults.Load(); all != nil {
+		return slices.Clone(*all)
+	}
+	return nil
+}

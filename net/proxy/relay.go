@@ -1,0 +1,155 @@
+package proxy
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"skep/net/proxy/upstream"
+)
+
+// relay is a published port with its connections or sessions. It lasts from one Config to the next.
+type relay struct {
+	mu      sync.Mutex
+	pool    *upstream.Pool          // guarded by mu
+	allowed map[netip.AddrPort]bool // guarded by mu
+	flows   map[*flow]bool          // guarded by mu
+}
+
+// flow is a connection or a session.
+type flow struct {
+	backend netip.AddrPort
+	cut     func()
+}
+
+// followRelays returns the relays of c, and cuts the flows to backends that have left.
+func followRelays(old map[Port]*relay, c *Config, change *upstream.Change) map[Port]*relay {
+	next := map[Port]*relay{}
+	for i := range c.Relays {
+		spec := &c.Relays[i]
+		p := spec.port()
+		if next[p] != nil || c.HTTP && p.web() {
+			continue
+		}
+		if next[p] = old[p]; next[p] == nil {
+			next[p] = &relay{flows: map[*flow]bool{}}
+		}
+		next[p].set(change.Pool(p.String(), spec.Backends), slices.Concat(spec.Backends, spec.Draining))
+	}
+	for p, r := range old {
+		if next[p] == nil {
+			r.set(nil, nil)
+		}
+	}
+	return next
+}
+
+func (r *relay) set(pool *upstream.Pool, allowed []netip.AddrPort) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.pool, r.allowed = pool, map[netip.AddrPort]bool{}
+	for _, backend := range allowed {
+		r.allowed[backend] = true
+	}
+	for f := range r.flows {
+		if !r.allowed[f.backend] {
+			f.cut()
+		}
+	}
+}
+
+// backends returns nil for a port that is no longer relayed.
+func (r *relay) backends() *upstream.Pool {
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.pool
+}
+
+// add cuts the flow if its backend has left meanwhile.
+func (r *relay) add(f *flow) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.flows[f] = true
+	if !r.allowed[f.backend] {
+		f.cut()
+	}
+}
+
+func (r *relay) remove(f *flow) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.flows, f)
+}
+
+func (s *Server) relayTCP(ctx context.Context, r *relay, c *conn) {
+	defer c.Close()
+	to, backend, err := r.backends().DialTCP(ctx)
+	if err != nil {
+		s.journal.refuse(RefusedNoTask)
+		reset(c.TCPConn)
+		return
+	}
+	defer backend.Release()
+	defer to.Close()
+	f := &flow{backend: backend.Address, cut: func() {
+		reset(c.TCPConn)
+		reset(to)
+	}}
+	r.add(f)
+	defer r.remove(f)
+	join(side{reader: c.TCPConn, conn: c.TCPConn, tcp: c.TCPConn}, side{reader: to, conn: to, tcp: to})
+}
+
+type halfCloser interface {
+	net.Conn
+	CloseWrite() error
+}
+
+// side is one of two connections that are joined.
+type side struct {
+	reader io.Reader
+	conn   halfCloser
+	tcp    *net.TCPConn  // below conn
+	stall  time.Duration // for a write, and for its close after the other's; 0 for no limit
+}
+
+// join copies in both directions until both have ended, and returns the bytes that the client got.
+func join(client, backend side) int64 {
+	var up sync.WaitGroup
+	defer up.Wait()
+	up.Go(func() { backend.copyFrom(client) })
+	return client.copyFrom(backend)
+}
+
+// copyFrom passes on the end of the data as a half-close, and a failure as a reset.
+func (to side) copyFrom(from side) (total int64) {
+	err := upstream.Pump(from.reader, func(b []byte, _ bool) error {
+		if len(b) == 0 {
+			return nil
+		}
+		if to.stall > 0 {
+			_ = to.conn.SetWriteDeadline(time.Now().Add(to.stall))
+		}
+		n, err := to.conn.Write(b)
+		total += int64(n)
+		return err
+	})
+	if err != nil {
+		reset(to.tcp)
+		reset(from.tcp)
+		return total
+	}
+	_ = to.conn.CloseWrite() // the other direction notices a failure
+	_ = to.tcp.CloseWrite()
+	if to.stall > 0 {
+		_ = to.conn.SetReadDeadline(time.Now().Add(to.stall))
+	}
+	return total
+}

@@ -1,0 +1,218 @@
+package proxy
+
+import (
+	"cmp"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/net/http/httpguts"
+
+	"skep/store/httpspec"
+)
+
+// exchange is one request with its response.
+type exchange struct {
+	server  *Server
+	state   *state
+	conn    *conn
+	w       http.ResponseWriter
+	control http.ResponseController
+	r       *http.Request
+
+	trusted    bool   // the peer is a trusted proxy
+	name, port string // of the Host header
+	counter    *counter
+	log        Request
+}
+
+func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
+	began, st, c := time.Now(), s.state.Load(), r.Context().Value(connKey{}).(*conn)
+	x := &exchange{
+		server: s, state: st, conn: c, w: w, control: *http.NewResponseController(w), r: r,
+		trusted: contains(st.trusted, c.peer), counter: st.unrouted,
+		log: Request{Client: c.peer, Method: r.Method, Host: r.Host, Path: rawPath(r)},
+	}
+	if x.trusted {
+		x.log.Client = forwardedFor(r.Header, c.peer, st.trusted)
+	}
+	all, ofClient := x.count(1)
+	defer x.end(began)
+	switch {
+	case all > int64(s.limits.Requests):
+		x.overloaded(RefusedFull, http.StatusServiceUnavailable)
+	case ofClient > int64(s.limits.ClientRequests) && !x.trusted:
+		x.overloaded(RefusedClient, http.StatusTooManyRequests)
+	case s.memory.tight():
+		x.overloaded(RefusedMemory, http.StatusServiceUnavailable)
+	default:
+		x.serve()
+	}
+}
+
+// count changes the numbers of running requests.
+func (x *exchange) count(n int64) (all, ofClient int64) {
+	x.conn.requests.Add(n)
+	return x.server.requests.Add(n), x.conn.client.requests.Add(n)
+}
+
+func (x *exchange) end(began time.Time) {
+	x.log.Time = time.Now()
+	x.log.Duration = x.log.Time.Sub(began)
+	x.server.journal.record(x.counter, &x.log)
+	x.count(-1)
+}
+
+// rawPath returns the path as the client has spelt it. EscapedPath alone would turn %2F into a slash if
+// the path also has a character that should have been escaped.
+func rawPath(r *http.Request) string {
+	if r.URL.RawPath != "" {
+		return r.URL.RawPath
+	}
+	return cmp.Or(r.URL.EscapedPath(), "/")
+}
+
+// wellFormed reports whether a request can be written as a line of HTTP/1.1. HTTP/2 lets more through.
+func wellFormed(r *http.Request, path string) bool {
+	blank := func(c rune) bool { return c <= ' ' }
+	return r.Method != http.MethodConnect && httpguts.ValidHeaderFieldName(r.Method) && r.URL.Opaque == "" &&
+		path[0] == '/' && !strings.ContainsFunc(path, blank) && !strings.ContainsFunc(r.URL.RawQuery, blank)
+}
+
+func (x *exchange) serve() {
+	if token, ok := strings.CutPrefix(x.log.Path, httpspec.ChallengePath); ok && !x.conn.secure && x.state.challenges[token] != "" {
+		x.reply(http.StatusOK, x.state.challenges[token])
+		return
+	}
+	var ok bool
+	if x.name, x.port, ok = splitHost(x.r.Host); !ok || !wellFormed(x.r, x.log.Path) {
+		x.refuse(RefusedMalformed, http.StatusBadRequest, "The method, the host or the path is not valid.")
+		return
+	}
+	switch s := x.state.table.site(x.name); {
+	case s == nil:
+		x.explain(http.StatusNotFound, "No site has this name.")
+	case x.conn.secure && !x.state.covers(x.conn.serverName, x.name):
+		x.explain(http.StatusMisdirectedRequest, "This connection was made for another name.")
+	case s.redirect != nil:
+		x.belongsTo(s.redirect)
+		x.redirect(s.redirect.Hosts[0])
+	default:
+		x.serveSite(s)
+	}
+}
+
+func (x *exchange) serveSite(s *site) {
+	r, path, ambiguous := s.match(x.log.Path)
+	if r != nil {
+		x.belongsTo(r)
+	}
+	switch {
+	case s.certificate != "" && !x.secure():
+		x.redirect(x.name)
+	case ambiguous:
+		x.refuse(RefusedMalformed, http.StatusBadRequest, "The path is ambiguous.")
+	case r == nil:
+		x.explain(http.StatusNotFound, "This site has no such path.")
+	case len(r.Allow) > 0 && !contains(r.Allow, x.log.Client):
+		x.refuse(RefusedAddress, http.StatusForbidden, "Your address may not use this site.")
+	case r.Auth == "" || x.authenticate(r):
+		x.forward(r, path)
+	}
+}
+
+func (x *exchange) belongsTo(r *route) { x.counter, x.log.Service = r.counter, r.Service }
+
+// secure reports whether the client uses TLS, to this proxy or to a trusted one.
+func (x *exchange) secure() bool {
+	return x.conn.secure || x.trusted && strings.EqualFold(x.r.Header.Get("X-Forwarded-Proto"), "https")
+}
+
+// redirect sends the client to the same path of a host of the table.
+func (x *exchange) redirect(name string) {
+	scheme := "http://"
+	if s := x.state.table.site(name); x.secure() || s != nil && s.certificate != "" {
+		scheme = "https://"
+	}
+	if scheme == "https://" && !x.secure() && !x.state.certificateOf(name).usable() {
+		x.w.Header().Set("Retry-After", "10")
+		x.explain(http.StatusServiceUnavailable, "This site has no certificate yet. Its administrator finds the reason with: skep status")
+		return
+	}
+	status := http.StatusPermanentRedirect
+	if x.r.Method == http.MethodGet || x.r.Method == http.MethodHead {
+		status = http.StatusMovedPermanently
+	}
+	x.w.Header().Set("Location", scheme+joinHost(name, "")+x.withQuery(x.log.Path))
+	x.reply(status, "")
+}
+
+func (x *exchange) withQuery(path string) string {
+	if u := x.r.URL; u.RawQuery != "" || u.ForceQuery {
+		return path + "?" + u.RawQuery
+	}
+	return path
+}
+
+// authenticate answers the request unless it has the password of one of the route's users.
+func (x *exchange) authenticate(r *route) bool {
+	if user, password, ok := x.r.BasicAuth(); ok {
+		right, err := x.server.passwords.check(x.r.Context(), x.conn.client, r, user, password)
+		if err != nil {
+			x.overloaded(RefusedLogins, http.StatusTooManyRequests)
+			return false
+		}
+		if right {
+			return true
+		}
+		x.server.journal.refuse(RefusedPassword)
+	}
+	x.w.Header().Set("WWW-Authenticate", `Basic realm="`+x.name+r.Path+`", charset="UTF-8"`)
+	x.explain(http.StatusUnauthorized, "This site needs a name and a password.")
+	return false
+}
+
+func (x *exchange) overloaded(reason string, status int) {
+	x.w.Header().Set("Retry-After", "1")
+	x.refuse(reason, status, "There are too many requests. Try again in a moment.")
+}
+
+func (x *exchange) refuse(reason string, status int, text string) {
+	x.server.journal.refuse(reason)
+	x.explain(status, text)
+}
+
+func (x *exchange) explain(status int, text string) {
+	x.w.Header().Set("Cache-Control", "no-store")
+	x.reply(status, strconv.Itoa(status)+" "+http.StatusText(status)+"\n"+text+"\n")
+}
+
+// reply answers in place of a backend.
+func (x *exchange) reply(status int, body string) {
+	h := x.w.Header()
+	h.Set("Content-Type", "text/plain; charset=utf-8")
+	h.Set("X-Content-Type-Options", "nosniff")
+	if x.r.ContentLength != 0 && x.r.ProtoMajor == 1 { // the server would wait for the body without a limit
+		h.Set("Connection", "close")
+		_ = x.control.SetReadDeadline(time.Now().Add(discardTime))
+	}
+	x.limitWrite()
+	x.writeHeader(status)
+	n, _ := io.WriteString(x.w, body)
+	x.log.Bytes = int64(n)
+}
+
+func (x *exchange) writeHeader(status int) {
+	if x.server.retiring.Load() || !x.state.http {
+		x.w.Header().Set("Connection", "close") // for HTTP/2, the server sends GOAWAY
+	}
+	x.log.Status = status
+	x.w.WriteHeader(status)
+}
+
+// limitWrite bounds the time that the client has to take what is written next.
+func (x *exchange) limitWrite() {
+	_ = x.control.SetWriteDeadline(time.Now().Add(x.server.limits.Stall))
+}

@@ -1,0 +1,200 @@
+package proxy
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"strings"
+	"sync"
+	"time"
+)
+
+// The reasons in [Stats.Refused].
+const (
+	RefusedFull      = "full"      // too many connections, requests or UDP sessions
+	RefusedClient    = "client"    // too many of one client
+	RefusedMemory    = "memory"    // too much memory in use
+	RefusedHandshake = "handshake" // a name without a certificate
+	RefusedMalformed = "malformed" // an invalid or ambiguous host or path
+	RefusedAddress   = "address"   // a client that the route does not allow
+	RefusedPassword  = "password"  // a wrong password
+	RefusedLogins    = "logins"    // too many passwords to check
+	RefusedNoTask    = "no-task"   // a relay that reaches no task
+)
+
+// StatusGone is the status of a request whose client left before the answer.
+const StatusGone = 499
+
+const (
+	// RecentTime is the time that [ServiceStats.Recent] covers.
+	RecentTime = 5 * time.Minute
+	buckets    = 20
+	// KeptRequests is the number of requests that a proxy remembers.
+	KeptRequests = 2000
+	maxText      = 200
+)
+
+// Stats are the counters of one proxy.
+type Stats struct {
+	Started time.Time
+	// Connections are those of HTTP and of relays. Sessions are those of UDP.
+	Connections, Sessions int
+	OpenRequests          int
+	// Services are by name. Requests that have no route count for "".
+	Services map[string]ServiceStats
+	// Refused counts connections, requests and datagrams by reason, such as [RefusedFull].
+	Refused map[string]uint64
+}
+
+// ServiceStats counts the requests that have ended: since the start, and in the last [RecentTime].
+type ServiceStats struct{ Total, Recent Counts }
+
+// Counts are by class of status: 1xx is at index 0, and 5xx at index 4.
+type Counts [5]uint64
+
+// Request is a request that has ended. Its texts are printable ASCII without spaces.
+type Request struct {
+	// Sequence grows with each request, also from one proxy of a node to the next.
+	Sequence           uint64
+	Time               time.Time // of its end
+	Duration           time.Duration
+	Client             netip.Addr
+	Method, Host, Path string // without the query
+	Status             int
+	Bytes              int64 // of the response's body
+	Service            string
+	Backend            netip.AddrPort // zero if the proxy has answered
+}
+
+// counter belongs to one service. It is guarded by the journal's mu.
+type counter struct {
+	total  Counts
+	recent *[buckets]bucket // nil until the first request
+}
+
+type bucket struct {
+	period int64
+	counts [5]uint32
+}
+
+// journal has the counters and the latest requests.
+type journal struct {
+	started time.Time
+
+	mu       sync.Mutex
+	services map[string]*counter // guarded by mu
+	refused  map[string]uint64   // guarded by mu
+	ring     []line              // guarded by mu
+	count    uint64              // guarded by mu
+}
+
+// line is a Request whose texts are in a buffer that is reused.
+type line struct {
+	Request
+	method, host, path []byte
+}
+
+func (j *journal) period(t time.Time) int64 { return int64(t.Sub(j.started) / (RecentTime / buckets)) }
+
+// follow keeps the counters of these routes' services, and returns them. The map is not changed later.
+func (j *journal) follow(routes []Route) map[string]*counter {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	next := map[string]*counter{}
+	keep := func(name string) {
+		if next[name] = j.services[name]; next[name] == nil {
+			next[name] = &counter{}
+		}
+	}
+	keep("")
+	for i := range routes {
+		keep(routes[i].Service)
+	}
+	j.services = next
+	return next
+}
+
+func (j *journal) refuse(reason string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.refused[reason]++
+}
+
+func (j *journal) record(c *counter, r *Request) {
+	class, period := min(max(r.Status/100, 1), 5)-1, j.period(r.Time)
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	c.add(class, period)
+	if len(j.ring) < KeptRequests {
+		j.ring = append(j.ring, line{})
+	}
+	l := &j.ring[j.count%KeptRequests]
+	j.count++
+	l.Request = *r
+	l.Sequence = uint64(j.started.UnixMicro()) + j.count
+	l.method, l.host, l.path = keepText(l.method, r.Method), keepText(l.host, r.Host), keepText(l.path, r.Path)
+	l.Method, l.Host, l.Path = "", "", "" // they would keep the whole header in memory
+}
+
+func keepText(buffer []byte, text string) []byte {
+	return append(buffer[:0], text[:min(len(text), maxText)]...)
+}
+
+func (c *counter) add(class int, period int64) {
+	c.total[class]++
+	if c.recent == nil {
+		c.recent = new([buckets]bucket)
+	}
+	b := &c.recent[period%buckets]
+	if b.period != period {
+		*b = bucket{period: period}
+	}
+	b.counts[class]++
+}
+
+func (c *counter) stats(period int64) ServiceStats {
+	s := ServiceStats{Total: c.total}
+	for i := 0; c.recent != nil && i < buckets; i++ {
+		if b := &c.recent[i]; period-b.period < buckets {
+			for class, n := range b.counts {
+				s.Recent[class] += uint64(n)
+			}
+		}
+	}
+	return s
+}
+
+func (j *journal) stats(now time.Time) Stats {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	s := Stats{Started: j.started, Services: map[string]ServiceStats{}, Refused: maps.Clone(j.refused)}
+	for name, c := range j.services {
+		s.Services[name] = c.stats(j.period(now))
+	}
+	return s
+}
+
+func (j *journal) requests(after uint64) (all []Request) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for n := j.count - uint64(len(j.ring)); n < j.count; n++ {
+		if l := &j.ring[n%KeptRequests]; l.Sequence > after {
+			r := l.Request
+			r.Method, r.Host, r.Path = printable(l.method), printable(l.host), printable(l.path)
+			all = append(all, r)
+		}
+	}
+	return all
+}
+
+func printable(text []byte) string {
+	var b strings.Builder
+	for _, c := range text {
+		if c <= ' ' || c > '~' {
+			fmt.Fprintf(&b, "%%%02X", c)
+		} else {
+			b.WriteByte(c)
+		}
+	}
+	return b.String()
+}

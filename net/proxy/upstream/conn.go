@@ -1,0 +1,98 @@
+package upstream
+
+import (
+	"bufio"
+	"errors"
+	"math"
+	"net"
+	"os"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	maxResponseHeader = 256 << 10
+	// A backend's machine is taken for dead when a packet was repeated deadRetransmits times, which takes
+	// three seconds nearby. The kernel would go on for a quarter of an hour.
+	deadRetransmits = 4
+	watchInterval   = 500 * time.Millisecond
+)
+
+var (
+	errDead       = errors.New("backend's machine does not answer")
+	errLongHeader = errors.New("header of the response is too long")
+)
+
+// watched is a connection whose Read fails early if the other machine is dead. A slow program is waited for.
+type watched struct {
+	*net.TCPConn
+	raw     syscall.RawConn
+	backend *Backend
+	// watching and left belong to the goroutine that reads.
+	watching bool
+	left     int64 // bytes that may be read
+}
+
+func watch(tcp *net.TCPConn, b *Backend) *watched {
+	raw, _ := tcp.SyscallConn() // it is open
+	w := &watched{TCPConn: tcp, raw: raw, backend: b, watching: true, left: math.MaxInt64}
+	_ = tcp.SetReadDeadline(time.Now().Add(watchInterval))
+	return w
+}
+
+// Read renews the deadline only when it has passed, so most requests don't touch a timer.
+func (w *watched) Read(b []byte) (int, error) {
+	if w.left <= 0 {
+		return 0, errLongHeader
+	}
+	for {
+		n, err := w.TCPConn.Read(b)
+		if w.left -= int64(n); err == nil || !errors.Is(err, os.ErrDeadlineExceeded) {
+			return n, err
+		}
+		if w.dead() {
+			w.backend.avoid()
+			return 0, errDead
+		}
+		interval := watchInterval
+		if !w.watching {
+			interval = idleTime
+		}
+		_ = w.SetReadDeadline(time.Now().Add(interval))
+	}
+}
+
+func (w *watched) dead() (dead bool) {
+	_ = w.raw.Control(func(fd uintptr) {
+		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+		dead = err == nil && info.Retransmits >= deadRetransmits
+	})
+	return dead
+}
+
+// conn is a connection for HTTP/1.1.
+type conn struct {
+	*watched
+	reader *bufio.Reader
+	writer *bufio.Writer
+	since  time.Time // when it became idle
+	abort  func()
+}
+
+func newConn(tcp *net.TCPConn, b *Backend) *conn {
+	w := watch(tcp, b)
+	return &conn{watched: w, reader: bufio.NewReader(w), writer: bufio.NewWriter(tcp), abort: func() { _ = tcp.Close() }}
+}
+
+// quiet reports whether the backend has neither closed an idle connection nor sent anything on it. Such
+// bytes would be taken for the response to another client's request.
+func (c *conn) quiet() (quiet bool) {
+	_ = c.raw.Control(func(fd uintptr) {
+		var b [1]byte
+		_, err := unix.Read(int(fd), b[:])
+		quiet = errors.Is(err, unix.EAGAIN)
+	})
+	return quiet
+}

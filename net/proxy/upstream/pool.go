@@ -1,0 +1,171 @@
+// Package upstream reaches the tasks behind the proxy. It chooses among them, keeps connections to them,
+// and tries another one only where that can't repeat an effect. It knows nothing of routes and clients.
+//
+// For HTTP/1.1 it does not use [net/http.Transport]: that passes each request through two more
+// goroutines, and can't promise that a backend which has left gets no further request.
+package upstream
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// maxAttempts is the most attempts for one request or connection.
+	maxAttempts = 5
+	// A backend has quickConnect to accept a connection if there is another to try, and else slowConnect.
+	quickConnect = 500 * time.Millisecond
+	slowConnect  = 5 * time.Second
+	// avoidTime is how long a backend that could not be reached is chosen last.
+	avoidTime = 5 * time.Second
+)
+
+// ErrNoBackend says that a pool is empty.
+var ErrNoBackend = errors.New("no backend")
+
+// Set has all pools and backends. Its zero value is empty. Only one Change may be under way.
+type Set struct {
+	pools    map[string]*Pool
+	backends map[netip.AddrPort]*Backend
+	idle     atomic.Int64 // connections
+}
+
+// Change replaces the content of a Set.
+type Change struct {
+	set      *Set
+	pools    map[string]*Pool
+	backends map[netip.AddrPort]*Backend
+}
+
+// Change begins a change. Pools that it does not name are emptied.
+func (s *Set) Change() *Change {
+	return &Change{set: s, pools: make(map[string]*Pool, len(s.pools)), backends: make(map[netip.AddrPort]*Backend, len(s.backends))}
+}
+
+// Pool gives a pool its backends. It stays the same pool, so requests that have found it earlier follow.
+func (c *Change) Pool(name string, addresses []netip.AddrPort) *Pool {
+	for c.pools[name] != nil {
+		name += "'"
+	}
+	p := c.set.pools[name]
+	if p == nil {
+		p = &Pool{}
+	}
+	backends := make([]*Backend, len(addresses))
+	for i, a := range addresses {
+		if c.backends[a] == nil {
+			c.backends[a] = c.set.backends[a]
+		}
+		if c.backends[a] == nil {
+			c.backends[a] = &Backend{Address: a, allIdle: &c.set.idle}
+		}
+		backends[i] = c.backends[a]
+	}
+	p.backends.Store(&backends)
+	c.pools[name] = p
+	return p
+}
+
+// Finish closes the idle connections of the backends that have left. They get no new request.
+func (c *Change) Finish() {
+	for name, p := range c.set.pools {
+		if c.pools[name] == nil {
+			p.backends.Store(new([]*Backend))
+		}
+	}
+	for a, b := range c.set.backends {
+		if c.backends[a] == nil {
+			b.gone.Store(true)
+			b.closeIdle()
+		}
+	}
+	c.set.pools, c.set.backends = c.pools, c.backends
+}
+
+// Pool is the backends of a route or a port. A nil Pool is empty.
+type Pool struct {
+	backends atomic.Pointer[[]*Backend]
+	turn     atomic.Uint32
+}
+
+// choose takes the backend with the fewest open requests, and returns the time that it has to connect.
+func (p *Pool) choose(failed []*Backend) (best *Backend, patience time.Duration) {
+	if p == nil {
+		return nil, 0
+	}
+	all := *p.backends.Load()
+	var least int64
+	for i, start := 0, int(p.turn.Add(1)); i < len(all) && (best == nil || least > 0); i++ {
+		b := all[(start+i)%len(all)]
+		if load := b.load(); (best == nil || load < least) && !slices.Contains(failed, b) {
+			best, least = b, load
+		}
+	}
+	if best == nil {
+		return nil, 0
+	}
+	best.open.Add(1)
+	if len(failed)+1 >= min(len(all), maxAttempts) || least >= avoided {
+		return best, slowConnect
+	}
+	return best, quickConnect
+}
+
+// unsentError says that nothing has reached a backend, so that another one may be tried.
+type unsentError struct{ error }
+
+// errStale says that a kept connection has failed, and that the request may be repeated.
+var errStale = errors.New("kept connection was closed")
+
+// try calls attempt for one backend after the other. After a success, the caller releases the backend.
+func (p *Pool) try(ctx context.Context, attempt func(*Backend, time.Duration) error) (*Backend, error) {
+	var failed []*Backend
+	err := ErrNoBackend
+	for range maxAttempts {
+		b, patience := p.choose(failed)
+		if b == nil {
+			break
+		}
+		if err = attempt(b, patience); err == nil {
+			return b, nil
+		}
+		b.Release()
+		if ctx.Err() != nil {
+			break
+		}
+		if errors.As(err, new(unsentError)) {
+			failed = append(failed, b)
+		} else if !errors.Is(err, errStale) {
+			break
+		}
+	}
+	return nil, err
+}
+
+// DialTCP connects to a backend. The caller releases it when the connection has ended.
+func (p *Pool) DialTCP(ctx context.Context) (c *net.TCPConn, b *Backend, err error) {
+	b, err = p.try(ctx, func(to *Backend, patience time.Duration) (failure error) {
+		c, failure = to.dial(ctx, patience)
+		return failure
+	})
+	return c, b, err
+}
+
+// DialUDP is like [Pool.DialTCP]. It does not block.
+func (p *Pool) DialUDP() (*net.UDPConn, *Backend, error) {
+	b, _ := p.choose(nil)
+	if b == nil {
+		return nil, nil, ErrNoBackend
+	}
+	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(b.Address))
+	if err != nil {
+		b.Release()
+		return nil, nil, err
+	}
+	return c, b, nil
+}

@@ -1,0 +1,91 @@
+package upstream
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"time"
+)
+
+// Request is a request for a backend. The caller has checked that its texts are valid in HTTP.
+type Request struct {
+	Method, Host string
+	// Target is the path and the query. It begins with exactly one slash.
+	Target string
+	// Header has nothing about the connection or the length.
+	Header http.Header
+	// Length is that of Body, or -1 if it is unknown. Body is nil if it is 0. Another goroutine may still
+	// be reading Body when the response is closed.
+	Length int64
+	Body   io.ReadCloser
+	// Upgrade is a protocol to switch to, or "".
+	Upgrade string
+	H2C     bool
+	// Interim, if it is set, gets the responses of HTTP/1.1 that come before the final one.
+	Interim func(status int, header http.Header)
+}
+
+// repeatable follows the rule of [http.Transport].
+func (r *Request) repeatable() bool {
+	switch r.Method {
+	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace:
+		return r.Body == nil
+	}
+	return r.Body == nil && (r.Header["Idempotency-Key"] != nil || r.Header["X-Idempotency-Key"] != nil)
+}
+
+// Response is a backend's response. The caller closes it, and not its body.
+type Response struct {
+	*http.Response
+	Backend netip.AddrPort
+
+	backend *Backend
+	// The rest is for HTTP/1.1.
+	conn   *conn
+	body   tracked
+	detach func() bool // from the request's context
+	sent   chan error  // the end of the request's body; nil without one
+}
+
+// Do sends a request to one of the pool's backends.
+func (p *Pool) Do(ctx context.Context, r *Request) (*Response, error) {
+	resp := &Response{}
+	b, err := p.try(ctx, func(to *Backend, patience time.Duration) error {
+		if r.H2C && r.Upgrade == "" {
+			return resp.overH2C(ctx, to, patience, r)
+		}
+		return resp.overHTTP1(ctx, to, patience, r)
+	})
+	if err != nil {
+		return nil, err
+	}
+	resp.backend, resp.Backend = b, b.Address
+	return resp, nil
+}
+
+// Streams reports whether the body may be long in coming, so that the header should not wait for it.
+func (r *Response) Streams() bool {
+	return r.ContentLength < 0 && r.Body != http.NoBody && (r.conn == nil || r.conn.reader.Buffered() == 0)
+}
+
+// Hijack returns the connection of a response with status 101, and the reader to use for it. It no
+// longer ends with the request's context.
+func (r *Response) Hijack() (*net.TCPConn, io.Reader) {
+	r.detach()
+	return r.conn.TCPConn, r.conn.reader
+}
+
+// Close ends the request.
+func (r *Response) Close() {
+	defer r.backend.Release()
+	switch {
+	case r.conn == nil:
+		_ = r.Body.Close()
+	case r.detach() && r.reusable():
+		r.backend.put(r.conn)
+	default:
+		_ = r.conn.Close()
+	}
+}
