@@ -23,7 +23,11 @@ func (m *manager) expect(tb testing.TB, route string, body any, want string) {
 	method, path, _ := strings.Cut(route, " ")
 	req := must(http.NewRequest(method, m.URL+path, bytes.NewReader(must(json.Marshal(body)))))
 	req.Header.Set("Content-Type", "application/json")
-	resp := must(m.Client().Do(req))
+	resp, err := m.Client().Do(req)
+	if err != nil {
+		tb.Errorf("%s: %v", route, err)
+		return
+	}
 	defer resp.Body.Close()
 	if got := resp.Status + " " + string(must(io.ReadAll(resp.Body))); !strings.Contains(got, want) {
 		tb.Errorf("%s: got %.500s, want %s", route, got, want)
@@ -43,10 +47,6 @@ func (m *manager) raiseLevel(tb testing.TB) {
 			tb.Fatal(err)
 		}
 	})
-}
-
-func (m *manager) spec(name string) swarm.ServiceSpec {
-	return must(m.state.Snapshot().Services.Find(name)).Spec
 }
 
 // change changes a service's spec, as another client would.

@@ -114,6 +114,11 @@ func (m *manager) createSecret(b *browser) {
 	b.confirm()
 }
 
+// blog returns the spec of the service that the form creates.
+func (m *manager) blog() swarm.ServiceSpec {
+	return must(m.state.Snapshot().Services.Find("blog")).Spec
+}
+
 func (m *manager) createService(b *browser) {
 	b.open("Services")
 	b.press("button", "Create a service")
@@ -139,7 +144,7 @@ func (m *manager) createService(b *browser) {
 		`--env 'MOTTO=it'\''s <b>' --secret key --mount 'source=posts,"target=/a,b",volume-driver=skep' blog:1`)
 	b.press(".primary", "Create")
 	b.see(".heading", "blog0/1")
-	got := string(must(json.Marshal(m.spec("blog"))))
+	got := string(must(json.Marshal(m.blog())))
 	for _, want := range []string{
 		`"skep.http.host":"blog.example.com","skep.http.port":"80"`, `"TargetPort":80,"PublishedPort":8080`, `"Env":["MOTTO=it's`,
 		`"Name":"key","UID":"0","GID":"0","Mode":292}`, `"Source":"posts","Target":"/a,b","VolumeOptions":{"DriverConfig":{"Name":"skep"}}`,
@@ -175,19 +180,19 @@ func (m *manager) editService(b *browser) {
 		s.TaskTemplate.ContainerSpec.Env = append(s.TaskTemplate.ContainerSpec.Env, "THEIRS=1")
 		s.TaskTemplate.ContainerSpec.User = "them"
 	})
-	theirs := m.spec("blog")
+	theirs := m.blog()
 	b.press(".primary", "Save")
 	b.see(".failure", "Someone else has changed this service")
 	b.see(".command", line)
 	b.count("[name=variable]", 4)
 	b.look("edit")
-	if changes := stack.Diff(theirs, m.spec("blog")); len(changes) > 0 {
+	if changes := stack.Diff(theirs, m.blog()); len(changes) > 0 {
 		b.Fatalf("their change was overwritten: %v", changes)
 	}
 	b.press(".primary", "Save")
 	b.see(".heading", "blog0/1")
 	var fields []string
-	for _, c := range stack.Diff(theirs, m.spec("blog")) {
+	for _, c := range stack.Diff(theirs, m.blog()) {
 		fields = append(fields, c.Field)
 	}
 	const want = "EndpointSpec.Ports[0].PublishedPort TaskTemplate.ContainerSpec.Env.MOTTO TaskTemplate.ContainerSpec.Secrets[0].File.Name"
@@ -206,13 +211,21 @@ func (m *manager) replaceSecret(b *browser) {
 	b.keys(kb.Escape)
 	b.count("dialog", 0)
 
+	// An operator may not change a service that reaches the host.
+	bind := mount.Mount{Type: mount.TypeBind, Source: "/etc", Target: "/host"}
+	mounts := m.blog().TaskTemplate.ContainerSpec.Mounts
+	m.change(b, "blog", func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{bind} })
 	b.press("td button", "Replace")
 	b.fill("dialog [name=data]", "new")
 	b.see("dialog .command", `docker secret create --label 'owner=it'\''s me' key_v2 - && `+
 		"docker service update --secret-rm key --secret-add source=key_v2,target=token,mode=0400 blog")
 	b.look("secret-replace")
+	b.press("dialog .primary", "")
+	b.see("dialog .failure", "key_v2 was created, but blog did not get it")
+	b.count("dialog [name=data]:disabled", 1)
+	m.change(b, "blog", func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Mounts = mounts })
 	b.confirm()
-	next, ref := must(m.state.Snapshot().Secrets.Find("key_v2")), m.spec("blog").TaskTemplate.ContainerSpec.Secrets[0]
+	next, ref := must(m.state.Snapshot().Secrets.Find("key_v2")), m.blog().TaskTemplate.ContainerSpec.Secrets[0]
 	if string(next.Spec.Data) != "new" || next.Spec.Labels["owner"] != "it's me" || ref.SecretID != next.ID || ref.File.Name != "token" {
 		b.Errorf("the service has %+v, and the secret is %+v", ref, next.Spec)
 	}

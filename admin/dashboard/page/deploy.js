@@ -82,7 +82,9 @@ customElements.define('skep-deploy', class extends View {
       this.draw();
     }
     const { name, compose } = this.draft;
-    const { NotKept } = await call('POST', filePath(name), { Compose: compose }).catch((error) => ({ NotKept: error.message }));
+    const { NotKept } = await call('POST', filePath(name), { Compose: compose }).catch((error) => ({
+      NotKept: error.message === 'page not found' ? 'this node runs an older version' : error.message,
+    }));
     if (!NotKept) this.draft.kept = compose;
     for (const [key, draft] of drafts) if (draft === this.draft) drafts.delete(key);
     drafts.set(name, this.draft);
