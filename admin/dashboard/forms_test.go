@@ -30,6 +30,7 @@ func TestForms(t *testing.T) {
 		{"a stack keeps its file", m.keepsFile},
 		{"create a secret", m.createSecret},
 		{"create a service", m.createService},
+		{"routes", m.routes},
 		{"edit a service", m.editService},
 		{"replace a secret", m.replaceSecret},
 		{"a viewer has no buttons", m.viewer},

@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -44,7 +45,8 @@ type manager struct {
 	auditDir   string
 	role       atomic.Int64
 	leaderless atomic.Bool
-	sent       atomic.Int64 // bytes, with those of TLS
+	sites      atomic.Pointer[string] // the reply to GET /skep/http
+	sent       atomic.Int64           // bytes, with those of TLS
 }
 
 func newManager(tb testing.TB) *manager {
@@ -60,6 +62,10 @@ func newManager(tb testing.TB) *manager {
 	audit := must(admin.OpenAudit(m.auditDir, unsealed{}))
 	handler := api.Versioned(must(admin.NewMux(admin.MuxConfig{Routes: append(api.Routes(), dashboard.Routes()...), Audit: audit, Logger: logger})))
 	m.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if reply := m.sites.Load(); reply != nil && strings.HasSuffix(r.URL.Path, "/skep/http") {
+			fmt.Fprint(w, *reply)
+			return
+		}
 		handler.ServeHTTP(w, r.WithContext(admin.WithPrincipal(r.Context(), admin.Principal{Name: "alice", Transport: "tcp", Role: admin.Role(m.role.Load())})))
 	}))
 	m.Listener = countingListener{m.Listener, &m.sent}

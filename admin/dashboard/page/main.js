@@ -13,6 +13,7 @@ const sections = [
   ['Overview', '', 'node'],
   ['Services', 'services', 'service', 'edit', 'terminal'],
   ['Stacks', 'stacks', 'deploy'],
+  ['Routes', 'routes'],
   ['Networks', 'networks'],
   ['Volumes', 'volumes'],
   ['Secrets & configs', 'secrets'],

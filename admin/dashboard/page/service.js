@@ -8,6 +8,7 @@ import './logs.js';
 import { badge, command, empty, facts, failure, heading, list, section, shape, stackLink } from './parts.js';
 import { removeService } from './remove.js';
 import { go, href, param } from './route.js';
+import { routeLinks } from './routes.js';
 import { fetched, isRunning, phaseOf, swarm } from './swarm.js';
 import { taskTable } from './tasks.js';
 import { usageColumns } from './usage.js';
@@ -36,7 +37,7 @@ function history(s) {
 
 function tasks(s) {
   const { ended, error } = history(s);
-  const { Endpoint, Skep } = inspect(s).value ?? {};
+  const { Endpoint, Skep, Spec } = inspect(s).value ?? {};
   const names = (table, ids) => list(ids?.map((id) => h('a', { href: href('secrets') }, table.get(id)?.Name ?? id)));
   const network = (id) => [
     h('a', { href: `${href('networks')}?from=${s.id}` }, swarm.networks.get(id)?.Name ?? id), ' ',
@@ -48,6 +49,7 @@ function tasks(s) {
     facts({
       Image: h('code', { title: s.Image }, withoutDigest(s.Image)),
       Stack: stackLink(s.Stack),
+      Routes: routeLinks(s.id, Spec?.Labels),
       Ports: list(s.Ports?.map((p) => h('code', port(p)))),
       Networks: list(s.Networks?.map(network)),
       'Who answers': reachable && `${count(answering.length, 'task')} on ${count(distinct(answering.map((t) => t.Node)).length, 'node')}`,
