@@ -39,6 +39,7 @@ import (
 	"skep/appliance/offsite"
 	"skep/appliance/pool"
 	"skep/appliance/pulls"
+	"skep/appliance/rebalanceapi"
 	"skep/appliance/remount"
 	"skep/appliance/reports"
 	"skep/appliance/revocation"
@@ -338,7 +339,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		ReadCompose:      compose.Read,
 		Usages:           taskUsages(n.containers),
 		OS:               n.os(),
-		MachineRoutes:    slices.Concat(n.machineRoutes(), n.revoked.Routes(n.membership), notifierOf(n).Routes(n.membership)),
+		MachineRoutes:    slices.Concat(n.machineRoutes(), rebalanceapi.Routes(n.membership, n.logger), n.revoked.Routes(n.membership), notifierOf(n).Routes(n.membership)),
 		Volatile:         hostos.InMemory,
 		TaskLogs:         n.newLogReader(),
 		Host:             n.host,

@@ -16,6 +16,7 @@ import (
 	"skep/admin/cli/filecmd"
 	"skep/admin/cli/notifycmd"
 	"skep/admin/cli/oscmd"
+	"skep/admin/cli/rebalancecmd"
 	"skep/admin/cli/stackcmd"
 	"skep/admin/cli/volumecmd"
 )
@@ -73,6 +74,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	for parent, own := range map[string][]*cobra.Command{
 		"config": {checkCommand(docker), showCommand(docker)}, "network": {networkCheckCommand(docker)},
 		"image":       {imageConfigCommand(), imageWriteCommand(docker), imageTrustCommand(docker)},
+		"service":     {rebalancecmd.Command(docker)},
 		"credentials": {auditcmd.RevokeCommand(docker)},
 		"swarm":       {swarmLevelCommand(docker), swarmReaddressCommand(docker), backupcmd.Command(docker)},
 	} {

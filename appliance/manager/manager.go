@@ -26,6 +26,7 @@ import (
 	"skep/appliance/manager/level"
 	"skep/appliance/manager/orchestrator"
 	"skep/appliance/manager/reaper"
+	"skep/appliance/manager/rebalancer"
 	"skep/appliance/manager/roles"
 	"skep/appliance/manager/scheduler"
 	"skep/appliance/manager/volumes"
@@ -91,6 +92,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		{"scheduler", func(ctx context.Context, s store.Proposer) error { return scheduler.Run(ctx, s, m.cfg.Scheduled) }},
 		{"enforcer", enforcer.Run},
 		{"reaper", reaper.Run},
+		{"rebalancer", rebalancer.Run},
 		{"format level", func(ctx context.Context, s store.Proposer) error { return level.Run(ctx, s, m.cfg.Logger) }},
 		{"keys", func(ctx context.Context, s store.Proposer) error {
 			return keys.Run(ctx, s, m.dispatcher.HaveKeys, m.dispatcher.HaveIPsecKeys)

@@ -52,6 +52,7 @@ func TestScenarios(t *testing.T) {
 		"secret":       (*world).cmdSecret,
 		"service":      (*world).cmdService,
 		"update":       (*world).cmdUpdate,
+		"rebalance":    (*world).cmdRebalance,
 		"delete":       (*world).cmdRemove,
 		"pass":         (*world).cmdPass,
 		"fail":         (*world).cmdFail,

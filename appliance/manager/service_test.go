@@ -48,6 +48,15 @@ func (w *world) cmdUpdate(ts *testscript.TestScript, args []string) {
 	synctest.Wait()
 }
 
+// cmdRebalance stores the request to rebalance a service: rebalance NAME.
+func (w *world) cmdRebalance(ts *testscript.TestScript, args []string) {
+	w.raiseLevel()
+	s := w.service(ts, one(ts, args)).Clone().(*object.Service)
+	s.Rebalance = time.Now().UnixNano()
+	w.store.Write(w.t, func(tx *store.Tx) { tx.Update(s) })
+	synctest.Wait()
+}
+
 // cmdRemove deletes a service, or marks it as to be deleted: delete NAME [mark].
 func (w *world) cmdRemove(ts *testscript.TestScript, args []string) {
 	s := w.service(ts, args[0]).Clone().(*object.Service)

@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/api"
+	"skep/admin/cli/rebalancecmd"
 	"skep/admin/cli/rolling"
 	"skep/admin/osimage/bundle"
 	"skep/store/object"
@@ -39,7 +40,7 @@ const (
 
 func osUpdateCommand(docker command.Cli) *cobra.Command {
 	u := updating{docker: docker, begun: map[string]bool{}}
-	var all, detach bool
+	var all, detach, stay bool
 	cmd := &cobra.Command{
 		Use:   "update [OPTIONS] FILE|URL",
 		Short: "Update the OS image of a node, or of all nodes of the swarm",
@@ -47,7 +48,7 @@ func osUpdateCommand(docker command.Cli) *cobra.Command {
 			"The node checks the update's signature, has its tasks go elsewhere and restarts. If the new system is not " +
 			"healthy within three starts, the node goes back to the old one by itself.\n\n" +
 			"With --all the nodes follow each other: workers, managers, and last the one that leads. The first failure stops " +
-			"it. It can be interrupted at any time; the same command goes on where it was.",
+			"it. It can be interrupted at any time; the same command goes on where it was. At the end, the services are rebalanced.",
 		Args: dockercli.ExactArgs(1),
 
 		DisableFlagsInUseLine: true,
@@ -70,11 +71,15 @@ func osUpdateCommand(docker command.Cli) *cobra.Command {
 			if all {
 				u.look = u.lookAtAll
 			}
-			return u.run(cmd)
+			if err = u.run(cmd); err == nil && all && !stay {
+				u.rebalance(cmd.Context())
+			}
+			return err
 		},
 	}
 	api.NodeFlag(cmd, &u.node)
 	cmd.Flags().BoolVar(&all, "all", false, "Update all nodes of the swarm, one after another")
+	cmd.Flags().BoolVar(&stay, "no-rebalance", false, "With --all, leave the tasks where they are after the last node")
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "Do not wait until the node is back")
 	cmd.Flags().StringVar(&u.key, "key", "", "A public key of minisign to trust this time, or its file")
 	return cmd
@@ -190,6 +195,13 @@ func (u *updating) done(nodes []rolling.Node) {
 			continue
 		}
 		u.say("%s: runs %s", n.Name, u.manifest.Version)
+	}
+}
+
+// rebalance gives tasks to the node that was drained last. If that fails, the update has still succeeded.
+func (u *updating) rebalance(ctx context.Context) {
+	if err := rebalancecmd.All(ctx, u.docker); err != nil {
+		_, _ = fmt.Fprintf(u.docker.Err(), "All nodes are updated, but not all services are rebalanced. Run skep service rebalance later.\n%v\n", err)
 	}
 }
 

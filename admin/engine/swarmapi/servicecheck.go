@@ -15,6 +15,7 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
 	"skep/store"
+	"skep/store/balance"
 	"skep/store/cron"
 	"skep/store/errkind"
 	"skep/store/object"
@@ -30,6 +31,9 @@ func (a *API) checkService(ctx context.Context, s *store.Snapshot, id string, sp
 		return err
 	}
 	if err := cron.Check(spec); err != nil {
+		return err
+	}
+	if err := balance.Check(spec); err != nil {
 		return err
 	}
 	if spec.TaskTemplate.Runtime != swarm.RuntimeContainer || spec.TaskTemplate.PluginSpec != nil || spec.TaskTemplate.NetworkAttachmentSpec != nil {

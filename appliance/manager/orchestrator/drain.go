@@ -140,13 +140,3 @@ func (r *round) evict(s *slot, a *attempt) eviction {
 	}
 	return then
 }
-
-// after returns the attempt that follows another one.
-func (s *slot) after(a *attempt) *attempt {
-	for i, o := range s.attempts {
-		if o == a && i+1 < len(s.attempts) {
-			return s.attempts[i+1]
-		}
-	}
-	return nil
-}

@@ -24,6 +24,8 @@
 // old one runs until the new one does, and the update's parallelism holds. After ten
 // minutes without success the node is emptied anyway.
 //
+// A move for rebalancing is begun by package rebalancer, and finished here: see [round.handOver].
+//
 // A task with a volume of the swarm stays on a drained node until the volume halts for its move.
 // Whenever a volume halts, or has another home or epoch, its tasks are replaced at once, whatever
 // the restart policy says.

@@ -12,6 +12,7 @@ import (
 	"skep/appliance/manager/restart"
 	"skep/appliance/manager/updater"
 	"skep/store"
+	"skep/store/balance"
 	"skep/store/lineage"
 	"skep/store/object"
 )
@@ -260,7 +261,7 @@ func (r *round) supervise(s *slot) {
 	t := r.task(s)
 	if died {
 		t.NotBefore = restart.NotBefore(r.policy(), r.now).UnixNano()
-	} else if !restart.Displaced(ended.Task) {
+	} else if !restart.Displaced(ended.Task) && !balance.Marked(ended.Task) {
 		t.NotBefore = ended.NotBefore
 	}
 	r.create(s, t)

@@ -19,7 +19,9 @@ func (r *round) update() {
 		if s.leaving || s.frozen {
 			continue
 		}
-		r.stopReplaced(s)
+		if !r.handOver(s) {
+			r.stopReplaced(s)
+		}
 		s.update = r.describe(s)
 		slots = append(slots, s)
 		described = append(described, s.update)

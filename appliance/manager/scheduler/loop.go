@@ -9,8 +9,8 @@
 // transaction that depends on their records. Its first assignment gives them that home.
 //
 // No node is given more than it has, or a task that it is not fit for. The scheduler does
-// not move running tasks, and counts failures in memory only. A new leader waits up to 3 s for
-// the nodes to connect before it places tasks.
+// not move running tasks, though a [Survey] says which should move. It counts failures in memory only.
+// A new leader waits up to 3 s for the nodes to connect before it places tasks.
 //
 // # Cost
 //

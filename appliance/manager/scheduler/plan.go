@@ -204,7 +204,7 @@ func (s *Scheduler) few(g group, d *demand, count int, now time.Time) []*candida
 	return out
 }
 
-// confirm assigns a task of a global service to its node, if the node is fit.
+// confirm assigns a task of a global service, or of a move, to its node, if the node is fit.
 func (s *Scheduler) confirm(t *object.Task, d *demand, now time.Time, c *loop.Changes) {
 	n := s.mirror.nodes[t.NodeID]
 	if n == nil {
