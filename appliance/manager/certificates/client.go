@@ -131,7 +131,7 @@ func (j *job) explain(err error) *attemptError {
 	case is(err, acme.ProblemTypeInvalidContact), is(err, acme.ProblemTypeUnsupportedContact):
 		advice = "set another address with skep http enable --email"
 	case untrusted:
-		advice = "give the root certificate of its server to skep http enable"
+		advice = "give the root certificate of its server to skep http enable --directory-ca"
 	case j.client.status == 0:
 		advice = "check the URL, and that the managers can reach it"
 	}

@@ -167,7 +167,7 @@ func judge(host string, by map[reply][]string) string {
 		return fmt.Sprintf("%s leads to %s, which is not this swarm's proxy: correct the DNS record", host, strings.Join(by[wrong], ", "))
 	case len(by[right]) == 0 && len(by[silent]) > 0:
 		return fmt.Sprintf("%s leads to %s, where nothing answers on port 80: correct the DNS record or open the port; "+
-			"if only the managers can't reach that address, run skep http enable --no-self-check", host, strings.Join(by[silent], ", "))
+			"if only the managers can't reach that address, run skep http enable --self-check=false", host, strings.Join(by[silent], ", "))
 	}
 	return ""
 }
