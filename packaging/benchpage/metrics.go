@@ -16,6 +16,7 @@ func sections() []section {
 		{"Containers and services", ofContainers()},
 		{"Failures and updates", ofFailures()},
 		{"Networks", ofNetworks()},
+		{"The HTTP proxy", ofProxy()},
 		{"Volumes on real nodes", ofVolumes()},
 		{"Copies of volumes", ofCopies()},
 		{"One node", ofNodes()},

@@ -86,7 +86,7 @@ func (s *Supervisor) bind() {
 }
 
 func (s *Supervisor) serve(ctx context.Context) (err error) {
-	id := identityFor(s.config.Namespace)
+	id := s.identityFor(s.config.Namespace)
 	defer s.updateRetired(ctx, id)
 	in := s.current.Load()
 	if in == nil || in.identity != id {

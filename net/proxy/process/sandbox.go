@@ -58,7 +58,7 @@ func dropPrivileges(root string) error {
 }
 
 // forgetStart unmaps the pages of code and constants that the initialisation of the whole program has
-// touched. The kernel maps those again that the proxy uses.
+// touched. The kernel maps those again that the proxy uses, in small pages.
 func forgetStart() {
 	program, _ := os.Readlink("/proc/self/exe")
 	mappings, _ := os.ReadFile("/proc/self/smaps")
@@ -71,7 +71,9 @@ func forgetStart() {
 			to, _ = strconv.ParseUint(last, 16, 64)
 		case len(f) == 3 && f[0] == "Anonymous:":
 			if f[1] == "0" && from != 0 && from < to { // else it was written before it became read-only
-				_, _, _ = unix.Syscall(unix.SYS_MADVISE, uintptr(from), uintptr(to-from), unix.MADV_DONTNEED)
+				for _, advice := range []uintptr{unix.MADV_NOHUGEPAGE, unix.MADV_DONTNEED} {
+					_, _, _ = unix.Syscall(unix.SYS_MADVISE, uintptr(from), uintptr(to-from), advice)
+				}
 			}
 			from, to = 0, 0
 		}

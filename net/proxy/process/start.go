@@ -22,7 +22,6 @@ const (
 	dirName      = "proxy"
 	rootName     = "empty"
 	socketSuffix = ".sock"
-	self         = "/proc/self/exe"
 )
 
 // fileID tells files and namespaces apart. The kernel does not reuse the number while a proxy uses the file.
@@ -33,8 +32,8 @@ func fileID(path string) (string, error) {
 }
 
 // identityFor returns the identity that a proxy needs for a namespace. One that is gone counts as none.
-func identityFor(namespace string) (id identity) {
-	id.Program, _ = fileID(self) // without it no proxy starts
+func (s *Supervisor) identityFor(namespace string) (id identity) {
+	id.Program, _ = fileID(s.program) // without it no proxy starts
 	if ns, err := fileID(namespace); err == nil && link.Pinned(namespace) {
 		id.Namespace = ns
 	}
@@ -71,7 +70,7 @@ func (s *Supervisor) spawn(in *instance, control *os.File) error {
 	}
 	in.output = os.NewFile(uintptr(output), "output")
 	cmd := &exec.Cmd{
-		Path: self, Args: []string{"skep", "proxy"}, Dir: "/", Stderr: in.output, ExtraFiles: []*os.File{control},
+		Path: s.program, Args: []string{"skep", "proxy"}, Dir: "/", Stderr: in.output, ExtraFiles: []*os.File{control},
 		Env: []string{
 			rootVariable + "=" + filepath.Join(s.dir, rootName), programVariable + "=" + in.Program, namespaceVariable + "=" + in.Namespace,
 			"GOMEMLIMIT=" + strconv.Itoa(heapLimit), "GOGC=200", "GORACE=halt_on_error=1",

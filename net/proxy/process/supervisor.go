@@ -40,10 +40,11 @@ type Config struct {
 
 // Supervisor is the node's side of its proxy. It may be used by several goroutines.
 type Supervisor struct {
-	cfg    Config
-	dir    string
-	wake   chan struct{} // size 1
-	faults atomic.Pointer[[]Fault]
+	cfg     Config
+	dir     string
+	program string
+	wake    chan struct{} // size 1
+	faults  atomic.Pointer[[]Fault]
 	// current is changed under mu. It is nil if no proxy serves the sockets.
 	current atomic.Pointer[instance]
 
@@ -58,7 +59,10 @@ type Supervisor struct {
 
 // New returns a Supervisor. It leaves the proxy of an earlier process alone until the first [Supervisor.Set].
 func New(cfg Config) *Supervisor {
-	return &Supervisor{cfg: cfg, dir: filepath.Join(cfg.RunDir, dirName), wake: make(chan struct{}, 1), sockets: sockets{}, version: 1}
+	return &Supervisor{
+		cfg: cfg, dir: filepath.Join(cfg.RunDir, dirName), program: "/proc/self/exe",
+		wake: make(chan struct{}, 1), sockets: sockets{}, version: 1,
+	}
 }
 
 // Set returns when the proxy follows c. A Config without HTTP and relays ends the proxy. A port that can't

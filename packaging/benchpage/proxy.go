@@ -1,0 +1,21 @@
+package main
+
+func ofProxy() []metric {
+	var all []metric
+	for _, m := range []metric{
+		{
+			name: "requests over TLS, kept connections", method: "wrk with 64 connections; client, proxy and backend on one machine",
+			value: "kept/s", unit: "/s", ratio: atLeast(1.2),
+		},
+		{name: "requests over TLS, new connections", method: "the same, one request on each", value: "new/s", unit: "/s", ratio: atLeast(1)},
+		{name: "memory of the proxy, idle", method: "resident set size, with one route", value: "idle-MiB", unit: "MiB", ratio: atMost(0.3)},
+		{name: "memory with 1,000 routes", method: "the same; each has its own certificate", value: "routes-MiB", unit: "MiB", ratio: atMost(0.3)},
+	} {
+		unit := m.value
+		m.value, m.peer, m.peerValue = "Proxy/skep "+unit, "Traefik", "Proxy/traefik "+unit
+		all = append(all, m)
+		m.method, m.peer, m.peerValue, m.ratio = "the same", "nginx", "Proxy/nginx "+unit, target{}
+		all = append(all, m)
+	}
+	return all
+}
