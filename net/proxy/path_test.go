@@ -30,7 +30,7 @@ func testTable() *table {
 
 func TestTable_KeepsHostsAndPathsInTheirRoutes(t *testing.T) {
 	table := testTable()
-	for _, c := range strings.Split(`a.test / root /
+	for c := range strings.SplitSeq(`a.test / root /
 A.Test.:8080 /x root /x
 [0::1]:80 / root /
 a.test:x / invalid
@@ -98,8 +98,10 @@ one.test /a/..%2f;b%2f root /a/..%2f;b%2f`, "\n") {
 func FuzzMatch(f *testing.F) {
 	for _, seed := range []string{"/admin/open/%2e./x", "/x;/..%5cAdmin", "/api/v1/%6beys/", "//./admin;a/open"} {
 		f.Add("A.test:80", seed, uint16(0o4321))
+		f.Add("x.w.test.", seed, uint16(0o143210))
 	}
 	table, parameters := testTable(), regexp.MustCompile(`;[^/]*`)
+	pieces := strings.Fields(`/ / / admin admin/open/ api/v1 keys Admin %61dmin x . .. %2e %252e %2f %252f %5c \ ; %3b %`)
 	habits := []func(string) string{
 		func(p string) string { return p },
 		func(p string) string {
@@ -116,6 +118,13 @@ func FuzzMatch(f *testing.F) {
 	f.Fuzz(func(t *testing.T, host, raw string, order uint16) {
 		if name, _, ok := splitHost(host); ok && table.site(name) != nil && strings.ContainsAny(name, "/\\@ \r\n\"") {
 			t.Fatalf("host %q", name)
+		}
+		if order >= 1<<15 { // each byte stands for a piece that matters
+			var b strings.Builder
+			for _, c := range []byte(raw[:min(len(raw), 8)]) {
+				b.WriteString(pieces[int(c)%len(pieces)])
+			}
+			raw = b.String()
 		}
 		s := table.site("a.test")
 		r, forward, _ := s.match("/" + raw)

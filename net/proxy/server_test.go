@@ -198,6 +198,22 @@ func TestServer_AsksForPasswords(t *testing.T) {
 	pt.Equal(t, "old password", pt.Get(client, "http://ann:right@a.test"), "401")
 }
 
+func TestServer_WrongPasswordsDoNotStarveAnotherSite(t *testing.T) {
+	const guesses = 200
+	b := pt.Backend(t, pt.Says("ok"))
+	c := plain(pt.Route("a.test", "/", b), pt.Route("b.test", "/", b))
+	for i, cost := range []int{9, bcrypt.MinCost} {
+		c.Routes[i].Auth, c.Routes[i].Users = "users", map[string]string{"a": string(pt.Must(bcrypt.GenerateFromPassword([]byte("b"), cost)))}
+	}
+	s := serve(t, c, func(l *proxy.Limits) { l.Login = time.Minute })
+	for i := range guesses {
+		fmt.Fprint(dial(t, fmt.Sprint("127.0.1.", i+1), "127.0.0.1:80"), "GET / HTTP/1.1\r\nHost: a.test\r\nAuthorization: Basic eDp4\r\n\r\n")
+	}
+	pt.Await(t, "they wait", func() bool { return s.Stats().OpenRequests+len(s.Requests(0)) >= guesses })
+	pt.Equal(t, "answer", pt.Get(pt.Client(t, false), "http://a:b@b.test"), "ok")
+	pt.Equal(t, "guesses still wait", s.Stats().Refused[proxy.RefusedPassword] < guesses-10, true)
+}
+
 func TestServer_RefusesBeyondItsLimits(t *testing.T) {
 	release := make(chan struct{})
 	s := serve(t, plain(pt.Route("a.test", "/", pt.Backend(t, func(http.ResponseWriter, *http.Request) { <-release }))), func(l *proxy.Limits) {

@@ -8,7 +8,10 @@ func ofProxy() []metric {
 			value: "kept/s", unit: "/s", ratio: atLeast(1.2),
 		},
 		{name: "requests over TLS, new connections", method: "the same, one request on each", value: "new/s", unit: "/s", ratio: atLeast(1)},
-		{name: "memory of the proxy, idle", method: "resident set size, with one route", value: "idle-MiB", unit: "MiB", ratio: atMost(0.3)},
+		{
+			name: "memory of the proxy, idle", method: "anonymous memory, with one route",
+			value: "idle-MiB", unit: "MiB", ratio: atMost(0.3),
+		},
 		{name: "memory with 1,000 routes", method: "the same; each has its own certificate", value: "routes-MiB", unit: "MiB", ratio: atMost(0.3)},
 	} {
 		unit := m.value
@@ -17,5 +20,8 @@ func ofProxy() []metric {
 		m.method, m.peer, m.peerValue, m.ratio = "the same", "nginx", "Proxy/nginx "+unit, target{}
 		all = append(all, m)
 	}
-	return all
+	return append(all, metric{
+		name: "resident set of the proxy, idle", method: "with the pages of the program, which the proxy shares with the node",
+		value: "Proxy/skep rss-MiB", unit: "MiB", peer: "Traefik", peerValue: "Proxy/traefik rss-MiB",
+	})
 }

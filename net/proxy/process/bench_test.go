@@ -44,12 +44,14 @@ func BenchmarkProxy(b *testing.B) {
 				pid := peer.start(b, benchConfig(routes))
 				pt.Await(b, "it answers", func() bool { return pt.Get(pt.Client(b, false), "https://localhost/") == "ok" })
 				time.Sleep(2 * time.Second) // the memory is that of a proxy at rest
+				all, anonymous := resident(pid)
 				if routes == 1 {
-					b.ReportMetric(resident(pid), "idle-MiB")
-					b.ReportMetric(wrk(b), "kept/s")
-					b.ReportMetric(wrk(b, "-H", "Connection: close"), "new/s")
+					b.ReportMetric(anonymous, "idle-MiB")
+					b.ReportMetric(all, "rss-MiB")
+					wrk(b, pid, "kept")
+					wrk(b, pid, "new", "-H", "Connection: close")
 				} else {
-					b.ReportMetric(resident(pid), "routes-MiB")
+					b.ReportMetric(anonymous, "routes-MiB")
 				}
 				_ = syscall.Kill(-pid, syscall.SIGKILL)
 				pt.Await(b, "it has ended", gone(pid))
@@ -157,28 +159,40 @@ func daemon(b *testing.B, name string, args ...string) int {
 	return cmd.Process.Pid
 }
 
-// resident returns the resident set size of a process in MiB, with the private pages of its children.
-func resident(pid int) float64 {
+// resident returns the resident set size of a process in MiB, and the part of it that is not of files. Both
+// include the private pages of its children.
+func resident(pid int) (all, anonymous float64) {
 	kib := func(process, field string) float64 {
 		text := pt.Must(os.ReadFile("/proc/" + process + "/smaps_rollup"))
 		return pt.Must(strconv.ParseFloat(string(regexp.MustCompile(field + `:\s+(\d+)`).FindSubmatch(text)[1]), 64))
 	}
-	sum := kib(strconv.Itoa(pid), "Rss")
+	var sum float64
 	children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", pid))
 	for child := range strings.FieldsSeq(string(children)) {
 		sum += kib(child, "Private_Dirty")
 	}
-	return sum / 1024
+	return (sum + kib(strconv.Itoa(pid), "Rss")) / 1024, (sum + kib(strconv.Itoa(pid), "Anonymous")) / 1024
 }
 
-// wrk returns the requests a second.
-func wrk(b *testing.B, args ...string) float64 {
+// processorTime returns the microseconds that a process has run, without its children.
+func processorTime(pid int) float64 {
+	f := strings.Fields(string(pt.Must(os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)))))
+	return (pt.Must(strconv.ParseFloat(f[13], 64)) + pt.Must(strconv.ParseFloat(f[14], 64))) * 1e4
+}
+
+// wrk reports the requests a second, and the processor time for each, which a busy machine distorts less.
+func wrk(b *testing.B, pid int, name string, args ...string) {
 	b.Helper()
+	before := processorTime(pid)
 	args = append(args, "-t", "1", "-c", "64", "-d", fmt.Sprint(int(loadTime.Seconds())), "https://localhost/")
 	out, err := exec.Command(needs.Program(b, "wrk"), args...).CombinedOutput()
 	rate := regexp.MustCompile(`Requests/sec:\s+([\d.]+)`).FindSubmatch(out)
 	if err != nil || rate == nil || bytes.Contains(out, []byte("Non-2xx")) {
 		b.Fatalf("wrk: %v\n%s", err, out)
 	}
-	return pt.Must(strconv.ParseFloat(string(rate[1]), 64))
+	perSecond := pt.Must(strconv.ParseFloat(string(rate[1]), 64))
+	b.ReportMetric(perSecond, name+"/s")
+	if used := processorTime(pid) - before; used > 0 {
+		b.ReportMetric(used/perSecond/loadTime.Seconds(), name+"-cpu-µs")
+	}
 }

@@ -30,8 +30,10 @@ const (
 	drainTime = 10 * time.Minute
 	// shortLinger is how long it keeps idle connections if it no longer learns where the tasks are.
 	shortLinger = 2 * time.Second
-	// tidyDelay is the time from the last change until its garbage is returned to the kernel.
-	tidyDelay = 500 * time.Millisecond
+	// tidyDelay is the time from the last change until its garbage is returned to the kernel. A proxy with
+	// tidyConnections has use for the memory.
+	tidyDelay       = 500 * time.Millisecond
+	tidyConnections = 50
 )
 
 // Main runs a proxy if the process was started as one. Then taken is true.
@@ -61,7 +63,6 @@ type child struct {
 
 // run returns when the proxy is to end. The process ends with it, and so do its goroutines.
 func run(ctx context.Context, root string) error {
-	forgetStart()
 	if err := dropPrivileges(root); err != nil {
 		return fmt.Errorf("drop privileges: %w", err)
 	}
@@ -78,8 +79,12 @@ func run(ctx context.Context, root string) error {
 	defer end()
 	c := &child{
 		server: proxy.NewServer(proxy.DefaultLimits()), end: end, served: sockets{}, waiting: sockets{},
-		tidy: time.AfterFunc(tidyDelay, debug.FreeOSMemory),
 	}
+	c.tidy = time.AfterFunc(tidyDelay, func() {
+		if c.server.Stats().Connections < tidyConnections {
+			debug.FreeOSMemory()
+		}
+	})
 	go c.accept(ctx, control)
 	_ = c.server.Run(ctx) // it ends only with ctx
 	return nil

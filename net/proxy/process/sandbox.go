@@ -2,9 +2,6 @@ package process
 
 import (
 	"errors"
-	"os"
-	"strconv"
-	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -55,27 +52,4 @@ func dropPrivileges(root string) error {
 		syscall.Setgroups(nil), syscall.Setgid(User), syscall.Setuid(User), // for all threads
 		unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0),
 	)
-}
-
-// forgetStart unmaps the pages of code and constants that the initialisation of the whole program has
-// touched. The kernel maps those again that the proxy uses, in small pages.
-func forgetStart() {
-	program, _ := os.Readlink("/proc/self/exe")
-	mappings, _ := os.ReadFile("/proc/self/smaps")
-	var from, to uint64
-	for text := range strings.Lines(string(mappings)) {
-		switch f := strings.Fields(text); {
-		case len(f) > 5 && (f[1] == "r-xp" || f[1] == "r--p") && strings.HasSuffix(text, " "+program+"\n"):
-			first, last, _ := strings.Cut(f[0], "-")
-			from, _ = strconv.ParseUint(first, 16, 64)
-			to, _ = strconv.ParseUint(last, 16, 64)
-		case len(f) == 3 && f[0] == "Anonymous:":
-			if f[1] == "0" && from != 0 && from < to { // else it was written before it became read-only
-				for _, advice := range []uintptr{unix.MADV_NOHUGEPAGE, unix.MADV_DONTNEED} {
-					_, _, _ = unix.Syscall(unix.SYS_MADVISE, uintptr(from), uintptr(to-from), advice)
-				}
-			}
-			from, to = 0, 0
-		}
-	}
 }

@@ -73,7 +73,7 @@ func (s *Supervisor) spawn(in *instance, control *os.File) error {
 		Path: s.program, Args: []string{"skep", "proxy"}, Dir: "/", Stderr: in.output, ExtraFiles: []*os.File{control},
 		Env: []string{
 			rootVariable + "=" + filepath.Join(s.dir, rootName), programVariable + "=" + in.Program, namespaceVariable + "=" + in.Namespace,
-			"GOMEMLIMIT=" + strconv.Itoa(heapLimit), "GOGC=200", "GORACE=halt_on_error=1",
+			"GOMEMLIMIT=" + strconv.Itoa(heapLimit), "GOGC=400", "GORACE=halt_on_error=1",
 		},
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true, PidFD: &in.pidfd},
 	}
