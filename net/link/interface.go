@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Interface is a device with its addresses.
+// Interface is a device with its addresses, other than floating ones.
 type Interface struct {
 	Name      string
 	Up        bool
@@ -40,7 +40,7 @@ func Interfaces() ([]Interface, error) {
 		a := l.Attrs()
 		i := Interface{Name: a.Name, Up: a.Flags&net.FlagUp != 0, MTU: a.MTU}
 		for _, has := range addrs {
-			if p, ok := prefix(has.IPNet); ok && has.LinkIndex == a.Index {
+			if p, ok := prefix(has.IPNet); ok && has.LinkIndex == a.Index && !IsFloating(has) {
 				i.Addresses = append(i.Addresses, p.Addr())
 			}
 		}

@@ -77,12 +77,13 @@ func (d *device) removeAddress(link netlink.Link, p netip.Prefix) error {
 	return nil
 }
 
+// listAddresses leaves out floating addresses, which are the swarm's.
 func listAddresses(of netlink.Link) ([]netlink.Addr, error) {
 	all, err := link.List(func() ([]netlink.Addr, error) { return netlink.AddrList(of, netlink.FAMILY_ALL) })
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}
-	return all, nil
+	return slices.DeleteFunc(all, link.IsFloating), nil
 }
 
 // observe reads the carrier and the addresses from the kernel.
