@@ -12,12 +12,14 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
+	"skep/appliance/manager/addresses"
 	"skep/appliance/manager/allocator"
 	"skep/appliance/manager/certificates"
 	"skep/appliance/manager/dispatcher"
@@ -36,6 +38,7 @@ import (
 	"skep/pki"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 // Config is what a manager needs; all from Replica on may be nil.
@@ -56,6 +59,8 @@ type Config struct {
 	Ask func(context.Context, []presence.Question) map[string]presence.Answer
 	// Outage reports whether the swarm was long without a leader: see [dispatcher.Config].
 	Outage func() bool
+	// Subnets asks a node for the subnets of its network cards: see [addresses.Config].
+	Subnets func(ctx context.Context, node string) ([]netip.Prefix, error)
 	// SaveState is the loop that backs the swarm's state up to its targets.
 	SaveState func(context.Context, store.Proposer) error
 	// Rescheduler is the loop that replaces the pool's containers.
@@ -68,12 +73,13 @@ type Config struct {
 type Manager struct {
 	cfg        Config
 	dispatcher *dispatcher.Dispatcher
+	suspicion  chan struct{} // size 1: gossip has changed its mind about a node
 }
 
 // New returns a manager that does not lead yet.
 func New(cfg Config) *Manager {
 	return &Manager{
-		cfg: cfg,
+		cfg: cfg, suspicion: make(chan struct{}, 1),
 		dispatcher: dispatcher.New(dispatcher.Config{
 			Store: cfg.Store, Logger: cfg.Logger, Reads: cfg.Reads, ImageInventory: cfg.ImageInventory, Ask: cfg.Ask, Outage: cfg.Outage,
 		}),
@@ -104,6 +110,9 @@ func (m *Manager) Run(ctx context.Context) error {
 	}
 	if m.cfg.Replica != nil {
 		loops = append(loops, duty{"roles", m.roles})
+	}
+	if m.cfg.Subnets != nil {
+		loops = append(loops, duty{"floating addresses", m.addresses})
 	}
 	if m.cfg.SaveState != nil {
 		loops = append(loops, duty{"state backups", m.cfg.SaveState})
@@ -144,6 +153,12 @@ func (m *Manager) roles(ctx context.Context, s store.Proposer) error {
 	})
 }
 
+func (m *Manager) addresses(ctx context.Context, s store.Proposer) error {
+	return addresses.Run(ctx, addresses.Config{
+		Store: s, Subnets: m.cfg.Subnets, Contact: m.dispatcher.Contact, Suspicion: m.suspicion, Away: m.dispatcher.Away, Logger: m.cfg.Logger,
+	})
+}
+
 // Serve holds a session with a node that the caller has identified.
 func (m *Manager) Serve(ctx context.Context, conn net.Conn, node pki.Node) error {
 	return m.dispatcher.Serve(ctx, conn, node)
@@ -177,7 +192,10 @@ func (m *Manager) Attach(ctx context.Context, node, stream string, conn net.Conn
 func (m *Manager) Sessions() int { return m.dispatcher.Sessions() }
 
 // Suspect notes whether gossip takes a node for dead.
-func (m *Manager) Suspect(node string, dead bool) { m.dispatcher.Suspect(node, dead) }
+func (m *Manager) Suspect(node string, dead bool) {
+	m.dispatcher.Suspect(node, dead)
+	pace.Signal(m.suspicion)
+}
 
 // repair creates the leader's own node in the store if it is missing: the loops rely
 // on it.

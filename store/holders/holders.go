@@ -1,0 +1,69 @@
+// Package holders says which nodes may hold a floating address, which of them are preferred, and what is
+// wrong with the present holder. All functions depend only on a snapshot.
+package holders
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store"
+	"skep/store/object"
+	"skep/store/sites"
+)
+
+// format is the level of the versions that can hold an address.
+const format object.Format = 3
+
+// Unable returns why a node can hold no address at all, as a predicate; "" if it can.
+func Unable(s *store.Snapshot, n *object.Node) string {
+	switch {
+	case object.FormatOf(&n.Description) < format:
+		return "runs a version of Skep without floating addresses"
+	case s.BeyondMesh(n.ID):
+		return "is beyond the routing mesh"
+	}
+	return ""
+}
+
+// InSubnet reports whether one of a node's subnets contains an address.
+func InSubnet(subnets []netip.Prefix, a netip.Addr) bool {
+	return slices.ContainsFunc(subnets, func(p netip.Prefix) bool { return p.Contains(a) })
+}
+
+// Eligible returns the candidates that may hold an address while they are up.
+func Eligible(s *store.Snapshot, a *object.Address) (nodes []*object.Node) {
+	constraints, err := object.ParseConstraints(a.Constraints)
+	if err != nil {
+		return nil
+	}
+	for _, id := range a.Candidates {
+		if n, ok := s.Nodes.Get(id); ok && Unable(s, n) == "" && object.Match(constraints, n) {
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes
+}
+
+// Fitness is higher for a node that answers more at the address. Routes count more than the admin API.
+func Fitness(s *store.Snapshot, n *object.Node) (fitness int) {
+	if sites.Runs(s, n) {
+		fitness += 2
+	}
+	if manages(n) {
+		fitness++
+	}
+	return fitness
+}
+
+func manages(n *object.Node) bool {
+	return n.Spec.Role == swarm.NodeRoleManager && n.ManagerStatus != nil
+}
+
+// Drained reports whether a node is to hold an address only if no other can.
+func Drained(n *object.Node) bool { return n.Spec.Availability == swarm.NodeAvailabilityDrain }
+
+// Name returns a node's name for users.
+func Name(n *object.Node) string { return cmp.Or(n.Description.Hostname, n.ID) }
