@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/agent"
+	"skep/appliance/membership/managerrole"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/pki"
@@ -43,7 +44,7 @@ func (s *clusterSession) newAgent() *agent.Agent {
 
 // dial connects the agent to the leader, which may be this process.
 func (s *clusterSession) dial(ctx context.Context) (net.Conn, error) {
-	conn, err := s.dialLeader(ctx)
+	conn, leader, err := s.dialLeader(ctx)
 	if err != nil {
 		s.refused(err)
 		if control.Rejected(err) {
@@ -53,19 +54,43 @@ func (s *clusterSession) dial(ctx context.Context) (net.Conn, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.conn = conn
+	s.conn, s.connTo = conn, leader
 	return conn, nil
 }
 
-func (s *clusterSession) dialLeader(ctx context.Context) (net.Conn, error) {
+func (s *clusterSession) dialLeader(ctx context.Context) (conn net.Conn, leader string, err error) {
 	// The leader contacts a new replica only after the agent has registered it.
 	if h := s.role.Load(); h != nil && !h.IsNew() {
 		if h.AwaitLeader(ctx) == s.node {
-			return h.Manager.Dial(ctx, s.node)
+			conn, err = h.Manager.Dial(ctx, s.node)
+			return conn, s.node, err
 		}
 	}
 	s.peers.loseLeader() // the last session ended, or there would be no new one
-	return onLeader(ctx, s.peers, s.dialer.Session)
+	conn, err = onLeader(ctx, s.peers, func(ctx context.Context, to wire.Peer) (net.Conn, error) {
+		leader = to.NodeID
+		return s.dialer.Session(ctx, to)
+	})
+	return conn, leader, err
+}
+
+// followLeader ends a manager's session as soon as Raft has elected another leader. The agent would
+// notice a leader that has lost power only after up to two heartbeat periods.
+func (s *clusterSession) followLeader(ctx context.Context, h *managerrole.Role) {
+	for changed := h.Member.LeaderChanged(); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-changed:
+		}
+		changed = h.Member.LeaderChanged()
+		s.mu.Lock()
+		if leader := h.Member.Leader(); leader != "" && leader != s.connTo && s.conn != nil {
+			_ = s.conn.Close()
+			s.conn = nil
+		}
+		s.mu.Unlock()
+	}
 }
 
 // denials is the number of refusals in a row after which the node reports them: a manager

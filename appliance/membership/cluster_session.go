@@ -57,8 +57,9 @@ type clusterSession struct {
 	accepted   chan struct{}
 	acceptOnce sync.Once
 
-	mu   sync.Mutex
-	conn net.Conn // guarded by mu; the agent's session, if there is one
+	mu     sync.Mutex
+	conn   net.Conn // guarded by mu; the agent's session, if there is one
+	connTo string   // guarded by mu; the manager at the other end of conn
 
 	gossip Gossip // owned by the agent's callbacks
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"sync/atomic"
 	"time"
@@ -54,6 +55,8 @@ type Parts struct {
 	Serve func(ctx context.Context, conn net.Conn) error
 	// Volumes reaches the nodes of the swarm's volumes while this one leads.
 	Volumes volumerpc.Nodes
+	// Subnets asks a node for the subnets of its network cards, while this one leads.
+	Subnets func(ctx context.Context, node string) ([]netip.Prefix, error)
 	// SendImages sends the leader the images that the node has.
 	SendImages func(ctx context.Context, send func(*wire.ImageInventory) error) error
 	// Images takes the images of each node while this one leads, and nil when a node's

@@ -55,7 +55,7 @@ func (s *clusterSession) roleConfig() managerrole.Config {
 		},
 		Manager: manager.Config{
 			SaveState:      s.parts.SaveState,
-			ImageInventory: s.parts.Images, Scheduled: s.parts.Scheduled, Ask: s.parts.Ask,
+			ImageInventory: s.parts.Images, Scheduled: s.parts.Scheduled, Ask: s.parts.Ask, Subnets: s.parts.Subnets,
 			Outage: s.agent.Outage, Rescheduler: s.parts.Rescheduler, Volumes: s.parts.Volumes,
 		},
 		Routes: s.parts.Routes, Committed: s.parts.Committed, Fatal: s.cfg.Fatal, Logger: s.cfg.Logger,
@@ -73,6 +73,7 @@ func (s *clusterSession) setManagers(all []wire.Peer) error {
 // besideRole returns the loops that run as long as a manager role does.
 func (s *clusterSession) besideRole(h *managerrole.Role, end context.CancelCauseFunc) []func(context.Context) error {
 	loops := []func(context.Context) error{func(ctx context.Context) error { s.followCertificate(ctx, h, end); return nil }}
+	loops = append(loops, func(ctx context.Context) error { s.followLeader(ctx, h); return nil })
 	if s.parts.Rekey != nil {
 		loops = append(loops, func(ctx context.Context) error {
 			return s.parts.Rekey(ctx, h.Member, s.requestRenewal, append(s.sealed(), Sealed{"replica", h.Member.Reseal})...)
