@@ -21,6 +21,8 @@ func (n *node) prepareKernel(ctx context.Context) error {
 		Containers:    n.cfg.Containers,
 		Membership:    n.membership,
 		Keeper:        n.newKeeperLink(),
+		InSwarm:       n.inSwarm,
+		OwnsLink:      n.ownsLink,
 		ContainerName: n.containerName,
 		Publish:       n.journal.Publish,
 		Flaws:         &n.flaws,

@@ -10,19 +10,21 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine/remote"
+	"skep/appliance/addressapi"
 	"skep/appliance/imageshare"
 	"skep/appliance/logstream"
 	"skep/appliance/membership"
 	"skep/appliance/volumerpc"
 )
 
-// serveManagers serves a connection of a manager: images, volumes, the logs of tasks, and a
+// serveManagers serves a connection of a manager: images, volumes, network cards, the logs of tasks, and a
 // part of the Engine API. The node opened the connection to the leading manager, where only
 // managers may use it, so callers are not authenticated here.
 func (n *node) serveManagers(ctx context.Context, conn net.Conn) error {
 	mux := http.NewServeMux()
 	mux.Handle(imageshare.Pattern, imageshare.Handler(n.membership.NodeID, n.images))
 	mux.Handle(volumerpc.Pattern, volumerpc.Handler(n.volumeHost))
+	mux.Handle(addressapi.Pattern, addresses(n))
 	n.logs.Route(mux)
 	mux.Handle("/", n.peers)
 	return imageshare.ServeConn(ctx, conn, mux, n.logger)

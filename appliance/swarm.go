@@ -3,6 +3,7 @@ package appliance
 import (
 	"context"
 
+	"skep/appliance/addressapi"
 	"skep/appliance/agent"
 	"skep/appliance/clocks"
 	"skep/appliance/imageshare"
@@ -48,6 +49,7 @@ func (n *node) membershipParts() membership.Parts {
 		Describe:    n.host.Describe,
 		Serve:       n.serveManagers,
 		Volumes:     volumerpc.NewClient(n.membership.Connect),
+		Subnets:     addressapi.Client(n.membership.Connect).Subnets,
 		SendImages:  sendImages(n.images),
 		Images:      n.imageIndex.Set,
 		Gossip:      func(m membership.Gossip) { n.gossip.Set(gossipAs(m)) },

@@ -10,6 +10,7 @@ import (
 	"github.com/docker/cli/cli/flags"
 	"github.com/spf13/cobra"
 
+	"skep/admin/cli/addresscmd"
 	"skep/admin/cli/auditcmd"
 	"skep/admin/cli/backupcmd"
 	"skep/admin/cli/buildcmd"
@@ -65,7 +66,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	buildcmd.Replace(root, docker)
 	volumecmd.Extend(root, docker)
 	stackcmd.Extend(root, docker)
-	root.AddCommand(dashboardCommand(docker))
+	root.AddCommand(dashboardCommand(docker), addresscmd.Command(docker))
 	takeDates(root, docker)
 	refuseSwapUpdates(root)
 	warnOfTakenPorts(root, docker)

@@ -46,6 +46,7 @@ func leader() Sample {
 			Nodes: []swarm.Node{{ID: "m2", ManagerStatus: &swarm.ManagerStatus{}}}, Services: []swarm.Service{job}, Network: &object.NetworkHealth{},
 			Machine:      problems.Machine{Disk: problems.Disk{Size: 1}, Certificate: &x509.Certificate{}},
 			Schedules:    map[string]object.CronStatus{job.ID: {}},
+			Floating:     []problems.Floating{{Address: "10.0.0.50", Holder: "m2", Epoch: 1}},
 			StateBackups: []backup.TargetStatus{{Target: "offsite", Last: &backup.Stored{}}},
 			Volumes: []volumeview.Volume{{
 				Name: "pg", Copies: []volumeview.Copy{{Node: "w", Standby: true, Taken: time.Unix(1, 0)}},

@@ -60,6 +60,8 @@ type Facts struct {
 	Unmoved []*object.PoolContainer
 	// Notifiers are the swarm's notifiers.
 	Notifiers []*object.Notifier
+	// Floating are the swarm's floating addresses.
+	Floating []Floating
 	// StateBackups are the targets of the swarm's own backups.
 	StateBackups []backup.TargetStatus
 	// Level is the swarm's format level; 0 on workers.
@@ -101,7 +103,7 @@ type Machine struct {
 	Strays []string
 	// Diverged are the volumes that were set aside.
 	Diverged []Diverged
-	// System has the problems that the first process of the OS image found.
+	// System has the problems that other parts have worded, such as the first process of the OS image.
 	System []Problem
 	// Lost describes other losses, of files at the start and of log lines, in whole sentences.
 	Lost []string
@@ -177,6 +179,7 @@ func checks() []check {
 		{find: fallbacks, own: true},
 		{find: nodes},
 		{find: belowLevel},
+		{find: floating},
 		{find: copies},
 		{find: volumes},
 		{find: leftBehind},

@@ -25,6 +25,9 @@ import (
 const (
 	// drainTimeout limits how long a restart waits until the node's tasks have moved.
 	drainTimeout = 40 * time.Second
+	// addressTimeout limits the wait until its floating addresses have moved. No other node may be able to
+	// hold them.
+	addressTimeout = 5 * time.Second
 	// requestTimeout limits one request to one manager.
 	requestTimeout = 15 * time.Second
 	// maintenanceRetry is the pause before the managers are informed again that the node
@@ -52,6 +55,8 @@ type Containers interface {
 type Node struct {
 	Swarm      Swarm
 	Containers Containers
+	// HasAddress reports whether the node holds a floating address. It may be nil.
+	HasAddress func() bool
 	Logger     *slog.Logger
 }
 
@@ -138,6 +143,17 @@ func (n *Node) Begin(ctx context.Context) {
 	}
 }
 
+func (n *Node) hasAddress() bool { return n.HasAddress != nil && n.HasAddress() }
+
+// awaitAddresses returns when the node's floating addresses have moved, or after addressTimeout.
+func (n *Node) awaitAddresses(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, addressTimeout)
+	defer cancel()
+	for n.hasAddress() && ctx.Err() == nil {
+		_ = pace.Pause(ctx, time.Second/10) // the loop checks ctx
+	}
+}
+
 // drain has the node drained and returns when no task runs here any more.
 func (n *Node) drain(ctx context.Context) error {
 	answer, err := n.requestMaintenance(ctx, maintenance{Begin: true})
@@ -149,6 +165,7 @@ func (n *Node) drain(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
+	n.awaitAddresses(ctx)
 	for {
 		list, err := n.Containers.List(ctx, false, false)
 		if err != nil {

@@ -29,7 +29,8 @@ func (u *Unit) Started() bool { return u.started }
 func (u *Unit) DrainOnReboot(n *Node) { u.node.Store(n) }
 
 // ThroughReboot returns a context that ends after ctx. If systemd stops the node to reboot the
-// machine, the node begins maintenance in between, so that tasks wait for their volumes.
+// machine, the node begins maintenance in between, so that tasks wait for their volumes, and floating
+// addresses move first.
 func (u *Unit) ThroughReboot(ctx context.Context) (context.Context, context.CancelFunc) {
 	if u.started = os.Getenv("NOTIFY_SOCKET") != ""; !u.started {
 		return ctx, func() {}
@@ -39,7 +40,7 @@ func (u *Unit) ThroughReboot(ctx context.Context) (context.Context, context.Canc
 		defer cancel()
 		bounded, done := context.WithTimeout(longer, rebootTimeout)
 		defer done()
-		if n := u.node.Load(); n != nil && rebooting(bounded) && n.tasksHaveVolumes(bounded) {
+		if n := u.node.Load(); n != nil && rebooting(bounded) && (n.hasAddress() || n.tasksHaveVolumes(bounded)) {
 			n.Begin(bounded)
 		}
 	})

@@ -26,6 +26,7 @@ import (
 	"skep/net/balance"
 	"skep/net/dns"
 	"skep/net/echo"
+	"skep/net/floating"
 	"skep/net/ingress"
 	"skep/net/ipsec"
 	"skep/net/kernel"
@@ -41,6 +42,9 @@ type Config struct {
 	Containers config.Containers
 	Membership *membership.Membership
 	Keeper     *keeper.Link
+	InSwarm    func() bool
+	// OwnsLink reports whether the node has made a device.
+	OwnsLink func(name string) bool
 	// ContainerName returns "" for a container that is not known.
 	ContainerName func(ctx context.Context, id string) string
 	Publish       func(events.Message)
@@ -53,6 +57,8 @@ type Config struct {
 type Stack struct {
 	Own   *attach.Attach
 	Names *dns.Resolver
+	// Floating holds the node's floating addresses.
+	Floating *floating.Holder
 	// Plane joins the other parts. Containers connect to networks through it.
 	Plane  *dataplane.Plane
 	Keeper *keeper.Link
@@ -71,6 +77,7 @@ type Stack struct {
 // logs what is missing.
 func (p *Stack) Prepare(ctx context.Context, c Config) {
 	p.cfg = c
+	p.Floating = p.newHolder()
 	// An error does not matter: the file system may be built in.
 	_ = modules.Load("overlay")
 	p.lacks = p.logLacks(ctx, kernel.Prepare(ctx))
@@ -141,6 +148,7 @@ func (p *Stack) Open(ctx context.Context) (err error) {
 		Lookup:    dns.Lookup,
 		MTU:       deviceMTU,
 		Search:    searchDomains,
+		Addresses: p.setAddresses,
 		PortTaken: link.UDPPortTaken,
 		Acked:     p.cfg.Membership.NetworksApplied,
 		Logger:    logger,
@@ -170,7 +178,7 @@ func (p *Stack) Destroy(ctx context.Context) error {
 	if p.Kernel().ESP != nil {
 		err = errors.Join(err, p.ipsec.Destroy(ctx))
 	}
-	return errors.Join(err, p.Own.Destroy(ctx))
+	return errors.Join(err, p.Floating.Destroy(), p.Own.Destroy(ctx))
 }
 
 // Close closes the parts. The networks stay in the kernel.

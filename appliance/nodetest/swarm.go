@@ -40,6 +40,8 @@ type Swarm struct {
 	// SmallDisks gives the machines that are added disks that can be filled. With DHCP their node
 	// files name no address.
 	SmallDisks, DHCP bool
+	// Admin has more lines for the section admin of their node files. With it they listen on TCP, too.
+	Admin string
 
 	tb     testing.TB
 	binary string
@@ -73,6 +75,9 @@ func (s *Swarm) Add(tb testing.TB, name, role string) *Node {
 	file := strings.ReplaceAll(Member, "{{role}}", role)
 	if s.DHCP {
 		file = strings.ReplaceAll(file, "  advertise: {{addr}}\n", "")
+	}
+	if s.Admin != "" {
+		file = strings.Replace(file, "skep.sock\"]\n", "skep.sock\", \"tcp://:2376\"]\n"+s.Admin, 1)
 	}
 	n.prepare(s.tb, file)
 	if s.SmallDisks {

@@ -57,6 +57,7 @@ func single() []benchmark {
 		{"exec/restic", "^BenchmarkMemory$", "1x"},
 		{"packaging/boottest", "^BenchmarkImage$", "1x"},
 		{"appliance", "^Benchmark(LeaderLost|BusyManagers|ChangesUnderLoad)$", "1x"},
+		{"appliance", "^BenchmarkAddressLost$", "3x"},
 		{"appliance", "^BenchmarkEndpointProgrammed$", "20x"},
 		{"appliance/manager/scheduler", "^BenchmarkPlan$///^tasks=1000000$", "5x"},
 		{"store", "^BenchmarkSnapshot$/^tasks=1000000$", "1x"},

@@ -90,6 +90,11 @@ func ofFailures() []metric {
 		},
 		{name: "leader lost, longest", method: "the same", value: "LeaderLost s-lost-to-write-max", unit: "s", figure: atMost(2)},
 		{
+			name: "floating address, holder lost", method: "power cut until a published port answers there again, longest of three",
+			value: "AddressLost/follower s-lost-to-answer-max", unit: "s", figure: atMost(5),
+		},
+		{name: "floating address, holder was the leader", method: "the same", value: "AddressLost/leader s-lost-to-answer-max", unit: "s", figure: atMost(5)},
+		{
 			name: "false elections", method: "a minute of writes beside 20 busy containers",
 			value: "BusyManagers elections", unit: "elections", figure: atMost(0),
 		},

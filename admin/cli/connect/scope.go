@@ -49,7 +49,7 @@ func scopeOf(cmd *cobra.Command) scope {
 	case flag("node") != "", flag("all") == "true" && among(cmd, "os", "node-file", "audit"),
 		flag("driver") == "overlay" && among(cmd, "network create"),
 		among(cmd, "service", "stack", "node", "secret", "config", "status", "dashboard", "backup", "credentials revoke",
-			"network check", "swarm ca", "swarm join-token", "swarm level", "swarm unlock-key", "swarm update"):
+			"address", "network check", "swarm ca", "swarm join-token", "swarm level", "swarm unlock-key", "swarm update"):
 		return wholeSwarm
 	case among(cmd, "info", "version", "events", "inspect", "ps", "logs", "top", "stats", "port", "diff", "images", "history", "audit",
 		"system info", "system events", "system df", "network ls", "network inspect", "volume ls", "volume inspect",

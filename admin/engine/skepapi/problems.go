@@ -15,6 +15,7 @@ import (
 	"skep/admin/engine/volumeapi"
 	"skep/admin/problems"
 	"skep/store"
+	"skep/store/holders"
 	"skep/store/homes"
 	"skep/store/object"
 )
@@ -134,6 +135,9 @@ func (a *MonitorAPI) facts(ctx context.Context, info swarm.Info, brief bool) pro
 	f.CA = a.authority(s)
 	f.Notifiers = slices.Collect(s.Notifiers.All())
 	if !brief {
+		for o := range s.Addresses.All() {
+			f.Floating = append(f.Floating, problems.Floating(holders.StatusOf(s, o)))
+		}
 		f.Volumes = volumeapi.Views(s, f.Now)
 		f.Unmoved = slices.DeleteFunc(slices.Collect(s.PoolRecords()), func(p *object.PoolContainer) bool { return p.Error == "" })
 	}

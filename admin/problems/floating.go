@@ -1,0 +1,18 @@
+package problems
+
+// Floating describes a floating address. Its fields are those of the status in package store/holders.
+type Floating struct {
+	Address, Holder          string
+	Epoch                    uint64
+	Lacks, Problems, Reasons []string
+}
+
+// floating finds the floating addresses that have no holder, or one at which something does not answer.
+func floating(f Facts) (all []Problem) {
+	for _, a := range f.Floating {
+		for _, what := range a.Problems {
+			all = append(all, Problem{What: "address " + a.Address + ": " + what, Details: a.Reasons, Hint: "skep address ls"})
+		}
+	}
+	return all
+}
