@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"skep/store"
 	"skep/store/object"
 )
@@ -131,6 +133,24 @@ func TestRun_NamesTheDeadMachineThatTheAuthorityAsked(t *testing.T) {
 	route(t, r.Local, shop, "auto")
 	r.lead(r.Local)
 	r.fails(shop, "nothing answers on port 80 of "+dead.String())
+}
+
+func TestRun_WaitsForAProxyButNotForItsNodeToBeReady(t *testing.T) {
+	r := newRig(t, 0)
+	setState := func(state swarm.NodeState) {
+		r.change(func(s *store.Snapshot) object.Object {
+			n, _ := s.Nodes.Get("n1")
+			n = n.Clone().(*object.Node)
+			n.Status.State = state
+			return n
+		})
+	}
+	setState(swarm.NodeStateDown)
+	route(t, r.Local, shop, "auto")
+	r.lead(r.Local)
+	r.fails(shop, "no node that is up runs the proxy")
+	setState(swarm.NodeStateUnknown)
+	r.issued(1)
 }
 
 func TestFetch_CannotTellWithoutARoute(t *testing.T) {

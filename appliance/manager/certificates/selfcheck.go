@@ -61,7 +61,7 @@ func (j *job) present(ctx context.Context, token, answer string) error {
 // confirmed waits until all proxies follow a version of the store: the authority may ask any of them.
 func (j *job) confirmed(ctx context.Context, version uint64) error {
 	if !j.anyProxy() {
-		return &attemptError{local: true, text: "no node that is ready runs the proxy: check the constraints of skep http enable"}
+		return &attemptError{local: true, text: "no node that is up runs the proxy: check the constraints of skep http enable"}
 	}
 	deadline := time.Now().Add(j.keeper.patience)
 	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
@@ -76,10 +76,11 @@ func (j *job) confirmed(ctx context.Context, version uint64) error {
 	}
 }
 
+// anyProxy counts nodes whose state is unknown, as that of all is after a change of leader.
 func (j *job) anyProxy() bool {
 	snap := j.keeper.Store.Snapshot()
 	for n := range snap.Nodes.All() {
-		if n.Status.State == swarm.NodeStateReady && sites.Runs(snap, n) {
+		if n.Status.State != swarm.NodeStateDown && sites.Runs(snap, n) {
 			return true
 		}
 	}

@@ -3,6 +3,7 @@ package scheduler
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -92,9 +93,8 @@ func (s *Survey) seats(svc *object.Service, d *demand) (seats []*seat) {
 			n.labels = append(n.labels, label)
 		}
 		n.labels = append(n.labels, c.node.ID)
-		path := ""
-		for _, label := range n.labels {
-			path += label + "\x00"
+		for i := range n.labels {
+			path := strings.Join(n.labels[:i+1], "\x00")
 			loads[path] = cmp.Or(loads[path], new(int))
 			*loads[path] += d.active[c]
 			n.loads = append(n.loads, loads[path])
