@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// maxSecret is the most bytes of a certificate with its key, and of the users of all of a
-	// service's routes. Each has to fit into one message to the nodes.
+	stackLabel = "com.docker.stack.namespace"
+	// maxSecret is the most bytes of a certificate with its key, or of users. They go to the nodes as one item.
 	maxSecret = 32 << 10
 	// maxCost is the highest cost of a bcrypt hash. Anybody can make the proxy compute one.
 	maxCost = 14
@@ -32,10 +32,10 @@ type Pair struct {
 	Leaf       *x509.Certificate
 }
 
-// KeyPair returns the certificate that a route of a service has in a secret. Like those of [Users], its
+// KeyPair returns the certificate that a route of a service has in a secret. Like those of [Draft.Users], its
 // errors repeat nothing of the secret.
-func KeyPair(s *store.Snapshot, service swarm.Annotations, r *httpspec.Route) (Pair, error) {
-	id, text, err := read(s, service, r.Secret)
+func (d Draft) KeyPair(service swarm.Annotations, r *httpspec.Route) (Pair, error) {
+	id, text, err := d.read(service, r.Secret)
 	var pair Pair
 	if err == nil {
 		pair, err = parsePair(text)
@@ -47,9 +47,12 @@ func KeyPair(s *store.Snapshot, service swarm.Annotations, r *httpspec.Route) (P
 	return pair, nil
 }
 
-// Users returns the bcrypt hashes, by name, of the users of a route that has Auth.
-func Users(s *store.Snapshot, service swarm.Annotations, r *httpspec.Route) (map[string]string, error) {
-	_, text, err := read(s, service, r.Auth)
+// Users returns the bcrypt hashes, by name, of the users of a route; nil if it needs no password.
+func (d Draft) Users(service swarm.Annotations, r *httpspec.Route) (map[string]string, error) {
+	if r.Auth == "" {
+		return nil, nil
+	}
+	_, text, err := d.read(service, r.Auth)
 	var users map[string]string
 	if err == nil {
 		users, err = parseUsers(string(text))
@@ -60,20 +63,40 @@ func Users(s *store.Snapshot, service swarm.Annotations, r *httpspec.Route) (map
 	return users, nil
 }
 
-func read(s *store.Snapshot, service swarm.Annotations, name string) (id string, text []byte, err error) {
-	secret := Secret(s, service, name)
+func (d Draft) read(service swarm.Annotations, name string) (id string, text []byte, err error) {
+	id, data, ok := d.secret(service, name)
 	switch {
-	case secret == nil:
+	case !ok:
 		return "", nil, errors.New("not found")
-	case len(secret.Spec.Data) > maxSecret:
+	case len(data) > maxSecret:
 		return "", nil, fmt.Errorf("has more than %d KiB", maxSecret>>10)
 	}
-	return secret.ID, plaintext.Normalize(secret.Spec.Data), nil
+	return id, plaintext.Normalize(data), nil
+}
+
+// secret finds the secret that a service's label names. In a stack, the stack's own secret of that name
+// comes first. A secret that is only drafted has no ID.
+func (d Draft) secret(service swarm.Annotations, name string) (id string, data []byte, ok bool) {
+	names := []string{name}
+	if stack := service.Labels[stackLabel]; stack != "" {
+		names = []string{stack + "_" + name, name}
+	}
+	for _, n := range names {
+		for secret := range d.State.Secrets.By(store.ByName, n) {
+			if secret.Spec.Name == n {
+				return secret.ID, secret.Spec.Data, true
+			}
+		}
+		if data, ok = d.Secrets[n]; ok {
+			return "", data, true
+		}
+	}
+	return "", nil, false
 }
 
 func parsePair(text []byte) (p Pair, err error) {
-	// Files that were joined without a final newline still have their blocks.
-	text = []byte(strings.ReplaceAll(string(text), "----------BEGIN", "-----\n-----BEGIN"))
+	// Where two files were joined, a newline may be missing, or a byte-order mark in the way.
+	text = []byte(strings.ReplaceAll(string(text), "-----BEGIN", "\n-----BEGIN"))
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		switch {
 		case block.Type == "CERTIFICATE":

@@ -7,14 +7,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/moby/moby/api/types/swarm"
-
 	"skep/store"
 	"skep/store/httpspec"
 	"skep/store/object"
 )
-
-const stackLabel = "com.docker.stack.namespace"
 
 // Proxy returns the proxy's settings, and nil while it is not enabled.
 func Proxy(s *store.Snapshot) *object.Proxy {
@@ -43,21 +39,10 @@ func Routes(s *store.Snapshot, svc *object.Service) []httpspec.Route {
 	return routes
 }
 
-// Secret returns the secret that a service's label names, or nil. In a stack, the stack's own secret of
-// that name comes first.
-func Secret(s *store.Snapshot, service swarm.Annotations, name string) *object.Secret {
-	names := []string{name}
-	if stack := service.Labels[stackLabel]; stack != "" {
-		names = []string{stack + "_" + name, name}
-	}
-	for _, n := range names {
-		for secret := range s.Secrets.By(store.ByName, n) {
-			if secret.Spec.Name == n {
-				return secret
-			}
-		}
-	}
-	return nil
+// Relayed reports whether a service has published ports that answer on IPv6.
+func Relayed(s *store.Snapshot, svc *object.Service) bool {
+	on, _ := httpspec.IPv6(svc.Spec.Labels, Proxy(s) != nil) // a wrong value counts as false
+	return on && slices.ContainsFunc(svc.Endpoint.Ports, object.InMesh)
 }
 
 // Need is a certificate that the leader has to get.

@@ -39,8 +39,10 @@ type payloads[O object.Object, Spec any] struct {
 	create   func(id string, spec Spec) O
 	// show returns the object as the API shows it.
 	show func(O) any
-	// usedBy reports whether a container refers to the object with this ID.
-	usedBy func(c *swarm.ContainerSpec, id string) bool
+	// usedBy reports whether a container refers to the object with this ID, and inRoutes whether a
+	// route of a service does. inRoutes may be nil.
+	usedBy   func(c *swarm.ContainerSpec, id string) bool
+	inRoutes func(s *store.Snapshot, svc *object.Service, id string) bool
 	// allow refuses the caller to create or remove an object of a name.
 	allow func(ctx context.Context, s *store.Snapshot, name string) error
 }
@@ -200,7 +202,8 @@ func (p payloads[O, Spec]) remove(w http.ResponseWriter, r *http.Request) error 
 func (p payloads[O, Spec]) checkUnused(s *store.Snapshot, o O) error {
 	var users []string
 	for service := range s.Services.All() {
-		if c := service.Spec.TaskTemplate.ContainerSpec; c != nil && p.usedBy(c, store.KeyOf(o).ID) {
+		c, id := service.Spec.TaskTemplate.ContainerSpec, store.KeyOf(o).ID
+		if c != nil && p.usedBy(c, id) || p.inRoutes != nil && p.inRoutes(s, service, id) {
 			users = append(users, service.Spec.Name)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"skep/admin/engine/volumeapi"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/sites"
 )
 
 func (a *API) secretRoutes() []admin.Route { return a.secretPayloads().routes() }
@@ -30,7 +31,8 @@ func (a *API) secretPayloads() payloads[*object.Secret, swarm.SecretSpec] {
 		create: func(id string, spec swarm.SecretSpec) *object.Secret {
 			return &object.Secret{Secret: swarm.Secret{ID: id, Spec: spec}}
 		},
-		show: func(o *object.Secret) any { return showSecret(o) },
+		show:     func(o *object.Secret) any { return showSecret(o) },
+		inRoutes: sites.UsesSecret,
 		usedBy: func(c *swarm.ContainerSpec, id string) bool {
 			return slices.ContainsFunc(c.Secrets, func(ref *swarm.SecretReference) bool { return ref.SecretID == id })
 		},

@@ -18,7 +18,9 @@ import (
 	"skep/store/balance"
 	"skep/store/cron"
 	"skep/store/errkind"
+	"skep/store/httpspec"
 	"skep/store/object"
+	"skep/store/sites"
 )
 
 // pinTimeout limits how long a service waits for a registry to return a digest.
@@ -70,7 +72,7 @@ func checkComplete(t swarm.TaskSpec) error {
 }
 
 // refer makes a transaction depend on the objects that a service's new spec
-// refers to. It refuses what checkReferences refuses.
+// refers to. It refuses what checkReferences refuses, and routes that another service has taken since.
 func refer(s *store.Snapshot, tx *store.Tx, id string, spec swarm.ServiceSpec) error {
 	if err := checkReferences(s, id, spec); err != nil {
 		return err
@@ -79,6 +81,10 @@ func refer(s *store.Snapshot, tx *store.Tx, id string, spec swarm.ServiceSpec) e
 		if n, ok := s.Networks.Get(t.Target); ok {
 			tx.There(n)
 		}
+	}
+	old, _ := s.Services.Get(id)
+	if err := (sites.Draft{State: s}).Check(old, spec, time.Now()); err != nil {
+		return err
 	}
 	if swarmstate.NeedsIngress(spec) {
 		for n := range s.Networks.All() {
@@ -145,6 +151,9 @@ func checkNetworks(s *store.Snapshot, spec swarm.ServiceSpec) error {
 		}
 		if len(targets) > 1 {
 			return httpapi.Invalid("network %s cannot be used together with others", t.Target)
+		}
+		if routes, _ := httpspec.Parse(spec.Labels); len(routes) > 0 {
+			return httpapi.Invalid("label %s: a service on network %s cannot have HTTP routes", routes[0].Label("host"), t.Target)
 		}
 		if swarmstate.NeedsIngress(spec) {
 			return httpapi.Invalid("a service on network %s cannot publish ports in ingress mode", t.Target)

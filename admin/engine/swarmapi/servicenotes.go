@@ -3,7 +3,9 @@ package swarmapi
 import (
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store"
 	"skep/store/object"
+	"skep/store/sites"
 )
 
 // inspectedService adds information for which the API has no field.
@@ -16,15 +18,21 @@ type inspectedService struct {
 type serviceNotes struct {
 	// SourceAddress is why the service does not see its clients' addresses.
 	SourceAddress string `json:",omitempty"`
+	// IPv6 is set if the published ports answer on IPv6.
+	IPv6 string `json:",omitempty"`
 	// Unpublished names the published ports that do not work.
 	Unpublished string `json:",omitempty"`
 }
 
 // publishedAs returns nil if there is nothing to note.
-func publishedAs(o *object.Service) *serviceNotes {
-	source, unserved := object.PublishedAs(o.Spec.Labels, o.Endpoint.Ports)
-	if source == "" && unserved == "" {
+func publishedAs(s *store.Snapshot, o *object.Service) *serviceNotes {
+	var notes serviceNotes
+	notes.SourceAddress, notes.Unpublished = object.PublishedAs(o.Spec.Labels, o.Endpoint.Ports)
+	if sites.Relayed(s, o) {
+		notes.IPv6 = "relayed: for clients on IPv6 the service sees an address in 169.254.64.0/22"
+	}
+	if notes == (serviceNotes{}) {
 		return nil
 	}
-	return &serviceNotes{source, unserved}
+	return &notes
 }

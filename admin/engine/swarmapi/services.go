@@ -88,7 +88,7 @@ func (a *API) inspectService(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	shown := inspectedService{Service: a.showService(o), Skep: publishedAs(o)}
+	shown := inspectedService{Service: a.showService(o), Skep: publishedAs(s, o)}
 	if httpapi.Flag(r, "insertDefaults") {
 		shown.Spec = object.WithDefaults(shown.Spec)
 	}
@@ -165,7 +165,7 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 	if err = a.Guard.AllowService(r.Context(), s, spec); err != nil {
 		return err
 	}
-	if err = a.checkVolumes(r.Context(), volumeapi.Draft{State: s}, nil, spec); err != nil {
+	if err = a.checkDraft(r.Context(), volumeapi.Draft{State: s}, nil, spec); err != nil {
 		return err
 	}
 	// This may change the image in spec, by pinning its tag to a digest.
@@ -232,7 +232,7 @@ func (a *API) updateService(w http.ResponseWriter, r *http.Request) error {
 // rollBack swaps a service's spec and its previous spec.
 func (a *API) rollBack(ctx context.Context, seen *store.Snapshot, svc *object.Service, version swarm.Version) error {
 	if svc.PreviousSpec != nil {
-		if err := a.checkVolumes(ctx, volumeapi.Draft{State: seen}, svc, *svc.PreviousSpec); err != nil {
+		if err := a.checkDraft(ctx, volumeapi.Draft{State: seen}, svc, *svc.PreviousSpec); err != nil {
 			return err
 		}
 	}
@@ -284,7 +284,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 	if !a.versions.current(old, version) {
 		return nil, store.ErrSequence
 	}
-	if err := a.checkVolumes(r.Context(), volumeapi.Draft{State: s}, old, spec); err != nil {
+	if err := a.checkDraft(r.Context(), volumeapi.Draft{State: s}, old, spec); err != nil {
 		return nil, err
 	}
 	if auth == nil {
@@ -311,19 +311,6 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 		}
 		return volumeapi.WriteService(r.Context(), tx, old, o)
 	})
-}
-
-// checkVolumes refuses a spec because of the swarm's volumes. old is nil for a new service.
-func (a *API) checkVolumes(ctx context.Context, d volumeapi.Draft, old *object.Service, spec swarm.ServiceSpec) error {
-	return a.Volumes.CheckService(ctx, d, old, drafted(old, spec))
-}
-
-// drafted returns a service as it would be with spec. old may be nil.
-func drafted(old *object.Service, spec swarm.ServiceSpec) *object.Service {
-	if old == nil {
-		return &object.Service{Service: swarm.Service{ID: ident.NewID(), Spec: spec}}
-	}
-	return &object.Service{Service: swarm.Service{ID: old.ID, Spec: spec}}
 }
 
 // checkChange refuses to change a service's name or mode.

@@ -104,7 +104,7 @@ func (p *stackPlanner) check(ctx context.Context, old *object.Service, spec swar
 		return err
 	}
 	p.draft.Services[spec.Name] = drafted(old, spec)
-	return p.api.checkVolumes(ctx, p.draft, old, spec)
+	return p.api.checkDraft(ctx, p.draft, old, spec)
 }
 
 type publishedPort struct {

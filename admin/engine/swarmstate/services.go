@@ -8,6 +8,7 @@ import (
 
 	"skep/store"
 	"skep/store/errkind"
+	"skep/store/httpspec"
 	"skep/store/object"
 )
 
@@ -100,9 +101,10 @@ func isDown(s *store.Snapshot, node string) bool {
 	return !ok || n.Status.State == swarm.NodeStateDown
 }
 
-// NeedsIngress reports whether a service publishes ports on all nodes.
+// NeedsIngress reports whether a service publishes ports on all nodes, or has HTTP routes.
 func NeedsIngress(spec swarm.ServiceSpec) bool {
-	return spec.EndpointSpec != nil && slices.ContainsFunc(spec.EndpointSpec.Ports, func(p swarm.PortConfig) bool {
+	routes, _ := httpspec.Parse(spec.Labels) // wrong labels give none
+	return len(routes) > 0 || spec.EndpointSpec != nil && slices.ContainsFunc(spec.EndpointSpec.Ports, func(p swarm.PortConfig) bool {
 		return ModeOfPort(p) == swarm.PortConfigPublishModeIngress
 	})
 }

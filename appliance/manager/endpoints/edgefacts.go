@@ -50,22 +50,20 @@ func certificateFacts(id string, c *object.Certificate) (facts []wire.EdgeFact) 
 }
 
 func serviceFacts(snap *store.Snapshot, id string, svc *object.Service) (facts []wire.EdgeFact) {
-	enabled := sites.Proxy(snap) != nil
-	if on, _ := httpspec.IPv6(svc.Spec.Labels, enabled); on && len(meshPorts(svc.Endpoint.Ports)) > 0 {
+	if sites.Relayed(snap, svc) {
 		facts = append(facts, wire.EdgeFact{ID: id + "/relay", Relay: &wire.Relay{Service: svc.ID}})
 	}
-	if !enabled {
+	if sites.Proxy(snap) == nil {
 		return facts
 	}
+	state := sites.Draft{State: snap}
 	site := &wire.Site{Service: svc.ID, Name: svc.Spec.Name, Created: svc.CreatedAt.UnixNano()}
 	for _, r := range sites.Routes(snap, svc) {
 		route := wire.Route{Spec: r}
-		if r.Auth != "" {
-			route.Users, _ = sites.Users(snap, svc.Spec.Annotations, &r) // without users nobody is admitted
-		}
+		route.Users, _ = state.Users(svc.Spec.Annotations, &r) // without users nobody is admitted
 		if r.TLS == httpspec.FromSecret {
 			route.Spec.Secret = ""
-			if pair, err := sites.KeyPair(snap, svc.Spec.Annotations, &r); err == nil {
+			if pair, err := state.KeyPair(svc.Spec.Annotations, &r); err == nil {
 				route.Spec.Secret = pair.SecretID
 				facts = withCertificate(facts, id, &wire.Certificate{Name: route.Spec.Certificate(""), Chain: pair.Chain, Key: pair.Key})
 			}

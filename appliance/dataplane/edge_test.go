@@ -1,0 +1,63 @@
+package dataplane
+
+import (
+	"fmt"
+	"testing"
+
+	"skep/appliance/wire"
+	"skep/store/httpspec"
+)
+
+func routed(id, node string, state wire.EndpointState, address string, ports ...uint16) wire.Endpoint {
+	e := onMesh("web", id, node, state, address, 8000, 0)
+	for _, port := range ports {
+		e.Ports = append(e.Ports, wire.MeshPort{Protocol: "tcp", Target: port})
+	}
+	return e
+}
+
+func TestPlan_BackendsOfTheProxy(t *testing.T) {
+	v := view(1, members(meshNetwork(), []wire.NetworkService{publishing("web", "preserve")},
+		routed("t1", "n1", wire.EndpointActive, "10.0.0.1", 81),
+		routed("t2", "n2", wire.EndpointActive, "10.0.0.2", 80), // from before a change of the port
+		routed("t3", "n2", wire.EndpointActive, "10.0.0.3"),     // from before the first route
+		routed("t4", "n2", wire.EndpointDraining, "10.0.0.4", 81),
+		routed("t5", "n2", wire.EndpointPrepared, "10.0.0.5", 81),
+		routed("t6", "n3", wire.EndpointActive, "10.0.0.6", 81)))
+	site := &wire.Site{Service: "web", Name: "web", Created: 2, Routes: []wire.Route{{Spec: httpspec.Route{Port: 81}}}}
+	v.Edge = map[string]wire.EdgeFact{
+		"a": {Site: site}, "b": {Site: &wire.Site{Name: "older", Created: 1, Routes: site.Routes}},
+		"p": {Proxy: &wire.Proxy{}}, "r": {Relay: &wire.Relay{Service: "web"}},
+	}
+	in := at(v)
+	in.suspected["n3"] = true
+	describe := func() (text string) {
+		c := plan(nil, in).proxy()
+		for _, r := range c.Routes {
+			text += fmt.Sprintln(r.Service, r.Backends)
+		}
+		for _, r := range c.Relays {
+			text += fmt.Sprintln(r.Port, r.Backends, r.Draining)
+		}
+		return text
+	}
+	const relay = "80 [10.0.0.1:8000 10.0.0.2:8000 10.0.0.3:8000] [10.0.0.4:8000]\n"
+	if got := describe(); got != "older []\nweb [10.0.0.1:81 10.0.0.2:80]\n"+relay {
+		t.Errorf("with one port:\n%s", got)
+	}
+	site.Routes = append(site.Routes, wire.Route{Spec: httpspec.Route{Port: 82}})
+	if got := describe(); got != "older []\nweb [10.0.0.1:81]\nweb []\n"+relay {
+		t.Errorf("with two ports:\n%s", got)
+	}
+}
+
+func TestPlan_AProxyKeepsTheMeshWithoutPorts(t *testing.T) {
+	v := view(1, members(meshNetwork(), nil))
+	if d := plan(nil, at(v)); d.mesh != nil || d.proxy().HTTP {
+		t.Error("a node without the proxy has a mesh or a proxy")
+	}
+	v.Edge = map[string]wire.EdgeFact{"p": {Proxy: &wire.Proxy{}}}
+	if d := plan(nil, at(v)); d.mesh == nil || !d.proxy().HTTP {
+		t.Error("a node with the proxy lacks it, or the mesh")
+	}
+}
