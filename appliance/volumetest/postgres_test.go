@@ -1,121 +1,22 @@
 package volumetest
 
 import (
-	"archive/tar"
-	"bytes"
 	"context"
-	"io"
-	"io/fs"
-	"maps"
-	"os"
 	"os/exec"
-	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
-	"testing"
 	"time"
 
-	"github.com/google/go-containerregistry/pkg/name"
-	v1 "github.com/google/go-containerregistry/pkg/v1"
-	"github.com/google/go-containerregistry/pkg/v1/mutate"
-	"github.com/google/go-containerregistry/pkg/v1/tarball"
-
 	"skep/appliance/nodetest"
-	"skep/store/needs"
+	"skep/appliance/nodetest/pagetest"
 )
 
 const (
 	dbPassword = "only for tests"
-	dataDir    = "/var/lib/postgresql/data"
-
-	// entrypoint does what the page needs of the official image.
-	entrypoint = `if [ ! -s "$PGDATA/PG_VERSION" ]; then
-	initdb --data-checksums --no-locale --auth=scram-sha-256 --pwfile="$POSTGRES_PASSWORD_FILE"
-	echo 'host all all all scram-sha-256' >>"$PGDATA/pg_hba.conf"
-fi
-exec postgres -c 'listen_addresses=*' -c unix_socket_directories=/tmp -c jit=off`
 
 	// balanced is true if every transaction of pgbench is there in whole or not at all.
 	balanced = `SELECT count(*) > 0 AND sum(delta) = ALL (VALUES ((SELECT sum(abalance) FROM pgbench_accounts)),
 	((SELECT sum(tbalance) FROM pgbench_tellers)), ((SELECT sum(bbalance) FROM pgbench_branches))) FROM pgbench_history`
 )
-
-// postgresDir returns the directory of Debian's PostgreSQL.
-func postgresDir(tb testing.TB) string {
-	tb.Helper()
-	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
-	if len(found) == 0 {
-		needs.Extra(tb, "PostgreSQL is missing: run make test-volumes")
-	}
-	return filepath.Dir(filepath.Dir(found[len(found)-1]))
-}
-
-// postgresArchive returns the path of an archive with an image of this machine's PostgreSQL, whatever
-// version its name has.
-func postgresArchive(tb testing.TB, image string) string {
-	tb.Helper()
-	files := postgresLayer(tb)
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(files)), nil },
-		tarball.WithCompressionLevel(0))
-	must(tb, err)
-	img, err := mutate.AppendLayers(nodetest.Busybox(tb), layer)
-	must(tb, err)
-	img, err = mutate.Config(img, v1.Config{
-		User: "postgres", Cmd: []string{"sh", "-ec", entrypoint}, StopSignal: "SIGINT", Volumes: map[string]struct{}{dataDir: {}},
-		Env: []string{"PATH=/bin:" + postgresDir(tb) + "/bin", "PGDATA=" + dataDir},
-	})
-	must(tb, err)
-	tag, err := name.NewTag(image)
-	must(tb, err)
-	path := filepath.Join(tb.TempDir(), "postgres.tar")
-	must(tb, tarball.WriteToFile(path, tag, img))
-	return path
-}
-
-func postgresLayer(tb testing.TB) []byte {
-	tb.Helper()
-	var buf bytes.Buffer
-	w := tar.NewWriter(&buf)
-	add := func(path string, data []byte) {
-		must(tb, w.WriteHeader(&tar.Header{Name: path[1:], Mode: 0o755, Size: int64(len(data))}))
-		_, err := w.Write(data)
-		must(tb, err)
-	}
-	for _, path := range postgresFiles(tb) {
-		data, err := os.ReadFile(path)
-		must(tb, err)
-		add(path, data)
-	}
-	add("/etc/passwd", []byte("root:x:0:0::/:/bin/sh\npostgres:x:999:999::/tmp:/bin/sh\n"))
-	for _, h := range []*tar.Header{{Name: dataDir[1:], Mode: 0o700, Uid: 999, Gid: 999}, {Name: "usr/share/zoneinfo", Mode: 0o755}} {
-		h.Typeflag = tar.TypeDir
-		must(tb, w.WriteHeader(h))
-	}
-	must(tb, w.Close())
-	return buf.Bytes()
-}
-
-// postgresFiles returns the server's programs, with their libraries and data.
-func postgresFiles(tb testing.TB) []string {
-	tb.Helper()
-	dir, files := postgresDir(tb), map[string]bool{}
-	for _, program := range []string{"bin/postgres", "bin/initdb", "lib/plpgsql.so", "lib/dict_snowball.so", "lib/amcheck.so"} {
-		path := filepath.Join(dir, program)
-		libraries, err := exec.Command("ldd", path).Output()
-		must(tb, err)
-		for _, file := range append(regexp.MustCompile(`/\S+`).FindAllString(string(libraries), -1), path) {
-			files[file] = true
-		}
-	}
-	must(tb, filepath.WalkDir("/usr/share/postgresql/"+filepath.Base(dir), func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.Type().IsRegular() {
-			files[path] = true
-		}
-		return err
-	}))
-	return slices.Sorted(maps.Keys(files))
-}
 
 // database is the client of a PostgreSQL whose port a swarm publishes.
 type database struct {
@@ -125,7 +26,7 @@ type database struct {
 }
 
 func newDatabase(r *rig, nodes ...*nodetest.Node) *database {
-	d := &database{rig: r, ledger: newLedger(), bin: postgresDir(r.tb) + "/bin/"}
+	d := &database{rig: r, ledger: newLedger(), bin: pagetest.PostgresDir(r.tb) + "/bin/"}
 	d.connect(nodes...)
 	return d
 }

@@ -1,15 +1,13 @@
 package volumetest
 
 import (
-	"io"
-	"net"
 	"strings"
 	"testing"
 	"time"
 
 	"skep/admin/volumeview"
 	"skep/appliance/nodetest"
-	"skep/exec/restic/restictest"
+	"skep/appliance/nodetest/pagetest"
 )
 
 const pg = "shop_pg"
@@ -25,56 +23,21 @@ type walk struct {
 // TestWalk_KeepsADatabaseSafe types docs/volumes.md, with PostgreSQL under load.
 func TestWalk_KeepsADatabaseSafe(t *testing.T) {
 	w := &walk{page: openPage(newRig(t))}
-	w.archive = postgresArchive(t, w.find(w.file("shop.yml"), `image: (\S+)`))
-	w.createBucket()
+	w.archive = pagetest.PostgresArchive(t, w.Find(w.File("shop.yml"), `image: (\S+)`), "")
+	w.CreateBucket("offsite.env")
 	w.deploy()
 	w.move()
 	w.update()
 	w.reboot()
 	w.loseMachine()
 	w.restore(w.loseSwarm())
-	variables := w.take("offsite.env")
+	variables := w.Take("offsite.env")
 	for range 2 {
-		w.shell(w.manager, variables+"; "+w.take("check --read-data"))
+		w.Shell(w.manager, variables+"; "+w.Take("check --read-data"))
 	}
-	if len(w.commands) > 0 {
-		t.Errorf("these commands of the page were not typed: %q", w.commands)
+	if len(w.Left()) > 0 {
+		t.Errorf("these commands of the page were not typed: %q", w.Left())
 	}
-}
-
-// createBucket starts the S3 server on loopback, and relays a port of the clients' machine to it.
-func (w *walk) createBucket() {
-	text := restictest.S3(w.tb)
-	server := restictest.Parse(w.tb, text).Host
-	var l net.Listener
-	must(w.tb, w.outside.DoInNetwork(func() (err error) {
-		l, err = net.Listen("tcp", w.outside.Addr.String()+":8333")
-		return err
-	}))
-	w.tb.Cleanup(func() { _ = l.Close() })
-	go func() {
-		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
-			go relay(c, server)
-		}
-	}()
-	for line := range strings.Lines(text) {
-		key, _, _ := strings.Cut(line, "=")
-		w.find(w.file("offsite.env"), "\n("+key+")=")
-	}
-	w.save("offsite.env", strings.Replace(text, server, l.Addr().String(), 1))
-}
-
-func relay(c net.Conn, address string) {
-	defer c.Close()
-	server, err := net.Dial("tcp", address)
-	if err != nil {
-		return
-	}
-	go func() {
-		_, _ = io.Copy(server, c)
-		_ = server.Close()
-	}()
-	_, _ = io.Copy(c, server)
 }
 
 // managers returns the nodes that run.
@@ -99,7 +62,7 @@ func (w *walk) machine(name string) *nodetest.Node {
 
 // join adds a new machine with the command that docker swarm join-token has printed.
 func (w *walk) join(name, printed string) {
-	w.shell(w.machine(name), w.find(printed, `(docker swarm join .*)`))
+	w.Shell(w.machine(name), w.Find(printed, `(docker swarm join .*)`))
 }
 
 // well waits for a standby copy that is newer than the call, and until status reports nothing.
@@ -115,8 +78,8 @@ func (w *walk) deploy() {
 	for _, n := range w.managers() {
 		w.loadImage(n)
 	}
-	w.save("shop.yml", w.file("shop.yml"))
-	w.save("db_password.txt", dbPassword)
+	w.Save("shop.yml", w.File("shop.yml"))
+	w.Save("db_password.txt", dbPassword)
 	w.next("secret create")
 	w.next("stack deploy")
 	w.next("backup enable")
@@ -127,7 +90,7 @@ func (w *walk) deploy() {
 	w.skep().Run("volume", "update", pg, "-o", "every=3s") // so that every step meets rounds of copying
 	w.db.verify(loss{})
 	w.well()
-	w.find(w.next("volume ls"), `(shop_pg +mgr\d .* shop_db +mgr\d \(\d+s old\))`)
+	w.Find(w.next("volume ls"), `(shop_pg +mgr\d .* shop_db +mgr\d \(\d+s old\))`)
 }
 
 func (w *walk) move() {
@@ -138,7 +101,7 @@ func (w *walk) move() {
 	w.db.verify(loss{})
 	w.next("active", from)
 	to := w.other("mgr", append(visited, w.home(pg))...).Name
-	w.find(w.next("volume move", to), "(is on "+to+")")
+	w.Find(w.next("volume move", to), "(is on "+to+")")
 	w.db.verify(loss{})
 	w.well()
 }
@@ -183,7 +146,7 @@ func (w *walk) loseMachine() {
 	home.PowerOff(w.tb)
 	w.manager.AwaitNamed(w.tb, "volume shop_pg is on "+home.Name+", which is down")
 	lost := time.Now()
-	w.find(w.next("skep status"), `(its newest copy is on mgr\d)`)
+	w.Find(w.next("skep status"), `(its newest copy is on mgr\d)`)
 	taken := w.shown(w.next("volume promote"))
 	if taken.Before(began.Truncate(time.Second)) {
 		w.tb.Errorf("the promoted copy is from %v, although there was one after %v", taken, began)
