@@ -58,9 +58,10 @@ func may() map[string][]string {
 		"admin/config":        {},
 		"admin/osimage":       {},
 		// The command line links docker/cli: only main may pay for it.
-		"admin/cli": {"admin/config", "admin/dashboard", "admin/machine", "admin/osimage", "admin/problems", "admin/product", "admin/stack", "admin/volumeview", "store/cron", "store/object", "pki"},
+		"admin/cli": {"admin/config", "admin/dashboard", "admin/httpview", "admin/machine", "admin/osimage", "admin/problems", "admin/product", "admin/stack", "admin/volumeview", "store/cron", "store/object", "pki"},
 		// The command line has it, too.
-		"admin/problems":   {"admin/volumeview", "pki", "store/object"},
+		"admin/problems":   {"admin/httpview", "admin/volumeview", "pki", "store/object"},
+		"admin/httpview":   {},
 		"admin/volumeview": {"store/object"},
 		"packaging":        {"appliance/boot", "admin/config", "admin/osimage"},
 	}

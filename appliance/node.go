@@ -263,6 +263,7 @@ func (n *node) parts() []part {
 		{"data plane", n.network.Plane.Run},
 		{"floating addresses", n.network.Floating.Run},
 		{"reach", n.network.Plane.WatchReach},
+		{"proxy", n.network.Proxy.Run},
 		{"suspects", n.suspects.Run},
 		{"keeper", n.network.Keeper.Run},
 		{"containers", n.containers.Run},
@@ -341,6 +342,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		Usages:           taskUsages(n.containers),
 		OS:               n.os(),
 		MachineRoutes:    slices.Concat(n.machineRoutes(), addressRoutes(n), rebalanceapi.Routes(n.membership, n.logger), n.revoked.Routes(n.membership), notifierOf(n).Routes(n.membership)),
+		Proxy:            n.network.Proxy,
 		Volatile:         hostos.InMemory,
 		TaskLogs:         n.newLogReader(),
 		Host:             n.host,
@@ -362,6 +364,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 	observed := monitor.Node{
 		Version: Version, Hostname: n.host.Name(), DataDir: n.dir.Path(), Recorder: n.recorder, Logger: n.logger,
 		Membership: n.membership, Reporter: n.reporter, Containers: n.containers, Networks: n.network.Sample, Facts: n.api.Facts,
+		Proxy: n.network.Proxy.Traffic,
 	}
 	n.mux, err = admin.NewMux(admin.MuxConfig{
 		Routes: append(append(n.api.Routes(), dashboard.Routes()...), admin.Health(observed.Healthy), observed.Metrics()),

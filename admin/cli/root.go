@@ -15,6 +15,7 @@ import (
 	"skep/admin/cli/backupcmd"
 	"skep/admin/cli/buildcmd"
 	"skep/admin/cli/filecmd"
+	"skep/admin/cli/httpcmd"
 	"skep/admin/cli/notifycmd"
 	"skep/admin/cli/oscmd"
 	"skep/admin/cli/rebalancecmd"
@@ -71,7 +72,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	refuseSwapUpdates(root)
 	warnOfTakenPorts(root, docker)
 	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c), statusCommand(docker), credentialsCommand(docker, c.Stdout), oscmd.Command(docker))
-	root.AddCommand(filecmd.Command(docker), auditcmd.Command(docker), notifycmd.Command(docker), manualCommand(c.Version))
+	root.AddCommand(filecmd.Command(docker), auditcmd.Command(docker), notifycmd.Command(docker), httpcmd.Command(docker), manualCommand(c.Version))
 	for parent, own := range map[string][]*cobra.Command{
 		"config": {checkCommand(docker), showCommand(docker)}, "network": {networkCheckCommand(docker)},
 		"image":       {imageConfigCommand(), imageWriteCommand(docker), imageTrustCommand(docker)},

@@ -20,6 +20,7 @@ import (
 	"skep/admin/engine/imageapi"
 	"skep/admin/engine/networkapi"
 	"skep/admin/engine/remote"
+	"skep/admin/engine/siteapi"
 	"skep/admin/engine/skepapi"
 	"skep/admin/engine/swarmapi"
 	"skep/admin/engine/swarmstate"
@@ -68,6 +69,8 @@ type Config struct {
 	Usages func() overview.Usages
 	// OS is nil unless the machine runs the OS image.
 	OS skepapi.OS
+	// Proxy is the node's HTTP proxy. Without it there are no routes below /skep/http.
+	Proxy siteapi.Proxy
 	// MachineRoutes are the routes about one node that other packages serve.
 	MachineRoutes []machine.Route
 	// Volatile reports whether a path of the machine is in memory. It may be nil.

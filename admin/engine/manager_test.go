@@ -371,7 +371,7 @@ func offline(tb testing.TB) *manager {
 	}
 	api, err := engine.New(engine.Config{
 		Swarm: m.membership, Containers: someContainers{}, Images: m.images, Volumes: noVolumes{}, Networks: localNetworks{}, LocalNetworks: localNetworks{},
-		Builder: echoBuilder{}, TaskLogs: m.logs, Host: hostFacts{}, Events: m.events, Version: "0.1",
+		Builder: echoBuilder{}, TaskLogs: m.logs, Host: hostFacts{}, Events: m.events, Version: "0.1", Proxy: busyProxy{},
 		Logger: slog.New(slog.NewTextHandler(tb.Output(), nil)),
 	})
 	if err != nil {

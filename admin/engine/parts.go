@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"slices"
 
 	"github.com/moby/moby/api/types/registry"
 
@@ -10,6 +11,7 @@ import (
 	"skep/admin/engine/imageapi"
 	"skep/admin/engine/networkapi"
 	"skep/admin/engine/remote"
+	"skep/admin/engine/siteapi"
 	"skep/admin/engine/skepapi"
 	"skep/admin/engine/stackapi"
 	"skep/admin/engine/swarmapi"
@@ -40,6 +42,10 @@ type parts struct {
 func (a *API) addSkep(c *Config) {
 	a.parts.own = &skepapi.API{Router: a.Router, State: a.State, Nodes: a.Nodes, Backups: c.Backups, Targets: c.Targets, Readdress: c.Readdress, Trust: c.Trust}
 	a.parts.machines = &skepapi.MachineAPI{Router: a.Router, Nodes: a.Nodes, OS: c.OS, MachineRoutes: c.MachineRoutes, LocalExecOnly: c.LocalExecOnly}
+	if c.Proxy != nil {
+		sites := &siteapi.API{State: a.State, Nodes: a.Nodes, Proxy: c.Proxy}
+		a.parts.machines.MachineRoutes = slices.Concat(c.MachineRoutes, sites.Routes())
+	}
 	a.parts.monitor = &skepapi.MonitorAPI{
 		Router: a.Router, Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, Host: c.Host, Networks: c.Networks,
 		NetworksPrepared: c.NetworksPrepared, Machine: c.Machine, Reports: c.Reports, Usages: c.Usages, Version: c.Version,

@@ -22,6 +22,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"skep/admin"
+	"skep/admin/httpview"
 	"skep/admin/problems"
 )
 
@@ -33,6 +34,7 @@ type Sample struct {
 	Host       *Host
 	Containers []Container
 	Networks   Networks
+	Proxy      httpview.Traffic
 	// Membership is nil if the node is in no swarm.
 	Membership *Membership
 }
@@ -52,6 +54,7 @@ func Route(take func(context.Context) (Sample, error), rec *Recorder, logger *sl
 		f.host(s.Host)
 		f.containers(s.Containers)
 		f.networks(s.Networks, s.Facts.Network)
+		f.proxy(s.Proxy)
 		f.membership(s, rec)
 		promhttp.HandlerFor(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 			recorded, failed := rec.registry.Gather()

@@ -20,6 +20,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 
+	"skep/admin/httpview"
 	"skep/admin/problems"
 	"skep/admin/volumeview"
 	"skep/pki/backup"
@@ -41,12 +42,14 @@ func leader() Sample {
 	job := swarm.Service{ServiceStatus: &swarm.ServiceStatus{DesiredTasks: 3, RunningTasks: 2}}
 	job.Spec.Name, job.Spec.Mode.ReplicatedJob = "job", &swarm.ReplicatedJob{}
 	return Sample{
-		Host: &Host{},
+		Host:  &Host{},
+		Proxy: httpview.Traffic{Running: true, Total: map[string]httpview.Counts{"web": {4: 3}}, Refused: map[string]uint64{"full": 1}},
 		Facts: problems.Facts{
 			Nodes: []swarm.Node{{ID: "m2", ManagerStatus: &swarm.ManagerStatus{}}}, Services: []swarm.Service{job}, Network: &object.NetworkHealth{},
 			Machine:      problems.Machine{Disk: problems.Disk{Size: 1}, Certificate: &x509.Certificate{}},
 			Schedules:    map[string]object.CronStatus{job.ID: {}},
 			Floating:     []problems.Floating{{Address: "10.0.0.50", Holder: "m2", Epoch: 1}},
+			HTTP:         &httpview.Status{Certificates: []httpview.Certificate{{Host: "a.test"}}},
 			StateBackups: []backup.TargetStatus{{Target: "offsite", Last: &backup.Stored{}}},
 			Volumes: []volumeview.Volume{{
 				Name: "pg", Copies: []volumeview.Copy{{Node: "w", Standby: true, Taken: time.Unix(1, 0)}},
@@ -95,6 +98,7 @@ func TestMetrics_ShowTheSample(t *testing.T) {
 		{scrape(Sample{}, errors.New("no cgroup")), "skep_scrape_complete", " 0"},
 		{scrape(unheard, nil), "skep_service_unknown_tasks", `{service="job"} 1`},
 		{scrape(leader(), nil), "skep_volume_backup_failed", `{volume="pg"} 1`},
+		{scrape(leader(), nil), `skep_http_requests_total{service="web",code="5xx"}`, " 3"},
 		{scrape(follower, nil), "skep_service", ""},
 	} {
 		got := ""

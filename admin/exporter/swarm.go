@@ -39,6 +39,7 @@ func (f *families) membership(s Sample, rec *Recorder) {
 	}
 	f.gauge("skep_swarm_sessions", "Nodes that have a session with the leader.", float64(m.OpenSessions), nil)
 	f.stateBackups(s.Facts.StateBackups)
+	f.siteCertificates(s.Facts.HTTP)
 	f.nodes(s.Facts.Nodes, m.Raft.Lag)
 	f.floating(s.Facts.Floating)
 	f.tasks(m.State, s.Facts.Now)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/httpview"
 	"skep/admin/volumeview"
 	"skep/pki/backup"
 	"skep/store/object"
@@ -56,6 +57,8 @@ type Facts struct {
 	LeftVolumes []object.LeftVolume
 	// Volumes are the volumes of the swarm; empty on workers.
 	Volumes []volumeview.Volume
+	// HTTP is the state of the proxy; nil on workers.
+	HTTP *httpview.Status
 	// Unmoved are the records of the pool whose last step failed.
 	Unmoved []*object.PoolContainer
 	// Notifiers are the swarm's notifiers.
@@ -189,6 +192,7 @@ func checks() []check {
 		{find: unreached, own: true},
 		{find: reported},
 		{find: services},
+		{find: sites},
 		{find: unconfirmedImages},
 		{find: notifiers},
 	}

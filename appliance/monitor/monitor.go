@@ -13,6 +13,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/exporter"
+	"skep/admin/httpview"
 	"skep/admin/problems"
 	"skep/appliance/hostinfo"
 	"skep/appliance/membership"
@@ -31,6 +32,7 @@ type Node struct {
 	Reporter   *reports.Reporter
 	Containers *containers.Engine
 	Networks   func(context.Context) (exporter.Networks, error)
+	Proxy      func(context.Context) (httpview.Traffic, error)
 	Facts      func(context.Context, swarm.Info) problems.Facts
 }
 
@@ -56,17 +58,18 @@ func (n Node) sampleHost() (exporter.Sample, error) {
 // sample reads all parts of the node. After an error it has the other parts.
 func (n Node) sample(ctx context.Context) (exporter.Sample, error) {
 	s, hostErr := n.sampleHost()
-	var containersErr, networksErr error
+	var containersErr, networksErr, proxyErr error
 	var wg sync.WaitGroup
 	wg.Go(func() { s.Containers, containersErr = n.sampleContainers() })
 	wg.Go(func() { s.Networks, networksErr = n.Networks(ctx) })
+	wg.Go(func() { s.Proxy, proxyErr = n.Proxy(ctx) })
 	s.Facts = n.Facts(ctx, n.Membership.Info(ctx))
 	if m := n.Membership.Stats(); m != nil {
 		s.Membership = (*exporter.Membership)(m)
 		s.Facts.Stale = m.Raft != nil && !m.Raft.HasLeader
 	}
 	wg.Wait()
-	return s, errors.Join(hostErr, containersErr, networksErr)
+	return s, errors.Join(hostErr, containersErr, networksErr, proxyErr)
 }
 
 func (n Node) sampleContainers() ([]exporter.Container, error) {

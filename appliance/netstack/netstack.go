@@ -22,6 +22,7 @@ import (
 	"skep/appliance/keeper"
 	"skep/appliance/membership"
 	"skep/appliance/nodefile/convert"
+	"skep/appliance/proxyhost"
 	"skep/net/attach"
 	"skep/net/balance"
 	"skep/net/dns"
@@ -62,6 +63,7 @@ type Stack struct {
 	// Plane joins the other parts. Containers connect to networks through it.
 	Plane  *dataplane.Plane
 	Keeper *keeper.Link
+	Proxy  *proxyhost.Host
 	// Kernel prepares the kernel for the swarm's networks, once. Prepared is set after that.
 	Kernel   func() dataplane.Kernel
 	Prepared atomic.Bool
@@ -114,6 +116,7 @@ func (p *Stack) logLacks(ctx context.Context, lacks []kernel.Lack) (lines []stri
 func (p *Stack) Open(ctx context.Context) (err error) {
 	logger := p.cfg.Logger.With("part", "network")
 	p.Keeper = p.cfg.Keeper
+	p.Proxy = proxyhost.New(p.cfg.Dir, p.cfg.Logger.With("part", "proxy"))
 	p.Names = dns.New(dns.Config{RunDir: p.cfg.Dir.Join("run"), Changed: p.Keeper.NamesChanged, Logger: logger})
 	p.Own, err = attach.Open(ctx, attach.Config{
 		Dir:     p.cfg.Dir.Join("network"),
@@ -150,6 +153,7 @@ func (p *Stack) Open(ctx context.Context) (err error) {
 		Search:    searchDomains,
 		Addresses: p.setAddresses,
 		PortTaken: link.UDPPortTaken,
+		Proxy:     p.Proxy.Set,
 		Acked:     p.cfg.Membership.NetworksApplied,
 		Logger:    logger,
 	}
@@ -174,7 +178,7 @@ func (p *Stack) openSwarmNetworks(ctx context.Context, logger *slog.Logger) (err
 
 // Destroy removes all networks from the kernel. No container is left.
 func (p *Stack) Destroy(ctx context.Context) error {
-	err := errors.Join(p.Keeper.EndEarlier(), p.mesh.Destroy(ctx), p.overlay.Destroy(ctx))
+	err := errors.Join(p.Keeper.EndEarlier(), p.Proxy.Destroy(), p.mesh.Destroy(ctx), p.overlay.Destroy(ctx))
 	if p.Kernel().ESP != nil {
 		err = errors.Join(err, p.ipsec.Destroy(ctx))
 	}

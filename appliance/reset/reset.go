@@ -70,6 +70,7 @@ func (n Node) leaveKernel(ctx context.Context) error {
 	if err := removeCgroups(n.Dir.Cgroup()); err != nil {
 		return fmt.Errorf("remove cgroups: %w", err)
 	}
+	_ = removeCgroups(n.Dir.Cgroup() + "-proxy") // as below
 	_ = removeCgroups(n.Dir.Cgroup() + "-shims") // the last of them may be about to end
 	return nil
 }

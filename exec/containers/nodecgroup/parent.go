@@ -1,5 +1,5 @@
 // Package nodecgroup manages the cgroups that belong to the node and not to one container: the
-// parent of all containers, the cgroup of the shims, and that of the node's own process.
+// parent of all containers, those of the shims and the proxy, and that of the node's own process.
 package nodecgroup
 
 import (
@@ -19,11 +19,11 @@ import (
 // RemoveParent removes the parent of the containers' cgroups if it is empty. The next
 // container makes it again.
 func RemoveParent(parent string) {
-	dirs := []string{filepath.Join(syspaths.CgroupRoot, parent), filepath.Join(syspaths.CgroupRoot, parent+shimsSuffix)}
+	dirs := []string{filepath.Join(syspaths.CgroupRoot, parent), filepath.Join(syspaths.CgroupRoot, parent+shimsSuffix), filepath.Join(syspaths.CgroupRoot, parent+proxySuffix)}
 	if entries, err := os.ReadDir(syspaths.CgroupRoot); err == nil {
 		for _, d := range entries {
 			dir := filepath.Join(syspaths.CgroupRoot, d.Name(), parent)
-			dirs = append(dirs, dir, dir+shimsSuffix)
+			dirs = append(dirs, dir, dir+shimsSuffix, dir+proxySuffix)
 		}
 	}
 	for _, d := range dirs {

@@ -1,0 +1,139 @@
+// Package httpcmd has skep http, which manages the swarm's HTTP proxy.
+package httpcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	dockercli "github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+
+	"skep/admin/cli/api"
+	"skep/admin/httpview"
+)
+
+// Command returns skep http.
+func Command(docker command.Cli) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "http",
+		Short: "Serve sites with HTTPS, by the labels of services",
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return fmt.Errorf("unknown command %q: want skep http enable, disable, ls, logs or ca", args[0])
+			}
+			return nil
+		},
+		RunE: command.ShowHelp(docker.Err()),
+
+		DisableFlagsInUseLine: true,
+	}
+	cmd.AddCommand(enableCommand(docker), listCommand(docker), logsCommand(docker), &cobra.Command{
+		Use: "disable", Short: "End the proxy on all nodes, and keep its settings and certificates", Args: dockercli.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error { return disable(c.Context(), docker) },
+	}, &cobra.Command{
+		Use: "ca", Short: "Print the certificate that verifies routes with skep.http.tls=internal", Args: dockercli.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error { return printRoot(c.Context(), docker) },
+	})
+	return cmd
+}
+
+func enableCommand(docker command.Cli) *cobra.Command {
+	var s httpview.Settings
+	var rootsFile string
+	cmd := &cobra.Command{
+		Use:   "enable [OPTIONS]",
+		Short: "Run the proxy on the ports 80 and 443, or change its settings",
+		Long: "Run the proxy on the ports 80 and 443, or change its settings. An option that is left out keeps its value.\n" +
+			"This accepts the terms of the certificate authority.",
+		Args: dockercli.NoArgs,
+
+		DisableFlagsInUseLine: true,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			given := cmd.Flags().Changed
+			s.Constraints = slices.DeleteFunc(append([]string{}, s.Constraints...), func(c string) bool { return c == "" })
+			s.Trusted = append([]string{}, s.Trusted...)
+			roots, err := readRoots(rootsFile)
+			if err != nil {
+				return err
+			}
+			return enable(cmd.Context(), docker, httpview.Change{
+				Email: only(given("email"), &s.Email), Directory: only(given("directory"), &s.Directory), Roots: only(given("directory-ca"), &roots),
+				Constraints: only(given("constraint"), &s.Constraints), Trusted: only(given("trusted-proxies"), &s.Trusted),
+				SelfCheck: only(given("self-check"), &s.SelfCheck),
+			})
+		},
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&s.Email, "email", "", "Address at which the certificate authority can reach you")
+	flags.StringVar(&s.Directory, "directory", "", "URL of the ACME directory (default: that of Let's Encrypt)")
+	flags.StringVar(&rootsFile, "directory-ca", "", "File with the certificates that verify a private directory's server")
+	flags.StringArrayVar(&s.Constraints, "constraint", nil, "Run the proxy only on nodes that meet this; '' for all nodes")
+	flags.StringSliceVar(&s.Trusted, "trusted-proxies", nil, "Addresses and ranges whose X-Forwarded headers are believed; '' for none")
+	flags.BoolVar(&s.SelfCheck, "self-check", true, "Check that a name leads to the swarm before a certificate is ordered")
+	return cmd
+}
+
+func only[T any](given bool, value *T) *T {
+	if given {
+		return value
+	}
+	return nil
+}
+
+func readRoots(file string) (string, error) {
+	if file == "" {
+		return "", nil
+	}
+	text, err := api.ReadText(file)
+	if err == nil && strings.TrimSpace(text) == "" {
+		err = errors.New(file + " is empty: want certificates in PEM")
+	}
+	return text, err
+}
+
+func enable(ctx context.Context, docker command.Cli, change httpview.Change) error {
+	var status httpview.Status
+	if err := api.Post(ctx, docker.Client(), httpview.EnablePath, change, &status); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(docker.Out(), "%s\nCertificates come from %s, whose terms you accept.\n"+
+		"The published ports of services now answer on IPv6, too, unless a service has the label skep.ingress.ipv6=false.\n",
+		whereItRuns(status.Nodes), api.Printable(status.Settings.Directory))
+	return err
+}
+
+func whereItRuns(nodes []httpview.Node) string {
+	const most = 10
+	if len(nodes) == 0 || len(nodes) > most {
+		return fmt.Sprintf("The proxy has the ports 80 and 443 on %d nodes.", len(nodes))
+	}
+	var names []string
+	for _, n := range nodes {
+		if !n.Up {
+			n.Name += " (down)"
+		}
+		names = append(names, api.Printable(n.Name))
+	}
+	return "The proxy has the ports 80 and 443 on " + strings.Join(names, ", ") + "."
+}
+
+func disable(ctx context.Context, docker command.Cli) error {
+	if err := api.Post(ctx, docker.Client(), httpview.DisablePath, struct{}{}, &struct{}{}); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(docker.Out(), "The proxy is disabled. Its settings and certificates are kept.")
+	return err
+}
+
+func printRoot(ctx context.Context, docker command.Cli) error {
+	var root httpview.Root
+	if err := api.Get(ctx, docker.Client(), httpview.RootPath, &root); err != nil {
+		return err
+	}
+	_, err := fmt.Fprint(docker.Out(), root.Certificate)
+	return err
+}

@@ -1,0 +1,122 @@
+package httpcmd
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	dockercli "github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+
+	"skep/admin/cli/api"
+	"skep/admin/httpview"
+)
+
+func listCommand(docker command.Cli) *cobra.Command {
+	var format string
+	cmd := &cobra.Command{
+		Use: "ls [OPTIONS]", Aliases: []string{"list"}, Short: "List routes, their backends and their certificates", Args: dockercli.NoArgs,
+
+		DisableFlagsInUseLine: true,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if format != "table" && format != "json" {
+				return fmt.Errorf("invalid --format %q: want table or json", format)
+			}
+			var status httpview.Status
+			if err := api.Get(c.Context(), docker.Client(), httpview.StatusPath, &status); err != nil {
+				return err
+			}
+			if format == "json" {
+				return json.NewEncoder(docker.Out()).Encode(status)
+			}
+			return list(docker.Out(), status)
+		},
+	}
+	cmd.Flags().StringVar(&format, "format", "table", "table or json")
+	return cmd
+}
+
+func list(out io.Writer, s httpview.Status) error {
+	certificates := map[string]httpview.Certificate{}
+	for _, c := range s.Certificates {
+		certificates[c.Host] = c
+	}
+	w := tabwriter.NewWriter(out, 0, 8, 3, ' ', 0)
+	_, _ = fmt.Fprintln(w, "ROUTE\tSERVICE\tBACKENDS\tREQUESTS (5 MIN)\tERRORS\tACCESS\tCERTIFICATE")
+	for _, r := range s.Routes {
+		for _, host := range r.Hosts {
+			_, _ = fmt.Fprintf(w, "%s\t%s:%d\t%d\t%d\t%d\t%s\t%s\n", api.Printable(urlOf(r, host)+strings.TrimSuffix(r.Path, "/")),
+				api.Printable(r.Service), r.Port, r.Backends, r.Recent.Sum(), r.Recent.Errors(), access(r), describe(certificates[host]))
+		}
+		for _, host := range r.Redirects {
+			_, _ = fmt.Fprintf(w, "%s\tto %s\t\t\t\t\t%s\n", api.Printable(urlOf(r, host)), api.Printable(r.Hosts[0]), describe(certificates[host]))
+		}
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(out, "\n%s\n", strings.Join(notes(s), "\n"))
+	return err
+}
+
+func urlOf(r httpview.Route, host string) string {
+	if strings.Contains(host, ":") {
+		host = "[" + host + "]"
+	}
+	if r.TLS == "off" {
+		return "http://" + host
+	}
+	return "https://" + host
+}
+
+func access(r httpview.Route) string {
+	var limits []string
+	if r.Restricted {
+		limits = append(limits, "ranges")
+	}
+	if r.Auth {
+		limits = append(limits, "password")
+	}
+	return cmp.Or(strings.Join(limits, ", "), "open")
+}
+
+func describe(c httpview.Certificate) string {
+	switch {
+	case c.State == "":
+		return "none"
+	case c.NotAfter.IsZero():
+		return api.Printable(c.Source + ", " + c.State)
+	case c.State == httpview.Valid:
+		return api.Printable(c.Source + ", valid until " + c.NotAfter.Local().Format(time.DateOnly))
+	}
+	return api.Printable(fmt.Sprintf("%s, %s (%s)", c.Source, c.State, c.NotAfter.Local().Format(time.DateOnly)))
+}
+
+// notes returns the lines below the table.
+func notes(s httpview.Status) []string {
+	if !s.Enabled {
+		return []string{"The proxy is not enabled, so no route is served. Run: skep http enable --email ADDRESS"}
+	}
+	lines := []string{whereItRuns(s.Nodes)}
+	for _, n := range s.Nodes {
+		if n.Error != "" {
+			lines = append(lines, api.Printable(fmt.Sprintf("The requests of %s are not counted: %s", n.Name, n.Error)))
+		}
+	}
+	for _, r := range s.Routes {
+		if r.Error != "" {
+			lines = append(lines, api.Printable(r.Service+": "+r.Error))
+		}
+	}
+	for _, c := range s.Certificates {
+		if c.Error != "" {
+			lines = append(lines, api.Printable(c.Host+": "+c.Error))
+		}
+	}
+	return lines
+}

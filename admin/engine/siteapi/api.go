@@ -1,0 +1,142 @@
+// Package siteapi serves /skep/http: the settings of the HTTP proxy, and its routes with their
+// certificates and requests.
+package siteapi
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sync/errgroup"
+
+	"skep/admin"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
+	"skep/admin/engine/swarmstate"
+	"skep/admin/httpview"
+	"skep/admin/machine"
+	"skep/store/errkind"
+	"skep/store/object"
+)
+
+const (
+	// askTimeout limits the wait for the counters of all nodes, of which maxAsks are asked at a time.
+	askTimeout = 2 * time.Second
+	maxAsks    = 32
+	maxTraffic = 8 << 20
+)
+
+// Proxy is this node's proxy.
+type Proxy interface {
+	Traffic(ctx context.Context) (httpview.Traffic, error)
+	// Requests returns those of the latest requests whose sequence number is above after.
+	Requests(ctx context.Context, after uint64) ([]httpview.Request, error)
+}
+
+// API serves the routes.
+type API struct {
+	State *swarmstate.State
+	Nodes *remote.Client
+	Proxy Proxy
+}
+
+// Routes returns the routes.
+func (a *API) Routes() []machine.Route {
+	return []machine.Route{
+		{Pattern: "GET " + httpview.StatusPath, Role: admin.Viewer, Callers: machine.Clients, Handle: a.status},
+		{Pattern: "GET " + httpview.RootPath, Role: admin.Viewer, Callers: machine.Clients, Handle: a.root},
+		{Pattern: "POST " + httpview.EnablePath, Role: admin.Admin, Audited: true, Callers: machine.Clients, Handle: a.enable},
+		{Pattern: "POST " + httpview.DisablePath, Role: admin.Admin, Audited: true, Callers: machine.Clients, Handle: a.disable},
+		{Pattern: "GET " + httpview.TrafficPath, Role: admin.Viewer, Handle: a.traffic},
+		{Pattern: "GET " + httpview.RequestsPath, Role: admin.Viewer, Handle: a.requests},
+	}
+}
+
+func (a *API) status(w http.ResponseWriter, r *http.Request) error {
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	status := View(s, time.Now())
+	if len(status.Routes) > 0 && !swarmstate.Stale(r.Context()) {
+		recent := a.gather(r.Context(), status.Nodes)
+		for i := range status.Routes {
+			status.Routes[i].Recent = recent[status.Routes[i].Service]
+		}
+	}
+	return machine.Reply(w, status)
+}
+
+// gather sums the recent requests of nodes by service, and notes in nodes which did not answer.
+func (a *API) gather(ctx context.Context, nodes []httpview.Node) map[string]httpview.Counts {
+	self := a.State.Info(ctx).NodeID
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	sums := map[string]httpview.Counts{}
+	var g errgroup.Group
+	g.SetLimit(maxAsks)
+	for i, n := range nodes {
+		if !n.Up {
+			continue
+		}
+		g.Go(func() error {
+			t, err := a.trafficOf(ctx, n.ID, self)
+			if err != nil {
+				nodes[i].Error = err.Error()
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			for service, counts := range t.Recent {
+				counts.Add(sums[service])
+				sums[service] = counts
+			}
+			return nil
+		})
+	}
+	_ = g.Wait() // no function returns an error
+	return sums
+}
+
+func (a *API) trafficOf(ctx context.Context, node, self string) (httpview.Traffic, error) {
+	if node == self {
+		return a.Proxy.Traffic(ctx)
+	}
+	return remote.Get[httpview.Traffic](ctx, a.Nodes, node, httpview.TrafficPath, maxTraffic)
+}
+
+func (a *API) traffic(w http.ResponseWriter, r *http.Request) error {
+	t, err := a.Proxy.Traffic(r.Context())
+	if err != nil {
+		return err
+	}
+	return machine.Reply(w, t)
+}
+
+func (a *API) requests(w http.ResponseWriter, r *http.Request) error {
+	text := httpapi.Param(r, "after")
+	after, err := strconv.ParseUint(text, 10, 64)
+	if err != nil && text != "" {
+		return httpapi.Invalid("after: %q is not the sequence number of a request", text)
+	}
+	all, err := a.Proxy.Requests(r.Context(), after)
+	if err != nil {
+		return err
+	}
+	return machine.Reply(w, all)
+}
+
+func (a *API) root(w http.ResponseWriter, r *http.Request) error {
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	p, ok := s.Proxies.Get(object.ProxyID)
+	if !ok || len(p.Authority.Cert) == 0 {
+		return errkind.Errorf(errdefs.ErrNotFound, "the swarm has no authority for sites yet: the leader makes it after skep http enable")
+	}
+	return machine.Reply(w, httpview.Root{Certificate: string(p.Authority.Cert)})
+}

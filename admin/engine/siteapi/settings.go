@@ -1,0 +1,180 @@
+package siteapi
+
+import (
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/mail"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmstate"
+	"skep/admin/httpview"
+	"skep/admin/machine"
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/httpspec"
+	"skep/store/object"
+	"skep/store/sites"
+)
+
+const (
+	letsEncrypt    = "https://acme-v02.api.letsencrypt.org/directory"
+	maxText        = 1024
+	maxRoots       = 64 << 10
+	maxConstraints = 32
+)
+
+// enable replies with the status that results.
+func (a *API) enable(w http.ResponseWriter, r *http.Request) error {
+	change, err := machine.Decode[httpview.Change](r)
+	if err != nil {
+		return err
+	}
+	err = a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+		p := &object.Proxy{ID: object.ProxyID, Directory: letsEncrypt}
+		old, exists := s.Proxies.Get(object.ProxyID)
+		if exists {
+			p = swarmstate.Clone(old)
+		}
+		if invalid := apply(p, change); invalid != nil {
+			return httpapi.Invalid("%v", invalid)
+		}
+		if p.Enabled = true; exists {
+			tx.Update(p)
+		} else {
+			tx.Create(p)
+		}
+		return checkSwarm(s, p, change.Constraints != nil)
+	})
+	if err != nil {
+		return err
+	}
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	return machine.Reply(w, View(s, time.Now()))
+}
+
+func (a *API) disable(w http.ResponseWriter, r *http.Request) error {
+	err := a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+		if p := sites.Proxy(s); p != nil {
+			p = swarmstate.Clone(p)
+			p.Enabled = false
+			tx.Update(p)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return machine.Reply(w, struct{}{})
+}
+
+// checkSwarm refuses settings with which the proxy could not run. Constraints that are not new may
+// wait for a node.
+func checkSwarm(s *store.Snapshot, p *object.Proxy, newConstraints bool) error {
+	for svc := range s.Services.All() {
+		if err := sites.CheckPorts(p, svc.Spec); err != nil && !svc.PendingDelete {
+			return errkind.Errorf(errdefs.ErrConflict, "%v", err)
+		}
+	}
+	constraints, err := object.ParseConstraints(p.Constraints)
+	if err != nil {
+		return httpapi.Invalid("constraint: %v", err)
+	}
+	for n := range s.Nodes.All() {
+		if !newConstraints || object.Match(constraints, n) {
+			return nil
+		}
+	}
+	return httpapi.Invalid("constraint: no node meets %s", strings.Join(p.Constraints, " and "))
+}
+
+// apply changes settings. It refuses a value that is not valid.
+func apply(p *object.Proxy, c httpview.Change) error {
+	var errs [5]error
+	if c.Email != nil {
+		p.Email, errs[0] = *c.Email, checkEmail(*c.Email)
+	}
+	if c.Directory != nil {
+		p.Directory, errs[1] = *c.Directory, checkDirectory(*c.Directory)
+	}
+	if c.Roots != nil {
+		p.Roots, errs[2] = parseRoots(*c.Roots)
+	}
+	if c.Trusted != nil {
+		p.Trusted, errs[3] = parseTrusted(*c.Trusted)
+	}
+	if c.Constraints != nil {
+		p.Constraints = *c.Constraints
+		if len(p.Constraints) > maxConstraints || slices.ContainsFunc(p.Constraints, func(c string) bool { return len(c) > maxText }) {
+			errs[4] = fmt.Errorf("constraint: the limit is %d, of %d characters each", maxConstraints, maxText)
+		}
+	}
+	if c.SelfCheck != nil {
+		p.NoSelfCheck = !*c.SelfCheck
+	}
+	return errors.Join(errs[:]...)
+}
+
+func checkEmail(text string) error {
+	if text == "" {
+		return nil
+	}
+	a, err := mail.ParseAddress(text)
+	if err != nil || a.Address != text || len(text) > maxText || !strings.Contains(text[strings.LastIndex(text, "@"):], ".") {
+		return fmt.Errorf("email: %.100q is not one address such as ops@example.com", text)
+	}
+	return nil
+}
+
+func checkDirectory(text string) error {
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "https" || u.Hostname() == "" || u.User != nil || len(text) > maxText {
+		return errors.New("directory: want the https URL of an ACME directory, without a password, such as " + letsEncrypt)
+	}
+	return nil
+}
+
+// parseRoots keeps the certificates of a text. An empty text gives none.
+func parseRoots(text string) (roots []byte, err error) {
+	if len(text) > maxRoots {
+		return nil, fmt.Errorf("directory-ca: the limit is %d KiB", maxRoots>>10)
+	}
+	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type != "CERTIFICATE" {
+			continue
+		}
+		if _, err := x509.ParseCertificate(block.Bytes); err != nil {
+			return nil, fmt.Errorf("directory-ca: %w", err)
+		}
+		roots = append(roots, pem.EncodeToMemory(block)...)
+	}
+	if len(roots) == 0 && text != "" {
+		return nil, errors.New("directory-ca: want certificates in PEM, which begin with -----BEGIN CERTIFICATE-----")
+	}
+	return roots, nil
+}
+
+func parseTrusted(texts []string) (trusted []string, err error) {
+	if len(texts) == 0 {
+		return nil, nil
+	}
+	ranges, err := httpspec.ParseRanges(texts)
+	if err != nil {
+		return nil, fmt.Errorf("trusted-proxies: %w", err)
+	}
+	for _, r := range ranges {
+		trusted = append(trusted, r.String())
+	}
+	return trusted, nil
+}

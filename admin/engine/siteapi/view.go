@@ -1,0 +1,166 @@
+package siteapi
+
+import (
+	"cmp"
+	"crypto/x509"
+	"encoding/pem"
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/httpview"
+	"skep/store"
+	"skep/store/httpspec"
+	"skep/store/object"
+	"skep/store/sites"
+)
+
+// View returns the state of the proxy as far as the store has it: without counts of requests.
+func View(s *store.Snapshot, now time.Time) httpview.Status {
+	v := viewer{Draft: sites.Draft{State: s}, now: now, served: map[string][]servedRoute{}, shown: map[string]bool{}}
+	v.status = httpview.Status{Nodes: []httpview.Node{}, Routes: []httpview.Route{}, Certificates: []httpview.Certificate{}}
+	if p, ok := s.Proxies.Get(object.ProxyID); ok {
+		v.addSettings(p)
+	}
+	var routed []*object.Service
+	for svc := range s.Services.All() {
+		if len(sites.Routes(s, svc)) > 0 {
+			routed = append(routed, svc)
+		}
+	}
+	slices.SortStableFunc(routed, func(a, b *object.Service) int { return a.CreatedAt.Compare(b.CreatedAt) })
+	for _, svc := range routed {
+		v.addService(svc)
+	}
+	slices.SortStableFunc(v.status.Routes, func(a, b httpview.Route) int {
+		return cmp.Or(cmp.Compare(a.Hosts[0], b.Hosts[0]), cmp.Compare(a.Path, b.Path))
+	})
+	slices.SortStableFunc(v.status.Certificates, func(a, b httpview.Certificate) int { return cmp.Compare(a.Host, b.Host) })
+	return v.status
+}
+
+type viewer struct {
+	sites.Draft
+	now    time.Time
+	status httpview.Status
+	// served are the routes of older services by host, and shown the hosts that have a certificate in status.
+	served map[string][]servedRoute
+	shown  map[string]bool
+	// changed is when the settings were last written.
+	changed time.Time
+}
+
+type servedRoute struct {
+	route   *httpspec.Route
+	service string
+}
+
+func (v *viewer) addSettings(p *object.Proxy) {
+	v.status.Enabled, v.changed = p.Enabled, p.UpdatedAt
+	v.status.Settings = httpview.Settings{Email: p.Email, Directory: p.Directory, Constraints: p.Constraints, Trusted: p.Trusted, SelfCheck: !p.NoSelfCheck}
+	if !p.Enabled {
+		return
+	}
+	for n := range v.State.Nodes.All() {
+		if sites.Runs(v.State, n) && object.FormatOf(&n.Description) >= object.Needs(p) {
+			up := n.Status.State == swarm.NodeStateReady
+			v.status.Nodes = append(v.status.Nodes, httpview.Node{ID: n.ID, Name: cmp.Or(n.Description.Hostname, n.ID), Up: up})
+		}
+	}
+	slices.SortStableFunc(v.status.Nodes, func(a, b httpview.Node) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+func (v *viewer) addService(svc *object.Service) {
+	backends := backendsOf(v.State, svc)
+	for _, r := range sites.Routes(v.State, svc) {
+		shown := httpview.Route{
+			Service: svc.Spec.Name, ServiceID: svc.ID, Name: r.Name, Hosts: r.Hosts, Redirects: append([]string{}, r.Redirects...),
+			Path: r.Path, Port: r.Port, TLS: string(r.TLS), Restricted: len(r.Allow) > 0, Auth: r.Auth != "", Backends: backends,
+		}
+		_, noUsers := v.Users(svc.Spec.Annotations, &r)
+		if err := cmp.Or(v.serve(svc, &r), noUsers); err != nil {
+			shown.Error = err.Error()
+		}
+		v.status.Routes = append(v.status.Routes, shown)
+		for _, host := range r.Names() {
+			if r.TLS != httpspec.Off && v.status.Enabled && !v.shown[host] {
+				v.shown[host] = true
+				v.status.Certificates = append(v.status.Certificates, v.certificate(svc, &r, host))
+			}
+		}
+	}
+}
+
+// serve notes a route, and returns its conflict with an older one. Two requests at the same time, or an
+// automatic rollback, can leave one.
+func (v *viewer) serve(svc *object.Service, r *httpspec.Route) (conflict error) {
+	for _, host := range r.Names() {
+		for _, other := range v.served[host] {
+			conflict = cmp.Or(conflict, r.Beside(other.route, "service "+other.service))
+		}
+	}
+	for _, host := range r.Names() {
+		v.served[host] = append(v.served[host], servedRoute{r, svc.Spec.Name})
+	}
+	return conflict
+}
+
+func backendsOf(s *store.Snapshot, svc *object.Service) (n int) {
+	for t := range s.Tasks.By(store.ByService, svc.ID) {
+		if t.Status.State != swarm.TaskStateRunning || object.Ended(t.DesiredState) || t.Leaving {
+			continue
+		}
+		node, ok := s.Nodes.Get(t.NodeID)
+		if rev := s.Revision(t.ServiceID, t.SpecVersion); ok && node.Status.State != swarm.NodeStateDown && rev != nil && len(rev.Routed) > 0 {
+			n++
+		}
+	}
+	return n
+}
+
+func (v *viewer) certificate(svc *object.Service, r *httpspec.Route, host string) httpview.Certificate {
+	c := httpview.Certificate{Host: host, Source: string(r.TLS), Service: svc.Spec.Name}
+	var leaf *x509.Certificate
+	if r.TLS == httpspec.FromSecret {
+		c.Source += ":" + r.Secret
+		pair, err := v.KeyPair(svc.Spec.Annotations, r)
+		if leaf = pair.Leaf; err != nil {
+			c.Error = err.Error()
+		}
+	} else if stored, ok := v.State.Certificates.Get(r.Certificate(host)); ok {
+		leaf, c.Error = leafOf(stored.Chain), stored.Error
+		if next := max(stored.RenewAt, stored.NotUntil); next != 0 {
+			c.Next = time.Unix(0, next).UTC()
+		}
+	}
+	switch {
+	case leaf != nil:
+		c.State, c.NotAfter, c.Issuer = stateOf(leaf, v.now), leaf.NotAfter, leaf.Issuer.CommonName
+	case c.Error != "":
+		c.State = httpview.Failed
+	default:
+		c.State, c.Wanted = httpview.Pending, slices.MaxFunc([]time.Time{svc.UpdatedAt, v.changed}, time.Time.Compare)
+	}
+	return c
+}
+
+// leafOf returns nil if there is no certificate.
+func leafOf(chain []byte) *x509.Certificate {
+	block, _ := pem.Decode(chain)
+	if block == nil {
+		return nil
+	}
+	leaf, _ := x509.ParseCertificate(block.Bytes)
+	return leaf
+}
+
+func stateOf(leaf *x509.Certificate, now time.Time) string {
+	switch left := leaf.NotAfter.Sub(now); {
+	case left < 0:
+		return httpview.Expired
+	case left < leaf.NotAfter.Sub(leaf.NotBefore)/6:
+		return httpview.Expiring
+	}
+	return httpview.Valid
+}

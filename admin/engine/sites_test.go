@@ -1,0 +1,91 @@
+package engine_test
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"skep/admin/httpview"
+	"skep/store"
+	"skep/store/object"
+)
+
+// busyProxy has answered requests of the service web.
+type busyProxy struct{}
+
+func (busyProxy) Traffic(context.Context) (httpview.Traffic, error) {
+	return httpview.Traffic{Running: true, Recent: map[string]httpview.Counts{"web": {1: 7, 4: 2}}}, nil
+}
+
+func (busyProxy) Requests(context.Context, uint64) ([]httpview.Request, error) { return nil, nil }
+
+func routedService(name, host, more string) string {
+	return `{"Name":"` + name + `","Labels":{"skep.http.host":"` + host + `","skep.http.port":"80"},"TaskTemplate":{"ContainerSpec":{"Image":"app"}}` + more + `}`
+}
+
+// updated returns a manager that can raise the format level.
+func updated(t *testing.T) *manager {
+	t.Helper()
+	m := initialised(t)
+	m.store.Write(t, func(tx *store.Tx) {
+		n := object.Copy(slices.Collect(tx.Base().Nodes.All())[0])
+		n.Description.Engine.Labels = object.WithFormat(nil)
+		tx.Update(n)
+	})
+	return m
+}
+
+func TestSites_SettingsAreCheckedAndKept(t *testing.T) {
+	m := updated(t)
+	for body, want := range map[string]string{
+		`{"Email":"ops"}`:                         "email: ",
+		`{"Email":"Ops <ops@a.test>"}`:            "email: ",
+		`{"Directory":"http://127.0.0.1/dir"}`:    "directory: ",
+		`{"Directory":"https://a:pw@127.0.0.1/"}`: "directory: ",
+		`{"Roots":"text"}`:                        "directory-ca: ",
+		`{"Trusted":["10.0.0.0/40"]}`:             "trusted-proxies: ",
+		`{"Constraints":["edge"]}`:                "constraint: ",
+		`{"Constraints":["node.labels.a==b"]}`:    "constraint: no node meets",
+	} {
+		if status, _, got := m.call(t, "POST", httpview.EnablePath, body); status != 400 || !strings.HasPrefix(message(t, got), want) {
+			t.Errorf("%s: got %d %s", body, status, got)
+		}
+	}
+	var s httpview.Status
+	m.ok(t, "POST", httpview.EnablePath, `{"Email":"ops@a.test","Directory":"https://127.0.0.1/dir","Trusted":["10.1.1.1/8"]}`, &s)
+	m.ok(t, "POST", httpview.DisablePath, `{}`, &struct{}{})
+	m.ok(t, "POST", httpview.EnablePath, `{"SelfCheck":false}`, &s)
+	if got := s.Settings; !s.Enabled || got.Email != "ops@a.test" || got.Directory != "https://127.0.0.1/dir" || got.Trusted[0] != "10.0.0.0/8" || got.SelfCheck {
+		t.Errorf("got %+v", s)
+	}
+}
+
+func TestSites_DeploysAreRefusedByName(t *testing.T) {
+	m := updated(t)
+	const port80 = `,"EndpointSpec":{"Ports":[{"TargetPort":80,"PublishedPort":80}]}`
+	refused := func(method, path, body, want string) {
+		t.Helper()
+		if status, _, got := m.call(t, method, path, body); status < 400 || !strings.Contains(message(t, got), want) {
+			t.Errorf("%s %s: got %d %s, want %s", path, body, status, got, want)
+		}
+	}
+	m.ok(t, "POST", "/services/create", routedService("web", "a.test", ""), &struct{}{})
+	refused("POST", "/services/create", routedService("second", "A.test", ""), "a.test is already in use by service web")
+	refused("POST", "/services/create", routedService("second", "https://b.test", ""), "label skep.http.host: ")
+	refused("POST", "/services/create", strings.Replace(routedService("second", "b.test", ""), `"app"}`, `"app"},"Networks":[{"Target":"host"}]`, 1), "cannot have HTTP routes")
+	refused("DELETE", "/networks/ingress", "", "depends on it")
+
+	const enable = `{"Directory":"https://127.0.0.1/dir"}`
+	m.ok(t, "POST", "/services/create", routedService("traefik", "t.test", port80), &struct{}{})
+	refused("POST", httpview.EnablePath, enable, "port '80' can't be published by service traefik")
+	m.call(t, "DELETE", "/services/traefik", "")
+	m.ok(t, "POST", httpview.EnablePath, enable, &struct{}{})
+	refused("POST", "/services/create", routedService("traefik", "t.test", port80), "port '80' can't be published")
+
+	var s httpview.Status
+	m.ok(t, "GET", httpview.StatusPath, "", &s)
+	if len(s.Routes) != 1 || s.Routes[0].Recent != (httpview.Counts{1: 7, 4: 2}) || s.Certificates[0].State != httpview.Pending {
+		t.Errorf("got %+v", s)
+	}
+}

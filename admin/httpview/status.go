@@ -1,0 +1,102 @@
+// Package httpview has the requests and replies of /skep/http, which the command line, the checks for
+// problems and the metrics share with the node.
+package httpview
+
+import "time"
+
+// The paths of the routes. Traffic and Requests are about one node.
+const (
+	StatusPath   = "/skep/http"
+	EnablePath   = StatusPath + "/enable"
+	DisablePath  = StatusPath + "/disable"
+	RootPath     = StatusPath + "/ca"
+	TrafficPath  = StatusPath + "/traffic"
+	RequestsPath = StatusPath + "/requests"
+)
+
+// Status is the state of the HTTP proxy. It lists routes also while the proxy is not enabled.
+type Status struct {
+	Enabled  bool
+	Settings Settings
+	// Nodes are those that are to run the proxy.
+	Nodes []Node
+	// Routes are sorted by their first host, and then by path.
+	Routes []Route
+	// Certificates are those that the routes use.
+	Certificates []Certificate
+}
+
+// Settings are those of the proxy.
+type Settings struct {
+	Email, Directory     string
+	Constraints, Trusted []string
+	SelfCheck            bool
+}
+
+// Change is the body of a request that enables the proxy. A field that is nil keeps its value.
+type Change struct {
+	Email, Directory *string
+	// Roots are certificates in PEM that verify the directory's server.
+	Roots                *string
+	Constraints, Trusted *[]string
+	SelfCheck            *bool
+}
+
+// Node is a node that is to run the proxy.
+type Node struct {
+	ID, Name string
+	Up       bool
+	// Error is why the counts lack those of a node that is up.
+	Error string `json:",omitempty"`
+}
+
+// Route is a route of a service.
+type Route struct {
+	Service, ServiceID string
+	// Name is empty for the route of skep.http.host.
+	Name string
+	// Hosts are served, and Redirects lead to the first of them.
+	Hosts, Redirects []string
+	Path             string
+	Port             uint16
+	// TLS is auto, off, internal or secret.
+	TLS string
+	// Restricted is set if the route has allowed ranges, and Auth if it needs a password.
+	Restricted, Auth bool
+	// Backends counts the tasks that take requests.
+	Backends int
+	// Recent counts the requests of the last five minutes to all routes of the service, on all nodes.
+	Recent Counts
+	// Error is why the route is not served as its labels say.
+	Error string `json:",omitempty"`
+}
+
+// The states of a certificate.
+const (
+	Valid    = "valid"
+	Expiring = "expiring" // less than a sixth of its life is left
+	Expired  = "expired"
+	Pending  = "pending" // there is none yet, and nothing has failed
+	Failed   = "failed"  // there is none, and Error says why
+)
+
+// Certificate is the certificate of a host.
+type Certificate struct {
+	Host string
+	// Source is auto, internal or secret:NAME.
+	Source string
+	State  string
+	// Service is the name of a service that uses it.
+	Service string
+	Issuer  string `json:",omitempty"`
+	// Wanted is since when a route needs a pending one.
+	Wanted   time.Time `json:",omitzero"`
+	NotAfter time.Time `json:",omitzero"`
+	// Next is when the leader renews it, or tries again.
+	Next time.Time `json:",omitzero"`
+	// Error is why the last attempt to get or renew it failed.
+	Error string `json:",omitempty"`
+}
+
+// Root is the certificate, in PEM, of the authority for routes whose tls is internal.
+type Root struct{ Certificate string }

@@ -1,0 +1,48 @@
+package httpview
+
+import "time"
+
+// Counts are requests by the class of their status: 1xx is at index 0, and 5xx at index 4.
+type Counts [5]uint64
+
+// Add adds other to c.
+func (c *Counts) Add(other Counts) {
+	for i, n := range other {
+		c[i] += n
+	}
+}
+
+// Sum returns the number of all requests.
+func (c *Counts) Sum() (n uint64) {
+	for _, more := range c {
+		n += more
+	}
+	return n
+}
+
+// Errors returns the number of requests with a status from 500 on.
+func (c *Counts) Errors() uint64 { return c[4] }
+
+// Traffic has the counters of one node's proxy. They begin again with each process of it.
+type Traffic struct {
+	// Running is false on a node without a proxy.
+	Running     bool
+	Connections int
+	// Total and Recent are by the name of the service, which is empty for requests without a route.
+	Total, Recent map[string]Counts
+	// Refused counts connections, requests and datagrams by reason.
+	Refused map[string]uint64
+}
+
+// Request is a request that a proxy has answered.
+type Request struct {
+	// Sequence grows with each request of a node.
+	Sequence           uint64
+	Time               time.Time
+	Duration           time.Duration
+	Client             string
+	Method, Host, Path string
+	Status             int
+	Bytes              int64
+	Service            string
+}

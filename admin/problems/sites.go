@@ -1,0 +1,89 @@
+package problems
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"skep/admin/httpview"
+)
+
+// orderTime is how long a host may wait for its first certificate before that is a problem.
+const orderTime = 3 * time.Minute
+
+// sites finds routes that are not served, and certificates that are missing or about to expire.
+func sites(f Facts) (all []Problem) {
+	h := f.HTTP
+	switch {
+	case h == nil || len(h.Routes) == 0:
+		return nil
+	case !h.Enabled:
+		return []Problem{{
+			What:    "services have HTTP routes, but the proxy is not enabled",
+			Details: []string{"the services are " + routedServices(h.Routes)},
+			Hint:    "skep http enable --email ADDRESS  # takes the ports 80 and 443 on the nodes",
+		}}
+	case !f.Stale && !slices.ContainsFunc(h.Nodes, func(n httpview.Node) bool { return n.Up }):
+		all = append(all, Problem{
+			What:    "no node that is up runs the HTTP proxy",
+			Details: []string{"its constraints are: " + strings.Join(h.Settings.Constraints, ", ")},
+			Hint:    "skep http enable --constraint ''  # runs it on all nodes",
+		})
+	}
+	for _, r := range h.Routes {
+		if r.Error != "" {
+			all = append(all, Problem{
+				What: fmt.Sprintf("a route of service %s is not served: %s", r.Service, r.Error), Hint: "skep http ls  # shows all routes",
+			})
+		}
+	}
+	for _, c := range h.Certificates {
+		if p, ok := siteCertificate(c, f.Now); ok {
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
+func routedServices(routes []httpview.Route) string {
+	const most = 5
+	var names []string
+	for _, r := range routes {
+		names = append(names, r.Service)
+	}
+	slices.Sort(names)
+	if names = slices.Compact(names); len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}
+
+func siteCertificate(c httpview.Certificate, now time.Time) (p Problem, found bool) {
+	const when = time.DateTime + " MST"
+	switch {
+	case c.State == httpview.Failed:
+		p.What = fmt.Sprintf("%s has no certificate: %s", c.Host, c.Error)
+	case c.State == httpview.Pending && now.Sub(c.Wanted) > orderTime:
+		p.What = fmt.Sprintf("%s has no certificate: the leader has not finished ordering it", c.Host)
+	case c.State == httpview.Expired:
+		p.What = fmt.Sprintf("the certificate of %s has expired: it was valid until %s", c.Host, c.NotAfter.UTC().Format(when))
+	case c.State == httpview.Expiring:
+		p.What = fmt.Sprintf("the certificate of %s expires soon: it is valid until %s", c.Host, c.NotAfter.UTC().Format(when))
+	case c.Error != "":
+		p.What = fmt.Sprintf("the certificate of %s could not be renewed: %s", c.Host, c.Error)
+	default:
+		return p, false
+	}
+	if c.Error != "" && !strings.Contains(p.What, c.Error) {
+		p.Details = append(p.Details, "it could not be renewed: "+c.Error)
+	}
+	if c.Next.After(now) {
+		p.Details = append(p.Details, "the next attempt is at "+c.Next.UTC().Format(when))
+	}
+	p.Hint = "skep http ls  # shows routes and certificates"
+	if strings.HasPrefix(c.Source, "secret:") {
+		p.Hint = fmt.Sprintf("docker secret create NAME FILE  # with a new certificate; then name it in the tls label of service %s", c.Service)
+	}
+	return p, true
+}

@@ -1,0 +1,69 @@
+// Package proxyhost connects a node's HTTP proxy to the node: to its cgroups, its API and its problems.
+package proxyhost
+
+import (
+	"context"
+	"log/slog"
+
+	"skep/admin/httpview"
+	"skep/admin/problems"
+	"skep/appliance/datadir"
+	"skep/exec/containers/nodecgroup"
+	"skep/net/proxy/process"
+)
+
+// Host is the node's side of its proxy.
+type Host struct {
+	*process.Supervisor
+}
+
+// New returns a host, which starts a proxy only when it is given something to serve.
+func New(dir *datadir.Dir, logger *slog.Logger) *Host {
+	return &Host{Supervisor: process.New(process.Config{
+		RunDir:  dir.Join("run"),
+		Confine: func(pid int) error { return nodecgroup.MoveToProxy(dir.Cgroup(), pid, process.MemoryLimit) },
+		Logger:  logger,
+	})}
+}
+
+// Traffic returns the proxy's counters.
+func (h *Host) Traffic(ctx context.Context) (httpview.Traffic, error) {
+	s, err := h.Stats(ctx)
+	t := httpview.Traffic{
+		Running: !s.Started.IsZero(), Connections: s.Connections, Refused: s.Refused,
+		Total: map[string]httpview.Counts{}, Recent: map[string]httpview.Counts{},
+	}
+	for service, counts := range s.Services {
+		t.Total[service], t.Recent[service] = httpview.Counts(counts.Total), httpview.Counts(counts.Recent)
+	}
+	return t, err
+}
+
+// Requests returns those of the latest requests whose sequence number is above after.
+func (h *Host) Requests(ctx context.Context, after uint64) ([]httpview.Request, error) {
+	requests, err := h.Supervisor.Requests(ctx, after)
+	shown := make([]httpview.Request, len(requests))
+	for i, r := range requests {
+		shown[i] = httpview.Request{
+			Sequence: r.Sequence, Time: r.Time, Duration: r.Duration, Client: r.Client.String(),
+			Method: r.Method, Host: r.Host, Path: r.Path, Status: r.Status, Bytes: r.Bytes, Service: r.Service,
+		}
+	}
+	return shown, err
+}
+
+// Problems returns what keeps the proxy from serving. h may be nil.
+func (h *Host) Problems() (all []problems.Problem) {
+	if h == nil {
+		return nil
+	}
+	for _, f := range h.Faults() {
+		p := problems.Problem{What: f.String(), Hint: "skep http ls  # shows routes and certificates"}
+		if f.Kind == process.FaultPort {
+			p.Details = []string{"the node takes the port a few seconds after it is free"}
+			p.Hint = "ss -lntup  # shows which program has it; docker ps shows the ports of containers"
+		}
+		all = append(all, p)
+	}
+	return all
+}
