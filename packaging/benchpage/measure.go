@@ -63,6 +63,8 @@ func single() []benchmark {
 		{"store", "^BenchmarkSnapshot$/^tasks=1000000$", "1x"},
 		{"appliance/manager/ca", "^BenchmarkRotation$", "1x"},
 		{"exec/treesync", "^BenchmarkMemory$/^files=1000000$", "1x"},
+		{"appliance/sitetest", "^BenchmarkNewRoute$", "15x"},
+		{"appliance/sitetest", "^BenchmarkSiteChanges$", "1x"},
 		{"appliance/volumetest", "^BenchmarkVolumeIO$", "30x"},
 		{"appliance/volumetest", "^BenchmarkVolumeCopy$", "1x"},
 		{"appliance/volumetest", "^BenchmarkVolumePause$", "3x"},

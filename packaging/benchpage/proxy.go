@@ -20,8 +20,23 @@ func ofProxy() []metric {
 		m.method, m.peer, m.peerValue, m.ratio = "the same", "nginx", "Proxy/nginx "+unit, target{}
 		all = append(all, m)
 	}
-	return append(all, metric{
-		name: "resident set of the proxy, idle", method: "with the pages of the program, which the proxy shares with the node",
-		value: "Proxy/skep rss-MiB", unit: "MiB", peer: "Traefik", peerValue: "Proxy/traefik rss-MiB",
+	all = append(all, metric{
+		name: "resident set of the proxy, idle", method: "with the pages of the program",
+		value: "Proxy/skep rss-MiB", unit: "MiB", peer: "Traefik", peerValue: "Proxy/traefik rss-MiB", ratio: atMost(0.3), why: whyProxyRSS,
 	})
+	return append(all, ofSites()...)
+}
+
+// ofSites has the figures of real nodes.
+func ofSites() []metric {
+	all := []metric{{
+		name: "a new route answers on all nodes", method: "three nodes; from the task's state running; the worst of 15",
+		value: "NewRoute worst-ms", unit: "ms", figure: atMost(200),
+	}}
+	method := "POSTs to three nodes, on new and kept connections of HTTP/1.1 and HTTP/2"
+	for _, e := range [][2]string{{"update", "an update"}, {"drain", "a drain"}, {"kill", "`kill -9` of a node's process"}, {"upgrade", "an upgrade"}} {
+		all = append(all, metric{name: "failed requests in " + e[1], method: method, value: "SiteChanges " + e[0] + "-failed", figure: atMost(0)})
+		method = "the same"
+	}
+	return all
 }

@@ -1,0 +1,67 @@
+// Command app is a web application for the tests of sites. It listens on the port in $PORT, and on port 9
+// for what must stay unreachable.
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"golang.org/x/net/websocket"
+)
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	http.HandleFunc("/", page)
+	http.HandleFunc("/dial", dial)
+	http.HandleFunc("/stream", stream)
+	http.Handle("/socket", websocket.Handler(func(c *websocket.Conn) { _, _ = io.Copy(c, c) }))
+	go func() { log.Fatal(http.ListenAndServe(":9", nil)) }()
+	server := &http.Server{Addr: "0.0.0.0:" + cmp.Or(os.Getenv("PORT"), "8080"), Protocols: new(http.Protocols)}
+	server.Protocols.SetHTTP1(true)
+	server.Protocols.SetUnencryptedHTTP2(true)
+	go func() { log.Print(server.ListenAndServe()) }()
+	<-ctx.Done()
+	limited, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
+	_ = server.Shutdown(limited)
+}
+
+func page(w http.ResponseWriter, r *http.Request) {
+	local := r.Context().Value(http.LocalAddrContextKey)
+	fmt.Fprintf(w, "name=%s local=%s path=%s for=%s proto=%s\n",
+		os.Getenv("NAME"), local, r.URL.Path, r.Header.Get("X-Forwarded-For"), r.Header.Get("X-Forwarded-Proto"))
+}
+
+// dial says whether the task can connect to an address.
+func dial(w http.ResponseWriter, r *http.Request) {
+	c, err := net.DialTimeout("tcp", r.FormValue("to"), 500*time.Millisecond)
+	if err != nil {
+		fmt.Fprintln(w, "unreachable")
+		return
+	}
+	_ = c.Close()
+	fmt.Fprintln(w, "connected")
+}
+
+// stream returns the body piece by piece, and ends with a trailer, as a call of gRPC does.
+func stream(w http.ResponseWriter, r *http.Request) {
+	c := http.NewResponseController(w)
+	w.Header().Set("Trailer", "Grpc-Status")
+	for piece := make([]byte, 100); c.Flush() == nil; {
+		n, err := r.Body.Read(piece)
+		if _, _ = w.Write(piece[:n]); err != nil {
+			break
+		}
+	}
+	w.Header().Set("Grpc-Status", "0")
+}
