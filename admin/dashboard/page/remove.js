@@ -34,7 +34,7 @@ export const removePayload = (kind, record, users) => button('Remove', () => ope
   body: () => [
     h('p', `Removes the ${kind} with its data. This cannot be undone, and services cannot roll back to a spec that has it.`),
     users.length > 0 && h('p.warning', `The node refuses this while services use it: ${users.map((s) => s.Name).join(', ')}.`),
-    kind === 'secret' && h('p', 'A route or a backup target that names it stops working.'),
+    kind === 'secret' && h('p', 'Backups to a target that it describes stop working.'),
   ],
   line: () => docker(kind, 'rm', record.Name),
   run: () => call('DELETE', `/${kind}s/${record.id}`),
