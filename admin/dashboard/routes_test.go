@@ -2,7 +2,10 @@ package dashboard_test
 
 import (
 	"fmt"
+	"net/http"
 	"strconv"
+
+	"skep/appliance/nodetest"
 )
 
 // sites is a reply to GET /skep/http. It takes whether the proxy is enabled, the ID of the service blog, and an error.
@@ -35,4 +38,30 @@ func (m *manager) routes(b *browser) {
 	b.press("td a.named", "blog")
 	b.see("dd a[target=_blank]", "https://blog.example.com")
 	b.look("service-routes")
+}
+
+// routes has a service without tasks, so the proxy answers each request with an error.
+func (s realSwarm) routes(b *browser) {
+	s.skep.Run("http", "enable", "--directory", "https://127.0.0.1:1/unused")
+	create := []string{"service", "create", "-d", "--name", "site", "--replicas", "0"}
+	for _, label := range []string{"host=plain.test", "port=80", "tls=off", "safe.host=safe.test", "safe.port=80", "safe.tls=internal"} {
+		create = append(create, "--label", "skep.http."+label)
+	}
+	s.docker.Run(append(create, "skep/hello")...)
+	req := must(http.NewRequest(http.MethodGet, "http://127.0.0.1/", nil))
+	req.Host = "plain.test"
+	if !nodetest.Eventually(func() bool {
+		resp, err := s.Node(b, "w1").Client().Do(req)
+		return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusServiceUnavailable
+	}) {
+		b.Fatal("the proxy does not know the route")
+	}
+	b.open("Routes")
+	b.see("tr:has([data-title='Errors (5xx)'] .bad)", "http://plain.test", "100%")
+	b.see("tr", "safe.testvalidinternal")
+	b.look("routes-real")
+	b.press("td a.named", "site")
+	b.see("dd a", "http://plain.test", "https://safe.test")
+	s.docker.Run("service", "rm", "site")
+	s.skep.Run("http", "disable")
 }
