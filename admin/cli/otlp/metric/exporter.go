@@ -1,0 +1,24 @@
+// Package otlpmetricgrpc has the names that Docker's command line needs to compile. Skep never turns its
+// telemetry on.
+package otlpmetricgrpc
+
+import (
+	"context"
+	"errors"
+
+	"go.opentelemetry.io/otel/sdk/metric"
+)
+
+// Option is an option of [New].
+type Option struct{}
+
+// WithEndpoint returns an option.
+func WithEndpoint(string) Option { return Option{} }
+
+// WithInsecure returns an option.
+func WithInsecure() Option { return Option{} }
+
+// New always fails.
+func New(context.Context, ...Option) (metric.Exporter, error) {
+	return nil, errors.New("skep exports no telemetry")
+}

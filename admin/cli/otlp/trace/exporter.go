@@ -1,0 +1,24 @@
+// Package otlptracegrpc has the names that Docker's command line needs to compile. Skep never turns its
+// telemetry on.
+package otlptracegrpc
+
+import (
+	"context"
+	"errors"
+
+	"go.opentelemetry.io/otel/sdk/trace"
+)
+
+// Option is an option of [New].
+type Option struct{}
+
+// WithEndpoint returns an option.
+func WithEndpoint(string) Option { return Option{} }
+
+// WithInsecure returns an option.
+func WithInsecure() Option { return Option{} }
+
+// New always fails.
+func New(context.Context, ...Option) (trace.SpanExporter, error) {
+	return nil, errors.New("skep exports no telemetry")
+}
