@@ -154,15 +154,18 @@ func (r *rig) openStream(at netip.Addr, host string) (stream io.ReadWriter, end 
 	req.Header.Set("Te", "trailers")
 	resp, err := r.client(at, true).Do(req) //nolint:bodyclose // end does, or the test's context
 	must(r.tb, err)
-	return struct {
-		io.Reader
-		io.Writer
-	}{resp.Body, w}, func() string {
+	end = func() string {
 		_ = w.Close()
 		_, _ = io.Copy(io.Discard, resp.Body)
 		_ = resp.Body.Close()
 		return resp.Trailer.Get("Grpc-Status")
 	}
+	return duplex{resp.Body, w}, end
+}
+
+type duplex struct {
+	io.Reader
+	io.Writer
 }
 
 func (r *rig) echoes(when string, streams ...io.ReadWriter) {
