@@ -15,9 +15,7 @@ import (
 // setEdge hands the proxy and the floating addresses their parts of the plan. The mesh has been set, so
 // that it has released the ports that the proxy takes, and the backends can be reached.
 func (p *Plane) setEdge(ctx context.Context, d *desired) error {
-	if p.cfg.Addresses != nil {
-		p.cfg.Addresses(d.input.self.node, d.addresses())
-	}
+	p.setAddresses(&d.input)
 	if p.cfg.Proxy == nil {
 		return nil
 	}
@@ -46,13 +44,17 @@ func (in *input) proxies() bool {
 	return false
 }
 
-func (d *desired) addresses() (all []wire.Address) {
-	for _, f := range d.input.edge() {
+func (p *Plane) setAddresses(in *input) {
+	if p.cfg.Addresses == nil {
+		return
+	}
+	var all []wire.Address
+	for _, f := range in.edge() {
 		if f.Address != nil {
 			all = append(all, *f.Address)
 		}
 	}
-	return all
+	p.cfg.Addresses(in.self.node, all)
 }
 
 // proxy returns the configuration for net/proxy, without the namespace.

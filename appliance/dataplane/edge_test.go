@@ -1,10 +1,12 @@
 package dataplane
 
 import (
+	"context"
 	"fmt"
 	"testing"
 
 	"skep/appliance/wire"
+	"skep/net/proxy"
 	"skep/store/httpspec"
 )
 
@@ -59,5 +61,27 @@ func TestPlan_AProxyKeepsTheMeshWithoutPorts(t *testing.T) {
 	v.Edge = map[string]wire.EdgeFact{"p": {Proxy: &wire.Proxy{}}}
 	if d := plan(nil, at(v)); d.mesh == nil || !d.proxy().HTTP {
 		t.Error("a node with the proxy lacks it, or the mesh")
+	}
+}
+
+// The stored view may be from before the proxy was enabled, or before a route was added.
+func TestPlane_LeavesAnEarlierProxyAloneUntilTheViewIsCurrent(t *testing.T) {
+	for _, earlier := range []bool{true, false} {
+		w, sets, addresses := newWorld(t), 0, 0
+		w.cfg.EarlierProxy = earlier
+		w.cfg.Proxy = func(context.Context, proxy.Config) error {
+			sets++
+			return nil
+		}
+		w.cfg.Addresses = func(_ string, all []wire.Address) { addresses = len(all) }
+		for _, stored := range []bool{true, false} {
+			v := view(1, members(meshNetwork(), nil))
+			v.Stored, v.Edge = stored, map[string]wire.EdgeFact{"a": {Address: &wire.Address{}}}
+			w.Set(v)
+			sets, addresses = 0, 0
+			if err := w.apply(t.Context()); err != nil || (sets == 0) != (earlier && stored) || addresses != 1 {
+				t.Errorf("earlier proxy %v, stored view %v: set %d times, %d addresses, %v", earlier, stored, sets, addresses, err)
+			}
+		}
 	}
 }

@@ -45,6 +45,8 @@ type Config struct {
 	// Proxy returns when the HTTP proxy follows a configuration. A port that it can't have is no
 	// error, or no view would be acknowledged. It may be nil.
 	Proxy func(context.Context, proxy.Config) error
+	// EarlierProxy is set if an earlier process has left a proxy.
+	EarlierProxy bool
 	// Addresses is given the floating addresses with each plan. It must not block. It may be nil.
 	Addresses func(self string, all []wire.Address)
 	// Acked is called with the versions that the kernel and the name server follow
@@ -168,12 +170,12 @@ func (p *Plane) wake() {
 }
 
 // input returns the input of the next plan, and the last plan. ok is false if no plan
-// is to be made yet.
+// is to be made yet; then in has only the node and the view.
 func (p *Plane) input() (in input, last *desired, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.viewSet || p.holdsBack() {
-		return input{}, nil, false
+		return input{self: thisNode{node: p.cfg.NodeID()}, view: p.view}, nil, false
 	}
 	in = input{
 		self: thisNode{node: p.cfg.NodeID()}, view: p.view, suspected: p.suspected, leaving: p.leaving,
@@ -195,8 +197,8 @@ func (p *Plane) input() (in input, last *desired, ok bool) {
 const storedViewTimeout = 30 * time.Second
 
 // holdsBack reports whether the view may be older than the networks that an earlier
-// process made for containers which still run. Applying such a view would disconnect
-// them. The caller holds mu.
+// process made for containers which still run, or than the routes of its proxy. Applying
+// such a view would disconnect them. The caller holds mu.
 func (p *Plane) holdsBack() bool {
 	if p.plan != nil || p.view == nil || !p.view.Stored || time.Since(p.started) >= storedViewTimeout {
 		return false
@@ -206,7 +208,7 @@ func (p *Plane) holdsBack() bool {
 			return true
 		}
 	}
-	return false
+	return p.cfg.EarlierProxy
 }
 
 // attached reports whether a container uses the network or waits for it. The caller

@@ -80,6 +80,9 @@ func (p *Plane) apply(ctx context.Context) error {
 	defer p.endRound(p.beginRound())
 	in, last, ok := p.input()
 	if !ok {
+		if in.view != nil { // the kernel drops an address that is not renewed
+			p.setAddresses(&in)
+		}
 		return nil
 	}
 	errs := []error{p.setIPsec(ctx, &in, last)}

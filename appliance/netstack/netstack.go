@@ -145,17 +145,18 @@ func (p *Stack) Open(ctx context.Context) (err error) {
 		Balance: func(ctx context.Context, path string) (dataplane.Balancer, error) {
 			return balance.Open(ctx, balance.Config{Namespace: path, Table: "skep-vip", Logger: logger})
 		},
-		Kernel:    p.Kernel,
-		Mode:      balance.Probe,
-		Echo:      echo.Ping,
-		Lookup:    dns.Lookup,
-		MTU:       deviceMTU,
-		Search:    searchDomains,
-		Addresses: p.setAddresses,
-		PortTaken: link.UDPPortTaken,
-		Proxy:     p.Proxy.Set,
-		Acked:     p.cfg.Membership.NetworksApplied,
-		Logger:    logger,
+		Kernel:       p.Kernel,
+		Mode:         balance.Probe,
+		Echo:         echo.Ping,
+		Lookup:       dns.Lookup,
+		MTU:          deviceMTU,
+		Search:       searchDomains,
+		Addresses:    p.setAddresses,
+		PortTaken:    link.UDPPortTaken,
+		Proxy:        p.Proxy.Set,
+		EarlierProxy: p.Proxy.Inherited(),
+		Acked:        p.cfg.Membership.NetworksApplied,
+		Logger:       logger,
 	}
 	p.Plane = dataplane.New(c)
 	return nil

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -96,6 +97,12 @@ func (s *Supervisor) spawn(in *instance, control *os.File) error {
 	}
 	go func() { in.exit <- cmd.Wait() }() // ends with the proxy, which may outlive this process
 	return nil
+}
+
+// Inherited reports whether an earlier process has left a proxy, which may have ended since.
+func (s *Supervisor) Inherited() bool {
+	entries, _ := os.ReadDir(s.dir) // it is missing if there never was a proxy
+	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return strings.HasSuffix(e.Name(), socketSuffix) })
 }
 
 // earlier connects to the proxies of earlier processes, the oldest first.
