@@ -86,6 +86,9 @@ func TestSites_OutliveTheProxyAndTheManagers(t *testing.T) {
 	r.expect("200 name=web", r.get(w1.Addr, shopPage))
 
 	w1.Stop(t)
+	r.pebble.SetAddresses(t, "new.example.test", w2.Addr) // the stopped node confirms no challenge
+	r.docker("service update -d --no-resolve-image --label-add skep.http.redirect=new.example.test shop_web")
+	r.awaitPage(w2.Addr, "https://new.example.test/", " 301 ")
 	w1.PowerOff(t)
 	r.manager.PowerOff(t)
 	r.expect("200 name=web", r.get(w2.Addr, shopPage))

@@ -28,7 +28,7 @@ const (
 	// recheck is how soon a failure that cost nothing at the authority is tried again.
 	recheck = 15 * time.Second
 	// patience is how long the proxies may take to confirm a challenge.
-	patience = 20 * time.Second
+	patience = 10 * time.Second
 	// longestWait bounds a timer, because timers don't follow a clock that is set.
 	longestWait = time.Minute
 	// batch is the most records that one transaction writes.

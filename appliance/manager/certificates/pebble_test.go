@@ -107,8 +107,6 @@ func TestRun_SpendsNothingUntilTheNameLeadsToTheProxies(t *testing.T) {
 	r.pebble.SetAddresses(t, shop)
 	route(t, r.Local, shop, "auto")
 	r.lead(r.Local)
-	r.fails(shop, "the proxy on web1 has not confirmed")
-	r.unconfirmed.Store(false)
 	r.fails(shop, "DNS has no address for "+shop)
 	r.pebble.SetAddresses(t, shop, dead)
 	r.fails(shop, "leads to "+dead.String()+", where nothing answers")
@@ -120,6 +118,7 @@ func TestRun_SpendsNothingUntilTheNameLeadsToTheProxies(t *testing.T) {
 	}
 	r.pebble.SetAddresses(t, shop, r.proxy, other)
 	r.fails(shop, "leads to "+other.String()+", which is not this swarm's proxy")
+	r.fails(shop, "if that is the address of web1, whose proxy lacks the challenge")
 	r.wantOrders(0)
 	r.pebble.SetAddresses(t, shop, r.proxy, dead)
 	verify(t, r.issued(1), shop, r.pebble.Root(t))

@@ -49,29 +49,33 @@ func (j *job) present(ctx context.Context, token, answer string) error {
 	if j.memory.token == token {
 		version = j.memory.version
 	}
-	if err := j.confirmed(ctx, version); err != nil {
-		return err
-	}
-	if j.settings.NoSelfCheck || j.checked {
-		return nil
-	}
-	return j.selfCheck(ctx, token, answer)
-}
-
-// confirmed waits until all proxies follow a version of the store: the authority may ask any of them.
-func (j *job) confirmed(ctx context.Context, version uint64) error {
 	if !j.anyProxy() {
 		return &attemptError{local: true, text: "no node that is up runs the proxy: check the constraints of skep http enable"}
 	}
+	behind, err := j.awaitProxies(ctx, version)
+	if err != nil || j.settings.NoSelfCheck || j.checked && len(behind) == 0 {
+		return err
+	}
+	err = j.selfCheck(ctx, token, answer)
+	if failed, ok := errors.AsType[*attemptError](err); ok && len(behind) > 0 {
+		failed.text += fmt.Sprintf("; or, if that is the address of %s, whose proxy lacks the challenge, start or unlock that node", j.names(behind))
+	}
+	return err
+}
+
+// awaitProxies waits until all proxies follow a version of the store, for the authority may ask any of
+// them. It returns those that don't in time: a node that stays stopped or locked must not let the
+// certificates of all names expire.
+func (j *job) awaitProxies(ctx context.Context, version uint64) (behind []string, err error) {
 	deadline := time.Now().Add(j.keeper.patience)
 	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
 		nodes, ok := j.keeper.Unconfirmed(version)
-		if ok && len(nodes) == 0 {
-			return nil
+		late := time.Now().After(deadline)
+		if ok && (len(nodes) == 0 || late) {
+			return nodes, nil
 		}
-		if time.Now().After(deadline) || loop.Wait(ctx, nil, time.Now().Add(pause)) != nil {
-			return &attemptError{local: true, text: fmt.Sprintf("the proxy on %s has not confirmed the challenge, so the authority was not asked: "+
-				"look at that node's log, or exclude it with skep http enable --constraint", j.names(nodes))}
+		if late || loop.Wait(ctx, nil, time.Now().Add(pause)) != nil {
+			return nil, &attemptError{local: true, text: "the leader could not send the challenge to the proxies"}
 		}
 	}
 }
@@ -94,9 +98,6 @@ func (j *job) names(nodes []string) string {
 			id = n.Description.Hostname
 		}
 		names = append(names, id)
-	}
-	if len(names) == 0 {
-		return "some node"
 	}
 	return strings.Join(names, ", ")
 }
