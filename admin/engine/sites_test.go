@@ -78,10 +78,10 @@ func TestSites_DeploysAreRefusedByName(t *testing.T) {
 
 	const enable = `{"Directory":"https://127.0.0.1/dir"}`
 	m.ok(t, "POST", "/services/create", routedService("traefik", "t.test", port80), &struct{}{})
-	refused("POST", httpview.EnablePath, enable, "port '80' can't be published by service traefik")
+	refused("POST", httpview.EnablePath, enable, "needs port 80, which service traefik publishes")
 	m.call(t, "DELETE", "/services/traefik", "")
 	m.ok(t, "POST", httpview.EnablePath, enable, &struct{}{})
-	refused("POST", "/services/create", routedService("traefik", "t.test", port80), "port '80' can't be published")
+	refused("POST", "/services/create", routedService("traefik", "t.test", port80), "port '80' is already in use by the HTTP proxy")
 
 	var s httpview.Status
 	m.ok(t, "GET", httpview.StatusPath, "", &s)

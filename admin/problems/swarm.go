@@ -22,6 +22,8 @@ const startNode = "systemctl start skep  # or switch the machine on, or unlock t
 const (
 	// removedText is in the error with which a manager refuses a node that was removed.
 	removedText = "was removed from swarm"
+	// leftText is the status message of a node that has left.
+	leftText = "the node left the swarm"
 	// restoredText is the status message that a restore gives the other managers of its backup.
 	restoredText = "the swarm was restored from a backup without this manager"
 )
@@ -163,6 +165,9 @@ func absentHint(f Facts, n swarm.Node) string {
 	remove := "docker node rm --force " + nodeArgument(f, n)
 	if n.ManagerStatus != nil {
 		remove = fmt.Sprintf("docker node demote %s && %s", nodeArgument(f, n), remove)
+	}
+	if n.Status.Message == leftText {
+		return remove + "  # it gets a new ID if it joins again"
 	}
 	return start + "; if it is gone for good, on a manager: " + remove
 }

@@ -36,3 +36,11 @@ func TestFind_TellsARemovedNodeToLeave(t *testing.T) {
 	}
 	wantCommand(t, found[0].Hint)
 }
+
+func TestFind_ANodeThatLeftIsNotToBeStarted(t *testing.T) {
+	f := well()
+	f.Nodes = append(f.Nodes, swarm.Node{ID: "gone", Status: swarm.NodeStatus{State: swarm.NodeStateDown, Message: "the node left the swarm"}})
+	if got := problems.Find(f); len(got) != 1 || !strings.HasPrefix(got[0].Hint, "docker node rm") {
+		t.Errorf("got %v", got)
+	}
+}

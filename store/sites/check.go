@@ -37,7 +37,11 @@ func (d Draft) Check(old *object.Service, spec swarm.ServiceSpec, now time.Time)
 	if old != nil {
 		was = old.Spec
 	}
-	err := CheckPorts(Proxy(d.State), spec)
+	var err error
+	if port := TakenPort(Proxy(d.State), spec); port != 0 {
+		err = fmt.Errorf("port '%d' is already in use by the HTTP proxy: "+
+			"publish another port, or give the service the labels skep.http.host and skep.http.port instead", port)
+	}
 	if err == nil && !maps.Equal(misplaced(was), misplaced(spec)) {
 		err = checkPlace(spec)
 	}
@@ -50,20 +54,19 @@ func (d Draft) Check(old *object.Service, spec swarm.ServiceSpec, now time.Time)
 	return nil
 }
 
-// CheckPorts refuses a service that publishes a port of the proxy, which is nil if it is not enabled.
+// TakenPort returns a port of the proxy that a service publishes, or 0. p is nil if it is not enabled.
 // Host mode is allowed if the proxy runs on some nodes only.
-func CheckPorts(p *object.Proxy, spec swarm.ServiceSpec) error {
+func TakenPort(p *object.Proxy, spec swarm.ServiceSpec) uint32 {
 	if p == nil || spec.EndpointSpec == nil {
-		return nil
+		return 0
 	}
 	for _, port := range spec.EndpointSpec.Ports {
 		taken := port.PublishedPort == httpspec.PortHTTP || port.PublishedPort == httpspec.PortHTTPS
 		if taken && (port.Protocol == "" || port.Protocol == network.TCP) && (object.InMesh(port) || len(p.Constraints) == 0) {
-			return fmt.Errorf("port '%d' can't be published by service %s while the HTTP proxy has it: "+
-				"publish another port, or give the service the labels skep.http.host and skep.http.port instead", port.PublishedPort, spec.Name)
+			return port.PublishedPort
 		}
 	}
-	return nil
+	return 0
 }
 
 // ours returns the labels that this package checks.
@@ -178,7 +181,9 @@ func (d Draft) checkPair(service swarm.Annotations, r *httpspec.Route, now time.
 		err = errors.New("expired on " + pair.Leaf.NotAfter.UTC().Format(time.DateOnly))
 	}
 	for _, host := range r.Names() {
-		if pair.Leaf.VerifyHostname(host) != nil {
+		if len(pair.Leaf.DNSNames) == 0 {
+			err = errors.New("has no subjectAltName, without which browsers refuse it")
+		} else if pair.Leaf.VerifyHostname(host) != nil {
 			err = fmt.Errorf("is not for %s, but for %q", host, strings.Join(pair.Leaf.DNSNames[:min(5, len(pair.Leaf.DNSNames))], ", "))
 		}
 	}

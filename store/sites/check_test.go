@@ -100,8 +100,8 @@ func TestCheck_RefusesWhatCannotWork(t *testing.T) {
 		},
 		"a job has no routes":      func(s *swarm.ServiceSpec) { s.Mode.GlobalJob = &swarm.GlobalJob{} },
 		"label skep.ingress.ipv6:": func(s *swarm.ServiceSpec) { s.Labels["skep.ingress.ipv6"] = "on" },
-		"port '80' can't be":       publish(swarm.PortConfig{PublishedPort: 80}),
-		"port '443' can't be":      publish(swarm.PortConfig{PublishedPort: 443, PublishMode: swarm.PortConfigPublishModeHost}),
+		"port '80' is already":     publish(swarm.PortConfig{PublishedPort: 80}),
+		"port '443' is already":    publish(swarm.PortConfig{PublishedPort: 443, PublishMode: swarm.PortConfigPublishModeHost}),
 		"":                         publish(swarm.PortConfig{PublishedPort: 443, Protocol: "udp"}),
 	} {
 		s := spec("new", "host=a.test port=80")
@@ -124,6 +124,7 @@ func TestCheck_ReadsSecretsAsPeopleSaveThem(t *testing.T) {
 	now := time.Now()
 	cert, key := pair(t, now.Add(time.Hour), "a.test", "*.b.test")
 	oldCert, oldKey := pair(t, now.Add(-time.Hour), "a.test")
+	nameless, namelessKey := pair(t, now.Add(time.Hour))
 	var many strings.Builder
 	for i := range 450 {
 		fmt.Fprintf(&many, "user%d:%s\n", i, hash)
@@ -137,6 +138,7 @@ func TestCheck_ReadsSecretsAsPeopleSaveThem(t *testing.T) {
 		{tls, asWindowsSaves(cert + key), ""},
 		{"host=*.b.test,c.b.test tls=secret:s", cert + key, ""},
 		{"host=b.test tls=secret:s", cert + key, `is not for b.test, but for "a.test, *.b.test"`},
+		{tls, nameless + namelessKey, "has no subjectAltName"},
 		{tls, cert, "must have a certificate and its private key"},
 		{tls, cert + oldKey, "must begin with the certificate that its key belongs to"},
 		{tls, cert + strings.ReplaceAll(key, "PRIVATE", "ENCRYPTED PRIVATE"), "has a key with a password"},

@@ -114,7 +114,7 @@ func whereItRuns(nodes []httpview.Node) string {
 	var names []string
 	for _, n := range nodes {
 		if !n.Up {
-			n.Name += " (down)"
+			n.Name += " (not ready)"
 		}
 		names = append(names, api.Printable(n.Name))
 	}

@@ -83,8 +83,9 @@ func (a *API) disable(w http.ResponseWriter, r *http.Request) error {
 // wait for a node.
 func checkSwarm(s *store.Snapshot, p *object.Proxy, newConstraints bool) error {
 	for svc := range s.Services.All() {
-		if err := sites.CheckPorts(p, svc.Spec); err != nil && !svc.PendingDelete {
-			return errkind.Errorf(errdefs.ErrConflict, "%v", err)
+		if port := sites.TakenPort(p, svc.Spec); port != 0 && !svc.PendingDelete {
+			return errkind.Errorf(errdefs.ErrConflict, "the proxy needs port %d, which service %s publishes: "+
+				"remove that service, or take the port from it with docker service update --publish-rm", port, svc.Spec.Name)
 		}
 	}
 	constraints, err := object.ParseConstraints(p.Constraints)
