@@ -455,7 +455,7 @@ func TestRun_MisuseEndsAsWithTheRealClient(t *testing.T) {
 	t.Setenv("DOCKER_HOST", "unix:///nonexistent/skep.sock")
 	name := strings.NewReplacer("docker", "X", "Docker", "X", "skep", "X", "Skep", "X")
 	for _, line := range []string{
-		"service create", "service create --replicas x img", "service create --nope img", "secret", "xyzzy", "service xyzzy", "run",
+		"service create", "service create --replicas x img", "service create --nope img", "node", "xyzzy", "service xyzzy", "run",
 		"run --memory xx img", "swarm join", "node ls x", "stack deploy", "exec", "--nope", "secret create a /nonexistent",
 		"container rm", "logs", "network create", "service update --replicas -1 x", "config rm", "swarm update x", "stack ps",
 	} {

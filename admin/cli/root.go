@@ -18,6 +18,7 @@ import (
 	"skep/admin/cli/httpcmd"
 	"skep/admin/cli/notifycmd"
 	"skep/admin/cli/oscmd"
+	"skep/admin/cli/payloadcmd"
 	"skep/admin/cli/rebalancecmd"
 	"skep/admin/cli/stackcmd"
 	"skep/admin/cli/volumecmd"
@@ -74,8 +75,9 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c), statusCommand(docker), credentialsCommand(docker, c.Stdout), oscmd.Command(docker))
 	root.AddCommand(filecmd.Command(docker), auditcmd.Command(docker), notifycmd.Command(docker), httpcmd.Command(docker), manualCommand(c.Version))
 	for parent, own := range map[string][]*cobra.Command{
-		"config": {checkCommand(docker), showCommand(docker)}, "network": {networkCheckCommand(docker)},
+		"config": {checkCommand(docker), showCommand(docker), payloadcmd.Command(docker, "config")}, "network": {networkCheckCommand(docker)},
 		"image":       {imageConfigCommand(), imageWriteCommand(docker), imageTrustCommand(docker)},
+		"secret":      {payloadcmd.Command(docker, "secret")},
 		"service":     {rebalancecmd.Command(docker)},
 		"credentials": {auditcmd.RevokeCommand(docker)},
 		"swarm":       {swarmLevelCommand(docker), swarmReaddressCommand(docker), backupcmd.Command(docker)},

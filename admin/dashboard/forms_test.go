@@ -35,6 +35,7 @@ func TestForms(t *testing.T) {
 		{"replace a secret", m.replaceSecret},
 		{"a viewer has no buttons", m.viewer},
 		{"remove", m.remove},
+		{"a changed secret is deployed", m.deploysChangedSecret},
 	} {
 		if !t.Failed() {
 			b.part(t, part.name, part.run)

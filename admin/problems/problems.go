@@ -57,6 +57,8 @@ type Facts struct {
 	LeftVolumes []object.LeftVolume
 	// Volumes are the volumes of the swarm; empty on workers.
 	Volumes []volumeview.Volume
+	// FormerUses are the services that a deploy has left with earlier data.
+	FormerUses []FormerUse
 	// HTTP is the state of the proxy; nil on workers.
 	HTTP *httpview.Status
 	// Unmoved are the records of the pool whose last step failed.
@@ -193,6 +195,7 @@ func checks() []check {
 		{find: reported},
 		{find: services},
 		{find: sites},
+		{find: formerUses},
 		{find: unconfirmedImages},
 		{find: notifiers},
 	}

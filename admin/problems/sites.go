@@ -83,7 +83,7 @@ func siteCertificate(c httpview.Certificate, now time.Time) (p Problem, found bo
 	}
 	p.Hint = "skep http ls  # shows routes and certificates"
 	if strings.HasPrefix(c.Source, "secret:") {
-		p.Hint = fmt.Sprintf("docker secret create NAME FILE  # with a new certificate; then name it in the tls label of service %s", c.Service)
+		p.Hint = fmt.Sprintf("skep secret update SECRET FILE  # with a new certificate; SECRET is the one that service %s names", c.Service)
 	}
 	return p, true
 }

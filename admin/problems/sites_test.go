@@ -26,7 +26,7 @@ func TestFind_SitesThatAreNotServed(t *testing.T) {
 		{certificate(httpview.Certificate{State: httpview.Failed, Error: "no record", Next: f.Now.Add(time.Hour)}), "no record  [the next attempt is at"},
 		{certificate(httpview.Certificate{State: httpview.Valid, Error: "refused"}), "a.test could not be renewed: refused"},
 		{certificate(httpview.Certificate{State: httpview.Expiring, Error: "refused"}), "UTC  [it could not be renewed: refused]"},
-		{certificate(httpview.Certificate{State: httpview.Expired, Source: "secret:s"}), "docker secret create"},
+		{certificate(httpview.Certificate{State: httpview.Expired, Source: "secret:s"}), "skep secret update"},
 		{func(s *httpview.Status) { s.Enabled = false }, "the proxy is not enabled  [the services are web]"},
 		{func(s *httpview.Status) { s.Enabled, s.Routes = false, nil }, ""},
 		{func(s *httpview.Status) { s.Nodes[0].Up = false }, "no node that is up runs the HTTP proxy"},

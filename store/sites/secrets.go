@@ -75,20 +75,20 @@ func (d Draft) read(service swarm.Annotations, name string) (id string, text []b
 }
 
 // secret finds the secret that a service's label names. In a stack, the stack's own secret of that name
-// comes first. A secret that is only drafted has no ID.
+// comes first. A secret that is drafted has no ID.
 func (d Draft) secret(service swarm.Annotations, name string) (id string, data []byte, ok bool) {
 	names := []string{name}
 	if stack := service.Labels[stackLabel]; stack != "" {
 		names = []string{stack + "_" + name, name}
 	}
 	for _, n := range names {
+		if data, ok = d.Secrets[n]; ok {
+			return "", data, true
+		}
 		for secret := range d.State.Secrets.By(store.ByName, n) {
 			if secret.Spec.Name == n {
 				return secret.ID, secret.Spec.Data, true
 			}
-		}
-		if data, ok = d.Secrets[n]; ok {
-			return "", data, true
 		}
 	}
 	return "", nil, false
@@ -140,4 +140,25 @@ func parseUsers(text string) (map[string]string, error) {
 		return nil, errors.New("has no user: want lines NAME:HASH, as htpasswd -nB NAME prints them")
 	}
 	return users, nil
+}
+
+// CheckSecret refuses other data for a secret if a route that names it could not read that. Whether a
+// certificate fits the hosts is not checked: the same deploy may change them.
+func CheckSecret(s *store.Snapshot, id, name string, data []byte) error {
+	d := Draft{State: s, Secrets: map[string][]byte{name: data}}
+	for svc := range s.Services.All() {
+		if !UsesSecret(s, svc, id) {
+			continue
+		}
+		for _, r := range Routes(s, svc) {
+			_, err := d.Users(svc.Spec.Annotations, &r)
+			if err == nil && r.TLS == httpspec.FromSecret {
+				_, err = d.KeyPair(svc.Spec.Annotations, &r)
+			}
+			if err != nil {
+				return fmt.Errorf("service %s: %w", svc.Spec.Name, err)
+			}
+		}
+	}
+	return nil
 }

@@ -20,7 +20,9 @@ export async function carryOut(step, earlier) {
   }[step.Action];
   try {
     const reply = await call(method, `/${step.Kind}s/${path}`, step.Body);
-    Object.assign(step, { ID: step.ID ?? reply.ID, done: true });
+    const renewed = step.Action === 'update' && step.Body.Data; // other data has another ID
+    const id = renewed ? (await call('GET', `/${step.Kind}s/${encodeURIComponent(step.Name)}`)).ID : step.ID ?? reply.ID;
+    Object.assign(step, { ID: id, done: true });
   } catch (error) {
     const reason = error.message.includes('out of sequence') ? 'it has changed since the preview' : error.message;
     throw new Error(`Could not ${step.Action} ${step.Kind} ${step.Name}: ${reason}. The later steps were not carried out.`);

@@ -125,7 +125,9 @@ func (v *viewer) certificate(svc *object.Service, r *httpspec.Route, host string
 	if r.TLS == httpspec.FromSecret {
 		c.Source += ":" + r.Secret
 		pair, err := v.KeyPair(svc.Spec.Annotations, r)
-		if leaf = pair.Leaf; err != nil {
+		if err == nil && pair.Leaf.VerifyHostname(host) != nil {
+			c.Error = "the one in secret " + r.Secret + " is for other names"
+		} else if leaf = pair.Leaf; err != nil {
 			c.Error = err.Error()
 		}
 	} else if stored, ok := v.State.Certificates.Get(r.Certificate(host)); ok {

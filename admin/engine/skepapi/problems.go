@@ -140,6 +140,7 @@ func (a *MonitorAPI) facts(ctx context.Context, info swarm.Info, brief bool) pro
 			f.Floating = append(f.Floating, problems.Floating(holders.StatusOf(s, o)))
 		}
 		f.Volumes = volumeapi.Views(s, f.Now)
+		f.FormerUses = formerUses(s)
 		f.HTTP = new(siteapi.View(s, f.Now))
 		f.Unmoved = slices.DeleteFunc(slices.Collect(s.PoolRecords()), func(p *object.PoolContainer) bool { return p.Error == "" })
 	}

@@ -44,8 +44,9 @@ func (a *API) configPayloads() payloads[*object.Config, swarm.ConfigSpec] {
 		create: func(id string, spec swarm.ConfigSpec) *object.Config {
 			return &object.Config{Config: swarm.Config{ID: id, Spec: spec}}
 		},
-		show:  func(o *object.Config) any { return showConfig(o) },
-		allow: func(context.Context, *store.Snapshot, string) error { return nil },
+		setData: func(s *swarm.ConfigSpec, data []byte) { s.Data = data },
+		show:    func(o *object.Config) any { return showConfig(o) },
+		allow:   func(context.Context, *store.Snapshot, string) error { return nil },
 		usedBy: func(c *swarm.ContainerSpec, id string) bool {
 			return slices.ContainsFunc(c.Configs, func(ref *swarm.ConfigReference) bool { return ref.ConfigID == id })
 		},

@@ -2,6 +2,7 @@ package swarmapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"net/http"
 	"reflect"
@@ -14,12 +15,13 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
 	"skep/store"
+	"skep/store/former"
 	"skep/store/ident"
 	"skep/store/object"
 )
 
 // payloads serves the secrets or the configs: named data for the containers of
-// services, of which only the labels can be changed. Its fields are what differs
+// services, of which only the labels can be changed (for other data, see rotate.go). Its fields are what differs
 // between the two kinds.
 type payloads[O object.Object, Spec any] struct {
 	api  *API
@@ -37,6 +39,9 @@ type payloads[O object.Object, Spec any] struct {
 	common   func(*Spec) payloadSpec
 	validate func(Spec) error
 	create   func(id string, spec Spec) O
+	setData  func(*Spec, []byte)
+	// checkData refuses other data for the name of the object with this ID. It may be nil.
+	checkData func(s *store.Snapshot, id, name string, data []byte) error
 	// show returns the object as the API shows it.
 	show func(O) any
 	// usedBy reports whether a container refers to the object with this ID, and inRoutes whether a
@@ -61,6 +66,7 @@ func (p payloads[O, Spec]) routes() []admin.Route {
 		a.Router.Read("GET "+p.path+"/{id}", p.inspect),
 		a.Router.Write(admin.Operator, "POST "+p.path+"/create", p.add),
 		a.Router.Write(admin.Operator, "POST "+p.path+"/{id}/update", p.update),
+		a.Router.Write(admin.Operator, "POST /skep"+p.path+"/{id}/replace", p.replace),
 		a.Router.Write(admin.Operator, "DELETE "+p.path+"/{id}", p.remove),
 	}
 }
@@ -107,6 +113,9 @@ func (p payloads[O, Spec]) add(w http.ResponseWriter, r *http.Request) error {
 	}
 	if err = p.validate(spec); err != nil {
 		return err
+	}
+	if err = former.CheckLabels(nil, common.Labels); err != nil {
+		return httpapi.Invalid("%v", err)
 	}
 	common.Labels = httpapi.OrEmpty(common.Labels)
 	id := ident.NewID()
@@ -159,8 +168,14 @@ func (p payloads[O, Spec]) update(_ http.ResponseWriter, r *http.Request) error 
 		if version != old.Metadata().Version {
 			return store.ErrSequence
 		}
+		if err = former.CheckLabels(p.common(p.spec(old)).Labels, now.Labels); err != nil {
+			return httpapi.Invalid("%v", err)
+		}
 		if !onlyLabels(p.common(p.spec(old)), now) {
-			return httpapi.Invalid("only updates to Labels are allowed")
+			if err = cmp.Or(p.checkDeployed(s, old, spec), checkTemplating(r, now.templating)); err == nil {
+				p.rotate(tx, old, spec)
+			}
+			return err
 		}
 		o := swarmstate.Clone(old)
 		p.common(p.spec(o)).Labels = httpapi.OrEmpty(now.Labels)

@@ -31,8 +31,10 @@ func (a *API) secretPayloads() payloads[*object.Secret, swarm.SecretSpec] {
 		create: func(id string, spec swarm.SecretSpec) *object.Secret {
 			return &object.Secret{Secret: swarm.Secret{ID: id, Spec: spec}}
 		},
-		show:     func(o *object.Secret) any { return showSecret(o) },
-		inRoutes: sites.UsesSecret,
+		show:      func(o *object.Secret) any { return showSecret(o) },
+		setData:   func(s *swarm.SecretSpec, data []byte) { s.Data = data },
+		checkData: checkSecretData,
+		inRoutes:  sites.UsesSecret,
 		usedBy: func(c *swarm.ContainerSpec, id string) bool {
 			return slices.ContainsFunc(c.Secrets, func(ref *swarm.SecretReference) bool { return ref.SecretID == id })
 		},

@@ -19,6 +19,7 @@ import (
 	"skep/admin/stack"
 	"skep/store"
 	"skep/store/errkind"
+	"skep/store/former"
 	"skep/store/object"
 )
 
@@ -179,12 +180,21 @@ func (p payloads[O, Spec]) plan(planner *stackPlanner, spec Spec) error {
 	}
 	now := p.common(&spec)
 	step := stack.Step{Kind: p.kind, Name: now.Name, Action: stack.Create, Body: spec}
+	var labels map[string]string
 	if o, ok := exactlyNamed(p.table(planner.state), now.Name); ok {
 		old := p.common(p.spec(o))
-		if !onlyLabels(old, now) {
-			return httpapi.Invalid("it exists with other data, which cannot be changed: give it a new name")
+		changes := stack.Diff(old.Annotations, now.Annotations)
+		if labels = old.Labels; !onlyLabels(old, now) {
+			if err := p.checkDeployed(planner.state, o, spec); err != nil {
+				return httpapi.Invalid("it exists with other data, so give it a new name: %v", err)
+			}
+			changes = append(changes, stack.Change{Field: "Data", To: "new version"})
+			planner.created[p.kind+" "+now.Name] = true
 		}
-		step = step.Existing(o.Key(), o.Metadata().Version, stack.Diff(old.Annotations, now.Annotations))
+		step = step.Existing(o.Key(), o.Metadata().Version, changes)
+	}
+	if err := former.CheckLabels(labels, now.Labels); err != nil {
+		return httpapi.Invalid("%v", err)
 	}
 	planner.Steps = append(planner.Steps, step)
 	return nil

@@ -69,17 +69,17 @@ func (p *stackPlanner) addUpdate(ctx context.Context, old *object.Service, spec 
 	return p.check(ctx, old, spec)
 }
 
-// resolvePayloads adds the IDs of the secrets and configs that exist.
+// resolvePayloads adds the IDs of the secrets and configs that exist and keep their data.
 func (p *stackPlanner) resolvePayloads(c *swarm.ContainerSpec) error {
 	for _, ref := range c.Secrets {
-		if o, ok := exactlyNamed(p.state.Secrets, ref.SecretName); ok {
+		if o, ok := exactlyNamed(p.state.Secrets, ref.SecretName); ok && !p.creates("secret", ref.SecretName) {
 			ref.SecretID = o.ID
 		} else if !p.creates("secret", ref.SecretName) {
 			return missing("secret", []string{ref.SecretName})
 		}
 	}
 	for _, ref := range c.Configs {
-		if o, ok := exactlyNamed(p.state.Configs, ref.ConfigName); ok {
+		if o, ok := exactlyNamed(p.state.Configs, ref.ConfigName); ok && !p.creates("config", ref.ConfigName) {
 			ref.ConfigID = o.ID
 		} else if !p.creates("config", ref.ConfigName) {
 			return missing("config", []string{ref.ConfigName})

@@ -7,8 +7,9 @@
 // completed in the current run of a job. While a service exists, it also keeps the tasks that
 // show which nodes have a slot's data (see [homes]), even of a slot that was scaled away.
 //
-// It also deletes networks that were removed while tasks were still on them, and
-// attachments of standalone containers whose node was removed.
+// It also deletes networks that were removed while tasks were still on them,
+// attachments of standalone containers whose node was removed, and former versions of
+// secrets and configs that nothing uses.
 package reaper
 
 import (
@@ -33,12 +34,14 @@ const defaultLimit = 5
 
 // Run reaps until ctx ends or the store fails.
 func Run(ctx context.Context, s store.Proposer) error {
-	services, unused := New(), Networks{}
+	services, unused, formers := New(), Networks{}, Formers{}
 	return loop.Follow(ctx, s, func(prev *store.Snapshot, ch store.Changes, now time.Time) (loop.Changes, time.Time) {
 		c, next := services(prev, ch, now)
 		networks, _ := unused.Plan(prev, ch, now)
 		c.Add(networks)
-		return c, next
+		versions, look := formers.Plan(prev, ch, now)
+		c.Add(versions)
+		return c, loop.Earliest(next, look)
 	})
 }
 

@@ -1,0 +1,102 @@
+package swarmapi
+
+import (
+	"bytes"
+	"net/http"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmstate"
+	"skep/store"
+	"skep/store/former"
+	"skep/store/ident"
+	"skep/store/object"
+	"skep/store/sites"
+	"skep/store/volumes"
+)
+
+const onlyLabelsText = "only updates to Labels are allowed"
+
+// checkDeployed refuses an update that changes more than labels, unless it is a stack's other data for
+// its own object.
+func (p payloads[O, Spec]) checkDeployed(s *store.Snapshot, old O, spec Spec) error {
+	was, now := p.common(p.spec(old)), p.common(&spec)
+	stack := was.Labels[former.LabelStack]
+	switch {
+	case now.Name != was.Name || now.data == nil || now.driver != nil || stack == "":
+		return httpapi.Invalid(onlyLabelsText)
+	case now.Labels[former.LabelStack] != stack:
+		return httpapi.Invalid("%s: %s %s belongs to stack %s", onlyLabelsText, p.kind, was.Name, stack)
+	}
+	return p.checkSuccessor(s, old, spec)
+}
+
+// checkSuccessor refuses other data for the name of old.
+func (p payloads[O, Spec]) checkSuccessor(s *store.Snapshot, old O, spec Spec) error {
+	now := p.common(&spec)
+	_, stored := p.table(s).Get(old.Key())
+	switch {
+	case !stored || former.Of(*now.Annotations) != "":
+		return httpapi.Invalid("%s: %s %s is kept by Skep", onlyLabelsText, p.kind, now.Name)
+	case !former.Rotates(now.Labels):
+		return httpapi.Invalid("%s: %s %s has the label %s=false", onlyLabelsText, p.kind, now.Name, former.LabelRotate)
+	}
+	if err := p.validate(spec); err != nil || p.checkData == nil {
+		return err
+	}
+	return p.checkData(s, old.Key(), now.Name, now.data)
+}
+
+// checkSecretData refuses other data for a secret that Skep itself reads by its name.
+func checkSecretData(s *store.Snapshot, id, name string, data []byte) error {
+	if volumes.IsTarget(s, name) {
+		return httpapi.Invalid("%s: secret %s is a backup target, and may have the only password of its backups: remove it first", onlyLabelsText, name)
+	}
+	if err := sites.CheckSecret(s, id, name, data); err != nil {
+		return httpapi.Invalid("%v", err)
+	}
+	return nil
+}
+
+// rotate makes old a former version, and gives its name to a new object, whose ID it returns.
+func (p payloads[O, Spec]) rotate(tx *store.Tx, old O, spec Spec) string {
+	renamed := swarmstate.Clone(old)
+	names := p.common(p.spec(renamed)).Annotations
+	*names = former.Rename(*names, old.Metadata().Version.Index)
+	tx.Update(renamed)
+	id := ident.NewID()
+	tx.Create(p.create(id, spec))
+	return id
+}
+
+// replace gives a name other data, and replies with the ID that has it. It changes no service.
+func (p payloads[O, Spec]) replace(w http.ResponseWriter, r *http.Request) error {
+	req, err := httpapi.Decode[struct{ Data []byte }](r)
+	if err != nil {
+		return err
+	}
+	var id string
+	err = p.api.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+		old, missing := p.find(s, r.PathValue("id"))
+		if missing != nil {
+			return missing
+		}
+		spec := object.Copy(*p.spec(old))
+		p.setData(&spec, req.Data)
+		// First, so that a refused request does not tell whether it had the right data.
+		if refused := p.checkSuccessor(s, old, spec); refused != nil {
+			return refused
+		}
+		if id = old.Key(); !bytes.Equal(p.common(p.spec(old)).data, req.Data) {
+			id = p.rotate(tx, old, spec)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	admin.NameObject(r.Context(), id)
+	return httpapi.WriteJSON(w, http.StatusOK, swarm.SecretCreateResponse{ID: id})
+}

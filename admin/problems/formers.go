@@ -1,0 +1,21 @@
+package problems
+
+import "fmt"
+
+// FormerUse is a service outside of a stack that has a former version of the stack's secret or config.
+type FormerUse struct {
+	Service, Stack string
+	// Kind is secret or config. Former is the name of the version of Name that the service has.
+	Kind, Name, Former string
+}
+
+func formerUses(f Facts) (all []Problem) {
+	for _, u := range f.FormerUses {
+		all = append(all, Problem{
+			What:    fmt.Sprintf("service %s has an earlier version of %s %s, which stack %s has changed", u.Service, u.Kind, u.Name, u.Stack),
+			Details: []string{"that version is now called " + u.Former},
+			Hint:    fmt.Sprintf("skep %s update %s  # gives all its services the current data", u.Kind, quoted(u.Name)),
+		})
+	}
+	return all
+}
