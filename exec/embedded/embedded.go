@@ -8,11 +8,12 @@
 package embedded
 
 import (
-	"compress/gzip"
 	"encoding/hex"
 	"fmt"
 	"io"
 	"strings"
+
+	"github.com/klauspost/compress/zstd"
 )
 
 // Program is the runtime program.
@@ -36,9 +37,9 @@ func (p Program) Sum() ([]byte, error) {
 
 // Open unpacks the program.
 func (p Program) Open() (io.ReadCloser, error) {
-	r, err := gzip.NewReader(strings.NewReader(p.packed))
+	r, err := zstd.NewReader(strings.NewReader(p.packed), zstd.WithDecoderConcurrency(1))
 	if err != nil {
 		return nil, fmt.Errorf("unpack the runtime program: %w", err)
 	}
-	return r, nil
+	return r.IOReadCloser(), nil
 }

@@ -5,7 +5,7 @@ package embedded
 import _ "embed" // for the two files
 
 var (
-	//go:embed skep.gz
+	//go:embed skep.zst
 	packed string
 	//go:embed skep.sha256
 	sum string
