@@ -35,7 +35,7 @@ func ofSites() []metric {
 	}}
 	method := "POSTs to three nodes, on new and kept connections of HTTP/1.1 and HTTP/2"
 	for _, e := range [][2]string{{"update", "an update"}, {"drain", "a drain"}, {"kill", "`kill -9` of a node's process"}, {"upgrade", "an upgrade"}} {
-		all = append(all, metric{name: "failed requests in " + e[1], method: method, value: "SiteChanges " + e[0] + "-failed", figure: atMost(0)})
+		all = append(all, metric{name: "failed requests in " + e[1], method: method, value: "SiteChanges " + e[0] + "-failed", unit: "requests", figure: atMost(0)})
 		method = "the same"
 	}
 	return all
