@@ -8,7 +8,7 @@ import (
 	"skep/store/object"
 )
 
-// TaskCounts are numbers of a service's tasks.
+// TaskCounts are numbers of a service's tasks, without those of its pre-deploy command.
 type TaskCounts struct {
 	Running int // by their state
 	Desired int // by their desired state
@@ -25,6 +25,9 @@ func (s *Snapshot) CountTasks(service string) TaskCounts {
 func (s *Snapshot) CountStates() map[swarm.TaskState]int { return maps.Clone(s.states) }
 
 func (c *TaskCounts) add(t *object.Task, n int) {
+	if t.IsPreDeploy() {
+		return
+	}
 	if t.Status.State == swarm.TaskStateRunning {
 		c.Running += n
 	}

@@ -34,6 +34,7 @@ func UpdateService(tx *Tx, old *object.Service, spec swarm.ServiceSpec, auth *re
 	s := old.Clone().(*object.Service)
 	s.PreviousSpec = &old.Clone().(*object.Service).Spec
 	s.PreviousAuth, s.PreviousRestricted = old.Auth, old.Restricted
+	s.PreviousOrder = old.Order
 	s.Spec = object.Copy(spec)
 	if auth != nil {
 		s.Auth = auth
@@ -50,7 +51,9 @@ func RollbackService(tx *Tx, old *object.Service, automatic bool, message string
 	s := old.Clone().(*object.Service)
 	s.Spec, s.Auth, s.Restricted = *s.PreviousSpec, old.PreviousAuth, old.PreviousRestricted
 	s.PreviousSpec, s.PreviousAuth, s.PreviousRestricted = nil, nil, false
+	s.Order, s.PreviousOrder = old.RolledBackOrder(), nil
 	if !automatic {
+		s.PreviousOrder = old.Order
 		s.PreviousSpec = &old.Clone().(*object.Service).Spec
 		s.PreviousAuth, s.PreviousRestricted = old.Auth, old.Restricted
 	}

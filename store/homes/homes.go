@@ -56,7 +56,7 @@ func local(o *mount.VolumeOptions) bool {
 // VolumesOf is [Volumes] for a task, without volumes of the swarm. It is empty
 // unless the task's service is replicated.
 func VolumesOf(s *store.Snapshot, t *object.Task) []string {
-	if t.Slot == 0 || t.JobIteration != nil {
+	if t.Slot <= 0 || t.JobIteration != nil {
 		return nil
 	}
 	rev := s.Revision(t.ServiceID, t.SpecVersion)

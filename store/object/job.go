@@ -48,12 +48,15 @@ func (t *Task) ShownSlot() int {
 	if t.JobIteration != nil && t.Slot > 0 {
 		return t.Slot - 1
 	}
-	return t.Slot
+	return max(0, t.Slot)
 }
 
 // SlotName returns the slot's part of a task's name: its number, or the node's ID
 // in a global service.
 func (t *Task) SlotName() string {
+	if t.IsPreDeploy() {
+		return "pre-deploy"
+	}
 	if t.Slot == 0 {
 		return t.NodeID
 	}
@@ -62,7 +65,7 @@ func (t *Task) SlotName() string {
 
 // ShownDesiredState returns a task's desired state as users see it.
 func (t *Task) ShownDesiredState() swarm.TaskState {
-	if t.JobIteration != nil && t.DesiredState == swarm.TaskStateRunning {
+	if (t.JobIteration != nil || t.IsPreDeploy()) && t.DesiredState == swarm.TaskStateRunning {
 		return swarm.TaskStateComplete
 	}
 	return t.DesiredState

@@ -202,6 +202,8 @@ type Service struct {
 	Cron *CronStatus `cbor:",omitempty" format:"3"`
 	// Rebalance is when a user asked to spread the tasks evenly, in Unix nanoseconds, until that is done.
 	Rebalance int64 `cbor:",omitempty" format:"3"`
+	// Order and PreviousOrder are the order of start for Spec and PreviousSpec, or nil.
+	Order, PreviousOrder *StartOrder `cbor:",omitempty" format:"3"`
 }
 
 // Revision is one version of what a service's tasks run. It is written together
@@ -220,6 +222,8 @@ type Revision struct {
 	// Routed are the ports that the HTTP proxy may reach, sorted. Tasks with such ports are on the
 	// routing mesh.
 	Routed []uint16 `cbor:",omitempty" format:"3"`
+	// PreDeploy marks the revision of a pre-deploy task, and keeps it from older nodes.
+	PreDeploy bool `cbor:",omitempty" format:"3"`
 }
 
 // Task is one attempt to run a revision of a service. Its spec is that of the
