@@ -53,6 +53,8 @@ type Facts struct {
 	Updated []string
 	// Schedules has the state of the jobs that run on a schedule, by service ID.
 	Schedules map[string]object.CronStatus
+	// Waits has what holds back services with an order of start, by service ID.
+	Waits map[string]Wait
 	// LeftVolumes are the volumes from which tasks of Services have moved.
 	LeftVolumes []object.LeftVolume
 	// Volumes are the volumes of the swarm; empty on workers.

@@ -52,6 +52,10 @@ func services(f Facts) (all []Problem) {
 		tasks[t.ServiceID] = append(tasks[t.ServiceID], t)
 	}
 	for _, s := range f.Services {
+		if w, ok := f.Waits[s.ID]; ok {
+			all = append(all, waiting(s, w, f.Now)...)
+			s = withoutHeld(s, w)
+		}
 		if c, ok := f.Schedules[s.ID]; ok {
 			all = append(all, scheduledJob(s, c, tasks[s.ID])...)
 			continue

@@ -15,6 +15,7 @@ import (
 	"skep/store"
 	"skep/store/cron"
 	"skep/store/object"
+	"skep/store/startorder"
 )
 
 // cmdService creates a service: service NAME [KEY=VALUE...], see amend.
@@ -26,11 +27,13 @@ func (w *world) cmdService(ts *testscript.TestScript, args []string) {
 	for _, a := range args[1:] {
 		w.amend(ts, &spec, a)
 	}
-	if cron.Scheduled(&spec) {
+	if cron.Scheduled(&spec) || ordered(&spec) {
 		w.raiseLevel()
 	}
 	w.store.Write(w.t, func(tx *store.Tx) {
-		cron.Created(store.CreateService(tx, spec, nil), time.Now())
+		s := store.CreateService(tx, spec, nil)
+		cron.Created(s, time.Now())
+		startorder.Created(s)
 	})
 	synctest.Wait()
 }
@@ -42,8 +45,11 @@ func (w *world) cmdUpdate(ts *testscript.TestScript, args []string) {
 	for _, a := range args[1:] {
 		w.amend(ts, &spec, a)
 	}
+	deploys := slices.ContainsFunc(args, func(a string) bool { return a == "force" || strings.HasPrefix(a, "image=") })
 	w.store.Write(w.t, func(tx *store.Tx) {
-		cron.Changed(old, store.UpdateService(tx, old, spec, nil), slices.Contains(args, "force"), time.Now())
+		s := store.UpdateService(tx, old, spec, nil)
+		cron.Changed(old, s, slices.Contains(args, "force"), time.Now())
+		startorder.Changed(old, s, deploys)
 	})
 	synctest.Wait()
 }

@@ -60,7 +60,7 @@ func bestTask(s *store.Snapshot, service *object.Service, slot string) (best *ob
 		return 0
 	}
 	for t := range s.Tasks.By(store.ByService, service.ID) {
-		if c := t.Status.ContainerStatus; c == nil || c.ContainerID == "" || slot != "" && t.SlotName() != slot {
+		if c := t.Status.ContainerStatus; c == nil || c.ContainerID == "" || (slot != "" || t.IsPreDeploy()) && t.SlotName() != slot {
 			continue
 		}
 		if best == nil || cmp.Or(cmp.Compare(idle(t), idle(best)), cmp.Compare(t.Slot, best.Slot), best.CreatedAt.Compare(t.CreatedAt)) < 0 {

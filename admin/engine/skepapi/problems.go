@@ -34,6 +34,7 @@ func (a *MonitorAPI) Facts(ctx context.Context, info swarm.Info) problems.Facts 
 	if err == nil && f.Info.ControlAvailable {
 		for o := range s.Services.All() {
 			factsOf(s, o.ID).addTo(&f)
+			addWait(&f, s, o)
 		}
 	}
 	if a.hasReports(f) {
@@ -75,7 +76,7 @@ func factsOf(s *store.Snapshot, id string) *serviceFacts {
 		}
 	}
 	f.tasks = swarmstate.ListOf(s.Tasks.By(store.ByService, id),
-		func(t *object.Task) bool { return troubled[store.SlotOf(t)] },
+		func(t *object.Task) bool { return troubled[store.SlotOf(t)] && !t.IsPreDeploy() },
 		func(t *object.Task) swarm.Task { return swarmstate.TaskWithSpec(s, t) })
 	if o.JobStatus != nil && !slices.ContainsFunc(f.tasks, func(t swarm.Task) bool { return t.Status.Err != "" }) {
 		f.tasks = nil

@@ -24,6 +24,7 @@ import (
 	"skep/store/homes"
 	"skep/store/ident"
 	"skep/store/object"
+	"skep/store/startorder"
 )
 
 func (a *API) serviceRoutes() []admin.Route {
@@ -178,6 +179,7 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 		}
 		o = store.CreateService(tx, spec, auth)
 		cron.Created(o, time.Now())
+		startorder.Created(o)
 		store.RestrictService(tx, o, hostaccess.Restricts(r.Context(), spec))
 		if e := spec.EndpointSpec; e == nil || len(e.Ports) == 0 {
 			// Set the mode as the allocator would. That saves it a write if the service
@@ -305,6 +307,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 			return err
 		}
 		o := store.UpdateService(tx, old, spec, auth)
+		startorder.Changed(old, o, deploys(old, spec))
 		cron.Changed(old, o, spec.TaskTemplate.ForceUpdate > old.Spec.TaskTemplate.ForceUpdate, time.Now())
 		if changesWork(s, old, spec) {
 			store.RestrictService(tx, o, hostaccess.Restricts(r.Context(), spec))

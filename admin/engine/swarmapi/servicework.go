@@ -11,12 +11,16 @@ import (
 	"skep/admin/rights"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/startorder"
 )
 
 // changesWork reports whether the tasks of a service run something else with spec. The labels are
 // the only input of templates that an update can change.
 func changesWork(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec) bool {
 	if !swarmstate.SameWork(old.Spec.TaskTemplate, nil, swarm.ServiceSpec{TaskTemplate: spec.TaskTemplate}) {
+		return true
+	}
+	if startorder.ChangesCommand(&old.Spec, &spec) {
 		return true
 	}
 	c := spec.TaskTemplate.ContainerSpec

@@ -14,6 +14,7 @@ import (
 	"skep/admin/filters"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/startorder"
 )
 
 func (a *API) taskRoutes() []admin.Route {
@@ -30,6 +31,9 @@ func showTask(ctx context.Context, s *store.Snapshot, t *object.Task) swarm.Task
 	shown := swarmstate.TaskWithSpec(s, t)
 	if swarmstate.Stale(ctx) && shown.Status.Err == "" {
 		shown.Status.Err = "may be old: " + swarmstate.NoLeader
+	}
+	if shown.Status.Err == "" {
+		shown.Status.Err = startorder.Held(s, t) // the only text of a task that docker's progress shows
 	}
 	return shown
 }

@@ -44,7 +44,7 @@ func ServiceStatus(s *store.Snapshot, o *object.Service) *swarm.ServiceStatus {
 	}
 	c := s.CountTasks(o.ID)
 	for t := range s.Tasks.By(store.Unsettled, o.ID) {
-		if t.Status.State == swarm.TaskStateRunning && isDown(s, t.NodeID) {
+		if t.Status.State == swarm.TaskStateRunning && isDown(s, t.NodeID) && !t.IsPreDeploy() {
 			c.Running--
 		}
 		if o.Spec.Mode.Global != nil && t.DesiredState == swarm.TaskStateReady && !slotIsToRun(s, t) {

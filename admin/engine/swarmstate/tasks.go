@@ -54,7 +54,7 @@ func TaskName(s *store.Snapshot, t *object.Task) string {
 // results by revision.
 func UpToDate(s *store.Snapshot, t *object.Task, known map[string]bool) bool {
 	o, ok := s.Services.Get(t.ServiceID)
-	if !ok || t.Superseded(o) {
+	if !ok || t.Superseded(o) || t.IsPreDeploy() {
 		return false
 	}
 	if t.SpecVersion == o.SpecVersion {

@@ -25,7 +25,7 @@ func (r *round) newTasks(svc *object.Service, why string) (waits bool) {
 		var networks []object.TaskNetwork
 		reason := why
 		if reason == "" {
-			networks, reason = r.taskNetworks(spec, mesh || r.routed(t))
+			networks, reason = r.taskNetworks(spec, mesh && !t.IsPreDeploy() || r.routed(t))
 		}
 		waits = waits || reason != ""
 		if reason != "" && t.Status.Err == reason {
@@ -35,7 +35,10 @@ func (r *round) newTasks(svc *object.Service, why string) (waits bool) {
 		t.Status.Timestamp, t.Status.Err = r.now, reason
 		if reason == "" {
 			t.Status.State, t.Status.Message = swarm.TaskStatePending, "pending task scheduling"
-			t.Ports, t.Networks = slices.Clone(svc.Endpoint.Ports), networks
+			t.Networks = networks
+			if !t.IsPreDeploy() {
+				t.Ports = slices.Clone(svc.Endpoint.Ports)
+			}
 		}
 		r.changes.Update = append(r.changes.Update, t)
 	}

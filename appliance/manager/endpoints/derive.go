@@ -61,6 +61,9 @@ func taskEndpoints(snap *store.Snapshot, t *object.Task) (out []wire.Endpoint) {
 			Network: n.ID, ID: t.ID, Service: t.ServiceID, Node: t.NodeID, State: s,
 			Addresses: addresses(n.Addresses), Names: ownNames(names, service, n.Aliases), Aliases: n.Aliases,
 		}
+		if t.IsPreDeploy() { // like a container without a name, it gets none of the service's traffic
+			e.Service, e.Names = "", nil
+		}
 		if isIngress(snap, n.ID) {
 			e.Ports = append(meshPorts(t.Ports), routedPorts(rev)...)
 		}

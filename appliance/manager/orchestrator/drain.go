@@ -103,6 +103,15 @@ func (r *round) awaitsRestart(s *slot, a *attempt) bool {
 	return len(traces) > 0 && r.restarting(traces[0].Task.NodeID)
 }
 
+// awaitOrder keeps a task whose replacement could not start. next is that replacement, or nil.
+func awaitOrder(s *slot, next *attempt) eviction {
+	if next != nil {
+		return overlaps
+	}
+	s.stays = true
+	return stays
+}
+
 // evict decides on a task whose node is drained.
 func (r *round) evict(s *slot, a *attempt) eviction {
 	if volumes.AtHome(r.snap, a.Task) {
@@ -116,6 +125,9 @@ func (r *round) evict(s *slot, a *attempt) eviction {
 	}
 	if r.restarting(a.NodeID) && len(homes.VolumesOf(r.snap, a.Task)) > 0 {
 		return stops // its replacement waits for this node
+	}
+	if next := s.after(a); r.waits && !r.restarting(a.NodeID) && (next == nil || r.held(next)) {
+		return awaitOrder(s, next)
 	}
 	then := stops
 	if r.startFirst() {

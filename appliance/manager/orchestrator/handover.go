@@ -38,7 +38,7 @@ func (r *round) handOver(s *slot) (waits bool) {
 		enough = swarm.TaskStateRunning
 	}
 	switch until := next.CreatedAt.Add(evacuation); {
-	case state >= object.Rank(enough) && !object.Ended(next.Status.State) && !next.moving:
+	case state >= object.Rank(enough) && !object.Ended(next.Status.State) && !next.moving && !r.held(next):
 		r.desire(old, swarm.TaskStateShutdown)
 	case until.After(r.now):
 		s.dueAt(until)

@@ -30,6 +30,12 @@
 // Whenever a volume halts, or has another home or epoch, its tasks are replaced at once, whatever
 // the restart policy says.
 //
+// # Order of start
+//
+// Package startorder says whether a service waits for others, and what its pre-deploy command does
+// next. While it waits, no task is released, and none is stopped in favour of a held one. Until the
+// command has succeeded, the service is supervised with its earlier revision: see [round.holdBack].
+//
 // # Jobs
 //
 // A job has a slot for each completion, or for each node. A slot is supervised like that
@@ -58,7 +64,7 @@ func Run(ctx context.Context, s store.Proposer) error {
 
 // New returns the orchestrator's plan for one term of leadership.
 func New() loop.Plan {
-	o := &orchestrator{agenda: loop.Agenda{}, idle: map[string]*idleSlots{}}
+	o := &orchestrator{agenda: loop.Agenda{}, idle: map[string]*idleSlots{}, dependents: dependents{}}
 	return loop.Each(o.follow, o.plan)
 }
 
@@ -66,6 +72,8 @@ type orchestrator struct {
 	seen   *store.Snapshot
 	agenda loop.Agenda
 	idle   map[string]*idleSlots // by service ID
+
+	dependents dependents
 }
 
 // follow takes in changes and returns the services to decide on.
@@ -74,6 +82,7 @@ func (o *orchestrator) follow(_ *store.Snapshot, ch store.Changes) []string {
 		clear(o.idle)
 	}
 	concerned(o.agenda, o.seen, ch)
+	o.dependents.follow(o.agenda, o.seen, ch)
 	o.seen = ch.Snapshot
 	return o.agenda.Services()
 }

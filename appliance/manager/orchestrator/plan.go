@@ -9,6 +9,7 @@ import (
 	"skep/appliance/manager/restart"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/startorder"
 )
 
 // round is one decision on one service: it reads some or all of the service's slots from a
@@ -51,6 +52,9 @@ type round struct {
 	// A revision is a stored version of the task spec: see [object.Revision].
 	revisions map[uint64]likeness
 
+	// waits is set while no task may start because of the service's order of start.
+	waits bool
+
 	// movesLeft is how many more slots may start to leave a drained node in this round.
 	movesLeft int
 
@@ -84,16 +88,8 @@ func decide(snap *store.Snapshot, id string, awake loop.Slots, idle *idleSlots, 
 		r.setService(svc)
 		r.job()
 		r.release()
-	case svc.Spec.Mode.Replicated != nil:
-		r.setService(svc)
-		r.replicated()
-		r.update()
-		r.release()
-	case svc.Spec.Mode.Global != nil:
-		r.setService(svc)
-		r.global()
-		r.update()
-		r.release()
+	case svc.Spec.Mode.Replicated != nil, svc.Spec.Mode.Global != nil:
+		r.service(svc)
 	}
 	r.collect()
 	return r
@@ -113,6 +109,8 @@ func (r *round) deleteService(svc *object.Service) {
 func (r *round) setService(svc *object.Service) {
 	r.svc = svc
 	r.revisions = map[uint64]likeness{}
+	r.constraints = nil
+	_, r.waits = startorder.Waiting(r.snap, svc)
 	if p := svc.Spec.TaskTemplate.Placement; p != nil {
 		// The API has validated the constraints. Should one be invalid anyway, the
 		// scheduler reports it.
@@ -157,13 +155,14 @@ func (r *round) release() {
 			continue
 		}
 		for i, a := range s.attempts {
-			if a.DesiredState != swarm.TaskStateReady {
+			if a.DesiredState != swarm.TaskStateReady || r.waits {
 				continue
 			}
 			mayRun, retryAt := restart.Release(r.policy(), a.Task, r.predecessors(s, i), r.lost, r.now)
 			s.dueAt(retryAt)
 			if mayRun {
 				r.desire(a, swarm.TaskStateRunning)
+				r.restartClock(a)
 			}
 		}
 	}

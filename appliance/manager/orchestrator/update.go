@@ -76,7 +76,7 @@ func (r *round) stopReplaced(s *slot) {
 	if keep == nil {
 		return
 	}
-	if r.startFirst() && keep.Status.State != swarm.TaskStateRunning {
+	if r.held(keep) || r.startFirst() && keep.Status.State != swarm.TaskStateRunning {
 		return
 	}
 	for _, a := range s.attempts {
@@ -109,7 +109,7 @@ func (r *round) startFirst() bool {
 }
 
 // replace creates a task of the current revision in a slot. With stop-first it also stops the
-// old tasks; with start-first, [round.stopReplaced] does so later.
+// old tasks; with start-first, or while the new task is held, [round.stopReplaced] does so later.
 func (r *round) replace(s *slot) {
 	t := r.task(s)
 	for _, a := range s.attempts {
@@ -118,8 +118,8 @@ func (r *round) replace(s *slot) {
 			t.NotBefore = restart.NotBefore(r.policy(), r.now).UnixNano()
 		}
 	}
-	if !r.startFirst() {
-		for _, a := range s.attempts {
+	for _, a := range s.attempts {
+		if r.held(a) || !r.startFirst() && !r.waits {
 			r.desire(a, swarm.TaskStateShutdown)
 		}
 	}

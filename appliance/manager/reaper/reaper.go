@@ -121,7 +121,7 @@ func (r *reaper) plan(snap *store.Snapshot, id string, _ time.Time) (c loop.Chan
 	for rev := range snap.Revisions.By(store.ByService, id) {
 		k := revision{id, rev.SpecVersion}
 		traced := stays && r.ran[k] > 0 && len(homes.Volumes(&rev.Spec)) > 0
-		if r.kept[k] == 0 && !traced && (!exists || rev.SpecVersion != svc.SpecVersion) {
+		if r.kept[k] == 0 && !traced && (!exists || rev.SpecVersion != svc.SpecVersion && rev.SpecVersion != svc.ClearedVersion()) {
 			c.Delete = append(c.Delete, rev)
 		}
 	}

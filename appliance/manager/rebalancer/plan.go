@@ -14,6 +14,7 @@ import (
 	"skep/store/ident"
 	"skep/store/lineage"
 	"skep/store/object"
+	"skep/store/startorder"
 )
 
 // Obstacle returns why no move of a service can begin now, or "". passes is set if that ends by itself.
@@ -25,6 +26,12 @@ func Obstacle(snap *store.Snapshot, svc *object.Service, now time.Time) (why str
 		return "its update is paused", false
 	}
 	if u := svc.UpdateStatus; u != nil && (u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted) {
+		return "it is being updated", true
+	}
+	if w, waits := startorder.Waiting(snap, svc); waits {
+		return "it " + w.String(), false
+	}
+	if svc.AwaitsPreDeploy() {
 		return "it is being updated", true
 	}
 	delay := updater.Config(svc).Delay

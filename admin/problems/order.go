@@ -1,0 +1,55 @@
+package problems
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+)
+
+// Wait is what holds back the new tasks of a service.
+type Wait struct {
+	// For is the service that they wait for, and Why follows "which". Both may be empty.
+	For, Why string
+	// Since is when the first task, drain or pre-deploy command began to wait; zero if none does.
+	Since time.Time
+	// Held counts the tasks that wait.
+	Held uint64
+	// Failed is why the pre-deploy command has failed, and Pending why its task has no node.
+	Failed, Pending string
+}
+
+// waiting reports a failed pre-deploy command, and a wait that lasts.
+func waiting(s swarm.Service, w Wait, now time.Time) []Problem {
+	name := s.Spec.Name
+	switch {
+	case w.Failed != "":
+		hint := fmt.Sprintf("docker service logs %[1]s  # to run it again: docker service update %[1]s", name)
+		if s.PreviousSpec != nil {
+			hint += "; to give up: docker service rollback " + name
+		}
+		return []Problem{{What: fmt.Sprintf("service %s: its pre-deploy command has failed", name), Details: []string{w.Failed}, Hint: hint}}
+	case w.Since.IsZero() || now.Sub(w.Since).Abs() < startGrace:
+		return nil
+	case w.Pending != "":
+		return []Problem{{What: fmt.Sprintf("service %s: its pre-deploy command cannot start", name), Details: []string{w.Pending}, Hint: "docker service ps --no-trunc " + name}}
+	default:
+		return []Problem{{
+			What:    fmt.Sprintf("service %s: its new tasks wait for %s", name, w.For),
+			Details: []string{w.For + " " + w.Why},
+			Hint:    fmt.Sprintf("docker service ps --no-trunc %s  # to start without it: docker service update --label-rm skep.after %s", w.For, name),
+		}}
+	}
+}
+
+// withoutHeld returns a service whose waiting tasks count as running, so that they are reported once.
+func withoutHeld(s swarm.Service, w Wait) swarm.Service {
+	if s.ServiceStatus != nil && w.Held > 0 {
+		s.ServiceStatus = new(*s.ServiceStatus)
+		s.ServiceStatus.RunningTasks += w.Held
+	}
+	if w.Failed != "" {
+		s.UpdateStatus = nil
+	}
+	return s
+}

@@ -1,0 +1,150 @@
+package startorder
+
+import (
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store"
+	"skep/store/object"
+)
+
+// Wait is the first dependency of a service that is not met. The zero value is none.
+type Wait struct {
+	// For is the name of the other service. Why follows "which".
+	For, Why string
+}
+
+// String returns the words that a waiting task shows.
+func (w Wait) String() string { return "waits for " + w.For + ", which " + w.Why }
+
+// Dependencies returns the IDs of the services that svc waits for, as far as they exist.
+func Dependencies(snap *store.Snapshot, svc *object.Service) (ids []string) {
+	for _, name := range svc.Order.After {
+		if other := resolve(svc, name, Draft{State: snap}.named); other != nil {
+			ids = append(ids, other.ID)
+		}
+	}
+	return ids
+}
+
+// Waiting returns the dependency that holds back the new tasks of a service, if there is one.
+func Waiting(snap *store.Snapshot, svc *object.Service) (w Wait, waits bool) {
+	if svc.Order == nil {
+		return w, false
+	}
+	for _, name := range svc.Order.After {
+		other := resolve(svc, name, Draft{State: snap}.named)
+		if other == nil {
+			return Wait{For: name, Why: "does not exist"}, true
+		}
+		if why := unmet(snap, other); why != "" {
+			return Wait{For: other.Spec.Name, Why: why}, true
+		}
+	}
+	return w, false
+}
+
+// Held returns what a task waits for, or "".
+func Held(snap *store.Snapshot, t *object.Task) string {
+	if t.DesiredState != swarm.TaskStateReady {
+		return ""
+	}
+	svc, ok := snap.Services.Get(t.ServiceID)
+	if !ok {
+		return ""
+	}
+	if w, waits := Waiting(snap, svc); waits {
+		return w.String()
+	}
+	if svc.AwaitsPreDeploy() && svc.ClearedVersion().Index == 0 {
+		return "waits for the pre-deploy command to succeed"
+	}
+	return ""
+}
+
+// unmet returns why others have to wait for a service, or "".
+func unmet(snap *store.Snapshot, svc *object.Service) string {
+	if object.IsJob(svc.Spec.Mode) {
+		return unmetJob(snap, svc)
+	}
+	counts := snap.CountTasks(svc.ID)
+	for t := range snap.Tasks.By(store.Unsettled, svc.ID) {
+		if t.Status.State == swarm.TaskStateRunning && !t.IsPreDeploy() {
+			counts.Running-- // it is stopping
+		}
+	}
+	switch {
+	case counts.Running > 0:
+		return ""
+	case scaledToZero(svc):
+		return "is scaled to zero"
+	case svc.Order != nil && svc.Order.Run.State == object.PreDeployFailed:
+		return "has a failed pre-deploy command"
+	case counts.Died > 0:
+		return "is failing"
+	default:
+		return "has no running task yet"
+	}
+}
+
+func scaledToZero(svc *object.Service) bool {
+	m := svc.Spec.Mode.Replicated
+	return m != nil && m.Replicas != nil && *m.Replicas == 0
+}
+
+// unmetJob waits for the current run of a job. With a schedule, any run that has succeeded is enough.
+func unmetJob(snap *store.Snapshot, job *object.Service) string {
+	if job.Cron != nil && job.Cron.Succeeded != 0 {
+		return ""
+	}
+	done, open, failed := jobSlots(snap, job)
+	want := uint64(1)
+	if mode := object.Copy(job.Spec.Mode); mode.ReplicatedJob != nil {
+		object.FillMode(&mode)
+		want = *mode.ReplicatedJob.TotalCompletions
+	}
+	switch {
+	case want == 0:
+		return "is scaled to zero"
+	case failed > 0:
+		return "is a job that has failed"
+	case open > 0 || done < want:
+		return "is a job that has not completed"
+	default:
+		return ""
+	}
+}
+
+// jobSlots counts the slots of a job's current run that have completed, and of the others those
+// with a task that is to run and those with one that failed. A slot of a global job counts only
+// while its node can run it.
+func jobSlots(snap *store.Snapshot, job *object.Service) (done, open, failed uint64) {
+	type state struct{ done, open, failed bool }
+	slots := map[store.SlotKey]state{}
+	for t := range snap.Tasks.By(store.ByService, job.ID) {
+		if t.Superseded(job) {
+			continue
+		}
+		s, died := slots[store.SlotOf(t)], t.Status.State == swarm.TaskStateFailed || t.Status.State == swarm.TaskStateRejected
+		s.done = s.done || t.Completed()
+		s.open = s.open || !object.Ended(t.DesiredState)
+		s.failed = s.failed || died && (t.Slot > 0 || !gone(snap, t.NodeID))
+		slots[store.SlotOf(t)] = s
+	}
+	for _, s := range slots {
+		switch {
+		case s.done:
+			done++
+		case s.failed:
+			failed++
+		case s.open:
+			open++
+		}
+	}
+	return done, open, failed
+}
+
+// gone reports whether a node is removed, down or drained.
+func gone(snap *store.Snapshot, node string) bool {
+	n, ok := snap.Nodes.Get(node)
+	return !ok || n.Status.State == swarm.NodeStateDown || n.Spec.Availability == swarm.NodeAvailabilityDrain
+}
