@@ -42,9 +42,16 @@ func runsAgain(old, s *object.Service) bool {
 		old.Order.Run.State == object.PreDeployFailed && reflect.DeepEqual(old.Spec.Mode, s.Spec.Mode)
 }
 
+// SetsCommand reports whether an update sets, changes or removes the pre-deploy command, or gives
+// effect to one that was stored unchecked. That needs the right to change what the tasks run.
+func SetsCommand(old *object.Service, spec *swarm.ServiceSpec, deploys bool) bool {
+	unchecked := old.Order == nil && spec.Labels[PreDeployLabel] != ""
+	return changesCommand(&old.Spec, spec) || unchecked && !dormant(old, spec, deploys)
+}
+
 // dormant reports whether an update leaves alone a service that has no order. It may have labels
 // from a version that did not know them, and a scale must neither start nor refuse those.
 func dormant(old *object.Service, spec *swarm.ServiceSpec, deploys bool) bool {
 	return old != nil && old.Order == nil && !deploys &&
-		!ChangesCommand(&old.Spec, spec) && old.Spec.Labels[AfterLabel] == spec.Labels[AfterLabel]
+		!changesCommand(&old.Spec, spec) && old.Spec.Labels[AfterLabel] == spec.Labels[AfterLabel]
 }

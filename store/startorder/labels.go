@@ -111,7 +111,7 @@ func parseCommand(text string) (command []string, err error) {
 	return command, nil
 }
 
-// ChangesCommand reports whether two specs differ in the pre-deploy command or its time limit.
-func ChangesCommand(a, b *swarm.ServiceSpec) bool {
+// changesCommand reports whether two specs differ in the pre-deploy command or its time limit.
+func changesCommand(a, b *swarm.ServiceSpec) bool {
 	return a.Labels[PreDeployLabel] != b.Labels[PreDeployLabel] || a.Labels[TimeoutLabel] != b.Labels[TimeoutLabel]
 }

@@ -20,7 +20,7 @@ func changesWork(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec)
 	if !swarmstate.SameWork(old.Spec.TaskTemplate, nil, swarm.ServiceSpec{TaskTemplate: spec.TaskTemplate}) {
 		return true
 	}
-	if startorder.ChangesCommand(&old.Spec, &spec) {
+	if startorder.SetsCommand(old, &spec, deploys(old, spec)) {
 		return true
 	}
 	c := spec.TaskTemplate.ContainerSpec

@@ -54,7 +54,7 @@ func (p *stackPlanner) addUpdate(ctx context.Context, old *object.Service, spec 
 	if was.ContainerSpec != nil && was.ContainerSpec.Image == task.ContainerSpec.Image && was.Placement != nil && task.Placement != nil {
 		task.Placement.Platforms = was.Placement.Platforms
 	}
-	if len(stack.Diff(was.ContainerSpec, task.ContainerSpec)) > 0 || startorder.ChangesCommand(&old.Spec, &spec) {
+	if len(stack.Diff(was.ContainerSpec, task.ContainerSpec)) > 0 || startorder.SetsCommand(old, &spec, false) {
 		if err := hostaccess.Allow(ctx, rights.Service, spec, p.objects); err != nil {
 			return err
 		}
