@@ -3,7 +3,8 @@
 //
 // It examines ready and active nodes when they change. Tasks of one service are evicted
 // one at a time: the next one runs on until the replacement of the last one runs. Changes
-// of the service itself are handled by the updater.
+// of the service itself are handled by the updater. No task is evicted while the order of start
+// holds its service back.
 package enforcer
 
 import (
@@ -21,6 +22,7 @@ import (
 	"skep/appliance/manager/scheduler"
 	"skep/store"
 	"skep/store/object"
+	"skep/store/startorder"
 )
 
 const (
@@ -54,7 +56,7 @@ func (e *enforcer) plan(_ *store.Snapshot, ch store.Changes, now time.Time) (c l
 	if !e.due.After(now) {
 		e.due = now.Add(interval)
 		for _, service := range slices.Sorted(maps.Keys(e.nodes)) {
-			if moving(ch.Snapshot, service, now) {
+			if held(ch.Snapshot, service) || moving(ch.Snapshot, service, now) {
 				continue
 			}
 			if t := e.first(ch.Snapshot, service); t != nil {
@@ -68,6 +70,16 @@ func (e *enforcer) plan(_ *store.Snapshot, ch store.Changes, now time.Time) (c l
 		return c, next
 	}
 	return c, e.due
+}
+
+// held reports whether the order of start keeps a service from running new tasks of its spec.
+func held(snap *store.Snapshot, service string) bool {
+	svc, ok := snap.Services.Get(service)
+	if !ok {
+		return false
+	}
+	_, waits := startorder.Waiting(snap, svc)
+	return waits || svc.AwaitsPreDeploy()
 }
 
 func changedNodes(ch store.Changes) (ids []string) {
