@@ -23,7 +23,7 @@ const module = "skep"
 func leaves() []string {
 	return []string{
 		"store/durable", "store/errkind", "store/ident", "store/meshspec", "store/pace", "store/plaintext",
-		"store/needs", "store/costtest", "store/schedule", "store/backupspec", "store/httpspec", "store/former",
+		"store/needs", "store/costtest", "store/schedule", "store/backupspec", "store/httpspec", "store/labelspec", "store/former",
 		"net/endpoint", "net/modules",
 		"exec/buildspec", "exec/imagetag", "exec/logconfig", "exec/logline", "exec/stdio", "exec/syspaths", "exec/taskerr",
 	}
@@ -57,6 +57,8 @@ func may() map[string][]string {
 		"admin":               {"store", "pki"},
 		"admin/config":        {},
 		"admin/osimage":       {},
+		// It refuses at the deploy what a node's engine would refuse.
+		"admin/engine/labelcheck": {"admin", "store", "exec/runspec"},
 		// The command line links docker/cli: only main may pay for it.
 		"admin/cli": {"admin/config", "admin/dashboard", "admin/httpview", "admin/machine", "admin/osimage", "admin/problems", "admin/product", "admin/stack", "admin/volumeview", "store/cron", "store/object", "pki"},
 		// The command line has it, too.

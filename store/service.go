@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"iter"
+	"maps"
 	"time"
 
 	"github.com/moby/moby/api/types/registry"
@@ -11,6 +12,7 @@ import (
 
 	"skep/store/httpspec"
 	"skep/store/ident"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -34,6 +36,8 @@ func UpdateService(tx *Tx, old *object.Service, spec swarm.ServiceSpec, auth *re
 	s := old.Clone().(*object.Service)
 	s.PreviousSpec = &old.Clone().(*object.Service).Spec
 	s.PreviousAuth, s.PreviousRestricted = old.Auth, old.Restricted
+	s.PreviousOptions = old.Options
+	s.Options = old.Options && maps.Equal(object.OptionLabels(&old.Spec), object.OptionLabels(&spec))
 	s.PreviousOrder = old.Order
 	s.Spec = object.Copy(spec)
 	if auth != nil {
@@ -51,6 +55,7 @@ func RollbackService(tx *Tx, old *object.Service, automatic bool, message string
 	s := old.Clone().(*object.Service)
 	s.Spec, s.Auth, s.Restricted = *s.PreviousSpec, old.PreviousAuth, old.PreviousRestricted
 	s.PreviousSpec, s.PreviousAuth, s.PreviousRestricted = nil, nil, false
+	s.Options, s.PreviousOptions = old.PreviousOptions, old.Options && !automatic
 	s.Order, s.PreviousOrder = old.RolledBackOrder(), nil
 	if !automatic {
 		s.PreviousOrder = old.Order
@@ -60,9 +65,9 @@ func RollbackService(tx *Tx, old *object.Service, automatic bool, message string
 	s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: &now, Message: message}
 	put(tx, old, s, now)
 	if automatic && tx.cluster().Level() == object.BaseFormat {
-		// The leader does not raise the level, so labels that an earlier version stored give no routes.
+		// The leader does not raise the level, so labels that an earlier version stored give no routes or addresses.
 		for r := range tx.newRevisions(s) {
-			r.Routed = nil
+			r.Routed, r.Bound = nil, nil
 		}
 	}
 	return s
@@ -76,6 +81,14 @@ func RestrictService(tx *Tx, s *object.Service, restricted bool) {
 	}
 	for r := range tx.newRevisions(s) {
 		s.Restricted, r.Restricted = restricted, restricted
+	}
+}
+
+// GrantOptions sets [object.Revision.Options] for a service to which tx gives a new revision. The
+// caller has checked the labels, and the rights to them.
+func GrantOptions(tx *Tx, s *object.Service) {
+	for r := range tx.newRevisions(s) {
+		s.Options, r.Options = true, true
 	}
 }
 
@@ -115,6 +128,7 @@ func startJob(s *object.Service, now time.Time) {
 // revisionOf returns what the tasks of a service run, without a version.
 func revisionOf(s *object.Service) *object.Revision {
 	routes, _ := httpspec.Parse(s.Spec.Labels) // wrong labels give no routes
+	bound, _ := labelspec.Bindings(s.Spec.Labels)
 	return &object.Revision{
 		ServiceID:  s.ID,
 		Service:    s.Spec.Annotations,
@@ -123,6 +137,8 @@ func revisionOf(s *object.Service) *object.Revision {
 		Auth:       s.Auth,
 		Restricted: s.Restricted,
 		Routed:     httpspec.Ports(routes),
+		Options:    s.Options,
+		Bound:      bound,
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 
 	"skep/exec/logconfig"
 	"skep/exec/syspaths"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -60,7 +61,7 @@ func Service(spec swarm.ServiceSpec, o Objects) (string, error) {
 	if p := c.Privileges; p != nil && (p.Seccomp != nil || p.AppArmor != nil || p.SELinuxContext != nil) {
 		return securityOpt, nil
 	}
-	if what := cmp.Or(privileges(h), mounts(h)); what != "" {
+	if what := cmp.Or(privileges(h), mounts(h), Labels(c.Labels)); what != "" {
 		return what, nil
 	}
 	for _, ref := range c.Secrets {
@@ -76,6 +77,15 @@ func Service(spec swarm.ServiceSpec, o Objects) (string, error) {
 		return what, err
 	}
 	return o.mounted(serviceVolumes(&spec, func(mount.Mount) bool { return true }))
+}
+
+// Labels decides on the options that the labels of a service's container give it.
+func Labels(labels map[string]string) string {
+	h := &container.HostConfig{}
+	if labelspec.Apply(labels, &container.Config{}, h) != nil {
+		return "a label that is not valid"
+	}
+	return cmp.Or(privileges(h), namespaces(h), Resources(&h.Resources), mounts(h))
 }
 
 // Resources decides on the part of a container's settings that an update has, too.

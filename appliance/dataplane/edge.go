@@ -118,10 +118,11 @@ func routeBackends(s *wire.Site, port uint16, endpoints []backendRecord) (backen
 	return backends
 }
 
-// relays returns the published ports of some services.
+// relays returns the published ports of some services, and those that have addresses of IPv6.
 func relays(mesh *localNetwork, services map[string]bool) (all []proxy.Relay) {
 	for _, p := range mesh.published {
-		if !services[p.Service] || p.Protocol != network.TCP && p.Protocol != network.UDP {
+		at := relayedAt(p.Addresses, services[p.Service])
+		if len(at) == 0 || p.Protocol != network.TCP && p.Protocol != network.UDP {
 			continue
 		}
 		r := proxy.Relay{Service: mesh.spec.Services[p.Service].Name, UDP: p.Protocol == network.UDP, Port: p.Port}
@@ -132,7 +133,9 @@ func relays(mesh *localNetwork, services map[string]bool) (all []proxy.Relay) {
 				r.Backends = append(r.Backends, to)
 			}
 		}
-		all = append(all, r)
+		for _, r.Address = range at {
+			all = append(all, r)
+		}
 	}
 	return all
 }

@@ -42,13 +42,12 @@ type publishedPort struct {
 //
 // Two services may have the same port, while the tasks of a removed one end. Then the
 // port belongs to the other.
-func published(m *wire.NetworkMembers, by map[string][]backendRecord) []ingress.Published {
+func published(m *wire.NetworkMembers, by map[string][]backendRecord, bound boundPorts) []ingress.Published {
 	ports := map[publishedPort]ingress.Published{}
 	for _, s := range byID(m.Services) {
-		for _, p := range s.Published {
-			l := publishedPort{p.Protocol, p.Published}
+		for l, addresses := range bound.portsOf(s) {
 			next := ingress.Published{
-				Protocol: p.Protocol, Port: p.Published, Service: s.ID, Source: s.Source,
+				Protocol: l.protocol, Port: l.port, Service: s.ID, Source: s.Source, Addresses: addresses,
 				Backends: meshBackends(l, by[s.ID]),
 			}
 			if had, ok := ports[l]; ok {
@@ -92,6 +91,8 @@ func mergePublished(a, b ingress.Published) ingress.Published {
 	if serves(b) && !serves(a) {
 		a, b = b, a
 	}
-	a.Backends = slices.Concat(a.Backends, b.Backends)
+	if slices.Equal(a.Addresses, b.Addresses) { // or else b's tasks would answer at a's addresses
+		a.Backends = slices.Concat(a.Backends, b.Backends)
+	}
 	return a
 }

@@ -78,7 +78,8 @@ func plan(last *desired, in input) *desired {
 		if !in.needs(m) || retained[in.vxlanID(m)] != nil {
 			continue
 		}
-		if old := last.network(id); old != nil && old.spec == m && last.input.sameContext(in) && !last.input.leavingDiffers(in, m) {
+		if old := last.network(id); old != nil && old.spec == m && last.input.sameContext(in) && !last.input.leavingDiffers(in, m) &&
+			(!m.Ingress || maps.EqualFunc(last.input.bound(), in.bound(), slices.Equal)) {
 			d.networks[id] = old
 			continue
 		}
@@ -209,7 +210,7 @@ func (in *input) network(m *wire.NetworkMembers) *localNetwork {
 	by := in.endpointsByService(m)
 	n := &localNetwork{spec: m, overlay: in.overlay(m)}
 	if m.Ingress {
-		n.published = published(m, by)
+		n.published = published(m, by, in.bound())
 		return n
 	}
 	n.services = services(m, by)

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"net/netip"
 	"reflect"
+	"slices"
 
 	"skep/store/httpspec"
+	"skep/store/labelspec"
 )
 
-// EdgeFact is a fact about the ways into the swarm from outside: the proxy, the relay for IPv6, and
-// floating addresses. Its key is ID, and exactly one of the pointers is set. Only nodes that run the
+// EdgeFact is a fact about the ways into the swarm from outside: the proxy, the relay for IPv6, bound
+// ports and floating addresses. Its key is ID, and exactly one of the pointers is set. Only nodes that run the
 // proxy are sent Proxy, Site, Certificate and Challenge.
 type EdgeFact struct {
 	ID          string       `cbor:"1,keyasint,omitempty"`
@@ -20,6 +22,7 @@ type EdgeFact struct {
 	Challenge   *Challenge   `cbor:"5,keyasint,omitempty"`
 	Relay       *Relay       `cbor:"6,keyasint,omitempty"`
 	Address     *Address     `cbor:"7,keyasint,omitempty"`
+	Bound       *Bound       `cbor:"8,keyasint,omitempty"`
 }
 
 // Proxy tells a node to run the proxy.
@@ -60,6 +63,14 @@ type Relay struct {
 	Service string `cbor:"1,keyasint,omitempty"`
 }
 
+// Bound has the ports of a service in the routing mesh that answer at some addresses only. They are
+// missing from [NetworkService.Published], so a node that is sent no such facts does not publish them.
+type Bound struct {
+	Service string `cbor:"1,keyasint,omitempty"`
+	// Ports has each port once for each of its addresses.
+	Ports []labelspec.Binding `cbor:"2,keyasint,omitempty"`
+}
+
 // Address is a floating address. Holder is empty if no node is to have it.
 type Address struct {
 	Address netip.Addr `cbor:"1,keyasint,omitempty"`
@@ -75,6 +86,8 @@ func (f *EdgeFact) check(gone bool) error {
 		return checkDeletion(f, &EdgeFact{ID: f.ID})
 	case f.Address != nil && invalid(f.Address.Address):
 		return fmt.Errorf("floating address %v", f.Address.Address)
+	case f.Bound != nil && slices.ContainsFunc(f.Bound.Ports, func(b labelspec.Binding) bool { return !b.Address.IsValid() || b.Port == 0 }):
+		return fmt.Errorf("bound ports %v", f.Bound.Ports)
 	}
 	set := 0
 	for _, field := range reflect.ValueOf(f).Elem().Fields() {

@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"net/netip"
 	"slices"
 
 	"github.com/moby/moby/api/types/container"
@@ -8,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/net/endpoint"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -72,7 +74,7 @@ func splitPorts(a *object.Assignment) (host, mesh []endpoint.Port) {
 		}
 		port := endpoint.Port{Protocol: proto, Host: uint16(p.PublishedPort), Container: uint16(p.TargetPort)}
 		if p.PublishMode == swarm.PortConfigPublishModeHost {
-			host = append(host, port)
+			host = append(host, atAddresses(port, labelspec.Addresses(a.Revision.Bound, p))...)
 		} else {
 			mesh = append(mesh, port)
 		}
@@ -81,4 +83,19 @@ func splitPorts(a *object.Assignment) (host, mesh []endpoint.Port) {
 		mesh = append(mesh, endpoint.Port{Protocol: network.TCP, Container: port})
 	}
 	return host, mesh
+}
+
+// atAddresses returns a port once for each address of IPv4 that it is limited to, or as it is if it is
+// not limited.
+func atAddresses(port endpoint.Port, addresses []netip.Addr) (ports []endpoint.Port) {
+	if addresses == nil {
+		return []endpoint.Port{port}
+	}
+	for _, a := range addresses {
+		if a.Is4() {
+			port.HostIP, port.Floating = a.String(), true
+			ports = append(ports, port)
+		}
+	}
+	return ports
 }

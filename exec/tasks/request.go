@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/errkind"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -45,7 +46,7 @@ func request(a *object.Assignment) (container.CreateRequest, error) {
 	if err != nil {
 		return container.CreateRequest{}, err
 	}
-	return container.CreateRequest{
+	req := container.CreateRequest{
 		Config: &container.Config{
 			Hostname:    hostname[0],
 			User:        spec.User,
@@ -61,7 +62,19 @@ func request(a *object.Assignment) (container.CreateRequest, error) {
 			StopSignal:  spec.StopSignal,
 		},
 		HostConfig: host,
-	}, nil
+	}
+	return req, addOptions(a.Revision, req)
+}
+
+// addOptions adds what the container's labels ask for, if a manager has checked them.
+func addOptions(rev *object.Revision, req container.CreateRequest) error {
+	if !rev.Options {
+		return nil
+	}
+	if err := labelspec.Apply(rev.Spec.ContainerSpec.Labels, req.Config, req.HostConfig); err != nil {
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
+	}
+	return nil
 }
 
 func labels(a *object.Assignment) map[string]string {

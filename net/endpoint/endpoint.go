@@ -76,6 +76,8 @@ type Port struct {
 	Container uint16
 	// HostLast, if it is not 0, has the node choose a port from Host to HostLast.
 	HostLast uint16 `json:",omitempty"`
+	// Floating is set if the node need not have HostIP. The port answers while it does.
+	Floating bool `json:",omitempty"`
 }
 
 // Attachment is an endpoint as it was made.

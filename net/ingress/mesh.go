@@ -100,7 +100,7 @@ type Mesh struct {
 	// published are the ports that the kernel leads to the router, and reserved those
 	// that no other program can bind.
 	published map[publish.NodePort]bool
-	reserved  map[publish.NodePort]Published
+	reserved  map[publish.NodePort]bool
 	router    *router // nil while the node has no ingress network
 	// removed is set if nothing of the mesh is in the kernel, not even of an earlier
 	// process.
@@ -122,7 +122,7 @@ func OpenMesh(_ context.Context, c Config) (*Mesh, error) {
 	}
 	m := &Mesh{
 		config: c, log: c.Logger, lock: make(chan struct{}, 1),
-		reserved: map[publish.NodePort]Published{}, containers: map[string]*attachedContainer{},
+		reserved: map[publish.NodePort]bool{}, containers: map[string]*attachedContainer{},
 	}
 	if err := m.open(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open mesh: %w", err), m.Close())
@@ -170,8 +170,8 @@ func publishedPorts(node nft.Table) map[publish.NodePort]bool {
 
 // Close ends the reservations of ports and leaves the kernel as it is.
 func (m *Mesh) Close() error {
-	for _, p := range m.reserved {
-		m.config.Ports.Release(p.portSpec())
+	for l := range m.reserved {
+		m.config.Ports.Release(portSpec(l))
 	}
 	clear(m.reserved)
 	if m.link != nil {

@@ -23,8 +23,8 @@ const (
 )
 
 // planNode returns the table in the node's own namespace. It translates connections to
-// a published port, at any address of the node, to the router.
-func planNode(c Config, published []Published) nft.Table {
+// a published port, at any address of the node or at its own, to the router.
+func planNode(c Config, published []publish.NodePort) nft.Table {
 	var r nft.Rule
 	toMesh := r.ToLocal().In("published", nft.Protocol, nft.DestPort).Translate([]nft.Target{{Address: c.Sandbox}})
 	out := r.OutName(c.Bridge).To(netip.PrefixFrom(c.Sandbox, c.Sandbox.BitLen()))
@@ -40,10 +40,15 @@ func planNode(c Config, published []Published) nft.Table {
 				out.From(c.BridgeSubnet).Translated().Masquerade()),
 		},
 	}
-	for _, p := range published {
-		t.Maps[0].Elements = append(t.Maps[0].Elements, nft.Element{Key: p.nodePort().Key()})
+	var bound []nft.Element
+	for _, l := range published {
+		if e := (nft.Element{Key: l.Key()}); l.Address.IsValid() {
+			bound = append(bound, e)
+		} else {
+			t.Maps[0].Elements = append(t.Maps[0].Elements, e)
+		}
 	}
-	return t
+	return withBound(t, c, bound)
 }
 
 // planRouter returns the table that filters and translates packets in the ingress
@@ -73,7 +78,7 @@ func planRouter(c Config, s State, snat []target) nft.Table {
 	for _, d := range snat {
 		t.Maps[0].Elements = append(t.Maps[0].Elements, nft.Element{Key: nft.PortKey(d.address, d.proto, d.port)})
 	}
-	return t
+	return withGuard(t, c, s.Published)
 }
 
 // fragmentTimeout is how long the fragments of a packet may take.

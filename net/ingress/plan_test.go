@@ -45,11 +45,25 @@ func meshState() State {
 	}
 }
 
+func boundState() State {
+	s := meshState()
+	s.Published[0].Addresses = []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("192.0.2.7")}
+	s.Published[1].Addresses = []netip.Addr{netip.IPv6Loopback()}
+	s.Published[2].Addresses = []netip.Addr{netip.IPv4Unspecified()}
+	return s
+}
+
+func TestMeshPlan_GoldenWithAddresses(t *testing.T) {
+	c, s := meshConfig(), boundState()
+	golden(t, "bound-node.nft", planNode(c, s.route(c.Sandbox).nodePorts()).String())
+	golden(t, "bound-router.nft", planRouter(c, s, nil).String())
+}
+
 // Everything that a node does for a state, as text.
 func TestMeshPlan_Golden(t *testing.T) {
 	c, s := meshConfig(), meshState()
 	r := s.route(c.Sandbox)
-	golden(t, "mesh-node.nft", planNode(c, r.published).String())
+	golden(t, "mesh-node.nft", planNode(c, r.nodePorts()).String())
 	golden(t, "mesh-router.nft", planRouter(c, s, r.snat).String())
 	golden(t, "mesh-steering.nft", planSteering(s).String())
 	golden(t, "mesh-container.nft", planContainer(Container{
@@ -105,7 +119,9 @@ func TestMeshPlan_KernelAgrees(t *testing.T) {
 	defer func() { _ = conn.Close() }()
 	empty := State{Slot: 2}
 	for _, pair := range [][2]nft.Table{
-		{planNode(c, nil), planNode(c, s.route(c.Sandbox).published)},
+		{planNode(c, nil), planNode(c, s.route(c.Sandbox).nodePorts())},
+		{planNode(c, s.route(c.Sandbox).nodePorts()), planNode(c, boundState().route(c.Sandbox).nodePorts())},
+		{planRouter(c, s, nil), planRouter(c, boundState(), nil)},
 		{planRouter(c, s, nil), planRouter(c, s, s.route(c.Sandbox).snat)},
 		{planSteering(empty), planSteering(s)},
 		{planContainer(Container{Interface: "eth1", Address: netip.MustParsePrefix("10.0.0.10/24"), Subnet: s.Subnets[0]}), planContainer(Container{

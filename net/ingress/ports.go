@@ -15,41 +15,39 @@ import (
 )
 
 // alreadyPublished returns the ports that the kernel leads to the router already.
-func (m *Mesh) alreadyPublished(published []Published) []Published {
-	return slices.DeleteFunc(slices.Clone(published), func(p Published) bool { return !m.published[p.nodePort()] })
+func (m *Mesh) alreadyPublished(r routing) []publish.NodePort {
+	return slices.DeleteFunc(r.nodePorts(), func(l publish.NodePort) bool { return !m.published[l] })
 }
 
 // publishAvailable publishes every port that no other program holds.
 func (m *Mesh) publishAvailable(ctx context.Context, r routing) error {
-	conflicts := m.reserve(r.published)
-	m.report(ctx, conflicts)
-	available := slices.DeleteFunc(slices.Clone(r.published), func(p Published) bool {
-		_, held := m.reserved[p.nodePort()]
-		// A port that was published before stays, so that its connections go on.
-		return !held && !m.published[p.nodePort()]
-	})
-	return m.publish(available)
+	m.report(ctx, m.reserve(r))
+	// A port that was published before stays, so that its connections go on.
+	return m.publish(slices.DeleteFunc(r.nodePorts(), func(l publish.NodePort) bool { return !m.reserved[l] && !m.published[l] }))
 }
 
-// reserve reserves these ports and releases all others. It returns those that another
-// program holds.
-func (m *Mesh) reserve(published []Published) []Conflict {
+// reserve reserves the ports of r. It first releases all others, which may have the same numbers at
+// other addresses. It returns those that another program holds.
+func (m *Mesh) reserve(r routing) (conflicts []Conflict) {
 	gone := maps.Clone(m.reserved)
-	var conflicts []Conflict
-	for _, p := range published {
-		if _, ok := m.reserved[p.nodePort()]; ok {
-			delete(gone, p.nodePort())
-			continue
-		}
-		if _, err := m.config.Ports.Take(p.portSpec()); err != nil {
-			conflicts = append(conflicts, p.conflict("%v", err))
-			continue
-		}
-		m.reserved[p.nodePort()] = p
+	for _, l := range r.nodePorts() {
+		delete(gone, l)
 	}
-	for l, p := range gone {
+	for l := range gone {
 		delete(m.reserved, l)
-		m.config.Ports.Release(p.portSpec())
+		m.config.Ports.Release(portSpec(l))
+	}
+	for _, p := range r.published {
+		for _, l := range p.nodePorts() {
+			if m.reserved[l] {
+				continue
+			}
+			if _, err := m.config.Ports.Take(portSpec(l)); err != nil {
+				conflicts = append(conflicts, p.conflict("%v", err))
+				continue
+			}
+			m.reserved[l] = true
+		}
 	}
 	return conflicts
 }
@@ -74,7 +72,7 @@ func (m *Mesh) report(ctx context.Context, conflicts []Conflict) {
 }
 
 // publish makes the node lead these ports, and no others, to the router.
-func (m *Mesh) publish(published []Published) error {
+func (m *Mesh) publish(published []publish.NodePort) error {
 	m.node.wanted = planNode(m.config, published)
 	if err := m.node.set(m.filter); err != nil {
 		return err

@@ -37,7 +37,7 @@ func (m *Mesh) set(ctx context.Context, s State) error {
 	}
 	r := s.route(m.config.Sandbox)
 	m.routing, m.removed = r, false
-	if err := m.publish(m.alreadyPublished(r.published)); err != nil {
+	if err := m.publish(m.alreadyPublished(r)); err != nil {
 		return err
 	}
 	if err := m.openRouter(ctx, s.Namespace); err != nil {
@@ -59,7 +59,7 @@ func (m *Mesh) remove(ctx context.Context) error {
 		m.publish(nil), m.filter.Delete(nft.IPv4, planNode(m.config, nil).Name),
 		m.closeRouter(ctx), m.link.Remove(m.uplinkPeer()))
 	m.node = table{}
-	m.reserve(nil)
+	m.reserve(routing{})
 	m.report(ctx, nil)
 	m.removed = err == nil
 	return err

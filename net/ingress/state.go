@@ -35,6 +35,9 @@ type Published struct {
 	Protocol network.IPProtocol
 	Port     uint16
 	Service  string // its ID
+	// Addresses limits the port to these addresses, whether or not the node has them now. Those of IPv6
+	// open nothing here. Without any the port answers at all addresses.
+	Addresses []netip.Addr
 	// Source is what a task sees of its clients: their addresses ([meshspec.SourcePreserve],
 	// the default) or that of a router ([meshspec.SourceSNAT]).
 	Source string
@@ -70,9 +73,34 @@ func (p Published) compare(o Published) int {
 	return cmp.Or(p.nodePort().Compare(o.nodePort()), cmp.Compare(p.Service, o.Service))
 }
 
-// portSpec returns the port as [publish.Ports] reserves it.
-func (p Published) portSpec() []endpoint.Port {
-	return []endpoint.Port{{Protocol: p.Protocol, Host: p.Port, Container: p.Port}}
+// nodePorts returns the ports of the node that lead to p.
+func (p Published) nodePorts() (ports []publish.NodePort) {
+	if len(p.Addresses) == 0 || slices.Contains(p.Addresses, netip.IPv4Unspecified()) {
+		return []publish.NodePort{p.nodePort()}
+	}
+	for _, a := range p.Addresses {
+		if a.Is4() {
+			ports = append(ports, publish.NodePort{Address: a, Protocol: p.Protocol, Port: p.Port})
+		}
+	}
+	return ports
+}
+
+// nodePorts returns the ports of the node that lead to the router.
+func (r routing) nodePorts() (ports []publish.NodePort) {
+	for _, p := range r.published {
+		ports = append(ports, p.nodePorts()...)
+	}
+	return ports
+}
+
+// portSpec returns a port as [publish.Ports] reserves it.
+func portSpec(l publish.NodePort) []endpoint.Port {
+	p := endpoint.Port{Protocol: l.Protocol, Host: l.Port, Container: l.Port}
+	if l.Address.IsValid() {
+		p.HostIP, p.Floating = l.Address.String(), true
+	}
+	return []endpoint.Port{p}
 }
 
 func (p Published) conflict(format string, args ...any) Conflict {

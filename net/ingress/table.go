@@ -49,6 +49,9 @@ func (t *table) set(c *nft.Conn) error {
 		}
 		return t.replace(c)
 	}
+	if len(t.current.Maps) != len(t.wanted.Maps) { // Apply removes no set
+		return t.replace(c)
+	}
 	err := c.Apply(t.current, t.wanted)
 	if err == nil {
 		t.current = t.wanted

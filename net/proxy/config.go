@@ -47,14 +47,17 @@ type Relay struct {
 	Service string // its name
 	UDP     bool
 	Port    uint16
+	// Address is the zero value for all addresses.
+	Address netip.Addr
 	// Backends get new connections. Those to Draining ones go on, and all others are cut.
 	Backends, Draining []netip.AddrPort
 }
 
-// Port is a port on all addresses of one family.
+// Port is a port on all addresses of one family, or on one address of IPv6.
 type Port struct {
 	Number    uint16
 	UDP, IPv6 bool
+	Address   netip.Addr
 }
 
 func (p Port) String() string {
@@ -65,6 +68,9 @@ func (p Port) String() string {
 	if p.IPv6 {
 		family = "IPv6"
 	}
+	if p.Address.IsValid() {
+		family = p.Address.String()
+	}
 	return fmt.Sprintf("%d/%s on %s", p.Number, protocol, family)
 }
 
@@ -72,7 +78,7 @@ func (p Port) web() bool {
 	return !p.UDP && (p.Number == httpspec.PortHTTP || p.Number == httpspec.PortHTTPS)
 }
 
-func (r *Relay) port() Port { return Port{Number: r.Port, UDP: r.UDP, IPv6: true} }
+func (r *Relay) port() Port { return Port{Number: r.Port, UDP: r.UDP, IPv6: true, Address: r.Address} }
 
 // Ports returns the ports that c needs, each with the service that it relays, or "" for those of HTTP.
 func (c *Config) Ports() map[Port]string {

@@ -86,7 +86,8 @@ func baseTable(n Network, endpoints []Endpoint) nft.Table {
 		Maps: []nft.Map{{Name: byAddress, Width: 12}, {Name: byPort, Width: 8}},
 		Chains: []nft.Chain{
 			nft.BaseChain("guard", "filter", nft.Prerouting, -300, append(guard, n.withoutIPv4()...)...),
-			nft.BaseChain("prerouting", "nat", nft.Prerouting, -100, r.ToLocal().Jump(published)),
+			// Another machine can send packets to 127.0.0.1. The kernel drops them only if they are not translated.
+			nft.BaseChain("prerouting", "nat", nft.Prerouting, -100, r.To(Loopback()).Accept(), r.ToLocal().Jump(published)),
 			nft.BaseChain("output", "nat", nft.Output, -100, r.ToLocal().Jump(published)),
 			forward(subnets, endpoints),
 			postrouting(subnets),
@@ -126,13 +127,18 @@ func (l NodePort) Number() uint8 {
 	return unix.IPPROTO_TCP
 }
 
-// PortOfKey returns the port of a key without an address.
+// PortOfKey is the inverse of [NodePort.Key].
 func PortOfKey(key string) NodePort {
+	var address netip.Addr
+	if n := len(key) - nft.WidthPort; n > 0 {
+		address, _ = netip.AddrFromSlice([]byte(key[:n]))
+		key = key[n:]
+	}
 	proto, port := nft.UnpackPortKey(key)
 	if proto == unix.IPPROTO_UDP {
-		return NodePort{Protocol: network.UDP, Port: port}
+		return NodePort{address, network.UDP, port}
 	}
-	return NodePort{Protocol: network.TCP, Port: port}
+	return NodePort{address, network.TCP, port}
 }
 
 func (l NodePort) chainName() string {

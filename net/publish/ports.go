@@ -106,7 +106,7 @@ func (s *Ports) Retake(ports []endpoint.Port) error {
 			s.held[l] = h
 		}
 		if h.fd < 0 {
-			fd, err := bind(l)
+			fd, err := bind(l, p.Floating)
 			if err != nil {
 				errs = append(errs, err)
 				continue
@@ -165,7 +165,7 @@ func (s *Ports) take(p endpoint.Port) (endpoint.Port, error) {
 	if s.held[l] != nil {
 		return p, l.inUse()
 	}
-	fd, err := bind(l)
+	fd, err := bind(l, p.Floating)
 	if err != nil {
 		return p, err
 	}
@@ -208,8 +208,8 @@ func (l NodePort) inUse() error {
 	return &InUseError{a, l.Port}
 }
 
-// bind reserves a port of the node.
-func bind(l NodePort) (int, error) {
+// bind reserves a port of the node. If floating is set, the node need not have its address.
+func bind(l NodePort, floating bool) (int, error) {
 	kind := unix.SOCK_STREAM
 	if l.Protocol == network.UDP {
 		kind = unix.SOCK_DGRAM
@@ -222,9 +222,14 @@ func bind(l NodePort) (int, error) {
 	if l.Address.IsValid() {
 		at.Addr = l.Address.As4()
 	}
-	if l.Protocol == network.UDP {
+	if floating {
+		err = unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_FREEBIND, 1)
+	}
+	switch {
+	case err != nil:
+	case l.Protocol == network.UDP:
 		err = bindUDP(fd, at)
-	} else {
+	default:
 		err = bindTCP(fd, at)
 	}
 	if err != nil {

@@ -5,6 +5,8 @@ import (
 
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/labelspec"
 )
 
 // Kind names a table of the store.
@@ -198,6 +200,8 @@ type Service struct {
 	Auth, PreviousAuth *registry.AuthConfig
 	// Restricted and PreviousRestricted are [Revision.Restricted] for Spec and PreviousSpec.
 	Restricted, PreviousRestricted bool `cbor:",omitempty" format:"3"`
+	// Options and PreviousOptions are [Revision.Options] for Spec and PreviousSpec.
+	Options, PreviousOptions bool `cbor:",omitempty" format:"3"`
 	// Cron is the state of a job that runs on a schedule, and else nil.
 	Cron *CronStatus `cbor:",omitempty" format:"3"`
 	// Rebalance is when a user asked to spread the tasks evenly, in Unix nanoseconds, until that is done.
@@ -222,6 +226,11 @@ type Revision struct {
 	// Routed are the ports that the HTTP proxy may reach, sorted. Tasks with such ports are on the
 	// routing mesh.
 	Routed []uint16 `cbor:",omitempty" format:"3"`
+	// Options is set if the container's labels give it options of docker run, and their values and
+	// the rights to them were checked. Without it those labels have no effect.
+	Options bool `cbor:",omitempty" format:"3"`
+	// Bound limits published ports to addresses.
+	Bound []labelspec.Binding `cbor:",omitempty" format:"3"`
 	// PreDeploy marks the revision of a pre-deploy task, and keeps it from older nodes.
 	PreDeploy bool `cbor:",omitempty" format:"3"`
 }

@@ -7,8 +7,11 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"skep/store"
 	"skep/store/httpspec"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -39,10 +42,20 @@ func Routes(s *store.Snapshot, svc *object.Service) []httpspec.Route {
 	return routes
 }
 
-// Relayed reports whether a service has published ports that answer on IPv6.
+// Bindings returns the addresses that a service's published ports are limited to.
+func Bindings(s *store.Snapshot, svc *object.Service) []labelspec.Binding {
+	if rev := s.Revision(svc.ID, svc.SpecVersion); rev != nil {
+		return rev.Bound
+	}
+	return nil
+}
+
+// Relayed reports whether a service has published ports that answer at all addresses of IPv6.
 func Relayed(s *store.Snapshot, svc *object.Service) bool {
 	on, _ := httpspec.IPv6(svc.Spec.Labels, Proxy(s) != nil) // a wrong value counts as false
-	return on && slices.ContainsFunc(svc.Endpoint.Ports, object.InMesh)
+	return on && slices.ContainsFunc(svc.Endpoint.Ports, func(p swarm.PortConfig) bool {
+		return object.InMesh(p) && labelspec.Addresses(Bindings(s, svc), p) == nil
+	})
 }
 
 // Need is a certificate that the leader has to get.

@@ -1,9 +1,14 @@
 package swarmapi
 
 import (
+	"fmt"
+	"slices"
+
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/engine/labelcheck"
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/sites"
 )
@@ -22,13 +27,23 @@ type serviceNotes struct {
 	IPv6 string `json:",omitempty"`
 	// Unpublished names the published ports that do not work.
 	Unpublished string `json:",omitempty"`
+	// Addresses names the addresses that published ports are limited to.
+	Addresses string `json:",omitempty"`
+	// Dormant names the labels that have no effect.
+	Dormant string `json:",omitempty"`
 }
 
 // publishedAs returns nil if there is nothing to note.
 func publishedAs(s *store.Snapshot, o *object.Service) *serviceNotes {
 	var notes serviceNotes
 	notes.SourceAddress, notes.Unpublished = object.PublishedAs(o.Spec.Labels, o.Endpoint.Ports)
-	if sites.Relayed(s, o) {
+	rev := s.Revision(o.ID, o.SpecVersion)
+	notes.Dormant = labelcheck.Dormant(o, rev)
+	bound := sites.Bindings(s, o)
+	if len(bound) > 0 {
+		notes.Addresses = fmt.Sprintf("these ports answer at no other address: %v", bound)
+	}
+	if sites.Relayed(s, o) || slices.ContainsFunc(bound, func(b labelspec.Binding) bool { return b.Address.Is6() }) {
 		notes.IPv6 = "relayed: for clients on IPv6 the service sees an address in 169.254.64.0/22"
 	}
 	if notes == (serviceNotes{}) {

@@ -1,6 +1,7 @@
 package swarmapi
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/labelcheck"
 	"skep/admin/engine/stackapi"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
@@ -163,6 +165,9 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 	if err = a.checkService(r.Context(), s, "", &spec); err != nil {
 		return err
 	}
+	if err = labelcheck.Check(nil, spec); err != nil {
+		return err
+	}
 	if err = a.Guard.AllowService(r.Context(), s, spec); err != nil {
 		return err
 	}
@@ -178,6 +183,7 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 			return conflict
 		}
 		o = store.CreateService(tx, spec, auth)
+		grantOptions(tx, nil, o)
 		cron.Created(o, time.Now())
 		startorder.Created(o)
 		store.RestrictService(tx, o, hostaccess.Restricts(r.Context(), spec))
@@ -248,7 +254,7 @@ func (a *API) rollBack(ctx context.Context, seen *store.Snapshot, svc *object.Se
 		case !a.versions.current(old, version):
 			return store.ErrSequence
 		}
-		if err := a.Guard.AllowService(ctx, s, *old.PreviousSpec); err != nil {
+		if err := a.Guard.AllowService(ctx, s, labelcheck.Effective(*old.PreviousSpec, old.PreviousOptions)); err != nil {
 			return err
 		}
 		if err := refer(s, tx, old.ID, *old.PreviousSpec); err != nil {
@@ -273,13 +279,13 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 	if err := a.checkService(r.Context(), s, old.ID, &spec); err != nil {
 		return nil, err
 	}
-	if err := checkChange(old, spec); err != nil {
+	if err := cmp.Or(checkChange(old, spec), labelcheck.Check(old, spec)); err != nil {
 		return nil, err
 	}
 	// Only admins may give a service access to the host. The check is skipped if the tasks
 	// run the same as before, so that the operator role can still scale such a service.
 	if changesWork(s, old, spec) {
-		if err := a.Guard.AllowService(r.Context(), s, spec); err != nil {
+		if err := a.Guard.AllowService(r.Context(), s, labelcheck.Effective(spec, labelcheck.Applies(old, spec))); err != nil {
 			return nil, err
 		}
 	}
@@ -294,7 +300,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 			auth = old.PreviousAuth
 		}
 	}
-	warnings = a.pinner(old, &spec, auth).settle(r)
+	warnings = append(a.pinner(old, &spec, auth).settle(r), dormantWarnings(old, spec)...)
 	return append(warnings, a.serviceWarnings(spec)...), a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		old, err := swarmstate.FindService(s, ref)
 		if err != nil {
@@ -307,6 +313,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 			return err
 		}
 		o := store.UpdateService(tx, old, spec, auth)
+		grantOptions(tx, old, o)
 		startorder.Changed(old, o, deploys(old, spec))
 		cron.Changed(old, o, spec.TaskTemplate.ForceUpdate > old.Spec.TaskTemplate.ForceUpdate, time.Now())
 		if changesWork(s, old, spec) {

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/hostaccess"
+	"skep/admin/engine/labelcheck"
 	"skep/admin/rights"
 	"skep/admin/stack"
 	"skep/store/cron"
@@ -28,6 +29,9 @@ func (p *stackPlanner) addService(ctx context.Context, spec swarm.ServiceSpec) e
 	if ok && !old.PendingDelete {
 		return p.addUpdate(ctx, old, spec)
 	}
+	if err := labelcheck.Check(nil, spec); err != nil {
+		return err
+	}
 	if err := hostaccess.Allow(ctx, rights.Service, spec, p.objects); err != nil {
 		return err
 	}
@@ -39,7 +43,7 @@ func (p *stackPlanner) addUpdate(ctx context.Context, old *object.Service, spec 
 	if old.Spec.Labels[stack.Label] != p.name {
 		return errkind.Errorf(errdefs.ErrAlreadyExists, "it exists and is not part of stack %s", p.name)
 	}
-	if err := checkChange(old, spec); err != nil {
+	if err := cmp.Or(checkChange(old, spec), labelcheck.Check(old, spec)); err != nil {
 		return err
 	}
 	before := object.Copy(old.Spec)
@@ -55,7 +59,7 @@ func (p *stackPlanner) addUpdate(ctx context.Context, old *object.Service, spec 
 		task.Placement.Platforms = was.Placement.Platforms
 	}
 	if len(stack.Diff(was.ContainerSpec, task.ContainerSpec)) > 0 || startorder.SetsCommand(old, &spec, false) {
-		if err := hostaccess.Allow(ctx, rights.Service, spec, p.objects); err != nil {
+		if err := hostaccess.Allow(ctx, rights.Service, labelcheck.Effective(spec, labelcheck.Applies(old, spec)), p.objects); err != nil {
 			return err
 		}
 	}

@@ -65,7 +65,7 @@ func UpToDate(s *store.Snapshot, t *object.Task, known map[string]bool) bool {
 	if !ok {
 		rev := s.Revision(t.ServiceID, t.SpecVersion)
 		now := s.Revision(o.ID, o.SpecVersion)
-		same = rev != nil && SameWork(rev.Spec, rev.Endpoint, o.Spec) && (now == nil || slices.Equal(rev.Routed, now.Routed))
+		same = rev != nil && SameWork(rev.Spec, rev.Endpoint, o.Spec) && (now == nil || rev.SameSetup(now))
 		known[key] = same
 	}
 	return same

@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/net/endpoint"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -37,12 +38,25 @@ func (r *round) newTasks(svc *object.Service, why string) (waits bool) {
 			t.Status.State, t.Status.Message = swarm.TaskStatePending, "pending task scheduling"
 			t.Networks = networks
 			if !t.IsPreDeploy() {
-				t.Ports = slices.Clone(svc.Endpoint.Ports)
+				t.Ports = r.taskPorts(svc, t)
 			}
 		}
 		r.changes.Update = append(r.changes.Update, t)
 	}
 	return waits
+}
+
+// taskPorts returns the service's ports for a new task. A task of an earlier revision gets no port in
+// host mode that has been limited to addresses since, because its node would open it at all of them.
+func (r *round) taskPorts(svc *object.Service, t *object.Task) []swarm.PortConfig {
+	ports := slices.Clone(svc.Endpoint.Ports)
+	own, now := r.snap.Revision(t.ServiceID, t.SpecVersion), r.snap.Revision(svc.ID, svc.SpecVersion)
+	if own == nil || now == nil {
+		return ports
+	}
+	return slices.DeleteFunc(ports, func(p swarm.PortConfig) bool {
+		return !object.InMesh(p) && labelspec.Addresses(now.Bound, p) != nil && labelspec.Addresses(own.Bound, p) == nil
+	})
 }
 
 // tasksOf returns a service's new tasks in the order of their slots, so that their

@@ -226,7 +226,7 @@ func serviceOn(snap *store.Snapshot, id, network string) wire.NetworkService {
 		}
 	}
 	if isIngress(snap, network) {
-		out.Published = meshPorts(svc.Endpoint.Ports)
+		out.Published = openPorts(snap, svc)
 		out.Source = object.Source(svc.Spec.Labels)
 	}
 	return out

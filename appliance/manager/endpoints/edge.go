@@ -92,7 +92,7 @@ func (r *round) setEdge(of store.Key, facts []wire.EdgeFact) {
 	var now []factKey
 	for i := range facts {
 		k := factKey{kindSite, facts[i].ID}
-		if facts[i].Relay != nil || facts[i].Address != nil {
+		if facts[i].Relay != nil || facts[i].Address != nil || facts[i].Bound != nil {
 			k.kind = kindCommon
 		}
 		item, err := wire.NetworkItem{Edge: &facts[i]}.Encoded()

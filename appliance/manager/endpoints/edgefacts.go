@@ -53,6 +53,9 @@ func serviceFacts(snap *store.Snapshot, id string, svc *object.Service) (facts [
 	if sites.Relayed(snap, svc) {
 		facts = append(facts, wire.EdgeFact{ID: id + "/relay", Relay: &wire.Relay{Service: svc.ID}})
 	}
+	if ports := boundPorts(snap, svc); len(ports) > 0 {
+		facts = append(facts, wire.EdgeFact{ID: id + "/bound", Bound: &wire.Bound{Service: svc.ID, Ports: ports}})
+	}
 	if sites.Proxy(snap) == nil {
 		return facts
 	}

@@ -3,7 +3,6 @@ package orchestrator
 import (
 	"bytes"
 	"encoding/json"
-	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -47,7 +46,7 @@ func (r *round) compare(t *object.Task) likeness {
 	if !ok {
 		return differs
 	}
-	if now := r.snap.Revision(r.svc.ID, r.svc.SpecVersion); now != nil && !slices.Equal(rev.Routed, now.Routed) {
+	if now := r.snap.Revision(r.svc.ID, r.svc.SpecVersion); now != nil && !rev.SameSetup(now) {
 		return differs
 	}
 	was := object.WithDefaults(swarm.ServiceSpec{TaskTemplate: rev.Spec, EndpointSpec: rev.Endpoint})

@@ -3,6 +3,7 @@ package process
 import (
 	"errors"
 	"math"
+	"net/netip"
 
 	"golang.org/x/sys/unix"
 
@@ -15,12 +16,12 @@ type sockets map[proxy.Port]int
 // errNoIPv6 says that the machine has no IPv6.
 var errNoIPv6 = errors.New("no IPv6")
 
-// open binds a port on all addresses of its family. One of IPv6 leaves IPv4 alone, where net/publish has
-// reserved the same number.
+// open binds a port on its address, or on all of its family. One of IPv6 leaves IPv4 alone, where
+// net/publish has reserved the same number.
 func open(p proxy.Port) (int, error) {
 	family, kind, at := unix.AF_INET, unix.SOCK_STREAM, unix.Sockaddr(&unix.SockaddrInet4{Port: int(p.Number)})
 	if p.IPv6 {
-		family, at = unix.AF_INET6, &unix.SockaddrInet6{Port: int(p.Number)}
+		family, at = unix.AF_INET6, &unix.SockaddrInet6{Port: int(p.Number), Addr: p.Address.As16()}
 	}
 	if p.UDP {
 		kind = unix.SOCK_DGRAM
@@ -43,6 +44,11 @@ func bind(fd int, p proxy.Port, at unix.Sockaddr) error {
 			return err
 		}
 	}
+	if p.Address.IsValid() { // the node may get it later
+		if err := unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_FREEBIND, 1); err != nil {
+			return err
+		}
+	}
 	level, option := unix.SOL_SOCKET, unix.SO_REUSEADDR
 	if p.UDP {
 		level, option = unix.IPPROTO_IPV6, unix.IPV6_RECVPKTINFO
@@ -62,7 +68,10 @@ func portOf(fd int) (p proxy.Port, ok bool) {
 	case *unix.SockaddrInet4:
 		p.Number, ok = uint16(at.Port), at.Addr == [4]byte{}
 	case *unix.SockaddrInet6:
-		p.Number, p.IPv6, ok = uint16(at.Port), true, at.Addr == [16]byte{}
+		p.Number, p.IPv6, ok = uint16(at.Port), true, true
+		if at.Addr != [16]byte{} {
+			p.Address = netip.AddrFrom16(at.Addr)
+		}
 	}
 	protocol, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PROTOCOL)
 	listens, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ACCEPTCONN)
