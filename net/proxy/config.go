@@ -48,7 +48,7 @@ type Relay struct {
 	UDP     bool
 	Port    uint16
 	// Address is the zero value for all addresses.
-	Address netip.Addr
+	Address netip.Addr `json:",omitzero"`
 	// Backends get new connections. Those to Draining ones go on, and all others are cut.
 	Backends, Draining []netip.AddrPort
 }
@@ -57,7 +57,7 @@ type Relay struct {
 type Port struct {
 	Number    uint16
 	UDP, IPv6 bool
-	Address   netip.Addr
+	Address   netip.Addr `json:",omitzero"`
 }
 
 func (p Port) String() string {
