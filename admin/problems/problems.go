@@ -199,6 +199,7 @@ func checks() []check {
 		{find: sites},
 		{find: formerUses},
 		{find: unconfirmedImages},
+		{find: boundOnOlderNodes},
 		{find: notifiers},
 	}
 }
