@@ -3,7 +3,7 @@ VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
 COMMIT ?= $(shell git rev-parse --short HEAD 2>/dev/null || echo unknown)
 export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL WITH
 
-.PHONY: build clients image packages install demo test test-race test-image test-clients test-volumes test-sites compare soak chaos bench lint fuzz
+.PHONY: build clients image packages install demo test test-race test-image test-clients test-volumes test-sites test-migrate compare soak chaos bench lint fuzz
 
 build: ## bin/skep, static, with the program that containers start from in it
 	packaging/scripts/build
@@ -44,6 +44,9 @@ test-volumes: build ## backups against a real S3 server, restic and sshd; Postgr
 
 test-sites: build ## HTTPS on real nodes through renewals and faults; the first site of the manual
 	.ci/test-sites
+
+test-migrate: build ## a swarm of Debian's dockerd moves to real nodes, back, and again
+	.ci/test-migrate
 
 compare: build ## the same containers, services and requests on a node and on Debian's dockerd
 	.ci/compare

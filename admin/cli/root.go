@@ -16,6 +16,7 @@ import (
 	"skep/admin/cli/buildcmd"
 	"skep/admin/cli/filecmd"
 	"skep/admin/cli/httpcmd"
+	"skep/admin/cli/migrate"
 	"skep/admin/cli/notifycmd"
 	"skep/admin/cli/oscmd"
 	"skep/admin/cli/payloadcmd"
@@ -69,6 +70,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	volumecmd.Extend(root, docker)
 	stackcmd.Extend(root, docker)
 	root.AddCommand(dashboardCommand(docker), addresscmd.Command(docker))
+	root.AddCommand(migrate.Command(docker))
 	takeDates(root, docker)
 	refuseSwapUpdates(root)
 	warnOfTakenPorts(root, docker)

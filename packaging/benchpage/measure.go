@@ -69,6 +69,7 @@ func single() []benchmark {
 		{"appliance/volumetest", "^BenchmarkVolumeCopy$", "1x"},
 		{"appliance/volumetest", "^BenchmarkVolumePause$", "3x"},
 		{"appliance/volumetest", "^BenchmarkVolumeMemory$", "1x"},
+		{"appliance/migratetest", "^BenchmarkMigratePause$", "1x"},
 		{"appliance/growthtest", "^BenchmarkGrowth$//^tasks=100000?$", "1x"},
 		{"appliance/growthtest", "^BenchmarkGrowth$//^tasks=1000000$", "1x"},
 	}

@@ -20,6 +20,10 @@ func ofVolumes() []metric {
 			value: "VolumePause pause-s", unit: "s", figure: atMost(2),
 		},
 		{
+			name: "pause of a move from Docker Swarm", method: "`skep migrate move` of a stack with such a volume, measured in the same way",
+			value: "MigratePause pause-s", unit: "s", figure: atMost(15),
+		},
+		{
 			name: "memory of a node, a million files", method: "most anonymous memory above idle, in a move and a round for a standby copy",
 			value: "VolumeMemory above-idle-MiB", unit: "MiB", figure: atMost(150),
 		},

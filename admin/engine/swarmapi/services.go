@@ -35,6 +35,7 @@ func (a *API) serviceRoutes() []admin.Route {
 		a.Router.Read("GET /services/{id}", a.inspectService),
 		a.Router.Read("GET /services/{id}/logs", a.serviceLogs),
 		a.Router.Write(admin.Operator, "POST /services/create", a.createService),
+		a.Router.Write(admin.Operator, "POST /skep/services/check", a.tryService),
 		a.Router.Write(admin.Operator, "POST /services/{id}/update", a.updateService),
 		a.Router.Write(admin.Operator, "DELETE /services/{id}", a.removeService),
 	}

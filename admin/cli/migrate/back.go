@@ -1,0 +1,212 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"skep/admin/cli/migrate/plan"
+	"skep/admin/machine"
+	"skep/admin/volumeview"
+)
+
+func (s *session) back(ctx context.Context, names []string) error {
+	e := s.journal.find(names)
+	if e == nil {
+		return s.checkInDocker(ctx, names[0])
+	}
+	if err := checkNames("back", &e.Group, names); err != nil {
+		return err
+	}
+	if err := s.turn(ctx, e); err != nil {
+		return err
+	}
+	err := s.walk(ctx, e, []stage{
+		{abandoning, s.abandonMove, abandoning},
+		{returning, s.leave, swapping},
+		{swapping, s.swap, restarting},
+		{restarting, s.restart, restarting},
+	})
+	if err != nil {
+		return fmt.Errorf("%w\nRun this command again to go on", err)
+	}
+	s.journal.Moves = slices.DeleteFunc(s.journal.Moves, func(o *entry) bool { return o == e })
+	if err = s.journal.save(); err == nil {
+		s.say("%s runs in Docker.", title(&e.Group))
+	}
+	return err
+}
+
+// checkInDocker lets a return that was complete be repeated.
+func (s *session) checkInDocker(ctx context.Context, name string) error {
+	d, err := s.readDocker(ctx)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(plan.Make(plan.Input{Docker: d}).Groups, func(g plan.Group) bool { return slices.Contains(g.Names, name) }) {
+		return fmt.Errorf("the journal in %s has no move of %s: run this on the machine where you moved it", s.journalDir, name)
+	}
+	s.say("%s runs in Docker.", name)
+	return nil
+}
+
+// turn begins a return. If Skep may have written, it first copies the volumes while the services run.
+func (s *session) turn(ctx context.Context, e *entry) error {
+	if e.Phase == stopping || e.Phase == placing {
+		return s.journal.enter(e, abandoning)
+	}
+	if e.Phase != starting && e.Phase != moved {
+		return nil
+	}
+	st, err := s.reread(ctx)
+	if err != nil {
+		return err
+	}
+	if err = s.checkReturn(ctx, st, e); err != nil {
+		return refused([]string{err.Error()})
+	}
+	s.say("Copying the volumes of %s to Docker while it runs", title(&e.Group))
+	if err = s.eachVolume(ctx, st, &e.Group, machine.MigrateStep{Action: machine.MigrateCopyOut, Round: e.Round}); err != nil {
+		return err
+	}
+	return s.journal.enter(e, returning)
+}
+
+// checkReturn fails if Docker could not take the services, or would not get the present data.
+func (s *session) checkReturn(ctx context.Context, st *state, e *entry) error {
+	if err := s.docker.checkAbsent(ctx, &e.Group); err != nil {
+		return err
+	}
+	if err := e.CheckReferences(st.Docker); err != nil {
+		return err
+	}
+	list, err := s.skep.volumes(ctx)
+	for _, v := range e.Volumes {
+		if err == nil && !v.PerNode {
+			err = checkHome(st, e, v, list)
+		}
+	}
+	return err
+}
+
+func checkHome(st *state, e *entry, v plan.Volume, list []volumeview.Volume) error {
+	i := slices.IndexFunc(list, func(o volumeview.Volume) bool { return o.Name == v.Name })
+	m, ok := st.Skep.Machines[v.Node]
+	switch {
+	case i < 0:
+		return fmt.Errorf("volume %s is no longer in Skep", v.Name)
+	case !ok:
+		return fmt.Errorf("volume %s returns to %s, where Skep or Docker does not answer", v.Name, st.Docker.Hostname(v.Node))
+	case list[i].HomeID != m.Node.ID || list[i].Move != nil:
+		return fmt.Errorf("volume %s returns from the node that it came to: first run skep volume move %[1]s %s", v.Name, m.Node.Description.Hostname)
+	case list[i].Error != "":
+		return fmt.Errorf("volume %s: %s", v.Name, list[i].Error)
+	}
+	for _, user := range list[i].Users {
+		if !e.Has(user) {
+			return fmt.Errorf("service %s mounts volume %s, too, and did not come from Docker: remove it", user, v.Name)
+		}
+	}
+	return nil
+}
+
+func (s *session) leave(ctx context.Context, st *state, e *entry) error {
+	s.say("Removing the services from Skep")
+	there, err := s.skep.services(ctx)
+	for _, service := range e.Services {
+		if o, ok := there[service.Spec.Name]; ok && err == nil {
+			err = s.skep.remove(ctx, o.ID)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	s.say("Waiting for Skep's containers to stop")
+	if err = s.awaitStopped(ctx, st, s.skep, &e.Group); err != nil {
+		return err
+	}
+	if err = s.checkReturn(ctx, st, e); err != nil {
+		return err
+	}
+	s.say("Copying the last changes")
+	return s.eachVolume(ctx, st, &e.Group, machine.MigrateStep{Action: machine.MigrateCopyOut, Round: e.Round, Last: true})
+}
+
+func (s *session) swap(ctx context.Context, st *state, e *entry) error {
+	s.say("Making the copies volumes of Docker")
+	if err := s.skep.checkAbsent(ctx, &e.Group); err != nil {
+		return err
+	}
+	return s.eachVolume(ctx, st, &e.Group, machine.MigrateStep{Action: machine.MigrateSwap, Round: e.Round})
+}
+
+func (s *session) restart(ctx context.Context, st *state, e *entry) error {
+	if err := s.recreate(ctx, st, e); err != nil {
+		return err
+	}
+	s.say("Removing Skep's copies of the volumes")
+	for _, v := range e.Volumes {
+		if err := s.drop(ctx, st, e, v); err != nil {
+			return fmt.Errorf("remove Skep's volume %s: %w", v.Name, err)
+		}
+		s.say("  Docker keeps its former data on %s as volume %s", st.Docker.Hostname(v.Node), machine.KeptVolume(v.Name, e.Round))
+	}
+	return nil
+}
+
+// drop removes a volume whose data Docker runs on again. A later move never replaces a volume.
+func (s *session) drop(ctx context.Context, st *state, e *entry, v plan.Volume) error {
+	if v.PerNode {
+		_, err := s.step(ctx, st, machine.MigrateStep{Action: machine.MigrateDrop, DockerNode: v.Node, Volume: v.Name, Round: e.Round})
+		return err
+	}
+	return s.await(ctx, func(ctx context.Context) (string, error) {
+		list, err := s.skep.volumes(ctx)
+		i := slices.IndexFunc(list, func(o volumeview.Volume) bool { return o.Name == v.Name })
+		if i < 0 {
+			return "", err
+		}
+		if !list[i].Removing {
+			_, err = s.skep.VolumeRemove(ctx, v.Name, client.VolumeRemoveOptions{})
+		}
+		return "it is still being removed", err
+	})
+}
+
+// abandonMove returns a group that Skep has never run, so Docker's volumes have the newest data.
+func (s *session) abandonMove(ctx context.Context, st *state, e *entry) error {
+	there, err := s.docker.services(ctx)
+	if err != nil {
+		return err
+	}
+	gone := plan.Group{Services: slices.DeleteFunc(slices.Clone(e.Services), func(o plan.Service) bool { return there[o.Spec.Name].ID != "" })}
+	s.say("Waiting for Docker's containers to stop")
+	if err = s.awaitStopped(ctx, st, s.docker, &gone); err != nil {
+		return err
+	}
+	return s.recreate(ctx, st, e)
+}
+
+func (s *session) recreate(ctx context.Context, st *state, e *entry) error {
+	s.say("Creating the services in Docker")
+	if err := s.skep.checkAbsent(ctx, &e.Group); err != nil {
+		return err
+	}
+	var specs []swarm.ServiceSpec
+	for _, service := range e.Services {
+		spec, pin := e.ForDocker(service)
+		if pin != "" {
+			s.journal.Pins[spec.Name] = pin
+			s.say("  %s gets the constraint %s, to stay with its data on %s", spec.Name, pin, st.Docker.Hostname(strings.TrimPrefix(pin, "node.id==")))
+		}
+		specs = append(specs, spec)
+	}
+	if err := s.journal.save(); err != nil {
+		return err
+	}
+	return s.create(ctx, st, e, s.docker, specs)
+}

@@ -1,0 +1,118 @@
+// Package migrate has skep migrate, which moves the services of a Docker Swarm to a swarm of Skep on
+// the same machines, and back. DESIGN.md has the phases and the invariants.
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	dockercli "github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/cli/context/docker"
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+
+	"skep/admin/cli/api"
+)
+
+// options are the flags of all commands.
+type options struct {
+	from, journalDir string
+	homes            map[string]string
+	timeout          time.Duration
+}
+
+// session is one run of a command.
+type session struct {
+	options
+	out          io.Writer
+	docker, skep engine
+	// journal is nil in a command that only reads.
+	journal *journal
+}
+
+// Command returns skep migrate.
+func Command(cli command.Cli) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "migrate", Short: "Move in from a Docker Swarm on the same machines", DisableFlagsInUseLine: true,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return fmt.Errorf("unknown command %q: want skep migrate plan, prepare, move, back or finish", args[0])
+			}
+			return nil
+		},
+		RunE: command.ShowHelp(cli.Err()),
+	}
+	cmd.AddCommand(
+		subcommand(cli, "plan [OPTIONS]", "Show what moves, what changes and what cannot move", (*session).plan),
+		subcommand(cli, "prepare [OPTIONS]", "Copy networks, secrets, configs, images and volumes while the services run", (*session).prepare),
+		subcommand(cli, "move [OPTIONS] STACK|SERVICE...", "Stop services in Docker, copy the last changes, and start them in Skep", (*session).move),
+		subcommand(cli, "back [OPTIONS] STACK|SERVICE...", "Return services to Docker, with their present data", (*session).back),
+		subcommand(cli, "finish [OPTIONS]", "Check that everything has moved, and show how to remove Docker", (*session).finish),
+	)
+	return cmd
+}
+
+func subcommand(cli command.Cli, use, short string, run func(*session, context.Context, []string) error) *cobra.Command {
+	var o options
+	cmd := &cobra.Command{Use: use, Short: short, Args: dockercli.NoArgs, DisableFlagsInUseLine: true}
+	name, flags := cmd.Name(), cmd.Flags()
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		from, err := connect(cli, o.from)
+		if err != nil {
+			return fmt.Errorf("--from %s: %w", o.from, err)
+		}
+		defer func() { _ = from.Close() }()
+		s := &session{options: o, out: cli.Out(), docker: engine{from, "Docker"}, skep: engine{cli.Client(), "Skep"}}
+		if name != "plan" {
+			if err = s.openJournal(cmd.Context()); err != nil {
+				return err
+			}
+			defer s.journal.close()
+		}
+		return run(s, cmd.Context(), args)
+	}
+	flags.StringVar(&o.from, "from", "unix:///var/run/docker.sock", "A manager of Docker's swarm: a socket, or the name of a docker context")
+	if name != "plan" {
+		flags.StringVar(&o.journalDir, "journal", "/var/lib/skep-migrate", "Directory of the journal, which an interrupted command and the way back need")
+	}
+	if name == "plan" || name == "prepare" || name == "move" {
+		flags.StringToStringVar(&o.homes, "volume", nil, "VOLUME=NODE: the node with the right data, if several have the volume")
+	}
+	if name == "move" || name == "back" {
+		cmd.Args = dockercli.RequiresMinArgs(1)
+		flags.DurationVar(&o.timeout, "timeout", 5*time.Minute, "How long to wait for the services to stop, and to run")
+	}
+	return cmd
+}
+
+func connect(cli command.Cli, from string) (*client.Client, error) {
+	if strings.HasPrefix(from, "unix://") {
+		return client.New(client.WithHost(from))
+	}
+	meta, err := cli.ContextStore().GetMetadata(from)
+	if err != nil {
+		return nil, errors.New("want unix://PATH, or a name from docker context ls")
+	}
+	described, err := docker.EndpointFromContext(meta)
+	if err != nil {
+		return nil, err
+	}
+	at, err := docker.WithTLSData(cli.ContextStore(), from, described)
+	if err != nil {
+		return nil, err
+	}
+	settings, err := at.ClientOpts()
+	if err != nil {
+		return nil, err
+	}
+	return client.New(settings...)
+}
+
+func (s *session) say(format string, args ...any) {
+	_, _ = fmt.Fprintln(s.out, api.Printable(fmt.Sprintf(format, args...)))
+}

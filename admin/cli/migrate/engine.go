@@ -1,0 +1,152 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/api/types/system"
+	"github.com/moby/moby/client"
+
+	"skep/admin/cli/api"
+	"skep/admin/cli/migrate/plan"
+	"skep/admin/volumeview"
+	"skep/store/object"
+	"skep/store/pace"
+)
+
+// engine is a manager of either swarm.
+type engine struct {
+	client.APIClient
+	name string
+}
+
+// manager returns the information of an engine, which must be what its name says.
+func (e engine) manager(ctx context.Context) (system.Info, error) {
+	info, err := e.Info(ctx, client.InfoOptions{})
+	switch {
+	case err != nil:
+		return info.Info, fmt.Errorf("ask %s: %w", e.name, err)
+	case !info.Info.Swarm.ControlAvailable || info.Info.Swarm.Cluster == nil:
+		return info.Info, fmt.Errorf("%s at %s is not a manager of a swarm, or is locked", e.name, e.DaemonHost())
+	}
+	_, err = e.volumes(ctx)
+	switch isDocker := errors.Is(err, api.ErrNoRoute); {
+	case isDocker && e.name == "Docker":
+		return info.Info, nil
+	case isDocker, err == nil && e.name == "Docker":
+		return info.Info, fmt.Errorf("the server at %s is not %s: --from names Docker, and --host or DOCKER_HOST names Skep", e.DaemonHost(), e.name)
+	}
+	return info.Info, err
+}
+
+func (e engine) volumes(ctx context.Context) (list []volumeview.Volume, err error) {
+	err = api.Get(ctx, e, "/skep/volumes", &list)
+	return list, err
+}
+
+func (e engine) services(ctx context.Context) (map[string]swarm.Service, error) {
+	list, err := e.ServiceList(ctx, client.ServiceListOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("list %s's services: %w", e.name, err)
+	}
+	byName := map[string]swarm.Service{}
+	for _, s := range list.Items {
+		byName[s.Spec.Name] = s
+	}
+	return byName, nil
+}
+
+// checkAbsent fails if an engine has a service of the group.
+func (e engine) checkAbsent(ctx context.Context, g *plan.Group) error {
+	there, err := e.services(ctx)
+	for _, s := range g.Services {
+		if _, ok := there[s.Spec.Name]; ok {
+			return fmt.Errorf("service %s has been created in %s meanwhile, and both sides would run it: remove it there, and run this again", s.Spec.Name, e.name)
+		}
+	}
+	return err
+}
+
+func (e engine) remove(ctx context.Context, id string) error {
+	if _, err := e.ServiceRemove(ctx, id, client.ServiceRemoveOptions{}); err != nil && !errdefs.IsNotFound(err) {
+		return fmt.Errorf("remove %s's service %s: %w", e.name, id, err)
+	}
+	return nil
+}
+
+// leftover names a task of a removed service that has not ended, if there is one.
+func (e engine) leftover(ctx context.Context) (string, error) {
+	tasks, err := e.TaskList(ctx, client.TaskListOptions{})
+	if err != nil {
+		return "", err
+	}
+	services, err := e.ServiceList(ctx, client.ServiceListOptions{})
+	for _, t := range tasks.Items {
+		if t.ServiceID != "" && t.NodeID != "" && !object.Ended(t.Status.State) &&
+			!slices.ContainsFunc(services.Items, func(s swarm.Service) bool { return s.ID == t.ServiceID }) {
+			return fmt.Sprintf("%s's task %s is %s", e.name, t.ID, t.Status.State), err
+		}
+	}
+	return "", err
+}
+
+// lagging names a service that has fewer running tasks than it had before the move, if there is one.
+func (e engine) lagging(ctx context.Context, g *plan.Group) (string, error) {
+	there, err := e.services(ctx)
+	if err != nil {
+		return "", err
+	}
+	tasks, err := e.TaskList(ctx, client.TaskListOptions{})
+	for _, s := range g.Services {
+		now, want := there[s.Spec.Name], uint64(len(s.Nodes))
+		if r := now.Spec.Mode.Replicated; r != nil && r.Replicas != nil {
+			want = min(want, *r.Replicas)
+		}
+		if running, why := count(tasks.Items, now.ID); running < want {
+			return fmt.Sprintf("service %s has %d of %d tasks running%s", s.Spec.Name, running, want, why), err
+		}
+	}
+	return "", err
+}
+
+func count(tasks []swarm.Task, service string) (running uint64, why string) {
+	for _, t := range tasks {
+		switch {
+		case t.ServiceID != service || service == "":
+		case t.Status.State == swarm.TaskStateRunning:
+			running++
+		case t.Status.Err != "":
+			why = " (" + t.Status.Err + ")"
+		}
+	}
+	return running, why
+}
+
+// await returns once obstacle names none. An error of obstacle is one, too.
+func (s *session) await(ctx context.Context, obstacle func(context.Context) (string, error)) error {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	last := "no answer"
+	for {
+		text, err := obstacle(ctx)
+		switch {
+		case err == nil && text == "":
+			return nil
+		case err == nil:
+			last = text
+		case ctx.Err() == nil:
+			last = err.Error()
+		}
+		if err = pace.Pause(ctx, 200*time.Millisecond); errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			return fmt.Errorf("after %s, %s", s.timeout, last)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}

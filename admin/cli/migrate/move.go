@@ -1,0 +1,225 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"skep/admin/cli/api"
+	"skep/admin/cli/migrate/plan"
+	"skep/admin/machine"
+	"skep/admin/volumeview"
+)
+
+// stage is the work of a phase, and the phase that follows it.
+type stage struct {
+	during phase
+	work   func(context.Context, *state, *entry) error
+	next   phase
+}
+
+// walk does the stages from the entry's phase on.
+func (s *session) walk(ctx context.Context, e *entry, stages []stage) error {
+	st, err := s.reread(ctx)
+	for _, now := range stages {
+		if err != nil || e.Phase != now.during {
+			continue
+		}
+		if err = now.work(ctx, st, e); err == nil {
+			err = s.journal.enter(e, now.next)
+		}
+	}
+	return err
+}
+
+func newRound() string { return time.Now().UTC().Format("20060102-150405") }
+
+func (s *session) move(ctx context.Context, names []string) (err error) {
+	e := s.journal.find(names)
+	switch {
+	case e == nil:
+		e, err = s.begin(ctx, names)
+	case e.Phase == moved:
+		err = s.checkMoved(ctx, e, names)
+	case e.Phase == stopping, e.Phase == placing, e.Phase == starting:
+		err = checkNames("move", &e.Group, names)
+	default:
+		err = unfinished(e)
+	}
+	if err != nil {
+		return err
+	}
+	if err = s.walk(ctx, e, []stage{{stopping, s.stop, placing}, {placing, s.place, starting}, {starting, s.start, moved}}); err != nil {
+		return fmt.Errorf("%w\nRun this command again to go on, or return to Docker with: skep migrate back %s", err, title(&e.Group))
+	}
+	s.say("%s runs in Skep.", title(&e.Group))
+	return nil
+}
+
+// checkMoved fails if Docker has services again under the names of a group that has moved.
+func (s *session) checkMoved(ctx context.Context, e *entry, names []string) error {
+	d, err := s.readDocker(ctx)
+	if err != nil {
+		return err
+	}
+	for _, g := range plan.Make(plan.Input{Docker: d}).Groups {
+		if s.journal.find(g.Names) == e {
+			return fmt.Errorf("%s has moved, but Docker has service %s since: remove it there, and deploy it to Skep", title(&e.Group), g.Services[0].Spec.Name)
+		}
+	}
+	return checkNames("move", &e.Group, names)
+}
+
+// begin prepares a group, and writes it to the journal.
+func (s *session) begin(ctx context.Context, names []string) (*entry, error) {
+	st, err := s.read(ctx, true)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(st.Groups, func(g plan.Group) bool { return slices.Contains(g.Names, names[0]) || g.Has(names[0]) })
+	if i < 0 {
+		return nil, fmt.Errorf("no stack or service %s can move from Docker: see skep migrate plan", names[0])
+	}
+	e := &entry{Group: st.Groups[i], Round: newRound()}
+	if err = s.ready(ctx, st, &e.Group, names); err != nil {
+		return nil, err
+	}
+	for _, service := range e.Services {
+		if st.values.Logins[service.ID] != "" {
+			e.Logins = append(e.Logins, service.Spec.Name)
+		}
+	}
+	s.journal.Moves = append(s.journal.Moves, e)
+	return e, s.journal.enter(e, stopping)
+}
+
+func (s *session) ready(ctx context.Context, st *state, g *plan.Group, names []string) error {
+	if err := checkNames("move", g, names); err != nil {
+		return err
+	}
+	if err := refused(slices.Concat(st.Refusals, g.Refusals)); err != nil {
+		return err
+	}
+	s.showFindings(g.Findings)
+	if err := s.copyObjects(ctx, st); err != nil {
+		return err
+	}
+	if err := s.prepareGroup(ctx, st, g); err != nil {
+		return err
+	}
+	return s.checkUnchanged(ctx, g)
+}
+
+// checkUnchanged fails if a service has another spec, or its volume another node, since the plan.
+// The first copy may have taken hours.
+func (s *session) checkUnchanged(ctx context.Context, g *plan.Group) error {
+	d, err := s.readDocker(ctx)
+	if err != nil {
+		return err
+	}
+	same := func(was, now plan.Service) bool {
+		mounts := slices.ContainsFunc(g.Volumes, func(v plan.Volume) bool { return slices.Contains(v.Users, was.Spec.Name) })
+		return was.ID == now.ID && reflect.DeepEqual(was.Spec, now.Spec) &&
+			(!mounts || !slices.ContainsFunc(now.Nodes, func(node string) bool { return !slices.Contains(was.Nodes, node) }))
+	}
+	for _, now := range plan.Make(plan.Input{Docker: d}).Groups {
+		if slices.EqualFunc(g.Services, now.Services, same) {
+			return nil
+		}
+	}
+	return refused([]string{title(g) + " has changed in Docker during the copy: run this again"})
+}
+
+func (s *session) stop(ctx context.Context, st *state, e *entry) error {
+	s.say("Removing the services from Docker")
+	if err := s.removeFromDocker(ctx, e); err != nil {
+		return err
+	}
+	s.say("Waiting for Docker's containers to stop")
+	if err := s.awaitStopped(ctx, st, s.docker, &e.Group); err != nil {
+		return err
+	}
+	s.say("Copying the last changes")
+	return s.eachVolume(ctx, st, &e.Group, machine.MigrateStep{Action: machine.MigrateCopyIn, Round: e.Round, Last: true})
+}
+
+func (s *session) removeFromDocker(ctx context.Context, e *entry) error {
+	for _, service := range e.Services {
+		if err := s.docker.remove(ctx, service.ID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *session) place(ctx context.Context, st *state, e *entry) error {
+	s.say("Making the copies volumes of Skep")
+	if err := s.docker.checkAbsent(ctx, &e.Group); err != nil {
+		return err
+	}
+	if err := s.eachVolume(ctx, st, &e.Group, machine.MigrateStep{Action: machine.MigratePlace, Round: e.Round}); err != nil {
+		return err
+	}
+	for _, v := range e.Volumes {
+		if err := s.adopt(ctx, v, st.Skep.Machines[v.Node].Node.ID); err != nil {
+			return fmt.Errorf("adopt volume %s: %w", v.Name, err)
+		}
+	}
+	return nil
+}
+
+func (s *session) adopt(ctx context.Context, v plan.Volume, node string) error {
+	list, err := s.skep.volumes(ctx)
+	if err != nil || v.PerNode || slices.ContainsFunc(list, func(o volumeview.Volume) bool { return o.Name == v.Name && o.HomeID == node }) {
+		return err
+	}
+	req := volumeview.AdoptRequest{Node: node}
+	if v.Shared {
+		req.Options = map[string]string{"shared": "true"}
+	}
+	return api.Post(ctx, s.skep, "/skep/volumes/"+v.Name+"/adopt", req, nil)
+}
+
+func (s *session) start(ctx context.Context, st *state, e *entry) error {
+	s.say("Creating the services in Skep")
+	if err := s.awaitStopped(ctx, st, s.docker, &e.Group); err != nil {
+		return err
+	}
+	specs, err := s.specs(ctx, st, &e.Group)
+	if err != nil {
+		return err
+	}
+	return s.create(ctx, st, e, s.skep, specs)
+}
+
+// create creates those services of an entry that an engine lacks, and waits until all run.
+func (s *session) create(ctx context.Context, st *state, e *entry, in engine, specs []swarm.ServiceSpec) error {
+	there, err := in.services(ctx)
+	if err != nil {
+		return err
+	}
+	for i, spec := range specs {
+		if _, ok := there[spec.Name]; ok {
+			continue
+		}
+		login := st.values.Logins[e.Services[i].ID]
+		if login == "" && slices.Contains(e.Logins, spec.Name) {
+			s.say("  Docker no longer has the registry login of %s: set it with service update --with-registry-auth", spec.Name)
+		}
+		created, failed := in.ServiceCreate(ctx, client.ServiceCreateOptions{Spec: spec, EncodedRegistryAuth: login})
+		if failed != nil {
+			return fmt.Errorf("create service %s: %w", spec.Name, failed)
+		}
+		if len(created.Warnings) > 0 {
+			s.say("  %s", strings.Join(created.Warnings, "; "))
+		}
+	}
+	s.say("Waiting for the tasks to run in %s", in.name)
+	return s.await(ctx, func(ctx context.Context) (string, error) { return in.lagging(ctx, &e.Group) })
+}

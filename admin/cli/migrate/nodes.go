@@ -1,0 +1,154 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/docker/go-units"
+	"github.com/moby/moby/client"
+	"golang.org/x/sync/errgroup"
+
+	"skep/admin/cli/api"
+	"skep/admin/cli/migrate/plan"
+	"skep/admin/machine"
+)
+
+// parallel is how many requests to nodes run at a time.
+const parallel = 16
+
+// answer is what a node of Skep has found on its machine.
+type answer struct {
+	plan.Machine
+	err error
+}
+
+func (s *session) survey(ctx context.Context, volumes []string) ([]answer, error) {
+	nodes, err := s.skep.NodeList(ctx, client.NodeListOptions{})
+	answers := make([]answer, len(nodes.Items))
+	var g errgroup.Group
+	g.SetLimit(parallel)
+	for i, n := range nodes.Items {
+		g.Go(func() error {
+			a, query := &answers[i], url.Values{"node": {n.ID}, "volume": volumes}
+			a.Node = n
+			if a.err = api.Get(ctx, s.skep, machine.MigrateSurveyPath+"?"+query.Encode(), &a.Survey); errors.Is(a.err, api.ErrNoRoute) {
+				a.err = errors.New("it runs an older version of Skep: update it")
+			}
+			return nil
+		})
+	}
+	return answers, errors.Join(err, g.Wait())
+}
+
+// step has the node beside a node of Docker do something.
+func (s *session) step(ctx context.Context, st *state, step machine.MigrateStep) (result machine.MigrateResult, err error) {
+	m, ok := st.Skep.Machines[step.DockerNode]
+	host := st.Docker.Hostname(step.DockerNode)
+	if !ok {
+		return result, fmt.Errorf("on %s, Skep or Docker does not answer", host)
+	}
+	if err = api.Post(ctx, s.skep, api.Query(machine.MigrateStepPath, "node", m.Node.ID), step, &result); err == nil && result.Error != "" {
+		err = errors.New(result.Error)
+	}
+	if err != nil {
+		return result, fmt.Errorf("%s %s%s on %s: %w", step.Action, step.Volume, step.Image, host, err)
+	}
+	return result, nil
+}
+
+// eachVolume does a step for all volumes of a group, and reports the copies.
+func (s *session) eachVolume(ctx context.Context, st *state, g *plan.Group, step machine.MigrateStep) error {
+	results := make([]machine.MigrateResult, len(g.Volumes))
+	var all errgroup.Group
+	all.SetLimit(parallel)
+	for i, v := range g.Volumes {
+		all.Go(func() (err error) {
+			own := step
+			own.Volume, own.DockerNode = v.Name, v.Node
+			results[i], err = s.step(ctx, st, own)
+			return err
+		})
+	}
+	if err := all.Wait(); err != nil || step.Action != machine.MigrateCopyIn && step.Action != machine.MigrateCopyOut {
+		return err
+	}
+	for i, v := range g.Volumes {
+		s.say("  %s on %s: %s of %s", v.Name, st.Docker.Hostname(v.Node), size(results[i].Sent), size(results[i].Size))
+	}
+	return nil
+}
+
+func size(bytes int64) string { return units.HumanSizeWithPrecision(float64(bytes), 3) }
+
+// awaitStopped waits until an engine has no service, task or container of a group. A machine that
+// does not answer may still write, so it is waited for.
+func (s *session) awaitStopped(ctx context.Context, st *state, e engine, g *plan.Group) error {
+	if err := e.checkAbsent(ctx, g); err != nil {
+		return err
+	}
+	return s.await(ctx, func(ctx context.Context) (string, error) {
+		if task, err := e.leftover(ctx); task != "" || err != nil {
+			return task, err
+		}
+		answers, err := s.survey(ctx, nil)
+		if e.name == "Skep" {
+			return inSkep(answers, g), err
+		}
+		return inDocker(st.Docker, answers, g), err
+	})
+}
+
+// inDocker names what Docker may still run of a group.
+func inDocker(d plan.Docker, answers []answer, g *plan.Group) string {
+	for _, n := range d.Nodes {
+		i := slices.IndexFunc(answers, func(a answer) bool { return a.err == nil && a.DockerNode == n.ID })
+		if i < 0 {
+			return "Skep or Docker does not answer on " + n.Description.Hostname
+		}
+		if name := firstOf(answers[i].Docker, g); name != "" {
+			return "Docker still has container " + name + " on " + n.Description.Hostname
+		}
+	}
+	return ""
+}
+
+// inSkep names what Skep may still run of a group.
+func inSkep(answers []answer, g *plan.Group) string {
+	for _, a := range answers {
+		if a.err != nil {
+			return "Skep does not answer on " + a.Node.Description.Hostname
+		}
+		if name := firstOf(a.Skep, g); name != "" {
+			return "Skep still has container " + name + " on " + a.Node.Description.Hostname
+		}
+	}
+	return ""
+}
+
+func firstOf(containers []machine.SurveyedContainer, g *plan.Group) string {
+	for _, c := range containers {
+		if g.Has(c.Service) {
+			return c.Name
+		}
+	}
+	return ""
+}
+
+// reread returns the state for a move that has begun, which needs no plan.
+func (s *session) reread(ctx context.Context) (st *state, err error) {
+	st = &state{}
+	if st.Docker, err = s.readDocker(ctx); err != nil {
+		return nil, err
+	}
+	if st.values, err = s.readValues(ctx, st.Docker.Root); err != nil {
+		return nil, err
+	}
+	st.Skep, err = s.readSkep(ctx, nil)
+	return st, err
+}
+
+func title(g *plan.Group) string { return strings.Join(g.Names, " ") }

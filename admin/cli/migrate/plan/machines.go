@@ -1,0 +1,117 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/docker/go-units"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/machine"
+)
+
+// addCopy adds the data on one machine, unless that machine's survey speaks against it.
+func (g *Group) addCopy(in Input, v Volume) {
+	m, surveyed := in.Skep.machine(v.Node)
+	found, host := m.Volumes[v.Name], in.Docker.Hostname(v.Node)
+	switch {
+	case !surveyed:
+	case !found.InDocker && v.PerNode:
+		return
+	case !found.InDocker:
+		g.refuse("Docker has no volume %s on %s", v.Name, host)
+	case !found.Plain:
+		g.refuse("volume %s was created on %s with a driver or options: put them in the stack file, and deploy it to Docker", v.Name, host)
+	case found.InSkep:
+		g.refuse("Skep has a volume %s on %s already: remove it if you don't need its data", v.Name, host)
+	}
+	if v.Shared {
+		g.note("volume %s gets the option shared, because several tasks may write to it: they all run on %s", v.Name, host)
+	}
+	v.Size = found.Size
+	g.Volumes = append(g.Volumes, v)
+}
+
+// checkHomes refuses a service whose volumes would be on different nodes.
+func (g *Group) checkHomes() {
+	for i, a := range g.Volumes {
+		for _, b := range g.Volumes[:i] {
+			if !a.PerNode && !b.PerNode && a.Node != b.Node && overlap(a.Users, b.Users) {
+				g.refuse("a service mounts the volumes %s and %s, which are on different nodes: choose one with --volume", b.Name, a.Name)
+			}
+		}
+	}
+}
+
+func (g *Group) checkMachine(m Machine) {
+	var need int64
+	for _, v := range g.Volumes {
+		if v.Node == m.DockerNode {
+			need += v.Size - m.Volumes[v.Name].Copied
+		}
+	}
+	if need > m.Room {
+		g.refuse("the volumes need %s on %s, which has room for %s", units.HumanSize(float64(need)), m.Node.Description.Hostname, units.HumanSize(float64(m.Room)))
+	}
+	for _, c := range m.Docker {
+		g.checkContainer(m, c)
+	}
+}
+
+func (g *Group) checkContainer(m Machine, c machine.SurveyedContainer) {
+	i := slices.IndexFunc(g.Services, func(s Service) bool { return s.Spec.Name == c.Service })
+	for _, path := range sortedKeys(c.Volumes) {
+		name := c.Volumes[path]
+		switch {
+		case i >= 0 && !slices.ContainsFunc(namedVolumes(g.Services[i].Spec), func(named mount.Mount) bool { return named.Source == name }):
+			g.noteAnonymous(c.Service, path)
+		case i < 0 && slices.ContainsFunc(g.Volumes, func(v Volume) bool { return v.Name == name && v.Node == m.DockerNode }):
+			g.refuse("container %s on %s has volume %s: stop it", c.Name, m.Node.Description.Hostname, name)
+		}
+	}
+}
+
+func (g *Group) noteAnonymous(service, path string) {
+	g.note("service %s has an anonymous volume at %s, which is not copied: Docker deletes it with the task, as in every update", service, path)
+}
+
+func (p *Plan) noteJobVolumes(job swarm.ServiceSpec) {
+	for _, m := range namedVolumes(job) {
+		moves := func(g Group) bool {
+			return slices.ContainsFunc(g.Volumes, func(v Volume) bool { return v.Name == m.Source })
+		}
+		if !slices.ContainsFunc(p.Groups, moves) {
+			p.note("volume %s of job %s is not copied", m.Source, job.Name)
+		}
+	}
+}
+
+// CheckReferences fails if Docker no longer has a network, secret or config that a service needs.
+func (g *Group) CheckReferences(d Docker) error {
+	for _, s := range g.Services {
+		if what := d.lacks(s.Spec.TaskTemplate); what != "" {
+			return fmt.Errorf("%s of service %s has been removed from Docker", what, s.Spec.Name)
+		}
+	}
+	return nil
+}
+
+func (d Docker) lacks(task swarm.TaskSpec) string {
+	for _, t := range task.Networks {
+		if n := d.Network(t.Target); n.ID == "" && !predefined(n) {
+			return "network " + n.Name
+		}
+	}
+	for _, ref := range task.ContainerSpec.Secrets {
+		if !slices.ContainsFunc(d.Secrets, func(o swarm.Secret) bool { return o.ID == ref.SecretID }) {
+			return "secret " + ref.SecretName
+		}
+	}
+	for _, ref := range task.ContainerSpec.Configs {
+		if !slices.ContainsFunc(d.Configs, func(o swarm.Config) bool { return o.ID == ref.ConfigID }) {
+			return "config " + ref.ConfigName
+		}
+	}
+	return ""
+}

@@ -1,0 +1,199 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/docker/go-units"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+)
+
+// Volume is the data of a name on one machine.
+type Volume struct {
+	// Node is the machine's ID in Docker's swarm.
+	Name, Node string
+	Users      []string
+	// Size is 0 if no node of Skep has measured it.
+	Size int64
+	// PerNode is set for the volume of a global service, which stays a local volume. The others
+	// become volumes of the swarm, with the option shared if several tasks may write.
+	PerNode, Shared bool
+}
+
+func namedVolumes(spec swarm.ServiceSpec) (all []mount.Mount) {
+	if c := spec.TaskTemplate.ContainerSpec; c != nil {
+		all = slices.Clone(c.Mounts)
+	}
+	return slices.DeleteFunc(all, func(m mount.Mount) bool { return m.Type != mount.TypeVolume || m.Source == "" })
+}
+
+// VolumeNames returns the names of the volumes that services mount.
+func (d Docker) VolumeNames() (names []string) {
+	for _, s := range d.Services {
+		for _, m := range namedVolumes(s.Spec) {
+			names = with(names, m.Source)
+		}
+	}
+	return names
+}
+
+// use is what the services of a group do with a volume's name.
+type use struct {
+	name  string
+	users []string
+	// running and past are the nodes of the users' tasks.
+	running, past []string
+	driver        string
+	// declared is set if a mount has options, such as those of NFS, and bare if one has none.
+	declared, bare     bool
+	global, replicated bool
+	// writers counts the tasks that may write at a time.
+	writers uint64
+}
+
+func (u *use) add(d Docker, s Service, m mount.Mount) {
+	u.users = with(u.users, s.Spec.Name)
+	u.running = distinct(u.running, s.Nodes)
+	u.past = distinct(u.past, d.nodesOf(s.ID, false))
+	var driver mount.Driver
+	if o := m.VolumeOptions; o != nil && o.DriverConfig != nil {
+		driver = *o.DriverConfig
+	}
+	if driver.Name != "" && driver.Name != "local" {
+		u.driver = driver.Name
+	}
+	u.declared = u.declared || len(driver.Options) > 0
+	u.bare = u.bare || len(driver.Options) == 0
+	u.global = u.global || s.Spec.Mode.Global != nil
+	u.replicated = u.replicated || s.Spec.Mode.Global == nil
+	if !m.ReadOnly {
+		u.writers += concurrent(s.Spec)
+	}
+}
+
+func distinct(a, b []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
+}
+
+func concurrent(spec swarm.ServiceSpec) uint64 {
+	n := uint64(1)
+	if r := spec.Mode.Replicated; r != nil && r.Replicas != nil {
+		n = max(n, *r.Replicas)
+	}
+	for _, c := range []*swarm.UpdateConfig{spec.UpdateConfig, spec.RollbackConfig} {
+		if c != nil && c.Order == swarm.UpdateOrderStartFirst {
+			n++
+		}
+	}
+	return n
+}
+
+func (g *Group) addVolumes(in Input) {
+	uses := map[string]*use{}
+	for _, s := range g.Services {
+		for _, m := range namedVolumes(s.Spec) {
+			if uses[m.Source] == nil {
+				uses[m.Source] = &use{name: m.Source}
+			}
+			uses[m.Source].add(in.Docker, s, m)
+		}
+	}
+	for _, name := range sortedKeys(uses) {
+		g.addVolume(in, uses[name])
+	}
+	g.checkHomes()
+	if in.Skep != nil {
+		for _, id := range sortedKeys(in.Skep.Machines) {
+			g.checkMachine(in.Skep.Machines[id])
+		}
+	}
+}
+
+func (g *Group) addVolume(in Input, u *use) {
+	switch {
+	case u.driver != "":
+		g.refuse("volume %s has the driver %s, and Skep has no volume plugins", u.name, u.driver)
+	case u.declared && u.bare:
+		g.refuse("volume %s has options in some mounts only: give all of them the same", u.name)
+	case u.declared:
+		g.checkDeclared(in, u)
+	case strings.Contains(u.name, "{{"):
+		g.refuse("volume %s has a template in its name, and such volumes are not copied", u.name)
+	case u.global && u.replicated:
+		g.refuse("volume %s is mounted by a global service and by a replicated one, and such volumes are not copied", u.name)
+	case in.Skep != nil && slices.Contains(in.Skep.Volumes, u.name):
+		g.refuse("Skep has a volume %s already: remove it if you don't need its data", u.name)
+	default:
+		for _, node := range g.choose(in, u) {
+			g.addCopy(in, Volume{Name: u.name, Node: node, Users: u.users, PerNode: u.global, Shared: u.writers > 1 && !u.global})
+		}
+	}
+}
+
+// checkDeclared refuses a volume whose options Docker ignores, because it existed without them.
+func (g *Group) checkDeclared(in Input, u *use) {
+	g.note("volume %s has options, so Skep mounts the same place and copies nothing", u.name)
+	for _, node := range u.running {
+		if m, _ := in.Skep.machine(node); m.Volumes[u.name].Plain {
+			g.refuse("volume %s is a plain directory on %s, although its mount has options: remove the options", u.name, in.Docker.Hostname(node))
+		}
+	}
+}
+
+// choose returns the nodes whose data moves.
+func (g *Group) choose(in Input, u *use) []string {
+	home, chosen := in.Homes[u.name]
+	switch i := slices.IndexFunc(in.Docker.Nodes, func(n swarm.Node) bool { return n.Description.Hostname == home }); {
+	case u.global && chosen:
+		g.refuse("--volume %s: each node keeps its own volume for a global service", u.name)
+	case u.global:
+		return distinct(u.past, holders(in, u.name))
+	case chosen && i < 0:
+		g.refuse("--volume %s=%s: Docker's swarm has no such node", u.name, home)
+	case chosen && len(u.running) > 0 && !slices.Contains(u.running, in.Docker.Nodes[i].ID):
+		g.refuse("--volume %s=%s: the volume is in use on %s", u.name, home, describe(in, u.name, u.running))
+	case chosen:
+		return []string{in.Docker.Nodes[i].ID}
+	case len(u.running) == 1:
+		return u.running
+	default:
+		return g.guess(in, u)
+	}
+	return nil
+}
+
+// guess returns the only node that may have the data of a volume.
+func (g *Group) guess(in Input, u *use) []string {
+	nodes := distinct(u.past, holders(in, u.name))
+	switch {
+	case len(nodes) > 1:
+		g.refuse("volume %s is on %s: choose the data that moves with --volume %[1]s=NODE", u.name, describe(in, u.name, nodes))
+		return nil
+	case len(nodes) == 0:
+		g.note("volume %s was not found on any node", u.name)
+	}
+	return nodes
+}
+
+func holders(in Input, name string) (nodes []string) {
+	for _, n := range in.Docker.Nodes {
+		if m, _ := in.Skep.machine(n.ID); m.Volumes[name].InDocker {
+			nodes = append(nodes, n.ID)
+		}
+	}
+	return nodes
+}
+
+func describe(in Input, name string, nodes []string) string {
+	var parts []string
+	for _, id := range nodes {
+		part := in.Docker.Hostname(id)
+		if m, ok := in.Skep.machine(id); ok {
+			part += fmt.Sprintf(" (%s)", units.HumanSize(float64(m.Volumes[name].Size)))
+		}
+		parts = append(parts, part)
+	}
+	return strings.Join(parts, ", ")
+}

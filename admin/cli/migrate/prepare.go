@@ -1,0 +1,138 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"skep/admin/cli/api"
+	"skep/admin/cli/migrate/plan"
+	"skep/admin/machine"
+)
+
+// originLabel has the ID that a secret or config has in Docker. By it a command that was killed
+// before it wrote the journal recognises its own copy.
+const originLabel = "migrated-from"
+
+func (s *session) prepare(ctx context.Context, _ []string) error {
+	st, err := s.read(ctx, true)
+	if err != nil {
+		return err
+	}
+	if err = s.copyObjects(ctx, st); err != nil {
+		return err
+	}
+	var errs []error
+	for i := range st.Groups {
+		g := &st.Groups[i]
+		if e := s.journal.find(g.Names); e != nil && e.Phase != moved {
+			errs = append(errs, unfinished(e))
+		} else if err = s.prepareGroup(ctx, st, g); err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", title(g), err))
+		} else {
+			s.say("Ready for: skep migrate move %s", title(g))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// prepareGroup does all that can be done, and that can fail, while the services run.
+func (s *session) prepareGroup(ctx context.Context, st *state, g *plan.Group) error {
+	if err := refused(g.Refusals); err != nil {
+		return err
+	}
+	s.say("Copying the images of %s", title(g))
+	if err := s.copyImages(ctx, st, g); err != nil {
+		return err
+	}
+	specs, err := s.specs(ctx, st, g)
+	if err != nil {
+		return err
+	}
+	for _, spec := range specs {
+		if err = api.Post(ctx, s.skep, "/skep/services/check", spec, nil); err != nil {
+			return fmt.Errorf("service %s: %w", spec.Name, err)
+		}
+	}
+	s.say("Copying the volumes of %s while it runs", title(g))
+	return s.eachVolume(ctx, st, g, machine.MigrateStep{Action: machine.MigrateCopyIn, Round: "live"})
+}
+
+// specs returns what the services of a group are in Skep.
+func (s *session) specs(ctx context.Context, st *state, g *plan.Group) (specs []swarm.ServiceSpec, err error) {
+	secrets, configs, err := s.payloads(ctx)
+	ids, nodes := plan.IDs{Secrets: secrets.ids, Configs: configs.ids}, map[string]swarm.Node{}
+	for id, m := range st.Skep.Machines {
+		nodes[id] = m.Node
+	}
+	for _, service := range g.Services {
+		specs = append(specs, plan.ForSkep(st.Docker, service, nodes, ids, s.journal.Pins[service.Spec.Name]))
+	}
+	return specs, err
+}
+
+func (s *session) copyObjects(ctx context.Context, st *state) error {
+	if err := refused(st.Refusals); err != nil {
+		return err
+	}
+	s.say("Copying node labels, networks, secrets and configs")
+	for _, n := range st.Docker.Nodes {
+		if err := s.copyNode(ctx, n, st.Skep.Machines[n.ID].Node.ID); err != nil {
+			return fmt.Errorf("node %s: %w", n.Description.Hostname, err)
+		}
+	}
+	for _, n := range st.Networks {
+		if err := s.copyNetwork(ctx, n); err != nil {
+			return fmt.Errorf("network %s: %w", n.Name, err)
+		}
+	}
+	return errors.Join(s.copyPayloads(ctx, st), s.journal.save())
+}
+
+// copyNode adds the labels that Skep's node lacks, and copies the availability the first time.
+func (s *session) copyNode(ctx context.Context, old swarm.Node, id string) error {
+	found, err := s.skep.NodeInspect(ctx, id, client.NodeInspectOptions{})
+	if err != nil {
+		return err
+	}
+	was, spec := found.Node.Spec, found.Node.Spec
+	spec.Labels = map[string]string{}
+	maps.Copy(spec.Labels, old.Spec.Labels)
+	maps.Copy(spec.Labels, was.Labels)
+	if !s.journal.Copied[old.ID] {
+		spec.Availability = old.Spec.Availability
+	}
+	if spec.Availability != was.Availability || !maps.Equal(spec.Labels, was.Labels) {
+		if _, err = s.skep.NodeUpdate(ctx, id, client.NodeUpdateOptions{Version: found.Node.Version, Spec: spec}); err != nil {
+			return err
+		}
+	}
+	s.journal.Copied[old.ID] = true
+	return nil
+}
+
+func (s *session) copyNetwork(ctx context.Context, n network.Network) error {
+	list, err := s.skep.NetworkList(ctx, client.NetworkListOptions{})
+	if err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(list.Items, func(o network.Summary) bool { return o.Name == n.Name }); i >= 0 {
+		there, sameSubnet := list.Items[i], func(a, b network.IPAMConfig) bool { return a.Subnet == b.Subnet }
+		if there.Driver != n.Driver || there.Internal != n.Internal || !slices.EqualFunc(there.IPAM.Config, n.IPAM.Config, sameSubnet) {
+			return errors.New("a different network has that name in Skep: remove it")
+		}
+		return nil
+	}
+	o := client.NetworkCreateOptions{Driver: n.Driver, IPAM: &n.IPAM, Internal: n.Internal, Attachable: n.Attachable, Options: plan.Options(n), Labels: n.Labels}
+	if n.EnableIPv6 {
+		o.EnableIPv6 = &n.EnableIPv6
+	}
+	_, err = s.skep.NetworkCreate(ctx, n.Name, o)
+	return err
+}

@@ -1,0 +1,176 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/client"
+
+	"skep/admin/cli/api"
+	"skep/admin/cli/migrate/plan"
+	"skep/admin/cli/migrate/raftdir"
+)
+
+// readDocker returns the state of Docker's swarm.
+func (s *session) readDocker(ctx context.Context) (plan.Docker, error) {
+	info, err := s.docker.manager(ctx)
+	if err != nil {
+		return plan.Docker{}, err
+	}
+	nodes, nodesErr := s.docker.NodeList(ctx, client.NodeListOptions{})
+	services, servicesErr := s.docker.ServiceList(ctx, client.ServiceListOptions{})
+	tasks, tasksErr := s.docker.TaskList(ctx, client.TaskListOptions{})
+	secrets, secretsErr := s.docker.SecretList(ctx, client.SecretListOptions{})
+	configs, configsErr := s.docker.ConfigList(ctx, client.ConfigListOptions{})
+	d := plan.Docker{Nodes: nodes.Items, Services: services.Items, Tasks: tasks.Items, Secrets: secrets.Items, Configs: configs.Items, Root: info.DockerRootDir}
+	if err = errors.Join(nodesErr, servicesErr, tasksErr, secretsErr, configsErr, s.readNetworks(ctx, &d), s.readLegacy(ctx, &d)); err != nil {
+		return d, fmt.Errorf("read Docker's swarm: %w", err)
+	}
+	return d, nil
+}
+
+func (s *session) readNetworks(ctx context.Context, d *plan.Docker) error {
+	list, err := s.docker.NetworkList(ctx, client.NetworkListOptions{})
+	for _, n := range list.Items {
+		if n.Scope == "swarm" {
+			d.Networks = append(d.Networks, n.Network)
+		}
+	}
+	for _, service := range d.Services {
+		for _, t := range service.Spec.TaskTemplate.Networks {
+			if d.Network(t.Target).ID != "" {
+				continue
+			}
+			// The list leaves out the swarm's own host and bridge. The plan refuses a network that stays unknown.
+			if found, failed := s.docker.NetworkInspect(ctx, t.Target, client.NetworkInspectOptions{}); failed == nil {
+				found.Network.ID = t.Target
+				d.Networks = append(d.Networks, found.Network.Network)
+			}
+		}
+	}
+	return err
+}
+
+// readLegacy finds the networks that the client's types no longer have a field for.
+func (s *session) readLegacy(ctx context.Context, d *plan.Docker) error {
+	var list []struct {
+		ID   string
+		Spec struct {
+			Networks     []struct{}
+			TaskTemplate struct{ Networks []struct{} }
+		}
+	}
+	err := api.Get(ctx, s.docker, "/services", &list)
+	d.Legacy = map[string]bool{}
+	for _, o := range list {
+		d.Legacy[o.ID] = len(o.Spec.Networks) > 0 && len(o.Spec.TaskTemplate.Networks) == 0
+	}
+	return err
+}
+
+// readSkep returns the state of Skep's swarm, with what its machines have of some volumes.
+func (s *session) readSkep(ctx context.Context, volumes []string) (*plan.Skep, error) {
+	services, err := s.skep.services(ctx)
+	if err != nil {
+		return nil, err
+	}
+	k := &plan.Skep{Machines: map[string]plan.Machine{}, Silent: map[string]string{}, Services: slices.Sorted(maps.Keys(services))}
+	own, err := s.skep.volumes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, v := range own {
+		k.Volumes = append(k.Volumes, v.Name)
+	}
+	answers, err := s.survey(ctx, volumes)
+	for _, a := range answers {
+		switch host := a.Node.Description.Hostname; {
+		case a.err != nil:
+			k.Silent[host] = a.err.Error()
+		case a.DockerNode == "":
+			k.Silent[host] = a.DockerError
+		default:
+			k.Machines[a.DockerNode] = a.Machine
+		}
+	}
+	return k, err
+}
+
+// readValues returns the values of secrets and the logins, which stay in memory.
+func (s *session) readValues(ctx context.Context, root string) (raftdir.Contents, error) {
+	if !strings.HasPrefix(s.docker.DaemonHost(), "unix://") {
+		return raftdir.Contents{}, errors.New("secrets and logins are in the files of Docker's manager: run skep migrate on that machine, as root")
+	}
+	key, err := s.docker.SwarmGetUnlockKey(ctx)
+	if err != nil {
+		return raftdir.Contents{}, fmt.Errorf("ask Docker for its unlock key: %w", err)
+	}
+	dir := filepath.Join(root, "swarm")
+	values, err := raftdir.Read(os.DirFS(dir), key.Key)
+	if err != nil {
+		return values, fmt.Errorf("read the secrets and logins in %s, which needs root on Docker's manager: %w", dir, err)
+	}
+	return values, nil
+}
+
+// state is both swarms at one time.
+type state struct {
+	plan.Input
+	plan.Plan
+	values raftdir.Contents
+}
+
+// read makes the plan. Without withSkep it asks only Docker.
+func (s *session) read(ctx context.Context, withSkep bool) (st *state, err error) {
+	st = &state{Input: plan.Input{Homes: s.homes}}
+	if st.Docker, err = s.readDocker(ctx); err != nil {
+		return nil, err
+	}
+	names := st.Docker.VolumeNames()
+	for name := range s.homes {
+		if !slices.Contains(names, name) && (s.journal == nil || len(s.journal.Moves) == 0) {
+			return nil, fmt.Errorf("--volume %s: no service of Docker mounts that volume", name)
+		}
+	}
+	if withSkep {
+		if st.Skep, err = s.readSkep(ctx, names); err != nil {
+			return nil, fmt.Errorf("read Skep's swarm: %w", err)
+		}
+	}
+	st.Plan = plan.Make(st.Input)
+	if st.values, err = s.readValues(ctx, st.Docker.Root); err == nil {
+		err = st.checkValues()
+	}
+	if err != nil {
+		st.Refusals = append(st.Refusals, err.Error())
+	}
+	return st, nil
+}
+
+func (st *state) checkValues() error {
+	const advice = "is not in the Raft log of this manager: run this again, or on Docker's leader"
+	for _, o := range st.Secrets {
+		if st.values.Secrets[o.ID] == nil {
+			return fmt.Errorf("secret %s %s", o.Spec.Name, advice)
+		}
+	}
+	for _, o := range st.Docker.Services {
+		if _, ok := st.values.Logins[o.ID]; !ok {
+			return fmt.Errorf("service %s %s", o.Spec.Name, advice)
+		}
+	}
+	return nil
+}
+
+func refused(refusals []string) error {
+	if len(refusals) == 0 {
+		return nil
+	}
+	return errors.New("nothing was stopped, because:\n  " + strings.Join(refusals, "\n  "))
+}

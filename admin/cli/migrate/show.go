@@ -1,0 +1,105 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"skep/admin/cli/migrate/plan"
+	"skep/admin/machine"
+)
+
+func (s *session) plan(ctx context.Context, _ []string) error {
+	_, noSkep := s.skep.manager(ctx)
+	st, err := s.read(ctx, noSkep == nil)
+	if err != nil {
+		return err
+	}
+	s.say("Docker's swarm: nodes %d, services %d, networks %d, secrets %d, configs %d",
+		len(st.Docker.Nodes), len(st.Docker.Services), len(st.Networks), len(st.Secrets), len(st.Configs))
+	s.showFindings(st.Findings)
+	refusals := len(st.Refusals)
+	for i := range st.Groups {
+		s.showGroup(st, &st.Groups[i])
+		refusals += len(st.Groups[i].Refusals)
+	}
+	if noSkep != nil {
+		s.showNextStep(noSkep)
+	}
+	if refusals > 0 {
+		return errors.New("not everything can move: see the lines that begin with \"cannot\"")
+	}
+	return nil
+}
+
+func (s *session) showFindings(f plan.Findings) {
+	for _, text := range f.Notes {
+		s.say("  note:     %s", text)
+	}
+	for _, text := range f.Refusals {
+		s.say("  cannot:   %s", text)
+	}
+}
+
+func (s *session) showGroup(st *state, g *plan.Group) {
+	var names []string
+	for _, service := range g.Services {
+		names = append(names, service.Spec.Name)
+	}
+	s.say("")
+	s.say("skep migrate move %s", title(g))
+	s.say("  services: %s", strings.Join(names, ", "))
+	for _, v := range g.Volumes {
+		measured := ""
+		if st.Skep != nil {
+			measured = ", " + size(v.Size)
+		}
+		s.say("  volume:   %s on %s%s", v.Name, st.Docker.Hostname(v.Node), measured)
+	}
+	if st.Skep == nil && len(g.Volumes) > 0 {
+		s.say("  pause:    about %s, up to 10s for each GB, and the time that the programs take to stop and start", g.Pause())
+	} else {
+		s.say("  pause:    about %s, and the time that the programs take to stop and start", g.Pause())
+	}
+	s.showFindings(g.Findings)
+}
+
+func (s *session) showNextStep(why error) {
+	s.say("")
+	s.say("The machines and their volumes were not checked: %v", why)
+	s.say("Install Skep on each machine, open TCP port 2378 and UDP port 4790 between them, and begin its swarm with:")
+	s.say("  skep swarm init --listen-addr 0.0.0.0:2378 --data-path-port 4790")
+}
+
+func (s *session) finish(ctx context.Context, _ []string) error {
+	if i := slices.IndexFunc(s.journal.Moves, func(e *entry) bool { return e.Phase != moved }); i >= 0 {
+		return unfinished(s.journal.Moves[i])
+	}
+	st, err := s.reread(ctx)
+	if err != nil {
+		return err
+	}
+	if left := plan.Make(plan.Input{Docker: st.Docker}).Groups; len(left) > 0 {
+		return errors.New("there are services left in Docker: remove them, or run skep migrate move " + title(&left[0]))
+	}
+	for _, n := range st.Docker.Nodes {
+		if _, err = s.step(ctx, st, machine.MigrateStep{Action: machine.MigrateTidy, DockerNode: n.ID}); err != nil {
+			return err
+		}
+	}
+	s.say("All services have moved. Docker still has its volumes, secrets and images, and skep migrate back works until you remove it.")
+	s.say("When you have a backup from Skep, run this on each machine. It also stops Docker's plain containers:")
+	s.say("  systemctl disable --now docker.socket docker")
+	s.say("Then add unix:///run/docker.sock to admin.listen in the node files, if programs expect Docker's socket.")
+	s.say("To free the space, delete %s and %s.", st.Docker.Root, s.journalDir)
+	return nil
+}
+
+func unfinished(e *entry) error {
+	verb := "back"
+	if e.Phase == stopping || e.Phase == placing || e.Phase == starting {
+		verb = "move"
+	}
+	return errors.New("an earlier command was interrupted: first run skep migrate " + verb + " " + title(&e.Group))
+}

@@ -1,0 +1,85 @@
+package machine
+
+// The routes by which skep migrate reaches a node and the Docker daemon on its machine.
+const (
+	// MigrateSurveyPath returns a [Survey]. With the parameter "volume" it describes those volumes.
+	MigrateSurveyPath = "/skep/migrate/survey"
+	// MigrateImagePath returns Docker's image of the parameter "image" as an archive without tags.
+	MigrateImagePath = "/skep/migrate/image"
+	// MigrateStepPath takes a [MigrateStep], and returns a [MigrateResult].
+	MigrateStepPath = "/skep/migrate/step"
+)
+
+// Survey is what the two engines of a machine have.
+type Survey struct {
+	// DockerNode is the ID of the machine in Docker's swarm. If it is empty, DockerError says why.
+	DockerNode, DockerError string
+	// Docker and Skep are the containers that run, or may yet start.
+	Docker, Skep []SurveyedContainer
+	Volumes      map[string]SurveyedVolume
+	// Room is how many bytes the node's volumes may still take.
+	Room int64
+}
+
+// SurveyedContainer is a container of either engine.
+type SurveyedContainer struct {
+	// Service is empty for a plain container.
+	Name, Service, ImageID string
+	// Volumes has the name of the volume at each path.
+	Volumes map[string]string
+}
+
+// SurveyedVolume is what a machine has under the name of a volume.
+type SurveyedVolume struct {
+	InDocker, InSkep bool
+	// Plain is set if Docker's volume is a directory: it has the driver local and no options.
+	Plain bool
+	// Size is that of Docker's volume, and Copied that of the unfinished copy, in bytes.
+	Size, Copied int64
+}
+
+// MigrateAction is what a [MigrateStep] does. Every action can be repeated.
+type MigrateAction string
+
+// The actions.
+const (
+	// MigratePull pulls an image.
+	MigratePull MigrateAction = "pull"
+	// MigrateCopyIn copies Docker's volume to a directory that no container can mount.
+	MigrateCopyIn MigrateAction = "copy-in"
+	// MigratePlace makes that copy the node's local volume. It never replaces data.
+	MigratePlace MigrateAction = "place"
+	// MigrateCopyOut copies the node's volume to a new volume of Docker, named by [KeptVolume].
+	MigrateCopyOut MigrateAction = "copy-out"
+	// MigrateSwap exchanges the data of that volume and of Docker's own.
+	MigrateSwap MigrateAction = "swap"
+	// MigrateDrop removes the node's local volume after the swap.
+	MigrateDrop MigrateAction = "drop"
+	// MigrateTidy removes the copies that were never placed.
+	MigrateTidy MigrateAction = "tidy"
+)
+
+// MigrateStep is a request to one node.
+type MigrateStep struct {
+	Action MigrateAction
+	// DockerNode is the ID that the machine must have in Docker's swarm.
+	DockerNode string
+	Volume     string
+	// Round names one move or return. Only its last copy can be placed or swapped.
+	Round string
+	// Last is set for the copy that is made after the containers have stopped.
+	Last bool
+	// Image is pulled with Login, which is encoded like the header X-Registry-Auth.
+	Image, Login string
+}
+
+// MigrateResult is the outcome of a step. The error is in the body, because the reply's header is
+// sent before the work begins.
+type MigrateResult struct {
+	Error string
+	// Size is that of the volume, and Sent the part of it that was copied, in bytes.
+	Size, Sent int64
+}
+
+// KeptVolume returns the name of Docker's volume that keeps the data which a return replaces.
+func KeptVolume(name, round string) string { return name + ".before-" + round }

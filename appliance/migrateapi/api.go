@@ -1,0 +1,167 @@
+// Package migrateapi is a node's part of skep migrate: it looks at the Docker daemon on the node's
+// machine, and copies volumes between the two.
+//
+// A request names a volume, never a path. No step overwrites data: a copy is made in a directory
+// that nothing mounts, and takes its place by one rename. The order of the steps is the client's.
+package migrateapi
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"sync"
+
+	"github.com/moby/moby/api/pkg/authconfig"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/jsonstream"
+	"github.com/moby/moby/api/types/registry"
+
+	"skep/admin"
+	"skep/admin/machine"
+	"skep/exec/volumes"
+)
+
+// DockerHost is where a machine's Docker daemon listens.
+const DockerHost = "unix:///var/run/docker.sock"
+
+// API serves the routes.
+type API struct {
+	// Docker is the address of the Docker daemon.
+	Docker string
+	// Dir holds the copies that are not volumes yet.
+	Dir     string
+	Volumes *volumes.Store
+	// Containers lists all containers of the node.
+	Containers func(context.Context) ([]container.Summary, error)
+	Pull       func(ctx context.Context, ref, platform string, auth *registry.AuthConfig, progress func(jsonstream.Message)) error
+
+	// mu makes a step wait for that of a client that was killed.
+	mu sync.Mutex
+}
+
+// Routes returns the routes.
+func (a *API) Routes() []machine.Route {
+	return []machine.Route{
+		{Pattern: "GET " + machine.MigrateSurveyPath, Role: admin.Admin, Callers: machine.Trusted, Handle: a.serveSurvey},
+		{Pattern: "GET " + machine.MigrateImagePath, Role: admin.Admin, Callers: machine.Trusted, Audited: true, Handle: a.serveImage},
+		{Pattern: "POST " + machine.MigrateStepPath, Role: admin.Admin, Callers: machine.Trusted, Audited: true, Handle: a.serveStep},
+	}
+}
+
+// begin sends the header of a reply, because a manager waits only so long for it.
+func begin(w http.ResponseWriter, contentType string) error {
+	w.Header().Set("Content-Type", contentType)
+	return http.NewResponseController(w).Flush()
+}
+
+func (a *API) serveSurvey(w http.ResponseWriter, r *http.Request) error {
+	own, err := a.Containers(r.Context())
+	if err != nil {
+		return err
+	}
+	if err = begin(w, "application/json"); err != nil {
+		return err
+	}
+	s := machine.Survey{Skep: active(own)}
+	if err = a.survey(r.Context(), &s, r.URL.Query()["volume"]); err != nil {
+		s.DockerNode, s.DockerError = "", err.Error()
+	}
+	return json.NewEncoder(w).Encode(s)
+}
+
+func (a *API) serveImage(w http.ResponseWriter, r *http.Request) error {
+	ctx := r.Context()
+	d, err := connect(ctx, a.Docker)
+	if err != nil {
+		return err
+	}
+	defer d.close()
+	image, err := d.ImageInspect(ctx, r.URL.Query().Get("image"))
+	if err != nil {
+		return err
+	}
+	if err = begin(w, "application/x-tar"); err != nil {
+		return err
+	}
+	archive, err := d.ImageSave(ctx, []string{image.ID})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = archive.Close() }()
+	_, err = io.Copy(w, archive)
+	return err
+}
+
+func (a *API) serveStep(w http.ResponseWriter, r *http.Request) error {
+	step, err := machine.Decode[machine.MigrateStep](r)
+	if err != nil {
+		return err
+	}
+	if err = begin(w, "application/json"); err != nil {
+		return err
+	}
+	result, err := a.do(r.Context(), step)
+	if err != nil {
+		result.Error = err.Error()
+	}
+	return json.NewEncoder(w).Encode(result)
+}
+
+func (a *API) do(ctx context.Context, step machine.MigrateStep) (result machine.MigrateResult, err error) {
+	if step.Action == machine.MigratePull {
+		return result, a.pull(ctx, step)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if step.Action == machine.MigrateTidy {
+		return result, a.tidy()
+	}
+	if !volumes.ValidName(step.Volume) || step.Round == "" || !volumes.ValidName(machine.KeptVolume(step.Volume, step.Round)) {
+		return result, fmt.Errorf("volume %.300q in round %.30q: want the name of a volume, and letters or digits", step.Volume, step.Round)
+	}
+	d, err := connect(ctx, a.Docker)
+	if err != nil {
+		return result, err
+	}
+	defer d.close()
+	if d.node != step.DockerNode {
+		return result, fmt.Errorf("this machine is node %s of Docker's swarm, not %.30q", d.node, step.DockerNode)
+	}
+	return (&job{API: a, MigrateStep: step, docker: d}).run(ctx)
+}
+
+func (a *API) pull(ctx context.Context, step machine.MigrateStep) (err error) {
+	var auth *registry.AuthConfig
+	if step.Login != "" {
+		if auth, err = authconfig.Decode(step.Login); err != nil {
+			return fmt.Errorf("read the registry login: %w", err)
+		}
+	}
+	return a.Pull(ctx, step.Image, "", auth, func(jsonstream.Message) {})
+}
+
+// job is a step for one volume.
+type job struct {
+	*API
+	machine.MigrateStep
+	docker *dockerd
+}
+
+func (j *job) run(ctx context.Context) (result machine.MigrateResult, err error) {
+	switch j.Action {
+	case machine.MigrateCopyIn:
+		return j.copyIn(ctx)
+	case machine.MigratePlace:
+		return result, j.place(ctx)
+	case machine.MigrateCopyOut:
+		return j.copyOut(ctx)
+	case machine.MigrateSwap:
+		return result, j.swap(ctx)
+	case machine.MigrateDrop:
+		return result, j.drop(ctx)
+	default:
+		return result, fmt.Errorf("unknown action %.30q: update this node", j.Action)
+	}
+}
