@@ -13,7 +13,7 @@ import (
 func own() []string {
 	return []string{
 		"status", "notify", "dashboard", "node-file", "os", "credentials", "audit", "backup", "restore",
-		"address", "image write", "image config", "config check", "network check", "boot", "reset",
+		"address", "migrate", "image write", "image config", "config check", "network check", "boot", "reset",
 	}
 }
 

@@ -34,19 +34,19 @@ func BenchmarkMigratePause(b *testing.B) {
 	}
 	unix.Sync()
 	r.run(r.manager, `docker service create -q --name bulk -l com.docker.stack.namespace=bulk --no-resolve-image --constraint node.hostname==wrk1 `+
-		`-p 8080:80 --mount src=bulk,dst=/data busybox sh -c "$(cat script)"`)
+		`-p mode=host,published=8080,target=80 --mount src=bulk,dst=/data busybox sh -c "$(cat script)"`)
 	r.formSkep("skep swarm init --listen-addr 0.0.0.0:2378 --data-path-port 4790")
 	r.run(r.manager, "skep migrate prepare")
 	b.ReportMetric(r.pauseOf("skep migrate move bulk").Seconds(), "pause-s")
 }
 
-// pauseOf returns the longest time without an answer from port 8080 during a command.
+// pauseOf returns the longest time without an answer from port 8080 of the first worker during a command.
 func (r *rig) pauseOf(line string) (longest time.Duration) {
 	r.tb.Helper()
 	var answers atomic.Int64
 	var last time.Time
 	stop := repeat(r.tb, 20*time.Millisecond, func(ctx context.Context) {
-		if _, err := r.get(ctx, r.manager, 8080, "/passwd"); err != nil {
+		if _, err := r.get(ctx, r.machines[1], 8080, "/passwd"); err != nil {
 			return
 		}
 		if answers.Add(1) > 1 {

@@ -28,13 +28,14 @@ import (
 const (
 	password = "only-for-tests"
 
+	// The clients use ports in host mode, because Docker's routing mesh needs IPVS, which not every kernel has.
 	stackFile = `version: "3.9"
 services:
   db:
     image: postgres:17
     environment: {POSTGRES_PASSWORD_FILE: /run/secrets/password}
     secrets: [password]
-    ports: ["5432:5432"]
+    ports: ["5432:5432", {target: 5432, published: 5433, mode: host}]
     volumes: ["pg:/var/lib/postgresql/data"]
     stop_grace_period: 1m
     deploy: {placement: {constraints: [node.labels.disk==ssd]}}
@@ -75,7 +76,7 @@ func (r *rig) deployShop() *shop {
 	r.tb.Helper()
 	s := &shop{rig: r, files: map[string]string{
 		"shop.yml": strings.ReplaceAll(stackFile, "REGISTRY", r.registry), "password": password, "settings": "a = 1\n",
-		"binary": "\x00\r\n\xff end\x00", "large": string(treetest.Bytes(1, 400_000)), "template": "on {{.Node.Hostname}}",
+		"binary": "\x00\r\n\xff end\x00", "large": string(treetest.Bytes(1, 400_000)), "template": "of {{.Service.ID}}",
 	}}
 	for file, text := range s.files {
 		must(r.tb, os.WriteFile(filepath.Join(r.dir, file), []byte(text), 0o600))
@@ -120,7 +121,7 @@ func (r *rig) serveRegistry() {
 func (s *shop) psql(ctx context.Context, sql string) (string, error) {
 	var out strings.Builder
 	cmd := exec.CommandContext(ctx, pagetest.PostgresDir(s.tb)+"/bin/psql", "-XAtq", "-c", sql,
-		fmt.Sprintf("host=%s user=postgres sslmode=disable connect_timeout=2 keepalives_idle=1 keepalives_interval=1 tcp_user_timeout=4000", s.manager.Addr))
+		fmt.Sprintf("host=%s port=5433 user=postgres sslmode=disable connect_timeout=2 keepalives_idle=1 keepalives_interval=1 tcp_user_timeout=4000", s.machines[1].Addr))
 	cmd.Env, cmd.Stdout, cmd.Stderr = []string{"PGPASSWORD=" + password}, &out, &out
 	err := s.outside.DoInNetwork(cmd.Run)
 	return out.String(), err
@@ -173,9 +174,10 @@ func (s *shop) verify(starts int) {
 		s.tb.Fatalf("acknowledged rows are lost: %v", lost)
 	}
 	s.tb.Logf("all %d acknowledged rows are there", len(want))
+	id := s.run(s.manager, "for c in docker skep; do $c service inspect -f {{.ID}} shop_agent 2>/dev/null || :; done")
 	for _, n := range s.machines {
 		for path, text := range map[string]string{
-			"/secrets/binary": s.files["binary"], "/secrets/large": s.files["large"], "/secrets/template": "on " + n.Name, "/settings": s.files["settings"],
+			"/secrets/binary": s.files["binary"], "/secrets/large": s.files["large"], "/secrets/template": "of " + id, "/settings": s.files["settings"],
 		} {
 			s.awaitPage(n, path, func(page string) bool { return page == text })
 		}

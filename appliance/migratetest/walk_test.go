@@ -28,7 +28,7 @@ func TestWalk_TheManualMovesAStackAndLosesNoRow(t *testing.T) {
 
 	s.killAtEveryStep(move)
 	s.verify(3)
-	r.run(r.manager, "if grep -e "+password+" -e Node.Hostname /var/lib/skep-migrate/journal.json; then exit 1; fi")
+	r.run(r.manager, "if grep -e "+password+" -e Service.ID /var/lib/skep-migrate/journal.json; then exit 1; fi")
 
 	s.killAtEveryStep(page.Take("migrate back"))
 	s.verify(4)

@@ -20,7 +20,7 @@ func ofVolumes() []metric {
 			value: "VolumePause pause-s", unit: "s", figure: atMost(2),
 		},
 		{
-			name: "pause of a move from Docker Swarm", method: "`skep migrate move` of a stack with such a volume, measured in the same way",
+			name: "pause of a move from Docker Swarm", method: "`skep migrate move` of a stack with such a volume; last answer to first, at a port in host mode",
 			value: "MigratePause pause-s", unit: "s", figure: atMost(15),
 		},
 		{

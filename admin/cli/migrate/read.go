@@ -17,6 +17,8 @@ import (
 	"skep/admin/cli/migrate/raftdir"
 )
 
+var errRemote = errors.New("secrets and logins are in the files of Docker's manager: run prepare and move on that machine, as root")
+
 // readDocker returns the state of Docker's swarm.
 func (s *session) readDocker(ctx context.Context) (plan.Docker, error) {
 	info, err := s.docker.manager(ctx)
@@ -105,7 +107,7 @@ func (s *session) readSkep(ctx context.Context, volumes []string) (*plan.Skep, e
 // readValues returns the values of secrets and the logins, which stay in memory.
 func (s *session) readValues(ctx context.Context, root string) (raftdir.Contents, error) {
 	if !strings.HasPrefix(s.docker.DaemonHost(), "unix://") {
-		return raftdir.Contents{}, errors.New("secrets and logins are in the files of Docker's manager: run skep migrate on that machine, as root")
+		return raftdir.Contents{}, errRemote
 	}
 	key, err := s.docker.SwarmGetUnlockKey(ctx)
 	if err != nil {
@@ -147,7 +149,9 @@ func (s *session) read(ctx context.Context, withSkep bool) (st *state, err error
 	if st.values, err = s.readValues(ctx, st.Docker.Root); err == nil {
 		err = st.checkValues()
 	}
-	if err != nil {
+	if errors.Is(err, errRemote) && s.journal == nil {
+		st.Notes = append(st.Notes, err.Error())
+	} else if err != nil {
 		st.Refusals = append(st.Refusals, err.Error())
 	}
 	return st, nil
