@@ -67,11 +67,13 @@ func (d *dockerd) dir(ctx context.Context, name string) (string, error) {
 	return found.Volume.Mountpoint, err
 }
 
-// active returns the containers that run, and those of tasks that are about to.
+// active returns the containers that run, and those of tasks that are about to. One that is being
+// removed has the state running until it has stopped.
 func active(all []container.Summary) (list []machine.SurveyedContainer) {
 	for _, c := range all {
 		service := c.Labels["com.docker.swarm.service.name"]
-		if c.State == container.StateExited || c.State == container.StateDead || c.State == container.StateCreated && service == "" {
+		stopped := slices.Contains([]container.ContainerState{container.StateExited, container.StateDead, container.StateRemoving}, c.State)
+		if stopped || c.State == container.StateCreated && service == "" {
 			continue
 		}
 		s := machine.SurveyedContainer{Name: strings.TrimPrefix(strings.Join(c.Names, " "), "/"), Service: service, ImageID: c.ImageID, Volumes: map[string]string{}}

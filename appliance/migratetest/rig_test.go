@@ -146,7 +146,9 @@ func (r *rig) tasks() string {
 // killedAt runs a command on the manager, and kills it when it prints a line that kill accepts.
 func (r *rig) killedAt(line string, kill func(string) bool) (killed bool) {
 	r.tb.Helper()
-	cmd := r.command(r.manager, "exec "+line+" 2>&1")
+	cmd := r.command(r.manager, "exec "+line)
+	var errs strings.Builder
+	cmd.Stderr = &errs
 	out, err := cmd.StdoutPipe()
 	must(r.tb, err)
 	must(r.tb, r.manager.Do(cmd.Start))
@@ -156,8 +158,8 @@ func (r *rig) killedAt(line string, kill func(string) bool) (killed bool) {
 			_ = cmd.Process.Kill() // it may have ended
 		}
 	}
-	if err = cmd.Wait(); err != nil && !killed {
-		r.tb.Fatalf("%s: %v\n%s", line, err, r.tasks())
+	if err = cmd.Wait(); err != nil && !killed || errs.Len() > 0 {
+		r.tb.Fatalf("%s: %v\n%s\n%s", line, err, &errs, r.tasks())
 	}
 	return killed
 }

@@ -47,11 +47,17 @@ services:
     ports: [{target: 80, published: 8080, mode: host}]
     volumes: ["log:/run/log"]
     deploy: {mode: global}
+  probe:
+    image: REGISTRY/agent:1
+    command: [sh, -c, "trap exit TERM; sleep 1d & wait"]
+    networks: [host]
   report:
     image: REGISTRY/agent:1
     command: ["true"]
     deploy: {mode: replicated-job, restart_policy: {condition: none}}
 volumes: {pg: {}, log: {}}
+networks:
+  host: {external: true}
 configs:
   settings: {file: settings}
 secrets:
@@ -118,10 +124,10 @@ func (r *rig) serveRegistry() {
 	r.tb.Cleanup(func() { _ = server.Close() })
 }
 
-func (s *shop) psql(ctx context.Context, sql string) (string, error) {
+func (s *shop) psql(ctx context.Context, n *nodetest.Node, port int, sql string) (string, error) {
 	var out strings.Builder
 	cmd := exec.CommandContext(ctx, pagetest.PostgresDir(s.tb)+"/bin/psql", "-XAtq", "-c", sql,
-		fmt.Sprintf("host=%s port=5433 user=postgres sslmode=disable connect_timeout=2 keepalives_idle=1 keepalives_interval=1 tcp_user_timeout=4000", s.machines[1].Addr))
+		fmt.Sprintf("host=%s port=%d user=postgres sslmode=disable connect_timeout=2 keepalives_idle=1 keepalives_interval=1 tcp_user_timeout=4000", n.Addr, port))
 	cmd.Env, cmd.Stdout, cmd.Stderr = []string{"PGPASSWORD=" + password}, &out, &out
 	err := s.outside.DoInNetwork(cmd.Run)
 	return out.String(), err
@@ -131,7 +137,7 @@ func (s *shop) query(sql string) (out string) {
 	s.tb.Helper()
 	if !nodetest.Eventually(func() bool {
 		var err error
-		if out, err = s.psql(s.tb.Context(), sql); err != nil {
+		if out, err = s.psql(s.tb.Context(), s.machines[1], 5433, sql); err != nil {
 			time.Sleep(200 * time.Millisecond)
 		}
 		return err == nil
@@ -146,7 +152,7 @@ func (s *shop) write() {
 	n := 0
 	repeat(s.tb, 100*time.Millisecond, func(ctx context.Context) {
 		n++
-		if _, err := s.psql(ctx, fmt.Sprintf("INSERT INTO ledger VALUES (%d)", n)); err == nil {
+		if _, err := s.psql(ctx, s.machines[1], 5433, fmt.Sprintf("INSERT INTO ledger VALUES (%d)", n)); err == nil {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			s.acknowledged = append(s.acknowledged, fmt.Sprint(n))

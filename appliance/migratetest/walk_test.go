@@ -16,6 +16,7 @@ func TestWalk_TheManualMovesAStackAndLosesNoRow(t *testing.T) {
 	s.verify(1)
 
 	page.Find(r.run(r.manager, page.Take("migrate plan")), `(volume: +shop_pg on wrk1)`)
+	r.run(r.manager, "docker context create old --docker host=unix:///run/docker.sock; skep migrate plan --from old")
 	r.formSkep(page.Take("swarm init"))
 	s.tryMistakes()
 	s.killAtEveryStep(page.Take("migrate prepare"))
@@ -28,6 +29,9 @@ func TestWalk_TheManualMovesAStackAndLosesNoRow(t *testing.T) {
 
 	s.killAtEveryStep(move)
 	s.verify(3)
+	if out, err := s.psql(t.Context(), r.manager, 5432, "SELECT 1"); err != nil {
+		t.Errorf("Skep's routing mesh does not work beside Docker: %s", out)
+	}
 	r.run(r.manager, "if grep -e "+password+" -e Service.ID /var/lib/skep-migrate/journal.json; then exit 1; fi")
 
 	s.killAtEveryStep(page.Take("migrate back"))

@@ -92,7 +92,7 @@ func (s *session) finish(ctx context.Context, _ []string) error {
 	s.say("When you have a backup from Skep, run this on each machine. It also stops Docker's plain containers:")
 	s.say("  systemctl disable --now docker.socket docker")
 	s.say("Then add unix:///run/docker.sock to admin.listen in the node files, if programs expect Docker's socket.")
-	s.say("To free the space, delete %s and %s.", st.Docker.Root, s.journalDir)
+	s.say("Once you need nothing of what stayed behind, delete %s and %s to free the space.", st.Docker.Root, s.journalDir)
 	return nil
 }
 

@@ -1,0 +1,144 @@
+package migrateapi
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/api/types/system"
+	"github.com/moby/moby/api/types/volume"
+
+	"skep/admin/machine"
+	"skep/exec/volumes"
+)
+
+// fixture is a node beside a stand-in for Docker, whose volume pg has one file.
+type fixture struct {
+	*API
+	t    *testing.T
+	root string
+	// state is that of Docker's container with the volume.
+	state atomic.Value
+}
+
+func newFixture(t *testing.T) *fixture {
+	t.Helper()
+	f := &fixture{t: t, root: t.TempDir()}
+	f.state.Store(container.StateExited)
+	server := httptest.NewServer(http.HandlerFunc(f.serveDocker))
+	t.Cleanup(server.Close)
+	store, err := volumes.Open(volumes.Config{Dir: filepath.Join(f.root, "volumes"), Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.API = &API{
+		Docker: "tcp://" + server.Listener.Addr().String(), Dir: filepath.Join(f.root, "migrate"), Volumes: store,
+		Containers: func(context.Context) ([]container.Summary, error) { return nil, nil },
+	}
+	f.write(f.inDocker("pg"), "old")
+	return f
+}
+
+func (f *fixture) inDocker(name string) string { return filepath.Join(f.root, "docker", name, "_data") }
+
+func (f *fixture) serveDocker(w http.ResponseWriter, r *http.Request) {
+	var reply any
+	switch name := path.Base(r.URL.Path); name {
+	case "_ping":
+	case "info":
+		reply = system.Info{Swarm: swarm.Info{NodeID: "n1"}}
+	case "json":
+		state, _ := f.state.Load().(container.ContainerState)
+		reply = []container.Summary{{Names: []string{"/db"}, State: state, Mounts: []container.MountPoint{{Type: mount.TypeVolume, Name: "pg"}}}}
+	case "create":
+		req, _ := machine.Decode[volume.CreateRequest](r)
+		_ = os.MkdirAll(f.inDocker(req.Name), 0o755)
+	default:
+		reply = volume.Volume{Name: name, Driver: "local", Mountpoint: f.inDocker(name)}
+	}
+	_ = json.NewEncoder(w).Encode(reply)
+}
+
+func (f *fixture) write(dir, text string) {
+	f.t.Helper()
+	_ = os.MkdirAll(dir, 0o755)
+	if err := os.WriteFile(filepath.Join(dir, "file"), []byte(text), 0o600); err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+func (f *fixture) want(dir, text string) {
+	f.t.Helper()
+	if got, err := os.ReadFile(filepath.Join(dir, "file")); string(got) != text {
+		f.t.Fatalf("%s has %q (%v), want %q", dir, got, err, text)
+	}
+}
+
+// step does a step for the volume pg. It must fail with a text, or succeed if that is empty.
+func (f *fixture) step(action machine.MigrateAction, round, refusal string) {
+	f.t.Helper()
+	_, err := f.do(f.t.Context(), machine.MigrateStep{Action: action, DockerNode: "n1", Volume: "pg", Round: round, Last: round != "live"})
+	if (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
+		f.t.Fatalf("%s in round %s: got %v, want %q", action, round, err, refusal)
+	}
+}
+
+func TestPlace_TakesOnlyTheLastCopyAndReplacesNothing(t *testing.T) {
+	f := newFixture(t)
+	f.state.Store(container.StateRunning)
+	f.step(machine.MigrateCopyIn, "live", "")
+	f.step(machine.MigrateCopyIn, "r1", "container db has volume pg")
+	f.state.Store(container.StateRemoving)
+	f.step(machine.MigratePlace, "r1", "there is no copy")
+	f.step(machine.MigrateCopyIn, "r1", "")
+	f.step(machine.MigratePlace, "r2", "there is no copy")
+
+	f.write(f.Volumes.Path("pg"), "foreign")
+	f.step(machine.MigratePlace, "r1", "not empty")
+	f.step(machine.MigrateCopyIn, "r1", "has a volume of that name")
+	f.want(f.Volumes.Path("pg"), "foreign")
+}
+
+func TestSwap_KeepsDockersDataAndCanBeRepeated(t *testing.T) {
+	f := newFixture(t)
+	f.step(machine.MigrateCopyIn, "r1", "")
+	f.step(machine.MigratePlace, "r1", "")
+	f.write(f.Volumes.Path("pg"), "new")
+	f.step(machine.MigratePlace, "r1", "")
+
+	f.step(machine.MigrateCopyOut, "r1", "")
+	f.step(machine.MigrateDrop, "r1", "has not been returned")
+	f.want(f.inDocker("pg"), "old")
+	for range 2 {
+		f.step(machine.MigrateSwap, "r1", "")
+		f.step(machine.MigrateCopyOut, "r1", "keeps Docker's former data")
+		f.want(f.inDocker("pg"), "new")
+		f.want(f.inDocker("pg.before-r1"), "old")
+	}
+	f.step(machine.MigrateDrop, "r1", "")
+}
+
+func TestSteps_TakeNoPathAndNoOtherMachine(t *testing.T) {
+	f := newFixture(t)
+	for want, step := range map[string]machine.MigrateStep{
+		`volume "../pg"`:          {Volume: "../pg", Round: "r1", DockerNode: "n1"},
+		`round "/.."`:             {Volume: "pg", Round: "/..", DockerNode: "n1"},
+		"this machine is node n1": {Volume: "pg", Round: "r1", DockerNode: "n2"},
+	} {
+		step.Action = machine.MigrateCopyIn
+		if _, err := f.do(t.Context(), step); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error with %s", err, want)
+		}
+	}
+}
