@@ -38,7 +38,7 @@ type session struct {
 // Command returns skep migrate.
 func Command(cli command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "migrate", Short: "Move in from a Docker Swarm on the same machines", DisableFlagsInUseLine: true,
+		Use: "migrate", Short: "Take over a swarm of dockerd on the same machines", DisableFlagsInUseLine: true,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				return fmt.Errorf("unknown command %q: want skep migrate plan, prepare, move, back or finish", args[0])
@@ -50,9 +50,9 @@ func Command(cli command.Cli) *cobra.Command {
 	cmd.AddCommand(
 		subcommand(cli, "plan [OPTIONS]", "Show what moves, what changes and what cannot move", (*session).plan),
 		subcommand(cli, "prepare [OPTIONS]", "Copy networks, secrets, configs, images and volumes while the services run", (*session).prepare),
-		subcommand(cli, "move [OPTIONS] STACK|SERVICE...", "Stop services in Docker, copy the last changes, and start them in Skep", (*session).move),
-		subcommand(cli, "back [OPTIONS] STACK|SERVICE...", "Return services to Docker, with their present data", (*session).back),
-		subcommand(cli, "finish [OPTIONS]", "Check that everything has moved, and show how to remove Docker", (*session).finish),
+		subcommand(cli, "move [OPTIONS] STACK|SERVICE...", "Stop services in the old swarm, copy the last changes, and start them here", (*session).move),
+		subcommand(cli, "back [OPTIONS] STACK|SERVICE...", "Return services to the old swarm, with their present data", (*session).back),
+		subcommand(cli, "finish [OPTIONS]", "Check that everything has moved, and show how to remove the old swarm", (*session).finish),
 	)
 	return cmd
 }
@@ -76,7 +76,7 @@ func subcommand(cli command.Cli, use, short string, run func(*session, context.C
 		}
 		return run(s, cmd.Context(), args)
 	}
-	flags.StringVar(&o.from, "from", "unix:///var/run/docker.sock", "A manager of Docker's swarm: a socket, or the name of a docker context")
+	flags.StringVar(&o.from, "from", "unix:///var/run/docker.sock", "A manager of the old swarm: a socket, or the name of a context")
 	if name != "plan" {
 		flags.StringVar(&o.journalDir, "journal", "/var/lib/skep-migrate", "Directory of the journal, which an interrupted command and the way back need")
 	}
