@@ -83,6 +83,13 @@ require (
 )
 
 require (
+	github.com/compose-spec/compose-go/v2 v2.16.2
+	github.com/mattn/go-shellwords v1.0.13 // indirect
+	github.com/xhit/go-str2duration/v2 v2.1.0 // indirect
+	go.yaml.in/yaml/v4 v4.0.0-rc.4 // indirect
+)
+
+require (
 	github.com/kr/fs v0.1.0 // indirect
 	github.com/pkg/sftp v1.13.13
 	github.com/restic/chunker v0.5.0

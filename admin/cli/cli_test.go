@@ -100,8 +100,6 @@ services:
       MORE: 2024-05-02 00:00:00 +0000 UTC
       OCT: "15"
       "YES": "yes"
-    env_file:
-      - ../files/env
     image: x
     labels:
       day: 2024-05-01 00:00:00 +0000 UTC
@@ -131,7 +129,8 @@ func TestStack_TakesWhatPeopleSave(t *testing.T) {
 		{"UTF-16", string(utf16le), ""},
 		{"carriage returns", strings.ReplaceAll(text, "\n", "\r\n"), ""},
 		{"Latin-1", strings.ReplaceAll(text, "ö", "\xf6"), file + ":4:22: the byte 0xf6 is not UTF-8; save the file as UTF-8\n"},
-		{"tab", strings.ReplaceAll(text, "    image", "\timage"), file + ": yaml: line 3: found character that cannot start any token\n"},
+		{"tab", strings.ReplaceAll(text, "    image", "\timage"), file + ":3: the line is indented with a tab; YAML takes only spaces\n"},
+		{"fence", "```yaml\n" + text + "```\n", ""},
 	} {
 		if err := os.WriteFile(file, []byte(tt.text), 0o644); err != nil {
 			t.Fatal(err)

@@ -71,7 +71,6 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	stackcmd.Extend(root, docker)
 	root.AddCommand(dashboardCommand(docker), addresscmd.Command(docker))
 	root.AddCommand(migrate.Command(docker))
-	takeDates(root, docker)
 	refuseSwapUpdates(root)
 	warnOfTakenPorts(root, docker)
 	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c), statusCommand(docker), credentialsCommand(docker, c.Stdout), oscmd.Command(docker))

@@ -29,6 +29,16 @@ func Replace(root *cobra.Command, docker command.Cli) {
 	}
 }
 
+// Run runs the command build with some arguments.
+func Run(ctx context.Context, docker command.Cli, args []string) error {
+	cmd := newCommand(docker)
+	if err := cmd.ParseFlags(args); err != nil {
+		return err
+	}
+	cmd.SetContext(ctx)
+	return cmd.RunE(cmd, cmd.Flags().Args())
+}
+
 func newCommand(docker command.Cli) *cobra.Command {
 	c := &buildCli{Cli: docker}
 	cmd := image.NewBuildCommand(c) //nolint:staticcheck // the alternative is to make all of docker's commands twice

@@ -10,14 +10,16 @@ import (
 
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/cli/compose/types"
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/api"
 	"skep/admin/stack"
+	"skep/admin/stack/composefile"
 )
 
 func diffCommand(docker command.Cli) *cobra.Command {
-	var paths []string
+	var in input
 	var prune bool
 	cmd := &cobra.Command{
 		Use:                   "diff [OPTIONS] STACK",
@@ -28,7 +30,7 @@ func diffCommand(docker command.Cli) *cobra.Command {
 			if strings.TrimSpace(args[0]) == "" {
 				return fmt.Errorf("invalid stack name: %q", args[0])
 			}
-			req, warnings, err := load(paths, docker.In(), environment(os.Environ()))
+			req, warnings, err := in.request(cmd, docker, args[0])
 			if err != nil {
 				return err
 			}
@@ -41,16 +43,43 @@ func diffCommand(docker command.Cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			for _, text := range slices.Compact(slices.Sorted(slices.Values(append(warnings, plan.Warnings...)))) {
-				fmt.Fprintln(docker.Err(), "Warning:", api.Printable(text))
-			}
+			warn(docker, slices.Compact(slices.Sorted(slices.Values(append(warnings, plan.Warnings...))))...)
 			printSteps(docker.Out(), plan.Steps)
 			return nil
 		},
 	}
-	cmd.Flags().StringSliceVarP(&paths, "compose-file", "c", nil, `Path to a Compose file, or "-" to read from stdin`)
+	cmd.Flags().StringSliceP(filesFlag, "c", nil, `Path to a Compose file, or "-" to read from stdin`)
+	in.addFlags(cmd)
 	cmd.Flags().BoolVar(&prune, "prune", false, "Show the services that are no longer referenced as removed")
 	return cmd
+}
+
+// request returns the request for a plan. A node reads neither the user's disk nor their environment,
+// so it gets one file in which nothing is left to look up, and only the data that the stack uses.
+func (in *input) request(cmd *cobra.Command, docker command.Cli, name string) (req stack.Request, warnings []string, err error) {
+	p, _, err := in.loadFor(cmd, docker, name)
+	if err != nil {
+		return req, nil, err
+	}
+	for _, b := range p.Builds {
+		p.Warnings = append(p.Warnings, b.Place+": nothing is built for the comparison, which takes "+b.Image+" as it is")
+	}
+	req.Files = map[string][]byte{}
+	err = eachPayload(p.Config, func(_ string, o *types.FileObjectConfig) (unread error) {
+		data, inline := p.Inline[o.File]
+		if !inline {
+			data, unread = os.ReadFile(o.File)
+		}
+		o.File = fmt.Sprint("file", len(req.Files))
+		req.Files[o.File] = data
+		return unread
+	})
+	if err != nil {
+		return req, nil, err
+	}
+	text, err := composefile.Print(p.Config)
+	req.Compose = string(text)
+	return req, p.Warnings, err
 }
 
 // printSteps prints the steps and their changes. It never prints a step's body, which has the data of a secret.

@@ -1,28 +1,63 @@
 package stackcmd
 
-// A node reads neither the user's disk nor their environment. So the files are loaded here, by the
-// code of "stack deploy", and the node gets one file in which nothing is left to look up. The node
-// never chooses which files are read, and gets only the variables that the stack uses.
-
 import (
-	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/docker/cli/cli/compose/loader"
+	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/compose/types"
-	"gopkg.in/yaml.v3"
+	"github.com/spf13/cobra"
 
-	"skep/admin/stack"
-	"skep/admin/stack/compose"
-	"skep/store/plaintext"
+	"skep/admin/cli/api"
+	"skep/admin/stack/composefile"
+	"skep/store/object"
 )
+
+const (
+	filesFlag = "compose-file"
+	stdinName = "standard input"
+)
+
+// input has the flags that say what to read, beside docker's own for the files.
+type input struct{ envFiles, profiles []string }
+
+func (in *input) addFlags(cmd *cobra.Command) {
+	cmd.Flags().StringArrayVar(&in.envFiles, "env-file", nil, "File with variables, instead of .env")
+	cmd.Flags().StringArrayVar(&in.profiles, "profile", nil, "Include the services of a profile")
+}
+
+// options reads the Compose files of a command.
+func (in *input) options(cmd *cobra.Command, stdin io.Reader, name string) (o composefile.Options, err error) {
+	o = composefile.Options{Stack: name, Variables: environment(os.Environ()), ReadFile: readFile, EnvFiles: in.envFiles, Profiles: in.profiles}
+	paths, _ := cmd.Flags().GetStringSlice(filesFlag) // each command defines it
+	if len(paths) == 0 {
+		if paths, o.Specification = defaultFiles(), true; len(paths) == 0 {
+			return o, errors.New("specify a Compose file (with --compose-file): this folder has no compose.yaml")
+		}
+	}
+	for _, path := range paths {
+		source := composefile.Source{Name: path}
+		if path == "-" {
+			source.Name = stdinName
+			source.Text, err = io.ReadAll(stdin)
+		} else {
+			source.Text, err = os.ReadFile(path)
+		}
+		if err != nil {
+			return o, err
+		}
+		o.Files = append(o.Files, source)
+	}
+	o.Dir, err = filepath.Abs(filepath.Dir(paths[0]))
+	return o, err
+}
 
 func environment(list []string) map[string]string {
 	env := map[string]string{}
@@ -33,133 +68,81 @@ func environment(list []string) map[string]string {
 	return env
 }
 
-// load returns the request for the plan of some Compose files.
-func load(paths []string, stdin io.Reader, env map[string]string) (req stack.Request, warnings []string, err error) {
-	if len(paths) == 0 {
-		return req, nil, errors.New("specify a Compose file (with --compose-file)")
+func readFile(path string, optional bool) ([]byte, error) {
+	if info, err := os.Stat(path); optional && err == nil && info.IsDir() { // .env is also a name for Python's environments
+		return nil, fs.ErrNotExist
 	}
-	details := types.ConfigDetails{Environment: env}
-	if details.WorkingDir, err = filepath.Abs(filepath.Dir(paths[0])); err != nil {
-		return req, nil, err
+	return os.ReadFile(path)
+}
+
+// defaultFiles returns the files that Compose takes from the current directory.
+func defaultFiles() (paths []string) {
+	if list := os.Getenv("COMPOSE_FILE"); list != "" {
+		return filepath.SplitList(list)
 	}
-	for _, path := range paths {
-		text, file, unread := parse(path, stdin)
-		if unread != nil {
-			return req, nil, unread
+	for _, infix := range []string{"", ".override"} {
+		names := []string{"compose" + infix + ".yaml", "compose" + infix + ".yml", "docker-compose" + infix + ".yml", "docker-compose" + infix + ".yaml"}
+		i := slices.IndexFunc(names, func(name string) bool {
+			_, err := os.Stat(name)
+			return err == nil
+		})
+		if i < 0 {
+			break
 		}
-		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: path, Config: file})
-		warnings = append(warnings, compose.Warnings(text, env)...)
+		paths = append(paths, names[i])
 	}
-	config, err := loader.Load(details, loader.WithDiscardEnvFiles)
-	if forbidden, ok := errors.AsType[*loader.ForbiddenPropertiesError](err); ok {
-		key := slices.Min(slices.Collect(maps.Keys(forbidden.Properties)))
-		return req, nil, fmt.Errorf("stacks do not support %s: %s", key, forbidden.Properties[key])
-	}
-	if err != nil {
-		return req, nil, err
-	}
-	req, err = request(config)
-	return req, warnings, err
+	return paths
 }
 
-func parse(path string, stdin io.Reader) (text string, file map[string]any, err error) {
-	var data []byte
-	if path == "-" {
-		data, err = io.ReadAll(stdin)
-	} else {
-		data, err = os.ReadFile(path)
+// loadFor reads the files of a command for the server that it talks to.
+func (in *input) loadFor(cmd *cobra.Command, docker command.Cli, name string) (p composefile.Project, o composefile.Options, err error) {
+	if o, err = in.options(cmd, docker.In(), name); err != nil {
+		return p, o, err
 	}
-	if err != nil {
-		return "", nil, err
+	if p, err = composefile.Load(o); err != nil || !p.NeedsLabels {
+		return p, o, err
 	}
-	if file, err = loader.ParseYAML(data); err != nil {
-		return "", nil, fmt.Errorf("%s: %w", path, err)
+	if o.NoLabels, err = ignoresLabels(cmd.Context(), docker); err != nil || !o.NoLabels {
+		return p, o, err
 	}
-	return string(plaintext.Normalize(data)), file, nil
+	p, err = composefile.Load(o)
+	return p, o, err
 }
 
-// request returns a loaded configuration as a file, with the data of its secrets and configs.
-func request(config *types.Config) (req stack.Request, err error) {
-	req.Files = map[string][]byte{}
-	for name, o := range config.Secrets {
-		if err = attach(req.Files, &o.File, o.External); err != nil {
-			return req, fmt.Errorf("secret %s: %w", name, err)
+// labelsLevel is the format level of the nodes that obey the labels of package composefile.
+const labelsLevel = 3
+
+func ignoresLabels(ctx context.Context, docker command.Cli) (bool, error) {
+	var status object.FormatStatus
+	err := api.Get(ctx, docker.Client(), "/skep/format", &status)
+	if errors.Is(err, api.ErrNoRoute) {
+		return true, nil
+	}
+	older := func(n object.NodeFormat) bool { return n.Level < labelsLevel }
+	return status.Highest < labelsLevel || status.Level < labelsLevel && slices.ContainsFunc(status.Nodes, older), err
+}
+
+// eachPayload lets f change each secret and config that has a file.
+func eachPayload(c *types.Config, f func(name string, o *types.FileObjectConfig) error) error {
+	return errors.Join(changeEach("secret", c.Secrets, f), changeEach("config", c.Configs, f))
+}
+
+func changeEach[T types.SecretConfig | types.ConfigObjConfig](kind string, all map[string]T, f func(string, *types.FileObjectConfig) error) error {
+	for name := range all {
+		o := types.FileObjectConfig(all[name])
+		if o.External.External || o.File == "" {
+			continue
 		}
-		config.Secrets[name] = o
-	}
-	for name, o := range config.Configs {
-		if err = attach(req.Files, &o.File, o.External); err != nil {
-			return req, fmt.Errorf("config %s: %w", name, err)
+		if err := f(name, &o); err != nil {
+			return fmt.Errorf("%s %s: %w", kind, name, err)
 		}
-		config.Configs[name] = o
+		all[name] = T(o)
 	}
-	req.Compose, err = flatten(config)
-	return req, err
+	return nil
 }
 
-// attach adds a file to files, and replaces its path by its key there.
-func attach(files map[string][]byte, path *string, external types.External) (err error) {
-	if external.External || *path == "" {
-		return nil
+func warn(docker command.Cli, warnings ...string) {
+	for _, text := range warnings {
+		fmt.Fprintln(docker.Err(), "Warning:", api.Printable(text))
 	}
-	key := fmt.Sprint("file", len(files))
-	files[key], err = os.ReadFile(*path)
-	*path = key
-	return err
-}
-
-// flatten returns a file that gives config when it is loaded without variables.
-func flatten(config *types.Config) (string, error) {
-	text, err := encode(config)
-	if err != nil {
-		return "", err
-	}
-	file, err := loader.ParseYAML(text)
-	if err != nil {
-		return "", err
-	}
-	completeUlimits(file)
-	text, err = encode(escape(file))
-	return string(text), err
-}
-
-// completeUlimits adds the limits of 0, which docker's types leave out and its loader requires.
-func completeUlimits(file map[string]any) {
-	services, _ := file["services"].(map[string]any)
-	for _, s := range services {
-		service, _ := s.(map[string]any)
-		ulimits, _ := service["ulimits"].(map[string]any)
-		for name, limit := range ulimits {
-			if set, ok := limit.(map[string]any); ok {
-				both := map[string]any{"soft": 0, "hard": 0}
-				maps.Copy(both, set)
-				ulimits[name] = both
-			}
-		}
-	}
-}
-
-func encode(v any) ([]byte, error) {
-	var b bytes.Buffer
-	e := yaml.NewEncoder(&b)
-	e.SetIndent(2) // with more, an indented text of several lines in a list is not read back
-	err := errors.Join(e.Encode(v), e.Close())
-	return b.Bytes(), err
-}
-
-// escape doubles the dollar signs in values, so that they are not taken for variables again.
-func escape(v any) any {
-	switch v := v.(type) {
-	case string:
-		return strings.ReplaceAll(v, "$", "$$")
-	case []any:
-		for i := range v {
-			v[i] = escape(v[i])
-		}
-	case map[string]any:
-		for key := range v {
-			v[key] = escape(v[key])
-		}
-	}
-	return v
 }

@@ -2,15 +2,25 @@ package stackcmd
 
 import (
 	"encoding/json"
+	"net/http"
+	"net/http/httptest"
 	"os"
+	"path"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/cli/command/commands"
+	"github.com/docker/cli/cli/flags"
 	"github.com/google/go-cmp/cmp"
+	"github.com/spf13/cobra"
 
 	"skep/admin/stack"
 	"skep/admin/stack/compose"
+	"skep/store/object"
 )
 
 const everything = `
@@ -63,6 +73,150 @@ func write(t *testing.T, files map[string]string) (dir string) {
 	return dir
 }
 
+// server records what a deployment creates. It is a node that obeys the labels, or else Docker.
+func server(t *testing.T, obeys bool) (created func() string) {
+	t.Helper()
+	var mu sync.Mutex
+	var bodies []string
+	named := map[string][]map[string]any{"secrets": {{"ID": "far", "Spec": map[string]any{"Name": "far"}}}}
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		mu.Lock()
+		defer mu.Unlock()
+		var reply any
+		switch dir, last := path.Split(r.URL.Path); {
+		case last == "_ping":
+		case last == "info":
+			reply = map[string]any{"Swarm": map[string]any{"ControlAvailable": true}}
+		case last == "create":
+			var spec map[string]any
+			_ = json.NewDecoder(r.Body).Decode(&spec)
+			text, _ := json.MarshalIndent(spec, "", " ")
+			bodies, reply = append(bodies, string(text)), map[string]any{"ID": "id"}
+			named[path.Base(dir)] = append(named[path.Base(dir)], map[string]any{"ID": spec["Name"], "Spec": spec})
+		case last == "secrets", last == "configs":
+			reply = named[last]
+		case last == "services", last == "networks":
+		case last == "elsewhere":
+			reply = map[string]any{"Scope": "swarm"}
+		case last == "format" && obeys:
+			reply = object.FormatStatus{Level: 3, Highest: 3}
+		default:
+			w.WriteHeader(http.StatusNotFound)
+			reply = map[string]any{"message": "page not found"}
+		}
+		_ = json.NewEncoder(w).Encode(reply)
+	}))
+	t.Cleanup(srv.Close)
+	t.Setenv("DOCKER_HOST", "tcp://"+srv.Listener.Addr().String())
+	return func() string {
+		mu.Lock()
+		defer mu.Unlock()
+		return strings.Join(slices.Sorted(slices.Values(bodies)), "\n")
+	}
+}
+
+// run runs a command below "stack": docker's own, or else the extended one.
+func run(t *testing.T, extended bool, args ...string) (stdout, stderr string, err error) {
+	t.Helper()
+	var out, errs strings.Builder
+	docker, err := command.NewDockerCli(command.WithOutputStream(&out), command.WithErrorStream(&errs))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err = docker.Initialize(&flags.ClientOptions{ConfigDir: t.TempDir()}); err != nil {
+		t.Fatal(err)
+	}
+	root := &cobra.Command{SilenceErrors: true, SilenceUsage: true}
+	if commands.AddCommands(root, docker); extended {
+		Extend(root, docker)
+	}
+	root.SetArgs(append([]string{"stack"}, args...))
+	err = root.ExecuteContext(t.Context())
+	return out.String(), errs.String(), err
+}
+
+func deployed(t *testing.T, extended bool, args ...string) string {
+	t.Helper()
+	created := server(t, true)
+	if _, _, err := run(t, extended, append([]string{"deploy", "--resolve-image=never", "s"}, args...)...); err != nil {
+		t.Fatal(args, err)
+	}
+	return created()
+}
+
+func TestDeploy_SendsWhatDockerSends(t *testing.T) {
+	t.Setenv("TAG", "1")
+	t.Setenv("PASSED", "a$b ${c}")
+	t.Setenv("FILLED", "yes")
+	t.Chdir(write(t, map[string]string{
+		"c.yml": everything, "app.env": "A=$1\nQUOTED=\"a b\" # c\nPRICE=0\nPASSED\n", "key.txt": "sesame", ".env": "UNSET=1\nOTHER=2\n",
+		"more.yml": "services: {web: {env_file: more.env, dns: [1.1.1.1], ports: ['80:81'], volumes: ['./b:/host', '~/a:/a'], command: 'a \"b c\"'}}",
+		"more.env": "FROM=more\n",
+		"old.yml":  "version: '3.0'\nservices: {web: {image: 'web:${OTHER:-1}', restart: 'on-failure:3', environment: {FILLED: '', F: 1.50, O: 017}, dns: [9.9.9.9, 1.1.1.1], entrypoint: ''}}",
+	}))
+	for _, files := range []string{"c.yml", "c.yml,more.yml", "old.yml"} {
+		want := deployed(t, false, "-c", files)
+		if diff := cmp.Diff(want, deployed(t, true, "-c", files)); diff != "" {
+			t.Errorf("%s: %s", files, diff)
+		}
+		printed, warnings, err := run(t, true, "config", "-c", files)
+		if err != nil || !strings.Contains(warnings, "but is not read") {
+			t.Fatalf("%s: %q, %v", files, warnings, err)
+		}
+		if diff := cmp.Diff(want, deployed(t, false, "-c", filepath.Join(write(t, map[string]string{"c": printed}), "c"))); diff != "" {
+			t.Errorf("%s, printed: %s", files, diff)
+		}
+	}
+	want, _, err := run(t, false, "config", "--skip-interpolation", "-c", "c.yml")
+	if got, _, _ := run(t, true, "config", "--skip-interpolation", "-c", "c.yml"); err != nil || got != want {
+		t.Errorf("without interpolation: %v, %s", err, cmp.Diff(want, got))
+	}
+}
+
+func TestConfig_PrintsWhatDockerDeploysAlike(t *testing.T) {
+	t.Chdir(write(t, map[string]string{
+		"compose.yaml":          "services: {web: {image: 'web:$TAG', privileged: true, secrets: [key]}}\nsecrets: {key: {environment: KEY}}",
+		"compose.override.yaml": "services: {web: {mem_limit: 1m}}",
+		".env":                  "TAG=2\nKEY='sesame'",
+	}))
+	want := deployed(t, true)
+	printed, _, err := run(t, true, "config", "--data-dir", t.TempDir())
+	if got := deployed(t, false, "-c", filepath.Join(write(t, map[string]string{"c": printed}), "c")); err != nil || got != want {
+		t.Errorf("%v, %s", err, cmp.Diff(want, got))
+	}
+	for _, part := range []string{"web:2", "skep.privileged", "1048576", "c2VzYW1l"} {
+		if !strings.Contains(want, part) {
+			t.Errorf("no %s in %s", part, want)
+		}
+	}
+}
+
+func TestDeploy_KeepsEmptyVariablesEmpty(t *testing.T) {
+	t.Setenv("proxy", "canary")
+	t.Chdir(write(t, map[string]string{"compose.yaml": "services: {web: {image: web, environment: {proxy: ''}}}"}))
+	if got := deployed(t, true); !strings.Contains(got, `"proxy="`) {
+		t.Error(got)
+	}
+}
+
+func TestDeploy_NamesWhatDockerWouldLose(t *testing.T) {
+	t.Chdir(write(t, map[string]string{"compose.yaml": "services:\n  web:\n    image: web\n    privileged: true\n    ports: ['127.0.0.1:80:80']"}))
+	created := server(t, false)
+	_, _, refusal := run(t, true, "deploy", "s")
+	if refusal == nil || created() != "" {
+		t.Fatalf("deployed %s", created())
+	}
+	_, warnings, err := run(t, true, "deploy", "--resolve-image=never", "-c", "compose.yaml", "s")
+	if err != nil || strings.Contains(created(), "skep.") {
+		t.Errorf("deployed %s, %v", created(), err)
+	}
+	for _, want := range []string{"compose.yaml:4: services.web.privileged", "compose.yaml:5: services.web.ports"} {
+		if !strings.Contains(refusal.Error(), want) || !strings.Contains(warnings, want) {
+			t.Errorf("no %s in %q or %q", want, refusal, warnings)
+		}
+	}
+}
+
 // objects returns what a node makes of a request, as JSON.
 func objects(t *testing.T, req stack.Request) string {
 	t.Helper()
@@ -78,10 +232,19 @@ func objects(t *testing.T, req stack.Request) string {
 	return string(text)
 }
 
-func TestLoad_GivesANodeWhatTheDashboardWould(t *testing.T) {
+func TestRequest_GivesANodeWhatTheDashboardWould(t *testing.T) {
 	env := map[string]string{"TAG": "1", "PASSED": "a$b ${c}", "UNUSED": "canary"}
+	for name, value := range env {
+		t.Setenv(name, value)
+	}
 	dir := write(t, map[string]string{"c.yml": everything, "app.env": "A=$1\n", "key.txt": "sesame"})
-	req, _, err := load([]string{filepath.Join(dir, "c.yml")}, nil, env)
+	docker, err := command.NewDockerCli()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := &cobra.Command{}
+	cmd.Flags().StringSlice(filesFlag, []string{filepath.Join(dir, "c.yml")}, "")
+	req, _, err := new(input).request(cmd, docker, "s")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,20 +254,6 @@ func TestLoad_GivesANodeWhatTheDashboardWould(t *testing.T) {
 	}
 	if len(req.Variables) > 0 || strings.Contains(req.Compose, "canary") {
 		t.Error("the request has a variable that the stack does not use")
-	}
-}
-
-func TestLoad_MergesFilesAndResolvesPathsAsDeployDoes(t *testing.T) {
-	dir := write(t, map[string]string{"c.yml": "services: {web: {image: 'web:1$NONE', volumes: ['./site:/site'], ports: ['127.0.0.1:80:80']}}"})
-	req, warnings, err := load([]string{filepath.Join(dir, "c.yml"), "-"}, strings.NewReader("services: {web: {image: web:2}}"), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	got := objects(t, req) + strings.Join(warnings, "\n")
-	for _, want := range []string{`"Image": "web:2"`, `"Source": "` + dir + `/site"`, "variable NONE is not set", "cannot listen on 127.0.0.1 only"} {
-		if !strings.Contains(got, want) {
-			t.Errorf("no %s in %s", want, got)
-		}
 	}
 }
 

@@ -1,7 +1,7 @@
-// Package compose reads a Compose file with the code of docker stack deploy.
+// Package compose makes the objects of a stack from a Compose file, with the converter of docker stack deploy.
 //
-// That code reads the disk and the environment, which here are the node's and not
-// the user's. So this package takes files and variables from the request only.
+// The disk and the environment here are the node's and not the user's. So this package
+// takes files and variables from the request only.
 //
 // It links much of docker/cli: only the node's assembly and the command line import it.
 package compose
@@ -17,13 +17,13 @@ import (
 
 	"github.com/distribution/reference"
 	"github.com/docker/cli/cli/compose/convert"
-	"github.com/docker/cli/cli/compose/loader"
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
 	"skep/admin/stack"
+	"skep/admin/stack/composefile"
 )
 
 // reader reads one request.
@@ -31,76 +31,55 @@ type reader struct {
 	req       stack.Request
 	namespace convert.Namespace
 	out       stack.Objects
-	budget    budget
-	// defaulted are the variables that have a default somewhere in the file.
-	defaulted map[string]bool
+	// inline has the data of the secrets and configs that have no file.
+	inline map[string][]byte
+	// size counts the bytes of secrets and configs.
+	size int
 }
 
 // Read returns the objects of a stack. Each error is a mistake in the request.
 func Read(ctx context.Context, name string, req stack.Request) (stack.Objects, error) {
-	r := &reader{req: req, namespace: convert.NewNamespace(name), defaulted: withDefaults(req.Compose)}
+	r := &reader{req: req, namespace: convert.NewNamespace(name)}
 	r.out.Files = map[string]bool{}
 	config, err := r.load()
-	if err = cmp.Or(r.budget.spend(0), err); err != nil { // beyond the budget, variables and files are empty
+	if err != nil && r.lacksFiles() { // which may be the cause
+		return stack.Objects{Notes: r.out.Notes}, nil
+	}
+	if err != nil {
 		return stack.Objects{}, err
 	}
 	r.addNetworks(config)
-	if err = cmp.Or(errors.Join(r.addPayloads(config), r.addServices(ctx, config)), r.budget.spend(0)); err != nil {
+	if err = errors.Join(r.addPayloads(config), r.addServices(ctx, config)); err != nil {
 		return stack.Objects{}, err
 	}
-	slices.Sort(r.out.Warnings)
-	r.out.Warnings = slices.Compact(r.out.Warnings)
-	if slices.Contains(slices.Collect(maps.Values(r.out.Files)), false) {
+	if r.size > composefile.MaxExpanded {
+		return stack.Objects{}, composefile.ErrTooLarge
+	}
+	if r.lacksFiles() {
 		return stack.Objects{Notes: r.out.Notes}, nil
 	}
 	return r.out, nil
 }
 
 func (r *reader) load() (*types.Config, error) {
-	file, err := r.budget.parse(r.req.Compose)
+	p, err := composefile.Load(composefile.Options{
+		Files: []composefile.Source{{Text: []byte(r.req.Compose)}}, Stack: r.namespace.Name(), Variables: r.req.Variables, ReadFile: r.file,
+	})
 	if err != nil {
 		return nil, err
 	}
-	if err = r.checkPorts(file); err != nil {
-		return nil, err
-	}
-	envFiles := takeEnvFiles(file)
-	details := types.ConfigDetails{ConfigFiles: []types.ConfigFile{{Config: file}}, Environment: r.req.Variables}
-	config, err := loader.Load(details, func(o *loader.Options) { o.Interpolate.LookupValue = r.variable })
-	if forbidden, ok := errors.AsType[*loader.ForbiddenPropertiesError](err); ok {
-		key := slices.Min(slices.Collect(maps.Keys(forbidden.Properties)))
-		return nil, fmt.Errorf("stacks do not support %s: %s", key, forbidden.Properties[key])
-	}
-	if err != nil {
-		return nil, err
-	}
-	if len(config.Services) == 0 {
+	if len(p.Config.Services) == 0 {
 		return nil, errors.New("it has no services")
 	}
-	for _, key := range slices.AppendSeq(loader.GetUnsupportedProperties(file), maps.Keys(loader.GetDeprecatedProperties(file))) {
-		r.out.Warnings = append(r.out.Warnings, key+" has no effect in a stack")
-	}
-	for _, s := range config.Services {
-		if err = r.addEnvFiles(s.Environment, envFiles[s.Name]); err != nil {
-			return nil, fmt.Errorf("service %s: env_file: %w", s.Name, err)
+	r.inline, r.out.Warnings = p.Inline, p.Warnings
+	for _, b := range p.Builds {
+		advice := fmt.Sprintf(`images are not built here: in the file's folder, type "skep stack deploy --build -c FILE %s"`, p.Name)
+		if !b.Named {
+			return nil, fmt.Errorf("%s: %s", b.Place, advice)
 		}
-		r.budget.addEnvironment(s.Environment)
+		r.out.Warnings = append(r.out.Warnings, fmt.Sprintf("%s: the service gets %s as it is, because %s", b.Place, b.Image, advice))
 	}
-	return config, nil
-}
-
-// variable returns a variable of the request. It warns of one that has neither a
-// value nor a default.
-func (r *reader) variable(name string) (string, bool) {
-	value, ok := r.req.Variables[name]
-	if !ok && !r.defaulted[name] {
-		r.defaulted[name] = true // one warning is enough
-		r.out.Warnings = append(r.out.Warnings, "variable "+name+" is not set, so it is empty")
-	}
-	if r.budget.spend(len(value)) != nil {
-		return "", ok
-	}
-	return value, ok
+	return p.Config, nil
 }
 
 func (r *reader) addNetworks(config *types.Config) {
@@ -140,9 +119,6 @@ func (r *reader) addServices(ctx context.Context, config *types.Config) error {
 // completeContainer adds the default tag to the image, as docker's client does, and
 // refuses paths that depend on the directory of the Compose file.
 func completeContainer(c *swarm.ContainerSpec) error {
-	if c.Image == "" {
-		return errors.New("it has no image")
-	}
 	ref, err := reference.ParseAnyReference(c.Image)
 	if err != nil {
 		return fmt.Errorf("image %q: %w", c.Image, err)

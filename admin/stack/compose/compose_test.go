@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/docker/cli/cli/compose/loader"
-
 	"skep/admin/stack"
 	"skep/store/costtest"
 	"skep/store/needs"
@@ -24,21 +22,6 @@ func times(n int, text string) string {
 
 const web = "services:\n  web:\n    image: web\n"
 
-func TestParse_GivesWhatTheLoadersParserGives(t *testing.T) {
-	for _, text := range []string{
-		`{a: [1, 0x10, 1.5, "1", yes, true, ~, "", 2001-01-01, 80:80, !!str 1, !!binary aGk=], b: [], c: {}, d: }`,
-		"a: &a {x: 1, y: 1}\nb: &b {<<: *a, y: 2, z: 2}\nc: {z: 3, <<: [*b, {x: 4, w: 4}]}\nd: [*a, &s text, *s]\n\"<<\": 1",
-		"\ufeffa: |\r\n  one\r\n  two\r\n---\r\nb: 1",
-		"", "- a", "a: 1\na: 2", "a: &a [*a]", "a: {<<: 1}", "a: *b", "a: [",
-	} {
-		want, refused := loader.ParseYAML([]byte(text))
-		got, err := new(budget).parse(text)
-		if (err == nil) != (refused == nil) || err == nil && !reflect.DeepEqual(got, want) {
-			t.Errorf("%q:\n got %#v, %v\nwant %#v, %v", text, got, err, want, refused)
-		}
-	}
-}
-
 func TestRead_RefusesBeforeItSpendsMemory(t *testing.T) {
 	needs.NoRace(t, "the detector changes what is allocated")
 	large, doubling := strings.Repeat("x", 100<<10), "x-0: &0 [a, a]\n"
@@ -52,10 +35,14 @@ func TestRead_RefusesBeforeItSpendsMemory(t *testing.T) {
 		{"long key", web + "x-a:\n  ? " + large + "\n  : [" + strings.Repeat("a,", 1000) + "]", "more than 16777216 bytes"},
 		{"variables", web + "x-a: " + strings.Repeat("$LARGE", 2000), "more than 16777216 bytes"},
 		{"files", web + "configs:\n" + times(200, "  c#: {file: large}\n"), "more than 16777216 bytes"},
+		{"defaults", web + "name: a\nx-a: " + strings.Repeat("${A:-}", 50_000), "more than 16777216 bytes"},
+		{"env file", web + "    env_file: doubling\nname: a", "more than 16777216 bytes"},
+		{"circle", "include: [circle]", "it goes in a circle: circle -> circle"},
 		{"ports", web + `    ports: ["1-65535:1-65535"]`, "more than 20000 ports"},
 	} {
 		var err error
 		req := stack.Request{Compose: tt.compose, Variables: map[string]string{"LARGE": large}, Files: map[string][]byte{"large": []byte(large)}}
+		req.Files["circle"], req.Files["doubling"] = []byte("include: [circle]"), []byte("A=a\n"+strings.Repeat("A=$A$A\n", 60))
 		_, spent := costtest.Of(func() { _, err = Read(t.Context(), "s", req) })
 		if err == nil || !strings.Contains(err.Error(), tt.want) || spent > 160<<20 || tt.name == "deep" && spent > 20<<20 {
 			t.Errorf("%s: got %.200v after %d bytes, want %q", tt.name, err, spent, tt.want)
@@ -100,15 +87,23 @@ func TestRead_CostsInProportion(t *testing.T) {
 	}
 }
 
-func TestRead_WarnsOfAnAddressInAPort(t *testing.T) {
-	for port, want := range map[string]string{
-		"127.0.0.1:5432:80": "127.0.0.1", "${HOST}:53-54:53-54/udp": "10.0.0.1", "[::1]:5432:80": "::1", "127.0.0.1::80": "127.0.0.1",
-		"5432:80": "", "80": "", "0.0.0.0:5432:80": "",
+func TestRead_AsksForTheFilesThatItIncludes(t *testing.T) {
+	t.Setenv("OF_NODE", "canary")
+	req := stack.Request{Compose: "include: [db/c.yml]\nservices: {web: {extends: {file: base.yml, service: b}}}", Files: map[string][]byte{}}
+	for _, next := range []struct{ name, text string }{
+		{"db/c.yml", "services: {db: {image: db, label_file: labels, configs: [c]}}\nconfigs: {c: {content: x$OF_NODE}}"},
+		{"base.yml", "services: {b: {image: web, environment: [OF_NODE]}}"},
+		{"db/labels", "a=b$OF_NODE"},
 	} {
-		got, err := Read(t.Context(), "s", stack.Request{Compose: web + `    ports: ["` + port + `"]`, Variables: map[string]string{"HOST": "10.0.0.1"}})
-		warned := strings.Contains(strings.Join(got.Warnings, " "), "open on all addresses of every node, because a service cannot listen on "+want)
-		if err != nil || warned != (want != "") {
-			t.Errorf("%s: got %q, %v", port, got.Warnings, err)
+		got, err := Read(t.Context(), "s", req)
+		if has, asked := got.Files[next.name]; err != nil || has || !asked || got.Services != nil {
+			t.Fatalf("without %s: %+v, %v", next.name, got, err)
 		}
+		req.Files[next.name] = []byte(next.text)
+	}
+	got, err := Read(t.Context(), "s", req)
+	if err != nil || string(got.Configs[0].Data) != "x" || got.Services[0].TaskTemplate.ContainerSpec.Labels["a"] != "b" ||
+		!reflect.DeepEqual(got.Services[1].TaskTemplate.ContainerSpec.Env, []string{"OF_NODE"}) {
+		t.Errorf("got %+v, %v", got, err)
 	}
 }

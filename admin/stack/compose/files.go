@@ -1,87 +1,33 @@
 package compose
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
+	"io/fs"
 	"maps"
 	"path"
 	"slices"
-	"strings"
 
-	"github.com/docker/cli/cli/compose/template"
 	"github.com/docker/cli/cli/compose/types"
-	"github.com/docker/cli/pkg/kvfile"
 	"github.com/moby/moby/api/types/swarm"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 
 	"skep/admin/stack"
 )
 
-// file returns a file of the request, and notes that it is needed.
-func (r *reader) file(name string) []byte {
+// file returns a file of the request, and notes that it is needed. A missing one is empty, so that
+// the reading goes on and finds the others.
+func (r *reader) file(name string, optional bool) ([]byte, error) {
 	name = path.Clean(name)
 	data, ok := r.req.Files[name]
+	if optional && !ok {
+		return nil, fs.ErrNotExist
+	}
 	r.out.Files[name] = ok
-	if r.budget.spend(len(data)) != nil {
-		return nil
-	}
-	return data
+	return data, nil
 }
 
-// takeEnvFiles removes env_file from all services, because the loader would open
-// those paths. It returns them by service.
-func takeEnvFiles(file map[string]any) map[string][]any {
-	paths := map[string][]any{}
-	services, _ := file["services"].(map[string]any) // the loader refuses other types
-	for name, s := range services {
-		service, _ := s.(map[string]any)
-		switch value := service["env_file"].(type) {
-		case nil:
-		case []any:
-			paths[name] = value
-		default:
-			paths[name] = []any{value}
-		}
-		delete(service, "env_file")
-	}
-	return paths
-}
-
-// addEnvFiles adds the variables that env does not have. Of several values the last counts.
-func (r *reader) addEnvFiles(env types.MappingWithEquals, paths []any) error {
-	for _, p := range slices.Backward(paths) {
-		name, ok := p.(string)
-		if !ok {
-			return fmt.Errorf("%v is not a path", p)
-		}
-		name, err := template.Substitute(name, r.variable)
-		if err != nil {
-			return err
-		}
-		text := transform.NewReader(bytes.NewReader(r.file(name)), unicode.BOMOverride(transform.Nop))
-		lines, err := kvfile.ParseFromReader(text, r.variable)
-		if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-		for _, line := range slices.Backward(lines) {
-			key, value, _ := strings.Cut(line, "=")
-			if _, set := env[key]; !set {
-				env[key] = new(cmp.Or(value, r.req.Variables[key]))
-			}
-		}
-	}
-	return nil
-}
-
-// addEnvironment accounts for a service's variables, which may have got their values by name.
-func (b *budget) addEnvironment(env types.MappingWithEquals) {
-	for _, value := range env {
-		if value != nil {
-			b.bytes += len(*value)
-		}
-	}
+func (r *reader) lacksFiles() bool {
+	return slices.Contains(slices.Collect(maps.Values(r.out.Files)), false)
 }
 
 // addPayloads adds the secrets and configs that are not external.
@@ -109,7 +55,12 @@ func (r *reader) addPayloads(config *types.Config) error {
 }
 
 func (r *reader) payload(name string, o types.FileObjectConfig) swarm.ConfigSpec {
-	spec := swarm.ConfigSpec{Data: r.file(o.File)}
+	data, inline := r.inline[o.File]
+	if !inline {
+		data, _ = r.file(o.File, false) // only optional files fail
+	}
+	r.size += len(data)
+	spec := swarm.ConfigSpec{Data: data}
 	spec.Name, spec.Labels = cmp.Or(o.Name, r.namespace.Scope(name)), map[string]string{}
 	maps.Copy(spec.Labels, o.Labels)
 	spec.Labels[stack.Label] = r.namespace.Name()
