@@ -3,7 +3,6 @@ package migrate
 import (
 	"context"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -123,13 +122,9 @@ func (s *session) checkUnchanged(ctx context.Context, g *plan.Group) error {
 	if err != nil {
 		return err
 	}
-	same := func(was, now plan.Service) bool {
-		mounts := slices.ContainsFunc(g.Volumes, func(v plan.Volume) bool { return slices.Contains(v.Users, was.Spec.Name) })
-		return was.ID == now.ID && reflect.DeepEqual(was.Spec, now.Spec) &&
-			(!mounts || !slices.ContainsFunc(now.Nodes, func(node string) bool { return !slices.Contains(was.Nodes, node) }))
-	}
+	same := func(was, now plan.Service) bool { return was.ID == now.ID }
 	for _, now := range plan.Make(plan.Input{Docker: d}).Groups {
-		if slices.EqualFunc(g.Services, now.Services, same) {
+		if slices.EqualFunc(g.Services, now.Services, same) && g.Changed(d) == "" {
 			return nil
 		}
 	}
@@ -137,6 +132,9 @@ func (s *session) checkUnchanged(ctx context.Context, g *plan.Group) error {
 }
 
 func (s *session) stop(ctx context.Context, st *state, e *entry) error {
+	if name := e.Changed(st.Docker); name != "" {
+		return fmt.Errorf("service %s has another spec or node in Docker since this move began: go back, and move again", name)
+	}
 	s.say("Removing the services from Docker")
 	if err := s.removeFromDocker(ctx, e); err != nil {
 		return err

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 
 	"github.com/docker/go-units"
@@ -85,6 +86,22 @@ func (p *Plan) noteJobVolumes(job swarm.ServiceSpec) {
 			p.note("volume %s of job %s is not copied", m.Source, job.Name)
 		}
 	}
+}
+
+// Changed names a service that Docker still has, but with another spec, or with a volume on another node.
+func (g *Group) Changed(d Docker) string {
+	for _, was := range g.Services {
+		i := slices.IndexFunc(d.Services, func(s swarm.Service) bool { return s.ID == was.ID })
+		if i < 0 {
+			continue
+		}
+		mounts := slices.ContainsFunc(g.Volumes, func(v Volume) bool { return slices.Contains(v.Users, was.Spec.Name) })
+		elsewhere := func(node string) bool { return !slices.Contains(was.Nodes, node) }
+		if !reflect.DeepEqual(clone(was.Spec), clone(d.withNetworkNames(d.Services[i].Spec))) || mounts && slices.ContainsFunc(d.nodesOf(was.ID, true), elsewhere) {
+			return was.Spec.Name
+		}
+	}
+	return ""
 }
 
 // CheckReferences fails if Docker no longer has a network, secret or config that a service needs.

@@ -174,3 +174,21 @@ func TestSpecs_AreRewrittenForEachSide(t *testing.T) {
 		t.Errorf("got %swant %s", got, want)
 	}
 }
+
+func TestChanged_NamesAServiceThatHasLeftThePlan(t *testing.T) {
+	for _, c := range []struct {
+		name, want string
+		change     func(*Input)
+	}{
+		{name: "the same", change: func(*Input) {}},
+		{name: "removed", change: func(in *Input) { in.Docker.Services = nil }},
+		{name: "on another node", want: "db", change: func(in *Input) { in.Docker.Tasks[0].NodeID = "id-b" }},
+		{name: "updated", want: "db", change: func(in *Input) { pg(in).Source = "other" }},
+	} {
+		g, now := Make(sample()).Groups[0], sample()
+		c.change(&now)
+		if got := g.Changed(now.Docker); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+		}
+	}
+}
