@@ -17,7 +17,7 @@ import (
 const (
 	// Label has the name that a former version had.
 	Label = "skep.former-version-of"
-	// LabelRotate, if it is false, refuses other data for a name.
+	// LabelRotate refuses other data for a name if it is false.
 	LabelRotate = "skep.rotate"
 	// LabelStack has the name of an object's stack.
 	LabelStack = "com.docker.stack.namespace"
