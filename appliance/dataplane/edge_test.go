@@ -8,6 +8,7 @@ import (
 	"skep/appliance/wire"
 	"skep/net/proxy"
 	"skep/store/httpspec"
+	"skep/store/labelspec"
 )
 
 func routed(id, node string, state wire.EndpointState, address string, ports ...uint16) wire.Endpoint {
@@ -83,5 +84,13 @@ func TestPlane_LeavesAnEarlierProxyAloneUntilTheViewIsCurrent(t *testing.T) {
 				t.Errorf("earlier proxy %v, stored view %v: set %d times, %d addresses, %v", earlier, stored, sets, addresses, err)
 			}
 		}
+	}
+}
+
+func TestPlan_APortAtOneAddressNeedsTheMeshToo(t *testing.T) {
+	v := view(1, members(meshNetwork(), []wire.NetworkService{{Network: "mesh", ID: "web"}}))
+	v.Edge = map[string]wire.EdgeFact{"b": {Bound: &wire.Bound{Service: "web", Ports: []labelspec.Binding{{Address: addr("127.0.0.1"), Port: 80}}}}}
+	if d := plan(nil, at(v)); d.mesh == nil || len(d.mesh.Published) != 1 {
+		t.Errorf("the mesh is %+v", d.mesh)
 	}
 }

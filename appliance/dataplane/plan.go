@@ -186,7 +186,7 @@ func (in *input) needs(m *wire.NetworkMembers) bool {
 	case m.Encrypted && (in.self.noESP != "" || !in.protected && !in.existing[m.ID]):
 		return false
 	case m.Ingress:
-		return in.attached[m.ID] || publishes(m) || in.proxies()
+		return in.attached[m.ID] || publishes(m) || len(in.bound()) > 0 || in.proxies()
 	}
 	return true
 }
