@@ -6,6 +6,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/loop"
+	"skep/appliance/manager/restart"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/startorder"
@@ -157,6 +158,16 @@ func (r *round) preDeploy(svc *object.Service) {
 // held reports whether a task may not start because of the order of start. Its predecessor then
 // keeps running.
 func (r *round) held(a *attempt) bool { return r.waits && a.DesiredState == swarm.TaskStateReady }
+
+// vacated reports whether an update has already stopped the predecessor of a slot's i-th task. That task
+// then waits for no dependency, which a deploy may have changed a moment later: the slot would stay empty.
+func (r *round) vacated(s *slot, i int) bool {
+	if i == 0 {
+		return false
+	}
+	before := s.attempts[i-1]
+	return before.RunningSince != 0 && before.DesiredState == swarm.TaskStateShutdown && !restart.Died(before.Task) && r.dirty(before.Task)
+}
 
 // restartClock keeps the time that a released task has waited from counting as time that it was stuck.
 func (r *round) restartClock(a *attempt) {

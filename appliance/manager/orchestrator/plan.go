@@ -155,7 +155,7 @@ func (r *round) release() {
 			continue
 		}
 		for i, a := range s.attempts {
-			if a.DesiredState != swarm.TaskStateReady || r.waits {
+			if a.DesiredState != swarm.TaskStateReady || r.waits && !r.vacated(s, i) {
 				continue
 			}
 			mayRun, retryAt := restart.Release(r.policy(), a.Task, r.predecessors(s, i), r.lost, r.now)
