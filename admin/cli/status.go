@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -21,6 +22,7 @@ import (
 	"skep/admin/cli/api"
 	"skep/admin/problems"
 	"skep/store/cron"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -297,8 +299,15 @@ func count(s swarm.Service) string {
 
 func ports(s swarm.Service) string {
 	var out []string
+	bindings, _ := labelspec.Bindings(s.Spec.Labels) // a wrong label binds nothing
 	for _, p := range s.Endpoint.Ports {
-		out = append(out, fmt.Sprintf("%d->%d/%s", p.PublishedPort, p.TargetPort, p.Protocol))
+		addresses := labelspec.Addresses(bindings, p)
+		for _, a := range addresses {
+			out = append(out, fmt.Sprintf("%s->%d/%s", netip.AddrPortFrom(a, uint16(p.PublishedPort)), p.TargetPort, p.Protocol))
+		}
+		if len(addresses) == 0 {
+			out = append(out, fmt.Sprintf("%d->%d/%s", p.PublishedPort, p.TargetPort, p.Protocol))
+		}
 	}
 	return strings.Join(out, ", ")
 }

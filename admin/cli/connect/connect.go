@@ -38,6 +38,9 @@ type CLI struct {
 	endpoint docker.Endpoint
 	others   []string
 
+	// instead is the client of [CLI.Intercept], or nil.
+	instead client.APIClient
+
 	abort   func()
 	aborted bool
 }
@@ -136,7 +139,18 @@ func (c *CLI) connected() *command.DockerCli {
 }
 
 // Client implements [command.Cli].
-func (c *CLI) Client() client.APIClient { return c.connected().Client() }
+func (c *CLI) Client() client.APIClient {
+	if c.instead != nil {
+		return c.instead
+	}
+	return c.connected().Client()
+}
+
+// Intercept gives the commands another client until undo is called.
+func (c *CLI) Intercept(with client.APIClient) (undo func()) {
+	c.instead = with
+	return func() { c.instead = nil }
+}
 
 // ServerInfo implements [command.Cli].
 func (c *CLI) ServerInfo() command.ServerInfo { return c.connected().ServerInfo() }

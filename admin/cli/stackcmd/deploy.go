@@ -79,6 +79,9 @@ func (d *deployer) deploy(cmd *cobra.Command, args []string, p composefile.Proje
 		_ = files.Replace([]string{"-"}) // a list of texts takes any
 	}
 	d.setInput(text)
+	if cli, ok := d.docker.(interceptor); ok {
+		defer cli.Intercept(newInOrder(d.docker.Client(), args[0], p.Config.Services))()
+	}
 	defer hideVariables(p.Config)()
 	return d.dockerRun(cmd, args)
 }

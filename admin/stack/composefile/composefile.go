@@ -134,7 +134,7 @@ func (r *reader) ignore(at path, why string) { r.warn(at, "it has no effect: %s"
 // deployed all the same, as it is there.
 func (r *reader) refuse(at path, why string) {
 	if r.out.Specification {
-		r.fail(at, "it is not supported: %s", why)
+		r.fail(at, "it cannot be deployed: %s", why)
 	} else {
 		r.ignore(at, why)
 	}

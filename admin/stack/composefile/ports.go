@@ -101,7 +101,7 @@ func (r *reader) bind(bound map[string][]string, b binding, at path) {
 	}
 	ports, err := network.ParsePortRange(b.published)
 	if err != nil || ports.Start() == 0 {
-		if !address.IsUnspecified() {
+		if !address.IsUnspecified() && (err == nil || b.published == "") { // a wrong number is named elsewhere
 			r.refuse(at, "a port answers at "+b.address+" alone only if you give its published number")
 		}
 		return
