@@ -14,7 +14,7 @@ import (
 
 	"skep/admin/cli/api"
 	"skep/admin/cli/migrate/plan"
-	"skep/admin/cli/migrate/raftdir"
+	"skep/admin/raftdir"
 )
 
 var errRemote = errors.New("secrets and logins are in the files of Docker's manager: run prepare and move on that machine, as root")
