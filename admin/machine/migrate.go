@@ -1,14 +1,40 @@
 package machine
 
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+)
+
 // The routes by which skep migrate reaches a node and the Docker daemon on its machine.
 const (
 	// MigrateSurveyPath returns a [Survey]. With the parameter "volume" it describes those volumes.
+	// With "remote" it leaves Docker out.
 	MigrateSurveyPath = "/skep/migrate/survey"
 	// MigrateImagePath returns Docker's image of the parameter "image" as an archive without tags.
 	MigrateImagePath = "/skep/migrate/image"
 	// MigrateStepPath takes a [MigrateStep], and returns a [MigrateResult].
 	MigrateStepPath = "/skep/migrate/step"
+	// MigrateCopyPath takes a [MigrateStep] that copies from or to another machine. The reply is framed
+	// like a container's output: the copier's stream as stdout, and then a [MigrateResult] as stderr.
+	MigrateCopyPath = "/skep/migrate/copy"
+	// MigrateFeedPath takes the other direction of the copy that has the parameter "feed".
+	MigrateFeedPath = "/skep/migrate/feed"
 )
+
+// MigrateHelper is the path of this program in a container of Docker, where it runs a [MigrateErrand].
+const MigrateHelper = "/skep-migrate"
+
+// MigrateErrand is Docker's half of a step, on a machine without a node. It is the helper's argument.
+// The helper copies through stdin and stdout, and then writes a [MigrateResult] to stderr.
+type MigrateErrand struct {
+	MigrateStep
+	// Dir is the directory of Docker's volume or swarm, and Kept that of the volume [KeptVolume].
+	Dir, Kept string
+}
 
 // Survey is what the two engines of a machine have.
 type Survey struct {
@@ -57,6 +83,8 @@ const (
 	MigrateDrop MigrateAction = "drop"
 	// MigrateTidy removes the copies that were never placed.
 	MigrateTidy MigrateAction = "tidy"
+	// MigrateValues has a helper read an unlock key, and write the secrets and logins, both as JSON.
+	MigrateValues MigrateAction = "values"
 )
 
 // MigrateStep is a request to one node.
@@ -64,7 +92,9 @@ type MigrateStep struct {
 	Action MigrateAction
 	// DockerNode is the ID that the machine must have in Docker's swarm.
 	DockerNode string
-	Volume     string
+	// Remote says that this machine of Docker's is another one. The client then makes the checks there.
+	Remote bool
+	Volume string
 	// Round names one move or return. Only its last copy can be placed or swapped.
 	Round string
 	// Last is set for the copy that is made after the containers have stopped.
@@ -83,3 +113,35 @@ type MigrateResult struct {
 
 // KeptVolume returns the name of Docker's volume that keeps the data which a return replaces.
 func KeptVolume(name, round string) string { return name + ".before-" + round }
+
+// ActiveContainers returns the containers that run, and those of tasks that are about to. One that is being
+// removed has the state running until it has stopped.
+func ActiveContainers(all []container.Summary) (list []SurveyedContainer) {
+	for _, c := range all {
+		service := c.Labels["com.docker.swarm.service.name"]
+		stopped := slices.Contains([]container.ContainerState{container.StateExited, container.StateDead, container.StateRemoving}, c.State)
+		if stopped || c.State == container.StateCreated && service == "" {
+			continue
+		}
+		s := SurveyedContainer{Name: strings.TrimPrefix(strings.Join(c.Names, " "), "/"), Service: service, ImageID: c.ImageID, Volumes: map[string]string{}}
+		for _, m := range c.Mounts {
+			if m.Type == mount.TypeVolume {
+				s.Volumes[m.Destination] = m.Name
+			}
+		}
+		list = append(list, s)
+	}
+	return list
+}
+
+// CheckUnused fails if one of the containers of an engine has a volume.
+func CheckUnused(engine string, list []SurveyedContainer, names ...string) error {
+	for _, c := range list {
+		for _, name := range c.Volumes {
+			if slices.Contains(names, name) {
+				return fmt.Errorf("%s's container %s has volume %s: stop it, and run this again", engine, c.Name, name)
+			}
+		}
+	}
+	return nil
+}

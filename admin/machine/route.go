@@ -21,6 +21,8 @@ type Route struct {
 	Role    admin.Role
 	// Audited is set if the route changes something or shows a secret.
 	Audited bool
+	// Stream removes the limit on the request's body.
+	Stream  bool
 	Callers Callers
 	// Handle serves the route. If it returns an error, the error becomes the reply.
 	Handle func(http.ResponseWriter, *http.Request) error

@@ -1,5 +1,6 @@
 // Package migrateapi is a node's part of skep migrate: it looks at the Docker daemon on the node's
-// machine, and copies volumes between the two.
+// machine, and copies volumes between the two. If Docker is on another machine, [Main] does its half
+// there, and the client connects the two.
 //
 // A request names a volume, never a path. No step overwrites data: a copy is made in a directory
 // that nothing mounts, and takes its place by one rename. The order of the steps is the client's.
@@ -8,6 +9,7 @@ package migrateapi
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -39,6 +41,8 @@ type API struct {
 
 	// mu makes a step wait for that of a client that was killed.
 	mu sync.Mutex
+	// feeds has the *io.PipeWriter of each copy from or to another machine, by the name that its client chose.
+	feeds sync.Map
 }
 
 // Routes returns the routes.
@@ -47,6 +51,8 @@ func (a *API) Routes() []machine.Route {
 		{Pattern: "GET " + machine.MigrateSurveyPath, Role: admin.Admin, Callers: machine.Trusted, Handle: a.serveSurvey},
 		{Pattern: "GET " + machine.MigrateImagePath, Role: admin.Admin, Callers: machine.Trusted, Audited: true, Handle: a.serveImage},
 		{Pattern: "POST " + machine.MigrateStepPath, Role: admin.Admin, Callers: machine.Trusted, Audited: true, Handle: a.serveStep},
+		{Pattern: "POST " + machine.MigrateCopyPath, Role: admin.Admin, Callers: machine.Trusted, Audited: true, Handle: a.serveCopy},
+		{Pattern: "POST " + machine.MigrateFeedPath, Role: admin.Admin, Callers: machine.Trusted, Audited: true, Stream: true, Handle: a.serveFeed},
 	}
 }
 
@@ -64,8 +70,11 @@ func (a *API) serveSurvey(w http.ResponseWriter, r *http.Request) error {
 	if err = begin(w, "application/json"); err != nil {
 		return err
 	}
-	s := machine.Survey{Skep: active(own)}
-	if err = a.survey(r.Context(), &s, r.URL.Query()["volume"]); err != nil {
+	s := machine.Survey{Skep: machine.ActiveContainers(own)}
+	if err = a.surveyOwn(r.Context(), &s, r.URL.Query()["volume"]); err == nil && !r.URL.Query().Has("remote") {
+		err = a.surveyDocker(r.Context(), &s)
+	}
+	if err != nil {
 		s.DockerNode, s.DockerError = "", err.Error()
 	}
 	return json.NewEncoder(w).Encode(s)
@@ -102,14 +111,12 @@ func (a *API) serveStep(w http.ResponseWriter, r *http.Request) error {
 	if err = begin(w, "application/json"); err != nil {
 		return err
 	}
-	result, err := a.do(r.Context(), step)
-	if err != nil {
-		result.Error = err.Error()
-	}
-	return json.NewEncoder(w).Encode(result)
+	result, err := a.do(r.Context(), step, nil)
+	return json.NewEncoder(w).Encode(withError(result, err))
 }
 
-func (a *API) do(ctx context.Context, step machine.MigrateStep) (result machine.MigrateResult, err error) {
+// do does a step. peer leads to the helper, in a copy from or to another machine.
+func (a *API) do(ctx context.Context, step machine.MigrateStep, peer io.ReadWriter) (result machine.MigrateResult, err error) {
 	if step.Action == machine.MigratePull {
 		return result, a.pull(ctx, step)
 	}
@@ -120,6 +127,12 @@ func (a *API) do(ctx context.Context, step machine.MigrateStep) (result machine.
 	}
 	if !volumes.ValidName(step.Volume) || step.Round == "" || !volumes.ValidName(machine.KeptVolume(step.Volume, step.Round)) {
 		return result, fmt.Errorf("volume %.300q in round %.30q: want the name of a volume, and letters or digits", step.Volume, step.Round)
+	}
+	if copies := step.Action == machine.MigrateCopyIn || step.Action == machine.MigrateCopyOut; (copies && step.Remote) != (peer != nil) {
+		return result, errors.New("a copy from or to another machine, and nothing else, goes to " + machine.MigrateCopyPath)
+	}
+	if step.Remote {
+		return (&job{API: a, MigrateStep: step, peer: peer}).run(ctx)
 	}
 	d, err := connect(ctx, a.Docker)
 	if err != nil {
@@ -146,7 +159,9 @@ func (a *API) pull(ctx context.Context, step machine.MigrateStep) (err error) {
 type job struct {
 	*API
 	machine.MigrateStep
+	// docker is nil in a remote step, and peer in any but a remote copy.
 	docker *dockerd
+	peer   io.ReadWriter
 }
 
 func (j *job) run(ctx context.Context) (result machine.MigrateResult, err error) {

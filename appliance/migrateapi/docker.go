@@ -5,12 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/client"
 
 	"skep/admin/machine"
@@ -52,7 +49,7 @@ func (d *dockerd) close() { _ = d.Close() }
 
 func (d *dockerd) containers(ctx context.Context) ([]machine.SurveyedContainer, error) {
 	list, err := d.ContainerList(ctx, client.ContainerListOptions{All: true})
-	return active(list.Items), err
+	return machine.ActiveContainers(list.Items), err
 }
 
 // errNotPlain is the error for a volume whose data is not in Docker's directory.
@@ -67,75 +64,55 @@ func (d *dockerd) dir(ctx context.Context, name string) (string, error) {
 	return found.Volume.Mountpoint, err
 }
 
-// active returns the containers that run, and those of tasks that are about to. One that is being
-// removed has the state running until it has stopped.
-func active(all []container.Summary) (list []machine.SurveyedContainer) {
-	for _, c := range all {
-		service := c.Labels["com.docker.swarm.service.name"]
-		stopped := slices.Contains([]container.ContainerState{container.StateExited, container.StateDead, container.StateRemoving}, c.State)
-		if stopped || c.State == container.StateCreated && service == "" {
-			continue
-		}
-		s := machine.SurveyedContainer{Name: strings.TrimPrefix(strings.Join(c.Names, " "), "/"), Service: service, ImageID: c.ImageID, Volumes: map[string]string{}}
-		for _, m := range c.Mounts {
-			if m.Type == mount.TypeVolume {
-				s.Volumes[m.Destination] = m.Name
-			}
-		}
-		list = append(list, s)
-	}
-	return list
-}
-
-// checkUnused fails if one of the containers of an engine has a volume.
-func checkUnused(engine string, list []machine.SurveyedContainer, names ...string) error {
-	for _, c := range list {
-		for _, name := range c.Volumes {
-			if slices.Contains(names, name) {
-				return fmt.Errorf("%s's container %s has volume %s: stop it, and run this again", engine, c.Name, name)
-			}
-		}
-	}
-	return nil
-}
-
 // checkAtRest fails if a container of either engine has the volume, or Docker's kept one.
 func (j *job) checkAtRest(ctx context.Context) error {
+	own, err := j.Containers(ctx)
+	if err == nil {
+		err = machine.CheckUnused("Skep", machine.ActiveContainers(own), j.Volume)
+	}
+	if err != nil || j.Remote {
+		return err
+	}
 	theirs, err := j.docker.containers(ctx)
 	if err != nil {
 		return err
 	}
-	own, err := j.Containers(ctx)
-	if err != nil {
-		return err
-	}
-	return errors.Join(checkUnused("Docker", theirs, j.Volume, j.kept()), checkUnused("Skep", active(own), j.Volume))
+	return machine.CheckUnused("Docker", theirs, j.Volume, j.kept())
 }
 
-func (a *API) survey(ctx context.Context, s *machine.Survey, names []string) error {
-	d, err := connect(ctx, a.Docker)
-	if err != nil {
-		return err
-	}
-	defer d.close()
-	s.DockerNode, s.Volumes = d.node, map[string]machine.SurveyedVolume{}
-	if s.Docker, err = d.containers(ctx); err != nil {
-		return err
-	}
+// surveyOwn adds the node's volumes, copies and room.
+func (a *API) surveyOwn(ctx context.Context, s *machine.Survey, names []string) (err error) {
+	s.Volumes = map[string]machine.SurveyedVolume{}
 	for _, name := range names {
-		if s.Volumes[name], err = a.surveyVolume(ctx, d, name); err != nil {
-			return fmt.Errorf("volume %.300s: %w", name, err)
+		if volumes.ValidName(name) {
+			copied, _ := treesync.Measure(ctx, a.staged(name)) // there may be no copy
+			s.Volumes[name] = machine.SurveyedVolume{InSkep: a.has(ctx, name), Copied: copied.Size}
 		}
 	}
 	s.Room, err = treesync.Room(a.Volumes.Dir())
 	return err
 }
 
-func (a *API) surveyVolume(ctx context.Context, d *dockerd, name string) (v machine.SurveyedVolume, err error) {
-	if !volumes.ValidName(name) {
-		return v, nil
+// surveyDocker adds Docker's containers, and what it has of the survey's volumes.
+func (a *API) surveyDocker(ctx context.Context, s *machine.Survey) error {
+	d, err := connect(ctx, a.Docker)
+	if err != nil {
+		return err
 	}
-	v.InSkep = a.has(ctx, name)
+	defer d.close()
+	s.DockerNode = d.node
+	if s.Docker, err = d.containers(ctx); err != nil {
+		return err
+	}
+	for name, v := range s.Volumes {
+		if s.Volumes[name], err = d.surveyVolume(ctx, name, v); err != nil {
+			return fmt.Errorf("volume %.300s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func (d *dockerd) surveyVolume(ctx context.Context, name string, v machine.SurveyedVolume) (machine.SurveyedVolume, error) {
 	dir, err := d.dir(ctx, name)
 	v.InDocker, v.Plain = !errdefs.IsNotFound(err), err == nil
 	if !v.InDocker || errors.Is(err, errNotPlain) {
@@ -144,9 +121,8 @@ func (a *API) surveyVolume(ctx context.Context, d *dockerd, name string) (v mach
 	if err != nil {
 		return v, err
 	}
-	copied, _ := treesync.Measure(ctx, a.staged(name)) // there may be no copy
 	totals, err := treesync.Measure(ctx, dir)
-	v.Size, v.Copied = totals.Size, copied.Size
+	v.Size = totals.Size
 	return v, err
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -25,10 +26,6 @@ func (j *job) copyIn(ctx context.Context) (result machine.MigrateResult, err err
 	if j.has(ctx, j.Volume) {
 		return result, errors.New("this node has a volume of that name already: remove it if you don't need its data")
 	}
-	from, err := j.docker.dir(ctx, j.Volume)
-	if err != nil {
-		return result, err
-	}
 	to := j.staged(j.Volume)
 	if err = os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
 		return result, err
@@ -36,7 +33,14 @@ func (j *job) copyIn(ctx context.Context) (result machine.MigrateResult, err err
 	if err = checkOneFileSystem(filepath.Dir(to), j.Volumes.Dir()); err != nil {
 		return result, err
 	}
-	return j.copy(ctx, from, to)
+	if j.Remote {
+		return j.copy(ctx, func() (treesync.Result, error) { return receive(ctx, j.peer, to, j.MigrateStep) })
+	}
+	from, err := j.docker.dir(ctx, j.Volume)
+	if err != nil {
+		return result, err
+	}
+	return j.copy(ctx, func() (treesync.Result, error) { return transfer(ctx, from, to, j.MigrateStep) })
 }
 
 // place renames the last copy into a new local volume. The kernel refuses that if the volume has files.
@@ -45,7 +49,7 @@ func (j *job) place(ctx context.Context) error {
 	if _, err := os.Lstat(from); errors.Is(err, fs.ErrNotExist) && j.has(ctx, j.Volume) {
 		return nil
 	}
-	if err := cmp.Or(j.checkWhole(from), j.checkAtRest(ctx)); err != nil {
+	if err := cmp.Or(checkWhole(from, j.Round), j.checkAtRest(ctx)); err != nil {
 		return err
 	}
 	if _, err := j.Volumes.Create(ctx, volume.CreateRequest{Name: j.Volume}); err != nil {
@@ -70,10 +74,10 @@ func (a *API) tidy() error {
 	return os.RemoveAll(a.Dir)
 }
 
-// checkWhole fails unless dir is the last copy of this round.
-func (j *job) checkWhole(dir string) error {
+// checkWhole fails unless dir is the last copy of a round.
+func checkWhole(dir, round string) error {
 	note, err := treesync.Recover(dir)
-	if err == nil && string(note) != j.Round {
+	if err == nil && string(note) != round {
 		err = errors.New("there is no copy that was made after the containers stopped")
 	}
 	return err
@@ -92,23 +96,33 @@ func checkOneFileSystem(a, b string) error {
 }
 
 // copy makes one round. The last one is verified and synced, and fails if a file changes meanwhile.
-func (j *job) copy(ctx context.Context, from, to string) (result machine.MigrateResult, err error) {
+func (j *job) copy(ctx context.Context, round func() (treesync.Result, error)) (result machine.MigrateResult, err error) {
 	if j.Last {
-		err = j.checkAtRest(ctx)
-	} else if note, _ := treesync.Note(to); len(note) > 0 { // of a move that was given up
-		err = treesync.Release(to)
+		if err = j.checkAtRest(ctx); err != nil {
+			return result, err
+		}
 	}
-	if err != nil {
-		return result, err
-	}
-	done, err := transfer(ctx, from, to, treesync.SendOptions{Source: from, Live: !j.Last, Note: []byte(j.Round)})
+	done, err := round()
 	if err == nil && j.Last {
 		err = j.checkAtRest(ctx)
 	}
 	return machine.MigrateResult{Size: done.Size, Sent: done.Sent}, err
 }
 
-func transfer(ctx context.Context, from, to string, o treesync.SendOptions) (treesync.Result, error) {
+func send(ctx context.Context, peer io.ReadWriter, from string, step machine.MigrateStep) (treesync.Result, error) {
+	return treesync.Send(ctx, peer, from, treesync.SendOptions{Source: step.DockerNode + from, Live: !step.Last, Note: []byte(step.Round)})
+}
+
+func receive(ctx context.Context, peer io.ReadWriter, to string, step machine.MigrateStep) (treesync.Result, error) {
+	return treesync.Receive(ctx, peer, to, treesync.ReceiveOptions{Accept: func([]byte) error {
+		if note, _ := treesync.Note(to); len(note) > 0 && !step.Last { // of a move that was given up
+			return treesync.Release(to)
+		}
+		return nil
+	}})
+}
+
+func transfer(ctx context.Context, from, to string, step machine.MigrateStep) (treesync.Result, error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return treesync.Result{}, err
@@ -116,11 +130,11 @@ func transfer(ctx context.Context, from, to string, o treesync.SendOptions) (tre
 	near, far := os.NewFile(uintptr(pair[0]), "sender"), os.NewFile(uintptr(pair[1]), "receiver")
 	received := make(chan error)
 	go func() {
-		_, failed := treesync.Receive(ctx, far, to, treesync.ReceiveOptions{})
+		_, failed := receive(ctx, far, to, step)
 		_ = far.Close()
 		received <- failed
 	}()
-	result, err := treesync.Send(ctx, near, from, o)
+	result, err := send(ctx, near, from, step)
 	_ = near.Close()
 	return result, cmp.Or(err, <-received)
 }

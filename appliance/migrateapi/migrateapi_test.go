@@ -88,7 +88,7 @@ func (f *fixture) want(dir, text string) {
 // step does a step for the volume pg. It must fail with a text, or succeed if that is empty.
 func (f *fixture) step(action machine.MigrateAction, round, refusal string) {
 	f.t.Helper()
-	_, err := f.do(f.t.Context(), machine.MigrateStep{Action: action, DockerNode: "n1", Volume: "pg", Round: round, Last: round != "live"})
+	_, err := f.do(f.t.Context(), machine.MigrateStep{Action: action, DockerNode: "n1", Volume: "pg", Round: round, Last: round != "live"}, nil)
 	if (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
 		f.t.Fatalf("%s in round %s: got %v, want %q", action, round, err, refusal)
 	}
@@ -137,7 +137,7 @@ func TestSteps_TakeNoPathAndNoOtherMachine(t *testing.T) {
 		"this machine is node n1": {Volume: "pg", Round: "r1", DockerNode: "n2"},
 	} {
 		step.Action = machine.MigrateCopyIn
-		if _, err := f.do(t.Context(), step); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := f.do(t.Context(), step, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %s", err, want)
 		}
 	}

@@ -57,6 +57,10 @@ func (j *job) copyOut(ctx context.Context) (result machine.MigrateResult, err er
 	if !j.has(ctx, j.Volume) || !j.Volumes.IsDirectory(j.Volume) {
 		return result, errors.New("this node does not have its data")
 	}
+	from := j.Volumes.Path(j.Volume)
+	if j.Remote {
+		return j.copy(ctx, func() (treesync.Result, error) { return send(ctx, j.peer, from, j.MigrateStep) })
+	}
 	for _, name := range []string{j.Volume, j.kept()} {
 		if _, err = j.docker.VolumeCreate(ctx, client.VolumeCreateOptions{Name: name}); err != nil {
 			return result, err
@@ -66,23 +70,36 @@ func (j *job) copyOut(ctx context.Context) (result machine.MigrateResult, err er
 	if err != nil {
 		return result, err
 	}
-	if _, err = os.Lstat(e.mark()); !errors.Is(err, fs.ErrNotExist) {
-		return result, fmt.Errorf("volume %s keeps Docker's former data already", j.kept())
-	}
-	if err = checkOneFileSystem(e.own, e.kept); err != nil {
+	if err = e.checkOpen(); err != nil {
 		return result, err
 	}
-	return j.copy(ctx, j.Volumes.Path(j.Volume), e.kept)
+	return j.copy(ctx, func() (treesync.Result, error) { return transfer(ctx, from, e.kept, j.MigrateStep) })
+}
+
+// checkOpen fails unless the kept volume may take a copy, and can be swapped afterwards.
+func (e exchange) checkOpen() error {
+	if _, err := os.Lstat(e.mark()); !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%s keeps Docker's former data already", e.kept)
+	}
+	return checkOneFileSystem(e.own, e.kept)
 }
 
 func (j *job) swap(ctx context.Context) error {
+	if j.Remote {
+		return j.checkAtRest(ctx) // the helper does the rest
+	}
 	e, err := j.exchange(ctx)
 	if err != nil {
 		return err
 	}
+	return e.swapOnce(j.Round, func() error { return j.checkAtRest(ctx) })
+}
+
+// swapOnce swaps the last copy of a round in, unless that has been done or check fails.
+func (e exchange) swapOnce(round string, check func() error) error {
 	done, err := e.swapped()
 	if err == nil && !done {
-		if err = errors.Join(j.checkWhole(e.kept), j.checkAtRest(ctx)); err == nil {
+		if err = errors.Join(checkWhole(e.kept, round), check()); err == nil {
 			err = e.swap()
 		}
 	}
@@ -106,17 +123,26 @@ func (e exchange) swap() error {
 	return nil
 }
 
-// drop removes the node's local volume, if Docker has its data.
+func (e exchange) checkSwapped() error {
+	if done, err := e.swapped(); !done || err != nil {
+		return errors.Join(errors.New("its data has not been returned to Docker"), err)
+	}
+	return nil
+}
+
+// drop removes the node's local volume, if Docker has its data. In a remote step the helper has said so.
 func (j *job) drop(ctx context.Context) error {
 	if !j.has(ctx, j.Volume) {
 		return nil
 	}
-	e, err := j.exchange(ctx)
-	if err != nil {
-		return err
-	}
-	if done, failed := e.swapped(); !done || failed != nil {
-		return errors.Join(errors.New("its data has not been returned to Docker"), failed)
+	if !j.Remote {
+		e, err := j.exchange(ctx)
+		if err == nil {
+			err = e.checkSwapped()
+		}
+		if err != nil {
+			return err
+		}
 	}
 	return j.Volumes.Remove(ctx, j.Volume, false)
 }

@@ -14,7 +14,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -39,7 +41,10 @@ type rig struct {
 	*nodetest.Swarm
 	tb               testing.TB
 	outside, manager *nodetest.Node
-	machines         []*nodetest.Node
+	// machines are Docker's, and all has Skep's, too, if those are others.
+	machines, all []*nodetest.Node
+	// serving has the machines that the clients use.
+	serving atomic.Pointer[[]*nodetest.Node]
 	// dir has the programs docker and skep, and is where commands run.
 	dir, registry string
 }
@@ -59,7 +64,8 @@ func newRig(tb testing.TB, names ...string) *rig {
 	for _, name := range names {
 		r.machines = append(r.machines, r.addMachine(name))
 	}
-	r.manager = r.machines[0]
+	r.manager, r.all = r.machines[0], slices.Clone(r.machines)
+	r.use(r.machines)
 	r.eventually(r.manager, "docker swarm init --advertise-addr "+r.manager.Addr.String())
 	token := r.run(r.manager, "docker swarm join-token -q worker")
 	for _, n := range r.machines[1:] {
@@ -68,10 +74,19 @@ func newRig(tb testing.TB, names ...string) *rig {
 	return r
 }
 
-func (r *rig) addMachine(name string) *nodetest.Node {
+func (r *rig) use(machines []*nodetest.Node) { r.serving.Store(&machines) }
+
+func (r *rig) servers() []*nodetest.Node { return *r.serving.Load() }
+
+func (r *rig) addNode(name string) *nodetest.Node {
 	n := r.Add(r.tb, name, "")
 	file := strings.NewReplacer("  listen: 0.0.0.0:2377\n", "", `skep.sock"]`, `skep.sock", "unix:///run/skep.sock"]`).Replace(n.FileText())
 	n.WriteFile(r.tb, file+fmt.Sprintf("registries: [{host: %q, insecure: true}]\n", r.registry))
+	return n
+}
+
+func (r *rig) addMachine(name string) *nodetest.Node {
+	n := r.addNode(name)
 	daemon := n.Command("/bin/sh", "-ec", runDockerd, "sh", n.Dir, r.registry)
 	must(r.tb, n.Do(daemon.Start))
 	go func() { _ = daemon.Wait() }() // it ends with the machine
@@ -139,8 +154,9 @@ func (r *rig) eventually(n *nodetest.Node, line string) {
 }
 
 func (r *rig) tasks() string {
-	out, _ := r.try(r.machines[0], `for c in docker skep; do $c service ps --no-trunc $($c service ls -q) || :; done`)
-	return out
+	out, _ := r.try(r.machines[0], `docker service ps --no-trunc $(docker service ls -q)`)
+	own, _ := r.try(r.manager, `skep service ps --no-trunc $(skep service ls -q)`)
+	return out + "\n" + own
 }
 
 // killedAt runs a command on the manager, and kills it when it prints a line that kill accepts.

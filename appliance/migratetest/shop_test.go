@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
@@ -72,6 +73,8 @@ secrets:
 type shop struct {
 	*rig
 	files map[string]string
+	// other is the machine that the database moves to, if it leaves its own.
+	other atomic.Pointer[nodetest.Node]
 
 	mu           sync.Mutex
 	acknowledged []string
@@ -137,7 +140,7 @@ func (s *shop) query(sql string) (out string) {
 	s.tb.Helper()
 	if !nodetest.Eventually(func() bool {
 		var err error
-		if out, err = s.psql(s.tb.Context(), s.machines[1], 5433, sql); err != nil {
+		if out, err = s.psql(s.tb.Context(), s.servers()[1], 5433, sql); err != nil {
 			time.Sleep(200 * time.Millisecond)
 		}
 		return err == nil
@@ -152,12 +155,20 @@ func (s *shop) write() {
 	n := 0
 	repeat(s.tb, 100*time.Millisecond, func(ctx context.Context) {
 		n++
-		if _, err := s.psql(ctx, s.machines[1], 5433, fmt.Sprintf("INSERT INTO ledger VALUES (%d)", n)); err == nil {
+		if _, err := s.psql(ctx, s.database(n), 5433, fmt.Sprintf("INSERT INTO ledger VALUES (%d)", n)); err == nil {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			s.acknowledged = append(s.acknowledged, fmt.Sprint(n))
 		}
 	})
+}
+
+// database returns the machine for a write. If there are two sides, writes try them in turns.
+func (s *shop) database(write int) *nodetest.Node {
+	if other := s.other.Load(); other != nil && write%2 == 0 {
+		return other
+	}
+	return s.machines[1]
 }
 
 func (s *shop) rows() []string {
@@ -180,8 +191,8 @@ func (s *shop) verify(starts int) {
 		s.tb.Fatalf("acknowledged rows are lost: %v", lost)
 	}
 	s.tb.Logf("all %d acknowledged rows are there", len(want))
-	id := s.run(s.manager, "for c in docker skep; do $c service inspect -f {{.ID}} shop_agent 2>/dev/null || :; done")
-	for _, n := range s.machines {
+	id := s.run(s.servers()[0], "for c in docker skep; do $c service inspect -f {{.ID}} shop_agent 2>/dev/null || :; done")
+	for _, n := range s.servers() {
 		for path, text := range map[string]string{
 			"/secrets/binary": s.files["binary"], "/secrets/large": s.files["large"], "/secrets/template": "of " + id, "/settings": s.files["settings"],
 		} {

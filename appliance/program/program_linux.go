@@ -7,6 +7,7 @@ import (
 	"skep/appliance"
 	"skep/appliance/boot"
 	"skep/appliance/keeper"
+	"skep/appliance/migrateapi"
 	"skep/exec/reexec"
 	"skep/net/proxy/process"
 )
@@ -15,7 +16,8 @@ import (
 func Version() (version, commit string) { return appliance.Version, appliance.Commit }
 
 // Main runs the process if it was started as something other than the command
-// line: in a container, as the keeper or the proxy, or as the machine's first process.
+// line: in a container, as the keeper, the proxy or the helper of skep migrate,
+// or as the machine's first process.
 func Main(ctx context.Context) (code int, taken bool) {
 	if code, taken = reexec.Main(); taken { //nolint:contextcheck // it ends by exec or with its container
 		return code, true
@@ -24,6 +26,9 @@ func Main(ctx context.Context) (code int, taken bool) {
 		return code, true
 	}
 	if code, taken = process.Main(ctx); taken {
+		return code, true
+	}
+	if code, taken = migrateapi.Main(ctx); taken {
 		return code, true
 	}
 	return boot.Main(ctx, appliance.Version)

@@ -1,5 +1,5 @@
 // Package migrate has skep migrate, which moves the services of a Docker Swarm to a swarm of Skep on
-// the same machines, and back. DESIGN.md has the phases and the invariants.
+// the same machines or on others, and back. DESIGN.md has the phases and the invariants.
 package migrate
 
 import (
@@ -17,13 +17,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/api"
+	"skep/admin/cli/migrate/far"
 )
 
 // options are the flags of all commands.
 type options struct {
-	from, journalDir string
-	homes            map[string]string
-	timeout          time.Duration
+	from, journalDir    string
+	homes, targets, via map[string]string
+	timeout             time.Duration
 }
 
 // session is one run of a command.
@@ -33,12 +34,14 @@ type session struct {
 	docker, skep engine
 	// journal is nil in a command that only reads.
 	journal *journal
+	// far has the machines of Docker by their IDs. It is empty if Skep runs on the same ones.
+	far map[string]*far.Docker
 }
 
 // Command returns skep migrate.
 func Command(cli command.Cli) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "migrate", Short: "Take over a swarm of dockerd on the same machines", DisableFlagsInUseLine: true,
+		Use: "migrate", Short: "Take over a swarm of dockerd, on the same machines or on others", DisableFlagsInUseLine: true,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				return fmt.Errorf("unknown command %q: want skep migrate plan, prepare, move, back or finish", args[0])
@@ -62,20 +65,10 @@ func subcommand(cli command.Cli, use, short string, run func(*session, context.C
 	cmd := &cobra.Command{Use: use, Short: short, Args: dockercli.NoArgs, DisableFlagsInUseLine: true}
 	name, flags := cmd.Name(), cmd.Flags()
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		from, err := connect(cli, o.from)
-		if err != nil {
-			return fmt.Errorf("--from %s: %w", o.from, err)
-		}
-		defer func() { _ = from.Close() }()
-		s := &session{options: o, out: cli.Out(), docker: engine{from, "Docker"}, skep: engine{cli.Client(), "Skep"}}
-		if name != "plan" {
-			if err = s.openJournal(cmd.Context()); err != nil {
-				return err
-			}
-			defer s.journal.close()
-		}
-		return run(s, cmd.Context(), args)
+		return o.open(cmd.Context(), cli, name != "plan", func(s *session) error { return run(s, cmd.Context(), args) })
 	}
+	flags.StringToStringVar(&o.targets, "node", nil, "OLD=NEW: the node that takes over from a machine of the old swarm, in a move to other machines")
+	flags.StringToStringVar(&o.via, "via", nil, "OLD=CONTEXT: the context of an old machine, if that does not have its host name")
 	flags.StringVar(&o.from, "from", "unix:///var/run/docker.sock", "A manager of the old swarm: a socket, or the name of a context")
 	if name != "plan" {
 		flags.StringVar(&o.journalDir, "journal", "/var/lib/skep-migrate", "Directory of the journal, which an interrupted command and the way back need")
@@ -88,6 +81,27 @@ func subcommand(cli command.Cli, use, short string, run func(*session, context.C
 		flags.DurationVar(&o.timeout, "timeout", 5*time.Minute, "How long to wait for the services to stop, and to run")
 	}
 	return cmd
+}
+
+// open calls run with a session, which has a journal if the command writes.
+func (o options) open(ctx context.Context, cli command.Cli, writes bool, run func(*session) error) error {
+	from, err := connect(cli, o.from)
+	if err != nil {
+		return fmt.Errorf("--from %s: %w", o.from, err)
+	}
+	defer func() { _ = from.Close() }()
+	s := &session{options: o, out: cli.Out(), docker: engine{from, "Docker"}, skep: engine{cli.Client(), "Skep"}}
+	if writes {
+		if err = s.openJournal(ctx); err != nil {
+			return err
+		}
+		defer s.journal.close()
+	}
+	if err = s.openFar(ctx, cli); err != nil {
+		return err
+	}
+	defer s.closeFar()
+	return run(s)
 }
 
 func connect(cli command.Cli, from string) (*client.Client, error) {

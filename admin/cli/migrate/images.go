@@ -59,7 +59,7 @@ func (s *session) takeImage(ctx context.Context, st *state, service *plan.Servic
 	source, nodes := sourceOf(st, service)
 	for _, node := range nodes {
 		if loaded[source] == "" {
-			loaded[source], err = s.load(ctx, node, source)
+			loaded[source], err = s.load(ctx, st, node, source)
 		}
 	}
 	if loaded[source] == "" {
@@ -89,28 +89,41 @@ func tagOf(image string) string {
 }
 
 // sourceOf returns the image that a service runs in Docker, which its tag may no longer name, and
-// Skep's nodes on the machines that may have it.
+// Docker's nodes that may have it.
 func sourceOf(st *state, service *plan.Service) (image string, nodes []string) {
 	for _, n := range st.Docker.Nodes {
 		m := st.Skep.Machines[n.ID]
 		for _, c := range m.Docker {
 			if c.Service == service.Spec.Name {
-				return c.ImageID, []string{m.Node.ID}
+				return c.ImageID, []string{n.ID}
 			}
 		}
-		nodes = append(nodes, m.Node.ID)
+		nodes = append(nodes, n.ID)
 	}
 	return service.Image, nodes
 }
 
-// load returns the ID that an image of the Docker beside a node has in Skep's manager.
-func (s *session) load(ctx context.Context, node, image string) (id string, err error) {
-	archive, err := api.Request(ctx, s.skep, http.MethodGet, api.Query(machine.MigrateImagePath, "node", node, "image", image), http.NoBody)
+// save returns an image of a node of Docker as an archive without tags.
+func (s *session) save(ctx context.Context, st *state, node, image string) (io.ReadCloser, error) {
+	if d, ok := s.far[node]; ok {
+		return d.Save(ctx, image)
+	}
+	path := api.Query(machine.MigrateImagePath, "node", st.Skep.Machines[node].Node.ID, "image", image)
+	reply, err := api.Request(ctx, s.skep, http.MethodGet, path, http.NoBody)
+	if err != nil {
+		return nil, err
+	}
+	return reply.Body, nil
+}
+
+// load returns the ID that an image of a node of Docker has in Skep's manager.
+func (s *session) load(ctx context.Context, st *state, node, image string) (id string, err error) {
+	archive, err := s.save(ctx, st, node, image)
 	if err != nil {
 		return "", err
 	}
-	defer func() { _ = archive.Body.Close() }()
-	reply, err := s.skep.ImageLoad(ctx, archive.Body, client.ImageLoadWithQuiet(true))
+	defer func() { _ = archive.Close() }()
+	reply, err := s.skep.ImageLoad(ctx, archive, client.ImageLoadWithQuiet(true))
 	if err != nil {
 		return "", err
 	}

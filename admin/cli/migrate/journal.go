@@ -54,6 +54,8 @@ type journal struct {
 	Copied map[string]bool
 	// Pins has the constraint that a return has added, by the name of the service.
 	Pins map[string]string
+	// Targets and Via are the flags --node and --via of a move to other machines.
+	Targets, Via map[string]string
 
 	path string
 	lock *os.File

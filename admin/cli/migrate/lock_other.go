@@ -8,5 +8,5 @@ import (
 )
 
 func lock(string) (*os.File, error) {
-	return nil, errors.New("only plan works from here: run this on one of Docker's managers")
+	return nil, errors.New("only plan works from here: run this on Linux")
 }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/admin/cli/api"
+	"skep/admin/cli/migrate/far"
 	"skep/admin/cli/migrate/plan"
 	"skep/admin/machine"
 )
@@ -35,24 +36,34 @@ func (s *session) survey(ctx context.Context, volumes []string) ([]answer, error
 		g.Go(func() error {
 			a, query := &answers[i], url.Values{"node": {n.ID}, "volume": volumes}
 			a.Node = n
+			if s.remote() {
+				query.Set("remote", "1")
+			}
 			if a.err = api.Get(ctx, s.skep, machine.MigrateSurveyPath+"?"+query.Encode(), &a.Survey); errors.Is(a.err, api.ErrNoRoute) {
 				a.err = errors.New("it runs an older version of Skep: update it")
 			}
 			return nil
 		})
 	}
-	return answers, errors.Join(err, g.Wait())
+	if err = errors.Join(err, g.Wait()); err == nil && s.remote() {
+		s.surveyFar(ctx, answers)
+	}
+	return answers, err
 }
 
-// step has the node beside a node of Docker do something.
+// step has the node that takes over from a node of Docker do something.
 func (s *session) step(ctx context.Context, st *state, step machine.MigrateStep) (result machine.MigrateResult, err error) {
 	m, ok := st.Skep.Machines[step.DockerNode]
 	host := st.Docker.Hostname(step.DockerNode)
 	if !ok {
 		return result, fmt.Errorf("on %s, Skep or Docker does not answer", host)
 	}
-	if err = api.Post(ctx, s.skep, api.Query(machine.MigrateStepPath, "node", m.Node.ID), step, &result); err == nil && result.Error != "" {
-		err = errors.New(result.Error)
+	node := far.Node{Manager: s.skep, ID: m.Node.ID}
+	if s.remote() {
+		host += " and " + m.Node.Description.Hostname
+		result, err = s.far[step.DockerNode].Step(ctx, node, step)
+	} else {
+		result, err = node.Step(ctx, step)
 	}
 	if err != nil {
 		return result, fmt.Errorf("%s %s%s on %s: %w", step.Action, step.Volume, step.Image, host, err)
@@ -144,7 +155,7 @@ func (s *session) reread(ctx context.Context) (st *state, err error) {
 	if st.Docker, err = s.readDocker(ctx); err != nil {
 		return nil, err
 	}
-	if st.values, err = s.readValues(ctx, st.Docker.Root); err != nil {
+	if st.values, err = s.readValues(ctx, st.Docker); err != nil {
 		return nil, err
 	}
 	st.Skep, err = s.readSkep(ctx, nil)

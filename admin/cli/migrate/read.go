@@ -17,7 +17,9 @@ import (
 	"skep/admin/raftdir"
 )
 
-var errRemote = errors.New("secrets and logins are in the files of Docker's manager: run prepare and move on that machine, as root")
+var errRemote = errors.New("secrets and logins are in the files of Docker's manager: run prepare and move on that machine, as root, or move to other machines with --node")
+
+var errNotRead = errors.New("secrets and logins were not checked: prepare reads them by a container on Docker's manager")
 
 // readDocker returns the state of Docker's swarm.
 func (s *session) readDocker(ctx context.Context) (plan.Docker, error) {
@@ -30,7 +32,8 @@ func (s *session) readDocker(ctx context.Context) (plan.Docker, error) {
 	tasks, tasksErr := s.docker.TaskList(ctx, client.TaskListOptions{})
 	secrets, secretsErr := s.docker.SecretList(ctx, client.SecretListOptions{})
 	configs, configsErr := s.docker.ConfigList(ctx, client.ConfigListOptions{})
-	d := plan.Docker{Nodes: nodes.Items, Services: services.Items, Tasks: tasks.Items, Secrets: secrets.Items, Configs: configs.Items, Root: info.DockerRootDir}
+	d := plan.Docker{Nodes: nodes.Items, Services: services.Items, Tasks: tasks.Items, Secrets: secrets.Items, Configs: configs.Items}
+	d.Root, d.Manager = info.DockerRootDir, info.Swarm.NodeID
 	if err = errors.Join(nodesErr, servicesErr, tasksErr, secretsErr, configsErr, s.readNetworks(ctx, &d), s.readLegacy(ctx, &d)); err != nil {
 		return d, fmt.Errorf("read Docker's swarm: %w", err)
 	}
@@ -105,15 +108,21 @@ func (s *session) readSkep(ctx context.Context, volumes []string) (*plan.Skep, e
 }
 
 // readValues returns the values of secrets and the logins, which stay in memory.
-func (s *session) readValues(ctx context.Context, root string) (raftdir.Contents, error) {
-	if !strings.HasPrefix(s.docker.DaemonHost(), "unix://") {
+func (s *session) readValues(ctx context.Context, d plan.Docker) (raftdir.Contents, error) {
+	switch {
+	case s.remote() && s.journal == nil:
+		return raftdir.Contents{}, errNotRead
+	case !s.remote() && !strings.HasPrefix(s.docker.DaemonHost(), "unix://"):
 		return raftdir.Contents{}, errRemote
 	}
 	key, err := s.docker.SwarmGetUnlockKey(ctx)
 	if err != nil {
 		return raftdir.Contents{}, fmt.Errorf("ask Docker for its unlock key: %w", err)
 	}
-	dir := filepath.Join(root, "swarm")
+	dir := filepath.Join(d.Root, "swarm")
+	if manager, ok := s.far[d.Manager]; ok {
+		return manager.Values(ctx, dir, key.Key)
+	}
 	values, err := raftdir.Read(os.DirFS(dir), key.Key)
 	if err != nil {
 		return values, fmt.Errorf("read the secrets and logins in %s, which needs root on Docker's manager: %w", dir, err)
@@ -130,7 +139,7 @@ type state struct {
 
 // read makes the plan. Without withSkep it asks only Docker.
 func (s *session) read(ctx context.Context, withSkep bool) (st *state, err error) {
-	st = &state{Input: plan.Input{Homes: s.homes}}
+	st = &state{Input: plan.Input{Homes: s.homes, Targets: s.targets, Unreached: s.unreached(ctx)}}
 	if st.Docker, err = s.readDocker(ctx); err != nil {
 		return nil, err
 	}
@@ -146,10 +155,10 @@ func (s *session) read(ctx context.Context, withSkep bool) (st *state, err error
 		}
 	}
 	st.Plan = plan.Make(st.Input)
-	if st.values, err = s.readValues(ctx, st.Docker.Root); err == nil {
+	if st.values, err = s.readValues(ctx, st.Docker); err == nil {
 		err = st.checkValues()
 	}
-	if errors.Is(err, errRemote) && s.journal == nil {
+	if errors.Is(err, errNotRead) || errors.Is(err, errRemote) && s.journal == nil {
 		st.Notes = append(st.Notes, err.Error())
 	} else if err != nil {
 		st.Refusals = append(st.Refusals, err.Error())

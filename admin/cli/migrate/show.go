@@ -55,19 +55,36 @@ func (s *session) showGroup(st *state, g *plan.Group) {
 		if st.Skep != nil {
 			measured = ", " + size(v.Size)
 		}
+		if g.Remote {
+			measured += ", to " + s.targets[st.Docker.Hostname(v.Node)]
+		}
 		s.say("  volume:   %s on %s%s", v.Name, st.Docker.Hostname(v.Node), measured)
 	}
-	if st.Skep == nil && len(g.Volumes) > 0 {
-		s.say("  pause:    about %s, up to 10s for each GB, and the time that the programs take to stop and start", g.Pause())
-	} else {
-		s.say("  pause:    about %s, and the time that the programs take to stop and start", g.Pause())
-	}
+	s.say("  pause:    about %s%s, and the time that the programs take to stop and start", g.Pause(), perSize(st, g))
 	s.showFindings(g.Findings)
+}
+
+// perSize says how the pause grows with the volumes, where the estimate does not tell.
+func perSize(st *state, g *plan.Group) string {
+	switch {
+	case len(g.Volumes) == 0:
+	case g.Remote && st.Skep == nil:
+		return ", 100s for each GB that changes after the first copy at 100 Mbit/s"
+	case g.Remote:
+		return " if all data changes after the first copy and crosses this machine at 100 Mbit/s"
+	case st.Skep == nil:
+		return ", up to 10s for each GB"
+	}
+	return ""
 }
 
 func (s *session) showNextStep(why error) {
 	s.say("")
 	s.say("The machines and their volumes were not checked: %v", why)
+	if s.remote() {
+		s.say("Make the new machines a swarm of Skep, and name one of its managers with --host or --context.")
+		return
+	}
 	s.say("Install Skep on each machine, open TCP port 2378 and UDP port 4790 between them, and begin its swarm with:")
 	s.say("  skep swarm init --listen-addr 0.0.0.0:2378 --data-path-port 4790")
 }
@@ -89,7 +106,7 @@ func (s *session) finish(ctx context.Context, _ []string) error {
 		}
 	}
 	s.say("All services have moved. Docker still has its volumes, secrets and images, and skep migrate back works until you remove it.")
-	s.say("When you have a backup from Skep, run this on each machine. It also stops Docker's plain containers:")
+	s.say("When you have a backup from Skep, run this on each machine of Docker's. It also stops Docker's plain containers:")
 	s.say("  systemctl disable --now docker.socket docker")
 	s.say("Then add unix:///run/docker.sock to admin.listen in the node files, if programs expect Docker's socket.")
 	s.say("Once you need nothing of what stayed behind, delete %s and %s to free the space.", st.Docker.Root, s.journalDir)

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -25,10 +26,10 @@ func (g *Group) addCopy(in Input, v Volume) {
 	case !found.Plain:
 		g.refuse("volume %s was created on %s with a driver or options: put them in the stack file, and deploy it to Docker", v.Name, host)
 	case found.InSkep:
-		g.refuse("Skep has a volume %s on %s already: remove it if you don't need its data", v.Name, host)
+		g.refuse("Skep has a volume %s on %s already: remove it if you don't need its data", v.Name, m.Node.Description.Hostname)
 	}
 	if v.Shared {
-		g.note("volume %s gets the option shared, because several tasks may write to it: they all run on %s", v.Name, host)
+		g.note("volume %s gets the option shared, because several tasks may write to it: they all run on %s", v.Name, cmp.Or(in.Targets[host], host))
 	}
 	v.Size = found.Size
 	g.Volumes = append(g.Volumes, v)
@@ -45,7 +46,7 @@ func (g *Group) checkHomes() {
 	}
 }
 
-func (g *Group) checkMachine(m Machine) {
+func (g *Group) checkMachine(in Input, m Machine) {
 	var need int64
 	for _, v := range g.Volumes {
 		if v.Node == m.DockerNode {
@@ -56,11 +57,11 @@ func (g *Group) checkMachine(m Machine) {
 		g.refuse("the volumes need %s on %s, which has room for %s", units.HumanSize(float64(need)), m.Node.Description.Hostname, units.HumanSize(float64(m.Room)))
 	}
 	for _, c := range m.Docker {
-		g.checkContainer(m, c)
+		g.checkContainer(m, in.Docker.Hostname(m.DockerNode), c)
 	}
 }
 
-func (g *Group) checkContainer(m Machine, c machine.SurveyedContainer) {
+func (g *Group) checkContainer(m Machine, host string, c machine.SurveyedContainer) {
 	i := slices.IndexFunc(g.Services, func(s Service) bool { return s.Spec.Name == c.Service })
 	for _, path := range sortedKeys(c.Volumes) {
 		name := c.Volumes[path]
@@ -68,7 +69,7 @@ func (g *Group) checkContainer(m Machine, c machine.SurveyedContainer) {
 		case i >= 0 && !slices.ContainsFunc(namedVolumes(g.Services[i].Spec), func(named mount.Mount) bool { return named.Source == name }):
 			g.noteAnonymous(c.Service, path)
 		case i < 0 && slices.ContainsFunc(g.Volumes, func(v Volume) bool { return v.Name == name && v.Node == m.DockerNode }):
-			g.refuse("container %s on %s has volume %s: stop it", c.Name, m.Node.Description.Hostname, name)
+			g.refuse("container %s on %s has volume %s: stop it", c.Name, host, name)
 		}
 	}
 }

@@ -54,8 +54,10 @@ func (p *Plan) addNodes(in Input) {
 			p.refuse("node %s runs Windows, and Skep's nodes run Linux", name)
 		}
 		m, found := in.Skep.machine(n.ID)
-		if in.Skep != nil && !found {
-			p.refuse("no node of Skep is on the machine %s, and a move to other machines is not supported%s", name, in.Skep.reason(name))
+		if in.remote() {
+			p.checkTarget(in, n)
+		} else if in.Skep != nil && !found {
+			p.refuse("no node of Skep is on the machine %s%s", name, in.Skep.reason(name))
 		}
 		p.compareNode(n, m.Node, found)
 	}
@@ -73,7 +75,7 @@ func (s *Skep) reason(name string) string {
 	if why, ok := s.Silent[name]; ok {
 		return " (Skep's node " + name + ": " + why + ")"
 	}
-	return ": install Skep there, and join its swarm"
+	return ": install Skep there, and join its swarm, or move to other machines with --node " + name + "=NODE"
 }
 
 func (p *Plan) compareNode(old, now swarm.Node, found bool) {

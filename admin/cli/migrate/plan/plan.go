@@ -25,6 +25,10 @@ type Input struct {
 	Skep *Skep
 	// Homes has the host name of the node that the user has chosen for a volume.
 	Homes map[string]string
+	// Targets has the host name of Skep's node for each of Docker's, in a move to other machines.
+	Targets map[string]string
+	// Unreached says why the command cannot work with the Docker of a machine in such a move, by its ID.
+	Unreached map[string]string
 }
 
 // Docker is the state of Docker's swarm.
@@ -40,11 +44,13 @@ type Docker struct {
 	Legacy map[string]bool
 	// Root is the manager's data directory.
 	Root string
+	// Manager is its ID.
+	Manager string
 }
 
 // Skep is the state of Skep's swarm.
 type Skep struct {
-	// Machines are its nodes, by the ID that their machine has in Docker's swarm.
+	// Machines are its nodes, by the ID of the node of Docker's that each takes over from.
 	Machines map[string]Machine
 	// Silent says, by host name, why a node is not among Machines.
 	Silent map[string]string
@@ -96,6 +102,8 @@ type Group struct {
 	Names    []string
 	Services []Service
 	Volumes  []Volume
+	// Remote is set in a move to other machines.
+	Remote bool
 }
 
 // Service is a service of Docker.
@@ -128,6 +136,7 @@ func Make(in Input) Plan {
 }
 
 func newGroup(in Input, services []swarm.Service) (g Group) {
+	g.Remote = in.remote()
 	for _, s := range services {
 		g.Names = with(g.Names, unit(s.Spec))
 		g.Services = append(g.Services, Service{ID: s.ID, Spec: in.Docker.withNetworkNames(s.Spec), Nodes: in.Docker.nodesOf(s.ID, true)})
@@ -193,7 +202,10 @@ func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys
 // Pause estimates how long the services are away if every file has changed since the last copy.
 // The time that the programs take to stop and to start comes on top.
 func (g *Group) Pause() time.Duration {
-	const fixed, bytesPerSecond = 4 * time.Second, 100e6
+	fixed, bytesPerSecond := 4*time.Second, int64(100e6)
+	if g.Remote { // a helper starts for each volume, and the network has 100 Mbit/s
+		fixed, bytesPerSecond = fixed+time.Duration(len(g.Volumes))*2*time.Second, 10e6
+	}
 	var size int64
 	for _, v := range g.Volumes {
 		size += v.Size

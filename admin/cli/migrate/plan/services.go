@@ -38,6 +38,9 @@ func (g *Group) checkService(in Input, s swarm.Service) {
 	if e := s.Spec.EndpointSpec; e != nil && slices.ContainsFunc(e.Ports, func(p swarm.PortConfig) bool { return p.PublishedPort == 0 }) {
 		g.note("service %s publishes a port that the swarm chooses, and may get another", name)
 	}
+	if e := s.Spec.EndpointSpec; e != nil && len(e.Ports) > 0 && in.remote() {
+		g.note("the ports of service %s answer at the addresses of the new machines: send its clients there", name)
+	}
 	for _, m := range c.Mounts {
 		g.checkMount(in, name, m)
 	}
@@ -52,7 +55,7 @@ func (g *Group) checkEngineLabels(in Input, spec swarm.ServiceSpec) {
 		for _, key := range sortedKeys(n.Description.Engine.Labels) {
 			value := n.Description.Engine.Labels[key]
 			if found && m.Node.Description.Engine.Labels[key] != value && strings.Contains(constraints, "engine.labels."+key) {
-				g.refuse("service %s needs %s: %s under swarm.labels in the node file of %s", spec.Name, key, value, n.Description.Hostname)
+				g.refuse("service %s needs %s: %s under swarm.labels in the node file of %s", spec.Name, key, value, m.Node.Description.Hostname)
 			}
 		}
 	}
@@ -103,6 +106,8 @@ func (g *Group) checkMount(in Input, service string, m mount.Mount) {
 	switch {
 	case isDockerSocket(m):
 		g.note("service %s mounts %s in place of Docker's socket: change that in its stack file, too", service, skepSocket)
+	case m.Type == mount.TypeBind && in.remote():
+		g.note("service %s has a bind mount of %s, which does not move to other machines: provide it there before the move", service, m.Source)
 	case m.Type == mount.TypeBind && in.Docker.Root != "" && strings.HasPrefix(path.Clean(m.Source)+"/", in.Docker.Root+"/"):
 		g.note("service %s goes on mounting %s, which is Docker's", service, m.Source)
 	case m.Type == mount.TypeVolume && m.Source == "":

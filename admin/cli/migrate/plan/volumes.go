@@ -106,7 +106,7 @@ func (g *Group) addVolumes(in Input) {
 	g.checkHomes()
 	if in.Skep != nil {
 		for _, id := range sortedKeys(in.Skep.Machines) {
-			g.checkMachine(in.Skep.Machines[id])
+			g.checkMachine(in, in.Skep.Machines[id])
 		}
 	}
 }
@@ -134,7 +134,11 @@ func (g *Group) addVolume(in Input, u *use) {
 
 // checkDeclared refuses a volume whose options Docker ignores, because it existed without them.
 func (g *Group) checkDeclared(in Input, u *use) {
-	g.note("volume %s has options, so Skep mounts the same place and copies nothing", u.name)
+	if in.remote() {
+		g.note("volume %s has options, so it is not copied: the new machines must reach its share, and a local path or disk does not move", u.name)
+	} else {
+		g.note("volume %s has options, so Skep mounts the same place and copies nothing", u.name)
+	}
 	for _, node := range u.running {
 		if m, _ := in.Skep.machine(node); m.Volumes[u.name].Plain {
 			g.refuse("volume %s is a plain directory on %s, although its mount has options: remove the options", u.name, in.Docker.Hostname(node))

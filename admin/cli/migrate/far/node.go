@@ -1,0 +1,95 @@
+package far
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+
+	"github.com/moby/moby/api/pkg/stdcopy"
+	"github.com/moby/moby/client"
+	"golang.org/x/sync/errgroup"
+
+	"skep/admin/cli/api"
+	"skep/admin/machine"
+)
+
+// Node is a node of Skep, and the manager that leads to it.
+type Node struct {
+	Manager client.APIClient
+	ID      string
+}
+
+// Step has the node do a step by itself.
+func (n Node) Step(ctx context.Context, step machine.MigrateStep) (result machine.MigrateResult, err error) {
+	if err = api.Post(ctx, n.Manager, api.Query(machine.MigrateStepPath, "node", n.ID), step, &result); err == nil && result.Error != "" {
+		err = errors.New(result.Error)
+	}
+	return result, err
+}
+
+// copy connects the node's half of a copy to a helper. It succeeds only if both say so.
+func (n Node) copy(ctx context.Context, step machine.MigrateStep, helper client.HijackedResponse) (result machine.MigrateResult, err error) {
+	all, ctx := errgroup.WithContext(ctx)
+	name := rand.Text()
+	body, _ := json.Marshal(step) // cannot fail
+	header := http.Header{"Content-Type": {"application/json"}}
+	reply, err := api.RequestWith(ctx, n.Manager, http.MethodPost, api.Query(machine.MigrateCopyPath, "node", n.ID, "feed", name), header, bytes.NewReader(body))
+	if err != nil {
+		return result, err
+	}
+	defer func() { _ = reply.Body.Close() }()
+	fed, feed := io.Pipe()
+	context.AfterFunc(ctx, func() { // at the first error, or at the end
+		helper.Close()
+		_ = fed.Close()
+	})
+	all.Go(func() error { return n.feed(ctx, name, fed) })
+	all.Go(func() error {
+		if _, failed := hear("the helper", helper.Reader, feed); failed != nil {
+			return failed
+		}
+		return feed.Close()
+	})
+	all.Go(func() (failed error) {
+		result, failed = hear("the node", reply.Body, helper.Conn)
+		return failed
+	})
+	err = all.Wait()
+	return result, err
+}
+
+func (n Node) feed(ctx context.Context, name string, body io.Reader) error {
+	reply, err := api.Request(ctx, n.Manager, http.MethodPost, api.Query(machine.MigrateFeedPath, "node", n.ID, "feed", name), body)
+	if err != nil {
+		return err
+	}
+	return reply.Body.Close()
+}
+
+// lenient ignores that a side no longer listens, because the result of that side says why.
+type lenient struct{ to io.Writer }
+
+func (l lenient) Write(p []byte) (int, error) {
+	_, _ = l.to.Write(p)
+	return len(p), nil
+}
+
+// hear passes the stdout of a helper or a node on, and returns the result that follows it.
+func hear(who string, from io.Reader, to io.Writer) (result machine.MigrateResult, err error) {
+	var last bytes.Buffer
+	if _, err = stdcopy.StdCopy(lenient{to}, &last, from); err != nil {
+		return result, fmt.Errorf("read from %s: %w", who, err)
+	}
+	if json.Unmarshal(last.Bytes(), &result) != nil {
+		return result, fmt.Errorf("%s ended without a result: %.500q", who, last.String())
+	}
+	if result.Error != "" {
+		return result, errors.New(result.Error)
+	}
+	return result, nil
+}

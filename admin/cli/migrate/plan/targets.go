@@ -1,0 +1,77 @@
+package plan
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/containerd/platforms"
+	"github.com/moby/moby/api/types/swarm"
+)
+
+func (in Input) remote() bool { return len(in.Targets) > 0 }
+
+// Targets returns the pairs of a move to other machines: those that were kept from earlier commands,
+// and those that are given. While a group is away, no pair changes, because its data returns by it.
+func Targets(nodes []swarm.Node, kept, given map[string]string, away bool) (map[string]string, error) {
+	all := map[string]string{}
+	maps.Copy(all, kept)
+	for _, old := range sortedKeys(given) {
+		switch was, now := kept[old], given[old]; {
+		case now == "":
+			return nil, fmt.Errorf("--node %s=: want the host name of a node of Skep", old)
+		case was != now && !HasHost(nodes, old):
+			return nil, fmt.Errorf("--node %s=%s: Docker's swarm has no node %[1]s", old, now)
+		case away && len(kept) == 0:
+			return nil, fmt.Errorf("--node %s=%s: services have moved on the same machines already, and the others must, too", old, now)
+		case away && was != "" && was != now:
+			return nil, fmt.Errorf("--node %s=%s: services have moved with --node %[1]s=%[3]s already", old, now, was)
+		}
+		all[old] = given[old]
+	}
+	return all, checkDistinct(nodes, all)
+}
+
+func checkDistinct(nodes []swarm.Node, targets map[string]string) error {
+	taken := map[string]string{}
+	for _, n := range nodes {
+		old := n.Description.Hostname
+		if other, ok := taken[targets[old]]; ok && targets[old] != "" {
+			return fmt.Errorf("--node: %s and %s both move to %s, but each machine needs a node of its own", other, old, targets[old])
+		}
+		taken[targets[old]] = old
+	}
+	return nil
+}
+
+// HasHost reports whether one of the nodes has a host name.
+func HasHost(nodes []swarm.Node, name string) bool {
+	return slices.ContainsFunc(nodes, func(n swarm.Node) bool { return n.Description.Hostname == name })
+}
+
+// Architecture returns Go's name for the architecture that a kernel or an engine reports.
+func Architecture(name string) string {
+	return platforms.Normalize(platforms.Platform{OS: "linux", Architecture: name}).Architecture
+}
+
+// checkTarget refuses a machine of Docker's that cannot be asked, or has no node to move to.
+func (p *Plan) checkTarget(in Input, n swarm.Node) {
+	old := n.Description.Hostname
+	target, unreached := in.Targets[old], in.Unreached[n.ID]
+	if unreached != "" {
+		p.refuse("Docker on %s: %s", old, unreached)
+	}
+	m, found := in.Skep.machine(n.ID)
+	was, now := n.Description.Platform.Architecture, m.Node.Description.Platform.Architecture
+	switch {
+	case target == "":
+		p.refuse("no node takes over from %s: name one with --node %[1]s=NODE, or take the machine out of Docker's swarm", old)
+	case found && Architecture(was) != Architecture(now):
+		p.refuse("%s is %s and %s is %s, but images and data need the same architecture", old, was, target, now)
+	case found, in.Skep == nil:
+	case in.Skep.Silent[target] == "":
+		p.refuse("--node %s=%s: Skep's swarm has no node %[2]s", old, target)
+	case unreached == "":
+		p.refuse("--node %s=%s: %s", old, target, in.Skep.Silent[target])
+	}
+}

@@ -1,0 +1,84 @@
+package migrateapi
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+
+	"github.com/moby/moby/api/pkg/stdcopy"
+
+	"skep/admin/machine"
+)
+
+// duplex is a connection that is made of its two directions.
+type duplex struct {
+	io.Reader
+	io.Writer
+}
+
+// frames writes one stream of a reply in the format of a container's output.
+type frames struct {
+	w      http.ResponseWriter
+	stream stdcopy.StdType
+}
+
+func (f frames) Write(p []byte) (int, error) {
+	head := binary.BigEndian.AppendUint32([]byte{byte(f.stream), 0, 0, 0}, uint32(len(p)))
+	if _, err := f.w.Write(head); err != nil {
+		return 0, err
+	}
+	if _, err := f.w.Write(p); err != nil {
+		return 0, err
+	}
+	return len(p), http.NewResponseController(f.w).Flush()
+}
+
+// serveCopy makes a copy from or to another machine. Its input is the body of a second request,
+// because a manager does not pass on both directions of one at the same time.
+func (a *API) serveCopy(w http.ResponseWriter, r *http.Request) error {
+	step, err := machine.Decode[machine.MigrateStep](r)
+	if err != nil {
+		return err
+	}
+	name := r.URL.Query().Get("feed")
+	in, feed := io.Pipe()
+	defer func() { _ = in.Close() }()
+	if _, taken := a.feeds.LoadOrStore(name, feed); taken {
+		return errors.New("another copy has that feed")
+	}
+	defer a.feeds.Delete(name)
+	if err = begin(w, "application/octet-stream"); err != nil {
+		return err
+	}
+	// The copier may write after it has returned, which the reply would not survive.
+	output, out := io.Pipe()
+	done := make(chan machine.MigrateResult)
+	go func() {
+		result, failed := a.do(r.Context(), step, duplex{in, out})
+		_ = out.Close()
+		done <- withError(result, failed)
+	}()
+	_, err = io.Copy(frames{w, stdcopy.Stdout}, output)
+	_ = output.Close()
+	return errors.Join(err, json.NewEncoder(frames{w, stdcopy.Stderr}).Encode(<-done))
+}
+
+// serveFeed drops what a copy no longer takes: the reply of that copy says why.
+func (a *API) serveFeed(_ http.ResponseWriter, r *http.Request) error {
+	found, _ := a.feeds.Load(r.URL.Query().Get("feed"))
+	if feed, ok := found.(*io.PipeWriter); ok {
+		_, err := io.Copy(feed, r.Body)
+		_ = feed.CloseWithError(err)
+	}
+	_, err := io.Copy(io.Discard, r.Body)
+	return err
+}
+
+func withError(result machine.MigrateResult, err error) machine.MigrateResult {
+	if err != nil {
+		result.Error = err.Error()
+	}
+	return result
+}

@@ -1,0 +1,86 @@
+package migratetest
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"skep/appliance/nodetest"
+	"skep/appliance/nodetest/pagetest"
+	"skep/exec/treesync/treetest"
+)
+
+func TestRemote_TheManualMovesAStackToOtherMachines(t *testing.T) {
+	r := newRig(t, "mgr1", "wrk1")
+	page := pagetest.Open(t, "migrate.md", r.outside, nodetest.Binary(t), r.Docker)
+	for !strings.Contains(page.Left()[0], remoteSection) {
+		page.Take("")
+	}
+	s := r.deployShop()
+	s.write()
+	s.verify(1)
+	old := r.servers()
+	tree := filepath.Join(r.run(old[1], "docker volume inspect -f {{.Mountpoint}} shop_log"), "tree")
+	treetest.Make(t, tree)
+
+	fresh := r.formElsewhere("new1", "new2")
+	s.other.Store(fresh[1])
+	r.run(r.manager, fmt.Sprintf("docker context create mgr1 --docker host=unix://%s/docker.sock", old[0].Dir))
+	r.refused("skep migrate plan --from mgr1 --node mgr1=new1", "no node takes over from wrk1")
+	r.refused("skep migrate move --from mgr1 --node mgr1=new1,wrk1=new2 shop", "docker context create wrk1")
+	r.refused("skep migrate plan --from mgr1 --node mgr1=new1,wrk1=new2 --via wrk1=mgr1", "context mgr1 leads to")
+	r.run(r.manager, strings.Replace(page.Take(remoteSection), "ssh://root@wrk1", "unix://"+old[1].Dir+"/docker.sock", 1))
+	page.Find(r.run(r.manager, page.Take("migrate plan")), `(volume: +shop_pg on wrk1, [\d.]+MB, to new2)`)
+	r.run(r.manager, page.Take("migrate prepare"))
+
+	move := page.Take("migrate move")
+	s.killAtEveryStep(move)
+	r.use(fresh)
+	s.verify(2)
+	moved := filepath.Join(r.run(fresh[1], "skep volume inspect -f {{.Mountpoint}} shop_log"), "tree")
+	treetest.Equal(t, tree, moved)
+	r.refused("skep migrate back --from mgr1 --node mgr1=new2,wrk1=new1 shop", "have moved with --node mgr1=new1")
+	must(t, os.Rename(moved, moved+"2"))
+
+	s.killAtEveryStep(page.Take("migrate back"))
+	r.use(old)
+	s.verify(3)
+	treetest.Equal(t, filepath.Join(r.run(old[1], "docker volume inspect -f {{.Mountpoint}} $(docker volume ls -q | grep shop_log.before-)"), "tree"), tree+"2")
+
+	if strings.Contains(r.run(r.manager, move), "taking Docker's copy") {
+		t.Error("the registry login was lost on the way")
+	}
+	r.use(fresh)
+	s.verify(4)
+	r.run(r.manager, page.Take("migrate finish"))
+	for _, n := range old {
+		r.run(n, "if (docker ps -a; docker images) | grep skep-migrate; then exit 1; fi")
+	}
+	if left := page.Left(); len(left) > 0 {
+		t.Errorf("commands of the page were not typed: %q", left)
+	}
+}
+
+// remoteSection is in the page's first command about other machines.
+const remoteSection = "context create wrk1"
+
+// formElsewhere makes a swarm of Skep on machines without Docker. Commands then run on its manager.
+func (r *rig) formElsewhere(names ...string) (nodes []*nodetest.Node) {
+	r.tb.Helper()
+	for _, name := range names {
+		n := r.addNode(name)
+		n.Start(r.tb)
+		nodes = append(nodes, n)
+	}
+	r.manager, r.all = nodes[0], append(r.all, nodes...)
+	r.run(r.manager, "[ ! -e /run/docker.sock ]; mount -t tmpfs tmpfs /var/lib") // for the journal
+	join := regexp.MustCompile(`skep swarm join --token .*`).FindString(r.run(r.manager, "skep swarm init"))
+	for _, n := range nodes[1:] {
+		r.run(n, join)
+	}
+	r.eventually(r.manager, fmt.Sprintf(`[ "$(skep node ls | grep -c Ready)" = %d ]`, len(nodes)))
+	return nodes
+}
