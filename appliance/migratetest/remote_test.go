@@ -34,9 +34,12 @@ func TestRemote_TheManualMovesAStackToOtherMachines(t *testing.T) {
 	r.refused("skep migrate plan --from mgr1 --node mgr1=new1,wrk1=new2 --via wrk1=mgr1", "context mgr1 leads to")
 	r.run(r.manager, strings.Replace(page.Take(remoteSection), "ssh://root@wrk1", "unix://"+old[1].Dir+"/docker.sock", 1))
 	page.Find(r.run(r.manager, page.Take("migrate plan")), `(volume: +shop_pg on wrk1, [\d.]+MB, to new2)`)
-	r.run(r.manager, page.Take("migrate prepare"))
+	prepare := page.Take("migrate prepare")
+	r.run(r.manager, fmt.Sprintf(killInCopy, prepare, fresh[1].Dir))
+	r.run(r.manager, prepare)
 
 	move := page.Take("migrate move")
+	s.tryObstacles(move, old[1], fresh[1])
 	s.killAtEveryStep(move)
 	r.use(fresh)
 	s.verify(2)
@@ -62,6 +65,24 @@ func TestRemote_TheManualMovesAStackToOtherMachines(t *testing.T) {
 	if left := page.Left(); len(left) > 0 {
 		t.Errorf("commands of the page were not typed: %q", left)
 	}
+}
+
+// killInCopy kills a command while the database's files arrive on a machine.
+const killInCopy = `%s & while kill -0 $! && [ ! -e %s/data/migrate/shop_pg/data/base ]; do sleep 0.01; done; kill -9 $! || :; wait`
+
+// tryObstacles interrupts a move before its last copy, and has each side hold it up.
+func (s *shop) tryObstacles(move string, from, to *nodetest.Node) {
+	s.tb.Helper()
+	s.killedAt(move, func(line string) bool { return strings.HasPrefix(line, "Waiting for Docker's") })
+	s.run(from, "docker run -d --name shell --network none -v shop_pg:/mnt "+s.registry+"/agent:1 sleep 1d")
+	s.refused(move, "Docker's container shell has volume shop_pg")
+	s.run(from, "docker rm -f shell")
+	s.eventually(s.machines[0], `[ -z "$(docker ps -q -f name=shop_)" ]`)
+	s.refused(move+" --via wrk1=unix://"+s.dir+"/none.sock --timeout 5s", "does not answer on wrk1")
+
+	s.run(to, "skep volume create shop_pg")
+	s.refused(move, "this node has a volume of that name already")
+	s.run(to, "skep volume rm shop_pg")
 }
 
 // remoteSection is in the page's first command about other machines.

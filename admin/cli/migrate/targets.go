@@ -39,7 +39,7 @@ func (s *session) openFar(ctx context.Context, cli command.Cli) error {
 	for _, n := range d.Nodes {
 		host := n.Description.Hostname
 		name := cmp.Or(j.Via[host], host)
-		if n.ID == d.Manager {
+		if n.ID == d.Manager && j.Via[host] == "" {
 			name = s.from
 		}
 		s.far[n.ID] = far.New(n.ID, host, name, func() (*client.Client, error) { return connect(cli, name) })

@@ -57,6 +57,9 @@ func (n Node) copy(ctx context.Context, step machine.MigrateStep, helper client.
 	})
 	all.Go(func() (failed error) {
 		result, failed = hear("the node", reply.Body, helper.Conn)
+		if failed == nil {
+			_ = helper.CloseWrite() // it may have ended
+		}
 		return failed
 	})
 	err = all.Wait()

@@ -16,7 +16,7 @@ import (
 // elsewhere is the sample, with the nodes x and y of Skep taking over from a and b.
 func elsewhere() Input {
 	in := sample()
-	in.Targets = map[string]string{"a": "x", "b": "y"}
+	in.Docker.Networks, in.Targets = nil, map[string]string{"a": "x", "b": "y"}
 	for i := range in.Docker.Nodes {
 		n := &in.Docker.Nodes[i]
 		n.Description.Platform.Architecture = "x86_64"
