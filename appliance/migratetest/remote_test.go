@@ -32,7 +32,9 @@ func TestRemote_TheManualMovesAStackToOtherMachines(t *testing.T) {
 	r.refused("skep migrate plan --from mgr1 --node mgr1=new1", "no node takes over from wrk1")
 	r.refused("skep migrate move --from mgr1 --node mgr1=new1,wrk1=new2 shop", "docker context create wrk1")
 	r.refused("skep migrate plan --from mgr1 --node mgr1=new1,wrk1=new2 --via wrk1=mgr1", "context mgr1 leads to")
-	r.run(r.manager, strings.Replace(page.Take(remoteSection), "ssh://root@wrk1", "unix://"+old[1].Dir+"/docker.sock", 1))
+	// In place of ssh, a script runs what that would run on wrk1.
+	must(t, os.WriteFile(filepath.Join(r.dir, "ssh"), []byte("#!/bin/sh\nexec docker -H unix://"+old[1].Dir+"/docker.sock system dial-stdio\n"), 0o700))
+	r.run(r.manager, page.Take(remoteSection))
 	page.Find(r.run(r.manager, page.Take("migrate plan")), `(volume: +shop_pg on wrk1, [\d.]+MB, to new2)`)
 	prepare := page.Take("migrate prepare")
 	r.run(r.manager, fmt.Sprintf(killInCopy, prepare, fresh[1].Dir))
