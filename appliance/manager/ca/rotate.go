@@ -91,8 +91,9 @@ func plan(snap *store.Snapshot, now time.Time, r renewalBatch) step {
 		return step{do: finish, nodes: behind}
 	}
 	var due []*object.Node
+	first := firstGeneration(c)
 	for _, n := range behind {
-		if n.Renew < rot.Renew && n.Generation < rot.Renew && len(due) < r.batch {
+		if n.Renew < first && n.Generation < first && len(due) < r.batch {
 			due = append(due, n)
 		}
 	}
@@ -103,6 +104,15 @@ func plan(snap *store.Snapshot, now time.Time, r renewalBatch) step {
 		return step{next: turn}
 	}
 	return step{do: ask, nodes: due}
+}
+
+// firstGeneration returns a generation above that of all certificates of the old root. The step issue
+// cannot know it, because a renewal may be stored between its plan and its command.
+func firstGeneration(c *object.Cluster) uint64 {
+	if rot := c.RootCA.Rotation; rot.Asked != 0 {
+		return rot.Renew
+	}
+	return c.Version.Index + 1
 }
 
 func planRetired(retired []object.RetiredRoot, now time.Time) step {
@@ -166,7 +176,7 @@ func apply(tx *store.Tx, s step, now time.Time, r renewalBatch) error {
 		rounds := tx.Base().Nodes.Len()/r.batch + 1
 		rot.Deadline = now.Add(issueGrace + time.Duration(rounds)*r.pause).UnixNano()
 	case ask:
-		rot.Asked = now.UnixNano()
+		rot.Renew, rot.Asked = firstGeneration(c), now.UnixNano()
 		for _, n := range s.nodes {
 			n = n.Clone().(*object.Node)
 			n.Renew = rot.Renew
