@@ -1,17 +1,30 @@
 package datadir
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"skep/exec/volumes"
 )
 
+// The kernel releases the files of a process some time after it has ended, and gives no sign of that.
+const (
+	unmountTries = 100
+	unmountPause = 50 * time.Millisecond
+)
+
 // UnmountRun unmounts the directory of what ends with the machine.
 func (d *Dir) UnmountRun() error {
-	if err := unix.Unmount(d.Join("run"), 0); err != nil {
+	err := unix.Unmount(d.Join("run"), 0)
+	for try := 1; errors.Is(err, unix.EBUSY) && try < unmountTries; try++ {
+		time.Sleep(unmountPause) //nolint:forbidigo // there is nothing to wait on
+		err = unix.Unmount(d.Join("run"), 0)
+	}
+	if err != nil {
 		return fmt.Errorf("unmount %s: %w", d.Join("run"), err)
 	}
 	return nil
