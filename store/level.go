@@ -47,6 +47,14 @@ func (tx *Tx) Require(level object.Format) error {
 	return nil
 }
 
+// Prefer raises the swarm's format level like [Tx.Require], unless a manager prevents that. It is
+// for a feature that works at a lower level too, and does more at this one.
+func (tx *Tx) Prefer(level object.Format) {
+	if tx.cluster() != nil && len(tx.base.Behind(level)) == 0 {
+		_ = tx.Require(level) // both causes of an error are ruled out
+	}
+}
+
 // Behind describes the managers that keep the swarm from a format level. One that is not ready
 // is among them, because it may return with an earlier version.
 func (s *Snapshot) Behind(level object.Format) (managers []string) {

@@ -21,7 +21,7 @@ const (
 	// BaseFormat is the level of versions that report none, and of a new swarm.
 	BaseFormat Format = 2
 	// CurrentFormat is the highest level that this program can decode.
-	CurrentFormat Format = 3
+	CurrentFormat Format = 4
 )
 
 // FormatLabel is the engine label in which a node reports its level. It cannot be a field,
@@ -82,6 +82,42 @@ func needs(v reflect.Value) Format {
 		}
 	}
 	return level
+}
+
+// Lower empties the fields of o that are above a level. A loop calls it on its draft of an object,
+// so that it goes on working, without what those fields add, until the swarm's level is raised.
+// The draft must share nothing with a stored object.
+func Lower(o Object, level Format) { lower(reflect.ValueOf(o), level) }
+
+func lower(v reflect.Value, level Format) {
+	if !v.IsValid() || !hasLevels(v.Type()) {
+		return
+	}
+	switch v.Kind() {
+	case reflect.Pointer:
+		lower(v.Elem(), level)
+	case reflect.Struct:
+		for field, value := range v.Fields() {
+			switch {
+			case !field.IsExported():
+			case levelOf(field) > level:
+				value.SetZero()
+			default:
+				lower(value, level)
+			}
+		}
+	case reflect.Map:
+		for key, element := range v.Seq2() {
+			settable := reflect.New(element.Type()).Elem()
+			settable.Set(element)
+			lower(settable, level)
+			v.SetMapIndex(key, settable)
+		}
+	default: // a slice or an array
+		for _, element := range v.Seq2() {
+			lower(element, level)
+		}
+	}
 }
 
 func levelOf(f reflect.StructField) Format {

@@ -48,3 +48,13 @@ func TestFormatOf_NodeThatReportsNoneHasTheBase(t *testing.T) {
 		}
 	}
 }
+
+func TestLower_EmptiesOnlyTheFieldsAboveTheLevel(t *testing.T) {
+	c := &object.Cluster{ID: "1", Format: 3}
+	if object.Lower(c, 3); c.Format != 3 {
+		t.Errorf("at its own level the field is %d", c.Format)
+	}
+	if object.Lower(c, 2); c.ID != "1" || object.Needs(c) != 2 {
+		t.Errorf("below its level: %+v", c)
+	}
+}
