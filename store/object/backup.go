@@ -11,6 +11,9 @@ type BackupStatus struct {
 	// Asked counts the backups that users have asked for, and Answered is the count at the start
 	// of the last attempt that has ended.
 	Asked, Answered uint64
+	// Done and Total are the bytes of the backup that is under way, or 0. Total is an estimate, and
+	// is 0 if there is none.
+	Done, Total int64 `cbor:",omitempty" format:"4"`
 	// Tried is when the last attempt ended, and Error why it failed.
 	Tried int64
 	Error string
