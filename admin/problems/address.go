@@ -25,7 +25,7 @@ func address(f Facts) []Problem {
 	if a == nil || !a.Had && m.Gossip == "" && m.Alone == 0 {
 		return nil
 	}
-	p := Problem{What: fmt.Sprintf("this node advertises %s, which its machine does not have, so other nodes do not reach it", a.Advertised)}
+	p := New(AddressGone, "", a.Advertised)
 	switch {
 	case !a.Instead.IsValid():
 		p.Hint = "ip address  # the machine has no address"
@@ -46,8 +46,6 @@ func dataPort(f Facts) []Problem {
 		return nil
 	}
 	port := f.Machine.DataPort
-	return []Problem{{
-		What: fmt.Sprintf("UDP port %d is in use by another program or VXLAN device, such as Docker's: overlay networks and published ports will not work on this node", port),
-		Hint: fmt.Sprintf("ss -lnup sport = :%d  # shows what has it; stop that, or make the swarm anew with another port: docker swarm init --data-path-port %d", port, port+1),
-	}}
+	return []Problem{New(DataPortTaken, "", port).
+		WithHint(fmt.Sprintf("ss -lnup sport = :%d  # shows what has it; stop that, or make the swarm anew with another port: docker swarm init --data-path-port %d", port, port+1))}
 }

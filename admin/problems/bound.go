@@ -1,7 +1,6 @@
 package problems
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -25,12 +24,10 @@ func boundOnOlderNodes(f Facts) (all []Problem) {
 	}
 	for _, n := range f.Nodes {
 		if n.Status.State == swarm.NodeStateReady && object.FormatOf(&n.Description) <= object.BaseFormat {
-			all = append(all, Problem{
-				What:    fmt.Sprintf("node %s does not publish the ports in %s: update Skep on it", name(n), labelspec.PublishAddress),
-				Node:    name(n),
-				Details: services,
-				Hint:    "docker node inspect --pretty " + nodeArgument(f, n) + "  # shows its version",
-			})
+			all = append(all, New(NodeLacksPorts, name(n), labelspec.PublishAddress).
+				OnNode(name(n)).
+				WithDetails(services...).
+				WithHint("docker node inspect --pretty "+nodeArgument(f, n)+"  # shows its version"))
 		}
 	}
 	return all

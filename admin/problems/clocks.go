@@ -2,7 +2,6 @@ package problems
 
 import (
 	"crypto/x509"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -23,10 +22,7 @@ func clocks(f Facts) (all []Problem) {
 			by, word = -by, "ahead of"
 		}
 		if by > maxSkew {
-			all = append(all, Problem{
-				What: fmt.Sprintf("this machine's clock is %s %s that of the manager %s", by.Round(time.Second), word, addr),
-				Hint: setClock + "on every node",
-			})
+			all = append(all, New(ClockSkew, "", by.Round(time.Second), word, addr).WithPart(addr).WithHint(setClock+"on every node"))
 		}
 	}
 	return all
@@ -39,23 +35,18 @@ func certificate(f Facts) []Problem {
 		return nil
 	}
 	due := pki.Renewal(leaf, 1)
+	overdue := due.Add(leaf.NotAfter.Sub(due) / 4)
 	switch {
 	case f.Now.Before(leaf.NotBefore):
-		return []Problem{{
-			What: "this node's certificate is not valid before " + day(leaf.NotBefore) + ", and its clock says " + day(f.Now),
-			Hint: setClock + "on every node: this one then renews it",
-		}}
+		return []Problem{New(CertificateEarly, "", day(leaf.NotBefore), day(f.Now)).
+			WithHint(setClock + "on every node: this one then renews it")}
 	case f.Now.After(leaf.NotAfter):
-		return []Problem{{
-			What:    "this node's certificate ended on " + day(leaf.NotAfter),
-			Details: []string{"if it is " + day(f.Now) + " indeed: " + afterExpiry(leaf, f.Now)},
-			Hint:    setClock + "if the clock is wrong",
-		}}
-	case f.Now.After(due.Add(leaf.NotAfter.Sub(due) / 4)):
-		return []Problem{{
-			What: "no manager has replaced this node's certificate, which ends on " + day(leaf.NotAfter),
-			Hint: "on a manager: docker node ls  # the swarm must have a leader, and this node must reach it",
-		}}
+		return []Problem{New(CertificateEnded, "", day(leaf.NotAfter)).WithSince(leaf.NotAfter).
+			WithDetails("if it is " + day(f.Now) + " indeed: " + afterExpiry(leaf, f.Now)).
+			WithHint(setClock + "if the clock is wrong")}
+	case f.Now.After(overdue):
+		return []Problem{New(CertificateOverdue, "", day(leaf.NotAfter)).WithSince(overdue).
+			WithHint("on a manager: docker node ls  # the swarm must have a leader, and this node must reach it")}
 	}
 	return nil
 }

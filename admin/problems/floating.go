@@ -11,7 +11,7 @@ type Floating struct {
 func floating(f Facts) (all []Problem) {
 	for _, a := range f.Floating {
 		for _, what := range a.Problems {
-			all = append(all, Problem{What: "address " + a.Address + ": " + what, Details: a.Reasons, Hint: "skep address ls"})
+			all = append(all, New(AddressUnserved, a.Address, what).WithPart(what).WithDetails(a.Reasons...).WithHint("skep address ls"))
 		}
 	}
 	return all

@@ -11,11 +11,9 @@ type FormerUse struct {
 
 func formerUses(f Facts) (all []Problem) {
 	for _, u := range f.FormerUses {
-		all = append(all, Problem{
-			What:    fmt.Sprintf("service %s has an earlier version of %s %s, which stack %s has changed", u.Service, u.Kind, u.Name, u.Stack),
-			Details: []string{"that version is now called " + u.Former},
-			Hint:    fmt.Sprintf("skep %s update %s  # gives all its services the current data", u.Kind, quoted(u.Name)),
-		})
+		all = append(all, New(FormerVersion, u.Service, u.Kind, u.Name, u.Stack).WithPart(u.Kind+" "+u.Name).
+			WithDetails("that version is now called "+u.Former).
+			WithHint(fmt.Sprintf("skep %s update %s  # gives all its services the current data", u.Kind, quoted(u.Name))))
 	}
 	return all
 }

@@ -6,7 +6,7 @@ func gossip(f Facts) []Problem {
 	if f.Machine.Gossip == "" {
 		return nil
 	}
-	p := Problem{What: "gossip does not run, so lost nodes are noticed late: " + f.Machine.Gossip}
+	p := New(GossipOff, "", f.Machine.Gossip)
 	if strings.Contains(f.Machine.Gossip, "in use") {
 		p.Hint = "ss -lntup sport = :7946  # shows the program that has the port; stop it"
 	}

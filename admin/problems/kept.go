@@ -1,8 +1,6 @@
 package problems
 
 import (
-	"fmt"
-
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/object"
@@ -11,10 +9,8 @@ import (
 // earlierState finds Raft data that the node has set aside.
 func earlierState(f Facts) (all []Problem) {
 	for _, dir := range f.Machine.Earlier {
-		all = append(all, Problem{
-			What: "Raft data that this node does not use was put aside: " + dir,
-			Hint: "ls -ld " + quoted(dir) + "  # it may be the only copy of a swarm's state: move it out of the data directory",
-		})
+		all = append(all, New(RaftSetAside, dir).
+			WithHint("ls -ld "+quoted(dir)+"  # it may be the only copy of a swarm's state: move it out of the data directory"))
 	}
 	return all
 }
@@ -23,11 +19,9 @@ func earlierState(f Facts) (all []Problem) {
 func belowLevel(f Facts) (all []Problem) {
 	for _, n := range f.Nodes {
 		if has := object.FormatOf(&n.Description); n.Spec.Role == swarm.NodeRoleManager && has < f.Level {
-			all = append(all, Problem{
-				What: fmt.Sprintf("node %s cannot be a manager: it has format level %d, and the swarm has level %d", name(n), has, f.Level),
-				Node: name(n),
-				Hint: "docker node demote " + nodeArgument(f, n) + "  # or update Skep on it",
-			})
+			all = append(all, New(NodeBelowLevel, name(n), has, f.Level).
+				OnNode(name(n)).
+				WithHint("docker node demote "+nodeArgument(f, n)+"  # or update Skep on it"))
 		}
 	}
 	return all

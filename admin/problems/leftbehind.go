@@ -42,15 +42,12 @@ func leftBehind(f Facts) (all []Problem) {
 				back = fmt.Sprintf("docker node update --label-add %s=%s %s && %s", label, v.To.Task, nodeArgument(f, f.Nodes[to]), back)
 			}
 		}
-		p := Problem{
-			What: fmt.Sprintf("service %s: volume %s was left behind on %s; %s now runs on %s with another volume of that name",
-				svc.Spec.Name, v.Name, name(old), task, now),
-			Details: []string{
+		p := New(VolumeLeftBehind, svc.Spec.Name, v.Name, name(old), task, now).WithPart(v.Name+" on "+name(old)).
+			WithDetails(
 				"the command below moves the task back; both volumes stay as they are",
 				fmt.Sprintf("if the copy on %s is not needed, end this notice: %s", name(old), giveUp),
-			},
-			Hint: back,
-		}
+			).
+			WithHint(back)
 		if old.Spec.Availability != swarm.NodeAvailabilityActive {
 			p.Hint = fmt.Sprintf("docker node update --availability active %s && %s", nodeArgument(f, old), back)
 		}

@@ -3,7 +3,6 @@ package problems
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,23 +17,21 @@ import (
 func notifiers(f Facts) (all []Problem) {
 	for _, n := range f.Notifiers {
 		if n.Error != "" {
-			all = append(all, Problem{
-				What: fmt.Sprintf("notifier %s: its posts fail since %s: %s", n.Name, day(time.Unix(0, n.Failing)), n.Error),
-				Hint: "skep notify test " + n.Name,
-			})
+			all = append(all, New(NotifierFails, n.Name, day(time.Unix(0, n.Failing)), n.Error).WithSince(time.Unix(0, n.Failing)).
+				WithHint("skep notify test "+n.Name))
 		}
 	}
 	return all
 }
 
-// OfNotifier reports whether a problem is the failure of a notifier.
-func OfNotifier(what string, n *object.Notifier) bool {
+// OfFailing reports whether a problem is the failure of a notifier.
+func OfFailing(what string, n *object.Notifier) bool {
 	return strings.HasPrefix(what, "notifier "+n.Name+": ")
 }
 
-// OfSwarm returns the problems of [Find], with this node's own ones worded as other managers show
+// Everywhere returns the problems of [Find], with this node's own ones worded as other managers show
 // them. The result is therefore the same on every manager.
-func OfSwarm(f Facts) (all []Problem) {
+func Everywhere(f Facts) (all []Problem) {
 	for _, c := range checks() {
 		if !c.own {
 			all = append(all, c.find(f)...)

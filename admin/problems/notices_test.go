@@ -52,7 +52,7 @@ func TestOfSwarm_IsTheSameOnEveryManager(t *testing.T) {
 	m1, m2 := seenBy("m1"), seenBy("m2")
 	m1.Machine.Gossip = "port in use"
 	m2.Reports.Nodes = []Report{{NodeID: "m1", Problems: Shorten(Own(m1))}}
-	a, b := OfSwarm(m1), OfSwarm(m2)
+	a, b := Everywhere(m1), Everywhere(m2)
 	if len(a) != 1 || len(b) != 1 || a[0].Key() != b[0].Key() || !Reported(a[0].What, "m1") {
 		t.Errorf("m1 has %v, and m2 %v", a, b)
 	}

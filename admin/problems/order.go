@@ -28,17 +28,15 @@ func waiting(s swarm.Service, w Wait, now time.Time) []Problem {
 		if s.PreviousSpec != nil {
 			hint += "; to give up: docker service rollback " + name
 		}
-		return []Problem{{What: fmt.Sprintf("service %s: its pre-deploy command has failed", name), Details: []string{w.Failed}, Hint: hint}}
+		return []Problem{New(PreDeployFailed, name).WithDetails(w.Failed).WithHint(hint)}
 	case w.Since.IsZero() || now.Sub(w.Since).Abs() < startGrace:
 		return nil
 	case w.Pending != "":
-		return []Problem{{What: fmt.Sprintf("service %s: its pre-deploy command cannot start", name), Details: []string{w.Pending}, Hint: "docker service ps --no-trunc " + name}}
+		return []Problem{New(PreDeployPending, name).WithSince(w.Since).WithDetails(w.Pending).WithHint("docker service ps --no-trunc " + name)}
 	default:
-		return []Problem{{
-			What:    fmt.Sprintf("service %s: its new tasks wait for %s", name, w.For),
-			Details: []string{w.For + " " + w.Why},
-			Hint:    fmt.Sprintf("docker service ps --no-trunc %s  # to start without it: docker service update --label-rm skep.after %s", w.For, name),
-		}}
+		return []Problem{New(TasksWait, name, w.For).WithSince(w.Since).
+			WithDetails(w.For + " " + w.Why).
+			WithHint(fmt.Sprintf("docker service ps --no-trunc %s  # to start without it: docker service update --label-rm skep.after %s", w.For, name))}
 	}
 }
 

@@ -2,8 +2,15 @@
 //
 // Each check is a pure function from a snapshot, the [Facts], to problems. The same
 // checks are used by skep status, the warnings of docker info and
-// GET /skep/problems. To add a check, write the function, add it to the list, and
-// add a row to the table of its test.
+// GET /skep/problems.
+//
+// To add a problem:
+//
+//  1. Add its [Kind] to kinds.go, and a row with its severity, subject and sentence to [Kinds].
+//  2. Return New(kind, name, arguments of the sentence...) from a check. A new check gets a line in the list.
+//  3. If the facts say when it began, add [Problem.WithSince]. If one subject can have the
+//     problem several times, add [Problem.WithPart].
+//  4. Add a row to docs/problems.md, and one to the table of the check's test.
 package problems
 
 import (
@@ -21,19 +28,6 @@ import (
 	"skep/pki/backup"
 	"skep/store/object"
 )
-
-// Problem is one problem.
-type Problem struct {
-	// What describes the problem in one sentence without its full stop.
-	What string
-	// Node is the name of the node that has the problem; empty if it is the swarm's.
-	Node string `json:",omitempty"`
-	// Details are reasons, the most important first.
-	Details []string `json:",omitempty"`
-	// Hint is a command for a shell, and may have a comment. It begins with "on NAME: " if it is
-	// for another machine. Advice that is no command is among the details.
-	Hint string `json:",omitempty"`
-}
 
 // Facts are a snapshot of what a node has of itself and its swarm. Zero fields
 // are unknown and cause no problem.
@@ -210,7 +204,7 @@ func Find(f Facts) []Problem {
 	for _, c := range checks() {
 		for _, p := range c.find(f) {
 			if c.own {
-				p.Node = f.Machine.Name
+				p = p.foundBy(f.Machine.Name)
 			}
 			all = append(all, p)
 		}

@@ -58,9 +58,11 @@ func Shorten(all []Problem) (short []Problem) {
 	}
 	for i, p := range all {
 		if i == maxReported-1 && len(all) > maxReported {
-			return append(short, Problem{What: fmt.Sprintf("%d more problems", len(all)-i), Hint: "skep status"})
+			return append(short, New(MoreProblems, "", len(all)-i).WithHint("skep status"))
 		}
-		q := Problem{What: cut(p.What), Hint: cut(p.Hint)}
+		q := Problem{Kind: p.Kind, Subject: p.Subject, Severity: p.Severity, Since: p.Since}
+		q.What, q.Hint = cut(p.What), cut(p.Hint)
+		q.Subject.Name, q.Subject.Part = cut(p.Subject.Name), cut(p.Subject.Part)
 		for _, d := range p.Details[:min(len(p.Details), maxReasons)] {
 			q.Details = append(q.Details, cut(d))
 		}
@@ -85,16 +87,14 @@ func alone(f Facts) []Problem {
 	if len(managers) > 0 {
 		advice += ", and see that this node reaches them at " + strings.Join(managers, ", ")
 	}
-	return []Problem{{
-		What:    fmt.Sprintf("this node has reached no leading manager for %s: its containers run on, but it takes no changes", f.Machine.Alone.Round(time.Second)),
-		Details: []string{advice, "if they have other addresses now: skep swarm readdress --manager ADDRESS"},
-	}}
+	return []Problem{New(NodeIsolated, "", f.Machine.Alone.Round(time.Second)).
+		WithDetails(advice, "if they have other addresses now: skep swarm readdress --manager ADDRESS")}
 }
 
 // reported returns the problems of the other nodes.
 func reported(f Facts) (all []Problem) {
 	if f.Reports.Unknown != "" && !f.Stale {
-		all = append(all, Problem{What: "the problems of the other nodes are unknown: " + f.Reports.Unknown})
+		all = append(all, New(ReportsUnknown, "", f.Reports.Unknown))
 	}
 	for _, r := range f.Reports.Nodes {
 		i := slices.IndexFunc(f.Nodes, func(n swarm.Node) bool { return n.ID == r.NodeID })
@@ -103,7 +103,7 @@ func reported(f Facts) (all []Problem) {
 		}
 	}
 	if f.Reports.More > 0 {
-		all = append(all, Problem{What: fmt.Sprintf("%d more nodes have problems", f.Reports.More)})
+		all = append(all, New(MoreNodes, "", f.Reports.More))
 	}
 	return all
 }
@@ -113,7 +113,8 @@ var takesNode = regexp.MustCompile(`^skep (node-file edit|os (logs \w+|disks|reb
 
 func (r Report) of(f Facts, n swarm.Node) (all []Problem) {
 	add := func(p Problem) {
-		p.Node, p.What = name(n), fmt.Sprintf("node %s: %s", name(n), p.What)
+		p = p.foundBy(name(n))
+		p.What = fmt.Sprintf("node %s: %s", name(n), p.What)
 		if command, comment, _ := strings.Cut(p.Hint, "  #"); takesNode.MatchString(command) {
 			p.Hint = strings.TrimSuffix(fmt.Sprintf("%s --node %s  #%s", command, quoted(name(n)), comment), "  #")
 		} else if p.Hint != "" && !strings.HasPrefix(p.Hint, "on ") {
@@ -124,11 +125,12 @@ func (r Report) of(f Facts, n swarm.Node) (all []Problem) {
 	age := r.Age.Round(time.Second)
 	switch {
 	case r.Unable:
-		add(Problem{What: "its problems are unknown, because version " + n.Description.Engine.EngineVersion + " does not report them", Details: []string{"update Skep on it"}})
+		add(New(NodeUnreported, "", ", because version "+n.Description.Engine.EngineVersion+" does not report them").
+			WithDetails("update Skep on it"))
 	case r.Silent && r.Age == 0:
-		add(Problem{What: "its problems are unknown: it has not reported them", Hint: "skep status"})
+		add(New(NodeUnreported, "", ": it has not reported them").WithHint("skep status"))
 	case r.Silent:
-		add(Problem{What: fmt.Sprintf("its problems are unknown: its last report is %s old", age), Hint: "skep status"})
+		add(New(NodeUnreported, "", fmt.Sprintf(": its last report is %s old", age)).WithHint("skep status"))
 	}
 	for _, p := range r.Problems {
 		if rest, ok := strings.CutPrefix(p.What, "service "); ok { // a worker knows only the ID

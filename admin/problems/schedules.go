@@ -16,14 +16,14 @@ func scheduledJob(s swarm.Service, c object.CronStatus, tasks []swarm.Task) []Pr
 	hint := fmt.Sprintf("docker service ps --no-trunc %[1]s  # to run it now: docker service update --force %[1]s", s.Spec.Name)
 	all := job(s, tasks)
 	if c.Failed() {
-		if len(all) == 0 {
-			all = []Problem{{Details: []string{"a task was stopped before it completed, or no node could take one"}}}
+		why := []string{"a task was stopped before it completed, or no node could take one"}
+		if len(all) > 0 {
+			why = all[0].Details
 		}
-		all[0].What, all[0].Hint = fmt.Sprintf("job %s: its last run has failed", s.Spec.Name), hint
-		all[0].Details = append(all[0].Details, "it began at "+when(c.Started))
+		all = []Problem{New(JobFailed, s.Spec.Name, "its last run has failed").WithDetails(append(why, "it began at "+when(c.Started))...).WithHint(hint)}
 	}
 	if c.Why != "" {
-		all = append(all, Problem{What: fmt.Sprintf("job %s: %s", s.Spec.Name, c.Why), Details: []string{"the due time was " + when(c.Skipped)}, Hint: hint})
+		all = append(all, New(JobSkipped, s.Spec.Name, c.Why).WithDetails("the due time was "+when(c.Skipped)).WithHint(hint))
 	}
 	return all
 }

@@ -22,13 +22,14 @@ func networks(f Facts) (all []Problem) {
 		return nil
 	}
 	if h.Fault != "" {
-		all = append(all, Problem{What: "the swarm's networks are not as they should be on this node: " + h.Fault})
+		all = append(all, New(NetworkFault, "", h.Fault))
 	}
 	for _, m := range h.Missing {
-		all = append(all, Problem{What: fmt.Sprintf("network %s is missing on this node: %s", m.Name, m.Reason)})
+		all = append(all, New(NetworkMissing, m.Name, m.Reason))
 	}
 	for _, c := range h.Conflicts {
-		all = append(all, Problem{What: fmt.Sprintf("service %s: port %d/%s on this node: %s", serviceName(f, c.Service), c.Port, c.Protocol, c.Reason)})
+		port := fmt.Sprintf("%d/%s", c.Port, c.Protocol)
+		all = append(all, New(PortConflict, serviceName(f, c.Service), port, c.Reason).WithPart(port))
 	}
 	return all
 }
@@ -74,7 +75,7 @@ func service(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 	if !Paused(s) || len(all) == 0 && slices.Contains(f.Updated, s.ID) {
 		return all
 	}
-	p := Problem{What: withReason(fmt.Sprintf("service %s: its update is paused", s.Spec.Name), s.UpdateStatus.Message)}
+	p := New(UpdatePaused, s.Spec.Name).WithReason(s.UpdateStatus.Message)
 	if len(all) == 0 {
 		p.Details = updateFailures(s, tasks, f.Now)
 	}
@@ -111,20 +112,22 @@ func shortfall(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 	}
 	every := crashLoop(s, tasks, f.Now)
 	why := reasons(current(s, tasks, f.Now))[s.ID]
-	p := Problem{Details: why, Hint: "docker service ps --no-trunc " + s.Spec.Name}
+	var lack string
+	var constraints []string
 	switch {
 	case waitsForVolume(f, why):
 		return nil
 	case st.RunningTasks+st.CompletedTasks+starting(tasks, f.Now) < st.DesiredTasks:
-		p.What = fmt.Sprintf("service %s: %d of %d tasks run", s.Spec.Name, st.RunningTasks, st.DesiredTasks)
-		p.Details = append(p.Details, unmet(s, f.Nodes)...)
+		lack = fmt.Sprintf("%d of %d tasks run", st.RunningTasks, st.DesiredTasks)
+		constraints = unmet(s, f.Nodes)
 	case every > 0:
-		p.What = fmt.Sprintf("service %s: its tasks end and are started again about every %s", s.Spec.Name, every)
+		lack = fmt.Sprintf("its tasks end and are started again about every %s", every)
 	case s.Spec.Mode.Global != nil && st.DesiredTasks == 0 && slices.ContainsFunc(tasks, func(t swarm.Task) bool { return t.Status.Err != "" }):
-		p.What = fmt.Sprintf("service %s: it runs on no node", s.Spec.Name)
+		lack = "it runs on no node"
 	default:
 		return nil
 	}
+	p := New(ServiceLacksTasks, s.Spec.Name, lack).WithDetails(slices.Concat(why, constraints)...).WithHint("docker service ps --no-trunc " + s.Spec.Name)
 	if slices.ContainsFunc(why, func(r string) bool { return !strings.HasPrefix(r, string(swarm.TaskStatePending)) }) {
 		p.Hint += "; docker service logs " + s.Spec.Name
 	}
@@ -154,11 +157,9 @@ func job(s swarm.Service, tasks []swarm.Task) []Problem {
 	if len(failed) == 0 {
 		return nil
 	}
-	return []Problem{{
-		What:    fmt.Sprintf("job %s: tasks have failed or cannot start", s.Spec.Name),
-		Details: reasons(failed)[s.ID],
-		Hint:    fmt.Sprintf("docker service ps --no-trunc %[1]s  # to run it again: docker service update --force %[1]s", s.Spec.Name),
-	}}
+	return []Problem{New(JobFailed, s.Spec.Name, "tasks have failed or cannot start").
+		WithDetails(reasons(failed)[s.ID]...).
+		WithHint(fmt.Sprintf("docker service ps --no-trunc %[1]s  # to run it again: docker service update --force %[1]s", s.Spec.Name))}
 }
 
 // reasons returns why tasks do not run, by service, the newest first and each

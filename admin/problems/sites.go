@@ -19,23 +19,17 @@ func sites(f Facts) (all []Problem) {
 	case h == nil || len(h.Routes) == 0:
 		return nil
 	case !h.Enabled:
-		return []Problem{{
-			What:    "services have HTTP routes, but the proxy is not enabled",
-			Details: []string{"the services are " + routedServices(h.Routes)},
-			Hint:    "skep http enable --email ADDRESS  # takes the ports 80 and 443 on the nodes",
-		}}
+		return []Problem{New(ProxyDisabled, "").
+			WithDetails("the services are " + routedServices(h.Routes)).
+			WithHint("skep http enable --email ADDRESS  # takes the ports 80 and 443 on the nodes")}
 	case !f.Stale && !slices.ContainsFunc(h.Nodes, func(n httpview.Node) bool { return n.Up }):
-		all = append(all, Problem{
-			What:    "no node that is up runs the HTTP proxy",
-			Details: []string{"its constraints are: " + strings.Join(h.Settings.Constraints, ", ")},
-			Hint:    "skep http enable --constraint ''  # runs it on all nodes",
-		})
+		all = append(all, New(ProxyNowhere, "").
+			WithDetails("its constraints are: "+strings.Join(h.Settings.Constraints, ", ")).
+			WithHint("skep http enable --constraint ''  # runs it on all nodes"))
 	}
 	for _, r := range h.Routes {
 		if r.Error != "" {
-			all = append(all, Problem{
-				What: fmt.Sprintf("a route of service %s is not served: %s", r.Service, r.Error), Hint: "skep http ls  # shows all routes",
-			})
+			all = append(all, New(RouteUnserved, r.Service, r.Error).WithHint("skep http ls  # shows all routes"))
 		}
 	}
 	for _, c := range h.Certificates {
@@ -63,15 +57,15 @@ func siteCertificate(c httpview.Certificate, now time.Time) (p Problem, found bo
 	const when = time.DateTime + " MST"
 	switch {
 	case c.State == httpview.Failed:
-		p.What = fmt.Sprintf("%s has no certificate: %s", c.Host, c.Error)
+		p = New(SiteUncertified, c.Host, c.Error).WithSince(c.Wanted)
 	case c.State == httpview.Pending && now.Sub(c.Wanted) > orderTime:
-		p.What = fmt.Sprintf("%s has no certificate: the leader has not finished ordering it", c.Host)
+		p = New(SiteUncertified, c.Host, "the leader has not finished ordering it").WithSince(c.Wanted)
 	case c.State == httpview.Expired:
-		p.What = fmt.Sprintf("the certificate of %s has expired: it was valid until %s", c.Host, c.NotAfter.UTC().Format(when))
+		p = New(SiteExpired, c.Host, c.NotAfter.UTC().Format(when)).WithSince(c.NotAfter)
 	case c.State == httpview.Expiring:
-		p.What = fmt.Sprintf("the certificate of %s expires soon: it is valid until %s", c.Host, c.NotAfter.UTC().Format(when))
+		p = New(SiteExpiring, c.Host, c.NotAfter.UTC().Format(when))
 	case c.Error != "":
-		p.What = fmt.Sprintf("the certificate of %s could not be renewed: %s", c.Host, c.Error)
+		p = New(SiteUnrenewed, c.Host, c.Error)
 	default:
 		return p, false
 	}

@@ -8,24 +8,25 @@ import (
 // stateBackups finds the targets to which the swarm's own backups fail, or are late.
 func stateBackups(f Facts) (all []Problem) {
 	for _, b := range f.StateBackups {
-		p := Problem{Details: []string{"the target has no backup of it yet"}, Hint: fmt.Sprintf("skep swarm backup now %s  # tries again", quoted(b.Target))}
+		last := "the target has no backup of it yet"
 		if b.Last != nil {
-			p.Details[0] = "the last one is from " + b.Last.Taken.UTC().Format(time.DateTime+" MST")
+			last = "the last one is from " + b.Last.Taken.UTC().Format(time.DateTime+" MST")
 		}
+		again := fmt.Sprintf("skep swarm backup now %s  # tries again", quoted(b.Target))
+		var p Problem
 		switch {
 		case b.Off || f.Stale:
 			continue
 		case b.Missing:
-			p.What = fmt.Sprintf("the swarm is not backed up: the secret %s, which describes its target, is missing", b.Target)
-			p.Hint = fmt.Sprintf("docker secret create %s FILE  # as an admin", quoted(b.Target))
+			p = New(SwarmTargetMissing, b.Target).WithHint(fmt.Sprintf("docker secret create %s FILE  # as an admin", quoted(b.Target)))
 		case b.Error != "":
-			p.What = fmt.Sprintf("the backup of the swarm to %s failed: %s", b.Target, b.Error)
+			p = New(SwarmBackupFailed, b.Target, b.Error).WithHint(again)
 		case b.Overdue:
-			p.What = fmt.Sprintf("the backup of the swarm to %s is overdue", b.Target)
+			p = New(SwarmBackupOverdue, b.Target).WithHint(again)
 		default:
 			continue
 		}
-		all = append(all, p)
+		all = append(all, p.WithDetails(last))
 	}
 	return all
 }

@@ -35,22 +35,20 @@ func removed(f Facts) bool {
 
 func membership(f Facts) (all []Problem) {
 	if removed(f) {
-		return []Problem{{
-			What: "this node was removed from its swarm",
-			Hint: "docker swarm leave  # keeps images and named volumes; then docker swarm join, to enter a swarm again",
-		}}
+		return []Problem{New(NodeRemoved, "").
+			WithHint("docker swarm leave  # keeps images and named volumes; then docker swarm join, to enter a swarm again")}
 	}
 	switch s := f.Info; s.LocalNodeState {
 	case swarm.LocalNodeStateActive:
 	case swarm.LocalNodeStateInactive, "":
-		all = append(all, Problem{What: "this node is in no swarm yet", Hint: "docker swarm init  # or docker swarm join, to enter a swarm that exists"})
+		all = append(all, New(NoSwarm, "").WithHint("docker swarm init  # or docker swarm join, to enter a swarm that exists"))
 	case swarm.LocalNodeStateLocked:
-		all = append(all, Problem{What: "this node is locked", Hint: "docker swarm unlock"})
+		all = append(all, New(NodeLocked, "").WithHint("docker swarm unlock"))
 	case swarm.LocalNodeStatePending, swarm.LocalNodeStateError:
-		all = append(all, Problem{What: fmt.Sprintf("the swarm is in state %s", s.LocalNodeState)})
+		all = append(all, New(NotJoined, "", s.LocalNodeState))
 	}
 	if f.Info.Error != "" && !f.Stale {
-		all = append(all, Problem{What: f.Info.Error})
+		all = append(all, New(MembershipError, "", f.Info.Error))
 	}
 	return all
 }
@@ -70,7 +68,7 @@ func leader(f Facts) []Problem {
 	if f.Machine.Alone > 0 {
 		details = append(details, fmt.Sprintf("the states of nodes and tasks are unknown; the last ones are at least %s old", f.Machine.Alone.Round(time.Second)))
 	}
-	p := Problem{What: "the swarm has no leader: nothing can be changed, and what this manager tells may be old", Details: details}
+	p := New(NoLeader, "").WithDetails(details...)
 	if len(others) > 0 {
 		p.Hint = fmt.Sprintf("on %s: %s; if most managers are gone for good, this one goes on alone with: docker swarm init --force-new-cluster",
 			strings.Join(others, ", "), startNode)
@@ -84,10 +82,8 @@ func quorum(f Facts) []Problem {
 	if f.Stale || all < 3 || reachable == all || reachable > all/2+1 {
 		return nil
 	}
-	return []Problem{{
-		What: fmt.Sprintf("%d of %d managers are reachable: if one more fails, the swarm cannot be changed", reachable, all),
-		Hint: "docker node ls --filter role=manager  # start those that are unreachable, or demote and remove them",
-	}}
+	return []Problem{New(QuorumAtRisk, "", reachable, all).
+		WithHint("docker node ls --filter role=manager  # start those that are unreachable, or demote and remove them")}
 }
 
 // even finds an even number of managers, which is no safer than one manager less.
@@ -96,10 +92,8 @@ func even(f Facts) []Problem {
 	if f.Stale || all == 0 || all%2 != 0 {
 		return nil
 	}
-	return []Problem{{
-		What: fmt.Sprintf("%d managers survive no more failures than %d", all, all-1),
-		Hint: "docker node ls  # make one more with docker node promote, or one less with docker node demote",
-	}}
+	return []Problem{New(EvenManagers, "", all, all-1).
+		WithHint("docker node ls  # make one more with docker node promote, or one less with docker node demote")}
 }
 
 func managers(f Facts) (all, reachable int) {
@@ -125,11 +119,9 @@ func nodes(f Facts) (all []Problem) {
 			all = append(all, absent(f, n))
 		}
 		if m := n.ManagerStatus; m != nil && m.Reachability != swarm.ReachabilityReachable && !down {
-			all = append(all, Problem{
-				What: fmt.Sprintf("manager %s is %s", name(n), m.Reachability),
-				Node: name(n),
-				Hint: fmt.Sprintf("on %s: skep status  # the other managers must reach it at %s", name(n), m.Addr),
-			})
+			all = append(all, New(NodeAbsent, name(n), "manager", m.Reachability).
+				OnNode(name(n)).
+				WithHint(fmt.Sprintf("on %s: skep status  # the other managers must reach it at %s", name(n), m.Addr)))
 		}
 	}
 	return all
@@ -137,11 +129,9 @@ func nodes(f Facts) (all []Problem) {
 
 // absent describes a node that is not ready.
 func absent(f Facts, n swarm.Node) Problem {
-	p := Problem{
-		What: withReason(fmt.Sprintf("node %s is %s", name(n), n.Status.State), n.Status.Message),
-		Node: name(n),
-		Hint: absentHint(f, n),
-	}
+	p := New(NodeAbsent, name(n), "node", n.Status.State).WithReason(n.Status.Message).
+		OnNode(name(n)).
+		WithHint(absentHint(f, n))
 	switch {
 	case Unconfirmed(n):
 		p.Details = []string{"the states of its tasks are unknown"}
@@ -199,25 +189,21 @@ func root(f Facts) []Problem {
 	}
 	end := f.CA.Root.NotAfter
 	if !pki.Current(f.CA.Root, f.Now) {
-		return []Problem{{
-			What: fmt.Sprintf("the swarm's root certificate is valid from %s to %s, and this machine's clock says %s",
-				day(f.CA.Root.NotBefore), day(end), day(f.Now)),
-			Details: []string{"if the clock is wrong, set it; if it was wrong when the root was made, the swarm needs a new root"},
-			Hint:    "docker swarm ca --rotate  # only if the clock is right",
-		}}
+		return []Problem{New(RootInvalid, "", day(f.CA.Root.NotBefore), day(end), day(f.Now)).
+			WithDetails("if the clock is wrong, set it; if it was wrong when the root was made, the swarm needs a new root").
+			WithHint("docker swarm ca --rotate  # only if the clock is right")}
 	}
-	if end.Sub(f.Now) > min(rootNotice, end.Sub(f.CA.Root.NotBefore)/4) {
+	from := end.Add(-min(rootNotice, end.Sub(f.CA.Root.NotBefore)/4))
+	if f.Now.Before(from) {
 		return nil
 	}
-	return []Problem{{What: "the swarm's root certificate ends on " + day(end), Hint: "docker swarm ca --rotate"}}
+	return []Problem{New(RootExpiring, "", day(end)).WithSince(from).WithHint("docker swarm ca --rotate")}
 }
 
 func externalCA(f Facts) []Problem {
 	if f.CA == nil || f.CA.External == "" {
 		return nil
 	}
-	return []Problem{{
-		What:    "the external certificate authority does not issue what nodes need: " + f.CA.External,
-		Details: []string{`mend its profiles, or name another with "docker swarm ca --rotate --external-ca"`},
-	}}
+	return []Problem{New(ExternalCAFails, "", f.CA.External).
+		WithDetails(`mend its profiles, or name another with "docker swarm ca --rotate --external-ca"`)}
 }

@@ -4,11 +4,9 @@ import "fmt"
 
 func strays(f Facts) (all []Problem) {
 	for _, dir := range f.Machine.Strays {
-		all = append(all, Problem{
-			What: dir + " has files that are in no volume, so no container sees them",
-			Hint: fmt.Sprintf("ls -A %s  # the files of a volume belong in %s: move them there and start the node again, or move them out of the data directory",
-				quoted(dir), quoted(dir+"/_data")),
-		})
+		all = append(all, New(StrayFiles, dir).
+			WithHint(fmt.Sprintf("ls -A %s  # the files of a volume belong in %s: move them there and start the node again, or move them out of the data directory",
+				quoted(dir), quoted(dir+"/_data"))))
 	}
 	return all
 }
@@ -21,10 +19,8 @@ type Diverged struct {
 
 func setAside(f Facts) (all []Problem) {
 	for _, d := range f.Machine.Diverged {
-		all = append(all, Problem{
-			What: fmt.Sprintf("volume %s was set aside: it may have data that volume %s lacks", d.Name, d.From),
-			Hint: fmt.Sprintf("ls -lA %s  # or mount the volume in a container; remove it on this node once nothing in it is needed", quoted(d.Path)),
-		})
+		all = append(all, New(VolumeSetAside, d.Name, d.From).
+			WithHint(fmt.Sprintf("ls -lA %s  # or mount the volume in a container; remove it on this node once nothing in it is needed", quoted(d.Path))))
 	}
 	return all
 }

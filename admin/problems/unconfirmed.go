@@ -28,11 +28,9 @@ func unconfirmedImages(f Facts) (all []Problem) {
 			continue
 		}
 		tag, _, _ := strings.Cut(image, "@")
-		all = append(all, Problem{
-			What:    fmt.Sprintf("service %s: it may run an older image than the registry's", s.Spec.Name),
-			Details: []string{cause},
-			Hint:    fmt.Sprintf("docker service update --with-registry-auth --image %s %s  # once the registry responds", quoted(tag), s.Spec.Name),
-		})
+		all = append(all, New(ImageUnconfirmed, s.Spec.Name).
+			WithDetails(cause).
+			WithHint(fmt.Sprintf("docker service update --with-registry-auth --image %s %s  # once the registry responds", quoted(tag), s.Spec.Name)))
 	}
 	return all
 }
@@ -44,10 +42,8 @@ type Fallback struct {
 
 func fallbacks(f Facts) (all []Problem) {
 	for _, s := range f.Machine.Fallbacks {
-		all = append(all, Problem{
-			What:    fmt.Sprintf("service %s: a task may run an older image than the registry's", s.Service),
-			Details: []string{s.Cause, "once the registry responds, run on a manager: docker service update --force --with-registry-auth " + s.Service},
-		})
+		all = append(all, New(ImageFallback, s.Service).
+			WithDetails(s.Cause, "once the registry responds, run on a manager: docker service update --force --with-registry-auth "+s.Service))
 	}
 	return all
 }

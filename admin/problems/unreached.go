@@ -1,7 +1,6 @@
 package problems
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -20,12 +19,9 @@ func unreached(f Facts) (all []Problem) {
 		networks[list] = append(networks[list], network)
 	}
 	for _, nodes := range slices.Sorted(maps.Keys(networks)) {
-		all = append(all, Problem{
-			What: fmt.Sprintf("the tasks on %s do not answer this node on network %s, although the managers have them as running",
-				nodes, strings.Join(networks[nodes], ", ")),
-			Hint: "skep network check " + quoted(networks[nodes][0]) +
-				"  # see that firewalls pass the data port, UDP 4789 by default, and ESP for encrypted networks",
-		})
+		all = append(all, New(TasksUnreached, "", nodes, strings.Join(networks[nodes], ", ")).WithPart(nodes).
+			WithHint("skep network check "+quoted(networks[nodes][0])+
+				"  # see that firewalls pass the data port, UDP 4789 by default, and ESP for encrypted networks"))
 	}
 	return all
 }

@@ -29,12 +29,7 @@ func volumes(f Facts) (all []Problem) {
 		if v.MoveError != "" && v.Move == nil && !v.Removing {
 			all = append(all, unmovable(f, v))
 		}
-		if b := v.Backup; b != nil && b.Missing && !v.Removing {
-			all = append(all, Problem{
-				What: fmt.Sprintf("volume %s is not backed up: the secret %s, which describes its target, is missing", v.Name, b.Target),
-				Hint: fmt.Sprintf("docker secret create %s FILE  # as an admin", quoted(b.Target)),
-			})
-		}
+		all = append(all, missingTarget(v)...)
 	}
 	return all
 }
@@ -45,27 +40,25 @@ func unusable(f Facts, v *volumeview.Volume) *Problem {
 	down := v.Home != "" && !v.HomeUp && !v.Restarting
 	switch {
 	case v.Removing && (v.Error != "" || down):
-		return &Problem{
-			What:    withReason(fmt.Sprintf("volume %s is not removed yet", v.Name), v.Error),
-			Details: []string{"it goes when " + v.Home + " has deleted its data"},
-			Hint:    "docker node ls",
-		}
+		return new(New(VolumeNotRemoved, v.Name).WithReason(v.Error).
+			WithDetails("it goes when " + v.Home + " has deleted its data").
+			WithHint("docker node ls"))
 	case v.Removing, v.Move != nil && v.Move.Restore:
 		return nil
 	case v.Rival != "":
-		p.What = fmt.Sprintf("volume %s is on both %s and %s", v.Name, v.Home, v.Rival)
+		p = New(VolumeRival, v.Name, v.Home, v.Rival)
 		p.Details = []string{"look at the data on both nodes, and choose one; the data of the other is kept"}
 		p.Hint = fmt.Sprintf("skep volume promote %s --node NODE", v.Name)
 	case down && departed(f, v.HomeID):
-		p.What = fmt.Sprintf("volume %s has lost its home: that node was removed from the swarm", v.Name)
+		p = New(VolumeHomeLost, v.Name)
 		p.Details = []string{"if you no longer need the volume, remove its services and run docker volume rm " + v.Name}
 		offerOtherData(f, v, &p)
 	case down:
-		p.What = fmt.Sprintf("volume %s is on %s, which is down", v.Name, v.Home)
+		p = New(VolumeHomeDown, v.Name, v.Home)
 		p.Details = []string{"nothing is lost if " + v.Home + " comes back"}
 		offerOtherData(f, v, &p)
 	case v.Error != "":
-		p.What = fmt.Sprintf("volume %s cannot be used on %s: %s", v.Name, v.Home, v.Error)
+		p = New(VolumeUnusable, v.Name, v.Home, v.Error)
 		p.Details = []string{fmt.Sprintf("if the node has the data as a local volume: skep volume adopt %s --node %s", v.Name, quoted(v.Home))}
 		offerOtherData(f, v, &p)
 	default:
@@ -121,19 +114,15 @@ func unmovable(f Facts, v *volumeview.Volume) Problem {
 	})
 	switch {
 	case v.Home == "":
-		return Problem{What: fmt.Sprintf("volume %s was not restored: %s", v.Name, v.MoveError), Hint: "skep volume ls"}
+		return New(VolumeNotRestored, v.Name, v.MoveError).WithHint("skep volume ls")
 	case drained:
-		return Problem{
-			What:    fmt.Sprintf("volume %s cannot leave the drained node %s: %s", v.Name, v.Home, v.MoveError),
-			Details: []string{"the data is still there; the volume moves when another node can take it"},
-			Hint:    fmt.Sprintf("docker node update --availability active %s  # ends the drain", quoted(v.Home)),
-		}
+		return New(VolumeBlocksDrain, v.Name, v.Home, v.MoveError).
+			WithDetails("the data is still there; the volume moves when another node can take it").
+			WithHint(fmt.Sprintf("docker node update --availability active %s  # ends the drain", quoted(v.Home)))
 	}
-	return Problem{
-		What:    fmt.Sprintf("the last move or restore of volume %s failed: %s", v.Name, v.MoveError),
-		Details: []string{"the data on " + v.Home + " is as it was; repeat the command once the cause is mended"},
-		Hint:    fmt.Sprintf("skep volume move %s %s  # leaves it where it is, and ends this notice", v.Name, quoted(v.Home)),
-	}
+	return New(VolumeMoveFailed, v.Name, v.MoveError).
+		WithDetails("the data on " + v.Home + " is as it was; repeat the command once the cause is mended").
+		WithHint(fmt.Sprintf("skep volume move %s %s  # leaves it where it is, and ends this notice", v.Name, quoted(v.Home)))
 }
 
 // standbys finds standby copies that are missing or old. A first round that is under way is no problem.
@@ -157,7 +146,7 @@ func standbys(f Facts, v *volumeview.Volume) []Problem {
 	if good+len(details) < v.Standbys {
 		details = append(details, "a copy needs another node that is ready and active, has room, and meets the constraints of the volume's services")
 	}
-	return []Problem{{What: fmt.Sprintf("volume %s has %d of %d standby copies up to date", v.Name, good, v.Standbys), Details: details, Hint: "skep volume ls; docker node ls"}}
+	return []Problem{New(VolumeLacksCopies, v.Name, good, v.Standbys).WithDetails(details...).WithHint("skep volume ls; docker node ls")}
 }
 
 func faultOf(f Facts, v *volumeview.Volume, c volumeview.Copy) string {
@@ -170,28 +159,4 @@ func faultOf(f Facts, v *volumeview.Volume, c volumeview.Copy) string {
 		return "is " + volumeview.Age(f.Now, c.Taken) + " old"
 	}
 	return ""
-}
-
-func backups(f Facts, v *volumeview.Volume) []Problem {
-	b := v.Backup
-	if b == nil || b.Missing {
-		return nil
-	}
-	p := Problem{Details: []string{"it has no backup yet"}, Hint: fmt.Sprintf("skep volume backup %s  # tries now", v.Name)}
-	if b.Last != nil {
-		p.Details[0] = fmt.Sprintf("its last backup is %s old", volumeview.Age(f.Now, b.Last.Taken))
-	}
-	switch {
-	case b.Error != "":
-		p.What = fmt.Sprintf("the backup of volume %s failed: %s", v.Name, b.Error)
-	case b.Overdue:
-		p.What = fmt.Sprintf("the backup of volume %s is overdue by %s", v.Name, volumeview.Age(f.Now, b.Due))
-	case b.Emptied:
-		p.What = fmt.Sprintf("the last backup of volume %s is empty, although an earlier one was not", v.Name)
-		p.Details = []string{"check that the service still has its data, and that a dump command prints it"}
-		p.Hint = "skep volume backups " + v.Name
-	default:
-		return nil
-	}
-	return []Problem{p}
 }

@@ -15,7 +15,7 @@ import (
 func (n Node) Problems() (all []problems.Problem) {
 	troubles := n.Troubles()
 	for _, a := range slices.SortedFunc(maps.Keys(troubles), netip.Addr.Compare) {
-		all = append(all, problems.Problem{What: "address " + a.String() + ": " + troubles[a], Hint: "skep address ls"})
+		all = append(all, problems.New(problems.AddressFault, a.String(), troubles[a]).WithHint("skep address ls"))
 	}
 	return all
 }

@@ -51,15 +51,15 @@ func (f *List) Err() (err error) {
 // Problems returns the problems of the node file. The first reason is a part of the sentence, for
 // those who see only that: docker info and the machine's screen.
 func (f *List) Problems() (all []problems.Problem) {
-	add := func(what, reasons string) {
+	add := func(kind problems.Kind, reasons string) {
 		lines := strings.Split(reasons, "\n")
-		all = append(all, problems.Problem{What: findings.FileProblem + what + ": " + lines[0], Details: lines[1:], Hint: "skep node-file edit"})
+		all = append(all, problems.New(kind, "", findings.FileProblem, lines[0]).WithDetails(lines[1:]...).WithHint("skep node-file edit"))
 	}
 	if text := f.Unused(); text != "" {
-		add("is not used", text)
+		add(problems.NodeFileUnused, text)
 	}
 	if err := f.Err(); err != nil {
-		add("is followed only in part", err.Error())
+		add(problems.NodeFilePartial, err.Error())
 	}
 	return all
 }

@@ -33,10 +33,7 @@ func Findings() findings.Findings {
 func Problems() (all []problems.Problem) {
 	f := Findings()
 	if _, err := os.Stat(keyFetched); OpensItself(f) && err != nil {
-		all = append(all, problems.Problem{
-			What: "nobody has fetched the recovery key of the data partition: without it, a new mainboard or TPM means that the data is lost",
-			Hint: "skep os recovery-key  # keep it elsewhere",
-		})
+		all = append(all, problems.New(problems.RecoveryKeyUnfetched, "").WithHint("skep os recovery-key  # keep it elsewhere"))
 	}
 	for _, p := range f.Problems {
 		lines := strings.Split(strings.TrimSpace(p.Text), "\n")
@@ -53,7 +50,9 @@ func Problems() (all []problems.Problem) {
 		case strings.HasPrefix(p.Part, "disk "):
 			hint = "skep os disks  # then skep os reboot, once the disk or the node file is right"
 		}
-		all = append(all, problems.Problem{What: p.Part + ": " + strings.TrimSuffix(lines[0], "."), Details: lines[1:], Hint: hint})
+		all = append(all, problems.New(problems.MachineFault, "", p.Part, strings.TrimSuffix(lines[0], ".")).WithPart(p.Part).
+			WithDetails(lines[1:]...).
+			WithHint(hint))
 	}
 	return all
 }

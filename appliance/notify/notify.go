@@ -67,7 +67,7 @@ func (s *Service) watch(ctx context.Context, p store.Proposer) {
 		leads, hasLeader := s.Role()
 		if leads {
 			f := s.Facts(ctx)
-			swarm.history.observe(problems.OfSwarm(f), problems.Unheard(f), time.Now())
+			swarm.history.observe(problems.Everywhere(f), problems.Unheard(f), time.Now())
 			swarm.tell(ctx, p.Snapshot())
 		} else {
 			swarm.history, swarm.senders = history{}, nil

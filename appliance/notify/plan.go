@@ -87,7 +87,7 @@ func (h *history) untold(n *object.Notifier) (all []entry) {
 		told[t.Key] = true
 	}
 	for key, s := range h.seen {
-		if p := s.problem; !told[key] && s.lasted() && s.last.Equal(h.now) && !problems.OfNotifier(p.What, n) {
+		if p := s.problem; !told[key] && s.lasted() && s.last.Equal(h.now) && !problems.OfFailing(p.What, n) {
 			all = append(all, entryOf(key, p, s.first))
 		}
 	}

@@ -1,0 +1,125 @@
+package problems
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Problem is one problem. Make one with [New].
+//
+// Kind, Subject and Node identify it for as long as it lasts, whatever its sentence says. Nodes
+// send problems to the leader, so the names of the fields are a format.
+type Problem struct {
+	Kind     Kind
+	Subject  Subject
+	Severity Severity
+	// Since is when it began. A check sets it if the facts say so; otherwise it is when the
+	// problem was first seen.
+	Since time.Time `json:",omitzero"`
+	// What describes the problem in one sentence without its full stop.
+	What string
+	// Node is the name of the node that has the problem; empty if it is the swarm's.
+	Node string `json:",omitempty"`
+	// Details are reasons, the most important first.
+	Details []string `json:",omitempty"`
+	// Hint is a command for a shell, and may have a comment. It begins with "on NAME: " if it is
+	// for another machine. Advice that is no command is among the details.
+	Hint string `json:",omitempty"`
+}
+
+// Subject is the object that has a problem.
+type Subject struct {
+	Type SubjectType
+	// Name is empty for the swarm.
+	Name string
+	// Part tells apart problems of one kind that one object has, such as the ports of a service.
+	Part string `json:",omitempty"`
+}
+
+// SubjectType is the type of a [Subject].
+type SubjectType string
+
+// The types of subjects.
+const (
+	OfSwarm     SubjectType = "swarm"
+	OfNode      SubjectType = "node"
+	OfService   SubjectType = "service"
+	OfContainer SubjectType = "container"
+	OfImage     SubjectType = "image"
+	OfNetwork   SubjectType = "network"
+	OfAddress   SubjectType = "address"
+	OfHost      SubjectType = "host"
+	OfVolume    SubjectType = "volume"
+	OfTarget    SubjectType = "target"
+	OfNotifier  SubjectType = "notifier"
+	OfFile      SubjectType = "file"
+)
+
+// Severity says how soon somebody must act.
+type Severity string
+
+// The severities.
+const (
+	// Critical means that something does not work now, or that data is being lost.
+	Critical Severity = "critical"
+	// Warning means that a safeguard or a change has failed, or that something will fail if nobody acts.
+	Warning Severity = "warning"
+	// Info means that everything works, and may stay as it is.
+	Info Severity = "info"
+)
+
+// New returns a problem of the subject with the given name. args are those of the kind's sentence
+// in [Kinds]. The name is empty for the swarm, and for a node that finds a problem of itself.
+func New(kind Kind, name string, args ...any) Problem {
+	all := Kinds()
+	d := all[slices.IndexFunc(all, func(d Definition) bool { return d.Kind == kind })]
+	sentence := strings.ReplaceAll(d.Sentence, "{}", strings.ReplaceAll(name, "%", "%%"))
+	return Problem{Kind: kind, Subject: Subject{Type: d.Subject, Name: name}, Severity: d.Severity, What: fmt.Sprintf(sentence, args...)}
+}
+
+// WithReason returns p with a colon and the reason after its sentence, unless that is empty.
+func (p Problem) WithReason(reason string) Problem {
+	p.What = withReason(p.What, reason)
+	return p
+}
+
+// WithPart returns p with its [Subject.Part]. That must not change while the problem lasts.
+func (p Problem) WithPart(part string) Problem {
+	p.Subject.Part = part
+	return p
+}
+
+// WithSince returns p with its start, which may be zero. That must not change while the problem
+// lasts: the time of the last failed attempt is no start.
+func (p Problem) WithSince(start time.Time) Problem {
+	p.Since = start.UTC().Truncate(time.Second)
+	return p
+}
+
+// WithDetails returns p with further details.
+func (p Problem) WithDetails(details ...string) Problem {
+	p.Details = slices.Concat(p.Details, details)
+	return p
+}
+
+// WithHint returns p with its hint.
+func (p Problem) WithHint(hint string) Problem {
+	p.Hint = hint
+	return p
+}
+
+// OnNode returns p as the problem of a node.
+func (p Problem) OnNode(name string) Problem {
+	p.Node = name
+	return p
+}
+
+// foundBy returns a problem that a node has found of itself, with that node's name.
+func (p Problem) foundBy(node string) Problem {
+	if p.Subject.Type == OfNode {
+		p.Subject.Name = node
+	}
+	return p.OnNode(node)
+}
