@@ -104,6 +104,17 @@ type BackupRequest struct {
 	Zone     string
 	// Dump is a shell command for the running container of a task, or empty.
 	Dump string
+
+	// Swarm and Node say in the backup where it was made.
+	Swarm, Node string
+	// Timeout limits the whole request, and Silence the time for which a dump prints nothing. 0 is no limit.
+	Timeout, Silence time.Duration
+	// Accept takes the backup as right, however small it is.
+	Accept bool
+	// Mend asks for a search for damage, and for its repair, before the backup is made.
+	Mend bool
+	// Proved is the ID of a backup that is not to be removed, or empty.
+	Proved string
 }
 
 // Progress takes the bytes that are done, of how many.
@@ -140,4 +151,9 @@ type Nodes interface {
 	Backups(ctx context.Context, node string, repo Repository) ([]object.Backup, error)
 	// Unpack restores a backup into the directory with the role Unpacked, after a check for room.
 	Unpack(ctx context.Context, node string, ref Ref, repo Repository, snapshot string, progress Progress) (Result, error)
+	// Load is Unpack for a dump: the directory gets the files that the service makes of it.
+	Load(ctx context.Context, node string, req Trial, progress Progress) (Result, error)
+	// Verify tries a backup out, and changes no volume. The error is errdefs.ErrDataLoss if the
+	// repository is damaged. With an error, the proof's backup has a flaw if the fault is its own.
+	Verify(ctx context.Context, node string, req Trial) (Proof, error)
 }

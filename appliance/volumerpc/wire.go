@@ -30,6 +30,8 @@ const (
 	opBackup   = "backup"
 	opBackups  = "backups"
 	opUnpack   = "unpack"
+	opLoad     = "load"
+	opVerify   = "verify"
 )
 
 // request has the arguments of all operations.
@@ -44,6 +46,7 @@ type request struct {
 	Repository Repository          `json:",omitzero"`
 	Place      *place              `json:",omitzero"`
 	Snapshot   string              `json:",omitzero"`
+	Trial      Trial               `json:",omitzero"`
 }
 
 // reply reports progress, until the last one has the outcome.
@@ -55,6 +58,7 @@ type reply struct {
 	Result    Result          `json:",omitzero"`
 	Backup    *object.Backup  `json:",omitzero"`
 	Backups   []object.Backup `json:",omitzero"`
+	Proof     Proof           `json:",omitzero"`
 	// Error is the text of an error, and Kind a key of kinds.
 	Error, Kind string `json:",omitzero"`
 }

@@ -19,9 +19,59 @@ type BackupStatus struct {
 	Error string
 	// Last is the last backup that succeeded, or nil.
 	Last *Backup
-	// Emptied is set while the last backup has no data although an earlier one had.
+	// Emptied is set while the last backup has no data, or only a fraction of an earlier one's.
 	Emptied bool
+
+	// Failures counts the attempts that have failed since the last one that did not.
+	Failures int `cbor:",omitempty" format:"4"`
+	// Accepted is the value of Asked when a user last said that the next backup is right, however
+	// small it is.
+	Accepted uint64 `cbor:",omitempty" format:"4"`
+	// Damage is what was found wrong in the repository, and DamageFound when. They stay until the
+	// newest backup has been read back whole.
+	Damage      string `cbor:",omitempty" format:"4"`
+	DamageFound int64  `cbor:",omitempty" format:"4"`
+
+	// VerifyAsked and VerifyAnswered count verifications as Asked and Answered count backups.
+	// VerifySnapshot is the ID of the backup that was asked for.
+	VerifyAsked    uint64 `cbor:",omitempty" format:"4"`
+	VerifyAnswered uint64 `cbor:",omitempty" format:"4"`
+	VerifySnapshot string `cbor:",omitempty" format:"4"`
+	// Reply is the outcome of the last verification that a user asked for, or nil.
+	Reply *Verification `cbor:",omitempty" format:"4"`
+	// Verified is the outcome of the last verification of what was then the newest backup, or nil.
+	Verified *Verification `cbor:",omitempty" format:"4"`
+	// Proved is the newest backup that has passed a verification, or nil.
+	Proved *Backup `cbor:",omitempty" format:"4"`
 }
+
+// Verification is the outcome of an attempt to prove a backup.
+type Verification struct {
+	// Snapshot is the ID of the backup.
+	Snapshot string
+	// Ended is in Unix nanoseconds.
+	Ended int64
+	// Error is why the backup is not proved. Flaw is set if the fault is the backup's, and empty if
+	// the attempt could not be finished.
+	Error string
+	Flaw  BackupFlaw
+	// Restored is set if the backup was restored to scratch space, and not only read. Checked is
+	// set if the volume's command has accepted it.
+	Restored, Checked bool
+}
+
+// BackupFlaw is why a backup cannot be relied on.
+type BackupFlaw string
+
+// The flaws.
+const (
+	// FlawShrunk is a backup that is empty, or a fraction of the one before.
+	FlawShrunk BackupFlaw = "shrunk"
+	// FlawDamaged is a backup that cannot be read whole.
+	FlawDamaged BackupFlaw = "damaged"
+	// FlawRejected is a backup on which the volume's service or one of its commands has failed.
+	FlawRejected BackupFlaw = "rejected"
+)
 
 // Backup describes a snapshot in a restic repository.
 type Backup struct {
@@ -32,6 +82,16 @@ type Backup struct {
 	Files, Size, Added int64
 	// Dump is set if it holds the output of a command in place of the volume's files.
 	Dump bool
+
+	// Series is the ID of the volume that was backed up. Swarm is the ID of its swarm, and Node the
+	// name of its home, if the backup records them.
+	Series string `cbor:",omitempty" format:"4"`
+	Swarm  string `cbor:",omitempty" format:"4"`
+	Node   string `cbor:",omitempty" format:"4"`
+	// Flaw is empty unless something is known against the backup.
+	Flaw BackupFlaw `cbor:",omitempty" format:"4"`
+	// Proved is when it last passed a verification, in Unix nanoseconds, or 0.
+	Proved int64 `cbor:",omitempty" format:"4"`
 }
 
 // KindStateBackup is the kind of [StateBackup].

@@ -107,6 +107,8 @@ type VolumeRestore struct {
 	// Target is the name of a secret, Volume that of the volume that was backed up, and Snapshot
 	// the backup's full ID.
 	Target, Volume, Snapshot string
+	// Command reads a dump into the volume's service. Without it the backup's files are unpacked.
+	Command string `cbor:",omitempty" format:"4"`
 }
 
 // VolumeCopy is a copy of a volume on another node than the home.

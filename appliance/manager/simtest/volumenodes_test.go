@@ -146,3 +146,18 @@ func (n volumeNodes) Unpack(ctx context.Context, node string, ref volumerpc.Ref,
 		return err
 	})
 }
+
+func (n volumeNodes) Load(ctx context.Context, node string, req volumerpc.Trial, progress volumerpc.Progress) (volumerpc.Result, error) {
+	return n.Unpack(ctx, node, req.Ref, req.Repository, req.Snapshot, progress)
+}
+
+func (n volumeNodes) Verify(ctx context.Context, node string, req volumerpc.Trial) (proof volumerpc.Proof, err error) {
+	err = n.call(ctx, node, 2*time.Second, func() error {
+		if i, invalid := strconv.Atoi(req.Snapshot); invalid != nil || i >= len(n.backups) {
+			return errors.New("there is no such backup")
+		}
+		proof.Backup = object.Backup{ID: req.Snapshot, Series: req.ID, Proved: time.Now().UnixNano()}
+		return nil
+	})
+	return proof, err
+}
