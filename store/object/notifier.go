@@ -15,6 +15,9 @@ type Notifier struct {
 	Headers map[string]string
 	// Format names the form of the request. Template is its body if the form is the user's own.
 	Format, Template string
+	// Heartbeat is the time between two pings, in nanoseconds, if the notifier gets those in place
+	// of problems.
+	Heartbeat int64 `cbor:",omitempty" format:"4"`
 	// Told are the problems that were posted and whose end was not. A new leader goes on from them.
 	Told []Notice
 	// Error is why the last request failed, and Failing since when they do, in Unix nanoseconds.
@@ -29,6 +32,14 @@ type Notice struct {
 	What, Node string
 	// Since is when the problem was first seen, in Unix nanoseconds.
 	Since int64
+	// About is the problem's data, for the message of its end.
+	About *NoticeData `cbor:",omitempty" format:"4"`
+}
+
+// NoticeData has the kind, the severity and the subject of a problem.
+type NoticeData struct {
+	Kind, Severity   string
+	Type, Name, Part string
 }
 
 // Kind implements [Object].
