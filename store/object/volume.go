@@ -26,8 +26,10 @@ type Volume struct {
 	// Origin is where the home finds the data of this epoch. It is empty once the home has
 	// confirmed that its disk has the epoch.
 	Origin VolumeOrigin
-	// Chosen is one more than the swarm's epoch when a user last promoted a copy or restored a
-	// backup. Until the swarm is recovered again, no disk overrules that choice by a higher epoch.
+	// Source is the key by which the home knows the data of [OriginKept].
+	Source string `cbor:",omitempty" format:"4"`
+	// Chosen is one more than the swarm's epoch if a user's choice of data began this epoch: a
+	// promotion or a restore. It counts until the swarm is recovered again.
 	Chosen uint64
 	// Size is the space that the data took in bytes, and Files their number, when last measured.
 	Size, Files int64
@@ -46,11 +48,32 @@ type Volume struct {
 	// Error is why the home cannot provide the data, or why it could not be removed. No task
 	// is assigned with the volume meanwhile.
 	Error string
+	// Doubt is set with Error if the home's data may not be the newest.
+	Doubt VolumeDoubt `cbor:",omitempty" format:"4"`
 	// MoveError is why the last move or restore was given up, or why the volume cannot leave a
 	// drained node. MoveFailed is when that happened.
 	MoveError  string
 	MoveFailed int64
+	// MoveFailures counts the moves that have failed since one succeeded.
+	MoveFailures int `cbor:",omitempty" format:"4"`
+	// Left is the node that a move has just left, until the tasks that ran there run on the new
+	// home. Arrived is when that move ended.
+	Left    string `cbor:",omitempty" format:"4"`
+	Arrived int64  `cbor:",omitempty" format:"4"`
 }
+
+// VolumeDoubt is why the data that a volume's tasks would get may not be the newest.
+type VolumeDoubt string
+
+// The doubts.
+const (
+	// DoubtBehind is for a home that lacks writes which another node has.
+	DoubtBehind VolumeDoubt = "behind"
+	// DoubtEmptied is for a home without files, while a copy has some.
+	DoubtEmptied VolumeDoubt = "emptied"
+	// DoubtEarlier is for a new volume, while a node has data of an earlier one of its name.
+	DoubtEarlier VolumeDoubt = "earlier"
+)
 
 // VolumeOrigin is where a new home finds a volume's data on its own disk.
 type VolumeOrigin string
@@ -67,6 +90,9 @@ const (
 	OriginCopy VolumeOrigin = "copy"
 	// OriginBackup is the backup that the node has unpacked.
 	OriginBackup VolumeOrigin = "backup"
+	// OriginKept is other data on the node, which Source names: it was set aside, or is a mirror, or
+	// belongs to a former swarm.
+	OriginKept VolumeOrigin = "kept"
 )
 
 // VolumeMove is a change of a volume's home. The data comes from the present home, or from a backup.
@@ -78,6 +104,12 @@ type VolumeMove struct {
 	Phase MovePhase
 	// Drain is set if the move was begun because the home is drained. It ends if the drain does.
 	Drain bool
+	// Force is set if a user has agreed that the tasks leave their local data behind.
+	Force bool `cbor:",omitempty" format:"4"`
+	// Served is set if a task ran when the move stopped the tasks.
+	Served bool `cbor:",omitempty" format:"4"`
+	// Back is set for a move that undoes the last one, and says why the tasks did not start.
+	Back string `cbor:",omitempty" format:"4"`
 	// Rate is the most bytes to send in a second while tasks run; 0 leaves it to the options.
 	Rate int64
 	// Restore is nil for a move.
@@ -122,6 +154,8 @@ type VolumeCopy struct {
 	Until int64
 	// Ahead is set if the copy has writes that the home lacks. It is set aside, never deleted.
 	Ahead bool
+	// Shrinks is set while the copy is not brought up to date, because it would lose most of its files.
+	Shrinks bool `cbor:",omitempty" format:"4"`
 	// Tried is when the last round began, and Error why it failed.
 	Tried int64
 	Error string

@@ -1,0 +1,154 @@
+// Package descent tells which of two directories of a volume has the newer data.
+//
+// Epochs cannot tell that. A disk may return from an image with the right epoch and last month's
+// files, and a swarm may be restored with last month's records. So each directory keeps its own
+// [Lineage] on its own disk, and nothing but two lineages is needed to compare two directories.
+//
+// A lineage is a list of branches, the oldest first. A branch is a time during which one process
+// wrote to one directory. It has a random name, and counts its steps. A home takes a step whenever
+// it hands its data out, and the copy gets the lineage of that step. A process never continues a
+// branch that it found on the disk, because another incarnation of that disk may have continued it:
+//
+//	image of the home    a:5
+//	the home, later      a:9
+//	its copy             a:8        the image is its ancestor, and the home its descendant
+//	the image, restarted a:5 b:2    it and the copy have diverged
+package descent
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Lineage says what a directory descends from, and how far it has come. It is a format: words
+// NAME:STEPS or NAME:STEPS:CHOSEN, separated by spaces. It is empty for a directory of a version that
+// kept none.
+type Lineage string
+
+// maxBranches is how many branches a lineage remembers. One of 64 fits into a note of package
+// treesync. Directories without a common branch count as diverged, so forgetting one loses no data.
+const maxBranches = 64
+
+type branch struct {
+	name  string
+	steps uint64
+	// chosen is when a user chose the data with which the branch begins, in Unix nanoseconds. It is
+	// 0 if the branch merely continues the one before.
+	chosen int64
+}
+
+// Relation is how one lineage stands to another.
+type Relation string
+
+// The relations.
+const (
+	// Same is for equal lineages.
+	Same Relation = "same"
+	// Ancestor is for a lineage that the other continues.
+	Ancestor Relation = "ancestor"
+	// Descendant is for a lineage that continues the other.
+	Descendant Relation = "descendant"
+	// Diverged is for lineages that each have steps which the other lacks, or nothing in common.
+	Diverged Relation = "diverged"
+)
+
+// Compare returns what a is to b. A lineage that is empty or cannot be read has diverged from all.
+func Compare(a, b Lineage) Relation {
+	ours, theirs := a.branches(), b.branches()
+	behind, ahead := contains(theirs, ours), contains(ours, theirs)
+	switch {
+	case behind && ahead:
+		return Same
+	case behind:
+		return Ancestor
+	case ahead:
+		return Descendant
+	default:
+		return Diverged
+	}
+}
+
+// Covers reports whether a has all steps of b.
+func Covers(a, b Lineage) bool { return contains(a.branches(), b.branches()) }
+
+// contains reports whether the last step of part is in whole. All earlier steps are then in it, too,
+// because a branch has only one beginning.
+func contains(whole, part []branch) bool {
+	if len(part) == 0 {
+		return false
+	}
+	last := part[len(part)-1]
+	return slices.ContainsFunc(whole, func(b branch) bool { return b.name == last.name && b.steps >= last.steps })
+}
+
+// Choice returns when a user last chose a's data since a and b parted, or 0 if nobody has.
+func Choice(a, b Lineage) (chosen int64) {
+	theirs := b.branches()
+	for _, ours := range slices.Backward(a.branches()) {
+		if slices.ContainsFunc(theirs, func(t branch) bool { return t.name == ours.name }) {
+			break
+		}
+		chosen = max(chosen, ours.chosen)
+	}
+	return chosen
+}
+
+// Branch returns l with a new branch. The name must be random, of letters and digits. chosen is when
+// a user chose the data, in Unix nanoseconds, or 0.
+func (l Lineage) Branch(name string, chosen int64) Lineage {
+	all := append(l.branches(), branch{name: name, steps: 1, chosen: chosen})
+	return format(all[max(0, len(all)-maxBranches):])
+}
+
+// Step returns l one step further. Only the process that began the last branch may call it.
+func (l Lineage) Step() Lineage {
+	all := l.branches()
+	if len(all) > 0 {
+		all[len(all)-1].steps++
+	}
+	return format(all)
+}
+
+// Tip returns the name of the last branch, or nothing.
+func (l Lineage) Tip() string {
+	all := l.branches()
+	if len(all) == 0 {
+		return ""
+	}
+	return all[len(all)-1].name
+}
+
+// branches returns nil for a lineage that cannot be read.
+func (l Lineage) branches() (all []branch) {
+	for word := range strings.FieldsSeq(string(l)) {
+		b, ok := parse(word)
+		if !ok || len(all) == maxBranches {
+			return nil
+		}
+		all = append(all, b)
+	}
+	return all
+}
+
+func parse(word string) (b branch, ok bool) {
+	name, rest, _ := strings.Cut(word, ":")
+	steps, chosen, hasChoice := strings.Cut(rest, ":")
+	b.name = name
+	var err error
+	if b.steps, err = strconv.ParseUint(steps, 10, 63); err == nil && hasChoice {
+		b.chosen, err = strconv.ParseInt(chosen, 10, 64)
+	}
+	return b, err == nil && name != ""
+}
+
+func format(all []branch) Lineage {
+	words := make([]string, len(all))
+	for i, b := range all {
+		words[i] = b.name + ":" + strconv.FormatUint(b.steps, 10)
+		if b.chosen != 0 {
+			words[i] += ":" + strconv.FormatInt(b.chosen, 10)
+		}
+	}
+	return Lineage(strings.Join(words, " "))
+}
