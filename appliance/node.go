@@ -337,6 +337,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		NetworksPrepared: n.network.Prepared.Load,
 		Machine:          n.machine,
 		Reports:          n.reports.All,
+		Memory:           &n.reports.Memory,
 		Readdress:        n.membership.Readdress,
 		ReadCompose:      compose.Read,
 		Usages:           taskUsages(n.containers),

@@ -33,7 +33,8 @@ func (n *node) machine() problems.Machine {
 		System:    slices.Concat(n.flaws.Problems(), hostos.Problems(), addresses(n).Problems(), n.network.Proxy.Problems()),
 		Strays:    n.volumes.Strays(),
 		Diverged:  n.divergedVolumes(),
-		Lost:      slices.Concat(n.lost, n.containers.Warnings(), n.containers.LogProblems()),
+		Lost:      slices.Concat(n.lost, n.containers.Warnings()),
+		Unsent:    n.containers.LogProblems(),
 		Clocks:    n.clocks.Ahead(),
 		Pulls:     n.pulls.List(time.Now(), n.images.Complete),
 		Fallbacks: fallbacksOf(n.tasks),
@@ -98,6 +99,7 @@ func (n *node) newReporter() *reports.Reporter {
 		Find: func(ctx context.Context) []problems.Problem {
 			return problems.Own(problems.Facts{
 				Now: time.Now(), Info: n.membership.Info(ctx), Network: new(n.network.Plane.Health(ctx)), Machine: n.machine(),
+				Memory: &n.reports.Memory,
 			})
 		},
 		Send: func(ctx context.Context, r *reports.Report) (*reports.Receipt, error) {

@@ -3,6 +3,7 @@ package appliance
 import (
 	"context"
 
+	"skep/admin/problems"
 	"skep/appliance/addressapi"
 	"skep/appliance/agent"
 	"skep/appliance/clocks"
@@ -32,7 +33,11 @@ func (n *node) openMembership(context.Context) error {
 		Logger: n.logger.With("part", "swarm"),
 	})
 	n.reporter = n.newReporter()
-	n.reports = &reports.Exchange{Membership: n.membership, Logger: n.logger}
+	n.reports = &reports.Exchange{
+		Membership: n.membership,
+		Facts:      func(ctx context.Context) problems.Facts { return n.api.SwarmFacts(n.membership.Info(ctx)) },
+		Logger:     n.logger,
+	}
 	n.volumeUse = volumeuse.Query{Swarm: n.membership, InSwarm: n.inSwarm}
 	n.unlockKey = &unlock.Keeper{Keys: n.keys, File: n.file, Logger: n.logger}
 	return nil
@@ -60,7 +65,7 @@ func (n *node) membershipParts() membership.Parts {
 		Scheduled:   n.recorder.Scheduled,
 		Rescheduler: n.pool.Reschedule,
 		SaveState:   offsite.Saver{Write: n.membership.Backup, Logger: n.logger.With("part", "backups")}.Run,
-		WithReplica: []func(context.Context, store.Proposer) error{n.journal.Watch, n.recorder.Watch, n.pool.Run, notifierOf(n).Run},
+		WithReplica: []func(context.Context, store.Proposer) error{n.journal.Watch, n.recorder.Watch, n.pool.Run, n.reports.Watch, notifierOf(n).Run},
 	}
 }
 

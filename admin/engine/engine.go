@@ -61,6 +61,8 @@ type Config struct {
 	NamedVolumes func(ctx context.Context, volumes []string) ([]string, error)
 	// Reports returns the problems that the swarm's nodes find of themselves. It may be nil.
 	Reports func(context.Context) problems.Reports
+	// Memory has the starts of problems. It may be nil.
+	Memory *problems.Memory
 	// Readdress changes the address that the node advertises, and tells it those of managers. It may be nil.
 	Readdress func(ctx context.Context, advertise string, managers []string) error
 	// ReadCompose returns the objects of a Compose file. It may be nil.
@@ -168,3 +170,6 @@ func (a *API) Versioned(next http.Handler) http.Handler { return a.Router.Versio
 func (a *API) Facts(ctx context.Context, info swarm.Info) problems.Facts {
 	return a.parts.monitor.Facts(ctx, info)
 }
+
+// SwarmFacts returns the facts that are in the swarm's state; see [skepapi.MonitorAPI.SwarmFacts].
+func (a *API) SwarmFacts(info swarm.Info) problems.Facts { return a.parts.monitor.SwarmFacts(info) }

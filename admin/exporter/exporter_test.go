@@ -45,6 +45,7 @@ func leader() Sample {
 		Host:  &Host{},
 		Proxy: httpview.Traffic{Running: true, Total: map[string]httpview.Counts{"web": {4: 3}}, Refused: map[string]uint64{"full": 1}},
 		Facts: problems.Facts{
+			Now: time.Unix(100, 0), Memory: new(problems.Memory),
 			Nodes: []swarm.Node{{ID: "m2", ManagerStatus: &swarm.ManagerStatus{}}}, Services: []swarm.Service{job}, Network: &object.NetworkHealth{},
 			Machine:      problems.Machine{Disk: problems.Disk{Size: 1}, Certificate: &x509.Certificate{}},
 			Schedules:    map[string]object.CronStatus{job.ID: {}},

@@ -75,6 +75,7 @@ func (f *families) problems(facts problems.Facts) {
 	for _, p := range all {
 		byNode[p.Node]++
 	}
+	f.kinds(all)
 	for _, n := range facts.Nodes {
 		name := n.Description.Hostname
 		f.gauge("skep_swarm_node_problems", "Problems of a node that skep status shows on this manager.",

@@ -48,6 +48,7 @@ const (
 	NoControlGroups      Kind = "no-cgroups"
 	FileDamaged          Kind = "file-damaged"
 	StateLost            Kind = "state-lost"
+	LogUnsent            Kind = "log-unsent"
 	RaftSetAside         Kind = "raft-set-aside"
 	NodeFileUnused       Kind = "node-file-unused"
 	NodeFilePartial      Kind = "node-file-partial"

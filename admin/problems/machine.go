@@ -2,6 +2,8 @@ package problems
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"skep/store/durable"
@@ -63,14 +65,17 @@ func damaged(f Facts) (all []Problem) {
 			WithHint("ls -ld "+quoted(path)+"  # put back from a backup what it held if it is missed, and remove the file"))
 	}
 	for _, what := range f.Machine.Lost {
-		all = append(all, New(StateLost, "", strings.TrimSuffix(what, ".")))
+		all = append(all, New(StateLost, "", strings.TrimSuffix(what, ".")).WithPart(what))
+	}
+	for _, container := range slices.Sorted(maps.Keys(f.Machine.Unsent)) {
+		all = append(all, New(LogUnsent, container, f.Machine.Unsent[container]))
 	}
 	return all
 }
 
 func pulls(f Facts) (all []Problem) {
 	for _, p := range f.Machine.Pulls {
-		all = append(all, New(PullFailed, p.Image, p.At.UTC().Format("15:04 UTC"), p.Reason).
+		all = append(all, New(PullFailed, p.Image, p.At.UTC().Format("15:04 UTC"), p.Reason).WithSince(p.At).
 			WithHint("docker pull "+quoted(p.Image)+"  # once this node reaches the registry"))
 	}
 	return all

@@ -1,6 +1,8 @@
 package problems
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"maps"
 	"slices"
 	"testing"
@@ -8,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-func TestKey_StaysWhileTheProblemLasts(t *testing.T) {
+func TestWordsKey_StaysWhileTheProblemLasts(t *testing.T) {
 	groups := [][]string{
 		{"service web1: 0 of 3 tasks run", "service web1: 2 of 10 tasks run", "service web1: its tasks end and are started again about every 1m5s"},
 		{"service web2: 0 of 3 tasks run"},
@@ -29,14 +31,22 @@ func TestKey_StaysWhileTheProblemLasts(t *testing.T) {
 	owner := map[string]int{}
 	for i, group := range groups {
 		for _, what := range group {
-			key := Problem{What: what}.Key()
+			key := Problem{What: what}.WordsKey()
 			if j, ok := owner[key]; ok && j != i {
 				t.Errorf("%q has the key of %q", what, groups[j][0])
 			}
-			if owner[key] = i; key != (Problem{What: group[0]}).Key() {
+			if owner[key] = i; key != (Problem{What: group[0]}).WordsKey() {
 				t.Errorf("%q has another key than %q", what, group[0])
 			}
 		}
+	}
+}
+
+// Records of notifiers have these keys.
+func TestWordsKey_IsThatOfVersionsWithoutKinds(t *testing.T) {
+	sum := sha256.Sum256([]byte("w1\nnode w1: the disk is full"))
+	if got := (Problem{What: "node w1: the disk is full: /d has 1 MB left", Node: "w1"}).WordsKey(); got != hex.EncodeToString(sum[:8]) {
+		t.Errorf("got %s", got)
 	}
 }
 

@@ -1,6 +1,8 @@
 package problems
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,14 +12,14 @@ import (
 // Problem is one problem. Make one with [New].
 //
 // Kind, Subject and Node identify it for as long as it lasts, whatever its sentence says. Nodes
-// send problems to the leader, so the names of the fields are a format.
+// send problems to each other, so the fields are a format. Those that [Worded] empties are not sent then.
 type Problem struct {
-	Kind     Kind
-	Subject  Subject
-	Severity Severity
+	Kind     Kind     `cbor:",omitempty"`
+	Subject  Subject  `cbor:",omitzero"`
+	Severity Severity `cbor:",omitempty"`
 	// Since is when it began. A check sets it if the facts say so; otherwise it is when the
-	// problem was first seen.
-	Since time.Time `json:",omitzero"`
+	// problem was first seen. See [Memory].
+	Since time.Time `cbor:",omitzero" json:",omitzero"`
 	// What describes the problem in one sentence without its full stop.
 	What string
 	// Node is the name of the node that has the problem; empty if it is the swarm's.
@@ -116,10 +118,23 @@ func (p Problem) OnNode(name string) Problem {
 	return p
 }
 
-// foundBy returns a problem that a node has found of itself, with that node's name.
-func (p Problem) foundBy(node string) Problem {
+// foundBy returns a problem that a node has found of itself, with the names that a manager knows.
+func (p Problem) foundBy(f Facts, node string) Problem {
 	if p.Subject.Type == OfNode {
 		p.Subject.Name = node
 	}
+	if id := p.Subject.Name; p.Subject.Type == OfService { // a worker may know only the ID
+		p.Subject.Name = serviceName(f, id)
+		p.What = strings.Replace(p.What, "service "+id, "service "+p.Subject.Name, 1)
+	}
 	return p.OnNode(node)
+}
+
+// Key identifies a problem for as long as it lasts. It has only letters and digits.
+func (p Problem) Key() string {
+	if p.Kind == Unclassified {
+		return p.WordsKey()
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", p.Kind, p.Subject.Name, p.Subject.Part, p.Node))
+	return hex.EncodeToString(sum[:12])
 }

@@ -42,6 +42,8 @@ type Facts struct {
 	Nodes    []swarm.Node
 	Services []swarm.Service
 	Tasks    []swarm.Task
+	// StateSince is when the state of each node that is not ready last changed, by its ID.
+	StateSince map[string]time.Time
 	// Updated has the IDs of the services whose update is paused although no task of an earlier
 	// spec is left.
 	Updated []string
@@ -73,6 +75,8 @@ type Facts struct {
 	Machine Machine
 	// Reports are what the other nodes find of themselves; empty on workers.
 	Reports Reports
+	// Memory has the starts of the problems that earlier looks have found. [Find] updates it. It may be nil.
+	Memory *Memory
 }
 
 // CA describes the swarm's certificate authority.
@@ -106,8 +110,10 @@ type Machine struct {
 	Diverged []Diverged
 	// System has the problems that other parts have worded, such as the first process of the OS image.
 	System []Problem
-	// Lost describes other losses, of files at the start and of log lines, in whole sentences.
+	// Lost describes other losses of files at the start, in whole sentences.
 	Lost []string
+	// Unsent has the receiver that a container's log does not reach and why, by the container's name.
+	Unsent map[string]error
 	// Certificate is the node's own. It is nil if the node is in no swarm.
 	Certificate *x509.Certificate
 	// Clocks holds, by the address of another manager, how far its clock is ahead
@@ -149,6 +155,8 @@ type check struct {
 	brief bool
 	// own is set if the problem is this node's, and not the swarm's.
 	own bool
+	// reported is set if other nodes have found the problem of themselves.
+	reported bool
 }
 
 // checks returns the checks in the order in which problems are shown.
@@ -188,7 +196,7 @@ func checks() []check {
 		{find: stateBackups},
 		{find: networks, own: true},
 		{find: unreached, own: true},
-		{find: reported},
+		{find: reported, reported: true},
 		{find: services},
 		{find: sites},
 		{find: formerUses},
@@ -196,20 +204,6 @@ func checks() []check {
 		{find: boundOnOlderNodes},
 		{find: notifiers},
 	}
-}
-
-// Find returns all problems.
-func Find(f Facts) []Problem {
-	all := []Problem{}
-	for _, c := range checks() {
-		for _, p := range c.find(f) {
-			if c.own {
-				p = p.foundBy(f.Machine.Name)
-			}
-			all = append(all, p)
-		}
-	}
-	return all
 }
 
 // Warnings returns the problems for docker info, in its form.

@@ -175,6 +175,9 @@ func TestFind_NamesWhatIsWrongAndWhatHelps(t *testing.T) {
 				t.Fatalf("got %+v", found)
 			}
 			wantCommand(t, found[0].Hint)
+			if p := found[0]; p.Kind == "" || p.Severity == "" || strings.Contains(p.What, "%!") {
+				t.Errorf("its data or its sentence is incomplete: %+v", p)
+			}
 			warnings := problems.Warnings(f)
 			if tt.brief != (len(warnings) == 1) || tt.brief && !strings.HasPrefix(warnings[0], "WARNING: "+tt.what) {
 				t.Errorf("docker info warns %q", warnings)

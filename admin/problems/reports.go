@@ -2,7 +2,6 @@ package problems
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -36,16 +35,6 @@ type Report struct {
 	Outdated, Silent bool
 	// Unable is set if the node's version sends no reports.
 	Unable bool
-}
-
-// Own returns the problems that a node finds of itself, without those of its swarm.
-func Own(f Facts) (all []Problem) {
-	for _, c := range checks() {
-		if c.own {
-			all = append(all, c.find(f)...)
-		}
-	}
-	return all
 }
 
 // Shorten returns problems within the limits of a report.
@@ -87,7 +76,7 @@ func alone(f Facts) []Problem {
 	if len(managers) > 0 {
 		advice += ", and see that this node reaches them at " + strings.Join(managers, ", ")
 	}
-	return []Problem{New(NodeIsolated, "", f.Machine.Alone.Round(time.Second)).
+	return []Problem{New(NodeIsolated, "", f.Machine.Alone.Round(time.Second)).WithSince(f.Now.Add(-f.Machine.Alone)).
 		WithDetails(advice, "if they have other addresses now: skep swarm readdress --manager ADDRESS")}
 }
 
@@ -108,14 +97,18 @@ func reported(f Facts) (all []Problem) {
 	return all
 }
 
-// takesNode matches the hints that can be given to a manager: the OS image has no shell.
-var takesNode = regexp.MustCompile(`^skep (node-file edit|os (logs \w+|disks|reboot|recovery-key))$`)
+// takesNode reports whether a hint's command can be given to a manager: the OS image has no shell.
+func takesNode(command string) bool {
+	part, isLogs := strings.CutPrefix(command, "skep os logs ")
+	return isLogs && !strings.Contains(part, " ") ||
+		slices.Contains([]string{"skep node-file edit", "skep os disks", "skep os reboot", "skep os recovery-key"}, command)
+}
 
 func (r Report) of(f Facts, n swarm.Node) (all []Problem) {
 	add := func(p Problem) {
-		p = p.foundBy(name(n))
+		p = p.foundBy(f, name(n))
 		p.What = fmt.Sprintf("node %s: %s", name(n), p.What)
-		if command, comment, _ := strings.Cut(p.Hint, "  #"); takesNode.MatchString(command) {
+		if command, comment, _ := strings.Cut(p.Hint, "  #"); takesNode(command) {
 			p.Hint = strings.TrimSuffix(fmt.Sprintf("%s --node %s  #%s", command, quoted(name(n)), comment), "  #")
 		} else if p.Hint != "" && !strings.HasPrefix(p.Hint, "on ") {
 			p.Hint = fmt.Sprintf("on %s: %s", name(n), p.Hint)
@@ -133,9 +126,8 @@ func (r Report) of(f Facts, n swarm.Node) (all []Problem) {
 		add(New(NodeUnreported, "", fmt.Sprintf(": its last report is %s old", age)).WithHint("skep status"))
 	}
 	for _, p := range r.Problems {
-		if rest, ok := strings.CutPrefix(p.What, "service "); ok { // a worker knows only the ID
-			id, reason, _ := strings.Cut(rest, ":")
-			p.What = "service " + serviceName(f, id) + ":" + reason
+		if p.Kind == "" {
+			p = unclassified(f, p)
 		}
 		if r.Outdated {
 			p.What += fmt.Sprintf(" (reported %s ago)", age)

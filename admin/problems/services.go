@@ -29,7 +29,7 @@ func networks(f Facts) (all []Problem) {
 	}
 	for _, c := range h.Conflicts {
 		port := fmt.Sprintf("%d/%s", c.Port, c.Protocol)
-		all = append(all, New(PortConflict, serviceName(f, c.Service), port, c.Reason).WithPart(port))
+		all = append(all, New(PortConflict, c.Service, port, c.Reason).WithPart(port))
 	}
 	return all
 }
@@ -127,7 +127,8 @@ func shortfall(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 	default:
 		return nil
 	}
-	p := New(ServiceLacksTasks, s.Spec.Name, lack).WithDetails(slices.Concat(why, constraints)...).WithHint("docker service ps --no-trunc " + s.Spec.Name)
+	p := New(ServiceLacksTasks, s.Spec.Name, lack).WithSince(lackingSince(current(s, tasks, f.Now))).
+		WithDetails(slices.Concat(why, constraints)...).WithHint("docker service ps --no-trunc " + s.Spec.Name)
 	if slices.ContainsFunc(why, func(r string) bool { return !strings.HasPrefix(r, string(swarm.TaskStatePending)) }) {
 		p.Hint += "; docker service logs " + s.Spec.Name
 	}
@@ -157,7 +158,7 @@ func job(s swarm.Service, tasks []swarm.Task) []Problem {
 	if len(failed) == 0 {
 		return nil
 	}
-	return []Problem{New(JobFailed, s.Spec.Name, "tasks have failed or cannot start").
+	return []Problem{New(JobFailed, s.Spec.Name, "tasks have failed or cannot start").WithSince(lackingSince(failed)).
 		WithDetails(reasons(failed)[s.ID]...).
 		WithHint(fmt.Sprintf("docker service ps --no-trunc %[1]s  # to run it again: docker service update --force %[1]s", s.Spec.Name))}
 }

@@ -29,7 +29,7 @@ func sites(f Facts) (all []Problem) {
 	}
 	for _, r := range h.Routes {
 		if r.Error != "" {
-			all = append(all, New(RouteUnserved, r.Service, r.Error).WithHint("skep http ls  # shows all routes"))
+			all = append(all, New(RouteUnserved, r.Service, r.Error).WithPart(r.Name).WithHint("skep http ls  # shows all routes"))
 		}
 	}
 	for _, c := range h.Certificates {

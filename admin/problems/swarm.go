@@ -69,6 +69,9 @@ func leader(f Facts) []Problem {
 		details = append(details, fmt.Sprintf("the states of nodes and tasks are unknown; the last ones are at least %s old", f.Machine.Alone.Round(time.Second)))
 	}
 	p := New(NoLeader, "").WithDetails(details...)
+	if f.Machine.Alone > 0 {
+		p = p.WithSince(f.Now.Add(-f.Machine.Alone))
+	}
 	if len(others) > 0 {
 		p.Hint = fmt.Sprintf("on %s: %s; if most managers are gone for good, this one goes on alone with: docker swarm init --force-new-cluster",
 			strings.Join(others, ", "), startNode)
@@ -129,7 +132,7 @@ func nodes(f Facts) (all []Problem) {
 
 // absent describes a node that is not ready.
 func absent(f Facts, n swarm.Node) Problem {
-	p := New(NodeAbsent, name(n), "node", n.Status.State).WithReason(n.Status.Message).
+	p := New(NodeAbsent, name(n), "node", n.Status.State).WithReason(n.Status.Message).WithSince(f.StateSince[n.ID]).
 		OnNode(name(n)).
 		WithHint(absentHint(f, n))
 	switch {

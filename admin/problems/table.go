@@ -54,6 +54,7 @@ func Kinds() []Definition {
 		{NoControlGroups, Critical, OfNode, "no container can run on this node: %s"},
 		{FileDamaged, Warning, OfFile, "a damaged file was put aside, and the node goes on without it: {}"},
 		{StateLost, Warning, OfNode, "%s"},
+		{LogUnsent, Warning, OfContainer, "the log of container {} cannot be sent to %v"},
 		{RaftSetAside, Info, OfFile, "Raft data that this node does not use was put aside: {}"},
 		{NodeFileUnused, Warning, OfNode, "%sis not used: %s"},
 		{NodeFilePartial, Warning, OfNode, "%sis followed only in part: %s"},

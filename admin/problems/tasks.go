@@ -153,3 +153,17 @@ func reason(t swarm.Task) string {
 		return st.Message
 	}
 }
+
+// lackingSince returns when the first of some tasks that do not run ended, or was created if it
+// has not started.
+func lackingSince(tasks []swarm.Task) (since time.Time) {
+	for _, t := range tasks {
+		switch {
+		case died(t):
+			since = earliest(since, t.Status.Timestamp)
+		case onItsWay(t):
+			since = earliest(since, t.CreatedAt)
+		}
+	}
+	return since
+}

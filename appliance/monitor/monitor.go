@@ -43,9 +43,11 @@ func (n Node) Metrics() admin.Route {
 
 // LockedMetrics returns GET /metrics of a locked node: its state and its machine.
 func (n Node) LockedMetrics(state func() swarm.LocalNodeState, logger *slog.Logger) admin.Route {
+	memory := new(problems.Memory)
 	return exporter.Route(func(context.Context) (exporter.Sample, error) {
 		s, err := n.sampleHost()
 		s.Facts = problems.Facts{Now: time.Now(), Info: swarm.Info{LocalNodeState: state()}, Machine: problems.Machine{Disk: hostinfo.Disk(n.DataDir)}}
+		s.Facts.Memory = memory
 		return s, err
 	}, n.Recorder, logger)
 }

@@ -4,23 +4,30 @@ import (
 	"encoding/json"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 
+	"skep/admin/machine"
+	"skep/admin/problems"
 	"skep/store/object"
 )
 
 // The values of [object.Notifier.Format].
 const (
-	formatJSON     = "json"
-	formatNtfy     = "ntfy"
-	formatSlack    = "slack"
-	formatTemplate = "template"
+	formatJSON      = "json"
+	formatNtfy      = "ntfy"
+	formatSlack     = "slack"
+	formatTemplate  = "template"
+	formatHeartbeat = machine.HeartbeatFormat
 )
 
 // render returns the headers and the body of the request for a message. The notifier's own headers
 // replace those of its format.
 func render(n *object.Notifier, m message) (h http.Header, body []byte, err error) {
 	h = http.Header{"Content-Type": {"application/json"}, "User-Agent": {"Skep"}}
+	if n.Format == formatNtfy || n.Format == formatHeartbeat {
+		h.Set("Content-Type", "text/plain; charset=utf-8")
+	}
 	if n.Format == formatNtfy {
 		setNtfyHeaders(h, m)
 	}
@@ -28,7 +35,7 @@ func render(n *object.Notifier, m message) (h http.Header, body []byte, err erro
 		h.Set(name, value)
 	}
 	switch n.Format {
-	case formatNtfy:
+	case formatNtfy, formatHeartbeat:
 		body = []byte(m.Text)
 	case formatSlack:
 		body, err = slackBody(m)
@@ -43,12 +50,14 @@ func render(n *object.Notifier, m message) (h http.Header, body []byte, err erro
 var notASCII = regexp.MustCompile(`[^ -~]|=\?`) // ntfy decodes words that begin with =?
 
 func setNtfyHeaders(h http.Header, m message) {
-	h.Set("Content-Type", "text/plain; charset=utf-8")
 	h.Set("Title", notASCII.ReplaceAllString(m.Title, "_"))
-	if len(m.Problems) > 0 && !m.Test {
+	switch {
+	case slices.ContainsFunc(m.Problems, func(e entry) bool { return e.Severity != problems.Info }):
 		h.Set("Priority", "high")
 		h.Set("Tags", "warning")
-	} else {
+	case len(m.Problems) > 0 && !m.Test:
+		h.Set("Tags", "information_source")
+	default:
 		h.Set("Tags", "white_check_mark")
 	}
 }

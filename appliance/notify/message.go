@@ -8,7 +8,6 @@ import (
 	"unicode"
 
 	"skep/admin/problems"
-	"skep/store/object"
 )
 
 // Limits of a message.
@@ -34,20 +33,31 @@ type message struct {
 // entry is one problem in a message.
 type entry struct {
 	Key, What, Node, Hint string
+	Kind                  problems.Kind
+	Subject               problems.Subject
+	Severity              problems.Severity
 	Details               []string
 	Since                 time.Time
 }
 
-func entryOf(key string, p problems.Problem, since time.Time) entry {
-	e := entry{Key: key, What: line(p.What), Node: line(p.Node), Hint: line(p.Hint), Details: []string{}, Since: since.UTC().Truncate(time.Second)}
+func entryOf(key string, p problems.Problem) entry {
+	e := entry{
+		Key: key, What: line(p.What), Node: line(p.Node), Hint: line(p.Hint), Details: []string{}, Since: p.Since.UTC().Truncate(time.Second),
+		Kind: p.Kind, Subject: p.Subject, Severity: p.Severity,
+	}
+	e = e.withData(line)
 	for _, d := range p.Details[:min(len(p.Details), 3)] {
 		e.Details = append(e.Details, line(d))
 	}
 	return e
 }
 
-func entryOfNotice(n object.Notice) entry {
-	return entryOf(n.Key, problems.Problem{What: n.What, Node: n.Node}, time.Unix(0, n.Since))
+// withData returns the entry with a function applied to its kind, subject and severity. They may
+// come from another node.
+func (e entry) withData(clean func(string) string) entry {
+	e.Kind, e.Severity = problems.Kind(clean(string(e.Kind))), problems.Severity(clean(string(e.Severity)))
+	e.Subject = problems.Subject{Type: problems.SubjectType(clean(string(e.Subject.Type))), Name: clean(e.Subject.Name), Part: clean(e.Subject.Part)}
+	return e
 }
 
 // line returns text as one line of printable UTF-8, of at most maxLine bytes.
@@ -77,7 +87,7 @@ func newMessage(c changes, manager string, now time.Time) message {
 
 // testMessage returns the message of skep notify test.
 func testMessage(manager string, now time.Time) message {
-	m := newMessage(changes{begun: []entry{entryOf("test", problems.Problem{What: "this is a test, and nothing is wrong"}, now)}}, manager, now)
+	m := newMessage(changes{begun: []entry{entryOf("test", problems.New(problems.Test, "").WithSince(now))}}, manager, now)
 	m.Title = fmt.Sprintf("Skep on %s: test", m.Manager)
 	m.Test = true
 	return m

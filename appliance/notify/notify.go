@@ -6,6 +6,9 @@
 // post, so a message may be repeated if the leader fails in between. A manager without a leader
 // cannot write, and remembers in memory that it has posted this.
 //
+// A heartbeat is a notifier that gets no problems, but a ping from the leader while there is none.
+// A monitor outside then notices what nobody here can post, such as the loss of the only manager.
+//
 // A notifier's URL and headers leave this package only in its requests.
 package notify
 
@@ -14,8 +17,11 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
+
+	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/problems"
 	"skep/store"
@@ -62,15 +68,16 @@ func (s *Service) watch(ctx context.Context, p store.Proposer) {
 	defer posts.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	swarm, own := feed{service: s, posts: &posts, store: p}, feed{service: s, posts: &posts}
+	all, own := feed{service: s, posts: &posts, store: p}, feed{service: s, posts: &posts}
 	for p.Snapshot().Notifiers.Len() > 0 {
 		leads, hasLeader := s.Role()
 		if leads {
 			f := s.Facts(ctx)
-			swarm.history.observe(problems.Everywhere(f), problems.Unheard(f), time.Now())
-			swarm.tell(ctx, p.Snapshot())
+			all.history.byWords = hasManagerWithoutKinds(f)
+			all.history.observe(problems.Everywhere(f), problems.Unheard(f), time.Now())
+			all.tell(ctx, p.Snapshot())
 		} else {
-			swarm.history, swarm.senders = history{}, nil
+			all.history, all.senders = history{}, nil
 		}
 		own.history.observe(leaderless(s.Name(), hasLeader), nil, time.Now())
 		own.tell(ctx, p.Snapshot())
@@ -85,12 +92,15 @@ func leaderless(name string, hasLeader bool) []problems.Problem {
 	if hasLeader {
 		return nil
 	}
-	return []problems.Problem{{
-		What:    "manager " + name + " finds no leader",
-		Node:    name,
-		Details: []string{"unless the other managers have one, nothing can be changed, failed tasks are not replaced, and no other problem is posted"},
-		Hint:    "on " + name + ": skep status",
-	}}
+	return []problems.Problem{problems.New(problems.LeaderUnknown, name).OnNode(name).
+		WithDetails("unless the other managers have one, nothing can be changed, failed tasks are not replaced, and no other problem is posted").
+		WithHint("on " + name + ": skep status")}
+}
+
+func hasManagerWithoutKinds(f problems.Facts) bool {
+	return slices.ContainsFunc(f.Nodes, func(n swarm.Node) bool {
+		return n.ManagerStatus != nil && object.FormatOf(&n.Description) < problems.KindsFormat
+	})
 }
 
 // feed posts one history of problems to all notifiers.
@@ -113,7 +123,7 @@ func (f *feed) tell(ctx context.Context, snap *store.Snapshot) {
 		if f.senders[n.ID] == nil {
 			f.senders[n.ID] = &sender{service: f.service, store: f.store}
 		}
-		if work := f.senders[n.ID].next(&f.history, n); work != nil {
+		if work := f.senders[n.ID].next(&f.history, snap, n); work != nil {
 			f.posts.Go(func() { work(ctx) })
 		}
 	}

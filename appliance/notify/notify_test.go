@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -30,6 +31,7 @@ type world struct {
 	leader atomic.Value // its name, or ""
 	broken atomic.Bool  // a service lacks its task
 	hangs  atomic.Bool  // the server "bad" does not answer
+	even   atomic.Bool  // a problem that may stay
 	looks  atomic.Int64
 
 	mu    sync.Mutex
@@ -60,6 +62,10 @@ func inWorld(t *testing.T, do func(w *world)) {
 
 func (w *world) facts(context.Context) problems.Facts {
 	f := problems.Facts{Info: swarm.Info{LocalNodeState: swarm.LocalNodeStateActive}, Notifiers: slices.Collect(w.store.Snapshot().Notifiers.All())}
+	if w.even.Load() {
+		m := swarm.Node{Status: swarm.NodeStatus{State: "ready"}, ManagerStatus: &swarm.ManagerStatus{Reachability: "reachable"}}
+		f.Nodes = []swarm.Node{m, m}
+	}
 	if w.broken.Load() {
 		f.Services = []swarm.Service{{ServiceStatus: &swarm.ServiceStatus{DesiredTasks: 1}}}
 	}
@@ -67,9 +73,18 @@ func (w *world) facts(context.Context) problems.Facts {
 }
 
 func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
-	var m message
-	if err := json.NewDecoder(r.Body).Decode(&m); err != nil {
+	if r.Host == "only-get" && r.Method != http.MethodGet {
+		return &http.Response{StatusCode: http.StatusMethodNotAllowed, Body: http.NoBody}, nil
+	}
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
 		return nil, err
+	}
+	m := message{Title: cmp.Or(string(body), r.Method)}
+	if r.Header.Get("Content-Type") == "application/json" {
+		if err = json.Unmarshal(body, &m); err != nil {
+			return nil, err
+		}
 	}
 	w.mu.Lock()
 	w.posts[r.Host] = append(w.posts[r.Host], strings.TrimPrefix(m.Title, "Skep on "))

@@ -17,17 +17,81 @@ func during(spans []span, second int) bool {
 	return slices.ContainsFunc(spans, func(s span) bool { return s.from <= second && second < s.to })
 }
 
+// diskFull is a problem of node w1, as the leader shows it.
+func diskFull(mb int) problems.Problem {
+	p := problems.New(problems.DiskFull, "w1", "/d", fmt.Sprint(mb, " MB left")).OnNode("w1")
+	p.What = "node w1: " + p.What
+	return p
+}
+
+// posted looks at the same problems for ten minutes, and returns what is posted.
+func posted(h *history, n *object.Notifier, all ...problems.Problem) (got []string) {
+	for range 10 * time.Minute / lookInterval {
+		h.observe(all, nil, h.now.Add(lookInterval))
+		c := plan(h, n)
+		for _, e := range c.begun {
+			got = append(got, fmt.Sprint("begun ", e.Kind, " ", e.Subject.Name))
+		}
+		for _, e := range c.ended {
+			got = append(got, fmt.Sprint("ended ", e.Kind, " ", e.Subject.Name))
+		}
+		n.Told = c.told
+	}
+	return got
+}
+
+func TestPlan_TellsProblemsApartByTheirData(t *testing.T) {
+	first, second := problems.New(problems.BackupFailed, "1db", "no room"), problems.New(problems.BackupFailed, "2db", "no room")
+	for _, byWords := range []bool{false, true} {
+		h, n := &history{byWords: byWords}, &object.Notifier{}
+		got := slices.Concat(posted(h, n, first), posted(h, n, first, second), posted(h, n, second))
+		if want := []string{"begun backup-failed 1db", "begun backup-failed 2db", "ended backup-failed 1db"}; !slices.Equal(got, want) {
+			t.Errorf("by words %v: got %q", byWords, got)
+		}
+		if key := n.Told[0].Key; byWords != (key == second.WordsKey()) {
+			t.Errorf("by words %v: the record has the key %s", byWords, key)
+		}
+	}
+}
+
+func TestPlan_AChangeOfVersionPostsNothing(t *testing.T) {
+	withKind := diskFull(1)
+	without := problems.Worded([]problems.Problem{diskFull(2)})[0].Classified()
+	for name, tt := range map[string]struct {
+		key           string // in the record
+		before, after problems.Problem
+	}{
+		"the leader is updated":   {key: withKind.WordsKey(), before: withKind, after: withKind},
+		"the node is updated":     {key: without.Key(), before: without, after: withKind},
+		"the node is rolled back": {key: withKind.Key(), before: withKind, after: without},
+	} {
+		h, n := &history{}, &object.Notifier{Told: []object.Notice{{Key: tt.key, What: withKind.What, Node: "w1"}}}
+		if got := slices.Concat(posted(h, n, tt.before), posted(h, n, tt.after)); len(got) > 0 {
+			t.Errorf("%s: got %q", name, got)
+		}
+		if got := posted(h, n); !slices.Equal(got, []string{"ended disk-full w1"}) {
+			t.Errorf("%s: at its end, got %q", name, got)
+		}
+	}
+}
+
 func TestPlan_PostsWhatLastsAndItsEnd(t *testing.T) {
 	for name, tt := range map[string]struct {
 		present, unheard []span
 		inherited        bool
 		want             []string
 	}{
-		"too short":                    {present: []span{{0, 55}}},
-		"a minute, with changing text": {present: []span{{0, 100}}, want: []string{"60 begun", "155 ended"}},
-		"a short gap":                  {present: []span{{0, 30}, {40, 100}}, want: []string{"60 begun", "155 ended"}},
-		"two short problems":           {present: []span{{0, 40}, {80, 120}}},
-		"a pause after the post":       {present: []span{{0, 100}, {140, 150}}, want: []string{"60 begun", "205 ended"}},
+		"too short":                     {present: []span{{0, 55}}},
+		"a minute, with changing text":  {present: []span{{0, 100}}, want: []string{"60 begun", "155 ended"}},
+		"a short gap":                   {present: []span{{0, 30}, {40, 100}}, want: []string{"75 begun", "155 ended"}},
+		"two short problems, far apart": {present: []span{{0, 40}, {700, 740}}},
+		"two moments":                   {present: []span{{0, 10}, {80, 90}}},
+		"a minute in all":               {present: []span{{0, 40}, {80, 120}}, want: []string{"105 begun", "205 ended"}},
+		"it comes and goes": {
+			present: []span{{0, 5}, {100, 105}, {200, 205}, {300, 305}, {400, 405}},
+			want:    []string{"200 begun", "600 ended"},
+		},
+		"a pause after the post": {present: []span{{0, 100}, {140, 150}}, want: []string{"60 begun", "235 ended"}},
 		"flapping": {
 			present: []span{{0, 100}, {200, 300}, {400, 500}, {600, 700}},
 			want:    []string{"60 begun", "155 ended", "260 begun", "1595 ended"},
@@ -38,7 +102,7 @@ func TestPlan_PostsWhatLastsAndItsEnd(t *testing.T) {
 		"the node reports it late":      {inherited: true, unheard: []span{{0, 300}}, present: []span{{310, 9999}}},
 	} {
 		full := func(mb int) problems.Problem {
-			return problems.Problem{Node: "w1", What: fmt.Sprintf("node w1: the disk is full: /d has %d MB left", mb)}
+			return diskFull(mb)
 		}
 		var h history
 		var got []string
@@ -74,7 +138,7 @@ func TestPlan_PostsWhatLastsAndItsEnd(t *testing.T) {
 func TestPlan_AStormIsOneMessage(t *testing.T) {
 	var all []problems.Problem
 	for i := range 1000 {
-		all = append(all, problems.Problem{What: fmt.Sprintf("service s%d: 0 of 1 tasks run", i), Details: []string{string(make([]byte, 9000))}})
+		all = append(all, problems.New(problems.ServiceLacksTasks, fmt.Sprint("s", i), "0 of 1 tasks run").WithDetails(string(make([]byte, 9000))))
 	}
 	var h history
 	n := &object.Notifier{}

@@ -25,13 +25,20 @@ const (
 	maxAnswer = 16 << 10
 )
 
-// post sends a message once. Neither the answer nor the error has the notifier's secrets.
+// post sends a message once.
 func (s *Service) post(ctx context.Context, n *object.Notifier, m message) (machine.NotifierAnswer, error) {
+	answer, _, err := s.exchange(ctx, http.MethodPost, n, m)
+	return answer, err
+}
+
+// exchange makes one request. Neither the answer nor the error has the notifier's secrets. code is
+// the answer's status, or 0 if there is none.
+func (s *Service) exchange(ctx context.Context, method string, n *object.Notifier, m message) (answer machine.NotifierAnswer, code int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, postTimeout)
 	defer cancel()
-	req, err := request(ctx, n, m)
+	req, err := request(ctx, method, n, m)
 	if err != nil {
-		return machine.NotifierAnswer{}, errors.New(line(err.Error()))
+		return answer, 0, errors.New(line(err.Error()))
 	}
 	transport := s.Transport
 	if transport == nil {
@@ -40,32 +47,36 @@ func (s *Service) post(ctx context.Context, n *object.Notifier, m message) (mach
 	// Unlike a client, a transport follows no redirects and puts no URL into its errors.
 	resp, err := transport.RoundTrip(req)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return machine.NotifierAnswer{}, fmt.Errorf("%s did not answer within %s", serverOf(n), postTimeout)
+		return answer, 0, fmt.Errorf("%s did not answer within %s", serverOf(n), postTimeout)
 	}
 	if err != nil {
-		return machine.NotifierAnswer{}, fmt.Errorf("post to %s: %s", serverOf(n), redacted(err.Error(), req, n))
+		return answer, 0, fmt.Errorf("post to %s: %s", serverOf(n), redacted(err.Error(), req, n))
 	}
 	defer func() { _ = resp.Body.Close() }()
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxAnswer)) // the status decides
-	answer := machine.NotifierAnswer{
+	answer = machine.NotifierAnswer{
 		Status: strings.TrimSpace(fmt.Sprintf("%d %s", resp.StatusCode, http.StatusText(resp.StatusCode))),
 		Body:   strings.TrimSpace(redacted(string(body), req, n)),
 	}
 	switch resp.StatusCode / 100 {
 	case 2:
-		return answer, nil
+		return answer, resp.StatusCode, nil
 	case 3:
-		return answer, fmt.Errorf("%s answered %s, and redirects are not followed", serverOf(n), answer.Status)
+		return answer, resp.StatusCode, fmt.Errorf("%s answered %s, and redirects are not followed", serverOf(n), answer.Status)
 	}
-	return answer, fmt.Errorf("%s answered %s", serverOf(n), answer.Status)
+	return answer, resp.StatusCode, fmt.Errorf("%s answered %s", serverOf(n), answer.Status)
 }
 
-func request(ctx context.Context, n *object.Notifier, m message) (*http.Request, error) {
+func request(ctx context.Context, method string, n *object.Notifier, m message) (*http.Request, error) {
 	header, body, err := render(n, m)
 	if err != nil {
 		return nil, err
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, n.URL, bytes.NewReader(body))
+	if method == http.MethodGet {
+		header.Del("Content-Type")
+		body = nil
+	}
+	req, err := http.NewRequestWithContext(ctx, method, n.URL, bytes.NewReader(body))
 	if err != nil {
 		return nil, errors.New("invalid URL")
 	}

@@ -53,7 +53,7 @@ func TestNewNotifier_ChecksARequestWithoutRepeatingIt(t *testing.T) {
 
 func TestRender_KeepsTextsOfUsersAsText(t *testing.T) {
 	const what = `a "b" \ <!channel> @here <http://x|y> &c=d é`
-	m := newMessage(changes{begun: []entry{entryOf("k", problems.Problem{What: what + "\nResolved: \x1b\xff"}, time.Now())}}, "mé\r\nX: y", time.Now())
+	m := newMessage(changes{begun: []entry{entryOf("k", problems.Problem{What: what + "\nResolved: \x1b\xff"})}}, "mé\r\nX: y", time.Now())
 	if strings.ContainsAny(m.Text, "\n\x1b") {
 		t.Errorf("the text is %q", m.Text)
 	}

@@ -13,6 +13,7 @@ import (
 	"skep/admin"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/machine"
+	"skep/admin/problems"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/ident"
@@ -39,7 +40,7 @@ type api struct {
 }
 
 func show(n *object.Notifier) machine.Notifier {
-	shown := machine.Notifier{Name: n.Name, Format: n.Format, Server: serverOf(n), Told: len(n.Told), Error: n.Error}
+	shown := machine.Notifier{Name: n.Name, Format: n.Format, Server: serverOf(n), Told: len(n.Told), Error: n.Error, Interval: time.Duration(n.Heartbeat)}
 	if n.Error != "" {
 		shown.Failing = time.Unix(0, n.Failing).UTC()
 	}
@@ -52,6 +53,14 @@ func (a api) list(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	all := swarmstate.ListOf(s.Notifiers.All(), func(*object.Notifier) bool { return true }, show)
+	if slices.ContainsFunc(all, func(n machine.Notifier) bool { return n.Interval != 0 }) {
+		holding := slices.DeleteFunc(problems.Everywhere(a.service.Facts(r.Context())), func(p problems.Problem) bool { return !holdsPings(p, s) })
+		for i := range all {
+			if all[i].Interval != 0 {
+				all[i].Told = len(holding)
+			}
+		}
+	}
 	slices.SortFunc(all, func(x, y machine.Notifier) int { return cmp.Compare(x.Name, y.Name) })
 	return machine.Reply(w, all)
 }
@@ -136,7 +145,12 @@ func (a api) test(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	answer, err := a.service.post(r.Context(), n, testMessage(a.service.Name(), time.Now()))
+	var answer machine.NotifierAnswer
+	if n.Heartbeat != 0 {
+		answer, err = a.service.ping(r.Context(), n, "this is a test")
+	} else {
+		answer, err = a.service.post(r.Context(), n, testMessage(a.service.Name(), time.Now()))
+	}
 	if err != nil {
 		return errkind.Errorf(errdefs.ErrUnavailable, "%s", strings.TrimSuffix(err.Error()+": "+answer.Body, ": "))
 	}

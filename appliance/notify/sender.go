@@ -32,14 +32,20 @@ type sender struct {
 }
 
 // next returns the work that is due, or nil. The caller must run it.
-func (s *sender) next(h *history, record *object.Notifier) func(context.Context) {
+func (s *sender) next(h *history, snap *store.Snapshot, record *object.Notifier) func(context.Context) {
 	if s.busy.Load() {
 		return nil
 	}
 	n := s.current(record)
-	c := plan(h, n)
-	// A failure that is in the record is a problem, which only a successful post ends.
-	news := len(c.begun)+len(c.ended) > 0 || n.Error != "" && s.store != nil
+	var c changes
+	var news bool
+	if n.Heartbeat != 0 {
+		news = s.store != nil && h.well(snap) // only the leader knows that
+	} else {
+		c = plan(h, n)
+		// A failure that is in the record is a problem, which only a successful post ends.
+		news = len(c.begun)+len(c.ended) > 0 || n.Error != "" && s.store != nil
+	}
 	posts := news && !h.now.Before(s.due)
 	if !posts && !s.unsaved {
 		return nil
@@ -67,12 +73,20 @@ func (s *sender) current(record *object.Notifier) *object.Notifier {
 }
 
 func (s *sender) send(ctx context.Context, n *object.Notifier, c changes) {
-	_, err := s.service.post(ctx, n, newMessage(c, s.service.Name(), time.Now()))
+	failure, pause := n.Error, minPause
+	var err error
+	if n.Heartbeat != 0 {
+		// The look that sends a ping may come that much after it is due.
+		pause = time.Duration(n.Heartbeat) - lookInterval
+		_, err = s.service.ping(ctx, n, "all is well")
+	} else {
+		_, err = s.service.post(ctx, n, newMessage(c, s.service.Name(), time.Now()))
+	}
 	switch {
 	case err == nil:
 		n.Told, n.Error, n.Failing = c.told, "", 0
 		s.retry = 0
-		s.due = time.Now().Add(minPause)
+		s.due = time.Now().Add(pause)
 	case ctx.Err() != nil:
 		return
 	default:
@@ -82,10 +96,14 @@ func (s *sender) send(ctx context.Context, n *object.Notifier, c changes) {
 		}
 		n.Error = err.Error()
 		s.retry = min(max(2*s.retry, minRetry), maxRetry)
+		if n.Heartbeat != 0 {
+			s.retry = min(s.retry, pause)
+		}
 		s.due = time.Now().Add(s.retry)
 	}
 	s.state = n
-	s.unsaved = s.store != nil
+	changed := n.Heartbeat == 0 || n.Error != failure // a ping costs no write
+	s.unsaved = s.unsaved || s.store != nil && changed
 }
 
 // save writes the result of the last post. After a failure the next look tries again, and the
@@ -101,8 +119,10 @@ func (s *sender) save(ctx context.Context) {
 	if !ok {
 		return
 	}
+	draft := s.current(record).Clone()
+	object.Lower(draft, snap.Cluster().Level())
 	tx := store.Begin(snap)
-	tx.Update(s.current(record).Clone())
+	tx.Update(draft)
 	if _, err := s.store.Propose(ctx, tx); err != nil {
 		s.service.Logger.DebugContext(ctx, "could not record post", "notifier", record.Name, "err", err)
 		return

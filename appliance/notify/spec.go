@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -24,7 +25,7 @@ const maxValue, maxHeaders = 4096, 16
 func newNotifier(req machine.NewNotifier) (*object.Notifier, error) {
 	address := strings.TrimSpace(req.URL)
 	u, err := url.Parse(address)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || len(address) > maxValue || strings.Contains(address, " ") {
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || !validPort(u.Port()) || len(address) > maxValue || strings.Contains(address, " ") {
 		return nil, errors.New("invalid URL: want https://HOST/PATH or http://HOST/PATH, without spaces and of at most 4096 bytes")
 	}
 	n := &object.Notifier{Name: req.Name, URL: address, Template: string(plaintext.Normalize([]byte(req.Template)))}
@@ -39,6 +40,9 @@ func newNotifier(req machine.NewNotifier) (*object.Notifier, error) {
 	if n.Format, err = formatOf(req, u); err != nil {
 		return nil, err
 	}
+	if n.Heartbeat, err = heartbeatOf(req); err != nil {
+		return nil, err
+	}
 	if n.Format != formatTemplate {
 		return n, nil
 	}
@@ -48,8 +52,15 @@ func newNotifier(req machine.NewNotifier) (*object.Notifier, error) {
 	return n, checkTemplate(n)
 }
 
+func validPort(text string) bool {
+	port, err := strconv.ParseUint(text, 10, 16)
+	return text == "" || err == nil && port > 0
+}
+
 func formatOf(req machine.NewNotifier, u *url.URL) (string, error) {
 	switch {
+	case req.Template != "" && req.Format == formatHeartbeat:
+		return "", errors.New("a heartbeat has no template")
 	case req.Template != "" && req.Format != "":
 		return "", errors.New("a notifier has either a format or a template")
 	case req.Template != "":
@@ -57,12 +68,26 @@ func formatOf(req machine.NewNotifier, u *url.URL) (string, error) {
 	}
 	format := cmp.Or(req.Format, guessFormat(u))
 	switch {
-	case !slices.Contains([]string{formatJSON, formatNtfy, formatSlack}, format):
+	case !slices.Contains([]string{formatJSON, formatNtfy, formatSlack, formatHeartbeat}, format):
 		return "", errors.New("unknown format: want json, ntfy or slack")
 	case format == formatNtfy && strings.Trim(u.Path, "/") == "":
 		return "", errors.New("the URL of ntfy needs a topic: want https://HOST/TOPIC")
 	}
 	return format, nil
+}
+
+// heartbeatOf returns the time between two pings in nanoseconds, or 0 if the request is for no heartbeat.
+func heartbeatOf(req machine.NewNotifier) (int64, error) {
+	every := cmp.Or(req.Interval, defaultBeat)
+	switch {
+	case req.Format != formatHeartbeat && req.Interval != 0:
+		return 0, errors.New("only a heartbeat has an interval")
+	case req.Format != formatHeartbeat:
+		return 0, nil
+	case every < minBeat || every > maxBeat:
+		return 0, errors.New("invalid interval of a heartbeat: want 10s to 24h")
+	}
+	return int64(every), nil
 }
 
 func guessFormat(u *url.URL) string {

@@ -56,7 +56,9 @@ func escaperFor(contentType string) func(string) string {
 func (m message) escaped(escape func(string) string) message {
 	all := func(entries []entry) (out []entry) {
 		for _, e := range entries {
-			safe := entry{Key: e.Key, What: escape(e.What), Node: escape(e.Node), Hint: escape(e.Hint), Since: e.Since}
+			safe := e.withData(escape)
+			safe.What, safe.Node, safe.Hint = escape(e.What), escape(e.Node), escape(e.Hint)
+			safe.Details = nil
 			for _, d := range e.Details {
 				safe.Details = append(safe.Details, escape(d))
 			}
@@ -74,8 +76,9 @@ func (m message) escaped(escape func(string) string) message {
 func checkTemplate(n *object.Notifier) error {
 	const text = `a "text" with \ and <&>`
 	at := time.Unix(0, 0)
-	full := entryOf("key", problems.Problem{What: text, Node: text, Hint: text, Details: []string{text, text}}, at)
-	both := []entry{full, entryOf("key", problems.Problem{What: text}, at)}
+	bare := problems.New(problems.Unclassified, text, text).WithSince(at)
+	full := bare.WithPart(text).OnNode(text).WithHint(text).WithDetails(text, text)
+	both := []entry{entryOf("key", full), entryOf("key", bare)}
 	messages := []message{testMessage("m", at)}
 	for _, c := range []changes{{begun: both, ended: both}, {begun: both[:1]}, {ended: both[1:]}, {}} {
 		messages = append(messages, newMessage(c, "m", at))

@@ -58,7 +58,7 @@ func (h *Host) Problems() (all []problems.Problem) {
 		return nil
 	}
 	for _, f := range h.Faults() {
-		p := problems.New(problems.ProxyFault, "", f.String()).WithHint("skep http ls  # shows routes and certificates")
+		p := problems.New(problems.ProxyFault, "", f.String()).WithPart(partOf(f)).WithHint("skep http ls  # shows routes and certificates")
 		if f.Kind == process.FaultPort {
 			p.Details = []string{"the node takes the port a few seconds after it is free"}
 			p.Hint = "ss -lntup  # shows which program has it; docker ps shows the ports of containers"
@@ -66,4 +66,12 @@ func (h *Host) Problems() (all []problems.Problem) {
 		all = append(all, p)
 	}
 	return all
+}
+
+// partOf tells a fault from the others that a proxy can have at the same time.
+func partOf(f process.Fault) string {
+	if f.Kind == process.FaultPort {
+		return f.Port.String()
+	}
+	return f.Certificate
 }

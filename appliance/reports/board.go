@@ -3,6 +3,9 @@
 // A node sends its problems to the leader when they change, when it has a new session, and at
 // intervals that the leader sets. The leader keeps them in memory: reports then work on a full
 // disk, cost no write, and are no stored format. Other managers ask the leader when they need them.
+//
+// A version without kinds of problems refuses a message that has them. So each request has two
+// routes, and a node falls back on the one with only words if the leader lacks the other.
 package reports
 
 import (
@@ -53,6 +56,18 @@ type List struct {
 	Nodes []problems.Report
 	// More counts those that did not fit.
 	More int
+	// Starts are those of the swarm's problems; see [problems.Memory].
+	Starts map[string]int64 `cbor:",omitempty"`
+}
+
+// Worded returns the list for a manager whose version has no kinds of problems.
+func (l *List) Worded() *List {
+	worded := &List{More: l.More}
+	for _, r := range l.Nodes {
+		r.Problems = problems.Worded(r.Problems)
+		worded.Nodes = append(worded.Nodes, r)
+	}
+	return worded
 }
 
 // Board keeps the last report of each node. The zero value is empty.

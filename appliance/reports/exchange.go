@@ -13,15 +13,24 @@ import (
 	"skep/pki"
 	"skep/store"
 	"skep/store/homes"
+	"skep/store/pace"
 )
 
-// reportsTimeout limits how long a manager waits for the leader's list of reports.
-const reportsTimeout = 3 * time.Second
+const (
+	// reportsTimeout limits how long a manager waits for the leader's list of reports.
+	reportsTimeout = 3 * time.Second
+	// dateInterval is the time between two looks that give new problems of the swarm their start.
+	dateInterval = 10 * time.Second
+)
 
 // Exchange carries reports to the leader, and has those of all nodes while this node leads.
 type Exchange struct {
 	Membership *membership.Membership
-	Logger     *slog.Logger
+	// Facts returns the facts that are in this manager's copy of the state.
+	Facts  func(context.Context) problems.Facts
+	Logger *slog.Logger
+	// Memory has the starts of this node's problems and of the swarm's.
+	Memory problems.Memory
 
 	board Board
 }
@@ -30,15 +39,20 @@ type Exchange struct {
 func (e *Exchange) Routes() []control.Route {
 	return []control.Route{
 		{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST /report", Handler: control.Handle(e.takeReport)},
-		{For: []control.Class{control.Manager}, Pattern: "POST /reports", Handler: control.Handle(e.listReports)},
+		{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST /report/kinds", Handler: control.Handle(e.takeReport)},
+		{For: []control.Class{control.Manager}, Pattern: "POST /reports", Handler: control.Handle(e.listWorded)},
+		{For: []control.Class{control.Manager}, Pattern: "POST /reports/kinds", Handler: control.Handle(e.listReports)},
 	}
 }
 
 // Send sends this node's report to the leader.
 func (e *Exchange) Send(ctx context.Context, r *Report) (*Receipt, error) {
-	return membership.CallLeader(ctx, e.Membership, "/report", r, func() (*Receipt, error) {
-		return e.takeReport(ctx, pki.Node{ID: e.Membership.NodeID()}, r)
-	})
+	here := func() (*Receipt, error) { return e.takeReport(ctx, pki.Node{ID: e.Membership.NodeID()}, r) }
+	receipt, err := membership.CallLeader(ctx, e.Membership, "/report/kinds", r, here)
+	if errdefs.IsNotFound(err) {
+		return membership.CallLeader(ctx, e.Membership, "/report", &Report{Problems: problems.Worded(r.Problems), Gone: r.Gone}, here)
+	}
+	return receipt, err
 }
 
 // takeReport stores a node's report while this node leads.
@@ -54,13 +68,38 @@ func (e *Exchange) takeReport(ctx context.Context, from pki.Node, r *Report) (*R
 	return e.board.Put(s, from.ID, r, time.Now()), nil
 }
 
-// listReports returns the nodes' reports while this node leads.
-func (e *Exchange) listReports(context.Context, pki.Node, *struct{}) (*List, error) {
+// listReports returns the nodes' reports and the starts of the swarm's problems while this node
+// leads. It looks first, so that the caller finds no problem to which it must give a start itself.
+func (e *Exchange) listReports(ctx context.Context, _ pki.Node, _ *struct{}) (*List, error) {
 	s, err := e.leaderState()
 	if err != nil {
 		return nil, err
 	}
-	return e.board.List(s, time.Now()), nil
+	list, f := e.board.List(s, time.Now()), e.Facts(ctx)
+	f.Reports = problems.Reports{Nodes: list.Nodes, More: list.More}
+	problems.Shared(f)
+	list.Starts = e.Memory.Shared()
+	return list, nil
+}
+
+// listWorded returns the nodes' reports to a manager whose version has no kinds of problems.
+func (e *Exchange) listWorded(context.Context, pki.Node, *struct{}) (*List, error) {
+	s, err := e.leaderState()
+	if err != nil {
+		return nil, err
+	}
+	return e.board.List(s, time.Now()).Worded(), nil
+}
+
+// Watch runs on every manager, so that a problem has its start before a user asks. The leader
+// looks at the swarm, and the others fetch its starts.
+func (e *Exchange) Watch(ctx context.Context, _ store.Proposer) error {
+	for pace.Pause(ctx, dateInterval) == nil {
+		if _, err := e.listReports(ctx, pki.Node{}, nil); err != nil { // another manager leads
+			e.All(ctx)
+		}
+	}
+	return ctx.Err()
 }
 
 // leaderState returns the swarm's state if this node leads, else an error that names the leader.
@@ -78,9 +117,20 @@ func (e *Exchange) All(ctx context.Context) problems.Reports {
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportsTimeout)
 	defer cancel()
-	list, err := membership.CallLeader(ctx, e.Membership, "/reports", &struct{}{}, func() (*List, error) {
-		return e.listReports(ctx, pki.Node{}, nil)
-	})
+	here := func() (*List, error) {
+		s, err := e.leaderState()
+		if err != nil {
+			return nil, err
+		}
+		return e.board.List(s, time.Now()), nil
+	}
+	list, err := membership.CallLeader(ctx, e.Membership, "/reports/kinds", &struct{}{}, here)
+	switch {
+	case errdefs.IsNotFound(err):
+		list, err = membership.CallLeader(ctx, e.Membership, "/reports", &struct{}{}, here)
+	case err == nil && e.Membership.Leading() != nil:
+		e.Memory.Adopt(list.Starts)
+	}
 	switch {
 	case errdefs.IsNotFound(err):
 		return problems.Reports{Unknown: "the leader runs an earlier version of Skep"}

@@ -87,11 +87,15 @@ func (r *Reporter) look(ctx context.Context) {
 		r.Logger.InfoContext(ctx, "reached the managers again")
 		r.warned = false
 	}
+	if !s.Member {
+		r.due = time.Time{}
+		return
+	}
+	found := problems.Shorten(r.Find(ctx)) // also without a session: the look gives them their start
 	if !s.Connected {
 		r.due = time.Time{}
 		return
 	}
-	found := problems.Shorten(r.Find(ctx))
 	gone := slices.DeleteFunc(slices.Clone(r.volumes), func(name string) bool { return r.HasVolume(ctx, name) })
 	if len(gone) == 0 && s.Count == r.session && time.Now().Before(r.due) && reflect.DeepEqual(found, r.sent) {
 		return

@@ -2,7 +2,6 @@ package containers
 
 import (
 	"context"
-	"fmt"
 	"iter"
 	"time"
 
@@ -99,12 +98,13 @@ func (e *Engine) resumeLog(ctx context.Context, c *instance) {
 	}
 }
 
-// LogProblems names the containers whose log does not reach its receiver.
-func (e *Engine) LogProblems() (list []string) {
+// LogProblems returns why logs do not reach their receivers, by the names of the containers.
+func (e *Engine) LogProblems() map[string]error {
+	unsent := map[string]error{}
 	for _, c := range e.index.all() {
 		if err := c.logWorker.Load().Problem(); err != nil {
-			list = append(list, fmt.Sprintf("the log of container %s cannot be sent to %v", c.name(), err))
+			unsent[c.name()] = err
 		}
 	}
-	return list
+	return unsent
 }

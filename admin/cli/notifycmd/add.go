@@ -20,18 +20,23 @@ import (
 // maxFile limits what is read of a template's file. The node's limit for the text is lower.
 const maxFile = 128 << 10
 
+// asArgument is the value of --heartbeat if the URL is the command's argument.
+const asArgument = "true"
+
 func addCommand(docker command.Cli) *cobra.Command {
 	var req machine.NewNotifier
-	var file string
+	var file, heartbeat string
 	var headers []string
 	cmd := &cobra.Command{
 		Use:   "add [OPTIONS] URL",
-		Short: "Post each problem that lasts a minute, and its end, to a URL",
-		Args:  dockercli.ExactArgs(1),
+		Short: "Post each problem that lasts a minute, and its end, to a URL; or ping one while all is well",
+		Args:  dockercli.RequiresMaxArgs(1),
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			req.URL = args[0]
+			if err = setTarget(cmd, &req, heartbeat, args); err != nil {
+				return err
+			}
 			if req.Headers, err = parseHeaders(headers); err != nil {
 				return err
 			}
@@ -52,7 +57,32 @@ func addCommand(docker command.Cli) *cobra.Command {
 	cmd.Flags().StringVar(&req.Format, "format", "", "json, ntfy or slack (default: guessed from the host, or json)")
 	cmd.Flags().StringVar(&file, "template", "", "File with a Go template for the body, in place of a format")
 	cmd.Flags().StringArrayVar(&headers, "header", nil, "Header of the requests, as NAME=VALUE")
+	cmd.Flags().BoolFunc("heartbeat", "Send no problems, but ping the URL of a monitor while all is well", func(value string) error {
+		heartbeat = value
+		return nil
+	})
+	cmd.Flags().DurationVar(&req.Interval, "interval", 0, "Time between two pings of a heartbeat (default 1m)")
 	return cmd
+}
+
+// setTarget takes the URL from the argument or from --heartbeat=URL.
+func setTarget(cmd *cobra.Command, req *machine.NewNotifier, heartbeat string, args []string) error {
+	flags := cmd.Flags()
+	if flags.Changed("heartbeat") && heartbeat != asArgument {
+		args = append(args, heartbeat)
+	}
+	switch {
+	case len(args) != 1:
+		return errors.New("want one URL: skep notify add [OPTIONS] URL")
+	case flags.Changed("heartbeat") && (flags.Changed("format") || flags.Changed("template")):
+		return errors.New("a heartbeat has neither a format nor a template")
+	case flags.Changed("interval") && req.Interval <= 0:
+		return errors.New("invalid --interval: want 10s to 24h")
+	case flags.Changed("heartbeat"):
+		req.Format = machine.HeartbeatFormat
+	}
+	req.URL = args[0]
+	return nil
 }
 
 // parseHeaders reads NAME=VALUE, and also curl's NAME: VALUE.

@@ -39,6 +39,8 @@ type MonitorAPI struct {
 	Machine func() problems.Machine
 	// Reports returns the problems that the swarm's nodes find of themselves. It may be nil.
 	Reports func(context.Context) problems.Reports
+	// Memory has the starts of problems. It may be nil.
+	Memory *problems.Memory
 	// Usages reads the counters of this node's tasks. It may be nil.
 	Usages func() overview.Usages
 	// Version is the product's version.

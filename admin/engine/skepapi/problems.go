@@ -30,17 +30,30 @@ func (a *MonitorAPI) listProblems(w http.ResponseWriter, r *http.Request) error 
 // leader only to get the other nodes' reports.
 func (a *MonitorAPI) Facts(ctx context.Context, info swarm.Info) problems.Facts {
 	f := a.facts(ctx, info, false)
-	s, err := a.Swarm.Replica()
-	if err == nil && f.Info.ControlAvailable {
-		for o := range s.Services.All() {
-			factsOf(s, o.ID).addTo(&f)
-			addWait(&f, s, o)
-		}
-	}
+	a.addServices(&f)
 	if a.hasReports(f) {
 		f.Reports = a.Reports(ctx)
 	}
 	return f
+}
+
+// SwarmFacts returns the facts that are in this node's copy of the state. It waits for nothing.
+func (a *MonitorAPI) SwarmFacts(info swarm.Info) problems.Facts {
+	f := problems.Facts{Now: time.Now(), Info: info, Memory: a.Memory}
+	a.addState(&f, false)
+	a.addServices(&f)
+	return f
+}
+
+func (a *MonitorAPI) addServices(f *problems.Facts) {
+	s, err := a.Swarm.Replica()
+	if err != nil || !f.Info.ControlAvailable {
+		return
+	}
+	for o := range s.Services.All() {
+		factsOf(s, o.ID).addTo(f)
+		addWait(f, s, o)
+	}
 }
 
 // hasReports reports whether the leader can be asked for the problems of other nodes.
@@ -114,16 +127,28 @@ func (s *serviceFacts) addTo(f *problems.Facts) {
 // facts returns all facts except services and tasks: "docker info" is frequent,
 // and there may be many of them. If brief is set, it does not wait for the networks of a node that starts.
 func (a *MonitorAPI) facts(ctx context.Context, info swarm.Info, brief bool) problems.Facts {
-	f := problems.Facts{Now: time.Now(), Info: info, Stale: swarmstate.Stale(ctx)}
+	f := problems.Facts{Now: time.Now(), Info: info, Stale: swarmstate.Stale(ctx), Memory: a.Memory}
 	if !brief || a.NetworksPrepared == nil || a.NetworksPrepared() {
 		f.Network = new(a.Networks.Health(ctx))
 	}
 	if a.Machine != nil {
 		f.Machine = a.Machine()
 	}
+	a.addState(&f, brief)
+	return f
+}
+
+// addState adds the facts from the swarm's state, except services and tasks.
+func (a *MonitorAPI) addState(f *problems.Facts, brief bool) {
 	s, err := a.Swarm.Replica()
-	if err != nil || !info.ControlAvailable {
-		return f
+	if err != nil || !f.Info.ControlAvailable {
+		return
+	}
+	f.StateSince = map[string]time.Time{}
+	for n := range s.Nodes.All() {
+		if n.Status.State != swarm.NodeStateReady && n.StateSince != 0 {
+			f.StateSince[n.ID] = time.Unix(0, n.StateSince)
+		}
 	}
 	f.Level = s.Cluster().Level()
 	f.Nodes = swarmstate.ListOf(s.Nodes.All(), func(*object.Node) bool { return true }, func(n *object.Node) swarm.Node {
@@ -145,7 +170,6 @@ func (a *MonitorAPI) facts(ctx context.Context, info swarm.Info, brief bool) pro
 		f.HTTP = new(siteapi.View(s, f.Now))
 		f.Unmoved = slices.DeleteFunc(slices.Collect(s.PoolRecords()), func(p *object.PoolContainer) bool { return p.Error == "" })
 	}
-	return f
 }
 
 func (a *MonitorAPI) authority(s *store.Snapshot) *problems.CA {

@@ -1,0 +1,31 @@
+package exporter
+
+import "skep/admin/problems"
+
+// maxProblems limits the problems that get a series of their own.
+const maxProblems = 500
+
+// kinds counts the problems by severity, and gives each a series with its start.
+func (f *families) kinds(all []problems.Problem) {
+	bySeverity := map[problems.Severity]int{}
+	type series struct {
+		kind    problems.Kind
+		subject problems.Subject
+		node    string
+	}
+	listed := map[series]bool{} // two nodes can have one name, and a series must not repeat
+	for _, p := range all {
+		bySeverity[p.Severity]++
+		s := series{p.Kind, p.Subject, p.Node}
+		if p.Since.IsZero() || listed[s] || len(listed) == maxProblems {
+			continue
+		}
+		listed[s] = true
+		f.gauge("skep_problem_start_timestamp_seconds", "When a problem that skep status shows on this node began.", float64(p.Since.Unix()),
+			labels("hostname", p.Node, "kind", string(p.Kind), "part", p.Subject.Part, "severity", string(p.Severity),
+				"subject", p.Subject.Name, "subject_type", string(p.Subject.Type)))
+	}
+	for _, severity := range []problems.Severity{problems.Critical, problems.Warning, problems.Info} {
+		f.gauge("skep_problems", "Problems that skep status shows on this node.", float64(bySeverity[severity]), labels("severity", string(severity)))
+	}
+}

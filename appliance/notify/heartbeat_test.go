@@ -1,0 +1,91 @@
+package notify
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"skep/admin/machine"
+	"skep/admin/problems"
+	"skep/store"
+)
+
+func (w *world) addHeartbeat(name string) {
+	n, err := newNotifier(machine.NewNotifier{Name: name, Format: formatHeartbeat, URL: fmt.Sprintf("http://%s/sesame", name)})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	n.ID = name
+	w.store.Write(w.t, func(tx *store.Tx) { tx.Create(n) })
+}
+
+func TestRun_AHeartbeatIsSentByTheLeaderWhileAllIsWell(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.even.Store(true)
+		w.addHeartbeat("monitor")
+		index := w.store.Snapshot().Index
+		w.expect(11*time.Second, "monitor", "m1: all is well")
+		if n := len(w.pass(time.Hour, "monitor")); n < 60 || n > 66 || w.store.Snapshot().Index != index {
+			t.Errorf("%d pings in an hour, and %d writes", n, w.store.Snapshot().Index-index)
+		}
+		w.broken.Store(true)
+		w.expect(time.Hour, "monitor")
+		w.leader.Store("m2")
+		w.expect(time.Hour, "monitor")
+		w.broken.Store(false)
+		w.expect(6*time.Second, "monitor", "m2: all is well")
+		w.leader.Store("")
+		w.expect(time.Hour, "monitor")
+		w.leader.Store("m1")
+		w.expect(16*time.Second, "monitor", "m1: all is well")
+	})
+}
+
+func TestRun_AProblemThatComesAndGoesHoldsTheHeartbeatBack(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.addHeartbeat("monitor")
+		for round := range 10 {
+			w.broken.Store(true)
+			w.pass(10*time.Second, "monitor")
+			w.broken.Store(false)
+			if got := w.pass(2*time.Minute, "monitor"); round >= manyVisits-1 && len(got) > 0 {
+				t.Fatalf("round %d: %q", round, got)
+			}
+		}
+		if len(w.pass(5*time.Minute, "monitor")) == 0 {
+			t.Error("no ping after its end")
+		}
+	})
+}
+
+func TestRun_AFailingHeartbeatIsPostedAndHoldsNoneBack(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.hangs.Store(true)
+		w.addHeartbeat("bad")
+		w.addHeartbeat("only-get")
+		w.add("good")
+		w.expect(3*time.Minute, "good", "m1: 1 new problem")
+		w.pass(0, "only-get")
+		w.expect(55*time.Second, "only-get", "GET")
+		if text := fmt.Sprint(problems.Find(w.facts(t.Context()))); !strings.Contains(text, "notifier bad") || strings.Contains(text, "sesame") {
+			t.Errorf("the problems are %s", text)
+		}
+		w.hangs.Store(false)
+		w.expect(3*time.Minute, "good", "m1: 1 resolved")
+	})
+}
+
+func TestNewNotifier_RefusesAWrongHeartbeat(t *testing.T) {
+	const url = "https://monitor.test/sesame"
+	for want, req := range map[string]machine.NewNotifier{
+		"invalid URL":      {Format: formatHeartbeat, URL: "https://monitor.test:70000/sesame"},
+		"want 10s to 24h":  {Format: formatHeartbeat, URL: url, Interval: time.Second},
+		"has no template":  {Format: formatHeartbeat, URL: url, Template: "{}"},
+		"only a heartbeat": {URL: url, Interval: time.Minute},
+	} {
+		if _, err := newNotifier(req); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "sesame") {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
