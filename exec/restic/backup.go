@@ -23,6 +23,12 @@ type Options struct {
 	Series string
 	// Time is the instant that the data shows. Zero means now.
 	Time time.Time
+	// Swarm and Node say where the snapshot was made. They may be empty.
+	Swarm, Node string
+	// Accept takes the snapshot as right, however small it is.
+	Accept bool
+	// Mend mends the repository first, also if no damage is noted in it.
+	Mend bool
 }
 
 // Backup saves a directory that does not change meanwhile. It does not read files that have the
@@ -56,14 +62,55 @@ func (r *Repository) BackupStream(ctx context.Context, name string, src io.Reade
 // source saves the one entry at the root of a snapshot. old is that entry in the parent, or nil.
 type source func(ctx context.Context, a *archiver, old *repofile.Node) (*repofile.Node, error)
 
+// save mends the repository first if damage was found in it. Otherwise the new snapshot could
+// use the damaged data again.
 func (r *Repository) save(ctx context.Context, name string, tags []string, opts Options, src source) (Snapshot, error) {
+	known, err := r.loadNotes(ctx)
+	if err != nil {
+		return Snapshot{}, err
+	}
+	mending := opts.Mend || known.needMending()
+	if mending {
+		if err = r.mend(ctx); err != nil {
+			return Snapshot{}, fmt.Errorf("mend the repository: %w", err)
+		}
+	}
+	s, err := r.saveSnapshot(ctx, name, append(tags, opts.originTags()...), opts, src)
+	if err == nil && mending {
+		err = r.confirmMended(ctx, s.ID, known)
+	}
+	if err != nil {
+		return Snapshot{}, r.remember(ctx, err)
+	}
+	return s, nil
+}
+
+func (o Options) originTags() (tags []string) {
+	if o.Swarm != "" {
+		tags = append(tags, swarmTag+o.Swarm)
+	}
+	if o.Node != "" {
+		tags = append(tags, nodeTag+o.Node)
+	}
+	return tags
+}
+
+func (r *Repository) saveSnapshot(ctx context.Context, name string, tags []string, opts Options, src source) (Snapshot, error) {
 	s := snapshotFile{Snapshot: repofile.Snapshot{
 		Time: cmp.Or(opts.Time, time.Now()).UTC(), Paths: []string{"/" + name}, Hostname: cmp.Or(opts.Series, ownTag), Tags: tags,
 	}}
-	err := r.locked(ctx, false, func(held context.Context) (err error) {
-		if err = r.saveTree(held, &s.Snapshot, name, src); err == nil {
-			s.file, err = r.saveDocument(held, snapshotsDir, s.Snapshot)
+	err := r.locked(ctx, false, func(held context.Context) error {
+		parent, right, err := r.latestOf(held, s.Hostname)
+		if err == nil {
+			err = r.saveTree(held, &s.Snapshot, parent, name, src)
 		}
+		if err != nil {
+			return err
+		}
+		if !opts.Accept && s.content().Shrunk(right.content()) {
+			s.Tags = append(s.Tags, shrunkTag)
+		}
+		s.file, err = r.saveDocument(held, snapshotsDir, s.Snapshot)
 		return err
 	})
 	if err != nil {
@@ -72,11 +119,7 @@ func (r *Repository) save(ctx context.Context, name string, tags []string, opts 
 	return s.describe(), nil
 }
 
-func (r *Repository) saveTree(ctx context.Context, s *repofile.Snapshot, name string, src source) error {
-	parent, err := r.latestOf(ctx, s.Hostname)
-	if err != nil {
-		return err
-	}
+func (r *Repository) saveTree(ctx context.Context, s *repofile.Snapshot, parent snapshotFile, name string, src source) error {
 	x, err := r.loadIndex(ctx)
 	if err != nil {
 		return err
@@ -95,16 +138,21 @@ func (r *Repository) saveTree(ctx context.Context, s *repofile.Snapshot, name st
 	return err
 }
 
-// latestOf returns the last readable snapshot of a series, or the zero value.
-func (r *Repository) latestOf(ctx context.Context, series string) (latest snapshotFile, err error) {
+// latestOf returns the last readable snapshot of a series, and the last that had not shrunk. Either
+// may be the zero value.
+func (r *Repository) latestOf(ctx context.Context, series string) (latest, right snapshotFile, err error) {
 	all, err := r.loadSnapshots(ctx)
 	for _, s := range all {
-		if s.inSeries(series) {
-			latest = s
+		if !s.inSeries(series) {
+			continue
+		}
+		latest = s
+		if !s.shrunk() {
+			right = s
 		}
 	}
 	if errors.Is(err, ErrDamaged) {
 		err = nil
 	}
-	return latest, err
+	return latest, right, err
 }

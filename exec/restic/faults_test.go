@@ -130,7 +130,7 @@ func TestBackupStream_LeavesNothingOfAStreamThatFails(t *testing.T) {
 	}
 }
 
-func TestDamage_IsReportedAndStopsRemovals(t *testing.T) {
+func TestDamage_StopsRemovalsUntilTheNextBackupMendsIt(t *testing.T) {
 	flip := func(path string) error {
 		data, err := os.ReadFile(path)
 		data[20] ^= 1
@@ -139,12 +139,11 @@ func TestDamage_IsReportedAndStopsRemovals(t *testing.T) {
 	for name, c := range map[string]struct {
 		files string
 		harm  func(string) error
-		heals bool
 	}{
-		"changed packs":   {"data/*/*", flip, false},
-		"missing packs":   {"data/*/*", os.Remove, true},
-		"short packs":     {"data/*/*", func(path string) error { return os.Truncate(path, 10) }, true},
-		"a changed index": {"index/*", flip, true},
+		"changed packs":   {"data/*/*", flip},
+		"missing packs":   {"data/*/*", os.Remove},
+		"short packs":     {"data/*/*", func(path string) error { return os.Truncate(path, 10) }},
+		"a changed index": {"index/*", flip},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -164,9 +163,11 @@ func TestDamage_IsReportedAndStopsRemovals(t *testing.T) {
 			if left := f.files(t, "snapshots/*"); len(left) != 2 {
 				t.Errorf("left %v", left)
 			}
-			if c.heals {
-				sameTree(t, f.restore(t, f.backup(t, dir).ID), dir)
-			}
+			mended := f.backup(t, dir)
+			sameTree(t, f.restore(t, mended.ID), dir)
+			sameTree(t, f.restore(t, s.ID), dir) // The same data completes it.
+			f.check(t)
+			must(t, f.CheckPack(t.Context()), f.Forget(t.Context(), backupspec.Keep{Last: 1}, nil, mended.ID))
 		})
 	}
 }

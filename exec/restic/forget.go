@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"skep/exec/restic/repofile"
 	"skep/store/backupspec"
 )
 
@@ -13,39 +14,70 @@ import (
 const maxSmallIndexes = 32
 
 // Forget removes the snapshots that keep does not cover, and the packs that no snapshot uses.
-// It touches only the series of the snapshot latest, which stays in any case, and no snapshot that
-// restic has made. It removes nothing if a snapshot that stays is damaged.
-func (r *Repository) Forget(ctx context.Context, keep backupspec.Keep, zone *time.Location, latest string) error {
-	_, gone, err := r.planForget(ctx, keep, zone, latest)
+// It touches only the series of the snapshot latest, and no snapshot that restic has made. latest
+// stays in any case, as do the snapshots spared and the last that was proved. It removes nothing if
+// latest has shrunk, or if it finds damage that was not known when the repository was last mended.
+func (r *Repository) Forget(ctx context.Context, keep backupspec.Keep, zone *time.Location, latest string, spared ...string) error {
+	want := retention{keep: keep, zone: zone, latest: latest, spared: spared}
+	plan, err := r.planForget(ctx, want)
 	if err != nil {
-		return err
+		return r.remember(ctx, err)
 	}
-	if len(gone) == 0 {
+	if len(plan.gone) == 0 {
 		files, failed := r.list(ctx, indexDir)
 		if len(slices.DeleteFunc(files, func(f file) bool { return f.Size > smallIndexSize })) < maxSmallIndexes {
 			return failed
 		}
 	}
-	return r.locked(ctx, true, func(held context.Context) error {
-		kept, old, failed := r.planForget(held, keep, zone, latest)
-		if failed != nil {
-			return failed
+	return r.remember(ctx, r.locked(ctx, true, func(held context.Context) error {
+		if plan, err = r.planForget(held, want); err != nil {
+			return err
 		}
-		return r.prune(held, kept, old)
-	})
+		if err = r.prune(held, plan.kept, plan.gone); err != nil {
+			return err
+		}
+		return r.removeNotes(held, plan.void)
+	}))
 }
 
-func (r *Repository) planForget(ctx context.Context, keep backupspec.Keep, zone *time.Location, latest string) (kept, gone []snapshotFile, err error) {
+// retention has the arguments of Forget.
+type retention struct {
+	keep   backupspec.Keep
+	zone   *time.Location
+	latest string
+	spared []string
+}
+
+type forgetPlan struct {
+	kept, gone []snapshotFile
+	// void are the notes about snapshots that are not kept.
+	void notes
+}
+
+func (r *Repository) planForget(ctx context.Context, want retention) (plan forgetPlan, err error) {
+	known, err := r.loadNotes(ctx)
+	if err != nil {
+		return plan, err
+	}
+	if known.needMending() {
+		return plan, repofile.Damaged("it has not been mended yet")
+	}
 	all, err := r.loadSnapshots(ctx)
 	if err != nil {
-		return nil, nil, err
+		return plan, err
 	}
-	i := slices.IndexFunc(all, func(s snapshotFile) bool { return s.id.String() == latest })
+	for i := range all {
+		all[i].standing = known.standingOf(all[i].id.String())
+	}
+	i := slices.IndexFunc(all, func(s snapshotFile) bool { return s.id.String() == want.latest })
 	if i < 0 {
-		return nil, nil, fmt.Errorf("the repository has no snapshot %.8s", latest)
+		return plan, fmt.Errorf("the repository has no snapshot %.8s", want.latest)
 	}
-	kept, gone = retain(all, all[i], keep, zone)
-	return kept, gone, nil
+	plan.kept, plan.gone = retain(all, all[i], want.keep, want.zone, want.spared...)
+	plan.void = slices.DeleteFunc(known, func(n note) bool {
+		return slices.ContainsFunc(plan.kept, func(s snapshotFile) bool { return s.id.String() == n.Snapshot })
+	})
+	return plan, nil
 }
 
 // rule keeps the last snapshot of each of so many periods.
@@ -79,30 +111,42 @@ func rulesOf(keep backupspec.Keep) []*rule {
 	}
 }
 
-// retain divides snapshots that are sorted by time. The last one with data always stays, so that
-// backups of a volume that was emptied by accident do not displace all others.
-func retain(all []snapshotFile, latest snapshotFile, keep backupspec.Keep, zone *time.Location) (kept, gone []snapshotFile) {
+// counted reports whether one of the rules keeps a snapshot of this time. It asks them all.
+func counted(rules []*rule, t time.Time) (kept bool) {
+	for _, r := range rules {
+		kept = r.keeps(t) || kept
+	}
+	return kept
+}
+
+// retain divides snapshots that are sorted by time.
+//
+// The rules are applied twice: to all snapshots, and to those without a flaw. So a flawed one
+// stays for its time, since a part of it may be of use, and yet takes no good one's place.
+func retain(all []snapshotFile, latest snapshotFile, keep backupspec.Keep, zone *time.Location, spared ...string) (kept, gone []snapshotFile) {
+	if keep == (backupspec.Keep{}) || latest.shrunk() {
+		return all, nil
+	}
 	if zone == nil {
 		zone = time.UTC
 	}
-	rules := rulesOf(keep)
-	dataKept := false
+	ofAll, ofGood := rulesOf(keep), rulesOf(keep)
+	var dataKept, proofKept bool
 	for _, s := range slices.Backward(all) {
-		stays := keep == backupspec.Keep{} || s.id == latest.id
 		if !s.inSeries(latest.Hostname) || s.Time.After(latest.Time) { // A clock may have been wrong.
 			kept = append(kept, s)
 			continue
 		}
-		for _, r := range rules {
-			if r.keeps(s.Time.In(zone)) {
-				stays = true
-			}
-		}
-		if !dataKept && (s.Summary == nil || s.Summary.Size > 0) {
-			dataKept = true
-			stays = true
-		}
-		if stays {
+		good := !s.shrunk() && !s.Damaged && !s.Rejected
+		inTime := counted(ofAll, s.Time.In(zone))
+		inTimeAndGood := good && counted(ofGood, s.Time.In(zone))
+		// Earlier versions did not tag the backups of a volume that was emptied by accident.
+		lastWithData := !dataKept && good && (s.Summary == nil || s.Summary.Size > 0)
+		lastProved := !proofKept && good && !s.Proved.IsZero()
+		named := s.id == latest.id || slices.Contains(spared, s.id.String())
+		dataKept = dataKept || lastWithData
+		proofKept = proofKept || lastProved
+		if inTime || inTimeAndGood || lastWithData || lastProved || named {
 			kept = append(kept, s)
 		} else {
 			gone = append(gone, s)

@@ -24,9 +24,15 @@ func (r *Repository) prune(ctx context.Context, kept, gone []snapshotFile) error
 		return x.damage
 	}
 	m := marker{index: x, used: map[repofile.ID]bool{}, seen: map[repofile.ID]bool{}}
-	for _, s := range kept {
-		if err = m.markTree(ctx, s.Tree); err != nil {
-			return err
+	// A tree is visited once, so the snapshots in which nothing may be missing come first.
+	for _, m.lenient = range []bool{false, true} {
+		for _, s := range kept {
+			if s.Damaged != m.lenient {
+				continue
+			}
+			if err = m.markTree(ctx, s.Tree); err != nil {
+				return err
+			}
 		}
 	}
 	for _, s := range gone {
@@ -44,6 +50,8 @@ func (r *Repository) prune(ctx context.Context, kept, gone []snapshotFile) error
 type marker struct {
 	*index
 	used, seen map[repofile.ID]bool
+	// lenient is set for a snapshot that is known to have lost blobs. What is left of it is kept.
+	lenient bool
 }
 
 func (m marker) markTree(ctx context.Context, id repofile.ID) error {
@@ -51,12 +59,15 @@ func (m marker) markTree(ctx context.Context, id repofile.ID) error {
 		return nil
 	}
 	m.seen[id] = true
+	if _, found := m.find(keyOf(repofile.Tree, id)); !found && m.lenient {
+		return nil
+	}
 	if err := m.mark(repofile.Tree, id); err != nil {
 		return err
 	}
 	return m.each(ctx, id, func(node *repofile.Node) error {
 		for _, blob := range node.Content {
-			if err := m.mark(repofile.Data, blob); err != nil {
+			if err := m.mark(repofile.Data, blob); err != nil && !m.lenient {
 				return err
 			}
 		}

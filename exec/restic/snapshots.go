@@ -14,12 +14,18 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/exec/restic/repofile"
+	"skep/store/backupspec"
 )
 
 // The tags of our snapshots.
 const (
 	ownTag  = "skep"
 	dumpTag = "dump"
+	// shrunkTag marks a snapshot that holds a fraction of the last one without that tag.
+	shrunkTag = "shrunk"
+	// swarmTag and nodeTag are followed by a value.
+	swarmTag = "swarm="
+	nodeTag  = "node="
 )
 
 // Snapshot describes a backup.
@@ -31,11 +37,36 @@ type Snapshot struct {
 	Files, Size, Added int64
 	// Dump is set if it holds one stream in place of a directory.
 	Dump bool
+	// Swarm and Node are those of [Options].
+	Swarm, Node string
+	// Shrunk is set if it is empty, or a fraction of the one before, and was not accepted.
+	Shrunk bool
+	// Only Snapshots and Find set the fields of standing.
+	standing
 }
 
 type snapshotFile struct {
 	file
 	repofile.Snapshot
+	// standing is set only for the plan of what to forget.
+	standing
+}
+
+func (s snapshotFile) shrunk() bool { return s.ours() && slices.Contains(s.Tags, shrunkTag) }
+
+func (s snapshotFile) content() backupspec.Content {
+	d := s.describe()
+	return backupspec.Content{Files: d.Files, Size: d.Size, Dump: d.Dump}
+}
+
+// tagged returns what follows a prefix in a tag.
+func (s snapshotFile) tagged(prefix string) string {
+	for _, tag := range s.Tags {
+		if value, ok := strings.CutPrefix(tag, prefix); ok {
+			return value
+		}
+	}
+	return ""
 }
 
 func (s snapshotFile) ours() bool { return slices.Contains(s.Tags, ownTag) }
@@ -44,6 +75,9 @@ func (s snapshotFile) inSeries(series string) bool { return s.ours() && s.Hostna
 
 func (s snapshotFile) describe() Snapshot {
 	d := Snapshot{ID: s.id.String(), Series: s.Hostname, Time: s.Time, Dump: s.ours() && slices.Contains(s.Tags, dumpTag)}
+	d.Swarm = s.tagged(swarmTag)
+	d.Node = s.tagged(nodeTag)
+	d.Shrunk = s.shrunk()
 	if s.Summary != nil {
 		d.Files, d.Size, d.Added = s.Summary.Files, s.Summary.Size, s.Summary.Added
 	}
@@ -123,6 +157,10 @@ func (r *Repository) findSnapshot(ctx context.Context, id string) (snapshotFile,
 // describeAll reads the trees of the snapshots that restic has made. Their figures stay 0 if
 // those are damaged.
 func (r *Repository) describeAll(ctx context.Context, all []snapshotFile) (described []Snapshot, err error) {
+	known, err := r.loadNotes(ctx)
+	if err != nil {
+		return nil, err
+	}
 	var x *index
 	for _, s := range all {
 		d := s.describe()
@@ -137,6 +175,7 @@ func (r *Repository) describeAll(ctx context.Context, all []snapshotFile) (descr
 				return nil, err
 			}
 		}
+		d.standing = known.standingOf(d.ID)
 		described = append(described, d)
 	}
 	return described, nil

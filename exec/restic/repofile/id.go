@@ -15,7 +15,7 @@ var ErrDamaged = errors.New("the repository is damaged")
 
 // Damaged returns an [ErrDamaged] with details.
 func Damaged(format string, args ...any) error {
-	return fmt.Errorf("%w: %s; examine it with `restic check --read-data`", ErrDamaged, fmt.Sprintf(format, args...))
+	return fmt.Errorf("%w: %s", ErrDamaged, fmt.Sprintf(format, args...))
 }
 
 // ID is the SHA-256 of a file, or of a blob's plain text.

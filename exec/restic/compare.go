@@ -1,0 +1,144 @@
+package restic
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"skep/exec/restic/fstree"
+	"skep/exec/restic/repofile"
+)
+
+// Compare fails unless a directory has exactly the files of a snapshot, with their contents and
+// metadata. It compares with the hashes in the snapshot, and so loads no data.
+func (r *Repository) Compare(ctx context.Context, id, dir string) error {
+	root, err := fstree.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	return r.read(ctx, id, func(held context.Context, f *fetcher, _ Snapshot, top *repofile.Node) error {
+		group, running := errgroup.WithContext(held)
+		group.SetLimit(readers)
+		c := &comparison{index: f.index, group: group, buffers: sync.Pool{New: func() any { return new([]byte) }}}
+		var failed error
+		if top.Type == repofile.Dir {
+			failed = c.directory(running, root, ".", top)
+		} else {
+			failed = c.entry(running, root, string(top.Name), top)
+		}
+		if differs := group.Wait(); differs != nil {
+			return differs
+		}
+		return failed
+	})
+}
+
+type comparison struct {
+	*index
+	group   *errgroup.Group
+	buffers sync.Pool
+}
+
+func (c *comparison) directory(ctx context.Context, dir fstree.Dir, where string, node *repofile.Node) error {
+	names, err := dir.Names()
+	if err != nil {
+		return at(where, err)
+	}
+	saved := 0
+	err = c.each(ctx, node.Subtree, func(child *repofile.Node) error {
+		saved++
+		return c.entry(ctx, dir, path.Join(where, string(child.Name)), child)
+	})
+	if err == nil && saved != len(names) {
+		err = fmt.Errorf("it has %d entries, and %d were saved", len(names), saved)
+	}
+	return at(where, err)
+}
+
+func (c *comparison) entry(ctx context.Context, dir fstree.Dir, where string, saved *repofile.Node) error {
+	name := string(saved.Name)
+	if err := compareMetadata(dir, name, saved); err != nil {
+		return at(where, err)
+	}
+	switch saved.Type {
+	case repofile.Dir:
+		sub, err := dir.Enter(name)
+		if err != nil {
+			return at(where, err)
+		}
+		defer sub.Close()
+		return c.directory(ctx, sub, where, saved)
+	case repofile.File:
+		src, err := dir.Read(name)
+		if err != nil {
+			return at(where, err)
+		}
+		c.group.Go(func() error {
+			defer src.Close()
+			return at(where, c.content(ctx, src, saved.Content))
+		})
+	}
+	return nil
+}
+
+func compareMetadata(dir fstree.Dir, name string, saved *repofile.Node) error {
+	if err := fstree.CheckName(name); err != nil {
+		return err
+	}
+	got, err := dir.Stat(name)
+	if err == nil && len(saved.Attributes) > 0 {
+		got.Attributes, err = dir.Attributes(name)
+	}
+	if err != nil {
+		return err
+	}
+	// A security module may add attributes of its own, and a file system may round times.
+	lost := func(a repofile.Attribute) bool {
+		return !slices.ContainsFunc(got.Attributes, func(b repofile.Attribute) bool { return a.Name == b.Name && slices.Equal(a.Value, b.Value) })
+	}
+	switch {
+	case got.Type != saved.Type || got.Type == repofile.File && got.Size != saved.Size:
+		return errors.New("its type or size is not as it was saved")
+	case got.UID != saved.UID || got.GID != saved.GID || got.Mode.Perm() != saved.Mode.Perm():
+		return errors.New("its owner or mode is not as it was saved")
+	case got.ModTime.Unix() != saved.ModTime.Unix():
+		return errors.New("its time is not as it was saved")
+	case got.LinkTarget != saved.LinkTarget || !bytes.Equal(got.RawLinkTarget, saved.RawLinkTarget):
+		return errors.New("its target is not as it was saved")
+	case slices.ContainsFunc(saved.Attributes, lost):
+		return errors.New("its extended attributes are not as they were saved")
+	}
+	return nil
+}
+
+// content only looks blobs up in the index, which is safe beside the walk.
+func (c *comparison) content(ctx context.Context, src io.Reader, saved []repofile.ID) error {
+	buffer := c.buffers.Get().(*[]byte)
+	defer c.buffers.Put(buffer)
+	for _, id := range saved {
+		blob, _, err := c.locate(repofile.Data, id)
+		if err != nil {
+			return err
+		}
+		length := int(plainLength(blob))
+		*buffer = slices.Grow((*buffer)[:0], length)[:length]
+		if _, err = io.ReadFull(src, *buffer); err != nil {
+			return err
+		}
+		if repofile.Hash(*buffer) != id {
+			return errors.New("its content is not as it was saved")
+		}
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
