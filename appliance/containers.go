@@ -72,7 +72,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		},
 		Logger: n.logger.With("part", "tasks"),
 	}
-	n.volumeHost = &volumehost.Host{Volumes: n.volumes, Containers: n.containers, Logger: n.logger.With("part", "volumes")}
+	n.volumeHost = &volumehost.Host{Volumes: n.volumes, Containers: n.containers, Tasks: n.tasks, Logger: n.logger.With("part", "volumes")}
 	n.maintenance = &maintenance.Node{Swarm: n.membership, Containers: n.containers, HasAddress: n.network.Floating.Assigned, Logger: n.logger}
 	n.logs = logstream.NewServer(n.tasks, n.logger.With("part", "logs"))
 	return nil

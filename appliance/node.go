@@ -269,6 +269,7 @@ func (n *node) parts() []part {
 		{"containers", n.containers.Run},
 		{"runtime program", n.installEarly},
 		{"builder", n.builder.Run},
+		{"scratch space", n.volumeHost.Sweep},
 		{"standalone", n.standalone.Run},
 		{"swarm", func(ctx context.Context) error { return n.membership.Run(ctx, n.membershipParts()) }},
 		{"gossip", n.gossip.Run},

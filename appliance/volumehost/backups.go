@@ -30,7 +30,21 @@ func withRepository(ctx context.Context, repo volumerpc.Repository, create bool,
 }
 
 func backupOf(s restic.Snapshot) object.Backup {
-	return object.Backup{ID: s.ID, Taken: s.Time.UnixNano(), Files: s.Files, Size: s.Size, Added: s.Added, Dump: s.Dump}
+	b := object.Backup{
+		ID: s.ID, Taken: s.Time.UnixNano(), Files: s.Files, Size: s.Size, Added: s.Added, Dump: s.Dump,
+		Series: s.Series, Swarm: s.Swarm, Node: s.Node,
+	}
+	switch {
+	case s.Damaged:
+		b.Flaw = object.FlawDamaged
+	case s.Rejected:
+		b.Flaw = object.FlawRejected
+	case s.Shrunk:
+		b.Flaw = object.FlawShrunk
+	case !s.Proved.IsZero():
+		b.Proved = s.Proved.UnixNano()
+	}
+	return b
 }
 
 // Backup implements [volumerpc.Node].
@@ -39,36 +53,67 @@ func (h *Host) Backup(ctx context.Context, req volumerpc.BackupRequest) (made *o
 	if err != nil {
 		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "%q is no time zone", req.Zone)
 	}
-	err = h.onHome(ctx, req.Ref, volumes.Home, mirroring, func(ctx context.Context, home volumes.Held) error {
-		return withRepository(ctx, req.Repository, true, func(r *restic.Repository) error {
-			s, failed := h.save(ctx, r, home, req)
-			if failed != nil {
-				return failed
-			}
-			made = new(backupOf(s))
-			return maintain(ctx, r, req.Keep, zone, s.ID)
+	l := mirroring
+	if req.Dump != "" {
+		l = dumping
+	}
+	err = within(ctx, req.Timeout, func(ctx context.Context) error {
+		return h.onHome(ctx, req.Ref, volumes.Home, l, func(ctx context.Context, home volumes.Held) error {
+			return withRepository(ctx, req.Repository, true, func(r *restic.Repository) error {
+				s, failed := h.save(ctx, r, home, req)
+				if failed != nil {
+					return failed
+				}
+				made = new(backupOf(s))
+				return maintain(ctx, r, req, zone, s.ID)
+			})
 		})
 	})
-	return made, err
+	return made, withKind(err)
+}
+
+// within ends work after a time, unless that is 0.
+func within(ctx context.Context, limit time.Duration, work func(context.Context) error) error {
+	if limit <= 0 {
+		return work(ctx)
+	}
+	late := fmt.Errorf("it did not end within %v: if it needs longer, raise the volume's option timeout", limit.Round(time.Second))
+	limited, cancel := context.WithTimeoutCause(ctx, limit, late)
+	defer cancel()
+	err := work(limited)
+	if err != nil && limited.Err() != nil {
+		return context.Cause(limited)
+	}
+	return err
+}
+
+// withKind gives the errors that the leader acts on a kind that crosses the link.
+func withKind(err error) error {
+	if errors.Is(err, restic.ErrDamaged) {
+		return errkind.Errorf(errdefs.ErrDataLoss, "%w", err)
+	}
+	return err
 }
 
 func (h *Host) save(ctx context.Context, r *restic.Repository, home volumes.Held, req volumerpc.BackupRequest) (restic.Snapshot, error) {
+	opts := restic.Options{Series: home.ID, Swarm: req.Swarm, Node: req.Node, Accept: req.Accept, Mend: req.Mend}
 	if req.Dump != "" {
-		return h.saveDump(ctx, r, home, req.Dump)
+		return h.saveDump(ctx, r, home, req, opts)
 	}
 	dir, taken, err := h.snapshot(ctx, home, req.MaxPause)
 	if err != nil {
 		return restic.Snapshot{}, err
 	}
-	return r.Backup(ctx, dir, restic.Options{Series: home.ID, Time: taken})
+	opts.Time = taken
+	return r.Backup(ctx, dir, opts)
 }
 
 // maintain checks a pack and then removes old backups. A damaged repository keeps them all.
-func maintain(ctx context.Context, r *restic.Repository, keep backupspec.Keep, zone *time.Location, latest string) error {
+func maintain(ctx context.Context, r *restic.Repository, req volumerpc.BackupRequest, zone *time.Location, latest string) error {
 	if err := r.CheckPack(ctx); err != nil {
 		return fmt.Errorf("check the repository: %w", err)
 	}
-	if err := r.Forget(ctx, keep, zone, latest); err != nil && !errors.Is(err, restic.ErrLocked) {
+	if err := r.Forget(ctx, req.Keep, zone, latest, req.Proved); err != nil && !errors.Is(err, restic.ErrLocked) {
 		return fmt.Errorf("remove old backups: %w", err)
 	}
 	return nil

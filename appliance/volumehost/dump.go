@@ -2,16 +2,14 @@ package volumehost
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"strings"
+	"time"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/moby/api/types/container"
 
+	"skep/appliance/volumerpc"
 	"skep/exec/restic"
-	"skep/exec/stdio"
 	"skep/exec/volumes"
 	"skep/store/errkind"
 )
@@ -20,24 +18,43 @@ import (
 const dumpFile = "dump"
 
 // saveDump backs up the output of a command in the container of a task that has the volume.
-func (h *Host) saveDump(ctx context.Context, r *restic.Repository, home volumes.Held, command string) (restic.Snapshot, error) {
+func (h *Host) saveDump(ctx context.Context, r *restic.Repository, home volumes.Held, req volumerpc.BackupRequest, opts restic.Options) (restic.Snapshot, error) {
 	id := taskOf(h.Volumes.Visits(home.Name), home.Name)
 	if id == "" {
 		return restic.Snapshot{}, errkind.Errorf(errdefs.ErrFailedPrecondition, "no task runs with volume %s, so there is no container for its dump", home.Name)
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	dumping, cancel := context.WithCancel(ctx)
 	defer cancel()
 	out, in := io.Pipe()
 	ended := make(chan struct{})
-	go func() { // ends with ctx, awaited below
+	go func() { // ends with dumping, awaited below
 		defer close(ended)
-		in.CloseWithError(h.dump(ctx, id, command, in))
+		in.CloseWithError(h.run(dumping, id, command{what: "the dump", text: req.Dump, stdout: in}))
 	}()
-	s, err := r.BackupStream(ctx, dumpFile, out, restic.Options{Series: home.ID})
+	// A backup reads the dump until it ends, so the pipe is closed from here if the time runs out.
+	defer context.AfterFunc(ctx, func() { in.CloseWithError(context.Cause(ctx)) })()
+	s, err := r.BackupStream(ctx, dumpFile, &watched{out: out, in: in, silence: req.Silence}, opts)
 	cancel()
 	out.CloseWithError(context.Canceled)
 	<-ended
 	return s, err
+}
+
+// watched is the output of a dump. It fails if the dump falls silent, as it does behind a lock. The
+// time that the dump waits for its reader does not count.
+type watched struct {
+	out     *io.PipeReader
+	in      *io.PipeWriter
+	silence time.Duration
+}
+
+func (w *watched) Read(p []byte) (int, error) {
+	if w.silence > 0 {
+		defer time.AfterFunc(w.silence, func() {
+			w.in.CloseWithError(fmt.Errorf("the dump printed nothing for %v, and was killed: if it needs longer, raise the volume's option timeout", w.silence))
+		}).Stop()
+	}
+	return w.out.Read(p)
 }
 
 // taskOf returns the container of a task, one that writes to the volume if there is one.
@@ -48,35 +65,4 @@ func taskOf(visits []*volumes.Visit, name string) (id string) {
 		}
 	}
 	return id
-}
-
-// dump returns nil only if the command has ended with 0.
-func (h *Host) dump(ctx context.Context, id, command string, out io.Writer) error {
-	exec, err := h.Containers.CreateExec(ctx, id, container.ExecCreateRequest{Cmd: []string{"sh", "-c", command}, AttachStdout: true, AttachStderr: true})
-	if err != nil {
-		return fmt.Errorf("run the dump: %w", err)
-	}
-	var said tail
-	if err = errors.Join(h.Containers.StartExec(ctx, exec, false, 0, 0, stdio.Streams{Stdout: out, Stderr: &said}), ctx.Err()); err != nil {
-		return fmt.Errorf("run the dump: %w", err)
-	}
-	switch end, err := h.Containers.InspectExec(ctx, exec); {
-	case err != nil:
-		return fmt.Errorf("run the dump: %w", err)
-	case end.ExitCode == nil || end.Running:
-		return errors.New("the output of the dump ended before its command did")
-	case *end.ExitCode != 0:
-		return fmt.Errorf("the dump ended with code %d: %q", *end.ExitCode, strings.TrimSpace(string(said)))
-	}
-	return nil
-}
-
-// tail keeps the end of what is written to it.
-type tail []byte
-
-func (t *tail) Write(p []byte) (int, error) {
-	const keep = 400
-	*t = append(*t, p...)
-	*t = (*t)[max(0, len(*t)-keep):]
-	return len(p), nil
 }

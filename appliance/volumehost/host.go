@@ -18,6 +18,7 @@ import (
 
 	"skep/appliance/volumerpc"
 	"skep/exec/stdio"
+	"skep/exec/tasks"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
 	"skep/store/object"
@@ -30,16 +31,22 @@ type Containers interface {
 	CreateExec(ctx context.Context, ref string, req container.ExecCreateRequest) (string, error)
 	StartExec(ctx context.Context, id string, detach bool, height, width uint, s stdio.Streams) error
 	InspectExec(ctx context.Context, id string) (container.ExecInspectResponse, error)
+	KillExec(id string) error
+	Processes(id string) ([]int, error)
+	Remove(ctx context.Context, ref string, force, volumes bool) error
 }
 
 // Host implements [volumerpc.Node].
 type Host struct {
 	Volumes    *volumes.Store
 	Containers Containers
-	Logger     *slog.Logger
+	// Tasks makes the containers in which backups are tried out.
+	Tasks  *tasks.Executor
+	Logger *slog.Logger
 
-	lanes lanes
-	sizes sizes
+	lanes     lanes
+	sizes     sizes
+	scratches scratches
 }
 
 var _ volumerpc.Node = (*Host)(nil)

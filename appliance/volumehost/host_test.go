@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -34,6 +35,9 @@ type machine struct {
 	freeze func(context.Context) error
 	thawed error
 	code   int
+	// hung is closed by a command that then hangs, unless it is nil.
+	hung   chan struct{}
+	killed atomic.Bool
 }
 
 func (m *machine) Freeze(ctx context.Context, _ string) (func() error, error) {
@@ -44,7 +48,12 @@ func (*machine) CreateExec(_ context.Context, _ string, req container.ExecCreate
 	return strings.Join(req.Cmd, " "), nil
 }
 
-func (*machine) StartExec(_ context.Context, id string, _ bool, _, _ uint, s stdio.Streams) error {
+func (m *machine) StartExec(ctx context.Context, id string, _ bool, _, _ uint, s stdio.Streams) error {
+	if m.hung != nil {
+		close(m.hung)
+		<-ctx.Done()
+		return ctx.Err()
+	}
 	_, _ = io.WriteString(s.Stderr, "last words")
 	_, err := io.WriteString(s.Stdout, id)
 	return err
@@ -53,6 +62,15 @@ func (*machine) StartExec(_ context.Context, id string, _ bool, _, _ uint, s std
 func (m *machine) InspectExec(context.Context, string) (container.ExecInspectResponse, error) {
 	return container.ExecInspectResponse{ExitCode: &m.code}, nil
 }
+
+func (m *machine) KillExec(string) error {
+	m.killed.Store(true)
+	return nil
+}
+
+func (*machine) Processes(string) ([]int, error) { return nil, nil }
+
+func (*machine) Remove(context.Context, string, bool, bool) error { return errdefs.ErrNotFound }
 
 func must(t *testing.T, errs ...error) {
 	t.Helper()

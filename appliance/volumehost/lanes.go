@@ -21,6 +21,9 @@ const (
 	sending
 	receiving
 	unpacking
+	// dumping and verifying touch no directory of the volume, so they hold up nothing else.
+	dumping
+	verifying
 )
 
 var errSuperseded = errkind.Errorf(errdefs.ErrAborted, "another request for the volume has taken its place")

@@ -33,6 +33,8 @@ type Node interface {
 	Backup(ctx context.Context, req BackupRequest) (*object.Backup, error)
 	Backups(ctx context.Context, repo Repository) ([]object.Backup, error)
 	Unpack(ctx context.Context, ref Ref, repo Repository, snapshot string, progress Progress) (Result, error)
+	Load(ctx context.Context, req Trial, progress Progress) (Result, error)
+	Verify(ctx context.Context, req Trial) (Proof, error)
 }
 
 // Handler returns the handler that serves a node at [Pattern]. The work on a request is cancelled
@@ -121,7 +123,7 @@ func (h handler) transfer(ctx context.Context, l *link, req request) (r reply, e
 		err = h.node.Send(ctx, l, req.Round, progressTo(l))
 	case opReceive:
 		r.Result, err = h.node.Receive(ctx, l, req.Round, func() { progressTo(l)(0, 0) })
-	case opBackup, opBackups, opUnpack:
+	case opBackup, opBackups, opUnpack, opLoad, opVerify:
 		return h.atRepository(ctx, l, req)
 	default:
 		err = errkind.Errorf(errdefs.ErrNotImplemented, "this node's version of Skep cannot %q a volume: update it", req.Op)
@@ -135,11 +137,16 @@ func (h handler) atRepository(ctx context.Context, l *link, req request) (r repl
 		return r, err
 	}
 	req.Backup.Access, req.Repository.Access = access, access
+	req.Trial.Repository.Access = access
 	switch req.Op {
 	case opBackup:
 		r.Backup, err = h.node.Backup(ctx, req.Backup)
 	case opBackups:
 		r.Backups, err = h.node.Backups(ctx, req.Repository)
+	case opLoad:
+		r.Result, err = h.node.Load(ctx, req.Trial, progressTo(l))
+	case opVerify:
+		r.Proof, err = h.node.Verify(ctx, req.Trial)
 	default:
 		r.Result, err = h.node.Unpack(ctx, req.Ref, req.Repository, req.Snapshot, progressTo(l))
 	}

@@ -41,6 +41,18 @@ func (e *Engine) InspectExec(_ context.Context, id string) (container.ExecInspec
 	return e.execs.Inspect(id)
 }
 
+// KillExec kills an executed process and all that it has started, unless they have left its session.
+func (e *Engine) KillExec(id string) error {
+	x, err := e.execs.Inspect(id)
+	if err != nil || !x.Running {
+		return err
+	}
+	return e.procs.KillSession(x.ContainerID, x.Pid)
+}
+
+// Processes returns the IDs that the processes of a container have on the node.
+func (e *Engine) Processes(id string) ([]int, error) { return e.procs.List(id) }
+
 // ResizeExec sets the size of the process's terminal.
 func (e *Engine) ResizeExec(_ context.Context, id string, height, width uint) error {
 	return e.execs.Resize(id, height, width)

@@ -16,7 +16,7 @@ func TestRetain(t *testing.T) {
 	var all []snapshotFile
 	for i, text := range []string{"2025-12-31 12", "2026-01-30 12", "2026-02-01 12", "2026-02-02 12", "2026-02-02 23", "2026-02-03 01"} {
 		taken, _ := time.Parse("2006-01-02 15", text)
-		all = append(all, snapshotFile{file{id: repofile.ID{byte(i)}}, repofile.Snapshot{Time: taken, Tags: []string{ownTag}}})
+		all = append(all, snapshotFile{file: file{id: repofile.ID{byte(i)}}, Snapshot: repofile.Snapshot{Time: taken, Tags: []string{ownTag}}})
 	}
 	for name, c := range map[string]struct {
 		keep   backupspec.Keep

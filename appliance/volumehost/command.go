@@ -1,0 +1,87 @@
+package volumehost
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/moby/moby/api/types/container"
+
+	"skep/exec/stdio"
+)
+
+// withPipefail runs its argument so that a pipeline fails if any part does. Otherwise a dump that
+// fails before "| gzip" succeeds. Debian's sh lacks that option, and its images have bash.
+const withPipefail = `if (set -o pipefail) 2>/dev/null; then exec sh -o pipefail -c "$1"; fi
+if command -v bash >/dev/null; then exec bash -o pipefail -c "$1"; fi
+exec sh -c "$1"`
+
+// command is the shell command in an option of a volume.
+type command struct {
+	// what names it in errors.
+	what, text string
+	// stdin and stdout may be nil. Without stdout, errors show the end of that output, too.
+	stdin  io.Reader
+	stdout io.Writer
+}
+
+func (c command) line() []string {
+	if strings.Contains(c.text, "|") {
+		return []string{"sh", "-c", withPipefail, "sh", c.text}
+	}
+	return []string{"sh", "-c", c.text}
+}
+
+// exitError is the error of a command that has ended with a code other than 0.
+type exitError struct {
+	what, said string
+	code       int
+}
+
+func (e *exitError) Error() string {
+	return fmt.Sprintf("%s ended with code %d: %q", e.what, e.code, e.said)
+}
+
+// run returns nil only if a command has ended with 0 in the container id. It leaves none running.
+func (h *Host) run(ctx context.Context, id string, c command) error {
+	exec, err := h.Containers.CreateExec(ctx, id, container.ExecCreateRequest{Cmd: c.line(), AttachStdin: c.stdin != nil, AttachStdout: true, AttachStderr: true})
+	if err != nil {
+		return fmt.Errorf("run %s: %w", c.what, err)
+	}
+	var said tail
+	streams := stdio.Streams{Stdout: c.stdout, Stderr: &said}
+	if c.stdout == nil {
+		streams.Stdout = &said
+	}
+	if c.stdin != nil {
+		streams.Stdin = c.stdin
+	}
+	if err = h.Containers.StartExec(ctx, exec, false, 0, 0, streams); err == nil {
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		// It may hold a lock or a transaction in the database.
+		return fmt.Errorf("run %s: %w", c.what, errors.Join(err, h.Containers.KillExec(exec)))
+	}
+	switch end, err := h.Containers.InspectExec(ctx, exec); {
+	case err != nil:
+		return fmt.Errorf("run %s: %w", c.what, err)
+	case end.ExitCode == nil || end.Running:
+		return errors.Join(fmt.Errorf("the output of %s ended before its command did", c.what), h.Containers.KillExec(exec))
+	case *end.ExitCode != 0:
+		return &exitError{what: c.what, code: *end.ExitCode, said: strings.TrimSpace(string(said))}
+	}
+	return nil
+}
+
+// tail keeps the end of what is written to it.
+type tail []byte
+
+func (t *tail) Write(p []byte) (int, error) {
+	const keep = 400
+	*t = append(*t, p...)
+	*t = (*t)[max(0, len(*t)-keep):]
+	return len(p), nil
+}

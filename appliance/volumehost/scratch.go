@@ -1,0 +1,97 @@
+package volumehost
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/volume"
+
+	"skep/exec/tasks"
+	"skep/exec/treesync/replica"
+	"skep/store/pace"
+)
+
+// Scratch space is a local volume, so that it is on the disk for volumes, shows in docker system df,
+// and can be mounted like the volume that it stands for. A container on it has the same name.
+const (
+	scratchPrefix = "skep-scratch-"
+	// scratchLabel has the name of the volume that it stands for.
+	scratchLabel = "skep.scratch"
+	// roomPoll is how often the disk is looked at while scratch space is in use.
+	roomPoll = 100 * time.Millisecond
+	// removalTime bounds the removal of a container.
+	removalTime = 2 * time.Minute
+)
+
+// scratches has the names of the scratch volumes that are in use.
+type scratches struct{ inUse sync.Map }
+
+// withScratch calls use with an empty volume, which is gone afterwards. Its context ends if the
+// disk has less than reserve left, whoever has filled it; 0 is the node's usual reserve.
+func (h *Host) withScratch(ctx context.Context, of string, reserve int64, use func(context.Context, tasks.Scratch) error) (err error) {
+	s := tasks.Scratch{Name: scratchPrefix + strings.ToLower(rand.Text()[:12]), Replaces: of, Labels: map[string]string{scratchLabel: of}}
+	h.scratches.inUse.Store(s.Name, true)
+	defer h.scratches.inUse.Delete(s.Name)
+	defer func() { err = errors.Join(err, h.removeScratch(ctx, s.Name)) }()
+	if _, err = h.Volumes.Create(ctx, volume.CreateRequest{Name: s.Name, Labels: s.Labels}); err != nil {
+		return err
+	}
+	if err = h.Volumes.Hold(s.Name, s.Name); err != nil { // against docker volume prune
+		return err
+	}
+	guarded, cancel := context.WithCancelCause(ctx)
+	var guard sync.WaitGroup
+	defer guard.Wait()
+	defer cancel(nil)
+	guard.Go(func() {
+		room := replica.Room{Dir: h.Volumes.Dir(), Reserve: reserve}
+		for pace.Pause(guarded, roomPoll) == nil {
+			if full := room.Check(1); full != nil {
+				cancel(full)
+			}
+		}
+	})
+	if err = use(guarded, s); err != nil && guarded.Err() != nil {
+		return context.Cause(guarded)
+	}
+	return err
+}
+
+func (h *Host) removeScratch(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removalTime)
+	defer cancel()
+	if err := h.Containers.Remove(ctx, name, true, true); err != nil && !errdefs.IsNotFound(err) {
+		return err
+	}
+	// The store would keep all other volumes waiting while it deletes many files.
+	entries, _ := os.ReadDir(h.Volumes.Path(name)) // it may not have been made
+	for _, e := range entries {
+		if err := os.RemoveAll(filepath.Join(h.Volumes.Path(name), e.Name())); err != nil {
+			return err
+		}
+	}
+	h.Volumes.Release(name, name)
+	return h.Volumes.Remove(ctx, name, true)
+}
+
+// Sweep removes the scratch space and containers that an earlier process of the node has left.
+func (h *Host) Sweep(ctx context.Context) error {
+	all, err := h.Volumes.List(ctx, false)
+	for _, v := range all {
+		_, inUse := h.scratches.inUse.Load(v.Name)
+		if !inUse && strings.HasPrefix(v.Name, scratchPrefix) && v.Labels[scratchLabel] != "" && len(v.Options) == 0 {
+			err = errors.Join(err, h.removeScratch(ctx, v.Name))
+		}
+	}
+	if err != nil && ctx.Err() == nil {
+		h.Logger.WarnContext(ctx, "could not remove the scratch space of a backup", "err", err)
+	}
+	return nil
+}

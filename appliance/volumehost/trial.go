@@ -1,0 +1,181 @@
+package volumehost
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"skep/appliance/volumerpc"
+	"skep/exec/restic"
+	"skep/exec/tasks"
+	"skep/store/pace"
+)
+
+// tooEarly is the time within which a command that fails may just have come before the service was ready.
+const tooEarly = 5 * time.Second
+
+// earlyError is the error of such a command.
+type earlyError struct{ error }
+
+func (e earlyError) Unwrap() error { return e.error }
+
+func cameEarly(err error) bool { return errors.As(err, new(earlyError)) }
+
+// trial is a backup that is being brought to life in scratch space.
+type trial struct {
+	*Host
+	volumerpc.Trial
+	from     *restic.Repository
+	snapshot restic.Snapshot
+	progress volumerpc.Progress
+	// patient is set if an earlier attempt has failed too early.
+	patient bool
+}
+
+// twice repeats an attempt, with more patience, if a command in it has failed too early. The first
+// may have changed the data, so each attempt has its own scratch space.
+func (t *trial) twice(ctx context.Context, reserve int64, attempt func(context.Context, tasks.Scratch) error) error {
+	err := t.withScratch(ctx, t.Name, reserve, attempt)
+	if cameEarly(err) {
+		t.patient = true
+		err = t.withScratch(ctx, t.Name, reserve, attempt)
+	}
+	return err
+}
+
+// service is the running container of a trial.
+type service struct {
+	*tasks.Trial
+	// listens is set if it was seen to serve, and so is surely ready.
+	listens bool
+}
+
+// start runs the service on scratch space, and waits until it is ready.
+func (t *trial) start(ctx context.Context, scratch tasks.Scratch) (s service, err error) {
+	if t.Service == nil {
+		return s, fmt.Errorf("no service mounts volume %s, so there is no image for its commands: deploy the service first", t.Name)
+	}
+	if s.Trial, err = t.Tasks.CreateTrial(ctx, t.Service, scratch); err != nil {
+		return s, fmt.Errorf("create the service's container: %w", err)
+	}
+	root, err := os.OpenRoot(t.Volumes.Path(scratch.Name))
+	if err != nil {
+		return s, err
+	}
+	defer root.Close()
+	for _, sub := range s.Subpaths {
+		_ = root.MkdirAll(sub, 0o755) // It may be a file. If it is missing, the start says so.
+	}
+	if err = s.Start(ctx); err != nil {
+		return s, fmt.Errorf("start the service's container: %w", err)
+	}
+	s.listens, err = s.AwaitReady(ctx, t.patient, t.Containers.Processes)
+	return s, err
+}
+
+// execute runs a command in the service's container.
+func (t *trial) execute(ctx context.Context, s service, c command) error {
+	began := time.Now()
+	err := t.run(ctx, s.ID, c)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	if ended := s.Ended(ctx); ended != nil {
+		return ended
+	}
+	if errors.As(err, new(*exitError)) && !s.listens && time.Since(began) < tooEarly {
+		return earlyError{err}
+	}
+	return err
+}
+
+// feed runs a command with the dump as its input. With all, the command has to read it to its end.
+func (t *trial) feed(ctx context.Context, s service, c command, all bool) error {
+	feeding, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	out, in := io.Pipe()
+	input := &input{pipe: in, report: t.paced(feeding)}
+	read := make(chan error, 1)
+	go func() { // ends with feeding, awaited below
+		err := t.from.ReadStream(feeding, t.snapshot.ID, input)
+		if err != nil {
+			cancel(err) // The command must not take a part for the whole.
+		} else {
+			_ = in.Close()
+		}
+		read <- err
+	}()
+	c.stdin = out
+	err := t.execute(feeding, s, c)
+	unreadable := context.Cause(feeding)
+	_ = out.Close()
+	if err != nil {
+		cancel(err)
+	}
+	rest := <-read
+	switch {
+	case unreadable != nil:
+		return unreadable
+	case err != nil:
+		return err
+	case rest == nil && all && input.unread > 0:
+		return fmt.Errorf("%s ended before it had read the whole dump, which is its standard input", c.what)
+	}
+	return rest
+}
+
+// input is the standard input of a command. It goes on after the command has ended, so that the
+// whole dump is verified.
+type input struct {
+	pipe         *io.PipeWriter
+	report       func(done int64)
+	done, unread int64
+}
+
+func (i *input) Write(p []byte) (int, error) {
+	n, _ := i.pipe.Write(p)
+	i.unread += int64(len(p) - n)
+	i.done += int64(len(p))
+	i.report(i.done)
+	return len(p), nil
+}
+
+// paced returns a function that takes the bytes done so far, and waits while they exceed the rate.
+func (t *trial) paced(ctx context.Context) func(done int64) {
+	began := time.Now()
+	return func(done int64) {
+		if t.progress != nil {
+			t.progress(done, t.snapshot.Size)
+		}
+		if ahead := t.timeFor(done) - time.Since(began); ahead > 0 {
+			_ = pace.Pause(ctx, ahead) // The caller notices the end of ctx.
+		}
+	}
+}
+
+// timeFor returns the least time that the rate allows for some bytes.
+func (t *trial) timeFor(bytes int64) time.Duration {
+	if t.Rate <= 0 {
+		return 0
+	}
+	const year = 365 * 24 * 3600
+	return time.Duration(min(float64(bytes)/float64(t.Rate), year) * float64(time.Second))
+}
+
+// open calls work, within the time limit, once the trial has its repository and snapshot.
+func (t *trial) open(ctx context.Context, work func(context.Context) error) error {
+	return withRepository(ctx, t.Repository, false, func(from *restic.Repository) (err error) {
+		t.from = from
+		if t.snapshot, err = from.Find(ctx, t.Snapshot); err != nil {
+			return err
+		}
+		limit := t.Timeout
+		if limit > 0 {
+			limit += 2 * t.timeFor(t.snapshot.Size) // There may be two attempts.
+		}
+		return within(ctx, limit, work)
+	})
+}

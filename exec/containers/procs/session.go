@@ -1,0 +1,39 @@
+package procs
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// sessionRounds bounds the search for processes that were forked while others were killed.
+const sessionRounds = 50
+
+// KillSession kills the processes of a container that are in the session of leader. Each process
+// that is executed in a container leads a session, which its children inherit.
+func (t *Table) KillSession(id string, leader int) error {
+	for range sessionRounds {
+		pids, err := t.List(id)
+		if err != nil {
+			return err
+		}
+		found := false
+		for _, pid := range pids {
+			if session, _ := unix.Getsid(pid); session != leader && pid != leader {
+				continue
+			}
+			found = true
+			if err = t.Signal(id, pid, unix.SIGKILL); err != nil && !errors.Is(err, os.ErrProcessDone) {
+				return err
+			}
+		}
+		if !found {
+			return nil
+		}
+		time.Sleep(killPoll)
+	}
+	return fmt.Errorf("the processes of session %d have not ended", leader)
+}

@@ -1,0 +1,146 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/network"
+
+	"skep/exec/containers"
+	"skep/store/object"
+)
+
+// Trial is the container of a service, run on restored data. It has the service's image, command,
+// variables, secrets and configs, and reaches nothing that the service's tasks use.
+type Trial struct {
+	// ID is that of the container.
+	ID string
+	// Subpaths are the parts of the volume that it mounts. They must exist at its start.
+	Subpaths []string
+	c        *Controller
+}
+
+// Scratch is the local volume that a trial mounts in place of a volume of the swarm.
+type Scratch struct {
+	// Name is also the container's name, and Labels are its labels.
+	Name, Replaces string
+	Labels         map[string]string
+}
+
+// CreateTrial makes the container of a trial. The caller removes it, with its anonymous volumes.
+func (x *Executor) CreateTrial(ctx context.Context, a *object.Assignment, scratch Scratch) (*Trial, error) {
+	c, err := x.Controller(a)
+	if err != nil {
+		return nil, err
+	}
+	c.name = scratch.Name
+	req, err := request(a)
+	if err != nil {
+		return nil, err
+	}
+	fs, err := files(a)
+	if err != nil {
+		return nil, err
+	}
+	if !x.Images.Complete(req.Image) {
+		if _, err = c.pull(ctx, req.Image); err != nil {
+			return nil, err
+		}
+	}
+	isolate(req, scratch)
+	made, err := x.Containers.CreateWith(ctx, c.name, req, containers.Extra{Files: fs, StopGrace: c.grace()})
+	if err != nil {
+		return nil, err
+	}
+	t := &Trial{ID: made.ID, c: c}
+	for _, m := range req.HostConfig.Mounts {
+		if m.Source == scratch.Name && m.VolumeOptions.Subpath != "" {
+			t.Subpaths = append(t.Subpaths, m.VolumeOptions.Subpath)
+		}
+	}
+	return t, nil
+}
+
+// isolate changes the request of a task into that of a trial.
+func isolate(req container.CreateRequest, scratch Scratch) {
+	req.Labels = scratch.Labels // without those of a task, so that nothing takes it for one
+	var health container.HealthConfig
+	if req.Healthcheck != nil {
+		health = *req.Healthcheck
+	}
+	// Soon enough not to delay the trial, and seldom enough to let the container rest.
+	health.Interval = 3 * time.Second
+	health.StartInterval = health.Interval
+	req.Healthcheck = &health
+
+	h := req.HostConfig
+	h.NetworkMode = network.NetworkNone
+	h.Privileged = false
+	h.Devices, h.DeviceCgroupRules = nil, nil
+	h.PidMode, h.IpcMode, h.UTSMode, h.CgroupnsMode = "", "", "", ""
+	h.LogConfig = container.LogConfig{Type: "json-file"}
+	// If the node runs short of memory or processors, its tasks come first.
+	h.OomScoreAdj = 1000
+	h.CPUShares = 256
+	for i, m := range h.Mounts {
+		h.Mounts[i] = standIn(m, scratch)
+	}
+}
+
+// standIn returns the mount that a trial has in place of a task's.
+func standIn(m mount.Mount, scratch Scratch) mount.Mount {
+	empty := mount.Mount{Type: mount.TypeVolume, Target: m.Target}
+	switch {
+	case m.Type == mount.TypeTmpfs:
+		return m
+	case m.Type == mount.TypeVolume && m.Source == scratch.Replaces:
+		var o mount.VolumeOptions
+		if given := m.VolumeOptions; given != nil {
+			o = mount.VolumeOptions{NoCopy: given.NoCopy, Subpath: given.Subpath}
+		}
+		return mount.Mount{Type: mount.TypeVolume, Source: scratch.Name, Target: m.Target, VolumeOptions: &o}
+	case m.Type == mount.TypeVolume:
+		return empty
+	}
+	readOnly := mount.Mount{Type: mount.TypeBind, Source: m.Source, Target: m.Target, ReadOnly: true}
+	switch st, err := os.Stat(m.Source); {
+	case err != nil:
+		return empty
+	case st.Mode().IsRegular(), st.IsDir() && m.ReadOnly:
+		return readOnly
+	case st.IsDir():
+		// A directory that the task writes to may have its socket, and a command would then talk to
+		// the real database. Being read-only does not prevent that.
+		return empty
+	}
+	readOnly.Source = os.DevNull // in place of a socket or a device
+	return readOnly
+}
+
+// ErrTrialEnded reports a trial whose program has ended by itself.
+var ErrTrialEnded = errors.New("the service's program ended")
+
+// Start starts the container.
+func (t *Trial) Start(ctx context.Context) error { return t.c.x.Containers.StartInTurn(ctx, t.ID) }
+
+// Ended returns nil while the container runs, and else [ErrTrialEnded] with its last words.
+func (t *Trial) Ended(ctx context.Context) error {
+	in, err := t.c.x.Containers.Inspect(ctx, t.ID, false)
+	switch {
+	case err != nil || in.State.Running:
+		return err
+	case in.State.OOMKilled:
+		return errors.New("the service's program ran out of memory")
+	}
+	return fmt.Errorf("%w with code %d%s", ErrTrialEnded, in.State.ExitCode, lastWords(": ", t.c.lastLogLine(ctx)))
+}
+
+// Stop ends the container as it would end a task.
+func (t *Trial) Stop(ctx context.Context) error {
+	return t.c.x.Containers.Stop(ctx, t.ID, "", new(t.c.grace()))
+}

@@ -1,0 +1,113 @@
+package tasks
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/prometheus/procfs"
+)
+
+// Nothing tells in general when a program has started. A database listens while it still replays its
+// log, and an image's script may run a server for a moment to set it up, which passes a health check.
+// But a program that has started, and has no clients, does nothing. So all signs are used together.
+const (
+	readyPoll = 100 * time.Millisecond
+	// restListening is how long a program that listens must rest. One that does not may only be
+	// sleeping between two steps, and gets restSilent, or restExpected if it should listen.
+	restListening = time.Second
+	restSilent    = 2 * time.Second
+	restExpected  = 15 * time.Second
+	// unrest is what one busy moment takes from the rest. So a timer's short work does not end it.
+	unrest = 5 * readyPoll
+	// Some programs never rest, and some health checks need the network.
+	waitForHealth = 2 * time.Minute
+	waitForRest   = 10 * time.Minute
+)
+
+// signs is what can be seen of a program's start.
+type signs struct {
+	waited, rested time.Duration
+	// listens is set if it listens on an address for other machines, and expected if it should.
+	listens, expected bool
+	// unhealthy is set while it has a health check that has not passed.
+	unhealthy bool
+}
+
+func (s signs) ready() bool {
+	switch {
+	case s.waited >= waitForRest:
+		return true
+	case s.unhealthy && s.waited < waitForHealth:
+		return false
+	case s.listens:
+		return s.rested >= restListening
+	case s.expected:
+		return s.rested >= restExpected
+	}
+	return s.rested >= restSilent
+}
+
+// AwaitReady returns when the container's program seems to have started, and reports whether it
+// listens. With patient it waits longer for that. processes lists those of the container.
+func (t *Trial) AwaitReady(ctx context.Context, patient bool, processes func(id string) ([]int, error)) (listening bool, err error) {
+	tick := time.NewTicker(readyPoll)
+	defer tick.Stop()
+	var s signs
+	for began := time.Now(); !s.ready(); s.waited = time.Since(began) {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return false, context.Cause(ctx)
+		}
+		in, err := t.c.x.Containers.Inspect(ctx, t.ID, false)
+		if err != nil {
+			return false, err
+		}
+		if !in.State.Running {
+			return false, t.Ended(ctx)
+		}
+		pids, err := processes(t.ID)
+		if err != nil {
+			return false, err
+		}
+		if slices.ContainsFunc(pids, busy) {
+			s.rested = max(s.rested-unrest, 0)
+		} else {
+			s.rested += readyPoll
+		}
+		s.listens = serves(in.State.Pid)
+		s.expected = patient || len(in.Config.ExposedPorts) > 0
+		s.unhealthy = in.State.Health != nil && in.State.Health.Status != container.Healthy
+	}
+	return s.listens, nil
+}
+
+// busy reports whether a thread of a process runs, or waits for a processor or a disk.
+func busy(pid int) bool {
+	threads, _ := procfs.AllThreads(pid) // it may have ended
+	return slices.ContainsFunc(threads, func(thread procfs.Proc) bool {
+		stat, err := thread.Stat()
+		return err == nil && (stat.State == "R" || stat.State == "D")
+	})
+}
+
+// serves reports whether a TCP socket listens beyond loopback in the network namespace of a process.
+func serves(pid int) bool {
+	proc, err := procfs.NewFS("/proc/" + strconv.Itoa(pid))
+	if err != nil {
+		return false
+	}
+	//nolint:staticcheck // netlink, which procfs recommends instead, would have to enter the namespace
+	for _, table := range []func() (procfs.NetTCP, error){proc.NetTCP, proc.NetTCP6} {
+		sockets, _ := table() // the process may have ended, or the kernel have no IPv6
+		for _, s := range sockets {
+			if s.St == tcpListen && !s.LocalAddr.IsLoopback() {
+				return true
+			}
+		}
+	}
+	return false
+}
