@@ -111,6 +111,9 @@ const (
 	BackupFailed        Kind = "backup-failed"
 	BackupOverdue       Kind = "backup-overdue"
 	BackupEmpty         Kind = "backup-empty"
+	BackupShrunk        Kind = "backup-shrunk"
+	BackupDamaged       Kind = "backup-damaged"
+	BackupUnproved      Kind = "backup-unproved"
 
 	// Backups of the swarm.
 	SwarmTargetMissing Kind = "swarm-backup-target-missing"

@@ -116,7 +116,10 @@ func Kinds() []Definition {
 		{BackupTargetMissing, Warning, OfVolume, "volume {} is not backed up: the secret %s, which describes its target, is missing"},
 		{BackupFailed, Warning, OfVolume, "the backup of volume {} failed: %s"},
 		{BackupOverdue, Warning, OfVolume, "the backup of volume {} is overdue by %s"},
-		{BackupEmpty, Warning, OfVolume, "the last backup of volume {} is empty, although an earlier one was not"},
+		{BackupEmpty, Warning, OfVolume, "the last backup of volume {} is empty"},
+		{BackupShrunk, Warning, OfVolume, "the last backup of volume {} is a fraction of an earlier one: it has %s in %d files"},
+		{BackupDamaged, Warning, OfVolume, "backups of volume {} cannot be restored: %s"},
+		{BackupUnproved, Warning, OfVolume, "the verification of volume {} failed for backup %.8s: %s"},
 
 		// Backups of the swarm.
 		{SwarmTargetMissing, Warning, OfTarget, "the swarm is not backed up: the secret {}, which describes its target, is missing"},

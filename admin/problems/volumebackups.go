@@ -3,6 +3,8 @@ package problems
 import (
 	"fmt"
 
+	"github.com/docker/go-units"
+
 	"skep/admin/volumeview"
 )
 
@@ -16,7 +18,7 @@ func missingTarget(v *volumeview.Volume) []Problem {
 }
 
 // backups checks the backups of a volume whose home is up.
-func backups(f Facts, v *volumeview.Volume) []Problem {
+func backups(f Facts, v *volumeview.Volume) (all []Problem) {
 	b := v.Backup
 	if b == nil || b.Missing {
 		return nil
@@ -27,14 +29,41 @@ func backups(f Facts, v *volumeview.Volume) []Problem {
 	}
 	again := fmt.Sprintf("skep volume backup %s  # tries now", v.Name)
 	switch {
-	case b.Error != "":
-		return []Problem{New(BackupFailed, v.Name, b.Error).WithDetails(last).WithHint(again)}
+	case b.Error != "" && b.Error != b.Damage:
+		all = append(all, New(BackupFailed, v.Name, b.Error).WithDetails(last).WithHint(again))
 	case b.Overdue:
-		return []Problem{New(BackupOverdue, v.Name, volumeview.Age(f.Now, b.Due)).WithSince(b.Due).WithDetails(last).WithHint(again)}
-	case b.Emptied:
-		return []Problem{New(BackupEmpty, v.Name).
-			WithDetails("check that the service still has its data, and that a dump command prints it").
-			WithHint("skep volume backups " + v.Name)}
+		all = append(all, New(BackupOverdue, v.Name, volumeview.Age(f.Now, b.Due)).WithSince(b.Due).WithDetails(last).WithHint(again))
 	}
-	return nil
+	return append(all, flaws(f, v)...)
+}
+
+// flaws finds backups that were made, and cannot be relied on.
+func flaws(f Facts, v *volumeview.Volume) (all []Problem) {
+	b, proved := v.Backup, "none of its backups is proved"
+	if p := b.Proved; p != nil {
+		proved = fmt.Sprintf("its last proved backup, %s, is %s old, and is kept", p.ShortID(), volumeview.Age(f.Now, p.Taken))
+	}
+	if b.Damage != "" {
+		all = append(all, New(BackupDamaged, v.Name, b.Damage).WithSince(b.DamageFound).
+			WithDetails("the next backup looks for all damage, and stores that data anew; no backup is removed until then").
+			WithHint(fmt.Sprintf("skep volume backup %s  # mends it now", v.Name)))
+	}
+	if b.Emptied {
+		all = append(all, emptied(v).
+			WithDetails("check that the service still has its data, and that a dump command prints it",
+				"no older backup is removed meanwhile; if it is right, run skep volume backup --accept "+v.Name).
+			WithHint("skep volume backups "+v.Name))
+	}
+	if why := b.Unproved(); why != "" {
+		all = append(all, New(BackupUnproved, v.Name, b.Verified.Snapshot, why).WithDetails(proved).
+			WithHint(fmt.Sprintf("skep volume verify %s  # tries the newest backup now", v.Name)))
+	}
+	return all
+}
+
+func emptied(v *volumeview.Volume) Problem {
+	if last := v.Backup.Last; last != nil && last.Size > 0 {
+		return New(BackupShrunk, v.Name, units.HumanSizeWithPrecision(float64(last.Size), 3), last.Files)
+	}
+	return New(BackupEmpty, v.Name)
 }

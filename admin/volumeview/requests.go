@@ -30,9 +30,21 @@ type Promotions struct {
 	Copies []Promotion
 }
 
+// BackupRequest makes a backup now.
+type BackupRequest struct {
+	// Accept takes it as right, however small it is.
+	Accept bool `json:",omitempty"`
+}
+
+// VerifyRequest verifies a backup.
+type VerifyRequest struct {
+	// Snapshot is the start of its ID. The default is the volume's newest.
+	Snapshot string
+}
+
 // RestoreRequest restores a backup. All fields may be empty.
 type RestoreRequest struct {
-	// Snapshot is the start of a backup's ID. The default is the newest.
+	// Snapshot is the start of a backup's ID. The default is the volume's newest without a flaw.
 	Snapshot string
 	// As is the name of a new volume, and From that of a target's secret.
 	Node, As, From string
@@ -50,4 +62,8 @@ type Restore struct {
 	Replaces bool
 	// Epoch is the volume's epoch before the restore.
 	Epoch uint64
+	// Command is set for a dump that the volume's service reads with it.
+	Command string `json:",omitempty"`
+	// PassedOver are the newer backups that were not chosen, because they have a flaw.
+	PassedOver []Backup `json:",omitempty"`
 }

@@ -83,6 +83,36 @@ type BackupStatus struct {
 	// Due is when the backup after Last is to begin.
 	Due              time.Time `json:",omitzero"`
 	Overdue, Emptied bool
+	// The rest are those of [object.BackupStatus].
+	Damage                      string        `json:",omitempty"`
+	DamageFound                 time.Time     `json:",omitzero"`
+	VerifyAsked, VerifyAnswered uint64        `json:",omitempty"`
+	VerifySnapshot              string        `json:",omitempty"`
+	Reply, Verified             *Verification `json:",omitempty"`
+	Proved                      *Backup       `json:",omitempty"`
+}
+
+// Unproved returns why the last verification of the newest backup has failed, or "". Damage is not
+// among the reasons: it is mended without another verification.
+func (b *BackupStatus) Unproved() string {
+	if b.Verified == nil || b.Verified.Flaw == object.FlawDamaged {
+		return ""
+	}
+	return b.Verified.Error
+}
+
+// Verification is an [object.Verification].
+type Verification struct {
+	Snapshot          string
+	Ended             time.Time
+	Error             string
+	Flaw              object.BackupFlaw
+	Restored, Checked bool
+}
+
+// Shrunk says what it means that a volume's backup has shrunk.
+func Shrunk(volume string) string {
+	return "it is empty, or a fraction of an earlier one. If that is right, run skep volume backup --accept " + volume
 }
 
 // Backup is a snapshot in a repository.
@@ -92,6 +122,13 @@ type Backup struct {
 	Files, Size, Added int64
 	// Dump is set if it holds the output of a command in place of the volume's files.
 	Dump bool
+	// Flaw is empty unless something is known against it. Proved is when it last passed a verification.
+	Flaw   object.BackupFlaw `json:",omitempty"`
+	Proved time.Time         `json:",omitzero"`
+	// Origin says which volume it is of, and Own is set if that is the present one of its name. Only
+	// the backups that are read from a target have them.
+	Origin string `json:",omitempty"`
+	Own    bool   `json:",omitempty"`
 }
 
 // ShortID returns the start of the ID, as restic shows it.

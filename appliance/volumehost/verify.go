@@ -56,7 +56,7 @@ func (t *trial) judge(ctx context.Context, outcome error) object.Backup {
 }
 
 func (t *trial) verify(ctx context.Context) (volumerpc.Proof, error) {
-	runs := t.Verify != "" || t.snapshot.Dump && t.Restore != ""
+	runs := t.Trial.Verify != "" || t.snapshot.Dump && t.Restore != ""
 	// What cannot be restored here can still be read. Damage is then found, whatever else fails.
 	obstacle := treesync.CheckRoom(t.Volumes.Dir(), t.snapshot.Size)
 	if runs && t.Service == nil {
@@ -73,7 +73,7 @@ func (t *trial) verify(ctx context.Context) (volumerpc.Proof, error) {
 		attempt = t.tryDump
 	}
 	err := t.twice(ctx, 0, attempt)
-	return volumerpc.Proof{Restored: err == nil, Checked: err == nil && t.Verify != ""}, err
+	return volumerpc.Proof{Restored: err == nil, Checked: err == nil && t.Trial.Verify != ""}, err
 }
 
 func (t *trial) readBack(ctx context.Context) error {
@@ -86,7 +86,7 @@ func (t *trial) readBack(ctx context.Context) error {
 	return err
 }
 
-func (t *trial) check() command { return command{what: "the verify command", text: t.Verify} }
+func (t *trial) check() command { return command{what: "the verify command", text: t.Trial.Verify} }
 
 func (t *trial) tryFiles(ctx context.Context, scratch tasks.Scratch) error {
 	dir, wait := t.Volumes.Path(scratch.Name), t.paced(ctx)
@@ -96,7 +96,7 @@ func (t *trial) tryFiles(ctx context.Context, scratch tasks.Scratch) error {
 	if err := t.from.Compare(ctx, t.snapshot.ID, dir); err != nil {
 		return fmt.Errorf("compare the restored files with the backup: %w", err)
 	}
-	if t.Verify == "" {
+	if t.Trial.Verify == "" {
 		return nil
 	}
 	s, err := t.start(ctx, scratch)
@@ -123,7 +123,7 @@ func (t *trial) tryDump(ctx context.Context, scratch tasks.Scratch) error {
 	if t.Restore == "" {
 		return t.feed(ctx, s, t.check(), false)
 	}
-	if err = t.feed(ctx, s, t.loader(), true); err != nil || t.Verify == "" {
+	if err = t.feed(ctx, s, t.loader(), true); err != nil || t.Trial.Verify == "" {
 		return err
 	}
 	s.listens = true // It has taken the dump.

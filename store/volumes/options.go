@@ -27,7 +27,7 @@ const (
 
 	maxOption = 4096
 	minRate   = 1000
-	known     = "backup, copies, dump, every, keep, max_pause, rate, schedule, shared and zone"
+	known     = "backup, copies, dump, every, keep, max_pause, rate, restore, schedule, shared, timeout, verify, verify_every, verify_rate and zone"
 )
 
 // Options are the options of a volume, with their defaults.
@@ -49,11 +49,12 @@ type Options struct {
 	Keep backupspec.Keep
 	// Dump is a shell command whose output is backed up in place of the files.
 	Dump string
+	BackupOptions
 }
 
 // ParseOptions reads the options of the driver. An error names the option.
 func ParseOptions(given map[string]string) (Options, error) {
-	o := Options{Copies: 1, Every: 5 * time.Minute, MaxPause: 10 * time.Second}
+	o := Options{Copies: 1, Every: 5 * time.Minute, MaxPause: 10 * time.Second, BackupOptions: defaultBackupOptions()}
 	all := map[string]string{"keep": backupspec.DefaultKeep}
 	maps.Copy(all, given)
 	for _, key := range slices.Sorted(maps.Keys(all)) {
@@ -77,6 +78,9 @@ func OptionsOf(v *object.Volume) Options {
 }
 
 func (o *Options) set(key, value string) (err error) {
+	if slices.Contains(backupKeys(), key) {
+		return o.BackupOptions.set(key, value)
+	}
 	switch key {
 	case "shared":
 		if o.Shared, err = strconv.ParseBool(value); err != nil {
@@ -112,7 +116,7 @@ func (o *Options) set(key, value string) (err error) {
 
 // complete reads and checks what depends on more than one option.
 func (o *Options) complete(given map[string]string) (err error) {
-	for _, key := range []string{"dump", "keep", "schedule", "zone"} {
+	for _, key := range append([]string{"dump", "keep", "schedule", "zone"}, backupKeys()...) {
 		if _, ok := given[key]; ok && o.Backup == "" {
 			return fmt.Errorf("option %q needs the option backup, which names the secret with the target", key)
 		}

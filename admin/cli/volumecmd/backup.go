@@ -16,19 +16,22 @@ import (
 const fromUsage = "The secret of the backup target (default: the volume's own)"
 
 func (c commands) backup() *cobra.Command {
-	return &cobra.Command{
-		Use:   "backup VOLUME",
+	var req volumeview.BackupRequest
+	cmd := &cobra.Command{
+		Use:   "backup [OPTIONS] VOLUME",
 		Short: "Back a volume of the swarm up now",
 		Long:  "Back a volume of the swarm up now, to the target in its option backup, and wait for the result.",
 		Args:  cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			v, err := c.post(cmd.Context(), args[0], "backup", struct{}{})
+			v, err := c.post(cmd.Context(), args[0], "backup", req)
 			if err != nil {
 				return err
 			}
 			return c.await(cmd.Context(), v.Name, func(now volumeview.Volume) (bool, error) { return c.backedUp(v, now) })
 		},
 	}
+	cmd.Flags().BoolVar(&req.Accept, "accept", false, "Take the backup as right, although it is empty or much smaller than the last")
+	return cmd
 }
 
 // backedUp reports whether the backup has ended that was asked for in the state asked.
@@ -46,7 +49,10 @@ func (c commands) backedUp(asked, v volumeview.Volume) (bool, error) {
 	last := v.Backup.Last
 	c.say("Backup %s of volume %s has %d files and %s; it added %s to the target.", last.ShortID(), v.Name, last.Files, size(last.Size), size(last.Added))
 	if v.Backup.Emptied {
-		c.say("It is empty, although an earlier backup was not.")
+		c.say("No older backup was removed, because %s", volumeview.Shrunk(v.Name))
+	}
+	if asked.Backup.Damage != "" && v.Backup.Damage == "" {
+		c.say("The repository is mended. skep volume backups %s shows whether older backups have lost data.", v.Name)
 	}
 	return true, nil
 }
@@ -63,7 +69,7 @@ func (c commands) backups() *cobra.Command {
 			if err := c.get(cmd.Context(), api.Query(path(args[0], "backups"), "from", from), &list); err != nil {
 				return err
 			}
-			rows := [][]string{{"ID", "TAKEN", "AGE", "FILES", "SIZE", "KIND"}}
+			rows := [][]string{{"ID", "TAKEN", "AGE", "FILES", "SIZE", "KIND", "STATE", "ORIGIN"}}
 			for _, b := range list {
 				kind := "files"
 				if b.Dump {
@@ -71,6 +77,7 @@ func (c commands) backups() *cobra.Command {
 				}
 				rows = append(rows, []string{
 					b.ShortID(), b.Taken.Local().Format(time.DateTime), volumeview.Age(time.Now(), b.Taken), strconv.FormatInt(b.Files, 10), size(b.Size), kind,
+					standing(b), b.Origin,
 				})
 			}
 			return c.table(rows)
@@ -78,6 +85,13 @@ func (c commands) backups() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&from, "from", "", fromUsage)
 	return cmd
+}
+
+func standing(b volumeview.Backup) string {
+	if b.Flaw == "" && !b.Proved.IsZero() {
+		return "proved " + volumeview.Age(time.Now(), b.Proved) + " ago"
+	}
+	return string(b.Flaw)
 }
 
 func (c commands) restore() *cobra.Command {
@@ -90,11 +104,14 @@ func (c commands) restore() *cobra.Command {
 
 The command shows the age of the backup and asks. A node unpacks it while the tasks run. Then they
 restart with the restored data, and the data that they had is kept as a local volume. With --from
-the volume need not exist.`,
+the volume need not exist.
+
+A dump is read by the command in the volume's option restore, in a container of the service that has
+no network.`,
 		Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return c.runRestore(cmd.Context(), args[0], req, yes) },
 	}
-	cmd.Flags().StringVar(&req.Snapshot, "snapshot", "", "The ID of the backup (default: the newest)")
+	cmd.Flags().StringVar(&req.Snapshot, "snapshot", "", "The ID of the backup (default: the volume's newest without a flaw)")
 	cmd.Flags().StringVar(&req.Node, "node", "", "The node that gets the data (default: the home, if it is up)")
 	cmd.Flags().StringVar(&req.As, "as", "", "Restore into a new volume of this name")
 	cmd.Flags().StringVar(&req.From, "from", "", fromUsage)
@@ -117,8 +134,9 @@ func (c commands) runRestore(ctx context.Context, name string, req volumeview.Re
 		return err
 	}
 	err := c.awaitHome(ctx, r.Volume, r.NodeID, r.Epoch)
-	if err == nil && r.Backup.Dump {
-		c.say("It has one file, the output of the dump command. Mount it in the database's service, and feed the file to the database's client.")
+	if err == nil && r.Backup.Dump && r.Command == "" {
+		c.say("It has one file, the output of the dump command. Feed it to the database's client, or name that client with")
+		c.say("skep volume update %s -o restore=COMMAND, and restore again.", name)
 	}
 	return err
 }
@@ -127,6 +145,22 @@ func (c commands) describe(name string, r volumeview.Restore) {
 	b := r.Backup
 	c.say("Backup %s of volume %s is %s old (%s), and has %d files and %s.",
 		b.ShortID(), name, volumeview.Age(r.Now, b.Taken), b.Taken.Local().Format(time.DateTime), b.Files, size(b.Size))
+	if b.Origin != "" && !b.Own {
+		c.say("It is not this volume's own: its origin is %s.", b.Origin)
+	}
+	if b.Flaw != "" {
+		c.say("It is marked as %s.", b.Flaw)
+	}
+	if n := len(r.PassedOver); n > 0 {
+		newest := r.PassedOver[n-1]
+		c.say("Newer backups with a flaw are passed over (%d). The newest, %s, is %s; --snapshot takes it anyway.", n, newest.ShortID(), newest.Flaw)
+	}
+	switch {
+	case r.Command != "":
+		c.say("It is a dump. The service starts on empty data, without a network, and reads it with: %s", r.Command)
+	case b.Dump:
+		c.say("It is a dump, and no program reads it: the volume gets it as the file dump, and nothing else.")
+	}
 	if r.Replaces {
 		c.say("It replaces the data of volume %s, on %s. The tasks restart, and their present data is set aside.", r.Volume, r.Node)
 		return

@@ -34,13 +34,13 @@ func (c commands) list(ctx context.Context, list []volumeview.Volume) error {
 	if err != nil {
 		return err
 	}
-	rows := [][]string{{"DRIVER", "VOLUME NAME", "HOME", "SIZE", "USED BY", "COPIES", "LAST BACKUP", "STATE"}}
+	rows := [][]string{{"DRIVER", "VOLUME NAME", "HOME", "SIZE", "USED BY", "COPIES", "LAST BACKUP", "STATE", "PROVED"}}
 	for _, v := range list {
-		rows = append(rows, []string{object.VolumeDriver, v.Name, v.Home, size(v.Size), strings.Join(v.Users, ", "), copies(v), lastBackup(v), v.State})
+		rows = append(rows, []string{object.VolumeDriver, v.Name, v.Home, size(v.Size), strings.Join(v.Users, ", "), copies(v), lastBackup(v), v.State, lastProof(v)})
 	}
 	for _, v := range all.Items {
 		if v.Driver != object.VolumeDriver {
-			rows = append(rows, []string{v.Driver, v.Name, "", "", "", "", "", ""})
+			rows = append(rows, []string{v.Driver, v.Name, "", "", "", "", "", "", ""})
 		}
 	}
 	return c.table(rows)
@@ -83,10 +83,14 @@ func lastBackup(v volumeview.Volume) string {
 		text = volumeview.Age(v.Now, b.Last.Taken) + " ago"
 	}
 	switch {
+	case b.Damage != "":
+		text += " (damaged)"
 	case b.Error != "":
 		text += " (the last attempt failed)"
 	case b.Overdue:
 		text += " (overdue)"
+	case b.Emptied && b.Last != nil && b.Last.Size > 0:
+		text += " (shrunk)"
 	case b.Emptied:
 		text += " (empty)"
 	}

@@ -34,7 +34,7 @@ func Extend(root *cobra.Command, docker command.Cli) {
 			c.extendUpdate(sub)
 		}
 	}
-	for _, sub := range []*cobra.Command{c.adopt(), c.move(), c.promote(), c.backup(), c.backups(), c.restore()} {
+	for _, sub := range []*cobra.Command{c.adopt(), c.move(), c.promote(), c.backup(), c.backups(), c.verify(), c.restore()} {
 		sub.DisableFlagsInUseLine = true
 		parent.AddCommand(sub)
 	}

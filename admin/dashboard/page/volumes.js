@@ -8,7 +8,7 @@ import { sorted, swarm } from './swarm.js';
 
 /**
  * @typedef {{Node: string, Taken?: string, Up: boolean}} Copy
- * @typedef {{Missing?: boolean, Error?: string, Overdue?: boolean, Emptied?: boolean, Last?: {Taken: string}}} Backup
+ * @typedef {{Missing?: boolean, Error?: string, Overdue?: boolean, Emptied?: boolean, Damage?: string, Last?: {Taken: string}, Verified?: {Error: string, Flaw: string}}} Backup
  * @typedef {object} Volume
  * @property {string} Name
  * @property {string} State
@@ -60,6 +60,8 @@ function copy(c) {
 
 /** @param {Backup} b */
 function backup(b) {
-  const fault = (b.Missing && 'no target') || (b.Error && 'failed') || (b.Overdue && 'overdue') || (b.Emptied && 'empty');
+  const unproved = b.Verified?.Flaw !== 'damaged' && b.Verified?.Error;
+  const flaw = (b.Damage && 'damaged') || (b.Emptied && 'too small') || (unproved && 'not proved');
+  const fault = (b.Missing && 'no target') || (b.Error && 'failed') || (b.Overdue && 'overdue') || flaw;
   return [b.Last ? when(new Date(b.Last.Taken)) : h('small', 'none yet'), fault && [' ', badge(fault, 'bad')], b.Error && h('.reason', b.Error)];
 }

@@ -55,6 +55,7 @@ func (a *API) Routes() []admin.Route {
 		a.Router.Write(admin.Operator, "POST"+one+"/cancel", a.cancel),
 		a.Router.Write(admin.Operator, "POST"+one+"/promote", a.promote),
 		a.Router.Write(admin.Operator, "POST"+one+"/backup", a.backUp),
+		a.Router.Write(admin.Operator, "POST"+one+"/verify", a.verify),
 		a.Router.Write(admin.Admin, "POST"+one+"/restore", a.restore),
 	}
 }

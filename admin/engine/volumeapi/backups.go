@@ -4,34 +4,47 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"slices"
-	"strings"
 	"time"
-
-	"github.com/containerd/errdefs"
 
 	"skep/admin/engine/httpapi"
 	"skep/admin/volumeview"
 	"skep/store"
-	"skep/store/errkind"
 	"skep/store/object"
 	"skep/store/volumes"
 )
 
-func (a *API) backUp(w http.ResponseWriter, r *http.Request) error {
+// checkHasBackups refuses a volume without a target.
+func checkHasBackups(s *store.Snapshot, v *object.Volume) error {
+	switch {
+	case v.Target == "":
+		return conflict("volume %s has no backup target: run skep volume update %[1]s -o backup=SECRET", v.Name)
+	case volumes.SecretNamed(s, v.Target) == nil:
+		return conflict("the backup target of volume %s is missing: run docker secret create %s FILE", v.Name, v.Target)
+	}
+	return nil
+}
+
+func (a *API) backUp(w http.ResponseWriter, r *http.Request) (err error) {
+	var req volumeview.BackupRequest
+	if r.ContentLength != 0 {
+		if req, err = httpapi.Decode[volumeview.BackupRequest](r); err != nil {
+			return err
+		}
+	}
 	return a.change(w, r, func(tx *store.Tx, v *object.Volume) error {
+		if err := checkHasBackups(tx.Base(), v); err != nil {
+			return err
+		}
 		switch s := tx.Base(); {
-		case v.Target == "":
-			return conflict("volume %s has no backup target: run skep volume update %[1]s -o backup=SECRET", v.Name)
-		case volumes.SecretNamed(s, v.Target) == nil:
-			return conflict("the backup target of volume %s is missing: run docker secret create %s FILE", v.Name, v.Target)
 		case v.Home == "":
 			return conflict("volume %s has no data yet", v.Name)
 		case v.Removing || v.Rival != "" || volumes.Lost(s, v):
 			return conflict("volume %s cannot be backed up, because its state is %q: see skep status", v.Name, state(s, v))
 		}
 		v = object.Copy(v)
-		v.Backup.Asked++
+		if v.Backup.Asked++; req.Accept {
+			v.Backup.Accepted = v.Backup.Asked
+		}
 		tx.Update(v)
 		return nil
 	})
@@ -66,8 +79,9 @@ func (a *API) listBackups(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	reply := []volumeview.Backup{}
+	sh := newShelf(s, name, list)
 	for _, b := range list {
-		reply = append(reply, backupView(b))
+		reply = append(reply, sh.view(b))
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, reply)
 }
@@ -99,20 +113,41 @@ func (q restoration) place(s *store.Snapshot) (e *volumes.Edit, n *object.Node, 
 	return e, n, err
 }
 
-// choose returns the backup that the request names, of a list that has the oldest first.
-func (q restoration) choose(list []object.Backup) (b object.Backup, err error) {
-	list = slices.DeleteFunc(slices.Clone(list), func(b object.Backup) bool { return !strings.HasPrefix(b.ID, q.Snapshot) })
+// choose returns the backup that the request names or implies, and newer ones that have a flaw.
+func (q restoration) choose(sh shelf, into *object.Volume) (b object.Backup, passedOver []object.Backup, err error) {
+	if q.Snapshot != "" {
+		b, err = sh.named(q.Snapshot)
+		return b, nil, err
+	}
+	list, err := sh.candidates(into.Home != "", q.From != "")
+	if err != nil {
+		return b, nil, err
+	}
+	b, passedOver = newestGood(list)
+	return b, passedOver, nil
+}
+
+// loader returns the command that reads a dump into the volume of e on a node. Without one, the
+// dump becomes a file in the volume.
+func (q restoration) loader(s *store.Snapshot, e *volumes.Edit, node string) (string, error) {
+	if q.As != "" {
+		return "", nil
+	}
+	v := e.New
+	command := volumes.OptionsOf(v).Restore
+	_, used := volumes.TrialUser(s, v)
+	const dump = "this backup of volume %s is the output of its dump command, "
+	const asFile = ", or get the dump as a file with --as NEWNAME"
 	switch {
-	case len(list) == 0:
-		return b, errkind.Errorf(errdefs.ErrNotFound, "the target has no %s of volume %s: see skep volume backups %[2]s", strings.TrimSpace("backup "+q.Snapshot), q.source)
-	case len(list) > 1 && q.Snapshot != "":
-		return b, httpapi.Invalid("the IDs of %d backups begin with %s: give more of the ID", len(list), q.Snapshot)
+	case e.Old == nil, command != "" && !used:
+		return "", conflict(dump+"which the volume's service has to read: deploy the service first"+asFile, v.Name)
+	case command != "" && !volumes.TriesBackups(s, node):
+		return "", conflict("node %s runs a version of Skep that cannot load a dump: update it, or choose another with --node", volumes.NodeName(s, node))
+	case command == "" && v.Home != "" && !volumes.Lost(s, v):
+		// A volume that is lost gets the file, so that its service no longer waits.
+		return "", conflict(dump+"and cannot replace its files: name the program that reads it with skep volume update %[1]s -o restore=COMMAND"+asFile, v.Name)
 	}
-	if b = list[len(list)-1]; b.Dump && q.As == "" {
-		return b, conflict("this backup of volume %s is the output of its dump command, and cannot replace its files: "+
-			"restore it with --as NEWNAME, mount that volume beside the database's, and feed the file in it to the database's client", q.source)
-	}
-	return b, nil
+	return command, nil
 }
 
 func (a *API) restore(w http.ResponseWriter, r *http.Request) error {
@@ -154,11 +189,20 @@ func (a *API) resolveRestore(ctx context.Context, q restoration) (reply volumevi
 	if err != nil {
 		return reply, from, err
 	}
-	b, err := q.choose(list)
-	reply = volumeview.Restore{
-		Now: time.Now(), Backup: backupView(b), Node: volumes.NodeName(s, n.ID), NodeID: n.ID, Volume: e.New.Name, Replaces: e.New.Home != "", Epoch: e.New.Epoch,
+	sh := newShelf(s, q.source, list)
+	b, passedOver, err := q.choose(sh, e.New)
+	from = object.VolumeRestore{Target: target, Volume: q.source, Snapshot: b.ID}
+	if err == nil && b.Dump {
+		from.Command, err = q.loader(s, e, n.ID)
 	}
-	return reply, object.VolumeRestore{Target: target, Volume: q.source, Snapshot: b.ID}, err
+	reply = volumeview.Restore{
+		Now: time.Now(), Backup: sh.view(b), Node: volumes.NodeName(s, n.ID), NodeID: n.ID, Volume: e.New.Name, Replaces: e.New.Home != "", Epoch: e.New.Epoch,
+		Command: from.Command,
+	}
+	for _, flawed := range passedOver {
+		reply.PassedOver = append(reply.PassedOver, sh.view(flawed))
+	}
+	return reply, from, err
 }
 
 func (q restoration) begin(tx *store.Tx, from object.VolumeRestore) error {

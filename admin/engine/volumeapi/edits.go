@@ -37,10 +37,10 @@ func (a *API) CheckService(ctx context.Context, d Draft, old, svc *object.Servic
 // WriteService adds the records of a service's volumes to the transaction that writes it.
 func WriteService(ctx context.Context, tx *store.Tx, old, svc *object.Service) error {
 	edits, err := Draft{State: tx.Base()}.declare(ctx, old, svc)
-	if err == nil {
-		write(tx, edits)
+	if err != nil {
+		return err
 	}
-	return err
+	return write(tx, edits)
 }
 
 func (d Draft) declare(ctx context.Context, old, svc *object.Service) ([]*volumes.Edit, error) {
@@ -107,13 +107,12 @@ func (a *API) edit(ctx context.Context, plan func(*store.Snapshot) (*volumes.Edi
 		if edits, err = planned(s); err != nil {
 			return err
 		}
-		write(tx, edits)
 		for _, e := range edits {
 			for _, c := range claimsOn(s, e.New.Name) {
 				tx.There(c.Service)
 			}
 		}
-		return nil
+		return write(tx, edits)
 	})
 }
 
@@ -130,13 +129,14 @@ func checkEdit(s *store.Snapshot, e *volumes.Edit) error {
 	return cmp.Or(volumes.CheckRoom(s, 1), checkUnused(s, v.Name, claims), volumes.CheckWriters(v, claims))
 }
 
-func write(tx *store.Tx, edits []*volumes.Edit) {
+func write(tx *store.Tx, edits []*volumes.Edit) error {
 	volumes.Write(tx, edits)
 	for _, e := range edits {
 		if secret := volumes.SecretNamed(tx.Base(), e.New.Target); secret != nil && retargets(e) {
 			tx.There(secret)
 		}
 	}
+	return raiseForBackups(tx, edits)
 }
 
 func retargets(e *volumes.Edit) bool {
@@ -147,10 +147,8 @@ func retargets(e *volumes.Edit) bool {
 func (d Draft) complete(ctx context.Context, edits []*volumes.Edit) (err error) {
 	for _, e := range edits {
 		v := e.New
-		if dump := v.Options["dump"]; dump != "" && !e.Inherited && (e.Old == nil || e.Old.Options["dump"] != dump) {
-			if err = forAdmins(ctx, "the option dump of volume "+v.Name+" runs a command in a container, which"); err != nil {
-				return err
-			}
+		if err = checkCommands(ctx, e); err != nil {
+			return err
 		}
 		if name := v.Options["backup"]; name != "" && v.Target == "" {
 			if v.Target, err = d.resolve(ctx, name, e.Stack); err != nil {

@@ -89,3 +89,31 @@ func forAdmins(ctx context.Context, what string) error {
 	}
 	return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: %s is for %s", what, admin.Admin)
 }
+
+// checkCommands refuses callers below admin to set an option that runs a command in a container.
+func checkCommands(ctx context.Context, e *volumes.Edit) error {
+	for _, key := range volumes.CommandKeys() {
+		command := e.New.Options[key]
+		if command == "" || e.Inherited || e.Old != nil && e.Old.Options[key] == command {
+			continue
+		}
+		if err := forAdmins(ctx, "the option "+key+" of volume "+e.New.Name+" runs a command in a container, which"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// raiseForBackups raises the format level for a volume that gets a target, so that the swarm can
+// record damage and proofs. Options that earlier managers cannot read make that a must.
+func raiseForBackups(tx *store.Tx, edits []*volumes.Edit) error {
+	for _, e := range edits {
+		if volumes.NeedsTrials(e.New.Options) {
+			return tx.Require(volumes.TrialFormat)
+		}
+	}
+	if slices.ContainsFunc(edits, retargets) {
+		tx.Prefer(volumes.TrialFormat)
+	}
+	return nil
+}

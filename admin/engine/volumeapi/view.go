@@ -88,6 +88,11 @@ func backupStatus(s *store.Snapshot, v *object.Volume, now time.Time) *volumevie
 	b, since := v.Backup, v.Backup.Since
 	out := &volumeview.BackupStatus{
 		Target: v.Target, Missing: volumes.SecretNamed(s, v.Target) == nil, Asked: b.Asked, Answered: b.Answered, Error: b.Error, Emptied: b.Emptied,
+		Damage: b.Damage, DamageFound: instant(b.DamageFound), VerifyAsked: b.VerifyAsked, VerifyAnswered: b.VerifyAnswered, VerifySnapshot: b.VerifySnapshot,
+		Reply: verificationView(b.Reply), Verified: verificationView(b.Verified),
+	}
+	if b.Proved != nil {
+		out.Proved = new(backupView(*b.Proved))
 	}
 	if b.Last != nil {
 		out.Last, since = new(backupView(*b.Last)), max(since, b.Last.Taken)
@@ -100,7 +105,14 @@ func backupStatus(s *store.Snapshot, v *object.Volume, now time.Time) *volumevie
 }
 
 func backupView(b object.Backup) volumeview.Backup {
-	return volumeview.Backup{ID: b.ID, Taken: instant(b.Taken), Files: b.Files, Size: b.Size, Added: b.Added, Dump: b.Dump}
+	return volumeview.Backup{ID: b.ID, Taken: instant(b.Taken), Files: b.Files, Size: b.Size, Added: b.Added, Dump: b.Dump, Flaw: b.Flaw, Proved: instant(b.Proved)}
+}
+
+func verificationView(v *object.Verification) *volumeview.Verification {
+	if v == nil {
+		return nil
+	}
+	return &volumeview.Verification{Snapshot: v.Snapshot, Ended: instant(v.Ended), Error: v.Error, Flaw: v.Flaw, Restored: v.Restored, Checked: v.Checked}
 }
 
 func instant(nanos int64) time.Time {

@@ -3,22 +3,72 @@ package volumes
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
+
+	"github.com/containerd/errdefs"
 
 	"skep/appliance/volumerpc"
 	"skep/store"
+	"skep/store/backupspec"
 	"skep/store/object"
 	rules "skep/store/volumes"
 )
 
-// backupAgain is the pause after a backup that failed.
-const backupAgain = 15 * time.Minute
+const (
+	// backupAgain is the pause after a backup that failed, and after damage was found.
+	backupAgain = 15 * time.Minute
+	// A snapshot that exceeds max_pause freezes the tasks for nothing, so the pause after it doubles
+	// up to longestBackOff. uncountedBackOff is for a swarm whose level has no count of failures.
+	longestBackOff   = 8 * time.Hour
+	uncountedBackOff = 2 * time.Hour
+	// A backup that takes longer than its turn no longer keeps the node's others waiting. A dump's
+	// is short, because it may hang in the user's command.
+	dumpTurn  = 15 * time.Second
+	filesTurn = 30 * time.Minute
+)
 
 // noteBackups notes since when a volume's backups are due.
 func (r *round) noteBackups(v *object.Volume) {
 	if v.Target != "" && (v.Backup.Since == 0 || v.Backup.Since > r.now.Add(time.Hour).UnixNano()) {
 		v.Backup.Since = r.now.UnixNano()
 	}
+}
+
+// onBackups reports whether a step is a backup or a verification. Those change no directory.
+func (s step) onBackups() bool { return s.action == backup || s.action == verify }
+
+// backupSteps returns the backup and the verification that are due.
+func (r *round) backupSteps(v *object.Volume) (steps []step) {
+	if !r.healthy(v) || rules.Halted(v) {
+		return nil
+	}
+	due := r.backupDue(v)
+	if due {
+		steps = append(steps, step{action: backup, ref: refOf(v), node: v.Home, terms: termsOf(v, backup)})
+	}
+	// A backup that is due replaces the newest, and may remove it.
+	if r.verifyAsked(v) || !due && r.verifyDue(v) {
+		steps = append(steps, step{action: verify, ref: refOf(v), node: v.Home, terms: termsOf(v, verify)})
+	}
+	return steps
+}
+
+// termsOf returns what a backup or a verification that is running begins anew for, if it changes.
+// So a user who corrects a command that hangs does not wait for its time limit.
+func termsOf(v *object.Volume, a action) string {
+	o := v.Options
+	if a == backup {
+		return fmt.Sprintf("%q", []string{v.Target, o["dump"], o["timeout"]})
+	}
+	asked := v.Backup.VerifyAsked != v.Backup.VerifyAnswered
+	return fmt.Sprintf("%q %t", []string{v.Target, o["restore"], o["verify"], o["timeout"], o["verify_every"], o["verify_rate"]}, asked)
+}
+
+// backupObsolete reports whether a backup or a verification is to be interrupted.
+func backupObsolete(v *object.Volume, s step) bool {
+	givesWay := s.action == verify && v.Move != nil
+	return rules.Halted(v) || givesWay || s.terms != termsOf(v, s.action)
 }
 
 // backupDue reports whether a backup is asked for, is due, or is to be tried again. Due times that
@@ -28,30 +78,134 @@ func (r *round) backupDue(v *object.Volume) bool {
 	switch {
 	case v.Target == "" || o.Backup == "":
 		return false
-	case b.Asked != b.Answered, b.Error != "" && r.elapsed(b.Tried, backupAgain), b.Tried > r.now.Add(time.Hour).UnixNano():
+	case b.Asked != b.Answered, b.Tried > r.now.Add(time.Hour).UnixNano():
+		return true
+	case frozeTooLong(b.Error):
+		return r.elapsed(b.Tried, backOff(b.Failures)) // whatever the schedule says
+	case b.Error != "" && r.elapsed(b.Tried, backupAgain), b.DamageFound > b.Tried && r.elapsed(b.DamageFound, backupAgain):
 		return true
 	}
 	return r.reached(o.Schedule.Next(time.Unix(0, max(b.Since, b.Tried))))
 }
 
+// frozeTooLong tells treesync.ErrPause by its text, which is all that a record has of it.
+func frozeTooLong(failure string) bool {
+	return strings.Contains(failure, "the snapshot took too long")
+}
+
+func backOff(failures int) time.Duration {
+	if failures <= 0 {
+		return uncountedBackOff
+	}
+	return min(backupAgain<<min(failures-1, 8), longestBackOff)
+}
+
+// admitsBackup is admits for a backup or a verification. They run beside the volume's other steps.
+func (k *keeper) admitsBackup(r *round, s step) bool {
+	ahead := 0
+	for o, j := range k.jobs {
+		if o.node != s.node || o.action != s.action {
+			continue
+		}
+		if o.ref.ID == s.ref.ID {
+			return false
+		}
+		if s.action == verify || !r.reached(j.began.Add(turnOf(j.v))) {
+			ahead++
+		}
+	}
+	if s.action == verify {
+		return ahead == 0 || r.verifyAsked(r.byID[s.ref.ID]) // so a node's rate is one volume's
+	}
+	return ahead < perNode
+}
+
+func turnOf(v *object.Volume) time.Duration {
+	if rules.OptionsOf(v).Dump != "" {
+		return dumpTurn
+	}
+	return filesTurn
+}
+
 // backup makes a backup, and returns how the record changes.
 func (j *job) backup(ctx context.Context) (effect, error) {
-	o, asked := rules.OptionsOf(j.v), j.v.Backup.Asked
 	var made *object.Backup
-	repo, err := repository(j.snap, j.v.Target, j.v.Name)
+	req, err := j.backupRequest()
 	if err == nil {
-		made, err = j.nodes.Backup(ctx, j.node, volumerpc.BackupRequest{
-			Ref: j.ref, Repository: repo, MaxPause: o.MaxPause, Keep: o.Keep, Zone: o.Zone, Dump: o.Dump,
-		})
+		made, err = j.nodes.Backup(ctx, j.node, req)
 	}
+	before := j.v.Backup
 	return func(v *object.Volume, now time.Time) {
-		b := &v.Backup
-		b.Answered, b.Tried, b.Error = asked, now.UnixNano(), text(err)
-		if made != nil {
-			b.Emptied = made.Size == 0 && (b.Emptied || b.Last != nil && b.Last.Size > 0)
-			b.Last = made
+		if v.Target != j.v.Target {
+			return
 		}
+		b := &v.Backup
+		b.Answered = before.Asked
+		b.Tried = now.UnixNano()
+		b.Error = text(err)
+		if b.Failures++; err == nil {
+			b.Failures = 0
+		}
+		if made != nil {
+			// A node that reports the series has mended the repository as asked, and read the backup back.
+			if req.Mend && made.Series != "" && b.DamageFound == before.DamageFound {
+				b.Damage = ""
+				b.DamageFound = 0
+			}
+			b.Emptied = !req.Accept && shrunk(made, b)
+			b.Last = new(*made)
+		}
+		noteDamage(b, err, now)
 	}, err
+}
+
+func (j *job) backupRequest() (volumerpc.BackupRequest, error) {
+	o, b := rules.OptionsOf(j.v), j.v.Backup
+	repo, err := repository(j.snap, j.v.Target, j.v.Name)
+	req := volumerpc.BackupRequest{
+		Ref: j.ref, Repository: repo, MaxPause: o.MaxPause, Keep: o.Keep, Zone: o.Zone, Dump: o.Dump,
+		Node: rules.NodeName(j.snap, j.node), Timeout: o.Timeout, Silence: o.Silence, Accept: b.Accepted > b.Answered, Mend: b.Damage != "",
+	}
+	if c := j.snap.Cluster(); c != nil {
+		req.Swarm = c.ID
+	}
+	if b.Proved != nil {
+		req.Proved = b.Proved.ID
+	}
+	// A node of an earlier version cannot tell good backups from others, so it removes none while that matters.
+	if !rules.TriesBackups(j.snap, j.node) && (b.Emptied || b.Damage != "" || b.Proved != nil) {
+		req.Keep = backupspec.Keep{}
+	}
+	return req, err
+}
+
+// shrunk reports whether a new backup holds too little to be the data.
+func shrunk(made *object.Backup, b *object.BackupStatus) bool {
+	content := func(b *object.Backup) backupspec.Content {
+		if b == nil {
+			return backupspec.Content{}
+		}
+		return backupspec.Content{Files: b.Files, Size: b.Size, Dump: b.Dump}
+	}
+	now, last := content(made), content(b.Last)
+	if made.Series != "" {
+		// The node has compared it with the repository, in which earlier versions marked nothing.
+		return made.Flaw == object.FlawShrunk || b.Emptied && made.Size == 0
+	}
+	grownBack := now.Size > 0 && last.Shrunk(now)
+	return now.Shrunk(last) || b.Emptied && !grownBack
+}
+
+// noteDamage keeps an error that says that the repository is damaged. Nodes of an earlier version
+// say so only in its text.
+func noteDamage(b *object.BackupStatus, err error, now time.Time) {
+	if !errdefs.IsDataLoss(err) && !strings.Contains(text(err), "the repository is damaged") {
+		return
+	}
+	if b.Damage == "" {
+		b.DamageFound = now.UnixNano()
+	}
+	b.Damage = text(err)
 }
 
 func repository(s *store.Snapshot, target, volume string) (volumerpc.Repository, error) {

@@ -38,6 +38,7 @@ type job struct {
 	v    *object.Volume
 	// failures counts the earlier attempts at this step.
 	failures    int
+	began       time.Time
 	cancel      context.CancelFunc
 	done, total atomic.Int64
 }
@@ -45,7 +46,7 @@ type job struct {
 // places returns what the job changes on disks.
 func (j *job) places() []place {
 	switch j.action {
-	case backup:
+	case backup, verify:
 		return nil
 	case finish:
 		return []place{{j.ref.ID, j.node}, {j.ref.ID, j.v.Home}}
@@ -74,6 +75,8 @@ func (j *job) perform(ctx context.Context) (effect, error) {
 		return j.refresh(ctx)
 	case backup:
 		return j.backup(ctx)
+	case verify:
+		return j.verify(ctx)
 	case demote:
 		return nil, j.nodes.Demote(ctx, j.node, j.ref, rules.CopyOn(j.v, j.node).Taken)
 	case setAside:
@@ -180,7 +183,7 @@ func (j *job) unpack(ctx context.Context) (effect, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, err = j.nodes.Unpack(ctx, j.node, j.ref, repo, from.Snapshot, j.progress)
+	_, err = j.unpackOn(ctx, repo, from)
 	return func(v *object.Volume, _ time.Time) { v.Move.Phase = object.MoveCopied }, err
 }
 

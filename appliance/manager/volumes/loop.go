@@ -151,7 +151,8 @@ func (k *keeper) apply(ctx context.Context, s step, e effect) error {
 // effectOn returns the transaction for an effect. One that ends a move ends it for all its volumes.
 func effectOn(s *store.Snapshot, old *object.Volume, e effect, now time.Time) *store.Tx {
 	tx, v := store.Begin(s), object.Copy(old)
-	if e(v, now); same(old, v) {
+	e(v, now)
+	if object.Lower(v, s.Cluster().Level()); same(old, v) {
 		return tx
 	}
 	tx.Update(v)

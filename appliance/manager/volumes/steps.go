@@ -20,6 +20,7 @@ const (
 	unpack   action = "unpack a backup"
 	refresh  action = "copy to a standby"
 	backup   action = "back up"
+	verify   action = "verify a backup"
 	demote   action = "demote"
 	setAside action = "set aside"
 	drop     action = "delete"
@@ -33,6 +34,8 @@ type step struct {
 	// role is that of the directory to set aside or delete, and move the ID of the step's move.
 	role volumerpc.Role
 	move string
+	// terms are those of a backup or a verification: see termsOf.
+	terms string
 }
 
 func refOf(v *object.Volume) volumerpc.Ref {
@@ -81,10 +84,7 @@ func (r *round) work(v *object.Volume) (steps []step) {
 			}
 		}
 	}
-	if r.healthy(v) && !rules.Halted(v) && r.backupDue(v) {
-		add(backup, v.Home, "")
-	}
-	return steps
+	return append(steps, r.backupSteps(v)...)
 }
 
 func (r *round) moveAction(v *object.Volume) action {
@@ -167,7 +167,7 @@ func (r *round) obsolete(s step) bool {
 		c := rules.CopyOn(v, s.node)
 		return v.Move != nil || c == nil || !standby(c)
 	default:
-		return s.action == backup && (rules.Halted(v) || v.Target == "")
+		return s.onBackups() && backupObsolete(v, s)
 	}
 }
 

@@ -39,20 +39,23 @@ func (k *keeper) work(ctx context.Context, r *round) {
 	maps.DeleteFunc(k.failed, func(s step, f failure) bool { return k.jobs[s] == nil && r.now.Sub(f.at) > time.Hour })
 	for _, s := range r.steps() {
 		f, failed := k.failed[s]
-		if k.admits(s) && (!failed || r.reached(f.at.Add(f.pause()))) {
-			k.begin(ctx, &job{step: s, nodes: k.Nodes, snap: r.snap, v: r.byID[s.ref.ID], failures: f.count})
+		if k.admits(r, s) && (!failed || r.reached(f.at.Add(f.pause()))) {
+			k.begin(ctx, &job{step: s, nodes: k.Nodes, snap: r.snap, v: r.byID[s.ref.ID], failures: f.count, began: r.now})
 		}
 	}
 }
 
 // admits reports whether a step may run beside those that do.
-func (k *keeper) admits(s step) bool {
+func (k *keeper) admits(r *round, s step) bool {
+	if s.onBackups() {
+		return k.admitsBackup(r, s)
+	}
 	alike := 0
 	for o := range k.jobs {
 		if o.node != s.node {
 			continue
 		}
-		if o.ref.ID == s.ref.ID && (o.action == backup) == (s.action == backup) {
+		if o.ref.ID == s.ref.ID && !o.onBackups() {
 			return false
 		}
 		if o.action == s.action {

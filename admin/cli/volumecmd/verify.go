@@ -1,0 +1,84 @@
+package volumecmd
+
+import (
+	"fmt"
+
+	"github.com/docker/cli/cli"
+	"github.com/spf13/cobra"
+
+	"skep/admin/cli/api"
+	"skep/admin/volumeview"
+	"skep/store/object"
+)
+
+func (c commands) verify() *cobra.Command {
+	var req volumeview.VerifyRequest
+	cmd := &cobra.Command{
+		Use:   "verify [OPTIONS] VOLUME",
+		Short: "Prove that a backup of a volume can be restored",
+		Long: `Prove that a backup of a volume can be restored.
+
+The volume's home restores the backup to scratch space, and compares it with what was saved. If the
+volume has the option verify, the service's image then starts on that data, without a network, and
+the command runs in it. A dump is first loaded by the command in the option restore. The volume and
+its tasks are not touched.`,
+		Args: cli.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			v, err := c.post(cmd.Context(), args[0], "verify", req)
+			if err != nil {
+				return err
+			}
+			return c.await(cmd.Context(), v.Name, func(now volumeview.Volume) (bool, error) { return c.verified(v, now) })
+		},
+	}
+	cmd.Flags().StringVar(&req.Snapshot, "snapshot", "", "The ID of the backup (default: the volume's newest)")
+	return cmd
+}
+
+// verified reports whether the verification has ended that was asked for in the state asked.
+func (c commands) verified(asked, v volumeview.Volume) (bool, error) {
+	b := v.Backup
+	if b == nil || asked.Backup == nil || b.Target != asked.Backup.Target {
+		return false, fmt.Errorf("the backup target of volume %s has changed: run the command again", v.Name)
+	}
+	switch pending := b.VerifyAnswered < asked.Backup.VerifyAsked; {
+	case pending && (!v.HomeUp || v.Error != ""):
+		return false, fmt.Errorf("the verification of volume %s waits for its home: see skep status", v.Name)
+	case pending:
+		return false, nil
+	case b.Reply == nil || b.Reply.Snapshot != asked.Backup.VerifySnapshot:
+		return false, fmt.Errorf("somebody has asked for another backup of volume %s to be verified: run the command again", v.Name)
+	}
+	r := b.Reply
+	name := fmt.Sprintf("%.8s of volume %s", r.Snapshot, v.Name)
+	switch {
+	case r.Flaw == object.FlawDamaged:
+		return false, fmt.Errorf("backup %s cannot be restored: %s; skep volume backup %s stores the data anew", name, api.Printable(r.Error), v.Name)
+	case r.Error != "":
+		return false, fmt.Errorf("backup %s is not proved: %s", name, api.Printable(r.Error))
+	case r.Flaw == object.FlawShrunk:
+		return false, fmt.Errorf("backup %s can be restored, but %s", name, volumeview.Shrunk(v.Name))
+	case r.Checked:
+		c.say("Backup %s is proved: it was restored, and the verify command has accepted it.", name)
+	case r.Restored:
+		c.say("Backup %s is proved: it was restored, and is as it was saved.", name)
+	default:
+		c.say("Backup %s is proved: it was read back, and is as it was saved. %s has no room to restore it beside the volume.", name, v.Home)
+	}
+	return true, nil
+}
+
+// lastProof says when a backup of a volume was last proved.
+func lastProof(v volumeview.Volume) string {
+	b, text := v.Backup, "never"
+	if b == nil {
+		return ""
+	}
+	if b.Proved != nil {
+		text = volumeview.Age(v.Now, b.Proved.Proved) + " ago"
+	}
+	if b.Unproved() != "" {
+		text += " (the last attempt failed)"
+	}
+	return text
+}

@@ -1,0 +1,132 @@
+package volumes
+
+import (
+	"context"
+	"time"
+
+	"skep/appliance/volumerpc"
+	"skep/store/object"
+	rules "skep/store/volumes"
+)
+
+const (
+	// firstVerify is how long after backups were turned on the first one is verified. A week would
+	// hide a mistake in the options for too long.
+	firstVerify = time.Hour
+	// After a verification that has failed, a newer backup is tried after verifyNewer, and the same
+	// one after verifySame.
+	verifyNewer = time.Hour
+	verifySame  = 24 * time.Hour
+)
+
+// canVerify reports whether the home can verify a backup now, and the swarm can record the outcome.
+func (r *round) canVerify(v *object.Volume) bool {
+	return v.Target != "" && v.Move == nil && r.snap.Cluster().Level() >= rules.TrialFormat && rules.TriesBackups(r.snap, v.Home)
+}
+
+func (r *round) verifyAsked(v *object.Volume) bool {
+	return v.Backup.VerifyAsked != v.Backup.VerifyAnswered && r.canVerify(v)
+}
+
+// verifyDue reports whether it is time to verify the newest backup.
+func (r *round) verifyDue(v *object.Volume) bool {
+	b, every := &v.Backup, rules.OptionsOf(v).VerifyEvery
+	switch last := b.Verified; {
+	case every == 0 || b.Last == nil || !r.canVerify(v) || r.snap.Rehearsal():
+		return false
+	case b.Damage != "":
+		return false // The next backup mends it, and reads itself back.
+	case last == nil:
+		return r.elapsed(b.Since, min(every, firstVerify))
+	case last.Error == "":
+		return r.elapsed(last.Ended, every)
+	case last.Snapshot != b.Last.ID:
+		return r.elapsed(last.Ended, min(every, verifyNewer))
+	default:
+		return r.elapsed(last.Ended, min(every, verifySame))
+	}
+}
+
+// verify tries a backup out, and returns how the record changes.
+func (j *job) verify(ctx context.Context) (effect, error) {
+	before, o := j.v.Backup, rules.OptionsOf(j.v)
+	req := volumerpc.Trial{Ref: j.ref, Restore: o.Restore, Verify: o.Verify, Timeout: o.Timeout}
+	asked := before.VerifyAsked != before.VerifyAnswered
+	if asked {
+		req.Snapshot = before.VerifySnapshot
+		req.Scratch = true
+	} else {
+		req.Snapshot = before.Last.ID
+		req.Rate = o.VerifyRate
+	}
+	if o.Restore != "" || o.Verify != "" {
+		req.Service = rules.TrialTask(j.snap, j.v, j.node)
+	}
+	var proof volumerpc.Proof
+	var err error
+	if req.Repository, err = repository(j.snap, j.v.Target, j.v.Name); err == nil {
+		proof, err = j.nodes.Verify(ctx, j.node, req)
+	}
+	if j.passing(err) {
+		return nil, err
+	}
+	return func(v *object.Volume, now time.Time) {
+		if v.Target != j.v.Target {
+			return
+		}
+		b := &v.Backup
+		outcome := object.Verification{
+			Snapshot: req.Snapshot, Ended: now.UnixNano(), Error: text(err), Flaw: proof.Backup.Flaw, Restored: proof.Restored, Checked: proof.Checked,
+		}
+		if asked {
+			b.VerifyAnswered = before.VerifyAsked
+			b.Reply = new(outcome)
+		}
+		// The outcome for an older backup says nothing about the newest, neither good nor bad.
+		if before.Last != nil && before.Last.ID == req.Snapshot {
+			b.Verified = new(outcome)
+		}
+		noteDamage(b, err, now)
+		noteProof(v, proof.Backup, outcome)
+	}, err
+}
+
+// noteProof changes what a record says of the backup that a verification has tried.
+func noteProof(v *object.Volume, tried object.Backup, outcome object.Verification) {
+	b, passed := &v.Backup, outcome.Error == ""
+	if !passed && outcome.Flaw == "" {
+		return
+	}
+	if tried.Proved != 0 {
+		tried.Proved = outcome.Ended // by the clock that its age is counted on
+	}
+	if b.Last != nil && b.Last.ID == outcome.Snapshot {
+		b.Last.Flaw = tried.Flaw
+		b.Last.Proved = tried.Proved
+		if passed && b.Damage != "" {
+			// The newest backup is whole. The repository has its own note, and is still mended.
+			if b.Error == b.Damage {
+				b.Error = ""
+			}
+			b.Damage = ""
+			b.DamageFound = 0
+		}
+	}
+	switch newest := b.Proved == nil || tried.Taken >= b.Proved.Taken; {
+	case tried.Proved != 0 && tried.Series == v.ID && newest:
+		b.Proved = &tried
+	case !passed && b.Proved != nil && b.Proved.ID == outcome.Snapshot:
+		b.Proved = nil
+	}
+}
+
+// unpackOn brings the backup of a restore to its node. A dump with a command is loaded by the service.
+func (j *job) unpackOn(ctx context.Context, repo volumerpc.Repository, from *object.VolumeRestore) (volumerpc.Result, error) {
+	if from.Command == "" {
+		return j.nodes.Unpack(ctx, j.node, j.ref, repo, from.Snapshot, j.progress)
+	}
+	return j.nodes.Load(ctx, j.node, volumerpc.Trial{
+		Ref: j.ref, Repository: repo, Snapshot: from.Snapshot, Restore: from.Command,
+		Service: rules.TrialTask(j.snap, j.v, j.node), Timeout: rules.OptionsOf(j.v).Timeout,
+	}, j.progress)
+}

@@ -1,0 +1,81 @@
+package volumes
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"skep/store/object"
+)
+
+const (
+	day = 24 * time.Hour
+	// TrialFormat is the format level of a node that can verify a backup and load a dump, and of a
+	// swarm that records what was proved.
+	TrialFormat object.Format = 4
+)
+
+// BackupOptions are the options that limit backups and prove them, with their defaults.
+type BackupOptions struct {
+	// Restore is a shell command that reads a dump, and Verify one that judges restored data.
+	Restore, Verify string
+	// VerifyEvery is the interval at which the newest backup is verified; 0 is never. VerifyRate is
+	// the most bytes to read in a second for that.
+	VerifyEvery time.Duration
+	VerifyRate  int64
+	// Timeout limits a backup, a verification and the load of a dump. Silence limits the time for
+	// which a dump prints nothing.
+	Timeout, Silence time.Duration
+}
+
+func defaultBackupOptions() BackupOptions {
+	return BackupOptions{VerifyEvery: 7 * day, VerifyRate: 20e6, Timeout: day, Silence: time.Hour}
+}
+
+// backupKeys returns the names of the [BackupOptions].
+func backupKeys() []string {
+	return []string{"restore", "timeout", "verify", "verify_every", "verify_rate"}
+}
+
+// CommandKeys returns the names of the options that are shell commands.
+func CommandKeys() []string { return []string{"dump", "restore", "verify"} }
+
+// NeedsTrials reports whether options have one that a manager below [TrialFormat] cannot read.
+func NeedsTrials(options map[string]string) bool {
+	return slices.ContainsFunc(backupKeys(), func(key string) bool { return options[key] != "" })
+}
+
+func (o *BackupOptions) set(key, value string) (err error) {
+	switch key {
+	case "restore":
+		o.Restore, err = filled(value)
+	case "verify":
+		o.Verify, err = filled(value)
+	case "verify_every":
+		o.VerifyEvery, err = interval(value)
+	case "verify_rate":
+		o.VerifyRate, err = ParseRate(value)
+	case "timeout":
+		o.Timeout, err = duration(value, time.Second, 30*day)
+		o.Silence = o.Timeout
+	}
+	return err
+}
+
+func interval(text string) (time.Duration, error) {
+	if text == "never" {
+		return 0, nil
+	}
+	d, err := time.ParseDuration(text)
+	if number, ok := strings.CutSuffix(text, "d"); ok {
+		var days uint64
+		days, err = strconv.ParseUint(number, 10, 16)
+		d = time.Duration(days) * day
+	}
+	if err != nil || d < time.Second || d > 366*day {
+		return 0, fmt.Errorf("%q is neither never nor a duration from 1s to 366d, such as 12h or 7d", text)
+	}
+	return d, nil
+}

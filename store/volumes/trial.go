@@ -1,0 +1,67 @@
+package volumes
+
+import (
+	"slices"
+
+	"skep/store"
+	"skep/store/ident"
+	"skep/store/object"
+)
+
+// TrialUser returns the service in whose image the backups of a volume are tried out: one that
+// writes to it and keeps running, if there is such a one. It reports whether any mounts the volume.
+func TrialUser(s *store.Snapshot, v *object.Volume) (User, bool) {
+	users := NewUsage(s).Users(v)
+	if len(users) == 0 {
+		return User{}, false
+	}
+	distance := func(u User) (d int) {
+		if object.IsJob(u.Service.Spec.Mode) {
+			d += 4
+		}
+		if u.ReadOnly {
+			d += 2
+		}
+		if r := u.Service.Spec.Mode.Replicated; r != nil && r.Replicas != nil && *r.Replicas == 0 {
+			d++
+		}
+		return d
+	}
+	return slices.MinFunc(users, func(a, b User) int { return distance(a) - distance(b) }), true
+}
+
+// TrialTask returns a task of [TrialUser] as a node would be assigned it, or nil. It is never stored.
+func TrialTask(s *store.Snapshot, v *object.Volume, node string) *object.Assignment {
+	user, used := TrialUser(s, v)
+	n, exists := s.Nodes.Get(node)
+	if !used || !exists {
+		return nil
+	}
+	svc := user.Service
+	rev := s.Revision(svc.ID, svc.SpecVersion)
+	if rev == nil {
+		return nil
+	}
+	a := &object.Assignment{
+		Task:     &object.Task{ID: ident.NewID(), ServiceID: svc.ID, SpecVersion: svc.SpecVersion, Slot: max(user.Slot, 1), NodeID: node},
+		Revision: rev,
+		Node:     object.NodeInfo{ID: node, Hostname: n.Description.Hostname, Platform: n.Description.Platform},
+	}
+	for _, ref := range rev.Spec.ContainerSpec.Secrets {
+		if secret, ok := s.Secrets.Get(ref.SecretID); ok {
+			a.Secrets = append(a.Secrets, secret)
+		}
+	}
+	for _, ref := range rev.Spec.ContainerSpec.Configs {
+		if config, ok := s.Configs.Get(ref.ConfigID); ok {
+			a.Configs = append(a.Configs, config)
+		}
+	}
+	return a
+}
+
+// TriesBackups reports whether a node has a version that verifies backups and loads dumps.
+func TriesBackups(s *store.Snapshot, node string) bool {
+	n, ok := s.Nodes.Get(node)
+	return ok && object.FormatOf(&n.Description) >= TrialFormat
+}
