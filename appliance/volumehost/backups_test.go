@@ -2,6 +2,10 @@ package volumehost_test
 
 import (
 	"bytes"
+	"context"
+	"crypto/rand"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +14,7 @@ import (
 
 	"skep/appliance/volumerpc"
 	"skep/exec/volumes"
+	"skep/store/backupspec"
 	"skep/store/object"
 )
 
@@ -62,4 +67,54 @@ func TestDump_IsSavedOnlyIfItSucceeds(t *testing.T) {
 	_, err = c.Unpack(ctx, "b", at(1), req.Repository, made.ID, nil)
 	must(t, err, c.Activate(ctx, "b", at(2), object.OriginBackup))
 	b.has(t, "pg", "dump", "sh -c pg_dumpall")
+}
+
+func TestDump_ThatHangsIsKilledAndHoldsUpNoCopy(t *testing.T) {
+	c, a, _ := pair(t)
+	req, ended := backupRequest(t), make(chan error, 1)
+	req.Dump = "pg_dumpall"
+	a.hung = make(chan struct{})
+	a.Resume(&volumes.Visit{Container: "c", Runs: true, Task: true, Writes: map[string]bool{"pg": true}})
+	req.Silence = time.Millisecond
+	if _, err := c.Backup(t.Context(), "a", req); err == nil || !strings.Contains(err.Error(), "printed nothing") || !a.killed.Load() {
+		t.Fatalf("got %v; killed: %v", err, a.killed.Load())
+	}
+	req.Silence = 0
+	a.hung = make(chan struct{})
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() {
+		_, err := c.Backup(ctx, "a", req)
+		ended <- err
+	}()
+	<-a.hung
+	_, err := c.Copy(ctx, round(1, "a", "b", volumerpc.Instant), nil)
+	cancel()
+	<-ended
+	must(t, err)
+}
+
+func TestVerify_FindsDamageThatTheNextBackupMends(t *testing.T) {
+	c, a, _ := pair(t)
+	ctx, req := t.Context(), backupRequest(t)
+	a.put(t, rand.Text()+strings.Repeat("x", 1000))
+	made, err := c.Backup(ctx, "a", req)
+	must(t, err)
+	trial := volumerpc.Trial{Ref: req.Ref, Repository: req.Repository, Snapshot: made.ID, Scratch: true}
+	if proof, failed := c.Verify(ctx, "a", trial); failed != nil || !proof.Restored || proof.Backup.Proved == 0 {
+		t.Fatalf("got %+v, %v", proof, failed)
+	}
+	target, err := backupspec.ParseTarget(req.Target)
+	must(t, err)
+	packs, _ := filepath.Glob(target.Path + "/volumes/pg/data/*/*")
+	must(t, os.Truncate(packs[0], 20))
+	if proof, failed := c.Verify(ctx, "a", trial); !errdefs.IsDataLoss(failed) || proof.Backup.Flaw != object.FlawDamaged {
+		t.Fatalf("got %+v, %v", proof, failed)
+	}
+	_, err = c.Backup(ctx, "a", req)
+	must(t, err)
+	_, err = c.Verify(ctx, "a", trial)
+	left, unlisted := a.List(ctx, false)
+	if must(t, err, unlisted); len(left) != 1 {
+		t.Errorf("scratch space is left: %+v", left)
+	}
 }

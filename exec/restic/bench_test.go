@@ -2,6 +2,7 @@ package restic
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -55,6 +56,48 @@ func BenchmarkBackup(b *testing.B) {
 			must(b, err, r.Close())
 			b.ReportMetric(time.Since(began).Seconds(), round)
 		}
+	}
+}
+
+func BenchmarkRestore(b *testing.B) {
+	f := inFolder(b)
+	s, err := f.Backup(b.Context(), fill(b, 10_000 / *shrink, 100_000), Options{})
+	must(b, err)
+	timed := func(metric string, work func(dir string)) {
+		dir := b.TempDir()
+		unix.Sync()
+		began := time.Now()
+		work(dir)
+		unix.Sync() // restic does not wait for the disk
+		b.ReportMetric(time.Since(began).Seconds(), metric)
+		must(b, os.RemoveAll(dir))
+	}
+	theirs := func(args ...string) {
+		restictest.Run(b, restictest.Command(b, f.target, repoName, append(args, "--no-cache")...))
+	}
+	ours := func(metric string, work func(r *Repository, dir string) error) {
+		timed(metric, func(dir string) {
+			r, failed := Open(b.Context(), f.target, repoName)
+			must(b, failed)
+			must(b, work(r, dir), r.Close())
+		})
+	}
+	restore := func(r *Repository, dir string) error {
+		_, failed := r.Restore(b.Context(), s.ID, dir, nil)
+		return failed
+	}
+	for b.Loop() {
+		timed("restic-restore-s", func(dir string) { theirs("restore", s.ID, "--target", dir) })
+		ours("restore-s", restore)
+		timed("restic-check-s", func(string) { theirs("check", "--read-data") })
+		ours("read-s", func(r *Repository, _ string) error {
+			_, failed := r.ReadBack(b.Context(), s.ID, nil)
+			return failed
+		})
+		timed("restic-scratch-s", func(dir string) { theirs("restore", s.ID, "--verify", "--target", dir) })
+		ours("scratch-s", func(r *Repository, dir string) error {
+			return errors.Join(restore(r, dir), r.Compare(b.Context(), s.ID, dir))
+		})
 	}
 }
 

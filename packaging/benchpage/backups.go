@@ -11,6 +11,18 @@ func ofBackups() []metric {
 			value: "Backup unchanged-s", unit: "s", peer: "restic", peerValue: "Backup restic-unchanged-s", ratio: atMost(0.5),
 		},
 		{
+			name: "restore", method: "the first backup, from a folder, until the files are on the disk",
+			value: "Restore restore-s", unit: "s", peer: "restic", peerValue: "Restore restic-restore-s", ratio: atMost(1),
+		},
+		{
+			name: "verify without a command", method: "the same backup is read back, as each week, without a rate; restic runs `check --read-data`",
+			value: "Restore read-s", unit: "s", peer: "restic", peerValue: "Restore restic-check-s", ratio: atMost(1),
+		},
+		{
+			name: "verify in scratch space", method: "the same backup is restored and compared, as by `skep volume verify`; restic runs `restore --verify`",
+			value: "Restore scratch-s", unit: "s", peer: "restic", peerValue: "Restore restic-scratch-s", ratio: atMost(1),
+		},
+		{
 			name: "memory of a backup, 10 GB", method: "growth of the peak resident size, for a dump",
 			value: "Memory/stream MiB", unit: "MiB", figure: atMost(150),
 		},

@@ -41,7 +41,7 @@ func repeated() []benchmark {
 		{"appliance/wire/control", "^BenchmarkIdleHTTP2$", "1x"},
 		{"appliance/manager/ca", "^BenchmarkRenew$", "1s"},
 		{"appliance/manager", "^BenchmarkNetworkPush$/^agents=50$", "30x"},
-		{"exec/restic", "^BenchmarkBackup$", "1x"},
+		{"exec/restic", "^Benchmark(Backup|Restore)$", "1x"},
 		{"net/overlay", "^BenchmarkThroughput$", "1x"},
 		{"appliance", "^BenchmarkMesh$", "2x"},
 		{"net/proxy/process", "^BenchmarkProxy$", "1x"},

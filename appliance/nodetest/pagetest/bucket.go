@@ -9,8 +9,9 @@ import (
 )
 
 // CreateBucket starts an S3 server on loopback, and relays a port of the reader's machine to it. It saves
-// the bucket's description in a file, for which the page must show the same variables.
-func (p *Page) CreateBucket(file string) {
+// the bucket's description in a file, for which the page must show the same variables. It returns the
+// description with which the test itself reaches the bucket.
+func (p *Page) CreateBucket(file string) string {
 	text := restictest.S3(p.tb)
 	server := restictest.Parse(p.tb, text).Host
 	l := p.Listen("8333")
@@ -24,6 +25,7 @@ func (p *Page) CreateBucket(file string) {
 		p.Find(p.File(file), "\n("+key+")=")
 	}
 	p.Save(file, strings.Replace(text, server, l.Addr().String(), 1))
+	return text
 }
 
 // Listen opens a port of the reader's machine until the test ends.

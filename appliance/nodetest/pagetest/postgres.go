@@ -93,7 +93,7 @@ func postgresLayer(tb testing.TB) []byte {
 func postgresFiles(tb testing.TB) []string {
 	tb.Helper()
 	dir, files := PostgresDir(tb), map[string]bool{}
-	for _, program := range []string{"bin/postgres", "bin/initdb", "bin/psql", "lib/plpgsql.so", "lib/dict_snowball.so", "lib/amcheck.so"} {
+	for _, program := range []string{"bin/postgres", "bin/initdb", "bin/psql", "bin/pg_dump", "bin/pg_amcheck", "lib/plpgsql.so", "lib/dict_snowball.so", "lib/amcheck.so"} {
 		path := filepath.Join(dir, program)
 		libraries, err := exec.Command("ldd", path).Output()
 		must(tb, err)

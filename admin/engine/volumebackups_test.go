@@ -1,0 +1,82 @@
+package engine_test
+
+import (
+	"strings"
+	"testing"
+
+	"skep/admin"
+	"skep/store/object"
+)
+
+// withBackups returns a swarm whose service db has the volume pg on wrk1, with a target.
+func withBackups(t *testing.T, options ...string) *volumeSwarm {
+	t.Helper()
+	w := newVolumeSwarm(t)
+	w.target("offsite", "right", "")
+	w.put(withMounts("db", 1, swarmMount("pg", append(options, "backup=offsite")...)), "")
+	w.settle("pg", "wrk1id")
+	return w
+}
+
+// wouldRestore fails unless a restore of pg would take the backup id, and returns the answer.
+func (w *volumeSwarm) wouldRestore(fields, id string) string {
+	w.t.Helper()
+	answer := w.do("POST /skep/volumes/pg/restore", `{"DryRun":true`+fields+`}`, "")
+	if !strings.Contains(answer, `"Backup":{"ID":"`+id+`"`) {
+		w.t.Fatalf("got %s, want the backup %s", answer, id)
+	}
+	return answer
+}
+
+func TestVolumeRestore_TakesItsOwnNewestGoodBackup(t *testing.T) {
+	w := withBackups(t)
+	own, staging := w.record("pg").ID, object.Backup{ID: "stag", Series: "other", Swarm: "staging", Node: "s1"}
+	w.backups = []object.Backup{staging}
+	w.do("POST /skep/volumes/pg/restore", `{}`, "another swarm (staging, on s1)")
+	w.wouldRestore(`,"From":"offsite"`, "stag")
+	w.backups = []object.Backup{{ID: "third", Series: "third"}, staging}
+	w.do("POST /skep/volumes/pg/restore", `{"From":"offsite"}`, "--snapshot stag")
+
+	w.backups = []object.Backup{{ID: "good", Series: own}, {ID: "tiny", Series: own, Flaw: object.FlawShrunk}, staging}
+	if answer := w.wouldRestore("", "good"); !strings.Contains(answer, `"PassedOver":[{"ID":"tiny"`) {
+		t.Errorf("got %s", answer)
+	}
+	w.wouldRestore(`,"As":"copy"`, "good")
+	w.wouldRestore(`,"Snapshot":"st"`, "stag")
+
+	// A node of the version before lists no origins.
+	w.backups = []object.Backup{{ID: "good"}, {ID: "stag"}}
+	w.set("pg", func(v *object.Volume) { v.Backup.Last = &object.Backup{ID: "good"} })
+	w.wouldRestore("", "good")
+}
+
+func TestVolumeRestore_LoadsADumpWithTheVolumesCommand(t *testing.T) {
+	w := withBackups(t, "dump=pg_dumpall")
+	w.backups = []object.Backup{{ID: "aa11", Series: w.record("pg").ID, Dump: true}}
+	w.do("POST /skep/volumes/pg/restore", `{}`, "-o restore=COMMAND")
+	w.do("POST /skep/volumes/pg/update", `{"Set":{"restore":"psql"}}`, "")
+	w.loseWorker()
+	w.do("POST /skep/volumes/pg/restore", `{}`, "")
+	if m := w.record("pg").Move; m.Restore.Command != "psql" || m.To == "wrk1id" {
+		t.Fatalf("got %+v to %s", m.Restore, m.To)
+	}
+}
+
+func TestVolumeVerify_IsForOperatorsAndItsCommandsForAdmins(t *testing.T) {
+	w := withBackups(t)
+	if level := w.m.store.Snapshot().Cluster().Level(); level < 4 {
+		t.Errorf("a new volume with backups has left the level at %d", level)
+	}
+	w.role = admin.Operator
+	for _, key := range []string{"verify", "restore"} {
+		w.do("POST /skep/volumes/pg/update", `{"Set":{"`+key+`":"id"}}`, "access denied")
+	}
+	w.do("POST /skep/volumes/pg/update", `{"Set":{"verify_every":"weekly"}}`, "such as 12h or 7d")
+	w.do("POST /skep/volumes/pg/verify", `{}`, "no backup yet")
+	w.backups = []object.Backup{{ID: "aa11", Series: w.record("pg").ID}, {ID: "bb22", Series: "other"}}
+	w.do("POST /skep/volumes/pg/verify", `{"Snapshot":"bb"}`, "access denied")
+	w.do("POST /skep/volumes/pg/verify", `{}`, "")
+	if b := w.record("pg").Backup; b.VerifyAsked != 1 || b.VerifySnapshot != "aa11" {
+		t.Fatalf("got %+v", b)
+	}
+}

@@ -1,0 +1,151 @@
+package volumes
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"skep/appliance/volumerpc"
+	"skep/store"
+	"skep/store/backupspec"
+	"skep/store/errkind"
+	"skep/store/object"
+	"skep/store/storetest"
+)
+
+// backedUp returns the round at noon of a swarm at a level, with the volume pg on a. Its last backup
+// was due, and made, at 03:00.
+func backedUp(t *testing.T, level object.Format, change func(*object.Volume)) (*round, *object.Volume) {
+	t.Helper()
+	v := &object.Volume{ID: "id", Name: "pg", Home: "a", Epoch: 1, Target: "offsite", Options: map[string]string{"backup": "offsite"}}
+	v.Backup = object.BackupStatus{Since: ago(900 * time.Hour), Tried: ago(9 * time.Hour), Last: &object.Backup{ID: "last", Size: 1e6}}
+	change(v)
+	secret := new(object.Secret)
+	secret.ID, secret.Spec.Name = "secret", "offsite"
+	s := storetest.New(t)
+	s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: level}) })
+	s.Write(t, func(tx *store.Tx) {
+		tx.Create(new(world).node("a"))
+		tx.Create(secret)
+		tx.Create(v)
+	})
+	r := newRound(s.Snapshot(), newDisks(), noon)
+	return r, r.byID["id"]
+}
+
+func TestBackupSteps_AreDue(t *testing.T) {
+	verified := func(d time.Duration, snapshot, failure string) func(*object.Volume) {
+		return func(v *object.Volume) {
+			v.Backup.Verified = &object.Verification{Snapshot: snapshot, Ended: ago(d), Error: failure}
+		}
+	}
+	froze := func(d time.Duration, failures int) func(*object.Volume) {
+		return func(v *object.Volume) {
+			v.Options["schedule"], v.Options["verify_every"] = "* * * * *", "never"
+			v.Backup.Tried, v.Backup.Failures, v.Backup.Error = ago(d), failures, "the snapshot took too long: raise max_pause"
+		}
+	}
+	damaged := func(d time.Duration) func(*object.Volume) {
+		return func(v *object.Volume) { v.Backup.Damage, v.Backup.DamageFound = "a pack has changed", ago(d) }
+	}
+	for name, c := range map[string]struct {
+		level  object.Format
+		change func(*object.Volume)
+		want   action
+	}{
+		"never verified":                 {level: 4, change: func(*object.Volume) {}, want: verify},
+		"a level without proofs":         {level: 3, change: func(*object.Volume) {}},
+		"verified six days ago":          {level: 4, change: verified(6*24*time.Hour, "older", "")},
+		"verified a week ago":            {level: 4, change: verified(7*24*time.Hour, "older", ""), want: verify},
+		"this backup was rejected":       {level: 4, change: verified(2*time.Hour, "last", "broken")},
+		"an older backup was rejected":   {level: 4, change: verified(2*time.Hour, "older", "broken"), want: verify},
+		"damage was just found":          {level: 4, change: damaged(time.Minute)},
+		"damage waits to be mended":      {level: 4, change: damaged(time.Hour), want: backup},
+		"frozen too long once":           {level: 4, change: froze(20*time.Minute, 1), want: backup},
+		"frozen too long three times":    {level: 4, change: froze(50*time.Minute, 3)},
+		"frozen too long for a year":     {level: 4, change: froze(8*time.Hour, 1000), want: backup},
+		"frozen too long, and uncounted": {level: 3, change: froze(time.Hour, 0)},
+	} {
+		r, v := backedUp(t, c.level, c.change)
+		var got action
+		for _, s := range r.backupSteps(v) {
+			got += s.action
+		}
+		if got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestAdmits_ABackupBesideDumpsThatHang(t *testing.T) {
+	r, v := backedUp(t, 4, func(v *object.Volume) { v.Options["dump"] = "sleep 1d" })
+	for age, want := range map[time.Duration]bool{time.Second: false, time.Minute: true} {
+		k := &keeper{jobs: map[step]*job{}}
+		for _, id := range []string{"one", "two"} {
+			k.jobs[step{action: backup, ref: volumerpc.Ref{ID: id}, node: "a"}] = &job{v: v, began: noon.Add(-age)}
+		}
+		if got := k.admits(r, step{action: backup, ref: refOf(v), node: "a"}); got != want {
+			t.Errorf("after %v: got %v", age, got)
+		}
+	}
+}
+
+// replying is a node that gives one answer to backups and verifications.
+type replying struct {
+	volumerpc.Nodes
+	made  *object.Backup
+	err   error
+	asked volumerpc.BackupRequest
+}
+
+func (n *replying) Backup(_ context.Context, _ string, req volumerpc.BackupRequest) (*object.Backup, error) {
+	n.asked = req
+	return n.made, n.err
+}
+
+func (n *replying) Verify(context.Context, string, volumerpc.Trial) (volumerpc.Proof, error) {
+	return volumerpc.Proof{Backup: *n.made}, n.err
+}
+
+func (n *replying) perform(t *testing.T, r *round, v *object.Volume, a action) *replying {
+	t.Helper()
+	j := &job{step: step{action: a, ref: refOf(v), node: "a"}, nodes: n, snap: r.snap, v: object.Copy(v)}
+	e, _ := j.perform(t.Context())
+	e(v, noon)
+	return n
+}
+
+func TestDamage_StaysUntilABackupIsWhole(t *testing.T) {
+	r, v := backedUp(t, 4, func(*object.Volume) {})
+	b := &v.Backup
+	(&replying{made: &object.Backup{ID: "last", Series: "id", Proved: 1}}).perform(t, r, v, verify)
+	if n := (&replying{err: errors.New("the target is away")}).perform(t, r, v, backup); n.asked.Proved != "last" {
+		t.Fatalf("the proved backup is not spared: %+v", n.asked)
+	}
+	damage := errkind.Errorf(errdefs.ErrDataLoss, "a pack has changed")
+	(&replying{made: &object.Backup{ID: "last", Flaw: object.FlawDamaged}, err: damage}).perform(t, r, v, verify)
+	(&replying{err: errors.New("the target is away")}).perform(t, r, v, backup)
+	(&replying{made: &object.Backup{ID: "of a node that cannot mend", Size: 1e6}}).perform(t, r, v, backup)
+	if b.Damage == "" || b.Proved != nil {
+		t.Fatalf("got %+v", b)
+	}
+	n := (&replying{made: &object.Backup{ID: "whole", Series: "id", Size: 1e6}}).perform(t, r, v, backup)
+	if !n.asked.Mend || n.asked.Keep == (backupspec.Keep{}) || b.Damage != "" || b.Error != "" {
+		t.Fatalf("got %+v after %+v", b, n.asked)
+	}
+}
+
+func TestShrunk_IsFoundAlsoForAnEarlierNode(t *testing.T) {
+	r, v := backedUp(t, 3, func(*object.Volume) {})
+	for i, c := range []struct {
+		size    int64
+		emptied bool
+	}{{size: 20, emptied: true}, {size: 21, emptied: true}, {size: 9e5}} {
+		if (&replying{made: &object.Backup{Size: c.size}}).perform(t, r, v, backup); v.Backup.Emptied != c.emptied {
+			t.Errorf("backup %d: got %+v", i, v.Backup)
+		}
+	}
+}
