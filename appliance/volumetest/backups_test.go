@@ -14,7 +14,7 @@ import (
 // provedStack has a database that is backed up by its files, and one that is by a dump.
 const provedStack = `services:
   db: &postgres
-    image: postgres:17
+    image: 127.0.0.1:5000/postgres:17
     environment: {POSTGRES_PASSWORD_FILE: /run/secrets/db_password, PGHOST: /tmp, PGPASSWORD: ` + dbPassword + `}
     secrets: [db_password]
     ports: ["5432:5432"]
@@ -41,7 +41,7 @@ volumes:
 // TestBackups_OfPostgreSQLAreProvedMendedAndRestored follows docs/backups.md to the loss of everything.
 func TestBackups_OfPostgreSQLAreProvedMendedAndRestored(t *testing.T) {
 	w := &walk{page: openPage(newRig(t))}
-	w.archive = pagetest.PostgresArchive(t, "postgres:17", "")
+	w.archive = pagetest.PostgresArchive(t, "127.0.0.1:5000/postgres:17", "")
 	bucket := w.CreateBucket("offsite.env")
 	w.form("mgr1")
 	w.loadImage(w.manager)

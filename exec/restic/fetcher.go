@@ -13,19 +13,22 @@ import (
 
 const (
 	batchBytes = 12 << 20
-	// batchSteps also bounds the files that a restore has open.
+	// batchSteps also bounds the files that a restore has open, for two batches.
 	batchSteps = 512
 	// maxGap is the most bytes between two blobs that are read to save a request.
 	maxGap  = 32 << 10
 	maxSpan = 4 << 20
 )
 
-// fetcher runs steps in order, in batches. It reads the data blobs of a batch with few requests.
+// fetcher runs steps in order, in batches. It reads the data blobs of a batch with few requests,
+// while the steps of the batch before run.
 type fetcher struct {
 	index  *index
 	steps  []func() error
 	wanted map[repofile.ID]*wantedBlob
 	bytes  int64
+	// loaded are the steps of the batch before, whose blobs are there.
+	loaded []func() error
 }
 
 type wantedBlob struct {
@@ -44,7 +47,7 @@ func (f *fetcher) then(ctx context.Context, step func() error) error {
 	if len(f.steps) < batchSteps && f.bytes < batchBytes {
 		return nil
 	}
-	return f.flush(ctx)
+	return f.turn(ctx)
 }
 
 // content queues a step for each blob of a file, and checks the file's size.
@@ -84,22 +87,41 @@ func (f *fetcher) want(id repofile.ID) (*wantedBlob, error) {
 	return f.wanted[id], nil
 }
 
+// flush runs all steps that are queued.
 func (f *fetcher) flush(ctx context.Context) error {
-	group, running := errgroup.WithContext(ctx)
-	group.SetLimit(4)
-	for _, span := range spans(slices.Collect(maps.Values(f.wanted))) {
-		group.Go(func() error { return f.load(running, span) })
-	}
-	if err := group.Wait(); err != nil {
+	if err := f.turn(ctx); err != nil {
 		return err
 	}
-	for _, step := range f.steps {
+	return f.turn(ctx)
+}
+
+// turn loads the present batch, runs the one before, and begins the next.
+func (f *fetcher) turn(ctx context.Context) error {
+	loading, cancel := context.WithCancel(ctx)
+	defer cancel()
+	arrived := make(chan error, 1)
+	go func() { arrived <- f.loadBatch(loading) }() // awaited below
+	for _, step := range f.loaded {
 		if err := step(); err != nil {
+			cancel()
+			<-arrived
 			return err
 		}
 	}
-	*f = *newFetcher(f.index)
+	if err := <-arrived; err != nil {
+		return err
+	}
+	*f = fetcher{index: f.index, wanted: map[repofile.ID]*wantedBlob{}, loaded: f.steps}
 	return context.Cause(ctx)
+}
+
+func (f *fetcher) loadBatch(ctx context.Context) error {
+	group, running := errgroup.WithContext(ctx)
+	group.SetLimit(readers)
+	for _, span := range spans(slices.Collect(maps.Values(f.wanted))) {
+		group.Go(func() error { return f.load(running, span) })
+	}
+	return group.Wait()
 }
 
 // spans groups blobs that are close together in a pack.

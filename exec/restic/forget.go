@@ -124,16 +124,14 @@ func counted(rules []*rule, t time.Time) (kept bool) {
 // The rules are applied twice: to all snapshots, and to those without a flaw. So a flawed one
 // stays for its time, since a part of it may be of use, and yet takes no good one's place.
 func retain(all []snapshotFile, latest snapshotFile, keep backupspec.Keep, zone *time.Location, spared ...string) (kept, gone []snapshotFile) {
-	if keep == (backupspec.Keep{}) || latest.shrunk() {
-		return all, nil
-	}
+	keepAll := keep == backupspec.Keep{} || latest.shrunk()
 	if zone == nil {
 		zone = time.UTC
 	}
 	ofAll, ofGood := rulesOf(keep), rulesOf(keep)
 	var dataKept, proofKept bool
 	for _, s := range slices.Backward(all) {
-		if !s.inSeries(latest.Hostname) || s.Time.After(latest.Time) { // A clock may have been wrong.
+		if keepAll || !s.inSeries(latest.Hostname) || s.Time.After(latest.Time) { // A clock may have been wrong.
 			kept = append(kept, s)
 			continue
 		}
