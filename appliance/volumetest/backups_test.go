@@ -48,7 +48,7 @@ func TestBackups_OfPostgreSQLAreProvedMendedAndRestored(t *testing.T) {
 	sh := func(command string) string { return w.Shell(w.manager, command) }
 	w.Save("shop.yml", provedStack)
 	w.Save("db_password.txt", dbPassword)
-	sh("docker secret create offsite offsite.env; docker stack deploy --detach=false -c shop.yml shop")
+	sh("docker secret create offsite offsite.env; docker stack deploy --detach=false --quiet -c shop.yml shop")
 	volumes := []string{pg, "shop_dumped"}
 	const content = "SELECT count(*), md5(string_agg(item, '' ORDER BY n)) FROM orders"
 	var saved string
