@@ -3,11 +3,29 @@ package volumehost
 import (
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/containerd/errdefs"
 
 	"skep/appliance/volumerpc"
 	"skep/exec/restic"
-	"skep/exec/treesync"
+	"skep/exec/restic/backend"
+	"skep/exec/treesync/replica"
 	"skep/exec/volumes"
+	"skep/store/errkind"
+	"skep/store/pace"
+)
+
+const (
+	// restoreReserve is the space that a restore leaves free. It is far less than a copy leaves: a
+	// volume that has filled its disk must come back on a disk of the same size.
+	restoreReserve = 16 << 20
+	// reopenPause is the time between two attempts to reach a target that is away.
+	reopenPause = 5 * time.Second
+	// begunFile is beside the data of a restore that is not whole, and has the ID of its snapshot.
+	begunFile = "restoring"
 )
 
 // Unpack implements [volumerpc.Node].
@@ -17,7 +35,7 @@ func (h *Host) Unpack(ctx context.Context, r volumerpc.Ref, repo volumerpc.Repos
 		return res, err
 	}
 	err = h.lanes.run(ctx, ref.ID, unpacking, true, func(ctx context.Context) error {
-		return withRepository(ctx, repo, false, func(from *restic.Repository) error {
+		return whenReached(ctx, repo, func(from *restic.Repository) error {
 			s, failed := from.Find(ctx, snapshot)
 			if failed == nil {
 				failed = h.unpack(ctx, ref, from, s, progress)
@@ -28,20 +46,93 @@ func (h *Host) Unpack(ctx context.Context, r volumerpc.Ref, repo volumerpc.Repos
 			return failed
 		})
 	})
+	if errors.Is(err, backend.ErrAway) {
+		// The leader asks again, and the restore goes on where it stopped.
+		return res, errkind.Errorf(errdefs.ErrUnavailable, "%v", err)
+	}
 	return res, err
 }
 
-// unpack restores a snapshot, and leaves nothing if that fails.
-func (h *Host) unpack(ctx context.Context, ref volumes.Ref, from *restic.Repository, s restic.Snapshot, progress volumerpc.Progress) error {
-	held, err := h.Volumes.Receive(ref, volumes.Unpacked)
+// whenReached waits for a target that is away from the start. The user has just listed its backups,
+// so its address is right.
+func whenReached(ctx context.Context, repo volumerpc.Repository, use func(*restic.Repository) error) error {
+	for began := time.Now(); ; {
+		err := withRepository(ctx, repo, false, use)
+		if !errors.Is(err, backend.ErrAway) || time.Since(began) > backend.LongOutage || pace.Pause(ctx, reopenPause) != nil {
+			return err
+		}
+	}
+}
+
+// unpack restores a snapshot. If it is interrupted, the files stay for the next attempt; the leader
+// deletes them if there is none. After any other failure nothing is left.
+func (h *Host) unpack(ctx context.Context, ref volumes.Ref, from *restic.Repository, s restic.Snapshot, progress volumerpc.Progress) (err error) {
+	held, begun := h.begun(ref, s.ID)
+	restore := from.Resume
+	if !begun {
+		restore = from.Restore
+		if held, err = h.Volumes.Receive(ref, volumes.Unpacked); err != nil {
+			return err
+		}
+		if err = checkRoom(ctx, held.Data, from, s); err == nil {
+			err = os.WriteFile(begunPath(held), []byte(s.ID), 0o600)
+		}
+	}
+	if err == nil {
+		guarded, report, stop := guardRoom(ctx, held.Data, progress)
+		_, err = restore(guarded, s.ID, held.Data, report)
+		stop()
+	}
+	if err == nil {
+		err = os.Remove(begunPath(held))
+	}
+	switch interrupted := ctx.Err() != nil || errors.Is(err, backend.ErrAway); {
+	case err == nil:
+		return h.Volumes.Received(ref, volumes.Unpacked, s.Time.UnixNano())
+	case interrupted:
+		return err
+	}
+	return errors.Join(err, h.Volumes.Drop(ref, volumes.Unpacked))
+}
+
+func begunPath(held volumes.Held) string { return filepath.Join(filepath.Dir(held.Data), begunFile) }
+
+// begun returns the directory of an interrupted restore of a snapshot, if there is one.
+func (h *Host) begun(ref volumes.Ref, snapshot string) (volumes.Held, bool) {
+	held, err := h.Volumes.Find(ref, volumes.Unpacked)
+	if err != nil {
+		return held, false
+	}
+	id, err := os.ReadFile(begunPath(held))
+	return held, err == nil && string(id) == snapshot
+}
+
+// checkRoom refuses only a snapshot that cannot fit. How much its holes save is not known in advance.
+func checkRoom(ctx context.Context, dir string, from *restic.Repository, s restic.Snapshot) error {
+	room := replica.Room{Dir: dir, Reserve: restoreReserve}
+	if room.Check(s.Size) == nil {
+		return nil
+	}
+	least, err := from.LeastRoom(ctx, s.ID)
 	if err != nil {
 		return err
 	}
-	if err = treesync.CheckRoom(held.Data, s.Size); err == nil {
-		_, err = from.Restore(ctx, s.ID, held.Data, progress)
+	return room.Check(least)
+}
+
+// guardRoom returns a context that ends when the restore that reports to report has used up the room.
+func guardRoom(ctx context.Context, dir string, progress volumerpc.Progress) (guarded context.Context, report func(done, total int64), stop func()) {
+	guarded, cancel := context.WithCancelCause(ctx)
+	room := replica.Room{Dir: dir, Reserve: restoreReserve}
+	var last int64
+	report = func(done, total int64) {
+		if err := room.Spend(done - last); err != nil && done < total {
+			cancel(err)
+		}
+		last = done
+		if progress != nil {
+			progress(done, total)
+		}
 	}
-	if err != nil {
-		return errors.Join(err, h.Volumes.Drop(ref, volumes.Unpacked))
-	}
-	return h.Volumes.Received(ref, volumes.Unpacked, s.Time.UnixNano())
+	return guarded, report, func() { cancel(nil) }
 }

@@ -103,6 +103,9 @@ func unreached(ctx context.Context, node string, err error) error {
 
 // Client implements [Nodes]. It has a connection for each request.
 type Client struct {
+	// ReadOnly reports whether nodes must not write to backup targets, not even a lock. It may be nil.
+	ReadOnly func() bool
+
 	connect  func(ctx context.Context, node string) (net.Conn, error)
 	patience time.Duration
 }

@@ -43,11 +43,13 @@ type Access struct {
 type place struct {
 	Target                         backupspec.Target
 	SecretKey, SSHKey, SSHPassword string
+	SessionToken                   string `json:",omitempty"`
 	HostKeys                       [][]byte
 }
 
 func placeOf(t backupspec.Target) *place {
 	p := &place{SecretKey: string(t.SecretKey), SSHKey: string(t.SSHKey), SSHPassword: string(t.SSHPassword)}
+	p.SessionToken = string(t.SessionToken)
 	for _, key := range t.HostKeys {
 		p.HostKeys = append(p.HostKeys, key.Marshal())
 	}
@@ -64,6 +66,7 @@ func (p *place) access(conn io.ReadWriter) (*Access, error) {
 	t := p.Target
 	t.Password, t.SecretKey = "", backupspec.Secret(p.SecretKey)
 	t.SSHKey, t.SSHPassword = backupspec.Secret(p.SSHKey), backupspec.Secret(p.SSHPassword)
+	t.SessionToken = backupspec.Secret(p.SessionToken)
 	for _, b := range p.HostKeys {
 		key, err := ssh.ParsePublicKey(b)
 		if err != nil {
@@ -119,6 +122,7 @@ func (c *Client) doAt(ctx context.Context, node string, req request, repo Reposi
 	if err != nil {
 		return reply{}, errkind.Errorf(errdefs.ErrInvalidArgument, "read the backup target: %w", err)
 	}
+	target.ReadOnly = c.ReadOnly != nil && c.ReadOnly()
 	req.Place = placeOf(target)
 	k, err := c.begin(ctx, node, req, progress)
 	if err != nil {

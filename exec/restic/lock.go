@@ -36,10 +36,34 @@ type lock struct {
 	path     string
 }
 
+func (r *Repository) newLock(exclusive bool) *lock {
+	host, _ := os.Hostname()
+	return &lock{repo: r, document: repofile.Lock{Exclusive: exclusive, Hostname: host, Username: "skep", PID: os.Getpid(), Space: pidSpace()}}
+}
+
+// reading runs work that only reads. It writes a lock if it can, to keep removals from starting, but
+// no lock stops it: the target may be full or read-only, and the holder of another lock may have died
+// in the disaster. A removal that is under way can fail the read, but not falsify it.
+func (r *Repository) reading(ctx context.Context, work func(context.Context) error) error {
+	l := r.newLock(false)
+	defer func() { r.discard(ctx, l.path) }()
+	limited, cancel := context.WithTimeout(ctx, cleanupTime)
+	unwritable := l.write(limited)
+	cancel()
+	if unwritable != nil {
+		return work(ctx)
+	}
+	renewing, stop := context.WithCancel(ctx)
+	var keeper sync.WaitGroup
+	defer keeper.Wait()
+	defer stop()
+	keeper.Go(func() { _ = l.keep(renewing) })
+	return work(ctx)
+}
+
 // locked runs work under a lock, and cancels it if the lock cannot be kept.
 func (r *Repository) locked(ctx context.Context, exclusive bool, work func(context.Context) error) error {
-	host, _ := os.Hostname()
-	l := &lock{repo: r, document: repofile.Lock{Exclusive: exclusive, Hostname: host, Username: "skep", PID: os.Getpid(), Space: pidSpace()}}
+	l := r.newLock(exclusive)
 	defer func() { r.discard(ctx, l.path) }()
 	if err := l.acquire(ctx); err != nil {
 		return err

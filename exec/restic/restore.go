@@ -13,18 +13,25 @@ import (
 
 // Restore unpacks a snapshot into an empty directory, and syncs it. A dump becomes one file in it.
 // id is as for Find. progress may be nil. After an error the directory holds a part of the files.
-func (r *Repository) Restore(ctx context.Context, id, dir string, progress func(done, total int64)) (restored Snapshot, err error) {
+func (r *Repository) Restore(ctx context.Context, id, dir string, progress func(done, total int64)) (Snapshot, error) {
+	return r.restore(ctx, id, dir, false, progress)
+}
+
+func (r *Repository) restore(ctx context.Context, id, dir string, resuming bool, progress func(done, total int64)) (restored Snapshot, err error) {
 	root, err := fstree.Open(dir)
 	if err != nil {
 		return Snapshot{}, err
 	}
 	defer root.Close()
-	if err = root.Prepare(); err != nil {
-		return Snapshot{}, err
+	if !resuming {
+		if err = root.Prepare(); err != nil {
+			return Snapshot{}, err
+		}
 	}
 	err = r.read(ctx, id, func(held context.Context, f *fetcher, s Snapshot, top *repofile.Node) error {
 		restored = s
 		u := &unpacker{fetcher: f, root: root, progress: progress, total: s.Size, links: map[inode]string{}, open: map[io.Closer]bool{}}
+		u.resuming = resuming
 		return u.run(held, top)
 	})
 	return restored, err
@@ -47,12 +54,9 @@ func (r *Repository) ReadStream(ctx context.Context, id string, w io.Writer) err
 	})
 }
 
-// read does without a lock if it cannot write one, since a target may be full or read-only. A
-// removal at the same time can then fail the read, but not falsify it.
+// read calls use with a snapshot whose data is all in the index.
 func (r *Repository) read(ctx context.Context, id string, use func(context.Context, *fetcher, Snapshot, *repofile.Node) error) error {
-	begun := false
-	work := func(held context.Context) error {
-		begun = true
+	return r.reading(ctx, func(held context.Context) error {
 		s, err := r.findSnapshot(held, id)
 		if err != nil {
 			return err
@@ -67,11 +71,7 @@ func (r *Repository) read(ctx context.Context, id string, use func(context.Conte
 			return err
 		}
 		return use(held, newFetcher(x), described, top)
-	}
-	if err := r.locked(ctx, false, work); begun || errors.Is(err, ErrLocked) {
-		return err
-	}
-	return work(ctx)
+	})
 }
 
 // unpacker creates entries at once, and queues their contents and metadata. A directory gets its
@@ -81,6 +81,8 @@ type unpacker struct {
 	root        fstree.Dir
 	progress    func(done, total int64)
 	done, total int64
+	// resuming is set if the directory may have a part of the snapshot.
+	resuming bool
 	// links has the first path of each file with several links.
 	links map[inode]string
 	// open has the files and directories that queued steps will close.
@@ -137,13 +139,13 @@ func (u *unpacker) entry(ctx context.Context, dir fstree.Dir, above string, node
 	if node.Type != repofile.Dir && node.Links > 1 {
 		key := inode{node.DeviceID, node.Inode}
 		if first, seen := u.links[key]; seen {
-			return at(where, u.root.Link(first, dir, name))
+			return at(where, u.made(dir, node, u.root.Link(first, dir, name)))
 		}
 		u.links[key] = where
 	}
 	if node.Type == repofile.File {
 		err = u.file(ctx, dir, where, node)
-	} else if err = dir.Make(name, node); err == nil && node.Type == repofile.Dir {
+	} else if err = u.made(dir, node, dir.Make(name, node)); err == nil && node.Type == repofile.Dir {
 		err = u.directory(ctx, dir, where, node)
 	}
 	if err != nil {
@@ -165,14 +167,14 @@ func (u *unpacker) directory(ctx context.Context, above fstree.Dir, where string
 }
 
 func (u *unpacker) file(ctx context.Context, dir fstree.Dir, where string, node *repofile.Node) error {
-	f, err := dir.Create(string(node.Name))
+	f, rest, err := u.begin(ctx, dir, node)
 	if err != nil {
 		return err
 	}
 	u.open[f] = true
-	err = u.content(ctx, node, func(data []byte, offset int64) error {
+	err = u.content(ctx, rest, func(data []byte, offset int64) error {
 		defer u.advance(len(data))
-		return at(where, fstree.WriteSparse(f, data, offset))
+		return at(where, fstree.WriteSparse(f, data, node.Size-rest.Size+offset))
 	})
 	if err != nil {
 		return err

@@ -29,6 +29,19 @@ const StateRepository = "swarm"
 // VolumeRepository returns the name of the repository of a volume, below a target.
 func VolumeRepository(volume string) string { return "volumes/" + volume }
 
+// ImageRepository is the name of the repository of the images that no registry has, below a target.
+const ImageRepository = "images"
+
+// BucketLookup says where a request to S3 names the bucket. If it is empty, that is the host name for
+// the providers that are known to prefer it, and the path for all others.
+type BucketLookup string
+
+// The lookups, with the names of restic's option s3.bucket-lookup.
+const (
+	LookupDNS  BucketLookup = "dns"
+	LookupPath BucketLookup = "path"
+)
+
 // Secret is a text that is hidden when it is printed or encoded.
 type Secret string
 
@@ -47,9 +60,12 @@ type Target struct {
 	Path string
 	// Password is that of the repositories.
 	Password Secret
+	// ReadOnly forbids all writes, also of locks. It is set by a caller, not by the target's text.
+	ReadOnly bool
 
 	Bucket, Region, AccessKey string
-	SecretKey                 Secret
+	SecretKey, SessionToken   Secret
+	BucketLookup              BucketLookup
 	PlainHTTP                 bool
 	// CACert is PEM. If it is set, it replaces the system's authorities.
 	CACert string
@@ -125,7 +141,15 @@ func (t *Target) setCredentials(vars map[string]string) error {
 func (t *Target) setS3Credentials(vars map[string]string) error {
 	t.AccessKey = vars[varAccessKey]
 	t.SecretKey = Secret(vars[varSecretKey])
+	t.SessionToken = Secret(vars[varSessionToken])
 	t.Region = vars[varRegion]
+	switch lookup := BucketLookup(vars[varBucketLookup]); lookup {
+	case "", "auto":
+	case LookupDNS, LookupPath:
+		t.BucketLookup = lookup
+	default:
+		return fmt.Errorf("%s must be auto, dns (the bucket is in the host name) or path", varBucketLookup)
+	}
 	t.CACert = vars[varCACert]
 	if t.CACert != "" && t.PlainHTTP {
 		return fmt.Errorf("%s does not apply to http: use https, or remove it", varCACert)

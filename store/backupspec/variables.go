@@ -12,21 +12,23 @@ import (
 
 // The variables of a target. Those that restic lacks, or reads from files, begin with SKEP.
 const (
-	varRepository  = "RESTIC_REPOSITORY"
-	varPassword    = "RESTIC_PASSWORD"
-	varAccessKey   = "AWS_ACCESS_KEY_ID"
-	varSecretKey   = "AWS_SECRET_ACCESS_KEY"
-	varRegion      = "AWS_DEFAULT_REGION"
-	varCACert      = "SKEP_CA_CERT"
-	varSSHKey      = "SKEP_SSH_KEY"
-	varSSHPassword = "SKEP_SSH_PASSWORD"
-	varSSHHostKey  = "SKEP_SSH_HOST_KEY"
+	varRepository   = "RESTIC_REPOSITORY"
+	varPassword     = "RESTIC_PASSWORD"
+	varAccessKey    = "AWS_ACCESS_KEY_ID"
+	varSecretKey    = "AWS_SECRET_ACCESS_KEY"
+	varSessionToken = "AWS_SESSION_TOKEN"
+	varBucketLookup = "SKEP_BUCKET_LOOKUP"
+	varRegion       = "AWS_DEFAULT_REGION"
+	varCACert       = "SKEP_CA_CERT"
+	varSSHKey       = "SKEP_SSH_KEY"
+	varSSHPassword  = "SKEP_SSH_PASSWORD"
+	varSSHHostKey   = "SKEP_SSH_HOST_KEY"
 )
 
 // variablesOf returns the variables that only one kind of target has.
 func variablesOf(kind Kind) []string {
 	return map[Kind][]string{
-		S3:   {varAccessKey, varSecretKey, varRegion, varCACert},
+		S3:   {varAccessKey, varSecretKey, varSessionToken, varRegion, varBucketLookup, varCACert},
 		SFTP: {varSSHKey, varSSHPassword, varSSHHostKey},
 	}[kind]
 }

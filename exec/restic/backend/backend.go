@@ -1,7 +1,8 @@
 // Package backend stores the files of a restic repository in a folder, over SFTP or in S3.
 //
 // A file appears whole or not at all, and is durable when Save returns. Every call ends, even if
-// the target hangs. Credentials come from the target alone, never from the machine.
+// the target hangs. A call to a server that is away is repeated for minutes, so a long transfer goes
+// on where it stopped. Credentials come from the target alone, never from the machine.
 package backend
 
 import (
@@ -45,17 +46,17 @@ type Backend interface {
 	Close() error
 }
 
-// Open connects to the repository name below a target. It creates nothing.
+// Open returns the repository name below a target. It creates nothing, and the first call connects.
 func Open(ctx context.Context, target backupspec.Target, name string) (Backend, error) {
 	if !fs.ValidPath(name) {
 		return nil, fmt.Errorf("%q is not the name of a repository", name)
 	}
-	inner, err := within(ctx, patience, func(limited context.Context) (Backend, error) {
+	inner, err := within(ctx, patience, func(context.Context) (Backend, error) {
 		switch target.Kind {
 		case backupspec.S3:
 			return openS3(target, name)
 		case backupspec.SFTP:
-			return openSFTP(limited, target, name)
+			return openSFTP(target, name)
 		default:
 			return openFolder(target.Path, name)
 		}
@@ -63,7 +64,15 @@ func Open(ctx context.Context, target backupspec.Target, name string) (Backend, 
 	if err != nil {
 		return nil, err
 	}
-	return timed{inner}, nil
+	var b Backend = timed{inner}
+	// The kernel repeats the calls to a network share itself, and each one that hangs keeps a thread.
+	if target.Kind != backupspec.Folder {
+		b = &retrying{inner: b}
+	}
+	if target.ReadOnly {
+		b = readOnly{b}
+	}
+	return b, nil
 }
 
 const (
@@ -84,7 +93,8 @@ func within[T any](ctx context.Context, limit time.Duration, call func(context.C
 	if ctx.Err() != nil {
 		return zero, context.Cause(ctx)
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("the target did not answer within %s", limit.Round(time.Second)))
+	silence := &outage{cause: fmt.Errorf("the target did not answer within %s", limit.Round(time.Second))}
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, silence)
 	defer cancel()
 	var result T
 	done := make(chan error, 1)

@@ -1,25 +1,27 @@
 package backend
 
 import (
+	"bytes"
 	"context"
-	"encoding/xml"
+	"crypto/md5"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/hex"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
-	"net/http"
-	"net/url"
 	"path"
 	"strings"
+
+	"github.com/minio/minio-go/v7"
 
 	"skep/store/backupspec"
 )
 
-// bucket is a repository below a prefix in S3. It needs four requests of the protocol, for which
-// a complete client would add 3 MB to the binary.
+// bucket is a repository below a prefix in S3.
 type bucket struct {
 	*s3Client
-	prefix string
+	name, prefix string
 }
 
 func openS3(target backupspec.Target, name string) (Backend, error) {
@@ -27,73 +29,62 @@ func openS3(target backupspec.Target, name string) (Backend, error) {
 	if err != nil {
 		return nil, err
 	}
-	return bucket{client, path.Join(target.Path, name) + "/"}, nil
+	return bucket{s3Client: client, name: target.Bucket, prefix: path.Join(target.Path, name) + "/"}, nil
 }
 
+// Save makes one plain request with signed checksums. Not every server knows uploads in signed
+// chunks, and a bucket with object locks requires the MD5 sum.
 func (b bucket) Save(ctx context.Context, name string, data []byte) error {
-	return b.do(ctx, s3Request{method: http.MethodPut, key: b.prefix + name, body: data})
+	weak := md5.Sum(data)
+	strong := sha256.Sum256(data)
+	return b.do(func(c *minio.Core) error {
+		_, err := c.PutObject(ctx, b.name, b.prefix+name, bytes.NewReader(data), int64(len(data)),
+			base64.StdEncoding.EncodeToString(weak[:]), hex.EncodeToString(strong[:]), minio.PutObjectOptions{DisableContentSha256: true})
+		return err
+	})
 }
 
 func (b bucket) Load(ctx context.Context, name string, offset, length int64) ([]byte, error) {
+	var opts minio.GetObjectOptions
+	if err := opts.SetRange(offset, offset+length-1); err != nil {
+		return nil, err
+	}
 	data := make([]byte, length)
-	read := func(resp *http.Response) error {
-		if resp.StatusCode != http.StatusPartialContent && offset > 0 {
-			return errors.New("the server ignores ranges")
+	return data, b.do(func(c *minio.Core) error {
+		body, info, header, err := c.GetObject(ctx, b.name, b.prefix+name, opts)
+		if err != nil {
+			return err
 		}
-		if resp.ContentLength >= 0 && resp.ContentLength < length {
+		defer body.Close()
+		wholeFile := header.Get("Content-Range") == "" && info.Size != length
+		switch {
+		case wholeFile && offset > 0:
+			return errors.New("the server ignores ranges")
+		case info.Size >= 0 && info.Size < length:
 			return ErrShort
 		}
-		_, err := io.ReadFull(resp.Body, data)
+		_, err = io.ReadFull(body, data)
 		return err
-	}
-	span := fmt.Sprintf("bytes=%d-%d", offset, offset+length-1)
-	return data, b.do(ctx, s3Request{method: http.MethodGet, key: b.prefix + name, span: span, read: read})
-}
-
-type listPage struct {
-	XMLName               xml.Name `xml:"ListBucketResult"`
-	IsTruncated           bool
-	NextContinuationToken string
-	Contents              []struct {
-		Key  string
-		Size int64
-	}
+	})
 }
 
 func (b bucket) List(ctx context.Context, dir string) ([]File, error) { return b.list(ctx, dir+"/") }
 
-func (b bucket) list(ctx context.Context, start string) ([]File, error) {
-	var found []File
-	query := url.Values{"list-type": {"2"}, "prefix": {b.prefix + start}}
-	for {
-		page, err := b.page(ctx, query)
-		if err != nil {
-			return nil, err
-		}
-		for _, object := range page.Contents {
+func (b bucket) list(ctx context.Context, start string) (found []File, err error) {
+	opts := minio.ListObjectsOptions{Prefix: b.prefix + start, Recursive: true, FetchOwner: new(false)}
+	err = b.do(func(c *minio.Core) error {
+		found = nil
+		for object := range c.ListObjectsIter(ctx, b.name, opts) {
+			if object.Err != nil {
+				return object.Err
+			}
 			if name, ok := strings.CutPrefix(object.Key, b.prefix); ok && !strings.HasSuffix(name, "/") {
 				found = append(found, File{Path: name, Size: object.Size})
 			}
 		}
-		if !page.IsTruncated {
-			return found, nil
-		}
-		if page.NextContinuationToken == "" {
-			return nil, errors.New("the server does not continue its listing")
-		}
-		query.Set("continuation-token", page.NextContinuationToken)
-	}
-}
-
-func (b bucket) page(ctx context.Context, query url.Values) (page listPage, err error) {
-	err = b.do(ctx, s3Request{method: http.MethodGet, query: query, read: func(resp *http.Response) error {
-		page = listPage{}
-		if bad := xml.NewDecoder(io.LimitReader(resp.Body, 8<<20)).Decode(&page); bad != nil {
-			return fmt.Errorf("the answer is not a listing of S3: %w", bad)
-		}
-		return nil
-	}})
-	return page, err
+		return context.Cause(ctx) // The library ends a cancelled listing as if it were complete.
+	})
+	return found, err
 }
 
 // Size lists, because the answer to HEAD does not tell a missing file from a missing bucket, or
@@ -112,5 +103,7 @@ func (b bucket) Size(ctx context.Context, name string) (int64, error) {
 }
 
 func (b bucket) Remove(ctx context.Context, name string) error {
-	return b.do(ctx, s3Request{method: http.MethodDelete, key: b.prefix + name})
+	return b.do(func(c *minio.Core) error {
+		return c.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{})
+	})
 }

@@ -1,47 +1,38 @@
 package backend
 
 import (
-	"bytes"
 	"cmp"
-	"context"
-	"crypto/md5"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/base64"
 	"encoding/xml"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"net/http"
 	"net/url"
-	"path"
-	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"skep/store/backupspec"
 )
 
-const (
-	s3Attempts   = 6
-	firstBackoff = 100 * time.Millisecond
-)
-
-// s3Client signs and repeats requests to one bucket. It follows no redirects.
+// s3Client sets the library up for one target, and explains its errors.
 type s3Client struct {
 	target    backupspec.Target
 	transport *http.Transport
-	// region is the one that the server has asked for, if the target names none.
-	region atomic.Value
+	// current is replaced if the target names no region, and the server asks for another one.
+	current atomic.Pointer[regionalClient]
 }
 
-type s3Request struct {
-	method, key, span string
-	query             url.Values
-	body              []byte
-	// read takes a successful answer. It may be nil.
-	read func(*http.Response) error
+type regionalClient struct {
+	*minio.Core
+	region string
 }
 
 func newS3Client(target backupspec.Target) (*s3Client, error) {
@@ -56,8 +47,38 @@ func newS3Client(target backupspec.Target) (*s3Client, error) {
 		Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, DisableCompression: true,
 		MaxIdleConnsPerHost: 8, IdleConnTimeout: time.Minute, ResponseHeaderTimeout: 2 * patience,
 	}}
-	c.region.Store(cmp.Or(target.Region, "us-east-1"))
-	return c, nil
+	// Without a region the library would ask for the bucket's location, which a key may not be allowed to.
+	return c, c.useRegion(cmp.Or(target.Region, s3utils.GetRegionFromURL(url.URL{Host: target.Host}), "us-east-1"))
+}
+
+func (c *s3Client) useRegion(region string) error {
+	t := c.target
+	lookups := map[backupspec.BucketLookup]minio.BucketLookupType{
+		backupspec.LookupDNS: minio.BucketLookupDNS, backupspec.LookupPath: minio.BucketLookupPath,
+	}
+	core, err := minio.NewCore(t.Host, &minio.Options{
+		Creds:  credentials.NewStaticV4(t.AccessKey, string(t.SecretKey), string(t.SessionToken)),
+		Secure: !t.PlainHTTP, Transport: dated{c.transport}, Region: region, BucketLookup: lookups[t.BucketLookup],
+		MaxRetries: 1, // Package backend repeats calls itself, also those that break off in the body.
+	})
+	if err != nil {
+		return err
+	}
+	core.SetS3EnableDualstack(false) // A firewall may allow only the host that the user has named.
+	c.current.Store(&regionalClient{Core: core, region: region})
+	return nil
+}
+
+// dated adds the header Last-Modified to answers that lack it. The library insists on it, but a
+// repository needs no times, and not every gateway passes it on.
+type dated struct{ http.RoundTripper }
+
+func (d dated) RoundTrip(req *http.Request) (*http.Response, error) {
+	resp, err := d.RoundTripper.RoundTrip(req)
+	if err == nil && resp.Header.Get("Last-Modified") == "" {
+		resp.Header.Set("Last-Modified", time.Unix(0, 0).UTC().Format(http.TimeFormat))
+	}
+	return resp, err
 }
 
 func (c *s3Client) Close() error {
@@ -65,87 +86,60 @@ func (c *s3Client) Close() error {
 	return nil
 }
 
-func (c *s3Client) do(ctx context.Context, r s3Request) error {
-	for attempt := 1; ; attempt++ {
-		again, err := c.try(ctx, r)
-		if err == nil || !again || attempt == s3Attempts {
-			return err
-		}
-		select {
-		case <-time.After(firstBackoff << (attempt - 1)):
-		case <-ctx.Done():
-			return err
+func (c *s3Client) do(call func(*minio.Core) error) error {
+	client := c.current.Load()
+	err := call(client.Core)
+	region := minio.ToErrorResponse(err).Region
+	if misdirected := region != "" && region != client.region; misdirected && c.target.Region == "" {
+		if err = c.useRegion(region); err == nil {
+			err = call(c.current.Load().Core)
 		}
 	}
+	return c.explain(err)
 }
 
-func (c *s3Client) try(ctx context.Context, r s3Request) (again bool, err error) {
-	req, err := c.prepare(ctx, r)
-	if err != nil {
-		return false, err
+func (c *s3Client) explain(err error) error {
+	if answer, refused := errors.AsType[minio.ErrorResponse](err); refused {
+		return c.refusal(answer)
 	}
-	resp, err := c.transport.RoundTrip(req)
-	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
-		return false, fmt.Errorf("%w; for an authority of your own, set SKEP_CA_CERT", err)
+	if request, ok := errors.AsType[*url.Error](err); ok {
+		if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
+			return fmt.Errorf("%w; for an authority of your own, set SKEP_CA_CERT", request.Err)
+		}
+		return &outage{cause: request.Err}
 	}
-	if err != nil {
-		return true, err
+	if _, otherPage := errors.AsType[xml.UnmarshalError](err); otherPage {
+		return fmt.Errorf("the answer is not a listing of S3: %w", err)
 	}
-	defer resp.Body.Close()
-	if resp.StatusCode >= http.StatusMultipleChoices {
-		return c.refusal(resp)
+	if _, broken := errors.AsType[net.Error](err); broken || errors.Is(err, io.ErrUnexpectedEOF) {
+		return &outage{cause: err}
 	}
-	if r.read != nil {
-		err = r.read(resp)
-	}
-	return !errors.Is(err, ErrShort), err
+	return err
 }
 
-func (c *s3Client) prepare(ctx context.Context, r s3Request) (*http.Request, error) {
-	address := "https://" + strings.TrimSuffix(c.target.Host, ":443")
-	if c.target.PlainHTTP {
-		address = "http://" + strings.TrimSuffix(c.target.Host, ":80")
-	}
-	address += canonicalPath(path.Join("/", c.target.Bucket, r.key))
-	req, err := http.NewRequestWithContext(ctx, r.method, address, bytes.NewReader(r.body))
-	if err != nil {
-		return nil, err
-	}
-	req.URL.RawQuery = canonicalQuery(r.query)
-	if r.span != "" {
-		req.Header.Set("Range", r.span)
-	}
-	if r.method == http.MethodPut { // A bucket with object locks requires this checksum.
-		sum := md5.Sum(r.body)
-		req.Header.Set("Content-Md5", base64.StdEncoding.EncodeToString(sum[:]))
-	}
-	region, _ := c.region.Load().(string)
-	sign(req, r.body, c.target.AccessKey, string(c.target.SecretKey), region, time.Now())
-	return req, nil
-}
-
-func (c *s3Client) refusal(resp *http.Response) (again bool, err error) {
-	var answer struct{ Code, Message, Region string }
-	_ = xml.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(&answer) // The status is enough.
-	err = fmt.Errorf("the server answers %d %.60q", resp.StatusCode, cmp.Or(answer.Code, http.StatusText(resp.StatusCode)))
+func (c *s3Client) refusal(answer minio.ErrorResponse) error {
+	status := answer.StatusCode
+	err := fmt.Errorf("the server answers %d %.60q", status, cmp.Or(answer.Code, http.StatusText(status)))
 	if answer.Message != "" {
 		err = fmt.Errorf("%w, %.200q", err, answer.Message)
 	}
-	region := cmp.Or(answer.Region, resp.Header.Get("X-Amz-Bucket-Region"))
-	switch status := resp.StatusCode; {
-	case answer.Code == "NoSuchKey":
-		return false, fs.ErrNotExist
-	case answer.Code == "NoSuchBucket":
-		return false, fmt.Errorf("the bucket %s does not exist: create it", c.target.Bucket)
+	overloaded := status == http.StatusTooManyRequests || status == http.StatusRequestTimeout || answer.Code == "RequestTimeout"
+	lasting := status == http.StatusNotImplemented || status == http.StatusInsufficientStorage
+	switch {
+	case answer.Code == minio.NoSuchKey:
+		return fs.ErrNotExist
+	case answer.Code == minio.NoSuchBucket:
+		return fmt.Errorf("the bucket %s does not exist: create it", c.target.Bucket)
+	case answer.Code == "ExpiredToken":
+		return fmt.Errorf("%w: the target needs a new AWS_SESSION_TOKEN", err)
 	case status == http.StatusRequestedRangeNotSatisfiable:
-		return false, ErrShort
-	case status < http.StatusBadRequest:
-		return false, fmt.Errorf("%w: write the host of the bucket's region in RESTIC_REPOSITORY", err)
-	case region != "" && c.target.Region == "" && c.region.Swap(region) != region:
-		return true, err
+		return ErrShort
+	case status >= http.StatusMultipleChoices && status < http.StatusBadRequest:
+		return fmt.Errorf("%w: write the host of the bucket's region in RESTIC_REPOSITORY", err)
 	case status == http.StatusForbidden:
-		return false, fmt.Errorf("%w: check the access key, its permissions and the region", err)
-	default:
-		return status >= http.StatusInternalServerError || status == http.StatusTooManyRequests || answer.Code == "RequestTimeout", err
+		return fmt.Errorf("%w: check the access key, its permissions and the region", err)
+	case overloaded, status >= http.StatusInternalServerError && !lasting:
+		return &outage{cause: err, answered: true}
 	}
+	return err
 }

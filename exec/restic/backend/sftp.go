@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net"
 	"os"
@@ -22,22 +23,40 @@ type server struct {
 	client *sftp.Client
 }
 
-func openSFTP(ctx context.Context, target backupspec.Target, name string) (Backend, error) {
+func openSFTP(target backupspec.Target, name string) (Backend, error) {
 	config, err := sshConfig(target)
 	if err != nil {
 		return nil, err
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", target.Host)
+	dial := func(ctx context.Context) (*server, error) { return dialSFTP(ctx, target.Host, config) }
+	return &redialing{dial: dial, root: path.Join(target.Path, name)}, nil
+}
+
+func dialSFTP(ctx context.Context, host string, config *ssh.ClientConfig) (*server, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", host)
 	if err != nil {
-		return nil, fmt.Errorf("reach the target: %w", err)
+		return nil, &outage{cause: fmt.Errorf("reach the target: %w", err)}
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	client, err := logIn(conn, target.Host, config)
-	if err != nil {
-		_ = conn.Close()
-		return nil, fmt.Errorf("log in as %s: %w", target.User, err)
+	client, err := logIn(conn, host, config)
+	if err == nil {
+		return &server{conn, client}, nil
 	}
-	return files{server{conn, client}, path.Join(target.Path, name)}, nil
+	_ = conn.Close()
+	err = fmt.Errorf("log in as %s: %w", config.User, err)
+	if _, broken := errors.AsType[net.Error](err); broken || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return nil, &outage{cause: err}
+	}
+	return nil, err // A refused login is not repeated: the server might lock the account.
+}
+
+// answers reports whether the connection still works.
+func (s server) answers() bool {
+	_, err := s.client.Getwd()
+	_, refused := errors.AsType[*sftp.StatusError](err)
+	return err == nil || refused || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist)
 }
 
 func logIn(conn net.Conn, host string, config *ssh.ClientConfig) (*sftp.Client, error) {

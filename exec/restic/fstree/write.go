@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -39,6 +40,18 @@ func (d Dir) Prepare() error {
 func (d Dir) Create(name string) (*os.File, error) {
 	return d.open(name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL)
 }
+
+// Has reports whether there is an entry with the name and the type of a node.
+func (d Dir) Has(node *repofile.Node) bool {
+	var st unix.Stat_t
+	if unix.Fstatat(d.fd, string(node.Name), &st, unix.AT_SYMLINK_NOFOLLOW) != nil {
+		return false
+	}
+	return slices.ContainsFunc(fileTypes, func(t fileType) bool { return t.name == node.Type && t.unix == st.Mode&unix.S_IFMT })
+}
+
+// Reopen opens a regular file that a restore has begun.
+func (d Dir) Reopen(name string) (*os.File, error) { return d.open(name, unix.O_RDWR) }
 
 // Make makes an entry that is not a regular file.
 func (d Dir) Make(name string, node *repofile.Node) error {

@@ -1,0 +1,102 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+)
+
+// How long a call is repeated while the target is away.
+const (
+	// LongOutage applies once the target has worked: the work so far is worth waiting for.
+	LongOutage = 10 * time.Minute
+	// The first call gives up sooner, because the address may be wrong and a user may be waiting.
+	// A server that says that it is busy is at least there.
+	firstOutage     = 3 * time.Second
+	firstBusyOutage = 30 * time.Second
+
+	firstBackoff = 100 * time.Millisecond
+	maxBackoff   = 10 * time.Second
+)
+
+// ErrAway marks the errors of a target that may work again without anyone's help.
+var ErrAway = errors.New("the target is away")
+
+// outage is an error for which a call is repeated.
+type outage struct {
+	cause error
+	// answered is set if the server itself has reported it.
+	answered bool
+}
+
+func (o *outage) Error() string { return o.cause.Error() }
+
+// Is does not look at the cause: a connection that ends is not a file that ends.
+func (*outage) Is(target error) bool { return target == ErrAway }
+
+// retrying repeats the calls to a server. All of them are idempotent.
+type retrying struct {
+	inner Backend
+	// worked is set once the target has given a proper answer.
+	worked atomic.Bool
+}
+
+func (r *retrying) limit(o *outage) time.Duration {
+	switch {
+	case r.worked.Load():
+		return LongOutage
+	case o.answered:
+		return firstBusyOutage
+	}
+	return firstOutage
+}
+
+func repeat[T any](ctx context.Context, r *retrying, call func() (T, error)) (T, error) {
+	var since time.Time
+	for pause := firstBackoff; ; pause = min(2*pause, maxBackoff) {
+		began := time.Now()
+		result, err := call()
+		o, away := errors.AsType[*outage](err)
+		if !away {
+			r.worked.Store(true)
+			return result, err
+		}
+		if since.IsZero() {
+			since = began
+		}
+		if lasted := time.Since(since); lasted >= r.limit(o) {
+			return result, fmt.Errorf("%w (tried for %s)", err, lasted.Round(time.Second))
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return result, fmt.Errorf("%w: %w", context.Cause(ctx), err)
+		}
+	}
+}
+
+func (r *retrying) Save(ctx context.Context, path string, data []byte) error {
+	_, err := repeat(ctx, r, func() (struct{}, error) { return struct{}{}, r.inner.Save(ctx, path, data) })
+	return err
+}
+
+func (r *retrying) Load(ctx context.Context, path string, offset, length int64) ([]byte, error) {
+	return repeat(ctx, r, func() ([]byte, error) { return r.inner.Load(ctx, path, offset, length) })
+}
+
+func (r *retrying) List(ctx context.Context, dir string) ([]File, error) {
+	return repeat(ctx, r, func() ([]File, error) { return r.inner.List(ctx, dir) })
+}
+
+func (r *retrying) Size(ctx context.Context, path string) (int64, error) {
+	return repeat(ctx, r, func() (int64, error) { return r.inner.Size(ctx, path) })
+}
+
+func (r *retrying) Remove(ctx context.Context, path string) error {
+	_, err := repeat(ctx, r, func() (struct{}, error) { return struct{}{}, r.inner.Remove(ctx, path) })
+	return err
+}
+
+func (r *retrying) Close() error { return r.inner.Close() }

@@ -1,0 +1,102 @@
+package restic
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+
+	"skep/exec/restic/fstree"
+	"skep/exec/restic/repofile"
+)
+
+// Resume is [Repository.Restore] for a directory in which a restore of the same snapshot has broken
+// off. It downloads only what is missing. What is there is compared with the snapshot's hashes,
+// because the machine may have lost power.
+func (r *Repository) Resume(ctx context.Context, id, dir string, progress func(done, total int64)) (Snapshot, error) {
+	return r.restore(ctx, id, dir, true, progress)
+}
+
+// LeastRoom returns the bytes that a snapshot takes at least when it is restored: its data as it is
+// compressed. Its size says little, because holes count in that.
+func (r *Repository) LeastRoom(ctx context.Context, id string) (least int64, err error) {
+	err = r.read(ctx, id, func(held context.Context, f *fetcher, _ Snapshot, top *repofile.Node) error {
+		linked := map[inode]bool{}
+		var visit func(*repofile.Node) error
+		visit = func(node *repofile.Node) error {
+			if node.Type == repofile.Dir {
+				return f.index.each(held, node.Subtree, visit)
+			}
+			key := inode{node.DeviceID, node.Inode}
+			if node.Links > 1 && linked[key] {
+				return nil
+			}
+			if node.Links > 1 {
+				linked[key] = true
+			}
+			for _, content := range node.Content {
+				// A blob that is stored as it is may be zeros, in a repository without compression.
+				if blob, _, missing := f.index.locate(repofile.Data, content); missing == nil && r.codec.Compresses() {
+					least += int64(max(int(blob.Length)-zeroBlobLength, 0))
+				}
+			}
+			return nil
+		}
+		return visit(top)
+	})
+	return least, err
+}
+
+// zeroBlobLength is more than a compressed and sealed blob of zeros takes.
+const zeroBlobLength = 512
+
+// made returns the error of making an entry, unless the earlier restore has made it.
+func (u *unpacker) made(dir fstree.Dir, node *repofile.Node, err error) error {
+	if u.resuming && errors.Is(err, fs.ErrExist) && dir.Has(node) {
+		return nil
+	}
+	return err
+}
+
+// begin opens a file, and returns the part of its node that is still to be written.
+func (u *unpacker) begin(ctx context.Context, dir fstree.Dir, node *repofile.Node) (*os.File, *repofile.Node, error) {
+	if !u.resuming || !dir.Has(node) {
+		f, err := dir.Create(string(node.Name))
+		return f, node, err
+	}
+	f, err := dir.Reopen(string(node.Name))
+	if err != nil {
+		return nil, nil, err
+	}
+	rest := u.missingPart(ctx, f, *node)
+	// The rest must read as zeros, because its holes are not written.
+	if err = f.Truncate(node.Size - rest.Size); err != nil {
+		return nil, nil, errors.Join(err, f.Close())
+	}
+	return f, rest, nil
+}
+
+// missingPart drops the blobs from the start of rest that the file has.
+func (u *unpacker) missingPart(ctx context.Context, f *os.File, rest repofile.Node) *repofile.Node {
+	var data []byte
+	for len(rest.Content) > 0 && ctx.Err() == nil {
+		blob, _, err := u.index.locate(repofile.Data, rest.Content[0])
+		length := int64(blob.Uncompressed)
+		if length == 0 {
+			length = int64(blob.Length) - repofile.Overhead
+		}
+		if err != nil || length <= 0 || length > min(rest.Size, batchBytes) {
+			break
+		}
+		data = slices.Grow(data[:0], int(length))[:length]
+		if _, err = io.ReadFull(f, data); err != nil || repofile.Hash(data) != blob.ID {
+			break
+		}
+		rest.Content = rest.Content[1:]
+		rest.Size -= length
+		u.advance(len(data))
+	}
+	return &rest
+}
