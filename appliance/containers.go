@@ -67,6 +67,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		Images:     n.pulls.ForTasks(n.images, n.transfers),
 		Logs:       n.containers,
 		Resources:  n.host.GenericResources(),
+		Confined:   n.membership.Rehearsal,
 		Description: func(context.Context) (swarm.NodeDescription, error) {
 			return n.host.Describe(n.membership.TLSInfo()), nil
 		},

@@ -325,7 +325,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 	n.api, err = engine.New(engine.Config{
 		Swarm:            hostos.GuardSwarm(n.membership),
 		Backups:          n.membership,
-		Targets:          offsite.Targets{},
+		Targets:          offsite.Targets{Images: n.transfers},
 		Containers:       n.containers,
 		Builder:          n.builder,
 		Files:            n.containers,

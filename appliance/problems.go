@@ -24,6 +24,7 @@ import (
 func (n *node) machine() problems.Machine {
 	return problems.Machine{
 		Name:      n.host.Name(),
+		Rehearsal: n.membership.Rehearsal(),
 		Unreached: n.network.Plane.Unreached(),
 		Alone:     n.reporter.Isolated(),
 		Disk:      hostinfo.Disk(n.dir.Path()),

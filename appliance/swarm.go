@@ -10,10 +10,8 @@ import (
 	"skep/appliance/imageshare"
 	"skep/appliance/keyrotation"
 	"skep/appliance/membership"
-	"skep/appliance/offsite"
 	"skep/appliance/reports"
 	"skep/appliance/unlock"
-	"skep/appliance/volumerpc"
 	"skep/appliance/volumeuse"
 	"skep/appliance/wire/control"
 	"skep/exec/tasks"
@@ -53,7 +51,7 @@ func (n *node) membershipParts() membership.Parts {
 		Leaving:     n.containers.LeaveSwarm,
 		Describe:    n.host.Describe,
 		Serve:       n.serveManagers,
-		Volumes:     volumerpc.NewClient(n.membership.Connect),
+		Volumes:     volumeClient(n),
 		Subnets:     addressapi.Client(n.membership.Connect).Subnets,
 		SendImages:  sendImages(n.images),
 		Images:      n.imageIndex.Set,
@@ -64,8 +62,8 @@ func (n *node) membershipParts() membership.Parts {
 		Committed:   n.recorder.Committed,
 		Scheduled:   n.recorder.Scheduled,
 		Rescheduler: n.pool.Reschedule,
-		SaveState:   offsite.Saver{Write: n.membership.Backup, Logger: n.logger.With("part", "backups")}.Run,
-		WithReplica: []func(context.Context, store.Proposer) error{n.journal.Watch, n.recorder.Watch, n.pool.Run, n.reports.Watch, notifierOf(n).Run},
+		SaveState:   stateSaver(n).Run,
+		WithReplica: []func(context.Context, store.Proposer) error{n.journal.Watch, n.recorder.Watch, n.pool.Run, n.reports.Watch, unlessRehearsal(n, notifierOf(n).Run)},
 	}
 }
 

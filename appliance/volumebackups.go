@@ -9,5 +9,5 @@ import (
 
 // volumeBackups lists the backups of a volume as another node, or this one, sees them.
 func (n *node) volumeBackups(ctx context.Context, id string, target []byte, volume string) ([]object.Backup, error) {
-	return volumerpc.NewClient(n.membership.Connect).Backups(ctx, id, volumerpc.Repository{Target: target, Volume: volume})
+	return volumeClient(n).Backups(ctx, id, volumerpc.Repository{Target: target, Volume: volume})
 }

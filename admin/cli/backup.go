@@ -123,13 +123,19 @@ func readBackupKey(docker command.Cli, kind backup.Kind, path string) (string, e
 	return strings.TrimSpace(string(plaintext.Normalize(text))), err
 }
 
-// postWithKey sends a request with a backup's key, and returns the whole reply.
-func postWithKey(ctx context.Context, docker command.Cli, path, key string, body io.Reader) ([]byte, error) {
+// sendWithKey sends a request with a backup's key. The caller closes the reply's body.
+func sendWithKey(ctx context.Context, docker command.Cli, path, key string, body io.Reader) (*http.Response, error) {
 	header := http.Header{backup.KeyHeader: {base64.StdEncoding.EncodeToString([]byte(key))}}
 	resp, err := api.RequestWith(ctx, docker.Client(), http.MethodPost, path, header, body)
 	if errors.Is(err, api.ErrNoRoute) {
 		return nil, errors.New("the server has no backups: it is not a Skep node, or needs an update")
 	}
+	return resp, err
+}
+
+// postWithKey is sendWithKey, and returns the whole reply.
+func postWithKey(ctx context.Context, docker command.Cli, path, key string, body io.Reader) ([]byte, error) {
+	resp, err := sendWithKey(ctx, docker, path, key, body)
 	if err != nil {
 		return nil, err
 	}

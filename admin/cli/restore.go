@@ -2,8 +2,8 @@ package cli
 
 import (
 	"bufio"
+	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -19,12 +19,20 @@ import (
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/api"
+	"skep/admin/cli/restorecmd"
 	"skep/pki/backup"
 )
 
+// restoreFlags are the options of skep restore.
+type restoreFlags struct {
+	backup.RestoreOptions
+	snapshot            string
+	volumes, imagesOnly bool
+}
+
 func restoreCommand(docker command.Cli) *cobra.Command {
-	var o backup.RestoreOptions
-	var keyFile, target, snapshot string
+	var o restoreFlags
+	var keyFile, target string
 	cmd := &cobra.Command{
 		Use:   "restore [OPTIONS] FILE|-|--from TARGETFILE",
 		Short: "Bring back a swarm that has lost all managers, from a backup",
@@ -32,7 +40,11 @@ func restoreCommand(docker command.Cli) *cobra.Command {
 a backup target.
 
 The node must be in no swarm. It becomes the only manager, and the workers connect
-to it. What changed after the backup is lost.`,
+to it. What changed after the backup is lost. The command ends with a list of what
+came back and what did not.
+
+With --rehearse, a spare node plays the restore with all volumes, and touches nothing
+outside itself. The real swarm may keep running.`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if target != "" {
 				return dockercli.NoArgs(cmd, args)
@@ -43,11 +55,13 @@ to it. What changed after the backup is lost.`,
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			switch {
-			case target != "":
-				return restoreFromTarget(cmd.Context(), docker, target, snapshot, o)
-			case snapshot != "":
-				return errors.New("--snapshot chooses a backup in a target, and needs --from")
+			if target != "" {
+				return restoreFromTarget(cmd.Context(), docker, target, o)
+			}
+			for _, name := range []string{"snapshot", "rehearse", "images-only", "secret"} {
+				if cmd.Flags().Changed(name) {
+					return fmt.Errorf("--%s is for a backup in a target, and needs --from", name)
+				}
 			}
 			return restoreFile(cmd.Context(), docker, args[0], keyFile, o)
 		},
@@ -55,17 +69,25 @@ to it. What changed after the backup is lost.`,
 	flags := cmd.Flags()
 	flags.StringVar(&keyFile, "passphrase-file", "", `File with the passphrase or the unlock key ("-" for the standard input)`)
 	flags.StringVar(&target, "from", "", `File that describes a backup target ("-" for the standard input)`)
-	flags.StringVar(&snapshot, "snapshot", "", "The ID of the backup in the target (default: the newest)")
+	flags.StringVar(&o.snapshot, "snapshot", "", "The ID of the backup in the target (default: the newest)")
 	cmd.MarkFlagsMutuallyExclusive("from", "passphrase-file")
 	flags.BoolVar(&o.DryRun, "dry-run", false, "Only verify the backup and show what it has; works on any node")
+	flags.BoolVar(&o.Rehearse, "rehearse", false, "Practise on a spare node: restore everything, and touch nothing outside")
+	flags.BoolVar(&o.volumes, "volumes", false, "Also restore the volumes whose nodes are lost, and wait for the services")
+	flags.BoolVar(&o.imagesOnly, "images-only", false, "Only load the backup's images; works on any node")
+	flags.StringVar(&o.Secret, "secret", "", "The swarm's secret that the target's file replaces (default: the one that got the backup)")
+	cmd.MarkFlagsMutuallyExclusive("dry-run", "rehearse", "images-only")
+	for _, name := range []string{"volumes", "secret"} {
+		cmd.MarkFlagsMutuallyExclusive("dry-run", "images-only", name)
+	}
 	for name, value := range map[string]*string{"advertise-addr": &o.AdvertiseAddr, "listen-addr": &o.ListenAddr, "data-path-addr": &o.DataPathAddr} {
 		flags.StringVar(value, name, "", "Address or interface, as for swarm init")
-		cmd.MarkFlagsMutuallyExclusive("dry-run", name)
+		cmd.MarkFlagsMutuallyExclusive("dry-run", "rehearse", "images-only", name)
 	}
 	return cmd
 }
 
-func restoreFile(ctx context.Context, docker command.Cli, path, keyFile string, o backup.RestoreOptions) error {
+func restoreFile(ctx context.Context, docker command.Cli, path, keyFile string, o restoreFlags) error {
 	if path == "-" {
 		if keyFile == "-" {
 			return errors.New("the backup and --passphrase-file cannot both be the standard input")
@@ -84,7 +106,7 @@ func restoreFile(ctx context.Context, docker command.Cli, path, keyFile string, 
 const maxTargetFile = 32 << 10
 
 // restoreFromTarget lets the node fetch the backup.
-func restoreFromTarget(ctx context.Context, docker command.Cli, path, snapshot string, o backup.RestoreOptions) error {
+func restoreFromTarget(ctx context.Context, docker command.Cli, path string, o restoreFlags) error {
 	var from io.Reader = docker.In()
 	if path != "-" {
 		f, err := os.Open(path)
@@ -102,22 +124,35 @@ func restoreFromTarget(ctx context.Context, docker command.Cli, path, snapshot s
 		return fmt.Errorf("--from: %s has more than %d bytes; want the file that describes a backup target", path, maxTargetFile)
 	}
 	query := restoreQuery(o)
-	query.Set("snapshot", snapshot)
-	reply, err := postWithKey(ctx, docker, "/skep/restore/target?"+query.Encode(), string(text), http.NoBody)
+	query.Set("snapshot", o.snapshot)
+	query.Set("secret", o.Secret)
+	query.Set("progress", "true")
+	resp, err := sendWithKey(ctx, docker, o.route()+"?"+query.Encode(), string(text), http.NoBody)
 	if err != nil {
 		return err
 	}
-	return showRestore(docker, reply)
+	defer resp.Body.Close()
+	return finishRestore(ctx, docker, resp.Body, o)
 }
 
-func restoreQuery(o backup.RestoreOptions) url.Values {
+func (o restoreFlags) route() string {
+	switch {
+	case o.Rehearse:
+		return "/skep/restore/rehearsal"
+	case o.imagesOnly:
+		return "/skep/restore/images"
+	}
+	return "/skep/restore/target"
+}
+
+func restoreQuery(o restoreFlags) url.Values {
 	return url.Values{
 		"dryRun":     {strconv.FormatBool(o.DryRun)},
 		"listenAddr": {o.ListenAddr}, "advertiseAddr": {o.AdvertiseAddr}, "dataPathAddr": {o.DataPathAddr},
 	}
 }
 
-func restoreBackup(ctx context.Context, docker command.Cli, from io.Reader, keyFile string, o backup.RestoreOptions) error {
+func restoreBackup(ctx context.Context, docker command.Cli, from io.Reader, keyFile string, o restoreFlags) error {
 	file := bufio.NewReader(from)
 	header, err := backup.Peek(file)
 	if err != nil {
@@ -133,15 +168,29 @@ func restoreBackup(ctx context.Context, docker command.Cli, from io.Reader, keyF
 	if err != nil {
 		return err
 	}
-	return showRestore(docker, reply)
+	return finishRestore(ctx, docker, bytes.NewReader(reply), o)
 }
 
-func showRestore(docker command.Cli, reply []byte) error {
-	var s backup.Summary
-	if err := json.Unmarshal(reply, &s); err != nil {
+func finishRestore(ctx context.Context, docker command.Cli, reply io.Reader, o restoreFlags) error {
+	s, err := restorecmd.ReadReply(docker, reply)
+	if err != nil {
 		return err
 	}
-	_, err := io.WriteString(docker.Out(), describeBackup(s)+"\n"+describeRestore(s))
+	say := func(text string) { _, _ = io.WriteString(docker.Out(), text) }
+	say(describeBackup(s))
+	switch {
+	case o.imagesOnly && len(s.Images) == 0:
+		say("\nThe backup has no images.\n")
+		return nil
+	case o.imagesOnly:
+		return restorecmd.List(docker.Out(), s.Outcomes, false)
+	case s.Restored == nil:
+		say("\nThe backup is complete. Nothing was changed.\n")
+		return nil
+	}
+	say("\n" + describeRestore(s))
+	err = restorecmd.Finish(ctx, docker, s, o.volumes || s.Rehearsal)
+	say(describeNext(s))
 	return err
 }
 
@@ -149,50 +198,43 @@ func describeBackup(s backup.Summary) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "SWARM    %s\nSAVED    %s\n", s.Swarm, s.Made.Format(time.DateTime+" MST"))
 	fmt.Fprintf(&b, "CONTENT  nodes: %d, services: %d, networks: %d, secrets: %d, configs: %d\n", s.Nodes, s.Services, s.Networks, s.Secrets, s.Configs)
+	for _, i := range s.Images {
+		fmt.Fprintf(&b, "IMAGE    %s\n", api.Printable(i.String()))
+	}
 	for _, m := range s.Managers {
 		fmt.Fprintf(&b, "MANAGER  %s\n", api.Printable(m.Hostname+" at "+m.Addr))
 	}
 	return b.String()
 }
 
-// describeRestore says what was done, and what is left to do.
+// describeRestore says what the node has become.
 func describeRestore(s backup.Summary) string {
-	if s.Restored == nil {
-		return "The backup is complete. Nothing was changed.\n"
-	}
-	text := fmt.Sprintf("Swarm restored: this node replaces %s and is the only manager, at %s.\n", api.Printable(s.Restored.Hostname), s.Restored.Addr) +
+	replaced := api.Printable(s.Restored.Hostname)
+	text := fmt.Sprintf("Swarm restored: this node replaces %s and is the only manager, at %s.\n", replaced, s.Restored.Addr) +
 		"Workers reconnect by themselves. On one that does not, run the command that \"skep swarm join-token worker\" prints.\n"
+	if s.Rehearsal {
+		text = fmt.Sprintf("Rehearsal: this node plays %s, with the labels of all nodes. It touches nothing outside itself.\n", replaced)
+	}
 	if s.Autolock {
 		text += "Autolock is on: after a restart this node needs the key that \"skep swarm unlock-key\" prints.\n"
 	}
-	text += describeVolumes(s) // a node is removed after its volumes have another home
+	return text
+}
+
+// describeNext says what is left to do after the list.
+func describeNext(s backup.Summary) string {
+	if s.Rehearsal {
+		return "\nThe rehearsal goes on, so that you can look at the services. To end it, run \"skep swarm leave --force\".\n" +
+			"The restored data stays on this node until \"skep reset\".\n"
+	}
 	var lost []string
 	for _, m := range s.Managers {
 		if m.ID != s.Restored.ID {
 			lost = append(lost, m.ID)
 		}
 	}
-	if len(lost) > 0 {
-		text += "To remove the lost managers:\n\n    skep node rm " + strings.Join(lost, " ") + "\n"
+	if len(lost) == 0 {
+		return ""
 	}
-	return text
-}
-
-// describeVolumes says how the volumes come back whose nodes are lost, too.
-func describeVolumes(s backup.Summary) string {
-	var b strings.Builder
-	if len(s.Volumes) > 0 {
-		b.WriteString("The data of volumes is not restored yet, and tasks wait for it. If the node of a volume is lost,\n" +
-			"join the new machines, and then restore the volume (\"skep status\" shows which need it):\n\n")
-	}
-	for _, name := range s.Volumes {
-		b.WriteString("    skep volume restore " + api.Printable(name) + "\n")
-	}
-	if len(s.Volumes) > 0 {
-		b.WriteString("\nA volume that is backed up by a dump command needs --as NEWNAME, and one that had no backup yet cannot be restored.\n")
-	}
-	if len(s.Unprotected) > 0 {
-		b.WriteString("These volumes have no backups, and need their node or a copy: " + api.Printable(strings.Join(s.Unprotected, ", ")) + "\n")
-	}
-	return b.String()
+	return "\nTo remove the lost managers, once their volumes have another home:\n\n    skep node rm " + strings.Join(lost, " ") + "\n"
 }

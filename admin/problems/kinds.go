@@ -116,6 +116,7 @@ const (
 	BackupUnproved      Kind = "backup-unproved"
 
 	// Backups of the swarm.
+	Rehearsal          Kind = "rehearsal"
 	SwarmTargetMissing Kind = "swarm-backup-target-missing"
 	SwarmBackupFailed  Kind = "swarm-backup-failed"
 	SwarmBackupOverdue Kind = "swarm-backup-overdue"

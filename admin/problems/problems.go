@@ -90,6 +90,8 @@ type CA struct {
 type Machine struct {
 	// Name is the node's host name.
 	Name string
+	// Rehearsal is set if the node's swarm was restored for practice.
+	Rehearsal bool
 	// Alone is how long the node has had no session with a leader, once that is a problem.
 	Alone time.Duration
 	// Unreached are the addresses of the nodes whose tasks do not answer this one, by network.
@@ -163,6 +165,7 @@ type check struct {
 func checks() []check {
 	return []check{
 		{find: membership, own: true}, // docker info already shows this state
+		{find: rehearsal, brief: true},
 		{find: leader},
 		{find: address, brief: true, own: true},
 		{find: alone, brief: true, own: true},

@@ -122,6 +122,7 @@ func Kinds() []Definition {
 		{BackupUnproved, Warning, OfVolume, "the verification of volume {} failed for backup %.8s: %s"},
 
 		// Backups of the swarm.
+		{Rehearsal, Info, OfSwarm, "this swarm is a rehearsal of a restore, and not the real one"},
 		{SwarmTargetMissing, Warning, OfTarget, "the swarm is not backed up: the secret {}, which describes its target, is missing"},
 		{SwarmBackupFailed, Warning, OfTarget, "the backup of the swarm to {} failed: %s"},
 		{SwarmBackupOverdue, Warning, OfTarget, "the backup of the swarm to {} is overdue"},

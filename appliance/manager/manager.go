@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -125,6 +126,9 @@ func (m *Manager) Run(ctx context.Context) error {
 			return volumes.Run(ctx, volumes.Config{Store: s, Nodes: m.cfg.Volumes, Logger: m.cfg.Logger})
 		}})
 	}
+	if m.cfg.Store.Snapshot().Rehearsal() {
+		loops = slices.DeleteFunc(loops, duty.actsOutside)
+	}
 	g, gctx := errgroup.WithContext(ctx)
 	for _, l := range loops {
 		g.Go(func() error {
@@ -145,6 +149,12 @@ func (m *Manager) Run(ctx context.Context) error {
 type duty struct {
 	name string
 	run  func(context.Context, store.Proposer) error
+}
+
+// actsOutside reports whether a loop does what only the real swarm may do. The pool's containers are
+// no tasks, so nothing would confine their mounts.
+func (d duty) actsOutside() bool {
+	return slices.Contains([]string{"certificates", "floating addresses", "state backups", "rescheduler"}, d.name)
 }
 
 func (m *Manager) roles(ctx context.Context, s store.Proposer) error {

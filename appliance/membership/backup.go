@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/membership/address"
 	"skep/appliance/membership/swarmbackup"
@@ -18,11 +19,19 @@ import (
 // Backup writes the swarm's state, with every acknowledged change. Without a passphrase
 // it is sealed with the unlock key.
 func (m *Membership) Backup(ctx context.Context, w io.Writer, passphrase seal.Secret) error {
+	return m.BackupFor(ctx, w, passphrase, backup.Origin{})
+}
+
+// Rehearsal reports whether the node's swarm was restored for practice.
+func (m *Membership) Rehearsal() bool { return m.cfg.Keys.State().Rehearsal }
+
+// BackupFor is [Membership.Backup] for a backup that goes to a target.
+func (m *Membership) BackupFor(ctx context.Context, w io.Writer, passphrase seal.Secret, origin backup.Origin) error {
 	p, err := m.Store(ctx)
 	if err != nil {
 		return err
 	}
-	return swarmbackup.Write(w, p.Snapshot(), m.cfg.Keys.State(), passphrase)
+	return swarmbackup.Write(w, p.Snapshot(), m.cfg.Keys.State(), passphrase, origin)
 }
 
 // Restore makes a node that is in no swarm the only manager of the swarm in a backup. The
@@ -43,12 +52,20 @@ func (m *Membership) Restore(ctx context.Context, file io.Reader, o backup.Resto
 	if o.DryRun {
 		return summary, nil
 	}
-	r, err := m.prepareRestore(ctx, b, address.Requested{Listen: o.ListenAddr, Advertise: o.AdvertiseAddr, DataPath: o.DataPathAddr})
+	r, err := m.prepareRestore(ctx, b, o)
+	if err == nil && !o.Rehearse { // A rehearsal is made while the real swarm runs, and leaves it alone.
+		err = swarmbackup.CheckGone(ctx, r.Identity, summary.Managers)
+	}
 	if err != nil {
 		return summary, err
 	}
-	if err = swarmbackup.CheckGone(ctx, r.Identity, summary.Managers); err != nil {
-		return summary, err
+	summary.Rehearsal = o.Rehearse
+	summary.Outcomes = r.Outcomes
+	if o.LoadImages != nil {
+		summary.Outcomes = append(o.LoadImages(summary.Images), summary.Outcomes...)
+	}
+	if ctx.Err() != nil {
+		return summary, context.Cause(ctx)
 	}
 	if err = m.checkFree(); err != nil { // again: seconds have passed
 		return summary, err
@@ -74,7 +91,14 @@ func (m *Membership) restore(ctx context.Context, r *swarmbackup.Restored) error
 }
 
 // prepareRestore makes this node's identity and the swarm's first state, in memory.
-func (m *Membership) prepareRestore(ctx context.Context, b *swarmbackup.Backup, as address.Requested) (*swarmbackup.Restored, error) {
+func (m *Membership) prepareRestore(ctx context.Context, b *swarmbackup.Backup, o backup.RestoreOptions) (*swarmbackup.Restored, error) {
+	as := address.Requested{Listen: o.ListenAddr, Advertise: o.AdvertiseAddr, DataPath: o.DataPathAddr}
+	if o.Rehearse {
+		if as != (address.Requested{}) {
+			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "a rehearsal takes no addresses: it listens only on this machine")
+		}
+		as = address.Requested{Listen: swarmbackup.RehearsalAddress, Advertise: swarmbackup.RehearsalAddress, DataPath: swarmbackup.RehearsalAddress}
+	}
 	at, err := m.chooser().Choose(as)
 	if err != nil {
 		return nil, err
@@ -82,5 +106,5 @@ func (m *Membership) prepareRestore(ctx context.Context, b *swarmbackup.Backup, 
 	if err = address.CanListen(ctx, at.Listen); err != nil {
 		return nil, err
 	}
-	return b.Prepare(ctx, as, at, checkIssued, m.cfg.Logger)
+	return b.Prepare(ctx, swarmbackup.Machine{As: as, At: at, Description: m.parts.Describe(swarm.TLSInfo{})}, o, checkIssued, m.cfg.Logger)
 }

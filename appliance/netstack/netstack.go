@@ -119,15 +119,16 @@ func (p *Stack) Open(ctx context.Context) (err error) {
 	p.Proxy = proxyhost.New(p.cfg.Dir, p.cfg.Logger.With("part", "proxy"))
 	p.Names = dns.New(dns.Config{RunDir: p.cfg.Dir.Join("run"), Changed: p.Keeper.NamesChanged, Logger: logger})
 	p.Own, err = attach.Open(ctx, attach.Config{
-		Dir:     p.cfg.Dir.Join("network"),
-		RunDir:  p.cfg.Dir.Join("run"),
-		Scope:   p.cfg.Dir.Scope(),
-		Subnet:  p.cfg.Containers.Subnet,
-		Ranges:  convert.BridgeRanges(p.cfg.Containers.AddressPools),
-		Name:    func(id string) string { return p.cfg.ContainerName(ctx, id) },
-		Names:   p.Names.SetLocal,
-		Publish: p.cfg.Publish,
-		Logger:  logger,
+		Dir:      p.cfg.Dir.Join("network"),
+		RunDir:   p.cfg.Dir.Join("run"),
+		Scope:    p.cfg.Dir.Scope(),
+		Subnet:   p.cfg.Containers.Subnet,
+		Ranges:   convert.BridgeRanges(p.cfg.Containers.AddressPools),
+		Name:     func(id string) string { return p.cfg.ContainerName(ctx, id) },
+		Names:    p.Names.SetLocal,
+		Publish:  p.cfg.Publish,
+		Confined: p.cfg.Membership.Rehearsal,
+		Logger:   logger,
 	})
 	if err != nil {
 		return err

@@ -145,6 +145,9 @@ func (a api) test(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	if s.Rehearsal() {
+		return errkind.Errorf(errdefs.ErrConflict, "this swarm is a rehearsal, and posts nothing")
+	}
 	var answer machine.NotifierAnswer
 	if n.Heartbeat != 0 {
 		answer, err = a.service.ping(r.Context(), n, "this is a test")

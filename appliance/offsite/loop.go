@@ -14,6 +14,7 @@ import (
 
 	"skep/appliance/manager/loop"
 	"skep/exec/restic"
+	"skep/pki/backup"
 	"skep/pki/seal"
 	"skep/store"
 	"skep/store/backupspec"
@@ -32,8 +33,11 @@ const (
 // Saver is the leader's loop that backs the state up.
 type Saver struct {
 	// Write writes a backup that has every acknowledged change.
-	Write  func(ctx context.Context, w io.Writer, passphrase seal.Secret) error
-	Logger *slog.Logger
+	Write func(ctx context.Context, w io.Writer, passphrase seal.Secret, origin backup.Origin) error
+	// Images and ExportImage are nil in tests without images.
+	Images      ImageIndex
+	ExportImage ExportImage
+	Logger      *slog.Logger
 }
 
 // term is a run of the loop.
@@ -102,10 +106,9 @@ func (t term) step(ctx context.Context, snap *store.Snapshot) (next time.Time, e
 	return now, t.record(ctx, first, made, err)
 }
 
-// save returns both a backup and an error if only the check or the removal of old ones has failed.
+// save returns both a backup and an error if the state itself was saved. It comes first, because
+// images can take hours.
 func (t term) save(ctx context.Context, snap *store.Snapshot, b *object.StateBackup, now time.Time) (*object.Backup, error) {
-	ctx, cancel := context.WithTimeout(ctx, attemptTime)
-	defer cancel()
 	secret := statebackup.Secret(snap, b.ID)
 	if secret == nil {
 		return nil, fmt.Errorf("there is no secret %s that describes the target", b.ID)
@@ -114,20 +117,32 @@ func (t term) save(ctx context.Context, snap *store.Snapshot, b *object.StateBac
 	if err != nil {
 		return nil, err
 	}
-	repo, err := restic.OpenOrInit(ctx, target, backupspec.StateRepository)
+	limited, cancel := context.WithTimeout(ctx, attemptTime)
+	defer cancel()
+	repo, err := restic.OpenOrInit(limited, target, backupspec.StateRepository)
 	if err != nil {
 		return nil, err
 	}
 	defer repo.Close()
+	images := t.findImages(limited, snap, target)
 	var file bytes.Buffer
-	if err = t.Write(ctx, &file, passphraseOf(target)); err != nil {
+	if err = t.Write(limited, &file, passphraseOf(target), backup.Origin{Target: b.ID, Images: images.listed}); err != nil {
 		return nil, err
 	}
-	s, err := repo.BackupStream(ctx, fileName, &file, restic.Options{Series: snap.Cluster().ID, Time: now})
+	s, err := repo.BackupStream(limited, fileName, &file, restic.Options{Series: snap.Cluster().ID, Time: now, Tags: images.tags()})
 	if err != nil {
 		return nil, err
 	}
-	return &object.Backup{ID: s.ID, Taken: now.UnixNano(), Files: s.Files, Size: s.Size, Added: s.Added}, tidy(ctx, repo, b, s.ID)
+	made := &object.Backup{ID: s.ID, Taken: now.UnixNano(), Files: s.Files, Size: s.Size, Added: s.Added}
+	untidy := tidy(limited, repo, b, s.ID)
+	states, err := repo.Snapshots(limited)
+	if err == nil {
+		err = t.saveImages(ctx, target, images, states)
+	}
+	if err != nil {
+		err = fmt.Errorf("the state is saved, but not all images: %w", err)
+	}
+	return made, errors.Join(untidy, err)
 }
 
 func tidy(ctx context.Context, repo *restic.Repository, b *object.StateBackup, latest string) error {

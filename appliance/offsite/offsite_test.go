@@ -43,7 +43,7 @@ func TestSaver_FollowsVolumesAndTheSchedule(t *testing.T) {
 			}
 		})
 		var writes atomic.Int64
-		saver := Saver{Logger: slog.New(slog.DiscardHandler), Write: func(_ context.Context, w io.Writer, passphrase seal.Secret) error {
+		saver := Saver{Logger: slog.New(slog.DiscardHandler), Write: func(_ context.Context, w io.Writer, passphrase seal.Secret, _ backup.Origin) error {
 			_, err := fmt.Fprint(w, writes.Add(1), " ", string(passphrase))
 			return err
 		}}

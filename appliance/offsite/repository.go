@@ -2,6 +2,7 @@
 //
 // A snapshot has one file, an ordinary backup whose passphrase is the repository's password. The
 // series of a snapshot is its swarm's ID, so swarms that share a target never remove each other's.
+// The images that no registry has are in a second repository.
 package offsite
 
 import (
@@ -43,7 +44,17 @@ func parse(data []byte) (backupspec.Target, error) {
 }
 
 // Targets reads targets from this node. Its methods take the text that describes one.
-type Targets struct{}
+type Targets struct{ Images ImageStore }
+
+// openToRead opens a repository without ever writing to it: it may be that of a swarm which still runs.
+func openToRead(ctx context.Context, data []byte, name string) (*restic.Repository, error) {
+	target, err := backupspec.ParseTarget(data)
+	if err != nil {
+		return nil, err
+	}
+	target.ReadOnly = true
+	return restic.Open(ctx, target, name)
+}
 
 // List returns the backups of the state, the oldest first. A target without the repository has none.
 func (Targets) List(ctx context.Context, data []byte) ([]backup.Stored, error) {
@@ -76,7 +87,7 @@ func (Targets) Fetch(ctx context.Context, data []byte, snapshot string) ([]byte,
 	if err != nil {
 		return nil, nil, err
 	}
-	repo, err := restic.Open(ctx, target, backupspec.StateRepository)
+	repo, err := openToRead(ctx, data, backupspec.StateRepository)
 	if err != nil {
 		return nil, nil, err
 	}

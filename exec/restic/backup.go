@@ -18,6 +18,9 @@ const topName = "data"
 
 // Options describe a new snapshot.
 type Options struct {
+	// Tags are added to those of this package.
+	Tags []string
+
 	// Series names the snapshots that belong together, for example by a volume's ID. Forget
 	// touches only one series. restic shows it as the host.
 	Series string
@@ -39,7 +42,7 @@ func (r *Repository) Backup(ctx context.Context, dir string, opts Options) (Snap
 		return Snapshot{}, err
 	}
 	defer top.Close()
-	return r.save(ctx, topName, []string{ownTag}, opts, func(running context.Context, a *archiver, old *repofile.Node) (*repofile.Node, error) {
+	return r.save(ctx, topName, append([]string{ownTag}, opts.Tags...), opts, func(running context.Context, a *archiver, old *repofile.Node) (*repofile.Node, error) {
 		return a.saveEntry(running, top, ".", ".", old)
 	})
 }
@@ -51,7 +54,7 @@ func (r *Repository) BackupStream(ctx context.Context, name string, src io.Reade
 		return Snapshot{}, fmt.Errorf("%q is not the name of a file", name)
 	}
 	opts.Time = cmp.Or(opts.Time, time.Now())
-	return r.save(ctx, name, []string{ownTag, dumpTag}, opts, func(running context.Context, a *archiver, _ *repofile.Node) (*repofile.Node, error) {
+	return r.save(ctx, name, append([]string{ownTag, dumpTag}, opts.Tags...), opts, func(running context.Context, a *archiver, _ *repofile.Node) (*repofile.Node, error) {
 		node := &repofile.Node{Type: repofile.File, Mode: 0o644, ModTime: opts.Time, AccessTime: opts.Time, ChangeTime: opts.Time}
 		err := a.saveContent(running, src, node)
 		a.count(node)

@@ -32,6 +32,7 @@ const (
 type Snapshot struct {
 	ID, Series string
 	Time       time.Time
+	Tags       []string
 	// Files counts all entries but directories, and Size the bytes of regular files, with their
 	// holes. Added is what the backup added to the repository, if that is known.
 	Files, Size, Added int64
@@ -81,6 +82,7 @@ func (s snapshotFile) describe() Snapshot {
 	if s.Summary != nil {
 		d.Files, d.Size, d.Added = s.Summary.Files, s.Summary.Size, s.Summary.Added
 	}
+	d.Tags = s.Tags
 	return d
 }
 

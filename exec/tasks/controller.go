@@ -63,6 +63,9 @@ func (c *Controller) Prepare(ctx context.Context) error {
 		return nil
 	}
 	req, err := request(c.a)
+	if err == nil && c.x.Confined != nil && c.x.Confined() {
+		err = confine(req.HostConfig)
+	}
 	if err != nil {
 		return err
 	}

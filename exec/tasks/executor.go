@@ -30,6 +30,8 @@ type Executor struct {
 	Logger      *slog.Logger
 	// Resources are the node's generic resources.
 	Resources Resources
+	// Confined reports whether tasks must not act on anything outside this machine. It may be nil.
+	Confined func() bool
 
 	// choosing is held from the choice of a task's resources until its container exists.
 	choosing sync.Mutex

@@ -36,6 +36,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/moby/moby/api/types/events"
@@ -70,11 +71,18 @@ type Config struct {
 	// events of networks. They must not block, and may be nil.
 	Names   func(map[string]*dns.Network)
 	Publish func(events.Message)
-	Logger  *slog.Logger
+	// Confined reports whether containers must not reach anything outside their bridge. A change
+	// takes effect before the next endpoint is connected. It may be nil.
+	Confined func() bool
+	Logger   *slog.Logger
 }
 
 // Attach manages the attachments of a node.
 type Attach struct {
+	// confined is Config.Confined, and wasConfined what the tables in the kernel were planned with.
+	confined    func() bool
+	wasConfined atomic.Bool
+
 	name   func(id string) string
 	log    *slog.Logger
 	scope  string
@@ -123,7 +131,7 @@ func Open(ctx context.Context, c Config) (*Attach, error) {
 		c.Name = func(string) string { return "" }
 	}
 	a := &Attach{
-		name: c.Name, log: c.Logger, scope: c.Scope, ranges: c.Ranges, names: c.Names, events: c.Publish,
+		name: c.Name, log: c.Logger, scope: c.Scope, ranges: c.Ranges, names: c.Names, events: c.Publish, confined: c.Confined,
 		definitions: local.Store(filepath.Join(c.Dir, "local")), networks: map[string]*nodeNetwork{},
 		store:  recordStore{filepath.Join(c.RunDir, "attach"), filepath.Join(c.RunDir, "netns")},
 		filter: make(chan *filter, 1), removing: make(chan struct{}, 1),

@@ -41,6 +41,9 @@ func (a *Attach) Connect(ctx context.Context, e endpoint.Endpoint) (endpoint.Att
 	if err := checkID(e.ID); err != nil {
 		return endpoint.Attachment{}, err
 	}
+	if err := a.followConfinement(ctx); err != nil {
+		return endpoint.Attachment{}, err
+	}
 	e = withDefaultNetwork(e)
 	done, err := a.lockEndpoint(ctx, e.ID)
 	if err != nil {

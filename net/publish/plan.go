@@ -34,6 +34,8 @@ type Network struct {
 	Subnet netip.Prefix
 	// Others are the subnets of the bridges that users created.
 	Others []Subnet
+	// Confined keeps all endpoints from beginning a connection that leaves their bridge.
+	Confined bool
 }
 
 // Endpoint is a container's address on one of the node's bridges, with its published ports.
@@ -84,7 +86,7 @@ func baseTable(n Network, endpoints []Endpoint) nft.Table {
 	return nft.Table{
 		Name: n.Table,
 		Maps: []nft.Map{{Name: byAddress, Width: 12}, {Name: byPort, Width: 8}},
-		Chains: []nft.Chain{
+		Chains: append([]nft.Chain{
 			nft.BaseChain("guard", "filter", nft.Prerouting, -300, append(guard, n.withoutIPv4()...)...),
 			// Another machine can send packets to 127.0.0.1. The kernel drops them only if they are not translated.
 			nft.BaseChain("prerouting", "nat", nft.Prerouting, -100, r.To(Loopback()).Accept(), r.ToLocal().Jump(published)),
@@ -92,7 +94,7 @@ func baseTable(n Network, endpoints []Endpoint) nft.Table {
 			forward(subnets, endpoints),
 			postrouting(subnets),
 			{Name: published, Rules: []nft.Rule{r.ByAddressAndPort(byAddress), r.ByPort(byPort)}},
-		},
+		}, confinement(n, subnets)...),
 	}
 }
 

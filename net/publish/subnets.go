@@ -33,7 +33,7 @@ type Subnet struct {
 func Plan6(n Network, endpoints []Endpoint) nft.Table {
 	t := nft.Table{Family: nft.IPv6, Name: n.Table}
 	if subnets := ofFamily(n.Others, netip.Addr.Is6); len(subnets) > 0 {
-		t.Chains = []nft.Chain{forward(subnets, endpoints), postrouting(subnets)}
+		t.Chains = append([]nft.Chain{forward(subnets, endpoints), postrouting(subnets)}, confinement(n, subnets)...)
 	}
 	return t
 }

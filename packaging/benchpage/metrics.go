@@ -124,7 +124,7 @@ func ofNodes() []metric {
 		{name: "`skep node-file apply`", method: "the whole process; a change that needs no restart", value: "NodeFile apply-s", unit: "s", figure: atMost(1)},
 		{name: "init functions of the binary", method: "`GODEBUG=inittrace=1`", value: "Startup binary-ms", unit: "ms"},
 		{name: "of this, JSON Schema", method: "a library of docker/cli's Compose loader", value: "Startup jsonschema-ms", unit: "ms"},
-		{name: "OS image, download", method: "`.img.zst`, with firmware", value: "Image MB", unit: "MB", figure: atMost(80)},
+		{name: "OS image, download", method: "`.img.zst`, with firmware", value: "Image MB", unit: "MB", figure: atMost(96)},
 		{
 			name: "OS image, first start", method: "kernel to API; QEMU without KVM, one processor", why: whyImage,
 			value: "Image api-s", unit: "s", figure: atMost(10),

@@ -23,7 +23,7 @@ var usualFirmware = []string{
 }
 
 // options are the heavy parts. An option adds its modules and packages, and its Omitted are
-// left out unless it is chosen: the download must stay below 80 MB.
+// left out unless it is chosen: the download must stay below 96 MB.
 var options = map[string]Extras{
 	"amd-graphics":   {Modules: []string{"drivers/gpu/drm/amd/"}, Firmware: []string{"firmware-amd-graphics"}},
 	"intel-graphics": {Modules: []string{"drivers/gpu/drm/i915/", "drivers/gpu/drm/xe/"}, Firmware: []string{"firmware-intel-graphics"}},

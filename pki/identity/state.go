@@ -44,6 +44,9 @@ type State struct {
 	// Left is set if the node was in a swarm and an operator took it out. The
 	// node file's init and join are then ignored.
 	Left bool `cbor:"left"`
+	// Rehearsal is set if the swarm was restored for practice. The node needs to know that before it
+	// has opened the store. Versions that would not confine such a swarm refuse the field.
+	Rehearsal bool `cbor:"rehearsal,omitempty"`
 
 	// StaleKey is set if Key was stored under a KEK that was replaced: the node
 	// needs a new key. A new Key clears it.

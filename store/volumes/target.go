@@ -94,7 +94,7 @@ func emptiest(s *store.Snapshot, usage *Usage, v *object.Volume) (best *object.N
 		}
 	}
 	if best == nil {
-		return nil, refuse("no node that is up and active can take volume %s: see docker node ls", v.Name)
+		return nil, noTaker(s, usage, v)
 	}
 	return best, nil
 }

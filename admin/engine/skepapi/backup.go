@@ -40,20 +40,22 @@ func (a *API) restoreSwarm(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return a.restore(w, r, r.Body, key)
-}
-
-func (a *API) restore(w http.ResponseWriter, r *http.Request, file io.Reader, key seal.Secret) error {
-	summary, err := a.Backups.Restore(r.Context(), file, backup.RestoreOptions{
-		Key: key, DryRun: httpapi.Flag(r, "dryRun"),
-		ListenAddr: httpapi.Param(r, "listenAddr"), AdvertiseAddr: httpapi.Param(r, "advertiseAddr"), DataPathAddr: httpapi.Param(r, "dataPathAddr"),
-	})
+	o := restoreOptions(r)
+	o.Key = key
+	summary, err := a.Backups.Restore(r.Context(), r.Body, o)
 	admin.NameObject(r.Context(), summary.Swarm)
 	if err != nil {
 		_, _ = io.Copy(io.Discard, r.Body) // a client that is still sending would miss the reply
 		return err
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, summary)
+}
+
+func restoreOptions(r *http.Request) backup.RestoreOptions {
+	return backup.RestoreOptions{
+		DryRun:     httpapi.Flag(r, "dryRun"),
+		ListenAddr: httpapi.Param(r, "listenAddr"), AdvertiseAddr: httpapi.Param(r, "advertiseAddr"), DataPathAddr: httpapi.Param(r, "dataPathAddr"),
+	}
 }
 
 func backupKey(r *http.Request) (seal.Secret, error) {

@@ -1,7 +1,6 @@
 package skepapi
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"net/http"
@@ -25,20 +24,21 @@ type Targets interface {
 	List(ctx context.Context, target []byte) ([]backup.Stored, error)
 	// Fetch returns the latest backup if snapshot is empty.
 	Fetch(ctx context.Context, target []byte, snapshot string) (file []byte, passphrase seal.Secret, err error)
+	// LoadImages loads images into this node, and says of each whether it is there now.
+	LoadImages(ctx context.Context, target []byte, images []backup.Image, progress func(backup.Step)) []backup.Outcome
 }
 
 // overdueAfter is how late a backup may be before that is a problem.
 const overdueAfter = time.Hour
 
 func (a *API) targetRoutes() []admin.Route {
-	return []admin.Route{
+	return append([]admin.Route{
 		a.Router.Read("GET /skep/backups", a.listTargets),
 		a.Router.Read("GET /skep/backups/{name}", a.listStored),
 		a.Router.Write(admin.Admin, "POST /skep/backups/{name}/enable", a.enableTarget),
 		a.Router.Write(admin.Admin, "POST /skep/backups/{name}/disable", a.disableTarget),
 		a.Router.Write(admin.Admin, "POST /skep/backups/{name}/now", a.askForBackup),
-		httpapi.Stream(a.Router.Write(admin.Admin, "POST /skep/restore/target", a.restoreFromTarget)),
-	}
+	}, a.restoreRoutes()...)
 }
 
 func targetStatuses(s *store.Snapshot, now time.Time) (list []backup.TargetStatus) {
@@ -135,6 +135,9 @@ func (a *API) enableTarget(w http.ResponseWriter, r *http.Request) error {
 
 // enable also asks for a backup, which shows that the leader can write to the target.
 func enable(tx *store.Tx, name string, plan backup.Plan) error {
+	if tx.Base().Rehearsal() {
+		return rehearsing()
+	}
 	b := &object.StateBackup{ID: name}
 	write := tx.Create
 	if old, ok := tx.Base().StateBackups.Get(name); ok {
@@ -170,6 +173,9 @@ func (a *API) disableTarget(w http.ResponseWriter, r *http.Request) error {
 
 func (a *API) askForBackup(w http.ResponseWriter, r *http.Request) error {
 	return a.changeTarget(w, r, func(tx *store.Tx, b *object.StateBackup) error {
+		if tx.Base().Rehearsal() {
+			return rehearsing()
+		}
 		if b.Schedule == statebackup.Off {
 			return errkind.Errorf(errdefs.ErrConflict, "the swarm's backups to %s are off: run skep swarm backup enable %[1]s", b.ID)
 		}
@@ -179,15 +185,6 @@ func (a *API) askForBackup(w http.ResponseWriter, r *http.Request) error {
 	})
 }
 
-// restoreFromTarget takes the target's text in place of a key.
-func (a *API) restoreFromTarget(w http.ResponseWriter, r *http.Request) error {
-	target, err := backupKey(r)
-	if err != nil {
-		return err
-	}
-	file, passphrase, err := a.Targets.Fetch(r.Context(), target, httpapi.Param(r, "snapshot"))
-	if err != nil {
-		return httpapi.Invalid("%v", err)
-	}
-	return a.restore(w, r, bytes.NewReader(file), passphrase)
+func rehearsing() error {
+	return errkind.Errorf(errdefs.ErrConflict, "this swarm is a rehearsal, and writes to no backup target")
 }

@@ -36,6 +36,8 @@ func (a *API) backUp(w http.ResponseWriter, r *http.Request) (err error) {
 			return err
 		}
 		switch s := tx.Base(); {
+		case s.Rehearsal():
+			return conflict("this swarm is a rehearsal, and writes to no backup target")
 		case v.Home == "":
 			return conflict("volume %s has no data yet", v.Name)
 		case v.Removing || v.Rival != "" || volumes.Lost(s, v):

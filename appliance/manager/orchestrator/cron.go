@@ -2,6 +2,7 @@ package orchestrator
 
 import (
 	"slices"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -22,7 +23,10 @@ func (r *round) scheduledJob() {
 	} else {
 		r.rest()
 	}
-	svc, again := cron.Plan(svc, r.now)
+	var again time.Time
+	if !r.snap.Rehearsal() {
+		svc, again = cron.Plan(svc, r.now)
+	}
 	r.next = loop.Earliest(r.next, again)
 	if svc == r.svc {
 		return

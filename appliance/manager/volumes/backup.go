@@ -76,7 +76,7 @@ func backupObsolete(v *object.Volume, s step) bool {
 func (r *round) backupDue(v *object.Volume) bool {
 	b, o := &v.Backup, rules.OptionsOf(v)
 	switch {
-	case v.Target == "" || o.Backup == "":
+	case v.Target == "" || o.Backup == "" || r.snap.Rehearsal():
 		return false
 	case b.Asked != b.Answered, b.Tried > r.now.Add(time.Hour).UnixNano():
 		return true

@@ -28,16 +28,20 @@ type origin struct {
 	// signs only for managers.
 	Certificate []byte      `cbor:"certificate,omitempty"`
 	Key         seal.Secret `cbor:"key,omitempty"`
+	backup.Origin
 }
 
 // Write writes a backup of snap, made by the manager whose identity is st. Without a passphrase
 // it is sealed with the unlock key.
-func Write(w io.Writer, snap *store.Snapshot, st identity.State, passphrase seal.Secret) error {
+func Write(w io.Writer, snap *store.Snapshot, st identity.State, passphrase seal.Secret, in backup.Origin) error {
+	if snap.Rehearsal() {
+		return errkind.Errorf(errdefs.ErrConflict, "this swarm is a rehearsal, and cannot be backed up: back up the real swarm")
+	}
 	kind, key, err := backupKey(passphrase, snap.Cluster().UnlockKey)
 	if err != nil {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "%w", err)
 	}
-	from := origin{Made: time.Now().Unix(), Node: st.NodeID}
+	from := origin{Made: time.Now().Unix(), Node: st.NodeID, Origin: in}
 	if len(snap.Cluster().Spec.CAConfig.ExternalCAs) > 0 {
 		from.Certificate, from.Key = st.Certificate, st.Key
 	}
@@ -95,7 +99,7 @@ func (b *Backup) Summary() backup.Summary {
 	s := backup.Summary{
 		Swarm: snap.Cluster().ID, Made: time.Unix(b.Made, 0).UTC(), Autolock: len(snap.Cluster().UnlockKey) > 0,
 		Nodes: snap.Nodes.Len(), Services: snap.Services.Len(), Networks: snap.Networks.Len(),
-		Secrets: snap.Secrets.Len(), Configs: snap.Configs.Len(),
+		Secrets: snap.Secrets.Len(), Configs: snap.Configs.Len(), Images: b.Images,
 	}
 	for _, p := range managerrole.ManagersOf(snap) {
 		s.Managers = append(s.Managers, describeManager(snap, p.NodeID, p.Addr))

@@ -52,7 +52,7 @@ func TestS3_TrustsTheGivenAuthorityRetriesAndLearnsTheRegion(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	target := backupspec.Target{Kind: backupspec.S3, Host: server.Listener.Addr().String(), Bucket: "bucket"}
+	target := backupspec.Target{Kind: backupspec.S3, Host: server.Listener.Addr().String(), Bucket: "bucket", AccessKey: "a", SecretKey: "b"}
 	save := func() (Backend, error) {
 		b, err := Open(t.Context(), target, "swarm")
 		if err != nil {

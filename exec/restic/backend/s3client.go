@@ -1,10 +1,10 @@
 package backend
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/xml"
 	"errors"
 	"fmt"
 	"io"
@@ -21,6 +21,9 @@ import (
 
 	"skep/store/backupspec"
 )
+
+// maxPage is the most bytes of a page of a listing, which has up to a thousand files.
+const maxPage = 8 << 20
 
 // s3Client sets the library up for one target, and explains its errors.
 type s3Client struct {
@@ -58,7 +61,7 @@ func (c *s3Client) useRegion(region string) error {
 	}
 	core, err := minio.NewCore(t.Host, &minio.Options{
 		Creds:  credentials.NewStaticV4(t.AccessKey, string(t.SecretKey), string(t.SessionToken)),
-		Secure: !t.PlainHTTP, Transport: dated{c.transport}, Region: region, BucketLookup: lookups[t.BucketLookup],
+		Secure: !t.PlainHTTP, Transport: checked{c.transport}, Region: region, BucketLookup: lookups[t.BucketLookup],
 		MaxRetries: 1, // Package backend repeats calls itself, also those that break off in the body.
 	})
 	if err != nil {
@@ -69,16 +72,34 @@ func (c *s3Client) useRegion(region string) error {
 	return nil
 }
 
-// dated adds the header Last-Modified to answers that lack it. The library insists on it, but a
-// repository needs no times, and not every gateway passes it on.
-type dated struct{ http.RoundTripper }
+var errNoListing = errors.New("the answer is not a listing of S3")
 
-func (d dated) RoundTrip(req *http.Request) (*http.Response, error) {
-	resp, err := d.RoundTripper.RoundTrip(req)
-	if err == nil && resp.Header.Get("Last-Modified") == "" {
+// checked corrects two habits of the library. It takes any page of XML or HTML for an empty listing,
+// which would make a repository look empty. And it insists on the header Last-Modified, which a
+// repository does not need and not every gateway passes on.
+type checked struct{ http.RoundTripper }
+
+func (c checked) RoundTrip(req *http.Request) (*http.Response, error) {
+	resp, err := c.RoundTripper.RoundTrip(req)
+	if err != nil {
+		return nil, err
+	}
+	if resp.Header.Get("Last-Modified") == "" {
 		resp.Header.Set("Last-Modified", time.Unix(0, 0).UTC().Format(http.TimeFormat))
 	}
-	return resp, err
+	if resp.StatusCode != http.StatusOK || !req.URL.Query().Has("list-type") {
+		return resp, nil
+	}
+	page, err := io.ReadAll(io.LimitReader(resp.Body, maxPage))
+	_ = resp.Body.Close()
+	if err == nil && !bytes.Contains(page, []byte("ListBucketResult")) {
+		err = errNoListing
+	}
+	if err != nil {
+		return nil, err
+	}
+	resp.Body = io.NopCloser(bytes.NewReader(page))
+	return resp, nil
 }
 
 func (c *s3Client) Close() error {
@@ -102,14 +123,14 @@ func (c *s3Client) explain(err error) error {
 	if answer, refused := errors.AsType[minio.ErrorResponse](err); refused {
 		return c.refusal(answer)
 	}
+	if errors.Is(err, errNoListing) {
+		return errNoListing
+	}
 	if request, ok := errors.AsType[*url.Error](err); ok {
 		if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
 			return fmt.Errorf("%w; for an authority of your own, set SKEP_CA_CERT", request.Err)
 		}
 		return &outage{cause: request.Err}
-	}
-	if _, otherPage := errors.AsType[xml.UnmarshalError](err); otherPage {
-		return fmt.Errorf("the answer is not a listing of S3: %w", err)
 	}
 	if _, broken := errors.AsType[net.Error](err); broken || errors.Is(err, io.ErrUnexpectedEOF) {
 		return &outage{cause: err}

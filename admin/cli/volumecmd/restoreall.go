@@ -1,0 +1,103 @@
+package volumecmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/docker/cli/cli/command"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"skep/admin/cli/api"
+	"skep/admin/volumeview"
+	"skep/pki/backup"
+	"skep/store/pace"
+)
+
+const (
+	// homeWait bounds the wait until a restored swarm knows whether a worker is still there.
+	homeWait = 2 * time.Minute
+	// surveyWait is the time that a home which is up has to report that it lacks the data.
+	surveyWait = 10 * time.Second
+)
+
+// RestoreAll restores the volumes of a swarm that has just been restored, one after the other, and
+// says of each how it went. It leaves those alone whose data has survived, which is newer than any backup.
+func RestoreAll(ctx context.Context, docker command.Cli, s backup.Summary) (outcomes []backup.Outcome) {
+	c, began := commands{docker}, time.Now()
+	for _, name := range s.Volumes {
+		o, err := c.bringBack(ctx, name, s.Rehearsal, began)
+		if err != nil {
+			o = backup.Outcome{Failed: true, Detail: err.Error(), Command: "skep volume restore " + name}
+		}
+		o.Kind = "volume"
+		o.Name = name
+		outcomes = append(outcomes, o)
+	}
+	return outcomes
+}
+
+func (c commands) bringBack(ctx context.Context, name string, rehearsal bool, began time.Time) (backup.Outcome, error) {
+	if !rehearsal {
+		v, err := c.settled(ctx, name, began)
+		switch standby := v.Newest(); {
+		case err != nil:
+			return backup.Outcome{}, err
+		case v.HomeUp && v.Error == "":
+			return backup.Outcome{Back: true, Detail: v.Home + " still has its data, so no backup was restored"}, nil
+		case standby != nil:
+			return backup.Outcome{
+				Detail:  standby.Node + " has a copy that may be newer than the backup, so none was restored",
+				Command: "skep volume promote " + name,
+			}, nil
+		}
+	}
+	var plan volumeview.Restore
+	req := volumeview.RestoreRequest{DryRun: true}
+	err := explain(api.Post(ctx, c.docker.Client(), path(name, "restore"), req, &plan))
+	if err != nil && rehearsal {
+		return c.restoreAside(ctx, name, err)
+	}
+	if err == nil {
+		err = c.runRestore(ctx, name, volumeview.RestoreRequest{Snapshot: plan.Backup.ID}, true)
+	}
+	b := plan.Backup
+	return backup.Outcome{Back: true, Detail: fmt.Sprintf("from backup %s, %s old, %s", b.ShortID(), volumeview.Age(plan.Now, b.Taken), size(b.Size))}, err
+}
+
+// restoreAside tries the backup of a volume that the one node of a rehearsal cannot take.
+func (c commands) restoreAside(ctx context.Context, name string, refusal error) (backup.Outcome, error) {
+	aside := name + "-rehearsal"
+	if c.runRestore(ctx, name, volumeview.RestoreRequest{As: aside}, true) != nil {
+		return backup.Outcome{}, refusal
+	}
+	return backup.Outcome{Detail: fmt.Sprintf("its backup is whole, and was restored as %s, but: %v", aside, refusal)}, nil
+}
+
+// settled returns a volume once it is known whether its home has the data.
+func (c commands) settled(ctx context.Context, name string, began time.Time) (v volumeview.Volume, err error) {
+	var upSince time.Time
+	for {
+		if err = c.get(ctx, path(name, ""), &v); err != nil {
+			return v, err
+		}
+		n, unknown := c.docker.Client().NodeInspect(ctx, v.HomeID, client.NodeInspectOptions{})
+		state := n.Node.Status.State
+		if state != swarm.NodeStateReady || !v.HomeUp {
+			upSince = time.Now()
+		}
+		lost := errdefs.IsNotFound(unknown) || state == swarm.NodeStateDown || v.Error != ""
+		switch {
+		case lost, time.Since(cmp.Or(upSince, began)) > surveyWait:
+			return v, nil
+		case time.Since(began) > homeWait+surveyWait && state != swarm.NodeStateReady:
+			return v, fmt.Errorf("it is not known yet whether %s still has its data: see skep status", v.Home)
+		}
+		if err = pace.Pause(ctx, pollInterval); err != nil {
+			return v, err
+		}
+	}
+}
