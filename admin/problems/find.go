@@ -6,7 +6,9 @@ func look(f Facts, own, swarm bool) (all []found) {
 	for _, c := range checks() {
 		if c.own && own || !c.own && swarm {
 			for _, p := range c.find(f) {
-				all = append(all, found{Problem: p, own: c.own, reported: c.reported})
+				if !intended(f, p) {
+					all = append(all, found{Problem: p, own: c.own, reported: c.reported})
+				}
 			}
 		}
 	}

@@ -16,6 +16,6 @@ func rehearsal(f Facts) []Problem {
 
 // intended reports whether a problem only says that something rests which a rehearsal has turned off.
 func intended(f Facts, p Problem) bool {
-	off := []Kind{BackupOverdue, SwarmBackupOverdue, AddressUnserved}
+	off := []Kind{BackupOverdue, BackupUnproved, SwarmBackupOverdue, AddressUnserved}
 	return f.Machine.Rehearsal && slices.Contains(off, p.Kind)
 }

@@ -76,6 +76,8 @@ type BackupStatus struct {
 	Missing bool
 	// Asked and Answered are those of [object.BackupStatus].
 	Asked, Answered uint64
+	// Done and Total are the bytes of a backup that is under way. Total is an estimate, or 0.
+	Done, Total int64 `json:",omitzero"`
 	// Error is why the last attempt failed.
 	Error string
 	// Last is nil until a backup has succeeded.

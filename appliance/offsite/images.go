@@ -154,10 +154,10 @@ func (t term) saveImages(ctx context.Context, target backupspec.Target, set imag
 		return err
 	}
 	defer repo.Close()
-	// What the check finds is noted in the repository. The next snapshot mends it, and marks
-	// the images that have lost data, so those are saved anew in the second pass.
+	// After damage the next snapshot mends the repository. Then all images are read again, and what
+	// they have lost is stored anew.
 	damage := repo.CheckPack(ctx)
-	if damage != nil && !errors.Is(damage, restic.ErrDamaged) {
+	if mendable := errors.Is(damage, restic.ErrDamaged) && len(set.present) > 0; damage != nil && !mendable {
 		return damage
 	}
 	if err = t.saveMissing(ctx, repo, set, damage != nil); err != nil {
@@ -183,7 +183,7 @@ func (t term) saveMissing(ctx context.Context, repo *restic.Repository, set imag
 	var failures []error
 	for _, i := range set.present {
 		image := backup.Image{Digest: i.Descriptor.Digest.String(), Names: i.Names}
-		if _, has := newestOf(stored, image.Digest); has && !anew {
+		if s, has := newestOf(stored, image.Digest); has && !s.Damaged && !anew {
 			continue
 		}
 		if err = t.saveImage(ctx, repo, set.swarm, i); err != nil {
@@ -205,7 +205,7 @@ func (t term) saveImage(ctx context.Context, repo *restic.Repository, swarm stri
 	r, w := io.Pipe()
 	var exporting sync.WaitGroup
 	exporting.Go(func() { w.CloseWithError(t.ExportImage(ctx, i.Descriptor, i.Names, w)) })
-	_, err := repo.BackupStream(ctx, imageFile, r, restic.Options{Series: swarm, Tags: tags})
+	_, err := repo.BackupStream(ctx, imageFile, r, restic.Options{Series: swarm, Tags: tags, Accept: true})
 	cancel()
 	_ = r.Close()
 	exporting.Wait()

@@ -129,7 +129,8 @@ func (t term) save(ctx context.Context, snap *store.Snapshot, b *object.StateBac
 	if err = t.Write(limited, &file, passphraseOf(target), backup.Origin{Target: b.ID, Images: images.listed}); err != nil {
 		return nil, err
 	}
-	s, err := repo.BackupStream(limited, fileName, &file, restic.Options{Series: snap.Cluster().ID, Time: now, Tags: images.tags()})
+	// A state that has shrunk is right: a user has removed things.
+	s, err := repo.BackupStream(limited, fileName, &file, restic.Options{Series: snap.Cluster().ID, Time: now, Tags: images.tags(), Accept: true})
 	if err != nil {
 		return nil, err
 	}

@@ -96,7 +96,7 @@ func withKind(err error) error {
 }
 
 func (h *Host) save(ctx context.Context, r *restic.Repository, home volumes.Held, req volumerpc.BackupRequest) (restic.Snapshot, error) {
-	opts := restic.Options{Series: home.ID, Swarm: req.Swarm, Node: req.Node, Accept: req.Accept, Mend: req.Mend}
+	opts := restic.Options{Series: home.ID, Swarm: req.Swarm, Node: req.Node, Accept: req.Accept, Mend: req.Mend, Progress: req.Progress}
 	if req.Dump != "" {
 		return h.saveDump(ctx, r, home, req, opts)
 	}

@@ -52,7 +52,7 @@ func (c *Client) Drop(ctx context.Context, node string, ref Ref, role Role) erro
 
 // Backup implements [Nodes].
 func (c *Client) Backup(ctx context.Context, node string, req BackupRequest) (*object.Backup, error) {
-	r, err := c.doAt(ctx, node, request{Op: opBackup, Backup: req}, req.Repository, nil)
+	r, err := c.doAt(ctx, node, request{Op: opBackup, Backup: req}, req.Repository, req.Progress)
 	return r.Backup, err
 }
 

@@ -97,6 +97,9 @@ type Repository struct {
 
 // BackupRequest is a request to back a home up, to check one pack, and to remove old backups.
 type BackupRequest struct {
+	// Progress may be nil. Its total is an estimate, or 0.
+	Progress Progress `json:"-"`
+
 	Ref
 	Repository
 	MaxPause time.Duration

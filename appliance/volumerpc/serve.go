@@ -140,6 +140,7 @@ func (h handler) atRepository(ctx context.Context, l *link, req request) (r repl
 	req.Trial.Repository.Access = access
 	switch req.Op {
 	case opBackup:
+		req.Backup.Progress = progressTo(l)
 		r.Backup, err = h.node.Backup(ctx, req.Backup)
 	case opBackups:
 		r.Backups, err = h.node.Backups(ctx, req.Repository)

@@ -22,6 +22,10 @@ const (
 
 // archiver walks a directory beside its trees in the parent snapshot, and hands new blobs to the packer.
 type archiver struct {
+	// progress and estimate are as in [Options].
+	progress func(done, estimate int64)
+	estimate int64
+
 	tally
 	index   *index
 	packer  *packer
@@ -76,6 +80,7 @@ func (a *archiver) saveEntry(ctx context.Context, dir fstree.Dir, name, where st
 		node.Subtree, err = a.saveDir(ctx, dir, name, where, old)
 	}
 	a.count(node)
+	a.report(0)
 	return node, at(where, err)
 }
 
@@ -165,6 +170,13 @@ func (a *archiver) saveContent(ctx context.Context, src io.Reader, node *repofil
 	return nil
 }
 
+// report passes on the bytes of the files that are finished, and of the one that is being read.
+func (a *archiver) report(reading int64) {
+	if a.progress != nil {
+		a.progress(a.Size+reading, a.estimate)
+	}
+}
+
 func (a *archiver) resetChunker() {
 	polynomial := a.index.repo.codec.Config.Polynomial
 	if a.chunker == nil {
@@ -178,6 +190,7 @@ func (a *archiver) saveChunk(ctx context.Context, data []byte, node *repofile.No
 	id := repofile.Hash(data)
 	node.Content = append(node.Content, id)
 	node.Size += int64(len(data))
+	a.report(node.Size)
 	return a.saveBlob(ctx, repofile.Blob{ID: id, Type: repofile.Data}, data)
 }
 

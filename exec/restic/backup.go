@@ -18,6 +18,9 @@ const topName = "data"
 
 // Options describe a new snapshot.
 type Options struct {
+	// Progress takes the bytes that are saved so far, and the size of the series' last snapshot as an
+	// estimate of all. It may be nil.
+	Progress func(done, estimate int64)
 	// Tags are added to those of this package.
 	Tags []string
 
@@ -105,7 +108,7 @@ func (r *Repository) saveSnapshot(ctx context.Context, name string, tags []strin
 	err := r.locked(ctx, false, func(held context.Context) error {
 		parent, right, err := r.latestOf(held, s.Hostname)
 		if err == nil {
-			err = r.saveTree(held, &s.Snapshot, parent, name, src)
+			err = r.saveTree(held, &s.Snapshot, parent, name, src, opts.Progress)
 		}
 		if err != nil {
 			return err
@@ -122,13 +125,13 @@ func (r *Repository) saveSnapshot(ctx context.Context, name string, tags []strin
 	return s.describe(), nil
 }
 
-func (r *Repository) saveTree(ctx context.Context, s *repofile.Snapshot, parent snapshotFile, name string, src source) error {
+func (r *Repository) saveTree(ctx context.Context, s *repofile.Snapshot, parent snapshotFile, name string, src source, progress func(done, estimate int64)) error {
 	x, err := r.loadIndex(ctx)
 	if err != nil {
 		return err
 	}
 	defer x.free()
-	a := &archiver{index: x, tally: newTally()}
+	a := &archiver{index: x, tally: newTally(), progress: progress, estimate: parent.describe().Size}
 	a.Added, err = r.pack(ctx, func(running context.Context, p *packer) (failed error) {
 		a.packer = p
 		s.Tree, failed = a.saveTreeOf(running, []string{name}, parent.Tree, func(_ string, old *repofile.Node) (*repofile.Node, error) {

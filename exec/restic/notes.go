@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"slices"
 	"time"
+
+	"skep/exec/restic/backend"
 )
 
 // What is found out about a snapshot cannot be added to it, because its ID is its hash. It goes
@@ -86,12 +88,15 @@ func (all notes) standingOf(snapshot string) (s standing) {
 
 func (r *Repository) addNote(ctx context.Context, snapshot string, f finding) error {
 	_, err := r.saveDocument(ctx, notesDir, note{Time: time.Now().UTC(), Finding: f, Snapshot: snapshot})
+	if errors.Is(err, backend.ErrReadOnly) { // A rehearsal keeps its findings to itself.
+		return nil
+	}
 	return err
 }
 
 func (r *Repository) removeNotes(ctx context.Context, old notes) error {
 	for _, n := range old {
-		if err := r.store.Remove(ctx, n.path); err != nil {
+		if err := r.store.Remove(ctx, n.path); err != nil && !errors.Is(err, backend.ErrReadOnly) {
 			return err
 		}
 	}

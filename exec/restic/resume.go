@@ -83,10 +83,7 @@ func (u *unpacker) missingPart(ctx context.Context, f *os.File, rest repofile.No
 	var data []byte
 	for len(rest.Content) > 0 && ctx.Err() == nil {
 		blob, _, err := u.index.locate(repofile.Data, rest.Content[0])
-		length := int64(blob.Uncompressed)
-		if length == 0 {
-			length = int64(blob.Length) - repofile.Overhead
-		}
+		length := plainLength(blob)
 		if err != nil || length <= 0 || length > min(rest.Size, batchBytes) {
 			break
 		}

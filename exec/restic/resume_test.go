@@ -125,3 +125,15 @@ func TestSFTP_ConnectsAgainInABackupAndInARestore(t *testing.T) {
 		t.Errorf("there were %d connections after the backup, and %d in all", afterBackup, connections.Load())
 	}
 }
+
+func TestBackup_ReportsItsBytesAndThoseOfTheLastOne(t *testing.T) {
+	t.Parallel()
+	f, dir := inFolder(t), dirWith(t, noise(1, 1<<20))
+	for _, want := range []int64{0, 1 << 20} {
+		var done, estimate int64
+		_, err := f.Backup(t.Context(), dir, Options{Progress: func(d, e int64) { done, estimate = d, e }})
+		if err != nil || done != 1<<20 || estimate != want {
+			t.Errorf("got %d of %d, %v", done, estimate, err)
+		}
+	}
+}

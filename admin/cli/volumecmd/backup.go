@@ -27,7 +27,12 @@ func (c commands) backup() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return c.await(cmd.Context(), v.Name, func(now volumeview.Volume) (bool, error) { return c.backedUp(v, now) })
+			var m meter
+			defer m.end()
+			return c.await(cmd.Context(), v.Name, func(now volumeview.Volume) (bool, error) {
+				m.showBackup(c, now.Backup)
+				return c.backedUp(v, now)
+			})
 		},
 	}
 	cmd.Flags().BoolVar(&req.Accept, "accept", false, "Take the backup as right, although it is empty or much smaller than the last")

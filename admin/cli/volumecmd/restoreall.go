@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -31,7 +32,7 @@ func RestoreAll(ctx context.Context, docker command.Cli, s backup.Summary) (outc
 	for _, name := range s.Volumes {
 		o, err := c.bringBack(ctx, name, s.Rehearsal, began)
 		if err != nil {
-			o = backup.Outcome{Failed: true, Detail: err.Error(), Command: "skep volume restore " + name}
+			o = backup.Outcome{Failed: true, Detail: strings.TrimPrefix(err.Error(), "Error response from daemon: "), Command: "skep volume restore " + name}
 		}
 		o.Kind = "volume"
 		o.Name = name
@@ -63,6 +64,12 @@ func (c commands) bringBack(ctx context.Context, name string, rehearsal bool, be
 	}
 	if err == nil {
 		err = c.runRestore(ctx, name, volumeview.RestoreRequest{Snapshot: plan.Backup.ID}, true)
+	}
+	if err == nil && plan.Backup.Dump && plan.Command == "" {
+		return backup.Outcome{
+			Detail:  "its dump was restored, but no option restore names the program that loads it",
+			Command: "skep volume update " + name + " -o restore=COMMAND  # then restore it again",
+		}, nil
 	}
 	b := plan.Backup
 	return backup.Outcome{Back: true, Detail: fmt.Sprintf("from backup %s, %s old, %s", b.ShortID(), volumeview.Age(plan.Now, b.Taken), size(b.Size))}, err

@@ -75,6 +75,25 @@ func (m *meter) show(c commands, v volumeview.Volume) {
 	m.last = now
 }
 
+// showBackup shows the progress of a backup, without the estimate once that has proved too low.
+func (m *meter) showBackup(c commands, b *volumeview.BackupStatus) {
+	if b == nil || b.Done == 0 {
+		m.end()
+		return
+	}
+	now := volumeview.Move{Done: b.Done}
+	if b.Done <= b.Total {
+		now.Total = b.Total
+	}
+	if m.progress == nil || now.Total != m.last.Total || now.Done < m.last.Done {
+		m.end()
+		m.progress = api.NewProgress(c.docker, "Backing up", now.Total)
+		m.last.Done = 0
+	}
+	m.progress.Add(now.Done - m.last.Done)
+	m.last = now
+}
+
 func (m *meter) end() {
 	if m.progress != nil {
 		m.progress.End()

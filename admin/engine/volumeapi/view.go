@@ -89,7 +89,7 @@ func backupStatus(s *store.Snapshot, v *object.Volume, now time.Time) *volumevie
 	out := &volumeview.BackupStatus{
 		Target: v.Target, Missing: volumes.SecretNamed(s, v.Target) == nil, Asked: b.Asked, Answered: b.Answered, Error: b.Error, Emptied: b.Emptied,
 		Damage: b.Damage, DamageFound: instant(b.DamageFound), VerifyAsked: b.VerifyAsked, VerifyAnswered: b.VerifyAnswered, VerifySnapshot: b.VerifySnapshot,
-		Reply: verificationView(b.Reply), Verified: verificationView(b.Verified),
+		Done: b.Done, Total: b.Total, Reply: verificationView(b.Reply), Verified: verificationView(b.Verified),
 	}
 	if b.Proved != nil {
 		out.Proved = new(backupView(*b.Proved))

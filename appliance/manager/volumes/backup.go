@@ -132,10 +132,13 @@ func (j *job) backup(ctx context.Context) (effect, error) {
 	var made *object.Backup
 	req, err := j.backupRequest()
 	if err == nil {
+		req.Progress = j.progress
 		made, err = j.nodes.Backup(ctx, j.node, req)
 	}
 	before := j.v.Backup
 	return func(v *object.Volume, now time.Time) {
+		v.Backup.Done = 0
+		v.Backup.Total = 0
 		if v.Target != j.v.Target {
 			return
 		}
@@ -213,4 +216,15 @@ func repository(s *store.Snapshot, target, volume string) (volumerpc.Repository,
 		return volumerpc.Repository{Target: secret.Spec.Data, Volume: volume}, nil
 	}
 	return volumerpc.Repository{}, fmt.Errorf("there is no secret %s that describes the target", target)
+}
+
+// noteProgress writes the bytes of a move or a backup into the record.
+func (j *job) noteProgress(v *object.Volume, _ time.Time) {
+	if j.action == backup {
+		v.Backup.Done = j.done.Load()
+		v.Backup.Total = j.total.Load()
+		return
+	}
+	v.Move.Done = j.done.Load()
+	v.Move.Total = j.total.Load()
 }

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"time"
 
-	"skep/store/object"
 	rules "skep/store/volumes"
 )
 
@@ -103,9 +102,9 @@ func (k *keeper) end(j *job, err, fatal error) error {
 	return nil
 }
 
-// withProgress performs a job, and meanwhile writes the progress of its move into the record.
+// withProgress performs a job, and meanwhile writes the progress of its move or backup into the record.
 func (k *keeper) withProgress(ctx context.Context, j *job) (e effect, err error) {
-	if j.move == "" {
+	if j.move == "" && j.action != backup {
 		return j.perform(ctx)
 	}
 	done := make(chan struct{})
@@ -121,7 +120,7 @@ func (k *keeper) withProgress(ctx context.Context, j *job) (e effect, err error)
 			return e, err
 		case <-tick.C:
 			// If the store fails, so does the loop's next write.
-			_ = k.apply(ctx, j.step, func(v *object.Volume, _ time.Time) { v.Move.Done, v.Move.Total = j.done.Load(), j.total.Load() })
+			_ = k.apply(ctx, j.step, j.noteProgress)
 		}
 	}
 }
