@@ -27,6 +27,7 @@ var told = []struct{ path, fields string }{
 	{"/v1.51/configs", "ID CreatedAt Spec"},
 	{`/v1.51/networks?filters={"scope":["swarm"]}`, "Id Name Scope Driver EnableIPv6 IPAM Internal Attachable Ingress Options Labels"},
 	{"/v1.51/volumes", "Volumes"},
+	{"/skep/notifiers", "Name Format Server"},
 }
 
 // TestReleased opens what each released version stored, with an object of every
