@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"maps"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -89,6 +90,7 @@ func certificateOf(s identity.State) *x509.Certificate {
 
 // newReporter returns the part that sends this node's problems to the leader.
 func (n *node) newReporter() *reports.Reporter {
+	directories := new(hostinfo.Paths)
 	return &reports.Reporter{
 		Session: func() reports.Session {
 			s := n.membership.Stats()
@@ -111,11 +113,18 @@ func (n *node) newReporter() *reports.Reporter {
 			return receipt, err
 		},
 		HasVolume: func(ctx context.Context, name string) bool {
-			_, err := n.volumes.Inspect(ctx, name)
-			return !errdefs.IsNotFound(err)
+			if filepath.IsAbs(name) {
+				return !directories.Gone(ctx, name)
+			}
+			return n.hasVolume(ctx, name)
 		},
 		Logger: n.logger.With("part", "reports"),
 	}
+}
+
+func (n *node) hasVolume(ctx context.Context, name string) bool {
+	_, err := n.volumes.Inspect(ctx, name)
+	return !errdefs.IsNotFound(err)
 }
 
 // notifierOf returns the part that posts the swarm's problems.

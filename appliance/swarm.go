@@ -29,6 +29,8 @@ func (n *node) openMembership(context.Context) error {
 		Links:  n.links,
 		Fatal:  func(err error) { n.fatal <- err },
 		Logger: n.logger.With("part", "swarm"),
+
+		HasVolume: n.hasVolume,
 	})
 	n.reporter = n.newReporter()
 	n.reports = &reports.Exchange{

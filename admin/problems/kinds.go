@@ -91,8 +91,11 @@ const (
 	SiteUnrenewed   Kind = "site-certificate-unrenewed"
 
 	// Local volumes and bind mounts.
-	VolumeLeftBehind Kind = "volume-left-behind"
-	StrayFiles       Kind = "stray-files"
+	VolumeLeftBehind    Kind = "volume-left-behind"
+	DirectoryLeftBehind Kind = "directory-left-behind"
+	DataSplit           Kind = "data-split"
+	VolumeMissing       Kind = "local-volume-missing"
+	StrayFiles          Kind = "stray-files"
 
 	// Volumes of the swarm.
 	VolumeNotRemoved  Kind = "volume-not-removed"

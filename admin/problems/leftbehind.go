@@ -2,15 +2,17 @@ package problems
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
-// leftBehind finds local volumes whose task has moved to another node.
+// leftBehind finds local volumes and directories whose task has moved to another node.
 func leftBehind(f Facts) (all []Problem) {
 	node := func(id string) int {
 		return slices.IndexFunc(f.Nodes, func(n swarm.Node) bool { return n.ID == id })
@@ -42,9 +44,13 @@ func leftBehind(f Facts) (all []Problem) {
 				back = fmt.Sprintf("docker node update --label-add %s=%s %s && %s", label, v.To.Task, nodeArgument(f, f.Nodes[to]), back)
 			}
 		}
-		p := New(VolumeLeftBehind, svc.Spec.Name, v.Name, name(old), task, now).WithPart(v.Name+" on "+name(old)).
+		kind, both := VolumeLeftBehind, "volumes"
+		if path.IsAbs(v.Name) {
+			kind, both = DirectoryLeftBehind, "directories"
+		}
+		p := New(kind, svc.Spec.Name, v.Name, name(old), task, now).WithPart(v.Name+" on "+name(old)).
 			WithDetails(
-				"the command below moves the task back; both volumes stay as they are",
+				"the command below moves the task back; both "+both+" stay as they are",
 				fmt.Sprintf("if the copy on %s is not needed, end this notice: %s", name(old), giveUp),
 			).
 			WithHint(back)
@@ -67,6 +73,9 @@ func leftBehind(f Facts) (all []Problem) {
 				"to use that copy instead: " + p.Hint,
 			}
 			p.Hint = giveUp
+		}
+		if kind == DirectoryLeftBehind {
+			p = p.WithDetails(fmt.Sprintf("if all nodes have the same files there, as with NFS: docker service update --label-add %s %s", quoted(labelspec.Anywhere+"="+v.Name), svc.Spec.Name))
 		}
 		all = append(all, p)
 	}

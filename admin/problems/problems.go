@@ -53,6 +53,8 @@ type Facts struct {
 	Waits map[string]Wait
 	// LeftVolumes are the volumes from which tasks of Services have moved.
 	LeftVolumes []object.LeftVolume
+	// Splits are the local volumes and directories of which services use different copies.
+	Splits []Split
 	// Volumes are the volumes of the swarm; empty on workers.
 	Volumes []volumeview.Volume
 	// FormerUses are the services that a deploy has left with earlier data.
@@ -195,6 +197,8 @@ func checks() []check {
 		{find: copies},
 		{find: volumes},
 		{find: leftBehind},
+		{find: splits},
+		{find: missingVolumes},
 		{find: unmoved},
 		{find: stateBackups},
 		{find: networks, own: true},

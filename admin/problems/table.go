@@ -98,6 +98,9 @@ func Kinds() []Definition {
 
 		// Local volumes and bind mounts.
 		{VolumeLeftBehind, Warning, OfService, "service {}: volume %s was left behind on %s; %s now runs on %s with another volume of that name"},
+		{DirectoryLeftBehind, Warning, OfService, "service {}: directory %s was left behind on %s; %s now runs on %s with another directory of that path"},
+		{DataSplit, Warning, OfVolume, "%s {} is split, and each node has its own copy: %s"},
+		{VolumeMissing, Warning, OfVolume, "volume {} of service %s was not restored with the swarm: on %s, its task starts with an empty one"},
 		{StrayFiles, Warning, OfFile, "{} has files that are in no volume, so no container sees them"},
 
 		// Volumes of the swarm.

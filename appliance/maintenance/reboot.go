@@ -11,6 +11,8 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
+
+	"skep/store/homes"
 )
 
 // rebootTimeout limits how long a node delays its machine's reboot. The unit allows 2 minutes.
@@ -58,15 +60,17 @@ func rebooting(ctx context.Context) bool {
 	})
 }
 
-// tasksHaveVolumes reports whether a task on this node mounts a volume.
+// tasksHaveVolumes reports whether a task on this node mounts a volume, or writes to a directory of the node.
 func (n *Node) tasksHaveVolumes(ctx context.Context) bool {
 	list, err := n.Containers.List(ctx, true, false)
 	if err != nil {
 		return false
 	}
+	hasData := func(m container.MountPoint) bool {
+		return m.Type == mount.TypeVolume || m.Type == mount.TypeBind && m.RW && homes.IsDataPath(m.Source)
+	}
 	for _, c := range list {
-		if c.Labels["com.docker.swarm.task.id"] != "" &&
-			slices.ContainsFunc(c.Mounts, func(m container.MountPoint) bool { return m.Type == mount.TypeVolume }) {
+		if c.Labels["com.docker.swarm.task.id"] != "" && slices.ContainsFunc(c.Mounts, hasData) {
 			return true
 		}
 	}

@@ -103,6 +103,9 @@ func (m *Membership) prepareRestore(ctx context.Context, b *swarmbackup.Backup, 
 	if err != nil {
 		return nil, err
 	}
+	if has := m.cfg.HasVolume; has != nil {
+		b.HasVolume = func(name string) bool { return has(ctx, name) }
+	}
 	if err = address.CanListen(ctx, at.Listen); err != nil {
 		return nil, err
 	}

@@ -37,6 +37,8 @@ type Config struct {
 	// Fatal takes a failure of the disk after which the process must end at once.
 	Fatal  func(error)
 	Logger *slog.Logger
+	// HasVolume reports whether the node has a local volume. It may be nil.
+	HasVolume func(ctx context.Context, name string) bool
 }
 
 // Parts are the parts of the node that a membership drives. Executor and Describe are

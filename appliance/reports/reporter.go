@@ -37,7 +37,7 @@ type Reporter struct {
 	Session func() Session
 	Find    func(context.Context) []problems.Problem
 	Send    func(context.Context, *Report) (*Receipt, error)
-	// HasVolume reports whether the node has a local volume.
+	// HasVolume reports whether the node has a local volume, or the directory of a bind mount.
 	HasVolume func(ctx context.Context, name string) bool
 	Logger    *slog.Logger
 

@@ -1,9 +1,11 @@
 // Package homes finds the nodes that have the data of a replicated service's slots.
 //
 // Managers have no list of local volumes. They have the tasks of each slot: one that
-// ran with a named local volume is the trace of data on its node. The scheduler follows these
+// ran with a named local volume or a writable bind mount is the trace of data on its node. The scheduler follows these
 // traces, the reaper keeps them, and skep status reports those that a slot has left. When a
 // service is removed, its traces become labels of their nodes.
+//
+// In this package, a volume is either: the name of a local volume, or the path of a directory.
 package homes
 
 import (
@@ -12,7 +14,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
@@ -20,38 +21,6 @@ import (
 	"skep/store/object"
 	swarmvolumes "skep/store/volumes"
 )
-
-// Volumes returns the names of the volumes of a spec that keep data on the node from one
-// task to the next. Templates are not expanded.
-func Volumes(spec *swarm.TaskSpec) (names []string) {
-	if spec.ContainerSpec == nil {
-		return nil
-	}
-	for _, m := range spec.ContainerSpec.Mounts {
-		perTask := strings.Contains(m.Source, "{{") && (strings.Contains(m.Source, ".Task.ID") || strings.Contains(m.Source, ".Task.Name"))
-		if m.Type == mount.TypeVolume && m.Source != "" && !perTask && local(m.VolumeOptions) && !slices.Contains(names, m.Source) {
-			names = append(names, m.Source)
-		}
-	}
-	return names
-}
-
-// local reports whether a volume with these options is on a disk of its node.
-func local(o *mount.VolumeOptions) bool {
-	if o == nil || o.DriverConfig == nil {
-		return true
-	}
-	d := o.DriverConfig
-	if d.Name != "" && d.Name != "local" {
-		return false
-	}
-	switch d.Options["type"] {
-	case "tmpfs", "ramfs", "nfs", "nfs4", "cifs", "smb3", "ceph", "glusterfs", "lustre", "9p", "virtiofs":
-		return false
-	default:
-		return !strings.Contains(","+d.Options["o"], ",addr=")
-	}
-}
 
 // VolumesOf is [Volumes] for a task, without volumes of the swarm. It is empty
 // unless the task's service is replicated.
@@ -63,7 +32,11 @@ func VolumesOf(s *store.Snapshot, t *object.Task) []string {
 	if rev == nil {
 		return nil
 	}
-	return slices.DeleteFunc(Volumes(&rev.Spec), func(v string) bool { return ofSwarm(s, Trace{t, v}) })
+	volumes := Volumes(&rev.Spec)
+	if svc, ok := s.Services.Get(t.ServiceID); ok && len(volumes) > 0 {
+		volumes = followed(svc, &rev.Spec)
+	}
+	return slices.DeleteFunc(volumes, func(v string) bool { return ofSwarm(s, Trace{t, v}) })
 }
 
 // ofSwarm reports whether the volume of a trace is one of the swarm, or was so for its task. The
@@ -183,6 +156,12 @@ func Of(s *store.Snapshot, t *object.Task) []Trace {
 		return marks(s, svc, t.Slot, volumes, true) // the service may have had another name
 	}
 	return append(kept, last...)
+}
+
+// Inherited reports whether a trace is the mark of a removed service with another name.
+func Inherited(s *store.Snapshot, tr Trace) bool {
+	svc, ok := s.Services.Get(tr.Task.ServiceID)
+	return ok && strings.HasPrefix(tr.Task.ID, object.HomeLabelPrefix) && tr.Task.ID != markKey(svc.Spec.Name, tr.Task.Slot)
 }
 
 // givenUp reports whether a user has said that a trace's volume is not needed.

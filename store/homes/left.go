@@ -18,7 +18,7 @@ import (
 // tasks uses. It does not consider whether their nodes still exist or have given them up, so
 // only a change of the service or its tasks adds to the result.
 func Left(s *store.Snapshot, svc *object.Service) (out []object.LeftVolume) {
-	volumes := Volumes(&svc.Spec.TaskTemplate)
+	volumes := followed(svc, &svc.Spec.TaskTemplate)
 	if len(volumes) == 0 || svc.Spec.Mode.Replicated == nil {
 		return nil
 	}
@@ -100,7 +100,12 @@ func Name(s *store.Snapshot, tr Trace) string {
 	if n, ok := s.Nodes.Get(t.NodeID); ok {
 		values[".Node.Hostname"] = n.Description.Hostname
 	}
-	return field.ReplaceAllStringFunc(tr.Volume, func(action string) string {
+	return expand(tr.Volume, values)
+}
+
+// expand replaces those fields of a template that have a value.
+func expand(template string, values map[string]string) string {
+	return field.ReplaceAllStringFunc(template, func(action string) string {
 		return cmp.Or(values[strings.Trim(action, "{} \t")], action)
 	})
 }

@@ -20,6 +20,8 @@ import (
 const (
 	// earlier begins the value of a mark for volumes that the slot had left behind.
 	earlier = "earlier:"
+	// comma stands for a comma in a path.
+	comma = "%2C"
 	// maxLabels is the number of labels from which a node gets no more marks.
 	maxLabels = 256
 )
@@ -29,7 +31,12 @@ func markKey(service string, slot int) string {
 }
 
 // marked returns the volumes in the value of a mark.
-func marked(value string) []string { return strings.Split(strings.TrimPrefix(value, earlier), ",") }
+func marked(value string) (volumes []string) {
+	for v := range strings.SplitSeq(strings.TrimPrefix(value, earlier), ",") {
+		volumes = append(volumes, strings.ReplaceAll(v, comma, ","))
+	}
+	return volumes
+}
 
 // Marked returns the volumes that the marks of a node name.
 func Marked(n *object.Node) (volumes []string) {
@@ -92,7 +99,7 @@ func withMarks(s *store.Snapshot, svc *object.Service, slot int, volumes []strin
 
 // Mark returns the nodes with the marks that are to outlive a service.
 func Mark(s *store.Snapshot, svc *object.Service) []*object.Node {
-	volumes := Volumes(&svc.Spec.TaskTemplate)
+	volumes := followed(svc, &svc.Spec.TaskTemplate)
 	if len(volumes) == 0 || svc.Spec.Mode.Replicated == nil {
 		return nil
 	}
@@ -133,7 +140,8 @@ func (m marking) slot(key string, svc *object.Service, traces []Trace, volumes [
 		case givenUp(m.snap, svc, tr):
 			m.set(node, key, "")
 		default:
-			names[node], home = append(names[node], Name(m.snap, tr)), cmp.Or(home, node)
+			names[node] = append(names[node], strings.ReplaceAll(Name(m.snap, tr), ",", comma))
+			home = cmp.Or(home, node)
 		}
 	}
 	for node, list := range names {

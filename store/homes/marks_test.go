@@ -144,3 +144,14 @@ func TestLate_HasNoLimitForAManagerThatMayBeLocked(t *testing.T) {
 		}
 	}
 }
+
+func TestMarkMissing_NamesTheLocalVolumesThatTheMachineLacks(t *testing.T) {
+	s := threeNodes(t)
+	deploy(t, s, "db", "d{{.Task.Slot}}", "1 n1 running running", "2 n1 running running", "3 n2 running running")
+	n := &object.Node{}
+	n.ID = "n1"
+	homes.MarkMissing(s.Snapshot(), n, func(volume string) bool { return volume == "d2" })
+	if want := map[string]string{"skep.missing.d1": "db"}; !maps.Equal(n.Spec.Labels, want) {
+		t.Errorf("the labels are %v", n.Spec.Labels)
+	}
+}

@@ -80,7 +80,9 @@ func (d *deployer) deploy(cmd *cobra.Command, args []string, p composefile.Proje
 	}
 	d.setInput(text)
 	if cli, ok := d.docker.(interceptor); ok {
-		defer cli.Intercept(newInOrder(d.docker.Client(), args[0], p.Config.Services))()
+		ordered := newInOrder(d.docker.Client(), args[0], p.Config.Services)
+		ordered.warn = func(warnings ...string) { warn(d.docker, warnings...) }
+		defer cli.Intercept(ordered)()
 	}
 	defer hideVariables(p.Config)()
 	return d.dockerRun(cmd, args)

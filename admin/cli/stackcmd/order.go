@@ -23,6 +23,8 @@ type inOrder struct {
 	// unsent has, by name, the services that have not reached the swarm, with the names that each waits for.
 	unsent map[string][]string
 	held   []heldUpdate
+	// warn gets the warnings that docker's command would drop. It may be nil.
+	warn func(...string)
 }
 
 type heldUpdate struct {
@@ -49,7 +51,10 @@ func (o *inOrder) ServiceCreate(ctx context.Context, options client.ServiceCreat
 		return created, err
 	}
 	delete(o.unsent, options.Spec.Name)
-	_, err = o.send(ctx, "")
+	warnings, err := o.send(ctx, "")
+	if o.warn != nil {
+		o.warn(append(created.Warnings, warnings...)...)
+	}
 	return created, err
 }
 

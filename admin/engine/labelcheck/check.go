@@ -31,12 +31,21 @@ func Check(old *object.Service, spec swarm.ServiceSpec) error {
 	err := cmp.Or(
 		checkNames(onService, spec.Labels, old.Spec.Labels),
 		checkNames(onContainer, containerOf(spec).Labels, containerOf(old.Spec).Labels),
-		checkAddresses(old.Spec, spec))
+		checkAddresses(old.Spec, spec),
+		checkAnywhere(old.Spec, spec))
 	if err == nil && Applies(old, spec) {
 		err = cmp.Or(checkWoken(old, spec), checkOptions(containerOf(spec)))
 	}
 	if err != nil {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
+	}
+	return nil
+}
+
+func checkAnywhere(was, spec swarm.ServiceSpec) error {
+	value := spec.Labels[labelspec.Anywhere]
+	if _, err := labelspec.List(value); err != nil && value != was.Labels[labelspec.Anywhere] {
+		return fmt.Errorf("label %s is %w", labelspec.Anywhere, err)
 	}
 	return nil
 }

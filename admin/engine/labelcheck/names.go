@@ -36,7 +36,7 @@ func known() map[string]place {
 		"skep.former-version-of": bySkep,
 	}
 	for _, label := range []string{
-		labelspec.PublishAddress, startorder.AfterLabel, startorder.PreDeployLabel, startorder.TimeoutLabel,
+		labelspec.PublishAddress, labelspec.Anywhere, startorder.AfterLabel, startorder.PreDeployLabel, startorder.TimeoutLabel,
 		balance.Label, object.LabelSource, httpspec.LabelIPv6,
 		cron.Label, cron.Label + ".zone", cron.Label + ".overlap", cron.Label + ".window",
 	} {
@@ -72,7 +72,7 @@ func checkName(here place, label string) error {
 		return nil
 	case belongs == here, here == onService && label == problems.UnconfirmedLabel: // the API replaces it
 		return nil
-	case strings.HasPrefix(label, object.HomeLabelPrefix), strings.HasPrefix(label, "skep.left-behind."):
+	case strings.HasPrefix(label, object.HomeLabelPrefix), strings.HasPrefix(label, "skep.left-behind."), strings.HasPrefix(label, labelspec.MissingPrefix):
 		return fmt.Errorf("label %.80s is one that Skep sets on nodes: remove it", label)
 	case ok:
 		return fmt.Errorf("label %s %s", label, belongs)

@@ -166,6 +166,9 @@ func (a *MonitorAPI) addState(f *problems.Facts, brief bool) {
 			f.Floating = append(f.Floating, problems.Floating(holders.StatusOf(s, o)))
 		}
 		f.Volumes = volumeapi.Views(s, f.Now)
+		for _, split := range homes.NewSharing(s).Splits() {
+			f.Splits = append(f.Splits, problems.Split(split))
+		}
 		f.FormerUses = formerUses(s)
 		f.HTTP = new(siteapi.View(s, f.Now))
 		f.Unmoved = slices.DeleteFunc(slices.Collect(s.PoolRecords()), func(p *object.PoolContainer) bool { return p.Error == "" })

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -176,7 +177,7 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	// This may change the image in spec, by pinning its tag to a digest.
-	warnings := a.pinner(nil, &spec, auth).settle(r)
+	warnings := append(a.pinner(nil, &spec, auth).settle(r), homes.Warnings(s, spec)...)
 	var o *object.Service
 	err = a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		// Fail if a network, secret or config of the spec is removed before the commit.
@@ -301,7 +302,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 			auth = old.PreviousAuth
 		}
 	}
-	warnings = append(a.pinner(old, &spec, auth).settle(r), dormantWarnings(old, spec)...)
+	warnings = slices.Concat(a.pinner(old, &spec, auth).settle(r), dormantWarnings(old, spec), homes.Warnings(s, spec))
 	return append(warnings, a.serviceWarnings(spec)...), a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		old, err := swarmstate.FindService(s, ref)
 		if err != nil {

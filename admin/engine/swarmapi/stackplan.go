@@ -20,6 +20,7 @@ import (
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/former"
+	"skep/store/homes"
 	"skep/store/object"
 )
 
@@ -56,6 +57,7 @@ func (a *API) planStack(w http.ResponseWriter, r *http.Request) error {
 	if p.state, err = a.State.Read(ctx); err != nil { // registries may have taken long
 		return err
 	}
+	p.Warnings = append(p.Warnings, homes.Warnings(p.state, wanted.Services...)...)
 	p.objects = a.Guard.SwarmObjects(ctx, p.state)
 	p.draft = volumeapi.Draft{State: p.state, Services: map[string]*object.Service{}, Secrets: map[string][]byte{}}
 	p.addOtherServices(wanted.Services, req.Prune)

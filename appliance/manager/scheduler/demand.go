@@ -95,7 +95,7 @@ type demand struct {
 	maxReplicas int
 	plugins     []swarm.PluginDescription
 	cluster     bool // asks for cluster volumes
-	local       bool // mounts volumes that keep data on the node
+	local       bool // mounts volumes or directories that keep data on the node
 	mounts      bool // mounts volumes, which may be the swarm's
 	descriptors []string
 	format      object.Format // the level that a node needs to decode the revision
@@ -113,7 +113,7 @@ func newDemand(rev *object.Revision) *demand {
 	d.reserved = Reserved(&rev.Spec)
 	d.format = object.Needs(rev)
 	d.image, d.repository = imageOf(rev)
-	d.local = len(homes.Volumes(&rev.Spec)) > 0
+	d.local = homes.MountsData(&rev.Spec)
 	if p := rev.Spec.Placement; p != nil {
 		cs, err := object.ParseConstraints(p.Constraints)
 		d.constraints, d.invalid = cs, err != nil

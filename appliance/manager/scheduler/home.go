@@ -11,36 +11,64 @@ import (
 	"skep/appliance/manager/loop"
 	"skep/store"
 	"skep/store/homes"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
-// placeAtHome assigns a task to a node that has its slot's data, or lets it wait for the one
-// that has the latest. It returns false if the task is to be placed like any other.
-func (s *Scheduler) placeAtHome(t *object.Task, d *demand, now time.Time, c *loop.Changes) bool {
-	for i, trace := range homes.Of(s.mirror.snap, t) {
-		n := s.mirror.nodes[trace.Task.NodeID]
-		if n == nil {
-			continue
-		}
-		if d.check(n) == fit {
+// placeWithData assigns a task to a node that has its data, or lets it wait for one. It returns false
+// if the task is to be placed like any other.
+//
+// The slot's latest data comes first, even if a partner runs elsewhere: to join the partner would be
+// to start on other data. A partner comes before data that the slot has left, so that services which
+// lose their node move together.
+func (s *Scheduler) placeWithData(t *object.Task, d *demand, now time.Time, c *loop.Changes) bool {
+	traces, partners := homes.Of(s.mirror.snap, t), s.partnersOf(t)
+	inherited := len(traces) > 0 && homes.Inherited(s.mirror.snap, traces[0])
+	if inherited && s.placeWithPartner(t, d, partners, now, c) {
+		return true // the data of a removed service is older than that of one that exists
+	}
+	if len(traces) > 0 && s.placeAtHome(t, d, traces[0], now, c) || s.placeWithPartner(t, d, partners, now, c) {
+		return true
+	}
+	suits := s.suitsAll(d, partners)
+	for _, trace := range traces {
+		if n := s.mirror.nodes[trace.Task.NodeID]; n != nil && d.check(n) == fit && suits(n) == fit {
 			s.assign(t, n, d, msgAssigned, now, c)
 			return true
 		}
-		if i > 0 {
-			continue
-		}
-		if why := s.mirror.awaited(t, d, n, now); why != "" {
-			g, name := groupOf(t), cmp.Or(n.node.Description.Hostname, n.node.ID)
-			s.refuse(t, g, fmt.Sprintf("waiting for node %s, which has volume %s: %s", name, homes.Name(s.mirror.snap, trace), why), now, c)
-			r := s.mirror.stuck[g]
-			if !slices.Contains(r.homes, n.node.ID) {
-				r.homes = append(r.homes, n.node.ID)
-			}
-			r.stale = r.stale || why == object.MessageLate // that wait ends with time
-			return true
-		}
 	}
-	return false
+	return s.placeFirst(t, d, partners, now, c)
+}
+
+// placeAtHome assigns a task to the node of its latest trace, or lets it wait for that. It returns
+// false if the task has to move.
+func (s *Scheduler) placeAtHome(t *object.Task, d *demand, home homes.Trace, now time.Time, c *loop.Changes) bool {
+	n := s.mirror.nodes[home.Task.NodeID]
+	if n == nil {
+		return false
+	}
+	if d.check(n) == fit {
+		s.assign(t, n, d, msgAssigned, now, c)
+		return true
+	}
+	why := s.mirror.awaited(t, d, n, now)
+	if why == "" {
+		return false
+	}
+	name, data := cmp.Or(n.node.Description.Hostname, n.node.ID), labelspec.DescribeData(homes.Name(s.mirror.snap, home))
+	r := s.waitFor(t, n, fmt.Sprintf("waiting for node %s, which has %s: %s", name, data, why), now, c)
+	r.stale = r.stale || why == object.MessageLate // that wait ends with time
+	return true
+}
+
+// waitFor lets a task wait until a node changes.
+func (s *Scheduler) waitFor(t *object.Task, n *candidateNode, why string, now time.Time, c *loop.Changes) *refusal {
+	s.refuse(t, groupOf(t), why, now, c)
+	r := s.mirror.stuck[groupOf(t)]
+	if !slices.Contains(r.homes, n.node.ID) {
+		r.homes = append(r.homes, n.node.ID)
+	}
+	return r
 }
 
 // awaited returns why a task waits for its home, which is not fit. It is empty if the task has

@@ -4,8 +4,9 @@
 // preferences, recent failures of the service, and the number of its tasks. A task that
 // fits on no node stays pending, and its status gives the reason.
 //
-// A task whose slot has data in a local volume goes to the node with that data, and waits for
-// it if it is expected to be fit again. A task with volumes of the swarm goes only to their home, in a
+// A task whose slot has data in a local volume or a directory goes to the node with that data, and
+// waits for it if it is expected to be fit again. Services of one task that share such data go to one
+// node. A task with volumes of the swarm goes only to their home, in a
 // transaction that depends on their records. Its first assignment gives them that home.
 //
 // No node is given more than it has, or a task that it is not fit for. The scheduler does

@@ -42,6 +42,7 @@ type Scheduler struct {
 	reconnectBy time.Time
 	// mounting has the assignments of one plan that depend on volumes of the swarm.
 	mounting *mounting
+	together together
 }
 
 // Plan is the scheduler's [loop.Plan].
@@ -61,6 +62,7 @@ func (s *Scheduler) Plan(_ *store.Snapshot, ch store.Changes, now time.Time) (lo
 	s.mirror.retry()
 	s.placed, s.refused = nil, map[group]bool{}
 	s.idlest.items, s.mounting = nil, &mounting{snap: ch.Snapshot}
+	s.together = together{assigned: map[string]string{}}
 	var c loop.Changes
 	if len(s.mirror.waiting) > 0 && s.awaitsNodes(now) {
 		return c, s.reconnectBy
@@ -112,7 +114,7 @@ func (s *Scheduler) place(g group, now time.Time, c *loop.Changes) (next time.Ti
 	free := tasks[:0]
 	for _, t := range tasks {
 		switch {
-		case t.NodeID == "" && !d.mounts:
+		case t.NodeID == "" && !d.mounts && !d.local:
 			free = append(free, t)
 		case len(c.Update) >= limit || d.mounts && len(s.mounting.tasks.Update) >= maxMounting:
 			delete(s.mirror.stuck, g) // some of its tasks were not tried
@@ -120,7 +122,7 @@ func (s *Scheduler) place(g group, now time.Time, c *loop.Changes) (next time.Ti
 		case d.mounts && s.placeWithVolumes(t, d, now, c):
 		case t.NodeID != "":
 			s.confirm(t, d, now, c)
-		case !d.local || !s.placeAtHome(t, d, now, c):
+		case !d.local || !s.placeWithData(t, d, now, c):
 			free = append(free, t)
 		}
 	}
@@ -224,6 +226,9 @@ func (s *Scheduler) assign(t *object.Task, n *candidateNode, d *demand, message 
 	next.NodeID = n.node.ID
 	next.Status = swarm.TaskStatus{Timestamp: now, State: swarm.TaskStateAssigned, Message: message}
 	c.Update = append(c.Update, next)
+	if d.local && !t.IsPreDeploy() {
+		s.together.assigned[t.ServiceID] = n.node.ID
+	}
 	n.use(d, 1)
 	n.count(d, 1)
 }

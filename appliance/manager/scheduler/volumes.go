@@ -133,19 +133,24 @@ func (s *Scheduler) nodeFor(t *object.Task, d *demand, group []*object.Volume, n
 }
 
 // firstHome returns the best node for a task whose volumes have no home, or why there is none. It
-// prefers the node with the slot's local volumes, then those that suit the other users, too.
+// prefers the node with the slot's local volumes, then that of a partner, then those that suit the other users, too.
 func (s *Scheduler) firstHome(t *object.Task, d *demand, group []*object.Volume, now time.Time) (*candidateNode, string) {
 	for _, trace := range homes.Of(s.mirror.snap, t) {
 		if n := s.mirror.nodes[trace.Task.NodeID]; n != nil && d.check(n) == fit {
 			return n, ""
 		}
 	}
+	partners := s.partnersOf(t)
+	if n, why := s.withPartner(t, d, partners, now); n != nil && t.NodeID == "" {
+		return n, why
+	}
 	var why tally
+	suits := s.suitsAll(d, partners)
 	for _, forAll := range []bool{true, false} {
 		why = tally{}
 		n := s.mirror.grow(groupOf(t), d, &why, now).pick(&why, func(n *candidateNode) filter {
 			unfit := func(v *object.Volume) bool { return s.mounting.usage.Unfit(v, n.node) != "" }
-			if t.NodeID != "" && t.NodeID != n.node.ID || forAll && slices.ContainsFunc(group, unfit) {
+			if t.NodeID != "" && t.NodeID != n.node.ID || forAll && (slices.ContainsFunc(group, unfit) || suits(n) != fit) {
 				return noConstraint
 			}
 			return fit

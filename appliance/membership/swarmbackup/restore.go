@@ -20,6 +20,7 @@ import (
 	"skep/pki/seal"
 	"skep/store"
 	"skep/store/errkind"
+	"skep/store/homes"
 	"skep/store/ident"
 	"skep/store/object"
 )
@@ -71,6 +72,9 @@ func (b *Backup) Prepare(ctx context.Context, on Machine, o backup.RestoreOption
 	})
 	if id.Certificate, id.Key, err = authority.Replace(ctx, snap, self, index); err != nil {
 		return nil, fmt.Errorf("issue this manager's certificate: %w", err)
+	}
+	if b.HasVolume != nil {
+		homes.MarkMissing(snap, self, b.HasVolume)
 	}
 	if err = check(id); err != nil {
 		return nil, err

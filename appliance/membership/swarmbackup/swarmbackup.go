@@ -70,6 +70,8 @@ func backupKey(passphrase, unlockKey seal.Secret) (backup.Kind, seal.Secret, err
 type Backup struct {
 	origin
 	state *store.Store
+	// HasVolume reports whether the machine that is to restore it has a local volume. It may be nil.
+	HasVolume func(name string) bool
 }
 
 // Read reads and verifies a whole backup.

@@ -1,0 +1,134 @@
+package scheduler
+
+// Services of one task that share a local volume or a directory see the same files only on one node.
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"skep/appliance/manager/loop"
+	"skep/store/homes"
+	"skep/store/labelspec"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+// together is what one plan knows of the services that share data.
+type together struct {
+	sharing *homes.Sharing // nil until it is needed
+	// assigned has the node that this plan has given to a service with local data, by its ID. The
+	// snapshot does not show it yet, and its partners may be in the same plan.
+	assigned map[string]string
+}
+
+// partnersOf returns the services that belong on one node with a task.
+func (s *Scheduler) partnersOf(t *object.Task) []homes.Partner {
+	svc, ok := s.mirror.snap.Services.Get(t.ServiceID)
+	if !ok || t.IsPreDeploy() {
+		return nil
+	}
+	if s.together.sharing == nil {
+		s.together.sharing = homes.NewSharing(s.mirror.snap)
+	}
+	return s.together.sharing.Partners(svc)
+}
+
+// meeting is a node on which a task would find a partner, or the data that they share.
+type meeting struct {
+	node    *candidateNode
+	partner homes.Partner
+}
+
+// meetings returns the nodes of the partners, the best first: where they run, then where their
+// volumes of the swarm make them run, then where they last ran.
+func (s *Scheduler) meetings(partners []homes.Partner) []meeting {
+	snap := s.mirror.snap
+	var running, bound, last []meeting
+	add := func(list *[]meeting, p homes.Partner, nodes ...string) {
+		for _, id := range nodes {
+			if n := s.mirror.nodes[id]; n != nil {
+				*list = append(*list, meeting{n, p})
+			}
+		}
+	}
+	for _, p := range partners {
+		add(&running, p, s.together.assigned[p.Service.ID])
+		add(&running, p, homes.Running(snap, p.Service)...)
+		for _, use := range volumes.UsesIn(snap, p.Service, 1) {
+			if use.Volume != nil {
+				add(&bound, p, s.mounting.current(use.Volume).Home)
+			}
+		}
+		add(&last, p, p.Last(snap))
+	}
+	return slices.Concat(running, bound, last)
+}
+
+// withPartner returns the node on which a task joins a partner. If why is set, the task has to wait
+// for that node. It is nil if the task can join none.
+func (s *Scheduler) withPartner(t *object.Task, d *demand, partners []homes.Partner, now time.Time) (n *candidateNode, why string) {
+	for _, m := range s.meetings(partners) {
+		if d.check(m.node) == fit {
+			return m.node, ""
+		}
+		if cause := s.mirror.awaited(t, d, m.node, now); cause != "" {
+			return m.node, fmt.Sprintf("waiting for node %s, which has %s of service %s: %s",
+				cmp.Or(m.node.node.Description.Hostname, m.node.node.ID), labelspec.DescribeData(m.partner.Data), m.partner.Service.Spec.Name, cause)
+		}
+	}
+	return nil, ""
+}
+
+// placeWithPartner assigns a task to the node of a partner, or lets it wait for that. It returns
+// false if the task can join none.
+func (s *Scheduler) placeWithPartner(t *object.Task, d *demand, partners []homes.Partner, now time.Time, c *loop.Changes) bool {
+	n, why := s.withPartner(t, d, partners, now)
+	switch {
+	case n == nil:
+		return false
+	case why == "":
+		s.assign(t, n, d, msgAssigned, now, c)
+	default:
+		s.waitFor(t, n, why, now, c).stale = true // the wait also ends if the partner goes
+	}
+	return true
+}
+
+// placeFirst assigns the first task of some partners to a node that suits the others, too. It
+// returns false if there is none.
+func (s *Scheduler) placeFirst(t *object.Task, d *demand, partners []homes.Partner, now time.Time, c *loop.Changes) bool {
+	if len(partners) == 0 {
+		return false
+	}
+	var why tally
+	n := s.mirror.grow(groupOf(t), d, &why, now).pick(&why, s.suitsAll(d, partners))
+	if n != nil {
+		s.assign(t, n, d, msgAssigned, now, c)
+	}
+	return n != nil
+}
+
+// suitsAll returns the filter for a node that can take a task and all its partners.
+func (s *Scheduler) suitsAll(d *demand, partners []homes.Partner) func(*candidateNode) filter {
+	var reserved Resources
+	reserved.Take(&d.reserved, -1)
+	var others []*demand
+	for _, p := range partners {
+		other := newDemand(s.mirror.snap.Revision(p.Service.ID, p.Service.SpecVersion))
+		reserved.Take(&other.reserved, -1)
+		others = append(others, other)
+	}
+	return func(n *candidateNode) filter {
+		if !n.free.Fits(&reserved) {
+			return noResources
+		}
+		for _, other := range others {
+			if f := other.check(n); f != fit {
+				return f
+			}
+		}
+		return fit
+	}
+}

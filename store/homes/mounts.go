@@ -1,0 +1,106 @@
+package homes
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/labelspec"
+	"skep/store/object"
+)
+
+// Volumes returns what keeps the data of a spec on the node from one task to the next: the names of
+// local volumes, and the paths of writable bind mounts. Templates are not expanded.
+func Volumes(spec *swarm.TaskSpec) (names []string) {
+	for _, m := range mountsOf(spec) {
+		name := dataOf(m)
+		readsDirectory := m.Type == mount.TypeBind && m.ReadOnly
+		if name != "" && !readsDirectory && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// MountsData reports whether a spec mounts data of its node, also if it only reads a directory.
+func MountsData(spec *swarm.TaskSpec) bool {
+	return slices.ContainsFunc(mountsOf(spec), func(m mount.Mount) bool { return dataOf(m) != "" })
+}
+
+func mountsOf(spec *swarm.TaskSpec) []mount.Mount {
+	if spec.ContainerSpec == nil {
+		return nil
+	}
+	return spec.ContainerSpec.Mounts
+}
+
+// dataOf returns the name or the path under which a node keeps the data of a mount, or "".
+func dataOf(m mount.Mount) string {
+	perTask := strings.Contains(m.Source, "{{") && (strings.Contains(m.Source, ".Task.ID") || strings.Contains(m.Source, ".Task.Name"))
+	switch {
+	case perTask:
+		return ""
+	case m.Type == mount.TypeVolume && local(m.VolumeOptions):
+		return m.Source
+	case m.Type == mount.TypeBind && IsDataPath(m.Source):
+		return path.Clean(m.Source)
+	}
+	return ""
+}
+
+// local reports whether a volume with these options is on a disk of its node.
+func local(o *mount.VolumeOptions) bool {
+	if o == nil || o.DriverConfig == nil {
+		return true
+	}
+	d := o.DriverConfig
+	if d.Name != "" && d.Name != "local" {
+		return false
+	}
+	switch d.Options["type"] {
+	case "tmpfs", "ramfs", "nfs", "nfs4", "cifs", "smb3", "ceph", "glusterfs", "lustre", "9p", "virtiofs":
+		return false
+	default:
+		return !strings.Contains(","+d.Options["o"], ",addr=")
+	}
+}
+
+// IsDataPath reports whether a bind mount of a path can hold a task's data. Sockets, devices and
+// the machine's own files are often mounted without "ro", and every node has them.
+func IsDataPath(source string) bool {
+	p := path.Clean(source)
+	if !path.IsAbs(p) || p == "/" || p == "/etc" || p == "/usr" || path.Ext(p) == ".sock" || path.Ext(p) == ".socket" {
+		return false
+	}
+	return !slices.ContainsFunc([]string{
+		"/dev", "/proc", "/sys", "/run", "/var/run", "/var/lock", "/tmp/.X11-unix", "/var/lib/docker/containers",
+		"/boot", "/bin", "/sbin", "/lib", "/lib64", "/usr/bin", "/usr/sbin", "/usr/lib", "/usr/local/bin", "/usr/share/zoneinfo", "/usr/share/ca-certificates",
+		"/etc/localtime", "/etc/timezone", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf", "/etc/machine-id", "/etc/os-release",
+		"/etc/passwd", "/etc/group", "/etc/ssl/certs",
+	}, func(dir string) bool { return p == dir || strings.HasPrefix(p, dir+"/") })
+}
+
+// followed returns those [Volumes] of one of a service's specs that its tasks stay with.
+//
+// Replicas that mount one directory usually expect it to be the same on all nodes, as with NFS. So
+// only a service of one task stays with a directory, unless each slot has its own.
+func followed(svc *object.Service, spec *swarm.TaskSpec) []string {
+	anywhere := labelspec.DataAnywhere(svc.Spec.Labels)
+	return slices.DeleteFunc(Volumes(spec), func(name string) bool {
+		common := path.IsAbs(name) && !single(svc) && !strings.Contains(name, ".Task.Slot")
+		return common || anywhere(name)
+	})
+}
+
+// single reports whether a service has at most one task at a time, and may have it on any node.
+func single(svc *object.Service) bool {
+	atMostOne := func(n *uint64) bool { return n == nil || *n <= 1 }
+	if job := svc.Spec.Mode.ReplicatedJob; job != nil {
+		return atMostOne(job.MaxConcurrent)
+	}
+	r := svc.Spec.Mode.Replicated
+	return r != nil && atMostOne(r.Replicas)
+}
