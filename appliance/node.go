@@ -277,6 +277,7 @@ func (n *node) parts() []part {
 		{"old images", n.collectImages},
 		{"clocks", func(ctx context.Context) error { return n.clocks.Run(ctx, n.membership) }},
 		{"reports", n.reporter.Run},
+		{"starts of problems", n.startsFile().Run},
 		{"maintenance", n.endMaintenance},
 	}
 }

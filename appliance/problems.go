@@ -122,6 +122,10 @@ func (n *node) newReporter() *reports.Reporter {
 	}
 }
 
+func (n *node) startsFile() reports.StartsFile {
+	return reports.StartsFile{Path: n.dir.Join("problems"), Memory: &n.reports.Memory, Logger: n.logger}
+}
+
 func (n *node) hasVolume(ctx context.Context, name string) bool {
 	_, err := n.volumes.Inspect(ctx, name)
 	return !errdefs.IsNotFound(err)

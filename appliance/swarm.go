@@ -38,6 +38,7 @@ func (n *node) openMembership(context.Context) error {
 		Facts:      func(ctx context.Context) problems.Facts { return n.api.SwarmFacts(n.membership.Info(ctx)) },
 		Logger:     n.logger,
 	}
+	n.startsFile().Load()
 	n.volumeUse = volumeuse.Query{Swarm: n.membership, InSwarm: n.inSwarm}
 	n.unlockKey = &unlock.Keeper{Keys: n.keys, File: n.file, Logger: n.logger}
 	return nil

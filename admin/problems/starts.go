@@ -1,7 +1,9 @@
 package problems
 
 import (
+	"encoding/json"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 )
@@ -10,7 +12,7 @@ const (
 	// forgetAfter is how long a problem must be absent before it gets a new start. A service whose
 	// tasks keep failing is well for a moment between two of them.
 	forgetAfter = 20 * time.Second
-	// maxShared limits the starts that the leader hands to another manager.
+	// maxShared limits the starts that the leader hands to another manager, and that are saved.
 	maxShared = 2000
 )
 
@@ -25,28 +27,28 @@ type Memory struct {
 }
 
 // Shared returns the starts of the swarm's problems, in Unix seconds by [Problem.Key].
-func (m *Memory) Shared() map[string]int64 {
-	m.swarm.mu.Lock()
-	defer m.swarm.mu.Unlock()
-	shared := map[string]int64{}
-	for key, s := range m.swarm.seen {
-		if len(shared) < maxShared {
-			shared[key] = s.start.Unix()
-		}
-	}
-	return shared
-}
+func (m *Memory) Shared() map[string]int64 { return m.swarm.export() }
 
 // Adopt replaces the starts of the swarm's problems with the leader's.
-func (m *Memory) Adopt(shared map[string]int64) {
-	m.swarm.mu.Lock()
-	defer m.swarm.mu.Unlock()
-	if len(shared) < maxShared || m.swarm.seen == nil { // otherwise some are missing, and ours stay
-		m.swarm.seen = map[string]span{}
+func (m *Memory) Adopt(shared map[string]int64) { m.swarm.replace(shared) }
+
+// saved is a [Memory] in JSON.
+type saved struct{ Own, Swarm map[string]int64 }
+
+// MarshalJSON implements [json.Marshaler].
+func (m *Memory) MarshalJSON() ([]byte, error) {
+	return json.Marshal(saved{Own: m.own.export(), Swarm: m.swarm.export()})
+}
+
+// UnmarshalJSON implements [json.Unmarshaler].
+func (m *Memory) UnmarshalJSON(text []byte) error {
+	var s saved
+	if err := json.Unmarshal(text, &s); err != nil {
+		return err
 	}
-	for key, start := range shared {
-		m.swarm.seen[key] = span{start: time.Unix(start, 0)}
-	}
+	m.own.replace(s.Own)
+	m.swarm.replace(s.Swarm)
+	return nil
 }
 
 // dateOwn sets the starts of all problems that this node has found of itself. m may be nil.
@@ -77,6 +79,30 @@ type starts struct {
 type span struct{ start, missed time.Time }
 
 func (s span) over(now time.Time) bool { return !s.missed.IsZero() && now.Sub(s.missed) >= forgetAfter }
+
+// export returns up to maxShared starts, in Unix seconds.
+func (s *starts) export() map[string]int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all := map[string]int64{}
+	keys := slices.Sorted(maps.Keys(s.seen))
+	for _, key := range keys[:min(len(keys), maxShared)] {
+		all[key] = s.seen[key].start.Unix()
+	}
+	return all
+}
+
+// replace takes the result of an export.
+func (s *starts) replace(all map[string]int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(all) < maxShared || s.seen == nil { // otherwise some are missing, and ours stay
+		s.seen = map[string]span{}
+	}
+	for key, start := range all {
+		s.seen[key] = span{start: time.Unix(start, 0)}
+	}
+}
 
 // date gives each problem the earliest of its remembered start, its own and now.
 func (s *starts) date(all []*Problem, now time.Time) {

@@ -21,7 +21,7 @@ const (
 func ownNames() []string {
 	return []string{
 		"audit", "audit-locked", "bin", "build", "containers", "front", "front.key", "images", "kek", "keystore",
-		"lock", "locked", "migrate", "network", "networks", "node-file", "os", "raft", "revoked", "run", "tasks",
+		"lock", "locked", "migrate", "network", "networks", "node-file", "os", "problems", "raft", "revoked", "run", "tasks",
 	}
 }
 

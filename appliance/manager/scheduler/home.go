@@ -37,7 +37,7 @@ func (s *Scheduler) placeWithData(t *object.Task, d *demand, now time.Time, c *l
 			return true
 		}
 	}
-	return s.placeFirst(t, d, partners, now, c)
+	return len(traces) == 0 && s.awaitStack(t, now) || s.placeFirst(t, d, partners, now, c)
 }
 
 // placeAtHome assigns a task to the node of its latest trace, or lets it wait for that. It returns

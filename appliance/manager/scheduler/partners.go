@@ -15,6 +15,10 @@ import (
 	"skep/store/volumes"
 )
 
+// stackPause is how long the services of a stack must have stopped arriving before the first of them
+// that may have partners is placed. A client creates them one after another.
+const stackPause = time.Second
+
 // together is what one plan knows of the services that share data.
 type together struct {
 	sharing *homes.Sharing // nil until it is needed
@@ -93,6 +97,28 @@ func (s *Scheduler) placeWithPartner(t *object.Task, d *demand, partners []homes
 	default:
 		s.waitFor(t, n, why, now, c).stale = true // the wait also ends if the partner goes
 	}
+	return true
+}
+
+// awaitStack lets the first task of a new service wait while more services of its stack arrive. One
+// of them may share its data, and be fit for other nodes only.
+func (s *Scheduler) awaitStack(t *object.Task, now time.Time) bool {
+	snap := s.mirror.snap
+	svc, ok := snap.Services.Get(t.ServiceID)
+	const longest = 30 * stackPause
+	if !ok || len(s.mirror.nodes) < 2 || svc.Spec.Labels[volumes.StackLabel] == "" || now.Sub(svc.CreatedAt).Abs() > longest {
+		return false
+	}
+	last := svc.CreatedAt
+	for other := range snap.Services.All() {
+		if other.Spec.Labels[volumes.StackLabel] == svc.Spec.Labels[volumes.StackLabel] && other.CreatedAt.After(last) {
+			last = other.CreatedAt
+		}
+	}
+	if now.Sub(last).Abs() >= stackPause {
+		return false
+	}
+	s.mirror.stuck[groupOf(t)] = &refusal{stale: true, again: last.Add(stackPause)}
 	return true
 }
 

@@ -19,12 +19,12 @@ import (
 
 // member is a service of a test. Its mounts are sources, with ":ro" if they are only read.
 type member struct {
-	mounts     string
-	replicas   uint64 // 0 means 1
-	constraint string
-	cpus       int64
-	anywhere   string
-	job        bool
+	mounts          string
+	replicas        uint64 // 0 means 1
+	constraint      string
+	cpus            int64
+	anywhere, stack string
+	job             bool
 	// runs and ran are the nodes of a task that runs, and of one that has ended. Unless one runs,
 	// the service has a pending task.
 	runs, ran string
@@ -36,7 +36,7 @@ func (m member) spec(name string) swarm.ServiceSpec {
 		Resources:     &swarm.ResourceRequirements{Reservations: &swarm.Resources{NanoCPUs: m.cpus * 1e9}},
 		Placement:     &swarm.Placement{Constraints: strings.Fields(m.constraint)},
 	}}
-	spec.Name, spec.Labels = name, map[string]string{labelspec.Anywhere: m.anywhere}
+	spec.Name, spec.Labels = name, map[string]string{labelspec.Anywhere: m.anywhere, "com.docker.stack.namespace": m.stack}
 	if m.job {
 		spec.Mode.ReplicatedJob = &swarm.ReplicatedJob{}
 	} else {
@@ -124,6 +124,17 @@ func TestPlan_ServicesThatShareDataRunTogether(t *testing.T) {
 				t.Errorf("got %q, want %q", got, tt.want)
 			}
 		})
+	}
+}
+
+func TestPlan_TheFirstOfAStackWaitsForTheOthers(t *testing.T) {
+	s, _ := swarmOf(t, swarm.ServiceSpec{}, node("n1"), node("n2"))
+	first := deploy(t, s, []member{{mounts: "v", stack: "shop"}})[0]
+	if got := once(s, first.CreatedAt); len(got) > 0 {
+		t.Errorf("at once: %q", got)
+	}
+	if got := once(s, first.CreatedAt.Add(time.Second)); !slices.Equal(got, []string{"a n1"}) {
+		t.Errorf("a second later: %q", got)
 	}
 }
 
