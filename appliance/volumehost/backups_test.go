@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -89,8 +90,9 @@ func TestDump_ThatHangsIsKilledAndHoldsUpNoCopy(t *testing.T) {
 	<-a.hung
 	_, err := c.Copy(ctx, round(1, "a", "b", volumerpc.Instant), nil)
 	cancel()
-	<-ended
-	must(t, err)
+	if must(t, err); !errors.Is(<-ended, context.Canceled) {
+		t.Error("the dump had ended before the copy")
+	}
 }
 
 func TestVerify_FindsDamageThatTheNextBackupMends(t *testing.T) {

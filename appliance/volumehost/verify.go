@@ -58,7 +58,7 @@ func (t *trial) judge(ctx context.Context, outcome error) object.Backup {
 func (t *trial) verify(ctx context.Context) (volumerpc.Proof, error) {
 	runs := t.Trial.Verify != "" || t.snapshot.Dump && t.Restore != ""
 	// What cannot be restored here can still be read. Damage is then found, whatever else fails.
-	obstacle := treesync.CheckRoom(t.Volumes.Dir(), t.snapshot.Size)
+	obstacle := treesync.CheckRoom(t.Volumes.Dir(), t.room())
 	if runs && t.Service == nil {
 		obstacle = fmt.Errorf("no service mounts volume %s, so there is no image for its commands", t.Name)
 	}
@@ -74,6 +74,15 @@ func (t *trial) verify(ctx context.Context) (volumerpc.Proof, error) {
 	}
 	err := t.twice(ctx, 0, attempt)
 	return volumerpc.Proof{Restored: err == nil, Checked: err == nil && t.Trial.Verify != ""}, err
+}
+
+// room estimates the space that the backup takes when it is restored. Its size counts holes, and the
+// volume's does not. If the estimate is too low, the scratch space gives way later.
+func (t *trial) room() int64 {
+	if measured := t.sizes.of(t.ID).Size; measured > 0 && !t.snapshot.Dump {
+		return min(t.snapshot.Size, measured)
+	}
+	return t.snapshot.Size
 }
 
 func (t *trial) readBack(ctx context.Context) error {

@@ -38,7 +38,7 @@ volumes:
       verify: pg_amcheck -U postgres --install-missing --heapallindexed postgres
 `
 
-// TestBackups_OfPostgreSQLAreProvedMendedAndRestored follows docs/backups.md to the loss of everything.
+// TestBackups_OfPostgreSQLAreProvedMendedAndRestored follows docs/backups.md through a rehearsal to the loss of everything.
 func TestBackups_OfPostgreSQLAreProvedMendedAndRestored(t *testing.T) {
 	w := &walk{page: openPage(newRig(t))}
 	w.archive = pagetest.PostgresArchive(t, "127.0.0.1:5000/postgres:17", "")
@@ -73,16 +73,28 @@ func TestBackups_OfPostgreSQLAreProvedMendedAndRestored(t *testing.T) {
 	}
 
 	sh("skep swarm backup now offsite")
-	w.manager.PowerOff(t)
-	w.manager = w.machine("mgr2")
-	sh("skep restore --from offsite.env")
-	for i, db := range w.databases() {
-		w.manager.AwaitNamed(t, "volume "+volumes[i]+" ")
-		sh("skep volume restore " + volumes[i])
-		if got := db.query(content); got != saved || !strings.HasPrefix(got, "50000|") {
-			t.Errorf("%s has %s, and %s were saved", volumes[i], got, saved)
+	wantSaved := func() {
+		for i, db := range w.databases() {
+			if got := db.query(content); got != saved || !strings.HasPrefix(got, "50000|") {
+				t.Errorf("%s on %s has %s, and %s were saved", volumes[i], w.manager.Name, got, saved)
+			}
 		}
 	}
+	production := w.manager
+	w.manager = w.machine("spare")
+	sh("skep restore --from offsite.env --rehearse")
+	wantSaved()
+	production.AwaitWell(t)
+	w.manager.PowerOff(t)
+
+	production.PowerOff(t)
+	w.manager = w.machine("mgr2")
+	sh("skep restore --from offsite.env")
+	for _, name := range volumes {
+		w.manager.AwaitNamed(t, "volume "+name+" ")
+		sh("skep volume restore " + name)
+	}
+	wantSaved()
 }
 
 // databases returns clients of the two services of provedStack.

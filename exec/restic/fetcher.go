@@ -104,7 +104,7 @@ func (f *fetcher) turn(ctx context.Context) error {
 	for _, step := range f.loaded {
 		if err := step(); err != nil {
 			cancel()
-			<-arrived
+			<-arrived //nolint:errcheck // It was cancelled.
 			return err
 		}
 	}

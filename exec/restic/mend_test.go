@@ -52,11 +52,10 @@ func TestMend_KeepsWhatIsLeftOfASnapshotWhoseDataIsGone(t *testing.T) {
 	must(t, os.WriteFile(dir+"/other", []byte("in the same pack"), 0o600))
 	old := f.backup(t, dir)
 	f.spoil(t)
-	_, damage := f.ReadBack(ctx, old.ID, nil)
+	_, damage := f.Restore(ctx, old.ID, t.TempDir(), nil)
 	if !errors.Is(damage, ErrDamaged) {
 		t.Fatalf("got %v", damage)
 	}
-	must(t, f.Record(ctx, old.ID, damage))
 	must(t, os.WriteFile(dir+"/file", noise(2, 300_000), 0o600), os.Remove(dir+"/other"))
 	second := f.backup(t, dir)
 	sameTree(t, f.restore(t, second.ID), dir)

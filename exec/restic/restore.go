@@ -67,10 +67,14 @@ func (r *Repository) read(ctx context.Context, id string, use func(context.Conte
 		}
 		defer x.free()
 		described, top, err := x.measure(held, s)
-		if err != nil {
-			return err
+		if err == nil {
+			err = use(held, newFetcher(x), described, top)
 		}
-		return use(held, newFetcher(x), described, top)
+		if errors.Is(err, ErrDamaged) {
+			// So the next restore takes another snapshot, and the next backup mends the repository.
+			_ = r.Record(held, described.ID, err) // The target may be one that can only be read.
+		}
+		return err
 	})
 }
 

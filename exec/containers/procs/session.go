@@ -33,7 +33,7 @@ func (t *Table) KillSession(id string, leader int) error {
 		if !found {
 			return nil
 		}
-		time.Sleep(killPoll)
+		<-time.After(killPoll)
 	}
 	return fmt.Errorf("the processes of session %d have not ended", leader)
 }
