@@ -1,9 +1,9 @@
 # The front door. Every target is one script or one go command.
 VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
 COMMIT ?= $(shell git rev-parse --short HEAD 2>/dev/null || echo unknown)
-export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL WITH
+export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL SHORT WITH
 
-.PHONY: build clients image packages install demo test test-race test-image test-clients test-volumes test-sites test-migrate compare soak chaos bench lint fuzz
+.PHONY: build clients image packages install demo test test-race test-image test-clients test-volumes test-sites test-migrate walk walk-sim compare soak chaos bench lint fuzz
 
 build: ## bin/skep, static, with the program that containers start from in it
 	packaging/scripts/build
@@ -47,6 +47,12 @@ test-sites: build ## HTTPS on real nodes through renewals and faults; the first 
 
 test-migrate: build ## a swarm of Debian's dockerd moves to real nodes, back, and again
 	.ci/test-migrate
+
+walk: $(if $(SKEP_BINARY),,build) ## a random operator and faults on real nodes: STEPS (300) for each SEED, or a SCRIPT
+	.ci/walk
+
+walk-sim: ## the same walk in simulated time: SEEDS (5000) short ones, or a SEED, or a SCRIPT
+	.ci/walk-sim
 
 compare: build ## the same containers, services and requests on a node and on Debian's dockerd
 	.ci/compare

@@ -180,6 +180,9 @@ func (n *Node) PowerOn(tb testing.TB) {
 	}
 }
 
+// Powered reports whether the node's machine has power.
+func (n *Node) Powered() bool { return n.machine != nil }
+
 func (n *Node) prefix() netip.Prefix { return netip.PrefixFrom(n.Addr, 24) }
 
 // PowerOff switches the node's machine off: every process of the node ends at once, also its

@@ -1,0 +1,124 @@
+package walktest
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// backup is one that a command has reported as made.
+type backup struct {
+	id, volume string
+	// has is a record that it must have. It is the root if the volume's writer was in doubt.
+	has record
+}
+
+var backupID = regexp.MustCompile(`Backup ([0-9a-f]{8})`)
+
+func backUp(w *walk, args []string) error {
+	b := backup{volume: volumeOf(args[0])}
+	if w.episode.serving[b.volume] {
+		b.has = w.ledger.latest(b.volume).last()
+	}
+	out, ok := w.run(w.desk, "volume", "backup", b.volume)
+	if !ok {
+		return nil
+	}
+	id := backupID.FindStringSubmatch(out)
+	if id == nil {
+		return fmt.Errorf("volume backup names no backup: %q", out)
+	}
+	b.id = id[1]
+	w.episode.backups = append(w.episode.backups, b)
+	return nil
+}
+
+// damageBackup makes a backup, damages a file of it, and has it verified. If it passes for good, it
+// must restore. If the damage is found, the next backup must.
+func damageBackup(w *walk, args []string) error {
+	packs := func() []string {
+		list, _ := filepath.Glob(filepath.Join(repositoryOf(w.Dir, args[0]), "data", "*", "*"))
+		return list
+	}
+	older, made := packs(), len(w.episode.backups)
+	if err := backUp(w, args); err != nil || len(w.episode.backups) == made {
+		return err
+	}
+	added := slices.DeleteFunc(packs(), func(pack string) bool { return slices.Contains(older, pack) })
+	if len(added) == 0 {
+		return nil
+	}
+	if err := flipBit(added[0]); err != nil {
+		return err
+	}
+	switch out, ok := w.run(w.desk, "volume", "verify", volumeOf(args[0])); {
+	case ok:
+		return nil
+	case strings.Contains(out, "damaged"):
+		w.episode.backups = w.episode.backups[:made]
+		return backUp(w, args)
+	}
+	return flipBit(added[0]) // nothing has read the backup, so nothing can know of the damage
+}
+
+func flipBit(path string) error {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	data[0] ^= 1
+	return os.WriteFile(path, data, 0o600)
+}
+
+// checkBackups restores the last backup of the episode into a new volume, if it is still listed.
+func checkBackups(w *walk, stack string) error {
+	for _, b := range slices.Backward(w.episode.backups) {
+		if b.volume != volumeOf(stack) {
+			continue
+		}
+		if list, ok := w.run(w.desk, "volume", "backups", b.volume); ok && !strings.Contains(list, b.id) {
+			return nil
+		}
+		return w.checkBackup(b)
+	}
+	return nil
+}
+
+func (w *walk) checkBackup(b backup) error {
+	w.checked++
+	name := fmt.Sprint("check", w.checked)
+	if out, ok := w.run(w.desk, "volume", "restore", b.volume, "--snapshot", b.id, "--as", name, "--yes"); !ok {
+		return violated(goodBackups, "backup %s of %s: %s", b.id, b.volume, out)
+	}
+	last, whole := record{}, true
+	for _, path := range w.filesOf(name) {
+		last, whole = w.ledger.read(path, holding{})
+	}
+	switch {
+	case !whole:
+		return violated(goodBackups, "backup %s of %s is damaged after %v", b.id, b.volume, last)
+	case !last.follows(b.has):
+		return violated(goodBackups, "backup %s of %s ends with %v, and lacks %v", b.id, b.volume, last, b.has)
+	}
+	// The records in this volume must not pass for a copy of the other.
+	w.run(w.desk, "volume", "rm", name)
+	return w.await(patience, func() error {
+		if len(w.filesOf(name)) > 0 {
+			return errors.New("volume rm does not remove " + name)
+		}
+		return nil
+	})
+}
+
+// filesOf returns the file of records in the homes of a volume.
+func (w *walk) filesOf(volume string) (paths []string) {
+	for _, m := range w.names {
+		found, _ := filepath.Glob(filepath.Join(w.directory(m, volume), recordsFile))
+		paths = append(paths, found...)
+	}
+	return paths
+}

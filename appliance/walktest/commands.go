@@ -1,0 +1,201 @@
+package walktest
+
+import (
+	_ "embed"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+//go:embed writer.sh
+var writerScript []byte
+
+// stackFile takes the walk's directory, the volume's name, and its options for copies. The bind mount
+// is read-only, so that it holds no data that the task would have to stay with.
+const stackFile = `version: "3.8"
+services:
+  db:
+    image: busybox
+    command: [sh, /walk/writer.sh]
+    environment: {VOLUME: %[2]s, NODE: "{{.Node.Hostname}}", TASK: "{{.Task.ID}}"}
+    volumes: ["data:/data", "%[1]s:/walk:ro"]
+    deploy: {restart_policy: {delay: 200ms}}
+volumes:
+  data:
+    driver: skep
+    driver_opts: {%[3]s, backup: offsite}
+`
+
+// Password is that of the backup target.
+const Password = "the password of a walk"
+
+// Repositories returns the directories that the backups of a walk go to.
+func Repositories(dir string) (list []string) {
+	for _, stack := range stacks() {
+		list = append(list, repositoryOf(dir, stack))
+	}
+	return list
+}
+
+func repositoryOf(dir, stack string) string {
+	return filepath.Join(dir, "backups", "volumes", volumeOf(stack))
+}
+
+func volumeOf(stack string) string { return stack + "_data" }
+
+func serviceOf(stack string) string { return stack + "_db" }
+
+func (w *walk) path(name string) string { return filepath.Join(w.Dir, name) }
+
+// begin forms the swarm, and deploys the first stack.
+func (w *walk) begin() error {
+	target := fmt.Sprintf("RESTIC_REPOSITORY=%s\nRESTIC_PASSWORD='%s'\n", w.path("backups"), Password)
+	if err := errors.Join(
+		os.WriteFile(w.path("writer.sh"), writerScript, 0o644),
+		os.WriteFile(w.path("offsite.env"), []byte(target), 0o600),
+		os.MkdirAll(w.path("backups"), 0o700),
+	); err != nil {
+		return err
+	}
+	w.copies[stacks()[0]] = "2"
+	if err := w.recover(); err != nil {
+		return err
+	}
+	for _, name := range w.names {
+		w.saveDisk(name)
+	}
+	return nil
+}
+
+// deploy also creates the backup target, which a new swarm lacks. If the deploy is refused with a
+// command to run, the operator runs that and tries again.
+func (w *walk) deploy(stack string, advised bool) error {
+	file := w.path(stack + ".yml")
+	options := "copies: " + w.copies[stack]
+	if w.copies[stack] != "1" {
+		options += ", every: 2s"
+	}
+	if err := os.WriteFile(file, fmt.Appendf(nil, stackFile, w.Dir, volumeOf(stack), options), 0o600); err != nil {
+		return err
+	}
+	if _, err := get[struct{}](w, w.desk, "/secrets/offsite"); err != nil {
+		w.run(w.desk, "secret", "create", "offsite", w.path("offsite.env"))
+	}
+	args := []string{"stack", "deploy", "--detach", "--resolve-image", "never", "-c", file, stack}
+	if out, ok := w.run(w.desk, args...); !ok && w.follow(volumeOf(stack), commandInError.FindString(out), advised) {
+		w.run(w.desk, args...)
+	}
+	return nil
+}
+
+var commandInError = regexp.MustCompile(`skep volume \w+ \w+( --\w+ \w+)*`)
+
+func deploy(w *walk, args []string) error {
+	delete(w.episode.serving, volumeOf(args[0]))
+	w.copies[args[0]] = args[1]
+	return w.deploy(args[0], false)
+}
+
+// stopTask types a command that ends the task of a stack.
+func (w *walk) stopTask(stack string, args ...string) error {
+	delete(w.episode.serving, volumeOf(stack))
+	w.run(w.desk, args...)
+	return nil
+}
+
+func update(w *walk, args []string) error {
+	return w.stopTask(args[0], "service", "update", "--detach", "--no-resolve-image", "--force", serviceOf(args[0]))
+}
+
+func scale(w *walk, args []string) error {
+	return w.stopTask(args[0], "service", "scale", "--detach", serviceOf(args[0])+"="+args[1])
+}
+
+func removeStack(w *walk, args []string) error { return w.stopTask(args[0], "stack", "rm", args[0]) }
+
+func prune(w *walk, args []string) error {
+	w.run(args[0], "volume", "prune", "--all", "--force")
+	return nil
+}
+
+func availability(to string) func(*walk, []string) error {
+	return func(w *walk, args []string) error {
+		w.run(w.desk, "node", "update", "--availability", to, args[0])
+		return nil
+	}
+}
+
+func move(w *walk, args []string) error {
+	w.run(w.desk, "volume", "move", "--detach", volumeOf(args[0]), args[1])
+	return nil
+}
+
+func cancelMove(w *walk, args []string) error {
+	w.run(w.desk, "volume", "move", "--cancel", volumeOf(args[0]))
+	return nil
+}
+
+// read starts a plain container that has a volume mounted, until the episode ends.
+func read(w *walk, args []string) error {
+	home := w.home(args[0])
+	if !slices.Contains(w.episode.readers, home) {
+		w.episode.readers = append(w.episode.readers, home)
+	}
+	w.run(home, "run", "--detach", "--name", "reader", "--volume", volumeOf(args[0])+":/data:ro", "busybox", "sleep", "1d")
+	return nil
+}
+
+// hinderDrain drains a home just after something has happened that the swarm does not know of yet: a
+// container has the volume, or the likely target has a fault. Chance alone rarely meets that moment.
+func hinderDrain(w *walk, args []string) error {
+	home := w.home(args[0])
+	hindrance, _ := stepNamed(args[1])
+	where := w.resolve([]string{"copy:" + args[0]})
+	if hindrance.name == "read" {
+		where = args[:1]
+	}
+	if hindrance.applies(w, where) {
+		if err := hindrance.do(w, where); err != nil {
+			return err
+		}
+	}
+	w.run(w.desk, "node", "update", "--availability", "drain", home)
+	time.Sleep(3 * time.Second) // for the move to stop the task
+	return w.judge(atLook)
+}
+
+func promote(w *walk, args []string) error {
+	command := []string{"volume", "promote", volumeOf(args[0])}
+	if len(args) > 1 {
+		command = append(command, "--node", args[1])
+	}
+	w.awaitNews(args[0])
+	w.confirm(volumeOf(args[0]), w.desk, command, false)
+	return nil
+}
+
+func restore(w *walk, args []string) error {
+	w.confirm(volumeOf(args[0]), w.desk, []string{"volume", "restore", volumeOf(args[0])}, false)
+	return nil
+}
+
+// confirm types a command about a volume, and answers yes if it asks.
+func (w *walk) confirm(volume, machine string, args []string, advised bool) (ok bool) {
+	out, ok := w.run(machine, args...)
+	if ok || !strings.Contains(out, "--yes") {
+		return ok
+	}
+	delete(w.episode.serving, volume)
+	w.listen() // a writer that has started by now is no heir
+	c := &consent{volume: volume, advised: advised}
+	c.said(out)
+	w.ledger.consents = append(w.ledger.consents, c)
+	out, ok = w.run(machine, append(slices.Clone(args), "--yes")...)
+	c.said(out)
+	return ok
+}

@@ -1,0 +1,75 @@
+package walktest
+
+import (
+	"regexp"
+	"slices"
+	"time"
+)
+
+// consent is a prompt that the operator has answered with yes. It allows one writer, its heir, to
+// start without some records. It ends with its episode.
+type consent struct {
+	volume, prompt string
+	// asOf is the earliest time in the prompt: the chosen data is not older. It may be zero.
+	asOf time.Time
+	// advised is set if status gave the command while all machines were well. Such a command may
+	// choose between data that has diverged, but not an older state of data that is still there.
+	advised bool
+	heir    *writer
+}
+
+// promptSlack allows for a prompt's whole seconds.
+const promptSlack = 2 * time.Second
+
+var promptTime = regexp.MustCompile(`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d`)
+
+// said notes the text of the prompt.
+func (c *consent) said(prompt string) {
+	c.prompt = prompt
+	for _, text := range promptTime.FindAllString(prompt, -1) {
+		if t, err := time.ParseInLocation(time.DateTime, text, time.Local); err == nil && (c.asOf.IsZero() || t.Before(c.asOf)) {
+			c.asOf = t
+		}
+	}
+}
+
+// covers reports whether a writer may lack r. A writer that is cut off goes on after the prompt, so
+// that is every record but those that were written on the chosen data.
+func (c *consent) covers(r record) bool {
+	return c.volume == r.by.volume && (c.heir == nil || r.path()[c.heir] == 0)
+}
+
+// announced reports whether the prompt said that r would be lost.
+func (c *consent) announced(r record) bool {
+	return c.covers(r) && !r.ackedAt().Before(c.asOf.Add(-promptSlack))
+}
+
+// inherit makes a new writer the heir of the oldest unused consent, if it needs one. It fails if the
+// writer lacks more than the unused consents allow.
+func (l *ledger) inherit(x *writer) error {
+	var unused []*consent
+	lacks := l.lacking(x.volume, x.base.path())
+	for _, c := range l.consents {
+		if c.heir != nil {
+			lacks = slices.DeleteFunc(lacks, c.covers)
+		} else if c.volume == x.volume {
+			unused = append(unused, c)
+		}
+	}
+	if len(lacks) == 0 || len(unused) == 0 {
+		return nil
+	}
+	last := unused[len(unused)-1]
+	onlyAdvised := !slices.ContainsFunc(unused, func(c *consent) bool { return !c.advised })
+	for _, r := range lacks {
+		announced := slices.ContainsFunc(unused, func(c *consent) bool { return c.announced(r) })
+		switch {
+		case onlyAdvised && r.follows(x.base):
+			return violated(hintsLead, "a hint has put %s back to %v, although a disk has %v, which follows it. The prompt was:\n%s", x.volume, x.base, r, last.prompt)
+		case r.by == x.base.by && !announced:
+			return violated(keptRecords, "%s lacks %v of %s, which is older than the prompt said:\n%s", x.volume, r, r.ackedAt().Format(time.DateTime), last.prompt)
+		}
+	}
+	unused[0].heir = x
+	return nil
+}

@@ -1,0 +1,87 @@
+package walktest
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// recordsFile is the name of the file that a writer appends to.
+const recordsFile = "records"
+
+// filesOn returns the paths of all files of records on a machine's disk, whatever Skep keeps them
+// for. The machine may be off. A directory that is renamed meanwhile may be missed.
+func (w *walk) filesOn(machine string) (paths []string) {
+	_ = filepath.WalkDir(w.world.Volumes(machine), func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.Name() == recordsFile {
+			paths = append(paths, path)
+		}
+		return nil
+	})
+	return paths
+}
+
+// read adds the records of a file to h, up to the first that does not continue the one before. It
+// returns the last of them, and whether that is the end of the file.
+func (l *ledger) read(path string, h holding) (last record, whole bool) {
+	text, err := os.ReadFile(path)
+	for line := range strings.Lines(string(text)) {
+		id, number, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
+		r, ok := l.parse(id, number)
+		if !ok || r.n != last.n+1 || r.by != last.by && r.by.base != last {
+			return last, false
+		}
+		h[r.by] = max(h[r.by], r.n)
+		last = r
+	}
+	return last, err == nil
+}
+
+// heldBy returns the records on the disks of some machines.
+func (w *walk) heldBy(machines ...string) holding {
+	h := holding{}
+	for _, machine := range machines {
+		for _, path := range w.filesOn(machine) {
+			w.ledger.read(path, h)
+		}
+	}
+	return h
+}
+
+func (w *walk) heldAnywhere() holding { return w.heldBy(w.names...) }
+
+func (h holding) has(r record) bool { return h[r.by] >= r.n }
+
+// highest returns the highest number among the records of a volume.
+func (h holding) highest(volume string) (n int) {
+	for x, last := range h {
+		if x.volume == volume {
+			n = max(n, last)
+		}
+	}
+	return n
+}
+
+// fullest returns the machine with the most records of a volume, but for one machine.
+func (w *walk) fullest(volume, except string) (name string) {
+	most := -1
+	for _, m := range w.names {
+		if n := w.heldBy(m).highest(volume); n > most && m != except {
+			name = m
+			most = n
+		}
+	}
+	return name
+}
+
+// describeDisks lists the files of records, for a failure.
+func (w *walk) describeDisks() (lines []string) {
+	for _, m := range w.names {
+		for _, path := range w.filesOn(m) {
+			last, _ := w.ledger.read(path, holding{})
+			lines = append(lines, m+":"+strings.TrimPrefix(path, w.world.Volumes(m))+" ends with "+last.String())
+		}
+	}
+	return lines
+}

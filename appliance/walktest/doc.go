@@ -1,0 +1,15 @@
+// Package walktest is a seeded random operator. It types the manual's commands and follows the hints
+// of skep status, while machines lose power, are cut off, fill up and return with an older disk.
+//
+// The package imports nothing of Skep. It sees what a user sees: the output of commands, the API,
+// the files on the disks, and the records that writers acknowledge. A [World] has the machines:
+// real nodes in this package's tests, and simulated ones in package simtest below it.
+//
+// A walk is a series of episodes. Each episode draws its steps from a random part of the table in
+// steps.go, and ends with the step mend, which repairs all machines and follows the hints. The
+// oracles in oracles.go judge the outcome. To add a command, a fault or an oracle, add a row to
+// one of these tables.
+//
+// A seed fixes the choice of steps, but not the timing of the nodes. A failure therefore prints the
+// [Script] that was run, which can be replayed in either world.
+package walktest

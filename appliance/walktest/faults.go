@@ -1,0 +1,135 @@
+package walktest
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+// reachable reports whether a machine's node runs, and is not cut off.
+func (w *walk) reachable(name string) bool {
+	m := w.machines[name]
+	return !m.off && !m.killed && !m.cut
+}
+
+// harm notes a fault of a machine, and returns the machine.
+func (w *walk) harm(name string) *machine {
+	w.episode.harmed = append(w.episode.harmed, name)
+	return w.machines[name]
+}
+
+func (w *walk) powerOff(name string) {
+	w.harm(name).off = true
+	w.world.PowerOff(name)
+}
+
+func (w *walk) start(name string) {
+	w.machines[name].off = false
+	w.machines[name].killed = false
+	w.world.Start(name)
+}
+
+func powerOff(w *walk, args []string) error {
+	w.powerOff(args[0])
+	return nil
+}
+
+func kill(w *walk, args []string) error {
+	w.harm(args[0]).killed = true
+	w.world.Kill(args[0])
+	return nil
+}
+
+func start(w *walk, args []string) error {
+	w.start(args[0])
+	return nil
+}
+
+func cut(off bool) func(*walk, []string) error {
+	return func(w *walk, args []string) error {
+		w.harm(args[0]).cut = off
+		w.world.Isolate(slices.DeleteFunc(slices.Clone(w.names), func(name string) bool { return !w.machines[name].cut }))
+		return nil
+	}
+}
+
+func fill(full bool) func(*walk, []string) error {
+	return func(w *walk, args []string) error {
+		w.harm(args[0]).full = full
+		w.world.Fill(args[0], full)
+		return nil
+	}
+}
+
+func (w *walk) saveDisk(name string) {
+	w.machines[name].imaged = true
+	w.world.SaveDisk(name)
+}
+
+func image(w *walk, args []string) error {
+	w.saveDisk(args[0])
+	return nil
+}
+
+// destroy switches a machine off, destroys data on its disk, and starts it again. The records that
+// are not intact then are no longer owed.
+func (w *walk) destroy(name string, damage func(name string), intact func() holding) error {
+	w.powerOff(name)
+	if err := w.judge(afterStep); err != nil { // what Skep has lost by now is not excused
+		return err
+	}
+	if w.machines[name].full {
+		w.machines[name].full = false
+		w.world.Fill(name, false)
+	}
+	damage(name)
+	w.ledger.destroyed(intact())
+	clear(w.episode.serving)
+	w.start(name)
+	return nil
+}
+
+func olderDisk(w *walk, args []string) error {
+	if !slices.Contains(w.episode.readers, args[0]) {
+		w.episode.readers = append(w.episode.readers, args[0]) // the image may have one
+	}
+	return w.destroy(args[0], w.world.RestoreDisk, w.heldAnywhere)
+}
+
+func newDisk(w *walk, args []string) error {
+	return w.destroy(args[0], w.world.ReplaceDisk, w.heldAnywhere)
+}
+
+// directory returns where the manual says that a machine has the files of a volume.
+func (w *walk) directory(machine, volume string) string {
+	return filepath.Join(w.world.Volumes(machine), volume, "_data")
+}
+
+func hasDirectory(w *walk, args []string) bool {
+	_, err := os.Stat(filepath.Join(w.directory(w.home(args[0]), volumeOf(args[0])), recordsFile))
+	return err == nil
+}
+
+// empty removes the files of a volume on its home. For that volume, the disk counts as destroyed:
+// what is left there was not synced before the machine lost power, or is older.
+func empty(w *walk, args []string) (failed error) {
+	home, volume := w.home(args[0]), volumeOf(args[0])
+	removeFiles := func(string) {
+		files, _ := filepath.Glob(filepath.Join(w.directory(home, volume), "*"))
+		for _, file := range files {
+			failed = errors.Join(failed, os.Remove(file))
+		}
+	}
+	err := w.destroy(home, removeFiles, func() holding {
+		elsewhere := w.heldBy(slices.DeleteFunc(slices.Clone(w.names), func(name string) bool { return name == home })...)
+		left := w.heldAnywhere()
+		for x := range left {
+			if x.volume == volume {
+				left[x] = elsewhere[x]
+			}
+		}
+		return left
+	})
+	return errors.Join(err, failed)
+}

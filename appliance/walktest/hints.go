@@ -1,0 +1,80 @@
+package walktest
+
+import (
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// problems returns what skep status shows at the desk.
+func (w *walk) problems() ([]problem, error) { return get[[]problem](w, w.desk, "/skep/problems") }
+
+// naming returns the problems that have a name in their text.
+func (w *walk) naming(names ...string) []problem {
+	all, _ := w.problems() // a status that does not answer names nothing
+	return slices.DeleteFunc(all, func(p problem) bool {
+		return !slices.ContainsFunc(names, func(name string) bool { return strings.Contains(p.String(), name) })
+	})
+}
+
+// awaitNews gives status the time to notice that the home of a stack is absent.
+func (w *walk) awaitNews(stack string) {
+	home := w.home(stack)
+	_ = w.await(returnTime/2, func() error { // the oracles tell whether it must
+		if nodes, _ := w.findDesk(); !w.reachable(home) && listsReady(nodes, home) {
+			return errors.New("no news")
+		}
+		return nil
+	})
+}
+
+func listsReady(nodes []node, name string) bool {
+	return slices.ContainsFunc(nodes, func(n node) bool { return n.ready() && n.Description.Hostname == name })
+}
+
+// followHints follows the hints about all volumes once, whatever state the machines are in.
+func followHints(w *walk, _ []string) error {
+	for _, stack := range w.stacks() {
+		w.awaitNews(stack)
+		for _, p := range w.naming(volumeOf(stack)) {
+			w.note("status: %v", p)
+			delete(w.episode.serving, volumeOf(stack))
+			w.follow(volumeOf(stack), p.Hint, false)
+		}
+	}
+	return nil
+}
+
+var (
+	onMachine = regexp.MustCompile(`^on (\w+): `)
+	separator = regexp.MustCompile(`; | && `)
+)
+
+// follow types the commands of a hint about a volume, and reports whether one has succeeded. It
+// leaves out prose, and programs other than skep and docker.
+func (w *walk) follow(volume, hint string, advised bool) (succeeded bool) {
+	hint, _, _ = strings.Cut(hint, "  #")
+	machine := w.desk
+	if m := onMachine.FindStringSubmatch(hint); m != nil {
+		machine = m[1]
+		hint = hint[len(m[0]):]
+	}
+	if m := w.machines[machine]; m == nil || m.off || m.killed {
+		return false
+	}
+	for _, command := range separator.Split(hint, -1) {
+		words := strings.Fields(strings.ReplaceAll(command, "'", ""))
+		if len(words) < 2 || words[0] != "skep" && words[0] != "docker" {
+			continue
+		}
+		// Where a hint leaves the choice of a node to the operator, the operator looks at the disks.
+		if i := slices.Index(words, "NODE"); i >= 0 {
+			words[i] = w.fullest(volume, "")
+		}
+		if w.confirm(volume, machine, words[1:], advised) {
+			succeeded = true
+		}
+	}
+	return succeeded
+}

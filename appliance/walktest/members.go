@@ -1,0 +1,210 @@
+package walktest
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// returnTime is how long the operator waits for a node to reconnect, or for an election, before
+// turning to docs/recover.md.
+const returnTime = 20 * time.Second
+
+func isManager(name string) bool { return strings.HasPrefix(name, "m") }
+
+func roleOf(name string) string {
+	if isManager(name) {
+		return "manager"
+	}
+	return "worker"
+}
+
+// findDesk looks for a manager that has a leader, and returns the nodes that it lists.
+func (w *walk) findDesk() ([]node, bool) {
+	others := slices.DeleteFunc(aManager(w.names), func(name string) bool { return name == w.desk })
+	for _, name := range append([]string{w.desk}, others...) {
+		if !w.reachable(name) {
+			continue
+		}
+		nodes, err := get[[]node](w, name, "/nodes")
+		if err == nil && slices.ContainsFunc(nodes, func(n node) bool { return n.ManagerStatus != nil && n.ManagerStatus.Leader }) {
+			w.desk = name
+			return nodes, true
+		}
+	}
+	return nil, false
+}
+
+// forget removes an entry from the list of nodes.
+func (w *walk) forget(n node) {
+	if n.Spec.Role == "manager" {
+		w.run(w.desk, "node", "demote", n.ID)
+	}
+	w.run(w.desk, "node", "rm", "--force", n.ID)
+}
+
+func (w *walk) leave(name string) {
+	clear(w.episode.serving)
+	w.run(name, "swarm", "leave", "--force")
+}
+
+func (w *walk) join(name string) {
+	at, err := w.membershipOf(w.desk)
+	if token, ok := w.run(w.desk, "swarm", "join-token", "--quiet", roleOf(name)); ok && err == nil {
+		w.run(name, "swarm", "join", "--token", token, at.NodeAddr+":2377")
+	}
+}
+
+func (w *walk) found(name string, args ...string) {
+	clear(w.episode.serving)
+	w.desk = name
+	w.run(name, append([]string{"swarm", "init", "--dispatcher-heartbeat", "2s"}, args...)...)
+}
+
+func leave(w *walk, args []string) error {
+	w.leave(args[0])
+	return nil
+}
+
+func removeNode(w *walk, args []string) error {
+	clear(w.episode.serving)
+	nodes, _ := w.findDesk()
+	for _, n := range nodes {
+		if n.Description.Hostname == args[0] {
+			w.forget(n)
+		}
+	}
+	return nil
+}
+
+// rejoin makes a machine a new node of the swarm, whether it is in one or not.
+func rejoin(w *walk, args []string) error {
+	w.leave(args[0])
+	err := removeNode(w, args)
+	w.join(args[0])
+	return err
+}
+
+// forceNewCluster switches the other managers off first: the manual allows it only if they are lost.
+func forceNewCluster(w *walk, args []string) error {
+	for _, name := range aManager(w.names) {
+		if name != args[0] && !w.machines[name].off {
+			w.powerOff(name)
+		}
+	}
+	w.found(args[0], "--force-new-cluster")
+	return nil
+}
+
+// newSwarm is the manual's recipe for a lost unlock key: all leave, and the stacks are deployed again.
+func newSwarm(w *walk, _ []string) error {
+	present := slices.DeleteFunc(slices.Clone(w.names), func(name string) bool { return !w.reachable(name) })
+	for _, name := range present {
+		w.leave(name)
+	}
+	w.found(w.desk)
+	for _, name := range present {
+		if name != w.desk {
+			w.join(name)
+		}
+	}
+	for _, stack := range w.stacks() {
+		if err := w.deploy(stack, false); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// reunite makes all machines ready and active nodes of one swarm, as docs/recover.md describes.
+func (w *walk) reunite() error {
+	due := time.Now().Add(returnTime)
+	err := w.await(2*patience, func() error {
+		overdue := time.Now().After(due)
+		var err error
+		if nodes, ok := w.findDesk(); ok {
+			err = w.gather(nodes, overdue)
+		} else {
+			err = w.regainLeader(overdue)
+		}
+		if overdue {
+			due = time.Now().Add(returnTime)
+		}
+		return err
+	})
+	if _, judged := errors.AsType[*Failure](err); err != nil && !judged {
+		return violated(hintsLead, "the manual does not bring the swarm back: %v", err)
+	}
+	return err
+}
+
+// regainLeader always returns an error: the next look tells whether it has helped.
+func (w *walk) regainLeader(overdue bool) error {
+	var survivors []string
+	for _, name := range aManager(w.names) {
+		m, err := w.membershipOf(name)
+		if err != nil {
+			return err
+		}
+		if m.ControlAvailable || m.LocalNodeState == "pending" && !overdue {
+			survivors = append(survivors, name)
+		}
+	}
+	switch {
+	case len(survivors) == 0:
+		if m, _ := w.membershipOf(w.desk); m.LocalNodeState != "inactive" {
+			w.leave(w.desk)
+		}
+		w.found(w.desk)
+	case overdue && slices.Contains(survivors, w.desk):
+		w.found(w.desk, "--force-new-cluster")
+	case overdue:
+		w.found(survivors[0], "--force-new-cluster")
+	}
+	return errors.New("no manager has a leader")
+}
+
+// gather returns nil if the nodes are those of all machines, and well. Otherwise it acts.
+func (w *walk) gather(nodes []node, overdue bool) (unwell error) {
+	own := map[string]membership{}
+	for _, name := range w.names {
+		m, err := w.membershipOf(name)
+		if err != nil {
+			return err
+		}
+		own[name] = m
+	}
+	members := map[string]bool{}
+	for _, n := range nodes {
+		i := slices.IndexFunc(w.names, func(name string) bool { return own[name].NodeID == n.ID })
+		absent := !n.ready() || n.Spec.Role == "manager" && (n.ManagerStatus == nil || n.ManagerStatus.Reachability != "reachable")
+		if i < 0 || absent && overdue && w.names[i] != w.desk {
+			w.forget(n)
+			unwell = fmt.Errorf("node %s is still listed", n.ID)
+			continue
+		}
+		name := w.names[i]
+		members[name] = true
+		switch {
+		case absent:
+		case n.Spec.Role != roleOf(name) || n.Spec.Availability != "active":
+			w.run(w.desk, "node", "update", "--role", roleOf(name), "--availability", "active", n.ID)
+		default:
+			continue
+		}
+		unwell = fmt.Errorf("%s is a %s that is %s and %s", name, n.Spec.Role, n.Status.State, n.Spec.Availability)
+	}
+	for _, name := range w.names {
+		if members[name] {
+			continue
+		}
+		if own[name].LocalNodeState != "inactive" {
+			w.leave(name)
+		}
+		w.join(name)
+		unwell = fmt.Errorf("%s does not join", name)
+	}
+	return unwell
+}

@@ -1,0 +1,156 @@
+package walktest
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	// readingTime is how long a hint has to stand before the operator follows it. Status needs a
+	// moment to take in the nodes that have just returned.
+	readingTime = 4 * time.Second
+	// retryTime is the least time between two tries of one command.
+	retryTime = 15 * time.Second
+)
+
+// stacks returns those that were ever deployed.
+func (w *walk) stacks() []string {
+	return slices.DeleteFunc(stacks(), func(stack string) bool { return w.copies[stack] == "" })
+}
+
+func look(w *walk, _ []string) error { return w.judge(atLook) }
+
+// mend ends an episode.
+func mend(w *walk, _ []string) error {
+	if err := w.judge(atLook); err != nil {
+		return err
+	}
+	w.world.Isolate(nil)
+	for _, name := range w.names {
+		m := w.machines[name]
+		m.cut = false
+		if m.full {
+			m.full = false
+			w.world.Fill(name, false)
+		}
+		w.start(name)
+	}
+	for _, name := range w.episode.readers {
+		w.run(name, "rm", "--force", "reader")
+	}
+	return w.recover()
+}
+
+// recover brings the swarm and its stacks back on machines that are well, and begins an episode.
+func (w *walk) recover() error {
+	if err := w.reunite(); err != nil {
+		return err
+	}
+	if err := w.judge(atMend); err != nil {
+		return err
+	}
+	w.episode = episode{serving: map[string]bool{}}
+	for _, stack := range w.stacks() {
+		w.episode.serving[volumeOf(stack)] = true
+	}
+	return nil
+}
+
+// wanted reports whether the swarm is to run a task of a stack.
+func (w *walk) wanted(stack string) (bool, error) {
+	all, err := get[[]service](w, w.desk, "/services")
+	return slices.ContainsFunc(all, func(s service) bool {
+		return s.Spec.Name == serviceOf(stack) && s.Spec.Mode.Replicated.Replicas > 0
+	}), err
+}
+
+// rescue is the operator's attempt to get the task of one stack back.
+type rescue struct {
+	*walk
+	stack, volume string
+	began         time.Time
+	// seen has the hints that status shows, and since when. tried has the last try of each command.
+	seen, tried map[string]time.Time
+}
+
+func (w *walk) newRescue(stack string) *rescue {
+	return &rescue{walk: w, stack: stack, volume: volumeOf(stack), began: time.Now(), tried: map[string]time.Time{}}
+}
+
+// due reports whether a command may be tried now, and notes the try.
+func (r *rescue) due(command string) bool {
+	if time.Since(r.tried[command]) < retryTime {
+		return false
+	}
+	r.tried[command] = time.Now()
+	return true
+}
+
+// act deploys the stack if the swarm lacks it, and follows the hints that have stood for a while.
+func (r *rescue) act() error {
+	if _, ok := r.findDesk(); !ok {
+		return errors.New("no manager has a leader")
+	}
+	if wanted, err := r.wanted(r.stack); err == nil && !wanted && r.due("deploy") {
+		if err = r.deploy(r.stack, true); err != nil {
+			return err
+		}
+		if wanted, _ = r.wanted(r.stack); !wanted { // a deploy keeps the number of replicas
+			r.run(r.desk, "service", "scale", "--detach", serviceOf(r.stack)+"=1")
+		}
+	}
+	before := r.seen
+	r.seen = map[string]time.Time{}
+	for _, p := range r.naming(r.volume) {
+		since, known := before[p.Hint]
+		if !known {
+			since = time.Now()
+		}
+		r.seen[p.Hint] = since
+		if time.Since(since) >= readingTime && r.due(p.Hint) {
+			r.note("status: %v", p)
+			r.follow(r.volume, p.Hint, true)
+			return nil // the other hints may be outdated now
+		}
+	}
+	if len(r.seen) > 0 && time.Since(r.began) > 2*readingTime && r.lost() && r.due("start over") {
+		r.startOver()
+	}
+	return nil
+}
+
+// lost reports whether the faults have destroyed every record that was owed.
+func (r *rescue) lost() bool { return len(r.ledger.lacking(r.volume, nil)) == 0 }
+
+// startOver restores a volume that no disk has. Without a backup it removes the volume, and the
+// next deploy makes a new one.
+func (r *rescue) startOver() {
+	if r.confirm(r.volume, r.desk, []string{"volume", "restore", r.volume}, false) {
+		return
+	}
+	r.run(r.desk, "stack", "rm", r.stack)
+	_ = r.await(returnTime, func() error { // its tasks have to end first
+		if out, ok := r.run(r.desk, "volume", "rm", r.volume); !ok && !strings.Contains(out, "no such volume") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	delete(r.tried, "deploy")
+}
+
+// atRest reports whether the swarm means a writer to go on: no move, restore or promotion that was
+// asked for is still to stop it.
+func (w *walk) atRest(x *writer) bool {
+	type volume struct {
+		Home string
+		Move *struct{}
+	}
+	v, err := get[volume](w, w.desk, "/skep/volumes/"+x.volume)
+	if err != nil || v.Move != nil || v.Home != x.machine {
+		return false
+	}
+	task, err := get[struct{ DesiredState string }](w, w.desk, "/tasks/"+x.task)
+	return err == nil && task.DesiredState == "running"
+}

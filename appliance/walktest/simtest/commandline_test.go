@@ -1,0 +1,127 @@
+package simtest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/cli/command/commands"
+	"github.com/docker/cli/cli/config/configfile"
+	"github.com/docker/cli/cli/streams"
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"skep/admin/cli/volumecmd"
+)
+
+// Run has Docker's commands, and Skep's for volumes.
+func (w *world) Run(ctx context.Context, name string, args ...string) (string, error) {
+	m := w.machines[name]
+	if args[0] == "run" || args[0] == "rm" {
+		return "", m.plainContainer(ctx, args)
+	}
+	transport := &http.Transport{DialContext: m.dialSocket}
+	defer transport.CloseIdleConnections()
+	api, err := client.New(client.WithHTTPClient(&http.Client{Transport: transport}), client.WithAPIVersion(client.MaxAPIVersion))
+	must(w.t, err)
+	cli := commandLineFor(args)
+	cli.client = api
+	cli.printed.Reset()
+	if err = cli.execute(ctx, args); err != nil {
+		fmt.Fprintln(cli, err)
+		err = errors.New("exit status 1")
+	}
+	cli.client = nil // it would keep this world
+	return cli.printed.String(), err
+}
+
+// commandLines has a tree of commands for each command and set of flags, which its next use sets
+// again. To build a tree takes longer than most commands, and cobra never frees one.
+var commandLines = map[string]*commandLine{}
+
+func commandLineFor(args []string) *commandLine {
+	key := strings.Join(args[:min(2, len(args))], " ")
+	for _, arg := range args {
+		if flag, _, _ := strings.Cut(arg, "="); strings.HasPrefix(flag, "-") {
+			key += " " + flag
+		}
+	}
+	if commandLines[key] == nil {
+		c := &commandLine{root: &cobra.Command{Use: "skep", SilenceUsage: true, SilenceErrors: true}}
+		c.in = streams.NewIn(io.NopCloser(strings.NewReader("")))
+		commands.AddCommands(c.root, c)
+		volumecmd.Extend(c.root, c)
+		c.root.SetOut(c)
+		c.root.SetErr(c)
+		commandLines[key] = c
+	}
+	return commandLines[key]
+}
+
+func (c *commandLine) execute(ctx context.Context, args []string) error {
+	cmd, _, err := c.root.Find(args)
+	if err != nil {
+		return err
+	}
+	cmd.SetContext(ctx)
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			_ = list.Replace(nil) // the new values would be appended
+		}
+	})
+	c.root.SetArgs(args)
+	return c.root.ExecuteContext(ctx)
+}
+
+// plainContainer stands for docker run with one read-only volume, and for docker rm.
+func (m *machine) plainContainer(ctx context.Context, args []string) error {
+	p := m.running()
+	if p == nil {
+		return errRefused
+	}
+	if args[0] == "rm" {
+		p.remove(args[len(args)-1])
+		return nil
+	}
+	value := func(flag string) string { return args[slices.Index(args, flag)+1] }
+	volume, _, _ := strings.Cut(value("--volume"), ":")
+	g, ok := p.volumes.GrantOf(volume)
+	if !ok {
+		return errors.New("this node is not the volume's home")
+	}
+	if err := p.create(value("--name"), g, false); err != nil {
+		return err
+	}
+	return p.start(ctx, value("--name"))
+}
+
+// commandLine is the part of [command.Cli] that the walk's commands use.
+type commandLine struct {
+	command.Cli
+	root   *cobra.Command
+	client client.APIClient
+	in     *streams.In
+
+	mu      sync.Mutex
+	printed strings.Builder
+}
+
+func (c *commandLine) Write(b []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.printed.Write(b)
+}
+
+func (c *commandLine) Client() client.APIClient         { return c.client }
+func (c *commandLine) In() *streams.In                  { return c.in }
+func (c *commandLine) Out() *streams.Out                { return streams.NewOut(c) }
+func (c *commandLine) Err() *streams.Out                { return streams.NewOut(c) }
+func (*commandLine) ConfigFile() *configfile.ConfigFile { return configfile.New("") }
+func (*commandLine) CurrentVersion() string             { return client.MaxAPIVersion }

@@ -1,0 +1,248 @@
+package walktest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Plan says which walk to take.
+type Plan struct {
+	// Script has the machines, and the first steps. Steps more are drawn from Seed.
+	Script Script
+	Seed   uint64
+	Steps  int
+	// Dir is an empty directory that all machines see. Tasks have it at /walk.
+	Dir string
+	// Poll is the time between two looks at something that the operator waits for.
+	Poll time.Duration
+	// Log takes the lines of the journal as they come. It may be nil.
+	Log func(line string)
+}
+
+// Failure is a walk that has failed.
+type Failure struct {
+	// Oracle is empty if the walk could not go on for another reason.
+	Oracle, Reason string
+	Script         Script
+	// Journal has the last commands with their output, and then the problems and the disks.
+	Journal []string
+}
+
+func (f *Failure) Error() string { return strings.TrimPrefix(f.Oracle+": "+f.Reason, ": ") }
+
+func violated(oracle, format string, args ...any) error {
+	return &Failure{Oracle: oracle, Reason: fmt.Sprintf(format, args...)}
+}
+
+// patience is how long the swarm may take to show what an oracle waits for.
+const patience = 90 * time.Second
+
+// journalLines limits the journal of a failure.
+const journalLines = 150
+
+// walk is the state of the operator.
+type walk struct {
+	Plan
+	ctx      context.Context
+	world    World
+	began    time.Time
+	names    []string
+	machines map[string]*machine
+	ledger   ledger
+	episode  episode
+	// desk is the manager at which the operator has last typed.
+	desk string
+	// copies has the option of each stack that was ever deployed.
+	copies map[string]string
+	// checked counts the backups that were restored to check them.
+	checked int
+	// broken is the first fault in the writers' reports.
+	broken  error
+	done    []Line
+	journal []string
+}
+
+// machine is what the operator has done to one.
+type machine struct {
+	off, killed, cut, full, imaged bool
+}
+
+// episode is what has happened since the last mend.
+type episode struct {
+	// serving has the volumes that had a writer then, and have only been moved since.
+	serving map[string]bool
+	// harmed has the machines that have had a fault.
+	harmed []string
+	// readers are the machines with a plain container.
+	readers []string
+	backups []backup
+}
+
+// Walk takes a walk in a world that has the plan's machines. It returns nil if all oracles hold.
+func Walk(ctx context.Context, world World, p Plan) *Failure {
+	w := &walk{
+		Plan: p, ctx: ctx, world: world, began: time.Now(), names: p.Script.Machines, desk: p.Script.Machines[0],
+		machines: map[string]*machine{}, copies: map[string]string{},
+	}
+	for _, name := range w.names {
+		w.machines[name] = new(machine)
+	}
+	err := w.all()
+	if err == nil {
+		return nil
+	}
+	f, ok := errors.AsType[*Failure](err)
+	if !ok {
+		f = &Failure{Reason: err.Error()}
+	}
+	f.Script = Script{w.names, w.done}
+	f.Journal = w.journal[max(0, len(w.journal)-journalLines):]
+	problems, _ := w.problems()
+	for _, p := range problems {
+		f.Journal = append(f.Journal, "status: "+p.String())
+	}
+	f.Journal = append(f.Journal, w.describeDisks()...)
+	return f
+}
+
+func (w *walk) all() error {
+	if err := w.begin(); err != nil {
+		return err
+	}
+	for _, l := range w.Script.Lines {
+		if err := w.take(l); err != nil && !errors.Is(err, errSkip) {
+			return err
+		}
+	}
+	for n, left := uint64(0), w.Steps; left > 0; n++ {
+		length, err := w.wander(rand.New(rand.NewPCG(w.Seed, n)), left)
+		if err != nil {
+			return err
+		}
+		left -= length
+	}
+	if w.Steps > 0 {
+		return nil
+	}
+	return w.take(Line{Step: "mend"})
+}
+
+// drawBag returns the steps of an episode, each as often as its weight says. An episode has only a
+// few kinds, so that these meet each other often, and no other fault hides the outcome.
+func drawBag(rng *rand.Rand) (bag []step) {
+	all := steps()
+	rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	kinds := []int{2, 3, 4, 6, 9, 12}[rng.IntN(6)]
+	for _, s := range all {
+		if !s.always && s.weight > 0 {
+			if kinds == 0 {
+				continue
+			}
+			kinds--
+		}
+		bag = append(bag, slices.Repeat([]step{s}, s.weight)...)
+	}
+	return bag
+}
+
+// wander takes one episode of at most limit steps, and returns their number.
+func (w *walk) wander(rng *rand.Rand, limit int) (int, error) {
+	length, bag := min(limit, 8+rng.IntN(16)), drawBag(rng)
+	for range length - 1 {
+		// Each step has its own source, so that one that does not apply changes no later choice.
+		own := rand.New(rand.NewPCG(rng.Uint64(), 0))
+		err := errSkip
+		for errors.Is(err, errSkip) { // look is in every bag, and always applies
+			err = w.take(bag[own.IntN(len(bag))].draw(own, w.names))
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	return length, w.take(Line{Step: "mend"})
+}
+
+// errSkip is the result of a step that does not apply, and has done nothing.
+var errSkip = errors.New("the step does not apply")
+
+// take takes one step, and asks the oracles that follow each.
+func (w *walk) take(l Line) error {
+	s, _ := stepNamed(l.Step)
+	w.listen()
+	args := w.resolve(l.Args)
+	if !s.applies(w, args) {
+		return errSkip
+	}
+	if !slices.Equal(args, l.Args) {
+		l.Comment = strings.Join(args, " ")
+	}
+	w.done = append(w.done, l)
+	w.note("== %d: %v", len(w.done), l)
+	if err := s.do(w, args); err != nil {
+		return cmp.Or(w.judge(afterStep), err) // a loss is the cause of whatever else has failed
+	}
+	time.Sleep(l.Pause)
+	return w.judge(afterStep)
+}
+
+// resolve replaces home:STACK and copy:STACK by machines.
+func (w *walk) resolve(args []string) []string {
+	args = slices.Clone(args)
+	for i, arg := range args {
+		switch role, stack, _ := strings.Cut(arg, ":"); role {
+		case "home":
+			args[i] = w.home(stack)
+		case "copy":
+			args[i] = w.fullest(volumeOf(stack), w.home(stack))
+		}
+	}
+	return args
+}
+
+// home returns the machine of a stack's last writer, or else the last machine.
+func (w *walk) home(stack string) string {
+	if x := w.ledger.latest(volumeOf(stack)); x != nil {
+		return x.machine
+	}
+	return w.names[len(w.names)-1]
+}
+
+// listen enters the writers' reports into the ledger.
+func (w *walk) listen() {
+	for _, report := range w.world.Reports() {
+		x, err := w.ledger.enter(report, time.Now())
+		if x != nil {
+			w.note("writer %s of %s starts on %s after %v", x.id, x.volume, x.machine, x.base)
+		}
+		if w.broken == nil {
+			w.broken = err
+		}
+	}
+}
+
+// await calls check until it returns nil, and returns its last error once limit has passed.
+func (w *walk) await(limit time.Duration, check func() error) error {
+	for end := time.Now().Add(limit); ; time.Sleep(w.Poll) {
+		if w.listen(); w.broken != nil {
+			return w.broken
+		}
+		if err := check(); err == nil || time.Now().After(end) {
+			return err
+		}
+	}
+}
+
+func (w *walk) note(format string, args ...any) {
+	text := strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", "\n          ")
+	line := fmt.Sprintf("%6.1fs %s", time.Since(w.began).Seconds(), text)
+	w.journal = append(w.journal, line)
+	if w.Log != nil {
+		w.Log(line)
+	}
+}
