@@ -73,12 +73,13 @@ func (s *shop) tryMistakes() {
 }
 
 // killAtEveryStep runs a command again and again, and kills it at the first step that it has not
-// been killed at. After each run, no service may have containers on both sides.
+// been killed at. After each run, no service may have containers on both sides. With -short the
+// command runs once, to its end.
 func (s *shop) killAtEveryStep(line string) {
 	s.tb.Helper()
 	seen := map[string]bool{}
 	isNew := func(step string) bool {
-		known := seen[step] || strings.HasPrefix(step, " ")
+		known := testing.Short() || seen[step] || strings.HasPrefix(step, " ")
 		seen[step] = true
 		return !known
 	}

@@ -3,6 +3,7 @@ package pagetest
 import (
 	"io"
 	"net"
+	"os"
 	"strings"
 
 	"skep/exec/restic/restictest"
@@ -10,8 +11,14 @@ import (
 
 // CreateBucket starts an S3 server on loopback, and relays a port of the reader's machine to it. It saves
 // the bucket's description in a file, for which the page must show the same variables. It returns the
-// description with which the test itself reaches the bucket.
+// description with which the test itself reaches the bucket. With SKEP_WEED=none the target is a folder,
+// so that no S3 server has to be installed.
 func (p *Page) CreateBucket(file string) string {
+	if os.Getenv("SKEP_WEED") == "none" {
+		text := "RESTIC_REPOSITORY=" + p.tb.TempDir() + "\nRESTIC_PASSWORD='a long password'\n"
+		p.Save(file, text)
+		return text
+	}
 	text := restictest.S3(p.tb)
 	server := restictest.Parse(p.tb, text).Host
 	l := p.Listen("8333")
