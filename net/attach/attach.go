@@ -36,7 +36,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/moby/moby/api/types/events"
@@ -79,9 +78,7 @@ type Config struct {
 
 // Attach manages the attachments of a node.
 type Attach struct {
-	// confined is Config.Confined, and wasConfined what the tables in the kernel were planned with.
-	confined    func() bool
-	wasConfined atomic.Bool
+	confinement confinement
 
 	name   func(id string) string
 	log    *slog.Logger
@@ -131,7 +128,7 @@ func Open(ctx context.Context, c Config) (*Attach, error) {
 		c.Name = func(string) string { return "" }
 	}
 	a := &Attach{
-		name: c.Name, log: c.Logger, scope: c.Scope, ranges: c.Ranges, names: c.Names, events: c.Publish, confined: c.Confined,
+		name: c.Name, log: c.Logger, scope: c.Scope, ranges: c.Ranges, names: c.Names, events: c.Publish, confinement: confinement{ask: c.Confined},
 		definitions: local.Store(filepath.Join(c.Dir, "local")), networks: map[string]*nodeNetwork{},
 		store:  recordStore{filepath.Join(c.RunDir, "attach"), filepath.Join(c.RunDir, "netns")},
 		filter: make(chan *filter, 1), removing: make(chan struct{}, 1),

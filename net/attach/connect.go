@@ -41,7 +41,7 @@ func (a *Attach) Connect(ctx context.Context, e endpoint.Endpoint) (endpoint.Att
 	if err := checkID(e.ID); err != nil {
 		return endpoint.Attachment{}, err
 	}
-	if err := a.followConfinement(ctx); err != nil {
+	if err := a.confinement.follow(ctx, a.publish); err != nil {
 		return endpoint.Attachment{}, err
 	}
 	e = withDefaultNetwork(e)

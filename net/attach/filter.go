@@ -65,25 +65,10 @@ func (a *Attach) publish(ctx context.Context) error {
 	return nil
 }
 
-func (a *Attach) isConfined() bool { return a.confined != nil && a.confined() }
-
-// followConfinement updates the tables if the node has become confined, or is so no longer.
-func (a *Attach) followConfinement(ctx context.Context) error {
-	confined := a.isConfined()
-	if confined == a.wasConfined.Load() {
-		return nil
-	}
-	if err := a.publish(ctx); err != nil {
-		return err
-	}
-	a.wasConfined.Store(confined)
-	return nil
-}
-
 // plan returns the tables for the current networks and ports.
 func (a *Attach) plan() tables {
 	all := a.local
-	all.Confined = a.isConfined()
+	all.Confined = a.confinement.wanted()
 	for _, n := range a.allNetworks() {
 		if n.bridge == "" || n.Name == onBridge {
 			continue

@@ -1,6 +1,6 @@
 // Package fstree turns files into the nodes of restic's trees, and nodes into files.
 //
-// Every call names one entry of an open directory and follows no link. Nothing is ever replaced.
+// Every call names one entry of an open directory and follows no link. No entry is ever replaced.
 // So no tree, however it was made, reads or writes outside the directory that it starts from.
 package fstree
 
