@@ -26,7 +26,7 @@ func TestRun_AHeartbeatIsSentByTheLeaderWhileAllIsWell(t *testing.T) {
 		w.addHeartbeat("monitor")
 		index := w.store.Snapshot().Index
 		w.expect(11*time.Second, "monitor", "m1: all is well")
-		if n := len(w.pass(time.Hour, "monitor")); n < 60 || n > 66 || w.store.Snapshot().Index != index {
+		if n := len(w.pass(time.Hour, "monitor")); n != 60 || w.store.Snapshot().Index != index {
 			t.Errorf("%d pings in an hour, and %d writes", n, w.store.Snapshot().Index-index)
 		}
 		w.broken.Store(true)
@@ -67,7 +67,7 @@ func TestRun_AFailingHeartbeatIsPostedAndHoldsNoneBack(t *testing.T) {
 		w.add("good")
 		w.expect(3*time.Minute, "good", "m1: 1 new problem")
 		w.pass(0, "only-get")
-		w.expect(55*time.Second, "only-get", "GET")
+		w.expect(time.Minute, "only-get", "GET")
 		if text := fmt.Sprint(problems.Find(w.facts(t.Context()))); !strings.Contains(text, "notifier bad") || strings.Contains(text, "sesame") {
 			t.Errorf("the problems are %s", text)
 		}

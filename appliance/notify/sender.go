@@ -76,8 +76,8 @@ func (s *sender) send(ctx context.Context, n *object.Notifier, c changes) {
 	failure, pause := n.Error, minPause
 	var err error
 	if n.Heartbeat != 0 {
-		// The look that sends a ping may come that much after it is due.
-		pause = time.Duration(n.Heartbeat) - lookInterval
+		// Only a look sends a ping, so it is due a little before the look that is to send it.
+		pause = time.Duration(n.Heartbeat) - lookInterval/2
 		_, err = s.service.ping(ctx, n, "all is well")
 	} else {
 		_, err = s.service.post(ctx, n, newMessage(c, s.service.Name(), time.Now()))
