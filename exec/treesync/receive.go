@@ -19,8 +19,20 @@ type ReceiveOptions struct {
 	// Accept, if set, sees the sender's note, which is empty in a live round, before anything is
 	// changed. It may refuse.
 	Accept func(note []byte) error
+	// Approve, if set, sees what the round would do to the files of a whole copy. It may refuse.
+	Approve func(Change) error
+	// Dry ends the round after its plan has been checked for room and approved. It changes nothing,
+	// so the sender may be live although the copy is whole.
+	Dry bool
 	// Progress is as for Send.
 	Progress func(done, total int64)
+}
+
+// Change counts the files, other than directories, of a copy before and after a round.
+type Change struct {
+	Before, After int64
+	// Kept are those whose names it has both times.
+	Kept int64
 }
 
 // Receive makes dir, whose parent must exist, equal to the tree of a Send at the other end of
@@ -54,8 +66,11 @@ func (r *receiver) run(ctx context.Context, o ReceiveOptions) (Result, error) {
 	if err := r.greet(o); err != nil {
 		return Result{}, err
 	}
-	if err := r.plan(ctx, o.Reserve); err != nil {
+	if err := r.plan(ctx, o); err != nil {
 		return Result{}, err
+	}
+	if o.Dry { // it asks for no file
+		return Result{}, errors.Join(r.send(&record.Record{Kind: record.End}), r.sendJSON(record.End, Result{}))
 	}
 	if err := r.transfer(ctx); err != nil {
 		return Result{}, err
@@ -86,19 +101,24 @@ func (r *receiver) greet(o ReceiveOptions) error {
 	if err != nil {
 		return err
 	}
-	if r.whole = len(note) > 0; r.whole && h.Live {
+	if r.whole = len(note) > 0; r.whole && h.Live && !o.Dry {
 		return errors.New("the copy is whole, and would not be after a live round")
 	}
 	return r.sendJSON(record.Header, welcome{protocolVersion})
 }
 
-func (r *receiver) plan(ctx context.Context, reserve int64) (err error) {
-	r.round, err = replica.Dir(r.dir).Begin(replica.Options{Source: r.hello.Source, Live: r.hello.Live, Reserve: reserve})
+func (r *receiver) plan(ctx context.Context, o ReceiveOptions) (err error) {
+	r.round, err = replica.Dir(r.dir).Begin(replica.Options{Source: r.hello.Source, Live: r.hello.Live, Reserve: o.Reserve})
 	if err != nil {
 		return err
 	}
 	if err = r.round.Plan(ctx, r.listed); err != nil {
 		return err
+	}
+	if e := r.round.Estimate; r.whole && o.Approve != nil {
+		if err = o.Approve(Change{Before: e.Kept + e.Lost, After: e.Listed, Kept: e.Kept}); err != nil {
+			return err
+		}
 	}
 	times := int64(1)
 	if r.whole {

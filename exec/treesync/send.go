@@ -16,6 +16,9 @@ type SendOptions struct {
 	// Source identifies the directory, such as by node, volume and epoch. The receiver trusts the
 	// stamps of its last round only for the same source.
 	Source string
+	// Original is set if the directory is a mirror, and is the directory that it shows. The receiver
+	// then remembers the original's stamps, so a later round from there skips what has not changed.
+	Original string
 	// Live says that the tree may change meanwhile. The copy is not whole afterwards, and a whole
 	// one refuses. Otherwise no process may have a file open for writing, or mapped.
 	Live bool
@@ -44,6 +47,8 @@ type sender struct {
 	hasher record.Hasher
 	meter  meter
 	buf    []byte
+	// mirror is nil unless the tree is one.
+	mirror *mirrored
 }
 
 func (s *sender) run(ctx context.Context, dir string, o SendOptions) (result Result, err error) {
@@ -51,6 +56,12 @@ func (s *sender) run(ctx context.Context, dir string, o SendOptions) (result Res
 		return Result{}, err
 	}
 	defer s.tree.Close()
+	if o.Original != "" {
+		if s.mirror, err = openMirrored(dir, o.Original, o.Source); err != nil {
+			return Result{}, err
+		}
+		defer s.mirror.close()
+	}
 	if err = s.greet(o); err != nil {
 		return Result{}, err
 	}
@@ -77,7 +88,9 @@ func (s *sender) greet(o SendOptions) (err error) {
 	if err = checkNote(h.Note, h.Live); err != nil {
 		return err
 	}
-	if h.Source, err = identify(s.tree, o.Source); err != nil {
+	if s.mirror != nil {
+		h.Source = s.mirror.identity
+	} else if h.Source, err = identify(s.tree, o.Source); err != nil {
 		return err
 	}
 	_, _ = rand.Read(h.Key[:]) // It never fails.
@@ -95,7 +108,12 @@ func (s *sender) greet(o SendOptions) (err error) {
 }
 
 func (s *sender) list(ctx context.Context) error {
-	err := walk(ctx, s.tree, func(e *fstree.Entry) error { return s.Put(&record.Record{Kind: record.Listed, Entry: e}) })
+	err := walk(ctx, s.tree, func(e *fstree.Entry) error {
+		if s.mirror != nil {
+			e, _ = restamp(e, s.mirror.listing)
+		}
+		return s.Put(&record.Record{Kind: record.Listed, Entry: e})
+	})
 	if err != nil {
 		return err
 	}
@@ -134,11 +152,11 @@ func (s *sender) answer(ctx context.Context, want *record.Record) error {
 }
 
 func (s *sender) file(ctx context.Context, kind record.Kind, node *fstree.Node, theirs *sums) error {
-	settled, err := node.Settled(s.live)
+	entry, settled, err := s.describe(node)
 	if err != nil {
 		return err
 	}
-	if err = s.Put(&record.Record{Kind: kind, Entry: node.Entry, Flag: settled}); err != nil {
+	if err = s.Put(&record.Record{Kind: kind, Entry: entry, Flag: settled}); err != nil {
 		return err
 	}
 	err = node.Spans(s.buf, func(span fstree.Span) error {
@@ -154,6 +172,16 @@ func (s *sender) file(ctx context.Context, kind record.Kind, node *fstree.Node, 
 		return err
 	}
 	return s.Put(&record.Record{Kind: record.End})
+}
+
+// describe returns the entry of a file for the receiver, and whether that may remember its stamp.
+func (s *sender) describe(node *fstree.Node) (e *fstree.Entry, settled bool, err error) {
+	if s.mirror != nil {
+		e, settled = restamp(node.Entry, s.mirror.answering)
+		return e, settled, nil
+	}
+	settled, err = node.Settled(s.live)
+	return node.Entry, settled, err
 }
 
 func (s *sender) span(span fstree.Span, theirs *sums) error {

@@ -12,6 +12,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"time"
 
 	"skep/exec/treesync/fstree"
 	"skep/exec/treesync/replica"
@@ -69,17 +70,32 @@ func Release(dir string) error {
 
 // Measure returns the totals of a tree, which may change meanwhile.
 func Measure(ctx context.Context, dir string) (Totals, error) {
+	totals, _, err := LastWrite(ctx, dir)
+	return totals, err
+}
+
+// LastWrite is Measure, and also returns the latest time at which a file or directory was modified.
+func LastWrite(ctx context.Context, dir string) (totals Totals, last time.Time, err error) {
 	tree, err := fstree.OpenRoot(dir)
 	if err != nil {
-		return Totals{}, err
+		return totals, last, err
 	}
 	defer tree.Close()
-	var totals Totals
 	err = walk(ctx, tree, func(e *fstree.Entry) error {
 		totals.Add(e)
+		if modified := time.Unix(e.Mtime.Sec, e.Mtime.Nsec); modified.After(last) {
+			last = modified
+		}
 		return nil
 	})
-	return totals, err
+	return totals, last, err
+}
+
+// Full reports whether the file system of dir has less than half of the node's reserve left. A
+// manager takes no more changes then.
+func Full(dir string) bool {
+	free, reserve, err := (&replica.Room{Dir: dir}).Free()
+	return err == nil && free < reserve/2
 }
 
 // Room returns the bytes that volumes may still take on the file system of dir: what is free,

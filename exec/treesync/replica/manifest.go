@@ -16,22 +16,53 @@ const manifestFormat = "1 "
 // manifest reads the stamps of the last round. It only saves work, so one that is missing,
 // damaged or of another source knows nothing.
 type manifest struct {
+	file   *os.File
 	reader *record.Reader
 	next   *record.Record
 }
 
 func (r *Round) openManifest() *manifest {
-	file, err := os.Open(r.dir.file(manifestFile))
+	m := r.dir.openManifest(r.Source)
+	r.closers = append(r.closers, m.close)
+	return m
+}
+
+func (d Dir) openManifest(source string) *manifest {
+	file, err := os.Open(d.file(manifestFile))
 	if err != nil {
 		return &manifest{}
 	}
-	r.closers = append(r.closers, func() { _ = file.Close() })
-	m := &manifest{reader: record.ReadFile(file)}
-	if header, headerErr := m.reader.Next(); headerErr == nil && string(header.Data) == manifestFormat+r.Source {
+	m := &manifest{file: file, reader: record.ReadFile(file)}
+	if header, headerErr := m.reader.Next(); headerErr == nil && string(header.Data) == manifestFormat+source {
 		m.advance()
 	}
 	return m
 }
+
+func (m *manifest) close() {
+	if m.file != nil {
+		_ = m.file.Close() // it was only read
+	}
+}
+
+// Originals knows which files of a source those of its copy are equal to.
+type Originals struct{ manifest *manifest }
+
+// Originals reads the manifest that the last round from a source has left. The caller closes it.
+func (d Dir) Originals(source string) Originals { return Originals{d.openManifest(source)} }
+
+// Stamp returns the stamp that the source's file had when it was equal to e, an entry of the copy.
+// Entries must come in the order of a walk.
+func (o Originals) Stamp(e *fstree.Entry) (stamp fstree.Stamp, known bool) {
+	r := o.manifest.find(e.Path)
+	if r == nil || r.Local != e.Stamp {
+		return stamp, false
+	}
+	return r.Entry.Stamp, true
+}
+
+// Close ends the reading.
+func (o Originals) Close() { o.manifest.close() }
 
 func (m *manifest) advance() {
 	next, err := m.reader.Next()

@@ -41,6 +41,10 @@ type Estimate struct {
 	Work, Growth int64
 	// Created counts new files.
 	Created int64
+	// Kept and Lost count the copy's files, other than directories, that the source has and lacks.
+	Kept, Lost int64
+	// Listed counts the source's files, other than directories.
+	Listed int64
 }
 
 // planner merges three sorted lists: the source's entries, the copy's, and the manifest.
@@ -109,8 +113,20 @@ func (p *planner) advance() (err error) {
 // removeBefore plans to remove what the copy has before e, or all the rest if e is nil.
 func (p *planner) removeBefore(e *fstree.Entry) error {
 	for p.local != nil && (e == nil || fstree.Compare(p.local.Path, e.Path) < 0) {
-		p.walker.Prune()
-		if err := errors.Join(p.steps.Put(&record.Record{Kind: record.Remove, Entry: p.local}), p.advance()); err != nil {
+		if err := errors.Join(p.steps.Put(&record.Record{Kind: record.Remove, Entry: p.local}), p.passLost()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// passLost advances past an entry that the copy is to lose, and past all that is in it.
+func (p *planner) passLost() error {
+	for top := p.local.Path; p.local != nil && fstree.Within(p.local.Path, top); {
+		if !p.local.IsDir() {
+			p.Lost++
+		}
+		if err := p.advance(); err != nil {
 			return err
 		}
 	}
@@ -130,6 +146,12 @@ func (p *planner) add(e *fstree.Entry) error {
 	if err := p.steps.Put(&record.Record{Kind: kind, Entry: e}); err != nil || local == nil {
 		return err
 	}
+	if local.Type() != e.Type() {
+		return p.passLost()
+	}
+	if !local.IsDir() {
+		p.Kept++
+	}
 	if kind != record.Update {
 		p.walker.Prune()
 	}
@@ -137,6 +159,9 @@ func (p *planner) add(e *fstree.Entry) error {
 }
 
 func (p *planner) count(kind record.Kind, e, local *fstree.Entry) {
+	if !e.IsDir() {
+		p.Listed++
+	}
 	if kind == record.Create {
 		p.Created++
 		p.Work, p.Growth = sum(p.Work, e.Used), sum(p.Growth, e.Used)
