@@ -334,6 +334,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		Volumes:          n.volumes,
 		NamedVolumes:     n.volumeUse.InServices,
 		VolumeBackups:    n.volumeBackups,
+		VolumePieces:     n.volumePieces,
 		Networks:         n.network.Plane,
 		LocalNetworks:    n.network.Own,
 		NetworksPrepared: n.network.Prepared.Load,

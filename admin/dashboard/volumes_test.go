@@ -19,7 +19,8 @@ func TestPage_ShowsVolumes(t *testing.T) {
 		tx.Create(&object.Cluster{ID: "swarm", Format: object.CurrentFormat})
 		for _, name := range []string{"wrk1", "wrk2"} {
 			status := swarm.NodeStatus{State: swarm.NodeStateReady}
-			tx.Create(&object.Node{Node: swarm.Node{ID: "id" + name, Description: swarm.NodeDescription{Hostname: name}, Status: status}})
+			description := swarm.NodeDescription{Hostname: name, Engine: swarm.EngineDescription{Labels: object.WithFormat(nil)}}
+			tx.Create(&object.Node{Node: swarm.Node{ID: "id" + name, Description: description, Status: status}})
 		}
 		mounts := []mount.Mount{{Type: mount.TypeVolume, Source: "pg", Target: "/data"}}
 		store.CreateService(tx, swarm.ServiceSpec{
@@ -40,6 +41,8 @@ func TestPage_ShowsVolumes(t *testing.T) {
 	b := newBrowser(t, m.URL)
 	b.open("Volumes")
 	b.see("tr", "pgreadywrk13 GiBdbwrk2 2 h ago5 h ago failed<b>refused</b>", "uploadsnew")
+	b.press("button", "Show all data")
+	b.see("tr", "pgwrk1home3 GiB", "pgwrk2standbyskep volume promote pg --data ")
 	b.look("volumes")
 }
 

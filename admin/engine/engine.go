@@ -48,6 +48,8 @@ type Config struct {
 	Events     *eventlog.Journal
 	// VolumeBackups lists the backups of a volume of the swarm. It may be nil.
 	VolumeBackups volumeapi.ListBackups
+	// VolumePieces lists the data of volumes on a node. It may be nil.
+	VolumePieces volumeapi.ListPieces
 	// LocalNetworks changes those of Networks that are not the swarm's.
 	LocalNetworks networkapi.LocalNetworks
 	// Connect opens a connection to another node, which serves [API.PeerRoutes] on
@@ -117,7 +119,7 @@ func New(c Config) (*API, error) {
 	locator := &remote.Locator{Swarm: c.Swarm, Containers: c.Containers, Nodes: a.Nodes}
 	a.parts.gate = &remote.Gate{Router: a.Router, Locator: locator, LocalExecOnly: c.LocalExecOnly}
 	a.parts.guard = &hostaccess.Guard{Router: a.Router, Swarm: c.Swarm, Nodes: a.Nodes, Networks: c.Networks, Volumes: c.Volumes}
-	a.parts.swarmVolumes = &volumeapi.API{Router: a.Router, State: a.State, Nodes: a.Nodes, Local: c.Volumes, Backups: c.VolumeBackups}
+	a.parts.swarmVolumes = &volumeapi.API{Router: a.Router, State: a.State, Nodes: a.Nodes, Local: c.Volumes, Backups: c.VolumeBackups, Pieces: c.VolumePieces}
 	a.addSkep(&c)
 	a.addHost(&c)
 	a.addSwarm(&c)

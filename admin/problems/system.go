@@ -20,6 +20,7 @@ type Diverged struct {
 func setAside(f Facts) (all []Problem) {
 	for _, d := range f.Machine.Diverged {
 		all = append(all, New(VolumeSetAside, d.Name, d.From).
+			WithDetails("skep volume ls --all shows its size, last write and ID; skep volume promote "+quoted(d.From)+" --data ID makes it the volume").
 			WithHint(fmt.Sprintf("ls -lA %s  # or mount the volume in a container; remove it on this node once nothing in it is needed", quoted(d.Path))))
 	}
 	return all

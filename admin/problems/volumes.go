@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/volumeview"
+	"skep/store/object"
 )
 
 // copyGrace is how long a standby copy may be missing from a new volume, or later than three rounds.
@@ -26,6 +27,9 @@ func volumes(f Facts) (all []Problem) {
 		} else if v.HomeUp && !v.Removing {
 			all = slices.Concat(all, standbys(f, v), backups(f, v))
 		}
+		if v.Deposed != "" {
+			all = append(all, twoWriters(v))
+		}
 		if v.MoveError != "" && v.Move == nil && !v.Removing {
 			all = append(all, unmovable(f, v))
 		}
@@ -37,7 +41,8 @@ func volumes(f Facts) (all []Problem) {
 // unusable returns why no task can mount a volume until somebody acts, or nil.
 func unusable(f Facts, v *volumeview.Volume) *Problem {
 	var p Problem
-	down := v.Home != "" && !v.HomeUp && !v.Restarting
+	// A home that is only away may still run its tasks. The node's own problem says what to do.
+	down := v.Home != "" && !v.HomeUp && !v.HomeAway && !v.Restarting
 	switch {
 	case v.Removing && (v.Error != "" || down):
 		return new(New(VolumeNotRemoved, v.Name).WithReason(v.Error).
@@ -47,8 +52,11 @@ func unusable(f Facts, v *volumeview.Volume) *Problem {
 		return nil
 	case v.Rival != "":
 		p = New(VolumeRival, v.Name, v.Home, v.Rival)
-		p.Details = []string{"look at the data on both nodes, and choose one; the data of the other is kept"}
-		p.Hint = fmt.Sprintf("skep volume promote %s --node NODE", v.Name)
+		p.Details = []string{"skep volume ls --all shows the data on both nodes; choose one with --node, and the other is kept"}
+		p.Hint = promoteHint(v)
+	case v.Error != "" && (v.Home == "" || v.Doubt == object.DoubtEarlier):
+		p = New(VolumeHasEarlier, v.Name, v.Error).WithHint(promoteHint(v))
+		p.Details = []string{fmt.Sprintf("to start without that data, and keep it: skep volume promote %s --empty", v.Name)}
 	case down && departed(f, v.HomeID):
 		p = New(VolumeHomeLost, v.Name)
 		p.Details = []string{"if you no longer need the volume, remove its services and run docker volume rm " + v.Name}
@@ -57,6 +65,11 @@ func unusable(f Facts, v *volumeview.Volume) *Problem {
 		p = New(VolumeHomeDown, v.Name, v.Home)
 		p.Details = []string{"nothing is lost if " + v.Home + " comes back"}
 		offerOtherData(f, v, &p)
+	case v.Doubt == object.DoubtBehind:
+		p = New(VolumeBehind, v.Name, v.Home, v.Error).WithHint(promoteHint(v))
+		p.Details = []string{"nothing is overwritten meanwhile, and skep volume ls --all shows all of its data"}
+	case v.Doubt == object.DoubtEmptied:
+		p = New(VolumeEmptied, v.Name, v.Error).WithHint(promoteHint(v)).WithDetails(onPurpose(v)...)
 	case v.Error != "":
 		p = New(VolumeUnusable, v.Name, v.Home, v.Error)
 		p.Details = []string{fmt.Sprintf("if the node has the data as a local volume: skep volume adopt %s --node %s", v.Name, quoted(v.Home))}
@@ -70,6 +83,25 @@ func unusable(f Facts, v *volumeview.Volume) *Problem {
 	return &p
 }
 
+func promoteHint(v *volumeview.Volume) string {
+	return fmt.Sprintf("skep volume promote %s  # proposes the newest data, asks, and keeps what it replaces", v.Name)
+}
+
+// onPurpose says how to agree with the loss of a volume's files.
+func onPurpose(v *volumeview.Volume) []string {
+	return []string{
+		fmt.Sprintf("if the files were deleted on purpose: skep volume promote %s --node %s", v.Name, quoted(v.Home)),
+		fmt.Sprintf("if that is usual for this volume: skep volume update %s -o shrink=allow", v.Name),
+	}
+}
+
+func twoWriters(v *volumeview.Volume) Problem {
+	return New(VolumeTwoWriters, v.Name, v.Home, v.Deposed).
+		WithDetails("if that machine still runs, switch it off: clients that reach it read old data, and what they write is set aside",
+			"this ends when the node connects again, or is removed from the swarm").
+		WithHint("docker node inspect --pretty " + quoted(v.Deposed))
+}
+
 func departed(f Facts, node string) bool {
 	return len(f.Nodes) > 0 && !slices.ContainsFunc(f.Nodes, func(n swarm.Node) bool { return n.ID == node })
 }
@@ -77,9 +109,6 @@ func departed(f Facts, node string) bool {
 // offerOtherData adds to p what there is of a volume beside its home.
 func offerOtherData(f Facts, v *volumeview.Volume, p *Problem) {
 	p.Hint = "docker node inspect --pretty " + quoted(v.Home)
-	if departed(f, v.HomeID) {
-		p.Hint = "skep volume ls"
-	}
 	c, backedUp := v.Newest(), v.Backup != nil && v.Backup.Last != nil
 	if c != nil {
 		p.Details = append(p.Details, fmt.Sprintf("its newest copy is on %s, and is %s old", c.Node, volumeview.Age(f.Now, c.Taken)))
@@ -92,6 +121,10 @@ func offerOtherData(f Facts, v *volumeview.Volume, p *Problem) {
 		p.Hint = fmt.Sprintf("skep volume promote %s  # asks before it gives up what was written since that copy", v.Name)
 	case v.Backup != nil:
 		p.Hint = fmt.Sprintf("skep volume backups %s  # skep volume restore brings one back", v.Name)
+	case v.HomeUp || departed(f, v.HomeID):
+		// A node may have data that the record does not know of.
+		p.Details = append(p.Details, "it has no backups, and no standby copy on a node that is up")
+		p.Hint = "skep volume ls --all  # skep volume promote makes any of that data the volume"
 	default:
 		p.Details = append(p.Details, "it has no backups, and no copy on a node that is up")
 	}
@@ -117,7 +150,7 @@ func unmovable(f Facts, v *volumeview.Volume) Problem {
 		return New(VolumeNotRestored, v.Name, v.MoveError).WithHint("skep volume ls")
 	case drained:
 		return New(VolumeBlocksDrain, v.Name, v.Home, v.MoveError).
-			WithDetails("the data is still there; the volume moves when another node can take it").
+			WithDetails("its data and its tasks are still there; the volume moves when nothing is in the way").
 			WithHint(fmt.Sprintf("docker node update --availability active %s  # ends the drain", quoted(v.Home)))
 	}
 	return New(VolumeMoveFailed, v.Name, v.MoveError).
@@ -127,6 +160,12 @@ func unmovable(f Facts, v *volumeview.Volume) Problem {
 
 // standbys finds standby copies that are missing or old. A first round that is under way is no problem.
 func standbys(f Facts, v *volumeview.Volume) []Problem {
+	if i := slices.IndexFunc(v.Copies, func(c volumeview.Copy) bool { return c.Shrinks }); i >= 0 {
+		c := v.Copies[i]
+		return []Problem{New(VolumeShrinks, v.Name, v.Home, c.Node).WithHint(promoteHint(v)).
+			WithDetails("that copy is " + volumeview.Age(f.Now, c.Taken) + " old, and is not brought up to date until you choose").
+			WithDetails(onPurpose(v)...)}
+	}
 	if v.Standbys == 0 || v.Move != nil || v.Origin != "" {
 		return nil
 	}

@@ -15,19 +15,34 @@ type UpdateRequest struct {
 }
 
 // MoveRequest moves a volume. Rate may be empty.
-type MoveRequest struct{ Node, Rate string }
+type MoveRequest struct {
+	Node, Rate string
+	// Force allows the tasks to leave their local data behind.
+	Force bool `json:",omitzero"`
+}
 
-// Promotion is a copy that would replace a volume's home.
+// Promotion is the data with which a volume would go on.
 type Promotion struct {
 	Volume, Node, NodeID string
-	// Taken is zero if the node has no copy but claims to be the home.
+	// Taken is zero unless the data is a copy of the volume.
 	Taken time.Time `json:",omitzero"`
+	// Data is the chosen piece, and Others are those that are passed over. An earlier version names none.
+	Data   *Piece  `json:",omitzero"`
+	Others []Piece `json:",omitzero"`
+	// Stays is set if the data is that of the home, whose tasks go on running.
+	Stays bool `json:",omitzero"`
+	// Unreached is the present home, if that is down.
+	Unreached string `json:",omitzero"`
 }
 
 // Promotions is both the manager's proposal and the user's consent to it.
 type Promotions struct {
 	Now    time.Time `json:",omitzero"`
 	Copies []Promotion
+	// Replace is set if the user has named the data, which may then replace a home that works.
+	Replace bool `json:",omitzero"`
+	// Empty asks for a new volume to start empty, beside earlier data. It has no proposal.
+	Empty bool `json:",omitzero"`
 }
 
 // BackupRequest makes a backup now.

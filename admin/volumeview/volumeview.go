@@ -19,6 +19,8 @@ type Volume struct {
 	// Home is empty until the volume is first used.
 	Home, HomeID string
 	HomeUp       bool
+	// HomeAway is set while the home is neither up nor down. Its tasks may be running.
+	HomeAway bool `json:",omitzero"`
 	// Restarting is set while the home is in maintenance.
 	Restarting bool
 	Epoch      uint64
@@ -38,6 +40,11 @@ type Volume struct {
 	Backup                  *BackupStatus
 	Removing                bool
 	Rival, Error, MoveError string
+	Doubt                   object.VolumeDoubt `json:",omitzero"`
+	// Starting is set after a move, until the tasks run on the new home.
+	Starting bool `json:",omitzero"`
+	// Deposed is a former home that is not connected, and may still run a task with the volume.
+	Deposed string `json:",omitzero"`
 }
 
 // Copy is a copy on another node than the home.
@@ -49,6 +56,8 @@ type Copy struct {
 	// Standby is set if it is kept up to date.
 	Standby bool
 	Error   string
+	// Shrinks is set while it is held back, because it would lose most of its files.
+	Shrinks bool `json:",omitzero"`
 }
 
 // Newest returns the newest whole copy on a node that is up, or nil.

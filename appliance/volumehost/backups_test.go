@@ -42,7 +42,7 @@ func TestBackup_IsRestoredBesideThePresentData(t *testing.T) {
 	}
 	a.put(t, "second")
 	_, err = c.Unpack(ctx, "a", at(1), req.Repository, made.ID, nil)
-	must(t, err, c.Activate(ctx, "a", at(2), object.OriginBackup))
+	must(t, err, c.Activate(ctx, "a", at(2), volumerpc.Source{Origin: object.OriginBackup}))
 	a.has(t, "pg", "f", "first")
 	a.has(t, "pg.diverged-1", "f", "second")
 }
@@ -66,7 +66,7 @@ func TestDump_IsSavedOnlyIfItSucceeds(t *testing.T) {
 		t.Fatalf("got %+v, %v", list, failed)
 	}
 	_, err = c.Unpack(ctx, "b", at(1), req.Repository, made.ID, nil)
-	must(t, err, c.Activate(ctx, "b", at(2), object.OriginBackup))
+	must(t, err, c.Activate(ctx, "b", at(2), volumerpc.Source{Origin: object.OriginBackup}))
 	b.has(t, "pg", "dump", "sh -c pg_dumpall")
 }
 

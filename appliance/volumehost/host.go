@@ -5,13 +5,14 @@
 // lane, in which one request runs at a time. A change of role cancels the work in the lanes that it
 // concerns, but only if the disk agrees with it: a late request of a former leader disturbs nothing.
 //
-// Nothing runs between requests. Homes are measured and old mirrors deleted after a request for
-// the inventory.
+// Between requests, nothing runs but the watch over the room that mirrors take. Directories are
+// measured after a request for the inventory.
 package volumehost
 
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
@@ -44,7 +45,10 @@ type Host struct {
 	Tasks  *tasks.Executor
 	Logger *slog.Logger
 
-	lanes     lanes
+	lanes   lanes
+	mirrors mirrors
+	// shrinking has the IDs of the volumes whose copy has refused its last round for the loss of files.
+	shrinking sync.Map
 	sizes     sizes
 	scratches scratches
 }
@@ -55,25 +59,38 @@ var _ volumerpc.Node = (*Host)(nil)
 func (h *Host) Stop() {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second) //nolint:forbidigo // the node's context has ended
 	defer cancel()
+	h.mirrors.stop()
 	for _, held := range h.Volumes.Held() {
 		_ = h.lanes.alone(ctx, held.ID, []lane{mirroring}, func() error { return nil }) // else the next start thaws them
 	}
 }
 
 // Activate implements [volumerpc.Node].
-func (h *Host) Activate(ctx context.Context, r volumerpc.Ref, origin object.VolumeOrigin) error {
+func (h *Host) Activate(ctx context.Context, r volumerpc.Ref, from volumerpc.Source) error {
 	ref := volumes.Ref(r)
-	activate := func() error { return h.Volumes.Activate(ref, volumes.Origin(origin)) }
+	activate := func() error {
+		return h.Volumes.Activate(ref, volumes.Source{Origin: volumes.Origin(from.Origin), Key: from.Key, Continues: from.Continues})
+	}
 	if held, ok := h.Volumes.Slot(ref.ID, volumes.Home); ok && held.Epoch >= ref.Epoch {
 		return activate() // it changes nothing
 	}
 	return h.lanes.alone(ctx, ref.ID, []lane{mirroring, sending, receiving, unpacking}, func() error {
-		if err := h.settle(ref.ID); err != nil && origin == object.OriginCopy {
+		if err := h.settle(ref.ID); err != nil && from.Origin == object.OriginCopy {
 			return err
+		}
+		if from.Origin == object.OriginKept {
+			if err := h.release(ctx, ref, from.Key); err != nil {
+				return err
+			}
 		}
 		h.sizes.forget(ref.ID)
 		return activate()
 	})
+}
+
+// Confirm implements [volumerpc.Node].
+func (h *Host) Confirm(_ context.Context, ref volumerpc.Ref, seen volumerpc.Seen) error {
+	return h.Volumes.Confirm(volumes.Ref(ref), seen.Lineage, seen.Empty)
 }
 
 // Close implements [volumerpc.Node]. It does not wait for the work that it cancels.
@@ -90,7 +107,7 @@ func (h *Host) Demote(ctx context.Context, r volumerpc.Ref, taken int64) error {
 	ref := volumes.Ref(r)
 	return h.changeRole(ctx, ref, volumes.Closed, func() error {
 		if held, err := h.Volumes.Find(ref, volumes.Closed); err == nil {
-			if err = treesync.Adopt(held.Data, note{Epoch: ref.Epoch, Taken: taken}.encode()); err != nil {
+			if err = treesync.Adopt(held.Data, note{Epoch: ref.Epoch, Taken: taken, Lineage: held.Lineage}.encode()); err != nil {
 				return err
 			}
 		}
@@ -123,6 +140,7 @@ func (h *Host) changeRole(ctx context.Context, ref volumes.Ref, role volumes.Rol
 	if _, err := h.Volumes.Find(ref, role); err != nil {
 		return change()
 	}
+	h.shrinking.Delete(ref.ID)
 	concerned := []lane{mirroring, sending, receiving}
 	if role == volumes.Unpacked {
 		concerned = []lane{unpacking}

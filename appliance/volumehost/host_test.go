@@ -91,6 +91,7 @@ func pair(t *testing.T) (c *volumerpc.Client, a, b *machine) {
 		must(t, err)
 		m := &machine{Store: store, freeze: func(context.Context) error { return nil }}
 		m.host, nodes[name] = &volumehost.Host{Volumes: store, Containers: m, Logger: logger}, m
+		t.Cleanup(func() { m.host.Stop() })
 	}
 	var serving sync.WaitGroup
 	t.Cleanup(serving.Wait)
@@ -101,7 +102,7 @@ func pair(t *testing.T) (c *volumerpc.Client, a, b *machine) {
 		serving.Go(func() { _ = imageshare.ServeConn(context.WithoutCancel(t.Context()), there, mux, logger) })
 		return here, nil
 	})
-	must(t, c.Activate(t.Context(), "a", at(1), object.OriginNew))
+	must(t, c.Activate(t.Context(), "a", at(1), volumerpc.Source{Origin: object.OriginNew}))
 	nodes["a"].put(t, "first")
 	return c, nodes["a"], nodes["b"]
 }
@@ -129,13 +130,13 @@ func TestMove_ThereAndStandbyBack(t *testing.T) {
 	live, err := c.Copy(ctx, round(1, "a", "b", volumerpc.Live), nil)
 	must(t, err)
 	_, early := c.Copy(ctx, round(1, "a", "b", volumerpc.Final), nil)
-	if err = c.Activate(ctx, "b", at(2), object.OriginCopy); live.Taken != 0 || !errdefs.IsFailedPrecondition(err) || !errdefs.IsFailedPrecondition(early) {
+	if err = c.Activate(ctx, "b", at(2), volumerpc.Source{Origin: object.OriginCopy}); live.Taken != 0 || !errdefs.IsFailedPrecondition(err) || !errdefs.IsFailedPrecondition(early) {
 		t.Fatalf("after a live round: %+v, %v, %v", live, err, early)
 	}
 	a.put(t, "second")
 	must(t, c.Close(ctx, "a", at(1)))
 	sent, err := c.Copy(ctx, round(1, "a", "b", volumerpc.Final), func(int64, int64) {})
-	must(t, err, c.Activate(ctx, "b", at(2), object.OriginCopy), c.Demote(ctx, "a", at(1), sent.Taken))
+	must(t, err, c.Activate(ctx, "b", at(2), volumerpc.Source{Origin: object.OriginCopy}), c.Demote(ctx, "a", at(1), sent.Taken))
 	b.has(t, "pg", "f", "second")
 	b.has(t, "pg", "big", string(big))
 
@@ -146,11 +147,12 @@ func TestMove_ThereAndStandbyBack(t *testing.T) {
 	standby, err := c.Copy(ctx, round(2, "b", "a", volumerpc.Instant), nil)
 	must(t, err)
 	list, err := c.List(ctx, "a")
-	if want := (volumerpc.Held{Ref: at(2), Role: volumerpc.Copy, Taken: standby.Taken, Size: -1, Files: -1}); err != nil || len(list.Held) != 1 || list.Held[0] != want || standby.Files != 2 {
+	must(t, err)
+	if got := list.Held[0]; len(list.Held) != 1 || got.Ref != at(2) || got.Role != volumerpc.Copy || got.Taken != standby.Taken || standby.Files != 2 {
 		t.Fatalf("got %+v, %v after %+v", list, err, standby)
 	}
 	b.put(t, "lost")
-	must(t, c.Activate(ctx, "a", at(3), object.OriginCopy), c.SetAside(ctx, "b", at(2), volumerpc.Home))
+	must(t, c.Activate(ctx, "a", at(3), volumerpc.Source{Origin: object.OriginCopy}), c.SetAside(ctx, "b", at(2), volumerpc.Home))
 	a.has(t, "pg", "f", "third")
 	b.has(t, "pg.diverged-2", "f", "lost")
 	must(t, c.Drop(ctx, "a", at(3), volumerpc.Home))
@@ -171,7 +173,7 @@ func TestStandby_StaysWholeIfARoundFails(t *testing.T) {
 		t.Fatalf("got %v", err)
 	}
 	held, _ := b.Slot("id1", volumes.Copy)
-	must(t, os.RemoveAll(held.Work), c.Activate(ctx, "b", at(2), object.OriginCopy)) // as after an interrupted activation
+	must(t, os.RemoveAll(held.Work), c.Activate(ctx, "b", at(2), volumerpc.Source{Origin: object.OriginCopy})) // as after an interrupted activation
 	b.has(t, "pg", "f", "first")
 }
 

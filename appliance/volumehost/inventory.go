@@ -2,7 +2,6 @@ package volumehost
 
 import (
 	"context"
-	"os"
 	"sync"
 	"time"
 
@@ -11,65 +10,73 @@ import (
 	"skep/exec/volumes"
 )
 
-const (
-	measureEvery = 5 * time.Minute
-	// mirrorLife is how long an unused mirror is kept. A monthly backup still finds it.
-	mirrorLife = 35 * 24 * time.Hour
-)
+const measureEvery = 5 * time.Minute
 
 // List implements [volumerpc.Node].
-func (h *Host) List(ctx context.Context) (volumerpc.Inventory, error) {
+func (h *Host) List(ctx context.Context, confirms bool) (volumerpc.Inventory, error) {
+	h.Volumes.Trust(!confirms)
 	free, err := treesync.Room(h.Volumes.Dir())
 	if err != nil {
 		return volumerpc.Inventory{}, err
 	}
-	inventory := volumerpc.Inventory{Free: free}
-	var homes []volumes.Held
+	inventory := volumerpc.Inventory{Free: free, Full: treesync.Full(h.Volumes.Dir()), Aside: h.Volumes.AsideNames()}
+	var measurable []volumes.Held
 	for _, held := range h.Volumes.Present() {
-		size := unmeasured
-		if held.Role == volumes.Home || held.Role == volumes.Closed {
-			size, homes = h.sizes.of(held.ID), append(homes, held)
+		d := h.describe(held)
+		if d.Whole() && held.Role != volumes.Unpacked {
+			size := h.sizes.of(held.ID)
+			d.Size, d.Files = size.Size, size.Files
+			measurable = append(measurable, held)
 		}
-		inventory.Held = append(inventory.Held, volumerpc.Held{
-			Ref: volumerpc.Ref(held.Ref), Role: volumerpc.Role(held.Role), Taken: held.Taken, Size: size.Size, Files: size.Files,
-		})
+		if d.Mirrored {
+			h.watchMirrors(ctx) // an earlier process may have made it
+		}
+		inventory.Held = append(inventory.Held, d)
 	}
-	if due := h.sizes.begin(homes, time.Now()); len(due) > 0 {
+	if due := h.sizes.begin(measurable, time.Now()); len(due) > 0 {
 		go h.tend(context.WithoutCancel(ctx), due) // ends when it has walked them
 	}
 	return inventory, nil
 }
 
-// tend measures homes, one at a time, and deletes their mirrors if those are no longer used.
-func (h *Host) tend(ctx context.Context, homes []volumes.Held) {
-	defer h.sizes.end()
-	for _, home := range homes {
-		size, err := treesync.Measure(ctx, home.Data)
-		if err != nil {
-			h.Logger.DebugContext(ctx, "could not measure a volume", "volume", home.Name, "err", err)
-			size = h.sizes.of(home.ID)
-		}
-		h.sizes.put(home.ID, size, time.Now())
-		if err = h.expireMirror(ctx, home.ID); err != nil {
-			h.Logger.WarnContext(ctx, "could not delete an unused mirror", "volume", home.Name, "err", err)
+// describe returns the entry of a directory in the inventory, without its size.
+func (h *Host) describe(held volumes.Held) volumerpc.Held {
+	d := volumerpc.Held{
+		Ref: volumerpc.Ref(held.Ref), Role: volumerpc.Role(held.Role), Taken: held.Taken, Size: unmeasured.Size, Files: unmeasured.Files,
+		Lineage: held.Lineage, Empty: held.Empty(), Shrinks: h.shrinks(held), Sent: held.Sent,
+	}
+	if held.Role != volumes.Home {
+		return d
+	}
+	d.Unconfirmed, d.Found = !h.Volumes.Confirmed(held), h.Volumes.Found(held)
+	d.Mirrored = h.hasMirror(held.ID)
+	for _, v := range h.Volumes.Visits(held.Name) {
+		if v.Runs && !v.Task {
+			d.Visitor = v.Container
 		}
 	}
+	return d
 }
 
-func (h *Host) expireMirror(ctx context.Context, id string) error {
-	old := func() bool {
-		st, err := os.Stat(h.Volumes.Mirror(id))
-		return err == nil && time.Since(st.ModTime()) > mirrorLife
-	}
-	if !old() {
-		return nil
-	}
-	return h.lanes.run(ctx, id, mirroring, false, func(context.Context) error {
-		if !old() {
-			return nil
+func (h *Host) shrinks(held volumes.Held) bool {
+	_, refused := h.shrinking.Load(held.ID)
+	return refused && held.Role == volumes.Copy
+}
+
+// tend measures directories, one at a time, and deletes their mirrors if those are no longer used.
+func (h *Host) tend(ctx context.Context, dirs []volumes.Held) {
+	defer h.sizes.end()
+	for _, held := range dirs {
+		size, err := treesync.Measure(ctx, held.Data)
+		if err != nil {
+			h.Logger.DebugContext(ctx, "could not measure a volume", "volume", held.Name, "err", err)
+			size = h.sizes.of(held.ID)
 		}
-		return h.Volumes.DropMirror(id)
-	})
+		h.sizes.put(held.ID, size, time.Now())
+		if err = h.expireMirror(ctx, held.ID); err != nil {
+			h.Logger.WarnContext(ctx, "could not delete an unused mirror", "volume", held.Name, "err", err)
+		}
+	}
 }
 
 var unmeasured = treesync.Totals{Size: -1, Files: -1}
@@ -79,7 +86,7 @@ type measurement struct {
 	at time.Time
 }
 
-// sizes has the last measurement of each home.
+// sizes has the last measurement of each whole directory.
 type sizes struct {
 	mu        sync.Mutex
 	last      map[string]measurement

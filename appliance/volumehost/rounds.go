@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -17,7 +16,9 @@ import (
 	"skep/appliance/volumerpc"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
+	"skep/store/descent"
 	"skep/store/errkind"
+	rules "skep/store/volumes"
 )
 
 // note says what a whole copy shows. treesync commits it with the data, and the volume's metadata
@@ -25,15 +26,20 @@ import (
 type note struct {
 	Epoch uint64
 	Taken int64
+	// Lineage is empty if an earlier version has sent the data.
+	Lineage descent.Lineage `json:",omitempty"`
 }
 
-func (n note) encode() []byte { return fmt.Appendf(nil, `{"Epoch":%d,"Taken":%d}`, n.Epoch, n.Taken) }
+func (n note) encode() []byte {
+	b, _ := json.Marshal(n) //nolint:errchkjson // numbers and a string always encode
+	return b
+}
 
 // Send implements [volumerpc.Node].
 func (h *Host) Send(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, progress volumerpc.Progress) error {
 	role, l := volumes.Home, sending
 	switch r.Mode {
-	case volumerpc.Live:
+	case volumerpc.Live, volumerpc.Dry:
 	case volumerpc.Instant:
 		l = mirroring
 	case volumerpc.Final:
@@ -42,19 +48,33 @@ func (h *Host) Send(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, 
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "unknown mode %q", r.Mode)
 	}
 	return h.onHome(ctx, r.Ref, role, l, func(ctx context.Context, home volumes.Held) (err error) {
-		dir, taken := home.Data, time.Now()
-		if r.Mode == volumerpc.Instant {
-			if dir, taken, err = h.snapshot(ctx, home, r.MaxPause); err != nil {
+		dir := home.Data
+		o := treesync.SendOptions{Source: fmt.Sprint(r.From, "/", r.ID, "/", r.Epoch), Rate: r.Rate, Progress: progress}
+		switch r.Mode {
+		case volumerpc.Instant:
+			o.Original = home.Data
+			if dir, o.Note, err = h.handOut(ctx, home, r.MaxPause); err != nil {
 				return err
 			}
-		}
-		o := treesync.SendOptions{Source: fmt.Sprint(r.From, "/", r.ID, "/", r.Epoch), Live: r.Mode == volumerpc.Live, Rate: r.Rate, Progress: progress}
-		if !o.Live {
-			o.Note = note{Epoch: r.Epoch, Taken: taken.UnixNano()}.encode()
+		case volumerpc.Final:
+			o.Note = note{Epoch: r.Epoch, Taken: time.Now().UnixNano(), Lineage: home.Lineage}.encode()
+		default:
+			o.Live = true
 		}
 		_, err = treesync.Send(ctx, conn, dir, o)
 		return err
 	})
+}
+
+// handOut takes a snapshot for a copy, and returns its directory and its note.
+func (h *Host) handOut(ctx context.Context, home volumes.Held, maxPause time.Duration) (dir string, encoded []byte, err error) {
+	dir, taken, err := h.snapshot(ctx, home, maxPause)
+	if err != nil {
+		return "", nil, err
+	}
+	n := note{Epoch: home.Epoch, Taken: taken.UnixNano()}
+	n.Lineage, err = h.Volumes.HandOut(home.Ref, n.Taken)
+	return dir, n.encode(), err
 }
 
 // onHome calls work in a lane, if the disk has the home before and after the wait for it. Rounds
@@ -72,28 +92,6 @@ func (h *Host) onHome(ctx context.Context, ref volumerpc.Ref, role volumes.Role,
 	})
 }
 
-// snapshot brings the mirror of a home to one instant. The caller has the lane for mirroring.
-func (h *Host) snapshot(ctx context.Context, home volumes.Held, maxPause time.Duration) (dir string, taken time.Time, err error) {
-	parent, now := h.Volumes.Mirror(home.ID), time.Now()
-	if err = errors.Join(os.MkdirAll(parent, 0o700), os.Chtimes(parent, now, now)); err != nil {
-		return "", taken, err
-	}
-	dir = filepath.Join(parent, "data")
-	thaw := func() error { return nil }
-	taken, err = treesync.Snapshot(ctx, home.Data, dir, func(ctx context.Context) (func(), error) {
-		end, failed := h.Containers.Freeze(ctx, home.Name)
-		if failed != nil {
-			return nil, failed
-		}
-		thaw = end
-		return func() { _ = end() }, nil // its error is read below
-	}, maxPause)
-	if err = errors.Join(err, thaw()); errors.Is(err, treesync.ErrNoRoom) {
-		err = errors.Join(err, h.Volumes.DropMirror(home.ID)) // the tasks need the room more
-	}
-	return dir, taken, err
-}
-
 // Receive implements [volumerpc.Node].
 func (h *Host) Receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, ready func()) (res volumerpc.Result, err error) {
 	ref := volumes.Ref(r.Ref)
@@ -106,7 +104,11 @@ func (h *Host) Receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 			return failed
 		}
 		ready()
-		got, failed := treesync.Receive(ctx, conn, held.Data, treesync.ReceiveOptions{})
+		got, failed := treesync.Receive(ctx, conn, held.Data, treesync.ReceiveOptions{
+			Dry:     r.Mode == volumerpc.Dry,
+			Accept:  func(encoded []byte) error { return descends(encoded, held) },
+			Approve: func(c treesync.Change) error { return h.approve(r, c) },
+		})
 		if failed = errors.Join(failed, h.settle(ref.ID)); failed == nil {
 			held, _ = h.Volumes.Slot(ref.ID, volumes.Copy)
 			res = volumerpc.Result{Taken: held.Taken, Size: got.Size, Files: got.Files}
@@ -114,6 +116,36 @@ func (h *Host) Receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 		return failed
 	})
 	return res, err
+}
+
+// descends refuses a round whose data may lack writes that a copy has. The leader does not ask for
+// such a round, but its knowledge may be old, and this is the last moment to keep the data.
+func descends(encoded []byte, held volumes.Held) error {
+	if len(encoded) == 0 || held.Taken == 0 {
+		return nil // it replaces nothing that is whole
+	}
+	var sent note
+	if err := json.Unmarshal(encoded, &sent); err != nil {
+		return fmt.Errorf("read the note of volume %s: %w", held.Name, err)
+	}
+	if sent.Lineage == "" || held.Lineage == "" {
+		return nil // an earlier version keeps none, so the epochs have decided
+	}
+	if !descent.Covers(sent.Lineage, held.Lineage) {
+		return errkind.Errorf(errdefs.ErrFailedPrecondition, "the copy of volume %s has writes that its home lacks, so it is not replaced", held.Name)
+	}
+	return nil
+}
+
+// approve refuses a round in which a whole copy would lose most of its files. Somebody may have
+// deleted them by mistake, and the copy is then the only way back.
+func (h *Host) approve(r volumerpc.Round, c treesync.Change) error {
+	if r.MayShrink || !rules.LosesMost(c.Before, c.After, c.Kept) {
+		h.shrinking.Delete(r.ID)
+		return nil
+	}
+	h.shrinking.Store(r.ID, true)
+	return errkind.Errorf(errdefs.ErrFailedPrecondition, "the copy has %d files and the home only %d, so the copy is kept as it is: see skep volume promote %s", c.Before, c.After, r.Name)
 }
 
 func (h *Host) prepareCopy(ref volumes.Ref, mode volumerpc.Mode) (volumes.Held, error) {
@@ -134,7 +166,7 @@ func (h *Host) settle(id string) error {
 	if !ok || held.Role != volumes.Copy || !slices.Contains(h.Volumes.Present(), held) {
 		return nil
 	}
-	was := note{Epoch: held.Epoch, Taken: held.Taken}
+	was := note{Epoch: held.Epoch, Taken: held.Taken, Lineage: held.Lineage}
 	if _, err := os.Lstat(held.Work); errors.Is(err, fs.ErrNotExist) && held.Taken != 0 {
 		return treesync.Adopt(held.Data, was.encode()) // a change of its role was interrupted
 	}
@@ -147,5 +179,5 @@ func (h *Host) settle(id string) error {
 		return err
 	}
 	held.Epoch = max(held.Epoch, is.Epoch)
-	return h.Volumes.Received(held.Ref, volumes.Copy, is.Taken)
+	return h.Volumes.Copied(held.Ref, is.Taken, is.Lineage)
 }

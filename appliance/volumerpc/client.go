@@ -10,20 +10,50 @@ import (
 
 	"skep/store/errkind"
 	"skep/store/object"
+	"skep/store/volumes"
 )
 
 var _ Nodes = (*Client)(nil)
 
 // List implements [Nodes].
 func (c *Client) List(ctx context.Context, node string) (Inventory, error) {
-	r, err := c.do(ctx, node, request{Op: opList})
+	r, err := c.do(ctx, node, request{Op: opList, Confirms: true})
 	return r.Inventory, err
 }
 
 // Activate implements [Nodes].
-func (c *Client) Activate(ctx context.Context, node string, ref Ref, origin object.VolumeOrigin) error {
-	_, err := c.do(ctx, node, request{Op: opActivate, Ref: ref, Origin: origin})
+func (c *Client) Activate(ctx context.Context, node string, ref Ref, from Source) error {
+	_, err := c.do(ctx, node, request{Op: opActivate, Ref: ref, Origin: from.Origin, Key: from.Key, Continues: from.Continues})
 	return err
+}
+
+// Confirm implements [Nodes].
+func (c *Client) Confirm(ctx context.Context, node string, ref Ref, seen Seen) error {
+	_, err := c.do(ctx, node, request{Op: opConfirm, Ref: ref, Seen: seen})
+	return err
+}
+
+// DropMirror implements [Nodes].
+func (c *Client) DropMirror(ctx context.Context, node string, ref Ref) error {
+	_, err := c.do(ctx, node, request{Op: opDropMirror, Ref: ref})
+	return err
+}
+
+// Pieces returns all data of volumes that a node has. Of an earlier version it returns the inventory.
+func (c *Client) Pieces(ctx context.Context, node string, m Measure) ([]volumes.Piece, error) {
+	r, err := c.do(ctx, node, request{Op: opPieces, Measure: m})
+	if errdefs.IsNotImplemented(err) {
+		r.Inventory, err = c.List(ctx, node)
+	}
+	for _, h := range r.Inventory.Held {
+		r.Pieces = append(r.Pieces, volumes.Piece{
+			Role: h.Role, ID: h.ID, Name: h.Name, Epoch: h.Epoch, Whole: h.Whole(), Taken: h.Taken, Size: h.Size, Files: h.Files,
+		})
+	}
+	for i := range r.Pieces {
+		r.Pieces[i].Node = node
+	}
+	return r.Pieces, err
 }
 
 // Close implements [Nodes].
@@ -100,7 +130,7 @@ func (c *Client) Copy(ctx context.Context, r Round, progress Progress) (Result, 
 		_, failed = from.wait(ctx)
 		return failed
 	})
-	if err = both.Wait(); err == nil && r.Mode != Live && arrived.Result.Taken == 0 {
+	if err = both.Wait(); err == nil && r.Mode != Live && r.Mode != Dry && arrived.Result.Taken == 0 {
 		err = errkind.Errorf(errdefs.ErrDataLoss, "the copy of volume %s is not whole", r.Name)
 	}
 	if err != nil {

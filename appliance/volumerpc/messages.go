@@ -13,7 +13,9 @@ import (
 	"time"
 
 	"skep/store/backupspec"
+	"skep/store/descent"
 	"skep/store/object"
+	"skep/store/volumes"
 )
 
 // Ref names a volume at an epoch.
@@ -23,36 +25,74 @@ type Ref struct {
 }
 
 // Role is what a node's directory is to a volume.
-type Role string
+type Role = volumes.Role
 
-// The roles. A node has at most one of Home, Closed and Copy for a volume, and may have Unpacked
-// beside it.
+// The roles in an inventory.
 const (
-	// Home may be mounted.
-	Home Role = "home"
-	// Closed was the home, and may not be mounted.
-	Closed Role = "closed"
-	// Copy is a standby copy, or the target of a move.
-	Copy Role = "copy"
-	// Unpacked is a backup that is being restored.
-	Unpacked Role = "unpacked"
+	Home     = volumes.Home
+	Closed   = volumes.Closed
+	Copy     = volumes.Copy
+	Unpacked = volumes.Unpacked
 )
 
-// Held is a directory of a volume on a node.
+// Held is a directory of a volume on a node. An earlier version reports nothing after Files.
 type Held struct {
 	Ref
 	Role Role
 	// Taken is the instant that a copy shows, in Unix nanoseconds; 0 while it is not whole.
 	Taken int64
-	// Size and Files are of a home, as last measured; -1 before that.
+	// Size and Files are as last measured; -1 before that.
 	Size, Files int64
+
+	Lineage descent.Lineage `json:",omitzero"`
+	Empty   bool            `json:",omitzero"`
+	// Shrinks is set for a copy that has refused its last round, in which it would have lost most of its files.
+	Shrinks bool `json:",omitzero"`
+
+	// The rest is of a home. Sent is the latest instant that it has handed to a standby copy.
+	Sent int64 `json:",omitzero"`
+	// Unconfirmed is set while tasks wait for [Nodes.Confirm]. Found is set if the node's process
+	// found the home on its disk, and did not make it the home itself.
+	Unconfirmed, Found bool `json:",omitzero"`
+	// Mirrored is set if it has a mirror.
+	Mirrored bool `json:",omitzero"`
+	// Visitor is the ID of a running container that has it mounted and is no task, if there is one.
+	Visitor string `json:",omitzero"`
 }
+
+// Whole reports whether the directory has usable data. A copy or a backup has none until it is finished.
+func (h Held) Whole() bool { return h.Taken != 0 || h.Role == Home || h.Role == Closed }
 
 // Inventory is what a node has of the swarm's volumes.
 type Inventory struct {
 	Held []Held
-	// Free is the room for volumes in bytes.
+	// Free is the room for volumes in bytes. Full is set if even the node's reserve is running out.
 	Free int64
+	Full bool `json:",omitzero"`
+	// Aside has the names of the volumes of which the node has set files aside.
+	Aside []string `json:",omitzero"`
+}
+
+// Source is the data with which an epoch begins.
+type Source struct {
+	Origin object.VolumeOrigin
+	// Key is that of the piece for [object.OriginKept].
+	Key string
+	// Continues is set if the epoch goes on where the last one ended. Otherwise a user has chosen the data.
+	Continues bool
+}
+
+// Seen is a home as the leader has compared it with its copies.
+type Seen struct {
+	Lineage descent.Lineage
+	Empty   bool
+}
+
+// Measure says of which pieces a node is to find the size and the last write.
+type Measure struct {
+	All bool
+	// Name is that of a volume, or empty.
+	Name string
 }
 
 // Mode says how a round of copying treats the tasks of the volume.
@@ -66,6 +106,8 @@ const (
 	Instant Mode = "instant"
 	// Final sends a closed home. A copy that was whole is whole if the round fails.
 	Final Mode = "final"
+	// Dry sends no data. It fails if the target would refuse a round now, for its room or otherwise.
+	Dry Mode = "dry"
 )
 
 // Round is a request to bring a copy up to date.
@@ -76,6 +118,8 @@ type Round struct {
 	// Rate is in bytes per second; 0 is no limit.
 	Rate     int64
 	MaxPause time.Duration
+	// MayShrink allows a whole copy to lose most of its files.
+	MayShrink bool `json:",omitzero"`
 }
 
 // Result describes data that has arrived and is synced.
@@ -131,11 +175,15 @@ type Nodes interface {
 	// is that already, and fails if the disk has a higher epoch, lacks the data, or has a copy that
 	// is not whole. For OriginCopy a closed home is as good as a copy. Other data that has the name
 	// is set aside, except that OriginNew fails then.
-	Activate(ctx context.Context, node string, ref Ref, origin object.VolumeOrigin) error
+	Activate(ctx context.Context, node string, ref Ref, from Source) error
+	// Confirm lets tasks start on a home, until the node's process ends. It fails if the home has
+	// another lineage by now.
+	Confirm(ctx context.Context, node string, ref Ref, seen Seen) error
 	// Close forbids mounts of a home. It fails while a container that mounts the volume runs.
 	Close(ctx context.Context, node string, ref Ref) error
 	// Copy makes one round, after a check for room on the target. It fails if the target has the
-	// volume as a home, closed or not, or has a copy of a higher epoch.
+	// volume as a home, closed or not, or has a copy of a higher epoch. A whole copy also refuses
+	// data that does not descend from it, and data without most of its files.
 	Copy(ctx context.Context, r Round, progress Progress) (Result, error)
 	// Demote turns a closed home into a whole copy of the instant taken.
 	Demote(ctx context.Context, node string, ref Ref, taken int64) error
@@ -146,6 +194,8 @@ type Nodes interface {
 	// Drop deletes a directory with exactly this epoch and role. It fails while a container that
 	// mounts it runs.
 	Drop(ctx context.Context, node string, ref Ref, role Role) error
+	// DropMirror deletes the mirror of a home.
+	DropMirror(ctx context.Context, node string, ref Ref) error
 	// Backup makes a backup on the home. If only the check or the removal of old backups has failed,
 	// it returns both the backup and the error.
 	Backup(ctx context.Context, node string, req BackupRequest) (*object.Backup, error)

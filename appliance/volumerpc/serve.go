@@ -13,6 +13,7 @@ import (
 
 	"skep/store/errkind"
 	"skep/store/object"
+	"skep/store/volumes"
 )
 
 // progressEvery is the least time between two reports of progress.
@@ -20,8 +21,12 @@ const progressEvery = 250 * time.Millisecond
 
 // Node is a node's side of [Nodes], which describes the methods.
 type Node interface {
-	List(ctx context.Context) (Inventory, error)
-	Activate(ctx context.Context, ref Ref, origin object.VolumeOrigin) error
+	// List is told whether the leader confirms homes.
+	List(ctx context.Context, confirms bool) (Inventory, error)
+	Pieces(ctx context.Context, m Measure) []volumes.Piece
+	Activate(ctx context.Context, ref Ref, from Source) error
+	Confirm(ctx context.Context, ref Ref, seen Seen) error
+	DropMirror(ctx context.Context, ref Ref) error
 	Close(ctx context.Context, ref Ref) error
 	Demote(ctx context.Context, ref Ref, taken int64) error
 	SetAside(ctx context.Context, ref Ref, role Role) error
@@ -100,9 +105,15 @@ func (h handler) answer(serving context.Context, l *link, req request) {
 func (h handler) carryOut(ctx context.Context, l *link, req request) (r reply, err error) {
 	switch req.Op {
 	case opList:
-		r.Inventory, err = h.node.List(ctx)
+		r.Inventory, err = h.node.List(ctx, req.Confirms)
+	case opPieces:
+		r.Pieces = h.node.Pieces(ctx, req.Measure)
 	case opActivate:
-		err = h.node.Activate(ctx, req.Ref, req.Origin)
+		err = h.node.Activate(ctx, req.Ref, Source{Origin: req.Origin, Key: req.Key, Continues: req.Continues})
+	case opConfirm:
+		err = h.node.Confirm(ctx, req.Ref, req.Seen)
+	case opDropMirror:
+		err = h.node.DropMirror(ctx, req.Ref)
 	case opClose:
 		err = h.node.Close(ctx, req.Ref)
 	case opDemote:

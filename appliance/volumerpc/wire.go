@@ -7,6 +7,7 @@ import (
 
 	"skep/store/errkind"
 	"skep/store/object"
+	"skep/store/volumes"
 )
 
 const (
@@ -19,34 +20,43 @@ const Pattern = "POST " + path
 
 // The operations.
 const (
-	opList     = "list"
-	opActivate = "activate"
-	opClose    = "close"
-	opSend     = "send"
-	opReceive  = "receive"
-	opDemote   = "demote"
-	opSetAside = "set-aside"
-	opDrop     = "drop"
-	opBackup   = "backup"
-	opBackups  = "backups"
-	opUnpack   = "unpack"
-	opLoad     = "load"
-	opVerify   = "verify"
+	opList       = "list"
+	opActivate   = "activate"
+	opConfirm    = "confirm"
+	opPieces     = "pieces"
+	opDropMirror = "drop-mirror"
+	opClose      = "close"
+	opSend       = "send"
+	opReceive    = "receive"
+	opDemote     = "demote"
+	opSetAside   = "set-aside"
+	opDrop       = "drop"
+	opBackup     = "backup"
+	opBackups    = "backups"
+	opUnpack     = "unpack"
+	opLoad       = "load"
+	opVerify     = "verify"
 )
 
 // request has the arguments of all operations.
 type request struct {
-	Op         string
-	Ref        Ref                 `json:",omitzero"`
-	Origin     object.VolumeOrigin `json:",omitzero"`
-	Role       Role                `json:",omitzero"`
-	Taken      int64               `json:",omitzero"`
-	Round      Round               `json:",omitzero"`
-	Backup     BackupRequest       `json:",omitzero"`
-	Repository Repository          `json:",omitzero"`
-	Place      *place              `json:",omitzero"`
-	Snapshot   string              `json:",omitzero"`
-	Trial      Trial               `json:",omitzero"`
+	Op        string
+	Ref       Ref                 `json:",omitzero"`
+	Origin    object.VolumeOrigin `json:",omitzero"`
+	Key       string              `json:",omitzero"`
+	Continues bool                `json:",omitzero"`
+	// Confirms is set in each request for an inventory by a leader that confirms homes.
+	Confirms   bool          `json:",omitzero"`
+	Seen       Seen          `json:",omitzero"`
+	Measure    Measure       `json:",omitzero"`
+	Role       Role          `json:",omitzero"`
+	Taken      int64         `json:",omitzero"`
+	Round      Round         `json:",omitzero"`
+	Backup     BackupRequest `json:",omitzero"`
+	Repository Repository    `json:",omitzero"`
+	Place      *place        `json:",omitzero"`
+	Snapshot   string        `json:",omitzero"`
+	Trial      Trial         `json:",omitzero"`
 }
 
 // reply reports progress, until the last one has the outcome.
@@ -55,6 +65,7 @@ type reply struct {
 	Last        bool  `json:",omitzero"`
 
 	Inventory Inventory       `json:",omitzero"`
+	Pieces    []volumes.Piece `json:",omitzero"`
 	Result    Result          `json:",omitzero"`
 	Backup    *object.Backup  `json:",omitzero"`
 	Backups   []object.Backup `json:",omitzero"`

@@ -105,7 +105,7 @@ func (e *Engine) check(r *record.Container, name string) error {
 // its image.
 func (e *Engine) make(ctx context.Context, r *record.Container, lower []string) (warnings []string, err error) {
 	for _, g := range r.Extra.Volumes {
-		if err = e.cfg.Volumes.Provide(g); err != nil {
+		if err = e.cfg.Volumes.Provide(ctx, g); err != nil {
 			return nil, err
 		}
 	}

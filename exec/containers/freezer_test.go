@@ -111,6 +111,7 @@ func TestFreeze_IsVoidOnceTheKeeperHasThawed(t *testing.T) {
 func TestSwarmVolume_HasOneWritingTaskAndIsNeverReplaced(t *testing.T) {
 	w, ctx := newWorld(t), t.Context()
 	e := w.engine(t)
+	w.vols.Trust(true)
 	task := func(script ...string) string {
 		r := onVolume(script...)
 		r.Labels = map[string]string{"com.docker.swarm.task.id": "t"}
@@ -123,8 +124,12 @@ func TestSwarmVolume_HasOneWritingTaskAndIsNeverReplaced(t *testing.T) {
 	if err := e.Start(ctx, second); !errors.Is(err, taskerr.ErrTemporary) || inspect(t, e, second).State.Status != "created" {
 		t.Fatalf("a second writer: %v", err)
 	}
-	succeed(t, e.Kill(ctx, first, ""), e.Start(ctx, second), e.Start(ctx, plain))
+	if err := e.Start(ctx, plain); !errdefs.IsConflict(err) {
+		t.Fatalf("a container that writes beside the task: %v", err)
+	}
+	succeed(t, e.Kill(ctx, first, ""), e.Start(ctx, second))
 	wait(t, e, second)
+	start(t, e, plain)
 	if err := w.vols.Close(pg); !errdefs.IsConflict(err) {
 		t.Fatalf("closed under a container: %v", err)
 	}

@@ -12,18 +12,28 @@ import (
 type Origin string
 
 // The origins: an empty directory, the local volume of the name, the former home, the copy or
-// closed home, and the unpacked backup.
+// closed home, the unpacked backup, and a volume that was set aside.
 const (
 	FromNothing Origin = "new"
 	FromLocal   Origin = "local"
 	FromHome    Origin = "home"
 	FromCopy    Origin = "copy"
 	FromBackup  Origin = "backup"
+	FromKept    Origin = "kept"
 )
+
+// Source is the data with which an epoch begins.
+type Source struct {
+	Origin Origin
+	// Key is that of the [Piece] for [FromKept].
+	Key string
+	// Continues is set if the epoch goes on where the last one ended. Otherwise a user has chosen the data.
+	Continues bool
+}
 
 // Activate makes this node the home at an epoch. Other data that has the name is set aside, except
 // that [FromNothing] fails then.
-func (s *Store) Activate(ref Ref, origin Origin) error {
+func (s *Store) Activate(ref Ref, from Source) error {
 	if err := ref.check(); err != nil {
 		return err
 	}
@@ -35,8 +45,8 @@ func (s *Store) Activate(ref Ref, origin Origin) error {
 		case ok && (h.Epoch >= ref.Epoch || h.Name != ref.Name):
 			return contradicts(h, ref, Home)
 		}
-		n, err := s.source(ref, origin, h)
-		if err == nil && origin != FromNothing && s.vanished(n) {
+		n, err := s.source(ref, from, h)
+		if err == nil && from.Origin != FromNothing && s.vanished(n) {
 			err = lacksData(ref.Name)
 		}
 		if err == nil {
@@ -45,14 +55,17 @@ func (s *Store) Activate(ref Ref, origin Origin) error {
 		if err != nil {
 			return err
 		}
-		return s.recast(n, n.as(ref, Home, 0))
+		s.clearance.revoke(ref.ID)
+		return s.recast(n, n.as(ref, Home, 0, s.beginBranch(ref.ID, n.lastClaim().Lineage, !from.Continues)))
 	})
 }
 
 // source returns the metadata of the directory that is to be the home. h is what the node has of
 // the volume, if anything.
-func (s *Store) source(ref Ref, origin Origin, h Held) (metadata, error) {
-	switch origin {
+func (s *Store) source(ref Ref, from Source, h Held) (metadata, error) {
+	switch from.Origin {
+	case FromKept:
+		return s.keptSource(ref.Name, from.Key)
 	case FromNothing:
 		return s.emptySource(ref, h)
 	case FromLocal:
@@ -72,7 +85,7 @@ func (s *Store) source(ref Ref, origin Origin, h Held) (metadata, error) {
 		}
 		return metadata{}, refuse("this node has no whole unpacked backup of volume %s", ref.Name)
 	default:
-		return metadata{}, errkind.Errorf(errdefs.ErrInvalidArgument, "unknown origin %q of volume %s", origin, ref.Name)
+		return metadata{}, errkind.Errorf(errdefs.ErrInvalidArgument, "unknown origin %q of volume %s", from.Origin, ref.Name)
 	}
 	return metadata{}, s.missing(ref.Name)
 }
@@ -86,6 +99,8 @@ func (s *Store) emptySource(ref Ref, h Held) (metadata, error) {
 		return metadata{}, refuse("volume %s is not made anew: this node has a copy of it", ref.Name)
 	case v != nil && len(v.metadata.Options) > 0:
 		return s.localSource(ref.Name)
+	case v != nil && v.metadata.Swarm != nil && hasData(s.placeOf(v.metadata)):
+		return metadata{}, refuse("this node has data of an earlier volume %s: to use it, run skep volume promote %[1]s", ref.Name)
 	case hasData(filepath.Join(s.cfg.Dir, ref.Name)):
 		return metadata{}, refuse("this node has another volume %s with data: to use it, run %s", ref.Name, s.adoptHint(ref.Name))
 	case v != nil && s.vanished(v.metadata):
@@ -98,6 +113,15 @@ func (s *Store) emptySource(ref Ref, h Held) (metadata, error) {
 	n := fresh()
 	n.Name = ref.Name
 	return n, nil
+}
+
+func (s *Store) keptSource(name, key string) (metadata, error) {
+	for _, v := range s.vols {
+		if n := v.metadata; n.DivergedFrom != "" && keyOf(s.Path(n.Name)) == key {
+			return n, s.unusedLocked(n.Name)
+		}
+	}
+	return metadata{}, refuse("this node no longer has the data that was chosen for volume %s: see skep volume ls --all", name)
 }
 
 func (s *Store) localSource(name string) (metadata, error) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -17,7 +18,7 @@ type Grant struct {
 	Name, ID string
 	// Epoch is 0 for a container that takes the home in any epoch.
 	Epoch uint64
-	// New allows the node to create the volume.
+	// New is set if the volume may not have been created yet.
 	New bool
 	// Shared allows the container to write while a task does.
 	Shared bool
@@ -33,14 +34,24 @@ type Visit struct {
 	Grants []Grant
 }
 
-// Provide checks that this node is the home that g names, and makes it that if g allows it.
-func (s *Store) Provide(g Grant) error {
-	if _, ok := s.Slot(g.ID, Home); g.New && !ok {
-		return s.Activate(Ref{g.ID, g.Name, g.Epoch}, FromNothing)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.admitLocked(g)
+// Provide checks that this node is the home that g names. For a task it waits a while until the
+// home is confirmed; the error then wraps [taskerr.ErrTemporary].
+func (s *Store) Provide(ctx context.Context, g Grant) error {
+	return s.await(ctx, func() (*obstacle, error) {
+		_, here := s.Slot(g.ID, Home)
+		if g.New && !here && s.trusting() { // such a leader relies on the first task for this
+			return nil, s.Activate(Ref{g.ID, g.Name, g.Epoch}, Source{Origin: FromNothing, Continues: true})
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if _, here = s.Slot(g.ID, Home); g.New && !here {
+			return s.clearance.pending(g.Name), nil
+		}
+		if err := s.admitLocked(g); err != nil {
+			return nil, err
+		}
+		return s.unconfirmedLocked(g), nil
+	})
 }
 
 // GrantOf returns the grant for a container that names a home without having one.
@@ -75,36 +86,63 @@ func (s *Store) admitLocked(g Grant) error {
 	return nil
 }
 
-// Enter begins a visit, which keeps its volumes from being closed or moved until [Store.Leave]. It
-// waits while one of them is held still. The error wraps [taskerr.ErrTemporary] if a task has to
-// wait for the end of another.
-func (s *Store) Enter(ctx context.Context, v *Visit) error {
+// obstacle is a reason to wait before a mount.
+type obstacle struct {
+	// changed is closed when the reason may be over.
+	changed chan struct{}
+	// tooLong is the error after [patience]. Without it the wait has no limit.
+	tooLong error
+}
+
+// patience is how long a task waits for its volume before its status says so.
+const patience = 5 * time.Second
+
+// await calls try until it returns no obstacle.
+func (s *Store) await(ctx context.Context, try func() (*obstacle, error)) error {
 	for {
-		still, err := s.tryEnter(v)
-		if still == nil {
+		o, err := try()
+		if o == nil {
 			return err
 		}
+		var limit <-chan time.Time
+		if o.tooLong != nil {
+			limit = time.After(patience)
+		}
 		select {
-		case <-still:
+		case <-o.changed:
+		case <-limit:
+			return o.tooLong
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
 }
 
-func (s *Store) tryEnter(v *Visit) (still chan struct{}, err error) {
+// Enter begins a visit, which keeps its volumes from being closed or moved until [Store.Leave]. It
+// waits while one of them is held still. The error wraps [taskerr.ErrTemporary] if a task has to
+// wait for the end of another writer, or for its home to be confirmed.
+func (s *Store) Enter(ctx context.Context, v *Visit) error {
+	return s.await(ctx, func() (*obstacle, error) { return s.tryEnter(v) })
+}
+
+func (s *Store) tryEnter(v *Visit) (*obstacle, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for name, writes := range v.Writes {
-		g := Grant{Name: name, Shared: true}
-		if i := slices.IndexFunc(v.Grants, func(g Grant) bool { return g.Name == name }); i >= 0 {
-			g = v.Grants[i]
+		g := v.grant(name)
+		if err := s.admitLocked(g); err != nil {
+			return nil, err
 		}
-		if err = s.admitLocked(g); err == nil && v.Runs && writes && !g.Shared {
-			err = s.aloneLocked(name)
+		if v.Runs && writes {
+			if err := s.aloneLocked(v, g); err != nil {
+				return nil, err
+			}
 		}
-		if still = s.still[name]; err != nil || still != nil {
-			return still, err
+		if still := s.still[name]; still != nil {
+			return &obstacle{changed: still}, nil
+		}
+		if o := s.unconfirmedLocked(g); o != nil && v.Runs {
+			return o, nil
 		}
 	}
 	for name := range v.Writes {
@@ -113,18 +151,37 @@ func (s *Store) tryEnter(v *Visit) (still chan struct{}, err error) {
 		}
 	}
 	s.visits[v] = true
-	return nil, nil
+	return nil, nil //nolint:nilnil // nothing is in the way
 }
 
-// aloneLocked refuses a second task that writes.
-func (s *Store) aloneLocked(name string) error {
+// grant returns the grant for one of the visit's volumes. That of a local volume allows all.
+func (v *Visit) grant(name string) Grant {
+	if i := slices.IndexFunc(v.Grants, func(g Grant) bool { return g.Name == name }); i >= 0 {
+		return v.Grants[i]
+	}
+	return Grant{Name: name, Shared: true}
+}
+
+// aloneLocked refuses a second writer beside a task that must be the only one. Two databases in
+// one directory ruin it, whichever of them a user has started by hand.
+func (s *Store) aloneLocked(v *Visit, g Grant) error {
 	for other := range s.visits {
-		if other.Runs && other.Task && other.Writes[name] {
-			return errkind.Errorf(errors.Join(errdefs.ErrUnavailable, taskerr.ErrTemporary),
-				"waiting for volume %s: container %.12s of another task still writes to it", name, other.Container)
+		switch {
+		case !other.Runs || !other.Writes[g.Name]:
+		case !g.Shared && other.Task:
+			return temporary("waiting for volume %s: container %.12s of another task still writes to it", g.Name, other.Container)
+		case !g.Shared:
+			return temporary("waiting for volume %s: container %.12s writes to it; stop that container, or mount the volume read-only in it", g.Name, other.Container)
+		case !v.Task && !other.grant(g.Name).Shared:
+			return errkind.Errorf(errdefs.ErrConflict,
+				"volume %s has one writer, the task in container %.12s: mount it read-only (%[1]s:PATH:ro), use docker exec, or scale that service to 0 first", g.Name, other.Container)
 		}
 	}
 	return nil
+}
+
+func temporary(format string, args ...any) error {
+	return errkind.Errorf(errors.Join(errdefs.ErrUnavailable, taskerr.ErrTemporary), format, args...)
 }
 
 // Resume notes the visit of a container that runs already.

@@ -204,7 +204,8 @@ func (s *Store) asideOf(n metadata) metadata {
 		epoch = n.Swarm.Epoch
 	}
 	base := n.Name[:min(len(n.Name), 200)] + ".diverged-" + strconv.FormatUint(epoch, 10)
-	n.DivergedFrom, n.Name, n.Swarm = n.Name, base, nil
+	n.DivergedFrom, n.Was = n.Name, n.Swarm
+	n.Name, n.Swarm = base, nil
 	for i := 2; s.vols[n.Name] != nil || exists(s.placeOf(n)); i++ {
 		n.Name = base + "-" + strconv.Itoa(i)
 	}

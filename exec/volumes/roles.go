@@ -5,9 +5,12 @@ import (
 	"path/filepath"
 
 	"github.com/containerd/errdefs"
+
+	"skep/store/descent"
 )
 
-// Close forbids mounts of a home. It fails while a container has it mounted.
+// Close forbids mounts of a home, and gives it the lineage of its final state. It fails while a
+// container has it mounted.
 func (s *Store) Close(ref Ref) error {
 	return s.change(func() error {
 		if _, err := s.Find(ref, Closed); err == nil {
@@ -24,7 +27,7 @@ func (s *Store) Close(ref Ref) error {
 			return err
 		}
 		n := s.metadataOf(h)
-		return s.recast(n, n.as(ref, Closed, 0))
+		return s.recast(n, n.as(ref, Closed, 0, s.nextStep(h)))
 	})
 }
 
@@ -42,7 +45,7 @@ func (s *Store) Demote(ref Ref, taken int64) error {
 			return err
 		}
 		n := s.metadataOf(h)
-		return s.recast(n, n.as(ref, Copy, taken))
+		return s.recast(n, n.as(ref, Copy, taken, h.Lineage))
 	})
 }
 
@@ -130,7 +133,7 @@ func (s *Store) Receive(ref Ref, role Role) (Held, error) {
 				return err
 			}
 		}
-		n := fresh().as(ref, role, 0)
+		n := fresh().as(ref, role, 0, "")
 		return s.recast(n, n)
 	})
 	h, _ := s.Slot(ref.ID, role)
@@ -139,13 +142,22 @@ func (s *Store) Receive(ref Ref, role Role) (Held, error) {
 
 // Received records that the directory of [Store.Receive] is whole and synced.
 func (s *Store) Received(ref Ref, role Role, taken int64) error {
+	return s.received(ref, role, taken, "")
+}
+
+// Copied is [Store.Received] for a copy, which has the lineage that its source gave it.
+func (s *Store) Copied(ref Ref, taken int64, lineage descent.Lineage) error {
+	return s.received(ref, Copy, taken, lineage)
+}
+
+func (s *Store) received(ref Ref, role Role, taken int64, lineage descent.Lineage) error {
 	return s.change(func() error {
 		h, ok := s.Slot(ref.ID, role)
 		if !ok || h.Role != role || h.Epoch > ref.Epoch {
 			return contradicts(h, ref, role)
 		}
 		n := s.metadataOf(h)
-		return s.recast(n, n.as(ref, role, taken))
+		return s.recast(n, n.as(ref, role, taken, lineage))
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"skep/store/descent"
 	"skep/store/errkind"
 )
 
@@ -49,6 +50,10 @@ type claim struct {
 	Epoch uint64
 	Role  Role
 	Taken int64 `json:",omitempty"`
+	// Lineage is empty if an earlier version wrote the claim, and for data that is not whole.
+	Lineage descent.Lineage `json:",omitempty"`
+	// Sent is the latest instant that a home has handed to a standby copy in this epoch.
+	Sent int64 `json:",omitempty"`
 }
 
 // Held is a directory of a volume of the swarm.
@@ -57,6 +62,9 @@ type Held struct {
 	Role Role
 	// Taken is the instant that a copy or an unpacked backup shows; 0 while it is not whole.
 	Taken int64
+	// Lineage and Sent are those of the directory's claim.
+	Lineage descent.Lineage
+	Sent    int64
 	// Data is the directory with the files. Work, beside it, may be made by whoever fills a copy,
 	// and is deleted when the copy gets another role.
 	Data, Work string
@@ -103,7 +111,10 @@ func (s *Store) indexLocked() {
 	add := func(n metadata) {
 		if c := n.Swarm; c != nil {
 			dir := s.placeOf(n)
-			held = append(held, Held{Ref{c.ID, n.Name, c.Epoch}, c.Role, c.Taken, filepath.Join(dir, dataDir), filepath.Join(dir, workDir)})
+			held = append(held, Held{
+				Ref: Ref{c.ID, n.Name, c.Epoch}, Role: c.Role, Taken: c.Taken, Lineage: c.Lineage, Sent: c.Sent,
+				Data: filepath.Join(dir, dataDir), Work: filepath.Join(dir, workDir),
+			})
 		}
 		if n.DivergedFrom != "" {
 			diverged[n.Name] = n.DivergedFrom
@@ -137,10 +148,20 @@ func (s *Store) metadataOf(h Held) metadata {
 }
 
 // as returns the metadata with another claim.
-func (n metadata) as(ref Ref, role Role, taken int64) metadata {
-	n.Name, n.DivergedFrom = ref.Name, ""
-	n.Swarm = &claim{ID: ref.ID, Epoch: ref.Epoch, Role: role, Taken: taken}
+func (n metadata) as(ref Ref, role Role, taken int64, lineage descent.Lineage) metadata {
+	n.Name = ref.Name
+	n.DivergedFrom, n.Was = "", nil
+	n.Swarm = &claim{ID: ref.ID, Epoch: ref.Epoch, Role: role, Taken: taken, Lineage: lineage}
 	return n
+}
+
+// lastClaim returns the claim that a directory has, or had before it was set aside. It is empty if
+// the directory was never the swarm's.
+func (n metadata) lastClaim() claim {
+	if c := cmp.Or(n.Swarm, n.Was); c != nil {
+		return *c
+	}
+	return claim{}
 }
 
 // ValidName reports whether a volume may have a name.
@@ -167,9 +188,14 @@ func exists(path string) bool {
 	return err == nil
 }
 
+// Empty reports whether the directory has no files.
+func (h Held) Empty() bool { return !hasFiles(h.Data) }
+
 // hasData reports whether a volume's directory has files, or may have.
-func hasData(dir string) bool {
-	f, err := os.Open(filepath.Join(dir, dataDir))
+func hasData(dir string) bool { return hasFiles(filepath.Join(dir, dataDir)) }
+
+func hasFiles(dir string) bool {
+	f, err := os.Open(dir)
 	if err != nil {
 		return !os.IsNotExist(err)
 	}

@@ -31,6 +31,7 @@ func reopen(t *testing.T, dir string) *Store {
 	t.Helper()
 	s, err := Open(Config{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
 	must(t, err)
+	s.Trust(true) // confirm_test.go has the tests without
 	return s
 }
 
@@ -43,9 +44,9 @@ func give(t *testing.T, s *Store, role Role, epoch uint64, mark string) {
 		_, err := s.Create(t.Context(), volume.CreateRequest{Name: "pg"})
 		must(t, err)
 	case Home:
-		must(t, s.Activate(at(epoch), FromNothing), os.MkdirAll(s.Mirror("id1"), 0o700))
+		must(t, s.Activate(at(epoch), Source{Origin: FromNothing}), os.MkdirAll(s.Mirror("id1"), 0o700))
 	case Closed:
-		must(t, s.Activate(at(epoch), FromNothing), s.Close(at(epoch)))
+		must(t, s.Activate(at(epoch), Source{Origin: FromNothing}), s.Close(at(epoch)))
 	case Copy, Unpacked:
 		h, err := s.Receive(at(epoch), role)
 		must(t, err, s.Received(at(epoch), role, 7), os.Mkdir(h.Work, 0o700))
@@ -85,7 +86,7 @@ type change struct {
 }
 
 func activate(o Origin) func(*Store) error {
-	return func(s *Store) error { return s.Activate(at(2), o) }
+	return func(s *Store) error { return s.Activate(at(2), Source{Origin: o}) }
 }
 
 func changes() []change {
@@ -160,7 +161,7 @@ func TestRoles_RefuseWhatTheDiskContradicts(t *testing.T) {
 		{name: "no home", do: activate(FromHome), want: "not made anew"},
 		{name: "open home as copy", has: []Role{Home}, do: activate(FromCopy), want: "no whole copy"},
 		{name: "no backup", has: []Role{Home}, do: activate(FromBackup), want: "no whole unpacked"},
-		{name: "late activation", has: []Role{Closed}, do: func(s *Store) error { return s.Activate(at(1), FromCopy) }, want: "as closed"},
+		{name: "late activation", has: []Role{Closed}, do: func(s *Store) error { return s.Activate(at(1), Source{Origin: FromCopy}) }, want: "as closed"},
 		{name: "demote open home", has: []Role{Home}, do: func(s *Store) error { return s.Demote(at(1), 1) }, want: "as home"},
 		{name: "drop other epoch", has: []Role{Home}, do: func(s *Store) error { return s.Drop(at(2), Home) }, want: "epoch 1"},
 		{name: "drop other role", has: []Role{Home}, do: func(s *Store) error { return s.Drop(at(1), Copy) }, want: "as home"},
@@ -168,9 +169,9 @@ func TestRoles_RefuseWhatTheDiskContradicts(t *testing.T) {
 		{name: "older copy", has: []Role{Copy}, do: receive(at(0)), want: "epoch 1"},
 		{name: "path", do: receive(Ref{ID: "../x", Name: "pg"}), want: "invalid"},
 		{name: "rm", has: []Role{Home}, do: func(s *Store) error { return s.Remove(t.Context(), "pg", false) }, want: "on a manager"},
-		{name: "other epoch", has: []Role{Home}, do: func(s *Store) error { return s.Provide(Grant{"pg", "id1", 2, true, false}) }, want: "epoch 1"},
-		{name: "closed", has: []Role{Closed}, do: func(s *Store) error { return s.Provide(Grant{"pg", "id1", 1, true, false}) }, want: "closed"},
-		{name: "missing", do: func(s *Store) error { return s.Provide(Grant{Name: "pg", ID: "id1", Epoch: 1}) }, want: "volume pg is not on"},
+		{name: "other epoch", has: []Role{Home}, do: func(s *Store) error { return s.Provide(t.Context(), Grant{"pg", "id1", 2, true, false}) }, want: "epoch 1"},
+		{name: "closed", has: []Role{Closed}, do: func(s *Store) error { return s.Provide(t.Context(), Grant{"pg", "id1", 1, true, false}) }, want: "closed"},
+		{name: "missing", do: func(s *Store) error { return s.Provide(t.Context(), Grant{Name: "pg", ID: "id1", Epoch: 1}) }, want: "volume pg is not on"},
 	} {
 		s := reopen(t, t.TempDir())
 		for _, role := range c.has {
@@ -193,10 +194,10 @@ func TestDamagedMetadata_KeepTheDataFromPruning(t *testing.T) {
 	s = reopen(t, s.Dir())
 	_, err := s.Prune(t.Context(), true, nil)
 	must(t, err, s.RemoveAnonymous("pg"))
-	if got := describe(s); got != "id1.diverged-0=b pg=a" || s.Provide(Grant{"pg", "id1", 1, true, false}) == nil {
+	if got := describe(s); got != "id1.diverged-0=b pg=a" || s.Provide(t.Context(), Grant{"pg", "id1", 1, true, false}) == nil {
 		t.Fatalf("got %q", got)
 	}
-	must(t, s.Activate(at(2), FromLocal))
+	must(t, s.Activate(at(2), Source{Origin: FromLocal}))
 	if got := OfSwarm(s.Dir()); !slices.Equal(got, []string{"id1.diverged-0 (set aside)", "pg (home)"}) {
 		t.Errorf("got %q", got)
 	}
@@ -213,7 +214,7 @@ func TestVisits_KeepAHomeOpenAndHaveOneWriter(t *testing.T) {
 		return &Visit{Container: "c", Runs: true, Task: true, Writes: map[string]bool{"pg": writes}, Grants: grants}
 	}
 	old, g := task(true), Grant{Name: "pg", ID: "id1", Epoch: 1}
-	must(t, s.Enter(t.Context(), old), s.Activate(at(1), FromLocal))
+	must(t, s.Enter(t.Context(), old), s.Activate(at(1), Source{Origin: FromLocal}))
 	if err := s.Enter(t.Context(), task(true, g)); !errors.Is(err, taskerr.ErrTemporary) {
 		t.Errorf("a second writer: %v", err)
 	}
@@ -238,10 +239,10 @@ func TestVanishedData_IsNeverMadeAnew(t *testing.T) {
 		give(t, s, Home, 1, "rows")
 		must(t, os.RemoveAll(filepath.Join(s.Dir(), "pg", below)))
 		for what, err := range map[string]error{
-			"mount":  s.Provide(Grant{Name: "pg", ID: "id1", Epoch: 1, New: true}),
+			"mount":  s.Provide(t.Context(), Grant{Name: "pg", ID: "id1", Epoch: 1, New: true}),
 			"close":  s.Close(at(1)),
-			"reopen": s.Activate(at(2), FromHome),
-			"adopt":  s.Activate(at(2), FromLocal),
+			"reopen": s.Activate(at(2), Source{Origin: FromHome}),
+			"adopt":  s.Activate(at(2), Source{Origin: FromLocal}),
 		} {
 			if err == nil || exists(s.Path("pg")) {
 				t.Errorf("%s without %q: %v", what, below, err)
@@ -253,7 +254,7 @@ func TestVanishedData_IsNeverMadeAnew(t *testing.T) {
 		// Once another node is the home, this one can have a copy, even if that vanishes, too.
 		give(t, s, Copy, 2, "first")
 		must(t, os.RemoveAll(s.Held()[0].Data))
-		if err := s.Activate(at(3), FromCopy); err == nil {
+		if err := s.Activate(at(3), Source{Origin: FromCopy}); err == nil {
 			t.Error("a copy without data became the home")
 		}
 		give(t, s, Copy, 2, "second")
@@ -266,7 +267,7 @@ func TestVanishedData_IsNeverMadeAnew(t *testing.T) {
 func TestVanishedData_LeavesItsNameToANewVolume(t *testing.T) {
 	s := reopen(t, t.TempDir())
 	give(t, s, Home, 1, "rows")
-	must(t, os.RemoveAll(s.Path("pg")), s.Provide(Grant{Name: "pg", ID: "id2", Epoch: 1, New: true}))
+	must(t, os.RemoveAll(s.Path("pg")), s.Provide(t.Context(), Grant{Name: "pg", ID: "id2", Epoch: 1, New: true}))
 }
 
 func TestClose_WorksOnAFullDisk(t *testing.T) {
@@ -280,5 +281,5 @@ func TestClose_WorksOnAFullDisk(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(s.Path("pg"), "rows"), make([]byte, 2<<20), 0o600); !errors.Is(err, unix.ENOSPC) {
 		t.Fatal(err)
 	}
-	must(t, s.Close(at(1)), s.Activate(at(2), FromHome))
+	must(t, s.Close(at(1)), s.Activate(at(2), Source{Origin: FromHome}))
 }

@@ -55,6 +55,9 @@ type Store struct {
 	visits map[*Visit]bool
 	// still has a channel for each volume that is held still, which is closed at the end of that.
 	still map[string]chan struct{}
+	// branches has the branch that this process has begun in each home, by the volume's ID.
+	branches  map[string]ownBranch
+	clearance clearance
 	// trash are directories to delete once mu is released.
 	trash []string
 	// step is called before each write and rename of a change of role. Tests make it fail.
@@ -85,12 +88,15 @@ type metadata struct {
 	Swarm *claim `json:",omitempty"`
 	// DivergedFrom is the name that a volume had before it was set aside.
 	DivergedFrom string `json:",omitempty"`
+	// Was is the claim that it had then, if any.
+	Was *claim `json:",omitempty"`
 }
 
 // Open finds the volumes in the directory.
 func Open(cfg Config) (*Store, error) {
 	s := &Store{cfg: cfg, vols: map[string]*entry{}, hidden: map[string]metadata{}, visits: map[*Visit]bool{}, still: map[string]chan struct{}{}}
 	s.step = func() error { return nil }
+	s.branches = map[string]ownBranch{}
 	if err := os.MkdirAll(cfg.Dir, 0o701); err != nil {
 		return nil, fmt.Errorf("open volumes: %w", err)
 	}
@@ -223,7 +229,7 @@ func (s *Store) make(n metadata) error {
 	return durable.ReplaceFile(filepath.Join(dir, metadataFile), b, 0o666)
 }
 
-// List returns all volumes, by name.
+// List returns all volumes, by name. With size, the copies and mirrors of the swarm's volumes follow.
 func (s *Store) List(ctx context.Context, size bool) ([]volume.Volume, error) {
 	s.mu.Lock()
 	list := make([]volume.Volume, 0, len(s.vols))
@@ -242,7 +248,8 @@ func (s *Store) List(ctx context.Context, size bool) ([]volume.Volume, error) {
 		}
 		list[i].UsageData = &volume.UsageData{RefCount: int64(s.users(list[i].Name)), Size: n}
 	}
-	return list, nil
+	hidden, err := s.hiddenUsage(ctx)
+	return append(list, hidden...), err
 }
 
 // Inspect describes a volume.

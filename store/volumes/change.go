@@ -17,6 +17,7 @@ import (
 func Settle(v *object.Volume, node string, origin object.VolumeOrigin) *object.Volume {
 	v = object.Copy(v)
 	v.Home, v.Epoch, v.Origin = node, 1, origin
+	v.Error, v.Doubt = "", ""
 	return v
 }
 
@@ -36,24 +37,45 @@ func Rehome(v *object.Volume, node string, origin object.VolumeOrigin) {
 	v.Copies = slices.DeleteFunc(v.Copies, func(c object.VolumeCopy) bool { return c.Node == node })
 	v.Home, v.Origin = node, origin
 	v.Epoch++
-	v.Move, v.Rival, v.Error, v.MoveError, v.MoveFailed = nil, "", "", "", 0
+	v.Source, v.Chosen = "", 0
+	v.Rival, v.Error, v.Doubt = "", "", ""
+	v.Move, v.MoveError, v.MoveFailed = nil, "", 0
+	v.Left, v.Arrived = "", 0
 }
 
 // Abandon changes v, a copy of a record, so that its move ends without a new home. A home that may
 // have been closed for the move opens again, in a new epoch.
 func Abandon(v *object.Volume, why string, now time.Time) {
-	if Halted(v) && v.Home != "" && v.Rival == "" && v.Origin == "" && v.Move.Restore == nil {
+	opened := v.Home != "" && v.Rival == "" && v.Origin == ""
+	mayBeClosed := Halted(v) && opened && v.Move.Restore == nil
+	if mayBeClosed {
 		Rehome(v, v.Home, object.OriginHome)
 	}
-	v.Move, v.MoveError, v.MoveFailed = nil, why, 0
+	v.Move, v.MoveError, v.MoveFailed = nil, "", 0
 	if why != "" {
-		v.MoveFailed = now.UnixNano()
+		NoteFailure(v, why, now)
 	}
 }
 
+// NoteFailure changes v, a copy of a record, to say why its last move has failed.
+func NoteFailure(v *object.Volume, why string, now time.Time) {
+	v.MoveError, v.MoveFailed = why, now.UnixNano()
+	v.MoveFailures++
+}
+
+// Stranded reports whether a volume stays on its home for now, although that may be drained: it
+// could not leave, or is still being copied. Its tasks run there meanwhile.
+func Stranded(v *object.Volume) bool { return v.MoveError != "" || v.Move != nil && !Halted(v) }
+
+// MoveOptions are a user's options for a move. They are those of [object.VolumeMove].
+type MoveOptions struct {
+	Rate  int64
+	Force bool
+}
+
 // Move begins to move v to a node in tx, with all volumes that tasks mount together with it. It
-// returns those that are not there yet. rate may be 0.
-func Move(tx *store.Tx, v *object.Volume, to *object.Node, rate int64, now time.Time) (moved []*object.Volume, err error) {
+// returns those that are not there yet.
+func Move(tx *store.Tx, v *object.Volume, to *object.Node, o MoveOptions, now time.Time) (moved []*object.Volume, err error) {
 	s, id := tx.Base(), ident.NewID()
 	usage := NewUsage(s)
 	for _, m := range usage.Group(v) {
@@ -67,7 +89,7 @@ func Move(tx *store.Tx, v *object.Volume, to *object.Node, rate int64, now time.
 			m = Settle(m, to.ID, object.OriginNew)
 		} else if m.Move == nil {
 			m = object.Copy(m)
-			m.Move = &object.VolumeMove{ID: id, To: to.ID, Phase: object.MoveCopying, Rate: rate, Started: now.UnixNano()}
+			m.Move = &object.VolumeMove{ID: id, To: to.ID, Phase: object.MoveCopying, Rate: o.Rate, Force: o.Force, Started: now.UnixNano()}
 			m.MoveError, m.MoveFailed = "", 0
 		}
 		tx.Update(m)
@@ -86,6 +108,8 @@ func movable(s *store.Snapshot, usage *Usage, v *object.Volume, to *object.Node)
 	switch {
 	case v.Rival != "":
 		return refuse("volume %s is on %s and on %s: choose one with skep volume promote %[1]s --node NODE", v.Name, NodeName(s, v.Home), NodeName(s, v.Rival))
+	case Away(s, v.Home):
+		return refuse("volume %s is on %s, which is not connected: wait for it", v.Name, NodeName(s, v.Home))
 	case v.Home != "" && !Up(s, v.Home):
 		return refuse("volume %s is on %s, which is down: wait for it, or see skep volume promote %[1]s", v.Name, NodeName(s, v.Home))
 	}

@@ -27,7 +27,7 @@ const (
 
 	maxOption = 4096
 	minRate   = 1000
-	known     = "backup, copies, dump, every, keep, max_pause, rate, restore, schedule, shared, timeout, verify, verify_every, verify_rate and zone"
+	known     = "backup, copies, dump, every, keep, max_pause, rate, restore, schedule, shared, shrink, timeout, verify, verify_every, verify_rate and zone"
 )
 
 // Options are the options of a volume, with their defaults.
@@ -37,6 +37,8 @@ type Options struct {
 	// Copies counts the home, too. Every is the interval of the standby copies.
 	Copies int
 	Every  time.Duration
+	// MayShrink allows copies to lose most of their files, and tasks to start on an emptied home.
+	MayShrink bool
 	// MaxPause is how long tasks may be frozen for a copy or a backup.
 	MaxPause time.Duration
 	// Rate is the most bytes to send to another node in a second while tasks run; 0 is no limit.
@@ -85,6 +87,10 @@ func (o *Options) set(key, value string) (err error) {
 	case "shared":
 		if o.Shared, err = strconv.ParseBool(value); err != nil {
 			return fmt.Errorf("%q is neither true nor false", value)
+		}
+	case "shrink":
+		if o.MayShrink = value == "allow"; !o.MayShrink && value != "ask" {
+			return fmt.Errorf("%q is neither ask nor allow", value)
 		}
 	case "copies":
 		if o.Copies, err = strconv.Atoi(value); err != nil || o.Copies < 1 || o.Copies > MaxCopies {

@@ -3,50 +3,90 @@ package volumes
 import (
 	"cmp"
 	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
 	"skep/store/object"
 )
 
-// Promotion is the choice of a copy that replaces a volume's home.
+// Promotion is the choice of the data with which a volume goes on.
 type Promotion struct {
 	// Volume is the record before the promotion.
 	Volume *object.Volume
-	Node   string
-	// Taken is the instant that the copy shows, in Unix nanoseconds. It is 0 if the node has no
-	// copy but claims to be the home.
-	Taken int64
+	Piece
 }
 
-// Promotions chooses the copies that would replace the lost home of v, and of the volumes that
-// tasks mount with it. If node is empty, it is the one whose oldest copy is the newest.
-func Promotions(s *store.Snapshot, v *object.Volume, node string) ([]Promotion, error) {
-	switch {
-	case v.Removing:
-		return nil, refuse("volume %s is being removed", v.Name)
-	case v.Rival != "" && node != v.Home && node != v.Rival:
-		return nil, refuse("volume %s is on %s and on %s: choose one with --node", v.Name, NodeName(s, v.Home), NodeName(s, v.Rival))
-	case v.Rival != "", v.Error != "" && node == v.Home && Up(s, node) && CopyOn(v, node) == nil:
-		return []Promotion{{Volume: v, Node: node}}, nil
-	case v.Home == "":
-		return nil, refuse("volume %s has no data yet", v.Name)
-	case !Lost(s, v):
-		return nil, refuse("volume %s is on %s, which is up: skep volume move %[1]s NODE moves it and loses nothing", v.Name, NodeName(s, v.Home))
+// Choice is what a user has said about a promotion. All fields may be empty.
+type Choice struct {
+	// Node is the ID of the node with the data.
+	Node string
+	// Data has the handles of pieces, by the name of the volume that is to get each.
+	Data map[string]string
+	// Replace allows the choice to replace a home that works.
+	Replace bool
+}
+
+// Promotions chooses among the pieces of the nodes that are up: one for v, and one on the same node
+// for each volume that tasks mount with v and that lacks its data, too.
+func Promotions(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice) ([]Promotion, error) {
+	if err := promotable(s, v, pieces, want); err != nil {
+		return nil, err
 	}
-	group := slices.DeleteFunc(NewUsage(s).Group(v), func(m *object.Volume) bool { return m.Home != v.Home || !Lost(s, m) })
-	var best []Promotion
-	for _, c := range v.Copies {
-		if node != "" && c.Node != node {
-			continue
-		}
-		if ps := promotionsOn(s, group, c.Node); better(ps, best) {
-			best = ps
+	group := slices.DeleteFunc(NewUsage(s).Group(v), func(m *object.Volume) bool {
+		return m != v && (m.Home != v.Home || !needsData(s, m, pieces))
+	})
+	// The volumes of a task must have one home, so a node with all of them comes first.
+	var firsts []Piece
+	byNode, most := map[string][]Promotion{}, 1
+	for n := range s.Nodes.All() {
+		if Up(s, n.ID) && (want.Node == "" || want.Node == n.ID) {
+			byNode[n.ID] = promotionsOn(s, group, pieces, n.ID, want)
+			most = max(most, len(byNode[n.ID]))
 		}
 	}
-	if best == nil {
-		return nil, noCopy(s, v, node)
+	for n := range s.Nodes.All() {
+		if ps := byNode[n.ID]; len(ps) == most {
+			firsts = append(firsts, ps[0].Piece)
+		}
+	}
+	if len(firsts) == 0 {
+		return nil, noData(s, v, want)
+	}
+	best := byNode[newest(v, firsts, pieces).Node]
+	if best[0].Stays(s) && !needsData(s, v, pieces) {
+		return nil, refuse("that is the data which volume %s has now", v.Name)
 	}
 	return best, nil
+}
+
+// promotable refuses a promotion that is not needed, or that would leave two writers.
+func promotable(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice) error {
+	home := NodeName(s, v.Home)
+	switch {
+	case v.Removing:
+		return refuse("volume %s is being removed", v.Name)
+	case Away(s, v.Home):
+		// Its containers outlive its process, and nothing could stop them.
+		return refuse("volume %s is on %s, which is not connected, but not down: its tasks may still run and write. Start or unlock Skep on %[2]s, or switch that machine off", v.Name, home)
+	case needsData(s, v, pieces):
+		return nil
+	case !want.Replace:
+		return refuse("volume %s is on %s, which is up: skep volume move %[1]s NODE moves it and loses nothing. To replace its data, see skep volume ls --all and use --data", v.Name, home)
+	}
+	return idle(s, v)
+}
+
+// needsData reports whether a volume waits for a user's choice.
+func needsData(s *store.Snapshot, v *object.Volume, pieces []Piece) bool {
+	heldBack := slices.ContainsFunc(pieces, func(p Piece) bool { return p.Serves(v) && p.Shrinks })
+	return Unused(v) || Lost(s, v) || v.Rival != "" || heldBack
+}
+
+// Unused reports whether a volume is new, and no node has confirmed a directory for it.
+func Unused(v *object.Volume) bool {
+	return v.Move == nil && (v.Home == "" || v.Origin == object.OriginNew)
 }
 
 // Lost reports whether a volume has a home that cannot provide its data.
@@ -54,11 +94,24 @@ func Lost(s *store.Snapshot, v *object.Volume) bool {
 	return v.Home != "" && (!Up(s, v.Home) || v.Error != "")
 }
 
-// promotionsOn returns the whole copies of a group on a node, or nil if the first volume has none.
-func promotionsOn(s *store.Snapshot, group []*object.Volume, node string) (ps []Promotion) {
+// Away reports whether a node is neither up nor down. Its tasks may be running.
+func Away(s *store.Snapshot, node string) bool {
+	n, ok := s.Nodes.Get(node)
+	return ok && n.Status.State != swarm.NodeStateReady && n.Status.State != swarm.NodeStateDown
+}
+
+// promotionsOn returns the best piece on a node for each volume of a group that has one there, or
+// nil if the first has none.
+func promotionsOn(s *store.Snapshot, group []*object.Volume, pieces []Piece, node string, want Choice) (ps []Promotion) {
 	for i, m := range group {
-		if c := CopyOn(m, node); c != nil && c.Taken != 0 && !c.Ahead && Up(s, node) {
-			ps = append(ps, Promotion{Volume: m, Node: node, Taken: c.Taken})
+		var here []Piece
+		for _, p := range pieces {
+			if p.Node == node && eligible(s, m, &p, want) {
+				here = append(here, p)
+			}
+		}
+		if len(here) > 0 {
+			ps = append(ps, Promotion{Volume: m, Piece: newest(m, here, pieces)})
 		} else if i == 0 {
 			return nil
 		}
@@ -66,39 +119,108 @@ func promotionsOn(s *store.Snapshot, group []*object.Volume, node string) (ps []
 	return ps
 }
 
-func better(a, b []Promotion) bool {
-	if len(a) != len(b) || len(a) == 0 {
-		return len(a) > len(b)
+// eligible reports whether a piece may become the data of v.
+func eligible(s *store.Snapshot, v *object.Volume, p *Piece, want Choice) bool {
+	_, hasRecord := s.Volumes.Get(p.ID)
+	handle, named := want.Data[v.Name]
+	switch {
+	case !p.Whole:
+		return false
+	case p.ID != v.ID && hasRecord && p.Role != Aside:
+		return false // it is another volume's
+	case named:
+		return strings.EqualFold(handle, p.Handle()) && (p.Role != Local || p.Name == v.Name)
+	case p.Serves(v):
+		return true
+	case p.Name != v.Name || p.Empty || p.Role == Mirror || p.Role == Unpacked:
+		return false
 	}
-	byAge := func(x, y Promotion) int { return cmp.Compare(x.Taken, y.Taken) }
-	return slices.MinFunc(a, byAge).Taken > slices.MinFunc(b, byAge).Taken
+	// The rest was set aside, or is of an earlier volume. A user has left such data behind before,
+	// so it is proposed only if the volume has none of its own, or on the node that was asked for.
+	return v.Home == "" || v.Origin != "" || want.Node != ""
 }
 
-func noCopy(s *store.Snapshot, v *object.Volume, node string) error {
+func noData(s *store.Snapshot, v *object.Volume, want Choice) error {
+	if handle, named := want.Data[v.Name]; named {
+		return refuse("no node that is up has data with the ID %s that is whole and can be given to volume %s: see skep volume ls --all", handle, v.Name)
+	}
+	if v.Home == "" {
+		return refuse("no node that is up has data of volume %s: see skep volume ls --all", v.Name)
+	}
 	where := "no node that is up has a"
-	if node != "" {
-		where = NodeName(s, node) + " is down or has no"
+	if want.Node != "" {
+		where = NodeName(s, want.Node) + " is down or has no"
 	}
 	next := "bring " + NodeName(s, v.Home) + " back"
+	if Up(s, v.Home) {
+		next = "mount the disk that has it on " + NodeName(s, v.Home)
+	}
 	if v.Target != "" {
 		next += ", or see skep volume backups " + v.Name
 	}
-	return refuse("%s whole copy of volume %s: %s", where, v.Name, next)
+	return refuse("%s whole copy of volume %s: %s. skep volume ls --all shows all data", where, v.Name, next)
 }
 
-// Promote makes the chosen copies the homes in tx. What the former homes have is set aside when
-// they return, and so are copies that are newer than the chosen ones.
-func Promote(tx *store.Tx, ps []Promotion) {
-	for _, p := range ps {
-		v, origin := object.Copy(p.Volume), object.OriginCopy
-		if p.Taken == 0 {
-			origin = object.OriginHome
-		}
-		Rehome(v, p.Node, origin)
-		Overtaken(v, p.Taken)
-		Choose(tx.Base(), v)
-		tx.Update(v)
+// Stays reports whether a promotion chooses a home that works, so that its tasks need not stop.
+func (p *Promotion) Stays(s *store.Snapshot) bool {
+	v := p.Volume
+	return p.isHomeOf(v) && !Lost(s, v) && v.Rival == "" && v.Origin == ""
+}
+
+// origin returns how the node is to find the piece.
+func (p *Promotion) origin() (origin object.VolumeOrigin, source string) {
+	switch {
+	case p.Serves(p.Volume) && p.Role == Copy:
+		return object.OriginCopy, ""
+	case p.Serves(p.Volume):
+		return object.OriginHome, ""
+	case p.Role == Local:
+		return object.OriginLocal, ""
+	case p.Role == Unpacked && p.ID == p.Volume.ID:
+		return object.OriginBackup, ""
 	}
+	return object.OriginKept, cmp.Or(p.Key, "unknown")
+}
+
+// Promoted returns the record after a promotion. The former home's data is set aside once the new
+// one works, and so are the copies that may have more than the chosen piece.
+func Promoted(s *store.Snapshot, p Promotion, pieces []Piece) *object.Volume {
+	v := object.Copy(p.Volume)
+	if p.Stays(s) {
+		for _, o := range pieces {
+			if c := CopyOn(v, o.Node); c != nil && o.Serves(v) && o.Shrinks {
+				c.Ahead = true
+			}
+		}
+		return v
+	}
+	for _, o := range pieces {
+		if o.Serves(v) {
+			v.Epoch = max(v.Epoch, o.Epoch) // the record may be older than the disks
+		}
+	}
+	origin, source := p.origin()
+	Rehome(v, p.Node, origin)
+	v.Source = source
+	if origin == object.OriginCopy {
+		Overtaken(v, p.Taken)
+	} else {
+		Overtaken(v, 0)
+	}
+	Choose(s, v)
+	return v
+}
+
+// StartedEmpty returns the record of an unused volume whose user wants none of the earlier data.
+func StartedEmpty(s *store.Snapshot, v *object.Volume) (*object.Volume, error) {
+	if !Unused(v) {
+		return nil, refuse("volume %s has data, and only a new volume can start empty", v.Name)
+	}
+	v = object.Copy(v)
+	v.Error, v.Doubt = "", ""
+	Overtaken(v, 0)
+	Choose(s, v)
+	return v, nil
 }
 
 // Overtaken changes v, a copy of a record whose data went back to the instant taken, so that
@@ -112,7 +234,7 @@ func Overtaken(v *object.Volume, taken int64) {
 // Choose changes v, a copy of a record, to note that a user has chosen its data.
 func Choose(s *store.Snapshot, v *object.Volume) { v.Chosen = swarmEpoch(s) + 1 }
 
-// Chosen reports whether a user has chosen the data of v since the swarm was last recovered.
+// Chosen reports whether a user has chosen the data of v's epoch, since the swarm was last recovered.
 func Chosen(s *store.Snapshot, v *object.Volume) bool { return v.Chosen == swarmEpoch(s)+1 }
 
 func swarmEpoch(s *store.Snapshot) uint64 {

@@ -45,6 +45,26 @@ func HomedOn(s *store.Snapshot, node string) (names []string) {
 	return names
 }
 
+// LastCopiesOn returns the names of the volumes whose copy on a node is needed: their homes are lost,
+// and no node that is up has a copy as new.
+func LastCopiesOn(s *store.Snapshot, node string) (names []string) {
+	for v := range s.Volumes.All() {
+		c := CopyOn(v, node)
+		if c == nil || c.Taken == 0 || v.Removing {
+			continue
+		}
+		homeHasIt := !Lost(s, v) && v.Origin == "" && !c.Shrinks && !c.Ahead
+		otherHasIt := slices.ContainsFunc(v.Copies, func(o object.VolumeCopy) bool {
+			return o.Node != node && Up(s, o.Node) && o.Taken >= c.Taken && o.Shrinks == c.Shrinks
+		})
+		if !homeHasIt && !otherHasIt {
+			names = append(names, v.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
 // RestoreNode returns the node that unpacks a backup for v, which need not be stored yet. Without
 // a wanted node, it is where the volumes that tasks mount with v are or go, or else a fit one.
 func RestoreNode(s *store.Snapshot, v *object.Volume, wanted *object.Node) (*object.Node, error) {

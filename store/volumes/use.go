@@ -14,6 +14,9 @@ import (
 // Format is the format level of a node that can have volumes of the swarm.
 const Format object.Format = 3
 
+// LineageFormat is the format level of a node whose directories have lineages.
+const LineageFormat object.Format = 4
+
 // Named returns the record of a name, or nil.
 func Named(s *store.Snapshot, name string) *object.Volume {
 	for v := range s.Volumes.By(store.ByName, name) {
@@ -88,11 +91,17 @@ func Halted(v *object.Volume) bool {
 }
 
 // Outdated reports whether an assigned task has to stop because of its volumes: one is halted, or
-// has another epoch than the task was given.
+// has another epoch than the task was given. A task that has not started also stops if a volume
+// has turned out to be unusable, so that the scheduler says what its successor waits for.
 func Outdated(s *store.Snapshot, t *object.Task) bool {
 	return slices.ContainsFunc(t.Volumes, func(tv object.TaskVolume) bool {
 		v, ok := s.Volumes.Get(tv.ID)
-		return ok && (Halted(v) || v.Epoch != tv.Epoch || v.Home != t.NodeID)
+		if !ok {
+			return false
+		}
+		superseded := v.Epoch != tv.Epoch || v.Home != t.NodeID
+		waitsInVain := v.Error != "" && object.Rank(t.Status.State) < object.Rank(swarm.TaskStateStarting)
+		return Halted(v) || superseded || waitsInVain
 	})
 }
 
@@ -100,7 +109,7 @@ func Outdated(s *store.Snapshot, t *object.Task) bool {
 // assignment gives it one: see [Settle].
 func Mountable(v *object.Volume) bool {
 	if v.Home == "" {
-		return !v.Removing && v.Move == nil
+		return !v.Removing && v.Move == nil && v.Error == ""
 	}
 	return !Halted(v) && v.Error == "" && (v.Origin == "" || v.Origin == object.OriginNew)
 }

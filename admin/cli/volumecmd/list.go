@@ -20,7 +20,12 @@ import (
 func (c commands) extendList(cmd *cobra.Command) {
 	plain := cmd.RunE
 	cmd.Long = "List volumes.\n\nWithout options, a manager also shows the home, size, users, copies, last backup and state\nof each volume of the swarm."
+	var all bool
+	cmd.Flags().BoolVarP(&all, "all", "a", false, "Show all data of volumes on all nodes: homes, copies, mirrors, and what was set aside or left behind")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if all {
+			return c.listAll(cmd.Context(), cmd)
+		}
 		var list []volumeview.Volume
 		if cmd.Flags().NFlag() > 0 || c.docker.ConfigFile().VolumesFormat != "" || c.get(cmd.Context(), "/skep/volumes", &list) != nil || len(list) == 0 {
 			return plain(cmd, args)
@@ -65,6 +70,9 @@ func copies(v volumeview.Volume) string {
 		age := "not whole"
 		if !c.Taken.IsZero() {
 			age = volumeview.Age(v.Now, c.Taken) + " old"
+		}
+		if c.Shrinks {
+			age += ", held back"
 		}
 		if !c.Up {
 			age += ", down"

@@ -31,8 +31,8 @@ func (c commands) await(ctx context.Context, name string, done func(volumeview.V
 	}
 }
 
-// awaitHome waits until a volume's move has ended, and a node has confirmed that it is the home, in
-// an epoch after the given one.
+// awaitHome waits until a volume's move has ended, a node has confirmed that it is the home in an
+// epoch after the given one, and the tasks that were stopped for the move run again.
 func (c commands) awaitHome(ctx context.Context, name, node string, after uint64) error {
 	var m meter
 	defer m.end()
@@ -47,8 +47,12 @@ func (c commands) awaitHome(ctx context.Context, name, node string, after uint64
 			return false, fmt.Errorf("volume %s: %s", name, api.Printable(v.MoveError))
 		case !arrived:
 			return false, fmt.Errorf("volume %s: the operation was cancelled", name)
+		case v.Starting && (v.HomeUp || v.HomeAway):
+			return false, nil // the leader takes it back if its tasks do not start
 		case v.Error != "":
 			return false, fmt.Errorf("volume %s on %s: %s", name, api.Printable(v.Home), api.Printable(v.Error))
+		case v.HomeAway:
+			return false, fmt.Errorf("volume %s is on %s, which is not connected: see skep status", name, api.Printable(v.Home))
 		case !v.HomeUp:
 			return false, fmt.Errorf("volume %s is on %s, which is down: see skep status", name, api.Printable(v.Home))
 		case v.Origin != "" && v.Origin != object.OriginNew:

@@ -1,10 +1,10 @@
 // The volumes of the swarm: where their data is, and how old their copies and backups are.
 
 import { h } from './dom.js';
-import { bytes, contains } from './format.js';
-import { badge, heading, list, nodeLink, search, serviceLink, table, when } from './parts.js';
-import { param } from './route.js';
-import { sorted, swarm } from './swarm.js';
+import { bytes, contains, skep } from './format.js';
+import { badge, command, empty, failure, heading, list, nodeLink, search, section, serviceLink, table, when } from './parts.js';
+import { param, setParam } from './route.js';
+import { fetched, sorted, swarm } from './swarm.js';
 
 /**
  * @typedef {{Node: string, Taken?: string, Up: boolean}} Copy
@@ -19,10 +19,19 @@ import { sorted, swarm } from './swarm.js';
  * @property {string[]} Users
  * @property {Copy[]} Copies
  * @property {Backup} [Backup]
+ * @typedef {object} Piece
+ * @property {string} ID
+ * @property {string} Volume
+ * @property {string} NodeID
+ * @property {string} Kind
+ * @property {number} Size
+ * @property {string} [LastWrite]
+ * @property {boolean} Whole
+ * @property {boolean} [Recorded]
  */
 
 /** @type {Record<string, string>} */
-const tones = { ready: 'good', new: 'plain', 'home down': 'bad', 'two homes': 'bad', failed: 'bad' };
+const tones = { ready: 'good', new: 'plain', 'home down': 'bad', 'two homes': 'bad', failed: 'bad', 'in doubt': 'bad' };
 
 export default function volumes() {
   const services = new Map([...swarm.services.values()].map((s) => [s.Name, s]));
@@ -40,6 +49,33 @@ export default function volumes() {
   return [
     heading('Volumes', null, search('Name')),
     table(shown, columns, 'The swarm has no such volume. Those of the driver skep appear here, and local ones do not.'),
+    section('All data on all nodes', allData()),
+  ];
+}
+
+// Every node walks all of its volumes for this list, so it is made only on request.
+function allData() {
+  const ask = h('button', { onclick: () => setParam('data', String(Date.now())) }, param('data') ? 'Measure again' : 'Show all data');
+  if (!param('data')) return h('p', 'Homes, copies, mirrors, and data that was set aside or left behind. ', ask);
+  const { value, error } = fetched('/skep/volume-data', param('data'));
+  if (!value) return failure(error) || empty('The nodes are measuring…');
+  /** @type {Record<string, (p: Piece) => unknown>} */
+  const columns = {
+    Volume: (p) => p.Volume,
+    Node: (p) => nodeLink(p.NodeID),
+    Kind: (p) => [badge(p.Kind), !p.Whole && [' ', badge('not whole', 'warn')], p.Recorded && [' ', badge('as last recorded', 'warn')]],
+    Size: (p) => p.Size >= 0 && bytes(p.Size),
+    'Last write': (p) => p.LastWrite && when(new Date(p.LastWrite)),
+    'To make it the volume': (p) => p.Whole && !p.Recorded && p.Kind !== 'home' && command(skep('volume', 'promote', p.Volume, '--data', p.ID)),
+  };
+  /** @type {Piece[]} */
+  const pieces = value.Pieces;
+  /** @type {{Node: string, Why: string}[]} */
+  const unheard = value.Unheard ?? [];
+  return [
+    unheard.map((u) => failure(`Node ${u.Node} may have more data, and was not asked: ${u.Why}.`)),
+    table(pieces.filter((p) => contains(p.Volume, param('q'))), columns, 'No node has data of such a volume.'),
+    h('p', ask),
   ];
 }
 

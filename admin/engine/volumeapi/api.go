@@ -2,7 +2,7 @@
 // routes below /skep/volumes.
 //
 // A request only changes records, by the rules of package store/volumes, and the leader acts on
-// them. Nodes are asked nothing but which local volumes they have, and which backups a target has.
+// them. Nodes are asked nothing but which data they have, and which backups a target has.
 package volumeapi
 
 import (
@@ -39,6 +39,8 @@ type API struct {
 	Local hostapi.Volumes
 	// Backups may be nil. Then no target is accepted.
 	Backups ListBackups
+	// Pieces may be nil. Then the records stand in for the nodes.
+	Pieces ListPieces
 }
 
 // Routes returns the routes for clients.
@@ -46,6 +48,7 @@ func (a *API) Routes() []admin.Route {
 	const one = " /skep/volumes/{name}"
 	return []admin.Route{
 		a.Router.Read("GET /skep/volumes", a.list),
+		a.Router.Read("GET /skep/volume-data", a.listPieces),
 		a.Router.Read("GET"+one, a.inspect),
 		a.Router.Read("GET"+one+"/backups", a.listBackups),
 		a.Router.Read("GET"+one+"/promotions", a.proposePromotions),

@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"net/http"
-	"slices"
 	"time"
 
 	"skep/admin/engine/httpapi"
@@ -29,16 +28,51 @@ func (a *API) adopt(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if _, err = adoption(s, name, n.ID, req.Options); err != nil {
-		return err
+	plan := func(s *store.Snapshot) (*volumes.Edit, error) { return adoption(s, name, n.ID, req.Options) }
+	_, refused := plan(s)
+	if err = cmp.Or(refused, a.checkLocal(ctx, s, n, name)); err != nil {
+		// What the node has under the name may be no local volume, but the data of an earlier one.
+		if plan = a.takeover(ctx, s, name, n.ID, req.Options); plan == nil {
+			return err
+		}
 	}
-	if err = a.checkLocal(ctx, s, n, name); err != nil {
-		return err
-	}
-	if err = a.edit(ctx, func(s *store.Snapshot) (*volumes.Edit, error) { return adoption(s, name, n.ID, req.Options) }); err != nil {
+	if err = a.edit(ctx, plan); err != nil {
 		return err
 	}
 	return a.inspect(w, r)
+}
+
+// takeover returns the plan that gives a volume without data the earlier data on a node. It is nil
+// if the volume has data, or the node has none.
+func (a *API) takeover(ctx context.Context, s *store.Snapshot, name, node string, options map[string]string) func(*store.Snapshot) (*volumes.Edit, error) {
+	pieces := a.survey(ctx, s, Measured{Name: name}).pieces
+	plan := func(s *store.Snapshot) (*volumes.Edit, error) {
+		e, err := editOrCreate(s, name)
+		if err != nil {
+			return nil, err
+		}
+		if !volumes.Unused(e.New) {
+			return nil, conflict("volume %s is a volume of the swarm already: see skep volume ls", name)
+		}
+		ps, err := volumes.Promotions(s, e.New, pieces, volumes.Choice{Node: node})
+		if err != nil {
+			return nil, err
+		}
+		e.New = volumes.Promoted(s, ps[0], pieces)
+		return e, cmp.Or(volumes.CheckCompanions(s, e.New, claimsOn(s, name)), e.SetOptions(withOptions(e.New.Options, options)))
+	}
+	if _, err := plan(s); err != nil {
+		return nil
+	}
+	return plan
+}
+
+// editOrCreate returns the edit of the record of a name, which is new if there is none.
+func editOrCreate(s *store.Snapshot, name string) (*volumes.Edit, error) {
+	if v := volumes.Named(s, name); v != nil {
+		return volumes.NewEdit(v), nil
+	}
+	return volumes.Create(name, nil)
 }
 
 func findNode(s *store.Snapshot, ref string) (*object.Node, error) {
@@ -72,13 +106,10 @@ func (a *API) checkLocal(ctx context.Context, s *store.Snapshot, n *object.Node,
 // adoption makes a node's local volume the data of a name. A record may exist if it has no data, or
 // if the node is its home and cannot provide the data.
 func adoption(s *store.Snapshot, name, node string, options map[string]string) (e *volumes.Edit, err error) {
-	v := volumes.Named(s, name)
-	if v != nil {
-		e = volumes.NewEdit(v)
-	} else if e, err = volumes.Create(name, nil); err != nil {
+	if e, err = editOrCreate(s, name); err != nil {
 		return nil, err
 	}
-	switch {
+	switch v := e.Old; {
 	case v == nil, v.Home == "" && v.Move == nil:
 		e.New = volumes.Settle(e.New, node, object.OriginLocal)
 	case v.Error != "" && v.Move == nil && (v.Origin == object.OriginNew || v.Origin == object.OriginLocal || v.Home == node):
@@ -86,7 +117,7 @@ func adoption(s *store.Snapshot, name, node string, options map[string]string) (
 		volumes.Overtaken(e.New, 0)
 		volumes.Choose(s, e.New)
 	default:
-		return nil, conflict("volume %s is a volume of the swarm already: see skep volume ls", name)
+		return nil, conflict("volume %s is a volume of the swarm already: see skep volume ls --all, and skep volume promote to give it other data", name)
 	}
 	claims := claimsOn(s, name)
 	for _, c := range claims {
@@ -151,70 +182,11 @@ func (a *API) move(w http.ResponseWriter, r *http.Request) error {
 			v.MoveError, v.MoveFailed = "", 0
 			tx.Update(v)
 		}
-		_, err = volumes.Move(tx, v, n, rate, time.Now())
+		_, err = volumes.Move(tx, v, n, volumes.MoveOptions{Rate: rate, Force: req.Force}, time.Now())
 		return err
 	})
 }
 
 func (a *API) cancel(w http.ResponseWriter, r *http.Request) error {
 	return a.change(w, r, func(tx *store.Tx, v *object.Volume) error { return volumes.Cancel(tx, v, time.Now()) })
-}
-
-func (a *API) proposePromotions(w http.ResponseWriter, r *http.Request) error {
-	s, err := a.State.Read(r.Context())
-	if err != nil {
-		return err
-	}
-	v, err := find(s, r.PathValue("name"))
-	if err != nil {
-		return err
-	}
-	ps, err := promotions(s, v, httpapi.Param(r, "node"))
-	if err != nil {
-		return err
-	}
-	reply := volumeview.Promotions{Now: time.Now()}
-	for _, p := range ps {
-		reply.Copies = append(reply.Copies, volumeview.Promotion{Volume: p.Volume.Name, Node: volumes.NodeName(s, p.Node), NodeID: p.Node, Taken: instant(p.Taken)})
-	}
-	return httpapi.WriteJSON(w, http.StatusOK, reply)
-}
-
-func promotions(s *store.Snapshot, v *object.Volume, node string) ([]volumes.Promotion, error) {
-	if node != "" {
-		n, err := s.Nodes.Find(node)
-		if err != nil {
-			return nil, err
-		}
-		node = n.ID
-	}
-	return volumes.Promotions(s, v, node)
-}
-
-// promote promotes only copies that the user has seen, or newer ones on the same node.
-func (a *API) promote(w http.ResponseWriter, r *http.Request) error {
-	req, err := httpapi.Decode[volumeview.Promotions](r)
-	if err != nil {
-		return err
-	}
-	if len(req.Copies) == 0 {
-		return httpapi.Invalid("the request names no copy")
-	}
-	return a.change(w, r, func(tx *store.Tx, v *object.Volume) error {
-		ps, err := promotions(tx.Base(), v, req.Copies[0].NodeID)
-		if err != nil {
-			return err
-		}
-		for _, p := range ps {
-			if !slices.ContainsFunc(req.Copies, func(seen volumeview.Promotion) bool { return covers(seen, p) }) {
-				return conflict("the copy of volume %s is not the one that was shown: run skep volume promote %s again", p.Volume.Name, v.Name)
-			}
-		}
-		volumes.Promote(tx, ps)
-		return nil
-	})
-}
-
-func covers(seen volumeview.Promotion, p volumes.Promotion) bool {
-	return seen.Volume == p.Volume.Name && seen.NodeID == p.Node && seen.Taken.IsZero() == (p.Taken == 0) && !instant(p.Taken).Before(seen.Taken)
 }

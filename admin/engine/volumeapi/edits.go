@@ -123,15 +123,28 @@ func checkEdit(s *store.Snapshot, e *volumes.Edit) error {
 		return conflict("volume %s is being removed", v.Name)
 	case e.Old != nil:
 		return volumes.CheckWriters(v, claims)
-	case v.Origin == object.OriginLocal:
+	case takesData(v):
 		return cmp.Or(volumes.CheckRoom(s, 1), volumes.CheckWriters(v, claims))
 	}
 	return cmp.Or(volumes.CheckRoom(s, 1), checkUnused(s, v.Name, claims), volumes.CheckWriters(v, claims))
 }
 
+// takesData reports whether a new record begins with data that a node has, and not empty.
+func takesData(v *object.Volume) bool {
+	return v.Origin == object.OriginLocal || v.Origin == object.OriginKept
+}
+
 func write(tx *store.Tx, edits []*volumes.Edit) error {
 	volumes.Write(tx, edits)
 	for _, e := range edits {
+		if e.Old == nil {
+			tx.Prefer(volumes.LineageFormat) // so that its record can say what is in doubt
+		}
+		if _, set := e.New.Options["shrink"]; set { // earlier managers cannot read it
+			if err := tx.Require(volumes.LineageFormat); err != nil {
+				return err
+			}
+		}
 		if secret := volumes.SecretNamed(tx.Base(), e.New.Target); secret != nil && retargets(e) {
 			tx.There(secret)
 		}
@@ -164,7 +177,7 @@ func (a *API) try(ctx context.Context, d Draft, edits []*volumes.Edit) error {
 	var names []string
 	var targeted []*object.Volume
 	for _, e := range edits {
-		if e.Old == nil && e.New.Origin != object.OriginLocal {
+		if e.Old == nil && !takesData(e.New) {
 			names = append(names, e.New.Name)
 		}
 		if retargets(e) && len(targeted) < maxTried {

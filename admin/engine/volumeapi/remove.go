@@ -64,13 +64,18 @@ func (a *API) awaitRemoval(ctx context.Context, id string) error {
 	}
 }
 
-// CheckNodeRemoval refuses to remove a node that is the home of volumes.
+// CheckNodeRemoval refuses to remove a node that is the home of volumes, or has the last copy of some.
 func CheckNodeRemoval(s *store.Snapshot, n *object.Node) error {
-	names := volumes.HomedOn(s, n.ID)
-	if len(names) == 0 {
-		return nil
+	node := volumes.NodeName(s, n.ID)
+	if names := volumes.HomedOn(s, n.ID); len(names) > 0 {
+		return errkind.Errorf(errdefs.ErrFailedPrecondition,
+			"node %s is the home of these volumes: %s. Move them with skep volume move. If the node is lost, use skep volume promote or skep volume restore. --force removes the node with their data",
+			node, strings.Join(names, ", "))
 	}
-	return errkind.Errorf(errdefs.ErrFailedPrecondition,
-		"node %s is the home of these volumes: %s. Move them with skep volume move. If the node is lost, use skep volume promote or skep volume restore. --force removes the node with their data",
-		volumes.NodeName(s, n.ID), strings.Join(names, ", "))
+	if names := volumes.LastCopiesOn(s, n.ID); len(names) > 0 {
+		return errkind.Errorf(errdefs.ErrFailedPrecondition,
+			"node %s has the last good copy of these volumes: %s. Bring it or their homes back, and see skep status. --force removes the node with those copies",
+			node, strings.Join(names, ", "))
+	}
+	return nil
 }

@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"skep/admin/volumeview"
 	"skep/store"
 	"skep/store/homes"
@@ -24,6 +26,8 @@ func view(s *store.Snapshot, usage *volumes.Usage, v *object.Volume, now time.Ti
 		Standbys: o.Copies - 1, Every: o.Every, Copies: copies(s, v), Backup: backupStatus(s, v, now),
 		Removing: v.Removing, Rival: volumes.NodeName(s, v.Rival), Error: v.Error, MoveError: v.MoveError,
 	}
+	out.HomeAway, out.Doubt = volumes.Away(s, v.Home), v.Doubt
+	out.Starting, out.Deposed = v.Left != "", deposed(s, usage, v)
 	if n, ok := s.Nodes.Get(v.Home); ok {
 		out.Restarting = homes.Restarting(n)
 	}
@@ -41,8 +45,12 @@ func state(s *store.Snapshot, v *object.Volume) string {
 		return "restoring on " + volumes.NodeName(s, v.Move.To)
 	case v.Rival != "":
 		return "two homes"
+	case volumes.Unused(v) && v.Error != "", v.Doubt != "" && volumes.Up(s, v.Home):
+		return "in doubt"
 	case v.Home == "":
 		return "new"
+	case volumes.Away(s, v.Home):
+		return "home away"
 	case !volumes.Up(s, v.Home):
 		return "home down"
 	case v.Error != "":
@@ -53,6 +61,21 @@ func state(s *store.Snapshot, v *object.Volume) string {
 		return "preparing"
 	}
 	return "ready"
+}
+
+// deposed returns a node that is not connected, and on which a task of an earlier epoch may still
+// run, or nothing.
+func deposed(s *store.Snapshot, usage *volumes.Usage, v *object.Volume) string {
+	earlier := func(tv object.TaskVolume) bool { return tv.ID == v.ID && tv.Epoch < v.Epoch }
+	for _, user := range usage.Users(v) {
+		for t := range s.Tasks.By(store.ByService, user.Service.ID) {
+			mayRun := t.Status.State == swarm.TaskStateRunning && t.NodeID != v.Home && !volumes.Up(s, t.NodeID)
+			if mayRun && slices.ContainsFunc(t.Volumes, earlier) {
+				return volumes.NodeName(s, t.NodeID)
+			}
+		}
+	}
+	return ""
 }
 
 func userNames(users []volumes.User) []string {
@@ -75,6 +98,7 @@ func copies(s *store.Snapshot, v *object.Volume) []volumeview.Copy {
 		if !c.Ahead {
 			list = append(list, volumeview.Copy{
 				Node: volumes.NodeName(s, c.Node), Up: volumes.Up(s, c.Node), Taken: instant(c.Taken), Standby: c.Until == 0, Error: c.Error,
+				Shrinks: c.Shrinks,
 			})
 		}
 	}

@@ -50,6 +50,7 @@ type standing struct {
 	name, home string
 	epoch      uint64
 	halted     bool
+	failed     bool
 }
 
 func standingOf(s *store.Snapshot, id string) standing {
@@ -57,7 +58,7 @@ func standingOf(s *store.Snapshot, id string) standing {
 	if !ok {
 		return standing{}
 	}
-	return standing{name: v.Name, home: v.Home, epoch: v.Epoch, halted: volumes.Halted(v)}
+	return standing{name: v.Name, home: v.Home, epoch: v.Epoch, halted: volumes.Halted(v), failed: v.Error != ""}
 }
 
 // concernedByVolumes adds the slots whose tasks may mount a volume that has changed for them.

@@ -29,9 +29,15 @@ const (
 
 // check returns the first reason why the node is not fit, or fit.
 func (d *demand) check(n *candidateNode) filter {
-	switch {
-	case n.node.Status.State != swarm.NodeStateReady || n.node.Spec.Availability != swarm.NodeAvailabilityActive:
+	if n.node.Status.State != swarm.NodeStateReady || n.node.Spec.Availability != swarm.NodeAvailabilityActive {
 		return notReady
+	}
+	return d.checkAvailable(n)
+}
+
+// checkAvailable is check for a node that takes tasks.
+func (d *demand) checkAvailable(n *candidateNode) filter {
+	switch {
 	case !n.free.Fits(&d.reserved):
 		return noResources
 	case len(d.plugins) > 0 && !hasPlugins(n.node, d.plugins):

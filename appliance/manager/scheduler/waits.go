@@ -39,6 +39,8 @@ func unmountable(s *store.Snapshot, v *object.Volume) string {
 		return fmt.Sprintf("volume %s is on both %s and %s: skep volume promote %[1]s --node NODE chooses one", v.Name, home, volumes.NodeName(s, v.Rival))
 	case v.Move != nil:
 		return moving(s, v)
+	case v.Error != "" && volumes.Unused(v):
+		return fmt.Sprintf("volume %s is not started empty: %s", v.Name, v.Error)
 	case v.Error != "":
 		return fmt.Sprintf("volume %s cannot be used on %s: %s", v.Name, home, v.Error)
 	case !volumes.Up(s, v.Home):
@@ -66,10 +68,19 @@ func unavailable(s *store.Snapshot, id string) string {
 	}
 }
 
+// keepsTasksOf reports whether a drained node still runs the tasks of a volume that cannot leave it.
+// A drain must not take a database down for longer than its move needs.
+func keepsTasksOf(n *object.Node, v *object.Volume) bool {
+	emptied := n.Spec.Availability == swarm.NodeAvailabilityDrain && !homes.Restarting(n)
+	return emptied && n.Status.State == swarm.NodeStateReady && volumes.Stranded(v)
+}
+
 // unfitHome returns why a task cannot be assigned to the home of v now, or "".
 func (m *mirror) unfitHome(t *object.Task, d *demand, v *object.Volume) string {
 	n, f := m.nodes[v.Home], notReady
-	if n != nil {
+	if n != nil && keepsTasksOf(n.node, v) {
+		f = d.checkAvailable(n)
+	} else if n != nil {
 		f = d.check(n)
 	}
 	where := fmt.Sprintf("volume %s is on %s", v.Name, volumes.NodeName(m.snap, v.Home))

@@ -80,10 +80,20 @@ func (n volumeNodes) List(ctx context.Context, node string) (inv volumerpc.Inven
 	return inv, err
 }
 
-func (n volumeNodes) Activate(ctx context.Context, node string, ref volumerpc.Ref, origin object.VolumeOrigin) error {
+func (n volumeNodes) Activate(ctx context.Context, node string, ref volumerpc.Ref, from volumerpc.Source) error {
+	origin := from.Origin
 	err := n.call(ctx, node, 500*time.Millisecond, func() error { return n.activate(node, ref, origin) })
 	n.s.trace.Log("%s: activate %s/%d on %s from %s: %v", n.leader, ref.Name, ref.Epoch, node, origin, err)
 	return err
+}
+
+// These nodes keep no lineages and no mirrors, like those of an earlier version.
+func (volumeNodes) Confirm(context.Context, string, volumerpc.Ref, volumerpc.Seen) error {
+	return errdefs.ErrNotImplemented
+}
+
+func (volumeNodes) DropMirror(context.Context, string, volumerpc.Ref) error {
+	return errdefs.ErrNotImplemented
 }
 
 func (n volumeNodes) Close(ctx context.Context, node string, ref volumerpc.Ref) error {
@@ -91,6 +101,9 @@ func (n volumeNodes) Close(ctx context.Context, node string, ref volumerpc.Ref) 
 }
 
 func (n volumeNodes) Copy(ctx context.Context, r volumerpc.Round, _ volumerpc.Progress) (res volumerpc.Result, err error) {
+	if r.Mode == volumerpc.Dry {
+		return res, n.call(ctx, r.To, 500*time.Millisecond, func() error { return nil })
+	}
 	var sent *directoryOf
 	err = n.call(ctx, r.From, 500*time.Millisecond, func() (failed error) {
 		sent, failed = n.read(r)

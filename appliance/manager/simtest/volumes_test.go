@@ -113,7 +113,7 @@ func (s *swarmed) actOnVolumes() {
 	switch s.rng.IntN(24) {
 	case 0, 1, 2:
 		s.ask("move", w, func(tx *store.Tx, v *object.Volume, n *object.Node) error {
-			_, err := volumes.Move(tx, v, n, 0, time.Now())
+			_, err := volumes.Move(tx, v, n, volumes.MoveOptions{}, time.Now())
 			return err
 		})
 	case 3:
@@ -168,8 +168,14 @@ func (s *swarmed) ask(what string, w *worker, do func(*store.Tx, *object.Volume,
 }
 
 func (s *swarmed) promote(tx *store.Tx, v *object.Volume, _ *object.Node) error {
-	ps, err := volumes.Promotions(tx.Base(), v, "")
-	volumes.Promote(tx, ps)
+	var pieces []volumes.Piece
+	for n := range tx.Base().Nodes.All() {
+		pieces = append(pieces, volumes.Recorded(tx.Base(), n.ID)...)
+	}
+	ps, err := volumes.Promotions(tx.Base(), v, pieces, volumes.Choice{})
+	for _, p := range ps {
+		tx.Update(volumes.Promoted(tx.Base(), p, pieces))
+	}
 	s.storage.locked(func() {
 		for _, p := range ps {
 			s.storage.agreed[volumerpc.Ref{ID: p.Volume.ID, Name: p.Volume.Name, Epoch: p.Volume.Epoch + 1}] = true
@@ -196,7 +202,7 @@ func (s *swarmed) unsettledVolumes(snap *store.Snapshot) string {
 		}
 		if slices.ContainsFunc(usage.Group(v), func(m *object.Volume) bool { return m.Home != v.Home }) {
 			n, _ := snap.Nodes.Get(v.Home)
-			s.write(func(tx *store.Tx) { _, _ = volumes.Move(tx, v, n, 0, time.Now()) })
+			s.write(func(tx *store.Tx) { _, _ = volumes.Move(tx, v, n, volumes.MoveOptions{}, time.Now()) })
 			return "volume " + v.Name + " is apart from its group"
 		}
 		whole := 1

@@ -32,7 +32,9 @@ func backedUp(t *testing.T, level object.Format, change func(*object.Volume)) (*
 		tx.Create(secret)
 		tx.Create(v)
 	})
-	r := newRound(s.Snapshot(), newDisks(), noon)
+	d := newDisks()
+	d.put("a", survey{Inventory: (&world{disks: "a:home/1"}).inventory("a")})
+	r := newRound(s.Snapshot(), d, noon)
 	return r, r.byID["id"]
 }
 

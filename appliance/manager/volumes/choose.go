@@ -2,12 +2,14 @@ package volumes
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/scheduler"
-	"skep/store"
+	"skep/store/homes"
 	"skep/store/object"
 	rules "skep/store/volumes"
 )
@@ -60,10 +62,23 @@ func (r *round) candidates(group []*object.Volume, refuse func(*object.Node) str
 
 // nextHome chooses where a group of volumes moves, or says why there is no such node.
 func (r *round) nextHome(group []*object.Volume) (node, why string) {
+	if why = cmp.Or(r.leftBehind(group), r.visited(group)); why != "" {
+		return "", why
+	}
 	cs, why := r.candidates(group, func(n *object.Node) string {
-		return cmp.Or(r.refuses(group, n), r.tooBusy(group, n))
+		return cmp.Or(r.refuses(group, n), r.heldBack(group, n.ID), r.unfit(group, n.ID))
 	})
-	return best(cs), why
+	return best(cs), fmt.Sprintf("no node can take it from %s: %s", r.name(group[0].Home), why)
+}
+
+// heldBack returns why a node's copy of one of some volumes would refuse a round, or nothing.
+func (r *round) heldBack(group []*object.Volume, node string) string {
+	for _, v := range group {
+		if d := r.dirOn(v, node); d != nil && d.Shrinks && !rules.OptionsOf(v).MayShrink {
+			return "its copy would lose most of its files"
+		}
+	}
+	return ""
 }
 
 // refuses returns why a node cannot have the data of volumes, or nothing.
@@ -84,26 +99,67 @@ func (r *round) refuses(group []*object.Volume, n *object.Node) string {
 	return ""
 }
 
-// tooBusy returns why the tasks that use a group of volumes would not fit on a node, or nothing.
-func (r *round) tooBusy(group []*object.Volume, n *object.Node) string {
-	free := scheduler.Have(&n.Description.Resources)
-	for t := range r.snap.Tasks.By(store.ByNode, n.ID) {
-		if rev := r.snap.Revision(t.ServiceID, t.SpecVersion); rev != nil && !object.Over(t) {
-			free.Take(new(scheduler.Reserved(&rev.Spec)), 1)
+// unfit returns why the scheduler would not start the tasks of a group of volumes on a node, or nothing.
+func (r *round) unfit(group []*object.Volume, node string) string {
+	n, ok := r.snap.Nodes.Get(node)
+	if !ok {
+		return "it is not in the swarm"
+	}
+	var before []*object.Volume
+	for _, v := range r.drafts {
+		if !slices.Contains(group, v) && arrivesBefore(v, group[0], node) {
+			before = append(before, v)
 		}
 	}
-	seen := map[string]bool{}
+	elsewhere := func(vs []*object.Volume) []*object.Task {
+		return slices.DeleteFunc(r.wantedTasks(vs), func(t *object.Task) bool { return t.NodeID == node })
+	}
+	return scheduler.Unfit(r.snap, n, elsewhere(before), elsewhere(group))
+}
+
+// arrivesBefore reports whether the tasks of a volume have a claim on a node that comes before that
+// of another's. Of two moves that do not both fit, the later one gives way.
+func arrivesBefore(v, other *object.Volume, node string) bool {
+	switch {
+	case v.Move == nil:
+		return v.Home == node
+	case v.Move.To != node:
+		return false
+	case other.Move == nil || rules.Halted(v):
+		return true
+	}
+	return cmp.Or(cmp.Compare(v.Move.Started, other.Move.Started), cmp.Compare(v.Move.ID, other.Move.ID)) < 0
+}
+
+// wantedTasks returns the tasks that are to run with any of some volumes.
+func (r *round) wantedTasks(vs []*object.Volume) (tasks []*object.Task) {
+	for _, v := range vs {
+		for _, t := range r.tasksOf(v) {
+			if wanted(t) && !slices.Contains(tasks, t) {
+				tasks = append(tasks, t)
+			}
+		}
+	}
+	return tasks
+}
+
+// leftBehind returns which local data the tasks of a group of volumes would lose by a move, or nothing.
+func (r *round) leftBehind(group []*object.Volume) string {
+	for _, t := range r.wantedTasks(group) {
+		svc, ok := r.snap.Services.Get(t.ServiceID)
+		if local := homes.VolumesOf(r.snap, t); ok && len(local) > 0 {
+			return fmt.Sprintf("service %s also has data in %s, which would stay on %s: make that a volume of the swarm (skep volume adopt), or use skep volume move --force",
+				svc.Spec.Name, strings.Join(local, " and "), r.name(group[0].Home))
+		}
+	}
+	return ""
+}
+
+// visited returns which container keeps one of a group of volumes from being closed, or nothing.
+func (r *round) visited(group []*object.Volume) string {
 	for _, v := range group {
-		for _, user := range r.usage.Users(v) {
-			if seen[user.Service.ID] {
-				continue
-			}
-			seen[user.Service.ID] = true
-			want := scheduler.Reserved(&user.Service.Spec.TaskTemplate)
-			if !free.Fits(&want) {
-				return "it lacks the resources that service " + user.Service.Spec.Name + " reserves"
-			}
-			free.Take(&want, 1)
+		if home := r.openHome(v); home != nil && home.Visitor != "" {
+			return fmt.Sprintf("container %.12s on %s has volume %s mounted, and is no task: stop it first", home.Visitor, r.name(v.Home), v.Name)
 		}
 	}
 	return ""

@@ -23,7 +23,11 @@ type survey struct {
 	volumerpc.Inventory
 	// began is the value of disks.clock when the request was made.
 	began uint64
+	// ended is its value when the answer was stored.
+	ended uint64
 	at    time.Time
+	// failing is when the requests began to fail.
+	failing time.Time
 	// failed is set if there was no answer. stale is set if a step has ended on the node since.
 	failed, stale bool
 }
@@ -33,6 +37,8 @@ type survey struct {
 // Steps change the disks, so an inventory counts for a volume only if it was requested after the
 // last step for that volume on that node had ended.
 type disks struct {
+	// began is when this leader began to ask.
+	began   time.Time
 	clock   uint64
 	surveys map[string]survey
 	// touched has the clock at which the last step ended, and busy counts the running ones.
@@ -56,6 +62,11 @@ func (d *disks) end(p place) {
 	if d.busy[p]--; d.busy[p] == 0 {
 		delete(d.busy, p)
 	}
+	d.touch(p)
+}
+
+// touch makes the inventories that were requested so far void for a place.
+func (d *disks) touch(p place) {
 	d.touched[p] = d.tick()
 	d.doubt(p.node)
 }
@@ -79,8 +90,15 @@ func (d *disks) put(node string, s survey) {
 			s.stale = true
 		}
 	}
+	s.ended, s.failing = d.tick(), s.at
+	if last := d.surveys[node]; last.failed {
+		s.failing = last.failing
+	}
 	d.surveys[node] = s
 }
+
+// later reports whether a node was asked for its inventory after another one had answered.
+func (d *disks) later(node, other string) bool { return d.surveys[node].began > d.surveys[other].ended }
 
 // known reports whether the inventory of a place's node is true of its volume.
 func (d *disks) known(p place) bool {

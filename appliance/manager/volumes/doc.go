@@ -14,9 +14,9 @@
 //
 // Volumes that a task mounts together wait for each other in copied and sent. Any failure before
 // the transaction opens the old home again, in a new epoch, which makes late requests for the move
-// void.
+// void. After it, the volume goes back if its tasks do not start (arrival.go).
 //
-// The loop deletes a directory only if the volume is being removed, if it is not a whole copy, or
-// if it is an older copy and the home has just been seen with the data. Everything else that
-// contradicts a record is set aside.
+// Whose data is the newest is decided by the lineages on the disks, not by the record
+// (standing.go, doubts.go). tidy.go has every decision to delete or set aside. DESIGN.md has the
+// states and transitions as tables.
 package volumes

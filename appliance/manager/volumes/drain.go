@@ -14,8 +14,9 @@ import (
 
 const (
 	// moveAgain is the pause after a failed move from a drained node. Each attempt may restart
-	// the tasks.
-	moveAgain = 5 * time.Minute
+	// the tasks, so it doubles up to lastMoveAgain.
+	moveAgain     = 5 * time.Minute
+	lastMoveAgain = 6 * time.Hour
 	// forget is how long a record tells of a failed move.
 	forget = time.Hour
 )
@@ -30,26 +31,31 @@ func (r *round) drained(node string) bool {
 func (r *round) drain(v *object.Volume) {
 	if !r.drained(v.Home) {
 		if v.MoveError != "" && r.elapsed(v.MoveFailed, forget) {
-			v.MoveError, v.MoveFailed = "", 0
+			v.MoveError, v.MoveFailed, v.MoveFailures = "", 0, 0
 		}
 		return
 	}
 	group := slices.DeleteFunc(r.group(v), func(m *object.Volume) bool { return m.Home != v.Home || m.Removing })
-	if slices.ContainsFunc(group, func(m *object.Volume) bool {
-		return m.Move != nil || !r.healthy(m) || !r.surveyed(m) || !r.elapsed(m.MoveFailed, moveAgain)
-	}) {
+	if slices.ContainsFunc(group, func(m *object.Volume) bool { return !r.mayLeave(m) }) {
 		return
 	}
 	to, why := r.nextHome(group)
 	for _, m := range group {
 		m.MoveError, m.MoveFailed = "", 0
 		if to == "" {
-			m.MoveError = fmt.Sprintf("no node can take it from %s: %s", r.name(v.Home), why)
+			m.MoveError = why
 			continue
 		}
 		id := fmt.Sprintf("%s-%d", v.ID, r.snap.Index)
 		m.Move = &object.VolumeMove{ID: id, To: to, Phase: object.MoveCopying, Drain: true, Started: r.now.UnixNano()}
 	}
+}
+
+// mayLeave reports whether a move of a volume may begin now.
+func (r *round) mayLeave(v *object.Volume) bool {
+	pause := min(moveAgain<<min(max(v.MoveFailures-1, 0), 16), lastMoveAgain)
+	ready := v.Move == nil && r.surveyed(v) && r.confirmed(v)
+	return ready && r.elapsed(v.MoveFailed, pause)
 }
 
 // group returns the drafts of the volumes that must share a home with v.

@@ -65,6 +65,10 @@ func (j *job) perform(ctx context.Context) (effect, error) {
 	switch j.action {
 	case activate:
 		return j.activate(ctx)
+	case confirm:
+		return nil, j.nodes.Confirm(ctx, j.node, j.ref, j.seen)
+	case dropMirror:
+		return nil, j.nodes.DropMirror(ctx, j.node, j.ref)
 	case precopy:
 		return j.forMove(j.precopy(ctx))
 	case finish:
@@ -90,7 +94,8 @@ func (j *job) perform(ctx context.Context) (effect, error) {
 func (j *job) passing(err error) bool { return errdefs.IsUnavailable(err) && j.failures < patience }
 
 func (j *job) activate(ctx context.Context) (effect, error) {
-	err := j.nodes.Activate(ctx, j.node, j.ref, j.v.Origin)
+	from := volumerpc.Source{Origin: j.v.Origin, Key: j.v.Source, Continues: !rules.Chosen(j.snap, j.v)}
+	err := j.nodes.Activate(ctx, j.node, j.ref, from)
 	if j.passing(err) {
 		return nil, err
 	}
@@ -98,8 +103,8 @@ func (j *job) activate(ctx context.Context) (effect, error) {
 		if v.Home != j.node || v.Origin != j.v.Origin {
 			return
 		}
-		if v.Error = text(err); err == nil {
-			v.Origin = ""
+		if v.Error, v.Doubt = text(err), ""; err == nil {
+			v.Origin, v.Source = "", ""
 		}
 	}, err
 }
@@ -128,8 +133,9 @@ func (j *job) forMove(e effect, err error) (effect, error) {
 }
 
 func (j *job) copy(ctx context.Context, mode volumerpc.Mode, rate int64) (volumerpc.Result, error) {
+	o := rules.OptionsOf(j.v)
 	return j.nodes.Copy(ctx, volumerpc.Round{
-		Ref: j.ref, From: j.v.Home, To: j.node, Mode: mode, Rate: rate, MaxPause: rules.OptionsOf(j.v).MaxPause,
+		Ref: j.ref, From: j.v.Home, To: j.node, Mode: mode, Rate: rate, MaxPause: o.MaxPause, MayShrink: o.MayShrink,
 	}, j.progress)
 }
 
@@ -147,7 +153,10 @@ func (j *job) precopy(ctx context.Context) (effect, error) {
 		_, err := j.copy(ctx, mode, rate)
 		noSnapshot := mode == volumerpc.Instant && err != nil && !errdefs.IsUnavailable(err)
 		if noSnapshot {
-			break
+			// The fault may be the target's, and must then end the move before any task stops.
+			if err = j.dryRound(ctx); err == nil {
+				break
+			}
 		}
 		if err != nil {
 			return nil, err
@@ -159,6 +168,15 @@ func (j *job) precopy(ctx context.Context) (effect, error) {
 		before = took
 	}
 	return func(v *object.Volume, _ time.Time) { v.Move.Phase = object.MoveCopied }, nil
+}
+
+// dryRound fails if the target would refuse the last round. An earlier version cannot be asked.
+func (j *job) dryRound(ctx context.Context) error {
+	if !keepsLineage(j.snap, j.v.Home) || !keepsLineage(j.snap, j.node) {
+		return nil
+	}
+	_, err := j.copy(ctx, volumerpc.Dry, 0)
+	return err
 }
 
 // finish closes the home and sends the rest, as fast as it can, because the tasks wait.

@@ -43,6 +43,7 @@ func Run(ctx context.Context, cfg Config) error {
 		Config: cfg, disks: newDisks(), asking: map[string]bool{}, jobs: map[step]*job{}, failed: map[step]failure{},
 		ended: make(chan func() error),
 	}
+	k.disks.began = time.Now()
 	ctx, cancel := context.WithCancel(ctx)
 	defer k.wg.Wait()
 	defer cancel()
@@ -104,17 +105,20 @@ func (k *keeper) wait(ctx context.Context, ch store.Changes, next time.Time) err
 }
 
 // matters reports whether changes can affect a decision. Most changes are of tasks, which count
-// only while a volume waits for them to stop, or for a node with resources.
+// only if they have volumes, or while a volume waits for them to stop, or for a node with resources.
 func matters(ch store.Changes) bool {
 	if ch.All || slices.ContainsFunc(ch.Keys, func(k store.Key) bool { return k.Kind != object.KindTask }) {
 		return true
 	}
 	for v := range ch.Snapshot.Volumes.All() {
-		if rules.Halted(v) || v.MoveError != "" {
+		if rules.Halted(v) || v.MoveError != "" || v.Origin != "" || v.Left != "" {
 			return true
 		}
 	}
-	return false
+	return ch.Snapshot.Volumes.Len() > 0 && slices.ContainsFunc(ch.Keys, func(k store.Key) bool {
+		t, ok := ch.Snapshot.Tasks.Get(k.ID)
+		return ok && len(t.Volumes) > 0
+	})
 }
 
 // spawn runs f in a goroutine, and what f returns in the loop's.
@@ -163,6 +167,7 @@ func effectOn(s *store.Snapshot, old *object.Volume, e effect, now time.Time) *s
 		if m != old && m.Move != nil && m.Move.ID == old.Move.ID {
 			m = object.Copy(m)
 			rules.Abandon(m, "volume "+v.Name+": "+v.MoveError, now)
+			object.Lower(m, s.Cluster().Level())
 			tx.Update(m)
 		}
 	}

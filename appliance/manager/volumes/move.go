@@ -3,6 +3,8 @@ package volumes
 import (
 	"slices"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"skep/store/object"
 	rules "skep/store/volumes"
 )
@@ -12,29 +14,58 @@ func (r *round) advance(v *object.Volume) {
 	if v.Move == nil {
 		return
 	}
-	members := slices.DeleteFunc(slices.Clone(r.drafts), func(m *object.Volume) bool { return m.Move == nil || m.Move.ID != v.Move.ID })
+	members := r.members(v)
 	all := func(phase object.MovePhase) bool {
 		return !slices.ContainsFunc(members, func(m *object.Volume) bool { return m.Move.Phase != phase || !r.surveyed(m) })
 	}
 	why, silently := r.obstacle(v)
 	switch {
+	case why != "" && silently:
+		r.abandon(members, "")
 	case why != "":
-		if silently {
-			why = ""
-		}
-		for _, m := range members {
-			rules.Abandon(m, why, r.now)
-		}
+		r.abandon(members, why)
 	case all(object.MoveCopied):
-		for _, m := range members {
-			m.Move.Phase, m.Move.Done, m.Move.Total = object.MoveStopping, 0, 0
-		}
+		r.stopTasks(members)
 	case v.Move.Restore != nil && v.Move.Phase == object.MoveStopping && !r.inUse(v):
 		r.replace(v)
 	case all(object.MoveSent) && !slices.ContainsFunc(members, r.blocked):
 		for _, m := range members {
 			r.arrive(m)
 		}
+	}
+}
+
+// members returns the volumes that move together with v, and v.
+func (r *round) members(v *object.Volume) []*object.Volume {
+	return slices.DeleteFunc(slices.Clone(r.drafts), func(m *object.Volume) bool { return m.Move == nil || m.Move.ID != v.Move.ID })
+}
+
+func (r *round) abandon(members []*object.Volume, why string) {
+	for _, m := range members {
+		rules.Abandon(m, why, r.now)
+	}
+}
+
+// stopTasks ends the phases in which the tasks run. Whatever can be known to fail the move has been
+// checked by now, or is here.
+func (r *round) stopTasks(members []*object.Volume) {
+	for _, m := range members {
+		answers := r.serves(m.Home) && !r.disks.surveys[m.Home].failed
+		if answers && !r.disks.known(place{m.ID, m.Home}) {
+			return // the home's inventory from after the last round is on its way
+		}
+		if m.Move.Restore == nil && (!r.up(m.Move.To) || !r.confirmed(m)) {
+			return // nothing could be sent to or from a node that is away
+		}
+	}
+	if why := r.visited(members); why != "" {
+		r.abandon(members, why)
+		return
+	}
+	served := slices.ContainsFunc(r.wantedTasks(members), func(t *object.Task) bool { return t.Status.State == swarm.TaskStateRunning })
+	for _, m := range members {
+		m.Move.Phase, m.Move.Served = object.MoveStopping, served
+		m.Move.Done, m.Move.Total = 0, 0
 	}
 }
 
@@ -46,42 +77,72 @@ func (r *round) blocked(v *object.Volume) bool {
 // obstacle returns why a move cannot go on. It is silent if the drain that began the move has
 // ended, or may begin another one at once.
 func (r *round) obstacle(v *object.Volume) (why string, silently bool) {
-	m := v.Move
+	m, c := v.Move, rules.CopyOn(v, v.Move.To)
 	sending := m.Restore == nil && m.Phase != object.MoveSent
-	switch c := rules.CopyOn(v, m.To); {
+	arrived := c != nil && c.Taken != 0 && c.Epoch == v.Epoch
+	switch {
 	case r.gone(m.To):
 		return r.name(m.To) + " is down", m.Drain
 	case sending && r.gone(v.Home):
 		return r.name(v.Home) + " is down", m.Drain
 	case sending && v.Error != "":
 		return v.Error, false
-	case m.Phase == object.MoveSent && (c == nil || c.Taken == 0 || c.Epoch != v.Epoch):
+	case m.Phase == object.MoveSent && !arrived:
 		return r.name(m.To) + " has lost what it was sent", false
-	case rules.Halted(v):
-		return "", false
+	case rules.Halted(v) && r.longAway(m.To):
+		return r.name(m.To) + " is not connected", false // the tasks are stopped, and must not wait for it
+	case rules.Halted(v), m.Back != "":
+		return "", false // going on is the quickest way to running tasks
 	case m.Drain && !r.drained(v.Home):
 		return "the drain has ended", true
 	case r.drained(m.To):
 		return r.name(m.To) + " is drained", m.Drain
+	case m.Restore != nil:
+		return "", false
 	}
-	return "", false
+	return r.strands(v), m.Drain
 }
+
+// strands returns why the tasks of a move could not run after it as they do now, or nothing.
+func (r *round) strands(v *object.Volume) string {
+	members := r.members(v)
+	if why := r.leftBehind(members); why != "" && !v.Move.Force {
+		return why
+	}
+	if n, ok := r.snap.Nodes.Get(v.Move.To); ok && n.Spec.Availability != swarm.NodeAvailabilityActive {
+		return r.name(n.ID) + " takes no tasks"
+	}
+	if why := r.unfit(members, v.Move.To); why != "" {
+		return r.name(v.Move.To) + " is refused because " + why
+	}
+	return ""
+}
+
+// longAway reports whether a node has had no session for longer than a restart or an election takes.
+func (r *round) longAway(node string) bool { return !r.up(node) && r.heard(node) }
 
 // arrive makes the target of a move the home. The old home has the same data, and becomes a copy.
 func (r *round) arrive(v *object.Volume) {
+	move := v.Move
 	old := object.VolumeCopy{
-		Node: v.Home, Epoch: v.Epoch, Taken: rules.CopyOn(v, v.Move.To).Taken, Tried: r.now.UnixNano(), Until: r.now.Add(spare).UnixNano(),
+		Node: v.Home, Epoch: v.Epoch, Taken: rules.CopyOn(v, move.To).Taken, Tried: r.now.UnixNano(), Until: r.now.Add(spare).UnixNano(),
 	}
-	rules.Rehome(v, v.Move.To, object.OriginCopy)
+	rules.Rehome(v, move.To, object.OriginCopy)
 	v.Copies = append(v.Copies, old)
+	switch {
+	case move.Back != "":
+		rules.NoteFailure(v, move.Back, r.now)
+	case move.Served:
+		v.Left, v.Arrived = old.Node, r.now.UnixNano()
+	default:
+		v.MoveFailures = 0
+	}
 }
 
-// replace makes an unpacked backup the data of a volume. The old home's data is set aside. If the
-// home is lost, so are the copies, because they may be all that is left of the latest writes.
+// replace makes an unpacked backup the data of a volume. The old home's data is set aside, and so are
+// the copies: the backup descends from none of them, and they may be all that is left of some files.
 func (r *round) replace(v *object.Volume) {
-	if !r.healthy(v) {
-		rules.Overtaken(v, 0)
-	}
+	rules.Overtaken(v, 0)
 	rules.Rehome(v, v.Move.To, object.OriginBackup)
 	rules.Choose(r.snap, v)
 	for i := range v.Copies {

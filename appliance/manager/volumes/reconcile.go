@@ -1,7 +1,7 @@
 package volumes
 
 import (
-	"fmt"
+	"cmp"
 	"slices"
 	"time"
 
@@ -15,62 +15,81 @@ const spare = 24 * time.Hour
 
 // reconcile corrects a record by what the disks have.
 func (r *round) reconcile(v *object.Volume) {
-	if _, ok := r.snap.Nodes.Get(v.Rival); !ok {
-		v.Rival = ""
-	}
-	if !rules.Chosen(r.snap, v) {
-		r.findHome(v)
-	}
-	r.checkCopies(v)
+	r.findHome(v)
 	r.listCopies(v)
-	if v.Home != "" && v.Origin == "" && v.Rival == "" && r.disks.known(place{v.ID, v.Home}) {
+	r.checkCopies(v)
+	opened := v.Home != "" && v.Origin == "" && v.Rival == ""
+	switch {
+	case rules.Unused(v):
+		r.checkUnused(v)
+	case opened && r.disks.known(place{v.ID, v.Home}):
 		r.checkHome(v)
 	}
 }
 
-// findHome lets the highest epoch on a disk win over the record, which a restored swarm has from
-// its backup. If the disks leave a doubt, a user has to choose.
+// findHome lets the disks say which node is the home. The record may be older than they are, after
+// the swarm was restored, or may name a node that has since joined again under another ID.
 func (r *round) findHome(v *object.Volume) {
-	for _, d := range r.dirs[v.ID] {
-		if d.Role == volumerpc.Home && d.Epoch > v.Epoch {
-			v.Home, v.Epoch, v.Origin = d.node, d.Epoch, ""
-			v.Move, v.Rival, v.Error = nil, "", ""
-		}
+	_, member := r.snap.Nodes.Get(v.Rival)
+	bothSeen := r.disks.known(place{v.ID, v.Rival}) && r.disks.known(place{v.ID, v.Home})
+	if !member || bothSeen {
+		v.Rival = "" // it is found again below, if it still is one
 	}
-	for _, d := range r.dirs[v.ID] {
+	if v.Origin != "" && rules.Chosen(r.snap, v) {
+		return // a user has chosen, with the disks in view, and that is being carried out
+	}
+	for _, d := range r.claims(v) {
 		switch {
-		case d.Role != volumerpc.Home && d.Role != volumerpc.Closed, d.Epoch < v.Epoch:
-		case v.Home == "":
-			v.Home, v.Epoch, v.Move = d.node, d.Epoch, nil
-		case d.node != v.Home && (v.Rival == "" || d.Epoch > v.Epoch):
-			v.Rival, v.Epoch, v.Move = d.node, d.Epoch, nil
-		case d.Epoch > v.Epoch:
-			v.Epoch, v.Origin, v.Move = d.Epoch, "", nil
+		case d.Epoch < v.Epoch:
+			// It is a former home, or one that a better claim has just overtaken.
+		case d.node == v.Home && d.Epoch > v.Epoch:
+			settle(v, &d)
+		case d.node != v.Home:
+			r.weigh(v, &d)
 		}
 	}
 }
 
-// checkHome sets the error of a record from the disk of its home.
-func (r *round) checkHome(v *object.Volume) {
-	d, home := r.dirOn(v, v.Home), r.name(v.Home)
-	later := slices.IndexFunc(v.Copies, func(c object.VolumeCopy) bool { return c.Epoch > v.Epoch && c.Taken != 0 && !c.Ahead })
+// claims returns the directories that are or were a volume's home, the strongest claim first.
+func (r *round) claims(v *object.Volume) []dir {
+	claims := slices.DeleteFunc(slices.Clone(r.dirs[v.ID]), func(d dir) bool { return d.Role != volumerpc.Home && d.Role != volumerpc.Closed })
+	slices.SortStableFunc(claims, func(a, b dir) int { return cmp.Compare(b.Epoch, a.Epoch) })
+	return claims
+}
+
+// weigh decides between the record's home and another node's claim of at least the same epoch.
+func (r *round) weigh(v *object.Volume, d *dir) {
+	home, later := r.openHome(v), d.Epoch > v.Epoch
 	switch {
-	case d == nil:
-		v.Error = "its directory is missing on " + home
-	case d.Role == volumerpc.Copy:
-		v.Error = home + " has only a copy of it, so its home has changed since the swarm's backup"
-	case d.Epoch != v.Epoch:
-		v.Error = fmt.Sprintf("%s has it at epoch %d, and the swarm at epoch %d", home, d.Epoch, v.Epoch)
-	case d.Role == volumerpc.Closed && !rules.Halted(v):
-		v.Error = "it was closed on " + home + " for a move that the swarm has no record of"
-	case later >= 0:
-		v.Error = fmt.Sprintf("%s has a copy of a later epoch than %s, so its home has changed since the swarm's backup", r.name(v.Copies[later].Node), home)
-	default:
-		v.Error = ""
-		if d.Size >= 0 {
-			v.Size, v.Files = d.Size, d.Files
+	case v.Home == "":
+		settle(v, d)
+	case home != nil && r.standingOf(v, home, d) != ahead:
+		// The home has all of that data, or a user has preferred it.
+	case home == nil && later && rules.Chosen(r.snap, v):
+		// A user may have preferred the home, whose disk cannot say so now. It is asked again.
+	case later && d.Role == volumerpc.Home:
+		settle(v, d) // it became the home after the record was saved
+	case home != nil:
+		// Both have been written in one epoch. Neither is touched until a user has chosen.
+		v.Rival, v.Move = cmp.Or(v.Rival, d.node), nil
+	case v.Rival != "":
+		// One of the two is away, and that decides nothing.
+		if _, member := r.snap.Nodes.Get(v.Home); !member {
+			settle(v, d)
 		}
+	case r.gone(v.Home) || r.disks.known(place{v.ID, v.Home}):
+		// An epoch has one home, so this is its disk, in a node with another ID. The epoch stays: if
+		// it is only an image of that disk, the original is a rival when it returns.
+		settle(v, d)
 	}
+}
+
+// settle makes a record agree with a directory that is the home.
+func settle(v *object.Volume, d *dir) {
+	v.Home, v.Epoch = d.node, d.Epoch
+	v.Origin, v.Source = "", ""
+	v.Rival, v.Error, v.Doubt = "", "", ""
+	v.Move = nil
 }
 
 // checkCopies corrects the entries of copies, and removes those that are of no more use.
@@ -90,17 +109,30 @@ func (r *round) checkCopy(v *object.Volume, c *object.VolumeCopy) bool {
 	d := r.dirOn(v, c.Node)
 	switch {
 	case d != nil && d.Role == volumerpc.Copy:
-		// A round may have ended without being recorded, just before its source was lost.
-		unrecorded := d.Taken > c.Taken && d.Epoch != v.Epoch
-		c.Ahead = c.Ahead || unrecorded && rules.Chosen(r.snap, v)
-		c.Epoch, c.Taken = d.Epoch, d.Taken
+		c.Ahead = c.Ahead || r.givenUp(v, c, d)
+		c.Epoch, c.Taken, c.Shrinks = d.Epoch, d.Taken, d.Shrinks
 		return true
 	case d != nil && formerHome(c, d):
 		return true
 	case c.Taken != 0:
 		c.Epoch, c.Taken, c.Tried = 0, 0, 0
+		c.Shrinks = false
 	}
-	return c.Until == 0 && !c.Ahead && c.Node != v.Home
+	// The directory is gone. Only a standby is made again.
+	return standby(c) && c.Node != v.Home
+}
+
+// givenUp reports whether a copy has writes that a user has chosen to go on without.
+func (r *round) givenUp(v *object.Volume, c *object.VolumeCopy, d *dir) bool {
+	if d.Lineage == "" {
+		// A round may have ended without being recorded, just before its source was lost.
+		unrecorded := d.Taken > c.Taken && d.Epoch != v.Epoch
+		if unrecorded && rules.Chosen(r.snap, v) {
+			return true
+		}
+	}
+	home := r.openHome(v)
+	return home != nil && d.Whole() && r.standingOf(v, home, d) == abandoned
 }
 
 // formerHome reports whether a directory is the home that a move has left with all of its data.
@@ -111,12 +143,13 @@ func formerHome(c *object.VolumeCopy, d *dir) bool {
 // listCopies adds entries for whole copies that the record lacks, so that they can be promoted.
 func (r *round) listCopies(v *object.Volume) {
 	for _, d := range r.dirs[v.ID] {
-		if d.Role != volumerpc.Copy || d.Taken == 0 || rules.CopyOn(v, d.node) != nil || d.node == v.Home && v.Origin != "" && v.Error == "" {
+		unlisted := d.Role == volumerpc.Copy && d.Whole() && rules.CopyOn(v, d.node) == nil
+		becomesHome := d.node == v.Home && v.Origin != "" && v.Error == ""
+		if !unlisted || becomesHome {
 			continue
 		}
-		v.Copies = append(v.Copies, object.VolumeCopy{
-			Node: d.node, Epoch: d.Epoch, Taken: d.Taken, Until: r.now.Add(spare).UnixNano(),
-			Ahead: rules.Chosen(r.snap, v) && d.Epoch != v.Epoch && d.node != v.Home,
-		})
+		// Without a lineage, nothing says whether the home descends from a copy of another epoch.
+		unknownPast := d.Lineage == "" && d.node != v.Home && (d.Epoch < v.Epoch || d.Epoch > v.Epoch && rules.Chosen(r.snap, v))
+		v.Copies = append(v.Copies, object.VolumeCopy{Node: d.node, Epoch: d.Epoch, Taken: d.Taken, Until: r.now.Add(spare).UnixNano(), Ahead: unknownPast})
 	}
 }

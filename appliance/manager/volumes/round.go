@@ -23,6 +23,8 @@ type round struct {
 	now   time.Time
 	// next is when to decide again at the latest, or zero.
 	next time.Time
+	// recheck has the nodes whose inventories are needed again at once.
+	recheck map[string]bool
 
 	// drafts are copies of the records, which decide changes. byID has the same ones.
 	drafts []*object.Volume
@@ -30,7 +32,7 @@ type round struct {
 }
 
 func newRound(s *store.Snapshot, d *disks, now time.Time) *round {
-	r := &round{snap: s, usage: rules.NewUsage(s), disks: d, dirs: d.byVolume(), now: now, byID: map[string]*object.Volume{}}
+	r := &round{snap: s, usage: rules.NewUsage(s), disks: d, dirs: d.byVolume(), now: now, byID: map[string]*object.Volume{}, recheck: map[string]bool{}}
 	for v := range s.Volumes.All() {
 		v = object.Copy(v)
 		r.drafts, r.byID[v.ID] = append(r.drafts, v), v
@@ -49,6 +51,7 @@ func (r *round) decide() *store.Tx {
 	for _, v := range r.drafts {
 		if !v.Removing && r.surveyed(v) {
 			r.advance(v)
+			r.followArrival(v)
 			r.drain(v)
 			r.chooseStandbys(v)
 			r.noteBackups(v)
@@ -57,6 +60,7 @@ func (r *round) decide() *store.Tx {
 	tx := store.Begin(r.snap)
 	for _, v := range r.drafts {
 		old, _ := r.snap.Volumes.Get(v.ID)
+		object.Lower(v, r.snap.Cluster().Level())
 		if v.Removing && r.vanished(v) {
 			tx.Delete(v)
 		} else if !same(old, v) {
@@ -150,6 +154,24 @@ func (r *round) inUse(v *object.Volume) bool {
 		}
 	}
 	return false
+}
+
+// tasksOf returns the tasks of the services that mount a volume, as far as they mount it.
+func (r *round) tasksOf(v *object.Volume) (tasks []*object.Task) {
+	for _, user := range r.usage.Users(v) {
+		for t := range r.snap.Tasks.By(store.ByService, user.Service.ID) {
+			mounts := slices.ContainsFunc(rules.UsesOf(r.snap, t), func(u rules.Use) bool { return u.Name == v.Name })
+			if mounts && !slices.Contains(tasks, t) {
+				tasks = append(tasks, t)
+			}
+		}
+	}
+	return tasks
+}
+
+// wanted reports whether a task is to run, now or later.
+func wanted(t *object.Task) bool {
+	return !object.Ended(t.DesiredState) && !object.Ended(t.Status.State)
 }
 
 // reached reports whether a time has come, and otherwise asks for a decision at that time.

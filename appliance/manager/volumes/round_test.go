@@ -3,6 +3,7 @@ package volumes
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -26,8 +27,17 @@ type world struct {
 	v object.Volume
 	// disks are words such as "a:home/2". A copy is whole, and "part" is one that is not.
 	disks string
-	// nodes has "down", "drain", "restart" or "full" for the nodes that are not just ready.
+	// nodes has "down", "away", "removed", "drain", "restart" or "full" for the nodes that are not just ready.
 	nodes map[string]string
+	// held has further directories by their node. Those without an ID are of pg, by default at epoch 2.
+	held map[string]volumerpc.Held
+	// aside is a node that has set data of pg aside.
+	aside string
+	// unused leaves the record without a home, and level is the swarm's if it is not 3.
+	unused bool
+	level  object.Format
+	// more adds further objects.
+	more func(*testing.T, *storetest.Local)
 }
 
 func (w *world) node(id string) *object.Node {
@@ -37,6 +47,8 @@ func (w *world) node(id string) *object.Node {
 	switch w.nodes[id] {
 	case "down":
 		n.Status.State = swarm.NodeStateDown
+	case "away":
+		n.Status.State, n.StateSince = swarm.NodeStateDisconnected, ago(time.Second)
 	case "restart":
 		n.Spec.Labels = map[string]string{object.MaintenanceLabel: "active"}
 		fallthrough
@@ -49,6 +61,14 @@ func (w *world) node(id string) *object.Node {
 func (w *world) inventory(node string) (inv volumerpc.Inventory) {
 	if w.nodes[node] != "full" {
 		inv.Free = 1 << 30
+	}
+	inv.Full = inv.Free == 0
+	if w.aside == node {
+		inv.Aside = []string{"pg"}
+	}
+	if h, ok := w.held[node]; ok {
+		h.ID, h.Name, h.Epoch = cmp.Or(h.ID, "id"), "pg", cmp.Or(h.Epoch, 2)
+		inv.Held = append(inv.Held, h)
 	}
 	for word := range strings.FieldsSeq(w.disks) {
 		if rest, ok := strings.CutPrefix(word, node+":"); ok {
@@ -71,18 +91,27 @@ func (w *world) inventory(node string) (inv volumerpc.Inventory) {
 func (w *world) settle(t *testing.T) string {
 	t.Helper()
 	s, d := storetest.New(t), newDisks()
-	s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: 3}) })
+	s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: cmp.Or(w.level, 3)}) })
 	s.Write(t, func(tx *store.Tx) {
 		for _, id := range []string{"a", "b", "c"} {
-			if tx.Create(w.node(id)); w.nodes[id] != "down" {
-				d.put(id, survey{Inventory: w.inventory(id)})
+			if w.nodes[id] != "removed" {
+				tx.Create(w.node(id))
+			}
+			if !slices.Contains([]string{"down", "away", "removed"}, w.nodes[id]) {
+				d.put(id, survey{Inventory: w.inventory(id), began: 100})
 			}
 		}
 		if w.v.Name != "none" {
 			w.v.ID, w.v.Name, w.v.Home, w.v.Epoch = "id", "pg", cmp.Or(w.v.Home, "a"), cmp.Or(w.v.Epoch, 2)
+			if w.unused {
+				w.v.Home, w.v.Epoch = "", 0
+			}
 			tx.Create(&w.v)
 		}
 	})
+	if w.more != nil {
+		w.more(t, s)
+	}
 	for range 5 {
 		r := newRound(s.Snapshot(), d, noon)
 		tx := r.decide()
@@ -141,7 +170,7 @@ func TestRound(t *testing.T) {
 		"the highest epoch wins":         {world{disks: "a:home/2 b:home/5"}, "b/5; set aside on a"},
 		"but not against a user":         {world{v: object.Volume{Chosen: 1}, disks: "a:home/2 b:home/5 c:copy/5"}, "a/2; spare c; set aside on b; set aside on c"},
 		"equal epochs wait for a user":   {world{disks: "a:home/2 b:home/2"}, "a/2; ! b"},
-		"a later copy stops an old home": {world{disks: "a:home/2 b:copy/3"}, "a/2; spare b; ! b has a copy of a later epoch than a, so its home has changed since the swarm's backup"},
+		"a later copy stops an old home": {world{disks: "a:home/2 b:copy/3"}, "a/2; spare b; ! b has data that a lacks, so a may have come back with an older disk"},
 		"an unknown move stops it":       {world{disks: "a:closed/2"}, "a/2; ! it was closed on a for a move that the swarm has no record of"},
 
 		"an expired copy goes":       {world{v: object.Volume{Copies: expired}, disks: "a:home/2 b:copy/1"}, "a/2; spare b; delete on b"},

@@ -12,8 +12,10 @@ import (
 const (
 	// absence is how long a node with a standby copy may be down before another one gets one.
 	absence = 10 * time.Minute
-	// copyAgain is the longest pause after a round that failed.
-	copyAgain = 30 * time.Second
+	// copyAgain is the longest pause after the first round that failed. Each attempt may freeze the
+	// tasks, so the pause doubles up to lastCopyAgain.
+	copyAgain     = 30 * time.Second
+	lastCopyAgain = 30 * time.Minute
 )
 
 func standby(c *object.VolumeCopy) bool { return c.Until == 0 && !c.Ahead }
@@ -74,7 +76,9 @@ func (r *round) nextStandby(v *object.Volume, chosen []string) string {
 		}
 		return r.refuses([]*object.Volume{v}, n)
 	})
-	return best(cs)
+	// A copy on a node that has no place for the tasks now is still better than none.
+	fit := slices.DeleteFunc(slices.Clone(cs), func(c candidate) bool { return r.unfit(r.group(v), c.node) != "" })
+	return cmp.Or(best(fit), best(cs))
 }
 
 // entry returns the entry of a node's copy, which it adds if there is none.

@@ -3,7 +3,6 @@ package volumes
 import (
 	"maps"
 	"slices"
-	"time"
 
 	"skep/appliance/volumerpc"
 	"skep/store/object"
@@ -14,16 +13,18 @@ import (
 type action string
 
 const (
-	activate action = "activate"
-	precopy  action = "copy for a move"
-	finish   action = "finish a move"
-	unpack   action = "unpack a backup"
-	refresh  action = "copy to a standby"
-	backup   action = "back up"
-	verify   action = "verify a backup"
-	demote   action = "demote"
-	setAside action = "set aside"
-	drop     action = "delete"
+	activate   action = "activate"
+	confirm    action = "confirm"
+	dropMirror action = "delete the mirror"
+	precopy    action = "copy for a move"
+	finish     action = "finish a move"
+	unpack     action = "unpack a backup"
+	refresh    action = "copy to a standby"
+	backup     action = "back up"
+	verify     action = "verify a backup"
+	demote     action = "demote"
+	setAside   action = "set aside"
+	drop       action = "delete"
 )
 
 // step is a request about one volume. node is where it writes, or the home for a backup.
@@ -36,6 +37,8 @@ type step struct {
 	move string
 	// terms are those of a backup or a verification: see termsOf.
 	terms string
+	// seen is the home that is to be confirmed.
+	seen volumerpc.Seen
 }
 
 func refOf(v *object.Volume) volumerpc.Ref {
@@ -71,8 +74,13 @@ func (r *round) work(v *object.Volume) (steps []step) {
 	case v.Move != nil && v.Move.Restore != nil && v.Move.Phase == object.MoveCopying:
 		add(unpack, v.Move.To, v.Move.ID)
 	case v.Origin != "" && v.Rival == "":
-		add(activate, v.Home, "")
-	case !r.healthy(v):
+		if r.mayActivate(v) {
+			add(activate, v.Home, "")
+		}
+	case !r.confirmed(v):
+		if home := r.openHome(v); r.healthy(v) && home != nil && r.compared(v, home) {
+			steps = append(steps, step{action: confirm, ref: refOf(v), node: v.Home, seen: volumerpc.Seen{Lineage: home.Lineage, Empty: home.Empty}})
+		}
 	case v.Move != nil:
 		if a := r.moveAction(v); a != "" {
 			add(a, v.Move.To, v.Move.ID)
@@ -87,6 +95,16 @@ func (r *round) work(v *object.Volume) (steps []step) {
 	return append(steps, r.backupSteps(v)...)
 }
 
+// mayActivate reports whether the home may be given its new epoch now.
+func (r *round) mayActivate(v *object.Volume) bool {
+	if v.Origin == object.OriginNew {
+		return r.mayCreate(v)
+	}
+	// The data that a promotion replaces cannot be set aside while a task still has it.
+	replaces := v.Origin == object.OriginKept || v.Origin == object.OriginBackup
+	return !replaces || !r.inUse(v)
+}
+
 func (r *round) moveAction(v *object.Volume) action {
 	switch m := v.Move; {
 	case m.Restore != nil || !r.takesCopy(v, m.To):
@@ -98,59 +116,16 @@ func (r *round) moveAction(v *object.Volume) action {
 	return ""
 }
 
-// takesCopy reports whether a node is known to have nothing that must first be demoted or set aside.
+// takesCopy reports whether a round may write to a node. The volume is confirmed.
 func (r *round) takesCopy(v *object.Volume, node string) bool {
 	d, c := r.dirOn(v, node), rules.CopyOn(v, node)
-	return r.disks.known(place{v.ID, node}) && (d == nil || d.Role == volumerpc.Copy) && (c == nil || !c.Ahead)
-}
-
-// tidy returns what to do with a directory, if anything. v is nil if it has no record.
-func (r *round) tidy(v *object.Volume, d *dir) action {
-	partial := d.Role == volumerpc.Unpacked || d.Role == volumerpc.Copy && d.Taken == 0
 	switch {
-	case v == nil && partial:
-		return drop
-	case v == nil:
-		return setAside
-	case v.Removing && !r.inUse(v):
-		return drop
-	case v.Removing || !r.surveyed(v):
-		return ""
-	case d.Role == volumerpc.Unpacked:
-		if v.Move != nil && v.Move.Restore != nil && v.Move.To == d.node || v.Origin == object.OriginBackup && v.Home == d.node {
-			return ""
-		}
-		return drop
-	case d.node == v.Home || v.Rival != "":
-		return ""
+	case !r.disks.known(place{v.ID, node}), c != nil && c.Ahead:
+		return false
+	case d == nil || !d.Whole():
+		return true
 	}
-	return r.tidyCopy(v, d, rules.CopyOn(v, d.node))
-}
-
-// tidyCopy is tidy for a directory on another node than the home. c may be nil.
-func (r *round) tidyCopy(v *object.Volume, d *dir, c *object.VolumeCopy) action {
-	switch {
-	case c != nil && c.Ahead:
-		return setAside
-	case formerHome(c, d) && r.expired(v, c):
-		return drop // a disk that is full cannot make it a copy
-	case formerHome(c, d):
-		return demote
-	case d.Role != volumerpc.Copy:
-		return setAside
-	case v.Move != nil && v.Move.To == d.node || c != nil && standby(c):
-		return ""
-	case d.Taken == 0:
-		return drop
-	case c != nil && r.expired(v, c):
-		return drop
-	}
-	return ""
-}
-
-// expired reports whether a copy's time is over, and the home has just been seen with the data.
-func (r *round) expired(v *object.Volume, c *object.VolumeCopy) bool {
-	return c.Until != 0 && r.reached(time.Unix(0, c.Until)) && r.healthy(v) && r.disks.known(place{v.ID, v.Home})
+	return d.Role == volumerpc.Copy && r.standingOf(v, r.openHome(v), d) == covered
 }
 
 // obsolete reports whether a step that is running is to be interrupted.
@@ -159,7 +134,7 @@ func (r *round) obsolete(s step) bool {
 	switch {
 	case r.gone(s.node):
 		return true
-	case s.action == demote || s.action == setAside || s.action == drop:
+	case s.action == demote || s.action == setAside || s.action == drop || s.action == dropMirror:
 		return false
 	case v == nil || v.Removing || !current(v, s) || s.action != unpack && r.gone(v.Home):
 		return true

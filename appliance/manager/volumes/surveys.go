@@ -5,13 +5,18 @@ import (
 	"slices"
 	"time"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"skep/appliance/volumerpc"
+	"skep/store"
 	"skep/store/object"
+	rules "skep/store/volumes"
 )
 
 const (
-	// These are the intervals of inventories: of a node that something is wrong with or that is
-	// measuring, of one that has a volume, and of any other.
+	// These are the intervals of inventories: of a node that a task waits for, of one that something
+	// is wrong with or that is measuring, of one that has a volume, and of any other.
+	watchAwaited  = 500 * time.Millisecond
 	watchTroubled = 2 * time.Second
 	watchHolder   = time.Minute
 	watchOther    = 10 * time.Minute
@@ -22,34 +27,80 @@ const (
 
 // surveysDue returns the nodes to ask for their inventories, those that records name first.
 func (r *round) surveysDue() []string {
-	named, troubled := map[string]bool{}, map[string]bool{}
-	for _, v := range r.drafts {
-		for _, node := range nodesOf(v) {
-			named[node] = true
-		}
-		troubled[v.Home] = troubled[v.Home] || v.Error != ""
-	}
+	named := r.intervals()
 	var first, others []string
 	for n := range r.snap.Nodes.All() {
 		s, asked := r.disks.surveys[n.ID]
-		if !serves(n) || asked && !s.stale && !r.reached(s.at.Add(interval(s, named[n.ID], troubled[n.ID]))) {
-			continue
+		every, isNamed := named[n.ID]
+		if !isNamed {
+			every = watchOther
 		}
-		if named[n.ID] {
+		switch {
+		case !serves(n):
+		case asked && !s.stale && !r.recheck[n.ID] && !r.reached(s.at.Add(min(every, interval(s, isNamed)))):
+		case isNamed:
 			first = append(first, n.ID)
-		} else {
+		default:
 			others = append(others, n.ID)
 		}
 	}
 	return append(first, others...)
 }
 
-func interval(s survey, named, troubled bool) time.Duration {
+// intervals returns how often the records need the inventories of the nodes that they name.
+func (r *round) intervals() map[string]time.Duration {
+	every := map[string]time.Duration{}
+	need := func(node string, interval time.Duration) {
+		if known, ok := every[node]; !ok || interval < known {
+			every[node] = interval
+		}
+	}
+	for _, v := range r.drafts {
+		for _, node := range nodesOf(v) {
+			need(node, watchHolder)
+		}
+		if v.Error != "" || v.MoveError != "" && r.drained(v.Home) {
+			need(v.Home, watchTroubled)
+		}
+		if node := r.earlierNode(v); node != "" {
+			need(node, watchTroubled) // a user may remove that data
+		}
+	}
+	for node := range every {
+		if r.awaited(node) {
+			need(node, watchAwaited)
+		}
+	}
+	return every
+}
+
+func (r *round) earlierNode(v *object.Volume) string {
+	if !rules.Unused(v) {
+		return ""
+	}
+	return r.earlierData(v)
+}
+
+// awaited reports whether a task with volumes is about to start on a node. The node may have
+// restarted without being missed, and its homes then need to be confirmed.
+func (r *round) awaited(node string) bool {
+	for t := range r.snap.Tasks.By(store.ByNode, node) {
+		if len(t.Volumes) > 0 && wanted(t) && t.Status.State != swarm.TaskStateRunning {
+			return true
+		}
+	}
+	return false
+}
+
+// interval returns how soon a node's last answer asks for the next one.
+func interval(s survey, named bool) time.Duration {
 	measuring := slices.ContainsFunc(s.Held, func(h volumerpc.Held) bool { return h.Role == volumerpc.Home && h.Size < 0 })
 	switch {
-	case troubled || measuring || s.failed && named:
+	case s.failed && s.at.Sub(s.failing) < hearing:
+		return watchAwaited
+	case measuring || s.failed && named:
 		return watchTroubled
-	case named || s.failed || len(s.Held) > 0:
+	case s.failed || len(s.Held) > 0:
 		return watchHolder
 	default:
 		return watchOther

@@ -6,6 +6,9 @@ import (
 	"maps"
 	"time"
 
+	"github.com/containerd/errdefs"
+
+	"skep/store/object"
 	rules "skep/store/volumes"
 )
 
@@ -24,9 +27,20 @@ const (
 type failure struct {
 	count int
 	at    time.Time
+	// froze counts the failed rounds to a standby that may have frozen the tasks, and options are
+	// those that the volume had then.
+	froze   int
+	options map[string]string
 }
 
-func (f failure) pause() time.Duration { return min(firstPause<<min(f.count-1, 8), lastPause) }
+// pause returns how long a step rests after a failure. v may be nil.
+func (f failure) pause(v *object.Volume) time.Duration {
+	// A user who has changed the options wants to see whether that has helped.
+	if f.froze > 0 && v != nil && maps.Equal(f.options, v.Options) {
+		return min(min(rules.OptionsOf(v).Every, copyAgain)<<min(f.froze-1, 16), lastCopyAgain)
+	}
+	return min(firstPause<<min(f.count-1, 8), lastPause)
+}
 
 // work interrupts the steps that are obsolete, and begins those that are due.
 func (k *keeper) work(ctx context.Context, r *round) {
@@ -38,7 +52,7 @@ func (k *keeper) work(ctx context.Context, r *round) {
 	maps.DeleteFunc(k.failed, func(s step, f failure) bool { return k.jobs[s] == nil && r.now.Sub(f.at) > time.Hour })
 	for _, s := range r.steps() {
 		f, failed := k.failed[s]
-		if k.admits(r, s) && (!failed || r.reached(f.at.Add(f.pause()))) {
+		if k.admits(r, s) && (!failed || r.reached(f.at.Add(f.pause(r.byID[s.ref.ID])))) {
 			k.begin(ctx, &job{step: s, nodes: k.Nodes, snap: r.snap, v: r.byID[s.ref.ID], failures: f.count, began: r.now})
 		}
 	}
@@ -61,7 +75,7 @@ func (k *keeper) admits(r *round, s step) bool {
 			alike++
 		}
 	}
-	return alike < perNode || s.action == activate || s.action == finish
+	return alike < perNode || s.action == activate || s.action == confirm || s.action == finish
 }
 
 func (k *keeper) begin(ctx context.Context, j *job) {
@@ -90,16 +104,31 @@ func (k *keeper) end(j *job, err, fatal error) error {
 	for _, p := range j.places() {
 		k.disks.end(p)
 	}
-	if delete(k.failed, j.step); err != nil {
-		k.failed[j.step] = failure{count: j.failures + 1, at: time.Now()}
-	}
-	if err != nil && j.v != nil {
+	k.noteOutcome(j, err)
+	switch {
+	case j.action == refresh || j.move != "":
+		// A round advances the home's lineage, and a move looks at the home again before it stops tasks.
+		k.disks.touch(place{j.ref.ID, j.v.Home})
+	case err != nil && j.v != nil:
 		k.disks.doubt(j.v.Home) // its data may have vanished
 	}
 	if fatal != nil {
 		return fmt.Errorf("change volume %s: %w", j.ref.Name, fatal)
 	}
 	return nil
+}
+
+// noteOutcome keeps the history of a step until it succeeds.
+func (k *keeper) noteOutcome(j *job, err error) {
+	if err == nil {
+		delete(k.failed, j.step)
+		return
+	}
+	f := failure{count: j.failures + 1, at: time.Now()}
+	if j.action == refresh && !errdefs.IsUnavailable(err) {
+		f.froze, f.options = k.failed[j.step].froze+1, j.v.Options
+	}
+	k.failed[j.step] = f
 }
 
 // withProgress performs a job, and meanwhile writes the progress of its move or backup into the record.

@@ -3,6 +3,7 @@ package scripttest
 import (
 	"io"
 	"net"
+	"os"
 	"sync"
 	"time"
 
@@ -16,6 +17,8 @@ import (
 //	smalldisks              machines that are made from now on have disks of 300 MB
 //	dhcp                    their node files name no address
 //	fill|unfill NAME        takes all free space of such a disk, and frees it
+//	image NAME              an image of the node's data is taken, while its machine is off
+//	revert NAME             the image takes the place of its data
 //	slow|fast NAME          a sync of the node takes 250 ms, and no longer
 //	jump NAME DURATION      the node's clock is that far ahead, or behind
 //	setclock NAME           it is right again
@@ -35,6 +38,13 @@ func harmCommands() map[string]command {
 		"unfill":     at(func(ts *testscript.TestScript, n *nodetest.Node, _ []string) { n.Unfill(failing(ts)) }),
 		"slow":       at(func(ts *testscript.TestScript, n *nodetest.Node, _ []string) { until(ts, n, n.SlowDisk(failing(ts))) }),
 		"fast":       undo,
+		"image": at(func(ts *testscript.TestScript, n *nodetest.Node, _ []string) {
+			ts.Check(ts.Exec("cp", "-a", n.Path("data"), n.Path("image")))
+		}),
+		"revert": at(func(ts *testscript.TestScript, n *nodetest.Node, _ []string) {
+			ts.Check(os.RemoveAll(n.Path("data")))
+			ts.Check(os.Rename(n.Path("image"), n.Path("data")))
+		}),
 		"jump": at(func(ts *testscript.TestScript, n *nodetest.Node, args []string) {
 			by, err := time.ParseDuration(args[0])
 			ts.Check(err)

@@ -1,0 +1,75 @@
+package volumecmd
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"skep/admin/cli/api"
+	"skep/admin/volumeview"
+)
+
+// listAll prints every piece of data on every node.
+func (c commands) listAll(ctx context.Context, cmd *cobra.Command) error {
+	format, _ := cmd.Flags().GetString("format") // it is one of Docker's flags
+	allowed := 1
+	if format == "json" {
+		allowed++
+	}
+	if cmd.Flags().NFlag() > allowed {
+		return errors.New("--all takes no other option than --format json")
+	}
+	var all volumeview.Pieces
+	if err := c.get(ctx, "/skep/volume-data", &all); err != nil {
+		return err
+	}
+	for _, u := range all.Unheard {
+		_, _ = fmt.Fprintln(c.docker.Err(), api.Printable(fmt.Sprintf("Node %s may have more data, and was not asked: %s.", u.Node, u.Why)))
+	}
+	if format == "json" {
+		return c.printLines(all.Pieces)
+	}
+	rows := [][]string{{"VOLUME", "NODE", "KIND", "SIZE", "FILES", "LAST WRITE", "ID", "NOTE"}}
+	for _, p := range all.Pieces {
+		rows = append(rows, pieceRow(all.Now, p))
+	}
+	return c.table(rows)
+}
+
+// printLines prints an object in each line, as Docker's lists do.
+func (c commands) printLines(pieces []volumeview.Piece) error {
+	out := json.NewEncoder(c.docker.Out())
+	for _, p := range pieces {
+		if err := out.Encode(p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func pieceRow(now time.Time, p volumeview.Piece) []string {
+	var bytes, files, written, note string
+	id := p.ID
+	if p.Size >= 0 {
+		bytes, files = size(p.Size), strconv.FormatInt(p.Files, 10)
+	}
+	if !p.LastWrite.IsZero() {
+		written = volumeview.Age(now, p.LastWrite) + " ago"
+	}
+	switch {
+	case p.Recorded:
+		id, note = "", "as last recorded"
+	case !p.Whole:
+		note = "not whole"
+	case p.Local != "" && p.Local != p.Volume:
+		note = "local volume " + p.Local
+	case !p.Taken.IsZero():
+		note = "taken " + volumeview.Age(now, p.Taken) + " ago"
+	}
+	return []string{p.Volume, p.Node, string(p.Kind), bytes, files, written, id, note}
+}

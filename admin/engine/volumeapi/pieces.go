@@ -1,0 +1,154 @@
+package volumeapi
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"skep/admin/engine/httpapi"
+	"skep/admin/volumeview"
+	"skep/store"
+	"skep/store/homes"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+// piecesTimeout limits how long one node takes to list and measure its pieces.
+const piecesTimeout = 25 * time.Second
+
+// Measured says of which pieces a node is to find the size and the last write.
+type Measured struct {
+	All bool
+	// Name is that of a volume, or empty.
+	Name string
+}
+
+// ListPieces returns all data of volumes that a node has.
+type ListPieces func(ctx context.Context, node string, m Measured) ([]volumes.Piece, error)
+
+// findings are the pieces of all nodes.
+type findings struct {
+	pieces []volumes.Piece
+	// unheard has why a node has not answered, by its ID. The records stand in for such a node.
+	unheard map[string]string
+}
+
+// survey asks all nodes for their pieces.
+func (a *API) survey(ctx context.Context, s *store.Snapshot, m Measured) findings {
+	var mu sync.Mutex
+	var g errgroup.Group
+	g.SetLimit(parallel)
+	f := findings{unheard: map[string]string{}}
+	for n := range s.Nodes.All() {
+		g.Go(func() error {
+			pieces, why := a.piecesOn(ctx, s, n, m)
+			mu.Lock()
+			defer mu.Unlock()
+			f.pieces = append(f.pieces, pieces...)
+			if why != "" {
+				f.unheard[n.ID] = why
+			}
+			return nil
+		})
+	}
+	_ = g.Wait() // none fails
+	slices.SortStableFunc(f.pieces, func(a, b volumes.Piece) int { return cmp.Compare(a.Node, b.Node) })
+	return f
+}
+
+func (a *API) piecesOn(ctx context.Context, s *store.Snapshot, n *object.Node, m Measured) (pieces []volumes.Piece, unheard string) {
+	switch {
+	case !volumes.Up(s, n.ID):
+		return volumes.Recorded(s, n.ID), "it is " + string(n.Status.State)
+	case !hasVolumes(n):
+		return nil, "its version of Skep cannot list them"
+	case a.Pieces == nil:
+		return volumes.Recorded(s, n.ID), ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, piecesTimeout)
+	defer cancel()
+	pieces, err := a.Pieces(ctx, n.ID, m)
+	if err != nil {
+		return volumes.Recorded(s, n.ID), err.Error()
+	}
+	return pieces, ""
+}
+
+func (f findings) unheardNodes(s *store.Snapshot) (list []volumeview.Unheard) {
+	for node, why := range f.unheard {
+		list = append(list, volumeview.Unheard{Node: volumes.NodeName(s, node), Why: why})
+	}
+	slices.SortFunc(list, func(a, b volumeview.Unheard) int { return cmp.Compare(a.Node, b.Node) })
+	return list
+}
+
+func (a *API) listPieces(w http.ResponseWriter, r *http.Request) error {
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	f := a.survey(r.Context(), s, Measured{All: true})
+	reply := volumeview.Pieces{Now: time.Now(), Pieces: []volumeview.Piece{}, Unheard: f.unheardNodes(s)}
+	left := leftBehind(s)
+	for _, p := range f.pieces {
+		view := pieceView(s, &p)
+		if p.Role == volumes.Local && left(&p) {
+			view.Kind = volumeview.LeftBehind
+		}
+		_, view.Recorded = f.unheard[p.Node]
+		reply.Pieces = append(reply.Pieces, view)
+	}
+	slices.SortStableFunc(reply.Pieces, func(a, b volumeview.Piece) int {
+		return cmp.Or(cmp.Compare(a.Volume, b.Volume), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Kind, b.Kind))
+	})
+	return httpapi.WriteJSON(w, http.StatusOK, reply)
+}
+
+func pieceView(s *store.Snapshot, p *volumes.Piece) volumeview.Piece {
+	return volumeview.Piece{
+		ID: p.Handle(), Volume: p.Name, Node: volumes.NodeName(s, p.Node), NodeID: p.Node, Kind: kindOf(s, p), Local: p.Volume,
+		Whole: p.Whole, Taken: instant(p.Taken), Size: p.Size, Files: p.Files, LastWrite: instant(p.Written),
+	}
+}
+
+func kindOf(s *store.Snapshot, p *volumes.Piece) volumeview.PieceKind {
+	v, hasRecord := s.Volumes.Get(p.ID)
+	switch {
+	case p.Role == volumes.Local:
+		return volumeview.Local
+	case p.Role == volumes.Mirror:
+		return volumeview.Mirror
+	case !hasRecord && p.ID != "":
+		return volumeview.OfFormerSwarm
+	case p.Role == volumes.Aside || !hasRecord:
+		return volumeview.SetAside
+	case p.Role == volumes.Unpacked:
+		return volumeview.Unpacked
+	case p.Role != volumes.Copy && (p.Node == v.Home || p.Node == v.Rival):
+		return volumeview.Home
+	case v.Move != nil && v.Move.To == p.Node:
+		return volumeview.Arriving
+	}
+	if c := volumes.CopyOn(v, p.Node); c != nil && c.Until == 0 && !c.Ahead {
+		return volumeview.Standby
+	}
+	return volumeview.LeftBehind
+}
+
+// leftBehind returns a function that reports whether a local volume is one that tasks had, while
+// they now get other data under its name.
+func leftBehind(s *store.Snapshot) func(*volumes.Piece) bool {
+	type at struct{ node, name string }
+	left := map[at]bool{}
+	for svc := range s.Services.All() {
+		for _, l := range homes.Left(s, svc) {
+			left[at{l.From.Node, l.Name}] = true
+		}
+	}
+	return func(p *volumes.Piece) bool { return left[at{p.Node, p.Name}] || volumes.Named(s, p.Name) != nil }
+}

@@ -1,0 +1,119 @@
+package volumes
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/homes"
+	"skep/store/object"
+	rules "skep/store/volumes"
+)
+
+// A move has succeeded when its tasks run on the new home. Until then it can be undone.
+
+const (
+	// maxRefusals is how many tasks the new home may fail to start. The first may be bad luck.
+	maxRefusals = 2
+	// placeWithin is how long a task may wait for the scheduler after a move.
+	placeWithin = time.Minute
+	// startWithin is how long the start of the tasks is watched. It includes the pull of their images.
+	startWithin = 10 * time.Minute
+)
+
+// followArrival takes a volume back to the home that a move has left, if the new one does not serve.
+func (r *round) followArrival(v *object.Volume) {
+	if old := r.closedHome(v); old != "" && (v.Error != "" || r.longAway(v.Home)) {
+		r.reopen(v, old)
+		return
+	}
+	if v.Left == "" {
+		return
+	}
+	started, why := r.outcome(v)
+	switch {
+	case started:
+		v.MoveFailures = 0
+	case v.Move != nil || r.gone(v.Left) || r.elapsed(v.Arrived, startWithin):
+		// There is no way back, or no more reason to blame the move.
+	case why != "" && r.up(v.Left) && r.confirmed(v):
+		r.moveBack(v, why)
+		return
+	default:
+		return
+	}
+	v.Left, v.Arrived = "", 0
+}
+
+// closedHome returns the node that a move has left, while the new home has not confirmed its epoch.
+// No task has been assigned since, so that node still has every write.
+func (r *round) closedHome(v *object.Volume) string {
+	if v.Origin != object.OriginCopy || rules.Chosen(r.snap, v) {
+		return ""
+	}
+	for _, c := range v.Copies {
+		if d := r.dirOn(v, c.Node); d != nil && formerHome(&c, d) && d.Epoch+1 == v.Epoch {
+			return c.Node
+		}
+	}
+	return ""
+}
+
+// reopen makes the node that a move has left the home again.
+func (r *round) reopen(v *object.Volume, old string) {
+	why := fmt.Sprintf("%s could not open it: %s", r.name(v.Home), cmp.Or(v.Error, "that node is not connected"))
+	rules.Rehome(v, old, object.OriginHome)
+	// The other node may have begun its epoch unheard. What it has is then set aside, without a question.
+	rules.Choose(r.snap, v)
+	rules.NoteFailure(v, why, r.now)
+}
+
+// outcome reports whether the tasks of a volume have started since its move, or why they cannot.
+// Both are empty while that is open.
+func (r *round) outcome(v *object.Volume) (started bool, why string) {
+	given := func(t *object.Task) bool {
+		return slices.ContainsFunc(t.Volumes, func(tv object.TaskVolume) bool { return tv.ID == v.ID && tv.Epoch == v.Epoch })
+	}
+	tasks := r.tasksOf(v)
+	ran := map[string]bool{} // by service
+	for _, t := range tasks {
+		ran[t.ServiceID] = ran[t.ServiceID] || given(t) && homes.Ran(t)
+	}
+	waiting, refusals := 0, 0
+	for _, t := range tasks {
+		refused := t.Status.State == swarm.TaskStateRejected || t.Status.State == swarm.TaskStateFailed
+		unplaced := t.Status.State == swarm.TaskStatePending && t.Status.Err != ""
+		switch {
+		case ran[t.ServiceID]:
+		case given(t) && refused:
+			refusals++
+			why = t.Status.Err
+		case wanted(t) && unplaced && r.elapsed(v.Arrived, placeWithin):
+			return false, t.Status.Err
+		case wanted(t):
+			waiting++
+		}
+	}
+	lastTry := refusals > 0 && waiting == 0 // the restart policy makes no further task
+	if refusals >= maxRefusals || lastTry {
+		return false, cmp.Or(why, "its task has failed")
+	}
+	return waiting == 0 && v.Origin == "", ""
+}
+
+// moveBack begins an ordinary move to the home that was left, so nothing is lost if some task has written.
+func (r *round) moveBack(v *object.Volume, why string) {
+	back := object.VolumeMove{
+		ID: fmt.Sprintf("%s-%d", v.ID, r.snap.Index), To: v.Left, Phase: object.MoveCopying, Started: r.now.UnixNano(),
+		Back: fmt.Sprintf("its task did not start on %s: %s", r.name(v.Home), why),
+	}
+	for _, m := range r.group(v) {
+		if m.Home == v.Home && m.Move == nil && !m.Removing {
+			m.Move = new(back)
+			m.Left, m.Arrived = "", 0
+		}
+	}
+}

@@ -1,0 +1,183 @@
+package volumes
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"skep/appliance/volumerpc"
+	"skep/store/object"
+	rules "skep/store/volumes"
+)
+
+// hearing is how long a task waits for a node that is neither up nor down, or does not answer, to
+// say what it has. Such a node may stay so for weeks.
+const hearing = 30 * time.Second
+
+// checkHome sets the error of a record from the disk of its home, and from those of the others.
+func (r *round) checkHome(v *object.Volume) {
+	d := r.dirOn(v, v.Home)
+	if d == nil {
+		v.Error, v.Doubt = "its directory is missing on "+r.name(v.Home), ""
+		return
+	}
+	if why := r.behind(v, d); why != "" {
+		v.Error, v.Doubt = why, object.DoubtBehind
+		return
+	}
+	if why := r.emptied(v, d); why != "" {
+		v.Error, v.Doubt = why, object.DoubtEmptied
+		return
+	}
+	unseen := func(c object.VolumeCopy) bool { return c.Taken != 0 && !c.Ahead && !r.disks.known(place{v.ID, c.Node}) }
+	if v.Doubt == object.DoubtBehind && slices.ContainsFunc(v.Copies, unseen) {
+		return // the node with the newer data may only have gone down again
+	}
+	v.Error, v.Doubt = "", ""
+	if d.Size >= 0 {
+		v.Size, v.Files = d.Size, d.Files
+	}
+}
+
+// behind returns why the directory on a volume's home is not its newest data, or nothing.
+func (r *round) behind(v *object.Volume, home *dir) string {
+	name := r.name(v.Home)
+	switch {
+	case home.Role == volumerpc.Copy:
+		return name + " has only a copy of it: its disk is older than the swarm's record, or newer"
+	case home.Epoch != v.Epoch:
+		return fmt.Sprintf("%s has it at epoch %d, and the swarm at epoch %d", name, home.Epoch, v.Epoch)
+	case home.Role == volumerpc.Closed && !rules.Halted(v):
+		return "it was closed on " + name + " for a move that the swarm has no record of"
+	}
+	if node := r.nodeAhead(v, home); node != "" {
+		return fmt.Sprintf("%s has data that %s lacks, so %[2]s may have come back with an older disk", r.name(node), name)
+	}
+	return ""
+}
+
+// nodeAhead returns a node that has writes which the home lacks, or nothing.
+func (r *round) nodeAhead(v *object.Volume, home *dir) string {
+	for _, d := range r.dirs[v.ID] {
+		c := rules.CopyOn(v, d.node)
+		settled := d.node == v.Home || d.Role == volumerpc.Unpacked || c != nil && c.Ahead
+		if settled || !d.Whole() || r.standingOf(v, home, &d) != ahead {
+			continue
+		}
+		// A round of a former leader may have ended between the two inventories. None is made from a
+		// home that is in doubt or unconfirmed.
+		if v.Error != "" || home.Unconfirmed || r.disks.later(v.Home, d.node) {
+			return d.node
+		}
+		r.recheck[v.Home] = true
+	}
+	// Of a node that cannot be asked, the record knows when its copy was taken.
+	for _, c := range v.Copies {
+		if c.Ahead || c.Taken == 0 || r.disks.known(place{v.ID, c.Node}) {
+			continue
+		}
+		neverSent := home.Unconfirmed && home.Lineage != "" && c.Epoch == v.Epoch && c.Taken > home.Sent
+		if c.Epoch > v.Epoch || neverSent {
+			return c.Node
+		}
+	}
+	return ""
+}
+
+// emptied returns why no task is to start on a home without files, or nothing.
+func (r *round) emptied(v *object.Volume, home *dir) string {
+	if !home.Empty || !home.Unconfirmed || rules.OptionsOf(v).MayShrink {
+		return ""
+	}
+	for _, c := range v.Copies {
+		hasFiles := v.Files > 0 // when the home was last measured
+		if d := r.dirOn(v, c.Node); d != nil {
+			hasFiles = !d.Empty
+		}
+		if c.Taken != 0 && !c.Ahead && hasFiles {
+			return fmt.Sprintf("its directory on %s is empty, and its copy on %s is not", r.name(v.Home), r.name(c.Node))
+		}
+	}
+	return ""
+}
+
+// checkUnused keeps a new volume from starting empty beside the data of an earlier one.
+func (r *round) checkUnused(v *object.Volume) {
+	if node := r.earlierData(v); node != "" {
+		v.Error = fmt.Sprintf("%s has data of an earlier volume of this name; skep volume promote %s takes it", r.name(node), v.Name)
+		v.Doubt = object.DoubtEarlier
+		return
+	}
+	// With a home, the activation clears the error, which may also be its own.
+	if v.Home == "" && r.mayCreate(v) {
+		v.Error, v.Doubt = "", ""
+	}
+}
+
+// earlierData returns a node that has files under the name of a new volume, unless a user has
+// declined them.
+func (r *round) earlierData(v *object.Volume) string {
+	if rules.Chosen(r.snap, v) {
+		return ""
+	}
+	for _, node := range slices.Sorted(maps.Keys(r.disks.surveys)) {
+		s := r.disks.surveys[node]
+		earlier := func(h volumerpc.Held) bool {
+			own := h.ID == v.ID && node == v.Home
+			return h.Name == v.Name && !own && h.Whole() && !h.Empty && h.Role != volumerpc.Unpacked
+		}
+		if slices.ContainsFunc(s.Held, earlier) || slices.Contains(s.Aside, v.Name) {
+			return node
+		}
+	}
+	return ""
+}
+
+// mayCreate reports whether a new volume may get an empty directory.
+func (r *round) mayCreate(v *object.Volume) bool {
+	if v.Doubt == object.DoubtEarlier {
+		for n := range r.snap.Nodes.All() {
+			if !r.up(n.ID) {
+				return false // it may be the one that has the data
+			}
+		}
+	}
+	return r.earlierData(v) == "" && r.allHeard()
+}
+
+// compared reports whether a home has been compared with all data that can be asked about.
+func (r *round) compared(v *object.Volume, home *dir) bool {
+	for _, node := range nodesOf(v) {
+		answers := r.serves(node) && !r.disks.surveys[node].failed
+		if !r.heard(node) || answers && !r.disks.known(place{v.ID, node}) {
+			return false
+		}
+	}
+	// After a restart the record, too, may be from the past, and not name the node with the newest data.
+	return !home.Found || r.allHeard()
+}
+
+func (r *round) allHeard() bool {
+	for n := range r.snap.Nodes.All() {
+		if !r.heard(n.ID) {
+			return false
+		}
+	}
+	return true
+}
+
+// heard reports whether a node has said what it has, or is waited for no longer.
+func (r *round) heard(node string) bool {
+	n, _ := r.snap.Nodes.Get(node)
+	s, asked := r.disks.surveys[node]
+	switch {
+	case r.gone(node), object.FormatOf(&n.Description) < rules.Format:
+		return true
+	case !r.up(node):
+		return r.elapsed(max(n.StateSince, r.disks.began.UnixNano()), hearing)
+	case asked && s.failed:
+		return r.elapsed(s.failing.UnixNano(), hearing)
+	}
+	return asked
+}

@@ -1,0 +1,128 @@
+package volumes
+
+import (
+	"testing"
+	"time"
+
+	"skep/appliance/volumerpc"
+	"skep/store/descent"
+	"skep/store/object"
+)
+
+type (
+	held   = map[string]volumerpc.Held
+	states = map[string]string
+)
+
+func homeAt(l descent.Lineage) volumerpc.Held {
+	return volumerpc.Held{Role: volumerpc.Home, Lineage: l, Sent: ago(time.Minute), Files: 100}
+}
+
+// restarted is a home that the node's process has found on its disk.
+func restarted(l descent.Lineage) volumerpc.Held {
+	h := homeAt(l)
+	h.Unconfirmed, h.Found = true, true
+	return h
+}
+
+func copyAt(l descent.Lineage) volumerpc.Held {
+	return volumerpc.Held{Role: volumerpc.Copy, Lineage: l, Taken: ago(time.Minute), Files: 100}
+}
+
+func with(h volumerpc.Held, change func(*volumerpc.Held)) volumerpc.Held {
+	change(&h)
+	return h
+}
+
+func inEpoch(epoch uint64, h volumerpc.Held) volumerpc.Held {
+	h.Epoch = epoch
+	return h
+}
+
+func TestRound_TheNewestDataWins(t *testing.T) {
+	const lacks = "! b has data that a lacks, so a may have come back with an older disk"
+	due := func() object.Volume {
+		return object.Volume{Options: map[string]string{"copies": "2"}, Files: 100, Copies: []object.VolumeCopy{{Node: "b", Epoch: 2, Taken: ago(time.Minute)}}}
+	}
+	expired := func() object.Volume {
+		return object.Volume{Copies: []object.VolumeCopy{{Node: "b", Epoch: 2, Taken: ago(time.Minute), Until: ago(time.Second)}}}
+	}
+	young := expired()
+	young.Copies[0].Until = ago(-time.Hour)
+	mayShrink := due()
+	mayShrink.Options["shrink"] = "allow"
+	doubted := due()
+	doubted.Error, doubted.Doubt = "behind", object.DoubtBehind
+	emptied := with(restarted("r:9"), func(h *volumerpc.Held) { h.Empty = true })
+	former := with(homeAt("f:3"), func(h *volumerpc.Held) { h.ID = "old" })
+	const earlier = "! c has data of an earlier volume of this name; skep volume promote pg takes it"
+	fresh := object.Volume{Epoch: 1, Origin: object.OriginNew}
+
+	for name, test := range map[string]struct {
+		world
+		want string
+	}{
+		"a descendant refreshes its copy":       {world{v: due(), held: held{"a": homeAt("r:9"), "b": copyAt("r:8")}}, "a/2; standby b; copy to a standby on b"},
+		"after a restart it is confirmed first": {world{v: due(), held: held{"a": restarted("r:9"), "b": copyAt("r:8")}}, "a/2; standby b; confirm on a"},
+		"once every node has answered":          {world{v: due(), held: held{"a": restarted("r:9"), "b": copyAt("r:8")}, nodes: states{"c": "away"}}, "a/2; standby b"},
+		"or is down":                            {world{v: due(), held: held{"a": restarted("r:9"), "b": copyAt("r:8")}, nodes: states{"c": "down"}}, "a/2; standby b; confirm on a"},
+
+		"an older disk waits":             {world{v: due(), held: held{"a": restarted("r:5"), "b": copyAt("r:8")}}, "a/2; standby b; " + lacks},
+		"also if it has run since":        {world{v: due(), held: held{"a": homeAt("r:5 x:20"), "b": copyAt("r:8")}}, "a/2; standby b; " + lacks},
+		"also if it predates lineages":    {world{v: due(), held: held{"a": restarted(""), "b": copyAt("r:8")}}, "a/2; standby b; " + lacks},
+		"also after an earlier promotion": {world{v: due(), held: held{"a": restarted("r:1 p:5:77"), "b": copyAt("r:1 p:8:77")}}, "a/2; standby b; " + lacks},
+		"also while the copy is down": {
+			world{v: due(), held: held{"a": with(restarted("r:5"), func(h *volumerpc.Held) { h.Sent = ago(time.Hour) })}, nodes: states{"b": "down"}},
+			"a/2; standby b; " + lacks,
+		},
+		"and when it goes down again": {world{v: doubted, level: 4, held: held{"a": homeAt("r:5 x:2")}, nodes: states{"b": "down"}}, "a/2; standby b; ! behind"},
+		"a move's target from the past waits": {
+			world{held: held{"a": restarted("r:4 m:1"), "b": {Ref: volumerpc.Ref{Epoch: 1}, Role: volumerpc.Closed, Lineage: "r:9"}}}, "a/2; " + lacks,
+		},
+		"a record from the past follows the disks": {
+			world{v: object.Volume{Chosen: 1}, held: held{"a": restarted("r:1 p:5:77"), "b": inEpoch(3, homeAt("r:1 p:9:77 m:1"))}}, "b/3; set aside on a",
+		},
+		"a user's choice sets newer data aside": {
+			world{held: held{"a": homeAt("r:5 p:1:77"), "b": inEpoch(1, copyAt("r:8")), "c": inEpoch(1, homeAt("r:9"))}}, "a/2; spare b; set aside on b; set aside on c",
+		},
+		"but not before it has worked": {
+			world{v: object.Volume{Origin: object.OriginHome, Chosen: 1, Copies: []object.VolumeCopy{{Node: "b", Taken: 1, Until: 1, Ahead: true}}}, held: held{"b": inEpoch(1, copyAt("r:8"))}},
+			"a/2 home; spare b; activate on a",
+		},
+
+		"an emptied home waits":   {world{v: due(), held: held{"a": emptied, "b": copyAt("r:8")}}, "a/2; standby b; ! its directory on a is empty, and its copy on b is not"},
+		"unless it may shrink":    {world{v: mayShrink, held: held{"a": emptied, "b": copyAt("r:8")}}, "a/2; standby b; confirm on a"},
+		"or no node has more":     {world{held: held{"a": emptied}}, "a/2; confirm on a"},
+		"an ancestor expires":     {world{v: expired(), held: held{"a": homeAt("r:9"), "b": copyAt("r:8")}}, "a/2; spare b; delete on b"},
+		"earlier on a full disk":  {world{v: young, held: held{"a": homeAt("r:9"), "b": copyAt("r:8")}, nodes: states{"b": "full"}}, "a/2; spare b; delete on b"},
+		"not with the only files": {world{v: expired(), held: held{"a": with(homeAt("r:9"), func(h *volumerpc.Held) { h.Files = 3 }), "b": copyAt("r:8")}}, "a/2; spare b; set aside on b"},
+		"an unused mirror goes":   {world{held: held{"a": with(homeAt("r:9"), func(h *volumerpc.Held) { h.Mirrored = true })}}, "a/2; delete the mirror on a"},
+
+		"a home joins again":          {world{v: object.Volume{Chosen: 1}, held: held{"c": homeAt("r:9")}, nodes: states{"a": "removed"}}, "c/2"},
+		"before its old ID is gone":   {world{held: held{"c": homeAt("r:9")}, nodes: states{"a": "down"}}, "c/2"},
+		"a rival's absence is no say": {world{v: object.Volume{Rival: "c"}, held: held{"c": homeAt("r:9")}, nodes: states{"a": "down"}}, "a/2; ! c"},
+
+		"a new volume is created":         {world{v: fresh}, "a/1 new; activate on a"},
+		"when every node has answered":    {world{v: fresh, nodes: states{"c": "away"}}, "a/1 new"},
+		"not beside a former swarm's":     {world{v: fresh, held: held{"c": former}}, "a/1 new; " + earlier + "; set aside on c"},
+		"nor beside what was set aside":   {world{unused: true, aside: "c"}, "/0; " + earlier},
+		"unless a user has declined that": {world{v: object.Volume{Epoch: 1, Origin: object.OriginNew, Chosen: 1}, aside: "c"}, "a/1 new; activate on a"},
+	} {
+		if got := test.settle(t); got != test.want {
+			t.Errorf("%s:\n got %s\nwant %s", name, got, test.want)
+		}
+	}
+}
+
+func TestFailure_RoundsThatFreezeBackOffUntilTheOptionsChange(t *testing.T) {
+	v := &object.Volume{Options: map[string]string{"copies": "2"}}
+	for froze, want := range map[int]time.Duration{1: 30 * time.Second, 3: 2 * time.Minute, 99: lastCopyAgain} {
+		f := failure{count: froze, froze: froze, options: v.Options}
+		if got := f.pause(v); got != want {
+			t.Errorf("after %d rounds: %v", froze, got)
+		}
+		if got := f.pause(&object.Volume{Options: map[string]string{"copies": "2", "max_pause": "1m"}}); got > lastPause {
+			t.Errorf("with other options: %v", got)
+		}
+	}
+}

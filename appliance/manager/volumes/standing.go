@@ -1,0 +1,83 @@
+package volumes
+
+import (
+	"skep/appliance/volumerpc"
+	"skep/store"
+	"skep/store/descent"
+	"skep/store/object"
+	rules "skep/store/volumes"
+)
+
+// standing is what a directory on another node is to a volume's home. It decides whether that
+// directory may be replaced. DESIGN.md has the table.
+type standing int
+
+const (
+	// covered data has nothing that the home lacks. It may be brought up to date, or deleted.
+	covered standing = iota
+	// abandoned data may have writes that the home lacks, and the home is right all the same. It is
+	// set aside.
+	abandoned
+	// ahead data has writes that the home lacks, and nobody has agreed to lose them. It stays as it
+	// is, and the volume waits for a user.
+	ahead
+)
+
+// standingOf compares a whole directory with the directory of the home.
+func (r *round) standingOf(v *object.Volume, home, d *dir) standing {
+	if home.Lineage == "" || d.Lineage == "" {
+		return r.standingByEpoch(v, home, d)
+	}
+	if descent.Covers(home.Lineage, d.Lineage) {
+		if d.Role == volumerpc.Home {
+			return abandoned // tasks may have written to it since its last step
+		}
+		return covered
+	}
+	ours, theirs := descent.Choice(home.Lineage, d.Lineage), descent.Choice(d.Lineage, home.Lineage)
+	chosenLater := ours > theirs
+	// Clocks may differ, but a promotion always has a higher epoch than the data that it has seen.
+	chosenAbove := ours != 0 && d.Epoch < home.Epoch
+	if chosenLater || chosenAbove {
+		return abandoned
+	}
+	return ahead
+}
+
+// standingByEpoch is standingOf if an earlier version has written one of the two directories.
+func (r *round) standingByEpoch(v *object.Volume, home, d *dir) standing {
+	claimsHome := d.Role == volumerpc.Home && d.Epoch == home.Epoch
+	// Only this home can have given the copy a lineage, so its disk is from before it did.
+	homeForgot := d.Lineage != "" && d.Epoch == home.Epoch && keepsLineage(r.snap, home.node)
+	switch contradicts := d.Epoch > home.Epoch || claimsHome; {
+	case contradicts && rules.Chosen(r.snap, v):
+		return abandoned
+	case contradicts || homeForgot:
+		return ahead
+	case d.Role == volumerpc.Home:
+		return abandoned
+	}
+	return covered
+}
+
+// openHome returns the directory of a volume's home if it is as the record says, or nil.
+func (r *round) openHome(v *object.Volume) *dir {
+	d := r.dirOn(v, v.Home)
+	if d == nil || d.Role == volumerpc.Copy || d.Epoch != v.Epoch {
+		return nil
+	}
+	return d
+}
+
+// confirmed reports whether the home is healthy, has just been seen, and has been compared with its
+// copies. Only then may anything be copied from it, or be given up in its favour.
+func (r *round) confirmed(v *object.Volume) bool {
+	home := r.openHome(v)
+	return r.healthy(v) && home != nil && !home.Unconfirmed
+}
+
+// keepsLineage reports whether a node runs a version whose directories have lineages.
+func keepsLineage(s *store.Snapshot, node string) bool {
+	n, ok := s.Nodes.Get(node)
+	return ok && object.FormatOf(&n.Description) >= rules.LineageFormat
+}

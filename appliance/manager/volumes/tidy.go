@@ -1,0 +1,92 @@
+package volumes
+
+import (
+	"time"
+
+	"skep/appliance/volumerpc"
+	"skep/store/object"
+	rules "skep/store/volumes"
+)
+
+// This file has every decision to delete a directory or to set one aside.
+
+// tidy returns what to do with a directory, if anything. v is nil if it has no record.
+func (r *round) tidy(v *object.Volume, d *dir) action {
+	switch {
+	case v == nil && (d.Role == volumerpc.Unpacked || !d.Whole()):
+		return drop // it is a backup that its target still has, or half of a copy
+	case v == nil:
+		return setAside // it is of a former swarm, or of a volume that was removed without this node
+	case v.Removing && !r.inUse(v):
+		return drop // a user has asked for it
+	case v.Removing || !r.surveyed(v):
+		return ""
+	case d.Role == volumerpc.Unpacked:
+		restoring := v.Move != nil && v.Move.Restore != nil && v.Move.To == d.node
+		becomesHome := v.Origin == object.OriginBackup && v.Home == d.node
+		if restoring || becomesHome {
+			return ""
+		}
+		return drop // its restore was given up
+	case d.node == v.Home:
+		if d.Mirrored && !needsMirror(v) && r.confirmed(v) {
+			return dropMirror
+		}
+		return ""
+	}
+	return r.tidyOther(v, d, rules.CopyOn(v, d.node))
+}
+
+// tidyOther is tidy for a directory on another node than the home. c may be nil.
+func (r *round) tidyOther(v *object.Volume, d *dir, c *object.VolumeCopy) action {
+	inService := v.Move != nil && v.Move.To == d.node || c != nil && standby(c)
+	switch {
+	case !d.Whole() && inService:
+		return ""
+	case !d.Whole():
+		return drop // it is of no one instant, and nothing will finish it
+	case !r.confirmed(v):
+		return "" // until the home is known to work, any whole directory may be the volume
+	}
+	home := r.openHome(v)
+	switch standing := r.standingOf(v, home, d); {
+	case standing == abandoned || c != nil && c.Ahead:
+		return setAside
+	case standing == ahead:
+		return "" // checkHome stops the volume
+	case d.Role != volumerpc.Copy && !formerHome(c, d):
+		return setAside // it was closed for a move that the record does not vouch for
+	case !inService && c != nil && r.expired(c):
+		return retire(v, home, d)
+	case formerHome(c, d):
+		return demote
+	}
+	return ""
+}
+
+// expired reports whether a copy that is no standby has been kept long enough. It gives way earlier
+// to the tasks on its node.
+func (r *round) expired(c *object.VolumeCopy) bool {
+	return r.disks.surveys[c.Node].Full || r.reached(time.Unix(0, c.Until))
+}
+
+// retire returns how a directory goes whose writes the home has.
+func retire(v *object.Volume, home, d *dir) action {
+	if rules.OptionsOf(v).MayShrink || d.Lineage == "" || d.Empty {
+		return drop // an earlier version counts no files in a copy
+	}
+	switch {
+	case home.Files < 0 || d.Files < 0:
+		return "" // the next inventory has the numbers
+	case home.Empty || rules.LosesMost(d.Files, home.Files, home.Files):
+		return setAside // one of those writes may have been a deletion by mistake
+	}
+	return drop
+}
+
+// needsMirror reports whether snapshots of a volume are taken.
+func needsMirror(v *object.Volume) bool {
+	o := rules.OptionsOf(v)
+	backsUpFiles := o.Backup != "" && o.Dump == ""
+	return o.Copies > 1 || backsUpFiles || v.Move != nil
+}

@@ -1,0 +1,141 @@
+package volumehost_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"skep/appliance/volumehost"
+	"skep/appliance/volumerpc"
+	"skep/exec/volumes"
+	"skep/store/descent"
+	"skep/store/object"
+	rules "skep/store/volumes"
+)
+
+// restart gives a machine a new process on a directory.
+func (m *machine) restart(t *testing.T, dir string) {
+	t.Helper()
+	m.host.Stop()
+	store, err := volumes.Open(volumes.Config{Dir: dir, Logger: m.host.Logger})
+	must(t, err)
+	m.Store, m.host = store, &volumehost.Host{Volumes: store, Containers: m, Logger: m.host.Logger}
+}
+
+func copyTo(t *testing.T, c *volumerpc.Client, mode volumerpc.Mode) error {
+	t.Helper()
+	_, err := c.Copy(t.Context(), round(1, "a", "b", mode), nil)
+	return err
+}
+
+func (m *machine) copyHas(t *testing.T, want string) {
+	t.Helper()
+	held, _ := m.Slot("id1", volumes.Copy)
+	if got, err := os.ReadFile(filepath.Join(held.Data, "f")); string(got) != want {
+		t.Fatalf("the copy has %q, %v; want %q", got, err, want)
+	}
+}
+
+func TestReceive_RefusesAnOlderDisk(t *testing.T) {
+	c, a, b := pair(t)
+	image := filepath.Join(t.TempDir(), "image")
+	must(t, copyTo(t, c, volumerpc.Instant), os.CopyFS(image, os.DirFS(a.Dir())))
+	a.put(t, "friday")
+	must(t, copyTo(t, c, volumerpc.Instant))
+	a.restart(t, image)
+	for range 3 {
+		if err := copyTo(t, c, volumerpc.Instant); err == nil || !strings.Contains(err.Error(), "has writes that its home lacks") {
+			t.Fatalf("a standby round: %v", err)
+		}
+	}
+	if must(t, c.Close(t.Context(), "a", at(1))); copyTo(t, c, volumerpc.Final) == nil {
+		t.Error("the last round of a move has succeeded")
+	}
+	b.copyHas(t, "friday")
+}
+
+func TestReceive_HoldsBackACopyThatWouldLoseMostFiles(t *testing.T) {
+	c, a, b := pair(t)
+	many := filepath.Join(a.Path("pg"), "many")
+	must(t, os.Mkdir(many, 0o700))
+	for i := range 9 {
+		must(t, os.WriteFile(filepath.Join(many, fmt.Sprint(i)), nil, 0o600))
+	}
+	must(t, copyTo(t, c, volumerpc.Instant), copyTo(t, c, volumerpc.Dry), os.RemoveAll(many))
+	a.put(t, "after")
+	for _, mode := range []volumerpc.Mode{volumerpc.Dry, volumerpc.Instant} {
+		if err := copyTo(t, c, mode); err == nil || !strings.Contains(err.Error(), "the copy has 10 files and the home only 1") {
+			t.Fatalf("a round of the mode %s: %v", mode, err)
+		}
+	}
+	b.copyHas(t, "first")
+	if list, err := c.List(t.Context(), "b"); err != nil || !list.Held[0].Shrinks {
+		t.Errorf("the inventory is %+v, %v", list, err)
+	}
+	allowed := round(1, "a", "b", volumerpc.Instant)
+	allowed.MayShrink = true
+	_, err := c.Copy(t.Context(), allowed, nil)
+	must(t, err)
+	b.copyHas(t, "after")
+}
+
+func TestLineage_IsGivenToOlderDirectoriesWithoutANewCopy(t *testing.T) {
+	c, a, b := pair(t)
+	must(t, copyTo(t, c, volumerpc.Instant))
+	home, standby := a.Held()[0], b.Held()[0]
+	before, err := os.Stat(filepath.Join(standby.Data, "f"))
+	must(t, err)
+	for _, file := range []string{home.Data + "/../volume.json", standby.Data + "/../volume.json", standby.Work + "/note"} {
+		text, failed := os.ReadFile(file)
+		must(t, failed, os.WriteFile(file, regexp.MustCompile(`,"(Lineage":"[^"]*"|Sent":\d+)`).ReplaceAll(text, nil), 0o600))
+	}
+	a.restart(t, a.Dir())
+	b.restart(t, b.Dir())
+	if a.Held()[0].Lineage+b.Held()[0].Lineage != "" {
+		t.Fatal("the directories still have lineages")
+	}
+	must(t, copyTo(t, c, volumerpc.Instant))
+	after, err := os.Stat(filepath.Join(standby.Data, "f"))
+	must(t, err)
+	if got := descent.Compare(b.Held()[0].Lineage, a.Held()[0].Lineage); got != descent.Ancestor || !os.SameFile(before, after) {
+		t.Errorf("the copy is %s of the home, and has the same file: %t", got, os.SameFile(before, after))
+	}
+}
+
+func TestActivate_TakesAMirrorAndAFormerSwarmsCopy(t *testing.T) {
+	c, a, b := pair(t)
+	must(t, copyTo(t, c, volumerpc.Instant))
+	a.put(t, "a mistake")
+	take := func(node string, role rules.Role, ref volumerpc.Ref) {
+		t.Helper()
+		pieces, err := c.Pieces(t.Context(), node, volumerpc.Measure{All: true})
+		must(t, err)
+		p := pieces[slices.IndexFunc(pieces, func(p rules.Piece) bool { return p.Role == role })]
+		if !p.Whole || p.Files != 1 || p.Written == 0 {
+			t.Errorf("got %+v", p)
+		}
+		must(t, c.Activate(t.Context(), node, ref, volumerpc.Source{Origin: object.OriginKept, Key: p.Key}))
+	}
+	take("a", rules.Mirror, at(2))
+	a.has(t, "pg", "f", "first")
+	a.has(t, "pg.diverged-1-2", "f", "a mistake")
+	take("b", rules.Copy, volumerpc.Ref{ID: "id2", Name: "pg", Epoch: 1})
+	b.has(t, "pg", "f", "first")
+}
+
+func TestMirror_CountsInTheDiskUsageUntilItIsDropped(t *testing.T) {
+	c, a, _ := pair(t)
+	must(t, copyTo(t, c, volumerpc.Instant))
+	list, err := a.List(t.Context(), true)
+	if err != nil || len(list) != 2 || list[1].Name != "pg (mirror)" || list[1].UsageData.Size != int64(len("first")) {
+		t.Fatalf("got %+v, %v", list, err)
+	}
+	must(t, c.DropMirror(t.Context(), "a", at(1)))
+	if list, err = a.List(t.Context(), true); err != nil || len(list) != 1 {
+		t.Errorf("got %+v, %v", list, err)
+	}
+}

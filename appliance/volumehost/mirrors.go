@@ -1,0 +1,148 @@
+package volumehost
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"skep/appliance/volumerpc"
+	"skep/exec/treesync"
+	"skep/exec/volumes"
+)
+
+const (
+	// mirrorLife is how long an unused mirror is kept. A monthly backup still finds it.
+	mirrorLife = 35 * 24 * time.Hour
+	// watchEvery is how often the disk is looked at while there are mirrors.
+	watchEvery = time.Second
+)
+
+// mirrors is what a host remembers of its mirrors.
+type mirrors struct {
+	// taken has the instant of each mirror that shows one, by the volume's ID. Mirrors are not synced,
+	// so one that an earlier process made counts as of no instant.
+	taken sync.Map
+
+	mu sync.Mutex
+	// endWatch is nil while no goroutine watches the disk.
+	endWatch context.CancelFunc
+}
+
+func (m *mirrors) takenOf(id string) int64 {
+	stored, _ := m.taken.Load(id)
+	taken, _ := stored.(int64)
+	return taken
+}
+
+func (m *mirrors) stop() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.endWatch != nil {
+		m.endWatch()
+	}
+}
+
+// snapshot brings the mirror of a home to one instant. The caller has the lane for mirroring.
+func (h *Host) snapshot(ctx context.Context, home volumes.Held, maxPause time.Duration) (dir string, taken time.Time, err error) {
+	parent, now := h.Volumes.Mirror(home.ID), time.Now()
+	if err = errors.Join(os.MkdirAll(parent, 0o700), os.Chtimes(parent, now, now)); err != nil {
+		return "", taken, err
+	}
+	h.mirrors.taken.Delete(home.ID)
+	h.watchMirrors(ctx)
+	dir = h.Volumes.MirrorData(home.ID)
+	thaw := func() error { return nil }
+	taken, err = treesync.Snapshot(ctx, home.Data, dir, func(ctx context.Context) (func(), error) {
+		end, failed := h.Containers.Freeze(ctx, home.Name)
+		if failed != nil {
+			return nil, failed
+		}
+		thaw = end
+		return func() { _ = end() }, nil // its error is read below
+	}, maxPause)
+	switch err = errors.Join(err, thaw()); {
+	case err == nil:
+		h.mirrors.taken.Store(home.ID, taken.UnixNano())
+	case errors.Is(err, treesync.ErrNoRoom):
+		err = errors.Join(err, h.Volumes.DropMirror(home.ID)) // the tasks need the room more
+	}
+	return dir, taken, err
+}
+
+func (h *Host) hasMirror(id string) bool {
+	_, err := os.Lstat(h.Volumes.Mirror(id))
+	return err == nil
+}
+
+// DropMirror implements [volumerpc.Node].
+func (h *Host) DropMirror(ctx context.Context, ref volumerpc.Ref) error {
+	return h.lanes.run(ctx, ref.ID, mirroring, false, func(context.Context) error { return h.Volumes.DropMirror(ref.ID) })
+}
+
+func (h *Host) expireMirror(ctx context.Context, id string) error {
+	old := func() bool {
+		st, err := os.Stat(h.Volumes.Mirror(id))
+		return err == nil && time.Since(st.ModTime()) > mirrorLife
+	}
+	if !old() {
+		return nil
+	}
+	return h.lanes.run(ctx, id, mirroring, false, func(context.Context) error {
+		if !old() {
+			return nil
+		}
+		return h.Volumes.DropMirror(id)
+	})
+}
+
+// watchMirrors has the mirrors deleted when the disk fills up, for as long as there are any. That
+// cannot wait for the leader, which may be away while a database runs out of room.
+func (h *Host) watchMirrors(ctx context.Context) {
+	h.mirrors.mu.Lock()
+	defer h.mirrors.mu.Unlock()
+	if h.mirrors.endWatch != nil {
+		return
+	}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	h.mirrors.endWatch = cancel
+	go func() { // ends with the last mirror, or with Stop
+		defer cancel()
+		tick := time.NewTicker(watchEvery)
+		defer tick.Stop()
+		for h.keepsWatch(ctx) {
+			if treesync.Full(h.Volumes.Dir()) {
+				h.giveWay(ctx)
+			}
+			select {
+			case <-tick.C:
+			case <-ctx.Done():
+			}
+		}
+	}()
+}
+
+// keepsWatch reports whether the watch goes on, and notes its end otherwise.
+func (h *Host) keepsWatch(ctx context.Context) bool {
+	h.mirrors.mu.Lock()
+	defer h.mirrors.mu.Unlock()
+	needed := ctx.Err() == nil && slices.ContainsFunc(h.Volumes.Held(), func(held volumes.Held) bool { return h.hasMirror(held.ID) })
+	if !needed {
+		h.mirrors.endWatch = nil
+	}
+	return needed
+}
+
+// giveWay deletes mirrors until the disk is no longer full. It interrupts a copy or a backup that
+// reads one, which the leader then reports.
+func (h *Host) giveWay(ctx context.Context) {
+	for _, held := range h.Volumes.Held() {
+		if !h.hasMirror(held.ID) || !treesync.Full(h.Volumes.Dir()) {
+			continue
+		}
+		err := h.lanes.alone(ctx, held.ID, []lane{mirroring}, func() error { return h.Volumes.DropMirror(held.ID) })
+		h.Logger.WarnContext(ctx, "deleted the mirror of a volume, because the disk is full", "volume", held.Name, "err", err)
+	}
+}

@@ -1,0 +1,104 @@
+package volumes
+
+import "skep/store/descent"
+
+// A node cannot know that its disk has returned from the past: the image has the right ID and epoch.
+// Only the leader can tell, by comparing the home with the volume's copies. So no task starts on a
+// home until the leader has confirmed it to this process. Running tasks are not affected.
+
+// clearance has the homes that tasks may start on. It is guarded by Store.mu.
+type clearance struct {
+	// mayBeEmpty has the confirmed homes by their volume's ID. The value is true if the leader knew
+	// that the home was empty, and no copy has been given files since.
+	mayBeEmpty map[string]bool
+	// trusting is set while the leader is of a version that confirms nothing.
+	trusting bool
+	// changed is closed at the next change. It is nil while nobody waits.
+	changed chan struct{}
+}
+
+func (c *clearance) allows(h Held) bool {
+	mayBeEmpty, confirmed := c.mayBeEmpty[h.ID]
+	return c.trusting || confirmed && (mayBeEmpty || !h.Empty())
+}
+
+func (c *clearance) grant(id string, mayBeEmpty bool) {
+	if c.mayBeEmpty == nil {
+		c.mayBeEmpty = map[string]bool{}
+	}
+	c.mayBeEmpty[id] = mayBeEmpty
+	c.wake()
+}
+
+func (c *clearance) revoke(id string) { delete(c.mayBeEmpty, id) }
+
+// copied notes that a copy is given a home's files. From now on an empty home has less than that copy.
+func (c *clearance) copied(h Held) {
+	if c.mayBeEmpty[h.ID] && !h.Empty() {
+		c.mayBeEmpty[h.ID] = false
+	}
+}
+
+func (c *clearance) wake() {
+	if c.changed != nil {
+		close(c.changed)
+		c.changed = nil
+	}
+}
+
+func (c *clearance) pending(name string) *obstacle {
+	if c.changed == nil {
+		c.changed = make(chan struct{})
+	}
+	return &obstacle{
+		changed: c.changed,
+		tooLong: temporary("waiting for volume %s: the leader has not yet confirmed that no other node has newer data", name),
+	}
+}
+
+// unconfirmedLocked returns the obstacle for a task whose home is not confirmed, or nil.
+func (s *Store) unconfirmedLocked(g Grant) *obstacle {
+	forTask := g.Epoch != 0
+	if h, ok := s.Slot(g.ID, Home); ok && forTask && !s.clearance.allows(h) {
+		return s.clearance.pending(g.Name)
+	}
+	return nil
+}
+
+// Confirmed reports whether tasks may start on a home.
+func (s *Store) Confirmed(h Held) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.clearance.allows(h)
+}
+
+// Confirm lets tasks start on a home that the leader has seen with a lineage, and empty or not.
+func (s *Store) Confirm(ref Ref, seen descent.Lineage, empty bool) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h, err := s.Find(ref, Home)
+	if err != nil {
+		return err
+	}
+	if h.Lineage != seen {
+		return refuse("volume %s has changed on this node since the leader saw it", ref.Name)
+	}
+	s.clearance.grant(ref.ID, empty)
+	return nil
+}
+
+// Trust says whether the leader is of a version that confirms nothing. Tasks then start without.
+func (s *Store) Trust(trusting bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.clearance.trusting != trusting {
+		s.clearance.trusting = trusting
+		s.clearance.wake()
+	}
+}
+
+func (s *Store) trusting() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.clearance.trusting
+}

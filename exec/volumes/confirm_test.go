@@ -1,0 +1,111 @@
+package volumes
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"skep/exec/taskerr"
+	"skep/store/descent"
+)
+
+func writer(container string, task bool, grants ...Grant) *Visit {
+	return &Visit{Container: container, Runs: true, Task: task, Writes: map[string]bool{"pg": true}, Grants: grants}
+}
+
+func TestConfirm_TasksWaitForItAfterARestartAndOnAnEmptiedHome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, g := reopen(t, t.TempDir()), Grant{Name: "pg", ID: "id1", Epoch: 1}
+		waits := func(when string) {
+			t.Helper()
+			for _, err := range []error{s.Provide(t.Context(), g), s.Enter(t.Context(), writer("c", true, g))} {
+				if !errors.Is(err, taskerr.ErrTemporary) {
+					t.Errorf("%s: %v", when, err)
+				}
+			}
+		}
+		give(t, s, Home, 1, "rows")
+		s = reopen(t, s.Dir())
+		s.Trust(false)
+		waits("after a restart")
+		if s.Confirm(at(1), "other:1", false) == nil {
+			t.Error("the home was confirmed for the lineage of another disk")
+		}
+		provided := make(chan error)
+		go func() { provided <- s.Provide(t.Context(), g) }()
+		synctest.Wait()
+		must(t, s.Confirm(at(1), s.Held()[0].Lineage, false), <-provided)
+
+		must(t, os.Remove(filepath.Join(s.Path("pg"), "rows")))
+		waits("without files")
+		must(t, s.Confirm(at(1), s.Held()[0].Lineage, true), s.Provide(t.Context(), g))
+	})
+}
+
+func TestProvide_LeavesANewVolumeToTheLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := reopen(t, t.TempDir())
+		s.Trust(false)
+		err := s.Provide(t.Context(), Grant{Name: "pg", ID: "id1", Epoch: 1, New: true})
+		if !errors.Is(err, taskerr.ErrTemporary) || len(s.Held()) > 0 {
+			t.Errorf("got %v, and %v", err, s.Held())
+		}
+	})
+}
+
+func TestEnter_AContainerDoesNotWriteBesideTheOneWriter(t *testing.T) {
+	s, g := reopen(t, t.TempDir()), Grant{Name: "pg", ID: "id1", Epoch: 1}
+	give(t, s, Home, 1, "rows")
+	task, plain := writer("task", true, g), writer("plain", false)
+	must(t, s.Enter(t.Context(), task))
+	if err := s.Enter(t.Context(), plain); err == nil || !strings.Contains(err.Error(), "pg:PATH:ro") {
+		t.Errorf("beside a task: %v", err)
+	}
+	must(t, s.Enter(t.Context(), &Visit{Container: "reader", Runs: true, Writes: map[string]bool{"pg": false}}))
+	s.Leave(task)
+	must(t, s.Enter(t.Context(), plain))
+	if err := s.Enter(t.Context(), task); !errors.Is(err, taskerr.ErrTemporary) {
+		t.Errorf("beside a container: %v", err)
+	}
+	g.Shared = true
+	must(t, s.Enter(t.Context(), writer("sharing", true, g)), s.Enter(t.Context(), writer("another", false)))
+}
+
+func TestHandOut_AnImageNeverCatchesUpWithALaterCopy(t *testing.T) {
+	s, image := reopen(t, t.TempDir()), filepath.Join(t.TempDir(), "image")
+	give(t, s, Home, 1, "rows")
+	monday, err := s.HandOut(at(1), 1)
+	must(t, err, os.CopyFS(image, os.DirFS(s.Dir())))
+	friday, err := s.HandOut(at(1), 5)
+	must(t, err)
+	if home := reopen(t, s.Dir()).Held()[0]; descent.Compare(home.Lineage, friday) != descent.Descendant || home.Sent != 5 {
+		t.Errorf("the home has %+v, and its copy %s", home, friday)
+	}
+	old := reopen(t, image)
+	for range 10 {
+		sent, err := old.HandOut(at(1), 9)
+		if err != nil || descent.Covers(sent, friday) || !descent.Covers(sent, monday) {
+			t.Fatalf("the image hands out %s after %s and %s: %v", sent, monday, friday, err)
+		}
+	}
+}
+
+func TestPieces_WhatIsSetAsideKeepsItsKeyAndLineageAndComesBack(t *testing.T) {
+	s := reopen(t, t.TempDir())
+	give(t, s, Home, 1, "a")
+	before := s.Pieces()[0]
+	give(t, s, Unpacked, 1, "b")
+	must(t, s.Activate(at(2), Source{Origin: FromBackup}))
+	s = reopen(t, s.Dir())
+	aside := s.Pieces()[0]
+	if aside.Role != Aside || aside.Key != before.Key || aside.Lineage != before.Lineage || aside.Ref != at(1) {
+		t.Fatalf("%+v was set aside as %+v", before, aside)
+	}
+	must(t, s.Activate(at(3), Source{Origin: FromKept, Key: before.Key}))
+	if got := describe(s); got != "home3=a pg.diverged-2=b" || descent.Compare(s.Held()[0].Lineage, before.Lineage) != descent.Descendant {
+		t.Errorf("got %q with %+v", got, s.Held())
+	}
+}

@@ -1,0 +1,70 @@
+package volumes
+
+import (
+	"time"
+
+	"skep/store/descent"
+)
+
+// maxDrift is by how much the wall clock may move against the monotonic one during a branch.
+const maxDrift = 5 * time.Second
+
+// ownBranch is a branch that this process has begun, and may therefore continue.
+type ownBranch struct {
+	name  string
+	began time.Time
+}
+
+// interrupted reports whether the machine's clock has jumped since the branch began. A virtual
+// machine may then have gone back to a snapshot that includes this process.
+func (b ownBranch) interrupted(now time.Time) bool {
+	monotonic, wall := now.Sub(b.began), now.Round(0).Sub(b.began.Round(0))
+	return (wall - monotonic).Abs() > maxDrift
+}
+
+// beginBranch returns a lineage with a new branch for the home of a volume. The caller holds mu.
+func (s *Store) beginBranch(id string, from descent.Lineage, chosen bool) descent.Lineage {
+	b := ownBranch{name: randomName()[:16], began: time.Now()}
+	s.branches[id] = b
+	if chosen {
+		return from.Branch(b.name, b.began.UnixNano())
+	}
+	return from.Branch(b.name, 0)
+}
+
+// nextStep returns the lineage that follows a home's. The caller holds mu.
+func (s *Store) nextStep(h Held) descent.Lineage {
+	own, begun := s.branches[h.ID]
+	if begun && own.name == h.Lineage.Tip() && !own.interrupted(time.Now()) {
+		return h.Lineage.Step()
+	}
+	return s.beginBranch(h.ID, h.Lineage, false)
+}
+
+// Found reports whether this process has added nothing to the lineage of a home. Its disk may then
+// be of any age.
+func (s *Store) Found(h Held) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, begun := s.branches[h.ID]
+	return !begun
+}
+
+// HandOut returns the lineage for a snapshot of a home that was just taken. The home goes one step
+// beyond it, on its disk, before any copy can have it. So an image of the disk from before this
+// call is an ancestor of the snapshot, and one from after it has all that the snapshot has.
+func (s *Store) HandOut(ref Ref, taken int64) (snapshot descent.Lineage, err error) {
+	err = s.change(func() error {
+		h, missing := s.Find(ref, Home)
+		if missing != nil {
+			return missing
+		}
+		snapshot = s.nextStep(h)
+		old := s.metadataOf(h)
+		n := old.as(ref, Home, 0, snapshot.Step())
+		n.Swarm.Sent = max(h.Sent, taken) // the clock may have been set back
+		s.clearance.copied(h)
+		return s.recast(old, n)
+	})
+	return snapshot, err
+}

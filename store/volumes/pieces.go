@@ -1,0 +1,155 @@
+package volumes
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+
+	"skep/store"
+	"skep/store/descent"
+	"skep/store/object"
+)
+
+// Role is what a directory is to a volume.
+type Role string
+
+// The roles. A node has at most one of Home, Closed and Copy for a volume.
+const (
+	// Home may be mounted.
+	Home Role = "home"
+	// Closed was the home, and may not be mounted.
+	Closed Role = "closed"
+	// Copy is a standby copy, the target of a move, or the home that a move has left.
+	Copy Role = "copy"
+	// Unpacked is a backup that is being restored.
+	Unpacked Role = "unpacked"
+	// Mirror is the last snapshot of a home.
+	Mirror Role = "mirror"
+	// Aside is a local volume with data that was set aside.
+	Aside Role = "aside"
+	// Local is any other local volume.
+	Local Role = "local"
+)
+
+// Piece is a directory with data on a node, as that node describes it.
+type Piece struct {
+	// Node is the node's ID. Key identifies the directory there, and is empty if the node has not
+	// given one.
+	Node string `json:"-"`
+	Key  string
+	Role Role
+	// ID, Name and Epoch are those of the volume that it belongs or belonged to. ID is empty if the
+	// disk does not say.
+	ID, Name string
+	Epoch    uint64
+	Lineage  descent.Lineage
+	// Volume is the name under which a container on the node can mount it, if any.
+	Volume string
+	// Whole is set if it is of one instant, or is in use. Taken is that instant, if it is known.
+	Whole bool
+	Taken int64
+	Empty bool
+	// Shrinks is that of [object.VolumeCopy].
+	Shrinks bool
+	// Size and Files are -1 unless it was measured. Written is then its last modification.
+	Size, Files, Written int64
+}
+
+// Handle returns the ID by which users name a piece.
+func (p *Piece) Handle() string {
+	sum := sha256.Sum256([]byte(p.Node + " " + cmp.Or(p.Key, p.ID+" "+string(p.Role))))
+	return hex.EncodeToString(sum[:4])
+}
+
+// Serves reports whether the swarm uses a piece for a volume, as its home or as a copy.
+func (p *Piece) Serves(v *object.Volume) bool {
+	return p.ID == v.ID && (p.Role == Home || p.Role == Closed || p.Role == Copy)
+}
+
+// isHomeOf reports whether a piece is the directory in which the record has a volume's tasks write.
+func (p *Piece) isHomeOf(v *object.Volume) bool {
+	return p.Serves(v) && p.Node == v.Home && p.Role != Copy
+}
+
+// Recorded returns the pieces that the records place on a node. They stand in for its own answer.
+func Recorded(s *store.Snapshot, node string) (pieces []Piece) {
+	for v := range s.Volumes.All() {
+		p := Piece{Node: node, ID: v.ID, Name: v.Name, Size: -1, Files: -1}
+		if c := CopyOn(v, node); c != nil {
+			p.Role, p.Epoch, p.Shrinks = Copy, c.Epoch, c.Shrinks
+			p.Whole, p.Taken = c.Taken != 0, c.Taken
+			pieces = append(pieces, p)
+		} else if v.Home == node || v.Rival == node {
+			p.Role, p.Epoch, p.Volume, p.Whole = Home, v.Epoch, v.Name, true
+			p.Size, p.Files = v.Size, v.Files
+			pieces = append(pieces, p)
+		}
+	}
+	return pieces
+}
+
+// LosesMost reports whether a directory loses most of its files when it goes from one number of
+// them to another, and kept are there both times. One or two may always go if others stay, since a
+// database such as SQLite removes two of its three when it stops.
+func LosesMost(before, after, kept int64) bool {
+	const few = 2
+	halved := after*2 < before && before-after > few
+	replaced := kept == 0 && after < before
+	return halved || replaced
+}
+
+// newest returns the piece that a user most probably wants for v, of at least one. others are all
+// pieces of the volume, on any node.
+func newest(v *object.Volume, pieces, others []Piece) Piece {
+	// A home that has lost its files is a descendant of its copy all the same.
+	shrunk := slices.ContainsFunc(others, func(p Piece) bool { return p.Serves(v) && p.Shrinks })
+	sound := func(p Piece) bool { return !p.Empty && !(shrunk && p.isHomeOf(v)) }
+	if slices.ContainsFunc(pieces, sound) {
+		pieces = slices.DeleteFunc(slices.Clone(pieces), func(p Piece) bool { return !sound(p) })
+	}
+	latest := slices.DeleteFunc(slices.Clone(pieces), func(p Piece) bool {
+		return slices.ContainsFunc(pieces, func(o Piece) bool { return descent.Compare(p.Lineage, o.Lineage) == descent.Ancestor })
+	})
+	if len(latest) == 0 { // only damaged lineages can be each other's ancestors
+		latest = pieces
+	}
+	return slices.MaxFunc(latest, func(a, b Piece) int { return preference(v, &a, &b) })
+}
+
+// preference orders pieces of which neither descends from the other. The greater is the better.
+func preference(v *object.Volume, a, b *Piece) int {
+	byChoice, byEpoch, byDoubt := 0, 0, 0
+	if a.ID == b.ID {
+		// A user has left the other behind before.
+		byChoice = cmp.Compare(descent.Choice(a.Lineage, b.Lineage), descent.Choice(b.Lineage, a.Lineage))
+		byEpoch = cmp.Compare(a.Epoch, b.Epoch)
+	}
+	if a.Lineage == "" || b.Lineage == "" {
+		byChoice = 0
+	} else if v.Error != "" && a.Lineage != b.Lineage {
+		// The home has gone back in time, so its last write says nothing of what it has.
+		byDoubt = order(!a.isHomeOf(v), !b.isHomeOf(v))
+	}
+	return cmp.Or(
+		byChoice,
+		order(a.Serves(v), b.Serves(v)),
+		byEpoch,
+		byDoubt,
+		cmp.Compare(a.Written, b.Written),
+		order(a.Role != Copy, b.Role != Copy), // a home has all that it has sent
+		cmp.Compare(a.Taken, b.Taken),
+	)
+}
+
+// order counts true as the greater.
+func order(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	default:
+		return -1
+	}
+}

@@ -1,0 +1,121 @@
+package volumes_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store"
+	"skep/store/object"
+	"skep/store/storetest"
+	"skep/store/volumes"
+)
+
+func TestLosesMost(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, after, kept int64
+		want                bool
+	}{
+		"everything is deleted":         {before: 1, want: true},
+		"nine of ten":                   {before: 10, after: 1, kept: 1, want: true},
+		"all, and a new one is written": {before: 2, after: 1, want: true},
+		"SQLite has stopped":            {before: 3, after: 1, kept: 1},
+		"half":                          {before: 100, after: 50, kept: 50},
+		"all are rotated":               {before: 100, after: 100},
+		"it was empty":                  {},
+	} {
+		if got := volumes.LosesMost(c.before, c.after, c.kept); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
+
+// swarmWith returns a swarm of the nodes a, b and c, which are ready unless states says otherwise.
+func swarmWith(t *testing.T, v *object.Volume, states map[string]swarm.NodeState) *store.Snapshot {
+	t.Helper()
+	s := storetest.New(t)
+	s.Write(t, func(tx *store.Tx) { tx.Create(&object.Cluster{ID: "swarm", Format: object.CurrentFormat}) })
+	s.Write(t, func(tx *store.Tx) {
+		for _, id := range []string{"a", "b", "c"} {
+			n := &object.Node{Node: swarm.Node{ID: id, Status: swarm.NodeStatus{State: swarm.NodeStateReady}}}
+			if state, ok := states[id]; ok {
+				n.Status.State = state
+			}
+			tx.Create(n)
+		}
+		tx.Create(v)
+	})
+	return s.Snapshot()
+}
+
+func TestPromotions(t *testing.T) {
+	type states = map[string]swarm.NodeState
+	type pieces = []volumes.Piece
+	var (
+		home    = volumes.Piece{Node: "a", Key: "home", Role: volumes.Home, Lineage: "r:9", Written: 9}
+		image   = volumes.Piece{Node: "a", Key: "image", Role: volumes.Home, Lineage: "r:3 x:5", Written: 99}
+		standby = volumes.Piece{Node: "b", Key: "standby", Role: volumes.Copy, Lineage: "r:8", Taken: 8, Written: 8}
+		older   = volumes.Piece{Node: "c", Key: "older", Role: volumes.Copy, Lineage: "r:6", Taken: 80, Written: 60} // by a wrong clock
+		held    = volumes.Piece{Node: "b", Key: "held", Role: volumes.Copy, Lineage: "r:8", Taken: 8, Shrinks: true}
+		aside   = volumes.Piece{Node: "c", Key: "aside", Role: volumes.Aside, Lineage: "r:2"}
+		former  = volumes.Piece{Node: "c", Key: "former", Role: volumes.Home, ID: "old", Lineage: "f:7"}
+		its     = volumes.Piece{Node: "b", Key: "its", Role: volumes.Aside, ID: "old", Lineage: "f:6", Written: 70}
+		onA     = object.Volume{Home: "a", Epoch: 1}
+		behind  = object.Volume{Home: "a", Epoch: 1, Error: "behind"}
+		down    = states{"a": swarm.NodeStateDown}
+	)
+	for name, c := range map[string]struct {
+		v      object.Volume
+		states states
+		pieces pieces
+		choice volumes.Choice
+		// want is the key of the chosen piece and its origin, or a part of the error.
+		want string
+	}{
+		"a descendant wins, whatever the clocks say": {v: onA, states: down, pieces: pieces{standby, older}, want: "standby copy"},
+		"a user names the node":                      {v: onA, states: down, pieces: pieces{standby, older}, choice: volumes.Choice{Node: "c"}, want: "older copy"},
+		"a home that works is not replaced":          {v: onA, pieces: pieces{home, standby}, want: "which is up"},
+		"nor one that may still run its task":        {v: onA, states: states{"a": swarm.NodeStateDisconnected}, pieces: pieces{standby}, want: "may still run"},
+		"an older disk loses, although it has run":   {v: behind, pieces: pieces{image, standby}, want: "standby copy"},
+		"unless a user prefers it":                   {v: behind, pieces: pieces{image, standby}, choice: volumes.Choice{Node: "a"}, want: "image home"},
+		"a missing directory cannot be chosen":       {v: behind, pieces: pieces{standby}, choice: volumes.Choice{Node: "a"}, want: "has no whole copy"},
+		"a copy that is held back is proposed":       {v: onA, pieces: pieces{home, held}, want: "held copy"},
+		"agreeing with the home restarts nothing":    {v: onA, pieces: pieces{home, held}, choice: volumes.Choice{Node: "a"}, want: "home ."},
+		"what was set aside is not proposed":         {v: onA, states: down, pieces: pieces{aside}, want: "ls --all"},
+		"but it can be named": {
+			v: onA, pieces: pieces{home, aside}, choice: volumes.Choice{Data: map[string]string{"pg": aside.Handle()}, Replace: true}, want: "aside kept",
+		},
+		"a new volume takes a former swarm's newest": {pieces: pieces{its, former}, want: "former kept"},
+	} {
+		v := &c.v
+		v.ID, v.Name = "id", "pg"
+		s := swarmWith(t, v, c.states)
+		for i := range c.pieces {
+			p := &c.pieces[i]
+			p.Name, p.Whole, p.Epoch = "pg", true, 1
+			if p.ID == "" {
+				p.ID = "id"
+			}
+		}
+		var got string
+		if ps, err := volumes.Promotions(s, volumes.Named(s, "pg"), c.pieces, c.choice); err != nil {
+			got = err.Error()
+		} else {
+			got = ps[0].Key + " " + string(volumes.Promoted(s, ps[0], c.pieces).Origin) + "."
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestLastCopiesOn(t *testing.T) {
+	copies := []object.VolumeCopy{{Node: "b", Taken: 8}, {Node: "c", Taken: 6}}
+	for state, want := range map[swarm.NodeState]string{swarm.NodeStateReady: "", swarm.NodeStateDown: "pg"} {
+		s := swarmWith(t, &object.Volume{ID: "id", Name: "pg", Home: "a", Copies: copies}, map[string]swarm.NodeState{"a": state})
+		if got := strings.Join(volumes.LastCopiesOn(s, "b"), ""); got != want || len(volumes.LastCopiesOn(s, "c")) > 0 {
+			t.Errorf("with a home that is %s: got %q", state, got)
+		}
+	}
+}
