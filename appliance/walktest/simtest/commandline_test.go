@@ -96,7 +96,7 @@ func (m *machine) plainContainer(ctx context.Context, args []string) error {
 	if !ok {
 		return errors.New("this node is not the volume's home")
 	}
-	if err := p.create(value("--name"), g, false); err != nil {
+	if err := p.create(ctx, value("--name"), g, false); err != nil {
 		return err
 	}
 	return p.start(ctx, value("--name"))

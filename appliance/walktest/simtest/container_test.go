@@ -45,11 +45,11 @@ func (m *machine) container(id string) (c *container) {
 }
 
 // create makes a container, unless it is there.
-func (p *process) create(id string, g volumes.Grant, task bool) error {
+func (p *process) create(ctx context.Context, id string, g volumes.Grant, task bool) error {
 	if p.container(id) != nil {
 		return nil
 	}
-	if err := p.volumes.Provide(g); err != nil {
+	if err := p.volumes.Provide(ctx, g); err != nil {
 		return err
 	}
 	if err := p.volumes.Hold(g.Name, id); err != nil {

@@ -59,7 +59,7 @@ func (c controller) Prepare(ctx context.Context) error {
 	if err := takeTime(ctx); err != nil {
 		return err
 	}
-	return c.p.create(c.task.ID, volumes.Grant(c.task.Volumes[0]), true)
+	return c.p.create(ctx, c.task.ID, volumes.Grant(c.task.Volumes[0]), true)
 }
 
 func (c controller) Start(ctx context.Context) error { return c.p.start(ctx, c.task.ID) }

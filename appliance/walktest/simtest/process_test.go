@@ -19,6 +19,7 @@ import (
 	"skep/admin/engine"
 	"skep/admin/engine/eventlog"
 	"skep/admin/engine/httpapi"
+	"skep/admin/engine/volumeapi"
 	"skep/admin/problems"
 	"skep/appliance/hostinfo"
 	"skep/appliance/imageshare"
@@ -27,6 +28,7 @@ import (
 	"skep/appliance/volumeuse"
 	"skep/exec/volumes"
 	"skep/store/object"
+	rules "skep/store/volumes"
 )
 
 var withLogs = flag.Bool("logs", false, "print the logs of the nodes")
@@ -64,6 +66,9 @@ func (m *machine) boot() {
 		Swarm: p, Volumes: p.volumes, NamedVolumes: p.namedVolumes, Connect: p.connect, Machine: p.facts, Reports: p.reports,
 		VolumeBackups: func(ctx context.Context, node string, target []byte, volume string) ([]object.Backup, error) {
 			return volumerpc.NewClient(p.connect).Backups(ctx, node, volumerpc.Repository{Target: target, Volume: volume})
+		},
+		VolumePieces: func(ctx context.Context, node string, m volumeapi.Measured) ([]rules.Piece, error) {
+			return volumerpc.NewClient(p.connect).Pieces(ctx, node, volumerpc.Measure(m))
 		},
 		Containers: noContainers{}, Images: noImages{}, Networks: noNetworks{}, TaskLogs: noLogs{}, Host: hostFacts{m.name},
 		Events: eventlog.NewJournal(), Version: "simulated", Logger: p.logger,
