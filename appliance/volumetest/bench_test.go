@@ -86,52 +86,67 @@ func BenchmarkVolumeIO(b *testing.B) {
 }
 
 // BenchmarkVolumeCopy moves a volume without tasks from worker to worker, through the leader. rsync
-// sends the same files straight to its daemon, without encryption.
+// sends the same files straight to the other worker, over ssh.
 func BenchmarkVolumeCopy(b *testing.B) {
 	rsync := needs.Program(b, "rsync")
 	r := newRig(b)
 	r.form("m1", "w1", "w2")
 	dir := r.createVolume()
 	fill(b, dir, 10_000 / *shrink, fileSize)
-	url := r.serveRsync(rsync, r.node("w2"))
+	ssh, target := r.serveSSH(r.node("w2")), fmt.Sprintf("root@%s:%s", r.node("w2").Addr, b.TempDir())
 	began := time.Now()
-	must(b, r.node("w1").DoInNetwork(exec.Command(rsync, "-aHAXS", "--numeric-ids", dir+"/", url).Run))
+	must(b, r.node("w1").DoInNetwork(exec.Command(rsync, "-aHAXS", "--numeric-ids", "-e", ssh, dir+"/", target).Run))
 	unix.Sync()
 	b.ReportMetric(time.Since(began).Seconds(), "rsync-s")
 	b.ReportMetric(r.move().Seconds(), "skep-s")
 }
 
-// serveRsync starts rsync's daemon in the network of a node, and returns the address of its directory.
-func (r *rig) serveRsync(rsync string, n *nodetest.Node) string {
+// serveSSH starts sshd in the network of a node, and returns the command that logs in there.
+func (r *rig) serveSSH(n *nodetest.Node) string {
 	r.tb.Helper()
-	const port = 873
-	config := n.Path("rsyncd.conf")
-	must(r.tb, os.WriteFile(config, fmt.Appendf(nil, "reverse lookup = no\n[copy]\npath = %s\nread only = no\nuid = 0\ngid = 0\n", r.tb.TempDir()), 0o600))
-	daemon := exec.CommandContext(r.tb.Context(), rsync, "--daemon", "--no-detach", "--log-file", n.Path("rsyncd.log"), "--config", config)
+	const port = 22
+	home := r.tb.TempDir()
+	for _, key := range []string{"host", "user"} {
+		must(r.tb, exec.Command(needs.Program(r.tb, "ssh-keygen"), "-q", "-t", "ed25519", "-N", "", "-f", filepath.Join(home, key)).Run())
+	}
+	config := fmt.Appendf(nil, "HostKey %[1]s/host\nAuthorizedKeysFile %[1]s/user.pub\nStrictModes no\nPidFile none\nUseDNS no\n", home)
+	must(r.tb, os.WriteFile(filepath.Join(home, "config"), config, 0o600))
+	must(r.tb, os.MkdirAll("/run/sshd", 0o755))
+	daemon := exec.CommandContext(r.tb.Context(), needs.Program(r.tb, "sshd"), "-D", "-f", filepath.Join(home, "config"))
 	must(r.tb, n.DoInNetwork(daemon.Start))
 	r.tb.Cleanup(func() { _ = daemon.Wait() })
 	if !nodetest.Eventually(func() bool {
 		c, err := r.dial(r.tb.Context(), n, port)
 		return err == nil && c.Close() == nil
 	}) {
-		r.tb.Fatal("rsync's daemon does not listen")
+		r.tb.Fatal("sshd does not listen")
 	}
-	return fmt.Sprintf("rsync://%s/copy/", n.Addr)
+	return fmt.Sprintf("ssh -F none -q -i %s/user -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null", home)
 }
 
-// BenchmarkVolumePause measures the longest time without an answer during a move. The task rewrites
-// 1 % of the files when it is told to stop, so that all of these are sent during the pause.
+// BenchmarkVolumePause measures the longest time without an answer during a move to a standby. The
+// task rewrites 1 % of the files when it is told to stop, so that all of these are sent during the pause.
 func BenchmarkVolumePause(b *testing.B) {
+	for _, gigabytes := range []int{1, 10} {
+		b.Run(fmt.Sprint(gigabytes, "GB"), func(b *testing.B) { measurePause(b, max(gigabytes*10_000 / *shrink, 100)) })
+	}
+}
+
+func measurePause(b *testing.B, files int) {
+	b.Helper()
 	r := newRig(b)
 	r.form("m1", "w1", "w2")
-	files := max(10_000 / *shrink, 100)
 	l := r.record(fmt.Sprintf("for i in `seq 0 %d`; do dd if=/dev/urandom of=/bulk/d\\$i/0 bs=%d count=1 conv=notrunc; done", files/100-1, fileSize))
 	fill(b, r.dir("bulk"), files, fileSize)
+	for _, name := range []string{"log", "bulk"} {
+		r.skep().Run("volume", "update", name, "-o", "copies=2", "-o", "every=1h")
+	}
 	var pauses []time.Duration
 	for b.Loop() {
+		r.awaitCopy("bulk", time.Time{})
 		began := time.Now()
 		l.awaitMore(b)
-		r.move()
+		r.moveAtLength()
 		r.checkRecords(l)
 		var longest time.Duration
 		answers := l.times(began)
@@ -142,6 +157,29 @@ func BenchmarkVolumePause(b *testing.B) {
 	}
 	b.Log(pauses)
 	b.ReportMetric(median(pauses).Seconds(), "pause-s")
+}
+
+// moveAtLength is move for a volume that may take longer than a command is given.
+func (r *rig) moveAtLength() {
+	r.tb.Helper()
+	to := r.other("w", r.home("bulk")).Name
+	r.skep().Run("volume", "move", "--detach", "bulk", to)
+	r.awaitAtLength("bulk", func(v volumeview.Volume) bool { return v.Home == to && v.Origin == "" && !v.Starting })
+}
+
+// awaitCopy waits until a volume has a copy from after an instant.
+func (r *rig) awaitCopy(name string, after time.Time) {
+	r.tb.Helper()
+	r.awaitAtLength(name, func(v volumeview.Volume) bool { return v.Newest() != nil && v.Newest().Taken.After(after) })
+}
+
+func (r *rig) awaitAtLength(name string, ok func(volumeview.Volume) bool) {
+	r.tb.Helper()
+	for began := time.Now(); !ok(r.volumes()[name]); time.Sleep(200 * time.Millisecond) {
+		if time.Since(began) > 15*time.Minute {
+			r.tb.Fatalf("not in time: %+v", r.volumes()[name])
+		}
+	}
 }
 
 // BenchmarkVolumeMemory reports the most that any node's anonymous memory grows while a volume of a
@@ -163,12 +201,7 @@ func BenchmarkVolumeMemory(b *testing.B) {
 	b.ReportMetric(r.move().Seconds(), "move-s")
 	moved := time.Now()
 	r.skep().Run("volume", "update", "bulk", "-o", "copies=2", "-o", "every=1s", "-o", "max_pause=5m")
-	refreshed := func(v volumeview.Volume) bool { return v.Newest() != nil && v.Newest().Taken.After(moved) }
-	for ; !refreshed(r.volumes()["bulk"]); time.Sleep(time.Second) {
-		if time.Since(moved) > 15*time.Minute {
-			b.Fatalf("the standby copy is not brought up to date: %+v", r.volumes())
-		}
-	}
+	r.awaitCopy("bulk", moved)
 	stop()
 	b.ReportMetric(float64(most)/(1<<20), "above-idle-MiB")
 }

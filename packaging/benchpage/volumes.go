@@ -13,11 +13,15 @@ func ofVolumes() []metric {
 		},
 		{
 			name: "first copy to another node", method: "`skep volume move` of 1 GB in 10,000 files between workers, over TLS through the leader",
-			value: "VolumeCopy skep-s", unit: "s", peer: "`rsync -aHAXS` to its daemon, unencrypted, and `sync`", peerValue: "VolumeCopy rsync-s", ratio: atMost(1.2), why: whyVolumeCopy,
+			value: "VolumeCopy skep-s", unit: "s", peer: "`rsync -aHAXS` over ssh, and `sync`", peerValue: "VolumeCopy rsync-s", ratio: atMost(1.2), why: whyVolumeCopy,
 		},
 		{
-			name: "pause of a move", method: "that volume with 1 % changed; last answer to first, through the routing mesh",
-			value: "VolumePause pause-s", unit: "s", figure: atMost(2),
+			name: "pause of a move", method: "that volume to its standby, with 1 % changed; last answer to first, through the routing mesh",
+			value: "VolumePause/1GB pause-s", unit: "s", figure: atMost(2),
+		},
+		{
+			name: "pause of a move, 10 GB", method: "the same with 100,000 files",
+			value: "VolumePause/10GB pause-s", unit: "s", peer: "the pause with 1 GB", peerValue: "VolumePause/1GB pause-s", ratio: atMost(3), why: whyLongPause,
 		},
 		{
 			name: "pause of a move from Docker Swarm", method: "`skep migrate move` of a stack with such a volume; last answer to first, at a port in host mode",
