@@ -42,7 +42,8 @@ func (n *node) openImages(context.Context) (err error) {
 		Logger:     n.logger.With("part", "images"),
 	})
 	n.volumes, err = volumes.Open(volumes.Config{
-		Dir: n.dir.Join("volumes"), Publish: n.journal.Publish, InSwarm: n.inSwarm, Node: n.host.Name, Logger: n.logger.With("part", "volumes"),
+		Dir: n.dir.Join("volumes"), Publish: n.journal.Publish, InSwarm: n.inSwarm, Node: n.host.Name, Rehearsal: n.membership.Rehearsal,
+		Logger: n.logger.With("part", "volumes"),
 	})
 	return err
 }

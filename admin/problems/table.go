@@ -10,7 +10,9 @@ type Definition struct {
 }
 
 // Kinds returns the table of all kinds.
-func Kinds() []Definition {
+func Kinds() []Definition { return append(kindsOfMachines(), kindsOfWorkloads()...) }
+
+func kindsOfMachines() []Definition {
 	return []Definition{
 		// The swarm and its managers.
 		{NoLeader, Critical, OfSwarm, "the swarm has no leader: nothing can be changed, and what this manager tells may be old"},
@@ -72,7 +74,11 @@ func Kinds() []Definition {
 		{PortConflict, Critical, OfService, "service {}: port %s on this node: %s"},
 		{AddressUnserved, Critical, OfAddress, "address {}: %s"},
 		{AddressFault, Critical, OfAddress, "address {}: %s"},
+	}
+}
 
+func kindsOfWorkloads() []Definition {
+	return []Definition{
 		// Services and jobs.
 		{ServiceLacksTasks, Critical, OfService, "service {}: %s"},
 		{UpdatePaused, Warning, OfService, "service {}: its update is paused"},
@@ -112,6 +118,7 @@ func Kinds() []Definition {
 		{VolumeBehind, Critical, OfVolume, "volume {} on %s is not its newest data: %s"},
 		{VolumeEmptied, Critical, OfVolume, "volume {} has lost its files: %s"},
 		{VolumeHasEarlier, Critical, OfVolume, "volume {} is not started empty: %s"},
+		{VolumeBesideEarlier, Critical, OfVolume, "volume {} has started empty, and a node has since come with the data of an earlier volume of that name"},
 		{VolumeShrinks, Critical, OfVolume, "volume {} has lost most of its files on %s, and its copy on %s still has them"},
 		{VolumeTwoWriters, Warning, OfVolume, "volume {} is now on %s, but its former task may still run on %s, which is not connected"},
 		{VolumeNotRestored, Critical, OfVolume, "volume {} was not restored: %s"},

@@ -27,6 +27,10 @@ func volumes(f Facts) (all []Problem) {
 		} else if v.HomeUp && !v.Removing {
 			all = slices.Concat(all, standbys(f, v), backups(f, v))
 		}
+		if v.Doubt == object.DoubtEarlier && v.Error == "" && v.HomeUp {
+			all = append(all, New(VolumeBesideEarlier, v.Name).WithHint(promoteHint(v)).
+				WithDetails(fmt.Sprintf("to go on with the present data: skep volume promote %s --node %s", v.Name, quoted(v.Home))))
+		}
 		if v.Deposed != "" {
 			all = append(all, twoWriters(v))
 		}
@@ -65,9 +69,12 @@ func unusable(f Facts, v *volumeview.Volume) *Problem {
 		p = New(VolumeHomeDown, v.Name, v.Home)
 		p.Details = []string{"nothing is lost if " + v.Home + " comes back"}
 		offerOtherData(f, v, &p)
-	case v.Doubt == object.DoubtBehind:
-		p = New(VolumeBehind, v.Name, v.Home, v.Error).WithHint(promoteHint(v))
-		p.Details = []string{"nothing is overwritten meanwhile, and skep volume ls --all shows all of its data"}
+	case v.Doubt == object.DoubtBehind, v.Doubt == object.DoubtBackup:
+		p = New(VolumeBehind, v.Name, v.Home, v.Error).WithHint(wayBack(v))
+		p.Details = []string{
+			"nothing is overwritten meanwhile, and skep volume ls --all shows all of its data",
+			fmt.Sprintf("to go on with the data on %s all the same: skep volume promote %s --node %s", v.Home, v.Name, quoted(v.Home)),
+		}
 	case v.Doubt == object.DoubtEmptied:
 		p = New(VolumeEmptied, v.Name, v.Error).WithHint(promoteHint(v)).WithDetails(onPurpose(v)...)
 	case v.Error != "":
@@ -85,6 +92,14 @@ func unusable(f Facts, v *volumeview.Volume) *Problem {
 
 func promoteHint(v *volumeview.Volume) string {
 	return fmt.Sprintf("skep volume promote %s  # proposes the newest data, asks, and keeps what it replaces", v.Name)
+}
+
+// wayBack returns the hint for a home that lacks data. That is on another node, or only in a backup.
+func wayBack(v *volumeview.Volume) string {
+	if v.Doubt == object.DoubtBackup {
+		return fmt.Sprintf("skep volume restore %s  # shows the backup's age, asks, and keeps what it replaces", v.Name)
+	}
+	return promoteHint(v)
 }
 
 // onPurpose says how to agree with the loss of a volume's files.
@@ -160,7 +175,7 @@ func unmovable(f Facts, v *volumeview.Volume) Problem {
 
 // standbys finds standby copies that are missing or old. A first round that is under way is no problem.
 func standbys(f Facts, v *volumeview.Volume) []Problem {
-	if i := slices.IndexFunc(v.Copies, func(c volumeview.Copy) bool { return c.Shrinks }); i >= 0 {
+	if i := slices.IndexFunc(v.Copies, func(c volumeview.Copy) bool { return c.Shrinks && !c.Taken.IsZero() }); i >= 0 {
 		c := v.Copies[i]
 		return []Problem{New(VolumeShrinks, v.Name, v.Home, c.Node).WithHint(promoteHint(v)).
 			WithDetails("that copy is " + volumeview.Age(f.Now, c.Taken) + " old, and is not brought up to date until you choose").

@@ -64,6 +64,10 @@ func (h *Host) Backup(ctx context.Context, req volumerpc.BackupRequest) (made *o
 				if failed != nil {
 					return failed
 				}
+				// So an image of this disk from before the backup is known to be older than that.
+				if _, failed = h.Volumes.HandOut(home.Ref, s.Time.UnixNano()); failed != nil {
+					return fmt.Errorf("note the backup on the home: %w", failed)
+				}
 				made = new(backupOf(s))
 				return maintain(ctx, r, req, zone, s.ID)
 			})

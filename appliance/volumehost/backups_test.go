@@ -112,6 +112,9 @@ func TestVerify_FindsDamageThatTheNextBackupMends(t *testing.T) {
 	if proof, failed := c.Verify(ctx, "a", trial); !errdefs.IsDataLoss(failed) || proof.Backup.Flaw != object.FlawDamaged {
 		t.Fatalf("got %+v, %v", proof, failed)
 	}
+	if _, err = c.Unpack(ctx, "a", req.Ref, req.Repository, made.ID, nil); err == nil || len(a.Diverged()) > 0 {
+		t.Fatalf("a restore of the damaged backup: %v, and it leaves %v", err, a.Diverged())
+	}
 	_, err = c.Backup(ctx, "a", req)
 	must(t, err)
 	_, err = c.Verify(ctx, "a", trial)

@@ -90,14 +90,14 @@ func (h *Host) Activate(ctx context.Context, r volumerpc.Ref, from volumerpc.Sou
 
 // Confirm implements [volumerpc.Node].
 func (h *Host) Confirm(_ context.Context, ref volumerpc.Ref, seen volumerpc.Seen) error {
-	return h.Volumes.Confirm(volumes.Ref(ref), seen.Lineage, seen.Empty)
+	return h.Volumes.Confirm(volumes.Ref(ref), volumes.Seen(seen))
 }
 
 // Close implements [volumerpc.Node]. It does not wait for the work that it cancels.
 func (h *Host) Close(_ context.Context, ref volumerpc.Ref) error {
 	err := h.Volumes.Close(volumes.Ref(ref))
 	if err == nil {
-		h.lanes.cancel(ref.ID, mirroring)
+		h.lanes.cancel(ref.ID, mirroring, errSuperseded)
 	}
 	return err
 }

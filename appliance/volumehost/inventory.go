@@ -2,6 +2,7 @@ package volumehost
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
@@ -14,6 +15,9 @@ const measureEvery = 5 * time.Minute
 
 // List implements [volumerpc.Node].
 func (h *Host) List(ctx context.Context, confirms bool) (volumerpc.Inventory, error) {
+	if err := h.Volumes.EndRehearsal(); err != nil {
+		return volumerpc.Inventory{}, fmt.Errorf("set the volumes of a rehearsal aside: %w", err)
+	}
 	h.Volumes.Trust(!confirms)
 	free, err := treesync.Room(h.Volumes.Dir())
 	if err != nil {

@@ -99,11 +99,11 @@ func (ls *lanes) alone(ctx context.Context, id string, concerned []lane, change 
 	return ls.run(ctx, id, concerned[0], true, func(context.Context) error { return ls.alone(ctx, id, concerned[1:], change) })
 }
 
-// cancel cancels the work in a lane.
-func (ls *lanes) cancel(id string, l lane) {
+// cancel cancels the work in a lane, which then fails with why.
+func (ls *lanes) cancel(id string, l lane, why error) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	if t := ls.turns[laneKey{id, l}]; t != nil {
-		t.cancel(errSuperseded)
+		t.cancel(why)
 	}
 }

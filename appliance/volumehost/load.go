@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 
 	"golang.org/x/sys/unix"
 
@@ -72,20 +71,10 @@ func (t *trial) keepLoaded(ctx context.Context, dir string) (volumerpc.Result, e
 		return volumerpc.Result{}, err
 	}
 	if err = unix.Rename(dir, held.Data); err == nil { // It replaces only an empty directory.
-		err = syncAll(held.Data)
+		err = syncDisk(held.Data)
 	}
 	if err != nil {
 		return volumerpc.Result{}, errors.Join(fmt.Errorf("keep the loaded data: %w", err), t.Volumes.Drop(ref, volumes.Unpacked))
 	}
 	return volumerpc.Result{Taken: taken, Size: size.Size, Files: size.Files}, t.Volumes.Received(ref, volumes.Unpacked, taken)
-}
-
-// syncAll makes all that was written to a directory's file system durable.
-func syncAll(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	return unix.Syncfs(int(f.Fd()))
 }

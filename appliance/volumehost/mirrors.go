@@ -8,9 +8,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	"skep/appliance/volumerpc"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
+	"skep/store/errkind"
 )
 
 const (
@@ -19,6 +22,8 @@ const (
 	// watchEvery is how often the disk is looked at while there are mirrors.
 	watchEvery = time.Second
 )
+
+var errDiskFull = errkind.Errorf(errdefs.ErrResourceExhausted, "the home's disk is full, so there is no room for a snapshot of the volume")
 
 // mirrors is what a host remembers of its mirrors.
 type mirrors struct {
@@ -142,6 +147,7 @@ func (h *Host) giveWay(ctx context.Context) {
 		if !h.hasMirror(held.ID) || !treesync.Full(h.Volumes.Dir()) {
 			continue
 		}
+		h.lanes.cancel(held.ID, mirroring, errDiskFull)
 		err := h.lanes.alone(ctx, held.ID, []lane{mirroring}, func() error { return h.Volumes.DropMirror(held.ID) })
 		h.Logger.WarnContext(ctx, "deleted the mirror of a volume, because the disk is full", "volume", held.Name, "err", err)
 	}

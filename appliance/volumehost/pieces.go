@@ -24,6 +24,9 @@ const measureFor = 15 * time.Second
 func (h *Host) Pieces(ctx context.Context, m volumerpc.Measure) (all []rules.Piece) {
 	ctx, cancel := context.WithTimeout(ctx, measureFor)
 	defer cancel()
+	if err := h.Volumes.EndRehearsal(); err != nil {
+		h.Logger.WarnContext(ctx, "could not set the volumes of a rehearsal aside", "err", err)
+	}
 	for _, p := range h.Volumes.Pieces() {
 		out := rules.Piece{
 			Key: p.Key, Role: rules.Role(p.Role), ID: p.ID, Name: p.Name, Epoch: p.Epoch, Lineage: p.Lineage, Volume: p.Volume,
@@ -66,6 +69,7 @@ func (h *Host) release(ctx context.Context, ref volumes.Ref, key string) error {
 	}
 }
 
+// syncDisk makes all that was written to a directory's file system durable.
 func syncDisk(dir string) error {
 	f, err := os.Open(dir)
 	if err != nil {

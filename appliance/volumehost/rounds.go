@@ -121,8 +121,8 @@ func (h *Host) Receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 // descends refuses a round whose data may lack writes that a copy has. The leader does not ask for
 // such a round, but its knowledge may be old, and this is the last moment to keep the data.
 func descends(encoded []byte, held volumes.Held) error {
-	if len(encoded) == 0 || held.Taken == 0 {
-		return nil // it replaces nothing that is whole
+	if len(encoded) == 0 || held.Taken == 0 || held.Empty() {
+		return nil // it replaces no files of one instant
 	}
 	var sent note
 	if err := json.Unmarshal(encoded, &sent); err != nil {
@@ -137,7 +137,7 @@ func descends(encoded []byte, held volumes.Held) error {
 	return nil
 }
 
-// approve refuses a round in which a whole copy would lose most of its files. Somebody may have
+// approve refuses a round in which a copy would lose most of its files. Somebody may have
 // deleted them by mistake, and the copy is then the only way back.
 func (h *Host) approve(r volumerpc.Round, c treesync.Change) error {
 	if r.MayShrink || !rules.LosesMost(c.Before, c.After, c.Kept) {

@@ -24,8 +24,6 @@ const (
 	restoreReserve = 16 << 20
 	// reopenPause is the time between two attempts to reach a target that is away.
 	reopenPause = 5 * time.Second
-	// begunFile is beside the data of a restore that is not whole, and has the ID of its snapshot.
-	begunFile = "restoring"
 )
 
 // Unpack implements [volumerpc.Node].
@@ -95,7 +93,10 @@ func (h *Host) unpack(ctx context.Context, ref volumes.Ref, from *restic.Reposit
 	return errors.Join(err, h.Volumes.Drop(ref, volumes.Unpacked))
 }
 
-func begunPath(held volumes.Held) string { return filepath.Join(filepath.Dir(held.Data), begunFile) }
+// begunPath returns the file that has the ID of the snapshot while a restore is not whole.
+func begunPath(held volumes.Held) string {
+	return filepath.Join(filepath.Dir(held.Data), volumes.RestoringFile)
+}
 
 // begun returns the directory of an interrupted restore of a snapshot, if there is one.
 func (h *Host) begun(ref volumes.Ref, snapshot string) (volumes.Held, bool) {

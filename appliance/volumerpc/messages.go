@@ -49,7 +49,8 @@ type Held struct {
 	// Shrinks is set for a copy that has refused its last round, in which it would have lost most of its files.
 	Shrinks bool `json:",omitzero"`
 
-	// The rest is of a home. Sent is the latest instant that it has handed to a standby copy.
+	// The rest is of a home. Sent is the latest instant that it has handed to a copy or a backup,
+	// or when its epoch began.
 	Sent int64 `json:",omitzero"`
 	// Unconfirmed is set while tasks wait for [Nodes.Confirm]. Found is set if the node's process
 	// found the home on its disk, and did not make it the home itself.
@@ -86,6 +87,8 @@ type Source struct {
 type Seen struct {
 	Lineage descent.Lineage
 	Empty   bool
+	// Anew has an empty home begin a lineage of its own.
+	Anew bool
 }
 
 // Measure says of which pieces a node is to find the size and the last write.

@@ -56,7 +56,7 @@ func (h *history) agree(asOf record, advised bool) {
 }
 
 func oracleOf(err error) string {
-	if f, ok := errors.AsType[*Failure](err); ok {
+	if f, ok := errors.AsType[*OracleError](err); ok {
 		return f.Oracle
 	}
 	return fmt.Sprint(err)

@@ -134,7 +134,7 @@ func (w *walk) reunite() error {
 		}
 		return err
 	})
-	if _, judged := errors.AsType[*Failure](err); err != nil && !judged {
+	if _, judged := errors.AsType[*OracleError](err); err != nil && !judged {
 		return violated(hintsLead, "the manual does not bring the swarm back: %v", err)
 	}
 	return err

@@ -34,7 +34,7 @@ func machinesOf(seed uint64) []string {
 	return []string{"m1", "w1", "w2"}
 }
 
-func walkOnNodes(t *testing.T, p walktest.Plan) *walktest.Failure {
+func walkOnNodes(t *testing.T, p walktest.Plan) *walktest.OracleError {
 	t.Helper()
 	p.Dir = t.TempDir()
 	p.Poll = 150 * time.Millisecond

@@ -22,7 +22,7 @@ type Suite struct {
 	// Machines returns the machines of a seed.
 	Machines func(seed uint64) []string
 	// Walk makes a world with the plan's machines, completes the plan, and takes the walk.
-	Walk func(t *testing.T, p Plan) *Failure
+	Walk func(t *testing.T, p Plan) *OracleError
 }
 
 // Flags lets the command line change the suite.

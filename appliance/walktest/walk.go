@@ -25,8 +25,8 @@ type Plan struct {
 	Log func(line string)
 }
 
-// Failure is a walk that has failed.
-type Failure struct {
+// OracleError is a walk that has failed.
+type OracleError struct {
 	// Oracle is empty if the walk could not go on for another reason.
 	Oracle, Reason string
 	Script         Script
@@ -34,10 +34,10 @@ type Failure struct {
 	Journal []string
 }
 
-func (f *Failure) Error() string { return strings.TrimPrefix(f.Oracle+": "+f.Reason, ": ") }
+func (f *OracleError) Error() string { return strings.TrimPrefix(f.Oracle+": "+f.Reason, ": ") }
 
 func violated(oracle, format string, args ...any) error {
-	return &Failure{Oracle: oracle, Reason: fmt.Sprintf(format, args...)}
+	return &OracleError{Oracle: oracle, Reason: fmt.Sprintf(format, args...)}
 }
 
 // patience is how long the swarm may take to show what an oracle waits for.
@@ -85,7 +85,7 @@ type episode struct {
 }
 
 // Walk takes a walk in a world that has the plan's machines. It returns nil if all oracles hold.
-func Walk(ctx context.Context, world World, p Plan) *Failure {
+func Walk(ctx context.Context, world World, p Plan) *OracleError {
 	w := &walk{
 		Plan: p, ctx: ctx, world: world, began: time.Now(), names: p.Script.Machines, desk: p.Script.Machines[0],
 		machines: map[string]*machine{}, copies: map[string]string{},
@@ -97,9 +97,9 @@ func Walk(ctx context.Context, world World, p Plan) *Failure {
 	if err == nil {
 		return nil
 	}
-	f, ok := errors.AsType[*Failure](err)
+	f, ok := errors.AsType[*OracleError](err)
 	if !ok {
-		f = &Failure{Reason: err.Error()}
+		f = &OracleError{Reason: err.Error()}
 	}
 	f.Script = Script{w.names, w.done}
 	f.Journal = w.journal[max(0, len(w.journal)-journalLines):]

@@ -19,7 +19,7 @@ type ReceiveOptions struct {
 	// Accept, if set, sees the sender's note, which is empty in a live round, before anything is
 	// changed. It may refuse.
 	Accept func(note []byte) error
-	// Approve, if set, sees what the round would do to the files of a whole copy. It may refuse.
+	// Approve, if set, sees what the round would do to the files of the copy. It may refuse.
 	Approve func(Change) error
 	// Dry ends the round after its plan has been checked for room and approved. It changes nothing,
 	// so the sender may be live although the copy is whole.
@@ -115,7 +115,7 @@ func (r *receiver) plan(ctx context.Context, o ReceiveOptions) (err error) {
 	if err = r.round.Plan(ctx, r.listed); err != nil {
 		return err
 	}
-	if e := r.round.Estimate; r.whole && o.Approve != nil {
+	if e := r.round.Estimate; o.Approve != nil {
 		if err = o.Approve(Change{Before: e.Kept + e.Lost, After: e.Listed, Kept: e.Kept}); err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"path/filepath"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -56,7 +57,10 @@ func (s *Store) Activate(ref Ref, from Source) error {
 			return err
 		}
 		s.clearance.revoke(ref.ID)
-		return s.recast(n, n.as(ref, Home, 0, s.beginBranch(ref.ID, n.lastClaim().Lineage, !from.Continues)))
+		home := n.as(ref, Home, 0, s.beginBranch(ref.ID, n.lastClaim().Lineage, !from.Continues))
+		home.Swarm.Sent = time.Now().UnixNano()
+		home.Practice = s.rehearses() && (from.Origin == FromBackup || n.Practice)
+		return s.recast(n, home)
 	})
 }
 

@@ -72,19 +72,37 @@ func (s *Store) Confirmed(h Held) bool {
 	return s.clearance.allows(h)
 }
 
-// Confirm lets tasks start on a home that the leader has seen with a lineage, and empty or not.
-func (s *Store) Confirm(ref Ref, seen descent.Lineage, empty bool) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	h, err := s.Find(ref, Home)
-	if err != nil {
-		return err
-	}
-	if h.Lineage != seen {
-		return refuse("volume %s has changed on this node since the leader saw it", ref.Name)
-	}
-	s.clearance.grant(ref.ID, empty)
-	return nil
+// Seen is a home as the leader has compared it with its copies.
+type Seen struct {
+	Lineage descent.Lineage
+	Empty   bool
+	// Anew has an empty home begin a lineage of its own.
+	Anew bool
+}
+
+// Confirm lets tasks start on a home that is still as the leader has seen it.
+func (s *Store) Confirm(ref Ref, seen Seen) error {
+	return s.change(func() error {
+		h, err := s.Find(ref, Home)
+		if err != nil {
+			return err
+		}
+		if h.Lineage != seen.Lineage {
+			return refuse("volume %s has changed on this node since the leader saw it", ref.Name)
+		}
+		// Its files may have been lost, and not deleted by a task. What tasks write from now on must not
+		// pass for a descendant of a copy that turns up later.
+		if seen.Anew && h.Empty() {
+			old := s.metadataOf(h)
+			n := old.as(ref, Home, 0, s.beginBranch(ref.ID, "", false))
+			n.Swarm.Sent = h.Sent
+			if err = s.recast(old, n); err != nil {
+				return err
+			}
+		}
+		s.clearance.grant(ref.ID, seen.Empty)
+		return nil
+	})
 }
 
 // Trust says whether the leader is of a version that confirms nothing. Tasks then start without.

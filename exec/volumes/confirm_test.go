@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"errors"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -31,17 +32,21 @@ func TestConfirm_TasksWaitForItAfterARestartAndOnAnEmptiedHome(t *testing.T) {
 		s = reopen(t, s.Dir())
 		s.Trust(false)
 		waits("after a restart")
-		if s.Confirm(at(1), "other:1", false) == nil {
+		if s.Confirm(at(1), Seen{Lineage: "other:1"}) == nil {
 			t.Error("the home was confirmed for the lineage of another disk")
 		}
 		provided := make(chan error)
 		go func() { provided <- s.Provide(t.Context(), g) }()
 		synctest.Wait()
-		must(t, s.Confirm(at(1), s.Held()[0].Lineage, false), <-provided)
+		must(t, s.Confirm(at(1), Seen{Lineage: s.Held()[0].Lineage}), <-provided)
 
 		must(t, os.Remove(filepath.Join(s.Path("pg"), "rows")))
 		waits("without files")
-		must(t, s.Confirm(at(1), s.Held()[0].Lineage, true), s.Provide(t.Context(), g))
+		before := s.Held()[0].Lineage
+		must(t, s.Confirm(at(1), Seen{Lineage: before, Empty: true, Anew: true}), s.Provide(t.Context(), g))
+		if descent.Covers(s.Held()[0].Lineage, before) {
+			t.Error("the emptied home still descends from its copies")
+		}
 	})
 }
 
@@ -79,9 +84,9 @@ func TestHandOut_AnImageNeverCatchesUpWithALaterCopy(t *testing.T) {
 	give(t, s, Home, 1, "rows")
 	monday, err := s.HandOut(at(1), 1)
 	must(t, err, os.CopyFS(image, os.DirFS(s.Dir())))
-	friday, err := s.HandOut(at(1), 5)
+	friday, err := s.HandOut(at(1), math.MaxInt64)
 	must(t, err)
-	if home := reopen(t, s.Dir()).Held()[0]; descent.Compare(home.Lineage, friday) != descent.Descendant || home.Sent != 5 {
+	if home := reopen(t, s.Dir()).Held()[0]; descent.Compare(home.Lineage, friday) != descent.Descendant || home.Sent != math.MaxInt64 {
 		t.Errorf("the home has %+v, and its copy %s", home, friday)
 	}
 	old := reopen(t, image)
@@ -90,6 +95,21 @@ func TestHandOut_AnImageNeverCatchesUpWithALaterCopy(t *testing.T) {
 		if err != nil || descent.Covers(sent, friday) || !descent.Covers(sent, monday) {
 			t.Fatalf("the image hands out %s after %s and %s: %v", sent, monday, friday, err)
 		}
+	}
+}
+
+func TestEndRehearsal_LeavesNothingThatPassesForTheVolume(t *testing.T) {
+	s := reopen(t, t.TempDir())
+	s.cfg.Rehearsal = func() bool { return true }
+	give(t, s, Unpacked, 1, "a")
+	must(t, s.Activate(at(2), Source{Origin: FromBackup}), s.EndRehearsal())
+	if got := describe(s); got != "home2=a" {
+		t.Fatalf("during the rehearsal: %s", got)
+	}
+	s = reopen(t, s.Dir())
+	must(t, s.EndRehearsal())
+	if got := describe(s); got != "pg-rehearsal.diverged-0=a" || s.Pieces()[0].Name == "pg" {
+		t.Errorf("after it: %s, %+v", got, s.Pieces())
 	}
 }
 

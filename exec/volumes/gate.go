@@ -55,8 +55,8 @@ func (s *Store) Provide(ctx context.Context, g Grant) error {
 }
 
 // GrantOf returns the grant for a container that names a home without having one.
-func (s *Store) GrantOf(name string) (Grant, bool) {
-	for _, h := range *s.held.Load() {
+func (x *index) GrantOf(name string) (Grant, bool) {
+	for _, h := range *x.held.Load() {
 		if h.Name == name && !h.Role.hidden() {
 			return Grant{Name: name, ID: h.ID, Shared: true}, true
 		}

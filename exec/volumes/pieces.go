@@ -94,7 +94,7 @@ func (s *Store) AsideNames() (names []string) {
 }
 
 // MirrorData returns the directory with the files of a volume's mirror.
-func (s *Store) MirrorData(id string) string { return filepath.Join(s.Mirror(id), "data") }
+func (d *disk) MirrorData(id string) string { return filepath.Join(d.Mirror(id), "data") }
 
 // SetMirrorAside turns the mirror of a home, which must be synced, into a local volume.
 func (s *Store) SetMirrorAside(home Ref) error {

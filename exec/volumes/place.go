@@ -19,6 +19,15 @@ import (
 // decides: [Open] moves a directory to where its metadata say. A directory on its way to be a home
 // is renamed first, and every other is written first, so none is mountable in the wrong place.
 
+// disk knows where the store's directories belong, and writes and renames them. Store.mu guards its changes.
+type disk struct {
+	dir string
+	// trash are directories to delete once mu is released.
+	trash []string
+	// step is called before each write and rename of a change of role. Tests make it fail.
+	step func() error
+}
+
 // change runs f with mu held. Afterwards it deletes what f has discarded, which may take long.
 func (s *Store) change(f func() error) error {
 	s.mu.Lock()
@@ -34,13 +43,13 @@ func (s *Store) change(f func() error) error {
 }
 
 // write makes n the metadata of a directory, which it creates if need be.
-func (s *Store) write(dir string, n metadata) error {
+func (d *disk) write(dir string, n metadata) error {
 	b, err := json.Marshal(n)
 	if err == nil {
-		err = s.step()
+		err = d.step()
 	}
 	if err == nil && !exists(filepath.Join(dir, keepFile)) {
-		err = s.furnish(dir)
+		err = d.furnish(dir)
 	}
 	if err != nil {
 		return err
@@ -65,8 +74,8 @@ func reserve(path string) {
 }
 
 // furnish creates a directory with room for data, and marks it.
-func (s *Store) furnish(dir string) error {
-	if err := s.makeParent(dir); err != nil {
+func (d *disk) furnish(dir string) error {
+	if err := d.makeParent(dir); err != nil {
 		return err
 	}
 	if err := os.MkdirAll(filepath.Join(dir, dataDir), 0o755); err != nil {
@@ -76,7 +85,7 @@ func (s *Store) furnish(dir string) error {
 }
 
 // makeParent creates the directories above a hidden one.
-func (s *Store) makeParent(dir string) error {
+func (d *disk) makeParent(dir string) error {
 	parent := filepath.Dir(dir)
 	if exists(parent) {
 		return nil
@@ -84,12 +93,12 @@ func (s *Store) makeParent(dir string) error {
 	if err := os.MkdirAll(parent, 0o700); err != nil {
 		return err
 	}
-	return errors.Join(durable.SyncDir(filepath.Dir(parent)), durable.SyncDir(s.cfg.Dir))
+	return errors.Join(durable.SyncDir(filepath.Dir(parent)), durable.SyncDir(d.dir))
 }
 
 // move renames a directory to a name that is free.
-func (s *Store) move(from, to string) error {
-	if err := errors.Join(s.step(), s.makeParent(to)); err != nil {
+func (d *disk) move(from, to string) error {
+	if err := errors.Join(d.step(), d.makeParent(to)); err != nil {
 		return err
 	}
 	if exists(to) {
@@ -102,25 +111,25 @@ func (s *Store) move(from, to string) error {
 }
 
 // discard takes a directory out of its place at once, for [Store.change] to delete it.
-func (s *Store) discard(dir string) error {
+func (d *disk) discard(dir string) error {
 	if !exists(dir) {
 		return nil
 	}
-	gone := filepath.Join(s.cfg.Dir, removed+randomName()[:16])
+	gone := filepath.Join(d.dir, removed+randomName()[:16])
 	err := unmounted(dir, true)
 	if err == nil {
-		err = s.move(dir, gone)
+		err = d.move(dir, gone)
 	}
 	if err == nil {
-		s.trash = append(s.trash, gone)
-		s.tidy(dir)
+		d.trash = append(d.trash, gone)
+		d.tidy(dir)
 	}
 	return err
 }
 
 // tidy removes the hidden directories above one that has left, if they are empty.
-func (s *Store) tidy(left string) {
-	if parent := filepath.Dir(left); parent != filepath.Clean(s.cfg.Dir) && unix.Rmdir(parent) == nil {
+func (d *disk) tidy(left string) {
+	if parent := filepath.Dir(left); parent != filepath.Clean(d.dir) && unix.Rmdir(parent) == nil {
 		_ = unix.Rmdir(filepath.Dir(parent)) // another volume may have something there
 	}
 }
@@ -153,23 +162,23 @@ func (s *Store) recast(old, n metadata) error {
 }
 
 // relocate writes and renames, and undoes the first of the two if the second fails.
-func (s *Store) relocate(old, n metadata) error {
-	from, to := s.placeOf(old), s.placeOf(n)
+func (d *disk) relocate(old, n metadata) error {
+	from, to := d.placeOf(old), d.placeOf(n)
 	if n.Swarm != nil && n.Swarm.Role == Home {
-		if err := s.move(from, to); err != nil {
+		if err := d.move(from, to); err != nil {
 			return err
 		}
-		if err := s.write(to, n); err != nil {
-			return errors.Join(err, s.write(to, old), s.move(to, from))
+		if err := d.write(to, n); err != nil {
+			return errors.Join(err, d.write(to, old), d.move(to, from))
 		}
 		return nil
 	}
-	if err := s.write(from, n); err != nil {
+	if err := d.write(from, n); err != nil {
 		return err
 	}
-	err := s.move(from, to)
+	err := d.move(from, to)
 	if err != nil && exists(from) {
-		return errors.Join(err, s.write(from, old))
+		return errors.Join(err, d.write(from, old))
 	}
 	return nil
 }

@@ -108,8 +108,8 @@ func (s *Store) DropMirror(id string) error {
 }
 
 // MayReceive refuses data of ref's epoch for a role, [Copy] or [Unpacked], if the disk contradicts it.
-func (s *Store) MayReceive(ref Ref, role Role) error {
-	h, ok := s.Slot(ref.ID, role)
+func (x *index) MayReceive(ref Ref, role Role) error {
+	h, ok := x.Slot(ref.ID, role)
 	if ok && (h.Role != role || h.Epoch > ref.Epoch) && !vanished(h.Data) {
 		return contradicts(h, ref, role)
 	}

@@ -10,7 +10,7 @@ import (
 
 // ownNames returns what the store puts into a volume's directory, the metadata last.
 func ownNames() []string {
-	return []string{dataDir, stagingDir, workDir, keepFile, metadataFile + ".new", metadataFile + durable.DamagedSuffix, metadataFile}
+	return []string{dataDir, stagingDir, workDir, RestoringFile, keepFile, metadataFile + ".new", metadataFile + durable.DamagedSuffix, metadataFile}
 }
 
 // hasForeign reports whether a directory has something that the store did not put there.

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 
 	"github.com/containerd/errdefs"
 
@@ -24,6 +25,9 @@ const (
 	// keepFile marks a directory that is not to be pruned, also if its metadata are lost.
 	keepFile = ".skep-keep"
 )
+
+// RestoringFile may lie beside the data of an unpacked backup that is not whole.
+const RestoringFile = "restoring"
 
 // Ref names a volume of the swarm at an epoch.
 type Ref struct {
@@ -52,7 +56,7 @@ type claim struct {
 	Taken int64 `json:",omitempty"`
 	// Lineage is empty if an earlier version wrote the claim, and for data that is not whole.
 	Lineage descent.Lineage `json:",omitempty"`
-	// Sent is the latest instant that a home has handed to a standby copy in this epoch.
+	// Sent is the latest instant that a home has handed to a copy or a backup, or when its epoch began.
 	Sent int64 `json:",omitempty"`
 }
 
@@ -70,12 +74,18 @@ type Held struct {
 	Data, Work string
 }
 
+// index answers what the node has of the swarm's volumes, without the store's lock.
+type index struct {
+	held     atomic.Pointer[[]Held]
+	diverged atomic.Pointer[map[string]string]
+}
+
 // Held returns the directories of the swarm's volumes. It never waits.
-func (s *Store) Held() []Held { return slices.Clone(*s.held.Load()) }
+func (x *index) Held() []Held { return slices.Clone(*x.held.Load()) }
 
 // Find returns the directory that has a role for exactly the epoch of ref.
-func (s *Store) Find(ref Ref, role Role) (Held, error) {
-	h, ok := s.Slot(ref.ID, role)
+func (x *index) Find(ref Ref, role Role) (Held, error) {
+	h, ok := x.Slot(ref.ID, role)
 	switch {
 	case !ok:
 		return h, errkind.Errorf(errdefs.ErrNotFound, "this node does not have volume %s", ref.Name)
@@ -86,8 +96,8 @@ func (s *Store) Find(ref Ref, role Role) (Held, error) {
 }
 
 // Slot returns the unpacked backup of a volume if role is [Unpacked], and else its other directory.
-func (s *Store) Slot(id string, role Role) (Held, bool) {
-	for _, h := range *s.held.Load() {
+func (x *index) Slot(id string, role Role) (Held, bool) {
+	for _, h := range *x.held.Load() {
 		if h.ID == id && (h.Role == Unpacked) == (role == Unpacked) {
 			return h, true
 		}
@@ -96,13 +106,13 @@ func (s *Store) Slot(id string, role Role) (Held, bool) {
 }
 
 // Dir returns the directory that holds all volumes.
-func (s *Store) Dir() string { return s.cfg.Dir }
+func (d *disk) Dir() string { return d.dir }
 
 // Mirror returns where the home of a volume may keep a mirror, which is deleted with the home.
-func (s *Store) Mirror(id string) string { return filepath.Join(s.cfg.Dir, hiddenDir, id, mirrorDir) }
+func (d *disk) Mirror(id string) string { return filepath.Join(d.dir, hiddenDir, id, mirrorDir) }
 
 // Diverged returns the names of the volumes that were set aside, with the names that they had.
-func (s *Store) Diverged() map[string]string { return *s.diverged.Load() }
+func (x *index) Diverged() map[string]string { return *x.diverged.Load() }
 
 // indexLocked publishes what [Store.Held] and [Store.Diverged] return.
 func (s *Store) indexLocked() {
@@ -132,11 +142,11 @@ func (s *Store) indexLocked() {
 }
 
 // placeOf returns the directory in which metadata belong.
-func (s *Store) placeOf(n metadata) string {
+func (d *disk) placeOf(n metadata) string {
 	if c := n.Swarm; c != nil && c.Role.hidden() {
-		return filepath.Join(s.cfg.Dir, hiddenDir, c.ID, string(c.Role))
+		return filepath.Join(d.dir, hiddenDir, c.ID, string(c.Role))
 	}
-	return filepath.Join(s.cfg.Dir, n.Name)
+	return filepath.Join(d.dir, n.Name)
 }
 
 // metadataOf returns the metadata of a directory that is held. The caller holds mu.

@@ -47,7 +47,7 @@ func give(t *testing.T, s *Store, role Role, epoch uint64, mark string) {
 		must(t, s.Activate(at(epoch), Source{Origin: FromNothing}), os.MkdirAll(s.Mirror("id1"), 0o700))
 	case Closed:
 		must(t, s.Activate(at(epoch), Source{Origin: FromNothing}), s.Close(at(epoch)))
-	case Copy, Unpacked:
+	default:
 		h, err := s.Receive(at(epoch), role)
 		must(t, err, s.Received(at(epoch), role, 7), os.Mkdir(h.Work, 0o700))
 		dir = h.Data

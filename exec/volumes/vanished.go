@@ -14,11 +14,11 @@ func vanished(data string) bool {
 	return os.IsNotExist(err)
 }
 
-func (s *Store) vanished(n metadata) bool { return vanished(filepath.Join(s.placeOf(n), dataDir)) }
+func (d *disk) vanished(n metadata) bool { return vanished(filepath.Join(d.placeOf(n), dataDir)) }
 
 // Present is [Store.Held] without the directories whose data has vanished.
-func (s *Store) Present() []Held {
-	return slices.DeleteFunc(s.Held(), func(h Held) bool { return vanished(h.Data) })
+func (x *index) Present() []Held {
+	return slices.DeleteFunc(x.Held(), func(h Held) bool { return vanished(h.Data) })
 }
 
 func lacksData(name string) error {

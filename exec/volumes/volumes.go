@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -33,6 +32,8 @@ type Config struct {
 	// InSwarm reports whether the node is in a swarm, and Node returns its name for hints. Both may be nil.
 	InSwarm func() bool
 	Node    func() string
+	// Rehearsal reports whether the node's swarm was restored for practice. It may be nil.
+	Rehearsal func() bool
 }
 
 // Anonymous is the label of volumes that were created without a name.
@@ -47,6 +48,8 @@ const (
 // Store is the node's local volumes. Its methods may be called from any goroutine.
 type Store struct {
 	cfg Config
+	disk
+	index
 
 	mu   sync.Mutex
 	vols map[string]*entry
@@ -58,13 +61,6 @@ type Store struct {
 	// branches has the branch that this process has begun in each home, by the volume's ID.
 	branches  map[string]ownBranch
 	clearance clearance
-	// trash are directories to delete once mu is released.
-	trash []string
-	// step is called before each write and rename of a change of role. Tests make it fail.
-	step func() error
-
-	held     atomic.Pointer[[]Held]
-	diverged atomic.Pointer[map[string]string]
 }
 
 type entry struct {
@@ -88,6 +84,8 @@ type metadata struct {
 	Swarm *claim `json:",omitempty"`
 	// DivergedFrom is the name that a volume had before it was set aside.
 	DivergedFrom string `json:",omitempty"`
+	// Practice is set for a backup that was restored in a rehearsal.
+	Practice bool `json:",omitempty"`
 	// Was is the claim that it had then, if any.
 	Was *claim `json:",omitempty"`
 }
@@ -95,7 +93,7 @@ type metadata struct {
 // Open finds the volumes in the directory.
 func Open(cfg Config) (*Store, error) {
 	s := &Store{cfg: cfg, vols: map[string]*entry{}, hidden: map[string]metadata{}, visits: map[*Visit]bool{}, still: map[string]chan struct{}{}}
-	s.step = func() error { return nil }
+	s.disk = disk{dir: cfg.Dir, step: func() error { return nil }}
 	s.branches = map[string]ownBranch{}
 	if err := os.MkdirAll(cfg.Dir, 0o701); err != nil {
 		return nil, fmt.Errorf("open volumes: %w", err)
@@ -124,10 +122,10 @@ func Open(cfg Config) (*Store, error) {
 }
 
 // Path returns the directory with a volume's data.
-func (s *Store) Path(name string) string { return filepath.Join(s.cfg.Dir, name, dataDir) }
+func (d *disk) Path(name string) string { return filepath.Join(d.dir, name, dataDir) }
 
 // Staging returns where an image's files are put together before they move into a new volume.
-func (s *Store) Staging(name string) string { return filepath.Join(s.cfg.Dir, name, stagingDir) }
+func (d *disk) Staging(name string) string { return filepath.Join(d.dir, name, stagingDir) }
 
 // Hold records that a container uses a volume, which prevents its removal.
 func (s *Store) Hold(name, container string) error {

@@ -48,7 +48,8 @@ type Volume struct {
 	// Error is why the home cannot provide the data, or why it could not be removed. No task
 	// is assigned with the volume meanwhile.
 	Error string
-	// Doubt is set with Error if the home's data may not be the newest.
+	// Doubt is set if the home's data may not be the newest. Error is then set too, unless the volume
+	// was in use before an earlier one's data turned up.
 	Doubt VolumeDoubt `cbor:",omitempty" format:"4"`
 	// MoveError is why the last move or restore was given up, or why the volume cannot leave a
 	// drained node. MoveFailed is when that happened.
@@ -71,6 +72,8 @@ const (
 	DoubtBehind VolumeDoubt = "behind"
 	// DoubtEmptied is for a home without files, while a copy has some.
 	DoubtEmptied VolumeDoubt = "emptied"
+	// DoubtBackup is for a home that is older than its last backup, or empty unlike that.
+	DoubtBackup VolumeDoubt = "backup"
 	// DoubtEarlier is for a new volume, while a node has data of an earlier one of its name.
 	DoubtEarlier VolumeDoubt = "earlier"
 )

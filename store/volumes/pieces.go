@@ -104,7 +104,10 @@ func LosesMost(before, after, kept int64) bool {
 func newest(v *object.Volume, pieces, others []Piece) Piece {
 	// A home that has lost its files is a descendant of its copy all the same.
 	shrunk := slices.ContainsFunc(others, func(p Piece) bool { return p.Serves(v) && p.Shrinks })
-	sound := func(p Piece) bool { return !p.Empty && !(shrunk && p.isHomeOf(v)) }
+	sound := func(p Piece) bool {
+		lostFiles := shrunk && p.isHomeOf(v)
+		return !p.Empty && !lostFiles
+	}
 	if slices.ContainsFunc(pieces, sound) {
 		pieces = slices.DeleteFunc(slices.Clone(pieces), func(p Piece) bool { return !sound(p) })
 	}

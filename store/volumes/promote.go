@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/ident"
 	"skep/store/object"
 )
 
@@ -81,7 +83,7 @@ func promotable(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 // needsData reports whether a volume waits for a user's choice.
 func needsData(s *store.Snapshot, v *object.Volume, pieces []Piece) bool {
 	heldBack := slices.ContainsFunc(pieces, func(p Piece) bool { return p.Serves(v) && p.Shrinks })
-	return Unused(v) || Lost(s, v) || v.Rival != "" || heldBack
+	return Unused(v) || Lost(s, v) || v.Rival != "" || v.Doubt != "" || heldBack
 }
 
 // Unused reports whether a volume is new, and no node has confirmed a directory for it.
@@ -131,14 +133,20 @@ func eligible(s *store.Snapshot, v *object.Volume, p *Piece, want Choice) bool {
 	case named:
 		return strings.EqualFold(handle, p.Handle()) && (p.Role != Local || p.Name == v.Name)
 	case p.Serves(v):
-		return true
+		// Beside an earlier volume's data, it is that which is proposed.
+		return !besideEarlier(v) || Lost(s, v) || want.Node == v.Home
 	case p.Name != v.Name || p.Empty || p.Role == Mirror || p.Role == Unpacked:
 		return false
+	case besideEarlier(v) && !Lost(s, v) && p.Role != Aside && p.Role != Local:
+		return true
 	}
 	// The rest was set aside, or is of an earlier volume. A user has left such data behind before,
 	// so it is proposed only if the volume has none of its own, or on the node that was asked for.
 	return v.Home == "" || v.Origin != "" || want.Node != ""
 }
+
+// besideEarlier reports whether v works, and has begun without earlier data that has turned up since.
+func besideEarlier(v *object.Volume) bool { return v.Doubt == object.DoubtEarlier && v.Error == "" }
 
 func noData(s *store.Snapshot, v *object.Volume, want Choice) error {
 	if handle, named := want.Data[v.Name]; named {
@@ -187,6 +195,10 @@ func (p *Promotion) origin() (origin object.VolumeOrigin, source string) {
 func Promoted(s *store.Snapshot, p Promotion, pieces []Piece) *object.Volume {
 	v := object.Copy(p.Volume)
 	if p.Stays(s) {
+		if besideEarlier(v) {
+			v.Doubt = ""
+			Choose(s, v)
+		}
 		for _, o := range pieces {
 			if c := CopyOn(v, o.Node); c != nil && o.Serves(v) && o.Shrinks {
 				c.Ahead = true
@@ -211,10 +223,26 @@ func Promoted(s *store.Snapshot, p Promotion, pieces []Piece) *object.Volume {
 	return v
 }
 
+// Follow begins in tx to move the volumes that tasks mount with the promoted ones, and that work, to
+// the same node. Otherwise those tasks could run nowhere.
+func Follow(tx *store.Tx, ps []Promotion, now time.Time) {
+	s, to, id := tx.Base(), ps[0].Node, ident.NewID()
+	for _, m := range NewUsage(s).Group(ps[0].Volume) {
+		promoted := slices.ContainsFunc(ps, func(p Promotion) bool { return p.Volume.ID == m.ID })
+		elsewhere := m.Home != "" && m.Home != to
+		if promoted || !elsewhere || Lost(s, m) || idle(s, m) != nil {
+			continue
+		}
+		m = object.Copy(m)
+		m.Move = &object.VolumeMove{ID: id, To: to, Phase: object.MoveCopying, Started: now.UnixNano()}
+		tx.Update(m)
+	}
+}
+
 // StartedEmpty returns the record of an unused volume whose user wants none of the earlier data.
 func StartedEmpty(s *store.Snapshot, v *object.Volume) (*object.Volume, error) {
 	if !Unused(v) {
-		return nil, refuse("volume %s has data, and only a new volume can start empty", v.Name)
+		return nil, refuse("volume %s has been in use, and only a new volume can start empty: to begin anew, remove its services, run docker volume rm %[1]s, and deploy again", v.Name)
 	}
 	v = object.Copy(v)
 	v.Error, v.Doubt = "", ""

@@ -139,7 +139,11 @@ func (c commands) runRestore(ctx context.Context, name string, req volumeview.Re
 		return err
 	}
 	err := c.awaitHome(ctx, r.Volume, r.NodeID, r.Epoch)
-	if err == nil && r.Backup.Dump && r.Command == "" {
+	switch {
+	case err != nil || !r.Backup.Dump || r.Command != "":
+	case r.Volume != name: // the option restore is not used for a new volume
+		c.say("It has one file, the output of the dump command. Feed it to the database's client.")
+	default:
 		c.say("It has one file, the output of the dump command. Feed it to the database's client, or name that client with")
 		c.say("skep volume update %s -o restore=COMMAND, and restore again.", name)
 	}
@@ -163,8 +167,9 @@ func (c commands) describe(name string, r volumeview.Restore) {
 	switch {
 	case r.Command != "":
 		c.say("It is a dump. The service starts on empty data, without a network, and reads it with: %s", r.Command)
+		c.say("Only what that writes to this volume is kept. The service's other volumes stay as they are.")
 	case b.Dump:
-		c.say("It is a dump, and no program reads it: the volume gets it as the file dump, and nothing else.")
+		c.say("It is a dump, and is not loaded: the volume gets it as the file dump, and nothing else.")
 	}
 	if r.Replaces {
 		c.say("It replaces the data of volume %s, on %s. The tasks restart, and their present data is set aside.", r.Volume, r.Node)

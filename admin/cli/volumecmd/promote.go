@@ -46,7 +46,7 @@ of the data that skep volume ls --all shows. The data that it replaces is kept a
 }
 
 func (c commands) startEmpty(ctx context.Context, name string, yes bool) error {
-	c.say("Volume %s starts empty. The data of earlier volumes of that name is kept.", name)
+	c.say("If volume %s is new, it will start empty. The data of earlier volumes of that name is kept.", name)
 	if err := c.confirm("Start empty?", yes); err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (c commands) runPromote(ctx context.Context, name string, o promoteOptions)
 func (c commands) explainPromotion(now time.Time, p volumeview.Promotion) {
 	switch {
 	case p.Stays:
-		c.say("Volume %s goes on with the data on %s. The copies that have more files are set aside.", p.Volume, p.Node)
+		c.say("Volume %s goes on with the data on %s. Other data that it lacks is set aside.", p.Volume, p.Node)
 	case !p.Taken.IsZero():
 		c.say("The copy of volume %s on %s is %s old (%s). What was written since then is not in it.",
 			p.Volume, p.Node, volumeview.Age(now, p.Taken), p.Taken.Local().Format(time.DateTime))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -55,6 +56,10 @@ func (c commands) bringBack(ctx context.Context, name string, rehearsal bool, be
 				Command: "skep volume promote " + name,
 			}, nil
 		}
+		// The record is as old as the swarm's backup, so the data may be on a node that it does not name.
+		if node, err := c.survivor(ctx, name); err != nil || node != "" {
+			return backup.Outcome{Detail: node + " has data that may be newer than the backup, so none was restored", Command: "skep volume promote " + name}, err
+		}
 	}
 	var plan volumeview.Restore
 	req := volumeview.RestoreRequest{DryRun: true}
@@ -84,6 +89,29 @@ func (c commands) restoreAside(ctx context.Context, name string, refusal error) 
 	return backup.Outcome{Detail: fmt.Sprintf("its backup is whole, and was restored as %s, but: %v", aside, refusal)}, nil
 }
 
+// survivor returns a node that has files of a volume as its home or as a copy, or nothing.
+func (c commands) survivor(ctx context.Context, name string) (node string, err error) {
+	var all volumeview.Pieces
+	if err = c.get(ctx, "/skep/volume-data", &all); err != nil {
+		return "", err
+	}
+	for _, p := range all.Pieces {
+		serves := p.Kind == volumeview.Home || p.Kind == volumeview.Standby || p.Kind == volumeview.LeftBehind
+		if p.Volume == name && serves && p.Whole && p.Files != 0 && !p.Recorded {
+			return p.Node, nil
+		}
+	}
+	return "", nil
+}
+
+// expectsNodes reports whether a node is neither up nor down, so that it may still connect.
+func (c commands) expectsNodes(ctx context.Context) bool {
+	list, err := c.docker.Client().NodeList(ctx, client.NodeListOptions{})
+	return err != nil || slices.ContainsFunc(list.Items, func(n swarm.Node) bool {
+		return n.Status.State != swarm.NodeStateReady && n.Status.State != swarm.NodeStateDown
+	})
+}
+
 // settled returns a volume once it is known whether its home has the data.
 func (c commands) settled(ctx context.Context, name string, began time.Time) (v volumeview.Volume, err error) {
 	var upSince time.Time
@@ -97,8 +125,11 @@ func (c commands) settled(ctx context.Context, name string, began time.Time) (v 
 			upSince = time.Now()
 		}
 		lost := errdefs.IsNotFound(unknown) || state == swarm.NodeStateDown || v.Error != ""
+		known := lost || time.Since(cmp.Or(upSince, began)) > surveyWait
 		switch {
-		case lost, time.Since(cmp.Or(upSince, began)) > surveyWait:
+		case lost && time.Since(began) < homeWait && c.expectsNodes(ctx):
+			// One of them may have become the home after the swarm's backup.
+		case known:
 			return v, nil
 		case time.Since(began) > homeWait+surveyWait && state != swarm.NodeStateReady:
 			return v, fmt.Errorf("it is not known yet whether %s still has its data: see skep status", v.Home)

@@ -169,6 +169,7 @@ func promote(tx *store.Tx, name string, pieces []volumes.Piece, req volumeview.P
 		}
 		tx.Create(promoted)
 	}
+	volumes.Follow(tx, ps, time.Now())
 	return nil
 }
 

@@ -45,7 +45,7 @@ func state(s *store.Snapshot, v *object.Volume) string {
 		return "restoring on " + volumes.NodeName(s, v.Move.To)
 	case v.Rival != "":
 		return "two homes"
-	case volumes.Unused(v) && v.Error != "", v.Doubt != "" && volumes.Up(s, v.Home):
+	case volumes.Unused(v) && v.Error != "", v.Doubt != "" && v.Error != "" && volumes.Up(s, v.Home):
 		return "in doubt"
 	case v.Home == "":
 		return "new"

@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"slices"
 
 	"skep/store"
 	"skep/store/object"
@@ -18,7 +19,7 @@ func Unfit(s *store.Snapshot, node *object.Node, ahead, tasks []*object.Task) st
 			m.account(t, 1)
 		}
 	}
-	for i, t := range append(ahead[:len(ahead):len(ahead)], tasks...) {
+	for i, t := range slices.Concat(ahead, tasks) {
 		svc, ok := s.Services.Get(t.ServiceID)
 		if !ok {
 			continue

@@ -93,7 +93,7 @@ func (s *Scheduler) placeWithVolumes(t *object.Task, d *demand, now time.Time, c
 		return true
 	}
 	group, need := s.mounting.group(uses), *d
-	need.format = max(d.format, object.Needs(group[0]))
+	need.format = max(d.format, volumes.Format) // a node is sent nothing of the record's later fields
 	n, why := s.nodeFor(t, &need, group, now)
 	if why != "" {
 		s.refuse(t, groupOf(t), why, now, c)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -147,9 +146,12 @@ func (r *round) wantedTasks(vs []*object.Volume) (tasks []*object.Task) {
 func (r *round) leftBehind(group []*object.Volume) string {
 	for _, t := range r.wantedTasks(group) {
 		svc, ok := r.snap.Services.Get(t.ServiceID)
-		if local := homes.VolumesOf(r.snap, t); ok && len(local) > 0 {
-			return fmt.Sprintf("service %s also has data in %s, which would stay on %s: make that a volume of the swarm (skep volume adopt), or use skep volume move --force",
-				svc.Spec.Name, strings.Join(local, " and "), r.name(group[0].Home))
+		if !ok {
+			continue
+		}
+		if data := homes.Tie(r.snap, svc, t.Slot, group[0].Home); data != "" {
+			return fmt.Sprintf("service %s also has data in %s, which would stay on %s: keep that in a volume of the swarm, too, or use skep volume move --force",
+				svc.Spec.Name, data, r.name(group[0].Home))
 		}
 	}
 	return ""

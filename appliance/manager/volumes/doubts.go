@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"skep/appliance/volumerpc"
+	"skep/store/descent"
 	"skep/store/object"
 	rules "skep/store/volumes"
 )
@@ -30,11 +31,18 @@ func (r *round) checkHome(v *object.Volume) {
 		v.Error, v.Doubt = why, object.DoubtEmptied
 		return
 	}
+	if why := r.behindBackup(v, d); why != "" {
+		v.Error, v.Doubt = why, object.DoubtBackup
+		return
+	}
 	unseen := func(c object.VolumeCopy) bool { return c.Taken != 0 && !c.Ahead && !r.disks.known(place{v.ID, c.Node}) }
 	if v.Doubt == object.DoubtBehind && slices.ContainsFunc(v.Copies, unseen) {
 		return // the node with the newer data may only have gone down again
 	}
 	v.Error, v.Doubt = "", ""
+	if r.lateData(v) {
+		v.Doubt = object.DoubtEarlier // without an error: the volume has data of its own by now
+	}
 	if d.Size >= 0 {
 		v.Size, v.Files = d.Size, d.Files
 	}
@@ -91,13 +99,34 @@ func (r *round) emptied(v *object.Volume, home *dir) string {
 		return ""
 	}
 	for _, c := range v.Copies {
-		hasFiles := v.Files > 0 // when the home was last measured
-		if d := r.dirOn(v, c.Node); d != nil {
-			hasFiles = !d.Empty
-		}
-		if c.Taken != 0 && !c.Ahead && hasFiles {
+		switch d := r.dirOn(v, c.Node); {
+		case c.Taken == 0 || c.Ahead:
+		case d == nil && !r.heard(c.Node), d == nil && r.serves(c.Node) && !r.disks.surveys[c.Node].failed:
+			// Its answer is on its way, and the home is not confirmed before.
+		case d == nil:
+			return fmt.Sprintf("its directory on %s is empty, and %s cannot say whether its copy is", r.name(v.Home), r.name(c.Node))
+		case !d.Empty:
 			return fmt.Sprintf("its directory on %s is empty, and its copy on %s is not", r.name(v.Home), r.name(c.Node))
 		}
+	}
+	return ""
+}
+
+// behindBackup returns why a home lacks data that its last backup has, or nothing. Without a copy,
+// that is the only witness.
+func (r *round) behindBackup(v *object.Volume, home *dir) string {
+	last, name := v.Backup.Last, r.name(v.Home)
+	if last == nil || !home.Unconfirmed {
+		return ""
+	}
+	// A backup from the future was timed by a clock that has been set right since.
+	sameClock := last.Node == name && home.Lineage != "" && last.Taken <= r.now.UnixNano()
+	if sameClock && last.Taken > home.Sent {
+		return fmt.Sprintf("its last backup has data that %s lacks, so %[1]s may have come back with an older disk", name)
+	}
+	chosenSince := rules.Chosen(r.snap, v) && (!sameClock || home.Sent > last.Taken)
+	if home.Empty && last.Size > 0 && !chosenSince && !rules.OptionsOf(v).MayShrink {
+		return fmt.Sprintf("its directory on %s is empty, and its last backup is not", name)
 	}
 	return ""
 }
@@ -134,6 +163,30 @@ func (r *round) earlierData(v *object.Volume) string {
 	return ""
 }
 
+// lateData reports whether data of an earlier volume of v's name has turned up after v began.
+func (r *round) lateData(v *object.Volume) bool {
+	for id, dirs := range r.dirs {
+		if r.byID[id] == nil && slices.ContainsFunc(dirs, func(d dir) bool { return r.passedOver(v, &d) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// passedOver reports whether v has begun without the data of a directory that has no record, and
+// without a user's word. Its node was down then, or had not joined yet.
+func (r *round) passedOver(v *object.Volume, d *dir) bool {
+	earlier := d.Name == v.Name && d.Whole() && !d.Empty && d.Role != volumerpc.Unpacked
+	if !earlier || rules.Unused(v) || rules.Chosen(r.snap, v) || r.snap.Cluster().Level() < rules.LineageFormat {
+		return false
+	}
+	home := r.openHome(v)
+	if home == nil {
+		return true // it cannot be told now
+	}
+	return !descent.Covers(home.Lineage, d.Lineage) && descent.Choice(home.Lineage, d.Lineage) == 0
+}
+
 // mayCreate reports whether a new volume may get an empty directory.
 func (r *round) mayCreate(v *object.Volume) bool {
 	if v.Doubt == object.DoubtEarlier {
@@ -155,7 +208,15 @@ func (r *round) compared(v *object.Volume, home *dir) bool {
 		}
 	}
 	// After a restart the record, too, may be from the past, and not name the node with the newest data.
-	return !home.Found || r.allHeard()
+	suspect := home.Found || home.Empty
+	return !suspect || r.allHeard()
+}
+
+// seen returns the confirmation of a home. One that is empty without a user's word claims no descent.
+func (r *round) seen(v *object.Volume, home *dir) volumerpc.Seen {
+	justChosen := rules.Chosen(r.snap, v) && !home.Found
+	unexplained := home.Empty && !justChosen && !rules.OptionsOf(v).MayShrink
+	return volumerpc.Seen{Lineage: home.Lineage, Empty: home.Empty, Anew: unexplained}
 }
 
 func (r *round) allHeard() bool {
@@ -172,10 +233,13 @@ func (r *round) heard(node string) bool {
 	n, _ := r.snap.Nodes.Get(node)
 	s, asked := r.disks.surveys[node]
 	switch {
-	case r.gone(node), object.FormatOf(&n.Description) < rules.Format:
+	case r.gone(node):
 		return true
 	case !r.up(node):
-		return r.elapsed(max(n.StateSince, r.disks.began.UnixNano()), hearing)
+		// A node that has just joined has no description yet, so its version says nothing.
+		return r.elapsed(max(n.StateSince, n.CreatedAt.UnixNano(), r.disks.began.UnixNano()), hearing)
+	case !serves(n):
+		return true // its version has no volumes of the swarm
 	case asked && s.failed:
 		return r.elapsed(s.failing.UnixNano(), hearing)
 	}

@@ -56,6 +56,7 @@ func TestRound_TheNewestDataWins(t *testing.T) {
 	emptied := with(restarted("r:9"), func(h *volumerpc.Held) { h.Empty = true })
 	former := with(homeAt("f:3"), func(h *volumerpc.Held) { h.ID = "old" })
 	const earlier = "! c has data of an earlier volume of this name; skep volume promote pg takes it"
+	backedUp := object.Volume{Backup: object.BackupStatus{Last: &object.Backup{Node: "a", Taken: ago(time.Second), Size: 1}}}
 	fresh := object.Volume{Epoch: 1, Origin: object.OriginNew}
 
 	for name, test := range map[string]struct {
@@ -71,6 +72,9 @@ func TestRound_TheNewestDataWins(t *testing.T) {
 		"also if it has run since":        {world{v: due(), held: held{"a": homeAt("r:5 x:20"), "b": copyAt("r:8")}}, "a/2; standby b; " + lacks},
 		"also if it predates lineages":    {world{v: due(), held: held{"a": restarted(""), "b": copyAt("r:8")}}, "a/2; standby b; " + lacks},
 		"also after an earlier promotion": {world{v: due(), held: held{"a": restarted("r:1 p:5:77"), "b": copyAt("r:1 p:8:77")}}, "a/2; standby b; " + lacks},
+		"also beside a copy without lineage": {
+			world{v: due(), held: held{"a": with(restarted("r:5"), func(h *volumerpc.Held) { h.Sent = ago(time.Hour) }), "b": copyAt("")}}, "a/2; standby b; " + lacks,
+		},
 		"also while the copy is down": {
 			world{v: due(), held: held{"a": with(restarted("r:5"), func(h *volumerpc.Held) { h.Sent = ago(time.Hour) })}, nodes: states{"b": "down"}},
 			"a/2; standby b; " + lacks,
@@ -82,6 +86,7 @@ func TestRound_TheNewestDataWins(t *testing.T) {
 		"a record from the past follows the disks": {
 			world{v: object.Volume{Chosen: 1}, held: held{"a": restarted("r:1 p:5:77"), "b": inEpoch(3, homeAt("r:1 p:9:77 m:1"))}}, "b/3; set aside on a",
 		},
+		"but not once tasks have written to both": {world{held: held{"a": homeAt("r:5"), "b": inEpoch(3, homeAt("r:9 m:1"))}}, "a/2; ! b"},
 		"a user's choice sets newer data aside": {
 			world{held: held{"a": homeAt("r:5 p:1:77"), "b": inEpoch(1, copyAt("r:8")), "c": inEpoch(1, homeAt("r:9"))}}, "a/2; spare b; set aside on b; set aside on c",
 		},
@@ -90,13 +95,15 @@ func TestRound_TheNewestDataWins(t *testing.T) {
 			"a/2 home; spare b; activate on a",
 		},
 
-		"an emptied home waits":   {world{v: due(), held: held{"a": emptied, "b": copyAt("r:8")}}, "a/2; standby b; ! its directory on a is empty, and its copy on b is not"},
-		"unless it may shrink":    {world{v: mayShrink, held: held{"a": emptied, "b": copyAt("r:8")}}, "a/2; standby b; confirm on a"},
-		"or no node has more":     {world{held: held{"a": emptied}}, "a/2; confirm on a"},
-		"an ancestor expires":     {world{v: expired(), held: held{"a": homeAt("r:9"), "b": copyAt("r:8")}}, "a/2; spare b; delete on b"},
-		"earlier on a full disk":  {world{v: young, held: held{"a": homeAt("r:9"), "b": copyAt("r:8")}, nodes: states{"b": "full"}}, "a/2; spare b; delete on b"},
-		"not with the only files": {world{v: expired(), held: held{"a": with(homeAt("r:9"), func(h *volumerpc.Held) { h.Files = 3 }), "b": copyAt("r:8")}}, "a/2; spare b; set aside on b"},
-		"an unused mirror goes":   {world{held: held{"a": with(homeAt("r:9"), func(h *volumerpc.Held) { h.Mirrored = true })}}, "a/2; delete the mirror on a"},
+		"an emptied home waits":        {world{v: due(), held: held{"a": emptied, "b": copyAt("r:8")}}, "a/2; standby b; ! its directory on a is empty, and its copy on b is not"},
+		"unless it may shrink":         {world{v: mayShrink, held: held{"a": emptied, "b": copyAt("r:8")}}, "a/2; standby b; confirm on a"},
+		"a backup shows an older disk": {world{v: backedUp, level: 4, held: held{"a": restarted("r:5")}}, "a/2; ! its last backup has data that a lacks, so a may have come back with an older disk"},
+		"and an emptied one":           {world{v: object.Volume{Backup: object.BackupStatus{Last: &object.Backup{Size: 1}}}, held: held{"a": emptied}}, "a/2; ! its directory on a is empty, and its last backup is not"},
+		"or no node has more":          {world{held: held{"a": emptied}}, "a/2; confirm on a"},
+		"an ancestor expires":          {world{v: expired(), held: held{"a": homeAt("r:9"), "b": copyAt("r:8")}}, "a/2; spare b; delete on b"},
+		"earlier on a full disk":       {world{v: young, held: held{"a": homeAt("r:9"), "b": copyAt("r:8")}, nodes: states{"b": "full"}}, "a/2; spare b; delete on b"},
+		"not with the only files":      {world{v: expired(), held: held{"a": with(homeAt("r:9"), func(h *volumerpc.Held) { h.Files = 3 }), "b": copyAt("r:8")}}, "a/2; spare b; set aside on b"},
+		"an unused mirror goes":        {world{held: held{"a": with(homeAt("r:9"), func(h *volumerpc.Held) { h.Mirrored = true })}}, "a/2; delete the mirror on a"},
 
 		"a home joins again":          {world{v: object.Volume{Chosen: 1}, held: held{"c": homeAt("r:9")}, nodes: states{"a": "removed"}}, "c/2"},
 		"before its old ID is gone":   {world{held: held{"c": homeAt("r:9")}, nodes: states{"a": "down"}}, "c/2"},
@@ -106,6 +113,8 @@ func TestRound_TheNewestDataWins(t *testing.T) {
 		"when every node has answered":    {world{v: fresh, nodes: states{"c": "away"}}, "a/1 new"},
 		"not beside a former swarm's":     {world{v: fresh, held: held{"c": former}}, "a/1 new; " + earlier + "; set aside on c"},
 		"nor beside what was set aside":   {world{unused: true, aside: "c"}, "/0; " + earlier},
+		"data that comes late stays":      {world{level: 4, held: held{"a": homeAt("r:1"), "c": former}}, "a/2; ? earlier"},
+		"until a user has chosen":         {world{level: 4, v: object.Volume{Chosen: 1}, held: held{"a": homeAt("r:1"), "c": former}}, "a/2; set aside on c"},
 		"unless a user has declined that": {world{v: object.Volume{Epoch: 1, Origin: object.OriginNew, Chosen: 1}, aside: "c"}, "a/1 new; activate on a"},
 	} {
 		if got := test.settle(t); got != test.want {

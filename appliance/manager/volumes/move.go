@@ -21,9 +21,9 @@ func (r *round) advance(v *object.Volume) {
 	why, silently := r.obstacle(v)
 	switch {
 	case why != "" && silently:
-		r.abandon(members, "")
+		r.giveUp(members, "")
 	case why != "":
-		r.abandon(members, why)
+		r.giveUp(members, why)
 	case all(object.MoveCopied):
 		r.stopTasks(members)
 	case v.Move.Restore != nil && v.Move.Phase == object.MoveStopping && !r.inUse(v):
@@ -40,7 +40,7 @@ func (r *round) members(v *object.Volume) []*object.Volume {
 	return slices.DeleteFunc(slices.Clone(r.drafts), func(m *object.Volume) bool { return m.Move == nil || m.Move.ID != v.Move.ID })
 }
 
-func (r *round) abandon(members []*object.Volume, why string) {
+func (r *round) giveUp(members []*object.Volume, why string) {
 	for _, m := range members {
 		rules.Abandon(m, why, r.now)
 	}
@@ -59,7 +59,7 @@ func (r *round) stopTasks(members []*object.Volume) {
 		}
 	}
 	if why := r.visited(members); why != "" {
-		r.abandon(members, why)
+		r.giveUp(members, why)
 		return
 	}
 	served := slices.ContainsFunc(r.wantedTasks(members), func(t *object.Task) bool { return t.Status.State == swarm.TaskStateRunning })

@@ -71,10 +71,10 @@ func TestRound_AMoveEndsWithARunningTask(t *testing.T) {
 		"not for a node without room":   {world{v: moving(object.VolumeMove{}), held: home, more: service(greedy, running)}, "a/2; ! b is refused because service db cannot run there (insufficient"},
 		"nor for one that is away":      {world{v: moving(object.VolumeMove{}), held: home, nodes: states{"b": "away"}}, "a/2; copied to b"},
 		"nor beside a plain container":  {world{v: moving(object.VolumeMove{}), held: visited}, "a/2; ! container abc on a has volume pg mounted"},
-		"nor without their other data":  {world{v: moving(object.VolumeMove{}), held: home, more: service(local, running)}, "a/2; ! service db also has data in uploads"},
+		"nor without their other data":  {world{v: moving(object.VolumeMove{}), held: home, more: service(local, running)}, "a/2; ! service db also has data in volume uploads"},
 		"unless a user agrees":          {world{v: moving(object.VolumeMove{Force: true}), held: home, more: service(local, running)}, "a/2; stopping to b"},
 		"a drain asks the scheduler":    {world{held: home, nodes: drained, more: service(greedy, running)}, "a/2; ! no node can take it from a: b is refused because service db"},
-		"a drain leaves no data behind": {world{held: home, nodes: drained, more: service(local, running)}, "a/2; ! service db also has data in uploads"},
+		"a drain leaves no data behind": {world{held: home, nodes: drained, more: service(local, running)}, "a/2; ! service db also has data in volume uploads"},
 		"a drain waits for a container": {world{held: visited, nodes: drained}, "a/2; ! container abc"},
 		"failed drains back off":        {world{v: object.Volume{MoveError: "no", MoveFailed: ago(15 * time.Minute), MoveFailures: 3}, held: home, nodes: drained}, "a/2; ! no"},
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"skep/appliance/volumerpc"
+	"skep/store/descent"
 	"skep/store/object"
 	rules "skep/store/volumes"
 )
@@ -32,6 +33,7 @@ func (r *round) reconcile(v *object.Volume) {
 func (r *round) findHome(v *object.Volume) {
 	_, member := r.snap.Nodes.Get(v.Rival)
 	bothSeen := r.disks.known(place{v.ID, v.Rival}) && r.disks.known(place{v.ID, v.Home})
+	rival := v.Rival
 	if !member || bothSeen {
 		v.Rival = "" // it is found again below, if it still is one
 	}
@@ -45,7 +47,7 @@ func (r *round) findHome(v *object.Volume) {
 		case d.node == v.Home && d.Epoch > v.Epoch:
 			settle(v, &d)
 		case d.node != v.Home:
-			r.weigh(v, &d)
+			r.weigh(v, &d, d.node == rival)
 		}
 	}
 }
@@ -58,7 +60,8 @@ func (r *round) claims(v *object.Volume) []dir {
 }
 
 // weigh decides between the record's home and another node's claim of at least the same epoch.
-func (r *round) weigh(v *object.Volume, d *dir) {
+// disputed is set if that node has been found a rival before.
+func (r *round) weigh(v *object.Volume, d *dir, disputed bool) {
 	home, later := r.openHome(v), d.Epoch > v.Epoch
 	switch {
 	case v.Home == "":
@@ -67,10 +70,10 @@ func (r *round) weigh(v *object.Volume, d *dir) {
 		// The home has all of that data, or a user has preferred it.
 	case home == nil && later && rules.Chosen(r.snap, v):
 		// A user may have preferred the home, whose disk cannot say so now. It is asked again.
-	case later && d.Role == volumerpc.Home:
+	case later && d.Role == volumerpc.Home && !disputed && supersedes(d, home):
 		settle(v, d) // it became the home after the record was saved
 	case home != nil:
-		// Both have been written in one epoch. Neither is touched until a user has chosen.
+		// Both may have writes that the other lacks. Neither is touched until a user has chosen.
 		v.Rival, v.Move = cmp.Or(v.Rival, d.node), nil
 	case v.Rival != "":
 		// One of the two is away, and that decides nothing.
@@ -82,6 +85,17 @@ func (r *round) weigh(v *object.Volume, d *dir) {
 		// it is only an image of that disk, the original is a rival when it returns.
 		settle(v, d)
 	}
+}
+
+// supersedes reports whether a home of a later epoch may replace the record's without a question.
+// home may be nil. It may not if tasks were let onto the record's home while the other node was down.
+func supersedes(later, home *dir) bool {
+	if home == nil || home.Lineage == "" || later.Lineage == "" {
+		return true
+	}
+	untouched := (home.Unconfirmed || home.Role == volumerpc.Closed) && descent.Covers(later.Lineage, home.Lineage)
+	preferred := descent.Choice(later.Lineage, home.Lineage) != 0
+	return untouched || preferred
 }
 
 // settle makes a record agree with a directory that is the home.

@@ -138,6 +138,8 @@ func describe(r *round) string {
 		}
 		if text := cmp.Or(v.Rival, v.Error, v.MoveError); text != "" {
 			parts = append(parts, "! "+text)
+		} else if v.Doubt != "" {
+			parts = append(parts, "? "+string(v.Doubt))
 		}
 	}
 	for _, s := range r.steps() {

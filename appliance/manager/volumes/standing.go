@@ -24,11 +24,12 @@ const (
 )
 
 // standingOf compares a whole directory with the directory of the home.
-func (r *round) standingOf(v *object.Volume, home, d *dir) standing {
+func (e *evidence) standingOf(v *object.Volume, home, d *dir) standing {
 	if home.Lineage == "" || d.Lineage == "" {
-		return r.standingByEpoch(v, home, d)
+		return e.standingByEpoch(v, home, d)
 	}
-	if descent.Covers(home.Lineage, d.Lineage) {
+	nothingToLose := d.Empty && d.Epoch <= home.Epoch
+	if descent.Covers(home.Lineage, d.Lineage) || nothingToLose {
 		if d.Role == volumerpc.Home {
 			return abandoned // tasks may have written to it since its last step
 		}
@@ -45,14 +46,16 @@ func (r *round) standingOf(v *object.Volume, home, d *dir) standing {
 }
 
 // standingByEpoch is standingOf if an earlier version has written one of the two directories.
-func (r *round) standingByEpoch(v *object.Volume, home, d *dir) standing {
+func (e *evidence) standingByEpoch(v *object.Volume, home, d *dir) standing {
 	claimsHome := d.Role == volumerpc.Home && d.Epoch == home.Epoch
 	// Only this home can have given the copy a lineage, so its disk is from before it did.
-	homeForgot := d.Lineage != "" && d.Epoch == home.Epoch && keepsLineage(r.snap, home.node)
+	homeForgot := d.Lineage != "" && d.Epoch == home.Epoch && keepsLineage(e.snap, home.node)
+	// A copy on an earlier version has only its instant, which this home must have handed out.
+	neverSent := home.Lineage != "" && d.Role == volumerpc.Copy && d.Epoch == home.Epoch && d.Taken > home.Sent && home.Role == volumerpc.Home
 	switch contradicts := d.Epoch > home.Epoch || claimsHome; {
-	case contradicts && rules.Chosen(r.snap, v):
+	case contradicts && rules.Chosen(e.snap, v):
 		return abandoned
-	case contradicts || homeForgot:
+	case contradicts || homeForgot || neverSent:
 		return ahead
 	case d.Role == volumerpc.Home:
 		return abandoned
@@ -61,8 +64,8 @@ func (r *round) standingByEpoch(v *object.Volume, home, d *dir) standing {
 }
 
 // openHome returns the directory of a volume's home if it is as the record says, or nil.
-func (r *round) openHome(v *object.Volume) *dir {
-	d := r.dirOn(v, v.Home)
+func (e *evidence) openHome(v *object.Volume) *dir {
+	d := e.dirOn(v, v.Home)
 	if d == nil || d.Role == volumerpc.Copy || d.Epoch != v.Epoch {
 		return nil
 	}
@@ -71,9 +74,9 @@ func (r *round) openHome(v *object.Volume) *dir {
 
 // confirmed reports whether the home is healthy, has just been seen, and has been compared with its
 // copies. Only then may anything be copied from it, or be given up in its favour.
-func (r *round) confirmed(v *object.Volume) bool {
-	home := r.openHome(v)
-	return r.healthy(v) && home != nil && !home.Unconfirmed
+func (e *evidence) confirmed(v *object.Volume) bool {
+	home := e.openHome(v)
+	return e.healthy(v) && home != nil && !home.Unconfirmed
 }
 
 // keepsLineage reports whether a node runs a version whose directories have lineages.

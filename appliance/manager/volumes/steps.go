@@ -79,7 +79,7 @@ func (r *round) work(v *object.Volume) (steps []step) {
 		}
 	case !r.confirmed(v):
 		if home := r.openHome(v); r.healthy(v) && home != nil && r.compared(v, home) {
-			steps = append(steps, step{action: confirm, ref: refOf(v), node: v.Home, seen: volumerpc.Seen{Lineage: home.Lineage, Empty: home.Empty}})
+			steps = append(steps, step{action: confirm, ref: refOf(v), node: v.Home, seen: r.seen(v, home)})
 		}
 	case v.Move != nil:
 		if a := r.moveAction(v); a != "" {

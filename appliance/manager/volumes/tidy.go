@@ -1,6 +1,7 @@
 package volumes
 
 import (
+	"slices"
 	"time"
 
 	"skep/appliance/volumerpc"
@@ -15,6 +16,8 @@ func (r *round) tidy(v *object.Volume, d *dir) action {
 	switch {
 	case v == nil && (d.Role == volumerpc.Unpacked || !d.Whole()):
 		return drop // it is a backup that its target still has, or half of a copy
+	case v == nil && slices.ContainsFunc(r.drafts, func(o *object.Volume) bool { return r.passedOver(o, d) }):
+		return "" // a user is asked which of the two is to go on
 	case v == nil:
 		return setAside // it is of a former swarm, or of a volume that was removed without this node
 	case v.Removing && !r.inUse(v):
@@ -41,6 +44,8 @@ func (r *round) tidy(v *object.Volume, d *dir) action {
 func (r *round) tidyOther(v *object.Volume, d *dir, c *object.VolumeCopy) action {
 	inService := v.Move != nil && v.Move.To == d.node || c != nil && standby(c)
 	switch {
+	case !d.Whole() && d.Shrinks:
+		return setAside // the home has lost its files during the copy, so this is all that is left of some
 	case !d.Whole() && inService:
 		return ""
 	case !d.Whole():

@@ -37,7 +37,7 @@ func TestWalk_InTheSimulation(t *testing.T) {
 	simulated.Run(t)
 }
 
-func simulate(t *testing.T, p walktest.Plan) (f *walktest.Failure) {
+func simulate(t *testing.T, p walktest.Plan) (f *walktest.OracleError) {
 	t.Helper()
 	now := time.Now()
 	synctest.Test(t, func(t *testing.T) {

@@ -1,0 +1,119 @@
+package volumes
+
+import (
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/appliance/volumerpc"
+	"skep/store"
+	"skep/store/object"
+	rules "skep/store/volumes"
+)
+
+// evidence is what a round decides on: one snapshot, and what is known of the disks. Its methods
+// only answer questions.
+type evidence struct {
+	snap  *store.Snapshot
+	usage *rules.Usage
+	disks *disks
+	dirs  map[string][]dir
+}
+
+// nodesOf returns the nodes that a record names.
+func nodesOf(v *object.Volume) []string {
+	nodes := []string{v.Home, v.Rival}
+	if v.Move != nil {
+		nodes = append(nodes, v.Move.To)
+	}
+	for _, c := range v.Copies {
+		nodes = append(nodes, c.Node)
+	}
+	return slices.DeleteFunc(nodes, func(n string) bool { return n == "" })
+}
+
+// surveyed reports whether the nodes of a record have been asked for their inventories. The record
+// of a restored swarm may be older than the disks, so nothing is done before.
+func (e *evidence) surveyed(v *object.Volume) bool {
+	return !slices.ContainsFunc(nodesOf(v), func(node string) bool {
+		_, asked := e.disks.surveys[node]
+		return !asked && e.serves(node)
+	})
+}
+
+// vanished reports whether no node that can be asked has anything of a volume.
+func (e *evidence) vanished(v *object.Volume) bool {
+	return len(e.dirs[v.ID]) == 0 && !slices.ContainsFunc(nodesOf(v), func(node string) bool {
+		return e.serves(node) && !e.disks.known(place{v.ID, node}) || !e.up(node) && !e.gone(node)
+	})
+}
+
+// dirOn returns the directory of a volume on a node, other than an unpacked backup, or nil.
+func (e *evidence) dirOn(v *object.Volume, node string) *dir {
+	for i, d := range e.dirs[v.ID] {
+		if d.node == node && d.Role != volumerpc.Unpacked {
+			return &e.dirs[v.ID][i]
+		}
+	}
+	return nil
+}
+
+func (e *evidence) up(node string) bool { return rules.Up(e.snap, node) }
+
+// serves reports whether a node is up, and has a version that knows of these volumes.
+func (e *evidence) serves(node string) bool {
+	n, ok := e.snap.Nodes.Get(node)
+	return ok && serves(n)
+}
+
+func serves(n *object.Node) bool {
+	return n.Status.State == swarm.NodeStateReady && object.FormatOf(&n.Description) >= rules.Format
+}
+
+// gone reports whether a node is down or removed. A node that has not yet reached a new leader is
+// neither up nor gone.
+func (e *evidence) gone(node string) bool {
+	n, ok := e.snap.Nodes.Get(node)
+	return !ok || n.Status.State == swarm.NodeStateDown
+}
+
+func (e *evidence) name(node string) string { return rules.NodeName(e.snap, node) }
+
+// healthy reports whether the home is up and has the data.
+func (e *evidence) healthy(v *object.Volume) bool {
+	return e.up(v.Home) && v.Origin == "" && v.Error == "" && v.Rival == "" && !v.Removing
+}
+
+// inUse reports whether a task on the home may still write to a volume.
+func (e *evidence) inUse(v *object.Volume) bool {
+	if e.gone(v.Home) {
+		return false
+	}
+	for t := range e.snap.Tasks.By(store.ByNode, v.Home) {
+		if object.Over(t) || object.Rank(t.Status.State) < object.Rank(swarm.TaskStateAssigned) {
+			continue
+		}
+		if rules.Mounts(t, v.ID) || slices.ContainsFunc(rules.UsesOf(e.snap, t), func(u rules.Use) bool { return u.Name == v.Name }) {
+			return true
+		}
+	}
+	return false
+}
+
+// tasksOf returns the tasks of the services that mount a volume, as far as they mount it.
+func (e *evidence) tasksOf(v *object.Volume) (tasks []*object.Task) {
+	for _, user := range e.usage.Users(v) {
+		for t := range e.snap.Tasks.By(store.ByService, user.Service.ID) {
+			mounts := slices.ContainsFunc(rules.UsesOf(e.snap, t), func(u rules.Use) bool { return u.Name == v.Name })
+			if mounts && !slices.Contains(tasks, t) {
+				tasks = append(tasks, t)
+			}
+		}
+	}
+	return tasks
+}
+
+// wanted reports whether a task is to run, now or later.
+func wanted(t *object.Task) bool {
+	return !object.Ended(t.DesiredState) && !object.Ended(t.Status.State)
+}
