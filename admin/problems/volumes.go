@@ -134,12 +134,15 @@ func offerOtherData(f Facts, v *volumeview.Volume, p *Problem) {
 	switch {
 	case c != nil:
 		p.Hint = fmt.Sprintf("skep volume promote %s  # asks before it gives up what was written since that copy", v.Name)
+	case !backedUp && (v.HomeUp || departed(f, v.HomeID)):
+		// Waiting cannot help, and a node may have data that the record does not list, such as a former home.
+		p.Details = append(p.Details, "the swarm knows of no backup, and of no standby copy on a node that is up; skep volume ls --all shows all data")
+		if v.Backup != nil {
+			p.Details = append(p.Details, "its target may have backups all the same: skep volume backups "+v.Name)
+		}
+		p.Hint = promoteHint(v)
 	case v.Backup != nil:
 		p.Hint = fmt.Sprintf("skep volume backups %s  # skep volume restore brings one back", v.Name)
-	case v.HomeUp || departed(f, v.HomeID):
-		// A node may have data that the record does not know of.
-		p.Details = append(p.Details, "it has no backups, and no standby copy on a node that is up")
-		p.Hint = "skep volume ls --all  # skep volume promote makes any of that data the volume"
 	default:
 		p.Details = append(p.Details, "it has no backups, and no copy on a node that is up")
 	}
@@ -167,6 +170,9 @@ func unmovable(f Facts, v *volumeview.Volume) Problem {
 		return New(VolumeBlocksDrain, v.Name, v.Home, v.MoveError).
 			WithDetails("its data and its tasks are still there; the volume moves when nothing is in the way").
 			WithHint(fmt.Sprintf("docker node update --availability active %s  # ends the drain", quoted(v.Home)))
+	}
+	if !v.HomeUp {
+		return New(VolumeMoveFailed, v.Name, v.MoveError).WithDetails("repeat the command once the cause is mended").WithHint("skep volume ls")
 	}
 	return New(VolumeMoveFailed, v.Name, v.MoveError).
 		WithDetails("the data on " + v.Home + " is as it was; repeat the command once the cause is mended").
