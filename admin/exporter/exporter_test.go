@@ -54,7 +54,7 @@ func leader() Sample {
 			StateBackups: []backup.TargetStatus{{Target: "offsite", Last: &backup.Stored{}}},
 			Volumes: []volumeview.Volume{{
 				Name: "pg", Copies: []volumeview.Copy{{Node: "w", Standby: true, Taken: time.Unix(1, 0)}},
-				Backup: &volumeview.BackupStatus{Missing: true, Last: &volumeview.Backup{}},
+				Backup: &volumeview.BackupStatus{Missing: true, Last: &volumeview.Backup{}, Proved: &volumeview.Backup{}},
 			}},
 		},
 		Containers: []Container{

@@ -208,6 +208,7 @@ func TestRestore_WritesNothingOutside(t *testing.T) {
 		{link, {Name: "x", Type: repofile.Dir}},
 		{link, {Name: "x", Type: repofile.File}},
 	} {
+		f = inFolder(t) // after a restore has met such a tree, a backup refuses to store another
 		s, err := f.save(t.Context(), topName, nil, Options{}, func(ctx context.Context, a *archiver, _ *repofile.Node) (*repofile.Node, error) {
 			empty, err := a.saveTreeOf(ctx, nil, repofile.ID{}, nil)
 			tree := f.codec.NewTreeWriter()
