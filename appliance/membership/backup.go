@@ -22,8 +22,9 @@ func (m *Membership) Backup(ctx context.Context, w io.Writer, passphrase seal.Se
 	return m.BackupFor(ctx, w, passphrase, backup.Origin{})
 }
 
-// Rehearsal reports whether the node's swarm was restored for practice.
-func (m *Membership) Rehearsal() bool { return m.cfg.Keys.State().Rehearsal }
+// Rehearsal reports whether the node's swarm was restored for practice. A node that is being reset
+// may have no keystore open.
+func (m *Membership) Rehearsal() bool { return m.cfg.Keys != nil && m.cfg.Keys.State().Rehearsal }
 
 // BackupFor is [Membership.Backup] for a backup that goes to a target.
 func (m *Membership) BackupFor(ctx context.Context, w io.Writer, passphrase seal.Secret, origin backup.Origin) error {
