@@ -50,9 +50,13 @@ func (r *round) giveUp(members []*object.Volume, why string) {
 // checked by now, or is here.
 func (r *round) stopTasks(members []*object.Volume) {
 	for _, m := range members {
-		answers := r.serves(m.Home) && !r.disks.surveys[m.Home].failed
-		if answers && !r.disks.known(place{m.ID, m.Home}) {
-			return // the home's inventory from after the last round is on its way
+		// The last round may have written the record and not ended yet. Its target is unknown until it
+		// has, and the home is then asked again.
+		for _, node := range []string{m.Move.To, m.Home} {
+			answers := r.serves(node) && !r.disks.surveys[node].failed
+			if answers && !r.disks.known(place{m.ID, node}) {
+				return
+			}
 		}
 		if m.Move.Restore == nil && (!r.up(m.Move.To) || !r.confirmed(m)) {
 			return // nothing could be sent to or from a node that is away
