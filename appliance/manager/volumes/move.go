@@ -63,6 +63,9 @@ func (r *round) stopTasks(members []*object.Volume) {
 		}
 	}
 	if why := r.visited(members); why != "" {
+		if members[0].Move.Drain {
+			why = "" // the drain names the container, and begins again as soon as that has stopped
+		}
 		r.giveUp(members, why)
 		return
 	}
