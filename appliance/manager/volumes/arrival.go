@@ -8,7 +8,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/store/homes"
 	"skep/store/object"
 	rules "skep/store/volumes"
 )
@@ -80,7 +79,9 @@ func (r *round) outcome(v *object.Volume) (started bool, why string) {
 	tasks := r.tasksOf(v)
 	ran := map[string]bool{} // by service
 	for _, t := range tasks {
-		ran[t.ServiceID] = ran[t.ServiceID] || given(t) && homes.Ran(t)
+		// An exit code says nothing: a container that cannot be started has one, too.
+		cameUp := t.RunningSince != 0 || t.Status.State == swarm.TaskStateRunning || t.Status.State == swarm.TaskStateComplete
+		ran[t.ServiceID] = ran[t.ServiceID] || given(t) && cameUp
 	}
 	waiting, refusals := 0, 0
 	for _, t := range tasks {

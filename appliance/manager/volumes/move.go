@@ -69,7 +69,9 @@ func (r *round) stopTasks(members []*object.Volume) {
 		r.giveUp(members, why)
 		return
 	}
-	served := slices.ContainsFunc(r.wantedTasks(members), func(t *object.Task) bool { return t.Status.State == swarm.TaskStateRunning })
+	served := slices.ContainsFunc(r.wantedTasks(members), func(t *object.Task) bool {
+		return t.Status.State == swarm.TaskStateRunning || t.Status.State == swarm.TaskStateStarting
+	})
 	for _, m := range members {
 		m.Move.Phase, m.Move.Served = object.MoveStopping, served
 		m.Move.Done, m.Move.Total = 0, 0

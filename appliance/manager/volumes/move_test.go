@@ -33,7 +33,7 @@ func service(change func(*swarm.ServiceSpec), tasks ...swarm.TaskState) func(*te
 			for i, state := range tasks {
 				tx.Create(&object.Task{
 					ID: fmt.Sprint("t", i), ServiceID: svc.ID, SpecVersion: svc.SpecVersion, Slot: 1, NodeID: "a", DesiredState: swarm.TaskStateRunning,
-					Status: swarm.TaskStatus{State: state, Err: "no such path"}, Volumes: []object.TaskVolume{{Name: "pg", ID: "id", Epoch: 2}},
+					Status: swarm.TaskStatus{State: state, Err: "no such path", ContainerStatus: &swarm.ContainerStatus{ExitCode: 128}}, Volumes: []object.TaskVolume{{Name: "pg", ID: "id", Epoch: 2}},
 				})
 			}
 		})
