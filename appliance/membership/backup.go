@@ -110,5 +110,10 @@ func (m *Membership) prepareRestore(ctx context.Context, b *swarmbackup.Backup, 
 	if err = address.CanListen(ctx, at.Listen); err != nil {
 		return nil, err
 	}
+	select {
+	case <-m.running:
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
 	return b.Prepare(ctx, swarmbackup.Machine{As: as, At: at, Description: m.parts.Describe(swarm.TLSInfo{})}, o, checkIssued, m.cfg.Logger)
 }

@@ -117,7 +117,8 @@ type Sealed struct {
 // and the cluster session.
 type Membership struct {
 	cfg      Config
-	parts    Parts // set by Run before anything reads it
+	parts    Parts // set by Run; other goroutines wait for running before they read it
+	running  chan struct{}
 	calls    chan *call
 	session  atomic.Pointer[clusterSession]
 	replicas *raftdir.Dir
@@ -153,7 +154,7 @@ func (c *call) answer(err error) {
 
 // New makes a membership that does not run yet.
 func New(c Config) *Membership {
-	m := &Membership{cfg: c, calls: make(chan *call), settled: make(chan struct{}), made: time.Now()}
+	m := &Membership{cfg: c, running: make(chan struct{}), calls: make(chan *call), settled: make(chan struct{}), made: time.Now()}
 	m.replicas = &raftdir.Dir{Root: c.Dir, Keys: c.Keys, Logger: c.Logger}
 	m.dialer, m.bulk = m.newDialer(), m.newDialer()
 	return m
@@ -184,6 +185,7 @@ func (m *Membership) Settled() <-chan struct{} { return m.settled }
 // Run runs the node's membership until ctx ends. It drives the given parts of the node.
 func (m *Membership) Run(ctx context.Context, parts Parts) error {
 	m.parts = parts
+	close(m.running)
 	defer m.dialer.Close()
 	defer m.bulk.Close()
 	pending := m.callOfFile(ctx)
