@@ -43,7 +43,7 @@ func BenchmarkCall(b *testing.B) {
 }
 
 func BenchmarkStream(b *testing.B) {
-	for _, size := range []int{1 << 10, 64 << 10} {
+	for _, size := range []int{1 << 10, 64 << 10, 128 << 10} {
 		for _, up := range []bool{true, false} {
 			b.Run(fmt.Sprintf("frame=%d/up=%t", size, up), func(b *testing.B) { benchmarkStream(b, size, up) })
 		}

@@ -73,7 +73,7 @@ func (s *dialed) open(ctx context.Context, send sender, path string, body io.Rea
 func (s *dialed) receive(pipe net.Conn, body io.ReadCloser) {
 	defer s.cancel()
 	defer body.Close()
-	_, err := io.CopyBuffer(struct{ io.Writer }{pipe}, struct{ io.Reader }{body}, make([]byte, 16<<10))
+	_, err := io.CopyBuffer(struct{ io.Writer }{pipe}, struct{ io.Reader }{body}, make([]byte, frameSize))
 	if errors.Is(err, io.ErrClosedPipe) {
 		// This side has closed the stream. Reading on keeps the request alive until the
 		// other side has seen the end, or closeTime is over.

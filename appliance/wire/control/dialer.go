@@ -32,6 +32,9 @@ const (
 	// are below the port's idleTime, so no request meets the port's close.
 	workerIdleTime  = 2 * time.Second
 	managerIdleTime = 2 * time.Minute
+	// frameSize is the largest HTTP/2 frame between nodes. Each frame costs a switch of goroutines and a
+	// flush, so small ones slow a transfer down. A connection keeps a buffer of the largest that it has read.
+	frameSize = 128 << 10
 )
 
 // DialerConfig is what a dialer needs.
@@ -167,7 +170,7 @@ func speakH2(ctx context.Context, conn *tls.Conn, idle time.Duration) (*http.Cli
 		IdleConnTimeout:    idle,
 		Protocols:          new(http.Protocols),
 		HTTP2: &http.HTTP2Config{
-			MaxReadFrameSize:              16 << 10, // the manager keeps a buffer of the largest frame
+			MaxReadFrameSize:              frameSize,
 			MaxReceiveBufferPerStream:     1 << 20,
 			MaxReceiveBufferPerConnection: 4<<20 - 1,
 			SendPingTimeout:               pingAfter,

@@ -271,7 +271,7 @@ func (p *Port) reauthorizeAll(ctx context.Context) {
 func (p *Port) serveClass(ctx context.Context, c Class, q *queue) {
 	h2 := &http.HTTP2Config{
 		MaxConcurrentStreams:          64,
-		MaxReadFrameSize:              16 << 10,
+		MaxReadFrameSize:              frameSize,
 		MaxReceiveBufferPerStream:     256 << 10,
 		MaxReceiveBufferPerConnection: 4<<20 - 1,
 		WriteByteTimeout:              sendTime,
@@ -293,6 +293,7 @@ func (p *Port) serveClass(ctx context.Context, c Class, q *queue) {
 	switch c {
 	case Anonymous:
 		h2.MaxConcurrentStreams, h2.MaxReceiveBufferPerStream, h2.MaxReceiveBufferPerConnection = 4, 64<<10, 64<<10
+		h2.MaxReadFrameSize = 16 << 10
 		s.ReadTimeout, s.IdleTimeout = sendTime, 2*sendTime
 	case Manager:
 		h2.MaxConcurrentStreams, h2.MaxReceiveBufferPerStream = 1024, 1<<20
