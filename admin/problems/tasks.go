@@ -46,14 +46,11 @@ func starting(tasks []swarm.Task, now time.Time) (n uint64) {
 
 // crashLoop returns how often the tasks of a service end by themselves, or 0. A slot is in a loop
 // from its second end on, until the next end is well overdue. Tasks from before the last update
-// do not count, nor those that ended with their machine.
+// do not count, nor those that were ended from outside.
 func crashLoop(s swarm.Service, tasks []swarm.Task, now time.Time) time.Duration {
 	ends := map[string][]time.Time{}
 	for _, t := range tasks {
-		if !died(t) || beforeUpdate(s, t) {
-			continue
-		}
-		if strings.Contains(t.Status.Err, "exit status lost") {
+		if !died(t) || beforeUpdate(s, t) || endedFromOutside(t) {
 			continue
 		}
 		ends[slotOf(t)] = append(ends[slotOf(t)], t.Status.Timestamp)
@@ -69,6 +66,15 @@ func crashLoop(s swarm.Service, tasks []swarm.Task, now time.Time) time.Duration
 		}
 	}
 	return every
+}
+
+// endedFromOutside reports whether the end of a task says nothing about its program.
+func endedFromOutside(t swarm.Task) bool {
+	lostPower := strings.Contains(t.Status.Err, "exit status lost")
+	// A restored swarm has tasks whose containers are gone, or were on the machine that it replaces.
+	lostContainer := strings.HasPrefix(t.Status.Err, "No such container: ")
+	evicted := t.Status.Err == "assigned node no longer meets constraints"
+	return lostPower || lostContainer || evicted
 }
 
 func slotOf(t swarm.Task) string {

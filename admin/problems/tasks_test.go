@@ -33,6 +33,14 @@ func cutOff(ago time.Duration) swarm.Task {
 	return t
 }
 
+func endedBy(err string) []swarm.Task {
+	tasks := []swarm.Task{crashed(15 * time.Second), crashed(35 * time.Second)}
+	for i := range tasks {
+		tasks[i].Status.Err = err
+	}
+	return tasks
+}
+
 func startingFor(age time.Duration) swarm.Task {
 	return swarm.Task{
 		ServiceID: "id-web", Slot: 1, DesiredState: swarm.TaskStateRunning, Meta: swarm.Meta{CreatedAt: now().Add(-age)},
@@ -112,6 +120,8 @@ func TestFind_GoesToTheCauseOfAService(t *testing.T) {
 			"service web: its tasks end and are started again about every 20s", cause,
 		}},
 		{name: "two power cuts", running: 1, tasks: []swarm.Task{cutOff(15 * time.Second), cutOff(35 * time.Second)}},
+		{name: "two restores", running: 1, tasks: endedBy("No such container: web.1.abc")},
+		{name: "two evictions", running: 1, tasks: endedBy("assigned node no longer meets constraints")},
 		{name: "the crashes have stopped", running: 1, tasks: []swarm.Task{crashed(time.Minute), crashed(80 * time.Second)}},
 		{
 			name: "an update has mended it", running: 1, tasks: []swarm.Task{crashed(15 * time.Second), crashed(35 * time.Second)},
