@@ -9,6 +9,7 @@ import (
 	"skep/admin/machine"
 	"skep/admin/problems"
 	"skep/store"
+	"skep/store/object"
 )
 
 func (w *world) addHeartbeat(name string) {
@@ -88,4 +89,16 @@ func TestNewNotifier_RefusesAWrongHeartbeat(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
+}
+
+func TestRun_TheShortestHeartbeatKeepsItsInterval(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.store.Write(t, func(tx *store.Tx) {
+			tx.Create(&object.Notifier{ID: "monitor", Name: "monitor", Format: formatHeartbeat, URL: "http://monitor/", Heartbeat: int64(minBeat)})
+		})
+		w.pass(settling+time.Second, "monitor")
+		for range 6 {
+			w.expect(minBeat, "monitor", "m1: all is well")
+		}
+	})
 }
