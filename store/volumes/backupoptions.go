@@ -6,16 +6,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"skep/store/object"
 )
 
-const (
-	day = 24 * time.Hour
-	// TrialFormat is the format level of a node that can verify a backup and load a dump, and of a
-	// swarm that records what was proved.
-	TrialFormat object.Format = 4
-)
+const day = 24 * time.Hour
 
 // BackupOptions are the options that limit backups and prove them, with their defaults.
 type BackupOptions struct {
@@ -42,7 +35,7 @@ func backupKeys() []string {
 // CommandKeys returns the names of the options that are shell commands.
 func CommandKeys() []string { return []string{"dump", "restore", "verify"} }
 
-// NeedsTrials reports whether options have one that a manager below [TrialFormat] cannot read.
+// NeedsTrials reports whether options have one that a manager below [LineageFormat] cannot read.
 func NeedsTrials(options map[string]string) bool {
 	return slices.ContainsFunc(backupKeys(), func(key string) bool { return options[key] != "" })
 }

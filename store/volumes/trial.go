@@ -63,5 +63,5 @@ func TrialTask(s *store.Snapshot, v *object.Volume, node string) *object.Assignm
 // TriesBackups reports whether a node has a version that verifies backups and loads dumps.
 func TriesBackups(s *store.Snapshot, node string) bool {
 	n, ok := s.Nodes.Get(node)
-	return ok && object.FormatOf(&n.Description) >= TrialFormat
+	return ok && object.FormatOf(&n.Description) >= LineageFormat
 }

@@ -14,7 +14,8 @@ import (
 // Format is the format level of a node that can have volumes of the swarm.
 const Format object.Format = 3
 
-// LineageFormat is the format level of a node whose directories have lineages.
+// LineageFormat is the format level of a node whose directories have lineages, and that can verify a
+// backup and load a dump. A swarm at this level records doubts and proofs.
 const LineageFormat object.Format = 4
 
 // Named returns the record of a name, or nil.

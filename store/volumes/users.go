@@ -120,7 +120,8 @@ func (u *Usage) Unfit(v *object.Volume, n *object.Node) string {
 		if p == nil {
 			continue
 		}
-		if cs, err := object.ParseConstraints(p.Constraints); err != nil || !object.Match(cs, n) {
+		// The one node of a rehearsal tries the backups of all nodes, also of tasks that it cannot run.
+		if cs, err := object.ParseConstraints(p.Constraints); err != nil || !object.Match(cs, n) && !u.snap.Rehearsal() {
 			return "it does not satisfy the constraints of service " + user.Service.Spec.Name
 		}
 		runs := func(want swarm.Platform) bool { return object.PlatformMatches(want, n.Description.Platform) }

@@ -137,19 +137,25 @@ func takesData(v *object.Volume) bool {
 func write(tx *store.Tx, edits []*volumes.Edit) error {
 	volumes.Write(tx, edits)
 	for _, e := range edits {
-		if e.Old == nil {
-			tx.Prefer(volumes.LineageFormat) // so that its record can say what is in doubt
-		}
-		if _, set := e.New.Options["shrink"]; set { // earlier managers cannot read it
-			if err := tx.Require(volumes.LineageFormat); err != nil {
-				return err
-			}
-		}
 		if secret := volumes.SecretNamed(tx.Base(), e.New.Target); secret != nil && retargets(e) {
 			tx.There(secret)
 		}
 	}
-	return raiseForBackups(tx, edits)
+	return raiseLevel(tx, edits)
+}
+
+// raiseLevel raises the format level for a volume that is new or gets a target, so that its record can
+// hold doubts, damage and proofs. Options that earlier managers cannot read make that a must.
+func raiseLevel(tx *store.Tx, edits []*volumes.Edit) error {
+	for _, e := range edits {
+		if _, shrinks := e.New.Options["shrink"]; shrinks || volumes.NeedsTrials(e.New.Options) {
+			return tx.Require(volumes.LineageFormat)
+		}
+		if e.Old == nil || retargets(e) {
+			tx.Prefer(volumes.LineageFormat)
+		}
+	}
+	return nil
 }
 
 func retargets(e *volumes.Edit) bool {

@@ -103,17 +103,3 @@ func checkCommands(ctx context.Context, e *volumes.Edit) error {
 	}
 	return nil
 }
-
-// raiseForBackups raises the format level for a volume that gets a target, so that the swarm can
-// record damage and proofs. Options that earlier managers cannot read make that a must.
-func raiseForBackups(tx *store.Tx, edits []*volumes.Edit) error {
-	for _, e := range edits {
-		if volumes.NeedsTrials(e.New.Options) {
-			return tx.Require(volumes.TrialFormat)
-		}
-	}
-	if slices.ContainsFunc(edits, retargets) {
-		tx.Prefer(volumes.TrialFormat)
-	}
-	return nil
-}

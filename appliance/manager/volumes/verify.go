@@ -21,7 +21,7 @@ const (
 
 // canVerify reports whether the home can verify a backup now, and the swarm can record the outcome.
 func (r *round) canVerify(v *object.Volume) bool {
-	return v.Target != "" && v.Move == nil && r.snap.Cluster().Level() >= rules.TrialFormat && rules.TriesBackups(r.snap, v.Home)
+	return v.Target != "" && v.Move == nil && r.snap.Cluster().Level() >= rules.LineageFormat && rules.TriesBackups(r.snap, v.Home)
 }
 
 func (r *round) verifyAsked(v *object.Volume) bool {
