@@ -40,6 +40,8 @@ func amendVolume(ts *testscript.TestScript, v *object.Volume, arg string) {
 		v.Move = &object.VolumeMove{ID: "move", To: value, Phase: object.MovePhase(k), Started: time.Now().UnixNano()}
 	case "error":
 		v.Error = value
+	case "left":
+		v.Left = value
 	case "rival":
 		v.Rival = value
 	default:
