@@ -24,12 +24,19 @@ const (
 	homeWait = 2 * time.Minute
 	// surveyWait is the time that a home which is up has to report that it lacks the data.
 	surveyWait = 10 * time.Second
+	// formerWait is the time that former managers have to join again. The restore marks them as down at
+	// once, so nothing else waits for them.
+	formerWait = 30 * time.Second
 )
 
 // RestoreAll restores the volumes of a swarm that has just been restored, one after the other, and
 // says of each how it went. It leaves those alone whose data has survived, which is newer than any backup.
 func RestoreAll(ctx context.Context, docker command.Cli, s backup.Summary) (outcomes []backup.Outcome) {
 	c, began := commands{docker}, time.Now()
+	if !s.Rehearsal && len(s.Volumes) > 0 && slices.ContainsFunc(s.Managers, func(m backup.Manager) bool { return m.ID != s.Restored.ID }) {
+		c.say("Waiting %v for the other former managers, which may have newer data. To bring one back, let it leave and join again.", formerWait)
+		_ = pace.Pause(ctx, formerWait) // the requests that follow fail with ctx
+	}
 	for _, name := range s.Volumes {
 		o, err := c.bringBack(ctx, name, s.Rehearsal, began)
 		if err != nil {
