@@ -18,7 +18,7 @@ const (
 	whyEndpoint   = "The time includes the Raft commits that create the task, give it an address and choose its node. All 51 nodes, and the start of the task's container, share the machine's cores."
 	whySnapshot   = "Snapshots use the general CBOR library, which works by reflection. A hand-written codec saves them about five times faster, but would be a second implementation of the format."
 	whyVolumeIO   = "Both volumes are bind mounts of directories on one file system, so single runs fall on either side of the target."
-	whyVolumeCopy = "The copy itself is faster than rsync: see Copies of volumes. The rest is the way through the leader, with two TLS connections in HTTP/2 frames of 16 KB. Here all three nodes share the same cores."
+	whyVolumeCopy = "The copy itself is faster than rsync: see Copies of volumes. The rest is the way through the leader, with two TLS connections. Here all three nodes share the same cores."
 	whyLongPause  = "The task itself takes ten times as long to rewrite its files when it stops, and the last round looks at each of ten times as many files."
 	whyProxyRSS   = "The proxy runs from the node's binary, whose pages are nearly all of its resident set. The node has the same pages, so the machine keeps them once."
 	whyOverlay    = "The overlay is the kernel's VXLAN, with a bridge and a veth pair at each end."
