@@ -76,7 +76,9 @@ func TestRun_ARehearsalKeepsNoCertificates(t *testing.T) {
 				t.Errorf("in a rehearsal: %t; %d records", snap.Rehearsal(), snap.Certificates.Len())
 			}
 			cancel()
-			<-done
+			if err := <-done; !errors.Is(err, context.Canceled) {
+				t.Errorf("Run: got %v, want that it was canceled", err)
+			}
 		})
 	}
 }
