@@ -48,12 +48,18 @@ func Rehome(v *object.Volume, node string, origin object.VolumeOrigin) {
 func Abandon(v *object.Volume, why string, now time.Time) {
 	opened := v.Home != "" && v.Rival == "" && v.Origin == ""
 	mayBeClosed := Halted(v) && opened && v.Move.Restore == nil
+	// The count spaces out the attempts of a drain, and a user's move that has stopped no task is none.
+	counts := v.Move == nil || v.Move.Drain || Halted(v)
 	if mayBeClosed {
 		Rehome(v, v.Home, object.OriginHome)
 	}
 	v.Move, v.MoveError, v.MoveFailed = nil, "", 0
-	if why != "" {
+	switch {
+	case why == "":
+	case counts:
 		NoteFailure(v, why, now)
+	default:
+		v.MoveError, v.MoveFailed = why, now.UnixNano()
 	}
 }
 

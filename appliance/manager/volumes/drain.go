@@ -55,7 +55,8 @@ func (r *round) drain(v *object.Volume) {
 func (r *round) mayLeave(v *object.Volume) bool {
 	pause := min(moveAgain<<min(max(v.MoveFailures-1, 0), 16), lastMoveAgain)
 	ready := v.Move == nil && r.surveyed(v) && r.confirmed(v)
-	return ready && r.elapsed(v.MoveFailed, pause)
+	noneCounted := v.MoveFailures == 0 && r.snap.Cluster().Level() >= rules.LineageFormat // an earlier level stores no count
+	return ready && (noneCounted || r.elapsed(v.MoveFailed, pause))
 }
 
 // group returns the drafts of the volumes that must share a home with v.

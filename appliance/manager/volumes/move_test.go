@@ -76,6 +76,7 @@ func TestRound_AMoveEndsWithARunningTask(t *testing.T) {
 		"a drain asks the scheduler":    {world{held: home, nodes: drained, more: service(greedy, running)}, "a/2; ! no node can take it from a: b is refused because service db"},
 		"a drain leaves no data behind": {world{held: home, nodes: drained, more: service(local, running)}, "a/2; ! service db also has data in volume uploads"},
 		"a drain waits for a container": {world{held: visited, nodes: drained}, "a/2; ! container abc"},
+		"not for a user's refused move": {world{v: object.Volume{MoveError: "no", MoveFailed: ago(time.Second)}, held: home, nodes: drained}, "a/2; copying to b"},
 		"failed drains back off":        {world{v: object.Volume{MoveError: "no", MoveFailed: ago(15 * time.Minute), MoveFailures: 3}, held: home, nodes: drained}, "a/2; ! no"},
 
 		"a target that dies before it opens": {world{v: arrived(object.OriginCopy), held: held{"b": closed}, nodes: states{"a": "down"}}, "b/3 home; ! a could not open it"},
