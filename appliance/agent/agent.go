@@ -318,12 +318,19 @@ func (a *Agent) setUnsent(id string, s swarm.TaskStatus) {
 	pace.Signal(a.dirty)
 }
 
-// forget drops a task that was removed.
-func (a *Agent) forget(id string) {
+// forget drops a task that was removed, and reports whether it has. A manager whose state has gone
+// back in time may have assigned the task again meanwhile. It must then hear that the task has ended.
+func (a *Agent) forget(id string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if _, assigned := a.items[item{object.KindTask, id}]; assigned {
+		a.unsent[id] = a.workers[id].keep()
+		pace.Signal(a.unsentChanged)
+		return false
+	}
 	delete(a.workers, id)
 	delete(a.unsent, id)
+	return true
 }
 
 // Tasks returns the IDs of the node's tasks, sorted.

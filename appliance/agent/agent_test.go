@@ -55,6 +55,8 @@ type runtime struct {
 	mu     sync.Mutex
 	calls  []string
 	retain error
+	// stopping delays the end of each task until it is closed. It may be nil.
+	stopping chan struct{}
 }
 
 func (r *runtime) note(call string) {
@@ -115,6 +117,9 @@ func (c *running) Wait(ctx context.Context) error {
 
 func (c *running) Shutdown(context.Context) error {
 	c.r.note("shutdown")
+	if c.r.stopping != nil {
+		<-c.r.stopping
+	}
 	close(c.stopped)
 	return nil
 }
@@ -296,6 +301,32 @@ func TestAgent_DesiredStateDoesNotGoBack(t *testing.T) {
 		}
 		m.until(c, swarm.TaskStateShutdown)
 		expect(t, r, "retain(t1) t1@host+canary prepare start wait shutdown")
+	})
+}
+
+// A manager with an older disk withdraws a task that it has as pending, and then assigns it again.
+func TestAgent_ReportsTheEndOfATaskThatIsAssignedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &runtime{stopping: make(chan struct{})}
+		m, a, stop := startWith(t, filepath.Join(t.TempDir(), "tasks"), r, func(*agent.Config) {})
+		defer stop()
+		c := m.welcome()
+		m.send(c, complete(t))
+		m.until(c, swarm.TaskStateRunning)
+		m.send(c, &wire.Message{Assignments: &wire.Assignments{Complete: true, ResultsIn: "0"}})
+		m.send(c, complete(t))
+		synctest.Wait()
+		close(r.stopping)
+		synctest.Wait()
+		if len(a.Tasks()) != 1 {
+			t.Fatal("the node has forgotten a task that is assigned to it")
+		}
+		m.until(c, swarm.TaskStateShutdown)
+		m.send(c, &wire.Message{Assignments: &wire.Assignments{Complete: true, ResultsIn: "2"}})
+		synctest.Wait()
+		if len(a.Tasks()) != 0 {
+			t.Error("the node keeps a task that was withdrawn")
+		}
 	})
 }
 

@@ -61,6 +61,14 @@ func (w *worker) remove() {
 	}
 }
 
+// keep undoes remove for a task that has ended, and returns its status.
+func (w *worker) keep() swarm.TaskStatus {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.removed = false
+	return w.status
+}
+
 // stopLocked interrupts the current step, unless the step itself stops the task.
 func (w *worker) stopLocked() {
 	if w.interrupt != nil {
@@ -98,12 +106,12 @@ func (w *worker) run(ctx context.Context) {
 		if removed && object.Ended(t.Status.State) {
 			err := w.removeTask(ctx, as)
 			done()
-			if err == nil {
-				w.agent.forget(t.ID)
+			if err != nil {
+				w.agent.cfg.Logger.WarnContext(ctx, "could not remove task", "task", t.ID, "err", err)
+				w.pause(ctx)
+			} else if w.agent.forget(t.ID) {
 				return
 			}
-			w.agent.cfg.Logger.WarnContext(ctx, "could not remove task", "task", t.ID, "err", err)
-			w.pause(ctx)
 			continue
 		}
 		next, err := w.advance(sctx, &t, as)
