@@ -72,6 +72,12 @@ func (p *Piece) isHomeOf(v *object.Volume) bool {
 	return p.Serves(v) && p.Node == v.Home && p.Role != Copy
 }
 
+// continues reports whether p has all writes of o and more, and has not lost most of its files.
+func (p *Piece) continues(o Piece) bool {
+	lostFiles := p.Files >= 0 && LosesMost(o.Files, p.Files, p.Files)
+	return descent.Compare(p.Lineage, o.Lineage) == descent.Descendant && !lostFiles
+}
+
 // Recorded returns the pieces that the records place on a node. They stand in for its own answer.
 func Recorded(s *store.Snapshot, node string) (pieces []Piece) {
 	for v := range s.Volumes.All() {

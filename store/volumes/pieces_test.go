@@ -61,6 +61,7 @@ func TestPromotions(t *testing.T) {
 		aside   = volumes.Piece{Node: "c", Key: "aside", Role: volumes.Aside, Lineage: "r:2"}
 		former  = volumes.Piece{Node: "c", Key: "former", Role: volumes.Home, ID: "old", Lineage: "f:7"}
 		its     = volumes.Piece{Node: "b", Key: "its", Role: volumes.Aside, ID: "old", Lineage: "f:6", Written: 70}
+		later   = volumes.Piece{Node: "c", Key: "later", Role: volumes.Home, ID: "newer", Lineage: "r:9 n:4"}
 		onA     = object.Volume{Home: "a", Epoch: 1}
 		behind  = object.Volume{Home: "a", Epoch: 1, Error: "behind"}
 		down    = states{"a": swarm.NodeStateDown}
@@ -82,7 +83,9 @@ func TestPromotions(t *testing.T) {
 		"a missing directory cannot be chosen":       {v: behind, pieces: pieces{standby}, choice: volumes.Choice{Node: "a"}, want: "has no whole copy"},
 		"a copy that is held back is proposed":       {v: onA, pieces: pieces{home, held}, want: "held copy"},
 		"agreeing with the home restarts nothing":    {v: onA, pieces: pieces{home, held}, choice: volumes.Choice{Node: "a"}, want: "home ."},
-		"what was set aside is not proposed":         {v: onA, states: down, pieces: pieces{aside}, want: "ls --all"},
+		"what was set aside is not proposed":         {v: onA, states: down, pieces: pieces{home, aside}, want: "ls --all"},
+		"unless the volume has nothing else":         {v: behind, pieces: pieces{aside}, want: "aside kept"},
+		"data that went on under a later record":     {v: onA, states: down, pieces: pieces{standby, later}, want: "later kept"},
 		"but it can be named": {
 			v: onA, pieces: pieces{home, aside}, choice: volumes.Choice{Data: map[string]string{"pg": aside.Handle()}, Replace: true}, want: "aside kept",
 		},

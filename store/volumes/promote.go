@@ -108,7 +108,7 @@ func promotionsOn(s *store.Snapshot, group []*object.Volume, pieces []Piece, nod
 	for i, m := range group {
 		var here []Piece
 		for _, p := range pieces {
-			if p.Node == node && eligible(s, m, &p, want) {
+			if p.Node == node && eligible(s, m, &p, pieces, want) {
 				here = append(here, p)
 			}
 		}
@@ -121,8 +121,8 @@ func promotionsOn(s *store.Snapshot, group []*object.Volume, pieces []Piece, nod
 	return ps
 }
 
-// eligible reports whether a piece may become the data of v.
-func eligible(s *store.Snapshot, v *object.Volume, p *Piece, want Choice) bool {
+// eligible reports whether p, one of all pieces, may become the data of v.
+func eligible(s *store.Snapshot, v *object.Volume, p *Piece, all []Piece, want Choice) bool {
 	_, hasRecord := s.Volumes.Get(p.ID)
 	handle, named := want.Data[v.Name]
 	switch {
@@ -141,8 +141,12 @@ func eligible(s *store.Snapshot, v *object.Volume, p *Piece, want Choice) bool {
 		return true
 	}
 	// The rest was set aside, or is of an earlier volume. A user has left such data behind before,
-	// so it is proposed only if the volume has none of its own, or on the node that was asked for.
-	return v.Home == "" || v.Origin != "" || want.Node != ""
+	// so it is proposed only on the node that was asked for, or if the volume has nothing better.
+	own := slices.DeleteFunc(slices.Clone(all), func(o Piece) bool { return !o.Serves(v) || !o.Whole })
+	hasNone := v.Home == "" || v.Origin != "" || len(own) == 0
+	// The record may be from the past, and the data may have gone on under another.
+	wentOn := slices.ContainsFunc(own, p.continues)
+	return want.Node != "" || hasNone || wentOn
 }
 
 // besideEarlier reports whether v works, and has begun without earlier data that has turned up since.
