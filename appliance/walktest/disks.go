@@ -1,6 +1,7 @@
 package walktest
 
 import (
+	"encoding/json"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -50,6 +51,37 @@ func (w *walk) heldBy(machines ...string) holding {
 }
 
 func (w *walk) heldAnywhere() holding { return w.heldBy(w.names...) }
+
+// intact returns the records that must outlive the destruction of a disk.
+func (w *walk) intact() holding {
+	h := holding{}
+	for _, machine := range w.names {
+		for _, path := range w.filesOn(machine) {
+			last, _ := w.ledger.read(path, holding{})
+			if w.spoiled[path] != last && !unfinished(path) {
+				w.ledger.read(path, h)
+			}
+		}
+	}
+	return h
+}
+
+// unfinished reports whether a file is in a first copy that is not complete, which is of no one
+// instant and which the manual promises nothing of. Only the directory's own note can tell.
+func unfinished(path string) bool {
+	var note struct {
+		Swarm *struct {
+			Role  string
+			Taken int64
+		}
+	}
+	text, _ := os.ReadFile(filepath.Join(path, "..", "..", "volume.json"))
+	if json.Unmarshal(text, &note) != nil || note.Swarm == nil {
+		return false
+	}
+	isFilled := note.Swarm.Role == "copy" || note.Swarm.Role == "unpacked"
+	return isFilled && note.Swarm.Taken == 0
+}
 
 func (h holding) has(r record) bool { return h[r.by] >= r.n }
 

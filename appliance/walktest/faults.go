@@ -74,7 +74,7 @@ func image(w *walk, args []string) error {
 
 // destroy switches a machine off, destroys data on its disk, and starts it again. The records that
 // are not intact then are no longer owed.
-func (w *walk) destroy(name string, damage func(name string), intact func() holding) error {
+func (w *walk) destroy(name string, damage func(name string)) error {
 	w.powerOff(name)
 	if err := w.judge(afterStep); err != nil { // what Skep has lost by now is not excused
 		return err
@@ -84,7 +84,7 @@ func (w *walk) destroy(name string, damage func(name string), intact func() hold
 		w.world.Fill(name, false)
 	}
 	damage(name)
-	w.ledger.destroyed(intact())
+	w.ledger.destroyed(w.intact())
 	clear(w.episode.serving)
 	w.start(name)
 	return nil
@@ -94,11 +94,11 @@ func olderDisk(w *walk, args []string) error {
 	if !slices.Contains(w.episode.readers, args[0]) {
 		w.episode.readers = append(w.episode.readers, args[0]) // the image may have one
 	}
-	return w.destroy(args[0], w.world.RestoreDisk, w.heldAnywhere)
+	return w.destroy(args[0], w.world.RestoreDisk)
 }
 
 func newDisk(w *walk, args []string) error {
-	return w.destroy(args[0], w.world.ReplaceDisk, w.heldAnywhere)
+	return w.destroy(args[0], w.world.ReplaceDisk)
 }
 
 // directory returns where the manual says that a machine has the files of a volume.
@@ -120,16 +120,12 @@ func empty(w *walk, args []string) (failed error) {
 		for _, file := range files {
 			failed = errors.Join(failed, os.Remove(file))
 		}
-	}
-	err := w.destroy(home, removeFiles, func() holding {
-		elsewhere := w.heldBy(slices.DeleteFunc(slices.Clone(w.names), func(name string) bool { return name == home })...)
-		left := w.heldAnywhere()
-		for x := range left {
-			if x.volume == volume {
-				left[x] = elsewhere[x]
+		for _, path := range w.filesOn(home) {
+			if last, _ := w.ledger.read(path, holding{}); last.by != nil && last.by.volume == volume {
+				w.spoiled[path] = last
 			}
 		}
-		return left
-	})
+	}
+	err := w.destroy(home, removeFiles)
 	return errors.Join(err, failed)
 }

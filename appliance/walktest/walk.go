@@ -60,6 +60,8 @@ type walk struct {
 	desk string
 	// copies has the option of each stack that was ever deployed.
 	copies map[string]string
+	// spoiled has the files that were beside an emptied volume, by path, and their last records then.
+	spoiled map[string]record
 	// checked counts the backups that were restored to check them.
 	checked int
 	// broken is the first fault in the writers' reports.
@@ -88,7 +90,7 @@ type episode struct {
 func Walk(ctx context.Context, world World, p Plan) *OracleError {
 	w := &walk{
 		Plan: p, ctx: ctx, world: world, began: time.Now(), names: p.Script.Machines, desk: p.Script.Machines[0],
-		machines: map[string]*machine{}, copies: map[string]string{},
+		machines: map[string]*machine{}, copies: map[string]string{}, spoiled: map[string]record{},
 	}
 	for _, name := range w.names {
 		w.machines[name] = new(machine)
