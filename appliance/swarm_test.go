@@ -25,6 +25,12 @@ func TestSwarmScripts(t *testing.T) {
 	scripttest.SwarmScripts(t, "testdata/swarm", nodeBinary(t), dockerCLI(t))
 }
 
+// TestCrowdScripts has the scripts that fill all processors. They do not run beside other tests,
+// because nodes that get no processor for seconds declare each other down.
+func TestCrowdScripts(t *testing.T) {
+	scripttest.SwarmScripts(t, "testdata/crowd", nodeBinary(t), dockerCLI(t))
+}
+
 // TestSwarmCrash_LosesNoAcknowledgedWrite kills managers of three, one or two
 // at a time, whatever they do, while clients write through all of them.
 func TestSwarmCrash_LosesNoAcknowledgedWrite(t *testing.T) {
