@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/appliance/boot/slots"
+	"skep/store/durable"
 )
 
 // ESP is the EFI system partition, mounted at this path.
@@ -109,17 +110,7 @@ func (e ESP) Replace(name string, data []byte) error {
 }
 
 // sync syncs the whole file system.
-func (e ESP) sync() error {
-	d, err := os.Open(string(e))
-	if err != nil {
-		return err
-	}
-	defer func() { _ = d.Close() }()
-	if err := unix.Syncfs(int(d.Fd())); err != nil {
-		return fmt.Errorf("sync %s: %w", string(e), err)
-	}
-	return nil
-}
+func (e ESP) sync() error { return durable.SyncDisk(string(e)) }
 
 // MountESP returns a function for [Config.With]. It mounts the ESP of a disk, which is named
 // as in /sys/block, at the directory at, calls do, and unmounts it.

@@ -11,6 +11,7 @@ import (
 	"skep/exec/tasks"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
+	"skep/store/durable"
 )
 
 // loadReserve is the space that a dump's load leaves free. A database that has filled most of its disk
@@ -71,7 +72,7 @@ func (t *trial) keepLoaded(ctx context.Context, dir string) (volumerpc.Result, e
 		return volumerpc.Result{}, err
 	}
 	if err = unix.Rename(dir, held.Data); err == nil { // It replaces only an empty directory.
-		err = syncDisk(held.Data)
+		err = durable.SyncDisk(held.Data)
 	}
 	if err != nil {
 		return volumerpc.Result{}, errors.Join(fmt.Errorf("keep the loaded data: %w", err), t.Volumes.Drop(ref, volumes.Unpacked))

@@ -2,17 +2,15 @@ package volumehost
 
 import (
 	"context"
-	"errors"
-	"os"
 	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
-	"golang.org/x/sys/unix"
 
 	"skep/appliance/volumerpc"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
+	"skep/store/durable"
 	"skep/store/errkind"
 	rules "skep/store/volumes"
 )
@@ -58,7 +56,7 @@ func (h *Host) release(ctx context.Context, ref volumes.Ref, key string) error {
 	case p.Role == volumes.Mirror && (p.ID != ref.ID || h.mirrors.takenOf(p.ID) == 0):
 		return errkind.Errorf(errdefs.ErrFailedPrecondition, "the mirror of volume %s is no longer of one instant", p.Name)
 	case p.Role == volumes.Mirror:
-		if err := syncDisk(p.Data); err != nil {
+		if err := durable.SyncDisk(p.Data); err != nil {
 			return err
 		}
 		return h.Volumes.SetMirrorAside(p.Ref)
@@ -67,13 +65,4 @@ func (h *Host) release(ctx context.Context, ref volumes.Ref, key string) error {
 	default: // it is of a former swarm
 		return h.SetAside(ctx, volumerpc.Ref(p.Ref), volumerpc.Role(p.Role))
 	}
-}
-
-// syncDisk makes all that was written to a directory's file system durable.
-func syncDisk(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(unix.Syncfs(int(f.Fd())), f.Close())
 }

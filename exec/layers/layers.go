@@ -30,7 +30,6 @@ import (
 
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/go-digest"
-	"golang.org/x/sys/unix"
 
 	"skep/exec/content"
 	"skep/store/durable"
@@ -229,7 +228,7 @@ func (s *Store) make(diffID digest.Digest, fill func(root string) (Info, error))
 	if err := os.WriteFile(filepath.Join(tmp, "info.json"), b, 0o600); err != nil {
 		return fmt.Errorf("record layer: %w", err)
 	}
-	if err := syncfs(tmp); err != nil {
+	if err := durable.SyncDisk(tmp); err != nil {
 		return fmt.Errorf("sync layer: %w", err)
 	}
 	if err := os.Rename(tmp, s.home(diffID)); err != nil {
@@ -253,15 +252,4 @@ func (s *Store) Detach(diffID digest.Digest) (func() error, error) {
 	defer s.mu.Unlock()
 	clear(s.noDirLayer)
 	return func() error { return os.RemoveAll(tmp) }, nil
-}
-
-// syncfs writes everything of the file system that holds path to the disk:
-// cheaper than an fsync for each of a layer's files.
-func syncfs(path string) error {
-	f, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	return unix.Syncfs(int(f.Fd()))
 }
