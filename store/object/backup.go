@@ -31,6 +31,9 @@ type BackupStatus struct {
 	// newest backup has been read back whole.
 	Damage      string `cbor:",omitempty" format:"4"`
 	DamageFound int64  `cbor:",omitempty" format:"4"`
+	// Gone is set from when the target was found without the last backup, until that is back or a
+	// user accepts the loss.
+	Gone *GoneBackup `cbor:",omitempty" format:"4"`
 
 	// VerifyAsked and VerifyAnswered count verifications as Asked and Answered count backups.
 	// VerifySnapshot is the ID of the backup that was asked for.
@@ -43,6 +46,13 @@ type BackupStatus struct {
 	Verified *Verification `cbor:",omitempty" format:"4"`
 	// Proved is the newest backup that has passed a verification, or nil.
 	Proved *Backup `cbor:",omitempty" format:"4"`
+}
+
+// GoneBackup is the newest of the backups that a target has lost.
+type GoneBackup struct {
+	ID string
+	// Taken is the instant that it shows, and Found when it was missed, in Unix nanoseconds.
+	Taken, Found int64
 }
 
 // Verification is the outcome of an attempt to prove a backup.
@@ -71,6 +81,8 @@ const (
 	FlawDamaged BackupFlaw = "damaged"
 	// FlawRejected is a backup on which the volume's service or one of its commands has failed.
 	FlawRejected BackupFlaw = "rejected"
+	// FlawGone is a backup that a record names, and its target does not have.
+	FlawGone BackupFlaw = "gone"
 )
 
 // Backup describes a snapshot in a restic repository.
