@@ -135,7 +135,10 @@ func (t term) save(ctx context.Context, snap *store.Snapshot, b *object.StateBac
 		return nil, err
 	}
 	made := &object.Backup{ID: s.ID, Taken: now.UnixNano(), Files: s.Files, Size: s.Size, Added: s.Added}
-	untidy := tidy(limited, repo, b, s.ID)
+	untidy := s.Unmended
+	if untidy == nil {
+		untidy = tidy(limited, repo, b, s.ID)
+	}
 	states, err := repo.Snapshots(limited)
 	if err == nil {
 		err = t.saveImages(ctx, target, images, states)

@@ -69,6 +69,9 @@ func (h *Host) Backup(ctx context.Context, req volumerpc.BackupRequest) (made *o
 					return fmt.Errorf("note the backup on the home: %w", failed)
 				}
 				made = new(backupOf(s))
+				if s.Unmended != nil {
+					return s.Unmended
+				}
 				return maintain(ctx, r, req, zone, s.ID)
 			})
 		})

@@ -199,8 +199,8 @@ type Nodes interface {
 	Drop(ctx context.Context, node string, ref Ref, role Role) error
 	// DropMirror deletes the mirror of a home.
 	DropMirror(ctx context.Context, node string, ref Ref) error
-	// Backup makes a backup on the home. If only the check or the removal of old backups has failed,
-	// it returns both the backup and the error.
+	// Backup makes a backup on the home. If only a mend, the check or the removal of old backups has
+	// failed, it returns both the backup and the error.
 	Backup(ctx context.Context, node string, req BackupRequest) (*object.Backup, error)
 	// Backups lists the backups in a repository as a node sees it, the oldest first. A repository
 	// that does not exist has none. It fails if the target cannot be reached or the password is wrong.

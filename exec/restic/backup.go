@@ -75,18 +75,49 @@ func (r *Repository) save(ctx context.Context, name string, tags []string, opts 
 	if err != nil {
 		return Snapshot{}, err
 	}
-	mending := opts.Mend || known.needMending()
-	if mending {
-		if err = r.mend(ctx); err != nil {
-			return Snapshot{}, fmt.Errorf("mend the repository: %w", err)
-		}
+	tags = append(tags, opts.originTags()...)
+	if opts.Mend || known.needMending() {
+		return r.mendAndSave(ctx, known, func(only map[repofile.ID]bool) (Snapshot, error) {
+			return r.saveSnapshot(ctx, name, tags, opts, src, only)
+		})
 	}
-	s, err := r.saveSnapshot(ctx, name, append(tags, opts.originTags()...), opts, src)
-	if err == nil && mending {
-		err = r.confirmMended(ctx, s.ID, known)
-	}
+	s, err := r.saveSnapshot(ctx, name, tags, opts, src, nil)
 	if err != nil {
 		return Snapshot{}, r.remember(ctx, err)
+	}
+	// Whoever has found damage meanwhile could not mark this snapshot, which may use that data.
+	if known, err = r.loadNotes(ctx); err == nil && known.needMending() {
+		if _, err = r.ReadBack(ctx, s.ID, nil); err != nil {
+			return Snapshot{}, err
+		}
+	}
+	return s, nil
+}
+
+// mendAndSave makes a whole snapshot also if the mend fails. The index may then list data that is
+// lost, so the snapshot uses only the packs that have just been verified.
+func (r *Repository) mendAndSave(ctx context.Context, known notes, save func(only map[repofile.ID]bool) (Snapshot, error)) (Snapshot, error) {
+	m, obstacle := r.mend(ctx)
+	if interrupted(ctx, obstacle) {
+		return Snapshot{}, fmt.Errorf("mend the repository: %w", obstacle)
+	}
+	var only map[repofile.ID]bool
+	if obstacle != nil {
+		only = m.verified
+	}
+	s, err := save(only)
+	if err != nil {
+		return Snapshot{}, r.remember(ctx, err)
+	}
+	if _, err = r.ReadBack(ctx, s.ID, nil); err != nil {
+		return Snapshot{}, err
+	}
+	if obstacle == nil {
+		clear(m.bad) // They are set aside.
+		obstacle = r.confirmMended(ctx, known)
+	}
+	if obstacle != nil {
+		s.Unmended = m.unfinished(ctx, obstacle)
 	}
 	return s, nil
 }
@@ -101,16 +132,21 @@ func (o Options) originTags() (tags []string) {
 	return tags
 }
 
-func (r *Repository) saveSnapshot(ctx context.Context, name string, tags []string, opts Options, src source) (Snapshot, error) {
+func (r *Repository) saveSnapshot(ctx context.Context, name string, tags []string, opts Options, src source, only map[repofile.ID]bool) (Snapshot, error) {
 	s := snapshotFile{Snapshot: repofile.Snapshot{
 		Time: cmp.Or(opts.Time, time.Now()).UTC(), Paths: []string{"/" + name}, Hostname: cmp.Or(opts.Series, ownTag), Tags: tags,
 	}}
 	err := r.locked(ctx, false, func(held context.Context) error {
 		parent, right, err := r.latestOf(held, s.Hostname)
-		if err == nil {
-			err = r.saveTree(held, &s.Snapshot, parent, name, src, opts.Progress)
-		}
 		if err != nil {
+			return err
+		}
+		x, err := r.loadIndexOf(held, only)
+		if err != nil {
+			return err
+		}
+		defer x.free()
+		if err = x.saveTree(held, &s.Snapshot, parent, name, src, opts.Progress); err != nil {
 			return err
 		}
 		if !opts.Accept && s.content().Shrunk(right.content()) {
@@ -125,14 +161,9 @@ func (r *Repository) saveSnapshot(ctx context.Context, name string, tags []strin
 	return s.describe(), nil
 }
 
-func (r *Repository) saveTree(ctx context.Context, s *repofile.Snapshot, parent snapshotFile, name string, src source, progress func(done, estimate int64)) error {
-	x, err := r.loadIndex(ctx)
-	if err != nil {
-		return err
-	}
-	defer x.free()
+func (x *index) saveTree(ctx context.Context, s *repofile.Snapshot, parent snapshotFile, name string, src source, progress func(done, estimate int64)) (err error) {
 	a := &archiver{index: x, tally: newTally(), progress: progress, estimate: parent.describe().Size}
-	a.Added, err = r.pack(ctx, func(running context.Context, p *packer) (failed error) {
+	a.Added, err = x.repo.pack(ctx, func(running context.Context, p *packer) (failed error) {
 		a.packer = p
 		s.Tree, failed = a.saveTreeOf(running, []string{name}, parent.Tree, func(_ string, old *repofile.Node) (*repofile.Node, error) {
 			return src(running, a, old)

@@ -3,7 +3,6 @@ package restic
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"math/rand/v2"
 
 	"skep/exec/restic/repofile"
@@ -17,8 +16,7 @@ func (r *Repository) CheckPack(ctx context.Context) error {
 }
 
 func (r *Repository) checkSample(ctx context.Context) error {
-	all, err := r.loadSnapshots(ctx)
-	if err != nil {
+	if _, err := r.loadSnapshots(ctx); err != nil {
 		return err
 	}
 	x, err := r.loadIndex(ctx)
@@ -30,16 +28,11 @@ func (r *Repository) checkSample(ctx context.Context) error {
 	for _, f := range x.files {
 		packs = append(packs, f.packs...)
 	}
-	var sample repofile.ID
-	damage := x.damage
-	if damage == nil && len(packs) > 0 {
-		sample = packs[rand.IntN(len(packs))]
-		damage = r.checkPack(ctx, x.packs[x.numbers[sample]])
+	if x.damage != nil || len(packs) == 0 {
+		return x.damage
 	}
-	if !errors.Is(damage, ErrDamaged) {
-		return damage
-	}
-	return errors.Join(damage, r.noteIncomplete(ctx, x, all, sample))
+	sample := packs[rand.IntN(len(packs))]
+	return inPacks(r.checkPack(ctx, x.packs[x.numbers[sample]]), sample)
 }
 
 func (r *Repository) checkPack(ctx context.Context, pack file) error {
@@ -52,13 +45,19 @@ func (r *Repository) checkPack(ctx context.Context, pack file) error {
 		return repofile.Damaged("the pack %s has changed", pack.id.Short())
 	}
 	for _, blob := range blobs {
-		plain, damage := r.codec.StreamBlob(blob, sealedIn(data, blob))
-		if damage != nil {
-			return damage
+		if err = r.checkBlob(data, blob); err != nil {
+			return err
 		}
-		_ = plain.Close()
 	}
 	return nil
+}
+
+func (r *Repository) checkBlob(pack []byte, blob repofile.Blob) error {
+	plain, err := r.codec.StreamBlob(blob, sealedIn(pack, blob))
+	if err != nil {
+		return err
+	}
+	return plain.Close()
 }
 
 // loadPack returns the bytes of a pack, unverified.
@@ -88,63 +87,4 @@ func sealedIn(pack []byte, blob repofile.Blob) []byte {
 		return nil
 	}
 	return pack[blob.Offset:][:blob.Length]
-}
-
-// noteIncomplete notes which snapshots need a blob that is missing, or that is in the pack bad.
-// Without such a pack, the index is taken to be right, and the others lose that note.
-func (r *Repository) noteIncomplete(ctx context.Context, x *index, all []snapshotFile, bad repofile.ID) error {
-	known, err := r.loadNotes(ctx)
-	if err != nil {
-		return err
-	}
-	c := census{index: x, bad: bad, whole: map[repofile.ID]bool{}}
-	for _, s := range all {
-		switch err = c.tree(ctx, s.Tree); {
-		case errors.Is(err, ErrDamaged):
-			err = r.noteOnce(ctx, known, s.id.String(), incomplete)
-		case err == nil && bad == repofile.ID{} && !known.needMending():
-			err = r.removeNotes(ctx, known.about(s.id.String(), incomplete))
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// census finds out whether the blobs of trees are there. It reads no data.
-type census struct {
-	*index
-	bad   repofile.ID
-	whole map[repofile.ID]bool
-}
-
-func (c census) tree(ctx context.Context, id repofile.ID) error {
-	if c.whole[id] {
-		return nil
-	}
-	if err := c.blob(repofile.Tree, id); err != nil {
-		return err
-	}
-	err := c.each(ctx, id, func(node *repofile.Node) error {
-		if node.Type == repofile.Dir {
-			return c.tree(ctx, node.Subtree)
-		}
-		for _, blob := range node.Content {
-			if missing := c.blob(repofile.Data, blob); missing != nil {
-				return missing
-			}
-		}
-		return nil
-	})
-	c.whole[id] = err == nil
-	return err
-}
-
-func (c census) blob(kind repofile.BlobType, id repofile.ID) error {
-	_, pack, err := c.locate(kind, id)
-	if err == nil && c.packs[pack].id == c.bad {
-		return ErrDamaged
-	}
-	return err
 }

@@ -119,7 +119,9 @@ func (f *fetcher) loadBatch(ctx context.Context) error {
 	group, running := errgroup.WithContext(ctx)
 	group.SetLimit(readers)
 	for _, span := range spans(slices.Collect(maps.Values(f.wanted))) {
-		group.Go(func() error { return f.load(running, span) })
+		group.Go(func() error {
+			return f.index.loadSpan(running, span, func(w *wantedBlob, plain []byte) { w.plain = plain })
+		})
 	}
 	return group.Wait()
 }
@@ -141,18 +143,4 @@ func spans(blobs []*wantedBlob) (groups [][]*wantedBlob) {
 		blobs = blobs[n:]
 	}
 	return groups
-}
-
-func (f *fetcher) load(ctx context.Context, span []*wantedBlob) error {
-	start := span[0].Offset
-	data, err := f.index.repo.loadRange(ctx, f.index.packs[span[0].pack].id, int64(start), span[len(span)-1].end()-int64(start))
-	if err != nil {
-		return err
-	}
-	for _, w := range span {
-		if w.plain, err = f.index.repo.codec.OpenBlob(w.Blob, data[w.Offset-start:][:w.Length]); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -3,6 +3,7 @@ package restic
 import (
 	"context"
 	"errors"
+	"io"
 	"slices"
 
 	"skep/exec/restic/repofile"
@@ -25,6 +26,8 @@ type index struct {
 	// numbers has the position of each pack in packs, which has all that exist.
 	numbers map[repofile.ID]uint32
 	files   []indexFile
+	// only has the packs whose blobs are used, or is nil for all.
+	only map[repofile.ID]bool
 	// damage is the first fault that was left out.
 	damage  error
 	windows []packWindow
@@ -42,12 +45,15 @@ type packWindow struct {
 }
 
 // loadIndex must follow the listing of the snapshots that it is to serve.
-func (r *Repository) loadIndex(ctx context.Context) (*index, error) {
+func (r *Repository) loadIndex(ctx context.Context) (*index, error) { return r.loadIndexOf(ctx, nil) }
+
+// loadIndexOf leaves out the blobs of all packs but some, unless only is nil.
+func (r *Repository) loadIndexOf(ctx context.Context, only map[repofile.ID]bool) (*index, error) {
 	files, err := r.list(ctx, indexDir)
 	if err != nil {
 		return nil, err
 	}
-	x := &index{table: newTable(), repo: r, numbers: map[repofile.ID]uint32{}}
+	x := &index{table: newTable(), repo: r, only: only, numbers: map[repofile.ID]uint32{}}
 	if x.packs, err = r.list(ctx, dataDir); err != nil {
 		return nil, err
 	}
@@ -89,6 +95,9 @@ func (x *index) read(ctx context.Context, f file) error {
 }
 
 func (x *index) addPack(pack repofile.Pack) error {
+	if x.only != nil && !x.only[pack.ID] {
+		return nil
+	}
 	n, exists := x.numbers[pack.ID]
 	beyond := func(b repofile.Blob) bool { return int64(b.Offset)+int64(b.Length) > x.packs[n].Size }
 	if !exists || slices.ContainsFunc(pack.Blobs, beyond) {
@@ -96,7 +105,7 @@ func (x *index) addPack(pack repofile.Pack) error {
 		return nil
 	}
 	for _, b := range pack.Blobs {
-		if err := x.add(keyOf(b.Type, b.ID), place{n, b.Offset, b.Length, b.Uncompressed}); err != nil {
+		if err := x.add(keyOf(b.Type, b.ID), placeOf(b, n)); err != nil {
 			return err
 		}
 	}
@@ -109,7 +118,7 @@ func (x *index) locate(kind repofile.BlobType, id repofile.ID) (repofile.Blob, u
 	if !found || p.length == 0 { // A running backup adds its blobs without a place.
 		return repofile.Blob{}, 0, repofile.Damaged("the %s blob %s is missing", kind, id.Short())
 	}
-	return repofile.Blob{ID: id, Type: kind, Offset: p.offset, Length: p.length, Uncompressed: p.uncompressed}, p.pack, nil
+	return p.blob(kind, id), p.pack, nil
 }
 
 func (x *index) openTree(ctx context.Context, id repofile.ID) (*repofile.TreeReader, error) {
@@ -117,12 +126,16 @@ func (x *index) openTree(ctx context.Context, id repofile.ID) (*repofile.TreeRea
 	if err != nil {
 		return nil, err
 	}
-	sealed, err := x.loadWithNeighbours(ctx, pack, blob)
-	if err != nil {
-		return nil, err
+	var plain io.ReadCloser
+	open := func(b repofile.Blob, sealed []byte) (failed error) {
+		plain, failed = x.repo.codec.StreamBlob(b, sealed)
+		return failed
 	}
-	plain, err := x.repo.codec.StreamBlob(blob, sealed)
-	if err != nil {
+	sealed, err := x.loadWithNeighbours(ctx, pack, blob)
+	if err == nil {
+		err = open(blob, sealed)
+	}
+	if err = x.tryOthers(ctx, blob, pack, err, open); err != nil {
 		return nil, err
 	}
 	return repofile.NewTreeReader(plain), nil

@@ -1,11 +1,16 @@
 package restic
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -15,23 +20,31 @@ import (
 // asideDir has the damaged files that were taken out of use. restic ignores it.
 const asideDir = "damaged"
 
+var errSlowSearch = errors.New("reading all of it takes more than half of the time that a backup may take")
+
 // mend makes the index name exactly the blobs that can be read. A backup trusts the index, so the
 // next one stores anew what was lost. That also completes the earlier snapshots that have the same data.
 //
 // It reads all packs, because damage is seldom alone. That takes long, so it needs no exclusive lock.
-func (r *Repository) mend(ctx context.Context) error {
-	m := &mender{repo: r, bad: map[repofile.ID][]repofile.Blob{}, good: map[repofile.ID]bool{}, indexed: map[repofile.ID]bool{}}
-	if err := r.locked(ctx, false, m.search); err != nil {
-		return err
+//
+// The mender is returned with an error, too, and has what was found until then.
+func (r *Repository) mend(ctx context.Context) (*mender, error) {
+	m := &mender{
+		repo: r, bad: map[repofile.ID][]repofile.Blob{}, verified: map[repofile.ID]bool{}, good: map[repofile.ID]bool{}, indexed: map[repofile.ID]bool{},
 	}
-	return r.locked(ctx, true, m.repair)
+	if err := r.locked(ctx, false, m.search); err != nil {
+		return m, err
+	}
+	return m, r.locked(ctx, true, m.repair)
 }
 
 type mender struct {
 	repo *Repository
 	// bad has the damaged packs, with the blobs that the index lists for them.
 	bad map[repofile.ID][]repofile.Blob
-	// good has the other packs that exist, and indexed those that an index file names.
+	// verified has the packs that were read and found whole.
+	verified map[repofile.ID]bool
+	// good has the packs that exist and are not bad, and indexed those that an index file names.
 	good, indexed map[repofile.ID]bool
 	// stale are the index files that name a pack which is damaged or missing.
 	stale []file
@@ -39,12 +52,19 @@ type mender struct {
 	broken []file
 }
 
+// search goes on after a pack that cannot be read, and leaves half of the time to the backup.
 func (m *mender) search(ctx context.Context) error {
 	packs, err := m.repo.list(ctx, dataDir)
 	if err != nil {
 		return err
 	}
+	if deadline, limited := ctx.Deadline(); limited {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, time.Until(deadline)/2, errSlowSearch)
+		defer cancel()
+	}
 	var mu sync.Mutex
+	var unread error
 	group, running := errgroup.WithContext(ctx)
 	group.SetLimit(readers)
 	for _, pack := range packs {
@@ -53,16 +73,37 @@ func (m *mender) search(ctx context.Context) error {
 			if errors.Is(failed, ErrDamaged) {
 				failed = m.repo.checkPack(running, pack) // The first transfer may have been at fault.
 			}
-			if !errors.Is(failed, ErrDamaged) {
-				return failed
-			}
 			mu.Lock()
 			defer mu.Unlock()
-			m.bad[pack.id] = nil
+			switch {
+			case failed == nil:
+				m.verified[pack.id] = true
+			case errors.Is(failed, ErrDamaged):
+				m.bad[pack.id] = nil
+			case interrupted(running, failed):
+				return failed
+			default:
+				unread = cmp.Or(unread, failed)
+			}
 			return nil
 		})
 	}
-	return group.Wait()
+	if err = group.Wait(); err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	return unread
+}
+
+// unfinished returns the error for a mend that has failed, and keeps what it has found.
+func (m *mender) unfinished(ctx context.Context, cause error) error {
+	packs := slices.SortedFunc(maps.Keys(m.bad), func(a, b repofile.ID) int { return bytes.Compare(a[:], b[:]) })
+	var left string
+	if len(packs) > 0 {
+		left = fmt.Sprintf("; damaged packs: %d, the first is %s", len(packs), packPath(packs[0]))
+	}
+	err := inPacks(repofile.Damaged("the new backup is whole, but the rest could not be mended: %v%s", cause, left), packs...)
+	_ = m.repo.remember(ctx, err) // What stops the mend may stop that, too.
+	return err
 }
 
 // repair adds before it removes, so an interruption loses nothing, and the next attempt goes on.
@@ -200,25 +241,13 @@ func (m *mender) setAside(ctx context.Context) (err error) {
 	return nil
 }
 
-// confirmMended ends the need for mending, if the snapshot that was made afterwards is whole. It
-// notes which of the others have lost data for good.
-func (r *Repository) confirmMended(ctx context.Context, latest string, before notes) error {
-	if _, err := r.ReadBack(ctx, latest, nil); err != nil {
-		return err
-	}
+// confirmMended ends the need for mending, once the snapshot that was made afterwards is known to be
+// whole. It notes which of the others have lost data for good.
+func (r *Repository) confirmMended(ctx context.Context, before notes) error {
 	return r.locked(ctx, false, func(held context.Context) error {
-		all, err := r.loadSnapshots(held)
-		if err != nil {
+		if err := r.removeNotes(held, before.about("", needsMending)); err != nil {
 			return err
 		}
-		x, err := r.loadIndex(held)
-		if err != nil {
-			return err
-		}
-		defer x.free()
-		if err = r.removeNotes(held, before.about("", needsMending)); err != nil {
-			return err
-		}
-		return r.noteIncomplete(held, x, all, repofile.ID{})
+		return r.noteIncomplete(held, nil)
 	})
 }

@@ -11,8 +11,8 @@ import (
 	"skep/store/backupspec"
 )
 
-// spoil changes a byte near the start of the largest pack.
-func (f fixture) spoil(t *testing.T) {
+// spoil changes a byte near the start of the largest pack, and returns its path.
+func (f fixture) spoil(t *testing.T) string {
 	t.Helper()
 	var largest []byte
 	var at string
@@ -24,6 +24,7 @@ func (f fixture) spoil(t *testing.T) {
 	}
 	largest[100] ^= 1
 	must(t, os.WriteFile(at, largest, 0o600))
+	return at
 }
 
 func (f fixture) listed(t *testing.T) (ids []string, byID map[string]Snapshot) {

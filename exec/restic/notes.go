@@ -130,7 +130,8 @@ func (r *Repository) noteOnce(ctx context.Context, all notes, snapshot string, f
 	return r.addNote(ctx, snapshot, f)
 }
 
-// remember returns err. If that is [ErrDamaged], the next backup mends the repository.
+// remember returns err. If that is [ErrDamaged], the next backup mends the repository, and all
+// snapshots that need the lost data are marked.
 func (r *Repository) remember(ctx context.Context, err error) error {
 	if !errors.Is(err, ErrDamaged) {
 		return err
@@ -138,6 +139,10 @@ func (r *Repository) remember(ctx context.Context, err error) error {
 	all, unnoted := r.loadNotes(ctx)
 	if unnoted == nil {
 		unnoted = r.noteOnce(ctx, all, "", needsMending)
+	}
+	if unnoted == nil {
+		found, _ := errors.AsType[packError](err)
+		unnoted = r.noteIncomplete(ctx, found.packs)
 	}
 	return errors.Join(err, unnoted)
 }

@@ -73,6 +73,7 @@ func (r *Repository) read(ctx context.Context, id string, use func(context.Conte
 		if errors.Is(err, ErrDamaged) {
 			// So the next restore takes another snapshot, and the next backup mends the repository.
 			_ = r.Record(held, described.ID, err) // The target may be one that can only be read.
+			_ = r.remember(held, err)
 		}
 		return err
 	})

@@ -42,6 +42,9 @@ type Snapshot struct {
 	Swarm, Node string
 	// Shrunk is set if it is empty, or a fraction of the one before, and was not accepted.
 	Shrunk bool
+	// Unmended is set only by a backup that is whole, although it could not finish mending the
+	// repository. It is an [ErrDamaged] that says what is left, and why.
+	Unmended error
 	// Only Snapshots and Find set the fields of standing.
 	standing
 }
@@ -157,7 +160,7 @@ func (r *Repository) findSnapshot(ctx context.Context, id string) (snapshotFile,
 }
 
 // describeAll reads the trees of the snapshots that restic has made. Their figures stay 0 if
-// those are damaged.
+// those cannot be read.
 func (r *Repository) describeAll(ctx context.Context, all []snapshotFile) (described []Snapshot, err error) {
 	known, err := r.loadNotes(ctx)
 	if err != nil {
@@ -173,7 +176,7 @@ func (r *Repository) describeAll(ctx context.Context, all []snapshotFile) (descr
 				}
 				defer x.free()
 			}
-			if d, _, err = x.measure(ctx, s); err != nil && !errors.Is(err, ErrDamaged) {
+			if d, _, err = x.measure(ctx, s); interrupted(ctx, err) {
 				return nil, err
 			}
 		}

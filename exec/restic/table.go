@@ -34,6 +34,14 @@ func keyOf(kind repofile.BlobType, id repofile.ID) blobKey {
 // place is where a blob is. Its pack is a position in index.packs.
 type place struct{ pack, offset, length, uncompressed uint32 }
 
+func placeOf(b repofile.Blob, pack uint32) place {
+	return place{pack, b.Offset, b.Length, b.Uncompressed}
+}
+
+func (p place) blob(kind repofile.BlobType, id repofile.ID) repofile.Blob {
+	return repofile.Blob{ID: id, Type: kind, Offset: p.offset, Length: p.length, Uncompressed: p.uncompressed}
+}
+
 // table maps blobs to their places, in about 40 bytes for each. The entries are in mapped pages,
 // because the garbage collector would let the heap grow by their size again.
 type table struct {

@@ -87,20 +87,14 @@ func (b *readBack) want(ctx context.Context, w *wantedBlob) {
 
 func (b *readBack) flush(ctx context.Context) {
 	for _, span := range spans(b.batch) {
-		start := int64(span[0].Offset)
-		length := span[len(span)-1].end() - start
 		if b.pace != nil {
-			b.pace(length)
+			b.pace(span[len(span)-1].end() - int64(span[0].Offset))
 		}
 		b.group.Go(func() error {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			data, err := b.repo.loadRange(ctx, b.packs[span[0].pack].id, start, length)
-			for i := 0; i < len(span) && err == nil; i++ {
-				_, err = b.repo.codec.OpenBlob(span[i].Blob, data[int64(span[i].Offset)-start:][:span[i].Length])
-			}
-			return err
+			return b.loadSpan(ctx, span, func(*wantedBlob, []byte) {})
 		})
 	}
 	b.batch = nil
