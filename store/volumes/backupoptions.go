@@ -3,7 +3,6 @@ package volumes
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -37,7 +36,8 @@ func CommandKeys() []string { return []string{"dump", "restore", "verify"} }
 
 // NeedsTrials reports whether options have one that a manager below [LineageFormat] cannot read.
 func NeedsTrials(options map[string]string) bool {
-	return slices.ContainsFunc(backupKeys(), func(key string) bool { return options[key] != "" })
+	hasDays := strings.Contains(options["every"]+options["max_pause"], "d")
+	return hasDays || slices.ContainsFunc(backupKeys(), func(key string) bool { return options[key] != "" })
 }
 
 func (o *BackupOptions) set(key, value string) (err error) {
@@ -61,13 +61,8 @@ func interval(text string) (time.Duration, error) {
 	if text == "never" {
 		return 0, nil
 	}
-	d, err := time.ParseDuration(text)
-	if number, ok := strings.CutSuffix(text, "d"); ok {
-		var days uint64
-		days, err = strconv.ParseUint(number, 10, 16)
-		d = time.Duration(days) * day
-	}
-	if err != nil || d < time.Second || d > 366*day {
+	d, err := duration(text, time.Second, 366*day)
+	if err != nil {
 		return 0, fmt.Errorf("%q is neither never nor a duration from 1s to 366d, such as 12h or 7d", text)
 	}
 	return d, nil

@@ -97,7 +97,7 @@ func (o *Options) set(key, value string) (err error) {
 			return fmt.Errorf("%q is not a number from 1 to %d", value, MaxCopies)
 		}
 	case "every":
-		o.Every, err = duration(value, time.Second, 30*24*time.Hour)
+		o.Every, err = duration(value, time.Second, 30*day)
 	case "max_pause":
 		o.MaxPause, err = duration(value, time.Millisecond, time.Hour)
 	case "rate":
@@ -152,12 +152,31 @@ func ParseRate(text string) (int64, error) {
 	return n, nil
 }
 
+// duration reads the value of any option that is one. It has Go's syntax, and may begin with days.
 func duration(text string, least, most time.Duration) (time.Duration, error) {
-	d, err := time.ParseDuration(text)
-	if err != nil || d < least || d > most {
-		return 0, fmt.Errorf("%q is not a duration from %v to %v, such as 30s or 5m", text, least, most)
+	d, ok := parseDuration(text)
+	if !ok || d < least || d > most {
+		return 0, fmt.Errorf("%q is not a duration from %s to %s, such as 30s or 5m", text, shortDuration(least), shortDuration(most))
 	}
 	return d, nil
+}
+
+func parseDuration(text string) (time.Duration, bool) {
+	number, rest, hasDays := strings.Cut(text, "d")
+	if !hasDays {
+		d, err := time.ParseDuration(text)
+		return d, err == nil
+	}
+	days, err := strconv.ParseUint(number, 10, 16)
+	more, invalid := time.ParseDuration("+" + cmp.Or(rest, "0")) // It has no sign of its own.
+	return time.Duration(days)*day + more, err == nil && invalid == nil
+}
+
+func shortDuration(d time.Duration) string {
+	if d%day == 0 {
+		return fmt.Sprintf("%dd", d/day)
+	}
+	return strings.TrimSuffix(d.String(), "0m0s")
 }
 
 func filled(text string) (string, error) {

@@ -32,6 +32,18 @@ func TestParseOptions_Reads(t *testing.T) {
 	}
 }
 
+func TestParseOptions_ReadsDaysInEveryDuration(t *testing.T) {
+	o, err := volumes.ParseOptions(optionsOf("copies=2;every=2d;backup=b;timeout=1d;verify_every=1d12h;max_pause=0d5s"))
+	if err != nil || o.Every != 48*time.Hour || o.Timeout != 24*time.Hour || o.VerifyEvery != 36*time.Hour || o.MaxPause != 5*time.Second {
+		t.Errorf("got %+v, %v", o, err)
+	}
+	for given, want := range map[string]bool{"every=2d": true, "max_pause=0d5s": true, "every=48h;keep=7d": false} {
+		if got := volumes.NeedsTrials(optionsOf(given)); got != want {
+			t.Errorf("%s needs a manager of this version: got %v", given, got)
+		}
+	}
+}
+
 func TestParseOptions_RefusesByName(t *testing.T) {
 	for given, want := range map[string]string{
 		"copy=2":                           `"copy": the driver skep has only backup, copies`,
@@ -39,6 +51,10 @@ func TestParseOptions_RefusesByName(t *testing.T) {
 		"copies=0":                         "from 1 to 5",
 		"copies=two":                       "from 1 to 5",
 		"copies=2;every=5":                 "such as 30s or 5m",
+		"backup=b;timeout=31d":             "from 1s to 30d",
+		"backup=b;timeout=2d-1h":           "not a duration",
+		"backup=b;timeout=213504d":         "not a duration",
+		"max_pause=1d":                     "from 1ms to 1h,",
 		"every=5m":                         "needs copies: 2",
 		"schedule=0 3 * * *":               "needs the option backup",
 		"backup=":                          "is empty",
