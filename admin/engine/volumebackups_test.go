@@ -62,6 +62,47 @@ func TestVolumeRestore_LoadsADumpWithTheVolumesCommand(t *testing.T) {
 	}
 }
 
+func TestVolumeRestore_TakesNoDamagedBackupUnasked(t *testing.T) {
+	w := withBackups(t)
+	own := w.record("pg").ID
+	w.backups = []object.Backup{{ID: "aa11", Series: own, Flaw: object.FlawRejected}, {ID: "bb22", Series: own, Flaw: object.FlawDamaged}}
+	w.wouldRestore("", "aa11")
+	w.backups[0].Flaw = object.FlawDamaged
+	w.do("POST /skep/volumes/pg/restore", `{}`, "--snapshot bb22")
+	w.wouldRestore(`,"Snapshot":"bb"`, "bb22")
+}
+
+func TestVolumeRestore_RefusesADumpThatMayGoToSeveralVolumes(t *testing.T) {
+	w := newVolumeSwarm(t)
+	w.target("offsite", "right", "")
+	settings := swarmMount("settings")
+	settings.ReadOnly = true
+	w.put(withMounts("db", 1, swarmMount("pg", "backup=offsite", "dump=pg_dumpall", "restore=psql"), swarmMount("wal"), settings), "")
+	w.settle("pg", "wrk1id")
+	w.backups = []object.Backup{{ID: "aa11", Series: w.record("pg").ID, Dump: true}}
+	w.do("POST /skep/volumes/pg/restore", `{}`, "service db also writes to volume wal,")
+	if m := w.record("pg").Move; m != nil {
+		t.Fatalf("got %+v", m)
+	}
+	w.wouldRestore(`,"As":"file"`, "aa11")
+	w.do("POST /skep/volumes/pg/restore", `{"ThisVolumeOnly":true}`, "")
+	if m := w.record("pg").Move; m.Restore.Command != "psql" {
+		t.Fatalf("got %+v", m.Restore)
+	}
+}
+
+func TestVolumeBackup_AcceptsALossOnlyIfAsked(t *testing.T) {
+	w := withBackups(t)
+	w.set("pg", func(v *object.Volume) { v.Backup.Gone = &object.GoneBackup{ID: "aa11"} })
+	if answer := w.do("POST /skep/volumes/pg/backup", `{"Accept":true}`, ""); !strings.Contains(answer, `"Gone":{"ID":"aa11"`) {
+		t.Errorf("got %s", answer)
+	}
+	w.do("POST /skep/volumes/pg/backup", `{"AcceptLoss":true}`, "")
+	if b := w.record("pg").Backup; b.Gone != nil || b.Accepted == b.Asked {
+		t.Errorf("got %+v", b)
+	}
+}
+
 func TestVolumeVerify_IsForOperatorsAndItsCommandsForAdmins(t *testing.T) {
 	w := withBackups(t)
 	if level := w.m.store.Snapshot().Cluster().Level(); level < 4 {

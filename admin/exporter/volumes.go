@@ -20,13 +20,14 @@ func (f *families) volume(v *volumeview.Volume, now time.Time) {
 	if b == nil {
 		return
 	}
-	if b.Last != nil {
+	if b.Restorable() != nil {
 		f.gauge("skep_volume_backup_timestamp_seconds", "The instant that the volume's last backup shows.", float64(b.Last.Taken.Unix()), l)
 	}
 	f.gauge("skep_volume_backup_failed", "Whether the last attempt failed, or the target's secret is missing.", is(b.Error != "" || b.Missing), l)
 	f.gauge("skep_volume_backup_overdue", "Whether a backup is more than an hour late.", is(b.Overdue), l)
 	f.gauge("skep_volume_backup_emptied", "Whether the last backup is empty, or a fraction of an earlier one.", is(b.Emptied), l)
 	f.gauge("skep_volume_backup_damaged", "Whether damage was found, and no backup has been whole since.", is(b.Damage != ""), l)
+	f.gauge("skep_volume_backup_gone", "Whether the target has lost backups, and nobody has accepted that.", is(b.Gone != nil), l)
 	if b.Proved != nil {
 		f.gauge("skep_volume_backup_proved_timestamp_seconds", "When a backup of the volume last passed a verification.", float64(b.Proved.Proved.Unix()), l)
 	}

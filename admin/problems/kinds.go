@@ -122,6 +122,7 @@ const (
 	BackupEmpty         Kind = "backup-empty"
 	BackupShrunk        Kind = "backup-shrunk"
 	BackupDamaged       Kind = "backup-damaged"
+	BackupsGone         Kind = "backups-gone"
 	BackupUnproved      Kind = "backup-unproved"
 
 	// Backups of the swarm.

@@ -134,6 +134,7 @@ func kindsOfWorkloads() []Definition {
 		{BackupEmpty, Warning, OfVolume, "the last backup of volume {} is empty"},
 		{BackupShrunk, Warning, OfVolume, "the last backup of volume {} is a fraction of an earlier one: it has %s in %d files"},
 		{BackupDamaged, Warning, OfVolume, "backups of volume {} cannot be restored: %s"},
+		{BackupsGone, Warning, OfVolume, "earlier backups of volume {} are gone: its target %s no longer has backup %.8s, which was the newest"},
 		{BackupUnproved, Warning, OfVolume, "the verification of volume {} failed for backup %.8s: %s"},
 
 		// Backups of the swarm.

@@ -24,7 +24,7 @@ func backups(f Facts, v *volumeview.Volume) (all []Problem) {
 		return nil
 	}
 	last := "it has no backup yet"
-	if b.Last != nil {
+	if b.Restorable() != nil {
 		last = fmt.Sprintf("its last backup is %s old", volumeview.Age(f.Now, b.Last.Taken))
 	}
 	again := fmt.Sprintf("skep volume backup %s  # tries now", v.Name)
@@ -42,6 +42,13 @@ func flaws(f Facts, v *volumeview.Volume) (all []Problem) {
 	b, proved := v.Backup, "none of its backups is proved"
 	if p := b.Proved; p != nil {
 		proved = fmt.Sprintf("its last proved backup, %s, is %s old, and is kept", p.ShortID(), volumeview.Age(f.Now, p.Taken))
+	}
+	if g := b.Gone; g != nil {
+		all = append(all, New(BackupsGone, v.Name, b.Target, g.ID).WithSince(g.Found).
+			WithDetails("the target was emptied or set back, its secret names another place, or a share is not mounted on "+v.Home,
+				"backups go on; once the earlier ones are back, the next backup ends this",
+				"if they are lost for good, run skep volume backup --accept-loss "+v.Name).
+			WithHint("skep volume backups "+v.Name+"  # shows what the target has"))
 	}
 	if b.Damage != "" {
 		all = append(all, New(BackupDamaged, v.Name, b.Damage).WithSince(b.DamageFound).

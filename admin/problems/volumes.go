@@ -124,7 +124,7 @@ func departed(f Facts, node string) bool {
 // offerOtherData adds to p what there is of a volume beside its home.
 func offerOtherData(f Facts, v *volumeview.Volume, p *Problem) {
 	p.Hint = "docker node inspect --pretty " + quoted(v.Home)
-	c, backedUp := v.Newest(), v.Backup != nil && v.Backup.Last != nil
+	c, backedUp := v.Newest(), v.Backup.Restorable() != nil
 	if c != nil {
 		p.Details = append(p.Details, fmt.Sprintf("its newest copy is on %s, and is %s old", c.Node, volumeview.Age(f.Now, c.Taken)))
 	}

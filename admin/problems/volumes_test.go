@@ -51,6 +51,7 @@ func TestFind_VolumesHaveOneProblemForEachCause(t *testing.T) {
 		{func(v *volume) { v.Every, v.Copies[0].Error = time.Second, "no room" }, "is 3m old: no room", "skep volume ls"},
 		{func(v *volume) { v.Backup.Error, v.Backup.Overdue = "refused", true }, "failed: refused", "skep volume backup pg"},
 		{func(v *volume) { v.Backup.Overdue = true }, "overdue by 2h", "skep volume backup pg"},
+		{func(v *volume) { v.Backup.Gone = &volumeview.GoneBackup{ID: "aa11"} }, "are gone", "skep volume backups pg"},
 		{func(v *volume) { v.Backup.Emptied = true }, "is empty", "skep volume backups pg"},
 		{func(v *volume) { v.Backup.Missing, v.Backup.Error = true, "no secret" }, "is missing", "docker secret create offsite"},
 	} {

@@ -49,6 +49,8 @@ type Promotions struct {
 type BackupRequest struct {
 	// Accept takes it as right, however small it is.
 	Accept bool `json:",omitempty"`
+	// AcceptLoss gives up the backups that the target has lost.
+	AcceptLoss bool `json:",omitempty"`
 }
 
 // VerifyRequest verifies a backup.
@@ -63,6 +65,8 @@ type RestoreRequest struct {
 	Snapshot string
 	// As is the name of a new volume, and From that of a target's secret.
 	Node, As, From string
+	// ThisVolumeOnly loads a dump although the service writes to other volumes of the swarm, too.
+	ThisVolumeOnly bool `json:",omitempty"`
 	// DryRun only resolves the request.
 	DryRun bool
 }

@@ -101,6 +101,21 @@ type BackupStatus struct {
 	VerifySnapshot              string        `json:",omitempty"`
 	Reply, Verified             *Verification `json:",omitempty"`
 	Proved                      *Backup       `json:",omitempty"`
+	Gone                        *GoneBackup   `json:",omitempty"`
+}
+
+// GoneBackup is an [object.GoneBackup].
+type GoneBackup struct {
+	ID           string
+	Taken, Found time.Time
+}
+
+// Restorable returns the last backup, unless there is none or the target has lost it.
+func (b *BackupStatus) Restorable() *Backup {
+	if b == nil || b.Last == nil || b.Last.Flaw == object.FlawGone {
+		return nil
+	}
+	return b.Last
 }
 
 // Unproved returns why the last verification of the newest backup has failed, or "". Damage is not

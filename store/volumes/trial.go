@@ -30,6 +30,18 @@ func TrialUser(s *store.Snapshot, v *object.Volume) (User, bool) {
 	return slices.MinFunc(users, func(a, b User) int { return distance(a) - distance(b) }), true
 }
 
+// AlsoWritten returns the names of the swarm's other volumes that a user of v can write to. A trial
+// has empty directories in their place, and keeps nothing of them.
+func AlsoWritten(s *store.Snapshot, v *object.Volume, user User) (names []string) {
+	for _, use := range UsesIn(s, user.Service, max(user.Slot, 1)) {
+		if use.Name != v.Name && !use.Mount.ReadOnly {
+			names = append(names, use.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // TrialTask returns a task of [TrialUser] as a node would be assigned it, or nil. It is never stored.
 func TrialTask(s *store.Snapshot, v *object.Volume, node string) *object.Assignment {
 	user, used := TrialUser(s, v)

@@ -36,6 +36,7 @@ func (c commands) backup() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&req.Accept, "accept", false, "Take the backup as right, although it is empty or much smaller than the last")
+	cmd.Flags().BoolVar(&req.AcceptLoss, "accept-loss", false, "Give up the earlier backups that skep status reports as gone")
 	return cmd
 }
 
@@ -55,6 +56,9 @@ func (c commands) backedUp(asked, v volumeview.Volume) (bool, error) {
 	c.say("Backup %s of volume %s has %d files and %s; it added %s to the target.", last.ShortID(), v.Name, last.Files, size(last.Size), size(last.Added))
 	if v.Backup.Emptied {
 		c.say("No older backup was removed, because %s", volumeview.Shrunk(v.Name))
+	}
+	if v.Backup.Gone != nil {
+		c.say("The target has lost earlier backups. Put them back, or run skep volume backup --accept-loss %s", v.Name)
 	}
 	if asked.Backup.Damage != "" && v.Backup.Damage == "" {
 		c.say("The repository is mended. skep volume backups %s shows whether older backups have lost data.", v.Name)
@@ -112,7 +116,7 @@ restart with the restored data, and the data that they had is kept as a local vo
 the volume need not exist.
 
 A dump is read by the command in the volume's option restore, in a container of the service that has
-no network.`,
+no network. Only this volume gets data that way.`,
 		Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return c.runRestore(cmd.Context(), args[0], req, yes) },
 	}
@@ -120,6 +124,7 @@ no network.`,
 	cmd.Flags().StringVar(&req.Node, "node", "", "The node that gets the data (default: the home, if it is up)")
 	cmd.Flags().StringVar(&req.As, "as", "", "Restore into a new volume of this name")
 	cmd.Flags().StringVar(&req.From, "from", "", fromUsage)
+	cmd.Flags().BoolVar(&req.ThisVolumeOnly, "this-volume-only", false, "Load a dump although the service writes to other volumes of the swarm, too")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "Do not ask")
 	return cmd
 }

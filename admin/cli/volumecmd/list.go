@@ -87,10 +87,12 @@ func lastBackup(v volumeview.Volume) string {
 	if b == nil {
 		return ""
 	}
-	if b.Last != nil {
+	if b.Restorable() != nil {
 		text = volumeview.Age(v.Now, b.Last.Taken) + " ago"
 	}
 	switch {
+	case b.Last != nil && b.Restorable() == nil:
+		text = "gone"
 	case b.Damage != "":
 		text += " (damaged)"
 	case b.Error != "":
@@ -101,6 +103,8 @@ func lastBackup(v volumeview.Volume) string {
 		text += " (shrunk)"
 	case b.Emptied:
 		text += " (empty)"
+	case b.Gone != nil:
+		text += " (earlier ones are gone)"
 	}
 	return text
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"strings"
 	"time"
 
 	"skep/admin/engine/httpapi"
@@ -46,6 +47,9 @@ func (a *API) backUp(w http.ResponseWriter, r *http.Request) (err error) {
 		v = object.Copy(v)
 		if v.Backup.Asked++; req.Accept {
 			v.Backup.Accepted = v.Backup.Asked
+		}
+		if req.AcceptLoss {
+			v.Backup.Gone = nil
 		}
 		tx.Update(v)
 		return nil
@@ -125,8 +129,7 @@ func (q restoration) choose(sh shelf, into *object.Volume) (b object.Backup, pas
 	if err != nil {
 		return b, nil, err
 	}
-	b, passedOver = newestGood(list)
-	return b, passedOver, nil
+	return sh.newestGood(list)
 }
 
 // loader returns the command that reads a dump into the volume of e on a node. Without one, the
@@ -137,7 +140,7 @@ func (q restoration) loader(s *store.Snapshot, e *volumes.Edit, node string) (st
 	}
 	v := e.New
 	command := volumes.OptionsOf(v).Restore
-	_, used := volumes.TrialUser(s, v)
+	user, used := volumes.TrialUser(s, v)
 	const dump = "this backup of volume %s is the output of its dump command, "
 	const asFile = ", or get the dump as a file with --as NEWNAME"
 	switch {
@@ -148,6 +151,11 @@ func (q restoration) loader(s *store.Snapshot, e *volumes.Edit, node string) (st
 	case command == "" && v.Home != "" && !volumes.Lost(s, v):
 		// A volume that is lost gets the file, so that its service no longer waits.
 		return "", conflict(dump+"and cannot replace its files: name the program that reads it with skep volume update %[1]s -o restore=COMMAND"+asFile, v.Name)
+	case command != "" && !q.ThisVolumeOnly:
+		if others := volumes.AlsoWritten(s, v, user); len(others) > 0 {
+			return "", conflict(dump+"and service %s also writes to volume %s, where a load would keep nothing: if the program has all its data in %[1]s, add --this-volume-only"+asFile,
+				v.Name, user.Service.Spec.Name, strings.Join(others, " and volume "))
+		}
 	}
 	return command, nil
 }

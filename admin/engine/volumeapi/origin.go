@@ -101,12 +101,15 @@ func (sh shelf) candidates(replaces, told bool) ([]object.Backup, error) {
 }
 
 // newestGood returns the newest backup without a flaw, and the newer ones. If all have a flaw, it
-// returns the newest.
-func newestGood(list []object.Backup) (b object.Backup, passedOver []object.Backup) {
-	for i, b := range slices.Backward(list) {
-		if b.Flaw == "" {
-			return b, list[i+1:]
+// returns the newest that is not damaged.
+func (sh shelf) newestGood(list []object.Backup) (b object.Backup, passedOver []object.Backup, err error) {
+	for _, strict := range []bool{true, false} {
+		for i, b := range slices.Backward(list) {
+			if b.Flaw == "" || !strict && b.Flaw != object.FlawDamaged {
+				return b, list[i+1:], nil
+			}
 		}
 	}
-	return list[len(list)-1], nil
+	return b, nil, conflict("all backups of volume %s are damaged: see skep volume backups %[1]s; if you have put the damaged files back, name one, for example with --snapshot %.8[2]s",
+		sh.name, list[len(list)-1].ID)
 }

@@ -115,6 +115,9 @@ func backupStatus(s *store.Snapshot, v *object.Volume, now time.Time) *volumevie
 		Damage: b.Damage, DamageFound: instant(b.DamageFound), VerifyAsked: b.VerifyAsked, VerifyAnswered: b.VerifyAnswered, VerifySnapshot: b.VerifySnapshot,
 		Done: b.Done, Total: b.Total, Reply: verificationView(b.Reply), Verified: verificationView(b.Verified),
 	}
+	if g := b.Gone; g != nil {
+		out.Gone = &volumeview.GoneBackup{ID: g.ID, Taken: instant(g.Taken), Found: instant(g.Found)}
+	}
 	if b.Proved != nil {
 		out.Proved = new(backupView(*b.Proved))
 	}

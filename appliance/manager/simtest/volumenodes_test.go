@@ -148,8 +148,11 @@ func (n volumeNodes) Backup(ctx context.Context, node string, req volumerpc.Back
 	return made, err
 }
 
-func (volumeNodes) Backups(context.Context, string, volumerpc.Repository) ([]object.Backup, error) {
-	return nil, errors.New("the leader's loop has no use for this")
+func (n volumeNodes) Backups(context.Context, string, volumerpc.Repository) (list []object.Backup, err error) {
+	for i := range n.backups {
+		list = append(list, object.Backup{ID: fmt.Sprint(i)})
+	}
+	return list, nil
 }
 
 func (n volumeNodes) Unpack(ctx context.Context, node string, ref volumerpc.Ref, _ volumerpc.Repository, snapshot string, _ volumerpc.Progress) (volumerpc.Result, error) {

@@ -80,17 +80,16 @@ func (r *round) backupDue(v *object.Volume) bool {
 		return false
 	case b.Asked != b.Answered, b.Tried > r.now.Add(time.Hour).UnixNano():
 		return true
-	case frozeTooLong(b.Error):
+	case rules.FrozeTooLong(b.Error):
 		return r.elapsed(b.Tried, backOff(b.Failures)) // whatever the schedule says
-	case b.Error != "" && r.elapsed(b.Tried, backupAgain), b.DamageFound > b.Tried && r.elapsed(b.DamageFound, backupAgain):
+	case rules.Unmended(b.Error): // Each attempt reads the whole repository, and adds a backup.
+		if r.elapsed(b.Tried, backOff(b.Failures)) {
+			return true
+		}
+	case (b.Error != "" || rules.LastIsGone(b)) && r.elapsed(b.Tried, backupAgain), b.DamageFound > b.Tried && r.elapsed(b.DamageFound, backupAgain):
 		return true
 	}
 	return r.reached(o.Schedule.Next(time.Unix(0, max(b.Since, b.Tried))))
-}
-
-// frozeTooLong tells treesync.ErrPause by its text, which is all that a record has of it.
-func frozeTooLong(failure string) bool {
-	return strings.Contains(failure, "the snapshot took too long")
 }
 
 func backOff(failures int) time.Duration {
@@ -131,17 +130,25 @@ func turnOf(v *object.Volume) time.Duration {
 func (j *job) backup(ctx context.Context) (effect, error) {
 	var made *object.Backup
 	req, err := j.backupRequest()
+	before, noteBefore, noteAfter := j.v.Backup, noChange, noChange
+	// A backup makes a new repository in a target that was emptied, and retention removes the last one.
+	if err == nil && before.Last != nil {
+		noteBefore, err = j.lookAtTarget(ctx, req.Repository, before)
+	}
 	if err == nil {
 		req.Progress = j.progress
 		made, err = j.nodes.Backup(ctx, j.node, req)
 	}
-	before := j.v.Backup
+	if req.Mend && made != nil || isDamage(err) {
+		noteAfter, _ = j.lookAtTarget(ctx, req.Repository, object.BackupStatus{Last: made, Proved: before.Proved})
+	}
 	return func(v *object.Volume, now time.Time) {
 		v.Backup.Done = 0
 		v.Backup.Total = 0
 		if v.Target != j.v.Target {
 			return
 		}
+		noteBefore(v, now)
 		b := &v.Backup
 		b.Answered = before.Asked
 		b.Tried = now.UnixNano()
@@ -151,15 +158,34 @@ func (j *job) backup(ctx context.Context) (effect, error) {
 		}
 		if made != nil {
 			// A node that reports the series has mended the repository as asked, and read the backup back.
-			if req.Mend && made.Series != "" && b.DamageFound == before.DamageFound {
+			if req.Mend && made.Series != "" && b.DamageFound == before.DamageFound && !isDamage(err) {
 				b.Damage = ""
 				b.DamageFound = 0
 			}
-			b.Emptied = !req.Accept && shrunk(made, b)
+			b.Emptied = !req.Accept && rules.Shrunk(made, b)
 			b.Last = new(*made)
 		}
 		noteDamage(b, err, now)
+		noteAfter(v, now)
+		if b.Gone != nil && err == nil && j.snap.Cluster().Level() < rules.LineageFormat {
+			b.Error = "it was made, but the target has lost the earlier backups" // The record cannot keep Gone.
+		}
 	}, err
+}
+
+func noChange(*object.Volume, time.Time) {}
+
+// lookAtTarget compares the backups that the target has with those that a status names. Damage is no
+// error: a backup mends it.
+func (j *job) lookAtTarget(ctx context.Context, repo volumerpc.Repository, known object.BackupStatus) (effect, error) {
+	list, err := j.nodes.Backups(ctx, j.node, repo)
+	switch {
+	case isDamage(err):
+		return noChange, nil
+	case err != nil:
+		return noChange, err
+	}
+	return func(v *object.Volume, now time.Time) { rules.NoteHistory(v, known, list, now) }, nil
 }
 
 func (j *job) backupRequest() (volumerpc.BackupRequest, error) {
@@ -182,27 +208,14 @@ func (j *job) backupRequest() (volumerpc.BackupRequest, error) {
 	return req, err
 }
 
-// shrunk reports whether a new backup holds too little to be the data.
-func shrunk(made *object.Backup, b *object.BackupStatus) bool {
-	content := func(b *object.Backup) backupspec.Content {
-		if b == nil {
-			return backupspec.Content{}
-		}
-		return backupspec.Content{Files: b.Files, Size: b.Size, Dump: b.Dump}
-	}
-	now, last := content(made), content(b.Last)
-	if made.Series != "" {
-		// The node has compared it with the repository, in which earlier versions marked nothing.
-		return made.Flaw == object.FlawShrunk || b.Emptied && made.Size == 0
-	}
-	grownBack := now.Size > 0 && last.Shrunk(now)
-	return now.Shrunk(last) || b.Emptied && !grownBack
+// isDamage reports whether an error says that the repository is damaged. Nodes of an earlier version
+// say so only in its text.
+func isDamage(err error) bool {
+	return errdefs.IsDataLoss(err) || strings.Contains(text(err), "the repository is damaged")
 }
 
-// noteDamage keeps an error that says that the repository is damaged. Nodes of an earlier version
-// say so only in its text.
 func noteDamage(b *object.BackupStatus, err error, now time.Time) {
-	if !errdefs.IsDataLoss(err) && !strings.Contains(text(err), "the repository is damaged") {
+	if !isDamage(err) {
 		return
 	}
 	if b.Damage == "" {

@@ -53,6 +53,12 @@ func TestBackupSteps_AreDue(t *testing.T) {
 	damaged := func(d time.Duration) func(*object.Volume) {
 		return func(v *object.Volume) { v.Backup.Damage, v.Backup.DamageFound = "a pack has changed", ago(d) }
 	}
+	unmended := func(d time.Duration, failures int) func(*object.Volume) {
+		return func(v *object.Volume) {
+			v.Backup.Damage, v.Backup.Error = "it could not be mended", "it could not be mended"
+			v.Backup.Tried, v.Backup.Failures = ago(d), failures
+		}
+	}
 	for name, c := range map[string]struct {
 		level  object.Format
 		change func(*object.Volume)
@@ -66,6 +72,8 @@ func TestBackupSteps_AreDue(t *testing.T) {
 		"an older backup was rejected":   {level: 4, change: verified(2*time.Hour, "older", "broken"), want: verify},
 		"damage was just found":          {level: 4, change: damaged(time.Minute)},
 		"damage waits to be mended":      {level: 4, change: damaged(time.Hour), want: backup},
+		"a mend has failed once":         {level: 4, change: unmended(20*time.Minute, 1), want: backup},
+		"a mend has failed three times":  {level: 4, change: unmended(50*time.Minute, 3)},
 		"frozen too long once":           {level: 4, change: froze(20*time.Minute, 1), want: backup},
 		"frozen too long three times":    {level: 4, change: froze(50*time.Minute, 3)},
 		"frozen too long for a year":     {level: 4, change: froze(8*time.Hour, 1000), want: backup},
@@ -101,6 +109,12 @@ type replying struct {
 	made  *object.Backup
 	err   error
 	asked volumerpc.BackupRequest
+	// has is what the target lists. If it is nil, that is what the record names.
+	has []object.Backup
+}
+
+func (n *replying) Backups(context.Context, string, volumerpc.Repository) ([]object.Backup, error) {
+	return n.has, nil
 }
 
 func (n *replying) Backup(_ context.Context, _ string, req volumerpc.BackupRequest) (*object.Backup, error) {
@@ -114,6 +128,13 @@ func (n *replying) Verify(context.Context, string, volumerpc.Trial) (volumerpc.P
 
 func (n *replying) perform(t *testing.T, r *round, v *object.Volume, a action) *replying {
 	t.Helper()
+	if n.has == nil {
+		for _, b := range []*object.Backup{v.Backup.Proved, v.Backup.Last, n.made} {
+			if b != nil {
+				n.has = append(n.has, *b)
+			}
+		}
+	}
 	j := &job{step: step{action: a, ref: refOf(v), node: "a"}, nodes: n, snap: r.snap, v: object.Copy(v)}
 	e, _ := j.perform(t.Context())
 	e(v, noon)
@@ -137,6 +158,39 @@ func TestDamage_StaysUntilABackupIsWhole(t *testing.T) {
 	n := (&replying{made: &object.Backup{ID: "whole", Series: "id", Size: 1e6}}).perform(t, r, v, backup)
 	if !n.asked.Mend || n.asked.Keep == (backupspec.Keep{}) || b.Damage != "" || b.Error != "" {
 		t.Fatalf("got %+v after %+v", b, n.asked)
+	}
+}
+
+func TestGone_IsSetUntilTheBackupsAreBack(t *testing.T) {
+	last := object.Backup{ID: "last", Series: "id", Taken: 1, Size: 1e6, Proved: 1}
+	for _, finder := range []action{backup, verify} {
+		r, v := backedUp(t, 4, func(v *object.Volume) { v.Backup.Last, v.Backup.Proved = new(last), new(last) })
+		b, anew := &v.Backup, object.Backup{ID: "anew", Series: "id", Taken: 2, Size: 1e6}
+		if finder == verify {
+			(&replying{made: &object.Backup{}, err: errors.New("there is no repository"), has: []object.Backup{}}).perform(t, r, v, verify)
+			if steps := r.backupSteps(v); b.Gone == nil || len(steps) != 1 || steps[0].action != backup {
+				t.Fatalf("got %+v, and the steps %+v", b, steps)
+			}
+		}
+		(&replying{made: &anew, has: []object.Backup{}}).perform(t, r, v, backup)
+		(&replying{made: &anew, has: []object.Backup{anew}}).perform(t, r, v, backup)
+		if b.Gone == nil || b.Gone.ID != "last" || b.Proved != nil || b.Last.ID != "anew" || b.Error != "" {
+			t.Fatalf("after a %s: got %+v", finder, b)
+		}
+		(&replying{made: &anew, has: []object.Backup{last}}).perform(t, r, v, backup)
+		if b.Gone != nil || b.Proved == nil {
+			t.Fatalf("they are back: got %+v", b)
+		}
+	}
+}
+
+func TestDamage_ThatIsNotMendedStays(t *testing.T) {
+	r, v := backedUp(t, 4, func(v *object.Volume) { v.Backup.Damage, v.Backup.DamageFound = "a pack has changed", 1 })
+	whole := object.Backup{ID: "whole", Series: "id", Size: 1e6}
+	(&replying{made: &whole, err: errkind.Errorf(errdefs.ErrDataLoss, "it could not be mended")}).perform(t, r, v, backup)
+	(&replying{made: &whole}).perform(t, r, v, verify)
+	if b := v.Backup; b.Last.ID != "whole" || b.Damage != "it could not be mended" || b.DamageFound != 1 {
+		t.Fatalf("got %+v", b)
 	}
 }
 

@@ -32,7 +32,7 @@ func (r *round) verifyAsked(v *object.Volume) bool {
 func (r *round) verifyDue(v *object.Volume) bool {
 	b, every := &v.Backup, rules.OptionsOf(v).VerifyEvery
 	switch last := b.Verified; {
-	case every == 0 || b.Last == nil || !r.canVerify(v) || r.snap.Rehearsal():
+	case every == 0 || b.Last == nil || rules.LastIsGone(b) || !r.canVerify(v) || r.snap.Rehearsal():
 		return false
 	case b.Damage != "":
 		return false // The next backup mends it, and reads itself back.
@@ -70,6 +70,10 @@ func (j *job) verify(ctx context.Context) (effect, error) {
 	if j.passing(err) {
 		return nil, err
 	}
+	noteTarget := noChange
+	if err != nil { // The backup may be gone, or others may share its damage.
+		noteTarget, _ = j.lookAtTarget(ctx, req.Repository, before)
+	}
 	return func(v *object.Volume, now time.Time) {
 		if v.Target != j.v.Target {
 			return
@@ -87,37 +91,9 @@ func (j *job) verify(ctx context.Context) (effect, error) {
 			b.Verified = new(outcome)
 		}
 		noteDamage(b, err, now)
-		noteProof(v, proof.Backup, outcome)
+		rules.NoteProof(v, proof.Backup, outcome)
+		noteTarget(v, now)
 	}, err
-}
-
-// noteProof changes what a record says of the backup that a verification has tried.
-func noteProof(v *object.Volume, tried object.Backup, outcome object.Verification) {
-	b, passed := &v.Backup, outcome.Error == ""
-	if !passed && outcome.Flaw == "" {
-		return
-	}
-	if tried.Proved != 0 {
-		tried.Proved = outcome.Ended // by the clock that its age is counted on
-	}
-	if b.Last != nil && b.Last.ID == outcome.Snapshot {
-		b.Last.Flaw = tried.Flaw
-		b.Last.Proved = tried.Proved
-		if passed && b.Damage != "" {
-			// The newest backup is whole. The repository has its own note, and is still mended.
-			if b.Error == b.Damage {
-				b.Error = ""
-			}
-			b.Damage = ""
-			b.DamageFound = 0
-		}
-	}
-	switch newest := b.Proved == nil || tried.Taken >= b.Proved.Taken; {
-	case tried.Proved != 0 && tried.Series == v.ID && newest:
-		b.Proved = &tried
-	case !passed && b.Proved != nil && b.Proved.ID == outcome.Snapshot:
-		b.Proved = nil
-	}
 }
 
 // unpackOn brings the backup of a restore to its node. A dump with a command is loaded by the service.

@@ -1,0 +1,96 @@
+package volumes
+
+import (
+	"slices"
+	"time"
+
+	"skep/store/object"
+)
+
+// History is the backups in the repository of a volume's name, the oldest first.
+type History []object.Backup
+
+func (h History) find(id string) *object.Backup {
+	if i := slices.IndexFunc(h, func(b object.Backup) bool { return b.ID == id }); i >= 0 {
+		return &h[i]
+	}
+	return nil
+}
+
+// of returns the backups of one volume. A node of an earlier version lists no series.
+func (h History) of(v *object.Volume) History {
+	return slices.DeleteFunc(slices.Clone(h), func(b object.Backup) bool { return b.Series != v.ID && b.Series != "" })
+}
+
+// NoteHistory compares the record of a volume with what its target has. before is the status from
+// before the target was asked; what the record has learned since is left alone.
+func NoteHistory(v *object.Volume, before object.BackupStatus, h History, now time.Time) {
+	b := &v.Backup
+	// The backups that were made meanwhile may have gone to the disk below a share that is now mounted
+	// again. So it is no further loss if they are missing.
+	back := b.Gone != nil && h.find(b.Gone.ID) != nil
+	if back {
+		b.Gone = nil
+	}
+	if last := before.Last; last != nil && b.Last != nil && b.Last.ID == last.ID {
+		switch listed := h.find(last.ID); {
+		case listed == nil && !h.of(v).outlives(before, OptionsOf(v).Keep.Last):
+			noteMissing(b, back || h.of(v).tidied(b), now)
+		case listed == nil:
+		case listed.Flaw == object.FlawDamaged, b.Last.Flaw == object.FlawGone:
+			b.Last.Flaw = listed.Flaw
+		}
+	}
+	if b.Proved == nil || before.Proved != nil && b.Proved.ID == before.Proved.ID {
+		b.Proved = h.of(v).proved(b.Proved, back)
+	}
+}
+
+// noteMissing marks the last backup as gone. A loss is reported once, so that a user can accept it.
+func noteMissing(b *object.BackupStatus, explained bool, now time.Time) {
+	if b.Gone == nil && b.Last.Flaw != object.FlawGone && !explained {
+		b.Gone = &object.GoneBackup{ID: b.Last.ID, Taken: b.Last.Taken, Found: now.UnixNano()}
+	}
+	b.Last.Flaw = object.FlawGone
+	b.Last.Proved = 0
+	b.Verified = nil // The next backup is verified without delay.
+}
+
+// outlives reports whether retention can have removed the last backup that a record knows. A record
+// misses later ones if their reply was lost, or if the swarm's state was restored.
+func (h History) outlives(b object.BackupStatus, keepLast int) bool {
+	newer := 0
+	for _, listed := range h {
+		if listed.Taken > b.Last.Taken {
+			newer++
+		}
+	}
+	// Retention leaves a proved backup.
+	proofStays := b.Proved == nil || slices.ContainsFunc(h, func(o object.Backup) bool { return o.Proved != 0 || o.ID == b.Proved.ID })
+	return newer >= max(keepLast, 1) && proofStays
+}
+
+// tidied reports whether only a last backup is missing that was known to be damaged. A mend sets it
+// aside, and users are told that they may remove it.
+func (h History) tidied(b *object.BackupStatus) bool {
+	return b.Last.Flaw == object.FlawDamaged && len(h) > 0 && h[0].Taken < b.Last.Taken
+}
+
+// proved returns the backup that a record is to name as proved, in place of known. That stays if the
+// target has it without a flaw, because a target that can only be read has no note of its proof.
+func (h History) proved(known *object.Backup, back bool) *object.Backup {
+	if known == nil && !back {
+		return nil
+	}
+	if known != nil {
+		if listed := h.find(known.ID); listed != nil && listed.Flaw == "" {
+			return known
+		}
+	}
+	for _, b := range slices.Backward(h) {
+		if b.Proved != 0 {
+			return &b
+		}
+	}
+	return nil
+}

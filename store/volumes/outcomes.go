@@ -1,0 +1,65 @@
+package volumes
+
+import (
+	"strings"
+
+	"skep/store/backupspec"
+	"skep/store/object"
+)
+
+// FrozeTooLong tells treesync.ErrPause by its text, which is all that a record has of it.
+func FrozeTooLong(failure string) bool {
+	return strings.Contains(failure, "the snapshot took too long")
+}
+
+// Unmended tells, in the same way, a backup that is whole and could not mend its repository.
+func Unmended(failure string) bool { return strings.Contains(failure, "could not be mended") }
+
+// LastIsGone reports whether the target was found without the last backup.
+func LastIsGone(b *object.BackupStatus) bool { return b.Last != nil && b.Last.Flaw == object.FlawGone }
+
+// Shrunk reports whether a new backup holds too little to be the data.
+func Shrunk(made *object.Backup, b *object.BackupStatus) bool {
+	content := func(b *object.Backup) backupspec.Content {
+		if b == nil {
+			return backupspec.Content{}
+		}
+		return backupspec.Content{Files: b.Files, Size: b.Size, Dump: b.Dump}
+	}
+	now, last := content(made), content(b.Last)
+	if made.Series != "" {
+		// The node has compared it with the repository, in which earlier versions marked nothing.
+		return made.Flaw == object.FlawShrunk || b.Emptied && made.Size == 0
+	}
+	grownBack := now.Size > 0 && last.Shrunk(now)
+	return now.Shrunk(last) || b.Emptied && !grownBack
+}
+
+// NoteProof changes what a record says of the backup that a verification has tried.
+func NoteProof(v *object.Volume, tried object.Backup, outcome object.Verification) {
+	b, passed := &v.Backup, outcome.Error == ""
+	if !passed && outcome.Flaw == "" {
+		return
+	}
+	if tried.Proved != 0 {
+		tried.Proved = outcome.Ended // by the clock that its age is counted on
+	}
+	if b.Last != nil && b.Last.ID == outcome.Snapshot {
+		b.Last.Flaw = tried.Flaw
+		b.Last.Proved = tried.Proved
+		if passed && b.Damage != "" && !Unmended(b.Damage) {
+			// The newest backup is whole. The repository has its own note, and is still mended.
+			if b.Error == b.Damage {
+				b.Error = ""
+			}
+			b.Damage = ""
+			b.DamageFound = 0
+		}
+	}
+	switch newest := b.Proved == nil || tried.Taken >= b.Proved.Taken; {
+	case tried.Proved != 0 && tried.Series == v.ID && newest:
+		b.Proved = &tried
+	case !passed && b.Proved != nil && b.Proved.ID == outcome.Snapshot:
+		b.Proved = nil
+	}
+}
