@@ -24,6 +24,7 @@ func (h *Host) List(ctx context.Context, confirms bool) (volumerpc.Inventory, er
 		return volumerpc.Inventory{}, err
 	}
 	inventory := volumerpc.Inventory{Free: free, Full: treesync.Full(h.Volumes.Dir()), Aside: h.Volumes.AsideNames()}
+	inventory.AsideLineages = h.Volumes.AsideLineages()
 	var measurable []volumes.Held
 	for _, held := range h.Volumes.Present() {
 		d := h.describe(held)

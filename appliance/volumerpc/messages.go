@@ -72,6 +72,8 @@ type Inventory struct {
 	Full bool `json:",omitzero"`
 	// Aside has the names of the volumes of which the node has set files aside.
 	Aside []string `json:",omitzero"`
+	// AsideLineages has the lineages of those files, by the ID that their volume had.
+	AsideLineages map[string][]descent.Lineage `json:",omitzero"`
 }
 
 // Source is the data with which an epoch begins.

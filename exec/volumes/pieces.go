@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 	"golang.org/x/sys/unix"
 
+	"skep/store/descent"
 	"skep/store/durable"
 )
 
@@ -91,6 +92,21 @@ func (s *Store) AsideNames() (names []string) {
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// AsideLineages returns the lineages of the files that were set aside, by the ID that their volume had.
+func (s *Store) AsideLineages() map[string][]descent.Lineage {
+	var all map[string][]descent.Lineage
+	for _, p := range s.localPieces() {
+		if p.Role != Aside || p.Lineage == "" || p.Empty() {
+			continue
+		}
+		if all == nil {
+			all = map[string][]descent.Lineage{}
+		}
+		all[p.ID] = append(all[p.ID], p.Lineage)
+	}
+	return all
 }
 
 // MirrorData returns the directory with the files of a volume's mirror.

@@ -94,6 +94,16 @@ func Choice(a, b Lineage) (chosen int64) {
 	return chosen
 }
 
+// Misses reports whether b has gone on from a state that a comes from, with steps that a lacks and
+// that no user has chosen to go without.
+func Misses(a, b Lineage) bool {
+	theirs := b.branches()
+	related := slices.ContainsFunc(a.branches(), func(ours branch) bool {
+		return slices.ContainsFunc(theirs, func(t branch) bool { return t.name == ours.name })
+	})
+	return related && !Covers(a, b) && Choice(a, b) == 0
+}
+
 // Branch returns l with a new branch. The name must be random, of letters and digits. chosen is when
 // a user chose the data, in Unix nanoseconds, or 0.
 func (l Lineage) Branch(name string, chosen int64) Lineage {

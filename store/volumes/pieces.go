@@ -72,10 +72,10 @@ func (p *Piece) isHomeOf(v *object.Volume) bool {
 	return p.Serves(v) && p.Node == v.Home && p.Role != Copy
 }
 
-// continues reports whether p has all writes of o and more, and has not lost most of its files.
+// continues reports whether p has writes that o has missed, and has not lost most of its files.
 func (p *Piece) continues(o Piece) bool {
 	lostFiles := p.Files >= 0 && LosesMost(o.Files, p.Files, p.Files)
-	return descent.Compare(p.Lineage, o.Lineage) == descent.Descendant && !lostFiles
+	return descent.Misses(o.Lineage, p.Lineage) && !lostFiles
 }
 
 // Recorded returns the pieces that the records place on a node. They stand in for its own answer.
@@ -118,7 +118,11 @@ func newest(v *object.Volume, pieces, others []Piece) Piece {
 		pieces = slices.DeleteFunc(slices.Clone(pieces), func(p Piece) bool { return !sound(p) })
 	}
 	latest := slices.DeleteFunc(slices.Clone(pieces), func(p Piece) bool {
-		return slices.ContainsFunc(pieces, func(o Piece) bool { return descent.Compare(p.Lineage, o.Lineage) == descent.Ancestor })
+		return slices.ContainsFunc(pieces, func(o Piece) bool {
+			// An older disk that has run since is no ancestor, but it is the reason for the choice.
+			overlooked := v.Doubt == object.DoubtBehind && p.Serves(v) && o.Role == Aside && o.ID == v.ID && o.continues(p)
+			return overlooked || descent.Compare(p.Lineage, o.Lineage) == descent.Ancestor
+		})
 	})
 	if len(latest) == 0 { // only damaged lineages can be each other's ancestors
 		latest = pieces

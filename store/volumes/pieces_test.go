@@ -62,6 +62,7 @@ func TestPromotions(t *testing.T) {
 		former  = volumes.Piece{Node: "c", Key: "former", Role: volumes.Home, ID: "old", Lineage: "f:7"}
 		its     = volumes.Piece{Node: "b", Key: "its", Role: volumes.Aside, ID: "old", Lineage: "f:6", Written: 70}
 		later   = volumes.Piece{Node: "c", Key: "later", Role: volumes.Home, ID: "newer", Lineage: "r:9 n:4"}
+		missed  = volumes.Piece{Node: "c", Key: "missed", Role: volumes.Aside, Lineage: "r:7"}
 		onA     = object.Volume{Home: "a", Epoch: 1}
 		behind  = object.Volume{Home: "a", Epoch: 1, Error: "behind"}
 		down    = states{"a": swarm.NodeStateDown}
@@ -79,6 +80,7 @@ func TestPromotions(t *testing.T) {
 		"a home that works is not replaced":          {v: onA, pieces: pieces{home, standby}, want: "which is up"},
 		"nor one that may still run its task":        {v: onA, states: states{"a": swarm.NodeStateDisconnected}, pieces: pieces{standby}, want: "may still run"},
 		"an older disk loses, although it has run":   {v: behind, pieces: pieces{image, standby}, want: "standby copy"},
+		"also against what was set aside":            {v: object.Volume{Home: "a", Epoch: 1, Error: "behind", Doubt: object.DoubtBehind}, pieces: pieces{image, missed}, want: "missed kept"},
 		"unless a user prefers it":                   {v: behind, pieces: pieces{image, standby}, choice: volumes.Choice{Node: "a"}, want: "image home"},
 		"a missing directory cannot be chosen":       {v: behind, pieces: pieces{standby}, choice: volumes.Choice{Node: "a"}, want: "has no whole copy"},
 		"a copy that is held back is proposed":       {v: onA, pieces: pieces{home, held}, want: "held copy"},

@@ -80,6 +80,13 @@ func (r *round) nodeAhead(v *object.Volume, home *dir) string {
 		}
 		r.recheck[v.Home] = true
 	}
+	// What was set aside for a home's sake counts again if that home has gone back in time.
+	missed := func(aside descent.Lineage) bool { return descent.Misses(home.Lineage, aside) }
+	for _, node := range slices.Sorted(maps.Keys(r.disks.surveys)) {
+		if r.up(node) && slices.ContainsFunc(r.disks.surveys[node].AsideLineages[v.ID], missed) {
+			return node
+		}
+	}
 	// Of a node that cannot be asked, the record knows when its copy was taken.
 	for _, c := range v.Copies {
 		if c.Ahead || c.Taken == 0 || r.disks.known(place{v.ID, c.Node}) {

@@ -72,6 +72,9 @@ func TestRound_TheNewestDataWins(t *testing.T) {
 		"also if it has run since":        {world{v: due(), held: held{"a": homeAt("r:5 x:20"), "b": copyAt("r:8")}}, "a/2; standby b; " + lacks},
 		"also if it predates lineages":    {world{v: due(), held: held{"a": restarted(""), "b": copyAt("r:8")}}, "a/2; standby b; " + lacks},
 		"also after an earlier promotion": {world{v: due(), held: held{"a": restarted("r:1 p:5:77"), "b": copyAt("r:1 p:8:77")}}, "a/2; standby b; " + lacks},
+		"also beside what was set aside":  {world{aside: "b", held: held{"a": restarted("r:5")}}, "a/2; " + lacks},
+		"unless a user has left that":     {world{aside: "b", held: held{"a": homeAt("r:5 p:1:77")}}, "a/2"},
+		"or it is of no common past":      {world{aside: "b", held: held{"a": homeAt("x:5")}}, "a/2"},
 		"also beside a copy without lineage": {
 			world{v: due(), held: held{"a": with(restarted("r:5"), func(h *volumerpc.Held) { h.Sent = ago(time.Hour) }), "b": copyAt("")}}, "a/2; standby b; " + lacks,
 		},

@@ -13,6 +13,7 @@ import (
 
 	"skep/appliance/volumerpc"
 	"skep/store"
+	"skep/store/descent"
 	"skep/store/object"
 	"skep/store/storetest"
 )
@@ -64,7 +65,7 @@ func (w *world) inventory(node string) (inv volumerpc.Inventory) {
 	}
 	inv.Full = inv.Free == 0
 	if w.aside == node {
-		inv.Aside = []string{"pg"}
+		inv.Aside, inv.AsideLineages = []string{"pg"}, map[string][]descent.Lineage{"id": {"r:8"}}
 	}
 	if h, ok := w.held[node]; ok {
 		h.ID, h.Name, h.Epoch = cmp.Or(h.ID, "id"), "pg", cmp.Or(h.Epoch, 2)
