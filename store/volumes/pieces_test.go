@@ -63,6 +63,7 @@ func TestPromotions(t *testing.T) {
 		its     = volumes.Piece{Node: "b", Key: "its", Role: volumes.Aside, ID: "old", Lineage: "f:6", Written: 70}
 		later   = volumes.Piece{Node: "c", Key: "later", Role: volumes.Home, ID: "newer", Lineage: "r:9 n:4"}
 		missed  = volumes.Piece{Node: "c", Key: "missed", Role: volumes.Aside, Lineage: "r:7"}
+		emptied = volumes.Piece{Node: "a", Key: "emptied", Role: volumes.Home, Lineage: "r:9", Empty: true}
 		onA     = object.Volume{Home: "a", Epoch: 1}
 		behind  = object.Volume{Home: "a", Epoch: 1, Error: "behind"}
 		down    = states{"a": swarm.NodeStateDown}
@@ -86,6 +87,7 @@ func TestPromotions(t *testing.T) {
 		"a copy that is held back is proposed":       {v: onA, pieces: pieces{home, held}, want: "held copy"},
 		"agreeing with the home restarts nothing":    {v: onA, pieces: pieces{home, held}, choice: volumes.Choice{Node: "a"}, want: "home ."},
 		"what was set aside is not proposed":         {v: onA, states: down, pieces: pieces{home, aside}, want: "ls --all"},
+		"or has lost its files":                      {v: object.Volume{Home: "a", Epoch: 1, Error: "empty", Doubt: object.DoubtEmptied}, pieces: pieces{emptied, aside}, want: "aside kept"},
 		"unless the volume has nothing else":         {v: behind, pieces: pieces{aside}, want: "aside kept"},
 		"data that went on under a later record":     {v: onA, states: down, pieces: pieces{standby, later}, want: "later kept"},
 		"but it can be named": {

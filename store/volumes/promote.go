@@ -143,7 +143,8 @@ func eligible(s *store.Snapshot, v *object.Volume, p *Piece, all []Piece, want C
 	// The rest was set aside, or is of an earlier volume. A user has left such data behind before,
 	// so it is proposed only on the node that was asked for, or if the volume has nothing better.
 	own := slices.DeleteFunc(slices.Clone(all), func(o Piece) bool { return !o.Serves(v) || !o.Whole })
-	hasNone := v.Home == "" || v.Origin != "" || len(own) == 0
+	allEmptied := v.Doubt == object.DoubtEmptied && !slices.ContainsFunc(own, func(o Piece) bool { return !o.Empty })
+	hasNone := v.Home == "" || v.Origin != "" || len(own) == 0 || allEmptied
 	// The record may be from the past, and the data may have gone on under another.
 	wentOn := slices.ContainsFunc(own, p.continues)
 	return want.Node != "" || hasNone || wentOn

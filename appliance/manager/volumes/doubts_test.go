@@ -98,7 +98,11 @@ func TestRound_TheNewestDataWins(t *testing.T) {
 			"a/2 home; spare b; activate on a",
 		},
 
-		"an emptied home waits":        {world{v: due(), held: held{"a": emptied, "b": copyAt("r:8")}}, "a/2; standby b; ! its directory on a is empty, and its copy on b is not"},
+		"an emptied home waits": {world{v: due(), held: held{"a": emptied, "b": copyAt("r:8")}}, "a/2; standby b; ! its directory on a is empty, and its copy on b is not"},
+		"also if its copy has left the swarm": {
+			world{v: object.Volume{Options: map[string]string{"copies": "2"}, Files: 100, Size: 1}, held: held{"a": emptied}, nodes: states{"b": "removed", "c": "removed"}},
+			"a/2; ! its directory on a is empty, and was not when it was last measured",
+		},
 		"unless it may shrink":         {world{v: mayShrink, held: held{"a": emptied, "b": copyAt("r:8")}}, "a/2; standby b; confirm on a"},
 		"a backup shows an older disk": {world{v: backedUp, level: 4, held: held{"a": restarted("r:5")}}, "a/2; ! its last backup has data that a lacks, so a may have come back with an older disk"},
 		"and an emptied one":           {world{v: object.Volume{Backup: object.BackupStatus{Last: &object.Backup{Size: 1}}}, held: held{"a": emptied}}, "a/2; ! its directory on a is empty, and its last backup is not"},
