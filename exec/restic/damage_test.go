@@ -61,6 +61,7 @@ func (f fixture) failing(verb, part string, err error) fixture {
 func TestBackup_IsWholeAlthoughTheMendCannotBeFinished(t *testing.T) {
 	for cause, obstruct := range map[string]func(t *testing.T, f fixture, pack string) fixture{
 		"is locked": func(t *testing.T, f fixture, _ string) fixture {
+			t.Helper()
 			_, err := f.saveDocument(t.Context(), locksDir, repofile.Lock{Time: time.Now()})
 			must(t, err)
 			return f
@@ -129,10 +130,12 @@ func TestMend_LeavesTimeForTheBackup(t *testing.T) {
 func TestDamage_MarksEverySnapshotThatNeedsTheData(t *testing.T) {
 	for name, find := range map[string]func(t *testing.T, f fixture, id string) error{
 		"a restore": func(t *testing.T, f fixture, id string) error {
+			t.Helper()
 			_, err := f.Restore(t.Context(), id, t.TempDir(), nil)
 			return err
 		},
 		"a read back": func(t *testing.T, f fixture, id string) error {
+			t.Helper()
 			_, err := f.ReadBack(t.Context(), id, nil)
 			return err
 		},
