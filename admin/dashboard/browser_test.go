@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -52,6 +53,8 @@ func newBrowser(tb testing.TB, url string) *browser {
 		for m, err := range messages {
 			if err == nil && (m.IsException() || m.Source == "security") {
 				tb.Errorf("%s:%d: %s", m.URL, m.Line+1, m.Text)
+			} else if err == nil && strings.Contains(m.Text, "net::") {
+				tb.Logf("%s: %s", m.URL, m.Text) // the page knows only that a request has failed
 			}
 		}
 	})

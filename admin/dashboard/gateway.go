@@ -46,6 +46,9 @@ func NewGateway(host string, transport http.RoundTripper) *Gateway {
 		Transport: transport,
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(&url.URL{Scheme: "http", Host: host})
+			if r.Out.Body != nil {
+				r.Out.Body = admin.BodyToForward(r.Out)
+			}
 			for _, name := range []string{keyHeader, protocolHeader, "Origin", "Referer", "Cookie"} {
 				r.Out.Header.Del(name)
 			}

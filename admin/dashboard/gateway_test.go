@@ -2,6 +2,7 @@ package dashboard_test
 
 import (
 	"encoding/json"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -84,5 +85,47 @@ func TestListener_OtherSitesMayOnlyLinkToThePage(t *testing.T) {
 		if w.Code != tt.status || !strings.Contains(w.Header().Get("Content-Security-Policy"), tt.policy) {
 			t.Errorf("%+v: %d %v", tt, w.Code, w.Header())
 		}
+	}
+}
+
+// lateReader is a transport whose last look at a request's body comes after the reply has begun.
+type lateReader struct{ begun chan struct{} }
+
+func (l lateReader) RoundTrip(r *http.Request) (*http.Response, error) {
+	if _, err := io.CopyN(io.Discard, r.Body, r.ContentLength); err != nil {
+		return nil, err
+	}
+	reply, w := io.Pipe()
+	go func() {
+		<-l.begun
+		_, err := io.Copy(io.Discard, r.Body)
+		if err == nil {
+			_, err = io.WriteString(w, "whole")
+		}
+		w.CloseWithError(err)
+	}()
+	return &http.Response{StatusCode: http.StatusCreated, ContentLength: -1, Body: reply}, nil
+}
+
+func TestGateway_AQuickReplyIsNotBrokenOff(t *testing.T) {
+	node := lateReader{make(chan struct{})}
+	g := dashboard.NewGateway("m1:2376", node)
+	server := httptest.NewServer(g)
+	defer server.Close()
+	_, token, _ := strings.Cut(g.URL(""), "=")
+	var session struct{ Key string }
+	if err := json.NewDecoder(send(g, "POST", server.URL+"/dashboard/session?token="+token).Body).Decode(&session); err != nil {
+		t.Fatal(err)
+	}
+	req := must(http.NewRequestWithContext(t.Context(), http.MethodPost, server.URL+"/containers/c/exec", strings.NewReader("{}")))
+	req.Header.Set("Skep-Session", session.Key)
+	resp, err := server.Client().Do(req)
+	close(node.begun)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if text, err := io.ReadAll(resp.Body); string(text) != "whole" {
+		t.Errorf("got %q, %v", text, err)
 	}
 }

@@ -132,11 +132,7 @@ func (cl *Client) forward(w http.ResponseWriter, r *http.Request, p containerLoc
 
 // roundTrip sends the request to another node.
 func (cl *Client) roundTrip(r *http.Request, p containerLocation) (*http.Response, error) {
-	body := r.Body
-	if r.ContentLength == 0 {
-		body = http.NoBody
-	}
-	req, err := cl.request(r, p, body)
+	req, err := cl.request(r, p, admin.BodyToForward(r))
 	if err != nil {
 		return nil, err
 	}
