@@ -120,7 +120,9 @@ func newest(v *object.Volume, pieces, others []Piece) Piece {
 	latest := slices.DeleteFunc(slices.Clone(pieces), func(p Piece) bool {
 		return slices.ContainsFunc(pieces, func(o Piece) bool {
 			// An older disk that has run since is no ancestor, but it is the reason for the choice.
-			overlooked := v.Doubt == object.DoubtBehind && p.Serves(v) && o.Role == Aside && o.ID == v.ID && o.continues(p)
+			// Its epoch may be the higher one, since a home that joins again gets a new epoch.
+			witness := p.Serves(v) && o.Role == Aside && o.ID == v.ID || p.isHomeOf(v) && o.Serves(v)
+			overlooked := v.Doubt == object.DoubtBehind && witness && o.continues(p)
 			return overlooked || descent.Compare(p.Lineage, o.Lineage) == descent.Ancestor
 		})
 	})

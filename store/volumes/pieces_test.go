@@ -63,6 +63,7 @@ func TestPromotions(t *testing.T) {
 		its     = volumes.Piece{Node: "b", Key: "its", Role: volumes.Aside, ID: "old", Lineage: "f:6", Written: 70}
 		later   = volumes.Piece{Node: "c", Key: "later", Role: volumes.Home, ID: "newer", Lineage: "r:9 n:4"}
 		missed  = volumes.Piece{Node: "c", Key: "missed", Role: volumes.Aside, Lineage: "r:7"}
+		joined  = volumes.Piece{Node: "a", Key: "joined", Role: volumes.Home, Lineage: "r:3 x:1", Epoch: 2}
 		emptied = volumes.Piece{Node: "a", Key: "emptied", Role: volumes.Home, Lineage: "r:9", Empty: true}
 		onA     = object.Volume{Home: "a", Epoch: 1}
 		behind  = object.Volume{Home: "a", Epoch: 1, Error: "behind"}
@@ -82,6 +83,7 @@ func TestPromotions(t *testing.T) {
 		"nor one that may still run its task":        {v: onA, states: states{"a": swarm.NodeStateDisconnected}, pieces: pieces{standby}, want: "may still run"},
 		"an older disk loses, although it has run":   {v: behind, pieces: pieces{image, standby}, want: "standby copy"},
 		"also against what was set aside":            {v: object.Volume{Home: "a", Epoch: 1, Error: "behind", Doubt: object.DoubtBehind}, pieces: pieces{image, missed}, want: "missed kept"},
+		"and at a higher epoch":                      {v: object.Volume{Home: "a", Epoch: 2, Error: "behind", Doubt: object.DoubtBehind}, pieces: pieces{joined, standby}, want: "standby copy"},
 		"unless a user prefers it":                   {v: behind, pieces: pieces{image, standby}, choice: volumes.Choice{Node: "a"}, want: "image home"},
 		"a missing directory cannot be chosen":       {v: behind, pieces: pieces{standby}, choice: volumes.Choice{Node: "a"}, want: "has no whole copy"},
 		"a copy that is held back is proposed":       {v: onA, pieces: pieces{home, held}, want: "held copy"},
@@ -100,7 +102,7 @@ func TestPromotions(t *testing.T) {
 		s := swarmWith(t, v, c.states)
 		for i := range c.pieces {
 			p := &c.pieces[i]
-			p.Name, p.Whole, p.Epoch = "pg", true, 1
+			p.Name, p.Whole, p.Epoch = "pg", true, max(p.Epoch, 1)
 			if p.ID == "" {
 				p.ID = "id"
 			}

@@ -116,9 +116,17 @@ func (r *round) emptied(v *object.Volume, home *dir) string {
 			return fmt.Sprintf("its directory on %s is empty, and its copy on %s is not", r.name(v.Home), r.name(c.Node))
 		}
 	}
+	justChosen := rules.Chosen(r.snap, v) && !home.Found
+	// The record does not know of a first copy until that has ended.
+	for _, d := range r.dirs[v.ID] {
+		c := rules.CopyOn(v, d.node)
+		firstCopy := d.node != v.Home && d.Role == volumerpc.Copy && (c == nil || c.Taken == 0)
+		if firstCopy && !d.Empty && !justChosen {
+			return fmt.Sprintf("its directory on %s is empty, and its unfinished copy on %s is not", r.name(v.Home), r.name(d.node))
+		}
+	}
 	// The node of its copy may have been removed, and be about to join again.
 	lacksWitness := rules.OptionsOf(v).Copies > 1 && !slices.ContainsFunc(v.Copies, func(c object.VolumeCopy) bool { return c.Taken != 0 })
-	justChosen := rules.Chosen(r.snap, v) && !home.Found
 	if lacksWitness && v.Files > 0 && v.Size > 0 && !justChosen {
 		return fmt.Sprintf("its directory on %s is empty, and was not when it was last measured", r.name(v.Home))
 	}

@@ -99,6 +99,13 @@ func TestRound_TheNewestDataWins(t *testing.T) {
 		},
 
 		"an emptied home waits": {world{v: due(), held: held{"a": emptied, "b": copyAt("r:8")}}, "a/2; standby b; ! its directory on a is empty, and its copy on b is not"},
+		"also beside half of its first copy": {
+			world{
+				v:    object.Volume{Options: map[string]string{"copies": "2"}, Copies: []object.VolumeCopy{{Node: "b"}}},
+				held: held{"a": emptied, "b": with(copyAt(""), func(h *volumerpc.Held) { h.Taken = 0 })},
+			},
+			"a/2; standby b; ! its directory on a is empty, and its unfinished copy on b is not",
+		},
 		"also if its copy has left the swarm": {
 			world{v: object.Volume{Options: map[string]string{"copies": "2"}, Files: 100, Size: 1}, held: held{"a": emptied}, nodes: states{"b": "removed", "c": "removed"}},
 			"a/2; ! its directory on a is empty, and was not when it was last measured",
