@@ -169,11 +169,9 @@ func (m *machine) mounts(filter mountinfo.FilterFunc) ([]*mountinfo.Info, error)
 func (m *machine) powerOff() error {
 	var errs []error
 	if m.init != nil {
-		// A frozen process does not end.
-		_ = m.freeze(false)
 		_ = m.init.Process.Kill()
 		_ = m.power.Close()
-		_ = m.init.Wait()
+		m.awaitEnd()
 		m.init = nil
 	}
 	if m.pidfd >= 0 {
@@ -191,6 +189,39 @@ func (m *machine) powerOff() error {
 		errs = append(errs, g.remove())
 	}
 	return errors.Join(errs...)
+}
+
+// awaitEnd waits for a machine that was killed. With cgroup v1 a frozen process does not end, and a
+// node freezes containers by itself, up to its last instant. So all cgroups are thawed until the end.
+func (m *machine) awaitEnd() {
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_ = m.init.Wait()
+	}()
+	for {
+		for _, g := range m.groups {
+			g.thawAll()
+		}
+		select {
+		case <-ended:
+			return
+		case <-time.After(50 * time.Millisecond):
+		}
+	}
+}
+
+// thawAll thaws a cgroup of version 1's freezer, and all below it.
+func (g cgroup) thawAll() {
+	if g.name != "freezer" {
+		return
+	}
+	_ = filepath.WalkDir(g.dir, func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.Name() == "freezer.state" {
+			_ = os.WriteFile(path, []byte("THAWED"), 0) // the cgroup may have been removed
+		}
+		return nil
+	})
 }
 
 // freeze freezes or thaws every process of the machine.
