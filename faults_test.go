@@ -3,7 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
-	"slices"
+	"regexp"
 	"testing"
 
 	"skep/appliance/nodetest/scripttest"
@@ -11,20 +11,39 @@ import (
 
 // The scripts fail for this when they run, too. Here it needs no nodes.
 func TestScripts_ShowThatStatusIsTrueAtEachFault(t *testing.T) {
-	scripts, _ := filepath.Glob("appliance/testdata/swarm/*.txtar")
-	reboots, _ := filepath.Glob("appliance/testdata/reboot/*.txtar")
-	single, _ := filepath.Glob("appliance/testdata/*.txtar")
-	booted, _ := filepath.Glob("packaging/boottest/testdata/*.txtar")
-	if len(scripts) == 0 {
-		t.Fatal("found no script")
-	}
-	for _, script := range slices.Concat(scripts, reboots, single, booted) {
-		text, err := os.ReadFile(script)
-		if err == nil {
-			err = scripttest.CheckFaults(string(text))
-		}
-		if err != nil {
+	for script, text := range nodeScripts(t) {
+		if err := scripttest.CheckFaults(text); err != nil {
 			t.Errorf("%s: %v", script, err)
 		}
 	}
+}
+
+// A task's container has the task's random ID in its name, so name=db picks another now and then.
+func TestScripts_PickContainersByTheStartOfTheirNames(t *testing.T) {
+	anywhere := regexp.MustCompile(`docker ps .*(-[aq]*f|--filter)[ =]name=\w+`)
+	for script, text := range nodeScripts(t) {
+		for _, command := range anywhere.FindAllString(text, -1) {
+			t.Errorf("%s: %s: want name=^NAME", script, command)
+		}
+	}
+}
+
+// nodeScripts returns the text of each script for real nodes, by its path.
+func nodeScripts(t *testing.T) map[string]string {
+	t.Helper()
+	texts := map[string]string{}
+	for _, dir := range []string{"appliance/testdata", "appliance/testdata/swarm", "appliance/testdata/reboot", "packaging/boottest/testdata"} {
+		scripts, _ := filepath.Glob(dir + "/*.txtar")
+		if len(scripts) == 0 {
+			t.Fatalf("found no script in %s", dir)
+		}
+		for _, script := range scripts {
+			text, err := os.ReadFile(script)
+			if err != nil {
+				t.Fatal(err)
+			}
+			texts[script] = string(text)
+		}
+	}
+	return texts
 }
