@@ -152,3 +152,24 @@ func TestSwarm_FrozenMachineStandsStill(t *testing.T) {
 		t.Error("the program ended by itself")
 	}
 }
+
+func TestSwarm_LosesPowerWithAFrozenContainer(t *testing.T) {
+	n := nodetest.NewSwarm(t, "/bin/false", "/bin/false").Add(t, "m1", "")
+	const freeze = `sleep 3456 >/dev/null 2>&1 &
+		group=/sys/fs/cgroup/freezer/container file=freezer.state frozen=FROZEN
+		[ -d /sys/fs/cgroup/freezer ] || group=/sys/fs/cgroup/container file=cgroup.freeze frozen=1
+		mkdir $group; echo $! >$group/cgroup.procs; echo $frozen >$group/$file`
+	if err := n.Do(func() error { return exec.Command("sh", "-ec", freeze).Run() }); err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		n.PowerOff(t)
+	}()
+	select {
+	case <-ended:
+	case <-time.After(time.Minute):
+		t.Fatal("the machine does not end")
+	}
+}
