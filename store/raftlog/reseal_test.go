@@ -141,7 +141,8 @@ func TestReseal_SurvivesKills(t *testing.T) {
 	shut(t, l)
 	ring.Rotate(newKey())
 	kills := 0
-	for after := time.Duration(0); ; after += 2 * time.Millisecond {
+	// The steps grow, or a machine that is ten times slower would take a hundred times as long.
+	for after := time.Duration(0); ; after += max(2*time.Millisecond, after/5) {
 		cmd := exec.CommandContext(t.Context(), os.Args[0])
 		cmd.Env = append(os.Environ(), resealDir+"="+cfg.Dir)
 		out, err := cmd.StderrPipe()
