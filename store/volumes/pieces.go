@@ -121,7 +121,7 @@ func newest(v *object.Volume, pieces, others []Piece) Piece {
 		return slices.ContainsFunc(pieces, func(o Piece) bool {
 			// An older disk that has run since is no ancestor, but it is the reason for the choice.
 			// Its epoch may be the higher one, since a home that joins again gets a new epoch.
-			witness := p.Serves(v) && o.Role == Aside && o.ID == v.ID || p.isHomeOf(v) && o.Serves(v)
+			witness := p.Serves(v) && coversAside(v, o, others) || p.isHomeOf(v) && o.Serves(v)
 			overlooked := v.Doubt == object.DoubtBehind && witness && o.continues(p)
 			return overlooked || descent.Compare(p.Lineage, o.Lineage) == descent.Ancestor
 		})
@@ -130,6 +130,14 @@ func newest(v *object.Volume, pieces, others []Piece) Piece {
 		latest = pieces
 	}
 	return slices.MaxFunc(latest, func(a, b Piece) int { return preference(v, &a, &b) })
+}
+
+// coversAside reports whether p, one of all pieces, was set aside from v, or has gone on from such
+// data under another record.
+func coversAside(v *object.Volume, p Piece, all []Piece) bool {
+	return !p.Serves(v) && slices.ContainsFunc(all, func(a Piece) bool {
+		return a.Role == Aside && a.ID == v.ID && descent.Covers(p.Lineage, a.Lineage)
+	})
 }
 
 // preference orders pieces of which neither descends from the other. The greater is the better.

@@ -63,6 +63,8 @@ func TestPromotions(t *testing.T) {
 		its     = volumes.Piece{Node: "b", Key: "its", Role: volumes.Aside, ID: "old", Lineage: "f:6", Written: 70}
 		later   = volumes.Piece{Node: "c", Key: "later", Role: volumes.Home, ID: "newer", Lineage: "r:9 n:4"}
 		missed  = volumes.Piece{Node: "c", Key: "missed", Role: volumes.Aside, Lineage: "r:7"}
+		heir    = volumes.Piece{Node: "b", Key: "heir", Role: volumes.Aside, ID: "newer", Lineage: "r:9 n:4:77"}
+		tainted = volumes.Piece{Node: "b", Key: "tainted", Role: volumes.Copy, Lineage: "r:3 x:4", Taken: 9}
 		joined  = volumes.Piece{Node: "a", Key: "joined", Role: volumes.Home, Lineage: "r:3 x:1", Epoch: 2}
 		emptied = volumes.Piece{Node: "a", Key: "emptied", Role: volumes.Home, Lineage: "r:9", Empty: true}
 		onA     = object.Volume{Home: "a", Epoch: 1}
@@ -83,6 +85,7 @@ func TestPromotions(t *testing.T) {
 		"nor one that may still run its task":        {v: onA, states: states{"a": swarm.NodeStateDisconnected}, pieces: pieces{standby}, want: "may still run"},
 		"an older disk loses, although it has run":   {v: behind, pieces: pieces{image, standby}, want: "standby copy"},
 		"also against what was set aside":            {v: object.Volume{Home: "a", Epoch: 1, Error: "behind", Doubt: object.DoubtBehind}, pieces: pieces{image, missed}, want: "missed kept"},
+		"and what went on from that, beside a copy":  {v: object.Volume{Home: "a", Epoch: 1, Error: "behind", Doubt: object.DoubtBehind}, pieces: pieces{image, missed, tainted, heir}, want: "heir kept"},
 		"and at a higher epoch":                      {v: object.Volume{Home: "a", Epoch: 2, Error: "behind", Doubt: object.DoubtBehind}, pieces: pieces{joined, standby}, want: "standby copy"},
 		"unless a user prefers it":                   {v: behind, pieces: pieces{image, standby}, choice: volumes.Choice{Node: "a"}, want: "image home"},
 		"a missing directory cannot be chosen":       {v: behind, pieces: pieces{standby}, choice: volumes.Choice{Node: "a"}, want: "has no whole copy"},
@@ -126,5 +129,13 @@ func TestLastCopiesOn(t *testing.T) {
 		if got := strings.Join(volumes.LastCopiesOn(s, "b"), ""); got != want || len(volumes.LastCopiesOn(s, "c")) > 0 {
 			t.Errorf("with a home that is %s: got %q", state, got)
 		}
+	}
+}
+
+func TestPromoted_KnowsTheSizeOfTheChosenData(t *testing.T) {
+	s := swarmWith(t, &object.Volume{ID: "id", Name: "pg"}, nil)
+	piece := volumes.Piece{Node: "a", Role: volumes.Aside, Size: 4096, Files: 3}
+	if v := volumes.Promoted(s, volumes.Promotion{Volume: volumes.Named(s, "pg"), Piece: piece}, nil); v.Size != 4096 || v.Files != 3 {
+		t.Errorf("got %d bytes in %d files", v.Size, v.Files)
 	}
 }

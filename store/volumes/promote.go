@@ -219,6 +219,9 @@ func Promoted(s *store.Snapshot, p Promotion, pieces []Piece) *object.Volume {
 	origin, source := p.origin()
 	Rehome(v, p.Node, origin)
 	v.Source = source
+	if p.Files >= 0 {
+		v.Size, v.Files = p.Size, p.Files // the home may lose them before it is measured
+	}
 	if origin == object.OriginCopy {
 		Overtaken(v, p.Taken)
 	} else {

@@ -127,8 +127,15 @@ func (r *round) emptied(v *object.Volume, home *dir) string {
 	}
 	// The node of its copy may have been removed, and be about to join again.
 	lacksWitness := rules.OptionsOf(v).Copies > 1 && !slices.ContainsFunc(v.Copies, func(c object.VolumeCopy) bool { return c.Taken != 0 })
-	if lacksWitness && v.Files > 0 && v.Size > 0 && !justChosen {
+	hadFiles := v.Files > 0 && v.Size > 0 && !justChosen
+	if lacksWitness && hadFiles {
 		return fmt.Sprintf("its directory on %s is empty, and was not when it was last measured", r.name(v.Home))
+	}
+	// A volume without copies has no other way back. That data is old, but it is more than none.
+	for _, node := range slices.Sorted(maps.Keys(r.disks.surveys)) {
+		if hadFiles && r.up(node) && slices.Contains(r.disks.surveys[node].Aside, v.Name) {
+			return fmt.Sprintf("its directory on %s is empty, and what %s has set aside is not", r.name(v.Home), r.name(node))
+		}
 	}
 	return ""
 }
@@ -155,7 +162,7 @@ func (r *round) behindBackup(v *object.Volume, home *dir) string {
 // checkUnused keeps a new volume from starting empty beside the data of an earlier one.
 func (r *round) checkUnused(v *object.Volume) {
 	if node := r.earlierData(v); node != "" {
-		v.Error = fmt.Sprintf("%s has data of an earlier volume of this name; skep volume promote %s takes it", r.name(node), v.Name)
+		v.Error = r.earlierError(v, node)
 		v.Doubt = object.DoubtEarlier
 		return
 	}
@@ -163,6 +170,10 @@ func (r *round) checkUnused(v *object.Volume) {
 	if v.Home == "" && r.mayCreate(v) {
 		v.Error, v.Doubt = "", ""
 	}
+}
+
+func (r *round) earlierError(v *object.Volume, node string) string {
+	return fmt.Sprintf("%s has data of an earlier volume of this name; skep volume promote %s takes it", r.name(node), v.Name)
 }
 
 // earlierData returns a node that has files under the name of a new volume, unless a user has
@@ -210,14 +221,21 @@ func (r *round) passedOver(v *object.Volume, d *dir) bool {
 
 // mayCreate reports whether a new volume may get an empty directory.
 func (r *round) mayCreate(v *object.Volume) bool {
-	if v.Doubt == object.DoubtEarlier {
-		for n := range r.snap.Nodes.All() {
-			if !r.up(n.ID) {
-				return false // it may be the one that has the data
-			}
+	unrefuted := v.Doubt == object.DoubtEarlier && !r.canRefute(v)
+	return !unrefuted && r.earlierData(v) == "" && r.allHeard()
+}
+
+// canRefute reports whether the nodes could tell that the earlier data, which v's error names, is gone.
+// To remove a node is not to decline its data: it may join again.
+func (r *round) canRefute(v *object.Volume) bool {
+	member := false
+	for n := range r.snap.Nodes.All() {
+		if !r.up(n.ID) {
+			return false // it may be the one that has the data
 		}
+		member = member || v.Error == r.earlierError(v, n.ID)
 	}
-	return r.earlierData(v) == "" && r.allHeard()
+	return member
 }
 
 // compared reports whether a home has been compared with all data that can be asked about.

@@ -58,6 +58,7 @@ func TestRound_TheNewestDataWins(t *testing.T) {
 	const earlier = "! c has data of an earlier volume of this name; skep volume promote pg takes it"
 	backedUp := object.Volume{Backup: object.BackupStatus{Last: &object.Backup{Node: "a", Taken: ago(time.Second), Size: 1}}}
 	fresh := object.Volume{Epoch: 1, Origin: object.OriginNew}
+	waiting := object.Volume{Epoch: 1, Origin: object.OriginNew, Doubt: object.DoubtEarlier, Error: earlier[len("! "):]}
 
 	for name, test := range map[string]struct {
 		world
@@ -110,6 +111,10 @@ func TestRound_TheNewestDataWins(t *testing.T) {
 			world{v: object.Volume{Options: map[string]string{"copies": "2"}, Files: 100, Size: 1}, held: held{"a": emptied}, nodes: states{"b": "removed", "c": "removed"}},
 			"a/2; ! its directory on a is empty, and was not when it was last measured",
 		},
+		"also without copies, beside what was set aside": {
+			world{v: object.Volume{Files: 100, Size: 1}, aside: "b", held: held{"a": emptied}}, "a/2; ! its directory on a is empty, and what b has set aside is not",
+		},
+		"unless it was empty before":   {world{aside: "b", held: held{"a": emptied}}, "a/2; confirm on a"},
 		"unless it may shrink":         {world{v: mayShrink, held: held{"a": emptied, "b": copyAt("r:8")}}, "a/2; standby b; confirm on a"},
 		"a backup shows an older disk": {world{v: backedUp, level: 4, held: held{"a": restarted("r:5")}}, "a/2; ! its last backup has data that a lacks, so a may have come back with an older disk"},
 		"and an emptied one":           {world{v: object.Volume{Backup: object.BackupStatus{Last: &object.Backup{Size: 1}}}, held: held{"a": emptied}}, "a/2; ! its directory on a is empty, and its last backup is not"},
@@ -127,6 +132,8 @@ func TestRound_TheNewestDataWins(t *testing.T) {
 		"when every node has answered":    {world{v: fresh, nodes: states{"c": "away"}}, "a/1 new"},
 		"not beside a former swarm's":     {world{v: fresh, held: held{"c": former}}, "a/1 new; " + earlier + "; set aside on c"},
 		"nor beside what was set aside":   {world{unused: true, aside: "c"}, "/0; " + earlier},
+		"nor once that node is removed":   {world{level: 4, v: waiting, nodes: states{"c": "removed"}}, "a/1 new; " + earlier},
+		"but once that data is removed":   {world{level: 4, v: waiting}, "a/1 new; " + earlier + "; activate on a"},
 		"data that comes late stays":      {world{level: 4, held: held{"a": homeAt("r:1"), "c": former}}, "a/2; ? earlier"},
 		"until a user has chosen":         {world{level: 4, v: object.Volume{Chosen: 1}, held: held{"a": homeAt("r:1"), "c": former}}, "a/2; set aside on c"},
 		"unless a user has declined that": {world{v: object.Volume{Epoch: 1, Origin: object.OriginNew, Chosen: 1}, aside: "c"}, "a/1 new; activate on a"},
