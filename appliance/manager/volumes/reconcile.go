@@ -19,6 +19,11 @@ func (r *round) reconcile(v *object.Volume) {
 	r.findHome(v)
 	r.listCopies(v)
 	r.checkCopies(v)
+	// Such a move would wait for the home's directory, and that for a user who is not asked during a move.
+	movesNothing := v.Origin == object.OriginNew && v.Move != nil && v.Move.Restore == nil
+	if movesNothing && r.earlierData(v) != "" {
+		rules.Abandon(v, "its data has not been chosen yet", r.now)
+	}
 	opened := v.Home != "" && v.Origin == "" && v.Rival == ""
 	switch {
 	case rules.Unused(v):
