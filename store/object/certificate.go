@@ -30,6 +30,8 @@ type Certificate struct {
 	Error   string
 	Failing int64
 	Order   ACMEOrder
+	// Asked is when a user asked for a renewal, until an attempt has begun.
+	Asked int64 `cbor:",omitempty" format:"4"`
 }
 
 // ACMEOrder is an order in progress, which a new leader continues.
@@ -39,6 +41,8 @@ type ACMEOrder struct {
 	PrivateKey []byte
 	// Proxies answer a request for the challenge Token with Answer.
 	Token, Answer string
+	// Record is the name of the TXT record of a DNS challenge, and Value its text, until it is removed.
+	Record, Value string `cbor:",omitempty" format:"4"`
 }
 
 // Kind implements [Object].

@@ -106,6 +106,9 @@ func (t *Task) Clone() Object {
 	c.Ports = slices.Clone(t.Ports)
 	c.Networks = cloneTaskNetworks(t.Networks)
 	c.Volumes = slices.Clone(t.Volumes)
+	if t.Await != nil {
+		c.Await = deepCopy(t.Await)
+	}
 	c.Status.PortStatus.Ports = slices.Clone(t.Status.PortStatus.Ports)
 	if cs := t.Status.ContainerStatus; cs != nil {
 		c.Status.ContainerStatus = new(*cs)

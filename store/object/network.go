@@ -39,6 +39,15 @@ type Network struct {
 	// PendingDelete marks a removed network that tasks which are shutting down
 	// still use.
 	PendingDelete bool
+	// Withheld are the addresses of ended tasks that absent nodes may still send to.
+	Withheld []WithheldAddress `cbor:",omitempty" format:"4"`
+}
+
+// WithheldAddress is an address that only a task of one service may get, until some nodes are back or removed.
+type WithheldAddress struct {
+	Address netip.Addr
+	Service string
+	Nodes   []string
 }
 
 // Option returns an option of the network's driver. ok is false if it is not set.

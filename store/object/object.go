@@ -211,6 +211,9 @@ type Service struct {
 	Rebalance int64 `cbor:",omitempty" format:"3"`
 	// Order and PreviousOrder are the order of start for Spec and PreviousSpec, or nil.
 	Order, PreviousOrder *StartOrder `cbor:",omitempty" format:"3"`
+	// RouteOptions is set if a route has a label that the proxy of level 3 lacks, so that no leader of
+	// that level meets one.
+	RouteOptions bool `cbor:",omitempty" format:"4"`
 }
 
 // Revision is one version of what a service's tasks run. It is written together
@@ -236,6 +239,8 @@ type Revision struct {
 	Bound []labelspec.Binding `cbor:",omitempty" format:"3"`
 	// PreDeploy marks the revision of a pre-deploy task, and keeps it from older nodes.
 	PreDeploy bool `cbor:",omitempty" format:"3"`
+	// Checks are those that the routes ask for.
+	Checks []Check `cbor:",omitempty" format:"4"`
 }
 
 // Task is one attempt to run a revision of a service. Its spec is that of the
@@ -271,6 +276,8 @@ type Task struct {
 	Leaving bool `cbor:"15,keyasint,omitempty"`
 	// Volumes are the volumes of the swarm that the task mounts, as they were when it was assigned.
 	Volumes []TaskVolume `cbor:"16,keyasint,omitempty" format:"3"`
+	// Await is only in the copy that is sent to the task's node, so it works at any level of the swarm.
+	Await *Await `cbor:"17,keyasint,omitempty" format:"4"`
 }
 
 // Secret is a secret with its data.

@@ -25,9 +25,32 @@ type Proxy struct {
 	Email     string
 	// NoSelfCheck orders certificates without first fetching the challenge by the public name.
 	NoSelfCheck bool
+	// Balancers are the ranges, in CIDR notation, whose connections begin with a header of the PROXY protocol.
+	Balancers []string `cbor:",omitempty" format:"4"`
+	// HealthPath is where each proxy tells a balancer whether to use it.
+	HealthPath string `cbor:",omitempty" format:"4"`
+	// LogSize is the room for the access log on each node's disk, in bytes. With 0 it is in memory only.
+	LogSize int64 `cbor:",omitempty" format:"4"`
+	// External binds a new account to one that the user has with the authority.
+	External *ExternalAccount `cbor:",omitempty" format:"4"`
+	// DNS are the providers that answer the authority's challenges for their zones.
+	DNS []DNSProvider `cbor:",omitempty" format:"4"`
 	// Account and Authority are written by the leader.
 	Account   ACMEAccount
 	Authority SiteAuthority
+}
+
+// ExternalAccount is an external account binding (RFC 8555, 7.3.4).
+type ExternalAccount struct {
+	KeyID string
+	MAC   []byte // secret
+}
+
+// DNSProvider can change the records of a zone.
+type DNSProvider struct {
+	Zone, Kind string
+	// Options depend on Kind. The values of Credentials are secret.
+	Options, Credentials map[string]string
 }
 
 // ACMEAccount is the swarm's account with an authority. Only managers have it.
