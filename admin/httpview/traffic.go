@@ -1,6 +1,9 @@
 package httpview
 
-import "time"
+import (
+	"net/netip"
+	"time"
+)
 
 // Counts are requests by the class of their status: 1xx is at index 0, and 5xx at index 4.
 type Counts [5]uint64
@@ -32,6 +35,16 @@ type Traffic struct {
 	Total, Recent map[string]Counts
 	// Refused counts connections, requests and datagrams by reason.
 	Refused map[string]uint64
+	// Tasks are by the name of the service and the task's address. A task stays a while after its end.
+	Tasks map[string]map[netip.Addr]Outcomes `json:",omitempty"`
+}
+
+// Outcomes are those of the latest requests that one task has had from one proxy.
+type Outcomes struct {
+	// Failed has a bit for each request, the latest lowest. It is set for a status of 500 or above.
+	Failed uint64
+	// Count is the number of those requests, up to 64.
+	Count int
 }
 
 // Request is a request that a proxy has answered.

@@ -4,6 +4,7 @@ package proxyhost
 import (
 	"context"
 	"log/slog"
+	"net/netip"
 
 	"skep/admin/httpview"
 	"skep/admin/problems"
@@ -32,9 +33,14 @@ func (h *Host) Traffic(ctx context.Context) (httpview.Traffic, error) {
 	t := httpview.Traffic{
 		Running: !s.Started.IsZero(), Connections: s.Connections, Refused: s.Refused,
 		Total: map[string]httpview.Counts{}, Recent: map[string]httpview.Counts{},
+		Tasks: map[string]map[netip.Addr]httpview.Outcomes{},
 	}
 	for service, counts := range s.Services {
 		t.Total[service], t.Recent[service] = httpview.Counts(counts.Total), httpview.Counts(counts.Recent)
+		t.Tasks[service] = map[netip.Addr]httpview.Outcomes{}
+		for addr, o := range counts.Tasks {
+			t.Tasks[service][addr] = httpview.Outcomes(o)
+		}
 	}
 	return t, err
 }

@@ -145,7 +145,8 @@ func TestServer_AnswersByHostAndPort(t *testing.T) {
 	}
 
 	pt.Await(t, "all have ended", func() bool { return s.Stats().OpenRequests == 0 })
-	pt.Equal(t, "counts", s.Stats().Services["a.test/"], proxy.ServiceStats{Total: proxy.Counts{0, 2, 7}, Recent: proxy.Counts{0, 2, 7}})
+	pt.Equal(t, "all counts", s.Stats().Services["a.test/"].Total, proxy.Counts{0, 2, 7})
+	pt.Equal(t, "recent counts", s.Stats().Services["a.test/"].Recent, proxy.Counts{0, 2, 7})
 	pt.Equal(t, "handshakes", s.Stats().Refused[proxy.RefusedHandshake], 6)
 	lines := s.Requests(0)
 	if text := fmt.Sprint(lines); strings.Contains(text, "secret") || !strings.Contains(text, "/%C3%A4") {

@@ -47,7 +47,11 @@ type Stats struct {
 }
 
 // ServiceStats counts the requests that have ended: since the start, and in the last [RecentTime].
-type ServiceStats struct{ Total, Recent Counts }
+type ServiceStats struct {
+	Total, Recent Counts
+	// Tasks are by address.
+	Tasks map[netip.Addr]Outcomes `json:",omitempty"`
+}
 
 // Counts are by class of status: 1xx is at index 0, and 5xx at index 4.
 type Counts [5]uint64
@@ -70,6 +74,7 @@ type Request struct {
 type counter struct {
 	total  Counts
 	recent *[buckets]bucket // nil until the first request
+	tasks  taskOutcomes
 }
 
 type bucket struct {
@@ -110,6 +115,9 @@ func (j *journal) follow(routes []Route) map[string]*counter {
 	for i := range routes {
 		keep(routes[i].Service)
 	}
+	for name, serving := range servingAddresses(routes) {
+		next[name].tasks = next[name].tasks.follow(serving, time.Now())
+	}
 	j.services = next
 	return next
 }
@@ -125,6 +133,7 @@ func (j *journal) record(c *counter, r *Request) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	c.add(class, period)
+	c.tasks.add(r)
 	if len(j.ring) < KeptRequests {
 		j.ring = append(j.ring, line{})
 	}
@@ -153,7 +162,7 @@ func (c *counter) add(class int, period int64) {
 }
 
 func (c *counter) stats(period int64) ServiceStats {
-	s := ServiceStats{Total: c.total}
+	s := ServiceStats{Total: c.total, Tasks: c.tasks.shown()}
 	for i := 0; c.recent != nil && i < buckets; i++ {
 		if b := &c.recent[i]; period-b.period < buckets {
 			for class, n := range b.counts {
