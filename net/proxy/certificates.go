@@ -62,6 +62,9 @@ func (s *Server) tlsConfig() *tls.Config {
 			if c := s.state.Load().certificateOf(hello.Conn.(*conn).serverName); c.usable() {
 				return c.get(), nil
 			}
+			if s.state.Load().awaitsAuthority(hello.Conn.(*conn).serverName) {
+				return standIn()
+			}
 			s.journal.refuse(RefusedHandshake)
 			return nil, nil // the client is told that the name is unknown
 		},

@@ -82,7 +82,7 @@ func wellFormed(r *http.Request, path string) bool {
 }
 
 func (x *exchange) serve() {
-	if token, ok := strings.CutPrefix(x.log.Path, httpspec.ChallengePath); ok && !x.conn.secure && x.state.challenges[token] != "" {
+	if token, ok := strings.CutPrefix(x.log.Path, httpspec.ChallengePath); ok && x.state.challenges[token] != "" {
 		x.reply(http.StatusOK, x.state.challenges[token])
 		return
 	}
