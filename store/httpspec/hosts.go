@@ -106,8 +106,6 @@ func (r *Route) checkHost(host string) error {
 		return errors.New("is also a host of the route")
 	case notAddress == nil && r.TLS != Off:
 		return fmt.Errorf("is an address, for which there is no certificate: use a name, or set %s to off", r.Label("tls"))
-	case Wildcard(host) && r.TLS == Auto:
-		return fmt.Errorf("is a wildcard, which needs a certificate from elsewhere: set %s to secret:NAME or internal", r.Label("tls"))
 	}
 	return nil
 }

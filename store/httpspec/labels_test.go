@@ -69,7 +69,6 @@ func TestParse_NamesTheWrongLabel(t *testing.T) {
 		"port=80|host=a.*.test":        "is not a name",
 		"port=80|host=192.168.1.500":   "is not a name",
 		"port=80|host=`a.test`":        "is not a name",
-		"port=80|host=*.a.test":        "is a wildcard, which needs",
 		"port=80|host=10.0.0.1":        "set skep.http.tls to off",
 		"host=a.test|port=0":           "is not a port",
 		"host=a.test|port=65536":       "is not a port",

@@ -104,6 +104,9 @@ func (d Draft) checkRoutes(spec swarm.ServiceSpec, now time.Time) error {
 	if object.IsJob(spec.Mode) {
 		return fmt.Errorf("label %s: a job has no routes", routes[0].Label("host"))
 	}
+	if err := d.checkWildcards(routes); err != nil {
+		return err
+	}
 	if err := d.checkSecrets(spec.Annotations, routes, now); err != nil {
 		return err
 	}

@@ -75,6 +75,7 @@ func TestCheck_ComparesWithOtherServices(t *testing.T) {
 		"host=b.test":                      "",
 		"host=a.test path=/api":            "",
 		"host=*.test tls=internal":         "",
+		"host=*.test":                      "label skep.http.tls: *.test is a wildcard",
 		"host=m.test":                      "",
 		"host=n.test":                      "n.test is already in use by service moved",
 		"host=b.test,A.test.":              "label skep.http.host: a.test is already in use by service shop",
