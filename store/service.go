@@ -23,6 +23,7 @@ func CreateService(tx *Tx, spec swarm.ServiceSpec, auth *registry.AuthConfig) *o
 	s.ID = ident.NewID()
 	s.Spec = object.Copy(spec)
 	s.Auth = auth
+	s.RouteOptions = usesRouteOptions(&s.Spec)
 	startJob(s, time.Now())
 	tx.Create(s)
 	tx.Create(revisionOf(s))
@@ -64,6 +65,13 @@ func RollbackService(tx *Tx, old *object.Service, automatic bool, message string
 	}
 	s.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: &now, Message: message}
 	put(tx, old, s, now)
+	if automatic && object.Needs(object.Service{RouteOptions: s.RouteOptions}) > tx.cluster().Level() {
+		// A version without the proxy has stored these labels, and the leader does not raise the level for them.
+		s.RouteOptions = false
+		for r := range tx.newRevisions(s) {
+			r.Routed, r.Checks = nil, nil
+		}
+	}
 	if automatic && tx.cluster().Level() == object.BaseFormat {
 		// The leader does not raise the level, so labels that an earlier version stored give no routes or addresses.
 		for r := range tx.newRevisions(s) {
@@ -105,6 +113,8 @@ func (tx *Tx) newRevisions(s *object.Service) iter.Seq[*object.Revision] {
 
 func put(tx *Tx, old, s *object.Service, now time.Time) {
 	startJob(s, now)
+	// A rollback can bring back the previous labels.
+	s.RouteOptions = usesRouteOptions(&s.Spec) || old.RouteOptions && usesRouteOptions(s.PreviousSpec)
 	if !sameRevision(old, s) {
 		s.SpecVersion = swarm.Version{}
 		tx.Create(revisionOf(s))
@@ -139,6 +149,7 @@ func revisionOf(s *object.Service) *object.Revision {
 		Routed:     httpspec.Ports(routes),
 		Options:    s.Options,
 		Bound:      bound,
+		Checks:     checksOf(routes),
 	}
 }
 
@@ -147,7 +158,7 @@ func sameRevision(a, b *object.Service) bool {
 	var enc [2][]byte
 	for i, s := range []*object.Service{a, b} {
 		var err error
-		if enc[i], err = object.Encode(revisionOf(s)); err != nil {
+		if enc[i], err = object.Encode(withoutHosts(revisionOf(s))); err != nil {
 			panic(fmt.Sprintf("encode revision of %s: %v", s.ID, err)) // these types always encode
 		}
 	}

@@ -28,6 +28,10 @@ type EdgeFact struct {
 // Proxy tells a node to run the proxy.
 type Proxy struct {
 	Trusted []netip.Prefix `cbor:"1,keyasint,omitempty"`
+	// The others are those of the stored settings. A node below format level 4 is not sent them.
+	Balancers  []netip.Prefix `cbor:"2,keyasint,omitempty" format:"4"`
+	HealthPath string         `cbor:"3,keyasint,omitempty" format:"4"`
+	LogSize    int64          `cbor:"4,keyasint,omitempty" format:"4"`
 }
 
 // Site is a service with routes. Its backends are the service's endpoints on the routing mesh.

@@ -96,7 +96,7 @@ func (r *Route) check() error {
 			return fmt.Errorf("label %s: %s %w", r.labelOf(host), host, err)
 		}
 	}
-	return nil
+	return r.checkOptions()
 }
 
 func (r *Route) checkHost(host string) error {

@@ -12,7 +12,8 @@ import (
 
 const (
 	prefix = "skep.http."
-	keys   = "host, port, path, strip, tls, protocol, allow, auth or redirect"
+	keys   = "host, port, path, strip, tls, protocol, allow, auth, redirect, check, judge, hsts, sticky, " +
+		"forward-auth, forward-auth-headers, request-header.HEADER or response-header.HEADER"
 )
 
 // Ours reports whether a label is meant for the proxy, also if it is misspelt.
@@ -35,7 +36,7 @@ func Parse(labels map[string]string) ([]Route, error) {
 	slices.Sort(ours)
 	named := map[string]*Route{}
 	for _, label := range ours {
-		if err := read(named, label, strings.TrimSpace(labels[label])); err != nil {
+		if err := read(named, labels, label); err != nil {
 			return nil, fmt.Errorf("label %s: %w", shorten(label), err)
 		}
 	}
@@ -50,14 +51,11 @@ func Parse(labels map[string]string) ([]Route, error) {
 }
 
 // read adds one label to its route.
-func read(named map[string]*Route, label, value string) error {
+func read(named map[string]*Route, labels map[string]string, label string) error {
 	rest, ok := strings.CutPrefix(label, prefix)
-	name, key, hasName := strings.Cut(rest, ".")
-	if !hasName {
-		name, key = "", rest
-	}
+	name, key, hasName := splitLabel(labels, rest)
 	switch {
-	case !ok || strings.Contains(key, "."):
+	case !ok || strings.Contains(key, ".") && !isHeaderKey(key):
 		return fmt.Errorf("unknown: want %sKEY or %sNAME.KEY, where KEY is %s", prefix, prefix, keys)
 	case hasName && !validLabel(name):
 		return errors.New("the name of a route has up to 63 lower-case letters, digits, dashes and underscores")
@@ -65,6 +63,10 @@ func read(named map[string]*Route, label, value string) error {
 		return fmt.Errorf("a service has at most %d routes", MaxRoutes)
 	case named[name] == nil:
 		named[name] = &Route{Name: name, Path: "/", TLS: Auto}
+	}
+	value := strings.TrimSpace(labels[label])
+	if isHeaderKey(key) {
+		return named[name].setHeader(key, value)
 	}
 	return named[name].set(key, value)
 }
@@ -84,15 +86,13 @@ func (r *Route) set(key, value string) (err error) {
 	case "tls":
 		r.TLS, r.Secret, err = parseTLS(value)
 	case "protocol":
-		if r.H2C = value == "h2c"; !r.H2C && value != "http" {
-			err = fmt.Errorf("%q is neither http nor h2c, which is for gRPC", shorten(value))
-		}
+		err = r.setProtocol(value)
 	case "allow":
 		r.Allow, err = ParseRanges(list(value))
 	case "auth":
 		r.Auth, err = secretName(strings.TrimPrefix(value, "secret:"))
 	default:
-		err = fmt.Errorf("unknown: the keys are %s", keys)
+		err = r.setOption(key, value)
 	}
 	return err
 }

@@ -108,6 +108,7 @@ func FuzzParse(f *testing.F) {
 	f.Add(site + "path=/a/b/|strip=1|redirect=www.A.test.")
 	f.Add("x.host=*.bücher.test,::1|x.port=1|x.tls=off|x.allow=::/0")
 	f.Add(site + "tls=secret:a|auth=b|protocol=h2c")
+	f.Add(site + "request-header.A=b|response-header.c=|hsts=preload|sticky=1|forward-auth=https://b.test/c?d|check=/")
 	f.Fuzz(func(t *testing.T, text string) {
 		given := labels(text)
 		routes, err := httpspec.Parse(given)
@@ -121,6 +122,9 @@ func FuzzParse(f *testing.F) {
 		for _, r := range routes {
 			odd := func(c rune) bool { return c <= ' ' || c > '~' || c == '/' || 'A' <= c && c <= 'Z' }
 			if len(r.Hosts) == 0 || r.Port == 0 || path.Clean("/"+r.Path) != r.Path || strings.ContainsFunc(strings.Join(r.Names(), ""), odd) {
+				t.Fatalf("accepted %+v", r)
+			}
+			if strings.ContainsAny(fmt.Sprint(r.Options), "\r\n\x00") {
 				t.Fatalf("accepted %+v", r)
 			}
 			again[r.Label("host")], again[r.Label("path")] = strings.Join(r.Hosts, ","), r.Path

@@ -62,6 +62,7 @@ type Route struct {
 	Allow []netip.Prefix `cbor:"10,keyasint,omitempty"`
 	// Auth is the secret that has the route's users; empty if it needs no password.
 	Auth string `cbor:"11,keyasint,omitempty"`
+	Options
 }
 
 // Names returns all hosts that the route answers for.

@@ -12,10 +12,15 @@ import (
 // edgeFormat is the format level of [wire.EdgeFact].
 const edgeFormat object.Format = 3
 
+// optionsFormat is the level of the options of routes, and of the proxy's settings other than Trusted.
+const optionsFormat object.Format = 4
+
 // edge has the facts about the proxy, the relay and floating addresses.
 type edge struct {
 	// common are the facts for all nodes, and sites those for the nodes that run the proxy.
 	common, sites feed
+	// olderSites has the facts of sites for the nodes below optionsFormat.
+	olderSites feed
 	// facts has the keys of the facts that each object gave.
 	facts map[store.Key][]factKey
 	// settings are those that the facts were derived with; nil while the proxy is not enabled.
@@ -24,7 +29,7 @@ type edge struct {
 }
 
 func newEdge() edge {
-	return edge{common: newFeed(), sites: newFeed(), facts: map[store.Key][]factKey{}, proxies: map[string]bool{}}
+	return edge{common: newFeed(), sites: newFeed(), olderSites: newFeed(), facts: map[store.Key][]factKey{}, proxies: map[string]bool{}}
 }
 
 // followEdge updates the facts that the changed objects give.
@@ -96,6 +101,9 @@ func (r *round) setEdge(of store.Key, facts []wire.EdgeFact) {
 			k.kind = kindCommon
 		}
 		item, err := wire.NetworkItem{Edge: &facts[i]}.Encoded()
+		if err == nil && k.kind == kindSite {
+			err = r.setOlder(k, facts[i], item)
+		}
 		if err != nil {
 			r.refused(err)
 			continue
@@ -105,13 +113,26 @@ func (r *round) setEdge(of store.Key, facts []wire.EdgeFact) {
 	}
 	for _, k := range r.edge.facts[of] {
 		if !slices.Contains(now, k) {
-			r.edge.feedOf(k).drop(k, gone(wire.NetworkItem{Edge: &wire.EdgeFact{ID: k.id}}), r.version)
+			deletion := gone(wire.NetworkItem{Edge: &wire.EdgeFact{ID: k.id}})
+			r.edge.feedOf(k).drop(k, deletion, r.version)
+			r.edge.olderSites.drop(k, deletion, r.version)
 			r.changed.All = true
 		}
 	}
 	if r.edge.facts[of] = now; len(now) == 0 {
 		delete(r.edge.facts, of)
 	}
+}
+
+// setOlder stores a fact for older proxies. item is its encoding, which most facts share with that form.
+func (r *round) setOlder(k factKey, f wire.EdgeFact, item wire.NetworkItem) (err error) {
+	if f.Proxy != nil || f.Site != nil {
+		if item, err = (wire.NetworkItem{Edge: withoutOptions(f)}).Encoded(); err != nil {
+			return err
+		}
+	}
+	r.edge.olderSites.set(k, item, r.version)
+	return nil
 }
 
 func (e *edge) feedOf(k factKey) *feed {
@@ -126,6 +147,8 @@ func (b *State) edgeFeeds(node string, c *Cursor) []*feed {
 	switch {
 	case c.Format < edgeFormat || b.unconnected[node]:
 		return nil
+	case b.edge.proxies[node] && c.Format < optionsFormat:
+		return []*feed{&b.edge.common, &b.edge.olderSites}
 	case b.edge.proxies[node]:
 		return []*feed{&b.edge.common, &b.edge.sites}
 	case len(b.edge.common.facts) > 0:

@@ -32,7 +32,9 @@ func edgeFacts(snap *store.Snapshot, k store.Key) []wire.EdgeFact {
 	case object.KindProxy:
 		if settings != nil {
 			trusted, _ := httpspec.ParseRanges(settings.Trusted) // it fails for none
-			return []wire.EdgeFact{{ID: id, Proxy: &wire.Proxy{Trusted: trusted}}}
+			balancers, _ := httpspec.ParseRanges(settings.Balancers)
+			p := &wire.Proxy{Trusted: trusted, Balancers: balancers, HealthPath: settings.HealthPath, LogSize: settings.LogSize}
+			return []wire.EdgeFact{{ID: id, Proxy: p}}
 		}
 	default:
 	}
@@ -86,4 +88,23 @@ func withCertificate(facts []wire.EdgeFact, id string, c *wire.Certificate) []wi
 		return facts
 	}
 	return append(facts, wire.EdgeFact{ID: id, Certificate: c})
+}
+
+// withoutOptions returns a fact for the proxies of a level below optionsFormat.
+func withoutOptions(f wire.EdgeFact) *wire.EdgeFact {
+	if f.Proxy != nil {
+		f.Proxy = &wire.Proxy{Trusted: f.Proxy.Trusted}
+	}
+	if f.Site != nil {
+		site := *f.Site
+		site.Routes = nil
+		for _, r := range f.Site.Routes {
+			if r.Spec.NeedsOptions() {
+				r.Users = nil
+			}
+			site.Routes = append(site.Routes, wire.Route{Spec: r.Spec.WithoutOptions(), Users: r.Users})
+		}
+		f.Site = &site
+	}
+	return &f
 }

@@ -1,0 +1,100 @@
+package httpspec
+
+import (
+	"errors"
+	"fmt"
+	"net/textproto"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// The keys that are followed by a dot and the name of a header.
+const (
+	requestHeader  = "request-header"
+	responseHeader = "response-header"
+)
+
+const (
+	maxHeaders     = 32
+	maxHeaderName  = 100
+	maxHeaderValue = 8 << 10
+)
+
+// Header is a header that a route sets, or removes if Value is empty. Name is in its canonical form.
+type Header struct {
+	Name  string `cbor:"1,keyasint,omitempty"`
+	Value string `cbor:"2,keyasint,omitempty"`
+}
+
+// splitLabel returns the route and the key of a label without its prefix. The key of a header includes
+// the header's name.
+func splitLabel(labels map[string]string, rest string) (name, key string, hasName bool) {
+	name, key, hasName = strings.Cut(rest, ".")
+	// A route may have the name of one of those keys. Then it has a host and a port, as no list of headers does.
+	isRoute := labels[prefix+name+".host"] != "" && labels[prefix+name+".port"] != ""
+	if !hasName || isHeaderKey(rest) && !isRoute {
+		return "", rest, false
+	}
+	return name, key, true
+}
+
+func isHeaderKey(key string) bool {
+	return strings.HasPrefix(key, requestHeader+".") || strings.HasPrefix(key, responseHeader+".")
+}
+
+// setHeader does not repeat a wrong value, which may be a password.
+func (o *Options) setHeader(key, value string) error {
+	o.given = true
+	kind, text, _ := strings.Cut(key, ".")
+	headers := &o.RequestHeaders
+	if kind == responseHeader {
+		headers = &o.ResponseHeaders
+	}
+	name, err := parseHeaderName(text)
+	switch {
+	case err != nil:
+		return err
+	case len(value) > maxHeaderValue || !utf8.ValidString(value) || strings.ContainsFunc(value, unicode.IsControl):
+		return fmt.Errorf("the value of a header is one line of up to %d KiB, without control characters", maxHeaderValue>>10)
+	case hasHeader(*headers, name):
+		return errors.New("another label names the same header")
+	case len(*headers) == maxHeaders:
+		return fmt.Errorf("a route sets at most %d headers in each direction", maxHeaders)
+	}
+	*headers = append(*headers, Header{Name: name, Value: value})
+	return nil
+}
+
+func hasHeader(headers []Header, name string) bool {
+	return slices.ContainsFunc(headers, func(h Header) bool { return h.Name == name })
+}
+
+func parseHeaderName(text string) (string, error) {
+	odd := func(c rune) bool { return !nameChar(c) && (c < 'A' || c > 'Z') }
+	if text == "" || len(text) > maxHeaderName || strings.ContainsFunc(text, odd) {
+		return "", fmt.Errorf("%q is not the name of a header, which has letters, digits, dashes and underscores", shorten(text))
+	}
+	name := textproto.CanonicalMIMEHeaderKey(text)
+	switch name {
+	case "Host", "Content-Length", "Transfer-Encoding", "Connection", "Proxy-Connection", "Keep-Alive", "Upgrade", "Te", "Trailer", "Expect", "Http2-Settings":
+		return "", fmt.Errorf("only the proxy sets %s, because it decides where a message goes or ends", name)
+	}
+	return name, nil
+}
+
+func parseHeaderNames(value string) (names []string, err error) {
+	texts := list(value)
+	if len(texts) == 0 || len(texts) > maxHeaders {
+		return nil, fmt.Errorf("want 1 to %d names of headers such as Remote-User, separated by commas", maxHeaders)
+	}
+	for _, text := range texts {
+		name, err := parseHeaderName(text)
+		if err != nil {
+			return nil, err
+		}
+		names = append(names, name)
+	}
+	return names, nil
+}

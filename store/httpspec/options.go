@@ -1,0 +1,157 @@
+package httpspec
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"net/url"
+	"reflect"
+	"slices"
+	"strings"
+)
+
+// Options are the parts of a route that are new in format level 4.
+type Options struct {
+	// HTTPS is set if the tasks speak TLS.
+	HTTPS bool `cbor:"12,keyasint,omitempty" json:",omitempty" format:"4"`
+	// RequestHeaders and ResponseHeaders replace those of the client and of the task.
+	RequestHeaders  []Header `cbor:"13,keyasint,omitempty" json:",omitempty" format:"4"`
+	ResponseHeaders []Header `cbor:"14,keyasint,omitempty" json:",omitempty" format:"4"`
+	// HSTS is the value of Strict-Transport-Security.
+	HSTS string `cbor:"15,keyasint,omitempty" json:",omitempty" format:"4"`
+	// Sticky is the SameSite attribute of the cookie that keeps a client with its task; empty for no cookie.
+	Sticky string `cbor:"16,keyasint,omitempty" json:",omitempty" format:"4"`
+	// AuthHost and AuthTarget say which route is asked about each request. The target is a path, and may
+	// have a query. AuthHeaders are copied from the answer to the request.
+	AuthHost    string   `cbor:"17,keyasint,omitempty" json:",omitempty" format:"4"`
+	AuthTarget  string   `cbor:"18,keyasint,omitempty" json:",omitempty" format:"4"`
+	AuthHeaders []string `cbor:"19,keyasint,omitempty" json:",omitempty" format:"4"`
+	// Check is a path that a new task has to answer well, and may have a query. Unjudged keeps the route's
+	// requests from failing an update. The proxy ignores both.
+	Check    string `cbor:"20,keyasint,omitempty" json:",omitempty" format:"4"`
+	Unjudged bool   `cbor:"21,keyasint,omitempty" json:",omitempty" format:"4"`
+
+	// given is set by any label of an option. Level 3 can't read one that has the default value either.
+	given bool
+}
+
+// UsesOptions reports whether routes from [Parse] have a label that format level 3 does not know.
+func UsesOptions(routes []Route) bool {
+	return slices.ContainsFunc(routes, func(r Route) bool { return r.given })
+}
+
+// NeedsOptions reports whether a proxy that lacks the options must not serve the route. Without a
+// sticky cookie it is served less well, but as safely.
+func (r *Route) NeedsOptions() bool {
+	harmless := Options{Sticky: r.Sticky, Check: r.Check, Unjudged: r.Unjudged, given: r.given}
+	return !reflect.DeepEqual(r.Options, harmless)
+}
+
+// WithoutOptions returns the route for a proxy of level 3. One that needs its options admits nobody,
+// provided that it is given no users. If it were left out, a route with a shorter path would get its requests.
+func (r *Route) WithoutOptions() Route {
+	older := *r
+	older.Options = Options{}
+	if r.NeedsOptions() {
+		older.Allow = []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 32)}
+		older.Auth = "nobody" // a trusted proxy may claim any address
+	}
+	return older
+}
+
+// Protocol returns what the route speaks to its tasks: http, h2c or https.
+func (r *Route) Protocol() string {
+	switch {
+	case r.H2C:
+		return "h2c"
+	case r.HTTPS:
+		return "https"
+	}
+	return "http"
+}
+
+func (r *Route) setProtocol(value string) error {
+	r.H2C = value == "h2c"
+	r.HTTPS = value == "https"
+	r.given = r.given || r.HTTPS
+	if value != r.Protocol() {
+		return fmt.Errorf("%q is not http, https or h2c, which is for gRPC", shorten(value))
+	}
+	return nil
+}
+
+func (o *Options) setOption(key, value string) (err error) {
+	o.given = true
+	switch key {
+	case "hsts":
+		const year = "max-age=31536000"
+		o.HSTS, err = parseWord(value, "true, false, subdomains or preload", map[string]string{
+			"true": year, "subdomains": year + "; includeSubDomains", "preload": year + "; includeSubDomains; preload",
+		})
+	case "sticky":
+		o.Sticky, err = parseWord(value, "true, false or cross-site", map[string]string{"true": "Lax", "cross-site": "None"})
+	case "forward-auth":
+		o.AuthHost, o.AuthTarget, err = parseAuthURL(value)
+	case "forward-auth-headers":
+		o.AuthHeaders, err = parseHeaderNames(value)
+	case "check":
+		o.Check, err = ParseTarget(value)
+	case "judge":
+		var judged bool
+		judged, err = parseBool(value)
+		o.Unjudged = !judged
+	case requestHeader, responseHeader:
+		err = fmt.Errorf("the name of the header is missing, as in %s.X-Name", key)
+	default:
+		err = fmt.Errorf("unknown: the keys are %s", keys)
+	}
+	return err
+}
+
+// parseWord returns the meaning of a word, and "" for false.
+func parseWord(value, want string, meanings map[string]string) (string, error) {
+	if on, err := parseBool(value); err == nil && !on {
+		return "", nil
+	} else if on {
+		value = "true"
+	}
+	if meanings[value] == "" {
+		return "", fmt.Errorf("%q is not %s", shorten(value), want)
+	}
+	return meanings[value], nil
+}
+
+// ParseTarget checks a path that may have a query.
+func ParseTarget(value string) (string, error) {
+	_, err := url.ParseRequestURI(value)
+	odd := func(c rune) bool { return c <= ' ' || c > '~' || c == '#' }
+	if err != nil || !strings.HasPrefix(value, "/") || len(value) > MaxPath || strings.ContainsFunc(value, odd) {
+		return "", fmt.Errorf("%q is not a path such as /health: it begins with a slash, and has up to %d characters of ASCII without spaces", shorten(value), MaxPath)
+	}
+	return value, nil
+}
+
+// parseAuthURL does not repeat a wrong value, which may have a password.
+func parseAuthURL(value string) (host, target string, err error) {
+	scheme, rest, _ := strings.Cut(value, "://")
+	name, path, _ := strings.Cut(rest, "/")
+	host, ok := parseHost(name)
+	if !ok || Wildcard(host) || scheme != "http" && scheme != "https" {
+		return "", "", errors.New("want the URL of a route of this swarm, without a port, such as https://auth.example.com/verify: " +
+			"give the service that authenticates a route, and name its host")
+	}
+	target, err = ParseTarget("/" + path)
+	return host, target, err
+}
+
+func (r *Route) checkOptions() error {
+	switch {
+	case r.HSTS != "" && r.TLS == Off:
+		return fmt.Errorf("label %s: browsers ignore it without TLS, and %s is off", r.Label("hsts"), r.Label("tls"))
+	case r.HSTS != "" && hasHeader(r.ResponseHeaders, "Strict-Transport-Security"):
+		return fmt.Errorf("label %s: another label also sets Strict-Transport-Security", r.Label("hsts"))
+	case len(r.AuthHeaders) > 0 && r.AuthHost == "":
+		return fmt.Errorf("label %s: there is nothing to copy without %s", r.Label("forward-auth-headers"), r.Label("forward-auth"))
+	}
+	return nil
+}

@@ -1,0 +1,68 @@
+package httpspec_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"skep/store/httpspec"
+)
+
+func TestParse_ReadsOptions(t *testing.T) {
+	for text, c := range map[string]struct {
+		want   string
+		closed bool // on a proxy that lacks options
+	}{
+		"request-header.x-env=a: b, c|request-header.Cookie=": {want: "RequestHeaders:[{Name:Cookie Value:} {Name:X-Env Value:a: b, c}]", closed: true},
+		"response-header.allow=GET\n":                         {want: "ResponseHeaders:[{Name:Allow Value:GET}]", closed: true},
+		"hsts=true":                                           {want: "HSTS:max-age=31536000 ", closed: true},
+		"hsts=false":                                          {want: "HSTS: "},
+		"protocol=https":                                      {want: "HTTPS:true", closed: true},
+		"sticky=true":                                         {want: "Sticky:Lax"},
+		"check=/up?deep=1|judge=false":                        {want: "Check:/up?deep=1 Unjudged:true"},
+		"judge=true":                                          {want: "Unjudged:false"},
+
+		"forward-auth=https://Auth.test/v?a=b|forward-auth-headers=remote-user": {want: "AuthHost:auth.test AuthTarget:/v?a=b AuthHeaders:[Remote-User]", closed: true},
+	} {
+		for _, given := range []string{site + text, "api." + strings.ReplaceAll(site+text, "|", "|api.")} {
+			routes, err := httpspec.Parse(labels(given))
+			if err != nil || len(routes) != 1 || !strings.Contains(fmt.Sprintf("%+v", routes[0]), c.want) || !httpspec.UsesOptions(routes) {
+				t.Fatalf("%s: got %+v, %v", given, routes, err)
+			}
+			if older := routes[0].WithoutOptions(); (older.Auth != "") != c.closed || older.NeedsOptions() {
+				t.Errorf("%s: an older proxy gets %+v", given, older)
+			}
+		}
+	}
+	routes, err := httpspec.Parse(labels("request-header.host=a.test|request-header.port=1|request-header.protocol=h2c"))
+	if err != nil || routes[0].Name != "request-header" || httpspec.UsesOptions(routes) {
+		t.Errorf("a route with the name of a key: %+v, %v", routes, err)
+	}
+}
+
+func TestParse_NamesTheWrongOption(t *testing.T) {
+	for text, want := range map[string]string{
+		"request-header.A=secret\r\nB: 2":       "skep.http.request-header.A: the value of a header is one line",
+		"response-header.A=secret\x00":          "is one line",
+		"response-header.A B=1":                 "is not the name of a header",
+		"response-header.=1":                    "is not the name of a header",
+		"response-header=A: 1":                  "the name of the header is missing",
+		"request-header.host=b.test":            "only the proxy sets Host",
+		"response-header.content-length=1":      "only the proxy sets Content-Length",
+		"request-header.A=1|request-header.a=":  "names the same header",
+		"hsts=yes":                              "is not true, false, subdomains or preload",
+		"hsts=true|tls=off":                     "skep.http.hsts: browsers ignore it",
+		"sticky=JSESSIONID":                     "is not true, false or cross-site",
+		"forward-auth=http://authelia:9091/api": "want the URL of a route",
+		"forward-auth=https://a:secret@b.test/": "want the URL of a route",
+		"forward-auth=https://b.test/a b":       "is not a path",
+		"forward-auth-headers=Remote-User":      "nothing to copy",
+		"check=health":                          "skep.http.check: \"health\" is not a path",
+		"check=/%zz":                            "is not a path",
+		"judge=no":                              "neither true nor false",
+	} {
+		if _, err := httpspec.Parse(labels(site + text)); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%q: got %v, want %s", text, err, want)
+		}
+	}
+}
