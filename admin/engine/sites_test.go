@@ -18,6 +18,10 @@ func (busyProxy) Traffic(context.Context) (httpview.Traffic, error) {
 	return httpview.Traffic{Running: true, Recent: map[string]httpview.Counts{"web": {1: 7, 4: 2}}}, nil
 }
 
+func (busyProxy) Logged(context.Context, httpview.Filter, int) ([]httpview.Request, error) {
+	return nil, nil
+}
+
 func (busyProxy) Requests(context.Context, uint64) ([]httpview.Request, error) { return nil, nil }
 
 func routedService(name, host, more string) string {

@@ -42,8 +42,11 @@ func leader() Sample {
 	job := swarm.Service{ServiceStatus: &swarm.ServiceStatus{DesiredTasks: 3, RunningTasks: 2}}
 	job.Spec.Name, job.Spec.Mode.ReplicatedJob = "job", &swarm.ReplicatedJob{}
 	return Sample{
-		Host:  &Host{},
-		Proxy: httpview.Traffic{Running: true, Total: map[string]httpview.Counts{"web": {4: 3}}, Refused: map[string]uint64{"full": 1}},
+		Host: &Host{},
+		Proxy: httpview.Traffic{
+			Routes:  []httpview.RouteTraffic{{Service: "web"}},
+			Running: true, Total: map[string]httpview.Counts{"web": {4: 3}}, Refused: map[string]uint64{"full": 1},
+		},
 		Facts: problems.Facts{
 			Now: time.Unix(100, 0), Memory: new(problems.Memory),
 			Nodes: []swarm.Node{{ID: "m2", ManagerStatus: &swarm.ManagerStatus{}}}, Services: []swarm.Service{job}, Network: &object.NetworkHealth{},

@@ -5,7 +5,10 @@ import (
 	"maps"
 	"slices"
 
+	dto "github.com/prometheus/client_model/go"
+
 	"skep/admin/httpview"
+	"skep/store/latency"
 )
 
 // proxy adds the counters of this node's proxy.
@@ -20,9 +23,24 @@ func (f *families) proxy(t httpview.Traffic) {
 			f.counter("skep_http_requests_total", "Requests that the proxy has answered.", float64(n), l)
 		}
 	}
+	for _, r := range t.Routes {
+		f.add("skep_http_response_seconds", "Time until a task's response began.", dto.MetricType_HISTOGRAM,
+			&dto.Metric{Label: labels("service", r.Service, "route", r.Name), Histogram: histogramOf(r.Total)})
+	}
+	f.counter("skep_http_unlogged_total", "Requests that the access log lacks.", float64(t.Unlogged), nil)
 	for _, reason := range slices.Sorted(maps.Keys(t.Refused)) {
 		f.counter("skep_http_refused_total", "Connections, requests and datagrams that the proxy has refused.", float64(t.Refused[reason]), labels("reason", reason))
 	}
+}
+
+func histogramOf(h latency.Histogram) *dto.Histogram {
+	shown := &dto.Histogram{SampleCount: new(h.Count()), SampleSum: new(h.Sum.Seconds())}
+	var below uint64
+	for i, n := range h.Counts[:latency.Buckets-1] {
+		below += n
+		shown.Bucket = append(shown.Bucket, &dto.Bucket{UpperBound: new(latency.Bound(i).Seconds()), CumulativeCount: new(below)})
+	}
+	return shown
 }
 
 // siteCertificates adds the certificates of routes. status may be nil.

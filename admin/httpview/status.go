@@ -2,7 +2,11 @@
 // problems and the metrics share with the node.
 package httpview
 
-import "time"
+import (
+	"time"
+
+	"skep/store/latency"
+)
 
 // The paths of the routes. Traffic and Requests are about one node.
 const (
@@ -31,6 +35,10 @@ type Settings struct {
 	Email, Directory     string
 	Constraints, Trusted []string
 	SelfCheck            bool
+	// Balancers speak the PROXY protocol. LogSize is the room for each node's access log, in bytes.
+	Balancers  []string `json:",omitempty"`
+	HealthPath string   `json:",omitempty"`
+	LogSize    int64    `json:",omitempty"`
 }
 
 // Change is the body of a request that enables the proxy. A field that is nil keeps its value.
@@ -40,6 +48,9 @@ type Change struct {
 	Roots                *string
 	Constraints, Trusted *[]string
 	SelfCheck            *bool
+	Balancers            *[]string `json:",omitempty"`
+	HealthPath           *string   `json:",omitempty"`
+	LogSize              *int64    `json:",omitempty"`
 }
 
 // Node is a node that is to run the proxy.
@@ -48,6 +59,8 @@ type Node struct {
 	Up       bool
 	// Error is why the counts lack those of a node that is up.
 	Error string `json:",omitempty"`
+	// Lacks says which settings and labels its version can't follow.
+	Lacks []string `json:",omitempty"`
 }
 
 // Route is a route of a service.
@@ -63,12 +76,24 @@ type Route struct {
 	TLS string
 	// Restricted is set if the route has allowed ranges, and Auth if it needs a password.
 	Restricted, Auth bool
+	// ForwardAuth is set if another route decides who is admitted.
+	ForwardAuth bool `json:",omitempty"`
 	// Backends counts the tasks that take requests.
 	Backends int
 	// Recent counts the requests of the last five minutes to all routes of the service, on all nodes.
 	Recent Counts
+	// Latency is that of this route alone, in the same time. It is zero without a response.
+	Latency Latency `json:",omitzero"`
 	// Error is why the route is not served as its labels say.
 	Error string `json:",omitempty"`
+}
+
+// Latency has percentiles of the time until a task's response began.
+type Latency struct{ P50, P95, P99 time.Duration }
+
+// LatencyOf estimates the percentiles of a histogram.
+func LatencyOf(h latency.Histogram) Latency {
+	return Latency{P50: h.Quantile(0.5), P95: h.Quantile(0.95), P99: h.Quantile(0.99)}
 }
 
 // The states of a certificate.

@@ -3,6 +3,8 @@ package httpview
 import (
 	"net/netip"
 	"time"
+
+	"skep/store/latency"
 )
 
 // Counts are requests by the class of their status: 1xx is at index 0, and 5xx at index 4.
@@ -37,6 +39,16 @@ type Traffic struct {
 	Refused map[string]uint64
 	// Tasks are by the name of the service and the task's address. A task stays a while after its end.
 	Tasks map[string]map[netip.Addr]Outcomes `json:",omitempty"`
+	// Routes are those whose tasks have answered.
+	Routes []RouteTraffic `json:",omitempty"`
+	// Unlogged counts the requests that the access log lacks.
+	Unlogged uint64 `json:",omitempty"`
+}
+
+// RouteTraffic has the times that a route's tasks took to begin their responses.
+type RouteTraffic struct {
+	Service, Name string
+	Total, Recent latency.Histogram
 }
 
 // Outcomes are those of the latest requests that one task has had from one proxy.
@@ -58,4 +70,8 @@ type Request struct {
 	Status             int
 	Bytes              int64
 	Service            string
+	// Task is the ID of the task that answered, or failed to.
+	Task string `json:",omitempty"`
+	// Cause is why the proxy has answered itself, or has cut the response.
+	Cause string `json:",omitempty"`
 }

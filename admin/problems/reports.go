@@ -110,7 +110,7 @@ func (r Report) of(f Facts, n swarm.Node) (all []Problem) {
 		p.What = fmt.Sprintf("node %s: %s", name(n), p.What)
 		if command, comment, _ := strings.Cut(p.Hint, "  #"); takesNode(command) {
 			p.Hint = strings.TrimSuffix(fmt.Sprintf("%s --node %s  #%s", command, quoted(name(n)), comment), "  #")
-		} else if p.Hint != "" && !strings.HasPrefix(p.Hint, "on ") {
+		} else if p.Hint != "" && !strings.HasPrefix(p.Hint, "on ") && !strings.HasPrefix(p.Hint, "skep http logs") { // that needs a manager
 			p.Hint = fmt.Sprintf("on %s: %s", name(n), p.Hint)
 		}
 		all = append(all, p)

@@ -27,6 +27,12 @@ func sites(f Facts) (all []Problem) {
 			WithDetails("its constraints are: "+strings.Join(h.Settings.Constraints, ", ")).
 			WithHint("skep http enable --constraint ''  # runs it on all nodes"))
 	}
+	for _, n := range h.Nodes {
+		if n.Up && len(n.Lacks) > 0 {
+			all = append(all, New(ProxyTooOld, n.Name).OnNode(n.Name).WithDetails(n.Lacks...).
+				WithHint("docker node inspect --pretty "+n.ID+"  # shows its version"))
+		}
+	}
 	for _, r := range h.Routes {
 		if r.Error != "" {
 			all = append(all, New(RouteUnserved, r.Service, r.Error).WithPart(r.Name).WithHint("skep http ls  # shows all routes"))

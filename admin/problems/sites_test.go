@@ -30,6 +30,7 @@ func TestFind_SitesThatAreNotServed(t *testing.T) {
 		{func(s *httpview.Status) { s.Enabled = false }, "the proxy is not enabled  [the services are web]"},
 		{func(s *httpview.Status) { s.Enabled, s.Routes = false, nil }, ""},
 		{func(s *httpview.Status) { s.Nodes[0].Up = false }, "no node that is up runs the HTTP proxy"},
+		{func(s *httpview.Status) { s.Nodes[0].Lacks = []string{"it answers 403"} }, "is too old for settings of the proxy"},
 		{func(s *httpview.Status) { s.Routes[1].Error = "in use" }, "a route of service web is not served: in use"},
 	} {
 		f.HTTP = &httpview.Status{Enabled: true, Nodes: []httpview.Node{{Up: true}}, Routes: []httpview.Route{{Service: "web"}, {Service: "web"}}}

@@ -70,6 +70,7 @@ func (d *desired) proxy() (c proxy.Config) {
 		switch {
 		case f.Proxy != nil:
 			c.HTTP, c.Trusted = true, f.Proxy.Trusted
+			c.Balancers, c.HealthPath, c.LogSize = f.Proxy.Balancers, f.Proxy.HealthPath, f.Proxy.LogSize
 		case f.Site != nil:
 			sites = append(sites, f.Site)
 		case f.Certificate != nil:
@@ -87,11 +88,25 @@ func (d *desired) proxy() (c proxy.Config) {
 	}
 	slices.SortStableFunc(sites, func(a, b *wire.Site) int { return cmp.Compare(a.Created, b.Created) })
 	for _, s := range sites {
+		tasks := taskIDs(by[s.Service])
 		for _, r := range s.Routes {
-			c.Routes = append(c.Routes, proxy.Route{Route: r.Spec, Service: s.Name, Users: r.Users, Backends: routeBackends(s, r.Spec.Port, by[s.Service])})
+			c.Routes = append(c.Routes, proxy.Route{
+				Route: r.Spec, Service: s.Name, Users: r.Users, Backends: routeBackends(s, r.Spec.Port, by[s.Service]), Tasks: tasks,
+			})
 		}
 	}
 	return c
+}
+
+// taskIDs returns the IDs of the tasks that take requests, by address.
+func taskIDs(endpoints []backendRecord) map[netip.Addr]string {
+	ids := map[netip.Addr]string{}
+	for _, e := range endpoints {
+		if a, ok := sameFamily(netip.IPv4Unspecified(), e.Addresses); ok && e.backend == active {
+			ids[a] = e.ID
+		}
+	}
+	return ids
 }
 
 // routeBackends returns the tasks that take requests for a port of a site.

@@ -5,26 +5,38 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"sync"
 
 	"skep/admin/httpview"
 	"skep/admin/problems"
 	"skep/appliance/datadir"
 	"skep/exec/containers/nodecgroup"
+	"skep/net/proxy"
+	"skep/net/proxy/accesslog"
 	"skep/net/proxy/process"
 )
 
 // Host is the node's side of its proxy.
 type Host struct {
 	*process.Supervisor
+	log *accesslog.Log
 }
 
 // New returns a host, which starts a proxy only when it is given something to serve.
 func New(dir *datadir.Dir, logger *slog.Logger) *Host {
-	return &Host{Supervisor: process.New(process.Config{
+	return &Host{log: accesslog.New(dir.Join("access-log")), Supervisor: process.New(process.Config{
 		RunDir:  dir.Join("run"),
 		Confine: func(pid int) error { return nodecgroup.MoveToProxy(dir.Cgroup(), pid, process.MemoryLimit) },
 		Logger:  logger,
 	})}
+}
+
+// Run looks after the proxy, and writes its access log.
+func (h *Host) Run(ctx context.Context) error {
+	var collecting sync.WaitGroup
+	defer collecting.Wait()
+	collecting.Go(func() { _ = h.Collect(ctx, h.log) }) // both end with ctx alone
+	return h.Supervisor.Run(ctx)
 }
 
 // Traffic returns the proxy's counters.
@@ -42,20 +54,39 @@ func (h *Host) Traffic(ctx context.Context) (httpview.Traffic, error) {
 			t.Tasks[service][addr] = httpview.Outcomes(o)
 		}
 	}
+	for _, r := range s.Routes {
+		t.Routes = append(t.Routes, httpview.RouteTraffic(r))
+	}
+	t.Unlogged = s.Unlogged
 	return t, err
 }
 
 // Requests returns those of the latest requests whose sequence number is above after.
 func (h *Host) Requests(ctx context.Context, after uint64) ([]httpview.Request, error) {
 	requests, err := h.Supervisor.Requests(ctx, after)
+	return show(requests), err
+}
+
+// Logged returns the newest requests that a filter selects, from the disk and from the proxy's memory.
+func (h *Host) Logged(ctx context.Context, f httpview.Filter, most int) ([]httpview.Request, error) {
+	recent, _ := h.Supervisor.Requests(ctx, 0) // the disk matters most when the proxy has failed
+	requests, err := h.log.Read(ctx, accesslog.Query{
+		Since: f.Since, Until: f.Until, Most: most,
+		Match: func(r *proxy.Request) bool { return f.Match(r.Service, r.Time, r.Status, r.Duration) },
+	}, recent)
+	return show(requests), err
+}
+
+func show(requests []proxy.Request) []httpview.Request {
 	shown := make([]httpview.Request, len(requests))
 	for i, r := range requests {
 		shown[i] = httpview.Request{
 			Sequence: r.Sequence, Time: r.Time, Duration: r.Duration, Client: r.Client.String(),
 			Method: r.Method, Host: r.Host, Path: r.Path, Status: r.Status, Bytes: r.Bytes, Service: r.Service,
+			Task: r.Task, Cause: r.Cause,
 		}
 	}
-	return shown, err
+	return shown
 }
 
 // Problems returns what keeps the proxy from serving. h may be nil.
@@ -71,7 +102,10 @@ func (h *Host) Problems() (all []problems.Problem) {
 		}
 		all = append(all, p)
 	}
-	return all
+	if err := h.log.Err(); err != nil {
+		all = append(all, problems.New(problems.AccessLogFails, "", err).WithHint("skep system df  # shows what fills the disk"))
+	}
+	return append(all, troubles(h.Troubles())...)
 }
 
 // partOf tells a fault from the others that a proxy can have at the same time.

@@ -21,6 +21,12 @@ type Config struct {
 	HTTP bool
 	// Trusted are the clients whose X-Forwarded headers are believed.
 	Trusted []netip.Prefix
+	// Balancers are the peers whose connections begin with a header of the PROXY protocol.
+	Balancers []netip.Prefix `json:",omitempty"`
+	// HealthPath is where a balancer asks whether to use this proxy.
+	HealthPath string `json:",omitempty"`
+	// LogSize is the room for the access log on the node's disk, in bytes. With 0 there is none.
+	LogSize int64 `json:",omitempty"`
 	// Routes are in the order of their services' age. Of two for the same host and path, the first counts.
 	Routes []Route
 	// Certificates are by [httpspec.Route.Certificate]. One that is not issued yet is missing.
@@ -37,6 +43,8 @@ type Route struct {
 	// Users are bcrypt hashes by name. If the route has Auth, nobody else is admitted.
 	Users    map[string]string
 	Backends []netip.AddrPort
+	// Tasks has the IDs of the backends' tasks, for the log.
+	Tasks map[netip.Addr]string `json:",omitempty"`
 }
 
 // KeyPair is a certificate chain and its key, in PEM. The key is secret.
@@ -92,4 +100,18 @@ func (c *Config) Ports() map[Port]string {
 		}
 	}
 	return ports
+}
+
+// WithoutOptions returns c for a proxy that ignores the options of routes. It closes the routes that need them.
+func (c *Config) WithoutOptions() Config {
+	older := *c
+	older.Routes = nil
+	for _, r := range c.Routes {
+		if r.NeedsOptions() {
+			r.Users = nil
+		}
+		r.Route = r.WithoutOptions()
+		older.Routes = append(older.Routes, r)
+	}
+	return older
 }

@@ -1,9 +1,7 @@
 package proxy
 
 import (
-	"context"
 	"errors"
-	"io"
 	"maps"
 	"net/http"
 	"slices"
@@ -17,9 +15,16 @@ import (
 func (x *exchange) forward(r *route, path string) {
 	out := &upstream.Request{
 		Method: x.r.Method, Target: x.withQuery(path), Host: joinHost(x.name, x.port), Header: x.r.Header,
-		Length: x.r.ContentLength, Upgrade: upgradeOf(x.r), H2C: r.H2C,
+		Length: x.r.ContentLength, Upgrade: upgradeOf(x.r),
 	}
+	r.speak(out, x.name)
+	out.Prefer = r.sticky.wanted(x.r)
 	x.rewriteHeader(r, out.Host)
+	if r.AuthHost != "" && !x.authorize(r, out, resolveDots(x.log.Path)) {
+		return
+	}
+	setRequestHeaders(out.Header, r.RequestHeaders)
+	x.tried = true
 	var body *upload
 	if out.Length != 0 {
 		body = x.newUpload(r)
@@ -29,20 +34,40 @@ func (x *exchange) forward(r *route, path string) {
 	}
 	resp, err := r.pool.Do(x.r.Context(), out)
 	if err != nil {
-		x.fail(err, body)
+		x.fail(r, err, body)
 		return
 	}
 	defer resp.Close()
 	defer body.stop()
-	x.log.Backend = resp.Backend
+	x.answered = time.Since(x.began)
+	x.log.Backend, x.log.Task = resp.Backend, r.Tasks[resp.Backend.Addr()]
+	if r.sticky != nil && resp.Backend != out.Prefer {
+		x.stick(r, resp.Backend)
+	}
 	if resp.StatusCode == http.StatusSwitchingProtocols {
+		x.decorate(resp.Header)
 		x.tunnel(resp)
-	} else if x.respond(resp, body) != nil {
+	} else if err = x.respond(resp, body); err != nil {
+		x.log.Cause = "the response was cut: the client left or stalled"
+		if !x.unwritten && x.r.Context().Err() == nil {
+			x.log.Cause = "the response was cut: " + upstream.Cause(err)
+		}
 		panic(http.ErrAbortHandler) // the client must not take a part for the whole
 	}
 }
 
-func (x *exchange) fail(err error, body *upload) {
+// speak sets the protocol of a request for one of the route's hosts.
+func (r *route) speak(out *upstream.Request, host string) {
+	out.H2C = r.H2C
+	if r.HTTPS {
+		out.ServerName = host
+	}
+}
+
+func (x *exchange) fail(r *route, err error, body *upload) {
+	if attempt, ok := errors.AsType[*upstream.AttemptError](err); ok {
+		x.log.Backend, x.log.Task = attempt.Backend, r.Tasks[attempt.Backend.Addr()]
+	}
 	gone, bodyErr := x.r.Context().Err() != nil, body.failure()
 	body.stop()
 	switch {
@@ -54,9 +79,11 @@ func (x *exchange) fail(err error, body *upload) {
 	case bodyErr != nil:
 		x.explain(http.StatusBadRequest, "The body of the request is not valid.")
 	case errors.Is(err, upstream.ErrNoBackend):
+		x.log.Cause = upstream.Cause(err)
 		x.w.Header().Set("Retry-After", "1")
 		x.explain(http.StatusServiceUnavailable, "No task of this site is ready.")
 	default:
+		x.log.Cause = upstream.Cause(err)
 		x.explain(http.StatusBadGateway, "The site's task did not answer.")
 	}
 }
@@ -113,31 +140,6 @@ func (x *exchange) write(b []byte, flush bool) error {
 		err = x.control.Flush()
 		_ = x.control.SetWriteDeadline(time.Time{}) // a stream may pause for any time
 	}
+	x.unwritten = err != nil
 	return err
-}
-
-// tunnel joins the client and the backend after they have switched protocols.
-func (x *exchange) tunnel(resp *upstream.Response) {
-	x.log.Status = resp.StatusCode
-	client, buffered, err := x.control.Hijack()
-	if err != nil {
-		panic(http.ErrAbortHandler)
-	}
-	defer client.Close()
-	_ = client.SetWriteDeadline(time.Now().Add(x.server.limits.Stall))
-	_, _ = buffered.WriteString("HTTP/1.1 101 Switching Protocols\r\n") // Flush reports errors
-	_ = resp.Header.Write(buffered)
-	_, _ = buffered.WriteString("\r\n")
-	if buffered.Flush() != nil {
-		return
-	}
-	// The request's context also ends when the client half-closes.
-	serverContext := x.server.web.BaseContext(nil)
-	defer context.AfterFunc(serverContext, func() { _ = x.conn.Close() })()
-	early := io.LimitReader(buffered, int64(buffered.Reader.Buffered()))
-	backend, fromBackend := resp.Hijack()
-	x.log.Bytes = join(
-		side{reader: io.MultiReader(early, client), conn: client.(halfCloser), tcp: x.conn.TCPConn, stall: x.server.limits.Stall},
-		side{reader: fromBackend, conn: backend, tcp: backend},
-	)
 }

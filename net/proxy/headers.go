@@ -54,12 +54,7 @@ func aboutClient(name string) (about, withDashes bool) {
 	if name == "" || name[0] != 'X' && name[0] != 'F' {
 		return false, false
 	}
-	plain := strings.Map(func(c rune) rune {
-		if alphanumeric(c) {
-			return c
-		}
-		return '-'
-	}, name)
+	plain := dashed(name)
 	const family = "X-Forwarded"
 	about = strings.EqualFold(plain[:min(len(plain), len(family))], family) ||
 		strings.EqualFold(plain, "Forwarded") || strings.EqualFold(plain, "X-Real-Ip")

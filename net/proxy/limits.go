@@ -27,10 +27,11 @@ type Limits struct {
 	// a third more, every connection that sends something is closed.
 	Memory uint64
 
-	Header time.Duration // for a handshake, and for the header of a request
-	Idle   time.Duration // between two requests
-	Stall  time.Duration // for a client to send or take the next piece of a body
-	Login  time.Duration // that a password waits to be checked
+	Header    time.Duration // for a handshake, and for the header of a request
+	Idle      time.Duration // between two requests
+	Stall     time.Duration // for a client to send or take the next piece of a body
+	Login     time.Duration // that a password waits to be checked
+	Authorize time.Duration // for the answer of forward authentication
 	// Session is how long a UDP session lasts without a datagram. One whose client has sent a single
 	// datagram lasts a sixth of that.
 	Session time.Duration
@@ -39,12 +40,12 @@ type Limits struct {
 // DefaultLimits returns the limits of a node's proxy.
 func DefaultLimits() Limits {
 	return Limits{
-		Connections: 10000, ClientConnections: 1000,
-		Requests: 10000, ClientRequests: 2000,
+		Connections: 20000, ClientConnections: 1000,
+		Requests: 20000, ClientRequests: 2000,
 		Sessions: 8192, ClientSessions: 1024,
-		Memory: 270 << 20,
+		Memory: 400 << 20,
 		Header: 10 * time.Second, Idle: 90 * time.Second, Stall: time.Minute, Login: 10 * time.Second,
-		Session: time.Minute,
+		Session: time.Minute, Authorize: 30 * time.Second,
 	}
 }
 
@@ -52,8 +53,9 @@ func DefaultLimits() Limits {
 type gate struct {
 	most, each int
 
+	open atomic.Int64 // changed under mu
+
 	mu      sync.Mutex
-	open    int                    // guarded by mu
 	clients map[netip.Addr]*client // guarded by mu
 }
 
@@ -78,7 +80,7 @@ func (g *gate) enter(from netip.Addr, trusted bool) (*client, string) {
 	defer g.mu.Unlock()
 	c := g.clients[from]
 	switch {
-	case g.open >= g.most:
+	case g.count() >= g.most:
 		return nil, RefusedFull
 	case c == nil:
 		c = &client{key: from, login: make(chan struct{}, 1)}
@@ -86,7 +88,7 @@ func (g *gate) enter(from netip.Addr, trusted bool) (*client, string) {
 	case c.open >= g.each && !trusted:
 		return nil, RefusedClient
 	}
-	g.open++
+	g.open.Add(1)
 	c.open++
 	return c, ""
 }
@@ -94,16 +96,36 @@ func (g *gate) enter(from netip.Addr, trusted bool) (*client, string) {
 func (g *gate) leave(c *client) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.open--
+	g.open.Add(-1)
 	if c.open--; c.open == 0 {
 		delete(g.clients, c.key)
 	}
 }
 
-func (g *gate) count() int {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.open
+func (g *gate) count() int { return int(g.open.Load()) }
+
+// crowded reports whether three quarters of the connections, the requests or the memory are in use.
+func (s *Server) crowded() bool {
+	l := &s.limits
+	return s.conns.count() > l.Connections/4*3 || s.requests.Load() > int64(l.Requests/4*3) || s.memory.read() > l.Memory/4*3
+}
+
+// exceedsShare reports whether a service with so many running requests or relayed connections has to
+// leave the last quarter of the proxy to the others.
+func (s *Server) exceedsShare(running int64) bool {
+	return running > int64(s.limits.Requests/40) && s.crowded()
+}
+
+// shared reports whether c has more than one service.
+func (c *Config) shared() bool {
+	services := map[string]bool{}
+	for i := range c.Routes {
+		services[c.Routes[i].Service] = true
+	}
+	for i := range c.Relays {
+		services[c.Relays[i].Service] = true
+	}
+	return len(services) > 1
 }
 
 // gaugeInterval is the least time between two measurements of memory.

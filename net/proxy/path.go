@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"math"
 	"net/url"
 	"slices"
 	"strconv"
@@ -91,40 +92,57 @@ func (s *site) ambiguous(r *route, rest string) bool {
 	if !strings.ContainsAny(rest, `%\;`) && !strings.Contains(rest, "..") && !slices.ContainsFunc(s.routes, longer) {
 		return false
 	}
-	read, ok := lenient(rest)
-	if !ok {
+	read, certain, up := lenient(rest)
+	if up && len(r.segments) > 0 {
 		return true
 	}
 	read = slices.Concat(r.segments, read)
 	return slices.ContainsFunc(s.routes, func(other *route) bool {
-		return longer(other) && len(read) >= len(other.segments) && slices.EqualFunc(read[:len(other.segments)], other.segments, alike)
+		// No way up leaves the root, but it can lead into any other route.
+		return (longer(other) || up && other != r) && mayBegin(read, len(r.segments)+certain, other.segments)
 	})
 }
 
+// mayBegin reports whether a path can begin with a prefix, if each of its segments but the first
+// certain ones may be dropped.
+func mayBegin(segments []string, certain int, prefix []string) bool {
+	for i, segment := range segments {
+		if len(prefix) > 0 && alike(segment, prefix[0]) {
+			prefix = prefix[1:]
+		} else if i < certain {
+			break
+		}
+	}
+	return len(prefix) == 0
+}
+
 // lenient returns the segments that the most lenient backend finds in a path. It decodes repeatedly,
-// takes backslashes for slashes, and ignores parameters and empty segments. It fails if there is a way
-// up, or if the segments depend on the order of those steps.
-func lenient(path string) (segments []string, ok bool) {
+// takes backslashes for slashes, and ignores parameters and empty segments. All backends find the first
+// certain segments. The others depend on the order of those steps, or on a way up.
+func lenient(path string) (segments []string, certain int, up bool) {
+	certain = math.MaxInt
 	for literal := range strings.SplitSeq(path, "/") {
 		for range maxDecodings {
 			literal = decode(literal)
 		}
 		literal = strings.ReplaceAll(literal, `\`, "/")
-		if _, parameters, _ := strings.Cut(literal, ";"); strings.Contains(parameters, "/") {
-			return nil, false
-		}
+		inParameters := false
 		for segment := range strings.SplitSeq(literal, "/") {
+			if inParameters { // a backend that removes them before it decodes drops this segment
+				certain = min(certain, len(segments))
+			}
+			inParameters = strings.Contains(segment, ";")
 			if end := strings.IndexAny(segment, ";?#\x00"); end >= 0 {
 				segment = segment[:end]
 			}
 			if trim(segment) != "" {
 				segments = append(segments, segment)
 			} else if strings.Count(segment, ".") > 1 {
-				return nil, false
+				certain, up = 0, true
 			}
 		}
 	}
-	return segments, true
+	return segments, min(certain, len(segments)), up
 }
 
 // decode replaces the valid escapes, and leaves the others.

@@ -76,6 +76,14 @@ a.test /admin#x ambiguous
 a.test /%2561dmin ambiguous
 a.test /api//v1/keys ambiguous
 a.test /api/v1;a%2fb/keys ambiguous
+a.test /login;next=%2Forders root /login;next=%2Forders
+a.test /login;next=%2Fadmin root /login;next=%2Fadmin
+a.test /files/a%3Bb%2Fc.txt root /files/a%3Bb%2Fc.txt
+a.test /files/a%2F..%2Fb root /files/a%2F..%2Fb
+a.test /api/x;next=%2Fv1%2Fkeys api /x;next=%2Fv1%2Fkeys
+a.test /;a%2fb/admin ambiguous
+a.test /x%2F..%2Fadmin ambiguous
+a.test /x%2F..%2Fapi ambiguous
 one.test /a/..%2f;b%2f root /a/..%2f;b%2f`, "\n") {
 		f := strings.SplitN(c, " ", 3)
 		got := "none"

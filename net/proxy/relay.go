@@ -15,6 +15,7 @@ import (
 // relay is a published port with its connections or sessions. It lasts from one Config to the next.
 type relay struct {
 	mu      sync.Mutex
+	service string                  // guarded by mu
 	pool    *upstream.Pool          // guarded by mu
 	allowed map[netip.AddrPort]bool // guarded by mu
 	flows   map[*flow]bool          // guarded by mu
@@ -38,19 +39,20 @@ func followRelays(old map[Port]*relay, c *Config, change *upstream.Change) map[P
 		if next[p] = old[p]; next[p] == nil {
 			next[p] = &relay{flows: map[*flow]bool{}}
 		}
-		next[p].set(change.Pool(p.String(), spec.Backends), slices.Concat(spec.Backends, spec.Draining))
+		next[p].set(spec.Service, change.Pool(p.String(), spec.Backends), slices.Concat(spec.Backends, spec.Draining))
 	}
 	for p, r := range old {
 		if next[p] == nil {
-			r.set(nil, nil)
+			r.set("", nil, nil)
 		}
 	}
 	return next
 }
 
-func (r *relay) set(pool *upstream.Pool, allowed []netip.AddrPort) {
+func (r *relay) set(service string, pool *upstream.Pool, allowed []netip.AddrPort) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.service = service
 	r.pool, r.allowed = pool, map[netip.AddrPort]bool{}
 	for _, backend := range allowed {
 		r.allowed[backend] = true
@@ -72,6 +74,16 @@ func (r *relay) backends() *upstream.Pool {
 	return r.pool
 }
 
+// load returns the number of flows, and their service. r may be nil.
+func (r *relay) load() (flows int64, service string) {
+	if r == nil {
+		return 0, ""
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return int64(len(r.flows)), r.service
+}
+
 // add cuts the flow if its backend has left meanwhile.
 func (r *relay) add(f *flow) {
 	r.mu.Lock()
@@ -90,6 +102,11 @@ func (r *relay) remove(f *flow) {
 
 func (s *Server) relayTCP(ctx context.Context, r *relay, c *conn) {
 	defer c.Close()
+	if n, service := r.load(); s.state.Load().shared && s.exceedsShare(n) {
+		s.journal.turnAway(RefusedShare, service)
+		reset(c.TCPConn)
+		return
+	}
 	to, backend, err := r.backends().DialTCP(ctx)
 	if err != nil {
 		s.journal.refuse(RefusedNoTask)

@@ -13,56 +13,83 @@ import (
 	"skep/store/httpspec"
 )
 
+// entry is what the counters and the log need of a running request.
+type entry struct {
+	server  *Server
+	conn    *conn
+	began   time.Time
+	counter *counter
+	own     *routeCounter // nil without a route
+	log     Request
+	// tried is set if the status says whether the route works, unlike that of a redirect or a refusal.
+	tried bool
+	// answered is the time until a task's response began; 0 without one.
+	answered time.Duration
+	unlogged bool
+}
+
 // exchange is one request with its response.
 type exchange struct {
-	server  *Server
+	*entry
 	state   *state
-	conn    *conn
 	w       http.ResponseWriter
 	control http.ResponseController
 	r       *http.Request
 
 	trusted    bool   // the peer is a trusted proxy
 	name, port string // of the Host header
-	counter    *counter
-	log        Request
+	route      *route // nil until it is found
+	cookies    []string
+	unwritten  bool // a write to the client has failed
+	detached   bool // a tunnel ends the entry
 }
 
 func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
-	began, st, c := time.Now(), s.state.Load(), r.Context().Value(connKey{}).(*conn)
+	st, c := s.state.Load(), r.Context().Value(connKey{}).(*conn)
 	x := &exchange{
-		server: s, state: st, conn: c, w: w, control: *http.NewResponseController(w), r: r,
-		trusted: contains(st.trusted, c.peer), counter: st.unrouted,
-		log: Request{Client: c.peer, Method: r.Method, Host: r.Host, Path: rawPath(r)},
+		entry: &entry{
+			server: s, conn: c, began: time.Now(), counter: st.unrouted,
+			log: Request{Client: c.peer, Method: r.Method, Host: r.Host, Path: rawPath(r)},
+		},
+		state: st, w: w, control: *http.NewResponseController(w), r: r, trusted: contains(st.trusted, c.peer) && !c.ofBalancer,
 	}
 	if x.trusted {
 		x.log.Client = forwardedFor(r.Header, c.peer, st.trusted)
 	}
 	all, ofClient := x.count(1)
-	defer x.end(began)
+	defer func() {
+		if !x.detached {
+			x.end()
+		}
+	}()
 	switch {
 	case all > int64(s.limits.Requests):
-		x.overloaded(RefusedFull, http.StatusServiceUnavailable)
+		x.overloaded(RefusedFull, "", http.StatusServiceUnavailable)
 	case ofClient > int64(s.limits.ClientRequests) && !x.trusted:
-		x.overloaded(RefusedClient, http.StatusTooManyRequests)
+		x.overloaded(RefusedClient, c.peer.String(), http.StatusTooManyRequests)
 	case s.memory.tight():
-		x.overloaded(RefusedMemory, http.StatusServiceUnavailable)
+		x.overloaded(RefusedMemory, "", http.StatusServiceUnavailable)
+	case x.checksHealth():
+		x.tellHealth()
 	default:
 		x.serve()
 	}
 }
 
 // count changes the numbers of running requests.
-func (x *exchange) count(n int64) (all, ofClient int64) {
-	x.conn.requests.Add(n)
-	return x.server.requests.Add(n), x.conn.client.requests.Add(n)
+func (e *entry) count(n int64) (all, ofClient int64) {
+	e.conn.requests.Add(n)
+	e.counter.running.Add(n)
+	return e.server.requests.Add(n), e.conn.client.requests.Add(n)
 }
 
-func (x *exchange) end(began time.Time) {
-	x.log.Time = time.Now()
-	x.log.Duration = x.log.Time.Sub(began)
-	x.server.journal.record(x.counter, &x.log)
-	x.count(-1)
+func (e *entry) end() {
+	e.log.Time = time.Now()
+	e.log.Duration = e.log.Time.Sub(e.began)
+	if !e.unlogged {
+		e.server.journal.record(e)
+	}
+	e.count(-1)
 }
 
 // rawPath returns the path as the client has spelt it. EscapedPath alone would turn %2F into a slash if
@@ -84,6 +111,11 @@ func wellFormed(r *http.Request, path string) bool {
 func (x *exchange) serve() {
 	if token, ok := strings.CutPrefix(x.log.Path, httpspec.ChallengePath); ok && x.state.challenges[token] != "" {
 		x.reply(http.StatusOK, x.state.challenges[token])
+		return
+	}
+	if x.conn.headless { // all of the balancer's clients would have its address
+		x.server.journal.turnAway(RefusedBalancer, x.conn.peer.String())
+		x.explain(http.StatusBadRequest, "Connections from this address have to use the PROXY protocol.")
 		return
 	}
 	var ok bool
@@ -118,12 +150,20 @@ func (x *exchange) serveSite(s *site) {
 		x.explain(http.StatusNotFound, "This site has no such path.")
 	case len(r.Allow) > 0 && !contains(r.Allow, x.log.Client):
 		x.refuse(RefusedAddress, http.StatusForbidden, "Your address may not use this site.")
+	case x.state.shared && x.server.exceedsShare(x.counter.running.Load()):
+		x.w.Header().Set("Connection", "close")
+		x.overloaded(RefusedShare, r.Service, http.StatusServiceUnavailable)
 	case r.Auth == "" || x.authenticate(r):
 		x.forward(r, path)
 	}
 }
 
-func (x *exchange) belongsTo(r *route) { x.counter, x.log.Service = r.counter, r.Service }
+func (x *exchange) belongsTo(r *route) {
+	x.counter.running.Add(-1)
+	r.counter.running.Add(1)
+	x.route, x.counter, x.own = r, r.counter, r.own
+	x.log.Service = r.Service
+}
 
 // secure reports whether the client uses TLS, to this proxy or to a trusted one.
 func (x *exchange) secure() bool {
@@ -161,7 +201,7 @@ func (x *exchange) authenticate(r *route) bool {
 	if user, password, ok := x.r.BasicAuth(); ok {
 		right, err := x.server.passwords.check(x.r.Context(), x.conn.client, r, user, password)
 		if err != nil {
-			x.overloaded(RefusedLogins, http.StatusTooManyRequests)
+			x.overloaded(RefusedLogins, r.Service, http.StatusTooManyRequests)
 			return false
 		}
 		if right {
@@ -174,9 +214,11 @@ func (x *exchange) authenticate(r *route) bool {
 	return false
 }
 
-func (x *exchange) overloaded(reason string, status int) {
+func (x *exchange) overloaded(reason, who string, status int) {
 	x.w.Header().Set("Retry-After", "1")
-	x.refuse(reason, status, "There are too many requests. Try again in a moment.")
+	x.server.journal.turnAway(reason, who)
+	x.log.Cause = "a limit of the proxy is reached: " + reason
+	x.explain(status, "There are too many requests. Try again in a moment.")
 }
 
 func (x *exchange) refuse(reason string, status int, text string) {
@@ -185,6 +227,7 @@ func (x *exchange) refuse(reason string, status int, text string) {
 }
 
 func (x *exchange) explain(status int, text string) {
+	x.log.Cause = cmp.Or(x.log.Cause, text)
 	x.w.Header().Set("Cache-Control", "no-store")
 	x.reply(status, strconv.Itoa(status)+" "+http.StatusText(status)+"\n"+text+"\n")
 }
@@ -194,18 +237,26 @@ func (x *exchange) reply(status int, body string) {
 	h := x.w.Header()
 	h.Set("Content-Type", "text/plain; charset=utf-8")
 	h.Set("X-Content-Type-Options", "nosniff")
-	if x.r.ContentLength != 0 && x.r.ProtoMajor == 1 { // the server would wait for the body without a limit
-		h.Set("Connection", "close")
-		_ = x.control.SetReadDeadline(time.Now().Add(discardTime))
-	}
+	x.discardBody()
 	x.limitWrite()
 	x.writeHeader(status)
 	n, _ := io.WriteString(x.w, body)
 	x.log.Bytes = int64(n)
 }
 
+// discardBody precedes a response that leaves the request's body unread. The server would wait for that
+// without a limit.
+func (x *exchange) discardBody() {
+	if x.r.ContentLength != 0 && x.r.ProtoMajor == 1 {
+		x.w.Header().Set("Connection", "close")
+		_ = x.control.SetReadDeadline(time.Now().Add(discardTime))
+	}
+}
+
 func (x *exchange) writeHeader(status int) {
-	if x.server.retiring.Load() || !x.state.http {
+	x.decorate(x.w.Header())
+	// In a crowded proxy, the idle connections of one site would take the room of the others.
+	if x.server.retiring.Load() || !x.state.http || x.state.shared && x.server.crowded() {
 		x.w.Header().Set("Connection", "close") // for HTTP/2, the server sends GOAWAY
 	}
 	x.log.Status = status

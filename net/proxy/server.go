@@ -40,6 +40,10 @@ type Server struct {
 type state struct {
 	http         bool
 	trusted      []netip.Prefix
+	balancers    []netip.Prefix
+	healthPath   string
+	routes       []route
+	shared       bool // by several services
 	challenges   map[string]string
 	table        *table
 	certificates map[string]*certificate
@@ -55,7 +59,7 @@ func NewServer(limits Limits) *Server {
 		conns:    newGate(limits.Connections, limits.ClientConnections),
 		sessions: newGate(limits.Sessions, limits.ClientSessions),
 		memory:   gauge{limit: limits.Memory, started: now},
-		journal:  journal{started: now, refused: map[string]uint64{}},
+		journal:  journal{started: now, refused: map[string]uint64{}, refusals: map[string]Refusal{}},
 	}
 	s.tls, s.web = s.tlsConfig(), s.httpServer()
 	s.state.Store(&state{})
@@ -89,14 +93,19 @@ func (s *Server) Set(c Config) (broken map[string]string) {
 	old, counters := s.state.Load(), s.journal.follow(c.Routes)
 	st := &state{
 		http: c.HTTP, trusted: c.Trusted, challenges: c.Challenges, unrouted: counters[""],
+		balancers: c.Balancers, healthPath: c.HealthPath, shared: c.shared(),
 		certificates: followCertificates(old.certificates, c.Certificates),
 	}
-	var routes []route
-	st.table, routes = newTable(c.Routes)
+	st.table, st.routes = newTable(c.Routes)
+	s.journal.followRoutes(st.routes)
+	s.journal.setSpool(c.LogSize > 0)
 	change := s.backends.Change()
-	for i := range routes {
-		r := &routes[i]
+	for i := range st.routes {
+		r := &st.routes[i]
 		r.pool, r.counter = change.Pool(r.Service+"/"+r.Name, r.Backends), counters[r.Service]
+		if r.Sticky != "" {
+			r.sticky = newSticky(r.Route)
+		}
 		if r.Auth != "" {
 			r.login = make(chan struct{}, 1)
 		}

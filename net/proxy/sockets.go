@@ -12,9 +12,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"skep/store/httpspec"
 	"skep/store/pace"
 )
+
+// maxUnsent is the most bytes for a client that wait in the kernel without having been sent.
+const maxUnsent = 16 << 10
 
 // socket is a port that is being served.
 type socket interface {
@@ -67,7 +72,12 @@ func (s *Server) listenTCP(ctx context.Context, p Port, f *os.File) (socket, err
 			c, failed := l.Accept()
 			if failed == nil {
 				s.admit(ctx, p, c.(*net.TCPConn))
-			} else if errors.Is(failed, net.ErrClosed) || pace.Pause(ctx, 20*time.Millisecond) != nil { // too many open files
+				continue
+			}
+			if errors.Is(failed, unix.EMFILE) || errors.Is(failed, unix.ENFILE) {
+				s.journal.turnAway(RefusedFiles, "")
+			}
+			if errors.Is(failed, net.ErrClosed) || pace.Pause(ctx, 20*time.Millisecond) != nil {
 				return
 			}
 		}
@@ -80,27 +90,48 @@ func (s *Server) admit(ctx context.Context, p Port, tcp *net.TCPConn) {
 	st := s.state.Load()
 	remote, _ := tcp.RemoteAddr().(*net.TCPAddr)
 	c := &conn{TCPConn: tcp, server: s, peer: remote.AddrPort().Addr().Unmap().WithZone("")}
-	var refusal string
-	if c.client, refusal = s.enter(s.conns, c.peer); c.client == nil {
-		s.journal.refuse(refusal)
-		reset(tcp)
-		return
-	}
-	switch c.secure = p.Number == httpspec.PortHTTPS; {
-	case !st.http || !p.web():
+	web := st.http && p.web()
+	c.secure = p.Number == httpspec.PortHTTPS
+	c.ofBalancer = web && contains(st.balancers, c.peer)
+	switch {
+	case !s.count(c):
+	case !web:
 		go s.relayTCP(ctx, st.relays[p], c)
-	case c.secure:
-		s.accepted.put(tls.Server(c, s.tls))
+	case c.ofBalancer:
+		go s.admitBalanced(ctx, c)
 	default:
+		s.serveWeb(c)
+	}
+}
+
+// count counts a connection as one of its peer, or resets it.
+func (s *Server) count(c *conn) bool {
+	var refusal string
+	if c.client, refusal = s.enter(s.conns, c.peer, c.ofBalancer); c.client == nil {
+		s.journal.turnAway(refusal, c.peer.String())
+		reset(c.TCPConn)
+	}
+	return c.client != nil
+}
+
+func (s *Server) serveWeb(c *conn) {
+	// Otherwise a write returns only when a third of a buffer of megabytes is free, and a slow client
+	// seems to have stalled.
+	if raw, err := c.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsent) })
+	}
+	if c.secure {
+		s.accepted.put(tls.Server(c, s.tls))
+	} else {
 		s.accepted.put(c)
 	}
 }
 
-func (s *Server) enter(g *gate, from netip.Addr) (*client, string) {
+func (s *Server) enter(g *gate, from netip.Addr, balancer bool) (*client, string) {
 	if s.memory.tight() {
 		return nil, RefusedMemory
 	}
-	return g.enter(from, contains(s.state.Load().trusted, from))
+	return g.enter(from, balancer || contains(s.state.Load().trusted, from))
 }
 
 func reset(c *net.TCPConn) {
@@ -118,15 +149,24 @@ type conn struct {
 	serverName string // set by the handshake
 	requests   atomic.Int64
 	closed     atomic.Bool
+	// ofBalancer is set while the peer is a balancer, and not its client. headless is set if it has sent no
+	// header of the PROXY protocol. early was read together with that header.
+	ofBalancer, headless bool
+	early                []byte
 }
 
 var errMemory = errors.New("too much memory in use")
 
 // Read fails if there is no memory for what the client sends. Running requests are the last to go.
 func (c *conn) Read(b []byte) (int, error) {
+	if len(c.early) > 0 {
+		n := copy(b, c.early)
+		c.early = c.early[n:]
+		return n, nil
+	}
 	n, err := c.TCPConn.Read(b)
 	if m := &c.server.memory; n > 0 && m.tight() && (c.requests.Load() == 0 || m.critical()) {
-		c.server.journal.refuse(RefusedMemory)
+		c.server.journal.turnAway(RefusedMemory, "")
 		reset(c.TCPConn)
 		return 0, errMemory
 	}

@@ -1,11 +1,10 @@
 package proxy
 
 import (
-	"fmt"
 	"maps"
 	"net/netip"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -20,6 +19,9 @@ const (
 	RefusedPassword  = "password"  // a wrong password
 	RefusedLogins    = "logins"    // too many passwords to check
 	RefusedNoTask    = "no-task"   // a relay that reaches no task
+	RefusedShare     = "share"     // too many of one service, in a crowded proxy
+	RefusedFiles     = "files"     // too many open files
+	RefusedBalancer  = "balancer"  // a balancer without a valid header of the PROXY protocol
 )
 
 // StatusGone is the status of a request whose client left before the answer.
@@ -44,6 +46,10 @@ type Stats struct {
 	Services map[string]ServiceStats
 	// Refused counts connections, requests and datagrams by reason, such as [RefusedFull].
 	Refused map[string]uint64
+	// Routes are those whose tasks have answered.
+	Routes []RouteStats `json:",omitempty"`
+	// Unlogged counts the requests that the access log lacks, because the node did not fetch them in time.
+	Unlogged uint64 `json:",omitempty"`
 }
 
 // ServiceStats counts the requests that have ended: since the start, and in the last [RecentTime].
@@ -67,14 +73,19 @@ type Request struct {
 	Status             int
 	Bytes              int64 // of the response's body
 	Service            string
-	Backend            netip.AddrPort // zero if the proxy has answered
+	// Backend has answered, or was the last that failed to. It is zero if none was tried. Task is its ID.
+	Backend netip.AddrPort
+	Task    string `json:",omitempty"`
+	// Cause is why the proxy has answered itself, or has cut the response. It has spaces.
+	Cause string `json:",omitempty"`
 }
 
-// counter belongs to one service. It is guarded by the journal's mu.
+// counter belongs to one service. But for running, it is guarded by the journal's mu.
 type counter struct {
-	total  Counts
-	recent *[buckets]bucket // nil until the first request
-	tasks  taskOutcomes
+	running atomic.Int64
+	total   Counts
+	recent  *[buckets]bucket // nil until the first request
+	tasks   taskOutcomes
 }
 
 type bucket struct {
@@ -87,10 +98,14 @@ type journal struct {
 	started time.Time
 
 	mu       sync.Mutex
-	services map[string]*counter // guarded by mu
-	refused  map[string]uint64   // guarded by mu
-	ring     []line              // guarded by mu
-	count    uint64              // guarded by mu
+	services map[string]*counter        // guarded by mu
+	refused  map[string]uint64          // guarded by mu
+	refusals map[string]Refusal         // guarded by mu
+	routes   map[routeKey]*routeCounter // guarded by mu
+	spool    spool                      // guarded by mu
+	unlogged uint64                     // guarded by mu
+	ring     []line                     // guarded by mu
+	count    uint64                     // guarded by mu
 }
 
 // line is a Request whose texts are in a buffer that is reused.
@@ -100,6 +115,8 @@ type line struct {
 }
 
 func (j *journal) period(t time.Time) int64 { return int64(t.Sub(j.started) / (RecentTime / buckets)) }
+
+func (j *journal) minute(t time.Time) int64 { return int64(t.Sub(j.started) / time.Minute) }
 
 // follow keeps the counters of these routes' services, and returns them. The map is not changed later.
 func (j *journal) follow(routes []Route) map[string]*counter {
@@ -128,12 +145,22 @@ func (j *journal) refuse(reason string) {
 	j.refused[reason]++
 }
 
-func (j *journal) record(c *counter, r *Request) {
+func (j *journal) record(e *entry) {
+	c, r := e.counter, &e.log
 	class, period := min(max(r.Status/100, 1), 5)-1, j.period(r.Time)
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	c.add(class, period)
 	c.tasks.add(r)
+	if e.tried && r.Status != StatusGone {
+		e.own.health.add(r.Time, failure(r))
+	}
+	if e.answered > 0 {
+		if e.own.times == nil {
+			e.own.times = &routeTimes{}
+		}
+		e.own.times.add(j.minute(r.Time), e.answered)
+	}
 	if len(j.ring) < KeptRequests {
 		j.ring = append(j.ring, line{})
 	}
@@ -141,6 +168,11 @@ func (j *journal) record(c *counter, r *Request) {
 	j.count++
 	l.Request = *r
 	l.Sequence = uint64(j.started.UnixMicro()) + j.count
+	if len(j.spool.lines) >= maxSpool {
+		j.unlogged++
+	} else if j.spool.on {
+		j.spool.lines = l.AppendLine(j.spool.lines)
+	}
 	l.method, l.host, l.path = keepText(l.method, r.Method), keepText(l.host, r.Host), keepText(l.path, r.Path)
 	l.Method, l.Host, l.Path = "", "", "" // they would keep the whole header in memory
 }
@@ -180,6 +212,12 @@ func (j *journal) stats(now time.Time) Stats {
 	for name, c := range j.services {
 		s.Services[name] = c.stats(j.period(now))
 	}
+	for key, c := range j.routes {
+		if c.times != nil {
+			s.Routes = append(s.Routes, RouteStats{Service: key.service, Name: key.name, Total: c.times.total, Recent: c.times.recent(j.minute(now))})
+		}
+	}
+	s.Unlogged = j.unlogged
 	return s
 }
 
@@ -196,14 +234,4 @@ func (j *journal) requests(after uint64) (all []Request) {
 	return all
 }
 
-func printable(text []byte) string {
-	var b strings.Builder
-	for _, c := range text {
-		if c <= ' ' || c > '~' {
-			fmt.Fprintf(&b, "%%%02X", c)
-		} else {
-			b.WriteByte(c)
-		}
-	}
-	return b.String()
-}
+func printable(text []byte) string { return string(appendPrintable(nil, string(text))) }

@@ -32,11 +32,13 @@ type route struct {
 	segments []string // of Path
 
 	pool    *upstream.Pool
-	counter *counter
+	counter *counter // of its service
+	own     *routeCounter
+	sticky  *sticky       // nil without a cookie
 	login   chan struct{} // full while one of its passwords is checked
 }
 
-func (r *route) guarded() bool { return r.Auth != "" || len(r.Allow) > 0 }
+func (r *route) guarded() bool { return r.Auth != "" || r.AuthHost != "" || len(r.Allow) > 0 }
 
 // newTable returns the table, and its routes in the order of the given ones.
 func newTable(routes []Route) (*table, []route) {

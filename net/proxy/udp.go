@@ -144,7 +144,7 @@ func (s *session) prolong() {
 // open returns a new session, or nil if it is refused.
 func (u *udpSocket) open(key sessionKey) *session {
 	server := u.server
-	c, refusal := server.enter(server.sessions, key.from.Addr())
+	c, refusal := server.enter(server.sessions, key.from.Addr(), false)
 	if c == nil {
 		server.journal.refuse(refusal)
 		return nil

@@ -10,6 +10,7 @@ import (
 
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/opts"
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/api"
@@ -44,6 +45,7 @@ func Command(docker command.Cli) *cobra.Command {
 func enableCommand(docker command.Cli) *cobra.Command {
 	var s httpview.Settings
 	var rootsFile string
+	var logSize opts.MemBytes
 	cmd := &cobra.Command{
 		Use:   "enable [OPTIONS]",
 		Short: "Run the proxy on the ports 80 and 443, or change its settings",
@@ -64,6 +66,8 @@ func enableCommand(docker command.Cli) *cobra.Command {
 				Email: only(given("email"), &s.Email), Directory: only(given("directory"), &s.Directory), Roots: only(given("directory-ca"), &roots),
 				Constraints: only(given("constraint"), &s.Constraints), Trusted: only(given("trusted-proxies"), &s.Trusted),
 				SelfCheck: only(given("self-check"), &s.SelfCheck),
+				Balancers: only(given("proxy-protocol"), new(append([]string{}, s.Balancers...))), HealthPath: only(given("health-path"), &s.HealthPath),
+				LogSize: only(given("access-log"), new(logSize.Value())),
 			})
 		},
 	}
@@ -73,6 +77,9 @@ func enableCommand(docker command.Cli) *cobra.Command {
 	flags.StringVar(&rootsFile, "directory-ca", "", "File with the certificates that verify a private directory's server")
 	flags.StringArrayVar(&s.Constraints, "constraint", nil, "Run the proxy only on nodes that meet this; '' for all nodes")
 	flags.StringSliceVar(&s.Trusted, "trusted-proxies", nil, "Addresses and ranges whose X-Forwarded headers are believed; '' for none")
+	flags.StringSliceVar(&s.Balancers, "proxy-protocol", nil, "Addresses and ranges of balancers that speak the PROXY protocol; '' for none")
+	flags.StringVar(&s.HealthPath, "health-path", "", "Path at which each node answers a balancer's health check; '' for none")
+	flags.Var(&logSize, "access-log", "Room for the access log on each node's disk, such as 100MB; 0 removes the log")
 	flags.BoolVar(&s.SelfCheck, "self-check", true, "Check that a name leads to the swarm before a certificate is ordered")
 	return cmd
 }

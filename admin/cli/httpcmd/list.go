@@ -47,14 +47,14 @@ func list(out io.Writer, s httpview.Status) error {
 		certificates[c.Host] = c
 	}
 	w := tabwriter.NewWriter(out, 0, 8, 3, ' ', 0)
-	_, _ = fmt.Fprintln(w, "ROUTE\tSERVICE\tBACKENDS\tREQUESTS (5 MIN)\tERRORS\tACCESS\tCERTIFICATE")
+	_, _ = fmt.Fprintln(w, "ROUTE\tSERVICE\tBACKENDS\tREQUESTS (5 MIN)\tERRORS\tACCESS\tCERTIFICATE\tLATENCY (P50, P95)")
 	for _, r := range s.Routes {
 		for _, host := range r.Hosts {
-			_, _ = fmt.Fprintf(w, "%s\t%s:%d\t%d\t%d\t%d\t%s\t%s\n", api.Printable(urlOf(r, host)+strings.TrimSuffix(r.Path, "/")),
-				api.Printable(r.Service), r.Port, r.Backends, r.Recent.Sum(), r.Recent.Errors(), access(r), describe(certificates[host]))
+			_, _ = fmt.Fprintf(w, "%s\t%s:%d\t%d\t%d\t%d\t%s\t%s\t%s\n", api.Printable(urlOf(r, host)+strings.TrimSuffix(r.Path, "/")),
+				api.Printable(r.Service), r.Port, r.Backends, r.Recent.Sum(), r.Recent.Errors(), access(r), describe(certificates[host]), latency(r.Latency))
 		}
 		for _, host := range r.Redirects {
-			_, _ = fmt.Fprintf(w, "%s\tto %s\t\t\t\t\t%s\n", api.Printable(urlOf(r, host)), api.Printable(r.Hosts[0]), describe(certificates[host]))
+			_, _ = fmt.Fprintf(w, "%s\tto %s\t\t\t\t\t%s\t\n", api.Printable(urlOf(r, host)), api.Printable(r.Hosts[0]), describe(certificates[host]))
 		}
 	}
 	if err := w.Flush(); err != nil {
@@ -82,8 +82,20 @@ func access(r httpview.Route) string {
 	if r.Auth {
 		limits = append(limits, "password")
 	}
+	if r.ForwardAuth {
+		limits = append(limits, "forward-auth")
+	}
 	return cmp.Or(strings.Join(limits, ", "), "open")
 }
+
+func latency(l httpview.Latency) string {
+	if l.P50 == 0 {
+		return "-"
+	}
+	return milliseconds(l.P50) + ", " + milliseconds(l.P95)
+}
+
+func milliseconds(d time.Duration) string { return fmt.Sprintf("%.1fms", d.Seconds()*1000) }
 
 func describe(c httpview.Certificate) string {
 	switch {

@@ -22,7 +22,9 @@ import (
 const (
 	followInterval = time.Second
 	askTimeout     = 5 * time.Second
-	maxAsks        = 16
+	// searchTimeout is for a question that may make a node read its whole access log.
+	searchTimeout = 5 * time.Minute
+	maxAsks       = 16
 )
 
 // source is a node whose requests are read.
@@ -39,26 +41,36 @@ type line struct {
 
 type logs struct {
 	docker  command.Cli
-	service string
+	filter  httpview.Filter
 	tail    int
 	sources []*source
+	// onDisk is set if the nodes keep an access log, and following once its lines are printed.
+	onDisk, following bool
 }
 
 func logsCommand(docker command.Cli) *cobra.Command {
 	l := logs{docker: docker}
 	var follow bool
+	var since, until, status string
 	cmd := &cobra.Command{
 		Use: "logs [OPTIONS] [SERVICE]", Short: "Show the latest requests of all nodes", Args: dockercli.RequiresMaxArgs(1),
 
 		DisableFlagsInUseLine: true,
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				l.service = args[0]
+				l.filter.Service = args[0]
+			}
+			if err := l.choose(since, until, status, time.Now()); err != nil {
+				return err
+			}
+			if since != "" && !c.Flags().Changed("tail") {
+				l.tail = -1
 			}
 			if err := l.open(c.Context()); err != nil {
 				return err
 			}
 			err := l.print(c.Context())
+			l.following = true
 			for l.tail = -1; err == nil && follow && pace.Pause(c.Context(), followInterval) == nil; {
 				err = l.print(c.Context())
 			}
@@ -66,8 +78,42 @@ func logsCommand(docker command.Cli) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "Go on with new requests")
-	cmd.Flags().IntVarP(&l.tail, "tail", "n", 100, "Number of requests to begin with; -1 for all that the nodes remember")
+	cmd.Flags().IntVarP(&l.tail, "tail", "n", 100, "Number of requests to begin with; -1 for all, which is the default with --since")
+	cmd.Flags().StringVar(&since, "since", "", "Only requests since a time (2026-12-27T09:30:00Z), or of the last 10m or 2h")
+	cmd.Flags().StringVar(&until, "until", "", "Only requests before such a time")
+	cmd.Flags().StringVar(&status, "status", "", "Only requests with these codes or classes, such as 404,5xx")
+	cmd.Flags().DurationVar(&l.filter.Slow, "slow", 0, "Only requests that took at least this long, such as 1s")
 	return cmd
+}
+
+func (l *logs) choose(since, until, status string, now time.Time) error {
+	var errs [4]error
+	l.filter.Since, errs[0] = parseTime("since", since, now)
+	l.filter.Until, errs[1] = parseTime("until", until, now)
+	l.filter.Statuses, errs[2] = httpview.ParseStatuses(status)
+	if l.filter.Slow < 0 {
+		errs[3] = errors.New("slow: want a duration such as 1s")
+	}
+	return errors.Join(errs[:]...)
+}
+
+// parseTime reads a time as docker logs does. One without a zone is local.
+func parseTime(option, text string, now time.Time) (time.Time, error) {
+	if text == "" {
+		return time.Time{}, nil
+	}
+	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
+		return now.Add(-ago), nil
+	}
+	if seconds, err := strconv.ParseUint(text, 10, 32); err == nil {
+		return time.Unix(int64(seconds), 0), nil
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateTime, time.DateOnly} {
+		if t, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
+			return t, nil
+		}
+	}
+	return time.Time{}, fmt.Errorf("%s: %.40q is not a time such as 2026-12-27T09:30:00Z, or a duration such as 10m or 48h", option, text)
 }
 
 func (l *logs) open(ctx context.Context) error {
@@ -78,8 +124,14 @@ func (l *logs) open(ctx context.Context) error {
 	if !status.Enabled {
 		return errors.New("the proxy is not enabled: run skep http enable")
 	}
-	if l.service != "" && !slices.ContainsFunc(status.Routes, func(r httpview.Route) bool { return r.Service == l.service }) {
-		return fmt.Errorf("no service %q has a route: skep http ls shows those that do", l.service)
+	l.onDisk = status.Settings.LogSize > 0
+	service := l.filter.Service
+	routed := slices.ContainsFunc(status.Routes, func(r httpview.Route) bool { return r.Service == service })
+	if service != "" && !routed && !l.onDisk { // the log outlasts a service
+		return fmt.Errorf("no service %q has a route: skep http ls shows those that do", service)
+	}
+	if !l.filter.Since.IsZero() && !l.onDisk {
+		_, _ = fmt.Fprintln(l.docker.Err(), "The nodes remember only their latest requests. To keep more: skep http enable --access-log 100MB")
 	}
 	for _, n := range status.Nodes {
 		l.sources = append(l.sources, &source{Node: n})
@@ -112,7 +164,13 @@ func (l *logs) print(ctx context.Context) error {
 	}
 	for _, r := range lines {
 		text := fmt.Sprintf("%s %s %s %s %s%s %d %d %s %s", r.Time.UTC().Format("2006-01-02T15:04:05.000Z"), r.node, r.Client,
-			r.Method, r.Host, r.Path, r.Status, r.Bytes, fmt.Sprintf("%.1fms", r.Duration.Seconds()*1000), cmp.Or(r.Service, "-"))
+			r.Method, r.Host, r.Path, r.Status, r.Bytes, milliseconds(r.Duration), cmp.Or(r.Service, "-"))
+		if r.Task != "" {
+			text += fmt.Sprintf(" task=%.12s", r.Task)
+		}
+		if r.Cause != "" {
+			text += fmt.Sprintf(" cause=%q", r.Cause)
+		}
 		if _, err := fmt.Fprintln(l.docker.Out(), api.Printable(text)); err != nil {
 			return err
 		}
@@ -120,18 +178,44 @@ func (l *logs) print(ctx context.Context) error {
 	return nil
 }
 
-func (l *logs) read(ctx context.Context, s *source) (lines []line, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// read returns a node's new requests. At first it goes back through the access log, a page at a time.
+func (l *logs) read(ctx context.Context, s *source) ([]line, error) {
+	if l.following {
+		lines, _, err := l.ask(ctx, s, askTimeout, "after", strconv.FormatUint(s.after, 10))
+		return lines, err
+	}
+	timeout := askTimeout
+	if l.onDisk && s.Up && s.Error == "" {
+		timeout = searchTimeout
+	}
+	var all []line
+	for filter := l.filter; ; {
+		most := httpview.MaxRequests
+		if l.tail >= 0 {
+			most = min(most, max(1, l.tail-len(all))) // one at least, to know where to follow from
+		}
+		lines, got, err := l.ask(ctx, s, timeout, append(filter.Params(), "tail", strconv.Itoa(most))...)
+		all = slices.Concat(lines, all)
+		if err != nil || got < httpview.MaxRequests || len(lines) == 0 || l.tail >= 0 && len(all) >= l.tail {
+			return all, err
+		}
+		filter.Until = lines[0].Time
+	}
+}
+
+// ask returns the requests of a reply that the filter selects, because an older node does not apply it,
+// and the number of all.
+func (l *logs) ask(ctx context.Context, s *source, timeout time.Duration, params ...string) (lines []line, got int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var requests []httpview.Request
-	path := api.Query(httpview.RequestsPath, "node", s.ID, "after", strconv.FormatUint(s.after, 10))
-	if err := api.Get(ctx, l.docker.Client(), path, &requests); err != nil {
-		return nil, err
+	if err := api.Get(ctx, l.docker.Client(), api.Query(httpview.RequestsPath, append(params, "node", s.ID)...), &requests); err != nil {
+		return nil, 0, err
 	}
 	for _, r := range requests {
-		if s.after = r.Sequence; l.service == "" || r.Service == l.service {
+		if s.after = max(s.after, r.Sequence); l.filter.Match(r.Service, r.Time, r.Status, r.Duration) {
 			lines = append(lines, line{r, s.Name})
 		}
 	}
-	return lines, nil
+	return lines, len(requests), nil
 }

@@ -17,6 +17,8 @@ import { fetched, swarm } from './swarm.js';
  * @property {string} TLS
  * @property {boolean} Restricted
  * @property {boolean} Auth
+ * @property {boolean} [ForwardAuth]
+ * @property {{P50: number, P95: number}} [Latency] in nanoseconds
  * @property {number} Backends
  * @property {number[]} Recent the requests to the service by the class of their status, from 1xx to 5xx
  * @property {string} [Error]
@@ -48,7 +50,7 @@ function content(status) {
     !status.Enabled && [h('p.warning', 'The HTTP proxy is not enabled, so no route is served. An admin can enable it:'), command(skep('http', 'enable'))],
     silent.length > 0 && h('p.warning', `The counts lack the requests to ${count(silent.length, 'node')}: ${silent.slice(0, 5).join(', ')}${silent.length > 5 ? ', …' : '.'}`),
     table(shown, routeColumns(status), status.Routes.length ? 'No route matches.' : 'No service has a route. Give one a host name in its form, or the labels skep.http.host and skep.http.port.'),
-    status.Enabled && shown.length > 0 && h('small', 'Requests and errors are those of the last five minutes, to all routes of the service.'),
+    status.Enabled && shown.length > 0 && h('small', 'Requests and errors are those of the last five minutes, to all routes of the service. Latency is that of the route alone.'),
     certificates.length > 0 && section('Certificates', table(certificates, certificateColumns)),
   ];
 }
@@ -69,13 +71,17 @@ function routeColumns({ Enabled, Certificates }) {
     Service: (r) => (swarm.services.has(r.ServiceID) ? serviceLink(swarm.services.get(r.ServiceID)) : r.Service),
     Port: (r) => h('code', r.Port),
     Tasks: (r) => (r.Backends ? String(r.Backends) : badge('none', 'bad')),
-    Access: (r) => list([r.Auth && 'password', r.Restricted && 'some addresses'].filter(Boolean)),
+    Access: (r) => list([r.Auth && 'password', r.ForwardAuth && 'forward-auth', r.Restricted && 'some addresses'].filter(Boolean)),
     Certificate: (r) => (r.TLS === 'off' ? h('small', 'no TLS') : list(states(r))),
     Requests: (r) => Enabled && sum(r.Recent, Number).toLocaleString('en'),
     '4xx': (r) => Enabled && share(r.Recent, 3),
     'Errors (5xx)': (r) => Enabled && (r.Recent[4] ? badge(share(r.Recent, 4), 'bad') : share(r.Recent, 4)),
+    'Latency (p50, p95)': (r) => Enabled && (r.Latency ? `${milliseconds(r.Latency.P50)}, ${milliseconds(r.Latency.P95)}` : '–'),
   };
 }
+
+/** @param {number} nanoseconds */
+const milliseconds = (nanoseconds) => `${Number((nanoseconds / 1e6).toPrecision(2))} ms`;
 
 /** @type {Record<string, (c: Certificate) => unknown>} */
 const certificateColumns = {

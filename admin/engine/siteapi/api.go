@@ -19,6 +19,7 @@ import (
 	"skep/admin/httpview"
 	"skep/admin/machine"
 	"skep/store/errkind"
+	"skep/store/latency"
 	"skep/store/object"
 )
 
@@ -34,6 +35,8 @@ type Proxy interface {
 	Traffic(ctx context.Context) (httpview.Traffic, error)
 	// Requests returns those of the latest requests whose sequence number is above after.
 	Requests(ctx context.Context, after uint64) ([]httpview.Request, error)
+	// Logged returns the newest requests that a filter selects, also from the access log on disk.
+	Logged(ctx context.Context, f httpview.Filter, most int) ([]httpview.Request, error)
 }
 
 // API serves the routes.
@@ -62,21 +65,26 @@ func (a *API) status(w http.ResponseWriter, r *http.Request) error {
 	}
 	status := View(s, time.Now())
 	if len(status.Routes) > 0 && !swarmstate.Stale(r.Context()) {
-		recent := a.gather(r.Context(), status.Nodes)
-		for i := range status.Routes {
-			status.Routes[i].Recent = recent[status.Routes[i].Service]
+		recent, times := a.gather(r.Context(), status.Nodes)
+		for i, route := range status.Routes {
+			status.Routes[i].Recent = recent[route.Service]
+			status.Routes[i].Latency = httpview.LatencyOf(times[routeKey{route.Service, route.Name}])
 		}
 	}
 	return machine.Reply(w, status)
 }
 
-// gather sums the recent requests of nodes by service, and notes in nodes which did not answer.
-func (a *API) gather(ctx context.Context, nodes []httpview.Node) map[string]httpview.Counts {
+type routeKey struct{ service, name string }
+
+// gather sums the recent requests of nodes by service, and their times by route. It notes in nodes which
+// did not answer.
+func (a *API) gather(ctx context.Context, nodes []httpview.Node) (map[string]httpview.Counts, map[routeKey]latency.Histogram) {
 	self := a.State.Info(ctx).NodeID
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	sums := map[string]httpview.Counts{}
+	times := map[routeKey]latency.Histogram{}
 	var g errgroup.Group
 	g.SetLimit(maxAsks)
 	for i, n := range nodes {
@@ -94,11 +102,16 @@ func (a *API) gather(ctx context.Context, nodes []httpview.Node) map[string]http
 				counts.Add(sums[service])
 				sums[service] = counts
 			}
+			for _, r := range t.Routes {
+				key := routeKey{r.Service, r.Name}
+				r.Recent.Add(times[key])
+				times[key] = r.Recent
+			}
 			return nil
 		})
 	}
 	_ = g.Wait() // no function returns an error
-	return sums
+	return sums, times
 }
 
 func (a *API) trafficOf(ctx context.Context, node, self string) (httpview.Traffic, error) {
@@ -116,7 +129,27 @@ func (a *API) traffic(w http.ResponseWriter, r *http.Request) error {
 	return machine.Reply(w, t)
 }
 
+// logged replies with the newest requests that the parameters select, as many as tail says.
+func (a *API) logged(w http.ResponseWriter, r *http.Request) error {
+	most, err := strconv.Atoi(httpapi.Param(r, "tail"))
+	if err != nil || most < 1 || most > httpview.MaxRequests {
+		return httpapi.Invalid("tail: want a number from 1 to %d", httpview.MaxRequests)
+	}
+	filter, err := httpview.ParseFilter(r.URL.Query())
+	if err != nil {
+		return httpapi.Invalid("%v", err)
+	}
+	all, err := a.Proxy.Logged(r.Context(), filter, most)
+	if err != nil {
+		return err
+	}
+	return machine.Reply(w, all)
+}
+
 func (a *API) requests(w http.ResponseWriter, r *http.Request) error {
+	if httpapi.Param(r, "tail") != "" {
+		return a.logged(w, r)
+	}
 	text := httpapi.Param(r, "after")
 	after, err := strconv.ParseUint(text, 10, 64)
 	if err != nil && text != "" {

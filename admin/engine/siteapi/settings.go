@@ -113,7 +113,7 @@ func apply(p *object.Proxy, c httpview.Change) error {
 		p.Roots, errs[2] = parseRoots(*c.Roots)
 	}
 	if c.Trusted != nil {
-		p.Trusted, errs[3] = parseTrusted(*c.Trusted)
+		p.Trusted, errs[3] = parseRanges("trusted-proxies", *c.Trusted)
 	}
 	if c.Constraints != nil {
 		p.Constraints = *c.Constraints
@@ -124,7 +124,7 @@ func apply(p *object.Proxy, c httpview.Change) error {
 	if c.SelfCheck != nil {
 		p.NoSelfCheck = !*c.SelfCheck
 	}
-	return errors.Join(errs[:]...)
+	return errors.Join(errors.Join(errs[:]...), applyOptions(p, c))
 }
 
 func checkEmail(text string) error {
@@ -166,13 +166,13 @@ func parseRoots(text string) (roots []byte, err error) {
 	return roots, nil
 }
 
-func parseTrusted(texts []string) (trusted []string, err error) {
+func parseRanges(option string, texts []string) (trusted []string, err error) {
 	if len(texts) == 0 {
 		return nil, nil
 	}
 	ranges, err := httpspec.ParseRanges(texts)
 	if err != nil {
-		return nil, fmt.Errorf("trusted-proxies: %w", err)
+		return nil, fmt.Errorf("%s: %w", option, err)
 	}
 	for _, r := range ranges {
 		trusted = append(trusted, r.String())

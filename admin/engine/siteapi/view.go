@@ -33,6 +33,8 @@ func View(s *store.Snapshot, now time.Time) httpview.Status {
 	for _, svc := range routed {
 		v.addService(svc)
 	}
+	v.noteAuthorizers()
+	v.noteOlderNodes()
 	slices.SortStableFunc(v.status.Routes, func(a, b httpview.Route) int {
 		return cmp.Or(cmp.Compare(a.Hosts[0], b.Hosts[0]), cmp.Compare(a.Path, b.Path))
 	})
@@ -47,6 +49,8 @@ type viewer struct {
 	// served are the routes of older services by host, and shown the hosts that have a certificate in status.
 	served map[string][]servedRoute
 	shown  map[string]bool
+	// routes are those of status, before that is sorted.
+	routes []servedRoute
 	// changed is when the settings were last written.
 	changed time.Time
 }
@@ -59,11 +63,14 @@ type servedRoute struct {
 func (v *viewer) addSettings(p *object.Proxy) {
 	v.status.Enabled, v.changed = p.Enabled, p.UpdatedAt
 	v.status.Settings = httpview.Settings{Email: p.Email, Directory: p.Directory, Constraints: p.Constraints, Trusted: p.Trusted, SelfCheck: !p.NoSelfCheck}
+	v.status.Settings.Balancers = p.Balancers
+	v.status.Settings.HealthPath = p.HealthPath
+	v.status.Settings.LogSize = p.LogSize
 	if !p.Enabled {
 		return
 	}
 	for n := range v.State.Nodes.All() {
-		if sites.Runs(v.State, n) && object.FormatOf(&n.Description) >= object.Needs(p) {
+		if sites.Runs(v.State, n) && object.FormatOf(&n.Description) >= proxyFormat {
 			up := n.Status.State == swarm.NodeStateReady
 			v.status.Nodes = append(v.status.Nodes, httpview.Node{ID: n.ID, Name: cmp.Or(n.Description.Hostname, n.ID), Up: up})
 		}
@@ -77,12 +84,14 @@ func (v *viewer) addService(svc *object.Service) {
 		shown := httpview.Route{
 			Service: svc.Spec.Name, ServiceID: svc.ID, Name: r.Name, Hosts: r.Hosts, Redirects: append([]string{}, r.Redirects...),
 			Path: r.Path, Port: r.Port, TLS: string(r.TLS), Restricted: len(r.Allow) > 0, Auth: r.Auth != "", Backends: backends,
+			ForwardAuth: r.AuthHost != "",
 		}
 		_, noUsers := v.Users(svc.Spec.Annotations, &r)
 		if err := cmp.Or(v.serve(svc, &r), noUsers); err != nil {
 			shown.Error = err.Error()
 		}
 		v.status.Routes = append(v.status.Routes, shown)
+		v.routes = append(v.routes, servedRoute{&r, svc.Spec.Name})
 		for _, host := range r.Names() {
 			if r.TLS != httpspec.Off && v.status.Enabled && !v.shown[host] {
 				v.shown[host] = true

@@ -50,6 +50,7 @@ func (s *Supervisor) adopt(ctx context.Context) {
 		hello, err := in.call(ctx, &message{Kind: kindHello}, setTimeout)
 		if err == nil {
 			in.identity = hello.Identity
+			in.older = !hello.Options
 			err = in.fetch(ctx, s.sockets)
 		}
 		switch {

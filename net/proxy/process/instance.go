@@ -37,6 +37,7 @@ type instance struct {
 	pidfd  int
 	conn   *net.UnixConn
 	broken chan struct{} // closed when the connection has ended
+	older  bool          // it ignores the options of routes, and has no access log
 	// output and exit are set if this process has started it.
 	output *os.File
 	exit   chan error
@@ -135,6 +136,9 @@ func (in *instance) follow(ctx context.Context, c proxy.Config, open sockets, ti
 		if _, err := in.call(ctx, &message{Kind: kindSockets, sockets: some}, timeout); err != nil {
 			return nil, err
 		}
+	}
+	if in.older {
+		c = c.WithoutOptions()
 	}
 	m, all := &message{Kind: kindSet, Config: &c}, c.Certificates
 	c.Certificates = map[string]proxy.KeyPair{}

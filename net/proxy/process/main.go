@@ -126,6 +126,9 @@ func (c *child) answer(ctx context.Context, m *message) *message {
 	switch {
 	case m.Kind == kindHello:
 		reply.Identity, reply.Retiring = identity{os.Getenv(programVariable), os.Getenv(namespaceVariable)}, c.retiring
+		reply.Options, reply.Troubles = true, c.server.Troubles()
+	case m.Kind == kindLog:
+		reply.Lines, reply.After = c.server.Spooled(m.After)
 	case m.Kind == kindFetch:
 		rest := slices.Sorted(maps.Values(c.served))[min(m.After, uint64(len(c.served))):]
 		reply.sockets = rest[:min(len(rest), maxSockets)]
@@ -190,5 +193,10 @@ func (c *child) retire(ctx context.Context, linger time.Duration) {
 		bounded, cancel := context.WithTimeout(ctx, drainTime)
 		defer cancel()
 		_ = c.server.Drain(bounded, linger) // what is left then is cut
+		for range lastFetches {
+			if lines, _ := c.server.Spooled(0); len(lines) == 0 || pace.Pause(ctx, logInterval) != nil {
+				break
+			}
+		}
 	}()
 }

@@ -25,13 +25,14 @@ const (
 // The kinds of messages from the node. The proxy answers each, in order. Messages are a format: a node
 // takes over from the proxy of another version. Unknown fields are ignored, and unknown kinds get an error.
 const (
-	kindHello    = "hello"    // the reply has Identity and Retiring
+	kindHello    = "hello"    // the reply has Identity, Retiring, Options and Troubles
 	kindFetch    = "fetch"    // the reply has some sockets, without the first After; none at the end
 	kindSockets  = "sockets"  // they are served from the next kindSet on
 	kindSet      = "set"      // has Config and Keep; the reply has Broken
 	kindRetire   = "retire"   // has Linger
 	kindStats    = "stats"    // the reply has Stats
 	kindRequests = "requests" // has After; the reply has Requests
+	kindLog      = "log"      // has After, up to which the access log is written; the reply has Lines, and their end in After
 )
 
 // message is sent as four bytes of length, which carry the sockets, and then JSON.
@@ -49,6 +50,10 @@ type message struct {
 	Broken   map[string]string `json:",omitempty"`
 	Stats    proxy.Stats       `json:",omitzero"`
 	Requests []proxy.Request   `json:",omitempty"`
+	// Options is set by a proxy that knows the options of routes, and kindLog.
+	Options  bool           `json:",omitempty"`
+	Troubles proxy.Troubles `json:",omitzero"`
+	Lines    []byte         `json:",omitempty"`
 
 	sockets []int
 }

@@ -10,9 +10,9 @@ import (
 const (
 	// MemoryLimit is the limit for the cgroup of a node's proxies, in bytes. It leaves room for the
 	// buffers of sockets, which the kernel also counts.
-	MemoryLimit = 512 << 20
+	MemoryLimit = 768 << 20
 	// heapLimit is the size at which the runtime does its utmost to collect garbage.
-	heapLimit = 400 << 20
+	heapLimit = 580 << 20
 
 	// User is the user and group ID of a proxy. Distributions give it to nobody, not even to "nobody".
 	User = 65521

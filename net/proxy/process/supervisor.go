@@ -40,11 +40,13 @@ type Config struct {
 
 // Supervisor is the node's side of its proxy. It may be used by several goroutines.
 type Supervisor struct {
-	cfg     Config
-	dir     string
-	program string
-	wake    chan struct{} // size 1
-	faults  atomic.Pointer[[]Fault]
+	cfg      Config
+	dir      string
+	program  string
+	wake     chan struct{} // size 1
+	logWake  chan struct{} // size 1
+	faults   atomic.Pointer[[]Fault]
+	troubles atomic.Pointer[proxy.Troubles] // as of the last probe
 	// current is changed under mu. It is nil if no proxy serves the sockets.
 	current atomic.Pointer[instance]
 
@@ -61,7 +63,7 @@ type Supervisor struct {
 func New(cfg Config) *Supervisor {
 	return &Supervisor{
 		cfg: cfg, dir: filepath.Join(cfg.RunDir, dirName), program: "/proc/self/exe",
-		wake: make(chan struct{}, 1), sockets: sockets{}, version: 1,
+		wake: make(chan struct{}, 1), logWake: make(chan struct{}, 1), sockets: sockets{}, version: 1,
 	}
 }
 
@@ -77,6 +79,7 @@ func (s *Supervisor) Set(ctx context.Context, c proxy.Config) error {
 		s.config = c
 		s.version++
 		pace.Signal(s.wake)
+		pace.Signal(s.logWake)
 	} else if s.adopted && !s.wanted() {
 		return nil
 	}
@@ -108,10 +111,13 @@ func (s *Supervisor) Run(ctx context.Context) error {
 	}
 }
 
-// probe gives up a proxy that hangs.
+// probe asks the proxy for its troubles, and gives it up if it hangs.
 func (s *Supervisor) probe(ctx context.Context) {
 	if in := s.current.Load(); in != nil {
-		if _, err := in.call(ctx, &message{Kind: kindHello}, longTimeout); errors.Is(err, errHangs) {
+		hello, err := in.call(ctx, &message{Kind: kindHello}, longTimeout)
+		if err == nil {
+			s.troubles.Store(checked(hello.Troubles))
+		} else if errors.Is(err, errHangs) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if s.current.Load() == in {

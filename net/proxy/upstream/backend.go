@@ -77,9 +77,9 @@ func (b *Backend) dial(ctx context.Context, patience time.Duration) (*net.TCPCon
 }
 
 // take returns an idle connection that is still open, or nil.
-func (b *Backend) take(repeatable bool) *conn {
+func (b *Backend) take(serverName string, repeatable bool) *conn {
 	for {
-		c := b.pop(repeatable)
+		c := b.pop(serverName, repeatable)
 		if c == nil || c.quiet() {
 			return c
 		}
@@ -87,15 +87,18 @@ func (b *Backend) take(repeatable bool) *conn {
 	}
 }
 
-func (b *Backend) pop(repeatable bool) *conn {
+func (b *Backend) pop(serverName string, repeatable bool) *conn {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	last := len(b.idle) - 1
+	for last >= 0 && b.idle[last].serverName != serverName { // a server may refuse another host than that of the handshake
+		last--
+	}
 	if last < 0 || !repeatable && time.Since(b.idle[last].since) > freshTime {
 		return nil
 	}
 	c := b.idle[last]
-	b.idle[last], b.idle = nil, b.idle[:last]
+	b.idle = slices.Delete(b.idle, last, last+1)
 	b.allIdle.Add(-1)
 	return c
 }

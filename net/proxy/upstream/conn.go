@@ -18,6 +18,10 @@ const (
 	// three seconds nearby. The kernel would go on for a quarter of an hour.
 	deadRetransmits = 4
 	watchInterval   = 500 * time.Millisecond
+	// A stream on which the proxy sends nothing is probed instead. It ends 20 seconds after its machine.
+	probeIdle     = 10 * time.Second
+	probeInterval = 2 * time.Second
+	probeCount    = 5
 )
 
 var (
@@ -30,20 +34,25 @@ type watched struct {
 	*net.TCPConn
 	raw     syscall.RawConn
 	backend *Backend
-	// watching and left belong to the goroutine that reads.
+	// The others belong to the goroutine that reads.
 	watching bool
+	probing  bool  // Read times out at once
 	left     int64 // bytes that may be read
 }
 
 func watch(tcp *net.TCPConn, b *Backend) *watched {
 	raw, _ := tcp.SyscallConn() // it is open
 	w := &watched{TCPConn: tcp, raw: raw, backend: b, watching: true, left: math.MaxInt64}
+	_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: probeIdle, Interval: probeInterval, Count: probeCount})
 	_ = tcp.SetReadDeadline(time.Now().Add(watchInterval))
 	return w
 }
 
 // Read renews the deadline only when it has passed, so most requests don't touch a timer.
 func (w *watched) Read(b []byte) (int, error) {
+	if w.probing {
+		return 0, os.ErrDeadlineExceeded
+	}
 	if w.left <= 0 {
 		return 0, errLongHeader
 	}
@@ -75,15 +84,17 @@ func (w *watched) dead() (dead bool) {
 // conn is a connection for HTTP/1.1.
 type conn struct {
 	*watched
-	reader *bufio.Reader
-	writer *bufio.Writer
-	since  time.Time // when it became idle
-	abort  func()
+	stream     Stream // watched, or TLS over it
+	serverName string // of TLS
+	reader     *bufio.Reader
+	writer     *bufio.Writer
+	since      time.Time // when it became idle
+	abort      func()
 }
 
 func newConn(tcp *net.TCPConn, b *Backend) *conn {
 	w := watch(tcp, b)
-	return &conn{watched: w, reader: bufio.NewReader(w), writer: bufio.NewWriter(tcp), abort: func() { _ = tcp.Close() }}
+	return &conn{watched: w, stream: w, reader: bufio.NewReader(w), writer: bufio.NewWriter(tcp), abort: func() { _ = tcp.Close() }}
 }
 
 // quiet reports whether the backend has neither closed an idle connection nor sent anything on it. Such

@@ -21,35 +21,64 @@ const (
 	sentTime = 20 * time.Millisecond
 )
 
+// overHTTP1 repeats a request at most once (RFC 9110, 9.2.2). One that a task may have read is never
+// given to another: if it has crashed the first, it would crash them all.
 func (r *Response) overHTTP1(ctx context.Context, b *Backend, patience time.Duration, req *Request) error {
-	c := b.take(req.repeatable())
-	kept := c != nil
-	if !kept {
-		tcp, err := b.dial(ctx, patience)
-		if err != nil {
+	c := b.take(req.ServerName, req.repeatable())
+	if c == nil {
+		return r.overNew(ctx, b, patience, req)
+	}
+	answered, err := r.exchange(ctx, c, req)
+	if err == nil || answered || r.repeated || !req.repeatable() || ctx.Err() != nil {
+		return err
+	}
+	r.repeated = true
+	b.closeIdle() // they are likely to be as bad
+	if errors.Is(err, errDead) {
+		return unsentError{err} // the machine has not acknowledged the request
+	}
+	// The task may have closed the connection for being idle. Then it takes a new one.
+	if again := r.overNew(ctx, b, slowConnect, req); !errors.As(again, new(unsentError)) {
+		return again
+	}
+	return err
+}
+
+func (r *Response) overNew(ctx context.Context, b *Backend, patience time.Duration, req *Request) error {
+	tcp, err := b.dial(ctx, patience)
+	if err != nil {
+		return err
+	}
+	c := newConn(tcp, b)
+	if req.ServerName != "" {
+		if err = c.secure(ctx, req.ServerName); err != nil {
+			_ = c.Close()
 			return err
 		}
-		c = newConn(tcp, b)
 	}
+	_, err = r.exchange(ctx, c, req)
+	return err
+}
+
+// exchange sends the request and reads the header of the response. It closes the connection after a
+// failure, and reports whether the response had begun.
+func (r *Response) exchange(ctx context.Context, c *conn, req *Request) (answered bool, err error) {
 	r.conn, r.detach = c, context.AfterFunc(ctx, c.abort)
 	if !c.watching {
 		_ = c.SetReadDeadline(time.Now().Add(watchInterval))
 	}
 	c.watching, c.left = true, maxResponseHeader
-	err := r.send(req)
-	if err == nil {
+	if err = r.send(req); err == nil {
+		_, err = c.reader.Peek(1)
+	}
+	if answered = err == nil; answered {
 		err = r.receive(req)
 	}
-	if err == nil {
-		return nil
+	if err != nil {
+		r.detach()
+		_ = c.Close()
 	}
-	r.detach()
-	_ = c.Close()
-	if kept && req.repeatable() && c.left == maxResponseHeader && ctx.Err() == nil {
-		b.closeIdle() // they are likely to be as bad
-		return errStale
-	}
-	return err
+	return answered, err
 }
 
 // send writes the header, and begins to write the body.
@@ -153,7 +182,7 @@ func (r *Response) track() {
 
 // reusable reports whether both the request and the response are complete, and nothing follows them.
 func (r *Response) reusable() bool {
-	if !r.body.ended || r.Response.Close || r.StatusCode == http.StatusSwitchingProtocols || r.conn.reader.Buffered() > 0 {
+	if !r.body.ended || r.Response.Close || r.StatusCode == http.StatusSwitchingProtocols || !r.conn.drained() {
 		return false
 	}
 	if r.sent == nil {

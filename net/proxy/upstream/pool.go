@@ -93,8 +93,9 @@ type Pool struct {
 	turn     atomic.Uint32
 }
 
-// choose takes the backend with the fewest open requests, and returns the time that it has to connect.
-func (p *Pool) choose(failed []*Backend) (best *Backend, patience time.Duration) {
+// choose takes the preferred backend, or else that with the fewest open requests, and returns the time
+// that it has to connect.
+func (p *Pool) choose(prefer netip.AddrPort, failed []*Backend) (best *Backend, patience time.Duration) {
 	if p == nil {
 		return nil, 0
 	}
@@ -109,6 +110,11 @@ func (p *Pool) choose(failed []*Backend) (best *Backend, patience time.Duration)
 	if best == nil {
 		return nil, 0
 	}
+	for i := 0; prefer.IsValid() && i < len(all); i++ {
+		if b := all[i]; b.Address == prefer && b.load() < avoided && !slices.Contains(failed, b) {
+			best = b
+		}
+	}
 	best.open.Add(1)
 	if len(failed)+1 >= min(len(all), maxAttempts) || least >= avoided {
 		return best, slowConnect
@@ -119,37 +125,34 @@ func (p *Pool) choose(failed []*Backend) (best *Backend, patience time.Duration)
 // unsentError says that nothing has reached a backend, so that another one may be tried.
 type unsentError struct{ error }
 
-// errStale says that a kept connection has failed, and that the request may be repeated.
-var errStale = errors.New("kept connection was closed")
+func (e unsentError) Unwrap() error { return e.error }
 
 // try calls attempt for one backend after the other. After a success, the caller releases the backend.
-func (p *Pool) try(ctx context.Context, attempt func(*Backend, time.Duration) error) (*Backend, error) {
+func (p *Pool) try(ctx context.Context, prefer netip.AddrPort, attempt func(*Backend, time.Duration) error) (*Backend, error) {
 	var failed []*Backend
-	err := ErrNoBackend
+	last := ErrNoBackend
 	for range maxAttempts {
-		b, patience := p.choose(failed)
+		b, patience := p.choose(prefer, failed)
 		if b == nil {
 			break
 		}
-		if err = attempt(b, patience); err == nil {
+		err := attempt(b, patience)
+		if err == nil {
 			return b, nil
 		}
 		b.Release()
-		if ctx.Err() != nil {
+		last = &AttemptError{Backend: b.Address, err: err}
+		if ctx.Err() != nil || !errors.As(err, new(unsentError)) {
 			break
 		}
-		if errors.As(err, new(unsentError)) {
-			failed = append(failed, b)
-		} else if !errors.Is(err, errStale) {
-			break
-		}
+		failed = append(failed, b)
 	}
-	return nil, err
+	return nil, last
 }
 
 // DialTCP connects to a backend. The caller releases it when the connection has ended.
 func (p *Pool) DialTCP(ctx context.Context) (c *net.TCPConn, b *Backend, err error) {
-	b, err = p.try(ctx, func(to *Backend, patience time.Duration) (failure error) {
+	b, err = p.try(ctx, netip.AddrPort{}, func(to *Backend, patience time.Duration) (failure error) {
 		c, failure = to.dial(ctx, patience)
 		return failure
 	})
@@ -158,7 +161,7 @@ func (p *Pool) DialTCP(ctx context.Context) (c *net.TCPConn, b *Backend, err err
 
 // DialUDP is like [Pool.DialTCP]. It does not block.
 func (p *Pool) DialUDP() (*net.UDPConn, *Backend, error) {
-	b, _ := p.choose(nil)
+	b, _ := p.choose(netip.AddrPort{}, nil)
 	if b == nil {
 		return nil, nil, ErrNoBackend
 	}

@@ -23,6 +23,10 @@ type Request struct {
 	// Upgrade is a protocol to switch to, or "".
 	Upgrade string
 	H2C     bool
+	// ServerName is set if the backend speaks TLS.
+	ServerName string
+	// Prefer is the backend to take while it can be reached.
+	Prefer netip.AddrPort
 	// Interim, if it is set, gets the responses of HTTP/1.1 that come before the final one.
 	Interim func(status int, header http.Header)
 }
@@ -43,16 +47,18 @@ type Response struct {
 
 	backend *Backend
 	// The rest is for HTTP/1.1.
-	conn   *conn
-	body   tracked
-	detach func() bool // from the request's context
-	sent   chan error  // the end of the request's body; nil without one
+	conn     *conn
+	body     tracked
+	detach   func() bool // from the request's context
+	sent     chan error  // the end of the request's body; nil without one
+	repeated bool
+	hijacked bool
 }
 
-// Do sends a request to one of the pool's backends.
+// Do sends a request to one of the pool's backends. Its error is [ErrNoBackend] or an [AttemptError].
 func (p *Pool) Do(ctx context.Context, r *Request) (*Response, error) {
 	resp := &Response{}
-	b, err := p.try(ctx, func(to *Backend, patience time.Duration) error {
+	b, err := p.try(ctx, r.Prefer, func(to *Backend, patience time.Duration) error {
 		if r.H2C && r.Upgrade == "" {
 			return resp.overH2C(ctx, to, patience, r)
 		}
@@ -70,15 +76,42 @@ func (r *Response) Streams() bool {
 	return r.ContentLength < 0 && r.Body != http.NoBody && (r.conn == nil || r.conn.reader.Buffered() == 0)
 }
 
-// Hijack returns the connection of a response with status 101, and the reader to use for it. It no
-// longer ends with the request's context.
-func (r *Response) Hijack() (*net.TCPConn, io.Reader) {
+// Stream is a connection whose directions end separately.
+type Stream interface {
+	net.Conn
+	CloseWrite() error
+}
+
+// Tunnel is the connection of a response with status 101.
+type Tunnel struct {
+	Stream Stream
+	TCP    *net.TCPConn // below Stream
+	// Early was read from Stream together with the response.
+	Early []byte
+
+	backend *Backend
+}
+
+// Hijack takes the connection from a response with status 101. It no longer ends with the request's
+// context or the response, and holds none of their memory.
+func (r *Response) Hijack() *Tunnel {
 	r.detach()
-	return r.conn.TCPConn, r.conn.reader
+	r.hijacked = true
+	early, _ := r.conn.reader.Peek(r.conn.reader.Buffered())
+	return &Tunnel{Stream: r.conn.stream, TCP: r.conn.TCPConn, Early: early, backend: r.backend}
+}
+
+// Close ends the tunnel.
+func (t *Tunnel) Close() {
+	_ = t.TCP.Close()
+	t.backend.Release()
 }
 
 // Close ends the request.
 func (r *Response) Close() {
+	if r.hijacked {
+		return
+	}
 	defer r.backend.Release()
 	switch {
 	case r.conn == nil:

@@ -1,0 +1,127 @@
+package proxy
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"net/http"
+	"net/netip"
+	"strings"
+	"time"
+)
+
+// The beginnings of the two versions of the PROXY protocol's header.
+const (
+	textSignature   = "PROXY "
+	binarySignature = "\r\n\r\n\x00\r\nQUIT\n"
+	maxTextHeader   = 107
+)
+
+var (
+	errNoHeader  = errors.New("no header of the PROXY protocol")
+	errBadHeader = errors.New("invalid header of the PROXY protocol")
+)
+
+// admitBalanced passes a balancer's connection on as that of the client which its header names.
+func (s *Server) admitBalanced(ctx context.Context, c *conn) {
+	defer context.AfterFunc(ctx, func() { _ = c.TCPConn.Close() })()
+	_ = c.SetReadDeadline(time.Now().Add(s.limits.Header))
+	r := bufio.NewReaderSize(c.TCPConn, 256)
+	source, err := readSource(r)
+	_ = c.SetReadDeadline(time.Time{})
+	c.early, _ = r.Peek(r.Buffered())
+	c.headless = errors.Is(err, errNoHeader)
+	c.ofBalancer = !source.IsValid()
+	if errors.Is(err, errBadHeader) || c.headless && c.secure {
+		s.journal.turnAway(RefusedBalancer, c.peer.String())
+	}
+	if err != nil && (!c.headless || c.secure) { // also a health check that only connects
+		_ = c.Close()
+		return
+	}
+	if source.IsValid() {
+		s.conns.leave(c.client)
+		c.peer = source
+		if !s.count(c) {
+			return
+		}
+	}
+	s.serveWeb(c)
+}
+
+// readSource reads a header of the PROXY protocol, and returns the client's address. That is the zero value
+// for a connection of the balancer's own. With errNoHeader it has consumed nothing.
+func readSource(r *bufio.Reader) (netip.Addr, error) {
+	start, err := r.Peek(len(textSignature)) // no request and no handshake is shorter
+	switch {
+	case err != nil:
+		return netip.Addr{}, err
+	case string(start) == textSignature:
+		return readText(r)
+	case strings.HasPrefix(binarySignature, string(start)):
+		return readBinary(r)
+	}
+	return netip.Addr{}, errNoHeader
+}
+
+func readText(r *bufio.Reader) (none netip.Addr, err error) {
+	line, err := r.ReadSlice('\n')
+	if err != nil || len(line) > maxTextHeader || !bytes.HasSuffix(line, []byte("\r\n")) {
+		return none, errBadHeader
+	}
+	fields := strings.Split(string(line[:len(line)-2]), " ")
+	if fields[1] == "UNKNOWN" {
+		return none, nil
+	}
+	if len(fields) != 6 {
+		return none, errBadHeader
+	}
+	source, err := netip.ParseAddr(fields[2])
+	if fits := fields[1] == "TCP4" && source.Is4() || fields[1] == "TCP6"; err != nil || !fits || source.Zone() != "" {
+		return none, errBadHeader
+	}
+	return source.Unmap(), nil
+}
+
+func readBinary(r *bufio.Reader) (source netip.Addr, err error) {
+	const local, proxied, tcp4, tcp6 = 0x20, 0x21, 0x11, 0x21
+	var head [16]byte
+	if _, err = io.ReadFull(r, head[:]); err != nil || string(head[:12]) != binarySignature {
+		return source, errBadHeader
+	}
+	command, family, length := head[12], head[13], int(binary.BigEndian.Uint16(head[14:]))
+	if command != local && command != proxied {
+		return source, errBadHeader
+	}
+	if size := map[byte]int{tcp4: 4, tcp6: 16}[family]; command == proxied && size > 0 {
+		address, failed := r.Peek(size)
+		if failed != nil || length < 2*size+4 { // two addresses and two ports
+			return source, errBadHeader
+		}
+		source, _ = netip.AddrFromSlice(address)
+	}
+	if _, err = r.Discard(length); err != nil {
+		return netip.Addr{}, errBadHeader
+	}
+	return source.Unmap(), nil
+}
+
+// checksHealth reports whether a request is a balancer's health check. Sites keep the path for themselves.
+func (x *exchange) checksHealth() bool {
+	if x.log.Path != x.state.healthPath {
+		return false
+	}
+	name, _, _ := splitHost(x.r.Host)
+	_, notAddress := netip.ParseAddr(name)
+	return notAddress == nil || x.state.table.site(name) == nil
+}
+
+// tellHealth answers a health check that no limit has refused. Such checks would crowd out the log.
+func (x *exchange) tellHealth() {
+	x.unlogged = true
+	x.w.Header().Set("Cache-Control", "no-store")
+	x.reply(http.StatusOK, "ok\n")
+}

@@ -1,0 +1,153 @@
+package proxy
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+	"time"
+
+	"skep/store/latency"
+)
+
+// RouteStats has the times that a route's tasks took to begin their responses.
+type RouteStats struct {
+	Service, Name string
+	Total, Recent latency.Histogram
+}
+
+type routeKey struct{ service, name string }
+
+// routeCounter belongs to one route. It is guarded by the journal's mu.
+type routeCounter struct {
+	backends []netip.AddrPort
+	times    *routeTimes // nil until the first response
+	health   routeHealth
+}
+
+// routeTimes has one histogram for each of the last minutes, and one for the minute that has begun.
+type routeTimes struct {
+	total   latency.Histogram
+	minutes [RecentTime/time.Minute + 1]struct {
+		minute int64
+		latency.Histogram
+	}
+}
+
+func (t *routeTimes) add(minute int64, took time.Duration) {
+	t.total.Observe(took)
+	m := &t.minutes[minute%int64(len(t.minutes))]
+	if m.minute != minute {
+		m.minute, m.Histogram = minute, latency.Histogram{}
+	}
+	m.Observe(took)
+}
+
+func (t *routeTimes) recent(minute int64) (sum latency.Histogram) {
+	for i := range t.minutes {
+		if m := &t.minutes[i]; minute-m.minute < int64(len(t.minutes)) {
+			sum.Add(m.Histogram)
+		}
+	}
+	return sum
+}
+
+const (
+	// A route fails if at least minFailures of its requests have, and those are its latest ones or most
+	// of two windows. A window lasts windowTime, and longer until it has minFailures requests.
+	minFailures = 3
+	windowTime  = 15 * time.Second
+	// settleTime is how long a route has to fail before it is named, and to serve before it no longer is.
+	settleTime = 10 * time.Second
+	// refusalTime is how long a refusal is reported.
+	refusalTime = time.Minute
+)
+
+// routeHealth decides whether a route fails most of its requests.
+type routeHealth struct {
+	earlier, current window
+	// streak is the number of failures since the last success, of which the first was at streakSince.
+	streak      int
+	streakSince time.Time
+	// mostSince is since when most requests of the windows have failed; zero if they have not.
+	mostSince   time.Time
+	lastFailure time.Time
+	// hopeful is set if a success or a new task has followed the last failure.
+	hopeful bool
+}
+
+type window struct {
+	began       time.Time
+	all, failed int
+	causes      map[string]int
+}
+
+// over reports whether the failures so far say nothing about the route any more.
+func (h *routeHealth) over(now time.Time) bool {
+	quiet := now.Sub(h.lastFailure)
+	return h.hopeful && quiet > settleTime || quiet > RecentTime
+}
+
+// add counts a request. cause is empty if it has not failed.
+func (h *routeHealth) add(now time.Time, cause string) {
+	if !h.lastFailure.IsZero() && h.over(now) {
+		*h = routeHealth{}
+	}
+	w := &h.current
+	if w.all == 0 || now.Sub(w.began) > windowTime && w.all >= minFailures {
+		h.earlier, *w = *w, window{began: now}
+	}
+	w.all++
+	if h.hopeful = cause == ""; h.hopeful {
+		h.streak = 0
+	} else {
+		h.fail(now, cause)
+	}
+	failed := h.earlier.failed + w.failed
+	if failed < minFailures || 2*failed <= h.earlier.all+w.all {
+		h.mostSince = time.Time{}
+	} else if h.mostSince.IsZero() {
+		h.mostSince = now
+	}
+}
+
+func (h *routeHealth) fail(now time.Time, cause string) {
+	if h.streak++; h.streak == 1 {
+		h.streakSince = now
+	}
+	if h.current.causes == nil {
+		h.current.causes = map[string]int{}
+	}
+	h.current.failed++
+	h.current.causes[cause]++
+	h.lastFailure = now
+}
+
+// failing returns the route's failures, without its names, if they are to be reported.
+func (h *routeHealth) failing(now time.Time) (f FailingRoute, ok bool) {
+	inARow := h.streak >= minFailures && now.Sub(h.streakSince) >= settleTime
+	most := !h.mostSince.IsZero() && now.Sub(h.mostSince) >= settleTime
+	if h.over(now) || !inARow && !most {
+		return f, false
+	}
+	f.Failed, f.All = h.streak, h.streak
+	if most {
+		f.Failed, f.All = h.earlier.failed+h.current.failed, h.earlier.all+h.current.all
+	}
+	count := func(cause string) int { return h.earlier.causes[cause] + h.current.causes[cause] }
+	for _, cause := range slices.Concat(slices.Sorted(maps.Keys(h.current.causes)), slices.Sorted(maps.Keys(h.earlier.causes))) {
+		if count(cause) > count(f.Cause) {
+			f.Cause = cause
+		}
+	}
+	return f, true
+}
+
+// failure returns the cause of a request with a server error, and else "".
+func failure(r *Request) string {
+	if r.Status < 500 {
+		return ""
+	}
+	return cmp.Or(r.Cause, "the task answered with status "+strconv.Itoa(r.Status))
+}

@@ -1,0 +1,86 @@
+package proxy
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Troubles are what visitors suffer now.
+type Troubles struct {
+	Routes   []FailingRoute `json:",omitempty"`
+	Refusals []Refusal      `json:",omitempty"`
+}
+
+// FailingRoute is a route that fails most of its requests.
+type FailingRoute struct {
+	Service, Name string
+	// Site is its first host, with its path.
+	Site        string
+	Failed, All int
+	// Cause is the commonest one.
+	Cause string
+}
+
+// Refusal counts the connections and requests that were refused for one reason, without a pause of a minute.
+type Refusal struct {
+	Reason string
+	Count  int
+	// Who is the last client, balancer or service that the reason applied to.
+	Who string
+
+	last time.Time
+}
+
+// turnAway counts a refusal that visitors have not brought upon themselves.
+func (j *journal) turnAway(reason, who string) {
+	now := time.Now()
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.refused[reason]++
+	r := j.refusals[reason]
+	if now.Sub(r.last) > refusalTime {
+		r.Count = 0
+	}
+	j.refusals[reason] = Refusal{Reason: reason, Count: r.Count + 1, Who: who, last: now}
+}
+
+// followRoutes gives routes their counters.
+func (j *journal) followRoutes(routes []route) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	next := make(map[routeKey]*routeCounter, len(routes))
+	for i := range routes {
+		r := &routes[i]
+		key := routeKey{r.Service, r.Name}
+		r.own = cmp.Or(next[key], j.routes[key], &routeCounter{})
+		if slices.ContainsFunc(r.Backends, func(b netip.AddrPort) bool { return !slices.Contains(r.own.backends, b) }) {
+			r.own.health.hopeful = true
+		}
+		r.own.backends, next[key] = r.Backends, r.own
+	}
+	j.routes = next
+}
+
+// Troubles returns the routes that fail, and the refusals of the last minute.
+func (s *Server) Troubles() (t Troubles) {
+	now, routes := time.Now(), s.state.Load().routes
+	s.journal.mu.Lock()
+	defer s.journal.mu.Unlock()
+	for i := range routes {
+		r := &routes[i]
+		if f, ok := r.own.health.failing(now); ok {
+			f.Service, f.Name, f.Site = r.Service, r.Name, r.Hosts[0]+strings.TrimSuffix(r.Path, "/")
+			t.Routes = append(t.Routes, f)
+		}
+	}
+	for _, r := range s.journal.refusals {
+		if now.Sub(r.last) <= refusalTime {
+			t.Refusals = append(t.Refusals, r)
+		}
+	}
+	slices.SortFunc(t.Refusals, func(a, b Refusal) int { return cmp.Compare(a.Reason, b.Reason) })
+	return t
+}
