@@ -23,7 +23,7 @@ const module = "skep"
 func leaves() []string {
 	return []string{
 		"store/durable", "store/errkind", "store/ident", "store/meshspec", "store/pace", "store/plaintext",
-		"store/needs", "store/costtest", "store/schedule", "store/backupspec", "store/httpspec", "store/labelspec", "store/former",
+		"store/needs", "store/costtest", "store/schedule", "store/backupspec", "store/httpspec", "store/latency", "store/labelspec", "store/former",
 		"store/descent",
 		"net/endpoint", "net/modules",
 		"exec/buildspec", "exec/imagetag", "exec/logconfig", "exec/logline", "exec/stdio", "exec/syspaths", "exec/taskerr",

@@ -4,7 +4,7 @@ func ofProxy() []metric {
 	var all []metric
 	for _, m := range []metric{
 		{
-			name: "requests over TLS, kept connections", method: "wrk with 64 connections; client, proxy and backend on one machine",
+			name: "requests over TLS, kept connections", method: "wrk with 64 connections; the access log is on; client, proxy and backend on one machine",
 			value: "kept/s", unit: "/s", ratio: atLeast(1.2),
 		},
 		{name: "requests over TLS, new connections", method: "the same, one request on each", value: "new/s", unit: "/s", ratio: atLeast(1)},
@@ -24,6 +24,10 @@ func ofProxy() []metric {
 		name: "resident set of the proxy, idle", method: "with the pages of the program",
 		value: "Proxy/skep rss-MiB", unit: "MiB", peer: "Traefik", peerValue: "Proxy/traefik rss-MiB", ratio: atMost(0.3), why: whyProxyRSS,
 	})
+	all = append(all, metric{
+		name: "idle websockets over TLS", method: "on one node, while another site answers; each then carries a message",
+		value: "ProxyWebsockets websockets", unit: "websockets", figure: atLeast(10000),
+	}, metric{name: "memory with those websockets", method: "anonymous memory", value: "ProxyWebsockets MiB", unit: "MiB"})
 	return append(all, ofSites()...)
 }
 

@@ -75,6 +75,25 @@ func TestState_SendsKeysToProxiesAlone(t *testing.T) {
 	}
 }
 
+func TestState_ClosesRoutesWithOptionsForOlderProxies(t *testing.T) {
+	w := edgeWorld(t)
+	s, r := site("s", "a.test")
+	s.Spec.Labels["skep.http.forward-auth"] = "https://auth.test/"
+	p := edgeProxy(true)
+	p.LogSize = 1 << 20
+	w.put(s, r, p)
+	w.follow()
+	for level, want := range map[object.Format]string{3: "level 3, asks , allows [0.0.0.0/32]", 4: "level 4, asks auth.test, allows []"} {
+		f := newFollower("n1")
+		f.cursor.Format = level
+		facts := f.hear(t, w.state).Edge
+		route := facts["service/s"].Site.Routes[0].Spec
+		if got := fmt.Sprintf("level %d, asks %s, allows %v", max(3, object.Needs(facts)), route.AuthHost, route.Allow); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
 // A node that has followed all changes has what a new leader would send it.
 func TestState_FollowsTheEdgeAsItWouldBegin(t *testing.T) {
 	w, rng := edgeWorld(t), rand.New(rand.NewPCG(26, 1))

@@ -13,12 +13,14 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"skep/net/link/linktest"
 	"skep/net/proxy"
+	"skep/net/proxy/accesslog"
 	pt "skep/net/proxy/proxytest"
 	"skep/store/needs"
 )
@@ -28,7 +30,7 @@ var loadTime = flag.Duration("load", 5*time.Second, "how long wrk runs, in whole
 const benchBackend = "127.0.0.1:8080"
 
 // BenchmarkProxy measures the proxy of SKEP_BINARY, Traefik and nginx, one after the other on port 443 of
-// the tests' namespace. The backend is another nginx.
+// the tests' namespace. Each writes its access log. The backend is another nginx.
 func BenchmarkProxy(b *testing.B) {
 	linktest.Root(b)
 	if os.Getenv("SKEP_BINARY") == "" {
@@ -75,11 +77,16 @@ func startSkep(b *testing.B, c proxy.Config) (pid int) {
 		return nil
 	}})
 	s.program, c.Namespace = os.Getenv("SKEP_BINARY"), "/proc/self/ns/net"
+	c.LogSize = 100 << 20
 	b.Cleanup(func() { _ = s.Destroy() })
 	if err := s.Set(b.Context(), c); err != nil {
 		b.Fatal(err)
 	}
-	s.leave()
+	s.sockets.keep(nil) // the ports are free when the proxy has ended
+	var collecting sync.WaitGroup
+	log := accesslog.New(b.TempDir())
+	collecting.Go(func() { _ = s.Collect(b.Context(), log) })
+	b.Cleanup(collecting.Wait)
 	return pid
 }
 
@@ -95,7 +102,8 @@ func startTraefik(b *testing.B, c proxy.Config) int {
 	}
 	routes := file(b, dir, "routes.yml", fmt.Appendf(nil, "http:\n  routers:\n%s  services:\n%stls:\n  certificates:\n%s", &routers, &services, &certificates))
 	static := "global: {checkNewVersion: false, sendAnonymousUsage: false}\nentryPoints: {web: {address: \":443\"}}\nproviders: {file: {filename: %q}}\n"
-	return daemon(b, "traefik", "--configFile", file(b, dir, "traefik.yml", fmt.Appendf(nil, static, routes)))
+	static += "accessLog: {filePath: %q, bufferingSize: 100}\n"
+	return daemon(b, "traefik", "--configFile", file(b, dir, "traefik.yml", fmt.Appendf(nil, static, routes, filepath.Join(dir, "access.log"))))
 }
 
 func startNginx(b *testing.B, c proxy.Config) int {
@@ -107,7 +115,7 @@ func startNginx(b *testing.B, c proxy.Config) int {
 	for i, r := range c.Routes {
 		chain, key := pairFiles(b, dir, c, r)
 		fmt.Fprintf(&servers, "upstream s%d { server %s; keepalive 128; keepalive_requests 1000000; }\n", i, r.Backends[0])
-		fmt.Fprintf(&servers, "server { listen 443 ssl; server_name %s; ssl_certificate %s; ssl_certificate_key %s; location / { proxy_pass http://s%d; } }\n", r.Hosts[0], chain, key, i)
+		fmt.Fprintf(&servers, "server { listen 443 ssl; access_log access.log combined buffer=64k; server_name %s; ssl_certificate %s; ssl_certificate_key %s; location / { proxy_pass http://s%d; } }\n", r.Hosts[0], chain, key, i)
 	}
 	return nginx(b, runtime.NumCPU(), text+servers.String())
 }

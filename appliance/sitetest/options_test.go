@@ -1,0 +1,52 @@
+package sitetest
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+)
+
+// checkOptions follows labels and settings to a worker's proxy, and that proxy's troubles back to a manager.
+func (r *rig) checkOptions() {
+	w1 := r.node("w1")
+	r.skep("http enable --access-log 10MB --health-path /healthz")
+	r.awaitPage(w1.Addr, "http://balancer/healthz", "200 ok")
+	const update = "service update -d --no-resolve-image private "
+	r.docker(update + "--label-add skep.http.request-header.X-Forwarded-Proto=labelled --label-add skep.http.forward-auth=https://nowhere.lan/")
+	r.manager.AwaitNamed(r.tb, "skep.http.forward-auth: no route of this swarm has nowhere.lan/")
+	r.awaitPage(w1.Addr, "https://private.lan/", " 503 ")
+
+	r.docker(update + "--label-add skep.http.forward-auth=https://rpc.lan/ --label-add skep.http.protocol=https")
+	r.awaitPage(w1.Addr, "https://private.lan/", " 502 ")
+	for range 10 {
+		r.get(w1.Addr, "https://private.lan/broken")
+	}
+	r.manager.AwaitNamed(r.tb, `(?s)node w1: service private: most requests for private.lan fail: the TLS handshake.*skep http logs --status 5xx private`)
+	r.docker(update + "--label-rm skep.http.protocol")
+	r.awaitPage(w1.Addr, "https://private.lan/", "200 name=private .* proto=labelled")
+	r.expect(`https://private.lan .* forward-auth .* [\d.]+ms, [\d.]+ms`, r.skep("http ls"))
+
+	// These push the failures out of the proxy's memory.
+	c := r.client(w1.Addr, false)
+	for i := range 2000 {
+		ask(c, http.MethodGet, fmt.Sprint("http://unknown.test/", i))
+	}
+	failures := r.skep("http logs --since 1h --status 5xx private")
+	r.expect(`private.lan/broken 502 \d+ \S+ms private task=\w{12} cause="the TLS handshake with the task failed"`, failures)
+	r.expect("^10 0$", fmt.Sprint(strings.Count(failures, "/broken"), strings.Count(failures, " 200 ")))
+	r.expect(`^\s*$`, r.skep("http logs --slow 1h"))
+	r.manager.AwaitWell(r.tb)
+}
+
+func TestSites_FollowTheirOptions(t *testing.T) {
+	onlyLong(t)
+	r := newRig(t, 0)
+	r.form("m1", "w1")
+	r.skep("http enable " + r.authority())
+	r.docker(private)
+	r.await("internal, valid", func() string { return r.skep("http ls") })
+	r.roots.AppendCertsFromPEM([]byte(r.skep("http ca")))
+	r.awaitPage(r.node("w1").Addr, "https://private.lan/", "200 name=private")
+	r.checkOptions()
+}
