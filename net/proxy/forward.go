@@ -74,6 +74,9 @@ func (x *exchange) fail(r *route, err error, body *upload) {
 	case timedOut(bodyErr):
 		x.explain(http.StatusRequestTimeout, "The body of the request has stalled.")
 	case gone:
+		if body.complete() && time.Since(x.began) >= hangTime {
+			x.log.Cause = "the task did not answer before the client gave up"
+		}
 		x.log.Status = StatusGone
 		panic(http.ErrAbortHandler)
 	case bodyErr != nil:

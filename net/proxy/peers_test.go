@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"flag"
 	"fmt"
-	"net/http"
 	"net/http/cookiejar"
 	"net/netip"
 	"net/url"

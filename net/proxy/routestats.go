@@ -60,6 +60,8 @@ const (
 	windowTime  = 15 * time.Second
 	// settleTime is how long a route has to fail before it is named, and to serve before it no longer is.
 	settleTime = 10 * time.Second
+	// hangTime is the wait from which a client that gives up counts as failed by the task.
+	hangTime = 3 * time.Second
 	// refusalTime is how long a refusal is reported.
 	refusalTime = time.Minute
 )
@@ -144,9 +146,9 @@ func (h *routeHealth) failing(now time.Time) (f FailingRoute, ok bool) {
 	return f, true
 }
 
-// failure returns the cause of a request with a server error, and else "".
+// failure returns the cause of a request with a server error or a task that hangs, and else "".
 func failure(r *Request) string {
-	if r.Status < 500 {
+	if r.Status < 500 && r.Status != StatusGone {
 		return ""
 	}
 	return cmp.Or(r.Cause, "the task answered with status "+strconv.Itoa(r.Status))

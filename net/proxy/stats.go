@@ -152,7 +152,7 @@ func (j *journal) record(e *entry) {
 	defer j.mu.Unlock()
 	c.add(class, period)
 	c.tasks.add(r)
-	if e.tried && r.Status != StatusGone {
+	if impatient := r.Status == StatusGone && r.Cause == ""; e.tried && !impatient {
 		e.own.health.add(r.Time, failure(r))
 	}
 	if e.answered > 0 {

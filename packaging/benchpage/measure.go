@@ -44,7 +44,7 @@ func repeated() []benchmark {
 		{"exec/restic", "^Benchmark(Backup|Restore)$", "1x"},
 		{"net/overlay", "^BenchmarkThroughput$", "1x"},
 		{"appliance", "^BenchmarkMesh$", "2x"},
-		{"net/proxy/process", "^BenchmarkProxy$", "1x"},
+		{"net/proxy/process", "^BenchmarkProxy(Websockets)?$", "1x"},
 		{"exec/treesync", "^BenchmarkTransfer$/^files=10000$", "1x"},
 	}
 }
