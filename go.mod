@@ -13,6 +13,8 @@ require (
 	github.com/hashicorp/memberlist v0.7.0
 	github.com/hashicorp/raft v1.8.0
 	github.com/hashicorp/raft-boltdb/v2 v2.3.1
+	github.com/libdns/cloudflare v0.2.2
+	github.com/libdns/libdns v1.1.1
 	github.com/mdlayher/vsock v1.4.0
 	github.com/mholt/acmez/v3 v3.1.7
 	github.com/moby/ipvs v1.1.0
@@ -80,6 +82,9 @@ require (
 	github.com/moby/buildkit v0.33.0
 	github.com/tonistiigi/dchapes-mode v0.0.0-20250318174251-73d941a28323
 	github.com/ulikunitz/xz v0.5.18
+)
+
+require (
 )
 
 require (

@@ -32,6 +32,10 @@ type Status struct {
 
 // Settings are those of the proxy.
 type Settings struct {
+	// KeyID is that of the external account binding.
+	KeyID string        `json:",omitempty"`
+	DNS   []DNSProvider `json:",omitempty"`
+
 	Email, Directory     string
 	Constraints, Trusted []string
 	SelfCheck            bool
@@ -43,6 +47,10 @@ type Settings struct {
 
 // Change is the body of a request that enables the proxy. A field that is nil keeps its value.
 type Change struct {
+	// Replace confirms that another directory replaces valid certificates.
+	Replace bool     `json:",omitempty"`
+	Binding *Binding `json:",omitempty"`
+
 	Email, Directory *string
 	// Roots are certificates in PEM that verify the directory's server.
 	Roots                *string
@@ -119,6 +127,8 @@ type Certificate struct {
 	NotAfter time.Time `json:",omitzero"`
 	// Next is when the leader renews it, or tries again.
 	Next time.Time `json:",omitzero"`
+	// Asked is set from a user's request for a renewal until the attempt has ended.
+	Asked bool `json:",omitempty"`
 	// Error is why the last attempt to get or renew it failed.
 	Error string `json:",omitempty"`
 }

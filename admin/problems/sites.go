@@ -81,7 +81,7 @@ func siteCertificate(c httpview.Certificate, now time.Time) (p Problem, found bo
 	if c.Next.After(now) {
 		p.Details = append(p.Details, "the next attempt is at "+c.Next.UTC().Format(when))
 	}
-	p.Hint = "skep http ls  # shows routes and certificates"
+	p.Hint = fmt.Sprintf("skep http renew '%s'  # tries again now, and says the outcome", c.Host)
 	if strings.HasPrefix(c.Source, "secret:") {
 		p.Hint = fmt.Sprintf("skep secret update SECRET FILE  # with a new certificate; SECRET is the one that service %s names", c.Service)
 	}

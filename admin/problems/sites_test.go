@@ -25,6 +25,7 @@ func TestFind_SitesThatAreNotServed(t *testing.T) {
 		{certificate(httpview.Certificate{State: httpview.Pending, Wanted: f.Now.Add(-time.Hour)}), "a.test has no certificate: the leader"},
 		{certificate(httpview.Certificate{State: httpview.Failed, Error: "no record", Next: f.Now.Add(time.Hour)}), "no record  [the next attempt is at"},
 		{certificate(httpview.Certificate{State: httpview.Valid, Error: "refused"}), "a.test could not be renewed: refused"},
+		{certificate(httpview.Certificate{State: httpview.Expired, Source: "auto"}), "skep http renew 'a.test'"},
 		{certificate(httpview.Certificate{State: httpview.Expiring, Error: "refused"}), "UTC  [it could not be renewed: refused]"},
 		{certificate(httpview.Certificate{State: httpview.Expired, Source: "secret:s"}), "skep secret update"},
 		{func(s *httpview.Status) { s.Enabled = false }, "the proxy is not enabled  [the services are web]"},

@@ -11,4 +11,6 @@ type Objects struct {
 	Volumes func() ([]VolumeName, error)
 	// Target returns the name of the secret with an ID if it is a backup target, or else "". It may be nil.
 	Target func(id string) string
+	// DNS reports whether the secret with an ID has the credentials of a DNS provider. It may be nil.
+	DNS func(id string) bool
 }

@@ -68,6 +68,9 @@ func Service(spec swarm.ServiceSpec, o Objects) (string, error) {
 		if ref != nil && o.Target != nil && o.Target(ref.SecretID) != "" {
 			return "secret " + o.Target(ref.SecretID) + ", which is a backup target,", nil
 		}
+		if ref != nil && o.DNS != nil && o.DNS(ref.SecretID) {
+			return "the secret with the credentials of a DNS provider", nil
+		}
 	}
 	var networks []string
 	for _, n := range t.Networks {

@@ -48,6 +48,11 @@ type rig struct {
 // newRig starts an authority whose certificates last for lifetime; 0 means its default.
 func newRig(tb testing.TB, lifetime time.Duration) *rig {
 	tb.Helper()
+	return newRigWith(tb, pebbletest.Config{Lifetime: lifetime})
+}
+
+func newRigWith(tb testing.TB, authority pebbletest.Config) *rig {
+	tb.Helper()
 	needs.Root(tb)
 	needs.Long(tb)
 	docker, err := exec.Command("../../packaging/scripts/docker-cli").Output()
@@ -56,7 +61,8 @@ func newRig(tb testing.TB, lifetime time.Duration) *rig {
 	r.Swarm = nodetest.NewSwarm(tb, r.binary, strings.TrimSpace(string(docker)))
 	r.outside = r.Add(tb, "outside", "")
 	r.connect(r.outside)
-	r.pebble = pebbletest.Start(tb, pebbletest.Config{Address: r.outside.Addr, Within: r.outside.DoInNetwork, Lifetime: lifetime})
+	authority.Address, authority.Within = r.outside.Addr, r.outside.DoInNetwork
+	r.pebble = pebbletest.Start(tb, authority)
 	r.roots.AppendCertsFromPEM(r.pebble.Root(tb))
 	return r
 }

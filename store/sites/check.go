@@ -183,6 +183,9 @@ func (d Draft) checkPair(service swarm.Annotations, r *httpspec.Route, now time.
 	if now.After(pair.Leaf.NotAfter) {
 		err = errors.New("expired on " + pair.Leaf.NotAfter.UTC().Format(time.DateOnly))
 	}
+	if pair.Leaf.NotBefore.After(now.Add(time.Hour)) { // a clock may be a little behind
+		err = errors.New("is not valid before " + pair.Leaf.NotBefore.UTC().Format(time.DateTime))
+	}
 	for _, host := range r.Names() {
 		if len(pair.Leaf.DNSNames) == 0 {
 			err = errors.New("has no subjectAltName, without which browsers refuse it")

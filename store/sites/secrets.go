@@ -141,24 +141,3 @@ func parseUsers(text string) (map[string]string, error) {
 	}
 	return users, nil
 }
-
-// CheckSecret refuses other data for a secret if a route that names it could not read that. Whether a
-// certificate fits the hosts is not checked: the same deploy may change them.
-func CheckSecret(s *store.Snapshot, id, name string, data []byte) error {
-	d := Draft{State: s, Secrets: map[string][]byte{name: data}}
-	for svc := range s.Services.All() {
-		if !UsesSecret(s, svc, id) {
-			continue
-		}
-		for _, r := range Routes(s, svc) {
-			_, err := d.Users(svc.Spec.Annotations, &r)
-			if err == nil && r.TLS == httpspec.FromSecret {
-				_, err = d.KeyPair(svc.Spec.Annotations, &r)
-			}
-			if err != nil {
-				return fmt.Errorf("service %s: %w", svc.Spec.Name, err)
-			}
-		}
-	}
-	return nil
-}

@@ -70,6 +70,11 @@ func Needs(s *store.Snapshot) []Need {
 	if Proxy(s) == nil {
 		return nil
 	}
+	return Wanted(s)
+}
+
+// Wanted returns what [Needs] does while the proxy is enabled.
+func Wanted(s *store.Snapshot) []Need {
 	needs := map[string]Need{}
 	for svc := range s.Services.All() {
 		for _, r := range Routes(s, svc) {

@@ -24,7 +24,7 @@ func Command(docker command.Cli) *cobra.Command {
 		Short: "Serve sites with HTTPS, by the labels of services",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return fmt.Errorf("unknown command %q: want skep http enable, disable, ls, logs or ca", args[0])
+				return fmt.Errorf("unknown command %q: want skep http enable, disable, ls, logs, renew, dns or ca", args[0])
 			}
 			return nil
 		},
@@ -32,7 +32,7 @@ func Command(docker command.Cli) *cobra.Command {
 
 		DisableFlagsInUseLine: true,
 	}
-	cmd.AddCommand(enableCommand(docker), listCommand(docker), logsCommand(docker), &cobra.Command{
+	cmd.AddCommand(enableCommand(docker), listCommand(docker), logsCommand(docker), renewCommand(docker), dnsCommand(docker), &cobra.Command{
 		Use: "disable", Short: "End the proxy on all nodes, and keep its settings and certificates", Args: dockercli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error { return disable(c.Context(), docker) },
 	}, &cobra.Command{
@@ -62,7 +62,7 @@ func enableCommand(docker command.Cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return enable(cmd.Context(), docker, httpview.Change{
+			return enable(cmd, docker, httpview.Change{
 				Email: only(given("email"), &s.Email), Directory: only(given("directory"), &s.Directory), Roots: only(given("directory-ca"), &roots),
 				Constraints: only(given("constraint"), &s.Constraints), Trusted: only(given("trusted-proxies"), &s.Trusted),
 				SelfCheck: only(given("self-check"), &s.SelfCheck),
@@ -71,6 +71,7 @@ func enableCommand(docker command.Cli) *cobra.Command {
 			})
 		},
 	}
+	authorityFlags(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&s.Email, "email", "", "Address at which the certificate authority can reach you")
 	flags.StringVar(&s.Directory, "directory", "", "URL of the ACME directory (default: that of Let's Encrypt)")
@@ -102,12 +103,16 @@ func readRoots(file string) (string, error) {
 	return text, err
 }
 
-func enable(ctx context.Context, docker command.Cli, change httpview.Change) error {
-	var status httpview.Status
-	if err := api.Post(ctx, docker.Client(), httpview.EnablePath, change, &status); err != nil {
+func enable(cmd *cobra.Command, docker command.Cli, change httpview.Change) error {
+	change, err := withAuthority(cmd, docker, change)
+	if err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(docker.Out(), "%s\nCertificates come from %s, whose terms you accept.\n"+
+	var status httpview.Status
+	if err = postChange(cmd.Context(), docker, change, &status); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(docker.Out(), "%s\nCertificates come from %s, whose terms you accept.\n"+
 		"The published ports of services now answer on IPv6, too, unless a service has the label skep.ingress.ipv6=false.\n",
 		whereItRuns(status.Nodes), api.Printable(status.Settings.Directory))
 	return err

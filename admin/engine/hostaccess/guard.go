@@ -17,6 +17,7 @@ import (
 	"skep/admin/rights"
 	"skep/store"
 	"skep/store/errkind"
+	"skep/store/sites/dnsjob"
 	"skep/store/volumes"
 )
 
@@ -88,6 +89,10 @@ func (gd *Guard) SwarmObjects(ctx context.Context, s *store.Snapshot) rights.Obj
 		names, err := gd.guardedInSwarm(ctx, s)
 		return appendNamed(rights.OfServices(s.Services.All()), names), err
 	})
+	o.DNS = func(id string) bool {
+		secret, ok := s.Secrets.Get(id)
+		return ok && dnsjob.Owns(secret.Spec.Annotations)
+	}
 	o.Target = func(id string) string {
 		if secret, ok := s.Secrets.Get(id); ok && volumes.IsTarget(s, secret.Spec.Name) {
 			return secret.Spec.Name

@@ -18,6 +18,7 @@ import (
 	"skep/admin/engine/swarmstate"
 	"skep/admin/httpview"
 	"skep/admin/machine"
+	"skep/pki/dns01"
 	"skep/store/errkind"
 	"skep/store/latency"
 	"skep/store/object"
@@ -44,6 +45,7 @@ type API struct {
 	State *swarmstate.State
 	Nodes *remote.Client
 	Proxy Proxy
+	DNS   dns01.Resolver
 }
 
 // Routes returns the routes.
@@ -53,6 +55,9 @@ func (a *API) Routes() []machine.Route {
 		{Pattern: "GET " + httpview.RootPath, Role: admin.Viewer, Callers: machine.Clients, Handle: a.root},
 		{Pattern: "POST " + httpview.EnablePath, Role: admin.Admin, Audited: true, Callers: machine.Clients, Handle: a.enable},
 		{Pattern: "POST " + httpview.DisablePath, Role: admin.Admin, Audited: true, Callers: machine.Clients, Handle: a.disable},
+		{Pattern: "POST " + httpview.RenewPath, Role: admin.Operator, Audited: true, Callers: machine.Clients, Handle: a.renew},
+		{Pattern: "POST " + httpview.DNSAddPath, Role: admin.Admin, Audited: true, Callers: machine.Clients, Handle: a.addDNS},
+		{Pattern: "POST " + httpview.DNSRemovePath, Role: admin.Admin, Audited: true, Callers: machine.Clients, Handle: a.removeDNS},
 		{Pattern: "GET " + httpview.TrafficPath, Role: admin.Viewer, Handle: a.traffic},
 		{Pattern: "GET " + httpview.RequestsPath, Role: admin.Viewer, Handle: a.requests},
 	}

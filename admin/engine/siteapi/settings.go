@@ -38,6 +38,10 @@ func (a *API) enable(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	account, err := a.bind(r.Context(), change)
+	if err != nil {
+		return err
+	}
 	err = a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		p := &object.Proxy{ID: object.ProxyID, Directory: letsEncrypt}
 		old, exists := s.Proxies.Get(object.ProxyID)
@@ -46,6 +50,12 @@ func (a *API) enable(w http.ResponseWriter, r *http.Request) error {
 		}
 		if invalid := apply(p, change); invalid != nil {
 			return httpapi.Invalid("%v", invalid)
+		}
+		if refused := changeAuthority(s, p, change); refused != nil {
+			return refused
+		}
+		if account != nil {
+			p.Account = *account
 		}
 		if p.Enabled = true; exists {
 			tx.Update(p)

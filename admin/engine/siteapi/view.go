@@ -66,6 +66,7 @@ func (v *viewer) addSettings(p *object.Proxy) {
 	v.status.Settings.Balancers = p.Balancers
 	v.status.Settings.HealthPath = p.HealthPath
 	v.status.Settings.LogSize = p.LogSize
+	v.addAuthority(p)
 	if !p.Enabled {
 		return
 	}
@@ -141,6 +142,7 @@ func (v *viewer) certificate(svc *object.Service, r *httpspec.Route, host string
 		}
 	} else if stored, ok := v.State.Certificates.Get(r.Certificate(host)); ok {
 		leaf, c.Error = leafOf(stored.Chain), stored.Error
+		c.Asked = stored.Asked != 0
 		if next := max(stored.RenewAt, stored.NotUntil); next != 0 {
 			c.Next = time.Unix(0, next).UTC()
 		}

@@ -40,8 +40,10 @@ type payloads[O object.Object, Spec any] struct {
 	validate func(Spec) error
 	create   func(id string, spec Spec) O
 	setData  func(*Spec, []byte)
-	// checkData refuses other data for the name of the object with this ID. It may be nil.
-	checkData func(s *store.Snapshot, id, name string, data []byte) error
+	// checkData refuses other data for a name, as checkSuccessor does, and checkNew the data of a new
+	// object. Both may be nil.
+	checkData func(s *store.Snapshot, name string, data []byte, deploy string) error
+	checkNew  func(s *store.Snapshot, spec Spec) error
 	// show returns the object as the API shows it.
 	show func(O) any
 	// usedBy reports whether a container refers to the object with this ID, and inRoutes whether a
@@ -122,7 +124,10 @@ func (p payloads[O, Spec]) add(w http.ResponseWriter, r *http.Request) error {
 	o := p.create(id, spec)
 	err = p.api.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		tx.Create(o)
-		return p.allow(r.Context(), s, common.Name)
+		if refused := p.allow(r.Context(), s, common.Name); refused != nil || p.checkNew == nil {
+			return refused
+		}
+		return p.checkNew(s, spec)
 	})
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package swarmapi
 import (
 	"bytes"
 	"net/http"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
@@ -30,11 +31,11 @@ func (p payloads[O, Spec]) checkDeployed(s *store.Snapshot, old O, spec Spec) er
 	case now.Labels[former.LabelStack] != stack:
 		return httpapi.Invalid("%s: %s %s belongs to stack %s", onlyLabelsText, p.kind, was.Name, stack)
 	}
-	return p.checkSuccessor(s, old, spec)
+	return p.checkSuccessor(s, old, spec, stack)
 }
 
-// checkSuccessor refuses other data for the name of old.
-func (p payloads[O, Spec]) checkSuccessor(s *store.Snapshot, old O, spec Spec) error {
+// checkSuccessor refuses other data for the name of old. deploy is the stack whose deploy brings it, or "".
+func (p payloads[O, Spec]) checkSuccessor(s *store.Snapshot, old O, spec Spec, deploy string) error {
 	now := p.common(&spec)
 	_, stored := p.table(s).Get(old.Key())
 	switch {
@@ -46,15 +47,26 @@ func (p payloads[O, Spec]) checkSuccessor(s *store.Snapshot, old O, spec Spec) e
 	if err := p.validate(spec); err != nil || p.checkData == nil {
 		return err
 	}
-	return p.checkData(s, old.Key(), now.Name, now.data)
+	return p.checkData(s, now.Name, now.data, deploy)
 }
 
 // checkSecretData refuses other data for a secret that Skep itself reads by its name.
-func checkSecretData(s *store.Snapshot, id, name string, data []byte) error {
+func checkSecretData(s *store.Snapshot, name string, data []byte, deploy string) error {
 	if volumes.IsTarget(s, name) {
 		return httpapi.Invalid("%s: secret %s is a backup target, and may have the only password of its backups: remove it first", onlyLabelsText, name)
 	}
-	if err := sites.CheckSecret(s, id, name, data); err != nil {
+	if err := sites.CheckSecret(s, name, data, deploy, time.Now()); err != nil {
+		return httpapi.Invalid("%v", err)
+	}
+	return nil
+}
+
+// checkNewSecret refuses a stack's secret that would take the place of another in a route that can't use it.
+func checkNewSecret(s *store.Snapshot, spec swarm.SecretSpec) error {
+	if _, taken := exactlyNamed(s.Secrets, spec.Name); taken {
+		return nil // the store refuses it
+	}
+	if err := sites.CheckSecret(s, spec.Name, spec.Data, spec.Labels[former.LabelStack], time.Now()); err != nil {
 		return httpapi.Invalid("%v", err)
 	}
 	return nil
@@ -86,7 +98,7 @@ func (p payloads[O, Spec]) replace(w http.ResponseWriter, r *http.Request) error
 		spec := object.Copy(*p.spec(old))
 		p.setData(&spec, req.Data)
 		// First, so that a refused request does not tell whether it had the right data.
-		if refused := p.checkSuccessor(s, old, spec); refused != nil {
+		if refused := p.checkSuccessor(s, old, spec, ""); refused != nil {
 			return refused
 		}
 		if id = old.Key(); !bytes.Equal(p.common(p.spec(old)).data, req.Data) {

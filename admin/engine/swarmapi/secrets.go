@@ -34,6 +34,7 @@ func (a *API) secretPayloads() payloads[*object.Secret, swarm.SecretSpec] {
 		show:      func(o *object.Secret) any { return showSecret(o) },
 		setData:   func(s *swarm.SecretSpec, data []byte) { s.Data = data },
 		checkData: checkSecretData,
+		checkNew:  checkNewSecret,
 		inRoutes:  sites.UsesSecret,
 		usedBy: func(c *swarm.ContainerSpec, id string) bool {
 			return slices.ContainsFunc(c.Secrets, func(ref *swarm.SecretReference) bool { return ref.SecretID == id })

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/network"
@@ -22,6 +23,7 @@ import (
 	"skep/store/former"
 	"skep/store/homes"
 	"skep/store/object"
+	"skep/store/sites"
 )
 
 // maxPins limits how many images of a stack are looked up at once.
@@ -150,6 +152,9 @@ func (p *stackPlanner) addObjects(ctx context.Context, wanted stack.Objects) err
 		if err := p.addService(ctx, spec); err != nil {
 			return fmt.Errorf("service %s: %w", spec.Name, err)
 		}
+	}
+	if err := (sites.Draft{State: p.state, Services: p.draft.Services, Secrets: p.draft.Secrets}).CheckSecrets(time.Now()); err != nil {
+		return httpapi.Invalid("%v", err)
 	}
 	return nil
 }

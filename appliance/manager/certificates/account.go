@@ -2,6 +2,7 @@ package certificates
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 
 	"github.com/mholt/acmez/v3/acme"
@@ -56,7 +57,14 @@ func (j *job) register(ctx context.Context, lost string) error {
 	if stored.URL != "" {
 		return nil
 	}
-	made, err := j.client.NewAccount(ctx, acme.Account{PrivateKey: key, Contact: j.contact(), TermsOfServiceAgreed: true})
+	request := acme.Account{PrivateKey: key, Contact: j.contact(), TermsOfServiceAgreed: true}
+	if e := j.settings.External; e != nil {
+		binding := acme.EAB{KeyID: e.KeyID, MACKey: base64.RawURLEncoding.EncodeToString(e.MAC)}
+		if err = request.SetExternalAccountBinding(ctx, &j.client.Client, binding); err != nil {
+			return err
+		}
+	}
+	made, err := j.client.NewAccount(ctx, request)
 	if err != nil {
 		return err
 	}

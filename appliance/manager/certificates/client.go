@@ -130,6 +130,8 @@ func (j *job) explain(err error) *attemptError {
 		advice = "for a private name, set the label skep.http.tls to internal"
 	case is(err, acme.ProblemTypeInvalidContact), is(err, acme.ProblemTypeUnsupportedContact):
 		advice = "set another address with skep http enable --email"
+	case is(err, acme.ProblemTypeExternalAccountRequired):
+		advice = "give the key of your account there to skep http enable --eab-kid ID --eab-hmac-file FILE"
 	case untrusted:
 		advice = "give the root certificate of its server to skep http enable --directory-ca"
 	case j.client.status == 0:

@@ -37,6 +37,7 @@ func newAuthority() object.SiteAuthority {
 // sign returns a copy of c with a new certificate from the swarm's authority, or with an error.
 func sign(authority object.SiteAuthority, c *object.Certificate, now time.Time) *object.Certificate {
 	c = c.Clone().(*object.Certificate)
+	c.Asked = 0
 	key, keyPEM := newKey()
 	leaf, err := issue(authority, c.Host, &key.PublicKey, now)
 	if err != nil {

@@ -11,12 +11,14 @@ import (
 
 	"skep/store"
 	"skep/store/object"
+	"skep/store/sites/quota"
 )
 
 // jobTimeout bounds a job. The next one continues its order.
 const jobTimeout = 3 * time.Minute
 
-// job is one errand for one certificate, in a goroutine of its own. It is the only writer of that record.
+// job is one errand for one certificate, in a goroutine of its own. Beside it, only a user's request
+// for a renewal writes that record.
 type job struct {
 	work
 	keeper   *keeper
@@ -74,6 +76,8 @@ func (j *job) attempt(ctx context.Context) error {
 		return j.askRenewal(ctx)
 	case updateContact:
 		return j.withAccount(ctx, j.updateContact)
+	case tidy:
+		return j.removeRecord(ctx)
 	case withdraw:
 		_, err := j.update(ctx, func(c *object.Certificate) {
 			j.leaveOtherAuthority(c)
@@ -81,6 +85,7 @@ func (j *job) attempt(ctx context.Context) error {
 		})
 		return err
 	default:
+		j.memory.asked = j.record().Asked
 		return j.obtain(ctx)
 	}
 }
@@ -96,13 +101,17 @@ func (j *job) report(ctx context.Context, f *attemptError) error {
 		if c.Failing == 0 {
 			c.Failing = now.UnixNano()
 		}
+		// A request that came during this attempt gets one of its own, unless that would have to wait.
+		if c.Asked == j.memory.asked || f.spent || f.until.After(now) {
+			c.Asked = 0
+		}
 		if f.spent {
-			c.Order = object.ACMEOrder{Directory: c.Order.Directory}
-			c.Failed = append(recent(c.Failed, day, now), now.UnixNano())
-			c.NotUntil = now.Add(backoff(c)).UnixNano()
+			endOrder(c, c.Order.Directory)
+			c.Failed = append(quota.Recent(c.Failed, day, now), now.UnixNano())
+			c.NotUntil = now.Add(quota.Backoff(c)).UnixNano()
 		}
 		if f.until.After(now) {
-			c.NotUntil = max(plausible(c.NotUntil, now).UnixNano(), f.until.UnixNano())
+			c.NotUntil = max(quota.Plausible(c.NotUntil, now).UnixNano(), f.until.UnixNano())
 		}
 	})
 	return err
@@ -118,12 +127,17 @@ func (j *job) record() *object.Certificate {
 
 // update changes the record, and returns its new version. It writes nothing if nothing changes.
 func (j *job) update(ctx context.Context, change func(*object.Certificate)) (uint64, error) {
-	was := j.record()
-	c := was.Clone().(*object.Certificate)
-	if change(c); reflect.DeepEqual(was, c) {
-		return was.Version.Index, nil
+	for {
+		was := j.record()
+		c := was.Clone().(*object.Certificate)
+		if change(c); reflect.DeepEqual(was, c) {
+			return was.Version.Index, nil
+		}
+		version, err := j.propose(ctx, c)
+		if !errors.Is(err, store.ErrSequence) || j.record().Version == was.Version {
+			return version, err
+		}
 	}
-	return j.propose(ctx, c)
 }
 
 // updateAccount stores the account. The rest of the settings belongs to the user.

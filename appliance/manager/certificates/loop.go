@@ -1,5 +1,5 @@
 // Package certificates gets and renews the certificates of the proxy's routes: by ACME with the
-// challenge HTTP-01, or from an authority of the swarm's own.
+// challenges HTTP-01 and DNS-01, or from an authority of the swarm's own.
 //
 // Only the leader talks to the authority. Whatever the authority counts is in the store before it
 // is spent, so a new leader continues the order of the last one and stays within the same limits.
@@ -14,14 +14,17 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"reflect"
 	"slices"
 	"sync"
 	"time"
 
 	"skep/appliance/manager/loop"
+	"skep/pki/dns01"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/sites"
+	"skep/store/sites/dnsjob"
 )
 
 const (
@@ -45,7 +48,9 @@ type Config struct {
 
 	// Tests replace these.
 	resolver          *net.Resolver
+	dns               dns01.Resolver
 	recheck, patience time.Duration
+	propagation       time.Duration
 }
 
 // keeper is the loop's state in one term. Its maps belong to the goroutine of Run.
@@ -57,6 +62,7 @@ type keeper struct {
 	cancels  map[string]context.CancelFunc
 	ended    chan *job
 	jobs     sync.WaitGroup
+	swept    time.Time // when old jobs of DNS commands were last removed
 	// registering lets one job at a time change the account.
 	registering sync.Mutex
 }
@@ -65,6 +71,7 @@ type keeper struct {
 func Run(ctx context.Context, cfg Config) error {
 	if cfg.recheck == 0 {
 		cfg.recheck, cfg.patience = recheck, patience
+		cfg.propagation = propagation
 	}
 	k := &keeper{Config: cfg, memory: map[string]*memory{}, cancels: map[string]context.CancelFunc{}, ended: make(chan *job, parallel)}
 	defer k.jobs.Wait()
@@ -97,10 +104,11 @@ func (k *keeper) follow(ch store.Changes) bool {
 	if was == k.settings && !changed(object.KindService) {
 		return changed(object.KindCertificate)
 	}
+	neededBefore := k.needs
 	k.needs = sites.Needs(ch.Snapshot)
 	anew := !sameSettings(was, k.settings)
 	for id, m := range k.memory {
-		if !anew && (id == accountJob || needed(k.needs, id)) {
+		if dropped := needed(neededBefore, id) && !needed(k.needs, id); !anew && !dropped {
 			continue
 		}
 		if m.busy {
@@ -114,7 +122,8 @@ func (k *keeper) follow(ch store.Changes) bool {
 // sameSettings reports whether an attempt would go the same way with both.
 func sameSettings(a, b *object.Proxy) bool {
 	return a != nil && b != nil && a.Directory == b.Directory && a.Email == b.Email &&
-		a.NoSelfCheck == b.NoSelfCheck && slices.Equal(a.Roots, b.Roots)
+		a.NoSelfCheck == b.NoSelfCheck && slices.Equal(a.Roots, b.Roots) &&
+		reflect.DeepEqual(a.External, b.External) && reflect.DeepEqual(a.DNS, b.DNS)
 }
 
 // round carries out one plan, and returns when to make the next.
@@ -128,6 +137,10 @@ func (k *keeper) round(ctx context.Context, snap *store.Snapshot) time.Time {
 		k.start(ctx, w)
 	}
 	err := k.write(ctx, snap, &p, now)
+	if err == nil && now.Sub(k.swept).Abs() >= longestWait {
+		k.swept = now
+		err = dnsjob.Sweep(ctx, k.Store, now)
+	}
 	if err != nil && !errors.Is(err, store.ErrSequence) && ctx.Err() == nil {
 		k.Logger.WarnContext(ctx, "cannot store certificates", "error", err)
 		_ = loop.Wait(ctx, nil, now.Add(k.recheck)) // Run sees the end of ctx
@@ -146,7 +159,7 @@ func (k *keeper) write(ctx context.Context, snap *store.Snapshot, p *plan, now t
 	}
 	for _, c := range p.sign[:min(batch, len(p.sign))] {
 		signed := sign(k.settings.Authority, c, now)
-		if signed.Error == "" || signed.Error != c.Error {
+		if signed.Error == "" || signed.Error != c.Error || c.Asked != 0 {
 			tx.Update(signed)
 		}
 	}

@@ -13,7 +13,10 @@ import (
 
 	"github.com/mholt/acmez/v3/acme"
 
+	"skep/store/httpspec"
 	"skep/store/object"
+	"skep/store/sites"
+	"skep/store/sites/quota"
 )
 
 // maxListed is the most orders that are read in search of one.
@@ -25,8 +28,9 @@ func (j *job) obtain(ctx context.Context) error {
 		return err
 	}
 	if c := j.record(); c.Order.URL == "" {
-		if f := limited(j.keeper.Store.Snapshot(), c, time.Now()); f != nil {
-			return f
+		j.removeEarlierRecord(ctx)
+		if limit := quota.Limited(j.keeper.Store.Snapshot(), c, time.Now()); limit != nil {
+			return &attemptError{text: limit.Cause, until: limit.Until}
 		}
 		if err := j.rehearse(ctx); err != nil {
 			return err
@@ -43,7 +47,8 @@ func (j *job) obtain(ctx context.Context) error {
 
 func (j *job) leaveOtherAuthority(c *object.Certificate) {
 	if c.Order.Directory != j.settings.Directory {
-		c.Order, c.NotUntil = object.ACMEOrder{Directory: j.settings.Directory}, 0
+		endOrder(c, j.settings.Directory)
+		c.NotUntil = 0
 	}
 }
 
@@ -171,8 +176,18 @@ func (j *job) pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// accept has the proxies answer the order's challenge, and then asks the authority to fetch it.
+// byDNS reports whether the job's host is validated by a DNS record.
+func (j *job) byDNS() bool {
+	host := j.record().Host
+	return httpspec.Wildcard(host) || sites.ByDNS(j.settings, host)
+}
+
+// accept has the proxies or DNS answer the order's challenge, and then asks the authority to fetch it.
 func (j *job) accept(ctx context.Context, order acme.Order) error {
+	kind := acme.ChallengeTypeHTTP01
+	if j.byDNS() {
+		kind = acme.ChallengeTypeDNS01
+	}
 	for _, url := range order.Authorizations {
 		authz, err := j.client.GetAuthorization(ctx, j.account, url)
 		if err != nil {
@@ -181,15 +196,21 @@ func (j *job) accept(ctx context.Context, order acme.Order) error {
 		if authz.Status != acme.StatusPending {
 			continue
 		}
-		i := slices.IndexFunc(authz.Challenges, func(c acme.Challenge) bool { return c.Type == acme.ChallengeTypeHTTP01 })
+		i := slices.IndexFunc(authz.Challenges, func(c acme.Challenge) bool { return c.Type == kind })
 		if i < 0 || !validToken(authz.Challenges[i].Token) {
-			return &attemptError{spent: true, text: "the authority offers no usable challenge HTTP-01 for the name: set the label skep.http.tls to internal or secret:NAME"}
+			return &attemptError{spent: true, text: "the authority offers no usable challenge " + strings.ToUpper(kind) +
+				" for the name: set the label skep.http.tls to internal or secret:NAME"}
 		}
 		challenge := authz.Challenges[i]
 		if challenge.Status != acme.StatusPending {
 			continue // an earlier leader has asked
 		}
-		if err = j.present(ctx, challenge.Token, challenge.KeyAuthorization); err != nil {
+		if j.byDNS() {
+			err = j.presentRecord(ctx, challenge.DNS01KeyAuthorization())
+		} else {
+			err = j.present(ctx, challenge.Token, challenge.KeyAuthorization)
+		}
+		if err != nil {
 			return err
 		}
 		if _, err = j.client.InitiateChallenge(ctx, j.account, challenge); err != nil {
@@ -231,7 +252,9 @@ func (j *job) invalid(ctx context.Context, order acme.Order) error {
 		}
 	}
 	advice := "check that its DNS records lead to the swarm, and that port 80 is open to the authority"
-	if len(j.silent) > 0 {
+	if j.byDNS() {
+		advice = "check that the zone of its DNS provider is the one that the authority sees"
+	} else if len(j.silent) > 0 {
 		advice = fmt.Sprintf("nothing answers on port 80 of %s: start that machine, or remove its DNS record", strings.Join(j.silent, ", "))
 	}
 	return &attemptError{spent: true, text: fmt.Sprintf("the authority could not validate %s: %s; %s", j.record().Host, cause, advice)}

@@ -13,6 +13,7 @@ import (
 
 	"skep/store"
 	"skep/store/object"
+	"skep/store/sites/quota"
 )
 
 func TestRun_OrdersOnceAndBadNamesHarmNoOther(t *testing.T) {
@@ -153,7 +154,7 @@ func TestRun_WaitsForAProxyButNotForItsNodeToBeReady(t *testing.T) {
 }
 
 func TestFetch_CannotTellWithoutARoute(t *testing.T) {
-	if got := fetch(t.Context(), netip.MustParseAddr("2001:db8::1"), shop, "token", "answer"); got != noRoute {
+	if got, _ := fetch(t.Context(), nil, netip.MustParseAddr("2001:db8::1"), shop, "token", "answer"); got != noRoute {
 		t.Errorf("got the reply %d", got)
 	}
 }
@@ -163,7 +164,7 @@ func TestRun_FailsWithinTheLimitsUnderChangingLeaders(t *testing.T) {
 	r.set(func(p *object.Proxy) { p.NoSelfCheck = true })
 	r.pebble.SetAddresses(t, shop, newAddress())
 	route(t, r.Local, shop, "auto")
-	for n := 1; n <= failuresPerHour; n++ {
+	for n := 1; n <= quota.FailuresPerHour; n++ {
 		stop := r.lead(r.Local)
 		c := r.await("auto/"+shop, "a failure", func(c *object.Certificate) bool { return len(c.Failed) == n })
 		stop()
@@ -174,7 +175,7 @@ func TestRun_FailsWithinTheLimitsUnderChangingLeaders(t *testing.T) {
 	}
 	r.lead(r.Local)
 	r.await("auto/"+shop, "the limit", func(c *object.Certificate) bool { return c.NotUntil == c.Failed[0]+int64(time.Hour) })
-	r.wantOrders(failuresPerHour)
+	r.wantOrders(quota.FailuresPerHour)
 }
 
 func TestRun_FollowsTheSettings(t *testing.T) {

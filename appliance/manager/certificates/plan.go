@@ -10,10 +10,16 @@ import (
 	"skep/store/httpspec"
 	"skep/store/object"
 	"skep/store/sites"
+	"skep/store/sites/quota"
 )
 
 // parallel is how many jobs run at a time.
-const parallel = 8
+const parallel = quota.Parallel
+
+const (
+	day  = 24 * time.Hour
+	week = 7 * day
+)
 
 // accountJob is the ID of the job that updates the account. No certificate has it.
 const accountJob = "account"
@@ -27,6 +33,11 @@ type memory struct {
 	// token is the challenge that this leader last sent to the proxies, in that version of the store.
 	token   string
 	version uint64
+	// added is the value that this leader last gave a DNS record, and removals counts its failures to remove it.
+	added    string
+	removals int
+	// asked is the user's request for a renewal that the last job began with.
+	asked int64
 }
 
 type errand int
@@ -37,6 +48,8 @@ const (
 	updateContact
 	// withdraw clears an attempt that is no longer needed, as after a return to the earlier authority.
 	withdraw
+	// tidy removes the DNS record of an order that has ended, or is no longer needed.
+	tidy
 )
 
 // work is a job to start.
@@ -73,12 +86,18 @@ func decide(snap *store.Snapshot, needs []sites.Need, known map[string]*memory, 
 			p.create = append(p.create, n)
 		case n.Mode == httpspec.Auto:
 			p.public(c, settings.Directory, known)
-		case !p.found && (now.UnixNano() < c.NotBefore || p.due(at(c.RenewAt))):
+		case !p.found && (c.Asked != 0 || now.UnixNano() < c.NotBefore || p.due(at(c.RenewAt))):
 			p.sign = append(p.sign, c)
 		}
 	}
 	for c := range snap.Certificates.All() {
-		if m := known[c.ID]; !needed(needs, c.ID) && (m == nil || !m.busy) && p.due(keepUntil(c, now)) {
+		switch m := known[c.ID]; {
+		case c.Order.Record != "":
+			over := c.Order.URL == "" || !needed(needs, c.ID)
+			if over && !slices.ContainsFunc(p.work, func(w work) bool { return w.id == c.ID }) {
+				p.add(c.ID, tidy, known)
+			}
+		case !needed(needs, c.ID) && (m == nil || !m.busy) && p.due(quota.KeepUntil(c, now)):
 			p.remove = append(p.remove, c)
 		}
 	}
@@ -91,14 +110,19 @@ func (p *plan) public(c *object.Certificate, directory string, known map[string]
 	current := len(c.Chain) > 0 && c.Directory == directory
 	begun := c.Order.URL != "" && c.Order.Directory == directory
 	switch {
-	case !current || begun || p.due(at(c.RenewAt)):
+	case !current || begun || c.Asked != 0 || p.due(at(c.RenewAt)):
 		// What one authority has asked for does not hold for another.
-		if c.Order.Directory != directory || p.due(plausible(c.NotUntil, p.now)) {
+		if c.Order.Directory == directory && !p.due(quota.Plausible(c.NotUntil, p.now)) {
+			return
+		}
+		if m := known[c.ID]; m != nil && !m.busy && c.Asked != 0 && c.Asked != m.asked {
+			p.work = append(p.work, work{id: c.ID, errand: obtain}) // a user does not wait for the retry
+		} else {
 			p.add(c.ID, obtain, known)
 		}
 	case c.Error != "" || c.Order.Directory != directory:
 		p.add(c.ID, withdraw, known)
-	case c.AskAt != 0 && p.due(plausible(c.AskAt, p.now)):
+	case c.AskAt != 0 && p.due(quota.Plausible(c.AskAt, p.now)):
 		p.add(c.ID, askRenewal, known)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"skep/store/httpspec"
 	"skep/store/object"
 	"skep/store/sites"
+	"skep/store/sites/quota"
 )
 
 var noon = time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)
@@ -37,18 +38,23 @@ func TestDecide(t *testing.T) {
 		want     string
 		next     time.Duration
 	}{
-		"none yet":          {want: "obtain"},
-		"in progress":       {memory: memory{busy: true}},
-		"wrong DNS":         {memory: memory{retry: noon.Add(time.Second)}, next: time.Second},
-		"backs off":         {record: record{Order: here, NotUntil: in(time.Hour)}, next: time.Hour},
-		"a clock was ahead": {record: record{Order: here, NotUntil: in(365 * day)}, want: "obtain"},
-		"another's backoff": {record: record{Order: object.ACMEOrder{Directory: "old"}, NotUntil: in(time.Hour)}, want: "obtain"},
-		"valid":             {record: record{Chain: chain, Directory: ca, Order: here, RenewAt: in(day), AskAt: in(time.Hour)}, next: time.Hour},
-		"time to ask":       {record: record{Chain: chain, Directory: ca, Order: here, RenewAt: in(day), AskAt: in(0)}, want: "ask", next: day},
-		"time to renew":     {record: record{Chain: chain, Directory: ca, Order: here, RenewAt: in(0)}, want: "obtain"},
-		"another's":         {record: record{Chain: chain, Directory: "old", RenewAt: in(day)}, want: "obtain"},
-		"stale error":       {record: record{Chain: chain, Directory: ca, Order: here, RenewAt: in(day), Error: "no"}, want: "withdraw", next: day},
+		"none yet":                {want: "obtain"},
+		"in progress":             {memory: memory{busy: true}},
+		"wrong DNS":               {memory: memory{retry: noon.Add(time.Second)}, next: time.Second},
+		"backs off":               {record: record{Order: here, NotUntil: in(time.Hour)}, next: time.Hour},
+		"a clock was ahead":       {record: record{Order: here, NotUntil: in(365 * day)}, want: "obtain"},
+		"another's backoff":       {record: record{Order: object.ACMEOrder{Directory: "old"}, NotUntil: in(time.Hour)}, want: "obtain"},
+		"valid":                   {record: record{Chain: chain, Directory: ca, Order: here, RenewAt: in(day), AskAt: in(time.Hour)}, next: time.Hour},
+		"time to ask":             {record: record{Chain: chain, Directory: ca, Order: here, RenewAt: in(day), AskAt: in(0)}, want: "ask", next: day},
+		"time to renew":           {record: record{Chain: chain, Directory: ca, Order: here, RenewAt: in(0)}, want: "obtain"},
+		"another's":               {record: record{Chain: chain, Directory: "old", RenewAt: in(day)}, want: "obtain"},
+		"stale error":             {record: record{Chain: chain, Directory: ca, Order: here, RenewAt: in(day), Error: "no"}, want: "withdraw", next: day},
+		"asked":                   {record: record{Chain: chain, Directory: ca, Order: here, RenewAt: in(day), Asked: 1}, memory: memory{retry: noon.Add(time.Hour)}, want: "obtain"},
+		"asked, and tried":        {record: record{Asked: 1}, memory: memory{retry: noon.Add(time.Hour), asked: 1}, next: time.Hour},
+		"a record is left":        {record: record{Chain: chain, Directory: ca, Order: object.ACMEOrder{Directory: ca, Record: "r"}, RenewAt: in(day)}, want: "tidy", next: day},
+		"unrouted, with a record": {unrouted: true, record: record{Order: object.ACMEOrder{URL: "u", Record: "r"}}, want: "tidy"},
 
+		"private, asked":         {mode: httpspec.Internal, record: record{NotBefore: in(-day), RenewAt: in(day), Asked: 1}, want: "sign"},
 		"private, none yet":      {mode: httpspec.Internal, want: "sign"},
 		"private, valid":         {mode: httpspec.Internal, record: record{NotBefore: in(-day), RenewAt: in(day)}, next: day},
 		"private, of the future": {mode: httpspec.Internal, record: record{NotBefore: in(day), RenewAt: in(week)}, want: "sign"},
@@ -75,7 +81,7 @@ func TestDecide(t *testing.T) {
 			p := decide(snap, needs, map[string]*memory{"id": &tc.memory}, noon)
 			got := strings.Repeat("sign", len(p.sign)) + strings.Repeat("remove", len(p.remove))
 			for _, w := range p.work {
-				got += map[errand]string{obtain: "obtain", askRenewal: "ask", withdraw: "withdraw"}[w.errand]
+				got += map[errand]string{obtain: "obtain", askRenewal: "ask", withdraw: "withdraw", tidy: "tidy"}[w.errand]
 			}
 			if next := cmp.Or(p.next, noon).Sub(noon); got != tc.want || next != tc.next {
 				t.Errorf("got %q and the next plan in %v, want %q and %v", got, next, tc.want, tc.next)
@@ -101,8 +107,8 @@ func TestLimited(t *testing.T) {
 		tc.other.ID = "other"
 		snap := newStore(t, "ca", nil).Write(t, func(tx *store.Tx) { tx.Create(&tc.other) })
 		var wait time.Duration
-		if f := limited(snap, &tc.record, noon); f != nil {
-			wait = f.until.Sub(noon)
+		if f := quota.Limited(snap, &tc.record, noon); f != nil {
+			wait = f.Until.Sub(noon)
 		}
 		if wait != tc.wait {
 			t.Errorf("%s: waits for %v, want %v", name, wait, tc.wait)

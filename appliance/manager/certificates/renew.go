@@ -11,6 +11,7 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 
 	"skep/store/object"
+	"skep/store/sites/quota"
 )
 
 const (
@@ -34,10 +35,10 @@ func (j *job) download(ctx context.Context, order acme.Order) error {
 	_, err = j.update(ctx, func(c *object.Certificate) {
 		install(c, leaf, chain.ChainPEM, c.Order.PrivateKey)
 		c.Directory = j.settings.Directory
-		c.Order = object.ACMEOrder{Directory: c.Directory}
-		c.Issued = append(recent(c.Issued, week, now), now.UnixNano())
-		c.Issued = c.Issued[max(0, len(c.Issued)-2*issuedPerWeek):]
-		c.Failed = recent(c.Failed, orderWindow, now)
+		endOrder(c, c.Directory)
+		c.Issued = append(quota.Recent(c.Issued, week, now), now.UnixNano())
+		c.Issued = c.Issued[max(0, len(c.Issued)-2*quota.IssuedPerWeek):]
+		c.Failed = quota.Recent(c.Failed, quota.OrderWindow, now)
 		if chain.RenewalInfo != nil {
 			advise(c, chain.RenewalInfo, now)
 		}
@@ -70,6 +71,7 @@ func install(c *object.Certificate, leaf *x509.Certificate, chain, key []byte) {
 	c.RenewAt = c.NotAfter - (c.NotAfter-c.NotBefore)/3
 	c.AskAt, c.NotUntil = 0, 0
 	c.Error, c.Failing = "", 0
+	c.Asked = 0
 }
 
 // advise follows the authority's renewal information (ARI). A time of renewal that is within the

@@ -21,6 +21,7 @@ import (
 
 	"skep/appliance/manager/certificates/pebbletest"
 	"skep/net/link/linktest"
+	"skep/pki/dns01"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/storetest"
@@ -44,6 +45,7 @@ type rig struct {
 	t      *testing.T
 	pebble *pebbletest.Pebble
 	proxy  netip.Addr
+	dns    dns01.Resolver
 	// unconfirmed makes the proxy confirm nothing.
 	unconfirmed atomic.Bool
 	// asked counts the attempts that have waited for the proxy.
@@ -71,8 +73,14 @@ func newStore(t *testing.T, directory string, roots []byte) *storetest.Local {
 
 func newRig(t *testing.T, lifetime time.Duration) *rig {
 	t.Helper()
+	return newRigWith(t, pebbletest.Config{Address: newAddress(), Lifetime: lifetime})
+}
+
+func newRigWith(t *testing.T, cfg pebbletest.Config) *rig {
+	t.Helper()
 	t.Parallel()
-	r := &rig{t: t, proxy: newAddress(), pebble: pebbletest.Start(t, pebbletest.Config{Address: newAddress(), Lifetime: lifetime})}
+	r := &rig{t: t, proxy: newAddress(), pebble: pebbletest.Start(t, cfg)}
+	r.dns.Servers = []string{cfg.Resolver.String()}
 	r.Local = newStore(t, r.pebble.Directory, r.pebble.ServerRoot)
 	serve(t, r.proxy, func(w http.ResponseWriter, req *http.Request) {
 		for c := range r.Snapshot().Certificates.All() {
@@ -114,6 +122,7 @@ func (r *rig) lead(s store.Proposer) (stop func()) {
 	cfg := Config{
 		Store: s, Logger: slog.New(slog.NewTextHandler(r.t.Output(), nil)),
 		recheck: 50 * time.Millisecond, patience: 50 * time.Millisecond, resolver: r.pebble.Resolver(),
+		dns: r.dns, propagation: time.Second,
 		Unconfirmed: func(uint64) ([]string, bool) {
 			r.asked.Add(1)
 			if r.unconfirmed.Load() {

@@ -5,19 +5,17 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/loop"
+	"skep/store/httpspec"
 	"skep/store/object"
 	"skep/store/sites"
 )
@@ -30,6 +28,13 @@ const (
 // rehearse presents a challenge of our own, before anything is spent at the authority. Its token
 // stays the same from one attempt to the next, so that a repetition writes nothing.
 func (j *job) rehearse(ctx context.Context) error {
+	if host := j.record().Host; httpspec.Wildcard(host) && !sites.ByDNS(j.settings, host) {
+		return &attemptError{local: true, text: "a wildcard needs a DNS provider for its zone: add one with skep http dns add"}
+	}
+	if j.byDNS() {
+		_, _, err := j.locate(ctx)
+		return err
+	}
 	if stored := j.record().Order; stored.Token != "" {
 		return j.present(ctx, stored.Token, stored.Answer)
 	}
@@ -108,16 +113,6 @@ func validToken(token string) bool {
 	return token != "" && len(token) <= 256 && strings.Trim(token, alphabet) == ""
 }
 
-// reply is what one address of a name did with the request for a challenge.
-type reply int
-
-const (
-	right   reply = iota
-	wrong         // another server answered
-	silent        // nothing answered
-	noRoute       // this node cannot tell
-)
-
 // selfCheck fetches the challenge from each address of the name.
 func (j *job) selfCheck(ctx context.Context, token, answer string) error {
 	host := j.record().Host
@@ -126,16 +121,19 @@ func (j *job) selfCheck(ctx context.Context, token, answer string) error {
 		return err
 	}
 	replies := make([]reply, len(addrs))
+	causes := make([]string, len(addrs))
 	var requests sync.WaitGroup
 	for i, addr := range addrs {
-		requests.Go(func() { replies[i] = fetch(ctx, addr, host, token, answer) })
+		requests.Go(func() { replies[i], causes[i] = fetch(ctx, j.keeper.resolver, addr, host, token, answer) })
 	}
 	requests.Wait()
 	by := map[reply][]string{}
+	why := map[reply]string{}
 	for i, r := range replies {
+		why[r] = causes[i]
 		by[r] = append(by[r], addrs[i].String())
 	}
-	if text := judge(host, by); text != "" {
+	if text := judge(host, by, why); text != "" {
 		return &attemptError{local: true, text: text}
 	}
 	j.checked, j.silent = true, by[silent]
@@ -163,41 +161,18 @@ func (j *job) lookUp(ctx context.Context, host string) ([]netip.Addr, error) {
 //
 // A machine that is down among others is no such reason. The authority picks an address and may
 // fail, but the limits allow for that, and waiting for the machine could let the certificate expire.
-func judge(host string, by map[reply][]string) string {
+func judge(host string, by map[reply][]string, why map[reply]string) string {
+	const passOn = "pass requests for " + httpspec.ChallengePath + " on to the swarm"
 	switch {
 	case len(by[wrong]) > 0:
-		return fmt.Sprintf("%s leads to %s, which is not this swarm's proxy: correct the DNS record", host, strings.Join(by[wrong], ", "))
+		return fmt.Sprintf("%s leads to %s, which is not this swarm's proxy (%s): correct the DNS record, or, if that is your balancer or CDN, let it %s",
+			host, strings.Join(by[wrong], ", "), why[wrong], passOn)
+	case len(by[astray]) > 0:
+		return fmt.Sprintf("%s leads to %s, which redirects the challenge %s; if that is your balancer or CDN, let it %s, and else correct the DNS record",
+			host, strings.Join(by[astray], ", "), why[astray], passOn)
 	case len(by[right]) == 0 && len(by[silent]) > 0:
 		return fmt.Sprintf("%s leads to %s, where nothing answers on port 80: correct the DNS record or open the port; "+
 			"if only the managers can't reach that address, run skep http enable --self-check=false", host, strings.Join(by[silent], ", "))
 	}
 	return ""
-}
-
-// fetch requests a challenge from one address. It follows no redirect, since the proxy sends none.
-func fetch(ctx context.Context, addr netip.Addr, host, token, answer string) reply {
-	if !addr.IsGlobalUnicast() && !addr.IsLoopback() {
-		return wrong
-	}
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
-	defer cancel()
-	url := "http://" + netip.AddrPortFrom(addr, 80).String() + "/.well-known/acme-challenge/" + token
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return wrong
-	}
-	req.Host = host
-	resp, err := (&http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10}).RoundTrip(req)
-	if errors.Is(err, syscall.ENETUNREACH) || errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EAFNOSUPPORT) {
-		return noRoute
-	}
-	if err != nil {
-		return silent
-	}
-	defer resp.Body.Close()
-	body, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10)) // a part of the answer is wrong
-	if resp.StatusCode != http.StatusOK || strings.TrimSpace(string(body)) != answer {
-		return wrong
-	}
-	return right
 }

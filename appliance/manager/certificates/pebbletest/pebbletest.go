@@ -37,6 +37,10 @@ type Config struct {
 	DNSPort, ChallengePort uint16
 	// Lifetime is that of certificates, in whole seconds; 90 days by default.
 	Lifetime time.Duration
+	// Resolver is another DNS server for Pebble to ask, such as that of [Pebble.StartKnot].
+	Resolver netip.AddrPort
+	// Keys make Pebble require an external account binding. They are in base64url, by their IDs.
+	Keys map[string]string
 }
 
 // Pebble is a running authority. It ends with the test.
@@ -71,7 +75,7 @@ func Start(tb testing.TB, cfg Config) *Pebble {
 
 func (p *Pebble) startAuthority(tb testing.TB) {
 	tb.Helper()
-	p.stop = p.run(tb, "pebble", "-config", filepath.Join(p.dir, "config.json"), "-dnsserver", p.DNS.String())
+	p.stop = p.run(tb, "pebble", "-config", filepath.Join(p.dir, "config.json"), "-dnsserver", cmp.Or(p.cfg.Resolver, p.DNS).String())
 	p.await(tb, p.at(acmePort), p.at(managementPort))
 }
 

@@ -52,7 +52,11 @@ func (p *Pebble) run(tb testing.TB, name string, args ...string) (stop func()) {
 	log, err := os.OpenFile(filepath.Join(p.dir, name+".log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	check(tb, err)
 	defer log.Close()
-	cmd := exec.Command(filepath.Join(dir, name), args...)
+	program := filepath.Join(dir, name)
+	if name == "knotd" {
+		program = knotd
+	}
+	cmd := exec.Command(program, args...)
 	cmd.Env = []string{"PEBBLE_VA_NOSLEEP=1", "PEBBLE_AUTHZREUSE=0"}
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -106,6 +110,7 @@ func (p *Pebble) writeConfig(tb testing.TB) {
 		"listenAddress": p.at(acmePort), "managementListenAddress": p.at(managementPort),
 		"certificate": pair, "privateKey": pair, "keyAlgorithm": "ecdsa",
 		"httpPort": cmp.Or(p.cfg.ChallengePort, 80), "tlsPort": 443,
+		"externalAccountBindingRequired": len(p.cfg.Keys) > 0, "externalAccountMACKeys": p.cfg.Keys,
 		"domainBlocklist": []string{"blocked.example"},
 		"profiles":        map[string]any{"default": map[string]any{"validityPeriod": lifetime}},
 	}}), 0o600))

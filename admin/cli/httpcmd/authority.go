@@ -1,0 +1,84 @@
+package httpcmd
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+
+	"skep/admin/cli/api"
+	"skep/admin/httpview"
+	"skep/store/plaintext"
+)
+
+const maxCredentials = 1 << 20
+
+// authorityFlags adds the options of skep http enable that [withAuthority] reads.
+func authorityFlags(cmd *cobra.Command) {
+	cmd.Flags().String("eab-kid", "", "ID of the key of your account with the authority (external account binding); '' for none")
+	cmd.Flags().String("eab-hmac-file", "", "File with that key, or - for standard input")
+	cmd.Flags().BoolP("yes", "y", false, "Do not ask before another --directory replaces valid certificates")
+}
+
+// withAuthority returns a change with those options.
+func withAuthority(cmd *cobra.Command, docker command.Cli, change httpview.Change) (_ httpview.Change, err error) {
+	flags := cmd.Flags()
+	id, file := flags.Lookup("eab-kid").Value.String(), flags.Lookup("eab-hmac-file").Value.String()
+	if (id == "") != (file == "") {
+		return change, errors.New("give both --eab-kid and --eab-hmac-file")
+	}
+	if flags.Changed("eab-kid") {
+		change.Binding = &httpview.Binding{KeyID: id}
+		if change.Binding.HMAC, err = readCredentials(docker, "eab-hmac-file", file); err != nil {
+			return change, err
+		}
+	}
+	change.Replace, err = flags.GetBool("yes")
+	return change, err
+}
+
+// readCredentials reads a file, or standard input for "-". Its errors leave out the file's name, in whose place
+// a user may have given the secret.
+func readCredentials(docker command.Cli, flag, file string) (string, error) {
+	switch {
+	case file == "":
+		return "", nil
+	case file == "-" && docker.In().IsTerminal():
+		return api.PromptSecret(docker, "Key or token: ")
+	case file == "-":
+		text, err := io.ReadAll(io.LimitReader(docker.In(), maxCredentials))
+		return string(plaintext.Normalize(text)), err
+	}
+	text, err := api.ReadText(file)
+	if err != nil {
+		return "", fmt.Errorf("--%s: want a file that can be read, or - for standard input: %s", flag, strings.ReplaceAll(err.Error(), " "+file+":", ":"))
+	}
+	return text, nil
+}
+
+// postChange sends a change of the settings, and asks the user if the server wants it confirmed.
+func postChange(ctx context.Context, docker command.Cli, change httpview.Change, status *httpview.Status) error {
+	err := api.Post(ctx, docker.Client(), httpview.EnablePath, change, status)
+	if refusal, ok := errors.AsType[*api.ServerError](err); ok && strings.HasSuffix(refusal.Text, httpview.Unconfirmed) {
+		if !docker.In().IsTerminal() {
+			return errors.New("nothing was changed: " + api.Printable(refusal.Text))
+		}
+		what := api.Printable(strings.TrimSuffix(refusal.Text, ": "+httpview.Unconfirmed))
+		_, _ = fmt.Fprintf(docker.Err(), "WARNING: %s.\nReplace them? [y/N] ", what)
+		answer, _ := bufio.NewReader(docker.In()).ReadString('\n') // the end of the input means no
+		if answer = strings.ToLower(strings.TrimSpace(answer)); answer != "y" && answer != "yes" {
+			return errors.New("nothing was changed")
+		}
+		change.Replace = true
+		err = api.Post(ctx, docker.Client(), httpview.EnablePath, change, status)
+	}
+	if err == nil && change.Binding != nil && status.Settings.KeyID != change.Binding.KeyID {
+		return errors.New("the server runs an earlier version, which has ignored --eab-kid: upgrade it")
+	}
+	return err
+}

@@ -1,0 +1,112 @@
+package httpcmd
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	dockercli "github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+
+	"skep/admin/cli/api"
+	"skep/admin/httpview"
+)
+
+func dnsCommand(docker command.Cli) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "dns", Short: "Get certificates by DNS records, for wildcards and private networks",
+		Args: dockercli.NoArgs, RunE: command.ShowHelp(docker.Err()),
+
+		DisableFlagsInUseLine: true,
+	}
+	cmd.AddCommand(addDNSCommand(docker), &cobra.Command{
+		Use: "ls", Aliases: []string{"list"}, Short: "List the zones and their providers", Args: dockercli.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error { return listDNS(c.Context(), docker) },
+	}, &cobra.Command{
+		Use: "rm ZONE", Aliases: []string{"remove"}, Short: "Remove the provider of a zone, with its credentials", Args: dockercli.ExactArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := post(c.Context(), docker, httpview.DNSRemovePath, httpview.DNSProvider{Zone: args[0]}, nil); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintln(docker.Out(), args[0])
+			return err
+		},
+	})
+	return cmd
+}
+
+func addDNSCommand(docker command.Cli) *cobra.Command {
+	var req httpview.NewDNSProvider
+	var file, server, image, constraint string
+	var domains, nameServers []string
+	cmd := &cobra.Command{
+		Use:   "add [OPTIONS] ZONE [-- COMMAND [ARG...]]",
+		Short: "Try a DNS provider, and let it validate the names of a zone",
+		Long:  "Try a DNS provider, and let it validate the names of a zone. This replaces the provider that the zone has.",
+		Args:  dockercli.RequiresMinArgs(1),
+
+		DisableFlagsInUseLine: true,
+		RunE: func(c *cobra.Command, args []string) (err error) {
+			if req.Kind == "" {
+				return errors.New("give --provider: rfc2136, cloudflare, hetzner or command")
+			}
+			req.Zone = args[0]
+			req.Options = map[string]string{
+				"server": server, "image": image, "constraint": constraint,
+				"for": strings.Join(domains, ","), "name-servers": strings.Join(nameServers, ","),
+			}
+			if len(args) > 1 {
+				list, _ := json.Marshal(args[1:]) // strings always encode
+				req.Options["command"] = string(list)
+			}
+			if req.Credentials, err = readCredentials(docker, "credentials", file); err != nil {
+				return err
+			}
+			return addDNS(c.Context(), docker, req)
+		},
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&req.Kind, "provider", "", "rfc2136, cloudflare, hetzner or command")
+	flags.StringVar(&file, "credentials", "", "File with the key or the API token, or - for standard input")
+	flags.StringVar(&server, "server", "", "For rfc2136, the primary name server; else another URL of the provider's API")
+	flags.StringVar(&image, "image", "", "For command, the image that has it")
+	flags.StringVar(&constraint, "constraint", "", "For command, the nodes that may run it (default: the managers)")
+	flags.StringSliceVar(&domains, "for", nil, "Other domains, whose _acme-challenge records are aliases (CNAME) into this zone")
+	flags.StringSliceVar(&nameServers, "name-servers", nil, "Name servers that must have a record before the authority is asked (default: the zone's)")
+	return cmd
+}
+
+func addDNS(ctx context.Context, docker command.Cli, req httpview.NewDNSProvider) error {
+	_, _ = fmt.Fprintln(docker.Err(), "Trying the provider with a TXT record. This can take a few minutes.")
+	var added httpview.DNSProvider
+	if err := post(ctx, docker, httpview.DNSAddPath, req, &added); err != nil {
+		return err
+	}
+	domains := strings.TrimSuffix(added.Zone+","+added.Options["for"], ",")
+	_, err := fmt.Fprintf(docker.Out(), "The provider works. Names in %s now get their certificates by DNS, and may be wildcards.\n",
+		api.Printable(strings.ReplaceAll(domains, ",", ", ")))
+	return err
+}
+
+func listDNS(ctx context.Context, docker command.Cli) error {
+	var status httpview.Status
+	if err := api.Get(ctx, docker.Client(), httpview.StatusPath, &status); err != nil {
+		return err
+	}
+	w := tabwriter.NewWriter(docker.Out(), 0, 8, 3, ' ', 0)
+	_, _ = fmt.Fprintln(w, "ZONE\tPROVIDER\tOPTIONS")
+	for _, p := range status.Settings.DNS {
+		var options []string
+		for _, key := range slices.Sorted(maps.Keys(p.Options)) {
+			options = append(options, key+"="+p.Options[key])
+		}
+		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\n", api.Printable(p.Zone), api.Printable(p.Kind), api.Printable(strings.Join(options, " ")))
+	}
+	return w.Flush()
+}

@@ -1,0 +1,106 @@
+package httpcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+
+	"skep/admin/cli/api"
+	"skep/admin/httpview"
+	"skep/store/pace"
+)
+
+func renewCommand(docker command.Cli) *cobra.Command {
+	var req httpview.Renewal
+	var timeout time.Duration
+	cmd := &cobra.Command{
+		Use:   "renew [OPTIONS] [HOST|SERVICE...]",
+		Short: "Get new certificates now, and wait for them",
+		Long: "Get new certificates now, within the limits of the authority, and wait for them.\n" +
+			"Without names, this is for the certificates that are missing, failing or about to expire.",
+
+		DisableFlagsInUseLine: true,
+		RunE: func(c *cobra.Command, names []string) error {
+			if req.All && len(names) > 0 {
+				return errors.New("give either names or --all")
+			}
+			req.Names = names
+			return renew(c.Context(), docker, req, timeout)
+		},
+	}
+	cmd.Flags().BoolVar(&req.All, "all", false, "Renew all certificates, also the valid ones")
+	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Minute, "How long to wait; the attempts go on afterwards")
+	return cmd
+}
+
+func renew(ctx context.Context, docker command.Cli, req httpview.Renewal, timeout time.Duration) error {
+	var asked []httpview.Renewing
+	if err := post(ctx, docker, httpview.RenewPath, req, &asked); err != nil {
+		return err
+	}
+	if len(asked) == 0 {
+		_, err := fmt.Fprintln(docker.Out(), "No certificate is missing, failing or about to expire. To renew a valid one, name its host.")
+		return err
+	}
+	var failures []error
+	var unread error
+	for deadline := time.Now().Add(timeout); len(asked) > 0; {
+		var status httpview.Status
+		// The attempts outlast a change of leader, so the wait does too.
+		if unread = api.Get(ctx, docker.Client(), httpview.StatusPath, &status); unread == nil {
+			asked = slices.DeleteFunc(asked, func(r httpview.Renewing) bool {
+				done, failure := outcome(docker, r, status)
+				if failure != "" {
+					failures = append(failures, errors.New(api.Printable(r.Host+": "+failure)))
+				}
+				return done
+			})
+		}
+		if len(asked) == 0 || time.Now().After(deadline) {
+			break
+		}
+		if err := pace.Pause(ctx, 500*time.Millisecond); err != nil {
+			return err
+		}
+	}
+	for _, r := range asked {
+		failures = append(failures, errors.New(api.Printable(r.Host)+": the attempt has not ended yet; skep http ls will show its outcome"))
+	}
+	return errors.Join(append(failures, unread)...)
+}
+
+// outcome reports whether the attempt for a host has ended, and prints a success.
+func outcome(docker command.Cli, r httpview.Renewing, status httpview.Status) (done bool, failure string) {
+	if r.Refused != "" {
+		return true, r.Refused
+	}
+	i := slices.IndexFunc(status.Certificates, func(c httpview.Certificate) bool { return c.Host == r.Host })
+	if i < 0 {
+		return true, "it is no longer served"
+	}
+	c := status.Certificates[i]
+	switch {
+	case c.Asked || c.State == httpview.Pending:
+		return false, ""
+	case c.Error != "":
+		return true, c.Error
+	}
+	line := fmt.Sprintf("%s has a new certificate, valid until %s", c.Host, c.NotAfter.Local().Format(time.DateTime))
+	_, _ = fmt.Fprintln(docker.Out(), api.Printable(strings.TrimSuffix(line+", from "+c.Issuer, ", from ")))
+	return true, ""
+}
+
+// post is [api.Post] for a route that earlier versions lack.
+func post(ctx context.Context, docker command.Cli, path string, sent, to any) error {
+	err := api.Post(ctx, docker.Client(), path, sent, to)
+	if errors.Is(err, api.ErrNoRoute) {
+		return errors.New("the server lacks this command: it is not a Skep node, or runs an earlier version")
+	}
+	return err
+}

@@ -1,0 +1,79 @@
+package engine_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"skep/admin/httpview"
+	"skep/store"
+	"skep/store/object"
+)
+
+const firstDirectory = "https://127.0.0.1/first"
+
+// certified returns a manager whose service web has a certificate for a.test, after a change to that.
+func certified(t *testing.T, change func(*object.Certificate)) *manager {
+	t.Helper()
+	m := updated(t)
+	m.ok(t, "POST", httpview.EnablePath, `{"Directory":"`+firstDirectory+`"}`, &struct{}{})
+	m.ok(t, "POST", "/services/create", routedService("web", "a.test", ""), &struct{}{})
+	c := &object.Certificate{ID: "auto/a.test", Host: "a.test", Mode: "auto", Chain: []byte("chain"), Directory: firstDirectory}
+	c.NotBefore, c.NotAfter = time.Now().UnixNano(), time.Now().AddDate(0, 3, 0).UnixNano()
+	c.Order.Directory = firstDirectory
+	change(c)
+	m.store.Write(t, func(tx *store.Tx) { tx.Create(c) })
+	return m
+}
+
+func TestSites_AnotherDirectoryIsConfirmedFirst(t *testing.T) {
+	const staging = `{"Directory":"https://127.0.0.1/staging"`
+	m := certified(t, func(*object.Certificate) {})
+	if status, _, got := m.call(t, "POST", httpview.EnablePath, staging+`}`); status != 409 || !strings.Contains(message(t, got), "certificates of a.test") {
+		t.Errorf("got %d %s", status, got)
+	}
+	m.ok(t, "POST", httpview.EnablePath, staging+`,"Replace":true}`, &struct{}{})
+	m.ok(t, "POST", httpview.EnablePath, `{"Directory":"`+firstDirectory+`"}`, &struct{}{}) // the certificate is of that one
+
+	expired := certified(t, func(c *object.Certificate) { c.NotAfter = 1 })
+	expired.ok(t, "POST", httpview.EnablePath, staging+`}`, &struct{}{})
+}
+
+func TestSites_RenewalsKeepToTheLimits(t *testing.T) {
+	now := time.Now().UnixNano()
+	five := []int64{now, now, now, now, now}
+	for name, c := range map[string]struct {
+		change  func(*object.Certificate)
+		refused bool
+	}{
+		"our own backoff":   {change: func(c *object.Certificate) { c.Failed, c.NotUntil = five[:1], now+int64(2*time.Minute) }},
+		"a Retry-After":     {change: func(c *object.Certificate) { c.NotUntil = now + int64(time.Hour) }, refused: true},
+		"five failures":     {change: func(c *object.Certificate) { c.Failed = five }, refused: true},
+		"five certificates": {change: func(c *object.Certificate) { c.Issued = five }, refused: true},
+	} {
+		m := certified(t, c.change)
+		var reply []httpview.Renewing
+		m.ok(t, "POST", httpview.RenewPath, `{"Names":["A.test.","web"]}`, &reply)
+		stored, _ := m.store.Snapshot().Certificates.Get("auto/a.test")
+		if asked := stored.Asked != 0 && stored.NotUntil == 0; len(reply) != 1 || (reply[0].Refused != "") != c.refused || asked == c.refused {
+			t.Errorf("%s: got %+v and %+v", name, reply, stored)
+		}
+	}
+}
+
+func TestSites_BadCredentialsAndNamesAreRefused(t *testing.T) {
+	m := certified(t, func(*object.Certificate) {})
+	for _, c := range []struct{ path, body, want string }{
+		{httpview.RenewPath, `{"Names":["b.test"]}`, `"b.test" is no host`},
+		{httpview.EnablePath, `{"Binding":{"KeyID":"k","HMAC":"not base64"}}`, "eab-hmac-file: "},
+		{httpview.DNSAddPath, `{"Zone":"*.a.test","Kind":"rfc2136"}`, "zone: "},
+		{httpview.DNSAddPath, `{"Zone":"a.test","Kind":"rfc2136","Options":{"image":"x"}}`, "image: "},
+		{httpview.DNSAddPath, `{"Zone":"a.test","Kind":"rfc2136","Options":{"for":"b.test,"}}`, "for: "},
+		{httpview.DNSAddPath, `{"Zone":"a.test","Kind":"command"}`, "image: "},
+		{httpview.DNSRemovePath, `{"Zone":"a.test"}`, "has no DNS provider"},
+	} {
+		if status, _, got := m.call(t, "POST", c.path, c.body); status < 400 || !strings.Contains(message(t, got), c.want) {
+			t.Errorf("%s: got %d %s", c.body, status, got)
+		}
+	}
+}

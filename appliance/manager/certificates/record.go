@@ -1,0 +1,111 @@
+package certificates
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"skep/pki/dns01"
+	"skep/store/object"
+	"skep/store/sites"
+	"skep/store/sites/dnsjob"
+)
+
+const (
+	// propagation is how long one attempt waits for the name servers. The next one goes on waiting.
+	propagation = time.Minute
+	// maxRemovals is how often a leader tries to remove a record. One that stays does no harm.
+	maxRemovals = 10
+)
+
+// locate returns the name of the record that validates the job's host, and the provider that has it.
+func (j *job) locate(ctx context.Context) (string, *object.DNSProvider, error) {
+	first := dns01.RecordOf(j.record().Host)
+	name, err := j.keeper.dns.Follow(ctx, first)
+	if err != nil {
+		return "", nil, &attemptError{local: true, text: err.Error()}
+	}
+	if zone := sites.Provider(j.settings, name); zone != nil {
+		return name, zone, nil
+	}
+	text := fmt.Sprintf("%s is an alias of %s, whose zone has no DNS provider: add one with skep http dns add, or remove the CNAME record", first, name)
+	if name == first {
+		text = first + " is in no zone of a DNS provider: add a CNAME record that leads from it into such a zone"
+	}
+	return "", nil, &attemptError{local: true, text: text}
+}
+
+func (j *job) provider(zone *object.DNSProvider) (dns01.Provider, error) {
+	credentials := zone.Credentials[dns01.CredentialFile]
+	if zone.Kind == dns01.Command {
+		return dnsjob.New(j.keeper.Store, zone.Zone, zone.Options, credentials)
+	}
+	return dns01.New(zone.Kind, zone.Zone, zone.Options[dns01.OptionServer], credentials)
+}
+
+// presentRecord sets the record of a challenge, and returns when the authority could read it. The record is
+// stored first, so that a new leader removes it.
+func (j *job) presentRecord(ctx context.Context, value string) error {
+	name, zone, err := j.locate(ctx)
+	if err != nil {
+		return err
+	}
+	if stored := j.record().Order; stored.Record != name || stored.Value != value {
+		j.removeEarlierRecord(ctx)
+		if _, err = j.update(ctx, func(c *object.Certificate) { c.Order.Record, c.Order.Value = name, value }); err != nil {
+			return err
+		}
+	}
+	if j.memory.added != value {
+		var provider dns01.Provider
+		if provider, err = j.provider(zone); err == nil {
+			err = provider.Add(ctx, name, value)
+		}
+		if err != nil {
+			return &attemptError{text: fmt.Sprintf("the DNS provider of %s (%s) did not set the record %s: %s; "+
+				"to change its settings or credentials, run skep http dns add again", zone.Zone, zone.Kind, name, detail(err))}
+		}
+		j.memory.added = value
+	}
+	ctx, cancel := context.WithTimeout(ctx, j.keeper.propagation)
+	defer cancel()
+	if err = j.keeper.dns.Await(ctx, name, value, zone.Options[dns01.OptionNameServers]); err != nil {
+		j.memory.added = "" // somebody may have removed it
+		return &attemptError{text: err.Error()}
+	}
+	return nil
+}
+
+// removeEarlierRecord does not let a record that cannot be removed hold up a certificate.
+func (j *job) removeEarlierRecord(ctx context.Context) {
+	if err := j.removeRecord(ctx); err != nil && ctx.Err() == nil {
+		j.keeper.Logger.WarnContext(ctx, "cannot remove a DNS record", "for", j.id, "error", err)
+	}
+}
+
+// removeRecord removes the record of the last challenge, if there is one.
+func (j *job) removeRecord(ctx context.Context) error {
+	stored := j.record().Order
+	if stored.Record == "" {
+		return nil
+	}
+	j.memory.added = ""
+	if zone := sites.Provider(j.settings, stored.Record); zone != nil && j.memory.removals < maxRemovals {
+		provider, err := j.provider(zone)
+		if err == nil {
+			err = provider.Remove(ctx, stored.Record, stored.Value)
+		}
+		if err != nil {
+			j.memory.removals++
+			return &attemptError{text: fmt.Sprintf("the TXT record %s stays: %s", stored.Record, detail(err))}
+		}
+	}
+	j.memory.removals = 0
+	_, err := j.update(ctx, func(c *object.Certificate) { c.Order.Record, c.Order.Value = "", "" })
+	return err
+}
+
+// endOrder forgets an order, but for the DNS record that is still to be removed.
+func endOrder(c *object.Certificate, directory string) {
+	c.Order = object.ACMEOrder{Directory: directory, Record: c.Order.Record, Value: c.Order.Value}
+}

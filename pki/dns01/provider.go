@@ -1,0 +1,123 @@
+// Package dns01 sets and removes the TXT records by which an ACME authority validates names (RFC 8555, 8.4),
+// and waits until a zone's name servers have them. Its errors repeat no credentials.
+//
+// Names are in lower case and have no final dot.
+package dns01
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"net/url"
+	"strings"
+	"time"
+)
+
+// The kinds of providers. This package has all but Command.
+const (
+	RFC2136    = "rfc2136"
+	Cloudflare = "cloudflare"
+	Hetzner    = "hetzner"
+	Command    = "command"
+)
+
+// The keys of a provider's options and credentials. They are stored.
+const (
+	// OptionServer is the address of a name server that takes updates, or the URL of an API.
+	OptionServer = "server"
+	// OptionNameServers lists, with commas, the servers to wait for in place of those of the NS records.
+	OptionNameServers = "name-servers"
+	// CredentialFile is the content of the file that the user gave.
+	CredentialFile = "file"
+)
+
+const (
+	ttl            = 60 // seconds; no provider's minimum is higher
+	requestTimeout = 30 * time.Second
+	maxResponse    = 1 << 20
+)
+
+// Provider changes TXT records. Both methods leave the record's other values alone, since a wildcard and
+// its bare name are validated at the same record. Both may be repeated.
+type Provider interface {
+	Add(ctx context.Context, name, value string) error
+	Remove(ctx context.Context, name, value string) error
+}
+
+// New returns the provider of a zone. server may be empty for one that has an API.
+func New(kind, zone, server, credentials string) (Provider, error) {
+	if kind == RFC2136 {
+		return newUpdater(zone, server, credentials)
+	}
+	if kind != Cloudflare && kind != Hetzner {
+		return nil, fmt.Errorf("provider: %.40q is not %s, %s, %s or %s", kind, RFC2136, Cloudflare, Hetzner, Command)
+	}
+	token := strings.TrimSpace(credentials)
+	if token == "" || strings.ContainsFunc(token, func(c rune) bool { return c <= ' ' || c > '~' || c == '"' }) {
+		return nil, errors.New("credentials: want a file with nothing but the API token")
+	}
+	if err := checkURL(server); err != nil {
+		return nil, err
+	}
+	server = strings.TrimSuffix(server, "/")
+	if kind == Cloudflare {
+		return newCloudflare(zone, server, token), nil
+	}
+	return newHetzner(zone, server, token), nil
+}
+
+// checkURL refuses a URL to which a token would go in clear.
+func checkURL(text string) error {
+	if text == "" {
+		return nil
+	}
+	if u, err := url.Parse(text); err == nil && u.Host != "" && u.User == nil && u.RawQuery == "" {
+		addr, _ := netip.ParseAddr(u.Hostname()) // a name gives the zero value
+		if u.Scheme == "https" || u.Scheme == "http" && addr.IsLoopback() {
+			return nil
+		}
+	}
+	return errors.New("server: want the https URL of the provider's API, without a password; leave it out for the usual one")
+}
+
+// ServerAddress returns HOST:PORT for a name server that is given with or without a port.
+func ServerAddress(text string) (string, error) {
+	host, port, err := net.SplitHostPort(text)
+	if err != nil {
+		host, port = strings.Trim(text, "[]"), "53"
+	}
+	_, notAddress := netip.ParseAddr(host)
+	_, notPort := netip.ParseAddrPort("127.0.0.1:" + port)
+	odd := func(c rune) bool { return c <= ' ' || c > '~' || strings.ContainsRune("/:@[],", c) }
+	if host == "" || notPort != nil || notAddress != nil && strings.ContainsFunc(host, odd) {
+		return "", fmt.Errorf("%.100q is not a name server such as ns1.example.com or 192.0.2.1:53", text)
+	}
+	return net.JoinHostPort(host, port), nil
+}
+
+// relative returns a name as the APIs spell it within a zone.
+func relative(name, zone string) string {
+	if name == zone {
+		return "@"
+	}
+	return strings.TrimSuffix(name, "."+zone)
+}
+
+// without returns an error whose text lacks a token, which an API may have repeated.
+func without(token string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return errors.New(strings.ReplaceAll(err.Error(), token, "TOKEN"))
+}
+
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
