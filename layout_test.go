@@ -52,12 +52,14 @@ func may() map[string][]string {
 		"appliance/upgrade":   {"admin/config", "admin/osimage", "appliance/boot/slots", "store/object"},
 		"appliance/agent":     {"appliance/wire", "store/object", "pki/identity"},
 		"appliance/manager":   {"appliance/wire", "appliance/volumerpc", "store", "pki", "net/ipam", "net/presence"},
-		"appliance/pool":      {"appliance/manager/loop", "appliance/manager/scheduler", "admin", "store"},
-		"appliance/dataplane": {"appliance/wire", "net", "store/object"},
-		"appliance":           {"store", "pki", "net", "exec", "admin"},
-		"admin":               {"store", "pki"},
-		"admin/config":        {},
-		"admin/osimage":       {},
+		// It reads the counters of the proxies.
+		"appliance/manager/judge": {"appliance/manager", "admin/httpview", "store"},
+		"appliance/pool":          {"appliance/manager/loop", "appliance/manager/scheduler", "admin", "store"},
+		"appliance/dataplane":     {"appliance/wire", "net", "store/object"},
+		"appliance":               {"store", "pki", "net", "exec", "admin"},
+		"admin":                   {"store", "pki"},
+		"admin/config":            {},
+		"admin/osimage":           {},
 		// It refuses at the deploy what a node's engine would refuse.
 		"admin/engine/labelcheck": {"admin", "store", "exec/runspec"},
 		// The command line links docker/cli: only main may pay for it.
@@ -200,13 +202,14 @@ func TestLayout_TopLevelIsFixed(t *testing.T) {
 // There may be a million tasks, so no change may cost a look at all of them.
 func TestLayout_FewPlacesReadAllTasks(t *testing.T) {
 	reasons := map[string]string{
-		"admin/engine/swarmapi/tasks.go":        "a list of all",
-		"admin/exporter/recorder.go":            "when the change log does not reach back",
-		"appliance/manager/allocator/ledger.go": "the same, and for a new leader",
-		"appliance/manager/endpoints/state.go":  "the same",
-		"appliance/manager/reaper/reaper.go":    "the same",
-		"appliance/manager/scheduler/mirror.go": "the same",
-		"store/counts.go":                       "a restore",
+		"admin/engine/swarmapi/tasks.go":          "a list of all",
+		"admin/exporter/recorder.go":              "when the change log does not reach back",
+		"appliance/manager/allocator/ledger.go":   "the same, and for a new leader",
+		"appliance/manager/allocator/withheld.go": "the same",
+		"appliance/manager/endpoints/state.go":    "the same",
+		"appliance/manager/reaper/reaper.go":      "the same",
+		"appliance/manager/scheduler/mirror.go":   "the same",
+		"store/counts.go":                         "a restore",
 	}
 	scan := regexp.MustCompile(`\bTasks\.(All\(|Ordered\((store\.)?By)`)
 	for _, p := range goList(t, "./...") {

@@ -15,6 +15,7 @@ import (
 	"skep/exec/embedded"
 	"skep/exec/shim"
 	"skep/exec/tasks"
+	"skep/net/link"
 )
 
 // install installs the program that starts containers: the small one embedded in this
@@ -67,6 +68,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		Images:     n.pulls.ForTasks(n.images, n.transfers),
 		Logs:       n.containers,
 		Resources:  n.host.GenericResources(),
+		Within:     link.Within,
 		Confined:   n.membership.Rehearsal,
 		Description: func(context.Context) (swarm.NodeDescription, error) {
 			return n.host.Describe(n.membership.TLSInfo()), nil

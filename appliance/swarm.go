@@ -3,6 +3,7 @@ package appliance
 import (
 	"context"
 
+	"skep/admin/engine/remote"
 	"skep/admin/problems"
 	"skep/appliance/addressapi"
 	"skep/appliance/agent"
@@ -10,6 +11,7 @@ import (
 	"skep/appliance/imageshare"
 	"skep/appliance/keyrotation"
 	"skep/appliance/membership"
+	"skep/appliance/proxyhost"
 	"skep/appliance/reports"
 	"skep/appliance/unlock"
 	"skep/appliance/volumeuse"
@@ -56,6 +58,7 @@ func (n *node) membershipParts() membership.Parts {
 		Serve:       n.serveManagers,
 		Volumes:     volumeClient(n),
 		Subnets:     addressapi.Client(n.membership.Connect).Subnets,
+		Traffic:     proxyhost.TrafficOf(remote.NewClient(n.membership, n.membership.Connect)),
 		SendImages:  sendImages(n.images),
 		Images:      n.imageIndex.Set,
 		Gossip:      func(m membership.Gossip) { n.gossip.Set(gossipAs(m)) },

@@ -65,6 +65,8 @@ type Change struct {
 type Node struct {
 	ID, Name string
 	Up       bool
+	// Outdated names the services that have changed since the node's process went away.
+	Outdated []string `json:",omitempty"`
 	// Error is why the counts lack those of a node that is up.
 	Error string `json:",omitempty"`
 	// Lacks says which settings and labels its version can't follow.

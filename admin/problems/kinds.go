@@ -69,6 +69,7 @@ const (
 
 	// Services and jobs.
 	ServiceLacksTasks Kind = "service-lacks-tasks"
+	UpdateHeld        Kind = "update-held"
 	UpdatePaused      Kind = "update-paused"
 	TasksWait         Kind = "tasks-wait"
 	PreDeployFailed   Kind = "pre-deploy-failed"
@@ -83,6 +84,7 @@ const (
 	// Sites.
 	ProxyDisabled   Kind = "proxy-disabled"
 	ProxyNowhere    Kind = "proxy-nowhere"
+	ProxyOutdated   Kind = "proxy-outdated"
 	ProxyFault      Kind = "proxy-fault"
 	ProxyRefuses    Kind = "proxy-refuses"
 	ProxyLimits     Kind = "proxy-limits-client"

@@ -206,6 +206,7 @@ func checks() []check {
 		{find: reported, reported: true},
 		{find: services},
 		{find: sites},
+		{find: outdatedProxies},
 		{find: formerUses},
 		{find: unconfirmedImages},
 		{find: boundOnOlderNodes},

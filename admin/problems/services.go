@@ -72,12 +72,16 @@ func services(f Facts) (all []Problem) {
 
 func service(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 	all := shortfall(f, s, tasks)
-	if !Paused(s) || len(all) == 0 && slices.Contains(f.Updated, s.ID) {
+	if len(all) == 0 {
+		all = heldUpdate(f, s, tasks)
+	}
+	failing := failedRequests(tasks)
+	if !Paused(s) || len(all)+len(failing) == 0 && slices.Contains(f.Updated, s.ID) {
 		return all
 	}
 	p := New(UpdatePaused, s.Spec.Name).WithReason(s.UpdateStatus.Message)
 	if len(all) == 0 {
-		p.Details = updateFailures(s, tasks, f.Now)
+		p.Details = append(updateFailures(s, tasks, f.Now), failing...)
 	}
 	switch {
 	case len(all) == 0 && len(p.Details) == 0:

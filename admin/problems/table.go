@@ -81,6 +81,7 @@ func kindsOfWorkloads() []Definition {
 	return []Definition{
 		// Services and jobs.
 		{ServiceLacksTasks, Critical, OfService, "service {}: %s"},
+		{UpdateHeld, Warning, OfService, "service {}: its update waits for a new task to serve"},
 		{UpdatePaused, Warning, OfService, "service {}: its update is paused"},
 		{TasksWait, Warning, OfService, "service {}: its new tasks wait for %s"},
 		{PreDeployFailed, Warning, OfService, "service {}: its pre-deploy command has failed"},
@@ -95,6 +96,7 @@ func kindsOfWorkloads() []Definition {
 		// Sites.
 		{ProxyDisabled, Warning, OfSwarm, "services have HTTP routes, but the proxy is not enabled"},
 		{ProxyNowhere, Critical, OfSwarm, "no node that is up runs the HTTP proxy"},
+		{ProxyOutdated, Critical, OfNode, "the HTTP proxy on {} is out of date"},
 		{ProxyFault, Critical, OfNode, "%s"},
 		{ProxyRefuses, Critical, OfNode, "the proxy refuses connections or requests: %s"},
 		{ProxyLimits, Warning, OfNode, "the proxy refuses some requests: %s"},

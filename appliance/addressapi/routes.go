@@ -67,6 +67,9 @@ func (a api) show(ctx context.Context, s *store.Snapshot, o *object.Address) mac
 		Address: o.ID, Constraints: o.Constraints, Holder: status.Holder,
 		Candidates: []string{}, Notes: slices.Concat(status.Lacks, status.Reasons),
 	}
+	if caveat := holders.Caveat(s, o); caveat != "" {
+		shown.Notes = append(shown.Notes, caveat)
+	}
 	for _, n := range holders.Eligible(s, o) {
 		shown.Candidates = append(shown.Candidates, holders.Name(n))
 	}

@@ -54,7 +54,8 @@ type Executor interface {
 type Controller interface {
 	// Prepare pulls the image and creates the container.
 	Prepare(ctx context.Context) error
-	// Start starts the task. If the task has a health check, Start returns when it is healthy.
+	// Start starts the task, and returns when it is healthy and serves its ports. Like Wait it may
+	// return a [taskerr.Running], and also [taskerr.ErrFinished].
 	Start(ctx context.Context) error
 	// Wait returns when the task has ended: nil if it succeeded, else a [taskerr.ExitError].
 	Wait(ctx context.Context) error

@@ -38,7 +38,11 @@ func step(ctx context.Context, t *object.Task, c Controller) (swarm.TaskStatus, 
 		if err := c.Shutdown(ctx); err != nil {
 			return keepState(s, err), errAgain
 		}
-		return end(ctx, s, swarm.TaskStateShutdown, "shutdown", c), nil
+		message := "shutdown"
+		if s.Message == object.MessageServesSome || s.Message == object.MessageServesNone {
+			message = s.Message // the leader asks no more of its successor
+		}
+		return end(ctx, s, swarm.TaskStateShutdown, message, c), nil
 	}
 	switch s.State {
 	case swarm.TaskStateAssigned:
@@ -56,22 +60,35 @@ func step(ctx context.Context, t *object.Task, c Controller) (swarm.TaskStatus, 
 		}
 		return move(s, swarm.TaskStateStarting, "starting"), nil
 	case swarm.TaskStateStarting:
-		if err := c.Start(ctx); err != nil {
-			state := swarm.TaskStateFailed
-			if errors.Is(err, taskerr.ErrUnfit) {
-				state = swarm.TaskStateRejected
-			}
-			return fail(ctx, s, state, err, c)
-		}
-		return addContainerStatus(ctx, move(s, swarm.TaskStateRunning, "started"), c), nil
+		return start(ctx, s, c)
 	case swarm.TaskStateRunning:
 		if err := c.Wait(ctx); err != nil {
+			if news, ok := errors.AsType[*taskerr.Running](err); ok {
+				s.Message, s.Err = news.Message, "" // the timestamp says since when it runs
+				return s, nil
+			}
 			return fail(ctx, s, swarm.TaskStateFailed, err, c)
 		}
 		return end(ctx, s, swarm.TaskStateComplete, "finished", c), nil
 	default:
 		return s, errIdle
 	}
+}
+
+// start is the step of a task that is starting.
+func start(ctx context.Context, s swarm.TaskStatus, c Controller) (swarm.TaskStatus, error) {
+	err, message := c.Start(ctx), "started"
+	switch news, runs := errors.AsType[*taskerr.Running](err); {
+	case runs:
+		message = news.Message
+	case errors.Is(err, taskerr.ErrFinished):
+		return end(ctx, s, swarm.TaskStateComplete, "finished", c), nil
+	case errors.Is(err, taskerr.ErrUnfit):
+		return fail(ctx, s, swarm.TaskStateRejected, err, c)
+	case err != nil:
+		return fail(ctx, s, swarm.TaskStateFailed, err, c)
+	}
+	return addContainerStatus(ctx, move(s, swarm.TaskStateRunning, message), c), nil
 }
 
 // move returns the status of a task that enters a state.

@@ -199,6 +199,9 @@ func (w *worker) task() *object.Task {
 	defer w.mu.Unlock()
 	t := *w.assignment.Task
 	t.Status = w.status
+	if object.Rank(t.Status.State) >= object.Rank(swarm.TaskStateRunning) {
+		t.Await = nil // an earlier version could not read the file, and the swarm's level may allow one
+	}
 	return &t
 }
 

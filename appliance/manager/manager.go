@@ -25,6 +25,7 @@ import (
 	"skep/appliance/manager/certificates"
 	"skep/appliance/manager/dispatcher"
 	"skep/appliance/manager/enforcer"
+	"skep/appliance/manager/judge"
 	"skep/appliance/manager/keys"
 	"skep/appliance/manager/level"
 	"skep/appliance/manager/orchestrator"
@@ -62,6 +63,8 @@ type Config struct {
 	Outage func() bool
 	// Subnets asks a node for the subnets of its network cards: see [addresses.Config].
 	Subnets func(ctx context.Context, node string) ([]netip.Prefix, error)
+	// Traffic asks a node for the counters of its proxy.
+	Traffic judge.Traffic
 	// SaveState is the loop that backs the swarm's state up to its targets.
 	SaveState func(context.Context, store.Proposer) error
 	// Rescheduler is the loop that replaces the pool's containers.
@@ -114,6 +117,11 @@ func (m *Manager) Run(ctx context.Context) error {
 	}
 	if m.cfg.Subnets != nil {
 		loops = append(loops, duty{"floating addresses", m.addresses})
+	}
+	if m.cfg.Traffic != nil {
+		loops = append(loops, duty{"judge", func(ctx context.Context, s store.Proposer) error {
+			return judge.Run(ctx, s, m.cfg.Traffic, m.cfg.Logger)
+		}})
 	}
 	if m.cfg.SaveState != nil {
 		loops = append(loops, duty{"state backups", m.cfg.SaveState})

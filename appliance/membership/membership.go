@@ -14,6 +14,7 @@ import (
 
 	"skep/admin/config"
 	"skep/appliance/agent"
+	"skep/appliance/manager/judge"
 	"skep/appliance/membership/address"
 	"skep/appliance/membership/raftdir"
 	"skep/appliance/membership/swarmbackup"
@@ -59,6 +60,8 @@ type Parts struct {
 	Volumes volumerpc.Nodes
 	// Subnets asks a node for the subnets of its network cards, while this one leads.
 	Subnets func(ctx context.Context, node string) ([]netip.Prefix, error)
+	// Traffic asks a node for the counters of its proxy, while this one leads.
+	Traffic judge.Traffic
 	// SendImages sends the leader the images that the node has.
 	SendImages func(ctx context.Context, send func(*wire.ImageInventory) error) error
 	// Images takes the images of each node while this one leads, and nil when a node's

@@ -51,7 +51,7 @@ func (w *walk) recover() error {
 	if err := w.judge(atMend); err != nil {
 		return err
 	}
-	w.episode = episode{serving: map[string]bool{}}
+	w.episode = episode{serving: map[string]bool{}, calm: true}
 	for _, stack := range w.stacks() {
 		w.episode.serving[volumeOf(stack)] = true
 	}

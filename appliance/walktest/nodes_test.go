@@ -2,6 +2,11 @@ package walktest_test
 
 import (
 	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -18,6 +23,8 @@ import (
 )
 
 var onNodes = (&walktest.Suite{Steps: 100, Parallel: true, Machines: machinesOf, Walk: walkOnNodes}).Flags()
+
+var withSites = flag.Bool("sites", true, "take the steps about sites, too")
 
 func TestWalk_OnRealNodes(t *testing.T) {
 	if onNodes.Seeds == "" && onNodes.Scripts == "" {
@@ -37,6 +44,7 @@ func machinesOf(seed uint64) []string {
 func walkOnNodes(t *testing.T, p walktest.Plan) *walktest.OracleError {
 	t.Helper()
 	p.Dir = t.TempDir()
+	p.NoSites = !*withSites
 	p.Poll = 150 * time.Millisecond
 	w := newNodes(t, p.Dir, p.Script.Machines)
 	defer func() {
@@ -47,11 +55,14 @@ func walkOnNodes(t *testing.T, p walktest.Plan) *walktest.OracleError {
 	return walktest.Walk(t.Context(), w, p)
 }
 
+const visitTimeout = 3 * time.Second
+
 // nodes is the world of real nodes.
 type nodes struct {
 	t       *testing.T
 	binary  string
 	swarm   *nodetest.Swarm
+	outside *nodetest.Node
 	clients map[string]*http.Client
 	// files has the archive of busybox, and the images of the disks.
 	files string
@@ -81,6 +92,7 @@ func newNodes(t *testing.T, dir string, names []string) *nodes {
 		w.blank[name] = true
 		w.Start(name)
 	}
+	w.outside = w.swarm.Add(t, "outside", "")
 	return w
 }
 
@@ -99,6 +111,31 @@ func (w *nodes) Run(ctx context.Context, machine string, args ...string) (string
 	cmd.Env = append(os.Environ(), "DOCKER_HOST="+n.Host(), "DOCKER_CONFIG="+n.Path("client"))
 	out, err := cmd.CombinedOutput()
 	return string(out), err
+}
+
+// Visit comes from a machine that is no node, with a new connection each time.
+func (w *nodes) Visit(machine string, port int, host string) (string, error) {
+	dial := func(ctx context.Context, network, addr string) (conn net.Conn, err error) {
+		err = w.outside.DoInNetwork(func() (failed error) {
+			conn, failed = (&net.Dialer{Timeout: visitTimeout}).DialContext(ctx, network, addr)
+			return failed
+		})
+		return conn, err
+	}
+	client := http.Client{Timeout: visitTimeout, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+	req, err := http.NewRequestWithContext(w.t.Context(), http.MethodGet, fmt.Sprintf("http://%s:%d/", w.node(machine).Addr, port), nil)
+	w.must(err)
+	req.Host = host
+	resp, err := client.Do(req)
+	if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close()
+	page, err := io.ReadAll(resp.Body)
+	if resp.StatusCode != http.StatusOK {
+		err = errors.New(resp.Status)
+	}
+	return string(page), err
 }
 
 func (w *nodes) API(machine string) *http.Client { return w.clients[machine] }

@@ -30,6 +30,8 @@ const (
 type oracle struct {
 	at    moment
 	check func(w *walk, stack string) error
+	// ofSites is set if it is asked for each site instead.
+	ofSites bool
 }
 
 func oracles() []oracle {
@@ -37,6 +39,8 @@ func oracles() []oracle {
 		{at: afterStep, check: checkKept},
 		{at: atLook, check: checkServed},
 		{at: atLook, check: checkMoved},
+		{at: afterStep, check: checkOwnAnswers, ofSites: true},
+		{at: atLook, check: checkNamed, ofSites: true},
 		{at: atMend, check: checkHints},
 		{at: atMend, check: checkBackups},
 	}
@@ -44,7 +48,11 @@ func oracles() []oracle {
 
 func (w *walk) judge(now moment) error {
 	for _, o := range oracles() {
-		for _, stack := range w.stacks() {
+		subjects := w.stacks()
+		if o.ofSites {
+			subjects = w.sites
+		}
+		for _, stack := range subjects {
 			if o.at != now {
 				continue
 			}

@@ -68,7 +68,7 @@ func steps() []step {
 }
 
 func stepNamed(name string) (step, bool) {
-	all := steps()
+	all := slices.Concat(steps(), siteSteps())
 	if i := slices.IndexFunc(all, func(s step) bool { return s.name == name }); i >= 0 {
 		return all[i], true
 	}

@@ -17,6 +17,8 @@ type Plan struct {
 	Script Script
 	Seed   uint64
 	Steps  int
+	// NoSites leaves the steps about sites out.
+	NoSites bool
 	// Dir is an empty directory that all machines see. Tasks have it at /walk.
 	Dir string
 	// Poll is the time between two looks at something that the operator waits for.
@@ -62,6 +64,9 @@ type walk struct {
 	copies map[string]string
 	// spoiled has the files that were beside an emptied volume, by path, and their last records then.
 	spoiled map[string]record
+	// visitors is nil in a walk without sites. sites are those that were ever created.
+	visitors Visitors
+	sites    []string
 	// checked counts the backups that were restored to check them.
 	checked int
 	// broken is the first fault in the writers' reports.
@@ -79,6 +84,8 @@ type machine struct {
 type episode struct {
 	// serving has the volumes that had a writer then, and have only been moved since.
 	serving map[string]bool
+	// calm is set while it has had only steps about sites.
+	calm bool
 	// harmed has the machines that have had a fault.
 	harmed []string
 	// readers are the machines with a plain container.
@@ -94,6 +101,9 @@ func Walk(ctx context.Context, world World, p Plan) *OracleError {
 	}
 	for _, name := range w.names {
 		w.machines[name] = new(machine)
+	}
+	if !p.NoSites {
+		w.visitors, _ = world.(Visitors)
 	}
 	err := w.all()
 	if err == nil {
@@ -156,9 +166,13 @@ func drawBag(rng *rand.Rand) (bag []step) {
 // wander takes one episode of at most limit steps, and returns their number.
 func (w *walk) wander(rng *rand.Rand, limit int) (int, error) {
 	length, bag := min(limit, 8+rng.IntN(16)), drawBag(rng)
-	for range length - 1 {
+	for i := range length - 1 {
 		// Each step has its own source, so that one that does not apply changes no later choice.
-		own := rand.New(rand.NewPCG(rng.Uint64(), 0))
+		seed := rng.Uint64()
+		if err := w.tendSites(rand.New(rand.NewPCG(seed, 1)), i == 0); err != nil {
+			return 0, err
+		}
+		own := rand.New(rand.NewPCG(seed, 0))
 		err := errSkip
 		for errors.Is(err, errSkip) { // look is in every bag, and always applies
 			err = w.take(bag[own.IntN(len(bag))].draw(own, w.names))
@@ -168,6 +182,25 @@ func (w *walk) wander(rng *rand.Rand, limit int) (int, error) {
 		}
 	}
 	return length, w.take(Line{Step: "mend"})
+}
+
+// tendSites takes steps about sites between the others, so that a seed has the same others in a
+// world without visitors. The beginning of an episode has more of them: all is well then.
+func (w *walk) tendSites(rng *rand.Rand, beginning bool) error {
+	var bag []step
+	for _, s := range siteSteps() {
+		bag = append(bag, slices.Repeat([]step{s}, s.weight)...)
+	}
+	draws := rng.IntN(2)
+	if beginning {
+		draws = 4
+	}
+	for range draws {
+		if err := w.take(bag[rng.IntN(len(bag))].draw(rng, w.names)); err != nil && !errors.Is(err, errSkip) {
+			return err
+		}
+	}
+	return nil
 }
 
 // errSkip is the result of a step that does not apply, and has done nothing.
@@ -184,6 +217,7 @@ func (w *walk) take(l Line) error {
 	if !slices.Equal(args, l.Args) {
 		l.Comment = strings.Join(args, " ")
 	}
+	w.episode.calm = w.episode.calm && slices.ContainsFunc(siteSteps(), func(o step) bool { return o.name == s.name })
 	w.done = append(w.done, l)
 	w.note("== %d: %v", len(w.done), l)
 	if err := s.do(w, args); err != nil {

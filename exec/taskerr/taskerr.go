@@ -31,3 +31,11 @@ var ErrTemporary = errors.New("temporary error")
 // ErrUnfit marks an error of a task's runtime that says that this node cannot
 // run the task, however often it tries: the agent rejects it.
 var ErrUnfit = errors.New("this node cannot run it")
+
+// ErrFinished is the error of a task whose container has ended with 0 before the task was running.
+var ErrFinished = errors.New("its container has finished")
+
+// Running is no failure. It says that a task runs, and gives its status a message.
+type Running struct{ Message string }
+
+func (r *Running) Error() string { return r.Message }

@@ -55,6 +55,7 @@ type Controller struct {
 	name   string
 	x      *Executor
 	logger *slog.Logger
+	heard  hearing // of Start and Wait
 }
 
 // Prepare pulls the image and creates the container.
@@ -121,8 +122,8 @@ func (c *Controller) pull(ctx context.Context, ref string) (doubt string, err er
 	return doubt, nil
 }
 
-// Start starts the container and returns when it is healthy or, without a health check, listens on the
-// ports that it publishes.
+// Start starts the container, and returns when it has passed its health check, if it has one, and
+// serves its ports.
 func (c *Controller) Start(ctx context.Context) error {
 	in, err := c.x.Containers.Inspect(ctx, c.name, false)
 	if err != nil {
@@ -133,14 +134,16 @@ func (c *Controller) Start(ctx context.Context) error {
 			return c.startFailed(ctx, in, err)
 		}
 	}
-	if in.Config != nil && hasHealthcheck(in.Config.Healthcheck) {
-		return c.awaitHealth(ctx)
+	checked := in.Config != nil && hasHealthcheck(in.Config.Healthcheck)
+	if checked {
+		if err := c.awaitHealth(ctx); err != nil {
+			return err
+		}
 	}
-	return c.awaitListen(ctx)
+	return c.awaitServing(ctx, checked)
 }
 
-// awaitHealth returns nil when the container is healthy or has exited with 0, and an
-// error when it failed or is unhealthy.
+// awaitHealth returns nil when the container is healthy, and an error when it has ended or is unhealthy.
 func (c *Controller) awaitHealth(ctx context.Context) error {
 	tick := time.NewTicker(healthPoll)
 	defer tick.Stop()
@@ -149,8 +152,10 @@ func (c *Controller) awaitHealth(ctx context.Context) error {
 		switch {
 		case err != nil:
 			return err
-		case state == container.Healthy, state == exited:
+		case state == container.Healthy:
 			return nil
+		case state == exited:
+			return taskerr.ErrFinished
 		case state == container.Unhealthy:
 			return c.unhealthy(ctx)
 		}
@@ -197,6 +202,7 @@ func (c *Controller) unhealthy(ctx context.Context) error {
 
 // Wait blocks until the container ends: nil when it exited with 0, an
 // *taskerr.ExitError otherwise. A container that becomes unhealthy is stopped.
+// It returns early, with a *taskerr.Running, when the container serves other ports than it did.
 func (c *Controller) Wait(ctx context.Context) error {
 	in, err := c.x.Containers.Inspect(ctx, c.name, false)
 	if err != nil {
@@ -220,8 +226,12 @@ func (c *Controller) Wait(ctx context.Context) error {
 	if in.Config == nil || !hasHealthcheck(in.Config.Healthcheck) {
 		tick.Stop()
 	}
-	for {
+	since := time.Now()
+	look, news := c.watchPorts(ctx, since)
+	for news == nil {
 		select {
+		case <-look:
+			look, news = c.watchPorts(ctx, since)
 		case err = <-exits:
 			if err != nil {
 				return err
@@ -236,6 +246,7 @@ func (c *Controller) Wait(ctx context.Context) error {
 			}
 		}
 	}
+	return news
 }
 
 // Shutdown stops the container: its stop signal, then, after its grace period, a

@@ -3,6 +3,7 @@ package tasks
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"os"
@@ -18,6 +19,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/exec/images/transfer"
+	"skep/exec/taskerr"
+	"skep/store/object"
 )
 
 // box is a container that runs in this process, as far as sockets tell.
@@ -144,7 +147,7 @@ func controller(t *testing.T, b *box, port uint32) *Controller {
 // socket listens on a port of its own until the test ends.
 func socket(t *testing.T) (port uint32, stop func()) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp", ":0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -172,15 +175,54 @@ func TestStart_WaitsUntilTheTaskListens(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := controller(t, tt.box, tt.port)
 				began := time.Now()
-				if err := c.Start(t.Context()); err != nil || time.Since(began) != tt.want {
+				if err := c.Start(t.Context()); !runs(err) || time.Since(began) != tt.want {
 					t.Errorf("after %v: %v; want %v", time.Since(began), err, tt.want)
 				}
+				c = controller(t, tt.box, tt.port)
 				c.a.Task.Ports[0].PublishMode = swarm.PortConfigPublishModeHost
 				began = time.Now()
-				if err := c.Start(t.Context()); err != nil || time.Since(began) != tt.want {
+				if err := c.Start(t.Context()); !runs(err) || time.Since(began) != tt.want {
 					t.Errorf("on its node's port, after %v: %v; want %v", time.Since(began), err, tt.want)
 				}
 			})
+		})
+	}
+}
+
+func runs(err error) bool {
+	_, news := errors.AsType[*taskerr.Running](err)
+	return err == nil || news
+}
+
+func TestStart_WaitsWithoutALimitForWhatIsNeeded(t *testing.T) {
+	open, _ := socket(t)
+	closed, stop := socket(t)
+	stop()
+	o, c := uint16(open), uint16(closed)
+	healthy := &box{config: container.Config{Healthcheck: &container.HealthConfig{Test: []string{"CMD", "true"}}}}
+	healthy.health = func() container.HealthStatus { return container.Healthy }
+	const waits = "not on port"
+	for name, tt := range map[string]struct {
+		box       *box
+		published uint32
+		routed    []uint16
+		await     *object.Await
+		want      string
+	}{
+		"a port that nothing has served":           {&box{}, closed, nil, nil, object.MessageServesNone},
+		"its predecessor has":                      {&box{}, closed, nil, &object.Await{TCP: []uint16{c}}, waits},
+		"it has served another":                    {&box{}, closed, nil, &object.Await{TCP: []uint16{o}}, object.MessageServesNone},
+		"a route":                                  {&box{}, open, []uint16{c}, nil, waits},
+		"a health check vouches for a port":        {healthy, closed, nil, &object.Await{TCP: []uint16{c}}, "<nil>"},
+		"but not for a route that has been served": {healthy, open, []uint16{c}, &object.Await{TCP: []uint16{c}}, waits},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := controller(t, tt.box, tt.published)
+			c.a.Revision.Routed, c.a.Task.Await = tt.routed, tt.await
+			err := c.Start(t.Context())
+			if !strings.Contains(fmt.Sprint(err), tt.want) || errors.Is(err, taskerr.ErrTemporary) != (tt.want == waits) {
+				t.Errorf("%s: %v", name, err)
+			}
 		})
 	}
 }
@@ -217,13 +259,17 @@ func TestStart_WaitsUntilTheTaskIsHealthy(t *testing.T) {
 	}
 }
 
-func TestStart_DoesNotWaitForATaskThatEnded(t *testing.T) {
+func TestStart_ATaskThatHasEndedNeverRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &box{}
 		c := controller(t, b, 1)
 		b.state.Running, b.state.Status = false, container.StateExited
-		if err := c.Start(t.Context()); err != nil {
-			t.Error(err)
+		if err := c.Start(t.Context()); !errors.Is(err, taskerr.ErrFinished) {
+			t.Errorf("with code 0: %v", err)
+		}
+		b.state.ExitCode = 1
+		if _, failed := errors.AsType[*taskerr.ExitError](c.Start(t.Context())); !failed {
+			t.Error("a task that has exited with 1 has not failed")
 		}
 	})
 }
@@ -234,7 +280,7 @@ func TestStart_ReturnsWhenTheTaskCompletesBeforeItsFirstHealthCheck(t *testing.T
 	b.state = container.State{Status: container.StateExited}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	if err := c.Start(ctx); err != nil {
+	if err := c.Start(ctx); !errors.Is(err, taskerr.ErrFinished) {
 		t.Error(err)
 	}
 }

@@ -32,6 +32,8 @@ type Executor struct {
 	Resources Resources
 	// Confined reports whether tasks must not act on anything outside this machine. It may be nil.
 	Confined func() bool
+	// Within runs f on a thread in the network namespace at a path.
+	Within func(path string, f func() error) error
 
 	// choosing is held from the choice of a task's resources until its container exists.
 	choosing sync.Mutex
@@ -59,6 +61,7 @@ func (x *Executor) Controller(a *object.Assignment) (*Controller, error) {
 		name:   containerName(a),
 		x:      x,
 		logger: taskLogger(x.Logger, a),
+		heard:  hearing{message: messageOf(a.Task)},
 	}, nil
 }
 

@@ -2,123 +2,162 @@ package tasks
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
-	"strconv"
-	"syscall"
+	"net/netip"
+	"slices"
 	"time"
 
-	"github.com/moby/moby/api/types/network"
-	"github.com/prometheus/procfs"
-
-	"skep/net/endpoint"
+	"skep/exec/serving"
+	"skep/exec/taskerr"
+	"skep/store/errkind"
+	"skep/store/object"
 )
 
-// The interval of checks whether a container listens grows from listenFirst to listenLast.
+// The interval of looks at a starting container grows from listenFirst to listenLast. That of
+// requests is checkInterval, and that for a running one grows from watchFirst to watchLast.
 const (
-	listenFirst = 10 * time.Millisecond
-	listenLast  = 250 * time.Millisecond
+	listenFirst   = 10 * time.Millisecond
+	listenLast    = 250 * time.Millisecond
+	checkInterval = 500 * time.Millisecond
+	watchFirst    = time.Second
+	watchLast     = 30 * time.Second
 )
 
-// listenTimeout is how long a task without a health check may stay in the state starting because it
-// does not listen on all ports that it publishes. Then it counts as running and gets connections: an
-// update must not hang because a port is opened late, or never.
+// listenTimeout is how long a task waits for the ports that it need not serve: an update must not
+// hang because one is opened late, or never. From then on its status says what it still lacks.
 const listenTimeout = 10 * time.Second
 
-var errListenTimeout = errors.New("does not listen yet")
+// messageStarted is the status message of a task that serves all of its ports.
+const messageStarted = "started"
 
-// awaitListen returns when the container listens on all ports that it publishes, when it has ended, or
-// after listenTimeout.
-func (c *Controller) awaitListen(ctx context.Context) error {
-	ports := publishedPorts(c.a)
-	if len(ports) == 0 {
+// hearing is what a controller knows of its container's ports.
+type hearing struct {
+	// began is when it first waited for them.
+	began time.Time
+	// lacks is the error, and message the message, that the task's status was last given.
+	lacks, message string
+}
+
+// messageOf returns what a task's status says of its ports.
+func messageOf(t *object.Task) string {
+	if m := t.Status.Message; m == object.MessageServesSome || m == object.MessageServesNone {
+		return m
+	}
+	return messageStarted
+}
+
+// awaitServing returns when the container meets its demands, or has ended. Its error is temporary
+// if it only has news of what the container lacks.
+func (c *Controller) awaitServing(ctx context.Context, healthy bool) error {
+	d := demandsOf(c.a, healthy)
+	if len(d.ports) == 0 || healthy && len(d.needs)+len(d.checks) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, listenTimeout, errListenTimeout)
-	defer cancel()
+	if c.heard.began.IsZero() {
+		c.heard.began = time.Now()
+	}
 	for wait := listenFirst; ; wait = min(wait*3/2, listenLast) {
-		in, err := c.x.Containers.Inspect(ctx, c.name, false)
+		pid, open, err := c.sockets(ctx)
 		if err != nil {
 			return err
 		}
-		if in.State == nil || !in.State.Running {
-			return nil // Wait says how it ended
+		left, message := listenTimeout-time.Since(c.heard.began), d.message(open)
+		if patient := left > 0 && !healthy; message == messageStarted || !patient {
+			lacks := d.unmet(ctx, serving.Container{PID: pid, Within: c.x.Within}, open)
+			switch {
+			case lacks == "":
+				return c.announce(message)
+			case left <= 0 && lacks != c.heard.lacks:
+				c.heard.lacks = lacks
+				return errkind.Errorf(taskerr.ErrTemporary, "its container %s", lacks)
+			case len(d.checks) > 0:
+				wait = checkInterval
+			}
 		}
-		if open, err := listens(in.State.Pid, ports); open || err != nil {
-			return err
+		if left > 0 {
+			wait = min(wait, left)
 		}
-		t := time.NewTimer(wait)
 		select {
-		case <-t.C:
+		case <-time.After(wait):
 		case <-ctx.Done():
-			t.Stop()
-			if err := context.Cause(ctx); !errors.Is(err, errListenTimeout) {
-				return err
-			}
-			c.logger.WarnContext(ctx, "does not listen on its published ports", "container", c.name, "waited", listenTimeout)
-			return nil
+			return context.Cause(ctx)
 		}
 	}
 }
 
-// listens reports whether sockets are open for all ports in the network namespace of a process. It
-// returns false if the process has ended.
-func listens(pid int, ps []endpoint.Port) (bool, error) {
-	open, err := openPorts(pid)
+// sockets returns those of the container, or how it has ended.
+func (c *Controller) sockets(ctx context.Context) (pid int, open serving.Sockets, err error) {
+	in, err := c.x.Containers.Inspect(ctx, c.name, false)
 	if err != nil {
-		return false, fmt.Errorf("read sockets: %w", err)
+		return 0, nil, err
 	}
-	for _, p := range ps {
-		if p.Protocol != network.TCP && p.Protocol != network.UDP {
-			continue // the kernel has no list of listeners
-		}
-		if !open[endpoint.Port{Protocol: p.Protocol, Container: p.Container}] {
-			return false, nil
-		}
+	if in.State == nil || !in.State.Running {
+		return 0, nil, finished(c.exitOf(ctx, in.State))
 	}
-	return true, nil
+	if open, err = serving.Read(in.State.Pid); err != nil {
+		err = fmt.Errorf("read sockets: %w", err)
+	}
+	return in.State.Pid, open, err
 }
 
-// tcpListen is the kernel's state TCP_LISTEN.
-const tcpListen = 10
-
-// openPorts returns the ports of the listening TCP sockets and of all UDP sockets in the network
-// namespace of a process. A table is missing if the process has ended or the kernel has no IPv6.
-func openPorts(pid int) (map[endpoint.Port]bool, error) {
-	open := map[endpoint.Port]bool{}
-	proc, err := procfs.NewFS("/proc/" + strconv.Itoa(pid))
-	if err != nil {
-		return open, unlessMissing(err)
+// finished returns the error for a container that has ended before it counted as running. Without
+// one the task would be running for an instant, and an update would go on to the next.
+func finished(exit error) error {
+	if exit == nil {
+		return taskerr.ErrFinished
 	}
-	//nolint:staticcheck // netlink, which procfs recommends instead, would have to enter the namespace
-	for _, table := range []func() (procfs.NetTCP, error){proc.NetTCP, proc.NetTCP6} {
-		sockets, err := table()
-		if unlessMissing(err) != nil {
-			return nil, err
-		}
-		for _, s := range sockets {
-			if s.St == tcpListen {
-				open[endpoint.Port{Protocol: network.TCP, Container: uint16(s.LocalPort)}] = true
-			}
-		}
-	}
-	for _, table := range []func() (procfs.NetUDP, error){proc.NetUDP, proc.NetUDP6} {
-		sockets, err := table()
-		if unlessMissing(err) != nil {
-			return nil, err
-		}
-		for _, s := range sockets {
-			open[endpoint.Port{Protocol: network.UDP, Container: uint16(s.LocalPort)}] = true
-		}
-	}
-	return open, nil
+	return exit
 }
 
-// unlessMissing returns nil for the errors of a file in /proc that does not exist any more.
-func unlessMissing(err error) error {
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESRCH) {
+// unmet returns what a container does in place of meeting its demands, or nothing.
+func (d *demands) unmet(ctx context.Context, box serving.Container, open serving.Sockets) string {
+	for _, oneOf := range d.needs {
+		if !slices.ContainsFunc(oneOf, open.Serve) {
+			return open.Instead(oneOf[0])
+		}
+	}
+	for _, check := range d.checks {
+		if p := (serving.Port{Number: check.Port, Address: d.address}); !open.Serve(p) {
+			return open.Instead(p)
+		}
+		if instead := box.Ask(ctx, d.address, serving.Check(check)); instead != "" {
+			return instead
+		}
+	}
+	// The tables do not show a socket that is for IPv6 alone, or a firewall in the container.
+	for _, p := range d.routed {
+		if !open.Serve(p) {
+			continue
+		}
+		if instead := box.Connect(ctx, netip.AddrPortFrom(p.Address, p.Number)); instead != "" {
+			return instead
+		}
+	}
+	return ""
+}
+
+// announce returns the error by which a running task gets another message, or nil if it has that.
+func (c *Controller) announce(message string) error {
+	if message == c.heard.message {
 		return nil
 	}
-	return err
+	c.heard.message = message
+	return &taskerr.Running{Message: message}
+}
+
+// watchPorts looks at a running container that has not been seen to serve all of its ports, so that
+// the leader knows what to ask of its successor. It returns when to look again, or nil for never.
+func (c *Controller) watchPorts(ctx context.Context, since time.Time) (again <-chan time.Time, news error) {
+	d := demandsOf(c.a, false)
+	if len(d.ports) == 0 {
+		return nil, nil
+	}
+	_, open, err := c.sockets(ctx)
+	if err != nil {
+		return nil, nil //nolint:nilerr // it has ended, and the caller hears how
+	}
+	if news = c.announce(d.message(open)); news != nil || c.heard.message == messageStarted {
+		return nil, news
+	}
+	return time.After(min(watchFirst+time.Since(since)/20, watchLast)), nil
 }

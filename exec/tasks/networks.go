@@ -2,7 +2,6 @@ package tasks
 
 import (
 	"net/netip"
-	"slices"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
@@ -41,16 +40,6 @@ func endpoints(a *object.Assignment) (ports []endpoint.Port, overlays []endpoint
 		overlays = append(overlays, o.Clone())
 	}
 	return ports, overlays
-}
-
-// publishedPorts returns the ports that the task publishes, on its node and in the routing mesh. It
-// returns none for a task on the host's network, where other processes listen, too.
-func publishedPorts(a *object.Assignment) []endpoint.Port {
-	if networkMode(a) != network.NetworkBridge {
-		return nil
-	}
-	host, mesh := splitPorts(a)
-	return slices.Concat(host, mesh)
 }
 
 // networkConfig returns the service's settings for a network, and whether it names the network.

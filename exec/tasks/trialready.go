@@ -3,11 +3,12 @@ package tasks
 import (
 	"context"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/prometheus/procfs"
+
+	"skep/exec/serving"
 )
 
 // Nothing tells in general when a program has started. A database listens while it still replays its
@@ -96,18 +97,6 @@ func busy(pid int) bool {
 
 // serves reports whether a TCP socket listens beyond loopback in the network namespace of a process.
 func serves(pid int) bool {
-	proc, err := procfs.NewFS("/proc/" + strconv.Itoa(pid))
-	if err != nil {
-		return false
-	}
-	//nolint:staticcheck // netlink, which procfs recommends instead, would have to enter the namespace
-	for _, table := range []func() (procfs.NetTCP, error){proc.NetTCP, proc.NetTCP6} {
-		sockets, _ := table() // the process may have ended, or the kernel have no IPv6
-		for _, s := range sockets {
-			if s.St == tcpListen && !s.LocalAddr.IsLoopback() {
-				return true
-			}
-		}
-	}
-	return false
+	open, _ := serving.Read(pid) // then it has not been seen to
+	return slices.ContainsFunc(open, func(s serving.Port) bool { return !s.UDP && !s.Address.IsLoopback() })
 }

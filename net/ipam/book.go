@@ -94,6 +94,15 @@ func (b *Book) Inherit(earlier *Book, now time.Time) {
 // Held reports whether an address is in use.
 func (b *Book) Held(a netip.Addr) bool { return b.held[a] > 0 }
 
+// Fewer reports whether the spans have fewer than n addresses beyond the number of those in use.
+func (b *Book) Fewer(spans []Span, n int) bool {
+	need := uint64(len(b.held) + n)
+	for _, s := range spans {
+		need -= min(need, s.Len())
+	}
+	return need > 0
+}
+
 // Resume makes the search for the next address of a's family start after a.
 func (b *Book) Resume(a netip.Addr) { b.last[family(a)] = a }
 
@@ -111,8 +120,13 @@ func (b *Book) Rests(a netip.Addr, now time.Time) bool {
 // If all free addresses are in quarantine, it allocates the one whose quarantine ends
 // first.
 func (b *Book) Take(spans []Span, now time.Time) (netip.Addr, error) {
+	return b.TakeExcept(spans, nil, now)
+}
+
+// TakeExcept is [Book.Take] without some addresses.
+func (b *Book) TakeExcept(spans []Span, barred map[netip.Addr]bool, now time.Time) (netip.Addr, error) {
 	// One of this many addresses is neither in use nor in quarantine.
-	left := uint64(len(b.held) + len(b.resting) + 1)
+	left := uint64(len(b.held) + len(b.resting) + len(barred) + 1)
 	total := uint64(0)
 	for _, s := range spans {
 		if n := s.Len(); n < math.MaxUint64-total {
@@ -125,7 +139,7 @@ func (b *Book) Take(spans []Span, now time.Time) (netip.Addr, error) {
 	var oldest netip.Addr
 	at, i := b.start(spans)
 	for ; left > 0; left-- {
-		if !b.Held(at) {
+		if !b.Held(at) && !barred[at] {
 			if !b.Rests(at, now) {
 				return b.give(at), nil
 			}

@@ -52,10 +52,41 @@ func Fitness(s *store.Snapshot, n *object.Node) (fitness int) {
 	if sites.Runs(s, n) {
 		fitness += 2
 	}
-	if manages(n) {
+	if manages(n) && !EndangersSites(s, n) {
 		fitness++
 	}
 	return fitness
+}
+
+// EndangersSites reports whether the sites at an address would fail with a holder, although others
+// serve them: the swarm has no leader without that manager, so nothing would move the address.
+func EndangersSites(s *store.Snapshot, n *object.Node) bool {
+	return sites.Proxy(s) != nil && manages(n) && !survivesAManager(s)
+}
+
+// survivesAManager reports whether the swarm keeps a leader when any one manager fails.
+func survivesAManager(s *store.Snapshot) bool {
+	managers := 0
+	for n := range s.Nodes.All() {
+		if manages(n) {
+			managers++
+		}
+	}
+	return managers >= 3
+}
+
+// Caveat says what an address with several candidates cannot be promised, or nothing.
+func Caveat(s *store.Snapshot, a *object.Address) string {
+	holder, ok := s.Nodes.Get(a.Holder)
+	switch {
+	case !ok || len(Eligible(s, a)) < 2 || survivesAManager(s):
+		return ""
+	case manages(holder):
+		return "it cannot move if " + Name(holder) + " fails, because the swarm has no leader then; that needs three managers"
+	case sites.Proxy(s) != nil && len(a.Constraints) == 0:
+		return "with fewer than three managers it is on a worker, where the sites outlive a manager; for the admin API, add an address with --constraint node.role==manager"
+	}
+	return ""
 }
 
 func manages(n *object.Node) bool {

@@ -73,7 +73,7 @@ func (v *viewer) addSettings(p *object.Proxy) {
 	for n := range v.State.Nodes.All() {
 		if sites.Runs(v.State, n) && object.FormatOf(&n.Description) >= proxyFormat {
 			up := n.Status.State == swarm.NodeStateReady
-			v.status.Nodes = append(v.status.Nodes, httpview.Node{ID: n.ID, Name: cmp.Or(n.Description.Hostname, n.ID), Up: up})
+			v.status.Nodes = append(v.status.Nodes, httpview.Node{ID: n.ID, Name: cmp.Or(n.Description.Hostname, n.ID), Up: up, Outdated: outdatedFor(v.State, n)})
 		}
 	}
 	slices.SortStableFunc(v.status.Nodes, func(a, b httpview.Node) int { return cmp.Compare(a.Name, b.Name) })

@@ -79,12 +79,14 @@ func factsOf(s *store.Snapshot, id string) *serviceFacts {
 	f, status := &serviceFacts{service: o.Service, left: homes.Left(s, o), cron: o.Cron}, swarmstate.ServiceStatus(s, o)
 	f.service.ServiceStatus = status
 	f.updated = problems.Paused(o.Service) && allUpToDate(s, id)
-	if o.JobStatus == nil && status.RunningTasks >= status.DesiredTasks && s.CountTasks(id).Died == 0 {
+	// In an update, old tasks may make the number up while new ones fail.
+	settled := o.UpdateStatus == nil || o.UpdateStatus.CompletedAt != nil
+	if o.JobStatus == nil && settled && status.RunningTasks >= status.DesiredTasks && s.CountTasks(id).Died == 0 {
 		return f
 	}
 	troubled := map[store.SlotKey]bool{}
 	for t := range s.Tasks.By(store.ByService, id) {
-		if t.Status.State != swarm.TaskStateRunning {
+		if t.Status.State != swarm.TaskStateRunning || t.Status.Message == object.MessageFailsRequests {
 			troubled[store.SlotOf(t)] = true
 		}
 	}

@@ -99,6 +99,7 @@ func compare(s *store.Snapshot, x, y *object.Node) int {
 	return cmp.Or(
 		cmp.Compare(count(holders.Drained(x)), count(holders.Drained(y))),
 		cmp.Compare(holders.Fitness(s, y), holders.Fitness(s, x)),
+		cmp.Compare(count(holders.EndangersSites(s, x)), count(holders.EndangersSites(s, y))),
 		cmp.Compare(count(x.Spec.Availability == swarm.NodeAvailabilityPause), count(y.Spec.Availability == swarm.NodeAvailabilityPause)),
 		cmp.Compare(held(s, x.ID), held(s, y.ID)),
 		cmp.Compare(x.ID, y.ID),

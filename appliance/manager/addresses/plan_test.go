@@ -84,6 +84,10 @@ func TestPlan_ChoosesTheHolder(t *testing.T) {
 	}{
 		"a manager first":                  {setting{nodes: "a1 m1"}, "m1"},
 		"the proxy before a manager":       {setting{nodes: "m1 w1", proxy: "node.role==worker"}, "w1"},
+		"sites outlive the only manager":   {setting{nodes: "m1 w1", proxy: "node.id!=x"}, "w1"},
+		"that manager does not take it":    {setting{nodes: "m1 w1", holder: "w1", proxy: "node.id!=x"}, "w1"},
+		"nor lose it":                      {setting{nodes: "m1 w1", holder: "m1", proxy: "node.id!=x"}, "m1"},
+		"one of three managers can fail":   {setting{nodes: "a1 m1 m2 m3", proxy: "node.id!=x"}, "m1"},
 		"constraints":                      {setting{nodes: "m1 w1", constraint: "node.role==worker"}, "w1"},
 		"no older version":                 {setting{nodes: "w1:old w2"}, "w2"},
 		"no node that may be dead":         {setting{nodes: "m1:silent m2"}, "m2"},
@@ -137,6 +141,22 @@ func TestStatus_NamesWhatTheUserHasNotChosen(t *testing.T) {
 		s := holders.StatusOf(local.Snapshot(), a)
 		if got := strings.Join(slices.Concat(s.Problems, s.Reasons), "; "); got != c.want || len(s.Lacks) != c.lacks {
 			t.Errorf("%+v: %+v", c.setting, s)
+		}
+	}
+}
+
+func TestCaveat_SaysWhenAnAddressCannotMove(t *testing.T) {
+	for c, want := range map[setting]string{
+		{nodes: "m1 w1", holder: "m1"}:                      "it cannot move if m1 fails",
+		{nodes: "m1 m2", holder: "m1"}:                      "it cannot move if m1 fails",
+		{nodes: "m1 w1", holder: "w1", proxy: "node.id!=x"}: "with fewer than three managers it is on a worker",
+		{nodes: "m1 m2 m3", holder: "m1"}:                   "",
+		{nodes: "m1", holder: "m1"}:                         "",
+	} {
+		local, _ := c.write(t, time.Now())
+		a, _ := local.Snapshot().Addresses.Get(address)
+		if got := holders.Caveat(local.Snapshot(), a); !strings.HasPrefix(got, want) || (got == "") != (want == "") {
+			t.Errorf("%+v: %q", c, got)
 		}
 	}
 }

@@ -24,6 +24,9 @@
 // continues after the newest object's address, and reads from recently ended tasks which
 // addresses rest. Only this loop may write an address: that makes them unique.
 //
+// While a node is absent, the addresses of the tasks that it knew go only to tasks of the same
+// services, however long that lasts ([withheld]).
+//
 // VNIs are given in turn, too, because an unreachable node may still have a removed
 // network. It gives that up when another network has its VNI. If containers are on it,
 // the new network waits and reports that.
@@ -49,7 +52,8 @@ func Run(ctx context.Context, s store.Proposer) error { return loop.Follow(ctx, 
 
 // Allocator makes the decisions of one term of leadership. It is not safe for concurrent use.
 type Allocator struct {
-	ledger *ledger
+	ledger   *ledger
+	withheld withheld
 	// waiting are the services and attachments that lack something, or whose last
 	// allocation is not in the store yet.
 	waiting map[store.Key]bool
@@ -87,7 +91,12 @@ func (a *Allocator) Plan(prev *store.Snapshot, ch store.Changes, now time.Time) 
 	unwritten := a.ledger != nil && a.ledger.seen != prev
 	agenda := loop.Agenda{}
 	agenda.AddServices(ch)
-	freed := a.follow(ch, agenda, now)
+	var seen *store.Snapshot
+	if a.ledger != nil {
+		seen = a.ledger.seen
+	}
+	returned, next := a.withheld.follow(seen, ch, now)
+	freed := a.follow(ch, agenda, now) || returned
 	r := &round{
 		Allocator: a, snap: ch.Snapshot, now: now,
 		sites: map[string]*site{}, networks: map[string]*object.Network{},
@@ -100,7 +109,7 @@ func (a *Allocator) Plan(prev *store.Snapshot, ch store.Changes, now time.Time) 
 		r.allocateSlots()
 	}
 	services, standalone := agenda.Services(), changed(ch, object.KindStandaloneAttachment)
-	if freed || unwritten || changedKinds[object.KindNetwork] || changedKinds[object.KindService] {
+	if freed || unwritten || changedKinds[object.KindNetwork] || changedKinds[object.KindService] || a.withheld.changed {
 		// What was released may be enough for waiting objects.
 		for k := range a.waiting {
 			if k.Kind == object.KindStandaloneAttachment {
@@ -112,7 +121,8 @@ func (a *Allocator) Plan(prev *store.Snapshot, ch store.Changes, now time.Time) 
 	}
 	r.allocateServices(services)
 	r.allocateStandalone(standalone)
-	return r.changes, time.Time{}
+	r.storeWithheld()
+	return r.changes, next
 }
 
 // follow updates the ledger and reports whether something was released.

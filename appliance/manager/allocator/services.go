@@ -102,7 +102,7 @@ func (r *round) virtualIP(svc *object.Service, s *site, f *family) (swarm.Endpoi
 			return v, ""
 		}
 	}
-	p, why := r.take(s, f)
+	p, why := r.take(s, f, "")
 	return swarm.EndpointVirtualIP{NetworkID: s.ID, Addr: p}, why
 }
 

@@ -1,8 +1,10 @@
 package allocator
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"skep/net/ipam"
@@ -80,17 +82,44 @@ func (f *family) prefix(a netip.Addr) netip.Prefix {
 	return netip.Prefix{}
 }
 
-// take allocates one address of a family.
-func (r *round) take(s *site, f *family) (netip.Prefix, string) {
+// take allocates one address of a family. service is that of a task, and else empty.
+func (r *round) take(s *site, f *family, service string) (netip.Prefix, string) {
+	for _, a := range r.legacy(s, service) {
+		if f.has(a) && !s.book.Held(a) {
+			s.book.Hold(a)
+			r.ledger.gave(claim{s.ID, a})
+			return f.prefix(a), ""
+		}
+	}
 	if !f.full {
-		a, err := s.book.Take(f.spans, r.now)
+		barred := r.withheld.from(s.ID, service)
+		a, err := s.book.TakeExcept(f.spans, barred, r.now)
 		if err == nil {
 			r.ledger.gave(claim{s.ID, a})
 			return f.prefix(a), ""
 		}
+		if node := r.awaitedFor(s, f, barred); node != "" {
+			return netip.Prefix{}, fmt.Sprintf("%s, but for those that the absent node %s may still send to: bring it back, or docker node rm %[2]s", s.full(f), node)
+		}
 		f.full = true
 	}
 	return netip.Prefix{}, s.full(f)
+}
+
+// awaitedFor returns the name of a node for which a free one of these addresses is withheld, or nothing.
+func (r *round) awaitedFor(s *site, f *family, barred map[netip.Addr]bool) string {
+	var names []string
+	for a := range barred {
+		for _, id := range r.withheld.addresses[s.ID][a].Nodes {
+			if n, ok := r.snap.Nodes.Get(id); ok && f.has(a) && !s.book.Held(a) {
+				names = append(names, cmp.Or(n.Description.Hostname, id))
+			}
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return slices.Min(names)
 }
 
 // familiesFor returns the families of which an endpoint gets an address. One that turns
@@ -103,9 +132,9 @@ func (s *site) familiesFor(noIPv6 bool) []*family {
 }
 
 // takeAll allocates one address of each family, or returns which family has none left.
-func (r *round) takeAll(s *site, noIPv6 bool) (out []netip.Prefix, why string) {
+func (r *round) takeAll(s *site, service string, noIPv6 bool) (out []netip.Prefix, why string) {
 	for _, f := range s.familiesFor(noIPv6) {
-		p, why := r.take(s, f)
+		p, why := r.take(s, f, service)
 		if why != "" {
 			return nil, why
 		}

@@ -64,7 +64,7 @@ func (r *round) standaloneAddresses(g *object.StandaloneAttachment) (out []netip
 		if wanted {
 			continue
 		}
-		p, why := r.take(s, f)
+		p, why := r.take(s, f, "")
 		if why != "" {
 			return nil, why
 		}

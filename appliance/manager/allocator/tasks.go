@@ -24,9 +24,9 @@ func (r *round) newTasks(svc *object.Service, why string) (waits bool) {
 			spec, of = r.taskSpec(svc, t), t.SpecVersion
 		}
 		var networks []object.TaskNetwork
-		reason := why
+		reason := cmp.Or(why, r.awaitsHandover(t))
 		if reason == "" {
-			networks, reason = r.taskNetworks(spec, mesh && !t.IsPreDeploy() || r.routed(t))
+			networks, reason = r.taskNetworks(svc.ID, spec, mesh && !t.IsPreDeploy() || r.routed(t))
 		}
 		waits = waits || reason != ""
 		if reason != "" && t.Status.Err == reason {
@@ -83,7 +83,7 @@ func (r *round) routed(t *object.Task) bool {
 
 // taskNetworks returns a new task's network attachments, or why one of them is not
 // possible; then it gets none.
-func (r *round) taskNetworks(spec *swarm.TaskSpec, mesh bool) (out []object.TaskNetwork, why string) {
+func (r *round) taskNetworks(service string, spec *swarm.TaskSpec, mesh bool) (out []object.TaskNetwork, why string) {
 	ids, why := r.networksOf(spec.Networks, mesh)
 	if len(ids) > 1 && mesh { // the mesh's is a task's last
 		ids = append(ids[1:], ids[0])
@@ -95,7 +95,7 @@ func (r *round) taskNetworks(spec *swarm.TaskSpec, mesh bool) (out []object.Task
 			break
 		}
 		n := object.TaskNetwork{ID: id}
-		if n.Addresses, why = r.takeAll(s, disablesIPv6(spec, id)); why != "" {
+		if n.Addresses, why = r.takeAll(s, service, disablesIPv6(spec, id)); why != "" {
 			break
 		}
 		for _, t := range spec.Networks {

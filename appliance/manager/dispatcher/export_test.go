@@ -13,3 +13,6 @@ func (d *Dispatcher) Paused(pause time.Duration) {
 	t.mu.Unlock()
 	t.clocksChanged <- struct{}{}
 }
+
+// WithAwait returns a task as it is sent to a node.
+var WithAwait = withAwait

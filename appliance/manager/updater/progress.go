@@ -41,7 +41,7 @@ func (c *Counts) Room(svc *object.Service) int {
 // Count returns the counts of one slot, and until when they hold; zero is for ever.
 func Count(svc *object.Service, s Slot, now time.Time) (c Counts, until time.Time) {
 	if u := svc.UpdateStatus; Active(u) && u.StartedAt != nil {
-		p := progressOf([]Slot{s}, *u.StartedAt, Config(svc), startTimeout(svc), now)
+		p := progressOf(svc, []Slot{s}, *u.StartedAt, now)
 		return p.Counts, loop.Earliest(p.next, p.monitoredUntil)
 	}
 	if s.Dirty {
@@ -71,8 +71,9 @@ func Deciding(tasks []*object.Task, started time.Time) *object.Task {
 	return nil
 }
 
-func progressOf(slots []Slot, started time.Time, cfg swarm.UpdateConfig, stuck time.Duration, now time.Time) progress {
+func progressOf(svc *object.Service, slots []Slot, started, now time.Time) progress {
 	var p progress
+	cfg, stuck, judged := Config(svc), startTimeout(svc), Judged(svc)
 	for _, s := range slots {
 		if s.Dirty {
 			p.dirty++
@@ -94,13 +95,16 @@ func progressOf(slots []Slot, started time.Time, cfg swarm.UpdateConfig, stuck t
 		if !ok || failed(t, cfg.Monitor) {
 			p.failures++
 			p.failed = t.ID
+			if t.Status.Message == object.MessageFailsRequests {
+				p.failed += ": " + t.Status.Err // its end will replace that
+			}
 		}
 		if end := at.Add(cfg.Monitor); end.After(now) {
 			if p.monitored++; end.After(p.monitoredUntil) {
 				p.monitoredUntil = end
 			}
 		}
-		if free := at.Add(cfg.Delay); free.After(now) {
+		if free := at.Add(pauseAfter(t, cfg, judged)); free.After(now) {
 			p.busy++
 			p.next = loop.Earliest(p.next, free)
 		}
@@ -139,7 +143,10 @@ func startTimeout(svc *object.Service) time.Duration {
 }
 
 // failed reports whether a task ended by itself before it ran, or within the
-// monitor period after that.
+// monitor period after that, or has failed its requests.
 func failed(t *object.Task, monitor time.Duration) bool {
+	if t.Status.Message == object.MessageFailsRequests {
+		return true
+	}
 	return restart.Died(t) && (t.RunningSince == 0 || t.AppliedAt-t.RunningSince <= int64(monitor))
 }

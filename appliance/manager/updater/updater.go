@@ -122,7 +122,7 @@ func Plan(svc *object.Service, slots []Slot, others Counts, now time.Time) Decis
 		status, d.Status = &s, &s
 	}
 	cfg := Config(svc)
-	p := progressOf(slots, *status.StartedAt, cfg, startTimeout(svc), now)
+	p := progressOf(svc, slots, *status.StartedAt, now)
 	p.Add(others, 1)
 	if p.failures > 0 && cfg.FailureAction != swarm.UpdateFailureActionContinue &&
 		float32(p.failures)/float32(max(1, p.changed+p.dirty)) > cfg.MaxFailureRatio {

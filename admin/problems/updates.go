@@ -1,0 +1,56 @@
+package problems
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/object"
+)
+
+// heldUpdate finds an update whose new tasks do not serve while the old ones go on.
+func heldUpdate(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
+	u := s.UpdateStatus
+	if u == nil || u.State != swarm.UpdateStateUpdating && u.State != swarm.UpdateStateRollbackStarted {
+		return nil
+	}
+	held := slices.DeleteFunc(slices.Clone(tasks), func(t swarm.Task) bool {
+		silent := onItsWay(t) && t.Status.State == swarm.TaskStateStarting && t.Status.Err != ""
+		return !silent || f.Now.Sub(t.CreatedAt).Abs() < startGrace
+	})
+	if len(held) == 0 {
+		return nil
+	}
+	hint := fmt.Sprintf("docker service logs %[1]s  # if it is not just slow to start: docker service rollback %[1]s", s.Spec.Name)
+	return []Problem{New(UpdateHeld, s.Spec.Name).WithSince(lackingSince(held)).WithDetails(reasons(held)[s.ID]...).WithHint(hint)}
+}
+
+// failedRequests returns why running tasks have failed their update.
+func failedRequests(tasks []swarm.Task) (details []string) {
+	for _, t := range tasks {
+		if t.Status.State == swarm.TaskStateRunning && t.Status.Message == object.MessageFailsRequests && len(details) < maxReasons {
+			details = append(details, fmt.Sprintf("task %.12s still gets requests: %s", t.ID, t.Status.Err))
+		}
+	}
+	return details
+}
+
+// outdatedProxies finds the proxies that serve without their node's process, and lack changes.
+func outdatedProxies(f Facts) (all []Problem) {
+	const most = 5
+	if f.HTTP == nil || f.Stale {
+		return nil
+	}
+	for _, proxy := range f.HTTP.Nodes {
+		i := slices.IndexFunc(f.Nodes, func(n swarm.Node) bool { return n.ID == proxy.ID })
+		if len(proxy.Outdated) == 0 || i < 0 {
+			continue
+		}
+		services := strings.Join(proxy.Outdated[:min(len(proxy.Outdated), most)], ", ")
+		all = append(all, New(ProxyOutdated, proxy.Name).OnNode(proxy.Name).WithHint(absentHint(f, f.Nodes[i])).
+			WithDetails("it lacks changes of "+services+", so requests to that node may fail until its process is back"))
+	}
+	return all
+}

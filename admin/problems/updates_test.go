@@ -1,0 +1,48 @@
+package problems_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/httpview"
+	"skep/admin/problems"
+	"skep/store/object"
+)
+
+func TestFind_NamesAnUpdateThatWaitsForANewTask(t *testing.T) {
+	for age, want := range map[time.Duration]string{
+		15 * time.Second: "",
+		time.Minute:      "service web: its update waits for a new task to serve; starting: its container listens on 127.0.0.1:80 only",
+	} {
+		f, deaf := well(), startingFor(age)
+		deaf.Status.Err = "its container listens on 127.0.0.1:80 only"
+		f.Services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}
+		f.Tasks = []swarm.Task{ran(swarm.TaskStateRunning), deaf}
+		if got := strings.Join(said(f), "; "); got != want {
+			t.Errorf("after %v: got %q", age, got)
+		}
+	}
+}
+
+func TestFind_AdvisesARollbackOfTasksThatFailTheirRequests(t *testing.T) {
+	f, bad := well(), ran(swarm.TaskStateRunning)
+	bad.Status.Message, bad.Status.Err = object.MessageFailsRequests, "it answered 9 of its last 9"
+	f.Services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
+	f.Tasks, f.Updated = []swarm.Task{bad}, []string{"id-web"}
+	if found := problems.Find(f); len(found) != 1 || !strings.HasPrefix(found[0].Hint, "docker service rollback web") || !strings.Contains(found[0].Details[0], "9 of") {
+		t.Errorf("got %+v", found)
+	}
+}
+
+func TestFind_NamesAProxyThatIsOutOfDate(t *testing.T) {
+	f := well()
+	f.HTTP = &httpview.Status{Enabled: true}
+	f.HTTP.Nodes = append(f.HTTP.Nodes, httpview.Node{ID: f.Nodes[1].ID, Name: "m2", Outdated: []string{"shop"}})
+	got := strings.Join(said(f), "; ")
+	if !strings.Contains(got, "the HTTP proxy on m2 is out of date; it lacks changes of shop,") {
+		t.Errorf("got %q", got)
+	}
+}

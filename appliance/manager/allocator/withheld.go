@@ -1,0 +1,246 @@
+package allocator
+
+import (
+	"maps"
+	"net/netip"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/appliance/manager/loop"
+	"skep/net/ipam"
+	"skep/store"
+	"skep/store/object"
+)
+
+// A node that is not in touch with the leader goes on sending to the addresses that it last knew,
+// from its proxy and from its kernel. So the address of a task that such a node may know is given
+// to no other service until the node is back or removed.
+
+const (
+	// catchUp is how long a node is ready before it is taken to have the present addresses.
+	catchUp = 10 * time.Second
+	// maxStored limits what is stored for one network. A new leader finds more in ended tasks.
+	maxStored = 1024
+)
+
+// release is the end of a task's hold of an address.
+type release struct {
+	claim
+	service     string
+	began, ends time.Time
+}
+
+// withheld has the addresses that absent nodes may send to.
+type withheld struct {
+	// absent has the nodes that are not ready, and since when.
+	absent map[string]time.Time
+	// recent are the releases that a node has missed if it is found absent now, the oldest first.
+	recent []release
+	// addresses are by network. An entry without a service is withheld from all.
+	addresses map[string]map[netip.Addr]*object.WithheldAddress
+	// awaited are the nodes that the entries name.
+	awaited map[string]bool
+	// changed is set for the round in which the number of absent nodes has changed.
+	changed bool
+	// unstored is set while the records of networks may differ from addresses.
+	unstored bool
+}
+
+// resume begins with what an earlier leader has left.
+func (w *withheld) resume(snap *store.Snapshot, now time.Time) {
+	if w.addresses == nil {
+		w.addresses, w.awaited = map[string]map[netip.Addr]*object.WithheldAddress{}, map[string]bool{}
+	}
+	for n := range snap.Networks.All() {
+		for _, e := range n.Withheld {
+			for _, node := range e.Nodes {
+				w.add(claim{n.ID, e.Address}, e.Service, node)
+			}
+		}
+	}
+	w.seeNodes(snap)
+	for t := range snap.Tasks.All() {
+		// Where the records tell, only the last minute is missing from them.
+		recorded := stores(snap) && now.Sub(t.UpdatedAt) > ipam.Quarantine
+		if object.Over(t) && !recorded {
+			w.release(t, t.UpdatedAt)
+		}
+	}
+	slices.SortStableFunc(w.recent, func(a, b release) int { return a.ends.Compare(b.ends) })
+}
+
+// stores reports whether the swarm's format level has the records.
+func stores(snap *store.Snapshot) bool {
+	return snap.Cluster().Level() >= object.Needs(object.Network{Withheld: []object.WithheldAddress{{}}})
+}
+
+// follow takes changes in. It returns whether addresses have become free, and when more may.
+func (w *withheld) follow(before *store.Snapshot, ch store.Changes, now time.Time) (freed bool, next time.Time) {
+	for len(w.recent) > 0 && now.Sub(w.recent[0].ends).Abs() > ipam.Quarantine {
+		w.recent = w.recent[1:]
+	}
+	changedKinds, absent := kinds(ch), len(w.absent)
+	w.unstored = w.unstored || changedKinds[object.KindCluster]
+	if ch.All {
+		w.resume(ch.Snapshot, now)
+	} else if changedKinds[object.KindNode] {
+		w.seeNodes(ch.Snapshot)
+	}
+	w.changed = len(w.absent) != absent
+	if before != nil {
+		for was, is := range ch.Tasks(before) {
+			if was != nil && !object.Over(was) && (is == nil || object.Over(is)) {
+				w.release(was, now)
+			}
+		}
+	}
+	for id := range w.awaited {
+		n, member := ch.Snapshot.Nodes.Get(id)
+		switch {
+		case member && n.Status.State != swarm.NodeStateReady:
+		case member && now.Sub(time.Unix(0, n.StateSince)).Abs() < catchUp:
+			next = loop.Earliest(next, time.Unix(0, n.StateSince).Add(catchUp))
+		default:
+			w.forget(id)
+			freed = true
+		}
+	}
+	return freed, next
+}
+
+// seeNodes notes which nodes are absent. One that is found so now has been for a while.
+func (w *withheld) seeNodes(snap *store.Snapshot) {
+	before := w.absent
+	w.absent = map[string]time.Time{}
+	for n := range snap.Nodes.All() {
+		if n.Status.State == swarm.NodeStateReady {
+			continue
+		}
+		since, known := before[n.ID]
+		if !known {
+			since = time.Unix(0, n.StateSince)
+			for _, r := range w.recent {
+				w.missed(r, n.ID, since)
+			}
+		}
+		w.absent[n.ID] = since
+		w.unstored = w.unstored || w.awaited[n.ID]
+	}
+}
+
+func (w *withheld) release(t *object.Task, at time.Time) {
+	for _, n := range t.Networks {
+		for _, c := range appendClaims(nil, n) {
+			r := release{claim: c, service: t.ServiceID, began: t.CreatedAt, ends: at}
+			w.recent = append(w.recent, r)
+			for node, since := range w.absent {
+				w.missed(r, node, since)
+			}
+		}
+	}
+}
+
+// missed withholds an address unless its task began after the node had gone.
+func (w *withheld) missed(r release, node string, since time.Time) {
+	if !r.began.After(since) {
+		w.add(r.claim, r.service, node)
+	}
+}
+
+func (w *withheld) add(c claim, service, node string) {
+	if w.addresses[c.network] == nil {
+		w.addresses[c.network] = map[netip.Addr]*object.WithheldAddress{}
+	}
+	e := w.addresses[c.network][c.address]
+	switch {
+	case e == nil:
+		e = &object.WithheldAddress{Address: c.address, Service: service}
+		w.addresses[c.network][c.address] = e
+	case e.Service != service:
+		e.Service = "" // nodes may know it as that of either
+	}
+	if i, has := slices.BinarySearch(e.Nodes, node); !has {
+		e.Nodes = slices.Insert(e.Nodes, i, node)
+	}
+	w.awaited[node] = true
+	w.unstored = true
+}
+
+// forget ends the wait for a node.
+func (w *withheld) forget(node string) {
+	delete(w.awaited, node)
+	w.unstored = true
+	for network, entries := range w.addresses {
+		maps.DeleteFunc(entries, func(_ netip.Addr, e *object.WithheldAddress) bool {
+			e.Nodes = slices.DeleteFunc(e.Nodes, func(id string) bool { return id == node })
+			return len(e.Nodes) == 0
+		})
+		if len(entries) == 0 {
+			delete(w.addresses, network)
+		}
+	}
+}
+
+// from returns the addresses of a network that a service's tasks may not get. Without a service it
+// returns all that are withheld.
+func (w *withheld) from(network, service string) (barred map[netip.Addr]bool) {
+	for a, e := range w.addresses[network] {
+		if service == "" || e.Service != service {
+			if barred == nil {
+				barred = map[netip.Addr]bool{}
+			}
+			barred[a] = true
+		}
+	}
+	return barred
+}
+
+// of returns the addresses of a network that are withheld for a service.
+func (w *withheld) of(network, service string) (own []netip.Addr) {
+	for a, e := range w.addresses[network] {
+		if service != "" && e.Service == service {
+			own = append(own, a)
+		}
+	}
+	slices.SortFunc(own, netip.Addr.Compare)
+	return own
+}
+
+// record returns what is to be stored for a network.
+func (w *withheld) record(network string) (list []object.WithheldAddress) {
+	entries := w.addresses[network]
+	for _, a := range slices.SortedFunc(maps.Keys(entries), netip.Addr.Compare)[:min(len(entries), maxStored)] {
+		list = append(list, object.WithheldAddress{Address: a, Service: entries[a].Service, Nodes: slices.Clone(entries[a].Nodes)})
+	}
+	return list
+}
+
+// storeWithheld brings the records of networks up to date, for the next leader.
+func (r *round) storeWithheld() {
+	w := &r.withheld
+	if !w.unstored || !stores(r.snap) {
+		return
+	}
+	// After an election all nodes are unknown for a moment, which is not worth a write.
+	lasting := false
+	for id := range w.awaited {
+		n, ok := r.snap.Nodes.Get(id)
+		lasting = lasting || ok && n.Status.State != swarm.NodeStateUnknown && n.Status.State != swarm.NodeStateReady
+	}
+	w.unstored = false
+	for n := range r.snap.Networks.All() {
+		want := w.record(n.ID)
+		if len(n.Withheld) == 0 && !lasting || len(n.Withheld)+len(want) == 0 || reflect.DeepEqual(n.Withheld, want) {
+			continue
+		}
+		w.unstored = true // until the write is seen
+		if r.networks[n.ID] == nil {
+			n = object.Copy(n)
+			n.Withheld = want
+			r.changes.Update = append(r.changes.Update, n)
+		}
+	}
+}

@@ -1,0 +1,76 @@
+package dispatcher
+
+import (
+	"slices"
+
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/appliance/manager/updater"
+	"skep/store"
+	"skep/store/object"
+)
+
+// withAwait returns a task as it is sent to a node of a format level. In an update, it has to serve
+// what the task before it did, however long that takes.
+func withAwait(snap *store.Snapshot, t *object.Task, rev *object.Revision, node object.Format) *object.Task {
+	starts := object.Rank(t.Status.State) < object.Rank(swarm.TaskStateRunning)
+	if !starts || len(t.Ports)+len(rev.Routed) == 0 || node < awaitFormat {
+		return t
+	}
+	if svc, ok := snap.Services.Get(t.ServiceID); !ok || !updater.Active(svc.UpdateStatus) {
+		return t
+	}
+	old := predecessor(snap, t)
+	if old == nil || old.Status.Message == object.MessageServesNone {
+		return t
+	}
+	// A port that the update publishes for the first time may be one that nothing ever listens on.
+	await := &object.Await{TCP: slices.Clone(rev.Routed), Any: old.Status.Message == object.MessageServesSome}
+	for _, p := range old.Ports {
+		if p.Protocol == network.UDP {
+			await.UDP = append(await.UDP, uint16(p.TargetPort))
+		} else {
+			await.TCP = append(await.TCP, uint16(p.TargetPort))
+		}
+	}
+	if movesPort(old, t) {
+		for _, p := range t.Ports {
+			await.TCP = append(await.TCP, uint16(p.TargetPort))
+		}
+		await.Any = true
+	}
+	sent := *t
+	sent.Await = await
+	return &sent
+}
+
+// awaitFormat is the level of the versions that report which ports a task serves, and wait for them.
+const awaitFormat object.Format = 4
+
+// movesPort reports whether an update leads a published port to another port of the container.
+func movesPort(old, t *object.Task) bool {
+	return slices.ContainsFunc(old.Ports, func(was swarm.PortConfig) bool {
+		return slices.ContainsFunc(t.Ports, func(is swarm.PortConfig) bool {
+			return was.PublishedPort != 0 && is.PublishedPort == was.PublishedPort && is.Protocol == was.Protocol && is.TargetPort != was.TargetPort
+		})
+	})
+}
+
+// predecessor returns the newest task of another revision in t's slot whose message says which
+// ports it served, or nil. A task that has failed has its last words there.
+func predecessor(snap *store.Snapshot, t *object.Task) (newest *object.Task) {
+	for o := range snap.TasksIn(t.ServiceID, store.SlotOf(t)) {
+		served := o.RunningSince != 0 && (o.Status.State == swarm.TaskStateRunning || o.Status.State == swarm.TaskStateShutdown)
+		if served && o.SpecVersion != t.SpecVersion && (newest == nil || o.RunningSince > newest.RunningSince) {
+			newest = o
+		}
+	}
+	if newest == nil {
+		return nil
+	}
+	if n, ok := snap.Nodes.Get(newest.NodeID); !ok || object.FormatOf(&n.Description) < awaitFormat {
+		return nil
+	}
+	return newest
+}

@@ -1,0 +1,74 @@
+package dispatcher_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/appliance/manager/dispatcher"
+	"skep/store"
+	"skep/store/object"
+	"skep/store/storetest"
+)
+
+// succession is a slot in an update. Its old task served the published port 8080 at port 80.
+type succession struct {
+	service   object.Service
+	old, next object.Task
+	oldNode   object.Node
+	format    object.Format
+}
+
+func newSuccession() *succession {
+	s := &succession{format: object.CurrentFormat}
+	s.service.ID, s.service.Spec.Name = "web", "web"
+	s.service.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}
+	s.oldNode.ID = "n1"
+	s.oldNode.Description.Engine.Labels = map[string]string{object.FormatLabel: "4"}
+	port := swarm.PortConfig{Protocol: network.TCP, TargetPort: 80, PublishedPort: 8080}
+	s.old = object.Task{
+		ID: "old", ServiceID: "web", Slot: 1, NodeID: "n1", SpecVersion: swarm.Version{Index: 1}, RunningSince: 1,
+		Ports: []swarm.PortConfig{port}, Status: swarm.TaskStatus{State: swarm.TaskStateShutdown},
+	}
+	s.next = object.Task{
+		ID: "next", ServiceID: "web", Slot: 1, NodeID: "n1", SpecVersion: swarm.Version{Index: 2},
+		Ports: []swarm.PortConfig{port}, Status: swarm.TaskStatus{State: swarm.TaskStateAssigned},
+	}
+	return s
+}
+
+func TestWithAwait_AsksOfANewTaskWhatTheOldOneServed(t *testing.T) {
+	const nothing = "<nil>"
+	for name, c := range map[string]struct {
+		change func(*succession)
+		want   string
+	}{
+		"the same port":           {func(*succession) {}, "&{[80] [] false}"},
+		"a port that is new":      {func(s *succession) { s.next.Ports = append(s.next.Ports, swarm.PortConfig{TargetPort: 81}) }, "&{[80] [] false}"},
+		"a port that is moved":    {func(s *succession) { s.next.Ports[0].TargetPort = 81 }, "&{[80 81] [] true}"},
+		"UDP":                     {func(s *succession) { s.old.Ports[0].Protocol = network.UDP }, "&{[] [80] false}"},
+		"the old one served some": {func(s *succession) { s.old.Status.Message = object.MessageServesSome }, "&{[80] [] true}"},
+		"the old one served none": {func(s *succession) { s.old.Status.Message = object.MessageServesNone }, nothing},
+		"the old one never ran":   {func(s *succession) { s.old.RunningSince = 0 }, nothing},
+		"no update":               {func(s *succession) { s.service.UpdateStatus = nil }, nothing},
+		"it runs already":         {func(s *succession) { s.next.Status.State = swarm.TaskStateRunning }, nothing},
+		"an old node had the old": {func(s *succession) { s.oldNode.Description.Engine.Labels = nil }, nothing},
+		"an old node has the new": {func(s *succession) { s.format = object.BaseFormat }, nothing},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, local := newSuccession(), storetest.New(t)
+			c.change(s)
+			local.Write(t, func(tx *store.Tx) {
+				tx.Create(&s.oldNode)
+				tx.Create(&s.service)
+				tx.Create(&s.old)
+			})
+			sent := dispatcher.WithAwait(local.Snapshot(), &s.next, &object.Revision{}, s.format)
+			if got := fmt.Sprint(sent.Await); got != c.want {
+				t.Errorf("got %s, want %s", got, c.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,101 @@
+// Package judge compares the answers of an update's new tasks with those of the old ones.
+//
+// Each proxy remembers the outcomes of every task's latest requests. While an update of a service with
+// routes has tasks in their monitor period, the leader asks all proxies twice a second, and writes its
+// verdict into the status of those tasks. Package updater acts on that.
+package judge
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/httpview"
+	"skep/appliance/manager/loop"
+	"skep/store"
+	"skep/store/object"
+	"skep/store/sites"
+)
+
+const (
+	interval   = 500 * time.Millisecond
+	askTimeout = 2 * time.Second
+)
+
+// Traffic asks a node for the counters of its proxy.
+type Traffic func(ctx context.Context, node string) (httpview.Traffic, error)
+
+// Run judges until ctx ends or the store fails.
+func Run(ctx context.Context, s store.Proposer, traffic Traffic, logger *slog.Logger) error {
+	var doubted map[string]bool
+	for {
+		ch := s.Since(s.Snapshot().Index)
+		open := trials(ch.Snapshot, time.Now())
+		if len(open) == 0 {
+			doubted = nil
+			if err := rest(ctx, ch.Changed); err != nil {
+				return err
+			}
+			continue
+		}
+		proxies := ask(ctx, ch.Snapshot, traffic)
+		var c loop.Changes
+		doubts := map[string]bool{}
+		for _, tr := range open {
+			c.Update = append(c.Update, tr.verdicts(proxies, doubted, doubts)...)
+		}
+		doubted = doubts
+		switch err := loop.Write(ctx, s, ch.Snapshot, c, loop.UnitLimit); {
+		case err == nil:
+			logFailures(ctx, logger, c.Update)
+		case !errors.Is(err, store.ErrSequence): // after a conflict the next look decides anew
+			return err
+		}
+		if err := loop.Wait(ctx, nil, time.Now().Add(interval)); err != nil {
+			return err
+		}
+	}
+}
+
+// logFailures keeps the reasons, which a rollback removes from the tasks.
+func logFailures(ctx context.Context, logger *slog.Logger, tasks []object.Object) {
+	for _, o := range tasks {
+		if t, ok := o.(*object.Task); ok && t.Status.Message == object.MessageFailsRequests {
+			logger.WarnContext(ctx, "a new task fails its requests", "service", t.ServiceID, "task", t.ID, "why", t.Status.Err)
+		}
+	}
+}
+
+// rest waits for a change, and lets more gather: each look goes through all services.
+func rest(ctx context.Context, changed <-chan struct{}) error {
+	if err := loop.Wait(ctx, changed, time.Time{}); err != nil {
+		return err
+	}
+	return loop.Wait(ctx, nil, time.Now().Add(interval/5))
+}
+
+// ask returns the counters of the proxies that answer.
+func ask(ctx context.Context, s *store.Snapshot, traffic Traffic) (all []httpview.Traffic) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for n := range s.Nodes.All() {
+		if n.Status.State != swarm.NodeStateReady || !sites.Runs(s, n) {
+			continue
+		}
+		asking.Go(func() {
+			if t, err := traffic(ctx, n.ID); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				all = append(all, t)
+			}
+		})
+	}
+	asking.Wait()
+	return all
+}
