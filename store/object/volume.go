@@ -51,6 +51,8 @@ type Volume struct {
 	// Doubt is set if the home's data may not be the newest. Error is then set too, unless the volume
 	// was in use before an earlier one's data turned up.
 	Doubt VolumeDoubt `cbor:",omitempty" format:"4"`
+	// EarlierOn is the ID of the node for whose data a new volume waits, with [DoubtEarlier].
+	EarlierOn string `cbor:",omitempty" format:"4"`
 	// MoveError is why the last move or restore was given up, or why the volume cannot leave a
 	// drained node. MoveFailed is when that happened.
 	MoveError  string

@@ -17,7 +17,7 @@ import (
 func Settle(v *object.Volume, node string, origin object.VolumeOrigin) *object.Volume {
 	v = object.Copy(v)
 	v.Home, v.Epoch, v.Origin = node, 1, origin
-	v.Error, v.Doubt = "", ""
+	Trust(v)
 	return v
 }
 
@@ -38,7 +38,8 @@ func Rehome(v *object.Volume, node string, origin object.VolumeOrigin) {
 	v.Home, v.Origin = node, origin
 	v.Epoch++
 	v.Source, v.Chosen = "", 0
-	v.Rival, v.Error, v.Doubt = "", "", ""
+	v.Rival = ""
+	Trust(v)
 	v.Move, v.MoveError, v.MoveFailed = nil, "", 0
 	v.Left, v.Arrived = "", 0
 }

@@ -253,7 +253,7 @@ func StartedEmpty(s *store.Snapshot, v *object.Volume) (*object.Volume, error) {
 		return nil, refuse("volume %s has been in use, and only a new volume can start empty: to begin anew, remove its services, run docker volume rm %[1]s, and deploy again", v.Name)
 	}
 	v = object.Copy(v)
-	v.Error, v.Doubt = "", ""
+	Trust(v)
 	Overtaken(v, 0)
 	Choose(s, v)
 	return v, nil
@@ -265,6 +265,13 @@ func Overtaken(v *object.Volume, taken int64) {
 	for i := range v.Copies {
 		v.Copies[i].Ahead = v.Copies[i].Ahead || v.Copies[i].Taken > taken
 	}
+}
+
+// Trust changes v, a copy of a record, so that nothing holds its tasks back.
+func Trust(v *object.Volume) {
+	v.Error = ""
+	v.Doubt = ""
+	v.EarlierOn = ""
 }
 
 // Choose changes v, a copy of a record, to note that a user has chosen its data.

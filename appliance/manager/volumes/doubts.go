@@ -39,7 +39,7 @@ func (r *round) checkHome(v *object.Volume) {
 	if v.Doubt == object.DoubtBehind && slices.ContainsFunc(v.Copies, unseen) {
 		return // the node with the newer data may only have gone down again
 	}
-	v.Error, v.Doubt = "", ""
+	rules.Trust(v)
 	if r.lateData(v) {
 		v.Doubt = object.DoubtEarlier // without an error: the volume has data of its own by now
 	}
@@ -100,46 +100,6 @@ func (r *round) nodeAhead(v *object.Volume, home *dir) string {
 	return ""
 }
 
-// emptied returns why no task is to start on a home without files, or nothing.
-func (r *round) emptied(v *object.Volume, home *dir) string {
-	if !home.Empty || !home.Unconfirmed || rules.OptionsOf(v).MayShrink {
-		return ""
-	}
-	for _, c := range v.Copies {
-		switch d := r.dirOn(v, c.Node); {
-		case c.Taken == 0 || c.Ahead:
-		case d == nil && !r.heard(c.Node), d == nil && r.serves(c.Node) && !r.disks.surveys[c.Node].failed:
-			// Its answer is on its way, and the home is not confirmed before.
-		case d == nil:
-			return fmt.Sprintf("its directory on %s is empty, and %s cannot say whether its copy is", r.name(v.Home), r.name(c.Node))
-		case !d.Empty:
-			return fmt.Sprintf("its directory on %s is empty, and its copy on %s is not", r.name(v.Home), r.name(c.Node))
-		}
-	}
-	justChosen := rules.Chosen(r.snap, v) && !home.Found
-	// The record does not know of a first copy until that has ended.
-	for _, d := range r.dirs[v.ID] {
-		c := rules.CopyOn(v, d.node)
-		firstCopy := d.node != v.Home && d.Role == volumerpc.Copy && (c == nil || c.Taken == 0)
-		if firstCopy && !d.Empty && !justChosen {
-			return fmt.Sprintf("its directory on %s is empty, and its unfinished copy on %s is not", r.name(v.Home), r.name(d.node))
-		}
-	}
-	// The node of its copy may have been removed, and be about to join again.
-	lacksWitness := rules.OptionsOf(v).Copies > 1 && !slices.ContainsFunc(v.Copies, func(c object.VolumeCopy) bool { return c.Taken != 0 })
-	hadFiles := v.Files > 0 && v.Size > 0 && !justChosen
-	if lacksWitness && hadFiles {
-		return fmt.Sprintf("its directory on %s is empty, and was not when it was last measured", r.name(v.Home))
-	}
-	// A volume without copies has no other way back. That data is old, but it is more than none.
-	for _, node := range slices.Sorted(maps.Keys(r.disks.surveys)) {
-		if hadFiles && r.up(node) && slices.Contains(r.disks.surveys[node].Aside, v.Name) {
-			return fmt.Sprintf("its directory on %s is empty, and what %s has set aside is not", r.name(v.Home), r.name(node))
-		}
-	}
-	return ""
-}
-
 // behindBackup returns why a home lacks data that its last backup has, or nothing. Without a copy,
 // that is the only witness.
 func (r *round) behindBackup(v *object.Volume, home *dir) string {
@@ -157,85 +117,6 @@ func (r *round) behindBackup(v *object.Volume, home *dir) string {
 		return fmt.Sprintf("its directory on %s is empty, and its last backup is not", name)
 	}
 	return ""
-}
-
-// checkUnused keeps a new volume from starting empty beside the data of an earlier one.
-func (r *round) checkUnused(v *object.Volume) {
-	if node := r.earlierData(v); node != "" {
-		v.Error = r.earlierError(v, node)
-		v.Doubt = object.DoubtEarlier
-		return
-	}
-	// With a home, the activation clears the error, which may also be its own.
-	if v.Home == "" && r.mayCreate(v) {
-		v.Error, v.Doubt = "", ""
-	}
-}
-
-func (r *round) earlierError(v *object.Volume, node string) string {
-	return fmt.Sprintf("%s has data of an earlier volume of this name; skep volume promote %s takes it", r.name(node), v.Name)
-}
-
-// earlierData returns a node that has files under the name of a new volume, unless a user has
-// declined them.
-func (r *round) earlierData(v *object.Volume) string {
-	if rules.Chosen(r.snap, v) {
-		return ""
-	}
-	for _, node := range slices.Sorted(maps.Keys(r.disks.surveys)) {
-		s := r.disks.surveys[node]
-		earlier := func(h volumerpc.Held) bool {
-			own := h.ID == v.ID && node == v.Home
-			return h.Name == v.Name && !own && h.Whole() && !h.Empty && h.Role != volumerpc.Unpacked
-		}
-		if slices.ContainsFunc(s.Held, earlier) || slices.Contains(s.Aside, v.Name) {
-			return node
-		}
-	}
-	return ""
-}
-
-// lateData reports whether data of an earlier volume of v's name has turned up after v began.
-func (r *round) lateData(v *object.Volume) bool {
-	for id, dirs := range r.dirs {
-		if r.byID[id] == nil && slices.ContainsFunc(dirs, func(d dir) bool { return r.passedOver(v, &d) }) {
-			return true
-		}
-	}
-	return false
-}
-
-// passedOver reports whether v has begun without the data of a directory that has no record, and
-// without a user's word. Its node was down then, or had not joined yet.
-func (r *round) passedOver(v *object.Volume, d *dir) bool {
-	earlier := d.Name == v.Name && d.Whole() && !d.Empty && d.Role != volumerpc.Unpacked
-	if !earlier || rules.Unused(v) || rules.Chosen(r.snap, v) || r.snap.Cluster().Level() < rules.LineageFormat {
-		return false
-	}
-	home := r.openHome(v)
-	if home == nil {
-		return true // it cannot be told now
-	}
-	return !descent.Covers(home.Lineage, d.Lineage) && descent.Choice(home.Lineage, d.Lineage) == 0
-}
-
-// mayCreate reports whether a new volume may get an empty directory.
-func (r *round) mayCreate(v *object.Volume) bool {
-	unrefuted := v.Doubt == object.DoubtEarlier && !r.canRefute(v)
-	return !unrefuted && r.earlierData(v) == "" && r.allHeard()
-}
-
-// canRefute reports whether the nodes could tell that the earlier data, which v's error names, is gone.
-// To remove a node is not to decline its data: it may join again.
-func (r *round) canRefute(v *object.Volume) bool {
-	member := false
-	for n := range r.snap.Nodes.All() {
-		if !r.up(n.ID) {
-			return false // it may be the one that has the data
-		}
-		member = member || v.Error == r.earlierError(v, n.ID)
-	}
-	return member
 }
 
 // compared reports whether a home has been compared with all data that can be asked about.

@@ -58,7 +58,7 @@ func TestRound_TheNewestDataWins(t *testing.T) {
 	const earlier = "! c has data of an earlier volume of this name; skep volume promote pg takes it"
 	backedUp := object.Volume{Backup: object.BackupStatus{Last: &object.Backup{Node: "a", Taken: ago(time.Second), Size: 1}}}
 	fresh := object.Volume{Epoch: 1, Origin: object.OriginNew}
-	waiting := object.Volume{Epoch: 1, Origin: object.OriginNew, Doubt: object.DoubtEarlier, Error: earlier[len("! "):]}
+	waiting := object.Volume{Epoch: 1, Origin: object.OriginNew, Doubt: object.DoubtEarlier, EarlierOn: "c", Error: "it waits"}
 
 	for name, test := range map[string]struct {
 		world
@@ -132,8 +132,8 @@ func TestRound_TheNewestDataWins(t *testing.T) {
 		"when every node has answered":  {world{v: fresh, nodes: states{"c": "away"}}, "a/1 new"},
 		"not beside a former swarm's":   {world{v: fresh, held: held{"c": former}}, "a/1 new; " + earlier + "; set aside on c"},
 		"nor beside what was set aside": {world{unused: true, aside: "c"}, "/0; " + earlier},
-		"nor once that node is removed": {world{level: 4, v: waiting, nodes: states{"c": "removed"}}, "a/1 new; " + earlier},
-		"but once that data is removed": {world{level: 4, v: waiting}, "a/1 new; " + earlier + "; activate on a"},
+		"nor once that node is removed": {world{level: 4, v: waiting, nodes: states{"c": "removed"}}, "a/1 new; ! it waits"},
+		"but once that data is removed": {world{level: 4, v: waiting}, "a/1 new; ! it waits; activate on a"},
 		"a move does not hide that data": {
 			world{v: object.Volume{Epoch: 1, Origin: object.OriginNew, Move: &object.VolumeMove{To: "b", Phase: object.MoveCopying}}, aside: "c"}, "a/1 new; " + earlier,
 		},

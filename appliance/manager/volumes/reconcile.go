@@ -107,7 +107,8 @@ func supersedes(later, home *dir) bool {
 func settle(v *object.Volume, d *dir) {
 	v.Home, v.Epoch = d.node, d.Epoch
 	v.Origin, v.Source = "", ""
-	v.Rival, v.Error, v.Doubt = "", "", ""
+	v.Rival = ""
+	rules.Trust(v)
 	v.Move = nil
 }
 

@@ -1,0 +1,87 @@
+package volumes
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"skep/appliance/volumerpc"
+	"skep/store/descent"
+	"skep/store/object"
+	rules "skep/store/volumes"
+)
+
+// checkUnused keeps a new volume from starting empty beside the data of an earlier one.
+func (r *round) checkUnused(v *object.Volume) {
+	if node := r.earlierData(v); node != "" {
+		v.Error = fmt.Sprintf("%s has data of an earlier volume of this name; skep volume promote %s takes it", r.name(node), v.Name)
+		v.Doubt = object.DoubtEarlier
+		v.EarlierOn = node
+		return
+	}
+	// With a home, the activation clears the error, which may also be its own.
+	if v.Home == "" && r.mayCreate(v) {
+		rules.Trust(v)
+	}
+}
+
+// earlierData returns a node that has files under the name of a new volume, unless a user has
+// declined them.
+func (r *round) earlierData(v *object.Volume) string {
+	if rules.Chosen(r.snap, v) {
+		return ""
+	}
+	for _, node := range slices.Sorted(maps.Keys(r.disks.surveys)) {
+		s := r.disks.surveys[node]
+		earlier := func(h volumerpc.Held) bool {
+			own := h.ID == v.ID && node == v.Home
+			return h.Name == v.Name && !own && h.Whole() && !h.Empty && h.Role != volumerpc.Unpacked
+		}
+		if slices.ContainsFunc(s.Held, earlier) || slices.Contains(s.Aside, v.Name) {
+			return node
+		}
+	}
+	return ""
+}
+
+// lateData reports whether data of an earlier volume of v's name has turned up after v began.
+func (r *round) lateData(v *object.Volume) bool {
+	for id, dirs := range r.dirs {
+		if r.byID[id] == nil && slices.ContainsFunc(dirs, func(d dir) bool { return r.passedOver(v, &d) }) {
+			return true
+		}
+	}
+	return false
+}
+
+// passedOver reports whether v has begun without the data of a directory that has no record, and
+// without a user's word. Its node was down then, or had not joined yet.
+func (r *round) passedOver(v *object.Volume, d *dir) bool {
+	earlier := d.Name == v.Name && d.Whole() && !d.Empty && d.Role != volumerpc.Unpacked
+	if !earlier || rules.Unused(v) || rules.Chosen(r.snap, v) || r.snap.Cluster().Level() < rules.LineageFormat {
+		return false
+	}
+	home := r.openHome(v)
+	if home == nil {
+		return true // it cannot be told now
+	}
+	return !descent.Covers(home.Lineage, d.Lineage) && descent.Choice(home.Lineage, d.Lineage) == 0
+}
+
+// mayCreate reports whether a new volume may get an empty directory.
+func (r *round) mayCreate(v *object.Volume) bool {
+	unrefuted := v.Doubt == object.DoubtEarlier && !r.canRefute(v)
+	return !unrefuted && r.earlierData(v) == "" && r.allHeard()
+}
+
+// canRefute reports whether the nodes could tell that the earlier data, for which v waits, is gone.
+// To remove a node is not to decline its data: it may join again.
+func (r *round) canRefute(v *object.Volume) bool {
+	for n := range r.snap.Nodes.All() {
+		if !r.up(n.ID) {
+			return false // it may be the one that has the data
+		}
+	}
+	_, member := r.snap.Nodes.Get(v.EarlierOn)
+	return member
+}
