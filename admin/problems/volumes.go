@@ -94,10 +94,14 @@ func promoteHint(v *volumeview.Volume) string {
 	return fmt.Sprintf("skep volume promote %s  # proposes the newest data, asks, and keeps what it replaces", v.Name)
 }
 
+func restoreHint(v *volumeview.Volume) string {
+	return fmt.Sprintf("skep volume restore %s  # shows the backup's age, asks, and keeps what it replaces", v.Name)
+}
+
 // wayBack returns the hint for a home that lacks data. That is on another node, or only in a backup.
 func wayBack(v *volumeview.Volume) string {
 	if v.Doubt == object.DoubtBackup {
-		return fmt.Sprintf("skep volume restore %s  # shows the backup's age, asks, and keeps what it replaces", v.Name)
+		return restoreHint(v)
 	}
 	return promoteHint(v)
 }
@@ -131,11 +135,14 @@ func offerOtherData(f Facts, v *volumeview.Volume, p *Problem) {
 	if backedUp {
 		p.Details = append(p.Details, fmt.Sprintf("its last backup is %s old", volumeview.Age(f.Now, v.Backup.Last.Taken)))
 	}
+	waitingIsInVain := v.HomeUp || departed(f, v.HomeID)
 	switch {
 	case c != nil:
 		p.Hint = fmt.Sprintf("skep volume promote %s  # asks before it gives up what was written since that copy", v.Name)
-	case !backedUp && (v.HomeUp || departed(f, v.HomeID)):
-		// Waiting cannot help, and a node may have data that the record does not list, such as a former home.
+	case waitingIsInVain && backedUp:
+		p.Hint = restoreHint(v)
+	case waitingIsInVain:
+		// A node may have data that the record does not list, such as a former home.
 		p.Details = append(p.Details, "the swarm knows of no backup, and of no standby copy on a node that is up; skep volume ls --all shows all data")
 		if v.Backup != nil {
 			p.Details = append(p.Details, "its target may have backups all the same: skep volume backups "+v.Name)

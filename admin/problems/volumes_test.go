@@ -34,6 +34,8 @@ func TestFind_VolumesHaveOneProblemForEachCause(t *testing.T) {
 		{change: func(v *volume) { v.Copies, v.Created = nil, now() }},
 		{func(v *volume) { v.HomeUp, v.Backup.Overdue = false, true }, "on wrk2, and is 3m old", "skep volume promote pg"},
 		{func(v *volume) { v.HomeUp, v.Copies = false, nil }, "last backup is 5h old", "skep volume backups pg"},
+		{func(v *volume) { v.HomeUp, v.HomeID, v.Copies = false, "gone", nil }, "last backup is 5h old", "skep volume restore pg"},
+		{func(v *volume) { v.Error, v.Copies = "it is missing", nil }, "last backup is 5h old", "skep volume restore pg"},
 		{func(v *volume) { v.HomeUp, v.Copies, v.Backup = false, nil, nil }, "no backups", "docker node inspect"},
 		{func(v *volume) { v.HomeUp, v.HomeID, v.Copies, v.Backup = false, "gone", nil, nil }, "was removed", "skep volume promote pg"},
 		{func(v *volume) { v.HomeUp, v.HomeID, v.Copies, v.Backup.Last = false, "gone", nil, nil }, "may have backups", "skep volume promote pg"},

@@ -184,11 +184,17 @@ func restore(w *walk, args []string) error {
 	return nil
 }
 
-// confirm types a command about a volume, and answers yes if it asks.
+var betterCommand = regexp.MustCompile(`To take that instead: skep (.+)`)
+
+// confirm types a command about a volume, and answers yes if it asks. If status has advised the
+// command and its prompt knows a better one, that is typed instead.
 func (w *walk) confirm(volume, machine string, args []string, advised bool) (ok bool) {
 	out, ok := w.run(machine, args...)
 	if ok || !strings.Contains(out, "--yes") {
 		return ok
+	}
+	if m := betterCommand.FindStringSubmatch(out); m != nil && advised {
+		return w.confirm(volume, machine, strings.Fields(m[1]), advised)
 	}
 	delete(w.episode.serving, volume)
 	w.listen() // a writer that has started by now is no heir

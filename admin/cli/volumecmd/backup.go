@@ -136,6 +136,9 @@ func (c commands) runRestore(ctx context.Context, name string, req volumeview.Re
 		return explain(err)
 	}
 	c.describe(name, r)
+	if r.Replaces && req.Snapshot == "" {
+		c.offerNewer(ctx, r.Volume, r.Backup.Taken)
+	}
 	if err := c.confirm("Restore?", yes); err != nil {
 		return err
 	}

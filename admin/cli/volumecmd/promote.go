@@ -104,3 +104,15 @@ func summary(now time.Time, p volumeview.Piece) string {
 	}
 	return string(p.Kind) + ", " + size(p.Size) + ", last written " + volumeview.Age(now, p.LastWrite) + " ago"
 }
+
+// offerNewer tells a user who is about to restore a backup that a promotion would give newer data.
+func (c commands) offerNewer(ctx context.Context, name string, backup time.Time) {
+	var ps volumeview.Promotions
+	if err := c.get(ctx, path(name, "promotions"), &ps); err != nil || len(ps.Copies) == 0 {
+		return // the volume works, or no node has data of it
+	}
+	p := ps.Copies[0]
+	if p.Data != nil && !p.Stays && p.Data.LastWrite.After(backup) {
+		c.say("%s has data that was written after this backup (%s). To take that instead: skep volume promote %s", p.Node, summary(ps.Now, *p.Data), name)
+	}
+}
