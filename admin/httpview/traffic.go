@@ -53,10 +53,13 @@ type RouteTraffic struct {
 
 // Outcomes are those of the latest requests that one task has had from one proxy.
 type Outcomes struct {
-	// Failed has a bit for each request, the latest lowest. It is set for a status of 500 or above.
+	// Failed has a bit for each request, the latest lowest. It is set for a status of 500 or above, and
+	// if the client has waited in vain.
 	Failed uint64
 	// Count is the number of those requests, up to 64.
 	Count int
+	// Silent is set if it has been sent requests, and has never begun a response.
+	Silent bool `json:",omitempty"`
 }
 
 // Request is a request that a proxy has answered.

@@ -17,14 +17,27 @@ func heldUpdate(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 		return nil
 	}
 	held := slices.DeleteFunc(slices.Clone(tasks), func(t swarm.Task) bool {
-		silent := onItsWay(t) && t.Status.State == swarm.TaskStateStarting && t.Status.Err != ""
-		return !silent || f.Now.Sub(t.CreatedAt).Abs() < startGrace
+		deaf := onItsWay(t) && t.Status.State == swarm.TaskStateStarting && t.Status.Err != ""
+		silent := object.InDoubt(t.Status) && t.Status.Err == object.ErrorSilent
+		return !deaf && !silent || f.Now.Sub(t.CreatedAt).Abs() < startGrace
 	})
 	if len(held) == 0 {
 		return nil
 	}
-	hint := fmt.Sprintf("docker service logs %[1]s  # if it is not just slow to start: docker service rollback %[1]s", s.Spec.Name)
-	return []Problem{New(UpdateHeld, s.Spec.Name).WithSince(lackingSince(held)).WithDetails(reasons(held)[s.ID]...).WithHint(hint)}
+	why := reasons(held)[s.ID]
+	if slices.ContainsFunc(held, func(t swarm.Task) bool { return object.InDoubt(t.Status) }) {
+		why = append(why, "running: "+object.ErrorSilent)
+	}
+	hint := "docker service logs " + s.Spec.Name + orRollBack(s)
+	return []Problem{New(UpdateHeld, s.Spec.Name).WithSince(lackingSince(held)).WithDetails(why...).WithHint(hint)}
+}
+
+// orRollBack returns the end of a hint for a service whose update waits for its new tasks, and else nothing.
+func orRollBack(s swarm.Service) string {
+	if u := s.UpdateStatus; u == nil || u.State != swarm.UpdateStateUpdating {
+		return ""
+	}
+	return "  # if the new task is not just slow to start: docker service rollback " + s.Spec.Name
 }
 
 // failedRequests returns why running tasks have failed their update.

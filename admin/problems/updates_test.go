@@ -46,3 +46,19 @@ func TestFind_NamesAProxyThatIsOutOfDate(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestFind_NamesARollbackAsTheWayOutOfAnUpdateThatWaits(t *testing.T) {
+	deaf, hung := startingFor(time.Minute), startingFor(time.Minute)
+	deaf.Status.Err = "its container listens on 127.0.0.1:80 only"
+	hung.Status.State, hung.Status.Err = swarm.TaskStateRunning, object.ErrorSilent
+	for running, task := range []swarm.Task{deaf, hung} {
+		f := well()
+		f.Services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}
+		f.Services[0].ServiceStatus = &swarm.ServiceStatus{DesiredTasks: 1, RunningTasks: uint64(running)}
+		f.Tasks = []swarm.Task{task}
+		found := problems.Find(f)
+		if len(found) != 1 || !strings.HasSuffix(found[0].Hint, "docker service rollback web") || !strings.Contains(found[0].Details[0], task.Status.Err) {
+			t.Errorf("got %+v", found)
+		}
+	}
+}

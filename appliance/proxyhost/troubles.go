@@ -2,6 +2,7 @@ package proxyhost
 
 import (
 	"fmt"
+	"strconv"
 
 	"skep/admin/problems"
 	"skep/net/proxy"
@@ -10,10 +11,14 @@ import (
 // troubles returns what visitors suffer as problems.
 func troubles(t proxy.Troubles) (all []problems.Problem) {
 	for _, r := range t.Routes {
+		status := "5xx"
+		if r.Cause == proxy.CauseHung {
+			status = strconv.Itoa(proxy.StatusGone)
+		}
 		all = append(all, problems.New(problems.RouteFailing, r.Service, r.Site, r.Cause).
 			WithPart(r.Name).
-			WithDetails(fmt.Sprintf("%d of its last %d requests on this node have failed", r.Failed, r.All)).
-			WithHint("skep http logs --status 5xx "+r.Service+"  # shows the task and the cause of each"))
+			WithDetails(fmt.Sprintf("%d of its last %d requests there have failed", r.Failed, r.All)).
+			WithHint(fmt.Sprintf("skep http logs --status %s %s  # shows the task and the cause of each", status, r.Service)))
 	}
 	for _, r := range t.Refusals {
 		kind, why, advice := explain(r)

@@ -75,7 +75,7 @@ func (x *exchange) fail(r *route, err error, body *upload) {
 		x.explain(http.StatusRequestTimeout, "The body of the request has stalled.")
 	case gone:
 		if body.complete() && time.Since(x.began) >= hangTime {
-			x.log.Cause = "the task did not answer before the client gave up"
+			x.log.Cause = CauseHung
 		}
 		x.log.Status = StatusGone
 		panic(http.ErrAbortHandler)

@@ -7,10 +7,13 @@ import (
 
 // Outcomes are those of the latest requests that one task has had, by which the leader judges an update.
 type Outcomes struct {
-	// Failed has a bit for each request, the latest lowest. It is set for a status of 500 or above.
+	// Failed has a bit for each request, the latest lowest. It is set for a status of 500 or above, and
+	// if the client has waited in vain.
 	Failed uint64
 	// Count is the number of those requests, up to 64.
 	Count int
+	// Silent is set if it has been sent requests, and has never begun a response.
+	Silent bool `json:",omitempty"`
 }
 
 // outcomesKept is how long the outcomes of a task outlive it, for the comparison with its successor.
@@ -48,12 +51,12 @@ func (old taskOutcomes) follow(serving map[netip.Addr]bool, now time.Time) taskO
 
 func (all taskOutcomes) add(r *Request) {
 	o := all[r.Backend.Addr()]
-	if o == nil || r.Status == StatusGone {
+	if o == nil || r.impatient() {
 		return
 	}
 	o.Failed <<= 1
 	o.Count = min(o.Count+1, 64)
-	if r.Status >= 500 {
+	if failure(r) != "" {
 		o.Failed |= 1
 	}
 }
@@ -70,6 +73,23 @@ func (all taskOutcomes) shown() (shown map[netip.Addr]Outcomes) {
 		shown[addr] = o.Outcomes
 	}
 	return shown
+}
+
+// addSilent marks the tasks of routes that answer nothing. Their requests may never end, and so have no outcome.
+func (s *Stats) addSilent(routes []route) {
+	for i := range routes {
+		r := &routes[i]
+		for _, addr := range r.pool.Silent() {
+			service := s.Services[r.Service]
+			if service.Tasks == nil {
+				service.Tasks = map[netip.Addr]Outcomes{}
+			}
+			o := service.Tasks[addr]
+			o.Silent = true
+			service.Tasks[addr] = o
+			s.Services[r.Service] = service
+		}
+	}
 }
 
 // servingAddresses returns the addresses that routes lead to, by service.

@@ -13,9 +13,10 @@ func TestOutcomes_OutliveTheirTaskButNotItsAddress(t *testing.T) {
 	for _, status := range []int{500, 200, StatusGone, 404, 502} {
 		all.add(&Request{Backend: task, Status: status})
 	}
+	all.add(&Request{Backend: task, Status: StatusGone, Cause: CauseHung})
 	all.add(&Request{Status: 503}) // the proxy's own answer
 	all = all.follow(serving, now).follow(nil, now)
-	if got, want := all.shown()[task.Addr()], (Outcomes{Failed: 0b1001, Count: 4}); got != want {
+	if got, want := all.shown()[task.Addr()], (Outcomes{Failed: 0b10011, Count: 5}); got != want {
 		t.Errorf("after the task has left: got %+v, want %+v", got, want)
 	}
 	if got := all.follow(serving, now).shown(); got != nil {

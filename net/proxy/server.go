@@ -161,6 +161,7 @@ func (s *Server) Drain(ctx context.Context, linger time.Duration) error {
 // Stats returns the counters.
 func (s *Server) Stats() Stats {
 	stats := s.journal.stats(time.Now())
+	stats.addSilent(s.state.Load().routes)
 	stats.Connections, stats.Sessions, stats.OpenRequests = s.conns.count(), s.sessions.count(), int(s.requests.Load())
 	return stats
 }

@@ -262,3 +262,17 @@ func TestServer_GivesUpOnSlowClients(t *testing.T) {
 	pt.Equal(t, "half a body", body.answer(), "408")
 	pt.Await(t, "the readers are cut", func() bool { return len(s.Requests(0)) == 3 })
 }
+
+func TestServer_KnowsATaskThatAnswersNothing(t *testing.T) {
+	release := make(chan struct{})
+	route := pt.Route("a.test", "/", pt.Backend(t, func(http.ResponseWriter, *http.Request) { <-release }))
+	s := serve(t, plain(route))
+	silent := func() bool { return s.Stats().Services[route.Service].Tasks[route.Backends[0].Addr()].Silent }
+	pt.Equal(t, "without a request", silent(), false)
+	c := local(t)
+	fmt.Fprint(c, "GET / HTTP/1.1\r\nHost: a.test\r\n\r\n")
+	pt.Await(t, "it is silent", silent)
+	close(release)
+	pt.Equal(t, "the answer", c.answer()[:3], "200")
+	pt.Equal(t, "after the answer", silent(), false)
+}

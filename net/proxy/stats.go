@@ -27,6 +27,9 @@ const (
 // StatusGone is the status of a request whose client left before the answer.
 const StatusGone = 499
 
+// CauseHung is the cause of such a request if the client has waited long for the task.
+const CauseHung = "the task did not answer before the client gave up"
+
 const (
 	// RecentTime is the time that [ServiceStats.Recent] covers.
 	RecentTime = 5 * time.Minute
@@ -79,6 +82,9 @@ type Request struct {
 	// Cause is why the proxy has answered itself, or has cut the response. It has spaces.
 	Cause string `json:",omitempty"`
 }
+
+// impatient reports whether the client has left too soon for the task to be blamed.
+func (r *Request) impatient() bool { return r.Status == StatusGone && r.Cause == "" }
 
 // counter belongs to one service. But for running, it is guarded by the journal's mu.
 type counter struct {
@@ -152,7 +158,7 @@ func (j *journal) record(e *entry) {
 	defer j.mu.Unlock()
 	c.add(class, period)
 	c.tasks.add(r)
-	if impatient := r.Status == StatusGone && r.Cause == ""; e.tried && !impatient {
+	if e.tried && !r.impatient() {
 		e.own.health.add(r.Time, failure(r))
 	}
 	if e.answered > 0 {

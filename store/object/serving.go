@@ -1,5 +1,7 @@
 package object
 
+import "github.com/moby/moby/api/types/swarm"
+
 // The status messages of a running or stopped task that was not seen to serve all of its routed and
 // published ports.
 const (
@@ -10,6 +12,17 @@ const (
 // MessageFailsRequests is the status message of a running task that an update counts as failed,
 // because it answers with server errors. Its error has the numbers.
 const MessageFailsRequests = "started, but it fails its requests"
+
+// The errors of a running task for whose next answers its update waits.
+const (
+	ErrorSilent   = "it has been sent requests, and has answered none"
+	ErrorDoubtful = "some of its first requests have failed"
+)
+
+// InDoubt reports whether a task runs, and its update waits for its next answers.
+func InDoubt(s swarm.TaskStatus) bool {
+	return s.State == swarm.TaskStateRunning && (s.Err == ErrorSilent || s.Err == ErrorDoubtful)
+}
 
 // Await is what a task has to serve before it counts as running, because the task that it replaces
 // in an update did.

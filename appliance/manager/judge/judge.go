@@ -31,12 +31,10 @@ type Traffic func(ctx context.Context, node string) (httpview.Traffic, error)
 
 // Run judges until ctx ends or the store fails.
 func Run(ctx context.Context, s store.Proposer, traffic Traffic, logger *slog.Logger) error {
-	var doubted map[string]bool
 	for {
 		ch := s.Since(s.Snapshot().Index)
 		open := trials(ch.Snapshot, time.Now())
 		if len(open) == 0 {
-			doubted = nil
 			if err := rest(ctx, ch.Changed); err != nil {
 				return err
 			}
@@ -44,11 +42,9 @@ func Run(ctx context.Context, s store.Proposer, traffic Traffic, logger *slog.Lo
 		}
 		proxies := ask(ctx, ch.Snapshot, traffic)
 		var c loop.Changes
-		doubts := map[string]bool{}
 		for _, tr := range open {
-			c.Update = append(c.Update, tr.verdicts(proxies, doubted, doubts)...)
+			c.Update = append(c.Update, tr.verdicts(proxies)...)
 		}
-		doubted = doubts
 		switch err := loop.Write(ctx, s, ch.Snapshot, c, loop.UnitLimit); {
 		case err == nil:
 			logFailures(ctx, logger, c.Update)

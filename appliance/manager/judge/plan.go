@@ -13,10 +13,14 @@ import (
 	"skep/store/object"
 )
 
+// doubtTime is how long after its monitor period a task may have too many errors to pass, and too few to fail.
+const doubtTime = 30 * time.Second
+
 // trial is the update of one service.
 type trial struct {
 	service *object.Service
-	// monitored are the new tasks in their monitor period that have not failed.
+	now     time.Time
+	// monitored are the new tasks that have not failed, and are in their monitor period or in doubt.
 	monitored []*object.Task
 	// old has the addresses of the tasks that ran when the update began, and known those of all tasks.
 	old, known []netip.Addr
@@ -28,16 +32,16 @@ func trials(s *store.Snapshot, now time.Time) (all []trial) {
 		if !updater.Judged(svc) || svc.UpdateStatus.StartedAt == nil {
 			continue
 		}
-		tr, began, monitor := trial{service: svc}, *svc.UpdateStatus.StartedAt, updater.Config(svc).Monitor
+		tr, began := trial{service: svc, now: now}, *svc.UpdateStatus.StartedAt
 		for t := range s.Tasks.By(store.ByService, svc.ID) {
 			if t.RunningSince == 0 {
 				continue
 			}
 			tr.known = append(tr.known, address(t))
 			running := t.Status.State == swarm.TaskStateRunning
-			inPeriod := now.Sub(time.Unix(0, t.RunningSince)).Abs() < monitor
+			undecided := tr.overtime(t) < 0 || object.InDoubt(t.Status)
 			switch isNew := !t.CreatedAt.Before(began) && t.SpecVersion == svc.SpecVersion; {
-			case isNew && running && inPeriod && t.Status.Message != object.MessageFailsRequests:
+			case isNew && running && undecided && t.Status.Message != object.MessageFailsRequests:
 				tr.monitored = append(tr.monitored, t)
 			case !isNew && (running || t.AppliedAt >= began.UnixNano()):
 				tr.old = append(tr.old, address(t))
@@ -50,6 +54,11 @@ func trials(s *store.Snapshot, now time.Time) (all []trial) {
 	return all
 }
 
+// overtime returns how long ago a task's monitor period has ended. It is negative before that.
+func (tr *trial) overtime(t *object.Task) time.Duration {
+	return tr.now.Sub(time.Unix(0, t.RunningSince)).Abs() - updater.Config(tr.service).Monitor
+}
+
 // address returns a routed task's address in the routing mesh, whose network is its last.
 func address(t *object.Task) netip.Addr {
 	if n := len(t.Networks); n > 0 && len(t.Networks[n-1].Addresses) > 0 {
@@ -58,10 +67,8 @@ func address(t *object.Task) netip.Addr {
 	return netip.Addr{}
 }
 
-// verdicts returns the tasks whose status changes. A task fails at the second look that finds it
-// worse, because a fault that all tasks share reaches one of them first. doubted has the tasks that
-// the look before found worse, and doubts gets those of this one.
-func (tr *trial) verdicts(proxies []httpview.Traffic, doubted, doubts map[string]bool) (changed []object.Object) {
+// verdicts returns the tasks whose status changes.
+func (tr *trial) verdicts(proxies []httpview.Traffic) (changed []object.Object) {
 	var all answers
 	var recent httpview.Counts
 	old := slices.Clone(tr.old)
@@ -78,23 +85,37 @@ func (tr *trial) verdicts(proxies []httpview.Traffic, doubted, doubts map[string
 	}
 	unvisited := recent.Sum() < fewestErrors
 	for _, t := range tr.monitored {
-		why, passes := all.compare(address(t), slices.DeleteFunc(slices.Clone(old), func(a netip.Addr) bool { return a == address(t) }))
-		doubts[t.ID] = why != ""
-		// Another message says which ports it serves, and its successor will need that.
-		unmarked := !slices.Contains([]string{updater.MessagePassed, object.MessageServesSome, object.MessageServesNone}, t.Status.Message)
-		switch {
-		case why != "" && doubted[t.ID]:
-			changed = append(changed, marked(t, object.MessageFailsRequests, why))
-		case why == "" && (passes || unvisited) && unmarked:
-			changed = append(changed, marked(t, updater.MessagePassed, ""))
+		others := slices.DeleteFunc(slices.Clone(old), func(a netip.Addr) bool { return a == address(t) })
+		message, why := tr.verdict(t, all.compare(address(t), others), unvisited)
+		if message != t.Status.Message || why != t.Status.Err {
+			t = object.Copy(t)
+			t.Status.Message = message
+			t.Status.Err = why
+			changed = append(changed, t)
 		}
 	}
 	return changed
 }
 
-func marked(t *object.Task, message, why string) *object.Task {
-	t = object.Copy(t)
-	t.Status.Message = message
-	t.Status.Err = why
-	return t
+// verdict returns the message and the error that a task's status is to have.
+func (tr *trial) verdict(t *object.Task, f finding, unvisited bool) (message, why string) {
+	message = t.Status.Message
+	// Such a message says which ports it serves, and its successor will need that.
+	namesPorts := message == object.MessageServesSome || message == object.MessageServesNone
+	switch {
+	case f.fails() && object.InDoubt(t.Status):
+		// Not at the first look: a fault that all tasks share reaches one of them first.
+		return object.MessageFailsRequests, f.String()
+	case f.silent:
+		// It may be slow to start, or hang. Only the visitors who give up count against it.
+		return message, object.ErrorSilent
+	case f.worse && tr.overtime(t) < doubtTime:
+		return message, object.ErrorDoubtful
+	case (f.own.requests >= enoughRequests || unvisited) && !namesPorts:
+		message = updater.MessagePassed
+	}
+	if object.InDoubt(t.Status) {
+		return message, ""
+	}
+	return message, t.Status.Err
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/bits"
 	"net/netip"
+	"slices"
 
 	"skep/admin/httpview"
 )
@@ -20,7 +21,7 @@ const (
 // answers are the outcomes of one service's tasks at each proxy.
 type answers []map[netip.Addr]httpview.Outcomes
 
-// tally counts requests, and those that got a status of 500 or above.
+// tally counts requests, and those that have failed.
 type tally struct{ requests, errors int }
 
 func (t tally) share() float64 { return float64(t.errors) / float64(max(1, t.requests)) }
@@ -38,20 +39,52 @@ func (all answers) of(task, like netip.Addr) (t tally) {
 	return t
 }
 
-// compare returns why a new task has failed, or nothing, and whether it has had enough requests to pass.
-func (all answers) compare(task netip.Addr, old []netip.Addr) (why string, passes bool) {
-	own := all.of(task, task)
-	// The worst old task counts. One that was stopped before a database went away has no errors.
-	var worst tally
+// baseline returns the old task with the most errors. One that was stopped before a database went
+// away has none.
+func (all answers) baseline(task netip.Addr, old []netip.Addr) (worst tally) {
 	for _, o := range old {
-		if t := all.of(o, task); t.requests > 0 && t.share() >= worst.share() {
+		t := all.of(o, task)
+		if t.requests == 0 {
+			t = all.of(o, o) // the visitors have gone over to other proxies
+		}
+		if t.requests > 0 && t.share() >= worst.share() {
 			worst = t
 		}
 	}
-	worse := worst.requests > 0 && own.share() > 2*worst.share()+margin
-	if worse && own.errors >= fewestErrors {
-		return fmt.Sprintf("it answered %d of its last %d requests with a server error, and the old tasks at most %d of %d",
-			own.errors, own.requests, worst.errors, worst.requests), false
+	return worst
+}
+
+// silent reports whether a task has been sent requests, and no proxy has had a good answer.
+func (all answers) silent(task netip.Addr) bool {
+	own := all.of(task, task)
+	waitedFor := func(proxy map[netip.Addr]httpview.Outcomes) bool { return proxy[task].Silent }
+	return own.errors == own.requests && slices.ContainsFunc(all, waitedFor)
+}
+
+// finding is what the requests so far say of a new task.
+type finding struct {
+	own, old tally
+	// worse is set if it has markedly more errors than the old tasks. silent is that of [answers.silent].
+	worse, silent bool
+}
+
+func (all answers) compare(task netip.Addr, old []netip.Addr) finding {
+	f := finding{own: all.of(task, task), old: all.baseline(task, old)}
+	switch {
+	case len(old) == 0: // nothing has run before that could be better
+	case f.old.requests > 0:
+		f.worse = f.own.share() > 2*f.old.share()+margin
+	default: // the proxy that knew the old tasks may be gone
+		f.worse = 2*f.own.errors > f.own.requests
 	}
-	return "", own.requests >= enoughRequests && !worse
+	// Old tasks that hang, too, share the cause, and waiting would keep a mended release from them.
+	f.silent = len(old) > 0 && all.silent(task) && f.old.share() <= 0.5
+	return f
+}
+
+func (f finding) fails() bool { return f.worse && f.own.errors >= fewestErrors }
+
+func (f finding) String() string {
+	return fmt.Sprintf("it answered %d of its last %d requests with a server error or not at all, and the old tasks at most %d of %d",
+		f.own.errors, f.own.requests, f.old.errors, f.old.requests)
 }

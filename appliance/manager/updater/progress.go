@@ -84,6 +84,9 @@ func progressOf(svc *object.Service, slots []Slot, started, now time.Time) progr
 		}
 		p.changed++
 		at, ok := done(t, stuck)
+		if judged && object.InDoubt(t.Status) {
+			at, ok = at.Add(stuck), false // like one that is still starting
+		}
 		if ok && at.Sub(now) > restart.Skew {
 			at = now.Add(-cfg.Monitor - cfg.Delay) // the clock was set back, and how long ago is not known
 		}

@@ -236,12 +236,16 @@ func TestPlan_NeverTooMany(t *testing.T) {
 func TestPlan_WaitsForAVerdictOnTheRequestsOfASite(t *testing.T) {
 	for _, c := range []struct {
 		message, judge string
+		doubt          bool
 		now            int
 		goesOn         bool
 		rollback       string
 	}{
 		{message: "started", judge: "true", now: 2},
 		{message: "started", judge: "true", now: 6, goesOn: true},
+		{message: "started", judge: "true", doubt: true, now: 600},
+		{message: "started", judge: "true", doubt: true, now: 4000, rollback: "update rolled back due to failure or early termination of task t"},
+		{message: "started", judge: "false", doubt: true, now: 2, goesOn: true},
 		{message: "started", judge: "false", now: 2, goesOn: true},
 		{message: updater.MessagePassed, judge: "true", now: 2, goesOn: true},
 		{message: object.MessageFailsRequests, judge: "true", now: 2, rollback: "update rolled back due to failure or early termination of task t: 9 of 9"},
@@ -252,6 +256,9 @@ func TestPlan_WaitsForAVerdictOnTheRequestsOfASite(t *testing.T) {
 		svc.PreviousSpec, svc.UpdateStatus = &swarm.ServiceSpec{}, &swarm.UpdateStatus{State: swarm.UpdateStateUpdating, StartedAt: &start}
 		task := fresh(swarm.TaskStateRunning, 1, 1)
 		task.Status.Message, task.Status.Err = c.message, "9 of 9"
+		if c.doubt {
+			task.Status.Err = object.ErrorSilent
+		}
 		d := updater.Plan(svc, []updater.Slot{{Live: true, New: []*object.Task{task}}, {Dirty: true, Live: true}}, updater.Counts{}, at(c.now))
 		if (len(d.Replace) == 1) != c.goesOn || d.Rollback != c.rollback {
 			t.Errorf("%+v: %+v", c, d)

@@ -34,6 +34,9 @@ type Backend struct {
 	failed  atomic.Pointer[time.Time]
 	gone    atomic.Bool
 	allIdle *atomic.Int64
+	// unanswered counts its requests until it has answered one, and waiting those of them that are open.
+	unanswered, waiting atomic.Int64
+	answered            atomic.Bool
 
 	mu      sync.Mutex
 	idle    []*conn         // guarded by mu; the latest is last

@@ -122,6 +122,17 @@ func (p *Pool) choose(prefer netip.AddrPort, failed []*Backend) (best *Backend, 
 	return best, quickConnect
 }
 
+// Silent returns the backends that have been sent requests, and have never begun a response.
+func (p *Pool) Silent() (silent []netip.Addr) {
+	const tries = 3 // a client or two may have left at once
+	for _, b := range *p.backends.Load() {
+		if !b.answered.Load() && (b.waiting.Load() > 0 || b.unanswered.Load() >= tries) {
+			silent = append(silent, b.Address.Addr())
+		}
+	}
+	return silent
+}
+
 // unsentError says that nothing has reached a backend, so that another one may be tried.
 type unsentError struct{ error }
 

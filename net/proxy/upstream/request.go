@@ -59,6 +59,11 @@ type Response struct {
 func (p *Pool) Do(ctx context.Context, r *Request) (*Response, error) {
 	resp := &Response{}
 	b, err := p.try(ctx, r.Prefer, func(to *Backend, patience time.Duration) error {
+		if !to.answered.Load() {
+			to.unanswered.Add(1)
+			to.waiting.Add(1)
+			defer to.waiting.Add(-1)
+		}
 		if r.H2C && r.Upgrade == "" {
 			return resp.overH2C(ctx, to, patience, r)
 		}
@@ -66,6 +71,9 @@ func (p *Pool) Do(ctx context.Context, r *Request) (*Response, error) {
 	})
 	if err != nil {
 		return nil, err
+	}
+	if !b.answered.Load() { // a store for each request would make the processors share that memory
+		b.answered.Store(true)
 	}
 	resp.backend, resp.Backend = b, b.Address
 	return resp, nil
