@@ -93,3 +93,18 @@ func TestSites_DeploysAreRefusedByName(t *testing.T) {
 		t.Errorf("got %+v", s)
 	}
 }
+
+func TestSites_AWildcardIsNoRouteForForwardAuthentication(t *testing.T) {
+	m := updated(t)
+	m.ok(t, "POST", httpview.EnablePath, `{"Directory":"https://127.0.0.1/dir"}`, &struct{}{})
+	for _, s := range []struct{ name, host, label string }{
+		{"pages", "*.a.test", `"skep.http.tls":"off"`}, {"wiki", "b.test", `"skep.http.forward-auth":"https://login.a.test/"`},
+	} {
+		m.ok(t, "POST", "/services/create", strings.Replace(routedService(s.name, s.host, ""), `"80"`, `"80",`+s.label, 1), &struct{}{})
+	}
+	var s httpview.Status
+	m.ok(t, "GET", httpview.StatusPath, "", &s)
+	if got := s.Routes[1].Error; !strings.Contains(got, "no route of this swarm has login.a.test/") {
+		t.Errorf("got %q", got)
+	}
+}

@@ -18,7 +18,8 @@ const maxVerdict = 64 << 10
 // open to that client. A label therefore leads neither out of the swarm nor past another route's guard.
 func (x *exchange) authorizer(r *route) (to *route, target, cause string) {
 	path, query, hasQuery := strings.Cut(r.AuthTarget, "?")
-	if s := x.state.table.site(r.AuthHost); s != nil {
+	// A wildcard would stand in for a route that is missing, and any page of its site would admit the client.
+	if s := x.state.table.exact[r.AuthHost]; s != nil {
 		to, target, _ = s.match(path)
 	}
 	if hasQuery {

@@ -85,12 +85,8 @@ func (v *viewer) checkAuthorizer(r *httpspec.Route) error {
 		return nil
 	}
 	path, _, _ := strings.Cut(r.AuthTarget, "?")
-	candidates := v.served[r.AuthHost]
-	if _, parent, _ := strings.Cut(r.AuthHost, "."); len(candidates) == 0 {
-		candidates = v.served["*."+parent]
-	}
 	var best *httpspec.Route
-	for _, c := range candidates {
+	for _, c := range v.served[r.AuthHost] { // as in the proxy, a wildcard does not count
 		has := strings.HasPrefix(path+"/", strings.TrimSuffix(c.route.Path, "/")+"/") && !slices.Contains(c.route.Redirects, r.AuthHost)
 		if has && (best == nil || len(c.route.Path) > len(best.Path)) {
 			best = c.route
