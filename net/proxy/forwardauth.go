@@ -39,9 +39,6 @@ func (x *exchange) authorizer(r *route) (to *route, target, cause string) {
 // authorize answers a request unless the route's authorizer accepts it. out has the header for the
 // backend, and path is the one that was matched.
 func (x *exchange) authorize(r *route, out *upstream.Request, path string) bool {
-	for _, name := range r.AuthHeaders {
-		removeHeader(out.Header, name)
-	}
 	to, target, cause := x.authorizer(r)
 	if to == nil {
 		x.unauthorized(http.StatusServiceUnavailable, cause)
@@ -75,6 +72,10 @@ func (x *exchange) question(out *upstream.Request, path string) http.Header {
 	for _, name := range []string{"Forwarded", "X-Forwarded-Prefix", "X-Original-Url", "X-Original-Uri", "X-Original-Method", "Te"} {
 		removeHeader(h, name)
 	}
+	// These are about the site's page. An authorizer that applies them to its own would answer 304, 412 or 416.
+	for _, name := range []string{"If-Match", "If-None-Match", "If-Modified-Since", "If-Unmodified-Since", "If-Range", "Range"} {
+		delete(h, name)
+	}
 	h.Set("X-Forwarded-Method", out.Method)
 	h.Set("X-Forwarded-Host", out.Host)
 	h.Set("X-Forwarded-Uri", x.withQuery(path))
@@ -98,6 +99,9 @@ func (x *exchange) follow(r *route, resp *upstream.Response, h http.Header) bool
 		return false
 	}
 	_, _ = io.CopyN(io.Discard, resp.Body, maxVerdict) // the status was the answer
+	for _, name := range r.AuthHeaders {
+		removeHeader(h, name) // not earlier: the authorizer may need the client's value, as of Authorization
+	}
 	for _, name := range r.AuthHeaders {
 		if values := resp.Header[name]; len(values) > 0 {
 			h[name] = values
