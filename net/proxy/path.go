@@ -85,7 +85,9 @@ func cutSegments(path string, segments []string) (rest string, ok bool) {
 
 // ambiguous judges what follows the prefix of a route.
 func (s *site) ambiguous(r *route, rest string) bool {
-	if len(s.routes) == 1 && len(r.segments) == 0 {
+	// An authorizer has rules for paths, so a way up must not lead out of one that it leaves open.
+	confined := len(r.segments) > 0 || r.AuthHost != ""
+	if len(s.routes) == 1 && !confined {
 		return false // every reading leads to this route
 	}
 	longer := func(other *route) bool { return len(other.segments) > len(r.segments) && other.guarded() }
@@ -93,7 +95,7 @@ func (s *site) ambiguous(r *route, rest string) bool {
 		return false
 	}
 	read, certain, up := lenient(rest)
-	if up && len(r.segments) > 0 {
+	if up && confined {
 		return true
 	}
 	read = slices.Concat(r.segments, read)

@@ -19,6 +19,7 @@ func testTable() *table {
 		{Name: "admin", Hosts: []string{"a.test"}, Path: "/admin", Auth: "users"},
 		{Name: "open", Hosts: []string{"a.test"}, Path: "/admin/open"},
 		{Name: "keys", Hosts: []string{"a.test"}, Path: "/api/v1/keys", Auth: "users"},
+		{Name: "asks", Hosts: []string{"asks.test"}, Path: "/", Options: httpspec.Options{AuthHost: "a.test"}},
 		{Name: "wild", Hosts: []string{"*.w.test"}, Path: "/"},
 	} {
 		r.TLS = httpspec.Off
@@ -84,6 +85,10 @@ a.test /api/x;next=%2Fv1%2Fkeys api /x;next=%2Fv1%2Fkeys
 a.test /;a%2fb/admin ambiguous
 a.test /x%2F..%2Fadmin ambiguous
 a.test /x%2F..%2Fapi ambiguous
+asks.test /public/..%2Fadmin ambiguous
+asks.test /public/..;/admin ambiguous
+asks.test /public/../admin asks /admin
+asks.test /files/a%2Fb;c asks /files/a%2Fb;c
 one.test /a/..%2f;b%2f root /a/..%2f;b%2f`, "\n") {
 		f := strings.SplitN(c, " ", 3)
 		got := "none"
