@@ -39,6 +39,7 @@ func (x *exchange) forward(r *route, path string) {
 	}
 	defer resp.Close()
 	defer body.stop()
+	x.ofTask = true
 	x.answered = time.Since(x.began)
 	x.log.Backend, x.log.Task = resp.Backend, r.Tasks[resp.Backend.Addr()]
 	if r.sticky != nil && resp.Backend != out.Prefer {

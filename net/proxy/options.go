@@ -38,16 +38,26 @@ func setRequestHeaders(h http.Header, headers []httpspec.Header) {
 	for _, set := range headers {
 		removeHeader(h, set.Name)
 	}
-	setHeaders(h, headers)
+	for _, set := range headers {
+		setHeader(h, set)
+	}
 }
 
-func setHeaders(h http.Header, headers []httpspec.Header) {
-	for _, set := range headers {
-		h[set.Name] = nil // unlike a deletion, this also keeps the server from adding its own
-		if set.Value != "" {
-			h[set.Name] = []string{set.Value}
-		}
+func setHeader(h http.Header, set httpspec.Header) {
+	h[set.Name] = nil // unlike a deletion, this also keeps the server from adding its own
+	if set.Value != "" {
+		h[set.Name] = []string{set.Value}
 	}
+}
+
+// onlyForTasks reports whether a label's header would spoil an answer of the proxy or of an authorizer. A cache
+// would keep a 502 or a redirect to a login page for as long as the site's own pages.
+func onlyForTasks(name string) bool {
+	switch name {
+	case "Expires", "Surrogate-Control", "Content-Type", "Content-Encoding", "Content-Disposition", "Location", "Set-Cookie", "Www-Authenticate":
+		return true
+	}
+	return strings.HasSuffix(name, "Cache-Control") // also those for a CDN
 }
 
 // decorate adds what the labels ask for to a response of the route, whoever has made it.
@@ -56,7 +66,11 @@ func (x *exchange) decorate(h http.Header) {
 	if r == nil {
 		return
 	}
-	setHeaders(h, r.ResponseHeaders)
+	for _, set := range r.ResponseHeaders {
+		if x.ofTask || !onlyForTasks(set.Name) {
+			setHeader(h, set)
+		}
+	}
 	if r.HSTS != "" && x.secure() { // RFC 6797, 7.2
 		h["Strict-Transport-Security"] = []string{r.HSTS}
 	}

@@ -82,6 +82,26 @@ func TestOptions_SetAndRemoveHeaders(t *testing.T) {
 	contains(t, "without TLS", get("http://a.test/", false), "301", "!max-age")
 }
 
+func TestOptions_LetNoCacheKeepAFailureOrARefusal(t *testing.T) {
+	labels := []string{"response-header.Cache-Control=max-age=999", "response-header.Content-Encoding=br", "response-header.Set-Cookie=", "response-header.X-Frame-Options=DENY"}
+	b := pt.Backend(t, pt.Says("ok"))
+	login := pt.Backend(t, func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Set-Cookie", "state=1")
+		http.Redirect(w, r, "/login", http.StatusFound)
+	})
+	serve(t, plain(
+		labelled(pt.Route("a.test", "/", b), labels...), labelled(pt.Route("empty.test", "/"), labels...), pt.Route("auth.test", "/", login),
+		labelled(pt.Route("asks.test", "/", b), append(labels, "forward-auth=http://auth.test/")...),
+	))
+	for host, want := range map[string][]string{
+		"a.test": {"[max-age=999]", "[br]"}, "empty.test": {"[no-store]", "![br]"}, "asks.test": {"!max-age", "![br]", "[state=1]"},
+	} {
+		resp := pt.Must(pt.Client(t, false).Get("http://" + host + "/")) //nolint:bodyclose // the next line does
+		resp.Body.Close()
+		contains(t, host, fmt.Sprint(resp.Header), append(want, "[DENY]")...)
+	}
+}
+
 func TestOptions_KeepAClientWithItsTask(t *testing.T) {
 	one, two := pt.Backend(t, pt.Says("one")), pt.Backend(t, pt.Says("two"))
 	config := func(b ...netip.AddrPort) proxy.Config {

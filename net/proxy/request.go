@@ -40,6 +40,7 @@ type exchange struct {
 	name, port string // of the Host header
 	route      *route // nil until it is found
 	cookies    []string
+	ofTask     bool // the response is that of one of the route's tasks
 	unwritten  bool // a write to the client has failed
 	detached   bool // a tunnel ends the entry
 }
