@@ -45,10 +45,12 @@ func (j *job) obtain(ctx context.Context) error {
 	})
 }
 
+// leaveOtherAuthority also forgets what counted towards that one's limits. After a return, it says so itself.
 func (j *job) leaveOtherAuthority(c *object.Certificate) {
 	if c.Order.Directory != j.settings.Directory {
 		endOrder(c, j.settings.Directory)
 		c.NotUntil = 0
+		c.Failed, c.Issued = nil, nil
 	}
 }
 

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/appliance/manager/certificates/pebbletest"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/sites/quota"
@@ -198,8 +200,34 @@ func TestRun_FollowsTheSettings(t *testing.T) {
 	r.set(func(p *object.Proxy) { p.Directory = r.pebble.Directory })
 	r.await("auto/"+shop, "the error to go", func(c *object.Certificate) bool { return c.Error == "" })
 	r.set(func(p *object.Proxy) { p.Directory, p.Roots = second.Directory, second.ServerRoot })
-	verify(t, r.issued(2), shop, second.Root(t))
+	verify(t, r.issuedBy(second), shop, second.Root(t))
 	r.wantOrders(1)
+}
+
+func (r *rig) issuedBy(p *pebbletest.Pebble) *object.Certificate {
+	r.t.Helper()
+	return r.await("auto/"+shop, "the other's certificate", func(c *object.Certificate) bool { return c.Directory == p.Directory })
+}
+
+// People try things out with a staging authority until its limits are reached, and then go to the real one.
+func TestRun_LeavesTheLimitsWithTheirAuthority(t *testing.T) {
+	r := newRig(t, 0)
+	route(t, r.Local, shop, "auto")
+	r.lead(r.Local)
+	r.issued(1)
+	many := slices.Repeat([]int64{time.Now().UnixNano()}, 300)
+	r.edit(func(c *object.Certificate) { c.Issued, c.Failed = many[:quota.IssuedPerWeek], many[:quota.FailuresPerHour] })
+	r.Write(t, func(tx *store.Tx) {
+		tx.Create(&object.Certificate{ID: "auto/other.example.com", Issued: many, Order: object.ACMEOrder{Directory: r.pebble.Directory}})
+	})
+	second := r.startPebble()
+	r.set(func(p *object.Proxy) { p.Directory, p.Roots = second.Directory, second.ServerRoot })
+	ended := func(c *object.Certificate) bool {
+		return c.Directory == second.Directory || c.NotUntil > many[0]+int64(30*time.Minute)
+	}
+	if c := r.await("auto/"+shop, "an outcome", ended); c.Error != "" {
+		t.Error(c.Error)
+	}
 }
 
 func TestRun_MakesAForgottenAccountAgain(t *testing.T) {

@@ -76,7 +76,7 @@ func Limited(snap *store.Snapshot, c *object.Certificate, now time.Time) *Limit 
 		return &Limit{Until: until, Cause: fmt.Sprintf("the name got %d certificates within a week, which is the authority's limit: "+
 			"the next is ordered at %s", IssuedPerWeek, until.UTC().Format(time.RFC3339))}
 	}
-	if until := roomAt(orders(snap), ordersPerWindow, OrderWindow, now); !until.IsZero() {
+	if until := roomAt(orders(snap, c.Order.Directory), ordersPerWindow, OrderWindow, now); !until.IsZero() {
 		return &Limit{Until: until, Cause: "the swarm has reached the authority's limit of 300 orders in 3 hours: the name waits for its turn"}
 	}
 	return nil
@@ -93,9 +93,12 @@ func issuableAt(c *object.Certificate, now time.Time) time.Time {
 	return at(min(until.UnixNano(), last+(c.NotAfter-c.NotBefore)/3))
 }
 
-// orders returns the times of the swarm's orders. Each has failed, has succeeded or is in progress.
-func orders(snap *store.Snapshot) (times []int64) {
+// orders returns the times of the swarm's orders with an authority. Each has failed, has succeeded or is in progress.
+func orders(snap *store.Snapshot, directory string) (times []int64) {
 	for c := range snap.Certificates.All() {
+		if c.Order.Directory != directory {
+			continue
+		}
 		times = append(append(times, c.Failed...), c.Issued...)
 		if len(c.Order.PrivateKey) > 0 {
 			times = append(times, c.UpdatedAt.UnixNano())
