@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -75,5 +76,20 @@ func TestSites_BadCredentialsAndNamesAreRefused(t *testing.T) {
 		if status, _, got := m.call(t, "POST", c.path, c.body); status < 400 || !strings.Contains(message(t, got), c.want) {
 			t.Errorf("%s: got %d %s", c.body, status, got)
 		}
+	}
+}
+
+// Without its label, the secret could be given to any service, and would stay for ever.
+func TestSites_TheSecretOfADNSCommandKeepsItsLabels(t *testing.T) {
+	m := updated(t)
+	secret := new(object.Secret)
+	secret.ID = "credentials"
+	secret.Spec.Name = "skep-dns-abcdefgh"
+	secret.Spec.Labels = map[string]string{"skep.dns.zone": "a.test"}
+	secret.Spec.Data = []byte("token")
+	stored, _ := m.store.Write(t, func(tx *store.Tx) { tx.Create(secret) }).Secrets.Get(secret.ID)
+	path := fmt.Sprint("/secrets/credentials/update?version=", stored.Version.Index)
+	if status, _, got := m.call(t, "POST", path, `{"Labels":{}}`); status != 400 || !strings.Contains(message(t, got), "DNS provider") {
+		t.Errorf("got %d %s", status, got)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"skep/store/former"
 	"skep/store/ident"
 	"skep/store/object"
+	"skep/store/sites/dnsjob"
 )
 
 // payloads serves the secrets or the configs: named data for the containers of
@@ -172,6 +173,9 @@ func (p payloads[O, Spec]) update(_ http.ResponseWriter, r *http.Request) error 
 		}
 		if version != old.Metadata().Version {
 			return store.ErrSequence
+		}
+		if was := p.common(p.spec(old)); dnsjob.Owns(*was.Annotations) { // its label guards it, and has it removed
+			return httpapi.Invalid("%s %s has the credentials of a DNS provider: replace them with skep http dns add", p.kind, was.Name)
 		}
 		if err = former.CheckLabels(p.common(p.spec(old)).Labels, now.Labels); err != nil {
 			return httpapi.Invalid("%v", err)
