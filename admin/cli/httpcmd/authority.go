@@ -77,8 +77,23 @@ func postChange(ctx context.Context, docker command.Cli, change httpview.Change,
 		change.Replace = true
 		err = api.Post(ctx, docker.Client(), httpview.EnablePath, change, status)
 	}
-	if err == nil && change.Binding != nil && status.Settings.KeyID != change.Binding.KeyID {
-		return errors.New("the server runs an earlier version, which has ignored --eab-kid: upgrade it")
+	if options := ignored(change, status.Settings); err == nil && len(options) > 0 {
+		return fmt.Errorf("the server runs an earlier version, which has ignored %s, and applied the other options: upgrade it", strings.Join(options, ", "))
 	}
 	return err
+}
+
+// ignored returns the options of a change that the resulting settings lack. A server skips the fields that it
+// does not know.
+func ignored(c httpview.Change, s httpview.Settings) (options []string) {
+	note := func(option string, lacking bool) {
+		if lacking {
+			options = append(options, option)
+		}
+	}
+	note("--eab-kid", c.Binding != nil && c.Binding.KeyID != s.KeyID)
+	note("--proxy-protocol", c.Balancers != nil && len(*c.Balancers) > 0 && len(s.Balancers) == 0)
+	note("--health-path", c.HealthPath != nil && *c.HealthPath != s.HealthPath)
+	note("--access-log", c.LogSize != nil && *c.LogSize != s.LogSize)
+	return options
 }
