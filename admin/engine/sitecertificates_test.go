@@ -71,6 +71,7 @@ func TestSites_BadCredentialsAndNamesAreRefused(t *testing.T) {
 		{httpview.DNSAddPath, `{"Zone":"a.test","Kind":"rfc2136","Options":{"image":"x"}}`, "image: "},
 		{httpview.DNSAddPath, `{"Zone":"a.test","Kind":"rfc2136","Options":{"for":"b.test,"}}`, "for: "},
 		{httpview.DNSAddPath, `{"Zone":"a.test","Kind":"command"}`, "image: "},
+		{httpview.DNSAddPath, `{"Zone":"a.test","Kind":"command","Timeout":-1}`, "timeout: "},
 		{httpview.DNSRemovePath, `{"Zone":"a.test"}`, "has no DNS provider"},
 	} {
 		if status, _, got := m.call(t, "POST", c.path, c.body); status < 400 || !strings.Contains(message(t, got), c.want) {

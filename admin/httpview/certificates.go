@@ -1,11 +1,16 @@
 package httpview
 
+import "time"
+
 // The paths of the routes for certificates.
 const (
 	RenewPath     = StatusPath + "/renew"
 	DNSAddPath    = StatusPath + "/dns/add"
 	DNSRemovePath = StatusPath + "/dns/remove"
 )
+
+// TrialTime is how long the name servers may take for the record that tries a DNS provider, by default.
+const TrialTime = 2 * time.Minute
 
 // Unconfirmed ends the error about a [Change] that would replace valid certificates, and lacks Replace.
 const Unconfirmed = "use --yes to confirm"
@@ -44,4 +49,6 @@ type NewDNSProvider struct {
 	DNSProvider
 	// Credentials is the content of a file; secret.
 	Credentials string
+	// Timeout is how long the trial waits for the name servers; 0 for [TrialTime].
+	Timeout time.Duration `json:",omitempty"`
 }

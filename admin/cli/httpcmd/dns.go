@@ -79,6 +79,7 @@ func addDNSCommand(docker command.Cli) *cobra.Command {
 	flags.StringVar(&constraint, "constraint", "", "For command, the nodes that may run it (default: the managers)")
 	flags.StringSliceVar(&domains, "for", nil, "Other domains, whose _acme-challenge records are aliases (CNAME) into this zone")
 	flags.StringSliceVar(&nameServers, "name-servers", nil, "Name servers that must have a record before the authority is asked (default: the zone's)")
+	flags.DurationVar(&req.Timeout, "timeout", httpview.TrialTime, "How long the name servers may take for the record that tries the provider")
 	return cmd
 }
 

@@ -31,8 +31,9 @@ const (
 	maxProviders = 32
 	// maxProvider is the most bytes of a provider's options and credentials.
 	maxProvider = 16 << 10
-	// trialTime bounds the wait for the name servers, and again the removal of the trial's record.
-	trialTime = 2 * time.Minute
+	// maxTrial bounds the wait for the name servers, and removalTime the removal of the trial's record.
+	maxTrial    = 2 * time.Hour
+	removalTime = 2 * time.Minute
 )
 
 // addDNS stores a provider, after it has set a record that the zone's name servers then had.
@@ -44,6 +45,9 @@ func (a *API) addDNS(w http.ResponseWriter, r *http.Request) error {
 	zone, err := parseProvider(req)
 	if err != nil {
 		return httpapi.Invalid("%v", err)
+	}
+	if req.Timeout < 0 || req.Timeout > maxTrial {
+		return httpapi.Invalid("timeout: want a duration of up to 2h, such as 30m")
 	}
 	add := func(s *store.Snapshot, tx *store.Tx) error { return replaceProvider(s, tx, zone.Zone, &zone) }
 	s, err := a.State.Read(r.Context())
@@ -57,7 +61,7 @@ func (a *API) addDNS(w http.ResponseWriter, r *http.Request) error {
 	if err = draft.Require(draft.Needs()); err != nil {
 		return err
 	}
-	if err = a.try(r.Context(), zone); err != nil {
+	if err = a.try(r.Context(), zone, cmp.Or(req.Timeout, httpview.TrialTime)); err != nil {
 		return httpapi.Invalid("the DNS provider was not stored: %.1000v", err)
 	}
 	if err = a.State.Change(r.Context(), add); err != nil {
@@ -108,7 +112,7 @@ func replaceProvider(s *store.Snapshot, tx *store.Tx, zone string, next *object.
 }
 
 // try sets a record as the leader would, and removes it again.
-func (a *API) try(ctx context.Context, zone object.DNSProvider) error {
+func (a *API) try(ctx context.Context, zone object.DNSProvider, timeout time.Duration) error {
 	provider, err := a.provider(ctx, zone)
 	if err != nil {
 		return err
@@ -121,10 +125,13 @@ func (a *API) try(ctx context.Context, zone object.DNSProvider) error {
 	if err = provider.Add(ctx, name, value); err != nil {
 		return fmt.Errorf("set the TXT record %s: %w", name, err)
 	}
-	waiting, cancel := context.WithTimeout(ctx, trialTime)
+	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	unseen := a.DNS.Await(waiting, name, value, zone.Options[dns01.OptionNameServers])
-	removing, stop := context.WithTimeout(context.WithoutCancel(ctx), trialTime)
+	if unseen != nil {
+		unseen = fmt.Errorf("%w; for a provider that takes more than %v, give a longer --timeout", unseen, timeout)
+	}
+	removing, stop := context.WithTimeout(context.WithoutCancel(ctx), removalTime)
 	defer stop()
 	if err = provider.Remove(removing, name, value); err != nil {
 		err = fmt.Errorf("remove the TXT record %s: %w", name, err)
