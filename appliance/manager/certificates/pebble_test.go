@@ -216,7 +216,9 @@ func TestRun_LeavesTheLimitsWithTheirAuthority(t *testing.T) {
 	r.lead(r.Local)
 	r.issued(1)
 	many := slices.Repeat([]int64{time.Now().UnixNano()}, 300)
-	r.edit(func(c *object.Certificate) { c.Issued, c.Failed = many[:quota.IssuedPerWeek], many[:quota.FailuresPerHour] })
+	r.edit(func(c *object.Certificate) {
+		c.Issued, c.Failed = many[:quota.IssuedPerWeek], many[:quota.FailuresPerHour]
+	})
 	r.Write(t, func(tx *store.Tx) {
 		tx.Create(&object.Certificate{ID: "auto/other.example.com", Issued: many, Order: object.ACMEOrder{Directory: r.pebble.Directory}})
 	})
