@@ -113,9 +113,23 @@ func enable(cmd *cobra.Command, docker command.Cli, change httpview.Change) erro
 		return err
 	}
 	_, err = fmt.Fprintf(docker.Out(), "%s\nCertificates come from %s, whose terms you accept.\n"+
-		"The published ports of services now answer on IPv6, too, unless a service has the label skep.ingress.ipv6=false.\n",
-		whereItRuns(status.Nodes), api.Printable(status.Settings.Directory))
+		"The published ports of services now answer on IPv6, too, unless a service has the label skep.ingress.ipv6=false.\n%s",
+		whereItRuns(status.Nodes), api.Printable(status.Settings.Directory), optionsInUse(&status.Settings))
 	return err
+}
+
+// optionsInUse returns a line for each option that is off by default, and on now.
+func optionsInUse(s *httpview.Settings) (lines string) {
+	if len(s.Balancers) > 0 {
+		lines += fmt.Sprintf("The PROXY protocol is expected from %s.\n", api.Printable(strings.Join(s.Balancers, ", ")))
+	}
+	if s.HealthPath != "" {
+		lines += fmt.Sprintf("A balancer's health check is answered at %s.\n", api.Printable(s.HealthPath))
+	}
+	if s.LogSize > 0 {
+		lines += fmt.Sprintf("The access log takes up to %s on each node.\n", new(opts.MemBytes(s.LogSize)))
+	}
+	return lines
 }
 
 func whereItRuns(nodes []httpview.Node) string {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	dockercli "github.com/docker/cli/cli"
@@ -51,7 +52,7 @@ type logs struct {
 func logsCommand(docker command.Cli) *cobra.Command {
 	l := logs{docker: docker}
 	var follow bool
-	var since, until, status string
+	var since, until, status, tail string
 	cmd := &cobra.Command{
 		Use: "logs [OPTIONS] [SERVICE]", Short: "Show the latest requests of all nodes", Args: dockercli.RequiresMaxArgs(1),
 
@@ -60,11 +61,11 @@ func logsCommand(docker command.Cli) *cobra.Command {
 			if len(args) > 0 {
 				l.filter.Service = args[0]
 			}
-			if err := l.choose(since, until, status, time.Now()); err != nil {
-				return err
-			}
 			if since != "" && !c.Flags().Changed("tail") {
-				l.tail = -1
+				tail = "all"
+			}
+			if err := l.choose(since, until, status, tail, time.Now()); err != nil {
+				return err
 			}
 			if err := l.open(c.Context()); err != nil {
 				return err
@@ -78,23 +79,39 @@ func logsCommand(docker command.Cli) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "Go on with new requests")
-	cmd.Flags().IntVarP(&l.tail, "tail", "n", 100, "Number of requests to begin with; -1 for all, which is the default with --since")
-	cmd.Flags().StringVar(&since, "since", "", "Only requests since a time (2026-12-27T09:30:00Z), or of the last 10m or 2h")
+	cmd.Flags().StringVarP(&tail, "tail", "n", "100", "Number of requests to begin with, or all, which is the default with --since")
+	cmd.Flags().StringVar(&since, "since", "", "Only requests since a time (2026-12-27T09:30:00Z), or of the last 10m, 2h or 7d")
 	cmd.Flags().StringVar(&until, "until", "", "Only requests before such a time")
 	cmd.Flags().StringVar(&status, "status", "", "Only requests with these codes or classes, such as 404,5xx")
 	cmd.Flags().DurationVar(&l.filter.Slow, "slow", 0, "Only requests that took at least this long, such as 1s")
 	return cmd
 }
 
-func (l *logs) choose(since, until, status string, now time.Time) error {
-	var errs [4]error
+func (l *logs) choose(since, until, status, tail string, now time.Time) error {
+	var errs [6]error
 	l.filter.Since, errs[0] = parseTime("since", since, now)
 	l.filter.Until, errs[1] = parseTime("until", until, now)
 	l.filter.Statuses, errs[2] = httpview.ParseStatuses(status)
 	if l.filter.Slow < 0 {
 		errs[3] = errors.New("slow: want a duration such as 1s")
 	}
+	if !l.filter.Until.IsZero() && !l.filter.Since.Before(l.filter.Until) {
+		errs[4] = errors.New("until: want a time after that of --since")
+	}
+	l.tail, errs[5] = parseTail(tail)
 	return errors.Join(errs[:]...)
+}
+
+// parseTail returns a negative number for all.
+func parseTail(text string) (int, error) {
+	if text == "all" {
+		return -1, nil
+	}
+	n, err := strconv.Atoi(text)
+	if err != nil {
+		return 0, fmt.Errorf("tail: %.20q is not a number, or all", text)
+	}
+	return n, nil
 }
 
 // parseTime reads a time as docker logs does. One without a zone is local.
@@ -105,6 +122,9 @@ func parseTime(option, text string, now time.Time) (time.Time, error) {
 	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
 		return now.Add(-ago), nil
 	}
+	if days, err := strconv.ParseUint(strings.TrimSuffix(text, "d"), 10, 16); err == nil && strings.HasSuffix(text, "d") {
+		return now.AddDate(0, 0, -int(days)), nil
+	}
 	if seconds, err := strconv.ParseUint(text, 10, 32); err == nil {
 		return time.Unix(int64(seconds), 0), nil
 	}
@@ -113,7 +133,7 @@ func parseTime(option, text string, now time.Time) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf("%s: %.40q is not a time such as 2026-12-27T09:30:00Z, or a duration such as 10m or 48h", option, text)
+	return time.Time{}, fmt.Errorf("%s: %.40q is not a time such as 2026-12-27T09:30:00Z, or a duration such as 10m, 2h or 7d", option, text)
 }
 
 func (l *logs) open(ctx context.Context) error {
@@ -127,8 +147,12 @@ func (l *logs) open(ctx context.Context) error {
 	l.onDisk = status.Settings.LogSize > 0
 	service := l.filter.Service
 	routed := slices.ContainsFunc(status.Routes, func(r httpview.Route) bool { return r.Service == service })
-	if service != "" && !routed && !l.onDisk { // the log outlasts a service
-		return fmt.Errorf("no service %q has a route: skep http ls shows those that do", service)
+	if service != "" && !routed {
+		err := fmt.Errorf("no service %q has a route: skep http ls shows those that do", service)
+		if !l.onDisk {
+			return err
+		}
+		_, _ = fmt.Fprintln(l.docker.Err(), err) // the log outlasts a service, so it is read all the same
 	}
 	if !l.filter.Since.IsZero() && !l.onDisk {
 		_, _ = fmt.Fprintln(l.docker.Err(), "The nodes remember only their latest requests. To keep more: skep http enable --access-log 100MB")
