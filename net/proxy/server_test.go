@@ -265,7 +265,10 @@ func TestServer_GivesUpOnSlowClients(t *testing.T) {
 
 func TestServer_KnowsATaskThatAnswersNothing(t *testing.T) {
 	release := make(chan struct{})
-	route := pt.Route("a.test", "/", pt.Backend(t, func(http.ResponseWriter, *http.Request) { <-release }))
+	route := pt.Route("a.test", "/", pt.Backend(t, func(w http.ResponseWriter, _ *http.Request) {
+		<-release
+		fmt.Fprint(w, "done")
+	}))
 	s := serve(t, plain(route))
 	silent := func() bool { return s.Stats().Services[route.Service].Tasks[route.Backends[0].Addr()].Silent }
 	pt.Equal(t, "without a request", silent(), false)
@@ -273,6 +276,6 @@ func TestServer_KnowsATaskThatAnswersNothing(t *testing.T) {
 	fmt.Fprint(c, "GET / HTTP/1.1\r\nHost: a.test\r\n\r\n")
 	pt.Await(t, "it is silent", silent)
 	close(release)
-	pt.Equal(t, "the answer", c.answer()[:3], "200")
+	pt.Equal(t, "the answer", c.answer(), "done")
 	pt.Equal(t, "after the answer", silent(), false)
 }

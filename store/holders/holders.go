@@ -82,7 +82,12 @@ func Caveat(s *store.Snapshot, a *object.Address) string {
 	case !ok || len(Eligible(s, a)) < 2 || survivesAManager(s):
 		return ""
 	case manages(holder):
-		return "it cannot move if " + Name(holder) + " fails, because the swarm has no leader then; that needs three managers"
+		caveat := "it cannot move if " + Name(holder) + " fails, because the swarm has no leader then; that needs three managers"
+		servingWorker := func(n *object.Node) bool { return !manages(n) && sites.Runs(s, n) }
+		if slices.ContainsFunc(Eligible(s, a), servingWorker) {
+			caveat += "; if it is only for sites, remove it and add it again, and a worker holds it"
+		}
+		return caveat
 	case sites.Proxy(s) != nil && len(a.Constraints) == 0:
 		return "with fewer than three managers it is on a worker, where the sites outlive a manager; for the admin API, add an address with --constraint node.role==manager"
 	}

@@ -150,6 +150,7 @@ func TestCaveat_SaysWhenAnAddressCannotMove(t *testing.T) {
 		{nodes: "m1 w1", holder: "m1"}:                      "it cannot move if m1 fails",
 		{nodes: "m1 m2", holder: "m1"}:                      "it cannot move if m1 fails",
 		{nodes: "m1 w1", holder: "w1", proxy: "node.id!=x"}: "with fewer than three managers it is on a worker",
+		{nodes: "m1 w1", holder: "m1", proxy: "node.id!=x"}: "it cannot move if m1 fails, because the swarm has no leader then; that needs three managers; if it is only for sites",
 		{nodes: "m1 m2 m3", holder: "m1"}:                   "",
 		{nodes: "m1", holder: "m1"}:                         "",
 	} {
