@@ -118,7 +118,8 @@ func TestOptions_KeepAClientWithItsTask(t *testing.T) {
 			pt.Equal(t, fmt.Sprint(step.backends), pt.Get(c, "http://a.test/"), step.want)
 		}
 	}
-	pt.Equal(t, "others are spread", local(t).ask("GET /", "Host: a.test") != local(t).ask("GET /", "Host: a.test"), true)
+	first := local(t).ask("GET /", "Host: a.test")
+	pt.Equal(t, "others are spread", first != local(t).ask("GET /", "Host: a.test"), true)
 }
 
 func TestOptions_SpeakTLSToTasks(t *testing.T) {
