@@ -29,9 +29,9 @@ type outcomesOf struct {
 }
 
 // follow returns the outcomes for a service whose routes now lead to these addresses.
-func (old taskOutcomes) follow(serving map[netip.Addr]bool, now time.Time) taskOutcomes {
+func (all taskOutcomes) follow(serving map[netip.Addr]bool, now time.Time) taskOutcomes {
 	next := taskOutcomes{}
-	for addr, o := range old {
+	for addr, o := range all {
 		switch {
 		case o.left.IsZero() && !serving[addr]:
 			o.left = now
