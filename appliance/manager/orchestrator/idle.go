@@ -57,8 +57,8 @@ type idleSlots struct {
 	timers slotQueue
 
 	// toUpdate holds the slots with an outdated task that wait because of the update's
-	// parallelism. Its order must be the one in which [updater.Plan] chooses slots: first
-	// those without a running task, then by number.
+	// parallelism. Its order must be the one in which [updater.Plan] chooses slots: by
+	// [updater.Slot.Turn], then by number.
 	//
 	// Invariant: a slot is in toUpdate if and only if its idleSlot.updatePriority is not 0.
 	toUpdate slotQueue
@@ -84,12 +84,6 @@ type idleSlot struct {
 	// timer and updatePriority are the slot's priorities in timers and toUpdate, or 0.
 	timer, updatePriority int64
 }
-
-// Priorities in toUpdate. Replacing a task that does not run costs no availability, so it is first.
-const (
-	updateNotRunning = 1 + iota
-	updateRunning
-)
 
 // slotCounts is everything that a decision on one slot needs to know about the others. It
 // describes either a single slot or the sum of several.
@@ -198,10 +192,7 @@ func (idle *idleSlots) put(s *slot, now time.Time) {
 		idle.timers.add(s.SlotKey, entry.timer)
 	}
 	if s.update.Dirty {
-		entry.updatePriority = updateNotRunning
-		if s.update.Live {
-			entry.updatePriority = updateRunning
-		}
+		entry.updatePriority = s.update.Turn()
 		idle.toUpdate.add(s.SlotKey, entry.updatePriority)
 	}
 	if s.stays {

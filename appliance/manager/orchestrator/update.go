@@ -55,6 +55,9 @@ func (r *round) rollBack(reason string) {
 func (r *round) describe(s *slot) updater.Slot {
 	u := updater.Slot{Dirty: true, Live: s.running()}
 	for _, a := range s.attempts {
+		if a.wanted() && a.Status.Message == object.MessageFailsRequests {
+			u.Failing = true
+		}
 		if r.dirty(a.Task) {
 			continue
 		}

@@ -9,7 +9,9 @@
 package updater
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -38,8 +40,23 @@ type Slot struct {
 	Dirty bool
 	// Live: a task of the slot is running.
 	Live bool
+	// Failing: a task of the slot runs, and has failed its requests.
+	Failing bool
 	// New are the slot's tasks of the new revision, ended ones included, the oldest first.
 	New []*object.Task
+}
+
+// Turn orders the dirty slots, from 1. A task that fails its requests does harm while it stays, and a
+// slot without a running task loses nothing.
+func (s Slot) Turn() int64 {
+	switch {
+	case s.Failing:
+		return 1
+	case !s.Live:
+		return 2
+	default:
+		return 3
+	}
 }
 
 // Decision is the next step of an update.
@@ -100,13 +117,12 @@ func Paused(s *swarm.UpdateStatus) bool {
 // right task only if there are none.
 func Plan(svc *object.Service, slots []Slot, others Counts, now time.Time) Decision {
 	var dirty []int
-	for _, running := range []bool{false, true} { // slots without a running task first: they lose nothing
-		for i, s := range slots {
-			if s.Dirty && s.Live == running {
-				dirty = append(dirty, i)
-			}
+	for i, s := range slots {
+		if s.Dirty {
+			dirty = append(dirty, i)
 		}
 	}
+	slices.SortStableFunc(dirty, func(a, b int) int { return cmp.Compare(slots[a].Turn(), slots[b].Turn()) })
 	status := svc.UpdateStatus
 	if Paused(status) || (!Active(status) && len(dirty)+others.dirty == 0) {
 		return Decision{}

@@ -1,6 +1,7 @@
 package updater_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -263,5 +264,15 @@ func TestPlan_WaitsForAVerdictOnTheRequestsOfASite(t *testing.T) {
 		if (len(d.Replace) == 1) != c.goesOn || d.Rollback != c.rollback {
 			t.Errorf("%+v: %+v", c, d)
 		}
+	}
+}
+
+func TestPlan_ReplacesATaskThatFailsItsRequestsFirst(t *testing.T) {
+	svc := &object.Service{}
+	svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateRollbackStarted, StartedAt: &start}
+	svc.Spec.RollbackConfig = &swarm.UpdateConfig{Parallelism: 2}
+	slots := []updater.Slot{{Dirty: true, Live: true}, {Dirty: true}, {Dirty: true, Live: true, Failing: true}}
+	if d := updater.Plan(svc, slots, updater.Counts{}, at(1)); fmt.Sprint(d.Replace) != "[2 1]" {
+		t.Errorf("got %v", d.Replace)
 	}
 }
