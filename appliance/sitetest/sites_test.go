@@ -45,6 +45,8 @@ services:
 secrets:
   users: {file: users}
 `
+	// badRelease begins an update in Docker's default order. A variable and the service follow.
+	badRelease = "service update -d --no-resolve-image --update-order stop-first --update-failure-action rollback --rollback-monitor 1ms --env-add "
 	// private is a service of another stack, on a node that is never drained.
 	private = "service create -q -d --no-resolve-image --name private --constraint node.role==manager -e NAME=private " +
 		"-l skep.http.host=private.lan -l skep.http.port=8080 -l skep.http.tls=internal " +
@@ -181,6 +183,16 @@ func (r *rig) disturb() map[string][]string {
 		r.deployShop("8081")
 		r.await("^completed", func() string { return r.docker("service inspect -f {{.UpdateStatus.State}} shop_web") })
 	})
+	during("crashing", func() {
+		r.docker(badRelease + "CRASH=1 shop_web")
+		r.awaitRollback()
+	})
+	during("deaf", func() {
+		r.docker(badRelease + "HOST=127.0.0.1 shop_web")
+		r.await("listens on 127.0.0.1:8081 only", func() string { return r.docker("service ps --no-trunc shop_web") })
+		r.docker("service rollback -d shop_web")
+		r.awaitRollback()
+	})
 	during("drain", func() {
 		drained := strings.Fields(r.docker("service ps -f desired-state=running --format {{.Node}} shop_web"))
 		n := r.node(slices.Max(drained))
@@ -236,4 +248,9 @@ func (r *rig) checkConstraint() {
 		refused(ipv6(n), "http://relayed:8000/")
 		r.await(`^\[\]$`, func() string { return fmt.Sprint(proxies(r.tb, n)) })
 	}
+}
+
+func (r *rig) awaitRollback() {
+	r.tb.Helper()
+	r.await("^rollback_completed", func() string { return r.docker("service inspect -f {{.UpdateStatus.State}} shop_web") })
 }

@@ -38,7 +38,14 @@ func ofSites() []metric {
 		value: "NewRoute worst-ms", unit: "ms", figure: atMost(200),
 	}}
 	method := "POSTs to three nodes, on new and kept connections of HTTP/1.1 and HTTP/2"
-	for _, e := range [][2]string{{"update", "an update"}, {"drain", "a drain"}, {"kill", "`kill -9` of a node's process"}, {"upgrade", "an upgrade"}} {
+	for _, e := range [][2]string{
+		{"update", "an update"},
+		{"crashing", "an update of two replicas to an image that crashes"},
+		{"deaf", "one to an image that listens on 127.0.0.1"},
+		{"drain", "a drain"},
+		{"kill", "`kill -9` of a node's process"},
+		{"upgrade", "an upgrade"},
+	} {
 		all = append(all, metric{name: "failed requests in " + e[1], method: method, value: "SiteChanges " + e[0] + "-failed", unit: "requests", figure: atMost(0)})
 		method = "the same"
 	}

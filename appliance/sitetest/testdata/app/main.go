@@ -1,5 +1,5 @@
-// Command app is a web application for the tests of sites. It listens on the port in $PORT, and on port 9
-// for what must stay unreachable.
+// Command app is a web application for the tests of sites. It listens at $HOST and $PORT, and on port 9
+// for what must stay unreachable. With $CRASH it ends at once.
 package main
 
 import (
@@ -19,6 +19,9 @@ import (
 )
 
 func main() {
+	if os.Getenv("CRASH") != "" {
+		log.Fatal("this release is broken")
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
 	http.HandleFunc("/", page)
@@ -26,7 +29,7 @@ func main() {
 	http.HandleFunc("/stream", stream)
 	http.Handle("/socket", websocket.Handler(func(c *websocket.Conn) { _, _ = io.Copy(c, c) }))
 	go func() { log.Fatal(http.ListenAndServe(":9", nil)) }()
-	server := &http.Server{Addr: "0.0.0.0:" + cmp.Or(os.Getenv("PORT"), "8080"), Protocols: new(http.Protocols)}
+	server := &http.Server{Addr: cmp.Or(os.Getenv("HOST"), "0.0.0.0") + ":" + cmp.Or(os.Getenv("PORT"), "8080"), Protocols: new(http.Protocols)}
 	server.Protocols.SetHTTP1(true)
 	server.Protocols.SetUnencryptedHTTP2(true)
 	go func() { log.Print(server.ListenAndServe()) }()
