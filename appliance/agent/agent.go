@@ -55,7 +55,7 @@ type Controller interface {
 	// Prepare pulls the image and creates the container.
 	Prepare(ctx context.Context) error
 	// Start starts the task, and returns when it is healthy and serves its ports. Like Wait it may
-	// return a [taskerr.Running], and also [taskerr.ErrFinished].
+	// return a [taskerr.RunningError], and also [taskerr.ErrFinished].
 	Start(ctx context.Context) error
 	// Wait returns when the task has ended: nil if it succeeded, else a [taskerr.ExitError].
 	Wait(ctx context.Context) error

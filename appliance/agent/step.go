@@ -63,7 +63,7 @@ func step(ctx context.Context, t *object.Task, c Controller) (swarm.TaskStatus, 
 		return start(ctx, s, c)
 	case swarm.TaskStateRunning:
 		if err := c.Wait(ctx); err != nil {
-			if news, ok := errors.AsType[*taskerr.Running](err); ok {
+			if news, ok := errors.AsType[*taskerr.RunningError](err); ok {
 				s.Message, s.Err = news.Message, "" // the timestamp says since when it runs
 				return s, nil
 			}
@@ -78,7 +78,7 @@ func step(ctx context.Context, t *object.Task, c Controller) (swarm.TaskStatus, 
 // start is the step of a task that is starting.
 func start(ctx context.Context, s swarm.TaskStatus, c Controller) (swarm.TaskStatus, error) {
 	err, message := c.Start(ctx), "started"
-	switch news, runs := errors.AsType[*taskerr.Running](err); {
+	switch news, runs := errors.AsType[*taskerr.RunningError](err); {
 	case runs:
 		message = news.Message
 	case errors.Is(err, taskerr.ErrFinished):

@@ -44,7 +44,7 @@ func checkNamed(w *walk, site string) error {
 			}
 			var failed error
 			if failed, violation = w.visit(name, site); violation != nil {
-				return nil
+				return nil //nolint:nilerr // no waiting undoes it, and it is returned below
 			}
 			if failed != nil && len(w.naming(site, name)) == 0 {
 				verdict = violated(namedSites, "%v", failed)

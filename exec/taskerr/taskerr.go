@@ -35,7 +35,7 @@ var ErrUnfit = errors.New("this node cannot run it")
 // ErrFinished is the error of a task whose container has ended with 0 before the task was running.
 var ErrFinished = errors.New("its container has finished")
 
-// Running is no failure. It says that a task runs, and gives its status a message.
-type Running struct{ Message string }
+// RunningError is no failure. It says that a task runs, and gives its status a message.
+type RunningError struct{ Message string }
 
-func (r *Running) Error() string { return r.Message }
+func (r *RunningError) Error() string { return r.Message }

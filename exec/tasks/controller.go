@@ -202,7 +202,7 @@ func (c *Controller) unhealthy(ctx context.Context) error {
 
 // Wait blocks until the container ends: nil when it exited with 0, an
 // *taskerr.ExitError otherwise. A container that becomes unhealthy is stopped.
-// It returns early, with a *taskerr.Running, when the container serves other ports than it did.
+// It returns early, with a *taskerr.RunningError, when the container serves other ports than it did.
 func (c *Controller) Wait(ctx context.Context) error {
 	in, err := c.x.Containers.Inspect(ctx, c.name, false)
 	if err != nil {

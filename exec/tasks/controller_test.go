@@ -190,7 +190,7 @@ func TestStart_WaitsUntilTheTaskListens(t *testing.T) {
 }
 
 func runs(err error) bool {
-	_, news := errors.AsType[*taskerr.Running](err)
+	_, news := errors.AsType[*taskerr.RunningError](err)
 	return err == nil || news
 }
 

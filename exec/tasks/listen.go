@@ -142,7 +142,7 @@ func (c *Controller) announce(message string) error {
 		return nil
 	}
 	c.heard.message = message
-	return &taskerr.Running{Message: message}
+	return &taskerr.RunningError{Message: message}
 }
 
 // watchPorts looks at a running container that has not been seen to serve all of its ports, so that

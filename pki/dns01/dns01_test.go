@@ -126,8 +126,11 @@ func TestProviders_ChangeOneValueOfARecord(t *testing.T) {
 			change      func(context.Context, string, string) error
 			value, want string
 		}{
-			{p.Add, "one", `"one"`}, {p.Add, "two", `"one" "two"`}, {p.Add, "one", `"one" "two"`},
-			{p.Remove, "one", `"two"`}, {p.Remove, "one", `"two"`},
+			{p.Add, "one", `"one"`},
+			{p.Add, "two", `"one" "two"`},
+			{p.Add, "one", `"one" "two"`},
+			{p.Remove, "one", `"two"`},
+			{p.Remove, "one", `"two"`},
 		} {
 			err = step.change(t.Context(), record, step.value)
 			z.mu.Lock()

@@ -163,8 +163,8 @@ func (l *Log) Read(ctx context.Context, q Query, recent []proxy.Request) ([]prox
 }
 
 func (q *Query) appendMatches(found []proxy.Request, text string) []proxy.Request {
-	for line := range strings.Lines(text) {
-		line, whole := strings.CutSuffix(line, "\n")
+	for ended := range strings.Lines(text) {
+		line, whole := strings.CutSuffix(ended, "\n")
 		first, _, _ := strings.Cut(line, " ")
 		if nanos, _ := strconv.ParseInt(first, 10, 64); !whole || !q.Until.IsZero() && time.Unix(0, nanos).After(q.Until) {
 			continue
