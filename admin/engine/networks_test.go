@@ -292,7 +292,7 @@ func TestNetworks_BeforeAndAfterTheyAreAllocated(t *testing.T) {
 	}
 	m.allocate(t)
 	n := show()
-	if len(n.IPAM.Config) != 2 || n.IPAM.Config[0].Subnet.String() != "10.20.1.0/24" || n.Options["com.docker.network.driver.overlay.vxlanid_list"] != "4097" || len(n.Options) != 2 {
+	if len(n.IPAM.Config) != 2 || n.IPAM.Config[0].Subnet.String() != "10.20.1.0/24" || n.Options["com.docker.network.driver.overlay.vxlanid_list"] == "" || len(n.Options) != 2 {
 		t.Errorf("after: %+v", n)
 	}
 }

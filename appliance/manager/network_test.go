@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"skep/appliance/manager/allocator"
 	"skep/store"
 	"skep/store/object"
 )
@@ -42,7 +43,8 @@ func (w *world) cmdNetworks(ts *testscript.TestScript, _ []string) {
 	for n := range w.store.Snapshot().Networks.All() {
 		line := n.Spec.Name + " " + n.Problem
 		if n.IPAMOptions != nil {
-			line = fmt.Sprintf("%s %s via %s number %d", n.Spec.Name, n.IPAMOptions.Configs[0].Subnet, n.IPAMOptions.Configs[0].Gateway, n.VNI)
+			turn := n.VNI - allocator.StartVNI(w.store.Snapshot().Cluster().ID)
+			line = fmt.Sprintf("%s %s via %s turn %d", n.Spec.Name, n.IPAMOptions.Configs[0].Subnet, n.IPAMOptions.Configs[0].Gateway, turn)
 		}
 		if n.PendingDelete {
 			line += ", to go"

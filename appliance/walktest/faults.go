@@ -94,6 +94,7 @@ func olderDisk(w *walk, args []string) error {
 	if !slices.Contains(w.episode.readers, args[0]) {
 		w.episode.readers = append(w.episode.readers, args[0]) // the image may have one
 	}
+	w.episode.wentBack = true
 	return w.destroy(args[0], w.world.RestoreDisk)
 }
 

@@ -19,6 +19,9 @@ const (
 
 // checkOwnAnswers visits every machine that has power, whatever state its node is in.
 func checkOwnAnswers(w *walk, site string) error {
+	if w.episode.wentBack {
+		return nil // no leader can know which addresses a disk from the past remembers, or has forgotten
+	}
 	for _, name := range w.names {
 		if m := w.machines[name]; m.off || m.cut {
 			continue

@@ -3,6 +3,7 @@ package allocator
 import (
 	"cmp"
 	"crypto/sha256"
+	"encoding/binary"
 	"maps"
 	"net/netip"
 	"slices"
@@ -87,6 +88,7 @@ func survey(snap *store.Snapshot) *land {
 	l := &land{vnis: map[uint32]*object.Network{}, lastVNI: lastVNI}
 	if c := snap.Cluster(); c != nil {
 		l.pools, l.v6 = pools(c), UniqueLocal(c.ID)
+		l.lastVNI = StartVNI(c.ID) - 1
 	}
 	var newest *object.Network
 	for n := range snap.Networks.All() {
@@ -258,6 +260,13 @@ func called(n *object.Network) string {
 		return n.Spec.Name + ", which is being removed"
 	}
 	return n.Spec.Name
+}
+
+// StartVNI returns the VNI of a swarm's first network. Each swarm has its own, because a node of an
+// earlier swarm on the same machines may still send frames, for addresses that are in use again.
+func StartVNI(cluster string) uint32 {
+	sum := sha256.Sum256([]byte(cluster))
+	return firstVNI + binary.BigEndian.Uint32(sum[:])%(lastVNI/2)
 }
 
 // vni returns the VNI that the user chose, or the next free one. VNIs are allocated in

@@ -18,6 +18,9 @@ import (
 	"skep/store/storetest"
 )
 
+// start is the first number of the tests' swarm.
+var start = allocator.StartVNI("c")
+
 // netOf reads "name key=value ...": subnets with subnet=PREFIX[,range=PREFIX][,gateway=ADDR].
 func netOf(text string) *object.Network {
 	fields := strings.Fields(text)
@@ -60,7 +63,10 @@ func showNetwork(n *object.Network) string {
 	for _, c := range n.IPAMOptions.Configs {
 		out += fmt.Sprintf(" %s via %s", c.Subnet, c.Gateway)
 	}
-	return out + fmt.Sprintf(" number %d", n.VNI)
+	if _, wanted, _ := n.WantedVNI(); wanted {
+		return out + fmt.Sprintf(" number %d", n.VNI)
+	}
+	return out + fmt.Sprintf(" turn %d", n.VNI-start)
 }
 
 func TestPlan_Networks(t *testing.T) {
@@ -73,41 +79,41 @@ func TestPlan_Networks(t *testing.T) {
 	}{
 		{
 			name: "in turn", networks: []string{"a", "b", "c"},
-			want: []string{"a: 10.0.0.0/24 via 10.0.0.1 number 4096", "b: 10.0.1.0/24 via 10.0.1.1 number 4097", "c: 10.0.2.0/24 via 10.0.2.1 number 4098"},
+			want: []string{"a: 10.0.0.0/24 via 10.0.0.1 turn 0", "b: 10.0.1.0/24 via 10.0.1.1 turn 1", "c: 10.0.2.0/24 via 10.0.2.1 turn 2"},
 		},
 		{
 			name: "of the swarm's pools", cluster: object.Cluster{DefaultAddrPool: []string{"10.20.0.0/27", "10.30.0.0/16"}, SubnetSize: 27}, networks: []string{"a", "b"},
-			want: []string{"a: 10.20.0.0/27 via 10.20.0.1 number 4096", "b: 10.30.0.0/27 via 10.30.0.1 number 4097"},
+			want: []string{"a: 10.20.0.0/27 via 10.20.0.1 turn 0", "b: 10.30.0.0/27 via 10.30.0.1 turn 1"},
 		},
 		{
 			name: "no more", cluster: object.Cluster{DefaultAddrPool: []string{"10.20.0.0/24"}, SubnetSize: 24}, networks: []string{"a", "b"},
-			want: []string{"a: 10.20.0.0/24 via 10.20.0.1 number 4096", "b: address pools: no subnet is free"},
+			want: []string{"a: 10.20.0.0/24 via 10.20.0.1 turn 0", "b: address pools: no subnet is free"},
 		},
 		{
 			name: "not around a node", node: "10.0.0.7", networks: []string{"a"},
-			want: []string{"a: 10.0.1.0/24 via 10.0.1.1 number 4096"},
+			want: []string{"a: 10.0.1.0/24 via 10.0.1.1 turn 0"},
 		},
 		{
 			name: "as asked", networks: []string{"a subnet=10.0.0.0/25,gateway=10.0.0.126 subnet=10.9.0.0/16,range=10.9.5.0/24 vni=70000", "b"},
-			want: []string{"a: 10.0.0.0/25 via 10.0.0.126 10.9.0.0/16 via 10.9.0.1 number 70000", "b: 10.0.1.0/24 via 10.0.1.1 number 4096"},
+			want: []string{"a: 10.0.0.0/25 via 10.0.0.126 10.9.0.0/16 via 10.9.0.1 number 70000", "b: 10.0.1.0/24 via 10.0.1.1 turn 0"},
 		},
 		{
-			name: "asked for twice", networks: []string{"a subnet=10.9.0.0/24", "b subnet=10.9.0.128/25", "c vni=4096", "d vni=x"},
+			name: "asked for twice", networks: []string{"a subnet=10.9.0.0/24", "b subnet=10.9.0.128/25", fmt.Sprint("c vni=", start), "d vni=x"},
 			want: []string{
-				"a: 10.9.0.0/24 via 10.9.0.1 number 4096", "b: subnet 10.9.0.128/25 overlaps with one of network a",
-				"c: VXLAN ID 4096 is in use by network a", `d: VXLAN ID "x" is not a number from 1 to 16777215`,
+				"a: 10.9.0.0/24 via 10.9.0.1 turn 0", "b: subnet 10.9.0.128/25 overlaps with one of network a",
+				fmt.Sprintf("c: VXLAN ID %d is in use by network a", start), `d: VXLAN ID "x" is not a number from 1 to 16777215`,
 			},
 		},
 		{
 			name: "the first host is spoken for", networks: []string{"a subnet=10.9.0.0/24 aux=10.9.0.1"},
-			want: []string{"a: 10.9.0.0/24 via 10.9.0.2 number 4096"},
+			want: []string{"a: 10.9.0.0/24 via 10.9.0.2 turn 0"},
 		},
 		{
 			name: "both families", networks: []string{"a ipv6", "b ipv6 subnet=fd00:9::/64", "c ipv6"},
 			want: []string{
-				"a: 10.0.0.0/24 via 10.0.0.1 ULA::/64 via ULA::1 number 4096",
-				"b: fd00:9::/64 via fd00:9::1 10.0.1.0/24 via 10.0.1.1 number 4097",
-				"c: 10.0.2.0/24 via 10.0.2.1 ULA:1::/64 via ULA:1::1 number 4098",
+				"a: 10.0.0.0/24 via 10.0.0.1 ULA::/64 via ULA::1 turn 0",
+				"b: fd00:9::/64 via fd00:9::1 10.0.1.0/24 via 10.0.1.1 turn 1",
+				"c: 10.0.2.0/24 via 10.0.2.1 ULA:1::/64 via ULA:1::1 turn 2",
 			},
 		},
 		{
@@ -169,7 +175,7 @@ func TestPlan_NetworkGetsWhatAnotherLeaves(t *testing.T) {
 	})
 	step()
 	n, _ := s.Snapshot().Networks.Get("b")
-	if got, want := showNetwork(n), "b: 10.9.0.0/24 via 10.9.0.1 number 4097"; got != want {
+	if got, want := showNetwork(n), "b: 10.9.0.0/24 via 10.9.0.1 turn 1"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
@@ -197,14 +203,14 @@ func TestPlan_GivesNumbersInTurn(t *testing.T) {
 			t.Errorf("%s: got %d, want %d", when, got, want)
 		}
 	}
-	is("the first", next("a"), 4096)
-	is("the second", next("b"), 4097)
+	is("the first", next("a"), start)
+	is("the second", next("b"), start+1)
 	remove("b")
-	is("after one was removed", next("c"), 4098)
+	is("after one was removed", next("c"), start+2)
 	is("as asked for", next("d vni=9000"), 9000)
-	is("after one that was asked for", next("e"), 4099)
+	is("after one that was asked for", next("e"), start+3)
 	step = watch(t, s, allocator.New())
-	is("by another leader", next("f"), 4100)
+	is("by another leader", next("f"), start+4)
 }
 
 // A plan that was not written is made again as it was.
@@ -222,7 +228,7 @@ func TestPlan_GivesTheSameNumberAgain(t *testing.T) {
 		for _, o := range c.Update {
 			got = append(got, o.(*object.Network).VNI)
 		}
-		if diff := cmp.Diff([]uint32{4096, 4097}, got); diff != "" {
+		if diff := cmp.Diff([]uint32{start, start + 1}, got); diff != "" {
 			t.Errorf("numbers (-want +got):\n%s", diff)
 		}
 	}
@@ -473,5 +479,23 @@ func TestPlan_SlotsInTurn(t *testing.T) {
 	plan(t, s)
 	if n, _ := s.Snapshot().Nodes.Get("late"); n.Slot != 501 {
 		t.Errorf("the late node has slot %d, want the one that is free", n.Slot)
+	}
+}
+
+// A node of an earlier swarm may still send frames to the machines of this one.
+func TestPlan_GivesEachSwarmItsOwnNumbers(t *testing.T) {
+	given := map[uint32]bool{}
+	for i := range 20 {
+		s := storetest.New(t)
+		s.Write(t, func(tx *store.Tx) {
+			tx.Create(&object.Cluster{ID: fmt.Sprint("swarm", i)})
+			tx.Create(netOf("a"))
+		})
+		plan(t, s)
+		n, _ := s.Snapshot().Networks.Get("a")
+		if given[n.VNI] || n.VNI < 4096 || n.VNI > object.MaxVNI {
+			t.Errorf("swarm %d begins with %d", i, n.VNI)
+		}
+		given[n.VNI] = true
 	}
 }

@@ -165,7 +165,7 @@ func (l *life) createNetwork() {
 		n.Spec.IPAMOptions = &swarm.IPAMOptions{Configs: []swarm.IPAMConfig{c}}
 	}
 	if l.rng.IntN(4) == 0 {
-		n.Spec.DriverConfiguration = &swarm.Driver{Options: map[string]string{object.OptionVNI: fmt.Sprint(4096 + l.rng.IntN(3))}}
+		n.Spec.DriverConfiguration = &swarm.Driver{Options: map[string]string{object.OptionVNI: fmt.Sprint(start + l.rng.Uint32N(3))}}
 	}
 	l.write(func(tx *store.Tx) { tx.Create(n) })
 }
