@@ -209,7 +209,7 @@ func (t *term) follow(ctx context.Context) error {
 					o.addState(outbox{swarm: peers, nodes: moved, assign: ch.All})
 				})
 				if ch.All {
-					t.endIfRemoved(ch.Snapshot, node)
+					t.endIfRemoved(node)
 				}
 			}
 		}
@@ -243,7 +243,7 @@ func (t *term) changed(prev, snap *store.Snapshot, k store.Key) {
 				t.wake(node, func(o *outbox) { o.ipsec = true })
 			}
 		}
-		t.endIfRemoved(snap, k.ID)
+		t.endIfRemoved(k.ID)
 		t.repeatReplica(snap, k.ID)
 	default:
 	}
@@ -256,8 +256,9 @@ func (t *term) wake(node string, do func(*outbox)) {
 }
 
 // endIfRemoved ends the session of a node that was removed from the swarm.
-func (t *term) endIfRemoved(snap *store.Snapshot, node string) {
-	if _, ok := snap.Nodes.Get(node); ok {
+func (t *term) endIfRemoved(node string) {
+	// The state that the loop has reached may be from before the node joined and registered.
+	if _, ok := t.cfg.Store.Snapshot().Nodes.Get(node); ok {
 		return
 	}
 	delete(t.clocks, node)
