@@ -307,8 +307,13 @@ func (g cgroup) settle(file, value, want string) error {
 	if g.name == "-" {
 		read = "cgroup.events"
 	}
-	for end := time.Now().Add(ready); ; time.Sleep(time.Millisecond) {
-		if err := os.WriteFile(filepath.Join(g.dir, file), []byte(value), 0); err != nil {
+	for try, end := 1, time.Now().Add(ready); ; time.Sleep(time.Millisecond) {
+		written := value
+		// With cgroup v1, a process that waits for a frozen one cannot freeze until that has run again.
+		if try++; value == "FROZEN" && try%200 == 0 {
+			written = "THAWED"
+		}
+		if err := os.WriteFile(filepath.Join(g.dir, file), []byte(written), 0); err != nil {
 			return err
 		}
 		text, err := os.ReadFile(filepath.Join(g.dir, read))
