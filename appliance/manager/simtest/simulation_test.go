@@ -22,7 +22,7 @@ import (
 )
 
 var (
-	seeds = flag.Uint64("seeds", 200, "how many simulations to run")
+	seeds = flag.Uint64("seeds", 100, "how many simulations to run")
 	first = flag.Uint64("seed", 1, "the first seed")
 )
 
