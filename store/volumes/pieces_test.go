@@ -70,6 +70,7 @@ func TestPromotions(t *testing.T) {
 		onA     = object.Volume{Home: "a", Epoch: 1}
 		behind  = object.Volume{Home: "a", Epoch: 1, Error: "behind"}
 		down    = states{"a": swarm.NodeStateDown}
+		copied  = object.Volume{Home: "a", Epoch: 1, Error: "behind", Doubt: object.DoubtBehind, Copies: []object.VolumeCopy{{Node: "b", Taken: 8}}}
 	)
 	for name, c := range map[string]struct {
 		v      object.Volume
@@ -88,6 +89,8 @@ func TestPromotions(t *testing.T) {
 		"and what went on from that, beside a copy":  {v: object.Volume{Home: "a", Epoch: 1, Error: "behind", Doubt: object.DoubtBehind}, pieces: pieces{image, missed, tainted, heir}, want: "heir kept"},
 		"and at a higher epoch":                      {v: object.Volume{Home: "a", Epoch: 2, Error: "behind", Doubt: object.DoubtBehind}, pieces: pieces{joined, standby}, want: "standby copy"},
 		"unless a user prefers it":                   {v: behind, pieces: pieces{image, standby}, choice: volumes.Choice{Node: "a"}, want: "image home"},
+		"it is not proposed while the copy is down":  {v: copied, states: states{"b": swarm.NodeStateDown}, pieces: pieces{image}, want: "bring that node back"},
+		"but can be chosen then":                     {v: copied, states: states{"b": swarm.NodeStateDown}, pieces: pieces{image}, choice: volumes.Choice{Node: "a"}, want: "image home"},
 		"a missing directory cannot be chosen":       {v: behind, pieces: pieces{standby}, choice: volumes.Choice{Node: "a"}, want: "has no whole copy"},
 		"a copy that is held back is proposed":       {v: onA, pieces: pieces{home, held}, want: "held copy"},
 		"agreeing with the home restarts nothing":    {v: onA, pieces: pieces{home, held}, choice: volumes.Choice{Node: "a"}, want: "home ."},

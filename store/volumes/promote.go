@@ -60,7 +60,22 @@ func Promotions(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 	if best[0].Stays(s) && !needsData(s, v, pieces) {
 		return nil, refuse("that is the data which volume %s has now", v.Name)
 	}
+	if node := absentWitness(s, v); node != "" && best[0].isHomeOf(v) && want.Node == "" && len(want.Data) == 0 {
+		return nil, refuse("the data of volume %s on %s is not its newest, and %s has a copy but is not up: bring that node back, or go on without its data by --node %[2]s",
+			v.Name, NodeName(s, v.Home), NodeName(s, node))
+	}
 	return best, nil
+}
+
+// absentWitness returns a node that is not up, and whose copy may be why v's home is known to be behind.
+func absentWitness(s *store.Snapshot, v *object.Volume) string {
+	for _, c := range v.Copies {
+		_, member := s.Nodes.Get(c.Node)
+		if v.Doubt == object.DoubtBehind && c.Taken != 0 && !c.Ahead && member && !Up(s, c.Node) {
+			return c.Node
+		}
+	}
+	return ""
 }
 
 // promotable refuses a promotion that is not needed, or that would leave two writers.

@@ -94,6 +94,8 @@ func (c commands) explainPromotion(now time.Time, p volumeview.Promotion) {
 	for _, o := range p.Others {
 		if !o.Recorded {
 			c.say("  Not chosen: %s on %s (%s).", o.ID, o.Node, summary(now, o))
+		} else if !o.Taken.IsZero() {
+			c.say("  %s does not answer, and has a copy that is %s old.", o.Node, volumeview.Age(now, o.Taken))
 		}
 	}
 }
