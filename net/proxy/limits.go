@@ -11,6 +11,8 @@ import (
 
 const (
 	maxHeader = 32 << 10
+	// spareFiles are kept for other services where a low limit of open files is reached first.
+	spareFiles = 400
 	// The limits of an HTTP/2 connection: its streams, and the bytes of bodies that it may send ahead.
 	maxStreams       = 100
 	connectionWindow = 1 << 20
@@ -26,6 +28,8 @@ type Limits struct {
 	// Memory is the number of bytes in use from which new connections and requests are refused. At
 	// a third more, every connection that sends something is closed.
 	Memory uint64
+	// Files is the number of files that the process may open, or 0 if that is not known.
+	Files int
 
 	Header    time.Duration // for a handshake, and for the header of a request
 	Idle      time.Duration // between two requests
@@ -104,9 +108,15 @@ func (g *gate) leave(c *client) {
 
 func (g *gate) count() int { return int(g.open.Load()) }
 
-// crowded reports whether three quarters of the connections, the requests or the memory are in use.
+// crowded reports whether three quarters of the connections, the requests or the memory are in use,
+// or nearly all files.
 func (s *Server) crowded() bool {
 	l := &s.limits
+	// A connection with a request or a websocket has a second one, to its task.
+	files := s.conns.count() + int(s.requests.Load()) + s.sessions.count()
+	if l.Files > 0 && files > l.Files-min(l.Files/4, spareFiles) {
+		return true
+	}
 	return s.conns.count() > l.Connections/4*3 || s.requests.Load() > int64(l.Requests/4*3) || s.memory.read() > l.Memory/4*3
 }
 

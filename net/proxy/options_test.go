@@ -235,6 +235,18 @@ func TestServer_KeepsRoomForOtherSites(t *testing.T) {
 	pt.Equal(t, "afterwards", local(t).upgrade("chat.test"), "101")
 }
 
+func TestServer_KeepsFilesForOtherSites(t *testing.T) {
+	b := pt.Backend(t, echoSocket)
+	s := serve(t, plain(pt.Route("chat.test", "/", b), pt.Route("shop.test", "/", b)), func(l *proxy.Limits) { l.Requests, l.Files = 400, 160 })
+	open := 0
+	for open < 100 && local(t).upgrade("chat.test") == "101" {
+		open++
+	}
+	pt.Equal(t, "websockets", open, 60)
+	contains(t, "another site", local(t).ask("GET /", "Host: shop.test"), "shop.test/")
+	contains(t, "troubles", fmt.Sprint(s.Troubles()), "share 1 chat.test/")
+}
+
 func TestForward_GivesARequestThatCrashesATaskToNoOther(t *testing.T) {
 	var crashes atomic.Int64
 	route := pt.Route("a.test", "/")

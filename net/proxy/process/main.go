@@ -77,8 +77,10 @@ func run(ctx context.Context, root string) error {
 	}
 	ctx, end := context.WithCancel(ctx)
 	defer end()
+	limits := proxy.DefaultLimits()
+	limits.Files = fileLimit()
 	c := &child{
-		server: proxy.NewServer(proxy.DefaultLimits()), end: end, served: sockets{}, waiting: sockets{},
+		server: proxy.NewServer(limits), end: end, served: sockets{}, waiting: sockets{},
 	}
 	c.tidy = time.AfterFunc(tidyDelay, func() {
 		if c.server.Stats().Connections < tidyConnections {

@@ -39,6 +39,13 @@ func restrictThread() error {
 	}
 }
 
+// fileLimit returns how many files the process may open, or 0 if the kernel does not say.
+func fileLimit() int {
+	var files syscall.Rlimit
+	_ = syscall.Getrlimit(unix.RLIMIT_NOFILE, &files)
+	return int(min(files.Cur, openFiles))
+}
+
 // dropPrivileges leaves the process without root, capabilities and files.
 func dropPrivileges(root string) error {
 	var files syscall.Rlimit

@@ -53,6 +53,7 @@ func BenchmarkProxyWebsockets(b *testing.B) {
 	_, anonymous := resident(pid)
 	b.ReportMetric(float64(working), "websockets")
 	b.ReportMetric(anonymous, "MiB")
+	b.Logf("this process may open %d files", fileLimit())
 }
 
 // openWebsocket returns nil if it is refused.
@@ -65,6 +66,7 @@ func openWebsocket(b *testing.B, from net.IP) net.Conn {
 	b.Cleanup(func() { c.Close() })
 	fmt.Fprintf(c, "GET / HTTP/1.1\r\nHost: chat.test\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nCookie: %s\r\n\r\n", strings.Repeat("c", 700))
 	if line, _ := bufio.NewReader(c).ReadString('\n'); !strings.Contains(line, " 101 ") {
+		c.Close()
 		return nil
 	}
 	return c
