@@ -26,7 +26,7 @@ func ofProxy() []metric {
 	})
 	all = append(all, metric{
 		name: "idle websockets over TLS", method: "on one node, while another site answers; each then carries a message",
-		value: "ProxyWebsockets websockets", unit: "websockets", figure: atLeast(10000),
+		value: "ProxyWebsockets websockets", unit: "websockets", figure: atLeast(10000), why: whyWebsockets,
 	}, metric{name: "memory with those websockets", method: "anonymous memory", value: "ProxyWebsockets MiB", unit: "MiB"})
 	return append(all, ofSites()...)
 }

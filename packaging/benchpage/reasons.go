@@ -21,6 +21,7 @@ const (
 	whyVolumeCopy = "The copy itself is faster than rsync: see Copies of volumes. The rest is the way through the leader, with two TLS connections. Here all three nodes share the same cores."
 	whyLongPause  = "The task itself takes ten times as long to rewrite its files when it stops, and the last round looks at each of ten times as many files."
 	whyProxyRSS   = "The proxy runs from the node's binary, whose pages are nearly all of its resident set. The node has the same pages, so the machine keeps them once."
+	whyWebsockets = "A websocket takes two files. Where a process may open only 20,000, as on the measured machine, the proxy keeps the last 400 for other sites."
 	whyOverlay    = "The overlay is the kernel's VXLAN, with a bridge and a veth pair at each end."
 	whyMesh       = "The routing mesh is in the kernel: a further hop with NAT and, for a remote task, VXLAN. Here all hops share the same cores."
 )
