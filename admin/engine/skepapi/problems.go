@@ -86,7 +86,8 @@ func factsOf(s *store.Snapshot, id string) *serviceFacts {
 	}
 	troubled := map[store.SlotKey]bool{}
 	for t := range s.Tasks.By(store.ByService, id) {
-		if t.Status.State != swarm.TaskStateRunning || t.Status.Message == object.MessageFailsRequests {
+		servesBadly := t.Status.Message == object.MessageFailsRequests || object.InDoubt(t.Status)
+		if t.Status.State != swarm.TaskStateRunning || servesBadly {
 			troubled[store.SlotOf(t)] = true
 		}
 	}

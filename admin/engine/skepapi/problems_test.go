@@ -1,0 +1,41 @@
+package skepapi
+
+import (
+	"testing"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store"
+	"skep/store/object"
+	"skep/store/storetest"
+)
+
+func TestFactsOf_HasTheRunningTasksThatAnUpdateWaitsForOrHasFailed(t *testing.T) {
+	for name, c := range map[string]struct {
+		status swarm.TaskStatus
+		want   int
+	}{
+		"one that serves":             {swarm.TaskStatus{Message: "started"}, 0},
+		"one that answers nothing":    {swarm.TaskStatus{Message: "started", Err: object.ErrorSilent}, 1},
+		"one that fails its requests": {swarm.TaskStatus{Message: object.MessageFailsRequests}, 1},
+	} {
+		s := storetest.New(t)
+		var spec swarm.ServiceSpec
+		spec.Name = "web"
+		spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(1))}
+		spec.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "web"}
+		var id string
+		s.Write(t, func(tx *store.Tx) {
+			svc := store.CreateService(tx, spec, nil)
+			svc.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}
+			id = svc.ID
+		})
+		svc, _ := s.Snapshot().Services.Get(id)
+		task := &object.Task{ID: "task", ServiceID: id, SpecVersion: svc.SpecVersion, Slot: 1, DesiredState: swarm.TaskStateRunning, Status: c.status}
+		task.Status.State = swarm.TaskStateRunning
+		s.Write(t, func(tx *store.Tx) { tx.Create(task) })
+		if got := len(factsOf(s.Snapshot(), id).tasks); got != c.want {
+			t.Errorf("%s: the facts have %d tasks, want %d", name, got, c.want)
+		}
+	}
+}
