@@ -30,7 +30,7 @@ type Certificate struct {
 	Error   string
 	Failing int64
 	Order   ACMEOrder
-	// Asked is when a user asked for a renewal, until an attempt has begun.
+	// Asked is when a user asked for a renewal, until an attempt has ended.
 	Asked int64 `cbor:",omitempty" format:"4"`
 }
 

@@ -17,7 +17,7 @@ func (r *round) emptied(v *object.Volume, home *dir) string {
 		return ""
 	}
 	witness := r.fullCopy(v)
-	// A user who has just chosen empty data has seen all but the standby copies in the prompt.
+	// Only a standby copy outweighs a user's choice of this data.
 	if justChosen := rules.Chosen(r.snap, v) && !home.Found; !justChosen {
 		witness = cmp.Or(witness, r.fullFirstCopy(v), r.formerFiles(v))
 	}
