@@ -39,7 +39,7 @@ func step(ctx context.Context, t *object.Task, c Controller) (swarm.TaskStatus, 
 			return keepState(s, err), errAgain
 		}
 		message := "shutdown"
-		if s.Message == object.MessageServesSome || s.Message == object.MessageServesNone {
+		if object.LacksPorts(s) {
 			message = s.Message // the leader asks no more of its successor
 		}
 		return end(ctx, s, swarm.TaskStateShutdown, message, c), nil

@@ -11,6 +11,7 @@ import (
 	"skep/exec/taskerr"
 	"skep/store/errkind"
 	"skep/store/object"
+	"skep/store/pace"
 )
 
 // The interval of looks at a starting container grows from listenFirst to listenLast. That of
@@ -40,8 +41,8 @@ type hearing struct {
 
 // messageOf returns what a task's status says of its ports.
 func messageOf(t *object.Task) string {
-	if m := t.Status.Message; m == object.MessageServesSome || m == object.MessageServesNone {
-		return m
+	if object.LacksPorts(t.Status) {
+		return t.Status.Message
 	}
 	return messageStarted
 }
@@ -77,10 +78,8 @@ func (c *Controller) awaitServing(ctx context.Context, healthy bool) error {
 		if left > 0 {
 			wait = min(wait, left)
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err = pace.Pause(ctx, wait); err != nil {
+			return err
 		}
 	}
 }

@@ -118,13 +118,8 @@ func (b *Book) Rests(a netip.Addr, now time.Time) bool {
 
 // Take allocates the next free address of the spans, which must all be of one family.
 // If all free addresses are in quarantine, it allocates the one whose quarantine ends
-// first.
-func (b *Book) Take(spans []Span, now time.Time) (netip.Addr, error) {
-	return b.TakeExcept(spans, nil, now)
-}
-
-// TakeExcept is [Book.Take] without some addresses.
-func (b *Book) TakeExcept(spans []Span, barred map[netip.Addr]bool, now time.Time) (netip.Addr, error) {
+// first. It never allocates one that is barred.
+func (b *Book) Take(spans []Span, barred map[netip.Addr]bool, now time.Time) (netip.Addr, error) {
 	// One of this many addresses is neither in use nor in quarantine.
 	left := uint64(len(b.held) + len(b.resting) + len(barred) + 1)
 	total := uint64(0)

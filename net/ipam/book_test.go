@@ -63,11 +63,11 @@ func TestBook_SearchWrapsAroundSpans(t *testing.T) {
 	b := ipam.NewBook()
 	spans := []ipam.Span{span("10.0.0.1", "10.0.0.2"), span("10.9.0.1", "10.9.0.1")}
 	for _, want := range []string{"10.0.0.1", "10.0.0.2", "10.9.0.1"} {
-		if got, err := b.Take(spans, now); err != nil || got.String() != want {
+		if got, err := b.Take(spans, nil, now); err != nil || got.String() != want {
 			t.Fatalf("got %s, %v; want %s", got, err, want)
 		}
 	}
-	if _, err := b.Take(spans, now); !errors.Is(err, errdefs.ErrResourceExhausted) {
+	if _, err := b.Take(spans, nil, now); !errors.Is(err, errdefs.ErrResourceExhausted) {
 		t.Fatalf("got %v from a network that is full", err)
 	}
 	second := netip.MustParseAddr("10.0.0.2")
@@ -81,7 +81,7 @@ func TestBook_SearchWrapsAroundSpans(t *testing.T) {
 	}
 	// There is no other: they need not rest on.
 	for _, want := range []netip.Addr{second, first} {
-		if got, err := b.Take(spans, now.Add(2*time.Second)); err != nil || got != want {
+		if got, err := b.Take(spans, nil, now.Add(2*time.Second)); err != nil || got != want {
 			t.Fatalf("got %s, %v; want the one that has rested longest, %s", got, err, want)
 		}
 	}
@@ -121,7 +121,7 @@ func FuzzBook(f *testing.F) {
 				mine = mine[1:]
 				continue
 			}
-			got, err := b.Take([]ipam.Span{hosts}, now)
+			got, err := b.Take([]ipam.Span{hosts}, nil, now)
 			if err != nil {
 				if uint64(len(mine)) < hosts.Len() {
 					t.Fatalf("nothing is free of %d with %d held", hosts.Len(), len(mine))

@@ -9,6 +9,11 @@ const (
 	MessageServesNone = "started, but it listens on none of its ports"
 )
 
+// LacksPorts reports whether a status has one of those messages.
+func LacksPorts(s swarm.TaskStatus) bool {
+	return s.Message == MessageServesSome || s.Message == MessageServesNone
+}
+
 // MessageFailsRequests is the status message of a running task that an update counts as failed,
 // because it answers with server errors. Its error has the numbers.
 const MessageFailsRequests = "started, but it fails its requests"

@@ -1,10 +1,12 @@
 package api
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
@@ -20,6 +22,14 @@ const Local = "skep-local"
 // NodeFlag adds the flag for the node that a command is for.
 func NodeFlag(cmd *cobra.Command, node *string) {
 	cmd.Flags().StringVar(node, "node", "", "Another node of the swarm, through this manager")
+}
+
+// Agrees asks a question at the terminal, and reports whether the answer is yes.
+func Agrees(docker command.Cli, question string) bool {
+	_, _ = fmt.Fprint(docker.Err(), question+" [y/N] ")
+	answer, _ := bufio.NewReader(docker.In()).ReadString('\n') // the end of the input means no
+	answer = strings.ToLower(strings.TrimSpace(answer))
+	return answer == "y" || answer == "yes"
 }
 
 // PromptSecret reads a line from the terminal without showing it.

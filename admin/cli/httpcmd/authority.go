@@ -1,7 +1,6 @@
 package httpcmd
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -69,9 +68,7 @@ func postChange(ctx context.Context, docker command.Cli, change httpview.Change,
 			return errors.New("nothing was changed: " + api.Printable(refusal.Text))
 		}
 		what := api.Printable(strings.TrimSuffix(refusal.Text, ": "+httpview.Unconfirmed))
-		_, _ = fmt.Fprintf(docker.Err(), "WARNING: %s.\nReplace them? [y/N] ", what)
-		answer, _ := bufio.NewReader(docker.In()).ReadString('\n') // the end of the input means no
-		if answer = strings.ToLower(strings.TrimSpace(answer)); answer != "y" && answer != "yes" {
+		if !api.Agrees(docker, "WARNING: "+what+".\nReplace them?") {
 			return errors.New("nothing was changed")
 		}
 		change.Replace = true

@@ -5,7 +5,6 @@
 package volumecmd
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -75,9 +74,7 @@ func (c commands) confirm(question string, yes bool) error {
 	if !c.docker.In().IsTerminal() {
 		return errors.New("nothing was changed: the input is not a terminal; use --yes to confirm")
 	}
-	_, _ = fmt.Fprint(c.docker.Err(), question+" [y/N] ")
-	answer, _ := bufio.NewReader(c.docker.In()).ReadString('\n')
-	if answer = strings.ToLower(strings.TrimSpace(answer)); answer != "y" && answer != "yes" {
+	if !api.Agrees(c.docker, question) {
 		return errors.New("nothing was changed")
 	}
 	return nil

@@ -43,11 +43,10 @@ func (r *round) awaitsHandover(t *object.Task) string {
 	if !ok || object.Over(old) || !object.Ended(old.DesiredState) {
 		return ""
 	}
-	_, endIsUnheard := r.withheld.absent[old.NodeID]
-	known := slices.ContainsFunc(slices.Collect(maps.Values(r.withheld.absent)), func(since time.Time) bool { return !old.CreatedAt.After(since) })
-	if endIsUnheard {
+	if _, endIsUnheard := r.withheld.absent[old.NodeID]; endIsUnheard {
 		return ""
 	}
+	known := slices.ContainsFunc(slices.Collect(maps.Values(r.withheld.absent)), func(since time.Time) bool { return !old.CreatedAt.After(since) })
 	for _, n := range old.Networks {
 		s, why := r.site(n.ID)
 		if why == "" && (known || s.Spec.Ingress) && r.isScarce(s) {

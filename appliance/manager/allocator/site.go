@@ -93,7 +93,7 @@ func (r *round) take(s *site, f *family, service string) (netip.Prefix, string) 
 	}
 	if !f.full {
 		barred := r.withheld.from(s.ID, service)
-		a, err := s.book.TakeExcept(f.spans, barred, r.now)
+		a, err := s.book.Take(f.spans, barred, r.now)
 		if err == nil {
 			r.ledger.gave(claim{s.ID, a})
 			return f.prefix(a), ""

@@ -62,9 +62,10 @@ func (w *withheld) resume(snap *store.Snapshot, now time.Time) {
 		}
 	}
 	w.seeNodes(snap)
+	hasRecords := stores(snap)
 	for t := range snap.Tasks.All() {
 		// Where the records tell, only the last minute is missing from them.
-		recorded := stores(snap) && now.Sub(t.UpdatedAt) > ipam.Quarantine
+		recorded := hasRecords && now.Sub(t.UpdatedAt) > ipam.Quarantine
 		if object.Over(t) && !recorded {
 			w.release(t, t.UpdatedAt)
 		}

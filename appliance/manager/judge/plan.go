@@ -101,7 +101,7 @@ func (tr *trial) verdicts(proxies []httpview.Traffic) (changed []object.Object) 
 func (tr *trial) verdict(t *object.Task, f finding, unvisited bool) (message, why string) {
 	message = t.Status.Message
 	// Such a message says which ports it serves, and its successor will need that.
-	namesPorts := message == object.MessageServesSome || message == object.MessageServesNone
+	namesPorts := object.LacksPorts(t.Status)
 	switch {
 	case f.fails() && object.InDoubt(t.Status):
 		// Not at the first look: a fault that all tasks share reaches one of them first.
