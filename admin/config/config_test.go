@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"skep/admin/config"
+	"skep/store/needs"
 )
 
 const full = `hostname: mgr1
@@ -225,6 +226,7 @@ f:1:37: swarm.labels.d: is a list; want a string (put it in quotes)`},
 }
 
 func TestParse_RefusesBombsQuickly(t *testing.T) {
+	needs.NoRace(t, "the detector takes ten times the processor time")
 	laughs := "a: &a [x,x,x,x,x,x,x,x,x]\n"
 	for c := 'b'; c < 'z'; c++ {
 		laughs += string(c) + ": &" + string(c) + " [" + strings.Repeat("*"+string(c-1)+",", 9) + "]\n"

@@ -82,8 +82,12 @@ func TestAgent_HandsNetworksOnAndSaysWhatIsProgrammed(t *testing.T) {
 			t.Fatalf("handed over: %+v, keys %v", now, keys)
 		}
 		a.NetworksApplied(wire.NetworksApplied{Networks: 6})
-		a.NetworksApplied(wire.NetworksApplied{Networks: 7, IPsecKeys: 3}) // only the last counts
-		if got := m.receive(c).NetworksApplied; !reflect.DeepEqual(got, &wire.NetworksApplied{Networks: 7, IPsecKeys: 3}) {
+		a.NetworksApplied(wire.NetworksApplied{Networks: 7, IPsecKeys: 3})
+		got := m.receive(c).NetworksApplied
+		if got != nil && got.Networks == 6 { // the session may have sent the first before the second replaced it
+			got = m.receive(c).NetworksApplied
+		}
+		if !reflect.DeepEqual(got, &wire.NetworksApplied{Networks: 7, IPsecKeys: 3}) {
 			t.Errorf("told %+v", got)
 		}
 		// What no manager says ends the session; the next begins anew, and what was
