@@ -83,7 +83,7 @@ func AppendRecord(text []byte, writer string, n int) []byte {
 
 // ledger is what the writers have reported, and what the operator has agreed to lose.
 type ledger struct {
-	writers  []*writer // in the order of their starts
+	writers  []*writer // in the order in which they were started, or settled on
 	consents []*consent
 }
 
@@ -134,7 +134,7 @@ func (l *ledger) open(x *writer, sum string, lastLine []string) error {
 	return err
 }
 
-// latest returns the writer of a volume that has started last, or nil.
+// latest returns the writer of a volume that was last started or settled on, or nil.
 func (l *ledger) latest(volume string) *writer {
 	for _, x := range slices.Backward(l.writers) {
 		if x.volume == volume {
@@ -177,6 +177,8 @@ func (l *ledger) settle(serving *writer) {
 		}
 	}
 	l.consents = slices.DeleteFunc(l.consents, func(c *consent) bool { return c.volume == serving.volume })
+	// A writer that started later may have been stopped in favour of this one.
+	l.writers = append(slices.DeleteFunc(l.writers, func(x *writer) bool { return x == serving }), serving)
 }
 
 // mark is how many records each writer had acknowledged at some time.

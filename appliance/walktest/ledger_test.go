@@ -125,6 +125,15 @@ func TestLedger_AHintMayChooseBetweenDivergedData(t *testing.T) {
 	}
 }
 
+func TestLedger_AnEpisodeMayEndWithTheEarlierOfTwoWriters(t *testing.T) {
+	h := newHistory(t)
+	first := h.run(record{}, 10)
+	h.run(record{first, 4}, 3)
+	if h.settle(first); h.latest("v") != first {
+		t.Errorf("the volume is taken to end with %v, want %v", h.latest("v").last(), first.last())
+	}
+}
+
 func TestLedger_FindsAHoleInTheRecords(t *testing.T) {
 	h := newHistory(t)
 	x := h.run(record{}, 5)
