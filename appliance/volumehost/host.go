@@ -95,6 +95,11 @@ func (h *Host) Confirm(_ context.Context, ref volumerpc.Ref, seen volumerpc.Seen
 
 // Close implements [volumerpc.Node]. It does not wait for the work that it cancels.
 func (h *Host) Close(_ context.Context, ref volumerpc.Ref) error {
+	if home, err := h.Volumes.Find(volumes.Ref(ref), volumes.Home); err == nil {
+		if err = h.mayGiveAway(home); err != nil {
+			return err
+		}
+	}
 	err := h.Volumes.Close(volumes.Ref(ref))
 	if err == nil {
 		h.lanes.cancel(ref.ID, mirroring, errSuperseded)

@@ -89,6 +89,7 @@ func pair(t *testing.T) (c *volumerpc.Client, a, b *machine) {
 	for _, name := range []string{"a", "b"} {
 		store, err := volumes.Open(volumes.Config{Dir: t.TempDir(), Logger: logger})
 		must(t, err)
+		store.Trust(true) // these tests have no leader that confirms homes
 		m := &machine{Store: store, freeze: func(context.Context) error { return nil }}
 		m.host, nodes[name] = &volumehost.Host{Volumes: store, Containers: m, Logger: logger}, m
 		t.Cleanup(func() { m.host.Stop() })
@@ -196,7 +197,7 @@ func TestClose_CancelsASnapshot(t *testing.T) {
 			t.Fatalf("got %+v", list)
 		}
 	}
-	must(t, err, c.Close(ctx, "a", at(1)))
+	must(t, err, c.Confirm(ctx, "a", at(1), volumerpc.Seen{Lineage: list.Held[0].Lineage}), c.Close(ctx, "a", at(1)))
 	if err = <-ended; !errdefs.IsAborted(err) {
 		t.Errorf("got %v", err)
 	}

@@ -1,6 +1,7 @@
 package volumehost_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -8,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/containerd/errdefs"
 
 	"skep/appliance/volumehost"
 	"skep/appliance/volumerpc"
@@ -23,6 +26,7 @@ func (m *machine) restart(t *testing.T, dir string) {
 	m.host.Stop()
 	store, err := volumes.Open(volumes.Config{Dir: dir, Logger: m.host.Logger})
 	must(t, err)
+	store.Trust(true)
 	m.Store, m.host = store, &volumehost.Host{Volumes: store, Containers: m, Logger: m.host.Logger}
 }
 
@@ -56,6 +60,31 @@ func TestReceive_RefusesAnOlderDisk(t *testing.T) {
 		t.Error("the last round of a move has succeeded")
 	}
 	b.copyHas(t, "friday")
+}
+
+// The leader may not have noticed the restart yet. A copy or a backup of an older disk would take
+// the place of a newer one, and would raise the instant by which that disk is recognised.
+func TestRestartedHome_GivesNothingAwayUntilItIsConfirmed(t *testing.T) {
+	c, a, b := pair(t)
+	a.restart(t, a.Dir())
+	a.Trust(false)
+	before := a.Held()[0]
+	_, backup := c.Backup(t.Context(), "a", backupRequest(t))
+	for name, err := range map[string]error{
+		"a live round":    copyTo(t, c, volumerpc.Live),
+		"a standby round": copyTo(t, c, volumerpc.Instant),
+		"a backup":        backup,
+		"a move":          c.Close(t.Context(), "a", at(1)),
+	} {
+		if !errdefs.IsUnavailable(err) || !errors.Is(err, volumerpc.ErrUnconfirmed) {
+			t.Errorf("%s: got %v, want to be told to try later", name, err)
+		}
+	}
+	if after := a.Held()[0]; after != before {
+		t.Fatalf("the home has changed from %+v to %+v", before, after)
+	}
+	must(t, c.Confirm(t.Context(), "a", at(1), volumerpc.Seen{Lineage: before.Lineage}), copyTo(t, c, volumerpc.Instant))
+	b.copyHas(t, "first")
 }
 
 func TestReceive_HoldsBackACopyThatWouldLoseMostFiles(t *testing.T) {

@@ -85,11 +85,23 @@ func (h *Host) onHome(ctx context.Context, ref volumerpc.Ref, role volumes.Role,
 	}
 	return h.lanes.run(ctx, ref.ID, l, l == sending, func(ctx context.Context) error {
 		home, err := h.Volumes.Find(volumes.Ref(ref), role)
+		if err == nil {
+			err = h.mayGiveAway(home)
+		}
 		if err != nil {
 			return err
 		}
 		return work(ctx, home)
 	})
+}
+
+// mayGiveAway refuses to copy, back up or close a home that the leader has not compared with its
+// copies. The leader asks for that only if it has not yet noticed that this node has restarted.
+func (h *Host) mayGiveAway(home volumes.Held) error {
+	if home.Role == volumes.Home && !h.Volumes.Confirmed(home) {
+		return errkind.Errorf(volumerpc.ErrUnconfirmed, "the leader has not yet confirmed that no other node has newer data of volume %s", home.Name)
+	}
+	return nil
 }
 
 // Receive implements [volumerpc.Node].

@@ -4,8 +4,8 @@
 // decided on, and a node refuses one that its disk contradicts, so a request of a former leader
 // that arrives late does no harm. Every request can be repeated. One that is interrupted leaves
 // the disk as it was before or as it is after, except for a copy that was not whole anyway.
-// An error of the kind errdefs.ErrUnavailable means that the node was not reached, or that the
-// connection broke.
+// An error of the kind errdefs.ErrUnavailable means that the node was not reached, that the
+// connection broke, or that the node has restarted and its home is not confirmed yet.
 package volumerpc
 
 import (

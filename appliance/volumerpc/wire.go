@@ -74,15 +74,19 @@ type reply struct {
 	Error, Kind string `json:",omitzero"`
 }
 
-// kindEnding is the kind of a request that ended because the node does. Nothing else that a node
-// says is [errdefs.ErrUnavailable], which is kept for a node that was not reached.
+// kindEnding is the kind of a request that ended because the node does. Only that and
+// [ErrUnconfirmed] are [errdefs.ErrUnavailable], which is kept for what passes with a restart.
 const kindEnding = "ending"
+
+// ErrUnconfirmed is the kind of a request that a home refuses until [Nodes.Confirm] has succeeded.
+var ErrUnconfirmed = errkind.Errorf(errdefs.ErrUnavailable, "the home is not confirmed")
 
 // kinds are the kinds of errors that cross a link, in the order in which they are tried.
 var kinds = []struct {
 	name string
 	err  error
 }{
+	{"unconfirmed", ErrUnconfirmed},
 	{"precondition", errdefs.ErrFailedPrecondition},
 	{"conflict", errdefs.ErrConflict},
 	{"aborted", errdefs.ErrAborted},

@@ -2,6 +2,7 @@ package volumes
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -138,6 +139,9 @@ func (j *job) backup(ctx context.Context) (effect, error) {
 	if err == nil {
 		req.Progress = j.progress
 		made, err = j.nodes.Backup(ctx, j.node, req)
+	}
+	if errors.Is(err, volumerpc.ErrUnconfirmed) {
+		return nil, err // nothing was tried, and the backup is still due when the home is confirmed
 	}
 	if req.Mend && made != nil || isDamage(err) {
 		noteAfter, _ = j.lookAtTarget(ctx, req.Repository, object.BackupStatus{Last: made, Proved: before.Proved})

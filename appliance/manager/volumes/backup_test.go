@@ -184,6 +184,14 @@ func TestGone_IsSetUntilTheBackupsAreBack(t *testing.T) {
 	}
 }
 
+func TestBackup_IsNoFailureWhileTheHomeIsUnconfirmed(t *testing.T) {
+	r, v := backedUp(t, 4, func(*object.Volume) {})
+	j := &job{step: step{action: backup, ref: refOf(v), node: "a"}, nodes: &replying{err: volumerpc.ErrUnconfirmed}, snap: r.snap, v: v}
+	if e, err := j.perform(t.Context()); e != nil || err == nil {
+		t.Errorf("the record changes: %t, and the error is %v", e != nil, err)
+	}
+}
+
 func TestDamage_ThatIsNotMendedStays(t *testing.T) {
 	r, v := backedUp(t, 4, func(v *object.Volume) { v.Backup.Damage, v.Backup.DamageFound = "a pack has changed", 1 })
 	whole := object.Backup{ID: "whole", Series: "id", Size: 1e6}

@@ -3,6 +3,9 @@ package volumes
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -110,6 +113,11 @@ func (j *job) activate(ctx context.Context) (effect, error) {
 }
 
 func (j *job) drop(ctx context.Context) (effect, error) {
+	if j.trustsHome {
+		if err := j.checkHome(ctx); err != nil {
+			return nil, err
+		}
+	}
 	err := j.nodes.Drop(ctx, j.node, j.ref, j.role)
 	if err == nil || j.passing(err) {
 		return nil, err
@@ -119,6 +127,25 @@ func (j *job) drop(ctx context.Context) (effect, error) {
 			v.Error = rules.NodeName(j.snap, j.node) + " cannot delete it: " + text(err)
 		}
 	}, err
+}
+
+// checkHome fails unless the home is still confirmed. Its last inventory may be a minute old, and a
+// node can return with an older disk too quickly to be missed.
+func (j *job) checkHome(ctx context.Context) error {
+	limited, cancel := context.WithTimeout(ctx, surveyTimeout)
+	defer cancel()
+	inventory, err := j.nodes.List(limited, j.v.Home)
+	if err != nil {
+		return fmt.Errorf("ask the home: %w", err)
+	}
+	confirmed := func(h volumerpc.Held) bool {
+		open := h.Role == volumerpc.Home || h.Role == volumerpc.Closed
+		return h.ID == j.v.ID && h.Epoch == j.v.Epoch && open && !h.Unconfirmed
+	}
+	if !slices.ContainsFunc(inventory.Held, confirmed) {
+		return errors.New("the home has changed since its last inventory")
+	}
+	return nil
 }
 
 // forMove returns the effect of a step of a move: the given one, or the end of the move.

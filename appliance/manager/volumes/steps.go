@@ -37,6 +37,8 @@ type step struct {
 	move string
 	// terms are those of a backup or a verification: see termsOf.
 	terms string
+	// trustsHome is set if the directory is given up because the home has its data.
+	trustsHome bool
 	// seen is the home that is to be confirmed.
 	seen volumerpc.Seen
 }
@@ -55,11 +57,17 @@ func (r *round) steps() (steps []step) {
 	for _, id := range slices.Sorted(maps.Keys(r.dirs)) {
 		for _, d := range r.dirs[id] {
 			if a := r.tidy(r.byID[id], &d); a != "" {
-				steps = append(steps, step{action: a, ref: d.Ref, node: d.node, role: d.Role})
+				steps = append(steps, tidyStep(a, r.byID[id], &d))
 			}
 		}
 	}
 	return steps
+}
+
+// tidyStep returns the step that does with a directory what tidy has decided. v may be nil.
+func tidyStep(a action, v *object.Volume, d *dir) step {
+	lives := v != nil && !v.Removing
+	return step{action: a, ref: d.Ref, node: d.node, role: d.Role, trustsHome: lives && d.Whole() && d.Role != volumerpc.Unpacked}
 }
 
 // work returns the steps that a record asks for.
