@@ -27,13 +27,13 @@ import (
 var enabled = flag.Bool("migrate", false, "run the tests of skep migrate with dockerd")
 
 // runDockerd listens where Docker does, in the machine's own /run. The machine also gets its own
-// /var/lib, for the journal, and its own /opt, which the daemon writes to. Forwarding is on
-// before it starts, whatever the test's own machine has: otherwise it sets the policy of FORWARD to DROP.
+// /var/lib, for the journal, and its own /opt, which the daemon writes to. Forwarding is off
+// before it starts, as after a boot, so it sets the policy of FORWARD to DROP.
 const runDockerd = `
 [ "$(readlink -f /var/run)" = /run ] && [ ! -e /run/docker.sock ]
 mount -t tmpfs tmpfs /opt
 mount -t tmpfs tmpfs /var/lib
-echo 1 >/proc/sys/net/ipv4/ip_forward
+echo 0 >/proc/sys/net/ipv4/ip_forward
 echo '{"deprecated-key-path": "'$1/key.json'"}' >"$1/daemon.json"
 PATH=$SKEP_DOCKERD_PATH exec dockerd --config-file "$1/daemon.json" --data-root "$1/docker" --insecure-registry "$2" \
 	-H unix:///run/docker.sock -H "unix://$1/docker.sock" >"$1/dockerd.log" 2>&1`

@@ -90,6 +90,8 @@ type Attach struct {
 	ranges []ipam.Range
 	names  func(map[string]*dns.Network)
 	events func(events.Message)
+	// besideDocker is the path of [besideDockerFile].
+	besideDocker string
 
 	// defining is held while networks are made, repaired or removed; locked before all others.
 	defining    sync.Mutex
@@ -130,8 +132,9 @@ func Open(ctx context.Context, c Config) (*Attach, error) {
 	a := &Attach{
 		name: c.Name, log: c.Logger, scope: c.Scope, ranges: c.Ranges, names: c.Names, events: c.Publish, confinement: confinement{ask: c.Confined},
 		definitions: local.Store(filepath.Join(c.Dir, "local")), networks: map[string]*nodeNetwork{},
-		store:  recordStore{filepath.Join(c.RunDir, "attach"), filepath.Join(c.RunDir, "netns")},
-		filter: make(chan *filter, 1), removing: make(chan struct{}, 1),
+		besideDocker: filepath.Join(c.Dir, besideDockerFile),
+		store:        recordStore{filepath.Join(c.RunDir, "attach"), filepath.Join(c.RunDir, "netns")},
+		filter:       make(chan *filter, 1), removing: make(chan struct{}, 1),
 		records: map[string]*record{}, busy: map[string]chan struct{}{}, ports: publish.NewPorts(),
 	}
 	if err := a.open(ctx, c); err != nil {
@@ -222,7 +225,7 @@ func (a *Attach) Destroy(ctx context.Context) error {
 		return err
 	}
 	defer func() { a.filter <- f }()
-	return errors.Join(f.conn.Delete(nft.IPv4, a.local.Table), a.bridge.Remove())
+	return errors.Join(f.conn.Delete(nft.IPv4, a.local.Table), guest{a}.leave(f.conn), a.bridge.Remove())
 }
 
 // Attachment returns the attachment of an endpoint.

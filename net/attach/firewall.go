@@ -62,6 +62,10 @@ func (a *Attach) Firewall(ctx context.Context) (problem string, err error) {
 	if time.Since(a.lastProbe.at) < probeEvery && (a.lastProbe.problem == "" || generation == a.lastProbe.generation) {
 		return a.lastProbe.problem, nil
 	}
+	// Docker may have started since the last repair. If this fails, the probe names the chain that blocks.
+	if err = (guest{a}).repair(ctx); err != nil {
+		a.log.WarnContext(ctx, "did not add the node's chain to iptables", "err", err)
+	}
 	closed, err := a.probe(ctx, c, gates)
 	if err != nil {
 		return "", fmt.Errorf("look for a firewall: %w", err)

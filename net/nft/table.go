@@ -6,7 +6,7 @@
 // reads the kernel's table into such a value, so that it can be compared with the
 // wanted one as text. [Conn.Apply] changes the kernel's table to a given value in one
 // transaction: packets see either the old table or the new one. No other table is
-// touched.
+// touched, except by [Conn.SetGuest].
 //
 // The package has only the statements that Skep uses. It does not know what the rules
 // are for.

@@ -1,0 +1,147 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package nft
+
+import (
+	"bytes"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+)
+
+// The table and the chain in which iptables-nft filters forwarded packets.
+const (
+	iptablesFilter  = "filter"
+	iptablesForward = "FORWARD"
+)
+
+// Iptables is the table filter of iptables-nft, for one family. Skep is a guest there: it may
+// have one chain, and one rule at the end of FORWARD that jumps to it.
+type Iptables struct {
+	// Drops is set if the policy of FORWARD is to drop.
+	Drops bool
+
+	table  *nftables.Table
+	chains []string
+}
+
+// Iptables reads the chains of that table. It has none if it does not exist.
+func (c *Conn) Iptables(f Family) (Iptables, error) {
+	t := Iptables{table: kernelTable(f, iptablesFilter)}
+	chains, err := list(c, func() ([]*nftables.Chain, error) { return c.c.ListChainsOfTableFamily(f.kernel()) })
+	if err != nil {
+		return t, fmt.Errorf("list chains: %w", err)
+	}
+	for _, k := range chains {
+		if k.Table.Name != iptablesFilter {
+			continue
+		}
+		t.chains = append(t.chains, k.Name)
+		if k.Name == iptablesForward {
+			t.Drops = k.Policy != nil && *k.Policy == nftables.ChainPolicyDrop
+		}
+	}
+	return t, nil
+}
+
+// Has reports whether the table has a chain.
+func (t Iptables) Has(chain string) bool { return slices.Contains(t.chains, chain) }
+
+func (c *Conn) rulesOf(t Iptables, chain string) ([]*nftables.Rule, error) {
+	if !t.Has(chain) {
+		return nil, nil
+	}
+	rules, err := list(c, func() ([]*nftables.Rule, error) { return c.c.GetRules(t.table, &nftables.Chain{Name: chain}) })
+	if err != nil {
+		return nil, fmt.Errorf("read chain %s of iptables: %w", chain, err)
+	}
+	return rules, nil
+}
+
+// Mentions reports whether a rule of the table names a device whose name begins with prefix.
+func (c *Conn) Mentions(t Iptables, prefix string) (bool, error) {
+	names := func(e expr.Any) bool {
+		compared, ok := e.(*expr.Cmp)
+		return ok && bytes.HasPrefix(compared.Data, []byte(prefix))
+	}
+	for _, chain := range t.chains {
+		rules, err := c.rulesOf(t, chain)
+		if err != nil {
+			return false, err
+		}
+		if slices.ContainsFunc(rules, func(r *nftables.Rule) bool { return slices.ContainsFunc(r.Exprs, names) }) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// SetGuest gives the table the chain, and the jump to it. It writes nothing if both are there. A
+// chain without rules is removed.
+func (c *Conn) SetGuest(t Iptables, guest Chain) error {
+	if len(guest.Rules) == 0 && !t.Has(guest.Name) {
+		return nil
+	}
+	forward, err := c.rulesOf(t, iptablesForward)
+	if err != nil {
+		return err
+	}
+	have, err := c.rulesOf(t, guest.Name)
+	if err != nil {
+		return err
+	}
+	jump := Rule{}.Jump(guest.Name)
+	jumps := slices.DeleteFunc(forward, func(r *nftables.Rule) bool { return !sameRule(r, jump) })
+	if len(guest.Rules) > 0 && len(jumps) == 1 && slices.EqualFunc(have, guest.Rules, sameRule) {
+		return nil
+	}
+	for _, r := range jumps {
+		if err = c.c.DelRule(r); err != nil {
+			return err
+		}
+	}
+	chain := c.c.AddChain(&nftables.Chain{Name: guest.Name, Table: t.table})
+	c.c.FlushChain(chain)
+	for _, r := range guest.Rules {
+		c.c.AddRule(&nftables.Rule{Table: t.table, Chain: chain, Exprs: r.exprs})
+	}
+	if len(guest.Rules) == 0 {
+		c.c.DelChain(chain)
+	} else {
+		c.c.AddRule(&nftables.Rule{Table: t.table, Chain: &nftables.Chain{Name: iptablesForward}, Exprs: jump.exprs})
+	}
+	if err = c.flush(); err != nil {
+		return fmt.Errorf("write chain %s of iptables: %w", guest.Name, err)
+	}
+	return nil
+}
+
+// sameRule ignores counters, which iptables-restore adds to every rule.
+func sameRule(have *nftables.Rule, want Rule) bool {
+	exprs := slices.DeleteFunc(slices.Clone(have.Exprs), func(e expr.Any) bool {
+		_, counts := e.(*expr.Counter)
+		return counts
+	})
+	return reflect.DeepEqual(exprs, want.exprs)
+}
+
+// IfPattern limits a rule to packets that came in by a device. As in iptables, a "+" at the end of
+// the pattern stands for any rest of the name.
+func (r Rule) IfPattern(pattern string) Rule { return r.pattern(expr.MetaKeyIIFNAME, pattern) }
+
+// OutPattern does the same for the device by which packets leave.
+func (r Rule) OutPattern(pattern string) Rule { return r.pattern(expr.MetaKeyOIFNAME, pattern) }
+
+func (r Rule) pattern(key expr.MetaKey, pattern string) Rule {
+	name, isPrefix := bytes.CutSuffix([]byte(pattern), []byte("+"))
+	if !isPrefix {
+		name = append(name, 0)
+	}
+	return r.with(&expr.Meta{Key: key, Register: reg}, &expr.Cmp{Op: expr.CmpOpEq, Register: reg, Data: name})
+}
+
+// Return continues in the chain that has jumped to this one.
+func (r Rule) Return() Rule { return r.with(&expr.Verdict{Kind: expr.VerdictReturn}) }
