@@ -24,6 +24,7 @@ import (
 type options struct {
 	from, journalDir    string
 	homes, targets, via map[string]string
+	leftData            []string
 	timeout             time.Duration
 }
 
@@ -75,6 +76,7 @@ func subcommand(cli command.Cli, use, short string, run func(*session, context.C
 	}
 	if name == "plan" || name == "prepare" || name == "move" {
 		flags.StringToStringVar(&o.homes, "volume", nil, "VOLUME=NODE: the node with the right data, if several have the volume")
+		flags.StringArrayVar(&o.leftData, "leave", nil, "SERVICE:PATH: do without the data at this path, which does not move")
 	}
 	if name == "move" || name == "back" {
 		cmd.Args = dockercli.RequiresMinArgs(1)

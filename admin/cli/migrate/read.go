@@ -139,7 +139,7 @@ type state struct {
 
 // read makes the plan. Without withSkep it asks only Docker.
 func (s *session) read(ctx context.Context, withSkep bool) (st *state, err error) {
-	st = &state{Input: plan.Input{Homes: s.homes, Targets: s.targets, Unreached: s.unreached(ctx)}}
+	st = &state{Input: plan.Input{Homes: s.homes, Leave: s.leftData, Targets: s.targets, Unreached: s.unreached(ctx)}}
 	if st.Docker, err = s.readDocker(ctx); err != nil {
 		return nil, err
 	}

@@ -57,34 +57,19 @@ func (g *Group) checkMachine(in Input, m Machine) {
 		g.refuse("the volumes need %s on %s, which has room for %s", units.HumanSize(float64(need)), m.Node.Description.Hostname, units.HumanSize(float64(m.Room)))
 	}
 	for _, c := range m.Docker {
-		g.checkContainer(m, in.Docker.Hostname(m.DockerNode), c)
+		g.checkContainer(in, m, in.Docker.Hostname(m.DockerNode), c)
 	}
 }
 
-func (g *Group) checkContainer(m Machine, host string, c machine.SurveyedContainer) {
+func (g *Group) checkContainer(in Input, m Machine, host string, c machine.SurveyedContainer) {
 	i := slices.IndexFunc(g.Services, func(s Service) bool { return s.Spec.Name == c.Service })
 	for _, path := range sortedKeys(c.Volumes) {
 		name := c.Volumes[path]
 		switch {
 		case i >= 0 && !slices.ContainsFunc(namedVolumes(g.Services[i].Spec), func(named mount.Mount) bool { return named.Source == name }):
-			g.noteAnonymous(c.Service, path)
+			g.leavesAnonymous(in, c.Service, path)
 		case i < 0 && slices.ContainsFunc(g.Volumes, func(v Volume) bool { return v.Name == name && v.Node == m.DockerNode }):
 			g.refuse("container %s on %s has volume %s: stop it", c.Name, host, name)
-		}
-	}
-}
-
-func (g *Group) noteAnonymous(service, path string) {
-	g.note("service %s has an anonymous volume at %s, which is not copied: Docker deletes it with the task, as in every update", service, path)
-}
-
-func (p *Plan) noteJobVolumes(job swarm.ServiceSpec) {
-	for _, m := range namedVolumes(job) {
-		moves := func(g Group) bool {
-			return slices.ContainsFunc(g.Volumes, func(v Volume) bool { return v.Name == m.Source })
-		}
-		if !slices.ContainsFunc(p.Groups, moves) {
-			p.note("volume %s of job %s is not copied", m.Source, job.Name)
 		}
 	}
 }

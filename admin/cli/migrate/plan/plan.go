@@ -25,6 +25,8 @@ type Input struct {
 	Skep *Skep
 	// Homes has the host name of the node that the user has chosen for a volume.
 	Homes map[string]string
+	// Leave has the data that the user does without, each as SERVICE:PATH.
+	Leave []string
 	// Targets has the host name of Skep's node for each of Docker's, in a move to other machines.
 	Targets map[string]string
 	// Unreached says why the command cannot work with the Docker of a machine in such a move, by its ID.
@@ -126,12 +128,8 @@ func Make(in Input) Plan {
 	for _, services := range grouped(in) {
 		p.Groups = append(p.Groups, newGroup(in, services))
 	}
-	for _, s := range in.Docker.Services {
-		if isJob(s.Spec) {
-			p.note("job %s stays in Docker, because creating it would run it again: the next deployment creates it in Skep", s.Spec.Name)
-			p.noteJobVolumes(s.Spec)
-		}
-	}
+	p.noteStaying(in)
+	p.noteContainers(in)
 	return p
 }
 
@@ -170,7 +168,7 @@ func bonds(in Input, spec swarm.ServiceSpec) []string {
 }
 
 func grouped(in Input) (groups [][]swarm.Service) {
-	left := slices.DeleteFunc(slices.Clone(in.Docker.Services), func(s swarm.Service) bool { return isJob(s.Spec) })
+	left := slices.DeleteFunc(slices.Clone(in.Docker.Services), in.Docker.stays)
 	slices.SortFunc(left, byName)
 	for len(left) > 0 {
 		group := []swarm.Service{left[0]}

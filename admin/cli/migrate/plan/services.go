@@ -44,6 +44,12 @@ func (g *Group) checkService(in Input, s swarm.Service) {
 	for _, m := range c.Mounts {
 		g.checkMount(in, name, m)
 	}
+	if ended, _ := in.Docker.ended(s); ended > 0 {
+		g.refuse("some tasks of service %s have ended, and would run again: wait for the others, or remove it", name)
+	}
+	if node := g.Services[len(g.Services)-1].held(in.Docker); node != "" {
+		g.note("service %s writes to a path of %s, and gets a constraint that keeps it there", name, in.Docker.Hostname(node))
+	}
 	g.checkEngineLabels(in, s.Spec)
 }
 
@@ -106,12 +112,14 @@ func (g *Group) checkMount(in Input, service string, m mount.Mount) {
 	switch {
 	case isDockerSocket(m):
 		g.note("service %s mounts %s in place of Docker's socket: change that in its stack file, too", service, skepSocket)
+	case writesToMachine(m) && in.remote():
+		g.leaves(in, service, m.Target, "data in "+m.Source+", which does not move to other machines", "Put it into a volume without options")
 	case m.Type == mount.TypeBind && in.remote():
 		g.note("service %s has a bind mount of %s, which does not move to other machines: provide it there before the move", service, m.Source)
 	case m.Type == mount.TypeBind && in.Docker.Root != "" && strings.HasPrefix(path.Clean(m.Source)+"/", in.Docker.Root+"/"):
 		g.note("service %s goes on mounting %s, which is Docker's", service, m.Source)
 	case m.Type == mount.TypeVolume && m.Source == "":
-		g.noteAnonymous(service, m.Target)
+		g.leavesAnonymous(in, service, m.Target)
 	case m.Type == mount.TypeCluster, m.Type == mount.TypeImage, m.Type == mount.TypeNamedPipe:
 		g.refuse("service %s: mounts of the type %s are not supported", service, m.Type)
 	}
@@ -154,6 +162,12 @@ func ForSkep(d Docker, s Service, nodes map[string]swarm.Node, ids IDs, pin stri
 	}
 	if p := task.Placement; p != nil {
 		p.Constraints = slices.DeleteFunc(p.Constraints, func(text string) bool { return text == pin })
+	}
+	if node := (Service{Spec: spec, Nodes: s.Nodes}).held(d); node != "" {
+		task.Placement = cmp.Or(task.Placement, &swarm.Placement{})
+		task.Placement.Constraints = append(task.Placement.Constraints, "node.id=="+node)
+	}
+	if p := task.Placement; p != nil {
 		for i, text := range p.Constraints {
 			p.Constraints[i] = rewritten(d, text, nodes)
 		}
@@ -179,9 +193,12 @@ func rewritten(d Docker, constraint string, nodes map[string]swarm.Node) string 
 }
 
 // ForDocker returns the spec with which a service returns, and the constraint that it has gained,
-// if any. Docker would otherwise start it on any node, with an empty or old volume.
+// if any. Docker would otherwise start it on any node, with an empty or old volume or directory.
 func (g *Group) ForDocker(s Service) (spec swarm.ServiceSpec, pin string) {
 	spec = clone(s.Spec)
+	if node := s.bound(); node != "" {
+		pin = "node.id==" + node
+	}
 	for _, v := range g.Volumes {
 		if !v.PerNode && slices.Contains(v.Users, spec.Name) {
 			pin = "node.id==" + v.Node

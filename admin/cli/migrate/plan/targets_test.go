@@ -48,9 +48,12 @@ func TestMake_ForOtherMachines(t *testing.T) {
 		{name: "architecture", refusal: "a is aarch64 and x is amd64", change: func(in *Input) { in.Docker.Nodes[0].Description.Platform.Architecture = "aarch64" }},
 		{name: "a taken name", refusal: "Skep has a volume pg on x", change: onA(machine.SurveyedVolume{InDocker: true, Plain: true, InSkep: true})},
 		{name: "no room", refusal: "need 101B on x", change: onA(machine.SurveyedVolume{InDocker: true, Plain: true, Size: 101})},
-		{name: "a bind mount", note: "bind mount of /srv, which does not move", change: func(in *Input) { *pg(in) = mount.Mount{Type: mount.TypeBind, Source: "/srv", Target: "/srv"} }},
+		{name: "a bind mount", note: "bind mount of /srv, which does not move", change: func(in *Input) {
+			*pg(in) = mount.Mount{Type: mount.TypeBind, Source: "/srv", Target: "/srv", ReadOnly: true}
+		}},
 		{name: "a volume that binds", note: "a local path or disk does not move", change: func(in *Input) {
 			withDriver("local", map[string]string{"type": "none", "o": "bind", "device": "/srv"})(in)
+			pg(in).ReadOnly = true
 			onA(machine.SurveyedVolume{InDocker: true})(in)
 		}},
 		{name: "a port", note: "addresses of the new machines", change: func(in *Input) {

@@ -17,7 +17,7 @@ type Volume struct {
 	Users      []string
 	// Size is 0 if no node of Skep has measured it.
 	Size int64
-	// PerNode is set for the volume of a global service, which stays a local volume. The others
+	// PerNode is set if each node's tasks have their own data, which stays a local volume. The others
 	// become volumes of the swarm, with the option shared if several tasks may write.
 	PerNode, Shared bool
 }
@@ -49,12 +49,15 @@ type use struct {
 	// declared is set if a mount has options, such as those of NFS, and bare if one has none.
 	declared, bare     bool
 	global, replicated bool
+	// allowed has, for each user, the nodes that meet its constraints.
+	allowed map[string][]string
 	// writers counts the tasks that may write at a time.
 	writers uint64
 }
 
 func (u *use) add(d Docker, s Service, m mount.Mount) {
 	u.users = with(u.users, s.Spec.Name)
+	u.allowed[s.Spec.Name] = d.allowed(s.Spec)
 	u.running = distinct(u.running, s.Nodes)
 	u.past = distinct(u.past, d.nodesOf(s.ID, false))
 	var driver mount.Driver
@@ -95,7 +98,7 @@ func (g *Group) addVolumes(in Input) {
 	for _, s := range g.Services {
 		for _, m := range namedVolumes(s.Spec) {
 			if uses[m.Source] == nil {
-				uses[m.Source] = &use{name: m.Source}
+				uses[m.Source] = &use{name: m.Source, allowed: map[string][]string{}}
 			}
 			uses[m.Source].add(in.Docker, s, m)
 		}
@@ -125,9 +128,36 @@ func (g *Group) addVolume(in Input, u *use) {
 		g.refuse("volume %s is mounted by a global service and by a replicated one, and such volumes are not copied", u.name)
 	case in.Skep != nil && slices.Contains(in.Skep.Volumes, u.name):
 		g.refuse("Skep has a volume %s already: remove it if you don't need its data", u.name)
+	case len(u.pinnedTo()) > 1 && in.Homes[u.name] == "":
+		g.note("volume %s stays a local volume on each of %s, where constraints hold its services", u.name, describe(in, u.name, u.pinnedTo()))
+		for _, node := range u.pinnedTo() {
+			g.addCopy(in, Volume{Name: u.name, Node: node, Users: u.users, PerNode: true})
+		}
 	default:
 		for _, node := range g.choose(in, u) {
+			g.checkUsers(in, u, node)
 			g.addCopy(in, Volume{Name: u.name, Node: node, Users: u.users, PerNode: u.global, Shared: u.writers > 1 && !u.global})
+		}
+	}
+}
+
+// pinnedTo returns the nodes of the users if each can run on only one, or else nothing.
+func (u *use) pinnedTo() (nodes []string) {
+	for _, allowed := range u.allowed {
+		if len(allowed) != 1 {
+			return nil
+		}
+		nodes = distinct(nodes, allowed)
+	}
+	return nodes
+}
+
+// checkUsers refuses a home on which a user of the volume would never start.
+func (g *Group) checkUsers(in Input, u *use, home string) {
+	for _, user := range u.users {
+		if !u.global && !slices.Contains(u.allowed[user], home) {
+			g.refuse("volume %s would be on %s, where the constraints of service %s do not let it run: change them, or give that service a volume of another name",
+				u.name, in.Docker.Hostname(home), user)
 		}
 	}
 }
