@@ -79,11 +79,46 @@ func unmet(snap *store.Snapshot, svc *object.Service) string {
 		return "is scaled to zero"
 	case svc.Order != nil && svc.Order.Run.State == object.PreDeployFailed:
 		return "has a failed pre-deploy command"
+	case counts.Died > 0 && hasEnded(snap, svc):
+		return ""
 	case counts.Died > 0:
 		return "is failing"
 	default:
 		return "has no running task yet"
 	}
+}
+
+// hasEnded reports whether a service has done what it will do: in some slot its last run has
+// succeeded, or has failed and is never restarted. A run before an update does not count.
+func hasEnded(snap *store.Snapshot, svc *object.Service) bool {
+	type slot struct{ ended, newest *object.Task }
+	slots := map[store.SlotKey]slot{}
+	later := func(t, than *object.Task) bool { return than == nil || t.CreatedAt.After(than.CreatedAt) }
+	for t := range snap.Tasks.By(store.ByService, svc.ID) {
+		if t.IsPreDeploy() {
+			continue
+		}
+		s := slots[store.SlotOf(t)]
+		if later(t, s.newest) {
+			s.newest = t
+		}
+		if object.Ended(t.Status.State) && later(t, s.ended) {
+			s.ended = t
+		}
+		slots[store.SlotOf(t)] = s
+	}
+	policy := svc.Spec.TaskTemplate.RestartPolicy
+	neverRestarted := policy != nil && policy.Condition == swarm.RestartPolicyConditionNone
+	for _, s := range slots {
+		if s.ended == nil || s.ended.SpecVersion != s.newest.SpecVersion || svc.AwaitsPreDeploy() {
+			continue
+		}
+		ranAndFailed := s.ended.Status.State == swarm.TaskStateFailed && s.ended.RunningSince != 0
+		if s.ended.Status.State == swarm.TaskStateComplete || ranAndFailed && neverRestarted {
+			return true
+		}
+	}
+	return false
 }
 
 func scaledToZero(svc *object.Service) bool {
