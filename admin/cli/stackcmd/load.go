@@ -1,6 +1,7 @@
 package stackcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,7 +39,11 @@ func (in *input) options(cmd *cobra.Command, stdin io.Reader, name string) (o co
 	o = composefile.Options{Stack: name, Variables: environment(os.Environ()), ReadFile: readFile, EnvFiles: in.envFiles, Profiles: in.profiles}
 	paths, _ := cmd.Flags().GetStringSlice(filesFlag) // each command defines it
 	if len(paths) == 0 {
-		if paths, o.Specification = defaultFiles(), true; len(paths) == 0 {
+		// As under Compose, the current folder's .env counts even if it names files in another one.
+		if o.Variables, err = composefile.Variables(o); err != nil {
+			return o, err
+		}
+		if paths, o.Specification = defaultFiles(o.Variables), true; len(paths) == 0 {
 			return o, errors.New("specify a Compose file (with --compose-file): this folder has no compose.yaml")
 		}
 	}
@@ -76,9 +81,9 @@ func readFile(path string, optional bool) ([]byte, error) {
 }
 
 // defaultFiles returns the files that Compose takes from the current directory.
-func defaultFiles() (paths []string) {
-	if list := os.Getenv("COMPOSE_FILE"); list != "" {
-		return filepath.SplitList(list)
+func defaultFiles(variables map[string]string) (paths []string) {
+	if list := variables["COMPOSE_FILE"]; list != "" {
+		return strings.Split(list, cmp.Or(variables["COMPOSE_PATH_SEPARATOR"], string(filepath.ListSeparator)))
 	}
 	for _, infix := range []string{"", ".override"} {
 		names := []string{"compose" + infix + ".yaml", "compose" + infix + ".yml", "docker-compose" + infix + ".yml", "docker-compose" + infix + ".yaml"}

@@ -280,3 +280,32 @@ update service s_web
 		t.Errorf("got\n%s", &got)
 	}
 }
+
+func TestConfig_TakesComposesSettingsFromEnvFiles(t *testing.T) {
+	for name, tt := range map[string]struct {
+		dotEnv, shell string
+		args          []string
+		want          string
+	}{
+		"no setting":         {want: "web:dev"},
+		"files":              {dotEnv: "COMPOSE_FILE=compose.yaml:prod.yaml\nTAG=1", want: "web:prod1"},
+		"separator":          {dotEnv: "COMPOSE_PATH_SEPARATOR=,\nCOMPOSE_FILE=compose.yaml,prod.yaml\nTAG=1", want: "web:prod1"},
+		"--env-file":         {dotEnv: "TAG=1", args: []string{"--env-file", "prod.env"}, want: "web:prod2"},
+		"other env files":    {dotEnv: "TAG=1", shell: "COMPOSE_ENV_FILES=prod.env", want: "web:prod2"},
+		"no env file":        {dotEnv: "COMPOSE_FILE=prod.yaml", shell: "COMPOSE_DISABLE_ENV_FILE=1", want: "web:dev"},
+		"the shell is first": {dotEnv: "COMPOSE_FILE=prod.yaml", shell: "COMPOSE_FILE=compose.yaml", want: "web:base"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Chdir(write(t, map[string]string{
+				"compose.yaml": "services: {web: {image: 'web:base'}}", "compose.override.yaml": "services: {web: {image: 'web:dev'}}",
+				"prod.yaml": "services: {web: {image: 'web:prod$TAG'}}", "prod.env": "COMPOSE_FILE=prod.yaml\nTAG=2", ".env": tt.dotEnv,
+			}))
+			if key, value, set := strings.Cut(tt.shell, "="); set {
+				t.Setenv(key, value)
+			}
+			if got, _, err := run(t, true, append([]string{"config"}, tt.args...)...); err != nil || !strings.Contains(got, tt.want) {
+				t.Errorf("got %s, %v; want %s", got, err, tt.want)
+			}
+		})
+	}
+}

@@ -51,6 +51,10 @@ type Project struct {
 	// Inline has the data of the secrets and configs that have no file, by what Config gives as their file.
 	Inline map[string][]byte
 	Builds []Build
+	// Relative has the sources of bind mounts that are written as relative paths, and Folders what the
+	// files say of paths. Both are by the absolute path.
+	Relative map[string]Relative
+	Folders  map[string]Folder
 	// Specification is set if the files were read by the Compose Specification.
 	Specification bool
 	// NeedsLabels is set if a service depends on a label that only a node obeys.
@@ -71,6 +75,8 @@ type reader struct {
 	addresses map[string]map[string][]string
 	// secrets are the definitions of all secrets, for builds.
 	secrets map[string]any
+	// scopes has the variables of each included file, for its env files.
+	scopes []map[string]string
 	// unset has the variables that were asked for in vain, and whether that has been reported.
 	unset         map[string]bool
 	ports, opened int
@@ -81,7 +87,11 @@ type reader struct {
 
 func newReader(o Options, specification bool) *reader {
 	return &reader{
-		Options: o, out: Project{Name: o.Stack, Specification: specification, Inline: map[string][]byte{}},
+		Options: o,
+		out: Project{
+			Name: o.Stack, Specification: specification, Inline: map[string][]byte{},
+			Relative: map[string]Relative{}, Folders: map[string]Folder{},
+		},
 		extras: map[string]map[string]any{}, addresses: map[string]map[string][]string{}, unset: map[string]bool{},
 	}
 }

@@ -29,7 +29,8 @@ func TestLoad_TranslatesOrNames(t *testing.T) {
 	const old, web = "services:\n  db: {image: db}\n  web:\n    image: web\n    ", "name: x\nservices:\n  db: {image: db}\n  web:\n    image: web\n    "
 	files := map[string]string{
 		"/p/.env": "TAG=3", "/p/e": "A=\"a b\"\nB=${A}c", "/p/sec.json": "{\"a\": 1, \"b\": 2}", "/p/sub/.env": "SUB=4",
-		"/p/sub/c.yml":  "services:\n  base:\n    image: base:$SUB\n    volumes: [./d:/d]\n    dns: [1.1.1.1]\n    cap_add: [A]\n    mac_address: x",
+		"/p/sub/c.yml":   "services:\n  base:\n    image: base:$SUB\n    volumes: [./d:/d]\n    dns: [1.1.1.1]\n    cap_add: [A]\n    mac_address: x",
+		"/p/sub/env.yml": "services: {a: {image: a, env_file: a.env, environment: {OWN: own}}}", "/p/sub/a.env": "OF=${SUB}-${OWN}",
 		"/p/circle.yml": "services: {a: {extends: {file: circle.yml, service: a}}}",
 	}
 	for _, tt := range []struct{ text, want string }{
@@ -75,6 +76,14 @@ func TestLoad_TranslatesOrNames(t *testing.T) {
 		{web + "extends: {file: sub/c.yml, service: base}\n    dns: !override [9.9.9.9]\n    cap_add: !reset []", "web: dns: - 9.9.9.9 image: web"},
 		{web + "extends: {file: circle.yml, service: a}", "it goes in a circle"},
 		{web + "secrets: [k]\nsecrets: {k: {environment: K}}", "refused: c.yml:7: secrets.k.environment: the variable K is not set"},
+		{web + "command: 'a #b \"c d\" e'", "command: - a - '#b' - c d - e image: web []"},
+		{web + "entrypoint: a && b", "entrypoint: - a image: web [c.yml:6: services.web.entrypoint: no shell reads it"},
+		{web + "command: a 'b", "refused: c.yml:6: services.web.command: it cannot be split"},
+		{old + "command: 'a #b c'", "command: - a image: web [c.yml:5: services.web.command: a word begins with #"},
+		{"include: [sub/env.yml]", "OF: 4-own"},
+		{old + "environment: {A: '{{.Image}}'}", "A: '{{.Image}}'"},
+		{web + "environment: {A: '{{.Image}}'}", `A: '{{"{{"}}.Image}}'`},
+		{web + "volumes: ['v:/{{a}}']\nvolumes: {v: {labels: {a: '{{b}}'}, driver_opts: {o: '{{c}}'}}}", `/{{"{{"}}a}} volumes: v: driver_opts: o: '{{"{{"}}c}}' labels: a: '{{"{{"}}b}}'`},
 		{old + "user: a\n---\nb: 1", "c.yml:6: a second YAML document is not read"},
 	} {
 		if got := outcome(tt.text, files); !strings.Contains(got, tt.want) {
@@ -83,5 +92,51 @@ func TestLoad_TranslatesOrNames(t *testing.T) {
 	}
 	if got := outcome(web+"profiles: [debug]", nil, "debug"); !strings.Contains(got, "image: web") {
 		t.Errorf("with its profile: %s", got)
+	}
+}
+
+func TestLiteral_KeepsOnlyTemplatesOfTheSwarm(t *testing.T) {
+	scope := sampleScope(map[string]string{"tier": "a"})
+	for _, value := range []string{
+		"{{.Task.Slot}}", "n-{{ .Node.Hostname }}", "{{.Service.Labels.tier}}", `{{index .Service.Labels "a.b"}}`, "{{slice .Task.ID 0 8}}",
+		`{{printf "%s-1" .Service.Name}}`, "{{with .Node}}{{.ID}}{{end}}", `{{"{{"}}.Image}}`, "{{`{{.Image}}`}}",
+	} {
+		if got := literal(value, scope); got != value {
+			t.Errorf("%s became %s", value, got)
+		}
+	}
+	for _, value := range []string{
+		"{{ .Image }} on {{ host }}", "{{", "{{{a}}}", "{{{{", "{{.}}", "{{.Task.Title}}", "{{.Task.Slot}} {{.Image}}", `{"a":{{"b":1}}}`,
+		"{{range .Task.Items}}{{.}}{{end}}", "{{range .Report}}{{.Name}}{{end}}", "{{- /* a */ -}}", "{{.Service.Labels.none}}",
+	} {
+		if got, err := scope.Expand(literal(value, scope), nil); got != value || err != nil {
+			t.Errorf("%s arrives as %s, %v", value, got, err)
+		}
+	}
+}
+
+func TestLoad_MergesStackFilesWithoutLoss(t *testing.T) {
+	p, err := Load(Options{Dir: "/p", Files: []Source{
+		{Text: []byte(`services: {web: {image: web, ports: ["443:443", "443:443/udp", "80:80", "7", "8"], healthcheck: {test: [CMD, a], retries: 2},
+  configs: [{source: c, target: /a}, {source: c, target: /b}], secrets: [{source: dev, target: key}]}}`)},
+		{Text: []byte(`services: {web: {ports: ["80:81"], healthcheck: {test: [CMD, b]}, secrets: [{source: prod, target: key}]}}`)},
+	}})
+	if err != nil || p.Specification {
+		t.Fatal(p.Specification, err)
+	}
+	s := p.Config.Services[0]
+	var got []string
+	for _, port := range s.Ports {
+		got = append(got, fmt.Sprint(port.Published, ":", portKey(port.Target, port.Protocol)))
+	}
+	for _, c := range s.Configs {
+		got = append(got, c.Target)
+	}
+	for _, secret := range s.Secrets {
+		got = append(got, secret.Source)
+	}
+	const want = "0:7 0:8 80:81 443:443 443:443/udp /a /b prod CMD b"
+	if text := strings.Join(append(got, s.HealthCheck.Test...), " "); text != want {
+		t.Errorf("got %s, want %s", text, want)
 	}
 }

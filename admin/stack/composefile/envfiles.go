@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"maps"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/dotenv"
@@ -23,6 +24,67 @@ func (r *reader) file(name string, optional bool) ([]byte, error) {
 		return nil, nil
 	}
 	return data, cmp.Or(err, r.budget.spend(len(data)))
+}
+
+// Variables returns the variables of o, with those of its env files or of .env below them. It needs
+// no files, because the variables may say which to read.
+func Variables(o Options) (map[string]string, error) { return newReader(o, true).projectVariables() }
+
+func (r *reader) projectVariables() (map[string]string, error) {
+	names := r.EnvFiles
+	if len(names) == 0 {
+		names = strings.FieldsFunc(r.Variables["COMPOSE_ENV_FILES"], func(c rune) bool { return c == ',' })
+	}
+	if disabled, _ := strconv.ParseBool(r.Variables["COMPOSE_DISABLE_ENV_FILE"]); disabled && len(names) == 0 {
+		return maps.Clone(r.Variables), nil
+	}
+	return r.withEnvFiles(r.Variables, names, r.Dir)
+}
+
+// scopeMark is the key under which an entry of env_file has its index in [reader.scopes].
+const scopeMark = "x-scope"
+
+// scopeIndex has a type of its own, so that no file can write one.
+type scopeIndex int
+
+// bindEnvFiles notes in the env files of an included file which variables they see. They are read
+// only after all files are merged, because a later file may remove them.
+func (r *reader) bindEnvFiles(tree map[string]any, s scope) {
+	if r.verbatim || len(s.chain) == 0 {
+		return
+	}
+	r.scopes = append(r.scopes, s.variables)
+	visit(tree, "services.*.env_file", func(service map[string]any, _ path) {
+		list := items(service["env_file"])
+		for i, entry := range list {
+			if name, short := entry.(string); short {
+				list[i] = map[string]any{"path": name}
+			}
+			if long := section(list[i]); long != nil && long[scopeMark] == nil {
+				long[scopeMark] = scopeIndex(len(r.scopes) - 1)
+			}
+		}
+	})
+}
+
+// visibleTo returns the variables that an entry of env_file can refer to. Those of its Compose file
+// come first, then the service's own, then those of earlier entries.
+func (r *reader) visibleTo(entry any, own, earlier map[string]any) map[string]string {
+	known := map[string]string{}
+	for _, values := range []map[string]any{earlier, own} {
+		for key, value := range values {
+			if s, set := scalar(value); set {
+				known[key] = s
+			}
+		}
+	}
+	if i, included := section(entry)[scopeMark].(scopeIndex); included {
+		maps.Copy(known, r.scopes[i])
+	} else {
+		maps.Copy(known, r.Variables)
+	}
+	r.budget.bytes += len(known)
+	return known
 }
 
 // withEnvFiles returns variables with those of some files, or else of a directory's .env, below them.
@@ -91,18 +153,17 @@ func (r *reader) rawEnv(name string, optional bool) (map[string]string, error) {
 // already comes first, and then the last file.
 func (r *reader) addFiles(service map[string]any, at path, to string) {
 	own, ok := pairs(service[to])
-	all, known := map[string]any{}, maps.Clone(r.Variables)
-	r.budget.bytes += len(known)
+	all := map[string]any{}
 	for _, entry := range items(service[at.key()]) {
-		values, err := r.envFile(entry, at.to(itemKey(entry)), known)
+		if r.budget.spend(0) != nil {
+			break
+		}
+		values, err := r.envFile(entry, at.to(itemKey(entry)), r.visibleTo(entry, own, all))
 		if err != nil {
 			r.fail(at.to(itemKey(entry)), "%w", err)
 		}
 		for key, value := range values {
 			all[key] = value
-			if _, set := r.Variables[key]; !set && known != nil {
-				known[key] = value
-			}
 		}
 	}
 	delete(service, at.key())

@@ -52,6 +52,7 @@ func (r *reader) project(sources []Source, s scope) (all document, _ error) {
 				return all, err
 			}
 		}
+		r.bindEnvFiles(d.tree, s)
 		if all, err = r.merge(all, d, nil); err != nil {
 			return all, err
 		}

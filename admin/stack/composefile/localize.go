@@ -138,6 +138,8 @@ func (r *reader) warnOfRelativeBinds(tree map[string]any) {
 			}
 			if written != nil {
 				r.warn(at.to(itemKey(written)), "%s must exist on the node that runs the task: it is neither copied nor created", source)
+				warnings := append(r.out.Relative[source].Warnings, r.out.Warnings[len(r.out.Warnings)-1])
+				r.out.Relative[source] = Relative{FromHome: strings.HasPrefix(text(written), "~"), Warnings: warnings}
 			}
 		}
 	})

@@ -21,7 +21,9 @@ func (r *reader) readSpecification() error {
 		return err
 	}
 	r.selectProfiles(d.tree)
+	r.takeFolders(d.tree)
 	r.takeInline(d.tree)
+	r.splitCommands(d.tree)
 	r.normalize(d.tree)
 	r.cast(d.tree)
 	if err = guarded(func() (err error) {
@@ -45,7 +47,7 @@ func (r *reader) readSpecification() error {
 
 // model returns the files as one, with all that they include and extend.
 func (r *reader) model() (d document, err error) {
-	if r.Variables, err = r.withEnvFiles(r.Variables, r.EnvFiles, r.Dir); err != nil {
+	if r.Variables, err = r.projectVariables(); err != nil {
 		return d, err
 	}
 	if r.out.Name == "" {

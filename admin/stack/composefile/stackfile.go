@@ -30,10 +30,15 @@ func (r *reader) readStackFiles() error {
 		if err = cmp.Or(r.failed(), schema.Validate(d.tree, schema.Version(d.tree))); err != nil {
 			return err
 		}
+		r.takeFolders(d.tree)
 		r.split(d.tree)
+		r.warnOfComments(d.tree)
 		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: source.Name, Config: d.tree})
 	}
 	if err := r.load(details); err != nil {
+		return err
+	}
+	if err := guarded(func() error { return r.mendMerged(details.ConfigFiles) }); err != nil {
 		return err
 	}
 	for _, s := range r.out.Config.Services {

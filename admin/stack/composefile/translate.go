@@ -28,6 +28,9 @@ func (r *reader) translate() {
 		r.translateService(&c.Services[i])
 	}
 	r.translateDependencies(byName)
+	if r.out.Specification {
+		r.protectBraces()
+	}
 }
 
 func (r *reader) translateService(s *types.ServiceConfig) {
