@@ -26,7 +26,7 @@ func leaves() []string {
 		"store/needs", "store/costtest", "store/schedule", "store/backupspec", "store/httpspec", "store/latency", "store/labelspec", "store/former",
 		"store/descent",
 		"net/endpoint", "net/modules",
-		"exec/buildspec", "exec/imagetag", "exec/logconfig", "exec/logline", "exec/stdio", "exec/syspaths", "exec/taskerr",
+		"exec/buildspec", "exec/filetree", "exec/imagetag", "exec/logconfig", "exec/logline", "exec/stdio", "exec/syspaths", "exec/taskerr",
 	}
 }
 

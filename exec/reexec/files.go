@@ -14,6 +14,8 @@ import (
 	securejoin "github.com/cyphar/filepath-securejoin"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
+
+	"skep/exec/filetree"
 )
 
 // placeFiles writes the files to a tmpfs that only the container has, and adds read-only mounts of
@@ -27,14 +29,15 @@ func placeFiles(r *Root) error {
 	}
 	r.mountSecretsDir()
 	shared := r.sharedTargets()
+	var used filetree.Usage
 	for i, f := range r.Files {
 		for _, dir := range shared {
 			if strings.HasPrefix(r.resolve(f.Target)+"/", r.resolve(dir)+"/") {
 				return fmt.Errorf("place file %s: it would appear on the node, because the mount at %s is shared", f.Target, dir)
 			}
 		}
-		at := filepath.Join(r.FilesDir, strconv.Itoa(i))
-		if err := f.write(at); err != nil {
+		at, err := f.place(filepath.Join(r.FilesDir, strconv.Itoa(i)), &used)
+		if err != nil {
 			return fmt.Errorf("place file %s: %w", f.Target, err)
 		}
 		r.Spec.Mounts = append(r.Spec.Mounts, specs.Mount{
@@ -83,6 +86,17 @@ func (r *Root) sharedTargets() (dirs []string) {
 		}
 	}
 	return dirs
+}
+
+// place writes a file or a tree at a path, and returns what is to be mounted.
+func (f *File) place(at string, used *filetree.Usage) (source string, err error) {
+	if !f.Tree {
+		return at, f.write(at)
+	}
+	if err = os.Mkdir(at, 0o711); err != nil { //nolint:gosec // like the tmpfs that it is in
+		return "", err
+	}
+	return filepath.Join(at, filetree.Top), filetree.Unpack(at, f.Data, used)
 }
 
 func (f *File) write(at string) error {

@@ -41,4 +41,6 @@ type File struct {
 	Data     []byte
 	UID, GID int
 	Mode     fs.FileMode
+	// Tree is set if Data is an archive of package filetree, which has its own owners and modes.
+	Tree bool `json:",omitempty"`
 }

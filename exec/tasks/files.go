@@ -16,7 +16,7 @@ import (
 // secretsDir has the secrets with a relative target in a container.
 const secretsDir = "/run/secrets"
 
-// files returns the secrets and configs of the task's container.
+// files returns the secrets, configs and trees of the task's container.
 func files(a *object.Assignment) ([]containers.File, error) {
 	spec := a.Revision.Spec.ContainerSpec
 	t := &templates{a: a, scope: scopeOf(a)}
@@ -51,7 +51,7 @@ func files(a *object.Assignment) ([]containers.File, error) {
 		f.Data, f.Mode = data, ref.File.Mode
 		out = append(out, f)
 	}
-	return out, nil
+	return withTrees(out, spec.Labels)
 }
 
 func file(dir, name, uid, gid string) (containers.File, error) {

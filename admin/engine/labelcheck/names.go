@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"skep/admin/problems"
+	"skep/exec/filetree"
 	"skep/store/balance"
 	"skep/store/cron"
 	"skep/store/httpspec"
@@ -31,7 +32,7 @@ const (
 // known returns the labels with fixed names.
 func known() map[string]place {
 	all := map[string]place{
-		object.MaintenanceLabel: onNode, "skep.rotate": onPayload,
+		object.MaintenanceLabel: onNode, filetree.Label: onContainer, "skep.rotate": onPayload,
 		object.FormatLabel: bySkep, problems.UnconfirmedLabel: bySkep, "skep.generic-resources": bySkep, "skep.build": bySkep,
 		"skep.former-version-of": bySkep,
 	}

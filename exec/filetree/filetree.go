@@ -1,0 +1,111 @@
+// Package filetree is the format in which files of a project travel with a service.
+//
+// A tree is a gzipped tar whose first entry is a file or a directory called [Top]. It is cut into
+// parts, and each is a secret of the service. So it is replicated, sealed and backed up with the
+// swarm's state, and a rollback brings back the tree that the earlier spec names.
+package filetree
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"strconv"
+	"strings"
+)
+
+const (
+	// Label is the label of a container that lists the targets of its trees.
+	Label = "skep.files"
+	// Top is the name of the first entry. The others are below it.
+	Top = "files"
+	// PartSize is the most bytes of a part.
+	PartSize = 500_000
+
+	// These limit the trees of one service together. Managers keep them packed in memory, and each
+	// task has them unpacked in memory.
+	MaxPacked  = 32 << 20
+	MaxSize    = 128 << 20
+	MaxEntries = 50_000
+)
+
+// PartTarget returns the target of the secret with a part of a tree. Parts count from 0.
+func PartTarget(target string, part int) string {
+	return path.Join(target, ".skep-part-"+strconv.Itoa(part))
+}
+
+// Usage is what trees take when they are unpacked.
+type Usage struct {
+	Size    int64
+	Entries int
+}
+
+// Fits reports whether one service may have that much.
+func (u Usage) Fits() bool { return u.Size <= MaxSize && u.Entries <= MaxEntries }
+
+// Unpack writes a tree to [Top] in an empty directory that nobody else writes to, and adds it to
+// used. The tree is untrusted: it has only files, directories and links, and nothing is setuid.
+func Unpack(dir string, packed []byte, used *Usage) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	plain, err := gzip.NewReader(bytes.NewReader(packed))
+	if err != nil {
+		return fmt.Errorf("read the archive: %w", err)
+	}
+	for entries, first := tar.NewReader(plain), true; ; first = false {
+		h, err := entries.Next()
+		if errors.Is(err, io.EOF) && !first {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("read the archive: %w", err)
+		}
+		used.Entries++
+		if used.Size += min(h.Size, MaxSize+1); !used.Fits() {
+			return fmt.Errorf("a service's files are limited to %d MiB in %d entries", MaxSize>>20, MaxEntries)
+		}
+		if err = write(root, h, entries, first); err != nil {
+			return err
+		}
+	}
+}
+
+func write(root *os.Root, h *tar.Header, content io.Reader, first bool) (err error) {
+	name := path.Clean(h.Name)
+	switch {
+	// The top is mounted, and a mount follows a link: that would be a path of the node.
+	case first && (name != Top || h.Typeflag == tar.TypeSymlink):
+		return fmt.Errorf("the archive begins with %.100q, not with a file or a directory called %s", h.Name, Top)
+	case !first && !strings.HasPrefix(name, Top+"/"):
+		return fmt.Errorf("the archive has %.100q, which is not below %s", h.Name, Top)
+	case h.Typeflag == tar.TypeSymlink:
+		return errors.Join(root.Symlink(h.Linkname, name), root.Lchown(name, h.Uid, h.Gid))
+	case h.Typeflag == tar.TypeDir:
+		err = root.Mkdir(name, 0o700)
+	case h.Typeflag == tar.TypeReg:
+		err = writeFile(root, name, content)
+	default:
+		return fmt.Errorf("%.100q is no file, directory or symbolic link", h.Name)
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(root.Lchown(name, h.Uid, h.Gid), root.Chmod(name, fs.FileMode(h.Mode&0o777)))
+}
+
+func writeFile(root *os.Root, name string, content io.Reader) error {
+	f, err := root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(f, content)
+	return errors.Join(err, f.Close())
+}

@@ -1,0 +1,39 @@
+package tasks
+
+import (
+	"fmt"
+	"path"
+	"slices"
+
+	"skep/exec/containers"
+	"skep/exec/filetree"
+	"skep/store/labelspec"
+)
+
+// withTrees returns a container's files with the parts of each of its trees joined into one archive.
+func withTrees(all []containers.File, labels map[string]string) ([]containers.File, error) {
+	targets, err := labelspec.List(labels[filetree.Label])
+	if err != nil {
+		return nil, fmt.Errorf("label %s is %w", filetree.Label, err)
+	}
+	packed := 0
+	for _, target := range targets {
+		tree := containers.File{Target: path.Clean(target), Tree: true}
+		for part := 0; ; part++ {
+			i := slices.IndexFunc(all, func(f containers.File) bool { return f.Target == filetree.PartTarget(target, part) })
+			if i < 0 {
+				break
+			}
+			tree.Data = append(tree.Data, all[i].Data...)
+			all = slices.Delete(all, i, i+1)
+		}
+		if tree.Data == nil {
+			return nil, fmt.Errorf("label %s names %s, but the service has no secret with those files: deploy it with skep stack deploy", filetree.Label, target)
+		}
+		if packed += len(tree.Data); packed > filetree.MaxPacked {
+			return nil, fmt.Errorf("a service's files are limited to %d MiB when they are packed", filetree.MaxPacked>>20)
+		}
+		all = append(all, tree)
+	}
+	return all, nil
+}
