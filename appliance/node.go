@@ -53,6 +53,7 @@ import (
 	"skep/exec/images"
 	"skep/exec/images/transfer"
 	"skep/exec/tasks"
+	"skep/exec/volumefiles"
 	"skep/exec/volumes"
 	"skep/net/gossip"
 	"skep/net/presence"
@@ -335,6 +336,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		NamedVolumes:     n.volumeUse.InServices,
 		VolumeBackups:    n.volumeBackups,
 		VolumePieces:     n.volumePieces,
+		VolumeFiles:      volumefiles.Files{Volumes: n.volumes},
 		Networks:         n.network.Plane,
 		LocalNetworks:    n.network.Own,
 		NetworksPrepared: n.network.Prepared.Load,

@@ -14,6 +14,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine/eventlog"
+	"skep/admin/engine/folderapi"
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
@@ -50,6 +51,8 @@ type Config struct {
 	VolumeBackups volumeapi.ListBackups
 	// VolumePieces lists the data of volumes on a node. It may be nil.
 	VolumePieces volumeapi.ListPieces
+	// VolumeFiles are the files of Volumes. It may be nil.
+	VolumeFiles folderapi.Files
 	// LocalNetworks changes those of Networks that are not the swarm's.
 	LocalNetworks networkapi.LocalNetworks
 	// Connect opens a connection to another node, which serves [API.PeerRoutes] on
@@ -136,6 +139,7 @@ func (a *API) Routes() []admin.Route {
 		p.containers.Routes(),
 		p.volumes.Routes(),
 		p.swarmVolumes.Routes(),
+		p.folders.Routes(),
 		p.images.Routes(),
 		p.networks.Routes(),
 		p.cluster.Routes(),
@@ -157,6 +161,7 @@ func (a *API) PeerRoutes() []admin.Route {
 		p.networks.PeerRoutes(),
 		p.monitor.PeerRoutes(),
 		p.own.PeerRoutes(),
+		p.folders.PeerRoutes(),
 		[]admin.Route{p.guard.PeerRoute(), p.swarmVolumes.PeerRoute()},
 		p.machines.PeerRoutes(),
 	)

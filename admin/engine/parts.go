@@ -6,6 +6,7 @@ import (
 
 	"github.com/moby/moby/api/types/registry"
 
+	"skep/admin/engine/folderapi"
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/imageapi"
@@ -36,6 +37,7 @@ type parts struct {
 	gate       *remote.Gate
 
 	swarmVolumes *volumeapi.API
+	folders      *folderapi.API
 }
 
 // addSkep adds Skep's own routes.
@@ -60,6 +62,7 @@ func (a *API) addHost(c *Config) {
 		Router: a.Router, Containers: c.Containers, Files: c.Files, Images: c.Images, Guard: a.parts.guard,
 		Locator: a.parts.gate.Locator, Swarm: c.Swarm, TaskLogs: c.TaskLogs, Volatile: c.Volatile, AllowMounts: merged.AllowMounts,
 	}
+	a.parts.folders = &folderapi.API{Router: a.Router, State: a.State, Nodes: a.Nodes, Files: c.VolumeFiles, LocalExecOnly: c.LocalExecOnly}
 	a.parts.images = &imageapi.API{Router: a.Router, Images: c.Images, Builder: c.Builder, Guard: a.parts.guard}
 	a.parts.volumes = &hostapi.VolumeAPI{Router: a.Router, Volumes: merged, Containers: c.Containers, NamedVolumes: c.NamedVolumes}
 	a.parts.host = &hostapi.SystemAPI{

@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -114,6 +115,9 @@ func Mountable(v *object.Volume) bool {
 	}
 	return !Halted(v) && v.Error == "" && (v.Origin == "" || v.Origin == object.OriginNew)
 }
+
+// Unfilled reports whether a volume waits for a client to give it its first files.
+func Unfilled(v *object.Volume) bool { return v.Labels[labelspec.Fill] != "" }
 
 // ForTask returns a mountable volume with a home as it is written into a task.
 func ForTask(v *object.Volume) object.TaskVolume {

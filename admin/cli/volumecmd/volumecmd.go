@@ -33,7 +33,12 @@ func Extend(root *cobra.Command, docker command.Cli) {
 			c.extendUpdate(sub)
 		}
 	}
-	for _, sub := range []*cobra.Command{c.adopt(), c.move(), c.promote(), c.backup(), c.backups(), c.verify(), c.restore()} {
+	own := []*cobra.Command{c.adopt(), c.move(), c.promote(), c.backup(), c.backups(), c.verify(), c.restore()}
+	cp, _, err := root.Find([]string{"container", "cp"})
+	if cli, ok := docker.(interceptor); ok && err == nil {
+		own = append(own, c.cp(cp, cli))
+	}
+	for _, sub := range own {
 		sub.DisableFlagsInUseLine = true
 		parent.AddCommand(sub)
 	}

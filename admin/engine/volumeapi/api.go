@@ -54,6 +54,7 @@ func (a *API) Routes() []admin.Route {
 		a.Router.Read("GET"+one+"/promotions", a.proposePromotions),
 		a.Router.Write(admin.Operator, "POST"+one+"/adopt", a.adopt),
 		a.Router.Write(admin.Operator, "POST"+one+"/update", a.update),
+		a.Router.Write(admin.Operator, "POST"+one+"/fill", a.fill),
 		a.Router.Write(admin.Operator, "POST"+one+"/move", a.move),
 		a.Router.Write(admin.Operator, "POST"+one+"/cancel", a.cancel),
 		a.Router.Write(admin.Operator, "POST"+one+"/promote", a.promote),

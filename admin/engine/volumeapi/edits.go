@@ -148,7 +148,7 @@ func write(tx *store.Tx, edits []*volumes.Edit) error {
 // hold doubts, damage and proofs. Options that earlier managers cannot read make that a must.
 func raiseLevel(tx *store.Tx, edits []*volumes.Edit) error {
 	for _, e := range edits {
-		if _, shrinks := e.New.Options["shrink"]; shrinks || volumes.NeedsTrials(e.New.Options) {
+		if _, shrinks := e.New.Options["shrink"]; shrinks || volumes.NeedsTrials(e.New.Options) || volumes.Unfilled(e.New) {
 			return tx.Require(volumes.LineageFormat)
 		}
 		if e.Old == nil || retargets(e) {

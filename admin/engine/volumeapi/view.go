@@ -49,6 +49,8 @@ func state(s *store.Snapshot, v *object.Volume) string {
 		return "in doubt"
 	case v.Home == "":
 		return "new"
+	case volumes.Unfilled(v) && volumes.Up(s, v.Home) && v.Error == "":
+		return "not filled"
 	case volumes.Away(s, v.Home):
 		return "home away"
 	case !volumes.Up(s, v.Home):

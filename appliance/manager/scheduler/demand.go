@@ -7,6 +7,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/exec/filetree"
 	"skep/store/homes"
 	"skep/store/object"
 )
@@ -105,6 +106,9 @@ type demand struct {
 	active map[*candidateNode]int
 }
 
+// foldersFormat is the format level of a node that takes the files of a project.
+const foldersFormat object.Format = 4
+
 func newDemand(rev *object.Revision) *demand {
 	d := &demand{}
 	if rev == nil {
@@ -139,6 +143,9 @@ func newDemand(rev *object.Revision) *demand {
 		d.plugins = append(d.plugins, swarm.PluginDescription{Type: "Log", Name: l.Name})
 	}
 	if c := rev.Spec.ContainerSpec; c != nil {
+		if c.Labels[filetree.Label] != "" {
+			d.format = max(d.format, foldersFormat)
+		}
 		for _, m := range c.Mounts {
 			d.cluster = d.cluster || m.Type == mount.TypeCluster
 			d.mounts = d.mounts || m.Type == mount.TypeVolume

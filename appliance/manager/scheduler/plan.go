@@ -84,7 +84,7 @@ func (s *Scheduler) Plan(_ *store.Snapshot, ch store.Changes, now time.Time) (lo
 		next = loop.Earliest(next, again)
 	}
 	s.placed = c.Update
-	if tasks := s.mounting.tasks.Update; len(tasks) > 0 {
+	if tasks := s.mounting.tasks.Update; len(tasks)+len(s.mounting.settled) > 0 {
 		s.placed, c.Also = slices.Concat(c.Update, tasks), append(c.Also, s.mounting.write)
 	}
 	return c, next

@@ -9,6 +9,7 @@ import (
 	"skep/appliance/manager/loop"
 	"skep/store"
 	"skep/store/homes"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/volumes"
 )
@@ -50,8 +51,8 @@ func (m *mounting) group(uses []volumes.Use) (all []*object.Volume) {
 	return all
 }
 
-// give writes the volumes into a task that has just been assigned.
-func (m *mounting) give(t *object.Task, uses []volumes.Use, group []*object.Volume) {
+// house makes a node the home of those of a task's volumes that have none.
+func (m *mounting) house(node string, uses []volumes.Use, group []*object.Volume) {
 	if m.read == nil {
 		m.read, m.settled = map[string]*object.Volume{}, map[string]*object.Volume{}
 	}
@@ -60,8 +61,15 @@ func (m *mounting) give(t *object.Task, uses []volumes.Use, group []*object.Volu
 	}
 	for _, use := range uses {
 		if m.current(use.Volume).Home == "" {
-			m.settled[use.Volume.ID] = volumes.Settle(use.Volume, t.NodeID, object.OriginNew)
+			m.settled[use.Volume.ID] = volumes.Settle(use.Volume, node, object.OriginNew)
 		}
+	}
+}
+
+// give writes the volumes into a task that has just been assigned.
+func (m *mounting) give(t *object.Task, uses []volumes.Use, group []*object.Volume) {
+	m.house(t.NodeID, uses, group)
+	for _, use := range uses {
 		if !volumes.Mounts(t, use.Volume.ID) {
 			t.Volumes = append(t.Volumes, volumes.ForTask(m.current(use.Volume)))
 		}
@@ -94,7 +102,17 @@ func (s *Scheduler) placeWithVolumes(t *object.Task, d *demand, now time.Time, c
 	}
 	group, need := s.mounting.group(uses), *d
 	need.format = max(d.format, volumes.Format) // a node is sent nothing of the record's later fields
+	if slices.ContainsFunc(group, volumes.Unfilled) {
+		need.format = max(need.format, foldersFormat)
+	}
 	n, why := s.nodeFor(t, &need, group, now)
+	if i := slices.IndexFunc(uses, func(u volumes.Use) bool { return volumes.Unfilled(u.Volume) }); i >= 0 && why == "" {
+		// The files need a node to go to, and that has to be one that can run the task.
+		if !slices.ContainsFunc(group, func(v *object.Volume) bool { return v.Labels[labelspec.Fill] == labelspec.FillDeclared }) {
+			s.mounting.house(n.node.ID, uses, group)
+		}
+		why = unfilled(uses[i].Name)
+	}
 	if why != "" {
 		s.refuse(t, groupOf(t), why, now, c)
 		if r := s.mirror.stuck[groupOf(t)]; n != nil && !slices.Contains(r.homes, n.node.ID) {

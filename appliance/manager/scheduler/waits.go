@@ -17,6 +17,10 @@ func noRecord(name string) string {
 	return fmt.Sprintf("the swarm has no volume %s: docker volume create -d %s %[1]s", name, object.VolumeDriver)
 }
 
+func unfilled(name string) string {
+	return fmt.Sprintf("volume %s waits for the files of its folder: if no skep stack deploy is copying them, run it again", name)
+}
+
 func moving(s *store.Snapshot, v *object.Volume) string {
 	if v.Move.Restore != nil {
 		return fmt.Sprintf("volume %s is being restored on %s", v.Name, volumes.NodeName(s, v.Move.To))

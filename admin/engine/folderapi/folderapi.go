@@ -1,0 +1,144 @@
+// Package folderapi is what a client needs to bring a project's folder along: the files of volumes,
+// and which paths a node has. All of it reaches data without a container, so it is for admins.
+package folderapi
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"io"
+	"net/http"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+
+	"skep/admin"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
+	"skep/admin/engine/swarmstate"
+	"skep/admin/volumeview"
+	"skep/store/errkind"
+	"skep/store/volumes"
+)
+
+// Files are the files of this node's volumes. received is called when an archive has been read.
+type Files interface {
+	Stat(ctx context.Context, volume, path string) (container.PathStat, error)
+	Read(ctx context.Context, volume, path string, begin func(container.PathStat) io.Writer) error
+	Write(ctx context.Context, volume, dir string, archive io.Reader, received func()) error
+	Fill(ctx context.Context, volume string, archive io.Reader, received func()) (wrote bool, err error)
+}
+
+// API serves the routes.
+type API struct {
+	Router *httpapi.Router
+	State  *swarmstate.State
+	Nodes  *remote.Client
+	// Files may be nil. Then their routes are refused.
+	Files Files
+	// LocalExecOnly refuses the files to other nodes.
+	LocalExecOnly bool
+}
+
+// Routes returns the routes for clients.
+func (a *API) Routes() []admin.Route {
+	return a.routes(func(h httpapi.Handler) httpapi.Handler { return a.onHome(a.Nodes.OnNode(h)) }, a.Nodes.OnNode(paths))
+}
+
+// PeerRoutes returns the routes for managers.
+func (a *API) PeerRoutes() []admin.Route {
+	return a.routes(func(h httpapi.Handler) httpapi.Handler {
+		if !a.LocalExecOnly {
+			return h
+		}
+		return func(_ http.ResponseWriter, r *http.Request) error {
+			return errkind.Errorf(errdefs.ErrPermissionDenied, "the node of volume %s allows no cp from other nodes (admin.local_exec_only)", httpapi.Param(r, "volume"))
+		}
+	}, paths)
+}
+
+func (a *API) routes(wrap func(httpapi.Handler) httpapi.Handler, paths httpapi.Handler) []admin.Route {
+	files := func(pattern string, h httpapi.Handler) admin.Route {
+		if a.Files == nil {
+			h = func(http.ResponseWriter, *http.Request) error {
+				return errkind.Errorf(errdefs.ErrNotImplemented, "this server does not copy the files of volumes")
+			}
+		}
+		return a.Router.Write(admin.Admin, pattern, wrap(h))
+	}
+	return []admin.Route{
+		files("GET "+volumeview.StatPath, a.stat),
+		files("GET "+volumeview.FilesPath, a.read),
+		httpapi.Stream(files("PUT "+volumeview.FilesPath, a.write)),
+		a.Router.Write(admin.Admin, "POST "+volumeview.PathsPath, paths),
+	}
+}
+
+// onHome names the home as the node of a request for a volume of the swarm, unless it names another.
+func (a *API) onHome(h httpapi.Handler) httpapi.Handler {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		name := httpapi.Param(r, "volume")
+		admin.NameObject(r.Context(), name)
+		if _, worker := a.State.Swarm.Replica(); worker != nil || httpapi.Param(r, "node") != "" {
+			return h(w, r)
+		}
+		s, err := a.State.Read(r.Context())
+		if err != nil {
+			return err
+		}
+		switch v := volumes.Named(s, name); {
+		case v == nil:
+		case v.Home == "":
+			return errkind.Errorf(errdefs.ErrConflict, "volume %s is on no node yet: run skep volume move %[1]s NODE", name)
+		case !volumes.Mountable(v) || v.Origin != "":
+			return errkind.Errorf(errdefs.ErrConflict, "volume %s cannot be used now: see skep volume ls", name)
+		default:
+			r.URL.RawQuery += "&node=" + v.Home
+		}
+		return h(w, r)
+	}
+}
+
+func (a *API) stat(w http.ResponseWriter, r *http.Request) error {
+	stat, err := a.Files.Stat(r.Context(), httpapi.Param(r, "volume"), httpapi.Param(r, "path"))
+	if err != nil {
+		return err
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, stat)
+}
+
+func (a *API) read(w http.ResponseWriter, r *http.Request) error {
+	return a.Files.Read(r.Context(), httpapi.Param(r, "volume"), httpapi.Param(r, "path"), func(stat container.PathStat) io.Writer {
+		if data, err := json.Marshal(stat); err == nil { // else its year has five digits
+			w.Header().Set(volumeview.StatHeader, base64.StdEncoding.EncodeToString(data))
+		}
+		w.Header().Set("Content-Type", "application/x-tar")
+		return w
+	})
+}
+
+// write begins its reply before the disk has the files: a manager does not wait long for that.
+func (a *API) write(w http.ResponseWriter, r *http.Request) (err error) {
+	begun, wrote := false, true
+	begin := func() {
+		begun = true
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusOK)
+		_ = http.NewResponseController(w).Flush() // the next write fails, too
+	}
+	if volume := httpapi.Param(r, "volume"); httpapi.Flag(r, "fill") {
+		wrote, err = a.Files.Fill(r.Context(), volume, r.Body, begin)
+	} else {
+		err = a.Files.Write(r.Context(), volume, httpapi.Param(r, "path"), r.Body, begin)
+	}
+	reply := volumeview.Written{HadData: !wrote}
+	switch {
+	case err != nil && !begun:
+		return err
+	case err != nil:
+		reply.Error = err.Error()
+	case !begun:
+		begin()
+	}
+	return json.NewEncoder(w).Encode(reply)
+}

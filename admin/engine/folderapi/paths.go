@@ -1,0 +1,33 @@
+package folderapi
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+
+	"skep/admin/engine/httpapi"
+	"skep/admin/volumeview"
+)
+
+// paths tells which paths this node has. It makes missing directories as dockerd does for a bind mount.
+func paths(w http.ResponseWriter, r *http.Request) error {
+	req, err := httpapi.Decode[volumeview.PathsRequest](r)
+	if err != nil {
+		return err
+	}
+	for _, dir := range req.Create {
+		if !filepath.IsAbs(dir) {
+			return httpapi.Invalid("%.200q is not an absolute path", dir)
+		}
+		if err = os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // the users of containers must get in
+			return err
+		}
+	}
+	var reply volumeview.Paths
+	for _, path := range req.Paths {
+		if _, err = os.Stat(path); err == nil && filepath.IsAbs(path) {
+			reply.Existing = append(reply.Existing, path)
+		}
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, reply)
+}
