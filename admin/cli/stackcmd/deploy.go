@@ -2,6 +2,7 @@ package stackcmd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -18,6 +19,7 @@ import (
 
 	"skep/admin/cli/api"
 	"skep/admin/cli/buildcmd"
+	"skep/admin/cli/folders"
 	"skep/admin/stack/composefile"
 )
 
@@ -27,6 +29,7 @@ type deployer struct {
 	docker    command.Cli
 	dockerRun func(*cobra.Command, []string) error
 	build     bool
+	folders   *folders.Plan
 }
 
 func extendDeploy(cmd *cobra.Command, docker command.Cli) {
@@ -44,12 +47,18 @@ func (d *deployer) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	if d.folders, err = planFolders(cmd.Context(), d.docker, &p, o); err != nil {
+		return err
+	}
 	warn(d.docker, p.Warnings...)
 	if !cmd.Flags().Changed("build") {
 		d.build = p.Specification
 	}
 	if err = d.deploy(cmd, args, p); err != nil {
 		return err
+	}
+	if why := d.folders.Tidy(cmd.Context()); why != nil {
+		warn(d.docker, "the swarm keeps files of earlier deployments: "+why.Error())
 	}
 	if why := keep(cmd.Context(), d.docker, args[0], o.Files); why != nil {
 		fmt.Fprintln(d.docker.Err(), "The stack is deployed, but does not keep its file for the dashboard:", api.Printable(why.Error()))
@@ -79,13 +88,35 @@ func (d *deployer) deploy(cmd *cobra.Command, args []string, p composefile.Proje
 		_ = files.Replace([]string{"-"}) // a list of texts takes any
 	}
 	d.setInput(text)
-	if cli, ok := d.docker.(interceptor); ok {
-		ordered := newInOrder(d.docker.Client(), args[0], p.Config.Services)
-		ordered.warn = func(warnings ...string) { warn(d.docker, warnings...) }
-		defer cli.Intercept(ordered)()
+	if err = d.folders.Send(cmd.Context()); err != nil {
+		return err
 	}
 	defer hideVariables(p.Config)()
-	return d.dockerRun(cmd, args)
+	return d.sendServices(cmd, args, p.Config.Services)
+}
+
+// sendServices runs docker's command. The new volumes are filled before it waits for the tasks.
+func (d *deployer) sendServices(cmd *cobra.Command, args []string, services []types.ServiceConfig) error {
+	cli, ok := d.docker.(interceptor)
+	if !ok {
+		return d.dockerRun(cmd, args)
+	}
+	whole := cmd.Context()
+	ctx, stop := context.WithCancel(whole)
+	defer stop()
+	cmd.SetContext(ctx)
+	defer cmd.SetContext(whole)
+	var unfilled error
+	ordered := newInOrder(&untilEnded{APIClient: d.docker.Client(), out: d.docker.Out()}, args[0], services)
+	ordered.warn = func(warnings ...string) { warn(d.docker, warnings...) }
+	ordered.allSent = func() {
+		if unfilled = d.folders.Fill(ctx, d.docker); unfilled != nil {
+			stop()
+		}
+	}
+	defer cli.Intercept(ordered)()
+	err := d.dockerRun(cmd, args)
+	return cmp.Or(unfilled, err)
 }
 
 func (d *deployer) setInput(text []byte) {

@@ -57,9 +57,16 @@ func diffCommand(docker command.Cli) *cobra.Command {
 // request returns the request for a plan. A node reads neither the user's disk nor their environment,
 // so it gets one file in which nothing is left to look up, and only the data that the stack uses.
 func (in *input) request(cmd *cobra.Command, docker command.Cli, name string) (req stack.Request, warnings []string, err error) {
-	p, _, err := in.loadFor(cmd, docker, name)
+	p, o, err := in.loadFor(cmd, docker, name)
 	if err != nil {
 		return req, nil, err
+	}
+	plan, err := planFolders(cmd.Context(), docker, &p, o)
+	if err != nil {
+		return req, nil, err
+	}
+	for _, secret := range plan.Unsent() { // their names stand for their data, which a plan has no room for
+		p.Config.Secrets[secret], p.Inline[secret] = types.SecretConfig{Name: secret, File: secret}, []byte(secret)
 	}
 	for _, b := range p.Builds {
 		p.Warnings = append(p.Warnings, b.Place+": nothing is built for the comparison, which takes "+b.Image+" as it is")

@@ -25,6 +25,8 @@ type inOrder struct {
 	held   []heldUpdate
 	// warn gets the warnings that docker's command would drop. It may be nil.
 	warn func(...string)
+	// allSent is called when the swarm has the last service. It may be nil.
+	allSent func()
 }
 
 type heldUpdate struct {
@@ -78,6 +80,9 @@ func (o *inOrder) send(ctx context.Context, own string) (warnings []string, _ er
 		if warnings = append(warnings, result.Warnings...); err != nil {
 			return warnings, err
 		}
+	}
+	if len(o.unsent) == 0 && o.allSent != nil {
+		o.allSent()
 	}
 	return warnings, nil
 }

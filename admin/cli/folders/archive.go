@@ -1,0 +1,171 @@
+package folders
+
+import (
+	"archive/tar"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"syscall"
+	"time"
+)
+
+// entry is what this machine has at a path.
+type entry struct {
+	exists, dir, empty bool
+	// special is set for a socket or a device, which only the machine that has it can mount.
+	special bool
+}
+
+// hasFiles reports whether an empty directory would be something else.
+func (e entry) hasFiles() bool { return e.exists && (!e.dir || !e.empty) }
+
+func look(source string) (entry, error) {
+	info, err := os.Stat(source)
+	switch {
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
+		return entry{}, nil
+	case errors.Is(err, fs.ErrPermission):
+		return entry{exists: true, dir: true}, nil // that matters only if it has to be read
+	case err != nil:
+		return entry{}, err
+	case !info.IsDir():
+		return entry{exists: true, empty: info.Size() == 0, special: !info.Mode().IsRegular()}, nil
+	}
+	names, err := os.ReadDir(source)
+	// Such a file only makes git keep an empty folder.
+	counts := func(e fs.DirEntry) bool {
+		return !slices.Contains([]string{".gitkeep", ".keep", ".gitignore"}, e.Name())
+	}
+	return entry{exists: true, dir: true, empty: err == nil && !slices.ContainsFunc(names, counts)}, nil
+}
+
+// ownersCount is set where Docker shows a container the owners and modes of this machine's files.
+// Elsewhere, it lets every user of the container in.
+const ownersCount = runtime.GOOS == "linux"
+
+// archive is a file or a folder of this machine as the entries of a tar.
+type archive struct {
+	source string
+	// top is the name of the first entry.
+	top string
+	// dirs are paths below source that become directories if they are missing, and hollow those whose
+	// content stays behind.
+	dirs, hollow []string
+	// skip reports whether a path below source stays behind.
+	skip func(rel string) bool
+	// timeless leaves the times out, so that the same files give the same bytes.
+	timeless bool
+}
+
+// walk calls visit with each entry, and with its path on this machine if it is a regular file.
+func (a archive) walk(visit func(h *tar.Header, file string) error) error {
+	seen := map[string]bool{}
+	root, err := filepath.EvalSymlinks(a.source) // a mount follows a link at its source
+	if errors.Is(err, fs.ErrNotExist) {
+		return a.addMissing(seen, visit)
+	}
+	if err != nil {
+		return err
+	}
+	err = filepath.WalkDir(root, func(file string, d fs.DirEntry, err error) error {
+		rel := below(file, root)
+		copied := d != nil && (d.IsDir() || d.Type().IsRegular() || d.Type() == fs.ModeSymlink)
+		if err != nil || !copied {
+			return err
+		}
+		skipped := rel != "" && a.skip(rel)
+		if !skipped {
+			seen[rel] = true
+			err = a.visitFile(file, rel, d, visit)
+		}
+		if err == nil && d.IsDir() && (skipped || slices.Contains(a.hollow, rel)) {
+			return fs.SkipDir
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return a.addMissing(seen, visit)
+}
+
+func (a archive) visitFile(file, rel string, d fs.DirEntry, visit func(*tar.Header, string) error) error {
+	info, err := d.Info()
+	link := ""
+	if err == nil && d.Type() == fs.ModeSymlink {
+		link, err = os.Readlink(file)
+	}
+	if err != nil {
+		return err
+	}
+	h, err := tar.FileInfoHeader(info, filepath.ToSlash(link))
+	if err != nil {
+		return err
+	}
+	if !d.Type().IsRegular() {
+		file = ""
+	}
+	return visit(a.complete(h, rel), file)
+}
+
+func (a archive) complete(h *tar.Header, rel string) *tar.Header {
+	h.Name, h.Uname, h.Gname = path.Join(a.top, rel), "", ""
+	if a.timeless {
+		h.ModTime = time.Unix(0, 0)
+	}
+	if !ownersCount {
+		h.Uid, h.Gid = 0, 0
+		if h.Mode |= 0o666; h.Typeflag == tar.TypeDir || h.Mode&0o100 != 0 || runtime.GOOS == "windows" {
+			h.Mode |= 0o111
+		}
+	}
+	return h
+}
+
+// addMissing visits the directories that dockerd would make for the mounts.
+func (a archive) addMissing(seen map[string]bool, visit func(*tar.Header, string) error) error {
+	missing := []string{""}
+	for _, dir := range slices.Concat(a.dirs, a.hollow) {
+		for ; dir != "." && dir != ""; dir = path.Dir(dir) {
+			missing = append(missing, dir)
+		}
+	}
+	for _, dir := range slices.Compact(slices.Sorted(slices.Values(missing))) {
+		if seen[dir] {
+			continue
+		}
+		if err := visit(a.complete(&tar.Header{Typeflag: tar.TypeDir, Mode: 0o755, ModTime: time.Now()}, dir), ""); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// write writes the archive as a tar.
+func (a archive) write(to io.Writer) error {
+	w := tar.NewWriter(to)
+	err := a.walk(func(h *tar.Header, file string) error {
+		if err := w.WriteHeader(h); err != nil || file == "" {
+			return err
+		}
+		f, err := os.Open(file)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		if _, err = io.CopyN(w, f, h.Size); errors.Is(err, io.EOF) {
+			return fmt.Errorf("%s has changed while it was read: stop the program that writes it", file)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return w.Close()
+}

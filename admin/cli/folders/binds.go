@@ -1,0 +1,128 @@
+package folders
+
+import (
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"skep/exec/filetree"
+	"skep/store/labelspec"
+)
+
+// anchor is a path of this machine that nodes have, too.
+type anchor struct {
+	source, nodePath string
+	nodes            []*node
+	// running is set if a service of the swarm mounts it.
+	running bool
+}
+
+// probes returns the paths that the nodes are asked for.
+func (p *Plan) probes() (paths []string) {
+	if p.File != "" {
+		paths = append(paths, p.File)
+	}
+	for _, m := range p.mounts {
+		paths = append(paths, m.source)
+		former := p.formerPath(m)
+		for _, inner := range p.mounts {
+			if former != "" && within(inner.source, m.source) {
+				paths = append(paths, path.Join(former, below(inner.source, m.source)))
+			}
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(paths)))
+}
+
+// formerPath returns the path on the nodes that the running service has for a mount, or "". The
+// project may have been in another folder then.
+func (p *Plan) formerPath(m *mount) string {
+	key := p.key(m.source)
+	end := path.Clean("/" + strings.TrimPrefix(key, "~"))
+	for _, was := range p.swarm.container(p.Name, m.service.Name).Mounts {
+		sameName := end == "/" || strings.HasSuffix(path.Clean(was.Source), end)
+		if was.Type == "bind" && was.Target == m.target && sameName {
+			return was.Source
+		}
+	}
+	return ""
+}
+
+// travels reports whether the running service has a mount as files.
+func (p *Plan) travels(m *mount) bool {
+	targets, _ := labelspec.List(p.swarm.container(p.Name, m.service.Name).Labels[filetree.Label])
+	return slices.Contains(targets, plain(m.target))
+}
+
+// anchors returns the paths that nodes have, those that running services mount first.
+func (p *Plan) anchors() (list []anchor) {
+	for _, m := range p.mounts {
+		former := p.formerPath(m)
+		// A node that cannot be asked may have the only data.
+		nodes := p.swarm.where(func(n *node) bool { return n.has[former] || !n.answered })
+		if former != "" && len(nodes) > 0 {
+			list = append(list, anchor{m.source, former, nodes, true})
+		}
+	}
+	add := func(source, witness string) {
+		if nodes := p.swarm.where(func(n *node) bool { return n.has[witness] }); len(nodes) > 0 {
+			list = append(list, anchor{source, filepath.ToSlash(source), nodes, false})
+		}
+	}
+	for _, m := range p.mounts {
+		add(m.source, m.source)
+	}
+	add(p.Dir, p.File) // a folder such as /root is on each node, with or without the project
+	return list
+}
+
+// findOnNodes notes where a mount would be as a bind mount, and reports whether any node can have it.
+func (p *Plan) findOnNodes(m *mount, anchors []anchor) bool {
+	m.nodePath = filepath.ToSlash(m.source)
+	i := slices.IndexFunc(anchors, func(a anchor) bool { return a.running && a.source == m.source })
+	if i >= 0 {
+		m.nodePath, m.nodes = anchors[i].nodePath, anchors[i].nodes
+		return true
+	}
+	if i = slices.IndexFunc(anchors, func(a anchor) bool { return within(m.source, a.source) }); i < 0 {
+		return false
+	}
+	a := anchors[i]
+	m.nodePath = path.Join(a.nodePath, below(m.source, a.source))
+	if m.nodes = p.swarm.where(func(n *node) bool { return n.has[m.nodePath] }); len(m.nodes) > 0 {
+		return true
+	}
+	// An empty directory is made for it, which cannot stand in for files that only this machine has.
+	if m.here.hasFiles() {
+		return false
+	}
+	m.nodes = a.nodes
+	return true
+}
+
+// ours begins the constraints that keep tasks from the nodes without their bind mounts.
+const ours = "node.id!="
+
+// constraints returns those for the bind mounts of a service.
+func (p *Plan) constraints(service string) (list []string) {
+	var binds []*mount
+	for _, m := range p.mounts {
+		if m.kind == asBind && m.service.Name == service && len(m.nodes) > 0 {
+			binds = append(binds, m)
+		}
+	}
+	before := p.swarm.constraints(p.Name, service)
+	hasOurs := slices.ContainsFunc(before, func(c string) bool { return strings.HasPrefix(c, ours) })
+	if !hasOurs && !slices.ContainsFunc(binds, func(m *mount) bool { return p.formerPath(m) == "" }) {
+		return nil // it runs as it is
+	}
+	for _, n := range p.swarm.nodes {
+		lacks := slices.ContainsFunc(binds, func(m *mount) bool { return !slices.Contains(m.nodes, n) })
+		stillOut := len(binds) > 0 && !n.answered && slices.Contains(before, ours+n.id)
+		if lacks || stillOut {
+			list = append(list, ours+n.id)
+		}
+	}
+	return list
+}

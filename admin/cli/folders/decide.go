@@ -1,0 +1,176 @@
+package folders
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/docker/cli/cli/compose/types"
+)
+
+// The labels of a volume that stands for a folder or a file. Their value is its key.
+const (
+	folderLabel = "skep.folder"
+	fileLabel   = "skep.file"
+)
+
+// decide gives each mount its kind. It does no I/O.
+func (p *Plan) decide() error {
+	for _, v := range p.swarm.volumes {
+		if key := v.key(); key != "" {
+			p.volumes = append(p.volumes, &volume{name: v.name, source: p.sourceOf(key), file: v.labels[fileLabel] != "", exists: true, filled: v.filled})
+		}
+	}
+	anchors := p.anchors()
+	for _, m := range p.mounts {
+		m.kind = p.choose(m, anchors)
+	}
+	p.addVolumes()
+	for _, m := range p.mounts {
+		p.joinVolume(m)
+	}
+	p.volumes = slices.DeleteFunc(slices.Clone(p.volumes), func(v *volume) bool {
+		return !slices.ContainsFunc(p.mounts, func(m *mount) bool { return p.uses(m, v) })
+	})
+	for _, v := range p.volumes {
+		if err := p.setOptions(v); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// choose returns the kind of a mount by itself. The first rule that applies decides.
+func (p *Plan) choose(m *mount, anchors []anchor) kind {
+	said := kind(p.Folders[m.source].As)
+	onNodes := p.findOnNodes(m, anchors)
+	switch {
+	case said != "":
+		return said
+	case p.volumeOf(m.source) != nil, p.travels(m):
+		return m.guess() // it has left the nodes' disks before, and the client may be on a node now
+	case onNodes:
+		return asBind
+	}
+	return m.guess()
+}
+
+// volumeOf returns the innermost volume that has a path, or nil.
+func (p *Plan) volumeOf(source string) (inner *volume) {
+	for _, v := range p.volumes {
+		if within(source, v.source) && (inner == nil || len(v.source) > len(inner.source)) {
+			inner = v
+		}
+	}
+	return inner
+}
+
+// addVolumes adds a volume for each written path that is in no other, or that a user has named.
+func (p *Plan) addVolumes() {
+	outerFirst := func(a, b *mount) int { return cmp.Compare(a.source, b.source) }
+	for _, m := range slices.SortedStableFunc(slices.Values(p.mounts), outerFirst) {
+		outer := p.volumeOf(m.source)
+		_, named := p.Folders[m.source]
+		// The data of a path in a volume that exists must not be replaced by a new one.
+		wantsOwn := outer == nil || named && outer.source != m.source && !outer.exists
+		if m.kind == asVolume && wantsOwn {
+			file := m.here.exists && !m.here.dir
+			p.volumes = append(p.volumes, &volume{name: volumeName(p.Name, p.key(m.source)), source: m.source, file: file})
+		}
+	}
+}
+
+// joinVolume makes a mount one of the volume that has its path, so that readers see what is written.
+func (p *Plan) joinVolume(m *mount) {
+	v := p.volumeOf(m.source)
+	if v == nil || m.kind == asBind || p.Folders[m.source].As == string(asFiles) {
+		return
+	}
+	// To mount the whole project says nothing of who writes its settings.
+	settingsOfProject := m.kind == asFiles && m.here.exists && within(p.Dir, v.source) && m.source != v.source
+	if !settingsOfProject {
+		m.kind, m.volume = asVolume, v
+	}
+}
+
+// inner returns the other volumes below a mount's path. They are mounted over their places in it.
+func (p *Plan) inner(source string) (list []*volume) {
+	for _, v := range p.volumes {
+		if v.source != source && within(v.source, source) {
+			list = append(list, v)
+		}
+	}
+	return list
+}
+
+// uses reports whether a mount shows a volume, or a part of it.
+func (p *Plan) uses(m *mount, v *volume) bool {
+	return m.volume == v || m.kind != asBind && slices.Contains(p.inner(m.source), v)
+}
+
+func (p *Plan) setOptions(v *volume) error {
+	v.options = map[string]string{}
+	writers, global := map[*types.ServiceConfig]bool{}, ""
+	for _, m := range p.mounts {
+		if !p.uses(m, v) {
+			continue
+		}
+		if said := p.Folders[m.source]; m.volume == v && m.source != v.source && len(said.Options) > 0 {
+			return fmt.Errorf("%s: this path is in the volume of %s: give the options there", said.Place, p.key(v.source))
+		}
+		if strings.HasPrefix(m.service.Deploy.Mode, "global") {
+			global = m.service.Name
+		}
+		if !m.readOnly && m.kind == asVolume {
+			writers[m.service] = true
+		}
+	}
+	if global != "" {
+		return p.makeLocal(v, global)
+	}
+	if len(writers) > 1 || slices.ContainsFunc(slices.Collect(maps.Keys(writers)), overlaps) {
+		v.options["shared"] = "true"
+	}
+	maps.Copy(v.options, p.Folders[v.source].Options)
+	return nil
+}
+
+// overlaps reports whether two containers of a service may run at a time.
+func overlaps(s *types.ServiceConfig) bool {
+	startsFirst := func(c *types.UpdateConfig) bool { return c != nil && c.Order == "start-first" }
+	d := s.Deploy
+	return d.Replicas != nil && *d.Replicas > 1 || startsFirst(d.UpdateConfig) || startsFirst(d.RollbackConfig) || d.Labels["skep.pre-deploy"] != ""
+}
+
+// makeLocal gives each node an empty volume of its own, if that is all that a global service needs.
+func (p *Plan) makeLocal(v *volume, global string) error {
+	needsMore := slices.ContainsFunc(p.mounts, func(m *mount) bool {
+		return m.volume == v && (m.source != v.source || m.here.hasFiles())
+	})
+	if v.exists || needsMore || len(p.Folders[v.source].Options) > 0 {
+		return fmt.Errorf("the global service %s runs on all nodes, but the data of %s would be on one: add :ro if nothing writes to it, or give the service one replica",
+			global, p.key(v.source))
+	}
+	v.local = true
+	return nil
+}
+
+var (
+	plainKey = regexp.MustCompile(`^\.(/[\w-]+)*$`)
+	notPlain = regexp.MustCompile(`[^\w-]+`)
+)
+
+// volumeName returns the name of the volume for a key. No two keys have the same.
+func volumeName(stack, key string) string {
+	const longest = 100
+	words := strings.TrimRight("."+strings.Trim(notPlain.ReplaceAllString(filepath.ToSlash(key), "."), "."), ".")
+	if plainKey.MatchString(key) && len(words) <= longest {
+		return stack + "_dir" + words
+	}
+	return fmt.Sprintf("%s_dir-%.4x%s", stack, sha256.Sum256([]byte(key)), words[:min(len(words), longest)])
+}

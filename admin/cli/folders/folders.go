@@ -1,0 +1,189 @@
+// Package folders brings the folder of a Compose project along to a swarm that does not have it.
+//
+// Each bind mount of one of the project's paths becomes one of three things:
+//
+//   - files, which services only read. They travel in secrets: see package filetree.
+//   - a volume of the swarm, which is filled from this machine once.
+//   - a bind mount, if nodes have the path.
+//
+// A wrong guess loses nothing. Files are mounted read-only, so a write to them fails and does not
+// vanish, and a volume keeps all that is written to it. A path that has become a volume stays one.
+//
+// [Prepare] only reads. It makes a plan from the project, this machine's disk and the swarm, and
+// rewrites the project by it. [Plan.Send] comes before the services, and [Plan.Fill] after them.
+package folders
+
+import (
+	"context"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/docker/cli/cli/compose/types"
+	"github.com/moby/moby/client"
+
+	"skep/admin/stack/composefile"
+)
+
+// kind is what a mount becomes. Users write these words after "as".
+type kind string
+
+const (
+	asFiles  kind = "files"
+	asVolume kind = "volume"
+	asBind   kind = "bind"
+)
+
+// mount is a bind mount of one of the project's paths.
+type mount struct {
+	service *types.ServiceConfig
+	// source is the path on this machine, and here what is there.
+	source, target string
+	here           entry
+	readOnly       bool
+
+	kind kind
+	// tree is set for files, volume for a volume, and the others for a bind mount.
+	tree     *tree
+	volume   *volume
+	nodePath string
+	nodes    []*node
+}
+
+// volume is a volume that stands for a folder, or for one file.
+type volume struct {
+	name, source string
+	file         bool
+	// exists is set if the swarm has it, and filled if it waits for no files.
+	exists, filled bool
+	// local is set if each node has its own.
+	local   bool
+	options map[string]string
+	// size is that of the files that it is to get.
+	size totals
+}
+
+// Project is a Compose project on this machine.
+type Project struct {
+	*composefile.Project
+	// Dir is its folder. File is its first Compose file, or empty for standard input.
+	Dir, File string
+	// Home is the user's home folder, or empty.
+	Home string
+}
+
+// Plan says what the mounts of a project become.
+type Plan struct {
+	Project
+	client  client.APIClient
+	swarm   swarmFacts
+	mounts  []*mount
+	volumes []*volume
+}
+
+// Prepare makes the plan for a project, and rewrites the project by it. The plan is empty for a server
+// that cannot take folders.
+func Prepare(ctx context.Context, connect func() client.APIClient, project Project) (*Plan, error) {
+	p := &Plan{Project: project}
+	if err := p.findMounts(); err != nil || len(p.mounts) == 0 {
+		return p, err
+	}
+	p.client = connect()
+	takes, err := takesFolders(ctx, p.client)
+	if err != nil || !takes {
+		p.mounts = nil
+		for _, source := range slices.Sorted(maps.Keys(p.Folders)) {
+			p.warn("%s: it has no effect: the server is not Skep, or runs an earlier version", p.Folders[source].Place)
+		}
+		return p, err
+	}
+	if err = p.survey(ctx); err != nil {
+		return nil, err
+	}
+	return p, p.complete()
+}
+
+// complete is the part of [Prepare] that needs no swarm.
+func (p *Plan) complete() error {
+	if err := p.decide(); err != nil {
+		return err
+	}
+	if err := p.readDisk(); err != nil {
+		return err
+	}
+	p.rewrite()
+	return nil
+}
+
+// findMounts lists the bind mounts of relative paths, and of absolute ones in the project's folder.
+func (p *Plan) findMounts() error {
+	mounted := map[string]bool{}
+	for i := range p.Config.Services {
+		s := &p.Config.Services[i]
+		for _, v := range s.Volumes {
+			_, relative := p.Relative[v.Source]
+			_, named := p.Folders[v.Source]
+			inProject := within(v.Source, p.Dir) && filepath.Dir(p.Dir) != p.Dir
+			if v.Type != "bind" || !relative && !named && !inProject || strings.Contains(v.Source, "{{") {
+				continue // a template names another path for each task
+			}
+			here, err := look(v.Source)
+			if err != nil {
+				return err
+			}
+			if !here.special {
+				mounted[v.Source] = true
+				p.mounts = append(p.mounts, &mount{service: s, source: filepath.Clean(v.Source), target: v.Target, here: here, readOnly: v.ReadOnly})
+			}
+		}
+	}
+	for _, source := range slices.Sorted(maps.Keys(p.Folders)) {
+		if !mounted[source] {
+			p.warn("%s: it has no effect: no service mounts that path", p.Folders[source].Place)
+		}
+	}
+	return nil
+}
+
+// within reports whether a path of this machine is dir, or below it.
+func within(path, dir string) bool {
+	rel, err := filepath.Rel(dir, path)
+	return err == nil && filepath.IsLocal(rel)
+}
+
+// below returns the way from dir to a path within it, with slashes. It is empty for dir itself.
+func below(path, dir string) string {
+	rel, _ := filepath.Rel(dir, path)
+	if rel == "." {
+		return ""
+	}
+	return filepath.ToSlash(rel)
+}
+
+// key returns the name of a source that is the same on each machine with the project.
+func (p *Plan) key(source string) string {
+	if p.Relative[source].FromHome && p.Home != "" && within(source, p.Home) {
+		return "~/" + below(source, p.Home)
+	}
+	rel, err := filepath.Rel(p.Dir, source)
+	if _, relative := p.Relative[source]; err != nil || !relative && !filepath.IsLocal(rel) {
+		return filepath.ToSlash(source)
+	}
+	if rel == "." || !filepath.IsLocal(rel) {
+		return filepath.ToSlash(rel)
+	}
+	return "./" + filepath.ToSlash(rel)
+}
+
+// sourceOf is the reverse of key.
+func (p *Plan) sourceOf(key string) string {
+	if rest, ok := strings.CutPrefix(key, "~/"); ok {
+		return filepath.Join(p.Home, rest)
+	}
+	if filepath.IsAbs(key) || os.IsPathSeparator(key[0]) {
+		return filepath.Clean(key)
+	}
+	return filepath.Join(p.Dir, key)
+}

@@ -1,0 +1,133 @@
+package folders
+
+import (
+	"encoding/json"
+	"maps"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/docker/cli/cli/compose/types"
+
+	"skep/exec/filetree"
+	"skep/store/object"
+)
+
+// rewrite puts the plan into the project's services, volumes, secrets and warnings.
+func (p *Plan) rewrite() {
+	c := p.Config
+	c.Volumes, c.Secrets = orNew(c.Volumes), orNew(c.Secrets)
+	for _, v := range p.volumes {
+		config := types.VolumeConfig{Name: v.name}
+		if !v.local {
+			config.Driver, config.DriverOpts, config.Labels = object.VolumeDriver, v.options, p.labels(v)
+		}
+		c.Volumes[v.name] = config
+	}
+	for i := range c.Services {
+		p.rewriteService(&c.Services[i])
+	}
+	p.rewriteWarnings()
+}
+
+func orNew[M ~map[string]V, V any](m M) M {
+	if m == nil {
+		return M{}
+	}
+	return m
+}
+
+func (p *Plan) labels(v *volume) map[string]string {
+	if v.file {
+		return map[string]string{fileLabel: p.key(v.source)}
+	}
+	return map[string]string{folderLabel: p.key(v.source)}
+}
+
+// plain undoes the quoting of braces: the target of a secret is no template, as that of a mount is.
+func plain(target string) string { return strings.ReplaceAll(target, `{{"{{"}}`, "{{") }
+
+func (p *Plan) rewriteService(s *types.ServiceConfig) {
+	var targets []string
+	for _, m := range p.mounts {
+		if m.service != s {
+			continue
+		}
+		i := slices.IndexFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool { return v.Target == m.target })
+		switch m.kind {
+		case asBind:
+			if filepath.ToSlash(m.source) != m.nodePath {
+				s.Volumes[i].Source = m.nodePath
+			}
+			continue
+		case asVolume:
+			s.Volumes[i] = m.volume.mount(m.source, m.target, m.readOnly)
+		case asFiles:
+			s.Volumes, targets = slices.Delete(s.Volumes, i, i+1), append(targets, plain(m.target))
+			p.addParts(m)
+		}
+		p.addInner(m)
+	}
+	if len(targets) > 0 {
+		list, _ := json.Marshal(targets) //nolint:errchkjson // texts cannot fail
+		s.Labels = orNew(s.Labels)
+		s.Labels[filetree.Label] = string(list)
+	}
+	for _, c := range p.constraints(s.Name) {
+		if !slices.Contains(s.Deploy.Placement.Constraints, c) {
+			s.Deploy.Placement.Constraints = append(s.Deploy.Placement.Constraints, c)
+		}
+	}
+}
+
+// subpath returns where a volume has a path of this machine.
+func (v *volume) subpath(source string) string {
+	if v.file {
+		return filepath.Base(v.source)
+	}
+	return below(source, v.source)
+}
+
+// mount hides what the image has at the target, as a bind mount does.
+func (v *volume) mount(source, target string, readOnly bool) types.ServiceVolumeConfig {
+	return types.ServiceVolumeConfig{
+		Type: "volume", Source: v.name, Target: target, ReadOnly: readOnly,
+		Volume: &types.ServiceVolumeVolume{NoCopy: true, Subpath: v.subpath(source)},
+	}
+}
+
+func (p *Plan) addParts(m *mount) {
+	for i, each := range m.tree.parts {
+		p.Config.Secrets[each.name] = types.SecretConfig{Name: each.name, External: types.External{External: true}}
+		m.service.Secrets = append(m.service.Secrets, types.ServiceSecretConfig{Source: each.name, Target: filetree.PartTarget(plain(m.target), i)})
+	}
+}
+
+// addInner mounts the volumes that stand for paths within a mount.
+func (p *Plan) addInner(m *mount) {
+	for _, v := range p.inner(m.source) {
+		target := path.Join(m.target, below(v.source, m.source))
+		if !slices.ContainsFunc(m.service.Volumes, func(o types.ServiceVolumeConfig) bool { return path.Clean(o.Target) == target }) {
+			m.service.Volumes = append(m.service.Volumes, v.mount(v.source, target, m.readOnly || m.kind == asFiles))
+		}
+	}
+}
+
+// Unsent returns the names of the secrets that the project refers to, and that [Plan.Send] would create.
+func (p *Plan) Unsent() []string { return slices.Sorted(maps.Keys(p.unsent())) }
+
+func (p *Plan) unsent() map[string][]byte {
+	all := map[string][]byte{}
+	for _, m := range p.mounts {
+		if m.kind != asFiles {
+			continue
+		}
+		for _, each := range m.tree.parts {
+			if !p.swarm.secrets[each.name] {
+				all[each.name] = each.data
+			}
+		}
+	}
+	return all
+}

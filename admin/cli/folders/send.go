@@ -1,0 +1,133 @@
+package folders
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	mounttypes "github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"skep/admin/cli/api"
+	"skep/admin/cli/volumefiles"
+	"skep/admin/stack"
+	"skep/admin/volumeview"
+	"skep/store/labelspec"
+	"skep/store/object"
+)
+
+// Send creates what the services need. Their tasks wait for the new volumes until [Plan.Fill].
+func (p *Plan) Send(ctx context.Context) error {
+	for _, v := range p.volumes {
+		if err := p.declare(ctx, v); err != nil {
+			return fmt.Errorf("create the volume of %s: %w", p.key(v.source), err)
+		}
+	}
+	unsent := p.unsent()
+	for _, name := range slices.Sorted(maps.Keys(unsent)) {
+		spec := swarm.SecretSpec{Data: unsent[name]}
+		spec.Name, spec.Labels = name, map[string]string{stack.Label: p.Name}
+		if _, err := p.client.SecretCreate(ctx, client.SecretCreateOptions{Spec: spec}); err != nil && !errdefs.IsConflict(err) {
+			return fmt.Errorf("send the files of the stack: %w", err)
+		}
+	}
+	for _, m := range p.mounts {
+		if err := cmp.Or(p.createOnNodes(ctx, m), p.createInVolume(ctx, m)); err != nil {
+			return fmt.Errorf("mount %s: %w", p.key(m.source), err)
+		}
+	}
+	return nil
+}
+
+func (p *Plan) declare(ctx context.Context, v *volume) error {
+	if v.exists || v.local {
+		return nil
+	}
+	o := client.VolumeCreateOptions{Name: v.name, Driver: object.VolumeDriver, DriverOpts: v.options, Labels: p.labels(v)}
+	o.Labels[stack.Label], o.Labels[labelspec.Fill] = p.Name, labelspec.FillDeclared
+	if _, comesLater := p.Config.Secrets[v.options["backup"]]; comesLater {
+		o.DriverOpts = nil // the services bring them
+	}
+	_, err := p.client.VolumeCreate(ctx, o)
+	return err
+}
+
+// createOnNodes makes the missing folder of a bind mount, as Compose does.
+func (p *Plan) createOnNodes(ctx context.Context, m *mount) error {
+	for _, n := range m.nodes {
+		if m.kind != asBind || !n.answered || n.has[m.nodePath] {
+			continue
+		}
+		request := volumeview.PathsRequest{Create: []string{m.nodePath}}
+		if err := api.Post(ctx, p.client, api.Query(volumeview.PathsPath, "node", n.id), request, nil); err != nil {
+			return fmt.Errorf("on %s: %w", n.name, err)
+		}
+	}
+	return nil
+}
+
+// createInVolume makes a folder that is mounted for the first time in a volume that lacks it. The
+// volume has the newest data, so what this machine has there may have been deleted on purpose.
+func (p *Plan) createInVolume(ctx context.Context, m *mount) error {
+	v := m.volume
+	if v == nil || !v.filled || m.source == v.source {
+		return nil
+	}
+	subpath, files := v.subpath(m.source), volumefiles.Client{APIClient: p.client}
+	if slices.ContainsFunc(p.swarm.container(p.Name, m.service.Name).Mounts, func(was mounttypes.Mount) bool {
+		return was.Source == v.name && was.VolumeOptions != nil && was.VolumeOptions.Subpath == subpath
+	}) {
+		return nil
+	}
+	if _, err := files.ContainerStatPath(ctx, v.name, client.ContainerStatPathOptions{Path: subpath}); !errdefs.IsNotFound(err) {
+		return err
+	}
+	if m.here.hasFiles() {
+		return fmt.Errorf("volume %s lacks it, and is not filled again: copy it there with skep volume cp %s %[1]s:%[3]s, or remove it here",
+			v.name, p.key(m.source), path.Dir("/"+subpath))
+	}
+	content := archive{source: m.source, top: subpath, skip: func(string) bool { return true }}.reader()
+	defer content.Close()
+	_, err := files.CopyToContainer(ctx, v.name, client.CopyToContainerOptions{DestinationPath: "/", Content: content})
+	return err
+}
+
+// Tidy removes the files that no service of the stack needs, not even for a rollback.
+func (p *Plan) Tidy(ctx context.Context) error {
+	if !p.swarm.asked {
+		return nil
+	}
+	parts, noParts := p.client.SecretList(ctx, client.SecretListOptions{Filters: p.ofStack()})
+	services, noServices := p.client.ServiceList(ctx, client.ServiceListOptions{Filters: p.ofStack()})
+	tasks, noTasks := p.client.TaskList(ctx, client.TaskListOptions{Filters: p.ofStack().Add("desired-state", "running")})
+	if err := cmp.Or(noParts, noServices, noTasks); err != nil {
+		return err
+	}
+	needed := map[string]bool{}
+	need := func(spec swarm.TaskSpec) {
+		for _, ref := range cmp.Or(spec.ContainerSpec, &swarm.ContainerSpec{}).Secrets {
+			needed[ref.SecretID] = true
+		}
+	}
+	for _, s := range services.Items {
+		need(s.Spec.TaskTemplate)
+		need(cmp.Or(s.PreviousSpec, &s.Spec).TaskTemplate)
+	}
+	for _, t := range tasks.Items {
+		need(t.Spec)
+	}
+	for _, s := range parts.Items {
+		if needed[s.ID] || !partName.MatchString(s.Spec.Name) {
+			continue
+		}
+		if _, err := p.client.SecretRemove(ctx, s.ID, client.SecretRemoveOptions{}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
