@@ -103,7 +103,7 @@ func (r *rescue) act() error {
 	}
 	before := r.seen
 	r.seen = map[string]time.Time{}
-	for _, p := range r.naming(r.volume) {
+	for _, p := range r.inTurn(r.naming(r.volume)) {
 		since, known := before[p.Hint]
 		if !known {
 			since = time.Now()
@@ -119,6 +119,13 @@ func (r *rescue) act() error {
 		r.startOver()
 	}
 	return nil
+}
+
+// inTurn puts the hints first that have waited longest for a try. Otherwise the first few could take
+// all the time.
+func (r *rescue) inTurn(all []problem) []problem {
+	slices.SortStableFunc(all, func(a, b problem) int { return r.tried[a.Hint].Compare(r.tried[b.Hint]) })
+	return all
 }
 
 // lost reports whether the faults have destroyed every record that was owed.
