@@ -26,9 +26,11 @@ const (
 	Top = "files"
 	// PartSize is the most bytes of a part.
 	PartSize = 500_000
+)
 
-	// These limit the trees of one service together. Managers keep them packed in memory, and each
-	// task has them unpacked in memory.
+// These limit the trees of one service together. Managers keep them packed in memory, and each task
+// has them unpacked in memory.
+const (
 	MaxPacked  = 32 << 20
 	MaxSize    = 128 << 20
 	MaxEntries = 50_000

@@ -28,7 +28,7 @@ func pack(tb testing.TB, entries ...tar.Header) []byte {
 	return b.Bytes()
 }
 
-func dir(name string) tar.Header { return tar.Header{Name: name, Typeflag: tar.TypeDir, Mode: 0o750} }
+func topDir() tar.Header { return tar.Header{Name: "files", Typeflag: tar.TypeDir, Mode: 0o750} }
 
 func file(name string) tar.Header {
 	return tar.Header{Name: name, Typeflag: tar.TypeReg, Mode: 0o4755, Size: 7}
@@ -40,7 +40,7 @@ func link(name, to string) tar.Header {
 
 func TestUnpack_KeepsModesAndLinksButNotSetuid(t *testing.T) {
 	to, used := t.TempDir(), filetree.Usage{}
-	if err := filetree.Unpack(to, pack(t, dir("files"), file("files/run"), link("files/link", "run")), &used); err != nil {
+	if err := filetree.Unpack(to, pack(t, topDir(), file("files/run"), link("files/link", "run")), &used); err != nil {
 		t.Fatal(err)
 	}
 	text, _ := os.ReadFile(filepath.Join(to, "files/link"))
@@ -57,10 +57,10 @@ func TestUnpack_WritesNothingOutsideOrBeyondTheLimit(t *testing.T) {
 		"EOF":                   nil,
 		"not with a file":       {link("files", outside)},
 		"begins with":           {file("other")},
-		"not below":             {dir("files"), file("files/../other")},
-		"escapes":               {dir("files"), link("files/out", outside), file("files/out/f")},
-		"exists":                {dir("files"), link("files/f", outside+"/f"), file("files/f")},
-		"no file, directory or": {dir("files"), {Name: "files/disk", Typeflag: tar.TypeBlock}},
+		"not below":             {topDir(), file("files/../other")},
+		"escapes":               {topDir(), link("files/out", outside), file("files/out/f")},
+		"exists":                {topDir(), link("files/f", outside+"/f"), file("files/f")},
+		"no file, directory or": {topDir(), {Name: "files/disk", Typeflag: tar.TypeBlock}},
 		"limited to":            {{Name: "files", Typeflag: tar.TypeReg, Size: filetree.MaxSize + 1}},
 	} {
 		if err := filetree.Unpack(t.TempDir(), pack(t, entries...), &filetree.Usage{}); err == nil || !strings.Contains(err.Error(), want) {
@@ -73,7 +73,7 @@ func TestUnpack_WritesNothingOutsideOrBeyondTheLimit(t *testing.T) {
 }
 
 func FuzzUnpack(f *testing.F) {
-	f.Add(pack(f, dir("files"), link("files/up", ".."), file("files/up/files/f")))
+	f.Add(pack(f, topDir(), link("files/up", ".."), file("files/up/files/f")))
 	f.Fuzz(func(t *testing.T, packed []byte) {
 		to := t.TempDir()
 		if filetree.Unpack(to, packed, &filetree.Usage{}) != nil {

@@ -77,7 +77,7 @@ func (f Files) Read(ctx context.Context, volume, name string, begin func(contain
 		if err != nil {
 			return err
 		}
-		return rootfs.WriteTar(begin(stat), func(to rootfs.Sink) error { return v.Root.Read(ctx, layers.CopyPath(name), stat.Name, nil, to) })
+		return rootfs.WriteTar(begin(stat), func(to rootfs.Sink) error { return v.Read(ctx, layers.CopyPath(name), stat.Name, nil, to) })
 	})
 }
 
@@ -103,7 +103,7 @@ func (f Files) Write(ctx context.Context, volume, dir string, archive io.Reader,
 // that very file, and would go on with the old one if it were replaced.
 func (v opened) overwrite(name string, h *tar.Header, content io.Reader) (bool, error) {
 	if info, missing := v.Lstat(name); missing != nil || !info.Mode().IsRegular() || h.Typeflag != tar.TypeReg {
-		return false, nil //nolint:nilerr // there is no such file
+		return false, nil
 	}
 	old, err := v.File(name)
 	if err != nil {
