@@ -22,7 +22,7 @@ type interceptor interface {
 }
 
 // cp lets docker's cp do the work, so that both follow the same rules for paths.
-func (c commands) cp(dockers *cobra.Command, cli interceptor) *cobra.Command {
+func (c commands) cp(dockers *cobra.Command) *cobra.Command {
 	var node string
 	cmd := &cobra.Command{
 		Use:   "cp [OPTIONS] VOLUME:SRC_PATH DEST_PATH|-\n  skep volume cp [OPTIONS] SRC_PATH|- VOLUME:DEST_PATH",
@@ -31,6 +31,10 @@ func (c commands) cp(dockers *cobra.Command, cli interceptor) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if inVolume(args[0]) == inVolume(args[1]) {
 				return errors.New("give one path as VOLUME:PATH, and the other as a path on this machine")
+			}
+			cli, ok := c.docker.(interceptor)
+			if !ok {
+				return errors.New("this command line cannot copy the files of volumes")
 			}
 			files := volumefiles.Client{APIClient: c.docker.Client(), Node: node}
 			if err := checkPlace(cmd.Context(), files, args); err != nil {

@@ -34,9 +34,8 @@ func Extend(root *cobra.Command, docker command.Cli) {
 		}
 	}
 	own := []*cobra.Command{c.adopt(), c.move(), c.promote(), c.backup(), c.backups(), c.verify(), c.restore()}
-	cp, _, err := root.Find([]string{"container", "cp"})
-	if cli, ok := docker.(interceptor); ok && err == nil {
-		own = append(own, c.cp(cp, cli))
+	if cp, _, missing := root.Find([]string{"container", "cp"}); missing == nil {
+		own = append(own, c.cp(cp))
 	}
 	for _, sub := range own {
 		sub.DisableFlagsInUseLine = true
