@@ -114,7 +114,15 @@ func TestRound_TheNewestDataWins(t *testing.T) {
 		"also without copies, beside what was set aside": {
 			world{v: object.Volume{Files: 100, Size: 1}, aside: "b", held: held{"a": emptied}}, "a/2; ! its directory on a is empty, and what b has set aside is not",
 		},
-		"unless it was empty before":   {world{aside: "b", held: held{"a": emptied}}, "a/2; confirm on a"},
+		"also if it was never measured with files": {
+			world{aside: "b", held: held{"a": emptied}}, "a/2; ! its directory on a is empty, and what b has set aside is not",
+		},
+		"unless a user has chosen it since": {
+			world{aside: "b", held: held{"a": with(emptied, func(h *volumerpc.Held) { h.Lineage = "r:9 p:1:77" })}}, "a/2; confirm on a",
+		},
+		"or it has begun anew": {
+			world{aside: "b", held: held{"a": with(emptied, func(h *volumerpc.Held) { h.Lineage = "x:1" })}}, "a/2; confirm on a",
+		},
 		"unless it may shrink":         {world{v: mayShrink, held: held{"a": emptied, "b": copyAt("r:8")}}, "a/2; standby b; confirm on a"},
 		"a backup shows an older disk": {world{v: backedUp, level: 4, held: held{"a": restarted("r:5")}}, "a/2; ! its last backup has data that a lacks, so a may have come back with an older disk"},
 		"and an emptied one":           {world{v: object.Volume{Backup: object.BackupStatus{Last: &object.Backup{Size: 1}}}, held: held{"a": emptied}}, "a/2; ! its directory on a is empty, and its last backup is not"},

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"skep/appliance/volumerpc"
+	"skep/store/descent"
 	"skep/store/object"
 	rules "skep/store/volumes"
 )
@@ -19,7 +20,7 @@ func (r *round) emptied(v *object.Volume, home *dir) string {
 	witness := r.fullCopy(v)
 	// Only a standby copy outweighs a user's choice of this data.
 	if justChosen := rules.Chosen(r.snap, v) && !home.Found; !justChosen {
-		witness = cmp.Or(witness, r.fullFirstCopy(v), r.formerFiles(v))
+		witness = cmp.Or(witness, r.fullFirstCopy(v), r.asideAncestor(v, home), r.formerFiles(v))
 	}
 	if witness == "" {
 		return ""
@@ -54,6 +55,20 @@ func (r *round) fullFirstCopy(v *object.Volume) string {
 		firstCopy := d.node != v.Home && d.Role == volumerpc.Copy && (c == nil || c.Taken == 0)
 		if firstCopy && !d.Empty {
 			return "its unfinished copy on " + r.name(d.node) + " is not"
+		}
+	}
+	return ""
+}
+
+// asideAncestor names a node that has set files aside which the home once had. That needs no
+// measurement, of which the last may be from before the volume's first write.
+func (r *round) asideAncestor(v *object.Volume, home *dir) string {
+	hadThem := func(aside descent.Lineage) bool {
+		return descent.Covers(home.Lineage, aside) && descent.Choice(home.Lineage, aside) == 0
+	}
+	for _, node := range slices.Sorted(maps.Keys(r.disks.surveys)) {
+		if r.up(node) && slices.ContainsFunc(r.disks.surveys[node].AsideLineages[v.ID], hadThem) {
+			return "what " + r.name(node) + " has set aside is not"
 		}
 	}
 	return ""
