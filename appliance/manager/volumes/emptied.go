@@ -62,13 +62,13 @@ func (r *round) fullFirstCopy(v *object.Volume) string {
 
 // asideAncestor names a node that has set files aside which the home once had. That needs no
 // measurement, of which the last may be from before the volume's first write.
-func (r *round) asideAncestor(v *object.Volume, home *dir) string {
+func (e *evidence) asideAncestor(v *object.Volume, home *dir) string {
 	hadThem := func(aside descent.Lineage) bool {
 		return descent.Covers(home.Lineage, aside) && descent.Choice(home.Lineage, aside) == 0
 	}
-	for _, node := range slices.Sorted(maps.Keys(r.disks.surveys)) {
-		if r.up(node) && slices.ContainsFunc(r.disks.surveys[node].AsideLineages[v.ID], hadThem) {
-			return "what " + r.name(node) + " has set aside is not"
+	for _, node := range slices.Sorted(maps.Keys(e.disks.surveys)) {
+		if e.up(node) && slices.ContainsFunc(e.disks.surveys[node].AsideLineages[v.ID], hadThem) {
+			return "what " + e.name(node) + " has set aside is not"
 		}
 	}
 	return ""
