@@ -21,6 +21,11 @@ import (
 // node, or an older one.
 var ErrNoRoute = errors.New("the server does not know this question")
 
+// Interceptor is a command line whose client can be replaced.
+type Interceptor interface {
+	Intercept(with client.APIClient) (undo func())
+}
+
 // ServerError is an error that the server replied with.
 type ServerError struct {
 	Status int

@@ -97,7 +97,7 @@ func (d *deployer) deploy(cmd *cobra.Command, args []string, p composefile.Proje
 
 // sendServices runs docker's command. The new volumes are filled before it waits for the tasks.
 func (d *deployer) sendServices(cmd *cobra.Command, args []string, services []types.ServiceConfig) error {
-	cli, ok := d.docker.(interceptor)
+	cli, ok := d.docker.(api.Interceptor)
 	if !ok {
 		return d.dockerRun(cmd, args)
 	}

@@ -11,11 +11,6 @@ import (
 	"skep/store/labelspec"
 )
 
-// interceptor is a command line whose client can be replaced.
-type interceptor interface {
-	Intercept(with client.APIClient) (undo func())
-}
-
 // inOrder sends the updates of a stack's services after those of the services that they wait for.
 // docker's command sends them in any order, so a service could take a job's last run for its next.
 type inOrder struct {

@@ -13,13 +13,9 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
+	"skep/admin/cli/api"
 	"skep/admin/cli/volumefiles"
 )
-
-// interceptor is a command line whose client can be replaced.
-type interceptor interface {
-	Intercept(with client.APIClient) (undo func())
-}
 
 // cp lets docker's cp do the work, so that both follow the same rules for paths.
 func (c commands) cp(dockers *cobra.Command) *cobra.Command {
@@ -32,7 +28,7 @@ func (c commands) cp(dockers *cobra.Command) *cobra.Command {
 			if inVolume(args[0]) == inVolume(args[1]) {
 				return errors.New("give one path as VOLUME:PATH, and the other as a path on this machine")
 			}
-			cli, ok := c.docker.(interceptor)
+			cli, ok := c.docker.(api.Interceptor)
 			if !ok {
 				return errors.New("this command line cannot copy the files of volumes")
 			}
