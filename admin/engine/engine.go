@@ -84,6 +84,8 @@ type Config struct {
 	Volatile func(path string) bool
 	// ResolveImage is Images.Distribution with the origin of its answer. It may be nil.
 	ResolveImage func(ctx context.Context, ref string, auth *registry.AuthConfig) (imagetag.Resolution, error)
+	// DeclaredVolumes returns the paths that an image declares with VOLUME. It may be nil.
+	DeclaredVolumes func(ctx context.Context, ref string, auth *registry.AuthConfig) ([]string, error)
 	// TaggedAt returns when the image name:tag@digest got its tag, or the zero time. It may be nil.
 	TaggedAt func(ctx context.Context, ref string) time.Time
 	// Trust decides whether this node runs an image. Nil means that it runs all.

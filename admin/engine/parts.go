@@ -81,7 +81,8 @@ func (a *API) addSwarm(c *Config) {
 	a.parts.cluster = &swarmapi.API{
 		Router: a.Router, Swarm: c.Swarm, State: a.State, Networks: a.parts.networks, Guard: a.parts.guard,
 		TaskLogs: c.TaskLogs, Containers: c.Containers, Nodes: a.Nodes, Volumes: a.parts.swarmVolumes,
-		ResolveImage: c.resolveImage, TaggedAt: c.TaggedAt, ReadCompose: c.ReadCompose, Volatile: c.Volatile,
+		ResolveImage: c.resolveImage, TaggedAt: c.TaggedAt, DeclaredVolumes: c.DeclaredVolumes,
+		ReadCompose: c.ReadCompose, Volatile: c.Volatile,
 	}
 }
 

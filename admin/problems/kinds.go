@@ -69,6 +69,7 @@ const (
 
 	// Services and jobs.
 	ServiceLacksTasks Kind = "service-lacks-tasks"
+	ServiceUnhealthy  Kind = "service-unhealthy"
 	UpdateHeld        Kind = "update-held"
 	UpdatePaused      Kind = "update-paused"
 	TasksWait         Kind = "tasks-wait"

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/labelspec"
 )
 
 // maxReasons limits the reasons that are shown for one service.
@@ -66,6 +68,7 @@ func services(f Facts) (all []Problem) {
 			continue
 		}
 		all = append(all, service(f, s, tasks[s.ID])...)
+		all = append(all, unhealthy(s, tasks[s.ID])...)
 	}
 	return all
 }
@@ -95,6 +98,17 @@ func service(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 	return append([]Problem{p}, all...)
 }
 
+// unhealthy finds a task that is not replaced although it fails its health check.
+func unhealthy(s swarm.Service, tasks []swarm.Task) []Problem {
+	for _, t := range tasks {
+		if t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning && labelspec.IsUnhealthy(t.Status.Err) {
+			return []Problem{New(ServiceUnhealthy, s.Spec.Name).WithDetails(t.Status.Err).
+				WithHint(fmt.Sprintf("docker service logs %[1]s  # to restart it: docker service update --force %[1]s", s.Spec.Name))}
+		}
+	}
+	return nil
+}
+
 // updateFailures returns why tasks of an update have died, unless later ones run in their slots.
 // With start-first, the service lacks no task meanwhile, because the old ones run on.
 func updateFailures(s swarm.Service, tasks []swarm.Task, now time.Time) []string {
@@ -119,7 +133,7 @@ func shortfall(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 	var lack string
 	var constraints []string
 	switch {
-	case waitsForVolume(f, why):
+	case waitsForVolume(f, why), hasDoneItsWork(s, tasks):
 		return nil
 	case st.RunningTasks+st.CompletedTasks+starting(tasks, f.Now) < st.DesiredTasks:
 		lack = fmt.Sprintf("%d of %d tasks run", st.RunningTasks, st.DesiredTasks)
@@ -137,6 +151,18 @@ func shortfall(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 		p.Hint += "; docker service logs " + s.Spec.Name + orRollBack(s)
 	}
 	return []Problem{p}
+}
+
+// hasDoneItsWork reports whether a service is one of a Compose file's that set something up and end.
+// One that publishes a port is a server, and is missed whatever it has ended with.
+func hasDoneItsWork(s swarm.Service, tasks []swarm.Task) bool {
+	policy := s.Spec.TaskTemplate.RestartPolicy
+	mayEnd := policy != nil && policy.Condition != swarm.RestartPolicyConditionAny && policy.Condition != ""
+	if !mayEnd || !labelspec.ReportsHealth(s.Spec.Labels) || len(s.Endpoint.Ports) > 0 || len(tasks) == 0 || s.ServiceStatus.DesiredTasks > 1 {
+		return false
+	}
+	last := slices.MaxFunc(tasks, func(a, b swarm.Task) int { return a.CreatedAt.Compare(b.CreatedAt) })
+	return last.Status.State == swarm.TaskStateComplete
 }
 
 // job reports the errors in those slots of a job's current run that have not completed.

@@ -81,6 +81,7 @@ func kindsOfWorkloads() []Definition {
 	return []Definition{
 		// Services and jobs.
 		{ServiceLacksTasks, Critical, OfService, "service {}: %s"},
+		{ServiceUnhealthy, Warning, OfService, "service {}: its task runs, but fails its health check"},
 		{UpdateHeld, Warning, OfService, "service {}: its update waits for a new task to serve"},
 		{UpdatePaused, Warning, OfService, "service {}: its update is paused"},
 		{TasksWait, Warning, OfService, "service {}: its new tasks wait for %s"},

@@ -35,7 +35,7 @@ func onItsWay(t swarm.Task) bool {
 func starting(tasks []swarm.Task, now time.Time) (n uint64) {
 	for _, t := range tasks {
 		switch {
-		case t.Status.Err != "" && now.Sub(t.Status.Timestamp) < startGrace:
+		case t.Status.Err != "" && t.Status.State != swarm.TaskStateRunning && now.Sub(t.Status.Timestamp) < startGrace:
 			return 0
 		case onItsWay(t) && t.Status.Err == "" && now.Sub(t.CreatedAt).Abs() < startGrace:
 			n++

@@ -6,6 +6,8 @@
 package stack
 
 import (
+	"strings"
+
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 )
@@ -22,6 +24,10 @@ type Request struct {
 	Files map[string][]byte
 	// Prune removes the stack's services that the file does not have.
 	Prune bool
+	// OnlyCheck asks whether the deployment would be refused. No tag is looked up, and no step is returned.
+	OnlyCheck bool `json:",omitzero"`
+	// Swarm is set by the server.
+	Swarm *Swarm `json:"-"`
 }
 
 // Notes are remarks on a request.
@@ -77,4 +83,12 @@ func (s Step) Existing(id string, version swarm.Version, changes []Change) Step 
 		s.Action, s.Body = Keep, nil
 	}
 	return s
+}
+
+// Unread begins the error for a request whose Compose file the server cannot read.
+const Unread = "Compose file: "
+
+// IsUnread reports whether an error of the server is about the request for a plan, and not about a step.
+func IsUnread(text string) bool {
+	return strings.HasPrefix(text, Unread) || strings.HasPrefix(text, "request body")
 }

@@ -49,3 +49,14 @@ const (
 	OfFormerSwarm PieceKind = "former swarm"
 	Local         PieceKind = "local"
 )
+
+// HoldersPath is the route for the nodes that have the local volumes in the parameters name.
+const HoldersPath = "/skep/volume-holders"
+
+// Holders is its reply.
+type Holders struct {
+	// Nodes has the IDs of the nodes that have a local volume, by its name.
+	Nodes map[string][]string
+	// Unheard are the IDs of the nodes that have not answered.
+	Unheard []string `json:",omitzero"`
+}

@@ -64,7 +64,7 @@ func step(ctx context.Context, t *object.Task, c Controller) (swarm.TaskStatus, 
 	case swarm.TaskStateRunning:
 		if err := c.Wait(ctx); err != nil {
 			if news, ok := errors.AsType[*taskerr.RunningError](err); ok {
-				s.Message, s.Err = news.Message, "" // the timestamp says since when it runs
+				s.Message, s.Err = news.Message, news.Trouble // the timestamp says since when it runs
 				return s, nil
 			}
 			return fail(ctx, s, swarm.TaskStateFailed, err, c)
@@ -77,10 +77,11 @@ func step(ctx context.Context, t *object.Task, c Controller) (swarm.TaskStatus, 
 
 // start is the step of a task that is starting.
 func start(ctx context.Context, s swarm.TaskStatus, c Controller) (swarm.TaskStatus, error) {
-	err, message := c.Start(ctx), "started"
+	err := c.Start(ctx)
+	running := move(s, swarm.TaskStateRunning, "started")
 	switch news, runs := errors.AsType[*taskerr.RunningError](err); {
 	case runs:
-		message = news.Message
+		running.Message, running.Err = news.Message, news.Trouble
 	case errors.Is(err, taskerr.ErrFinished):
 		return end(ctx, s, swarm.TaskStateComplete, "finished", c), nil
 	case errors.Is(err, taskerr.ErrUnfit):
@@ -88,7 +89,7 @@ func start(ctx context.Context, s swarm.TaskStatus, c Controller) (swarm.TaskSta
 	case err != nil:
 		return fail(ctx, s, swarm.TaskStateFailed, err, c)
 	}
-	return addContainerStatus(ctx, move(s, swarm.TaskStateRunning, message), c), nil
+	return addContainerStatus(ctx, running, c), nil
 }
 
 // move returns the status of a task that enters a state.

@@ -36,6 +36,10 @@ var ErrUnfit = errors.New("this node cannot run it")
 var ErrFinished = errors.New("its container has finished")
 
 // RunningError is no failure. It says that a task runs, and gives its status a message.
-type RunningError struct{ Message string }
+type RunningError struct {
+	Message string
+	// Trouble is the error that the status shows while the task runs, if any.
+	Trouble string
+}
 
 func (r *RunningError) Error() string { return r.Message }

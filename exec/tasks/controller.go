@@ -144,11 +144,13 @@ func (c *Controller) Start(ctx context.Context) error {
 }
 
 // awaitHealth returns nil when the container is healthy, and an error when it has ended or is unhealthy.
+// If health is only reported, that error says that the task runs.
 func (c *Controller) awaitHealth(ctx context.Context) error {
 	tick := time.NewTicker(healthPoll)
 	defer tick.Stop()
-	for {
+	for began := time.Now(); ; {
 		state, err := c.health(ctx)
+		givenUp := state == container.Unhealthy || time.Since(began) > reportGrace
 		switch {
 		case err != nil:
 			return err
@@ -156,6 +158,8 @@ func (c *Controller) awaitHealth(ctx context.Context) error {
 			return nil
 		case state == exited:
 			return taskerr.ErrFinished
+		case givenUp && c.onlyReportsHealth():
+			return c.reportHealth(ctx, state)
 		case state == container.Unhealthy:
 			return c.unhealthy(ctx)
 		}
@@ -202,7 +206,8 @@ func (c *Controller) unhealthy(ctx context.Context) error {
 
 // Wait blocks until the container ends: nil when it exited with 0, an
 // *taskerr.ExitError otherwise. A container that becomes unhealthy is stopped.
-// It returns early, with a *taskerr.RunningError, when the container serves other ports than it did.
+// It returns early, with a *taskerr.RunningError, when the container serves other ports than it did,
+// or has another health that is only reported.
 func (c *Controller) Wait(ctx context.Context) error {
 	in, err := c.x.Containers.Inspect(ctx, c.name, false)
 	if err != nil {
@@ -241,7 +246,11 @@ func (c *Controller) Wait(ctx context.Context) error {
 			}
 			return c.exitOf(ctx, in.State)
 		case <-tick.C:
-			if state, err := c.health(ctx); err == nil && state == container.Unhealthy {
+			switch state, err := c.health(ctx); {
+			case err != nil:
+			case c.onlyReportsHealth():
+				news = c.reportHealth(ctx, state)
+			case state == container.Unhealthy:
 				return c.unhealthy(ctx)
 			}
 		}

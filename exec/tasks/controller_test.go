@@ -20,6 +20,7 @@ import (
 
 	"skep/exec/images/transfer"
 	"skep/exec/taskerr"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -282,5 +283,39 @@ func TestStart_ReturnsWhenTheTaskCompletesBeforeItsFirstHealthCheck(t *testing.T
 	defer cancel()
 	if err := c.Start(ctx); !errors.Is(err, taskerr.ErrFinished) {
 		t.Error(err)
+	}
+}
+
+func TestStart_LeavesATaskRunningWhoseHealthIsOnlyReported(t *testing.T) {
+	for state, want := range map[container.HealthStatus]string{container.Starting: labelspec.Unchecked, container.Unhealthy: labelspec.Unhealthy} {
+		synctest.Test(t, func(t *testing.T) {
+			b := &box{config: container.Config{Healthcheck: &container.HealthConfig{Test: []string{"CMD", "true"}}}}
+			b.health = func() container.HealthStatus { return state }
+			c := controller(t, b, 1)
+			c.a.Revision.Service.Labels = map[string]string{labelspec.Health: labelspec.HealthReport}
+			if news, runs := errors.AsType[*taskerr.RunningError](c.Start(t.Context())); !runs || news.Trouble != want || !b.state.Running {
+				t.Fatalf("%s: got %+v, runs: %t", state, news, b.state.Running)
+			}
+			if again := c.reportHealth(t.Context(), state); again != nil {
+				t.Errorf("%s is news twice: %v", state, again)
+			}
+			if news, ok := errors.AsType[*taskerr.RunningError](c.reportHealth(t.Context(), container.Healthy)); !ok || news.Trouble != "" {
+				t.Errorf("after %s, health is reported as %+v", state, news)
+			}
+		})
+	}
+}
+
+func TestStoppedWithMachine_IsNoSuccessOfAServer(t *testing.T) {
+	booted, a := time.Unix(1000, 0), assignment()
+	at := func(finished time.Time) *container.State {
+		return &container.State{FinishedAt: finished.Format(time.RFC3339Nano)}
+	}
+	a.Revision.Spec.RestartPolicy = &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionOnFailure}
+	if !stoppedWithMachine(a, at(booted.Add(-time.Minute)), booted) || stoppedWithMachine(a, at(booted.Add(time.Minute)), booted) {
+		t.Error("the time of the end does not decide")
+	}
+	if a.Task.JobIteration = new(swarm.Version); stoppedWithMachine(a, at(booted.Add(-time.Minute)), booted) {
+		t.Error("a job would run twice")
 	}
 }

@@ -25,6 +25,9 @@ const (
 // exitOf returns nil for a container that exited with 0, else its error with the last line of its log.
 func (c *Controller) exitOf(ctx context.Context, state *container.State) error {
 	err := ended(state)
+	if err == nil && stoppedWithMachine(c.a, state, bootTime()) {
+		return &taskerr.ExitError{Cause: errMachineStopped}
+	}
 	if exit, ok := errors.AsType[*taskerr.ExitError](err); ok {
 		exit.Detail = lastWords(object.LastLogLine, c.lastLogLine(ctx))
 	}

@@ -31,12 +31,14 @@ const listenTimeout = 10 * time.Second
 // messageStarted is the status message of a task that serves all of its ports.
 const messageStarted = "started"
 
-// hearing is what a controller knows of its container's ports.
+// hearing is what a controller knows of its container's ports and health.
 type hearing struct {
 	// began is when it first waited for them.
 	began time.Time
 	// lacks is the error, and message the message, that the task's status was last given.
 	lacks, message string
+	// trouble is what the status of the running task says of its health.
+	trouble string
 }
 
 // messageOf returns what a task's status says of its ports.
@@ -141,7 +143,7 @@ func (c *Controller) announce(message string) error {
 		return nil
 	}
 	c.heard.message = message
-	return &taskerr.RunningError{Message: message}
+	return &taskerr.RunningError{Message: message, Trouble: c.heard.trouble}
 }
 
 // watchPorts looks at a running container that has not been seen to serve all of its ports, so that

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path"
 	"slices"
+	"sync"
 	"syscall"
 
 	"github.com/containerd/errdefs"
@@ -27,7 +28,11 @@ import (
 const unfinished = ".skep-filling"
 
 // Files are the files of the volumes in a store.
-type Files struct{ Volumes *volumes.Store }
+type Files struct {
+	Volumes *volumes.Store
+	// filling has the names of the volumes that are being filled.
+	filling sync.Map
+}
 
 // opened is a volume that can be neither moved nor removed.
 type opened struct {
@@ -35,7 +40,7 @@ type opened struct {
 	name, dir string
 }
 
-func (f Files) with(ctx context.Context, name string, writes bool, use func(opened) error) error {
+func (f *Files) with(ctx context.Context, name string, writes bool, use func(opened) error) error {
 	visit := &volumes.Visit{Container: "volume cp", Writes: map[string]bool{name: writes}}
 	if err := f.Volumes.Enter(ctx, visit); err != nil {
 		return err
@@ -62,7 +67,7 @@ func (v opened) stat(name string) (container.PathStat, error) {
 }
 
 // Stat describes a file of a volume.
-func (f Files) Stat(ctx context.Context, volume, name string) (stat container.PathStat, err error) {
+func (f *Files) Stat(ctx context.Context, volume, name string) (stat container.PathStat, err error) {
 	err = f.with(ctx, volume, false, func(v opened) (failed error) {
 		stat, failed = v.stat(name)
 		return failed
@@ -71,7 +76,7 @@ func (f Files) Stat(ctx context.Context, volume, name string) (stat container.Pa
 }
 
 // Read writes a file or directory of a volume as a tar, to the writer that begin returns.
-func (f Files) Read(ctx context.Context, volume, name string, begin func(container.PathStat) io.Writer) error {
+func (f *Files) Read(ctx context.Context, volume, name string, begin func(container.PathStat) io.Writer) error {
 	return f.with(ctx, volume, false, func(v opened) error {
 		stat, err := v.stat(name)
 		if err != nil {
@@ -83,7 +88,7 @@ func (f Files) Read(ctx context.Context, volume, name string, begin func(contain
 
 // Write unpacks a tar in a directory of a volume, whose owner gets the new files. It calls received
 // before it waits for the disk.
-func (f Files) Write(ctx context.Context, volume, dir string, archive io.Reader, received func()) error {
+func (f *Files) Write(ctx context.Context, volume, dir string, archive io.Reader, received func()) error {
 	return f.with(ctx, volume, true, func(v opened) error {
 		info, err := v.Stat(path.Join("/", dir))
 		if err != nil || !info.IsDir() {
@@ -110,22 +115,47 @@ func (v opened) overwrite(name string, h *tar.Header, content io.Reader) (bool, 
 		return false, err
 	}
 	defer old.Close()
-	f, err := os.OpenFile(fmt.Sprint("/proc/self/fd/", old.Fd()), os.O_WRONLY|os.O_TRUNC, 0)
+	f, err := os.OpenFile(fmt.Sprint("/proc/self/fd/", old.Fd()), os.O_WRONLY, 0)
 	if errors.Is(err, unix.ETXTBSY) {
 		return false, nil // a running program can only be replaced
 	}
 	if err != nil {
 		return false, fmt.Errorf("open %s: %w", name, errors.Unwrap(err))
 	}
-	if h.Size > 0 {
-		_, err = io.Copy(f, content)
+	return true, errors.Join(v.replaceContent(f, h.Size, content), f.Close())
+}
+
+// replaceContent leaves a file as it is until all of its new content has arrived, and the disk has
+// room for it.
+func (v opened) replaceContent(f *os.File, size int64, content io.Reader) error {
+	if size == 0 {
+		return f.Truncate(0)
 	}
-	return true, errors.Join(err, f.Close())
+	arrived, err := os.OpenFile(v.dir, os.O_RDWR|unix.O_TMPFILE, 0o600)
+	if err != nil {
+		return err
+	}
+	defer arrived.Close()
+	if _, err = io.CopyN(arrived, content, size); err != nil {
+		return err
+	}
+	if err = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, size); err != nil && !errors.Is(err, unix.EOPNOTSUPP) {
+		return fmt.Errorf("make room for the file: %w", err)
+	}
+	if _, err = io.Copy(f, io.NewSectionReader(arrived, 0, size)); err != nil {
+		return err
+	}
+	return f.Truncate(size)
 }
 
 // Fill is [Files.Write] for the first files of a volume, and can be repeated until it has succeeded.
 // It writes nothing to a volume with other data, such as that of a restore, and reports whether it wrote.
-func (f Files) Fill(ctx context.Context, volume string, archive io.Reader, received func()) (wrote bool, err error) {
+func (f *Files) Fill(ctx context.Context, volume string, archive io.Reader, received func()) (wrote bool, err error) {
+	// A second fill would take the files of the first for those of an interrupted one.
+	if _, busy := f.filling.LoadOrStore(volume, true); busy {
+		return false, errkind.Errorf(errdefs.ErrConflict, "another deployment is copying its files to volume %s", volume)
+	}
+	defer f.filling.Delete(volume)
 	err = f.with(ctx, volume, true, func(v opened) error {
 		names, failed := v.List("/")
 		if failed != nil {

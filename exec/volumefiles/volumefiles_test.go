@@ -50,7 +50,7 @@ func TestWrite_KeepsTheFileThatAContainerHasMounted(t *testing.T) {
 	store := withVolume(t)
 	name := filepath.Join(store.Path("data"), "f")
 	write := func(text string) os.FileInfo {
-		err := volumefiles.Files{Volumes: store}.Write(t.Context(), "data", "/", archive(t, text), func() {})
+		err := (&volumefiles.Files{Volumes: store}).Write(t.Context(), "data", "/", archive(t, text), func() {})
 		info, missing := os.Stat(name)
 		if got, _ := os.ReadFile(name); errors.Join(err, missing) != nil || string(got) != text {
 			t.Fatalf("got %q, %v", got, errors.Join(err, missing))
@@ -74,7 +74,7 @@ func TestWrite_KeepsTheFileThatAContainerHasMounted(t *testing.T) {
 func TestFill_IsRepeatedUntilItHasSucceededAndNeverAfter(t *testing.T) {
 	store := withVolume(t)
 	fill := func(r io.Reader) (bool, error) {
-		return volumefiles.Files{Volumes: store}.Fill(t.Context(), "data", r, func() {})
+		return (&volumefiles.Files{Volumes: store}).Fill(t.Context(), "data", r, func() {})
 	}
 	if _, err := fill(io.MultiReader(archive(t, "cut off"), iotest.ErrReader(io.ErrUnexpectedEOF))); err == nil {
 		t.Fatal("a request that broke off has filled the volume")
@@ -91,5 +91,30 @@ func TestFill_IsRepeatedUntilItHasSucceededAndNeverAfter(t *testing.T) {
 	text, _ := os.ReadFile(filepath.Join(store.Path("data"), "f"))
 	if top, _ := os.Stat(store.Path("data")); len(names) != 1 || string(text) != "first" || top.Mode().Perm() != 0o700 {
 		t.Errorf("the volume has %v, %q and the mode %v", names, text, top.Mode())
+	}
+}
+
+func TestWrite_LeavesAFileWhoseContentDoesNotArrive(t *testing.T) {
+	store := withVolume(t)
+	files := &volumefiles.Files{Volumes: store}
+	if err := files.Write(t.Context(), "data", "/", archive(t, "old"), func() {}); err != nil {
+		t.Fatal(err)
+	}
+	const twoHeaders = 1024
+	err := files.Write(t.Context(), "data", "/", io.LimitReader(archive(t, "a new text"), twoHeaders+4), func() {})
+	if text, _ := os.ReadFile(filepath.Join(store.Path("data"), "f")); err == nil || string(text) != "old" {
+		t.Errorf("the file has %q after %v", text, err)
+	}
+}
+
+func TestFill_RunsAlone(t *testing.T) {
+	store := withVolume(t)
+	files := &volumefiles.Files{Volumes: store}
+	var second error
+	_, first := files.Fill(t.Context(), "data", archive(t, "first"), func() {
+		_, second = files.Fill(t.Context(), "data", archive(t, "second"), func() {})
+	})
+	if text, _ := os.ReadFile(filepath.Join(store.Path("data"), "f")); first != nil || second == nil || string(text) != "first" {
+		t.Errorf("the file has %q after %v and %v", text, first, second)
 	}
 }

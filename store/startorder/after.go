@@ -1,9 +1,12 @@
 package startorder
 
 import (
+	"slices"
+
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -36,7 +39,7 @@ func Waiting(snap *store.Snapshot, svc *object.Service) (w Wait, waits bool) {
 		if other == nil {
 			return Wait{For: name, Why: "does not exist"}, true
 		}
-		if why := unmet(snap, other); why != "" {
+		if why := unmet(snap, other, !onlyStarted(svc, name)); why != "" {
 			return Wait{For: other.Spec.Name, Why: why}, true
 		}
 	}
@@ -61,8 +64,33 @@ func Held(snap *store.Snapshot, t *object.Task) string {
 	return ""
 }
 
+func onlyStarted(svc *object.Service, name string) bool {
+	names, _ := labelspec.List(svc.Spec.Labels[StartedLabel]) // the API has refused a wrong list
+	return slices.Contains(names, name)
+}
+
+// lacksHealth returns why none of a service's running tasks is healthy, or "". Only a service that
+// reports its health has running tasks that are not.
+func lacksHealth(snap *store.Snapshot, svc *object.Service) (why string) {
+	if !labelspec.ReportsHealth(svc.Spec.Labels) {
+		return ""
+	}
+	for t := range snap.Tasks.By(store.ByService, svc.ID) {
+		switch {
+		case t.Status.State != swarm.TaskStateRunning || object.Ended(t.DesiredState) || t.IsPreDeploy():
+		case labelspec.IsUnhealthy(t.Status.Err):
+			why = "is unhealthy"
+		case labelspec.LacksHealth(t.Status.Err):
+			why = "is not healthy yet"
+		default:
+			return ""
+		}
+	}
+	return why
+}
+
 // unmet returns why others have to wait for a service, or "".
-func unmet(snap *store.Snapshot, svc *object.Service) string {
+func unmet(snap *store.Snapshot, svc *object.Service, needsHealth bool) string {
 	if object.IsJob(svc.Spec.Mode) {
 		return unmetJob(snap, svc)
 	}
@@ -73,6 +101,8 @@ func unmet(snap *store.Snapshot, svc *object.Service) string {
 		}
 	}
 	switch {
+	case counts.Running > 0 && needsHealth:
+		return lacksHealth(snap, svc)
 	case counts.Running > 0:
 		return ""
 	case scaledToZero(svc):

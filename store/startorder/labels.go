@@ -23,7 +23,9 @@ import (
 
 // The labels of a service.
 const (
-	AfterLabel     = "skep.after"
+	AfterLabel = "skep.after"
+	// StartedLabel lists those services of AfterLabel that need not be healthy once they run.
+	StartedLabel   = "skep.after.started"
 	PreDeployLabel = "skep.pre-deploy"
 	TimeoutLabel   = "skep.pre-deploy.timeout"
 )

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/docker/cli/cli/compose/types"
+
 	"skep/exec/filetree"
 	"skep/store/labelspec"
 )
@@ -31,6 +33,9 @@ func (p *Plan) probes() (paths []string) {
 				paths = append(paths, path.Join(former, below(inner.source, m.source)))
 			}
 		}
+	}
+	for _, h := range p.hostPaths {
+		paths = append(paths, h.source, ownSocket)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(paths)))
 }
@@ -104,22 +109,48 @@ func (p *Plan) findOnNodes(m *mount, anchors []anchor) bool {
 // ours begins the constraints that keep tasks from the nodes without their bind mounts.
 const ours = "node.id!="
 
-// constraints returns those for the bind mounts of a service.
-func (p *Plan) constraints(service string) (list []string) {
-	var binds []*mount
+// tie is something that a service finds only on some nodes.
+type tie struct {
+	nodes []*node
+	// isNew is set unless the service runs with it.
+	isNew bool
+	// asked reports whether a node that is not among them counts as lacking it.
+	asked func(*node) bool
+}
+
+func (p *Plan) ties(s *types.ServiceConfig) (list []tie) {
+	always := func(*node) bool { return true }
 	for _, m := range p.mounts {
-		if m.kind == asBind && m.service.Name == service && len(m.nodes) > 0 {
-			binds = append(binds, m)
+		if m.kind == asBind && m.service == s && len(m.nodes) > 0 {
+			list = append(list, tie{m.nodes, p.formerPath(m) == "", always})
 		}
 	}
-	before := p.swarm.constraints(p.Name, service)
+	for _, h := range p.hostPaths {
+		// Most such paths are on every node, so one that is away is not taken to lack them.
+		if h.service == s && len(h.nodes) > 0 && !h.create {
+			list = append(list, tie{h.nodes, !p.runsWith(s.Name, h.source), func(n *node) bool { return n.answered && n.suits(s) }})
+		}
+	}
+	for _, v := range p.named {
+		if v.needsHolder(s) {
+			isNew := !p.runsWith(s.Name, v.name)
+			list = append(list, tie{v.holders, isNew, func(n *node) bool { return isNew || !slices.Contains(p.swarm.local.Unheard, n.id) }})
+		}
+	}
+	return list
+}
+
+// constraints returns those that keep a service's tasks from the nodes that lack what it mounts.
+func (p *Plan) constraints(s *types.ServiceConfig) (list []string) {
+	ties, before := p.ties(s), p.swarm.constraints(p.Name, s.Name)
 	hasOurs := slices.ContainsFunc(before, func(c string) bool { return strings.HasPrefix(c, ours) })
-	if !hasOurs && !slices.ContainsFunc(binds, func(m *mount) bool { return p.formerPath(m) == "" }) {
+	if !hasOurs && !slices.ContainsFunc(ties, func(t tie) bool { return t.isNew }) {
 		return nil // it runs as it is
 	}
 	for _, n := range p.swarm.nodes {
-		lacks := slices.ContainsFunc(binds, func(m *mount) bool { return !slices.Contains(m.nodes, n) })
-		stillOut := len(binds) > 0 && !n.answered && slices.Contains(before, ours+n.id)
+		lacks := slices.ContainsFunc(ties, func(t tie) bool { return t.asked(n) && !slices.Contains(t.nodes, n) })
+		away := !n.answered && len(p.mounts)+len(p.hostPaths) > 0 || slices.Contains(p.swarm.local.Unheard, n.id)
+		stillOut := len(ties) > 0 && away && slices.Contains(before, ours+n.id)
 		if lacks || stillOut {
 			list = append(list, ours+n.id)
 		}

@@ -2,15 +2,14 @@ package folders
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"fmt"
 	"maps"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/docker/cli/cli/compose/types"
+
+	"skep/admin/stack/composefile"
 )
 
 // The labels of a volume that stands for a folder or a file. Their value is its key.
@@ -33,6 +32,9 @@ func (p *Plan) decide() error {
 	p.addVolumes()
 	for _, m := range p.mounts {
 		p.joinVolume(m)
+		if place := p.MustExist[m.source]; place != "" && m.isCreated() {
+			return fmt.Errorf("%s: %s does not exist", place, p.key(m.source))
+		}
 	}
 	p.volumes = slices.DeleteFunc(slices.Clone(p.volumes), func(v *volume) bool {
 		return !slices.ContainsFunc(p.mounts, func(m *mount) bool { return p.uses(m, v) })
@@ -43,6 +45,14 @@ func (p *Plan) decide() error {
 		}
 	}
 	return nil
+}
+
+// isCreated reports whether a mount would show a folder that is made for it.
+func (m *mount) isCreated() bool {
+	if m.kind == asBind {
+		return !slices.ContainsFunc(m.nodes, func(n *node) bool { return n.has[m.nodePath] || !n.answered })
+	}
+	return !m.here.exists && (m.volume == nil || !m.volume.exists)
 }
 
 // choose returns the kind of a mount by itself. The first rule that applies decides.
@@ -142,9 +152,7 @@ func (p *Plan) setOptions(v *volume) error {
 
 // overlaps reports whether two containers of a service may run at a time.
 func overlaps(s *types.ServiceConfig) bool {
-	startsFirst := func(c *types.UpdateConfig) bool { return c != nil && c.Order == "start-first" }
-	d := s.Deploy
-	return d.Replicas != nil && *d.Replicas > 1 || startsFirst(d.UpdateConfig) || startsFirst(d.RollbackConfig) || d.Labels["skep.pre-deploy"] != ""
+	return !composefile.HasOneTask(s) || composefile.Overlaps(s)
 }
 
 // makeLocal gives each node an empty volume of its own, if that is all that a global service needs.
@@ -160,17 +168,5 @@ func (p *Plan) makeLocal(v *volume, global string) error {
 	return nil
 }
 
-var (
-	plainKey = regexp.MustCompile(`^\.(/[\w-]+)*$`)
-	notPlain = regexp.MustCompile(`[^\w-]+`)
-)
-
-// volumeName returns the name of the volume for a key. No two keys have the same.
-func volumeName(stack, key string) string {
-	const longest = 100
-	words := strings.TrimRight("."+strings.Trim(notPlain.ReplaceAllString(filepath.ToSlash(key), "."), "."), ".")
-	if plainKey.MatchString(key) && len(words) <= longest {
-		return stack + "_dir" + words
-	}
-	return fmt.Sprintf("%s_dir-%.4x%s", stack, sha256.Sum256([]byte(key)), words[:min(len(words), longest)])
-}
+// volumeName returns the name of the volume for a key.
+func volumeName(stack, key string) string { return composefile.VolumeName(stack+"_dir", key) }

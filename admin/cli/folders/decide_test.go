@@ -15,6 +15,7 @@ import (
 
 	"skep/admin/stack/composefile"
 	"skep/exec/filetree"
+	"skep/store/volumes"
 )
 
 // world is a project in a folder, and a swarm of the nodes a and b.
@@ -25,6 +26,8 @@ type world struct {
 	aIsDown bool
 	volumes []swarmVolume
 	running swarm.ContainerSpec
+	// localOnA is the name of a local volume of the node a.
+	localOnA string
 }
 
 func newFolder(t *testing.T) string {
@@ -70,6 +73,8 @@ func (w world) plan(t *testing.T, text string) (*Plan, error) {
 		nodes: []*node{a, {id: "B", name: "b", answered: true}}, volumes: w.volumes,
 		services: map[string]swarm.ServiceSpec{"s_web": {TaskTemplate: swarm.TaskSpec{ContainerSpec: &w.running}}},
 	}
+	a.member.Description.Hostname = "a"
+	p.swarm.upToDate, p.swarm.local.Nodes = true, map[string][]string{w.localOnA: {"A"}}
 	if err = p.findMounts(); err == nil {
 		err = p.complete()
 	}
@@ -117,7 +122,6 @@ func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
 		{text: web("./app.db:/app.db"), want: "nocopy: true subpath: app.db"},
 		{text: web("./open.db:/app.db"), want: "open.db-wal has changes that ./open.db lacks"},
 		{text: web("./blank.json:/b"), want: "skep.file: ./blank.json"},
-		{text: web("/etc/localtime:/t:ro"), want: "type: bind source: /etc/localtime"},
 		{text: web("'./{{.Task.Slot}}:/d'"), want: "must exist on the node"},
 
 		// Those who mount the same data see the same data.
@@ -144,6 +148,24 @@ func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
 		{world: world{onA: []string{"compose.yaml"}}, text: web("./app.conf:/c"), want: "travels"},
 		{world: world{aIsDown: true}, text: web("./data:/d"), want: "a cannot say which paths it has"},
 
+		{text: web("{type: bind, source: ./none, target: /d, bind: {create_host_path: false}}"), want: "create_host_path: ./none does not exist"},
+
+		// The paths of nodes.
+		{world: world{onA: []string{"/srv"}}, text: web("/srv:/d"), want: "constraints: - node.id!=B image: web volumes: - type: bind source: /srv"},
+		{text: web("/srv:/d"), want: "is a new, empty folder on a, b"},
+		{world: world{onA: []string{"/srv"}}, text: "services: {web: {image: w, volumes: [/srv:/d], deploy: {placement: {constraints: [node.hostname!=a]}}}}", want: "is a new, empty folder on b"},
+		{text: web("{type: bind, source: /srv, target: /d, bind: {create_host_path: false}}"), want: "create_host_path: no node has /srv"},
+		{text: web("/etc/timezone:/t:ro"), want: "is left out"},
+		{world: world{onA: []string{ownSocket}}, text: web("/var/run/docker.sock:/s"), want: "source: /run/skep.sock"},
+
+		// Named volumes.
+		{text: web("vol:/d") + "volumes: {vol: }", want: "web: s_vol is a new volume of the swarm"},
+		{text: "services: {web: {image: w, volumes: [vol:/d], scale: 2}}\nvolumes: {vol: }", want: "s_vol is a local volume of each node"},
+		{world: world{localOnA: "s_vol"}, text: web("vol:/d") + "volumes: {vol: }", want: "only after skep volume adopt s_vol --node a"},
+		{world: world{running: moved}, text: web("vol:/d") + "volumes: {vol: {name: old}}", want: "old is a local volume"},
+		{text: web("vol:/d") + "volumes: {vol: {external: true}}", want: "refused: the external volume vol does not exist"},
+		{world: world{localOnA: "vol"}, text: web("vol:/d") + "volumes: {vol: {external: true}}", want: "constraints: - node.id!=B"},
+
 		// A running stack keeps its mounts, from whichever machine it is deployed.
 		{world: world{running: bound, onA: []string{"/srv/s/data"}}, text: web("./data:/d"), want: "image: web volumes: - type: bind source: /srv/s/data"},
 		{world: world{running: bound, aIsDown: true}, text: web("./data:/d"), want: "bind mount of /srv/s/data on a"},
@@ -167,7 +189,7 @@ func TestVolumeName_DiffersForEachKey(t *testing.T) {
 	seen := map[string]string{}
 	for _, key := range []string{".", "..", "./a", "./a/b", "./a.b", "./a b", "./a-b", "./.a", "../a", "~/a", "/a", "./ä", "./ö", "./" + strings.Repeat("a", 300)} {
 		name := volumeName("s", key)
-		if seen[name] != "" || len(name) > 200 || notPlain.MatchString(strings.ReplaceAll(name, ".", "")) {
+		if seen[name] != "" || len(name) > 200 || volumes.CheckName(name) != nil {
 			t.Errorf("%s gets the name %s, and so does %q", key, name, seen[name])
 		}
 		seen[name] = key

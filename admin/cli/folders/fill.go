@@ -29,8 +29,16 @@ const (
 func (p *Plan) Fill(ctx context.Context, out command.Streams) error {
 	unfilled := slices.DeleteFunc(slices.Clone(p.volumes), func(v *volume) bool { return v.filled || v.local })
 	for _, v := range unfilled {
-		if err := p.step(ctx, v, labelspec.FillPlaced); err != nil {
+		if err := p.step(ctx, v.name, labelspec.FillPlaced); err != nil {
 			return p.unfinished(v, err)
+		}
+	}
+	for _, v := range p.named {
+		if !v.unfinished {
+			continue
+		}
+		if err := p.step(ctx, v.name, labelspec.FillDone); err != nil {
+			return fmt.Errorf("the stack is deployed, but the tasks of volume %s wait until you deploy it again: %w", v.name, err)
 		}
 	}
 	for _, v := range unfilled {
@@ -45,10 +53,10 @@ func (p *Plan) unfinished(v *volume, err error) error {
 	return fmt.Errorf("the stack is deployed, but its tasks wait until you deploy it again, because %s is not copied to volume %s: %w", p.key(v.source), v.name, err)
 }
 
-func route(v *volume) string { return "/skep/volumes/" + url.PathEscape(v.name) }
+func route(volume string) string { return "/skep/volumes/" + url.PathEscape(volume) }
 
-func (p *Plan) step(ctx context.Context, v *volume, step string) error {
-	return api.Post(ctx, p.client, route(v)+"/fill", volumeview.FillRequest{Step: step}, nil)
+func (p *Plan) step(ctx context.Context, volume, step string) error {
+	return api.Post(ctx, p.client, route(volume)+"/fill", volumeview.FillRequest{Step: step}, nil)
 }
 
 func (p *Plan) fill(ctx context.Context, v *volume, out command.Streams) error {
@@ -59,7 +67,7 @@ func (p *Plan) fill(ctx context.Context, v *volume, out command.Streams) error {
 	// A new volume is like the folder that dockerd makes. An empty one may still have an owner to copy.
 	asNew := v.size.entries == 1 && !v.file && (!here.exists && !v.exists && ownersCount || p.swarm.restricted)
 	if asNew {
-		return p.step(ctx, v, labelspec.FillDone)
+		return p.step(ctx, v.name, labelspec.FillDone)
 	}
 	if !slices.ContainsFunc(p.mounts, func(m *mount) bool { return p.uses(m, v) && hasTasks(m) }) {
 		fmt.Fprintf(out.Err(), "Warning: volume %s is filled when a service with replicas mounts it: deploy the stack again then\n", v.name)
@@ -67,6 +75,9 @@ func (p *Plan) fill(ctx context.Context, v *volume, out command.Streams) error {
 	}
 	home, err := p.awaitHome(ctx, v)
 	if err != nil {
+		return err
+	}
+	if err = p.step(ctx, v.name, labelspec.FillCopying); err != nil {
 		return err
 	}
 	if v.size.files > 0 {
@@ -81,7 +92,7 @@ func (p *Plan) fill(ctx context.Context, v *volume, out command.Streams) error {
 	if !filled {
 		fmt.Fprintf(out.Err(), "Warning: volume %s has data already, so nothing was copied to it\n", v.name)
 	}
-	return p.step(ctx, v, labelspec.FillDone)
+	return p.step(ctx, v.name, labelspec.FillDone)
 }
 
 func hasTasks(m *mount) bool {
@@ -94,7 +105,7 @@ func (p *Plan) awaitHome(ctx context.Context, v *volume) (string, error) {
 	defer tick.Stop()
 	for deadline := time.Now().Add(patience); ; {
 		var view volumeview.Volume
-		if err := api.Get(ctx, p.client, route(v), &view); err != nil {
+		if err := api.Get(ctx, p.client, route(v.name), &view); err != nil {
 			return "", err
 		}
 		switch {

@@ -9,11 +9,15 @@
 // A wrong guess loses nothing. Files are mounted read-only, so a write to them fails and does not
 // vanish, and a volume keeps all that is written to it. A path that has become a volume stays one.
 //
+// If the file is read by the Compose Specification, its named volumes and the paths of nodes get what
+// they have under Compose, too: the data is where the tasks are, and a missing folder is created.
+//
 // [Prepare] only reads. It makes a plan from the project, this machine's disk and the swarm, and
 // rewrites the project by it. [Plan.Send] comes before the services, and [Plan.Fill] after them.
 package folders
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"os"
@@ -24,7 +28,9 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/client"
 
+	"skep/admin/stack"
 	"skep/admin/stack/composefile"
+	"skep/store/object"
 )
 
 // kind is what a mount becomes. Users write these words after "as".
@@ -81,25 +87,25 @@ type Plan struct {
 	swarm   swarmFacts
 	mounts  []*mount
 	volumes []*volume
+	// named and hostPaths are the mounts that are not of the project's folder.
+	named     []*named
+	hostPaths []*hostPath
 }
 
 // Prepare makes the plan for a project, and rewrites the project by it. The plan is empty for a server
 // that cannot take folders.
-func Prepare(ctx context.Context, connect func() client.APIClient, project Project) (*Plan, error) {
-	p := &Plan{Project: project}
-	if err := p.findMounts(); err != nil || len(p.mounts) == 0 {
-		return p, err
-	}
-	p.client = connect()
-	takes, err := takesFolders(ctx, p.client)
-	if err != nil || !takes {
-		p.mounts = nil
+func Prepare(ctx context.Context, c client.APIClient, levels object.FormatStatus, project Project) (*Plan, error) {
+	p := &Plan{Project: project, client: c}
+	if levels.Highest < stack.ComposeLevel {
 		for _, source := range slices.Sorted(maps.Keys(p.Folders)) {
 			p.warn("%s: it has no effect: the server is not Skep, or runs an earlier version", p.Folders[source].Place)
 		}
+		return p, nil
+	}
+	if err := p.findMounts(); err != nil || len(p.mounts)+len(p.named)+len(p.hostPaths) == 0 {
 		return p, err
 	}
-	if err = p.survey(ctx); err != nil {
+	if err := p.survey(ctx, levels); err != nil {
 		return nil, err
 	}
 	return p, p.complete()
@@ -107,7 +113,7 @@ func Prepare(ctx context.Context, connect func() client.APIClient, project Proje
 
 // complete is the part of [Prepare] that needs no swarm.
 func (p *Plan) complete() error {
-	if err := p.decide(); err != nil {
+	if err := cmp.Or(p.decide(), p.decideNamed(), p.decideHostPaths()); err != nil {
 		return err
 	}
 	if err := p.readDisk(); err != nil {
@@ -117,7 +123,8 @@ func (p *Plan) complete() error {
 	return nil
 }
 
-// findMounts lists the bind mounts of relative paths, and of absolute ones in the project's folder.
+// findMounts lists the bind mounts of relative paths, and of absolute ones in the project's folder,
+// and then the other mounts.
 func (p *Plan) findMounts() error {
 	mounted := map[string]bool{}
 	for i := range p.Config.Services {
@@ -144,6 +151,8 @@ func (p *Plan) findMounts() error {
 			p.warn("%s: it has no effect: no service mounts that path", p.Folders[source].Place)
 		}
 	}
+	p.findNamed()
+	p.findHostPaths()
 	return nil
 }
 

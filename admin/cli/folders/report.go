@@ -59,6 +59,18 @@ func (p *Plan) Lines() (lines []string) {
 	for _, m := range p.mounts {
 		lines = append(lines, fmt.Sprintf("%s: %s at %s %s", m.service.Name, p.key(m.source), plain(m.target), m.outcome()))
 	}
+	for _, h := range p.hostPaths {
+		if h.outcome != "" {
+			lines = append(lines, fmt.Sprintf("%s: the node's path at %s %s", h.service.Name, plain(h.target), h.outcome))
+		}
+	}
+	for _, v := range p.named {
+		var users []string
+		for _, s := range v.users {
+			users = append(users, s.Name)
+		}
+		lines = append(lines, fmt.Sprintf("%s: %s %s", strings.Join(users, ", "), v.name, v.outcome()))
+	}
 	return lines
 }
 

@@ -74,7 +74,7 @@ func (p *Plan) rewriteService(s *types.ServiceConfig) {
 		s.Labels = orNew(s.Labels)
 		s.Labels[filetree.Label] = string(list)
 	}
-	for _, c := range p.constraints(s.Name) {
+	for _, c := range p.constraints(s) {
 		if !slices.Contains(s.Deploy.Placement.Constraints, c) {
 			s.Deploy.Placement.Constraints = append(s.Deploy.Placement.Constraints, c)
 		}

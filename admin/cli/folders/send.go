@@ -23,9 +23,19 @@ import (
 
 // Send creates what the services need. Their tasks wait for the new volumes until [Plan.Fill].
 func (p *Plan) Send(ctx context.Context) error {
+	for _, h := range p.hostPaths { // first, because nodes refuse paths that they cannot write to
+		if err := p.createOn(ctx, h.nodes, h.source, h.create); err != nil {
+			return fmt.Errorf("nothing is deployed, because %s cannot be created: %w", h.source, err)
+		}
+	}
 	for _, v := range p.volumes {
 		if err := p.declare(ctx, v); err != nil {
 			return fmt.Errorf("create the volume of %s: %w", p.key(v.source), err)
+		}
+	}
+	for _, v := range p.named {
+		if err := p.declareNamed(ctx, v); err != nil {
+			return fmt.Errorf("create volume %s: %w", v.name, err)
 		}
 	}
 	unsent := p.unsent()
@@ -37,7 +47,7 @@ func (p *Plan) Send(ctx context.Context) error {
 		}
 	}
 	for _, m := range p.mounts {
-		if err := cmp.Or(p.createOnNodes(ctx, m), p.createInVolume(ctx, m)); err != nil {
+		if err := cmp.Or(p.createOn(ctx, m.nodes, m.nodePath, m.kind == asBind), p.createInVolume(ctx, m)); err != nil {
 			return fmt.Errorf("mount %s: %w", p.key(m.source), err)
 		}
 	}
@@ -57,13 +67,24 @@ func (p *Plan) declare(ctx context.Context, v *volume) error {
 	return err
 }
 
-// createOnNodes makes the missing folder of a bind mount, as Compose does.
-func (p *Plan) createOnNodes(ctx context.Context, m *mount) error {
-	for _, n := range m.nodes {
-		if m.kind != asBind || !n.answered || n.has[m.nodePath] {
+// declareNamed lets any number of tasks write to the volume, as they may to a local one.
+func (p *Plan) declareNamed(ctx context.Context, v *named) error {
+	if v.exists || !v.ofSwarm {
+		return nil
+	}
+	o := client.VolumeCreateOptions{Name: v.name, Driver: object.VolumeDriver, DriverOpts: map[string]string{"shared": "true"}, Labels: orNew(maps.Clone(v.config.Labels))}
+	o.Labels[stack.Label], o.Labels[labelspec.Fill] = p.Name, labelspec.FillDeclared
+	_, err := p.client.VolumeCreate(ctx, o)
+	return err
+}
+
+// createOn makes the missing folder of a bind mount if that is wanted, as Compose does.
+func (p *Plan) createOn(ctx context.Context, nodes []*node, dir string, wanted bool) error {
+	for _, n := range nodes {
+		if !wanted || !n.answered || n.has[dir] {
 			continue
 		}
-		request := volumeview.PathsRequest{Create: []string{m.nodePath}}
+		request := volumeview.PathsRequest{Create: []string{dir}}
 		if err := api.Post(ctx, p.client, api.Query(volumeview.PathsPath, "node", n.id), request, nil); err != nil {
 			return fmt.Errorf("on %s: %w", n.name, err)
 		}

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
 
+	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
@@ -20,9 +22,6 @@ import (
 	"skep/store/object"
 )
 
-// foldersLevel is the format level of a server that takes folders.
-const foldersLevel = 4
-
 // swarmFacts are what the swarm has of a stack.
 type swarmFacts struct {
 	// asked is set unless the project has no such mounts, or the server takes none.
@@ -31,6 +30,10 @@ type swarmFacts struct {
 	services map[string]swarm.ServiceSpec
 	volumes  []swarmVolume
 	secrets  map[string]bool
+	// local says which nodes have the named volumes as local ones.
+	local volumeview.Holders
+	// upToDate is set if all nodes run a version that takes folders.
+	upToDate bool
 	// restricted is set if the user may neither see the nodes' paths nor write to volumes.
 	restricted bool
 }
@@ -39,6 +42,13 @@ type node struct {
 	id, name string
 	answered bool
 	has      map[string]bool
+	member   object.Node
+}
+
+// suits reports whether the constraints in the file let a service run on the node.
+func (n *node) suits(s *types.ServiceConfig) bool {
+	constraints, err := object.ParseConstraints(s.Deploy.Placement.Constraints)
+	return err == nil && object.Match(constraints, &n.member)
 }
 
 type swarmVolume struct {
@@ -63,21 +73,12 @@ func (s *swarmFacts) constraints(stack, service string) []string {
 	return cmp.Or(s.services[stack+"_"+service].TaskTemplate.Placement, &swarm.Placement{}).Constraints
 }
 
-func takesFolders(ctx context.Context, c client.APIClient) (bool, error) {
-	var status object.FormatStatus
-	err := api.Get(ctx, c, "/skep/format", &status)
-	if errors.Is(err, api.ErrNoRoute) {
-		return false, nil
-	}
-	return status.Highest >= foldersLevel, err
-}
-
 func (p *Plan) ofStack() client.Filters { return client.Filters{}.Add("label", stack.Label+"="+p.Name) }
 
 // survey asks the swarm for the stack's objects, and the nodes for its paths.
-func (p *Plan) survey(ctx context.Context) error {
+func (p *Plan) survey(ctx context.Context, levels object.FormatStatus) error {
 	services, noServices := p.client.ServiceList(ctx, client.ServiceListOptions{Filters: p.ofStack()})
-	volumes, noVolumes := p.client.VolumeList(ctx, client.VolumeListOptions{Filters: p.ofStack()})
+	volumes, noVolumes := p.client.VolumeList(ctx, client.VolumeListOptions{Filters: client.Filters{}.Add("driver", object.VolumeDriver)})
 	secrets, noSecrets := p.client.SecretList(ctx, client.SecretListOptions{Filters: p.ofStack()})
 	nodes, noNodes := p.client.NodeList(ctx, client.NodeListOptions{})
 	if err := cmp.Or(noServices, noVolumes, noSecrets, noNodes); err != nil {
@@ -88,7 +89,10 @@ func (p *Plan) survey(ctx context.Context) error {
 		p.swarm.services[s.Spec.Name] = s.Spec
 	}
 	for _, v := range volumes.Items {
-		if v.Driver == object.VolumeDriver {
+		if v.Labels[stack.Label] == p.Name || slices.ContainsFunc(p.named, func(n *named) bool { return n.name == v.Name }) {
+			if v.Labels[stack.Label] != p.Name { // its paths are those of another project
+				v.Labels = nil
+			}
 			p.swarm.volumes = append(p.swarm.volumes, swarmVolume{v.Name, v.Labels, v.Labels[labelspec.Fill] == ""})
 		}
 	}
@@ -96,16 +100,31 @@ func (p *Plan) survey(ctx context.Context) error {
 		p.swarm.secrets[s.Spec.Name] = true
 	}
 	slices.SortFunc(nodes.Items, func(a, b swarm.Node) int { return strings.Compare(a.ID, b.ID) })
+	p.swarm.upToDate = !slices.ContainsFunc(levels.Nodes, func(n object.NodeFormat) bool { return n.Level < stack.ComposeLevel })
 	p.askNodes(ctx, nodes.Items)
-	return ctx.Err()
+	return cmp.Or(ctx.Err(), p.askForHolders(ctx))
+}
+
+func (p *Plan) askForHolders(ctx context.Context) error {
+	query := url.Values{}
+	for _, v := range p.named {
+		query.Add("name", v.name)
+	}
+	if len(query) == 0 {
+		return nil
+	}
+	return api.Get(ctx, p.client, volumeview.HoldersPath+"?"+query.Encode(), &p.swarm.local)
 }
 
 func (p *Plan) askNodes(ctx context.Context, nodes []swarm.Node) {
 	var asking sync.WaitGroup
 	request, failures := volumeview.PathsRequest{Paths: p.probes()}, make([]error, len(nodes))
 	for i, member := range nodes {
-		n := &node{id: member.ID, name: cmp.Or(member.Description.Hostname, member.ID), has: map[string]bool{}}
+		n := &node{id: member.ID, name: cmp.Or(member.Description.Hostname, member.ID), has: map[string]bool{}, member: object.Node{Node: member}}
 		p.swarm.nodes = append(p.swarm.nodes, n)
+		if len(p.mounts)+len(p.hostPaths) == 0 {
+			continue
+		}
 		asking.Go(func() {
 			var reply volumeview.Paths
 			failures[i] = api.Post(ctx, p.client, api.Query(volumeview.PathsPath, "node", n.id), request, &reply)

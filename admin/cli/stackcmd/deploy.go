@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/docker/cli/cli/command"
 	"github.com/docker/cli/cli/compose/types"
@@ -19,7 +20,6 @@ import (
 
 	"skep/admin/cli/api"
 	"skep/admin/cli/buildcmd"
-	"skep/admin/cli/folders"
 	"skep/admin/stack/composefile"
 )
 
@@ -29,7 +29,6 @@ type deployer struct {
 	docker    command.Cli
 	dockerRun func(*cobra.Command, []string) error
 	build     bool
-	folders   *folders.Plan
 }
 
 func extendDeploy(cmd *cobra.Command, docker command.Cli) {
@@ -43,76 +42,154 @@ func (d *deployer) run(cmd *cobra.Command, args []string) error {
 	if strings.Trim(args[0], " \t\n\"'") == "" {
 		return d.dockerRun(cmd, args) // which refuses the name
 	}
-	p, o, err := d.loadFor(cmd, d.docker, args[0])
+	o, first, s, err := d.read(cmd, d.docker, args[0])
 	if err != nil {
 		return err
 	}
-	if d.folders, err = planFolders(cmd.Context(), d.docker, &p, o); err != nil {
-		return err
-	}
-	warn(d.docker, p.Warnings...)
 	if !cmd.Flags().Changed("build") {
-		d.build = p.Specification
+		d.build = first.Specification
 	}
-	if err = d.deploy(cmd, args, p); err != nil {
+	p, err := d.prepare(cmd, s, o, first.Builds)
+	if err != nil {
 		return err
 	}
-	if why := d.folders.Tidy(cmd.Context()); why != nil {
+	failure, err := d.deploy(cmd, args, p)
+	if err != nil {
+		return err
+	}
+	if why := p.folders.Tidy(cmd.Context()); why != nil {
 		warn(d.docker, "the swarm keeps files of earlier deployments: "+why.Error())
 	}
 	if why := keep(cmd.Context(), d.docker, args[0], o.Files); why != nil {
 		fmt.Fprintln(d.docker.Err(), "The stack is deployed, but does not keep its file for the dashboard:", api.Printable(why.Error()))
 	}
-	return nil
+	return failure
 }
 
-func (d *deployer) deploy(cmd *cobra.Command, args []string, p composefile.Project) error {
-	if len(p.Inline) > 0 { // docker's command takes data only from files
-		dir, err := os.MkdirTemp("", "skep-stack-")
-		if err != nil {
-			return err
-		}
-		defer os.RemoveAll(dir)
-		if err = writeInline(p, dir); err != nil {
-			return err
+// prepare does all that can fail without a change to the stack: it plans, checks and builds.
+func (d *deployer) prepare(cmd *cobra.Command, s target, o composefile.Options, builds []composefile.Build) (*prepared, error) {
+	ctx, look := cmd.Context(), images
+	if isSet(cmd, "with-registry-auth") {
+		look = imagesWithLogin
+	}
+	first := look
+	if d.build && len(builds) > 0 {
+		first = noImages // some of them do not exist yet
+	}
+	p, err := s.prepare(ctx, o, first)
+	if err != nil {
+		return nil, err
+	}
+	if err = p.check(ctx, isSet(cmd, "prune")); err != nil {
+		return nil, err
+	}
+	if err = d.buildAll(ctx, builds); err != nil {
+		return nil, err
+	}
+	if first != look {
+		if p, err = s.prepare(ctx, o, look); err != nil {
+			return nil, err
 		}
 	}
-	if err := d.buildAll(cmd.Context(), p.Builds); err != nil {
-		return err
+	p.printMounts()
+	warn(d.docker, p.Warnings...)
+	return p, nil
+}
+
+// isSet returns the value of one of docker's switches.
+func isSet(cmd *cobra.Command, name string) bool {
+	value, _ := cmd.Flags().GetBool(name) // docker's command defines it
+	return value
+}
+
+// deploy returns an error if the stack is not deployed, and a failure if it is but does not run.
+func (d *deployer) deploy(cmd *cobra.Command, args []string, p *prepared) (failure, err error) {
+	if len(p.Inline) > 0 { // docker's command takes data only from files
+		dir, noDir := os.MkdirTemp("", "skep-stack-")
+		if noDir != nil {
+			return nil, noDir
+		}
+		defer os.RemoveAll(dir)
+		if err = writeInline(p.Project, dir); err != nil {
+			return nil, err
+		}
 	}
 	text, err := composefile.Print(p.Config)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if files, ok := cmd.Flag(filesFlag).Value.(pflag.SliceValue); ok {
 		_ = files.Replace([]string{"-"}) // a list of texts takes any
 	}
 	d.setInput(text)
-	if err = d.folders.Send(cmd.Context()); err != nil {
-		return err
+	if err = p.folders.Send(cmd.Context()); err != nil {
+		return nil, err
 	}
 	defer hideVariables(p.Config)()
-	return d.sendServices(cmd, args, p.Config.Services)
+	if isSet(cmd, "detach") {
+		return nil, d.sendServices(cmd.Context(), cmd, args, p, func() {})
+	}
+	return d.sendAndWatch(cmd, args, p)
 }
 
-// sendServices runs docker's command. The new volumes are filled before it waits for the tasks.
-func (d *deployer) sendServices(cmd *cobra.Command, args []string, services []types.ServiceConfig) error {
+// sendAndWatch runs docker's command, which waits for the services, and ends that wait if one fails.
+func (d *deployer) sendAndWatch(cmd *cobra.Command, args []string, p *prepared) (failure, err error) {
+	w := &watcher{client: d.docker.Client(), out: d.docker, stack: args[0]}
+	for _, s := range p.Config.Services {
+		w.services = append(w.services, args[0]+"_"+s.Name)
+	}
+	whole := cmd.Context()
+	if err = w.begin(whole); err != nil {
+		return nil, err
+	}
+	ctx, stop := context.WithCancel(whole)
+	defer stop()
+	var outcomes []outcome
+	var unseen error
+	var watching sync.WaitGroup
+	converged := make(chan struct{})
+	err = d.sendServices(ctx, cmd, args, p, func() {
+		watching.Go(func() {
+			defer stop()
+			outcomes, unseen = w.await(ctx, converged)
+		})
+	})
+	if close(converged); err != nil {
+		stop()
+	}
+	watching.Wait()
+	// docker's command fails for a paused update, too, and may notice it first.
+	if outcomes == nil && err != nil && whole.Err() == nil {
+		if all, _ := w.look(whole); slices.ContainsFunc(all, func(o outcome) bool { return o.condition == failed }) {
+			outcomes = all
+		}
+	}
+	if outcomes == nil {
+		return nil, cmp.Or(err, unseen)
+	}
+	return w.report(whole, outcomes, isSet(cmd, "quiet")), nil
+}
+
+// sendServices runs docker's command. Before that waits for the tasks, the new volumes are filled
+// and then sent is called.
+func (d *deployer) sendServices(ctx context.Context, cmd *cobra.Command, args []string, p *prepared, sent func()) error {
 	cli, ok := d.docker.(api.Interceptor)
 	if !ok {
 		return d.dockerRun(cmd, args)
 	}
-	whole := cmd.Context()
-	ctx, stop := context.WithCancel(whole)
+	ctx, stop := context.WithCancel(ctx)
 	defer stop()
+	defer cmd.SetContext(cmd.Context())
 	cmd.SetContext(ctx)
-	defer cmd.SetContext(whole)
 	var unfilled error
-	ordered := newInOrder(&untilEnded{APIClient: d.docker.Client(), out: d.docker.Out()}, args[0], services)
+	ordered := newInOrder(&untilEnded{APIClient: d.docker.Client(), out: d.docker.Out()}, args[0], p.Config.Services)
 	ordered.warn = func(warnings ...string) { warn(d.docker, warnings...) }
 	ordered.allSent = func() {
-		if unfilled = d.folders.Fill(ctx, d.docker); unfilled != nil {
+		if unfilled = p.folders.Fill(ctx, d.docker); unfilled != nil {
 			stop()
+			return
 		}
+		sent()
 	}
 	defer cli.Intercept(ordered)()
 	err := d.dockerRun(cmd, args)

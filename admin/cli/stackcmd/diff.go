@@ -4,18 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
-	"github.com/docker/cli/cli/compose/types"
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/api"
 	"skep/admin/stack"
-	"skep/admin/stack/composefile"
 )
 
 func diffCommand(docker command.Cli) *cobra.Command {
@@ -54,38 +51,21 @@ func diffCommand(docker command.Cli) *cobra.Command {
 	return cmd
 }
 
-// request returns the request for a plan. A node reads neither the user's disk nor their environment,
-// so it gets one file in which nothing is left to look up, and only the data that the stack uses.
+// request prints what the mounts become, and returns the request for a plan.
 func (in *input) request(cmd *cobra.Command, docker command.Cli, name string) (req stack.Request, warnings []string, err error) {
-	p, o, err := in.loadFor(cmd, docker, name)
+	o, _, s, err := in.read(cmd, docker, name)
 	if err != nil {
 		return req, nil, err
 	}
-	plan, err := planFolders(cmd.Context(), docker, &p, o)
+	p, err := s.prepare(cmd.Context(), o, images)
 	if err != nil {
 		return req, nil, err
 	}
-	for _, secret := range plan.Unsent() { // their names stand for their data, which a plan has no room for
-		p.Config.Secrets[secret], p.Inline[secret] = types.SecretConfig{Name: secret, File: secret}, []byte(secret)
-	}
+	p.printMounts()
 	for _, b := range p.Builds {
 		p.Warnings = append(p.Warnings, b.Place+": nothing is built for the comparison, which takes "+b.Image+" as it is")
 	}
-	req.Files = map[string][]byte{}
-	err = eachPayload(p.Config, func(_ string, o *types.FileObjectConfig) (unread error) {
-		data, inline := p.Inline[o.File]
-		if !inline {
-			data, unread = os.ReadFile(o.File)
-		}
-		o.File = fmt.Sprint("file", len(req.Files))
-		req.Files[o.File] = data
-		return unread
-	})
-	if err != nil {
-		return req, nil, err
-	}
-	text, err := composefile.Print(p.Config)
-	req.Compose = string(text)
+	req, err = p.request()
 	return req, p.Warnings, err
 }
 

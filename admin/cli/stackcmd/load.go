@@ -2,7 +2,6 @@ package stackcmd
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -18,7 +17,6 @@ import (
 
 	"skep/admin/cli/api"
 	"skep/admin/stack/composefile"
-	"skep/store/object"
 )
 
 const (
@@ -99,32 +97,17 @@ func defaultFiles(variables map[string]string) (paths []string) {
 	return paths
 }
 
-// loadFor reads the files of a command for the server that it talks to.
-func (in *input) loadFor(cmd *cobra.Command, docker command.Cli, name string) (p composefile.Project, o composefile.Options, err error) {
+// read returns the files of a command, once it is known that they have no mistake, and the server
+// that is to get them. first is the project as it would be without one.
+func (in *input) read(cmd *cobra.Command, docker command.Cli, name string) (o composefile.Options, first composefile.Project, s target, err error) {
 	if o, err = in.options(cmd, docker.In(), name); err != nil {
-		return p, o, err
+		return o, first, s, err
 	}
-	if p, err = composefile.Load(o); err != nil || !p.NeedsLabels {
-		return p, o, err
+	if first, err = composefile.Load(o); err != nil {
+		return o, first, s, err
 	}
-	if o.NoLabels, err = ignoresLabels(cmd.Context(), docker); err != nil || !o.NoLabels {
-		return p, o, err
-	}
-	p, err = composefile.Load(o)
-	return p, o, err
-}
-
-// labelsLevel is the format level of the nodes that obey the labels of package composefile.
-const labelsLevel = 3
-
-func ignoresLabels(ctx context.Context, docker command.Cli) (bool, error) {
-	var status object.FormatStatus
-	err := api.Get(ctx, docker.Client(), "/skep/format", &status)
-	if errors.Is(err, api.ErrNoRoute) {
-		return true, nil
-	}
-	older := func(n object.NodeFormat) bool { return n.Level < labelsLevel }
-	return status.Highest < labelsLevel || status.Level < labelsLevel && slices.ContainsFunc(status.Nodes, older), err
+	s, err = askServer(cmd.Context(), docker)
+	return o, first, s, err
 }
 
 // eachPayload lets f change each secret and config that has a file.

@@ -242,7 +242,12 @@ func TestRequest_GivesANodeWhatTheDashboardWould(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	server(t, true)
+	if err = docker.Initialize(&flags.ClientOptions{ConfigDir: t.TempDir()}); err != nil {
+		t.Fatal(err)
+	}
 	cmd := &cobra.Command{}
+	cmd.SetContext(t.Context())
 	cmd.Flags().StringSlice(filesFlag, []string{filepath.Join(dir, "c.yml")}, "")
 	req, _, err := new(input).request(cmd, docker, "s")
 	if err != nil {

@@ -92,6 +92,9 @@ func (a *API) onHome(h httpapi.Handler) httpapi.Handler {
 			return errkind.Errorf(errdefs.ErrConflict, "volume %s is on no node yet: run skep volume move %[1]s NODE", name)
 		case !volumes.Mountable(v) || v.Origin != "":
 			return errkind.Errorf(errdefs.ErrConflict, "volume %s cannot be used now: see skep volume ls", name)
+		case httpapi.Flag(r, "fill") && !volumes.Unfilled(v):
+			// Tasks may have run on it, and a fill would delete what an interrupted one has left.
+			return errkind.Errorf(errdefs.ErrConflict, "another deployment has filled volume %s meanwhile", name)
 		default:
 			r.URL.RawQuery += "&node=" + v.Home
 		}

@@ -23,6 +23,7 @@ import (
 	"skep/store/errkind"
 	"skep/store/labelspec"
 	"skep/store/object"
+	"skep/store/startorder"
 )
 
 // Check refuses a spec because of its labels. old is nil for a new service.
@@ -32,7 +33,9 @@ func Check(old *object.Service, spec swarm.ServiceSpec) error {
 		checkNames(onService, spec.Labels, old.Spec.Labels),
 		checkNames(onContainer, containerOf(spec).Labels, containerOf(old.Spec).Labels),
 		checkAddresses(old.Spec, spec),
-		checkAnywhere(old.Spec, spec))
+		checkAnywhere(old.Spec, spec),
+		checkHealth(old.Spec, spec),
+		checkStarted(old.Spec, spec))
 	if err == nil && Applies(old, spec) {
 		err = cmp.Or(checkWoken(old, spec), checkOptions(containerOf(spec)))
 	}
@@ -46,6 +49,33 @@ func checkAnywhere(was, spec swarm.ServiceSpec) error {
 	value := spec.Labels[labelspec.Anywhere]
 	if _, err := labelspec.List(value); err != nil && value != was.Labels[labelspec.Anywhere] {
 		return fmt.Errorf("label %s is %w", labelspec.Anywhere, err)
+	}
+	return nil
+}
+
+func checkHealth(was, spec swarm.ServiceSpec) error {
+	switch value := spec.Labels[labelspec.Health]; value {
+	case was.Labels[labelspec.Health], "", labelspec.HealthEnforce, labelspec.HealthReport:
+		return nil
+	default:
+		return fmt.Errorf("label %s: %.80q is neither %s nor %s", labelspec.Health, value, labelspec.HealthEnforce, labelspec.HealthReport)
+	}
+}
+
+func checkStarted(was, spec swarm.ServiceSpec) error {
+	value := spec.Labels[startorder.StartedLabel]
+	if value == was.Labels[startorder.StartedLabel] {
+		return nil
+	}
+	names, err := labelspec.List(value)
+	if err != nil {
+		return fmt.Errorf("label %s is %w", startorder.StartedLabel, err)
+	}
+	after, _ := labelspec.List(spec.Labels[startorder.AfterLabel]) // package startorder refuses a wrong list
+	for _, name := range names {
+		if !slices.Contains(after, name) {
+			return fmt.Errorf("label %s: %.80q is not in the label %s", startorder.StartedLabel, name, startorder.AfterLabel)
+		}
 	}
 	return nil
 }

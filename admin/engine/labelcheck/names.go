@@ -37,7 +37,8 @@ func known() map[string]place {
 		"skep.former-version-of": bySkep,
 	}
 	for _, label := range []string{
-		labelspec.PublishAddress, labelspec.Anywhere, startorder.AfterLabel, startorder.PreDeployLabel, startorder.TimeoutLabel,
+		labelspec.PublishAddress, labelspec.Anywhere, labelspec.Health,
+		startorder.AfterLabel, startorder.StartedLabel, startorder.PreDeployLabel, startorder.TimeoutLabel,
 		balance.Label, object.LabelSource, httpspec.LabelIPv6,
 		cron.Label, cron.Label + ".zone", cron.Label + ".overlap", cron.Label + ".window",
 	} {

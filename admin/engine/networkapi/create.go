@@ -15,6 +15,7 @@ import (
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/ident"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -105,6 +106,9 @@ func NewOverlay(req network.CreateRequest) (*object.Network, error) {
 		if err := fillIPAM(n, *req.IPAM, req.EnableIPv6); err != nil {
 			return nil, err
 		}
+	}
+	if _, err := labelspec.ReservedAddresses(req.Labels); err != nil {
+		return nil, httpapi.Invalid("%v", err)
 	}
 	return n, object.ValidateNetwork(n)
 }

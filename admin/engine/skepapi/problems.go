@@ -18,6 +18,7 @@ import (
 	"skep/store"
 	"skep/store/holders"
 	"skep/store/homes"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -81,12 +82,14 @@ func factsOf(s *store.Snapshot, id string) *serviceFacts {
 	f.updated = problems.Paused(o.Service) && allUpToDate(s, id)
 	// In an update, old tasks may make the number up while new ones fail.
 	settled := o.UpdateStatus == nil || o.UpdateStatus.CompletedAt != nil
+	// Only such a service has tasks that run although they are unhealthy.
+	settled = settled && !labelspec.ReportsHealth(o.Spec.Labels)
 	if o.JobStatus == nil && settled && status.RunningTasks >= status.DesiredTasks && s.CountTasks(id).Died == 0 {
 		return f
 	}
 	troubled := map[store.SlotKey]bool{}
 	for t := range s.Tasks.By(store.ByService, id) {
-		servesBadly := t.Status.Message == object.MessageFailsRequests || object.InDoubt(t.Status)
+		servesBadly := t.Status.Message == object.MessageFailsRequests || object.InDoubt(t.Status) || labelspec.IsUnhealthy(t.Status.Err)
 		if t.Status.State != swarm.TaskStateRunning || servesBadly {
 			troubled[store.SlotOf(t)] = true
 		}

@@ -46,6 +46,8 @@ type API struct {
 	ResolveImage func(ctx context.Context, ref string, auth *registry.AuthConfig) (imagetag.Resolution, error)
 	// TaggedAt returns when the image name:tag@digest got its tag, or the zero time. It may be nil.
 	TaggedAt func(ctx context.Context, ref string) time.Time
+	// DeclaredVolumes returns the paths that an image declares with VOLUME. It may be nil.
+	DeclaredVolumes func(ctx context.Context, ref string, auth *registry.AuthConfig) ([]string, error)
 	// ReadCompose returns the objects of a Compose file. It may be nil.
 	ReadCompose func(ctx context.Context, name string, req stack.Request) (stack.Objects, error)
 	// Volatile reports whether a path of the machine is in memory. It may be nil.

@@ -18,6 +18,7 @@ import (
 	"skep/store/balance"
 	"skep/store/cron"
 	"skep/store/errkind"
+	"skep/store/fixedip"
 	"skep/store/httpspec"
 	"skep/store/object"
 	"skep/store/sites"
@@ -52,6 +53,9 @@ func (a *API) checkService(ctx context.Context, s *store.Snapshot, id string, sp
 	}
 	if err := checkEndpointOptions(spec.TaskTemplate.Networks); err != nil {
 		return err
+	}
+	if err := fixedip.Check(s, id, spec); err != nil {
+		return httpapi.Invalid("%v", err)
 	}
 	return checkReferences(s, id, *spec)
 }

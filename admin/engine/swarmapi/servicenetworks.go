@@ -2,11 +2,13 @@ package swarmapi
 
 import (
 	"fmt"
+	"maps"
 
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/httpapi"
 	"skep/net/endpoint"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -34,7 +36,10 @@ func checkEndpointOptions(networks []swarm.NetworkAttachmentConfig) error {
 // endpointWarnings names the driver-opt of a service's networks that have no effect.
 func endpointWarnings(spec swarm.ServiceSpec) (warnings []string) {
 	for _, n := range spec.TaskTemplate.Networks {
-		if err := endpoint.Options(n.DriverOpts).CheckKeys(); err != nil {
+		ofNode := maps.Clone(n.DriverOpts)
+		delete(ofNode, labelspec.FixedIPv4) // the leader obeys these two
+		delete(ofNode, labelspec.FixedIPv6)
+		if err := endpoint.Options(ofNode).CheckKeys(); err != nil {
 			warnings = append(warnings, fmt.Sprintf("service %s: %v", spec.Name, err))
 		}
 	}

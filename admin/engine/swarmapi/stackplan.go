@@ -1,6 +1,7 @@
 package swarmapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -30,8 +31,11 @@ import (
 const maxPins = 16
 
 func (a *API) stackRoutes() []admin.Route {
-	// Audited, because a plan shows whether a secret has the data that was sent.
-	return []admin.Route{a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/plan", a.planStack)}
+	return []admin.Route{
+		// Audited, because a plan shows whether a secret has the data that was sent.
+		a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/plan", a.planStack),
+		a.Router.Read("GET "+stack.ImageVolumesPath, a.imageVolumes),
+	}
 }
 
 // planStack replies with the steps that would deploy a Compose file. It changes nothing.
@@ -44,18 +48,22 @@ func (a *API) planStack(w http.ResponseWriter, r *http.Request) error {
 	if a.ReadCompose == nil {
 		return errkind.Errorf(errdefs.ErrNotImplemented, "this server reads no Compose files")
 	}
+	before, err := a.State.Read(ctx)
+	if err != nil {
+		return err
+	}
+	req.Swarm = a.swarmFor(ctx, before, name)
 	wanted, err := a.ReadCompose(ctx, name, req)
 	if err != nil {
-		return httpapi.Invalid("Compose file: %v", err)
+		return httpapi.Invalid("%s%v", stack.Unread, err)
 	}
 	p := stackPlanner{api: a, name: name, Plan: stack.Plan{Notes: wanted.Notes}, freed: map[publishedPort]bool{}, created: map[string]bool{}}
 	if len(wanted.Services) == 0 { // files are missing
 		return httpapi.WriteJSON(w, http.StatusOK, p.Plan)
 	}
-	if p.state, err = a.State.Read(ctx); err != nil {
-		return err
+	if !req.OnlyCheck {
+		p.Warnings = append(p.Warnings, a.pinAll(ctx, before, wanted.Services)...)
 	}
-	p.Warnings = append(p.Warnings, a.pinAll(ctx, p.state, wanted.Services)...)
 	if p.state, err = a.State.Read(ctx); err != nil { // registries may have taken long
 		return err
 	}
@@ -65,6 +73,9 @@ func (a *API) planStack(w http.ResponseWriter, r *http.Request) error {
 	p.addOtherServices(wanted.Services, req.Prune)
 	if err = p.addObjects(ctx, wanted); err != nil {
 		return err
+	}
+	if req.OnlyCheck {
+		p.Steps = nil
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, p.Plan)
 }
@@ -148,8 +159,8 @@ func (p *stackPlanner) addObjects(ctx context.Context, wanted stack.Objects) err
 			p.created[s.Kind+" "+s.Name] = true
 		}
 	}
-	for _, spec := range wanted.Services {
-		if err := p.addService(ctx, spec); err != nil {
+	for i, spec := range wanted.Services {
+		if err := cmp.Or(checkOwnPorts(spec, wanted.Services[:i]), p.addService(ctx, spec)); err != nil {
 			return fmt.Errorf("service %s: %w", spec.Name, err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/hostaccess"
+	"skep/admin/engine/httpapi"
 	"skep/admin/engine/labelcheck"
 	"skep/admin/rights"
 	"skep/admin/stack"
@@ -119,6 +120,21 @@ type publishedPort struct {
 
 func publishedOf(p swarm.PortConfig) publishedPort {
 	return publishedPort{p.PublishedPort, protocolOf(p)}
+}
+
+// checkOwnPorts refuses a port that an earlier service of the same file publishes.
+func checkOwnPorts(spec swarm.ServiceSpec, earlier []swarm.ServiceSpec) error {
+	for _, other := range earlier {
+		for _, theirs := range object.PortsOf(other.EndpointSpec) {
+			for _, own := range object.PortsOf(spec.EndpointSpec) {
+				onOtherNodes := !object.InMesh(own) && !object.InMesh(theirs)
+				if own.PublishedPort != 0 && publishedOf(own) == publishedOf(theirs) && !onOtherNodes {
+					return httpapi.Invalid("port %d/%s is published by service %s too", own.PublishedPort, protocolOf(own), other.Name)
+				}
+			}
+		}
+	}
+	return nil
 }
 
 // free notes that a service stops publishing the ports that next does not have. next may be nil.

@@ -49,6 +49,7 @@ func (a *API) Routes() []admin.Route {
 	return []admin.Route{
 		a.Router.Read("GET /skep/volumes", a.list),
 		a.Router.Read("GET /skep/volume-data", a.listPieces),
+		a.Router.Read("GET "+volumeview.HoldersPath, a.listHolders),
 		a.Router.Read("GET"+one, a.inspect),
 		a.Router.Read("GET"+one+"/backups", a.listBackups),
 		a.Router.Read("GET"+one+"/promotions", a.proposePromotions),

@@ -3,7 +3,9 @@ package volumeapi
 import (
 	"maps"
 	"net/http"
+	"slices"
 
+	"skep/admin"
 	"skep/admin/engine/httpapi"
 	"skep/admin/volumeview"
 	"skep/store"
@@ -18,12 +20,17 @@ func (a *API) fill(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if req.Step != labelspec.FillPlaced && req.Step != labelspec.FillDone {
-		return httpapi.Invalid("the step %.40q is neither %s nor %s", req.Step, labelspec.FillPlaced, labelspec.FillDone)
+	if !slices.Contains([]string{labelspec.FillPlaced, labelspec.FillCopying, labelspec.FillDone}, req.Step) {
+		return httpapi.Invalid("the step %.40q is not %s, %s or %s", req.Step, labelspec.FillPlaced, labelspec.FillCopying, labelspec.FillDone)
 	}
 	return a.change(w, r, func(tx *store.Tx, v *object.Volume) error {
-		if !volumes.Unfilled(v) {
+		begun := v.Labels[labelspec.Fill] == labelspec.FillCopying
+		switch {
+		case !volumes.Unfilled(v), begun && req.Step == labelspec.FillPlaced:
 			return nil
+		case begun && req.Step == labelspec.FillDone && admin.Caller(r.Context()).Role < admin.Admin:
+			// Only an admin can have sent the rest, and the tasks must not start on a part.
+			return conflict("an admin's copy to volume %s was interrupted: that admin has to deploy the stack again", v.Name)
 		}
 		v = object.Copy(v)
 		v.Labels = maps.Clone(v.Labels)

@@ -64,6 +64,7 @@ func Read(ctx context.Context, name string, req stack.Request) (stack.Objects, e
 func (r *reader) load() (*types.Config, error) {
 	p, err := composefile.Load(composefile.Options{
 		Files: []composefile.Source{{Text: []byte(r.req.Compose)}}, Stack: r.namespace.Name(), Variables: r.req.Variables, ReadFile: r.file,
+		Swarm: r.req.Swarm,
 	})
 	if err != nil {
 		return nil, err

@@ -15,6 +15,8 @@ import (
 	"slices"
 
 	"github.com/docker/cli/cli/compose/types"
+
+	"skep/admin/stack"
 )
 
 // Source is a Compose file. Its name is for messages, and may be empty.
@@ -42,6 +44,11 @@ type Options struct {
 	Specification bool
 	// NoLabels is for a server that would ignore the labels.
 	NoLabels bool
+	// Earlier is for a server below [stack.ComposeLevel].
+	Earlier bool
+	// Swarm lets the services of a file that is read by the specification run as under Compose. It is nil
+	// for an earlier server, or if there is none.
+	Swarm *stack.Swarm
 }
 
 // Project is what the files describe.
@@ -55,6 +62,10 @@ type Project struct {
 	// files say of paths. Both are by the absolute path.
 	Relative map[string]Relative
 	Folders  map[string]Folder
+	// MustExist has the sources of bind mounts that are not to be created, each with the place that says so.
+	MustExist map[string]string
+	// Notes say what mounts have become.
+	Notes []string
 	// Specification is set if the files were read by the Compose Specification.
 	Specification bool
 	// NeedsLabels is set if a service depends on a label that only a node obeys.
@@ -73,6 +84,10 @@ type reader struct {
 	extras map[string]map[string]any
 	// addresses has, by service and published port, the addresses that the port is bound to.
 	addresses map[string]map[string][]string
+	// onlyStarted has the pairs of a service and one that it needs started, but not healthy.
+	onlyStarted map[[2]string]bool
+	// fixed has the addresses that services ask for, as "NETWORK ADDRESS".
+	fixed map[string]bool
 	// secrets are the definitions of all secrets, for builds.
 	secrets map[string]any
 	// scopes has the variables of each included file, for its env files.
@@ -90,9 +105,10 @@ func newReader(o Options, specification bool) *reader {
 		Options: o,
 		out: Project{
 			Name: o.Stack, Specification: specification, Inline: map[string][]byte{},
-			Relative: map[string]Relative{}, Folders: map[string]Folder{},
+			Relative: map[string]Relative{}, Folders: map[string]Folder{}, MustExist: map[string]string{},
 		},
 		extras: map[string]map[string]any{}, addresses: map[string]map[string][]string{}, unset: map[string]bool{},
+		onlyStarted: map[[2]string]bool{}, fixed: map[string]bool{},
 	}
 }
 

@@ -54,3 +54,17 @@ func (r *reader) takeFolders(tree map[string]any) {
 		r.out.Folders[source] = f
 	}
 }
+
+// takeRequiredPaths reads and removes create_host_path.
+func (r *reader) takeRequiredPaths(tree map[string]any) {
+	const key = "create_host_path"
+	visit(tree, "services.*.volumes.*.bind", func(mount map[string]any, at path) {
+		switch create := text(section(mount["bind"])[key]); {
+		case create == "false":
+			r.out.MustExist[scope{dir: r.Dir, variables: r.Variables}.resolve(text(mount["source"]))] = r.places.name(at.to(key))
+		case create != "" && (!r.out.Specification || r.Swarm == nil):
+			r.ignore(at.to(key), "the path must exist on the node")
+		}
+		delete(section(mount["bind"]), key)
+	})
+}

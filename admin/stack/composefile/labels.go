@@ -15,8 +15,10 @@ import (
 )
 
 const (
-	addressLabel = "skep.publish-address"
-	afterLabel   = "skep.after"
+	addressLabel   = "skep.publish-address"
+	afterLabel     = "skep.after"
+	startedLabel   = "skep.after.started"
+	preDeployLabel = "skep.pre-deploy"
 )
 
 // containerLabel returns the label of the container that stands for a key of a service, or "".
@@ -60,7 +62,7 @@ func (r *reader) checkOwnLabels(s *types.ServiceConfig, at path) {
 	for _, name := range labelspec.ContainerLabels() {
 		r.label(&s.Labels, name, s.Labels[name], at.to("labels", name))
 	}
-	for _, name := range []string{addressLabel, afterLabel, "skep.pre-deploy"} {
+	for _, name := range []string{addressLabel, afterLabel, preDeployLabel} {
 		r.label(&s.Deploy.Labels, name, s.Deploy.Labels[name], at.to("deploy", "labels", name))
 	}
 }

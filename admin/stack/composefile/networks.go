@@ -1,6 +1,7 @@
 package composefile
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/docker/cli/cli/compose/types"
@@ -35,7 +36,7 @@ func (r *reader) networkMode(s *types.ServiceConfig, word words) {
 	case mode == "none":
 		r.refuse(at, "give the service a network of its own with internal: true")
 	default:
-		r.refuse(at, "tasks cannot share namespaces, because they may run on different nodes")
+		r.refuse(at, insteadOfSharing(s.Name, mode))
 	}
 	if name, _ := word("container_name"); name != "" {
 		addAlias(s, name)
@@ -43,6 +44,15 @@ func (r *reader) networkMode(s *types.ServiceConfig, word words) {
 	if r.out.Specification && s.Hostname != "" && !strings.Contains(s.Hostname, "{{") { // Compose's containers are found by it
 		addAlias(s, s.Hostname)
 	}
+}
+
+// insteadOfSharing says what to write for a service that wants the network of another container.
+func insteadOfSharing(service, mode string) string {
+	_, other, _ := strings.Cut(mode, ":")
+	return fmt.Sprintf("each task has a network stack of its own. Remove this line, and move the ports that %[1]s serves from %[2]s to %[1]s. "+
+		"Where one of them says localhost to reach the other, write %[1]s or %[2]s. "+
+		"If %[2]s is a VPN, turn on its proxy and give %[1]s that, as in environment: {HTTPS_PROXY: \"http://%[2]s:8888\"}, "+
+		"and put %[1]s only on a network with internal: true, so that nothing goes around it", service, other)
 }
 
 func (r *reader) useHostNetwork(s *types.ServiceConfig) {

@@ -40,6 +40,7 @@ func (r *reader) dependsOn(name string, services map[string]*types.ServiceConfig
 			s.Deploy.Mode = strings.TrimSuffix(cmp.Or(s.Deploy.Mode, "replicated"), "-job") + "-job"
 			after = append(after, other)
 		case condition == "service_started", condition == "service_healthy":
+			r.onlyStarted[[2]string{name, other}] = condition == "service_started"
 			after = append(after, other)
 		default:
 			r.fail(at.to(other, "condition"), "%.100q is not service_started, service_healthy or service_completed_successfully", condition)
@@ -60,6 +61,9 @@ func (r *reader) links(name string, services map[string]*types.ServiceConfig) (a
 		r.budget.values += len(services[other].Networks)
 		if r.budget.spend(0) == nil {
 			addAlias(services[other], cmp.Or(alias, other))
+		}
+		if _, hasCondition := r.onlyStarted[[2]string{name, other}]; !hasCondition {
+			r.onlyStarted[[2]string{name, other}] = true
 		}
 		after = append(after, other)
 	}

@@ -29,14 +29,12 @@ func gaps() []gap {
 		{patterns: inServices("runtime"), why: "the only runtime is runc", needed: true, harmless: "runc"},
 		{patterns: inServices("umask"), why: "set it in the entrypoint", needed: true},
 		{patterns: inServices("userns_mode"), why: "containers have no user namespace", needed: true, harmless: "host"},
-		{patterns: inServices("networks.*.ipv4_address networks.*.ipv6_address"), why: "tasks have no fixed addresses: use the service's name", needed: true},
 		{patterns: "networks.*.enable_ipv4", why: "overlay networks always have IPv4", harmless: "true"},
 		{patterns: "networks.*.enable_ipv6", why: "a network has IPv6 if ipam gives it such a subnet", harmless: "false"},
 		{patterns: "networks.*.ipam.options networks.*.ipam.config.*.gateway networks.*.ipam.config.*.ip_range networks.*.ipam.config.*.aux_addresses", why: "a stack's network takes only subnets"},
 		{patterns: inServices("external_links"), why: "services on one network reach each other by name"},
 		{patterns: inServices("develop attach"), why: "it is for docker compose up and watch"},
 		{patterns: inServices("depends_on.*.restart"), why: "a service is not restarted with the one that it depends on", harmless: "false"},
-		{patterns: inServices("volumes.*.bind.create_host_path"), why: "the path must exist on the node", harmless: "false"},
 		{patterns: inServices("volumes.*.bind.selinux"), why: "nodes do not use SELinux"},
 		{patterns: inServices(`annotations blkio_config cpu_count cpu_percent cpu_rt_period cpu_rt_runtime dns_opt mac_address mem_swappiness
 			memswap_limit oom_kill_disable oom_score_adj pull_refresh_after storage_opt ports.*.name ports.*.app_protocol
@@ -60,6 +58,7 @@ func (r *reader) split(tree map[string]any) {
 			delete(parent, at.key())
 		})
 	}
+	r.takeRequiredPaths(tree)
 	r.checkOpenSections(tree)
 	r.warnOfRelativeBinds(tree)
 	visit(tree, "services.*.env_file", func(service map[string]any, at path) { r.addFiles(service, at, "environment") })

@@ -31,6 +31,9 @@ func (r *reader) translate() {
 	if r.out.Specification {
 		r.protectBraces()
 	}
+	if r.out.Specification && r.Swarm != nil && len(r.failures) == 0 {
+		asCompose{r}.run(byName)
+	}
 }
 
 func (r *reader) translateService(s *types.ServiceConfig) {
@@ -50,6 +53,7 @@ func (r *reader) translateService(s *types.ServiceConfig) {
 	if scale, here := word("scale"); scale != "" && s.Deploy.Replicas == nil {
 		s.Deploy.Replicas = new(r.number(scale, here))
 	}
+	addresses{r}.fixAddresses(s)
 	// Merged files may repeat an item, which one file must not.
 	s.CapAdd, s.CapDrop, s.ExtraHosts = unique(s.CapAdd), unique(s.CapDrop), unique(s.ExtraHosts)
 	s.DNS, s.DNSSearch = unique(s.DNS), unique(s.DNSSearch)

@@ -24,6 +24,8 @@
 // continues after the newest object's address, and reads from recently ended tasks which
 // addresses rest. Only this loop may write an address: that makes them unique.
 //
+// The exception is an address that a service asks for, which its tasks share ([fixedip]).
+//
 // While a node is absent, the addresses of the tasks that it knew go only to tasks of the same
 // services, however long that lasts ([withheld]).
 //

@@ -53,10 +53,12 @@ func claims(o object.Object) (out []claim) {
 		for _, a := range o.Auxiliary {
 			out = append(out, claim{o.ID, a})
 		}
+		out = append(out, reservations(o)...)
 	case *object.Service:
 		for _, v := range o.Endpoint.VirtualIPs {
 			out = append(out, claim{v.NetworkID, v.Addr.Addr()})
 		}
+		out = append(out, reservations(o)...)
 	case *object.Task:
 		if object.Over(o) {
 			return nil

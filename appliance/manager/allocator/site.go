@@ -131,18 +131,6 @@ func (s *site) familiesFor(noIPv6 bool) []*family {
 	return s.families
 }
 
-// takeAll allocates one address of each family, or returns which family has none left.
-func (r *round) takeAll(s *site, service string, noIPv6 bool) (out []netip.Prefix, why string) {
-	for _, f := range s.familiesFor(noIPv6) {
-		p, why := r.take(s, f, service)
-		if why != "" {
-			return nil, why
-		}
-		out = append(out, p)
-	}
-	return out, ""
-}
-
 func (s *site) full(f *family) string {
 	subnets := make([]string, len(f.subnets))
 	for i, p := range f.subnets {

@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/net/endpoint"
+	"skep/store/fixedip"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
@@ -26,7 +27,7 @@ func (r *round) newTasks(svc *object.Service, why string) (waits bool) {
 		var networks []object.TaskNetwork
 		reason := cmp.Or(why, r.awaitsHandover(t))
 		if reason == "" {
-			networks, reason = r.taskNetworks(svc.ID, spec, mesh && !t.IsPreDeploy() || r.routed(t))
+			networks, reason = r.taskNetworks(t, spec, mesh && !t.IsPreDeploy() || r.routed(t))
 		}
 		waits = waits || reason != ""
 		if reason != "" && t.Status.Err == reason {
@@ -83,7 +84,7 @@ func (r *round) routed(t *object.Task) bool {
 
 // taskNetworks returns a new task's network attachments, or why one of them is not
 // possible; then it gets none.
-func (r *round) taskNetworks(service string, spec *swarm.TaskSpec, mesh bool) (out []object.TaskNetwork, why string) {
+func (r *round) taskNetworks(task *object.Task, spec *swarm.TaskSpec, mesh bool) (out []object.TaskNetwork, why string) {
 	ids, why := r.networksOf(spec.Networks, mesh)
 	if len(ids) > 1 && mesh { // the mesh's is a task's last
 		ids = append(ids[1:], ids[0])
@@ -95,7 +96,11 @@ func (r *round) taskNetworks(service string, spec *swarm.TaskSpec, mesh bool) (o
 			break
 		}
 		n := object.TaskNetwork{ID: id}
-		if n.Addresses, why = r.takeAll(s, service, disablesIPv6(spec, id)); why != "" {
+		fixed := fixedip.On(spec, id)
+		if task.IsPreDeploy() { // it runs beside the service's task
+			fixed = nil
+		}
+		if n.Addresses, why = r.takeForTask(s, task.ServiceID, fixed, disablesIPv6(spec, id)); why != "" {
 			break
 		}
 		for _, t := range spec.Networks {

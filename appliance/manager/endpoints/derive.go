@@ -11,6 +11,7 @@ import (
 
 	"skep/appliance/wire"
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/meshspec"
 	"skep/store/object"
 )
@@ -66,10 +67,18 @@ func taskEndpoints(snap *store.Snapshot, t *object.Task) (out []wire.Endpoint) {
 		}
 		if isIngress(snap, n.ID) {
 			e.Ports = append(meshPorts(t.Ports), routedPorts(rev)...)
+		} else if s == wire.EndpointPrepared && namedFromStart(t, rev) {
+			e.State = wire.EndpointActive
 		}
 		out = append(out, e)
 	}
 	return out
+}
+
+// namedFromStart reports whether its neighbours are to reach a task that is not healthy yet: the
+// members of a cluster become so only when they have found each other. rev may be nil.
+func namedFromStart(t *object.Task, rev *object.Revision) bool {
+	return t.Status.State == swarm.TaskStateStarting && rev != nil && labelspec.ReportsHealth(rev.Service.Labels)
 }
 
 // standaloneEndpoints returns the endpoint of a standalone container, none before it has

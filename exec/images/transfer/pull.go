@@ -229,23 +229,7 @@ func (p *puller) manifest(ctx context.Context) (body []byte, target ocispec.Desc
 }
 
 func (p *puller) pull(ctx context.Context) (catalog.Record, error) {
-	body, target, err := p.manifest(ctx)
-	if err != nil {
-		return catalog.Record{}, err
-	}
-	if t := manifest.MediaTypeOf(body); target.MediaType == "" || t != "" {
-		target.MediaType = t
-	}
-	if err = p.keep(target.Digest, body); err != nil {
-		return catalog.Record{}, err
-	}
-	chosen := manifest.Entry{Descriptor: target}
-	if manifest.IsIndex(target.MediaType) {
-		if chosen, body, err = p.choose(ctx, body); err != nil {
-			return catalog.Record{}, err
-		}
-	}
-	m, err := manifest.Decode(body)
+	rec, m, err := p.describe(ctx)
 	if err != nil {
 		return catalog.Record{}, err
 	}
@@ -256,7 +240,29 @@ func (p *puller) pull(ctx context.Context) (catalog.Record, error) {
 	if err := p.layers(ctx, m, config); err != nil {
 		return catalog.Record{}, err
 	}
-	return catalog.Record{Target: target, Manifest: chosen.Digest, Via: chosen.Via, Config: m.Config.Digest}, nil
+	return rec, nil
+}
+
+// describe fetches the image's manifest for the wanted platform.
+func (p *puller) describe(ctx context.Context) (rec catalog.Record, m ocispec.Manifest, _ error) {
+	body, target, err := p.manifest(ctx)
+	if err != nil {
+		return rec, m, err
+	}
+	if t := manifest.MediaTypeOf(body); target.MediaType == "" || t != "" {
+		target.MediaType = t
+	}
+	if err = p.keep(target.Digest, body); err != nil {
+		return rec, m, err
+	}
+	chosen := manifest.Entry{Descriptor: target}
+	if manifest.IsIndex(target.MediaType) {
+		if chosen, body, err = p.choose(ctx, body); err != nil {
+			return rec, m, err
+		}
+	}
+	m, err = manifest.Decode(body)
+	return catalog.Record{Target: target, Manifest: chosen.Digest, Via: chosen.Via, Config: m.Config.Digest}, m, err
 }
 
 // keep leases and stores a document.

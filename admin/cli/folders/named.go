@@ -1,0 +1,119 @@
+package folders
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/docker/cli/cli/compose/types"
+	mounttypes "github.com/moby/moby/api/types/mount"
+
+	"skep/admin/stack/composefile"
+)
+
+// named is a volume that the file defines without a driver, or as external.
+//
+// On one machine such a volume is always where its containers are. In a swarm a local volume is not,
+// and a task that leaves its node starts with an empty one. So a new volume is created as one of the
+// swarm before the services are: its name then means that volume, and their specs need no change.
+type named struct {
+	name   string
+	config types.VolumeConfig
+	users  []*types.ServiceConfig
+	// ofSwarm is set if it is a volume of the swarm after the deployment. Else holders have it already.
+	ofSwarm bool
+	holders []*node
+	// unfinished is set if its tasks wait until all services are there, which decide its home.
+	exists, unfinished bool
+}
+
+// findNamed lists those volumes, if the file is to run as under Compose.
+func (p *Plan) findNamed() {
+	for _, key := range slices.Sorted(maps.Keys(p.Config.Volumes)) {
+		c := p.Config.Volumes[key]
+		v := &named{name: cmp.Or(c.Name, p.Name+"_"+key), config: c}
+		for i := range p.Config.Services {
+			s := &p.Config.Services[i]
+			if slices.ContainsFunc(s.Volumes, func(m types.ServiceVolumeConfig) bool { return m.Type == "volume" && m.Source == key }) {
+				v.users = append(v.users, s)
+			}
+		}
+		if p.Specification && c.Driver == "" && len(c.DriverOpts) == 0 && len(v.users) > 0 && !strings.Contains(v.name, "{{") {
+			p.named = append(p.named, v)
+		}
+	}
+}
+
+// decideNamed says what each becomes. It does no I/O.
+func (p *Plan) decideNamed() error {
+	for _, v := range p.named {
+		v.holders = p.swarm.where(func(n *node) bool { return slices.Contains(p.swarm.local.Nodes[v.name], n.id) })
+		i := slices.IndexFunc(p.swarm.volumes, func(o swarmVolume) bool { return o.name == v.name })
+		switch {
+		case i >= 0:
+			v.ofSwarm, v.exists, v.unfinished = true, true, !p.swarm.volumes[i].filled && p.swarm.volumes[i].key() == ""
+		case len(v.holders) > 0, p.mountsAlready(v): // it may have data
+		case v.config.External.External:
+			return p.noExternal(v)
+		default:
+			v.ofSwarm = p.swarm.upToDate && fitOneNode(v.users)
+			v.unfinished = v.ofSwarm
+		}
+	}
+	return nil
+}
+
+func (p *Plan) noExternal(v *named) error {
+	err := fmt.Errorf("the external volume %s does not exist: create it with docker volume create -d skep %[1]s", v.name)
+	if silent := p.swarm.where(func(n *node) bool { return slices.Contains(p.swarm.local.Unheard, n.id) }); len(silent) > 0 {
+		return fmt.Errorf("%w, unless it is on %s, which did not answer", err, names(silent))
+	}
+	return err
+}
+
+// mountsAlready reports whether a service of the stack runs with a volume of that name.
+func (p *Plan) mountsAlready(v *named) bool {
+	return slices.ContainsFunc(v.users, func(s *types.ServiceConfig) bool { return p.runsWith(s.Name, v.name) })
+}
+
+// runsWith reports whether a service has a mount of a volume or a path in the swarm.
+func (p *Plan) runsWith(service, source string) bool {
+	return slices.ContainsFunc(p.swarm.container(p.Name, service).Mounts, func(m mounttypes.Mount) bool { return m.Source == source })
+}
+
+// fitOneNode reports whether nothing says that some services are meant to run on several nodes.
+func fitOneNode(services []*types.ServiceConfig) bool {
+	var constraints []string
+	for _, s := range services {
+		own := s.Deploy.Placement.Constraints
+		if !composefile.HasOneTask(s) || len(own) > 0 && len(constraints) > 0 && !slices.Equal(own, constraints) {
+			return false
+		}
+		if len(own) > 0 {
+			constraints = own
+		}
+	}
+	return true
+}
+
+// needsHolder reports whether a service would miss the data of a local volume on other nodes. The
+// replicas of a service are meant to have one each, unless the volume is external.
+func (v *named) needsHolder(s *types.ServiceConfig) bool {
+	// A service whose own constraints rule out the data is meant to start without it.
+	reachable := slices.ContainsFunc(v.holders, func(n *node) bool { return n.suits(s) })
+	return !v.ofSwarm && reachable && slices.Contains(v.users, s) && (v.config.External.External || composefile.HasOneTask(s))
+}
+
+func (v *named) outcome() string {
+	switch {
+	case v.ofSwarm && v.exists:
+		return "is a volume of the swarm"
+	case v.ofSwarm:
+		return "is a new volume of the swarm"
+	case len(v.holders) == 1:
+		return fmt.Sprintf("is a local volume of %s, which moves with its tasks only after skep volume adopt %s --node %[1]s", v.holders[0].name, v.name)
+	}
+	return "is a local volume of each node that runs its tasks"
+}

@@ -1,0 +1,115 @@
+package stackcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/docker/cli/cli/compose/types"
+
+	"skep/admin/cli/api"
+	"skep/admin/cli/folders"
+	"skep/admin/stack"
+	"skep/admin/stack/composefile"
+)
+
+// prepared is a project as one server is to get it. Nothing has changed in the swarm yet.
+type prepared struct {
+	composefile.Project
+	server  target
+	folders *folders.Plan
+}
+
+// lookup says whether the server looks into the images for the volumes that they declare.
+type lookup int
+
+const (
+	noImages lookup = iota
+	images
+	imagesWithLogin
+)
+
+// prepare reads the files for the server, and rewrites the project for nodes that lack its folder.
+func (s target) prepare(ctx context.Context, o composefile.Options, look lookup) (_ *prepared, err error) {
+	o.NoLabels, o.Earlier = s.ignoresLabels(), !s.runsAsCompose()
+	if s.runsAsCompose() {
+		if o.Swarm, err = s.swarmOf(ctx, o.Stack); err != nil {
+			return nil, err
+		}
+		if look != noImages {
+			o.Swarm.ImageVolumes = func(image string) ([]string, error) { return s.imageVolumes(ctx, image, look == imagesWithLogin) }
+		}
+	}
+	p := &prepared{server: s}
+	if p.Project, err = composefile.Load(o); err != nil {
+		return nil, err
+	}
+	if p.Specification && o.Swarm != nil {
+		keepExecutable(&p.Project, o.Swarm.Services)
+	}
+	project := folders.Project{Project: &p.Project, Dir: o.Dir, Home: o.Variables["HOME"]}
+	if name := o.Files[0].Name; name != stdinName {
+		project.File = filepath.Join(o.Dir, filepath.Base(name))
+	}
+	p.folders, err = folders.Prepare(ctx, s.docker.Client(), s.levels, project)
+	return p, err
+}
+
+// printMounts prints what the mounts become.
+func (p *prepared) printMounts() {
+	for _, line := range slices.Concat(p.folders.Lines(), p.Notes) {
+		fmt.Fprintln(p.server.docker.Out(), api.Printable(line))
+	}
+}
+
+// request returns the request for a plan. A node reads neither the user's disk nor their environment,
+// so it gets one file in which nothing is left to look up, and only the data that the stack uses.
+func (p *prepared) request() (req stack.Request, err error) {
+	config, inline := *p.Config, maps.Clone(p.Inline)
+	config.Secrets, config.Configs = maps.Clone(config.Secrets), maps.Clone(config.Configs)
+	for _, secret := range p.folders.Unsent() { // their names stand for their data, which a plan has no room for
+		config.Secrets[secret], inline[secret] = types.SecretConfig{Name: secret, File: secret}, []byte(secret)
+	}
+	req.Files = map[string][]byte{}
+	err = eachPayload(&config, func(_ string, o *types.FileObjectConfig) (unread error) {
+		data, isInline := inline[o.File]
+		if !isInline {
+			data, unread = os.ReadFile(o.File)
+		}
+		o.File = fmt.Sprint("file", len(req.Files))
+		req.Files[o.File] = data
+		return unread
+	})
+	if err != nil {
+		return req, err
+	}
+	text, err := composefile.Print(&config)
+	req.Compose = string(text)
+	return req, err
+}
+
+// check returns the error with which the server would refuse a step of the deployment, after it has
+// taken the earlier ones.
+func (p *prepared) check(ctx context.Context, prune bool) error {
+	if !p.server.runsAsCompose() {
+		return nil
+	}
+	req, err := p.request()
+	if err != nil {
+		return err
+	}
+	req.Prune, req.OnlyCheck = prune, true
+	err = api.Post(ctx, p.server.docker.Client(), route(p.Name, "plan"), req, nil)
+	refusal, refused := errors.AsType[*api.ServerError](err)
+	// A server reads less than a client does, and what it cannot read says nothing of the steps.
+	unread := refused && refusal.Status == http.StatusBadRequest && stack.IsUnread(refusal.Text)
+	if err == nil || unread {
+		return nil
+	}
+	return fmt.Errorf("nothing is deployed: %w", err)
+}

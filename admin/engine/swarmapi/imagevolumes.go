@@ -1,0 +1,53 @@
+package swarmapi
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/registry"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/engine/httpapi"
+	"skep/admin/stack"
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/object"
+)
+
+// imageVolumes replies with the paths that an image declares with VOLUME.
+func (a *API) imageVolumes(w http.ResponseWriter, r *http.Request) error {
+	auth, err := httpapi.RegistryAuth(r)
+	if err != nil {
+		return err
+	}
+	paths, err := a.declaredVolumes(r.Context(), httpapi.Param(r, "image"), auth)
+	if err != nil {
+		return err
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, httpapi.Listed(paths))
+}
+
+func (a *API) declaredVolumes(ctx context.Context, image string, auth *registry.AuthConfig) ([]string, error) {
+	if a.DeclaredVolumes == nil {
+		return nil, errkind.Errorf(errdefs.ErrNotImplemented, "this server does not look into images")
+	}
+	ctx, cancel := context.WithTimeout(ctx, pinTimeout)
+	defer cancel()
+	return a.DeclaredVolumes(ctx, image, auth)
+}
+
+// swarmFor returns what the reader of a stack's file has to know of the swarm.
+func (a *API) swarmFor(ctx context.Context, s *store.Snapshot, name string) *stack.Swarm {
+	known := &stack.Swarm{Services: map[string]swarm.ServiceSpec{}, UpToDate: true}
+	known.ImageVolumes = func(image string) ([]string, error) { return a.declaredVolumes(ctx, image, nil) }
+	for o := range s.Services.All() {
+		if !o.PendingDelete && o.Spec.Labels[stack.Label] == name {
+			known.Services[o.Spec.Name] = o.Spec
+		}
+	}
+	for n := range s.Nodes.All() {
+		known.UpToDate = known.UpToDate && object.FormatOf(&n.Description) >= stack.ComposeLevel
+	}
+	return known
+}

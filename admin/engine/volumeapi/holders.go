@@ -1,0 +1,48 @@
+package volumeapi
+
+import (
+	"net/http"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"skep/admin/engine/httpapi"
+	"skep/admin/volumeview"
+	"skep/store/homes"
+	"skep/store/volumes"
+)
+
+// listHolders replies with the nodes that have local volumes of some names. Of a node that does not
+// answer it knows only what removed services have left there.
+func (a *API) listHolders(w http.ResponseWriter, r *http.Request) error {
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	reply := volumeview.Holders{Nodes: map[string][]string{}}
+	var mu sync.Mutex
+	var g errgroup.Group
+	g.SetLimit(parallel)
+	for n := range s.Nodes.All() {
+		g.Go(func() error {
+			var local map[string]localVolume
+			if volumes.Up(s, n.ID) && hasVolumes(n) {
+				local, _ = a.localOn(r.Context(), s, n.ID) // then it is unheard
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if local == nil {
+				reply.Unheard = append(reply.Unheard, n.ID)
+			}
+			for _, name := range r.URL.Query()["name"] {
+				if _, has := local[name]; has || local == nil && slices.Contains(homes.Marked(n), name) {
+					reply.Nodes[name] = append(reply.Nodes[name], n.ID)
+				}
+			}
+			return nil
+		})
+	}
+	_ = g.Wait() // none fails
+	return httpapi.WriteJSON(w, http.StatusOK, reply)
+}

@@ -1,0 +1,43 @@
+package transfer
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	apiregistry "github.com/moby/moby/api/types/registry"
+
+	"skep/exec/images/imagename"
+	"skep/exec/images/manifest"
+)
+
+// DeclaredVolumes returns the paths that an image declares with VOLUME, and fetches none of its
+// layers. It asks the registry only for an image that no node has.
+func (s *Service) DeclaredVolumes(ctx context.Context, ref string, auth *apiregistry.AuthConfig) ([]string, error) {
+	named, err := imagename.Parse(ref)
+	if err != nil || s.store.IsHello(named) {
+		return nil, err
+	}
+	p := puller{s: s, report: newReporter(nil), lease: s.blobs.Lease(), named: named}
+	defer p.lease.Release()
+	best, held := s.bestHolder(ctx, named)
+	if rec, _, here := s.store.Catalog().Named(named); here && (best.here || !held || best.Descriptor.Digest == rec.Target.Digest) {
+		img, unread := s.store.Read(rec)
+		return slices.Sorted(maps.Keys(img.Spec.Config.Volumes)), unread
+	}
+	if p.want, err = manifest.ParsePlatform(""); err != nil {
+		return nil, err
+	}
+	if err = p.findOrigins(ctx, auth); err != nil {
+		return nil, err
+	}
+	if held {
+		p.origins = slices.Insert(p.origins, 0, origin(newPeers(s.config.Source, best.Descriptor.Digest)))
+	}
+	_, m, err := p.describe(ctx)
+	if err != nil {
+		return nil, err
+	}
+	config, err := p.config(ctx, m)
+	return slices.Sorted(maps.Keys(config.Config.Volumes)), err
+}

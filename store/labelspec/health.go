@@ -1,0 +1,31 @@
+package labelspec
+
+import "strings"
+
+// Health is the label of a service that says what its health check decides.
+const Health = "skep.health"
+
+// The values of [Health].
+const (
+	// HealthEnforce is the default, as in Swarm: a task serves only while it is healthy, and is replaced
+	// when it is not.
+	HealthEnforce = "enforce"
+	// HealthReport is as under Compose: a task has its name from its start, and is never stopped for
+	// its health.
+	HealthReport = "report"
+)
+
+// What the error of a running task says under [HealthReport]. The check's output may follow.
+const (
+	Unchecked = "its container has not passed its health check yet"
+	Unhealthy = "its container is unhealthy"
+)
+
+// ReportsHealth reports whether the labels of a service ask for [HealthReport].
+func ReportsHealth(labels map[string]string) bool { return labels[Health] == HealthReport }
+
+// IsUnhealthy reports whether the error of a running task says that it fails its health check.
+func IsUnhealthy(err string) bool { return strings.HasPrefix(err, Unhealthy) }
+
+// LacksHealth is like [IsUnhealthy], but also holds while the check has no result.
+func LacksHealth(err string) bool { return IsUnhealthy(err) || err == Unchecked }
