@@ -20,6 +20,8 @@ type entry struct {
 	exists, dir, empty bool
 	// special is set for a socket or a device, which only the machine that has it can mount.
 	special bool
+	// templates is set for a folder that has a template at its top.
+	templates bool
 }
 
 // hasFiles reports whether an empty directory would be something else.
@@ -42,7 +44,7 @@ func look(source string) (entry, error) {
 	counts := func(e fs.DirEntry) bool {
 		return !slices.Contains([]string{".gitkeep", ".keep", ".gitignore"}, e.Name())
 	}
-	return entry{exists: true, dir: true, empty: err == nil && !slices.ContainsFunc(names, counts)}, nil
+	return entry{exists: true, dir: true, empty: err == nil && !slices.ContainsFunc(names, counts), templates: slices.ContainsFunc(names, isTemplate)}, nil
 }
 
 // ownersCount is set where Docker shows a container the owners and modes of this machine's files.

@@ -36,6 +36,7 @@ func newFolder(t *testing.T) string {
 	for name, text := range map[string]string{
 		"app.conf": "a", "app.db": "a", "blank.json": "", "data/rows": "a", "data/.git/HEAD": "a", "init/1.sql": "a",
 		"kept/.gitkeep": "", "open.db": "a", "open.db-wal": "a", "certs/own.pem": "a", ".git/HEAD": "a",
+		"sites/site.conf.template": "a",
 	} {
 		put(t, filepath.Join(dir, name), []byte(text))
 	}
@@ -119,6 +120,10 @@ func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
 		{text: web("./none:/d"), want: "is the new, empty volume s_dir.none version"},
 		{text: web("./kept:/etc/conf.d"), want: "the new volume s_dir.kept"},
 		{text: web("./init:/etc/conf.d, vol:/etc/conf.d/v") + "volumes: {vol: }", want: "the new volume s_dir.init"},
+		{text: web("./sites:/etc/nginx/conf.d"), want: "the new volume s_dir.sites"},
+		{text: web("./sites:/etc/nginx"), want: "the new volume s_dir.sites"},
+		{text: web("./sites:/etc/nginx/templates"), want: "travels"},
+		{text: web("./sites:/etc/nginx/conf.d:ro"), want: "travels"},
 		{text: web("./app.db:/app.db"), want: "nocopy: true subpath: app.db"},
 		{text: web("./open.db:/app.db"), want: "open.db-wal has changes that ./open.db lacks"},
 		{text: web("./blank.json:/b"), want: "skep.file: ./blank.json"},
@@ -241,7 +246,7 @@ func TestContent_HasAllThatTheMountsNeed(t *testing.T) {
 		names = append(names, h.Name)
 		return nil
 	})
-	const want = ". app.conf app.db blank.json certs data data/.git data/.git/HEAD data/rows init init/1.sql kept kept/.gitkeep open.db open.db-wal new new/deep"
+	const want = ". app.conf app.db blank.json certs data data/.git data/.git/HEAD data/rows init init/1.sql kept kept/.gitkeep open.db open.db-wal sites sites/site.conf.template new new/deep"
 	if got := strings.Join(names, " "); got != want || err != nil {
 		t.Errorf("got %s, %v", got, err)
 	}

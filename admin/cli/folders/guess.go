@@ -1,6 +1,7 @@
 package folders
 
 import (
+	"io/fs"
 	"path"
 	"path/filepath"
 	"slices"
@@ -18,6 +19,8 @@ func (m *mount) guess() kind {
 		return asVolume // there is nothing to read
 	case !m.here.dir && isState(filepath.Base(m.source)):
 		return asVolume
+	case m.here.templates && takesRendered(path.Clean(m.target)):
+		return asVolume
 	case !m.here.dir, isSettings(path.Clean(m.target)) && !m.hasMountsBelow():
 		return asFiles
 	}
@@ -27,6 +30,16 @@ func (m *mount) guess() kind {
 // isState reports whether the name of a file says that a program keeps its state in it.
 func isState(name string) bool {
 	return name == "acme.json" || slices.Contains(strings.Fields(".db .sqlite .sqlite3 .bolt .rdb .aof .log"), strings.ToLower(filepath.Ext(name)))
+}
+
+func isTemplate(e fs.DirEntry) bool {
+	return slices.Contains([]string{".template", ".tmpl", ".tpl", ".j2"}, filepath.Ext(e.Name()))
+}
+
+// takesRendered reports whether a template in a directory of a container is of use only after an
+// entrypoint has written the result beside it. Elsewhere, as in /etc/nginx/templates, it is only read.
+func takesRendered(dir string) bool {
+	return strings.HasSuffix(dir, ".d") || slices.Contains([]string{"/etc/nginx", "/etc/prometheus", "/usr/local/etc/haproxy"}, dir)
 }
 
 // isSettings reports whether programs are known to only read a directory of their container.
