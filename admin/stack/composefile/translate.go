@@ -19,6 +19,8 @@ func (r *reader) translate() {
 	if versions.LessThan(c.Version, "3.5") { // which has no names of networks
 		c.Version = schema.Version(nil)
 	}
+	r.fitNetworks()
+	written := r.fitServices()
 	byName := map[string]*types.ServiceConfig{}
 	for i := range c.Services {
 		byName[c.Services[i].Name] = &c.Services[i]
@@ -26,6 +28,7 @@ func (r *reader) translate() {
 	r.translateNetworks()
 	for i := range c.Services {
 		r.translateService(&c.Services[i])
+		keepName(&c.Services[i], written)
 	}
 	r.translateDependencies(byName)
 	if r.out.Specification {
