@@ -2,9 +2,11 @@ package stackcmd
 
 import (
 	"cmp"
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
@@ -29,7 +31,7 @@ func extendConfig(cmd *cobra.Command, docker command.Cli) {
 		if verbatim, _ := cmd.Flags().GetBool("skip-interpolation"); verbatim { // docker defines it
 			text, err = composefile.Merged(o)
 		} else {
-			text, err = translated(docker, o, dir)
+			text, err = translated(cmd.Context(), docker, o, dir)
 		}
 		if err != nil {
 			return err
@@ -40,8 +42,11 @@ func extendConfig(cmd *cobra.Command, docker command.Cli) {
 }
 
 // translated returns a file that docker stack deploy accepts.
-func translated(docker command.Cli, o composefile.Options, dir string) ([]byte, error) {
+func translated(ctx context.Context, docker command.Cli, o composefile.Options, dir string) ([]byte, error) {
 	p, err := composefile.Load(o)
+	if err == nil && p.Specification {
+		p, err = asDeployed(ctx, docker, o, p)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -64,6 +69,19 @@ func translated(docker command.Cli, o composefile.Options, dir string) ([]byte, 
 		return nil, err
 	}
 	return composefile.Print(p.Config)
+}
+
+// asDeployed returns a project as the server would get it from skep stack deploy. The command needs no
+// server, so the project stays as it is if none answers soon.
+func asDeployed(ctx context.Context, docker command.Cli, o composefile.Options, p composefile.Project) (composefile.Project, error) {
+	soon, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	s, absent := askServer(soon, docker)
+	if absent != nil || !s.runsAsCompose() {
+		return p, nil //nolint:nilerr // see above
+	}
+	o.Stack = p.Name
+	return s.load(ctx, o, images)
 }
 
 // writeInline writes the data that has no file to a directory, and makes the project refer to it.

@@ -34,23 +34,28 @@ const (
 	imagesWithLogin
 )
 
-// prepare reads the files for the server, and rewrites the project for nodes that lack its folder.
-func (s target) prepare(ctx context.Context, o composefile.Options, look lookup) (_ *prepared, err error) {
+// load reads the files for the server.
+func (s target) load(ctx context.Context, o composefile.Options, look lookup) (p composefile.Project, err error) {
 	o.NoLabels, o.Earlier = s.ignoresLabels(), !s.runsAsCompose()
 	if s.runsAsCompose() {
 		if o.Swarm, err = s.swarmOf(ctx, o.Stack); err != nil {
-			return nil, err
+			return p, err
 		}
 		if look != noImages {
 			o.Swarm.ImageVolumes = func(image string) ([]string, error) { return s.imageVolumes(ctx, image, look == imagesWithLogin) }
 		}
 	}
-	p := &prepared{server: s}
-	if p.Project, err = composefile.Load(o); err != nil {
-		return nil, err
+	if p, err = composefile.Load(o); err == nil && p.Specification && o.Swarm != nil {
+		keepExecutable(&p, o.Swarm.Services)
 	}
-	if p.Specification && o.Swarm != nil {
-		keepExecutable(&p.Project, o.Swarm.Services)
+	return p, err
+}
+
+// prepare reads the files for the server, and rewrites the project for nodes that lack its folder.
+func (s target) prepare(ctx context.Context, o composefile.Options, look lookup) (_ *prepared, err error) {
+	p := &prepared{server: s}
+	if p.Project, err = s.load(ctx, o, look); err != nil {
+		return nil, err
 	}
 	project := folders.Project{Project: &p.Project, Dir: o.Dir, Home: o.Variables["HOME"]}
 	if name := o.Files[0].Name; name != stdinName {
