@@ -67,6 +67,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		Containers: n.containers,
 		Images:     n.pulls.ForTasks(n.images, n.transfers),
 		Logs:       n.containers,
+		WasStopped: n.containers.WasStopped,
 		Resources:  n.host.GenericResources(),
 		Within:     link.Within,
 		Confined:   n.membership.Rehearsal,

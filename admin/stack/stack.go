@@ -26,7 +26,9 @@ type Request struct {
 	Prune bool
 	// OnlyCheck asks whether the deployment would be refused. No tag is looked up, and no step is returned.
 	OnlyCheck bool `json:",omitzero"`
-	// Swarm is set by the server.
+	// Translated says that a client has made the file of a project, and that nothing is to be added.
+	Translated bool `json:",omitzero"`
+	// Swarm is set by the server, unless the file is translated.
 	Swarm *Swarm `json:"-"`
 }
 

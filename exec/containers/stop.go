@@ -48,6 +48,7 @@ func (e *Engine) stop(ctx context.Context, c *instance, sig string, timeout *tim
 		return err
 	}
 	c.update(func(s *record.Status) { s.Stopped = true })
+	c.everStopped.Store(true)
 	if c.Status().Restarting {
 		e.cancelRestart(ctx, c)
 		return nil
@@ -166,4 +167,10 @@ func (e *Engine) Kill(_ context.Context, ref, sig string) error {
 		return fmt.Errorf("cannot kill container %s: %w", c.id, err)
 	}
 	return nil
+}
+
+// WasStopped reports whether a container has ever been stopped or restarted, as far as this process knows.
+func (e *Engine) WasStopped(ref string) bool {
+	c, err := e.index.find(ref)
+	return err == nil && (c.everStopped.Load() || c.Status().Stopped)
 }

@@ -32,6 +32,8 @@ type Executor struct {
 	Resources Resources
 	// Confined reports whether tasks must not act on anything outside this machine. It may be nil.
 	Confined func() bool
+	// WasStopped reports whether somebody has asked a container to end. It may be nil.
+	WasStopped func(name string) bool
 	// Within runs f on a thread in the network namespace at a path.
 	Within func(path string, f func() error) error
 

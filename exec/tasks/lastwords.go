@@ -28,6 +28,10 @@ func (c *Controller) exitOf(ctx context.Context, state *container.State) error {
 	if err == nil && stoppedWithMachine(c.a, state, bootTime()) {
 		return &taskerr.ExitError{Cause: errMachineStopped}
 	}
+	// A server ends with 0 when it is told to, and has not done its work as a setup has.
+	if err == nil && c.onlyReportsHealth() && c.x.WasStopped != nil && c.x.WasStopped(c.name) {
+		return &taskerr.ExitError{Cause: errors.New("its container was stopped")}
+	}
 	if exit, ok := errors.AsType[*taskerr.ExitError](err); ok {
 		exit.Detail = lastWords(object.LastLogLine, c.lastLogLine(ctx))
 	}

@@ -40,7 +40,7 @@ func Check(snap *store.Snapshot, id string, spec *swarm.ServiceSpec) error {
 		for _, a := range wanted {
 			why := Crowded(spec)
 			if why == "" && exists {
-				why = Obstacle(snap, id, n, a)
+				why = obstacle(snap, id, n, a, func(t *object.Task) bool { return stays(snap, t) })
 			}
 			if why != "" {
 				return fmt.Errorf("the service cannot have the address %s: %s", a, why)
@@ -65,24 +65,39 @@ func Crowded(spec *swarm.ServiceSpec) string {
 
 // Obstacle returns why the task of a service cannot have an address of a network, or "".
 func Obstacle(snap *store.Snapshot, service string, n *object.Network, a netip.Addr) string {
+	return obstacle(snap, service, n, a, func(t *object.Task) bool { return !object.Over(t) })
+}
+
+// stays reports whether a task keeps its addresses. A new service can wait for one that is on its way out.
+func stays(snap *store.Snapshot, t *object.Task) bool {
+	s, exists := snap.Services.Get(t.ServiceID)
+	return exists && !s.PendingDelete && !object.Over(t) && !object.Ended(t.DesiredState)
+}
+
+func obstacle(snap *store.Snapshot, service string, n *object.Network, a netip.Addr, holds func(*object.Task) bool) string {
 	ipam := n.IPAMOptions
 	if ipam == nil {
 		ipam = n.Spec.IPAMOptions // the allocator has not seen it yet
 	}
-	if ipam == nil || !slices.ContainsFunc(ipam.Configs, func(c swarm.IPAMConfig) bool { return c.Subnet.Contains(a) && a != c.Subnet.Addr() }) {
+	if ipam == nil || !slices.ContainsFunc(ipam.Configs, func(c swarm.IPAMConfig) bool { return isHost(c.Subnet, a) }) {
 		return fmt.Sprintf("it is not in a subnet of network %s", n.Spec.Name)
 	}
 	if slices.ContainsFunc(ipam.Configs, func(c swarm.IPAMConfig) bool { return c.Gateway == a }) {
 		return fmt.Sprintf("it is the gateway of network %s", n.Spec.Name)
 	}
-	if holder := holderOf(snap, service, n.ID, a); holder != "" {
+	if holder := holderOf(snap, service, n.ID, a, holds); holder != "" {
 		return fmt.Sprintf("%s has it on network %s: choose another, or remove the stack and deploy it again, which reserves the address", holder, n.Spec.Name)
 	}
 	return ""
 }
 
+func isHost(subnet netip.Prefix, a netip.Addr) bool {
+	broadcast := a.Is4() && !subnet.Contains(a.Next())
+	return subnet.Contains(a) && a != subnet.Addr() && !broadcast
+}
+
 // holderOf names what has an address, other than the tasks of one service.
-func holderOf(snap *store.Snapshot, service, network string, a netip.Addr) string {
+func holderOf(snap *store.Snapshot, service, network string, a netip.Addr, holds func(*object.Task) bool) string {
 	has := func(n object.TaskNetwork) bool {
 		return n.ID == network && slices.ContainsFunc(n.Addresses, func(p netip.Prefix) bool { return p.Addr() == a })
 	}
@@ -93,7 +108,7 @@ func holderOf(snap *store.Snapshot, service, network string, a netip.Addr) strin
 		}
 	}
 	for t := range snap.Tasks.All() {
-		if t.ServiceID != service && !object.Over(t) && slices.ContainsFunc(t.Networks, has) {
+		if t.ServiceID != service && holds(t) && slices.ContainsFunc(t.Networks, has) {
 			return "task " + t.ID
 		}
 	}

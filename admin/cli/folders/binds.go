@@ -8,6 +8,7 @@ import (
 
 	"github.com/docker/cli/cli/compose/types"
 
+	"skep/admin/stack/composefile"
 	"skep/exec/filetree"
 	"skep/store/labelspec"
 )
@@ -35,7 +36,7 @@ func (p *Plan) probes() (paths []string) {
 		}
 	}
 	for _, h := range p.hostPaths {
-		paths = append(paths, h.source, ownSocket)
+		paths = append(paths, h.source, composefile.OwnSocket)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(paths)))
 }
@@ -106,9 +107,6 @@ func (p *Plan) findOnNodes(m *mount, anchors []anchor) bool {
 	return true
 }
 
-// ours begins the constraints that keep tasks from the nodes without their bind mounts.
-const ours = "node.id!="
-
 // tie is something that a service finds only on some nodes.
 type tie struct {
 	nodes []*node
@@ -117,6 +115,8 @@ type tie struct {
 	// asked reports whether a node that is not among them counts as lacking it.
 	asked func(*node) bool
 }
+
+func (t tie) excludes(n *node) bool { return t.asked(n) && !slices.Contains(t.nodes, n) }
 
 func (p *Plan) ties(s *types.ServiceConfig) (list []tie) {
 	always := func(*node) bool { return true }
@@ -127,7 +127,7 @@ func (p *Plan) ties(s *types.ServiceConfig) (list []tie) {
 	}
 	for _, h := range p.hostPaths {
 		// Most such paths are on every node, so one that is away is not taken to lack them.
-		if h.service == s && len(h.nodes) > 0 && !h.create {
+		if h.service == s && len(h.nodes) > 0 {
 			list = append(list, tie{h.nodes, !p.runsWith(s.Name, h.source), func(n *node) bool { return n.answered && n.suits(s) }})
 		}
 	}
@@ -143,16 +143,16 @@ func (p *Plan) ties(s *types.ServiceConfig) (list []tie) {
 // constraints returns those that keep a service's tasks from the nodes that lack what it mounts.
 func (p *Plan) constraints(s *types.ServiceConfig) (list []string) {
 	ties, before := p.ties(s), p.swarm.constraints(p.Name, s.Name)
-	hasOurs := slices.ContainsFunc(before, func(c string) bool { return strings.HasPrefix(c, ours) })
+	hasOurs := slices.ContainsFunc(before, func(c string) bool { return strings.HasPrefix(c, composefile.NotOnNode) })
 	if !hasOurs && !slices.ContainsFunc(ties, func(t tie) bool { return t.isNew }) {
 		return nil // it runs as it is
 	}
 	for _, n := range p.swarm.nodes {
-		lacks := slices.ContainsFunc(ties, func(t tie) bool { return t.asked(n) && !slices.Contains(t.nodes, n) })
+		lacks := slices.ContainsFunc(ties, func(t tie) bool { return t.excludes(n) })
 		away := !n.answered && len(p.mounts)+len(p.hostPaths) > 0 || slices.Contains(p.swarm.local.Unheard, n.id)
-		stillOut := len(ties) > 0 && away && slices.Contains(before, ours+n.id)
+		stillOut := len(ties) > 0 && away && slices.Contains(before, composefile.NotOnNode+n.id)
 		if lacks || stillOut {
-			list = append(list, ours+n.id)
+			list = append(list, composefile.NotOnNode+n.id)
 		}
 	}
 	return list

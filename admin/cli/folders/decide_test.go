@@ -75,6 +75,9 @@ func (w world) plan(t *testing.T, text string) (*Plan, error) {
 		services: map[string]swarm.ServiceSpec{"s_web": {TaskTemplate: swarm.TaskSpec{ContainerSpec: &w.running}}},
 	}
 	a.member.Description.Hostname = "a"
+	for _, n := range p.swarm.nodes {
+		n.member.Status.State, n.member.Spec.Availability = swarm.NodeStateReady, swarm.NodeAvailabilityActive
+	}
 	p.swarm.upToDate, p.swarm.local.Nodes = true, map[string][]string{w.localOnA: {"A"}}
 	if err = p.findMounts(); err == nil {
 		err = p.complete()
@@ -157,13 +160,17 @@ func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
 
 		// The paths of nodes.
 		{world: world{onA: []string{"/srv"}}, text: web("/srv:/d"), want: "constraints: - node.id!=B image: web volumes: - type: bind source: /srv"},
-		{text: web("/srv:/d"), want: "is a new, empty folder on a, b"},
+		{text: web("/srv:/d"), want: "is a new, empty folder on a version: \"3.13\" services: web: deploy: placement: constraints: - node.id!=B"},
+		{text: web("/run/dbus:/d"), want: "is a new, empty folder on a, b"},
+		{world: world{aIsDown: true}, text: web("/srv:/d"), want: "refused: a did not answer"},
 		{world: world{onA: []string{"/srv"}}, text: "services: {web: {image: w, volumes: [/srv:/d], deploy: {placement: {constraints: [node.hostname!=a]}}}}", want: "is a new, empty folder on b"},
 		{text: web("{type: bind, source: /srv, target: /d, bind: {create_host_path: false}}"), want: "create_host_path: no node has /srv"},
 		{text: web("/etc/timezone:/t:ro"), want: "is left out"},
-		{world: world{onA: []string{ownSocket}}, text: web("/var/run/docker.sock:/s"), want: "source: /run/skep.sock"},
+		{world: world{onA: []string{composefile.OwnSocket}}, text: web("/var/run/docker.sock:/s"), want: "source: /run/skep.sock"},
 
 		// Named volumes.
+		{text: "services: {x: {image: w, volumes: [xx:/d], deploy: {placement: {constraints: [node.hostname==a]}}}, z: {image: w, volumes: [xx:/x, yy:/y]}," +
+			"y: {image: w, volumes: [yy:/d], deploy: {placement: {constraints: [node.hostname!=a]}}}}\nvolumes: {xx: , yy: }", want: "s_xx is a local volume of each node that runs its tasks y, z: s_yy is a local"},
 		{text: web("vol:/d") + "volumes: {vol: }", want: "web: s_vol is a new volume of the swarm"},
 		{text: "services: {web: {image: w, volumes: [vol:/d], scale: 2}}\nvolumes: {vol: }", want: "s_vol is a local volume of each node"},
 		{world: world{localOnA: "s_vol"}, text: web("vol:/d") + "volumes: {vol: }", want: "only after skep volume adopt s_vol --node a"},

@@ -46,6 +46,7 @@ func (p *Plan) Fill(ctx context.Context, out command.Streams) error {
 			return p.unfinished(v, err)
 		}
 	}
+	p.followConstraints(ctx, out)
 	return nil
 }
 

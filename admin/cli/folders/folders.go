@@ -102,7 +102,7 @@ func Prepare(ctx context.Context, c client.APIClient, levels object.FormatStatus
 		}
 		return p, nil
 	}
-	if err := p.findMounts(); err != nil || len(p.mounts)+len(p.named)+len(p.hostPaths) == 0 {
+	if err := p.findMounts(); err != nil || len(p.mounts)+len(p.hostPaths)+len(p.Config.Volumes) == 0 {
 		return p, err
 	}
 	if err := p.survey(ctx, levels); err != nil {
@@ -113,13 +113,16 @@ func Prepare(ctx context.Context, c client.APIClient, levels object.FormatStatus
 
 // complete is the part of [Prepare] that needs no swarm.
 func (p *Plan) complete() error {
-	if err := cmp.Or(p.decide(), p.decideNamed(), p.decideHostPaths()); err != nil {
+	if err := cmp.Or(p.decide(), p.decideHostPaths(), p.decideNamed()); err != nil {
 		return err
 	}
 	if err := p.readDisk(); err != nil {
 		return err
 	}
 	p.rewrite()
+	if p.swarm.restricted && p.Specification {
+		p.KeepNodePaths(p.swarm.services)
+	}
 	return nil
 }
 

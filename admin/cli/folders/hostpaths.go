@@ -7,10 +7,11 @@ import (
 	"strings"
 
 	"github.com/docker/cli/cli/compose/types"
-)
+	"github.com/moby/moby/api/types/swarm"
 
-// ownSocket is where a node on a package install serves Docker's API.
-const ownSocket = "/run/skep.sock"
+	"skep/admin/stack/composefile"
+	"skep/store/homes"
+)
 
 // hostPath is a bind mount of a path that is the node's, and not the project's.
 type hostPath struct {
@@ -35,6 +36,39 @@ func (p *Plan) findHostPaths() {
 	}
 }
 
+// creators returns the nodes that get a missing path. Data is on one node, which its services then stay
+// on: on any other they would start with an empty folder. That is a node on which the stack runs
+// already, if one suits all services with the path.
+func (p *Plan) creators(h *hostPath) []*node {
+	nodes := p.swarm.where(func(n *node) bool { return n.answered && n.suits(h.service) })
+	common := slices.Clone(nodes)
+	for _, o := range p.hostPaths {
+		if o.source == h.source && !composefile.HasOneTask(o.service) || !homes.IsDataPath(h.source) {
+			return nodes
+		}
+		hasOthers := func(n *node) bool {
+			return n.has[o.source] || !slices.ContainsFunc(nodes, func(n *node) bool { return n.has[o.source] })
+		}
+		common = slices.DeleteFunc(common, func(n *node) bool {
+			return !n.takesTasks() || o.source == h.source && !n.suits(o.service) || o.service == h.service && !hasOthers(n)
+		})
+	}
+	if len(common) == 0 {
+		return nodes
+	}
+	runsOn := func(n *node, service string) bool {
+		return slices.ContainsFunc(p.swarm.tasks, func(t swarm.Task) bool {
+			return t.NodeID == n.id && (service == "" || t.ServiceID == p.swarm.ids[service])
+		})
+	}
+	for _, service := range []string{p.Name + "_" + h.service.Name, ""} {
+		if i := slices.IndexFunc(common, func(n *node) bool { return runsOn(n, service) }); i >= 0 {
+			return common[i : i+1]
+		}
+	}
+	return common[:1]
+}
+
 // decideHostPaths says what becomes of the paths that some nodes lack. It does no I/O.
 func (p *Plan) decideHostPaths() error {
 	if p.swarm.restricted { // the swarm refuses the mounts that are new
@@ -46,14 +80,13 @@ func (p *Plan) decideHostPaths() error {
 		having := func(path string) []*node {
 			return p.swarm.where(func(n *node) bool { return n.has[path] && n.suits(h.service) })
 		}
-		clean := strings.TrimPrefix(path.Clean(h.source), "/var")
-		isDockers := clean == "/run/docker.sock"
+		clean, isDockers := path.Clean(h.source), composefile.IsDockersSocket(h.source)
 		switch h.nodes = having(h.source); {
-		case isDockers && p.runsWith(h.service.Name, ownSocket), isDockers && len(h.nodes) == 0 && len(having(ownSocket)) > 0:
-			h.outcome = "is the node's socket " + ownSocket
-			h.source, h.service.Volumes[i].Source, h.nodes = ownSocket, ownSocket, having(ownSocket)
+		case isDockers && p.runsWith(h.service.Name, composefile.OwnSocket), isDockers && len(h.nodes) == 0 && len(having(composefile.OwnSocket)) > 0:
+			h.outcome = "is the node's socket " + composefile.OwnSocket
+			h.source, h.service.Volumes[i].Source, h.nodes = composefile.OwnSocket, composefile.OwnSocket, having(composefile.OwnSocket)
 		case len(h.nodes) > 0:
-		case clean == "/etc/localtime", clean == "/etc/timezone":
+		case composefile.IsZoneFile(clean):
 			h.outcome = "is left out, because no node has it: set the variable TZ instead"
 			h.service.Volumes = slices.Delete(h.service.Volumes, i, i+1)
 		case p.runsWith(h.service.Name, h.source) && len(silent) > 0: // its data may be there
@@ -61,8 +94,10 @@ func (p *Plan) decideHostPaths() error {
 			return fmt.Errorf("%s: no node has %s", p.MustExist[h.source], h.source)
 		case path.Ext(clean) == ".sock", strings.HasPrefix(clean, "/dev/"):
 			h.outcome = "is on no node, so the service cannot start until one has it"
+		case homes.IsDataPath(clean) && len(silent) > 0:
+			return fmt.Errorf("%s did not answer and may have the data of %s: bring it back, or create that folder on a node", names(silent), h.source)
 		default:
-			h.nodes, h.create = p.swarm.where(func(n *node) bool { return n.answered && n.suits(h.service) }), true
+			h.nodes, h.create = p.creators(h), true
 			h.outcome = "is a new, empty folder on " + names(h.nodes)
 		}
 	}

@@ -29,7 +29,7 @@ type named struct {
 	exists, unfinished bool
 }
 
-// findNamed lists those volumes, if the file is to run as under Compose.
+// findNamed lists those volumes.
 func (p *Plan) findNamed() {
 	for _, key := range slices.Sorted(maps.Keys(p.Config.Volumes)) {
 		c := p.Config.Volumes[key]
@@ -40,7 +40,7 @@ func (p *Plan) findNamed() {
 				v.users = append(v.users, s)
 			}
 		}
-		if p.Specification && c.Driver == "" && len(c.DriverOpts) == 0 && len(v.users) > 0 && !strings.Contains(v.name, "{{") {
+		if c.Driver == "" && len(c.DriverOpts) == 0 && len(v.users) > 0 && !strings.Contains(v.name, "{{") {
 			p.named = append(p.named, v)
 		}
 	}
@@ -54,11 +54,23 @@ func (p *Plan) decideNamed() error {
 		switch {
 		case i >= 0:
 			v.ofSwarm, v.exists, v.unfinished = true, true, !p.swarm.volumes[i].filled && p.swarm.volumes[i].key() == ""
+		case !p.Specification:
 		case len(v.holders) > 0, p.mountsAlready(v): // it may have data
 		case v.config.External.External:
 			return p.noExternal(v)
 		default:
-			v.ofSwarm = p.swarm.upToDate && fitOneNode(v.users)
+			v.ofSwarm = p.swarm.upToDate && !slices.ContainsFunc(v.users, func(s *types.ServiceConfig) bool { return !composefile.HasOneTask(s) })
+		}
+	}
+	var apart []*named
+	for _, v := range p.named {
+		if v.ofSwarm && !v.exists && !p.fitOneNode(p.linked(v)) {
+			apart = append(apart, v)
+		}
+	}
+	for _, v := range p.named {
+		if !v.exists {
+			v.ofSwarm = v.ofSwarm && !slices.Contains(apart, v)
 			v.unfinished = v.ofSwarm
 		}
 	}
@@ -83,19 +95,28 @@ func (p *Plan) runsWith(service, source string) bool {
 	return slices.ContainsFunc(p.swarm.container(p.Name, service).Mounts, func(m mounttypes.Mount) bool { return m.Source == source })
 }
 
-// fitOneNode reports whether nothing says that some services are meant to run on several nodes.
-func fitOneNode(services []*types.ServiceConfig) bool {
-	var constraints []string
-	for _, s := range services {
-		own := s.Deploy.Placement.Constraints
-		if !composefile.HasOneTask(s) || len(own) > 0 && len(constraints) > 0 && !slices.Equal(own, constraints) {
-			return false
-		}
-		if len(own) > 0 {
-			constraints = own
+// linked returns the services that have to run on the node of a volume: its users, those that share
+// another volume of the swarm with one of them, and so on.
+func (p *Plan) linked(v *named) []*types.ServiceConfig {
+	services := slices.Clone(v.users)
+	for i := 0; i < len(services); i++ {
+		for _, o := range p.named {
+			if o.ofSwarm && slices.Contains(o.users, services[i]) {
+				services = append(services, slices.DeleteFunc(slices.Clone(o.users), func(s *types.ServiceConfig) bool { return slices.Contains(services, s) })...)
+			}
 		}
 	}
-	return true
+	return services
+}
+
+// fitOneNode reports whether some node is not ruled out for any of the services. A single service that
+// fits none is not at odds with another.
+func (p *Plan) fitOneNode(services []*types.ServiceConfig) bool {
+	return len(services) == 1 || slices.ContainsFunc(p.swarm.nodes, func(n *node) bool {
+		return !slices.ContainsFunc(services, func(s *types.ServiceConfig) bool {
+			return !n.suits(s) || slices.ContainsFunc(p.ties(s), func(t tie) bool { return t.excludes(n) })
+		})
+	})
 }
 
 // needsHolder reports whether a service would miss the data of a local volume on other nodes. The
@@ -108,6 +129,8 @@ func (v *named) needsHolder(s *types.ServiceConfig) bool {
 
 func (v *named) outcome() string {
 	switch {
+	case v.ofSwarm && slices.ContainsFunc(v.users, func(s *types.ServiceConfig) bool { return !composefile.HasOneTask(s) }):
+		return "is a volume of the swarm, so all replicas run on its node and share its files"
 	case v.ofSwarm && v.exists:
 		return "is a volume of the swarm"
 	case v.ofSwarm:

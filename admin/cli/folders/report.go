@@ -65,6 +65,9 @@ func (p *Plan) Lines() (lines []string) {
 		}
 	}
 	for _, v := range p.named {
+		if !p.Specification {
+			break
+		}
 		var users []string
 		for _, s := range v.users {
 			users = append(users, s.Name)

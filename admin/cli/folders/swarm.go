@@ -29,6 +29,8 @@ type swarmFacts struct {
 	nodes    []*node
 	services map[string]swarm.ServiceSpec
 	volumes  []swarmVolume
+	ids      map[string]string // of the services
+	tasks    []swarm.Task
 	secrets  map[string]bool
 	// local says which nodes have the named volumes as local ones.
 	local volumeview.Holders
@@ -43,6 +45,10 @@ type node struct {
 	answered bool
 	has      map[string]bool
 	member   object.Node
+}
+
+func (n *node) takesTasks() bool {
+	return n.member.Status.State == swarm.NodeStateReady && n.member.Spec.Availability == swarm.NodeAvailabilityActive
 }
 
 // suits reports whether the constraints in the file let a service run on the node.
@@ -81,12 +87,14 @@ func (p *Plan) survey(ctx context.Context, levels object.FormatStatus) error {
 	volumes, noVolumes := p.client.VolumeList(ctx, client.VolumeListOptions{Filters: client.Filters{}.Add("driver", object.VolumeDriver)})
 	secrets, noSecrets := p.client.SecretList(ctx, client.SecretListOptions{Filters: p.ofStack()})
 	nodes, noNodes := p.client.NodeList(ctx, client.NodeListOptions{})
-	if err := cmp.Or(noServices, noVolumes, noSecrets, noNodes); err != nil {
+	tasks, noTasks := p.client.TaskList(ctx, client.TaskListOptions{Filters: p.ofStack().Add("desired-state", "running")})
+	if err := cmp.Or(noServices, noVolumes, noSecrets, noNodes, noTasks); err != nil {
 		return err
 	}
-	p.swarm = swarmFacts{asked: true, services: map[string]swarm.ServiceSpec{}, secrets: map[string]bool{}}
+	p.swarm = swarmFacts{asked: true, services: map[string]swarm.ServiceSpec{}, ids: map[string]string{}, secrets: map[string]bool{}}
 	for _, s := range services.Items {
 		p.swarm.services[s.Spec.Name] = s.Spec
+		p.swarm.ids[s.Spec.Name] = s.ID
 	}
 	for _, v := range volumes.Items {
 		if v.Labels[stack.Label] == p.Name || slices.ContainsFunc(p.named, func(n *named) bool { return n.name == v.Name }) {
@@ -96,6 +104,7 @@ func (p *Plan) survey(ctx context.Context, levels object.FormatStatus) error {
 			p.swarm.volumes = append(p.swarm.volumes, swarmVolume{v.Name, v.Labels, v.Labels[labelspec.Fill] == ""})
 		}
 	}
+	p.swarm.tasks = tasks.Items
 	for _, s := range secrets.Items {
 		p.swarm.secrets[s.Spec.Name] = true
 	}
@@ -110,7 +119,7 @@ func (p *Plan) askForHolders(ctx context.Context) error {
 	for _, v := range p.named {
 		query.Add("name", v.name)
 	}
-	if len(query) == 0 {
+	if len(query) == 0 || !p.Specification {
 		return nil
 	}
 	return api.Get(ctx, p.client, volumeview.HoldersPath+"?"+query.Encode(), &p.swarm.local)

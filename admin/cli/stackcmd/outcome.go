@@ -42,6 +42,8 @@ type outcome struct {
 	culprit string
 	// changing is set while tasks may still be made for it.
 	changing bool
+	// fresh is set if a task runs that the deployment has started.
+	fresh bool
 	// node runs one of its tasks.
 	node string
 }
@@ -75,6 +77,9 @@ func (e earlier) tally(s swarm.Service, tasks []swarm.Task) (t tally) {
 		case state == swarm.TaskStateComplete:
 			if !hasSuccessor(tasks, task) {
 				t.completed = append(t.completed, task)
+			} else if !e.tasks[task.ID] && task.JobIteration == nil { // it is restarted, so it was meant to go on
+				task.Status.Err = "its program ends with code 0"
+				t.crashed = append(t.crashed, task)
 			}
 		case object.Rank(task.DesiredState) >= object.Rank(swarm.TaskStateShutdown):
 		case state == swarm.TaskStateRunning:
@@ -94,6 +99,7 @@ func (e earlier) outcomeOf(s swarm.Service, tasks []swarm.Task) outcome {
 		o.node = t.running[0].NodeID
 	}
 	o.changing = expectsMore(s, t)
+	o.fresh = slices.ContainsFunc(t.running, func(t swarm.Task) bool { return !e.tasks[t.ID] })
 	blame := func(c condition, state string, culprits []swarm.Task) outcome {
 		o.condition, o.state = c, state
 		if len(culprits) > 0 {
@@ -106,7 +112,7 @@ func (e earlier) outcomeOf(s swarm.Service, tasks []swarm.Task) outcome {
 	}
 	unhealthy := with(t.running, func(t swarm.Task) bool { return labelspec.IsUnhealthy(t.Status.Err) })
 	unchecked := with(t.running, func(t swarm.Task) bool { return t.Status.Err == labelspec.Unchecked })
-	stuck := with(t.coming, func(t swarm.Task) bool { return strings.HasPrefix(t.Status.Err, "no suitable node") })
+	stuck := with(t.coming, func(t swarm.Task) bool { return t.NodeID == "" && lasts(t.Status.Err) })
 	held := with(t.coming, func(t swarm.Task) bool { return strings.HasPrefix(t.Status.Err, "waits for ") })
 	givenUp := with(t.crashed, func(c swarm.Task) bool { return !hasSuccessor(tasks, c) })
 	switch {
@@ -148,6 +154,12 @@ func expectsMore(s swarm.Service, t tally) bool {
 	}
 	stillWorks := s.JobStatus != nil && len(t.running) > 0
 	return stillWorks || uint64(len(t.running)+len(t.completed)) < wanted
+}
+
+// lasts reports whether the reason why a task has no node is one that does not pass by itself.
+func lasts(why string) bool {
+	passing := []string{"waits for ", "waiting for the address", " is moving ", " is being ", "not confirmed", "until a task has stopped"}
+	return why != "" && !slices.ContainsFunc(passing, func(words string) bool { return strings.Contains(why, words) })
 }
 
 func neverRestarted(t swarm.Task) bool {

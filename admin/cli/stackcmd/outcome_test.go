@@ -39,6 +39,9 @@ func TestOutcomeOf_TellsFailingFromStarting(t *testing.T) {
 		{tasks: history("failed:a", "rejected:b", "failed:c", "ready"), condition: failing, state: "keeps failing: c"},
 		{tasks: history("failed:a", "failed:b", "failed:c", "ready"), old: map[string]bool{"t0": true}, condition: starting, state: "0/1 running"},
 		{tasks: history("failed:a"), condition: failing, state: "failed: a"},
+		{tasks: history("complete", "complete", "complete", "ready"), condition: failing, state: "keeps failing: its program ends with code 0"},
+		{tasks: history("pending:volume a is on b, which is down"), condition: failing, state: "pending: volume a is on b, which is down"},
+		{tasks: history("pending:volume a is moving to b"), condition: starting, state: "0/1 running"},
 		{tasks: history("pending:no suitable node"), condition: failing, state: "pending: no suitable node"},
 		{tasks: history("running:" + labelspec.Unhealthy), condition: failing, state: "unhealthy: " + labelspec.Unhealthy},
 		{tasks: history("failed:a", "running"), update: swarm.UpdateStateRollbackCompleted, condition: failed, state: "rolled back: a"},
@@ -70,7 +73,7 @@ func TestVerdict_WaitsWhileAnotherServiceStarts(t *testing.T) {
 func TestVerdict_NeedsAllServicesCalm(t *testing.T) {
 	began := time.Unix(0, 0)
 	v := newVerdict(began)
-	if v.reached([]outcome{{changing: true}}, false, began.Add(calm)) || v.reached([]outcome{{}}, false, began.Add(2*calm-time.Second)) {
+	if v.reached([]outcome{{changing: true}}, false, began.Add(calm)) || v.reached([]outcome{{fresh: true}}, true, began.Add(2*calm-time.Second)) {
 		t.Error("the wait ends during an update, or just after it")
 	}
 	if !v.reached([]outcome{{}}, false, began.Add(2*calm)) {

@@ -80,7 +80,7 @@ func (p *prepared) request() (req stack.Request, err error) {
 	for _, secret := range p.folders.Unsent() { // their names stand for their data, which a plan has no room for
 		config.Secrets[secret], inline[secret] = types.SecretConfig{Name: secret, File: secret}, []byte(secret)
 	}
-	req.Files = map[string][]byte{}
+	req.Files, req.Translated = map[string][]byte{}, p.server.runsAsCompose()
 	err = eachPayload(&config, func(_ string, o *types.FileObjectConfig) (unread error) {
 		data, isInline := inline[o.File]
 		if !isInline {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"net/url"
 	"slices"
 
 	"github.com/docker/cli/cli/command"
@@ -14,6 +15,7 @@ import (
 
 	"skep/admin/cli/api"
 	"skep/admin/stack"
+	"skep/admin/volumeview"
 	"skep/store/object"
 )
 
@@ -51,6 +53,11 @@ func ofStack(name string) client.Filters { return client.Filters{}.Add("label", 
 func (s target) swarmOf(ctx context.Context, name string) (*stack.Swarm, error) {
 	list, err := s.docker.Client().ServiceList(ctx, client.ServiceListOptions{Filters: ofStack(name)})
 	known := &stack.Swarm{Services: map[string]swarm.ServiceSpec{}, UpToDate: !s.hasNodeBelow(stack.ComposeLevel)}
+	known.HasVolume = func(name string) (ofSwarm, local bool) {
+		var holders volumeview.Holders
+		_ = api.Get(ctx, s.docker.Client(), api.Query(volumeview.HoldersPath, "name", name), &holders) // the swarm refuses a wrong guess
+		return api.Get(ctx, s.docker.Client(), "/skep/volumes/"+url.PathEscape(name), new(volumeview.Volume)) == nil, len(holders.Nodes[name]) > 0
+	}
 	for _, service := range list.Items {
 		known.Services[service.Spec.Name] = service.Spec
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -17,15 +18,16 @@ import (
 	"github.com/moby/moby/client"
 
 	"skep/admin/cli/api"
+	"skep/store/object"
 )
 
 const (
 	// patience is how long a service may fail while no other is starting. Programs often fail until
 	// the database that they need has set itself up.
 	patience = 30 * time.Second
-	// calm is how long all services must have run before the wait ends. docker's command takes five
-	// seconds for each of them, one after the other.
-	calm = 8 * time.Second
+	// calm is how long all services must have run for the wait to end well. docker's command takes five
+	// seconds for each, one after the other, which is long for many and short for a program that starts slowly.
+	calm = 10 * time.Second
 	poll = 500 * time.Millisecond
 	// lastLines is how much of a failing task's log is shown.
 	lastLines = "15"
@@ -40,11 +42,14 @@ type watcher struct {
 	// services has the full names of those in the file.
 	services []string
 	earlier
+	// ended has the new tasks that were seen to end. The swarm may keep too few of them.
+	ended map[string]swarm.Task
 }
 
 // begin notes what the stack has before the deployment.
 func (w *watcher) begin(ctx context.Context) error {
 	services, tasks, err := w.list(ctx)
+	w.ended = map[string]swarm.Task{}
 	w.earlier = earlier{tasks: map[string]bool{}, updates: map[string]time.Time{}}
 	for _, s := range services {
 		w.updates[s.ID] = updateBegan(s)
@@ -63,6 +68,13 @@ func (w *watcher) list(ctx context.Context) ([]swarm.Service, []swarm.Task, erro
 
 func (w *watcher) look(ctx context.Context) (all []outcome, _ error) {
 	services, tasks, err := w.list(ctx)
+	for _, t := range tasks {
+		if !w.tasks[t.ID] && object.Ended(t.Status.State) {
+			w.ended[t.ID] = t
+		}
+	}
+	tasks = slices.DeleteFunc(tasks, func(t swarm.Task) bool { return w.ended[t.ID].ID != "" })
+	tasks = slices.AppendSeq(tasks, maps.Values(w.ended))
 	slices.SortFunc(services, func(a, b swarm.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) })
 	for _, s := range services {
 		if slices.Contains(w.services, s.Spec.Name) {
@@ -105,10 +117,11 @@ func (v *verdict) reached(all []outcome, converged bool, now time.Time) bool {
 		v.busy = now
 		return some(failed)
 	}
-	if slices.ContainsFunc(all, func(o outcome) bool { return o.changing }) {
+	if !converged && slices.ContainsFunc(all, func(o outcome) bool { return o.changing }) {
 		v.busy = now
 	}
-	return some(failed) || converged || now.Sub(v.busy) >= calm
+	nothingNew := converged && !slices.ContainsFunc(all, func(o outcome) bool { return o.fresh })
+	return some(failed) || nothingNew || now.Sub(v.busy) >= calm
 }
 
 // await returns the final outcomes. converged is closed when docker's command has ended.

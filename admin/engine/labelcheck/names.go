@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"skep/admin/problems"
+	"skep/admin/stack"
 	"skep/exec/filetree"
 	"skep/store/balance"
 	"skep/store/cron"
@@ -37,7 +38,7 @@ func known() map[string]place {
 		"skep.former-version-of": bySkep,
 	}
 	for _, label := range []string{
-		labelspec.PublishAddress, labelspec.Anywhere, labelspec.Health,
+		labelspec.PublishAddress, labelspec.Anywhere, labelspec.Health, stack.ComposeLabel,
 		startorder.AfterLabel, startorder.StartedLabel, startorder.PreDeployLabel, startorder.TimeoutLabel,
 		balance.Label, object.LabelSource, httpspec.LabelIPv6,
 		cron.Label, cron.Label + ".zone", cron.Label + ".overlap", cron.Label + ".window",

@@ -13,6 +13,7 @@ import (
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
+	"skep/store/volumes"
 )
 
 // imageVolumes replies with the paths that an image declares with VOLUME.
@@ -41,6 +42,7 @@ func (a *API) declaredVolumes(ctx context.Context, image string, auth *registry.
 func (a *API) swarmFor(ctx context.Context, s *store.Snapshot, name string) *stack.Swarm {
 	known := &stack.Swarm{Services: map[string]swarm.ServiceSpec{}, UpToDate: true}
 	known.ImageVolumes = func(image string) ([]string, error) { return a.declaredVolumes(ctx, image, nil) }
+	known.HasVolume = func(name string) (bool, bool) { return volumes.Named(s, name) != nil, false }
 	for o := range s.Services.All() {
 		if !o.PendingDelete && o.Spec.Labels[stack.Label] == name {
 			known.Services[o.Spec.Name] = o.Spec

@@ -52,7 +52,9 @@ func (a *API) planStack(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	req.Swarm = a.swarmFor(ctx, before, name)
+	if !req.Translated {
+		req.Swarm = a.swarmFor(ctx, before, name)
+	}
 	wanted, err := a.ReadCompose(ctx, name, req)
 	if err != nil {
 		return httpapi.Invalid("%s%v", stack.Unread, err)

@@ -16,6 +16,7 @@ import (
 	"skep/admin/stack"
 	"skep/store/cron"
 	"skep/store/errkind"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/startorder"
 )
@@ -103,6 +104,12 @@ func (p *stackPlanner) check(ctx context.Context, old *object.Service, spec swar
 	t.Networks = slices.DeleteFunc(t.Networks, func(n swarm.NetworkAttachmentConfig) bool { return p.creates("network", n.Target) })
 	c.Secrets = slices.DeleteFunc(c.Secrets, func(ref *swarm.SecretReference) bool { return ref.SecretID == "" })
 	c.Configs = slices.DeleteFunc(c.Configs, func(ref *swarm.ConfigReference) bool { return ref.ConfigID == "" })
+	if slices.ContainsFunc(p.Steps, func(s stack.Step) bool { return s.Action == stack.Remove }) { // which may free an address
+		for i := range t.Networks {
+			delete(t.Networks[i].DriverOpts, labelspec.FixedIPv4)
+			delete(t.Networks[i].DriverOpts, labelspec.FixedIPv6)
+		}
+	}
 	if e := spec.EndpointSpec; e != nil {
 		e.Ports = slices.DeleteFunc(e.Ports, func(port swarm.PortConfig) bool { return p.freed[publishedOf(port)] })
 	}

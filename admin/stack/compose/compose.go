@@ -72,6 +72,9 @@ func (r *reader) load() (*types.Config, error) {
 	if len(p.Config.Services) == 0 {
 		return nil, errors.New("it has no services")
 	}
+	if p.Specification && r.req.Swarm != nil {
+		p.KeepNodePaths(r.req.Swarm.Services)
+	}
 	r.inline, r.out.Warnings = p.Inline, p.Warnings
 	for _, b := range p.Builds {
 		advice := fmt.Sprintf(`images are not built here: in the file's folder, type "skep stack deploy --build -c FILE %s"`, p.Name)

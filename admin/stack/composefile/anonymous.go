@@ -105,13 +105,26 @@ func (r anonymous) nameVolume(s *types.ServiceConfig, target string) {
 	at, name := path{"services", s.Name}, r.anonymousName(s, target)
 	const emptied = "%s is an anonymous volume, which is emptied whenever the task is replaced"
 	had, named := r.runningMount(s, target)
-	switch {
-	case Overlaps(s): // two containers would write to it
+	first := name + ".1"
+	ofSwarm, local := false, false
+	if !named && r.Swarm.HasVolume != nil {
+		ofSwarm, local = r.Swarm.HasVolume(first)
+	}
+	_, exists := running(r.reader, s)
+	switch wasAnonymous := exists && (had == nil || had.Source == ""); {
+	case Overlaps(s) && named:
+		r.fail(at, "its data at %s is in volume %s, to which two containers would write with start-first or skep.pre-deploy: "+
+			"define that volume as external and mount it there, or mount a tmpfs there if the data may go", target, first)
+		return
+	case Overlaps(s):
 		r.warn(at, emptied+", because the next container starts beside it", target)
 		return
-	case !named && r.keepsTask(s, target, had): // the change itself would empty it
+	case ofSwarm || local: // it was kept before, and gets that data back
+	case wasAnonymous && r.keepsTask(s, target, had): // the change itself would empty it
 		r.warn(at, emptied+". To keep its data, mount a named volume there, and copy the files to it", target)
 		return
+	case wasAnonymous:
+		r.warn(at, "what its present task has at %s is lost with that task, because the volume is kept only from now on", target)
 	}
 	config := types.VolumeConfig{Name: name + perSlot}
 	switch {
@@ -122,7 +135,7 @@ func (r anonymous) nameVolume(s *types.ServiceConfig, target string) {
 		}
 	case strings.HasPrefix(s.Deploy.Mode, "global"):
 		config.Name = name
-	case HasOneTask(s) && r.Swarm.UpToDate: // replicas are meant to move when their node is lost
+	case ofSwarm, HasOneTask(s) && r.Swarm.UpToDate && !local: // replicas are meant to move when their node is lost
 		config.Driver = object.VolumeDriver
 	}
 	if r.out.Config.Volumes == nil {

@@ -7,6 +7,7 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/stack"
 	"skep/store/labelspec"
 )
 
@@ -17,10 +18,13 @@ type asCompose struct{ *reader }
 // the tasks of a service that runs.
 func (r asCompose) run(services map[string]*types.ServiceConfig) {
 	for _, s := range services {
+		setLabel(&s.Deploy.Labels, stack.ComposeLabel, "true")
 		if writtenForSwarm(s) {
 			continue
 		}
-		if _, chosen := s.Deploy.Labels[labelspec.Health]; !chosen {
+		// One that the swarm has been replacing when it is unhealthy goes on that way.
+		was, exists := r.Swarm.Services[r.out.Name+"_"+s.Name]
+		if _, chosen := s.Deploy.Labels[labelspec.Health]; !chosen && (!exists || labelspec.ReportsHealth(was.Labels)) {
 			setLabel(&s.Deploy.Labels, labelspec.Health, labelspec.HealthReport)
 		}
 		r.endWithWork(s)

@@ -27,8 +27,8 @@ func TestLoad_RunsServicesAsComposeDoes(t *testing.T) {
 		running   *swarm.ServiceSpec
 		want, not string
 	}{
-		{services: "a: {image: web}", want: "labels: skep.health: report restart_policy: condition: on-failure", not: "volumes"},
-		{services: "a: {image: web}", running: runs("web"), want: "skep.health: report", not: "restart_policy"},
+		{services: "a: {image: web}", want: "skep.health: report restart_policy: condition: on-failure", not: "volumes"},
+		{services: "a: {image: web}", running: runs("web"), want: "labels: skep.compose: \"true\" image"},
 		{services: "a: {image: web, restart: always}", want: "condition: any"},
 		{services: "a: {image: web, scale: 2}", not: "skep.health"},
 		{services: "a: {image: web, deploy: {labels: [skep.http.host=a.example]}}", not: "skep.health"},
@@ -45,7 +45,9 @@ func TestLoad_RunsServicesAsComposeDoes(t *testing.T) {
 		{services: "a: {image: db, deploy: {mode: replicated-job}}", not: "anon"},
 		{services: "a: {image: db, deploy: {update_config: {order: start-first}}}", want: "because the next container starts beside it", not: "s_a_anon"},
 		{services: "a: {image: db}", running: runs("db"), want: "To keep its data", not: "s_a_anon"},
-		{services: "a: {image: db}", running: runs("db:old"), want: "source: s_a_anon.data"},
+		{services: "a: {image: db}", running: runs("db:old"), want: "what its present task has at /data is lost"},
+		{services: "local: {image: db}", want: "source: s_local_anon.data", not: "driver"},
+		{services: "a: {image: db, deploy: {labels: [skep.pre-deploy=x]}}", running: runs("db", kept), want: "its data at /data is in volume s_a_anon.data.1"},
 		{services: "a: {image: db}", running: runs("db", kept), want: "name: s_a_anon.data.{{.Task.Slot}}", not: "driver"},
 		{services: "a: {image: away}", running: runs("away", kept), want: "source: s_a_anon.data"},
 		{services: "a: {image: away}", want: "because it cannot be looked into: no answer"},
@@ -61,6 +63,7 @@ func TestLoad_RunsServicesAsComposeDoes(t *testing.T) {
 		known := &stack.Swarm{Services: map[string]swarm.ServiceSpec{}, UpToDate: true, ImageVolumes: func(image string) ([]string, error) {
 			return map[string][]string{"db": {"/data"}}[image], map[string]error{"away": errors.New("no answer")}[image]
 		}}
+		known.HasVolume = func(name string) (bool, bool) { return false, name == "s_local_anon.data.1" }
 		if tt.running != nil {
 			known.Services["s_a"] = *tt.running
 		}
@@ -76,5 +79,29 @@ func TestLoad_RunsServicesAsComposeDoes(t *testing.T) {
 		if err != nil && tt.want == "" || !strings.Contains(got, tt.want) || tt.not != "" && strings.Contains(got, tt.not) {
 			t.Errorf("%s\n got %s\nwant %q, and not %q", tt.services, got, tt.want, tt.not)
 		}
+	}
+}
+
+func TestLoad_KeepsToTheRulesByWhichAStackRuns(t *testing.T) {
+	was := swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{
+		ContainerSpec: &swarm.ContainerSpec{Mounts: []mount.Mount{
+			{Type: "volume", Source: "s_a_anon.data.{{.Task.Slot}}", Target: "/data"}, {Type: "bind", Source: OwnSocket, Target: "/s"},
+		}},
+		Placement: &swarm.Placement{Constraints: []string{NotOnNode + "B"}},
+	}}
+	was.Labels = map[string]string{stack.ComposeLabel: "true"}
+	known := &stack.Swarm{Services: map[string]swarm.ServiceSpec{"s_a": was}}
+	p, err := Load(Options{
+		Files: []Source{{Text: []byte("services: {a: {image: db, volumes: ['/var/run/docker.sock:/s', '/etc/timezone:/z']}}")}}, Stack: "s", Swarm: known,
+		Variables: map[string]string{}, ReadFile: func(string, bool) ([]byte, error) { return nil, fs.ErrNotExist },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.KeepNodePaths(known.Services)
+	printed, _ := Print(p.Config)
+	const want = "constraints: - node.id!=B image: db volumes: - type: bind source: /run/skep.sock target: /s - type: volume source: s_a_anon.data"
+	if got := strings.Join(strings.Fields(string(printed)), " "); !strings.Contains(got, want) {
+		t.Errorf("got %s", got)
 	}
 }

@@ -113,7 +113,7 @@ func newReader(o Options, specification bool) *reader {
 }
 
 func (o Options) wantsSpecification() bool {
-	return o.Specification || len(o.EnvFiles)+len(o.Profiles) > 0
+	return o.Specification || len(o.EnvFiles)+len(o.Profiles) > 0 || o.Swarm.RunsAsCompose()
 }
 
 // Load reads the files. Each error is a mistake in them.

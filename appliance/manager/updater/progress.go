@@ -8,6 +8,7 @@ import (
 
 	"skep/appliance/manager/loop"
 	"skep/appliance/manager/restart"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -95,7 +96,7 @@ func progressOf(svc *object.Service, slots []Slot, started, now time.Time) progr
 			p.next = loop.Earliest(p.next, at)
 			continue
 		}
-		if !ok || failed(t, cfg.Monitor) {
+		if !ok || failed(t, cfg.Monitor) && !isSetup(svc, t) {
 			p.failures++
 			p.failed = t.ID
 			if t.Status.Message == object.MessageFailsRequests {
@@ -113,6 +114,14 @@ func progressOf(svc *object.Service, slots []Slot, started, now time.Time) progr
 		}
 	}
 	return p
+}
+
+// isSetup reports whether a task has ended as its service is meant to: that of a Compose file which
+// succeeds and is not restarted.
+func isSetup(svc *object.Service, t *object.Task) bool {
+	policy := svc.Spec.TaskTemplate.RestartPolicy
+	stays := policy != nil && (policy.Condition == swarm.RestartPolicyConditionNone || policy.Condition == swarm.RestartPolicyConditionOnFailure)
+	return stays && t.Status.State == swarm.TaskStateComplete && labelspec.ReportsHealth(svc.Spec.Labels)
 }
 
 // done returns when a task began to run or ended. For a task that is still starting it
