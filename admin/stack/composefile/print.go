@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/docker/cli/cli/compose/loader"
 	"github.com/docker/cli/cli/compose/types"
@@ -13,16 +14,12 @@ import (
 
 // Print returns a file from which docker's loader gets config, whichever variables are set.
 func Print(config *types.Config) ([]byte, error) {
-	data, err := encode(config)
+	root, err := nodeOf(config)
 	if err != nil {
 		return nil, err
 	}
-	var root yaml.Node
-	if err = yaml.Unmarshal(data, &root); err != nil {
-		return nil, err
-	}
-	prepare(root.Content[0], nil)
-	return encode(&root)
+	prepare(root, nil)
+	return emit(root)
 }
 
 // prepare doubles the dollar signs in values, so that they are not taken for variables again. It adds
@@ -47,6 +44,39 @@ func prepare(n *yaml.Node, at path) {
 }
 
 func encode(v any) ([]byte, error) {
+	root, err := nodeOf(v)
+	if err != nil {
+		return nil, err
+	}
+	return emit(root)
+}
+
+// nodeOf returns a value as YAML. The library damages a text of several lines that begins with white
+// space if it writes that as a block. In the flow style it quotes every such text, so the way leads through that.
+func nodeOf(v any) (*yaml.Node, error) {
+	var root yaml.Node
+	err := root.Encode(struct {
+		Value any `yaml:"value,flow"`
+	}{v})
+	if err != nil {
+		return nil, err
+	}
+	unflow(root.Content[1])
+	return root.Content[1], nil
+}
+
+// unflow removes the brackets and quotes that only the flow style needs.
+func unflow(n *yaml.Node) {
+	safeBlock := strings.Contains(n.Value, "\n") && strings.TrimLeftFunc(n.Value, unicode.IsSpace) == n.Value
+	if n.Style &^= yaml.FlowStyle | yaml.SingleQuotedStyle; safeBlock {
+		n.Style = 0
+	}
+	for _, child := range n.Content {
+		unflow(child)
+	}
+}
+
+func emit(v *yaml.Node) ([]byte, error) {
 	var b bytes.Buffer
 	e := yaml.NewEncoder(&b)
 	e.SetIndent(2) // with more, an indented text of several lines in a list is not read back
