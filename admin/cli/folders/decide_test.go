@@ -107,6 +107,7 @@ func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
 	volumeOf := func(key string) []swarmVolume {
 		return []swarmVolume{{name: "old", labels: map[string]string{folderLabel: key}, filled: true}}
 	}
+	local := swarm.ContainerSpec{Mounts: []mounttypes.Mount{{Source: "s_vol", VolumeOptions: &mounttypes.VolumeOptions{DriverConfig: &mounttypes.Driver{Name: "local"}}}}}
 	bound := swarm.ContainerSpec{Mounts: []mounttypes.Mount{{Type: "bind", Source: "/srv/s/data", Target: "/d"}}}
 	moved := swarm.ContainerSpec{Mounts: []mounttypes.Mount{{Type: "volume", Source: "old", Target: "/d"}}}
 	dir := newFolder(t)
@@ -172,6 +173,9 @@ func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
 		{text: "services: {x: {image: w, volumes: [xx:/d], deploy: {placement: {constraints: [node.hostname==a]}}}, z: {image: w, volumes: [xx:/x, yy:/y]}," +
 			"y: {image: w, volumes: [yy:/d], deploy: {placement: {constraints: [node.hostname!=a]}}}}\nvolumes: {xx: , yy: }", want: "s_xx is a local volume of each node that runs its tasks y, z: s_yy is a local"},
 		{text: web("vol:/d") + "volumes: {vol: }", want: "web: s_vol is a new volume of the swarm"},
+		{text: web("vol:/d") + "volumes: {vol: {driver: local}}", want: "volumes: vol: {}"},
+		{text: web("vol:/d") + "volumes: {vol: {labels: [skep.local=true]}}", want: "s_vol is a local volume"},
+		{world: world{running: local, volumes: []swarmVolume{{name: "s_vol"}}}, text: web("vol:/d") + "volumes: {vol: {driver: local}}", want: "driver: local"},
 		{text: "services: {web: {image: w, volumes: [vol:/d], scale: 2}}\nvolumes: {vol: }", want: "s_vol is a local volume of each node"},
 		{world: world{localOnA: "s_vol"}, text: web("vol:/d") + "volumes: {vol: }", want: "only after skep volume adopt s_vol --node a"},
 		{world: world{running: moved}, text: web("vol:/d") + "volumes: {vol: {name: old}}", want: "old is a local volume"},

@@ -13,15 +13,19 @@ import (
 	"skep/admin/stack/composefile"
 )
 
-// named is a volume that the file defines without a driver, or as external.
+// localLabel keeps a new volume local if it is "true".
+const localLabel = "skep.local"
+
+// named is a volume that the file defines with the default driver, or as external.
 //
 // On one machine such a volume is always where its containers are. In a swarm a local volume is not,
 // and a task that leaves its node starts with an empty one. So a new volume is created as one of the
 // swarm before the services are: its name then means that volume, and their specs need no change.
 type named struct {
-	name   string
-	config types.VolumeConfig
-	users  []*types.ServiceConfig
+	// key is what the file calls it.
+	key, name string
+	config    types.VolumeConfig
+	users     []*types.ServiceConfig
 	// ofSwarm is set if it is a volume of the swarm after the deployment. Else holders have it already.
 	ofSwarm bool
 	holders []*node
@@ -33,14 +37,16 @@ type named struct {
 func (p *Plan) findNamed() {
 	for _, key := range slices.Sorted(maps.Keys(p.Config.Volumes)) {
 		c := p.Config.Volumes[key]
-		v := &named{name: cmp.Or(c.Name, p.Name+"_"+key), config: c}
+		v := &named{key: key, name: cmp.Or(c.Name, p.Name+"_"+key), config: c}
 		for i := range p.Config.Services {
 			s := &p.Config.Services[i]
 			if slices.ContainsFunc(s.Volumes, func(m types.ServiceVolumeConfig) bool { return m.Type == "volume" && m.Source == key }) {
 				v.users = append(v.users, s)
 			}
 		}
-		if c.Driver == "" && len(c.DriverOpts) == 0 && len(v.users) > 0 && !strings.Contains(v.name, "{{") {
+		// Many projects spell the default out, and mean nothing by it.
+		byDefault := c.Driver == "" || c.Driver == "local" && p.Specification && !p.mountsLocally(v)
+		if byDefault && len(c.DriverOpts) == 0 && len(v.users) > 0 && !strings.Contains(v.name, "{{") {
 			p.named = append(p.named, v)
 		}
 	}
@@ -58,6 +64,7 @@ func (p *Plan) decideNamed() error {
 		case len(v.holders) > 0, p.mountsAlready(v): // it may have data
 		case v.config.External.External:
 			return p.noExternal(v)
+		case v.config.Labels[localLabel] == "true":
 		default:
 			v.ofSwarm = p.swarm.upToDate && !slices.ContainsFunc(v.users, func(s *types.ServiceConfig) bool { return !composefile.HasOneTask(s) })
 		}
@@ -88,6 +95,16 @@ func (p *Plan) noExternal(v *named) error {
 // mountsAlready reports whether a service of the stack runs with a volume of that name.
 func (p *Plan) mountsAlready(v *named) bool {
 	return slices.ContainsFunc(v.users, func(s *types.ServiceConfig) bool { return p.runsWith(s.Name, v.name) })
+}
+
+// mountsLocally reports whether a service of the stack runs with the volume, and names the local driver.
+func (p *Plan) mountsLocally(v *named) bool {
+	return slices.ContainsFunc(v.users, func(s *types.ServiceConfig) bool {
+		return slices.ContainsFunc(p.swarm.container(p.Name, s.Name).Mounts, func(m mounttypes.Mount) bool {
+			o := m.VolumeOptions
+			return m.Source == v.name && o != nil && o.DriverConfig != nil && o.DriverConfig.Name == "local"
+		})
+	})
 }
 
 // runsWith reports whether a service has a mount of a volume or a path in the swarm.

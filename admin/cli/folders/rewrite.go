@@ -25,6 +25,12 @@ func (p *Plan) rewrite() {
 		}
 		c.Volumes[v.name] = config
 	}
+	for _, v := range p.named {
+		if v.ofSwarm {
+			v.config.Driver = "" // a mount that names the local driver would not get this volume
+			c.Volumes[v.key] = v.config
+		}
+	}
 	for i := range c.Services {
 		p.rewriteService(&c.Services[i])
 	}
