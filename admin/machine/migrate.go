@@ -2,6 +2,7 @@ package machine
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -53,6 +54,10 @@ type SurveyedContainer struct {
 	Name, Service, ImageID string
 	// Volumes has the name of the volume at each path.
 	Volumes map[string]string
+	// Networks has the names of its networks.
+	Networks []string
+	// Healthy is set if it has a health check, and passes that.
+	Paused, Healthy bool
 }
 
 // SurveyedVolume is what a machine has under the name of a volume.
@@ -124,6 +129,11 @@ func ActiveContainers(all []container.Summary) (list []SurveyedContainer) {
 			continue
 		}
 		s := SurveyedContainer{Name: strings.TrimPrefix(strings.Join(c.Names, " "), "/"), Service: service, ImageID: c.ImageID, Volumes: map[string]string{}}
+		// Older versions of Docker have the health only in the text.
+		s.Paused, s.Healthy = c.State == container.StatePaused, strings.HasSuffix(c.Status, "(healthy)")
+		if c.NetworkSettings != nil {
+			s.Networks = slices.Sorted(maps.Keys(c.NetworkSettings.Networks))
+		}
 		for _, m := range c.Mounts {
 			if m.Type == mount.TypeVolume {
 				s.Volumes[m.Destination] = m.Name

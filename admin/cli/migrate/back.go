@@ -198,10 +198,10 @@ func (s *session) recreate(ctx context.Context, st *state, e *entry) error {
 	}
 	var specs []swarm.ServiceSpec
 	for _, service := range e.Services {
-		spec, pin := e.ForDocker(service)
-		if pin != "" {
-			s.journal.Pins[spec.Name] = pin
-			s.say("  %s gets the constraint %s, to stay with its data on %s", spec.Name, pin, st.Docker.Hostname(strings.TrimPrefix(pin, "node.id==")))
+		spec, pins := e.ForDocker(st.Docker, service)
+		if len(pins) > 0 {
+			s.journal.Pins[spec.Name] = strings.Join(pins, " ")
+			s.say("  %s gets the constraint %s, to stay with its data and ports", spec.Name, strings.Join(pins, " and "))
 		}
 		specs = append(specs, spec)
 	}

@@ -24,7 +24,7 @@ import (
 type options struct {
 	from, journalDir    string
 	homes, targets, via map[string]string
-	leftData            []string
+	left, started       []string
 	timeout             time.Duration
 }
 
@@ -76,7 +76,8 @@ func subcommand(cli command.Cli, use, short string, run func(*session, context.C
 	}
 	if name == "plan" || name == "prepare" || name == "move" {
 		flags.StringToStringVar(&o.homes, "volume", nil, "VOLUME=NODE: the node with the right data, if several have the volume")
-		flags.StringArrayVar(&o.leftData, "leave", nil, "SERVICE:PATH: do without the data at this path, which does not move")
+		flags.StringArrayVar(&o.left, "leave", nil, "SERVICE:PATH or CONTAINER: do without this data or this plain container, which does not move")
+		flags.StringArrayVar(&o.started, "start", nil, "SERVICE: start all its tasks from its spec, although some are paused, have ended, or have not been updated")
 	}
 	if name == "move" || name == "back" {
 		cmd.Args = dockercli.RequiresMinArgs(1)

@@ -52,7 +52,7 @@ type journal struct {
 	Moves        []*entry
 	// Copied has Docker's IDs of the secrets, configs and nodes that were copied.
 	Copied map[string]bool
-	// Pins has the constraint that a return has added, by the name of the service.
+	// Pins has the constraints that a return has added, with spaces between them, by the name of the service.
 	Pins map[string]string
 	// Targets and Via are the flags --node and --via of a move to other machines.
 	Targets, Via map[string]string

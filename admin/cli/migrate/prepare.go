@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
@@ -72,7 +73,7 @@ func (s *session) specs(ctx context.Context, st *state, g *plan.Group) (specs []
 		nodes[id] = m.Node
 	}
 	for _, service := range g.Services {
-		specs = append(specs, plan.ForSkep(st.Docker, service, nodes, ids, s.journal.Pins[service.Spec.Name]))
+		specs = append(specs, plan.ForSkep(st.Docker, service, nodes, ids, strings.Fields(s.journal.Pins[service.Spec.Name])))
 	}
 	return specs, err
 }

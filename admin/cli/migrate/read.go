@@ -14,6 +14,7 @@ import (
 
 	"skep/admin/cli/api"
 	"skep/admin/cli/migrate/plan"
+	"skep/admin/machine"
 	"skep/admin/raftdir"
 )
 
@@ -139,7 +140,7 @@ type state struct {
 
 // read makes the plan. Without withSkep it asks only Docker.
 func (s *session) read(ctx context.Context, withSkep bool) (st *state, err error) {
-	st = &state{Input: plan.Input{Homes: s.homes, Leave: s.leftData, Targets: s.targets, Unreached: s.unreached(ctx)}}
+	st = &state{Input: plan.Input{Homes: s.homes, Leave: s.left, Start: s.started, Targets: s.targets, Unreached: s.unreached(ctx)}}
 	if st.Docker, err = s.readDocker(ctx); err != nil {
 		return nil, err
 	}
@@ -153,6 +154,8 @@ func (s *session) read(ctx context.Context, withSkep bool) (st *state, err error
 		if st.Skep, err = s.readSkep(ctx, names); err != nil {
 			return nil, fmt.Errorf("read Skep's swarm: %w", err)
 		}
+	} else {
+		st.Seen = s.seen(ctx, st.Docker)
 	}
 	st.Plan = plan.Make(st.Input)
 	if st.values, err = s.readValues(ctx, st.Docker); err == nil {
@@ -164,6 +167,21 @@ func (s *session) read(ctx context.Context, withSkep bool) (st *state, err error
 		st.Refusals = append(st.Refusals, err.Error())
 	}
 	return st, nil
+}
+
+// seen returns the containers of the machines whose Docker the command reaches without a node.
+func (s *session) seen(ctx context.Context, d plan.Docker) map[string][]machine.SurveyedContainer {
+	all := map[string][]machine.SurveyedContainer{}
+	if list, err := s.docker.ContainerList(ctx, client.ContainerListOptions{All: true}); err == nil {
+		all[d.Manager] = machine.ActiveContainers(list.Items)
+	}
+	for id, daemon := range s.far {
+		var found machine.Survey
+		if daemon.Survey(ctx, &found) == nil { // the plan refuses a machine that does not answer
+			all[id] = found.Docker
+		}
+	}
+	return all
 }
 
 func (st *state) checkValues() error {

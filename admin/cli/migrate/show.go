@@ -34,6 +34,12 @@ func (s *session) plan(ctx context.Context, _ []string) error {
 }
 
 func (s *session) showFindings(f plan.Findings) {
+	for _, text := range f.Runs {
+		s.say("  runs:     %s", text)
+	}
+	for _, text := range f.Data {
+		s.say("  data:     %s", text)
+	}
 	for _, text := range f.Notes {
 		s.say("  note:     %s", text)
 	}
@@ -80,7 +86,7 @@ func perSize(st *state, g *plan.Group) string {
 
 func (s *session) showNextStep(why error) {
 	s.say("")
-	s.say("The machines and their volumes were not checked: %v", why)
+	s.say("The machines and their volumes were not checked, nor the containers of machines that only a node can ask: %v", why)
 	if s.remote() {
 		s.say("Make the new machines a swarm of Skep, and name one of its managers with --host or --context.")
 		return

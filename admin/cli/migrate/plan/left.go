@@ -1,14 +1,13 @@
 package plan
 
 import (
+	"cmp"
 	"path"
 	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
-
-	"skep/store/object"
 )
 
 // This file has what a move does not take along: data outside of named volumes, and work that is done.
@@ -28,47 +27,19 @@ func (g *Group) leavesAnonymous(in Input, service, target string) {
 		"Copy its files to a named volume and mount that there")
 }
 
-// writesToMachine reports whether a mount may have data that is in no volume's directory.
-func writesToMachine(m mount.Mount) bool {
-	if m.ReadOnly {
-		return false
-	}
-	if o := m.VolumeOptions; m.Type == mount.TypeVolume && o != nil && o.DriverConfig != nil {
-		return strings.HasPrefix(o.DriverConfig.Options["device"], "/") // a share has a host before its path
-	}
-	ofSystem := func(dir string) bool { return strings.HasPrefix(path.Clean(m.Source)+"/", dir+"/") }
-	return m.Type == mount.TypeBind && !slices.ContainsFunc(strings.Fields("/dev /proc /sys /run /var/run /etc/localtime /etc/timezone"), ofSystem)
+// takesAlong reports whether a volume is copied for the sake of a service that stays in Docker.
+func (in Input) takesAlong(spec swarm.ServiceSpec, m mount.Mount) bool {
+	// A volume that a moving service mounts goes with that service's group, or has gone with it.
+	ofAnother := slices.ContainsFunc(in.Docker.Services, func(s swarm.Service) bool {
+		return slices.ContainsFunc(namedVolumes(s.Spec), func(o mount.Mount) bool { return o.Source == m.Source }) && !in.Docker.stays(s)
+	})
+	gone := in.Skep != nil && slices.Contains(in.Skep.Volumes, m.Source)
+	return !ofAnother && !gone && !slices.Contains(in.Leave, spec.Name+":"+path.Clean(m.Target))
 }
 
-// bound returns the node on which the only task of a service writes to a path of the machine, or "".
-func (s Service) bound() string {
-	c := s.Spec.TaskTemplate.ContainerSpec
-	if c == nil || s.Spec.Mode.Replicated == nil || len(s.Nodes) != 1 || !slices.ContainsFunc(c.Mounts, writesToMachine) {
-		return ""
-	}
-	return s.Nodes[0]
-}
-
-// held is bound for a service whose own constraints would let it leave that node.
-func (s Service) held(d Docker) string {
-	if len(d.allowed(s.Spec)) < 2 {
-		return ""
-	}
-	return s.bound()
-}
-
-// allowed returns the IDs of the nodes that meet the constraints of a service.
-func (d Docker) allowed(spec swarm.ServiceSpec) (nodes []string) {
-	var constraints []object.Constraint
-	if p := spec.TaskTemplate.Placement; p != nil {
-		constraints, _ = object.ParseConstraints(p.Constraints) // checkSpec refuses wrong ones
-	}
-	for _, n := range d.Nodes {
-		if object.Match(constraints, &object.Node{Node: n}) {
-			nodes = append(nodes, n.ID)
-		}
-	}
-	return nodes
+// staying returns the services of the group's stacks that stay in Docker.
+func (g *Group) staying(d Docker) []swarm.Service {
+	return slices.DeleteFunc(slices.Clone(d.Services), func(s swarm.Service) bool { return !slices.Contains(g.Names, unit(s.Spec)) || !d.stays(s) })
 }
 
 // ended counts the slots of a service whose last task has run and is not restarted, and the others.
@@ -87,13 +58,8 @@ func (d Docker) ended(s swarm.Service) (ended, others int) {
 			last[key] = t
 		}
 	}
-	condition := swarm.RestartPolicyConditionAny
-	if p := s.Spec.TaskTemplate.RestartPolicy; p != nil && p.Condition != "" {
-		condition = p.Condition
-	}
 	for _, t := range last {
-		succeeded := t.Status.State == swarm.TaskStateComplete && condition != swarm.RestartPolicyConditionAny
-		if succeeded || t.Status.State == swarm.TaskStateFailed && condition == swarm.RestartPolicyConditionNone {
+		if isFinal(t, cmp.Or(s.Spec.TaskTemplate.RestartPolicy, &swarm.RestartPolicy{})) {
 			ended++
 		} else {
 			others++
@@ -102,42 +68,66 @@ func (d Docker) ended(s swarm.Service) (ended, others int) {
 	return ended, others
 }
 
+// isFinal reports whether the last task of a slot has ended, and gets no successor.
+func isFinal(t swarm.Task, p *swarm.RestartPolicy) bool {
+	complete, failed := t.Status.State == swarm.TaskStateComplete, t.Status.State == swarm.TaskStateFailed
+	switch {
+	case p.Condition == swarm.RestartPolicyConditionNone:
+		return complete || failed
+	case p.Condition == swarm.RestartPolicyConditionOnFailure && complete:
+		return true
+	}
+	// Docker makes the successor in the transaction that shuts a task down, unless the attempts are used up.
+	limited := p.MaxAttempts != nil && *p.MaxAttempts > 0
+	return limited && (complete || failed) && t.DesiredState == swarm.TaskStateShutdown
+}
+
 // stays reports whether a service is left in Docker, because creating it would do its work again.
 func (d Docker) stays(s swarm.Service) bool {
 	ended, others := d.ended(s)
 	return isJob(s.Spec) || ended > 0 && others == 0
 }
 
-func (p *Plan) noteStaying(in Input) {
+func (p *Plan) addStaying(in Input) {
 	for _, s := range in.Docker.Services {
 		switch {
 		case isJob(s.Spec):
-			p.note("job %s stays in Docker, because creating it would run it again: the next deployment creates it in Skep", s.Spec.Name)
+			p.run("job %s stays in Docker, because creating it would run it again: the next deployment creates it in Skep", s.Spec.Name)
 		case in.Docker.stays(s):
-			p.note("service %s has ended, and stays in Docker, because creating it would run it again. So would the next deployment: "+
+			p.run("service %s has ended, and stays in Docker, because creating it would run it again. So would the next deployment: "+
 				"take it out of the stack file if it must not run twice", s.Spec.Name)
 		default:
 			continue
 		}
-		for _, m := range namedVolumes(s.Spec) {
-			moves := func(g Group) bool {
-				return slices.ContainsFunc(g.Volumes, func(v Volume) bool { return v.Name == m.Source })
-			}
-			if !slices.ContainsFunc(p.Groups, moves) {
-				p.note("volume %s of %s is not copied", m.Source, s.Spec.Name)
-			}
+		var copies []Volume
+		for _, g := range p.Groups {
+			copies = append(copies, g.Volumes...)
 		}
+		p.addMounts(in, s.Spec, copies)
 	}
 }
 
-// noteContainers names the containers that are of no service.
-func (p *Plan) noteContainers(in Input) {
-	for _, n := range in.Docker.Nodes {
-		m, _ := in.Skep.machine(n.ID)
-		for _, c := range m.Docker {
-			if c.Service == "" {
-				p.note("container %s on %s is of no service, and stays in Docker", c.Name, n.Description.Hostname)
-			}
+// checkOptions refuses options that name nothing, because the user would believe that they apply.
+func (p *Plan) checkOptions(in Input) {
+	var known []string
+	for _, s := range in.Docker.Services {
+		known = append(known, s.Spec.Name)
+	}
+	if in.Skep != nil { // the same options may be given for each group
+		known = append(known, in.Skep.Services...)
+	}
+	for _, name := range in.Start {
+		if !slices.Contains(known, name) {
+			p.refuse("--start %s: Docker has no such service", name)
+		}
+	}
+	for _, what := range in.Leave {
+		name, target, isData := strings.Cut(what, ":")
+		switch {
+		case isData && (!slices.Contains(known, name) || !path.IsAbs(target)):
+			p.refuse("--leave %s: want the name of a service, a colon, and the path in its containers", what)
+		case !isData && in.Skep != nil && !in.hasPlain(name):
+			p.refuse("--leave %s: Docker runs no plain container of that name, and data is named as SERVICE:PATH", what)
 		}
 	}
 }

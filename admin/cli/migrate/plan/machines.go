@@ -7,10 +7,7 @@ import (
 	"slices"
 
 	"github.com/docker/go-units"
-	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
-
-	"skep/admin/machine"
 )
 
 // addCopy adds the data on one machine, unless that machine's survey speaks against it.
@@ -55,22 +52,6 @@ func (g *Group) checkMachine(in Input, m Machine) {
 	}
 	if need > m.Room {
 		g.refuse("the volumes need %s on %s, which has room for %s", units.HumanSize(float64(need)), m.Node.Description.Hostname, units.HumanSize(float64(m.Room)))
-	}
-	for _, c := range m.Docker {
-		g.checkContainer(in, m, in.Docker.Hostname(m.DockerNode), c)
-	}
-}
-
-func (g *Group) checkContainer(in Input, m Machine, host string, c machine.SurveyedContainer) {
-	i := slices.IndexFunc(g.Services, func(s Service) bool { return s.Spec.Name == c.Service })
-	for _, path := range sortedKeys(c.Volumes) {
-		name := c.Volumes[path]
-		switch {
-		case i >= 0 && !slices.ContainsFunc(namedVolumes(g.Services[i].Spec), func(named mount.Mount) bool { return named.Source == name }):
-			g.leavesAnonymous(in, c.Service, path)
-		case i < 0 && slices.ContainsFunc(g.Volumes, func(v Volume) bool { return v.Name == name && v.Node == m.DockerNode }):
-			g.refuse("container %s on %s has volume %s: stop it", c.Name, host, name)
-		}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
@@ -30,6 +31,15 @@ func (d Docker) Hostname(id string) string {
 		}
 	}
 	return id
+}
+
+// hostnames returns the names of nodes for a sentence, each once.
+func (d Docker) hostnames(ids []string) string {
+	var names []string
+	for _, id := range ids {
+		names = append(names, d.Hostname(id))
+	}
+	return strings.Join(distinct(names, nil), ", ")
 }
 
 // nodesOf returns the node of each task of a service that runs, or else that has ever had a container.
@@ -130,14 +140,6 @@ func (p *Plan) addNetworks(in Input) {
 			continue
 		}
 		p.Networks = append(p.Networks, n)
-	}
-	for _, t := range in.Docker.Tasks {
-		if t.ServiceID != "" || t.Status.State != swarm.TaskStateRunning {
-			continue
-		}
-		for _, a := range t.NetworksAttachments {
-			p.note("a plain container on %s stays in Docker, and loses the services on network %s", in.Docker.Hostname(t.NodeID), a.Network.Spec.Name)
-		}
 	}
 }
 

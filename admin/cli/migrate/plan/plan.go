@@ -25,8 +25,12 @@ type Input struct {
 	Skep *Skep
 	// Homes has the host name of the node that the user has chosen for a volume.
 	Homes map[string]string
-	// Leave has the data that the user does without, each as SERVICE:PATH.
+	// Leave has what the user does without: data as SERVICE:PATH, and plain containers by their names.
 	Leave []string
+	// Start has the services that start from their specs, although those are not what runs in Docker.
+	Start []string
+	// Seen has the containers of the machines whose Docker the command has asked itself, by their IDs.
+	Seen map[string][]machine.SurveyedContainer
 	// Targets has the host name of Skep's node for each of Docker's, in a move to other machines.
 	Targets map[string]string
 	// Unreached says why the command cannot work with the Docker of a machine in such a move, by its ID.
@@ -70,6 +74,9 @@ type Machine struct {
 type Findings struct {
 	// Notes say what changes or stays behind, and Refusals what prevents a move.
 	Notes, Refusals []string
+	// Runs has a sentence for each service and plain container, and Data one for each of their mounts.
+	// Each says what there is now, and what becomes of it.
+	Runs, Data []string
 }
 
 func (f *Findings) note(format string, args ...any) {
@@ -128,8 +135,9 @@ func Make(in Input) Plan {
 	for _, services := range grouped(in) {
 		p.Groups = append(p.Groups, newGroup(in, services))
 	}
-	p.noteStaying(in)
-	p.noteContainers(in)
+	p.addStaying(in)
+	p.addContainers(in)
+	p.checkOptions(in)
 	return p
 }
 
@@ -139,10 +147,13 @@ func newGroup(in Input, services []swarm.Service) (g Group) {
 		g.Names = with(g.Names, unit(s.Spec))
 		g.Services = append(g.Services, Service{ID: s.ID, Spec: in.Docker.withNetworkNames(s.Spec), Nodes: in.Docker.nodesOf(s.ID, true)})
 		g.checkService(in, s)
+		g.addRunning(in, s)
 	}
 	slices.Sort(g.Names)
 	g.addVolumes(in)
 	g.checkJobs(in)
+	g.checkContainers(in)
+	g.addData(in)
 	return g
 }
 

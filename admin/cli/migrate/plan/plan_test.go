@@ -163,12 +163,12 @@ func TestSpecs_AreRewrittenForEachSide(t *testing.T) {
 	task.ContainerSpec.Secrets = []*swarm.SecretReference{{SecretName: "key", SecretID: "old"}}
 	g := Make(in).Groups[0]
 
-	returned, pin := g.ForDocker(g.Services[0])
-	if pin != "node.id==id-a" || !slices.Contains(returned.TaskTemplate.Placement.Constraints, pin) {
+	returned, pins := g.ForDocker(in.Docker, g.Services[0])
+	if fmt.Sprint(pins) != "[node.id==id-a]" || !slices.Contains(returned.TaskTemplate.Placement.Constraints, pins[0]) {
 		t.Errorf("the service returns with %q", returned.TaskTemplate.Placement.Constraints)
 	}
 	nodes := map[string]swarm.Node{"id-a": {ID: "A", Description: swarm.NodeDescription{Hostname: "first"}}, "id-b": {ID: "B"}}
-	now := ForSkep(in.Docker, Service{Spec: returned}, nodes, IDs{Secrets: map[string]string{"key": "new"}}, pin).TaskTemplate
+	now := ForSkep(in.Docker, Service{Spec: returned}, nodes, IDs{Secrets: map[string]string{"key": "new"}}, pins).TaskTemplate
 	got := fmt.Sprintln(now.Placement.Constraints, now.Networks[0].Target, now.ContainerSpec.Mounts[1].Source, now.ContainerSpec.Secrets[0].SecretID)
 	if want := "[node.id!=B node.hostname==first] net /run/skep.sock new\n"; got != want {
 		t.Errorf("got %swant %s", got, want)

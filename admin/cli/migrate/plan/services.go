@@ -44,11 +44,8 @@ func (g *Group) checkService(in Input, s swarm.Service) {
 	for _, m := range c.Mounts {
 		g.checkMount(in, name, m)
 	}
-	if ended, _ := in.Docker.ended(s); ended > 0 {
-		g.refuse("some tasks of service %s have ended, and would run again: wait for the others, or remove it", name)
-	}
-	if node := g.Services[len(g.Services)-1].held(in.Docker); node != "" {
-		g.note("service %s writes to a path of %s, and gets a constraint that keeps it there", name, in.Docker.Hostname(node))
+	if service := g.Services[len(g.Services)-1]; len(service.holds(in.Docker)) > 0 {
+		g.note("service %s %s %s, and gets constraints that keep it there", name, service.tie(), in.Docker.hostnames(service.Nodes))
 	}
 	g.checkEngineLabels(in, s.Spec)
 }
@@ -113,11 +110,14 @@ func (g *Group) checkMount(in Input, service string, m mount.Mount) {
 	case isDockerSocket(m):
 		g.note("service %s mounts %s in place of Docker's socket: change that in its stack file, too", service, skepSocket)
 	case writesToMachine(m) && in.remote():
-		g.leaves(in, service, m.Target, "data in "+m.Source+", which does not move to other machines", "Put it into a volume without options")
+		g.leaves(in, service, m.Target, "data in "+hostPath(m)+", which does not move to other machines", "Put it into a volume without options")
 	case m.Type == mount.TypeBind && in.remote():
 		g.note("service %s has a bind mount of %s, which does not move to other machines: provide it there before the move", service, m.Source)
-	case m.Type == mount.TypeBind && in.Docker.Root != "" && strings.HasPrefix(path.Clean(m.Source)+"/", in.Docker.Root+"/"):
-		g.note("service %s goes on mounting %s, which is Docker's", service, m.Source)
+	case in.Docker.owns(m) && writesToMachine(m):
+		g.leaves(in, service, m.Target, "data in "+hostPath(m)+", which goes with Docker's directory, and is not in Skep's copy of any volume",
+			"Mount a volume by its name, or a directory elsewhere")
+	case in.Docker.owns(m):
+		g.note("service %s goes on mounting %s, which is Docker's", service, hostPath(m))
 	case m.Type == mount.TypeVolume && m.Source == "":
 		g.leavesAnonymous(in, service, m.Target)
 	case m.Type == mount.TypeCluster, m.Type == mount.TypeImage, m.Type == mount.TypeNamedPipe:
@@ -144,8 +144,8 @@ func (g *Group) checkJobs(in Input) {
 type IDs struct{ Secrets, Configs map[string]string }
 
 // ForSkep returns the spec that a service has in Skep. nodes has Skep's node for each ID of Docker's.
-// The constraint pin, which a return has added, is left out.
-func ForSkep(d Docker, s Service, nodes map[string]swarm.Node, ids IDs, pin string) swarm.ServiceSpec {
+// The constraints pins, which a return has added, are left out.
+func ForSkep(d Docker, s Service, nodes map[string]swarm.Node, ids IDs, pins []string) swarm.ServiceSpec {
 	spec := clone(s.Spec)
 	task, c := &spec.TaskTemplate, spec.TaskTemplate.ContainerSpec
 	c.Image = cmp.Or(s.Image, c.Image)
@@ -161,12 +161,9 @@ func ForSkep(d Docker, s Service, nodes map[string]swarm.Node, ids IDs, pin stri
 		}
 	}
 	if p := task.Placement; p != nil {
-		p.Constraints = slices.DeleteFunc(p.Constraints, func(text string) bool { return text == pin })
+		p.Constraints = slices.DeleteFunc(p.Constraints, func(text string) bool { return slices.Contains(pins, text) })
 	}
-	if node := (Service{Spec: spec, Nodes: s.Nodes}).held(d); node != "" {
-		task.Placement = cmp.Or(task.Placement, &swarm.Placement{})
-		task.Placement.Constraints = append(task.Placement.Constraints, "node.id=="+node)
-	}
+	constrain(&spec, Service{Spec: spec, Nodes: s.Nodes}.holds(d))
 	if p := task.Placement; p != nil {
 		for i, text := range p.Constraints {
 			p.Constraints[i] = rewritten(d, text, nodes)
@@ -192,25 +189,30 @@ func rewritten(d Docker, constraint string, nodes map[string]swarm.Node) string 
 	return constraint
 }
 
-// ForDocker returns the spec with which a service returns, and the constraint that it has gained,
-// if any. Docker would otherwise start it on any node, with an empty or old volume or directory.
-func (g *Group) ForDocker(s Service) (spec swarm.ServiceSpec, pin string) {
-	spec = clone(s.Spec)
-	if node := s.bound(); node != "" {
-		pin = "node.id==" + node
-	}
+// ForDocker returns the spec with which a service returns, and the constraints that it has gained.
+// Docker would otherwise start it on any node, with an empty or old volume or directory.
+func (g *Group) ForDocker(d Docker, s Service) (spec swarm.ServiceSpec, pins []string) {
+	spec, pins = clone(s.Spec), s.holds(d)
 	for _, v := range g.Volumes {
 		if !v.PerNode && slices.Contains(v.Users, spec.Name) {
-			pin = "node.id==" + v.Node
+			pins = []string{"node.id==" + v.Node}
 		}
 	}
+	pins = constrain(&spec, pins)
+	return spec, pins
+}
+
+// constrain gives a spec constraints, and returns those that it did not have.
+func constrain(spec *swarm.ServiceSpec, constraints []string) (added []string) {
 	p := cmp.Or(spec.TaskTemplate.Placement, &swarm.Placement{})
-	if pin == "" || slices.Contains(p.Constraints, pin) {
-		return spec, ""
+	for _, text := range constraints {
+		if !slices.Contains(p.Constraints, text) {
+			added = append(added, text)
+			p.Constraints = append(p.Constraints, text)
+			spec.TaskTemplate.Placement = p
+		}
 	}
-	p.Constraints = append(p.Constraints, pin)
-	spec.TaskTemplate.Placement = p
-	return spec, pin
+	return added
 }
 
 func (d Docker) withNetworkNames(spec swarm.ServiceSpec) swarm.ServiceSpec {

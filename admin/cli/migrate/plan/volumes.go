@@ -22,11 +22,8 @@ type Volume struct {
 	PerNode, Shared bool
 }
 
-func namedVolumes(spec swarm.ServiceSpec) (all []mount.Mount) {
-	if c := spec.TaskTemplate.ContainerSpec; c != nil {
-		all = slices.Clone(c.Mounts)
-	}
-	return slices.DeleteFunc(all, func(m mount.Mount) bool { return m.Type != mount.TypeVolume || m.Source == "" })
+func namedVolumes(spec swarm.ServiceSpec) []mount.Mount {
+	return slices.DeleteFunc(slices.Clone(mountsOf(spec)), func(m mount.Mount) bool { return m.Type != mount.TypeVolume || m.Source == "" })
 }
 
 // VolumeNames returns the names of the volumes that services mount.
@@ -69,8 +66,9 @@ func (u *use) add(d Docker, s Service, m mount.Mount) {
 	}
 	u.declared = u.declared || len(driver.Options) > 0
 	u.bare = u.bare || len(driver.Options) == 0
-	u.global = u.global || s.Spec.Mode.Global != nil
-	u.replicated = u.replicated || s.Spec.Mode.Global == nil
+	global := s.Spec.Mode.Global != nil || s.Spec.Mode.GlobalJob != nil
+	u.global = u.global || global
+	u.replicated = u.replicated || !global
 	if !m.ReadOnly {
 		u.writers += concurrent(s.Spec)
 	}
@@ -95,12 +93,23 @@ func concurrent(spec swarm.ServiceSpec) uint64 {
 
 func (g *Group) addVolumes(in Input) {
 	uses := map[string]*use{}
+	add := func(s Service, m mount.Mount) {
+		if uses[m.Source] == nil {
+			uses[m.Source] = &use{name: m.Source, allowed: map[string][]string{}}
+		}
+		uses[m.Source].add(in.Docker, s, m)
+	}
 	for _, s := range g.Services {
 		for _, m := range namedVolumes(s.Spec) {
-			if uses[m.Source] == nil {
-				uses[m.Source] = &use{name: m.Source, allowed: map[string][]string{}}
+			add(s, m)
+		}
+	}
+	// The stack's next deployment creates its jobs in Skep, where they must find their data.
+	for _, s := range g.staying(in.Docker) {
+		for _, m := range namedVolumes(s.Spec) {
+			if in.takesAlong(s.Spec, m) {
+				add(Service{ID: s.ID, Spec: s.Spec}, m)
 			}
-			uses[m.Source].add(in.Docker, s, m)
 		}
 	}
 	for _, name := range sortedKeys(uses) {
@@ -166,8 +175,6 @@ func (g *Group) checkUsers(in Input, u *use, home string) {
 func (g *Group) checkDeclared(in Input, u *use) {
 	if in.remote() {
 		g.note("volume %s has options, so it is not copied: the new machines must reach its share, and a local path or disk does not move", u.name)
-	} else {
-		g.note("volume %s has options, so Skep mounts the same place and copies nothing", u.name)
 	}
 	for _, node := range u.running {
 		if m, _ := in.Skep.machine(node); m.Volumes[u.name].Plain {

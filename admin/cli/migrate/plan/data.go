@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package plan
+
+import (
+	"fmt"
+	"path"
+	"slices"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/machine"
+)
+
+func (f *Findings) data(owner, target, format string, args ...any) {
+	f.Data = with(f.Data, owner+":"+path.Clean(target)+" "+fmt.Sprintf(format, args...))
+}
+
+// addData says what becomes of each mount of the group's tasks.
+func (g *Group) addData(in Input) {
+	for _, s := range g.Services {
+		g.addMounts(in, s.Spec, g.Volumes)
+		// Only the containers show the volumes that an image declares.
+		in.eachContainer(func(_ swarm.Node, c machine.SurveyedContainer) {
+			for _, target := range sortedKeys(c.Volumes) {
+				inSpec := slices.ContainsFunc(mountsOf(s.Spec), func(m mount.Mount) bool { return path.Clean(m.Target) == path.Clean(target) })
+				if c.Service == s.Spec.Name && !inSpec {
+					g.data(c.Service, target, "%s", fate(in, mount.Mount{Type: mount.TypeVolume}, nil))
+					g.leavesAnonymous(in, c.Service, target)
+				}
+			}
+		})
+	}
+}
+
+func mountsOf(spec swarm.ServiceSpec) []mount.Mount {
+	if c := spec.TaskTemplate.ContainerSpec; c != nil {
+		return c.Mounts
+	}
+	return nil
+}
+
+func (f *Findings) addMounts(in Input, spec swarm.ServiceSpec, copies []Volume) {
+	for _, m := range mountsOf(spec) {
+		f.data(spec.Name, m.Target, "%s", fate(in, m, copies))
+	}
+}
+
+// fate says what a mount is, and what becomes of its data.
+func fate(in Input, m mount.Mount, copies []Volume) string {
+	stays := "which stays where it is, and is the same in Skep"
+	if in.remote() {
+		stays = "which stays on the old machines"
+	}
+	switch {
+	case isDockerSocket(m):
+		return "is Docker's socket, and becomes Skep's"
+	case m.Type == mount.TypeBind:
+		return "is the path " + m.Source + ", " + stays
+	case m.Type == mount.TypeTmpfs, optionsOf(m)["type"] == "tmpfs":
+		return "is in memory, and begins empty as after every restart"
+	case m.Type != mount.TypeVolume:
+		return "is a mount of the type " + string(m.Type) + ", which does not move"
+	case m.Source == "":
+		return "is an anonymous volume: Docker deletes it with its task, and Skep begins with an empty one"
+	case hostPath(m) != "":
+		return "is volume " + m.Source + " for " + hostPath(m) + ", " + stays
+	case len(optionsOf(m)) > 0:
+		return "is volume " + m.Source + " with options: Skep mounts the same place, and nothing is copied"
+	}
+	return "is volume " + m.Source + ", " + fateOfVolume(in, m.Source, copies)
+}
+
+func fateOfVolume(in Input, name string, copies []Volume) string {
+	var from []string
+	for _, v := range copies {
+		if v.Name == name {
+			from = append(from, v.Node)
+		}
+	}
+	others := slices.DeleteFunc(holders(in, name), func(node string) bool { return slices.Contains(from, node) })
+	switch {
+	case len(from) == 0 && in.Skep != nil && slices.Contains(in.Skep.Volumes, name):
+		return "which is not copied: Skep has a volume of that name"
+	case len(from) == 0:
+		return "which is not copied"
+	case len(others) > 0:
+		return "which is copied from " + in.Docker.hostnames(from) + ". What has that name on " + describe(in, name, others) + " stays in Docker"
+	}
+	return "which is copied from " + in.Docker.hostnames(from)
+}

@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package plan
+
+import (
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/object"
+)
+
+// Docker has placed each task once, and its directories and clients have been there since. The other
+// swarm's scheduler knows nothing of that, so constraints hold such a service on its machines.
+
+// hostPath returns the path or disk of the machine that a mount leads to, or "".
+func hostPath(m mount.Mount) string {
+	if m.Type == mount.TypeBind {
+		return path.Clean(m.Source)
+	}
+	if device := optionsOf(m)["device"]; strings.HasPrefix(device, "/") && !strings.HasPrefix(device, "//") { // a share names its host first
+		return path.Clean(device)
+	}
+	return ""
+}
+
+// optionsOf returns the options that a mount gives to the driver of its volume.
+func optionsOf(m mount.Mount) map[string]string {
+	if o := m.VolumeOptions; m.Type == mount.TypeVolume && o != nil && o.DriverConfig != nil {
+		return o.DriverConfig.Options
+	}
+	return nil
+}
+
+func below(file, dir string) bool { return strings.HasPrefix(file+"/", dir+"/") }
+
+// owns reports whether a mount leads into Docker's data directory.
+func (d Docker) owns(m mount.Mount) bool { return d.Root != "" && below(hostPath(m), d.Root) }
+
+// writesToMachine reports whether a mount may have data that is in no volume's directory.
+func writesToMachine(m mount.Mount) bool {
+	ofSystem := func(dir string) bool { return m.Type == mount.TypeBind && below(hostPath(m), dir) }
+	return !m.ReadOnly && hostPath(m) != "" && !slices.ContainsFunc(strings.Fields("/dev /proc /sys /run /var/run /etc/localtime /etc/timezone"), ofSystem)
+}
+
+// tie says what ties the tasks of a service to their machines, if anything does.
+func (s Service) tie() string {
+	c, e := s.Spec.TaskTemplate.ContainerSpec, s.Spec.EndpointSpec
+	ofMachine := func(p swarm.PortConfig) bool {
+		return p.PublishMode == swarm.PortConfigPublishModeHost && p.PublishedPort != 0
+	}
+	switch {
+	case c == nil || s.Spec.Mode.Replicated == nil:
+	case slices.ContainsFunc(c.Mounts, writesToMachine):
+		return "writes to a path of"
+	case e != nil && slices.ContainsFunc(e.Ports, ofMachine):
+		return "publishes a port only on"
+	}
+	return ""
+}
+
+// holds returns the constraints that keep a service where it is tied, if its own would let it leave.
+func (s Service) holds(d Docker) (constraints []string) {
+	homes := distinct(s.Nodes, nil)
+	if len(homes) == 0 || s.tie() == "" {
+		return nil
+	}
+	// Constraints have no "or", so several homes are named by the other nodes.
+	for _, node := range d.allowed(s.Spec) {
+		if !slices.Contains(homes, node) {
+			constraints = append(constraints, "node.id!="+node)
+		}
+	}
+	if len(homes) == 1 && len(constraints) > 0 {
+		return []string{"node.id==" + homes[0]}
+	}
+	return constraints
+}
+
+// allowed returns the IDs of the nodes that meet the constraints of a service.
+func (d Docker) allowed(spec swarm.ServiceSpec) (nodes []string) {
+	var constraints []object.Constraint
+	if p := spec.TaskTemplate.Placement; p != nil {
+		constraints, _ = object.ParseConstraints(p.Constraints) // checkSpec refuses wrong ones
+	}
+	for _, n := range d.Nodes {
+		if object.Match(constraints, &object.Node{Node: n}) {
+			nodes = append(nodes, n.ID)
+		}
+	}
+	return nodes
+}

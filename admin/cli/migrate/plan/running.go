@@ -1,0 +1,174 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package plan
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/machine"
+)
+
+// A move creates services from their specs. This file compares the specs with what really runs.
+
+func (f *Findings) run(format string, args ...any) {
+	f.Runs = with(f.Runs, fmt.Sprintf(format, args...))
+}
+
+// containers returns what Docker runs on a machine, and whether that is known.
+func (in Input) containers(node string) ([]machine.SurveyedContainer, bool) {
+	if m, ok := in.Skep.machine(node); ok {
+		return m.Docker, true
+	}
+	list, ok := in.Seen[node]
+	return list, ok
+}
+
+// eachContainer calls f for the containers of all machines.
+func (in Input) eachContainer(f func(n swarm.Node, c machine.SurveyedContainer)) {
+	for _, n := range in.Docker.Nodes {
+		list, _ := in.containers(n.ID)
+		for _, c := range list {
+			f(n, c)
+		}
+	}
+}
+
+func (in Input) hasPlain(name string) (found bool) {
+	in.eachContainer(func(_ swarm.Node, c machine.SurveyedContainer) { found = found || c.Service == "" && c.Name == name })
+	return found
+}
+
+// addRunning says what a service runs, and refuses it if Skep would run something else.
+func (g *Group) addRunning(in Input, s swarm.Service) {
+	name, nodes := s.Spec.Name, in.Docker.nodesOf(s.ID, true)
+	switch r := s.Spec.Mode.Replicated; {
+	case r != nil && r.Replicas != nil && *r.Replicas == 0:
+		g.run("%s is scaled to 0, and stays so in Skep", name)
+	case len(nodes) == 0:
+		g.run("%s has no running task: Skep tries to start it, and the move does not wait for it", name)
+	case r != nil && r.Replicas != nil && *r.Replicas > uint64(len(nodes)):
+		g.run("%s has %d of %d tasks, on %s: Skep starts all, and the move waits for %[2]d", name, len(nodes), *r.Replicas, in.Docker.hostnames(nodes))
+	case len(nodes) == 1:
+		g.run("%s has 1 task, on %s, and starts anew in Skep", name, in.Docker.hostnames(nodes))
+	default:
+		g.run("%s has %d tasks, on %s, and starts anew in Skep", name, len(nodes), in.Docker.hostnames(nodes))
+	}
+	if ended, _ := in.Docker.ended(s); ended > 0 {
+		g.starts(in, name, "some tasks of service "+name+" have ended, and would run again", "Wait for the others, remove the service")
+	}
+	if in.Docker.runsFormerSpec(s) {
+		g.starts(in, name, fmt.Sprintf("the update of service %s has not ended (%s), and Skep would run only the new version", name, s.UpdateStatus.State),
+			"Let it end, run docker service rollback "+name)
+	}
+	g.checkAvailability(in, Service{Spec: s.Spec, Nodes: nodes})
+}
+
+// starts notes that Skep will run something that Docker does not. That needs the user's word.
+func (g *Group) starts(in Input, service, what, instead string) {
+	if slices.Contains(in.Start, service) {
+		g.note("%s", what)
+	} else {
+		g.refuse("%s. %s, or accept that with --start %s", what, instead, service)
+	}
+}
+
+// runsFormerSpec reports whether an update or rollback has not replaced all containers of a service.
+func (d Docker) runsFormerSpec(s swarm.Service) bool {
+	if u := s.UpdateStatus; u == nil || u.State == swarm.UpdateStateCompleted || u.State == swarm.UpdateStateRollbackCompleted {
+		return false
+	}
+	return slices.ContainsFunc(d.Tasks, func(t swarm.Task) bool {
+		return t.ServiceID == s.ID && t.Status.State == swarm.TaskStateRunning && !reflect.DeepEqual(t.Spec.ContainerSpec, s.Spec.TaskTemplate.ContainerSpec)
+	})
+}
+
+// checkAvailability refuses a service that needs a node which takes no new task. A paused node keeps
+// the tasks that it has, but neither the move nor the way back could start them there again.
+func (g *Group) checkAvailability(in Input, s Service) {
+	elsewhere := slices.ContainsFunc(in.Docker.allowed(s.Spec), func(node string) bool { return in.closed(node) == "" })
+	free := elsewhere && s.Spec.Mode.Global == nil && s.tie() == "" && len(namedVolumes(s.Spec)) == 0
+	for _, node := range s.Nodes {
+		if command := in.closed(node); command != "" && !free {
+			g.refuse("service %s must start on %s, which takes no new tasks: run %s", s.Spec.Name, in.Docker.Hostname(node), command)
+		}
+	}
+}
+
+// closed returns the command that lets a machine take new tasks in both swarms, unless it does.
+func (in Input) closed(node string) string {
+	inactive := func(n swarm.Node) bool {
+		return n.Spec.Availability == swarm.NodeAvailabilityPause || n.Spec.Availability == swarm.NodeAvailabilityDrain
+	}
+	if slices.ContainsFunc(in.Docker.Nodes, func(n swarm.Node) bool { return n.ID == node && inactive(n) }) {
+		return "docker node update --availability active " + in.Docker.Hostname(node)
+	}
+	if m, _ := in.Skep.machine(node); inactive(m.Node) {
+		return "skep node update --availability active " + m.Node.Description.Hostname
+	}
+	return ""
+}
+
+// checkContainers refuses the group's paused containers, and the others that would lose something.
+func (g *Group) checkContainers(in Input) {
+	in.eachContainer(func(n swarm.Node, c machine.SurveyedContainer) {
+		host := n.Description.Hostname
+		if g.Has(c.Service) {
+			if c.Paused {
+				g.starts(in, c.Service, fmt.Sprintf("container %s on %s is paused, and would run in Skep", c.Name, host), "Unpause it, scale the service to 0")
+			}
+			return
+		}
+		for _, v := range g.Volumes {
+			if v.Node == n.ID && slices.Contains(slices.Collect(maps.Values(c.Volumes)), v.Name) {
+				g.refuse("container %s on %s has volume %s: stop it", c.Name, host, v.Name)
+			}
+		}
+		for _, network := range c.Networks {
+			if c.Service == "" && g.uses(in.Docker, network) {
+				g.losesServices(in, c.Name, host, network)
+			}
+		}
+	})
+}
+
+func (g *Group) losesServices(in Input, container, host, network string) {
+	what := fmt.Sprintf("container %s on %s stays in Docker, and loses the services on network %s", container, host, network)
+	if slices.Contains(in.Leave, container) {
+		g.note("%s", what)
+	} else {
+		g.refuse("%s. Make it a service, stop it, or accept that with --leave %s", what, container)
+	}
+}
+
+// uses reports whether a service of the group is on a network of the swarm.
+func (g *Group) uses(d Docker, network string) bool {
+	return !predefined(d.Network(network)) && slices.ContainsFunc(g.Services, func(s Service) bool {
+		return slices.ContainsFunc(s.Spec.TaskTemplate.Networks, func(t swarm.NetworkAttachmentConfig) bool { return t.Target == network })
+	})
+}
+
+// addContainers names the containers that are of no service, and the machines that may have more.
+func (p *Plan) addContainers(in Input) {
+	in.eachContainer(func(n swarm.Node, c machine.SurveyedContainer) {
+		if c.Service != "" {
+			return
+		}
+		p.run("container %s on %s is of no service, and stays in Docker", c.Name, n.Description.Hostname)
+		for _, target := range sortedKeys(c.Volumes) {
+			p.data(c.Name, target, "is volume %s, which stays in Docker", c.Volumes[target])
+		}
+	})
+	for _, t := range in.Docker.Tasks {
+		if _, known := in.containers(t.NodeID); known || t.ServiceID != "" || t.Status.State != swarm.TaskStateRunning {
+			continue
+		}
+		for _, a := range t.NetworksAttachments {
+			p.run("a plain container on %s stays in Docker, and loses the services on network %s", in.Docker.Hostname(t.NodeID), a.Network.Spec.Name)
+		}
+	}
+}
