@@ -13,3 +13,12 @@ func TestWarnings_NameGossipThatDoesNotRun(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestFind_DoesNotAdviseToStopDockerForGossip(t *testing.T) {
+	for _, p := range problems.Own(problems.Facts{Machine: problems.Machine{Gossip: "address already in use"}}) {
+		if p.Kind == problems.GossipOff && !strings.Contains(p.Hint, "stop") && strings.Contains(p.Hint, "dockerd, leave it running") {
+			return
+		}
+	}
+	t.Error("no problem says that dockerd may keep the port")
+}
