@@ -32,7 +32,7 @@ func (n *node) machine() problems.Machine {
 		Cgroups:   hostinfo.NoCgroups(),
 		Damaged:   n.dir.Damaged(),
 		Earlier:   n.dir.Glob(raftdir.EarlierPrefix + "*"),
-		System:    slices.Concat(n.flaws.Problems(), hostos.Problems(), addresses(n).Problems(), n.network.Proxy.Problems()),
+		System:    slices.Concat(n.flaws.Problems(), hostos.Problems(), addresses(n).Problems(), n.network.Proxy.Problems(), migrateProblems(n)),
 		Strays:    n.volumes.Strays(),
 		Diverged:  n.divergedVolumes(),
 		Lost:      slices.Concat(n.lost, n.containers.Warnings()),

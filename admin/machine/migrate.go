@@ -13,7 +13,7 @@ import (
 // The routes by which skep migrate reaches a node and the Docker daemon on its machine.
 const (
 	// MigrateSurveyPath returns a [Survey]. With the parameter "volume" it describes those volumes.
-	// With "remote" it leaves Docker out.
+	// With "remote" it leaves Docker out, and with "firewall" it tries the machine's firewall.
 	MigrateSurveyPath = "/skep/migrate/survey"
 	// MigrateImagePath returns Docker's image of the parameter "image" as an archive without tags.
 	MigrateImagePath = "/skep/migrate/image"
@@ -24,6 +24,8 @@ const (
 	MigrateCopyPath = "/skep/migrate/copy"
 	// MigrateFeedPath takes the other direction of the copy that has the parameter "feed".
 	MigrateFeedPath = "/skep/migrate/feed"
+	// MigrateProbePath takes a [MigrateProbe], and returns a [MigrateProbed].
+	MigrateProbePath = "/skep/migrate/probe"
 )
 
 // MigrateHelper is the path of this program in a container of Docker, where it runs a [MigrateErrand].
@@ -46,6 +48,18 @@ type Survey struct {
 	Volumes      map[string]SurveyedVolume
 	// Room is how many bytes the node's volumes may still take.
 	Room int64
+	// Copies are those that the node has made of Docker's volumes.
+	Copies []SurveyedCopy
+	// Firewall says how the machine's firewall blocks the node's containers, and how to open it.
+	Firewall string
+}
+
+// SurveyedCopy is the copy of a volume of Docker's.
+type SurveyedCopy struct {
+	// Origin is the ID of the machine in Docker's swarm that it came from. Earlier versions did not record it.
+	Name, Origin string
+	// Placed is set if it has become a volume, so that only its records are left.
+	Placed bool
 }
 
 // SurveyedContainer is a container of either engine.
@@ -86,7 +100,13 @@ const (
 	MigrateSwap MigrateAction = "swap"
 	// MigrateDrop removes the node's local volume after the swap.
 	MigrateDrop MigrateAction = "drop"
-	// MigrateTidy removes the copies that were never placed.
+	// MigrateWritten reports whether the node's volume has changed since it was placed.
+	MigrateWritten MigrateAction = "written"
+	// MigrateReport replaces the moves that the node reports as unfinished.
+	MigrateReport MigrateAction = "report"
+	// MigrateDiscard removes the copy of one volume, or the records of one that was placed.
+	MigrateDiscard MigrateAction = "discard"
+	// MigrateTidy removes all copies that were never placed. Only the commands of earlier versions ask for it.
 	MigrateTidy MigrateAction = "tidy"
 	// MigrateValues has a helper read an unlock key, and write the secrets and logins, both as JSON.
 	MigrateValues MigrateAction = "values"
@@ -106,6 +126,18 @@ type MigrateStep struct {
 	Last bool
 	// Image is pulled with Login, which is encoded like the header X-Registry-Auth.
 	Image, Login string
+	Unfinished   []UnfinishedMove `json:",omitempty"`
+}
+
+// UnfinishedMove is a group that is on its way between the swarms, as skep status shows it.
+type UnfinishedMove struct {
+	// Group has the names of its stacks and services, and State says how far it has got.
+	Group, State string
+	// Newest is the engine that has its newest data.
+	Newest string
+	// Next is the command that goes on, and Back the one that returns, if that is another.
+	// Both must run on the machine Host, which has the journal.
+	Next, Back, Host string
 }
 
 // MigrateResult is the outcome of a step. The error is in the body, because the reply's header is
@@ -114,6 +146,7 @@ type MigrateResult struct {
 	Error string
 	// Size is that of the volume, and Sent the part of it that was copied, in bytes.
 	Size, Sent int64
+	Written    bool `json:",omitempty"`
 }
 
 // KeptVolume returns the name of Docker's volume that keeps the data which a return replaces.

@@ -55,6 +55,7 @@ const (
 	MachineFault         Kind = "machine-fault"
 	RecoveryKeyUnfetched Kind = "recovery-key-unfetched"
 	PullFailed           Kind = "pull-failed"
+	MigrationUnfinished  Kind = "migration-unfinished"
 
 	// Networks.
 	FirewallBlocks  Kind = "firewall-blocks"

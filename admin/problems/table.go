@@ -63,6 +63,7 @@ func kindsOfMachines() []Definition {
 		{MachineFault, Warning, OfNode, "%s: %s"},
 		{RecoveryKeyUnfetched, Warning, OfNode, "nobody has fetched the recovery key of the data partition: without it, a new mainboard or TPM means that the data is lost"},
 		{PullFailed, Warning, OfImage, "image {} could not be pulled at %s: %s"},
+		{MigrationUnfinished, Warning, OfNode, "the migration of %s is half done: %s"},
 
 		// Networks.
 		{FirewallBlocks, Warning, OfNode, "%s"},

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"path/filepath"
 	"sync"
 
 	"github.com/moby/moby/api/pkg/authconfig"
@@ -37,10 +38,16 @@ type API struct {
 	Volumes *volumes.Store
 	// Containers lists all containers of the node.
 	Containers func(context.Context) ([]container.Summary, error)
-	Pull       func(ctx context.Context, ref, platform string, auth *registry.AuthConfig, progress func(jsonstream.Message)) error
+	// Inspect describes one of them.
+	Inspect func(ctx context.Context, id string) (container.InspectResponse, error)
+	// Firewall returns the text for [machine.Survey.Firewall].
+	Firewall func(context.Context) (string, error)
+	Pull     func(ctx context.Context, ref, platform string, auth *registry.AuthConfig, progress func(jsonstream.Message)) error
 
 	// mu makes a step wait for that of a client that was killed.
 	mu sync.Mutex
+	// probing lets one probe run at a time, because all stand-ins have the same address.
+	probing sync.Mutex
 	// feeds has the *io.PipeWriter of each copy from or to another machine, by the name that its client chose.
 	feeds sync.Map
 }
@@ -53,6 +60,7 @@ func (a *API) Routes() []machine.Route {
 		{Pattern: "POST " + machine.MigrateStepPath, Role: admin.Admin, Callers: machine.Trusted, Audited: true, Handle: a.serveStep},
 		{Pattern: "POST " + machine.MigrateCopyPath, Role: admin.Admin, Callers: machine.Trusted, Audited: true, Handle: a.serveCopy},
 		{Pattern: "POST " + machine.MigrateFeedPath, Role: admin.Admin, Callers: machine.Trusted, Audited: true, Stream: true, Handle: a.serveFeed},
+		{Pattern: "POST " + machine.MigrateProbePath, Role: admin.Admin, Callers: machine.Trusted, Audited: true, Handle: a.serveProbe},
 	}
 }
 
@@ -67,10 +75,14 @@ func (a *API) serveSurvey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	s := machine.Survey{Skep: machine.ActiveContainers(own)}
+	if r.URL.Query().Has("firewall") {
+		// If the firewall cannot be tried, the checks after the move still find what it blocks.
+		s.Firewall, _ = a.Firewall(r.Context())
+	}
 	if err = begin(w, "application/json"); err != nil {
 		return err
 	}
-	s := machine.Survey{Skep: machine.ActiveContainers(own)}
 	if err = a.surveyOwn(r.Context(), &s, r.URL.Query()["volume"]); err == nil && !r.URL.Query().Has("remote") {
 		err = a.surveyDocker(r.Context(), &s)
 	}
@@ -120,10 +132,13 @@ func (a *API) do(ctx context.Context, step machine.MigrateStep, peer io.ReadWrit
 	if step.Action == machine.MigratePull {
 		return result, a.pull(ctx, step)
 	}
+	if step.Action == machine.MigrateReport {
+		return result, a.report(step.Unfinished)
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if step.Action == machine.MigrateTidy {
-		return result, a.tidy()
+		return result, removeTree(a.Dir)
 	}
 	if !volumes.ValidName(step.Volume) || step.Round == "" || !volumes.ValidName(machine.KeptVolume(step.Volume, step.Round)) {
 		return result, fmt.Errorf("volume %.300q in round %.30q: want the name of a volume, and letters or digits", step.Volume, step.Round)
@@ -176,6 +191,11 @@ func (j *job) run(ctx context.Context) (result machine.MigrateResult, err error)
 		return result, j.swap(ctx)
 	case machine.MigrateDrop:
 		return result, j.drop(ctx)
+	case machine.MigrateWritten:
+		result.Written, err = j.written(ctx)
+		return result, err
+	case machine.MigrateDiscard:
+		return result, removeTree(filepath.Dir(j.staged(j.Volume)))
 	default:
 		return result, fmt.Errorf("unknown action %.30q: update this node", j.Action)
 	}

@@ -89,6 +89,7 @@ func (a *API) surveyOwn(ctx context.Context, s *machine.Survey, names []string) 
 			s.Volumes[name] = machine.SurveyedVolume{InSkep: a.has(ctx, name), Copied: copied.Size}
 		}
 	}
+	s.Copies = a.copies()
 	s.Room, err = treesync.Room(a.Volumes.Dir())
 	return err
 }

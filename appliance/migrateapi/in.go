@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/moby/moby/api/types/volume"
 	"golang.org/x/sys/unix"
@@ -22,6 +23,9 @@ import (
 // staged returns the directory of a volume's copy until it is placed.
 func (a *API) staged(name string) string { return filepath.Join(a.Dir, name, "data") }
 
+// originOf returns the file with the ID of the machine that a copy is from.
+func (a *API) originOf(name string) string { return filepath.Join(a.Dir, name, "origin") }
+
 func (j *job) copyIn(ctx context.Context) (result machine.MigrateResult, err error) {
 	if j.has(ctx, j.Volume) {
 		return result, errors.New("this node has a volume of that name already: remove it if you don't need its data")
@@ -31,6 +35,9 @@ func (j *job) copyIn(ctx context.Context) (result machine.MigrateResult, err err
 		return result, err
 	}
 	if err = checkOneFileSystem(filepath.Dir(to), j.Volumes.Dir()); err != nil {
+		return result, err
+	}
+	if err = durable.ReplaceFile(j.originOf(j.Volume), []byte(j.DockerNode), 0o600); err != nil {
 		return result, err
 	}
 	if j.Remote {
@@ -64,14 +71,54 @@ func (j *job) place(ctx context.Context) error {
 	return errors.Join(durable.SyncDir(filepath.Dir(to)), durable.SyncDir(j.Volumes.Dir()), durable.SyncDir(filepath.Dir(from)))
 }
 
-func (a *API) tidy() error {
-	if _, err := os.Lstat(a.Dir); errors.Is(err, fs.ErrNotExist) {
+// written reports whether anything in the node's volume has changed since place renamed it there.
+func (j *job) written(ctx context.Context) (written bool, err error) {
+	root := j.Volumes.Path(j.Volume)
+	// The rename was the last change of the directory that had the copy.
+	former, err := os.Stat(filepath.Dir(j.staged(j.Volume)))
+	if err != nil {
+		return false, err
+	}
+	err = filepath.WalkDir(root, func(path string, _ fs.DirEntry, failed error) error {
+		var s unix.Stat_t
+		if failed = cmp.Or(failed, ctx.Err(), unix.Lstat(path, &s)); failed != nil {
+			return failed
+		}
+		// Programs can set the time of modification, but not that of change. The root has that of the rename.
+		changed := s.Ctim
+		if path == root {
+			changed = s.Mtim
+		}
+		if written = time.Unix(changed.Unix()).After(former.ModTime()); written {
+			return fs.SkipAll
+		}
+		return nil
+	})
+	return written, err
+}
+
+// copies lists the copies, and the records of those that were placed.
+func (a *API) copies() (list []machine.SurveyedCopy) {
+	entries, _ := os.ReadDir(a.Dir) // there may be none
+	for _, e := range entries {
+		if volumes.ValidName(e.Name()) {
+			origin, _ := os.ReadFile(a.originOf(e.Name()))
+			_, err := os.Lstat(a.staged(e.Name()))
+			list = append(list, machine.SurveyedCopy{Name: e.Name(), Origin: string(origin), Placed: errors.Is(err, fs.ErrNotExist)})
+		}
+	}
+	return list
+}
+
+// removeTree removes copies. The client has checked that Docker still has their data.
+func removeTree(dir string) error {
+	if _, err := os.Lstat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err := volumes.UnmountedBelow(a.Dir); err != nil {
+	if err := volumes.UnmountedBelow(dir); err != nil {
 		return err
 	}
-	return os.RemoveAll(a.Dir)
+	return os.RemoveAll(dir)
 }
 
 // checkWhole fails unless dir is the last copy of a round.

@@ -3,6 +3,7 @@ package migrateapi
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -12,12 +13,14 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/api/types/system"
 	"github.com/moby/moby/api/types/volume"
+	"golang.org/x/sys/unix"
 
 	"skep/admin/machine"
 	"skep/exec/volumes"
@@ -139,6 +142,74 @@ func TestSteps_TakeNoPathAndNoOtherMachine(t *testing.T) {
 		step.Action = machine.MigrateCopyIn
 		if _, err := f.do(t.Context(), step, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %s", err, want)
+		}
+	}
+}
+
+func TestWritten_SeesEveryChangeSinceTheCopyWasPlaced(t *testing.T) {
+	for name, change := range map[string]func(dir string) error{
+		"a write":   func(dir string) error { return os.WriteFile(filepath.Join(dir, "file"), []byte("new"), 0o600) },
+		"a removal": func(dir string) error { return os.Remove(filepath.Join(dir, "file")) },
+		"an old time": func(dir string) error {
+			return os.Chtimes(filepath.Join(dir, "file"), time.Unix(1, 0), time.Unix(1, 0))
+		},
+	} {
+		f := newFixture(t)
+		written := func() bool {
+			result, err := f.do(t.Context(), machine.MigrateStep{Action: machine.MigrateWritten, DockerNode: "n1", Volume: "pg", Round: "r1"}, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return result.Written
+		}
+		f.step(machine.MigrateCopyIn, "r1", "")
+		f.step(machine.MigratePlace, "r1", "")
+		if written() {
+			t.Fatal("a volume that nobody has touched counts as written")
+		}
+		awaitTick(t, filepath.Dir(f.staged("pg")))
+		if err := change(f.Volumes.Path("pg")); err != nil || !written() {
+			t.Errorf("%s is not seen (%v)", name, err)
+		}
+	}
+}
+
+// awaitTick returns when the coarse clock of files has passed the last change of one.
+func awaitTick(t *testing.T, file string) {
+	t.Helper()
+	was, err := os.Stat(file)
+	for now := (unix.Timespec{}); err == nil && !time.Unix(now.Unix()).After(was.ModTime()); {
+		err = unix.ClockGettime(unix.CLOCK_REALTIME_COARSE, &now)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestDiscard_RemovesOneCopyAndNoVolume(t *testing.T) {
+	f := newFixture(t)
+	f.write(f.staged("other"), "only here")
+	f.step(machine.MigrateCopyIn, "r1", "")
+	f.step(machine.MigratePlace, "r1", "")
+	if got := fmt.Sprint(f.copies()); got != "[{other  false} {pg n1 true}]" {
+		t.Errorf("got the copies %s", got)
+	}
+	f.step(machine.MigrateDiscard, "r1", "")
+	f.want(f.Volumes.Path("pg"), "old")
+	if got := fmt.Sprint(f.copies()); got != "[{other  false}]" {
+		t.Errorf("left are %s", got)
+	}
+}
+
+func TestProblems_LastUntilTheCommandReportsNone(t *testing.T) {
+	f := newFixture(t)
+	for _, moves := range [][]machine.UnfinishedMove{{{Group: "shop", Next: "skep migrate move shop", Host: "mgr1"}}, nil} {
+		if _, err := f.do(t.Context(), machine.MigrateStep{Action: machine.MigrateReport, Unfinished: moves}, nil); err != nil {
+			t.Fatal(err)
+		}
+		got := Problems(f.Dir)
+		if len(got) != len(moves) || len(got) > 0 && !strings.HasPrefix(got[0].Hint, "on mgr1: skep migrate move shop") || len(f.copies()) > 0 {
+			t.Errorf("for %v: got %+v", moves, got)
 		}
 	}
 }

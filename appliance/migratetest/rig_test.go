@@ -28,14 +28,14 @@ var enabled = flag.Bool("migrate", false, "run the tests of skep migrate with do
 
 // runDockerd listens where Docker does, in the machine's own /run. The machine also gets its own
 // /var/lib, for the journal, and its own /opt, which the daemon writes to. Forwarding is off
-// before it starts, as after a boot, so it sets the policy of FORWARD to DROP.
+// before it starts, as after a boot, so it sets the policy of FORWARD to DROP. $3 may have another iptables.
 const runDockerd = `
 [ "$(readlink -f /var/run)" = /run ] && [ ! -e /run/docker.sock ]
 mount -t tmpfs tmpfs /opt
 mount -t tmpfs tmpfs /var/lib
 echo 0 >/proc/sys/net/ipv4/ip_forward
 echo '{"deprecated-key-path": "'$1/key.json'"}' >"$1/daemon.json"
-PATH=$SKEP_DOCKERD_PATH exec dockerd --config-file "$1/daemon.json" --data-root "$1/docker" --insecure-registry "$2" \
+PATH=$3:$SKEP_DOCKERD_PATH exec dockerd --config-file "$1/daemon.json" --data-root "$1/docker" --insecure-registry "$2" \
 	-H unix:///run/docker.sock -H "unix://$1/docker.sock" >"$1/dockerd.log" 2>&1`
 
 // rig is machines that are a swarm of Docker, and a machine beside them for clients and a registry.
@@ -49,16 +49,23 @@ type rig struct {
 	serving atomic.Pointer[[]*nodetest.Node]
 	// dir has the programs docker and skep, and is where commands run.
 	dir, registry string
+	// boot is what each machine runs before dockerd.
+	boot string
 }
 
 func newRig(tb testing.TB, names ...string) *rig {
+	tb.Helper()
+	return newBootedRig(tb, "", names...)
+}
+
+func newBootedRig(tb testing.TB, boot string, names ...string) *rig {
 	tb.Helper()
 	if _, test := tb.(*testing.T); test && !*enabled || os.Getenv("SKEP_DOCKERD_PATH") == "" {
 		needs.Extra(tb, "needs -migrate and dockerd: run make test-migrate")
 	}
 	docker, err := exec.Command("../../packaging/scripts/docker-cli").Output()
 	must(tb, err)
-	r := &rig{tb: tb, dir: tb.TempDir(), Swarm: nodetest.NewSwarm(tb, nodetest.Binary(tb), strings.TrimSpace(string(docker)))}
+	r := &rig{tb: tb, boot: boot, dir: tb.TempDir(), Swarm: nodetest.NewSwarm(tb, nodetest.Binary(tb), strings.TrimSpace(string(docker)))}
 	must(tb, os.Symlink(nodetest.Binary(tb), filepath.Join(r.dir, "skep")))
 	must(tb, os.Symlink(r.Docker, filepath.Join(r.dir, "docker")))
 	r.outside = r.Add(tb, "outside", "")
@@ -89,7 +96,10 @@ func (r *rig) addNode(name string) *nodetest.Node {
 
 func (r *rig) addMachine(name string) *nodetest.Node {
 	n := r.addNode(name)
-	daemon := n.Command("/bin/sh", "-ec", runDockerd, "sh", n.Dir, r.registry)
+	if r.boot != "" {
+		r.run(n, r.boot)
+	}
+	daemon := n.Command("/bin/sh", "-ec", runDockerd, "sh", n.Dir, r.registry, r.dir)
 	must(r.tb, n.Do(daemon.Start))
 	go func() { _ = daemon.Wait() }() // it ends with the machine
 	r.eventually(n, "docker version")
@@ -133,11 +143,24 @@ func (r *rig) run(n *nodetest.Node, line string) string {
 	return out
 }
 
-// refused runs a command on the manager that must fail with a text.
-func (r *rig) refused(line, text string) {
+// refused runs a command on the manager that must fail with some texts.
+func (r *rig) refused(line string, texts ...string) string {
 	r.tb.Helper()
-	if out, err := r.try(r.manager, line); err == nil || !strings.Contains(out, text) {
-		r.tb.Fatalf("%s: want an error with %q, got %v:\n%s", line, text, err, out)
+	out, err := r.try(r.manager, line)
+	r.tb.Logf("%s# %s\n%s", r.manager.Name, line, out)
+	if err == nil {
+		r.tb.Fatalf("%s: want an error", line)
+	}
+	r.has(out, texts...)
+	return out
+}
+
+func (r *rig) has(out string, texts ...string) {
+	r.tb.Helper()
+	for _, text := range texts {
+		if !strings.Contains(out, text) {
+			r.tb.Fatalf("want %q in:\n%s", text, out)
+		}
 	}
 }
 

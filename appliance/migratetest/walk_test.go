@@ -24,6 +24,7 @@ func TestWalk_TheManualMovesAStackAndLosesNoRow(t *testing.T) {
 	move := page.Take("migrate move")
 	r.killedAt(move, func(line string) bool { return strings.HasPrefix(line, "Copying the last") })
 	r.refused("skep migrate finish", "first run skep migrate move shop")
+	r.has(r.run(r.manager, "skep status || :"), "the migration of shop is half done", "Docker has the newest data", "on mgr1: skep migrate move shop")
 	r.run(r.manager, "skep migrate back shop") // Skep has not run it yet
 	s.verify(2)
 

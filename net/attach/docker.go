@@ -111,6 +111,15 @@ func guestRules(own, devices []string) (rules []nft.Rule) {
 	return rules
 }
 
+// FirewallNow is [Attach.Firewall] without an earlier result, for a user who has just changed the
+// rules. Nothing tells when those of iptables-legacy change.
+func (a *Attach) FirewallNow(ctx context.Context) (problem string, err error) {
+	a.probing.Lock()
+	a.lastProbe = probeResult{}
+	a.probing.Unlock()
+	return a.Firewall(ctx)
+}
+
 // leave removes the node's chain.
 func (g guest) leave(c *nft.Conn) error {
 	for _, family := range []nft.Family{nft.IPv4, nft.IPv6} {

@@ -2,9 +2,11 @@ package migrate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
@@ -22,23 +24,24 @@ func (s *session) back(ctx context.Context, names []string) error {
 	if err := checkNames("back", &e.Group, names); err != nil {
 		return err
 	}
+	return s.goBack(ctx, e)
+}
+
+func (s *session) goBack(ctx context.Context, e *entry) error {
 	if err := s.turn(ctx, e); err != nil {
 		return err
 	}
-	err := s.walk(ctx, e, []stage{
-		{abandoning, s.abandonMove, abandoning},
-		{returning, s.leave, swapping},
-		{swapping, s.swap, restarting},
-		{restarting, s.restart, restarting},
-	})
-	if err != nil {
-		return fmt.Errorf("%w\nRun this command again to go on", err)
+	if err := s.walk(ctx, e); err != nil {
+		return fmt.Errorf("%w\n%s has the newest data. To go on, run: %s", err, e.stage().newest, s.command("back", e))
 	}
-	s.journal.Moves = slices.DeleteFunc(s.journal.Moves, func(o *entry) bool { return o == e })
-	if err = s.journal.save(); err == nil {
-		s.say("%s runs in Docker.", title(&e.Group))
+	for _, text := range e.Added {
+		s.say("  note:     %s", text)
 	}
-	return err
+	if err := s.proveReturn(ctx, e); err != nil {
+		return fmt.Errorf("%s is back in Docker with its data, but does not answer as it did: %w", title(&e.Group), err)
+	}
+	s.say("%s runs in Docker.", title(&e.Group))
+	return nil
 }
 
 // checkInDocker lets a return that was complete be repeated.
@@ -54,14 +57,19 @@ func (s *session) checkInDocker(ctx context.Context, name string) error {
 	return nil
 }
 
-// turn begins a return. If Skep may have written, it first copies the volumes while the services run.
+// turn begins a return, unless one is under way.
 func (s *session) turn(ctx context.Context, e *entry) error {
-	if e.Phase == stopping || e.Phase == placing {
-		return s.journal.enter(e, abandoning)
-	}
-	if e.Phase != starting && e.Phase != moved {
+	now := e.stage()
+	if now.verb == "back" {
 		return nil
 	}
+	if now.newest == nameOfDocker {
+		if now.phase == placing && len(e.Volumes) > 0 {
+			e.Added = []string{"Skep may keep unused copies of the volumes, which the next move asks you to remove"}
+		}
+		return s.enter(ctx, e, now.back)
+	}
+	// Skep's data returns. Most of it is copied while the services still run.
 	st, err := s.reread(ctx)
 	if err != nil {
 		return err
@@ -73,7 +81,30 @@ func (s *session) turn(ctx context.Context, e *entry) error {
 	if err = s.eachVolume(ctx, st, &e.Group, machine.MigrateStep{Action: machine.MigrateCopyOut, Round: e.Round}); err != nil {
 		return err
 	}
-	return s.journal.enter(e, returning)
+	present, err := s.readPresent(ctx)
+	if err != nil {
+		return err
+	}
+	e.Added = e.Since(present)
+	return s.enter(ctx, e, now.back)
+}
+
+func (s *session) readPresent(ctx context.Context) (plan.Present, error) {
+	services, servicesErr := s.skep.services(ctx)
+	networks, networksErr := s.skep.NetworkList(ctx, client.NetworkListOptions{})
+	secrets, secretsErr := s.skep.SecretList(ctx, client.SecretListOptions{})
+	configs, configsErr := s.skep.ConfigList(ctx, client.ConfigListOptions{})
+	p := plan.Present{Services: services, Networks: map[string]string{}, Created: map[string]time.Time{}}
+	for _, n := range networks.Items {
+		p.Networks[n.ID] = n.Name
+	}
+	for _, o := range secrets.Items {
+		p.Created[o.ID] = o.CreatedAt
+	}
+	for _, o := range configs.Items {
+		p.Created[o.ID] = o.CreatedAt
+	}
+	return p, errors.Join(servicesErr, networksErr, secretsErr, configsErr)
 }
 
 // checkReturn fails if Docker could not take the services, or would not get the present data.
@@ -114,6 +145,7 @@ func checkHome(st *state, e *entry, v plan.Volume, list []volumeview.Volume) err
 	return nil
 }
 
+// leave stops the group in Skep, and makes the last copy.
 func (s *session) leave(ctx context.Context, st *state, e *entry) error {
 	s.say("Removing the services from Skep")
 	there, err := s.skep.services(ctx)
@@ -136,6 +168,7 @@ func (s *session) leave(ctx context.Context, st *state, e *entry) error {
 	return s.eachVolume(ctx, st, &e.Group, machine.MigrateStep{Action: machine.MigrateCopyOut, Round: e.Round, Last: true})
 }
 
+// swap gives Docker's volumes the data of the last copy, and keeps what they had as other volumes.
 func (s *session) swap(ctx context.Context, st *state, e *entry) error {
 	s.say("Making the copies volumes of Docker")
 	if err := s.skep.checkAbsent(ctx, &e.Group); err != nil {
@@ -144,6 +177,7 @@ func (s *session) swap(ctx context.Context, st *state, e *entry) error {
 	return s.eachVolume(ctx, st, &e.Group, machine.MigrateStep{Action: machine.MigrateSwap, Round: e.Round})
 }
 
+// restart removes Skep's volumes only after Docker's tasks run on their data.
 func (s *session) restart(ctx context.Context, st *state, e *entry) error {
 	if err := s.recreate(ctx, st, e); err != nil {
 		return err
@@ -183,6 +217,7 @@ func (s *session) abandonMove(ctx context.Context, st *state, e *entry) error {
 	if err != nil {
 		return err
 	}
+	// The move may have been interrupted before it had removed all services. Those that are left run on.
 	gone := plan.Group{Services: slices.DeleteFunc(slices.Clone(e.Services), func(o plan.Service) bool { return there[o.Spec.Name].ID != "" })}
 	s.say("Waiting for Docker's containers to stop")
 	if err = s.awaitStopped(ctx, st, s.docker, &gone); err != nil {
@@ -200,7 +235,8 @@ func (s *session) recreate(ctx context.Context, st *state, e *entry) error {
 	for _, service := range e.Services {
 		spec, pins := e.ForDocker(st.Docker, service)
 		if len(pins) > 0 {
-			s.journal.Pins[spec.Name] = strings.Join(pins, " ")
+			all := slices.Concat(strings.Fields(s.journal.Pins[spec.Name]), pins) // the spec may have those of an earlier return
+			s.journal.Pins[spec.Name] = strings.Join(slices.Compact(slices.Sorted(slices.Values(all))), " ")
 			s.say("  %s gets the constraint %s, to stay with its data and ports", spec.Name, strings.Join(pins, " and "))
 		}
 		specs = append(specs, spec)

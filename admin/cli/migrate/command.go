@@ -20,12 +20,18 @@ import (
 	"skep/admin/cli/migrate/far"
 )
 
+const (
+	defaultFrom    = "unix:///var/run/docker.sock"
+	defaultJournal = "/var/lib/skep-migrate"
+	defaultTimeout = 5 * time.Minute
+)
+
 // options are the flags of all commands.
 type options struct {
-	from, journalDir    string
-	homes, targets, via map[string]string
-	left, started       []string
-	timeout             time.Duration
+	from, journalDir         string
+	homes, targets, via      map[string]string
+	left, started, unchecked []string
+	timeout                  time.Duration
 }
 
 // session is one run of a command.
@@ -35,6 +41,8 @@ type session struct {
 	docker, skep engine
 	// journal is nil in a command that only reads.
 	journal *journal
+	// manager is the ID of the node of Skep that a command with a journal talks to.
+	manager string
 	// far has the machines of Docker by their IDs. It is empty if Skep runs on the same ones.
 	far map[string]*far.Docker
 }
@@ -70,18 +78,19 @@ func subcommand(cli command.Cli, use, short string, run func(*session, context.C
 	}
 	flags.StringToStringVar(&o.targets, "node", nil, "OLD=NEW: the node that takes over from a machine of the old swarm, in a move to other machines")
 	flags.StringToStringVar(&o.via, "via", nil, "OLD=CONTEXT: the context of an old machine, if that does not have its host name")
-	flags.StringVar(&o.from, "from", "unix:///var/run/docker.sock", "A manager of the old swarm: a socket, or the name of a context")
+	flags.StringVar(&o.from, "from", defaultFrom, "A manager of the old swarm: a socket, or the name of a context")
 	if name != "plan" {
-		flags.StringVar(&o.journalDir, "journal", "/var/lib/skep-migrate", "Directory of the journal, which an interrupted command and the way back need")
+		flags.StringVar(&o.journalDir, "journal", defaultJournal, "Directory of the journal, which an interrupted command and the way back need")
 	}
 	if name == "plan" || name == "prepare" || name == "move" {
 		flags.StringToStringVar(&o.homes, "volume", nil, "VOLUME=NODE: the node with the right data, if several have the volume")
 		flags.StringArrayVar(&o.left, "leave", nil, "SERVICE:PATH or CONTAINER: do without this data or this plain container, which does not move")
 		flags.StringArrayVar(&o.started, "start", nil, "SERVICE: start all its tasks from its spec, although some are paused, have ended, or have not been updated")
+		flags.StringSliceVar(&o.unchecked, "unchecked", nil, "STACK or SERVICE: move it although its ports, traffic or health would not be as before")
 	}
 	if name == "move" || name == "back" {
 		cmd.Args = dockercli.RequiresMinArgs(1)
-		flags.DurationVar(&o.timeout, "timeout", 5*time.Minute, "How long to wait for the services to stop, and to run")
+		flags.DurationVar(&o.timeout, "timeout", defaultTimeout, "How long to wait for the services to stop, and to run and answer")
 	}
 	return cmd
 }
@@ -93,12 +102,16 @@ func (o options) open(ctx context.Context, cli command.Cli, writes bool, run fun
 		return fmt.Errorf("--from %s: %w", o.from, err)
 	}
 	defer func() { _ = from.Close() }()
-	s := &session{options: o, out: cli.Out(), docker: engine{from, "Docker"}, skep: engine{cli.Client(), "Skep"}}
+	s := &session{options: o, out: cli.Out(), docker: engine{from, nameOfDocker}, skep: engine{cli.Client(), nameOfSkep}}
 	if writes {
 		if err = s.openJournal(ctx); err != nil {
 			return err
 		}
 		defer s.journal.close()
+		// The last command may have been killed between writing the journal and telling the node.
+		if err = s.report(ctx); err != nil {
+			return err
+		}
 	}
 	if err = s.openFar(ctx, cli); err != nil {
 		return err

@@ -36,9 +36,9 @@ func (e engine) manager(ctx context.Context) (system.Info, error) {
 	}
 	_, err = e.volumes(ctx)
 	switch isDocker := errors.Is(err, api.ErrNoRoute); {
-	case isDocker && e.name == "Docker":
+	case isDocker && e.name == nameOfDocker:
 		return info.Info, nil
-	case isDocker, err == nil && e.name == "Docker":
+	case isDocker, err == nil && e.name == nameOfDocker:
 		return info.Info, fmt.Errorf("the server at %s is not %s: --from names Docker, and --host or DOCKER_HOST names Skep", e.DaemonHost(), e.name)
 	}
 	return info.Info, err
@@ -102,16 +102,20 @@ func (e engine) lagging(ctx context.Context, g *plan.Group) (string, error) {
 		return "", err
 	}
 	tasks, err := e.TaskList(ctx, client.TaskListOptions{})
+	return lagging(g, there, tasks.Items), err
+}
+
+func lagging(g *plan.Group, there map[string]swarm.Service, tasks []swarm.Task) string {
 	for _, s := range g.Services {
 		now, want := there[s.Spec.Name], uint64(len(s.Nodes))
 		if r := now.Spec.Mode.Replicated; r != nil && r.Replicas != nil {
 			want = min(want, *r.Replicas)
 		}
-		if running, why := count(tasks.Items, now.ID); running < want {
-			return fmt.Sprintf("service %s has %d of %d tasks running%s", s.Spec.Name, running, want, why), err
+		if running, why := count(tasks, now.ID); running < want {
+			return fmt.Sprintf("service %s has %d of %d tasks running%s", s.Spec.Name, running, want, why)
 		}
 	}
-	return "", err
+	return ""
 }
 
 func count(tasks []swarm.Task, service string) (running uint64, why string) {
@@ -127,9 +131,16 @@ func count(tasks []swarm.Task, service string) (running uint64, why string) {
 	return running, why
 }
 
+// finalError is an obstacle that waiting will not remove.
+type finalError struct{ error }
+
 // await returns once obstacle names none. An error of obstacle is one, too.
 func (s *session) await(ctx context.Context, obstacle func(context.Context) (string, error)) error {
-	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	return awaitFor(ctx, s.timeout, obstacle)
+}
+
+func awaitFor(ctx context.Context, timeout time.Duration, obstacle func(context.Context) (string, error)) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	last := "no answer"
 	for {
@@ -137,13 +148,15 @@ func (s *session) await(ctx context.Context, obstacle func(context.Context) (str
 		switch {
 		case err == nil && text == "":
 			return nil
+		case errors.As(err, new(finalError)):
+			return err
 		case err == nil:
 			last = text
 		case ctx.Err() == nil:
 			last = err.Error()
 		}
 		if err = pace.Pause(ctx, 200*time.Millisecond); errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			return fmt.Errorf("after %s, %s", s.timeout, last)
+			return fmt.Errorf("after %s, %s", timeout, last)
 		}
 		if err != nil {
 			return err

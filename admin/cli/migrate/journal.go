@@ -11,28 +11,8 @@ import (
 	"slices"
 
 	"skep/admin/cli/migrate/plan"
+	"skep/admin/cli/migrate/proof"
 	"skep/store/durable"
-)
-
-// phase says how far a move has got. It is written before the work that it allows.
-type phase string
-
-const (
-	// While stopping, Docker's services are removed, and the last copies made.
-	stopping phase = "stopping"
-	// While placing, the copies become Skep's volumes.
-	placing phase = "placing"
-	// From starting on, Skep's volumes may have newer data than Docker's.
-	starting phase = "starting"
-	moved    phase = "moved"
-	// While returning, Skep's services are removed, and the last copies made.
-	returning phase = "returning"
-	// While swapping, the copies become Docker's volumes.
-	swapping phase = "swapping"
-	// From restarting on, Docker's volumes may have newer data than Skep's.
-	restarting phase = "restarting"
-	// abandoning is the return of a group that Skep has never run.
-	abandoning phase = "abandoning"
 )
 
 // entry is a group that has left Docker.
@@ -43,6 +23,10 @@ type entry struct {
 	Round string
 	// Logins has the names of the services that have a registry login.
 	Logins []string
+	// Answers is what answered while Docker ran the group.
+	Answers []proof.Check `json:",omitempty"`
+	// Added says what has changed in Skep since the move, and does not return. It is set when a return begins.
+	Added []string `json:",omitempty"`
 }
 
 // journal is the one file that the commands keep. It has specs, but no value of a secret and no login.
@@ -56,6 +40,8 @@ type journal struct {
 	Pins map[string]string
 	// Targets and Via are the flags --node and --via of a move to other machines.
 	Targets, Via map[string]string
+	// Reporter is the ID of the node of Skep that shows unfinished moves in skep status.
+	Reporter string `json:",omitempty"`
 
 	path string
 	lock *os.File
@@ -70,6 +56,7 @@ func (s *session) openJournal(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.manager = to.Swarm.NodeID
 	s.journal, err = open(s.journalDir, from.Swarm.Cluster.ID, to.Swarm.Cluster.ID)
 	return err
 }
@@ -89,6 +76,11 @@ func open(dir, docker, skep string) (j *journal, err error) {
 	if err == nil && (j.Docker != docker || j.Skep != skep) {
 		err = errors.New("it is of other swarms: name another directory with --journal")
 	}
+	for _, e := range j.Moves {
+		if err == nil && e.stage().verb == "" {
+			err = fmt.Errorf("%s is in the phase %q, which this version does not know: use the version that began its move", title(&e.Group), e.Phase)
+		}
+	}
 	if err != nil {
 		j.close()
 		return nil, fmt.Errorf("read %s: %w", j.path, err)
@@ -107,11 +99,6 @@ func (j *journal) save() error {
 		return fmt.Errorf("write the journal: %w", err)
 	}
 	return nil
-}
-
-func (j *journal) enter(e *entry, p phase) error {
-	e.Phase = p
-	return j.save()
 }
 
 // find returns the entry with one of the names, or nil.

@@ -1,7 +1,9 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,27 +18,6 @@ import (
 	"skep/admin/volumeview"
 )
 
-// stage is the work of a phase, and the phase that follows it.
-type stage struct {
-	during phase
-	work   func(context.Context, *state, *entry) error
-	next   phase
-}
-
-// walk does the stages from the entry's phase on.
-func (s *session) walk(ctx context.Context, e *entry, stages []stage) error {
-	st, err := s.reread(ctx)
-	for _, now := range stages {
-		if err != nil || e.Phase != now.during {
-			continue
-		}
-		if err = now.work(ctx, st, e); err == nil {
-			err = s.journal.enter(e, now.next)
-		}
-	}
-	return err
-}
-
 func newRound() string { return time.Now().UTC().Format("20060102-150405") }
 
 func (s *session) move(ctx context.Context, names []string) (err error) {
@@ -46,18 +27,30 @@ func (s *session) move(ctx context.Context, names []string) (err error) {
 		e, err = s.begin(ctx, names)
 	case e.Phase == moved:
 		err = s.checkMoved(ctx, e, names)
-	case e.Phase == stopping, e.Phase == placing, e.Phase == starting:
-		err = checkNames("move", &e.Group, names)
+	case e.stage().verb == "move":
+		err = cmp.Or(checkNames("move", &e.Group, names), s.checkUnchecked(e))
 	default:
-		err = unfinished(e)
+		err = s.unfinished(e)
 	}
 	if err != nil {
 		return err
 	}
-	if err = s.walk(ctx, e, []stage{{stopping, s.stop, placing}, {placing, s.place, starting}, {starting, s.start, moved}}); err != nil {
-		return fmt.Errorf("%w\nRun this command again to go on, or return to Docker with: skep migrate back %s", err, title(&e.Group))
+	var failed unprovenError
+	switch err = s.walk(ctx, e); {
+	case errors.As(err, &failed) && ctx.Err() == nil:
+		return s.retreat(ctx, e, failed)
+	case err != nil:
+		return fmt.Errorf("%w\n%s has the newest data. Run this command again to go on, or return to Docker with: %s", err, e.stage().newest, s.command("back", e))
 	}
 	s.say("%s runs in Skep.", title(&e.Group))
+	return nil
+}
+
+// checkUnchecked refuses the option --unchecked of a resumed move if it names nothing of the group.
+func (s *session) checkUnchecked(e *entry) error {
+	if len(s.unchecked) > 0 && len(e.Checked(s.unchecked)) == len(e.Services) {
+		return fmt.Errorf("--unchecked %s: want a stack or service of %s", strings.Join(s.unchecked, ","), title(&e.Group))
+	}
 	return nil
 }
 
@@ -89,13 +82,16 @@ func (s *session) begin(ctx context.Context, names []string) (*entry, error) {
 	if err = s.ready(ctx, st, &e.Group, names); err != nil {
 		return nil, err
 	}
+	if e.Answers, err = s.noteAnswers(ctx, st.Docker, &e.Group); err != nil {
+		return nil, refused([]string{"what answers in Docker could not be found out: " + err.Error()})
+	}
 	for _, service := range e.Services {
 		if st.values.Logins[service.ID] != "" {
 			e.Logins = append(e.Logins, service.Spec.Name)
 		}
 	}
 	s.journal.Moves = append(s.journal.Moves, e)
-	return e, s.journal.enter(e, stopping)
+	return e, s.enter(ctx, e, stopping)
 }
 
 func (s *session) ready(ctx context.Context, st *state, g *plan.Group, names []string) error {
@@ -105,7 +101,7 @@ func (s *session) ready(ctx context.Context, st *state, g *plan.Group, names []s
 	if err := refused(slices.Concat(st.Refusals, g.Refusals)); err != nil {
 		return err
 	}
-	s.showFindings(g.Findings)
+	s.showFindings(plan.Findings{Notes: g.Notes})
 	if err := s.copyObjects(ctx, st); err != nil {
 		return err
 	}
@@ -193,7 +189,13 @@ func (s *session) start(ctx context.Context, st *state, e *entry) error {
 	if err != nil {
 		return err
 	}
-	return s.create(ctx, st, e, s.skep, specs)
+	if err = s.create(ctx, st, e, s.skep, specs); err == nil {
+		err = s.prove(ctx, st.Docker, e)
+	}
+	if err != nil {
+		return unprovenError{err}
+	}
+	return nil
 }
 
 // create creates those services of an entry that an engine lacks, and waits until all run.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -27,14 +28,15 @@ type answer struct {
 	err error
 }
 
-func (s *session) survey(ctx context.Context, volumes []string) ([]answer, error) {
+func (s *session) survey(ctx context.Context, asked url.Values) ([]answer, error) {
 	nodes, err := s.skep.NodeList(ctx, client.NodeListOptions{})
 	answers := make([]answer, len(nodes.Items))
 	var g errgroup.Group
 	g.SetLimit(parallel)
 	for i, n := range nodes.Items {
 		g.Go(func() error {
-			a, query := &answers[i], url.Values{"node": {n.ID}, "volume": volumes}
+			a, query := &answers[i], url.Values{"node": {n.ID}}
+			maps.Copy(query, asked)
 			a.Node = n
 			if s.remote() {
 				query.Set("remote", "1")
@@ -106,7 +108,7 @@ func (s *session) awaitStopped(ctx context.Context, st *state, e engine, g *plan
 			return task, err
 		}
 		answers, err := s.survey(ctx, nil)
-		if e.name == "Skep" {
+		if e.name == nameOfSkep {
 			return inSkep(answers, g), err
 		}
 		return inDocker(st.Docker, answers, g), err

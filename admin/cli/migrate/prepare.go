@@ -33,7 +33,7 @@ func (s *session) prepare(ctx context.Context, _ []string) error {
 	for i := range st.Groups {
 		g := &st.Groups[i]
 		if e := s.journal.find(g.Names); e != nil && e.Phase != moved {
-			errs = append(errs, unfinished(e))
+			errs = append(errs, s.unfinished(e))
 		} else if err = s.prepareGroup(ctx, st, g); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", title(g), err))
 		} else {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -80,8 +81,8 @@ func (s *session) readLegacy(ctx context.Context, d *plan.Docker) error {
 	return err
 }
 
-// readSkep returns the state of Skep's swarm, with what its machines have of some volumes.
-func (s *session) readSkep(ctx context.Context, volumes []string) (*plan.Skep, error) {
+// readSkep returns the state of Skep's swarm. query says what its nodes are asked.
+func (s *session) readSkep(ctx context.Context, query url.Values) (*plan.Skep, error) {
 	services, err := s.skep.services(ctx)
 	if err != nil {
 		return nil, err
@@ -94,8 +95,11 @@ func (s *session) readSkep(ctx context.Context, volumes []string) (*plan.Skep, e
 	for _, v := range own {
 		k.Volumes = append(k.Volumes, v.Name)
 	}
-	answers, err := s.survey(ctx, volumes)
+	answers, err := s.survey(ctx, query)
 	for _, a := range answers {
+		if a.err == nil {
+			k.Nodes = append(k.Nodes, a.Machine)
+		}
 		switch host := a.Node.Description.Hostname; {
 		case a.err != nil:
 			k.Silent[host] = a.err.Error()
@@ -140,7 +144,7 @@ type state struct {
 
 // read makes the plan. Without withSkep it asks only Docker.
 func (s *session) read(ctx context.Context, withSkep bool) (st *state, err error) {
-	st = &state{Input: plan.Input{Homes: s.homes, Leave: s.left, Start: s.started, Targets: s.targets, Unreached: s.unreached(ctx)}}
+	st = &state{Input: plan.Input{Homes: s.homes, Leave: s.left, Start: s.started, Unchecked: s.unchecked, Targets: s.targets, Unreached: s.unreached(ctx)}}
 	if st.Docker, err = s.readDocker(ctx); err != nil {
 		return nil, err
 	}
@@ -151,7 +155,7 @@ func (s *session) read(ctx context.Context, withSkep bool) (st *state, err error
 		}
 	}
 	if withSkep {
-		if st.Skep, err = s.readSkep(ctx, names); err != nil {
+		if st.Skep, err = s.readSkep(ctx, url.Values{"volume": names, "firewall": {"1"}}); err != nil {
 			return nil, fmt.Errorf("read Skep's swarm: %w", err)
 		}
 	} else {

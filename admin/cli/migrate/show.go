@@ -3,11 +3,9 @@ package migrate
 import (
 	"context"
 	"errors"
-	"slices"
 	"strings"
 
 	"skep/admin/cli/migrate/plan"
-	"skep/admin/machine"
 )
 
 func (s *session) plan(ctx context.Context, _ []string) error {
@@ -93,36 +91,4 @@ func (s *session) showNextStep(why error) {
 	}
 	s.say("Install Skep on each machine, open TCP port 2378 and UDP port 4790 between them, and begin its swarm with:")
 	s.say("  skep swarm init --listen-addr 0.0.0.0:2378 --data-path-port 4790")
-}
-
-func (s *session) finish(ctx context.Context, _ []string) error {
-	if i := slices.IndexFunc(s.journal.Moves, func(e *entry) bool { return e.Phase != moved }); i >= 0 {
-		return unfinished(s.journal.Moves[i])
-	}
-	st, err := s.reread(ctx)
-	if err != nil {
-		return err
-	}
-	if left := plan.Make(plan.Input{Docker: st.Docker}).Groups; len(left) > 0 {
-		return errors.New("there are services left in Docker: remove them, or run skep migrate move " + title(&left[0]))
-	}
-	for _, n := range st.Docker.Nodes {
-		if _, err = s.step(ctx, st, machine.MigrateStep{Action: machine.MigrateTidy, DockerNode: n.ID}); err != nil {
-			return err
-		}
-	}
-	s.say("All services have moved. Docker still has its volumes, secrets and images, and skep migrate back works until you remove it.")
-	s.say("When you have a backup from Skep, run this on each machine of Docker's. It also stops Docker's plain containers:")
-	s.say("  systemctl disable --now docker.socket docker")
-	s.say("Then add unix:///run/docker.sock to admin.listen in the node files, if programs expect Docker's socket.")
-	s.say("Once you need nothing of what stayed behind, delete %s and %s to free the space.", st.Docker.Root, s.journalDir)
-	return nil
-}
-
-func unfinished(e *entry) error {
-	verb := "back"
-	if e.Phase == stopping || e.Phase == placing || e.Phase == starting {
-		verb = "move"
-	}
-	return errors.New("an earlier command was interrupted: first run skep migrate " + verb + " " + title(&e.Group))
 }

@@ -135,8 +135,11 @@ func (d *Docker) converse(ctx context.Context, id string, talk func(client.Hijac
 	return talk(helper.HijackedResponse)
 }
 
-// tidy removes the helper and its image.
-func (d *Docker) tidy(ctx context.Context) error {
+// Tidy removes the helper and its image.
+func (d *Docker) Tidy(ctx context.Context) error {
+	if err := d.Check(ctx); err != nil {
+		return err
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	_, image, err := program()

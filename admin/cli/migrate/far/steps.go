@@ -30,9 +30,7 @@ func (d *Docker) Step(ctx context.Context, n Node, step machine.MigrateStep) (re
 		err = d.checkAtRest(ctx, step)
 	case machine.MigrateDrop:
 		err = d.onVolume(ctx, step, awaitResult)
-	case machine.MigrateTidy:
-		err = d.tidy(ctx)
-	case machine.MigratePull, machine.MigrateValues:
+	default: // the node's half is all
 	}
 	if err != nil {
 		return result, err

@@ -83,10 +83,19 @@ func fateOfVolume(in Input, name string, copies []Volume) string {
 	switch {
 	case len(from) == 0 && in.Skep != nil && slices.Contains(in.Skep.Volumes, name):
 		return "which is not copied: Skep has a volume of that name"
+	case len(from) == 0 && in.Skep == nil && !in.ranWith(name):
+		return "which is looked for once the machines have nodes of Skep"
 	case len(from) == 0:
 		return "which is not copied"
 	case len(others) > 0:
 		return "which is copied from " + in.Docker.hostnames(from) + ". What has that name on " + describe(in, name, others) + " stays in Docker"
 	}
 	return "which is copied from " + in.Docker.hostnames(from)
+}
+
+// ranWith reports whether Docker remembers a task with a volume. Else only the machines know where that is.
+func (in Input) ranWith(volume string) bool {
+	return slices.ContainsFunc(in.Docker.Services, func(s swarm.Service) bool {
+		return slices.ContainsFunc(namedVolumes(s.Spec), func(m mount.Mount) bool { return m.Source == volume }) && len(in.Docker.nodesOf(s.ID, false)) > 0
+	})
 }

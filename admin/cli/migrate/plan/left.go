@@ -121,6 +121,11 @@ func (p *Plan) checkOptions(in Input) {
 			p.refuse("--start %s: Docker has no such service", name)
 		}
 	}
+	for _, name := range in.Unchecked {
+		if !slices.ContainsFunc(known, func(service string) bool { return service == name || strings.HasPrefix(service, name+"_") }) && !in.Docker.hasStack(name) {
+			p.refuse("--unchecked %s: Docker has no such stack or service", name)
+		}
+	}
 	for _, what := range in.Leave {
 		name, target, isData := strings.Cut(what, ":")
 		switch {
@@ -130,4 +135,8 @@ func (p *Plan) checkOptions(in Input) {
 			p.refuse("--leave %s: Docker runs no plain container of that name, and data is named as SERVICE:PATH", what)
 		}
 	}
+}
+
+func (d Docker) hasStack(name string) bool {
+	return slices.ContainsFunc(d.Services, func(s swarm.Service) bool { return unit(s.Spec) == name })
 }

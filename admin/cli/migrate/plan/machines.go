@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/docker/go-units"
 	"github.com/moby/moby/api/types/swarm"
@@ -55,16 +56,47 @@ func (g *Group) checkMachine(in Input, m Machine) {
 	}
 }
 
-// Changed names a service that Docker still has, but with another spec, or with a volume on another node.
+// checkFirewalls refuses a group whose containers a firewall would cut off.
+func (g *Group) checkFirewalls(in Input) {
+	if !slices.ContainsFunc(g.Checked(in.Unchecked), func(s Service) bool { return !OnHostNetwork(s.Spec) }) {
+		return
+	}
+	for _, n := range in.Docker.Nodes {
+		if m, _ := in.Skep.machine(n.ID); m.Firewall != "" {
+			g.refuse("on %s, Skep's %s", m.Node.Description.Hostname, m.Firewall)
+			g.note("make sure that the rules for Skep's containers last through a boot. If the firewall blocks them on purpose, move with --unchecked %s",
+				strings.Join(g.Names, ","))
+		}
+	}
+}
+
+// Checked returns the services that are not among unchecked, neither by their names nor by their stacks.
+func (g *Group) Checked(unchecked []string) []Service {
+	return slices.DeleteFunc(slices.Clone(g.Services), func(s Service) bool {
+		return slices.Contains(unchecked, s.Spec.Name) || slices.Contains(unchecked, unit(s.Spec))
+	})
+}
+
+// OnHostNetwork reports whether a service of a group has the network of its machine.
+func OnHostNetwork(spec swarm.ServiceSpec) bool {
+	return slices.ContainsFunc(spec.TaskTemplate.Networks, func(t swarm.NetworkAttachmentConfig) bool { return t.Target == "host" })
+}
+
+// WritesToNewMachines reports whether a service may write to a directory that the way back leaves behind.
+func (g *Group) WritesToNewMachines() bool {
+	return g.Remote && slices.ContainsFunc(g.Services, func(s Service) bool { return slices.ContainsFunc(mountsOf(s.Spec), writesToMachine) })
+}
+
+// Changed names a service that Docker still has, but with another spec, or with its data or port on another node.
 func (g *Group) Changed(d Docker) string {
 	for _, was := range g.Services {
 		i := slices.IndexFunc(d.Services, func(s swarm.Service) bool { return s.ID == was.ID })
 		if i < 0 {
 			continue
 		}
-		mounts := slices.ContainsFunc(g.Volumes, func(v Volume) bool { return slices.Contains(v.Users, was.Spec.Name) })
+		tied := was.tie() != "" || slices.ContainsFunc(g.Volumes, func(v Volume) bool { return slices.Contains(v.Users, was.Spec.Name) })
 		elsewhere := func(node string) bool { return !slices.Contains(was.Nodes, node) }
-		if !reflect.DeepEqual(clone(was.Spec), clone(d.withNetworkNames(d.Services[i].Spec))) || mounts && slices.ContainsFunc(d.nodesOf(was.ID, true), elsewhere) {
+		if !reflect.DeepEqual(clone(was.Spec), clone(d.withNetworkNames(d.Services[i].Spec))) || tied && slices.ContainsFunc(d.nodesOf(was.ID, true), elsewhere) {
 			return was.Spec.Name
 		}
 	}

@@ -33,6 +33,10 @@ func (d Docker) Hostname(id string) string {
 	return id
 }
 
+func (d Docker) hasNode(id string) bool {
+	return slices.ContainsFunc(d.Nodes, func(n swarm.Node) bool { return n.ID == id })
+}
+
 // hostnames returns the names of nodes for a sentence, each once.
 func (d Docker) hostnames(ids []string) string {
 	var names []string

@@ -29,6 +29,8 @@ type Input struct {
 	Leave []string
 	// Start has the services that start from their specs, although those are not what runs in Docker.
 	Start []string
+	// Unchecked has the stacks and services that need not answer in Skep as they do in Docker.
+	Unchecked []string
 	// Seen has the containers of the machines whose Docker the command has asked itself, by their IDs.
 	Seen map[string][]machine.SurveyedContainer
 	// Targets has the host name of Skep's node for each of Docker's, in a move to other machines.
@@ -58,6 +60,8 @@ type Docker struct {
 type Skep struct {
 	// Machines are its nodes, by the ID of the node of Docker's that each takes over from.
 	Machines map[string]Machine
+	// Nodes are all that answer, also those that take over from no machine.
+	Nodes []Machine
 	// Silent says, by host name, why a node is not among Machines.
 	Silent map[string]string
 	// Services and Volumes are the names that are taken.
@@ -153,6 +157,7 @@ func newGroup(in Input, services []swarm.Service) (g Group) {
 	g.addVolumes(in)
 	g.checkJobs(in)
 	g.checkContainers(in)
+	g.checkFirewalls(in)
 	g.addData(in)
 	return g
 }

@@ -192,3 +192,13 @@ func TestChanged_NamesAServiceThatHasLeftThePlan(t *testing.T) {
 		}
 	}
 }
+
+func TestChanged_NamesAServiceWhoseDirectoryIsOnAnotherNodeNow(t *testing.T) {
+	in := sample()
+	*pg(&in) = mount.Mount{Type: mount.TypeBind, Source: "/srv", Target: "/data"}
+	g := Make(in).Groups[0]
+	in.Docker.Tasks[0].NodeID = "id-b"
+	if got := g.Changed(in.Docker); got != "db" {
+		t.Errorf("got %q", got)
+	}
+}

@@ -57,6 +57,7 @@ func TestMake_SaysWhatRuns(t *testing.T) {
 		"wiki:/w is volume pages": func(in *Input) {
 			runs(in, machine.SurveyedContainer{Name: "wiki", Volumes: map[string]string{"/w": "pages"}})
 		},
+		"is volume pg, which is looked for once": func(in *Input) { in.Skep, in.Docker.Tasks = nil, nil },
 		"container wiki on a is of no service": func(in *Input) {
 			in.Skep, in.Seen = nil, map[string][]machine.SurveyedContainer{"id-a": {{Name: "wiki"}}}
 		},

@@ -212,7 +212,7 @@ func (g *Group) guess(in Input, u *use) []string {
 	case len(nodes) > 1:
 		g.refuse("volume %s is on %s: choose the data that moves with --volume %[1]s=NODE", u.name, describe(in, u.name, nodes))
 		return nil
-	case len(nodes) == 0:
+	case len(nodes) == 0 && in.Skep != nil:
 		g.note("volume %s was not found on any node", u.name)
 	}
 	return nodes

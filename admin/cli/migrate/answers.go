@@ -1,0 +1,143 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/cli/migrate/plan"
+	"skep/admin/cli/migrate/proof"
+)
+
+const (
+	// settle is how long the same tasks must run. A program that fails at its start runs for a moment, too.
+	settle = 3 * time.Second
+	// patience is how long connections may be blocked. A program may take minutes to listen, but what a
+	// firewall drops stays dropped, and the clients are waiting.
+	patience = 30 * time.Second
+)
+
+// noteAnswers returns what answers while Docker runs a group.
+func (s *session) noteAnswers(ctx context.Context, d plan.Docker, g *plan.Group) ([]proof.Check, error) {
+	checked := plan.Group{Services: g.Checked(s.unchecked)}
+	if len(checked.Services) == 0 {
+		return nil, nil
+	}
+	s.say("Noting what answers in Docker")
+	side, err := s.side(ctx, d, s.docker)
+	if err != nil {
+		return nil, err
+	}
+	peers, err := probers{s.skep}.peers(ctx, side, &checked)
+	if err != nil {
+		return nil, err
+	}
+	candidates := proof.Candidates(d, &checked, side, peers)
+	verdicts, err := probers{s.skep}.try(ctx, s.docker, side, candidates)
+	if err != nil {
+		return nil, err
+	}
+	passed := make([]bool, len(verdicts))
+	for i, v := range verdicts {
+		passed[i] = len(v.failures) == 0 && !v.untried
+	}
+	answering, silent := proof.Sort(candidates, passed)
+	// A network that Docker has on one machine was not tried. It must work if Skep spreads its tasks.
+	tried := slices.DeleteFunc(slices.Clone(answering), func(c proof.Check) bool {
+		dials, _ := side.Dials(c)
+		return c.Kind == proof.Network && len(dials) == 0
+	})
+	for _, line := range proof.Describe(d, tried) {
+		s.say("  answers:  %s", line)
+	}
+	for _, line := range proof.Describe(d, silent) {
+		s.say("  silent:   %s", line)
+	}
+	if slices.ContainsFunc(verdicts, func(v verdict) bool { return v.untried }) {
+		s.say("  note:     some nodes run an older version of Skep, which cannot try ports and traffic")
+	}
+	return answering, nil
+}
+
+// prove waits until the tasks of a group have settled in Skep, and all answers that did in Docker.
+func (s *session) prove(ctx context.Context, d plan.Docker, e *entry) error {
+	checked := plan.Group{Services: e.Checked(s.unchecked)}
+	if len(checked.Services) == 0 {
+		return nil
+	}
+	checks := slices.DeleteFunc(slices.Clone(e.Answers), func(c proof.Check) bool {
+		return !checked.Has(c.Service) && !slices.ContainsFunc(c.Users, checked.Has)
+	})
+	s.say("Checking that the same answers in Skep")
+	firstSeen, told := map[string]time.Time{}, false
+	var blockedSince time.Time
+	return awaitFor(ctx, s.timeout+settle, func(ctx context.Context) (string, error) {
+		side, err := s.side(ctx, d, s.skep)
+		if err != nil {
+			return "", err
+		}
+		if text := unsettled(&checked, side, firstSeen, time.Now()); text != "" {
+			return text, nil
+		}
+		v, err := probers{s.skep}.failures(ctx, s.skep, side, checks)
+		if err != nil {
+			return "", err
+		}
+		if len(v.failures) > 0 && !told {
+			s.say("  not yet:  %s", v.failures[0])
+			told = true
+		}
+		switch {
+		case !v.blocked:
+			blockedSince = time.Time{}
+		case blockedSince.IsZero():
+			blockedSince = time.Now()
+		case time.Since(blockedSince) > patience:
+			return "", finalError{fmt.Errorf("after %s, %s", patience, v)}
+		}
+		return v.String(), nil
+	})
+}
+
+// unsettled names a service of which too few tasks have run for long enough, if there is one.
+// firstSeen has the time at which each task was first seen running, and is updated.
+func unsettled(g *plan.Group, side proof.Side, firstSeen map[string]time.Time, now time.Time) (text string) {
+	for _, t := range side.Tasks {
+		if t.Status.State == swarm.TaskStateRunning && firstSeen[t.ID].IsZero() {
+			firstSeen[t.ID] = now
+		}
+	}
+	settled := slices.DeleteFunc(slices.Clone(side.Tasks), func(t swarm.Task) bool {
+		return t.Status.State == swarm.TaskStateRunning && now.Sub(firstSeen[t.ID]) < settle
+	})
+	if text = lagging(g, side.Services, settled); text != "" {
+		text += ", counting those that have lasted for " + settle.String()
+	}
+	return text
+}
+
+// proveReturn waits until the ports answer in Docker again. The other checks may be weeks old.
+func (s *session) proveReturn(ctx context.Context, e *entry) error {
+	ports := slices.DeleteFunc(slices.Clone(e.Answers), func(c proof.Check) bool { return c.Kind != proof.Port && c.Kind != proof.NearPort })
+	if len(ports) == 0 {
+		return nil
+	}
+	s.say("Checking that the ports answer in Docker")
+	return s.await(ctx, func(ctx context.Context) (string, error) {
+		d, err := s.readDocker(ctx)
+		if err != nil {
+			return "", err
+		}
+		side, err := s.side(ctx, d, s.docker)
+		if err != nil {
+			return "", err
+		}
+		v, err := probers{s.skep}.failures(ctx, s.docker, side, ports)
+		return v.String(), err
+	})
+}

@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"skep/admin/cli/migrate/plan"
+	"skep/admin/machine"
+)
+
+func (s *session) finish(ctx context.Context, _ []string) error {
+	var groups []plan.Group
+	for _, e := range s.journal.Moves {
+		if e.Phase != moved {
+			return s.unfinished(e)
+		}
+		groups = append(groups, e.Group)
+	}
+	st, err := s.readForFinish(ctx, groups)
+	if err != nil {
+		return err
+	}
+	if left := plan.Make(plan.Input{Docker: st.Docker}).Groups; len(left) > 0 {
+		return errors.New("there are services left in Docker: remove them, or run " + s.command("move", &entry{Group: left[0]}))
+	}
+	f := plan.MakeFinish(st.Input, groups)
+	if len(f.Refusals) > 0 {
+		return errors.New("nothing was deleted, because:\n  " + strings.Join(f.Refusals, "\n  "))
+	}
+	for _, v := range f.Discard {
+		if _, err = s.step(ctx, st, machine.MigrateStep{Action: machine.MigrateDiscard, DockerNode: v.Node, Volume: v.Name, Round: "finish"}); err != nil {
+			return err
+		}
+	}
+	for _, d := range s.far {
+		if err = d.Tidy(ctx); err != nil {
+			return fmt.Errorf("remove the helper on %s: %w", d.Host, err)
+		}
+	}
+	s.say("All services have moved, and nothing of Docker's was deleted.")
+	s.showFindings(f.Findings)
+	s.say("Removing Docker ends the way back, and stops its plain containers. When you have a backup from Skep, run this on each machine of Docker's:")
+	s.say("  systemctl disable --now docker.socket docker")
+	s.say("Then add unix:///run/docker.sock to admin.listen in the node files, if programs expect Docker's socket.")
+	s.say("Once you need nothing of what stayed behind, delete %s and %s to free the space.", st.Docker.Root, s.journalDir)
+	return nil
+}
+
+// readForFinish returns both swarms, with what the machines have of the groups' volumes and of the copies.
+func (s *session) readForFinish(ctx context.Context, groups []plan.Group) (st *state, err error) {
+	st = &state{Input: plan.Input{Targets: s.targets}}
+	if st.Docker, err = s.readDocker(ctx); err != nil {
+		return nil, err
+	}
+	first, err := s.survey(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	query := url.Values{}
+	for _, a := range first {
+		for _, c := range a.Copies {
+			query.Add("volume", c.Name)
+		}
+	}
+	for _, g := range groups {
+		for _, v := range g.Volumes {
+			query.Add("volume", v.Name)
+		}
+	}
+	st.Skep, err = s.readSkep(ctx, query)
+	return st, err
+}

@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package plan
+
+import (
+	"slices"
+
+	"skep/admin/machine"
+)
+
+// Finish is what is left to do and to know when all groups have moved.
+type Finish struct {
+	Findings
+	// Discard has the copies that can go, each with Docker's ID of its machine.
+	Discard []Volume
+}
+
+// MakeFinish decides which copies go. A copy that never became a volume is worthless only as long as
+// Docker has the original, so that is seen and not assumed. The nodes' surveys must have the copies' and
+// the groups' volumes.
+func MakeFinish(in Input, moved []Group) (f Finish) {
+	for _, n := range in.Docker.Nodes {
+		if _, ok := in.Skep.machine(n.ID); !ok {
+			f.refuse("on %s, Skep or Docker does not answer: bring it back, or remove it with docker node rm", n.Description.Hostname)
+		}
+	}
+	for _, m := range in.Skep.Nodes {
+		for _, c := range m.Copies {
+			f.addCopy(in, m, c)
+		}
+	}
+	for i := range moved {
+		f.checkMoved(in, &moved[i])
+	}
+	staying := Plan{}
+	staying.addStaying(in)
+	staying.addContainers(in)
+	f.Runs, f.Data = staying.Runs, staying.Data
+	return f
+}
+
+func (f *Finish) addCopy(in Input, m Machine, c machine.SurveyedCopy) {
+	original, why := m.Volumes[c.Name], ""
+	switch inSwarm := in.Docker.hasNode(m.DockerNode); {
+	case c.Placed && !inSwarm:
+		return // only records, which are not worth a sentence
+	case c.Placed:
+	case !inSwarm, c.Origin != "" && c.Origin != m.DockerNode:
+		why = "the machine that it came from was not seen"
+	case !original.InDocker || !original.Plain:
+		why = "Docker no longer has that volume"
+	case original.Size == 0 && original.Copied > 0:
+		why = "Docker's volume is empty now"
+	}
+	if why != "" {
+		f.note("the copy of volume %s is kept in migrate/%[1]s/data of the data directory on %s, because %s", c.Name, m.Node.Description.Hostname, why)
+		return
+	}
+	f.Discard = append(f.Discard, Volume{Name: c.Name, Node: m.DockerNode})
+}
+
+// checkMoved notes where a group is not as the move has left it, before the user deletes Docker's side.
+func (f *Finish) checkMoved(in Input, g *Group) {
+	if err := g.CheckReferences(in.Docker); err != nil {
+		f.note("there is no way back: %v", err)
+	}
+	for _, s := range g.Services {
+		if !slices.Contains(in.Skep.Services, s.Spec.Name) {
+			f.note("service %s has moved, and is no longer in Skep", s.Spec.Name)
+		}
+	}
+	for _, v := range g.Volumes {
+		m, _ := in.Skep.machine(v.Node)
+		found, host := m.Volumes[v.Name], in.Docker.Hostname(v.Node)
+		switch inSkep := slices.Contains(in.Skep.Volumes, v.Name) || v.PerNode && found.InSkep; {
+		case !in.Docker.hasNode(v.Node):
+			f.note("there is no way back for volume %s: its machine has left Docker's swarm", v.Name)
+		case !inSkep && found.InDocker:
+			f.note("volume %s is no longer in Skep: Docker on %s has the only data, as it was before the move", v.Name, host)
+		case !found.InDocker:
+			f.note("Docker no longer has volume %s on %s", v.Name, host)
+		}
+	}
+}

@@ -1,0 +1,185 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+	"golang.org/x/sync/errgroup"
+
+	"skep/admin/cli/api"
+	"skep/admin/cli/migrate/plan"
+	"skep/admin/cli/migrate/proof"
+	"skep/admin/machine"
+)
+
+// side returns the services, tasks and machines of an engine as they are now.
+func (s *session) side(ctx context.Context, d plan.Docker, of engine) (proof.Side, error) {
+	services, servicesErr := of.services(ctx)
+	tasks, tasksErr := of.TaskList(ctx, client.TaskListOptions{})
+	answers, err := s.survey(ctx, nil)
+	if err = errors.Join(servicesErr, tasksErr, err); err != nil {
+		return proof.Side{}, err
+	}
+	if silent := inDocker(d, answers, &plan.Group{}); silent != "" {
+		return proof.Side{}, errors.New(silent)
+	}
+	side := proof.Side{Services: services, Tasks: tasks.Items, Far: s.remote() && of.name == nameOfDocker}
+	for _, a := range answers {
+		m := proof.Machine{ID: a.DockerNode, Node: a.Node.ID, Prober: a.Node.ID, Host: a.Node.Description.Hostname, Addr: addressOf(a.Node), Containers: a.Skep}
+		i := slices.IndexFunc(d.Nodes, func(n swarm.Node) bool { return n.ID == a.DockerNode })
+		if a.err != nil || of.name == nameOfDocker && i < 0 {
+			continue
+		}
+		if of.name == nameOfDocker {
+			m.Node, m.Host, m.Containers = a.DockerNode, d.Hostname(a.DockerNode), a.Docker
+		}
+		if side.Far {
+			m.Addr = addressOf(d.Nodes[i])
+		}
+		side.Machines = append(side.Machines, m)
+	}
+	// Each machine is tried from the next, which must be the same one on both sides.
+	slices.SortFunc(side.Machines, func(a, b proof.Machine) int { return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Node, b.Node)) })
+	return side, nil
+}
+
+// addressOf returns the address that a node advertises. Docker may have 0.0.0.0 in the status of a manager.
+func addressOf(n swarm.Node) netip.Addr {
+	if n.ManagerStatus != nil {
+		if at, err := netip.ParseAddrPort(n.ManagerStatus.Addr); err == nil {
+			return at.Addr()
+		}
+	}
+	addr, _ := netip.ParseAddr(n.Status.Addr) // without one, its dials fail
+	return addr
+}
+
+// probers are the nodes of Skep, which open the connections for both sides.
+type probers struct{ manager engine }
+
+// maxFailures is how many failed checks an error names.
+const maxFailures = 12
+
+// probe sends requests to nodes, by their IDs. The results leave out the nodes that are too old for that.
+func (p probers) probe(ctx context.Context, requests map[string]machine.MigrateProbe) (map[string]machine.MigrateProbed, error) {
+	results := map[string]machine.MigrateProbed{}
+	var mu sync.Mutex
+	var all errgroup.Group
+	all.SetLimit(parallel)
+	for node, request := range requests {
+		all.Go(func() error {
+			var result machine.MigrateProbed
+			switch err := api.Post(ctx, p.manager, api.Query(machine.MigrateProbePath, "node", node), request, &result); {
+			case errors.Is(err, api.ErrNoRoute):
+				return nil
+			case err != nil:
+				return fmt.Errorf("ask node %s: %w", node, err)
+			case len(result.Outcomes) != len(request.Dials):
+				return fmt.Errorf("node %s has answered for %d of %d connections", node, len(result.Outcomes), len(request.Dials))
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			results[node] = result
+			return nil
+		})
+	}
+	err := all.Wait()
+	return results, err
+}
+
+// peers returns the far ends of the connections that Docker's containers have opened, by their services.
+func (p probers) peers(ctx context.Context, side proof.Side, g *plan.Group) (map[string][]netip.AddrPort, error) {
+	request, requests := machine.MigrateProbe{InDocker: true}, map[string]machine.MigrateProbe{}
+	for _, service := range g.Services {
+		if !plan.OnHostNetwork(service.Spec) {
+			request.Peers = append(request.Peers, service.Spec.Name)
+		}
+	}
+	for _, m := range side.Machines {
+		if !side.Far {
+			requests[m.Prober] = request
+		}
+	}
+	results, err := p.probe(ctx, requests)
+	peers := map[string][]netip.AddrPort{}
+	for _, m := range side.Machines {
+		for service, list := range results[m.Prober].Peers {
+			peers[service] = append(peers[service], list...)
+		}
+	}
+	return peers, err
+}
+
+// verdict is what has become of a check.
+type verdict struct {
+	failures []string
+	// untried is set if a node could not make one of its dials.
+	untried bool
+	// blocked is set if a connection has not even been refused, as a program does that is still starting.
+	blocked bool
+}
+
+// try makes the dials of checks, and returns a verdict for each.
+func (p probers) try(ctx context.Context, in engine, side proof.Side, checks []proof.Check) ([]verdict, error) {
+	type asked struct {
+		proof.Dial
+		// check is an index of checks, and place one of the dials of the node's request.
+		check, place int
+	}
+	var all []asked
+	verdicts, requests := make([]verdict, len(checks)), map[string]machine.MigrateProbe{}
+	for i, c := range checks {
+		dials, err := side.Dials(c)
+		if err != nil {
+			verdicts[i].failures = []string{fmt.Sprintf("%s: %v", c, err)}
+		}
+		for _, d := range dials {
+			before := requests[d.Prober].Dials
+			all = append(all, asked{Dial: d, check: i, place: len(before)})
+			requests[d.Prober] = machine.MigrateProbe{InDocker: in.name == nameOfDocker, Dials: append(before, d.MigrateDial)}
+		}
+	}
+	results, err := p.probe(ctx, requests)
+	for _, a := range all {
+		v, c := &verdicts[a.check], checks[a.check]
+		if result, ok := results[a.Prober]; !ok {
+			v.untried = true
+		} else if outcome := result.Outcomes[a.place]; !c.Passes(outcome) {
+			v.failures = append(v.failures, api.Printable(fmt.Sprintf("%s, %s: %s", c, a.Where, outcome.Error)))
+			v.blocked = v.blocked || !outcome.Refused
+		}
+	}
+	return verdicts, err
+}
+
+// failures returns one verdict for all checks.
+func (p probers) failures(ctx context.Context, in engine, side proof.Side, checks []proof.Check) (all verdict, err error) {
+	verdicts, err := p.try(ctx, in, side, checks)
+	for _, v := range verdicts {
+		all.failures = append(all.failures, v.failures...)
+		all.blocked = all.blocked || v.blocked
+	}
+	return all, err
+}
+
+// String names what has failed, if anything has.
+func (v verdict) String() string {
+	lines := v.failures
+	if len(lines) == 0 {
+		return ""
+	}
+	if more := len(lines) - maxFailures; more > 0 {
+		lines = append(lines[:maxFailures:maxFailures], fmt.Sprintf("and %d more", more))
+	}
+	return "this does not answer:\n  " + strings.Join(lines, "\n  ")
+}

@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package migrate
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"skep/admin/cli/migrate/far"
+	"skep/admin/machine"
+)
+
+// command returns the command line that does something with a group in this session's swarms.
+func (s *session) command(verb string, e *entry, options ...string) string {
+	words := []string{"skep migrate", verb}
+	if s.from != defaultFrom {
+		words = append(words, "--from", quoted(s.from))
+	}
+	if dir, err := filepath.Abs(s.journalDir); err == nil && dir != defaultJournal {
+		words = append(words, "--journal", quoted(dir))
+	}
+	return strings.Join(append(append(words, options...), title(&e.Group)), " ")
+}
+
+func quoted(word string) string {
+	if !strings.ContainsAny(word, " \t'\"\\$&;|<>()*?#`") {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}
+
+// report tells a node which groups are on their way, for skep status. A node that cannot be told
+// holds nothing up, because the services may be waiting. Only the journal's errors are returned.
+func (s *session) report(ctx context.Context) error {
+	host, _ := os.Hostname()
+	step := machine.MigrateStep{Action: machine.MigrateReport}
+	for _, e := range s.journal.Moves {
+		if now := e.stage(); now.work != nil {
+			m := machine.UnfinishedMove{Group: title(&e.Group), State: now.state, Newest: now.newest, Next: s.command(now.verb, e), Host: host}
+			if now.verb != "back" {
+				m.Back = s.command("back", e)
+			}
+			step.Unfinished = append(step.Unfinished, m)
+		}
+	}
+	tell := func(node string) bool {
+		limited, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		_, err := far.Node{Manager: s.skep, ID: node}.Step(limited, step)
+		return err == nil
+	}
+	// The node that was told before must be told again, or its notice would stay.
+	told := s.journal.Reporter != "" && tell(s.journal.Reporter)
+	if told || len(step.Unfinished) == 0 || s.journal.Reporter == s.manager || !tell(s.manager) {
+		return nil
+	}
+	s.journal.Reporter = s.manager
+	return s.journal.save()
+}

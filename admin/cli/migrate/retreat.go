@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"skep/admin/machine"
+)
+
+// unprovenError says why a group does not run or answer in Skep as it did in Docker.
+type unprovenError struct{ error }
+
+// retreat ends a move that has failed in Skep. It goes back by itself only if Skep has written nothing:
+// whether new data is worth more than the services' return is the user's decision. The way back is the
+// ordinary one, which carries all data, so a write that comes after the look is not lost.
+func (s *session) retreat(ctx context.Context, e *entry, failed unprovenError) error {
+	what := fmt.Errorf("%s does not work in Skep as it did in Docker: %w", title(&e.Group), failed.error)
+	if why := s.written(ctx, e); why != "" {
+		return fmt.Errorf("%w\n%s, so Skep has the newest data, and keeps the services. Docker's volumes are as they were before the move.\n"+
+			"  to check again once that is mended:  %s\n  to accept it as it is:               %s\n  to return with the newest data:      %s",
+			what, why, s.command("move", e), s.command("move", e, "--unchecked", strings.Join(e.Names, ",")), s.command("back", e))
+	}
+	s.say("Going back, because it does not work in Skep, and Skep has written to no volume")
+	s.timeout = max(s.timeout, defaultTimeout) // the user's may have been meant to find the failure soon
+	if err := s.goBack(ctx, e); err != nil {
+		return fmt.Errorf("%w\nThe way back has failed, too: %w", what, err)
+	}
+	return fmt.Errorf("%w\nIt runs in Docker again, with its data. Mend that and move again, or accept it with --unchecked", what)
+}
+
+// written says why Skep may have data of a group that Docker lacks, if it may.
+func (s *session) written(ctx context.Context, e *entry) string {
+	if e.WritesToNewMachines() {
+		return "The services may have written to directories of the new machines"
+	}
+	st, err := s.reread(ctx)
+	for _, v := range e.Volumes {
+		var result machine.MigrateResult
+		if err == nil {
+			result, err = s.step(ctx, st, machine.MigrateStep{Action: machine.MigrateWritten, DockerNode: v.Node, Volume: v.Name, Round: e.Round})
+		}
+		if result.Written {
+			return "The services have written to volume " + v.Name
+		}
+	}
+	if err != nil {
+		return fmt.Sprintf("The services may have written (%v)", err)
+	}
+	return ""
+}
