@@ -90,7 +90,7 @@ func TestOutcome_AJobsVolumeAndAPortInHostModeStayOnTheirMachine(t *testing.T) {
 	r.formSkep(initSkep)
 
 	const ranOnce = `[ "$(cat $(%s volume inspect -f {{.Mountpoint}} dumps)/runs)" = 1 ]`
-	r.has(r.run(r.manager, "skep migrate move shop"), "publishes a port only on wrk2", "answers:  port 8090 of front on wrk2")
+	r.has(r.run(r.manager, "skep migrate move shop"), "service dump stays in Docker", "publishes a port only on wrk2", "answers:  port 8090 of front on wrk2")
 	r.awaitHello(last, 8090)
 	r.run(last, fmt.Sprintf(ranOnce, "skep"))
 	r.run(r.manager, "skep migrate back shop")

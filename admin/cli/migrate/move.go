@@ -101,7 +101,11 @@ func (s *session) ready(ctx context.Context, st *state, g *plan.Group, names []s
 	if err := refused(slices.Concat(st.Refusals, g.Refusals)); err != nil {
 		return err
 	}
-	s.showFindings(plan.Findings{Notes: g.Notes})
+	notes := slices.Clone(g.Notes)
+	for _, service := range g.Staying(st.Docker) {
+		notes = append(notes, "service "+service.Spec.Name+" stays in Docker, because creating it would run it again. The next deployment runs it in Skep")
+	}
+	s.showFindings(plan.Findings{Notes: notes})
 	if err := s.copyObjects(ctx, st); err != nil {
 		return err
 	}

@@ -49,7 +49,9 @@ func (s *session) side(ctx context.Context, d plan.Docker, of engine) (proof.Sid
 		side.Machines = append(side.Machines, m)
 	}
 	// Each machine is tried from the next, which must be the same one on both sides.
-	slices.SortFunc(side.Machines, func(a, b proof.Machine) int { return cmp.Or(cmp.Compare(a.Host, b.Host), cmp.Compare(a.Node, b.Node)) })
+	slices.SortFunc(side.Machines, func(a, b proof.Machine) int {
+		return cmp.Or(cmp.Compare(d.Hostname(a.ID), d.Hostname(b.ID)), cmp.Compare(a.ID, b.ID), cmp.Compare(a.Node, b.Node))
+	})
 	return side, nil
 }
 

@@ -37,8 +37,8 @@ func (in Input) takesAlong(spec swarm.ServiceSpec, m mount.Mount) bool {
 	return !ofAnother && !gone && !slices.Contains(in.Leave, spec.Name+":"+path.Clean(m.Target))
 }
 
-// staying returns the services of the group's stacks that stay in Docker.
-func (g *Group) staying(d Docker) []swarm.Service {
+// Staying returns the services of the group's stacks that stay in Docker.
+func (g *Group) Staying(d Docker) []swarm.Service {
 	return slices.DeleteFunc(slices.Clone(d.Services), func(s swarm.Service) bool { return !slices.Contains(g.Names, unit(s.Spec)) || !d.stays(s) })
 }
 

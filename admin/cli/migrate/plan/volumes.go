@@ -105,7 +105,7 @@ func (g *Group) addVolumes(in Input) {
 		}
 	}
 	// The stack's next deployment creates its jobs in Skep, where they must find their data.
-	for _, s := range g.staying(in.Docker) {
+	for _, s := range g.Staying(in.Docker) {
 		for _, m := range namedVolumes(s.Spec) {
 			if in.takesAlong(s.Spec, m) {
 				add(Service{ID: s.ID, Spec: s.Spec}, m)
