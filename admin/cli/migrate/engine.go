@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -142,7 +143,7 @@ func (s *session) await(ctx context.Context, obstacle func(context.Context) (str
 func awaitFor(ctx context.Context, timeout time.Duration, obstacle func(context.Context) (string, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	last := "no answer"
+	var last string
 	for {
 		text, err := obstacle(ctx)
 		switch {
@@ -150,13 +151,15 @@ func awaitFor(ctx context.Context, timeout time.Duration, obstacle func(context.
 			return nil
 		case errors.As(err, new(finalError)):
 			return err
+		case ctx.Err() != nil && last != "":
+			// The deadline has cut this look short, so that every machine seems silent.
 		case err == nil:
 			last = text
 		case ctx.Err() == nil:
 			last = err.Error()
 		}
 		if err = pace.Pause(ctx, 200*time.Millisecond); errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			return fmt.Errorf("after %s, %s", timeout, last)
+			return fmt.Errorf("after %s, %s", timeout, cmp.Or(last, "no answer"))
 		}
 		if err != nil {
 			return err
