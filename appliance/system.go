@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"skep/admin/engine/skepapi"
+	"skep/appliance/boot/initctl"
 	"skep/appliance/hostos"
 )
 
@@ -34,9 +35,6 @@ func (n *node) followSystem(ctx context.Context) error {
 	return run(ctx, []part{{"slots", s.ConfirmUpdate}, {"install", s.InstallUnattended}, {"reserve", hostos.KeepReserve}, {"power", s.AwaitEnd}})
 }
 
-// machineGrace is the time that containers have to stop when the machine ends.
-const machineGrace = 30 * time.Second
-
 // runWithMachine runs the node of an OS image, which ends only with the machine. At the
 // end it informs the swarm, so that other nodes take over its tasks at once, and then
 // stops the containers.
@@ -53,7 +51,7 @@ func (n *node) runWithMachine(ctx context.Context, parts []part) error {
 		return err // it failed, and is started again
 	}
 	// The last seconds are for the kernel to end what was killed.
-	ending, done := context.WithTimeout(context.WithoutCancel(ctx), machineGrace+5*time.Second)
+	ending, done := context.WithTimeout(context.WithoutCancel(ctx), initctl.LongestGrace+5*time.Second)
 	defer done()
-	return errors.Join(err, n.containers.Halt(ending, machineGrace))
+	return errors.Join(err, n.containers.Halt(ending, initctl.LongestGrace))
 }

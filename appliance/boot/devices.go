@@ -25,6 +25,19 @@ func namedModules() []string {
 	}
 }
 
+// transportOf returns the module of vsock for a hypervisor whose transport no device has an alias for.
+func transportOf(vendor string) []string {
+	switch {
+	case strings.HasPrefix(vendor, "VMware"):
+		return []string{"vmw_vsock_vmci_transport"}
+	case strings.HasPrefix(vendor, "Microsoft"):
+		if _, err := os.Stat("/sys/bus/vmbus"); err == nil { // else it is one of Microsoft's own computers
+			return []string{"hv_sock"}
+		}
+	}
+	return nil
+}
+
 // canWait reports whether the module for an alias can be loaded after the node has
 // started. The aliases of processors load cryptography, whose self-tests take seconds on
 // a slow machine.
@@ -49,7 +62,8 @@ func (m *machine) loadModules(ctx context.Context) error {
 	m.events = &events{changed: make(chan struct{})}
 	go m.followDevices(ctx, source) // until the machine ends
 	m.coldplug(canWait)
-	return errors.Join(m.loader.Load(namedModules()...), m.mountVariables())
+	vendor, _ := os.ReadFile(firmwareFacts + "/sys_vendor") // not every firmware names one
+	return errors.Join(m.loader.Load(namedModules()...), m.loader.Load(transportOf(string(vendor))...), m.mountVariables())
 }
 
 // loadLateModules loads the modules that could wait for the node.

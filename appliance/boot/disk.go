@@ -1,9 +1,11 @@
 package boot
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strconv"
@@ -14,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/admin/osimage/gpt"
+	"skep/appliance/boot/blockdev"
 	"skep/appliance/boot/ext4"
 )
 
@@ -153,7 +156,7 @@ func (d *disk) dataPartition() (gpt.Partition, error) {
 	}
 	defer func() { _ = f.Close() }()
 	op := unix.BLKPG_RESIZE_PARTITION
-	p := d.table.Find(dataPartition)
+	p := cmp.Or(d.table.Find(dataPartition), d.unnamedData(f))
 	if p == nil {
 		op = unix.BLKPG_ADD_PARTITION
 		if p, err = d.addData(f); err != nil {
@@ -168,6 +171,28 @@ func (d *disk) dataPartition() (gpt.Partition, error) {
 	return *p, d.notifyKernel(f, op, *p)
 }
 
+// unnamedData gives its name back to a data partition that was entered into the table anew without it,
+// as fdisk does. It returns nil if there is none.
+func (d *disk) unnamedData(f *os.File) *gpt.Partition {
+	if d.table.Find(dataPartition) != nil {
+		return nil
+	}
+	for i := range d.table.Partitions {
+		p := &d.table.Partitions[i]
+		if start, length := d.table.Extent(*p); isData(io.NewSectionReader(f, start, length)) {
+			p.Name = dataPartition
+			return p
+		}
+	}
+	return nil
+}
+
+// isData reports whether the bytes of a partition begin as those of a data partition do.
+func isData(r io.ReaderAt) bool {
+	content := blockdev.Probe(r)
+	return content.Kind == "luks" || content.Kind == "ext4" && content.Label == templateLabel
+}
+
 // addData adds a data partition to the table. It also gives the disk new GUIDs: until
 // then all disks that an image was copied to have the same.
 func (d *disk) addData(f *os.File) (*gpt.Partition, error) {
@@ -179,6 +204,13 @@ func (d *disk) addData(f *os.File) (*gpt.Partition, error) {
 	if length < minDataSize {
 		return nil, fmt.Errorf("disk %s has %d MB behind the system; want at least %d MB for data", d.name, length>>20, minDataSize>>20)
 	}
+	config := d.table.Find(configPartition)
+	if givenUp := config.Attributes&gpt.Fresh != 0; !givenUp && isData(io.NewSectionReader(f, start, length)) {
+		// Only its entry is gone, as when somebody has begun to enlarge it by hand.
+		p.Attributes |= wasUsed
+		return p, nil
+	}
+	config.Attributes &^= gpt.Fresh
 	d.table.Renew()
 	// An earlier partition may have been encrypted. Without its keys nobody can read it any more.
 	if _, err := f.WriteAt(make([]byte, keysSize), start); err != nil {

@@ -18,9 +18,8 @@ import (
 	"skep/store/durable"
 )
 
-// ownLabel is the label of further disks that this process has formatted, and templateLabel the one
-// that they have until their first mount.
-const ownLabel, templateLabel = "skep-disk", "SWARMDATA"
+// templateLabel is the label of a data partition, and that of a further disk until its first mount.
+const templateLabel = "SWARMDATA"
 
 // mountDisks mounts the further disks of the node file.
 func (m *machine) mountDisks(ctx context.Context) error {
@@ -40,7 +39,7 @@ func (m *machine) mountDisks(ctx context.Context) error {
 		return !slices.ContainsFunc(disks, func(d config.Disk) bool { _, err := blockdev.Find(devices, d); return err != nil })
 	})
 	for _, d := range disks {
-		if err := m.mountDisk(ctx, devices, d); err != nil {
+		if err := m.mountDisk(ctx, devices, d, disks); err != nil {
 			m.journal.log("disk %s: %v", d, err)
 			m.problems.set("disk "+d.String(), err.Error())
 		}
@@ -63,7 +62,7 @@ func rememberDisks(file string, named []config.Disk, withoutFile bool) (disks []
 
 // mountDisk mounts a disk. If that fails, the directory becomes read-only: otherwise a database would
 // start there without its data.
-func (m *machine) mountDisk(ctx context.Context, devices []blockdev.Device, d config.Disk) error {
+func (m *machine) mountDisk(ctx context.Context, devices []blockdev.Device, d config.Disk, all []config.Disk) error {
 	dir := d.MountPoint()
 	mode := os.FileMode(0o755)
 	if filepath.Dir(dir) == m.cfg.DataDir {
@@ -76,6 +75,10 @@ func (m *machine) mountDisk(ctx context.Context, devices []blockdev.Device, d co
 		return fmt.Errorf("it is not mounted, because it would hide the files in %s", d.Mount)
 	}
 	device, err := blockdev.ToMount(devices, d, m.diskName())
+	// Its own disk is missing, and another has moved up to that name.
+	if i := slices.IndexFunc(all, func(o config.Disk) bool { return o != d && device.Label == blockdev.LabelFor(o.MountPoint()) }); i >= 0 && blockdev.ByKernelName(d) {
+		err = fmt.Errorf("%s is the disk of %s", device.Name, all[i].Mount)
+	}
 	if err == nil {
 		err = m.mountDevice(ctx, device, d)
 	}
@@ -104,12 +107,16 @@ func (m *machine) mountDevice(ctx context.Context, device blockdev.Device, d con
 		return err
 	}
 	if device.Kind == "" || device.Label == templateLabel && device.Parent == "" { // or the power failed after the formatting
-		device.Label = ownLabel
-		err = errors.Join(ext4.Identify(dir), ext4.Label(dir, ownLabel))
+		device.Label = blockdev.OwnLabel
+		err = errors.Join(ext4.Identify(dir), ext4.Label(dir, device.Label))
 	}
-	if device.Label == ownLabel { // other file systems are left as they are
-		go m.grow("disk "+d.String(), dir, device.Size)
+	if !device.IsOwn() { // other file systems are left as they are
+		return err
 	}
+	if label := blockdev.LabelFor(dir); blockdev.ByKernelName(d) && device.Label != label {
+		err = errors.Join(err, ext4.Label(dir, label))
+	}
+	go m.grow("disk "+d.String(), dir, device.Size)
 	return err
 }
 

@@ -77,17 +77,30 @@ func (m *machine) mountVault(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !d.used {
-		if err = format(device); err != nil {
-			return err
-		}
+	// A partition that was entered into the table anew has lost its attribute, so the bytes decide too.
+	written, err := hasFileSystem(device)
+	fresh := !d.used && !written
+	if err == nil && fresh {
+		err = format(device)
+	}
+	if err != nil {
+		return err
 	}
 	if d.vault.Mode() == config.ByTPM {
 		if err = writeFile(findings.RecoveryKey, []byte(d.vault.RecoveryKey()), 0o600); err != nil {
 			return err
 		}
 	}
-	return m.mountData(ctx, device, d.size-luks.DataOffset, !d.used)
+	return m.mountData(ctx, device, d.size-luks.DataOffset, fresh)
+}
+
+func hasFileSystem(device string) (bool, error) {
+	f, err := os.Open(device)
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = f.Close() }()
+	return ext4.HasSuperblock(f)
 }
 
 func format(device string) error {

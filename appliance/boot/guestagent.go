@@ -2,11 +2,13 @@ package boot
 
 import (
 	"context"
+	"errors"
 	"os"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"skep/appliance/boot/ext4"
 	"skep/appliance/boot/guestagent"
 )
 
@@ -21,7 +23,8 @@ func (m *machine) serveGuestAgent(ctx context.Context) {
 		return
 	}
 	agent := guestagent.Agent{
-		Interfaces: m.network.Interfaces, Version: m.version, Mounts: m.dataMounts,
+		Interfaces: m.network.Interfaces, Version: m.version, Mounts: m.dataMounts, Trim: ext4.Trim,
+		SetTime:  func(t time.Time) error { return errors.Join(setClock(t), setRTC(t.UTC())) },
 		PowerOff: func() { requestEnd(unix.SIGPWR) }, Reboot: func() { requestEnd(unix.SIGTERM) },
 	}
 	if err := agent.Run(ctx, device); err != nil {

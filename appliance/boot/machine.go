@@ -7,6 +7,7 @@ import (
 	"os"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -48,6 +49,7 @@ type machine struct {
 	serial   serial
 	tail     *tail
 	buttons  map[string]bool // input devices that are watched
+	ending   atomic.Bool     // the machine shuts down, so the node need not answer
 	drawn    string          // what the screen shows
 
 	mu       sync.Mutex // guards what follows
@@ -175,5 +177,6 @@ func (m *machine) superviseMachine(ctx context.Context) error {
 	go w.run(ctx, m.draw) // until the machine ends
 	go m.feedWatchdog(ctx, w)
 	go m.keepTime(ctx)
+	go m.trimRegularly(ctx)
 	return m.saveKernelCrashes()
 }

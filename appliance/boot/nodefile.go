@@ -30,7 +30,7 @@ const (
 )
 
 // configure reads the node file from the sources that need no network.
-func (m *machine) configure(context.Context) error {
+func (m *machine) configure(ctx context.Context) error {
 	mounting := m.mountConfig()
 	own, name, err := seed.FromDir(os.DirFS(findings.ConfigDir))
 	if own.Warning != "" {
@@ -39,7 +39,7 @@ func (m *machine) configure(context.Context) error {
 	m.store = nodefile.OnImage(filepath.Join(findings.ConfigDir, cmp.Or(name, "swarm.yaml")))
 	m.origin = origin.Read(findings.ConfigDir)
 	err = errors.Join(mounting, err, os.Symlink(m.store.Path, nodeFilePath), putBeside(own.Files, true), m.store.Finish())
-	offers := m.localOffers()
+	offers := m.localOffers(ctx)
 	err = errors.Join(err, m.migrate(formerGood, offers), m.accept(offers))
 	m.chooseConfig()
 	return err

@@ -3,16 +3,19 @@ package boot
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+
+	"skep/appliance/boot/initctl"
 )
 
 const (
-	// nodeTimeout is how long the node may take to end. It stops the containers, and
-	// they may take 30 s.
+	// nodeTimeout is how long the node may take to end while no container runs.
 	nodeTimeout = 45 * time.Second
 	// processTimeout is how long all other processes may take after SIGTERM.
 	processTimeout = 10 * time.Second
@@ -22,7 +25,8 @@ const (
 func (m *machine) shutDown(a action) {
 	m.journal.log("%s: the node ends", a)
 	if m.child != nil {
-		m.child.stop(nodeTimeout)
+		m.ending.Store(true)
+		m.child.stop(nodeTimeout, initctl.LongestGrace, containersRun)
 	}
 	for _, end := range []struct {
 		signal  unix.Signal
@@ -39,6 +43,16 @@ func (m *machine) shutDown(a action) {
 	}
 	unix.Sync()
 	m.journal.log("%s", a)
+}
+
+// containersRun reports whether a process is in another PID namespace than this one.
+func containersRun() bool {
+	own, _ := os.Readlink("/proc/self/ns/pid")
+	all, _ := filepath.Glob("/proc/[0-9]*/ns/pid")
+	return slices.ContainsFunc(all, func(link string) bool {
+		other, gone := os.Readlink(link)
+		return gone == nil && other != own
+	})
 }
 
 // reapAll waits until there are no other processes, and reports whether that came true in

@@ -25,6 +25,9 @@ const (
 	fetchTime = time.Minute
 	// fetchPause is the time between two tries after that.
 	fetchPause = 15 * time.Second
+	// driveTimeout is how long a machine that has no other source waits for a cloud-init drive.
+	driveTimeout  = 4 * time.Second
+	firmwareFacts = "/sys/class/dmi/id"
 )
 
 // offer adds what a source has returned to a list.
@@ -46,20 +49,49 @@ func (m *machine) offer(all []origin.Offer, name string, s seed.Seed, err error)
 }
 
 // localOffers returns what the sources have that need no network, in their order.
-func (m *machine) localOffers() (all []origin.Offer) {
-	m.cloud = seed.Cloud{Platform: seed.Detect(os.DirFS("/sys/class/dmi/id")), Address: m.args["skep.metadata"]}
+func (m *machine) localOffers(ctx context.Context) (all []origin.Offer) {
+	m.cloud = seed.Cloud{Platform: seed.Detect(os.DirFS(firmwareFacts)), Address: m.args["skep.metadata"]}
 	s, err := seed.FromFirmware()
 	all = m.offer(all, seed.FirmwareSource, s, err)
-	devices := blockdev.List()
-	if i := slices.IndexFunc(devices, func(d blockdev.Device) bool { return d.Kind == "iso9660" && d.Label == "SWARM" }); i >= 0 && m.args["skep.live"] == "1" {
-		s, err = readISO(devices[i])
-		all = m.offer(all, "ISO", s, err)
+	if m.args["skep.live"] == "1" {
+		fromISO := m.args["skep.iso"] == "1"
+		if iso, ok := m.awaitDevice(ctx, isISO, fromISO, diskTimeout); ok {
+			s, err = readISO(iso)
+			all = m.offer(all, "ISO", s, err)
+		} else if fromISO {
+			m.problems.set("ISO", "the medium that the machine started from was not found, so a node file on it is not used")
+		}
 	}
-	if i := slices.IndexFunc(devices, m.isDrive); i >= 0 {
-		s, err = m.readDrive(devices[i])
-		all = m.offer(all, "cloud-init drive", s, err)
+	offered := slices.ContainsFunc(all, func(o origin.Offer) bool { return o.NodeFile != nil })
+	hasOtherSource := offered || m.hasFile() || m.cloud.Platform != seed.None || m.args["skep.config"] != ""
+	if drive, ok := m.awaitDevice(ctx, m.isDrive, !hasOtherSource, driveTimeout); ok {
+		s, err = m.readDrive(drive)
+		before := len(all)
+		// OpenStack, and a cloud that gives a drive too, serve the same user-data to whoever asks.
+		if all = m.offer(all, "cloud-init drive", s, err); len(all) > before {
+			all[before].Cloud = strings.EqualFold(drive.Label, "config-2") || m.cloud.Platform != seed.None
+		}
 	}
 	return all
+}
+
+func isISO(d blockdev.Device) bool { return d.Kind == "iso9660" && d.Label == "SWARM" }
+
+// awaitDevice returns the first device of a kind. If one is expected, it waits for it: USB sticks and
+// the virtual drives of management controllers appear seconds after their drivers.
+func (m *machine) awaitDevice(ctx context.Context, is func(blockdev.Device) bool, expected bool, timeout time.Duration) (found blockdev.Device, ok bool) {
+	if !expected {
+		timeout = 0
+	}
+	err := m.await(ctx, timeout, func() bool {
+		devices := blockdev.List()
+		i := slices.IndexFunc(devices, is)
+		if i >= 0 {
+			found = devices[i]
+		}
+		return i >= 0
+	})
+	return found, err == nil
 }
 
 func readISO(d blockdev.Device) (seed.Seed, error) {

@@ -161,8 +161,9 @@ func (s *supervisor) signal(sig unix.Signal) {
 	}
 }
 
-// stop stops the node, and kills it after the timeout.
-func (s *supervisor) stop(timeout time.Duration) {
+// stop stops the node, and kills it after the timeout. The node stops the containers, which have their
+// own grace periods, so the timeout begins anew while it is busy with that, for at most longest.
+func (s *supervisor) stop(timeout, longest time.Duration, busy func() bool) {
 	s.mu.Lock()
 	s.stopping = true
 	running := s.pid != 0
@@ -171,10 +172,17 @@ func (s *supervisor) stop(timeout time.Duration) {
 		return
 	}
 	s.signal(unix.SIGTERM)
-	select {
-	case <-s.done:
-	case <-time.After(timeout):
-		s.signal(unix.SIGKILL)
-		<-s.done
+	began := time.Now()
+	for lastBusy := began; time.Since(lastBusy) < timeout; {
+		select {
+		case <-s.done:
+			return
+		case <-time.After(time.Second):
+		}
+		if time.Since(began) < longest && busy() {
+			lastBusy = time.Now()
+		}
 	}
+	s.signal(unix.SIGKILL)
+	<-s.done
 }

@@ -50,7 +50,7 @@ func (m *machine) feedWatchdog(ctx context.Context, w *watcher) {
 	}
 	m.journal.log("watchdog: restarts the machine if it hangs")
 	for ctx.Err() == nil {
-		if last := w.answered.get(); !last.IsZero() && time.Since(last) > nodeSilence {
+		if last := w.answered.get(); !last.IsZero() && !m.ending.Load() && time.Since(last) > nodeSilence {
 			m.journal.log("watchdog: the node has not answered for %v; the machine restarts", nodeSilence)
 			requestEnd(unix.SIGTERM)
 			return

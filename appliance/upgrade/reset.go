@@ -45,6 +45,9 @@ func dropPartition(disk interface {
 	if t.Find(name) == nil {
 		return fmt.Errorf("no partition %s", name)
 	}
+	if config := t.Find(configName); config != nil {
+		config.Attributes |= gpt.Fresh
+	}
 	t.Partitions = slices.DeleteFunc(t.Partitions, func(p gpt.Partition) bool { return p.Name == name })
 	return t.Write(disk)
 }

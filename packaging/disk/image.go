@@ -98,6 +98,9 @@ func (b *builder) partition(size int64) (*gpt.Table, error) {
 		}
 		_, err = table.Add(gpt.Partition{Name: p.name, Type: p.kind, ID: guid(p.name)}, p.length)
 	}
+	if err == nil {
+		table.Find(gpt.ConfigName).Attributes |= gpt.Fresh
+	}
 	return table, err
 }
 

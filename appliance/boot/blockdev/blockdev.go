@@ -53,7 +53,7 @@ func disk(dir string) []Device {
 		return nil
 	}
 	d.Model = attribute(dir, "device/model")
-	d.Serial = cmp.Or(attribute(dir, "serial"), attribute(dir, "device/serial"), unitSerial(dir))
+	d.Serial = cmp.Or(attribute(dir, "serial"), attribute(dir, "device/serial"), unitSerial(dir), deviceID(dir))
 	all := []Device{d}
 	partitions, _ := filepath.Glob(filepath.Join(dir, "*", "partition"))
 	for _, p := range partitions {
@@ -93,6 +93,12 @@ func unitSerial(dir string) string {
 // Find returns the one device that a disk of the node file names. It takes udev's paths
 // /dev/disk/by-label/LABEL and /dev/disk/by-id/…SERIAL, too.
 func Find(all []Device, want config.Disk) (Device, error) {
+	if ByKernelName(want) {
+		label := LabelFor(want.MountPoint())
+		if marked := slices.DeleteFunc(slices.Clone(all), func(d Device) bool { return d.Label != label }); len(marked) == 1 {
+			return marked[0], nil
+		}
+	}
 	found := slices.DeleteFunc(slices.Clone(all), func(d Device) bool { return !matches(d, want) })
 	switch len(found) {
 	case 0:
@@ -118,9 +124,10 @@ func matches(d Device, want config.Disk) bool {
 	case want.Serial != "":
 		return d.Serial == want.Serial
 	case want.Label != "":
-		return d.Label == want.Label
+		return d.Label == want.Label || want.Label == OwnLabel && d.IsOwn()
 	case strings.HasPrefix(want.Path, "/dev/disk/by-id/"):
-		return d.Serial != "" && (strings.HasSuffix(want.Path, "_"+d.Serial) || strings.HasSuffix(want.Path, "-"+d.Serial))
+		// udev writes a world wide name after wwn-0x or scsi-3.
+		return d.Serial != "" && slices.ContainsFunc([]string{"_", "-", "-0x", "-3"}, func(before string) bool { return strings.HasSuffix(want.Path, before+d.Serial) })
 	}
 	return d.Path() == want.Path
 }

@@ -66,6 +66,26 @@ func Probe(r io.ReaderAt) (State, error) {
 	return Unknown, nil
 }
 
+// HasSuperblock reports whether a device has a file system, or the second superblock of one that was used.
+// It is for an encrypted device, on which what was never written reads as random bytes, so it asks for
+// more than the two bytes of the magic number.
+func HasSuperblock(r io.ReaderAt) (bool, error) {
+	const logBlockSizeAt, revisionAt = 0x18, 0x4c
+	first, second := make([]byte, blockSize), make([]byte, blockSize)
+	_, err := r.ReadAt(first, superblock)
+	if err == nil {
+		_, err = r.ReadAt(second, backup*blockSize)
+	}
+	if err != nil {
+		return false, fmt.Errorf("read the superblocks: %w", err)
+	}
+	plausible := func(b []byte) bool {
+		return isSuperblock(b) && binary.LittleEndian.Uint32(b[logBlockSizeAt:]) <= 6 && binary.LittleEndian.Uint32(b[revisionAt:]) <= 1
+	}
+	ofTemplate := bytes.Equal(second[uuidAt:uuidAt+16], make([]byte, 16))
+	return plausible(first) || plausible(second) && !ofTemplate, nil
+}
+
 // Unfinished reports whether a device has what an interrupted [Format] left: the template's second
 // superblock, but no first one.
 func Unfinished(r io.ReaderAt) bool {

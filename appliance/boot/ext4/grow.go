@@ -3,6 +3,7 @@ package ext4
 import (
 	"crypto/rand"
 	"fmt"
+	"math"
 	"os"
 	"unsafe"
 
@@ -14,6 +15,7 @@ const (
 	setUUID  = 0x4008662c
 	resizeFS = 0x40086610
 	setLabel = 0x41009432
+	trim     = 0xc0185879
 )
 
 // Identify gives the file system that is mounted on dir a random UUID, in place of the
@@ -48,6 +50,16 @@ func Grow(dir string, size int64) error {
 		return fmt.Errorf("grow %s to %d MB: %w", dir, size/1e6, err)
 	}
 	return nil
+}
+
+// Trim tells the disk which blocks of the file system on dir are free, and returns how many bytes those
+// are. XFS and Btrfs take the same request.
+func Trim(dir string) (uint64, error) {
+	request := struct{ start, length, least uint64 }{length: math.MaxUint64}
+	if err := control(dir, trim, unsafe.Pointer(&request)); err != nil {
+		return 0, fmt.Errorf("trim %s: %w", dir, err)
+	}
+	return request.length, nil
 }
 
 func control(dir string, request uintptr, arg unsafe.Pointer) error {

@@ -33,6 +33,9 @@ type Agent struct {
 	// Version is that of the system.
 	Version          string
 	PowerOff, Reboot func()
+	// SetTime sets the clock, and Trim discards the free blocks of a mounted file system.
+	SetTime func(time.Time) error
+	Trim    func(dir string) (bytes uint64, err error)
 	// Mounts returns the mount points to freeze, in the order in which they were mounted.
 	Mounts func() []string
 }

@@ -7,6 +7,9 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strconv"
+	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -23,6 +26,8 @@ type object = map[string]any
 type arguments struct {
 	ID   *json.Number
 	Mode string
+	// Time is in nanoseconds since 1970.
+	Time *int64
 }
 
 // command returns nil if success has no answer.
@@ -38,6 +43,8 @@ func (s *session) commands() map[string]command {
 		"guest-get-host-name":          hostname,
 		"guest-get-osinfo":             s.osInfo,
 		"guest-shutdown":               s.shutdown,
+		"guest-set-time":               s.setTime,
+		"guest-fstrim":                 s.trim,
 		"guest-fsfreeze-freeze":        func(arguments) (any, error) { return s.freezer.freeze(s.Mounts()) },
 		"guest-fsfreeze-thaw":          func(arguments) (any, error) { return s.freezer.thaw(), nil },
 		"guest-fsfreeze-status":        func(arguments) (any, error) { return s.freezer.status(), nil },
@@ -120,4 +127,35 @@ func (s *session) shutdown(args arguments) (none any, err error) {
 	s.freezer.thaw() // a shutdown writes
 	end()
 	return none, nil
+}
+
+// setTime takes the hardware clock's time if the host gives none, as after the machine was suspended.
+func (s *session) setTime(args arguments) (any, error) {
+	if args.Time != nil {
+		return object{}, s.SetTime(time.Unix(0, *args.Time))
+	}
+	text, err := os.ReadFile("/sys/class/rtc/rtc0/since_epoch")
+	if err != nil {
+		return nil, fmt.Errorf("read the hardware clock: %w", err)
+	}
+	seconds, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
+	if err != nil {
+		return nil, fmt.Errorf("read the hardware clock: %w", err)
+	}
+	return object{}, s.SetTime(time.Unix(seconds, 0))
+}
+
+func (s *session) trim(arguments) (any, error) {
+	if s.freezer.status() == "frozen" {
+		return nil, errors.New("the file systems are frozen")
+	}
+	paths := []object{}
+	for _, dir := range s.Mounts() {
+		if trimmed, err := s.Trim(dir); err != nil {
+			paths = append(paths, object{"path": dir, "error": err.Error()})
+		} else {
+			paths = append(paths, object{"path": dir, "trimmed": trimmed, "minimum": 0})
+		}
+	}
+	return object{"paths": paths}, nil
 }

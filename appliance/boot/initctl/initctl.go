@@ -101,3 +101,6 @@ func Serve(l net.Listener, do func(Request) error) error {
 		_ = conn.Close()
 	}
 }
+
+// LongestGrace limits the grace period of containers when the machine ends.
+const LongestGrace = 15 * time.Minute

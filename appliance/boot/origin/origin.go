@@ -32,7 +32,7 @@ type Origin struct {
 	Digest string `json:",omitempty"`
 	// Text is the last file of the source that parsed.
 	Text []byte `json:",omitempty"`
-	// Cloud is set if the source is a metadata service.
+	// Cloud is set if a metadata service has the node file, too.
 	Cloud bool `json:",omitempty"`
 	// Hostname and Network stand in for those that the node file does not have.
 	Hostname string          `json:",omitempty"`

@@ -1,6 +1,7 @@
 package seed
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,7 +20,7 @@ const guardTable = "skep-metadata"
 // machine itself and containers in its network namespace. DNS passes: on GCP and Azure
 // the name server has the same address.
 func (c Cloud) Guard(on bool) error {
-	if len(c.hosts()) == 0 {
+	if c.Platform == VMware {
 		return nil
 	}
 	conn, err := nft.Open()
@@ -45,6 +46,9 @@ func (c Cloud) guard(conn *nft.Conn, on bool) error {
 
 func (c Cloud) guarded() (all []netip.Addr, err error) {
 	hosts := c.hosts()
+	if c.Platform == None { // OpenStack, which has given a drive
+		hosts = []string{cmp.Or(c.Address, metadataAddress), "[fe80::a9fe:a9fe]"}
+	}
 	if c.Platform == Azure && c.Address == "" {
 		hosts = append(hosts, azureWireServer)
 	}

@@ -31,17 +31,22 @@ func (s *Seed) addUserData(part string, data []byte) {
 		err = s.addCloudConfig(text)
 	case strings.HasPrefix(first, "#!"):
 		err = fmt.Errorf("it is a script, and this machine has no shell; %w", errForeign)
+	case isMIME(first):
+		err = s.addParts(text)
 	case isForeign(first) || !utf8.Valid(text) && bytes.ContainsRune(text, 0):
 		err = fmt.Errorf("it has another format; %w", errForeign)
 	default:
 		s.offerNodeFile(data)
 	}
-	s.warn(part, err)
+	// Vendor-data is the provider's, who writes it for cloud-init, and nothing that a user could mend.
+	if ofProvider := strings.HasPrefix(part, "vendor"); !ofProvider || !errors.Is(err, errForeign) {
+		s.warn(part, err)
+	}
 }
 
 // isForeign reports whether a first line begins another format of cloud-init.
 func isForeign(line string) bool {
-	marks := []string{"#include", "#cloud-", "#part-handler", "## template:", "content-type:", "mime-version:"}
+	marks := []string{"#include", "#cloud-", "#part-handler", "## template:"}
 	return slices.ContainsFunc(marks, func(mark string) bool { return strings.HasPrefix(line, mark) })
 }
 

@@ -1,0 +1,53 @@
+package blockdev
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"skep/admin/config"
+)
+
+// OwnLabel is the label of the disks that a machine has formatted, or its beginning.
+const OwnLabel = "skep-disk"
+
+// LabelFor returns the label of such a disk that the node file names by a path such as /dev/sdb. The
+// kernel may give those names in another order at the next start, so the label says where it belongs.
+func LabelFor(mount string) string {
+	return fmt.Sprintf("%s-%.3x", OwnLabel, sha256.Sum256([]byte(mount)))
+}
+
+// ByKernelName reports whether the node file names a disk that way.
+func ByKernelName(d config.Disk) bool {
+	return d.Mount != "" && d.Path != "" && !strings.HasPrefix(d.Path, "/dev/disk/")
+}
+
+// IsOwn reports whether a machine has formatted the device.
+func (d Device) IsOwn() bool { return d.Label == OwnLabel || strings.HasPrefix(d.Label, OwnLabel+"-") }
+
+// deviceID returns what identifies a SCSI disk that has no serial number, as Proxmox's have not.
+func deviceID(dir string) string {
+	page, _ := os.ReadFile(filepath.Join(dir, "device/vpd_pg83")) // then it has none
+	return designator(page)
+}
+
+// designator returns the first name of the logical unit in the page "Device Identification" of SCSI.
+// The page and each of its descriptors have a header of four bytes.
+func designator(page []byte) string {
+	const header, binary, vendorSpecific, naa = 4, 1, 0, 3
+	for rest := page[min(header, len(page)):]; len(rest) >= header && len(rest) >= header+int(rest[3]); rest = rest[header+int(rest[3]):] {
+		value, codeSet, kind := rest[header:header+int(rest[3])], rest[0]&0xf, rest[1]&0xf
+		ofPort := rest[1]&0x30 != 0
+		switch {
+		case ofPort:
+		case kind == vendorSpecific && codeSet != binary:
+			return clean(value)
+		case kind == naa:
+			return hex.EncodeToString(value)
+		}
+	}
+	return ""
+}

@@ -1,0 +1,53 @@
+package seed
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"mime"
+	"mime/multipart"
+	"net/mail"
+	"strings"
+)
+
+// maxParts limits the parts of one message.
+const maxParts = 64
+
+// isMIME reports whether a first line, in lower case, begins a message of several parts.
+func isMIME(line string) bool {
+	return strings.HasPrefix(line, "content-type:") || strings.HasPrefix(line, "mime-version:") || strings.HasPrefix(line, "from nobody")
+}
+
+// addParts takes the cloud-configs among the parts of a message. Terraform writes user-data that way,
+// and providers their vendor-data.
+func (s *Seed) addParts(text []byte) error {
+	text = bytes.TrimSpace(text)
+	if bytes.HasPrefix(text, []byte("From ")) { // as in a mailbox
+		_, text, _ = bytes.Cut(text, []byte("\n"))
+	}
+	message, err := mail.ReadMessage(bytes.NewReader(text))
+	if err != nil {
+		return fmt.Errorf("it is no MIME message; %w", errForeign)
+	}
+	_, params, _ := mime.ParseMediaType(message.Header.Get("Content-Type")) // then there are no parts
+	parts, found := multipart.NewReader(message.Body, params["boundary"]), false
+	for range maxParts {
+		part, end := parts.NextPart()
+		if end != nil {
+			break
+		}
+		body, unread := io.ReadAll(part)
+		if unread == nil {
+			body, unread = unwrap(body)
+		}
+		isConfig := strings.HasPrefix(part.Header.Get("Content-Type"), "text/cloud-config") || bytes.HasPrefix(body, []byte("#cloud-config"))
+		if unread == nil && isConfig {
+			found, err = true, errors.Join(err, s.addCloudConfig(body))
+		}
+	}
+	if !found {
+		return fmt.Errorf("it has another format; %w", errForeign)
+	}
+	return err
+}

@@ -1,0 +1,28 @@
+package boot
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"skep/appliance/boot/ext4"
+	"skep/store/pace"
+)
+
+const (
+	// firstTrim comes soon enough for a machine that is restarted every day.
+	firstTrim    = time.Hour
+	trimInterval = 7 * 24 * time.Hour
+)
+
+// trimRegularly tells the disks which blocks are free. Without that a thin disk only ever grows, and
+// an SSD wears faster.
+func (m *machine) trimRegularly(ctx context.Context) {
+	for pause := firstTrim; pace.Pause(ctx, pause) == nil; pause = trimInterval {
+		for _, dir := range m.dataMounts() {
+			if _, err := ext4.Trim(dir); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+				m.journal.log("%v", err)
+			}
+		}
+	}
+}
