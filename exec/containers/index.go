@@ -97,6 +97,21 @@ func (ix *index) all() []*instance {
 
 // find resolves an ID, a name or a unique prefix of an ID.
 func (ix *index) find(ref string) (*instance, error) {
+	c, err := ix.resolve(ref)
+	if err == nil {
+		c.awaitEvents()
+	}
+	return c, err
+}
+
+// awaitEvents returns when the container has the state that its events have announced. A client that
+// has seen it die must not find it running.
+func (c *instance) awaitEvents() {
+	c.ending.RLock()
+	defer c.ending.RUnlock()
+}
+
+func (ix *index) resolve(ref string) (*instance, error) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
 	if c := ix.byID[ref]; c != nil {

@@ -37,7 +37,7 @@ func (e *Engine) Inspect(ctx context.Context, ref string, size bool) (container.
 func (e *Engine) List(ctx context.Context, all, size bool) ([]container.Summary, error) {
 	list := []container.Summary{}
 	for _, c := range slices.Backward(e.index.all()) {
-		if c.isRemoved() || !all && !c.Status().Running {
+		if c.awaitEvents(); c.isRemoved() || !all && !c.Status().Running {
 			continue
 		}
 		s, err := e.summary(ctx, c, size)

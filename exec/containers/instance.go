@@ -37,6 +37,8 @@ type instance struct {
 	frost frost
 	// everStopped is set once somebody has asked it to end, also if it has been started since.
 	everStopped atomic.Bool
+	// ending is held from the events of its end until st has that end.
+	ending sync.RWMutex
 
 	mu     sync.Mutex
 	record record.Container

@@ -86,6 +86,7 @@ func (e *Engine) rewire(ctx context.Context, ref string, change func(*instance, 
 	}
 	c.mu.Lock()
 	c.record.Network, c.record.Disconnected = r.Network, r.Disconnected
+	c.record.CreatedMode = r.CreatedMode
 	c.record.Host.NetworkMode, c.record.Host.Links = r.Host.NetworkMode, r.Host.Links
 	c.mu.Unlock()
 	s := c.update(func(s *record.Status) { s.Overlays = overlays })

@@ -84,6 +84,7 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 	if err := e.store.SaveState(c.id, &next); err != nil {
 		e.cfg.Logger.WarnContext(ctx, "could not save the end of a container", "container", c.id[:12], "err", err)
 	}
+	c.ending.Lock()
 	if oom {
 		e.events.Container(c, events.ActionOOM)
 	}
@@ -99,6 +100,7 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 	c.exited = next.Response()
 	c.wakeLocked()
 	c.mu.Unlock()
+	c.ending.Unlock()
 	switch {
 	case again:
 		if err := e.runner.background(ctx, func(ctx context.Context) { e.restartLater(ctx, c, cancelRestart, wait) }); err != nil {

@@ -2,6 +2,7 @@ package runspec
 
 import (
 	"fmt"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -125,12 +126,13 @@ func refusedResources(r *container.Resources) []refusal {
 }
 
 // checkSecurity rejects labels and profiles of security modules, which the node does not
-// use. Options that switch them off are accepted.
+// use. Options that switch them off are accepted, and so are labels on a machine without SELinux,
+// where Docker has no use for them either.
 func checkSecurity(opts []string) error {
 	for _, opt := range opts {
 		key, value := securityOption(opt)
 		switch {
-		case key == "label" && value != "disable":
+		case key == "label" && value != "disable" && enforcesSELinux():
 			return Unsupported("--security-opt "+opt, "this node does not use SELinux")
 		case key == "apparmor" && value != "unconfined" && value != "docker-default":
 			return Unsupported("--security-opt "+opt, "this node does not use AppArmor")
@@ -139,6 +141,11 @@ func checkSecurity(opts []string) error {
 		}
 	}
 	return nil
+}
+
+func enforcesSELinux() bool {
+	_, err := os.Stat("/sys/fs/selinux/enforce")
+	return err == nil
 }
 
 // securityOption splits "key=value", or "key:value", the older form.

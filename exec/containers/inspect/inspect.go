@@ -19,6 +19,7 @@ import (
 func Record(r *record.Container, dirs record.Dirs, m *runspec.Machine) container.InspectResponse {
 	cmd := runspec.Command(&r.Config)
 	host := withDefaults(r.Host, m)
+	host.NetworkMode = r.ShownMode()
 	host.Links = netconf.ShownLinks(r)
 	dir := dirs.Dir(r.ID)
 	return container.InspectResponse{

@@ -60,7 +60,7 @@ func Summary(r *record.Container, nets *container.NetworkSettings) container.Sum
 	if s.Labels == nil {
 		s.Labels = map[string]string{}
 	}
-	s.HostConfig.NetworkMode = string(r.Host.NetworkMode)
+	s.HostConfig.NetworkMode = string(r.ShownMode())
 	s.HostConfig.Annotations = r.Host.Annotations
 	for p, bindings := range nets.Ports {
 		if len(bindings) == 0 {

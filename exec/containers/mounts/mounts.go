@@ -52,7 +52,7 @@ func (mt *Mounter) Resolve(ctx context.Context, cfg *container.Config, host *con
 		if taken[target] {
 			return invalid("Duplicate mount point: %s", target)
 		}
-		list, taken[target] = append(list, p), true
+		list, taken[target] = append(list, mt.followingHost(p)), true
 		return nil
 	}
 	for _, b := range host.Binds {

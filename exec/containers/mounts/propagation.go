@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -42,13 +43,33 @@ func (mt *Mounter) ShareMounts(r *record.Container, in *runspec.Input) (binds []
 	return binds, nil
 }
 
+// followingHost makes a bind mount of a directory above the node's data a slave, as Docker does, unless
+// the user has chosen. Agents that mount / then see disks that are mounted later, and do not keep the
+// mounts of removed containers busy.
+func (mt *Mounter) followingHost(p record.Mount) record.Mount {
+	chosen := slices.ContainsFunc(p.Mount.Options, func(o string) bool { return slices.Contains(mount.Propagations, mount.Propagation(o)) })
+	way, err := filepath.Rel(p.Mount.Source, mt.Dirs.Data)
+	if p.Point.Type != mount.TypeBind || chosen || err != nil || !filepath.IsLocal(way) {
+		return p
+	}
+	if m, unknown := mountOf(p.Mount.Source); unknown == nil && propagates(m) {
+		p.Point.Propagation = mount.PropagationRSlave
+		p.Mount.Options = append(slices.Clip(p.Mount.Options), string(mount.PropagationRSlave))
+	}
+	return p
+}
+
+func propagates(m *mountinfo.Info) bool {
+	return strings.Contains(m.Optional, "shared:") || strings.Contains(m.Optional, "master:")
+}
+
 // SlaveWarnings names the slave mounts to which nothing can propagate.
 func SlaveWarnings(r *record.Container) (warnings []string) {
 	for _, p := range r.Mounts {
 		if p.Point.Propagation != mount.PropagationSlave && p.Point.Propagation != mount.PropagationRSlave {
 			continue
 		}
-		if m, err := mountOf(p.Mount.Source); err == nil && !strings.Contains(m.Optional, "shared:") && !strings.Contains(m.Optional, "master:") {
+		if m, err := mountOf(p.Mount.Source); err == nil && !propagates(m) {
 			warnings = append(warnings, fmt.Sprintf(
 				"Path %s is mounted on %s but it is not a shared or slave mount. The container will not see new mounts there.", p.Mount.Source, m.Mountpoint))
 		}

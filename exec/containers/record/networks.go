@@ -19,6 +19,12 @@ func (r *Container) EndpointSettings(name string) *network.EndpointSettings {
 	return cmp.Or(r.Endpoints()[name], &network.EndpointSettings{})
 }
 
+// ShownMode returns the network mode for the API: the one that was asked for, whatever has been connected
+// since. Declarative clients compare it with what they sent.
+func (r *Container) ShownMode() container.NetworkMode {
+	return cmp.Or(r.CreatedMode, r.Host.NetworkMode)
+}
+
 // Exclusive reports whether a network mode allows no other network.
 func Exclusive(m container.NetworkMode) bool { return m.IsHost() || m.IsNone() || m.IsContainer() }
 
@@ -52,6 +58,7 @@ func (r *Container) Connect(name string, s *network.EndpointSettings, refs []str
 	r.removeEndpoints(refs)
 	r.Network.EndpointsConfig[name], r.Disconnected = s, false
 	if slices.Contains(refs, string(r.Host.NetworkMode)) {
+		r.CreatedMode = r.ShownMode()
 		r.Host.NetworkMode = container.NetworkMode(name)
 	}
 }
@@ -63,6 +70,7 @@ func (r *Container) Disconnect(refs []string) {
 	if !slices.Contains(refs, string(r.Host.NetworkMode)) {
 		return
 	}
+	r.CreatedMode = r.ShownMode()
 	r.Host.NetworkMode, r.Disconnected = network.NetworkNone, true
 	if left := r.NetworkRefs(); len(left) > 0 {
 		r.Host.NetworkMode, r.Disconnected = container.NetworkMode(left[0]), false

@@ -35,6 +35,8 @@ type Container struct {
 	Devices []runspec.Device `json:",omitempty"`
 	// Disconnected says that the network mode is "none" because the container left its last network.
 	Disconnected bool `json:",omitempty"`
+	// CreatedMode is the network mode that it was created with, once it has another.
+	CreatedMode container.NetworkMode `json:",omitempty"`
 }
 
 // Mount is a mount of the container: Point is for the API, Mount for the
