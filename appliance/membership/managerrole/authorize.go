@@ -25,8 +25,10 @@ func authorize(s *store.Snapshot, n pki.Node, raft bool) control.Class {
 		return control.Removed
 	case n.Expired && n.Generation < node.Generation:
 		return control.Unknown // the node has a newer one: this one may be stolen
-	case !known, n.Generation < node.MinGeneration:
-		return control.Unknown // not in this replica yet, or in need of another certificate
+	case !known:
+		return control.Early
+	case n.Generation < node.MinGeneration:
+		return control.Unknown // it needs another certificate
 	case n.Role == pki.Manager && node.Spec.Role == swarm.NodeRoleManager:
 		return control.Manager
 	case raft && n.Role == pki.Manager && ca.Role(node) == swarm.NodeRoleManager:

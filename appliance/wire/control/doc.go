@@ -41,10 +41,11 @@ import (
 // Class is the class of a caller, which decides on its routes.
 type Class string
 
-// The classes, from the least. Unknown is a node whose certificate is not accepted, or not
-// yet. Removed is a node that certainly was removed from the swarm.
+// The classes, from the least. Unknown is a node whose certificate is not accepted. Early is one
+// whose certificate is newer than this manager's state. Removed is a node that certainly was removed from the swarm.
 const (
 	Unknown   Class = ""
+	Early     Class = "early"
 	Removed   Class = "removed"
 	Anonymous Class = "anonymous" // shows no certificate
 	Worker    Class = "worker"
@@ -77,7 +78,7 @@ func classOf(role string) Class {
 	}
 }
 
-// Authorizer returns the class of a node with a verified certificate: Unknown, Removed,
+// Authorizer returns the class of a node with a verified certificate: Unknown, Early, Removed,
 // Worker or Manager, never more than the certificate's role. With raft the node requests a
 // Raft connection, which only the class Manager may have.
 type Authorizer func(n pki.Node, raft bool) Class

@@ -104,6 +104,9 @@ func (p *Port) pass(class Class, r *http.Request) error {
 
 // denied returns the error for a node that is not served, and has the class now.
 func denied(n pki.Node, now Class) error {
+	if now == Early { // no refusal, which the node would take as final
+		return errkind.Errorf(errdefs.ErrUnavailable, "this manager does not have the swarm's state yet, and so does not know node %s", n.ID)
+	}
 	if now == Removed {
 		return errkind.Errorf(wire.ErrRemoved, "Permission denied: node %s was removed from swarm", n.ID)
 	}

@@ -168,7 +168,7 @@ func (p *Port) welcome(ctx context.Context, l *link, queues map[Class]*queue) (*
 	case protoSession:
 		return p.welcomeSession(conn, class)
 	}
-	if class == Unknown || class == Removed {
+	if class == Unknown || class == Early || class == Removed {
 		class = Anonymous // where the gate answers with the reason
 	}
 	select {
