@@ -63,6 +63,8 @@ type Config struct {
 	Admit func(ctx context.Context, ref, id string) error
 	// Started is called after a container has started. It must not block, and may be nil.
 	Started func()
+	// TakeLog may move the log of a container that is being removed. It may be nil.
+	TakeLog func(dir string, labels map[string]string, started, ended time.Time) error
 	// Publish takes the events of containers; it may be nil.
 	Publish func(events.Message)
 	Logger  *slog.Logger

@@ -28,6 +28,8 @@ type Executor struct {
 	Logs        Logs
 	Description func(ctx context.Context) (swarm.NodeDescription, error)
 	Logger      *slog.Logger
+	// KeptLog reads the log of a task whose container is gone. It may be nil.
+	KeptLog func(ctx context.Context, task string, q logline.Query) iter.Seq2[logline.Line, error]
 	// Resources are the node's generic resources.
 	Resources Resources
 	// Confined reports whether tasks must not act on anything outside this machine. It may be nil.
@@ -109,6 +111,8 @@ func (x *Executor) TaskLogs(ctx context.Context, task *object.Task, q logline.Qu
 			yield(logline.Line{}, err)
 		case id != "":
 			x.Logs.Logs(ctx, id, q)(yield)
+		case x.KeptLog != nil:
+			x.KeptLog(ctx, task.ID, q)(yield)
 		}
 	}
 }
