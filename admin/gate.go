@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"skep/pki"
@@ -25,6 +26,7 @@ type Gate struct {
 	tls     *tls.Config
 	revoked map[string]time.Time
 	running map[*http.Request]net.Conn
+	used    atomic.Pointer[func(*x509.Certificate)]
 }
 
 // TLS returns a configuration for listeners that follows [Gate.SetTLS].
@@ -54,6 +56,9 @@ func (g *Gate) SetRevoked(users map[string]time.Time) {
 	g.revoked = maps.Clone(users)
 	g.evict()
 }
+
+// OnUse has f called with the certificate of each request that is admitted.
+func (g *Gate) OnUse(f func(*x509.Certificate)) { g.used.Store(&f) }
 
 // evict closes the connections of refused clients. The request that caused it gets its reply.
 func (g *Gate) evict() {

@@ -71,6 +71,9 @@ func (s *Server) identify(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		defer leave()
+		if used := s.Gate.used.Load(); used != nil {
+			(*used)(r.TLS.VerifiedChains[0][0])
+		}
 	}
 	if r.TLS != nil {
 		r = r.WithContext(WithPrincipal(r.Context(), tlsPeer(r)))

@@ -57,12 +57,17 @@ func tlsPeer(r *http.Request) Principal {
 	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 {
 		return p
 	}
-	subject := r.TLS.VerifiedChains[0][0].Subject
-	p.Name = subject.CommonName
-	for _, unit := range subject.OrganizationalUnit {
+	cert := r.TLS.VerifiedChains[0][0]
+	p.Name, p.Role = cert.Subject.CommonName, RoleOf(cert)
+	return p
+}
+
+// RoleOf returns the highest role that a certificate names.
+func RoleOf(cert *x509.Certificate) (highest Role) {
+	for _, unit := range cert.Subject.OrganizationalUnit {
 		if role, err := ParseRole(unit); err == nil {
-			p.Role = max(p.Role, role)
+			highest = max(highest, role)
 		}
 	}
-	return p
+	return highest
 }

@@ -13,6 +13,7 @@ import (
 	"skep/exec/builder"
 	"skep/exec/containers"
 	"skep/exec/embedded"
+	"skep/exec/logs/kept"
 	"skep/exec/shim"
 	"skep/exec/tasks"
 	"skep/net/link"
@@ -42,6 +43,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 	n.standalone = standalone.NewClient(standalone.Config{Managers: n.membership, Logger: n.logger.With("part", "standalone")})
 	defaults, unmet := convert.ContainerDefaults(n.cfg)
 	n.flaws.Note(ctx, "containers.ulimits", unmet)
+	n.keptLogs = kept.New(n.dir.Join("task-logs"), n.logger.With("part", "logs"))
 	n.containers, err = containers.Open(ctx, containers.Config{
 		Dir:                   n.dir.Join("containers"),
 		RunDir:                n.dir.Join("run"),
@@ -56,6 +58,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		Volumes:               n.volumes,
 		Sealer:                n.keys.Keyring(),
 		Defaults:              defaults,
+		TakeLog:               n.keptLogs.Take,
 		Publish:               n.journal.Publish,
 		Started:               n.network.Keeper.ContainerStarted,
 		Logger:                n.logger.With("part", "containers"),
@@ -67,6 +70,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		Containers: n.containers,
 		Images:     n.pulls.ForTasks(n.images, n.transfers),
 		Logs:       n.containers,
+		KeptLog:    n.keptLogs.Read,
 		WasStopped: n.containers.WasStopped,
 		Resources:  n.host.GenericResources(),
 		Within:     link.Within,

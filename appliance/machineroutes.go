@@ -10,9 +10,12 @@ import (
 	"skep/appliance/inspect"
 	"skep/appliance/revocation"
 	"skep/appliance/upgrade"
+	"skep/appliance/users"
 )
 
 func (n *node) openRevoked(context.Context) (err error) {
+	n.users = users.Open(n.dir.Join("users"), n.logger)
+	n.front.Gate().OnUse(n.users.Used)
 	n.revoked, err = revocation.Open(n.dir.Join("revoked"), n.front.Gate().SetRevoked)
 	return err
 }

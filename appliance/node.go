@@ -46,12 +46,14 @@ import (
 	"skep/appliance/standalone"
 	"skep/appliance/unlock"
 	"skep/appliance/upgrade"
+	"skep/appliance/users"
 	"skep/appliance/volumehost"
 	"skep/appliance/volumeuse"
 	"skep/exec/builder"
 	"skep/exec/containers"
 	"skep/exec/images"
 	"skep/exec/images/transfer"
+	"skep/exec/logs/kept"
 	"skep/exec/tasks"
 	"skep/exec/volumefiles"
 	"skep/exec/volumes"
@@ -104,6 +106,8 @@ type node struct {
 	lockedAudit *admin.Audit
 	front       front.Front
 	revoked     *revocation.List
+	users       *users.List
+	keptLogs    *kept.Logs
 	// unlocked is set once the parts that need the keystore are open.
 	unlocked  atomic.Bool
 	unlockKey *unlock.Keeper
@@ -270,6 +274,7 @@ func (n *node) parts() []part {
 		{"containers", n.containers.Run},
 		{"runtime program", n.installEarly},
 		{"builder", n.builder.Run},
+		{"logs of ended tasks", n.keptLogs.Run},
 		{"scratch space", n.volumeHost.Sweep},
 		{"standalone", n.standalone.Run},
 		{"swarm", func(ctx context.Context) error { return n.membership.Run(ctx, n.membershipParts()) }},
@@ -347,10 +352,11 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		ReadCompose:      compose.Read,
 		Usages:           taskUsages(n.containers),
 		OS:               n.os(),
-		MachineRoutes:    slices.Concat(n.machineRoutes(), addressRoutes(n), migrateRoutes(n), rebalanceapi.Routes(n.membership, n.logger), n.revoked.Routes(n.membership), notifierOf(n).Routes(n.membership)),
+		MachineRoutes:    slices.Concat(n.machineRoutes(), addressRoutes(n), migrateRoutes(n), rebalanceapi.Routes(n.membership, n.logger), n.revoked.Routes(n.membership), n.users.Routes(), notifierOf(n).Routes(n.membership)),
 		Proxy:            n.network.Proxy,
 		Volatile:         hostos.InMemory,
 		TaskLogs:         n.newLogReader(),
+		KeptLogs:         n.keptLogs.Of,
 		Host:             n.host,
 		Events:           n.journal,
 		Connect:          n.membership.Connect,

@@ -31,6 +31,7 @@ import (
 	"skep/admin/problems"
 	"skep/admin/stack"
 	"skep/exec/imagetag"
+	"skep/exec/logline"
 )
 
 // Config holds what the API uses. All fields are required unless they say otherwise.
@@ -55,6 +56,8 @@ type Config struct {
 	VolumeFiles folderapi.Files
 	// LocalNetworks changes those of Networks that are not the swarm's.
 	LocalNetworks networkapi.LocalNetworks
+	// KeptLogs returns the ended tasks of a service whose logs this node has. It may be nil.
+	KeptLogs func(service string) []logline.Task
 	// Connect opens a connection to another node, which serves [API.PeerRoutes] on
 	// it. Only managers may connect. Nil means that other nodes are not reachable.
 	Connect func(ctx context.Context, node string) (net.Conn, error)
@@ -162,6 +165,7 @@ func (a *API) PeerRoutes() []admin.Route {
 		p.containers.PeerRoutes(p.gate),
 		p.networks.PeerRoutes(),
 		p.monitor.PeerRoutes(),
+		p.cluster.PeerRoutes(),
 		p.own.PeerRoutes(),
 		p.folders.PeerRoutes(),
 		[]admin.Route{p.guard.PeerRoute(), p.swarmVolumes.PeerRoute()},

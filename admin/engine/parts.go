@@ -80,7 +80,7 @@ func (a *API) addSwarm(c *Config) {
 	a.parts.stacks = &stackapi.API{Router: a.Router, State: a.State}
 	a.parts.cluster = &swarmapi.API{
 		Router: a.Router, Swarm: c.Swarm, State: a.State, Networks: a.parts.networks, Guard: a.parts.guard,
-		TaskLogs: c.TaskLogs, Containers: c.Containers, Nodes: a.Nodes, Volumes: a.parts.swarmVolumes,
+		TaskLogs: c.TaskLogs, KeptLogs: c.KeptLogs, Containers: c.Containers, Nodes: a.Nodes, Volumes: a.parts.swarmVolumes,
 		ResolveImage: c.resolveImage, TaggedAt: c.TaggedAt, DeclaredVolumes: c.DeclaredVolumes,
 		ReadCompose: c.ReadCompose, Volatile: c.Volatile,
 	}

@@ -313,7 +313,7 @@ func TestVolumes_TargetsAreTriedAndForAdmins(t *testing.T) {
 	spec.TaskTemplate.ContainerSpec.Secrets = []*swarm.SecretReference{
 		{SecretID: secret.ID, SecretName: "other", File: &swarm.SecretReferenceFileTarget{Name: "x", UID: "0", GID: "0"}},
 	}
-	w.put(spec, "which is a backup target")
+	w.put(spec, "which is or was a backup target")
 	w.role = admin.Admin
 	w.do("DELETE /secrets/offsite", "", "")
 	w.role = admin.Operator

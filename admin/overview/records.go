@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/custody"
 )
 
 // Node is a record of the table "nodes".
@@ -72,4 +74,7 @@ type Network struct {
 type Payload struct {
 	Name, Stack string
 	Created     time.Time
+	// Services are the IDs of those that mount it or have it in a route. Swarm names the swarm's own uses.
+	Services []string      `json:",omitempty"`
+	Swarm    []custody.How `json:",omitempty"`
 }

@@ -9,6 +9,7 @@ import (
 	"skep/admin/problems"
 	"skep/admin/stack"
 	"skep/store"
+	"skep/store/custody"
 	"skep/store/object"
 )
 
@@ -45,13 +46,26 @@ func (s Swarm) part(k store.Key, now time.Time) part {
 // Tables returns the records that do not depend on tasks. A [Follower] has the others.
 func (s Swarm) Tables() Tables {
 	t := Tables{"networks": s.networks(), "secrets": {}, "configs": {}}
+	uses := custody.UsesIn(s.Snapshot)
 	for o := range s.Secrets.All() {
-		t["secrets"][o.ID] = Payload{o.Spec.Name, o.Spec.Labels[stack.Label], o.CreatedAt}
+		t["secrets"][o.ID] = payload(o.Spec.Annotations, o.CreatedAt, uses[o.ID])
 	}
 	for o := range s.Configs.All() {
-		t["configs"][o.ID] = Payload{o.Spec.Name, o.Spec.Labels[stack.Label], o.CreatedAt}
+		t["configs"][o.ID] = payload(o.Spec.Annotations, o.CreatedAt, uses[o.ID])
 	}
 	return t
+}
+
+func payload(a swarm.Annotations, created time.Time, uses []custody.Use) Payload {
+	p := Payload{Name: a.Name, Stack: a.Labels[stack.Label], Created: created}
+	for _, u := range uses {
+		if u.Service == nil {
+			p.Swarm = append(p.Swarm, u.How)
+		} else {
+			p.Services = append(p.Services, u.Service.ID)
+		}
+	}
+	return p
 }
 
 func (s Swarm) node(n *object.Node) Node {

@@ -66,7 +66,7 @@ func Service(spec swarm.ServiceSpec, o Objects) (string, error) {
 	}
 	for _, ref := range c.Secrets {
 		if ref != nil && o.Target != nil && o.Target(ref.SecretID) != "" {
-			return "secret " + o.Target(ref.SecretID) + ", which is a backup target,", nil
+			return "secret " + o.Target(ref.SecretID) + ", which is or was a backup target,", nil
 		}
 		if ref != nil && o.DNS != nil && o.DNS(ref.SecretID) {
 			return "the secret with the credentials of a DNS provider", nil

@@ -5,12 +5,21 @@ import "time"
 // MaxFile limits the Compose file that a stack keeps, in bytes.
 const MaxFile = 256 << 10
 
-// File is the Compose file that a stack keeps. A request to keep one sets only Compose.
+// MaxVariables limits how many variables it keeps. Their text has the limit of the file.
+const MaxVariables = 1000
+
+// File is the Compose file that a stack keeps. A request to keep one sets Compose, Variables and Missing.
 type File struct {
 	// Compose is the text before variables are replaced. It is empty if the stack has no file.
 	Compose  string
 	By       string    `json:",omitempty"`
 	Deployed time.Time `json:",omitzero"`
+	// Variables has the values that the file was deployed with, and Missing the names of those whose
+	// values were not kept, or are not for the caller.
+	Variables map[string]string `json:",omitempty"`
+	Missing   []string          `json:",omitempty"`
+	// VariablesNotKept says why the file was kept without them.
+	VariablesNotKept string `json:",omitempty"`
 	// Since has the services that were created, updated or removed in another way since.
 	Since []Step `json:",omitempty"`
 	// NotKept says why the swarm keeps no files, or why it did not keep this one.

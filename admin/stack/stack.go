@@ -8,7 +8,9 @@ package stack
 import (
 	"strings"
 
+	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 )
 
@@ -22,6 +24,8 @@ type Request struct {
 	Variables map[string]string
 	// Files take the place of the disk. Their paths are those of [Notes.Files].
 	Files map[string][]byte
+	// Logins are for looking images up, by the name of their registry.
+	Logins Logins `json:",omitzero"`
 	// Prune removes the stack's services that the file does not have.
 	Prune bool
 	// OnlyCheck asks whether the deployment would be refused. No tag is looked up, and no step is returned.
@@ -30,6 +34,18 @@ type Request struct {
 	Translated bool `json:",omitzero"`
 	// Swarm is set by the server, unless the file is translated.
 	Swarm *Swarm `json:"-"`
+}
+
+// Logins are credentials by the name of their registry, such as docker.io.
+type Logins map[string]*registry.AuthConfig
+
+// For returns the login for an image, or nil.
+func (l Logins) For(image string) *registry.AuthConfig {
+	name, err := reference.ParseNormalizedNamed(image)
+	if err != nil {
+		return nil
+	}
+	return l[reference.Domain(name)]
 }
 
 // Notes are remarks on a request.

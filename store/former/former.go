@@ -8,6 +8,7 @@ package former
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -59,6 +60,11 @@ func Rotates(labels map[string]string) bool {
 func CheckLabels(old, now map[string]string) error {
 	for label, value := range now {
 		if was, had := old[label]; had && was == value || !strings.HasPrefix(strings.ToLower(label), "skep.") {
+			continue
+		}
+		// Earlier versions took any label, so one that is unlike Skep's own may be the user's.
+		likeOurs := slices.ContainsFunc([]string{"skep.rot", "skep.former", "skep.admin-only"}, func(start string) bool { return strings.HasPrefix(strings.ToLower(label), start) })
+		if !likeOurs {
 			continue
 		}
 		if label != LabelRotate {

@@ -17,6 +17,17 @@ type Stack struct {
 	// Services has, by name, a digest of the spec that the file gave each service. It tells whether
 	// the stack was changed in another way since.
 	Services map[string]string
+	// Variables are those that the file was deployed with.
+	Variables *StackVariables `cbor:",omitempty" format:"4"`
+}
+
+// StackVariables are the variables of a stack's file.
+type StackVariables struct {
+	Values map[string]string
+	// Missing names those whose values the client has not sent.
+	Missing []string
+	// AdminOnly hides the values from operators.
+	AdminOnly bool
 }
 
 // Kind implements [Object].

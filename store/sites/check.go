@@ -199,14 +199,14 @@ func (d Draft) checkPair(service swarm.Annotations, r *httpspec.Route, now time.
 	return nil
 }
 
-// UsesSecret reports whether a route of a service needs the secret with this ID.
-func UsesSecret(s *store.Snapshot, svc *object.Service, id string) bool {
+// SecretsOf returns the IDs of the secrets that the routes of a service need.
+func SecretsOf(s *store.Snapshot, svc *object.Service) (ids []string) {
 	for _, r := range Routes(s, svc) {
 		for _, name := range []string{r.Secret, r.Auth} {
-			if found, _, ok := (Draft{State: s}).secret(svc.Spec.Annotations, name); ok && found == id {
-				return true
+			if id, _, ok := (Draft{State: s}).secret(svc.Spec.Annotations, name); ok {
+				ids = append(ids, id)
 			}
 		}
 	}
-	return false
+	return ids
 }

@@ -16,9 +16,9 @@ import (
 	"skep/admin/engine/swarmstate"
 	"skep/admin/rights"
 	"skep/store"
+	"skep/store/custody"
 	"skep/store/errkind"
 	"skep/store/sites/dnsjob"
-	"skep/store/volumes"
 )
 
 // Guard checks the requests that name networks or volumes.
@@ -89,12 +89,16 @@ func (gd *Guard) SwarmObjects(ctx context.Context, s *store.Snapshot) rights.Obj
 		names, err := gd.guardedInSwarm(ctx, s)
 		return appendNamed(rights.OfServices(s.Services.All()), names), err
 	})
+	return withSecrets(o, s)
+}
+
+func withSecrets(o rights.Objects, s *store.Snapshot) rights.Objects {
 	o.DNS = func(id string) bool {
 		secret, ok := s.Secrets.Get(id)
 		return ok && dnsjob.Owns(secret.Spec.Annotations)
 	}
 	o.Target = func(id string) string {
-		if secret, ok := s.Secrets.Get(id); ok && volumes.IsTarget(s, secret.Spec.Name) {
+		if secret, ok := s.Secrets.Get(id); ok && custody.OnlyAdminsUse(s, secret) && !o.DNS(id) {
 			return secret.Spec.Name
 		}
 		return ""

@@ -1,6 +1,6 @@
 // Package labelcheck checks the skep.* labels of a service and of its container at a deploy.
 //
-// It refuses names that are unknown or misplaced, and wrong values of the labels of package labelspec.
+// It refuses names that are misspelled or misplaced, and wrong values of the labels of package labelspec.
 // What a service already has is not checked again, so a stored service can always be scaled and deployed.
 //
 // Earlier versions stored labels without a check of values or rights. The options among those are

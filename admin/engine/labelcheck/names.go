@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/moby/moby/api/types/swarm"
+
 	"skep/admin/problems"
 	"skep/admin/stack"
 	"skep/exec/filetree"
@@ -82,7 +84,7 @@ func checkName(here place, label string) error {
 	}
 	switch near := nearest(strings.ToLower(label), all); all[near] {
 	case "":
-		return fmt.Errorf("label %.80q is unknown: names that begin with %s are Skep's own, and docs/labels.md lists them", label, prefix)
+		return nil // it may be the user's own, as earlier versions allowed: see [Warnings]
 	case here:
 		return fmt.Errorf("label %.80s is unknown: did you mean %s?", label, near)
 	default:
@@ -93,13 +95,34 @@ func checkName(here place, label string) error {
 // nearest returns the label for users that is most like an unknown one, or "" if none is like it.
 func nearest(label string, all map[string]place) (near string) {
 	label = label[:min(len(label), 80)]
-	least := max(2, (len(label)-len(prefix))/2) + 1
+	least := min(3, max(1, (len(label)-len(prefix))/3)) + 1
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if d := distance(label, name); d < least && all[name] != bySkep {
+		d := distance(label, name)
+		if d == 2 && sameLetters(label, name) { // two that are swapped
+			d = 1
+		}
+		if d < least && all[name] != bySkep {
 			near, least = name, d
 		}
 	}
 	return near
+}
+
+func sameLetters(a, b string) bool {
+	return slices.Equal(slices.Sorted(slices.Values([]byte(a))), slices.Sorted(slices.Values([]byte(b))))
+}
+
+// Warnings names the labels of a spec that begin like Skep's own, and mean nothing to it.
+func Warnings(spec swarm.ServiceSpec) (list []string) {
+	all := known()
+	for _, labels := range []map[string]string{spec.Labels, containerOf(spec).Labels} {
+		for _, label := range slices.Sorted(maps.Keys(labels)) {
+			if strings.HasPrefix(strings.ToLower(label), prefix) && all[label] == "" && !httpspec.Ours(label) {
+				list = append(list, fmt.Sprintf("service %s: label %.80q has no effect, and a later version may give it one: names that begin with %s are Skep's", spec.Name, label, prefix))
+			}
+		}
+	}
+	return list
 }
 
 // distance counts the bytes that have to be added, removed or replaced to make b of a.

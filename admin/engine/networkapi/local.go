@@ -48,7 +48,11 @@ func (a *API) findLocalFirst(ctx context.Context, ref string) (someNetwork, *sto
 	if err != nil {
 		return someNetwork{}, nil, err
 	}
-	if i := slices.IndexFunc(own, func(n network.Inspect) bool { return n.Name == ref || n.ID == ref }); i >= 0 {
+	i := slices.IndexFunc(own, func(n network.Inspect) bool { return n.ID == ref })
+	if s, unknown := a.Swarm.Replica(); i < 0 && (unknown != nil || s.Get(object.KindNetwork, ref) == nil) { // an ID goes before a name
+		i = slices.IndexFunc(own, func(n network.Inspect) bool { return n.Name == ref })
+	}
+	if i >= 0 {
 		return someNetwork{Inspect: own[i]}, nil, nil
 	}
 	return a.findNetwork(ctx, ref, "")

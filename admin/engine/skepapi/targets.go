@@ -9,10 +9,12 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/admin"
+	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/httpapi"
 	"skep/pki/backup"
 	"skep/pki/seal"
 	"skep/store"
+	"skep/store/custody"
 	"skep/store/errkind"
 	"skep/store/object"
 	"skep/store/statebackup"
@@ -138,6 +140,10 @@ func enable(tx *store.Tx, name string, plan backup.Plan) error {
 	if tx.Base().Rehearsal() {
 		return rehearsing()
 	}
+	if err := hostaccess.CheckNewTarget(tx.Base(), name, ""); err != nil {
+		return err
+	}
+	custody.MarkTarget(tx, name)
 	b := &object.StateBackup{ID: name}
 	write := tx.Create
 	if old, ok := tx.Base().StateBackups.Get(name); ok {
@@ -163,6 +169,7 @@ func enable(tx *store.Tx, name string, plan backup.Plan) error {
 // disableTarget keeps the record of a volume's target, which the leader would create again.
 func (a *API) disableTarget(w http.ResponseWriter, r *http.Request) error {
 	return a.changeTarget(w, r, func(tx *store.Tx, b *object.StateBackup) error {
+		custody.MarkTarget(tx, b.ID)
 		b.Chosen = false
 		b.Schedule = statebackup.Off
 		b.Status.Error = ""

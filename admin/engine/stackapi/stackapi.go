@@ -40,10 +40,14 @@ func (a *API) show(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	name := r.PathValue("name")
-	file := stack.File{NotKept: levelTooLow(s)}
+	file := stack.File{NotKept: whyNotKept(s, "")}
 	now := digests(s, name)
 	if o, ok := s.Stacks.Get(name); ok && len(now) > 0 {
 		file = stack.File{Compose: o.Compose, By: o.By, Deployed: o.UpdatedAt, Since: changes(o.Services, now)}
+		file.Variables, file.Missing = variablesFor(o.Variables, admin.Caller(r.Context()).Role)
+	}
+	if admin.Caller(r.Context()).Role < admin.Admin && hasSecretData(file.Compose) {
+		file = stack.File{NotKept: "it has the content of a secret, so only admins see it"}
 	}
 	return httpapi.WriteJSON(w, http.StatusOK, file)
 }
@@ -64,7 +68,10 @@ func (a *API) keep(w http.ResponseWriter, r *http.Request) error {
 		if reply.NotKept = whyNotKept(s, sent.Compose); reply.NotKept != "" {
 			return nil
 		}
-		return put(tx, &object.Stack{ID: name, Compose: sent.Compose, By: admin.Caller(r.Context()).Name, Services: digests(s, name)})
+		caller := admin.Caller(r.Context())
+		o := &object.Stack{ID: name, Compose: sent.Compose, By: caller.Name, Services: digests(s, name)}
+		reply.VariablesNotKept = keepVariables(s, o, sent, caller.Role)
+		return put(tx, o)
 	})
 	if err != nil {
 		return err
@@ -90,17 +97,17 @@ func whyNotKept(s *store.Snapshot, text string) string {
 	if len(text) > stack.MaxFile {
 		return fmt.Sprintf("it has more than %d KiB", stack.MaxFile>>10)
 	}
-	return levelTooLow(s)
+	return levelTooLow(s, "files", &object.Stack{ID: "any"})
 }
 
-// levelTooLow says why the swarm cannot store files yet. It is empty if the swarm can.
-func levelTooLow(s *store.Snapshot) string {
-	needs, has := object.Needs(&object.Stack{ID: "any"}), s.Cluster().Level()
+// levelTooLow says why the swarm cannot store a stack yet. It is empty if the swarm can.
+func levelTooLow(s *store.Snapshot, what string, o *object.Stack) string {
+	needs, has := object.Needs(o), s.Cluster().Level()
 	if has >= needs {
 		return ""
 	}
-	return fmt.Sprintf("files need format level %d, and the swarm has level %d. The level rises when all managers have run this version for a week, "+
-		"or at once with \"skep swarm level --raise\", after which you cannot downgrade", needs, has)
+	return fmt.Sprintf("%s need format level %d, and the swarm has level %d. The level rises when all managers have run this version for a week, "+
+		"or at once with \"skep swarm level --raise\", after which you cannot downgrade", what, needs, has)
 }
 
 // Sweep removes the files of stacks that have no services. Call it after a service was removed: in the

@@ -23,6 +23,7 @@ import (
 	"skep/admin/engine/volumeapi"
 	"skep/admin/stack"
 	"skep/exec/imagetag"
+	"skep/exec/logline"
 )
 
 // Networks finds the networks that a service names.
@@ -42,6 +43,8 @@ type API struct {
 	TaskLogs   hostapi.TaskLogs
 	Containers remote.Containers
 	Nodes      *remote.Client
+	// KeptLogs returns the ended tasks of a service whose logs this node has. It may be nil.
+	KeptLogs func(service string) []logline.Task
 	// ResolveImage returns the image that a name means for a service.
 	ResolveImage func(ctx context.Context, ref string, auth *registry.AuthConfig) (imagetag.Resolution, error)
 	// TaggedAt returns when the image name:tag@digest got its tag, or the zero time. It may be nil.
@@ -55,6 +58,7 @@ type API struct {
 
 	versions versions
 	lookups  lookups
+	ended    endedTasks
 }
 
 // Routes returns the routes for clients.

@@ -13,6 +13,7 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
 	"skep/store"
+	"skep/store/custody"
 	"skep/store/object"
 )
 
@@ -47,9 +48,6 @@ func (a *API) configPayloads() payloads[*object.Config, swarm.ConfigSpec] {
 		setData: func(s *swarm.ConfigSpec, data []byte) { s.Data = data },
 		show:    func(o *object.Config) any { return showConfig(o) },
 		allow:   func(context.Context, *store.Snapshot, string) error { return nil },
-		usedBy: func(c *swarm.ContainerSpec, id string) bool {
-			return slices.ContainsFunc(c.Configs, func(ref *swarm.ConfigReference) bool { return ref.ConfigID == id })
-		},
 	}
 }
 
@@ -90,6 +88,6 @@ func storedConfig(s *store.Snapshot, c *object.Config) object.Object {
 // showConfig returns a config as the API shows it, with its data.
 func showConfig(c *object.Config) swarm.Config {
 	shown := c.Config
-	shown.Spec.Labels = httpapi.OrEmpty(shown.Spec.Labels)
+	shown.Spec.Labels = httpapi.OrEmpty(custody.Shown(shown.Spec.Labels))
 	return shown
 }

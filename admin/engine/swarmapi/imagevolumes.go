@@ -39,9 +39,9 @@ func (a *API) declaredVolumes(ctx context.Context, image string, auth *registry.
 }
 
 // swarmFor returns what the reader of a stack's file has to know of the swarm.
-func (a *API) swarmFor(ctx context.Context, s *store.Snapshot, name string) *stack.Swarm {
+func (a *API) swarmFor(ctx context.Context, s *store.Snapshot, name string, logins stack.Logins) *stack.Swarm {
 	known := &stack.Swarm{Services: map[string]swarm.ServiceSpec{}, UpToDate: true}
-	known.ImageVolumes = func(image string) ([]string, error) { return a.declaredVolumes(ctx, image, nil) }
+	known.ImageVolumes = func(image string) ([]string, error) { return a.declaredVolumes(ctx, image, logins.For(image)) }
 	known.HasVolume = func(name string) (bool, bool) { return volumes.Named(s, name) != nil, false }
 	for o := range s.Services.All() {
 		if !o.PendingDelete && o.Spec.Labels[stack.Label] == name {

@@ -12,9 +12,11 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
+	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
 	"skep/store"
+	"skep/store/custody"
 	"skep/store/former"
 	"skep/store/ident"
 	"skep/store/object"
@@ -47,10 +49,6 @@ type payloads[O object.Object, Spec any] struct {
 	checkNew  func(s *store.Snapshot, spec Spec) error
 	// show returns the object as the API shows it.
 	show func(O) any
-	// usedBy reports whether a container refers to the object with this ID, and inRoutes whether a
-	// route of a service does. inRoutes may be nil.
-	usedBy   func(c *swarm.ContainerSpec, id string) bool
-	inRoutes func(s *store.Snapshot, svc *object.Service, id string) bool
 	// allow refuses the caller to create or remove an object of a name.
 	allow func(ctx context.Context, s *store.Snapshot, name string) error
 }
@@ -180,17 +178,29 @@ func (p payloads[O, Spec]) update(_ http.ResponseWriter, r *http.Request) error 
 		if err = former.CheckLabels(p.common(p.spec(old)).Labels, now.Labels); err != nil {
 			return httpapi.Invalid("%v", err)
 		}
-		if !onlyLabels(p.common(p.spec(old)), now) {
-			if err = cmp.Or(p.checkDeployed(s, old, spec), checkTemplating(r, now.templating)); err == nil {
+		if !p.onlyRelabels(r.Context(), s, old, now) {
+			if err = cmp.Or(p.checkDeployed(s, old, spec), p.allowChange(r.Context(), s, old), checkTemplating(r, now.templating)); err == nil {
 				p.rotate(tx, old, spec)
 			}
 			return err
 		}
 		o := swarmstate.Clone(old)
-		p.common(p.spec(o)).Labels = httpapi.OrEmpty(now.Labels)
+		p.common(p.spec(o)).Labels = custody.Kept(p.common(p.spec(old)).Labels, httpapi.OrEmpty(now.Labels))
 		tx.Update(p.stored(s, o))
 		return nil
 	})
+}
+
+func (p payloads[O, Spec]) allowChange(ctx context.Context, s *store.Snapshot, o O) error {
+	return hostaccess.AllowChange(ctx, s, p.kind, o.Key(), *p.common(p.spec(o)).Annotations)
+}
+
+// onlyRelabels is [onlyLabels], but a caller who may not read a secret does not learn from it whether
+// they have guessed the data.
+func (p payloads[O, Spec]) onlyRelabels(ctx context.Context, s *store.Snapshot, old O, now payloadSpec) bool {
+	secret, isSecret := any(old).(*object.Secret)
+	guesses := isSecret && now.data != nil && custody.OnlyAdminsUse(s, secret) && admin.Caller(ctx).Role < admin.Admin
+	return !guesses && onlyLabels(p.common(p.spec(old)), now)
 }
 
 // onlyLabels reports whether an update changes nothing but labels. A field that the
@@ -213,7 +223,7 @@ func (p payloads[O, Spec]) remove(w http.ResponseWriter, r *http.Request) error 
 		}
 		tx.Unused(o)
 		tx.Delete(p.stored(s, o))
-		return p.allow(r.Context(), s, store.Name(o))
+		return cmp.Or(p.allow(r.Context(), s, store.Name(o)), p.allowChange(r.Context(), s, o))
 	})
 	if err != nil {
 		return err
@@ -225,11 +235,8 @@ func (p payloads[O, Spec]) remove(w http.ResponseWriter, r *http.Request) error 
 // checkUnused refuses to remove an object that services refer to.
 func (p payloads[O, Spec]) checkUnused(s *store.Snapshot, o O) error {
 	var users []string
-	for service := range s.Services.All() {
-		c, id := service.Spec.TaskTemplate.ContainerSpec, store.KeyOf(o).ID
-		if c != nil && p.usedBy(c, id) || p.inRoutes != nil && p.inRoutes(s, service, id) {
-			users = append(users, service.Spec.Name)
-		}
+	for _, service := range custody.UsesIn(s).Services(store.KeyOf(o).ID, custody.Mount, custody.Route) {
+		users = append(users, service.Spec.Name)
 	}
 	plural := ""
 	switch {

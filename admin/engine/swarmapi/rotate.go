@@ -2,6 +2,7 @@ package swarmapi
 
 import (
 	"bytes"
+	"cmp"
 	"net/http"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
 	"skep/store"
+	"skep/store/custody"
 	"skep/store/former"
 	"skep/store/ident"
 	"skep/store/object"
@@ -78,7 +80,8 @@ func (p payloads[O, Spec]) rotate(tx *store.Tx, old O, spec Spec) string {
 	names := p.common(p.spec(renamed)).Annotations
 	*names = former.Rename(*names, old.Metadata().Version.Index)
 	tx.Update(renamed)
-	id := ident.NewID()
+	id, labels := ident.NewID(), &p.common(&spec).Labels
+	*labels = custody.Kept(names.Labels, *labels)
 	tx.Create(p.create(id, spec))
 	return id
 }
@@ -98,7 +101,7 @@ func (p payloads[O, Spec]) replace(w http.ResponseWriter, r *http.Request) error
 		spec := object.Copy(*p.spec(old))
 		p.setData(&spec, req.Data)
 		// First, so that a refused request does not tell whether it had the right data.
-		if refused := p.checkSuccessor(s, old, spec, ""); refused != nil {
+		if refused := cmp.Or(p.checkSuccessor(s, old, spec, ""), p.allowChange(r.Context(), s, old)); refused != nil {
 			return refused
 		}
 		if id = old.Key(); !bytes.Equal(p.common(p.spec(old)).data, req.Data) {

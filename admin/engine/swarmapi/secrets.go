@@ -9,8 +9,8 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/volumeapi"
 	"skep/store"
+	"skep/store/custody"
 	"skep/store/object"
-	"skep/store/sites"
 )
 
 func (a *API) secretRoutes() []admin.Route { return a.secretPayloads().routes() }
@@ -35,10 +35,6 @@ func (a *API) secretPayloads() payloads[*object.Secret, swarm.SecretSpec] {
 		setData:   func(s *swarm.SecretSpec, data []byte) { s.Data = data },
 		checkData: checkSecretData,
 		checkNew:  checkNewSecret,
-		inRoutes:  sites.UsesSecret,
-		usedBy: func(c *swarm.ContainerSpec, id string) bool {
-			return slices.ContainsFunc(c.Secrets, func(ref *swarm.SecretReference) bool { return ref.SecretID == id })
-		},
 	}
 }
 
@@ -46,6 +42,6 @@ func (a *API) secretPayloads() payloads[*object.Secret, swarm.SecretSpec] {
 func showSecret(s *object.Secret) swarm.Secret {
 	shown := s.Secret
 	shown.Spec.Data = nil
-	shown.Spec.Labels = httpapi.OrEmpty(shown.Spec.Labels)
+	shown.Spec.Labels = httpapi.OrEmpty(custody.Shown(shown.Spec.Labels))
 	return shown
 }

@@ -48,10 +48,9 @@ func (a *API) showService(s *object.Service) swarm.Service {
 	a.versions.show(s)
 	shown := s.Service
 	shown.UpdateStatus = cron.ShownStatus(s)
-	shown.Spec.Labels = httpapi.OrEmpty(shown.Spec.Labels)
+	shown.Spec = swarmstate.ShownSpec(shown.Spec)
 	if shown.PreviousSpec != nil {
-		shown.PreviousSpec = new(*shown.PreviousSpec)
-		shown.PreviousSpec.Labels = httpapi.OrEmpty(shown.PreviousSpec.Labels)
+		shown.PreviousSpec = new(swarmstate.ShownSpec(*shown.PreviousSpec))
 	}
 	return shown
 }
@@ -186,6 +185,7 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 		}
 		o = store.CreateService(tx, spec, auth)
 		grantOptions(tx, nil, o)
+		hostaccess.MarkMounted(tx, spec)
 		cron.Created(o, time.Now())
 		startorder.Created(o)
 		store.RestrictService(tx, o, hostaccess.Restricts(r.Context(), spec))
@@ -264,6 +264,7 @@ func (a *API) rollBack(ctx context.Context, seen *store.Snapshot, svc *object.Se
 		}
 		o := store.RollbackService(tx, old, false, "manually requested rollback", time.Now())
 		cron.Changed(old, o, false, time.Now())
+		hostaccess.MarkMounted(tx, old.Spec, o.Spec)
 		if changesWork(s, old, o.Spec) && hostaccess.Restricts(ctx, o.Spec) {
 			store.RestrictService(tx, o, true)
 		}
@@ -316,6 +317,7 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 		}
 		o := store.UpdateService(tx, old, spec, auth)
 		grantOptions(tx, old, o)
+		hostaccess.MarkMounted(tx, old.Spec, spec)
 		startorder.Changed(old, o, deploys(old, spec))
 		cron.Changed(old, o, spec.TaskTemplate.ForceUpdate > old.Spec.TaskTemplate.ForceUpdate, time.Now())
 		if changesWork(s, old, spec) {
@@ -345,6 +347,7 @@ func (a *API) removeService(_ http.ResponseWriter, r *http.Request) error {
 		}
 		_, hasFile = s.Stacks.Get(o.Spec.Labels[stack.Label])
 		tx.Delete(o)
+		hostaccess.MarkMounted(tx, o.Spec)
 		// The service's tasks are the only record of which nodes hold its local volumes. Keep
 		// that in node labels, so that a new service of the same name finds the data.
 		for _, n := range homes.Mark(s, o) {
@@ -358,10 +361,10 @@ func (a *API) removeService(_ http.ResponseWriter, r *http.Request) error {
 	return err
 }
 
-// serviceWarnings warns of network driver options that have no effect, and of writable bind
+// serviceWarnings warns of labels and network driver options that have no effect, and of writable bind
 // mounts whose content is lost at a reboot.
 func (a *API) serviceWarnings(spec swarm.ServiceSpec) []string {
-	warnings := endpointWarnings(spec)
+	warnings := slices.Concat(labelcheck.Warnings(spec), endpointWarnings(spec))
 	if c := spec.TaskTemplate.ContainerSpec; c != nil {
 		warnings = append(warnings, hostapi.VolatileWarnings(a.Volatile, &container.HostConfig{Mounts: c.Mounts})...)
 	}

@@ -20,6 +20,7 @@ import (
 	"skep/admin/rights"
 	"skep/admin/stack"
 	"skep/store"
+	"skep/store/custody"
 	"skep/store/errkind"
 	"skep/store/former"
 	"skep/store/homes"
@@ -53,7 +54,7 @@ func (a *API) planStack(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if !req.Translated {
-		req.Swarm = a.swarmFor(ctx, before, name)
+		req.Swarm = a.swarmFor(ctx, before, name, req.Logins)
 	}
 	wanted, err := a.ReadCompose(ctx, name, req)
 	if err != nil {
@@ -64,7 +65,7 @@ func (a *API) planStack(w http.ResponseWriter, r *http.Request) error {
 		return httpapi.WriteJSON(w, http.StatusOK, p.Plan)
 	}
 	if !req.OnlyCheck {
-		p.Warnings = append(p.Warnings, a.pinAll(ctx, before, wanted.Services)...)
+		p.Warnings = append(p.Warnings, a.pinAll(ctx, before, wanted.Services, req.Logins)...)
 	}
 	if p.state, err = a.State.Read(ctx); err != nil { // registries may have taken long
 		return err
@@ -82,7 +83,7 @@ func (a *API) planStack(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, p.Plan)
 }
 
-func (a *API) pinAll(ctx context.Context, s *store.Snapshot, specs []swarm.ServiceSpec) []string {
+func (a *API) pinAll(ctx context.Context, s *store.Snapshot, specs []swarm.ServiceSpec, logins stack.Logins) []string {
 	warnings := make([][]string, len(specs))
 	var g errgroup.Group
 	g.SetLimit(maxPins)
@@ -92,7 +93,7 @@ func (a *API) pinAll(ctx context.Context, s *store.Snapshot, specs []swarm.Servi
 			if !exists || old.PendingDelete {
 				old = nil
 			}
-			warnings[i] = append(a.pinner(old, &specs[i], nil).pin(ctx), a.serviceWarnings(specs[i])...)
+			warnings[i] = append(a.pinner(old, &specs[i], logins.For(specs[i].TaskTemplate.ContainerSpec.Image)).pin(ctx), a.serviceWarnings(specs[i])...)
 			return nil
 		})
 	}
@@ -143,7 +144,7 @@ func (p *stackPlanner) addObjects(ctx context.Context, wanted stack.Objects) err
 		}
 	}
 	for _, spec := range wanted.Secrets {
-		if err := p.api.secretPayloads().plan(p, spec); err != nil {
+		if err := p.api.secretPayloads().plan(ctx, p, spec); err != nil {
 			return fmt.Errorf("secret %s: %w", spec.Name, err)
 		}
 		if err := volumeapi.CheckSecret(ctx, p.state, spec.Name); err != nil && p.Steps[len(p.Steps)-1].Action == stack.Create {
@@ -152,7 +153,7 @@ func (p *stackPlanner) addObjects(ctx context.Context, wanted stack.Objects) err
 		p.draft.Secrets[spec.Name] = spec.Data
 	}
 	for _, spec := range wanted.Configs {
-		if err := p.api.configPayloads().plan(p, spec); err != nil {
+		if err := p.api.configPayloads().plan(ctx, p, spec); err != nil {
 			return fmt.Errorf("config %s: %w", spec.Name, err)
 		}
 	}
@@ -194,7 +195,7 @@ func (p *stackPlanner) addNetwork(req network.CreateRequest) error {
 }
 
 // plan adds the step for a secret or a config.
-func (p payloads[O, Spec]) plan(planner *stackPlanner, spec Spec) error {
+func (p payloads[O, Spec]) plan(ctx context.Context, planner *stackPlanner, spec Spec) error {
 	if err := p.validate(spec); err != nil {
 		return err
 	}
@@ -203,8 +204,11 @@ func (p payloads[O, Spec]) plan(planner *stackPlanner, spec Spec) error {
 	var labels map[string]string
 	if o, ok := exactlyNamed(p.table(planner.state), now.Name); ok {
 		old := p.common(p.spec(o))
-		changes := stack.Diff(old.Annotations, now.Annotations)
-		if labels = old.Labels; !onlyLabels(old, now) {
+		changes := stack.Diff(swarm.Annotations{Name: old.Name, Labels: custody.Shown(old.Labels)}, *now.Annotations)
+		if labels = old.Labels; !p.onlyRelabels(ctx, planner.state, o, now) {
+			if err := p.allowChange(ctx, planner.state, o); err != nil {
+				return err
+			}
 			if err := p.checkDeployed(planner.state, o, spec); err != nil {
 				return httpapi.Invalid("it exists with other data, so give it a new name: %v", err)
 			}

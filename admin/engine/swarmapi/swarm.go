@@ -2,6 +2,8 @@ package swarmapi
 
 import (
 	"cmp"
+	"context"
+	"fmt"
 	"net/http"
 	"reflect"
 
@@ -75,12 +77,46 @@ func (a *API) initSwarm(w http.ResponseWriter, r *http.Request) error {
 	if err = checkFirstCA(&req.Spec.CAConfig); err != nil {
 		return err
 	}
+	if ca := req.Spec.CAConfig; req.ForceNewCluster && (len(ca.ExternalCAs) > 0 || ca.SigningCACert != "") {
+		return httpapi.Invalid("a swarm that is recovered keeps its certificate authority: change that afterwards with docker swarm ca")
+	}
 	id, err := a.Swarm.Init(r.Context(), req)
 	if err != nil {
 		return err
 	}
+	if req.ForceNewCluster {
+		if err = a.applyToRecovered(r.Context(), req); err != nil {
+			return fmt.Errorf("the swarm is recovered, but has its earlier settings: run docker swarm update with the new ones: %w", err)
+		}
+	}
 	admin.NameObject(r.Context(), id)
 	return httpapi.WriteJSON(w, http.StatusOK, id)
+}
+
+// applyToRecovered gives a swarm that was recovered by force the settings of the request. One that the
+// request leaves out stays, so autolock is never turned off this way.
+func (a *API) applyToRecovered(ctx context.Context, req swarm.InitRequest) error {
+	apply := func(c *object.Cluster) {
+		given, spec := &req.Spec, &c.Spec
+		spec.EncryptionConfig.AutoLockManagers = spec.EncryptionConfig.AutoLockManagers || req.AutoLockManagers || given.EncryptionConfig.AutoLockManagers
+		spec.Orchestration.TaskHistoryRetentionLimit = cmp.Or(given.Orchestration.TaskHistoryRetentionLimit, spec.Orchestration.TaskHistoryRetentionLimit)
+		spec.Dispatcher.HeartbeatPeriod = cmp.Or(given.Dispatcher.HeartbeatPeriod, spec.Dispatcher.HeartbeatPeriod)
+		spec.CAConfig.NodeCertExpiry = cmp.Or(given.CAConfig.NodeCertExpiry, spec.CAConfig.NodeCertExpiry)
+		spec.Raft.SnapshotInterval = cmp.Or(given.Raft.SnapshotInterval, spec.Raft.SnapshotInterval)
+		spec.Raft.KeepOldSnapshots = cmp.Or(given.Raft.KeepOldSnapshots, spec.Raft.KeepOldSnapshots)
+		spec.TaskDefaults.LogDriver = cmp.Or(given.TaskDefaults.LogDriver, spec.TaskDefaults.LogDriver)
+	}
+	var asked object.Cluster
+	if apply(&asked); reflect.DeepEqual(asked, object.Cluster{}) {
+		return nil
+	}
+	return a.State.Change(ctx, func(s *store.Snapshot, tx *store.Tx) error {
+		c := swarmstate.Clone(s.Cluster())
+		apply(c)
+		setUnlockKey(c, s.Index, false)
+		tx.Update(c)
+		return nil
+	})
 }
 
 func (a *API) joinSwarm(_ http.ResponseWriter, r *http.Request) error {

@@ -1,7 +1,6 @@
 package swarmapi
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"iter"
@@ -31,11 +30,11 @@ func (a *API) taskLogs(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	t, err := swarmstate.FindTask(s, r.PathValue("id"))
+	t, tty, err := a.taskForLog(s, r.PathValue("id"))
 	if err != nil {
 		return err
 	}
-	return httpapi.WriteLog(w, r, q, swarmstate.HasTTY(s, t), a.logOf(r.Context(), t, q.Query))
+	return httpapi.WriteLog(w, r, q, tty, a.logOf(r.Context(), t, q.Query))
 }
 
 func (a *API) serviceLogs(w http.ResponseWriter, r *http.Request) error {
@@ -53,9 +52,10 @@ func (a *API) serviceLogs(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	c := o.Spec.TaskTemplate.ContainerSpec
-	lines := a.mergedLogs(r.Context(), s, o.ID, q.Query)
+	kept := a.keptLogs(r.Context(), s, o, q.Query)
+	lines := a.mergedLogs(r.Context(), s, o.ID, q.Query, kept)
 	if q.Follow {
-		lines = a.followedLogs(r.Context(), p, o.ID, q.Query)
+		lines = a.followedLogs(r.Context(), p, o.ID, q.Query, kept)
 	}
 	return httpapi.WriteLog(w, r, q, c != nil && c.TTY, lines)
 }
@@ -117,10 +117,19 @@ const maxSources, maxNodeSources = 96, 24
 
 // mergedLogs returns the existing logs of a service's tasks, ordered by time. Of
 // many tasks on other nodes, only one batch at a time is merged.
-func (a *API) mergedLogs(ctx context.Context, s *store.Snapshot, service string, q logline.Query) iter.Seq2[httpapi.LogEntry, error] {
+func (a *API) mergedLogs(ctx context.Context, s *store.Snapshot, service string, q logline.Query, kept iter.Seq[httpapi.LogEntry]) iter.Seq2[httpapi.LogEntry, error] {
 	return func(yield func(httpapi.LogEntry, error) bool) {
-		for _, tasks := range inBatches(s.Tasks.By(store.ByService, service), a.Swarm.Info(ctx).NodeID) {
-			if !a.merge(ctx, tasks, q, yield) {
+		batches := [][]iter.Seq[httpapi.LogEntry]{{kept}}
+		for i, tasks := range inBatches(s.Tasks.By(store.ByService, service), a.Swarm.Info(ctx).NodeID) {
+			if i > 0 {
+				batches = append(batches, nil)
+			}
+			for _, t := range tasks {
+				batches[i] = append(batches[i], a.errorsAsLines(ctx, t, q))
+			}
+		}
+		for _, logs := range batches {
+			if !mergeLogs(logs, func(line httpapi.LogEntry) bool { return yield(line, nil) }) {
 				return
 			}
 		}
@@ -150,59 +159,37 @@ func inBatches(tasks iter.Seq[*object.Task], here string) [][]*object.Task {
 	return rounds
 }
 
-// merge merges the logs of tasks by time. It returns false if the caller is to
-// stop.
-func (a *API) merge(ctx context.Context, tasks []*object.Task, q logline.Query, yield func(httpapi.LogEntry, error) bool) bool {
-	var sources []*logSource
+// mergeLogs merges logs by time. It returns false if the caller is to stop.
+func mergeLogs(logs []iter.Seq[httpapi.LogEntry], yield func(httpapi.LogEntry) bool) bool {
+	var sources logSources
+	defer func() { sources.stop() }()
 	// Open all at once: each may wait for a node that does not reply.
 	var opening sync.WaitGroup
-	for _, t := range tasks {
-		next, stop := iter.Pull(a.errorsAsLines(ctx, t, q))
-		defer stop()
-		src := &logSource{next: next}
+	for _, log := range logs {
+		src := newLogSource(log)
 		sources = append(sources, src)
 		opening.Go(src.advance)
 	}
 	opening.Wait()
 	sources = slices.DeleteFunc(sources, func(s *logSource) bool { return s.ended })
 	for len(sources) > 0 {
-		i := 0
-		for j, src := range sources {
-			// The rest of a line comes before anything else.
-			if src.open || !sources[i].open && src.head.Time.Before(sources[i].head.Time) {
-				i = j
-			}
-		}
-		src := sources[i]
-		src.open = !bytes.HasSuffix(src.head.Text, []byte("\n"))
-		if !yield(src.head, nil) {
+		if !sources.yieldFirst(yield) {
 			return false
-		}
-		if src.advance(); src.ended {
-			sources = slices.Delete(sources, i, i+1)
 		}
 	}
 	return true
 }
 
-// logSource is one of the logs that are merged.
-type logSource struct {
-	next  func() (httpapi.LogEntry, bool)
-	head  httpapi.LogEntry
-	open  bool
-	ended bool
-}
-
-func (s *logSource) advance() {
-	head, ok := s.next()
-	s.head, s.ended = head, !ok
-}
-
 // followedLogs returns the logs of a service's tasks, present and future, as they
 // are written. It ends with ctx, or when the service is removed and its tasks
 // have ended.
-func (a *API) followedLogs(ctx context.Context, p store.Proposer, service string, q logline.Query) iter.Seq2[httpapi.LogEntry, error] {
+func (a *API) followedLogs(ctx context.Context, p store.Proposer, service string, q logline.Query, kept iter.Seq[httpapi.LogEntry]) iter.Seq2[httpapi.LogEntry, error] {
 	return func(yield func(httpapi.LogEntry, error) bool) {
+		for line := range kept {
+			if !yield(line, nil) {
+				return
+			}
+		}
 		following, cancel := context.WithCancel(ctx)
 		f := follower{api: a, lines: make(chan httpapi.LogEntry)}
 		// Readers end with following, so cancel it before waiting.

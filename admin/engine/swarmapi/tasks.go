@@ -149,6 +149,9 @@ func (a *API) inspectTask(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	t, err := swarmstate.FindTask(s, r.PathValue("id"))
+	if ended, ok := a.ended.find(r.PathValue("id")); err != nil && ok {
+		return httpapi.WriteJSON(w, http.StatusOK, ended.shown())
+	}
 	if err != nil {
 		return err
 	}

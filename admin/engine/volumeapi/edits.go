@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"skep/admin/engine/hostaccess"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/volumes"
@@ -140,6 +141,8 @@ func write(tx *store.Tx, edits []*volumes.Edit) error {
 		if secret := volumes.SecretNamed(tx.Base(), e.New.Target); secret != nil && retargets(e) {
 			tx.There(secret)
 		}
+		markTargets(tx, e.Old)
+		markTargets(tx, e.New)
 	}
 	return raiseLevel(tx, edits)
 }
@@ -170,7 +173,10 @@ func (d Draft) complete(ctx context.Context, edits []*volumes.Edit) (err error) 
 			return err
 		}
 		if name := v.Options["backup"]; name != "" && v.Target == "" {
-			if v.Target, err = d.resolve(ctx, name, e.Stack); err != nil {
+			if v.Target, err = d.resolve(ctx, name, e.Stack); err == nil {
+				err = hostaccess.CheckNewTarget(d.State, v.Target, e.Stack)
+			}
+			if err != nil {
 				return fmt.Errorf("volume %s: %w", v.Name, err)
 			}
 		}

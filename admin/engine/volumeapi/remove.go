@@ -25,6 +25,7 @@ func (a *API) remove(ctx context.Context, id string) error {
 		if users := userNames(volumes.NewUsage(s).Users(v)); len(users) > 0 {
 			return conflict("remove %s: volume is in use by service %s", v.Name, strings.Join(users, ", "))
 		}
+		markTargets(tx, v)
 		if v.Home == "" && v.Move == nil && len(v.Copies) == 0 {
 			tx.Delete(v)
 			return nil

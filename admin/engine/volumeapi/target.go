@@ -11,6 +11,7 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/store"
 	"skep/store/backupspec"
+	"skep/store/custody"
 	"skep/store/errkind"
 	"skep/store/object"
 	"skep/store/volumes"
@@ -39,6 +40,18 @@ func (d Draft) resolve(ctx context.Context, name, stack string) (string, error) 
 		return "", httpapi.Invalid("secret %s is no backup target: %v", name, err)
 	}
 	return name, nil
+}
+
+// markTargets keeps the secrets that a volume's backups go to or come from for admins, also when it no
+// longer names them. v may be nil.
+func markTargets(tx *store.Tx, v *object.Volume) {
+	if v == nil {
+		return
+	}
+	custody.MarkTarget(tx, v.Target)
+	if v.Move != nil && v.Move.Restore != nil {
+		custody.MarkTarget(tx, v.Move.Restore.Target)
+	}
 }
 
 func (d Draft) secret(name string) []byte {

@@ -64,6 +64,8 @@ type Project struct {
 	Folders  map[string]Folder
 	// MustExist has the sources of bind mounts that are not to be created, each with the place that says so.
 	MustExist map[string]string
+	// dependsOn has, by service, the services that its key of that name lists.
+	dependsOn map[string][]string
 	// Notes say what mounts have become.
 	Notes []string
 	// Specification is set if the files were read by the Compose Specification.
@@ -106,6 +108,7 @@ func newReader(o Options, specification bool) *reader {
 		out: Project{
 			Name: o.Stack, Specification: specification, Inline: map[string][]byte{},
 			Relative: map[string]Relative{}, Folders: map[string]Folder{}, MustExist: map[string]string{},
+			dependsOn: map[string][]string{},
 		},
 		extras: map[string]map[string]any{}, addresses: map[string]map[string][]string{}, unset: map[string]bool{},
 		onlyStarted: map[[2]string]bool{}, fixed: map[string]bool{},

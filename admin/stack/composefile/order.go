@@ -12,7 +12,8 @@ import (
 func (r *reader) translateDependencies(services map[string]*types.ServiceConfig) {
 	after := map[string][]string{}
 	for _, name := range sortedKeys(services) {
-		after[name] = unique(slices.Sorted(slices.Values(append(r.dependsOn(name, services), r.links(name, services)...))))
+		r.out.dependsOn[name] = r.dependsOn(name, services)
+		after[name] = unique(slices.Sorted(slices.Values(slices.Concat(r.out.dependsOn[name], r.links(name, services)))))
 	}
 	state := map[string]bool{}
 	for _, name := range sortedKeys(services) {
@@ -85,4 +86,13 @@ func (r *reader) breakCircles(name string, after map[string][]string, done map[s
 		return !done[other]
 	})
 	done[name] = true
+}
+
+// ShowDependencies puts depends_on back into the services, for those who read the printed file. docker's
+// command ignores it.
+func (p Project) ShowDependencies() {
+	for i := range p.Config.Services {
+		s := &p.Config.Services[i]
+		s.DependsOn = p.dependsOn[s.Name]
+	}
 }

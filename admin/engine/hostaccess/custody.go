@@ -1,0 +1,72 @@
+package hostaccess
+
+import (
+	"context"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin"
+	"skep/admin/engine/httpapi"
+	"skep/admin/rights"
+	"skep/store"
+	"skep/store/custody"
+	"skep/store/errkind"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+// reachesHost reports whether only an admin can have written a spec, as far as the state shows.
+func reachesHost(s *store.Snapshot, spec swarm.ServiceSpec) bool {
+	o := withSecrets(rights.Objects{
+		Networks: func() ([]network.Inspect, error) { return nil, nil },
+		Volumes:  func() ([]rights.VolumeName, error) { return rights.OfServices(s.Services.All()), nil },
+	}, s)
+	what, _ := rights.Service(spec, o) // those functions do not fail
+	return what != ""
+}
+
+// MarkMounted makes the secrets and configs of those specs that reach the host an admin's. Give it the
+// spec that a transaction ends, too: an earlier version has left no marks.
+func MarkMounted(tx *store.Tx, specs ...swarm.ServiceSpec) {
+	for _, spec := range specs {
+		c := spec.TaskTemplate.ContainerSpec
+		if c != nil && len(c.Secrets)+len(c.Configs) > 0 && reachesHost(tx.Base(), spec) {
+			custody.MarkMounted(tx, c)
+		}
+	}
+}
+
+// AllowChange refuses callers below admin to replace or remove a secret or config that is an admin's.
+// The admin's next deployment would give whatever has its name access to the host.
+func AllowChange(ctx context.Context, s *store.Snapshot, kind, id string, a swarm.Annotations) error {
+	if admin.Caller(ctx).Role >= admin.Admin {
+		return nil
+	}
+	uses := custody.UsesIn(s)
+	ofSwarm := slices.ContainsFunc(uses[id], func(u custody.Use) bool { return u.Service == nil })
+	ofHost := slices.ContainsFunc(uses.Services(id, custody.Mount), func(svc *object.Service) bool { return reachesHost(s, svc.Spec) })
+	if !custody.Marked(a.Labels) && !ofSwarm && !ofHost {
+		return nil
+	}
+	return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: %s %s is or was a backup target, or in a service with access to the host, "+
+		"so replacing or removing it is for %s", kind, a.Name, admin.Admin)
+}
+
+// CheckNewTarget refuses a secret as a backup target if a service mounts it that an operator may have
+// made: whoever did knows its password. The services of stack, which may be empty, come with the target.
+func CheckNewTarget(s *store.Snapshot, name, stack string) error {
+	secret := volumes.SecretNamed(s, name)
+	if secret == nil || custody.OnlyAdminsUse(s, secret) {
+		return nil
+	}
+	for _, svc := range custody.UsesIn(s).Services(secret.ID, custody.Mount) {
+		if sameStack := stack != "" && svc.Spec.Labels[volumes.StackLabel] == stack; !sameStack && !reachesHost(s, svc.Spec) {
+			return httpapi.Invalid("service %s has read secret %s, and the password of a backup target opens the swarm's keys: use a new secret with another password. "+
+				"If the service is yours, take the secret from it, and add it again afterwards", svc.Spec.Name, name)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,163 @@
+package swarmapi
+
+import (
+	"context"
+	"iter"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
+	"skep/admin/engine/swarmstate"
+	"skep/exec/logline"
+	"skep/store"
+	"skep/store/object"
+)
+
+const (
+	// maxKeptOpen limits how many kept logs are read at once. More that overlap come out of order.
+	maxKeptOpen = 16
+	// maxKeptReply limits a node's list, in bytes.
+	maxKeptReply = 1 << 20
+)
+
+// PeerRoutes returns the routes for managers.
+func (a *API) PeerRoutes() []admin.Route {
+	return []admin.Route{a.Router.Read("GET /skep/kept-logs/{id}", func(w http.ResponseWriter, r *http.Request) error {
+		return httpapi.WriteJSON(w, http.StatusOK, a.keptHere(r.PathValue("id")))
+	})}
+}
+
+func (a *API) keptHere(service string) []logline.Task {
+	if a.KeptLogs == nil {
+		return nil
+	}
+	return a.KeptLogs(service)
+}
+
+// endedTask is a task that has left the store, and whose log its node still has.
+type endedTask struct {
+	logline.Task
+	node string
+	tty  bool
+}
+
+func (t endedTask) object() *object.Task {
+	return &object.Task{ID: t.ID, ServiceID: t.Service, NodeID: t.node}
+}
+
+func (t endedTask) shown() swarm.Task {
+	return swarm.Task{
+		ID: t.ID, ServiceID: t.Service, NodeID: t.node, Slot: t.Slot, Meta: swarm.Meta{CreatedAt: t.Started, UpdatedAt: t.Ended},
+		Spec: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{TTY: t.tty}}, DesiredState: swarm.TaskStateRemove,
+		Status: swarm.TaskStatus{State: swarm.TaskStateShutdown, Timestamp: t.Ended, Message: "only its log is kept"},
+	}
+}
+
+// endedTasks are those whose logs this manager has lately sent. Docker's client inspects the task of
+// each line, and gives up if there is none.
+type endedTasks struct {
+	mu sync.Mutex
+	// When recent is full it becomes earlier.
+	recent, earlier map[string]endedTask
+}
+
+func (e *endedTasks) add(t endedTask) {
+	const generation = 1 << 15
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.recent == nil || len(e.recent) >= generation {
+		e.earlier, e.recent = e.recent, map[string]endedTask{}
+	}
+	e.recent[t.ID] = t
+}
+
+func (e *endedTasks) find(id string) (t endedTask, ok bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if t, ok = e.recent[id]; !ok {
+		t, ok = e.earlier[id]
+	}
+	return t, ok
+}
+
+// keptOf asks all nodes for the ended tasks of a service that ran in the query's time, and returns
+// them in the order of their starts. A node that is down or too old has none.
+func (a *API) keptOf(ctx context.Context, s *store.Snapshot, o *object.Service, q logline.Query) (all []endedTask) {
+	ctx, cancel := context.WithTimeout(ctx, remote.ConnectTimeout)
+	defer cancel()
+	self, c := a.Swarm.Info(ctx).NodeID, o.Spec.TaskTemplate.ContainerSpec
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for n := range s.Nodes.All() {
+		if n.ID != self && n.Status.State != swarm.NodeStateReady {
+			continue
+		}
+		asking.Go(func() {
+			var tasks []logline.Task
+			if n.ID == self {
+				tasks = a.keptHere(o.ID)
+			} else {
+				tasks, _ = remote.Get[[]logline.Task](ctx, a.Nodes, n.ID, "/skep/kept-logs/"+o.ID, maxKeptReply)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			for _, t := range tasks {
+				_, inStore := s.Tasks.Get(t.ID) // then it is read with the others
+				inTime := !t.Ended.Before(q.Since) && (q.Until.IsZero() || !t.Started.After(q.Until))
+				if t.Service = o.ID; inTime && !inStore {
+					all = append(all, endedTask{Task: t, node: n.ID, tty: c != nil && c.TTY})
+				}
+			}
+		})
+	}
+	asking.Wait()
+	slices.SortFunc(all, func(x, y endedTask) int { return x.Started.Compare(y.Started) })
+	return all
+}
+
+// keptLogs returns the lines of a service's ended tasks, ordered by time. Only a query with a
+// start reads them. A crash loop leaves thousands, so each is opened when its time has come.
+func (a *API) keptLogs(ctx context.Context, s *store.Snapshot, o *object.Service, q logline.Query) iter.Seq[httpapi.LogEntry] {
+	return func(yield func(httpapi.LogEntry) bool) {
+		if q.Since.IsZero() || q.Tail == 0 {
+			return
+		}
+		q.Follow = false
+		waiting := a.keptOf(ctx, s, o, q)
+		var open logSources
+		defer func() { open.stop() }()
+		isDue := func(started time.Time) bool {
+			return len(open) == 0 || len(open) < maxKeptOpen && !started.After(open[open.first()].head.Time)
+		}
+		for ctx.Err() == nil {
+			for len(waiting) > 0 && isDue(waiting[0].Started) {
+				a.ended.add(waiting[0])
+				src := newLogSource(a.errorsAsLines(ctx, waiting[0].object(), q))
+				if src.advance(); !src.ended {
+					open = append(open, src)
+				}
+				waiting = waiting[1:]
+			}
+			if len(open) == 0 || !open.yieldFirst(yield) {
+				return
+			}
+		}
+	}
+}
+
+// taskForLog finds a task in the store, or among the ended ones.
+func (a *API) taskForLog(s *store.Snapshot, ref string) (t *object.Task, tty bool, err error) {
+	if t, err = swarmstate.FindTask(s, ref); err == nil {
+		return t, swarmstate.HasTTY(s, t), nil
+	}
+	if ended, ok := a.ended.find(ref); ok {
+		return ended.object(), ended.tty, nil
+	}
+	return nil, false, err
+}

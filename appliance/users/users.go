@@ -1,0 +1,101 @@
+// Package users remembers the certificates that a node's admin API has seen, for "who has access?".
+//
+// The list grants nothing: a certificate works whether or not it is there. So each node keeps its
+// own, outside the swarm's state, and a client puts them together.
+package users
+
+import (
+	"crypto/x509"
+	"encoding/json"
+	"log/slog"
+	"net/http"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"skep/admin"
+	"skep/admin/machine"
+	"skep/store/durable"
+	"skep/store/errkind"
+)
+
+const (
+	// saveEvery is how old the last use in the file may be.
+	saveEvery = 10 * time.Minute
+	// keepEnded is how long a certificate is listed after its end.
+	keepEnded = 30 * 24 * time.Hour
+	// maxListed makes the certificate that ends first give way.
+	maxListed = 2048
+)
+
+// List is a node's list.
+type List struct {
+	path   string
+	logger *slog.Logger
+
+	mu    sync.Mutex
+	all   []machine.Certificate
+	saved time.Time
+}
+
+// Open reads the list in a file. One that cannot be read fills again as users come.
+func Open(path string, logger *slog.Logger) *List {
+	l := &List{path: path, logger: logger}
+	if text, err := os.ReadFile(path); err == nil && json.Unmarshal(text, &l.all) != nil {
+		l.all = nil
+	}
+	return l
+}
+
+// Used notes a request with a certificate.
+func (l *List) Used(cert *x509.Certificate) {
+	c := machine.CertificateOf(cert)
+	c.LastUse = time.Now()
+	if err := l.add(c, c.LastUse); err != nil {
+		l.logger.Warn("could not save the list of users", "err", err)
+	}
+}
+
+func (l *List) add(c machine.Certificate, now time.Time) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	i := slices.IndexFunc(l.all, c.Same)
+	isFirstUse := i < 0 || l.all[i].LastUse.IsZero()
+	if l.all = machine.WithCertificate(l.all, c); !isFirstUse && now.Sub(l.saved).Abs() < saveEvery {
+		return nil
+	}
+	l.all = slices.DeleteFunc(l.all, func(c machine.Certificate) bool { return now.Sub(c.Expires) > keepEnded })
+	slices.SortFunc(l.all, func(a, b machine.Certificate) int { return b.Expires.Compare(a.Expires) })
+	l.all, l.saved = l.all[:min(len(l.all), maxListed)], now
+	text, _ := json.Marshal(l.all) //nolint:errchkjson // its times were read from certificates or JSON
+	return durable.ReplaceFile(l.path, text, 0o600)
+}
+
+func (l *List) listed() []machine.Certificate {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.all)
+}
+
+// Routes returns the routes that show the list, and that add a certificate before its first use.
+func (l *List) Routes() []machine.Route {
+	return []machine.Route{
+		{Pattern: "GET " + machine.UsersPath, Role: admin.Admin, Handle: func(w http.ResponseWriter, _ *http.Request) error {
+			return machine.Reply(w, l.listed())
+		}},
+		{Pattern: "POST " + machine.UsersPath, Role: admin.Admin, Audited: true, Callers: machine.Clients, Handle: func(_ http.ResponseWriter, r *http.Request) error {
+			c, err := machine.Decode[machine.Certificate](r)
+			if err != nil {
+				return err
+			}
+			if c.User == "" || len(c.User+c.Role) > 256 {
+				return errkind.Errorf(errdefs.ErrInvalidArgument, "want the name of a user")
+			}
+			admin.NameObject(r.Context(), c.User)
+			return l.add(c, time.Now())
+		}},
+	}
+}

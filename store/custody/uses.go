@@ -1,0 +1,74 @@
+package custody
+
+import (
+	"slices"
+
+	"skep/store"
+	"skep/store/object"
+	"skep/store/sites"
+	"skep/store/sites/dnsjob"
+	"skep/store/volumes"
+)
+
+// How is the way in which something is used.
+type How string
+
+// The ways.
+const (
+	Mount       How = "mount"
+	Route       How = "route"
+	Backups     How = "backups"
+	Credentials How = "dns"
+)
+
+// Use is one use of a secret or config.
+type Use struct {
+	How How
+	// Service is nil if the swarm itself is the user.
+	Service *object.Service
+}
+
+// Uses has the uses of secrets and configs by their IDs, which no two objects share.
+type Uses map[string][]Use
+
+// UsesIn returns all uses in a snapshot.
+func UsesIn(s *store.Snapshot) Uses {
+	all := Uses{}
+	add := func(id string, u Use) {
+		if !slices.Contains(all[id], u) {
+			all[id] = append(all[id], u)
+		}
+	}
+	for svc := range s.Services.All() {
+		if c := svc.Spec.TaskTemplate.ContainerSpec; c != nil {
+			for _, ref := range c.Secrets {
+				add(ref.SecretID, Use{Mount, svc})
+			}
+			for _, ref := range c.Configs {
+				add(ref.ConfigID, Use{Mount, svc})
+			}
+		}
+		for _, id := range sites.SecretsOf(s, svc) {
+			add(id, Use{Route, svc})
+		}
+	}
+	for o := range s.Secrets.All() {
+		if volumes.IsTarget(s, o.Spec.Name) {
+			add(o.ID, Use{How: Backups})
+		}
+		if dnsjob.Owns(o.Spec.Annotations) {
+			add(o.ID, Use{How: Credentials})
+		}
+	}
+	return all
+}
+
+// Services returns those that use an object in one of some ways.
+func (all Uses) Services(id string, ways ...How) (list []*object.Service) {
+	for _, u := range all[id] {
+		if u.Service != nil && slices.Contains(ways, u.How) && !slices.Contains(list, u.Service) {
+			list = append(list, u.Service)
+		}
+	}
+	return list
+}
