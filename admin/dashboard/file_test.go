@@ -107,3 +107,26 @@ func TestFile_FollowsItsStack(t *testing.T) {
 		t.Error("the file outlives its stack")
 	}
 }
+
+func TestFile_ShowsVariablesOnlyToThoseWhoMayKnowThem(t *testing.T) {
+	m := newManager(t)
+	m.found(t)
+	m.raiseLevel(t)
+	m.addService(t, newSpec("s_web", "s"))
+	const values, names = `"Variables":{"KEY":"hush"}`, `"Missing":["KEY"]`
+	for _, tt := range []struct {
+		by, reader admin.Role
+		text, want string
+	}{
+		{admin.Admin, admin.Operator, "services: {}", values},
+		{admin.Admin, admin.Viewer, "services: {}", names},
+		{admin.Admin, admin.Operator, "secrets: {a: {environment: KEY}}", names},
+		{admin.Admin, admin.Admin, "secrets: {a: {environment: KEY}}", values},
+		{admin.Operator, admin.Operator, "secrets: {a: {environment: KEY}}", values},
+	} {
+		m.role.Store(int64(tt.by))
+		m.expect(t, "POST /skep/stacks/s/file", stack.File{Compose: tt.text, Variables: map[string]string{"KEY": "hush"}}, `200 OK {"Compose":""}`)
+		m.role.Store(int64(tt.reader))
+		m.expect(t, "GET /skep/stacks/s/file", nil, `",`+tt.want+"}")
+	}
+}

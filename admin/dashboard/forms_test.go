@@ -90,9 +90,36 @@ func (m *manager) keepsFile(b *browser) {
 	b.do(chromedp.Reload())
 	b.press("button", "Deploy again")
 	b.value("[name=compose]", file)
-	b.value("[name=variables]", "")
+	b.value("[name=variables]", "TAG=1")
 	b.see("skep-deploy .warning", "shop_web was changed")
 	b.look("deploy-kept")
+
+	// A login goes only with the images of its registry.
+	b.press("button", "Log in to a registry")
+	b.fill("dialog [name=registry]", "https://own.example.com/")
+	b.fill("dialog [name=username]", "ann")
+	b.fill("dialog [name=password]", "typo")
+	b.press("dialog .primary", "")
+	b.see("dialog .failure", "wrong password")
+	b.fill("dialog [name=password]", "sésame")
+	b.confirm()
+	b.fill("[name=compose]", "services: {web: {image: 'own.example.com/web:${TAG}'}, open: {image: own/web}}")
+	b.press("button", "Preview")
+	b.press(".primary", "Deploy")
+	b.see("h1", "shop")
+	services := m.state.Snapshot().Services
+	if own, open := must(services.Find("shop_web")).Auth, must(services.Find("shop_open")).Auth; own == nil || own.Password != "sésame" || open != nil {
+		b.Errorf("the services have the logins %v and %v", own, open)
+	}
+	m.expect(b, "DELETE /services/shop_open", nil, "200")
+
+	// Values that the stack lacks are asked for.
+	m.expect(b, "POST /skep/stacks/shop/file", map[string]any{"Compose": file, "Missing": []string{"TAG"}}, "200")
+	b.do(chromedp.Reload())
+	b.press("button", "Deploy again")
+	b.see("skep-deploy .warning", "Enter these again: TAG")
+	b.press("button", "Preview")
+	b.see(".failure", "the stack was deployed with TAG")
 }
 
 func (m *manager) createSecret(b *browser) {

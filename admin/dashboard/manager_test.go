@@ -210,6 +210,13 @@ func (noRegistry) Distribution(context.Context, string, *registry.AuthConfig) (r
 	return registry.DistributionInspect{}, errors.New("no registry")
 }
 
+func (noRegistry) Login(_ context.Context, auth registry.AuthConfig) (registry.AuthResponse, error) {
+	if auth.Password != "sésame" {
+		return registry.AuthResponse{}, errors.New("wrong password")
+	}
+	return registry.AuthResponse{}, nil
+}
+
 type unsealed struct{}
 
 func (unsealed) Seal(_ string, plain []byte) []byte           { return plain }

@@ -56,6 +56,7 @@ func TestSwarm(t *testing.T) {
 	b.part(t, "the command line keeps and compares files", s.commandLine)
 	b.part(t, "the form does what its command does", s.form)
 	b.part(t, "routes", s.routes)
+	b.part(t, "volume actions", s.volumeActions)
 	b.part(t, "service actions", s.serviceActions)
 	b.part(t, "node actions", s.nodeActions)
 	b.part(t, "a node dies", s.nodeDies)

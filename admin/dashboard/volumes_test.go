@@ -1,6 +1,7 @@
 package dashboard_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -44,6 +45,40 @@ func TestPage_ShowsVolumes(t *testing.T) {
 	b.press("button", "Show all data")
 	b.see("tr", "pgwrk1home3 GiB", "pgwrk2standbyskep volume promote pg --data ")
 	b.look("volumes")
+}
+
+// volumeActions backs a volume up, moves it, and gets a deleted file back.
+func (s realSwarm) volumeActions(b *browser) {
+	s.docker.Pipe(strings.NewReader("RESTIC_PASSWORD='correct horse battery'\nRESTIC_REPOSITORY="+b.TempDir()), "secret", "create", "offsite", "-")
+	s.docker.Run("volume", "create", "-d", "skep", "-o", "backup=offsite", "rows")
+	s.docker.Run("service", "create", "-d", "--name", "db", "--stop-grace-period", "0s", "--constraint", "node.role==worker", "--mount", "src=rows,dst=/d",
+		"busybox", "sh", "-c", "ls /d; echo 1 >>/d/kept; echo started; exec sleep 1000")
+	s.prints(b, "started", "service", "logs", "db")
+	b.open("Volumes")
+	b.press("td button", "Back up")
+	b.confirm()
+	b.press("td button", "Verify")
+	b.confirm()
+	b.see("td", "proved")
+
+	s.skep.Run("exec", "db", "mv", "/d/kept", "/d/spoilt")
+	other := map[string]string{"w1": "w2", "w2": "w1"}[strings.TrimSpace(s.docker.Run("service", "ps", "--format", "{{.Node}}", "db"))]
+	b.press("td button", "Move")
+	b.fill("dialog [name=node]", strings.TrimSpace(s.docker.Run("node", "inspect", "--format", "{{.ID}}", other)))
+	b.confirm()
+	s.prints(b, other+"    | spoilt", "service", "logs", "db")
+	b.see("tr", "rowsready"+other)
+
+	b.press("td button", "Restore")
+	b.see("dialog .command", "skep volume restore --snapshot")
+	b.press("dialog .primary", "Choose a backup")
+	b.see("dialog p", "replaces the data of rows")
+	b.count("dialog", 1)
+	b.look("volume-restore")
+	b.confirm()
+	s.prints(b, "| kept", "service", "logs", "db")
+	b.look("volume-actions")
+	s.docker.Run("service", "rm", "db")
 }
 
 func (*manager) AuthorityProblem() string { return "" }

@@ -1,5 +1,7 @@
 // Requests to the node. Behind "skep dashboard" they carry the key of the session.
 
+import { loginHeader } from './logins.js';
+
 const prefix = 'v1.51';
 const retryDelay = 2000;
 
@@ -16,7 +18,7 @@ export async function openSession() {
 const urlOf = (method, path) => (method === 'POST' && path.startsWith('/services/') ? path.slice(1) : prefix + path);
 
 export async function request(method, path, body, signal) {
-  const headers = { 'Content-Type': 'application/json', 'Skep-Session': localStorage.session ?? '' };
+  const headers = { 'Content-Type': 'application/json', 'Skep-Session': localStorage.session ?? '', ...loginHeader(path, body) };
   const reply = await fetch(urlOf(method, path), { method, headers, signal, cache: 'no-store', body: JSON.stringify(body) });
   if (reply.ok) return reply;
   const { message = reply.statusText } = await reply.json().catch(() => ({}));

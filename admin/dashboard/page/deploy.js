@@ -4,8 +4,10 @@ import { may } from './actions.js';
 import { call } from './api.js';
 import { h, View } from './dom.js';
 import { count, quote, skep } from './format.js';
+import { logins } from './logins.js';
 import { command, empty, failure, field, heading } from './parts.js';
 import { carryOut, isChange, stepList } from './plan.js';
+import { loginButton } from './registry.js';
 import { go, href } from './route.js';
 import { filePath, origin } from './stackfile.js';
 
@@ -49,7 +51,18 @@ customElements.define('skep-deploy', class extends View {
   }
 
   showKept() {
-    this.edit({ compose: this.file.Compose, kept: this.file.Compose });
+    const { Compose, Variables = {} } = this.file;
+    const variables = Object.entries(Variables).map(([name, value]) => `${name}=${/^["'\s]|\s$/.test(value) ? `"${value}"` : value}`).join('\n');
+    this.edit({ compose: Compose, kept: Compose, variables: variables || this.draft.variables });
+  }
+
+  // missing returns the variables that the stack was deployed with, and that the form lacks. Without them
+  // a password would become empty, and a volume another one.
+  missing() {
+    const { name, compose, variables } = this.draft;
+    const given = Object.fromEntries(parseVariables(variables).pairs);
+    const isUsed = (variable) => [...compose.matchAll(/\$\{?(\w+)/g)].some((use) => use[1] === variable);
+    return name === this.stack ? (this.file?.Missing ?? []).filter((variable) => !Object.hasOwn(given, variable) && isUsed(variable)) : [];
   }
 
   // An edit discards the plan, so that only what was previewed is deployed.
@@ -71,7 +84,9 @@ customElements.define('skep-deploy', class extends View {
     const { pairs, wrong } = parseVariables(variables);
     this.plan = null;
     if (wrong) throw new Error(`Variables: "${wrong}" is not NAME=value.`);
-    const request = { Compose: compose, Variables: Object.fromEntries(pairs), Files: files, Prune: prune };
+    const missing = this.missing();
+    if (missing.length > 0) throw new Error(`Variables: the stack was deployed with ${missing.join(', ')}. Enter each as NAME=value, or as NAME= to leave it empty.`);
+    const request = { Compose: compose, Variables: Object.fromEntries(pairs), Files: files, Prune: prune, Logins: Object.fromEntries(logins) };
     this.plan = await call('POST', `/skep/stacks/${encodeURIComponent(name)}/plan`, request);
     this.paths = Object.keys(this.plan.Files);
   }
@@ -81,8 +96,9 @@ customElements.define('skep-deploy', class extends View {
       await carryOut(step, this.plan.Steps);
       this.draw();
     }
-    const { name, compose } = this.draft;
-    const { NotKept } = await call('POST', filePath(name), { Compose: compose }).catch((error) => ({
+    const { name, compose, variables } = this.draft;
+    const kept = { Compose: compose, Variables: Object.fromEntries(parseVariables(variables).pairs) };
+    const { NotKept, VariablesNotKept } = await call('POST', filePath(name), kept).catch((error) => ({
       NotKept: error.message === 'page not found' ? 'this node runs an older version' : error.message,
     }));
     if (!NotKept) this.draft.kept = compose;
@@ -90,6 +106,7 @@ customElements.define('skep-deploy', class extends View {
     drafts.set(name, this.draft);
     // The view of the stack says so itself if the swarm keeps no files.
     const warnings = NotKept && NotKept !== this.file?.NotKept ? [`The stack is deployed, but does not keep this file: ${NotKept}.`] : [];
+    if (VariablesNotKept) warnings.push(`The stack does not keep its variables: ${VariablesNotKept}.`);
     if (this.isConnected) go(href('stacks', name), warnings);
   }
 
@@ -97,7 +114,7 @@ customElements.define('skep-deploy', class extends View {
   isNews() {
     const { file, draft } = this;
     if (file?.NotKept) return false;
-    return draft.name !== this.stack || Boolean(file && (file.Compose !== draft.compose || file.Since));
+    return draft.name !== this.stack || Boolean(file && (file.Compose !== draft.compose || file.Since || file.Missing));
   }
 
   picker(label, form, use) {
@@ -118,7 +135,9 @@ customElements.define('skep-deploy', class extends View {
       this.file?.Compose && this.file.Compose !== this.draft.compose
         && h('button.add', { type: 'button', onclick: () => this.showKept() }, "Return to the stack's file"),
       this.picker('Or open it', 'Text', (compose) => ({ compose })),
-      field('Variables, one on each line (the stack does not keep them)', h('textarea', { ...bound('variables'), rows: 2, placeholder: 'TAG=1.2' })),
+      field('Variables, one on each line', h('textarea', { ...bound('variables'), rows: 2, placeholder: 'TAG=1.2' })),
+      this.missing().length > 0 && h('p.warning', `Enter these again: ${this.missing().join(', ')}`),
+      loginButton(() => this.edit({})),
       this.paths.map((path) => this.picker(path, 'DataURL', (url) => ({ files: { ...this.draft.files, [path]: url.split(',')[1] ?? '' } }))),
       h('label', h('input', { type: 'checkbox', name: 'prune', '.checked': this.draft.prune, onchange: (e) => this.edit({ prune: e.target.checked }) }),
         'Remove services that are not in the file'),
@@ -145,7 +164,7 @@ customElements.define('skep-deploy', class extends View {
     return [
       this.form(),
       h('section', { 'aria-live': 'polite' }, h('small', 'Preview'), failure(this.error), this.result(),
-        command(environment + skep('stack', 'deploy', '-c', 'compose.yaml', prune ? '--prune' : [], name || 'NAME'))),
+        command(environment + skep('stack', 'deploy', '-c', 'compose.yaml', prune ? '--prune' : [], logins.size > 0 ? '--with-registry-auth' : [], name || 'NAME'))),
     ];
   }
 });

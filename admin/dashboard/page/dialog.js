@@ -12,6 +12,8 @@ import { command, failure } from './parts.js';
  * @property {boolean} [destroys]
  */
 
+let opened = 0;
+
 /**
  * @param {string} label of the button that carries the action out
  * @param {string} name of the object
@@ -19,6 +21,7 @@ import { command, failure } from './parts.js';
  */
 export function openDialog(label, name, { body, line, run, load, destroys }) {
   const dialog = document.body.appendChild(document.createElement('dialog'));
+  const title = `dialog-title-${++opened}`; // one dialog may open the next
   const state = { ready: !load, busy: false, error: '' };
   /** @param {Partial<typeof state>} fields */
   const set = (fields) => {
@@ -34,14 +37,14 @@ export function openDialog(label, name, { body, line, run, load, destroys }) {
   };
   /** @type {() => void} */
   const draw = () => render(dialog, h('form', { onsubmit },
-    h('h2', { id: 'dialog-title' }, name ? `${label}: ${name}` : label),
+    h('h2', { id: title }, name ? `${label}: ${name}` : label),
     state.ready && [body(draw), command(line())],
     failure(state.error),
     h('.actions',
       h('button', { type: 'button', onclick: () => dialog.close() }, 'Cancel'),
       h(destroys ? 'button.primary.destroys' : 'button.primary', { disabled: !state.ready, 'aria-disabled': state.busy && 'true' }, label))));
   draw();
-  dialog.setAttribute('aria-labelledby', 'dialog-title');
+  dialog.setAttribute('aria-labelledby', title);
   dialog.onclose = () => dialog.remove();
   dialog.showModal();
   focusFirst(dialog);

@@ -7,6 +7,7 @@ import { h, View } from './dom.js';
 import { blankSpec, containerOf, rebase, same, toDraft, toSpec } from './draft.js';
 import { createCommand, updateCommand } from './flags.js';
 import { command, empty, failure, heading, stackLink } from './parts.js';
+import { loginButton } from './registry.js';
 import { go, href } from './route.js';
 import { sorted, swarm } from './swarm.js';
 
@@ -181,7 +182,7 @@ customElements.define('skep-edit', class extends View {
       go(this.service ? href('service', this.service) : href('services'));
     };
     return h('form', { onsubmit }, h('fieldset.columns', { disabled: this.busy },
-      h('.groups', basics(form, changed), entries(form, changed)),
+      h('.groups', basics(form, changed), loginButton(changed), entries(form, changed)),
       h('section.outcome', remarks(form.base), line ? command(line) : empty('Nothing changes.'), failure(this.error),
         h('.actions',
           h('button', { type: 'button', onclick: cancel }, 'Cancel'),

@@ -9,7 +9,7 @@ import { facts, list } from './parts.js';
 import { go, href } from './route.js';
 import { sorted, swarm } from './swarm.js';
 
-/** @typedef {{id: string, Name: string, Stack?: string}} Named */
+/** @typedef {{id: string, Name: string, Stack?: string, Swarm?: string[]}} Named */
 
 const volumesStay = 'Named volumes stay, with their data.';
 
@@ -34,7 +34,7 @@ export const removePayload = (kind, record, users) => button('Remove', () => ope
   body: () => [
     h('p', `Removes the ${kind} with its data. This cannot be undone, and services cannot roll back to a spec that has it.`),
     users.length > 0 && h('p.warning', `The node refuses this while services use it: ${users.map((s) => s.Name).join(', ')}.`),
-    kind === 'secret' && h('p', 'Backups to a target that it describes stop working.'),
+    record.Swarm?.includes('backups') && h('p.warning', 'It is a backup target. Backups stop, and nobody can restore one without its password: keep a copy.'),
   ],
   line: () => docker(kind, 'rm', record.Name),
   run: () => call('DELETE', `/${kind}s/${record.id}`),
@@ -51,6 +51,8 @@ export const removeStack = (name) => button('Remove', () => {
       h('p', 'Removes these, and the Compose file that the stack keeps. This cannot be undone.'),
       facts(Object.fromEntries(parts.map(({ title, records }) => [title, list(records.map((record) => record.Name))]))),
       h('p', volumesStay),
+      parts.some(({ records }) => records.some((record) => record.Swarm?.includes('backups'))) &&
+        h('p.warning', 'One of its secrets is a backup target. Nobody can restore a backup without its password: keep a copy.'),
     ],
     line: () => docker('stack', 'rm', name),
     run: () => removeAll(parts).then(() => go(href('stacks'))),

@@ -18,13 +18,14 @@ export default function secrets() {
 
 export function payloadTables(keep) {
   const services = sorted(swarm.services);
-  const users = (kind, record) => services.filter((s) => s[kind]?.includes(record.id));
+  const users = (record) => services.filter((s) => record.Services?.includes(s.id));
+  const ownUses = (record) => (record.Swarm ?? []).map((how) => (how === 'backups' ? 'the swarm, as a backup target' : 'the swarm, for DNS'));
   return ['Secrets', 'Configs'].map((kind) => section(kind, table(sorted(swarm[kind.toLowerCase()]).filter(keep), {
     Name: (record) => record.Name,
-    'Used by': (record) => list(users(kind, record).map(serviceLink)) || h('small', 'no service'),
+    'Used by': (record) => list([...users(record).map(serviceLink), ...ownUses(record)]) || h('small', 'no service'),
     Stack: (record) => stackLink(record.Stack),
     Created: (record) => when(new Date(record.Created)),
-    Actions: (record) => may('operator') && actions(kind.slice(0, -1).toLowerCase(), record, users(kind, record)),
+    Actions: (record) => may('operator') && actions(kind.slice(0, -1).toLowerCase(), record, users(record)),
   })));
 }
 

@@ -1,14 +1,17 @@
 // The volumes of the swarm: where their data is, and how old their copies and backups are.
 
+import { may } from './actions.js';
 import { h } from './dom.js';
 import { bytes, contains, skep } from './format.js';
 import { badge, command, empty, failure, heading, list, nodeLink, search, section, serviceLink, table, when } from './parts.js';
 import { param, setParam } from './route.js';
 import { fetched, sorted, swarm } from './swarm.js';
+import { volumeActions } from './volumeactions.js';
 
 /**
  * @typedef {{Node: string, Taken?: string, Up: boolean}} Copy
- * @typedef {{Missing?: boolean, Error?: string, Overdue?: boolean, Emptied?: boolean, Damage?: string, Last?: {Taken: string}, Verified?: {Error: string, Flaw: string}}} Backup
+ * @typedef {{Missing?: boolean, Error?: string, Overdue?: boolean, Emptied?: boolean, Damage?: string, Last?: {Taken: string}, Verified?: {Error: string, Flaw: string}} & Requests} Backup
+ * @typedef {{Asked: number, Answered: number, VerifyAsked?: number, VerifyAnswered?: number, Proved?: {Proved: string}}} Requests
  * @typedef {object} Volume
  * @property {string} Name
  * @property {string} State
@@ -19,6 +22,7 @@ import { fetched, sorted, swarm } from './swarm.js';
  * @property {string[]} Users
  * @property {Copy[]} Copies
  * @property {Backup} [Backup]
+ * @property {{Restore: boolean, To: string, Done: number, Total: number}} [Move]
  * @typedef {object} Piece
  * @property {string} ID
  * @property {string} Volume
@@ -38,12 +42,13 @@ export default function volumes() {
   /** @type {Record<string, (v: Volume) => unknown>} */
   const columns = {
     Volume: (v) => v.Name,
-    State: (v) => [badge(v.State, tones[v.State] ?? 'warn'), (v.Error || v.MoveError) && h('.reason', v.Error || v.MoveError)],
+    State: (v) => [badge(v.State, tones[v.State] ?? 'warn'), v.Move && h('small', ` to ${v.Move.To}, ${bytes(v.Move.Done)} of ${bytes(v.Move.Total)}`), (v.Error || v.MoveError) && h('.reason', v.Error || v.MoveError)],
     Home: (v) => nodeLink(v.HomeID),
     Size: (v) => bytes(Math.max(0, v.Size)),
     'Used by': (v) => list(v.Users.map((name) => user(name, services))) || h('small', 'no service'),
     Copies: (v) => list(v.Copies.map(copy)) || h('small', 'none'),
     'Last backup': (v) => (v.Backup ? backup(v.Backup) : h('small', 'not backed up')),
+    ...(may('operator') && { Actions: (/** @type {Volume} */ v) => h('.actions', volumeActions(v)) }),
   };
   const shown = sorted(swarm.volumes).filter((v) => contains(v.Name, param('q')));
   return [
@@ -99,5 +104,13 @@ function backup(b) {
   const unproved = b.Verified?.Flaw !== 'damaged' && b.Verified?.Error;
   const flaw = (b.Damage && 'damaged') || (b.Emptied && 'too small') || (unproved && 'not proved');
   const fault = (b.Missing && 'no target') || (b.Error && 'failed') || (b.Overdue && 'overdue') || flaw;
-  return [b.Last ? when(new Date(b.Last.Taken)) : h('small', 'none yet'), fault && [' ', badge(fault, 'bad')], b.Error && h('.reason', b.Error)];
+  const activity = (b.Asked > b.Answered && 'backing up') || ((b.VerifyAsked ?? 0) > (b.VerifyAnswered ?? 0) && 'verifying');
+  const reason = b.Error || b.Verified?.Error;
+  return [
+    b.Last ? when(new Date(b.Last.Taken)) : h('small', 'none yet'),
+    fault && [' ', badge(fault, 'bad')],
+    activity && [' ', badge(activity, 'warn')],
+    b.Proved && h('small', ', proved ', when(new Date(b.Proved.Proved))),
+    reason && h('.reason', reason),
+  ];
 }
