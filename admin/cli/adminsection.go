@@ -31,6 +31,8 @@ type adminSection struct {
 	// hosts are the managers' names and addresses, and port is their port.
 	hosts []string
 	port  string
+	// vsock makes root on the hypervisor an admin.
+	vsock bool
 }
 
 // newAdminSection returns the section for managers at those addresses, each host:port.
@@ -57,7 +59,10 @@ func union(list []string, more ...string) []string {
 }
 
 func (s adminSection) listen() []string {
-	return []string{DefaultHost, "vsock://:2375", "tcp://:" + s.port}
+	if s.vsock {
+		return []string{DefaultHost, "vsock://:2375", "tcp://:" + s.port}
+	}
+	return []string{DefaultHost, "tcp://:" + s.port}
 }
 
 // String returns the section. It begins with a newline, because the file that it is
@@ -170,6 +175,9 @@ func readNodeFile(path string) ([]byte, error) {
 	return plaintext.Normalize(text), err
 }
 
+// isNodeFile reports whether a text is a mapping with one section admin.
+func isNodeFile(text []byte) bool { return yaml.Unmarshal(text, new(adminKeys)) == nil }
+
 // appendedTo returns the path of the file that out writes to, if that has an admin
 // section already. Only Linux names an open file; elsewhere it is found only in the
 // working directory.
@@ -186,7 +194,8 @@ func appendedTo(out io.Writer) string {
 	beside, _ := filepath.Glob("*")
 	for _, path := range append([]string{named}, beside...) {
 		if other, err := os.Stat(path); err == nil && os.SameFile(info, other) {
-			if text, _ := readNodeFile(path); adminKey.Match(text) {
+			// A log that has the output of an earlier run is no node file.
+			if text, _ := readNodeFile(path); adminKey.Match(text) && isNodeFile(text) {
 				return path
 			}
 		}

@@ -21,15 +21,20 @@ const (
 // authorities are the CAs of one swarm's admin API on tcp: one signs the
 // certificates of its users, one those of its nodes. Neither is the swarm's own
 // CA.
-type authorities struct{ clients, servers *pki.Root }
+type authorities struct {
+	clients, servers *pki.Root
+	dir              string
+}
 
 // openAuthorities reads the authorities in dir, or creates them if dir does not
 // exist.
 func openAuthorities(dir, swarm string, now time.Time) (a authorities, fresh bool, err error) {
 	if _, err = os.Stat(dir); errors.Is(err, os.ErrNotExist) {
 		a, err = makeAuthorities(dir, swarm, now)
+		a.dir = dir
 		return a, true, err
 	}
+	a.dir = dir
 	if a.clients, err = readAuthority(filepath.Join(dir, clientCAFile)); err != nil {
 		return a, false, err
 	}

@@ -30,6 +30,7 @@ type credentialsOptions struct {
 	hosts                        []string
 	user, role, output, nodeFile string
 	expiry                       time.Duration
+	vsock                        bool
 }
 
 func credentialsCommand(docker command.Cli, stdout io.Writer) *cobra.Command {
@@ -39,8 +40,9 @@ func credentialsCommand(docker command.Cli, stdout io.Writer) *cobra.Command {
 		Short: "Make a certificate for the admin API on tcp, and a context that uses it",
 		Long: `Make a certificate for the admin API on tcp, and a context that uses it.
 
-The lines for the node files go to the standard output, so that they can be
-appended to one:
+For a swarm that runs already, use skep credentials add. This command prepares
+the node files of a new one. The lines for them go to the standard output, so that
+they can be appended to one:
 
   skep credentials my-swarm --host 10.0.0.1 >>swarm.yaml
 
@@ -64,6 +66,7 @@ that sign are kept in the directory of docker's configuration, in skep/SWARM.`,
 	cmd.Flags().StringVar(&o.role, "role", "admin", `What they may do ("admin", "operator", "viewer")`)
 	cmd.Flags().DurationVar(&o.expiry, "expiry", 365*24*time.Hour, "How long the certificate is valid")
 	cmd.Flags().StringVarP(&o.output, "output", "o", "", "Write the context to a file for docker context import, and add none here")
+	cmd.Flags().BoolVar(&o.vsock, "vsock", false, "Let nodes listen for their hypervisor too, whose root user is then an admin")
 	cmd.MarkFlagsMutuallyExclusive("output", "node-file")
 	return cmd
 }
@@ -112,7 +115,7 @@ func (o credentialsOptions) writeSection(cli command.Cli, all authorities, addre
 	if err != nil {
 		return err
 	}
-	if o.nodeFile != "" {
+	if section.vsock = o.vsock; o.nodeFile != "" {
 		return section.update(o.nodeFile)
 	}
 	_, err = io.WriteString(cli.Out(), section.String())
@@ -129,14 +132,11 @@ func (o credentialsOptions) issue(cli command.Cli, swarm string, all authorities
 		note(cli, "\n%s When the node's console shows its address:\n\n    skep credentials %s --host ADDRESS", todo, swarm)
 		return nil
 	}
-	now := time.Now()
-	cert, key, err := all.clients.Operator(o.user, o.role, now, o.expiry)
+	c.tls = dockercontext.TLSData{CA: all.servers.PEM()}
+	made, err := o.certify(all, &c)
 	if err != nil {
 		return err
 	}
-	holder := fmt.Sprintf("as %s (%s) until %s", o.user, o.role, now.Add(o.expiry).Format(time.DateOnly))
-	c.description = "Skep, " + holder
-	c.tls = dockercontext.TLSData{CA: all.servers.PEM(), Cert: cert, Key: key}
 	if o.output != "" {
 		if err = c.export(swarm, o.output); err == nil {
 			note(cli, "%s is for %s, and secret. They add it with\n\n    docker context import %s %s", o.output, o.user, swarm, filepath.Base(o.output))
@@ -144,7 +144,7 @@ func (o credentialsOptions) issue(cli command.Cli, swarm string, all authorities
 		return err
 	}
 	if err = c.save(swarm, cli.ContextStore()); err == nil {
-		note(cli, "The context %s is %s, %s. %s:\n\n    docker --context %s node ls", swarm, c.host, holder, given, swarm)
+		note(cli, "The context %s is %s, %s. %s:\n\n    docker --context %s node ls", swarm, c.host, holderOf(made), given, swarm)
 		note(cli, "\nIf docker has buildx, docker build and Compose reach the node's builder only after\n\n    export DOCKER_BUILDKIT=0")
 	}
 	return err

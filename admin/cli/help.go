@@ -8,38 +8,53 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// own returns the commands that docker does not have, in the order in which help
-// lists them before docker's.
-func own() []string {
-	return []string{
-		"status", "notify", "dashboard", "node-file", "os", "credentials", "audit", "backup", "restore",
-		"address", "migrate", "image write", "image config", "config check", "network check", "boot", "reset",
+// group is a list in the root's help.
+type group struct {
+	title    string
+	commands []string
+}
+
+// groups returns the lists that come before those of docker's other commands. The first fits a screen.
+func groups() []group {
+	return []group{
+		{"Every Day", []string{
+			"status", "stack deploy", "stack logs", "stack", "service", "stats", "exec", "volume", "secret", "http", "node", "dashboard",
+		}},
+		{"Access, Backups and Machines", []string{
+			"credentials", "context", "audit", "backup", "restore", "notify", "address", "node-file", "os", "network check",
+		}},
+		{"Setting Up", []string{"swarm", "migrate", "image write", "image config", "config check", "boot", "reset"}},
 	}
 }
 
-// putOwnFirst makes the root's help begin with Skep's own commands.
+// putOwnFirst makes the root's help begin with the groups.
 func putOwnFirst(root *cobra.Command) {
 	help := root.HelpFunc()
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
 		if cmd == root {
 			const next = "{{- if hasTopCommands .}}"
-			root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), next, "{{- \"\"}}\n\nSkep Commands:"+takeOwn(root)+"\n"+next, 1))
+			root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), next, "{{- \"\"}}"+takeGroups(root)+"\n"+next, 1))
 		}
 		help(cmd, args)
 	})
 }
 
-// takeOwn returns the lines for Skep's own commands, and hides those commands from
-// the other lists.
-func takeOwn(root *cobra.Command) string {
+// takeGroups returns the lines of the groups, and hides their commands from the other lists.
+func takeGroups(root *cobra.Command) string {
 	var b strings.Builder
-	for _, name := range own() {
-		cmd, rest, err := root.Find(strings.Fields(name))
-		if err != nil || len(rest) > 0 {
-			continue
+	for _, g := range groups() {
+		fmt.Fprintf(&b, "\n\n%s:", g.title)
+		for _, name := range g.commands {
+			cmd, rest, err := root.Find(strings.Fields(name))
+			if err != nil || len(rest) > 0 {
+				continue
+			}
+			fmt.Fprintf(&b, "\n  %-14s %s", name, cmd.Short)
+			if cmd.Parent() == root {
+				cmd.Hidden = true
+				delete(cmd.Annotations, "category-top")
+			}
 		}
-		fmt.Fprintf(&b, "\n  %-14s %s", name, cmd.Short)
-		cmd.Hidden = cmd.Parent() == root
 	}
 	return b.String()
 }

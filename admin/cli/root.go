@@ -22,7 +22,9 @@ import (
 	"skep/admin/cli/payloadcmd"
 	"skep/admin/cli/rebalancecmd"
 	"skep/admin/cli/stackcmd"
+	"skep/admin/cli/statscmd"
 	"skep/admin/cli/volumecmd"
+	"skep/admin/machine"
 )
 
 // kept returns docker's commands that make sense for a node of a swarm.
@@ -69,9 +71,11 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	buildcmd.Replace(root, docker)
 	volumecmd.Extend(root, docker)
 	stackcmd.Extend(root, docker)
+	statscmd.Extend(root, docker)
 	root.AddCommand(dashboardCommand(docker), addresscmd.Command(docker))
 	root.AddCommand(migrate.Command(docker))
 	refuseSwapUpdates(root)
+	obeyNoResolve(root, docker)
 	warnOfTakenPorts(root, docker)
 	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c), statusCommand(docker), credentialsCommand(docker, c.Stdout), oscmd.Command(docker))
 	root.AddCommand(filecmd.Command(docker), auditcmd.Command(docker), notifycmd.Command(docker), httpcmd.Command(docker), manualCommand(c.Version))
@@ -80,7 +84,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 		"image":       {imageConfigCommand(), imageWriteCommand(docker), imageTrustCommand(docker)},
 		"secret":      {payloadcmd.Command(docker, "secret")},
 		"service":     {rebalancecmd.Command(docker)},
-		"credentials": {auditcmd.RevokeCommand(docker)},
+		"credentials": {inviteCommand(docker), auditcmd.UsersCommand(docker, func() []machine.Certificate { return issuedHere(docker) }), auditcmd.RevokeCommand(docker)},
 		"swarm":       {swarmLevelCommand(docker), swarmReaddressCommand(docker), backupcmd.Command(docker)},
 	} {
 		if cmd, _, err := root.Find([]string{parent}); err == nil {

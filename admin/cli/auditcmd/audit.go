@@ -1,8 +1,9 @@
-// Package auditcmd has the commands about who did what, and who no longer may: skep audit and skep
-// credentials revoke.
+// Package auditcmd has the commands about who did what, and who no longer may: skep audit, and skep
+// credentials ls and revoke.
 package auditcmd
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +16,8 @@ import (
 
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
 	"skep/admin/cli/api"
@@ -25,6 +28,13 @@ type options struct {
 	node, user, format string
 	since              time.Duration
 	tail               int
+	wide               bool
+}
+
+// record is one of some node's audit log.
+type record struct {
+	machine.Record
+	Node string `json:"node,omitempty"`
 }
 
 // Command returns skep audit.
@@ -32,9 +42,9 @@ func Command(docker command.Cli) *cobra.Command {
 	var o options
 	cmd := &cobra.Command{
 		Use:   "audit [OPTIONS]",
-		Short: "Show who changed what on a node, and verify that record",
-		Long: "Show who changed what on a node, and verify that record.\n\n" +
-			"Each node records the requests that it gets. The whole chain is verified, whatever is shown; if it is broken, the command ends with 1.",
+		Short: "Show who changed what, and verify that record",
+		Long: "Show who changed what, and verify that record.\n\n" +
+			"Each node records the requests that it gets, and the command reads all managers. The whole chain is verified, whatever is shown; if it is broken, the command ends with 1.",
 		Args: dockercli.NoArgs,
 
 		DisableFlagsInUseLine: true,
@@ -42,19 +52,11 @@ func Command(docker command.Cli) *cobra.Command {
 			if o.format != "table" && o.format != "json" {
 				return fmt.Errorf("invalid format %q: want table or json", o.format)
 			}
-			resp, err := api.Request(cmd.Context(), docker.Client(), http.MethodGet, api.Query("/skep/audit", "node", o.node), http.NoBody)
-			if err != nil {
-				return err
-			}
-			defer func() { _ = resp.Body.Close() }()
-			records, verdicts, err := o.read(resp.Body)
-			if err != nil {
-				return fmt.Errorf("the node broke off: %w", err)
-			}
-			return errors.Join(o.print(docker.Out(), records), judge(docker.Err(), verdicts))
+			return o.run(cmd.Context(), docker)
 		},
 	}
-	api.NodeFlag(cmd, &o.node)
+	cmd.Flags().StringVar(&o.node, "node", "", "Read only this node, which may be a worker")
+	cmd.Flags().BoolVar(&o.wide, "wide", false, "Also show which node recorded each request")
 	cmd.Flags().StringVar(&o.user, "user", "", "Show only the requests of this user")
 	cmd.Flags().DurationVar(&o.since, "since", 0, "Show only the requests of this last time, such as 24h")
 	cmd.Flags().IntVarP(&o.tail, "tail", "n", 100, "How many of the last records to show; 0 shows all")
@@ -62,27 +64,65 @@ func Command(docker command.Cli) *cobra.Command {
 	return cmd
 }
 
-// read returns the records to show, in the order of their times.
-func (o options) read(from io.Reader) (records []machine.Record, verdicts []machine.AuditVerdict, err error) {
-	trim := func() {
-		slices.SortStableFunc(records, func(a, b machine.Record) int { return a.Time.Compare(b.Time) })
-		if o.tail > 0 {
-			records = slices.Clone(records[max(0, len(records)-o.tail):])
-		}
+func (o options) run(ctx context.Context, docker command.Cli) error {
+	records, verdicts, err := o.collect(ctx, docker.Client(), docker.Err())
+	if err != nil {
+		return err
 	}
-	for lines := json.NewDecoder(from); ; {
+	return errors.Join(o.print(docker.Out(), records), judge(docker.Err(), verdicts))
+}
+
+// collect reads the chosen node, or else the server and the other managers. Only the first must answer.
+func (o options) collect(ctx context.Context, c client.APIClient, notes io.Writer) (records []record, verdicts []machine.AuditVerdict, err error) {
+	nodes := []node{{ref: o.node, name: o.node}}
+	if o.node == "" {
+		nodes = nodesOf(ctx, c, func(n swarm.Node) bool { return n.Spec.Role == swarm.NodeRoleManager })
+	}
+	for i, n := range nodes {
+		more, own, err := o.readNode(ctx, c, n)
+		if err != nil && i == 0 {
+			return nil, nil, err
+		} else if err != nil {
+			n.missed(notes, "records", err)
+		}
+		for _, v := range own {
+			if i > 0 {
+				v.Log += " of " + n.name
+			}
+			verdicts = append(verdicts, v)
+		}
+		records = o.last(append(records, more...))
+	}
+	return records, verdicts, nil
+}
+
+// last returns the records to show, in the order of their times.
+func (o options) last(records []record) []record {
+	slices.SortStableFunc(records, func(a, b record) int { return a.Time.Compare(b.Time) })
+	if o.tail > 0 {
+		return slices.Clone(records[max(0, len(records)-o.tail):])
+	}
+	return records
+}
+
+func (o options) readNode(ctx context.Context, c client.APIClient, n node) (records []record, verdicts []machine.AuditVerdict, err error) {
+	resp, err := api.Request(ctx, c, http.MethodGet, api.Query("/skep/audit", "node", n.ref), http.NoBody)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	for lines := json.NewDecoder(resp.Body); ; {
 		var line machine.AuditLine
 		switch err := lines.Decode(&line); {
 		case errors.Is(err, io.EOF):
-			trim()
 			return records, verdicts, nil
 		case err != nil:
-			return nil, nil, err
+			return nil, nil, fmt.Errorf("the node broke off: %w", err)
 		case line.Verdict != nil:
 			verdicts = append(verdicts, *line.Verdict)
 		case line.Record != nil && o.shows(line.Record):
-			if records = append(records, *line.Record); o.tail > 0 && len(records)/2 > o.tail {
-				trim()
+			if records = append(records, record{*line.Record, n.name}); o.tail > 0 && len(records)/2 > o.tail {
+				records = o.last(records)
 			}
 		}
 	}
@@ -93,23 +133,24 @@ func (o options) shows(r *machine.Record) bool {
 	return (o.user == "" || r.Principal == o.user || forwarded) && (o.since == 0 || time.Since(r.Time) <= o.since)
 }
 
-func (o options) print(out io.Writer, records []machine.Record) error {
+func (o options) print(out io.Writer, records []record) error {
 	if o.format == "json" {
-		for _, r := range records {
-			if err := json.NewEncoder(out).Encode(r); err != nil {
-				return err
-			}
-		}
-		return nil
+		return printLines(out, records)
 	}
-	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	_, _ = fmt.Fprintln(w, "TIME\tUSER\tFROM\tREQUEST\tOBJECT\tRESULT")
+	w, heading := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0), "TIME\tUSER\tFROM\tREQUEST\tOBJECT\tRESULT"
+	if o.wide {
+		heading += "\tNODE"
+	}
+	_, _ = fmt.Fprintln(w, heading)
 	for _, r := range records {
 		result := fmt.Sprint(r.Status)
 		if r.Decision != "allow" {
 			result += " denied"
 		}
 		cells := []string{r.Time.Local().Format(time.DateTime), r.Principal, r.Transport + " " + r.Detail, r.Pattern, r.Object, result}
+		if o.wide {
+			cells = append(cells, r.Node)
+		}
 		for i, cell := range cells {
 			cells[i] = api.Printable(cell)
 		}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
-	"net/http"
 	"slices"
 	"text/tabwriter"
 	"time"
@@ -38,7 +38,7 @@ func RevokeCommand(docker command.Cli) *cobra.Command {
 			if list {
 				return listRevoked(cmd.Context(), docker)
 			}
-			seen := isInAudit(cmd.Context(), docker, args[0]) // first: the caller may lose the right to ask
+			seen := isKnown(cmd.Context(), docker, args[0]) // first: the caller may lose the right to ask
 			var result machine.Revoked
 			if err := api.Post(cmd.Context(), docker.Client(), revocations, machine.Revoke{User: args[0], Time: time.Now(), Force: force}, &result); err != nil {
 				return err
@@ -48,7 +48,7 @@ func RevokeCommand(docker command.Cli) *cobra.Command {
 				_, _ = fmt.Fprintln(docker.Err(), api.Printable(name+": "+result.Missed[name]))
 			}
 			if !seen {
-				_, _ = fmt.Fprintf(docker.Err(), "WARNING: this node's audit has no request of %s. If that is a typo, the user is not shut out: skep audit shows the names.\n", args[0])
+				_, _ = fmt.Fprintf(docker.Err(), "WARNING: the audit has no request of %s. If that is a typo, the user is not shut out: skep credentials ls shows the names.\n", args[0])
 			}
 			return nil
 		},
@@ -58,14 +58,13 @@ func RevokeCommand(docker command.Cli) *cobra.Command {
 	return cmd
 }
 
-// isInAudit reports whether the node has recorded a request of a user.
-func isInAudit(ctx context.Context, docker command.Cli, user string) bool {
-	resp, err := api.Request(ctx, docker.Client(), http.MethodGet, "/skep/audit", http.NoBody)
-	if err != nil {
-		return false
+// isKnown reports whether a node has seen a certificate of a user, or recorded a request.
+func isKnown(ctx context.Context, docker command.Cli, user string) bool {
+	seen, _ := certificates(ctx, docker.Client(), io.Discard, nil) // then there are none
+	if slices.ContainsFunc(seen, func(c machine.Certificate) bool { return c.User == user }) {
+		return true
 	}
-	defer func() { _ = resp.Body.Close() }()
-	records, _, _ := options{user: user, tail: 1}.read(resp.Body) // then there are none
+	records, _, _ := options{user: user, tail: 1}.collect(ctx, docker.Client(), io.Discard)
 	return len(records) > 0
 }
 

@@ -48,7 +48,7 @@ func scopeOf(cmd *cobra.Command) scope {
 	// Docker's own --all, as of prune, means all objects of one machine.
 	case flag("node") != "", flag("all") == "true" && among(cmd, "os", "node-file", "audit"),
 		flag("driver") == "overlay" && among(cmd, "network create"),
-		among(cmd, "service", "stack", "node", "secret", "config", "status", "dashboard", "backup", "credentials revoke",
+		among(cmd, "service", "stack", "node", "secret", "config", "status", "dashboard", "backup", "credentials revoke", "credentials add", "credentials ls",
 			"address", "network check", "swarm ca", "swarm join-token", "swarm level", "swarm unlock-key", "swarm update"):
 		return wholeSwarm
 	case among(cmd, "info", "version", "events", "inspect", "ps", "logs", "top", "stats", "port", "diff", "images", "history", "audit",

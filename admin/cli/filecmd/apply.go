@@ -68,6 +68,18 @@ func applyCommand(docker command.Cli) *cobra.Command {
 	return cmd
 }
 
+// Patch merges a patch into the file of a node, and returns when the node has kept it. It does not
+// print the difference.
+func Patch(ctx context.Context, docker command.Cli, id, patch string) error {
+	c := &changing{docker: docker, nodes: selection{all: true}, change: machine.Change{Patch: &patch, Trial: machine.MaxTrial}}
+	n := node{ref: id, name: id}
+	plan, err := c.proposeWhenReachable(ctx, n)
+	if err != nil || plan.Trial == nil {
+		return err
+	}
+	return (&trial{docker: docker, node: n, plan: plan}).settle(ctx)
+}
+
 func readNodeFile(stdin io.Reader, name string) (string, error) {
 	text, err := readLimited(stdin, name, config.MaxSize)
 	if err == nil {

@@ -54,6 +54,11 @@ func (p *Plan) Send(ctx context.Context) error {
 	return nil
 }
 
+// CreatesVolumes reports whether [Plan.Send] creates a volume of the swarm for a named one.
+func (p *Plan) CreatesVolumes() bool {
+	return slices.ContainsFunc(p.named, func(v *named) bool { return v.ofSwarm && !v.exists })
+}
+
 func (p *Plan) declare(ctx context.Context, v *volume) error {
 	if v.exists || v.local {
 		return nil

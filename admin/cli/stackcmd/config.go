@@ -68,6 +68,7 @@ func translated(ctx context.Context, docker command.Cli, o composefile.Options, 
 	if err != nil {
 		return nil, err
 	}
+	p.ShowDependencies()
 	return composefile.Print(p.Config)
 }
 
@@ -81,7 +82,8 @@ func asDeployed(ctx context.Context, docker command.Cli, o composefile.Options, 
 		return p, nil //nolint:nilerr // see above
 	}
 	o.Stack = p.Name
-	return s.load(ctx, o, images)
+	p, _, err := s.load(ctx, o, images)
+	return p, err
 }
 
 // writeInline writes the data that has no file to a directory, and makes the project refer to it.

@@ -60,7 +60,7 @@ func (d *deployer) run(cmd *cobra.Command, args []string) error {
 	if why := p.folders.Tidy(cmd.Context()); why != nil {
 		warn(d.docker, "the swarm keeps files of earlier deployments: "+why.Error())
 	}
-	if why := keep(cmd.Context(), d.docker, args[0], o.Files); why != nil {
+	if why := keep(cmd.Context(), d.docker, args[0], o); why != nil {
 		fmt.Fprintln(d.docker.Err(), "The stack is deployed, but does not keep its file for the dashboard:", api.Printable(why.Error()))
 	}
 	return failure

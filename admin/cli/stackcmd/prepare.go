@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/docker/cli/cli/compose/types"
+	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/cli/api"
 	"skep/admin/cli/folders"
@@ -34,35 +35,40 @@ const (
 	imagesWithLogin
 )
 
-// load reads the files for the server.
-func (s target) load(ctx context.Context, o composefile.Options, look lookup) (p composefile.Project, err error) {
+// load reads the files for the server, and returns the services that the stack has there, too.
+func (s target) load(ctx context.Context, o composefile.Options, look lookup) (p composefile.Project, running map[string]swarm.ServiceSpec, err error) {
 	o.NoLabels, o.Earlier = s.ignoresLabels(), !s.runsAsCompose()
 	if s.runsAsCompose() {
 		if o.Swarm, err = s.swarmOf(ctx, o.Stack); err != nil {
-			return p, err
+			return p, nil, err
 		}
+		running = o.Swarm.Services
 		if look != noImages {
 			o.Swarm.ImageVolumes = func(image string) ([]string, error) { return s.imageVolumes(ctx, image, look == imagesWithLogin) }
 		}
 	}
 	if p, err = composefile.Load(o); err == nil && p.Specification && o.Swarm != nil {
-		keepExecutable(&p, o.Swarm.Services)
+		keepExecutable(&p, running)
 	}
-	return p, err
+	return p, running, err
 }
 
 // prepare reads the files for the server, and rewrites the project for nodes that lack its folder.
 func (s target) prepare(ctx context.Context, o composefile.Options, look lookup) (_ *prepared, err error) {
 	p := &prepared{server: s}
-	if p.Project, err = s.load(ctx, o, look); err != nil {
+	var running map[string]swarm.ServiceSpec
+	if p.Project, running, err = s.load(ctx, o, look); err != nil {
 		return nil, err
 	}
 	project := folders.Project{Project: &p.Project, Dir: o.Dir, Home: o.Variables["HOME"]}
 	if name := o.Files[0].Name; name != stdinName {
 		project.File = filepath.Join(o.Dir, filepath.Base(name))
 	}
-	p.folders, err = folders.Prepare(ctx, s.docker.Client(), s.levels, project)
-	return p, err
+	if p.folders, err = folders.Prepare(ctx, s.docker.Client(), s.levels, project); err != nil {
+		return nil, err
+	}
+	p.Warnings = append(p.Warnings, p.consequences(running)...)
+	return p, nil
 }
 
 // printMounts prints what the mounts become.

@@ -1,5 +1,5 @@
 // Package stackcmd makes Docker's "stack deploy" and "stack config" read the Compose Specification,
-// and adds "stack diff". A deployment is still made by Docker's command, from the translated file.
+// and adds "stack diff" and "stack logs". A deployment is still made by Docker's command, from the translated file.
 package stackcmd
 
 import (
@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/docker/cli/cli/command"
@@ -22,7 +24,7 @@ import (
 // Extend changes the commands below root's command "stack".
 func Extend(root *cobra.Command, docker command.Cli) {
 	if deploy, _, err := root.Find([]string{"stack", "deploy"}); err == nil {
-		deploy.Parent().AddCommand(diffCommand(docker))
+		deploy.Parent().AddCommand(diffCommand(docker), logsCommand(docker))
 		extendDeploy(deploy, docker)
 	}
 	if config, _, err := root.Find([]string{"stack", "config"}); err == nil {
@@ -34,14 +36,17 @@ func route(name, verb string) string { return "/skep/stacks/" + url.PathEscape(n
 
 // keep sends the file of a stack, and returns why it is not kept. It returns nil for Docker and for
 // older nodes, which are not expected to keep files.
-func keep(ctx context.Context, docker command.Cli, name string, files []composefile.Source) error {
+func keep(ctx context.Context, docker command.Cli, name string, o composefile.Options) error {
+	files := o.Files
 	var reply stack.File
 	var err error
 	unfit := unfitToKeep(files)
 	if unfit != nil {
 		err = api.Get(ctx, docker.Client(), route(name, "file"), &reply)
 	} else {
-		err = api.Post(ctx, docker.Client(), route(name, "file"), stack.File{Compose: string(plaintext.Normalize(files[0].Text))}, &reply)
+		text := string(plaintext.Normalize(files[0].Text))
+		set, _ := composefile.Variables(o) // a .env that cannot be read has set none
+		err = api.Post(ctx, docker.Client(), route(name, "file"), stack.File{Compose: text, Missing: usedVariables(text, set)}, &reply)
 	}
 	switch {
 	case errors.Is(err, api.ErrNoRoute):
@@ -52,6 +57,20 @@ func keep(ctx context.Context, docker command.Cli, name string, files []composef
 		return errors.New(reply.NotKept)
 	}
 	return unfit
+}
+
+// variableUse matches an escaped dollar, or the name of a variable.
+var variableUse = regexp.MustCompile(`\$\$|\$\{?(\w+)`)
+
+// usedVariables returns the names of the set variables that a file has. Their values stay on this
+// computer: some are only for a build.
+func usedVariables(text string, set map[string]string) (names []string) {
+	for _, use := range variableUse.FindAllStringSubmatch(text, -1) {
+		if set[use[1]] != "" && !slices.Contains(names, use[1]) {
+			names = append(names, use[1])
+		}
+	}
+	return names
 }
 
 // unfitToKeep says why some files are not for viewers to read. A pipe may have decrypted values.

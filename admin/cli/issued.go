@@ -1,0 +1,56 @@
+package cli
+
+import (
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/docker/cli/cli/command"
+	dockerconfig "github.com/docker/cli/cli/config"
+
+	"skep/admin/machine"
+)
+
+// issuedFile lists, beside the authorities, what they have signed: one certificate on each line.
+const issuedFile = "issued.jsonl"
+
+// certify gives the credentials a new certificate, and notes it beside the authorities.
+func (o credentialsOptions) certify(all authorities, c *credentials) (made machine.Certificate, err error) {
+	if c.tls.Cert, c.tls.Key, err = all.clients.Operator(o.user, o.role, time.Now(), o.expiry); err != nil {
+		return made, err
+	}
+	block, _ := pem.Decode(c.tls.Cert)
+	cert, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return made, err
+	}
+	made = machine.CertificateOf(cert)
+	c.description = "Skep, " + holderOf(made)
+	// The authorities may be on a medium that is only read. Nodes list the certificate after its first use.
+	if f, failed := os.OpenFile(filepath.Join(all.dir, issuedFile), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600); failed == nil {
+		err = errors.Join(json.NewEncoder(f).Encode(made), f.Close())
+	}
+	return made, err
+}
+
+func holderOf(c machine.Certificate) string {
+	return fmt.Sprintf("as %s (%s) until %s", c.User, c.Role, c.Expires.Local().Format(time.DateOnly))
+}
+
+// issuedHere returns the certificates of the authorities that have the name of the context.
+func issuedHere(docker command.Cli) (all []machine.Certificate) {
+	text, _ := os.ReadFile(filepath.Join(dockerconfig.Dir(), "skep", docker.CurrentContext(), issuedFile)) // then there are none
+	for line := range strings.Lines(string(text)) {
+		var c machine.Certificate
+		if json.Unmarshal([]byte(line), &c) == nil {
+			all = append(all, c)
+		}
+	}
+	return all
+}

@@ -1,0 +1,38 @@
+package cli
+
+import (
+	"context"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+
+	"skep/admin/cli/api"
+)
+
+// obeyNoResolve lets service update --no-resolve-image leave a tag unpinned. docker's command never
+// looks the tag up, so the server does that for each request that it can tell is from that command.
+func obeyNoResolve(root *cobra.Command, docker command.Cli) {
+	cmd, _, err := root.Find([]string{"service", "update"})
+	cli, intercepts := docker.(api.Interceptor)
+	if err != nil || !intercepts {
+		return
+	}
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if unpinned, _ := cmd.Flags().GetBool("no-resolve-image"); unpinned && cmd.Flags().Changed("image") { // docker defines it
+			defer cli.Intercept(unresolved{docker.Client()})()
+		}
+		return run(cmd, args)
+	}
+}
+
+// unresolved sends updates as the clients do that have decided on the lookup themselves.
+type unresolved struct{ client.APIClient }
+
+func (u unresolved) ServiceUpdate(ctx context.Context, id string, o client.ServiceUpdateOptions) (client.ServiceUpdateResult, error) {
+	if o.Rollback == "none" {
+		o.Rollback = ""
+	}
+	return u.APIClient.ServiceUpdate(ctx, id, o)
+}

@@ -1,0 +1,206 @@
+package stackcmd
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	dockercli "github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/moby/moby/api/pkg/stdcopy"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"skep/admin/stack"
+)
+
+func logsCommand(docker command.Cli) *cobra.Command {
+	o := client.ServiceLogsOptions{ShowStdout: true, ShowStderr: true, Timestamps: true, Details: true}
+	var withTimes bool
+	cmd := &cobra.Command{
+		Use:   "logs [OPTIONS] STACK [SERVICE...]",
+		Short: "Show the logs of a stack's services, ordered by time",
+		Args:  dockercli.RequiresMinArgs(1),
+
+		DisableFlagsInUseLine: true,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ctx, c := cmd.Context(), docker.Client()
+			services, err := servicesOf(ctx, c, args[0], args[1:])
+			if err != nil {
+				return err
+			}
+			names := taskNames{client: c, known: map[string]string{}}
+			return readLogs(ctx, c, services, o, func(l logLine) error {
+				text := names.of(ctx, l) + "    | " + l.text
+				if withTimes {
+					text = l.stamp + " " + text
+				}
+				_, err := io.WriteString(docker.Out(), text)
+				return err
+			})
+		},
+	}
+	cmd.Flags().BoolVarP(&o.Follow, "follow", "f", false, "Follow the logs of the services that the stack has now")
+	cmd.Flags().StringVar(&o.Since, "since", "", "Show the logs since a time, such as 24h or 2026-01-02T13:00:00Z, with those of ended tasks")
+	cmd.Flags().StringVar(&o.Until, "until", "", "Show the logs up to a time")
+	cmd.Flags().StringVarP(&o.Tail, "tail", "n", "all", "How many of the last lines of each task to show")
+	cmd.Flags().BoolVarP(&withTimes, "timestamps", "t", false, "Show the time of each line")
+	return cmd
+}
+
+// servicesOf returns the services of a stack, or those of them that are named with or without its prefix.
+func servicesOf(ctx context.Context, c client.APIClient, name string, only []string) ([]swarm.Service, error) {
+	list, err := c.ServiceList(ctx, client.ServiceListOptions{Filters: client.Filters{}.Add("label", stack.Label+"="+name)})
+	switch {
+	case err != nil:
+		return nil, err
+	case len(list.Items) == 0:
+		return nil, fmt.Errorf("there is no stack %s: skep stack ls lists them", name)
+	case len(only) == 0:
+		return list.Items, nil
+	}
+	var chosen []swarm.Service
+	for _, want := range only {
+		i := slices.IndexFunc(list.Items, func(s swarm.Service) bool { return s.Spec.Name == want || s.Spec.Name == name+"_"+want })
+		if i < 0 {
+			return nil, fmt.Errorf("stack %s has no service %s: skep stack services %[1]s lists them", name, want)
+		}
+		chosen = append(chosen, list.Items[i])
+	}
+	return chosen, nil
+}
+
+// logLine is a line of a service's log.
+type logLine struct {
+	at                            time.Time
+	service, stamp, details, text string
+}
+
+// readLogs shows the lines of services: as they come if it follows, and else ordered by time.
+func readLogs(ctx context.Context, c client.APIClient, services []swarm.Service, o client.ServiceLogsOptions, show func(logLine) error) error {
+	readers, ctx := errgroup.WithContext(ctx)
+	var logs []chan logLine
+	for _, s := range services {
+		lines := make(chan logLine, 64)
+		logs = append(logs, lines)
+		readers.Go(func() error {
+			defer close(lines)
+			return readLog(ctx, c, s, o, lines)
+		})
+	}
+	if !o.Follow {
+		readers.Go(func() error { return showInOrder(logs, show) })
+		return readers.Wait()
+	}
+	turn := make(chan struct{}, 1)
+	for i := range logs {
+		readers.Go(func() error {
+			return showInOrder(logs[i:i+1], func(l logLine) error {
+				turn <- struct{}{}
+				defer func() { <-turn }()
+				return show(l)
+			})
+		})
+	}
+	return readers.Wait()
+}
+
+func showInOrder(logs []chan logLine, show func(logLine) error) error {
+	heads := map[chan logLine]logLine{}
+	advance := func(log chan logLine) {
+		delete(heads, log)
+		if l, ok := <-log; ok {
+			heads[log] = l
+		}
+	}
+	for _, log := range logs {
+		advance(log)
+	}
+	for len(heads) > 0 {
+		var first chan logLine
+		for log, l := range heads {
+			if first == nil || l.at.Before(heads[first].at) {
+				first = log
+			}
+		}
+		if err := show(heads[first]); err != nil {
+			return err
+		}
+		advance(first)
+	}
+	return nil
+}
+
+func readLog(ctx context.Context, c client.APIClient, s swarm.Service, o client.ServiceLogsOptions, to chan<- logLine) error {
+	body, err := c.ServiceLogs(ctx, s.ID, o)
+	if err != nil {
+		return fmt.Errorf("%s: %w", s.Spec.Name, err)
+	}
+	defer func() { _ = body.Close() }()
+	var from io.Reader = body
+	if spec := s.Spec.TaskTemplate.ContainerSpec; spec == nil || !spec.TTY { // the stream has frames
+		r, w := io.Pipe()
+		defer func() { _ = r.Close() }()
+		go func() { // ends when either side is closed
+			_, err := stdcopy.StdCopy(w, w, body)
+			w.CloseWithError(err)
+		}()
+		from = r
+	}
+	for in := bufio.NewReader(from); ; {
+		text, err := in.ReadString('\n')
+		if text != "" {
+			select {
+			case to <- parseLine(s.Spec.Name, text):
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+		if err == io.EOF {
+			return nil
+		} else if err != nil {
+			return fmt.Errorf("%s: %w", s.Spec.Name, err)
+		}
+	}
+}
+
+// parseLine reads "TIME DETAILS TEXT". Anything else is text.
+func parseLine(service, text string) logLine {
+	text = strings.TrimSuffix(text, "\n") + "\n"
+	if parts := strings.SplitN(text, " ", 3); len(parts) == 3 {
+		if at, err := time.Parse(time.RFC3339Nano, parts[0]); err == nil {
+			return logLine{at: at, service: service, stamp: parts[0], details: parts[1], text: parts[2]}
+		}
+	}
+	return logLine{service: service, text: text}
+}
+
+// taskNames gives lines the names that service logs gives them.
+type taskNames struct {
+	client client.APIClient
+	known  map[string]string
+}
+
+func (n taskNames) of(ctx context.Context, l logLine) string {
+	if l.details == "" {
+		return l.service
+	}
+	if name, ok := n.known[l.details]; ok {
+		return name
+	}
+	details, _ := url.ParseQuery(strings.ReplaceAll(l.details, ",", "&")) // what it can read is enough
+	task, node := details.Get("com.docker.swarm.task.id"), details.Get("com.docker.swarm.node.id")
+	// A task or a node that is gone by now still has its ID.
+	t, _ := n.client.TaskInspect(ctx, task, client.TaskInspectOptions{})
+	host, _ := n.client.NodeInspect(ctx, node, client.NodeInspectOptions{})
+	n.known[l.details] = fmt.Sprintf("%s.%d.%.12s@%s", l.service, t.Task.Slot, task, cmp.Or(host.Node.Description.Hostname, node))
+	return n.known[l.details]
+}

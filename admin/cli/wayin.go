@@ -1,0 +1,69 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/pem"
+	"errors"
+	"net"
+	"slices"
+	"strings"
+)
+
+// wayIn is how the holder of a new certificate reaches a running node.
+type wayIn struct {
+	// patch is what its node file lacks for that, if anything.
+	patch string
+	// proof has the certificates by which a client knows the node.
+	proof string
+	// host is empty if the node listens on all of its addresses.
+	host, port string
+}
+
+func (w wayIn) at(address string) string { return net.JoinHostPort(cmp.Or(w.host, address), w.port) }
+
+// certificatesIn returns the certificates of a text, and so leaves its keys out.
+func certificatesIn(text string) (all []string) {
+	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
+		if block.Type == "CERTIFICATE" {
+			all = append(all, string(pem.EncodeToMemory(block)))
+		}
+	}
+	return all
+}
+
+func hasPEM(text, certificate string) bool { return slices.Contains(certificatesIn(text), certificate) }
+
+// wayInto adds the section to what a node has. It takes nothing away: the node's clients know it by
+// its present certificate, and theirs stay valid.
+func (s adminSection) wayInto(keys adminKeys) (wayIn, error) {
+	has, tls := keys.Admin, keys.Admin.TLS
+	w := wayIn{port: s.port, proof: strings.Join(certificatesIn(tls.ServerCA+"\n"+tls.Cert), "")}
+	trusted := certificatesIn(tls.ClientCA)
+	switch isNew := tls.ClientCA+tls.ServerCA+tls.Cert == ""; {
+	case isNew:
+		w.patch, w.proof = s.tls(), s.serverCert
+	case w.proof == "" || len(trusted) == 0:
+		return w, errors.New("admin.tls names files, or leaves the node's certificate to the node. Have the authority of client_ca sign a certificate, " +
+			"or put the text of client_ca and of server_ca or cert into the node file")
+	case !slices.Contains(trusted, s.clientCA):
+		w.patch = "  tls:\n    client_ca: |\n" + indented(strings.Join(trusted, "")+s.clientCA)
+	}
+	switch i := slices.IndexFunc(has.Listen, func(at string) bool { return strings.HasPrefix(at, "tcp://") }); {
+	case i >= 0:
+		w.host, w.port, _ = net.SplitHostPort(strings.TrimPrefix(has.Listen[i], "tcp://"))
+		if net.ParseIP(w.host).IsUnspecified() {
+			w.host = ""
+		}
+	case len(has.Listen) == 0:
+		w.patch += listLine("listen", s.listen())
+	default:
+		w.patch += listLine("listen", union(has.Listen, "tcp://:"+s.port))
+	}
+	if hosts := union(has.Hosts, s.hosts...); len(hosts) > len(has.Hosts) {
+		w.patch += listLine("hosts", hosts)
+	}
+	if w.patch != "" {
+		w.patch = "admin:\n" + w.patch
+	}
+	return w, nil
+}
