@@ -3,7 +3,7 @@ VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
 COMMIT ?= $(shell git rev-parse --short HEAD 2>/dev/null || echo unknown)
 export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL SHORT WITH
 
-.PHONY: build clients image packages install demo test test-race test-image test-clients test-volumes test-sites test-migrate walk walk-sim compare soak chaos bench lint fuzz
+.PHONY: build clients image packages install demo test test-race test-image test-clients test-volumes test-sites test-migrate test-projects walk walk-sim compare soak chaos bench lint fuzz
 
 build: ## bin/skep, static, with the program that containers start from in it
 	packaging/scripts/build
@@ -47,6 +47,9 @@ test-sites: build ## HTTPS on real nodes through renewals and faults; the first 
 
 test-migrate: build ## a swarm of Debian's dockerd moves to real nodes, back, and again
 	.ci/test-migrate
+
+test-projects: $(if $(SKEP_BINARY),,build) ## each Compose project in the folder PROJECTS is deployed, changed and drained on real nodes
+	.ci/test-projects
 
 walk: $(if $(SKEP_BINARY),,build) ## a random operator and faults on real nodes: STEPS (300) for each SEED, or a SCRIPT
 	.ci/walk

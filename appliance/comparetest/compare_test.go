@@ -1,5 +1,5 @@
 // Package comparetest runs the same commands on a node and on dockerd, and compares what programs
-// in containers and clients see. make compare runs it.
+// in containers and clients see. It does the same with Compose projects. make compare runs it.
 package comparetest
 
 import (
@@ -29,9 +29,14 @@ func TestNode_DiffersFromDockerdOnlyAsListed(t *testing.T) {
 	both.Go(func() { skep = observe(t, node) })
 	both.Go(func() { dockerd = observe(t, peer) })
 	both.Wait()
+	explain(t, "testdata/differences.txt", skep, dockerd)
+}
 
+// explain fails for the lines that only one side has, unless the file gives a reason.
+func explain(t *testing.T, file string, skep, dockerd []string) {
+	t.Helper()
 	differences := slices.Concat(onlyIn("skep", skep, dockerd), onlyIn("dockerd", dockerd, skep))
-	for _, known := range listed(t) {
+	for _, known := range listed(t, file) {
 		before := len(differences)
 		if differences = slices.DeleteFunc(differences, known.MatchString); len(differences) == before {
 			t.Logf("no difference matches %s", known) // some depend on the kernel
@@ -39,7 +44,7 @@ func TestNode_DiffersFromDockerdOnlyAsListed(t *testing.T) {
 	}
 	if len(differences) > 0 {
 		slices.Sort(differences)
-		t.Fatalf("%d of %d lines differ and are not in testdata/differences.txt:\n%s", len(differences), len(dockerd), strings.Join(differences, "\n"))
+		t.Fatalf("%d of %d lines differ and are not in %s:\n%s", len(differences), len(dockerd), file, strings.Join(differences, "\n"))
 	}
 }
 
@@ -87,15 +92,15 @@ func onlyIn(engine string, lines, other []string) (only []string) {
 }
 
 // listed returns the patterns of the known differences. Each paragraph must begin with its reason.
-func listed(t *testing.T) (patterns []*regexp.Regexp) {
+func listed(t *testing.T, file string) (patterns []*regexp.Regexp) {
 	t.Helper()
-	text, err := os.ReadFile("testdata/differences.txt")
+	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for paragraph := range strings.SplitSeq(strings.TrimSpace(string(text)), "\n\n") {
 		if !strings.HasPrefix(paragraph, "# ") {
-			t.Errorf("differences.txt has no reason for %s", paragraph)
+			t.Errorf("%s has no reason for %s", file, paragraph)
 		}
 		for line := range strings.SplitSeq(paragraph, "\n") {
 			if !strings.HasPrefix(line, "#") {

@@ -1,0 +1,5 @@
+services:
+  cache:
+    image: memcached
+    container_name: cache.internal
+    volumes: ["./cache:/cache"]

@@ -1,0 +1,5 @@
+services:
+  web:
+    environment:
+      OVERRIDDEN: compose.override.yaml
+      FROM_COMMON: !reset null
