@@ -86,6 +86,8 @@ func (c *checked) visit(ctx context.Context, name, id string) standin.Answer {
 	for _, m := range s.Volumes {
 		if c.isData(m) {
 			request.Write[m.Target], request.Read = mark, append(request.Read, m.Target)
+		} else if m.Source != "/etc/localtime" && m.Source != "/etc/timezone" { // these are left out where no node has them
+			request.Find = append(request.Find, m.Target)
 		}
 	}
 	a, err := c.ask(ctx, id, request)
@@ -94,6 +96,9 @@ func (c *checked) visit(ctx context.Context, name, id string) standin.Answer {
 		return a
 	}
 	c.checkProcess(name, a)
+	if len(a.Missing) > 0 {
+		c.fail(name, "nothing is mounted at %q", a.Missing)
+	}
 	for _, m := range s.Volumes {
 		if c.isData(m) {
 			c.checkFiles(name, m, a.Trees[m.Target])

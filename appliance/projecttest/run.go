@@ -74,10 +74,7 @@ func (r *run) deploy(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	ended, settled := make(chan struct{}), make(chan error)
-	go func() {
-		settled <- r.settle(ctx, ended)
-		close(settled)
-	}()
+	go func() { settled <- r.settle(ctx, ended) }()
 	done := make(chan error)
 	go func() {
 		out, err := r.runner.up(ctx, r.Project).CombinedOutput()

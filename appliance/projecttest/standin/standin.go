@@ -33,6 +33,8 @@ type Request struct {
 	// Write has the mark for each path, and Read the paths to describe.
 	Write map[string]string
 	Read  []string
+	// Find has paths that must exist, and are not read.
+	Find []string
 	// Resolve has names, and Dial has HOST:PORT of other stand-ins.
 	Resolve, Dial []string
 	// End makes it exit with success, as a job does.
@@ -55,6 +57,7 @@ type Answer struct {
 	// Refused has the reason for each path that could not be written.
 	Refused map[string]syscall.Errno
 	Trees   map[string]Tree
+	Missing []string
 	// Resolved has the names that have an address, and Dialed the ID or the error for each address.
 	Resolved []string
 	Dialed   map[string]string
@@ -169,6 +172,10 @@ func answer(a Answer, r Request) Answer {
 	for _, path := range r.Read {
 		a.Trees[path] = ReadTree(path)
 	}
+	a.Missing = slices.DeleteFunc(r.Find, func(path string) bool {
+		_, err := os.Stat(path)
+		return err == nil
+	})
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	var all sync.WaitGroup
