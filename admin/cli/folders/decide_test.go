@@ -177,6 +177,12 @@ func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
 		{text: web("vol:/d") + "volumes: {vol: {labels: [skep.local=true]}}", want: "s_vol is a local volume"},
 		{world: world{running: local, volumes: []swarmVolume{{name: "s_vol"}}}, text: web("vol:/d") + "volumes: {vol: {driver: local}}", want: "driver: local"},
 		{text: "services: {web: {image: w, volumes: [vol:/d], scale: 2}}\nvolumes: {vol: }", want: "s_vol is a local volume of each node"},
+		{text: web("vol:/d") + "  jobs: {image: w, volumes: [vol:/d], scale: 2}\nvolumes: {vol: }", want: "so all replicas run on its node and share its files"},
+		{text: web("vol:/d") + "  agent: {image: w, volumes: [vol:/d], deploy: {mode: global}}\nvolumes: {vol: }", want: "s_vol is a local volume of each node"},
+		{
+			text: web("vol:/d") + "  jobs: {image: w, volumes: [vol:/d], deploy: {replicas: 2, placement: {max_replicas_per_node: 1}}}\nvolumes: {vol: }",
+			want: "s_vol is a local volume of each node",
+		},
 		{world: world{localOnA: "s_vol"}, text: web("vol:/d") + "volumes: {vol: }", want: "only after skep volume adopt s_vol --node a"},
 		{world: world{running: moved}, text: web("vol:/d") + "volumes: {vol: {name: old}}", want: "old is a local volume"},
 		{text: web("vol:/d") + "volumes: {vol: {external: true}}", want: "refused: the external volume vol does not exist"},

@@ -66,7 +66,7 @@ func (p *Plan) decideNamed() error {
 			return p.noExternal(v)
 		case v.config.Labels[localLabel] == "true":
 		default:
-			v.ofSwarm = p.swarm.upToDate && !slices.ContainsFunc(v.users, func(s *types.ServiceConfig) bool { return !composefile.HasOneTask(s) })
+			v.ofSwarm = p.swarm.upToDate && v.belongsOnOneNode()
 		}
 	}
 	var apart []*named
@@ -82,6 +82,21 @@ func (p *Plan) decideNamed() error {
 		}
 	}
 	return nil
+}
+
+// belongsOnOneNode reports whether the tasks that mount a volume must see the same files. The replicas of
+// a service may be meant to have a volume on each node, but a volume that several services mount is how
+// they exchange files. A service that asks for several nodes gets them.
+func (v *named) belongsOnOneNode() bool {
+	spreads := func(s *types.ServiceConfig) bool {
+		d := s.Deploy
+		limited := d.Placement.MaxReplicas > 0 && d.Replicas != nil && *d.Replicas > d.Placement.MaxReplicas
+		return strings.HasPrefix(d.Mode, "global") || limited
+	}
+	if len(v.users) == 1 {
+		return composefile.HasOneTask(v.users[0])
+	}
+	return !slices.ContainsFunc(v.users, spreads)
 }
 
 func (p *Plan) noExternal(v *named) error {
