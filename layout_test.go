@@ -63,7 +63,7 @@ func may() map[string][]string {
 		// It refuses at the deploy what a node's engine would refuse.
 		"admin/engine/labelcheck": {"admin", "store", "exec/runspec"},
 		// The command line links docker/cli: only main may pay for it.
-		"admin/cli": {"admin/config", "admin/dashboard", "admin/httpview", "admin/machine", "admin/osimage", "admin/problems", "admin/product", "admin/raftdir", "admin/stack", "admin/volumeview", "store/cron", "store/object", "pki"},
+		"admin/cli": {"admin/config", "admin/dashboard", "admin/httpview", "admin/machine", "admin/osimage", "admin/problems", "admin/product", "admin/raftdir", "admin/rights", "admin/stack", "admin/volumeview", "store/cron", "store/object", "pki"},
 		// The command line has it, too.
 		"admin/problems":   {"admin/httpview", "admin/volumeview", "pki", "store/object"},
 		"admin/httpview":   {},

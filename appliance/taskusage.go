@@ -4,19 +4,19 @@ import (
 	"time"
 
 	"skep/admin/engine/remote"
-	"skep/admin/overview"
+	"skep/admin/machine"
 	"skep/exec/containers"
 )
 
 // taskUsages returns the function that reads the counters of this node's tasks.
-func taskUsages(e *containers.Engine) func() overview.Usages {
-	return func() overview.Usages {
+func taskUsages(e *containers.Engine) func() machine.Usages {
+	return func() machine.Usages {
 		measured, _ := e.Usages() // a container that cannot be measured is left out
 		now := time.Now().UnixMilli()
-		all := overview.Usages{}
+		all := machine.Usages{}
 		for _, u := range measured {
 			if task := u.Labels[remote.TaskLabel]; task != "" && u.Measured {
-				all[task] = overview.Usage{At: now, CPUSeconds: u.CPU.Seconds(), MemoryBytes: u.Memory, MemoryLimit: u.MemoryLimit}
+				all[task] = machine.Usage{At: now, CPUSeconds: u.CPU.Seconds(), MemoryBytes: u.Memory, MemoryLimit: u.MemoryLimit}
 			}
 		}
 		return all

@@ -177,7 +177,7 @@ func (c Config) docker(ctx context.Context, args []string) error {
 	}
 	root.SetArgs(rest)
 	err = root.ExecuteContext(ctx)
-	return connection.Explain(suggest(root, rest, err))
+	return connection.Explain(suggest(root, rest, withOwnHints(cmd, err)))
 }
 
 // output returns the output stream of a command. In some commands' output it

@@ -37,7 +37,7 @@ func credentialsCommand(docker command.Cli, stdout io.Writer) *cobra.Command {
 	var o credentialsOptions
 	cmd := &cobra.Command{
 		Use:   "credentials [OPTIONS] SWARM",
-		Short: "Make a certificate for the admin API on tcp, and a context that uses it",
+		Short: "Give people access from their computers, list them, and shut them out",
 		Long: `Make a certificate for the admin API on tcp, and a context that uses it.
 
 For a swarm that runs already, use skep credentials add. This command prepares
@@ -139,12 +139,12 @@ func (o credentialsOptions) issue(cli command.Cli, swarm string, all authorities
 	}
 	if o.output != "" {
 		if err = c.export(swarm, o.output); err == nil {
-			note(cli, "%s is for %s, and secret. They add it with\n\n    docker context import %s %s", o.output, o.user, swarm, filepath.Base(o.output))
+			note(cli, "%s is for %s, and secret. They add it with\n\n    skep context import %s %s", o.output, o.user, swarm, filepath.Base(o.output))
 		}
 		return err
 	}
 	if err = c.save(swarm, cli.ContextStore()); err == nil {
-		note(cli, "The context %s is %s, %s. %s:\n\n    docker --context %s node ls", swarm, c.host, holderOf(made), given, swarm)
+		note(cli, "The context %s is %s, %s. %s:\n\n    skep --context %s node ls", swarm, c.host, holderOf(made), given, swarm)
 		note(cli, "\nIf docker has buildx, docker build and Compose reach the node's builder only after\n\n    export DOCKER_BUILDKIT=0")
 	}
 	return err

@@ -17,13 +17,13 @@ type group struct {
 // groups returns the lists that come before those of docker's other commands. The first fits a screen.
 func groups() []group {
 	return []group{
-		{"Every Day", []string{
+		{"Everyday Commands", []string{
 			"status", "stack deploy", "stack logs", "stack", "service", "stats", "exec", "volume", "secret", "http", "node", "dashboard",
 		}},
-		{"Access, Backups and Machines", []string{
+		{"Operating Commands", []string{
 			"credentials", "context", "audit", "backup", "restore", "notify", "address", "node-file", "os", "network check",
 		}},
-		{"Setting Up", []string{"swarm", "migrate", "image write", "image config", "config check", "boot", "reset"}},
+		{"Setup Commands", []string{"swarm", "migrate", "image write", "image config", "config check", "boot", "reset"}},
 	}
 }
 

@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -38,6 +39,25 @@ func renamed(text string) string {
 	text = strings.ReplaceAll(text+" ", hub, hidden)
 	text = strings.ReplaceAll(strings.ReplaceAll(text, "docker ", "skep "), "Docker ", "Skep ")
 	return strings.ReplaceAll(text[:len(text)-1], hidden, hub)
+}
+
+// renamedError is a server's error whose hints name skep.
+type renamedError struct{ error }
+
+func (e renamedError) Unwrap() error { return e.error }
+
+func (e renamedError) Error() string {
+	hint := regexp.MustCompile(`\bdocker (config|image|info|login|network|node|pull|secret|service|stack|swarm|system|volume)\b`)
+	return hint.ReplaceAllString(e.error.Error(), "skep $1")
+}
+
+// withOwnHints renames the commands in a server's error. The server names docker, because programs
+// know its errors by Docker's words. In a migration, docker is the other engine.
+func withOwnHints(cmd *cobra.Command, err error) error {
+	if err == nil || !strings.Contains(err.Error(), "Error response from daemon") || strings.HasPrefix(cmd.CommandPath(), "skep migrate") {
+		return err
+	}
+	return renamedError{err}
 }
 
 // namesNextCommand reports whether a command's output names the command to type

@@ -129,7 +129,7 @@ func (m *manager) createSecret(b *browser) {
 	b.press("dialog .primary", "")
 	b.see("dialog .failure", "name")
 	b.fill("dialog [name=name]", "key")
-	b.see("dialog .command", "docker secret create key -")
+	b.see("dialog .command", "skep secret create key -")
 	b.look("secret-create")
 	b.confirm()
 	if got := string(must(m.state.Snapshot().Secrets.Find("key")).Spec.Data); got != "sésame" {
@@ -169,7 +169,7 @@ func (m *manager) createService(b *browser) {
 	b.value("[name=value]", "it's <b>")
 	b.fill("[name=name]", "blog")
 	b.fill("[name=replicas]", "1")
-	b.see(".command", "docker service create --name blog --replicas 1 --publish 8080:80 --label skep.http.host=blog.example.com --label skep.http.port=80 "+
+	b.see(".command", "skep service create --name blog --replicas 1 --publish 8080:80 --label skep.http.host=blog.example.com --label skep.http.port=80 "+
 		`--env 'MOTTO=it'\''s <b>' --secret key --mount 'source=posts,"target=/a,b",volume-driver=skep' blog:1`)
 	b.press(".primary", "Create")
 	b.see(".heading", "blog0/1")
@@ -202,7 +202,7 @@ func (m *manager) editService(b *browser) {
 	b.fill("[name=value]", "new")
 	b.fill("[name=published]", "8081")
 	b.fill("[name=file]", "token")
-	const line = "docker service update --publish-rm 80 --publish-add 8081:80 --env-add MOTTO=new --secret-rm key --secret-add source=key,target=token,mode=0400 blog"
+	const line = "skep service update --publish-rm 80 --publish-add 8081:80 --env-add MOTTO=new --secret-rm key --secret-add source=key,target=token,mode=0400 blog"
 	b.see(".command", line)
 
 	m.change(b, "blog", func(s *swarm.ServiceSpec) {
@@ -246,8 +246,8 @@ func (m *manager) replaceSecret(b *browser) {
 	m.change(b, "blog", func(s *swarm.ServiceSpec) { s.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{bind} })
 	b.press("td button", "Replace")
 	b.fill("dialog [name=data]", "new")
-	b.see("dialog .command", `docker secret create --label 'owner=it'\''s me' key_v2 - && `+
-		"docker service update --secret-rm key --secret-add source=key_v2,target=token,mode=0400 blog")
+	b.see("dialog .command", `skep secret create --label 'owner=it'\''s me' key_v2 - && `+
+		"skep service update --secret-rm key --secret-add source=key_v2,target=token,mode=0400 blog")
 	b.look("secret-replace")
 	b.press("dialog .primary", "")
 	b.see("dialog .failure", "key_v2 was created, but blog did not get it")
@@ -283,7 +283,7 @@ func (m *manager) remove(b *browser) {
 	b.keys(kb.Escape)
 	b.count("dialog", 0)
 	b.press(".heading button", "Remove")
-	b.see("dialog", "shop_web", "shop_settings", "shop_default", "volumes stay", "docker stack rm shop")
+	b.see("dialog", "shop_web", "shop_settings", "shop_default", "volumes stay", "skep stack rm shop")
 	b.until("document.activeElement.textContent === 'Cancel'")
 	b.look("stack-remove")
 	b.confirm()
@@ -291,12 +291,12 @@ func (m *manager) remove(b *browser) {
 
 	b.open("Services", "blog")
 	b.press("button", "Remove")
-	b.see("dialog", "volumes stay", "docker service rm blog")
+	b.see("dialog", "volumes stay", "skep service rm blog")
 	b.look("service-remove")
 	b.confirm()
 	b.open("Secrets")
 	b.press("[aria-label=key] button", "Remove")
-	b.see("dialog .command", "docker secret rm key")
+	b.see("dialog .command", "skep secret rm key")
 	b.confirm()
 	s := m.state.Snapshot()
 	if got := [...]int{s.Services.Len(), s.Configs.Len(), s.Stacks.Len(), s.Secrets.Len(), s.Networks.Len(), s.Volumes.Len()}; got != [...]int{0, 0, 0, 1, 1, 1} {

@@ -96,7 +96,7 @@ func (m *manager) textStaysText(b *browser) {
 	b.press("main .tabs a", "Logs")
 	check(".log .text")
 	b.press("button", "Scale")
-	b.see("dialog code", "docker service scale '"+strings.ReplaceAll(hostile, "'", `'\''`)+"=2'")
+	b.see("dialog code", "skep service scale '"+strings.ReplaceAll(hostile, "'", `'\''`)+"=2'")
 	check("dialog h2")
 	b.keys(kb.Escape)
 	b.count("dialog", 0)
@@ -129,7 +129,7 @@ func (m *manager) actionIsExact(b *browser) {
 	spec.TaskTemplate.ContainerSpec.Ulimits = []*container.Ulimit{{Name: "memlock", Soft: 1<<53 + 1, Hard: math.MaxInt64}}
 	m.addService(b, spec)
 	b.open("Services", "exact")
-	b.act("Scale", "7", "docker service scale exact=7")
+	b.act("Scale", "7", "skep service scale exact=7")
 	b.see(".heading", "0/7")
 	if got := must(m.state.Snapshot().Services.Find("exact")).Spec.TaskTemplate.ContainerSpec.Ulimits[0]; got.Soft != 1<<53+1 {
 		b.Errorf("scaling changed a limit to %v", got)

@@ -134,7 +134,7 @@ func (s realSwarm) terminal(b *browser, node string) {
 	task := s.taskOn(node)
 	b.open("Services", "shop_web")
 	b.press("a[href$='terminal/"+task+"']", "Terminal")
-	b.see(".command", "docker exec -it ")
+	b.see(".command", "skep exec -it ")
 	container := strings.Fields(eval[string](b, "document.querySelector('.command code').textContent"))[3]
 	b.press("button", "Start")
 	b.see(".row", "~ #")
@@ -176,7 +176,7 @@ func (s realSwarm) deployAgain(b *browser) {
 	b.see("skep-deploy", "Nothing changes")
 	s.prints(b, "<nil>", "service", "inspect", "-f", "{{.UpdateStatus}}", "shop_web")
 	if after := s.taskOn("w1"); after != before {
-		b.Errorf("docker stack deploy replaced task %s by %s", before, after)
+		b.Errorf("skep stack deploy replaced task %s by %s", before, after)
 	}
 
 	b.fill("[name=compose]", strings.NewReplacer("replicas: 3", "replicas: 4", "  db:", "  store:").Replace(string(must(os.ReadFile("testdata/compose.yaml")))))
@@ -192,9 +192,9 @@ func (s realSwarm) serviceActions(b *browser) {
 	inspect := []string{"service", "inspect", "-f", "{{with .Spec.TaskTemplate}}{{.ForceUpdate}} {{.ContainerSpec.Image}}{{end}}", "shop_api"}
 	s.docker.Run("tag", "skep/hello", "skep/hello:2")
 	b.open("Services", "shop_api")
-	b.act("Scale", "3", "docker service scale shop_api=3")
+	b.act("Scale", "3", "skep service scale shop_api=3")
 	b.see(".heading", "3/3")
-	b.act("Update image", "skep/hello:2", "docker service update --image skep/hello:2 shop_api")
+	b.act("Update image", "skep/hello:2", "skep service update --image skep/hello:2 shop_api")
 	s.prints(b, "0 skep/hello:2@sha256:", inspect...)
 	b.open("Overview")
 	b.see(".updates", "skep/hello:latest → skep/hello:2", "1 of 3")
@@ -202,9 +202,9 @@ func (s realSwarm) serviceActions(b *browser) {
 	b.look("updating")
 	b.press(".updates a", "shop_api")
 	b.see("section td", "shutdown")
-	b.act("Roll back", "", "docker service rollback shop_api")
+	b.act("Roll back", "", "skep service rollback shop_api")
 	s.prints(b, "0 skep/hello:latest", inspect...)
-	b.act("Restart", "", "docker service update --force shop_api")
+	b.act("Restart", "", "skep service update --force shop_api")
 	s.prints(b, "1 skep/hello:latest", inspect...)
 }
 
@@ -219,7 +219,7 @@ func (s realSwarm) nodeActions(b *browser) {
 		{"Promote", "promote", "manager active reachable"},
 		{"Demote", "demote", "worker active \n"},
 	} {
-		b.act(tt[0], "", "docker node "+tt[1]+" w1")
+		b.act(tt[0], "", "skep node "+tt[1]+" w1")
 		s.prints(b, tt[2], "node", "inspect", "-f", "{{.Spec.Role}} {{.Spec.Availability}} {{with .ManagerStatus}}{{.Reachability}}{{end}}", "w1")
 	}
 }

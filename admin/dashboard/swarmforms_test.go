@@ -93,11 +93,11 @@ func (s realSwarm) form(b *browser) {
 	s.docker.Run("service", "rm", "first")
 }
 
-// shell runs a command line in which docker is the manager's.
+// shell runs a command line in which skep is the manager's.
 func (s realSwarm) shell(b *browser, line string) {
 	b.Helper()
-	cmd := s.docker.Command()
-	script := `program=$0; docker() { group=$1 verb=$2; shift 2; "$program" "$group" "$verb" -d "$@"; }; ` + line
+	cmd := s.skep.Command()
+	script := `program=$0; skep() { group=$1 verb=$2; shift 2; "$program" "$group" "$verb" -d "$@"; }; ` + line
 	cmd.Path, cmd.Args = "/bin/sh", []string{"sh", "-c", script, cmd.Path}
 	if out, err := cmd.CombinedOutput(); err != nil {
 		b.Fatalf("%s: %v: %s", line, err, out)

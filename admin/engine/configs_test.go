@@ -29,7 +29,7 @@ func TestConfigs_HaveThePoolsRecordsAtEveryLevel(t *testing.T) {
 				t.Errorf("level %d, %s: %+v", level, path, c)
 			}
 		}
-		if _, _, text := m.call(t, "GET", "/skep/problems", ""); !strings.Contains(text, "docker config inspect --pretty pool/my.cache.abc") {
+		if _, _, text := m.call(t, "GET", "/skep/problems", ""); !strings.Contains(text, "skep config inspect --pretty pool/my.cache.abc") {
 			t.Errorf("level %d: the problems are %s", level, text)
 		}
 		m.ok(t, "POST", fmt.Sprint(path, "/update?version=", c.Version.Index), `{"Labels":{"a":"b"}}`, nil)

@@ -27,7 +27,6 @@ import (
 	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
 	"skep/admin/machine"
-	"skep/admin/overview"
 	"skep/admin/problems"
 	"skep/admin/stack"
 	"skep/exec/imagetag"
@@ -76,7 +75,7 @@ type Config struct {
 	// ReadCompose returns the objects of a Compose file. It may be nil.
 	ReadCompose func(ctx context.Context, name string, req stack.Request) (stack.Objects, error)
 	// Usages reads the counters of this node's tasks. It may be nil.
-	Usages func() overview.Usages
+	Usages func() machine.Usages
 	// OS is nil unless the machine runs the OS image.
 	OS skepapi.OS
 	// Proxy is the node's HTTP proxy. Without it there are no routes below /skep/http.

@@ -47,5 +47,5 @@ func dataPort(f Facts) []Problem {
 	}
 	port := f.Machine.DataPort
 	return []Problem{New(DataPortTaken, "", port).
-		WithHint(fmt.Sprintf("ss -lnup sport = :%d  # shows what has it; stop that, or make the swarm anew with another port: docker swarm init --data-path-port %d", port, port+1))}
+		WithHint(fmt.Sprintf("ss -lnup sport = :%d  # shows what has it; stop that, or make the swarm anew with another port: skep swarm init --data-path-port %d", port, port+1))}
 }

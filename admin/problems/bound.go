@@ -27,7 +27,7 @@ func boundOnOlderNodes(f Facts) (all []Problem) {
 			all = append(all, New(NodeLacksPorts, name(n), labelspec.PublishAddress).
 				OnNode(name(n)).
 				WithDetails(services...).
-				WithHint("docker node inspect --pretty "+nodeArgument(f, n)+"  # shows its version"))
+				WithHint("skep node inspect --pretty "+nodeArgument(f, n)+"  # shows its version"))
 		}
 	}
 	return all

@@ -46,7 +46,7 @@ func certificate(f Facts) []Problem {
 			WithHint(setClock + "if the clock is wrong")}
 	case f.Now.After(overdue):
 		return []Problem{New(CertificateOverdue, "", day(leaf.NotAfter)).WithSince(overdue).
-			WithHint("on a manager: docker node ls  # the swarm must have a leader, and this node must reach it")}
+			WithHint("on a manager: skep node ls  # the swarm must have a leader, and this node must reach it")}
 	}
 	return nil
 }
@@ -59,7 +59,7 @@ func afterExpiry(leaf *x509.Certificate, now time.Time) string {
 		return "start the managers: the node renews it when they have a leader"
 	}
 	if n, err := pki.Subject(leaf); err == nil && n.Role == pki.Manager {
-		return `if no manager leads, save the swarm with "docker swarm init --force-new-cluster" on one manager; the others then join again`
+		return `if no manager leads, save the swarm with "skep swarm init --force-new-cluster" on one manager; the others then join again`
 	}
 	return "let this node join again once a manager leads; its volumes stay"
 }

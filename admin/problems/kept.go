@@ -21,7 +21,7 @@ func belowLevel(f Facts) (all []Problem) {
 		if has := object.FormatOf(&n.Description); n.Spec.Role == swarm.NodeRoleManager && has < f.Level {
 			all = append(all, New(NodeBelowLevel, name(n), has, f.Level).
 				OnNode(name(n)).
-				WithHint("docker node demote "+nodeArgument(f, n)+"  # or update Skep on it"))
+				WithHint("skep node demote "+nodeArgument(f, n)+"  # or update Skep on it"))
 		}
 	}
 	return all

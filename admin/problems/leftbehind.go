@@ -24,10 +24,10 @@ func leftBehind(f Facts) (all []Problem) {
 		}
 		svc, old := &f.Services[i], f.Nodes[from]
 		label := object.LeftBehindLabel(svc, v.Slot)
-		giveUp := fmt.Sprintf("docker node update --label-add %s=%s %s", label, v.From.Task, nodeArgument(f, old))
+		giveUp := fmt.Sprintf("skep node update --label-add %s=%s %s", label, v.From.Task, nodeArgument(f, old))
 		givenUp := old.Spec.Labels[label] == v.From.Task
 		if strings.HasPrefix(v.From.Task, object.HomeLabelPrefix) {
-			giveUp = fmt.Sprintf("docker node update --label-rm %s %s", v.From.Task, nodeArgument(f, old))
+			giveUp = fmt.Sprintf("skep node update --label-rm %s %s", v.From.Task, nodeArgument(f, old))
 			givenUp = old.Spec.Labels[v.From.Task] == ""
 		}
 		if givenUp {
@@ -39,9 +39,9 @@ func leftBehind(f Facts) (all []Problem) {
 		}
 		if r := svc.Spec.Mode.Replicated; r != nil && r.Replicas != nil && *r.Replicas > 1 {
 			// A constraint would move the other tasks, too.
-			task, back = fmt.Sprintf("task %d", v.Slot), "docker service update --force "+svc.Spec.Name
+			task, back = fmt.Sprintf("task %d", v.Slot), "skep service update --force "+svc.Spec.Name
 			if to := node(v.To.Node); to >= 0 {
-				back = fmt.Sprintf("docker node update --label-add %s=%s %s && %s", label, v.To.Task, nodeArgument(f, f.Nodes[to]), back)
+				back = fmt.Sprintf("skep node update --label-add %s=%s %s && %s", label, v.To.Task, nodeArgument(f, f.Nodes[to]), back)
 			}
 		}
 		kind, both := VolumeLeftBehind, "volumes"
@@ -55,7 +55,7 @@ func leftBehind(f Facts) (all []Problem) {
 			).
 			WithHint(back)
 		if old.Spec.Availability != swarm.NodeAvailabilityActive {
-			p.Hint = fmt.Sprintf("docker node update --availability active %s && %s", nodeArgument(f, old), back)
+			p.Hint = fmt.Sprintf("skep node update --availability active %s && %s", nodeArgument(f, old), back)
 		}
 		if old.Status.State != swarm.NodeStateReady {
 			p.Details[0] = fmt.Sprintf("start or unlock %s first; then %s", name(old), p.Details[0])
@@ -75,7 +75,7 @@ func leftBehind(f Facts) (all []Problem) {
 			p.Hint = giveUp
 		}
 		if kind == DirectoryLeftBehind {
-			p = p.WithDetails(fmt.Sprintf("if all nodes have the same files there, as with NFS: docker service update --label-add %s %s", quoted(labelspec.Anywhere+"="+v.Name), svc.Spec.Name))
+			p = p.WithDetails(fmt.Sprintf("if all nodes have the same files there, as with NFS: skep service update --label-add %s %s", quoted(labelspec.Anywhere+"="+v.Name), svc.Spec.Name))
 		}
 		all = append(all, p)
 	}
@@ -84,7 +84,7 @@ func leftBehind(f Facts) (all []Problem) {
 
 // pin returns the command that has a service run on one node only.
 func pin(f Facts, svc *swarm.Service, n swarm.Node) string {
-	words := []string{"docker service update"}
+	words := []string{"skep service update"}
 	for _, text := range excluding(svc, n) {
 		words = append(words, "--constraint-rm", quoted(text))
 	}

@@ -11,26 +11,26 @@ import (
 )
 
 func TestFind_VolumeLeftBehind(t *testing.T) {
-	const back = "docker service update --constraint-add node.hostname==n1 db"
+	const back = "skep service update --constraint-add node.hostname==n1 db"
 	for name, tt := range map[string]struct {
 		change func(f *problems.Facts)
 		hint   string
 	}{
 		"moved":   {func(*problems.Facts) {}, back},
-		"drained": {func(f *problems.Facts) { f.Nodes[0].Spec.Availability = "drain" }, "docker node update --availability active n1 && " + back},
+		"drained": {func(f *problems.Facts) { f.Nodes[0].Spec.Availability = "drain" }, "skep node update --availability active n1 && " + back},
 		"excluded": {func(f *problems.Facts) {
 			f.Services[0].Spec.TaskTemplate.Placement = &swarm.Placement{Constraints: []string{"node.hostname == n2", "node.id!=c"}}
-		}, "docker node update --label-add skep.left-behind.db.1=old n1"},
-		"returned": {func(f *problems.Facts) { f.LeftVolumes[0].Before = "first" }, "docker node update --label-add skep.left-behind.db.1=old n1"},
+		}, "skep node update --label-add skep.left-behind.db.1=old n1"},
+		"returned": {func(f *problems.Facts) { f.LeftVolumes[0].Before = "first" }, "skep node update --label-add skep.left-behind.db.1=old n1"},
 		"returned to a copy that was given up": {func(f *problems.Facts) {
 			f.LeftVolumes[0].Before, f.Nodes[1].Spec.Labels = "first", map[string]string{"skep.left-behind.db.1": "first"}
 		}, back},
-		"same host name": {func(f *problems.Facts) { f.Nodes[1].Description.Hostname = "n1" }, "docker service update --constraint-add node.id==idn1 db"},
+		"same host name": {func(f *problems.Facts) { f.Nodes[1].Description.Hostname = "n1" }, "skep service update --constraint-add node.id==idn1 db"},
 		"replicas": {
 			func(f *problems.Facts) {
 				f.Services[0].Spec.Mode.Replicated = &swarm.ReplicatedService{Replicas: new(uint64(2))}
 			},
-			"docker node update --label-add skep.left-behind.db.1=new n2 && docker service update --force db",
+			"skep node update --label-add skep.left-behind.db.1=new n2 && skep service update --force db",
 		},
 		"given up":         {func(f *problems.Facts) { f.Nodes[0].Spec.Labels = map[string]string{"skep.left-behind.db.1": "old"} }, ""},
 		"given up earlier": {func(f *problems.Facts) { f.Nodes[0].Spec.Labels = map[string]string{"skep.left-behind.db.1": "older"} }, back},
@@ -51,7 +51,7 @@ func TestFind_VolumeLeftBehind(t *testing.T) {
 		for _, p := range problems.Find(f) {
 			if strings.HasPrefix(p.What, "service db: volume data was left behind on n1") {
 				got += p.Hint
-				const move = "docker service update --constraint-rm 'node.hostname == n2' --constraint-add node.hostname==n1 db"
+				const move = "skep service update --constraint-rm 'node.hostname == n2' --constraint-add node.hostname==n1 db"
 				if name == "excluded" && !strings.HasSuffix(p.Details[1], move) {
 					t.Errorf("%s: details %q", name, p.Details)
 				}

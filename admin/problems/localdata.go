@@ -74,7 +74,7 @@ func missingVolumes(f Facts) (all []Problem) {
 					"a backup of the swarm has no local volumes; if you have the files, scale the service to 0 and copy them into the volume",
 					"the command below ends this notice",
 				).
-				WithHint(fmt.Sprintf("docker node update --label-rm %s %s", quoted(label), nodeArgument(f, n))))
+				WithHint(fmt.Sprintf("skep node update --label-rm %s %s", quoted(label), nodeArgument(f, n))))
 		}
 	}
 	return all

@@ -14,7 +14,7 @@ func disk(f Facts) []Problem {
 	if d.Size == 0 {
 		return nil
 	}
-	const hint = "docker system df --verbose  # shows what takes the room; docker image prune removes only images without a name"
+	const hint = "skep system df --verbose  # shows what takes the room; skep image prune removes only images without a name"
 	effect := "containers may not start"
 	if f.Info.ControlAvailable {
 		effect = "new services are refused and " + effect
@@ -34,7 +34,7 @@ func oldImages(f Facts) []Problem {
 	if f.Machine.OldImages == nil {
 		return nil
 	}
-	return []Problem{New(ImagesNotRemoved, "", f.Machine.OldImages).WithHint("docker system df --verbose  # shows what takes the room")}
+	return []Problem{New(ImagesNotRemoved, "", f.Machine.OldImages).WithHint("skep system df --verbose  # shows what takes the room")}
 }
 
 func size(b uint64) string {
@@ -76,7 +76,7 @@ func damaged(f Facts) (all []Problem) {
 func pulls(f Facts) (all []Problem) {
 	for _, p := range f.Machine.Pulls {
 		all = append(all, New(PullFailed, p.Image, p.At.UTC().Format("15:04 UTC"), p.Reason).WithSince(p.At).
-			WithHint("docker pull "+quoted(p.Image)+"  # once this node reaches the registry"))
+			WithHint("skep pull "+quoted(p.Image)+"  # once this node reaches the registry"))
 	}
 	return all
 }

@@ -24,19 +24,19 @@ func waiting(s swarm.Service, w Wait, now time.Time) []Problem {
 	name := s.Spec.Name
 	switch {
 	case w.Failed != "":
-		hint := fmt.Sprintf("docker service logs %[1]s  # to run it again: docker service update %[1]s", name)
+		hint := fmt.Sprintf("skep service logs %[1]s  # to run it again: skep service update %[1]s", name)
 		if s.PreviousSpec != nil {
-			hint += "; to give up: docker service rollback " + name
+			hint += "; to give up: skep service rollback " + name
 		}
 		return []Problem{New(PreDeployFailed, name).WithDetails(w.Failed).WithHint(hint)}
 	case w.Since.IsZero() || now.Sub(w.Since).Abs() < startGrace:
 		return nil
 	case w.Pending != "":
-		return []Problem{New(PreDeployPending, name).WithSince(w.Since).WithDetails(w.Pending).WithHint("docker service ps --no-trunc " + name)}
+		return []Problem{New(PreDeployPending, name).WithSince(w.Since).WithDetails(w.Pending).WithHint("skep service ps --no-trunc " + name)}
 	default:
 		return []Problem{New(TasksWait, name, w.For).WithSince(w.Since).
 			WithDetails(w.For + " " + w.Why).
-			WithHint(fmt.Sprintf("docker service ps --no-trunc %s  # to start without it: docker service update --label-rm skep.after %s", w.For, name))}
+			WithHint(fmt.Sprintf("skep service ps --no-trunc %s  # to start without it: skep service update --label-rm skep.after %s", w.For, name))}
 	}
 }
 

@@ -6,9 +6,9 @@ func unmoved(f Facts) (all []Problem) {
 		all = append(all, New(ContainerUnmoved, c.Name).
 			WithDetails(
 				c.Error,
-				"the leader keeps trying; to give the container up: docker config rm "+quoted(c.ConfigName()),
+				"the leader keeps trying; to give the container up: skep config rm "+quoted(c.ConfigName()),
 			).
-			WithHint("docker config inspect --pretty "+quoted(c.ConfigName())))
+			WithHint("skep config inspect --pretty "+quoted(c.ConfigName())))
 	}
 	return all
 }

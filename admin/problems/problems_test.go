@@ -107,29 +107,29 @@ func TestFind_NamesWhatIsWrongAndWhatHelps(t *testing.T) {
 		harm  func(f *problems.Facts)
 		what  string // begins with
 		hint  string // is in the hint or the details
-		brief bool   // docker info warns of it
+		brief bool   // skep info warns of it
 	}{
-		{"no swarm", func(f *problems.Facts) { *f = problems.Facts{} }, "this node is in no swarm yet", "docker swarm init", false},
-		{"locked", func(f *problems.Facts) { f.Info.LocalNodeState = "locked" }, "this node is locked", "docker swarm unlock", false},
+		{"no swarm", func(f *problems.Facts) { *f = problems.Facts{} }, "this node is in no swarm yet", "skep swarm init", false},
+		{"locked", func(f *problems.Facts) { f.Info.LocalNodeState = "locked" }, "this node is locked", "skep swarm unlock", false},
 		{"joining", func(f *problems.Facts) { f.Info.LocalNodeState = "pending" }, "the swarm is in state pending", "", false},
 		{"refused", func(f *problems.Facts) { f.Info.Error = "invalid join token" }, "invalid join token", "", false},
 		{"no leader", func(f *problems.Facts) { f.Stale = true }, "the swarm has no leader", "on m2, m3: systemctl start skep", false},
-		{"even", func(f *problems.Facts) { f.Nodes = f.Nodes[:2] }, "2 managers survive no more failures than 1", "docker node promote", false},
-		{"disk full", func(f *problems.Facts) { f.Machine.Disk.Free = 1 << 20 }, "the disk is full: /data has 1 MB left", "docker system df", true},
-		{"disk full for managers", func(f *problems.Facts) { f.Machine.Disk.Free = gb - 1 }, "the disk is full: /data has 1023 MB left, so new services are refused", "docker system df", true},
-		{"disk of 250 MB", func(f *problems.Facts) { f.Machine.Disk = problems.Disk{Path: "/data", Free: 0, Size: 250 << 20} }, "the disk is full", "docker system df", true},
-		{"no inodes", func(f *problems.Facts) { f.Machine.Disk.FreeFiles = 3 }, "the disk is full: /data has room for 3 more files", "docker system df", true},
-		{"disk scarce", func(f *problems.Facts) { f.Machine.Disk.Free = gb }, "the disk is nearly full: /data has 1.0 GB of 100.0 GB left", "docker system df", true},
+		{"even", func(f *problems.Facts) { f.Nodes = f.Nodes[:2] }, "2 managers survive no more failures than 1", "skep node promote", false},
+		{"disk full", func(f *problems.Facts) { f.Machine.Disk.Free = 1 << 20 }, "the disk is full: /data has 1 MB left", "skep system df", true},
+		{"disk full for managers", func(f *problems.Facts) { f.Machine.Disk.Free = gb - 1 }, "the disk is full: /data has 1023 MB left, so new services are refused", "skep system df", true},
+		{"disk of 250 MB", func(f *problems.Facts) { f.Machine.Disk = problems.Disk{Path: "/data", Free: 0, Size: 250 << 20} }, "the disk is full", "skep system df", true},
+		{"no inodes", func(f *problems.Facts) { f.Machine.Disk.FreeFiles = 3 }, "the disk is full: /data has room for 3 more files", "skep system df", true},
+		{"disk scarce", func(f *problems.Facts) { f.Machine.Disk.Free = gb }, "the disk is nearly full: /data has 1.0 GB of 100.0 GB left", "skep system df", true},
 		{"no cgroups", func(f *problems.Facts) { f.Machine.Cgroups = "none are mounted" }, "no container can run on this node: none are mounted", "mount -t cgroup2", true},
 		{"firewall", func(f *problems.Facts) { f.Network.Firewall = "ufw drops it: ufw route allow." }, "ufw drops it: ufw route allow", "", true},
 		{"clock behind", func(f *problems.Facts) { f.Machine.Clocks["10.0.0.2:2377"] = time.Minute }, "this machine's clock is 1m0s behind that of the manager 10.0.0.2:2377", "NTP", true},
 		{"clock ahead", func(f *problems.Facts) { f.Machine.Clocks["10.0.0.2:2377"] = -time.Hour }, "this machine's clock is 1h0m0s ahead of that of the manager 10.0.0.2:2377", "NTP", true},
-		{"certificate", func(f *problems.Facts) { f.Machine.Certificate = valid(-85*day, 5*day) }, "no manager has replaced this node's certificate, which ends on 2026-05-06", "docker node ls", true},
+		{"certificate", func(f *problems.Facts) { f.Machine.Certificate = valid(-85*day, 5*day) }, "no manager has replaced this node's certificate, which ends on 2026-05-06", "skep node ls", true},
 		{"slow disk", func(f *problems.Facts) { f.Machine.SlowWrite = time.Second }, "the disk is slow", "faster disk", true},
 		{"expired", func(f *problems.Facts) { f.Machine.Certificate = valid(-91*day, -day) }, "this node's certificate ended on 2026-04-30", "start the managers", true},
-		{"root", func(f *problems.Facts) { f.CA.Root = valid(-19*year(), 30*day) }, "the swarm's root certificate ends on 2026-05-31", "docker swarm ca --rotate", true},
-		{"root of the future", func(f *problems.Facts) { f.CA.Root = valid(day, 20*year()) }, "the swarm's root certificate is valid from 2026-05-02", "docker swarm ca --rotate", true},
-		{"root of 1970", func(f *problems.Facts) { f.CA.Root = valid(-56*year(), -36*year()) }, "the swarm's root certificate is valid from 1970", "docker swarm ca --rotate", true},
+		{"root", func(f *problems.Facts) { f.CA.Root = valid(-19*year(), 30*day) }, "the swarm's root certificate ends on 2026-05-31", "skep swarm ca --rotate", true},
+		{"root of the future", func(f *problems.Facts) { f.CA.Root = valid(day, 20*year()) }, "the swarm's root certificate is valid from 2026-05-02", "skep swarm ca --rotate", true},
+		{"root of 1970", func(f *problems.Facts) { f.CA.Root = valid(-56*year(), -36*year()) }, "the swarm's root certificate is valid from 1970", "skep swarm ca --rotate", true},
 		{"address", func(f *problems.Facts) { f.Machine.Address = gone("") }, "this node advertises 10.0.0.1, which", "skep swarm readdress --advertise-addr 10.0.0.9", true},
 		{"address in the file", func(f *problems.Facts) { f.Machine.Address = gone("/etc/my file") }, "this node advertises 10.0.0.1", `/10.0.0.9/g' '/etc/my file' &&`, true},
 		{"data port", func(f *problems.Facts) { f.Machine.DataPort = 4789 }, "UDP port 4789 is in use", "--data-path-port 4790", true},
@@ -142,18 +142,18 @@ func TestFind_NamesWhatIsWrongAndWhatHelps(t *testing.T) {
 		{"unreached", func(f *problems.Facts) {
 			f.Machine.Unreached = map[string][]netip.Addr{"front": {gone("").Instead}, "back": {gone("").Instead}}
 		}, "the tasks on 10.0.0.9 do not answer this node on network back, front", "skep network check back", false},
-		{"external authority", func(f *problems.Facts) { f.CA.External = "no profile CA" }, "the external certificate authority does not issue what nodes need: no profile CA", "docker swarm ca", true},
+		{"external authority", func(f *problems.Facts) { f.CA.External = "no profile CA" }, "the external certificate authority does not issue what nodes need: no profile CA", "skep swarm ca", true},
 		{"earlier state", func(f *problems.Facts) { f.Machine.Earlier = []string{"/data/raft.earlier-1"} }, "Raft data that this node does not use was put aside: /data/raft.earlier-1", "move it out", true},
-		{"below the level", func(f *problems.Facts) { f.Level, f.Nodes[1].Spec.Role = 3, swarm.NodeRoleManager }, "node m2 cannot be a manager: it has format level 2, and the swarm has level 3", "docker node demote m2", false},
+		{"below the level", func(f *problems.Facts) { f.Level, f.Nodes[1].Spec.Role = 3, swarm.NodeRoleManager }, "node m2 cannot be a manager: it has format level 2, and the swarm has level 3", "skep node demote m2", false},
 		{"damaged", func(f *problems.Facts) { f.Machine.Damaged = []string{"/data/tasks.damaged"} }, "a damaged file was put aside, and the node goes on without it: /data/tasks.damaged", "remove the file", true},
 		{"lost", func(f *problems.Facts) { f.Machine.Lost = []string{"container x is lost."} }, "container x is lost", "", true},
-		{"old images", func(f *problems.Facts) { f.Machine.OldImages = errors.New("no leader") }, "the disk is filling up, and unused images could not be removed: no leader", "docker system df --verbose", true},
+		{"old images", func(f *problems.Facts) { f.Machine.OldImages = errors.New("no leader") }, "the disk is filling up, and unused images could not be removed: no leader", "skep system df --verbose", true},
 		{"pull", func(f *problems.Facts) {
 			f.Machine.Pulls = []problems.Pull{{Image: "old", Reason: "timeout", At: now().Add(-time.Minute)}}
-		}, "image old could not be pulled at 11:59 UTC: timeout", "docker pull old", true},
+		}, "image old could not be pulled at 11:59 UTC: timeout", "skep pull old", true},
 		{"node down", func(f *problems.Facts) {
 			f.Nodes = append(f.Nodes, swarm.Node{ID: "w", Status: swarm.NodeStatus{State: "down", Message: "heartbeat failure"}})
-		}, "node w is down: heartbeat failure", "docker node rm --force w", false},
+		}, "node w is down: heartbeat failure", "skep node rm --force w", false},
 		{"network", func(f *problems.Facts) {
 			f.Network.Missing = []object.MissingNetwork{{Name: "net", Reason: "no vxlan"}}
 		}, "network net is missing on this node: no vxlan", "", false},
@@ -162,10 +162,10 @@ func TestFind_NamesWhatIsWrongAndWhatHelps(t *testing.T) {
 		}, "service web: port 80/tcp on this node: in use", "", false},
 		{"no place", func(f *problems.Facts) {
 			f.Services, f.Tasks = []swarm.Service{service("db", 0, 1)}, []swarm.Task{waiting("db", "no suitable node")}
-		}, "service db: 0 of 1 tasks run", "docker service ps --no-trunc db", false},
+		}, "service db: 0 of 1 tasks run", "skep service ps --no-trunc db", false},
 		{"update", func(f *problems.Facts) {
 			f.Services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused, Message: "task failed"}
-		}, "service web: its update is paused: task failed", "docker service update web", false},
+		}, "service web: its update is paused: task failed", "skep service update web", false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			f := well()
@@ -180,7 +180,7 @@ func TestFind_NamesWhatIsWrongAndWhatHelps(t *testing.T) {
 			}
 			warnings := problems.Warnings(f)
 			if tt.brief != (len(warnings) == 1) || tt.brief && !strings.HasPrefix(warnings[0], "WARNING: "+tt.what) {
-				t.Errorf("docker info warns %q", warnings)
+				t.Errorf("skep info warns %q", warnings)
 			}
 		})
 	}
@@ -226,7 +226,7 @@ func TestFind_ListsEachReasonOnceNewestFirst(t *testing.T) {
 func TestFind_DownManagerIsDemotedFirst(t *testing.T) {
 	f := well()
 	f.Nodes = append(f.Nodes, swarm.Node{ID: "m", Status: swarm.NodeStatus{State: "down"}, ManagerStatus: &swarm.ManagerStatus{}})
-	const want = "on m: systemctl start skep  # or switch the machine on, or unlock the node; if it is gone for good, on a manager: docker node demote m && docker node rm --force m"
+	const want = "on m: systemctl start skep  # or switch the machine on, or unlock the node; if it is gone for good, on a manager: skep node demote m && skep node rm --force m"
 	if all := problems.Find(f); !slices.ContainsFunc(all, func(p problems.Problem) bool { return p.Hint == want }) {
 		t.Errorf("no hint %q in %+v", want, all)
 	}
@@ -236,6 +236,6 @@ func TestWarnings_FullDiskOfAWorkerRefusesNoService(t *testing.T) {
 	var f problems.Facts
 	f.Machine.Disk = problems.Disk{Path: "/data", Free: 1 << 20, Size: 100 * gb}
 	if got := strings.Join(problems.Warnings(f), "\n"); !strings.Contains(got, "1 MB left, so containers may not start") {
-		t.Errorf("docker info warns %q", got)
+		t.Errorf("skep info warns %q", got)
 	}
 }

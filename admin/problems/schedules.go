@@ -14,7 +14,7 @@ import (
 // a run that did not take place.
 func scheduledJob(s swarm.Service, c object.CronStatus, tasks []swarm.Task) []Problem {
 	when := func(at int64) string { return time.Unix(0, at).UTC().Format("2006-01-02 15:04 MST") }
-	hint := fmt.Sprintf("docker service ps --no-trunc %[1]s  # to run it now: docker service update --force %[1]s", s.Spec.Name)
+	hint := fmt.Sprintf("skep service ps --no-trunc %[1]s  # to run it now: skep service update --force %[1]s", s.Spec.Name)
 	all, earlier := job(s, tasks), failedEarlier(s, c, tasks)
 	failed := New(JobFailed, s.Spec.Name, "its last run has failed").WithHint(hint)
 	since := lackingSince(earlier)

@@ -89,11 +89,11 @@ func service(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 	switch {
 	case len(all) == 0 && len(p.Details) == 0:
 		p.Details = []string{"all its tasks run, some of them as before the update"}
-		p.Hint = fmt.Sprintf("docker service update %s  # goes on with the update", s.Spec.Name)
+		p.Hint = fmt.Sprintf("skep service update %s  # goes on with the update", s.Spec.Name)
 	case s.UpdateStatus.State == swarm.UpdateStatePaused:
-		p.Hint = fmt.Sprintf("docker service rollback %s  # or update it again once it is mended", s.Spec.Name)
+		p.Hint = fmt.Sprintf("skep service rollback %s  # or update it again once it is mended", s.Spec.Name)
 	default: // it was rolled back already
-		p.Hint = fmt.Sprintf("docker service update %s  # goes on, once the cause is mended", s.Spec.Name)
+		p.Hint = fmt.Sprintf("skep service update %s  # goes on, once the cause is mended", s.Spec.Name)
 	}
 	return append([]Problem{p}, all...)
 }
@@ -103,7 +103,7 @@ func unhealthy(s swarm.Service, tasks []swarm.Task) []Problem {
 	for _, t := range tasks {
 		if t.Status.State == swarm.TaskStateRunning && t.DesiredState == swarm.TaskStateRunning && labelspec.IsUnhealthy(t.Status.Err) {
 			return []Problem{New(ServiceUnhealthy, s.Spec.Name).WithDetails(t.Status.Err).
-				WithHint(fmt.Sprintf("docker service logs %[1]s  # to restart it: docker service update --force %[1]s", s.Spec.Name))}
+				WithHint(fmt.Sprintf("skep service logs %[1]s  # to restart it: skep service update --force %[1]s", s.Spec.Name))}
 		}
 	}
 	return nil
@@ -146,9 +146,9 @@ func shortfall(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 		return nil
 	}
 	p := New(ServiceLacksTasks, s.Spec.Name, lack).WithSince(lackingSince(current(s, tasks, f.Now))).
-		WithDetails(slices.Concat(why, constraints)...).WithHint("docker service ps --no-trunc " + s.Spec.Name)
+		WithDetails(slices.Concat(why, constraints)...).WithHint("skep service ps --no-trunc " + s.Spec.Name)
 	if slices.ContainsFunc(why, func(r string) bool { return !strings.HasPrefix(r, string(swarm.TaskStatePending)) }) {
-		p.Hint += "; docker service logs " + s.Spec.Name + orRollBack(s)
+		p.Hint += "; skep service logs " + s.Spec.Name + orRollBack(s)
 	}
 	return []Problem{p}
 }
@@ -190,7 +190,7 @@ func job(s swarm.Service, tasks []swarm.Task) []Problem {
 	}
 	return []Problem{New(JobFailed, s.Spec.Name, "tasks have failed or cannot start").WithSince(lackingSince(failed)).
 		WithDetails(reasons(failed)[s.ID]...).
-		WithHint(fmt.Sprintf("docker service ps --no-trunc %[1]s  # to run it again: docker service update --force %[1]s", s.Spec.Name))}
+		WithHint(fmt.Sprintf("skep service ps --no-trunc %[1]s  # to run it again: skep service update --force %[1]s", s.Spec.Name))}
 }
 
 // reasons returns why tasks do not run, by service, the newest first and each

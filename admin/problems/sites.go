@@ -30,7 +30,7 @@ func sites(f Facts) (all []Problem) {
 	for _, n := range h.Nodes {
 		if n.Up && len(n.Lacks) > 0 {
 			all = append(all, New(ProxyTooOld, n.Name).OnNode(n.Name).WithDetails(n.Lacks...).
-				WithHint("docker node inspect --pretty "+n.ID+"  # shows its version"))
+				WithHint("skep node inspect --pretty "+n.ID+"  # shows its version"))
 		}
 	}
 	for _, r := range h.Routes {

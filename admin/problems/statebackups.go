@@ -18,7 +18,7 @@ func stateBackups(f Facts) (all []Problem) {
 		case b.Off || f.Stale:
 			continue
 		case b.Missing:
-			p = New(SwarmTargetMissing, b.Target).WithHint(fmt.Sprintf("docker secret create %s FILE  # as an admin", quoted(b.Target)))
+			p = New(SwarmTargetMissing, b.Target).WithHint(fmt.Sprintf("skep secret create %s FILE  # as an admin", quoted(b.Target)))
 		case b.Error != "":
 			p = New(SwarmBackupFailed, b.Target, b.Error).WithHint(again)
 		case b.Overdue:

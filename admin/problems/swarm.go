@@ -36,14 +36,14 @@ func removed(f Facts) bool {
 func membership(f Facts) (all []Problem) {
 	if removed(f) {
 		return []Problem{New(NodeRemoved, "").
-			WithHint("docker swarm leave  # keeps images and named volumes; then docker swarm join, to enter a swarm again")}
+			WithHint("skep swarm leave  # keeps images and named volumes; then skep swarm join, to enter a swarm again")}
 	}
 	switch s := f.Info; s.LocalNodeState {
 	case swarm.LocalNodeStateActive:
 	case swarm.LocalNodeStateInactive, "":
-		all = append(all, New(NoSwarm, "").WithHint("docker swarm init  # or docker swarm join, to enter a swarm that exists"))
+		all = append(all, New(NoSwarm, "").WithHint("skep swarm init  # or skep swarm join, to enter a swarm that exists"))
 	case swarm.LocalNodeStateLocked:
-		all = append(all, New(NodeLocked, "").WithHint("docker swarm unlock"))
+		all = append(all, New(NodeLocked, "").WithHint("skep swarm unlock"))
 	case swarm.LocalNodeStatePending, swarm.LocalNodeStateError:
 		all = append(all, New(NotJoined, "", s.LocalNodeState))
 	}
@@ -73,7 +73,7 @@ func leader(f Facts) []Problem {
 		p = p.WithSince(f.Now.Add(-f.Machine.Alone))
 	}
 	if len(others) > 0 {
-		p.Hint = fmt.Sprintf("on %s: %s; if most managers are gone for good, this one goes on alone with: docker swarm init --force-new-cluster",
+		p.Hint = fmt.Sprintf("on %s: %s; if most managers are gone for good, this one goes on alone with: skep swarm init --force-new-cluster",
 			strings.Join(others, ", "), startNode)
 	}
 	return []Problem{p}
@@ -86,7 +86,7 @@ func quorum(f Facts) []Problem {
 		return nil
 	}
 	return []Problem{New(QuorumAtRisk, "", reachable, all).
-		WithHint("docker node ls --filter role=manager  # start those that are unreachable, or demote and remove them")}
+		WithHint("skep node ls --filter role=manager  # start those that are unreachable, or demote and remove them")}
 }
 
 // even finds an even number of managers, which is no safer than one manager less.
@@ -96,7 +96,7 @@ func even(f Facts) []Problem {
 		return nil
 	}
 	return []Problem{New(EvenManagers, "", all, all-1).
-		WithHint("docker node ls  # make one more with docker node promote, or one less with docker node demote")}
+		WithHint("skep node ls  # make one more with skep node promote, or one less with skep node demote")}
 }
 
 func managers(f Facts) (all, reachable int) {
@@ -141,9 +141,9 @@ func absent(f Facts, n swarm.Node) Problem {
 	case n.Status.State == swarm.NodeStateDown && strings.HasPrefix(n.Status.Message, restoredText):
 		p.Details = []string{
 			"do not start the old managers: a majority of them would run a second copy of every service",
-			`if it does come back, run "docker swarm leave --force" on it, and join it again`,
+			`if it does come back, run "skep swarm leave --force" on it, and join it again`,
 		}
-		p.Hint = "docker node rm " + nodeArgument(f, n)
+		p.Hint = "skep node rm " + nodeArgument(f, n)
 	}
 	return p
 }
@@ -155,9 +155,9 @@ func absentHint(f Facts, n swarm.Node) string {
 	if n.Status.State != swarm.NodeStateDown {
 		return start
 	}
-	remove := "docker node rm --force " + nodeArgument(f, n)
+	remove := "skep node rm --force " + nodeArgument(f, n)
 	if n.ManagerStatus != nil {
-		remove = fmt.Sprintf("docker node demote %s && %s", nodeArgument(f, n), remove)
+		remove = fmt.Sprintf("skep node demote %s && %s", nodeArgument(f, n), remove)
 	}
 	if n.Status.Message == leftText {
 		return remove + "  # it gets a new ID if it joins again"
@@ -194,13 +194,13 @@ func root(f Facts) []Problem {
 	if !pki.Current(f.CA.Root, f.Now) {
 		return []Problem{New(RootInvalid, "", day(f.CA.Root.NotBefore), day(end), day(f.Now)).
 			WithDetails("if the clock is wrong, set it; if it was wrong when the root was made, the swarm needs a new root").
-			WithHint("docker swarm ca --rotate  # only if the clock is right")}
+			WithHint("skep swarm ca --rotate  # only if the clock is right")}
 	}
 	from := end.Add(-min(rootNotice, end.Sub(f.CA.Root.NotBefore)/4))
 	if f.Now.Before(from) {
 		return nil
 	}
-	return []Problem{New(RootExpiring, "", day(end)).WithSince(from).WithHint("docker swarm ca --rotate")}
+	return []Problem{New(RootExpiring, "", day(end)).WithSince(from).WithHint("skep swarm ca --rotate")}
 }
 
 func externalCA(f Facts) []Problem {
@@ -208,5 +208,5 @@ func externalCA(f Facts) []Problem {
 		return nil
 	}
 	return []Problem{New(ExternalCAFails, "", f.CA.External).
-		WithDetails(`mend its profiles, or name another with "docker swarm ca --rotate --external-ca"`)}
+		WithDetails(`mend its profiles, or name another with "skep swarm ca --rotate --external-ca"`)}
 }

@@ -17,7 +17,7 @@ func TestFind_DoesNotStartAManagerFromBeforeARestore(t *testing.T) {
 	f.Nodes[1].ManagerStatus = nil
 	f.Nodes[1].Status = swarm.NodeStatus{State: swarm.NodeStateDown, Message: "the swarm was restored from a backup without this manager"}
 	found := problems.Find(f)
-	if len(found) != 1 || found[0].Hint != "docker node rm m2" || !strings.Contains(strings.Join(found[0].Details, "\n"), "swarm leave --force") {
+	if len(found) != 1 || found[0].Hint != "skep node rm m2" || !strings.Contains(strings.Join(found[0].Details, "\n"), "swarm leave --force") {
 		t.Errorf("got %+v", found)
 	}
 }
@@ -31,7 +31,7 @@ func TestFind_TellsARemovedNodeToLeave(t *testing.T) {
 		Machine: problems.Machine{Alone: time.Minute},
 	}
 	found := problems.Find(f)
-	if len(found) != 1 || found[0].What != "this node was removed from its swarm" || !strings.HasPrefix(found[0].Hint, "docker swarm leave  #") {
+	if len(found) != 1 || found[0].What != "this node was removed from its swarm" || !strings.HasPrefix(found[0].Hint, "skep swarm leave  #") {
 		t.Fatalf("got %+v", found)
 	}
 	wantCommand(t, found[0].Hint)
@@ -40,7 +40,7 @@ func TestFind_TellsARemovedNodeToLeave(t *testing.T) {
 func TestFind_ANodeThatLeftIsNotToBeStarted(t *testing.T) {
 	f := well()
 	f.Nodes = append(f.Nodes, swarm.Node{ID: "gone", Status: swarm.NodeStatus{State: swarm.NodeStateDown, Message: "the node left the swarm"}})
-	if got := problems.Find(f); len(got) != 1 || !strings.HasPrefix(got[0].Hint, "docker node rm") {
+	if got := problems.Find(f); len(got) != 1 || !strings.HasPrefix(got[0].Hint, "skep node rm") {
 		t.Errorf("got %v", got)
 	}
 }

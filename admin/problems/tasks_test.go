@@ -61,8 +61,8 @@ func TestFind_AdvisesARollbackOnlyWhileTheUpdateFails(t *testing.T) {
 		updated []string
 		want    string
 	}{
-		{1, []string{"id-web"}, "docker service rollback web"},
-		{2, nil, "docker service update web"},
+		{1, []string{"id-web"}, "skep service rollback web"},
+		{2, nil, "skep service update web"},
 		{2, []string{"id-web"}, ""},
 	} {
 		f := well()
@@ -88,9 +88,9 @@ func TestFind_NamesTheFailureOfAnUpdateWhoseOldTasksRun(t *testing.T) {
 		hint   string
 		shown  bool
 	}{
-		{name: "the new task has failed", state: swarm.UpdateStatePaused, failed: time.Second, hint: "docker service rollback web", shown: true},
-		{name: "a rollback has failed", state: swarm.UpdateStateRollbackPaused, failed: time.Second, hint: "docker service update web", shown: true},
-		{name: "a later task runs", state: swarm.UpdateStatePaused, failed: 2 * time.Minute, hint: "docker service update web"},
+		{name: "the new task has failed", state: swarm.UpdateStatePaused, failed: time.Second, hint: "skep service rollback web", shown: true},
+		{name: "a rollback has failed", state: swarm.UpdateStateRollbackPaused, failed: time.Second, hint: "skep service update web", shown: true},
+		{name: "a later task runs", state: swarm.UpdateStatePaused, failed: 2 * time.Minute, hint: "skep service update web"},
 	} {
 		f := well()
 		f.Services[0].UpdateStatus = &swarm.UpdateStatus{State: c.state, StartedAt: new(now().Add(-5 * time.Minute))}
@@ -175,7 +175,7 @@ func TestFind_GoesToTheCauseOfAService(t *testing.T) {
 func TestFind_ShowsEachNodesReportWithItsName(t *testing.T) {
 	f := well()
 	f.Machine.Name, f.Machine.Cgroups = "m1", "none"
-	full := []problems.Problem{{What: "the disk is full", Hint: "docker system df"}}
+	full := []problems.Problem{{What: "the disk is full", Hint: "skep system df"}}
 	f.Reports.Nodes = []problems.Report{
 		{NodeID: "id1", Problems: full}, // the node's own facts are newer
 		{NodeID: "id2", Problems: []problems.Problem{{What: "service id-web: port 80 is in use"}}},
@@ -188,7 +188,7 @@ func TestFind_ShowsEachNodesReportWithItsName(t *testing.T) {
 	want := []string{
 		"m2|node m2: service web: port 80 is in use|",
 		"m3|node m3: its problems are unknown: its last report is 1m0s old|on m3: skep status",
-		"m3|node m3: the disk is full (reported 1m0s ago)|on m3: docker system df",
+		"m3|node m3: the disk is full (reported 1m0s ago)|on m3: skep system df",
 	}
 	if diff := cmp.Diff(want, got); diff != "" || problems.Find(f)[0].Node != "m1" {
 		t.Errorf("%s; the first is %+v", diff, problems.Find(f)[0])

@@ -30,7 +30,7 @@ func unconfirmedImages(f Facts) (all []Problem) {
 		tag, _, _ := strings.Cut(image, "@")
 		all = append(all, New(ImageUnconfirmed, s.Spec.Name).
 			WithDetails(cause).
-			WithHint(fmt.Sprintf("docker service update --with-registry-auth --image %s %s  # once the registry responds", quoted(tag), s.Spec.Name)))
+			WithHint(fmt.Sprintf("skep service update --with-registry-auth --image %s %s  # once the registry responds", quoted(tag), s.Spec.Name)))
 	}
 	return all
 }
@@ -43,7 +43,7 @@ type Fallback struct {
 func fallbacks(f Facts) (all []Problem) {
 	for _, s := range f.Machine.Fallbacks {
 		all = append(all, New(ImageFallback, s.Service).
-			WithDetails(s.Cause, "once the registry responds, run on a manager: docker service update --force --with-registry-auth "+s.Service))
+			WithDetails(s.Cause, "once the registry responds, run on a manager: skep service update --force --with-registry-auth "+s.Service))
 	}
 	return all
 }

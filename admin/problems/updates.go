@@ -28,7 +28,7 @@ func heldUpdate(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 	if slices.ContainsFunc(held, func(t swarm.Task) bool { return object.InDoubt(t.Status) }) {
 		why = append(why, "running: "+object.ErrorSilent)
 	}
-	hint := "docker service logs " + s.Spec.Name + orRollBack(s)
+	hint := "skep service logs " + s.Spec.Name + orRollBack(s)
 	return []Problem{New(UpdateHeld, s.Spec.Name).WithSince(lackingSince(held)).WithDetails(why...).WithHint(hint)}
 }
 
@@ -37,7 +37,7 @@ func orRollBack(s swarm.Service) string {
 	if u := s.UpdateStatus; u == nil || u.State != swarm.UpdateStateUpdating {
 		return ""
 	}
-	return "  # if the new task is not just slow to start: docker service rollback " + s.Spec.Name
+	return "  # if the new task is not just slow to start: skep service rollback " + s.Spec.Name
 }
 
 // failedRequests returns why running tasks have failed their update.

@@ -32,7 +32,7 @@ func TestFind_AdvisesARollbackOfTasksThatFailTheirRequests(t *testing.T) {
 	bad.Status.Message, bad.Status.Err = object.MessageFailsRequests, "it answered 9 of its last 9"
 	f.Services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
 	f.Tasks, f.Updated = []swarm.Task{bad}, []string{"id-web"}
-	if found := problems.Find(f); len(found) != 1 || !strings.HasPrefix(found[0].Hint, "docker service rollback web") || !strings.Contains(found[0].Details[0], "9 of") {
+	if found := problems.Find(f); len(found) != 1 || !strings.HasPrefix(found[0].Hint, "skep service rollback web") || !strings.Contains(found[0].Details[0], "9 of") {
 		t.Errorf("got %+v", found)
 	}
 }
@@ -57,7 +57,7 @@ func TestFind_NamesARollbackAsTheWayOutOfAnUpdateThatWaits(t *testing.T) {
 		f.Services[0].ServiceStatus = &swarm.ServiceStatus{DesiredTasks: 1, RunningTasks: uint64(running)}
 		f.Tasks = []swarm.Task{task}
 		found := problems.Find(f)
-		if len(found) != 1 || !strings.HasSuffix(found[0].Hint, "docker service rollback web") || !strings.Contains(found[0].Details[0], task.Status.Err) {
+		if len(found) != 1 || !strings.HasSuffix(found[0].Hint, "skep service rollback web") || !strings.Contains(found[0].Details[0], task.Status.Err) {
 			t.Errorf("got %+v", found)
 		}
 	}

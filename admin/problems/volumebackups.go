@@ -14,7 +14,7 @@ func missingTarget(v *volumeview.Volume) []Problem {
 	if b == nil || !b.Missing || v.Removing {
 		return nil
 	}
-	return []Problem{New(BackupTargetMissing, v.Name, b.Target).WithHint(fmt.Sprintf("docker secret create %s FILE  # as an admin", quoted(b.Target)))}
+	return []Problem{New(BackupTargetMissing, v.Name, b.Target).WithHint(fmt.Sprintf("skep secret create %s FILE  # as an admin", quoted(b.Target)))}
 }
 
 // backups checks the backups of a volume whose home is up.

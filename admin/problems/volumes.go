@@ -51,7 +51,7 @@ func unusable(f Facts, v *volumeview.Volume) *Problem {
 	case v.Removing && (v.Error != "" || down):
 		return new(New(VolumeNotRemoved, v.Name).WithReason(v.Error).
 			WithDetails("it goes when " + v.Home + " has deleted its data").
-			WithHint("docker node ls"))
+			WithHint("skep node ls"))
 	case v.Removing, v.Move != nil && v.Move.Restore:
 		return nil
 	case v.Rival != "":
@@ -63,7 +63,7 @@ func unusable(f Facts, v *volumeview.Volume) *Problem {
 		p.Details = []string{fmt.Sprintf("to start without that data, and keep it: skep volume promote %s --empty", v.Name)}
 	case down && departed(f, v.HomeID):
 		p = New(VolumeHomeLost, v.Name)
-		p.Details = []string{"if you no longer need the volume, remove its services and run docker volume rm " + v.Name}
+		p.Details = []string{"if you no longer need the volume, remove its services and run skep volume rm " + v.Name}
 		offerOtherData(f, v, &p)
 	case down:
 		p = New(VolumeHomeDown, v.Name, v.Home)
@@ -118,7 +118,7 @@ func twoWriters(v *volumeview.Volume) Problem {
 	return New(VolumeTwoWriters, v.Name, v.Home, v.Deposed).
 		WithDetails("if that machine still runs, switch it off: clients that reach it read old data, and what they write is set aside",
 			"this ends when the node connects again, or is removed from the swarm").
-		WithHint("docker node inspect --pretty " + quoted(v.Deposed))
+		WithHint("skep node inspect --pretty " + quoted(v.Deposed))
 }
 
 func departed(f Facts, node string) bool {
@@ -127,7 +127,7 @@ func departed(f Facts, node string) bool {
 
 // offerOtherData adds to p what there is of a volume beside its home.
 func offerOtherData(f Facts, v *volumeview.Volume, p *Problem) {
-	p.Hint = "docker node inspect --pretty " + quoted(v.Home)
+	p.Hint = "skep node inspect --pretty " + quoted(v.Home)
 	c, backedUp := v.Newest(), v.Backup.Restorable() != nil
 	if c != nil {
 		p.Details = append(p.Details, fmt.Sprintf("its newest copy is on %s, and is %s old", c.Node, volumeview.Age(f.Now, c.Taken)))
@@ -176,7 +176,7 @@ func unmovable(f Facts, v *volumeview.Volume) Problem {
 	case drained:
 		return New(VolumeBlocksDrain, v.Name, v.Home, v.MoveError).
 			WithDetails("its data and its tasks are still there; the volume moves when nothing is in the way").
-			WithHint(fmt.Sprintf("docker node update --availability active %s  # ends the drain", quoted(v.Home)))
+			WithHint(fmt.Sprintf("skep node update --availability active %s  # ends the drain", quoted(v.Home)))
 	}
 	if !v.HomeUp {
 		return New(VolumeMoveFailed, v.Name, v.MoveError).WithDetails("repeat the command once the cause is mended").WithHint("skep volume ls")
@@ -213,7 +213,7 @@ func standbys(f Facts, v *volumeview.Volume) []Problem {
 	if good+len(details) < v.Standbys {
 		details = append(details, "a copy needs another node that is ready and active, has room, and meets the constraints of the volume's services")
 	}
-	return []Problem{New(VolumeLacksCopies, v.Name, good, v.Standbys).WithDetails(details...).WithHint("skep volume ls; docker node ls")}
+	return []Problem{New(VolumeLacksCopies, v.Name, good, v.Standbys).WithDetails(details...).WithHint("skep volume ls; skep node ls")}
 }
 
 func faultOf(f Facts, v *volumeview.Volume, c volumeview.Copy) string {

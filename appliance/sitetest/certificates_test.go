@@ -37,7 +37,7 @@ func TestSites_GetAWildcardWithABoundAccount(t *testing.T) {
 	api := fmt.Sprintf("http://%s:8055", r.outside.Addr)
 	command := strings.Fields("http dns add example.test --provider command --image app --name-servers " + r.outside.Addr.String() +
 		" --credentials " + r.file("api", api) + " -- sh -c")
-	refused(`non-zero exit \(3\).*docker service logs skep-dns-`, append(command, "exit 3")...)
+	refused(`non-zero exit \(3\).*skep service logs skep-dns-`, append(command, "exit 3")...)
 	r.expect("The provider works", skep.Run(append(command, dnsHook, "hook")...))
 	r.docker("service rm " + r.docker("service ls -q"))
 

@@ -110,16 +110,16 @@ func (e *Engine) LogProblems() map[string]error {
 }
 
 // handLogOver offers the log of a container that is being removed. A full disk must not stop the removal.
-func (e *Engine) handLogOver(ctx context.Context, c *instance) {
+func (c *instance) handLogOver(ctx context.Context, cfg *Config, dir string) {
 	r := c.Record()
-	if e.cfg.TakeLog == nil || r.LogConfig().Unreadable {
+	if cfg.TakeLog == nil || r.LogConfig().Unreadable {
 		return
 	}
 	ended := c.Status().FinishedAt
 	if ended.Before(r.Created) { // its end was not seen
 		ended = time.Now()
 	}
-	if err := e.cfg.TakeLog(e.dirs.LogDir(c.id), r.Config.Labels, r.Created, ended); err != nil {
-		e.cfg.Logger.WarnContext(ctx, "could not keep the log of a task", "container", c.id[:12], "err", err)
+	if err := cfg.TakeLog(dir, r.Config.Labels, r.Created, ended); err != nil {
+		cfg.Logger.WarnContext(ctx, "could not keep the log of a task", "container", c.id[:12], "err", err)
 	}
 }

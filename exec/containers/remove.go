@@ -90,7 +90,7 @@ func (e *Engine) remove(ctx context.Context, c *instance, volumes bool) error {
 	}
 	r := c.Record()
 	e.logs.Flush(ctx, c.logWorker.Load())
-	e.handLogOver(ctx, c)
+	c.handLogOver(ctx, &e.cfg, e.dirs.LogDir(c.id))
 	// The record is removed first: a directory without one is a leftover, which the next
 	// start of the node removes.
 	if err := e.store.Remove(c.id); err != nil {

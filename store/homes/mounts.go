@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/exec/syspaths"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
@@ -45,7 +46,7 @@ func dataOf(m mount.Mount) string {
 		return ""
 	case m.Type == mount.TypeVolume && local(m.VolumeOptions):
 		return m.Source
-	case m.Type == mount.TypeBind && IsDataPath(m.Source):
+	case m.Type == mount.TypeBind && syspaths.IsDataPath(m.Source):
 		return path.Clean(m.Source)
 	}
 	return ""
@@ -66,21 +67,6 @@ func local(o *mount.VolumeOptions) bool {
 	default:
 		return !strings.Contains(","+d.Options["o"], ",addr=")
 	}
-}
-
-// IsDataPath reports whether a bind mount of a path can hold a task's data. Sockets, devices and
-// the machine's own files are often mounted without "ro", and every node has them.
-func IsDataPath(source string) bool {
-	p := path.Clean(source)
-	if !path.IsAbs(p) || p == "/" || p == "/etc" || p == "/usr" || path.Ext(p) == ".sock" || path.Ext(p) == ".socket" {
-		return false
-	}
-	return !slices.ContainsFunc([]string{
-		"/dev", "/proc", "/sys", "/run", "/var/run", "/var/lock", "/tmp/.X11-unix", "/var/lib/docker/containers",
-		"/boot", "/bin", "/sbin", "/lib", "/lib64", "/usr/bin", "/usr/sbin", "/usr/lib", "/usr/local/bin", "/usr/share/zoneinfo", "/usr/share/ca-certificates",
-		"/etc/localtime", "/etc/timezone", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf", "/etc/machine-id", "/etc/os-release",
-		"/etc/passwd", "/etc/group", "/etc/ssl/certs",
-	}, func(dir string) bool { return p == dir || strings.HasPrefix(p, dir+"/") })
 }
 
 // followed returns those [Volumes] of one of a service's specs that its tasks stay with.

@@ -100,7 +100,7 @@ func (v *named) belongsOnOneNode() bool {
 }
 
 func (p *Plan) noExternal(v *named) error {
-	err := fmt.Errorf("the external volume %s does not exist: create it with docker volume create -d skep %[1]s", v.name)
+	err := fmt.Errorf("the external volume %s does not exist: create it with skep volume create -d skep %[1]s", v.name)
 	if silent := p.swarm.where(func(n *node) bool { return slices.Contains(p.swarm.local.Unheard, n.id) }); len(silent) > 0 {
 		return fmt.Errorf("%w, unless it is on %s, which did not answer", err, names(silent))
 	}

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/admin/cli/api"
-	"skep/admin/overview"
+	"skep/admin/machine"
 )
 
 // parallel limits how many nodes are asked at once.
@@ -24,7 +24,7 @@ type reading struct {
 	tasks    []swarm.Task
 	// hosts has the names of nodes by their IDs.
 	hosts  map[string]string
-	usages overview.Usages
+	usages machine.Usages
 }
 
 // read measures the services with these names, or all.
@@ -40,8 +40,8 @@ func read(ctx context.Context, c client.APIClient, names []string) (r reading, e
 	if err != nil {
 		return r, err
 	}
-	r.tasks, r.hosts, r.usages = tasks.Items, map[string]string{}, overview.Usages{}
-	replies := make([]overview.Usages, len(nodes.Items))
+	r.tasks, r.hosts, r.usages = tasks.Items, map[string]string{}, machine.Usages{}
+	replies := make([]machine.Usages, len(nodes.Items))
 	var asking errgroup.Group
 	asking.SetLimit(parallel)
 	for i, n := range nodes.Items {

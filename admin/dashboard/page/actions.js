@@ -5,7 +5,7 @@ import { call } from './api.js';
 import { bind } from './controls.js';
 import { openDialog } from './dialog.js';
 import { h } from './dom.js';
-import { docker, withoutDigest } from './format.js';
+import { skep, withoutDigest } from './format.js';
 import { status, swarm } from './swarm.js';
 
 const roles = ['viewer', 'operator', 'admin'];
@@ -21,7 +21,7 @@ const action = (label, name, { text, input: { name: title, value, ...props } = {
   const typed = { value: String(value) };
   openDialog(label, name, {
     body: (redraw) => [text && h('p', text), title && bind(typed, redraw).input('value', title, { ...props, required: true })],
-    line: () => docker(line(typed.value.trim())),
+    line: () => skep(line(typed.value.trim())),
     run: () => run(typed.value.trim()),
   });
 });

@@ -1,7 +1,7 @@
 // The docker commands that create a service's spec, or turn one spec into another.
 
 import { containerOf, lists, same } from './draft.js';
-import { docker } from './format.js';
+import { skep } from './format.js';
 
 /** @typedef {import('./draft.js').Spec} Spec */
 
@@ -61,7 +61,7 @@ const kinds = [
 /** @param {Spec} spec */
 export function createCommand(spec) {
   const flags = kinds.flatMap((kind) => repeat(kind.flag, (kind.of(spec) ?? []).map(kind.add)));
-  return docker('service', 'create', '--name', spec.Name || 'NAME', '--replicas', String(spec.Mode.Replicated.Replicas), flags, containerOf(spec).Image || 'IMAGE');
+  return skep('service', 'create', '--name', spec.Name || 'NAME', '--replicas', String(spec.Mode.Replicated.Replicas), flags, containerOf(spec).Image || 'IMAGE');
 }
 
 /**
@@ -82,7 +82,7 @@ export function updateCommand(from, to) {
     // docker does not add a port that the service had before the command.
     (kind.flag === '--publish' ? later : flags).push(...repeat(`${kind.flag}-add`, restored));
   }
-  return [flags, later].filter((words) => words.length).map((words) => docker('service', 'update', words, to.Name)).join(' && ');
+  return [flags, later].filter((words) => words.length).map((words) => skep('service', 'update', words, to.Name)).join(' && ');
 }
 
 /**

@@ -24,5 +24,4 @@ export function ago(date) {
 
 // quote returns a word that a shell takes as it is.
 export const quote = (word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
-export const docker = (...words) => ['docker', ...words.flat().map(quote)].join(' ');
 export const skep = (...words) => ['skep', ...words.flat().map(quote)].join(' ');

@@ -3,7 +3,7 @@
 
 import { follow, request } from './api.js';
 import { h, View } from './dom.js';
-import { contains, count, docker } from './format.js';
+import { contains, count, skep } from './format.js';
 import { entries } from './logstream.js';
 import { choice, command, failure, search } from './parts.js';
 import { param } from './route.js';
@@ -96,7 +96,7 @@ customElements.define('skep-logs', class extends View {
         h('small', found.length > maxShown && `The last ${maxShown.toLocaleString('en')} of `, count(found.length, 'line'))),
       failure(this.error),
       h('.card.log', { tabindex: 0, role: 'region', 'aria-label': 'Log', onscroll: (e) => this.scrolled(e.target) }, found.slice(-maxShown).map((line) => this.row(line, q))),
-      command(docker('service', 'logs', '--follow', '--timestamps', '--tail', String(this.tail), this.task || this.service.Name)),
+      command(skep('service', 'logs', '--follow', '--timestamps', '--tail', String(this.tail), this.task || this.service.Name)),
     ];
   }
 });

@@ -7,7 +7,7 @@ import { bind, rows } from './controls.js';
 import { openDialog } from './dialog.js';
 import { h } from './dom.js';
 import { assignments, referenceFlag, repeat } from './flags.js';
-import { docker, quote } from './format.js';
+import { quote, skep } from './format.js';
 import { field } from './parts.js';
 import { sorted, swarm } from './swarm.js';
 
@@ -47,7 +47,7 @@ function contentFields(content, changed, disabled) {
 }
 
 /** @type {(kind: string, content: Content, like?: Spec) => string} */
-const createLine = (kind, { name, file }, like) => docker(kind, 'create', repeat('--label', assignments(like?.Labels)),
+const createLine = (kind, { name, file }, like) => skep(kind, 'create', repeat('--label', assignments(like?.Labels)),
   like?.Templating ? ['--template-driver', like.Templating.Name] : [], name || 'NAME', file ? `./${file.name}` : '-');
 
 /**
@@ -105,7 +105,7 @@ export const replacePayload = (kind, old) => button('Replace', () => {
   /** @type {{like?: Spec, users: Spec[], created?: string}} */
   const state = { users: [] };
   /** @param {Spec} user */
-  const switchLine = ({ Spec }) => docker('service', 'update', `--${kind}-rm`, old.Name,
+  const switchLine = ({ Spec }) => skep('service', 'update', `--${kind}-rm`, old.Name,
     repeat(`--${kind}-add`, references(kind, Spec, old.id).map((ref) => referenceFlag(content.name, ref.File))), Spec.Name);
   openDialog('Replace', old.Name, {
     async load() {
@@ -170,7 +170,7 @@ export const labelPayload = (kind, record) => button('Labels', () => {
         title: 'Labels', noun: 'label', items: state.items, blank: { label: '', value: '' },
         row: (c) => [c.input('label', 'Name', { required: true }), c.text('value', 'Value')],
       }, redraw),
-      h('small', 'docker has no command for this. On a manager, the request is:'),
+      h('small', 'There is no command for this. On a manager, the request is:'),
     ],
     line: () => ['curl', '--unix-socket', '/run/skep.sock', '--json', JSON.stringify(spec()), `http://localhost${state.path}`].map(quote).join(' '),
     run: () => call('POST', state.path, spec()).catch((error) => {

@@ -4,7 +4,7 @@ import { call } from './api.js';
 import { bind } from './controls.js';
 import { openDialog } from './dialog.js';
 import { h } from './dom.js';
-import { docker } from './format.js';
+import { skep } from './format.js';
 import { logins, registryName } from './logins.js';
 
 /**
@@ -30,7 +30,7 @@ function ask(changed) {
         c.input('password', 'Password or token', { type: 'password', required: true }),
       ];
     },
-    line: () => docker('login', '-u', typed.username, registryName(typed.registry)),
+    line: () => skep('login', '-u', typed.username, registryName(typed.registry)),
     run: async () => {
       const login = { username: typed.username.trim(), password: typed.password, serveraddress: registryName(typed.registry) };
       await call('POST', '/auth', login);

@@ -4,7 +4,7 @@ import { button } from './actions.js';
 import { call } from './api.js';
 import { openDialog } from './dialog.js';
 import { h } from './dom.js';
-import { docker } from './format.js';
+import { skep } from './format.js';
 import { facts, list } from './parts.js';
 import { go, href } from './route.js';
 import { sorted, swarm } from './swarm.js';
@@ -20,7 +20,7 @@ export const removeService = (s) => button('Remove', () => openDialog('Remove', 
     h('p', 'Stops its tasks, and removes the service with its logs. This cannot be undone.'),
     h('p', `${volumesStay} So do secrets, configs and networks.`),
   ],
-  line: () => docker('service', 'rm', s.Name),
+  line: () => skep('service', 'rm', s.Name),
   run: () => call('DELETE', `/services/${s.id}`).then(() => go(href('services'))),
 }));
 
@@ -36,7 +36,7 @@ export const removePayload = (kind, record, users) => button('Remove', () => ope
     users.length > 0 && h('p.warning', `The node refuses this while services use it: ${users.map((s) => s.Name).join(', ')}.`),
     record.Swarm?.includes('backups') && h('p.warning', 'It is a backup target. Backups stop, and nobody can restore one without its password: keep a copy.'),
   ],
-  line: () => docker(kind, 'rm', record.Name),
+  line: () => skep(kind, 'rm', record.Name),
   run: () => call('DELETE', `/${kind}s/${record.id}`),
 }));
 
@@ -54,7 +54,7 @@ export const removeStack = (name) => button('Remove', () => {
       parts.some(({ records }) => records.some((record) => record.Swarm?.includes('backups'))) &&
         h('p.warning', 'One of its secrets is a backup target. Nobody can restore a backup without its password: keep a copy.'),
     ],
-    line: () => docker('stack', 'rm', name),
+    line: () => skep('stack', 'rm', name),
     run: () => removeAll(parts).then(() => go(href('stacks'))),
   });
 });

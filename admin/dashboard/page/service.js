@@ -2,7 +2,7 @@
 
 import { button, serviceActions } from './actions.js';
 import { h } from './dom.js';
-import { count, distinct, docker, port, withoutDigest } from './format.js';
+import { count, distinct, port, skep, withoutDigest } from './format.js';
 import { isJob, problemsOf, replicas, updates } from './health.js';
 import './logs.js';
 import { badge, command, empty, facts, failure, heading, list, section, shape, stackLink } from './parts.js';
@@ -76,7 +76,7 @@ function spec(s) {
   const { value, error } = inspect(s);
   const text = (title, shown) => shown && section(title, h('pre.card.spec', JSON.stringify(shown, null, 2)));
   return [
-    command(docker('service', 'inspect', s.Name)),
+    command(skep('service', 'inspect', s.Name)),
     failure(error),
     h('.columns', text('Now, with defaults', value?.Spec), text('Before the last change', value?.PreviousSpec)),
   ];

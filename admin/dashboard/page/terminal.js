@@ -5,7 +5,7 @@ import { may } from './actions.js';
 import { call, openSocket } from './api.js';
 import { h, View } from './dom.js';
 import { interpreter, keyInput, pasteInput } from './escapes.js';
-import { docker } from './format.js';
+import { skep } from './format.js';
 import { command, empty, failure, heading, nodeLink } from './parts.js';
 import { href } from './route.js';
 import { Screen } from './screen.js';
@@ -123,7 +123,7 @@ customElements.define('skep-terminal', class extends View {
         h('.screen', h('div',
           !main && scrollback.map((row) => (row.shown ??= showRow(row))),
           rows.map((row, i) => showRow(row, this.active && i === y && modes.has('?25') && x))))),
-      command(docker('exec', '-it', this.container, words(this.program))),
+      command(skep('exec', '-it', this.container, words(this.program))),
     ];
   }
 });

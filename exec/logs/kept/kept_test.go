@@ -40,7 +40,7 @@ func TestSurplus(t *testing.T) {
 func TestLogs_OutlastARestartUntilTheyAreOld(t *testing.T) {
 	root, now := t.TempDir(), time.Now()
 	dir := filepath.Join(root, "kept")
-	for id, text := range map[string]string{"t1": `{"log":"boom\n","stream":"stdout","time":"2026-01-01T00:00:00Z"}` + "\n", "silent": "", "../out": "x"} {
+	for id, text := range map[string]string{"t1": "2026-01-01T00:00:00Z stdout F boom\n", "silent": "", "../out": "x"} {
 		from := t.TempDir()
 		if err := os.WriteFile(filepath.Join(from, "log"), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

@@ -1,4 +1,4 @@
-package overview
+package machine
 
 // Usage is a reading of the counters of a task's container. A client computes the load on the CPUs
 // from two of them, so a node keeps nothing between requests.
