@@ -352,7 +352,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		ReadCompose:      compose.Read,
 		Usages:           taskUsages(n.containers),
 		OS:               n.os(),
-		MachineRoutes:    slices.Concat(n.machineRoutes(), addressRoutes(n), migrateRoutes(n), rebalanceapi.Routes(n.membership, n.logger), n.revoked.Routes(n.membership), n.users.Routes(), notifierOf(n).Routes(n.membership)),
+		MachineRoutes:    slices.Concat(n.machineRoutes(), addressRoutes(n), migrateRoutes(n), rebalanceapi.Routes(n.membership, n.logger), n.revoked.Routes(n.membership), n.users.Routes(n.membership), notifierOf(n).Routes(n.membership)),
 		Proxy:            n.network.Proxy,
 		Volatile:         hostos.InMemory,
 		TaskLogs:         n.newLogReader(),

@@ -31,6 +31,8 @@ type adminSection struct {
 	// hosts are the managers' names and addresses, and port is their port.
 	hosts []string
 	port  string
+	// otherCAs and otherHosts are what other nodes of the swarm have besides.
+	otherCAs, otherHosts []string
 	// vsock makes root on the hypervisor an admin.
 	vsock bool
 }

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"os/user"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -56,7 +58,10 @@ that sign are kept in the directory of docker's configuration, in skep/SWARM.`,
 
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     cobra.NoFileCompletions,
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if isMistypedCommand(cmd, args[0]) {
+				return fmt.Errorf("skep credentials has no command %s: it has add, ls and revoke. For a swarm of that name, add --user", args[0])
+			}
 			return makeCredentials(docker, stdout, args[0], o)
 		},
 	}
@@ -64,11 +69,35 @@ that sign are kept in the directory of docker's configuration, in skep/SWARM.`,
 	cmd.Flags().StringVar(&o.nodeFile, "node-file", "", "Add or update the admin section of this node file, and print nothing")
 	cmd.Flags().StringVar(&o.user, "user", "", "Whom the certificate is for, as the audit names them (default: you)")
 	cmd.Flags().StringVar(&o.role, "role", "admin", `What they may do ("admin", "operator", "viewer")`)
-	cmd.Flags().DurationVar(&o.expiry, "expiry", 365*24*time.Hour, "How long the certificate is valid")
+	o.expiryFlag(cmd)
 	cmd.Flags().StringVarP(&o.output, "output", "o", "", "Write the context to a file for docker context import, and add none here")
 	cmd.Flags().BoolVar(&o.vsock, "vsock", false, "Let nodes listen for their hypervisor too, whose root user is then an admin")
 	cmd.MarkFlagsMutuallyExclusive("output", "node-file")
 	return cmd
+}
+
+// isMistypedCommand reports whether a word is more likely meant as a command than as a new swarm.
+func isMistypedCommand(cmd *cobra.Command, word string) bool {
+	_, err := os.Stat(filepath.Join(dockerconfig.Dir(), "skep", word))
+	if err == nil || cmd.Flags().NFlag() > 0 {
+		return false
+	}
+	cmd.SuggestionsMinimumDistance = 2
+	verbs := []string{"help", "rm", "remove", "delete", "create", "new", "show", "get", "inspect", "users", "renew", "import", "export"}
+	return slices.Contains(verbs, word) || len(word) > 3 && slices.Contains(cmd.SuggestionsFor(word), "revoke")
+}
+
+func (o *credentialsOptions) expiryFlag(cmd *cobra.Command) {
+	o.expiry = 365 * 24 * time.Hour
+	cmd.Flags().Func("expiry", "How long the certificate is valid, as a `duration` such as 12h or 30d (default 365d)", func(text string) (err error) {
+		days, inDays := strings.CutSuffix(text, "d")
+		if n, wrong := strconv.ParseUint(days, 10, 16); inDays && wrong == nil {
+			o.expiry = time.Duration(n) * 24 * time.Hour //nolint:gosec // 16 bits
+			return nil
+		}
+		o.expiry, err = time.ParseDuration(text)
+		return err
+	})
 }
 
 func makeCredentials(cli command.Cli, stdout io.Writer, swarm string, o credentialsOptions) error {

@@ -2,18 +2,19 @@ package cli
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	dockercli "github.com/docker/cli/cli"
 	"github.com/docker/cli/cli/command"
-	dockerconfig "github.com/docker/cli/cli/config"
 	dockercontext "github.com/docker/cli/cli/context"
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
@@ -23,6 +24,7 @@ import (
 	"skep/admin/cli/api"
 	"skep/admin/cli/filecmd"
 	"skep/admin/machine"
+	"skep/pki"
 )
 
 func inviteCommand(docker command.Cli) *cobra.Command {
@@ -32,7 +34,7 @@ func inviteCommand(docker command.Cli) *cobra.Command {
 		Short: "Give a person a context file that works at once",
 		Long: `Give a person a context file that works at once.
 
-Run it as an admin of a running swarm, for example as root on a manager. Managers
+Run it as an admin of a running swarm, for example as root on a manager. Nodes
 that do not take the certificate yet get the lines for it in their node files,
 and then listen on port ` + apiPort + `. Other certificates keep working.`,
 		Args: dockercli.ExactArgs(1),
@@ -40,152 +42,195 @@ and then listen on port ` + apiPort + `. Other certificates keep working.`,
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o.user = args[0]
+			if o.user = args[0]; strings.TrimSpace(o.user) == "" {
+				return errors.New("the name of the user is empty")
+			}
 			if o.output == "" {
-				o.output = strings.NewReplacer("/", "_", `\`, "_").Replace(o.user) + ".dockercontext"
+				o.output = regexp.MustCompile(`^[.-]|[^\pL\d@._-]`).ReplaceAllString(o.user, "_") + ".dockercontext"
 			}
 			return o.invite(cmd.Context(), docker)
 		},
 	}
 	cmd.Flags().StringArrayVar(&o.hosts, "host", nil, "Address or name under which the person reaches a manager; repeat it for more (default: the managers' own)")
 	cmd.Flags().StringVar(&o.role, "role", "admin", `What they may do ("admin", "operator", "viewer")`)
-	cmd.Flags().DurationVar(&o.expiry, "expiry", 365*24*time.Hour, "How long the certificate is valid")
+	o.expiryFlag(cmd)
 	cmd.Flags().StringVarP(&o.output, "output", "o", "", "The file to write (default: USER.dockercontext)")
 	return cmd
 }
 
-// manager is one that has shown its node file.
-type manager struct {
-	id, name, address string
-	keys              adminKeys
-}
-
 func (o credentialsOptions) invite(ctx context.Context, docker command.Cli) error {
 	given, err := o.addresses()
-	if err = errors.Join(o.check(), err); err != nil {
+	if err = errors.Join(o.check(), err, canCreate(o.output)); err != nil {
 		return err
 	}
-	if _, err = os.Lstat(o.output); err == nil {
-		return fmt.Errorf("%s exists: remove it, or name another file with --output", o.output)
-	}
-	swarmID, managers, err := readManagers(ctx, docker)
+	members, err := readMembers(ctx, docker)
 	if err != nil {
 		return err
 	}
-	own, err := authoritiesFor(docker, swarmID, managers[0].keys)
+	section, err := sectionFor(ctx, docker.Client(), members, given)
 	if err != nil {
 		return err
 	}
-	section, err := newAdminSection(own, given)
+	ways, err := openWays(ctx, docker, section, members)
 	if err != nil {
 		return err
 	}
-	section.port = apiPort // a port in --host may be one that is forwarded
-	// No file changes unless all can.
-	ways := make([]wayIn, len(managers))
-	for i, m := range managers {
-		if ways[i], err = section.wayInto(m.keys); err != nil {
-			return fmt.Errorf("the node file of %s: %w", m.name, err)
-		}
-	}
-	c, err := o.open(ctx, docker, managers, ways, given)
-	if err != nil {
-		return err
-	}
-	return o.handOver(ctx, docker, own, c)
-}
-
-// open changes the managers' files, and returns credentials without a certificate.
-func (o credentialsOptions) open(ctx context.Context, docker command.Cli, managers []manager, ways []wayIn, given []string) (credentials, error) {
 	var addresses, proofs []string
-	for i, m := range managers {
-		if ways[i].patch != "" {
-			note(docker, "Changing the admin section in the node file of %s.", m.name)
-			if err := filecmd.Patch(ctx, docker, m.id, ways[i].patch); err != nil {
-				return credentials{}, fmt.Errorf("%s: %w", m.name, err)
-			}
-		}
-		addresses, proofs = union(addresses, ways[i].at(m.address)), union(proofs, ways[i].proof)
+	if own, viaTCP := strings.CutPrefix(docker.Client().DaemonHost(), "tcp://"); viaTCP && !isLoopback(own) {
+		addresses = []string{own} // it may be a floating or a public one
 	}
-	for i, at := range given {
-		if host, _, _ := net.SplitHostPort(at); !slices.ContainsFunc(o.hosts, func(h string) bool { return strings.HasSuffix(h, at) }) {
-			given[i] = net.JoinHostPort(host, ways[0].port)
+	for i, m := range members {
+		if proofs = union(proofs, ways[i].proof); m.isManager {
+			addresses = union(addresses, ways[i].at(m.address))
 		}
 	}
 	if len(given) > 0 {
-		addresses = given
+		addresses = o.withPort(given, ways[0].port)
 	}
 	c := credentialsFor(addresses)
 	c.tls = dockercontext.TLSData{CA: []byte(strings.Join(proofs, ""))}
-	return c, nil
+	return o.handOver(ctx, docker, c)
 }
 
-func (o credentialsOptions) handOver(ctx context.Context, docker command.Cli, own authorities, c credentials) error {
-	made, err := o.certify(own, &c)
+func canCreate(path string) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
+		return fmt.Errorf("%w: name another file with --output", err)
+	}
+	return errors.Join(f.Close(), os.Remove(path))
+}
+
+func isLoopback(at string) bool {
+	host, _, _ := net.SplitHostPort(at)
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
+}
+
+// withPort gives those of the addresses that were typed without a port the one that the managers use.
+func (o credentialsOptions) withPort(addresses []string, port string) (all []string) {
+	for _, at := range addresses {
+		if host, _, _ := net.SplitHostPort(at); !slices.ContainsFunc(o.hosts, func(typed string) bool { return strings.HasSuffix(typed, at) }) {
+			at = net.JoinHostPort(host, port)
+		}
+		all = append(all, at)
+	}
+	return all
+}
+
+// sectionFor returns what the nodes need. A node without a section gets that of the others, so
+// that the contexts which exist work there too.
+func sectionFor(ctx context.Context, c client.APIClient, members []member, given []string) (s adminSection, err error) {
+	s.port = apiPort
+	if err = api.Post(ctx, c, machine.AuthorityPath, nil, &s.clientCA); errors.Is(err, api.ErrNoRoute) {
+		return s, errors.New("this manager's version of Skep cannot add users: update it first")
+	} else if err != nil {
+		return s, err
+	}
+	for _, at := range given {
+		host, _, _ := net.SplitHostPort(at)
+		s.hosts = union(s.hosts, host)
+	}
+	if i := slices.IndexFunc(members, func(m member) bool { return m.isManager && len(certificatesIn(m.keys.Admin.TLS.ServerCA)) > 0 }); i >= 0 {
+		return s.like(members[i].keys), nil
+	}
+	servers, err := pki.NewAuthority("nodes of the swarm", x509.ExtKeyUsageServerAuth, time.Now())
+	if err != nil {
+		return s, err
+	}
+	bundle, err := servers.Bundle()
+	s.serverCert, s.serverBundle = string(servers.PEM()), string(bundle)
+	return s, err
+}
+
+// openWays changes the files of the nodes. None changes unless those of all managers can.
+func openWays(ctx context.Context, docker command.Cli, section adminSection, members []member) ([]wayIn, error) {
+	ways, refusals := make([]wayIn, len(members)), make([]error, len(members))
+	for i, m := range members {
+		section.vsock = m.isImage // which listens there for as long as its file names no address
+		if ways[i], refusals[i] = section.wayInto(m.keys); refusals[i] != nil && m.isManager {
+			return nil, fmt.Errorf("the node file of %s: %w", m.name, refusals[i])
+		}
+	}
+	for i, m := range members {
+		err := refusals[i]
+		if err == nil && ways[i].patch != "" {
+			note(docker, "Changing the admin section in the node file of %s.", m.name)
+			err = filecmd.Patch(ctx, docker, m.id, ways[i].patch)
+		}
+		if err != nil && m.isManager {
+			return nil, fmt.Errorf("%s: %w", m.name, err)
+		} else if err != nil {
+			m.leftOut(docker, err)
+		}
+	}
+	return ways, nil
+}
+
+func (o credentialsOptions) handOver(ctx context.Context, docker command.Cli, c credentials) error {
+	var made machine.Issued
+	if err := api.Post(ctx, docker.Client(), machine.UsersPath, machine.NewUser{User: o.user, Role: o.role, Expiry: o.expiry}, &made); err != nil {
 		return err
 	}
-	if err = c.export("skep", o.output); err != nil {
+	c.description, c.tls.Cert, c.tls.Key = "Skep, "+holderOf(made.Certificate), made.Cert, made.Key
+	if err := c.export("skep", o.output); err != nil {
 		return err
 	}
-	if err = api.Post(ctx, docker.Client(), machine.UsersPath, made, nil); err != nil {
-		note(docker, "skep credentials ls shows %s only after the first use: %v", o.user, err)
+	if i := slices.IndexFunc(made.Earlier, func(c machine.Certificate) bool { return c.Role != o.role && time.Now().Before(c.Expires) }); i >= 0 {
+		note(docker, "WARNING: this does not end an earlier certificate %s. To change a role, run skep credentials revoke first.", api.Printable(holderOf(made.Earlier[i])))
 	}
-	_, err = fmt.Fprintf(docker.Out(), "%s is secret. It opens %s as %s (%s) until %s. On their computer:\n\n    skep context import my-swarm %s\n    skep context use my-swarm\n",
-		o.output, c.host, o.user, o.role, made.Expires.Format(time.DateOnly), filepath.Base(o.output))
+	first := ""
+	if len(made.Earlier) > 0 {
+		first = "    skep context rm --force my-swarm\n"
+	}
+	_, err := fmt.Fprintf(docker.Out(), "%s is secret. It opens %s %s. On their computer:\n\n%s    skep context import my-swarm %s\n    skep context use my-swarm\n",
+		o.output, c.host, holderOf(made.Certificate), first, filepath.Base(o.output))
 	return err
 }
 
-// readManagers returns the swarm's ID and the managers that answer, the server first.
-func readManagers(ctx context.Context, docker command.Cli) (swarmID string, all []manager, err error) {
-	list, err := docker.Client().NodeList(ctx, client.NodeListOptions{Filters: client.Filters{}.Add("role", string(swarm.NodeRoleManager))})
+// member is a node that has shown its node file.
+type member struct {
+	id, name, address  string
+	isManager, isImage bool
+	keys               adminKeys
+}
+
+func (m member) leftOut(docker command.Cli, why error) {
+	note(docker, "WARNING: %s is left out, and may refuse the certificate: %v", m.name, why)
+}
+
+// readMembers returns the nodes that answer, the server first.
+func readMembers(ctx context.Context, docker command.Cli) (all []member, err error) {
+	c := docker.Client()
+	list, err := c.NodeList(ctx, client.NodeListOptions{})
 	if err != nil {
-		return "", nil, err
+		return nil, err
 	}
-	info, err := docker.Client().Info(ctx, client.InfoOptions{})
-	if err != nil || info.Info.Swarm.Cluster == nil {
-		return "", nil, errors.Join(errors.New("this node does not name its swarm"), err)
+	info, err := c.Info(ctx, client.InfoOptions{})
+	if err != nil {
+		return nil, err
 	}
 	for _, n := range list.Items {
-		m := manager{id: n.ID, name: api.Printable(n.Description.Hostname), address: n.Status.Addr}
+		m := member{id: n.ID, name: api.Printable(n.Description.Hostname), address: n.Status.Addr, isManager: n.Spec.Role == swarm.NodeRoleManager}
 		if n.ManagerStatus != nil {
 			m.address, _, _ = net.SplitHostPort(n.ManagerStatus.Addr)
 		}
 		var file machine.NodeFile
-		if err = api.Get(ctx, docker.Client(), api.Query("/skep/node-file", "node", n.ID, "secrets", "1"), &file); err == nil {
+		if err = api.Get(ctx, c, api.Query("/skep/node-file", "node", n.ID, "secrets", "1"), &file); err == nil {
 			err = yaml.Unmarshal([]byte(file.Text), &m.keys)
+			m.isImage = len(m.keys.Admin.Listen) == 0 && api.Get(ctx, c, api.Query("/skep/os/status", "node", n.ID), new(any)) == nil
 		}
 		switch isServer := n.ID == info.Info.Swarm.NodeID; {
 		case err != nil && isServer:
-			return "", nil, err
+			return nil, err
 		case err != nil:
-			note(docker, "WARNING: %s is left out, and may refuse the certificate: %v", m.name, err)
+			m.leftOut(docker, err)
 		case isServer:
 			all = slices.Insert(all, 0, m)
 		default:
 			all = append(all, m)
 		}
 	}
-	if len(all) == 0 {
-		return "", nil, errors.New("no manager has shown its node file")
+	if len(all) == 0 || !all[0].isManager {
+		return nil, errors.New("this manager is not in the list of its swarm's nodes")
 	}
-	return info.Info.Swarm.Cluster.ID, all, nil
-}
-
-// authoritiesFor returns authorities of this computer that a manager trusts, or else ones for its swarm.
-func authoritiesFor(docker command.Cli, swarmID string, keys adminKeys) (authorities, error) {
-	root := filepath.Join(dockerconfig.Dir(), "skep")
-	dirs, _ := os.ReadDir(root) // then there are none
-	for _, d := range dirs {
-		if ca, err := readAuthority(filepath.Join(root, d.Name(), clientCAFile)); err == nil && hasPEM(keys.Admin.TLS.ClientCA, string(ca.PEM())) {
-			a, _, err := openAuthorities(filepath.Join(root, d.Name()), d.Name(), time.Now())
-			return a, err
-		}
-	}
-	name := fmt.Sprintf("swarm-%.12s", swarmID)
-	a, fresh, err := openAuthorities(filepath.Join(root, name), name, time.Now())
-	if fresh && err == nil {
-		note(docker, "Made authorities in %s. Whoever reads them can become an admin.", a.dir)
-	}
-	return a, err
+	return all, nil
 }

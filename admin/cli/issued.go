@@ -1,9 +1,7 @@
 package cli
 
 import (
-	"crypto/x509"
 	"encoding/json"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"os"
@@ -25,12 +23,9 @@ func (o credentialsOptions) certify(all authorities, c *credentials) (made machi
 	if c.tls.Cert, c.tls.Key, err = all.clients.Operator(o.user, o.role, time.Now(), o.expiry); err != nil {
 		return made, err
 	}
-	block, _ := pem.Decode(c.tls.Cert)
-	cert, err := x509.ParseCertificate(block.Bytes)
-	if err != nil {
+	if made, err = machine.ParseCertificate(c.tls.Cert); err != nil {
 		return made, err
 	}
-	made = machine.CertificateOf(cert)
 	c.description = "Skep, " + holderOf(made)
 	// The authorities may be on a medium that is only read. Nodes list the certificate after its first use.
 	if f, failed := os.OpenFile(filepath.Join(all.dir, issuedFile), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600); failed == nil {

@@ -31,7 +31,13 @@ func certificatesIn(text string) (all []string) {
 	return all
 }
 
-func hasPEM(text, certificate string) bool { return slices.Contains(certificatesIn(text), certificate) }
+// like returns the section with the authorities and names of a node that has a server_ca.
+func (s adminSection) like(keys adminKeys) adminSection {
+	tls := keys.Admin.TLS
+	s.serverCert, s.serverBundle = strings.Join(certificatesIn(tls.ServerCA), ""), strings.TrimSpace(tls.ServerCA)+"\n"
+	s.otherCAs, s.otherHosts = certificatesIn(tls.ClientCA), keys.Admin.Hosts
+	return s
+}
 
 // wayInto adds the section to what a node has. It takes nothing away: the node's clients know it by
 // its present certificate, and theirs stay valid.
@@ -41,6 +47,7 @@ func (s adminSection) wayInto(keys adminKeys) (wayIn, error) {
 	trusted := certificatesIn(tls.ClientCA)
 	switch isNew := tls.ClientCA+tls.ServerCA+tls.Cert == ""; {
 	case isNew:
+		s.clientCA, s.hosts = strings.Join(union(slices.Clone(s.otherCAs), s.clientCA), ""), union(slices.Clone(s.otherHosts), s.hosts...)
 		w.patch, w.proof = s.tls(), s.serverCert
 	case w.proof == "" || len(trusted) == 0:
 		return w, errors.New("admin.tls names files, or leaves the node's certificate to the node. Have the authority of client_ca sign a certificate, " +

@@ -40,9 +40,13 @@ func TestWayInto_TakesNothingAway(t *testing.T) {
 			t.Fatalf("%s: got %+v, %v, %v", name, w, err, failed)
 		}
 		again, keys, err := wayInto(patched)
-		if trusted := keys.Admin.TLS.ClientCA; err != nil || again.patch != "" || again.proof != tt.proof || !hasPEM(trusted, mine.clientCA) || !hasPEM(trusted, tt.stays) {
+		if trusted := keys.Admin.TLS.ClientCA; err != nil || again.patch != "" || again.proof != tt.proof || !strings.Contains(trusted, mine.clientCA) || !strings.Contains(trusted, tt.stays) {
 			t.Errorf("%s: the second time it gets %+v, %v", name, again, err)
 		}
+	}
+	_, keys, _ := wayInto([]byte(other.String()))
+	if w, err := mine.like(keys).wayInto(adminKeys{}); err != nil || w.proof != other.serverCert || !strings.Contains(w.patch, indented(other.clientCA+mine.clientCA)) {
+		t.Errorf("a new node is unlike the others: %+v, %v", w, err)
 	}
 	if _, _, err := wayInto([]byte("admin: {tls: {client_ca: /etc/ca.pem}}")); err == nil {
 		t.Error("a file that it cannot read is replaced")

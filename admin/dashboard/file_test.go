@@ -119,14 +119,16 @@ func TestFile_ShowsVariablesOnlyToThoseWhoMayKnowThem(t *testing.T) {
 		text, want string
 	}{
 		{admin.Admin, admin.Operator, "services: {}", values},
+		{admin.Operator, admin.Operator, "secrets: {a: {environment: KEY}}", values},
 		{admin.Admin, admin.Viewer, "services: {}", names},
 		{admin.Admin, admin.Operator, "secrets: {a: {environment: KEY}}", names},
 		{admin.Admin, admin.Admin, "secrets: {a: {environment: KEY}}", values},
-		{admin.Operator, admin.Operator, "secrets: {a: {environment: KEY}}", values},
 	} {
 		m.role.Store(int64(tt.by))
 		m.expect(t, "POST /skep/stacks/s/file", stack.File{Compose: tt.text, Variables: map[string]string{"KEY": "hush"}}, `200 OK {"Compose":""}`)
 		m.role.Store(int64(tt.reader))
 		m.expect(t, "GET /skep/stacks/s/file", nil, `",`+tt.want+"}")
 	}
+	m.role.Store(int64(admin.Operator))
+	m.expect(t, "POST /skep/stacks/s/file", stack.File{Compose: "other"}, "only admins replace its file")
 }

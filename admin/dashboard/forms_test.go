@@ -224,7 +224,7 @@ func (m *manager) editService(b *browser) {
 	for _, c := range stack.Diff(theirs, m.blog()) {
 		fields = append(fields, c.Field)
 	}
-	const want = "EndpointSpec.Ports[0].PublishedPort TaskTemplate.ContainerSpec.Env.MOTTO TaskTemplate.ContainerSpec.Secrets[0].File.Name"
+	const want = "EndpointSpec.Mode EndpointSpec.Ports[0].PublishedPort TaskTemplate.ContainerSpec.Env.MOTTO TaskTemplate.ContainerSpec.Secrets[0].File.Name"
 	if got := strings.Join(fields, " "); got != want {
 		b.Errorf("changed %s, want %s", got, want)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/stack"
+	"skep/exec/filetree"
 	"skep/store/object"
 )
 
@@ -173,4 +174,53 @@ func TestRoles_ASecretThatAServiceHasReadIsNoNewTarget(t *testing.T) {
 	w.target("offsite", hush, "")
 	w.deploy(w.spec("early", "offsite", "", false), "")
 	w.do("POST /volumes/create", `{"Name":"pg","Driver":"skep","DriverOpts":{"backup":"offsite"}}`, "service early has read secret offsite")
+}
+
+func TestRoles_WhatAnOperatorHasKnownIsNoNewTarget(t *testing.T) {
+	for _, learn := range []func(*roleWalk){
+		func(w *roleWalk) {
+			w.deploy(w.spec("early", "offsite", "", false), "")
+			w.do("DELETE /services/early", "", "")
+		},
+		func(w *roleWalk) { w.do("DELETE /secrets/offsite", "", ""); w.target("offsite", "mine", "") },
+		func(w *roleWalk) {
+			w.do("POST /skep/secrets/offsite/replace", w.payload("offsite", nil, "RESTIC_REPOSITORY=/mine\nRESTIC_PASSWORD=mine"), "")
+		},
+	} {
+		w := &roleWalk{volumeSwarm: newVolumeSwarm(t)}
+		w.role = admin.Admin
+		w.target("offsite", hush, "")
+		w.role = admin.Operator
+		learn(w)
+		w.role = admin.Admin
+		w.do("POST /volumes/create", `{"Name":"pg","Driver":"skep","DriverOpts":{"backup":"offsite"}}`, "an operator has written secret offsite")
+	}
+}
+
+func TestRoles_AnOperatorPlantsNothingForAnAdminsDeployment(t *testing.T) {
+	w := &roleWalk{volumeSwarm: newVolumeSwarm(t)}
+	w.role = admin.Admin
+	w.do("POST /configs/create", w.payload("script", nil, ours), "")
+	w.do("POST /volumes/create", `{"Name":"root","DriverOpts":{"type":"none","o":"bind","device":"/"}}`, "")
+	agent := w.spec("agent", "", "script", false)
+	agent.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{{Type: mount.TypeVolume, Source: "root", Target: "/host"}}
+	w.do("POST /services/create", agent, "")
+
+	w.role = admin.Operator
+	inStack, script := map[string]string{stack.Label: "s"}, w.m.store.Snapshot().Configs.All()
+	for o := range script {
+		w.do(fmt.Sprintf("POST /configs/script/update?version=%d", o.Version.Index), map[string]any{"Name": "script", "Labels": inStack}, "access denied")
+	}
+	w.do("POST /skep/configs/script/replace", w.payload("script", nil, another), "access denied")
+	w.do("POST /secrets/create", w.payload(filetree.PartName("s", []byte(ours)), inStack, another), "follow from their data")
+	w.do("POST /secrets/create", w.payload(filetree.PartName("s", []byte(ours)), inStack, ours), "")
+	w.do("POST /skep/secrets/"+filetree.PartName("s", []byte(ours))+"/replace", w.payload("", nil, another), "kept by Skep")
+	for name, claimed := range map[string]string{"honest": "app", "planted": "busybox"} {
+		spec := w.spec(name, "", "", false)
+		spec.Labels = map[string]string{"com.docker.stack.image": claimed}
+		w.deploy(spec, "")
+		if o, err := w.m.store.Snapshot().Services.Find(name); err != nil || len(o.Spec.Labels) == 0 != (name == "planted") {
+			t.Errorf("%s: got %v, %v", name, o, err)
+		}
+	}
 }

@@ -2,6 +2,8 @@ package machine
 
 import (
 	"crypto/x509"
+	"encoding/pem"
+	"errors"
 	"slices"
 	"time"
 
@@ -9,8 +11,27 @@ import (
 	"skep/pki"
 )
 
-// UsersPath lists the certificates that a node knows, and takes one that was just made.
-const UsersPath = "/skep/users"
+const (
+	// UsersPath lists the certificates that a node knows, and makes one for a [NewUser].
+	UsersPath = "/skep/users"
+	// AuthorityPath replies with the certificate of the authority that signs those, in PEM.
+	AuthorityPath = "/skep/users/authority"
+)
+
+// NewUser asks for a certificate.
+type NewUser struct {
+	User, Role string
+	Expiry     time.Duration
+}
+
+// Issued is the reply to a [NewUser].
+type Issued struct {
+	Certificate Certificate
+	// Cert and Key are in PEM.
+	Cert, Key []byte
+	// Earlier are the user's other certificates, as far as the node knows them.
+	Earlier []Certificate
+}
 
 // Certificate describes a user's certificate.
 type Certificate struct {
@@ -22,6 +43,19 @@ type Certificate struct {
 // CertificateOf describes a certificate that has not been used.
 func CertificateOf(cert *x509.Certificate) Certificate {
 	return Certificate{User: cert.Subject.CommonName, Role: admin.RoleOf(cert).String(), Issued: pki.Issued(cert), Expires: cert.NotAfter}
+}
+
+// ParseCertificate is [CertificateOf] for a text in PEM.
+func ParseCertificate(text []byte) (Certificate, error) {
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return Certificate{}, errors.New("no certificate")
+	}
+	cert, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return Certificate{}, err
+	}
+	return CertificateOf(cert), nil
 }
 
 // Same reports whether both describe one certificate.

@@ -148,7 +148,7 @@ func shortfall(f Facts, s swarm.Service, tasks []swarm.Task) []Problem {
 	p := New(ServiceLacksTasks, s.Spec.Name, lack).WithSince(lackingSince(current(s, tasks, f.Now))).
 		WithDetails(slices.Concat(why, constraints)...).WithHint("skep service ps --no-trunc " + s.Spec.Name)
 	if slices.ContainsFunc(why, func(r string) bool { return !strings.HasPrefix(r, string(swarm.TaskStatePending)) }) {
-		p.Hint += "; skep service logs " + s.Spec.Name + orRollBack(s)
+		p.Hint += "; skep service logs --since 24h " + s.Spec.Name + orRollBack(s)
 	}
 	return []Problem{p}
 }

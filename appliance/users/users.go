@@ -1,4 +1,4 @@
-// Package users remembers the certificates that a node's admin API has seen, for "who has access?".
+// Package users makes the certificates of a swarm's users, and lists those that a node has made or seen.
 //
 // The list grants nothing: a certificate works whether or not it is there. So each node keeps its
 // own, outside the swarm's state, and a client puts them together.
@@ -14,12 +14,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/containerd/errdefs"
-
 	"skep/admin"
 	"skep/admin/machine"
 	"skep/store/durable"
-	"skep/store/errkind"
 )
 
 const (
@@ -80,22 +77,17 @@ func (l *List) listed() []machine.Certificate {
 	return slices.Clone(l.all)
 }
 
-// Routes returns the routes that show the list, and that add a certificate before its first use.
-func (l *List) Routes() []machine.Route {
+// Routes returns the routes that show the list and make certificates.
+func (l *List) Routes(s Swarm) []machine.Route {
 	return []machine.Route{
 		{Pattern: "GET " + machine.UsersPath, Role: admin.Admin, Handle: func(w http.ResponseWriter, _ *http.Request) error {
 			return machine.Reply(w, l.listed())
 		}},
-		{Pattern: "POST " + machine.UsersPath, Role: admin.Admin, Audited: true, Callers: machine.Clients, Handle: func(_ http.ResponseWriter, r *http.Request) error {
-			c, err := machine.Decode[machine.Certificate](r)
-			if err != nil {
-				return err
-			}
-			if c.User == "" || len(c.User+c.Role) > 256 {
-				return errkind.Errorf(errdefs.ErrInvalidArgument, "want the name of a user")
-			}
-			admin.NameObject(r.Context(), c.User)
-			return l.add(c, time.Now())
+		{Pattern: "POST " + machine.UsersPath, Role: admin.Admin, Audited: true, Callers: machine.Clients, Handle: func(w http.ResponseWriter, r *http.Request) error {
+			return l.issue(w, r, s)
+		}},
+		{Pattern: "POST " + machine.AuthorityPath, Role: admin.Admin, Audited: true, Callers: machine.Clients, Handle: func(w http.ResponseWriter, r *http.Request) error {
+			return showAuthority(w, r, s)
 		}},
 	}
 }

@@ -124,6 +124,7 @@ func (e *Engine) make(ctx context.Context, r *record.Container, lower []string) 
 		}
 	}
 	bindHomes(e.cfg.Volumes, r)
+	yielded := yieldToWriters(e.cfg.Volumes, r)
 	leave, err := visitFiles(ctx, e.cfg.Volumes, r, true)
 	if err != nil {
 		return nil, err
@@ -139,7 +140,7 @@ func (e *Engine) make(ctx context.Context, r *record.Container, lower []string) 
 	if err := e.mounts.FillVolumes(ctx, r, lower); err != nil {
 		return nil, err
 	}
-	return slices.Concat(warnings, mounts.SlaveWarnings(r), r.LogConfig().Warnings), e.store.SaveRecord(r)
+	return slices.Concat(warnings, yielded, mounts.SlaveWarnings(r), r.LogConfig().Warnings), e.store.SaveRecord(r)
 }
 
 // hold reserves a volume for a new container. It checks the options afterwards, when the volume can

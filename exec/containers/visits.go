@@ -80,3 +80,19 @@ func bindHomes(store *volumes.Store, r *record.Container) {
 		}
 	}
 }
+
+// yieldToWriters gives a container of "run --rm" only read access to the volumes that have their one
+// writer, and returns warnings. Such a container is how people look at a volume. Any other may be
+// started when the writer is gone, and is refused at its start until then.
+func yieldToWriters(store *volumes.Store, r *record.Container) (warnings []string) {
+	if !r.Host.AutoRemove {
+		return nil
+	}
+	for i := range r.Mounts {
+		if m := &r.Mounts[i]; !m.Mount.ReadOnly && store.HasOneWriter(m.Volume) {
+			m.Mount.ReadOnly, m.Point.RW, m.Fill = true, false, false
+			warnings = append(warnings, "volume "+m.Volume+" has one writer, a task, so it is mounted read-only: to write, use exec, or scale that service to 0 first")
+		}
+	}
+	return warnings
+}

@@ -180,6 +180,18 @@ func (s *Store) aloneLocked(v *Visit, g Grant) error {
 	return nil
 }
 
+// HasOneWriter reports whether a task writes to a volume that it does not share.
+func (s *Store) HasOneWriter(name string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for v := range s.visits {
+		if v.Runs && v.Writes[name] && !v.grant(name).Shared && v.Task {
+			return true
+		}
+	}
+	return false
+}
+
 func temporary(format string, args ...any) error {
 	return errkind.Errorf(errors.Join(errdefs.ErrUnavailable, taskerr.ErrTemporary), format, args...)
 }

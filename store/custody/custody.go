@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/former"
 	"skep/store/object"
 	"skep/store/sites/dnsjob"
 	"skep/store/volumes"
@@ -37,37 +38,86 @@ func OnlyAdminsUse(s *store.Snapshot, o *object.Secret) bool {
 // Marked reports whether an object with these labels has ever been an admin's.
 func Marked(labels map[string]string) bool { return labels[Label] != "" }
 
-// Shown returns labels without the mark.
+// knownLabel marks a secret whose data somebody below admin has written, or given to a service.
+const knownLabel = Label + ".known"
+
+// Known reports whether an operator may know a secret's data.
+func Known(o *object.Secret) bool { return o.Spec.Labels[knownLabel] != "" }
+
+// WrittenBy returns the labels of a secret that has new data.
+func WrittenBy(labels map[string]string, isAdmin bool) map[string]string {
+	labels = with(labels, knownLabel, "true")
+	if isAdmin {
+		delete(labels, knownLabel)
+	}
+	return labels
+}
+
+// KeptLabels returns the labels of a secret that Skep makes for itself, and [IsKept] recognises them.
+func KeptLabels() map[string]string { return map[string]string{Label: toUse} }
+
+// IsKept reports whether no operator has ever had a hand in a secret, and none can.
+func IsKept(o *object.Secret) bool { return o.Spec.Labels[Label] == toUse && !Known(o) }
+
+// Shown returns labels without the marks.
 func Shown(labels map[string]string) map[string]string {
-	if !Marked(labels) {
+	if labels[Label]+labels[knownLabel] == "" {
 		return labels
 	}
 	labels = maps.Clone(labels)
 	delete(labels, Label)
+	delete(labels, knownLabel)
 	return labels
 }
 
-// Kept returns the labels that a user has given an object, with the mark that it had.
+// Kept returns the labels that a user has given an object, with the marks that it had.
 func Kept(old, given map[string]string) map[string]string {
-	if !Marked(old) {
-		return given
+	for _, label := range []string{Label, knownLabel} {
+		if old[label] != "" {
+			given = with(given, label, old[label])
+		}
 	}
-	return with(given, old[Label])
+	return given
 }
 
-func with(labels map[string]string, mark string) map[string]string {
+func with(labels map[string]string, label, value string) map[string]string {
 	marked := map[string]string{}
 	maps.Copy(marked, labels)
-	marked[Label] = mark
+	marked[label] = value
 	return marked
 }
 
-// MarkTarget marks the secret of a name, if there is one, as a backup target.
-func MarkTarget(tx *store.Tx, name string) {
-	if o := volumes.SecretNamed(tx.Base(), name); o != nil && o.Spec.Labels[Label] != toUse {
+func mark(tx *store.Tx, o *object.Secret, label, value string) {
+	if o.Spec.Labels[label] != value {
 		o = object.Copy(o)
-		o.Spec.Labels = with(o.Spec.Labels, toUse)
+		o.Spec.Labels = with(o.Spec.Labels, label, value)
 		tx.Update(o)
+	}
+}
+
+// MarkTarget marks the secret of a name, if there is one, as a backup target. Its former versions may
+// have the same password.
+func MarkTarget(tx *store.Tx, name string) {
+	target := volumes.SecretNamed(tx.Base(), name)
+	if target == nil || target.Spec.Labels[Label] == toUse {
+		return
+	}
+	for o := range tx.Base().Secrets.All() {
+		if o.ID == target.ID || former.Of(o.Spec.Annotations) == name {
+			mark(tx, o, Label, toUse)
+		}
+	}
+}
+
+// MarkKnown marks the secrets of a container whose program an operator has chosen. c may be nil.
+func MarkKnown(tx *store.Tx, c *swarm.ContainerSpec) {
+	if c == nil {
+		return
+	}
+	for _, ref := range c.Secrets {
+		if o, ok := tx.Base().Secrets.Get(ref.SecretID); ok {
+			mark(tx, o, knownLabel, "true")
+		}
 	}
 }
 
@@ -78,15 +128,13 @@ func MarkMounted(tx *store.Tx, c *swarm.ContainerSpec) {
 	}
 	for _, ref := range c.Secrets {
 		if o, ok := tx.Base().Secrets.Get(ref.SecretID); ok && !Marked(o.Spec.Labels) {
-			o = object.Copy(o)
-			o.Spec.Labels = with(o.Spec.Labels, toChange)
-			tx.Update(o)
+			mark(tx, o, Label, toChange)
 		}
 	}
 	for _, ref := range c.Configs {
 		if o, ok := tx.Base().Configs.Get(ref.ConfigID); ok && !Marked(o.Spec.Labels) {
 			o = object.Copy(o)
-			o.Spec.Labels = with(o.Spec.Labels, toChange)
+			o.Spec.Labels = with(o.Spec.Labels, Label, toChange)
 			tx.Update(o)
 		}
 	}

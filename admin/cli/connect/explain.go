@@ -97,7 +97,7 @@ func (f failure) hint() string {
 	case down && len(f.others) > 0:
 		return fmt.Sprintf("The context's other managers are %s. For one of them: %s COMMAND", strings.Join(f.others, ", "), f.skep(f.others[0]))
 	case down && f.context != "" && strings.HasPrefix(f.host, "tcp://"):
-		return "The node is down, a firewall is in between, or its node file has no admin section. As root on a manager, this adds one and writes a context: skep credentials add USER"
+		return "The node is down, a firewall is in between, or its node file has no admin section. As root on a manager, this adds one to each node, and writes a context: skep credentials add USER"
 	}
 	return ""
 }

@@ -3,12 +3,10 @@ package folders
 import (
 	"bytes"
 	"compress/gzip"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 
 	"skep/exec/filetree"
@@ -25,8 +23,6 @@ type part struct {
 	name string
 	data []byte
 }
-
-var partName = regexp.MustCompile(`_files-[0-9a-f]{16}$`)
 
 // readDisk packs the files that travel, and measures those that volumes are to get.
 func (p *Plan) readDisk() (err error) {
@@ -105,10 +101,8 @@ func (p *Plan) pack(a archive) (parts []part, _ error) {
 	if err := errors.Join(a.write(w), w.Close()); err != nil {
 		return nil, err
 	}
-	const longestStack = 40 // the name of a secret has 64 characters
 	for data := range slices.Chunk(packed.Bytes(), filetree.PartSize) {
-		sum := sha256.Sum256(append([]byte(p.Name+"\n"), data...))
-		parts = append(parts, part{fmt.Sprintf("%.*s_files-%.8x", longestStack, p.Name, sum), data})
+		parts = append(parts, part{filetree.PartName(p.Name, data), data})
 	}
 	return parts, nil
 }

@@ -131,6 +131,6 @@ func changeEach[T types.SecretConfig | types.ConfigObjConfig](kind string, all m
 
 func warn(docker command.Cli, warnings ...string) {
 	for _, text := range warnings {
-		fmt.Fprintln(docker.Err(), "Warning:", api.Printable(text))
+		fmt.Fprintln(docker.Err(), "Warning:", api.Printable(strings.ReplaceAll(strings.TrimSpace(text), "\n", " ")))
 	}
 }

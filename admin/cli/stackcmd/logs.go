@@ -4,9 +4,11 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -86,14 +88,21 @@ type logLine struct {
 
 // readLogs shows the lines of services: as they come if it follows, and else ordered by time.
 func readLogs(ctx context.Context, c client.APIClient, services []swarm.Service, o client.ServiceLogsOptions, show func(logLine) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	readers, ctx := errgroup.WithContext(ctx)
 	var logs []chan logLine
 	for _, s := range services {
+		body, err := openLog(ctx, c, s, o)
+		if err != nil {
+			return fmt.Errorf("%s: %w", s.Spec.Name, err)
+		}
+		defer func() { _ = body.Close() }()
 		lines := make(chan logLine, 64)
 		logs = append(logs, lines)
 		readers.Go(func() error {
 			defer close(lines)
-			return readLog(ctx, c, s, o, lines)
+			return readLog(ctx, body, s, lines)
 		})
 	}
 	if !o.Follow {
@@ -139,13 +148,38 @@ func showInOrder(logs []chan logLine, show func(logLine) error) error {
 	return nil
 }
 
-func readLog(ctx context.Context, c client.APIClient, s swarm.Service, o client.ServiceLogsOptions, to chan<- logLine) error {
+// openLog returns the log of a service. One that has an end is read whole, into a file: a node sends
+// only so many logs at a time, and they stay open while their lines wait for those of other services.
+func openLog(ctx context.Context, c client.APIClient, s swarm.Service, o client.ServiceLogsOptions) (io.ReadCloser, error) {
 	body, err := c.ServiceLogs(ctx, s.ID, o)
-	if err != nil {
-		return fmt.Errorf("%s: %w", s.Spec.Name, err)
+	if err != nil || o.Follow {
+		return body, err
 	}
 	defer func() { _ = body.Close() }()
-	var from io.Reader = body
+	f, err := os.CreateTemp("", "skep-log-")
+	if err != nil {
+		return nil, err
+	}
+	_ = os.Remove(f.Name()) // Windows can only once it is closed
+	if _, err = io.Copy(f, body); err == nil {
+		_, err = f.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		return nil, errors.Join(err, spool{f}.Close())
+	}
+	return spool{f}, nil
+}
+
+// spool is a file that goes when it is closed.
+type spool struct{ *os.File }
+
+func (s spool) Close() error {
+	defer func() { _ = os.Remove(s.Name()) }()
+	return s.File.Close()
+}
+
+func readLog(ctx context.Context, body io.Reader, s swarm.Service, to chan<- logLine) error {
+	from := body
 	if spec := s.Spec.TaskTemplate.ContainerSpec; spec == nil || !spec.TTY { // the stream has frames
 		r, w := io.Pipe()
 		defer func() { _ = r.Close() }()

@@ -46,7 +46,7 @@ func keep(ctx context.Context, docker command.Cli, name string, o composefile.Op
 	} else {
 		text := string(plaintext.Normalize(files[0].Text))
 		set, _ := composefile.Variables(o) // a .env that cannot be read has set none
-		err = api.Post(ctx, docker.Client(), route(name, "file"), stack.File{Compose: text, Missing: usedVariables(text, set)}, &reply)
+		err = api.Post(ctx, docker.Client(), route(name, "file"), stack.File{Compose: text, Missing: usedVariables(text, set, o.Profiles)}, &reply)
 	}
 	switch {
 	case errors.Is(err, api.ErrNoRoute):
@@ -59,15 +59,20 @@ func keep(ctx context.Context, docker command.Cli, name string, o composefile.Op
 	return unfit
 }
 
-// variableUse matches an escaped dollar, or the name of a variable.
-var variableUse = regexp.MustCompile(`\$\$|\$\{?(\w+)`)
+// variableUse matches an escaped dollar, $NAME, or a name that stands alone and so takes its value
+// from the environment.
+var variableUse = regexp.MustCompile(`(?m)\$\$|\$\{?(\w+)|\b(\w+)["']?:?[ \t]*(?:$|[,\]}#])`)
 
 // usedVariables returns the names of the set variables that a file has. Their values stay on this
 // computer: some are only for a build.
-func usedVariables(text string, set map[string]string) (names []string) {
+func usedVariables(text string, set map[string]string, profiles []string) (names []string) {
+	const ofProfiles = "COMPOSE_PROFILES"
+	if len(profiles) > 0 || set[ofProfiles] != "" {
+		names = append(names, ofProfiles)
+	}
 	for _, use := range variableUse.FindAllStringSubmatch(text, -1) {
-		if set[use[1]] != "" && !slices.Contains(names, use[1]) {
-			names = append(names, use[1])
+		if name := use[1] + use[2]; set[name] != "" && !slices.Contains(names, name) {
+			names = append(names, name)
 		}
 	}
 	return names

@@ -160,7 +160,7 @@ func (w *watcher) report(ctx context.Context, all []outcome, quiet bool) error {
 		if lines := w.logOf(ctx, o); lines != "" {
 			fmt.Fprintf(w.out.Err(), "\nThe last lines of %s:\n", o.service.Spec.Name)
 			for line := range strings.SplitSeq(lines, "\n") {
-				fmt.Fprintln(w.out.Err(), "  "+api.Printable(strings.TrimSuffix(line, "\r")))
+				fmt.Fprintln(w.out.Err(), "  "+api.Printable(strings.ReplaceAll(strings.TrimSuffix(line, "\r"), "\t", "    ")))
 			}
 		}
 	}

@@ -77,10 +77,17 @@ type row struct {
 	Running, Measured int
 	CPUPercent        float64
 	MemoryBytes       uint64
-	// LimitPercent is the highest share of its memory limit that a task uses.
+	// LimitPercent is the highest share of a limit that a task uses, and Limit is "CPU" or "memory".
+	Limit          string
 	LimitPercent   float64
 	Busiest        string
 	BusiestPercent float64
+}
+
+func (r *row) nears(limit string, percent float64) {
+	if percent > r.LimitPercent {
+		r.Limit, r.LimitPercent = limit, percent
+	}
 }
 
 // rowsOf returns a row for each service, the busiest first.
@@ -104,7 +111,10 @@ func rowsOf(before, now reading) []row {
 		r.CPUPercent += cpu
 		r.MemoryBytes += is.MemoryBytes
 		if is.MemoryLimit > 0 {
-			r.LimitPercent = max(r.LimitPercent, 100*float64(is.MemoryBytes)/float64(is.MemoryLimit))
+			r.nears("memory", 100*float64(is.MemoryBytes)/float64(is.MemoryLimit))
+		}
+		if asked := t.Spec.Resources; asked != nil && asked.Limits != nil && asked.Limits.NanoCPUs > 0 {
+			r.nears("CPU", cpu/(float64(asked.Limits.NanoCPUs)/1e9))
 		}
 		if r.Busiest == "" || cpu > r.BusiestPercent {
 			r.Busiest, r.BusiestPercent = taskName(r.Service, t.Slot)+"@"+now.hosts[t.NodeID], cpu

@@ -19,8 +19,9 @@ func TestRows_AddUpTheTasksOfAllNodes(t *testing.T) {
 	for i, id := range []string{"a", "b", "new", "silent"} {
 		now.tasks = append(now.tasks, swarm.Task{ID: id, NodeID: id, ServiceID: "web", Slot: i + 1, Status: swarm.TaskStatus{State: swarm.TaskStateRunning}})
 	}
+	now.tasks[0].Spec.Resources = &swarm.ResourceRequirements{Limits: &swarm.Limit{NanoCPUs: 5e8}}
 	before := reading{usages: machine.Usages{"a": {At: 1000, CPUSeconds: 1}, "b": {At: 7000, CPUSeconds: 1}, "silent": {At: 1}}}
-	want := []row{{Service: "web", Running: 4, Measured: 2, CPUPercent: 150, MemoryBytes: 40, LimitPercent: 75, Busiest: "web.2@n-b", BusiestPercent: 100}, {Service: "idle"}}
+	want := []row{{Service: "web", Running: 4, Measured: 2, CPUPercent: 150, MemoryBytes: 40, Limit: "CPU", LimitPercent: 100, Busiest: "web.2@n-b", BusiestPercent: 100}, {Service: "idle"}}
 	if got := rowsOf(before, now); !slices.Equal(got, want) {
 		t.Errorf("got %+v", got)
 	}

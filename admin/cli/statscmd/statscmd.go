@@ -100,7 +100,7 @@ func printRows(out io.Writer, rows []row, asJSON bool) error {
 			busiest = fmt.Sprintf("%s (%.1f%%)", api.Printable(r.Busiest), r.BusiestPercent)
 		}
 		if r.LimitPercent > 0 {
-			limit = fmt.Sprintf("%.0f%% of memory", r.LimitPercent)
+			limit = fmt.Sprintf("%.0f%% of %s", r.LimitPercent, r.Limit)
 		}
 		_, _ = fmt.Fprintf(w, "%s\t%d/%d\t%s\t%s\t%s\t%s\n", r.Service, r.Measured, r.Running, cpu, memory, limit, busiest)
 	}

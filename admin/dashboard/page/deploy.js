@@ -3,7 +3,7 @@
 import { may } from './actions.js';
 import { call } from './api.js';
 import { h, View } from './dom.js';
-import { count, quote, skep } from './format.js';
+import { count, distinct, quote, skep } from './format.js';
 import { logins } from './logins.js';
 import { command, empty, failure, field, heading } from './parts.js';
 import { carryOut, isChange, stepList } from './plan.js';
@@ -18,7 +18,7 @@ const assignment = /^\s*(?:export )?([A-Za-z_]\w*)=(["']?)(.*)\2$/;
 
 export default function deploy(name = '') {
   if (!may('operator')) return empty('Operators and admins may deploy stacks.');
-  if (!drafts.has(name)) drafts.set(name, { name, compose: '', kept: '', variables: '', prune: false, files: {} });
+  if (!drafts.has(name)) drafts.set(name, { name, compose: '', kept: '', variables: '', keptVariables: '', prune: false, files: {} });
   return [heading('Deploy a stack'), h('skep-deploy.columns', { '.draft': drafts.get(name), '.stack': name })];
 }
 
@@ -38,6 +38,9 @@ function parseVariables(text) {
   };
 }
 
+const withoutDefault = (text) => distinct([...text.matchAll(/\$\$|\$(\w+)|\$\{(\w+)\}/g)].map((use) => use[1] ?? use[2]));
+const variablesText = (variables = {}) => Object.entries(variables).map(([name, value]) => `${name}=${/^["'\s]|\s$/.test(value) ? `"${value}"` : value}`).join('\n');
+
 customElements.define('skep-deploy', class extends View {
   paths = [];
 
@@ -46,14 +49,13 @@ customElements.define('skep-deploy', class extends View {
     const file = await call('GET', filePath(this.stack || '-')).catch(() => null);
     if (!file || (!this.stack && !file.NotKept)) return;
     this.set({ file });
-    const untouched = this.draft.compose === this.draft.kept && !this.busy;
-    if (file.Compose && untouched && file.Compose !== this.draft.compose) this.showKept();
+    const untouched = this.draft.compose === this.draft.kept && this.draft.variables === this.draft.keptVariables && !this.busy;
+    if (file.Compose && untouched) this.showKept();
   }
 
   showKept() {
-    const { Compose, Variables = {} } = this.file;
-    const variables = Object.entries(Variables).map(([name, value]) => `${name}=${/^["'\s]|\s$/.test(value) ? `"${value}"` : value}`).join('\n');
-    this.edit({ compose: Compose, kept: Compose, variables: variables || this.draft.variables });
+    const variables = variablesText(this.file.Variables) || this.draft.variables;
+    this.edit({ compose: this.file.Compose, kept: this.file.Compose, variables, keptVariables: variables });
   }
 
   // missing returns the variables that the stack was deployed with, and that the form lacks. Without them
@@ -61,8 +63,11 @@ customElements.define('skep-deploy', class extends View {
   missing() {
     const { name, compose, variables } = this.draft;
     const given = Object.fromEntries(parseVariables(variables).pairs);
-    const isUsed = (variable) => [...compose.matchAll(/\$\{?(\w+)/g)].some((use) => use[1] === variable);
-    return name === this.stack ? (this.file?.Missing ?? []).filter((variable) => !Object.hasOwn(given, variable) && isUsed(variable)) : [];
+    if (name !== this.stack || !this.file) return [];
+    const words = new Set([...compose.match(/\w+/g) ?? [], 'COMPOSE_PROFILES']);
+    // A swarm of a lower format level keeps the file without a word of its variables.
+    const { Compose, Variables, Missing = Variables ? [] : withoutDefault(Compose) } = this.file;
+    return Missing.filter((variable) => !Object.hasOwn(given, variable) && words.has(variable));
   }
 
   // An edit discards the plan, so that only what was previewed is deployed.
@@ -101,7 +106,7 @@ customElements.define('skep-deploy', class extends View {
     const { NotKept, VariablesNotKept } = await call('POST', filePath(name), kept).catch((error) => ({
       NotKept: error.message === 'page not found' ? 'this node runs an older version' : error.message,
     }));
-    if (!NotKept) this.draft.kept = compose;
+    if (!NotKept) Object.assign(this.draft, { kept: compose, keptVariables: variables });
     for (const [key, draft] of drafts) if (draft === this.draft) drafts.delete(key);
     drafts.set(name, this.draft);
     // The view of the stack says so itself if the swarm keeps no files.
@@ -114,7 +119,7 @@ customElements.define('skep-deploy', class extends View {
   isNews() {
     const { file, draft } = this;
     if (file?.NotKept) return false;
-    return draft.name !== this.stack || Boolean(file && (file.Compose !== draft.compose || file.Since || file.Missing));
+    return draft.name !== this.stack || Boolean(file && (file.Compose !== draft.compose || file.Since || draft.variables !== draft.keptVariables));
   }
 
   picker(label, form, use) {

@@ -42,7 +42,7 @@ export default function volumes() {
   /** @type {Record<string, (v: Volume) => unknown>} */
   const columns = {
     Volume: (v) => v.Name,
-    State: (v) => [badge(v.State, tones[v.State] ?? 'warn'), v.Move && h('small', ` to ${v.Move.To}, ${bytes(v.Move.Done)} of ${bytes(v.Move.Total)}`), (v.Error || v.MoveError) && h('.reason', v.Error || v.MoveError)],
+    State: (v) => [badge(v.State, tones[v.State] ?? 'warn'), v.Move && v.Move.Total > 0 && h('small', ` ${bytes(v.Move.Done)} of ${bytes(v.Move.Total)}`), (v.Error || v.MoveError) && h('.reason', v.Error || v.MoveError)],
     Home: (v) => nodeLink(v.HomeID),
     Size: (v) => bytes(Math.max(0, v.Size)),
     'Used by': (v) => list(v.Users.map((name) => user(name, services))) || h('small', 'no service'),

@@ -3,8 +3,10 @@ package hostaccess
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/containerd/errdefs"
+	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
@@ -39,6 +41,58 @@ func MarkMounted(tx *store.Tx, specs ...swarm.ServiceSpec) {
 	}
 }
 
+// Marks returns the function that marks the secrets and configs of a spec whose work the caller has
+// chosen. It may ask the nodes for their volumes, so call it before the transaction.
+func (gd *Guard) Marks(ctx context.Context, s *store.Snapshot, spec swarm.ServiceSpec) func(*store.Tx) {
+	c := spec.TaskTemplate.ContainerSpec
+	switch {
+	case c == nil || len(c.Secrets)+len(c.Configs) == 0:
+		return func(*store.Tx) {}
+	case admin.Caller(ctx).Role < admin.Admin:
+		return func(tx *store.Tx) { custody.MarkKnown(tx, c) }
+	}
+	// A node that does not answer must not stop an admin, nor take an ordinary config from the operators.
+	what, _ := rights.Service(spec, gd.SwarmObjects(ctx, s))
+	return func(tx *store.Tx) {
+		if what != "" {
+			custody.MarkMounted(tx, c)
+		}
+	}
+}
+
+// IsAdminsStack reports whether a service of a stack has access to the host.
+func IsAdminsStack(s *store.Snapshot, name string) bool {
+	for o := range s.Services.All() {
+		if o.Spec.Labels[volumes.StackLabel] == name && reachesHost(s, o.Spec) {
+			return true
+		}
+	}
+	return false
+}
+
+// DisownImage removes the label by which a stack's service names its file's image, if a caller below
+// admin gives it another. Docker's client keeps the running image while that label fits the file, also
+// when the file is an admin's and brings a mount of the host.
+func DisownImage(ctx context.Context, spec *swarm.ServiceSpec) {
+	const label = "com.docker.stack.image"
+	c := spec.TaskTemplate.ContainerSpec
+	if c != nil && spec.Labels[label] != "" && admin.Caller(ctx).Role < admin.Admin && !isImageOf(spec.Labels[label], c.Image) {
+		delete(spec.Labels, label)
+	}
+}
+
+// isImageOf reports whether an image is what a name has become, perhaps by being pinned to a digest.
+func isImageOf(name, image string) bool {
+	normal := func(ref string) string {
+		if named, err := reference.ParseNormalizedNamed(ref); err == nil {
+			return reference.TagNameOnly(named).String()
+		}
+		return ref
+	}
+	unpinned, _, _ := strings.Cut(image, "@")
+	return normal(name) == normal(image) || normal(name) == normal(unpinned)
+}
+
 // AllowChange refuses callers below admin to replace or remove a secret or config that is an admin's.
 // The admin's next deployment would give whatever has its name access to the host.
 func AllowChange(ctx context.Context, s *store.Snapshot, kind, id string, a swarm.Annotations) error {
@@ -52,7 +106,7 @@ func AllowChange(ctx context.Context, s *store.Snapshot, kind, id string, a swar
 		return nil
 	}
 	return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: %s %s is or was a backup target, or in a service with access to the host, "+
-		"so replacing or removing it is for %s", kind, a.Name, admin.Admin)
+		"so changing or removing it is for %s. You can use another name", kind, a.Name, admin.Admin)
 }
 
 // CheckNewTarget refuses a secret as a backup target if a service mounts it that an operator may have
@@ -62,6 +116,11 @@ func CheckNewTarget(s *store.Snapshot, name, stack string) error {
 	if secret == nil || custody.OnlyAdminsUse(s, secret) {
 		return nil
 	}
+	if custody.Known(secret) {
+		return httpapi.Invalid("an operator has written secret %s or given it to a service, and the password of a backup target opens the swarm's keys: "+
+			"use a new secret with another password", name)
+	}
+	// An earlier version has left no marks.
 	for _, svc := range custody.UsesIn(s).Services(secret.ID, custody.Mount) {
 		if sameStack := stack != "" && svc.Spec.Labels[volumes.StackLabel] == stack; !sameStack && !reachesHost(s, svc.Spec) {
 			return httpapi.Invalid("service %s has read secret %s, and the password of a backup target opens the swarm's keys: use a new secret with another password. "+

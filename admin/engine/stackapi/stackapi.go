@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/admin"
+	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/stack"
@@ -69,6 +70,12 @@ func (a *API) keep(w http.ResponseWriter, r *http.Request) error {
 			return nil
 		}
 		caller := admin.Caller(r.Context())
+		old, hasFile := s.Stacks.Get(name)
+		hasAdminsValues := hasFile && old.Variables != nil && old.Variables.AdminOnly
+		if caller.Role < admin.Admin && (hasAdminsValues || hostaccess.IsAdminsStack(s, name)) {
+			reply.NotKept = "the stack has access to the host or an admin's variables, so only admins replace its file"
+			return nil
+		}
 		o := &object.Stack{ID: name, Compose: sent.Compose, By: caller.Name, Services: digests(s, name)}
 		reply.VariablesNotKept = keepVariables(s, o, sent, caller.Role)
 		return put(tx, o)

@@ -2,6 +2,8 @@ package swarmapi
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"iter"
 	"net/http"
 	"slices"
@@ -87,26 +89,25 @@ func (e *endedTasks) find(id string) (t endedTask, ok bool) {
 }
 
 // keptOf asks all nodes for the ended tasks of a service that ran in the query's time, and returns
-// them in the order of their starts. A node that is down or too old has none.
-func (a *API) keptOf(ctx context.Context, s *store.Snapshot, o *object.Service, q logline.Query) (all []endedTask) {
+// them in the order of their starts. missed has a warning for each node that may have more.
+func (a *API) keptOf(ctx context.Context, s *store.Snapshot, o *object.Service, q logline.Query) (all []endedTask, missed []httpapi.LogEntry) {
 	ctx, cancel := context.WithTimeout(ctx, remote.ConnectTimeout)
 	defer cancel()
 	self, c := a.Swarm.Info(ctx).NodeID, o.Spec.TaskTemplate.ContainerSpec
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for n := range s.Nodes.All() {
-		if n.ID != self && n.Status.State != swarm.NodeStateReady {
-			continue
-		}
 		asking.Go(func() {
-			var tasks []logline.Task
-			if n.ID == self {
-				tasks = a.keptHere(o.ID)
-			} else {
-				tasks, _ = remote.Get[[]logline.Task](ctx, a.Nodes, n.ID, "/skep/kept-logs/"+o.ID, maxKeptReply)
-			}
+			tasks, err := a.keptOn(ctx, n, n.ID == self, o.ID)
 			mu.Lock()
 			defer mu.Unlock()
+			if err != nil {
+				// Each line needs a task.
+				none := endedTask{Task: logline.Task{ID: "on-" + n.ID, Service: o.ID}, node: n.ID}
+				a.ended.add(none)
+				err = fmt.Errorf("node %s may have logs of ended tasks: %w", n.Description.Hostname, err)
+				missed = append(missed, httpapi.LogEntry{Line: logline.Warning(q.Since, err), Details: detailsOf(none.object())})
+			}
 			for _, t := range tasks {
 				_, inStore := s.Tasks.Get(t.ID) // then it is read with the others
 				inTime := !t.Ended.Before(q.Since) && (q.Until.IsZero() || !t.Started.After(q.Until))
@@ -118,7 +119,23 @@ func (a *API) keptOf(ctx context.Context, s *store.Snapshot, o *object.Service, 
 	}
 	asking.Wait()
 	slices.SortFunc(all, func(x, y endedTask) int { return x.Started.Compare(y.Started) })
-	return all
+	return all, missed
+}
+
+func (a *API) keptOn(ctx context.Context, n *object.Node, isSelf bool, service string) ([]logline.Task, error) {
+	switch {
+	case isSelf:
+		return a.keptHere(service), nil
+	case n.Status.State != swarm.NodeStateReady:
+		return nil, errors.New("it is down")
+	case !a.Nodes.CanConnect():
+		return nil, nil
+	}
+	tasks, err := remote.Get[[]logline.Task](ctx, a.Nodes, n.ID, "/skep/kept-logs/"+service, maxKeptReply)
+	if err != nil && err.Error() == "page not found" { // its version keeps none
+		return nil, nil
+	}
+	return tasks, err
 }
 
 // keptLogs returns the lines of a service's ended tasks, ordered by time. Only a query with a
@@ -129,7 +146,16 @@ func (a *API) keptLogs(ctx context.Context, s *store.Snapshot, o *object.Service
 			return
 		}
 		q.Follow = false
-		waiting := a.keptOf(ctx, s, o, q)
+		// In a crash loop, the tasks of the store are gone before the client asks for them.
+		for t := range s.Tasks.By(store.ByService, o.ID) {
+			a.ended.add(endedTask{Task: logline.Task{ID: t.ID, Service: o.ID, Slot: t.Slot, Started: t.CreatedAt}, node: t.NodeID, tty: swarmstate.HasTTY(s, t)})
+		}
+		waiting, missed := a.keptOf(ctx, s, o, q)
+		for _, warning := range missed {
+			if !yield(warning) {
+				return
+			}
+		}
 		var open logSources
 		defer func() { open.stop() }()
 		isDue := func(started time.Time) bool {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"maps"
 	"net/http"
 	"reflect"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
+	"skep/exec/filetree"
 	"skep/store"
 	"skep/store/custody"
 	"skep/store/former"
@@ -118,7 +120,10 @@ func (p payloads[O, Spec]) add(w http.ResponseWriter, r *http.Request) error {
 	if err = former.CheckLabels(nil, common.Labels); err != nil {
 		return httpapi.Invalid("%v", err)
 	}
-	common.Labels = httpapi.OrEmpty(common.Labels)
+	if filetree.IsPartName(common.Name) && p.kind == "secret" && common.Name != filetree.PartName(common.Labels[former.LabelStack], common.data) {
+		return httpapi.Invalid("secret %s: such names are for the files of stacks, and follow from their data", common.Name)
+	}
+	common.Labels = p.writtenBy(r.Context(), httpapi.OrEmpty(common.Labels))
 	id := ident.NewID()
 	o := p.create(id, spec)
 	err = p.api.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
@@ -180,15 +185,26 @@ func (p payloads[O, Spec]) update(_ http.ResponseWriter, r *http.Request) error 
 		}
 		if !p.onlyRelabels(r.Context(), s, old, now) {
 			if err = cmp.Or(p.checkDeployed(s, old, spec), p.allowChange(r.Context(), s, old), checkTemplating(r, now.templating)); err == nil {
-				p.rotate(tx, old, spec)
+				p.rotate(r.Context(), tx, old, spec)
 			}
 			return err
 		}
 		o := swarmstate.Clone(old)
 		p.common(p.spec(o)).Labels = custody.Kept(p.common(p.spec(old)).Labels, httpapi.OrEmpty(now.Labels))
 		tx.Update(p.stored(s, o))
-		return nil
+		if maps.Equal(p.common(p.spec(o)).Labels, p.common(p.spec(old)).Labels) {
+			return nil
+		}
+		return p.allowChange(r.Context(), s, old) // with another stack's label, that stack's removal would take it along
 	})
+}
+
+// writtenBy returns the labels of an object that the caller gives its data. Anybody can read a config.
+func (p payloads[O, Spec]) writtenBy(ctx context.Context, labels map[string]string) map[string]string {
+	if p.kind != "secret" {
+		return labels
+	}
+	return custody.WrittenBy(labels, admin.Caller(ctx).Role >= admin.Admin)
 }
 
 func (p payloads[O, Spec]) allowChange(ctx context.Context, s *store.Snapshot, o O) error {

@@ -3,6 +3,7 @@ package swarmapi
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"net/http"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"skep/admin"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
+	"skep/exec/filetree"
 	"skep/store"
 	"skep/store/custody"
 	"skep/store/former"
@@ -41,7 +43,7 @@ func (p payloads[O, Spec]) checkSuccessor(s *store.Snapshot, old O, spec Spec, d
 	now := p.common(&spec)
 	_, stored := p.table(s).Get(old.Key())
 	switch {
-	case !stored || former.Of(*now.Annotations) != "":
+	case !stored || former.Of(*now.Annotations) != "" || filetree.IsPartName(now.Name):
 		return httpapi.Invalid("%s: %s %s is kept by Skep", onlyLabelsText, p.kind, now.Name)
 	case !former.Rotates(now.Labels):
 		return httpapi.Invalid("%s: %s %s has the label %s=false", onlyLabelsText, p.kind, now.Name, former.LabelRotate)
@@ -75,13 +77,13 @@ func checkNewSecret(s *store.Snapshot, spec swarm.SecretSpec) error {
 }
 
 // rotate makes old a former version, and gives its name to a new object, whose ID it returns.
-func (p payloads[O, Spec]) rotate(tx *store.Tx, old O, spec Spec) string {
+func (p payloads[O, Spec]) rotate(ctx context.Context, tx *store.Tx, old O, spec Spec) string {
 	renamed := swarmstate.Clone(old)
 	names := p.common(p.spec(renamed)).Annotations
 	*names = former.Rename(*names, old.Metadata().Version.Index)
 	tx.Update(renamed)
 	id, labels := ident.NewID(), &p.common(&spec).Labels
-	*labels = custody.Kept(names.Labels, *labels)
+	*labels = p.writtenBy(ctx, custody.Kept(names.Labels, *labels))
 	tx.Create(p.create(id, spec))
 	return id
 }
@@ -105,7 +107,7 @@ func (p payloads[O, Spec]) replace(w http.ResponseWriter, r *http.Request) error
 			return refused
 		}
 		if id = old.Key(); !bytes.Equal(p.common(p.spec(old)).data, req.Data) {
-			id = p.rotate(tx, old, spec)
+			id = p.rotate(r.Context(), tx, old, spec)
 		}
 		return nil
 	})

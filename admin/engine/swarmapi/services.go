@@ -178,6 +178,8 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 	// This may change the image in spec, by pinning its tag to a digest.
 	warnings := append(a.pinner(nil, &spec, auth).settle(r), homes.Warnings(s, spec)...)
 	var o *object.Service
+	mark := a.Guard.Marks(r.Context(), s, spec)
+	hostaccess.DisownImage(r.Context(), &spec)
 	err = a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		// Fail if a network, secret or config of the spec is removed before the commit.
 		if conflict := refer(s, tx, "", spec); conflict != nil {
@@ -185,7 +187,7 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 		}
 		o = store.CreateService(tx, spec, auth)
 		grantOptions(tx, nil, o)
-		hostaccess.MarkMounted(tx, spec)
+		mark(tx)
 		cron.Created(o, time.Now())
 		startorder.Created(o)
 		store.RestrictService(tx, o, hostaccess.Restricts(r.Context(), spec))
@@ -287,11 +289,14 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 	}
 	// Only admins may give a service access to the host. The check is skipped if the tasks
 	// run the same as before, so that the operator role can still scale such a service.
+	mark := func(*store.Tx) {}
 	if changesWork(s, old, spec) {
 		if err := a.Guard.AllowService(r.Context(), s, labelcheck.Effective(spec, labelcheck.Applies(old, spec))); err != nil {
 			return nil, err
 		}
+		mark = a.Guard.Marks(r.Context(), s, spec)
 	}
+	hostaccess.DisownImage(r.Context(), &spec)
 	if !a.versions.current(old, version) {
 		return nil, store.ErrSequence
 	}
@@ -317,7 +322,8 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 		}
 		o := store.UpdateService(tx, old, spec, auth)
 		grantOptions(tx, old, o)
-		hostaccess.MarkMounted(tx, old.Spec, spec)
+		mark(tx)
+		hostaccess.MarkMounted(tx, old.Spec)
 		startorder.Changed(old, o, deploys(old, spec))
 		cron.Changed(old, o, spec.TaskTemplate.ForceUpdate > old.Spec.TaskTemplate.ForceUpdate, time.Now())
 		if changesWork(s, old, spec) {

@@ -132,7 +132,7 @@ func completeContainer(c *swarm.ContainerSpec) error {
 	}
 	for _, m := range c.Mounts {
 		if m.Type == "bind" && !path.IsAbs(m.Source) {
-			return fmt.Errorf("volume %q is a relative path: give its absolute path on the nodes", m.Source)
+			return fmt.Errorf("volume %q is a relative path: give its absolute path on the nodes, or run skep stack deploy in the project's folder, which brings it along", m.Source)
 		}
 	}
 	return nil
