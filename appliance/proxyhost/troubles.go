@@ -18,7 +18,7 @@ func troubles(t proxy.Troubles) (all []problems.Problem) {
 		all = append(all, problems.New(problems.RouteFailing, r.Service, r.Site, r.Cause).
 			WithPart(r.Name).
 			WithDetails(fmt.Sprintf("%d of its last %d requests there have failed", r.Failed, r.All)).
-			WithHint(fmt.Sprintf("skep http logs --status %s %s  # shows the task and the cause of each", status, r.Service)))
+			WithHint(fmt.Sprintf("skep http logs --wide --status %s %s  # shows the task and the cause of each", status, r.Service)))
 	}
 	for _, r := range t.Refusals {
 		kind, why, advice := explain(r)

@@ -22,17 +22,17 @@ func (r *rig) checkOptions() {
 	for range 10 {
 		r.get(w1.Addr, "https://private.lan/broken")
 	}
-	r.manager.AwaitNamed(r.tb, `(?s)node w1: service private: most requests for private.lan fail: the TLS handshake.*skep http logs --status 5xx private`)
+	r.manager.AwaitNamed(r.tb, `(?s)node w1: service private: most requests for private.lan fail: the TLS handshake.*skep http logs --wide --status 5xx private`)
 	r.docker(update + "--label-rm skep.http.protocol")
 	r.awaitPage(w1.Addr, "https://private.lan/", "200 name=private .* proto=labelled")
-	r.expect(`https://private.lan .* forward-auth .* [\d.]+ms, [\d.]+ms`, r.skep("http ls"))
+	r.expect(`https://private.lan .* forward-auth .* [\d.]+ms, [\d.]+ms`, r.skep("http ls --wide"))
 
 	// These push the failures out of the proxy's memory.
 	c := r.client(w1.Addr, false)
 	for i := range 2000 {
 		ask(c, http.MethodGet, fmt.Sprint("http://unknown.test/", i))
 	}
-	failures := r.skep("http logs --since 1h --status 5xx private")
+	failures := r.skep("http logs --wide --since 1h --status 5xx private")
 	r.expect(`private.lan/broken 502 \d+ \S+ms private task=\w{12} cause="the TLS handshake with the task failed"`, failures)
 	r.expect("^10 0$", fmt.Sprint(strings.Count(failures, "/broken"), strings.Count(failures, " 200 ")))
 	r.expect(`^\s*$`, r.skep("http logs --slow 1h"))

@@ -142,7 +142,7 @@ func (r *rig) checkIsolation() {
 func (r *rig) checkReports() {
 	r.expect(`https://shop.example.test +shop_web:8080 +2 +[1-9]\d* +0 +open +auto, valid until`, r.skep("http ls"))
 	r.expect(`https://shop.example.test/admin +shop_admin:8080 +1 .* password `, r.skep("http ls"))
-	r.expect(fmt.Sprintf(`Z w1 %s GET shop.example.test/admin/users 401 \d+ \S+ms shop_admin cause=".*password."\n`, r.outside.Addr), r.skep("http logs shop_admin"))
+	r.expect(fmt.Sprintf(`Z w1 %s GET shop.example.test/admin/users 401 \d+ \S+ms shop_admin cause=".*password."\n`, r.outside.Addr), r.skep("http logs --wide shop_admin"))
 	metrics := ask(r.manager.API(), http.MethodGet, "http://skep/metrics")
 	r.expect(`skep_http_requests_total\{service="private",code="2xx"\} [1-9]`, metrics)
 	r.expect(`skep_http_certificate_expiry_timestamp_seconds\{host="shop.example.test"\} [1-9]`, metrics)

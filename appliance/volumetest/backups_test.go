@@ -69,7 +69,7 @@ func TestBackups_OfPostgreSQLAreProvedMendedAndRestored(t *testing.T) {
 		sh("skep volume verify " + name)
 		// The older backup stays damaged if the database no longer has the bytes that it has lost.
 		restic := `restic -r "$RESTIC_REPOSITORY/volumes/` + name + `"`
-		sh("set -a; . ./offsite.env; skep volume backups " + name + " | awk '/ damaged /{print $1}' | xargs -r " + restic + " forget; " + restic + " check --read-data")
+		sh("set -a; . ./offsite.env; skep volume backups --wide " + name + " | awk '/ damaged /{print $1}' | xargs -r " + restic + " forget; " + restic + " check --read-data")
 	}
 
 	sh("skep swarm backup now offsite")

@@ -19,6 +19,7 @@ import (
 
 func listCommand(docker command.Cli) *cobra.Command {
 	var format string
+	var wide bool
 	cmd := &cobra.Command{
 		Use: "ls [OPTIONS]", Aliases: []string{"list"}, Short: "List routes, their backends and their certificates", Args: dockercli.NoArgs,
 
@@ -34,27 +35,35 @@ func listCommand(docker command.Cli) *cobra.Command {
 			if format == "json" {
 				return json.NewEncoder(docker.Out()).Encode(status)
 			}
-			return list(docker.Out(), status)
+			return list(docker.Out(), status, wide)
 		},
 	}
 	cmd.Flags().StringVar(&format, "format", "table", "table or json")
+	cmd.Flags().BoolVar(&wide, "wide", false, "Also show the latency of each route")
 	return cmd
 }
 
-func list(out io.Writer, s httpview.Status) error {
+func list(out io.Writer, s httpview.Status, wide bool) error {
 	certificates := map[string]httpview.Certificate{}
 	for _, c := range s.Certificates {
 		certificates[c.Host] = c
 	}
 	w := tabwriter.NewWriter(out, 0, 8, 3, ' ', 0)
-	_, _ = fmt.Fprintln(w, "ROUTE\tSERVICE\tBACKENDS\tREQUESTS (5 MIN)\tERRORS\tACCESS\tCERTIFICATE\tLATENCY (P50, P95)")
+	// Scripts read the columns, so further ones take an option.
+	ifWide := func(cell string) string {
+		if wide {
+			return "\t" + cell
+		}
+		return ""
+	}
+	_, _ = fmt.Fprintln(w, "ROUTE\tSERVICE\tBACKENDS\tREQUESTS (5 MIN)\tERRORS\tACCESS\tCERTIFICATE"+ifWide("LATENCY (P50, P95)"))
 	for _, r := range s.Routes {
 		for _, host := range r.Hosts {
-			_, _ = fmt.Fprintf(w, "%s\t%s:%d\t%d\t%d\t%d\t%s\t%s\t%s\n", api.Printable(urlOf(r, host)+strings.TrimSuffix(r.Path, "/")),
-				api.Printable(r.Service), r.Port, r.Backends, r.Recent.Sum(), r.Recent.Errors(), access(r), describe(certificates[host]), latency(r.Latency))
+			_, _ = fmt.Fprintf(w, "%s\t%s:%d\t%d\t%d\t%d\t%s\t%s%s\n", api.Printable(urlOf(r, host)+strings.TrimSuffix(r.Path, "/")),
+				api.Printable(r.Service), r.Port, r.Backends, r.Recent.Sum(), r.Recent.Errors(), access(r), describe(certificates[host]), ifWide(latency(r.Latency)))
 		}
 		for _, host := range r.Redirects {
-			_, _ = fmt.Fprintf(w, "%s\tto %s\t\t\t\t\t%s\t\n", api.Printable(urlOf(r, host)), api.Printable(r.Hosts[0]), describe(certificates[host]))
+			_, _ = fmt.Fprintf(w, "%s\tto %s\t\t\t\t\t%s%s\n", api.Printable(urlOf(r, host)), api.Printable(r.Hosts[0]), describe(certificates[host]), ifWide(""))
 		}
 	}
 	if err := w.Flush(); err != nil {

@@ -44,6 +44,7 @@ type logs struct {
 	docker  command.Cli
 	filter  httpview.Filter
 	tail    int
+	wide    bool
 	sources []*source
 	// onDisk is set if the nodes keep an access log, and following once its lines are printed.
 	onDisk, following bool
@@ -84,6 +85,7 @@ func logsCommand(docker command.Cli) *cobra.Command {
 	cmd.Flags().StringVar(&until, "until", "", "Only requests before such a time")
 	cmd.Flags().StringVar(&status, "status", "", "Only requests with these codes or classes, such as 404,5xx")
 	cmd.Flags().DurationVar(&l.filter.Slow, "slow", 0, "Only requests that took at least this long, such as 1s")
+	cmd.Flags().BoolVar(&l.wide, "wide", false, "Also show the task of each request, and why the proxy has answered itself")
 	return cmd
 }
 
@@ -189,10 +191,10 @@ func (l *logs) print(ctx context.Context) error {
 	for _, r := range lines {
 		text := fmt.Sprintf("%s %s %s %s %s%s %d %d %s %s", r.Time.UTC().Format("2006-01-02T15:04:05.000Z"), r.node, r.Client,
 			r.Method, r.Host, r.Path, r.Status, r.Bytes, milliseconds(r.Duration), cmp.Or(r.Service, "-"))
-		if r.Task != "" {
+		if l.wide && r.Task != "" {
 			text += fmt.Sprintf(" task=%.12s", r.Task)
 		}
-		if r.Cause != "" {
+		if l.wide && r.Cause != "" {
 			text += fmt.Sprintf(" cause=%q", r.Cause)
 		}
 		if _, err := fmt.Fprintln(l.docker.Out(), api.Printable(text)); err != nil {

@@ -61,13 +61,14 @@ func (c commands) backedUp(asked, v volumeview.Volume) (bool, error) {
 		c.say("The target has lost earlier backups. Put them back, or run skep volume backup --accept-loss %s", v.Name)
 	}
 	if asked.Backup.Damage != "" && v.Backup.Damage == "" {
-		c.say("The repository is mended. skep volume backups %s shows whether older backups have lost data.", v.Name)
+		c.say("The repository is mended. skep volume backups --wide %s shows whether older backups have lost data.", v.Name)
 	}
 	return true, nil
 }
 
 func (c commands) backups() *cobra.Command {
 	var from string
+	var wide bool
 	cmd := &cobra.Command{
 		Use:   "backups [OPTIONS] VOLUME",
 		Short: "List the backups of a volume",
@@ -89,11 +90,25 @@ func (c commands) backups() *cobra.Command {
 					standing(b), b.Origin,
 				})
 			}
+			if !wide {
+				c.warnOfFlaws(args[0], list)
+				rows = upTo("KIND", rows)
+			}
 			return c.table(rows)
 		},
 	}
 	cmd.Flags().StringVar(&from, "from", "", fromUsage)
+	cmd.Flags().BoolVar(&wide, "wide", false, "Also show the state and the origin of each backup")
 	return cmd
+}
+
+// warnOfFlaws keeps a table without the column STATE from passing a bad backup off as a good one.
+func (c commands) warnOfFlaws(name string, list []volumeview.Backup) {
+	for _, b := range list {
+		if b.Flaw != "" {
+			_, _ = fmt.Fprintln(c.docker.Err(), api.Printable(fmt.Sprintf("Backup %s of volume %s is marked as %s.", b.ShortID(), name, b.Flaw)))
+		}
+	}
 }
 
 func standing(b volumeview.Backup) string {

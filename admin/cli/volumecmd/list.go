@@ -3,7 +3,9 @@ package volumecmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -20,21 +22,31 @@ import (
 func (c commands) extendList(cmd *cobra.Command) {
 	plain := cmd.RunE
 	cmd.Long = "List volumes.\n\nWithout options, a manager also shows the home, size, users, copies, last backup and state\nof each volume of the swarm."
-	var all bool
+	var all, wide bool
+	cmd.Flags().BoolVar(&wide, "wide", false, "Also show when a backup of each volume was last proved")
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "Show all data of volumes on all nodes: homes, copies, mirrors, and what was set aside or left behind")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if all {
 			return c.listAll(cmd.Context(), cmd)
 		}
 		var list []volumeview.Volume
+		if wide {
+			if cmd.Flags().NFlag() > 1 {
+				return errors.New("--wide takes no other option")
+			}
+			if err := c.get(cmd.Context(), "/skep/volumes", &list); err != nil {
+				return err
+			}
+			return c.list(cmd.Context(), list, wide)
+		}
 		if cmd.Flags().NFlag() > 0 || c.docker.ConfigFile().VolumesFormat != "" || c.get(cmd.Context(), "/skep/volumes", &list) != nil || len(list) == 0 {
 			return plain(cmd, args)
 		}
-		return c.list(cmd.Context(), list)
+		return c.list(cmd.Context(), list, wide)
 	}
 }
 
-func (c commands) list(ctx context.Context, list []volumeview.Volume) error {
+func (c commands) list(ctx context.Context, list []volumeview.Volume, wide bool) error {
 	all, err := c.docker.Client().VolumeList(ctx, client.VolumeListOptions{})
 	if err != nil {
 		return err
@@ -48,7 +60,20 @@ func (c commands) list(ctx context.Context, list []volumeview.Volume) error {
 			rows = append(rows, []string{v.Driver, v.Name, "", "", "", "", "", "", ""})
 		}
 	}
+	if !wide {
+		rows = upTo("STATE", rows)
+	}
 	return c.table(rows)
+}
+
+// upTo leaves out the columns after the one with a heading. Scripts read a table's columns, so
+// further ones take an option.
+func upTo(heading string, rows [][]string) [][]string {
+	count := slices.Index(rows[0], heading) + 1
+	for i := range rows {
+		rows[i] = rows[i][:count]
+	}
+	return rows
 }
 
 func (c commands) table(rows [][]string) error {

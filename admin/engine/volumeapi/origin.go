@@ -94,7 +94,7 @@ func (sh shelf) candidates(replaces, told bool) ([]object.Backup, error) {
 	// If the node cannot tell the origins, the user is shown that, and decides as before.
 	foreign := others[0].Series != "" && !ofThisSwarm
 	if ambiguous || replaces && foreign && !told {
-		return nil, conflict("volume %s has no backup of its own, and the newest in the target is of %s: see skep volume backups %[1]s, and choose one, for example with --snapshot %[3]s",
+		return nil, conflict("volume %s has no backup of its own, and the newest in the target is of %s: see skep volume backups --wide %[1]s, and choose one, for example with --snapshot %[3]s",
 			sh.name, newest.Origin, newest.ShortID())
 	}
 	return others, nil
