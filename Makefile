@@ -3,7 +3,7 @@ VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
 COMMIT ?= $(shell git rev-parse --short HEAD 2>/dev/null || echo unknown)
 export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL SHORT WITH
 
-.PHONY: build clients image packages install demo test test-race test-image test-clients test-volumes test-sites test-migrate test-projects walk walk-sim compare soak chaos bench lint fuzz
+.PHONY: build clients image packages install demo test test-race test-image test-clients test-volumes test-sites test-migrate test-projects test-upgrades walk walk-sim compare soak chaos bench lint fuzz
 
 build: ## bin/skep, static, with the program that containers start from in it
 	packaging/scripts/build
@@ -50,6 +50,9 @@ test-migrate: build ## a swarm of Debian's dockerd moves to real nodes, back, an
 
 test-projects: $(if $(SKEP_BINARY),,build) ## each Compose project in the folder PROJECTS is deployed, changed and drained on real nodes
 	.ci/test-projects
+
+test-upgrades: build ## every released version: its stored state, its commands' output, and swarms with its nodes
+	.ci/test-upgrades
 
 walk: $(if $(SKEP_BINARY),,build) ## a random operator and faults on real nodes: STEPS (300) for each SEED, or a SCRIPT
 	.ci/walk

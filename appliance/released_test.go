@@ -12,9 +12,28 @@ import (
 	"testing"
 
 	"skep/appliance/nodetest"
+	"skep/appliance/nodetest/scripttest"
+	"skep/store/needs"
 )
 
-var update = flag.Bool("update", false, "write what the binary under test tells of the stored states")
+var (
+	update      = flag.Bool("update", false, "write what the binary under test tells of the stored states")
+	allReleases = flag.Bool("all-releases", false, "also run the long tests of upgrades, which build every released version")
+)
+
+// TestUpgradeScripts has the scripts of older releases that CI has no time for.
+func TestUpgradeScripts(t *testing.T) {
+	t.Parallel()
+	needAllReleases(t)
+	scripttest.SwarmScripts(t, "testdata/upgrades", nodeBinary(t), dockerCLI(t))
+}
+
+func needAllReleases(t *testing.T) {
+	t.Helper()
+	if !*allReleases {
+		needs.Extra(t, "needs -all-releases: run make test-upgrades")
+	}
+}
 
 // told are the parts of the API that tell what a node holds, each with the
 // fields that a later version must tell as well.
@@ -42,14 +61,7 @@ func TestReleased(t *testing.T) {
 	for _, archive := range archives {
 		version := strings.TrimSuffix(filepath.Base(archive), ".tar.gz")
 		t.Run(version, func(t *testing.T) {
-			n := nodetest.New(t, binary, "n1", nodetest.File)
-			if err := os.Mkdir(n.Path("data"), 0o700); err != nil {
-				t.Fatal(err)
-			}
-			if out, err := exec.Command("tar", "-xzf", archive, "-C", n.Path("data")).CombinedOutput(); err != nil {
-				t.Fatalf("%v %s", err, out)
-			}
-			n.Start(t)
+			n := startOnState(t, binary, version)
 			golden := filepath.Join("testdata", "released", version+".json")
 			got := holds(t, n)
 			if *update {
@@ -78,6 +90,21 @@ func TestReleased(t *testing.T) {
 			n.Stop(t)
 		})
 	}
+}
+
+// startOnState starts a program on the state that a released version has stored.
+func startOnState(t *testing.T, binary, version string) *nodetest.Node {
+	t.Helper()
+	n := nodetest.New(t, binary, "n1", nodetest.File)
+	if err := os.Mkdir(n.Path("data"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	archive := filepath.Join("testdata", "released", version+".tar.gz")
+	if out, err := exec.Command("tar", "-xzf", archive, "-C", n.Path("data")).CombinedOutput(); err != nil {
+		t.Fatalf("%v %s", err, out)
+	}
+	n.Start(t)
+	return n
 }
 
 // holds is what the node tells of all that it holds, by path.

@@ -1,9 +1,34 @@
 package nodetest
 
 import (
+	"os/exec"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
+
+	"skep/store/needs"
 )
+
+// PreviousRelease is the commit of the newest release.
+const PreviousRelease = "b9e15eea"
+
+// Released returns the path of the program of a released commit. The first call builds it.
+func Released(tb testing.TB, commit string) string {
+	tb.Helper()
+	if exec.Command("git", "cat-file", "-e", commit).Run() != nil {
+		needs.Missing(tb, "the checkout lacks the released commit %s: git fetch --unshallow", commit)
+	}
+	top, err := needs.Top()
+	if err != nil {
+		tb.Fatal(err)
+	}
+	out, err := exec.Command(filepath.Join(top, "packaging", "scripts", "released"), commit).Output()
+	if err != nil {
+		tb.Fatalf("build %s: %v", commit, err)
+	}
+	return strings.TrimSpace(string(out))
+}
 
 // Upgrade stops the node and starts it again, of the program under test. Its
 // containers go on.

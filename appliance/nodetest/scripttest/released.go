@@ -1,13 +1,11 @@
 package scripttest
 
 import (
-	"os/exec"
 	"regexp"
-	"strings"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"skep/store/needs"
+	"skep/appliance/nodetest"
 )
 
 // cmdReleased makes machines whose nodes are of a released commit.
@@ -15,7 +13,7 @@ func cmdReleased(ts *testscript.TestScript, _ bool, args []string) {
 	if len(args) < 2 {
 		ts.Fatalf("usage: released COMMIT NAME...")
 	}
-	binary := releasedBinary(ts, args[0])
+	binary := nodetest.Released(failing(ts), args[0])
 	for _, name := range args[1:] {
 		n := onStage(ts).swarm.Add(failing(ts), name, "")
 		n.SetBinary(binary)
@@ -23,23 +21,12 @@ func cmdReleased(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-func releasedBinary(ts *testscript.TestScript, commit string) string {
-	if exec.Command("git", "cat-file", "-e", commit).Run() != nil {
-		needs.Missing(failing(ts), "the checkout lacks the released commit %s: git fetch --unshallow", commit)
-	}
-	out, err := exec.Command("../packaging/scripts/released", commit).Output()
-	if err != nil {
-		ts.Fatalf("build %s: %v", commit, err)
-	}
-	return strings.TrimSpace(string(out))
-}
-
 // cmdDowngrade stops a node and starts it again, of the program of a released commit.
 func cmdDowngrade(ts *testscript.TestScript, _ bool, args []string) {
 	if len(args) != 2 {
 		ts.Fatalf("usage: downgrade COMMIT NAME")
 	}
-	binary, n := releasedBinary(ts, args[0]), onStage(ts).swarm.Node(failing(ts), args[1])
+	binary, n := nodetest.Released(failing(ts), args[0]), onStage(ts).swarm.Node(failing(ts), args[1])
 	n.Stop(failing(ts))
 	n.SetBinary(binary)
 	n.Start(failing(ts))
@@ -51,7 +38,7 @@ func cmdRefuses(ts *testscript.TestScript, _ bool, args []string) {
 	if len(args) != 3 {
 		ts.Fatalf("usage: refuses COMMIT NAME REGEXP")
 	}
-	binary, n := releasedBinary(ts, args[0]), onStage(ts).swarm.Node(failing(ts), args[1])
+	binary, n := nodetest.Released(failing(ts), args[0]), onStage(ts).swarm.Node(failing(ts), args[1])
 	reason, err := regexp.Compile(args[2])
 	ts.Check(err)
 	n.Stop(failing(ts))
