@@ -10,6 +10,9 @@
 // oracles in oracles.go judge the outcome. To add a command, a fault or an oracle, add a row to
 // one of these tables.
 //
+// On real nodes a walk can begin with the previous release. Its first episode is then the upgrade,
+// which upgrades.go describes.
+//
 // A seed fixes the choice of steps, but not the timing of the nodes. A failure therefore prints the
 // [Script] that was run, which can be replayed in either world.
 package walktest

@@ -24,6 +24,9 @@ func look(w *walk, _ []string) error { return w.judge(atLook) }
 
 // mend ends an episode.
 func mend(w *walk, _ []string) error {
+	for _, name := range w.outdated() {
+		w.upgrade(name) // the oracles hold this version to its promises, and not the previous one
+	}
 	if err := w.judge(atLook); err != nil {
 		return err
 	}
@@ -40,7 +43,10 @@ func mend(w *walk, _ []string) error {
 	for _, name := range w.episode.readers {
 		w.run(name, "rm", "--force", "reader")
 	}
-	return w.recover()
+	if err := w.recover(); err != nil {
+		return err
+	}
+	return w.finishUpgrade()
 }
 
 // recover brings the swarm and its stacks back on machines that are well, and begins an episode.

@@ -1,6 +1,7 @@
 package walktest_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -24,7 +25,10 @@ import (
 
 var onNodes = (&walktest.Suite{Steps: 100, Parallel: true, Machines: machinesOf, Walk: walkOnNodes}).Flags()
 
-var withSites = flag.Bool("sites", true, "take the steps about sites, too")
+var (
+	withSites    = flag.Bool("sites", true, "take the steps about sites, too")
+	withUpgrades = flag.Bool("upgrades", true, "begin the walk of a seed with the previous release")
+)
 
 func TestWalk_OnRealNodes(t *testing.T) {
 	if onNodes.Seeds == "" && onNodes.Scripts == "" {
@@ -46,7 +50,8 @@ func walkOnNodes(t *testing.T, p walktest.Plan) *walktest.OracleError {
 	p.Dir = t.TempDir()
 	p.NoSites = !*withSites
 	p.Poll = 150 * time.Millisecond
-	w := newNodes(t, p.Dir, p.Script.Machines)
+	p.Script.Released = p.Script.Released || *withUpgrades && p.Steps > 0
+	w := newNodes(t, p.Dir, p.Script)
 	defer func() {
 		for _, name := range p.Script.Machines {
 			w.PowerOff(name) // the next try at a shorter script needs the processors
@@ -59,11 +64,13 @@ const visitTimeout = 3 * time.Second
 
 // nodes is the world of real nodes.
 type nodes struct {
-	t       *testing.T
-	binary  string
-	swarm   *nodetest.Swarm
-	outside *nodetest.Node
-	clients map[string]*http.Client
+	t      *testing.T
+	binary string
+	// outdated has the program of each machine that has the previous release.
+	outdated map[string]string
+	swarm    *nodetest.Swarm
+	outside  *nodetest.Node
+	clients  map[string]*http.Client
 	// files has the archive of busybox, and the images of the disks.
 	files string
 	// blank has the machines whose disks lack busybox.
@@ -72,7 +79,7 @@ type nodes struct {
 	reports int
 }
 
-func newNodes(t *testing.T, dir string, names []string) *nodes {
+func newNodes(t *testing.T, dir string, script walktest.Script) *nodes {
 	t.Helper()
 	w := &nodes{t: t, binary: nodetest.Binary(t), files: t.TempDir(), clients: map[string]*http.Client{}, blank: map[string]bool{}}
 	w.swarm = nodetest.NewSwarm(t, w.binary, w.binary)
@@ -84,8 +91,13 @@ func newNodes(t *testing.T, dir string, names []string) *nodes {
 	w.must(err)
 	w.reports = fd
 	t.Cleanup(func() { _ = unix.Close(fd) })
-	for _, name := range names {
+	w.outdated = map[string]string{}
+	for _, name := range script.Machines {
 		n := w.swarm.Add(t, name, "")
+		if script.Released {
+			w.outdated[name] = nodetest.Released(t, nodetest.PreviousRelease)
+			n.SetBinary(w.outdated[name])
+		}
 		n.WriteFile(t, strings.Replace(n.FileText(), "level: debug", "level: info", 1))
 		w.clients[name] = n.API()
 		t.Cleanup(w.clients[name].CloseIdleConnections)
@@ -107,7 +119,7 @@ func (w *nodes) node(name string) *nodetest.Node { return w.swarm.Node(w.t, name
 
 func (w *nodes) Run(ctx context.Context, machine string, args ...string) (string, error) {
 	n := w.node(machine)
-	cmd := exec.CommandContext(ctx, w.binary, args...)
+	cmd := exec.CommandContext(ctx, cmp.Or(w.outdated[machine], w.binary), args...)
 	cmd.Env = append(os.Environ(), "DOCKER_HOST="+n.Host(), "DOCKER_CONFIG="+n.Path("client"))
 	out, err := cmd.CombinedOutput()
 	return string(out), err
@@ -163,6 +175,16 @@ func (w *nodes) Start(machine string) {
 	if w.blank[machine] {
 		n.CLI(w.t, w.binary).Run("load", "--quiet", "--input", filepath.Join(w.files, "busybox.tar"))
 		w.blank[machine] = false
+	}
+}
+
+func (w *nodes) Upgrade(machine string) {
+	n := w.node(machine)
+	delete(w.outdated, machine)
+	n.SetBinary(w.binary)
+	if n.Running() {
+		n.Stop(w.t)
+		w.Start(machine)
 	}
 }
 

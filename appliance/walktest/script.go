@@ -16,9 +16,11 @@ import (
 //
 // In place of a machine, home:STACK is that of the stack's last writer, and copy:STACK is the other
 // one that has the most of its records. A step that does not apply is left out. The step mend
-// follows the last line.
+// follows the last line. With the line "released" after the machines, they begin with the previous
+// release of Skep, in a world that has [Upgrades].
 type Script struct {
 	Machines []string
+	Released bool
 	Lines    []Line
 }
 
@@ -43,6 +45,9 @@ func (l Line) String() string {
 
 func (s Script) String() string {
 	lines := []string{"machines " + strings.Join(s.Machines, " ")}
+	if s.Released {
+		lines = append(lines, "released")
+	}
 	for _, l := range s.Lines {
 		lines = append(lines, l.String())
 	}
@@ -55,6 +60,8 @@ func ParseScript(text string) (s Script, err error) {
 		line, _, _ = strings.Cut(line, "#")
 		switch words := strings.Fields(line); {
 		case len(words) == 0:
+		case s.Machines != nil && s.Lines == nil && slices.Equal(words, []string{"released"}):
+			s.Released = true
 		case s.Machines != nil:
 			err = s.add(words)
 		case words[0] == "machines" && len(words) > 2 && isManager(words[1]):
@@ -101,7 +108,7 @@ func (s *Script) add(words []string) (err error) {
 func Shrink(s Script, tries int, fails func(Script) bool) Script {
 	for size := (len(s.Lines) + 1) / 2; size > 0; size /= 2 {
 		for at := 0; at < len(s.Lines) && tries > 0; tries-- {
-			shorter := Script{s.Machines, slices.Delete(slices.Clone(s.Lines), at, min(at+size, len(s.Lines)))}
+			shorter := Script{s.Machines, s.Released, slices.Delete(slices.Clone(s.Lines), at, min(at+size, len(s.Lines)))}
 			if fails(shorter) {
 				s = shorter
 			} else {

@@ -9,9 +9,9 @@ import (
 )
 
 func everyStep() Script {
-	s := Script{Machines: []string{"m1", "w1"}}
+	s := Script{Machines: []string{"m1", "w1"}, Released: true}
 	rng := rand.New(rand.NewPCG(1, 1))
-	for _, st := range steps() {
+	for _, st := range slices.Concat(steps(), upgradeSteps()) {
 		s.Lines = append(s.Lines, st.draw(rng, s.Machines))
 	}
 	return s

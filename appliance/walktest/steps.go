@@ -68,7 +68,7 @@ func steps() []step {
 }
 
 func stepNamed(name string) (step, bool) {
-	all := slices.Concat(steps(), siteSteps())
+	all := slices.Concat(steps(), siteSteps(), upgradeSteps())
 	if i := slices.IndexFunc(all, func(s step) bool { return s.name == name }); i >= 0 {
 		return all[i], true
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -67,6 +68,8 @@ type walk struct {
 	// visitors is nil in a walk without sites. sites are those that were ever created.
 	visitors Visitors
 	sites    []string
+	// upgrading is set from the first upgrade of a machine until the format level is raised.
+	upgrading bool
 	// checked counts the backups that were restored to check them.
 	checked int
 	// broken is the first fault in the writers' reports.
@@ -78,6 +81,8 @@ type walk struct {
 // machine is what the operator has done to one.
 type machine struct {
 	off, killed, cut, full, imaged bool
+	// outdated is set while it has the previous release.
+	outdated bool
 }
 
 // episode is what has happened since the last mend.
@@ -101,8 +106,9 @@ func Walk(ctx context.Context, world World, p Plan) *OracleError {
 		Plan: p, ctx: ctx, world: world, began: time.Now(), names: p.Script.Machines, desk: p.Script.Machines[0],
 		machines: map[string]*machine{}, copies: map[string]string{}, spoiled: map[string]record{},
 	}
+	_, canUpgrade := world.(Upgrades)
 	for _, name := range w.names {
-		w.machines[name] = new(machine)
+		w.machines[name] = &machine{outdated: p.Script.Released && canUpgrade}
 	}
 	if !p.NoSites {
 		w.visitors, _ = world.(Visitors)
@@ -115,7 +121,7 @@ func Walk(ctx context.Context, world World, p Plan) *OracleError {
 	if !ok {
 		f = &OracleError{Reason: err.Error()}
 	}
-	f.Script = Script{w.names, w.done}
+	f.Script = Script{w.names, p.Script.Released, w.done}
 	f.Journal = w.journal[max(0, len(w.journal)-journalLines):]
 	problems, _ := w.problems()
 	for _, p := range problems {
@@ -134,7 +140,16 @@ func (w *walk) all() error {
 			return err
 		}
 	}
-	for n, left := uint64(0), w.Steps; left > 0; n++ {
+	left := w.Steps
+	if left > 0 && len(w.outdated()) > 0 {
+		// The episode has its own source, so that the later ones are those of a walk without it.
+		length, err := w.wanderThroughUpgrade(rand.New(rand.NewPCG(w.Seed, math.MaxUint64)), left)
+		if err != nil {
+			return err
+		}
+		left -= length
+	}
+	for n := uint64(0); left > 0; n++ {
 		length, err := w.wander(rand.New(rand.NewPCG(w.Seed, n)), left)
 		if err != nil {
 			return err
