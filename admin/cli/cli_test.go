@@ -414,7 +414,7 @@ PROBLEMS
   service api: 1 of 3 tasks run
     pending: no suitable node
     failed: task: non-zero exit (1)
-    -> skep service ps --no-trunc api; skep service logs api
+    -> skep service ps --no-trunc api; skep service logs --since 24h api
 `
 	if diff := cmp.Diff(want, got.out); diff != "" || got.code != 0 {
 		t.Errorf("got %d, %s: %s", got.code, got.stderr, diff)
