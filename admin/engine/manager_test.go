@@ -71,6 +71,9 @@ func (m *membership) Init(ctx context.Context, req swarm.InitRequest) (string, e
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.asked = req
+	if m.store != nil && req.ForceNewCluster {
+		return m.nodeID, nil
+	}
 	if m.store != nil {
 		return "", errkind.Errorf(errdefs.ErrUnavailable, "%s", alreadyPart)
 	}

@@ -76,6 +76,29 @@ func TestUnlockKey_FollowsTheSpec(t *testing.T) {
 	}
 }
 
+func TestForceNewCluster_AppliesTheSettingsThatItNames(t *testing.T) {
+	m := initialised(t)
+	force := func(settings string) (spec swarm.Spec, key string) {
+		t.Helper()
+		m.ok(t, "POST", "/swarm/init", `{"ForceNewCluster":true,`+settings+`}`, nil)
+		var answer swarm.UnlockKeyResponse
+		m.ok(t, "GET", "/swarm/unlockkey", "", &answer)
+		return m.store.Snapshot().Cluster().Spec, answer.UnlockKey
+	}
+	spec, key := force(`"AutoLockManagers":true,"Spec":{"Orchestration":{"TaskHistoryRetentionLimit":2},"Labels":{"a":"b"}}`)
+	if limit := spec.Orchestration.TaskHistoryRetentionLimit; !spec.EncryptionConfig.AutoLockManagers || key == "" || limit == nil || *limit != 2 || spec.Labels["a"] != "b" {
+		t.Fatalf("got %+v and the key %q", spec, key)
+	}
+	spec, same := force(`"Spec":{"Raft":{"SnapshotInterval":500}}`)
+	if same != key || *spec.Orchestration.TaskHistoryRetentionLimit != 2 || spec.Raft.SnapshotInterval != 500 || spec.Labels["a"] != "b" {
+		t.Errorf("settings that were left out did not stay: %+v, the key %q", spec, same)
+	}
+	status, _, body := m.call(t, "POST", "/swarm/init", `{"ForceNewCluster":true,"Spec":{"CAConfig":{"ExternalCAs":[{"Protocol":"cfssl","URL":"https://127.0.0.1:1"}]}}}`)
+	if status != http.StatusBadRequest {
+		t.Errorf("another authority: %d %s", status, body)
+	}
+}
+
 // lockedNode is the API of a locked node, and what it was asked to do.
 type lockedNode struct {
 	handler http.Handler

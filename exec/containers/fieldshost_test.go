@@ -1,5 +1,15 @@
 package containers_test
 
+import "os"
+
+// withoutSELinux is the outcome of a label on a machine without SELinux. Other machines refuse it.
+func withoutSELinux(becomes outcome) outcome {
+	if _, err := os.Stat("/sys/fs/selinux/enforce"); err == nil {
+		return refused("this node does not use SELinux")
+	}
+	return becomes
+}
+
 // hostFields are those of the HostConfig but for its mounts and resources.
 func hostFields() []field {
 	return []field{
@@ -47,7 +57,8 @@ func hostFields() []field {
 		{"HostConfig.SecurityOpt", `{"HostConfig":{"SecurityOpt":["systempaths=unconfined"]}}`, sees("read /proc/self/mounts", "!/proc/kcore", "!/proc/sys ")},
 		{"HostConfig.SecurityOpt", `{"HostConfig":{"SecurityOpt":["writable-cgroups=true"]}}`, sees("read /proc/self/mounts", " /sys/fs/cgroup")},
 		{"HostConfig.SecurityOpt", `{"HostConfig":{"SecurityOpt":["writable-cgroups"]}}`, sees("read /proc/self/mounts", " /sys/fs/cgroup")},
-		{"HostConfig.SecurityOpt", `{"HostConfig":{"SecurityOpt":["label=type:svirt_t"]}}`, refused("--security-opt label=type:svirt_t is not supported")},
+		{"HostConfig.SecurityOpt", `{"HostConfig":{"SecurityOpt":["label=type:svirt_t"]}}`, withoutSELinux(told("there is nothing to label"))},
+		{"HostConfig.SecurityOpt", `{"HostConfig":{"SecurityOpt":["label:user:USER"]}}`, withoutSELinux(sees("out runs", "=runs\n"))},
 		{"HostConfig.SecurityOpt", `{"HostConfig":{"SecurityOpt":["apparmor=mine"]}}`, refused("--security-opt apparmor=mine is not supported")},
 		{"HostConfig.ShmSize", `{"HostConfig":{"ShmSize":1048576}}`, sees("read /proc/self/mounts", "size=1024k")},
 		{"HostConfig.StorageOpt", `{"HostConfig":{"StorageOpt":{"size":"1G"}}}`, refused("--storage-opt is not supported")},

@@ -59,6 +59,7 @@ type world struct {
 	standalone *standalone // nil: there are no networks of a swarm
 	vols       *volumes.Store
 	sealer     sealer
+	onEvent    func(events.Message) // may be nil
 
 	mu     sync.Mutex
 	events []events.Message
@@ -171,6 +172,9 @@ func (w *world) config(out *slog.Logger) containers.Config {
 		Dir: filepath.Join(w.dir, "containers"), RunDir: filepath.Join(w.dir, "run"), Exe: filepath.Join(w.dir, "bin", "skep"),
 		CgroupParent: w.cgroup(), Images: w, Networks: w.nets, Volumes: w.vols, Sealer: &w.sealer,
 		Publish: func(m events.Message) {
+			if w.onEvent != nil {
+				w.onEvent(m)
+			}
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			w.events = append(w.events, m)

@@ -1,11 +1,14 @@
 package containers_test
 
 import (
+	"runtime"
 	"testing"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
 
+	"skep/exec/containers"
 	"skep/exec/logline"
 	"skep/exec/stdio"
 )
@@ -70,5 +73,35 @@ func TestHealth_IsStartingWheneverARunBegins(t *testing.T) {
 	}
 	if err := <-started; err != nil {
 		t.Error(err)
+	}
+}
+
+func TestEvents_AContainerThatDiedDoesNotRun(t *testing.T) {
+	w := newWorld(t)
+	var e *containers.Engine
+	running := make(chan bool, 2)
+	w.onEvent = func(m events.Message) {
+		if m.Action != events.ActionDie {
+			return
+		}
+		go func() {
+			c, err := e.Inspect(t.Context(), m.Actor.ID, false)
+			running <- err != nil || c.State.Running
+		}()
+		go func() {
+			list, err := e.List(t.Context(), false, false)
+			running <- err != nil || len(list) > 0
+		}()
+		// Let these clients go first, unless the engine makes them wait.
+		for i := 0; i < 100_000 && len(running) < cap(running); i++ {
+			runtime.Gosched()
+		}
+	}
+	e = w.engine(t)
+	start(t, e, create(t, e, request("exit", "0")))
+	for range cap(running) {
+		if <-running {
+			t.Error("a client that has seen the event finds the container running")
+		}
 	}
 }

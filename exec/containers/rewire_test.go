@@ -121,7 +121,7 @@ func TestStandalone_ChangesItsNetworksWhileItDoesNotRun(t *testing.T) {
 	}
 	stop()
 	e = w.engine(t)
-	if got := networks(); !slices.Equal(got, []string{"back"}) || inspect(t, e, id).HostConfig.NetworkMode != "back" {
+	if got := networks(); !slices.Equal(got, []string{"back"}) {
 		t.Errorf("after a restart of the node it is on %v", got)
 	}
 	if err := errors.Join(e.DisconnectNetwork(t.Context(), id, "back"), e.ConnectNetwork(t.Context(), id, "back", &network.EndpointSettings{Aliases: []string{"db"}})); err != nil {
@@ -148,4 +148,36 @@ func TestStandalone_ThatEndsWhileItIsConnectedKeepsTheNetwork(t *testing.T) {
 		t.Errorf("it is not connected: %v", err)
 	}
 	w.nets.all[id] = at // for the removal
+}
+
+// Terraform's provider creates a container on the default bridge, disconnects it and connects it to its
+// networks. It replaces a container whose mode is not the one that it sent.
+func TestStandalone_ShowsTheNetworkModeThatWasSent(t *testing.T) {
+	w := newWorld(t)
+	w.standalone = &standalone{}
+	e, stop := w.open(t)
+	req := request("deaf")
+	req.HostConfig.NetworkMode = "bridge"
+	id := create(t, e, req)
+	check := func(when string, networks ...string) {
+		t.Helper()
+		c := inspect(t, e, id)
+		if got := slices.Sorted(maps.Keys(c.NetworkSettings.Networks)); c.HostConfig.NetworkMode != "bridge" || !slices.Equal(got, networks) {
+			t.Errorf("%s: it has the mode %s and is on %v", when, c.HostConfig.NetworkMode, got)
+		}
+		if list, err := e.List(t.Context(), true, false); err != nil || list[0].HostConfig.NetworkMode != "bridge" {
+			t.Errorf("%s: listed as %+v, %v", when, list, err)
+		}
+	}
+	if err := e.DisconnectNetwork(t.Context(), id, "bridge"); err != nil {
+		t.Fatal(err)
+	}
+	check("disconnected")
+	if err := e.ConnectNetwork(t.Context(), id, "back", nil); err != nil {
+		t.Fatal(err)
+	}
+	check("connected", "back")
+	stop()
+	e = w.engine(t)
+	check("after a restart of the node", "back")
 }

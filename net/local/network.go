@@ -107,7 +107,10 @@ func checkRequest(req network.CreateRequest, node Node) error {
 // configureFrom copies the addresses and options of a configuration network.
 func (n *Network) configureFrom(req *network.CreateRequest, node Node) error {
 	ref := req.ConfigFrom.Network
-	i := slices.IndexFunc(node.Networks, func(c *Network) bool { return c.ConfigOnly && (c.Name == ref || c.ID == ref) })
+	i := slices.IndexFunc(node.Networks, func(c *Network) bool { return c.ConfigOnly && c.ID == ref })
+	if i < 0 {
+		i = slices.IndexFunc(node.Networks, func(c *Network) bool { return c.ConfigOnly && c.Name == ref })
+	}
 	switch {
 	case n.ConfigOnly:
 		return invalid("a configuration network cannot depend on another configuration network")

@@ -91,6 +91,17 @@ func TestDefine_SaysWhatIsWrong(t *testing.T) {
 	}
 }
 
+func TestDefine_FindsAConfigurationByItsIDFirst(t *testing.T) {
+	node := local.Node{Networks: []*local.Network{
+		{Network: network.Network{ID: "second", Name: "first", ConfigOnly: true, EnableIPv4: true}},
+		{Network: network.Network{ID: "first", Name: "plan", ConfigOnly: true, EnableIPv4: true}},
+	}, Ranges4: ipam.NodeRanges()}
+	req := network.CreateRequest{Name: "new", ConfigFrom: &network.ConfigReference{Network: "first"}}
+	if n, err := local.Define(req, "id", time.Time{}, node); err != nil || n.ConfigFrom.Network != "plan" {
+		t.Errorf("got %+v, %v", n, err)
+	}
+}
+
 func TestStore_SetsADamagedFileAside(t *testing.T) {
 	n, err := define(t, option("driver.mtu", "1400"))
 	if err != nil {

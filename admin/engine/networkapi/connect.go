@@ -68,13 +68,14 @@ func (a *API) attachable(ctx context.Context, ref string) ([]string, error) {
 		return []string{ref}, nil
 	case err != nil:
 		return nil, err
-	case n.swarm == nil:
-		return []string{n.Name}, nil
-	case !n.Attachable:
+	case n.swarm != nil && !n.Attachable:
 		return nil, errkind.Errorf(errdefs.ErrPermissionDenied, "network %s not manually attachable", n.Name)
 	}
 	if other, _, failed := a.findLocalFirst(ctx, n.Name); failed == nil && other.ID != n.ID {
-		return []string{n.ID}, nil // a network of this node has the same name
+		return []string{n.ID}, nil // its name is another network's ID, or the name of one of this node
+	}
+	if n.swarm == nil {
+		return []string{n.Name}, nil
 	}
 	return []string{n.Name, n.ID}, nil
 }

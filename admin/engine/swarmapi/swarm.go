@@ -104,7 +104,13 @@ func (a *API) applyToRecovered(ctx context.Context, req swarm.InitRequest) error
 		spec.CAConfig.NodeCertExpiry = cmp.Or(given.CAConfig.NodeCertExpiry, spec.CAConfig.NodeCertExpiry)
 		spec.Raft.SnapshotInterval = cmp.Or(given.Raft.SnapshotInterval, spec.Raft.SnapshotInterval)
 		spec.Raft.KeepOldSnapshots = cmp.Or(given.Raft.KeepOldSnapshots, spec.Raft.KeepOldSnapshots)
+		spec.Raft.LogEntriesForSlowFollowers = cmp.Or(given.Raft.LogEntriesForSlowFollowers, spec.Raft.LogEntriesForSlowFollowers)
+		spec.Raft.ElectionTick = cmp.Or(given.Raft.ElectionTick, spec.Raft.ElectionTick)
+		spec.Raft.HeartbeatTick = cmp.Or(given.Raft.HeartbeatTick, spec.Raft.HeartbeatTick)
 		spec.TaskDefaults.LogDriver = cmp.Or(given.TaskDefaults.LogDriver, spec.TaskDefaults.LogDriver)
+		if len(given.Labels) > 0 {
+			spec.Labels = given.Labels
+		}
 	}
 	var asked object.Cluster
 	if apply(&asked); reflect.DeepEqual(asked, object.Cluster{}) {

@@ -68,11 +68,12 @@ func (g *Attachments) Attach(ctx context.Context, node string, r *wire.Attachmen
 	return &wire.AttachmentReply{Network: n.ID, NetworkName: n.Spec.Name, Addresses: addressed.Network.Addresses}, nil
 }
 
-// network finds an attachable network by its name, ID or prefix of the ID.
+// network finds an attachable network by its ID, name or prefix of the ID.
 func network(snap *store.Snapshot, ref string) (*object.Network, error) {
 	n, err := snap.Networks.Find(ref)
+	byID := err == nil && n.ID == ref
 	for named := range snap.Networks.By(store.ByName, ref) {
-		if !named.PendingDelete { // a removed network may have the same name
+		if !byID && !named.PendingDelete { // a removed network may have the same name
 			n, err = named, nil
 		}
 	}

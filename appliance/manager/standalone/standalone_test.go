@@ -107,6 +107,18 @@ func TestAttach_AnswersWithThePlace(t *testing.T) {
 	})
 }
 
+func TestAttach_AFullIDComesBeforeAName(t *testing.T) {
+	run(t, func(w *world) {
+		w.network("namesake", func(n *object.Network) { n.Spec.Name, n.Spec.Attachable = "id-of-front", true })
+		r := request('a')
+		r.Network = "id-of-front"
+		go w.give(r.ID, "")
+		if p, err := w.standalone.Attach(w.Context(), "n1", r); err != nil || p.Network != "id-of-front" {
+			w.Errorf("got %+v, %v", p, err)
+		}
+	})
+}
+
 func TestAttach_RefusesInDockersWords(t *testing.T) {
 	run(t, func(w *world) {
 		for network, want := range map[string]struct {
