@@ -28,6 +28,7 @@ func hostFields() []field {
 		{"HostConfig.ExtraHosts", `{"HostConfig":{"ExtraHosts":["db:192.0.2.9"]}}`, sees("read /etc/hosts", "192.0.2.9\tdb\n")},
 		{"HostConfig.GroupAdd", `{"HostConfig":{"GroupAdd":["77"]}}`, sees("id", "[0 77]")},
 		{"HostConfig.Init", `{"HostConfig":{"Init":true}}`, sees("read /proc/1/cmdline", "/sbin/docker-init")},
+		{"HostConfig.IpcMode", `{"HostConfig":{"IpcMode":"host"}}`, sees("read /proc/self/mounts", "mqueue /dev/mqueue mqueue")},
 		{"HostConfig.IpcMode", `{"HostConfig":{"IpcMode":"none"}}`, sees("ls /dev/shm", "error:")},
 		{"HostConfig.IpcMode", `{"HostConfig":{"IpcMode":"container:x"}}`, shownBy("TestJoin_NamespacesOfAnotherContainer")},
 		{"HostConfig.IpcMode", `{"HostConfig":{"IpcMode":"both"}}`, refused("invalid IPC mode: both")},

@@ -31,19 +31,16 @@ func (in *Input) mounts() []specs.Mount {
 		{Destination: "/dev/pts", Type: "devpts", Source: "devpts", Options: []string{"nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5"}},
 		{Destination: "/sys", Type: "sysfs", Source: "sysfs", Options: []string{"nosuid", "noexec", "nodev", sys}},
 		{Destination: "/sys/fs/cgroup", Type: "cgroup", Source: "cgroup", Options: []string{cgroup, "nosuid", "noexec", "nodev"}},
+		// This shows the queues of the IPC namespace, also if that is the machine's, which need not have mounted them.
+		{Destination: "/dev/mqueue", Type: "mqueue", Source: "mqueue", Options: []string{"nosuid", "noexec", "nodev"}},
 	}
-	if in.Host.IpcMode.IsHost() {
-		for _, dir := range []string{"/dev/mqueue", "/dev/shm"} {
-			list = append(list, specs.Mount{Destination: dir, Type: "bind", Source: dir, Options: []string{"rbind", "nosuid", "noexec", "nodev"}})
-		}
-	} else {
-		list = append(list, specs.Mount{Destination: "/dev/mqueue", Type: "mqueue", Source: "mqueue", Options: []string{"nosuid", "noexec", "nodev"}})
-		// A container that joins another's IPC namespace shares its /dev/shm, too.
-		if in.Paths.Shm != "" {
-			list = append(list, specs.Mount{Destination: "/dev/shm", Type: "bind", Source: in.Paths.Shm, Options: []string{"rbind", "rprivate"}})
-		} else if !in.Host.IpcMode.IsNone() {
-			list = append(list, specs.Mount{Destination: "/dev/shm", Type: "tmpfs", Source: "shm", Options: []string{"nosuid", "noexec", "nodev", "mode=1777", fmt.Sprintf("size=%d", shm)}})
-		}
+	switch {
+	case in.Host.IpcMode.IsHost():
+		list = append(list, specs.Mount{Destination: "/dev/shm", Type: "bind", Source: "/dev/shm", Options: []string{"rbind", "nosuid", "noexec", "nodev"}})
+	case in.Paths.Shm != "": // A container that joins another's IPC namespace shares its /dev/shm, too.
+		list = append(list, specs.Mount{Destination: "/dev/shm", Type: "bind", Source: in.Paths.Shm, Options: []string{"rbind", "rprivate"}})
+	case !in.Host.IpcMode.IsNone():
+		list = append(list, specs.Mount{Destination: "/dev/shm", Type: "tmpfs", Source: "shm", Options: []string{"nosuid", "noexec", "nodev", "mode=1777", fmt.Sprintf("size=%d", shm)}})
 	}
 	for _, f := range [][2]string{
 		{"/etc/resolv.conf", in.Paths.Resolv}, {"/etc/hostname", in.Paths.Hostname}, {"/etc/hosts", in.Paths.Hosts},
