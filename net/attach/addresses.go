@@ -28,7 +28,7 @@ func (n *nodeNetwork) allocate(container string, l endpoint.Local, d *endpoint.D
 			break // the subnet of IPv4 comes first
 		}
 		var addr netip.Addr
-		if j := slices.IndexFunc(l.Addresses, func(a netip.Addr) bool { return a.Is4() == c.Gateway.Is4() }); j >= 0 {
+		if j := slices.IndexFunc(l.Addresses, func(a netip.Addr) bool { return a.Is4() == c.Subnet.Addr().Is4() }); j >= 0 {
 			addr, err = l.Addresses[j], n.pools[i].Claim(l.Addresses[j])
 		} else {
 			addr, err = n.pools[i].Take(time.Now())
@@ -37,7 +37,7 @@ func (n *nodeNetwork) allocate(container string, l endpoint.Local, d *endpoint.D
 			return err
 		}
 		d.Addresses = append(d.Addresses, netip.PrefixFrom(addr, c.Subnet.Bits()))
-		if !n.Internal {
+		if !n.Internal && c.Gateway.IsValid() {
 			d.Gateways = append(d.Gateways, c.Gateway)
 		}
 	}

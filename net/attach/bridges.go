@@ -97,8 +97,8 @@ func (a *Attach) ensureBridge(n *nodeNetwork) (made bool, err error) {
 	}
 	b := link.Bridge{Name: n.bridge, MAC: n.bridgeMAC(), MTU: a.mtu(n)}
 	for _, c := range n.IPAM.Config {
-		switch f := n.Settings.For(c.Gateway); {
-		case f.Inhibit || f.GatewayMode == local.Isolated:
+		switch {
+		case !n.Settings.For(c.Subnet.Addr()).OnBridge():
 		case c.Gateway.Is4():
 			b.Address = netip.PrefixFrom(c.Gateway, c.Subnet.Bits())
 		default:

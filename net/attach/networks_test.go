@@ -104,6 +104,28 @@ func TestNetworks_OfIPv6AreMasqueradedAndIsolated(t *testing.T) {
 	}
 }
 
+func TestNetworks_OfTwoAddresses(t *testing.T) {
+	n, outside := newNode(t, "bbbbbb"), linktest.NewHost(t)
+	request := func(name, subnet string) network.CreateRequest {
+		return network.CreateRequest{Name: name, IPAM: &network.IPAM{Config: []network.IPAMConfig{{Subnet: netip.MustParsePrefix(subnet)}}}}
+	}
+	single := n.create(t, request("single", "10.9.0.0/31"))
+	pair := n.create(t, request("pair", "10.9.0.2/31"), "bridge.inhibit_ipv4=true")
+	n.connectTo(t, single, "web", port("tcp", 8080, 80))
+	one, two := n.connectTo(t, pair, "one"), n.connectTo(t, pair, "two")
+	n.restart(t)
+	mustGet(t, here{}, "tcp", "10.9.0.1:80", "web")
+	mustGet(t, outside, "tcp", at(outside.Gateway, 8080), "web")
+	mustGet(t, one, "tcp", "10.9.0.3:80", "two")
+	mustGet(t, two, "tcp", "10.9.0.2:80", "one")
+	for _, l := range []endpoint.Local{single, pair} {
+		_, err := n.Connect(t.Context(), endpoint.Endpoint{ID: "more", Network: endpoint.OnlyLocals, Locals: []endpoint.Local{l}})
+		if !errdefs.IsResourceExhausted(err) {
+			t.Errorf("one more on %s: %v", l.Name, err)
+		}
+	}
+}
+
 func TestNetworks_GetTheirBridgeBack(t *testing.T) {
 	n := newNode(t, "bbbbbb")
 	front := n.create(t, network.CreateRequest{Name: "front"}, "bridge.name=front0")

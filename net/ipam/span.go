@@ -17,14 +17,16 @@ type Span struct{ First, Last netip.Addr }
 
 // Hosts returns the host addresses of a subnet, limited to those in within if it is
 // valid. The first address of a subnet is no host address, nor is the last one of
-// IPv4, the broadcast address.
+// IPv4, the broadcast address, except in a [PointToPoint] subnet.
 func Hosts(subnet, within netip.Prefix) (Span, error) {
-	if !subnet.IsValid() || subnet.Addr().Is4In6() || subnet.Bits() > subnet.Addr().BitLen()-2 {
-		return Span{}, errkind.Errorf(errdefs.ErrInvalidArgument, "subnet %s: not a subnet of at least four addresses", subnet)
+	if !subnet.IsValid() || subnet.Addr().Is4In6() || subnet.Bits() > subnet.Addr().BitLen()-2 && !PointToPoint(subnet) {
+		return Span{}, errkind.Errorf(errdefs.ErrInvalidArgument, "subnet %s: not a subnet of at least four addresses, nor a /31 of IPv4", subnet)
 	}
 	subnet = subnet.Masked()
 	s := Span{First: subnet.Addr().Next(), Last: Last(subnet)}
-	if subnet.Addr().Is4() {
+	if PointToPoint(subnet) {
+		s.First = subnet.Addr()
+	} else if subnet.Addr().Is4() {
 		s.Last = s.Last.Prev()
 	}
 	if !within.IsValid() {
@@ -45,6 +47,9 @@ func Hosts(subnet, within netip.Prefix) (Span, error) {
 	}
 	return s, nil
 }
+
+// PointToPoint reports whether a subnet is a /31 of IPv4, whose two addresses are both hosts (RFC 3021).
+func PointToPoint(subnet netip.Prefix) bool { return subnet.Addr().Is4() && subnet.Bits() == 31 }
 
 // Contains reports whether an address is in the span.
 func (s Span) Contains(a netip.Addr) bool {

@@ -75,7 +75,7 @@ func TestDefine_SaysWhatIsWrong(t *testing.T) {
 		{subnet("172.18.0.0/16", ""), "in use by network old"},
 		{subnet("192.168.1.128/25", ""), "in use by an interface"},
 		{subnet("10.1.0.1/24", ""), "it should be 10.1.0.0/24"},
-		{subnet("10.1.0.0/31", ""), "at least four addresses"},
+		{subnet("10.1.0.0/32", ""), "at least four addresses"},
 		{subnet("10.1.0.0/24", `,"Gateway":"10.2.0.1"`), "not a host of"},
 		{subnet("10.1.0.0/24", `,"IPRange":"10.2.0.0/25"`), "not in subnet"},
 		{subnet("fd02::/64", "") + `,"EnableIPv6":false`, "needs IPv6"},

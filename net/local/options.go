@@ -41,6 +41,9 @@ type Family struct {
 	enable  *bool
 }
 
+// OnBridge reports whether the bridge has the gateway's address.
+func (f Family) OnBridge() bool { return !f.Inhibit && f.GatewayMode != Isolated }
+
 // The gateway modes other than nat, which is the default.
 const (
 	// Unprotected lets other machines reach all ports at containers' addresses.

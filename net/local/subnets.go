@@ -56,13 +56,25 @@ func (n *Network) setSubnets(node Node) error {
 		if err != nil {
 			return err
 		}
-		c.Gateway = cmp.Or(c.Gateway, c.Subnet.Addr().Next())
+		c.Gateway = cmp.Or(c.Gateway, n.defaultGateway(c.Subnet))
 		if _, err = NewPool(c); err != nil {
 			return err
 		}
 		n.IPAM.Config = append(n.IPAM.Config, c)
 	}
 	return nil
+}
+
+// defaultGateway returns the first host of a subnet. A /31 has no gateway unless the node's bridge needs
+// the address, so that two containers fit.
+func (n *Network) defaultGateway(subnet netip.Prefix) netip.Addr {
+	switch {
+	case !ipam.PointToPoint(subnet):
+		return subnet.Addr().Next()
+	case n.Driver == Bridge && n.Settings.IPv4.OnBridge():
+		return subnet.Addr()
+	}
+	return netip.Addr{}
 }
 
 // givenSubnets returns the user's subnets of IPv4 and of IPv6.
@@ -119,5 +131,9 @@ func Allocated(networks []*Network) (list []netip.Prefix) {
 
 // NewPool returns the pool of a subnet's addresses for containers.
 func NewPool(c network.IPAMConfig) (*ipam.Pool, error) {
-	return ipam.NewWithin(c.Subnet, c.IPRange, append(slices.Collect(maps.Values(c.AuxAddress)), c.Gateway)...)
+	reserved := slices.Collect(maps.Values(c.AuxAddress))
+	if c.Gateway.IsValid() || !ipam.PointToPoint(c.Subnet) {
+		reserved = append(reserved, c.Gateway)
+	}
+	return ipam.NewWithin(c.Subnet, c.IPRange, reserved...)
 }

@@ -61,11 +61,15 @@ func swarmAddresses(s *store.Snapshot, id string) map[netip.Addr]bool {
 
 // reserveAddresses adds the addresses of a subnet that no container gets.
 func reserveAddresses(c network.IPAMConfig, used map[netip.Addr]bool) {
-	first := c.Subnet.Masked().Addr()
-	used[first], used[c.Gateway] = true, true
+	used[c.Gateway] = true
 	for _, addr := range c.AuxAddress {
 		used[addr] = true
 	}
+	first := c.Subnet.Masked().Addr()
+	if first.Is4() && c.Subnet.Bits() == 31 {
+		return // both addresses are hosts
+	}
+	used[first] = true
 	if first.Is4() {
 		broadcast := first.As4()
 		for bit := c.Subnet.Bits(); bit < 32; bit++ {
