@@ -34,7 +34,7 @@ func (e *Engine) CreateWith(ctx context.Context, name string, req container.Crea
 	if req.Config == nil {
 		return container.CreateResponse{}, invalid("config cannot be empty in order to create a container")
 	}
-	r := record.Container{ID: record.NewID(), Created: time.Now().UTC(), Network: req.NetworkingConfig, Extra: record.Extra(x)}
+	r := record.Container{ID: record.NewID(), Created: time.Now().UTC(), Network: req.NetworkingConfig, Extra: record.Extra(x), PublishesIPv6: true}
 	if req.HostConfig != nil {
 		r.Host = *req.HostConfig
 	}

@@ -45,6 +45,9 @@ func hostFields() []field {
 		{"HostConfig.PidMode", `{"HostConfig":{"PidMode":"container:x"}}`, shownBy("TestJoin_NamespacesOfAnotherContainer")},
 		{"HostConfig.PidMode", `{"HostConfig":{"PidMode":"both"}}`, refused("invalid PID mode: both")},
 		{"HostConfig.PortBindings{}[].HostIp", `{"HostConfig":{"NetworkMode":"bridge","PortBindings":{"80/tcp":[{"HostIp":"127.0.0.1","HostPort":"8080"}]}}}`, asks(`"HostIP":"127.0.0.1"`)},
+		{"HostConfig.PortBindings{}[].HostIp", published(`{"HostIp":""}`), asks(`"Container":80,"AlsoIPv6":true}]`)},
+		{"HostConfig.PortBindings{}[].HostIp", published(`{"HostIp":"0.0.0.0"}`), asks(`"Container":80}]`)},
+		{"HostConfig.PortBindings{}[].HostIp", published(`{"HostIp":"0.0.0.0","HostPort":"81"},{"HostIp":"::","HostPort":"81"}`), asks(`[{"Protocol":"tcp","HostIP":"","Host":81,"Container":80,"AlsoIPv6":true}]`)},
 		{"HostConfig.PortBindings{}[].HostPort", `{"HostConfig":{"NetworkMode":"bridge","PortBindings":{"80/tcp":[{"HostPort":"8080"}]}}}`, asks(`"Host":8080`)},
 		{"HostConfig.Privileged", `{"HostConfig":{"Privileged":true}}`, sees("read /proc/self/status read /proc/self/mounts ls /dev", "Seccomp:\t0", " /sys sysfs rw", "!/proc/kcore", " kmsg\n")},
 		{"HostConfig.PublishAllPorts", `{"ExposedPorts":{"81/udp":{}},"HostConfig":{"NetworkMode":"bridge","PublishAllPorts":true}}`, asks(`"Container":81`)},
@@ -73,4 +76,9 @@ func hostFields() []field {
 		{"HostConfig.VolumeDriver", `{"HostConfig":{"VolumeDriver":"nfs","Binds":["far:/far"]}}`, refused(`plugin "nfs" not found`)},
 		{"HostConfig.VolumesFrom", `{"HostConfig":{"VolumesFrom":["x"]}}`, shownBy("TestVolumesFrom")},
 	}
+}
+
+// published is a request with these bindings of port 80.
+func published(bindings string) string {
+	return `{"HostConfig":{"NetworkMode":"bridge","PortBindings":{"80/tcp":[` + bindings + `]}}}`
 }

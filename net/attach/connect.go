@@ -143,7 +143,7 @@ func (a *Attach) connect(ctx context.Context, r *record) error {
 
 // publishPorts updates the rules after the change of an endpoint, if it has or had ports.
 func (a *Attach) publishPorts(ctx context.Context, old, next *record) error {
-	if len(old.Made.Ports)+len(next.Made.Ports) == 0 {
+	if len(old.Made.Published())+len(next.Made.Published()) == 0 {
 		return nil
 	}
 	err := a.publish(ctx)
@@ -190,11 +190,15 @@ func (a *Attach) save(r *record) error {
 // forgetUDP deletes the tracked UDP connections to the endpoint's ports. Otherwise
 // packets of senders that began before the port was published would not be translated.
 func (a *Attach) forgetUDP(r *record) error {
-	for _, p := range r.Made.Ports {
+	for _, p := range r.Made.Published() {
 		if p.Protocol != network.UDP {
 			continue
 		}
-		if err := a.link.ForgetPort(p.Host); err != nil {
+		forget := a.link.ForgetPort
+		if p.AtIPv6() {
+			forget = a.link.ForgetPort6
+		}
+		if err := forget(p.Host); err != nil {
 			return err
 		}
 	}
@@ -249,7 +253,7 @@ func (a *Attach) dismantle(ctx context.Context, r *record) error {
 	if err := a.store.remove(r.Requested.ID); err != nil {
 		return err
 	}
-	if len(r.Made.Ports) > 0 {
+	if len(r.Made.Published()) > 0 {
 		if err := a.publish(ctx); err != nil {
 			return err
 		}

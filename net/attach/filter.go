@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 
+	"skep/net/endpoint"
 	"skep/net/local"
 	"skep/net/nft"
 	"skep/net/publish"
@@ -90,11 +91,16 @@ func (a *Attach) published() []publish.Endpoint {
 	defer a.mu.Unlock()
 	var out []publish.Endpoint
 	for _, r := range a.records {
-		if len(r.Made.Ports) == 0 {
-			continue
+		add := func(d endpoint.Device, ports []endpoint.Port) {
+			for _, p := range d.Addresses {
+				out = append(out, publish.Endpoint{Address: p.Addr(), Ports: ports})
+			}
 		}
-		for _, p := range r.publisher().Addresses {
-			out = append(out, publish.Endpoint{Address: p.Addr(), Ports: r.Made.Ports})
+		if len(r.Made.Ports) > 0 {
+			add(r.publisher(), r.Made.Ports)
+		}
+		if len(r.Made.Ports6) > 0 {
+			add(r.publisher6(), r.Made.Ports6)
 		}
 	}
 	return out

@@ -83,6 +83,11 @@ func (r *record) publisher() endpoint.Device {
 	return r.preferred(func(d endpoint.Device) bool { return d.Veth != "" && slices.ContainsFunc(d.Gateways, netip.Addr.Is4) })
 }
 
+// publisher6 is [record.publisher] for IPv6.
+func (r *record) publisher6() endpoint.Device {
+	return r.preferred(func(d endpoint.Device) bool { return d.Veth != "" && slices.ContainsFunc(d.Gateways, netip.Addr.Is6) })
+}
+
 // devicesBeyond returns the devices of r on networks where other has none.
 func (r *record) devicesBeyond(other *record) []endpoint.Device {
 	return slices.DeleteFunc(slices.Clone(r.Made.Devices), func(d endpoint.Device) bool {

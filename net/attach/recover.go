@@ -62,7 +62,7 @@ func (a *Attach) restore(ctx context.Context, r *record) error {
 			return err
 		}
 	}
-	if err := a.ports.Retake(r.Made.Ports); err != nil {
+	if err := a.ports.Retake(r.Made.Published()); err != nil {
 		// The rules still lead the port to the endpoint. Only the reservation is lost.
 		a.log.WarnContext(ctx, "found another program on a published port", "container", r.Requested.ID, "err", err)
 	}

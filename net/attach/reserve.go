@@ -23,6 +23,9 @@ func (a *Attach) reserve(old, next *record) error {
 	if err == nil {
 		err = a.reservePorts(old, next)
 	}
+	if err == nil {
+		err = a.reservePorts6(old, next)
+	}
 	a.mu.Unlock()
 	if err == nil {
 		a.describeBridge(next)
@@ -46,6 +49,9 @@ func (a *Attach) unreserve(r, kept *record) {
 	}
 	if len(kept.Made.Ports) == 0 {
 		a.ports.Release(r.Made.Ports)
+	}
+	if len(kept.Made.Ports6) == 0 {
+		a.ports.Release(r.Made.Ports6)
 	}
 }
 
@@ -128,27 +134,6 @@ func interfaceName(e endpoint.Endpoint, devices []endpoint.Device, l endpoint.Lo
 			return name, nil
 		}
 	}
-}
-
-// reservePorts sets the ports of next. They stay the same for as long as the container
-// has a device that publishes. The caller holds mu.
-func (a *Attach) reservePorts(old, next *record) (err error) {
-	n := a.networks[next.publisher().Network]
-	switch {
-	case n == nil:
-		return nil
-	case len(old.Made.Ports) > 0:
-		next.Made.Ports = old.Made.Ports
-		return nil
-	}
-	ports := slices.Clone(next.Requested.Ports)
-	if host := n.Settings.HostBinding; host.IsValid() {
-		for i := range ports {
-			ports[i].HostIP = cmp.Or(ports[i].HostIP, host.String())
-		}
-	}
-	next.Made.Ports, err = a.ports.Take(ports)
-	return err
 }
 
 // describeBridge sets the fields of an attachment that are about the default bridge.

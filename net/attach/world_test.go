@@ -195,7 +195,7 @@ func serve(tb testing.TB, at netns, name string, port int) {
 		if l, err = net.Listen("tcp", fmt.Sprintf(":%d", port)); err != nil {
 			return err
 		}
-		u, err = net.ListenPacket("udp4", fmt.Sprintf(":%d", port))
+		u, err = net.ListenPacket("udp", fmt.Sprintf(":%d", port))
 		return err
 	})
 	s := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

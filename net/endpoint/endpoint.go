@@ -69,7 +69,7 @@ type ResolverConfig struct {
 // Port is a port that an endpoint publishes on its node.
 type Port struct {
 	Protocol network.IPProtocol // tcp or udp
-	// HostIP limits the port to one address of the node; empty means all.
+	// HostIP limits the port to one address of the node; empty means all of IPv4, and :: all of IPv6.
 	HostIP string
 	// Host is the node's port; 0 means one that the node chooses.
 	Host      uint16
@@ -78,11 +78,22 @@ type Port struct {
 	HostLast uint16 `json:",omitempty"`
 	// Floating is set if the node need not have HostIP. The port answers while it does.
 	Floating bool `json:",omitempty"`
+	// AlsoIPv6 asks for a port without HostIP on IPv6, too, where that is possible.
+	AlsoIPv6 bool `json:",omitempty"`
+}
+
+// AtIPv6 reports whether HostIP is an address of IPv6.
+func (p Port) AtIPv6() bool {
+	a, err := netip.ParseAddr(p.HostIP)
+	return err == nil && a.Unmap().Is6()
 }
 
 // Attachment is an endpoint as it was made.
 type Attachment struct {
 	Endpoint
+	// Ports6 are the ports that are published on IPv6, and Ports those on IPv4. They are apart
+	// because earlier versions read the attachment, and can reserve only those of IPv4.
+	Ports6 []Port `json:",omitempty"`
 	// Namespace is the path of the network namespace; empty for the host's own.
 	Namespace string
 	// Devices are those on the node's networks. The next four fields repeat the one on
@@ -99,6 +110,9 @@ type Attachment struct {
 	// Overlays are those of the Endpoint as they were made.
 	Overlays []OverlayAttachment `json:"Placed,omitempty"`
 }
+
+// Published returns the ports of both families.
+func (a Attachment) Published() []Port { return slices.Concat(a.Ports, a.Ports6) }
 
 // OverlayAttachment is an [Overlay] as it was made.
 type OverlayAttachment struct {
@@ -156,7 +170,7 @@ func (e Endpoint) Clone() Endpoint {
 // Clone is a copy that shares nothing with a.
 func (a Attachment) Clone() Attachment {
 	a.Endpoint, a.Devices = a.Endpoint.Clone(), cloneAll(a.Devices)
-	a.Nameserver = slices.Clone(a.Nameserver)
+	a.Nameserver, a.Ports6 = slices.Clone(a.Nameserver), slices.Clone(a.Ports6)
 	a.Overlays = slices.Clone(a.Overlays)
 	for i := range a.Overlays {
 		a.Overlays[i].Overlay = a.Overlays[i].Clone()

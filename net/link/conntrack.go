@@ -37,6 +37,11 @@ func (c *Conn) ForgetPort(port uint16) error {
 	return c.forget(unix.AF_INET, flow{port: port})
 }
 
+// ForgetPort6 is [Conn.ForgetPort] for IPv6.
+func (c *Conn) ForgetPort6(port uint16) error {
+	return c.forget(unix.AF_INET6, flow{port: port})
+}
+
 func (c *Conn) forget(family netlink.InetFamily, f netlink.CustomConntrackFilter) error {
 	_, err := List(func() (uint, error) { return c.h.ConntrackDeleteFilters(netlink.ConntrackTable, family, f) })
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/network"
 	"golang.org/x/sys/unix"
@@ -53,16 +54,20 @@ const (
 
 // Plan returns the table that publishes the endpoints' ports. The order of the
 // endpoints makes no difference. No two endpoints may publish the same port of the
-// node. Ports are published only over IPv4; [Plan6] returns the table for IPv6.
+// node. The table is that of IPv4; [Plan6] returns the one for IPv6.
 func Plan(n Network, endpoints []Endpoint) nft.Table {
-	t := baseTable(n, endpoints)
+	return withBindings(baseTable(n, endpoints), endpoints)
+}
+
+// withBindings adds an element and a chain for each port of the table's family.
+func withBindings(t nft.Table, endpoints []Endpoint) nft.Table {
 	bound := &t.Maps[0].Elements
 	ports := &t.Maps[1].Elements
-	for _, s := range bindings(endpoints) {
+	for _, s := range bindings(endpoints, t.Family == nft.IPv6) {
 		chain := nft.Chain{Name: s.listen.chainName(), Rules: []nft.Rule{nft.Rule{}.Translate([]nft.Target{s.target})}}
 		t.Chains = append(t.Chains, chain)
 		e := nft.Element{Key: s.listen.Key(), Chain: chain.Name}
-		if s.listen.Address.IsValid() {
+		if s.listen.atOneAddress() {
 			*bound = append(*bound, e)
 		} else {
 			*ports = append(*ports, e)
@@ -71,7 +76,7 @@ func Plan(n Network, endpoints []Endpoint) nft.Table {
 	return t
 }
 
-// baseTable returns the table with empty maps. [Plan] adds an element and a chain for each port.
+// baseTable returns the table with empty maps.
 func baseTable(n Network, endpoints []Endpoint) nft.Table {
 	var r nft.Rule
 	subnets := append([]Subnet{{Bridge: n.Bridge, Prefix: n.Subnet}}, ofFamily(n.Others, netip.Addr.Is4)...)
@@ -103,21 +108,26 @@ func Loopback() netip.Prefix { return netip.MustParsePrefix("127.0.0.0/8") }
 
 // NodePort is a port of the node.
 type NodePort struct {
-	Address  netip.Addr // not valid if it is any address
+	Address  netip.Addr // not valid if it is any address of IPv4, and :: for any of IPv6
 	Protocol network.IPProtocol
 	Port     uint16
 }
 
 func nodePort(p endpoint.Port) NodePort {
 	a, err := netip.ParseAddr(p.HostIP)
-	if err != nil || a.IsUnspecified() {
+	if a = a.Unmap(); err != nil || a == netip.IPv4Unspecified() {
 		a = netip.Addr{}
 	}
-	return NodePort{a.Unmap(), p.Protocol, p.Host}
+	return NodePort{a, p.Protocol, p.Host}
 }
+
+func (l NodePort) atOneAddress() bool { return l.Address.IsValid() && !l.Address.IsUnspecified() }
 
 // Key returns the port's key in the table's maps.
 func (l NodePort) Key() string {
+	if !l.atOneAddress() {
+		return nft.PortKey(netip.Addr{}, l.Number(), l.Port)
+	}
 	return nft.PortKey(l.Address, l.Number(), l.Port)
 }
 
@@ -144,8 +154,8 @@ func PortOfKey(key string) NodePort {
 }
 
 func (l NodePort) chainName() string {
-	if l.Address.IsValid() {
-		return fmt.Sprintf("%s-%s-%d", l.Protocol, l.Address, l.Port)
+	if l.atOneAddress() { // nft cannot read a name with a colon
+		return fmt.Sprintf("%s-%s-%d", l.Protocol, strings.ReplaceAll(l.Address.String(), ":", "."), l.Port)
 	}
 	return fmt.Sprintf("%s-%d", l.Protocol, l.Port)
 }
@@ -161,15 +171,14 @@ type binding struct {
 	target nft.Target
 }
 
-// bindings returns the endpoints' ports, sorted by the node's ports.
-func bindings(endpoints []Endpoint) []binding {
+// bindings returns the endpoints' ports of one family, sorted by the node's ports.
+func bindings(endpoints []Endpoint, v6 bool) []binding {
 	var out []binding
 	for _, e := range endpoints {
-		if e.Address.Is6() {
-			continue
-		}
 		for _, p := range e.Ports {
-			out = append(out, binding{nodePort(p), nft.Target{Address: e.Address, Port: p.Container}})
+			if e.Address.Is6() == v6 && p.AtIPv6() == v6 {
+				out = append(out, binding{nodePort(p), nft.Target{Address: e.Address, Port: p.Container}})
+			}
 		}
 	}
 	slices.SortFunc(out, func(x, y binding) int {

@@ -45,7 +45,7 @@ type InUseError struct {
 }
 
 func (e *InUseError) Error() string {
-	return fmt.Sprintf("Bind for %s:%d failed: port is already allocated", e.Address, e.Port)
+	return fmt.Sprintf("Bind for %s failed: port is already allocated", netip.AddrPortFrom(e.Address, e.Port))
 }
 
 // Unwrap returns the error's kind.
@@ -69,8 +69,9 @@ func Check(p endpoint.Port) error {
 	if err != nil {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "publish port %d: host address: %v", p.Host, err)
 	}
-	if !a.Unmap().Is4() {
-		return errkind.Errorf(errdefs.ErrNotImplemented, "publish port %d at %s: IPv6", p.Host, a)
+	if p.AtIPv6() && (a.IsLoopback() || a.IsLinkLocalUnicast() || a.Zone() != "") {
+		return errkind.Errorf(errdefs.ErrNotImplemented,
+			"publish port %d at %s: the kernel forwards nothing from loopback and link-local addresses of IPv6: use 127.0.0.1 or another address of the node", p.Host, a)
 	}
 	return nil
 }
@@ -214,15 +215,15 @@ func bind(l NodePort, floating bool) (int, error) {
 	if l.Protocol == network.UDP {
 		kind = unix.SOCK_DGRAM
 	}
-	fd, err := unix.Socket(unix.AF_INET, kind|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	family, at := l.socketAddress()
+	fd, err := unix.Socket(family, kind|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return -1, fmt.Errorf("reserve port %d: %w", l.Port, err)
 	}
-	at := &unix.SockaddrInet4{Port: int(l.Port)}
-	if l.Address.IsValid() {
-		at.Addr = l.Address.As4()
+	if family == unix.AF_INET6 {
+		err = unix.SetsockoptInt(fd, unix.IPPROTO_IPV6, unix.IPV6_V6ONLY, 1)
 	}
-	if floating {
+	if floating && err == nil {
 		err = unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_FREEBIND, 1)
 	}
 	switch {
@@ -240,6 +241,16 @@ func bind(l NodePort, floating bool) (int, error) {
 		return -1, fmt.Errorf("reserve port %s: %w", l.chainName(), err)
 	}
 	return fd, nil
+}
+
+func (l NodePort) socketAddress() (family int, at unix.Sockaddr) {
+	switch {
+	case l.Address.Is6():
+		return unix.AF_INET6, &unix.SockaddrInet6{Port: int(l.Port), Addr: l.Address.As16()}
+	case l.Address.Is4():
+		return unix.AF_INET, &unix.SockaddrInet4{Port: int(l.Port), Addr: l.Address.As4()}
+	}
+	return unix.AF_INET, &unix.SockaddrInet4{Port: int(l.Port)}
 }
 
 // bindTCP leaves the socket bound, not listening, and not shareable.

@@ -32,10 +32,25 @@ type Subnet struct {
 // Plan6 returns the table for IPv6. It has no chains if no bridge has IPv6.
 func Plan6(n Network, endpoints []Endpoint) nft.Table {
 	t := nft.Table{Family: nft.IPv6, Name: n.Table}
-	if subnets := ofFamily(n.Others, netip.Addr.Is6); len(subnets) > 0 {
-		t.Chains = append([]nft.Chain{forward(subnets, endpoints), postrouting(subnets)}, confinement(n, subnets)...)
+	subnets := ofFamily(n.Others, netip.Addr.Is6)
+	if len(subnets) == 0 {
+		return t
 	}
-	return t
+	var r nft.Rule
+	t.Maps = []nft.Map{{Name: byAddress, Width: nft.WidthIPv6}, {Name: byPort, Width: nft.WidthPort}}
+	t.Chains = append([]nft.Chain{
+		nft.BaseChain("prerouting", "nat", nft.Prerouting, -100, r.ToLocal().Jump(published)),
+		nft.BaseChain("output", "nat", nft.Output, -100, r.ToLocal().Jump(published)),
+		forward(subnets, endpoints),
+		postrouting(subnets),
+		{Name: published, Rules: []nft.Rule{
+			// The kernel would lose these connections. It refuses them if they are left alone, so a
+			// client of "localhost" goes on to 127.0.0.1 at once.
+			r.To(netip.MustParsePrefix("::1/128")).Accept(), r.To(netip.MustParsePrefix("fe80::/10")).Accept(),
+			r.ByKey(byAddress, nft.DestIPv6, nft.Protocol, nft.DestPort), r.ByPort(byPort),
+		}},
+	}, confinement(n, subnets)...)
+	return withBindings(t, endpoints)
 }
 
 func ofFamily(all []Subnet, is func(netip.Addr) bool) []Subnet {
@@ -108,10 +123,12 @@ func postrouting(subnets []Subnet) nft.Chain {
 		if s.Internal {
 			continue
 		}
-		if to := (nft.Rule{}).OutName(s.Bridge); s.Prefix.Addr().Is4() {
-			// The second is between two endpoints, by the node: the reply must pass the node, too.
-			rules = append(rules, to.From(Loopback()).Masquerade(), to.From(s.Prefix).Translated().Masquerade())
+		to := nft.Rule{}.OutName(s.Bridge)
+		if s.Prefix.Addr().Is4() {
+			rules = append(rules, to.From(Loopback()).Masquerade())
 		}
+		// This is between two endpoints, by the node: the reply must pass the node, too.
+		rules = append(rules, to.From(s.Prefix).Translated().Masquerade())
 		switch out := (nft.Rule{}).NotOutName(s.Bridge).From(s.Prefix); {
 		case s.NoMasquerade || s.Routed:
 		case s.Source.IsValid():

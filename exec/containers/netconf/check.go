@@ -142,10 +142,10 @@ func (nc *Connector) Warnings(r *record.Container) (warnings []string) {
 	}
 	all := nc.networksOf(r)
 	publishes := func(c chosenNetwork) bool {
-		return c.local == nil || c.isDefaultBridge() || c.local.Driver == "bridge" && c.local.EnableIPv4 && !c.local.Internal
+		return c.local == nil || c.isDefaultBridge() || c.local.Driver == "bridge" && !c.local.Internal
 	}
 	if len(r.Host.PortBindings) > 0 && len(all) > 0 && !slices.ContainsFunc(all, publishes) {
-		warnings = append(warnings, "Ports are published only while the container is on a bridge network with IPv4 that is not internal.")
+		warnings = append(warnings, "Ports are published only while the container is on a bridge network that is not internal.")
 	}
 	return warnings
 }

@@ -107,19 +107,31 @@ func publishedPorts(r *record.Container) ([]endpoint.Port, error) {
 			if err != nil {
 				return nil, err
 			}
-			if port.Host == 0 || !slices.Contains(ports, port) { // 0.0.0.0 and :: are the same here
-				ports = append(ports, port)
-			}
+			port.AlsoIPv6 = r.PublishesIPv6 && port.HostIP == "" && !b.HostIP.Is4()
+			ports = withPort(ports, port)
 		}
 	}
 	if r.Host.PublishAllPorts {
 		for _, p := range slices.SortedFunc(maps.Keys(r.Config.ExposedPorts), comparePorts) {
 			if len(r.Host.PortBindings[p]) == 0 {
-				ports = append(ports, endpoint.Port{Protocol: p.Proto(), Container: p.Num()})
+				ports = append(ports, endpoint.Port{Protocol: p.Proto(), Container: p.Num(), AlsoIPv6: r.PublishesIPv6})
 			}
 		}
 	}
 	return ports, nil
+}
+
+// withPort adds a port. Clients often name one twice, at 0.0.0.0 and at ::.
+func withPort(ports []endpoint.Port, port endpoint.Port) []endpoint.Port {
+	i := slices.IndexFunc(ports, func(p endpoint.Port) bool {
+		p.AlsoIPv6 = port.AlsoIPv6
+		return p == port
+	})
+	if i < 0 || port.Host == 0 {
+		return append(ports, port)
+	}
+	ports[i].AlsoIPv6 = ports[i].AlsoIPv6 || port.AlsoIPv6
+	return ports
 }
 
 func publishedPort(p mobynet.Port, b mobynet.PortBinding) (endpoint.Port, error) {

@@ -39,7 +39,7 @@ func (nc *Connector) Settings(c record.Live, r *record.Container) *container.Net
 		return s
 	}
 	s.SandboxID, s.SandboxKey = r.ID, at.Namespace
-	for _, p := range at.Ports {
+	for _, p := range at.Published() {
 		port, ok := network.PortFrom(p.Container, p.Protocol)
 		if !ok {
 			continue

@@ -35,6 +35,9 @@ type Container struct {
 	Devices []runspec.Device `json:",omitempty"`
 	// Disconnected says that the network mode is "none" because the container left its last network.
 	Disconnected bool `json:",omitempty"`
+	// PublishesIPv6 opens its ports without an address on IPv6, too. A container of an earlier version
+	// doesn't have it, so that an upgrade opens no port.
+	PublishesIPv6 bool `json:",omitempty"`
 	// CreatedMode is the network mode that it was created with, once it has another.
 	CreatedMode container.NetworkMode `json:",omitempty"`
 }

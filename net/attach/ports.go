@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package attach
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"skep/net/endpoint"
+	"skep/store/errkind"
+)
+
+// reservePorts sets the ports of next on IPv4. They stay the same for as long as the container
+// has a device that publishes. The caller holds mu.
+func (a *Attach) reservePorts(old, next *record) (err error) {
+	n := a.networks[next.publisher().Network]
+	switch {
+	case n == nil:
+		return nil
+	case len(old.Made.Ports) > 0:
+		next.Made.Ports = old.Made.Ports
+		return nil
+	}
+	ports := slices.DeleteFunc(slices.Clone(next.Requested.Ports), endpoint.Port.AtIPv6)
+	if host := n.Settings.HostBinding; host.IsValid() {
+		for i := range ports {
+			ports[i].HostIP = cmp.Or(ports[i].HostIP, host.String())
+		}
+	}
+	next.Made.Ports, err = a.ports.Take(ports)
+	return err
+}
+
+// reservePorts6 does the same on IPv6, after reservePorts. A port at an address of IPv6 must be
+// published. Others are left out if that is not possible: they answer on IPv4 all the same.
+func (a *Attach) reservePorts6(old, next *record) (err error) {
+	required := slices.DeleteFunc(slices.Clone(next.Requested.Ports), func(p endpoint.Port) bool { return !p.AtIPv6() })
+	n := a.networks[next.publisher6().Network]
+	starts, hasIPv4 := old.Requested.ID == "", next.publisher().Network != ""
+	switch {
+	case n == nil && starts && hasIPv4 && len(required) > 0:
+		return errkind.Errorf(errdefs.ErrNotImplemented,
+			"publish port %d at %s: the container has no address of IPv6: put it on a bridge network that was created with --ipv6", required[0].Host, required[0].HostIP)
+	case n == nil:
+		return nil
+	case len(old.Made.Ports6) > 0:
+		next.Made.Ports6 = old.Made.Ports6
+		return nil
+	}
+	if next.Made.Ports6, err = a.ports.Take(required); err != nil || atOneAddress(n.Settings.HostBinding.String()) {
+		return err
+	}
+	optional := next.Requested.Ports
+	if hasIPv4 {
+		optional = next.Made.Ports // with the numbers that the node chose, and its network's address
+	}
+	for _, p := range optional {
+		if !p.AlsoIPv6 || atOneAddress(p.HostIP) {
+			continue
+		}
+		p.HostIP = netip.IPv6Unspecified().String()
+		taken, failed := a.ports.Take([]endpoint.Port{p})
+		if failed != nil {
+			a.log.Warn("did not publish a port on IPv6", "container", shortID(next.Requested.ID), "err", failed)
+		}
+		next.Made.Ports6 = append(next.Made.Ports6, taken...)
+	}
+	return nil
+}
+
+// atOneAddress reports whether a port with this address is kept from the node's other addresses.
+func atOneAddress(host string) bool {
+	a, err := netip.ParseAddr(host)
+	return err == nil && !a.IsUnspecified()
+}
