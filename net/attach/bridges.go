@@ -84,7 +84,7 @@ func (n *nodeNetwork) subdevice(name string) link.Subdevice {
 	return link.Subdevice{Kind: n.Driver, Name: name, Parent: n.Settings.Parent, Mode: n.Settings.Mode, MTU: n.Settings.MTU}
 }
 
-func (a *Attach) mtu(n *nodeNetwork) int { return cmp.Or(n.Settings.MTU, a.bridge.MTU) }
+func (n *nodeNetwork) mtu(machine int) int { return cmp.Or(n.Settings.MTU, machine) }
 
 // ensureBridge makes or adjusts a network's bridge, if it has one. It reports whether the
 // device was missing.
@@ -95,7 +95,7 @@ func (a *Attach) ensureBridge(n *nodeNetwork) (made bool, err error) {
 	case n.Name == onBridge:
 		return a.bridge.Ensure()
 	}
-	b := link.Bridge{Name: n.bridge, MAC: n.bridgeMAC(), MTU: a.mtu(n)}
+	b := link.Bridge{Name: n.bridge, MAC: n.bridgeMAC(), MTU: n.mtu(a.bridge.MTU)}
 	for _, c := range n.IPAM.Config {
 		switch {
 		case !n.Settings.For(c.Subnet.Addr()).OnBridge():

@@ -43,7 +43,7 @@ func (a *Attach) addDevice(d endpoint.Device, l endpoint.Local, hairpin bool) er
 	}
 	return a.link.AddVeth(link.NewVeth{
 		Name: d.Veth, Bridge: n.bridge, Hairpin: hairpin, Isolated: n.Settings.NoICC,
-		Peer: d.Interface, Address: addrs[0], More: addrs[1:], MAC: mac, MTU: a.mtu(n),
+		Peer: d.Interface, Address: addrs[0], More: addrs[1:], MAC: mac, MTU: n.mtu(a.bridge.MTU),
 	})
 }
 
