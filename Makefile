@@ -3,7 +3,7 @@ VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
 COMMIT ?= $(shell git rev-parse --short HEAD 2>/dev/null || echo unknown)
 export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL SHORT WITH
 
-.PHONY: build clients image packages install demo test test-race test-image test-clients test-volumes test-sites test-migrate test-projects test-upgrades walk walk-sim compare soak chaos bench lint fuzz
+.PHONY: build clients image packages install demo test test-race test-image test-clients test-volumes test-sites test-migrate test-projects test-upgrades test-declarative walk walk-sim compare soak chaos bench lint fuzz
 
 build: ## bin/skep, static, with the program that containers start from in it
 	packaging/scripts/build
@@ -53,6 +53,9 @@ test-projects: $(if $(SKEP_BINARY),,build) ## each Compose project in the folder
 
 test-upgrades: build ## every released version: its stored state, its commands' output, and swarms with its nodes
 	.ci/test-upgrades
+
+test-declarative: build ## Ansible and OpenTofu drive a real node: their second run must change nothing
+	.ci/test-declarative
 
 walk: $(if $(SKEP_BINARY),,build) ## a random operator and faults on real nodes: STEPS (300) for each SEED, or a SCRIPT
 	.ci/walk
