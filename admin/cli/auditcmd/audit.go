@@ -3,6 +3,7 @@
 package auditcmd
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -29,6 +30,8 @@ type options struct {
 	since              time.Duration
 	tail               int
 	wide               bool
+	// names has the names of the swarm's objects by their IDs.
+	names map[string]string
 }
 
 // record is one of some node's audit log.
@@ -56,7 +59,7 @@ func Command(docker command.Cli) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&o.node, "node", "", "Read only this node, which may be a worker")
-	cmd.Flags().BoolVar(&o.wide, "wide", false, "Also show which node recorded each request")
+	cmd.Flags().BoolVar(&o.wide, "wide", false, "Also show the name of each object, and which node recorded the request")
 	cmd.Flags().StringVar(&o.user, "user", "", "Show only the requests of this user")
 	cmd.Flags().DurationVar(&o.since, "since", 0, "Show only the requests of this last time, such as 24h")
 	cmd.Flags().IntVarP(&o.tail, "tail", "n", 100, "How many of the last records to show; 0 shows all")
@@ -68,6 +71,9 @@ func (o options) run(ctx context.Context, docker command.Cli) error {
 	records, verdicts, err := o.collect(ctx, docker.Client(), docker.Err())
 	if err != nil {
 		return err
+	}
+	if o.wide {
+		o.names = objectNames(ctx, docker.Client())
 	}
 	return errors.Join(o.print(docker.Out(), records), judge(docker.Err(), verdicts))
 }
@@ -139,7 +145,7 @@ func (o options) print(out io.Writer, records []record) error {
 	}
 	w, heading := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0), "TIME\tUSER\tFROM\tREQUEST\tOBJECT\tRESULT"
 	if o.wide {
-		heading += "\tNODE"
+		heading += "\tNAME\tNODE"
 	}
 	_, _ = fmt.Fprintln(w, heading)
 	for _, r := range records {
@@ -149,7 +155,7 @@ func (o options) print(out io.Writer, records []record) error {
 		}
 		cells := []string{r.Time.Local().Format(time.DateTime), r.Principal, r.Transport + " " + r.Detail, r.Pattern, r.Object, result}
 		if o.wide {
-			cells = append(cells, r.Node)
+			cells = append(cells, cmp.Or(o.names[r.Object], "-"), r.Node)
 		}
 		for i, cell := range cells {
 			cells[i] = api.Printable(cell)

@@ -43,3 +43,22 @@ func nodesOf(ctx context.Context, c client.APIClient, wanted func(swarm.Node) bo
 func (n node) missed(notes io.Writer, what string, err error) {
 	_, _ = fmt.Fprintln(notes, api.Printable(fmt.Sprintf("WARNING: the %s of %s are missing: %v", what, n.name, err)))
 }
+
+// objectNames returns the names of those objects that exist, and that the server lists in time.
+func objectNames(ctx context.Context, c client.APIClient) map[string]string {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	names := map[string]string{}
+	for _, kind := range []string{"services", "secrets", "configs", "nodes"} {
+		var list []struct {
+			ID          string
+			Spec        struct{ Name string }
+			Description struct{ Hostname string }
+		}
+		_ = api.Get(ctx, c, "/"+kind, &list) // then they keep their IDs
+		for _, o := range list {
+			names[o.ID] = cmp.Or(o.Description.Hostname, o.Spec.Name)
+		}
+	}
+	return names
+}

@@ -23,7 +23,7 @@ customElements.define('skep-logs', class extends View {
 
   start(signal) {
     const update = () => {
-      if (this.followed !== this.task) this.open(signal);
+      if (this.followed !== this.task || this.hours !== param('hours')) this.open(signal);
       if (this.drawn !== this.serial) this.redraw();
     };
     const timer = setInterval(update, drawInterval);
@@ -35,13 +35,14 @@ customElements.define('skep-logs', class extends View {
   open(signal) {
     this.reading?.abort();
     const tail = this.task ? maxShown : Math.max(10, Math.floor(maxShown / (this.service.tasks.length || 1)));
-    this.set({ reading: new AbortController(), followed: this.task, tail, lines: [], paused: null });
+    this.set({ reading: new AbortController(), followed: this.task, hours: param('hours'), tail, lines: [], paused: null });
     follow((ended) => this.read(ended), (error) => this.set({ error: error.message }), AbortSignal.any([signal, this.reading.signal]));
   }
 
   async read(signal) {
     const source = this.task ? `/tasks/${encodeURIComponent(this.task)}` : `/services/${this.service.id}`;
-    const reply = await request('GET', `${source}/logs?follow=1&stdout=1&stderr=1&timestamps=1&details=1&tail=${this.tail}`, undefined, signal);
+    const since = Number(this.hours) > 0 ? `&since=${Math.floor(Date.now() / 1000 - this.hours * 3600)}` : '';
+    const reply = await request('GET', `${source}/logs?follow=1&stdout=1&stderr=1&timestamps=1&details=1&tail=${this.tail}${since}`, undefined, signal);
     this.set({ lines: [], error: '' });
     for await (const line of entries(reply)) {
       if (signal.aborted) return;
@@ -91,12 +92,13 @@ customElements.define('skep-logs', class extends View {
       h('.filters',
         search('Search'),
         choice('task', 'All tasks', [...this.tasks.values()].filter((t) => t.Node).map((t) => [t.id, `${this.source(t.id, t.Node)} (${t.State})`])),
+        choice('hours', 'Tasks of the history', [['24', 'All tasks of the last day'], ['336', 'All tasks of the last 14 days']]),
         choice('stream', 'Both streams', ['stdout', 'stderr']),
         h('button', { onclick: () => this.set({ paused: this.paused ? null : [...this.lines] }) }, this.paused ? 'Follow' : 'Pause'),
         h('small', found.length > maxShown && `The last ${maxShown.toLocaleString('en')} of `, count(found.length, 'line'))),
       failure(this.error),
       h('.card.log', { tabindex: 0, role: 'region', 'aria-label': 'Log', onscroll: (e) => this.scrolled(e.target) }, found.slice(-maxShown).map((line) => this.row(line, q))),
-      command(skep('service', 'logs', '--follow', '--timestamps', '--tail', String(this.tail), this.task || this.service.Name)),
+      command(skep('service', 'logs', '--follow', '--timestamps', '--tail', String(this.tail), this.hours ? ['--since', `${this.hours}h`] : [], this.task || this.service.Name)),
     ];
   }
 });
