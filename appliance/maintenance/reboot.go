@@ -12,7 +12,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 
-	"skep/exec/syspaths"
+	"skep/store/datapath"
 )
 
 // rebootTimeout limits how long a node delays its machine's reboot. The unit allows 2 minutes.
@@ -67,7 +67,7 @@ func (n *Node) tasksHaveVolumes(ctx context.Context) bool {
 		return false
 	}
 	hasData := func(m container.MountPoint) bool {
-		return m.Type == mount.TypeVolume || m.Type == mount.TypeBind && m.RW && syspaths.IsDataPath(m.Source)
+		return m.Type == mount.TypeVolume || m.Type == mount.TypeBind && m.RW && datapath.Is(m.Source)
 	}
 	for _, c := range list {
 		if c.Labels["com.docker.swarm.task.id"] != "" && slices.ContainsFunc(c.Mounts, hasData) {

@@ -1,4 +1,4 @@
-// Package syspaths names the paths of a machine that matter to containers.
+// Package syspaths names the paths in /proc and /sys that matter to containers.
 package syspaths
 
 import "slices"

@@ -8,7 +8,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/exec/syspaths"
+	"skep/store/datapath"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
@@ -46,7 +46,7 @@ func dataOf(m mount.Mount) string {
 		return ""
 	case m.Type == mount.TypeVolume && local(m.VolumeOptions):
 		return m.Source
-	case m.Type == mount.TypeBind && syspaths.IsDataPath(m.Source):
+	case m.Type == mount.TypeBind && datapath.Is(m.Source):
 		return path.Clean(m.Source)
 	}
 	return ""

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -162,13 +163,13 @@ func TestCheck_ReadsSecretsAsPeopleSaveThem(t *testing.T) {
 	}
 }
 
-func TestUsesSecret_PrefersThatOfTheStack(t *testing.T) {
+func TestSecretsOf_PrefersThatOfTheStack(t *testing.T) {
 	web := spec("shop_web", "host=a.test port=80 auth=users tls=secret:cert")
 	web.Labels["com.docker.stack.namespace"] = "shop"
 	s := state(t, map[string]string{"users": "", "shop_users": "", "cert": "", "other": ""}, web)
 	svc, _ := s.Services.Find("shop_web")
 	for name, want := range map[string]bool{"users": false, "shop_users": true, "cert": true, "other": false} {
-		if got := sites.UsesSecret(s, svc, "id-"+name); got != want {
+		if got := slices.Contains(sites.SecretsOf(s, svc), "id-"+name); got != want {
 			t.Errorf("%s: got %v", name, got)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/stack/composefile"
-	"skep/exec/syspaths"
+	"skep/store/datapath"
 )
 
 // hostPath is a bind mount of a path that is the node's, and not the project's.
@@ -43,7 +43,7 @@ func (p *Plan) creators(h *hostPath) []*node {
 	nodes := p.swarm.where(func(n *node) bool { return n.answered && n.suits(h.service) })
 	common := slices.Clone(nodes)
 	for _, o := range p.hostPaths {
-		if o.source == h.source && !composefile.HasOneTask(o.service) || !syspaths.IsDataPath(h.source) {
+		if o.source == h.source && !composefile.HasOneTask(o.service) || !datapath.Is(h.source) {
 			return nodes
 		}
 		hasOthers := func(n *node) bool {
@@ -94,7 +94,7 @@ func (p *Plan) decideHostPaths() error {
 			return fmt.Errorf("%s: no node has %s", p.MustExist[h.source], h.source)
 		case path.Ext(clean) == ".sock", strings.HasPrefix(clean, "/dev/"):
 			h.outcome = "is on no node, so the service cannot start until one has it"
-		case syspaths.IsDataPath(clean) && len(silent) > 0:
+		case datapath.Is(clean) && len(silent) > 0:
 			return fmt.Errorf("%s did not answer and may have the data of %s: bring it back, or create that folder on a node", names(silent), h.source)
 		default:
 			h.nodes, h.create = p.creators(h), true

@@ -1,4 +1,5 @@
-package syspaths
+// Package datapath tells the paths of a machine that may hold data from those that every machine has.
+package datapath
 
 import (
 	"path"
@@ -6,9 +7,9 @@ import (
 	"strings"
 )
 
-// IsDataPath reports whether a bind mount of a path can hold a task's data. Sockets, devices and
+// Is reports whether a bind mount of a path can hold a task's data. Sockets, devices and
 // the machine's own files are often mounted without "ro", and every node has them.
-func IsDataPath(source string) bool {
+func Is(source string) bool {
 	p := path.Clean(source)
 	if !path.IsAbs(p) || p == "/" || p == "/etc" || p == "/usr" || path.Ext(p) == ".sock" || path.Ext(p) == ".socket" {
 		return false
