@@ -25,6 +25,7 @@ import (
 func (n *node) machine() problems.Machine {
 	return problems.Machine{
 		Name:      n.host.Name(),
+		Image:     n.system != nil,
 		Rehearsal: n.membership.Rehearsal(),
 		Unreached: n.network.Plane.Unreached(),
 		Alone:     n.reporter.Isolated(),

@@ -6,6 +6,9 @@ func look(f Facts, own, swarm bool) (all []found) {
 	for _, c := range checks() {
 		if c.own && own || !c.own && swarm {
 			for _, p := range c.find(f) {
+				if f.Machine.Image {
+					p.Hint = onImage(p.Hint, c.own)
+				}
 				if !intended(f, p) {
 					all = append(all, found{Problem: p, own: c.own, reported: c.reported})
 				}

@@ -92,6 +92,8 @@ type CA struct {
 type Machine struct {
 	// Name is the node's host name.
 	Name string
+	// Image is set if the machine runs the OS image.
+	Image bool
 	// Rehearsal is set if the node's swarm was restored for practice.
 	Rehearsal bool
 	// Alone is how long the node has had no session with a leader, once that is a problem.

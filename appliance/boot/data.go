@@ -36,7 +36,7 @@ type data struct {
 	// partition is its file, which has size bytes. It stays open for the vault.
 	partition *os.File
 	size      int64
-	// used is set if it has had a file system.
+	// used is set if it has had a file system, or may have had one.
 	used bool
 	// vault is nil if the partition is not encrypted, or not yet.
 	vault *vault.Vault
@@ -76,7 +76,7 @@ func (m *machine) openPartition(ctx context.Context, p gpt.Partition) (err error
 		return err
 	}
 	_, d.size = m.disk.table.Extent(p)
-	d.used = p.Attributes&wasUsed != 0
+	d.used = !m.disk.isUnused()
 	content, err := ext4.Probe(d.partition)
 	if err != nil {
 		return err

@@ -1,11 +1,9 @@
 package boot
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"strconv"
@@ -16,8 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/admin/osimage/gpt"
-	"skep/appliance/boot/blockdev"
-	"skep/appliance/boot/ext4"
 )
 
 const (
@@ -50,7 +46,10 @@ type disk struct {
 // machine runs in memory and keeps nothing.
 func (m *machine) findDisk(ctx context.Context) error {
 	timeout := diskTimeout
-	if m.args["skep.live"] == "1" {
+	switch {
+	case m.args["skep.iso"] == "1": // a machine that misses its disk would found a swarm in memory
+		timeout = driveTimeout
+	case m.args["skep.live"] == "1":
 		timeout = 50 * time.Millisecond
 	}
 	var candidates []*disk
@@ -133,13 +132,11 @@ func partitionName(disk string, number int) string {
 	return disk + strconv.Itoa(number)
 }
 
-// markUsed sets the attribute [wasUsed].
+// markUsed notes in the table that the data partition has had a file system.
 func (d *disk) markUsed() error {
-	p := d.table.Find(dataPartition)
-	if p.Attributes&wasUsed != 0 {
+	if !d.noteUse() {
 		return nil
 	}
-	p.Attributes |= wasUsed
 	f, err := os.OpenFile("/dev/"+d.name, os.O_RDWR, 0)
 	if err != nil {
 		return err
@@ -155,68 +152,25 @@ func (d *disk) dataPartition() (gpt.Partition, error) {
 		return gpt.Partition{}, err
 	}
 	defer func() { _ = f.Close() }()
-	op := unix.BLKPG_RESIZE_PARTITION
-	p := cmp.Or(d.table.Find(dataPartition), d.unnamedData(f))
-	if p == nil {
-		op = unix.BLKPG_ADD_PARTITION
-		if p, err = d.addData(f); err != nil {
-			return gpt.Partition{}, err
-		}
-	} else if grown, err := d.table.Grow(p.Number); !grown || err != nil {
+	before := slices.Clone(d.table.Partitions)
+	p, added, err := d.findData(f)
+	if err != nil {
+		return gpt.Partition{}, err
+	}
+	grown, err := d.table.Grow(p.Number)
+	if err != nil || slices.Equal(before, d.table.Partitions) {
 		return *p, err
 	}
-	if err := errors.Join(d.table.Write(f), f.Sync()); err != nil {
+	if err = errors.Join(d.table.Write(f), f.Sync()); err != nil {
 		return gpt.Partition{}, fmt.Errorf("write the partition table of %s: %w", d.name, err)
 	}
-	return *p, d.notifyKernel(f, op, *p)
-}
-
-// unnamedData gives its name back to a data partition that was entered into the table anew without it,
-// as fdisk does. It returns nil if there is none.
-func (d *disk) unnamedData(f *os.File) *gpt.Partition {
-	if d.table.Find(dataPartition) != nil {
-		return nil
+	switch {
+	case added:
+		err = d.notifyKernel(f, unix.BLKPG_ADD_PARTITION, *p)
+	case grown:
+		err = d.notifyKernel(f, unix.BLKPG_RESIZE_PARTITION, *p)
 	}
-	for i := range d.table.Partitions {
-		p := &d.table.Partitions[i]
-		if start, length := d.table.Extent(*p); isData(io.NewSectionReader(f, start, length)) {
-			p.Name = dataPartition
-			return p
-		}
-	}
-	return nil
-}
-
-// isData reports whether the bytes of a partition begin as those of a data partition do.
-func isData(r io.ReaderAt) bool {
-	content := blockdev.Probe(r)
-	return content.Kind == "luks" || content.Kind == "ext4" && content.Label == templateLabel
-}
-
-// addData adds a data partition to the table. It also gives the disk new GUIDs: until
-// then all disks that an image was copied to have the same.
-func (d *disk) addData(f *os.File) (*gpt.Partition, error) {
-	p, err := d.table.Add(gpt.Partition{Type: gpt.LinuxData, Name: dataPartition}, 0)
-	if err != nil {
-		return nil, err
-	}
-	start, length := d.table.Extent(*p)
-	if length < minDataSize {
-		return nil, fmt.Errorf("disk %s has %d MB behind the system; want at least %d MB for data", d.name, length>>20, minDataSize>>20)
-	}
-	config := d.table.Find(configPartition)
-	if givenUp := config.Attributes&gpt.Fresh != 0; !givenUp && isData(io.NewSectionReader(f, start, length)) {
-		// Only its entry is gone, as when somebody has begun to enlarge it by hand.
-		p.Attributes |= wasUsed
-		return p, nil
-	}
-	config.Attributes &^= gpt.Fresh
-	d.table.Renew()
-	// An earlier partition may have been encrypted. Without its keys nobody can read it any more.
-	if _, err := f.WriteAt(make([]byte, keysSize), start); err != nil {
-		return nil, fmt.Errorf("erase the old keys: %w", err)
-	}
-	return p, ext4.Erase(f, start)
+	return *p, err
 }
 
 // notifyKernel has the kernel add or resize one partition. The kernel refuses to read the

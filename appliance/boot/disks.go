@@ -1,6 +1,7 @@
 package boot
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -36,7 +37,7 @@ func (m *machine) mountDisks(ctx context.Context) error {
 	var devices []blockdev.Device
 	_ = m.await(ctx, diskTimeout, func() bool { // each missing one is reported below
 		devices = blockdev.List()
-		return !slices.ContainsFunc(disks, func(d config.Disk) bool { _, err := blockdev.Find(devices, d); return err != nil })
+		return !slices.ContainsFunc(disks, func(d config.Disk) bool { return blockdev.CheckNotTaken(devices, d, disks) != nil })
 	})
 	for _, d := range disks {
 		if err := m.mountDisk(ctx, devices, d, disks); err != nil {
@@ -75,10 +76,7 @@ func (m *machine) mountDisk(ctx context.Context, devices []blockdev.Device, d co
 		return fmt.Errorf("it is not mounted, because it would hide the files in %s", d.Mount)
 	}
 	device, err := blockdev.ToMount(devices, d, m.diskName())
-	// Its own disk is missing, and another has moved up to that name.
-	if i := slices.IndexFunc(all, func(o config.Disk) bool { return o != d && device.Label == blockdev.LabelFor(o.MountPoint()) }); i >= 0 && blockdev.ByKernelName(d) {
-		err = fmt.Errorf("%s is the disk of %s", device.Name, all[i].Mount)
-	}
+	err = cmp.Or(blockdev.CheckNotTaken(devices, d, all), err)
 	if err == nil {
 		err = m.mountDevice(ctx, device, d)
 	}
@@ -113,7 +111,7 @@ func (m *machine) mountDevice(ctx context.Context, device blockdev.Device, d con
 	if !device.IsOwn() { // other file systems are left as they are
 		return err
 	}
-	if label := blockdev.LabelFor(dir); blockdev.ByKernelName(d) && device.Label != label {
+	if label := blockdev.LabelFor(d); blockdev.ByKernelName(d) && device.Label != label {
 		err = errors.Join(err, ext4.Label(dir, label))
 	}
 	go m.grow("disk "+d.String(), dir, device.Size)

@@ -77,7 +77,7 @@ func (m *machine) mountVault(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// A partition that was entered into the table anew has lost its attribute, so the bytes decide too.
+	// Other programs change the table, so what is decrypted has the last word.
 	written, err := hasFileSystem(device)
 	fresh := !d.used && !written
 	if err == nil && fresh {

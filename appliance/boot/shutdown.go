@@ -3,8 +3,9 @@ package boot
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
-	"path/filepath"
+	"regexp"
 	"slices"
 	"time"
 
@@ -26,7 +27,7 @@ func (m *machine) shutDown(a action) {
 	m.journal.log("%s: the node ends", a)
 	if m.child != nil {
 		m.ending.Store(true)
-		m.child.stop(nodeTimeout, initctl.LongestGrace, containersRun)
+		m.child.stop(func() bool { return containersRun(os.DirFS("/proc")) })
 	}
 	for _, end := range []struct {
 		signal  unix.Signal
@@ -45,13 +46,30 @@ func (m *machine) shutDown(a action) {
 	m.journal.log("%s", a)
 }
 
-// containersRun reports whether a process is in another PID namespace than this one.
-func containersRun() bool {
-	own, _ := os.Readlink("/proc/self/ns/pid")
-	all, _ := filepath.Glob("/proc/[0-9]*/ns/pid")
-	return slices.ContainsFunc(all, func(link string) bool {
-		other, gone := os.Readlink(link)
-		return gone == nil && other != own
+// awaitEnd reports whether the node has ended in time. It stops the containers, which have their own grace
+// periods, so its time begins anew while it is busy with that.
+func awaitEnd(ended <-chan struct{}, busy func() bool) bool {
+	began := time.Now()
+	for lastBusy := began; time.Since(lastBusy) < nodeTimeout; {
+		select {
+		case <-ended:
+			return true
+		case <-time.After(time.Second):
+		}
+		if time.Since(began) < initctl.LongestGrace && busy() {
+			lastBusy = time.Now()
+		}
+	}
+	return false
+}
+
+// containersRun reports whether a process is in the cgroup of a container, which is named by its ID.
+func containersRun(proc fs.FS) bool {
+	ofContainer := regexp.MustCompile(`/[0-9a-f]{64}\b`)
+	all, _ := fs.Glob(proc, "[0-9]*/cgroup") // the pattern is valid
+	return slices.ContainsFunc(all, func(name string) bool {
+		cgroup, _ := fs.ReadFile(proc, name) // then it has just ended
+		return ofContainer.Match(cgroup)
 	})
 }
 

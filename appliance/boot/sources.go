@@ -25,7 +25,7 @@ const (
 	fetchTime = time.Minute
 	// fetchPause is the time between two tries after that.
 	fetchPause = 15 * time.Second
-	// driveTimeout is how long a machine that has no other source waits for a cloud-init drive.
+	// driveTimeout is how long a machine waits for a drive that it may well not have.
 	driveTimeout  = 4 * time.Second
 	firmwareFacts = "/sys/class/dmi/id"
 )
@@ -64,7 +64,7 @@ func (m *machine) localOffers(ctx context.Context) (all []origin.Offer) {
 	}
 	offered := slices.ContainsFunc(all, func(o origin.Offer) bool { return o.NodeFile != nil })
 	hasOtherSource := offered || m.hasFile() || m.cloud.Platform != seed.None || m.args["skep.config"] != ""
-	if drive, ok := m.awaitDevice(ctx, m.isDrive, !hasOtherSource, driveTimeout); ok {
+	if drive, ok := m.awaitDevice(ctx, m.isDrive, !hasOtherSource || seed.IsDrive(m.origin.Source), driveTimeout); ok {
 		s, err = m.readDrive(drive)
 		before := len(all)
 		// OpenStack, and a cloud that gives a drive too, serve the same user-data to whoever asks.

@@ -161,9 +161,8 @@ func (s *supervisor) signal(sig unix.Signal) {
 	}
 }
 
-// stop stops the node, and kills it after the timeout. The node stops the containers, which have their
-// own grace periods, so the timeout begins anew while it is busy with that, for at most longest.
-func (s *supervisor) stop(timeout, longest time.Duration, busy func() bool) {
+// stop stops the node, and kills it if it takes too long. busy is as for [awaitEnd].
+func (s *supervisor) stop(busy func() bool) {
 	s.mu.Lock()
 	s.stopping = true
 	running := s.pid != 0
@@ -172,17 +171,8 @@ func (s *supervisor) stop(timeout, longest time.Duration, busy func() bool) {
 		return
 	}
 	s.signal(unix.SIGTERM)
-	began := time.Now()
-	for lastBusy := began; time.Since(lastBusy) < timeout; {
-		select {
-		case <-s.done:
-			return
-		case <-time.After(time.Second):
-		}
-		if time.Since(began) < longest && busy() {
-			lastBusy = time.Now()
-		}
+	if !awaitEnd(s.done, busy) {
+		s.signal(unix.SIGKILL)
+		<-s.done
 	}
-	s.signal(unix.SIGKILL)
-	<-s.done
 }

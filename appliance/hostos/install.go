@@ -5,11 +5,16 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"time"
 
 	"skep/admin/config"
 	"skep/appliance/boot/blockdev"
 	"skep/appliance/upgrade"
+	"skep/store/pace"
 )
+
+// diskTimeout is how long the disk to install on may take to appear after the node has started.
+const diskTimeout = 20 * time.Second
 
 // InstallUnattended installs a system that runs from memory as the node file says, and restarts the
 // machine. It never overwrites a disk that is not empty. A failure is a flaw.
@@ -32,6 +37,9 @@ func (s *System) InstallUnattended(ctx context.Context) error {
 
 func install(ctx context.Context, i config.Install, progress func(string)) error {
 	disk, err := blockdev.FindWhole(blockdev.List(), i.Disk)
+	for end := time.Now().Add(diskTimeout); err != nil && time.Now().Before(end) && pace.Pause(ctx, time.Second) == nil; {
+		disk, err = blockdev.FindWhole(blockdev.List(), i.Disk)
+	}
 	if err != nil {
 		return err
 	}

@@ -105,7 +105,10 @@ func TestDropPartition_LeavesTheOthers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err = table.Add(gpt.Partition{Type: gpt.NamedGUID("type"), ID: gpt.NamedGUID("data"), Name: "SWARM-DATA"}, mib); err != nil {
+	if _, err = table.Add(gpt.Partition{Type: gpt.BasicData, Name: gpt.ConfigName}, mib); err != nil {
+		t.Fatal(err)
+	}
+	if _, err = table.Add(gpt.Partition{Type: gpt.NamedGUID("type"), ID: gpt.NamedGUID("data"), Name: "SWARM-DATA"}, mib/2); err != nil {
 		t.Fatal(err)
 	}
 	if err = table.Write(f); err != nil {
@@ -115,7 +118,10 @@ func TestDropPartition_LeavesTheOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	if table, err = gpt.Read(f, 8*mib, 512); err != nil || table.Find("SWARM-DATA") != nil || table.Find("SWARM-ESP") == nil {
-		t.Errorf("got %+v, %v", table, err)
+		t.Fatalf("got %+v, %v", table, err)
+	}
+	if table.Find(gpt.ConfigName).Attributes&gpt.Fresh == 0 {
+		t.Error("the next start would find the data again")
 	}
 	if err = upgrade.DropPartition(f, 8*mib, 512, "SWARM-DATA"); err == nil {
 		t.Error("dropped it twice")

@@ -10,6 +10,7 @@ const (
 )
 
 // Fresh is an attribute of the partition [ConfigName]. It says that whatever lies behind the system has
-// been given up: the image has just been written to the disk, or the machine was reset. Other programs
-// drop attributes that they do not know, which errs on the side of the data.
+// been given up: the image has just been written to the disk, or the machine was reset. It ends when
+// the data partition is first mounted. Other programs drop attributes that they do not know, which errs on
+// the side of the data.
 const Fresh = 1 << 49

@@ -94,7 +94,7 @@ func unitSerial(dir string) string {
 // /dev/disk/by-label/LABEL and /dev/disk/by-id/…SERIAL, too.
 func Find(all []Device, want config.Disk) (Device, error) {
 	if ByKernelName(want) {
-		label := LabelFor(want.MountPoint())
+		label := LabelFor(want)
 		if marked := slices.DeleteFunc(slices.Clone(all), func(d Device) bool { return d.Label != label }); len(marked) == 1 {
 			return marked[0], nil
 		}
@@ -126,8 +126,7 @@ func matches(d Device, want config.Disk) bool {
 	case want.Label != "":
 		return d.Label == want.Label || want.Label == OwnLabel && d.IsOwn()
 	case strings.HasPrefix(want.Path, "/dev/disk/by-id/"):
-		// udev writes a world wide name after wwn-0x or scsi-3.
-		return d.Serial != "" && slices.ContainsFunc([]string{"_", "-", "-0x", "-3"}, func(before string) bool { return strings.HasSuffix(want.Path, before+d.Serial) })
+		return isIDOf(filepath.Base(want.Path), d.Serial)
 	}
 	return d.Path() == want.Path
 }

@@ -15,9 +15,28 @@ import (
 const OwnLabel = "skep-disk"
 
 // LabelFor returns the label of such a disk that the node file names by a path such as /dev/sdb. The
-// kernel may give those names in another order at the next start, so the label says where it belongs.
-func LabelFor(mount string) string {
-	return fmt.Sprintf("%s-%.3x", OwnLabel, sha256.Sum256([]byte(mount)))
+// kernel may give those names in another order at the next start, so the label says to which entry it
+// belongs. An entry that is changed has another label, and so takes the disk that has its path then.
+func LabelFor(d config.Disk) string {
+	return fmt.Sprintf("%s-%.3x", OwnLabel, sha256.Sum256([]byte(d.Path+"\x00"+d.MountPoint())))
+}
+
+// CheckNotTaken returns an error if the path of an entry leads to the disk of another one: its own disk
+// is missing or late, and the other has moved up to that name.
+func CheckNotTaken(all []Device, want config.Disk, entries []config.Disk) error {
+	d, err := Find(all, want)
+	if err != nil || !ByKernelName(want) || d.Label == LabelFor(want) {
+		return err
+	}
+	for _, other := range entries {
+		if other == want || ByKernelName(other) && d.Label != LabelFor(other) {
+			continue
+		}
+		if theirs, missing := Find(all, other); missing == nil && theirs.Name == d.Name {
+			return fmt.Errorf("%s is the disk of %s now; skep os disks lists this machine's disks", d.Name, other.Mount)
+		}
+	}
+	return nil
 }
 
 // ByKernelName reports whether the node file names a disk that way.
@@ -43,11 +62,17 @@ func designator(page []byte) string {
 		ofPort := rest[1]&0x30 != 0
 		switch {
 		case ofPort:
-		case kind == vendorSpecific && codeSet != binary:
+		case kind == vendorSpecific && codeSet != binary && clean(value) != "":
 			return clean(value)
 		case kind == naa:
 			return hex.EncodeToString(value)
 		}
 	}
 	return ""
+}
+
+// isIDOf reports whether a name in udev's /dev/disk/by-id is that of a disk with a serial number.
+func isIDOf(name, serial string) bool {
+	isWorldWideName := name == "wwn-0x"+serial || name == "scsi-3"+serial
+	return serial != "" && (isWorldWideName || strings.HasSuffix(name, "_"+serial) || strings.HasSuffix(name, "-"+serial))
 }

@@ -29,6 +29,7 @@ type signature struct {
 // system also have the mark of a partition table.
 func signatures() []signature {
 	return []signature{
+		{"luks", 0, "LUKS\xba\xbe\x00\x02", 24, 48},
 		{"luks", 0, "LUKS\xba\xbe", 0, 0},
 		{"iso9660", 32768, "\x01CD001", 32768 + 40, 32},
 		{"gpt", 512, "EFI PART", 0, 0},

@@ -106,3 +106,30 @@ func TestProbe_TellsDamagedFromEmpty(t *testing.T) {
 	}
 	probe(t, f, ext4.Unknown)
 }
+
+func TestHasSuperblock_TellsAFileSystemFromNoise(t *testing.T) {
+	const second = 32768 * 4096
+	f := formatted(t)
+	noise := bytes.Repeat([]byte{0x53, 0xef}, 2048) // it has the magic number
+	for _, step := range []struct {
+		name  string
+		at    int64
+		bytes []byte
+		want  bool
+	}{
+		{"a new file system", 0, nil, true},
+		{"an interrupted formatting", 0, noise, false},
+		{"a used one without its first block", second + 0x68, []byte{1}, true},
+		{"noise", second, noise, false},
+	} {
+		if _, err := f.WriteAt(step.bytes, step.at); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := ext4.HasSuperblock(f); got != step.want || err != nil {
+			t.Errorf("%s: got %v, %v", step.name, got, err)
+		}
+	}
+	if _, err := ext4.HasSuperblock(bytes.NewReader(noise)); err == nil {
+		t.Error("what cannot be read counts as empty")
+	}
+}

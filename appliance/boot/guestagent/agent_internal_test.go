@@ -40,8 +40,17 @@ func (p *port) Read(b []byte) (int, error) {
 
 func TestAgent_AnswersTheHost(t *testing.T) {
 	var ended []string
+	var clock time.Time
+	mounts := []string{"/var", "/var/mnt"}
 	a := Agent{
-		Version: "1.2", Interfaces: func() []string { return []string{"gone", "lo"} }, Mounts: func() []string { return nil },
+		Version: "1.2", Interfaces: func() []string { return []string{"gone", "lo"} }, Mounts: func() []string { return mounts },
+		SetTime: func(to time.Time) error { clock = to; return nil },
+		Trim: func(dir string) (uint64, error) {
+			if mounts = nil; dir != "/var" { // nothing is left to freeze
+				return 0, unix.EOPNOTSUPP
+			}
+			return 4096, nil
+		},
 		PowerOff: func() { ended = append(ended, "off") }, Reboot: func() { ended = append(ended, "reboot") },
 	}
 	steps := []struct{ request, answer string }{
@@ -55,7 +64,10 @@ func TestAgent_AnswersTheHost(t *testing.T) {
 		{`{"execute":"guest-get-osinfo"}`, `"pretty-name":"Skep 1.2"`},
 		{`{"execute":"guest-exec","arguments":{"path":"x"}}`, `"class":"CommandNotFound"`},
 		{`{"execute":"guest-ping","id":"` + strings.Repeat("x", maxRequest) + `"}`, `"class":"GenericError"`},
+		{`{"execute":"guest-set-time","arguments":{"time":1700000000000000001}}`, `{"return":{}}`},
+		{`{"execute":"guest-fstrim"}`, `[{"minimum":0,"path":"/var","trimmed":4096},{"error":"operation not supported","path":"/var/mnt"}]`},
 		{`{"execute":"guest-fsfreeze-freeze"}`, `{"return":0}`},
+		{`{"execute":"guest-fstrim"}`, "are frozen"},
 		{`{"execute":"guest-fsfreeze-status"}`, `{"return":"frozen"}`},
 		{`{"execute":"guest-shutdown","arguments":{"mode":"sleep"}}`, "want powerdown, halt or reboot"},
 		{`{"execute":"guest-shutdown"} {"execute":"guest-shutdown","arguments":{"mode":"reboot"}}`, ""},
@@ -77,6 +89,9 @@ func TestAgent_AnswersTheHost(t *testing.T) {
 		if got, _ := host.ReadString('\n'); !strings.Contains(got, s.answer) {
 			t.Errorf("%.80s is answered by %q; want %s", s.request, got, s.answer)
 		}
+	}
+	if clock.UnixNano() != 1700000000000000001 {
+		t.Errorf("the clock was set to %v", clock)
 	}
 	if host.Len() > 0 || host.reads > 300 || strings.Join(ended, " ") != "off reboot" {
 		t.Errorf("further answers %q, %d reads in a minute, shutdowns %q", host.String(), host.reads, ended)

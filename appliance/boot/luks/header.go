@@ -107,6 +107,20 @@ func Read(d Device) (*Volume, error) {
 	return v, nil
 }
 
+// HasHeader reports whether a device has the beginning of either copy of the header, whole or not.
+func HasHeader(d io.ReaderAt) (bool, error) {
+	for _, offset := range []int64{0, headerSize} {
+		got := magicOf(offset)
+		if _, err := d.ReadAt(got[:], offset); err != nil {
+			return false, fmt.Errorf("read the LUKS2 header: %w", err)
+		}
+		if got == magicOf(offset) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
 func readCopy(d Device, offset int64) (*Volume, error) {
 	raw, v := make([]byte, headerSize), &Volume{device: d, whole: offset}
 	if _, err := d.ReadAt(raw, offset); err != nil {

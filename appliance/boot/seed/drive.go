@@ -58,7 +58,7 @@ type metaData struct {
 }
 
 func (d *drive) noCloud() {
-	d.Source = "the NoCloud drive"
+	d.Source = noCloudSource
 	for _, name := range []string{"user-data", "vendor-data", "meta-data", "network-config"} {
 		delete(d.Files, name)
 	}
@@ -73,7 +73,7 @@ func (d *drive) noCloud() {
 
 func (d *drive) openStack() {
 	const dir = "openstack/latest/"
-	d.Source = "the config drive"
+	d.Source = configDriveSource
 	d.addUserData("user_data", d.read(dir+"user_data"))
 	d.addUserData("vendor_data.json", vendorData(d.read(dir+"vendor_data.json")))
 	var meta struct {
@@ -118,3 +118,8 @@ func (d *drive) azure() {
 	d.addUserData("custom data", []byte(env.Set.CustomData))
 	d.offerHostname(env.Set.HostName)
 }
+
+const noCloudSource, configDriveSource = "the NoCloud drive", "the config drive"
+
+// IsDrive reports whether the source of a seed is a cloud-init drive.
+func IsDrive(source string) bool { return source == noCloudSource || source == configDriveSource }

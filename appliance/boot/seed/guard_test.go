@@ -47,3 +47,10 @@ func TestGuard_KeepsContainersFromAllButDNS(t *testing.T) {
 	}
 	check(t, Cloud{AWS, "2001:db8::254"}.Guard(true)) // the kernel takes the rules for IPv6
 }
+
+func TestGuarded_HasTheServiceBesideAConfigDrive(t *testing.T) {
+	got, err := Cloud{}.guarded()
+	if err != nil || len(got) != 2 || got[0].String() != metadataAddress || !got[1].Is6() {
+		t.Errorf("got %v, %v", got, err)
+	}
+}

@@ -41,8 +41,9 @@ func (s *Seed) addParts(text []byte) error {
 		if unread == nil {
 			body, unread = unwrap(body)
 		}
-		isConfig := strings.HasPrefix(part.Header.Get("Content-Type"), "text/cloud-config") || bytes.HasPrefix(body, []byte("#cloud-config"))
-		if unread == nil && isConfig {
+		kind, _, _ := mime.ParseMediaType(part.Header.Get("Content-Type")) // then its first line tells
+		first, _, _ := strings.Cut(string(body), "\n")
+		if unread == nil && (kind == "text/cloud-config" && !strings.HasPrefix(first, "## template:") || strings.TrimSpace(first) == "#cloud-config") {
 			found, err = true, errors.Join(err, s.addCloudConfig(body))
 		}
 	}

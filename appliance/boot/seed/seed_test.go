@@ -145,15 +145,45 @@ write_files:
 		"bad encoding": {head + "write_files: [{path: /etc/swarm.yaml, encoding: rot13}]", want{warning: `"rot13" is unknown`}},
 		"script":       {"#!/bin/sh\n", want{warning: "user-data is not used: it is a script"}},
 		"multipart":    {"Content-Type: multipart/mixed\n", want{warning: "another format"}},
-		"gzip bomb":    {gz(strings.Repeat(" ", 2*maxSize)), want{warning: "larger than"}},
-		"aliases":      {aliases, want{warning: "more than 10000 values"}},
-		"cycle":        {head + "a: &a [*a]", want{warning: "more than 10000 values"}},
+		"Terraform's":  {gz(message("text/x-shellscript\n\n#!/bin/sh", "text/cloud-config\n\n"+nodeFile)), want{nodeFile: nodeFile}},
+		"parts in base64": {
+			"From nobody Tue Dec 1\n" + message("text/plain\nContent-Transfer-Encoding: base64\n\n"+b64(head+nodeFile), "text/cloud-config\n\nhostname: a"),
+			want{nodeFile: head + nodeFile, hostname: "a"},
+		},
+		"only foreign parts": {message("text/cloud-config-archive\n\n- a", "text/cloud-config\n\n## template: jinja\n{{"), want{warning: "another format"}},
+		"a wrong part":       {message("text/cloud-config\n\n" + nodeFile + "runcmd: []"), want{warning: `others ["runcmd"]`}},
+		"gzip bomb":          {gz(strings.Repeat(" ", 2*maxSize)), want{warning: "larger than"}},
+		"aliases":            {aliases, want{warning: "more than 10000 values"}},
+		"cycle":              {head + "a: &a [*a]", want{warning: "more than 10000 values"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var s Seed
 			s.addUserData("user-data", []byte(c.data))
 			c.want.compare(t, s)
 		})
+	}
+}
+
+// message returns a MIME message. Each part begins with its type.
+func message(parts ...string) string {
+	text := "Content-Type: multipart/mixed; boundary=\"B\"\nMIME-Version: 1.0\n"
+	for _, part := range parts {
+		text += "\n--B\nContent-Type: " + part
+	}
+	return strings.ReplaceAll(text+"\n--B--\n", "\n", "\r\n")
+}
+
+// On Proxmox the vendor-data is the user's.
+func TestVendorData_IsAProblemOnlyIfItIsMeantForSkep(t *testing.T) {
+	for data, warning := range map[string]string{
+		"#!/bin/sh\n": "",
+		message("text/x-shellscript\n\n#!/bin/sh"):    "",
+		message("text/cloud-config\n\nruncmd: [ls]"):  "",
+		"#cloud-config\n" + nodeFile + "runcmd: [ls]": "it mixes",
+	} {
+		var s Seed
+		s.addUserData("vendor-data", []byte(data))
+		want{warning: warning}.compare(t, s)
 	}
 }
 

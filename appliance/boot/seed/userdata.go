@@ -18,7 +18,10 @@ import (
 	"skep/store/plaintext"
 )
 
-var errForeign = errors.New("want a node file, or a #cloud-config that writes /etc/swarm.yaml")
+var (
+	errForeign = errors.New("want a node file, or a #cloud-config that writes /etc/swarm.yaml")
+	errMixed   = errors.New("it mixes the keys of a node file with others")
+)
 
 // addUserData takes what user-data or vendor-data has and the seed has not.
 func (s *Seed) addUserData(part string, data []byte) {
@@ -38,8 +41,8 @@ func (s *Seed) addUserData(part string, data []byte) {
 	default:
 		s.offerNodeFile(data)
 	}
-	// Vendor-data is the provider's, who writes it for cloud-init, and nothing that a user could mend.
-	if ofProvider := strings.HasPrefix(part, "vendor"); !ofProvider || !errors.Is(err, errForeign) {
+	// Vendor-data in another format is the provider's, and nothing that a user could mend.
+	if ofProvider := strings.HasPrefix(part, "vendor") && errors.Is(err, errForeign) && !errors.Is(err, errMixed); !ofProvider {
 		s.warn(part, err)
 	}
 }
@@ -127,7 +130,7 @@ func (s *Seed) addCloudConfig(text []byte) error {
 	case pure && len(doc.Rest) > 0:
 		s.offerNodeFile(text)
 	case swarm || admin:
-		return fmt.Errorf("it mixes the keys of a node file with others %q; %w", foreign, errForeign)
+		return fmt.Errorf("%w %q; %w", errMixed, foreign, errForeign)
 	}
 	return nil
 }

@@ -1,0 +1,111 @@
+package boot
+
+import (
+	"fmt"
+	"io"
+
+	"skep/admin/osimage/gpt"
+	"skep/appliance/boot/blockdev"
+	"skep/appliance/boot/ext4"
+	"skep/appliance/boot/luks"
+)
+
+// medium is a whole disk.
+type medium interface {
+	io.ReaderAt
+	io.WriterAt
+}
+
+// findData returns the data partition, and enters it into the table if it is missing there. It sets
+// [gpt.Fresh] where the bytes show that nothing can be lost. The caller writes the table.
+func (d *disk) findData(f medium) (p *gpt.Partition, added bool, err error) {
+	if p = d.table.Find(dataPartition); p == nil {
+		p = d.unnamedData(f)
+	}
+	if p == nil {
+		p, err = d.addData(f)
+		return p, true, err
+	}
+	// Somebody else has made the entry. It may begin in the middle of the data, where no header is.
+	if p.Attributes&wasUsed == 0 && !d.isFresh() {
+		content := d.content(f, *p)
+		if blank, _ := blockdev.IsBlank(content, content.Size()); blank || ext4.Unfinished(content) { // what cannot be read is not blank
+			d.table.Find(configPartition).Attributes |= gpt.Fresh
+		}
+	}
+	return p, false, nil
+}
+
+// isFresh reports whether the room behind the system has been given up, and not been used since.
+func (d *disk) isFresh() bool { return d.table.Find(configPartition).Attributes&gpt.Fresh != 0 }
+
+// isUnused reports whether the table allows the data partition to be formatted.
+func (d *disk) isUnused() bool {
+	return d.isFresh() && d.table.Find(dataPartition).Attributes&wasUsed == 0
+}
+
+// noteUse ends that, and reports whether the table has changed.
+func (d *disk) noteUse() (changed bool) {
+	data := d.table.Find(dataPartition)
+	changed = d.isFresh() || data.Attributes&wasUsed == 0
+	data.Attributes |= wasUsed
+	d.table.Find(configPartition).Attributes &^= gpt.Fresh
+	return changed
+}
+
+func (d *disk) content(f io.ReaderAt, p gpt.Partition) *io.SectionReader {
+	start, length := d.table.Extent(p)
+	return io.NewSectionReader(f, start, length)
+}
+
+// unnamedData gives its name back to a data partition that was entered into the table anew without it,
+// as fdisk does. It returns nil if there is none.
+func (d *disk) unnamedData(f io.ReaderAt) *gpt.Partition {
+	for i := range d.table.Partitions {
+		p := &d.table.Partitions[i]
+		if c := blockdev.Probe(d.content(f, *p)); c.Label == templateLabel && (c.Kind == "ext4" || c.Kind == "luks") {
+			p.Name = dataPartition
+			return p
+		}
+	}
+	return nil
+}
+
+// addData adds a data partition to the table. If that is a new one, it also gives the disk new GUIDs:
+// until then all disks that an image was copied to have the same.
+func (d *disk) addData(f medium) (*gpt.Partition, error) {
+	p, err := d.table.Add(gpt.Partition{Type: gpt.LinuxData, Name: dataPartition}, 0)
+	if err != nil {
+		return nil, err
+	}
+	start, length := d.table.Extent(*p)
+	if length < minDataSize {
+		return nil, fmt.Errorf("disk %s has %d MB behind the system; want at least %d MB for data", d.name, length>>20, minDataSize>>20)
+	}
+	if !d.isFresh() {
+		switch found, unread := hasHeader(d.content(f, *p)); {
+		case unread != nil:
+			return nil, fmt.Errorf("disk %s: %w", d.name, unread)
+		case found: // only its entry is gone, as when somebody has begun to enlarge it by hand
+			p.Attributes |= wasUsed
+			return p, nil
+		}
+	}
+	d.table.Find(configPartition).Attributes |= gpt.Fresh
+	d.table.Renew()
+	// An earlier partition may have been encrypted. Without its keys nobody can read it any more.
+	if _, err := f.WriteAt(make([]byte, keysSize), start); err != nil {
+		return nil, fmt.Errorf("erase the old keys: %w", err)
+	}
+	return p, ext4.Erase(f, start)
+}
+
+// hasHeader reports whether a partition has either copy of the header of a file system or of an
+// encrypted volume.
+func hasHeader(r io.ReaderAt) (bool, error) {
+	found, err := ext4.HasSuperblock(r)
+	if found || err != nil {
+		return found, err
+	}
+	return luks.HasHeader(r)
+}
