@@ -135,14 +135,14 @@ PRETTY_NAME="Skep %s"
 	return a.close()
 }
 
-// seldom matches the required modules that many machines never load. They stay packed: the
-// initramfs may take half of the memory that is free while it is unpacked, which is 113 MiB
-// on a machine with 384 MB and UEFI.
+// seldom matches the required modules that many machines never load. They stay packed.
 var seldom = regexp.MustCompile(`^kernel/(fs/(xfs|udf|isofs|erofs|squashfs|fuse)|net/(tls|8021q|vmw_vsock)|` +
 	`drivers/(md|nvme|hv|misc|net/(ethernet|bonding|wireguard|macvlan|ipvlan|tun)))`)
 
-// modules adds the chosen modules, their firmware, and the lists of depmod without the others. Those
-// that every machine loads are unpacked: small machines need seconds for that.
+// modules adds the chosen modules, their firmware, and the lists of depmod without the others. With
+// -cloud, those that every machine loads are unpacked: emulated machines need seconds for that. The full
+// image has no room for it: the initramfs may take half of the memory that is free while it is unpacked,
+// which is 113 MiB on a machine with 384 MB and UEFI.
 func (b *builder) modules(ctx context.Context, a *archive, dir, to string) error {
 	db, err := modules.Open(dir)
 	if err != nil {
@@ -169,7 +169,7 @@ func (b *builder) modules(ctx context.Context, a *archive, dir, to string) error
 		if err != nil {
 			return err
 		}
-		if plain, packed := strings.CutSuffix(file, ".xz"); packed && slices.Contains(required, file) && !seldom.MatchString(file) {
+		if plain, packed := strings.CutSuffix(file, ".xz"); packed && b.cloud && !seldom.MatchString(file) {
 			if module, err = filter(ctx, module, "xz", "-dc"); err != nil {
 				return fmt.Errorf("%s: %w", file, err)
 			}
