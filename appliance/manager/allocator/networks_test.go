@@ -117,10 +117,10 @@ func TestPlan_Networks(t *testing.T) {
 			},
 		},
 		{
-			name: "nonsense", networks: []string{"a subnet=10.9.0.0/24,gateway=10.8.0.1", "b subnet=10.9.0.0/24,range=10.0.0.0/8", "c subnet=10.9.0.0/31"},
+			name: "nonsense", networks: []string{"a subnet=10.9.0.0/24,gateway=10.8.0.1", "b subnet=10.9.0.0/24,range=10.0.0.0/8", "c subnet=10.9.0.0/32"},
 			want: []string{
 				"a: no matching subnet for gateway 10.8.0.1", "b: range 10.0.0.0/8: not in subnet 10.9.0.0/24",
-				"c: subnet 10.9.0.0/31: not a subnet of at least four addresses",
+				"c: subnet 10.9.0.0/32: not a subnet of at least four addresses, nor a /31 of IPv4",
 			},
 		},
 	}
