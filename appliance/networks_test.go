@@ -39,7 +39,7 @@ func TestNetworks_AnswerAsDockerDoes(t *testing.T) {
 		{"DELETE /networks/own", "", 403, "has active endpoints", ""},
 		{"POST /networks/wide/connect", box, 200, "", ""},
 		{"POST /swarm/leave?force=1", "", 200, "", ""},
-		{"GET /containers/box/json", "", 200, `"own":{`, `"wide"`},
+		{"GET /containers/box/json", "", 200, `"own":{`, `"wide":{`},
 		{"DELETE /containers/box?force=1", "", 204, "", ""},
 		{"DELETE /networks/own", "", 204, "", ""},
 	} {

@@ -14,7 +14,6 @@ import (
 
 	"skep/admin"
 	"skep/admin/stack"
-	"skep/exec/filetree"
 	"skep/store/object"
 )
 
@@ -212,9 +211,9 @@ func TestRoles_AnOperatorPlantsNothingForAnAdminsDeployment(t *testing.T) {
 		w.do(fmt.Sprintf("POST /configs/script/update?version=%d", o.Version.Index), map[string]any{"Name": "script", "Labels": inStack}, "access denied")
 	}
 	w.do("POST /skep/configs/script/replace", w.payload("script", nil, another), "access denied")
-	w.do("POST /secrets/create", w.payload(filetree.PartName("s", []byte(ours)), inStack, another), "follow from their data")
-	w.do("POST /secrets/create", w.payload(filetree.PartName("s", []byte(ours)), inStack, ours), "")
-	w.do("POST /skep/secrets/"+filetree.PartName("s", []byte(ours))+"/replace", w.payload("", nil, another), "kept by Skep")
+	w.do("POST /secrets/create", w.payload(stack.PartName("s", []byte(ours)), inStack, another), "follow from their data")
+	w.do("POST /secrets/create", w.payload(stack.PartName("s", []byte(ours)), inStack, ours), "")
+	w.do("POST /skep/secrets/"+stack.PartName("s", []byte(ours))+"/replace", w.payload("", nil, another), "kept by Skep")
 	for name, claimed := range map[string]string{"honest": "app", "planted": "busybox"} {
 		spec := w.spec(name, "", "", false)
 		spec.Labels = map[string]string{"com.docker.stack.image": claimed}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"skep/admin/stack"
 	"skep/exec/filetree"
 )
 
@@ -102,7 +103,7 @@ func (p *Plan) pack(a archive) (parts []part, _ error) {
 		return nil, err
 	}
 	for data := range slices.Chunk(packed.Bytes(), filetree.PartSize) {
-		parts = append(parts, part{filetree.PartName(p.Name, data), data})
+		parts = append(parts, part{stack.PartName(p.Name, data), data})
 	}
 	return parts, nil
 }

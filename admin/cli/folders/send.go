@@ -17,7 +17,6 @@ import (
 	"skep/admin/cli/volumefiles"
 	"skep/admin/stack"
 	"skep/admin/volumeview"
-	"skep/exec/filetree"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
@@ -149,7 +148,7 @@ func (p *Plan) Tidy(ctx context.Context) error {
 		need(t.Spec)
 	}
 	for _, s := range parts.Items {
-		if needed[s.ID] || !filetree.IsPartName(s.Spec.Name) {
+		if needed[s.ID] || !stack.IsPartName(s.Spec.Name) {
 			continue
 		}
 		if _, err := p.client.SecretRemove(ctx, s.ID, client.SecretRemoveOptions{}); err != nil {

@@ -16,7 +16,7 @@ import (
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
-	"skep/exec/filetree"
+	"skep/admin/stack"
 	"skep/store"
 	"skep/store/custody"
 	"skep/store/former"
@@ -120,7 +120,7 @@ func (p payloads[O, Spec]) add(w http.ResponseWriter, r *http.Request) error {
 	if err = former.CheckLabels(nil, common.Labels); err != nil {
 		return httpapi.Invalid("%v", err)
 	}
-	if filetree.IsPartName(common.Name) && p.kind == "secret" && common.Name != filetree.PartName(common.Labels[former.LabelStack], common.data) {
+	if stack.IsPartName(common.Name) && p.kind == "secret" && common.Name != stack.PartName(common.Labels[former.LabelStack], common.data) {
 		return httpapi.Invalid("secret %s: such names are for the files of stacks, and follow from their data", common.Name)
 	}
 	common.Labels = p.writtenBy(r.Context(), httpapi.OrEmpty(common.Labels))

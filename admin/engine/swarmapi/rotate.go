@@ -12,7 +12,7 @@ import (
 	"skep/admin"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
-	"skep/exec/filetree"
+	"skep/admin/stack"
 	"skep/store"
 	"skep/store/custody"
 	"skep/store/former"
@@ -28,14 +28,14 @@ const onlyLabelsText = "only updates to Labels are allowed"
 // its own object.
 func (p payloads[O, Spec]) checkDeployed(s *store.Snapshot, old O, spec Spec) error {
 	was, now := p.common(p.spec(old)), p.common(&spec)
-	stack := was.Labels[former.LabelStack]
+	owner := was.Labels[former.LabelStack]
 	switch {
-	case now.Name != was.Name || now.data == nil || now.driver != nil || stack == "":
+	case now.Name != was.Name || now.data == nil || now.driver != nil || owner == "":
 		return httpapi.Invalid(onlyLabelsText)
-	case now.Labels[former.LabelStack] != stack:
-		return httpapi.Invalid("%s: %s %s belongs to stack %s", onlyLabelsText, p.kind, was.Name, stack)
+	case now.Labels[former.LabelStack] != owner:
+		return httpapi.Invalid("%s: %s %s belongs to stack %s", onlyLabelsText, p.kind, was.Name, owner)
 	}
-	return p.checkSuccessor(s, old, spec, stack)
+	return p.checkSuccessor(s, old, spec, owner)
 }
 
 // checkSuccessor refuses other data for the name of old. deploy is the stack whose deploy brings it, or "".
@@ -43,7 +43,7 @@ func (p payloads[O, Spec]) checkSuccessor(s *store.Snapshot, old O, spec Spec, d
 	now := p.common(&spec)
 	_, stored := p.table(s).Get(old.Key())
 	switch {
-	case !stored || former.Of(*now.Annotations) != "" || filetree.IsPartName(now.Name):
+	case !stored || former.Of(*now.Annotations) != "" || stack.IsPartName(now.Name):
 		return httpapi.Invalid("%s: %s %s is kept by Skep", onlyLabelsText, p.kind, now.Name)
 	case !former.Rotates(now.Labels):
 		return httpapi.Invalid("%s: %s %s has the label %s=false", onlyLabelsText, p.kind, now.Name, former.LabelRotate)

@@ -1,4 +1,4 @@
-package filetree
+package stack
 
 import (
 	"crypto/sha256"
@@ -8,7 +8,7 @@ import (
 
 var partName = regexp.MustCompile(`_files-[0-9a-f]{16}$`)
 
-// PartName returns the name of the secret in which a stack keeps a part. A client takes a secret of that
+// PartName returns the name of the secret in which a stack keeps a part of its files. A client takes a secret of that
 // name for the part, so a manager accepts no other data for it.
 func PartName(stack string, data []byte) string {
 	const longestStack = 40 // the name of a secret has 64 characters
