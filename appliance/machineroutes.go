@@ -14,7 +14,7 @@ import (
 )
 
 func (n *node) openRevoked(context.Context) (err error) {
-	n.users = users.Open(n.dir.Join("users"), n.logger)
+	n.users = users.Open(n.dir.Join("admin-users"), n.logger)
 	n.front.Gate().OnUse(n.users.Used)
 	n.revoked, err = revocation.Open(n.dir.Join("revoked"), n.front.Gate().SetRevoked)
 	return err

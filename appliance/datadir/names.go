@@ -20,8 +20,8 @@ const (
 // The Debian package's purge (packaging/host/postremove) has the same list.
 func ownNames() []string {
 	return []string{
-		"access-log", "audit", "audit-locked", "bin", "build", "containers", "front", "front.key", "images", "kek", "keystore",
-		"lock", "locked", "migrate", "network", "networks", "node-file", "os", "problems", "raft", "revoked", "run", "tasks",
+		"access-log", "admin-users", "audit", "audit-locked", "bin", "build", "containers", "front", "front.key", "images", "kek", "keystore",
+		"lock", "locked", "migrate", "network", "networks", "node-file", "os", "problems", "raft", "revoked", "run", "task-logs", "tasks",
 	}
 }
 

@@ -85,11 +85,11 @@ func (r *run) deploy(ctx context.Context) error {
 	select {
 	case err = <-settled: // it has given up, and the command still waits
 		cancel()
-		<-done
+		<-done //nolint:errcheck // the cancellation is its error
 	case err = <-done:
 		if close(ended); err != nil {
 			cancel()
-			<-settled
+			<-settled //nolint:errcheck // likewise
 		} else {
 			err = <-settled
 		}

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 )
 
+// FixedIPv4 and FixedIPv6 are driver-opt of a service on a network. They give its task an address.
 const (
-	// FixedIPv4 and FixedIPv6 are driver-opt of a service on a network. They give its task an address.
 	FixedIPv4 = "skep.ipv4-address"
 	FixedIPv6 = "skep.ipv6-address"
 	// Reserved is the label of a network that lists addresses which only those options can take.

@@ -79,7 +79,7 @@ func asDeployed(ctx context.Context, docker command.Cli, o composefile.Options, 
 	defer cancel()
 	s, absent := askServer(soon, docker)
 	if absent != nil || !s.runsAsCompose() {
-		return p, nil //nolint:nilerr // see above
+		return p, nil
 	}
 	o.Stack = p.Name
 	p, _, err := s.load(ctx, o, images)

@@ -38,7 +38,7 @@ func (r asCompose) run(services map[string]*types.ServiceConfig) {
 			setLabel(&s.Deploy.Labels, startedLabel, joined(started))
 		}
 	}
-	anonymous{r.reader}.nameAll()
+	anonymous(r).nameAll()
 }
 
 func setLabel(labels *types.Labels, name, value string) {

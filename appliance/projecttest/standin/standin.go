@@ -79,7 +79,7 @@ func Run() error {
 	}
 	requests, err := net.Listen("unix", socket)
 	if err != nil {
-		return nil //nolint:nilerr // a health check in a container with the node's processes
+		return nil // a health check in a container with the node's processes
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT)
 	defer stop()

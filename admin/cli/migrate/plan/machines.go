@@ -44,7 +44,7 @@ func (g *Group) checkHomes() {
 	}
 }
 
-func (g *Group) checkMachine(in Input, m Machine) {
+func (g *Group) checkMachine(m Machine) {
 	var need int64
 	for _, v := range g.Volumes {
 		if v.Node == m.DockerNode {

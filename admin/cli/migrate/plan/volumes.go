@@ -118,7 +118,7 @@ func (g *Group) addVolumes(in Input) {
 	g.checkHomes()
 	if in.Skep != nil {
 		for _, id := range sortedKeys(in.Skep.Machines) {
-			g.checkMachine(in, in.Skep.Machines[id])
+			g.checkMachine(in.Skep.Machines[id])
 		}
 	}
 }
