@@ -223,3 +223,25 @@ func TestRoles_AnOperatorPlantsNothingForAnAdminsDeployment(t *testing.T) {
 		}
 	}
 }
+
+func TestRoles_TheFormerVersionOfATargetIsAnAdminsToo(t *testing.T) {
+	w := &roleWalk{volumeSwarm: newVolumeSwarm(t)}
+	w.role = admin.Admin
+	w.target("offsite", hush, "")
+	first := w.spec("reader", "offsite", "", false)
+	w.do("POST /skep/secrets/offsite/replace", w.payload("offsite", nil, "RESTIC_REPOSITORY=/right\nRESTIC_PASSWORD="+hush), "")
+	w.do("POST /volumes/create", `{"Name":"pg","Driver":"skep","DriverOpts":{"backup":"offsite"}}`, "")
+	w.role = admin.Operator
+	w.do("POST /services/create", w.spec("reader", first.TaskTemplate.ContainerSpec.Secrets[0].SecretID, "", false), "which is or was a backup target")
+}
+
+func TestRoles_AnOperatorDoesNotReplaceTheFileOfAStackOnTheHost(t *testing.T) {
+	w := &roleWalk{volumeSwarm: newVolumeSwarm(t)}
+	w.deployAgent()
+	w.do("POST /skep/stacks/tools/file", stack.File{Compose: ours}, "")
+	w.role = admin.Operator
+	w.try("POST /skep/stacks/tools/file", stack.File{Compose: another})
+	if o, ok := w.m.store.Snapshot().Stacks.Get("tools"); !ok || o.Compose != ours {
+		t.Errorf("got %v", o)
+	}
+}
