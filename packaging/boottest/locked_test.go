@@ -1,7 +1,6 @@
 package boottest_test
 
 import (
-	"context"
 	"encoding/binary"
 	"fmt"
 	"net"
@@ -49,10 +48,7 @@ func TestImage_GetsTheTimeByACardThatIsPluggedInLater(t *testing.T) {
 	m := start(t, dir, "late", append(ownDisk(t, dir, imageDisk(t, "-cloud")),
 		"-fw_cfg", "name=opt/skep/swarm.yaml,file="+file, "-rtc", "base=2020-01-01", "-device", "pcie-root-port,id=socket1,chassis=1",
 		"-netdev", fmt.Sprintf("user,id=u,hostfwd=tcp:127.0.0.1:%d-:2376", api))...)
-	m.until("MARK.* api", func(context.Context) (string, error) {
-		log, err := os.ReadFile(m.log)
-		return string(log), err
-	})
+	m.until("MARK.* api", m.console)
 	m.command(`{"execute":"device_add","arguments":{"driver":"virtio-net-pci","netdev":"u","bus":"socket1","romfile":""}}`)
 	text := m.until(".", o.skep("info", "--format", "{{.SystemTime}}"))
 	if at, err := time.Parse(time.RFC3339Nano, strings.TrimSpace(text)); err != nil || time.Since(at).Abs() > time.Minute {

@@ -26,17 +26,23 @@ type bootedMachine struct {
 // start starts a machine with one processor and the least memory that is promised.
 func start(tb testing.TB, dir, name string, args ...string) *bootedMachine {
 	tb.Helper()
+	// QEMU 7.2 does cmpxchg16b wrong, which the kernel uses if it is there.
+	return startOn(tb, "qemu-system-x86_64", dir, name, append([]string{"-machine", "q35,smm=on", "-cpu", "max,-cx16"}, args...)...)
+}
+
+// startOn is [start] for any architecture. args name the board and the processor.
+func startOn(tb testing.TB, qemu, dir, name string, args ...string) *bootedMachine {
+	tb.Helper()
 	m := &bootedMachine{t: tb, name: name, log: dir + "/" + name + ".log", control: dir + "/" + name, began: time.Now(), ended: make(chan error, 1)}
 	ctx, cancel := context.WithCancel(tb.Context())
-	// QEMU 7.2 does cmpxchg16b wrong, which the kernel uses if it is there.
-	m.cmd = exec.CommandContext(ctx, "qemu-system-x86_64", append([]string{
-		"-machine", "q35,smm=on", "-accel", "tcg,thread=multi", "-cpu", "max,-cx16", "-smp", "1", "-m", "384",
+	m.cmd = exec.CommandContext(ctx, qemu, append([]string{
+		"-accel", "tcg,thread=multi", "-smp", "1", "-m", "384",
 		"-nodefaults", "-display", "none", "-serial", "file:" + m.log, "-device", "virtio-rng-pci",
 		"-qmp", "unix:" + m.control + ",server=on,wait=off",
 	}, args...)...)
 	m.cmd.Stderr = tb.Output()
 	if err := m.cmd.Start(); err != nil {
-		tb.Fatalf("install qemu-system-x86 and ovmf: %v", err)
+		tb.Fatalf("make test-image installs QEMU and its firmware: %v", err)
 	}
 	go func() { m.ended <- m.cmd.Wait() }() // ends with the test at the latest
 	tb.Cleanup(func() {
@@ -47,6 +53,17 @@ func start(tb testing.TB, dir, name string, args ...string) *bootedMachine {
 		}
 	})
 	return m
+}
+
+// userNetwork returns QEMU's arguments for a network that has only the operator, at a port of this machine.
+func userNetwork(api int) []string {
+	return []string{"-netdev", fmt.Sprintf("user,id=u,restrict=on,hostfwd=tcp:127.0.0.1:%d-:2376", api), "-device", "virtio-net-pci,netdev=u,romfile="}
+}
+
+// console returns what the machine has written to its serial port.
+func (m *bootedMachine) console(context.Context) (string, error) {
+	log, err := os.ReadFile(m.log)
+	return string(log), err
 }
 
 // until repeats something until it succeeds and its result matches a pattern.
