@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
+	"testing"
 	"time"
 
 	"github.com/google/nftables"
@@ -68,6 +70,27 @@ func (s *netSwitch) plug(port string, mac net.HardwareAddr, m *machine, addr net
 		return fmt.Errorf("plug %s: %w", port, err)
 	}
 	return nil
+}
+
+// PlugEmulated adds a port for an emulated machine, and returns the tap device by which the emulator
+// sends and receives its frames. The port ends with the last process that has the file open.
+func (s *Swarm) PlugEmulated(tb testing.TB, port string) *os.File {
+	tb.Helper()
+	tap := &netlink.Tuntap{
+		LinkAttrs: netlink.LinkAttrs{Name: port, MasterIndex: s.net.bridge},
+		Mode:      netlink.TUNTAP_MODE_TAP, Flags: netlink.TUNTAP_NO_PI, Queues: 1, NonPersist: true,
+	}
+	err := inside(s.net.ns, func() error {
+		if err := netlink.LinkAdd(tap); err != nil {
+			return err
+		}
+		return netlink.LinkSetUp(tap)
+	})
+	if err != nil {
+		tb.Fatalf("plug %s: %v", port, err)
+	}
+	tb.Cleanup(func() { _ = tap.Fds[0].Close() })
+	return tap.Fds[0]
 }
 
 // awaitUp waits until the link transfers packets. The kernel may need a second for that after

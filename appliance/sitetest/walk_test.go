@@ -17,17 +17,6 @@ import (
 	"skep/appliance/nodetest/pagetest"
 )
 
-// counter is the page's application. It counts its visits in the database.
-const counter = `mkdir -p /tmp/www/cgi-bin
-cat >/tmp/www/cgi-bin/index.cgi <<'END'
-#!/bin/sh
-visit=$(PGCONNECT_TIMEOUT=2 PGPASSWORD=$(cat "$DB_PASSWORD_FILE") psql -Atq -h "$DB_HOST" -U postgres \
-	-c 'CREATE TABLE IF NOT EXISTS visits (at timestamp)' -c 'INSERT INTO visits VALUES (now())' -c 'SELECT count(*) FROM visits')
-printf 'Content-Type: text/plain\r\n\r\nvisit %s\n' "$visit"
-END
-chmod +x /tmp/www/cgi-bin/index.cgi
-exec httpd -f -p 8080 -h /tmp/www`
-
 // walk is the state of a reader of docs/first-site.md.
 type walk struct {
 	*rig
@@ -74,7 +63,7 @@ func (w *walk) prepare() {
 		"curl ", fmt.Sprintf("curl -q --noproxy '*' --cacert roots.pem --resolve %s:443:%s ", w.site, w.floating),
 	)
 	database := pagetest.PostgresArchive(w.tb, w.Find(stack, `image: (postgres\S+)`), "")
-	application := pagetest.PostgresArchive(w.tb, w.Find(stack, `image: (\S+)`), counter)
+	application := pagetest.PostgresArchive(w.tb, w.Find(stack, `image: (\S+)`), pagetest.Counter)
 	for _, name := range []string{"mgr1", "mgr2", "mgr3"} {
 		n := w.Add(w.tb, name, "")
 		w.connect(n)

@@ -26,6 +26,29 @@ func runBuilder(tb testing.TB, what, version, dir string, args ...string) {
 // built returns the directory of an image or an initramfs. Tests must not change its files.
 func built(tb testing.TB, what, version string, args ...string) string {
 	tb.Helper()
+	return builtOnce(tb, what+"-"+version+strings.Join(args, ""), func(dir string) { runBuilder(tb, what, version, dir, args...) })
+}
+
+// releasedImage returns a file of the newest release's image, as that release's builder makes it, by the end of its name.
+func releasedImage(tb testing.TB, ending string) string {
+	tb.Helper()
+	const release = nodetest.PreviousRelease
+	dir := builtOnce(tb, release, func(dir string) {
+		source := tb.TempDir()
+		tool(tb, "../..", "git", "archive", "-o", source+"/source.tar", release)
+		tool(tb, source, "tar", "-xf", "source.tar")
+		packages, err := filepath.Abs("../../bin/debian")
+		if err != nil {
+			tb.Fatal(err)
+		}
+		tool(tb, source, "go", "run", "./packaging/disk", "image", "-cloud", "-version", release, "-level", "3",
+			"-binary", nodetest.Released(tb, release), "-debian", packages, "-out", dir)
+	})
+	return dir + "/skep-" + release + "-amd64" + ending
+}
+
+func builtOnce(tb testing.TB, name string, build func(dir string)) string {
+	tb.Helper()
 	builds.Lock()
 	defer builds.Unlock()
 	if builds.root == "" {
@@ -35,9 +58,9 @@ func built(tb testing.TB, what, version string, args ...string) string {
 		}
 		builds.root, builds.done = root, map[string]bool{}
 	}
-	dir := filepath.Join(builds.root, what+"-"+version+strings.Join(args, ""))
+	dir := filepath.Join(builds.root, name)
 	if !builds.done[dir] {
-		runBuilder(tb, what, version, dir, args...)
+		build(dir)
 		builds.done[dir] = true
 	}
 	return dir

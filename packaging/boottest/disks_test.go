@@ -116,13 +116,10 @@ func TestImage_ComesFromARelease(t *testing.T) {
 	needsVM(t)
 	t.Parallel()
 	dir, api := t.TempDir(), port(t)
-	released := strings.Fields(tool(t, "", "../scripts/released", "b9e15eea"))
-	runBuilder(t, "image", "old", dir, "-cloud", "-binary", released[len(released)-1])
-	o, disk := newOperator(t, api), unpack(t, dir+"/skep-old-amd64.img.zst")
+	o, disk := newOperator(t, api), unpack(t, releasedImage(t, ".img.zst"))
 	o.lines += tool(t, o.dir, o.binary, "os", "key", "key") + "disks: [{path: /dev/vdb, mount: /var/lib/skep/volumes}]\n"
 	o.writeNodeFile(disk + "@@1M")
 	tool(t, dir, "truncate", "-s", "1G", disk, "volumes")
-	tool(t, "", "sgdisk", "-e", "--attributes=1:clear:49", disk) // its builder did not set that
 	m := start(t, dir, "released", append(userNetwork(api), "-m", roomy,
 		"-drive", "if=virtio,format=raw,file="+disk, "-drive", "if=virtio,format=raw,file="+dir+"/volumes")...)
 	m.until("Ready +Active +Leader", o.skep("node", "ls"))

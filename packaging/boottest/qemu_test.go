@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"testing"
 	"time"
 )
@@ -23,24 +24,46 @@ type bootedMachine struct {
 	ended     chan error
 }
 
+// emulator is QEMU for one architecture.
+type emulator struct {
+	program string
+	// board has the arguments for the board and the processor.
+	board []string
+	// files are open in QEMU, from descriptor 3 on.
+	files []*os.File
+}
+
+var (
+	// QEMU 7.2 does cmpxchg16b wrong, which the kernel uses if it is there.
+	amd64 = emulator{program: "qemu-system-x86_64", board: []string{"-machine", "q35,smm=on", "-cpu", "max,-cx16"}}
+	arm64 = emulator{program: "qemu-system-aarch64", board: []string{"-machine", "virt", "-cpu", "cortex-a72"}}
+)
+
 // start starts a machine with one processor and the least memory that is promised.
 func start(tb testing.TB, dir, name string, args ...string) *bootedMachine {
 	tb.Helper()
-	// QEMU 7.2 does cmpxchg16b wrong, which the kernel uses if it is there.
-	return startOn(tb, "qemu-system-x86_64", dir, name, append([]string{"-machine", "q35,smm=on", "-cpu", "max,-cx16"}, args...)...)
+	return startOn(tb, amd64, dir, name, args...)
 }
 
-// startOn is [start] for any architecture. args name the board and the processor.
-func startOn(tb testing.TB, qemu, dir, name string, args ...string) *bootedMachine {
+// startPlugged is [start] with one card, at a port of a switch.
+func startPlugged(tb testing.TB, tap *os.File, mac, dir, name string, args ...string) *bootedMachine {
+	tb.Helper()
+	card := []string{"-netdev", "tap,id=t,fd=3", "-device", "virtio-net-pci,netdev=t,romfile=,mac=" + mac}
+	return startOn(tb, emulator{program: amd64.program, board: amd64.board, files: []*os.File{tap}}, dir, name, append(card, args...)...)
+}
+
+// startOn is [start] for any architecture.
+func startOn(tb testing.TB, qemu emulator, dir, name string, args ...string) *bootedMachine {
 	tb.Helper()
 	m := &bootedMachine{t: tb, name: name, log: dir + "/" + name + ".log", control: dir + "/" + name, began: time.Now(), ended: make(chan error, 1)}
 	ctx, cancel := context.WithCancel(tb.Context())
-	m.cmd = exec.CommandContext(ctx, qemu, append([]string{
+	m.cmd = exec.CommandContext(ctx, qemu.program, slices.Concat(qemu.board, []string{
 		"-accel", "tcg,thread=multi", "-smp", "1", "-m", "384",
 		"-nodefaults", "-display", "none", "-serial", "file:" + m.log, "-device", "virtio-rng-pci",
 		"-qmp", "unix:" + m.control + ",server=on,wait=off",
-	}, args...)...)
+	}, args)...)
 	m.cmd.Stderr = tb.Output()
+	m.cmd.ExtraFiles = qemu.files
 	if err := m.cmd.Start(); err != nil {
 		tb.Fatalf("make test-image installs QEMU and its firmware: %v", err)
 	}

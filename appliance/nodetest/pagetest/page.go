@@ -84,23 +84,32 @@ func (p *Page) Take(part string) string {
 // Shell runs a command for a node on the clients' machine, in a terminal that answers yes.
 func (p *Page) Shell(n *nodetest.Node, command string) string {
 	p.tb.Helper()
-	keyboard, terminal, err := pty.Open()
-	must(p.tb, err)
-	defer keyboard.Close()
-	defer terminal.Close()
-	_, err = keyboard.WriteString("y\n")
-	must(p.tb, err)
 	ctx, cancel := context.WithTimeout(p.tb.Context(), 2*nodetest.Timeout)
 	defer cancel()
+	began := time.Now()
+	out, err := p.Try(ctx, command, "DOCKER_HOST="+n.Host())
+	p.tb.Logf("%s $ %s (%.1f s)\n%s", began.Format(time.TimeOnly), command, time.Since(began).Seconds(), out)
+	must(p.tb, err)
+	return out
+}
+
+// Try is [Page.Shell] for a command that may fail. env selects its node.
+func (p *Page) Try(ctx context.Context, command string, env ...string) (string, error) {
+	keyboard, terminal, err := pty.Open()
+	if err != nil {
+		return "", err
+	}
+	defer keyboard.Close()
+	defer terminal.Close()
+	if _, err = keyboard.WriteString("y\n"); err != nil {
+		return "", err
+	}
 	var out strings.Builder
 	cmd := exec.CommandContext(ctx, "sh", "-ec", command)
 	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = p.workDir, terminal, &out, &out, time.Second
-	cmd.Env = []string{"PATH=" + p.workDir + ":" + os.Getenv("PATH"), "HOME=" + p.workDir, "DOCKER_HOST=" + n.Host(), "TZ=UTC"}
-	began := time.Now()
+	cmd.Env = append([]string{"PATH=" + p.workDir + ":" + os.Getenv("PATH"), "HOME=" + p.workDir, "TZ=UTC"}, env...)
 	err = p.client.DoInNetwork(cmd.Run)
-	p.tb.Logf("%s $ %s (%.1f s)\n%s", began.Format(time.TimeOnly), command, time.Since(began).Seconds(), &out)
-	must(p.tb, err)
-	return out.String()
+	return out.String(), err
 }
 
 func must(tb testing.TB, err error) {

@@ -33,6 +33,18 @@ fi
 exec postgres -c 'listen_addresses=*' -c unix_socket_directories=/tmp -c jit=off`
 )
 
+// Counter is a command for [PostgresArchive]: the application of docs/first-site.md.
+// It counts its visits in the database.
+const Counter = `mkdir -p /tmp/www/cgi-bin
+cat >/tmp/www/cgi-bin/index.cgi <<'END'
+#!/bin/sh
+visit=$(PGCONNECT_TIMEOUT=2 PGPASSWORD=$(cat "$DB_PASSWORD_FILE") psql -Atq -h "$DB_HOST" -U postgres \
+	-c 'CREATE TABLE IF NOT EXISTS visits (at timestamp)' -c 'INSERT INTO visits VALUES (now())' -c 'SELECT count(*) FROM visits')
+printf 'Content-Type: text/plain\r\n\r\nvisit %s\n' "$visit"
+END
+chmod +x /tmp/www/cgi-bin/index.cgi
+exec httpd -f -p 8080 -h /tmp/www`
+
 // PostgresDir returns the directory of Debian's PostgreSQL.
 func PostgresDir(tb testing.TB) string {
 	tb.Helper()
