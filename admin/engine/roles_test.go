@@ -14,6 +14,7 @@ import (
 
 	"skep/admin"
 	"skep/admin/stack"
+	"skep/store"
 	"skep/store/object"
 )
 
@@ -237,6 +238,11 @@ func TestRoles_TheFormerVersionOfATargetIsAnAdminsToo(t *testing.T) {
 
 func TestRoles_AnOperatorDoesNotReplaceTheFileOfAStackOnTheHost(t *testing.T) {
 	w := &roleWalk{volumeSwarm: newVolumeSwarm(t)}
+	w.m.store.Write(t, func(tx *store.Tx) {
+		c := tx.Base().Cluster().Clone().(*object.Cluster)
+		c.Format = object.CurrentFormat // the files of stacks are kept
+		tx.Update(c)
+	})
 	w.deployAgent()
 	w.do("POST /skep/stacks/tools/file", stack.File{Compose: ours}, "")
 	w.role = admin.Operator
