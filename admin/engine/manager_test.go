@@ -318,7 +318,7 @@ func (l *taskLogs) TaskLogs(ctx context.Context, t *object.Task, q logline.Query
 					return
 				}
 			}
-			if !q.Follow {
+			if !q.Follow || t.Status.State == swarm.TaskStateFailed {
 				return
 			}
 			select {

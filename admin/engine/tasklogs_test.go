@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/exec/logline"
+	"skep/store"
 	"skep/store/object"
 )
 
@@ -110,6 +111,40 @@ func TestServiceLogs_ReadFewLogsOfOtherNodesAtOnce(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestServiceLogs_FollowALongHistoryWithFewStreams(t *testing.T) {
+	m := initialised(t)
+	m.ok(t, "POST", "/services/create", `{"Name":"web","TaskTemplate":{"ContainerSpec":{"Image":"busybox"}}}`, nil)
+	const runs = 300
+	web := m.service(t, "web")
+	var last *object.Task
+	for i := range runs {
+		last = m.addTask(t, web, 1, swarm.TaskStateShutdown, swarm.TaskStateFailed)
+		m.logs.add(last.ID, line(int64(i), "crash\n"))
+	}
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://skep/services/web/logs?stdout=1&follow=1", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	res, err := m.http.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+	if _, err = io.ReadFull(res.Body, make([]byte, runs*(8+len("crash\n")))); err != nil {
+		t.Fatal(err)
+	}
+	m.logs.mu.Lock()
+	most := m.logs.most
+	m.logs.mu.Unlock()
+	if most != 1 {
+		t.Errorf("%d logs were read at once", most)
+	}
+	// Docker's client gives up if the task of a line has left the history meanwhile.
+	last, _ = m.store.Snapshot().Tasks.Get(last.ID)
+	m.store.Write(t, func(tx *store.Tx) { tx.Delete(last) })
+	m.ok(t, "GET", "/tasks/"+last.ID, "", nil)
 }
 
 func TestServiceLogs_FollowTasksThatAreYetToCome(t *testing.T) {

@@ -79,6 +79,11 @@ func (e *endedTasks) add(t endedTask) {
 	e.recent[t.ID] = t
 }
 
+// expect adds a task of the store. In a crash loop it is gone before the client asks for it.
+func (e *endedTasks) expect(s *store.Snapshot, t *object.Task) {
+	e.add(endedTask{Task: logline.Task{ID: t.ID, Service: t.ServiceID, Slot: t.Slot, Started: t.CreatedAt}, node: t.NodeID, tty: swarmstate.HasTTY(s, t)})
+}
+
 func (e *endedTasks) find(id string) (t endedTask, ok bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -146,10 +151,6 @@ func (a *API) keptLogs(ctx context.Context, s *store.Snapshot, o *object.Service
 			return
 		}
 		q.Follow = false
-		// In a crash loop, the tasks of the store are gone before the client asks for them.
-		for t := range s.Tasks.By(store.ByService, o.ID) {
-			a.ended.add(endedTask{Task: logline.Task{ID: t.ID, Service: o.ID, Slot: t.Slot, Started: t.CreatedAt}, node: t.NodeID, tty: swarmstate.HasTTY(s, t)})
-		}
 		waiting, missed := a.keptOf(ctx, s, o, q)
 		for _, warning := range missed {
 			if !yield(warning) {

@@ -52,6 +52,9 @@ func (a *API) serviceLogs(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	c := o.Spec.TaskTemplate.ContainerSpec
+	for t := range s.Tasks.By(store.ByService, o.ID) {
+		a.ended.expect(s, t)
+	}
 	kept := a.keptLogs(r.Context(), s, o, q.Query)
 	lines := a.mergedLogs(r.Context(), s, o.ID, q.Query, kept)
 	if q.Follow {
@@ -120,7 +123,7 @@ const maxSources, maxNodeSources = 96, 24
 func (a *API) mergedLogs(ctx context.Context, s *store.Snapshot, service string, q logline.Query, kept iter.Seq[httpapi.LogEntry]) iter.Seq2[httpapi.LogEntry, error] {
 	return func(yield func(httpapi.LogEntry, error) bool) {
 		batches := [][]iter.Seq[httpapi.LogEntry]{{kept}}
-		for i, tasks := range inBatches(s.Tasks.By(store.ByService, service), a.Swarm.Info(ctx).NodeID) {
+		for i, tasks := range inBatches(oldestFirst(s.Tasks.By(store.ByService, service)), a.Swarm.Info(ctx).NodeID) {
 			if i > 0 {
 				batches = append(batches, nil)
 			}
@@ -136,12 +139,16 @@ func (a *API) mergedLogs(ctx context.Context, s *store.Snapshot, service string,
 	}
 }
 
+func oldestFirst(tasks iter.Seq[*object.Task]) []*object.Task {
+	return slices.SortedStableFunc(tasks, func(x, y *object.Task) int { return x.CreatedAt.Compare(y.CreatedAt) })
+}
+
 // inBatches returns the tasks that have a log, in batches that may be read at
 // once.
-func inBatches(tasks iter.Seq[*object.Task], here string) [][]*object.Task {
+func inBatches(tasks []*object.Task, here string) [][]*object.Task {
 	var rounds [][]*object.Task
 	n, of := 0, map[string]int{}
-	for t := range tasks {
+	for _, t := range tasks {
 		if !hasLog(t) {
 			continue
 		}
@@ -228,7 +235,7 @@ type follower struct {
 func (f *follower) watch(ctx context.Context, p store.Proposer, service string, q logline.Query) {
 	var readers sync.WaitGroup
 	defer readers.Wait()
-	known := map[string]bool{}
+	known, queues := map[string]bool{}, endedQueues{}
 	var over <-chan time.Time
 	if !q.Until.IsZero() {
 		timer := time.NewTimer(time.Until(q.Until))
@@ -239,13 +246,14 @@ func (f *follower) watch(ctx context.Context, p store.Proposer, service string, 
 	for {
 		ch := p.Since(after)
 		after = ch.Snapshot.Index
-		for t := range changedTasks(ch, service) {
+		for _, t := range oldestFirst(changedTasks(ch, service)) {
 			if known[t.ID] || !hasLog(t) {
 				continue
 			}
 			known[t.ID] = true
+			f.api.ended.expect(ch.Snapshot, t)
 			own := q // q changes while the reader runs
-			readers.Go(func() { f.read(ctx, t, own) })
+			readers.Go(queues.inTurn(t, func() { f.read(ctx, t, own) }))
 		}
 		// Later tasks are new: show all of their log.
 		q.Tail = -1
@@ -262,7 +270,31 @@ func (f *follower) watch(ctx context.Context, p store.Proposer, service string, 
 	}
 }
 
+// endedQueues lets the logs of ended tasks be read one at a time from each node. A history may have
+// thousands, and a node serves only so many streams. For each node it has a channel that closes
+// when the last log of its queue has been read.
+type endedQueues map[string]chan struct{}
+
+// inTurn returns read, which for an ended task first waits for those before it.
+func (queues endedQueues) inTurn(t *object.Task, read func()) func() {
+	if object.Rank(t.Status.State) <= object.Rank(swarm.TaskStateRunning) {
+		return read
+	}
+	before, done := queues[t.NodeID], make(chan struct{})
+	queues[t.NodeID] = done
+	return func() {
+		defer close(done)
+		if before != nil {
+			<-before // each read ends with the request
+		}
+		read()
+	}
+}
+
 func (f *follower) read(ctx context.Context, t *object.Task, q logline.Query) {
+	if ctx.Err() != nil {
+		return
+	}
 	for line := range f.api.errorsAsLines(ctx, t, q) {
 		select {
 		case f.lines <- line:
