@@ -2,9 +2,10 @@ package volumeview
 
 // The routes for the files of a volume, and for the paths of a node.
 const (
-	FilesPath = "/skep/volume-files"
-	StatPath  = FilesPath + "/stat"
-	PathsPath = "/skep/host-paths"
+	FilesPath       = "/skep/volume-files"
+	StatPath        = FilesPath + "/stat"
+	PathsPath       = "/skep/host-paths"
+	DirectoriesPath = "/skep/host-directories"
 )
 
 // StatHeader has a file's description in the reply with its archive, as for a container.
@@ -21,8 +22,8 @@ type Written struct {
 // FillRequest takes a volume that waits for its first files to the next step: see package labelspec.
 type FillRequest struct{ Step string }
 
-// PathsRequest asks a node which paths it has, after it has made the directories in Create.
-type PathsRequest struct{ Paths, Create []string }
+// PathsRequest asks a node which of the paths it has or, at [DirectoriesPath], to make them.
+type PathsRequest struct{ Paths []string }
 
 // Paths is the reply: those of the paths that exist.
 type Paths struct{ Existing []string }

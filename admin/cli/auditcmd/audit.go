@@ -32,6 +32,8 @@ type options struct {
 	wide               bool
 	// names has the names of the swarm's objects by their IDs.
 	names map[string]string
+	// forPerson is set in a terminal. The table then has names in place of IDs, and each request once.
+	forPerson bool
 }
 
 // record is one of some node's audit log.
@@ -68,11 +70,15 @@ func Command(docker command.Cli) *cobra.Command {
 }
 
 func (o options) run(ctx context.Context, docker command.Cli) error {
+	o.forPerson = docker.Out().IsTerminal() && o.format == "table"
 	records, verdicts, err := o.collect(ctx, docker.Client(), docker.Err())
 	if err != nil {
 		return err
 	}
-	if o.wide {
+	if len(records) == 0 && o.user != "" {
+		_, _ = fmt.Fprintf(docker.Err(), "No record is of %s: skep credentials ls lists the users.\n", api.Printable(o.user))
+	}
+	if o.wide || o.forPerson {
 		o.names = objectNames(ctx, docker.Client())
 	}
 	return errors.Join(o.print(docker.Out(), records), judge(docker.Err(), verdicts))
@@ -84,8 +90,10 @@ func (o options) collect(ctx context.Context, c client.APIClient, notes io.Write
 	if o.node == "" {
 		nodes = nodesOf(ctx, c, func(n swarm.Node) bool { return n.Spec.Role == swarm.NodeRoleManager })
 	}
+	read := map[string]bool{}
 	for i, n := range nodes {
 		more, own, err := o.readNode(ctx, c, n)
+		read[n.id] = err == nil
 		if err != nil && i == 0 {
 			return nil, nil, err
 		} else if err != nil {
@@ -97,9 +105,21 @@ func (o options) collect(ctx context.Context, c client.APIClient, notes io.Write
 			}
 			verdicts = append(verdicts, v)
 		}
-		records = o.last(append(records, more...))
+		records = append(records, more...)
 	}
-	return records, verdicts, nil
+	if o.forPerson {
+		records = withoutForwarded(records, read)
+	}
+	return o.last(records), verdicts, nil
+}
+
+// withoutForwarded drops the second record of a request that one manager has passed to another. It
+// stays if the first manager's log was not read.
+func withoutForwarded(records []record, read map[string]bool) []record {
+	return slices.DeleteFunc(records, func(r record) bool {
+		manager, isManager := strings.CutPrefix(r.Principal, "manager ")
+		return r.Transport == "swarm" && isManager && read[manager]
+	})
 }
 
 // last returns the records to show, in the order of their times.
@@ -153,7 +173,11 @@ func (o options) print(out io.Writer, records []record) error {
 		if r.Decision != "allow" {
 			result += " denied"
 		}
-		cells := []string{r.Time.Local().Format(time.DateTime), r.Principal, r.Transport + " " + r.Detail, r.Pattern, r.Object, result}
+		object := r.Object
+		if o.forPerson && !o.wide {
+			object = cmp.Or(o.names[object], object)
+		}
+		cells := []string{r.Time.Local().Format(time.DateTime), r.Principal, r.Transport + " " + r.Detail, r.Pattern, object, result}
 		if o.wide {
 			cells = append(cells, cmp.Or(o.names[r.Object], "-"), r.Node)
 		}

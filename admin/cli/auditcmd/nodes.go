@@ -18,7 +18,7 @@ import (
 const listTimeout = 5 * time.Second
 
 // node is one to ask. Its ref is empty for the server itself.
-type node struct{ ref, name string }
+type node struct{ ref, id, name string }
 
 // nodesOf returns the server, and then the wanted ones among the other nodes. A server that is
 // locked, or no manager, stands alone.
@@ -26,14 +26,14 @@ func nodesOf(ctx context.Context, c client.APIClient, wanted func(swarm.Node) bo
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	info, err := c.Info(ctx, client.InfoOptions{})
-	nodes := []node{{name: info.Info.Name}}
+	nodes := []node{{id: info.Info.Swarm.NodeID, name: info.Info.Name}}
 	if err != nil || !info.Info.Swarm.ControlAvailable {
 		return nodes
 	}
 	list, _ := c.NodeList(ctx, client.NodeListOptions{})
 	for _, n := range list.Items {
 		if n.ID != info.Info.Swarm.NodeID && wanted(n) {
-			nodes = append(nodes, node{ref: n.ID, name: cmp.Or(n.Description.Hostname, n.ID)})
+			nodes = append(nodes, node{ref: n.ID, id: n.ID, name: cmp.Or(n.Description.Hostname, n.ID)})
 		}
 	}
 	slices.SortFunc(nodes[1:], func(a, b node) int { return cmp.Compare(a.name, b.name) })

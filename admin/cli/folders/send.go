@@ -89,8 +89,8 @@ func (p *Plan) createOn(ctx context.Context, nodes []*node, dir string, wanted b
 		if !wanted || !n.answered || n.has[dir] {
 			continue
 		}
-		request := volumeview.PathsRequest{Create: []string{dir}}
-		if err := api.Post(ctx, p.client, api.Query(volumeview.PathsPath, "node", n.id), request, nil); err != nil {
+		request := volumeview.PathsRequest{Paths: []string{dir}}
+		if err := api.Post(ctx, p.client, api.Query(volumeview.DirectoriesPath, "node", n.id), request, nil); err != nil {
 			return fmt.Errorf("on %s: %w", n.name, err)
 		}
 	}

@@ -9,19 +9,28 @@ import (
 	"skep/admin/volumeview"
 )
 
-// paths tells which paths this node has. It makes missing directories as dockerd does for a bind mount.
-func paths(w http.ResponseWriter, r *http.Request) error {
+// makeDirectories makes missing directories as dockerd does for a bind mount.
+func makeDirectories(w http.ResponseWriter, r *http.Request) error {
 	req, err := httpapi.Decode[volumeview.PathsRequest](r)
 	if err != nil {
 		return err
 	}
-	for _, dir := range req.Create {
+	for _, dir := range req.Paths {
 		if !filepath.IsAbs(dir) {
 			return httpapi.Invalid("%.200q is not an absolute path", dir)
 		}
 		if err = os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // the users of containers must get in
 			return err
 		}
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, volumeview.Paths{Existing: req.Paths})
+}
+
+// paths tells which paths this node has.
+func paths(w http.ResponseWriter, r *http.Request) error {
+	req, err := httpapi.Decode[volumeview.PathsRequest](r)
+	if err != nil {
+		return err
 	}
 	var reply volumeview.Paths
 	for _, path := range req.Paths {
