@@ -101,12 +101,24 @@ func (g *Gate) refusal(chains [][]*x509.Certificate) error {
 			leaf.Subject.CommonName, until.UTC().Format(time.RFC3339))
 	}
 	for _, chain := range chains {
-		// A root is found in the pool without a signature being checked.
-		if _, err := chain[len(chain)-1].Verify(x509.VerifyOptions{Roots: g.tls.ClientCAs, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err == nil {
+		if g.trusts(chain[len(chain)-1]) {
 			return nil
 		}
 	}
 	return errors.New("access denied: this node no longer trusts the authority of your certificate")
+}
+
+// Trusts reports whether clients with a certificate of an authority get in.
+func (g *Gate) Trusts(authority *x509.Certificate) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.tls != nil && g.trusts(authority)
+}
+
+func (g *Gate) trusts(authority *x509.Certificate) bool {
+	// A root is found in the pool without a signature being checked.
+	_, err := authority.Verify(x509.VerifyOptions{Roots: g.tls.ClientCAs, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
+	return err == nil
 }
 
 type connKey struct{}

@@ -17,6 +17,7 @@ import (
 	"skep/appliance/notify"
 	"skep/appliance/reports"
 	"skep/appliance/upgrade"
+	"skep/appliance/users"
 	"skep/exec/tasks"
 	"skep/pki/identity"
 )
@@ -33,7 +34,7 @@ func (n *node) machine() problems.Machine {
 		Cgroups:   hostinfo.NoCgroups(),
 		Damaged:   n.dir.Damaged(),
 		Earlier:   n.dir.Glob(raftdir.EarlierPrefix + "*"),
-		System:    slices.Concat(n.flaws.Problems(), hostos.Problems(), addresses(n).Problems(), n.network.Proxy.Problems(), migrateProblems(n)),
+		System:    slices.Concat(n.flaws.Problems(), hostos.Problems(), addresses(n).Problems(), n.network.Proxy.Problems(), migrateProblems(n), users.Problems(n.membership, n.front.Admits)),
 		Strays:    n.volumes.Strays(),
 		Diverged:  n.divergedVolumes(),
 		Lost:      slices.Concat(n.lost, n.containers.Warnings()),

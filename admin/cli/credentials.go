@@ -9,7 +9,6 @@ import (
 	"os/user"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -60,7 +59,7 @@ that sign are kept in the directory of docker's configuration, in skep/SWARM.`,
 		ValidArgsFunction:     cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if isMistypedCommand(cmd, args[0]) {
-				return fmt.Errorf("skep credentials has no command %s: it has add, ls and revoke. For a swarm of that name, add --user", args[0])
+				return fmt.Errorf("skep credentials has no command %s: it has add, add-nodes, ls and revoke. For a swarm of that name, add --user", args[0])
 			}
 			return makeCredentials(docker, stdout, args[0], o)
 		},
@@ -90,12 +89,7 @@ func isMistypedCommand(cmd *cobra.Command, word string) bool {
 func (o *credentialsOptions) expiryFlag(cmd *cobra.Command) {
 	o.expiry = 365 * 24 * time.Hour
 	cmd.Flags().Func("expiry", "How long the certificate is valid, as a `duration` such as 12h or 30d (default 365d)", func(text string) (err error) {
-		days, inDays := strings.CutSuffix(text, "d")
-		if n, wrong := strconv.ParseUint(days, 10, 16); inDays && wrong == nil {
-			o.expiry = time.Duration(n) * 24 * time.Hour //nolint:gosec // 16 bits
-			return nil
-		}
-		o.expiry, err = time.ParseDuration(text)
+		o.expiry, err = time.ParseDuration(inDockerForm(text))
 		return err
 	})
 }

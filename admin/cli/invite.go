@@ -63,15 +63,7 @@ func (o credentialsOptions) invite(ctx context.Context, docker command.Cli) erro
 	if err = errors.Join(o.check(), err, canCreate(o.output)); err != nil {
 		return err
 	}
-	members, err := readMembers(ctx, docker)
-	if err != nil {
-		return err
-	}
-	section, err := sectionFor(ctx, docker.Client(), members, given)
-	if err != nil {
-		return err
-	}
-	ways, err := openWays(ctx, docker, section, members)
+	members, ways, err := prepareNodes(ctx, docker, given)
 	if err != nil {
 		return err
 	}
@@ -90,6 +82,38 @@ func (o credentialsOptions) invite(ctx context.Context, docker command.Cli) erro
 	c := credentialsFor(addresses)
 	c.tls = dockercontext.TLSData{CA: []byte(strings.Join(proofs, ""))}
 	return o.handOver(ctx, docker, c)
+}
+
+func addNodesCommand(docker command.Cli) *cobra.Command {
+	return &cobra.Command{
+		Use:   "add-nodes",
+		Short: "Let nodes that have joined since take the users' contexts",
+		Args:  dockercli.NoArgs,
+
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			members, _, err := prepareNodes(cmd.Context(), docker, nil)
+			if err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(docker.Out(), "The node files of %d nodes were checked. All managers among them take the contexts of skep credentials add.\n", len(members))
+			return err
+		},
+	}
+}
+
+// prepareNodes lets all nodes take the certificates that the swarm signs, also under the given addresses.
+func prepareNodes(ctx context.Context, docker command.Cli, given []string) ([]member, []wayIn, error) {
+	members, err := readMembers(ctx, docker)
+	if err != nil {
+		return nil, nil, err
+	}
+	section, err := sectionFor(ctx, docker.Client(), members, given)
+	if err != nil {
+		return nil, nil, err
+	}
+	ways, err := openWays(ctx, docker, section, members)
+	return members, ways, err
 }
 
 func canCreate(path string) error {

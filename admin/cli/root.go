@@ -84,7 +84,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 		"image":       {imageConfigCommand(), imageWriteCommand(docker), imageTrustCommand(docker)},
 		"secret":      {payloadcmd.Command(docker, "secret")},
 		"service":     {rebalancecmd.Command(docker)},
-		"credentials": {inviteCommand(docker), auditcmd.UsersCommand(docker, func() []machine.Certificate { return issuedHere(docker) }), auditcmd.RevokeCommand(docker)},
+		"credentials": {inviteCommand(docker), addNodesCommand(docker), auditcmd.UsersCommand(docker, func() []machine.Certificate { return issuedHere(docker) }), auditcmd.RevokeCommand(docker)},
 		"swarm":       {swarmLevelCommand(docker), swarmReaddressCommand(docker), backupcmd.Command(docker)},
 	} {
 		if cmd, _, err := root.Find([]string{parent}); err == nil {
@@ -92,6 +92,7 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 		}
 	}
 	root.AddCommand(backupCommand(docker), restoreCommand(docker))
+	takeEverydayTimes(root)
 	rename(root)
 	putOwnFirst(root)
 	gate(root, docker)

@@ -56,6 +56,7 @@ const (
 	RecoveryKeyUnfetched Kind = "recovery-key-unfetched"
 	PullFailed           Kind = "pull-failed"
 	MigrationUnfinished  Kind = "migration-unfinished"
+	UsersRefused         Kind = "users-refused"
 
 	// Networks.
 	FirewallBlocks  Kind = "firewall-blocks"

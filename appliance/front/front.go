@@ -5,6 +5,7 @@ package front
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"log/slog"
 	"net"
@@ -49,6 +50,12 @@ func (f *Front) Gate() *admin.Gate { return &f.gate }
 
 // Listening returns the addresses of the open listeners.
 func (f *Front) Listening() []config.Listener { return f.listening }
+
+// Admits reports whether the holder of a certificate from an authority gets in over the network.
+func (f *Front) Admits(authority *x509.Certificate) bool {
+	onTCP := slices.ContainsFunc(f.listening, func(l config.Listener) bool { return l.Network == "tcp" })
+	return onTCP && f.gate.Trusts(authority)
+}
 
 // SetCertificates takes the arguments of [convert.ServerTLS].
 // It keeps the former certificates if the new ones cannot be read.
