@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"testing"
 
-	"skep/appliance/nodetest/scripttest"
+	"skep/appliance/e2e/nodetest/scripttest"
 )
 
 // The scripts fail for this when they run, too. Here it needs no nodes.

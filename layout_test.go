@@ -22,8 +22,8 @@ const module = "skep"
 // lie in. They hold values and helpers, and import nothing of ours but other leaves.
 func leaves() []string {
 	return []string{
-		"store/durable", "store/errkind", "store/ident", "store/meshspec", "store/pace", "store/plaintext",
-		"store/needs", "store/costtest", "store/schedule", "store/backupspec", "store/httpspec", "store/latency", "store/labelspec", "store/former",
+		"store/durable", "store/errkind", "store/ident", "store/pace", "store/plaintext",
+		"store/needs", "store/costtest", "store/schedule", "store/backupspec", "store/httpspec", "store/latency", "store/labelspec",
 		"store/descent", "store/datapath",
 		"net/endpoint", "net/modules",
 		"exec/buildspec", "exec/filetree", "exec/imagetag", "exec/logconfig", "exec/logline", "exec/stdio", "exec/syspaths", "exec/taskerr",
@@ -48,12 +48,12 @@ func may() map[string][]string {
 		"appliance/wire": {"store/object", "pki", "admin/osimage"},
 		"appliance/boot": {"admin/config", "admin/osimage", "appliance/nodefile", "net/link"},
 		// It keeps containers from the metadata service.
-		"appliance/boot/seed": {"admin/config", "net/nft"},
-		"appliance/upgrade":   {"admin/config", "admin/osimage", "appliance/boot/slots", "store/object"},
-		"appliance/agent":     {"appliance/wire", "store/object", "pki/identity"},
-		"appliance/manager":   {"appliance/wire", "appliance/volumerpc", "store", "pki", "net/ipam", "net/presence"},
+		"appliance/boot/seed":    {"admin/config", "appliance/nodefile", "net/nft"},
+		"appliance/boot/upgrade": {"admin/config", "admin/osimage", "store/object"},
+		"appliance/agent":        {"appliance/wire", "store/object", "pki/identity"},
+		"appliance/manager":      {"appliance/wire", "store", "pki", "net/ipam", "net/presence"},
 		// It reads the counters of the proxies.
-		"appliance/manager/judge": {"appliance/manager", "admin/httpview", "store"},
+		"appliance/manager/judge": {"appliance/manager", "admin/api", "store"},
 		"appliance/pool":          {"appliance/manager/loop", "appliance/manager/scheduler", "admin", "store"},
 		"appliance/dataplane":     {"appliance/wire", "net", "store/object"},
 		"appliance":               {"store", "pki", "net", "exec", "admin"},
@@ -61,13 +61,11 @@ func may() map[string][]string {
 		"admin/config":            {},
 		"admin/osimage":           {},
 		// It refuses at the deploy what a node's engine would refuse.
-		"admin/engine/labelcheck": {"admin", "store", "exec/runspec"},
+		"admin/engine/swarmapi": {"admin", "store", "pki", "exec/runspec"},
 		// The command line links docker/cli: only main may pay for it.
-		"admin/cli": {"admin/config", "admin/dashboard", "admin/httpview", "admin/machine", "admin/osimage", "admin/problems", "admin/product", "admin/raftdir", "admin/rights", "admin/stack", "admin/volumeview", "store/cron", "store/object", "pki"},
+		"admin/cli": {"admin/api", "admin/compose", "admin/config", "admin/dashboard", "admin/dockerraft", "admin/osimage", "admin/problems", "admin/rights", "store/cron", "store/object", "pki"},
 		// The command line has it, too.
-		"admin/problems":   {"admin/httpview", "admin/volumeview", "pki", "store/object"},
-		"admin/httpview":   {},
-		"admin/volumeview": {"store/object"},
+		"admin/problems": {"admin/api", "pki", "store/object"},
 		"packaging":        {"appliance/boot", "admin/config", "admin/osimage"},
 	}
 }

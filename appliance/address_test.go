@@ -14,8 +14,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"skep/admin/machine"
-	"skep/appliance/nodetest"
+	"skep/admin/api"
+	"skep/appliance/e2e/nodetest"
 	"skep/net/floating"
 )
 
@@ -134,10 +134,10 @@ func (s *floatingSwarm) addOn(n *nodetest.Node) {
 	}
 }
 
-func (s *floatingSwarm) listed(at *nodetest.Node) machine.Address {
-	var all []machine.Address
+func (s *floatingSwarm) listed(at *nodetest.Node) api.Address {
+	var all []api.Address
 	if err := ask(at, "/skep/addresses", &all); err != nil || len(all) != 1 {
-		return machine.Address{}
+		return api.Address{}
 	}
 	return all[0]
 }
@@ -261,7 +261,7 @@ func (s *floatingSwarm) outlastsItsProcess(holder *nodetest.Node) {
 		failure = cmp.Or(failure, s.get(promised))
 	}
 	holder.Start(s.tb)
-	var now machine.Address
+	var now api.Address
 	nodetest.Eventually(func() bool { now = s.listed(other); return now.Card != "" })
 	if took := time.Since(killed); took > promised {
 		s.tb.Logf("the restart took %v, so the address may move", took)

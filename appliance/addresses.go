@@ -1,18 +1,18 @@
 package appliance
 
 import (
-	"skep/admin/machine"
-	"skep/appliance/addressapi"
+	"skep/admin/api"
+	"skep/appliance/nodeapi"
 )
 
 // addressRoutes returns the routes for floating addresses.
-func addressRoutes(n *node) []machine.Route {
-	return addressapi.Routes(n.membership, n.membership.Connect, n.logger.With("part", "addresses"))
+func addressRoutes(n *node) []api.Route {
+	return nodeapi.AddressRoutes(n.membership, n.membership.Connect, n.logger.With("part", "addresses"))
 }
 
 // addresses returns the part that answers for this node's cards and floating addresses.
-func addresses(n *node) addressapi.Node {
+func addresses(n *node) nodeapi.AddressNode {
 	section := n.file.Config().Admin
 	section.Listen = n.front.Listening()
-	return addressapi.Node{Cards: n.network.Cards, Troubles: n.network.Floating.Troubles, Admin: section}
+	return nodeapi.AddressNode{Cards: n.network.Cards, Troubles: n.network.Floating.Troubles, Admin: section}
 }

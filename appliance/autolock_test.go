@@ -21,7 +21,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"skep/admin"
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 	"skep/pki/identity"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // BenchmarkBoot is the time from starting the process to ready, of a node that

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // BenchmarkBuild is `docker build` of ten steps that each make a new layer and take no time

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 var (

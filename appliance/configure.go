@@ -9,13 +9,11 @@ import (
 
 	"skep/admin"
 	"skep/admin/config"
-	"skep/appliance/environment"
+	"skep/appliance/boot/upgrade"
 	"skep/appliance/hostos"
-	"skep/appliance/inspect"
+	"skep/appliance/nodeapi"
 	"skep/appliance/nodefile"
-	"skep/appliance/nodefile/convert"
-	"skep/appliance/nodefile/preflight"
-	"skep/appliance/upgrade"
+	"skep/appliance/nodefile/apply"
 	"skep/net/modules"
 )
 
@@ -23,16 +21,16 @@ var _ nodefile.Node = (*node)(nil)
 
 // Check implements [nodefile.Node].
 func (n *node) Check(ctx context.Context, from, to *config.Config) error {
-	network, err := inspect.Network(n.hidesLink)
+	network, err := nodeapi.Network(n.hidesLink)
 	if err != nil {
 		return err
 	}
-	m := preflight.Machine{Image: upgrade.OnImage(), Disk: hostos.Findings().Disk, Interfaces: network.Interfaces, Listening: n.front.Listening()}
+	m := apply.Preflight{Image: upgrade.OnImage(), Disk: hostos.Findings().Disk, Interfaces: network.Interfaces, Listening: n.front.Listening()}
 	if n.unlocked.Load() {
 		m.Addresses = func(s config.Swarm) error { return n.membership.CheckFile(ctx, s) }
 	}
-	_, limits := convert.ContainerDefaults(to)
-	return errors.Join(checkCaller(admin.Caller(ctx), to), limits, convert.CheckFiles(to), convert.CheckLaterFiles(from, to, n.Fresh), m.Check(ctx, from, to))
+	_, limits := apply.ContainerDefaults(to)
+	return errors.Join(checkCaller(admin.Caller(ctx), to), limits, apply.CheckFiles(to), apply.CheckLaterFiles(from, to, n.Fresh), m.Check(ctx, from, to))
 }
 
 // checkCaller refuses a change that its author could not confirm.
@@ -74,8 +72,8 @@ func (n *node) Configure(ctx context.Context, c *config.Config) error {
 	failed := []error{n.front.SetCertificates(c.Admin, n.hosts(), n.ownCertificate), hostos.Configure(ctx, c), modules.Load(c.Modules...)}
 	sysctls := n.setSysctls(c.Sysctls)
 	if n.unlocked.Load() { // before that the kernel may lack the modules that have the settings
-		hosts, registries := convert.RegistryHosts(c.Registries)
-		policy, keys := convert.TrustPolicy(c.Images.Trust)
+		hosts, registries := apply.RegistryHosts(c.Registries)
+		policy, keys := apply.TrustPolicy(c.Images.Trust)
 		n.transfers.Configure(hosts, policy)
 		n.membership.Refresh()
 		n.unlockKey.Update()
@@ -89,18 +87,18 @@ func (n *node) Configure(ctx context.Context, c *config.Config) error {
 func (n *node) setSysctls(wanted map[string]string) error {
 	file := n.dir.Join("run", "sysctls")
 	if upgrade.OnImage() {
-		return environment.SetImageSysctls(wanted, file)
+		return apply.SetImageSysctls(wanted, file)
 	}
-	return environment.SetSysctls(wanted, file)
+	return apply.SetSysctls(wanted, file)
 }
 
 // configureProcess applies the keys that only a new process takes.
 func (n *node) configureProcess(ctx context.Context) {
-	n.flaws.Note(ctx, "process", errors.Join(environment.SetProxy(n.cfg.Proxy), environment.Trust(n.cfg.Authorities, n.dir.Join("run", "authorities"))))
+	n.flaws.Note(ctx, "process", errors.Join(apply.SetProxy(n.cfg.Proxy), apply.Trust(n.cfg.Authorities, n.dir.Join("run", "authorities"))))
 	if upgrade.OnImage() {
 		return
 	}
-	for _, key := range slices.Sorted(maps.Keys(preflight.ImageKeys(n.cfg))) {
+	for _, key := range slices.Sorted(maps.Keys(apply.ImageKeys(n.cfg))) {
 		if key == "network" {
 			n.logger.WarnContext(ctx, "the node file's network section has no effect: this machine's own system configures its network")
 			continue

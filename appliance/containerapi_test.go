@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/net/websocket"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 func contains(t *testing.T, got string, parts ...string) {

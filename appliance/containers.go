@@ -5,15 +5,14 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/appliance/hostos"
 	"skep/appliance/logstream"
-	"skep/appliance/maintenance"
-	"skep/appliance/nodefile/convert"
-	"skep/appliance/standalone"
+	"skep/appliance/nodefile/apply"
 	"skep/appliance/volumehost"
 	"skep/exec/builder"
 	"skep/exec/containers"
 	"skep/exec/embedded"
-	"skep/exec/logs/kept"
+	"skep/exec/logs"
 	"skep/exec/shim"
 	"skep/exec/tasks"
 	"skep/net/link"
@@ -40,10 +39,10 @@ func (n *node) installEarly(ctx context.Context) error {
 }
 
 func (n *node) openContainers(ctx context.Context) (err error) {
-	n.standalone = standalone.NewClient(standalone.Config{Managers: n.membership, Logger: n.logger.With("part", "standalone")})
-	defaults, unmet := convert.ContainerDefaults(n.cfg)
+	n.standalone = newAttachmentClient(attachmentConfig{Managers: n.membership, Logger: n.logger.With("part", "standalone")})
+	defaults, unmet := apply.ContainerDefaults(n.cfg)
 	n.flaws.Note(ctx, "containers.ulimits", unmet)
-	n.keptLogs = kept.New(n.dir.Join("task-logs"), n.logger.With("part", "logs"))
+	n.keptLogs = logs.NewKept(n.dir.Join("task-logs"), n.logger.With("part", "logs"))
 	n.containers, err = containers.Open(ctx, containers.Config{
 		Dir:                   n.dir.Join("containers"),
 		RunDir:                n.dir.Join("run"),
@@ -81,7 +80,7 @@ func (n *node) openContainers(ctx context.Context) (err error) {
 		Logger: n.logger.With("part", "tasks"),
 	}
 	n.volumeHost = &volumehost.Host{Volumes: n.volumes, Containers: n.containers, Tasks: n.tasks, Logger: n.logger.With("part", "volumes")}
-	n.maintenance = &maintenance.Node{Swarm: n.membership, Containers: n.containers, HasAddress: n.network.Floating.Assigned, Logger: n.logger}
+	n.maintenance = &hostos.Maintenance{Swarm: n.membership, Containers: n.containers, HasAddress: n.network.Floating.Assigned, Logger: n.logger}
 	n.logs = logstream.NewServer(n.tasks, n.logger.With("part", "logs"))
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 var kills = flag.Int("kills", 100, "how often TestCrash_LosesNoAcknowledgedWrite kills the node")

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // TestCredentials_LetAnOperatorInAndUnlock goes the way of a new operator: what

@@ -1,22 +1,38 @@
 // Package appliance makes a node out of the parts of the other packages and
 // runs it. [Boot] opens them in order and runs them as one group, whose first failure
-// ends all; the list is in node.go.
+// ends all; the list is in node.go. DESIGN.md has the map of the packages below it.
 //
-//   - nodefile: the node file; nodefile/convert: its sections as settings; flaws: what of it failed
-//   - datadir: the data directory; reset: removes what a node has left on its machine
-//   - unlock, keyrotation: a locked keystore, and changes of its key
-//   - front, remount: the listeners of the admin API, and its sockets in containers
-//   - membership: whether the node is in a swarm, and as what; it drives agent and manager
-//   - agent: the worker: a session with the leader, and a state machine for each task
-//   - manager: the leader's loops: orchestrator, scheduler, allocator, dispatcher, …
-//   - wire: messages between nodes; wire/control: the port that they go through
-//   - netstack: opens the network parts
-//   - dataplane: joins what net/* does into the networks of the node's containers
-//   - imagegc: removes unused images from a disk that fills up
-//   - imageshare, logstream, standalone: images, logs and standalone containers over nodes
-//   - pool: all nodes as one Docker host
-//   - hostinfo, clocks, pulls, reports, monitor: facts for docker info, skep status and /metrics
-//   - maintenance: drains the node before its machine restarts
-//   - priority: puts the node's process before its containers
-//   - boot, upgrade, hostos: the machine below, where it runs the OS image
+// The part in netstack*.go opens and closes the network parts of a node, and connects them to its data
+// plane.
+//
+// The part in httpproxy*.go connects a node's HTTP proxy to the node: to its cgroups, its API and its
+// problems.
+//
+// The part in front*.go has the listeners of a node's admin API. They stay open while the handler
+// behind them changes, as it does when a locked node is unlocked.
+//
+// The file monitor.go answers the requests by which a node is monitored: /metrics and /skep/health.
+//
+// The file remount.go mounts the API's sockets again in the containers that had those of an earlier
+// process of the node.
+//
+// The file priority.go gives the node's process more processor time than its containers.
+//
+// The file restart.go replaces the node's process by a new one with the same ID, so that a restart
+// needs no service manager and is no event for one.
+//
+// The file resetnode.go removes from a machine what a stopped node has left there, in the order in
+// which the parts depend on each other.
+//
+// The part in standalone*.go asks the managers to attach this node's standalone containers to the
+// swarm's networks, and releases the attachments.
+//
+// The node chooses the ID of every attachment that it requests. So it can compare the
+// leader's list of this node's attachments with those in use, and release the others, at
+// once or when a manager answers again. The end of a container never waits for that.
+//
+// It releases unused attachments at its start and every five minutes, by ID and never by
+// container: a late message could otherwise hit the attachment of the container's next
+// start. A container whose restart policy wants it to run waits for managers without
+// limit.
 package appliance

@@ -14,7 +14,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 	"skep/net/endpoint"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/pki"

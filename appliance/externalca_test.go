@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"skep/appliance/e2e/nodetest"
 	"skep/appliance/manager/ca/catest"
-	"skep/appliance/nodetest"
 	"skep/pki"
 )
 

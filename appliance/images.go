@@ -9,10 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/admin/engine/skepapi"
-	"skep/appliance/imagegc"
-	"skep/appliance/imageshare"
-	"skep/appliance/manager/imageindex"
-	"skep/appliance/nodefile/convert"
+	"skep/appliance/imagehost"
+	"skep/appliance/nodefile/apply"
 	"skep/appliance/wire"
 	"skep/exec/images"
 	"skep/exec/images/transfer"
@@ -21,10 +19,10 @@ import (
 
 func (n *node) openImages(context.Context) (err error) {
 	// [node.Configure] reports their errors.
-	hosts, _ := convert.RegistryHosts(n.cfg.Registries)
-	policy, _ := convert.TrustPolicy(n.cfg.Images.Trust)
+	hosts, _ := apply.RegistryHosts(n.cfg.Registries)
+	policy, _ := apply.TrustPolicy(n.cfg.Images.Trust)
 	n.imageIndex = n.newImageIndex()
-	n.releases = imagegc.Releases{Swarm: n.membership, InSwarm: n.inSwarm, Release: n.imageIndex.Release}
+	n.releases = imagehost.Releases{Swarm: n.membership, InSwarm: n.inSwarm, Release: n.imageIndex.Release}
 	n.images, err = images.Open(images.Config{
 		Dir:     n.dir.Join("images"),
 		Hello:   func() string { return "/proc/self/exe" }, // also when its path holds a newer one
@@ -36,7 +34,7 @@ func (n *node) openImages(context.Context) (err error) {
 		return err
 	}
 	n.transfers = transfer.New(n.images, transfer.Config{
-		Source:     imageshare.NewClient(imageshare.ClientConfig{Dialer: n.membership.Dialer(), Leader: n.membership.Leader}),
+		Source:     imagehost.NewClient(imagehost.ClientConfig{Dialer: n.membership.Dialer(), Leader: n.membership.Leader}),
 		Registries: hosts,
 		Trust:      policy,
 		Logger:     n.logger.With("part", "images"),
@@ -69,8 +67,8 @@ func (n *node) preload(ctx context.Context) error {
 
 // newImageIndex makes the index of the images that the nodes of the swarm have, which is
 // filled while this node leads.
-func (n *node) newImageIndex() *imageindex.Index {
-	return imageindex.New(imageindex.Config{
+func (n *node) newImageIndex() *imagehost.Index {
+	return imagehost.NewIndex(imagehost.IndexConfig{
 		Manager: n.membership.IsManager,
 		Nodes:   n.membership.Expected,
 		Logger:  n.logger.With("part", "images"),
@@ -87,12 +85,12 @@ func (n *node) collectImages(ctx context.Context) error {
 	return c.Run(ctx)
 }
 
-func (n *node) imageDisk() imagegc.Disk {
+func (n *node) imageDisk() imagehost.Disk {
 	var fs unix.Statfs_t
 	if n.file.Config().Images.Keep || unix.Statfs(n.dir.Join("images"), &fs) != nil {
-		return imagegc.Disk{}
+		return imagehost.Disk{}
 	}
-	return imagegc.Disk{Used: (fs.Blocks - fs.Bfree) * uint64(fs.Bsize), Available: fs.Bavail * uint64(fs.Bsize)}
+	return imagehost.Disk{Used: (fs.Blocks - fs.Bfree) * uint64(fs.Bsize), Available: fs.Bavail * uint64(fs.Bsize)}
 }
 
 // checkTrust returns this node's decision about an image.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // TestLoad_NoRequestFailsWhileTasksComeAndGo updates, scales and restarts a

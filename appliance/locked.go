@@ -12,14 +12,13 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/dashboard"
 	"skep/admin/engine"
-	"skep/admin/machine"
 	"skep/admin/problems"
 	"skep/appliance/hostos"
-	"skep/appliance/monitor"
+	"skep/appliance/keystore"
 	"skep/appliance/nodefile"
-	"skep/appliance/unlock"
 	"skep/exec/containers/record"
 	"skep/pki/identity"
 	"skep/pki/seal"
@@ -30,8 +29,8 @@ import (
 // other parts. The listeners stay open, and containers run all the time. why is the
 // keystore's error.
 func (n *node) runLocked(ctx context.Context, why error) error {
-	l := unlock.NewLock(n.dir.Path(), n.abandon, func() <-chan struct{} { return n.membership.Settled() }, n.logger.With("part", "lock"))
-	hint := unlock.Hint(why)
+	l := keystore.NewLock(n.dir.Path(), n.abandon, func() <-chan struct{} { return n.membership.Settled() }, n.logger.With("part", "lock"))
+	hint := keystore.Hint(why)
 	if err := n.openLockedAPI(ctx, l, hint); err != nil {
 		return fmt.Errorf("admin API: %w", err)
 	}
@@ -55,9 +54,9 @@ func (n *node) runLocked(ctx context.Context, why error) error {
 
 // openLockedAPI serves the API of a locked node. It has an audit log of its own, because
 // the keys of the other one are in the keystore.
-func (n *node) openLockedAPI(ctx context.Context, l *unlock.Lock, hint string) (err error) {
+func (n *node) openLockedAPI(ctx context.Context, l *keystore.Lock, hint string) (err error) {
 	logger := n.logger.With("part", "lock")
-	observed := monitor.Node{Version: Version, Hostname: n.host.Name(), DataDir: n.dir.Path(), Recorder: n.recorder}
+	observed := monitor{Version: Version, Hostname: n.host.Name(), DataDir: n.dir.Path(), Recorder: n.recorder}
 	if n.lockedAudit, err = n.openAudit("audit-locked", n.preUnlock.Keyring()); err != nil {
 		return err
 	}
@@ -104,8 +103,8 @@ func (n *node) runWithoutData(ctx context.Context) (err error) {
 	if n.lockedAudit, err = n.openAudit("audit-locked", n.preUnlock.Keyring()); err != nil {
 		return err
 	}
-	list := machine.Route{Pattern: "GET /skep/problems", Role: admin.Viewer, Handle: func(w http.ResponseWriter, _ *http.Request) error {
-		return machine.Reply(w, append([]problems.Problem{}, append(n.flaws.Problems(), hostos.Problems()...)...))
+	list := api.Route{Pattern: "GET /skep/problems", Role: admin.Viewer, Handle: func(w http.ResponseWriter, _ *http.Request) error {
+		return api.Reply(w, append([]problems.Problem{}, append(n.flaws.Problems(), hostos.Problems()...)...))
 	}}
 	api := engine.NewLocked(engine.LockedConfig{
 		Host: n.host, OS: n.os(), MachineRoutes: append(n.machineRoutes(), list), Version: Version, Logger: n.logger, Instead: refusal.Error(), Warnings: n.flaws.Warnings,
@@ -135,7 +134,7 @@ func (n *node) prepareRestart(err error) error {
 	}
 	err = n.file.Failed(err)
 	if errors.Is(err, nodefile.ErrRestart) && n.keys != nil {
-		unlock.HandOver(n.dir, n.keys)
+		keystore.HandOver(n.dir, n.keys)
 	}
 	return err
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // receiver listens for datagrams in a node's machine. The function that it returns wants the

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // TestTwoNodes_ShareAMachine runs two nodes in one network namespace: nothing

@@ -5,48 +5,47 @@ import (
 	"net/http"
 
 	"skep/admin"
-	"skep/admin/machine"
+	"skep/admin/api"
+	"skep/appliance/boot/upgrade"
 	"skep/appliance/hostos"
-	"skep/appliance/inspect"
-	"skep/appliance/revocation"
-	"skep/appliance/upgrade"
+	"skep/appliance/nodeapi"
 	"skep/appliance/users"
 )
 
 func (n *node) openRevoked(context.Context) (err error) {
 	n.users = users.Open(n.dir.Join("admin-users"), n.logger)
 	n.front.Gate().OnUse(n.users.Used)
-	n.revoked, err = revocation.Open(n.dir.Join("revoked"), n.front.Gate().SetRevoked)
+	n.revoked, err = users.OpenRevocations(n.dir.Join("revoked"), n.front.Gate().SetRevoked)
 	return err
 }
 
 // machineRoutes returns the routes about this node that it also serves while it is locked.
-func (n *node) machineRoutes() []machine.Route {
-	return append(append(n.file.Routes(), hostos.Routes()...), []machine.Route{
+func (n *node) machineRoutes() []api.Route {
+	return append(append(n.file.Routes(), hostos.Routes()...), []api.Route{
 		{Pattern: "GET /skep/os/disks", Role: admin.Viewer, Handle: func(w http.ResponseWriter, _ *http.Request) error {
-			return machine.Reply(w, inspect.Disks(hostos.Findings().Disk))
+			return api.Reply(w, nodeapi.Disks(hostos.Findings().Disk))
 		}},
 		{Pattern: "GET /skep/os/network", Role: admin.Viewer, Handle: func(w http.ResponseWriter, _ *http.Request) error {
-			network, err := inspect.Network(n.hidesLink)
+			network, err := nodeapi.Network(n.hidesLink)
 			if err != nil {
 				return err
 			}
-			return machine.Reply(w, network)
+			return api.Reply(w, network)
 		}},
-		{Pattern: "GET /skep/os/report", Role: admin.Admin, Audited: true, Callers: machine.Trusted, Handle: func(w http.ResponseWriter, r *http.Request) error {
+		{Pattern: "GET /skep/os/report", Role: admin.Admin, Audited: true, Callers: api.TrustedCallers, Handle: func(w http.ResponseWriter, r *http.Request) error {
 			w.Header().Set("Content-Type", "application/gzip")
 			if err := http.NewResponseController(w).Flush(); err != nil { // a manager waits only so long for the header
 				return err
 			}
-			return inspect.Report(r.Context(), w, &n.front, upgrade.OnImage())
+			return nodeapi.Report(r.Context(), w, &n.front, upgrade.OnImage())
 		}},
 		{Pattern: "GET /skep/audit", Role: admin.Admin, Handle: func(w http.ResponseWriter, _ *http.Request) error {
-			all := []inspect.AuditLog{{Dir: n.dir.Join("audit-locked"), Keys: n.preUnlock.Keyring()}}
+			all := []nodeapi.AuditLog{{Dir: n.dir.Join("audit-locked"), Keys: n.preUnlock.Keyring()}}
 			if n.unlocked.Load() {
-				all = append(all, inspect.AuditLog{Dir: n.dir.Join("audit"), Keys: n.keys.Keyring()})
+				all = append(all, nodeapi.AuditLog{Dir: n.dir.Join("audit"), Keys: n.keys.Keyring()})
 			}
 			w.Header().Set("Content-Type", "application/x-ndjson")
-			return inspect.Audit(w, all...)
+			return nodeapi.Audit(w, all...)
 		}},
 	}...)
 }

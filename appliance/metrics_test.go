@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // pageAt returns the body of a reply, or the text of the error.

@@ -5,14 +5,14 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 	"skep/admin/problems"
 	"skep/appliance/migrateapi"
 )
 
 func migrateProblems(n *node) []problems.Problem { return migrateapi.Problems(n.dir.Join("migrate")) }
 
-func migrateRoutes(n *node) []machine.Route {
+func migrateRoutes(n *node) []api.Route {
 	return (&migrateapi.API{
 		Docker: migrateapi.DockerHost, Dir: n.dir.Join("migrate"), Volumes: n.volumes, Pull: n.transfers.Pull,
 		Containers: func(ctx context.Context) ([]container.Summary, error) { return n.containers.List(ctx, true, false) },

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 	"skep/store/needs"
 )
 

@@ -8,15 +8,14 @@ import (
 	"skep/appliance/keeper"
 	"skep/appliance/membership"
 	"skep/appliance/membership/address"
-	"skep/appliance/netstack"
-	"skep/exec/containers/nodecgroup"
+	"skep/exec/containers/procs"
 	"skep/net/dns"
 	"skep/net/gossip"
 	"skep/net/presence"
 )
 
 func (n *node) prepareKernel(ctx context.Context) error {
-	n.network.Prepare(ctx, netstack.Config{
+	n.network.Prepare(ctx, netStackConfig{
 		Dir:           n.dir,
 		Containers:    n.cfg.Containers,
 		Membership:    n.membership,
@@ -38,7 +37,7 @@ func (n *node) newKeeperLink() *keeper.Link {
 		Resolver:   func() *dns.Resolver { return n.network.Names },
 		InSwarm:    func() bool { return n.membership.NodeID() != "" },
 		HasSession: func() bool { return n.membership.HasSession() },
-		Detach:     func(pid int) error { return nodecgroup.MoveToShims(n.dir.Cgroup(), pid) },
+		Detach:     func(pid int) error { return procs.MoveToShims(n.dir.Cgroup(), pid) },
 		Logger:     n.logger.With("part", "keeper"),
 	})
 }

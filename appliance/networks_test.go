@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // Each request is sent as soon as the one before has its answer.

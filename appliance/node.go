@@ -16,46 +16,33 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/admin"
+	"skep/admin/compose"
 	"skep/admin/config"
 	"skep/admin/dashboard"
 	"skep/admin/engine"
 	"skep/admin/engine/eventlog"
 	"skep/admin/exporter"
-	"skep/admin/stack/compose"
-	"skep/appliance/clocks"
+	"skep/appliance/boot/upgrade"
 	"skep/appliance/datadir"
-	"skep/appliance/flaws"
-	"skep/appliance/front"
-	"skep/appliance/hostinfo"
 	"skep/appliance/hostos"
-	"skep/appliance/imagegc"
+	"skep/appliance/imagehost"
+	"skep/appliance/keystore"
 	"skep/appliance/logstream"
-	"skep/appliance/maintenance"
-	"skep/appliance/manager/imageindex"
 	"skep/appliance/membership"
-	"skep/appliance/monitor"
-	"skep/appliance/netstack"
+	"skep/appliance/nodeapi"
 	"skep/appliance/nodefile"
-	"skep/appliance/offsite"
 	"skep/appliance/pool"
-	"skep/appliance/pulls"
-	"skep/appliance/rebalanceapi"
-	"skep/appliance/remount"
-	"skep/appliance/reports"
-	"skep/appliance/revocation"
-	"skep/appliance/standalone"
-	"skep/appliance/unlock"
-	"skep/appliance/upgrade"
+	"skep/appliance/status"
+	"skep/appliance/swarmbackup"
 	"skep/appliance/users"
 	"skep/appliance/volumehost"
-	"skep/appliance/volumeuse"
 	"skep/exec/builder"
 	"skep/exec/containers"
+	"skep/exec/containers/fileaccess"
 	"skep/exec/images"
 	"skep/exec/images/transfer"
-	"skep/exec/logs/kept"
+	"skep/exec/logs"
 	"skep/exec/tasks"
-	"skep/exec/volumefiles"
 	"skep/exec/volumes"
 	"skep/net/gossip"
 	"skep/net/presence"
@@ -68,7 +55,7 @@ type node struct {
 	// cfg is the configuration that the process started with, file the one in effect.
 	cfg    *config.Config
 	file   *nodefile.File
-	flaws  flaws.List
+	flaws  nodefile.Flaws
 	logger *slog.Logger
 	level  *slog.LevelVar
 
@@ -76,18 +63,18 @@ type node struct {
 	preUnlock  *identity.PreUnlockIdentity
 	keys       *identity.Keystore
 	membership *membership.Membership
-	host       *hostinfo.Host
+	host       *status.Host
 	system     *hostos.System // nil unless the machine runs the OS image
 	exe        string         // path of the program that starts containers
 	exeReady   func() error
 	journal    *eventlog.Journal
 	recorder   *exporter.Recorder
-	network    netstack.Stack
-	imageIndex *imageindex.Index
+	network    netStack
+	imageIndex *imagehost.Index
 	images     *images.Store
 	transfers  *transfer.Service
 	volumes    *volumes.Store
-	standalone *standalone.Client
+	standalone *attachmentClient
 	containers *containers.Engine
 	builder    *builder.Builder
 	tasks      *tasks.Executor
@@ -104,26 +91,26 @@ type node struct {
 	audit *admin.Audit
 	// lockedAudit records requests before the node was unlocked; nil if it was not locked.
 	lockedAudit *admin.Audit
-	front       front.Front
-	revoked     *revocation.List
+	front       front
+	revoked     *users.Revocations
 	users       *users.List
-	keptLogs    *kept.Logs
+	keptLogs    *logs.Kept
 	// unlocked is set once the parts that need the keystore are open.
 	unlocked  atomic.Bool
-	unlockKey *unlock.Keeper
+	unlockKey *keystore.Keeper
 	// lost names the damaged files that the node replaced at its start.
 	lost   []string
-	clocks clocks.Offsets
-	pulls  pulls.Failures
+	clocks status.ClockOffsets
+	pulls  status.PullFailures
 	// oldImages removes unused images from a disk that fills up.
-	oldImages imagegc.Collector
-	releases  imagegc.Releases
+	oldImages imagehost.Collector
+	releases  imagehost.Releases
 	// reporter sends the node's problems to the leader, through reports.
-	reporter    *reports.Reporter
-	reports     *reports.Exchange
-	volumeUse   volumeuse.Query
-	maintenance *maintenance.Node
-	unit        maintenance.Unit
+	reporter    *status.Reporter
+	reports     *status.Exchange
+	volumeUse   volumehost.UseQuery
+	maintenance *hostos.Maintenance
+	unit        hostos.Unit
 	// configuring is held during [node.Configure].
 	configuring sync.Mutex
 	// fatal receives an error after which the process must end at once.
@@ -134,8 +121,8 @@ type node struct {
 func newNode(cfg *config.Config, logs io.Writer) *node {
 	n := &node{cfg: cfg, level: levelOf(cfg), journal: eventlog.NewJournal(), recorder: exporter.NewRecorder(), fatal: make(chan error, 1)}
 	n.logger = newLogger(cfg, n.level, logs)
-	n.flaws = flaws.List{Unused: func() string { return n.file.Problem() }, Logger: n.logger}
-	n.front = front.Front{Config: &cfg.Admin, Flaws: &n.flaws, Logger: n.logger.With("part", "admin")}
+	n.flaws = nodefile.Flaws{Unused: func() string { return n.file.Problem() }, Logger: n.logger}
+	n.front = front{Config: &cfg.Admin, Flaws: &n.flaws, Logger: n.logger.With("part", "admin")}
 	return n
 }
 
@@ -234,7 +221,7 @@ func (n *node) openUnlocked(ctx context.Context) error {
 		{"keeper", n.network.TakeOverNames},
 		{"gossip", n.openGossip},
 		{"admin API", n.openAPI},
-		{"mounted sockets", func(ctx context.Context) error { return remount.Sockets(ctx, n.containers, n.cfg.Admin, n.logger) }},
+		{"mounted sockets", func(ctx context.Context) error { return remountSockets(ctx, n.containers, n.cfg.Admin, n.logger) }},
 	})
 }
 
@@ -316,12 +303,12 @@ func (n *node) openPreUnlock(context.Context) (err error) {
 		n.logger.Warn("started without a damaged file", "lost", lost)
 		n.lost = append(n.lost, lost)
 	}
-	n.host, err = hostinfo.Read(hostinfo.Build{Version: Version, Commit: Commit}, n.dir.Scope(), n.dir.Path(), n.cfg)
+	n.host, err = status.ReadHost(status.Build{Version: Version, Commit: Commit}, n.dir.Scope(), n.dir.Path(), n.cfg)
 	return err
 }
 
 func (n *node) openKeys(context.Context) (err error) {
-	n.keys, err = unlock.OpenKeystore(n.dir, n.cfg)
+	n.keys, err = keystore.Open(n.dir, n.cfg)
 	if errors.Is(err, seal.ErrDamaged) {
 		return fmt.Errorf("%w: put the file back from a backup, or begin anew with skep reset", err)
 	}
@@ -332,7 +319,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 	n.api, err = engine.New(engine.Config{
 		Swarm:            hostos.GuardSwarm(n.membership),
 		Backups:          n.membership,
-		Targets:          offsite.Targets{Images: n.transfers},
+		Targets:          swarmbackup.Targets{Images: n.transfers},
 		Containers:       n.containers,
 		Builder:          n.builder,
 		Files:            n.containers,
@@ -341,7 +328,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		NamedVolumes:     n.volumeUse.InServices,
 		VolumeBackups:    n.volumeBackups,
 		VolumePieces:     n.volumePieces,
-		VolumeFiles:      &volumefiles.Files{Volumes: n.volumes},
+		VolumeFiles:      &fileaccess.Files{Volumes: n.volumes},
 		Networks:         n.network.Plane,
 		LocalNetworks:    n.network.Own,
 		NetworksPrepared: n.network.Prepared.Load,
@@ -349,10 +336,10 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 		Reports:          n.reports.All,
 		Memory:           &n.reports.Memory,
 		Readdress:        n.membership.Readdress,
-		ReadCompose:      compose.Read,
+		ReadCompose:      compose.ReadObjects,
 		Usages:           taskUsages(n.containers),
 		OS:               n.os(),
-		MachineRoutes:    slices.Concat(n.machineRoutes(), addressRoutes(n), migrateRoutes(n), rebalanceapi.Routes(n.membership, n.logger), n.revoked.Routes(n.membership), n.users.Routes(n.membership), notifierOf(n).Routes(n.membership)),
+		MachineRoutes:    slices.Concat(n.machineRoutes(), addressRoutes(n), migrateRoutes(n), nodeapi.RebalanceRoutes(n.membership, n.logger), n.revoked.Routes(n.membership), n.users.Routes(n.membership), notifierOf(n).Routes(n.membership)),
 		Proxy:            n.network.Proxy,
 		Volatile:         hostos.InMemory,
 		TaskLogs:         n.newLogReader(),
@@ -374,7 +361,7 @@ func (n *node) openAPI(ctx context.Context) (err error) {
 	if n.audit, err = n.openAudit("audit", n.keys.Keyring()); err != nil {
 		return err
 	}
-	observed := monitor.Node{
+	observed := monitor{
 		Version: Version, Hostname: n.host.Name(), DataDir: n.dir.Path(), Recorder: n.recorder, Logger: n.logger,
 		Membership: n.membership, Reporter: n.reporter, Containers: n.containers, Networks: n.network.Sample, Facts: n.api.Facts,
 		Proxy: n.network.Proxy.Traffic,

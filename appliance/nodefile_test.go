@@ -16,7 +16,7 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/registry"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // TestNodeFile_ProxyAndAuthoritiesCarryAPull uses a registry whose name only the proxy knows.

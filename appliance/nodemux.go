@@ -10,11 +10,11 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine/remote"
-	"skep/appliance/addressapi"
-	"skep/appliance/imageshare"
+	"skep/appliance/imagehost"
 	"skep/appliance/logstream"
 	"skep/appliance/membership"
-	"skep/appliance/volumerpc"
+	"skep/appliance/nodeapi"
+	"skep/appliance/wire/volumerpc"
 )
 
 // serveManagers serves a connection of a manager: images, volumes, network cards, the logs of tasks, and a
@@ -22,12 +22,12 @@ import (
 // managers may use it, so callers are not authenticated here.
 func (n *node) serveManagers(ctx context.Context, conn net.Conn) error {
 	mux := http.NewServeMux()
-	mux.Handle(imageshare.Pattern, imageshare.Handler(n.membership.NodeID, n.images))
+	mux.Handle(imagehost.SharePattern, imagehost.ShareHandler(n.membership.NodeID, n.images))
 	mux.Handle(volumerpc.Pattern, volumerpc.Handler(n.volumeHost))
-	mux.Handle(addressapi.Pattern, addresses(n))
+	mux.Handle(nodeapi.AddressPattern, addresses(n))
 	n.logs.Route(mux)
 	mux.Handle("/", n.peers)
-	return imageshare.ServeConn(ctx, conn, mux, n.logger)
+	return imagehost.ServeConn(ctx, conn, mux, n.logger)
 }
 
 // newPeers returns the part of the Engine API that managers may use on this node.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 func TestNotify_PostsATestAndKeepsItsSecrets(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 func TestOldImages_GoFromADiskThatFillsUp(t *testing.T) {

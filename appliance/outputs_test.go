@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // release is a released version, with what it has added to the one before.

@@ -17,7 +17,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // BenchmarkEngine sends the same requests to a node and to dockerd. Each is a swarm of one on a

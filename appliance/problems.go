@@ -11,12 +11,11 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/admin/problems"
-	"skep/appliance/hostinfo"
+	"skep/appliance/boot/upgrade"
 	"skep/appliance/hostos"
-	"skep/appliance/membership/raftdir"
+	"skep/appliance/membership/managerrole"
 	"skep/appliance/notify"
-	"skep/appliance/reports"
-	"skep/appliance/upgrade"
+	"skep/appliance/status"
 	"skep/appliance/users"
 	"skep/exec/tasks"
 	"skep/pki/identity"
@@ -30,10 +29,10 @@ func (n *node) machine() problems.Machine {
 		Rehearsal: n.membership.Rehearsal(),
 		Unreached: n.network.Plane.Unreached(),
 		Alone:     n.reporter.Isolated(),
-		Disk:      hostinfo.Disk(n.dir.Path()),
-		Cgroups:   hostinfo.NoCgroups(),
+		Disk:      status.Disk(n.dir.Path()),
+		Cgroups:   status.NoCgroups(),
 		Damaged:   n.dir.Damaged(),
-		Earlier:   n.dir.Glob(raftdir.EarlierPrefix + "*"),
+		Earlier:   n.dir.Glob(managerrole.EarlierPrefix + "*"),
 		System:    slices.Concat(n.flaws.Problems(), hostos.Problems(), addresses(n).Problems(), n.network.Proxy.Problems(), migrateProblems(n), users.Problems(n.membership, n.front.Admits)),
 		Strays:    n.volumes.Strays(),
 		Diverged:  n.divergedVolumes(),
@@ -91,15 +90,15 @@ func certificateOf(s identity.State) *x509.Certificate {
 }
 
 // newReporter returns the part that sends this node's problems to the leader.
-func (n *node) newReporter() *reports.Reporter {
-	directories := new(hostinfo.Paths)
-	return &reports.Reporter{
-		Session: func() reports.Session {
+func (n *node) newReporter() *status.Reporter {
+	directories := new(status.HostPaths)
+	return &status.Reporter{
+		Session: func() status.Session {
 			s := n.membership.Stats()
 			if s == nil {
-				return reports.Session{}
+				return status.Session{}
 			}
-			return reports.Session{Member: true, Connected: s.Connected, Count: s.Sessions}
+			return status.Session{Member: true, Connected: s.Connected, Count: s.Sessions}
 		},
 		Find: func(ctx context.Context) []problems.Problem {
 			return problems.Own(problems.Facts{
@@ -107,7 +106,7 @@ func (n *node) newReporter() *reports.Reporter {
 				Memory: &n.reports.Memory,
 			})
 		},
-		Send: func(ctx context.Context, r *reports.Report) (*reports.Receipt, error) {
+		Send: func(ctx context.Context, r *status.Report) (*status.Receipt, error) {
 			receipt, err := n.reports.Send(ctx, r)
 			if err == nil {
 				_ = n.revoked.Add(receipt.Revoked) // they hold, and are saved with the next receipt
@@ -124,8 +123,8 @@ func (n *node) newReporter() *reports.Reporter {
 	}
 }
 
-func (n *node) startsFile() reports.StartsFile {
-	return reports.StartsFile{Path: n.dir.Join("problems"), Memory: &n.reports.Memory, Logger: n.logger}
+func (n *node) startsFile() status.StartsFile {
+	return status.StartsFile{Path: n.dir.Join("problems"), Memory: &n.reports.Memory, Logger: n.logger}
 }
 
 func (n *node) hasVolume(ctx context.Context, name string) bool {

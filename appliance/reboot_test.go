@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"skep/appliance/nodetest/scripttest"
+	"skep/appliance/e2e/nodetest/scripttest"
 )
 
 // TestSwarmReboot runs nodes as if systemd had started them and were rebooting the machine

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // TestRemote is what a person does from one manager with a task on another

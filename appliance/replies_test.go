@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // clients uses a real node by HTTP and by a command line, and matches the replies.

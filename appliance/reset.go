@@ -8,7 +8,6 @@ import (
 
 	"skep/admin/config"
 	"skep/appliance/datadir"
-	"skep/appliance/reset"
 	"skep/exec/containers"
 	"skep/exec/volumes"
 	"skep/pki/identity"
@@ -43,8 +42,8 @@ func SwarmVolumes(path string) []string {
 }
 
 // remains returns the open parts that a reset or a halt removes.
-func (n *node) remains() reset.Node {
-	return reset.Node{Dir: n.dir, Containers: n.containers, Volumes: n.volumes, DestroyNetworks: n.network.Destroy, Logger: n.logger}
+func (n *node) remains() resetNode {
+	return resetNode{Dir: n.dir, Containers: n.containers, Volumes: n.volumes, DestroyNetworks: n.network.Destroy, Logger: n.logger}
 }
 
 // Halt kills the containers of a stopped node and removes everything that it made in the

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/nodetest"
-	"skep/appliance/nodetest/scripttest"
+	"skep/appliance/e2e/nodetest"
+	"skep/appliance/e2e/nodetest/scripttest"
 	"skep/store/needs"
 )
 

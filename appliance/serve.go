@@ -8,7 +8,6 @@ import (
 
 	"github.com/coreos/go-systemd/v22/daemon"
 
-	"skep/appliance/front"
 	"skep/appliance/pool"
 )
 
@@ -60,6 +59,6 @@ func (n *node) openPool(api http.Handler) (_ http.Handler, err error) {
 	if err != nil {
 		return nil, err
 	}
-	n.peers = front.WithPool(n.peers, n.pool.ForManagers)
-	return front.WithPool(api, n.pool.ForClients), nil
+	n.peers = withPool(n.peers, n.pool.ForManagers)
+	return withPool(api, n.pool.ForClients), nil
 }

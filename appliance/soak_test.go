@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 var soakChanges = flag.Int("soak", 50, "how many changes of tasks TestSoak makes after its first round")

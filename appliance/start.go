@@ -10,25 +10,23 @@ import (
 
 	"skep/admin/config"
 	"skep/appliance/boot/initctl"
+	"skep/appliance/boot/upgrade"
 	"skep/appliance/datadir"
 	"skep/appliance/hostos"
 	"skep/appliance/nodefile"
-	"skep/appliance/nodefile/convert"
-	"skep/appliance/priority"
-	"skep/appliance/restart"
-	"skep/appliance/upgrade"
+	"skep/appliance/nodefile/apply"
 )
 
 // Boot runs the node that the file at path describes, until ctx ends. It logs to logs. If the
 // file has problems and the node has never had a good one, they are returned unchanged.
 func Boot(ctx context.Context, path string, logs io.Writer) error {
 	env := os.Environ()
-	restart.AdoptChildren()
+	adoptChildren()
 	store, run, err := locateNodeFile(path)
 	if err != nil {
 		return err
 	}
-	start, err := nodefile.Choose(store, run, convert.CheckFiles)
+	start, err := nodefile.Choose(store, run, apply.CheckFiles)
 	if err != nil && !upgrade.OnImage() {
 		return err
 	}
@@ -38,7 +36,7 @@ func Boot(ctx context.Context, path string, logs io.Writer) error {
 	if start.Problem != "" {
 		n.logger.ErrorContext(ctx, "the node file is not used", "reason", start.Problem)
 	}
-	priority.Raise(ctx, n.logger)
+	raisePriority(ctx, n.logger)
 	if err = hostos.Adapt(cfg); err != nil {
 		return err
 	}
@@ -51,7 +49,7 @@ func Boot(ctx context.Context, path string, logs io.Writer) error {
 	case upgrade.OnImage():
 		return restarting{}
 	}
-	return restart.Exec(env)
+	return restartProcess(env)
 }
 
 // locateNodeFile returns the store of a node file, and the directory for its trials.

@@ -5,16 +5,13 @@ import (
 
 	"skep/admin/engine/remote"
 	"skep/admin/problems"
-	"skep/appliance/addressapi"
 	"skep/appliance/agent"
-	"skep/appliance/clocks"
-	"skep/appliance/imageshare"
-	"skep/appliance/keyrotation"
+	"skep/appliance/imagehost"
+	"skep/appliance/keystore"
 	"skep/appliance/membership"
-	"skep/appliance/proxyhost"
-	"skep/appliance/reports"
-	"skep/appliance/unlock"
-	"skep/appliance/volumeuse"
+	"skep/appliance/nodeapi"
+	"skep/appliance/status"
+	"skep/appliance/volumehost"
 	"skep/appliance/wire/control"
 	"skep/exec/tasks"
 	"skep/net/gossip"
@@ -35,14 +32,14 @@ func (n *node) openMembership(context.Context) error {
 		HasVolume: n.hasVolume,
 	})
 	n.reporter = n.newReporter()
-	n.reports = &reports.Exchange{
+	n.reports = &status.Exchange{
 		Membership: n.membership,
 		Facts:      func(ctx context.Context) problems.Facts { return n.api.SwarmFacts(n.membership.Info(ctx)) },
 		Logger:     n.logger,
 	}
 	n.startsFile().Load()
-	n.volumeUse = volumeuse.Query{Swarm: n.membership, InSwarm: n.inSwarm}
-	n.unlockKey = &unlock.Keeper{Keys: n.keys, File: n.file, Logger: n.logger}
+	n.volumeUse = volumehost.UseQuery{Swarm: n.membership, InSwarm: n.inSwarm}
+	n.unlockKey = &keystore.Keeper{Keys: n.keys, File: n.file, Logger: n.logger}
 	return nil
 }
 
@@ -57,8 +54,8 @@ func (n *node) membershipParts() membership.Parts {
 		Describe:    n.host.Describe,
 		Serve:       n.serveManagers,
 		Volumes:     volumeClient(n),
-		Subnets:     addressapi.Client(n.membership.Connect).Subnets,
-		Traffic:     proxyhost.TrafficOf(remote.NewClient(n.membership, n.membership.Connect)),
+		Subnets:     nodeapi.AddressClient(n.membership.Connect).Subnets,
+		Traffic:     trafficOf(remote.NewClient(n.membership, n.membership.Connect)),
 		SendImages:  sendImages(n.images),
 		Images:      n.imageIndex.Set,
 		Gossip:      func(m membership.Gossip) { n.gossip.Set(gossipAs(m)) },
@@ -75,8 +72,8 @@ func (n *node) membershipParts() membership.Parts {
 
 // newKeyRotation returns the rotation of the keystore's keys, with the parts that are
 // sealed whether the node is in a swarm or not.
-func (n *node) newKeyRotation() *keyrotation.Rotation {
-	return &keyrotation.Rotation{
+func (n *node) newKeyRotation() *keystore.Rotation {
+	return &keystore.Rotation{
 		Keys: n.keys,
 		Parts: []membership.Sealed{
 			{Name: "containers", Reseal: n.containers.Reseal},
@@ -115,7 +112,7 @@ func (e executor) Controller(a *object.Assignment) (agent.Controller, error) {
 // beside the membership's own routes.
 func (n *node) controlRoutes() []control.Route {
 	nodes := []control.Class{control.Worker, control.Manager}
-	relay := imageshare.NewRelay(imageshare.RelayConfig{
+	relay := imagehost.NewRelay(imagehost.RelayConfig{
 		NodeID:    n.membership.NodeID,
 		Local:     n.images,
 		Leading:   n.membership.Leading,
@@ -124,13 +121,13 @@ func (n *node) controlRoutes() []control.Route {
 		From:      func(ctx context.Context) string { return control.Caller(ctx).ID },
 		Logger:    n.logger.With("part", "images"),
 	})
-	lookup := imageshare.Lookup(n.imageIndex, n.membership.Leading)
+	lookup := imagehost.Lookup(n.imageIndex, n.membership.Leading)
 	return append(n.reports.Routes(), []control.Route{
-		{For: nodes, Pattern: imageshare.Pattern, Handler: relay},
+		{For: nodes, Pattern: imagehost.SharePattern, Handler: relay},
 		{For: nodes, Pattern: "POST /lookup", Handler: control.Handle(lookup)},
 		n.releases.Route(),
 		n.volumeUse.Route(),
-		clocks.Route(),
+		status.RouteClock(),
 		n.maintenance.Route(),
 	}...)
 }

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/nodetest"
-	"skep/appliance/nodetest/scripttest"
+	"skep/appliance/e2e/nodetest"
+	"skep/appliance/e2e/nodetest/scripttest"
 )
 
 var swarmKills = flag.Int("swarm-kills", 200, "how often TestSwarmCrash_LosesNoAcknowledgedWrite kills a manager")

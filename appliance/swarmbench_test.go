@@ -11,7 +11,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/prometheus/procfs"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // median reports the middle of several times.

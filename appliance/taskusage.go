@@ -3,20 +3,20 @@ package appliance
 import (
 	"time"
 
+	"skep/admin/api"
 	"skep/admin/engine/remote"
-	"skep/admin/machine"
 	"skep/exec/containers"
 )
 
 // taskUsages returns the function that reads the counters of this node's tasks.
-func taskUsages(e *containers.Engine) func() machine.Usages {
-	return func() machine.Usages {
+func taskUsages(e *containers.Engine) func() api.Usages {
+	return func() api.Usages {
 		measured, _ := e.Usages() // a container that cannot be measured is left out
 		now := time.Now().UnixMilli()
-		all := machine.Usages{}
+		all := api.Usages{}
 		for _, u := range measured {
 			if task := u.Labels[remote.TaskLabel]; task != "" && u.Measured {
-				all[task] = machine.Usage{At: now, CPUSeconds: u.CPU.Seconds(), MemoryBytes: u.Memory, MemoryLimit: u.MemoryLimit}
+				all[task] = api.Usage{At: now, CPUSeconds: u.CPU.Seconds(), MemoryBytes: u.Memory, MemoryLimit: u.MemoryLimit}
 			}
 		}
 		return all

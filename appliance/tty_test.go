@@ -13,7 +13,7 @@ import (
 
 	"github.com/creack/pty"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // terminal is a command that runs in a terminal, and all that it printed.

@@ -3,7 +3,7 @@ package appliance
 import (
 	"context"
 
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/store/object"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"skep/admin/engine/volumeapi"
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/store/volumes"
 )
 

@@ -6,14 +6,14 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/store/meshspec"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
 // BeyondMesh reports whether a node is a worker for which the routing mesh has no slot left.
 // It takes no part in what needs a list of all nodes on each: the mesh and gossip.
 func (s *Snapshot) BeyondMesh(id string) bool {
-	if s.Nodes.Len() <= meshspec.LastSlot {
+	if s.Nodes.Len() <= labelspec.LastSlot {
 		return false // a new node is about to get its slot
 	}
 	n, ok := s.Nodes.Get(id)

@@ -16,7 +16,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
+	"skep/admin/cli/apiclient"
 	"skep/pki/backup"
 	"skep/store/durable"
 	"skep/store/plaintext"
@@ -89,7 +89,7 @@ func newBackupKey(ctx context.Context, docker command.Cli, keyFile string) (back
 	if err != nil || keyFile != "" {
 		return backup.Passphrase, passphrase, err
 	}
-	again, err := api.PromptSecret(docker, "Enter it again: ")
+	again, err := apiclient.PromptSecret(docker, "Enter it again: ")
 	if err == nil && strings.TrimSpace(again) != passphrase {
 		err = errors.New("the passphrases differ")
 	}
@@ -105,7 +105,7 @@ func readBackupKey(docker command.Cli, kind backup.Kind, path string) (string, e
 		if !docker.In().IsTerminal() {
 			return "", fmt.Errorf("the backup needs its %s: name a file with it by --passphrase-file", kind.Name())
 		}
-		text, err := api.PromptSecret(docker, "Enter the backup's "+kind.Name()+": ")
+		text, err := apiclient.PromptSecret(docker, "Enter the backup's "+kind.Name()+": ")
 		return strings.TrimSpace(text), err
 	case "-":
 	default:
@@ -126,8 +126,8 @@ func readBackupKey(docker command.Cli, kind backup.Kind, path string) (string, e
 // sendWithKey sends a request with a backup's key. The caller closes the reply's body.
 func sendWithKey(ctx context.Context, docker command.Cli, path, key string, body io.Reader) (*http.Response, error) {
 	header := http.Header{backup.KeyHeader: {base64.StdEncoding.EncodeToString([]byte(key))}}
-	resp, err := api.RequestWith(ctx, docker.Client(), http.MethodPost, path, header, body)
-	if errors.Is(err, api.ErrNoRoute) {
+	resp, err := apiclient.RequestWith(ctx, docker.Client(), http.MethodPost, path, header, body)
+	if errors.Is(err, apiclient.ErrNoRoute) {
 		return nil, errors.New("the server has no backups: it is not a Skep node, or needs an update")
 	}
 	return resp, err
@@ -140,5 +140,5 @@ func postWithKey(ctx context.Context, docker command.Cli, path, key string, body
 		return nil, err
 	}
 	defer resp.Body.Close()
-	return io.ReadAll(api.NewProgress(docker, "Receiving", max(resp.ContentLength, 0)).Reader(resp.Body))
+	return io.ReadAll(apiclient.NewProgress(docker, "Receiving", max(resp.ContentLength, 0)).Reader(resp.Body))
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/docker/cli/cli/context/store"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
+	"skep/admin/cli/apiclient"
 	"skep/admin/config"
 )
 
@@ -53,7 +53,7 @@ They are the same for all nodes of the swarm. Do it again for a certificate that
 ends, for another address, or with --output for another person. The authorities
 that sign are kept in the directory of docker's configuration, in skep/SWARM.`,
 		Args:        dockercli.ExactArgs(1),
-		Annotations: map[string]string{api.Local: ""},
+		Annotations: map[string]string{apiclient.Local: ""},
 
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     cobra.NoFileCompletions,

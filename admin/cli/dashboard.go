@@ -12,7 +12,7 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
+	"skep/admin/cli/apiclient"
 	"skep/admin/dashboard"
 )
 
@@ -35,8 +35,8 @@ func dashboardCommand(docker command.Cli) *cobra.Command {
 
 func serveDashboard(ctx context.Context, docker command.Cli, port uint16) error {
 	c := docker.Client()
-	resp, err := api.Request(ctx, c, http.MethodGet, "/", http.NoBody)
-	if errors.Is(err, api.ErrNoRoute) {
+	resp, err := apiclient.Request(ctx, c, http.MethodGet, "/", http.NoBody)
+	if errors.Is(err, apiclient.ErrNoRoute) {
 		return fmt.Errorf("%s has no dashboard: it is not a Skep node, or an older one", docker.DockerEndpoint().Host)
 	}
 	if err != nil {

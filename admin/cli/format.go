@@ -12,7 +12,7 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
+	"skep/admin/cli/apiclient"
 	"skep/store/object"
 )
 
@@ -29,14 +29,14 @@ func swarmLevelCommand(docker command.Cli) *cobra.Command {
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if raise {
-				resp, err := api.Request(cmd.Context(), docker.Client(), http.MethodPost, "/skep/format/raise", http.NoBody)
+				resp, err := apiclient.Request(cmd.Context(), docker.Client(), http.MethodPost, "/skep/format/raise", http.NoBody)
 				if err != nil {
 					return err
 				}
 				_ = resp.Body.Close()
 			}
 			var status object.FormatStatus
-			if err := api.Get(cmd.Context(), docker.Client(), "/skep/format", &status); err != nil {
+			if err := apiclient.Get(cmd.Context(), docker.Client(), "/skep/format", &status); err != nil {
 				return err
 			}
 			return printLevels(docker.Out(), status)
@@ -51,7 +51,7 @@ func printLevels(out io.Writer, status object.FormatStatus) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	fmt.Fprintf(w, "The swarm has format level %d. This manager supports level %d.\n\nNODE\tROLE\tVERSION\tLEVEL\n", status.Level, status.Highest)
 	for _, n := range status.Nodes {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\n", api.Printable(n.Name), n.Role, api.Printable(n.Version), n.Level)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\n", apiclient.Printable(n.Name), n.Role, apiclient.Printable(n.Version), n.Level)
 	}
 	return w.Flush()
 }

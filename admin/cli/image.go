@@ -12,7 +12,7 @@ import (
 	dockercli "github.com/docker/cli/cli"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
+	"skep/admin/cli/apiclient"
 	"skep/admin/cli/diskimage"
 	"skep/admin/config"
 	"skep/store/plaintext"
@@ -43,7 +43,7 @@ func imageConfigCommand() *cobra.Command {
 		Use:         "config [OPTIONS] IMAGE",
 		Short:       "Put a node file and the files that it names into an image of the OS",
 		Args:        dockercli.ExactArgs(1),
-		Annotations: map[string]string{api.Local: ""},
+		Annotations: map[string]string{apiclient.Local: ""},
 
 		DisableFlagsInUseLine: true,
 		RunE: func(_ *cobra.Command, args []string) error {

@@ -14,7 +14,7 @@ import (
 	"github.com/docker/cli/opts"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
+	"skep/admin/cli/apiclient"
 	"skep/admin/cli/diskimage"
 )
 
@@ -43,7 +43,7 @@ to an .iso or a disk.
 A disk is /dev/sdX on Linux, /dev/diskN on macOS, \\.\PhysicalDriveN on Windows.
 One that is in use is refused. All that is on the disk is lost.`,
 		Args:        dockercli.ExactArgs(2),
-		Annotations: map[string]string{api.Local: ""},
+		Annotations: map[string]string{apiclient.Local: ""},
 
 		DisableFlagsInUseLine: true,
 		RunE:                  func(cmd *cobra.Command, args []string) error { return w.run(cmd, args[0], args[1]) },
@@ -79,7 +79,7 @@ func (w *imageWriting) run(cmd *cobra.Command, source, target string) error {
 }
 
 func (w *imageWriting) measure(ctx context.Context, image *diskimage.Image) error {
-	progress := api.NewProgress(w.docker, "Checking the image", 0)
+	progress := apiclient.NewProgress(w.docker, "Checking the image", 0)
 	defer progress.End()
 	return image.Measure(ctx, progress.Add)
 }
@@ -102,7 +102,7 @@ func (w *imageWriting) writeFile(ctx context.Context, image *diskimage.Image, pa
 	} else if size < image.Size+minRoom {
 		return 0, fmt.Errorf("--size leaves no room for data; want at least %d MiB", (image.Size+minRoom)>>20)
 	}
-	progress := api.NewProgress(w.docker, "Writing "+path, image.Size)
+	progress := apiclient.NewProgress(w.docker, "Writing "+path, image.Size)
 	defer progress.End()
 	return image.WriteFile(ctx, path, size, progress.Add)
 }
@@ -122,7 +122,7 @@ func (w *imageWriting) writeDevice(ctx context.Context, image *diskimage.Image, 
 	if err = w.confirm(d, path); err != nil {
 		return 0, err
 	}
-	progress := api.NewProgress(w.docker, "Writing "+path, image.Size)
+	progress := apiclient.NewProgress(w.docker, "Writing "+path, image.Size)
 	defer progress.End()
 	return image.Size, image.WriteDevice(ctx, d, progress.Add)
 }

@@ -21,9 +21,9 @@ import (
 	"github.com/spf13/cobra"
 	"gopkg.in/yaml.v3"
 
-	"skep/admin/cli/api"
-	"skep/admin/cli/filecmd"
-	"skep/admin/machine"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
+	"skep/admin/cli/nodefilecmd"
 	"skep/pki"
 )
 
@@ -144,7 +144,7 @@ func (o credentialsOptions) withPort(addresses []string, port string) (all []str
 // that the contexts which exist work there too.
 func sectionFor(ctx context.Context, c client.APIClient, members []member, given []string) (s adminSection, err error) {
 	s.port = apiPort
-	if err = api.Post(ctx, c, machine.AuthorityPath, nil, &s.clientCA); errors.Is(err, api.ErrNoRoute) {
+	if err = apiclient.Post(ctx, c, api.AuthorityPath, nil, &s.clientCA); errors.Is(err, apiclient.ErrNoRoute) {
 		return s, errors.New("this manager's version of Skep cannot add users: update it first")
 	} else if err != nil {
 		return s, err
@@ -178,7 +178,7 @@ func openWays(ctx context.Context, docker command.Cli, section adminSection, mem
 		err := refusals[i]
 		if err == nil && ways[i].patch != "" {
 			note(docker, "Changing the admin section in the node file of %s.", m.name)
-			err = filecmd.Patch(ctx, docker, m.id, ways[i].patch)
+			err = nodefilecmd.Patch(ctx, docker, m.id, ways[i].patch)
 		}
 		if err != nil && m.isManager {
 			return nil, fmt.Errorf("%s: %w", m.name, err)
@@ -190,16 +190,16 @@ func openWays(ctx context.Context, docker command.Cli, section adminSection, mem
 }
 
 func (o credentialsOptions) handOver(ctx context.Context, docker command.Cli, c credentials) error {
-	var made machine.Issued
-	if err := api.Post(ctx, docker.Client(), machine.UsersPath, machine.NewUser{User: o.user, Role: o.role, Expiry: o.expiry}, &made); err != nil {
+	var made api.IssuedCertificate
+	if err := apiclient.Post(ctx, docker.Client(), api.UsersPath, api.NewUser{User: o.user, Role: o.role, Expiry: o.expiry}, &made); err != nil {
 		return err
 	}
 	c.description, c.tls.Cert, c.tls.Key = "Skep, "+holderOf(made.Certificate), made.Cert, made.Key
 	if err := c.export("skep", o.output); err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(made.Earlier, func(c machine.Certificate) bool { return c.Role != o.role && time.Now().Before(c.Expires) }); i >= 0 {
-		note(docker, "WARNING: this does not end an earlier certificate %s. To change a role, run skep credentials revoke first.", api.Printable(holderOf(made.Earlier[i])))
+	if i := slices.IndexFunc(made.Earlier, func(c api.UserCertificate) bool { return c.Role != o.role && time.Now().Before(c.Expires) }); i >= 0 {
+		note(docker, "WARNING: this does not end an earlier certificate %s. To change a role, run skep credentials revoke first.", apiclient.Printable(holderOf(made.Earlier[i])))
 	}
 	first := ""
 	if len(made.Earlier) > 0 {
@@ -233,14 +233,14 @@ func readMembers(ctx context.Context, docker command.Cli) (all []member, err err
 		return nil, err
 	}
 	for _, n := range list.Items {
-		m := member{id: n.ID, name: api.Printable(n.Description.Hostname), address: n.Status.Addr, isManager: n.Spec.Role == swarm.NodeRoleManager}
+		m := member{id: n.ID, name: apiclient.Printable(n.Description.Hostname), address: n.Status.Addr, isManager: n.Spec.Role == swarm.NodeRoleManager}
 		if n.ManagerStatus != nil {
 			m.address, _, _ = net.SplitHostPort(n.ManagerStatus.Addr)
 		}
-		var file machine.NodeFile
-		if err = api.Get(ctx, c, api.Query("/skep/node-file", "node", n.ID, "secrets", "1"), &file); err == nil {
+		var file api.NodeFile
+		if err = apiclient.Get(ctx, c, apiclient.Query("/skep/node-file", "node", n.ID, "secrets", "1"), &file); err == nil {
 			err = yaml.Unmarshal([]byte(file.Text), &m.keys)
-			m.isImage = len(m.keys.Admin.Listen) == 0 && api.Get(ctx, c, api.Query("/skep/os/status", "node", n.ID), new(any)) == nil
+			m.isImage = len(m.keys.Admin.Listen) == 0 && apiclient.Get(ctx, c, apiclient.Query("/skep/os/status", "node", n.ID), new(any)) == nil
 		}
 		switch isServer := n.ID == info.Info.Swarm.NodeID; {
 		case err != nil && isServer:

@@ -12,18 +12,18 @@ import (
 	"github.com/docker/cli/cli/command"
 	dockerconfig "github.com/docker/cli/cli/config"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 )
 
 // issuedFile lists, beside the authorities, what they have signed: one certificate on each line.
 const issuedFile = "issued.jsonl"
 
 // certify gives the credentials a new certificate, and notes it beside the authorities.
-func (o credentialsOptions) certify(all authorities, c *credentials) (made machine.Certificate, err error) {
+func (o credentialsOptions) certify(all authorities, c *credentials) (made api.UserCertificate, err error) {
 	if c.tls.Cert, c.tls.Key, err = all.clients.Operator(o.user, o.role, time.Now(), o.expiry); err != nil {
 		return made, err
 	}
-	if made, err = machine.ParseCertificate(c.tls.Cert); err != nil {
+	if made, err = api.ParseUserCertificate(c.tls.Cert); err != nil {
 		return made, err
 	}
 	c.description = "Skep, " + holderOf(made)
@@ -34,15 +34,15 @@ func (o credentialsOptions) certify(all authorities, c *credentials) (made machi
 	return made, err
 }
 
-func holderOf(c machine.Certificate) string {
+func holderOf(c api.UserCertificate) string {
 	return fmt.Sprintf("as %s (%s) until %s", c.User, c.Role, c.Expires.Local().Format(time.DateOnly))
 }
 
 // issuedHere returns the certificates of the authorities that have the name of the context.
-func issuedHere(docker command.Cli) (all []machine.Certificate) {
+func issuedHere(docker command.Cli) (all []api.UserCertificate) {
 	text, _ := os.ReadFile(filepath.Join(dockerconfig.Dir(), "skep", docker.CurrentContext(), issuedFile)) // then there are none
 	for line := range strings.Lines(string(text)) {
-		var c machine.Certificate
+		var c api.UserCertificate
 		if json.Unmarshal([]byte(line), &c) == nil {
 			all = append(all, c)
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra/doc"
 	"github.com/spf13/pflag"
 
-	"skep/admin/cli/api"
+	"skep/admin/cli/apiclient"
 )
 
 const overview = `Skep runs containers, and forms a swarm with other machines. Its commands are docker's, and a few more;
@@ -28,7 +28,7 @@ func manualCommand(version string) *cobra.Command {
 		Use:         "manual DIRECTORY",
 		Short:       "Write the manual pages of all commands",
 		Args:        dockercli.ExactArgs(1),
-		Annotations: map[string]string{api.Local: ""},
+		Annotations: map[string]string{apiclient.Local: ""},
 		Hidden:      true,
 
 		DisableFlagsInUseLine: true,

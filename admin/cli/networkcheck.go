@@ -14,7 +14,7 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
+	"skep/admin/cli/apiclient"
 	"skep/store/object"
 )
 
@@ -35,7 +35,7 @@ func networkCheckCommand(docker command.Cli) *cobra.Command {
 				return fmt.Errorf("invalid format %q: want table or json", format)
 			}
 			var c object.NetworkCheck
-			if err := api.Get(cmd.Context(), docker.Client(), "/skep/networks/"+url.PathEscape(args[0])+"/check", &c); err != nil {
+			if err := apiclient.Get(cmd.Context(), docker.Client(), "/skep/networks/"+url.PathEscape(args[0])+"/check", &c); err != nil {
 				return err
 			}
 			well := true
@@ -61,7 +61,7 @@ func printCheck(out io.Writer, c object.NetworkCheck, format string, problems bo
 		return json.NewEncoder(out).Encode(c)
 	}
 	w := new(strings.Builder)
-	fmt.Fprintf(w, "NETWORK\t%s\n", api.Printable(strings.TrimSpace(c.Name+"  "+c.ID)))
+	fmt.Fprintf(w, "NETWORK\t%s\n", apiclient.Printable(strings.TrimSpace(c.Name+"  "+c.ID)))
 	names := map[string]string{}
 	for _, n := range c.Nodes {
 		names[n.Node] = hostname(n)
@@ -79,7 +79,7 @@ func hostname(n object.NodeCheck) string {
 	if n.Hostname == "" {
 		return n.Node
 	}
-	return api.Printable(n.Hostname)
+	return apiclient.Printable(n.Hostname)
 }
 
 // printNodes prints a line for each node, and its problems.
@@ -108,7 +108,7 @@ func printNodes(w io.Writer, c object.NetworkCheck) {
 			faults = []string{"none"}
 		}
 		for _, f := range faults {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", name, count, api.Printable(asker), api.Printable(f))
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", name, count, apiclient.Printable(asker), apiclient.Printable(f))
 			name, count, asker = "", "", ""
 		}
 	}
@@ -135,7 +135,7 @@ func printEndpoints(w io.Writer, c object.NetworkCheck, names map[string]string,
 				hostname(n), e.Name, on, addresses(e.Addresses), string(e.Frames), string(e.Names), string(e.Balancer), echoed(e.Echo), result,
 			}
 			for i := range cells {
-				cells[i] = api.Printable(cells[i])
+				cells[i] = apiclient.Printable(cells[i])
 			}
 			fmt.Fprintln(w, strings.Join(cells, "\t"))
 		}

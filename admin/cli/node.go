@@ -10,7 +10,7 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
+	"skep/admin/cli/apiclient"
 	"skep/admin/cli/hello"
 	"skep/admin/config"
 )
@@ -24,7 +24,7 @@ func bootCommand(c Config) *cobra.Command {
 		Use:         "boot [OPTIONS]",
 		Short:       "Run this machine as a node",
 		Args:        dockercli.NoArgs,
-		Annotations: map[string]string{api.Local: ""},
+		Annotations: map[string]string{apiclient.Local: ""},
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -45,7 +45,7 @@ func resetCommand(c Config) *cobra.Command {
 		Use:         "reset [OPTIONS]",
 		Short:       "Remove a stopped node from this machine: containers, networks and all data",
 		Args:        dockercli.NoArgs,
-		Annotations: map[string]string{api.Local: ""},
+		Annotations: map[string]string{apiclient.Local: ""},
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -84,7 +84,7 @@ func helloCommand(c Config) *cobra.Command {
 		Use:         "hello [OPTIONS]",
 		Short:       "Serve a page that shows the client and the server of a request",
 		Args:        dockercli.NoArgs,
-		Annotations: map[string]string{api.Local: ""},
+		Annotations: map[string]string{apiclient.Local: ""},
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -109,7 +109,7 @@ func checkCommand(docker command.Cli) *cobra.Command {
 		Use:         "check FILE",
 		Short:       "Check a node file and tell everything that is wrong with it",
 		Args:        dockercli.ExactArgs(1),
-		Annotations: map[string]string{api.Local: ""},
+		Annotations: map[string]string{apiclient.Local: ""},
 
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     nodeFiles,
@@ -130,7 +130,7 @@ func showCommand(docker command.Cli) *cobra.Command {
 		Long: "Show what a node file comes to, with its defaults and without its secrets.\n\n" +
 			"The file is " + nodeFile + " unless another is given. The output is a node file, too.",
 		Args:        dockercli.RequiresMaxArgs(1),
-		Annotations: map[string]string{api.Local: ""},
+		Annotations: map[string]string{apiclient.Local: ""},
 
 		DisableFlagsInUseLine: true,
 

@@ -7,14 +7,14 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
+	"skep/admin/cli/apiclient"
 )
 
 // obeyNoResolve lets service update --no-resolve-image leave a tag unpinned. docker's command never
 // looks the tag up, so the server does that for each request that it can tell is from that command.
 func obeyNoResolve(root *cobra.Command, docker command.Cli) {
 	cmd, _, err := root.Find([]string{"service", "update"})
-	cli, intercepts := docker.(api.Interceptor)
+	cli, intercepts := docker.(apiclient.Interceptor)
 	if err != nil || !intercepts {
 		return
 	}

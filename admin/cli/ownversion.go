@@ -5,7 +5,7 @@ import (
 
 	"github.com/moby/moby/client"
 
-	"skep/admin/product"
+	"skep/admin/api"
 )
 
 // ownVersion returns the version of Skep on a node. It is empty for the first releases, which
@@ -13,7 +13,7 @@ import (
 func ownVersion(ctx context.Context, c client.APIClient) string {
 	v, _ := c.ServerVersion(ctx, client.ServerVersionOptions{}) // the next request reports a node that is away
 	for _, part := range v.Components {
-		if part.Name == product.Name {
+		if part.Name == api.ProductName {
 			return part.Version
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/moby/moby/client"
 
-	"skep/admin/cli/api"
+	"skep/admin/cli/apiclient"
 	"skep/admin/problems"
 	"skep/store/object"
 )
@@ -18,8 +18,8 @@ import (
 // that route, it finds them in what the node replied to other requests.
 func (v view) findProblems(ctx context.Context, c client.APIClient) ([]problems.Problem, error) {
 	var all []problems.Problem
-	err := api.Get(ctx, c, "/skep/problems", &all)
-	if err == nil || !errors.Is(err, api.ErrNoRoute) && !v.locked() {
+	err := apiclient.Get(ctx, c, "/skep/problems", &all)
+	if err == nil || !errors.Is(err, apiclient.ErrNoRoute) && !v.locked() {
 		for i, p := range all {
 			all[i] = p.Classified()
 		}
@@ -50,7 +50,7 @@ func lines(all []problems.Problem) (out []string) {
 
 // oneLine joins the lines of a text from another node.
 func oneLine(text string) string {
-	return api.Printable(strings.NewReplacer("\r\n", "; ", "\n", "; ", "\t", " ").Replace(strings.TrimSpace(text)))
+	return apiclient.Printable(strings.NewReplacer("\r\n", "; ", "\n", "; ", "\t", " ").Replace(strings.TrimSpace(text)))
 }
 
 // notes returns behaviour that users may not expect but that is not a problem.
@@ -67,10 +67,10 @@ func (v view) notes() []string {
 	}
 	if h := v.network; h != nil {
 		for _, l := range h.Lacks {
-			out = append(out, "on this node, "+api.Printable(l))
+			out = append(out, "on this node, "+apiclient.Printable(l))
 		}
 		if h.Balancer != "" && h.BalancerReason != "" {
-			out = append(out, api.Printable(fmt.Sprintf("on this node, %s balances and not ipvs: %s", h.Balancer, h.BalancerReason)))
+			out = append(out, apiclient.Printable(fmt.Sprintf("on this node, %s balances and not ipvs: %s", h.Balancer, h.BalancerReason)))
 		}
 	}
 	return out

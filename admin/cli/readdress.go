@@ -9,7 +9,7 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
+	"skep/admin/cli/apiclient"
 )
 
 func swarmReaddressCommand(docker command.Cli) *cobra.Command {
@@ -28,7 +28,7 @@ func swarmReaddressCommand(docker command.Cli) *cobra.Command {
 				return errors.New("want --advertise-addr or --manager")
 			}
 			query := url.Values{"advertise": {advertise}, "manager": managers}
-			resp, err := api.Request(cmd.Context(), docker.Client(), http.MethodPost, "/skep/readdress?"+query.Encode(), http.NoBody)
+			resp, err := apiclient.Request(cmd.Context(), docker.Client(), http.MethodPost, "/skep/readdress?"+query.Encode(), http.NoBody)
 			if err != nil {
 				return err
 			}

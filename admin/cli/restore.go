@@ -18,8 +18,8 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/cli/restorecmd"
+	"skep/admin/cli/apiclient"
+	"skep/admin/cli/volumecmd"
 	"skep/pki/backup"
 )
 
@@ -162,7 +162,7 @@ func restoreBackup(ctx context.Context, docker command.Cli, from io.Reader, keyF
 	if err != nil {
 		return err
 	}
-	progress := api.NewProgress(docker, "Sending", 0)
+	progress := apiclient.NewProgress(docker, "Sending", 0)
 	reply, err := postWithKey(ctx, docker, "/skep/restore?"+restoreQuery(o).Encode(), key, progress.Reader(file))
 	progress.End()
 	if err != nil {
@@ -172,7 +172,7 @@ func restoreBackup(ctx context.Context, docker command.Cli, from io.Reader, keyF
 }
 
 func finishRestore(ctx context.Context, docker command.Cli, reply io.Reader, o restoreFlags) error {
-	s, err := restorecmd.ReadReply(docker, reply)
+	s, err := volumecmd.ReadRestoreReply(docker, reply)
 	if err != nil {
 		return err
 	}
@@ -183,13 +183,13 @@ func finishRestore(ctx context.Context, docker command.Cli, reply io.Reader, o r
 		say("\nThe backup has no images.\n")
 		return nil
 	case o.imagesOnly:
-		return restorecmd.List(docker.Out(), s.Outcomes, false)
+		return volumecmd.ListSwarmBackups(docker.Out(), s.Outcomes, false)
 	case s.Restored == nil:
 		say("\nThe backup is complete. Nothing was changed.\n")
 		return nil
 	}
 	say("\n" + describeRestore(s))
-	err = restorecmd.Finish(ctx, docker, s, o.volumes || s.Rehearsal)
+	err = volumecmd.FinishRestore(ctx, docker, s, o.volumes || s.Rehearsal)
 	say(describeNext(s))
 	return err
 }
@@ -199,17 +199,17 @@ func describeBackup(s backup.Summary) string {
 	fmt.Fprintf(&b, "SWARM    %s\nSAVED    %s\n", s.Swarm, s.Made.Format(time.DateTime+" MST"))
 	fmt.Fprintf(&b, "CONTENT  nodes: %d, services: %d, networks: %d, secrets: %d, configs: %d\n", s.Nodes, s.Services, s.Networks, s.Secrets, s.Configs)
 	for _, i := range s.Images {
-		fmt.Fprintf(&b, "IMAGE    %s\n", api.Printable(i.String()))
+		fmt.Fprintf(&b, "IMAGE    %s\n", apiclient.Printable(i.String()))
 	}
 	for _, m := range s.Managers {
-		fmt.Fprintf(&b, "MANAGER  %s\n", api.Printable(m.Hostname+" at "+m.Addr))
+		fmt.Fprintf(&b, "MANAGER  %s\n", apiclient.Printable(m.Hostname+" at "+m.Addr))
 	}
 	return b.String()
 }
 
 // describeRestore says what the node has become.
 func describeRestore(s backup.Summary) string {
-	replaced := api.Printable(s.Restored.Hostname)
+	replaced := apiclient.Printable(s.Restored.Hostname)
 	text := fmt.Sprintf("Swarm restored: this node replaces %s and is the only manager, at %s.\n", replaced, s.Restored.Addr) +
 		"Workers reconnect by themselves. On one that does not, run the command that \"skep swarm join-token worker\" prints.\n"
 	if s.Rehearsal {

@@ -10,21 +10,14 @@ import (
 	"github.com/docker/cli/cli/flags"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/addresscmd"
-	"skep/admin/cli/auditcmd"
-	"skep/admin/cli/backupcmd"
-	"skep/admin/cli/buildcmd"
-	"skep/admin/cli/filecmd"
+	"skep/admin/api"
 	"skep/admin/cli/httpcmd"
 	"skep/admin/cli/migrate"
-	"skep/admin/cli/notifycmd"
+	"skep/admin/cli/nodefilecmd"
 	"skep/admin/cli/oscmd"
-	"skep/admin/cli/payloadcmd"
-	"skep/admin/cli/rebalancecmd"
+	"skep/admin/cli/servicecmd"
 	"skep/admin/cli/stackcmd"
-	"skep/admin/cli/statscmd"
 	"skep/admin/cli/volumecmd"
-	"skep/admin/machine"
 )
 
 // kept returns docker's commands that make sense for a node of a swarm.
@@ -68,24 +61,24 @@ func newRoot(c Config, docker command.Cli) (*cobra.Command, *flags.ClientOptions
 	root.Annotations["additionalHelp"] = ""
 
 	adopt(root, docker)
-	buildcmd.Replace(root, docker)
+	stackcmd.ReplaceBuild(root, docker)
 	volumecmd.Extend(root, docker)
 	stackcmd.Extend(root, docker)
-	statscmd.Extend(root, docker)
-	root.AddCommand(dashboardCommand(docker), addresscmd.Command(docker))
+	servicecmd.ExtendStats(root, docker)
+	root.AddCommand(dashboardCommand(docker), httpcmd.AddressCommand(docker))
 	root.AddCommand(migrate.Command(docker))
 	refuseSwapUpdates(root)
 	obeyNoResolve(root, docker)
 	warnOfTakenPorts(root, docker)
 	root.AddCommand(bootCommand(c), resetCommand(c), helloCommand(c), statusCommand(docker), credentialsCommand(docker, c.Stdout), oscmd.Command(docker))
-	root.AddCommand(filecmd.Command(docker), auditcmd.Command(docker), notifycmd.Command(docker), httpcmd.Command(docker), manualCommand(c.Version))
+	root.AddCommand(nodefilecmd.Command(docker), auditCommand(docker), notifyCommand(docker), httpcmd.Command(docker), manualCommand(c.Version))
 	for parent, own := range map[string][]*cobra.Command{
-		"config": {checkCommand(docker), showCommand(docker), payloadcmd.Command(docker, "config")}, "network": {networkCheckCommand(docker)},
+		"config": {checkCommand(docker), showCommand(docker), servicecmd.PayloadCommand(docker, "config")}, "network": {networkCheckCommand(docker)},
 		"image":       {imageConfigCommand(), imageWriteCommand(docker), imageTrustCommand(docker)},
-		"secret":      {payloadcmd.Command(docker, "secret")},
-		"service":     {rebalancecmd.Command(docker)},
-		"credentials": {inviteCommand(docker), addNodesCommand(docker), auditcmd.UsersCommand(docker, func() []machine.Certificate { return issuedHere(docker) }), auditcmd.RevokeCommand(docker)},
-		"swarm":       {swarmLevelCommand(docker), swarmReaddressCommand(docker), backupcmd.Command(docker)},
+		"secret":      {servicecmd.PayloadCommand(docker, "secret")},
+		"service":     {servicecmd.RebalanceCommand(docker)},
+		"credentials": {inviteCommand(docker), addNodesCommand(docker), usersCommand(docker, func() []api.UserCertificate { return issuedHere(docker) }), revokeCommand(docker)},
+		"swarm":       {swarmLevelCommand(docker), swarmReaddressCommand(docker), volumecmd.SwarmBackupCommand(docker)},
 	} {
 		if cmd, _, err := root.Find([]string{parent}); err == nil {
 			cmd.AddCommand(own...)

@@ -19,7 +19,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
+	"skep/admin/cli/apiclient"
 	"skep/admin/problems"
 	"skep/store/cron"
 	"skep/store/labelspec"
@@ -131,8 +131,8 @@ func health(ctx context.Context, c client.APIClient, state swarm.LocalNodeState)
 		return nil, nil //nolint:nilnil // as documented
 	}
 	h := new(object.NetworkHealth)
-	err := api.Get(ctx, c, "/skep/networks", h)
-	if errors.Is(err, api.ErrNoRoute) {
+	err := apiclient.Get(ctx, c, "/skep/networks", h)
+	if errors.Is(err, apiclient.ErrNoRoute) {
 		return nil, nil //nolint:nilnil // as documented
 	}
 	return h, err

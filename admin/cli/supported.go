@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"skep/admin/cli/api"
+	"skep/admin/cli/apiclient"
 )
 
 // server is what commands are checked against. The first call of a method may
@@ -59,7 +59,7 @@ func gate(root *cobra.Command, s server) {
 
 // isLocal reports whether a command needs no server.
 func isLocal(cmd *cobra.Command) bool {
-	_, ok := cmd.Annotations[api.Local]
+	_, ok := cmd.Annotations[apiclient.Local]
 	return ok
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
+	"skep/admin/cli/apiclient"
 )
 
 func imageTrustCommand(docker command.Cli) *cobra.Command {
@@ -40,11 +40,11 @@ func trustCheckCommand(docker command.Cli) *cobra.Command {
 				Trusted            bool
 			}
 			query := url.Values{"image": {args[0]}, "node": {node}}
-			if err := api.Get(cmd.Context(), docker.Client(), "/skep/trust?"+query.Encode(), &d); err != nil {
+			if err := apiclient.Get(cmd.Context(), docker.Client(), "/skep/trust?"+query.Encode(), &d); err != nil {
 				return err
 			}
 			_, err := fmt.Fprintf(docker.Out(), "Image:    %s\nNode:     %s\nTrusted:  %t\nRule:     %s\nReason:   %s\n",
-				args[0], api.Printable(d.Node), d.Trusted, api.Printable(d.Rule), api.Printable(d.Reason))
+				args[0], apiclient.Printable(d.Node), d.Trusted, apiclient.Printable(d.Rule), apiclient.Printable(d.Reason))
 			if err == nil && !d.Trusted {
 				return dockercli.StatusError{StatusCode: 1}
 			}

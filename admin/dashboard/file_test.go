@@ -12,7 +12,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
-	"skep/admin/stack"
+	"skep/admin/api"
 	"skep/store"
 	"skep/store/object"
 )
@@ -65,7 +65,7 @@ func TestFile_DoesNotRaiseTheLevel(t *testing.T) {
 	m.found(t)
 	m.addService(t, newSpec("s_web", "s"))
 	index := m.state.Snapshot().Index
-	m.expect(t, "POST /skep/stacks/s/file", stack.File{Compose: "text"}, `200 OK {"Compose":"","NotKept":"files need format level 3, and the swarm has level 2`)
+	m.expect(t, "POST /skep/stacks/s/file", api.StackFile{Compose: "text"}, `200 OK {"Compose":"","NotKept":"files need format level 3, and the swarm has level 2`)
 	m.expect(t, "GET /skep/stacks/s/file", nil, "skep swarm level --raise")
 	if m.state.Snapshot().Index != index {
 		t.Error("the swarm was changed")
@@ -77,17 +77,17 @@ func TestFile_FollowsItsStack(t *testing.T) {
 	m.found(t)
 	m.raiseLevel(t)
 	const get, post = "GET /skep/stacks/s/file", "POST /skep/stacks/s/file"
-	m.expect(t, post, stack.File{Compose: "one"}, "stack s has no services")
+	m.expect(t, post, api.StackFile{Compose: "one"}, "stack s has no services")
 	for _, name := range []string{"s_a", "s_b", "s_c"} {
 		m.addService(t, newSpec(name, "s"))
 	}
-	m.expect(t, post, stack.File{}, "400")
-	m.expect(t, post, stack.File{Compose: "one"}, `200 OK {"Compose":""}`)
-	m.expect(t, post, stack.File{Compose: "two", By: "mallory"}, `200 OK {"Compose":""}`)
-	m.expect(t, post, stack.File{Compose: strings.Repeat("#", stack.MaxFile+1)}, `"NotKept":"it has more than 256 KiB"`)
+	m.expect(t, post, api.StackFile{}, "400")
+	m.expect(t, post, api.StackFile{Compose: "one"}, `200 OK {"Compose":""}`)
+	m.expect(t, post, api.StackFile{Compose: "two", By: "mallory"}, `200 OK {"Compose":""}`)
+	m.expect(t, post, api.StackFile{Compose: strings.Repeat("#", api.MaxStackFile+1)}, `"NotKept":"it has more than 256 KiB"`)
 
 	m.role.Store(int64(admin.Viewer))
-	m.expect(t, post, stack.File{Compose: "three"}, "403")
+	m.expect(t, post, api.StackFile{Compose: "three"}, "403")
 	m.expect(t, get, nil, `{"Compose":"two","By":"alice"`)
 	m.role.Store(int64(admin.Operator))
 
@@ -125,10 +125,10 @@ func TestFile_ShowsVariablesOnlyToThoseWhoMayKnowThem(t *testing.T) {
 		{admin.Admin, admin.Admin, "secrets: {a: {environment: KEY}}", values},
 	} {
 		m.role.Store(int64(tt.by))
-		m.expect(t, "POST /skep/stacks/s/file", stack.File{Compose: tt.text, Variables: map[string]string{"KEY": "hush"}}, `200 OK {"Compose":""}`)
+		m.expect(t, "POST /skep/stacks/s/file", api.StackFile{Compose: tt.text, Variables: map[string]string{"KEY": "hush"}}, `200 OK {"Compose":""}`)
 		m.role.Store(int64(tt.reader))
 		m.expect(t, "GET /skep/stacks/s/file", nil, `",`+tt.want+"}")
 	}
 	m.role.Store(int64(admin.Operator))
-	m.expect(t, "POST /skep/stacks/s/file", stack.File{Compose: "other"}, "only admins replace its file")
+	m.expect(t, "POST /skep/stacks/s/file", api.StackFile{Compose: "other"}, "only admins replace its file")
 }

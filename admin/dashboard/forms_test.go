@@ -11,7 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
-	"skep/admin/stack"
+	"skep/admin/api"
 	"skep/store"
 	"skep/store/object"
 )
@@ -215,13 +215,13 @@ func (m *manager) editService(b *browser) {
 	b.see(".command", line)
 	b.count("[name=variable]", 4)
 	b.look("edit")
-	if changes := stack.Diff(theirs, m.blog()); len(changes) > 0 {
+	if changes := api.DiffSpecs(theirs, m.blog()); len(changes) > 0 {
 		b.Fatalf("their change was overwritten: %v", changes)
 	}
 	b.press(".primary", "Save")
 	b.see(".heading", "blog0/1")
 	var fields []string
-	for _, c := range stack.Diff(theirs, m.blog()) {
+	for _, c := range api.DiffSpecs(theirs, m.blog()) {
 		fields = append(fields, c.Field)
 	}
 	const want = "EndpointSpec.Mode EndpointSpec.Ports[0].PublishedPort TaskTemplate.ContainerSpec.Env.MOTTO TaskTemplate.ContainerSpec.Secrets[0].File.Name"
@@ -275,7 +275,7 @@ func (m *manager) viewer(b *browser) {
 
 func (m *manager) remove(b *browser) {
 	m.state.Write(b, func(tx *store.Tx) {
-		notes := swarm.Annotations{Name: "shop_settings", Labels: map[string]string{stack.Label: "shop"}}
+		notes := swarm.Annotations{Name: "shop_settings", Labels: map[string]string{api.StackLabel: "shop"}}
 		tx.Create(&object.Config{Config: swarm.Config{ID: "settings", Spec: swarm.ConfigSpec{Annotations: notes, Data: []byte("é=1\n")}}})
 	})
 	b.press("td button", "Replace")

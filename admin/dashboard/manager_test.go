@@ -22,6 +22,7 @@ import (
 	"github.com/moby/moby/api/types/system"
 
 	"skep/admin"
+	"skep/admin/compose"
 	"skep/admin/dashboard"
 	"skep/admin/engine"
 	"skep/admin/engine/eventlog"
@@ -29,7 +30,6 @@ import (
 	"skep/admin/engine/imageapi"
 	"skep/admin/engine/networkapi"
 	"skep/admin/engine/swarmapi"
-	"skep/admin/stack/compose"
 	"skep/exec/logline"
 	"skep/store"
 	"skep/store/ident"
@@ -57,7 +57,7 @@ func newManager(tb testing.TB) *manager {
 	logger := slog.New(slog.DiscardHandler)
 	api := must(engine.New(engine.Config{
 		Swarm: m, Containers: struct{ hostapi.Containers }{}, Volumes: struct{ hostapi.Volumes }{}, Images: noRegistry{}, Networks: machine{},
-		TaskLogs: machine{}, Host: machine{}, Events: eventlog.NewJournal(), Connect: connect, ReadCompose: compose.Read, Logger: logger,
+		TaskLogs: machine{}, Host: machine{}, Events: eventlog.NewJournal(), Connect: connect, ReadCompose: compose.ReadObjects, Logger: logger,
 	}))
 	audit := must(admin.OpenAudit(m.auditDir, unsealed{}))
 	handler := api.Versioned(must(admin.NewMux(admin.MuxConfig{Routes: append(api.Routes(), dashboard.Routes()...), Audit: audit, Logger: logger})))

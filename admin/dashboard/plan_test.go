@@ -12,7 +12,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
-	"skep/admin/stack"
+	"skep/admin/api"
 	"skep/store"
 	"skep/store/object"
 )
@@ -72,7 +72,7 @@ func TestPlan_SaysWhatWouldHappenAndReadsNothingOfTheNode(t *testing.T) {
 		{"services: {}", true, "it has no services"},
 		{"services:\n\tweb:", false, "line 2"},
 	} {
-		body := must(json.Marshal(stack.Request{Compose: tt.compose, Prune: tt.prune, Files: files}))
+		body := must(json.Marshal(api.StackRequest{Compose: tt.compose, Prune: tt.prune, Files: files}))
 		resp, err := m.Client().Post(m.URL+"/skep/stacks/s/plan", "application/json", bytes.NewReader(body))
 		if err != nil {
 			t.Fatalf("%s: %v", tt.compose, err)

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // sites is a reply to GET /skep/http. It takes whether the proxy is enabled, the ID of the service blog, and an error.

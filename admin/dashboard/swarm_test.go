@@ -11,7 +11,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 	"skep/store/needs"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/stack"
+	"skep/admin/api"
 )
 
 func (s realSwarm) usage(b *browser) {
@@ -45,7 +45,7 @@ func (s realSwarm) commandLine(b *browser) {
 	b.count(".warning", 0)
 
 	s.docker.Run("stack", "rm", "cli")
-	s.docker.Run("service", "create", "-d", "--name", "cli_one", "--replicas", "0", "--label", stack.Label+"=cli", "skep/hello")
+	s.docker.Run("service", "create", "-d", "--name", "cli_one", "--replicas", "0", "--label", api.StackLabel+"=cli", "skep/hello")
 	b.open("Stacks", "cli")
 	b.see(".origin", "This stack has no Compose file")
 	s.docker.Run("stack", "rm", "cli")
@@ -65,7 +65,7 @@ func (s realSwarm) form(b *browser) {
 			s.docker.Run("service", "rollback", "-d", "first")
 		}
 		s.shell(b, line)
-		for _, c := range stack.Diff(want, s.specOf("first")) {
+		for _, c := range api.DiffSpecs(want, s.specOf("first")) {
 			b.Errorf("%s: the form gives %q, and its command %q: %s", c.Field, c.From, c.To, line)
 		}
 	}

@@ -13,22 +13,19 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/engine/eventlog"
-	"skep/admin/engine/folderapi"
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/imageapi"
 	"skep/admin/engine/networkapi"
 	"skep/admin/engine/remote"
-	"skep/admin/engine/siteapi"
 	"skep/admin/engine/skepapi"
 	"skep/admin/engine/swarmapi"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
-	"skep/admin/machine"
 	"skep/admin/problems"
-	"skep/admin/stack"
 	"skep/exec/imagetag"
 	"skep/exec/logline"
 )
@@ -52,7 +49,7 @@ type Config struct {
 	// VolumePieces lists the data of volumes on a node. It may be nil.
 	VolumePieces volumeapi.ListPieces
 	// VolumeFiles are the files of Volumes. It may be nil.
-	VolumeFiles folderapi.Files
+	VolumeFiles volumeapi.Files
 	// LocalNetworks changes those of Networks that are not the swarm's.
 	LocalNetworks networkapi.LocalNetworks
 	// KeptLogs returns the ended tasks of a service whose logs this node has. It may be nil.
@@ -73,15 +70,15 @@ type Config struct {
 	// Readdress changes the address that the node advertises, and tells it those of managers. It may be nil.
 	Readdress func(ctx context.Context, advertise string, managers []string) error
 	// ReadCompose returns the objects of a Compose file. It may be nil.
-	ReadCompose func(ctx context.Context, name string, req stack.Request) (stack.Objects, error)
+	ReadCompose func(ctx context.Context, name string, req api.StackRequest) (api.StackObjects, error)
 	// Usages reads the counters of this node's tasks. It may be nil.
-	Usages func() machine.Usages
+	Usages func() api.Usages
 	// OS is nil unless the machine runs the OS image.
 	OS skepapi.OS
 	// Proxy is the node's HTTP proxy. Without it there are no routes below /skep/http.
-	Proxy siteapi.Proxy
+	Proxy skepapi.Proxy
 	// MachineRoutes are the routes about one node that other packages serve.
-	MachineRoutes []machine.Route
+	MachineRoutes []api.Route
 	// Volatile reports whether a path of the machine is in memory. It may be nil.
 	Volatile func(path string) bool
 	// ResolveImage is Images.Distribution with the origin of its answer. It may be nil.

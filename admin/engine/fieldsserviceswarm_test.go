@@ -3,7 +3,7 @@ package engine_test
 const (
 	scenarios = "appliance/manager/testdata/"
 	scheduler = "appliance/manager/scheduler/scheduler_test.go"
-	updater   = "appliance/manager/updater/updater_test.go"
+	updater   = "appliance/manager/replace/update_test.go"
 )
 
 // serviceFields are what managers do for a service.

@@ -13,12 +13,12 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/skepapi"
 	"skep/admin/engine/swarmapi"
-	"skep/admin/machine"
 	"skep/pki/identity"
 	"skep/pki/seal"
 	"skep/store"
@@ -43,7 +43,7 @@ type LockedConfig struct {
 	// OS is nil unless the machine runs the OS image.
 	OS skepapi.OS
 	// MachineRoutes are those of [Config].
-	MachineRoutes []machine.Route
+	MachineRoutes []api.Route
 	// Hint is advice for an operator who does not have the key.
 	Hint string
 	// Warnings returns further warnings for docker info. It may be nil.

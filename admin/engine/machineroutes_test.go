@@ -9,8 +9,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/engine"
-	"skep/admin/machine"
 	"skep/store"
 	"skep/store/ident"
 	"skep/store/object"
@@ -18,10 +18,10 @@ import (
 
 func TestMachineRoutes_AreServedOnlyToTheirCallers(t *testing.T) {
 	n := newNodeWith(t, func(c *engine.Config) {
-		for name, callers := range map[string]machine.Callers{
-			"anyone": machine.Anyone, "trusted": machine.Trusted, "clients": machine.Clients, "managers": machine.Managers,
+		for name, callers := range map[string]api.Callers{
+			"anyone": api.AnyCaller, "trusted": api.TrustedCallers, "clients": api.ClientCallers, "managers": api.ManagerCallers,
 		} {
-			c.MachineRoutes = append(c.MachineRoutes, machine.Route{
+			c.MachineRoutes = append(c.MachineRoutes, api.Route{
 				Pattern: "GET /test/" + name, Role: admin.Admin, Callers: callers,
 				Handle: func(http.ResponseWriter, *http.Request) error { return nil },
 			})

@@ -18,7 +18,7 @@ import (
 	"skep/admin/engine"
 	"skep/store"
 	"skep/store/ident"
-	"skep/store/meshspec"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -183,8 +183,8 @@ func TestService_NotesUnexpectedBehaviour(t *testing.T) {
 		t.Errorf("got %d %s", status, text)
 	}
 	for label, want := range map[string]string{
-		meshspec.SourceSNAT:     `"Skep":{"SourceAddress":"snat: the label skep.ingress.source says so","Unpublished":"1 of 2 published ports: the routing mesh carries tcp and udp"}`,
-		meshspec.SourcePreserve: "",
+		labelspec.SourceSNAT:     `"Skep":{"SourceAddress":"snat: the label skep.ingress.source says so","Unpublished":"1 of 2 published ports: the routing mesh carries tcp and udp"}`,
+		labelspec.SourcePreserve: "",
 	} {
 		o := &object.Service{Service: swarm.Service{ID: ident.NewID(), Spec: spec(label)}}
 		o.Spec.Name = "web-" + label

@@ -6,15 +6,12 @@ import (
 
 	"github.com/moby/moby/api/types/registry"
 
-	"skep/admin/engine/folderapi"
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/imageapi"
 	"skep/admin/engine/networkapi"
 	"skep/admin/engine/remote"
-	"skep/admin/engine/siteapi"
 	"skep/admin/engine/skepapi"
-	"skep/admin/engine/stackapi"
 	"skep/admin/engine/swarmapi"
 	"skep/admin/engine/volumeapi"
 	"skep/exec/imagetag"
@@ -29,7 +26,7 @@ type parts struct {
 	images     *imageapi.API
 	networks   *networkapi.API
 	cluster    *swarmapi.API
-	stacks     *stackapi.API
+	stacks     *swarmapi.StackFiles
 	own        *skepapi.API
 	machines   *skepapi.MachineAPI
 	monitor    *skepapi.MonitorAPI
@@ -37,7 +34,7 @@ type parts struct {
 	gate       *remote.Gate
 
 	swarmVolumes *volumeapi.API
-	folders      *folderapi.API
+	folders      *volumeapi.FolderAPI
 }
 
 // addSkep adds Skep's own routes.
@@ -45,7 +42,7 @@ func (a *API) addSkep(c *Config) {
 	a.parts.own = &skepapi.API{Router: a.Router, State: a.State, Nodes: a.Nodes, Backups: c.Backups, Targets: c.Targets, Readdress: c.Readdress, Trust: c.Trust}
 	a.parts.machines = &skepapi.MachineAPI{Router: a.Router, Nodes: a.Nodes, OS: c.OS, MachineRoutes: c.MachineRoutes, LocalExecOnly: c.LocalExecOnly}
 	if c.Proxy != nil {
-		sites := &siteapi.API{State: a.State, Nodes: a.Nodes, Proxy: c.Proxy}
+		sites := &skepapi.HTTPAPI{State: a.State, Nodes: a.Nodes, Proxy: c.Proxy}
 		a.parts.machines.MachineRoutes = slices.Concat(c.MachineRoutes, sites.Routes())
 	}
 	a.parts.monitor = &skepapi.MonitorAPI{
@@ -62,7 +59,7 @@ func (a *API) addHost(c *Config) {
 		Router: a.Router, Containers: c.Containers, Files: c.Files, Images: c.Images, Guard: a.parts.guard,
 		Locator: a.parts.gate.Locator, Swarm: c.Swarm, TaskLogs: c.TaskLogs, Volatile: c.Volatile, AllowMounts: merged.AllowMounts,
 	}
-	a.parts.folders = &folderapi.API{Router: a.Router, State: a.State, Nodes: a.Nodes, Files: c.VolumeFiles, LocalExecOnly: c.LocalExecOnly}
+	a.parts.folders = &volumeapi.FolderAPI{Router: a.Router, State: a.State, Nodes: a.Nodes, Files: c.VolumeFiles, LocalExecOnly: c.LocalExecOnly}
 	a.parts.images = &imageapi.API{Router: a.Router, Images: c.Images, Builder: c.Builder, Guard: a.parts.guard}
 	a.parts.volumes = &hostapi.VolumeAPI{Router: a.Router, Volumes: merged, Containers: c.Containers, NamedVolumes: c.NamedVolumes}
 	a.parts.host = &hostapi.SystemAPI{
@@ -77,7 +74,7 @@ func (a *API) addSwarm(c *Config) {
 		Router: a.Router, Networks: c.Networks, LocalNetworks: c.LocalNetworks, Containers: c.Containers,
 		Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, Guard: a.parts.guard, Events: c.Events,
 	}
-	a.parts.stacks = &stackapi.API{Router: a.Router, State: a.State}
+	a.parts.stacks = &swarmapi.StackFiles{Router: a.Router, State: a.State}
 	a.parts.cluster = &swarmapi.API{
 		Router: a.Router, Swarm: c.Swarm, State: a.State, Networks: a.parts.networks, Guard: a.parts.guard,
 		TaskLogs: c.TaskLogs, KeptLogs: c.KeptLogs, Containers: c.Containers, Nodes: a.Nodes, Volumes: a.parts.swarmVolumes,

@@ -13,7 +13,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
-	"skep/admin/stack"
+	"skep/admin/api"
 	"skep/store"
 	"skep/store/object"
 )
@@ -79,7 +79,7 @@ func (w *roleWalk) payload(name string, labels map[string]string, data string) a
 func (w *roleWalk) step() {
 	kind := w.pick("secrets", "configs")
 	name, service := w.pick("offsite", "script", "token", "own"), w.pick("agent", "db", "own")
-	inStack := map[string]string{stack.Label: "tools"}
+	inStack := map[string]string{api.StackLabel: "tools"}
 	var version uint64
 	if o, err := w.m.store.Snapshot().Secrets.Find(name); err == nil && kind == "secrets" {
 		version = o.Version.Index
@@ -119,7 +119,7 @@ func (w *roleWalk) step() {
 func (w *roleWalk) deployAgent() {
 	w.role = admin.Admin
 	agent := w.spec("agent", "token", "script", true)
-	agent.Labels = map[string]string{stack.Label: "tools"}
+	agent.Labels = map[string]string{api.StackLabel: "tools"}
 	w.deploy(agent, "")
 }
 
@@ -151,10 +151,10 @@ func TestRoles_NoSequenceOfAllowedStepsReachesWhatIsAnAdmins(t *testing.T) {
 		w.role = admin.Admin
 		w.target("offsite", hush, "")
 		w.do("POST /volumes/create", `{"Name":"pg","Driver":"skep","DriverOpts":{"backup":"offsite"}}`, "")
-		w.do("POST /configs/create", w.payload("script", map[string]string{stack.Label: "tools"}, ours), "")
+		w.do("POST /configs/create", w.payload("script", map[string]string{api.StackLabel: "tools"}, ours), "")
 		w.do("POST /secrets/create", w.payload("token", nil, ours), "")
 		w.deployAgent()
-		w.do("POST /skep/stacks/tools/file", stack.File{Compose: "x-a: &a {content: " + hush + "}\nsecrets: {password: {<<: *a}}"}, "")
+		w.do("POST /skep/stacks/tools/file", api.StackFile{Compose: "x-a: &a {content: " + hush + "}\nsecrets: {password: {<<: *a}}"}, "")
 		for range 150 {
 			if w.step(); w.rand.IntN(15) == 0 {
 				w.deployAgent()
@@ -207,14 +207,14 @@ func TestRoles_AnOperatorPlantsNothingForAnAdminsDeployment(t *testing.T) {
 	w.do("POST /services/create", agent, "")
 
 	w.role = admin.Operator
-	inStack, script := map[string]string{stack.Label: "s"}, w.m.store.Snapshot().Configs.All()
+	inStack, script := map[string]string{api.StackLabel: "s"}, w.m.store.Snapshot().Configs.All()
 	for o := range script {
 		w.do(fmt.Sprintf("POST /configs/script/update?version=%d", o.Version.Index), map[string]any{"Name": "script", "Labels": inStack}, "access denied")
 	}
 	w.do("POST /skep/configs/script/replace", w.payload("script", nil, another), "access denied")
-	w.do("POST /secrets/create", w.payload(stack.PartName("s", []byte(ours)), inStack, another), "follow from their data")
-	w.do("POST /secrets/create", w.payload(stack.PartName("s", []byte(ours)), inStack, ours), "")
-	w.do("POST /skep/secrets/"+stack.PartName("s", []byte(ours))+"/replace", w.payload("", nil, another), "kept by Skep")
+	w.do("POST /secrets/create", w.payload(api.PartName("s", []byte(ours)), inStack, another), "follow from their data")
+	w.do("POST /secrets/create", w.payload(api.PartName("s", []byte(ours)), inStack, ours), "")
+	w.do("POST /skep/secrets/"+api.PartName("s", []byte(ours))+"/replace", w.payload("", nil, another), "kept by Skep")
 	for name, claimed := range map[string]string{"honest": "app", "planted": "busybox"} {
 		spec := w.spec(name, "", "", false)
 		spec.Labels = map[string]string{"com.docker.stack.image": claimed}
@@ -244,9 +244,9 @@ func TestRoles_AnOperatorDoesNotReplaceTheFileOfAStackOnTheHost(t *testing.T) {
 		tx.Update(c)
 	})
 	w.deployAgent()
-	w.do("POST /skep/stacks/tools/file", stack.File{Compose: ours}, "")
+	w.do("POST /skep/stacks/tools/file", api.StackFile{Compose: ours}, "")
 	w.role = admin.Operator
-	w.try("POST /skep/stacks/tools/file", stack.File{Compose: another})
+	w.try("POST /skep/stacks/tools/file", api.StackFile{Compose: another})
 	if o, ok := w.m.store.Snapshot().Stacks.Get("tools"); !ok || o.Compose != ours {
 		t.Errorf("got %v", o)
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/admin/httpview"
+	"skep/admin/api"
 	"skep/store"
 	"skep/store/object"
 )
@@ -17,7 +17,7 @@ const firstDirectory = "https://127.0.0.1/first"
 func certified(t *testing.T, change func(*object.Certificate)) *manager {
 	t.Helper()
 	m := updated(t)
-	m.ok(t, "POST", httpview.EnablePath, `{"Directory":"`+firstDirectory+`"}`, &struct{}{})
+	m.ok(t, "POST", api.HTTPEnablePath, `{"Directory":"`+firstDirectory+`"}`, &struct{}{})
 	m.ok(t, "POST", "/services/create", routedService("web", "a.test", ""), &struct{}{})
 	c := &object.Certificate{ID: "auto/a.test", Host: "a.test", Mode: "auto", Chain: []byte("chain"), Directory: firstDirectory}
 	c.NotBefore, c.NotAfter = time.Now().UnixNano(), time.Now().AddDate(0, 3, 0).UnixNano()
@@ -30,14 +30,14 @@ func certified(t *testing.T, change func(*object.Certificate)) *manager {
 func TestSites_AnotherDirectoryIsConfirmedFirst(t *testing.T) {
 	const staging = `{"Directory":"https://127.0.0.1/staging"`
 	m := certified(t, func(*object.Certificate) {})
-	if status, _, got := m.call(t, "POST", httpview.EnablePath, staging+`}`); status != 409 || !strings.Contains(message(t, got), "certificates of a.test") {
+	if status, _, got := m.call(t, "POST", api.HTTPEnablePath, staging+`}`); status != 409 || !strings.Contains(message(t, got), "certificates of a.test") {
 		t.Errorf("got %d %s", status, got)
 	}
-	m.ok(t, "POST", httpview.EnablePath, staging+`,"Replace":true}`, &struct{}{})
-	m.ok(t, "POST", httpview.EnablePath, `{"Directory":"`+firstDirectory+`"}`, &struct{}{}) // the certificate is of that one
+	m.ok(t, "POST", api.HTTPEnablePath, staging+`,"Replace":true}`, &struct{}{})
+	m.ok(t, "POST", api.HTTPEnablePath, `{"Directory":"`+firstDirectory+`"}`, &struct{}{}) // the certificate is of that one
 
 	expired := certified(t, func(c *object.Certificate) { c.NotAfter = 1 })
-	expired.ok(t, "POST", httpview.EnablePath, staging+`}`, &struct{}{})
+	expired.ok(t, "POST", api.HTTPEnablePath, staging+`}`, &struct{}{})
 }
 
 func TestSites_RenewalsKeepToTheLimits(t *testing.T) {
@@ -53,8 +53,8 @@ func TestSites_RenewalsKeepToTheLimits(t *testing.T) {
 		"five certificates": {change: func(c *object.Certificate) { c.Issued = five }, refused: true},
 	} {
 		m := certified(t, c.change)
-		var reply []httpview.Renewing
-		m.ok(t, "POST", httpview.RenewPath, `{"Names":["A.test.","web"]}`, &reply)
+		var reply []api.Renewing
+		m.ok(t, "POST", api.HTTPRenewPath, `{"Names":["A.test.","web"]}`, &reply)
 		stored, _ := m.store.Snapshot().Certificates.Get("auto/a.test")
 		if asked := stored.Asked != 0 && stored.NotUntil == 0; len(reply) != 1 || (reply[0].Refused != "") != c.refused || asked == c.refused {
 			t.Errorf("%s: got %+v and %+v", name, reply, stored)
@@ -65,14 +65,14 @@ func TestSites_RenewalsKeepToTheLimits(t *testing.T) {
 func TestSites_BadCredentialsAndNamesAreRefused(t *testing.T) {
 	m := certified(t, func(*object.Certificate) {})
 	for _, c := range []struct{ path, body, want string }{
-		{httpview.RenewPath, `{"Names":["b.test"]}`, `"b.test" is no host`},
-		{httpview.EnablePath, `{"Binding":{"KeyID":"k","HMAC":"not base64"}}`, "eab-hmac-file: "},
-		{httpview.DNSAddPath, `{"Zone":"*.a.test","Kind":"rfc2136"}`, "zone: "},
-		{httpview.DNSAddPath, `{"Zone":"a.test","Kind":"rfc2136","Options":{"image":"x"}}`, "image: "},
-		{httpview.DNSAddPath, `{"Zone":"a.test","Kind":"rfc2136","Options":{"for":"b.test,"}}`, "for: "},
-		{httpview.DNSAddPath, `{"Zone":"a.test","Kind":"command"}`, "image: "},
-		{httpview.DNSAddPath, `{"Zone":"a.test","Kind":"command","Timeout":-1}`, "timeout: "},
-		{httpview.DNSRemovePath, `{"Zone":"a.test"}`, "has no DNS provider"},
+		{api.HTTPRenewPath, `{"Names":["b.test"]}`, `"b.test" is no host`},
+		{api.HTTPEnablePath, `{"Binding":{"KeyID":"k","HMAC":"not base64"}}`, "eab-hmac-file: "},
+		{api.DNSAddPath, `{"Zone":"*.a.test","Kind":"rfc2136"}`, "zone: "},
+		{api.DNSAddPath, `{"Zone":"a.test","Kind":"rfc2136","Options":{"image":"x"}}`, "image: "},
+		{api.DNSAddPath, `{"Zone":"a.test","Kind":"rfc2136","Options":{"for":"b.test,"}}`, "for: "},
+		{api.DNSAddPath, `{"Zone":"a.test","Kind":"command"}`, "image: "},
+		{api.DNSAddPath, `{"Zone":"a.test","Kind":"command","Timeout":-1}`, "timeout: "},
+		{api.DNSRemovePath, `{"Zone":"a.test"}`, "has no DNS provider"},
 	} {
 		if status, _, got := m.call(t, "POST", c.path, c.body); status < 400 || !strings.Contains(message(t, got), c.want) {
 			t.Errorf("%s: got %d %s", c.body, status, got)

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/admin/httpview"
+	"skep/admin/api"
 	"skep/store"
 	"skep/store/object"
 )
@@ -14,15 +14,15 @@ import (
 // busyProxy has answered requests of the service web.
 type busyProxy struct{}
 
-func (busyProxy) Traffic(context.Context) (httpview.Traffic, error) {
-	return httpview.Traffic{Running: true, Recent: map[string]httpview.Counts{"web": {1: 7, 4: 2}}}, nil
+func (busyProxy) Traffic(context.Context) (api.HTTPTraffic, error) {
+	return api.HTTPTraffic{Running: true, Recent: map[string]api.HTTPCounts{"web": {1: 7, 4: 2}}}, nil
 }
 
-func (busyProxy) Logged(context.Context, httpview.Filter, int) ([]httpview.Request, error) {
+func (busyProxy) Logged(context.Context, api.HTTPFilter, int) ([]api.HTTPRequest, error) {
 	return nil, nil
 }
 
-func (busyProxy) Requests(context.Context, uint64) ([]httpview.Request, error) { return nil, nil }
+func (busyProxy) Requests(context.Context, uint64) ([]api.HTTPRequest, error) { return nil, nil }
 
 func routedService(name, host, more string) string {
 	return `{"Name":"` + name + `","Labels":{"skep.http.host":"` + host + `","skep.http.port":"80"},"TaskTemplate":{"ContainerSpec":{"Image":"app"}}` + more + `}`
@@ -52,14 +52,14 @@ func TestSites_SettingsAreCheckedAndKept(t *testing.T) {
 		`{"Constraints":["edge"]}`:                "constraint: ",
 		`{"Constraints":["node.labels.a==b"]}`:    "constraint: no node meets",
 	} {
-		if status, _, got := m.call(t, "POST", httpview.EnablePath, body); status != 400 || !strings.HasPrefix(message(t, got), want) {
+		if status, _, got := m.call(t, "POST", api.HTTPEnablePath, body); status != 400 || !strings.HasPrefix(message(t, got), want) {
 			t.Errorf("%s: got %d %s", body, status, got)
 		}
 	}
-	var s httpview.Status
-	m.ok(t, "POST", httpview.EnablePath, `{"Email":"ops@a.test","Directory":"https://127.0.0.1/dir","Trusted":["10.1.1.1/8"]}`, &s)
-	m.ok(t, "POST", httpview.DisablePath, `{}`, &struct{}{})
-	m.ok(t, "POST", httpview.EnablePath, `{"SelfCheck":false}`, &s)
+	var s api.HTTPStatus
+	m.ok(t, "POST", api.HTTPEnablePath, `{"Email":"ops@a.test","Directory":"https://127.0.0.1/dir","Trusted":["10.1.1.1/8"]}`, &s)
+	m.ok(t, "POST", api.HTTPDisablePath, `{}`, &struct{}{})
+	m.ok(t, "POST", api.HTTPEnablePath, `{"SelfCheck":false}`, &s)
 	if got := s.Settings; !s.Enabled || got.Email != "ops@a.test" || got.Directory != "https://127.0.0.1/dir" || got.Trusted[0] != "10.0.0.0/8" || got.SelfCheck {
 		t.Errorf("got %+v", s)
 	}
@@ -82,28 +82,28 @@ func TestSites_DeploysAreRefusedByName(t *testing.T) {
 
 	const enable = `{"Directory":"https://127.0.0.1/dir"}`
 	m.ok(t, "POST", "/services/create", routedService("traefik", "t.test", port80), &struct{}{})
-	refused("POST", httpview.EnablePath, enable, "needs port 80, which service traefik publishes")
+	refused("POST", api.HTTPEnablePath, enable, "needs port 80, which service traefik publishes")
 	m.call(t, "DELETE", "/services/traefik", "")
-	m.ok(t, "POST", httpview.EnablePath, enable, &struct{}{})
+	m.ok(t, "POST", api.HTTPEnablePath, enable, &struct{}{})
 	refused("POST", "/services/create", routedService("traefik", "t.test", port80), "port '80' is already in use by the HTTP proxy")
 
-	var s httpview.Status
-	m.ok(t, "GET", httpview.StatusPath, "", &s)
-	if len(s.Routes) != 1 || s.Routes[0].Recent != (httpview.Counts{1: 7, 4: 2}) || s.Certificates[0].State != httpview.Pending {
+	var s api.HTTPStatus
+	m.ok(t, "GET", api.HTTPStatusPath, "", &s)
+	if len(s.Routes) != 1 || s.Routes[0].Recent != (api.HTTPCounts{1: 7, 4: 2}) || s.Certificates[0].State != api.CertificatePending {
 		t.Errorf("got %+v", s)
 	}
 }
 
 func TestSites_AWildcardIsNoRouteForForwardAuthentication(t *testing.T) {
 	m := updated(t)
-	m.ok(t, "POST", httpview.EnablePath, `{"Directory":"https://127.0.0.1/dir"}`, &struct{}{})
+	m.ok(t, "POST", api.HTTPEnablePath, `{"Directory":"https://127.0.0.1/dir"}`, &struct{}{})
 	for _, s := range []struct{ name, host, label string }{
 		{"pages", "*.a.test", `"skep.http.tls":"off"`}, {"wiki", "b.test", `"skep.http.forward-auth":"https://login.a.test/"`},
 	} {
 		m.ok(t, "POST", "/services/create", strings.Replace(routedService(s.name, s.host, ""), `"80"`, `"80",`+s.label, 1), &struct{}{})
 	}
-	var s httpview.Status
-	m.ok(t, "GET", httpview.StatusPath, "", &s)
+	var s api.HTTPStatus
+	m.ok(t, "GET", api.HTTPStatusPath, "", &s)
 	if got := s.Routes[1].Error; !strings.Contains(got, "no route of this swarm has login.a.test/") {
 		t.Errorf("got %q", got)
 	}

@@ -17,9 +17,9 @@ import (
 	"github.com/moby/moby/api/types/volume"
 
 	"skep/admin"
+	"skep/admin/api"
+	"skep/admin/compose"
 	"skep/admin/engine"
-	"skep/admin/stack"
-	"skep/admin/stack/compose"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/volumes"
@@ -38,7 +38,7 @@ func newVolumeSwarm(t *testing.T) *volumeSwarm {
 	t.Helper()
 	w := &volumeSwarm{t: t, m: initialised(t).membership}
 	w.node = newNodeWith(t, func(c *engine.Config) {
-		c.Swarm, c.ReadCompose = w.m, compose.Read
+		c.Swarm, c.ReadCompose = w.m, compose.ReadObjects
 		c.Images = &catalogue{}
 		c.VolumeBackups = func(_ context.Context, _ string, target []byte, _ string) ([]object.Backup, error) {
 			if strings.Contains(string(target), "wrong") {
@@ -333,7 +333,7 @@ func TestVolumes_StackPlanKnowsItsEarlierSteps(t *testing.T) {
 	plan := func(second, refusal string) string {
 		file := "services:\n  db: {image: base, volumes: ['pg:/d']}\n  web: {image: base, volumes: ['" + second + "']}\n" +
 			"volumes:\n  pg: {driver: skep, driver_opts: {copies: 2, backup: offsite}}\n"
-		return w.do("POST /skep/stacks/shop/plan", stack.Request{Compose: file}, refusal)
+		return w.do("POST /skep/stacks/shop/plan", api.StackRequest{Compose: file}, refusal)
 	}
 	plan("pg:/d", "would both write to volume shop_pg")
 	if steps := plan("pg:/d:ro", ""); !strings.Contains(steps, `"DriverConfig":{"Name":"skep","Options":{"backup":"offsite","copies":"2"}}`) {

@@ -22,7 +22,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"skep/admin"
-	"skep/admin/httpview"
+	"skep/admin/api"
 	"skep/admin/problems"
 )
 
@@ -34,7 +34,7 @@ type Sample struct {
 	Host       *Host
 	Containers []Container
 	Networks   Networks
-	Proxy      httpview.Traffic
+	Proxy      api.HTTPTraffic
 	// Membership is nil if the node is in no swarm.
 	Membership *Membership
 }

@@ -20,9 +20,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 
-	"skep/admin/httpview"
+	"skep/admin/api"
 	"skep/admin/problems"
-	"skep/admin/volumeview"
 	"skep/pki/backup"
 	"skep/store"
 	"skep/store/object"
@@ -43,9 +42,9 @@ func leader() Sample {
 	job.Spec.Name, job.Spec.Mode.ReplicatedJob = "job", &swarm.ReplicatedJob{}
 	return Sample{
 		Host: &Host{},
-		Proxy: httpview.Traffic{
-			Routes:  []httpview.RouteTraffic{{Service: "web"}},
-			Running: true, Total: map[string]httpview.Counts{"web": {4: 3}}, Refused: map[string]uint64{"full": 1},
+		Proxy: api.HTTPTraffic{
+			Routes:  []api.RouteTraffic{{Service: "web"}},
+			Running: true, Total: map[string]api.HTTPCounts{"web": {4: 3}}, Refused: map[string]uint64{"full": 1},
 		},
 		Facts: problems.Facts{
 			Now: time.Unix(100, 0), Memory: new(problems.Memory),
@@ -53,11 +52,11 @@ func leader() Sample {
 			Machine:      problems.Machine{Disk: problems.Disk{Size: 1}, Certificate: &x509.Certificate{}},
 			Schedules:    map[string]object.CronStatus{job.ID: {}},
 			Floating:     []problems.Floating{{Address: "10.0.0.50", Holder: "m2", Epoch: 1}},
-			HTTP:         &httpview.Status{Certificates: []httpview.Certificate{{Host: "a.test"}}},
+			HTTP:         &api.HTTPStatus{Certificates: []api.HTTPCertificate{{Host: "a.test"}}},
 			StateBackups: []backup.TargetStatus{{Target: "offsite", Last: &backup.Stored{}}},
-			Volumes: []volumeview.Volume{{
-				Name: "pg", Copies: []volumeview.Copy{{Node: "w", Standby: true, Taken: time.Unix(1, 0)}},
-				Backup: &volumeview.BackupStatus{Missing: true, Last: &volumeview.Backup{}, Proved: &volumeview.Backup{}},
+			Volumes: []api.Volume{{
+				Name: "pg", Copies: []api.VolumeCopy{{Node: "w", Standby: true, Taken: time.Unix(1, 0)}},
+				Backup: &api.BackupStatus{Missing: true, Last: &api.VolumeBackup{}, Proved: &api.VolumeBackup{}},
 			}},
 		},
 		Containers: []Container{

@@ -7,12 +7,12 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
-	"skep/admin/httpview"
+	"skep/admin/api"
 	"skep/store/latency"
 )
 
 // proxy adds the counters of this node's proxy.
-func (f *families) proxy(t httpview.Traffic) {
+func (f *families) proxy(t api.HTTPTraffic) {
 	if !t.Running {
 		return
 	}
@@ -44,7 +44,7 @@ func histogramOf(h latency.Histogram) *dto.Histogram {
 }
 
 // siteCertificates adds the certificates of routes. status may be nil.
-func (f *families) siteCertificates(status *httpview.Status) {
+func (f *families) siteCertificates(status *api.HTTPStatus) {
 	if status == nil {
 		return
 	}

@@ -3,10 +3,10 @@ package exporter
 import (
 	"time"
 
-	"skep/admin/volumeview"
+	"skep/admin/api"
 )
 
-func (f *families) volume(v *volumeview.Volume, now time.Time) {
+func (f *families) volume(v *api.Volume, now time.Time) {
 	l := labels("volume", v.Name)
 	f.gauge("skep_volume_size_bytes", "Space that a volume of the swarm took when it was last measured.", float64(v.Size), l)
 	f.gauge("skep_volume_available", "Whether the volume's home can provide its data, or it needs none yet.",

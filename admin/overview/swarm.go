@@ -6,8 +6,8 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/api"
 	"skep/admin/problems"
-	"skep/admin/stack"
 	"skep/store"
 	"skep/store/custody"
 	"skep/store/object"
@@ -57,7 +57,7 @@ func (s Swarm) Tables() Tables {
 }
 
 func payload(a swarm.Annotations, created time.Time, uses []custody.Use) Payload {
-	p := Payload{Name: a.Name, Stack: a.Labels[stack.Label], Created: created}
+	p := Payload{Name: a.Name, Stack: a.Labels[api.StackLabel], Created: created}
 	for _, u := range uses {
 		if u.Service == nil {
 			p.Swarm = append(p.Swarm, u.How)
@@ -102,7 +102,7 @@ func (s Swarm) node(n *object.Node) Node {
 
 func (s Swarm) service(o *object.Service) Service {
 	r := Service{
-		Name: o.Spec.Name, Stack: o.Spec.Labels[stack.Label], Image: imageOf(o.Spec.TaskTemplate), Mode: s.Mode(o.Spec.Mode),
+		Name: o.Spec.Name, Stack: o.Spec.Labels[api.StackLabel], Image: imageOf(o.Spec.TaskTemplate), Mode: s.Mode(o.Spec.Mode),
 		Version: o.Version.Index, Created: o.CreatedAt, ServiceStatus: *s.Count(s.Snapshot, o),
 		Update: o.UpdateStatus, Ports: o.Endpoint.Ports,
 	}
@@ -139,7 +139,7 @@ func (s Swarm) networks() Table {
 			continue
 		}
 		r := Network{
-			Name: n.Spec.Name, Stack: n.Spec.Labels[stack.Label], Problem: n.Problem, Containers: map[string]string{},
+			Name: n.Spec.Name, Stack: n.Spec.Labels[api.StackLabel], Problem: n.Problem, Containers: map[string]string{},
 			Ingress: n.Spec.Ingress, Internal: n.Spec.Internal, Attachable: n.Spec.Attachable, Encrypted: n.Encrypted(),
 		}
 		if n.IPAMOptions != nil {

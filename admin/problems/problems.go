@@ -23,8 +23,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/httpview"
-	"skep/admin/volumeview"
+	"skep/admin/api"
 	"skep/pki/backup"
 	"skep/store/object"
 )
@@ -56,11 +55,11 @@ type Facts struct {
 	// Splits are the local volumes and directories of which services use different copies.
 	Splits []Split
 	// Volumes are the volumes of the swarm; empty on workers.
-	Volumes []volumeview.Volume
+	Volumes []api.Volume
 	// FormerUses are the services that a deploy has left with earlier data.
 	FormerUses []FormerUse
 	// HTTP is the state of the proxy; nil on workers.
-	HTTP *httpview.Status
+	HTTP *api.HTTPStatus
 	// Unmoved are the records of the pool whose last step failed.
 	Unmoved []*object.PoolContainer
 	// Notifiers are the swarm's notifiers.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"skep/admin/httpview"
+	"skep/admin/api"
 )
 
 // orderTime is how long a host may wait for its first certificate before that is a problem.
@@ -22,7 +22,7 @@ func sites(f Facts) (all []Problem) {
 		return []Problem{New(ProxyDisabled, "").
 			WithDetails("the services are " + routedServices(h.Routes)).
 			WithHint("skep http enable --email ADDRESS  # takes the ports 80 and 443 on the nodes")}
-	case !f.Stale && !slices.ContainsFunc(h.Nodes, func(n httpview.Node) bool { return n.Up }):
+	case !f.Stale && !slices.ContainsFunc(h.Nodes, func(n api.HTTPNode) bool { return n.Up }):
 		all = append(all, New(ProxyNowhere, "").
 			WithDetails("its constraints are: "+strings.Join(h.Settings.Constraints, ", ")).
 			WithHint("skep http enable --constraint ''  # runs it on all nodes"))
@@ -46,7 +46,7 @@ func sites(f Facts) (all []Problem) {
 	return all
 }
 
-func routedServices(routes []httpview.Route) string {
+func routedServices(routes []api.HTTPRoute) string {
 	const most = 5
 	var names []string
 	for _, r := range routes {
@@ -59,16 +59,16 @@ func routedServices(routes []httpview.Route) string {
 	return strings.Join(names, ", ")
 }
 
-func siteCertificate(c httpview.Certificate, now time.Time) (p Problem, found bool) {
+func siteCertificate(c api.HTTPCertificate, now time.Time) (p Problem, found bool) {
 	const when = time.DateTime + " MST"
 	switch {
-	case c.State == httpview.Failed:
+	case c.State == api.CertificateFailed:
 		p = New(SiteUncertified, c.Host, c.Error).WithSince(c.Wanted)
-	case c.State == httpview.Pending && now.Sub(c.Wanted) > orderTime:
+	case c.State == api.CertificatePending && now.Sub(c.Wanted) > orderTime:
 		p = New(SiteUncertified, c.Host, "the leader has not finished ordering it").WithSince(c.Wanted)
-	case c.State == httpview.Expired:
+	case c.State == api.CertificateExpired:
 		p = New(SiteExpired, c.Host, c.NotAfter.UTC().Format(when)).WithSince(c.NotAfter)
-	case c.State == httpview.Expiring:
+	case c.State == api.CertificateExpiring:
 		p = New(SiteExpiring, c.Host, c.NotAfter.UTC().Format(when))
 	case c.Error != "":
 		p = New(SiteUnrenewed, c.Host, c.Error)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/httpview"
+	"skep/admin/api"
 	"skep/admin/problems"
 	"skep/store/object"
 )
@@ -39,8 +39,8 @@ func TestFind_AdvisesARollbackOfTasksThatFailTheirRequests(t *testing.T) {
 
 func TestFind_NamesAProxyThatIsOutOfDate(t *testing.T) {
 	f := well()
-	f.HTTP = &httpview.Status{Enabled: true}
-	f.HTTP.Nodes = append(f.HTTP.Nodes, httpview.Node{ID: f.Nodes[1].ID, Name: "m2", Outdated: []string{"shop"}})
+	f.HTTP = &api.HTTPStatus{Enabled: true}
+	f.HTTP.Nodes = append(f.HTTP.Nodes, api.HTTPNode{ID: f.Nodes[1].ID, Name: "m2", Outdated: []string{"shop"}})
 	got := strings.Join(said(f), "; ")
 	if !strings.Contains(got, "the HTTP proxy on m2 is out of date; it lacks changes of shop,") {
 		t.Errorf("got %q", got)

@@ -5,11 +5,11 @@ import (
 
 	"github.com/docker/go-units"
 
-	"skep/admin/volumeview"
+	"skep/admin/api"
 )
 
 // missingTarget finds a volume whose backups have no target. It does not depend on the volume's home.
-func missingTarget(v *volumeview.Volume) []Problem {
+func missingTarget(v *api.Volume) []Problem {
 	b := v.Backup
 	if b == nil || !b.Missing || v.Removing {
 		return nil
@@ -18,30 +18,30 @@ func missingTarget(v *volumeview.Volume) []Problem {
 }
 
 // backups checks the backups of a volume whose home is up.
-func backups(f Facts, v *volumeview.Volume) (all []Problem) {
+func backups(f Facts, v *api.Volume) (all []Problem) {
 	b := v.Backup
 	if b == nil || b.Missing {
 		return nil
 	}
 	last := "it has no backup yet"
 	if b.Restorable() != nil {
-		last = fmt.Sprintf("its last backup is %s old", volumeview.Age(f.Now, b.Last.Taken))
+		last = fmt.Sprintf("its last backup is %s old", api.Age(f.Now, b.Last.Taken))
 	}
 	again := fmt.Sprintf("skep volume backup %s  # tries now", v.Name)
 	switch {
 	case b.Error != "" && b.Error != b.Damage:
 		all = append(all, New(BackupFailed, v.Name, b.Error).WithDetails(last).WithHint(again))
 	case b.Overdue:
-		all = append(all, New(BackupOverdue, v.Name, volumeview.Age(f.Now, b.Due)).WithSince(b.Due).WithDetails(last).WithHint(again))
+		all = append(all, New(BackupOverdue, v.Name, api.Age(f.Now, b.Due)).WithSince(b.Due).WithDetails(last).WithHint(again))
 	}
 	return append(all, flaws(f, v)...)
 }
 
 // flaws finds backups that were made, and cannot be relied on.
-func flaws(f Facts, v *volumeview.Volume) (all []Problem) {
+func flaws(f Facts, v *api.Volume) (all []Problem) {
 	b, proved := v.Backup, "none of its backups is proved"
 	if p := b.Proved; p != nil {
-		proved = fmt.Sprintf("its last proved backup, %s, is %s old, and is kept", p.ShortID(), volumeview.Age(f.Now, p.Taken))
+		proved = fmt.Sprintf("its last proved backup, %s, is %s old, and is kept", p.ShortID(), api.Age(f.Now, p.Taken))
 	}
 	if g := b.Gone; g != nil {
 		all = append(all, New(BackupsGone, v.Name, b.Target, g.ID).WithSince(g.Found).
@@ -68,7 +68,7 @@ func flaws(f Facts, v *volumeview.Volume) (all []Problem) {
 	return all
 }
 
-func emptied(v *volumeview.Volume) Problem {
+func emptied(v *api.Volume) Problem {
 	if last := v.Backup.Last; last != nil && last.Size > 0 {
 		return New(BackupShrunk, v.Name, units.HumanSizeWithPrecision(float64(last.Size), 3), last.Files)
 	}

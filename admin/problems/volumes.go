@@ -8,7 +8,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/volumeview"
+	"skep/admin/api"
 	"skep/store/object"
 )
 
@@ -43,7 +43,7 @@ func volumes(f Facts) (all []Problem) {
 }
 
 // unusable returns why no task can mount a volume until somebody acts, or nil.
-func unusable(f Facts, v *volumeview.Volume) *Problem {
+func unusable(f Facts, v *api.Volume) *Problem {
 	var p Problem
 	// A home that is only away may still run its tasks. The node's own problem says what to do.
 	down := v.Home != "" && !v.HomeUp && !v.HomeAway && !v.Restarting
@@ -90,16 +90,16 @@ func unusable(f Facts, v *volumeview.Volume) *Problem {
 	return &p
 }
 
-func promoteHint(v *volumeview.Volume) string {
+func promoteHint(v *api.Volume) string {
 	return fmt.Sprintf("skep volume promote %s  # proposes the newest data, asks, and keeps what it replaces", v.Name)
 }
 
-func restoreHint(v *volumeview.Volume) string {
+func restoreHint(v *api.Volume) string {
 	return fmt.Sprintf("skep volume restore %s  # shows the backup's age, asks, and keeps what it replaces", v.Name)
 }
 
 // wayBack returns the hint for a home that lacks data. That is on another node, or only in a backup.
-func wayBack(v *volumeview.Volume) string {
+func wayBack(v *api.Volume) string {
 	if v.Doubt == object.DoubtBackup {
 		return restoreHint(v)
 	}
@@ -107,14 +107,14 @@ func wayBack(v *volumeview.Volume) string {
 }
 
 // onPurpose says how to agree with the loss of a volume's files.
-func onPurpose(v *volumeview.Volume) []string {
+func onPurpose(v *api.Volume) []string {
 	return []string{
 		fmt.Sprintf("if the files were deleted on purpose: skep volume promote %s --node %s", v.Name, quoted(v.Home)),
 		fmt.Sprintf("if that is usual for this volume: skep volume update %s -o shrink=allow", v.Name),
 	}
 }
 
-func twoWriters(v *volumeview.Volume) Problem {
+func twoWriters(v *api.Volume) Problem {
 	return New(VolumeTwoWriters, v.Name, v.Home, v.Deposed).
 		WithDetails("if that machine still runs, switch it off: clients that reach it read old data, and what they write is set aside",
 			"this ends when the node connects again, or is removed from the swarm").
@@ -126,14 +126,14 @@ func departed(f Facts, node string) bool {
 }
 
 // offerOtherData adds to p what there is of a volume beside its home.
-func offerOtherData(f Facts, v *volumeview.Volume, p *Problem) {
+func offerOtherData(f Facts, v *api.Volume, p *Problem) {
 	p.Hint = "skep node inspect --pretty " + quoted(v.Home)
 	c, backedUp := v.Newest(), v.Backup.Restorable() != nil
 	if c != nil {
-		p.Details = append(p.Details, fmt.Sprintf("its newest copy is on %s, and is %s old", c.Node, volumeview.Age(f.Now, c.Taken)))
+		p.Details = append(p.Details, fmt.Sprintf("its newest copy is on %s, and is %s old", c.Node, api.Age(f.Now, c.Taken)))
 	}
 	if backedUp {
-		p.Details = append(p.Details, fmt.Sprintf("its last backup is %s old", volumeview.Age(f.Now, v.Backup.Last.Taken)))
+		p.Details = append(p.Details, fmt.Sprintf("its last backup is %s old", api.Age(f.Now, v.Backup.Last.Taken)))
 	}
 	waitingIsInVain := v.HomeUp || departed(f, v.HomeID)
 	switch {
@@ -159,14 +159,14 @@ func offerOtherData(f Facts, v *volumeview.Volume, p *Problem) {
 // problems of their own.
 func waitsForVolume(f Facts, reasons []string) bool {
 	other := func(reason string) bool {
-		return !strings.HasPrefix(reason, string(swarm.TaskStatePending)) || !slices.ContainsFunc(f.Volumes, func(v volumeview.Volume) bool {
+		return !strings.HasPrefix(reason, string(swarm.TaskStatePending)) || !slices.ContainsFunc(f.Volumes, func(v api.Volume) bool {
 			return strings.Contains(reason, "volume "+v.Name+" ") && unusable(f, &v) != nil
 		})
 	}
 	return len(reasons) > 0 && !slices.ContainsFunc(reasons, other)
 }
 
-func unmovable(f Facts, v *volumeview.Volume) Problem {
+func unmovable(f Facts, v *api.Volume) Problem {
 	drained := slices.ContainsFunc(f.Nodes, func(n swarm.Node) bool {
 		return n.ID == v.HomeID && n.Spec.Availability == swarm.NodeAvailabilityDrain
 	})
@@ -187,11 +187,11 @@ func unmovable(f Facts, v *volumeview.Volume) Problem {
 }
 
 // standbys finds standby copies that are missing or old. A first round that is under way is no problem.
-func standbys(f Facts, v *volumeview.Volume) []Problem {
-	if i := slices.IndexFunc(v.Copies, func(c volumeview.Copy) bool { return c.Shrinks && !c.Taken.IsZero() }); i >= 0 {
+func standbys(f Facts, v *api.Volume) []Problem {
+	if i := slices.IndexFunc(v.Copies, func(c api.VolumeCopy) bool { return c.Shrinks && !c.Taken.IsZero() }); i >= 0 {
 		c := v.Copies[i]
 		return []Problem{New(VolumeShrinks, v.Name, v.Home, c.Node).WithHint(promoteHint(v)).
-			WithDetails("that copy is " + volumeview.Age(f.Now, c.Taken) + " old, and is not brought up to date until you choose").
+			WithDetails("that copy is " + api.Age(f.Now, c.Taken) + " old, and is not brought up to date until you choose").
 			WithDetails(onPurpose(v)...)}
 	}
 	if v.Standbys == 0 || v.Move != nil || v.Origin != "" {
@@ -216,14 +216,14 @@ func standbys(f Facts, v *volumeview.Volume) []Problem {
 	return []Problem{New(VolumeLacksCopies, v.Name, good, v.Standbys).WithDetails(details...).WithHint("skep volume ls; skep node ls")}
 }
 
-func faultOf(f Facts, v *volumeview.Volume, c volumeview.Copy) string {
+func faultOf(f Facts, v *api.Volume, c api.VolumeCopy) string {
 	switch {
 	case !c.Up:
 		return "cannot be used, because that node is down"
 	case c.Taken.IsZero() && c.Error != "":
 		return "is not whole"
 	case !c.Taken.IsZero() && f.Now.Sub(c.Taken) > 3*v.Every+copyGrace:
-		return "is " + volumeview.Age(f.Now, c.Taken) + " old"
+		return "is " + api.Age(f.Now, c.Taken) + " old"
 	}
 	return ""
 }

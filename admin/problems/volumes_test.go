@@ -8,22 +8,22 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/api"
 	"skep/admin/problems"
-	"skep/admin/volumeview"
 )
 
 func withVolume() problems.Facts {
 	f := well()
-	f.Volumes = []volumeview.Volume{{
+	f.Volumes = []api.Volume{{
 		Name: "pg", Home: "wrk1", HomeID: f.Nodes[0].ID, HomeUp: true, Users: []string{"db"}, Standbys: 1, Every: time.Minute,
-		Copies: []volumeview.Copy{{Node: "wrk2", Up: true, Standby: true, Taken: now().Add(-3 * time.Minute)}},
-		Backup: &volumeview.BackupStatus{Target: "offsite", Last: &volumeview.Backup{Taken: now().Add(-5 * time.Hour)}, Due: now().Add(-2 * time.Hour)},
+		Copies: []api.VolumeCopy{{Node: "wrk2", Up: true, Standby: true, Taken: now().Add(-3 * time.Minute)}},
+		Backup: &api.BackupStatus{Target: "offsite", Last: &api.VolumeBackup{Taken: now().Add(-5 * time.Hour)}, Due: now().Add(-2 * time.Hour)},
 	}}
 	return f
 }
 
 func TestFind_VolumesHaveOneProblemForEachCause(t *testing.T) {
-	type volume = volumeview.Volume
+	type volume = api.Volume
 	for _, c := range []struct {
 		change     func(*volume)
 		text, hint string
@@ -53,7 +53,7 @@ func TestFind_VolumesHaveOneProblemForEachCause(t *testing.T) {
 		{func(v *volume) { v.Every, v.Copies[0].Error = time.Second, "no room" }, "is 3m old: no room", "skep volume ls"},
 		{func(v *volume) { v.Backup.Error, v.Backup.Overdue = "refused", true }, "failed: refused", "skep volume backup pg"},
 		{func(v *volume) { v.Backup.Overdue = true }, "overdue by 2h", "skep volume backup pg"},
-		{func(v *volume) { v.Backup.Gone = &volumeview.GoneBackup{ID: "aa11"} }, "are gone", "skep volume backups pg"},
+		{func(v *volume) { v.Backup.Gone = &api.GoneBackup{ID: "aa11"} }, "are gone", "skep volume backups pg"},
 		{func(v *volume) { v.Backup.Emptied = true }, "is empty", "skep volume backups pg"},
 		{func(v *volume) { v.Backup.Missing, v.Backup.Error = true, "no secret" }, "is missing", "skep secret create offsite"},
 	} {

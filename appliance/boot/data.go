@@ -11,10 +11,8 @@ import (
 
 	"skep/admin/config"
 	"skep/admin/osimage/gpt"
-	"skep/appliance/boot/ext4"
-	"skep/appliance/boot/luks"
-	"skep/appliance/boot/tpm"
-	"skep/appliance/boot/vault"
+	"skep/appliance/boot/blockdev"
+	"skep/appliance/boot/crypt"
 )
 
 // dataState is how far the data partition has come.
@@ -39,7 +37,7 @@ type data struct {
 	// used is set if it has had a file system, or may have had one.
 	used bool
 	// vault is nil if the partition is not encrypted, or not yet.
-	vault *vault.Vault
+	vault *crypt.Vault
 }
 
 // openData mounts a data partition that has a file system on /var. The first boot creates the
@@ -77,14 +75,14 @@ func (m *machine) openPartition(ctx context.Context, p gpt.Partition) (err error
 	}
 	_, d.size = m.disk.table.Extent(p)
 	d.used = !m.disk.isUnused()
-	content, err := ext4.Probe(d.partition)
+	content, err := blockdev.ProbeExt4(d.partition)
 	if err != nil {
 		return err
 	}
-	if content != ext4.Formatted {
-		if d.vault, err = vault.Read(d.partition, tpm.Open); err == nil {
+	if content != blockdev.Ext4Formatted {
+		if d.vault, err = crypt.ReadVault(d.partition, crypt.OpenTPM); err == nil {
 			return m.openVault(ctx)
-		} else if !errors.Is(err, luks.ErrNoVolume) {
+		} else if !errors.Is(err, crypt.ErrNoVolume) {
 			return err
 		}
 	}
@@ -96,7 +94,9 @@ func (m *machine) openPartition(ctx context.Context, p gpt.Partition) (err error
 }
 
 // mayFormat reports whether a partition is empty and was never used.
-func mayFormat(content ext4.State, used bool) bool { return content == ext4.Empty && !used }
+func mayFormat(content blockdev.Ext4State, used bool) bool {
+	return content == blockdev.Ext4Empty && !used
+}
 
 // createData formats a new data partition as the node file says.
 func (m *machine) createData(ctx context.Context) (err error) {
@@ -109,11 +109,11 @@ func (m *machine) createData(ctx context.Context) (err error) {
 	case m.cfg.Encryption == config.ByKey:
 		d.state, err = waitsForKey, errors.New("the data partition waits for its first key")
 	case m.cfg.Encryption == config.ByTPM:
-		if d.vault, err = vault.CreateWithTPM(d.partition, tpm.Open); err == nil {
+		if d.vault, err = crypt.CreateWithTPM(d.partition, crypt.OpenTPM); err == nil {
 			err = m.mountVault(ctx)
 		}
 	default:
-		if err = ext4.Format(d.partition); err == nil {
+		if err = blockdev.FormatExt4(d.partition); err == nil {
 			err = m.mountData(ctx, d.partition.Name(), d.size, true)
 		}
 	}
@@ -136,14 +136,14 @@ func (m *machine) mountData(ctx context.Context, device string, size int64, fres
 	makeVarDirs()
 	var err error
 	if fresh {
-		err = ext4.Identify("/var")
+		err = blockdev.IdentifyExt4("/var")
 	}
 	go m.grow("data", "/var", size) // while the node starts: this takes a minute on large disks
 	return errors.Join(err, m.disk.markUsed())
 }
 
 func (m *machine) grow(part, dir string, size int64) {
-	if err := ext4.Grow(dir, size); err != nil {
+	if err := blockdev.GrowExt4(dir, size); err != nil {
 		m.journal.log("%s: %v", part, err)
 		m.problems.set(part, err.Error())
 	}

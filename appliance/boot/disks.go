@@ -15,7 +15,6 @@ import (
 
 	"skep/admin/config"
 	"skep/appliance/boot/blockdev"
-	"skep/appliance/boot/ext4"
 	"skep/store/durable"
 )
 
@@ -106,13 +105,13 @@ func (m *machine) mountDevice(ctx context.Context, device blockdev.Device, d con
 	}
 	if device.Kind == "" || device.Label == templateLabel && device.Parent == "" { // or the power failed after the formatting
 		device.Label = blockdev.OwnLabel
-		err = errors.Join(ext4.Identify(dir), ext4.Label(dir, device.Label))
+		err = errors.Join(blockdev.IdentifyExt4(dir), blockdev.LabelExt4(dir, device.Label))
 	}
 	if !device.IsOwn() { // other file systems are left as they are
 		return err
 	}
 	if label := blockdev.LabelFor(d); blockdev.ByKernelName(d) && device.Label != label {
-		err = errors.Join(err, ext4.Label(dir, label))
+		err = errors.Join(err, blockdev.LabelExt4(dir, label))
 	}
 	go m.grow("disk "+d.String(), dir, device.Size)
 	return err

@@ -11,10 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/admin/config"
-	"skep/appliance/boot/ext4"
-	"skep/appliance/boot/findings"
-	"skep/appliance/boot/luks"
-	"skep/appliance/boot/vault"
+	"skep/appliance/boot/blockdev"
+	"skep/appliance/boot/crypt"
+	"skep/appliance/boot/initctl"
 )
 
 // replyTime is how long the node has to answer its client before it is stopped.
@@ -73,7 +72,7 @@ func (m *machine) mountVault(ctx context.Context) error {
 	if err := m.loader.Load("dm_crypt", "xts"); err != nil {
 		return err
 	}
-	device, err := luks.Map("data", d.partition.Name(), d.size, d.vault.Key())
+	device, err := crypt.Map("data", d.partition.Name(), d.size, d.vault.Key())
 	if err != nil {
 		return err
 	}
@@ -87,11 +86,11 @@ func (m *machine) mountVault(ctx context.Context) error {
 		return err
 	}
 	if d.vault.Mode() == config.ByTPM {
-		if err = writeFile(findings.RecoveryKey, []byte(d.vault.RecoveryKey()), 0o600); err != nil {
+		if err = writeFile(initctl.RecoveryKey, []byte(d.vault.RecoveryKey()), 0o600); err != nil {
 			return err
 		}
 	}
-	return m.mountData(ctx, device, d.size-luks.DataOffset, fresh)
+	return m.mountData(ctx, device, d.size-crypt.DataOffset, fresh)
 }
 
 func hasFileSystem(device string) (bool, error) {
@@ -100,7 +99,7 @@ func hasFileSystem(device string) (bool, error) {
 		return false, err
 	}
 	defer func() { _ = f.Close() }()
-	return ext4.HasSuperblock(f)
+	return blockdev.HasExt4Superblock(f)
 }
 
 func format(device string) error {
@@ -108,7 +107,7 @@ func format(device string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(ext4.Format(f), f.Close())
+	return errors.Join(blockdev.FormatExt4(f), f.Close())
 }
 
 // unlock takes an operator's key. If it is right, the node is started again on the partition.
@@ -119,11 +118,11 @@ func (m *machine) unlock(ctx context.Context, key string) (err error) {
 	case m.unlocked || d.state != waitsForKey:
 		return errors.New("the data partition does not wait for a key")
 	case d.vault == nil:
-		d.vault, err = vault.CreateWithKey(d.partition, key)
+		d.vault, err = crypt.CreateWithKey(d.partition, key)
 	default:
 		err = d.vault.OpenWithKey(key)
 	}
-	if errors.Is(err, luks.ErrWrongKey) {
+	if errors.Is(err, crypt.ErrWrongKey) {
 		return errors.New("the key does not open the data partition")
 	} else if err != nil {
 		return err

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/boot/ext4"
+	"skep/appliance/boot/blockdev"
 	"skep/appliance/boot/guestagent"
 )
 
@@ -23,7 +23,7 @@ func (m *machine) serveGuestAgent(ctx context.Context) {
 		return
 	}
 	agent := guestagent.Agent{
-		Interfaces: m.network.Interfaces, Version: m.version, Mounts: m.dataMounts, Trim: ext4.Trim,
+		Interfaces: m.network.Interfaces, Version: m.version, Mounts: m.dataMounts, Trim: blockdev.Trim,
 		SetTime:  func(t time.Time) error { return errors.Join(setClock(t), setRTC(t.UTC())) },
 		PowerOff: func() { requestEnd(unix.SIGPWR) }, Reboot: func() { requestEnd(unix.SIGTERM) },
 	}

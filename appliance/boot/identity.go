@@ -11,13 +11,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/admin/osimage/logs"
+	"skep/admin/osimage"
 	"skep/store/durable"
 )
 
 const (
 	// stateDir is where this process keeps its files.
-	stateDir  = logs.Dir
+	stateDir  = osimage.LogDir
 	machineID = stateDir + "/machine-id"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/boot/findings"
+	"skep/appliance/boot/initctl"
 )
 
 // journal writes to the kernel's log, which the console shows during the boot.
@@ -71,11 +71,11 @@ type problems struct {
 	keys []string
 	text map[string]string
 	// publish takes the problems after each change. It may be nil.
-	publish func([]findings.Problem)
+	publish func([]initctl.Problem)
 }
 
 // publishTo has the problems passed to a function, now and after each change.
-func (n *problems) publishTo(publish func([]findings.Problem)) {
+func (n *problems) publishTo(publish func([]initctl.Problem)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.publish = publish
@@ -86,10 +86,10 @@ func (n *problems) publishLocked() {
 	if n.publish == nil {
 		return
 	}
-	var all []findings.Problem
+	var all []initctl.Problem
 	for _, key := range n.keys {
 		if n.text[key] != "" {
-			all = append(all, findings.Problem{Part: key, Text: n.text[key]})
+			all = append(all, initctl.Problem{Part: key, Text: n.text[key]})
 		}
 	}
 	n.publish(all)

@@ -6,8 +6,7 @@ import (
 
 	"skep/admin/osimage/gpt"
 	"skep/appliance/boot/blockdev"
-	"skep/appliance/boot/ext4"
-	"skep/appliance/boot/luks"
+	"skep/appliance/boot/crypt"
 )
 
 // medium is a whole disk.
@@ -29,7 +28,7 @@ func (d *disk) findData(f medium) (p *gpt.Partition, added bool, err error) {
 	// Somebody else has made the entry. It may begin in the middle of the data, where no header is.
 	if p.Attributes&wasUsed == 0 && !d.isFresh() {
 		content := d.content(f, *p)
-		if blank, _ := blockdev.IsBlank(content, content.Size()); blank || ext4.Unfinished(content) { // what cannot be read is not blank
+		if blank, _ := blockdev.IsBlank(content, content.Size()); blank || blockdev.Ext4Unfinished(content) { // what cannot be read is not blank
 			d.table.Find(configPartition).Attributes |= gpt.Fresh
 		}
 	}
@@ -97,15 +96,15 @@ func (d *disk) addData(f medium) (*gpt.Partition, error) {
 	if _, err := f.WriteAt(make([]byte, keysSize), start); err != nil {
 		return nil, fmt.Errorf("erase the old keys: %w", err)
 	}
-	return p, ext4.Erase(f, start)
+	return p, blockdev.EraseExt4(f, start)
 }
 
 // hasHeader reports whether a partition has either copy of the header of a file system or of an
 // encrypted volume.
 func hasHeader(r io.ReaderAt) (bool, error) {
-	found, err := ext4.HasSuperblock(r)
+	found, err := blockdev.HasExt4Superblock(r)
 	if found || err != nil {
 		return found, err
 	}
-	return luks.HasHeader(r)
+	return crypt.HasHeader(r)
 }

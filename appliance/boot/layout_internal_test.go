@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"skep/admin/osimage/gpt"
-	"skep/appliance/boot/ext4"
+	"skep/appliance/boot/blockdev"
 )
 
 const (
@@ -105,7 +105,7 @@ func TestFindData_GivesUpOnlyWhatItsOwnerHasGivenUp(t *testing.T) {
 			if p != d.table.Find(dataPartition) || p.Number != 2 || added != (c.entry == nil) {
 				t.Fatalf("got %+v, added: %v", p, added)
 			}
-			content, err := ext4.Probe(d.content(f, *p))
+			content, err := blockdev.ProbeExt4(d.content(f, *p))
 			check(t, err)
 			if d.isUnused() != c.formats || mayFormat(content, !d.isUnused()) != c.formats {
 				t.Errorf("unused: %v, content: %v; want formatted: %v", d.isUnused(), content, c.formats)

@@ -13,10 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/admin/config"
-	"skep/appliance/boot/findings"
 	"skep/appliance/boot/initctl"
-	"skep/appliance/boot/netconf"
-	"skep/appliance/boot/origin"
+	"skep/appliance/boot/netsetup"
 	"skep/appliance/boot/seed"
 	"skep/appliance/nodefile"
 	"skep/net/modules"
@@ -30,20 +28,20 @@ type machine struct {
 	loader   *modules.Loader
 	events   *events
 	disk     *disk // nil in live mode: nothing is kept
-	noData   bool  // see [findings.Findings]
+	noData   bool  // see [initctl.Findings]
 	data     data
 	unlocked bool // an operator has given the key of the data partition
 	store    *nodefile.Store
 	cloud    seed.Cloud
-	offers   []origin.Offer // of the sources that have answered
-	origin   origin.Origin
+	offers   []seed.Offer // of the sources that have answered
+	origin   seed.Origin
 	// expectsFile is set if the server that should have the node file does not answer.
 	expectsFile bool
 	// withoutFile is set if cfg has only defaults, because there is no usable file.
 	withoutFile bool
 	// cfg is the node file at the start. The node sends later changes.
 	cfg      *config.Config
-	network  *netconf.Network
+	network  *netsetup.Network
 	child    *supervisor
 	problems *problems
 	serial   serial
@@ -132,13 +130,13 @@ func (m *machine) runSteps(ctx context.Context, steps []step) {
 
 // publishFindings keeps the node informed of what this process knows of the machine.
 func (m *machine) publishFindings(context.Context) error {
-	f := findings.Findings{
+	f := initctl.Findings{
 		Disk: m.diskName(), NoData: m.noData, NodeFile: m.store.Path,
 		Encryption: m.data.encryption(), Locked: m.data.state == waitsForKey, New: m.data.state == waitsForKey && m.data.vault == nil,
 	}
-	m.problems.publishTo(func(all []findings.Problem) {
+	m.problems.publishTo(func(all []initctl.Problem) {
 		f.Problems = all
-		if err := findings.Write(findings.File, f); err != nil {
+		if err := initctl.WriteFindings(initctl.FindingsFile, f); err != nil {
 			m.journal.log("tell the node of the machine's problems: %v", err)
 		}
 	})

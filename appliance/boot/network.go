@@ -10,7 +10,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"skep/appliance/boot/initctl"
-	"skep/appliance/boot/netconf"
+	"skep/appliance/boot/netsetup"
 )
 
 // networkTimeout is how long the start waits for addresses. A card that has none by then gets it
@@ -19,7 +19,7 @@ const networkTimeout = 10 * time.Second
 
 // connect begins to configure all cards, and from then on new ones. It does not wait for them.
 func (m *machine) connect(ctx context.Context) error {
-	m.network = netconf.New(netconf.Config{ResolvConf: "/etc/resolv.conf", Log: m.journal.log, Problem: m.problems.set})
+	m.network = netsetup.New(netsetup.Config{ResolvConf: "/etc/resolv.conf", Log: m.journal.log, Problem: m.problems.set})
 	lo, err := netlink.LinkByName("lo")
 	if err == nil {
 		err = netlink.LinkSetUp(lo)
@@ -49,7 +49,7 @@ func (m *machine) awaitNetwork(ctx context.Context) {
 // awaitAddresses comes before the node, which chooses its address and reads its name when it starts.
 func (m *machine) awaitAddresses(ctx context.Context) error {
 	m.awaitNetwork(ctx)
-	if len(netconf.PhysicalCards()) == 0 {
+	if len(netsetup.PhysicalCards()) == 0 {
 		return errors.New("this machine has no network card, or none that the system knows")
 	}
 	return m.follow(m.settingsOfFile())

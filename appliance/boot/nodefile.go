@@ -13,8 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/admin/config"
-	"skep/appliance/boot/findings"
-	"skep/appliance/boot/origin"
+	"skep/appliance/boot/initctl"
 	"skep/appliance/boot/seed"
 	"skep/appliance/nodefile"
 	"skep/store/plaintext"
@@ -32,12 +31,12 @@ const (
 // configure reads the node file from the sources that need no network.
 func (m *machine) configure(ctx context.Context) error {
 	mounting := m.mountConfig()
-	own, name, err := seed.FromDir(os.DirFS(findings.ConfigDir))
+	own, name, err := seed.FromDir(os.DirFS(initctl.ConfigDir))
 	if own.Warning != "" {
 		m.problems.set("node file", own.Warning)
 	}
-	m.store = nodefile.OnImage(filepath.Join(findings.ConfigDir, cmp.Or(name, "swarm.yaml")))
-	m.origin = origin.Read(findings.ConfigDir)
+	m.store = nodefile.OnImage(filepath.Join(initctl.ConfigDir, cmp.Or(name, "swarm.yaml")))
+	m.origin = seed.ReadOrigin(initctl.ConfigDir)
 	err = errors.Join(mounting, err, os.Symlink(m.store.Path, nodeFilePath), putBeside(own.Files, true), m.store.Finish())
 	offers := m.localOffers(ctx)
 	err = errors.Join(err, m.migrate(formerGood, offers), m.accept(offers))
@@ -47,7 +46,7 @@ func (m *machine) configure(ctx context.Context) error {
 
 // mountConfig mounts SWARM-CONFIG read-only. A machine that has none gets the directory in memory.
 func (m *machine) mountConfig() (err error) {
-	const dir = findings.ConfigDir
+	const dir = initctl.ConfigDir
 	if err = os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
@@ -68,7 +67,7 @@ func (m *machine) hasFile() bool {
 
 // migrate keeps the node file of a machine that comes from a version without a history. That version
 // had its last good file on the data partition, and preferred fw_cfg to SWARM-CONFIG.
-func (m *machine) migrate(good string, offers []origin.Offer) error {
+func (m *machine) migrate(good string, offers []seed.Offer) error {
 	former, err := config.ReadText(good)
 	if err != nil || config.IsEmpty(former) || !m.store.IsNew() {
 		return nil //nolint:nilerr // there is nothing to keep
@@ -79,8 +78,8 @@ func (m *machine) migrate(good string, offers []origin.Offer) error {
 	return m.store.MarkGood(former)
 }
 
-// accept takes from further sources what [origin.Origin.Next] decides.
-func (m *machine) accept(offers []origin.Offer) (err error) {
+// accept takes from further sources what [seed.Origin.Next] decides.
+func (m *machine) accept(offers []seed.Offer) (err error) {
 	m.offers = append(m.offers, offers...)
 	next, take := m.origin.Next(m.hasFile(), m.offers)
 	if take != nil {
@@ -88,7 +87,7 @@ func (m *machine) accept(offers []origin.Offer) (err error) {
 		err = m.copyNodeFile(take.Seed)
 	}
 	if err == nil && !reflect.DeepEqual(next, m.origin) {
-		err = m.store.Write(func() error { return next.Write(findings.ConfigDir) })
+		err = m.store.Write(func() error { return next.Write(initctl.ConfigDir) })
 	}
 	m.origin = next
 	for _, s := range offers {
@@ -112,7 +111,7 @@ func (m *machine) copyNodeFile(s seed.Seed) error {
 	}
 	begun := m.origin
 	begun.Source, begun.Digest = s.Source, ""
-	if err := m.store.Write(func() error { return begun.Write(findings.ConfigDir) }); err != nil {
+	if err := m.store.Write(func() error { return begun.Write(initctl.ConfigDir) }); err != nil {
 		return err
 	}
 	present, _ := m.usableText()

@@ -7,14 +7,13 @@ import (
 	"testing"
 
 	"skep/admin/config"
-	"skep/appliance/boot/origin"
 	"skep/appliance/boot/seed"
 	"skep/appliance/nodefile"
 )
 
 func TestMigrate_KeepsTheFileThatAVersionWithoutHistoryRanWith(t *testing.T) {
 	const ofFirmware, onPartition = "hostname: firmware\r\n", "hostname: partition\n"
-	offers := []origin.Offer{{Seed: seed.Seed{Source: seed.FirmwareSource, NodeFile: []byte(ofFirmware)}}}
+	offers := []seed.Offer{{Seed: seed.Seed{Source: seed.FirmwareSource, NodeFile: []byte(ofFirmware)}}}
 	for _, c := range []struct {
 		name, ranWith, good string
 		takesFirmware       bool

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/admin/osimage/logs"
+	"skep/admin/osimage"
 )
 
 // keptLines is how many lines of the node's output a report of its crash has.
@@ -89,7 +89,7 @@ func relay(f func(string)) func(string) {
 func (m *machine) writeLog() func(string) {
 	failed := false
 	return func(line string) {
-		if err := logs.Add(logs.Dir, line); err != nil && !failed {
+		if err := osimage.AddLog(osimage.LogDir, line); err != nil && !failed {
 			failed = true
 			m.journal.log("write the node's log: %v", err)
 		}
@@ -107,7 +107,7 @@ func (m *machine) nodeEnded(ctx context.Context, why string, ran time.Duration) 
 	m.problems.set("node", text)
 	m.after(ctx, stableAfter, func() { m.problems.set("node", "") })
 	report := fmt.Sprintf("%s: %s, after %v\n%s\n", time.Now().UTC().Format(time.RFC3339), why, ran, strings.Join(m.tail.last(keptLines), "\n"))
-	if err := logs.Keep(logs.Dir, "node", []byte(report)); err != nil {
+	if err := osimage.KeepLog(osimage.LogDir, "node", []byte(report)); err != nil {
 		m.journal.log("save the report of the crash: %v", err)
 	}
 }
@@ -124,7 +124,7 @@ func saveCrashes(dir string) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		if err := logs.Keep(logs.Dir, e.Name(), data); err != nil {
+		if err := osimage.KeepLog(osimage.LogDir, e.Name(), data); err != nil {
 			return 0, err
 		}
 		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/appliance/boot/ext4"
+	"skep/appliance/boot/blockdev"
 )
 
 // dataFlags are the options of file systems that keep data.
@@ -39,7 +39,7 @@ func hasErrors(device string) bool {
 		return true
 	}
 	defer func() { _ = f.Close() }()
-	return ext4.HasErrors(f)
+	return blockdev.Ext4HasErrors(f)
 }
 
 // repair runs e2fsck in its automatic mode, which stops before a change that could lose data.

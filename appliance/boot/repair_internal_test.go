@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"skep/admin/osimage/gpt"
-	"skep/appliance/boot/ext4"
+	"skep/appliance/boot/blockdev"
 	"skep/store/needs"
 )
 
@@ -18,7 +18,7 @@ func TestRepair_MendsOnlyWhatIsSafe(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer f.Close()
-		if err = ext4.Format(f); err != nil || hasErrors(f.Name()) {
+		if err = blockdev.FormatExt4(f); err != nil || hasErrors(f.Name()) {
 			t.Fatalf("a new file system has errors: %v", err)
 		}
 		for _, request := range []string{damage, "set_super_value state 2"} {
@@ -34,7 +34,7 @@ func TestRepair_MendsOnlyWhatIsSafe(t *testing.T) {
 }
 
 func TestMayFormat_NeverAPartitionThatWasUsed(t *testing.T) {
-	if !mayFormat(ext4.Empty, false) || mayFormat(ext4.Empty, true) || mayFormat(ext4.Unknown, false) || mayFormat(ext4.Formatted, false) {
+	if !mayFormat(blockdev.Ext4Empty, false) || mayFormat(blockdev.Ext4Empty, true) || mayFormat(blockdev.Ext4Unknown, false) || mayFormat(blockdev.Ext4Formatted, false) {
 		t.Error("want only an empty partition that was never used")
 	}
 }

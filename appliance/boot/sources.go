@@ -12,10 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/admin/config"
-	"skep/admin/osimage/isofiles"
+	"skep/admin/osimage"
 	"skep/appliance/boot/blockdev"
-	"skep/appliance/boot/netconf"
-	"skep/appliance/boot/origin"
+	"skep/appliance/boot/netsetup"
 	"skep/appliance/boot/seed"
 	"skep/store/pace"
 )
@@ -31,7 +30,7 @@ const (
 )
 
 // offer adds what a source has returned to a list.
-func (m *machine) offer(all []origin.Offer, name string, s seed.Seed, err error) []origin.Offer {
+func (m *machine) offer(all []seed.Offer, name string, s seed.Seed, err error) []seed.Offer {
 	text := s.Warning
 	if err != nil {
 		text = err.Error()
@@ -45,11 +44,11 @@ func (m *machine) offer(all []origin.Offer, name string, s seed.Seed, err error)
 	if err != nil || s.NodeFile == nil && s.Files == nil && s.Hostname == "" && s.Network == nil {
 		return all
 	}
-	return append(all, origin.Offer{Seed: s})
+	return append(all, seed.Offer{Seed: s})
 }
 
 // localOffers returns what the sources have that need no network, in their order.
-func (m *machine) localOffers(ctx context.Context) (all []origin.Offer) {
+func (m *machine) localOffers(ctx context.Context) (all []seed.Offer) {
 	m.cloud = seed.Cloud{Platform: seed.Detect(os.DirFS(firmwareFacts)), Address: m.args["skep.metadata"]}
 	s, err := seed.FromFirmware()
 	all = m.offer(all, seed.FirmwareSource, s, err)
@@ -62,7 +61,7 @@ func (m *machine) localOffers(ctx context.Context) (all []origin.Offer) {
 			m.problems.set("ISO", "the medium that the machine started from was not found, so a node file on it is not used")
 		}
 	}
-	offered := slices.ContainsFunc(all, func(o origin.Offer) bool { return o.NodeFile != nil })
+	offered := slices.ContainsFunc(all, func(o seed.Offer) bool { return o.NodeFile != nil })
 	hasOtherSource := offered || m.hasFile() || m.cloud.Platform != seed.None || m.args["skep.config"] != ""
 	if drive, ok := m.awaitDevice(ctx, m.isDrive, !hasOtherSource || seed.IsDrive(m.origin.Source), driveTimeout); ok {
 		s, err = m.readDrive(drive)
@@ -100,7 +99,7 @@ func readISO(d blockdev.Device) (seed.Seed, error) {
 		return seed.Seed{}, err
 	}
 	defer func() { _ = f.Close() }()
-	files, err := isofiles.Read(f)
+	files, err := osimage.ReadISOFiles(f)
 	s := seed.Seed{Source: "the ISO", Files: files}
 	if text := files["swarm.yaml"]; !config.IsEmpty(text) {
 		s.NodeFile = text
@@ -149,14 +148,14 @@ func (m *machine) fetch(ctx context.Context) error {
 }
 
 // remoteOffers returns what the servers have, in their order, and whether all have answered.
-func (m *machine) remoteOffers(ctx context.Context) (all []origin.Offer, ok bool) {
+func (m *machine) remoteOffers(ctx context.Context) (all []seed.Offer, ok bool) {
 	ok = true
 	ask := func(name string, source func() (seed.Seed, error)) {
 		s, err := source()
 		all, ok = m.offer(all, name, s, err), ok && err == nil
 	}
 	wanted := func() bool {
-		return m.origin.Open(m.hasFile()) && !slices.ContainsFunc(slices.Concat(m.offers, all), func(o origin.Offer) bool { return o.NodeFile != nil })
+		return m.origin.Open(m.hasFile()) && !slices.ContainsFunc(slices.Concat(m.offers, all), func(o seed.Offer) bool { return o.NodeFile != nil })
 	}
 	if m.cloud.Platform == seed.VMware {
 		ask("guestinfo", func() (seed.Seed, error) { return seed.FromVMware(ctx, seed.DialVMware) })
@@ -177,7 +176,7 @@ func (m *machine) remoteOffers(ctx context.Context) (all []origin.Offer, ok bool
 }
 
 func firstMAC() string {
-	return append(netconf.PhysicalCards(), netconf.Card{})[0].MAC
+	return append(netsetup.PhysicalCards(), netsetup.Card{})[0].MAC
 }
 
 func (m *machine) awaitFile(ctx context.Context) {

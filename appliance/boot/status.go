@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"skep/admin/config"
-	"skep/appliance/boot/findings"
+	"skep/appliance/boot/initctl"
 )
 
 // status is what the screen shows.
@@ -53,8 +53,8 @@ type swarmInfo struct {
 // fileProblems returns the node's problems with its file, which may keep every client out.
 func (i swarmInfo) fileProblems() (all []string) {
 	for _, w := range i.Warnings {
-		if text, ok := strings.CutPrefix(w, "WARNING: "+findings.FileProblem); ok {
-			all = append(all, findings.FileProblem+text)
+		if text, ok := strings.CutPrefix(w, "WARNING: "+initctl.FileProblem); ok {
+			all = append(all, initctl.FileProblem+text)
 		}
 	}
 	return all
@@ -89,7 +89,7 @@ func (m *machine) requestStatus(ctx context.Context) (status, error) {
 	if err == nil {
 		s.state, s.reason = info.state(), info.Swarm.Error
 		s.problems = info.fileProblems()
-		if f, _ := findings.Read(findings.File); f.Locked { // without the file nothing is locked
+		if f, _ := initctl.ReadFindings(initctl.FindingsFile); f.Locked { // without the file nothing is locked
 			s.state = dataLocked
 		} else if s.state == waiting && m.disk == nil && m.currentSettings().Installs && len(s.problems) == 0 {
 			s.state = installing

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"skep/appliance/boot/ext4"
+	"skep/appliance/boot/blockdev"
 	"skep/store/pace"
 )
 
@@ -20,7 +20,7 @@ const (
 func (m *machine) trimRegularly(ctx context.Context) {
 	for pause := firstTrim; pace.Pause(ctx, pause) == nil; pause = trimInterval {
 		for _, dir := range m.dataMounts() {
-			if _, err := ext4.Trim(dir); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+			if _, err := blockdev.Trim(dir); err != nil && !errors.Is(err, errors.ErrUnsupported) {
 				m.journal.log("%v", err)
 			}
 		}

@@ -15,7 +15,7 @@ import (
 	"skep/net/ingress"
 	"skep/net/overlay"
 	"skep/store/errkind"
-	"skep/store/meshspec"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -122,7 +122,7 @@ func (d *desired) reasonNoMesh(n *localNetwork) string {
 	if !n.spec.Ingress || d.mesh != nil {
 		return ""
 	}
-	return fmt.Sprintf("this node has none of the routing mesh's %d slots, and does not publish ports of the swarm", meshspec.LastSlot)
+	return fmt.Sprintf("this node has none of the routing mesh's %d slots, and does not publish ports of the swarm", labelspec.LastSlot)
 }
 
 // inspect compares what this node has of a network with the plan.

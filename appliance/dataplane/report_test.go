@@ -16,7 +16,7 @@ import (
 	"skep/net/endpoint"
 	"skep/net/link"
 	"skep/net/overlay"
-	"skep/store/meshspec"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -208,7 +208,7 @@ func TestCheck_OfTheMeshPingsFromItsRouter(t *testing.T) {
 		w := newWorld(t)
 		w.run(t)
 		published := wire.MeshPort{Protocol: "tcp", Published: 8080, Target: 80}
-		s := wire.NetworkService{Network: "mesh", ID: "web", Name: "Web", Source: meshspec.SourcePreserve, Published: []wire.MeshPort{published}}
+		s := wire.NetworkService{Network: "mesh", ID: "web", Name: "Web", Source: labelspec.SourcePreserve, Published: []wire.MeshPort{published}}
 		e := wire.Endpoint{Network: "mesh", ID: "tb", Service: "web", Node: "n2", State: wire.EndpointActive, Addresses: addrs("10.0.0.4"), Ports: []wire.MeshPort{published}}
 		w.Set(view(7, members(meshNetwork(), []wire.NetworkService{s}, e)))
 		synctest.Wait()

@@ -11,20 +11,20 @@ import (
 	"skep/admin/config"
 	"skep/admin/engine/swarmapi"
 	"skep/admin/problems"
-	"skep/appliance/boot/findings"
-	"skep/appliance/upgrade"
+	"skep/appliance/boot/initctl"
+	"skep/appliance/boot/upgrade"
 	"skep/store/errkind"
 )
 
 // Findings returns what the first process of the OS image knows. On other systems
 // that is nothing.
-func Findings() findings.Findings {
+func Findings() initctl.Findings {
 	if !upgrade.OnImage() {
-		return findings.Findings{}
+		return initctl.Findings{}
 	}
-	f, err := findings.Read(findings.File)
+	f, err := initctl.ReadFindings(initctl.FindingsFile)
 	if err != nil {
-		f.Problems = []findings.Problem{{Part: "first process", Text: "its findings cannot be read: " + err.Error()}}
+		f.Problems = []initctl.Problem{{Part: "first process", Text: "its findings cannot be read: " + err.Error()}}
 	}
 	return f
 }
@@ -79,4 +79,4 @@ func (w withoutData) Init(context.Context, swarm.InitRequest) (string, error) { 
 func (w withoutData) Join(context.Context, swarm.JoinRequest) error { return w.refusal() }
 
 // OpensItself reports whether the TPM has opened the data partition.
-func OpensItself(f findings.Findings) bool { return f.Encryption == config.ByTPM && !f.NoData }
+func OpensItself(f initctl.Findings) bool { return f.Encryption == config.ByTPM && !f.NoData }

@@ -12,7 +12,7 @@ import (
 
 	"skep/admin/config"
 	"skep/appliance/boot/initctl"
-	"skep/appliance/upgrade"
+	"skep/appliance/boot/upgrade"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 
 	"skep/admin/config"
 	"skep/appliance/boot/blockdev"
-	"skep/appliance/upgrade"
+	"skep/appliance/boot/upgrade"
 	"skep/store/pace"
 )
 

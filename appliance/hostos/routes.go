@@ -9,34 +9,32 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/admin"
-	"skep/admin/machine"
-	"skep/admin/osimage/logs"
-	"skep/appliance/boot/findings"
+	"skep/admin/api"
+	"skep/admin/osimage"
 	"skep/appliance/boot/initctl"
-	"skep/appliance/reserve"
-	"skep/appliance/upgrade"
+	"skep/appliance/boot/upgrade"
 	"skep/store/durable"
 	"skep/store/errkind"
 )
 
 // keyFetched is a file that exists once the recovery key was shown.
-const keyFetched = logs.Dir + "/recovery-key-fetched"
+const keyFetched = osimage.LogDir + "/recovery-key-fetched"
 
 // Routes returns the routes for the key of an encrypted data partition, and for the reserve.
-func Routes() []machine.Route {
-	return []machine.Route{
-		{Pattern: "GET /skep/os/unlock", Role: admin.Viewer, Callers: machine.Clients, Handle: func(w http.ResponseWriter, _ *http.Request) error {
+func Routes() []api.Route {
+	return []api.Route{
+		{Pattern: "GET /skep/os/unlock", Role: admin.Viewer, Callers: api.ClientCallers, Handle: func(w http.ResponseWriter, _ *http.Request) error {
 			f := Findings()
-			return machine.Reply(w, machine.DataLock{Locked: f.Locked, New: f.New})
+			return api.Reply(w, api.DataLock{Locked: f.Locked, New: f.New})
 		}},
-		{Pattern: "POST /skep/os/unlock", Role: admin.Admin, Audited: true, Callers: machine.Clients, Handle: unlockData},
-		{Pattern: "POST /skep/os/recovery-key", Role: admin.Admin, Audited: true, Callers: machine.Trusted, Handle: showRecoveryKey},
-		{Pattern: "DELETE /skep/os/reserve", Role: admin.Admin, Audited: true, Callers: machine.Trusted, Handle: releaseReserve},
+		{Pattern: "POST /skep/os/unlock", Role: admin.Admin, Audited: true, Callers: api.ClientCallers, Handle: unlockData},
+		{Pattern: "POST /skep/os/recovery-key", Role: admin.Admin, Audited: true, Callers: api.TrustedCallers, Handle: showRecoveryKey},
+		{Pattern: "DELETE /skep/os/reserve", Role: admin.Admin, Audited: true, Callers: api.TrustedCallers, Handle: releaseReserve},
 	}
 }
 
 func unlockData(_ http.ResponseWriter, r *http.Request) error {
-	req, err := machine.Decode[machine.DiskKey](r)
+	req, err := api.Decode[api.DiskKey](r)
 	if err != nil {
 		return err
 	}
@@ -54,16 +52,16 @@ func showRecoveryKey(w http.ResponseWriter, _ *http.Request) error {
 	if !OpensItself(Findings()) {
 		return errkind.Errorf(errdefs.ErrConflict, "only a running machine with encryption: tpm has a recovery key")
 	}
-	key, err := os.ReadFile(findings.RecoveryKey)
+	key, err := os.ReadFile(initctl.RecoveryKey)
 	if err != nil {
 		return err
 	}
 	_ = durable.ReplaceFile(keyFetched, nil, 0o600) // else the status asks again
-	return machine.Reply(w, machine.DiskKey{Key: string(key)})
+	return api.Reply(w, api.DiskKey{Key: string(key)})
 }
 
 // debugRoom is the OS image's room for skep os debug.
-const debugRoom = reserve.File(logs.Dir + "/reserve")
+const debugRoom = ReserveFile(osimage.LogDir + "/reserve")
 
 // KeepReserve keeps room on the data partition free for skep os debug.
 func KeepReserve(ctx context.Context) error {

@@ -1,6 +1,3 @@
-// Package hostos is the node's side of the OS image. It reports what the first process has
-// found, and installs, updates, restarts and resets the machine. On other systems [Open]
-// returns nil and the other functions find nothing.
 package hostos
 
 import (
@@ -19,11 +16,10 @@ import (
 
 	"skep/admin/config"
 	"skep/admin/engine/skepapi"
-	"skep/admin/osimage/logs"
+	"skep/admin/osimage"
 	"skep/appliance/boot/initctl"
-	"skep/appliance/flaws"
+	"skep/appliance/boot/upgrade"
 	"skep/appliance/nodefile"
-	"skep/appliance/upgrade"
 	"skep/store/errkind"
 	"skep/store/object"
 	"skep/store/pace"
@@ -48,7 +44,7 @@ type Config struct {
 	File               *nodefile.File
 	// Install is the node file's section at the start of the process.
 	Install config.Install
-	Flaws   *flaws.List
+	Flaws   *nodefile.Flaws
 	Logger  *slog.Logger
 }
 
@@ -151,10 +147,10 @@ func (s *System) Rollback(ctx context.Context) (object.OSSystem, error) {
 
 // Logs implements [skepapi.OS].
 func (s *System) Logs(w io.Writer, kind string) error {
-	if !slices.Contains(logs.Kinds(), kind) {
-		return errkind.Errorf(errdefs.ErrInvalidArgument, "no log %q: want one of %s", kind, strings.Join(logs.Kinds(), ", "))
+	if !slices.Contains(osimage.LogKinds(), kind) {
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "no log %q: want one of %s", kind, strings.Join(osimage.LogKinds(), ", "))
 	}
-	return logs.Copy(w, logs.Dir, kind)
+	return osimage.CopyLog(w, osimage.LogDir, kind)
 }
 
 // Install implements [skepapi.OS].

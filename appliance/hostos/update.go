@@ -11,7 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/admin/engine/skepapi"
-	"skep/admin/osimage/bundle"
+	"skep/admin/osimage"
 	"skep/store/errkind"
 )
 
@@ -44,7 +44,7 @@ func (s *System) keys(also string) (keys []minisign.PublicKey, err error) {
 		if text = strings.TrimSpace(text); text == "" {
 			continue
 		}
-		key, err := bundle.ParseKey(text)
+		key, err := osimage.ParseKey(text)
 		if err != nil {
 			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "%s: %v", name, err)
 		}

@@ -18,7 +18,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/imageshare"
+	"skep/appliance/imagehost"
 	"skep/appliance/logstream"
 	"skep/exec/logline"
 	"skep/store/errkind"
@@ -96,7 +96,7 @@ func (w *world) connect(context.Context, string) (net.Conn, error) {
 	}
 	w.serve(mux)
 	w.serving.Go(func() {
-		if err := imageshare.ServeConn(w.t.Context(), far, mux, logger); err != nil {
+		if err := imagehost.ServeConn(w.t.Context(), far, mux, logger); err != nil {
 			w.t.Error(err)
 		}
 	})

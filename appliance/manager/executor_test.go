@@ -14,7 +14,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/agent"
-	"skep/appliance/manager/updater"
+	"skep/appliance/manager/replace"
 	"skep/appliance/wire"
 	"skep/exec/taskerr"
 	"skep/store/object"
@@ -180,7 +180,7 @@ func (c *controller) Wait(ctx context.Context) error {
 // the service wants it so.
 func (w *world) alone(c *controller) {
 	svc, ok := w.store.Snapshot().Services.Get(c.b.task.Task.ServiceID)
-	if !ok || updater.Config(svc).Order == swarm.UpdateOrderStartFirst {
+	if !ok || replace.UpdateConfig(svc).Order == swarm.UpdateOrderStartFirst {
 		return
 	}
 	w.rules.mu.Lock()

@@ -1,10 +1,3 @@
-// Package manager runs the duties of the leading manager: the loops that turn
-// services into tasks on nodes, and the dispatcher that sends nodes their tasks.
-//
-// A manager leads while [Manager.Run] runs. All loops start with Run, the first
-// error ends Run, and no loop outlives it. The loops share only the store. Each
-// examines the whole store when it starts, and so completes what a former leader
-// left unfinished.
 package manager
 
 import (
@@ -27,15 +20,14 @@ import (
 	"skep/appliance/manager/enforcer"
 	"skep/appliance/manager/judge"
 	"skep/appliance/manager/keys"
-	"skep/appliance/manager/level"
 	"skep/appliance/manager/orchestrator"
 	"skep/appliance/manager/reaper"
 	"skep/appliance/manager/rebalancer"
 	"skep/appliance/manager/roles"
 	"skep/appliance/manager/scheduler"
 	"skep/appliance/manager/volumes"
-	"skep/appliance/volumerpc"
 	"skep/appliance/wire"
+	"skep/appliance/wire/volumerpc"
 	"skep/net/presence"
 	"skep/pki"
 	"skep/store"
@@ -103,7 +95,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		{"enforcer", enforcer.Run},
 		{"reaper", reaper.Run},
 		{"rebalancer", rebalancer.Run},
-		{"format level", func(ctx context.Context, s store.Proposer) error { return level.Run(ctx, s, m.cfg.Logger) }},
+		{"format level", func(ctx context.Context, s store.Proposer) error { return RaiseLevel(ctx, s, m.cfg.Logger) }},
 		{"keys", func(ctx context.Context, s store.Proposer) error {
 			return keys.Run(ctx, s, m.dispatcher.HaveKeys, m.dispatcher.HaveIPsecKeys)
 		}},

@@ -10,7 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/appliance/membership/address"
-	"skep/appliance/membership/announce"
+	"skep/appliance/membership/managerrole"
 	"skep/appliance/wire"
 	"skep/pki/join"
 	"skep/store/errkind"
@@ -36,7 +36,7 @@ func (s *clusterSession) listenUDP(ctx context.Context, port uint16) (*net.UDPCo
 // followAnnouncements listens while the node has lost its managers.
 func (s *clusterSession) followAnnouncements(ctx context.Context) {
 	tried := map[netip.AddrPort]time.Time{}
-	for connected, lost := time.Now(), time.Now(); pace.Pause(ctx, announce.Period) == nil; {
+	for connected, lost := time.Now(), time.Now(); pace.Pause(ctx, managerrole.AnnouncePeriod) == nil; {
 		if s.agent.Connected() {
 			connected = time.Now()
 		} else {
@@ -45,7 +45,7 @@ func (s *clusterSession) followAnnouncements(ctx context.Context) {
 		if time.Since(lost) > foundTime {
 			s.peers.forgetFound()
 		}
-		if time.Since(connected) < announce.LostAfter {
+		if time.Since(connected) < managerrole.LostAfter {
 			continue
 		}
 		maps.DeleteFunc(tried, func(_ netip.AddrPort, at time.Time) bool { return time.Since(at) > retryAnnouncer })
@@ -70,12 +70,12 @@ func (s *clusterSession) awaitAnnouncement(ctx context.Context, tried map[netip.
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	for text := make([]byte, 128); ctx.Err() == nil && !s.agent.Connected(); {
-		_ = conn.SetReadDeadline(time.Now().Add(announce.Period))
+		_ = conn.SetReadDeadline(time.Now().Add(managerrole.AnnouncePeriod))
 		n, from, failed := conn.ReadFromUDPAddrPort(text)
 		if failed != nil {
 			continue
 		}
-		port, ok := announce.Port(string(text[:n]), s.cluster, s.currentIdentity().Epoch)
+		port, ok := managerrole.AnnouncePort(string(text[:n]), s.cluster, s.currentIdentity().Epoch)
 		addr := netip.AddrPortFrom(from.Addr().Unmap(), port)
 		if ok && time.Since(tried[addr]) > retryAnnouncer && addr.String() != s.cfg.Keys.State().Advertise {
 			return addr, nil

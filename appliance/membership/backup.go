@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/membership/address"
-	"skep/appliance/membership/swarmbackup"
+	"skep/appliance/membership/managerrole"
 	"skep/pki/backup"
 	"skep/pki/seal"
 	"skep/store/errkind"
@@ -32,7 +32,7 @@ func (m *Membership) BackupFor(ctx context.Context, w io.Writer, passphrase seal
 	if err != nil {
 		return err
 	}
-	return swarmbackup.Write(w, p.Snapshot(), m.cfg.Keys.State(), passphrase, origin)
+	return managerrole.WriteBackup(w, p.Snapshot(), m.cfg.Keys.State(), passphrase, origin)
 }
 
 // Restore makes a node that is in no swarm the only manager of the swarm in a backup. The
@@ -42,7 +42,7 @@ func (m *Membership) Restore(ctx context.Context, file io.Reader, o backup.Resto
 		return backup.Summary{}, errkind.Errorf(errdefs.ErrConflict,
 			`This node is already part of a swarm. Restore the backup on a new node, or after "docker swarm leave --force" on this one.`)
 	}
-	b, err := swarmbackup.Read(file, o.Key)
+	b, err := managerrole.ReadBackup(file, o.Key)
 	if errors.Is(err, seal.ErrDamaged) {
 		err = errors.New("the backup is damaged or incomplete: take another copy of it")
 	}
@@ -55,7 +55,7 @@ func (m *Membership) Restore(ctx context.Context, file io.Reader, o backup.Resto
 	}
 	r, err := m.prepareRestore(ctx, b, o)
 	if err == nil && !o.Rehearse { // A rehearsal is made while the real swarm runs, and leaves it alone.
-		err = swarmbackup.CheckGone(ctx, r.Identity, summary.Managers)
+		err = managerrole.CheckGone(ctx, r.Identity, summary.Managers)
 	}
 	if err != nil {
 		return summary, err
@@ -77,7 +77,7 @@ func (m *Membership) Restore(ctx context.Context, file io.Reader, o backup.Resto
 
 // restore writes a restored swarm to the disk. After its last write the node is a member,
 // also if the process ends. The rest is a forced recovery: see package managerrole.
-func (m *Membership) restore(ctx context.Context, r *swarmbackup.Restored) error {
+func (m *Membership) restore(ctx context.Context, r *managerrole.Restored) error {
 	if err := m.makeRoom(); err != nil {
 		return err
 	}
@@ -92,13 +92,13 @@ func (m *Membership) restore(ctx context.Context, r *swarmbackup.Restored) error
 }
 
 // prepareRestore makes this node's identity and the swarm's first state, in memory.
-func (m *Membership) prepareRestore(ctx context.Context, b *swarmbackup.Backup, o backup.RestoreOptions) (*swarmbackup.Restored, error) {
+func (m *Membership) prepareRestore(ctx context.Context, b *managerrole.Backup, o backup.RestoreOptions) (*managerrole.Restored, error) {
 	as := address.Requested{Listen: o.ListenAddr, Advertise: o.AdvertiseAddr, DataPath: o.DataPathAddr}
 	if o.Rehearse {
 		if as != (address.Requested{}) {
 			return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "a rehearsal takes no addresses: it listens only on this machine")
 		}
-		as = address.Requested{Listen: swarmbackup.RehearsalAddress, Advertise: swarmbackup.RehearsalAddress, DataPath: swarmbackup.RehearsalAddress}
+		as = address.Requested{Listen: managerrole.RehearsalAddress, Advertise: managerrole.RehearsalAddress, DataPath: managerrole.RehearsalAddress}
 	}
 	at, err := m.chooser().Choose(as)
 	if err != nil {
@@ -115,5 +115,5 @@ func (m *Membership) prepareRestore(ctx context.Context, b *swarmbackup.Backup, 
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	return b.Prepare(ctx, swarmbackup.Machine{As: as, At: at, Description: m.parts.Describe(swarm.TLSInfo{})}, o, checkIssued, m.cfg.Logger)
+	return b.Prepare(ctx, managerrole.RestoringMachine{As: as, At: at, Description: m.parts.Describe(swarm.TLSInfo{})}, o, checkIssued, m.cfg.Logger)
 }

@@ -8,7 +8,7 @@ import (
 
 	"skep/admin/config"
 	"skep/appliance/membership/address"
-	"skep/appliance/membership/founding"
+	"skep/appliance/membership/managerrole"
 	"skep/pki/identity"
 )
 
@@ -22,7 +22,7 @@ func (m *Membership) found(req swarm.InitRequest) error {
 	if err != nil {
 		return err
 	}
-	id, err := founding.NewSwarm(req, m.parts.Describe(swarm.TLSInfo{}), addr, time.Now())
+	id, err := managerrole.NewSwarm(req, m.parts.Describe(swarm.TLSInfo{}), addr, time.Now())
 	if err != nil {
 		return err
 	}

@@ -16,11 +16,10 @@ import (
 	"skep/appliance/agent"
 	"skep/appliance/manager/judge"
 	"skep/appliance/membership/address"
-	"skep/appliance/membership/raftdir"
-	"skep/appliance/membership/swarmbackup"
-	"skep/appliance/volumerpc"
+	"skep/appliance/membership/managerrole"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
+	"skep/appliance/wire/volumerpc"
 	"skep/net/presence"
 	"skep/pki/identity"
 	"skep/store"
@@ -124,7 +123,7 @@ type Membership struct {
 	running  chan struct{}
 	calls    chan *call
 	session  atomic.Pointer[clusterSession]
-	replicas *raftdir.Dir
+	replicas *managerrole.RaftDir
 	// dialer connects to the managers of the node's swarm. Large transfers use bulk, which
 	// has connections of its own: a few streams that are not read fill a connection's
 	// window, and the session's heartbeats would wait.
@@ -143,7 +142,7 @@ type Membership struct {
 type call struct {
 	init    *swarm.InitRequest
 	join    *joining
-	restore *swarmbackup.Restored
+	restore *managerrole.Restored
 	// reply takes the one answer; it is buffered.
 	reply chan error
 }
@@ -158,7 +157,7 @@ func (c *call) answer(err error) {
 // New makes a membership that does not run yet.
 func New(c Config) *Membership {
 	m := &Membership{cfg: c, running: make(chan struct{}), calls: make(chan *call), settled: make(chan struct{}), made: time.Now()}
-	m.replicas = &raftdir.Dir{Root: c.Dir, Keys: c.Keys, Logger: c.Logger}
+	m.replicas = &managerrole.RaftDir{Root: c.Dir, Keys: c.Keys, Logger: c.Logger}
 	m.dialer, m.bulk = m.newDialer(), m.newDialer()
 	return m
 }

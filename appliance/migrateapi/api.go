@@ -22,7 +22,7 @@ import (
 	"github.com/moby/moby/api/types/registry"
 
 	"skep/admin"
-	"skep/admin/machine"
+	"skep/admin/api"
 	"skep/exec/volumes"
 )
 
@@ -40,7 +40,7 @@ type API struct {
 	Containers func(context.Context) ([]container.Summary, error)
 	// Inspect describes one of them.
 	Inspect func(ctx context.Context, id string) (container.InspectResponse, error)
-	// Firewall returns the text for [machine.Survey.Firewall].
+	// Firewall returns the text for [api.MigrateSurvey.Firewall].
 	Firewall func(context.Context) (string, error)
 	Pull     func(ctx context.Context, ref, platform string, auth *registry.AuthConfig, progress func(jsonstream.Message)) error
 
@@ -53,14 +53,14 @@ type API struct {
 }
 
 // Routes returns the routes.
-func (a *API) Routes() []machine.Route {
-	return []machine.Route{
-		{Pattern: "GET " + machine.MigrateSurveyPath, Role: admin.Admin, Callers: machine.Trusted, Handle: a.serveSurvey},
-		{Pattern: "GET " + machine.MigrateImagePath, Role: admin.Admin, Callers: machine.Trusted, Audited: true, Handle: a.serveImage},
-		{Pattern: "POST " + machine.MigrateStepPath, Role: admin.Admin, Callers: machine.Trusted, Audited: true, Handle: a.serveStep},
-		{Pattern: "POST " + machine.MigrateCopyPath, Role: admin.Admin, Callers: machine.Trusted, Audited: true, Handle: a.serveCopy},
-		{Pattern: "POST " + machine.MigrateFeedPath, Role: admin.Admin, Callers: machine.Trusted, Audited: true, Stream: true, Handle: a.serveFeed},
-		{Pattern: "POST " + machine.MigrateProbePath, Role: admin.Admin, Callers: machine.Trusted, Audited: true, Handle: a.serveProbe},
+func (a *API) Routes() []api.Route {
+	return []api.Route{
+		{Pattern: "GET " + api.MigrateSurveyPath, Role: admin.Admin, Callers: api.TrustedCallers, Handle: a.serveSurvey},
+		{Pattern: "GET " + api.MigrateImagePath, Role: admin.Admin, Callers: api.TrustedCallers, Audited: true, Handle: a.serveImage},
+		{Pattern: "POST " + api.MigrateStepPath, Role: admin.Admin, Callers: api.TrustedCallers, Audited: true, Handle: a.serveStep},
+		{Pattern: "POST " + api.MigrateCopyPath, Role: admin.Admin, Callers: api.TrustedCallers, Audited: true, Handle: a.serveCopy},
+		{Pattern: "POST " + api.MigrateFeedPath, Role: admin.Admin, Callers: api.TrustedCallers, Audited: true, Stream: true, Handle: a.serveFeed},
+		{Pattern: "POST " + api.MigrateProbePath, Role: admin.Admin, Callers: api.TrustedCallers, Audited: true, Handle: a.serveProbe},
 	}
 }
 
@@ -75,7 +75,7 @@ func (a *API) serveSurvey(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	s := machine.Survey{Skep: machine.ActiveContainers(own)}
+	s := api.MigrateSurvey{Skep: api.ActiveContainers(own)}
 	if r.URL.Query().Has("firewall") {
 		// If the firewall cannot be tried, the checks after the move still find what it blocks.
 		s.Firewall, _ = a.Firewall(r.Context())
@@ -116,7 +116,7 @@ func (a *API) serveImage(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (a *API) serveStep(w http.ResponseWriter, r *http.Request) error {
-	step, err := machine.Decode[machine.MigrateStep](r)
+	step, err := api.Decode[api.MigrateStep](r)
 	if err != nil {
 		return err
 	}
@@ -128,23 +128,23 @@ func (a *API) serveStep(w http.ResponseWriter, r *http.Request) error {
 }
 
 // do does a step. peer leads to the helper, in a copy from or to another machine.
-func (a *API) do(ctx context.Context, step machine.MigrateStep, peer io.ReadWriter) (result machine.MigrateResult, err error) {
-	if step.Action == machine.MigratePull {
+func (a *API) do(ctx context.Context, step api.MigrateStep, peer io.ReadWriter) (result api.MigrateResult, err error) {
+	if step.Action == api.MigratePull {
 		return result, a.pull(ctx, step)
 	}
-	if step.Action == machine.MigrateReport {
+	if step.Action == api.MigrateReport {
 		return result, a.report(step.Unfinished)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if step.Action == machine.MigrateTidy {
+	if step.Action == api.MigrateTidy {
 		return result, removeTree(a.Dir)
 	}
-	if !volumes.ValidName(step.Volume) || step.Round == "" || !volumes.ValidName(machine.KeptVolume(step.Volume, step.Round)) {
+	if !volumes.ValidName(step.Volume) || step.Round == "" || !volumes.ValidName(api.KeptVolume(step.Volume, step.Round)) {
 		return result, fmt.Errorf("volume %.300q in round %.30q: want the name of a volume, and letters or digits", step.Volume, step.Round)
 	}
-	if copies := step.Action == machine.MigrateCopyIn || step.Action == machine.MigrateCopyOut; (copies && step.Remote) != (peer != nil) {
-		return result, errors.New("a copy from or to another machine, and nothing else, goes to " + machine.MigrateCopyPath)
+	if copies := step.Action == api.MigrateCopyIn || step.Action == api.MigrateCopyOut; (copies && step.Remote) != (peer != nil) {
+		return result, errors.New("a copy from or to another machine, and nothing else, goes to " + api.MigrateCopyPath)
 	}
 	if step.Remote {
 		return (&job{API: a, MigrateStep: step, peer: peer}).run(ctx)
@@ -160,7 +160,7 @@ func (a *API) do(ctx context.Context, step machine.MigrateStep, peer io.ReadWrit
 	return (&job{API: a, MigrateStep: step, docker: d}).run(ctx)
 }
 
-func (a *API) pull(ctx context.Context, step machine.MigrateStep) (err error) {
+func (a *API) pull(ctx context.Context, step api.MigrateStep) (err error) {
 	var auth *registry.AuthConfig
 	if step.Login != "" {
 		if auth, err = authconfig.Decode(step.Login); err != nil {
@@ -173,28 +173,28 @@ func (a *API) pull(ctx context.Context, step machine.MigrateStep) (err error) {
 // job is a step for one volume.
 type job struct {
 	*API
-	machine.MigrateStep
+	api.MigrateStep
 	// docker is nil in a remote step, and peer in any but a remote copy.
 	docker *dockerd
 	peer   io.ReadWriter
 }
 
-func (j *job) run(ctx context.Context) (result machine.MigrateResult, err error) {
+func (j *job) run(ctx context.Context) (result api.MigrateResult, err error) {
 	switch j.Action {
-	case machine.MigrateCopyIn:
+	case api.MigrateCopyIn:
 		return j.copyIn(ctx)
-	case machine.MigratePlace:
+	case api.MigratePlace:
 		return result, j.place(ctx)
-	case machine.MigrateCopyOut:
+	case api.MigrateCopyOut:
 		return j.copyOut(ctx)
-	case machine.MigrateSwap:
+	case api.MigrateSwap:
 		return result, j.swap(ctx)
-	case machine.MigrateDrop:
+	case api.MigrateDrop:
 		return result, j.drop(ctx)
-	case machine.MigrateWritten:
+	case api.MigrateWritten:
 		result.Written, err = j.written(ctx)
 		return result, err
-	case machine.MigrateDiscard:
+	case api.MigrateDiscard:
 		return result, removeTree(filepath.Dir(j.staged(j.Volume)))
 	default:
 		return result, fmt.Errorf("unknown action %.30q: update this node", j.Action)

@@ -10,7 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/client"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
 )
@@ -47,9 +47,9 @@ func connect(ctx context.Context, host string) (*dockerd, error) {
 
 func (d *dockerd) close() { _ = d.Close() }
 
-func (d *dockerd) containers(ctx context.Context) ([]machine.SurveyedContainer, error) {
+func (d *dockerd) containers(ctx context.Context) ([]api.SurveyedContainer, error) {
 	list, err := d.ContainerList(ctx, client.ContainerListOptions{All: true})
-	return machine.ActiveContainers(list.Items), err
+	return api.ActiveContainers(list.Items), err
 }
 
 // errNotPlain is the error for a volume whose data is not in Docker's directory.
@@ -68,7 +68,7 @@ func (d *dockerd) dir(ctx context.Context, name string) (string, error) {
 func (j *job) checkAtRest(ctx context.Context) error {
 	own, err := j.Containers(ctx)
 	if err == nil {
-		err = machine.CheckUnused("Skep", machine.ActiveContainers(own), j.Volume)
+		err = api.CheckUnused("Skep", api.ActiveContainers(own), j.Volume)
 	}
 	if err != nil || j.Remote {
 		return err
@@ -77,16 +77,16 @@ func (j *job) checkAtRest(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return machine.CheckUnused("Docker", theirs, j.Volume, j.kept())
+	return api.CheckUnused("Docker", theirs, j.Volume, j.kept())
 }
 
 // surveyOwn adds the node's volumes, copies and room.
-func (a *API) surveyOwn(ctx context.Context, s *machine.Survey, names []string) (err error) {
-	s.Volumes = map[string]machine.SurveyedVolume{}
+func (a *API) surveyOwn(ctx context.Context, s *api.MigrateSurvey, names []string) (err error) {
+	s.Volumes = map[string]api.SurveyedVolume{}
 	for _, name := range names {
 		if volumes.ValidName(name) {
 			copied, _ := treesync.Measure(ctx, a.staged(name)) // there may be no copy
-			s.Volumes[name] = machine.SurveyedVolume{InSkep: a.has(ctx, name), Copied: copied.Size}
+			s.Volumes[name] = api.SurveyedVolume{InSkep: a.has(ctx, name), Copied: copied.Size}
 		}
 	}
 	s.Copies = a.copies()
@@ -95,7 +95,7 @@ func (a *API) surveyOwn(ctx context.Context, s *machine.Survey, names []string) 
 }
 
 // surveyDocker adds Docker's containers, and what it has of the survey's volumes.
-func (a *API) surveyDocker(ctx context.Context, s *machine.Survey) error {
+func (a *API) surveyDocker(ctx context.Context, s *api.MigrateSurvey) error {
 	d, err := connect(ctx, a.Docker)
 	if err != nil {
 		return err
@@ -113,7 +113,7 @@ func (a *API) surveyDocker(ctx context.Context, s *machine.Survey) error {
 	return nil
 }
 
-func (d *dockerd) surveyVolume(ctx context.Context, name string, v machine.SurveyedVolume) (machine.SurveyedVolume, error) {
+func (d *dockerd) surveyVolume(ctx context.Context, name string, v api.SurveyedVolume) (api.SurveyedVolume, error) {
 	dir, err := d.dir(ctx, name)
 	v.InDocker, v.Plain = !errdefs.IsNotFound(err), err == nil
 	if !v.InDocker || errors.Is(err, errNotPlain) {

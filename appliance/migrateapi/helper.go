@@ -7,43 +7,43 @@ import (
 	"io"
 	"os"
 
-	"skep/admin/machine"
-	"skep/admin/raftdir"
+	"skep/admin/api"
+	"skep/admin/dockerraft"
 )
 
 // Main runs the process if it is the helper of skep migrate, in a container of Docker.
 func Main(ctx context.Context) (code int, taken bool) {
-	if len(os.Args) != 2 || os.Args[0] != machine.MigrateHelper {
+	if len(os.Args) != 2 || os.Args[0] != api.MigrateHelper {
 		return 0, false
 	}
-	var errand machine.MigrateErrand
+	var errand api.MigrateErrand
 	err := json.Unmarshal([]byte(os.Args[1]), &errand)
 	if err == nil {
 		err = help(ctx, errand, duplex{os.Stdin, os.Stdout})
 	}
-	if json.NewEncoder(os.Stderr).Encode(withError(machine.MigrateResult{}, err)) != nil || err != nil {
+	if json.NewEncoder(os.Stderr).Encode(withError(api.MigrateResult{}, err)) != nil || err != nil {
 		return 1, true
 	}
 	return 0, true
 }
 
 // help does Docker's half of a step. The client sees to it that no container has the volumes.
-func help(ctx context.Context, errand machine.MigrateErrand, peer io.ReadWriter) (err error) {
+func help(ctx context.Context, errand api.MigrateErrand, peer io.ReadWriter) (err error) {
 	e := exchange{own: errand.Dir, kept: errand.Kept}
 	switch errand.Action {
-	case machine.MigrateValues:
+	case api.MigrateValues:
 		return writeValues(errand.Dir, peer)
-	case machine.MigrateCopyIn:
+	case api.MigrateCopyIn:
 		_, err = send(ctx, peer, e.own, errand.MigrateStep)
 		return err
-	case machine.MigrateCopyOut:
+	case api.MigrateCopyOut:
 		if err = e.checkOpen(); err == nil {
 			_, err = receive(ctx, peer, e.kept, errand.MigrateStep)
 		}
 		return err
-	case machine.MigrateSwap:
+	case api.MigrateSwap:
 		return e.swapOnce(errand.Round, func() error { return nil })
-	case machine.MigrateDrop:
+	case api.MigrateDrop:
 		return e.checkSwapped()
 	default:
 		return fmt.Errorf("unknown action %.30q", errand.Action)
@@ -55,7 +55,7 @@ func writeValues(dir string, peer io.ReadWriter) error {
 	if err := json.NewDecoder(peer).Decode(&unlockKey); err != nil {
 		return err
 	}
-	values, err := raftdir.Read(os.DirFS(dir), unlockKey)
+	values, err := dockerraft.Read(os.DirFS(dir), unlockKey)
 	if err != nil {
 		return err
 	}

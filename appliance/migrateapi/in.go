@@ -14,7 +14,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 	"golang.org/x/sys/unix"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
 	"skep/store/durable"
@@ -26,7 +26,7 @@ func (a *API) staged(name string) string { return filepath.Join(a.Dir, name, "da
 // originOf returns the file with the ID of the machine that a copy is from.
 func (a *API) originOf(name string) string { return filepath.Join(a.Dir, name, "origin") }
 
-func (j *job) copyIn(ctx context.Context) (result machine.MigrateResult, err error) {
+func (j *job) copyIn(ctx context.Context) (result api.MigrateResult, err error) {
 	if j.has(ctx, j.Volume) {
 		return result, errors.New("this node has a volume of that name already: remove it if you don't need its data")
 	}
@@ -98,13 +98,13 @@ func (j *job) written(ctx context.Context) (written bool, err error) {
 }
 
 // copies lists the copies, and the records of those that were placed.
-func (a *API) copies() (list []machine.SurveyedCopy) {
+func (a *API) copies() (list []api.SurveyedCopy) {
 	entries, _ := os.ReadDir(a.Dir) // there may be none
 	for _, e := range entries {
 		if volumes.ValidName(e.Name()) {
 			origin, _ := os.ReadFile(a.originOf(e.Name()))
 			_, err := os.Lstat(a.staged(e.Name()))
-			list = append(list, machine.SurveyedCopy{Name: e.Name(), Origin: string(origin), Placed: errors.Is(err, fs.ErrNotExist)})
+			list = append(list, api.SurveyedCopy{Name: e.Name(), Origin: string(origin), Placed: errors.Is(err, fs.ErrNotExist)})
 		}
 	}
 	return list
@@ -143,7 +143,7 @@ func checkOneFileSystem(a, b string) error {
 }
 
 // copy makes one round. The last one is verified and synced, and fails if a file changes meanwhile.
-func (j *job) copy(ctx context.Context, round func() (treesync.Result, error)) (result machine.MigrateResult, err error) {
+func (j *job) copy(ctx context.Context, round func() (treesync.Result, error)) (result api.MigrateResult, err error) {
 	if j.Last {
 		if err = j.checkAtRest(ctx); err != nil {
 			return result, err
@@ -153,14 +153,14 @@ func (j *job) copy(ctx context.Context, round func() (treesync.Result, error)) (
 	if err == nil && j.Last {
 		err = j.checkAtRest(ctx)
 	}
-	return machine.MigrateResult{Size: done.Size, Sent: done.Sent}, err
+	return api.MigrateResult{Size: done.Size, Sent: done.Sent}, err
 }
 
-func send(ctx context.Context, peer io.ReadWriter, from string, step machine.MigrateStep) (treesync.Result, error) {
+func send(ctx context.Context, peer io.ReadWriter, from string, step api.MigrateStep) (treesync.Result, error) {
 	return treesync.Send(ctx, peer, from, treesync.SendOptions{Source: step.DockerNode + from, Live: !step.Last, Note: []byte(step.Round)})
 }
 
-func receive(ctx context.Context, peer io.ReadWriter, to string, step machine.MigrateStep) (treesync.Result, error) {
+func receive(ctx context.Context, peer io.ReadWriter, to string, step api.MigrateStep) (treesync.Result, error) {
 	return treesync.Receive(ctx, peer, to, treesync.ReceiveOptions{Accept: func([]byte) error {
 		if note, _ := treesync.Note(to); len(note) > 0 && !step.Last { // of a move that was given up
 			return treesync.Release(to)
@@ -169,7 +169,7 @@ func receive(ctx context.Context, peer io.ReadWriter, to string, step machine.Mi
 	}})
 }
 
-func transfer(ctx context.Context, from, to string, step machine.MigrateStep) (treesync.Result, error) {
+func transfer(ctx context.Context, from, to string, step api.MigrateStep) (treesync.Result, error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return treesync.Result{}, err

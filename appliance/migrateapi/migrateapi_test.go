@@ -22,7 +22,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 	"golang.org/x/sys/unix"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 	"skep/exec/volumes"
 )
 
@@ -65,7 +65,7 @@ func (f *fixture) serveDocker(w http.ResponseWriter, r *http.Request) {
 		state, _ := f.state.Load().(container.ContainerState)
 		reply = []container.Summary{{Names: []string{"/db"}, State: state, Mounts: []container.MountPoint{{Type: mount.TypeVolume, Name: "pg"}}}}
 	case "create":
-		req, _ := machine.Decode[volume.CreateRequest](r)
+		req, _ := api.Decode[volume.CreateRequest](r)
 		_ = os.MkdirAll(f.inDocker(req.Name), 0o755)
 	default:
 		reply = volume.Volume{Name: name, Driver: "local", Mountpoint: f.inDocker(name)}
@@ -89,9 +89,9 @@ func (f *fixture) want(dir, text string) {
 }
 
 // step does a step for the volume pg. It must fail with a text, or succeed if that is empty.
-func (f *fixture) step(action machine.MigrateAction, round, refusal string) {
+func (f *fixture) step(action api.MigrateAction, round, refusal string) {
 	f.t.Helper()
-	_, err := f.do(f.t.Context(), machine.MigrateStep{Action: action, DockerNode: "n1", Volume: "pg", Round: round, Last: round != "live"}, nil)
+	_, err := f.do(f.t.Context(), api.MigrateStep{Action: action, DockerNode: "n1", Volume: "pg", Round: round, Last: round != "live"}, nil)
 	if (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
 		f.t.Fatalf("%s in round %s: got %v, want %q", action, round, err, refusal)
 	}
@@ -100,46 +100,46 @@ func (f *fixture) step(action machine.MigrateAction, round, refusal string) {
 func TestPlace_TakesOnlyTheLastCopyAndReplacesNothing(t *testing.T) {
 	f := newFixture(t)
 	f.state.Store(container.StateRunning)
-	f.step(machine.MigrateCopyIn, "live", "")
-	f.step(machine.MigrateCopyIn, "r1", "container db has volume pg")
+	f.step(api.MigrateCopyIn, "live", "")
+	f.step(api.MigrateCopyIn, "r1", "container db has volume pg")
 	f.state.Store(container.StateRemoving)
-	f.step(machine.MigratePlace, "r1", "there is no copy")
-	f.step(machine.MigrateCopyIn, "r1", "")
-	f.step(machine.MigratePlace, "r2", "there is no copy")
+	f.step(api.MigratePlace, "r1", "there is no copy")
+	f.step(api.MigrateCopyIn, "r1", "")
+	f.step(api.MigratePlace, "r2", "there is no copy")
 
 	f.write(f.Volumes.Path("pg"), "foreign")
-	f.step(machine.MigratePlace, "r1", "not empty")
-	f.step(machine.MigrateCopyIn, "r1", "has a volume of that name")
+	f.step(api.MigratePlace, "r1", "not empty")
+	f.step(api.MigrateCopyIn, "r1", "has a volume of that name")
 	f.want(f.Volumes.Path("pg"), "foreign")
 }
 
 func TestSwap_KeepsDockersDataAndCanBeRepeated(t *testing.T) {
 	f := newFixture(t)
-	f.step(machine.MigrateCopyIn, "r1", "")
-	f.step(machine.MigratePlace, "r1", "")
+	f.step(api.MigrateCopyIn, "r1", "")
+	f.step(api.MigratePlace, "r1", "")
 	f.write(f.Volumes.Path("pg"), "new")
-	f.step(machine.MigratePlace, "r1", "")
+	f.step(api.MigratePlace, "r1", "")
 
-	f.step(machine.MigrateCopyOut, "r1", "")
-	f.step(machine.MigrateDrop, "r1", "has not been returned")
+	f.step(api.MigrateCopyOut, "r1", "")
+	f.step(api.MigrateDrop, "r1", "has not been returned")
 	f.want(f.inDocker("pg"), "old")
 	for range 2 {
-		f.step(machine.MigrateSwap, "r1", "")
-		f.step(machine.MigrateCopyOut, "r1", "keeps Docker's former data")
+		f.step(api.MigrateSwap, "r1", "")
+		f.step(api.MigrateCopyOut, "r1", "keeps Docker's former data")
 		f.want(f.inDocker("pg"), "new")
 		f.want(f.inDocker("pg.before-r1"), "old")
 	}
-	f.step(machine.MigrateDrop, "r1", "")
+	f.step(api.MigrateDrop, "r1", "")
 }
 
 func TestSteps_TakeNoPathAndNoOtherMachine(t *testing.T) {
 	f := newFixture(t)
-	for want, step := range map[string]machine.MigrateStep{
+	for want, step := range map[string]api.MigrateStep{
 		`volume "../pg"`:          {Volume: "../pg", Round: "r1", DockerNode: "n1"},
 		`round "/.."`:             {Volume: "pg", Round: "/..", DockerNode: "n1"},
 		"this machine is node n1": {Volume: "pg", Round: "r1", DockerNode: "n2"},
 	} {
-		step.Action = machine.MigrateCopyIn
+		step.Action = api.MigrateCopyIn
 		if _, err := f.do(t.Context(), step, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error with %s", err, want)
 		}
@@ -156,14 +156,14 @@ func TestWritten_SeesEveryChangeSinceTheCopyWasPlaced(t *testing.T) {
 	} {
 		f := newFixture(t)
 		written := func() bool {
-			result, err := f.do(t.Context(), machine.MigrateStep{Action: machine.MigrateWritten, DockerNode: "n1", Volume: "pg", Round: "r1"}, nil)
+			result, err := f.do(t.Context(), api.MigrateStep{Action: api.MigrateWritten, DockerNode: "n1", Volume: "pg", Round: "r1"}, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
 			return result.Written
 		}
-		f.step(machine.MigrateCopyIn, "r1", "")
-		f.step(machine.MigratePlace, "r1", "")
+		f.step(api.MigrateCopyIn, "r1", "")
+		f.step(api.MigratePlace, "r1", "")
 		if written() {
 			t.Fatal("a volume that nobody has touched counts as written")
 		}
@@ -189,12 +189,12 @@ func awaitTick(t *testing.T, file string) {
 func TestDiscard_RemovesOneCopyAndNoVolume(t *testing.T) {
 	f := newFixture(t)
 	f.write(f.staged("other"), "only here")
-	f.step(machine.MigrateCopyIn, "r1", "")
-	f.step(machine.MigratePlace, "r1", "")
+	f.step(api.MigrateCopyIn, "r1", "")
+	f.step(api.MigratePlace, "r1", "")
 	if got := fmt.Sprint(f.copies()); got != "[{other  false} {pg n1 true}]" {
 		t.Errorf("got the copies %s", got)
 	}
-	f.step(machine.MigrateDiscard, "r1", "")
+	f.step(api.MigrateDiscard, "r1", "")
 	f.want(f.Volumes.Path("pg"), "old")
 	if got := fmt.Sprint(f.copies()); got != "[{other  false}]" {
 		t.Errorf("left are %s", got)
@@ -203,8 +203,8 @@ func TestDiscard_RemovesOneCopyAndNoVolume(t *testing.T) {
 
 func TestProblems_LastUntilTheCommandReportsNone(t *testing.T) {
 	f := newFixture(t)
-	for _, moves := range [][]machine.UnfinishedMove{{{Group: "shop", Next: "skep migrate move shop", Host: "mgr1"}}, nil} {
-		if _, err := f.do(t.Context(), machine.MigrateStep{Action: machine.MigrateReport, Unfinished: moves}, nil); err != nil {
+	for _, moves := range [][]api.UnfinishedMove{{{Group: "shop", Next: "skep migrate move shop", Host: "mgr1"}}, nil} {
+		if _, err := f.do(t.Context(), api.MigrateStep{Action: api.MigrateReport, Unfinished: moves}, nil); err != nil {
 			t.Fatal(err)
 		}
 		got := Problems(f.Dir)

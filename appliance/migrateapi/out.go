@@ -11,12 +11,12 @@ import (
 	"github.com/moby/moby/client"
 	"golang.org/x/sys/unix"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 	"skep/exec/treesync"
 	"skep/store/durable"
 )
 
-func (j *job) kept() string { return machine.KeptVolume(j.Volume, j.Round) }
+func (j *job) kept() string { return api.KeptVolume(j.Volume, j.Round) }
 
 // exchange is Docker's volume and the one that first takes the node's data, and then keeps Docker's.
 type exchange struct{ own, kept string }
@@ -53,7 +53,7 @@ func inode(path string) (string, error) {
 	return fmt.Sprint(s.Ino), nil
 }
 
-func (j *job) copyOut(ctx context.Context) (result machine.MigrateResult, err error) {
+func (j *job) copyOut(ctx context.Context) (result api.MigrateResult, err error) {
 	if !j.has(ctx, j.Volume) || !j.Volumes.IsDirectory(j.Volume) {
 		return result, errors.New("this node does not have its data")
 	}

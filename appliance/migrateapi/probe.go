@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 	"skep/net/link"
 )
 
@@ -31,7 +31,7 @@ const (
 )
 
 func (a *API) serveProbe(w http.ResponseWriter, r *http.Request) error {
-	request, err := machine.Decode[machine.MigrateProbe](r)
+	request, err := api.Decode[api.MigrateProbe](r)
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (a *API) serveProbe(w http.ResponseWriter, r *http.Request) error {
 }
 
 // processes returns the first process of one container for each service that a probe names.
-func (a *API) processes(ctx context.Context, request machine.MigrateProbe) (map[string]int, error) {
+func (a *API) processes(ctx context.Context, request api.MigrateProbe) (map[string]int, error) {
 	services := slices.Clone(request.Peers)
 	for _, d := range request.Dials {
 		if d.Service != "" {
@@ -89,15 +89,15 @@ func processesOf(ctx context.Context, services []string, list []container.Summar
 }
 
 // probe makes the dials. pids has a process of each service.
-func probe(ctx context.Context, request machine.MigrateProbe, pids map[string]int) machine.MigrateProbed {
-	result := machine.MigrateProbed{Outcomes: make([]machine.DialOutcome, len(request.Dials)), Peers: map[string][]netip.AddrPort{}}
+func probe(ctx context.Context, request api.MigrateProbe, pids map[string]int) api.MigrateProbed {
+	result := api.MigrateProbed{Outcomes: make([]api.DialOutcome, len(request.Dials)), Peers: map[string][]netip.AddrPort{}}
 	for _, service := range request.Peers {
 		if pid := pids[service]; pid != 0 {
 			result.Peers[service] = peersOf(pid)
 		}
 	}
 	p := prober{pids: pids}
-	if slices.ContainsFunc(request.Dials, func(d machine.MigrateDial) bool { return d.StandIn }) {
+	if slices.ContainsFunc(request.Dials, func(d api.MigrateDial) bool { return d.StandIn }) {
 		if p.standIn, p.noStandIn = newStandIn(ctx); p.noStandIn == nil {
 			defer p.standIn.close()
 		}
@@ -121,7 +121,7 @@ type prober struct {
 	noStandIn error
 }
 
-func (p prober) dial(ctx context.Context, d machine.MigrateDial) error {
+func (p prober) dial(ctx context.Context, d api.MigrateDial) error {
 	to, namespace := d.To.String(), fmt.Sprintf("/proc/%d/ns/net", p.pids[d.Service])
 	switch {
 	case d.StandIn && p.noStandIn != nil:
@@ -151,18 +151,18 @@ func knock(ctx context.Context, to string) error {
 	return nil
 }
 
-func outcomeOf(err error) machine.DialOutcome {
+func outcomeOf(err error) api.DialOutcome {
 	var errno unix.Errno
 	var failed *net.OpError
 	switch dialed := errors.As(err, &failed); {
 	case err == nil:
-		return machine.DialOutcome{}
+		return api.DialOutcome{}
 	case dialed && failed.Timeout():
-		return machine.DialOutcome{Error: "no answer"}
+		return api.DialOutcome{Error: "no answer"}
 	case dialed && errors.As(err, &errno):
-		return machine.DialOutcome{Error: errno.Error(), Refused: errno == unix.ECONNREFUSED}
+		return api.DialOutcome{Error: errno.Error(), Refused: errno == unix.ECONNREFUSED}
 	}
-	return machine.DialOutcome{Error: err.Error()}
+	return api.DialOutcome{Error: err.Error()}
 }
 
 // peersOf returns the far ends of the TCP connections that were opened from a process's namespace.

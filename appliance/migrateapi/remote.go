@@ -9,7 +9,7 @@ import (
 
 	"github.com/moby/moby/api/pkg/stdcopy"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 )
 
 // duplex is a connection that is made of its two directions.
@@ -38,7 +38,7 @@ func (f frames) Write(p []byte) (int, error) {
 // serveCopy makes a copy from or to another machine. Its input is the body of a second request,
 // because a manager does not pass on both directions of one at the same time.
 func (a *API) serveCopy(w http.ResponseWriter, r *http.Request) error {
-	step, err := machine.Decode[machine.MigrateStep](r)
+	step, err := api.Decode[api.MigrateStep](r)
 	if err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (a *API) serveCopy(w http.ResponseWriter, r *http.Request) error {
 	}
 	// The copier may write after it has returned, which the reply would not survive.
 	output, out := io.Pipe()
-	done := make(chan machine.MigrateResult)
+	done := make(chan api.MigrateResult)
 	go func() {
 		result, failed := a.do(r.Context(), step, duplex{in, out})
 		_ = out.Close()
@@ -76,7 +76,7 @@ func (a *API) serveFeed(_ http.ResponseWriter, r *http.Request) error {
 	return err
 }
 
-func withError(result machine.MigrateResult, err error) machine.MigrateResult {
+func withError(result api.MigrateResult, err error) api.MigrateResult {
 	if err != nil {
 		result.Error = err.Error()
 	}

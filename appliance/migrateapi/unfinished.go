@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 	"skep/admin/problems"
 	"skep/store/durable"
 )
@@ -18,7 +18,7 @@ import (
 // unfinishedFile has a name that no volume can have, because it lies among the copies.
 const unfinishedFile = ".unfinished"
 
-func (a *API) report(moves []machine.UnfinishedMove) error {
+func (a *API) report(moves []api.UnfinishedMove) error {
 	text, err := json.Marshal(moves)
 	if err == nil {
 		err = os.MkdirAll(a.Dir, 0o700)
@@ -32,7 +32,7 @@ func (a *API) report(moves []machine.UnfinishedMove) error {
 // Problems returns the unfinished moves that a node was told of. dir is [API.Dir].
 func Problems(dir string) (all []problems.Problem) {
 	file := filepath.Join(dir, unfinishedFile)
-	var moves []machine.UnfinishedMove
+	var moves []api.UnfinishedMove
 	if text, err := os.ReadFile(file); err != nil || json.Unmarshal(text, &moves) != nil {
 		return nil
 	}

@@ -4,21 +4,21 @@ import (
 	"reflect"
 	"slices"
 
+	"skep/admin/api"
 	"skep/admin/config"
-	"skep/admin/machine"
 )
 
 // key is a part of the node file, with the effect of changing it.
 type key struct {
 	name   string
-	effect machine.Effect
+	effect api.KeyEffect
 	value  any
 }
 
 // keysOf returns all parts of a configuration. entering is the effect of the keys by which a node
 // enters a swarm.
-func keysOf(c *config.Config, entering machine.Effect) []key {
-	const now, restart = machine.AtOnce, machine.Restart
+func keysOf(c *config.Config, entering api.KeyEffect) []key {
+	const now, restart = api.EffectAtOnce, api.EffectRestart
 	return []key{
 		{"hostname", restart, c.Hostname},
 		{"data_dir", restart, c.DataDir},
@@ -40,7 +40,7 @@ func keysOf(c *config.Config, entering machine.Effect) []key {
 		{"images.preload", restart, c.Images.Preload},
 		{"images.keep", now, c.Images.Keep},
 		{"images.trust", now, c.Images.Trust},
-		{"containers.subnet", machine.Reboot, c.Containers.Subnet}, // running containers have its addresses
+		{"containers.subnet", api.EffectReboot, c.Containers.Subnet}, // running containers have its addresses
 		{"containers.address_pools", restart, c.Containers.AddressPools},
 		{"containers.dns", restart, c.Containers.DNS},
 		{"containers.ulimits", restart, c.Containers.Ulimits},
@@ -55,8 +55,8 @@ func keysOf(c *config.Config, entering machine.Effect) []key {
 		{"authorities", restart, c.Authorities},
 		{"sysctls", now, c.Sysctls},
 		{"modules", now, c.Modules},
-		{"disks", machine.Reboot, c.Disks},
-		{"encryption", machine.Reset, c.Encryption},
+		{"disks", api.EffectReboot, c.Disks},
+		{"encryption", api.EffectReset, c.Encryption},
 		{"unlock", now, c.Unlock},
 		{"install", restart, c.Install},
 		{"metadata", now, c.Metadata},
@@ -65,20 +65,20 @@ func keysOf(c *config.Config, entering machine.Effect) []key {
 
 // Changes returns the keys in which two configurations differ. fresh is set for a node that has
 // never been in a swarm.
-func Changes(from, to *config.Config, fresh bool) (all []machine.KeyChange) {
-	entering := machine.Never
+func Changes(from, to *config.Config, fresh bool) (all []api.KeyChange) {
+	entering := api.EffectNever
 	if fresh {
-		entering = machine.Restart
+		entering = api.EffectRestart
 	}
 	before := keysOf(from, entering)
 	for i, k := range keysOf(to, entering) {
 		if !reflect.DeepEqual(k.value, before[i].value) {
-			all = append(all, machine.KeyChange{Key: k.name, Effect: k.effect})
+			all = append(all, api.KeyChange{Key: k.name, Effect: k.effect})
 		}
 	}
 	return all
 }
 
-func needsRestart(changes []machine.KeyChange) bool {
-	return slices.ContainsFunc(changes, func(c machine.KeyChange) bool { return c.Effect == machine.Restart })
+func needsRestart(changes []api.KeyChange) bool {
+	return slices.ContainsFunc(changes, func(c api.KeyChange) bool { return c.Effect == api.EffectRestart })
 }

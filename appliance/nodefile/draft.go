@@ -15,8 +15,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"skep/admin/api"
 	"skep/admin/config"
-	"skep/admin/machine"
 	"skep/store/errkind"
 	"skep/store/plaintext"
 )
@@ -39,7 +39,7 @@ func invalid(format string, args ...any) error {
 }
 
 // draft returns the result of a change. Its text parses.
-func (s *Store) draft(c machine.Change) (d draft, err error) {
+func (s *Store) draft(c api.NodeFileChange) (d draft, err error) {
 	if d.former, err = s.Read(); err != nil && !errors.Is(err, fs.ErrNotExist) && c.Patch != nil {
 		return d, err
 	}
@@ -135,8 +135,8 @@ func (d *draft) place(s *Store, named []string, sent map[string][]byte) error {
 			return invalid("--file %s: want a file that the node file names once, such as %s/%s; it names: %s",
 				name, config.FilesDir, name, cmp.Or(strings.Join(named, ", "), "none"))
 		}
-		if size += len(content); size > machine.MaxFiles {
-			return invalid("--file %s: the files have more than %d MiB", name, machine.MaxFiles>>20)
+		if size += len(content); size > api.MaxNodeFiles {
+			return invalid("--file %s: the files have more than %d MiB", name, api.MaxNodeFiles>>20)
 		}
 		wanted[paths[0]] = content
 	}
@@ -146,7 +146,7 @@ func (d *draft) place(s *Store, named []string, sent map[string][]byte) error {
 			return err
 		}
 		info, err := os.Stat(path)
-		if err == nil && (!info.Mode().IsRegular() || info.Size() > machine.MaxFiles) {
+		if err == nil && (!info.Mode().IsRegular() || info.Size() > api.MaxNodeFiles) {
 			return invalid("%s is a directory or a large file on the node, and is not replaced; want another name", path)
 		}
 		if present, err := os.ReadFile(path); err != nil || !bytes.Equal(present, content) {

@@ -6,24 +6,24 @@ import (
 	"testing"
 	"time"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 )
 
 func TestChange_RefusesWhatIsWrong(t *testing.T) {
 	with(t, first, func(r *rig) {
 		named := new(r.expand("os: {update_key: DIR/history}\n"))
-		for want, c := range map[string]machine.Change{
+		for want, c := range map[string]api.NodeFileChange{
 			"want one of":               {Text: new(atOnce), Patch: new(atOnce)},
 			"mine.yaml:2":               {Text: new("\nhostnme: a\n"), Name: "mine.yaml"},
 			"the patch:1:14: log.level": {Patch: new("log: {level: loud}")},
 			"no such earlier file":      {Rollback: new(7)},
 			"want from 1s":              {Text: new(atOnce), Trial: time.Hour},
 			"it names: none":            {Text: new(atOnce), Files: map[string][]byte{"key": nil}},
-			"more than 2 MiB":           {Text: named, Files: map[string][]byte{"history": make([]byte, machine.MaxFiles+1)}},
+			"more than 2 MiB":           {Text: named, Files: map[string][]byte{"history": make([]byte, api.MaxNodeFiles+1)}},
 			"is a directory":            {Text: named, Files: map[string][]byte{"history": nil}},
 			"this node does not have":   {Text: new("proxy: {url: 'http://me:HIDDEN-PASSWORD@proxy:3128'}")},
 		} {
-			get[machine.NodeFile](r, "")
+			get[api.NodeFile](r, "")
 			_, err := r.post(c)
 			r.fails(err, want)
 		}
@@ -36,7 +36,7 @@ func TestChange_RefusesWhatIsWrong(t *testing.T) {
 
 func TestChange_ADryRunAndTheSameFileHaveNoTrial(t *testing.T) {
 	with(t, first, func(r *rig) {
-		if plan, err := r.post(machine.Change{Text: new(atOnce), DryRun: true}); err != nil || plan.Trial != nil || !strings.Contains(plan.Diff, "+"+atOnce) {
+		if plan, err := r.post(api.NodeFileChange{Text: new(atOnce), DryRun: true}); err != nil || plan.Trial != nil || !strings.Contains(plan.Diff, "+"+atOnce) {
 			t.Errorf("a dry run: %+v, %v", plan, err)
 		}
 		if plan, err := r.post(r.text(first)); err != nil || plan.Trial != nil || plan.Diff != "" {
@@ -50,11 +50,11 @@ func TestChange_AppliesWhatWasChangedByHand(t *testing.T) {
 	for _, text := range []string{atOnce, first + "# only a comment\n"} {
 		with(t, first, func(r *rig) {
 			r.write("swarm.yaml", text)
-			if note := get[machine.NodeFile](r, "").Note; !strings.Contains(note, "by hand") {
+			if note := get[api.NodeFile](r, "").Note; !strings.Contains(note, "by hand") {
 				t.Errorf("the note is %q", note)
 			}
 			r.apply(r.text(text))
-			if note := get[machine.NodeFile](r, "").Note; note != "" {
+			if note := get[api.NodeFile](r, "").Note; note != "" {
 				t.Errorf("the note is %q", note)
 			}
 		})
@@ -63,16 +63,16 @@ func TestChange_AppliesWhatWasChangedByHand(t *testing.T) {
 
 func TestChange_ConflictsWithAnotherEdit(t *testing.T) {
 	with(t, first, func(r *rig) {
-		base := get[machine.NodeFile](r, "").Digest
-		r.apply(machine.Change{Text: new(atOnce), Base: base})
-		_, err := r.post(machine.Change{Text: new(restarting), Base: base})
+		base := get[api.NodeFile](r, "").Digest
+		r.apply(api.NodeFileChange{Text: new(atOnce), Base: base})
+		_, err := r.post(api.NodeFileChange{Text: new(restarting), Base: base})
 		r.fails(err, "changed meanwhile")
 	})
 }
 
 func TestChange_APatchKeepsComments(t *testing.T) {
 	with(t, "# above\nhostname: one # beside\nlog:\n  # inside\n  level: warn\n", func(r *rig) {
-		r.apply(machine.Change{Patch: new(atOnce)})
+		r.apply(api.NodeFileChange{Patch: new(atOnce)})
 		r.holds("swarm.yaml", "# above\nhostname: one # beside\nlog:\n  # inside\n  level: debug\n")
 	})
 }
@@ -80,15 +80,15 @@ func TestChange_APatchKeepsComments(t *testing.T) {
 func TestChange_SecretsAreHiddenAndComeBack(t *testing.T) {
 	const text = "proxy: {url: 'http://me:s3cret@proxy:3128'}\n# SWMTKN-1-s3cret\n# -----BEGIN PRIVATE KEY-----\n# s3cret\n# -----END PRIVATE KEY-----\n"
 	with(t, text, func(r *rig) {
-		hidden := get[machine.NodeFile](r, "").Text
+		hidden := get[api.NodeFile](r, "").Text
 		plan := r.apply(r.text(atOnce + hidden))
 		r.holds("swarm.yaml", atOnce+text)
-		for _, shown := range []string{hidden, plan.Diff, get[machine.NodeFile](r, "?revision=1").Text} {
+		for _, shown := range []string{hidden, plan.Diff, get[api.NodeFile](r, "?revision=1").Text} {
 			if strings.Contains(shown, "s3cret") || !strings.Contains(shown, "proxy") {
 				t.Errorf("shown: %s", shown)
 			}
 		}
-		if got := get[machine.NodeFile](r, "?revision=1&secrets=1").Text; got != text {
+		if got := get[api.NodeFile](r, "?revision=1&secrets=1").Text; got != text {
 			t.Errorf("with secrets: %s", got)
 		}
 	})
@@ -97,9 +97,9 @@ func TestChange_SecretsAreHiddenAndComeBack(t *testing.T) {
 func TestRollback_ReturnsToTheFileThatTheFirstRequestChanged(t *testing.T) {
 	with(t, first, func(r *rig) {
 		r.apply(r.text(atOnce))
-		r.apply(machine.Change{Rollback: new(0)})
+		r.apply(api.NodeFileChange{Rollback: new(0)})
 		r.tookBack("")
-		history := get[[]machine.Revision](r, "/history")
+		history := get[[]api.NodeFileRevision](r, "/history")
 		if len(history) != 3 || history[0].Current || !history[2].Current || history[2].Keys[0] != "log.level" {
 			t.Errorf("the history is %+v", history)
 		}
@@ -108,20 +108,20 @@ func TestRollback_ReturnsToTheFileThatTheFirstRequestChanged(t *testing.T) {
 
 func TestRollback_BringsFilesBack(t *testing.T) {
 	with(t, first, func(r *rig) {
-		get[machine.NodeFile](r, "")
+		get[api.NodeFile](r, "")
 		for _, content := range []string{"two", "three", "four", "five"} { // by their revisions
 			r.apply(withKey(r, content))
 		}
-		r.apply(machine.Change{Rollback: new(0)})
+		r.apply(api.NodeFileChange{Rollback: new(0)})
 		r.holds("key", "four")
-		r.apply(machine.Change{Rollback: new(2)})
+		r.apply(api.NodeFileChange{Rollback: new(2)})
 		r.holds("key", "two")
 	})
 }
 
 const keyed = "os: {update_key: DIR/key}\n"
 
-func withKey(r *rig, content string) machine.Change {
+func withKey(r *rig, content string) api.NodeFileChange {
 	c := r.text(keyed)
 	c.Files = map[string][]byte{"key": []byte(content)}
 	return c

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"skep/admin/api"
 	"skep/admin/config"
-	"skep/admin/machine"
 	"skep/store/pace"
 )
 
@@ -46,7 +46,7 @@ type File struct {
 	run   string
 	text  []byte // what the node runs with, but for a trial
 	trial *trial
-	last  machine.Outcome
+	last  api.TrialOutcome
 	// retried is that of [Start].
 	retried bool
 }

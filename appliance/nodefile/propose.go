@@ -12,34 +12,34 @@ import (
 	"github.com/aymanbagabas/go-udiff"
 	"github.com/containerd/errdefs"
 
+	"skep/admin/api"
 	"skep/admin/config"
-	"skep/admin/machine"
 	"skep/store/errkind"
 )
 
 // propose checks a change and stages its trial, which begins with [File.begin].
-func (f *File) propose(ctx context.Context, c machine.Change, by string) (machine.Plan, *trial, error) {
-	if c.Trial = cmp.Or(c.Trial, machine.MaxTrial); c.Trial < time.Second || c.Trial > machine.MaxTrial {
-		return machine.Plan{}, nil, invalid("a trial of %v; want from 1s to %v", c.Trial, machine.MaxTrial)
+func (f *File) propose(ctx context.Context, c api.NodeFileChange, by string) (api.NodeFilePlan, *trial, error) {
+	if c.Trial = cmp.Or(c.Trial, api.MaxTrial); c.Trial < time.Second || c.Trial > api.MaxTrial {
+		return api.NodeFilePlan{}, nil, invalid("a trial of %v; want from 1s to %v", c.Trial, api.MaxTrial)
 	}
 	if f.trial != nil {
-		return machine.Plan{}, nil, errkind.Errorf(errdefs.ErrConflict,
+		return api.NodeFilePlan{}, nil, errkind.Errorf(errdefs.ErrConflict,
 			"a change by %s is on trial for %v more: wait, or keep it with skep node-file confirm", f.trial.By, f.trial.left().Round(time.Second))
 	}
 	d, err := f.store.draft(c)
 	if err != nil {
-		return machine.Plan{}, nil, err
+		return api.NodeFilePlan{}, nil, err
 	}
 	t, err := stage(d, f.run)
 	if err != nil {
-		return machine.Plan{}, nil, err
+		return api.NodeFilePlan{}, nil, err
 	}
-	p := machine.Plan{
+	p := api.NodeFilePlan{
 		Diff:    udiff.Unified(f.store.Name, cmp.Or(c.Name, f.store.Name), string(config.Hide(d.former)), string(config.Hide(d.text))),
 		Changes: Changes(f.Config(), t.config(), f.node.Fresh()), Files: slices.Sorted(maps.Keys(d.files)),
 	}
 	if f.node.Flawed() != nil && !needsRestart(p.Changes) {
-		p.Changes = append(p.Changes, machine.KeyChange{Key: "what failed at the last start", Effect: machine.Restart})
+		p.Changes = append(p.Changes, api.KeyChange{Key: "what failed at the last start", Effect: api.EffectRestart})
 	}
 	if err = f.node.Check(ctx, f.Config(), t.config()); err != nil {
 		err = invalid("%s", t.explain(err))
@@ -55,7 +55,7 @@ func (f *File) propose(ctx context.Context, c machine.Change, by string) (machin
 	t.By, t.Restart, t.WasHealthy = by, needsRestart(p.Changes), !f.node.Fresh() && f.node.Healthy(ctx) == nil
 	t.HadAddress = f.node.OwnAddress(ctx) == nil
 	t.Length, t.Deadline = c.Trial, time.Now().Add(c.Trial)
-	p.Trial = &machine.Trial{ID: t.ID, Left: t.Length}
+	p.Trial = &api.NodeFileTrial{ID: t.ID, Left: t.Length}
 	return p, t, nil
 }
 
@@ -106,7 +106,7 @@ func (f *File) confirm(ctx context.Context, id string) error {
 	stored, err := f.store.commit(revision{By: t.By, Text: t.Text, Files: t.Files, Good: true})
 	if !stored {
 		t.Deadline = time.Time{}
-		f.last = machine.Outcome{ID: t.ID, Reason: "it could not be stored: " + err.Error()}
+		f.last = api.TrialOutcome{ID: t.ID, Reason: "it could not be stored: " + err.Error()}
 		f.notify()
 		return fmt.Errorf("store the node file: %w", err)
 	}
@@ -118,7 +118,7 @@ func (f *File) confirm(ctx context.Context, id string) error {
 		t.unstage()
 	}
 	f.problem.Store(new(""))
-	f.text, f.trial, f.last = t.Text, nil, machine.Outcome{ID: t.ID}
+	f.text, f.trial, f.last = t.Text, nil, api.TrialOutcome{ID: t.ID}
 	f.logger.InfoContext(ctx, "kept the changed node file", "by", t.By)
 	f.notify()
 	return nil

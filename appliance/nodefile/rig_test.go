@@ -15,8 +15,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"skep/admin/api"
 	"skep/admin/config"
-	"skep/admin/machine"
 	"skep/appliance/nodefile"
 )
 
@@ -182,13 +182,15 @@ func get[T any](r *rig, target string) T {
 	return reply
 }
 
-func (r *rig) text(text string) machine.Change { return machine.Change{Text: new(r.expand(text))} }
-
-func (r *rig) post(c machine.Change) (machine.Plan, error) {
-	return call[machine.Plan](r, "POST", "", c)
+func (r *rig) text(text string) api.NodeFileChange {
+	return api.NodeFileChange{Text: new(r.expand(text))}
 }
 
-func (r *rig) try(c machine.Change) machine.Plan {
+func (r *rig) post(c api.NodeFileChange) (api.NodeFilePlan, error) {
+	return call[api.NodeFilePlan](r, "POST", "", c)
+}
+
+func (r *rig) try(c api.NodeFileChange) api.NodeFilePlan {
 	r.t.Helper()
 	plan, err := r.post(c)
 	r.check(err)
@@ -203,7 +205,7 @@ func (r *rig) confirm(id string) error {
 	return err
 }
 
-func (r *rig) apply(c machine.Change) machine.Plan {
+func (r *rig) apply(c api.NodeFileChange) api.NodeFilePlan {
 	r.t.Helper()
 	plan := r.try(c)
 	r.check(r.confirm(plan.Trial.ID))
@@ -233,7 +235,7 @@ func (r *rig) tookBack(reason string) {
 	r.t.Helper()
 	r.runsWith(first)
 	r.holds("swarm.yaml", first)
-	if got := get[machine.Trials](r, "/trial"); got.Now != nil || !strings.Contains(got.Last.Reason, reason) {
+	if got := get[api.NodeFileTrials](r, "/trial"); got.Now != nil || !strings.Contains(got.Last.Reason, reason) {
 		r.t.Fatalf("the trials are %+v; want the reason %q", got, reason)
 	}
 }

@@ -10,16 +10,16 @@ import (
 	"strconv"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/config"
-	"skep/admin/machine"
 )
 
 // Routes returns the routes of the node file. All are for admins.
-func (f *File) Routes() []machine.Route {
-	route := func(pattern string, audited bool, handle func(http.ResponseWriter, *http.Request) error) machine.Route {
-		return machine.Route{Pattern: pattern, Role: admin.Admin, Audited: audited, Callers: machine.Trusted, Handle: handle}
+func (f *File) Routes() []api.Route {
+	route := func(pattern string, audited bool, handle func(http.ResponseWriter, *http.Request) error) api.Route {
+		return api.Route{Pattern: pattern, Role: admin.Admin, Audited: audited, Callers: api.TrustedCallers, Handle: handle}
 	}
-	return []machine.Route{
+	return []api.Route{
 		route("GET /skep/node-file", true, f.get),
 		route("GET /skep/node-file/history", false, f.history),
 		route("GET /skep/node-file/trial", false, f.trials),
@@ -33,7 +33,7 @@ func (f *File) Routes() []machine.Route {
 }
 
 // Show returns the file on the disk, or a revision of it if number is not 0.
-func (f *File) Show(number int, secrets bool) (shown machine.NodeFile, err error) {
+func (f *File) Show(number int, secrets bool) (shown api.NodeFile, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var text []byte
@@ -72,16 +72,16 @@ func (f *File) get(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return machine.Reply(w, shown)
+	return api.Reply(w, shown)
 }
 
 func (f *File) history(w http.ResponseWriter, _ *http.Request) error {
 	f.mu.Lock()
 	all, text := f.store.revisions(), f.text
 	f.mu.Unlock()
-	list, before := []machine.Revision{}, (*config.Config)(nil)
+	list, before := []api.NodeFileRevision{}, (*config.Config)(nil)
 	for _, r := range all {
-		item := machine.Revision{Number: r.Number, Time: r.Time, By: r.By, Good: r.Good}
+		item := api.NodeFileRevision{Number: r.Number, Time: r.Time, By: r.By, Good: r.Good}
 		if cfg, err := config.Parse(r.Text, ""); err == nil {
 			if before != nil {
 				for _, c := range Changes(before, cfg, false) {
@@ -101,21 +101,21 @@ func (f *File) history(w http.ResponseWriter, _ *http.Request) error {
 			break
 		}
 	}
-	return machine.Reply(w, list)
+	return api.Reply(w, list)
 }
 
 func (f *File) trials(w http.ResponseWriter, r *http.Request) error {
 	f.mu.Lock()
-	state := machine.Trials{Last: f.last}
+	state := api.NodeFileTrials{Last: f.last}
 	if t := f.trial; t != nil {
-		state.Now = &machine.Trial{ID: t.ID, Left: t.left(), Waiting: f.waiting(r.Context())}
+		state.Now = &api.NodeFileTrial{ID: t.ID, Left: t.left(), Waiting: f.waiting(r.Context())}
 	}
 	f.mu.Unlock()
-	return machine.Reply(w, state)
+	return api.Reply(w, state)
 }
 
 func (f *File) change(w http.ResponseWriter, r *http.Request) error {
-	c, err := machine.Decode[machine.Change](r)
+	c, err := api.Decode[api.NodeFileChange](r)
 	if err != nil {
 		return err
 	}
@@ -131,13 +131,13 @@ func (f *File) change(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if t == nil {
-		return machine.Reply(w, plan)
+		return api.Reply(w, plan)
 	}
 	if local, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr); ok && caller.Transport == "tcp" {
 		plan.From, plan.To = moved(local.String(), f.Config(), t.config())
 	}
 	// The reply goes first, because the change may cut this connection.
-	if err = machine.Reply(w, plan); err == nil {
+	if err = api.Reply(w, plan); err == nil {
 		err = http.NewResponseController(w).Flush()
 	}
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 	"skep/store/pace"
 )
 
@@ -100,7 +100,7 @@ func (f *File) step(ctx context.Context) (time.Duration, error) {
 func (f *File) takeBack(ctx context.Context, reason string) error {
 	t := f.trial
 	if f.last.ID != t.ID {
-		f.last = machine.Outcome{ID: t.ID, Reason: reason}
+		f.last = api.TrialOutcome{ID: t.ID, Reason: reason}
 	}
 	f.logger.WarnContext(ctx, "took a change of the node file back", "by", t.By, "reason", f.last.Reason)
 	if t.Restart {
@@ -136,7 +136,7 @@ func (f *File) Failed(cause error) error {
 	case cause == nil || errors.Is(cause, ErrRestart):
 		return cause
 	case f.trial != nil:
-		h.Last = machine.Outcome{ID: f.trial.ID, Reason: "the node ended with it: " + f.trial.explain(cause)}
+		h.Last = api.TrialOutcome{ID: f.trial.ID, Reason: "the node ended with it: " + f.trial.explain(cause)}
 	case ok && !bytes.Equal(good, f.text) && !f.retried:
 		h.Refused = "the node ended with it: " + cause.Error()
 	default:

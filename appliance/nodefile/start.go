@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"skep/admin/api"
 	"skep/admin/config"
-	"skep/admin/machine"
 )
 
 // handoverName is the file in the run directory that a process leaves for the next one.
@@ -19,7 +19,7 @@ const handoverName = "handover"
 // of that process ends a trial.
 type handover struct {
 	Trial *trial
-	Last  machine.Outcome
+	Last  api.TrialOutcome
 	// Refused is why the node could not start with the file on the disk.
 	Refused string
 }
@@ -42,7 +42,7 @@ type Start struct {
 	store *Store
 	run   string
 	trial *trial
-	last  machine.Outcome
+	last  api.TrialOutcome
 	// retried is set if the process before could not start with the file on the disk.
 	retried bool
 }

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 	"skep/appliance/nodefile"
 )
 
@@ -71,7 +71,7 @@ func TestChoose_CompletesACommitAfterACrashAtEachStep(t *testing.T) {
 			r.start()
 			r.runsWith(keyed)
 			r.holds("key", "new")
-			if history := get[[]machine.Revision](r, "/history"); len(history) != 2 || r.file.Problem() != "" {
+			if history := get[[]api.NodeFileRevision](r, "/history"); len(history) != 2 || r.file.Problem() != "" {
 				t.Errorf("after %d steps: %+v, %s", done, history, r.file.Problem())
 			}
 		})
@@ -87,7 +87,7 @@ func TestHistory_IsLimited(t *testing.T) {
 		{name: "by size", changes: 5, size: 3 << 19, want: 3},
 	} {
 		with(t, first, func(r *rig) {
-			get[machine.NodeFile](r, "")
+			get[api.NodeFile](r, "")
 			for i := range c.changes {
 				r.check(r.store.Replace(fmt.Appendf(nil, "# %d\n", i), map[string][]byte{r.path("key"): make([]byte, c.size)}, "a drive"))
 			}
@@ -102,14 +102,14 @@ func TestHistory_IsLimited(t *testing.T) {
 func TestChoose_TakesTheLastGoodFileForAWrongOne(t *testing.T) {
 	for _, wrong := range []string{"hostnme: a\n", "\xff\x00", keyed} {
 		with(t, first, func(r *rig) {
-			get[machine.NodeFile](r, "")
+			get[api.NodeFile](r, "")
 			r.write("swarm.yaml", wrong)
 			r.start()
 			r.runsWith(first)
 			if !strings.Contains(r.file.Problem(), "last good file") {
 				t.Errorf("the problem is %q", r.file.Problem())
 			}
-			r.apply(machine.Change{Rollback: new(0)})
+			r.apply(api.NodeFileChange{Rollback: new(0)})
 			r.tookBack("")
 			if r.file.Problem() != "" {
 				t.Errorf("the problem stays: %s", r.file.Problem())
@@ -120,12 +120,12 @@ func TestChoose_TakesTheLastGoodFileForAWrongOne(t *testing.T) {
 
 func TestChange_EndsTheProblemOfAFileThatWasCorrectedByHand(t *testing.T) {
 	with(t, first, func(r *rig) {
-		get[machine.NodeFile](r, "")
+		get[api.NodeFile](r, "")
 		r.write("swarm.yaml", first+"hostnme: a\n")
 		r.start()
 		r.write("swarm.yaml", first)
 		for _, dryRun := range []bool{true, false} {
-			plan, err := r.post(machine.Change{Text: new(first), DryRun: dryRun})
+			plan, err := r.post(api.NodeFileChange{Text: new(first), DryRun: dryRun})
 			r.check(err)
 			if plan.Trial != nil || (r.file.Problem() != "") != dryRun {
 				t.Errorf("dry run %v: the plan is %+v, and the problem %q", dryRun, plan, r.file.Problem())
@@ -137,7 +137,7 @@ func TestChange_EndsTheProblemOfAFileThatWasCorrectedByHand(t *testing.T) {
 // An empty file opens no port.
 func TestChoose_PrefersAFileWithAFlawToAnEmptyOne(t *testing.T) {
 	with(t, "", func(r *rig) {
-		get[machine.NodeFile](r, "")
+		get[api.NodeFile](r, "")
 		r.write("swarm.yaml", keyed)
 		r.start()
 		r.runsWith(keyed)
@@ -158,13 +158,13 @@ func TestChoose_WithoutAGoodFileReturnsTheError(t *testing.T) {
 func TestFile_IsGoodOnceTheNodeHasAnsweredWithoutAFlaw(t *testing.T) {
 	with(t, first, func(r *rig) {
 		r.set(faults{flawed: errors.New("the port is taken")})
-		get[machine.NodeFile](r, "")
+		get[api.NodeFile](r, "")
 		r.set(faults{})
 		r.start()
 		if _, ok := r.store.LastGood(); ok {
 			t.Error("it is good too early")
 		}
-		get[machine.NodeFile](r, "")
+		get[api.NodeFile](r, "")
 		if _, ok := r.store.LastGood(); !ok {
 			t.Error("it is not good")
 		}
@@ -173,7 +173,7 @@ func TestFile_IsGoodOnceTheNodeHasAnsweredWithoutAFlaw(t *testing.T) {
 
 func TestFailed_TriesTheLastGoodFileOnce(t *testing.T) {
 	with(t, first, func(r *rig) {
-		get[machine.NodeFile](r, "")
+		get[api.NodeFile](r, "")
 		r.write("swarm.yaml", "hostname: fatal\n")
 		r.start()
 		refuse := func() {
@@ -186,10 +186,10 @@ func TestFailed_TriesTheLastGoodFileOnce(t *testing.T) {
 		// The end of a trial leads by the file on the disk again.
 		r.try(r.text(restarting))
 		r.restarts()
-		r.pass(machine.MaxTrial)
+		r.pass(api.MaxTrial)
 		r.restarts()
 		refuse()
-		if last := get[machine.Trials](r, "/trial").Last; !strings.Contains(last.Reason, "nobody confirmed") {
+		if last := get[api.NodeFileTrials](r, "/trial").Last; !strings.Contains(last.Reason, "nobody confirmed") {
 			t.Errorf("the last trial is %+v", last)
 		}
 	})

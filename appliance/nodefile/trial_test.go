@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 )
 
 func TestTrial_IsInEffectAtOnceAndStoredWhenConfirmed(t *testing.T) {
 	with(t, first, func(r *rig) {
 		plan := r.try(r.text(atOnce))
-		if len(plan.Changes) != 1 || plan.Changes[0] != (machine.KeyChange{Key: "log.level", Effect: machine.AtOnce}) {
+		if len(plan.Changes) != 1 || plan.Changes[0] != (api.KeyChange{Key: "log.level", Effect: api.EffectAtOnce}) {
 			t.Errorf("the plan is %+v", plan)
 		}
 		r.runsWith(atOnce)
@@ -31,7 +31,7 @@ func TestTrial_IsInEffectAtOnceAndStoredWhenConfirmed(t *testing.T) {
 func TestTrial_EndsWithoutAConfirmation(t *testing.T) {
 	with(t, first, func(r *rig) {
 		plan := r.try(r.text(atOnce))
-		r.pass(machine.MaxTrial - time.Second)
+		r.pass(api.MaxTrial - time.Second)
 		r.runsWith(atOnce)
 		r.pass(time.Second)
 		r.tookBack("nobody confirmed it")
@@ -69,7 +69,7 @@ func TestTrial_WithARestartIsTakenBack(t *testing.T) {
 	for reason, end := range map[string]func(*rig){
 		"nobody confirmed it": func(r *rig) {
 			r.restarts()
-			r.pass(machine.MaxTrial - time.Second) // the restart counts
+			r.pass(api.MaxTrial - time.Second) // the restart counts
 			r.restarts()
 		},
 		"the port is taken": func(r *rig) {
@@ -123,7 +123,7 @@ func TestTrial_ReadsItsFilesFromTheRunDirectory(t *testing.T) {
 			if got, _ := os.ReadFile(staged); string(got) != "new" {
 				t.Errorf("%s has %q", staged, got)
 			}
-			r.pass(machine.MaxTrial)
+			r.pass(api.MaxTrial)
 			r.holds("key", "old")
 			if _, err := os.Stat(staged); err == nil {
 				t.Errorf("%s is left", staged)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 	"skep/admin/problems"
 	"skep/store/object"
 )
@@ -18,7 +18,7 @@ const (
 	formatNtfy      = "ntfy"
 	formatSlack     = "slack"
 	formatTemplate  = "template"
-	formatHeartbeat = machine.HeartbeatFormat
+	formatHeartbeat = api.HeartbeatFormat
 )
 
 // render returns the headers and the body of the request for a message. The notifier's own headers

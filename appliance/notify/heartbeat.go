@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 	"skep/admin/problems"
 	"skep/store"
 	"skep/store/object"
@@ -46,7 +46,7 @@ func (h *history) well(snap *store.Snapshot) bool {
 }
 
 // ping tells a monitor that all is well. Some monitors take only POST, and others only GET.
-func (s *Service) ping(ctx context.Context, n *object.Notifier, text string) (machine.NotifierAnswer, error) {
+func (s *Service) ping(ctx context.Context, n *object.Notifier, text string) (api.NotifierAnswer, error) {
 	m := message{Text: "Skep on " + line(s.Name()) + ": " + text}
 	answer, code, err := s.exchange(ctx, http.MethodPost, n, m)
 	if code == http.StatusNotFound || code == http.StatusMethodNotAllowed || code == http.StatusNotImplemented {

@@ -6,14 +6,14 @@ import (
 	"testing"
 	"time"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 	"skep/admin/problems"
 	"skep/store"
 	"skep/store/object"
 )
 
 func (w *world) addHeartbeat(name string) {
-	n, err := newNotifier(machine.NewNotifier{Name: name, Format: formatHeartbeat, URL: fmt.Sprintf("http://%s/sesame", name)})
+	n, err := newNotifier(api.NewNotifier{Name: name, Format: formatHeartbeat, URL: fmt.Sprintf("http://%s/sesame", name)})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func TestRun_AFailingHeartbeatIsPostedAndHoldsNoneBack(t *testing.T) {
 
 func TestNewNotifier_RefusesAWrongHeartbeat(t *testing.T) {
 	const url = "https://monitor.test/sesame"
-	for want, req := range map[string]machine.NewNotifier{
+	for want, req := range map[string]api.NewNotifier{
 		"invalid URL":      {Format: formatHeartbeat, URL: "https://monitor.test:70000/sesame"},
 		"want 10s to 24h":  {Format: formatHeartbeat, URL: url, Interval: time.Second},
 		"has no template":  {Format: formatHeartbeat, URL: url, Template: "{}"},

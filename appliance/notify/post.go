@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 	"skep/store/object"
 )
 
@@ -26,14 +26,14 @@ const (
 )
 
 // post sends a message once.
-func (s *Service) post(ctx context.Context, n *object.Notifier, m message) (machine.NotifierAnswer, error) {
+func (s *Service) post(ctx context.Context, n *object.Notifier, m message) (api.NotifierAnswer, error) {
 	answer, _, err := s.exchange(ctx, http.MethodPost, n, m)
 	return answer, err
 }
 
 // exchange makes one request. Neither the answer nor the error has the notifier's secrets. code is
 // the answer's status, or 0 if there is none.
-func (s *Service) exchange(ctx context.Context, method string, n *object.Notifier, m message) (answer machine.NotifierAnswer, code int, err error) {
+func (s *Service) exchange(ctx context.Context, method string, n *object.Notifier, m message) (answer api.NotifierAnswer, code int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, postTimeout)
 	defer cancel()
 	req, err := request(ctx, method, n, m)
@@ -54,7 +54,7 @@ func (s *Service) exchange(ctx context.Context, method string, n *object.Notifie
 	}
 	defer func() { _ = resp.Body.Close() }()
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxAnswer)) // the status decides
-	answer = machine.NotifierAnswer{
+	answer = api.NotifierAnswer{
 		Status: strings.TrimSpace(fmt.Sprintf("%d %s", resp.StatusCode, http.StatusText(resp.StatusCode))),
 		Body:   strings.TrimSpace(redacted(string(body), req, n)),
 	}

@@ -10,34 +10,34 @@ import (
 	"testing"
 	"time"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 	"skep/admin/problems"
 )
 
 func TestNewNotifier_ChecksARequestWithoutRepeatingIt(t *testing.T) {
 	const hook = "https://example.test/sesame"
-	header := func(name, value string) machine.NewNotifier {
-		return machine.NewNotifier{URL: hook, Headers: map[string]string{name: value}}
+	header := func(name, value string) api.NewNotifier {
+		return api.NewNotifier{URL: hook, Headers: map[string]string{name: value}}
 	}
 	for _, tt := range []struct {
-		req           machine.NewNotifier
+		req           api.NewNotifier
 		format, fails string
 	}{
-		{req: machine.NewNotifier{URL: hook + "\r\n"}, format: "json"},
-		{req: machine.NewNotifier{URL: "https://ntfy.sh/sesame"}, format: "ntfy"},
-		{req: machine.NewNotifier{URL: "https://hooks.slack.com/services/sesame"}, format: "slack"},
-		{req: machine.NewNotifier{URL: hook, Template: "\ufeff{\"a\":\r\n\"{{.Text}}\"}\r\n"}, format: "template"},
-		{req: machine.NewNotifier{URL: "https://ntfy.sh/"}, fails: "needs a topic"},
-		{req: machine.NewNotifier{URL: "ntfy.sh/sesame"}, fails: "invalid URL"},
-		{req: machine.NewNotifier{URL: "https://a:sesame/%zz"}, fails: "invalid URL"},
-		{req: machine.NewNotifier{URL: hook, Name: hook}, fails: "invalid name"},
-		{req: machine.NewNotifier{URL: hook, Format: hook}, fails: "unknown format"},
-		{req: machine.NewNotifier{URL: hook, Format: "json", Template: "{}"}, fails: "either"},
-		{req: machine.NewNotifier{URL: hook, Template: `{{.Text`}, fails: "unclosed action"},
-		{req: machine.NewNotifier{URL: hook, Template: `"{{range .Resolved}}{{.Wat}}{{end}}"`}, fails: "Wat"},
-		{req: machine.NewNotifier{URL: hook, Template: `"{{(index .Problems 0).What}}"`}, fails: "out of range"},
-		{req: machine.NewNotifier{URL: hook, Template: `{"a": {{.Text}}}`}, fails: "not JSON"},
-		{req: machine.NewNotifier{URL: hook, Template: `{{range 9999999}}x{{end}}`}, fails: "larger"},
+		{req: api.NewNotifier{URL: hook + "\r\n"}, format: "json"},
+		{req: api.NewNotifier{URL: "https://ntfy.sh/sesame"}, format: "ntfy"},
+		{req: api.NewNotifier{URL: "https://hooks.slack.com/services/sesame"}, format: "slack"},
+		{req: api.NewNotifier{URL: hook, Template: "\ufeff{\"a\":\r\n\"{{.Text}}\"}\r\n"}, format: "template"},
+		{req: api.NewNotifier{URL: "https://ntfy.sh/"}, fails: "needs a topic"},
+		{req: api.NewNotifier{URL: "ntfy.sh/sesame"}, fails: "invalid URL"},
+		{req: api.NewNotifier{URL: "https://a:sesame/%zz"}, fails: "invalid URL"},
+		{req: api.NewNotifier{URL: hook, Name: hook}, fails: "invalid name"},
+		{req: api.NewNotifier{URL: hook, Format: hook}, fails: "unknown format"},
+		{req: api.NewNotifier{URL: hook, Format: "json", Template: "{}"}, fails: "either"},
+		{req: api.NewNotifier{URL: hook, Template: `{{.Text`}, fails: "unclosed action"},
+		{req: api.NewNotifier{URL: hook, Template: `"{{range .Resolved}}{{.Wat}}{{end}}"`}, fails: "Wat"},
+		{req: api.NewNotifier{URL: hook, Template: `"{{(index .Problems 0).What}}"`}, fails: "out of range"},
+		{req: api.NewNotifier{URL: hook, Template: `{"a": {{.Text}}}`}, fails: "not JSON"},
+		{req: api.NewNotifier{URL: hook, Template: `{{range 9999999}}x{{end}}`}, fails: "larger"},
 		{req: header("Bearer sesame", "x"), fails: "name of a header"},
 		{req: header("A", "sesame\nB: c"), fails: "value of a header"},
 		{req: header("host", "sesame"), fails: "cannot be set"},
@@ -57,7 +57,7 @@ func TestRender_KeepsTextsOfUsersAsText(t *testing.T) {
 	if strings.ContainsAny(m.Text, "\n\x1b") {
 		t.Errorf("the text is %q", m.Text)
 	}
-	rendered := func(req machine.NewNotifier) (http.Header, []byte) {
+	rendered := func(req api.NewNotifier) (http.Header, []byte) {
 		req.URL = "http://example.test/topic"
 		n, err := newNotifier(req)
 		if err != nil {
@@ -69,7 +69,7 @@ func TestRender_KeepsTextsOfUsersAsText(t *testing.T) {
 		}
 		return h, body
 	}
-	for want, req := range map[string]machine.NewNotifier{
+	for want, req := range map[string]api.NewNotifier{
 		"Problem: " + what: {},
 		what:               {Template: `{"Text": "{{range .Problems}}{{.What}}{{end}}"}`},
 		"&lt;!channel&gt; @\u200bhere &lt;http:\u200b//x|y&gt; &amp;c": {Format: "slack"},
@@ -79,11 +79,11 @@ func TestRender_KeepsTextsOfUsersAsText(t *testing.T) {
 			t.Errorf("%+v: %s", req, body)
 		}
 	}
-	h, body := rendered(machine.NewNotifier{Format: "ntfy", Headers: map[string]string{"priority": "5"}})
+	h, body := rendered(api.NewNotifier{Format: "ntfy", Headers: map[string]string{"priority": "5"}})
 	if h.Get("Title") != "Skep on m_  X: y: 1 new problem" || h.Get("Priority") != "5" || string(body) != m.Text {
 		t.Errorf("ntfy: %q %q", h, body)
 	}
-	_, body = rendered(machine.NewNotifier{Template: "m={{.Text}}", Headers: map[string]string{"content-type": "application/x-www-form-urlencoded"}})
+	_, body = rendered(api.NewNotifier{Template: "m={{.Text}}", Headers: map[string]string{"content-type": "application/x-www-form-urlencoded"}})
 	if form, err := url.ParseQuery(string(body)); err != nil || len(form) != 1 || form.Get("m") != m.Text {
 		t.Errorf("a form: %s", body)
 	}
@@ -99,7 +99,7 @@ func TestPost_FollowsNoRedirectAndShowsNoSecret(t *testing.T) {
 		_, _ = fmt.Fprint(w, "moved: ", r.URL.RequestURI(), " ", r.Header.Get("X-Key"), " ", r.Header.Get("Authorization"))
 	}))
 	defer server.Close()
-	n, err := newNotifier(machine.NewNotifier{
+	n, err := newNotifier(api.NewNotifier{
 		URL: strings.Replace(server.URL, "//", "//me:sesame1@", 1) + "/sesame2?k=sesame3", Headers: map[string]string{"X-Key": "sesame4"},
 	})
 	if err != nil {

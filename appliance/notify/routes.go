@@ -11,8 +11,8 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/engine/swarmstate"
-	"skep/admin/machine"
 	"skep/admin/problems"
 	"skep/store"
 	"skep/store/errkind"
@@ -24,36 +24,36 @@ import (
 const maxNotifiers = 16
 
 // Routes returns the routes below /skep/notifiers. All are for admins.
-func (s *Service) Routes(swarm swarmstate.Source) []machine.Route {
-	a := api{s, &swarmstate.State{Swarm: swarm, Logger: s.Logger}}
-	return []machine.Route{
-		{Pattern: "GET /skep/notifiers", Role: admin.Admin, Callers: machine.Clients, Handle: a.list},
-		{Pattern: "POST /skep/notifiers", Role: admin.Admin, Audited: true, Callers: machine.Clients, Handle: a.add},
-		{Pattern: "DELETE /skep/notifiers/{name}", Role: admin.Admin, Audited: true, Callers: machine.Clients, Handle: a.remove},
-		{Pattern: "POST /skep/notifiers/{name}/test", Role: admin.Admin, Audited: true, Callers: machine.Clients, Handle: a.test},
+func (s *Service) Routes(swarm swarmstate.Source) []api.Route {
+	a := routes{s, &swarmstate.State{Swarm: swarm, Logger: s.Logger}}
+	return []api.Route{
+		{Pattern: "GET /skep/notifiers", Role: admin.Admin, Callers: api.ClientCallers, Handle: a.list},
+		{Pattern: "POST /skep/notifiers", Role: admin.Admin, Audited: true, Callers: api.ClientCallers, Handle: a.add},
+		{Pattern: "DELETE /skep/notifiers/{name}", Role: admin.Admin, Audited: true, Callers: api.ClientCallers, Handle: a.remove},
+		{Pattern: "POST /skep/notifiers/{name}/test", Role: admin.Admin, Audited: true, Callers: api.ClientCallers, Handle: a.test},
 	}
 }
 
-type api struct {
+type routes struct {
 	service *Service
 	state   *swarmstate.State
 }
 
-func show(n *object.Notifier) machine.Notifier {
-	shown := machine.Notifier{Name: n.Name, Format: n.Format, Server: serverOf(n), Told: len(n.Told), Error: n.Error, Interval: time.Duration(n.Heartbeat)}
+func show(n *object.Notifier) api.Notifier {
+	shown := api.Notifier{Name: n.Name, Format: n.Format, Server: serverOf(n), Told: len(n.Told), Error: n.Error, Interval: time.Duration(n.Heartbeat)}
 	if n.Error != "" {
 		shown.Failing = time.Unix(0, n.Failing).UTC()
 	}
 	return shown
 }
 
-func (a api) list(w http.ResponseWriter, r *http.Request) error {
+func (a routes) list(w http.ResponseWriter, r *http.Request) error {
 	s, err := a.state.Read(r.Context())
 	if err != nil {
 		return err
 	}
 	all := swarmstate.ListOf(s.Notifiers.All(), func(*object.Notifier) bool { return true }, show)
-	if slices.ContainsFunc(all, func(n machine.Notifier) bool { return n.Interval != 0 }) {
+	if slices.ContainsFunc(all, func(n api.Notifier) bool { return n.Interval != 0 }) {
 		holding := slices.DeleteFunc(problems.Everywhere(a.service.Facts(r.Context())), func(p problems.Problem) bool { return !holdsPings(p, s) })
 		for i := range all {
 			if all[i].Interval != 0 {
@@ -61,12 +61,12 @@ func (a api) list(w http.ResponseWriter, r *http.Request) error {
 			}
 		}
 	}
-	slices.SortFunc(all, func(x, y machine.Notifier) int { return cmp.Compare(x.Name, y.Name) })
-	return machine.Reply(w, all)
+	slices.SortFunc(all, func(x, y api.Notifier) int { return cmp.Compare(x.Name, y.Name) })
+	return api.Reply(w, all)
 }
 
-func (a api) add(w http.ResponseWriter, r *http.Request) error {
-	req, err := machine.Decode[machine.NewNotifier](r)
+func (a routes) add(w http.ResponseWriter, r *http.Request) error {
+	req, err := api.Decode[api.NewNotifier](r)
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (a api) add(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	admin.NameObject(r.Context(), n.Name)
-	return machine.Reply(w, show(n))
+	return api.Reply(w, show(n))
 }
 
 // freeName returns base, with a number if that name is taken.
@@ -115,7 +115,7 @@ func named(s *store.Snapshot, name string) *object.Notifier {
 
 func find(s *store.Snapshot, r *http.Request) (*object.Notifier, error) {
 	name := r.PathValue("name")
-	if err := machine.CheckNotifierName(name); err != nil {
+	if err := api.CheckNotifierName(name); err != nil {
 		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}
 	admin.NameObject(r.Context(), name)
@@ -125,7 +125,7 @@ func find(s *store.Snapshot, r *http.Request) (*object.Notifier, error) {
 	return nil, errkind.Errorf(errdefs.ErrNotFound, "notifier %s not found: skep notify ls shows the names", name)
 }
 
-func (a api) remove(_ http.ResponseWriter, r *http.Request) error {
+func (a routes) remove(_ http.ResponseWriter, r *http.Request) error {
 	return a.state.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
 		n, err := find(s, r)
 		if err == nil {
@@ -136,7 +136,7 @@ func (a api) remove(_ http.ResponseWriter, r *http.Request) error {
 }
 
 // test posts from this manager, and leaves the record alone.
-func (a api) test(w http.ResponseWriter, r *http.Request) error {
+func (a routes) test(w http.ResponseWriter, r *http.Request) error {
 	s, err := a.state.Read(r.Context())
 	if err != nil {
 		return err
@@ -148,7 +148,7 @@ func (a api) test(w http.ResponseWriter, r *http.Request) error {
 	if s.Rehearsal() {
 		return errkind.Errorf(errdefs.ErrConflict, "this swarm is a rehearsal, and posts nothing")
 	}
-	var answer machine.NotifierAnswer
+	var answer api.NotifierAnswer
 	if n.Heartbeat != 0 {
 		answer, err = a.service.ping(r.Context(), n, "this is a test")
 	} else {
@@ -157,5 +157,5 @@ func (a api) test(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return errkind.Errorf(errdefs.ErrUnavailable, "%s", strings.TrimSuffix(err.Error()+": "+answer.Body, ": "))
 	}
-	return machine.Reply(w, answer)
+	return api.Reply(w, answer)
 }

@@ -12,7 +12,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 	"skep/store/object"
 	"skep/store/plaintext"
 )
@@ -22,7 +22,7 @@ const maxValue, maxHeaders = 4096, 16
 
 // newNotifier checks a request and returns its record. No error repeats a part of the request
 // that may be secret.
-func newNotifier(req machine.NewNotifier) (*object.Notifier, error) {
+func newNotifier(req api.NewNotifier) (*object.Notifier, error) {
 	address := strings.TrimSpace(req.URL)
 	u, err := url.Parse(address)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || !validPort(u.Port()) || len(address) > maxValue || strings.Contains(address, " ") {
@@ -30,7 +30,7 @@ func newNotifier(req machine.NewNotifier) (*object.Notifier, error) {
 	}
 	n := &object.Notifier{Name: req.Name, URL: address, Template: string(plaintext.Normalize([]byte(req.Template)))}
 	if n.Name != "" {
-		if err = machine.CheckNotifierName(n.Name); err != nil {
+		if err = api.CheckNotifierName(n.Name); err != nil {
 			return nil, err
 		}
 	}
@@ -57,7 +57,7 @@ func validPort(text string) bool {
 	return text == "" || err == nil && port > 0
 }
 
-func formatOf(req machine.NewNotifier, u *url.URL) (string, error) {
+func formatOf(req api.NewNotifier, u *url.URL) (string, error) {
 	switch {
 	case req.Template != "" && req.Format == formatHeartbeat:
 		return "", errors.New("a heartbeat has no template")
@@ -77,7 +77,7 @@ func formatOf(req machine.NewNotifier, u *url.URL) (string, error) {
 }
 
 // heartbeatOf returns the time between two pings in nanoseconds, or 0 if the request is for no heartbeat.
-func heartbeatOf(req machine.NewNotifier) (int64, error) {
+func heartbeatOf(req api.NewNotifier) (int64, error) {
 	every := cmp.Or(req.Interval, defaultBeat)
 	switch {
 	case req.Format != formatHeartbeat && req.Interval != 0:

@@ -12,7 +12,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
-	"skep/admin/machine"
+	"skep/admin/api"
 	"skep/pki"
 	"skep/store"
 	"skep/store/custody"
@@ -83,12 +83,12 @@ func showAuthority(w http.ResponseWriter, r *http.Request, s Swarm) error {
 	if err != nil {
 		return err
 	}
-	return machine.Reply(w, string(root.PEM()))
+	return api.Reply(w, string(root.PEM()))
 }
 
 // issue replies with a new certificate and its key.
 func (l *List) issue(w http.ResponseWriter, r *http.Request, s Swarm) error {
-	req, err := machine.Decode[machine.NewUser](r)
+	req, err := api.Decode[api.NewUser](r)
 	if err != nil {
 		return err
 	}
@@ -100,16 +100,16 @@ func (l *List) issue(w http.ResponseWriter, r *http.Request, s Swarm) error {
 	if err != nil {
 		return err
 	}
-	var made machine.Issued
+	var made api.IssuedCertificate
 	if made.Cert, made.Key, err = root.Operator(req.User, req.Role, time.Now(), req.Expiry); err != nil {
 		return err
 	}
-	if made.Certificate, err = machine.ParseCertificate(made.Cert); err != nil {
+	if made.Certificate, err = api.ParseUserCertificate(made.Cert); err != nil {
 		return err
 	}
-	made.Earlier = slices.DeleteFunc(l.listed(), func(c machine.Certificate) bool { return c.User != req.User })
+	made.Earlier = slices.DeleteFunc(l.listed(), func(c api.UserCertificate) bool { return c.User != req.User })
 	if err = l.add(made.Certificate, time.Now()); err != nil {
 		l.logger.WarnContext(r.Context(), "could not save the list of users", "err", err)
 	}
-	return machine.Reply(w, made)
+	return api.Reply(w, made)
 }

@@ -1,7 +1,3 @@
-// Package users makes the certificates of a swarm's users, and lists those that a node has made or seen.
-//
-// The list grants nothing: a certificate works whether or not it is there. So each node keeps its
-// own, outside the swarm's state, and a client puts them together.
 package users
 
 import (
@@ -15,7 +11,7 @@ import (
 	"time"
 
 	"skep/admin"
-	"skep/admin/machine"
+	"skep/admin/api"
 	"skep/store/durable"
 )
 
@@ -34,7 +30,7 @@ type List struct {
 	logger *slog.Logger
 
 	mu    sync.Mutex
-	all   []machine.Certificate
+	all   []api.UserCertificate
 	saved time.Time
 }
 
@@ -49,44 +45,44 @@ func Open(path string, logger *slog.Logger) *List {
 
 // Used notes a request with a certificate.
 func (l *List) Used(cert *x509.Certificate) {
-	c := machine.CertificateOf(cert)
+	c := api.UserCertificateOf(cert)
 	c.LastUse = time.Now()
 	if err := l.add(c, c.LastUse); err != nil {
 		l.logger.Warn("could not save the list of users", "err", err)
 	}
 }
 
-func (l *List) add(c machine.Certificate, now time.Time) error {
+func (l *List) add(c api.UserCertificate, now time.Time) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := slices.IndexFunc(l.all, c.Same)
 	isFirstUse := i < 0 || l.all[i].LastUse.IsZero()
-	if l.all = machine.WithCertificate(l.all, c); !isFirstUse && now.Sub(l.saved).Abs() < saveEvery {
+	if l.all = api.WithCertificate(l.all, c); !isFirstUse && now.Sub(l.saved).Abs() < saveEvery {
 		return nil
 	}
-	l.all = slices.DeleteFunc(l.all, func(c machine.Certificate) bool { return now.Sub(c.Expires) > keepEnded })
-	slices.SortFunc(l.all, func(a, b machine.Certificate) int { return b.Expires.Compare(a.Expires) })
+	l.all = slices.DeleteFunc(l.all, func(c api.UserCertificate) bool { return now.Sub(c.Expires) > keepEnded })
+	slices.SortFunc(l.all, func(a, b api.UserCertificate) int { return b.Expires.Compare(a.Expires) })
 	l.all, l.saved = l.all[:min(len(l.all), maxListed)], now
 	text, _ := json.Marshal(l.all) //nolint:errchkjson // its times were read from certificates or JSON
 	return durable.ReplaceFile(l.path, text, 0o600)
 }
 
-func (l *List) listed() []machine.Certificate {
+func (l *List) listed() []api.UserCertificate {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Clone(l.all)
 }
 
 // Routes returns the routes that show the list and make certificates.
-func (l *List) Routes(s Swarm) []machine.Route {
-	return []machine.Route{
-		{Pattern: "GET " + machine.UsersPath, Role: admin.Admin, Handle: func(w http.ResponseWriter, _ *http.Request) error {
-			return machine.Reply(w, l.listed())
+func (l *List) Routes(s Swarm) []api.Route {
+	return []api.Route{
+		{Pattern: "GET " + api.UsersPath, Role: admin.Admin, Handle: func(w http.ResponseWriter, _ *http.Request) error {
+			return api.Reply(w, l.listed())
 		}},
-		{Pattern: "POST " + machine.UsersPath, Role: admin.Admin, Audited: true, Callers: machine.Clients, Handle: func(w http.ResponseWriter, r *http.Request) error {
+		{Pattern: "POST " + api.UsersPath, Role: admin.Admin, Audited: true, Callers: api.ClientCallers, Handle: func(w http.ResponseWriter, r *http.Request) error {
 			return l.issue(w, r, s)
 		}},
-		{Pattern: "POST " + machine.AuthorityPath, Role: admin.Admin, Audited: true, Callers: machine.Clients, Handle: func(w http.ResponseWriter, r *http.Request) error {
+		{Pattern: "POST " + api.AuthorityPath, Role: admin.Admin, Audited: true, Callers: api.ClientCallers, Handle: func(w http.ResponseWriter, r *http.Request) error {
 			return showAuthority(w, r, s)
 		}},
 	}

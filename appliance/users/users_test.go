@@ -6,12 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 )
 
 func TestList_SavesNewsAtOnceAndUsesNowAndThen(t *testing.T) {
 	path, start := filepath.Join(t.TempDir(), "users"), time.Now()
-	l, bob := Open(path, slog.Default()), machine.Certificate{User: "bob", Issued: start, Expires: start.Add(time.Hour)}
+	l, bob := Open(path, slog.Default()), api.UserCertificate{User: "bob", Issued: start, Expires: start.Add(time.Hour)}
 	if err := l.add(bob, start); err != nil || len(Open(path, nil).listed()) != 1 {
 		t.Fatalf("an unused certificate is not saved: %v", err)
 	}
@@ -23,7 +23,7 @@ func TestList_SavesNewsAtOnceAndUsesNowAndThen(t *testing.T) {
 		}
 	}
 	later := bob.Expires.Add(keepEnded + 1)
-	if err := l.add(machine.Certificate{User: "eve", Expires: later}, later); err != nil || len(l.listed()) != 1 || l.listed()[0].User != "eve" {
+	if err := l.add(api.UserCertificate{User: "eve", Expires: later}, later); err != nil || len(l.listed()) != 1 || l.listed()[0].User != "eve" {
 		t.Errorf("got %v, %v", l.listed(), err)
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/exec/restic"
 	"skep/exec/volumes"
 	"skep/store/backupspec"

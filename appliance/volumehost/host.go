@@ -1,12 +1,3 @@
-// Package volumehost carries out on a node what the leader asks about the swarm's volumes.
-//
-// Package exec/volumes keeps the directories and their roles, exec/treesync copies, and exec/restic
-// backs up. This package puts the requests for one volume in order. Each kind of long work has a
-// lane, in which one request runs at a time. A change of role cancels the work in the lanes that it
-// concerns, but only if the disk agrees with it: a late request of a former leader disturbs nothing.
-//
-// Between requests, nothing runs but the watch over the room that mirrors take. Directories are
-// measured after a request for the inventory.
 package volumehost
 
 import (
@@ -17,7 +8,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/exec/stdio"
 	"skep/exec/tasks"
 	"skep/exec/treesync"

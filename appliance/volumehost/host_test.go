@@ -19,9 +19,9 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
-	"skep/appliance/imageshare"
+	"skep/appliance/imagehost"
 	"skep/appliance/volumehost"
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/exec/stdio"
 	"skep/exec/volumes"
 	"skep/store/object"
@@ -100,7 +100,7 @@ func pair(t *testing.T) (c *volumerpc.Client, a, b *machine) {
 		here, there := net.Pipe()
 		mux := http.NewServeMux()
 		mux.Handle(volumerpc.Pattern, volumerpc.Handler(nodes[node].host))
-		serving.Go(func() { _ = imageshare.ServeConn(context.WithoutCancel(t.Context()), there, mux, logger) })
+		serving.Go(func() { _ = imagehost.ServeConn(context.WithoutCancel(t.Context()), there, mux, logger) })
 		return here, nil
 	})
 	must(t, c.Activate(t.Context(), "a", at(1), volumerpc.Source{Origin: object.OriginNew}))

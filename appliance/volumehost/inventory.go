@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
 )

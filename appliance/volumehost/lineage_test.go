@@ -13,7 +13,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/appliance/volumehost"
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/exec/volumes"
 	"skep/store/descent"
 	"skep/store/object"

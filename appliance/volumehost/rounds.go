@@ -13,7 +13,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/exec/treesync"
 	"skep/exec/volumes"
 	"skep/store/descent"

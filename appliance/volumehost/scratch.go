@@ -14,7 +14,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 
 	"skep/exec/tasks"
-	"skep/exec/treesync/replica"
+	"skep/exec/treesync"
 	"skep/store/pace"
 )
 
@@ -51,7 +51,7 @@ func (h *Host) withScratch(ctx context.Context, of string, reserve int64, use fu
 	defer guard.Wait()
 	defer cancel(nil)
 	guard.Go(func() {
-		room := replica.Room{Dir: h.Volumes.Dir(), Reserve: reserve}
+		room := treesync.ReplicaRoom{Dir: h.Volumes.Dir(), Reserve: reserve}
 		for pace.Pause(guarded, roomPoll) == nil {
 			if full := room.Check(1); full != nil {
 				cancel(full)

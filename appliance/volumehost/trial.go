@@ -8,7 +8,7 @@ import (
 	"os"
 	"time"
 
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/exec/restic"
 	"skep/exec/tasks"
 	"skep/store/pace"

@@ -9,10 +9,10 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/exec/restic"
 	"skep/exec/restic/backend"
-	"skep/exec/treesync/replica"
+	"skep/exec/treesync"
 	"skep/exec/volumes"
 	"skep/store/errkind"
 	"skep/store/pace"
@@ -110,7 +110,7 @@ func (h *Host) begun(ref volumes.Ref, snapshot string) (volumes.Held, bool) {
 
 // checkRoom refuses only a snapshot that cannot fit. How much its holes save is not known in advance.
 func checkRoom(ctx context.Context, dir string, from *restic.Repository, s restic.Snapshot) error {
-	room := replica.Room{Dir: dir, Reserve: restoreReserve}
+	room := treesync.ReplicaRoom{Dir: dir, Reserve: restoreReserve}
 	if room.Check(s.Size) == nil {
 		return nil
 	}
@@ -124,7 +124,7 @@ func checkRoom(ctx context.Context, dir string, from *restic.Repository, s resti
 // guardRoom returns a context that ends when the restore that reports to report has used up the room.
 func guardRoom(ctx context.Context, dir string, progress volumerpc.Progress) (guarded context.Context, report func(done, total int64), stop func()) {
 	guarded, cancel := context.WithCancelCause(ctx)
-	room := replica.Room{Dir: dir, Reserve: restoreReserve}
+	room := treesync.ReplicaRoom{Dir: dir, Reserve: restoreReserve}
 	var last int64
 	report = func(done, total int64) {
 		if err := room.Spend(done - last); err != nil && done < total {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/exec/restic"
 	"skep/exec/tasks"
 	"skep/exec/treesync"

@@ -8,7 +8,7 @@ import (
 	"reflect"
 	"slices"
 
-	"skep/store/meshspec"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -124,7 +124,7 @@ func (s *NetworkService) check(gone bool) error {
 		return checkDeletion(s, &NetworkService{Network: s.Network, ID: s.ID})
 	case slices.ContainsFunc(s.VIPs, invalid):
 		return fmt.Errorf("service %q: VIPs %v", s.ID, s.VIPs)
-	case s.Source != "" && s.Source != meshspec.SourcePreserve && s.Source != meshspec.SourceSNAT:
+	case s.Source != "" && s.Source != labelspec.SourcePreserve && s.Source != labelspec.SourceSNAT:
 		return fmt.Errorf("service %q: source %q", s.ID, s.Source)
 	}
 	return nil

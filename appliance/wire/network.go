@@ -59,7 +59,7 @@ type NetworkService struct {
 	Name    string `cbor:"3,keyasint,omitempty"`
 	// VIPs has one address for each IP version of the network; none in DNS round-robin mode.
 	VIPs []netip.Addr `cbor:"4,keyasint,omitempty"`
-	// Source is [meshspec.SourcePreserve] or [meshspec.SourceSNAT] on the routing mesh, else empty.
+	// Source is [labelspec.SourcePreserve] or [labelspec.SourceSNAT] on the routing mesh, else empty.
 	Source string `cbor:"5,keyasint,omitempty"`
 	// Published are the ports of the service if Network is the routing mesh.
 	Published []MeshPort `cbor:"6,keyasint,omitempty"`

@@ -9,7 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 
-	"skep/exec/containers/shims"
+	"skep/exec/containers/procs"
 	"skep/exec/shim"
 	"skep/exec/stdio"
 	"skep/store/errkind"
@@ -33,7 +33,7 @@ func (e *Engine) Attach(ctx context.Context, ref string, s stdio.Streams) error 
 	if !r.Config.OpenStdin {
 		s.Stdin = nil
 	}
-	want := shims.WantedOutput(s)
+	want := procs.WantedOutput(s)
 	if s.Stdin != nil && r.Config.StdinOnce {
 		want |= shim.WantClose
 	}
@@ -48,7 +48,7 @@ func (e *Engine) Attach(ctx context.Context, ref string, s stdio.Streams) error 
 		return err
 	}
 	defer conn.Close()
-	err = shims.Stream(ctx, conn, s, r.Config.StdinOnce && !r.Config.Tty)
+	err = procs.ShimStream(ctx, conn, s, r.Config.StdinOnce && !r.Config.Tty)
 	if errors.Is(err, stdio.ErrDetached) {
 		e.events.Container(c, events.ActionDetach)
 		return nil

@@ -18,7 +18,7 @@ import (
 	"github.com/moby/profiles/seccomp"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 	"skep/exec/containers"
 	"skep/exec/runspec"
 	"skep/exec/stdio"

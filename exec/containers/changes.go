@@ -7,7 +7,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
 
-	"skep/exec/containers/layers"
+	"skep/exec/containers/fileaccess"
 	"skep/exec/rootfs"
 )
 
@@ -15,7 +15,7 @@ import (
 func (e *Engine) Export(ctx context.Context, ref string, w io.Writer) error {
 	return e.files.withFiles(ctx, ref, noMounts, func(c *instance, root *rootfs.Root) error {
 		e.events.Container(c, events.ActionExport)
-		return layers.Export(ctx, root, w)
+		return fileaccess.Export(ctx, root, w)
 	})
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
 
-	"skep/exec/containers/layers"
+	"skep/exec/containers/fileaccess"
 	"skep/exec/rootfs"
 )
 
@@ -15,7 +15,7 @@ import (
 // "/" or "/." comes after it.
 func (e *Engine) StatPath(ctx context.Context, ref, name string) (stat container.PathStat, err error) {
 	err = e.files.withFiles(ctx, ref, reading, func(_ *instance, root *rootfs.Root) (failed error) {
-		stat, failed = layers.StatPath(root, ref, name)
+		stat, failed = fileaccess.StatPath(root, ref, name)
 		return failed
 	})
 	return stat, err
@@ -24,13 +24,13 @@ func (e *Engine) StatPath(ctx context.Context, ref, name string) (stat container
 // CopyFrom writes a file or directory of a container as a tar, to the writer that begin returns.
 func (e *Engine) CopyFrom(ctx context.Context, ref, name string, begin func(container.PathStat) io.Writer) error {
 	return e.files.withFiles(ctx, ref, reading, func(c *instance, root *rootfs.Root) error {
-		stat, err := layers.StatPath(root, ref, name)
+		stat, err := fileaccess.StatPath(root, ref, name)
 		if err != nil {
 			return err
 		}
 		e.events.Container(c, events.ActionArchivePath)
 		return rootfs.WriteTar(begin(stat), func(to rootfs.Sink) error {
-			return root.Read(ctx, layers.CopyPath(name), stat.Name, nil, to)
+			return root.Read(ctx, fileaccess.CopyPath(name), stat.Name, nil, to)
 		})
 	})
 }
@@ -39,7 +39,7 @@ func (e *Engine) CopyFrom(ctx context.Context, ref, name string, begin func(cont
 // container's user, if it has one. keepKinds is that of [rootfs.WriteOptions].
 func (e *Engine) CopyTo(ctx context.Context, ref, dir string, asUser, keepKinds bool, archive io.Reader) error {
 	return e.files.withFiles(ctx, ref, writing, func(c *instance, root *rootfs.Root) error {
-		err := layers.Extract(ctx, root, new(c.Record()), ref, dir, asUser, keepKinds, archive)
+		err := fileaccess.Extract(ctx, root, new(c.Record()), ref, dir, asUser, keepKinds, archive)
 		if err == nil {
 			e.events.Container(c, events.ActionExtractToDir)
 		}

@@ -12,18 +12,17 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
 
-	"skep/exec/containers/jobs"
-	"skep/exec/containers/layers"
-	"skep/exec/containers/mounts"
+	"skep/exec/containers/fileaccess"
+	"skep/exec/containers/launch"
+	"skep/exec/containers/netconf"
 	"skep/exec/containers/record"
-	"skep/exec/containers/validate"
 	"skep/exec/runspec"
 	"skep/store/errkind"
 )
 
 // Create makes a container.
 func (e *Engine) Create(ctx context.Context, name string, req container.CreateRequest) (container.CreateResponse, error) {
-	if err := validate.Request(req); err != nil {
+	if err := netconf.CheckRequest(req); err != nil {
 		return container.CreateResponse{}, err
 	}
 	return e.CreateWith(ctx, name, req, Extra{})
@@ -38,7 +37,7 @@ func (e *Engine) CreateWith(ctx context.Context, name string, req container.Crea
 	if req.HostConfig != nil {
 		r.Host = *req.HostConfig
 	}
-	if err = validate.HostNames(req.Config, &r.Host); err != nil {
+	if err = netconf.CheckHostNames(req.Config, &r.Host); err != nil {
 		return container.CreateResponse{}, err
 	}
 	if req.NetworkDisabled {
@@ -77,7 +76,7 @@ func (e *Engine) CreateWith(ctx context.Context, name string, req container.Crea
 	if err != nil {
 		return container.CreateResponse{}, err
 	}
-	if err := layers.CopyTopMode(filepath.Join(e.dirs.Dir(r.ID), "upper"), rootfs.Lower); err != nil {
+	if err := fileaccess.CopyTopMode(filepath.Join(e.dirs.Dir(r.ID), "upper"), rootfs.Lower); err != nil {
 		return container.CreateResponse{}, err
 	}
 	c := newInstance(r, record.Status{})
@@ -88,7 +87,7 @@ func (e *Engine) CreateWith(ctx context.Context, name string, req container.Crea
 
 // check rejects requests that are invalid on any node.
 func (e *Engine) check(r *record.Container, name string) error {
-	if err := validate.Record(r, name); err != nil {
+	if err := netconf.CheckRecord(r, name); err != nil {
 		return err
 	}
 	h := &r.Host
@@ -112,7 +111,7 @@ func (e *Engine) make(ctx context.Context, r *record.Container, lower []string) 
 	if r.Mounts, err = e.mounts.Resolve(ctx, &r.Config, &r.Host); err != nil {
 		return nil, err
 	}
-	if r.Devices, err = jobs.Devices(r.Host.Devices); err != nil {
+	if r.Devices, err = launch.Devices(r.Host.Devices); err != nil {
 		return nil, err
 	}
 	for _, m := range r.Mounts {
@@ -140,7 +139,7 @@ func (e *Engine) make(ctx context.Context, r *record.Container, lower []string) 
 	if err := e.mounts.FillVolumes(ctx, r, lower); err != nil {
 		return nil, err
 	}
-	return slices.Concat(warnings, yielded, mounts.SlaveWarnings(r), r.LogConfig().Warnings), e.store.SaveRecord(r)
+	return slices.Concat(warnings, yielded, launch.SlaveWarnings(r), r.LogConfig().Warnings), e.store.SaveRecord(r)
 }
 
 // hold reserves a volume for a new container. It checks the options afterwards, when the volume can
@@ -172,7 +171,7 @@ func (e *Engine) forget(r *record.Container) error {
 // CreateWithSecrets is [Engine.Create] for a step of a build: the container has a random name, and
 // the files and variables of [Extra].
 func (e *Engine) CreateWithSecrets(ctx context.Context, req container.CreateRequest, files []File, env []string) (container.CreateResponse, error) {
-	if err := validate.Request(req); err != nil {
+	if err := netconf.CheckRequest(req); err != nil {
 		return container.CreateResponse{}, err
 	}
 	return e.CreateWith(ctx, "", req, Extra{Files: files, Env: env})

@@ -51,4 +51,9 @@
 // Devices are named in this order: overlays as the service or the user names them,
 // the bridge, the routing mesh. The file hosts has the container's addresses on overlays, or
 // the bridge's if it is on none.
+//
+// The file startqueue.go limits how many containers start at a time.
+//
+// The part in describe*.go converts a container's record and status to the types of the Engine API. It
+// is pure.
 package containers

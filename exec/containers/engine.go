@@ -11,19 +11,14 @@ import (
 
 	"github.com/moby/moby/api/types/events"
 
-	"skep/exec/containers/announce"
 	"skep/exec/containers/execs"
-	"skep/exec/containers/jobs"
-	"skep/exec/containers/layers"
-	"skep/exec/containers/logworker"
-	"skep/exec/containers/mounts"
+	"skep/exec/containers/fileaccess"
+	"skep/exec/containers/launch"
 	"skep/exec/containers/netconf"
-	"skep/exec/containers/nodecgroup"
 	"skep/exec/containers/procs"
 	"skep/exec/containers/record"
-	"skep/exec/containers/shims"
-	"skep/exec/containers/startqueue"
 	"skep/exec/images"
+	"skep/exec/logs"
 	"skep/exec/reexec"
 	"skep/exec/runspec"
 	"skep/exec/shim"
@@ -99,20 +94,20 @@ type Engine struct {
 	store  *record.Store
 	index  *index
 	runner *runner
-	queue  *startqueue.Queue
-	events announce.Publisher
+	queue  *startQueue
+	events execs.Publisher
 
 	procs    *procs.Table
 	nets     *netconf.Connector
-	mounts   *mounts.Mounter
-	jobs     *jobs.Builder
-	layers   *layers.Opener
-	shims    *shims.Starter
+	mounts   *launch.Mounter
+	jobs     *launch.Builder
+	layers   *fileaccess.Opener
+	shims    *procs.ShimStarter
 	launcher *launcher
 	signals  *signaller
 	execs    *execs.Executor
 	files    *fileAccess
-	logs     *logworker.Pool
+	logs     *logs.WorkerPool
 
 	// found are the containers of an earlier run, which Run resumes.
 	found []*instance
@@ -121,7 +116,7 @@ type Engine struct {
 // newEngine assembles an engine without containers. It touches nothing on the machine.
 func newEngine(cfg Config, m runspec.Machine) *Engine {
 	dirs, logger := record.Dirs{Data: cfg.Dir, Run: cfg.RunDir}, cfg.Logger
-	e := &Engine{cfg: cfg, dirs: dirs, queue: startqueue.New(), events: announce.Publisher{Send: cfg.Publish}}
+	e := &Engine{cfg: cfg, dirs: dirs, queue: newStartQueue(), events: execs.Publisher{Send: cfg.Publish}}
 	e.store = &record.Store{Dirs: dirs, Sealer: cfg.Sealer, Logger: logger}
 	e.index = &index{byID: map[string]*instance{}, names: map[string]string{}}
 	e.runner = &runner{work: make(chan func(context.Context)), stopped: make(chan struct{})}
@@ -130,10 +125,10 @@ func newEngine(cfg Config, m runspec.Machine) *Engine {
 		Dirs: dirs, Networks: cfg.Networks, LocalNetworks: cfg.LocalNetworks, StandaloneAttachments: cfg.StandaloneAttachments,
 		DNS: cfg.Defaults.DNS, Index: e.index, Logger: logger,
 	}
-	e.mounts = &mounts.Mounter{Dirs: dirs, Volumes: cfg.Volumes, Index: e.index}
-	e.jobs = &jobs.Builder{Dirs: dirs, Machine: m, Exe: cfg.Exe, Index: e.index, Procs: e.procs, Mounts: e.mounts}
-	e.layers = &layers.Opener{Dirs: dirs, Images: cfg.Images, Mounts: e.mounts, Jobs: e.jobs}
-	e.shims = &shims.Starter{Exe: cfg.Exe, ExeReady: cfg.ExeReady, Background: e.runner.background, Logger: logger}
+	e.mounts = &launch.Mounter{Dirs: dirs, Volumes: cfg.Volumes, Index: e.index}
+	e.jobs = &launch.Builder{Dirs: dirs, Machine: m, Exe: cfg.Exe, Index: e.index, Procs: e.procs, Mounts: e.mounts}
+	e.layers = &fileaccess.Opener{Dirs: dirs, Images: cfg.Images, Mounts: e.mounts, Jobs: e.jobs}
+	e.shims = &procs.ShimStarter{Exe: cfg.Exe, ExeReady: cfg.ExeReady, Background: e.runner.background, Logger: logger}
 	e.launcher = &launcher{
 		dirs: dirs, images: cfg.Images, trust: cfg.Admit,
 		procs: e.procs, nets: e.nets, mounts: e.mounts, jobs: e.jobs, shims: e.shims,
@@ -144,25 +139,25 @@ func newEngine(cfg Config, m runspec.Machine) *Engine {
 		Events: e.events, Background: e.runner.background, Logger: logger,
 	}
 	e.files = &fileAccess{index: e.index, procs: e.procs, signals: e.signals, layers: e.layers, volumes: cfg.Volumes}
-	e.logs = &logworker.Pool{Background: e.runner.background, Logger: logger}
+	e.logs = &logs.WorkerPool{Background: e.runner.background, Logger: logger}
 	return e
 }
 
 // Open loads the containers of an earlier run and finds out which of them still run.
 // [Engine.Run] supervises them.
 func Open(ctx context.Context, cfg Config) (*Engine, error) {
-	e := newEngine(cfg, jobs.ProbeMachine(cfg.CgroupParent))
+	e := newEngine(cfg, launch.ProbeMachine(cfg.CgroupParent))
 	for _, dir := range []string{cfg.Dir, e.dirs.RunDir(""), e.dirs.StateRoot()} {
 		if err := os.MkdirAll(dir, 0o711); err != nil {
 			return nil, fmt.Errorf("open containers: %w", err)
 		}
 	}
-	if err := nodecgroup.PrepareParent(cfg.CgroupParent); err != nil {
+	if err := procs.PrepareParent(cfg.CgroupParent); err != nil {
 		// A manager may run no containers. Here the first one would fail to start.
 		cfg.Logger.WarnContext(ctx, "could not prepare the cgroup of containers", "err", err)
 	}
 	var err error
-	if e.shims.Cgroups, err = nodecgroup.FindShims(cfg.CgroupParent, filepath.Dir(filepath.Dir(cfg.Exe))); err != nil {
+	if e.shims.Cgroups, err = procs.FindShims(cfg.CgroupParent, filepath.Dir(filepath.Dir(cfg.Exe))); err != nil {
 		cfg.Logger.WarnContext(ctx, "containers end with the node's service", "err", err)
 	}
 	if err := e.load(ctx); err != nil {
@@ -174,7 +169,7 @@ func Open(ctx context.Context, cfg Config) (*Engine, error) {
 // Run supervises the containers until ctx ends. They go on running after that.
 func (e *Engine) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
-	defer nodecgroup.RemoveParent(e.cfg.CgroupParent)
+	defer procs.RemoveParent(e.cfg.CgroupParent)
 	defer wg.Wait()
 	defer close(e.runner.stopped)
 	if os.Getpid() == 1 {

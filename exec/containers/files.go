@@ -10,7 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/exec/containers/layers"
+	"skep/exec/containers/fileaccess"
 	"skep/exec/containers/procs"
 	"skep/exec/rootfs"
 	"skep/exec/volumes"
@@ -22,7 +22,7 @@ type fileAccess struct {
 	index   *index
 	procs   *procs.Table
 	signals *signaller
-	layers  *layers.Opener
+	layers  *fileaccess.Opener
 	volumes *volumes.Store
 }
 
@@ -105,7 +105,7 @@ func (fa *fileAccess) withOverlay(ctx context.Context, ref string, f func(*insta
 			return err
 		}
 		o.Merged = root
-		o.MountPoints = layers.OwnMountPoints(&r)
+		o.MountPoints = fileaccess.OwnMountPoints(&r)
 		return f(c, o)
 	})
 }

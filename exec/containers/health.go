@@ -8,12 +8,12 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
 
-	"skep/exec/containers/health"
+	"skep/exec/containers/execs"
 )
 
 // resetHealthLocked begins the health of a run. It is called before anybody sees the container run.
 func (c *instance) resetHealthLocked() {
-	if len(health.Command(&c.record.Config)) > 0 {
+	if len(execs.HealthCommand(&c.record.Config)) > 0 {
 		c.health = &container.Health{Status: container.Starting}
 	}
 }
@@ -21,14 +21,14 @@ func (c *instance) resetHealthLocked() {
 // checkHealth runs the container's health check until ctx ends.
 func (e *Engine) checkHealth(ctx context.Context, c *instance) {
 	r := c.Record()
-	cmd := health.Command(&r.Config)
+	cmd := execs.HealthCommand(&r.Config)
 	if len(cmd) == 0 {
 		return
 	}
 	h := *r.Config.Healthcheck
 	started := c.Status().StartedAt
 	for {
-		wait := health.Delay(&h, started, c.healthStatus())
+		wait := execs.HealthDelay(&h, started, c.healthStatus())
 		timer := time.NewTimer(wait)
 		select {
 		case <-timer.C:
@@ -41,7 +41,7 @@ func (e *Engine) checkHealth(ctx context.Context, c *instance) {
 			continue
 		}
 		begin := time.Now()
-		res := e.execs.Probe(ctx, c, cmd, health.Timeout(&h))
+		res := e.execs.Probe(ctx, c, cmd, execs.HealthTimeout(&h))
 		if ctx.Err() != nil {
 			return
 		}
@@ -70,7 +70,7 @@ func (c *instance) noteHealth(res *container.HealthcheckResult, retries int, sta
 	defer c.mu.Unlock()
 	h := *cmp.Or(c.health, &container.Health{Status: container.Starting})
 	was = h.Status
-	h = health.AddResult(h, res, retries, starting)
+	h = execs.AddHealthResult(h, res, retries, starting)
 	c.health = &h
 	c.wakeLocked()
 	return was, h.Status

@@ -6,8 +6,6 @@ import (
 	"slices"
 
 	"github.com/moby/moby/api/types/container"
-
-	"skep/exec/containers/inspect"
 )
 
 // Inspect describes a container.
@@ -17,10 +15,10 @@ func (e *Engine) Inspect(ctx context.Context, ref string, size bool) (container.
 		return container.InspectResponse{}, err
 	}
 	r := c.Record()
-	resp := inspect.Record(&r, e.dirs, &e.jobs.Machine)
+	resp := describeRecord(&r, e.dirs, &e.jobs.Machine)
 	resp.NetworkSettings = e.nets.Settings(c, &r)
 	c.mu.Lock()
-	resp.State, resp.RestartCount = inspect.State(&c.st, c.health), c.st.Restarts
+	resp.State, resp.RestartCount = describeState(&c.st, c.health), c.st.Restarts
 	resp.ExecIDs = slices.Sorted(maps.Keys(c.execs))
 	c.mu.Unlock()
 	if size {
@@ -52,9 +50,9 @@ func (e *Engine) List(ctx context.Context, all, size bool) ([]container.Summary,
 func (e *Engine) summary(ctx context.Context, c *instance, size bool) (container.Summary, error) {
 	r := c.Record()
 	nets := e.nets.Settings(c, &r)
-	s := inspect.Summary(&r, nets)
+	s := summaryOf(&r, nets)
 	c.mu.Lock()
-	inspect.AddState(&s, &c.st, c.health)
+	addState(&s, &c.st, c.health)
 	c.mu.Unlock()
 	if size {
 		var err error

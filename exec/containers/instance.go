@@ -9,8 +9,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
-	"skep/exec/containers/logworker"
 	"skep/exec/containers/record"
+	"skep/exec/logs"
 	"skep/exec/shim"
 	"skep/exec/volumes"
 	"skep/store/errkind"
@@ -31,7 +31,7 @@ type instance struct {
 	// supervise never takes it, because a stop that holds it waits for the end.
 	op chan struct{}
 	// logWorker is nil until the log needs one. It is replaced with op held.
-	logWorker atomic.Pointer[logworker.Worker]
+	logWorker atomic.Pointer[logs.Worker]
 	// visit is set from the start of a container with volumes until its processes have ended.
 	visit atomic.Pointer[volumes.Visit]
 	frost frost

@@ -7,12 +7,10 @@ import (
 	"os"
 	"path/filepath"
 
-	"skep/exec/containers/jobs"
-	"skep/exec/containers/mounts"
+	"skep/exec/containers/launch"
 	"skep/exec/containers/netconf"
 	"skep/exec/containers/procs"
 	"skep/exec/containers/record"
-	"skep/exec/containers/shims"
 	"skep/exec/shim"
 )
 
@@ -23,9 +21,9 @@ type launcher struct {
 	trust  func(ctx context.Context, ref, id string) error // see [Config.Admit]
 	procs  *procs.Table
 	nets   *netconf.Connector
-	mounts *mounts.Mounter
-	jobs   *jobs.Builder
-	shims  *shims.Starter
+	mounts *launch.Mounter
+	jobs   *launch.Builder
+	shims  *procs.ShimStarter
 }
 
 // launch prepares network, names, specification and run directory, and starts the shim.
@@ -84,7 +82,7 @@ func (la *launcher) launch(ctx context.Context, c *instance) (*shim.Process, err
 		for _, a := range waiting {
 			a.conn <- nil
 		}
-		return nil, mounts.MarkUnfit(err)
+		return nil, launch.MarkUnfit(err)
 	}
 	for i, a := range waiting {
 		a.conn <- proc.Conns[i+1]

@@ -7,8 +7,6 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
-	"skep/exec/containers/inspect"
-	"skep/exec/containers/logworker"
 	"skep/exec/logconfig"
 	"skep/exec/logline"
 	"skep/exec/logs"
@@ -70,14 +68,14 @@ func (c *instance) awaitStartup(ctx context.Context) {
 	_ = c.await(ctx, func() bool { return !c.st.Running }) // the timeout is no failure
 }
 
-func (e *Engine) newLogWorker(c *instance) *logworker.Worker {
+func (e *Engine) newLogWorker(c *instance) *logs.Worker {
 	r := c.Record()
-	describe := func() container.InspectResponse { return inspect.Record(&r, e.dirs, &e.jobs.Machine) }
-	return logworker.New(c.id, e.dirs.LogDir(c.id), r.LogConfig(), describe)
+	describe := func() container.InspectResponse { return describeRecord(&r, e.dirs, &e.jobs.Machine) }
+	return logs.NewWorker(c.id, e.dirs.LogDir(c.id), r.LogConfig(), describe)
 }
 
 // runLogWorker replaces the container's worker by w. The caller holds op.
-func (e *Engine) runLogWorker(ctx context.Context, c *instance, w *logworker.Worker) {
+func (e *Engine) runLogWorker(ctx context.Context, c *instance, w *logs.Worker) {
 	if w.Idle() {
 		return
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"golang.org/x/sys/unix"
 
+	"skep/exec/containers/netconf"
 	"skep/exec/containers/record"
-	"skep/exec/containers/validate"
 	"skep/store/errkind"
 )
 
@@ -136,7 +136,7 @@ func (e *Engine) Rename(ctx context.Context, ref, name string) error {
 	if name == "" {
 		return invalid("Neither old nor new names may be empty")
 	}
-	if err := validate.Name(name); err != nil {
+	if err := netconf.CheckName(name); err != nil {
 		return err
 	}
 	r := c.Record()

@@ -12,7 +12,7 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"github.com/opencontainers/runc/libcontainer"
 
-	"skep/exec/containers/announce"
+	"skep/exec/containers/execs"
 	"skep/exec/containers/procs"
 	"skep/exec/containers/record"
 	"skep/store/errkind"
@@ -22,7 +22,7 @@ import (
 type signaller struct {
 	dirs   record.Dirs
 	procs  *procs.Table
-	events announce.Publisher
+	events execs.Publisher
 	runner *runner
 }
 

@@ -9,11 +9,10 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 
-	"skep/exec/containers/jobs"
+	"skep/exec/containers/launch"
 	"skep/exec/containers/netconf"
+	"skep/exec/containers/procs"
 	"skep/exec/containers/record"
-	"skep/exec/containers/shims"
-	"skep/exec/containers/startqueue"
 	"skep/exec/shim"
 	"skep/exec/taskerr"
 	"skep/store/errkind"
@@ -24,16 +23,16 @@ var errRemoving = errors.New("the container is being removed")
 
 // Start starts a container that is not running, ahead of those of StartInTurn.
 func (e *Engine) Start(ctx context.Context, ref string) error {
-	return e.startFor(ctx, ref, startqueue.ByUser)
+	return e.startFor(ctx, ref, startedByUser)
 }
 
 // StartInTurn starts a container that is not running, after all starts that were
 // requested before it, and after those of Start.
 func (e *Engine) StartInTurn(ctx context.Context, ref string) error {
-	return e.startFor(ctx, ref, startqueue.ByNode)
+	return e.startFor(ctx, ref, startedByNode)
 }
 
-func (e *Engine) startFor(ctx context.Context, ref string, l startqueue.Priority) error {
+func (e *Engine) startFor(ctx context.Context, ref string, l startPriority) error {
 	c, err := e.index.find(ref)
 	if err != nil {
 		return err
@@ -66,7 +65,7 @@ func (e *Engine) startFor(ctx context.Context, ref string, l startqueue.Priority
 
 // start runs the container's process. The caller holds op and a place in the queue.
 func (e *Engine) start(ctx context.Context, c *instance) error {
-	limited, cancel := context.WithTimeout(ctx, shims.StartTimeout)
+	limited, cancel := context.WithTimeout(ctx, procs.ShimStartTimeout)
 	defer cancel()
 	limited, abort := context.WithCancelCause(limited)
 	defer abort(nil)
@@ -134,7 +133,7 @@ func (e *Engine) notStarted(ctx context.Context, c *instance, cause error) error
 	}
 	s := c.update(func(s *record.Status) {
 		s.Running, s.Restarting, s.Pid = false, false, 0
-		s.ExitCode, s.Error = jobs.StartCode(text), text
+		s.ExitCode, s.Error = launch.StartCode(text), text
 		s.FinishedAt = time.Now().UTC()
 	})
 	if err := e.store.SaveState(c.id, &s); err != nil {

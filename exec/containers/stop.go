@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/exec/containers/record"
-	"skep/exec/containers/startqueue"
 	"skep/store/errkind"
 )
 
@@ -123,7 +122,7 @@ func (e *Engine) Restart(ctx context.Context, ref, sig string, timeout *time.Dur
 	if err != nil {
 		return err
 	}
-	release, err := e.queue.Acquire(ctx, startqueue.ByUser)
+	release, err := e.queue.Acquire(ctx, startedByUser)
 	if err != nil {
 		return err
 	}

@@ -9,9 +9,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
 
+	"skep/exec/containers/procs"
 	"skep/exec/containers/record"
-	"skep/exec/containers/shims"
-	"skep/exec/containers/startqueue"
 	"skep/exec/shim"
 	"skep/exec/taskerr"
 )
@@ -60,7 +59,7 @@ func (e *Engine) ended(ctx context.Context, c *instance) {
 	if err != nil {
 		// The shim was killed. The container has neither a log nor a parent any more.
 		text = "exit status lost: the container's shim is gone"
-		exit = shim.Exit{Code: shims.LostCode, Time: time.Now().UTC()}
+		exit = shim.Exit{Code: procs.LostCode, Time: time.Now().UTC()}
 	}
 	// A process of an exec may be in the cgroup, and not yet in the PID namespace.
 	if err := e.procs.Kill(ctx, c.id); err != nil {
@@ -154,7 +153,7 @@ func (e *Engine) restartLater(ctx context.Context, c *instance, cancelRestart ch
 	case <-ctx.Done():
 		return
 	}
-	release, err := e.queue.Acquire(ctx, startqueue.ByNode)
+	release, err := e.queue.Acquire(ctx, startedByNode)
 	if err != nil {
 		return
 	}

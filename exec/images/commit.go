@@ -7,7 +7,6 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/exec/images/catalog"
-	"skep/exec/images/imagename"
 	"skep/exec/imagetag"
 )
 
@@ -16,7 +15,7 @@ func madeNow() imagetag.Claim { return imagetag.Claim{At: time.Now()} }
 // claimOfTag returns the claim for docker tag. To pull name@digest and call it name:tag is how
 // programs, and the pool, pull a tag that they have resolved: that makes no image here.
 func claimOfTag(rec catalog.Record, source string, target reference.Named) imagetag.Claim {
-	if source == imagename.DigestKey(target, rec.Target.Digest) && (rec.From == catalog.FromRegistry || rec.From == catalog.FromNode) {
+	if source == catalog.DigestKey(target, rec.Target.Digest) && (rec.From == catalog.FromRegistry || rec.From == catalog.FromNode) {
 		return imagetag.Claim{Registry: rec.From == catalog.FromRegistry, Copy: true}
 	}
 	return madeNow()

@@ -8,7 +8,6 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/exec/images/catalog"
-	"skep/exec/images/manifest"
 )
 
 // Image is an image with its manifest and config, which have been checked.
@@ -22,30 +21,30 @@ type Image struct {
 // Read reads and checks an image's manifest and config.
 func (s *Store) Read(rec catalog.Record) (Image, error) {
 	p := Image{Record: rec}
-	b, err := s.blobs.Bytes(rec.Manifest, manifest.MaxSize)
+	b, err := s.blobs.Bytes(rec.Manifest, catalog.MaxDocument)
 	if err != nil {
 		return p, fmt.Errorf("read manifest: %w", err)
 	}
-	if p.Content, err = manifest.Decode(b); err != nil {
+	if p.Content, err = catalog.DecodeManifest(b); err != nil {
 		return p, err
 	}
-	if b, err = s.blobs.Bytes(p.Content.Config.Digest, manifest.MaxSize); err != nil {
+	if b, err = s.blobs.Bytes(p.Content.Config.Digest, catalog.MaxDocument); err != nil {
 		return p, fmt.Errorf("read config: %w", err)
 	}
 	p.size = int64(len(b))
-	p.Spec, err = manifest.DecodeConfig(b, len(p.Content.Layers))
+	p.Spec, err = catalog.DecodeConfig(b, len(p.Content.Layers))
 	return p, err
 }
 
 // Describe returns the target and the platforms of an image.
 func (s *Store) Describe(rec catalog.Record) (apiregistry.DistributionInspect, error) {
 	d := apiregistry.DistributionInspect{Descriptor: rec.Target}
-	body, err := s.blobs.Bytes(rec.Target.Digest, manifest.MaxSize)
+	body, err := s.blobs.Bytes(rec.Target.Digest, catalog.MaxDocument)
 	if err != nil {
 		return d, err
 	}
-	d.Platforms, err = manifest.PlatformsOf(rec.Target.MediaType, body, func(config ocispec.Descriptor) ([]byte, error) {
-		return s.blobs.Bytes(config.Digest, manifest.MaxSize)
+	d.Platforms, err = catalog.PlatformsOf(rec.Target.MediaType, body, func(config ocispec.Descriptor) ([]byte, error) {
+		return s.blobs.Bytes(config.Digest, catalog.MaxDocument)
 	})
 	return d, err
 }

@@ -15,14 +15,12 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/exec/images/catalog"
-	"skep/exec/images/hello"
-	"skep/exec/images/imagename"
 	"skep/exec/layers"
 )
 
 // IsHello reports whether a name means the built-in image, and there is one.
 func (s *Store) IsHello(named reference.Named) bool {
-	return named.Name() == hello.Name && s.config.Hello() != ""
+	return named.Name() == HelloName && s.config.Hello() != ""
 }
 
 // MakeHello makes the built-in image and gives it the name. The image depends only on the
@@ -33,12 +31,12 @@ func (s *Store) MakeHello(ctx context.Context, named reference.Named) (catalog.R
 	lease := s.blobs.Lease()
 	defer lease.Release()
 
-	layer, err := hello.DescribeLayer(ctx, binary)
+	layer, err := DescribeHelloLayer(ctx, binary)
 	if err != nil {
-		return catalog.Record{}, fmt.Errorf("make %s: %w", hello.Name, err)
+		return catalog.Record{}, fmt.Errorf("make %s: %w", HelloName, err)
 	}
 	lease.Hold(layer.Digest)
-	config, err := json.Marshal(hello.Config(binary, layer.Digest))
+	config, err := json.Marshal(HelloConfig(binary, layer.Digest))
 	if err != nil {
 		return catalog.Record{}, err
 	}
@@ -54,20 +52,20 @@ func (s *Store) MakeHello(ctx context.Context, named reference.Named) (catalog.R
 		return catalog.Record{}, err
 	}
 	target := digest.FromBytes(body)
-	if d := imagename.DigestOf(named); d != "" && d != target {
-		return catalog.Record{}, imagename.NotFound(reference.FamiliarString(named))
+	if d := catalog.DigestOf(named); d != "" && d != target {
+		return catalog.Record{}, catalog.NotFound(reference.FamiliarString(named))
 	}
 	lease.Hold(digest.FromBytes(config), target)
 	for _, b := range [][]byte{config, body} {
 		if _, err = s.blobs.Write(b); err != nil {
-			return catalog.Record{}, fmt.Errorf("make %s: %w", hello.Name, err)
+			return catalog.Record{}, fmt.Errorf("make %s: %w", HelloName, err)
 		}
 	}
 	err = s.layers.Make(ctx, layer.Digest, func(root string) (layers.Info, error) {
-		return layers.Info{Size: layer.Size}, hello.PlaceBinary(binary, filepath.Join(root, "skep"))
+		return layers.Info{Size: layer.Size}, PlaceHelloBinary(binary, filepath.Join(root, "skep"))
 	})
 	if err != nil {
-		return catalog.Record{}, fmt.Errorf("make %s: %w", hello.Name, err)
+		return catalog.Record{}, fmt.Errorf("make %s: %w", HelloName, err)
 	}
 	rec := catalog.Record{
 		Target:   ocispec.Descriptor{MediaType: ocispec.MediaTypeImageManifest, Digest: target, Size: int64(len(body))},
@@ -75,9 +73,9 @@ func (s *Store) MakeHello(ctx context.Context, named reference.Named) (catalog.R
 		Config:   digest.FromBytes(config),
 		Tagged:   time.Now(),
 	}
-	keys := []string{imagename.DigestKey(named, target)}
-	if tag := imagename.TagOf(named); tag != "" && imagename.DigestOf(named) == "" {
-		keys = append(keys, imagename.TagKey(named, tag))
+	keys := []string{catalog.DigestKey(named, target)}
+	if tag := catalog.TagOf(named); tag != "" && catalog.DigestOf(named) == "" {
+		keys = append(keys, catalog.TagKey(named, tag))
 	}
 	return rec, s.Commit(rec, keys...)
 }
@@ -89,7 +87,7 @@ func (s *Store) keepHello(ctx context.Context, diffID digest.Digest) error {
 		return err
 	}
 	defer w.Close()
-	if _, err = hello.WriteLayer(ctx, w, filepath.Join(s.layers.Path(diffID), "skep")); err != nil {
+	if _, err = WriteHelloLayer(ctx, w, filepath.Join(s.layers.Path(diffID), "skep")); err != nil {
 		return fmt.Errorf("make layer %s: %w", diffID, err)
 	}
 	_, _, err = w.Commit()
@@ -102,7 +100,7 @@ func (s *Store) FindOrMake(ctx context.Context, ref string) (catalog.Record, err
 	if err == nil || !errors.Is(err, errdefs.ErrNotFound) {
 		return rec, err
 	}
-	named, parseErr := imagename.Parse(ref)
+	named, parseErr := catalog.ParseName(ref)
 	if parseErr != nil || !s.IsHello(named) {
 		return catalog.Record{}, err
 	}

@@ -11,7 +11,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/exec/content"
-	"skep/exec/images/manifest"
+	"skep/exec/images/catalog"
 	"skep/exec/layers"
 )
 
@@ -100,7 +100,7 @@ type layerMeter struct {
 
 func (m *layerMeter) Write(p []byte) (int, error) {
 	if m.plain += int64(len(p)); m.plain > m.limits.Bytes {
-		return 0, manifest.Invalid("a layer is larger than %d bytes", m.limits.Bytes)
+		return 0, catalog.InvalidDocument("a layer is larger than %d bytes", m.limits.Bytes)
 	}
 	m.tooDense = m.tooDense || m.plain > m.limits.Free && m.plain/m.limits.Ratio > m.compressed.N
 	return len(p), nil

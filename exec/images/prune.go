@@ -11,7 +11,6 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"skep/exec/images/catalog"
-	"skep/exec/images/imagename"
 )
 
 // Prune removes images that no container uses and keep does not hold back;
@@ -67,11 +66,11 @@ func (s *Store) pruneOne(summary image.Summary) ([]image.DeleteResponse, error) 
 
 // unusedTags returns the tags by which no container names its image. One tag always stays.
 func unusedTags(keys []string, users []User) []string {
-	tags := slices.DeleteFunc(keys, func(key string) bool { return !imagename.IsTag(key) })
+	tags := slices.DeleteFunc(keys, func(key string) bool { return !catalog.IsTag(key) })
 	used := map[string]bool{}
 	for _, u := range users {
-		if named, err := imagename.Parse(u.Image); err == nil {
-			used[imagename.TagKey(named, imagename.TagOf(named))] = true
+		if named, err := catalog.ParseName(u.Image); err == nil {
+			used[catalog.TagKey(named, catalog.TagOf(named))] = true
 		}
 	}
 	unused := slices.DeleteFunc(slices.Clone(tags), func(key string) bool { return used[key] })

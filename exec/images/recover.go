@@ -7,7 +7,6 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/exec/images/catalog"
-	"skep/exec/images/manifest"
 	"skep/store/durable"
 )
 
@@ -37,7 +36,7 @@ func (s *Store) readNames() error {
 func (s *Store) rebuildState() *catalog.Catalog {
 	st := new(catalog.Catalog).Clone()
 	for d, size := range s.blobs.All() {
-		if size > manifest.MaxSize {
+		if size > catalog.MaxDocument {
 			continue
 		}
 		img, err := s.Read(catalog.Record{Manifest: d, Tagged: time.Now()})

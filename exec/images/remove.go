@@ -13,7 +13,6 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"skep/exec/images/catalog"
-	"skep/exec/images/imagename"
 	"skep/store/errkind"
 )
 
@@ -23,7 +22,7 @@ func (s *Store) Tag(_ context.Context, ref, target string) error {
 	if err != nil {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
 	}
-	if imagename.DigestOf(named) != "" {
+	if catalog.DigestOf(named) != "" {
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "refusing to create a tag with a digest reference")
 	}
 	if reference.FamiliarName(named) == digest.SHA256.String() {
@@ -38,7 +37,7 @@ func (s *Store) Tag(_ context.Context, ref, target string) error {
 			return missing
 		}
 		rec.Tagged = time.Now()
-		st.Add(rec, claimOfTag(rec, source, named), imagename.TagKey(named, imagename.TagOf(named)))
+		st.Add(rec, claimOfTag(rec, source, named), catalog.TagKey(named, catalog.TagOf(named)))
 		return nil
 	})
 	if err != nil {
@@ -82,13 +81,13 @@ func (s *Store) remove(st *catalog.Catalog, rec catalog.Record, ref, key string,
 	if key != "" {
 		drop = []string{key}
 		// Digests go with the last tag of their repository.
-		repo := imagename.Repository(key)
+		repo := catalog.Repository(key)
 		others := slices.ContainsFunc(keys, func(k string) bool {
-			return k != key && imagename.Repository(k) == repo && !strings.Contains(k, "@")
+			return k != key && catalog.Repository(k) == repo && !strings.Contains(k, "@")
 		})
 		if !others {
 			for _, k := range keys {
-				if k != key && imagename.Repository(k) == repo {
+				if k != key && catalog.Repository(k) == repo {
 					drop = append(drop, k)
 				}
 			}
@@ -129,7 +128,7 @@ func conflict(rec catalog.Record, ref, key string, keys []string, users []User, 
 	if key == "" && !force {
 		repos, tags := map[string]bool{}, 0
 		for _, k := range keys {
-			repos[imagename.Repository(k)] = true
+			repos[catalog.Repository(k)] = true
 			if !strings.Contains(k, "@") {
 				tags++
 			}

@@ -8,7 +8,6 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"skep/exec/images/catalog"
-	"skep/exec/images/imagename"
 )
 
 // Unused is an image that no container has and that was not preloaded.
@@ -74,7 +73,7 @@ func (s *Store) unused(st *catalog.Catalog, id digest.Digest) (Unused, bool) {
 		}
 	}
 	for _, key := range st.KeysOfImage(id) {
-		if imagename.IsTag(key) {
+		if catalog.IsTag(key) {
 			u.Tags = append(u.Tags, key)
 			u.Pulled = u.Pulled && st.Claim(key).Registry
 		}

@@ -8,4 +8,19 @@
 //
 // A [Forwarder] reads each line once over all runs of the node. A [Compressor] replaces older
 // files by gzip of the same names; readers recognise them by their first record.
+//
+// The file worker.go sends a container's log files to its log driver and compresses them, in the
+// background.
+//
+// The part in driver*.go sends the lines of a container to syslog, journald, GELF and Fluentd, with
+// the fields that Docker's drivers of these names send.
+//
+// It has no buffer: a line is sent again until the receiver takes it, and the following ones
+// wait in the container's log files (see exec/logs).
+//
+// The part in kept*.go holds the logs of tasks whose containers are gone, so that a crash can be read
+// after the task has left its service's history.
+//
+// Each log is a directory with the task's ID as its name. It is the container's own, renamed, with
+// one more file that describes the task. Nothing is synced: a power cut may cost the newest logs.
 package logs

@@ -10,7 +10,6 @@ import (
 
 	"github.com/restic/chunker"
 
-	"skep/exec/restic/fstree"
 	"skep/exec/restic/repofile"
 )
 
@@ -61,7 +60,7 @@ func (a *archiver) saveTreeOf(ctx context.Context, names []string, parent repofi
 }
 
 // saveEntry saves an entry of dir. where is its path, for errors.
-func (a *archiver) saveEntry(ctx context.Context, dir fstree.Dir, name, where string, old *repofile.Node) (*repofile.Node, error) {
+func (a *archiver) saveEntry(ctx context.Context, dir treeDir, name, where string, old *repofile.Node) (*repofile.Node, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -108,7 +107,7 @@ func (a *archiver) unchanged(node, old *repofile.Node) bool {
 	})
 }
 
-func (a *archiver) saveDir(ctx context.Context, above fstree.Dir, name, where string, old *repofile.Node) (id repofile.ID, err error) {
+func (a *archiver) saveDir(ctx context.Context, above treeDir, name, where string, old *repofile.Node) (id repofile.ID, err error) {
 	dir, err := above.Enter(name)
 	if err != nil {
 		return id, err
@@ -126,7 +125,7 @@ func (a *archiver) saveDir(ctx context.Context, above fstree.Dir, name, where st
 	})
 }
 
-func (a *archiver) saveFile(ctx context.Context, dir fstree.Dir, name string, node *repofile.Node) error {
+func (a *archiver) saveFile(ctx context.Context, dir treeDir, name string, node *repofile.Node) error {
 	src, err := dir.Read(name)
 	if err != nil {
 		return err

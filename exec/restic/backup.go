@@ -8,7 +8,6 @@ import (
 	"io"
 	"time"
 
-	"skep/exec/restic/fstree"
 	"skep/exec/restic/repofile"
 )
 
@@ -40,7 +39,7 @@ type Options struct {
 // Backup saves a directory that does not change meanwhile. It does not read files that have the
 // same inode, size and times as in the last snapshot of the series.
 func (r *Repository) Backup(ctx context.Context, dir string, opts Options) (Snapshot, error) {
-	top, err := fstree.Open(dir)
+	top, err := openTreeDir(dir)
 	if err != nil {
 		return Snapshot{}, err
 	}
@@ -53,7 +52,7 @@ func (r *Repository) Backup(ctx context.Context, dir string, opts Options) (Snap
 // BackupStream saves src as one file. It writes no snapshot if src ends in an error. The caller
 // must see to it that a read of src ends when ctx does.
 func (r *Repository) BackupStream(ctx context.Context, name string, src io.Reader, opts Options) (Snapshot, error) {
-	if fstree.CheckName(name) != nil {
+	if checkName(name) != nil {
 		return Snapshot{}, fmt.Errorf("%q is not the name of a file", name)
 	}
 	opts.Time = cmp.Or(opts.Time, time.Now())

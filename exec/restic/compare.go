@@ -12,14 +12,13 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"skep/exec/restic/fstree"
 	"skep/exec/restic/repofile"
 )
 
 // Compare fails unless a directory has exactly the files of a snapshot, with their contents and
 // metadata. It compares with the hashes in the snapshot, and so loads no data.
 func (r *Repository) Compare(ctx context.Context, id, dir string) error {
-	root, err := fstree.Open(dir)
+	root, err := openTreeDir(dir)
 	if err != nil {
 		return err
 	}
@@ -47,7 +46,7 @@ type comparison struct {
 	buffers sync.Pool
 }
 
-func (c *comparison) directory(ctx context.Context, dir fstree.Dir, where string, node *repofile.Node) error {
+func (c *comparison) directory(ctx context.Context, dir treeDir, where string, node *repofile.Node) error {
 	names, err := dir.Names()
 	if err != nil {
 		return at(where, err)
@@ -63,7 +62,7 @@ func (c *comparison) directory(ctx context.Context, dir fstree.Dir, where string
 	return at(where, err)
 }
 
-func (c *comparison) entry(ctx context.Context, dir fstree.Dir, where string, saved *repofile.Node) error {
+func (c *comparison) entry(ctx context.Context, dir treeDir, where string, saved *repofile.Node) error {
 	name := string(saved.Name)
 	if err := compareMetadata(dir, name, saved); err != nil {
 		return at(where, err)
@@ -89,8 +88,8 @@ func (c *comparison) entry(ctx context.Context, dir fstree.Dir, where string, sa
 	return nil
 }
 
-func compareMetadata(dir fstree.Dir, name string, saved *repofile.Node) error {
-	if err := fstree.CheckName(name); err != nil {
+func compareMetadata(dir treeDir, name string, saved *repofile.Node) error {
+	if err := checkName(name); err != nil {
 		return err
 	}
 	got, err := dir.Stat(name)

@@ -1,7 +1,3 @@
-// Package restic makes and restores backups in the repository format of the program restic.
-//
-// A repository is valid for restic at every moment: packs are written before the index that names
-// them, and the snapshot last. Removal goes the other way. All that is read is verified.
 package restic
 
 import (

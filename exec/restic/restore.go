@@ -7,7 +7,6 @@ import (
 	"io"
 	"path"
 
-	"skep/exec/restic/fstree"
 	"skep/exec/restic/repofile"
 )
 
@@ -18,7 +17,7 @@ func (r *Repository) Restore(ctx context.Context, id, dir string, progress func(
 }
 
 func (r *Repository) restore(ctx context.Context, id, dir string, resuming bool, progress func(done, total int64)) (restored Snapshot, err error) {
-	root, err := fstree.Open(dir)
+	root, err := openTreeDir(dir)
 	if err != nil {
 		return Snapshot{}, err
 	}
@@ -83,7 +82,7 @@ func (r *Repository) read(ctx context.Context, id string, use func(context.Conte
 // metadata after all that is in it, so that its time stays and its default ACL is not inherited.
 type unpacker struct {
 	*fetcher
-	root        fstree.Dir
+	root        treeDir
 	progress    func(done, total int64)
 	done, total int64
 	// resuming is set if the directory may have a part of the snapshot.
@@ -130,13 +129,13 @@ func (u *unpacker) close(c io.Closer) error {
 	return c.Close()
 }
 
-func (u *unpacker) children(ctx context.Context, dir fstree.Dir, where string, node *repofile.Node) error {
+func (u *unpacker) children(ctx context.Context, dir treeDir, where string, node *repofile.Node) error {
 	return u.index.each(ctx, node.Subtree, func(child *repofile.Node) error { return u.entry(ctx, dir, where, child) })
 }
 
-func (u *unpacker) entry(ctx context.Context, dir fstree.Dir, above string, node *repofile.Node) error {
+func (u *unpacker) entry(ctx context.Context, dir treeDir, above string, node *repofile.Node) error {
 	name := string(node.Name)
-	err := fstree.CheckName(name)
+	err := checkName(name)
 	if err != nil {
 		return err
 	}
@@ -159,7 +158,7 @@ func (u *unpacker) entry(ctx context.Context, dir fstree.Dir, above string, node
 	return u.then(ctx, func() error { return at(where, dir.Apply(name, node)) })
 }
 
-func (u *unpacker) directory(ctx context.Context, above fstree.Dir, where string, node *repofile.Node) error {
+func (u *unpacker) directory(ctx context.Context, above treeDir, where string, node *repofile.Node) error {
 	dir, err := above.Enter(string(node.Name))
 	if err != nil {
 		return err
@@ -171,7 +170,7 @@ func (u *unpacker) directory(ctx context.Context, above fstree.Dir, where string
 	return u.then(ctx, func() error { return u.close(dir) })
 }
 
-func (u *unpacker) file(ctx context.Context, dir fstree.Dir, where string, node *repofile.Node) error {
+func (u *unpacker) file(ctx context.Context, dir treeDir, where string, node *repofile.Node) error {
 	f, rest, err := u.begin(ctx, dir, node)
 	if err != nil {
 		return err
@@ -179,7 +178,7 @@ func (u *unpacker) file(ctx context.Context, dir fstree.Dir, where string, node 
 	u.open[f] = true
 	err = u.content(ctx, rest, func(data []byte, offset int64) error {
 		defer u.advance(len(data))
-		return at(where, fstree.WriteSparse(f, data, node.Size-rest.Size+offset))
+		return at(where, writeSparse(f, data, node.Size-rest.Size+offset))
 	})
 	if err != nil {
 		return err

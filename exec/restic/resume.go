@@ -8,7 +8,6 @@ import (
 	"os"
 	"slices"
 
-	"skep/exec/restic/fstree"
 	"skep/exec/restic/repofile"
 )
 
@@ -53,7 +52,7 @@ func (r *Repository) LeastRoom(ctx context.Context, id string) (least int64, err
 const zeroBlobLength = 512
 
 // made returns the error of making an entry, unless the earlier restore has made it.
-func (u *unpacker) made(dir fstree.Dir, node *repofile.Node, err error) error {
+func (u *unpacker) made(dir treeDir, node *repofile.Node, err error) error {
 	if u.resuming && errors.Is(err, fs.ErrExist) && dir.Has(node) {
 		return nil
 	}
@@ -61,7 +60,7 @@ func (u *unpacker) made(dir fstree.Dir, node *repofile.Node, err error) error {
 }
 
 // begin opens a file, and returns the part of its node that is still to be written.
-func (u *unpacker) begin(ctx context.Context, dir fstree.Dir, node *repofile.Node) (*os.File, *repofile.Node, error) {
+func (u *unpacker) begin(ctx context.Context, dir treeDir, node *repofile.Node) (*os.File, *repofile.Node, error) {
 	if !u.resuming || !dir.Has(node) {
 		f, err := dir.Create(string(node.Name))
 		return f, node, err

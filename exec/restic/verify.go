@@ -5,7 +5,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"skep/exec/restic/fstree"
 	"skep/exec/restic/repofile"
 )
 
@@ -45,7 +44,7 @@ type readBack struct {
 func (b *readBack) node(ctx context.Context, node *repofile.Node) error {
 	if node.Type == repofile.Dir {
 		return b.each(ctx, node.Subtree, func(child *repofile.Node) error {
-			if err := fstree.CheckName(string(child.Name)); err != nil {
+			if err := checkName(string(child.Name)); err != nil {
 				return err
 			}
 			return b.node(ctx, child)

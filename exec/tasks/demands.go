@@ -6,7 +6,6 @@ import (
 
 	"github.com/moby/moby/api/types/network"
 
-	"skep/exec/serving"
 	"skep/net/endpoint"
 	"skep/store/object"
 )
@@ -14,11 +13,11 @@ import (
 // demands is what a task has to serve before it gets connections.
 type demands struct {
 	// ports are all that it publishes or has routes to. It is given listenTimeout for them.
-	ports []serving.Port
+	ports []ServedPort
 	// routed are those of them that the HTTP proxy uses.
-	routed []serving.Port
+	routed []ServedPort
 	// needs are waited for without a limit: of each group, one port has to be served.
-	needs  [][]serving.Port
+	needs  [][]ServedPort
 	checks []object.Check
 	// address is the task's in the routing mesh, if it has one.
 	address netip.Addr
@@ -36,7 +35,7 @@ func demandsOf(a *object.Assignment, healthy bool) (d demands) {
 	if d.address.IsValid() {
 		d.checks = a.Revision.Checks
 		for _, number := range a.Revision.Routed {
-			d.routed = append(d.routed, serving.Port{Number: number, Address: d.address})
+			d.routed = append(d.routed, ServedPort{Number: number, Address: d.address})
 		}
 	}
 	candidates := d.routed
@@ -49,7 +48,7 @@ func demandsOf(a *object.Assignment, healthy bool) (d demands) {
 	if await == nil {
 		return d
 	}
-	inherited := slices.DeleteFunc(slices.Clone(candidates), func(p serving.Port) bool {
+	inherited := slices.DeleteFunc(slices.Clone(candidates), func(p ServedPort) bool {
 		if p.UDP {
 			return !slices.Contains(await.UDP, p.Number)
 		}
@@ -58,7 +57,7 @@ func demandsOf(a *object.Assignment, healthy bool) (d demands) {
 	switch {
 	case !await.Any:
 		for _, p := range inherited {
-			d.need([]serving.Port{p})
+			d.need([]ServedPort{p})
 		}
 	case !healthy:
 		d.need(inherited)
@@ -66,17 +65,17 @@ func demandsOf(a *object.Assignment, healthy bool) (d demands) {
 	return d
 }
 
-func (d *demands) need(oneOf []serving.Port) {
+func (d *demands) need(oneOf []ServedPort) {
 	if len(oneOf) > 0 {
 		d.needs = append(d.needs, oneOf)
 	}
 }
 
 // servable returns the ports of which the kernel lists the listeners.
-func servable(ports []endpoint.Port, at netip.Addr) (out []serving.Port) {
+func servable(ports []endpoint.Port, at netip.Addr) (out []ServedPort) {
 	for _, p := range ports {
 		if p.Protocol == network.TCP || p.Protocol == network.UDP {
-			out = append(out, serving.Port{Number: p.Container, UDP: p.Protocol == network.UDP, Address: at})
+			out = append(out, ServedPort{Number: p.Container, UDP: p.Protocol == network.UDP, Address: at})
 		}
 	}
 	return out
@@ -94,9 +93,9 @@ func meshAddress(a *object.Assignment) netip.Addr {
 }
 
 // message returns the status message of a running task that has these sockets.
-func (d *demands) message(open serving.Sockets) string {
+func (d *demands) message(open Sockets) string {
 	switch {
-	case !slices.ContainsFunc(d.ports, func(p serving.Port) bool { return !open.Serve(p) }):
+	case !slices.ContainsFunc(d.ports, func(p ServedPort) bool { return !open.Serve(p) }):
 		return messageStarted
 	case slices.ContainsFunc(d.ports, open.Serve):
 		return object.MessageServesSome

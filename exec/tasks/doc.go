@@ -9,4 +9,10 @@
 // A task with a health check is running when it is healthy. Without one, it is running when it
 // listens on all TCP and UDP ports that it publishes, after ten seconds at the latest. From then on
 // it gets connections.
+//
+// The part in serving*.go finds out whether a container serves its ports, without a program in its
+// image.
+//
+// The kernel's tables say at which addresses it listens. Only ports that speak HTTP are also
+// connected to: other programs count a connection that says nothing as an error, or end after one.
 package tasks

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"skep/exec/serving"
 	"skep/exec/taskerr"
 	"skep/store/errkind"
 	"skep/store/object"
@@ -66,7 +65,7 @@ func (c *Controller) awaitServing(ctx context.Context, healthy bool) error {
 		}
 		left, message := listenTimeout-time.Since(c.heard.began), d.message(open)
 		if patient := left > 0 && !healthy; message == messageStarted || !patient {
-			lacks := d.unmet(ctx, serving.Container{PID: pid, Within: c.x.Within}, open)
+			lacks := d.unmet(ctx, ServingContainer{PID: pid, Within: c.x.Within}, open)
 			switch {
 			case lacks == "":
 				return c.announce(message)
@@ -87,7 +86,7 @@ func (c *Controller) awaitServing(ctx context.Context, healthy bool) error {
 }
 
 // sockets returns those of the container, or how it has ended.
-func (c *Controller) sockets(ctx context.Context) (pid int, open serving.Sockets, err error) {
+func (c *Controller) sockets(ctx context.Context) (pid int, open Sockets, err error) {
 	in, err := c.x.Containers.Inspect(ctx, c.name, false)
 	if err != nil {
 		return 0, nil, err
@@ -95,7 +94,7 @@ func (c *Controller) sockets(ctx context.Context) (pid int, open serving.Sockets
 	if in.State == nil || !in.State.Running {
 		return 0, nil, finished(c.exitOf(ctx, in.State))
 	}
-	if open, err = serving.Read(in.State.Pid); err != nil {
+	if open, err = ReadSockets(in.State.Pid); err != nil {
 		err = fmt.Errorf("read sockets: %w", err)
 	}
 	return in.State.Pid, open, err
@@ -111,17 +110,17 @@ func finished(exit error) error {
 }
 
 // unmet returns what a container does in place of meeting its demands, or nothing.
-func (d *demands) unmet(ctx context.Context, box serving.Container, open serving.Sockets) string {
+func (d *demands) unmet(ctx context.Context, box ServingContainer, open Sockets) string {
 	for _, oneOf := range d.needs {
 		if !slices.ContainsFunc(oneOf, open.Serve) {
 			return open.Instead(oneOf[0])
 		}
 	}
 	for _, check := range d.checks {
-		if p := (serving.Port{Number: check.Port, Address: d.address}); !open.Serve(p) {
+		if p := (ServedPort{Number: check.Port, Address: d.address}); !open.Serve(p) {
 			return open.Instead(p)
 		}
-		if instead := box.Ask(ctx, d.address, serving.Check(check)); instead != "" {
+		if instead := box.Ask(ctx, d.address, ServingCheck(check)); instead != "" {
 			return instead
 		}
 	}

@@ -7,8 +7,6 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/prometheus/procfs"
-
-	"skep/exec/serving"
 )
 
 // Nothing tells in general when a program has started. A database listens while it still replays its
@@ -97,6 +95,6 @@ func busy(pid int) bool {
 
 // serves reports whether a TCP socket listens beyond loopback in the network namespace of a process.
 func serves(pid int) bool {
-	open, _ := serving.Read(pid) // then it has not been seen to
-	return slices.ContainsFunc(open, func(s serving.Port) bool { return !s.UDP && !s.Address.IsLoopback() })
+	open, _ := ReadSockets(pid) // then it has not been seen to
+	return slices.ContainsFunc(open, func(s ServedPort) bool { return !s.UDP && !s.Address.IsLoopback() })
 }

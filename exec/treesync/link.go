@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/exec/treesync/record"
 	"skep/store/errkind"
 )
 
@@ -27,7 +26,7 @@ type hello struct {
 	Source         string
 	Live           bool
 	Note           []byte
-	Key            [record.KeySize]byte
+	Key            [KeySize]byte
 }
 
 // welcome is the answer to hello.
@@ -40,9 +39,9 @@ func (e peerError) Unwrap() error { return e.error }
 
 // link is one side of a connection. One goroutine may read while another writes.
 type link struct {
-	*record.Writer
+	*RecordWriter
 
-	reader *record.Reader
+	reader *RecordReader
 	in     *inflow
 	out    *outflow
 	cancel context.CancelFunc
@@ -54,7 +53,7 @@ func newLink(ctx context.Context, conn io.ReadWriter, peer string, bytesPerSecon
 	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, cancel)
 	l := &link{in: newInflow(life, conn), out: newOutflow(life, conn, bytesPerSecond), peer: peer}
-	l.Writer, l.reader = record.NewWriter(l.out), record.NewReader(l.in)
+	l.RecordWriter, l.reader = NewRecordWriter(l.out), NewRecordReader(l.in)
 	l.cancel = func() {
 		stop()
 		cancel()
@@ -63,9 +62,9 @@ func newLink(ctx context.Context, conn io.ReadWriter, peer string, bytesPerSecon
 }
 
 // next returns the next record, or the failure of the other side.
-func (l *link) next() (*record.Record, error) {
+func (l *link) next() (*Record, error) {
 	r, err := l.reader.Next()
-	if err != nil || r.Kind != record.Fail {
+	if err != nil || r.Kind != KindFail {
 		return r, err
 	}
 	message := strings.Map(printable, string(r.Data[:min(len(r.Data), 2000)]))
@@ -82,7 +81,7 @@ func printable(r rune) rune {
 	return ' '
 }
 
-func (l *link) expect(kind record.Kind) (*record.Record, error) {
+func (l *link) expect(kind Kind) (*Record, error) {
 	r, err := l.next()
 	if err == nil && r.Kind != kind {
 		return nil, r.Unexpected()
@@ -90,20 +89,20 @@ func (l *link) expect(kind record.Kind) (*record.Record, error) {
 	return r, err
 }
 
-func (l *link) send(r *record.Record) error {
+func (l *link) send(r *Record) error {
 	defer l.out.flush()
 	return l.Put(r)
 }
 
-func (l *link) sendJSON(kind record.Kind, value any) error {
+func (l *link) sendJSON(kind Kind, value any) error {
 	data, err := json.Marshal(value)
 	if err != nil {
 		return err
 	}
-	return l.send(&record.Record{Kind: kind, Data: data})
+	return l.send(&Record{Kind: kind, Data: data})
 }
 
-func (l *link) readJSON(kind record.Kind, value any) error {
+func (l *link) readJSON(kind Kind, value any) error {
 	r, err := l.expect(kind)
 	if err == nil && json.Unmarshal(r.Data, value) != nil {
 		return r.Unexpected()
@@ -130,7 +129,7 @@ func (l *link) close(ctx context.Context, err error, quiet func()) error {
 	case !told:
 		go func() { _, _ = io.Copy(io.Discard, l.in) }() // The other side reads only while it can write.
 		quiet()
-		_ = l.Put(&record.Record{Kind: record.Fail, Flag: errors.Is(err, ErrNoRoom), Data: []byte(err.Error())})
+		_ = l.Put(&Record{Kind: KindFail, Flag: errors.Is(err, ErrNoRoom), Data: []byte(err.Error())})
 		l.out.finish()
 	}
 	l.cancel()

@@ -7,9 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/exec/treesync/fstree"
-	"skep/exec/treesync/record"
-	"skep/exec/treesync/replica"
+	"skep/exec/fstree"
 )
 
 // compareFrozen is the size up to which a file that is probably unchanged is compared during the
@@ -22,8 +20,8 @@ type mirrorer struct {
 
 	// The rest is of the current pass.
 	source       *fstree.Root
-	round        *replica.Round
-	applier      *replica.Applier
+	round        *Round
+	applier      *Applier
 	reflink      bool
 	ours, theirs []byte
 }
@@ -38,7 +36,7 @@ func (m *mirrorer) pass(ctx context.Context, live bool, copied func(error) error
 	if err != nil {
 		return err
 	}
-	if m.round, err = replica.Dir(m.mirror).Begin(replica.Options{Source: identity, Live: live}); err != nil {
+	if m.round, err = ReplicaDir(m.mirror).Begin(ReplicaOptions{Source: identity, Live: live}); err != nil {
 		return err
 	}
 	defer m.round.Close()
@@ -63,21 +61,21 @@ func (m *mirrorer) copyTree(ctx context.Context) (err error) {
 	if err = m.round.CheckRoom(times); err != nil {
 		return err
 	}
-	if m.applier, err = replica.NewApplier(m.mirror, record.Hasher{}); err != nil {
+	if m.applier, err = NewApplier(m.mirror, Hasher{}); err != nil {
 		return err
 	}
 	defer m.applier.Close()
-	fetch := func(step *record.Record, to record.Sink) (*record.Record, error) { return m.fetch(ctx, step, to) }
+	fetch := func(step *Record, to Sink) (*Record, error) { return m.fetch(ctx, step, to) }
 	return m.round.Apply(ctx, fetch, m.applier)
 }
 
-func (m *mirrorer) fetch(ctx context.Context, step *record.Record, to record.Sink) (*record.Record, error) {
+func (m *mirrorer) fetch(ctx context.Context, step *Record, to Sink) (*Record, error) {
 	from, err := openSource(m.source, step.Entry)
 	if from == nil {
 		return nil, err
 	}
 	defer from.Close()
-	done := &record.Record{Kind: step.Kind, Entry: from.Entry}
+	done := &Record{Kind: step.Kind, Entry: from.Entry}
 	// The freeze does not wait for the disk, so what it copies is compared again by the next snapshot.
 	if m.round.Live {
 		if done.Flag, err = from.Settled(true); err != nil {
@@ -85,7 +83,7 @@ func (m *mirrorer) fetch(ctx context.Context, step *record.Record, to record.Sin
 		}
 	}
 	if err = to.Put(done); err == nil && from.Size > 0 {
-		err = m.content(ctx, from, m.applier.Node(), step.Kind == record.Create)
+		err = m.content(ctx, from, m.applier.Node(), step.Kind == KindCreate)
 	}
 	if err == nil && !m.round.Live {
 		err = checkStill(from)

@@ -1,8 +1,7 @@
 package treesync
 
 import (
-	"skep/exec/treesync/fstree"
-	"skep/exec/treesync/replica"
+	"skep/exec/fstree"
 )
 
 // mirrored lets a sender present a mirror as the directory that it shows.
@@ -14,7 +13,7 @@ type mirrored struct {
 	// identity is what the original's stamps are valid for.
 	identity string
 	// The sender goes through the tree twice, each time in the order of a walk.
-	listing, answering replica.Originals
+	listing, answering Originals
 }
 
 func openMirrored(mirror, original, source string) (*mirrored, error) {
@@ -31,7 +30,7 @@ func openMirrored(mirror, original, source string) (*mirrored, error) {
 	if err != nil {
 		return nil, err
 	}
-	dir := replica.Dir(mirror)
+	dir := ReplicaDir(mirror)
 	return &mirrored{identity: forReceiver, listing: dir.Originals(forMirror), answering: dir.Originals(forMirror)}, nil
 }
 
@@ -42,7 +41,7 @@ func (m *mirrored) close() {
 
 // restamp returns an entry of the mirror with the stamp of its original. That is unknown for a file
 // that changed around the snapshot. Such an entry keeps its own stamp, and must not be remembered.
-func restamp(e *fstree.Entry, originals replica.Originals) (restamped *fstree.Entry, known bool) {
+func restamp(e *fstree.Entry, originals Originals) (restamped *fstree.Entry, known bool) {
 	stamp, known := originals.Stamp(e)
 	if !known {
 		return e, false

@@ -7,9 +7,7 @@ import (
 	"io"
 	"sync"
 
-	"skep/exec/treesync/fstree"
-	"skep/exec/treesync/record"
-	"skep/exec/treesync/replica"
+	"skep/exec/fstree"
 )
 
 // ReceiveOptions are the options of Receive.
@@ -56,7 +54,7 @@ type receiver struct {
 	dir    string
 	hello  hello
 	whole  bool
-	round  *replica.Round
+	round  *Round
 	asking sync.WaitGroup
 	meter  meter
 	sent   int64
@@ -70,7 +68,7 @@ func (r *receiver) run(ctx context.Context, o ReceiveOptions) (Result, error) {
 		return Result{}, err
 	}
 	if o.Dry { // it asks for no file
-		return Result{}, errors.Join(r.send(&record.Record{Kind: record.End}), r.sendJSON(record.End, Result{}))
+		return Result{}, errors.Join(r.send(&Record{Kind: KindEnd}), r.sendJSON(KindEnd, Result{}))
 	}
 	if err := r.transfer(ctx); err != nil {
 		return Result{}, err
@@ -78,13 +76,13 @@ func (r *receiver) run(ctx context.Context, o ReceiveOptions) (Result, error) {
 	r.asking.Wait()
 	r.meter.finish()
 	result := Result{Totals: r.round.Totals, Note: r.hello.Note, Sent: r.sent}
-	_ = r.sendJSON(record.End, result) // The round has committed, whether or not the sender hears of it.
+	_ = r.sendJSON(KindEnd, result) // The round has committed, whether or not the sender hears of it.
 	return result, nil
 }
 
 func (r *receiver) greet(o ReceiveOptions) error {
 	h := &r.hello
-	if err := r.readJSON(record.Header, h); err != nil {
+	if err := r.readJSON(KindHeader, h); err != nil {
 		return err
 	}
 	if h.Oldest > protocolVersion || h.Newest < protocolVersion {
@@ -104,11 +102,11 @@ func (r *receiver) greet(o ReceiveOptions) error {
 	if r.whole = len(note) > 0; r.whole && h.Live && !o.Dry {
 		return errors.New("the copy is whole, and would not be after a live round")
 	}
-	return r.sendJSON(record.Header, welcome{protocolVersion})
+	return r.sendJSON(KindHeader, welcome{protocolVersion})
 }
 
 func (r *receiver) plan(ctx context.Context, o ReceiveOptions) (err error) {
-	r.round, err = replica.Dir(r.dir).Begin(replica.Options{Source: r.hello.Source, Live: r.hello.Live, Reserve: o.Reserve})
+	r.round, err = ReplicaDir(r.dir).Begin(ReplicaOptions{Source: r.hello.Source, Live: r.hello.Live, Reserve: o.Reserve})
 	if err != nil {
 		return err
 	}
@@ -129,7 +127,7 @@ func (r *receiver) plan(ctx context.Context, o ReceiveOptions) (err error) {
 	}
 	r.meter.total = r.round.Work
 	r.meter.add(0)
-	return r.send(&record.Record{Kind: record.Planned, Length: r.round.Work})
+	return r.send(&Record{Kind: KindPlanned, Length: r.round.Work})
 }
 
 func (r *receiver) listed() (*fstree.Entry, error) {
@@ -137,16 +135,16 @@ func (r *receiver) listed() (*fstree.Entry, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case next.Kind == record.End:
+	case next.Kind == KindEnd:
 		return nil, io.EOF
-	case next.Kind != record.Listed:
+	case next.Kind != KindListed:
 		return nil, next.Unexpected()
 	}
 	return next.Entry, nil
 }
 
 func (r *receiver) transfer(ctx context.Context) error {
-	hasher, err := record.NewHasher(r.hello.Key)
+	hasher, err := NewHasher(r.hello.Key)
 	if err != nil {
 		return err
 	}
@@ -162,9 +160,9 @@ func (r *receiver) transfer(ctx context.Context) error {
 }
 
 // fetch reads the answer for a step. The sender has no say in which path that is.
-func (r *receiver) fetch(step *record.Record, to record.Sink) (*record.Record, error) {
+func (r *receiver) fetch(step *Record, to Sink) (*Record, error) {
 	first, err := r.next()
-	if err != nil || first.Kind == record.Remove {
+	if err != nil || first.Kind == KindRemove {
 		return nil, err
 	}
 	e := first.Entry
@@ -175,7 +173,7 @@ func (r *receiver) fetch(step *record.Record, to record.Sink) (*record.Record, e
 		return nil, err
 	}
 	var end, arrived int64
-	err = record.Each(r.next, func(part *record.Record) error {
+	err = EachRecord(r.next, func(part *Record) error {
 		length, ok := extent(part)
 		if !ok || part.Offset < end || length > e.Size-part.Offset {
 			return part.Unexpected()
@@ -191,9 +189,9 @@ func (r *receiver) fetch(step *record.Record, to record.Sink) (*record.Record, e
 }
 
 // extent returns the length of a record that is a part of a file.
-func extent(r *record.Record) (length int64, ok bool) {
-	if r.Kind == record.Hole {
+func extent(r *Record) (length int64, ok bool) {
+	if r.Kind == KindHole {
 		return r.Length, r.Length > 0
 	}
-	return int64(len(r.Data)), r.Kind == record.Data && len(r.Data) > 0 && len(r.Data) <= fstree.SpanSize
+	return int64(len(r.Data)), r.Kind == KindData && len(r.Data) > 0 && len(r.Data) <= fstree.SpanSize
 }

@@ -7,8 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"skep/exec/treesync/fstree"
-	"skep/exec/treesync/record"
+	"skep/exec/fstree"
 )
 
 // SendOptions are the options of Send.
@@ -44,7 +43,7 @@ type sender struct {
 
 	live   bool
 	tree   *fstree.Root
-	hasher record.Hasher
+	hasher Hasher
 	meter  meter
 	buf    []byte
 	// mirror is nil unless the tree is one.
@@ -69,11 +68,11 @@ func (s *sender) run(ctx context.Context, dir string, o SendOptions) (result Res
 		return Result{}, err
 	}
 	s.buf = make([]byte, fstree.SpanSize)
-	if err = record.Each(s.next, func(want *record.Record) error { return s.answer(ctx, want) }); err != nil {
+	if err = EachRecord(s.next, func(want *Record) error { return s.answer(ctx, want) }); err != nil {
 		return Result{}, err
 	}
 	s.out.flush()
-	if err = s.readJSON(record.End, &result); err != nil {
+	if err = s.readJSON(KindEnd, &result); err != nil {
 		return Result{}, err
 	}
 	s.meter.finish()
@@ -94,14 +93,14 @@ func (s *sender) greet(o SendOptions) (err error) {
 		return err
 	}
 	_, _ = rand.Read(h.Key[:]) // It never fails.
-	if s.hasher, err = record.NewHasher(h.Key); err != nil {
+	if s.hasher, err = NewHasher(h.Key); err != nil {
 		return err
 	}
-	if err = s.sendJSON(record.Header, h); err != nil {
+	if err = s.sendJSON(KindHeader, h); err != nil {
 		return err
 	}
 	var w welcome
-	if err = s.readJSON(record.Header, &w); err == nil && w.Version != protocolVersion {
+	if err = s.readJSON(KindHeader, &w); err == nil && w.Version != protocolVersion {
 		return fmt.Errorf("the receiver has chosen the unknown version %d of the protocol", w.Version)
 	}
 	return err
@@ -112,15 +111,15 @@ func (s *sender) list(ctx context.Context) error {
 		if s.mirror != nil {
 			e, _ = restamp(e, s.mirror.listing)
 		}
-		return s.Put(&record.Record{Kind: record.Listed, Entry: e})
+		return s.Put(&Record{Kind: KindListed, Entry: e})
 	})
 	if err != nil {
 		return err
 	}
-	if err = s.send(&record.Record{Kind: record.End}); err != nil {
+	if err = s.send(&Record{Kind: KindEnd}); err != nil {
 		return err
 	}
-	planned, err := s.expect(record.Planned)
+	planned, err := s.expect(KindPlanned)
 	if err != nil {
 		return err
 	}
@@ -130,8 +129,8 @@ func (s *sender) list(ctx context.Context) error {
 }
 
 // answer sends the entry that the receiver wants as it is now, and the blocks that it lacks.
-func (s *sender) answer(ctx context.Context, want *record.Record) error {
-	if want.Kind != record.Create && want.Kind != record.Update {
+func (s *sender) answer(ctx context.Context, want *Record) error {
+	if want.Kind != KindCreate && want.Kind != KindUpdate {
 		return want.Unexpected()
 	}
 	node, err := openSource(s.tree, want.Entry)
@@ -140,7 +139,7 @@ func (s *sender) answer(ctx context.Context, want *record.Record) error {
 	}
 	theirs := &sums{link: s.link, ended: !hasSums(want)}
 	if node == nil {
-		err = s.Put(&record.Record{Kind: record.Remove, Entry: want.Entry})
+		err = s.Put(&Record{Kind: KindRemove, Entry: want.Entry})
 	} else {
 		defer node.Close()
 		err = s.file(ctx, want.Kind, node, theirs)
@@ -151,12 +150,12 @@ func (s *sender) answer(ctx context.Context, want *record.Record) error {
 	return theirs.drain()
 }
 
-func (s *sender) file(ctx context.Context, kind record.Kind, node *fstree.Node, theirs *sums) error {
+func (s *sender) file(ctx context.Context, kind Kind, node *fstree.Node, theirs *sums) error {
 	entry, settled, err := s.describe(node)
 	if err != nil {
 		return err
 	}
-	if err = s.Put(&record.Record{Kind: kind, Entry: entry, Flag: settled}); err != nil {
+	if err = s.Put(&Record{Kind: kind, Entry: entry, Flag: settled}); err != nil {
 		return err
 	}
 	err = node.Spans(s.buf, func(span fstree.Span) error {
@@ -171,7 +170,7 @@ func (s *sender) file(ctx context.Context, kind record.Kind, node *fstree.Node, 
 	if err != nil {
 		return err
 	}
-	return s.Put(&record.Record{Kind: record.End})
+	return s.Put(&Record{Kind: KindEnd})
 }
 
 // describe returns the entry of a file for the receiver, and whether that may remember its stamp.
@@ -186,10 +185,10 @@ func (s *sender) describe(node *fstree.Node) (e *fstree.Entry, settled bool, err
 
 func (s *sender) span(span fstree.Span, theirs *sums) error {
 	if span.Data == nil {
-		return s.Put(&record.Record{Kind: record.Hole, Offset: span.Offset, Length: span.Length})
+		return s.Put(&Record{Kind: KindHole, Offset: span.Offset, Length: span.Length})
 	}
 	defer s.meter.add(span.Length)
-	var buf [record.SumSize]byte
+	var buf [SumSize]byte
 	differs := func(offset int64, block []byte) bool {
 		sum := theirs.at(offset)
 		return sum == nil || !bytes.Equal(sum, s.hasher.Append(buf[:0], offset, block))
@@ -198,6 +197,6 @@ func (s *sender) span(span fstree.Span, theirs *sums) error {
 		if theirs.err != nil {
 			return theirs.err
 		}
-		return s.Put(&record.Record{Kind: record.Data, Offset: offset, Data: data, Sum: s.hasher.Append(buf[:0], offset, data)})
+		return s.Put(&Record{Kind: KindData, Offset: offset, Data: data, Sum: s.hasher.Append(buf[:0], offset, data)})
 	})
 }

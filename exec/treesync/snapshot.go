@@ -9,7 +9,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skep/exec/treesync/replica"
 	"skep/store/errkind"
 )
 
@@ -50,7 +49,7 @@ func Snapshot(ctx context.Context, dir, mirror string, freeze Freeze, maxPause t
 }
 
 // RemoveMirror deletes a mirror and its state.
-func RemoveMirror(mirror string) error { return replica.Dir(mirror).Delete() }
+func RemoveMirror(mirror string) error { return ReplicaDir(mirror).Delete() }
 
 // approach makes passes while the writers run, until one is short or they stop getting shorter.
 func (m *mirrorer) approach(ctx context.Context, maxPause time.Duration) error {

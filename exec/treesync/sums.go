@@ -4,38 +4,37 @@ import (
 	"context"
 	"math"
 
-	"skep/exec/treesync/fstree"
-	"skep/exec/treesync/record"
+	"skep/exec/fstree"
 )
 
 // hasSums reports whether the request for a step is followed by sums and an End.
-func hasSums(step *record.Record) bool { return step.Kind == record.Update && step.Entry.IsRegular() }
+func hasSums(step *Record) bool { return step.Kind == KindUpdate && step.Entry.IsRegular() }
 
 // asker sends the receiver's requests, without waiting for answers.
 type asker struct {
 	link   *link
 	tree   *fstree.Root
-	hasher record.Hasher
+	hasher Hasher
 	buf    []byte
 	// hashed counts the bytes whose sums the sender has not been given yet.
 	hashed int64
 }
 
-func ask(ctx context.Context, l *link, dir string, steps *record.Reader, hasher record.Hasher) error {
+func ask(ctx context.Context, l *link, dir string, steps *RecordReader, hasher Hasher) error {
 	tree, err := fstree.OpenRoot(dir)
 	if err != nil {
 		return err
 	}
 	defer tree.Close()
 	a := &asker{link: l, tree: tree, hasher: hasher, buf: make([]byte, fstree.SpanSize)}
-	if err = record.Each(steps.Next, func(step *record.Record) error { return a.step(ctx, step) }); err != nil {
+	if err = EachRecord(steps.Next, func(step *Record) error { return a.step(ctx, step) }); err != nil {
 		return err
 	}
-	return l.send(&record.Record{Kind: record.End})
+	return l.send(&Record{Kind: KindEnd})
 }
 
-func (a *asker) step(ctx context.Context, step *record.Record) error {
-	if ctx.Err() != nil || step.Kind != record.Create && step.Kind != record.Update {
+func (a *asker) step(ctx context.Context, step *Record) error {
+	if ctx.Err() != nil || step.Kind != KindCreate && step.Kind != KindUpdate {
 		return ctx.Err()
 	}
 	if !hasSums(step) {
@@ -53,14 +52,14 @@ func (a *asker) step(ctx context.Context, step *record.Record) error {
 	if err = node.Spans(a.buf, func(span fstree.Span) error { return a.span(ctx, span) }); err != nil {
 		return err
 	}
-	return a.link.Put(&record.Record{Kind: record.End})
+	return a.link.Put(&Record{Kind: KindEnd})
 }
 
 func (a *asker) span(ctx context.Context, span fstree.Span) error {
 	if ctx.Err() != nil || span.Data == nil {
 		return ctx.Err()
 	}
-	all := make([]byte, 0, fstree.SpanSize/fstree.BlockSize*record.SumSize)
+	all := make([]byte, 0, fstree.SpanSize/fstree.BlockSize*SumSize)
 	for offset, block := range span.Blocks() {
 		all = a.hasher.Append(all, offset, block)
 	}
@@ -68,7 +67,7 @@ func (a *asker) span(ctx context.Context, span fstree.Span) error {
 		a.hashed = 0
 		a.link.out.flush()
 	}
-	return a.link.Put(&record.Record{Kind: record.Sums, Offset: span.Offset, Data: all})
+	return a.link.Put(&Record{Kind: KindSums, Offset: span.Offset, Data: all})
 }
 
 // sums reads the receiver's sums of one file, as the sender gets to their blocks.
@@ -85,15 +84,15 @@ type sums struct {
 func (s *sums) at(offset int64) []byte {
 	for !s.ended {
 		switch {
-		case len(s.rest) < record.SumSize:
+		case len(s.rest) < SumSize:
 			s.read()
 		case s.offset == offset:
-			return s.rest[:record.SumSize]
+			return s.rest[:SumSize]
 		case s.offset > offset:
 			return nil
 		default:
 			s.offset += fstree.BlockSize - s.offset%fstree.BlockSize
-			s.rest = s.rest[record.SumSize:]
+			s.rest = s.rest[SumSize:]
 		}
 	}
 	return nil
@@ -104,9 +103,9 @@ func (s *sums) read() {
 	switch {
 	case err != nil:
 		s.ended, s.err = true, err
-	case r.Kind == record.End:
+	case r.Kind == KindEnd:
 		s.ended = true
-	case r.Kind != record.Sums || r.Offset > math.MaxInt64-int64(len(r.Data)):
+	case r.Kind != KindSums || r.Offset > math.MaxInt64-int64(len(r.Data)):
 		s.ended, s.err = true, r.Unexpected()
 	default:
 		s.offset, s.rest = r.Offset, r.Data

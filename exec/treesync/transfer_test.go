@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skep/exec/fstree"
 	"skep/exec/treesync"
-	"skep/exec/treesync/fstree"
 	"skep/exec/treesync/treetest"
 )
 

@@ -1,8 +1,3 @@
-// Package treesync copies the directory tree of a volume: to another node (Send, Receive), or into
-// a mirror that shows one instant (Snapshot). DESIGN.md has the protocol and the invariants.
-//
-// What a receiver or a mirror keeps about dir lies in StateDir(dir), on the same file system.
-// Rename or delete the two together. The caller lets only one call at a time write to a dir.
 package treesync
 
 import (
@@ -14,21 +9,13 @@ import (
 	"strings"
 	"time"
 
-	"skep/exec/treesync/fstree"
-	"skep/exec/treesync/replica"
+	"skep/exec/fstree"
 )
 
-var (
-	// ErrNoRoom is wrapped by the errors for a disk that is too full, on either side.
-	ErrNoRoom = replica.ErrNoRoom
-	// ErrPause is wrapped by the error for a snapshot that took longer than its pause may.
-	ErrPause = errors.New("the snapshot took too long")
-)
+// ErrPause is wrapped by the error for a snapshot that took longer than its pause may.
+var ErrPause = errors.New("the snapshot took too long")
 
 const maxNote = 4096
-
-// Totals is the size of a tree.
-type Totals = replica.Totals
 
 // Result is what both sides return once the receiver has verified and synced a round.
 type Result struct {
@@ -41,22 +28,22 @@ type Result struct {
 }
 
 // StateDir returns the directory beside dir that holds its manifest, journal and note.
-func StateDir(dir string) string { return replica.Dir(dir).State() }
+func StateDir(dir string) string { return ReplicaDir(dir).State() }
 
 // Note returns the note of the last round that has committed. It is empty while the copy is not
 // whole. It is cheap, and may be called during Receive.
-func Note(dir string) ([]byte, error) { return replica.Dir(dir).Note() }
+func Note(dir string) ([]byte, error) { return ReplicaDir(dir).Note() }
 
 // Recover replays or discards the journal, and returns the note. After a crash or a failed
 // Receive, the data is that of the note only once Recover has succeeded.
-func Recover(dir string) ([]byte, error) { return replica.Dir(dir).Recover() }
+func Recover(dir string) ([]byte, error) { return ReplicaDir(dir).Recover() }
 
 // Adopt syncs a directory that was a home, and makes it a whole copy with a note and no manifest.
 func Adopt(dir string, note []byte) error {
 	if err := checkNote(note, false); err != nil {
 		return err
 	}
-	return replica.Dir(dir).Adopt(note)
+	return ReplicaDir(dir).Adopt(note)
 }
 
 // Release makes a copy a home: it recovers, and removes StateDir(dir), if that exists. The caller
@@ -65,7 +52,7 @@ func Release(dir string) error {
 	if _, err := Recover(dir); err != nil {
 		return err
 	}
-	return replica.Dir(dir).Forget()
+	return ReplicaDir(dir).Forget()
 }
 
 // Measure returns the totals of a tree, which may change meanwhile.
@@ -94,19 +81,19 @@ func LastWrite(ctx context.Context, dir string) (totals Totals, last time.Time, 
 // Full reports whether the file system of dir has less than half of the node's reserve left. A
 // manager takes no more changes then.
 func Full(dir string) bool {
-	free, reserve, err := (&replica.Room{Dir: dir}).Free()
+	free, reserve, err := (&ReplicaRoom{Dir: dir}).Free()
 	return err == nil && free < reserve/2
 }
 
 // Room returns the bytes that volumes may still take on the file system of dir: what is free,
 // less the reserve for the node's own state.
 func Room(dir string) (int64, error) {
-	free, reserve, err := (&replica.Room{Dir: dir}).Free()
+	free, reserve, err := (&ReplicaRoom{Dir: dir}).Free()
 	return max(free-reserve, 0), err
 }
 
 // CheckRoom fails with ErrNoRoom, naming needed and free bytes, unless Room(dir) is at least need.
-func CheckRoom(dir string, need int64) error { return (&replica.Room{Dir: dir}).Check(need) }
+func CheckRoom(dir string, need int64) error { return (&ReplicaRoom{Dir: dir}).Check(need) }
 
 func checkNote(note []byte, live bool) error {
 	if live != (len(note) == 0) || len(note) > maxNote {
@@ -168,7 +155,7 @@ func openSource(tree *fstree.Root, listed *fstree.Entry) (*fstree.Node, error) {
 func checkStill(node *fstree.Node) error {
 	changed, err := node.Changed()
 	if changed {
-		return fmt.Errorf("%.300q %w", "/"+node.Path, replica.ErrChanged)
+		return fmt.Errorf("%.300q %w", "/"+node.Path, ErrChanged)
 	}
 	return err
 }

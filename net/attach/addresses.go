@@ -16,7 +16,6 @@ import (
 
 	"skep/net/endpoint"
 	"skep/net/ipam"
-	"skep/net/local"
 	"skep/store/errkind"
 )
 
@@ -41,7 +40,7 @@ func (n *nodeNetwork) allocate(container string, l endpoint.Local, d *endpoint.D
 			d.Gateways = append(d.Gateways, c.Gateway)
 		}
 	}
-	if n.Driver != local.Ipvlan { // those have the MAC of their parent
+	if n.Driver != DriverIpvlan { // those have the MAC of their parent
 		d.MAC, err = n.chooseMAC(l.MAC, d.Addresses[0].Addr())
 	}
 	n.macs[container] = d.MAC

@@ -1,26 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Package attach connects containers to the node's own networks: bridge, host,
-// none, and those that users create (net/local).
-//
-// A container gets a network namespace, which is pinned below the run directory and
-// outlives this process. It has a device on each of its networks. One of them has the
-// default route, and published ports lead to it.
-//
-// Each attachment has a record beside the namespaces, so that a new process
-// finds everything as it was, without any effect on traffic. The names of everything
-// in the kernel contain the node's scope, so several nodes can share a machine.
-//
-// [Attach.Connect] reserves the ports and an address. On a new thread it makes the
-// namespace and the devices, and pins the namespace last. If a step fails or the
-// process dies before, the namespace ends with the thread, and with it the devices.
-// Then it writes the record, and then the rules for published ports.
-//
-// Concurrent calls share the slow steps: the first one that may write the rules, or
-// remove devices, does the work for all that wait. The kernel takes as long to remove
-// one device as fifty.
-//
-// The package does not start or watch containers, and does not balance over nodes.
 package attach
 
 import (
@@ -40,12 +19,10 @@ import (
 
 	"github.com/moby/moby/api/types/events"
 
-	"skep/net/bridge"
 	"skep/net/dns"
 	"skep/net/endpoint"
 	"skep/net/ipam"
 	"skep/net/link"
-	"skep/net/local"
 	"skep/net/nft"
 	"skep/net/publish"
 )
@@ -84,7 +61,7 @@ type Attach struct {
 	log    *slog.Logger
 	scope  string
 	link   *link.Conn
-	bridge *bridge.Bridge
+	bridge *defaultBridge
 	local  publish.Network
 	store  recordStore
 	ranges []ipam.Range
@@ -95,7 +72,7 @@ type Attach struct {
 
 	// defining is held while networks are made, repaired or removed; locked before all others.
 	defining    sync.Mutex
-	definitions local.Store
+	definitions LocalStore
 
 	// filter holds the node's table while nobody writes it. To receive it locks the
 	// table, to send it back unlocks it.
@@ -131,7 +108,7 @@ func Open(ctx context.Context, c Config) (*Attach, error) {
 	}
 	a := &Attach{
 		name: c.Name, log: c.Logger, scope: c.Scope, ranges: c.Ranges, names: c.Names, events: c.Publish, confinement: confinement{ask: c.Confined},
-		definitions: local.Store(filepath.Join(c.Dir, "local")), networks: map[string]*nodeNetwork{},
+		definitions: LocalStore(filepath.Join(c.Dir, "local")), networks: map[string]*nodeNetwork{},
 		besideDocker: filepath.Join(c.Dir, besideDockerFile),
 		store:        recordStore{filepath.Join(c.RunDir, "attach"), filepath.Join(c.RunDir, "netns")},
 		filter:       make(chan *filter, 1), removing: make(chan struct{}, 1),
@@ -167,10 +144,10 @@ func (a *Attach) open(ctx context.Context, c Config) (err error) {
 		return err
 	}
 	name := "sk" + c.Scope
-	a.bridge, err = bridge.Open(ctx, bridge.Config{
+	a.bridge, err = openBridge(ctx, BridgeConfig{
 		// The node needs this bridge, even if the user's ranges have no room for it.
 		Ranges: slices.Concat(c.Ranges, ipam.NodeRanges()),
-		Dir:    c.Dir, Name: name, Wanted: c.Subnet, Link: a.link, Taken: local.Allocated(defs), Busy: anyOnBridge(found),
+		Dir:    c.Dir, Name: name, Wanted: c.Subnet, Link: a.link, Taken: Allocated(defs), Busy: anyOnBridge(found),
 	})
 	if err != nil {
 		return err

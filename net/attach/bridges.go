@@ -13,13 +13,12 @@ import (
 
 	"skep/net/ipam"
 	"skep/net/link"
-	"skep/net/local"
 	"skep/store/errkind"
 )
 
 // nodeNetwork is the default bridge or a network that a user created.
 type nodeNetwork struct {
-	*local.Network
+	*LocalNetwork
 	bridge string // the name of its device; empty for other drivers
 
 	// The rest is guarded by Attach.mu.
@@ -28,13 +27,13 @@ type nodeNetwork struct {
 	macs  map[string]string // of all reserved devices, by container
 }
 
-func (a *Attach) newNetwork(def *local.Network) (*nodeNetwork, error) {
-	n := &nodeNetwork{Network: def, macs: map[string]string{}}
-	if def.Driver == local.Bridge {
+func (a *Attach) newNetwork(def *LocalNetwork) (*nodeNetwork, error) {
+	n := &nodeNetwork{LocalNetwork: def, macs: map[string]string{}}
+	if def.Driver == DriverBridge {
 		n.bridge = cmp.Or(def.Settings.Device, a.bridge.Name+"-"+def.ID[:6])
 	}
 	for _, c := range def.IPAM.Config {
-		pool, err := local.NewPool(c)
+		pool, err := NewLocalPool(c)
 		if err != nil {
 			return nil, err
 		}
@@ -44,9 +43,9 @@ func (a *Attach) newNetwork(def *local.Network) (*nodeNetwork, error) {
 }
 
 // openNetworks adds the default bridge and the networks on disk.
-func (a *Attach) openNetworks(defs []*local.Network) error {
+func (a *Attach) openNetworks(defs []*LocalNetwork) error {
 	a.setNetwork(&nodeNetwork{
-		Network: &local.Network{Network: a.defaultBridge()}, bridge: a.bridge.Name,
+		LocalNetwork: &LocalNetwork{Network: a.defaultBridge()}, bridge: a.bridge.Name,
 		pools: []*ipam.Pool{a.pool}, macs: map[string]string{},
 	}, true)
 	for _, def := range defs {

@@ -7,7 +7,6 @@ import (
 	"errors"
 
 	"skep/net/endpoint"
-	"skep/net/local"
 	"skep/net/nft"
 	"skep/net/publish"
 )
@@ -78,7 +77,7 @@ func (a *Attach) plan() tables {
 			s, f := n.Settings, n.Settings.For(subnet.Addr())
 			all.Others = append(all.Others, publish.Subnet{
 				Bridge: n.bridge, Prefix: subnet, Internal: n.Internal, NoICC: s.NoICC, NoMasquerade: s.NoMasquerade, Source: f.Source,
-				Unprotected: f.GatewayMode == local.Unprotected, Routed: f.GatewayMode == local.Routed, Trusted: s.Trusted,
+				Unprotected: f.GatewayMode == Unprotected, Routed: f.GatewayMode == Routed, Trusted: s.Trusted,
 			})
 		}
 	}

@@ -19,9 +19,7 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/net/bridge"
 	"skep/net/ipam"
-	"skep/net/local"
 	"skep/store/errkind"
 )
 
@@ -29,7 +27,7 @@ import (
 func (a *Attach) CreateNetwork(ctx context.Context, req network.CreateRequest) (string, error) {
 	a.defining.Lock()
 	defer a.defining.Unlock()
-	unlock, err := bridge.Lock(ctx)
+	unlock, err := lockBridge(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -39,7 +37,7 @@ func (a *Attach) CreateNetwork(ctx context.Context, req network.CreateRequest) (
 		return "", err
 	}
 	// The file comes first: the next process finishes a network that has one.
-	if err = a.definitions.Save(n.Network); err != nil {
+	if err = a.definitions.Save(n.LocalNetwork); err != nil {
 		return "", fmt.Errorf("save network %s: %w", n.Name, err)
 	}
 	ctx = context.WithoutCancel(ctx)
@@ -59,9 +57,9 @@ func (a *Attach) CreateNetwork(ctx context.Context, req network.CreateRequest) (
 func (a *Attach) define(req network.CreateRequest) (_ *nodeNetwork, err error) {
 	// Unique local addresses (RFC 4193), with the scope as their global ID.
 	ula := netip.MustParsePrefix("fd" + a.scope[:2] + ":" + a.scope[2:] + ":1::/48")
-	node := local.Node{Ranges4: a.ranges, Ranges6: []ipam.Range{{Base: ula, Bits: 64}}}
+	node := LocalNode{Ranges4: a.ranges, Ranges6: []ipam.Range{{Base: ula, Bits: 64}}}
 	for _, n := range a.allNetworks() {
-		node.Networks = append(node.Networks, n.Network)
+		node.Networks = append(node.Networks, n.LocalNetwork)
 	}
 	if node.Connected, err = a.link.ConnectedSubnets(); err != nil {
 		return nil, err
@@ -71,7 +69,7 @@ func (a *Attach) define(req network.CreateRequest) (_ *nodeNetwork, err error) {
 	}
 	id := make([]byte, 32)
 	_, _ = rand.Read(id) // never fails
-	def, err := local.Define(req, hex.EncodeToString(id), time.Now().UTC(), node)
+	def, err := DefineLocal(req, hex.EncodeToString(id), time.Now().UTC(), node)
 	if err != nil {
 		return nil, err
 	}
@@ -158,14 +156,14 @@ func (a *Attach) FindNetwork(ref string) (found network.Network, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if n := a.networks[ref]; n != nil {
-		return n.Network.Network, true
+		return n.LocalNetwork.Network, true
 	}
 	for _, n := range a.networks {
 		if n.Name == ref {
-			return n.Network.Network, true
+			return n.LocalNetwork.Network, true
 		}
 		if len(ref) >= minPrefix && strings.HasPrefix(n.ID, ref) {
-			found, ok = n.Network.Network, true
+			found, ok = n.LocalNetwork.Network, true
 		}
 	}
 	return found, ok

@@ -13,7 +13,7 @@ import (
 
 	"skep/net/ingress"
 	"skep/net/link"
-	"skep/store/meshspec"
+	"skep/store/labelspec"
 )
 
 // ways is a client's ways to a server: without the mesh, and by it to a task of
@@ -33,7 +33,7 @@ func ways(b *testing.B) (client netns, to map[string]netip.AddrPort, order []str
 	port := uint16(8000)
 	for _, t := range []*task{near, far} {
 		t.join(b, append(both(0, 80), both(1, 90)...)...)
-		for _, source := range []string{meshspec.SourceSNAT, meshspec.SourcePreserve} {
+		for _, source := range []string{labelspec.SourceSNAT, labelspec.SourcePreserve} {
 			w.publish(port, source, 0, 80, t)
 			w.publish(port+1, source, 1, 90, t)
 			name := t.name + "/" + source

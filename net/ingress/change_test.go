@@ -18,7 +18,7 @@ import (
 	"skep/net/link"
 	"skep/net/link/linktest"
 	"skep/net/nft"
-	"skep/store/meshspec"
+	"skep/store/labelspec"
 )
 
 func mustDial(tb testing.TB, from netns, proto string, to netip.AddrPort) net.Conn {
@@ -146,9 +146,9 @@ func TestMesh_SNAT(t *testing.T) {
 	a.join(t, append(both(0, 80), both(40, 81)...)...)
 	a.serve(t, 80)
 	a.serve(t, 81)
-	w.publish(8080, meshspec.SourceSNAT, 0, 80, a)
+	w.publish(8080, labelspec.SourceSNAT, 0, 80, a)
 	w.publish(8081, "", 40, 81, a)
-	w.publish(8082, meshspec.SourcePreserve, 0, 80, a)
+	w.publish(8082, labelspec.SourcePreserve, 0, 80, a)
 	w.set()
 	for _, n := range w.nodes {
 		for _, proto := range protocols() {

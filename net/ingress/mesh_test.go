@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skep/net/ingress"
-	"skep/store/meshspec"
+	"skep/store/labelspec"
 )
 
 func protocols() []string { return []string{"tcp", "udp"} }
@@ -187,7 +187,7 @@ func TestMesh_UDPServers(t *testing.T) {
 	connected.serveConnected(t, at(connected.address, 53))
 	w.publish(53, "", 0, 53, bound)
 	w.publish(54, "", 0, 53, connected)
-	w.publish(55, meshspec.SourceSNAT, 0, 53, bound)
+	w.publish(55, labelspec.SourceSNAT, 0, 53, bound)
 	w.set()
 	for _, n := range w.nodes {
 		answers(t, client, "udp", at(n.Address, 53), itself, "bound")

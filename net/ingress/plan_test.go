@@ -15,7 +15,7 @@ import (
 
 	"skep/net/link/linktest"
 	"skep/net/nft"
-	"skep/store/meshspec"
+	"skep/store/labelspec"
 )
 
 func meshConfig() Config {
@@ -38,7 +38,7 @@ func meshState() State {
 		Published: []Published{
 			{Protocol: network.UDP, Port: 53, Service: "dns", Backends: []Backend{backend(10, 5353, 1)}},
 			{Protocol: network.TCP, Port: 8080, Service: "web", Backends: []Backend{backend(11, 80, 0), drained}},
-			{Protocol: network.TCP, Port: 9090, Service: "snat", Source: meshspec.SourceSNAT, Backends: []Backend{backend(13, 80, 0)}},
+			{Protocol: network.TCP, Port: 9090, Service: "snat", Source: labelspec.SourceSNAT, Backends: []Backend{backend(13, 80, 0)}},
 			{Protocol: network.TCP, Port: 9091, Service: "many", Backends: []Backend{backend(14, 90, 40), backend(14, 90, 40)}},
 			{Protocol: network.TCP, Port: 7070, Service: "empty"},
 		},

@@ -6,12 +6,12 @@ import (
 	"net"
 	"net/netip"
 
-	"skep/store/meshspec"
+	"skep/store/labelspec"
 )
 
 // Each node has a slot in the routing mesh, from 1 to lastSlot.
 const (
-	lastSlot = meshspec.LastSlot
+	lastSlot = labelspec.LastSlot
 	slots    = lastSlot + 1
 )
 
@@ -20,7 +20,7 @@ const (
 // ports of a task, above the range that services usually listen on.
 const (
 	firstWire = 20 * slots
-	maxPorts  = meshspec.KeptPorts
+	maxPorts  = labelspec.KeptPorts
 	slotBits  = slots - 1
 	indexBits = 0xffff &^ slotBits
 )

@@ -13,7 +13,7 @@ import (
 	"skep/net/balance"
 	"skep/net/endpoint"
 	"skep/net/publish"
-	"skep/store/meshspec"
+	"skep/store/labelspec"
 )
 
 // State configures a node's part of the routing mesh.
@@ -38,8 +38,8 @@ type Published struct {
 	// Addresses limits the port to these addresses, whether or not the node has them now. Those of IPv6
 	// open nothing here. Without any the port answers at all addresses.
 	Addresses []netip.Addr
-	// Source is what a task sees of its clients: their addresses ([meshspec.SourcePreserve],
-	// the default) or that of a router ([meshspec.SourceSNAT]).
+	// Source is what a task sees of its clients: their addresses ([labelspec.SourcePreserve],
+	// the default) or that of a router ([labelspec.SourceSNAT]).
 	Source string
 	// Backends are the tasks that serve the port. If none is active, new connections
 	// are dropped.
@@ -157,10 +157,10 @@ func (r *routing) service(p Published, sandbox netip.Addr, slot int) balance.Ser
 	out := balance.Service{Address: sandbox, Protocol: p.Protocol, Port: p.Port}
 	for _, b := range p.Backends {
 		port, ok := WirePort(b.Index, slot)
-		if !ok && p.Source != meshspec.SourceSNAT {
+		if !ok && p.Source != labelspec.SourceSNAT {
 			r.fallbacks[p.Service] = fmt.Sprintf("its tasks publish more than %d ports", maxPorts)
 		}
-		if !ok || p.Source == meshspec.SourceSNAT {
+		if !ok || p.Source == labelspec.SourceSNAT {
 			port = b.Target
 			r.snat = append(r.snat, target{b.Address, p.nodePort().Number(), port})
 		}

@@ -12,7 +12,7 @@ import (
 	"skep/net/kernel"
 	"skep/net/link/linktest"
 	"skep/net/link/vmtest"
-	"skep/store/meshspec"
+	"skep/store/labelspec"
 )
 
 // mode is what balances: in the virtual machine the part that this one may lack.
@@ -46,7 +46,7 @@ func TestMesh_IpvsadmShowsIt(t *testing.T) {
 	n := w.nodes[0]
 	a, b, c := w.run(n, "a"), w.run(w.nodes[1], "b"), w.run(n, "c")
 	w.publish(8080, "", 0, 80, a, b, c)
-	w.publish(8081, meshspec.SourceSNAT, 0, 80, b)
+	w.publish(8081, labelspec.SourceSNAT, 0, 80, b)
 	w.drain(c)
 	for range 6 {
 		conn, err := dial(t, client, netip.AddrPort{}, "tcp", at(n.Address, 8080))

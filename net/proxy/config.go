@@ -1,7 +1,3 @@
-// Package proxy is the swarm's HTTP proxy, and the relay for published ports on IPv6.
-//
-// A [Server] follows a [Config] on sockets that it is given. It opens no listener and reads no file, so
-// it needs no privileges. Package process runs it for a node, and package upstream reaches the tasks.
 package proxy
 
 import (

@@ -7,13 +7,11 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"skep/net/proxy/upstream"
 )
 
 // forward passes the request to a backend, and the response back.
 func (x *exchange) forward(r *route, path string) {
-	out := &upstream.Request{
+	out := &UpstreamRequest{
 		Method: x.r.Method, Target: x.withQuery(path), Host: joinHost(x.name, x.port), Header: x.r.Header,
 		Length: x.r.ContentLength, Upgrade: upgradeOf(x.r),
 	}
@@ -51,14 +49,14 @@ func (x *exchange) forward(r *route, path string) {
 	} else if err = x.respond(resp, body); err != nil {
 		x.log.Cause = "the response was cut: the client left or stalled"
 		if !x.unwritten && x.r.Context().Err() == nil {
-			x.log.Cause = "the response was cut: " + upstream.Cause(err)
+			x.log.Cause = "the response was cut: " + Cause(err)
 		}
 		panic(http.ErrAbortHandler) // the client must not take a part for the whole
 	}
 }
 
 // speak sets the protocol of a request for one of the route's hosts.
-func (r *route) speak(out *upstream.Request, host string) {
+func (r *route) speak(out *UpstreamRequest, host string) {
 	out.H2C = r.H2C
 	if r.HTTPS {
 		out.ServerName = host
@@ -66,7 +64,7 @@ func (r *route) speak(out *upstream.Request, host string) {
 }
 
 func (x *exchange) fail(r *route, err error, body *upload) {
-	if attempt, ok := errors.AsType[*upstream.AttemptError](err); ok {
+	if attempt, ok := errors.AsType[*AttemptError](err); ok {
 		x.log.Backend, x.log.Task = attempt.Backend, r.Tasks[attempt.Backend.Addr()]
 	}
 	gone, bodyErr := x.r.Context().Err() != nil, body.failure()
@@ -82,12 +80,12 @@ func (x *exchange) fail(r *route, err error, body *upload) {
 		panic(http.ErrAbortHandler)
 	case bodyErr != nil:
 		x.explain(http.StatusBadRequest, "The body of the request is not valid.")
-	case errors.Is(err, upstream.ErrNoBackend):
-		x.log.Cause = upstream.Cause(err)
+	case errors.Is(err, ErrNoBackend):
+		x.log.Cause = Cause(err)
 		x.w.Header().Set("Retry-After", "1")
 		x.explain(http.StatusServiceUnavailable, "No task of this site is ready.")
 	default:
-		x.log.Cause = upstream.Cause(err)
+		x.log.Cause = Cause(err)
 		x.explain(http.StatusBadGateway, "The site's task did not answer.")
 	}
 }
@@ -102,7 +100,7 @@ func (x *exchange) interim(status int, header http.Header) {
 	clear(x.w.Header())
 }
 
-func (x *exchange) respond(resp *upstream.Response, body *upload) error {
+func (x *exchange) respond(resp *UpstreamResponse, body *upload) error {
 	removeHopHeaders(resp.Header)
 	h := x.w.Header()
 	h["Content-Type"] = nil // or the server would guess one
@@ -120,7 +118,7 @@ func (x *exchange) respond(resp *upstream.Response, body *upload) error {
 		}
 	}
 	// With trailers the server must not compute a length, as it does for a body that was never flushed.
-	err := upstream.Pump(resp.Body, func(b []byte, last bool) error { return x.write(b, !last || len(resp.Trailer) > 0) })
+	err := Pump(resp.Body, func(b []byte, last bool) error { return x.write(b, !last || len(resp.Trailer) > 0) })
 	for name, values := range resp.Trailer {
 		delete(h, name)
 		h[http.TrailerPrefix+name] = values

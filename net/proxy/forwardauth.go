@@ -5,8 +5,6 @@ import (
 	"io"
 	"net/http"
 	"strings"
-
-	"skep/net/proxy/upstream"
 )
 
 // maxVerdict is how much of the body of a positive answer is read, so that its connection can be kept.
@@ -38,13 +36,13 @@ func (x *exchange) authorizer(r *route) (to *route, target, cause string) {
 
 // authorize answers a request unless the route's authorizer accepts it. out has the header for the
 // backend, and path is the one that was matched.
-func (x *exchange) authorize(r *route, out *upstream.Request, path string) bool {
+func (x *exchange) authorize(r *route, out *UpstreamRequest, path string) bool {
 	to, target, cause := x.authorizer(r)
 	if to == nil {
 		x.unauthorized(http.StatusServiceUnavailable, cause)
 		return false
 	}
-	question := &upstream.Request{Method: http.MethodGet, Host: joinHost(r.AuthHost, ""), Target: target, Header: x.question(out, path)}
+	question := &UpstreamRequest{Method: http.MethodGet, Host: joinHost(r.AuthHost, ""), Target: target, Header: x.question(out, path)}
 	to.speak(question, r.AuthHost)
 	setRequestHeaders(question.Header, to.RequestHeaders)
 	ctx, cancel := context.WithTimeout(x.r.Context(), x.server.limits.Authorize)
@@ -60,14 +58,14 @@ func (x *exchange) authorize(r *route, out *upstream.Request, path string) bool 
 	case ctx.Err() != nil:
 		x.unauthorized(http.StatusGatewayTimeout, "service "+to.Service+": the task did not answer in time")
 	default:
-		x.unauthorized(http.StatusBadGateway, "service "+to.Service+": "+upstream.Cause(err))
+		x.unauthorized(http.StatusBadGateway, "service "+to.Service+": "+Cause(err))
 	}
 	return false
 }
 
 // question returns the header for the authorizer. What describes the request is never taken from a
 // trusted proxy, which may pass on its client's claims.
-func (x *exchange) question(out *upstream.Request, path string) http.Header {
+func (x *exchange) question(out *UpstreamRequest, path string) http.Header {
 	h := out.Header.Clone()
 	for _, name := range []string{"Forwarded", "X-Forwarded-Prefix", "X-Original-Url", "X-Original-Uri", "X-Original-Method", "Te"} {
 		removeHeader(h, name)
@@ -88,7 +86,7 @@ func (x *exchange) question(out *upstream.Request, path string) http.Header {
 }
 
 // follow copies the identity from a positive answer, and passes any other on to the client.
-func (x *exchange) follow(r *route, resp *upstream.Response, h http.Header) bool {
+func (x *exchange) follow(r *route, resp *UpstreamResponse, h http.Header) bool {
 	if resp.StatusCode >= http.StatusMultipleChoices {
 		x.log.Cause = "forward-auth: the service did not admit the request"
 		x.tried = resp.StatusCode >= http.StatusInternalServerError

@@ -8,15 +8,13 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"skep/net/proxy/upstream"
 )
 
 // relay is a published port with its connections or sessions. It lasts from one Config to the next.
 type relay struct {
 	mu      sync.Mutex
 	service string                  // guarded by mu
-	pool    *upstream.Pool          // guarded by mu
+	pool    *ConnPool               // guarded by mu
 	allowed map[netip.AddrPort]bool // guarded by mu
 	flows   map[*flow]bool          // guarded by mu
 }
@@ -28,7 +26,7 @@ type flow struct {
 }
 
 // followRelays returns the relays of c, and cuts the flows to backends that have left.
-func followRelays(old map[Port]*relay, c *Config, change *upstream.Change) map[Port]*relay {
+func followRelays(old map[Port]*relay, c *Config, change *BackendChange) map[Port]*relay {
 	next := map[Port]*relay{}
 	for i := range c.Relays {
 		spec := &c.Relays[i]
@@ -49,7 +47,7 @@ func followRelays(old map[Port]*relay, c *Config, change *upstream.Change) map[P
 	return next
 }
 
-func (r *relay) set(service string, pool *upstream.Pool, allowed []netip.AddrPort) {
+func (r *relay) set(service string, pool *ConnPool, allowed []netip.AddrPort) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.service = service
@@ -65,7 +63,7 @@ func (r *relay) set(service string, pool *upstream.Pool, allowed []netip.AddrPor
 }
 
 // backends returns nil for a port that is no longer relayed.
-func (r *relay) backends() *upstream.Pool {
+func (r *relay) backends() *ConnPool {
 	if r == nil {
 		return nil
 	}
@@ -147,7 +145,7 @@ func join(client, backend side) int64 {
 
 // copyFrom passes on the end of the data as a half-close, and a failure as a reset.
 func (to side) copyFrom(from side) (total int64) {
-	err := upstream.Pump(from.reader, func(b []byte, _ bool) error {
+	err := Pump(from.reader, func(b []byte, _ bool) error {
 		if len(b) == 0 {
 			return nil
 		}

@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"skep/net/proxy/upstream"
 	"skep/store/pace"
 )
 
@@ -27,7 +26,7 @@ type Server struct {
 	memory    gauge
 	journal   journal
 	passwords *passwords
-	backends  upstream.Set
+	backends  BackendSet
 	web       *http.Server
 	tls       *tls.Config
 	accepted  *queue

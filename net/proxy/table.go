@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"skep/net/proxy/upstream"
 	"skep/store/httpspec"
 )
 
@@ -31,7 +30,7 @@ type route struct {
 	*Route
 	segments []string // of Path
 
-	pool    *upstream.Pool
+	pool    *ConnPool
 	counter *counter // of its service
 	own     *routeCounter
 	sticky  *sticky       // nil without a cookie

@@ -7,13 +7,11 @@ import (
 	"net/http"
 	"strings"
 	"time"
-
-	"skep/net/proxy/upstream"
 )
 
 // tunnel joins the client and the backend after they have switched protocols. The tunnel outlives the
 // handler, whose stack, buffers and headers would take more memory than the tunnel itself.
-func (x *exchange) tunnel(resp *upstream.Response) {
+func (x *exchange) tunnel(resp *UpstreamResponse) {
 	x.log.Status = resp.StatusCode
 	backend := resp.Hijack()
 	client, buffered, err := x.control.Hijack()

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // BenchmarkImage is the size of what make image makes, and the time of its first start by the clock

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/nodetest"
-	"skep/appliance/nodetest/scripttest"
+	"skep/appliance/e2e/nodetest"
+	"skep/appliance/e2e/nodetest/scripttest"
 	"skep/net/kernel"
 	"skep/net/link/vmtest"
 	"skep/store/needs"

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // builds has what the builder has made for all tests, in a directory for each command line.

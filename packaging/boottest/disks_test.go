@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // TestImage_KeepsNamelessDisksApart has disks without serial numbers, as Proxmox makes them, and a config

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"skep/admin/osimage/gpt"
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 	"skep/net/kernel"
 	"skep/net/link/vmtest"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // hardware are kinds of disks, each with a network card that is found beside it.

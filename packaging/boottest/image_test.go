@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 	"skep/store/needs"
 )
 
@@ -96,7 +96,7 @@ func TestImage_RunsAServiceUnderEachFirmware(t *testing.T) {
 			m := start(t, dir, "first", args...)
 			m.until("Ready +Active +Leader", o.skep("node", "ls"))
 			m.until("skep.esp=[0-9a-f-]{36} ", o.skep("os", "logs", "kernel"))
-			m.until("", o.skep("service", "create", "-d", "--name", "web", "-p", "8080:80", "skep/hello"))
+			m.once("", o.skep("service", "create", "-d", "--name", "web", "-p", "8080:80", "skep/hello"))
 			m.until("hostname: ", page(web))
 			node := m.until("", o.skep("node", "ls", "-q"))
 			m.powerOff()
@@ -231,7 +231,7 @@ func failing(do func(context.Context) (string, error)) func(context.Context) (st
 // everyKind returns a command of everykind.sh on the machine.
 func (o operator) everyKind(what string) func(ctx context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
-		out, err := exec.CommandContext(ctx, "sh", "../../appliance/nodetest/everykind.sh", what, o.binary, "--config", o.dir, "--context", "image").CombinedOutput()
+		out, err := exec.CommandContext(ctx, "sh", "../../appliance/e2e/nodetest/everykind.sh", what, o.binary, "--config", o.dir, "--context", "image").CombinedOutput()
 		return string(out), err
 	}
 }

@@ -70,7 +70,7 @@ func TestImage_RunsOnARM64(t *testing.T) {
 		"-device", "virtio-net-pci,netdev=u,romfile=")...)
 	m.until("vm1 +Ready +Active +Leader", o.skep("node", "ls"))
 	m.once("aarch64", o.skep("info", "--format", "{{.Architecture}}"))
-	m.until("", o.skep("service", "create", "-d", "--name", "web", "-p", "8080:80", "skep/hello"))
+	m.once("", o.skep("service", "create", "-d", "--name", "web", "-p", "8080:80", "skep/hello"))
 	m.until("hostname: ", page(web))
 	m.once("", o.skep("os", "reboot"))
 	m.starts(2)

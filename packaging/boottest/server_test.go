@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // TestImage_IsAServerInACloud starts a machine whose firmware names a cloud. A stand-in for the

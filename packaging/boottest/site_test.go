@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"skep/admin/volumeview"
+	"skep/admin/api"
+	"skep/appliance/e2e/nodetest"
+	"skep/appliance/e2e/nodetest/pagetest"
 	"skep/appliance/manager/certificates/pebbletest"
-	"skep/appliance/nodetest"
-	"skep/appliance/nodetest/pagetest"
 )
 
 // siteReader follows docs/first-site.md from a laptop, with machines of the image.
@@ -222,7 +222,7 @@ func (r *siteReader) awaitCopy() {
 	r.machines[r.asked].until("^true$", func(ctx context.Context) (string, error) {
 		const get = `cd "$DOCKER_CONFIG"/contexts/tls/*/docker; curl -qsS --noproxy '*' --cacert ca.pem --cert cert.pem --key key.pem `
 		out, err := r.on(r.asked, get+"https://"+siteMachines[r.asked]+":2376/skep/volumes")(ctx)
-		var all []volumeview.Volume
+		var all []api.Volume
 		if err != nil || json.Unmarshal([]byte(out), &all) != nil || len(all) == 0 {
 			return out, err
 		}

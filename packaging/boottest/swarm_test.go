@@ -33,7 +33,7 @@ func TestImage_ThreeMachinesAreASwarm(t *testing.T) {
 	vm2.start("vm2")
 	vm3.start("vm3")
 	vm3.until("(?s)vm1 +Ready.*vm2 +Ready +Active +Reachable.*vm3 +Ready +Active +Reachable", vm1.skep("node", "ls"))
-	vm1.until("", vm1.skep("service", "create", "-d", "--name", "web", "--replicas", "3", "-p", "8080:80", "skep/hello"))
+	vm1.once("", vm1.skep("service", "create", "-d", "--name", "web", "--replicas", "3", "-p", "8080:80", "skep/hello"))
 	vm2.until(`"10\.50\.0\.2"`, askAgent(agent, "guest-network-get-interfaces"))
 	vm1.until("skep os recovery-key", vm1.skep("status"))
 	recoveryKey := strings.TrimSpace(vm1.until(`^([a-z2-7]{4}-){7}`, vm1.skep("os", "recovery-key")))

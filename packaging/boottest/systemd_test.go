@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 	"skep/net/kernel"
 	"skep/net/link/vmtest"
 	"skep/store/needs"

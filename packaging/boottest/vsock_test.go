@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 	"skep/net/kernel"
 	"skep/net/link/vmtest"
 	"skep/store/needs"

@@ -11,7 +11,7 @@ import (
 
 	"skep/admin/config"
 	"skep/admin/osimage/gpt"
-	"skep/appliance/boot/slots"
+	"skep/appliance/boot/upgrade"
 	"skep/store/needs"
 )
 
@@ -84,7 +84,7 @@ func TestFat_HoldsWhatItIsGiven(t *testing.T) {
 	if err := table.Write(f); err != nil {
 		t.Fatal(err)
 	}
-	env := string(slots.State{Slot: slots.A}.Block())
+	env := string(upgrade.Slots{Slot: upgrade.SlotA}.Block())
 	files := []file{{"EFI/BOOT/BOOTX64.EFI", []byte("shim")}, {"grub/grubenv", []byte(env)}, {"slotA/initrd.zst", []byte("a")}, {"slotB/", nil}}
 	if err := b.fat(t.Context(), disk, table, *table.Find("SWARM-ESP"), "SWARMESP", "53574d02", files, "-F", "32", "-s", "4"); err != nil {
 		t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"skep/admin/osimage/gpt"
-	"skep/appliance/boot/slots"
+	"skep/appliance/boot/upgrade"
 )
 
 const mib = 1 << 20
@@ -134,7 +134,7 @@ func (b *builder) content(ctx context.Context, s system) (content, error) {
 			// Where Debian's signed GRUB looks.
 			{"EFI/debian/grub.cfg", []byte("set prefix=($root)/grub\nconfigfile ($root)/grub/grub.cfg\n")},
 			{"grub/grub.cfg", b.text("grub.cfg")},
-			{"grub/grubenv", slots.State{Slot: slots.A}.Block()},
+			{"grub/grubenv", upgrade.Slots{Slot: upgrade.SlotA}.Block()},
 			{"slotA/manifest.json", manifest},
 			{"slotB/", nil},
 		}...),

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"skep/appliance/nodetest"
+	"skep/appliance/e2e/nodetest"
 )
 
 // TestUnit_StartsACrashedNodeAgain checks that a crash does not end with the status

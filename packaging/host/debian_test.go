@@ -61,7 +61,7 @@ func clean(t *testing.T, script string, packages ...string) string {
 	output(t, "tar", "-C", root, "-xf", system)
 	output(t, "mkdir", "-p", root+"/test", root+"/etc/systemd/system/multi-user.target.wants")
 	output(t, "cp", "testdata/"+script+".sh", root+"/test/test.sh")
-	output(t, "cp", "../../appliance/nodetest/everykind.sh", root+"/test")
+	output(t, "cp", "../../appliance/e2e/nodetest/everykind.sh", root+"/test")
 	output(t, "cp", "testdata/test.service", root+"/etc/systemd/system")
 	output(t, "ln", "-s", "../test.service", root+"/etc/systemd/system/multi-user.target.wants")
 	return root

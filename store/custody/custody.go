@@ -13,9 +13,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
-	"skep/store/former"
+	"skep/store/httproute/dnsjob"
+	"skep/store/labelspec"
 	"skep/store/object"
-	"skep/store/sites/dnsjob"
 	"skep/store/volumes"
 )
 
@@ -103,7 +103,7 @@ func MarkTarget(tx *store.Tx, name string) {
 		return
 	}
 	for o := range tx.Base().Secrets.All() {
-		if o.ID == target.ID || former.Of(o.Spec.Annotations) == name {
+		if o.ID == target.ID || labelspec.FormerOf(o.Spec.Annotations) == name {
 			mark(tx, o, Label, toUse)
 		}
 	}

@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"skep/store"
+	"skep/store/httproute"
+	"skep/store/httproute/dnsjob"
 	"skep/store/object"
-	"skep/store/sites"
-	"skep/store/sites/dnsjob"
 	"skep/store/volumes"
 )
 
@@ -48,7 +48,7 @@ func UsesIn(s *store.Snapshot) Uses {
 				add(ref.ConfigID, Use{Mount, svc})
 			}
 		}
-		for _, id := range sites.SecretsOf(s, svc) {
+		for _, id := range httproute.SecretsOf(s, svc) {
 			add(id, Use{Route, svc})
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/httproute"
 	"skep/store/object"
-	"skep/store/sites"
 )
 
 // format is the level of the versions that can hold an address.
@@ -49,7 +49,7 @@ func Eligible(s *store.Snapshot, a *object.Address) (nodes []*object.Node) {
 
 // Fitness is higher for a node that answers more at the address. Routes count more than the admin API.
 func Fitness(s *store.Snapshot, n *object.Node) (fitness int) {
-	if sites.Runs(s, n) {
+	if httproute.Runs(s, n) {
 		fitness += 2
 	}
 	if manages(n) && !EndangersSites(s, n) {
@@ -61,7 +61,7 @@ func Fitness(s *store.Snapshot, n *object.Node) (fitness int) {
 // EndangersSites reports whether the sites at an address would fail with a holder, although others
 // serve them: the swarm has no leader without that manager, so nothing would move the address.
 func EndangersSites(s *store.Snapshot, n *object.Node) bool {
-	return sites.Proxy(s) != nil && manages(n) && !survivesAManager(s)
+	return httproute.Proxy(s) != nil && manages(n) && !survivesAManager(s)
 }
 
 // survivesAManager reports whether the swarm keeps a leader when any one manager fails.
@@ -83,12 +83,12 @@ func Caveat(s *store.Snapshot, a *object.Address) string {
 		return ""
 	case manages(holder):
 		caveat := "it cannot move if " + Name(holder) + " fails, because the swarm has no leader then; that needs three managers"
-		servingWorker := func(n *object.Node) bool { return !manages(n) && sites.Runs(s, n) }
+		servingWorker := func(n *object.Node) bool { return !manages(n) && httproute.Runs(s, n) }
 		if slices.ContainsFunc(Eligible(s, a), servingWorker) {
 			caveat += "; if it is only for sites, remove it and add it again, and a worker holds it"
 		}
 		return caveat
-	case sites.Proxy(s) != nil && len(a.Constraints) == 0:
+	case httproute.Proxy(s) != nil && len(a.Constraints) == 0:
 		return "with fewer than three managers it is on a worker, where the sites outlive a manager; for the admin API, add an address with --constraint node.role==manager"
 	}
 	return ""

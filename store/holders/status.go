@@ -8,8 +8,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/httproute"
 	"skep/store/object"
-	"skep/store/sites"
 )
 
 // maxReasons limits the candidates for which a status says why they do not hold the address.
@@ -54,8 +54,8 @@ func (st *Status) judge(s *store.Snapshot, a *object.Address, holder *object.Nod
 	if Drained(holder) {
 		st.lack("its holder is drained", true)
 	}
-	if sites.Proxy(s) != nil && !sites.Runs(s, holder) {
-		avoidable := slices.ContainsFunc(eligible, func(n *object.Node) bool { return sites.Runs(s, n) })
+	if httproute.Proxy(s) != nil && !httproute.Runs(s, holder) {
+		avoidable := slices.ContainsFunc(eligible, func(n *object.Node) bool { return httproute.Runs(s, n) })
 		st.lack("its holder does not run the proxy, so routes do not answer there", avoidable || len(a.Constraints) == 0)
 	}
 	if !manages(holder) {
@@ -97,7 +97,7 @@ func hindrance(s *store.Snapshot, a *object.Address, n *object.Node, eligible bo
 		return ""
 	case Drained(n):
 		return "is drained"
-	case sites.Proxy(s) != nil && !sites.Runs(s, n):
+	case httproute.Proxy(s) != nil && !httproute.Runs(s, n):
 		return "does not run the proxy"
 	}
 	return ""

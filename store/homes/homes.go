@@ -17,7 +17,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
-	"skep/store/lineage"
 	"skep/store/object"
 	swarmvolumes "skep/store/volumes"
 )
@@ -86,7 +85,7 @@ func traces(s *store.Snapshot, slot iter.Seq[*object.Task], counts func(*object.
 // latestFirst returns the tasks of a slot that had a node and count.
 func latestFirst(slot iter.Seq[*object.Task], counts func(*object.Task) bool) []*object.Task {
 	tasks := slices.Collect(slot)
-	earlier := lineage.Order(tasks)
+	earlier := object.OrderOfLineage(tasks)
 	tasks = slices.DeleteFunc(tasks, func(t *object.Task) bool { return t.NodeID == "" || !counts(t) })
 	slices.SortFunc(tasks, func(a, b *object.Task) int {
 		switch {

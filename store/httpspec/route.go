@@ -1,5 +1,5 @@
 // Package httpspec reads the labels by which a service asks for routes of the HTTP proxy. It knows
-// one service at a time: package sites compares services with each other.
+// one service at a time: package httproute compares services with each other.
 package httpspec
 
 import (

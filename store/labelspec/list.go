@@ -1,8 +1,3 @@
-// Package labelspec parses the labels that carry what the Engine API has no field for: the options of a
-// service's container, and the addresses of its published ports.
-//
-// An error names the label and says what would be right. The package decides neither who may use a
-// label nor whether a stored one applies.
 package labelspec
 
 import (

@@ -19,4 +19,12 @@
 //
 // The keys used with slog everywhere: node, task, service, slot, container,
 // network, image, loop, err, took.
+//
+// The file lineage.go orders the tasks of a slot by when they were made.
+//
+// Times of creation come from the clocks of leaders, which may differ or have been set back. So a
+// task always counts as later than the one that it replaces.
+//
+// The file rebalance.go has what the store says about rebalancing: the label that asks for it, and the
+// mark of a task that was made to move a slot to another node.
 package object

@@ -6,31 +6,31 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/store/meshspec"
+	"skep/store/labelspec"
 )
 
 // LabelSource is the label by which a service chooses how its published ports
-// treat the addresses of clients: [meshspec.SourcePreserve] (the default) or
-// [meshspec.SourceSNAT].
+// treat the addresses of clients: [labelspec.SourcePreserve] (the default) or
+// [labelspec.SourceSNAT].
 const LabelSource = "skep.ingress.source"
 
 // ValidateSource returns an error if the value of [LabelSource] is not valid.
 func ValidateSource(labels map[string]string) error {
 	switch value, ok := labels[LabelSource]; {
-	case !ok, value == meshspec.SourcePreserve, value == meshspec.SourceSNAT:
+	case !ok, value == labelspec.SourcePreserve, value == labelspec.SourceSNAT:
 		return nil
 	default:
-		return invalid("label %s: %q is neither %q nor %q", LabelSource, value, meshspec.SourcePreserve, meshspec.SourceSNAT)
+		return invalid("label %s: %q is neither %q nor %q", LabelSource, value, labelspec.SourcePreserve, labelspec.SourceSNAT)
 	}
 }
 
 // Source returns how a service with these labels wants clients' addresses
 // treated.
 func Source(labels map[string]string) string {
-	if labels[LabelSource] == meshspec.SourceSNAT {
-		return meshspec.SourceSNAT
+	if labels[LabelSource] == labelspec.SourceSNAT {
+		return labelspec.SourceSNAT
 	}
-	return meshspec.SourcePreserve
+	return labelspec.SourcePreserve
 }
 
 // InMesh reports whether a port is published by the routing mesh, on all nodes.
@@ -57,7 +57,7 @@ func PublishedAs(labels map[string]string, ports []swarm.PortConfig) (source, un
 		switch {
 		case !Carried(p.Protocol):
 			foreign++
-		case published > meshspec.KeptPorts:
+		case published > labelspec.KeptPorts:
 			late = true
 		}
 	}
@@ -66,10 +66,10 @@ func PublishedAs(labels map[string]string, ports []swarm.PortConfig) (source, un
 	}
 	switch {
 	case published == foreign:
-	case Source(labels) == meshspec.SourceSNAT:
+	case Source(labels) == labelspec.SourceSNAT:
 		source = fmt.Sprintf("snat: the label %s says so", LabelSource)
 	case late:
-		source = fmt.Sprintf("snat on all but the first %d published ports", meshspec.KeptPorts)
+		source = fmt.Sprintf("snat on all but the first %d published ports", labelspec.KeptPorts)
 	}
 	return source, unserved
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/store/meshspec"
+	"skep/store/labelspec"
 )
 
 func ports(n int, p network.IPProtocol, mode swarm.PortConfigPublishMode) []swarm.PortConfig {
@@ -20,7 +20,7 @@ func ports(n int, p network.IPProtocol, mode swarm.PortConfigPublishMode) []swar
 }
 
 func TestPublishedAs(t *testing.T) {
-	snat := map[string]string{LabelSource: meshspec.SourceSNAT}
+	snat := map[string]string{LabelSource: labelspec.SourceSNAT}
 	const host, mesh = swarm.PortConfigPublishModeHost, swarm.PortConfigPublishModeIngress
 	for _, tt := range []struct {
 		labels           map[string]string
@@ -37,7 +37,7 @@ func TestPublishedAs(t *testing.T) {
 		{snat, ports(42, "tcp", mesh), "snat: the label skep.ingress.source says so", ""},
 		{snat, ports(2, "sctp", mesh), "", "2 of 2 published ports: the routing mesh carries tcp and udp"},
 		{nil, append(ports(40, "tcp", mesh), ports(1, "sctp", mesh)...), "", "1 of 41 published ports: the routing mesh carries tcp and udp"},
-		{map[string]string{LabelSource: meshspec.SourcePreserve}, ports(1, "tcp", mesh), "", ""},
+		{map[string]string{LabelSource: labelspec.SourcePreserve}, ports(1, "tcp", mesh), "", ""},
 	} {
 		source, unserved := PublishedAs(tt.labels, tt.ports)
 		if source != tt.source || unserved != tt.unserved {
@@ -52,7 +52,7 @@ func TestValidateService_KnowsHowSourcesAreTreated(t *testing.T) {
 		s.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "nginx"}
 		return s
 	}
-	for _, value := range []string{meshspec.SourcePreserve, meshspec.SourceSNAT} {
+	for _, value := range []string{labelspec.SourcePreserve, labelspec.SourceSNAT} {
 		if err := ValidateService(spec(value)); err != nil {
 			t.Errorf("%s: %v", value, err)
 		}

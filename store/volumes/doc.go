@@ -4,4 +4,7 @@
 //
 // A name that has a record means that volume, whatever driver a mount names, because a stack
 // file sends no driver for an external volume.
+//
+// The file swarmbackup.go has the rules for the records of the swarm's own backups: which records
+// there are, what their options mean, and when a backup is due.
 package volumes

@@ -8,12 +8,12 @@ import (
 	"os"
 	"slices"
 
-	"skep/admin/osimage/isofiles"
+	"skep/admin/osimage"
 )
 
 // isISO reports whether a file has an ISO 9660 volume.
 func isISO(f io.ReaderAt) bool {
-	_, err := isofiles.Offset(f)
+	_, err := osimage.ISOFilesOffset(f)
 	return err == nil
 }
 
@@ -22,7 +22,7 @@ func mergeISO(iso io.ReaderAt, files []File, check func(names []string) error) (
 	if volume, err = checkISO(iso); err != nil {
 		return 0, nil, err
 	}
-	all, err := isofiles.Read(iso)
+	all, err := osimage.ReadISOFiles(iso)
 	if err != nil {
 		return 0, nil, err
 	}
@@ -36,14 +36,14 @@ func mergeISO(iso io.ReaderAt, files []File, check func(names []string) error) (
 	if err = check(slices.Sorted(maps.Keys(all))); err != nil {
 		return 0, nil, err
 	}
-	archive, err = isofiles.Encode(all)
+	archive, err = osimage.EncodeISOFiles(all)
 	return volume, archive, err
 }
 
 // checkISO returns the size of the volume, if it is complete and the OS's.
 func checkISO(iso io.ReaderAt) (int64, error) {
 	const labelAt = 32768 + 40
-	size, err := isofiles.Offset(iso)
+	size, err := osimage.ISOFilesOffset(iso)
 	if err != nil {
 		return 0, err
 	}

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"skep/admin/cli/diskimage"
-	"skep/admin/osimage/isofiles"
+	"skep/admin/osimage"
 )
 
 func anyNames([]string) error { return nil }
@@ -110,7 +110,7 @@ func TestISO_TakesFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	data, _ := os.ReadFile(path)
-	files, err := isofiles.Read(bytes.NewReader(data))
+	files, err := osimage.ReadISOFiles(bytes.NewReader(data))
 	if err != nil || len(files) != 2 || string(files["swarm.yaml"]) != "new" || string(files["token"]) != "t" {
 		t.Errorf("got %q, %v", files, err)
 	}
@@ -153,7 +153,7 @@ func TestWriteDevice_LeavesNothingOfTheOldDisk(t *testing.T) {
 			t.Errorf("%s: old data at %d of %d", from, at, m.Size)
 		}
 		if m.ISO {
-			_, err = isofiles.Read(bytes.NewReader(data))
+			_, err = osimage.ReadISOFiles(bytes.NewReader(data))
 		} else {
 			err = configureFile(t, path)
 		}

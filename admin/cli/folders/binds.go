@@ -8,7 +8,7 @@ import (
 
 	"github.com/docker/cli/cli/compose/types"
 
-	"skep/admin/stack/composefile"
+	"skep/admin/compose"
 	"skep/exec/filetree"
 	"skep/store/labelspec"
 )
@@ -36,7 +36,7 @@ func (p *Plan) probes() (paths []string) {
 		}
 	}
 	for _, h := range p.hostPaths {
-		paths = append(paths, h.source, composefile.OwnSocket)
+		paths = append(paths, h.source, compose.OwnSocket)
 	}
 	return slices.Compact(slices.Sorted(slices.Values(paths)))
 }
@@ -143,16 +143,16 @@ func (p *Plan) ties(s *types.ServiceConfig) (list []tie) {
 // constraints returns those that keep a service's tasks from the nodes that lack what it mounts.
 func (p *Plan) constraints(s *types.ServiceConfig) (list []string) {
 	ties, before := p.ties(s), p.swarm.constraints(p.Name, s.Name)
-	hasOurs := slices.ContainsFunc(before, func(c string) bool { return strings.HasPrefix(c, composefile.NotOnNode) })
+	hasOurs := slices.ContainsFunc(before, func(c string) bool { return strings.HasPrefix(c, compose.NotOnNode) })
 	if !hasOurs && !slices.ContainsFunc(ties, func(t tie) bool { return t.isNew }) {
 		return nil // it runs as it is
 	}
 	for _, n := range p.swarm.nodes {
 		lacks := slices.ContainsFunc(ties, func(t tie) bool { return t.excludes(n) })
 		away := !n.answered && len(p.mounts)+len(p.hostPaths) > 0 || slices.Contains(p.swarm.local.Unheard, n.id)
-		stillOut := len(ties) > 0 && away && slices.Contains(before, composefile.NotOnNode+n.id)
+		stillOut := len(ties) > 0 && away && slices.Contains(before, compose.NotOnNode+n.id)
 		if lacks || stillOut {
-			list = append(list, composefile.NotOnNode+n.id)
+			list = append(list, compose.NotOnNode+n.id)
 		}
 	}
 	return list

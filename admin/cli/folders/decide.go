@@ -9,7 +9,7 @@ import (
 
 	"github.com/docker/cli/cli/compose/types"
 
-	"skep/admin/stack/composefile"
+	"skep/admin/compose"
 )
 
 // The labels of a volume that stands for a folder or a file. Their value is its key.
@@ -152,7 +152,7 @@ func (p *Plan) setOptions(v *volume) error {
 
 // overlaps reports whether two containers of a service may run at a time.
 func overlaps(s *types.ServiceConfig) bool {
-	return !composefile.HasOneTask(s) || composefile.Overlaps(s)
+	return !compose.HasOneTask(s) || compose.Overlaps(s)
 }
 
 // makeLocal gives each node an empty volume of its own, if that is all that a global service needs.
@@ -169,4 +169,4 @@ func (p *Plan) makeLocal(v *volume, global string) error {
 }
 
 // volumeName returns the name of the volume for a key.
-func volumeName(stack, key string) string { return composefile.VolumeName(stack+"_dir", key) }
+func volumeName(stack, key string) string { return compose.VolumeName(stack+"_dir", key) }

@@ -13,7 +13,7 @@ import (
 	mounttypes "github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/stack/composefile"
+	"skep/admin/compose"
 	"skep/exec/filetree"
 	"skep/store/volumes"
 )
@@ -55,8 +55,8 @@ func put(t *testing.T, name string, data []byte) {
 
 func (w world) plan(t *testing.T, text string) (*Plan, error) {
 	t.Helper()
-	project, err := composefile.Load(composefile.Options{
-		Files: []composefile.Source{{Text: []byte(text)}}, Dir: w.dir, Stack: "s", Specification: true, Variables: map[string]string{},
+	project, err := compose.Load(compose.Options{
+		Files: []compose.Source{{Text: []byte(text)}}, Dir: w.dir, Stack: "s", Specification: true, Variables: map[string]string{},
 		ReadFile: func(string, bool) ([]byte, error) { return nil, os.ErrNotExist },
 	})
 	if err != nil {
@@ -92,7 +92,7 @@ func (w world) outcome(t *testing.T, text string) string {
 	if err != nil {
 		return "refused: " + err.Error()
 	}
-	file, err := composefile.Print(p.Config)
+	file, err := compose.Print(p.Config)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -167,7 +167,7 @@ func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
 		{world: world{onA: []string{"/srv"}}, text: "services: {web: {image: w, volumes: [/srv:/d], deploy: {placement: {constraints: [node.hostname!=a]}}}}", want: "is a new, empty folder on b"},
 		{text: web("{type: bind, source: /srv, target: /d, bind: {create_host_path: false}}"), want: "create_host_path: no node has /srv"},
 		{text: web("/etc/timezone:/t:ro"), want: "is left out"},
-		{world: world{onA: []string{composefile.OwnSocket}}, text: web("/var/run/docker.sock:/s"), want: "source: /run/skep.sock"},
+		{world: world{onA: []string{compose.OwnSocket}}, text: web("/var/run/docker.sock:/s"), want: "source: /run/skep.sock"},
 
 		// Named volumes.
 		{text: "services: {x: {image: w, volumes: [xx:/d], deploy: {placement: {constraints: [node.hostname==a]}}}, z: {image: w, volumes: [xx:/x, yy:/y]}," +

@@ -12,9 +12,8 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/moby/moby/client"
 
-	"skep/admin/cli/api"
-	"skep/admin/cli/volumefiles"
-	"skep/admin/volumeview"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/store/labelspec"
 )
 
@@ -57,7 +56,7 @@ func (p *Plan) unfinished(v *volume, err error) error {
 func route(volume string) string { return "/skep/volumes/" + url.PathEscape(volume) }
 
 func (p *Plan) step(ctx context.Context, volume, step string) error {
-	return api.Post(ctx, p.client, route(volume)+"/fill", volumeview.FillRequest{Step: step}, nil)
+	return apiclient.Post(ctx, p.client, route(volume)+"/fill", api.FillRequest{Step: step}, nil)
 }
 
 func (p *Plan) fill(ctx context.Context, v *volume, out command.Streams) error {
@@ -82,11 +81,11 @@ func (p *Plan) fill(ctx context.Context, v *volume, out command.Streams) error {
 		return err
 	}
 	if v.size.files > 0 {
-		fmt.Fprintln(out.Out(), api.Printable(fmt.Sprintf("Copying %s to volume %s on %s", p.key(v.source), v.name, home)))
+		fmt.Fprintln(out.Out(), apiclient.Printable(fmt.Sprintf("Copying %s to volume %s on %s", p.key(v.source), v.name, home)))
 	}
-	content, progress := p.contentOf(v).reader(), api.NewProgress(out, "Sent", v.size.bytes)
+	content, progress := p.contentOf(v).reader(), apiclient.NewProgress(out, "Sent", v.size.bytes)
 	defer content.Close()
-	filled, err := volumefiles.Client{APIClient: p.client}.Fill(ctx, v.name, progress.Reader(content))
+	filled, err := apiclient.VolumeFiles{APIClient: p.client}.Fill(ctx, v.name, progress.Reader(content))
 	if progress.End(); err != nil {
 		return err
 	}
@@ -105,17 +104,17 @@ func (p *Plan) awaitHome(ctx context.Context, v *volume) (string, error) {
 	tick := time.NewTicker(poll)
 	defer tick.Stop()
 	for deadline := time.Now().Add(patience); ; {
-		var view volumeview.Volume
-		if err := api.Get(ctx, p.client, route(v.name), &view); err != nil {
+		var view api.Volume
+		if err := apiclient.Get(ctx, p.client, route(v.name), &view); err != nil {
 			return "", err
 		}
 		switch {
 		case view.Error != "":
-			return "", fmt.Errorf("%s: see skep status", api.Printable(view.Error))
+			return "", fmt.Errorf("%s: see skep status", apiclient.Printable(view.Error))
 		case view.Home != "" && view.Origin == "" && view.HomeUp:
 			return view.Home, nil
 		case time.Now().After(deadline):
-			return "", fmt.Errorf("no node has it after %v: %s", patience, api.Printable(p.whyWaiting(ctx, v)))
+			return "", fmt.Errorf("no node has it after %v: %s", patience, apiclient.Printable(p.whyWaiting(ctx, v)))
 		}
 		select {
 		case <-ctx.Done():

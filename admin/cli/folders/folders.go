@@ -28,8 +28,8 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/client"
 
-	"skep/admin/stack"
-	"skep/admin/stack/composefile"
+	"skep/admin/api"
+	"skep/admin/compose"
 	"skep/store/object"
 )
 
@@ -73,7 +73,7 @@ type volume struct {
 
 // Project is a Compose project on this machine.
 type Project struct {
-	*composefile.Project
+	*compose.Project
 	// Dir is its folder. File is its first Compose file, or empty for standard input.
 	Dir, File string
 	// Home is the user's home folder, or empty.
@@ -96,7 +96,7 @@ type Plan struct {
 // that cannot take folders.
 func Prepare(ctx context.Context, c client.APIClient, levels object.FormatStatus, project Project) (*Plan, error) {
 	p := &Plan{Project: project, client: c}
-	if levels.Highest < stack.ComposeLevel {
+	if levels.Highest < api.ComposeLevel {
 		for _, source := range slices.Sorted(maps.Keys(p.Folders)) {
 			p.warn("%s: it has no effect: the server is not Skep, or runs an earlier version", p.Folders[source].Place)
 		}

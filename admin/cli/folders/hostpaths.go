@@ -9,7 +9,7 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/stack/composefile"
+	"skep/admin/compose"
 	"skep/store/datapath"
 )
 
@@ -43,7 +43,7 @@ func (p *Plan) creators(h *hostPath) []*node {
 	nodes := p.swarm.where(func(n *node) bool { return n.answered && n.suits(h.service) })
 	common := slices.Clone(nodes)
 	for _, o := range p.hostPaths {
-		if o.source == h.source && !composefile.HasOneTask(o.service) || !datapath.Is(h.source) {
+		if o.source == h.source && !compose.HasOneTask(o.service) || !datapath.Is(h.source) {
 			return nodes
 		}
 		hasOthers := func(n *node) bool {
@@ -80,13 +80,13 @@ func (p *Plan) decideHostPaths() error {
 		having := func(path string) []*node {
 			return p.swarm.where(func(n *node) bool { return n.has[path] && n.suits(h.service) })
 		}
-		clean, isDockers := path.Clean(h.source), composefile.IsDockersSocket(h.source)
+		clean, isDockers := path.Clean(h.source), compose.IsDockersSocket(h.source)
 		switch h.nodes = having(h.source); {
-		case isDockers && p.runsWith(h.service.Name, composefile.OwnSocket), isDockers && len(h.nodes) == 0 && len(having(composefile.OwnSocket)) > 0:
-			h.outcome = "is the node's socket " + composefile.OwnSocket
-			h.source, h.service.Volumes[i].Source, h.nodes = composefile.OwnSocket, composefile.OwnSocket, having(composefile.OwnSocket)
+		case isDockers && p.runsWith(h.service.Name, compose.OwnSocket), isDockers && len(h.nodes) == 0 && len(having(compose.OwnSocket)) > 0:
+			h.outcome = "is the node's socket " + compose.OwnSocket
+			h.source, h.service.Volumes[i].Source, h.nodes = compose.OwnSocket, compose.OwnSocket, having(compose.OwnSocket)
 		case len(h.nodes) > 0:
-		case composefile.IsZoneFile(clean):
+		case compose.IsZoneFile(clean):
 			h.outcome = "is left out, because no node has it: set the variable TZ instead"
 			h.service.Volumes = slices.Delete(h.service.Volumes, i, i+1)
 		case p.runsWith(h.service.Name, h.source) && len(silent) > 0: // its data may be there

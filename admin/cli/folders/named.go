@@ -10,7 +10,7 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 	mounttypes "github.com/moby/moby/api/types/mount"
 
-	"skep/admin/stack/composefile"
+	"skep/admin/compose"
 )
 
 // localLabel keeps a new volume local if it is "true".
@@ -94,7 +94,7 @@ func (v *named) belongsOnOneNode() bool {
 		return strings.HasPrefix(d.Mode, "global") || limited
 	}
 	if len(v.users) == 1 {
-		return composefile.HasOneTask(v.users[0])
+		return compose.HasOneTask(v.users[0])
 	}
 	return !slices.ContainsFunc(v.users, spreads)
 }
@@ -156,12 +156,12 @@ func (p *Plan) fitOneNode(services []*types.ServiceConfig) bool {
 func (v *named) needsHolder(s *types.ServiceConfig) bool {
 	// A service whose own constraints rule out the data is meant to start without it.
 	reachable := slices.ContainsFunc(v.holders, func(n *node) bool { return n.suits(s) })
-	return !v.ofSwarm && reachable && slices.Contains(v.users, s) && (v.config.External.External || composefile.HasOneTask(s))
+	return !v.ofSwarm && reachable && slices.Contains(v.users, s) && (v.config.External.External || compose.HasOneTask(s))
 }
 
 func (v *named) outcome() string {
 	switch {
-	case v.ofSwarm && slices.ContainsFunc(v.users, func(s *types.ServiceConfig) bool { return !composefile.HasOneTask(s) }):
+	case v.ofSwarm && slices.ContainsFunc(v.users, func(s *types.ServiceConfig) bool { return !compose.HasOneTask(s) }):
 		return "is a volume of the swarm, so all replicas run on its node and share its files"
 	case v.ofSwarm && v.exists:
 		return "is a volume of the swarm"

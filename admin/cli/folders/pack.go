@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"skep/admin/stack"
+	"skep/admin/api"
 	"skep/exec/filetree"
 )
 
@@ -103,7 +103,7 @@ func (p *Plan) pack(a archive) (parts []part, _ error) {
 		return nil, err
 	}
 	for data := range slices.Chunk(packed.Bytes(), filetree.PartSize) {
-		parts = append(parts, part{stack.PartName(p.Name, data), data})
+		parts = append(parts, part{api.PartName(p.Name, data), data})
 	}
 	return parts, nil
 }

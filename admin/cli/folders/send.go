@@ -13,10 +13,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	"skep/admin/cli/api"
-	"skep/admin/cli/volumefiles"
-	"skep/admin/stack"
-	"skep/admin/volumeview"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
@@ -41,7 +39,7 @@ func (p *Plan) Send(ctx context.Context) error {
 	unsent := p.unsent()
 	for _, name := range slices.Sorted(maps.Keys(unsent)) {
 		spec := swarm.SecretSpec{Data: unsent[name]}
-		spec.Name, spec.Labels = name, map[string]string{stack.Label: p.Name}
+		spec.Name, spec.Labels = name, map[string]string{api.StackLabel: p.Name}
 		if _, err := p.client.SecretCreate(ctx, client.SecretCreateOptions{Spec: spec}); err != nil && !errdefs.IsConflict(err) {
 			return fmt.Errorf("send the files of the stack: %w", err)
 		}
@@ -64,7 +62,7 @@ func (p *Plan) declare(ctx context.Context, v *volume) error {
 		return nil
 	}
 	o := client.VolumeCreateOptions{Name: v.name, Driver: object.VolumeDriver, DriverOpts: v.options, Labels: p.labels(v)}
-	o.Labels[stack.Label], o.Labels[labelspec.Fill] = p.Name, labelspec.FillDeclared
+	o.Labels[api.StackLabel], o.Labels[labelspec.Fill] = p.Name, labelspec.FillDeclared
 	if _, comesLater := p.Config.Secrets[v.options["backup"]]; comesLater {
 		o.DriverOpts = nil // the services bring them
 	}
@@ -78,7 +76,7 @@ func (p *Plan) declareNamed(ctx context.Context, v *named) error {
 		return nil
 	}
 	o := client.VolumeCreateOptions{Name: v.name, Driver: object.VolumeDriver, DriverOpts: map[string]string{"shared": "true"}, Labels: orNew(maps.Clone(v.config.Labels))}
-	o.Labels[stack.Label], o.Labels[labelspec.Fill] = p.Name, labelspec.FillDeclared
+	o.Labels[api.StackLabel], o.Labels[labelspec.Fill] = p.Name, labelspec.FillDeclared
 	_, err := p.client.VolumeCreate(ctx, o)
 	return err
 }
@@ -89,8 +87,8 @@ func (p *Plan) createOn(ctx context.Context, nodes []*node, dir string, wanted b
 		if !wanted || !n.answered || n.has[dir] {
 			continue
 		}
-		request := volumeview.PathsRequest{Paths: []string{dir}}
-		if err := api.Post(ctx, p.client, api.Query(volumeview.DirectoriesPath, "node", n.id), request, nil); err != nil {
+		request := api.HostPathsRequest{Paths: []string{dir}}
+		if err := apiclient.Post(ctx, p.client, apiclient.Query(api.HostDirectoriesPath, "node", n.id), request, nil); err != nil {
 			return fmt.Errorf("on %s: %w", n.name, err)
 		}
 	}
@@ -104,7 +102,7 @@ func (p *Plan) createInVolume(ctx context.Context, m *mount) error {
 	if v == nil || !v.filled || m.source == v.source {
 		return nil
 	}
-	subpath, files := v.subpath(m.source), volumefiles.Client{APIClient: p.client}
+	subpath, files := v.subpath(m.source), apiclient.VolumeFiles{APIClient: p.client}
 	if slices.ContainsFunc(p.swarm.container(p.Name, m.service.Name).Mounts, func(was mounttypes.Mount) bool {
 		return was.Source == v.name && was.VolumeOptions != nil && was.VolumeOptions.Subpath == subpath
 	}) {
@@ -148,7 +146,7 @@ func (p *Plan) Tidy(ctx context.Context) error {
 		need(t.Spec)
 	}
 	for _, s := range parts.Items {
-		if needed[s.ID] || !stack.IsPartName(s.Spec.Name) {
+		if needed[s.ID] || !api.IsPartName(s.Spec.Name) {
 			continue
 		}
 		if _, err := p.client.SecretRemove(ctx, s.ID, client.SecretRemoveOptions{}); err != nil {

@@ -15,9 +15,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	"skep/admin/cli/api"
-	"skep/admin/stack"
-	"skep/admin/volumeview"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
@@ -33,7 +32,7 @@ type swarmFacts struct {
 	tasks    []swarm.Task
 	secrets  map[string]bool
 	// local says which nodes have the named volumes as local ones.
-	local volumeview.Holders
+	local api.VolumeHolders
 	// upToDate is set if all nodes run a version that takes folders.
 	upToDate bool
 	// restricted is set if the user may neither see the nodes' paths nor write to volumes.
@@ -79,7 +78,9 @@ func (s *swarmFacts) constraints(stack, service string) []string {
 	return cmp.Or(s.services[stack+"_"+service].TaskTemplate.Placement, &swarm.Placement{}).Constraints
 }
 
-func (p *Plan) ofStack() client.Filters { return client.Filters{}.Add("label", stack.Label+"="+p.Name) }
+func (p *Plan) ofStack() client.Filters {
+	return client.Filters{}.Add("label", api.StackLabel+"="+p.Name)
+}
 
 // survey asks the swarm for the stack's objects, and the nodes for its paths.
 func (p *Plan) survey(ctx context.Context, levels object.FormatStatus) error {
@@ -97,8 +98,8 @@ func (p *Plan) survey(ctx context.Context, levels object.FormatStatus) error {
 		p.swarm.ids[s.Spec.Name] = s.ID
 	}
 	for _, v := range volumes.Items {
-		if v.Labels[stack.Label] == p.Name || slices.ContainsFunc(p.named, func(n *named) bool { return n.name == v.Name }) {
-			if v.Labels[stack.Label] != p.Name { // its paths are those of another project
+		if v.Labels[api.StackLabel] == p.Name || slices.ContainsFunc(p.named, func(n *named) bool { return n.name == v.Name }) {
+			if v.Labels[api.StackLabel] != p.Name { // its paths are those of another project
 				v.Labels = nil
 			}
 			p.swarm.volumes = append(p.swarm.volumes, swarmVolume{v.Name, v.Labels, v.Labels[labelspec.Fill] == ""})
@@ -109,7 +110,7 @@ func (p *Plan) survey(ctx context.Context, levels object.FormatStatus) error {
 		p.swarm.secrets[s.Spec.Name] = true
 	}
 	slices.SortFunc(nodes.Items, func(a, b swarm.Node) int { return strings.Compare(a.ID, b.ID) })
-	p.swarm.upToDate = !slices.ContainsFunc(levels.Nodes, func(n object.NodeFormat) bool { return n.Level < stack.ComposeLevel })
+	p.swarm.upToDate = !slices.ContainsFunc(levels.Nodes, func(n object.NodeFormat) bool { return n.Level < api.ComposeLevel })
 	p.askNodes(ctx, nodes.Items)
 	return cmp.Or(ctx.Err(), p.askForHolders(ctx))
 }
@@ -122,12 +123,12 @@ func (p *Plan) askForHolders(ctx context.Context) error {
 	if len(query) == 0 || !p.Specification {
 		return nil
 	}
-	return api.Get(ctx, p.client, volumeview.HoldersPath+"?"+query.Encode(), &p.swarm.local)
+	return apiclient.Get(ctx, p.client, api.VolumeHoldersPath+"?"+query.Encode(), &p.swarm.local)
 }
 
 func (p *Plan) askNodes(ctx context.Context, nodes []swarm.Node) {
 	var asking sync.WaitGroup
-	request, failures := volumeview.PathsRequest{Paths: p.probes()}, make([]error, len(nodes))
+	request, failures := api.HostPathsRequest{Paths: p.probes()}, make([]error, len(nodes))
 	for i, member := range nodes {
 		n := &node{id: member.ID, name: cmp.Or(member.Description.Hostname, member.ID), has: map[string]bool{}, member: object.Node{Node: member}}
 		p.swarm.nodes = append(p.swarm.nodes, n)
@@ -135,8 +136,8 @@ func (p *Plan) askNodes(ctx context.Context, nodes []swarm.Node) {
 			continue
 		}
 		asking.Go(func() {
-			var reply volumeview.Paths
-			failures[i] = api.Post(ctx, p.client, api.Query(volumeview.PathsPath, "node", n.id), request, &reply)
+			var reply api.HostPaths
+			failures[i] = apiclient.Post(ctx, p.client, apiclient.Query(api.HostPathsPath, "node", n.id), request, &reply)
 			n.answered = failures[i] == nil
 			for _, path := range reply.Existing {
 				n.has[path] = true
@@ -145,7 +146,7 @@ func (p *Plan) askNodes(ctx context.Context, nodes []swarm.Node) {
 	}
 	asking.Wait()
 	p.swarm.restricted = slices.ContainsFunc(failures, func(err error) bool {
-		refused, ok := errors.AsType[*api.ServerError](err)
+		refused, ok := errors.AsType[*apiclient.ServerError](err)
 		return ok && refused.Status == http.StatusForbidden
 	})
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/httpview"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/store/plaintext"
 )
 
@@ -25,14 +25,14 @@ func authorityFlags(cmd *cobra.Command) {
 }
 
 // withAuthority returns a change with those options.
-func withAuthority(cmd *cobra.Command, docker command.Cli, change httpview.Change) (_ httpview.Change, err error) {
+func withAuthority(cmd *cobra.Command, docker command.Cli, change api.HTTPChange) (_ api.HTTPChange, err error) {
 	flags := cmd.Flags()
 	id, file := flags.Lookup("eab-kid").Value.String(), flags.Lookup("eab-hmac-file").Value.String()
 	if (id == "") != (file == "") {
 		return change, errors.New("give both --eab-kid and --eab-hmac-file")
 	}
 	if flags.Changed("eab-kid") {
-		change.Binding = &httpview.Binding{KeyID: id}
+		change.Binding = &api.ACMEBinding{KeyID: id}
 		if change.Binding.HMAC, err = readCredentials(docker, "eab-hmac-file", file); err != nil {
 			return change, err
 		}
@@ -48,12 +48,12 @@ func readCredentials(docker command.Cli, flag, file string) (string, error) {
 	case file == "":
 		return "", nil
 	case file == "-" && docker.In().IsTerminal():
-		return api.PromptSecret(docker, "Key or token: ")
+		return apiclient.PromptSecret(docker, "Key or token: ")
 	case file == "-":
 		text, err := io.ReadAll(io.LimitReader(docker.In(), maxCredentials))
 		return string(plaintext.Normalize(text)), err
 	}
-	text, err := api.ReadText(file)
+	text, err := apiclient.ReadText(file)
 	if err != nil {
 		return "", fmt.Errorf("--%s: want a file that can be read, or - for standard input: %s", flag, strings.ReplaceAll(err.Error(), " "+file+":", ":"))
 	}
@@ -61,18 +61,18 @@ func readCredentials(docker command.Cli, flag, file string) (string, error) {
 }
 
 // postChange sends a change of the settings, and asks the user if the server wants it confirmed.
-func postChange(ctx context.Context, docker command.Cli, change httpview.Change, status *httpview.Status) error {
-	err := api.Post(ctx, docker.Client(), httpview.EnablePath, change, status)
-	if refusal, ok := errors.AsType[*api.ServerError](err); ok && strings.HasSuffix(refusal.Text, httpview.Unconfirmed) {
+func postChange(ctx context.Context, docker command.Cli, change api.HTTPChange, status *api.HTTPStatus) error {
+	err := apiclient.Post(ctx, docker.Client(), api.HTTPEnablePath, change, status)
+	if refusal, ok := errors.AsType[*apiclient.ServerError](err); ok && strings.HasSuffix(refusal.Text, api.HTTPUnconfirmed) {
 		if !docker.In().IsTerminal() {
-			return errors.New("nothing was changed: " + api.Printable(refusal.Text))
+			return errors.New("nothing was changed: " + apiclient.Printable(refusal.Text))
 		}
-		what := api.Printable(strings.TrimSuffix(refusal.Text, ": "+httpview.Unconfirmed))
-		if !api.Agrees(docker, "WARNING: "+what+".\nReplace them?") {
+		what := apiclient.Printable(strings.TrimSuffix(refusal.Text, ": "+api.HTTPUnconfirmed))
+		if !apiclient.Agrees(docker, "WARNING: "+what+".\nReplace them?") {
 			return errors.New("nothing was changed")
 		}
 		change.Replace = true
-		err = api.Post(ctx, docker.Client(), httpview.EnablePath, change, status)
+		err = apiclient.Post(ctx, docker.Client(), api.HTTPEnablePath, change, status)
 	}
 	if options := ignored(change, status.Settings); err == nil && len(options) > 0 {
 		return fmt.Errorf("the server runs an earlier version, which has ignored %s, and applied the other options: upgrade it", strings.Join(options, ", "))
@@ -82,7 +82,7 @@ func postChange(ctx context.Context, docker command.Cli, change httpview.Change,
 
 // ignored returns the options of a change that the resulting settings lack. A server skips the fields that it
 // does not know.
-func ignored(c httpview.Change, s httpview.Settings) (options []string) {
+func ignored(c api.HTTPChange, s api.HTTPSettings) (options []string) {
 	note := func(option string, lacking bool) {
 		if lacking {
 			options = append(options, option)

@@ -4,16 +4,16 @@ import (
 	"strings"
 	"testing"
 
-	"skep/admin/httpview"
+	"skep/admin/api"
 )
 
 func TestIgnored_NamesWhatAnEarlierServerHasSkipped(t *testing.T) {
-	on := httpview.Change{Binding: &httpview.Binding{KeyID: "k"}, Balancers: &[]string{"10.0.0.1"}, HealthPath: new("/up"), LogSize: new(int64(1 << 20))}
-	off := httpview.Change{Binding: &httpview.Binding{}, Balancers: &[]string{}, HealthPath: new(""), LogSize: new(int64(0))}
-	all := httpview.Settings{KeyID: "k", Balancers: []string{"10.0.0.1/32"}, HealthPath: "/up", LogSize: 1 << 20}
+	on := api.HTTPChange{Binding: &api.ACMEBinding{KeyID: "k"}, Balancers: &[]string{"10.0.0.1"}, HealthPath: new("/up"), LogSize: new(int64(1 << 20))}
+	off := api.HTTPChange{Binding: &api.ACMEBinding{}, Balancers: &[]string{}, HealthPath: new(""), LogSize: new(int64(0))}
+	all := api.HTTPSettings{KeyID: "k", Balancers: []string{"10.0.0.1/32"}, HealthPath: "/up", LogSize: 1 << 20}
 	for name, c := range map[string]struct {
-		change   httpview.Change
-		settings httpview.Settings
+		change   api.HTTPChange
+		settings api.HTTPSettings
 		want     string
 	}{
 		"skipped":    {change: on, want: "--eab-kid --proxy-protocol --health-path --access-log"},

@@ -1,4 +1,3 @@
-// Package httpcmd has skep http, which manages the swarm's HTTP proxy.
 package httpcmd
 
 import (
@@ -13,8 +12,8 @@ import (
 	"github.com/docker/cli/opts"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/httpview"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 )
 
 // Command returns skep http.
@@ -43,7 +42,7 @@ func Command(docker command.Cli) *cobra.Command {
 }
 
 func enableCommand(docker command.Cli) *cobra.Command {
-	var s httpview.Settings
+	var s api.HTTPSettings
 	var rootsFile string
 	var logSize opts.MemBytes
 	cmd := &cobra.Command{
@@ -62,7 +61,7 @@ func enableCommand(docker command.Cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return enable(cmd, docker, httpview.Change{
+			return enable(cmd, docker, api.HTTPChange{
 				Email: only(given("email"), &s.Email), Directory: only(given("directory"), &s.Directory), Roots: only(given("directory-ca"), &roots),
 				Constraints: only(given("constraint"), &s.Constraints), Trusted: only(given("trusted-proxies"), &s.Trusted),
 				SelfCheck: only(given("self-check"), &s.SelfCheck),
@@ -96,35 +95,35 @@ func readRoots(file string) (string, error) {
 	if file == "" {
 		return "", nil
 	}
-	text, err := api.ReadText(file)
+	text, err := apiclient.ReadText(file)
 	if err == nil && strings.TrimSpace(text) == "" {
 		err = errors.New(file + " is empty: want certificates in PEM")
 	}
 	return text, err
 }
 
-func enable(cmd *cobra.Command, docker command.Cli, change httpview.Change) error {
+func enable(cmd *cobra.Command, docker command.Cli, change api.HTTPChange) error {
 	change, err := withAuthority(cmd, docker, change)
 	if err != nil {
 		return err
 	}
-	var status httpview.Status
+	var status api.HTTPStatus
 	if err = postChange(cmd.Context(), docker, change, &status); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(docker.Out(), "%s\nCertificates come from %s, whose terms you accept.\n"+
 		"The published ports of services now answer on IPv6, too, unless a service has the label skep.ingress.ipv6=false.\n%s",
-		whereItRuns(status.Nodes), api.Printable(status.Settings.Directory), optionsInUse(&status.Settings))
+		whereItRuns(status.Nodes), apiclient.Printable(status.Settings.Directory), optionsInUse(&status.Settings))
 	return err
 }
 
 // optionsInUse returns a line for each option that is off by default, and on now.
-func optionsInUse(s *httpview.Settings) (lines string) {
+func optionsInUse(s *api.HTTPSettings) (lines string) {
 	if len(s.Balancers) > 0 {
-		lines += fmt.Sprintf("The PROXY protocol is expected from %s.\n", api.Printable(strings.Join(s.Balancers, ", ")))
+		lines += fmt.Sprintf("The PROXY protocol is expected from %s.\n", apiclient.Printable(strings.Join(s.Balancers, ", ")))
 	}
 	if s.HealthPath != "" {
-		lines += fmt.Sprintf("A balancer's health check is answered at %s.\n", api.Printable(s.HealthPath))
+		lines += fmt.Sprintf("A balancer's health check is answered at %s.\n", apiclient.Printable(s.HealthPath))
 	}
 	if s.LogSize > 0 {
 		lines += fmt.Sprintf("The access log takes up to %s on each node.\n", new(opts.MemBytes(s.LogSize)))
@@ -132,7 +131,7 @@ func optionsInUse(s *httpview.Settings) (lines string) {
 	return lines
 }
 
-func whereItRuns(nodes []httpview.Node) string {
+func whereItRuns(nodes []api.HTTPNode) string {
 	const most = 10
 	if len(nodes) == 0 || len(nodes) > most {
 		return fmt.Sprintf("The proxy has the ports 80 and 443 on %d nodes.", len(nodes))
@@ -142,13 +141,13 @@ func whereItRuns(nodes []httpview.Node) string {
 		if !n.Up {
 			n.Name += " (not ready)"
 		}
-		names = append(names, api.Printable(n.Name))
+		names = append(names, apiclient.Printable(n.Name))
 	}
 	return "The proxy has the ports 80 and 443 on " + strings.Join(names, ", ") + "."
 }
 
 func disable(ctx context.Context, docker command.Cli) error {
-	if err := api.Post(ctx, docker.Client(), httpview.DisablePath, struct{}{}, &struct{}{}); err != nil {
+	if err := apiclient.Post(ctx, docker.Client(), api.HTTPDisablePath, struct{}{}, &struct{}{}); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintln(docker.Out(), "The proxy is disabled. Its settings and certificates are kept.")
@@ -156,8 +155,8 @@ func disable(ctx context.Context, docker command.Cli) error {
 }
 
 func printRoot(ctx context.Context, docker command.Cli) error {
-	var root httpview.Root
-	if err := api.Get(ctx, docker.Client(), httpview.RootPath, &root); err != nil {
+	var root api.HTTPRoot
+	if err := apiclient.Get(ctx, docker.Client(), api.HTTPRootPath, &root); err != nil {
 		return err
 	}
 	_, err := fmt.Fprint(docker.Out(), root.Certificate)

@@ -14,8 +14,8 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/httpview"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 )
 
 func dnsCommand(docker command.Cli) *cobra.Command {
@@ -31,7 +31,7 @@ func dnsCommand(docker command.Cli) *cobra.Command {
 	}, &cobra.Command{
 		Use: "rm ZONE", Aliases: []string{"remove"}, Short: "Remove the provider of a zone, with its credentials", Args: dockercli.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			if err := post(c.Context(), docker, httpview.DNSRemovePath, httpview.DNSProvider{Zone: args[0]}, nil); err != nil {
+			if err := post(c.Context(), docker, api.DNSRemovePath, api.DNSProvider{Zone: args[0]}, nil); err != nil {
 				return err
 			}
 			_, err := fmt.Fprintln(docker.Out(), args[0])
@@ -42,7 +42,7 @@ func dnsCommand(docker command.Cli) *cobra.Command {
 }
 
 func addDNSCommand(docker command.Cli) *cobra.Command {
-	var req httpview.NewDNSProvider
+	var req api.NewDNSProvider
 	var file, server, image, constraint string
 	var domains, nameServers []string
 	cmd := &cobra.Command{
@@ -79,25 +79,25 @@ func addDNSCommand(docker command.Cli) *cobra.Command {
 	flags.StringVar(&constraint, "constraint", "", "For command, the nodes that may run it (default: the managers)")
 	flags.StringSliceVar(&domains, "for", nil, "Other domains, whose _acme-challenge records are aliases (CNAME) into this zone")
 	flags.StringSliceVar(&nameServers, "name-servers", nil, "Name servers that must have a record before the authority is asked (default: the zone's)")
-	flags.DurationVar(&req.Timeout, "timeout", httpview.TrialTime, "How long the name servers may take for the record that tries the provider")
+	flags.DurationVar(&req.Timeout, "timeout", api.DNSTrialTime, "How long the name servers may take for the record that tries the provider")
 	return cmd
 }
 
-func addDNS(ctx context.Context, docker command.Cli, req httpview.NewDNSProvider) error {
+func addDNS(ctx context.Context, docker command.Cli, req api.NewDNSProvider) error {
 	_, _ = fmt.Fprintln(docker.Err(), "Trying the provider with a TXT record. This can take a few minutes.")
-	var added httpview.DNSProvider
-	if err := post(ctx, docker, httpview.DNSAddPath, req, &added); err != nil {
+	var added api.DNSProvider
+	if err := post(ctx, docker, api.DNSAddPath, req, &added); err != nil {
 		return err
 	}
 	domains := strings.TrimSuffix(added.Zone+","+added.Options["for"], ",")
 	_, err := fmt.Fprintf(docker.Out(), "The provider works. Names in %s now get their certificates by DNS, and may be wildcards.\n",
-		api.Printable(strings.ReplaceAll(domains, ",", ", ")))
+		apiclient.Printable(strings.ReplaceAll(domains, ",", ", ")))
 	return err
 }
 
 func listDNS(ctx context.Context, docker command.Cli) error {
-	var status httpview.Status
-	if err := api.Get(ctx, docker.Client(), httpview.StatusPath, &status); err != nil {
+	var status api.HTTPStatus
+	if err := apiclient.Get(ctx, docker.Client(), api.HTTPStatusPath, &status); err != nil {
 		return err
 	}
 	w := tabwriter.NewWriter(docker.Out(), 0, 8, 3, ' ', 0)
@@ -107,7 +107,7 @@ func listDNS(ctx context.Context, docker command.Cli) error {
 		for _, key := range slices.Sorted(maps.Keys(p.Options)) {
 			options = append(options, key+"="+p.Options[key])
 		}
-		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\n", api.Printable(p.Zone), api.Printable(p.Kind), api.Printable(strings.Join(options, " ")))
+		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\n", apiclient.Printable(p.Zone), apiclient.Printable(p.Kind), apiclient.Printable(strings.Join(options, " ")))
 	}
 	return w.Flush()
 }

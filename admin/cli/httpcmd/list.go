@@ -13,8 +13,8 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/httpview"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 )
 
 func listCommand(docker command.Cli) *cobra.Command {
@@ -28,8 +28,8 @@ func listCommand(docker command.Cli) *cobra.Command {
 			if format != "table" && format != "json" {
 				return fmt.Errorf("invalid --format %q: want table or json", format)
 			}
-			var status httpview.Status
-			if err := api.Get(c.Context(), docker.Client(), httpview.StatusPath, &status); err != nil {
+			var status api.HTTPStatus
+			if err := apiclient.Get(c.Context(), docker.Client(), api.HTTPStatusPath, &status); err != nil {
 				return err
 			}
 			if format == "json" {
@@ -43,8 +43,8 @@ func listCommand(docker command.Cli) *cobra.Command {
 	return cmd
 }
 
-func list(out io.Writer, s httpview.Status, wide bool) error {
-	certificates := map[string]httpview.Certificate{}
+func list(out io.Writer, s api.HTTPStatus, wide bool) error {
+	certificates := map[string]api.HTTPCertificate{}
 	for _, c := range s.Certificates {
 		certificates[c.Host] = c
 	}
@@ -59,11 +59,11 @@ func list(out io.Writer, s httpview.Status, wide bool) error {
 	_, _ = fmt.Fprintln(w, "ROUTE\tSERVICE\tBACKENDS\tREQUESTS (5 MIN)\tERRORS\tACCESS\tCERTIFICATE"+ifWide("LATENCY (P50, P95)"))
 	for _, r := range s.Routes {
 		for _, host := range r.Hosts {
-			_, _ = fmt.Fprintf(w, "%s\t%s:%d\t%d\t%d\t%d\t%s\t%s%s\n", api.Printable(urlOf(r, host)+strings.TrimSuffix(r.Path, "/")),
-				api.Printable(r.Service), r.Port, r.Backends, r.Recent.Sum(), r.Recent.Errors(), access(r), describe(certificates[host]), ifWide(latency(r.Latency)))
+			_, _ = fmt.Fprintf(w, "%s\t%s:%d\t%d\t%d\t%d\t%s\t%s%s\n", apiclient.Printable(urlOf(r, host)+strings.TrimSuffix(r.Path, "/")),
+				apiclient.Printable(r.Service), r.Port, r.Backends, r.Recent.Sum(), r.Recent.Errors(), access(r), describe(certificates[host]), ifWide(latency(r.Latency)))
 		}
 		for _, host := range r.Redirects {
-			_, _ = fmt.Fprintf(w, "%s\tto %s\t\t\t\t\t%s%s\n", api.Printable(urlOf(r, host)), api.Printable(r.Hosts[0]), describe(certificates[host]), ifWide(""))
+			_, _ = fmt.Fprintf(w, "%s\tto %s\t\t\t\t\t%s%s\n", apiclient.Printable(urlOf(r, host)), apiclient.Printable(r.Hosts[0]), describe(certificates[host]), ifWide(""))
 		}
 	}
 	if err := w.Flush(); err != nil {
@@ -73,7 +73,7 @@ func list(out io.Writer, s httpview.Status, wide bool) error {
 	return err
 }
 
-func urlOf(r httpview.Route, host string) string {
+func urlOf(r api.HTTPRoute, host string) string {
 	if strings.Contains(host, ":") {
 		host = "[" + host + "]"
 	}
@@ -83,7 +83,7 @@ func urlOf(r httpview.Route, host string) string {
 	return "https://" + host
 }
 
-func access(r httpview.Route) string {
+func access(r api.HTTPRoute) string {
 	var limits []string
 	if r.Restricted {
 		limits = append(limits, "ranges")
@@ -97,7 +97,7 @@ func access(r httpview.Route) string {
 	return cmp.Or(strings.Join(limits, ", "), "open")
 }
 
-func latency(l httpview.Latency) string {
+func latency(l api.Latency) string {
 	if l.P50 == 0 {
 		return "-"
 	}
@@ -106,37 +106,37 @@ func latency(l httpview.Latency) string {
 
 func milliseconds(d time.Duration) string { return fmt.Sprintf("%.1fms", d.Seconds()*1000) }
 
-func describe(c httpview.Certificate) string {
+func describe(c api.HTTPCertificate) string {
 	switch {
 	case c.State == "":
 		return "none"
 	case c.NotAfter.IsZero():
-		return api.Printable(c.Source + ", " + c.State)
-	case c.State == httpview.Valid:
-		return api.Printable(c.Source + ", valid until " + c.NotAfter.Local().Format(time.DateOnly))
+		return apiclient.Printable(c.Source + ", " + c.State)
+	case c.State == api.CertificateValid:
+		return apiclient.Printable(c.Source + ", valid until " + c.NotAfter.Local().Format(time.DateOnly))
 	}
-	return api.Printable(fmt.Sprintf("%s, %s (%s)", c.Source, c.State, c.NotAfter.Local().Format(time.DateOnly)))
+	return apiclient.Printable(fmt.Sprintf("%s, %s (%s)", c.Source, c.State, c.NotAfter.Local().Format(time.DateOnly)))
 }
 
 // notes returns the lines below the table.
-func notes(s httpview.Status) []string {
+func notes(s api.HTTPStatus) []string {
 	if !s.Enabled {
 		return []string{"The proxy is not enabled, so no route is served. Run: skep http enable --email ADDRESS"}
 	}
 	lines := []string{whereItRuns(s.Nodes)}
 	for _, n := range s.Nodes {
 		if n.Error != "" {
-			lines = append(lines, api.Printable(fmt.Sprintf("The requests of %s are not counted: %s", n.Name, n.Error)))
+			lines = append(lines, apiclient.Printable(fmt.Sprintf("The requests of %s are not counted: %s", n.Name, n.Error)))
 		}
 	}
 	for _, r := range s.Routes {
 		if r.Error != "" {
-			lines = append(lines, api.Printable(r.Service+": "+r.Error))
+			lines = append(lines, apiclient.Printable(r.Service+": "+r.Error))
 		}
 	}
 	for _, c := range s.Certificates {
 		if c.Error != "" {
-			lines = append(lines, api.Printable(c.Host+": "+c.Error))
+			lines = append(lines, apiclient.Printable(c.Host+": "+c.Error))
 		}
 	}
 	return lines

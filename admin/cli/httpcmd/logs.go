@@ -15,8 +15,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
-	"skep/admin/cli/api"
-	"skep/admin/httpview"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/store/pace"
 )
 
@@ -30,19 +30,19 @@ const (
 
 // source is a node whose requests are read.
 type source struct {
-	httpview.Node
+	api.HTTPNode
 	after   uint64
 	failing bool
 }
 
 type line struct {
-	httpview.Request
+	api.HTTPRequest
 	node string
 }
 
 type logs struct {
 	docker  command.Cli
-	filter  httpview.Filter
+	filter  api.HTTPFilter
 	tail    int
 	wide    bool
 	sources []*source
@@ -93,7 +93,7 @@ func (l *logs) choose(since, until, status, tail string, now time.Time) error {
 	var errs [6]error
 	l.filter.Since, errs[0] = parseTime("since", since, now)
 	l.filter.Until, errs[1] = parseTime("until", until, now)
-	l.filter.Statuses, errs[2] = httpview.ParseStatuses(status)
+	l.filter.Statuses, errs[2] = api.ParseHTTPStatuses(status)
 	if l.filter.Slow < 0 {
 		errs[3] = errors.New("slow: want a duration such as 1s")
 	}
@@ -139,8 +139,8 @@ func parseTime(option, text string, now time.Time) (time.Time, error) {
 }
 
 func (l *logs) open(ctx context.Context) error {
-	var status httpview.Status
-	if err := api.Get(ctx, l.docker.Client(), httpview.StatusPath, &status); err != nil {
+	var status api.HTTPStatus
+	if err := apiclient.Get(ctx, l.docker.Client(), api.HTTPStatusPath, &status); err != nil {
 		return err
 	}
 	if !status.Enabled {
@@ -148,7 +148,7 @@ func (l *logs) open(ctx context.Context) error {
 	}
 	l.onDisk = status.Settings.LogSize > 0
 	service := l.filter.Service
-	routed := slices.ContainsFunc(status.Routes, func(r httpview.Route) bool { return r.Service == service })
+	routed := slices.ContainsFunc(status.Routes, func(r api.HTTPRoute) bool { return r.Service == service })
 	if service != "" && !routed {
 		err := fmt.Errorf("no service %q has a route: skep http ls shows those that do", service)
 		if !l.onDisk {
@@ -160,7 +160,7 @@ func (l *logs) open(ctx context.Context) error {
 		_, _ = fmt.Fprintln(l.docker.Err(), "The nodes remember only their latest requests. To keep more: skep http enable --access-log 100MB")
 	}
 	for _, n := range status.Nodes {
-		l.sources = append(l.sources, &source{Node: n})
+		l.sources = append(l.sources, &source{HTTPNode: n})
 	}
 	return nil
 }
@@ -179,7 +179,7 @@ func (l *logs) print(ctx context.Context) error {
 	_ = g.Wait() // no function returns an error
 	for i, s := range l.sources {
 		if failures[i] != nil && !s.failing && ctx.Err() == nil {
-			_, _ = fmt.Fprintln(l.docker.Err(), api.Printable(fmt.Sprintf("the requests of %s are missing: %v", s.Name, failures[i])))
+			_, _ = fmt.Fprintln(l.docker.Err(), apiclient.Printable(fmt.Sprintf("the requests of %s are missing: %v", s.Name, failures[i])))
 		}
 		s.failing = failures[i] != nil
 	}
@@ -197,7 +197,7 @@ func (l *logs) print(ctx context.Context) error {
 		if l.wide && r.Cause != "" {
 			text += fmt.Sprintf(" cause=%q", r.Cause)
 		}
-		if _, err := fmt.Fprintln(l.docker.Out(), api.Printable(text)); err != nil {
+		if _, err := fmt.Fprintln(l.docker.Out(), apiclient.Printable(text)); err != nil {
 			return err
 		}
 	}
@@ -216,13 +216,13 @@ func (l *logs) read(ctx context.Context, s *source) ([]line, error) {
 	}
 	var all []line
 	for filter := l.filter; ; {
-		most := httpview.MaxRequests
+		most := api.MaxHTTPRequests
 		if l.tail >= 0 {
 			most = min(most, max(1, l.tail-len(all))) // one at least, to know where to follow from
 		}
 		lines, got, err := l.ask(ctx, s, timeout, append(filter.Params(), "tail", strconv.Itoa(most))...)
 		all = slices.Concat(lines, all)
-		if err != nil || got < httpview.MaxRequests || len(lines) == 0 || l.tail >= 0 && len(all) >= l.tail {
+		if err != nil || got < api.MaxHTTPRequests || len(lines) == 0 || l.tail >= 0 && len(all) >= l.tail {
 			return all, err
 		}
 		filter.Until = lines[0].Time
@@ -234,8 +234,8 @@ func (l *logs) read(ctx context.Context, s *source) ([]line, error) {
 func (l *logs) ask(ctx context.Context, s *source, timeout time.Duration, params ...string) (lines []line, got int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var requests []httpview.Request
-	if err := api.Get(ctx, l.docker.Client(), api.Query(httpview.RequestsPath, append(params, "node", s.ID)...), &requests); err != nil {
+	var requests []api.HTTPRequest
+	if err := apiclient.Get(ctx, l.docker.Client(), apiclient.Query(api.HTTPRequestsPath, append(params, "node", s.ID)...), &requests); err != nil {
 		return nil, 0, err
 	}
 	for _, r := range requests {

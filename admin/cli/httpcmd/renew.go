@@ -11,13 +11,13 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/httpview"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/store/pace"
 )
 
 func renewCommand(docker command.Cli) *cobra.Command {
-	var req httpview.Renewal
+	var req api.Renewal
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "renew [OPTIONS] [HOST|SERVICE...]",
@@ -39,9 +39,9 @@ func renewCommand(docker command.Cli) *cobra.Command {
 	return cmd
 }
 
-func renew(ctx context.Context, docker command.Cli, req httpview.Renewal, timeout time.Duration) error {
-	var asked []httpview.Renewing
-	if err := post(ctx, docker, httpview.RenewPath, req, &asked); err != nil {
+func renew(ctx context.Context, docker command.Cli, req api.Renewal, timeout time.Duration) error {
+	var asked []api.Renewing
+	if err := post(ctx, docker, api.HTTPRenewPath, req, &asked); err != nil {
 		return err
 	}
 	if len(asked) == 0 {
@@ -51,13 +51,13 @@ func renew(ctx context.Context, docker command.Cli, req httpview.Renewal, timeou
 	var failures []error
 	var unread error
 	for deadline := time.Now().Add(timeout); len(asked) > 0; {
-		var status httpview.Status
+		var status api.HTTPStatus
 		// The attempts outlast a change of leader, so the wait does too.
-		if unread = api.Get(ctx, docker.Client(), httpview.StatusPath, &status); unread == nil {
-			asked = slices.DeleteFunc(asked, func(r httpview.Renewing) bool {
+		if unread = apiclient.Get(ctx, docker.Client(), api.HTTPStatusPath, &status); unread == nil {
+			asked = slices.DeleteFunc(asked, func(r api.Renewing) bool {
 				done, failure := outcome(docker, r, status)
 				if failure != "" {
-					failures = append(failures, errors.New(api.Printable(r.Host+": "+failure)))
+					failures = append(failures, errors.New(apiclient.Printable(r.Host+": "+failure)))
 				}
 				return done
 			})
@@ -70,36 +70,36 @@ func renew(ctx context.Context, docker command.Cli, req httpview.Renewal, timeou
 		}
 	}
 	for _, r := range asked {
-		failures = append(failures, errors.New(api.Printable(r.Host)+": the attempt has not ended yet; skep http ls will show its outcome"))
+		failures = append(failures, errors.New(apiclient.Printable(r.Host)+": the attempt has not ended yet; skep http ls will show its outcome"))
 	}
 	return errors.Join(append(failures, unread)...)
 }
 
 // outcome reports whether the attempt for a host has ended, and prints a success.
-func outcome(docker command.Cli, r httpview.Renewing, status httpview.Status) (done bool, failure string) {
+func outcome(docker command.Cli, r api.Renewing, status api.HTTPStatus) (done bool, failure string) {
 	if r.Refused != "" {
 		return true, r.Refused
 	}
-	i := slices.IndexFunc(status.Certificates, func(c httpview.Certificate) bool { return c.Host == r.Host })
+	i := slices.IndexFunc(status.Certificates, func(c api.HTTPCertificate) bool { return c.Host == r.Host })
 	if i < 0 {
 		return true, "it is no longer served"
 	}
 	c := status.Certificates[i]
 	switch {
-	case c.Asked || c.State == httpview.Pending:
+	case c.Asked || c.State == api.CertificatePending:
 		return false, ""
 	case c.Error != "":
 		return true, c.Error
 	}
 	line := fmt.Sprintf("%s has a new certificate, valid until %s", c.Host, c.NotAfter.Local().Format(time.DateTime))
-	_, _ = fmt.Fprintln(docker.Out(), api.Printable(strings.TrimSuffix(line+", from "+c.Issuer, ", from ")))
+	_, _ = fmt.Fprintln(docker.Out(), apiclient.Printable(strings.TrimSuffix(line+", from "+c.Issuer, ", from ")))
 	return true, ""
 }
 
-// post is [api.Post] for a route that earlier versions lack.
+// post is [apiclient.Post] for a route that earlier versions lack.
 func post(ctx context.Context, docker command.Cli, path string, sent, to any) error {
-	err := api.Post(ctx, docker.Client(), path, sent, to)
-	if errors.Is(err, api.ErrNoRoute) {
+	err := apiclient.Post(ctx, docker.Client(), path, sent, to)
+	if errors.Is(err, apiclient.ErrNoRoute) {
 		return errors.New("the server lacks this command: it is not a Skep node, or runs an earlier version")
 	}
 	return err

@@ -11,7 +11,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/cli/migrate/plan"
-	"skep/admin/cli/migrate/proof"
 )
 
 const (
@@ -23,7 +22,7 @@ const (
 )
 
 // noteAnswers returns what answers while Docker runs a group.
-func (s *session) noteAnswers(ctx context.Context, d plan.Docker, g *plan.Group) ([]proof.Check, error) {
+func (s *session) noteAnswers(ctx context.Context, d plan.Docker, g *plan.Group) ([]Check, error) {
 	checked := plan.Group{Services: g.Checked(s.unchecked)}
 	if len(checked.Services) == 0 {
 		return nil, nil
@@ -37,7 +36,7 @@ func (s *session) noteAnswers(ctx context.Context, d plan.Docker, g *plan.Group)
 	if err != nil {
 		return nil, err
 	}
-	candidates := proof.Candidates(d, &checked, side, peers)
+	candidates := ProofCandidates(d, &checked, side, peers)
 	verdicts, err := probers{s.skep}.try(ctx, s.docker, side, candidates)
 	if err != nil {
 		return nil, err
@@ -46,16 +45,16 @@ func (s *session) noteAnswers(ctx context.Context, d plan.Docker, g *plan.Group)
 	for i, v := range verdicts {
 		passed[i] = len(v.failures) == 0 && !v.untried
 	}
-	answering, silent := proof.Sort(candidates, passed)
+	answering, silent := SortChecks(candidates, passed)
 	// A network that Docker has on one machine was not tried. It must work if Skep spreads its tasks.
-	tried := slices.DeleteFunc(slices.Clone(answering), func(c proof.Check) bool {
+	tried := slices.DeleteFunc(slices.Clone(answering), func(c Check) bool {
 		dials, _ := side.Dials(c)
-		return c.Kind == proof.Network && len(dials) == 0
+		return c.Kind == NetworkCheck && len(dials) == 0
 	})
-	for _, line := range proof.Describe(d, tried) {
+	for _, line := range DescribeChecks(d, tried) {
 		s.say("  answers:  %s", line)
 	}
-	for _, line := range proof.Describe(d, silent) {
+	for _, line := range DescribeChecks(d, silent) {
 		s.say("  silent:   %s", line)
 	}
 	if slices.ContainsFunc(verdicts, func(v verdict) bool { return v.untried }) {
@@ -70,7 +69,7 @@ func (s *session) prove(ctx context.Context, d plan.Docker, e *entry) error {
 	if len(checked.Services) == 0 {
 		return nil
 	}
-	checks := slices.DeleteFunc(slices.Clone(e.Answers), func(c proof.Check) bool {
+	checks := slices.DeleteFunc(slices.Clone(e.Answers), func(c Check) bool {
 		return !checked.Has(c.Service) && !slices.ContainsFunc(c.Users, checked.Has)
 	})
 	s.say("Checking that the same answers in Skep")
@@ -106,7 +105,7 @@ func (s *session) prove(ctx context.Context, d plan.Docker, e *entry) error {
 
 // unsettled names a service of which too few tasks have run for long enough, if there is one.
 // firstSeen has the time at which each task was first seen running, and is updated.
-func unsettled(g *plan.Group, side proof.Side, firstSeen map[string]time.Time, now time.Time) (text string) {
+func unsettled(g *plan.Group, side ProofSide, firstSeen map[string]time.Time, now time.Time) (text string) {
 	for _, t := range side.Tasks {
 		if t.Status.State == swarm.TaskStateRunning && firstSeen[t.ID].IsZero() {
 			firstSeen[t.ID] = now
@@ -123,7 +122,7 @@ func unsettled(g *plan.Group, side proof.Side, firstSeen map[string]time.Time, n
 
 // proveReturn waits until the ports answer in Docker again. The other checks may be weeks old.
 func (s *session) proveReturn(ctx context.Context, e *entry) error {
-	ports := slices.DeleteFunc(slices.Clone(e.Answers), func(c proof.Check) bool { return c.Kind != proof.Port && c.Kind != proof.NearPort })
+	ports := slices.DeleteFunc(slices.Clone(e.Answers), func(c Check) bool { return c.Kind != PortCheck && c.Kind != NearPortCheck })
 	if len(ports) == 0 {
 		return nil
 	}

@@ -11,9 +11,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"skep/admin/api"
 	"skep/admin/cli/migrate/plan"
-	"skep/admin/machine"
-	"skep/admin/volumeview"
 )
 
 func (s *session) back(ctx context.Context, names []string) error {
@@ -78,7 +77,7 @@ func (s *session) turn(ctx context.Context, e *entry) error {
 		return refused([]string{err.Error()})
 	}
 	s.say("Copying the volumes of %s to Docker while it runs", title(&e.Group))
-	if err = s.eachVolume(ctx, st, &e.Group, machine.MigrateStep{Action: machine.MigrateCopyOut, Round: e.Round}); err != nil {
+	if err = s.eachVolume(ctx, st, &e.Group, api.MigrateStep{Action: api.MigrateCopyOut, Round: e.Round}); err != nil {
 		return err
 	}
 	present, err := s.readPresent(ctx)
@@ -124,8 +123,8 @@ func (s *session) checkReturn(ctx context.Context, st *state, e *entry) error {
 	return err
 }
 
-func checkHome(st *state, e *entry, v plan.Volume, list []volumeview.Volume) error {
-	i := slices.IndexFunc(list, func(o volumeview.Volume) bool { return o.Name == v.Name })
+func checkHome(st *state, e *entry, v plan.Volume, list []api.Volume) error {
+	i := slices.IndexFunc(list, func(o api.Volume) bool { return o.Name == v.Name })
 	m, ok := st.Skep.Machines[v.Node]
 	switch {
 	case i < 0:
@@ -165,7 +164,7 @@ func (s *session) leave(ctx context.Context, st *state, e *entry) error {
 		return err
 	}
 	s.say("Copying the last changes")
-	return s.eachVolume(ctx, st, &e.Group, machine.MigrateStep{Action: machine.MigrateCopyOut, Round: e.Round, Last: true})
+	return s.eachVolume(ctx, st, &e.Group, api.MigrateStep{Action: api.MigrateCopyOut, Round: e.Round, Last: true})
 }
 
 // swap gives Docker's volumes the data of the last copy, and keeps what they had as other volumes.
@@ -174,7 +173,7 @@ func (s *session) swap(ctx context.Context, st *state, e *entry) error {
 	if err := s.skep.checkAbsent(ctx, &e.Group); err != nil {
 		return err
 	}
-	return s.eachVolume(ctx, st, &e.Group, machine.MigrateStep{Action: machine.MigrateSwap, Round: e.Round})
+	return s.eachVolume(ctx, st, &e.Group, api.MigrateStep{Action: api.MigrateSwap, Round: e.Round})
 }
 
 // restart removes Skep's volumes only after Docker's tasks run on their data.
@@ -187,7 +186,7 @@ func (s *session) restart(ctx context.Context, st *state, e *entry) error {
 		if err := s.drop(ctx, st, e, v); err != nil {
 			return fmt.Errorf("remove Skep's volume %s: %w", v.Name, err)
 		}
-		s.say("  Docker keeps its former data on %s as volume %s", st.Docker.Hostname(v.Node), machine.KeptVolume(v.Name, e.Round))
+		s.say("  Docker keeps its former data on %s as volume %s", st.Docker.Hostname(v.Node), api.KeptVolume(v.Name, e.Round))
 	}
 	return nil
 }
@@ -195,12 +194,12 @@ func (s *session) restart(ctx context.Context, st *state, e *entry) error {
 // drop removes a volume whose data Docker runs on again. A later move never replaces a volume.
 func (s *session) drop(ctx context.Context, st *state, e *entry, v plan.Volume) error {
 	if v.PerNode {
-		_, err := s.step(ctx, st, machine.MigrateStep{Action: machine.MigrateDrop, DockerNode: v.Node, Volume: v.Name, Round: e.Round})
+		_, err := s.step(ctx, st, api.MigrateStep{Action: api.MigrateDrop, DockerNode: v.Node, Volume: v.Name, Round: e.Round})
 		return err
 	}
 	return s.await(ctx, func(ctx context.Context) (string, error) {
 		list, err := s.skep.volumes(ctx)
-		i := slices.IndexFunc(list, func(o volumeview.Volume) bool { return o.Name == v.Name })
+		i := slices.IndexFunc(list, func(o api.Volume) bool { return o.Name == v.Name })
 		if i < 0 {
 			return "", err
 		}

@@ -1,5 +1,3 @@
-// Package migrate has skep migrate, which moves the services of a Docker Swarm to a swarm of Skep on
-// the same machines or on others, and back. DESIGN.md has the phases and the invariants.
 package migrate
 
 import (
@@ -16,8 +14,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/cli/migrate/far"
+	"skep/admin/cli/apiclient"
 )
 
 const (
@@ -44,7 +41,7 @@ type session struct {
 	// manager is the ID of the node of Skep that a command with a journal talks to.
 	manager string
 	// far has the machines of Docker by their IDs. It is empty if Skep runs on the same ones.
-	far map[string]*far.Docker
+	far map[string]*FarDocker
 }
 
 // Command returns skep migrate.
@@ -144,5 +141,5 @@ func connect(cli command.Cli, from string) (*client.Client, error) {
 }
 
 func (s *session) say(format string, args ...any) {
-	_, _ = fmt.Fprintln(s.out, api.Printable(fmt.Sprintf(format, args...)))
+	_, _ = fmt.Fprintln(s.out, apiclient.Printable(fmt.Sprintf(format, args...)))
 }

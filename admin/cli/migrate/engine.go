@@ -13,9 +13,9 @@ import (
 	"github.com/moby/moby/api/types/system"
 	"github.com/moby/moby/client"
 
-	"skep/admin/cli/api"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/admin/cli/migrate/plan"
-	"skep/admin/volumeview"
 	"skep/store/object"
 	"skep/store/pace"
 )
@@ -36,7 +36,7 @@ func (e engine) manager(ctx context.Context) (system.Info, error) {
 		return info.Info, fmt.Errorf("%s at %s is not a manager of a swarm, or is locked", e.name, e.DaemonHost())
 	}
 	_, err = e.volumes(ctx)
-	switch isDocker := errors.Is(err, api.ErrNoRoute); {
+	switch isDocker := errors.Is(err, apiclient.ErrNoRoute); {
 	case isDocker && e.name == nameOfDocker:
 		return info.Info, nil
 	case isDocker, err == nil && e.name == nameOfDocker:
@@ -45,8 +45,8 @@ func (e engine) manager(ctx context.Context) (system.Info, error) {
 	return info.Info, err
 }
 
-func (e engine) volumes(ctx context.Context) (list []volumeview.Volume, err error) {
-	err = api.Get(ctx, e, "/skep/volumes", &list)
+func (e engine) volumes(ctx context.Context) (list []api.Volume, err error) {
+	err = apiclient.Get(ctx, e, "/skep/volumes", &list)
 	return list, err
 }
 

@@ -9,8 +9,8 @@ import (
 	"net/url"
 	"strings"
 
+	"skep/admin/api"
 	"skep/admin/cli/migrate/plan"
-	"skep/admin/machine"
 )
 
 func (s *session) finish(ctx context.Context, _ []string) error {
@@ -33,7 +33,7 @@ func (s *session) finish(ctx context.Context, _ []string) error {
 		return errors.New("nothing was deleted, because:\n  " + strings.Join(f.Refusals, "\n  "))
 	}
 	for _, v := range f.Discard {
-		if _, err = s.step(ctx, st, machine.MigrateStep{Action: machine.MigrateDiscard, DockerNode: v.Node, Volume: v.Name, Round: "finish"}); err != nil {
+		if _, err = s.step(ctx, st, api.MigrateStep{Action: api.MigrateDiscard, DockerNode: v.Node, Volume: v.Name, Round: "finish"}); err != nil {
 			return err
 		}
 	}

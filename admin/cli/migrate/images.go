@@ -16,9 +16,9 @@ import (
 	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
 
-	"skep/admin/cli/api"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/admin/cli/migrate/plan"
-	"skep/admin/machine"
 )
 
 // copyImages sets the image of each service, and brings it to the nodes where the service runs.
@@ -46,7 +46,7 @@ func (s *session) pull(ctx context.Context, st *state, service *plan.Service) er
 	g.SetLimit(parallel)
 	for _, node := range slices.Compact(slices.Clone(service.Nodes)) {
 		g.Go(func() error {
-			_, err := s.step(ctx, st, machine.MigrateStep{Action: machine.MigratePull, DockerNode: node, Image: service.Image, Login: st.values.Logins[service.ID]})
+			_, err := s.step(ctx, st, api.MigrateStep{Action: api.MigratePull, DockerNode: node, Image: service.Image, Login: st.values.Logins[service.ID]})
 			return err
 		})
 	}
@@ -108,8 +108,8 @@ func (s *session) save(ctx context.Context, st *state, node, image string) (io.R
 	if d, ok := s.far[node]; ok {
 		return d.Save(ctx, image)
 	}
-	path := api.Query(machine.MigrateImagePath, "node", st.Skep.Machines[node].Node.ID, "image", image)
-	reply, err := api.Request(ctx, s.skep, http.MethodGet, path, http.NoBody)
+	path := apiclient.Query(api.MigrateImagePath, "node", st.Skep.Machines[node].Node.ID, "image", image)
+	reply, err := apiclient.Request(ctx, s.skep, http.MethodGet, path, http.NoBody)
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,6 @@ import (
 	"slices"
 
 	"skep/admin/cli/migrate/plan"
-	"skep/admin/cli/migrate/proof"
 	"skep/store/durable"
 )
 
@@ -24,7 +23,7 @@ type entry struct {
 	// Logins has the names of the services that have a registry login.
 	Logins []string
 	// Answers is what answered while Docker ran the group.
-	Answers []proof.Check `json:",omitempty"`
+	Answers []Check `json:",omitempty"`
 	// Added says what has changed in Skep since the move, and does not return. It is set when a return begins.
 	Added []string `json:",omitempty"`
 }

@@ -12,10 +12,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	"skep/admin/cli/api"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/admin/cli/migrate/plan"
-	"skep/admin/machine"
-	"skep/admin/volumeview"
 )
 
 func newRound() string { return time.Now().UTC().Format("20060102-150405") }
@@ -144,7 +143,7 @@ func (s *session) stop(ctx context.Context, st *state, e *entry) error {
 		return err
 	}
 	s.say("Copying the last changes")
-	return s.eachVolume(ctx, st, &e.Group, machine.MigrateStep{Action: machine.MigrateCopyIn, Round: e.Round, Last: true})
+	return s.eachVolume(ctx, st, &e.Group, api.MigrateStep{Action: api.MigrateCopyIn, Round: e.Round, Last: true})
 }
 
 func (s *session) removeFromDocker(ctx context.Context, e *entry) error {
@@ -161,7 +160,7 @@ func (s *session) place(ctx context.Context, st *state, e *entry) error {
 	if err := s.docker.checkAbsent(ctx, &e.Group); err != nil {
 		return err
 	}
-	if err := s.eachVolume(ctx, st, &e.Group, machine.MigrateStep{Action: machine.MigratePlace, Round: e.Round}); err != nil {
+	if err := s.eachVolume(ctx, st, &e.Group, api.MigrateStep{Action: api.MigratePlace, Round: e.Round}); err != nil {
 		return err
 	}
 	for _, v := range e.Volumes {
@@ -174,14 +173,14 @@ func (s *session) place(ctx context.Context, st *state, e *entry) error {
 
 func (s *session) adopt(ctx context.Context, v plan.Volume, node string) error {
 	list, err := s.skep.volumes(ctx)
-	if err != nil || v.PerNode || slices.ContainsFunc(list, func(o volumeview.Volume) bool { return o.Name == v.Name && o.HomeID == node }) {
+	if err != nil || v.PerNode || slices.ContainsFunc(list, func(o api.Volume) bool { return o.Name == v.Name && o.HomeID == node }) {
 		return err
 	}
-	req := volumeview.AdoptRequest{Node: node}
+	req := api.AdoptRequest{Node: node}
 	if v.Shared {
 		req.Options = map[string]string{"shared": "true"}
 	}
-	return api.Post(ctx, s.skep, "/skep/volumes/"+v.Name+"/adopt", req, nil)
+	return apiclient.Post(ctx, s.skep, "/skep/volumes/"+v.Name+"/adopt", req, nil)
 }
 
 func (s *session) start(ctx context.Context, st *state, e *entry) error {

@@ -13,10 +13,9 @@ import (
 	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
 
-	"skep/admin/cli/api"
-	"skep/admin/cli/migrate/far"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/admin/cli/migrate/plan"
-	"skep/admin/machine"
 )
 
 // parallel is how many requests to nodes run at a time.
@@ -41,7 +40,7 @@ func (s *session) survey(ctx context.Context, asked url.Values) ([]answer, error
 			if s.remote() {
 				query.Set("remote", "1")
 			}
-			if a.err = api.Get(ctx, s.skep, machine.MigrateSurveyPath+"?"+query.Encode(), &a.Survey); errors.Is(a.err, api.ErrNoRoute) {
+			if a.err = apiclient.Get(ctx, s.skep, api.MigrateSurveyPath+"?"+query.Encode(), &a.MigrateSurvey); errors.Is(a.err, apiclient.ErrNoRoute) {
 				a.err = errors.New("it runs an older version of Skep: update it")
 			}
 			return nil
@@ -54,13 +53,13 @@ func (s *session) survey(ctx context.Context, asked url.Values) ([]answer, error
 }
 
 // step has the node that takes over from a node of Docker do something.
-func (s *session) step(ctx context.Context, st *state, step machine.MigrateStep) (result machine.MigrateResult, err error) {
+func (s *session) step(ctx context.Context, st *state, step api.MigrateStep) (result api.MigrateResult, err error) {
 	m, ok := st.Skep.Machines[step.DockerNode]
 	host := st.Docker.Hostname(step.DockerNode)
 	if !ok {
 		return result, fmt.Errorf("on %s, Skep or Docker does not answer", host)
 	}
-	node := far.Node{Manager: s.skep, ID: m.Node.ID}
+	node := FarNode{Manager: s.skep, ID: m.Node.ID}
 	if s.remote() {
 		host += " and " + m.Node.Description.Hostname
 		result, err = s.far[step.DockerNode].Step(ctx, node, step)
@@ -74,8 +73,8 @@ func (s *session) step(ctx context.Context, st *state, step machine.MigrateStep)
 }
 
 // eachVolume does a step for all volumes of a group, and reports the copies.
-func (s *session) eachVolume(ctx context.Context, st *state, g *plan.Group, step machine.MigrateStep) error {
-	results := make([]machine.MigrateResult, len(g.Volumes))
+func (s *session) eachVolume(ctx context.Context, st *state, g *plan.Group, step api.MigrateStep) error {
+	results := make([]api.MigrateResult, len(g.Volumes))
 	var all errgroup.Group
 	all.SetLimit(parallel)
 	for i, v := range g.Volumes {
@@ -86,7 +85,7 @@ func (s *session) eachVolume(ctx context.Context, st *state, g *plan.Group, step
 			return err
 		})
 	}
-	if err := all.Wait(); err != nil || step.Action != machine.MigrateCopyIn && step.Action != machine.MigrateCopyOut {
+	if err := all.Wait(); err != nil || step.Action != api.MigrateCopyIn && step.Action != api.MigrateCopyOut {
 		return err
 	}
 	for i, v := range g.Volumes {
@@ -142,7 +141,7 @@ func inSkep(answers []answer, g *plan.Group) string {
 	return ""
 }
 
-func firstOf(containers []machine.SurveyedContainer, g *plan.Group) string {
+func firstOf(containers []api.SurveyedContainer, g *plan.Group) string {
 	for _, c := range containers {
 		if g.Has(c.Service) {
 			return c.Name

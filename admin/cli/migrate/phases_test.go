@@ -10,7 +10,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/cli/migrate/plan"
-	"skep/admin/cli/migrate/proof"
 )
 
 func TestStages_NeverPassOverTheNewestData(t *testing.T) {
@@ -39,7 +38,7 @@ func TestUnsettled_DoesNotCountATaskThatRunsForAMoment(t *testing.T) {
 		at      time.Duration
 		settled bool
 	}{{task: "first"}, {task: "second", at: settle}, {task: "second", at: 2 * settle, settled: true}} {
-		side := proof.Side{
+		side := ProofSide{
 			Services: map[string]swarm.Service{"web": {ID: "w"}},
 			Tasks:    []swarm.Task{{ID: look.task, ServiceID: "w", Status: swarm.TaskStatus{State: swarm.TaskStateRunning}}},
 		}

@@ -12,9 +12,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	"skep/admin/cli/api"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/admin/cli/migrate/plan"
-	"skep/admin/machine"
 )
 
 // originLabel has the ID that a secret or config has in Docker. By it a command that was killed
@@ -57,12 +57,12 @@ func (s *session) prepareGroup(ctx context.Context, st *state, g *plan.Group) er
 		return err
 	}
 	for _, spec := range specs {
-		if err = api.Post(ctx, s.skep, "/skep/services/check", spec, nil); err != nil {
+		if err = apiclient.Post(ctx, s.skep, "/skep/services/check", spec, nil); err != nil {
 			return fmt.Errorf("service %s: %w", spec.Name, err)
 		}
 	}
 	s.say("Copying the volumes of %s while it runs", title(g))
-	return s.eachVolume(ctx, st, g, machine.MigrateStep{Action: machine.MigrateCopyIn, Round: "live"})
+	return s.eachVolume(ctx, st, g, api.MigrateStep{Action: api.MigrateCopyIn, Round: "live"})
 }
 
 // specs returns what the services of a group are in Skep.

@@ -16,26 +16,25 @@ import (
 	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
 
-	"skep/admin/cli/api"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/admin/cli/migrate/plan"
-	"skep/admin/cli/migrate/proof"
-	"skep/admin/machine"
 )
 
 // side returns the services, tasks and machines of an engine as they are now.
-func (s *session) side(ctx context.Context, d plan.Docker, of engine) (proof.Side, error) {
+func (s *session) side(ctx context.Context, d plan.Docker, of engine) (ProofSide, error) {
 	services, servicesErr := of.services(ctx)
 	tasks, tasksErr := of.TaskList(ctx, client.TaskListOptions{})
 	answers, err := s.survey(ctx, nil)
 	if err = errors.Join(servicesErr, tasksErr, err); err != nil {
-		return proof.Side{}, err
+		return ProofSide{}, err
 	}
 	if silent := inDocker(d, answers, &plan.Group{}); silent != "" {
-		return proof.Side{}, errors.New(silent)
+		return ProofSide{}, errors.New(silent)
 	}
-	side := proof.Side{Services: services, Tasks: tasks.Items, Far: s.remote() && of.name == nameOfDocker}
+	side := ProofSide{Services: services, Tasks: tasks.Items, Far: s.remote() && of.name == nameOfDocker}
 	for _, a := range answers {
-		m := proof.Machine{ID: a.DockerNode, Node: a.Node.ID, Prober: a.Node.ID, Host: a.Node.Description.Hostname, Addr: addressOf(a.Node), Containers: a.Skep}
+		m := ProofMachine{ID: a.DockerNode, Node: a.Node.ID, Prober: a.Node.ID, Host: a.Node.Description.Hostname, Addr: addressOf(a.Node), Containers: a.Skep}
 		i := slices.IndexFunc(d.Nodes, func(n swarm.Node) bool { return n.ID == a.DockerNode })
 		if a.err != nil || of.name == nameOfDocker && i < 0 {
 			continue
@@ -49,7 +48,7 @@ func (s *session) side(ctx context.Context, d plan.Docker, of engine) (proof.Sid
 		side.Machines = append(side.Machines, m)
 	}
 	// Each machine is tried from the next, which must be the same one on both sides.
-	slices.SortFunc(side.Machines, func(a, b proof.Machine) int {
+	slices.SortFunc(side.Machines, func(a, b ProofMachine) int {
 		return cmp.Or(cmp.Compare(d.Hostname(a.ID), d.Hostname(b.ID)), cmp.Compare(a.ID, b.ID), cmp.Compare(a.Node, b.Node))
 	})
 	return side, nil
@@ -73,16 +72,16 @@ type probers struct{ manager engine }
 const maxFailures = 12
 
 // probe sends requests to nodes, by their IDs. The results leave out the nodes that are too old for that.
-func (p probers) probe(ctx context.Context, requests map[string]machine.MigrateProbe) (map[string]machine.MigrateProbed, error) {
-	results := map[string]machine.MigrateProbed{}
+func (p probers) probe(ctx context.Context, requests map[string]api.MigrateProbe) (map[string]api.MigrateProbed, error) {
+	results := map[string]api.MigrateProbed{}
 	var mu sync.Mutex
 	var all errgroup.Group
 	all.SetLimit(parallel)
 	for node, request := range requests {
 		all.Go(func() error {
-			var result machine.MigrateProbed
-			switch err := api.Post(ctx, p.manager, api.Query(machine.MigrateProbePath, "node", node), request, &result); {
-			case errors.Is(err, api.ErrNoRoute):
+			var result api.MigrateProbed
+			switch err := apiclient.Post(ctx, p.manager, apiclient.Query(api.MigrateProbePath, "node", node), request, &result); {
+			case errors.Is(err, apiclient.ErrNoRoute):
 				return nil
 			case err != nil:
 				return fmt.Errorf("ask node %s: %w", node, err)
@@ -100,8 +99,8 @@ func (p probers) probe(ctx context.Context, requests map[string]machine.MigrateP
 }
 
 // peers returns the far ends of the connections that Docker's containers have opened, by their services.
-func (p probers) peers(ctx context.Context, side proof.Side, g *plan.Group) (map[string][]netip.AddrPort, error) {
-	request, requests := machine.MigrateProbe{InDocker: true}, map[string]machine.MigrateProbe{}
+func (p probers) peers(ctx context.Context, side ProofSide, g *plan.Group) (map[string][]netip.AddrPort, error) {
+	request, requests := api.MigrateProbe{InDocker: true}, map[string]api.MigrateProbe{}
 	for _, service := range g.Services {
 		if !plan.OnHostNetwork(service.Spec) {
 			request.Peers = append(request.Peers, service.Spec.Name)
@@ -132,14 +131,14 @@ type verdict struct {
 }
 
 // try makes the dials of checks, and returns a verdict for each.
-func (p probers) try(ctx context.Context, in engine, side proof.Side, checks []proof.Check) ([]verdict, error) {
+func (p probers) try(ctx context.Context, in engine, side ProofSide, checks []Check) ([]verdict, error) {
 	type asked struct {
-		proof.Dial
+		ProofDial
 		// check is an index of checks, and place one of the dials of the node's request.
 		check, place int
 	}
 	var all []asked
-	verdicts, requests := make([]verdict, len(checks)), map[string]machine.MigrateProbe{}
+	verdicts, requests := make([]verdict, len(checks)), map[string]api.MigrateProbe{}
 	for i, c := range checks {
 		dials, err := side.Dials(c)
 		if err != nil {
@@ -147,8 +146,8 @@ func (p probers) try(ctx context.Context, in engine, side proof.Side, checks []p
 		}
 		for _, d := range dials {
 			before := requests[d.Prober].Dials
-			all = append(all, asked{Dial: d, check: i, place: len(before)})
-			requests[d.Prober] = machine.MigrateProbe{InDocker: in.name == nameOfDocker, Dials: append(before, d.MigrateDial)}
+			all = append(all, asked{ProofDial: d, check: i, place: len(before)})
+			requests[d.Prober] = api.MigrateProbe{InDocker: in.name == nameOfDocker, Dials: append(before, d.MigrateDial)}
 		}
 	}
 	results, err := p.probe(ctx, requests)
@@ -157,7 +156,7 @@ func (p probers) try(ctx context.Context, in engine, side proof.Side, checks []p
 		if result, ok := results[a.Prober]; !ok {
 			v.untried = true
 		} else if outcome := result.Outcomes[a.place]; !c.Passes(outcome) {
-			v.failures = append(v.failures, api.Printable(fmt.Sprintf("%s, %s: %s", c, a.Where, outcome.Error)))
+			v.failures = append(v.failures, apiclient.Printable(fmt.Sprintf("%s, %s: %s", c, a.Where, outcome.Error)))
 			v.blocked = v.blocked || !outcome.Refused
 		}
 	}
@@ -165,7 +164,7 @@ func (p probers) try(ctx context.Context, in engine, side proof.Side, checks []p
 }
 
 // failures returns one verdict for all checks.
-func (p probers) failures(ctx context.Context, in engine, side proof.Side, checks []proof.Check) (all verdict, err error) {
+func (p probers) failures(ctx context.Context, in engine, side ProofSide, checks []Check) (all verdict, err error) {
 	verdicts, err := p.try(ctx, in, side, checks)
 	for _, v := range verdicts {
 		all.failures = append(all.failures, v.failures...)

@@ -13,10 +13,10 @@ import (
 
 	"github.com/moby/moby/client"
 
-	"skep/admin/cli/api"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/admin/cli/migrate/plan"
-	"skep/admin/machine"
-	"skep/admin/raftdir"
+	"skep/admin/dockerraft"
 )
 
 var errRemote = errors.New("secrets and logins are in the files of Docker's manager: run prepare and move on that machine, as root, or move to other machines with --node")
@@ -73,7 +73,7 @@ func (s *session) readLegacy(ctx context.Context, d *plan.Docker) error {
 			TaskTemplate struct{ Networks []struct{} }
 		}
 	}
-	err := api.Get(ctx, s.docker, "/services", &list)
+	err := apiclient.Get(ctx, s.docker, "/services", &list)
 	d.Legacy = map[string]bool{}
 	for _, o := range list {
 		d.Legacy[o.ID] = len(o.Spec.Networks) > 0 && len(o.Spec.TaskTemplate.Networks) == 0
@@ -113,22 +113,22 @@ func (s *session) readSkep(ctx context.Context, query url.Values) (*plan.Skep, e
 }
 
 // readValues returns the values of secrets and the logins, which stay in memory.
-func (s *session) readValues(ctx context.Context, d plan.Docker) (raftdir.Contents, error) {
+func (s *session) readValues(ctx context.Context, d plan.Docker) (dockerraft.Contents, error) {
 	switch {
 	case s.remote() && s.journal == nil:
-		return raftdir.Contents{}, errNotRead
+		return dockerraft.Contents{}, errNotRead
 	case !s.remote() && !strings.HasPrefix(s.docker.DaemonHost(), "unix://"):
-		return raftdir.Contents{}, errRemote
+		return dockerraft.Contents{}, errRemote
 	}
 	key, err := s.docker.SwarmGetUnlockKey(ctx)
 	if err != nil {
-		return raftdir.Contents{}, fmt.Errorf("ask Docker for its unlock key: %w", err)
+		return dockerraft.Contents{}, fmt.Errorf("ask Docker for its unlock key: %w", err)
 	}
 	dir := filepath.Join(d.Root, "swarm")
 	if manager, ok := s.far[d.Manager]; ok {
 		return manager.Values(ctx, dir, key.Key)
 	}
-	values, err := raftdir.Read(os.DirFS(dir), key.Key)
+	values, err := dockerraft.Read(os.DirFS(dir), key.Key)
 	if err != nil {
 		return values, fmt.Errorf("read the secrets and logins in %s, which needs root on Docker's manager: %w", dir, err)
 	}
@@ -139,7 +139,7 @@ func (s *session) readValues(ctx context.Context, d plan.Docker) (raftdir.Conten
 type state struct {
 	plan.Input
 	plan.Plan
-	values raftdir.Contents
+	values dockerraft.Contents
 }
 
 // read makes the plan. Without withSkep it asks only Docker.
@@ -174,13 +174,13 @@ func (s *session) read(ctx context.Context, withSkep bool) (st *state, err error
 }
 
 // seen returns the containers of the machines whose Docker the command reaches without a node.
-func (s *session) seen(ctx context.Context, d plan.Docker) map[string][]machine.SurveyedContainer {
-	all := map[string][]machine.SurveyedContainer{}
+func (s *session) seen(ctx context.Context, d plan.Docker) map[string][]api.SurveyedContainer {
+	all := map[string][]api.SurveyedContainer{}
 	if list, err := s.docker.ContainerList(ctx, client.ContainerListOptions{All: true}); err == nil {
-		all[d.Manager] = machine.ActiveContainers(list.Items)
+		all[d.Manager] = api.ActiveContainers(list.Items)
 	}
 	for id, daemon := range s.far {
-		var found machine.Survey
+		var found api.MigrateSurvey
 		if daemon.Survey(ctx, &found) == nil { // the plan refuses a machine that does not answer
 			all[id] = found.Docker
 		}

@@ -9,8 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"skep/admin/cli/migrate/far"
-	"skep/admin/machine"
+	"skep/admin/api"
 )
 
 // command returns the command line that does something with a group in this session's swarms.
@@ -36,10 +35,10 @@ func quoted(word string) string {
 // holds nothing up, because the services may be waiting. Only the journal's errors are returned.
 func (s *session) report(ctx context.Context) error {
 	host, _ := os.Hostname()
-	step := machine.MigrateStep{Action: machine.MigrateReport}
+	step := api.MigrateStep{Action: api.MigrateReport}
 	for _, e := range s.journal.Moves {
 		if now := e.stage(); now.work != nil {
-			m := machine.UnfinishedMove{Group: title(&e.Group), State: now.state, Newest: now.newest, Next: s.command(now.verb, e), Host: host}
+			m := api.UnfinishedMove{Group: title(&e.Group), State: now.state, Newest: now.newest, Next: s.command(now.verb, e), Host: host}
 			if now.verb != "back" {
 				m.Back = s.command("back", e)
 			}
@@ -49,7 +48,7 @@ func (s *session) report(ctx context.Context) error {
 	tell := func(node string) bool {
 		limited, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
-		_, err := far.Node{Manager: s.skep, ID: node}.Step(limited, step)
+		_, err := FarNode{Manager: s.skep, ID: node}.Step(limited, step)
 		return err == nil
 	}
 	// The node that was told before must be told again, or its notice would stay.

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 )
 
 // unprovenError says why a group does not run or answer in Skep as it did in Docker.
@@ -38,9 +38,9 @@ func (s *session) written(ctx context.Context, e *entry) string {
 	}
 	st, err := s.reread(ctx)
 	for _, v := range e.Volumes {
-		var result machine.MigrateResult
+		var result api.MigrateResult
 		if err == nil {
-			result, err = s.step(ctx, st, machine.MigrateStep{Action: machine.MigrateWritten, DockerNode: v.Node, Volume: v.Name, Round: e.Round})
+			result, err = s.step(ctx, st, api.MigrateStep{Action: api.MigrateWritten, DockerNode: v.Node, Volume: v.Name, Round: e.Round})
 		}
 		if result.Written {
 			return "The services have written to volume " + v.Name

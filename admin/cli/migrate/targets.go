@@ -12,7 +12,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	"skep/admin/cli/migrate/far"
 	"skep/admin/cli/migrate/plan"
 )
 
@@ -35,14 +34,14 @@ func (s *session) openFar(ctx context.Context, cli command.Cli) error {
 	if err != nil {
 		return err
 	}
-	s.far = map[string]*far.Docker{}
+	s.far = map[string]*FarDocker{}
 	for _, n := range d.Nodes {
 		host := n.Description.Hostname
 		name := cmp.Or(j.Via[host], host)
 		if n.ID == d.Manager && j.Via[host] == "" {
 			name = s.from
 		}
-		s.far[n.ID] = far.New(n.ID, host, name, func() (*client.Client, error) { return connect(cli, name) })
+		s.far[n.ID] = NewFarNode(n.ID, host, name, func() (*client.Client, error) { return connect(cli, name) })
 	}
 	return nil
 }
@@ -101,7 +100,7 @@ func (s *session) surveyFar(ctx context.Context, answers []answer) {
 			a.DockerError = "several nodes of Skep have that host name"
 		default:
 			all.Go(func() {
-				if err := d.Survey(ctx, &a.Survey); err != nil {
+				if err := d.Survey(ctx, &a.MigrateSurvey); err != nil {
 					a.DockerNode, a.DockerError = "", err.Error()
 				}
 			})
@@ -111,7 +110,7 @@ func (s *session) surveyFar(ctx context.Context, answers []answer) {
 }
 
 // source returns the machine that a node of Skep takes over from, or nil.
-func (s *session) source(host string) *far.Docker {
+func (s *session) source(host string) *FarDocker {
 	for _, d := range s.far {
 		if target, ok := s.targets[d.Host]; ok && target == host {
 			return d

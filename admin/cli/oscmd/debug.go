@@ -15,7 +15,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
+	"skep/admin/cli/apiclient"
 )
 
 func osDebugCommand(docker command.Cli) *cobra.Command {
@@ -32,14 +32,14 @@ func osDebugCommand(docker command.Cli) *cobra.Command {
 		RunE:                  func(cmd *cobra.Command, args []string) error { return debug(cmd.Context(), docker, node, args) },
 	}
 	cmd.Flags().SetInterspersed(false)
-	api.NodeFlag(cmd, &node)
+	apiclient.NodeFlag(cmd, &node)
 	return cmd
 }
 
 // debug runs docker's command run. Another node is reached through the pool.
 func debug(ctx context.Context, docker command.Cli, node string, args []string) error {
 	// A full disk needs this. Whatever keeps it from working, run reports, too.
-	if resp, err := api.Request(ctx, docker.Client(), http.MethodDelete, api.Query("/skep/os/reserve", "node", node), http.NoBody); err == nil {
+	if resp, err := apiclient.Request(ctx, docker.Client(), http.MethodDelete, apiclient.Query("/skep/os/reserve", "node", node), http.NoBody); err == nil {
 		_ = resp.Body.Close()
 	}
 	line := []string{
@@ -85,7 +85,7 @@ func osReportCommand(docker command.Cli) *cobra.Command {
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			resp, err := api.Request(cmd.Context(), docker.Client(), http.MethodGet, api.Query("/skep/os/report", "node", node), http.NoBody)
+			resp, err := apiclient.Request(cmd.Context(), docker.Client(), http.MethodGet, apiclient.Query("/skep/os/report", "node", node), http.NoBody)
 			if err != nil {
 				return err
 			}
@@ -98,14 +98,14 @@ func osReportCommand(docker command.Cli) *cobra.Command {
 				return save(docker.Out())
 			}
 			output = cmp.Or(output, "skep-report-"+time.Now().Format("20060102-150405")+".tar.gz")
-			if err = api.WriteWhole(output, save); err != nil {
+			if err = apiclient.WriteWhole(output, save); err != nil {
 				return err
 			}
 			_, err = fmt.Fprintln(docker.Out(), output)
 			return err
 		},
 	}
-	api.NodeFlag(cmd, &node)
+	apiclient.NodeFlag(cmd, &node)
 	cmd.Flags().StringVarP(&output, "output", "o", "", "The file to write, or - for the standard output (default skep-report-TIME.tar.gz)")
 	return cmd
 }

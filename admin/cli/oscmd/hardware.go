@@ -13,8 +13,8 @@ import (
 	"github.com/docker/go-units"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/machine"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 )
 
 // listCommand returns a command that shows the reply of the route of its name.
@@ -31,7 +31,7 @@ func listCommand[T any](docker command.Cli, name, short string, rows func(T) [][
 				return fmt.Errorf("invalid format %q: want table or json", format)
 			}
 			var reply T
-			if err := api.Get(cmd.Context(), docker.Client(), api.Query("/skep/os/"+name, "node", node), &reply); err != nil {
+			if err := apiclient.Get(cmd.Context(), docker.Client(), apiclient.Query("/skep/os/"+name, "node", node), &reply); err != nil {
 				return err
 			}
 			if format == "json" {
@@ -40,7 +40,7 @@ func listCommand[T any](docker command.Cli, name, short string, rows func(T) [][
 			return printRows(docker.Out(), rows(reply))
 		},
 	}
-	api.NodeFlag(cmd, &node)
+	apiclient.NodeFlag(cmd, &node)
 	cmd.Flags().StringVar(&format, "format", "table", `Format output ("table" or "json")`)
 	return cmd
 }
@@ -49,14 +49,14 @@ func printRows(out io.Writer, rows [][]string) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	for _, row := range rows {
 		for i, cell := range row {
-			row[i] = api.Printable(cell)
+			row[i] = apiclient.Printable(cell)
 		}
 		_, _ = fmt.Fprintln(w, strings.Join(row, "\t"))
 	}
 	return w.Flush()
 }
 
-func diskRows(disks []machine.Disk) [][]string {
+func diskRows(disks []api.Disk) [][]string {
 	rows := [][]string{{"NAME", "SIZE", "MODEL", "SERIAL", "CONTENT", "LABEL", "USE"}}
 	for _, d := range disks {
 		if d.Parent != "" {
@@ -67,7 +67,7 @@ func diskRows(disks []machine.Disk) [][]string {
 	return rows
 }
 
-func networkRows(n machine.Network) [][]string {
+func networkRows(n api.Network) [][]string {
 	rows := [][]string{{"INTERFACE", "MAC", "DRIVER", "STATE", "MTU", "ADDRESSES"}}
 	for _, i := range n.Interfaces {
 		addresses := strings.Trim(fmt.Sprint(i.Addresses), "[]")

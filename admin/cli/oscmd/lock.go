@@ -7,8 +7,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
-
-	"skep/admin/cli/rolling"
 )
 
 // lockTimeout limits how long it takes to find out whether a node is locked.
@@ -18,7 +16,7 @@ const lockTimeout = 5 * time.Second
 //
 // A locked node says so itself, but the other managers cannot tell it from one that
 // is down. For another node we therefore go by its role and the swarm's autolock.
-func withLock(ctx context.Context, c client.APIClient, s rolling.Step) rolling.Step {
+func withLock(ctx context.Context, c client.APIClient, s RollingStep) RollingStep {
 	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
 	ping, err := c.Ping(ctx, client.PingOptions{})

@@ -7,8 +7,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
-
-	"skep/admin/cli/rolling"
 )
 
 // manager answers what withLock asks.
@@ -43,7 +41,7 @@ func TestUpdate_SaysThatAManagerWaitsForItsKey(t *testing.T) {
 		{manager{state: "active", autolock: true, role: "worker"}, "unchanged"},
 		{manager{state: "active", role: "manager"}, "unchanged"},
 	} {
-		got := withLock(t.Context(), tt.server, rolling.Step{Action: rolling.Wait, Node: rolling.Node{ID: "n2"}, Reason: "unchanged"})
+		got := withLock(t.Context(), tt.server, RollingStep{Action: RollingWait, Node: RollingNode{ID: "n2"}, Reason: "unchanged"})
 		if !strings.Contains(got.Reason, tt.want) {
 			t.Errorf("%+v: got %q", tt.server, got.Reason)
 		}

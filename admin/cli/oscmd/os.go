@@ -1,5 +1,3 @@
-// Package oscmd is skep os: the commands that update, restart and install the OS
-// image. The nodes do the work; the commands send requests and show the replies.
 package oscmd
 
 import (
@@ -19,8 +17,8 @@ import (
 	"github.com/moby/moby/api/types/jsonstream"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/osimage/logs"
+	"skep/admin/cli/apiclient"
+	"skep/admin/osimage"
 	"skep/store/object"
 )
 
@@ -57,7 +55,7 @@ func osStatusCommand(docker command.Cli) *cobra.Command {
 				return fmt.Errorf("invalid format %q: want table or json", format)
 			}
 			var s object.OS
-			if err := api.Get(cmd.Context(), docker.Client(), api.Query("/skep/os/status", "node", node), &s); err != nil {
+			if err := apiclient.Get(cmd.Context(), docker.Client(), apiclient.Query("/skep/os/status", "node", node), &s); err != nil {
 				return err
 			}
 			if format == "json" {
@@ -66,7 +64,7 @@ func osStatusCommand(docker command.Cli) *cobra.Command {
 			return printOS(docker.Out(), s)
 		},
 	}
-	api.NodeFlag(cmd, &node)
+	apiclient.NodeFlag(cmd, &node)
 	cmd.Flags().StringVar(&format, "format", "table", `Format output ("table" or "json")`)
 	return cmd
 }
@@ -74,7 +72,7 @@ func osStatusCommand(docker command.Cli) *cobra.Command {
 func printOS(out io.Writer, s object.OS) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	line := func(o object.OSSystem, state string) {
-		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\n", cmp.Or(o.Slot, "-"), api.Printable(cmp.Or(o.Version, "unknown")), state)
+		_, _ = fmt.Fprintf(w, "%s\t%s\t%s\n", cmp.Or(o.Slot, "-"), apiclient.Printable(cmp.Or(o.Version, "unknown")), state)
 	}
 	_, _ = fmt.Fprint(w, "SLOT\tVERSION\tSTATE\n")
 	switch {
@@ -95,7 +93,7 @@ func printOS(out io.Writer, s object.OS) error {
 		line(*s.Other, "is kept for skep os rollback")
 	}
 	if f := s.Failed; f != nil {
-		_, _ = fmt.Fprintf(w, "\nThe update to %s failed: %s\n", api.Printable(cmp.Or(f.Version, "slot "+f.Slot)), api.Printable(f.Reason))
+		_, _ = fmt.Fprintf(w, "\nThe update to %s failed: %s\n", apiclient.Printable(cmp.Or(f.Version, "slot "+f.Slot)), apiclient.Printable(f.Reason))
 	}
 	return w.Flush()
 }
@@ -103,16 +101,16 @@ func printOS(out io.Writer, s object.OS) error {
 func osLogsCommand(docker command.Cli) *cobra.Command {
 	var node string
 	cmd := &cobra.Command{
-		Use:   "logs [OPTIONS] [" + strings.Join(logs.Kinds(), "|") + "]",
+		Use:   "logs [OPTIONS] [" + strings.Join(osimage.LogKinds(), "|") + "]",
 		Short: "Show what a node or its kernel said, or what is left of their crashes",
 		Args:  dockercli.RequiresMaxArgs(1),
 
-		ValidArgs: logs.Kinds(),
+		ValidArgs: osimage.LogKinds(),
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			path := api.Query("/skep/os/logs", "node", node, "kind", strings.Join(args, ""))
-			resp, err := api.Request(cmd.Context(), docker.Client(), http.MethodGet, path, http.NoBody)
+			path := apiclient.Query("/skep/os/logs", "node", node, "kind", strings.Join(args, ""))
+			resp, err := apiclient.Request(cmd.Context(), docker.Client(), http.MethodGet, path, http.NoBody)
 			if err != nil {
 				return err
 			}
@@ -120,7 +118,7 @@ func osLogsCommand(docker command.Cli) *cobra.Command {
 			for lines := bufio.NewReader(resp.Body); ; {
 				line, err := lines.ReadString('\n')
 				if line != "" {
-					_, _ = fmt.Fprintln(docker.Out(), api.Printable(strings.ReplaceAll(strings.TrimSuffix(line, "\n"), "\t", "    ")))
+					_, _ = fmt.Fprintln(docker.Out(), apiclient.Printable(strings.ReplaceAll(strings.TrimSuffix(line, "\n"), "\t", "    ")))
 				}
 				if errors.Is(err, io.EOF) {
 					return nil
@@ -131,7 +129,7 @@ func osLogsCommand(docker command.Cli) *cobra.Command {
 			}
 		},
 	}
-	api.NodeFlag(cmd, &node)
+	apiclient.NodeFlag(cmd, &node)
 	return cmd
 }
 
@@ -144,7 +142,7 @@ func osRollbackCommand(docker command.Cli) *cobra.Command {
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			resp, err := api.Request(cmd.Context(), docker.Client(), http.MethodPost, api.Query("/skep/os/rollback", "node", node), http.NoBody)
+			resp, err := apiclient.Request(cmd.Context(), docker.Client(), http.MethodPost, apiclient.Query("/skep/os/rollback", "node", node), http.NoBody)
 			if err != nil {
 				return err
 			}
@@ -153,11 +151,11 @@ func osRollbackCommand(docker command.Cli) *cobra.Command {
 			if err = json.NewDecoder(resp.Body).Decode(&to); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(docker.Out(), "Restarting with slot %s %s\n", api.Printable(to.Slot), api.Printable(to.Version))
+			_, err = fmt.Fprintf(docker.Out(), "Restarting with slot %s %s\n", apiclient.Printable(to.Slot), apiclient.Printable(to.Version))
 			return err
 		},
 	}
-	api.NodeFlag(cmd, &node)
+	apiclient.NodeFlag(cmd, &node)
 	return cmd
 }
 
@@ -170,16 +168,16 @@ func osPowerCommand(docker command.Cli, name, short string) *cobra.Command {
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return post(cmd, docker, api.Query("/skep/os/"+name, "node", node))
+			return post(cmd, docker, apiclient.Query("/skep/os/"+name, "node", node))
 		},
 	}
-	api.NodeFlag(cmd, &node)
+	apiclient.NodeFlag(cmd, &node)
 	return cmd
 }
 
 // post sends a request whose reply has no content.
 func post(cmd *cobra.Command, docker command.Cli, path string) error {
-	resp, err := api.Request(cmd.Context(), docker.Client(), http.MethodPost, path, http.NoBody)
+	resp, err := apiclient.Request(cmd.Context(), docker.Client(), http.MethodPost, path, http.NoBody)
 	if err != nil {
 		return err
 	}
@@ -223,7 +221,7 @@ func osInstallCommand(docker command.Cli) *cobra.Command {
 				confirm = "1"
 			}
 			return transfer(cmd, docker, source, func(url string) string {
-				return api.Query("/skep/os/install", "disk", disk, "sha256", sum, "force", confirm, "url", url)
+				return apiclient.Query("/skep/os/install", "disk", disk, "sha256", sum, "force", confirm, "url", url)
 			})
 		},
 	}
@@ -249,7 +247,7 @@ func sizeOf(path string) int64 {
 // prints the progress.
 func transfer(cmd *cobra.Command, docker command.Cli, source string, path func(url string) string) error {
 	body, url := io.Reader(http.NoBody), source
-	progress := api.NewProgress(docker, "Sending "+source, sizeOf(source))
+	progress := apiclient.NewProgress(docker, "Sending "+source, sizeOf(source))
 	defer progress.End()
 	if !isURL(source) {
 		url = ""
@@ -260,7 +258,7 @@ func transfer(cmd *cobra.Command, docker command.Cli, source string, path func(u
 		defer func() { _ = f.Close() }()
 		body = progress.Reader(f)
 	}
-	resp, err := api.Request(cmd.Context(), docker.Client(), http.MethodPost, path(url), body)
+	resp, err := apiclient.Request(cmd.Context(), docker.Client(), http.MethodPost, path(url), body)
 	if err != nil {
 		return err
 	}
@@ -277,10 +275,10 @@ func transfer(cmd *cobra.Command, docker command.Cli, source string, path func(u
 		case err != nil:
 			return fmt.Errorf("the node broke off: %w", err)
 		case m.ErrorText != "":
-			return errors.New(api.Printable(m.ErrorText))
+			return errors.New(apiclient.Printable(m.ErrorText))
 		}
 		progress.Break()
-		if _, err := fmt.Fprintln(docker.Out(), api.Printable(m.Status)); err != nil {
+		if _, err := fmt.Fprintln(docker.Out(), apiclient.Printable(m.Status)); err != nil {
 			return err
 		}
 	}
@@ -291,5 +289,5 @@ func keyText(key string) (string, error) {
 	if key == "" || strings.HasPrefix(key, "RW") {
 		return key, nil
 	}
-	return api.ReadText(key)
+	return apiclient.ReadText(key)
 }

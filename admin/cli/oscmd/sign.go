@@ -13,8 +13,8 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/osimage/bundle"
+	"skep/admin/cli/apiclient"
+	"skep/admin/osimage"
 )
 
 func osKeyCommand(docker command.Cli) *cobra.Command {
@@ -25,19 +25,19 @@ func osKeyCommand(docker command.Cli) *cobra.Command {
 		Long: "Make a key to sign updates with, in minisign's format: FILE is to be kept secret, FILE.pub is for the nodes, " +
 			"as os.update_key of their node files.",
 		Args:        dockercli.ExactArgs(1),
-		Annotations: map[string]string{api.Local: ""},
+		Annotations: map[string]string{apiclient.Local: ""},
 
 		DisableFlagsInUseLine: true,
 		RunE: func(_ *cobra.Command, args []string) error {
 			var password string
 			if passwordFile != "" {
-				text, err := api.ReadText(passwordFile)
+				text, err := apiclient.ReadText(passwordFile)
 				if err != nil {
 					return err
 				}
 				password = strings.TrimSpace(text)
 			}
-			public, private, err := bundle.NewKey(password)
+			public, private, err := osimage.NewKey(password)
 			if err != nil {
 				return err
 			}
@@ -47,7 +47,7 @@ func osKeyCommand(docker command.Cli) *cobra.Command {
 			if err = create(args[0]+".pub", public, 0o644); err != nil {
 				return err
 			}
-			key, err := bundle.ParseKey(string(public))
+			key, err := osimage.ParseKey(string(public))
 			if err != nil {
 				return err
 			}
@@ -71,7 +71,7 @@ func create(name string, text []byte, mode os.FileMode) error {
 
 // signOptions are the flags of skep os sign.
 type signOptions struct {
-	source                          bundle.Source
+	source                          osimage.UpdateSource
 	key, passwordFile, output, file string
 }
 
@@ -89,7 +89,7 @@ func osSignCommand(docker command.Cli) *cobra.Command {
 			}
 			return dockercli.RequiresRangeArgs(2, 3)(cmd, args)
 		},
-		Annotations: map[string]string{api.Local: ""},
+		Annotations: map[string]string{apiclient.Local: ""},
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -115,7 +115,7 @@ func (o signOptions) run(docker command.Cli, args []string) error {
 	case o.key == "":
 		return errors.New("--key is required")
 	}
-	text, err := api.ReadText(o.key)
+	text, err := apiclient.ReadText(o.key)
 	if err != nil {
 		return err
 	}
@@ -123,11 +123,11 @@ func (o signOptions) run(docker command.Cli, args []string) error {
 	if err != nil {
 		return err
 	}
-	if o.source.Key, err = bundle.ParsePrivateKey(text, password); err != nil {
+	if o.source.Key, err = osimage.ParsePrivateKey(text, password); err != nil {
 		return fmt.Errorf("%s: %w", o.key, err)
 	}
 	output, write := o.result(args)
-	if err = api.WriteWhole(output, write); err != nil {
+	if err = apiclient.WriteWhole(output, write); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintln(docker.Out(), output)
@@ -139,7 +139,7 @@ func (o signOptions) result(args []string) (string, func(io.Writer) error) {
 	s := o.source
 	if o.file != "" {
 		return cmp.Or(o.output, o.file+".minisig"), func(w io.Writer) error {
-			signature, err := bundle.SignFile(s.Key, o.file)
+			signature, err := osimage.SignFile(s.Key, o.file)
 			if err == nil {
 				_, err = w.Write(signature)
 			}
@@ -151,21 +151,21 @@ func (o signOptions) result(args []string) (string, func(io.Writer) error) {
 		s.Microcode = args[1]
 	}
 	name := fmt.Sprintf("skep-%s-%s.update", s.Version, s.Architecture)
-	return cmp.Or(o.output, name), func(w io.Writer) error { return bundle.Create(w, s) }
+	return cmp.Or(o.output, name), func(w io.Writer) error { return osimage.CreateUpdate(w, s) }
 }
 
 // passwordFor returns a key's password from the file or the terminal. It is empty
 // if the key has none.
 func passwordFor(docker command.Cli, key, file string) (string, error) {
-	if !bundle.Encrypted(key) {
+	if !osimage.IsEncryptedKey(key) {
 		return "", nil
 	}
 	if file != "" {
-		text, err := api.ReadText(file)
+		text, err := apiclient.ReadText(file)
 		return strings.TrimSpace(text), err
 	}
 	if !docker.In().IsTerminal() {
 		return "", errors.New("the key has a password: name its file by --password-file")
 	}
-	return api.PromptSecret(docker, "Password: ")
+	return apiclient.PromptSecret(docker, "Password: ")
 }

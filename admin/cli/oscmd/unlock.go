@@ -10,8 +10,8 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/machine"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/store/plaintext"
 )
 
@@ -24,8 +24,8 @@ func osUnlockCommand(docker command.Cli) *cobra.Command {
 		Args: dockercli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			const route = "/skep/os/unlock"
-			var lock machine.DataLock
-			if err := api.Get(cmd.Context(), docker.Client(), route, &lock); err != nil {
+			var lock api.DataLock
+			if err := apiclient.Get(cmd.Context(), docker.Client(), route, &lock); err != nil {
 				return err
 			}
 			if !lock.Locked {
@@ -33,7 +33,7 @@ func osUnlockCommand(docker command.Cli) *cobra.Command {
 			}
 			key, err := readKey(docker, lock.New)
 			if err == nil {
-				err = api.Post(cmd.Context(), docker.Client(), route, machine.DiskKey{Key: key}, nil)
+				err = apiclient.Post(cmd.Context(), docker.Client(), route, api.DiskKey{Key: key}, nil)
 			}
 			if err == nil {
 				_, err = fmt.Fprintln(docker.Out(), "The data partition is open, and the node starts.")
@@ -50,13 +50,13 @@ func readKey(docker command.Cli, isNew bool) (string, error) {
 		return key, err
 	}
 	if !isNew {
-		return api.PromptSecret(docker, "Key: ")
+		return apiclient.PromptSecret(docker, "Key: ")
 	}
-	key, err := api.PromptSecret(docker, "New key; without it the data is lost: ")
+	key, err := apiclient.PromptSecret(docker, "New key; without it the data is lost: ")
 	if err != nil {
 		return "", err
 	}
-	if again, err := api.PromptSecret(docker, "Again: "); err != nil || again != key {
+	if again, err := apiclient.PromptSecret(docker, "Again: "); err != nil || again != key {
 		return "", errors.Join(errors.New("the keys differ"), err)
 	}
 	return key, nil
@@ -71,14 +71,14 @@ func osRecoveryKeyCommand(docker command.Cli) *cobra.Command {
 
 		DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var reply machine.DiskKey
-			if err := api.Post(cmd.Context(), docker.Client(), api.Query("/skep/os/recovery-key", "node", node), nil, &reply); err != nil {
+			var reply api.DiskKey
+			if err := apiclient.Post(cmd.Context(), docker.Client(), apiclient.Query("/skep/os/recovery-key", "node", node), nil, &reply); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintln(docker.Out(), api.Printable(reply.Key))
+			_, err := fmt.Fprintln(docker.Out(), apiclient.Printable(reply.Key))
 			return err
 		},
 	}
-	api.NodeFlag(cmd, &node)
+	apiclient.NodeFlag(cmd, &node)
 	return cmd
 }

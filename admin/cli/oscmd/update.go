@@ -18,10 +18,9 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/cli/rebalancecmd"
-	"skep/admin/cli/rolling"
-	"skep/admin/osimage/bundle"
+	"skep/admin/cli/apiclient"
+	"skep/admin/cli/servicecmd"
+	"skep/admin/osimage"
 	"skep/store/object"
 )
 
@@ -77,7 +76,7 @@ func osUpdateCommand(docker command.Cli) *cobra.Command {
 			return err
 		},
 	}
-	api.NodeFlag(cmd, &u.node)
+	apiclient.NodeFlag(cmd, &u.node)
 	cmd.Flags().BoolVar(&all, "all", false, "Update all nodes of the swarm, one after another")
 	cmd.Flags().BoolVar(&stay, "no-rebalance", false, "With --all, leave the tasks where they are after the last node")
 	cmd.Flags().BoolVarP(&detach, "detach", "d", false, "Do not wait until the node is back")
@@ -86,13 +85,13 @@ func osUpdateCommand(docker command.Cli) *cobra.Command {
 }
 
 // manifestOf reads the manifest of an update.
-func manifestOf(ctx context.Context, source string) (bundle.Manifest, error) {
+func manifestOf(ctx context.Context, source string) (osimage.Manifest, error) {
 	f, err := open(ctx, source)
 	if err != nil {
-		return bundle.Manifest{}, err
+		return osimage.Manifest{}, err
 	}
 	defer func() { _ = f.Close() }()
-	m, err := bundle.ReadManifest(f)
+	m, err := osimage.ReadManifest(f)
 	if err != nil {
 		return m, fmt.Errorf("%s: %w", source, err)
 	}
@@ -123,8 +122,8 @@ func open(ctx context.Context, source string) (io.ReadCloser, error) {
 type updating struct {
 	docker            command.Cli
 	source, key, node string
-	manifest          bundle.Manifest
-	look              func(context.Context) ([]rolling.Node, error)
+	manifest          osimage.Manifest
+	look              func(context.Context) ([]RollingNode, error)
 	// begun are the nodes that the update was sent to.
 	begun map[string]bool
 }
@@ -132,7 +131,7 @@ type updating struct {
 func (u *updating) digest() string { return u.manifest.Digest() }
 
 func (u *updating) say(format string, args ...any) {
-	_, _ = fmt.Fprintln(u.docker.Out(), api.Printable(fmt.Sprintf(format, args...)))
+	_, _ = fmt.Fprintln(u.docker.Out(), apiclient.Printable(fmt.Sprintf(format, args...)))
 }
 
 // run takes steps until all nodes are done or one fails.
@@ -144,38 +143,38 @@ func (u *updating) run(cmd *cobra.Command) error {
 		if err != nil && len(u.begun) == 0 {
 			return err
 		}
-		next := rolling.Step{Action: rolling.Wait, Node: rolling.Node{Name: "this manager"}, Reason: "it does not answer yet"}
+		next := RollingStep{Action: RollingWait, Node: RollingNode{Name: "this manager"}, Reason: "it does not answer yet"}
 		if err == nil {
-			next = rolling.Next(nodes, u.digest())
+			next = NextRollingStep(nodes, u.digest())
 		}
 		switch {
 		case !next.Away:
 			well = time.Now()
 		case len(u.begun) > 0 && time.Since(well) < awayTimeout:
-			next.Action = rolling.Wait
+			next.Action = RollingWait
 		}
-		if next.Action == rolling.Wait {
+		if next.Action == RollingWait {
 			next = withLock(ctx, u.docker.Client(), next)
 		}
 		switch next.Action {
-		case rolling.Done:
+		case RollingDone:
 			u.done(nodes)
 			return nil
-		case rolling.Stop:
-			return fmt.Errorf("stopped at node %s: %s", next.Node.Name, api.Printable(next.Reason))
-		case rolling.Update:
+		case RollingStop:
+			return fmt.Errorf("stopped at node %s: %s", next.Node.Name, apiclient.Printable(next.Reason))
+		case RollingUpdate:
 			u.say("%s: updating to %s", next.Node.Name, u.manifest.Version)
 			if err := u.send(cmd, u.addressed(next.Node)); err != nil {
 				return fmt.Errorf("stopped at node %s: %w", next.Node.Name, err)
 			}
 			u.begun[next.Node.ID] = true
 			since = time.Now()
-		case rolling.Wait:
+		case RollingWait:
 			if time.Since(since) > nodeTimeout {
-				return fmt.Errorf("stopped at node %s: after %v, %s", next.Node.Name, nodeTimeout, api.Printable(next.Reason))
+				return fmt.Errorf("stopped at node %s: after %v, %s", next.Node.Name, nodeTimeout, apiclient.Printable(next.Reason))
 			}
 		}
-		if text := next.Node.Name + ": " + next.Reason; next.Action == rolling.Wait && text != last {
+		if text := next.Node.Name + ": " + next.Reason; next.Action == RollingWait && text != last {
 			last = text
 			u.say("%s", text)
 		}
@@ -187,8 +186,8 @@ func (u *updating) run(cmd *cobra.Command) error {
 	}
 }
 
-func (u *updating) done(nodes []rolling.Node) {
-	byName := func(x, y rolling.Node) int { return cmp.Compare(x.Name, y.Name) }
+func (u *updating) done(nodes []RollingNode) {
+	byName := func(x, y RollingNode) int { return cmp.Compare(x.Name, y.Name) }
 	for _, n := range slices.SortedFunc(slices.Values(nodes), byName) {
 		if n.Foreign {
 			u.say("%s: has another operating system, which its own packages update", n.Name)
@@ -200,14 +199,14 @@ func (u *updating) done(nodes []rolling.Node) {
 
 // rebalance gives tasks to the node that was drained last. If that fails, the update has still succeeded.
 func (u *updating) rebalance(ctx context.Context) {
-	if err := rebalancecmd.All(ctx, u.docker); err != nil {
+	if err := servicecmd.RebalanceAll(ctx, u.docker); err != nil {
 		_, _ = fmt.Fprintf(u.docker.Err(), "All nodes are updated, but not all services are rebalanced. Run skep service rebalance later.\n%v\n", err)
 	}
 }
 
 // addressed returns the node's name for the server. It is empty for the server
 // itself.
-func (u *updating) addressed(n rolling.Node) string {
+func (u *updating) addressed(n RollingNode) string {
 	if n.ID == "" {
 		return u.node
 	}
@@ -216,13 +215,13 @@ func (u *updating) addressed(n rolling.Node) string {
 
 func (u *updating) send(cmd *cobra.Command, node string) error {
 	return transfer(cmd, u.docker, u.source, func(url string) string {
-		return api.Query("/skep/os/update", "node", node, "key", u.key, "url", url)
+		return apiclient.Query("/skep/os/update", "node", node, "key", u.key, "url", url)
 	})
 }
 
 // lookAtOne returns the node that the command is for. It need not be in a swarm.
-func (u *updating) lookAtOne(ctx context.Context) ([]rolling.Node, error) {
-	n := rolling.Node{ID: u.node, Name: u.node, Ready: true}
+func (u *updating) lookAtOne(ctx context.Context) ([]RollingNode, error) {
+	n := RollingNode{ID: u.node, Name: u.node, Ready: true}
 	if u.node == "" {
 		n.Name = "this node"
 	}
@@ -231,18 +230,18 @@ func (u *updating) lookAtOne(ctx context.Context) ([]rolling.Node, error) {
 		return nil, errors.New(n.Problem)
 	}
 	n.Begun = u.begun[n.ID]
-	return []rolling.Node{n}, nil
+	return []RollingNode{n}, nil
 }
 
 // lookAtAll returns all nodes of the swarm, with the status of their systems.
-func (u *updating) lookAtAll(ctx context.Context) ([]rolling.Node, error) {
+func (u *updating) lookAtAll(ctx context.Context) ([]RollingNode, error) {
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
 	list, err := u.docker.Client().NodeList(ctx, client.NodeListOptions{})
 	if err != nil {
 		return nil, err
 	}
-	nodes := make([]rolling.Node, len(list.Items))
+	nodes := make([]RollingNode, len(list.Items))
 	var wait sync.WaitGroup
 	for i, n := range list.Items {
 		nodes[i] = asNode(n)
@@ -253,10 +252,10 @@ func (u *updating) lookAtAll(ctx context.Context) ([]rolling.Node, error) {
 	return nodes, nil
 }
 
-func asNode(n swarm.Node) rolling.Node {
+func asNode(n swarm.Node) RollingNode {
 	_, maintenance := n.Spec.Labels[object.MaintenanceLabel]
 	m := n.ManagerStatus
-	return rolling.Node{
+	return RollingNode{
 		ID: n.ID, Name: n.Description.Hostname, Maintenance: maintenance,
 		Ready:   n.Status.State == swarm.NodeStateReady && (m == nil || m.Reachability == swarm.ReachabilityReachable),
 		Manager: n.Spec.Role == swarm.NodeRoleManager, Leader: m != nil && m.Leader,
@@ -264,19 +263,19 @@ func asNode(n swarm.Node) rolling.Node {
 }
 
 // status fetches the status of a node's system.
-func (u *updating) status(ctx context.Context, n *rolling.Node) {
+func (u *updating) status(ctx context.Context, n *RollingNode) {
 	status := new(object.OS)
-	err := api.Get(ctx, u.docker.Client(), api.Query("/skep/os/status", "node", u.addressed(*n)), status)
+	err := apiclient.Get(ctx, u.docker.Client(), apiclient.Query("/skep/os/status", "node", u.addressed(*n)), status)
 	if err == nil {
 		n.OS = status
 		return
 	}
 	n.Problem = err.Error()
-	if r, ok := errors.AsType[*api.ServerError](err); ok {
+	if r, ok := errors.AsType[*apiclient.ServerError](err); ok {
 		n.Problem = r.Text
 		n.Foreign = r.Status == http.StatusNotImplemented && u.node == "" && n.ID != ""
 	}
-	if errors.Is(err, api.ErrNoRoute) {
+	if errors.Is(err, apiclient.ErrNoRoute) {
 		n.Problem = "its version of Skep does not know of updates"
 	}
 }

@@ -7,8 +7,8 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/api"
 	"skep/admin/rights"
-	"skep/admin/stack"
 	"skep/store/labelspec"
 	"skep/store/object"
 )
@@ -38,7 +38,7 @@ func (p *prepared) neededLevel() object.Format {
 	}
 	switch {
 	case hasDriver || p.folders.CreatesVolumes():
-		return min(stack.ComposeLevel, p.server.levels.Highest)
+		return min(api.ComposeLevel, p.server.levels.Highest)
 	case p.NeedsLabels && !p.server.ignoresLabels():
 		return labelsLevel
 	}

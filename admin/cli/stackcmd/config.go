@@ -13,7 +13,7 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/spf13/cobra"
 
-	"skep/admin/stack/composefile"
+	"skep/admin/compose"
 )
 
 func extendConfig(cmd *cobra.Command, docker command.Cli) {
@@ -29,7 +29,7 @@ func extendConfig(cmd *cobra.Command, docker command.Cli) {
 		}
 		var text []byte
 		if verbatim, _ := cmd.Flags().GetBool("skip-interpolation"); verbatim { // docker defines it
-			text, err = composefile.Merged(o)
+			text, err = compose.Merged(o)
 		} else {
 			text, err = translated(cmd.Context(), docker, o, dir)
 		}
@@ -42,8 +42,8 @@ func extendConfig(cmd *cobra.Command, docker command.Cli) {
 }
 
 // translated returns a file that docker stack deploy accepts.
-func translated(ctx context.Context, docker command.Cli, o composefile.Options, dir string) ([]byte, error) {
-	p, err := composefile.Load(o)
+func translated(ctx context.Context, docker command.Cli, o compose.Options, dir string) ([]byte, error) {
+	p, err := compose.Load(o)
 	if err == nil && p.Specification {
 		p, err = asDeployed(ctx, docker, o, p)
 	}
@@ -69,12 +69,12 @@ func translated(ctx context.Context, docker command.Cli, o composefile.Options, 
 		return nil, err
 	}
 	p.ShowDependencies()
-	return composefile.Print(p.Config)
+	return compose.Print(p.Config)
 }
 
 // asDeployed returns a project as the server would get it from skep stack deploy. The command needs no
 // server, so the project stays as it is if none answers soon.
-func asDeployed(ctx context.Context, docker command.Cli, o composefile.Options, p composefile.Project) (composefile.Project, error) {
+func asDeployed(ctx context.Context, docker command.Cli, o compose.Options, p compose.Project) (compose.Project, error) {
 	soon, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	s, absent := askServer(soon, docker)
@@ -87,7 +87,7 @@ func asDeployed(ctx context.Context, docker command.Cli, o composefile.Options, 
 }
 
 // writeInline writes the data that has no file to a directory, and makes the project refer to it.
-func writeInline(p composefile.Project, dir string) error {
+func writeInline(p compose.Project, dir string) error {
 	dir, err := filepath.Abs(dir)
 	if err = cmp.Or(err, os.MkdirAll(dir, 0o700)); err != nil {
 		return err

@@ -18,9 +18,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"skep/admin/cli/api"
-	"skep/admin/cli/buildcmd"
-	"skep/admin/stack/composefile"
+	"skep/admin/cli/apiclient"
+	"skep/admin/compose"
 )
 
 // deployer runs docker's command on the translated file.
@@ -61,13 +60,13 @@ func (d *deployer) run(cmd *cobra.Command, args []string) error {
 		warn(d.docker, "the swarm keeps files of earlier deployments: "+why.Error())
 	}
 	if why := keep(cmd.Context(), d.docker, args[0], o); why != nil {
-		fmt.Fprintln(d.docker.Err(), "The stack is deployed, but does not keep its file for the dashboard:", api.Printable(why.Error()))
+		fmt.Fprintln(d.docker.Err(), "The stack is deployed, but does not keep its file for the dashboard:", apiclient.Printable(why.Error()))
 	}
 	return failure
 }
 
 // prepare does all that can fail without a change to the stack: it plans, checks and builds.
-func (d *deployer) prepare(cmd *cobra.Command, s target, o composefile.Options, builds []composefile.Build) (*prepared, error) {
+func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, builds []compose.Build) (*prepared, error) {
 	ctx, look := cmd.Context(), images
 	if isSet(cmd, "with-registry-auth") {
 		look = imagesWithLogin
@@ -114,7 +113,7 @@ func (d *deployer) deploy(cmd *cobra.Command, args []string, p *prepared) (failu
 			return nil, err
 		}
 	}
-	text, err := composefile.Print(p.Config)
+	text, err := compose.Print(p.Config)
 	if err != nil {
 		return nil, err
 	}
@@ -173,7 +172,7 @@ func (d *deployer) sendAndWatch(cmd *cobra.Command, args []string, p *prepared) 
 // sendServices runs docker's command. Before that waits for the tasks, the new volumes are filled
 // and then sent is called.
 func (d *deployer) sendServices(ctx context.Context, cmd *cobra.Command, args []string, p *prepared, sent func()) error {
-	cli, ok := d.docker.(api.Interceptor)
+	cli, ok := d.docker.(apiclient.Interceptor)
 	if !ok {
 		return d.dockerRun(cmd, args)
 	}
@@ -200,7 +199,7 @@ func (d *deployer) setInput(text []byte) {
 	d.docker.SetIn(streams.NewIn(io.NopCloser(bytes.NewReader(text))))
 }
 
-func (d *deployer) buildAll(ctx context.Context, builds []composefile.Build) error {
+func (d *deployer) buildAll(ctx context.Context, builds []compose.Build) error {
 	for _, b := range builds {
 		if !d.build {
 			warn(d.docker, b.Place+": the service gets "+b.Image+" as it is: --build builds it first")
@@ -212,7 +211,7 @@ func (d *deployer) buildAll(ctx context.Context, builds []composefile.Build) err
 		}
 		fmt.Fprintln(d.docker.Out(), "Building image", b.Image)
 		d.setInput([]byte(b.Dockerfile))
-		if err := buildcmd.Run(ctx, d.docker, append(args, b.Args...)); err != nil {
+		if err := runBuild(ctx, d.docker, append(args, b.Args...)); err != nil {
 			warn(d.docker, b.Place+": the build has failed, so nothing is deployed")
 			return err
 		}

@@ -11,8 +11,8 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/stack"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 )
 
 func diffCommand(docker command.Cli) *cobra.Command {
@@ -32,9 +32,9 @@ func diffCommand(docker command.Cli) *cobra.Command {
 				return err
 			}
 			req.Prune = prune
-			var plan stack.Plan
-			err = api.Post(cmd.Context(), docker.Client(), route(args[0], "plan"), req, &plan)
-			if errors.Is(err, api.ErrNoRoute) {
+			var plan api.StackPlan
+			err = apiclient.Post(cmd.Context(), docker.Client(), route(args[0], "plan"), req, &plan)
+			if errors.Is(err, apiclient.ErrNoRoute) {
 				return errors.New("the server cannot compare stacks: it is not a Skep node, or an older one")
 			}
 			if err != nil {
@@ -52,7 +52,7 @@ func diffCommand(docker command.Cli) *cobra.Command {
 }
 
 // request prints what the mounts become, and returns the request for a plan.
-func (in *input) request(cmd *cobra.Command, docker command.Cli, name string) (req stack.Request, warnings []string, err error) {
+func (in *input) request(cmd *cobra.Command, docker command.Cli, name string) (req api.StackRequest, warnings []string, err error) {
 	o, _, s, err := in.read(cmd, docker, name)
 	if err != nil {
 		return req, nil, err
@@ -70,14 +70,14 @@ func (in *input) request(cmd *cobra.Command, docker command.Cli, name string) (r
 }
 
 // printSteps prints the steps and their changes. It never prints a step's body, which has the data of a secret.
-func printSteps(w io.Writer, steps []stack.Step) {
+func printSteps(w io.Writer, steps []api.StackStep) {
 	changes := 0
 	for _, step := range steps {
-		fmt.Fprintln(w, api.Printable(fmt.Sprintf("%-6s %s %s", step.Action, step.Kind, step.Name)))
+		fmt.Fprintln(w, apiclient.Printable(fmt.Sprintf("%-6s %s %s", step.Action, step.Kind, step.Name)))
 		for _, c := range step.Changes {
-			fmt.Fprintln(w, "  "+api.Printable(strings.ReplaceAll(describe(c), "\n", `\n`)))
+			fmt.Fprintln(w, "  "+apiclient.Printable(strings.ReplaceAll(describe(c), "\n", `\n`)))
 		}
-		if step.Action != stack.Keep {
+		if step.Action != api.StepKeep {
 			changes++
 		}
 	}
@@ -91,7 +91,7 @@ func printSteps(w io.Writer, steps []stack.Step) {
 	}
 }
 
-func describe(c stack.Change) string {
+func describe(c api.StackChange) string {
 	field := strings.TrimPrefix(c.Field, "TaskTemplate.")
 	if !strings.HasPrefix(field, "ContainerSpec.Labels") { // the service has labels, too
 		field = strings.TrimPrefix(field, "ContainerSpec.")

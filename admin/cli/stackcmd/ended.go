@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	"skep/admin/cli/api"
+	"skep/admin/cli/apiclient"
 )
 
 // untilEnded ends the wait for a service that does its work and is not restarted. docker's command
@@ -32,7 +32,7 @@ func (u *untilEnded) TaskList(ctx context.Context, options client.TaskListOption
 		list.Items[i].DesiredState, list.Items[i].Status.State = swarm.TaskStateRunning, swarm.TaskStateRunning
 		if _, named := u.seen.LoadOrStore(t.ServiceID, true); !named {
 			service, _ := u.ServiceInspect(ctx, t.ServiceID, client.ServiceInspectOptions{}) // the wait itself reports that
-			fmt.Fprintln(u.out, "Service", api.Printable(service.Service.Spec.Name), "has run and ended")
+			fmt.Fprintln(u.out, "Service", apiclient.Printable(service.Service.Spec.Name), "has run and ended")
 		}
 	}
 	return list, err

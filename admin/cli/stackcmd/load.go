@@ -15,8 +15,8 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/stack/composefile"
+	"skep/admin/cli/apiclient"
+	"skep/admin/compose"
 )
 
 const (
@@ -33,12 +33,12 @@ func (in *input) addFlags(cmd *cobra.Command) {
 }
 
 // options reads the Compose files of a command.
-func (in *input) options(cmd *cobra.Command, stdin io.Reader, name string) (o composefile.Options, err error) {
-	o = composefile.Options{Stack: name, Variables: environment(os.Environ()), ReadFile: readFile, EnvFiles: in.envFiles, Profiles: in.profiles}
+func (in *input) options(cmd *cobra.Command, stdin io.Reader, name string) (o compose.Options, err error) {
+	o = compose.Options{Stack: name, Variables: environment(os.Environ()), ReadFile: readFile, EnvFiles: in.envFiles, Profiles: in.profiles}
 	paths, _ := cmd.Flags().GetStringSlice(filesFlag) // each command defines it
 	if len(paths) == 0 {
 		// As under Compose, the current folder's .env counts even if it names files in another one.
-		if o.Variables, err = composefile.Variables(o); err != nil {
+		if o.Variables, err = compose.Variables(o); err != nil {
 			return o, err
 		}
 		if paths, o.Specification = defaultFiles(o.Variables), true; len(paths) == 0 {
@@ -46,7 +46,7 @@ func (in *input) options(cmd *cobra.Command, stdin io.Reader, name string) (o co
 		}
 	}
 	for _, path := range paths {
-		source := composefile.Source{Name: path}
+		source := compose.Source{Name: path}
 		if path == "-" {
 			source.Name = stdinName
 			source.Text, err = io.ReadAll(stdin)
@@ -99,11 +99,11 @@ func defaultFiles(variables map[string]string) (paths []string) {
 
 // read returns the files of a command, once it is known that they have no mistake, and the server
 // that is to get them. first is the project as it would be without one.
-func (in *input) read(cmd *cobra.Command, docker command.Cli, name string) (o composefile.Options, first composefile.Project, s target, err error) {
+func (in *input) read(cmd *cobra.Command, docker command.Cli, name string) (o compose.Options, first compose.Project, s target, err error) {
 	if o, err = in.options(cmd, docker.In(), name); err != nil {
 		return o, first, s, err
 	}
-	if first, err = composefile.Load(o); err != nil {
+	if first, err = compose.Load(o); err != nil {
 		return o, first, s, err
 	}
 	s, err = askServer(cmd.Context(), docker)
@@ -131,6 +131,6 @@ func changeEach[T types.SecretConfig | types.ConfigObjConfig](kind string, all m
 
 func warn(docker command.Cli, warnings ...string) {
 	for _, text := range warnings {
-		fmt.Fprintln(docker.Err(), "Warning:", api.Printable(strings.ReplaceAll(strings.TrimSpace(text), "\n", " ")))
+		fmt.Fprintln(docker.Err(), "Warning:", apiclient.Printable(strings.ReplaceAll(strings.TrimSpace(text), "\n", " ")))
 	}
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
 
-	"skep/admin/stack"
-	"skep/admin/stack/compose"
+	"skep/admin/api"
+	"skep/admin/compose"
 	"skep/store/object"
 )
 
@@ -218,13 +218,13 @@ func TestDeploy_NamesWhatDockerWouldLose(t *testing.T) {
 }
 
 // objects returns what a node makes of a request, as JSON.
-func objects(t *testing.T, req stack.Request) string {
+func objects(t *testing.T, req api.StackRequest) string {
 	t.Helper()
-	o, err := compose.Read(t.Context(), "s", req)
+	o, err := compose.ReadObjects(t.Context(), "s", req)
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.Notes = stack.Notes{}
+	o.StackNotes = api.StackNotes{}
 	text, err := json.MarshalIndent(o, "", " ")
 	if err != nil {
 		t.Fatal(err)
@@ -253,7 +253,7 @@ func TestRequest_GivesANodeWhatTheDashboardWould(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := objects(t, stack.Request{Compose: everything, Variables: env, Files: map[string][]byte{"app.env": []byte("A=$1\n"), "key.txt": []byte("sesame")}})
+	want := objects(t, api.StackRequest{Compose: everything, Variables: env, Files: map[string][]byte{"app.env": []byte("A=$1\n"), "key.txt": []byte("sesame")}})
 	if diff := cmp.Diff(want, objects(t, req)); diff != "" {
 		t.Error(diff)
 	}
@@ -264,10 +264,10 @@ func TestRequest_GivesANodeWhatTheDashboardWould(t *testing.T) {
 
 func TestPrintSteps_ShowsChangesAndNoBodies(t *testing.T) {
 	var got strings.Builder
-	printSteps(&got, []stack.Step{
-		{Kind: "network", Name: "s_default", Action: stack.Keep},
-		{Kind: "secret", Name: "s_key", Action: stack.Create, Body: "sesame"},
-		{Kind: "service", Name: "s_web", Action: stack.Update, Changes: []stack.Change{
+	printSteps(&got, []api.StackStep{
+		{Kind: "network", Name: "s_default", Action: api.StepKeep},
+		{Kind: "secret", Name: "s_key", Action: api.StepCreate, Body: "sesame"},
+		{Kind: "service", Name: "s_web", Action: api.StepUpdate, Changes: []api.StackChange{
 			{Field: "Mode.Replicated.Replicas", From: "1", To: "2"},
 			{Field: "TaskTemplate.ContainerSpec.Env.A", To: "A=1\n\x1b[2J"},
 			{Field: "TaskTemplate.ContainerSpec.Labels.b", From: "c"},

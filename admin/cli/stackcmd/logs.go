@@ -21,7 +21,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
-	"skep/admin/stack"
+	"skep/admin/api"
 )
 
 func logsCommand(docker command.Cli) *cobra.Command {
@@ -60,7 +60,7 @@ func logsCommand(docker command.Cli) *cobra.Command {
 
 // servicesOf returns the services of a stack, or those of them that are named with or without its prefix.
 func servicesOf(ctx context.Context, c client.APIClient, name string, only []string) ([]swarm.Service, error) {
-	list, err := c.ServiceList(ctx, client.ServiceListOptions{Filters: client.Filters{}.Add("label", stack.Label+"="+name)})
+	list, err := c.ServiceList(ctx, client.ServiceListOptions{Filters: client.Filters{}.Add("label", api.StackLabel+"="+name)})
 	switch {
 	case err != nil:
 		return nil, err

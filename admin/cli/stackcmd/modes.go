@@ -7,7 +7,7 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/stack/composefile"
+	"skep/admin/compose"
 )
 
 // executable is the mode of a config or secret whose file is a program.
@@ -15,7 +15,7 @@ const executable = 0o555
 
 // keepExecutable lets containers run the configs and secrets whose files can be run here, because
 // Compose mounts those very files. A service that has them with another mode is not restarted for it.
-func keepExecutable(p *composefile.Project, running map[string]swarm.ServiceSpec) {
+func keepExecutable(p *compose.Project, running map[string]swarm.ServiceSpec) {
 	for _, s := range p.Config.Services {
 		was, exists := running[p.Name+"_"+s.Name]
 		if c := was.TaskTemplate.ContainerSpec; exists && (c == nil || !hasExecutable(c)) {

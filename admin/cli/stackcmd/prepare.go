@@ -13,15 +13,15 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/cli/api"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/admin/cli/folders"
-	"skep/admin/stack"
-	"skep/admin/stack/composefile"
+	"skep/admin/compose"
 )
 
 // prepared is a project as one server is to get it. Nothing has changed in the swarm yet.
 type prepared struct {
-	composefile.Project
+	compose.Project
 	server  target
 	folders *folders.Plan
 }
@@ -36,7 +36,7 @@ const (
 )
 
 // load reads the files for the server, and returns the services that the stack has there, too.
-func (s target) load(ctx context.Context, o composefile.Options, look lookup) (p composefile.Project, running map[string]swarm.ServiceSpec, err error) {
+func (s target) load(ctx context.Context, o compose.Options, look lookup) (p compose.Project, running map[string]swarm.ServiceSpec, err error) {
 	o.NoLabels, o.Earlier = s.ignoresLabels(), !s.runsAsCompose()
 	if s.runsAsCompose() {
 		if o.Swarm, err = s.swarmOf(ctx, o.Stack); err != nil {
@@ -47,14 +47,14 @@ func (s target) load(ctx context.Context, o composefile.Options, look lookup) (p
 			o.Swarm.ImageVolumes = func(image string) ([]string, error) { return s.imageVolumes(ctx, image, look == imagesWithLogin) }
 		}
 	}
-	if p, err = composefile.Load(o); err == nil && p.Specification && o.Swarm != nil {
+	if p, err = compose.Load(o); err == nil && p.Specification && o.Swarm != nil {
 		keepExecutable(&p, running)
 	}
 	return p, running, err
 }
 
 // prepare reads the files for the server, and rewrites the project for nodes that lack its folder.
-func (s target) prepare(ctx context.Context, o composefile.Options, look lookup) (_ *prepared, err error) {
+func (s target) prepare(ctx context.Context, o compose.Options, look lookup) (_ *prepared, err error) {
 	p := &prepared{server: s}
 	var running map[string]swarm.ServiceSpec
 	if p.Project, running, err = s.load(ctx, o, look); err != nil {
@@ -74,13 +74,13 @@ func (s target) prepare(ctx context.Context, o composefile.Options, look lookup)
 // printMounts prints what the mounts become.
 func (p *prepared) printMounts() {
 	for _, line := range slices.Concat(p.folders.Lines(), p.Notes) {
-		fmt.Fprintln(p.server.docker.Out(), api.Printable(line))
+		fmt.Fprintln(p.server.docker.Out(), apiclient.Printable(line))
 	}
 }
 
 // request returns the request for a plan. A node reads neither the user's disk nor their environment,
 // so it gets one file in which nothing is left to look up, and only the data that the stack uses.
-func (p *prepared) request() (req stack.Request, err error) {
+func (p *prepared) request() (req api.StackRequest, err error) {
 	config, inline := *p.Config, maps.Clone(p.Inline)
 	config.Secrets, config.Configs = maps.Clone(config.Secrets), maps.Clone(config.Configs)
 	for _, secret := range p.folders.Unsent() { // their names stand for their data, which a plan has no room for
@@ -99,7 +99,7 @@ func (p *prepared) request() (req stack.Request, err error) {
 	if err != nil {
 		return req, err
 	}
-	text, err := composefile.Print(&config)
+	text, err := compose.Print(&config)
 	req.Compose = string(text)
 	return req, err
 }
@@ -115,10 +115,10 @@ func (p *prepared) check(ctx context.Context, prune bool) error {
 		return err
 	}
 	req.Prune, req.OnlyCheck = prune, true
-	err = api.Post(ctx, p.server.docker.Client(), route(p.Name, "plan"), req, nil)
-	refusal, refused := errors.AsType[*api.ServerError](err)
+	err = apiclient.Post(ctx, p.server.docker.Client(), route(p.Name, "plan"), req, nil)
+	refusal, refused := errors.AsType[*apiclient.ServerError](err)
 	// A server reads less than a client does, and what it cannot read says nothing of the steps.
-	unread := refused && refusal.Status == http.StatusBadRequest && stack.IsUnread(refusal.Text)
+	unread := refused && refusal.Status == http.StatusBadRequest && api.IsUnread(refusal.Text)
 	if err == nil || unread {
 		return nil
 	}

@@ -13,13 +13,12 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	"skep/admin/cli/api"
-	"skep/admin/stack"
-	"skep/admin/volumeview"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/store/object"
 )
 
-// labelsLevel is the format level of the nodes that obey the labels of package composefile.
+// labelsLevel is the format level of the nodes that obey the labels of package compose.
 const labelsLevel = 3
 
 // target is the server that a command talks to.
@@ -31,7 +30,7 @@ type target struct {
 
 func askServer(ctx context.Context, docker command.Cli) (target, error) {
 	s := target{docker: docker}
-	if err := api.Get(ctx, docker.Client(), "/skep/format", &s.levels); !errors.Is(err, api.ErrNoRoute) {
+	if err := apiclient.Get(ctx, docker.Client(), "/skep/format", &s.levels); !errors.Is(err, apiclient.ErrNoRoute) {
 		return s, err
 	}
 	return s, nil
@@ -45,18 +44,20 @@ func (s target) ignoresLabels() bool {
 	return s.levels.Highest < labelsLevel || s.levels.Level < labelsLevel && s.hasNodeBelow(labelsLevel)
 }
 
-func (s target) runsAsCompose() bool { return s.levels.Highest >= stack.ComposeLevel }
+func (s target) runsAsCompose() bool { return s.levels.Highest >= api.ComposeLevel }
 
-func ofStack(name string) client.Filters { return client.Filters{}.Add("label", stack.Label+"="+name) }
+func ofStack(name string) client.Filters {
+	return client.Filters{}.Add("label", api.StackLabel+"="+name)
+}
 
 // swarmOf returns what the reader of a stack's files has to know.
-func (s target) swarmOf(ctx context.Context, name string) (*stack.Swarm, error) {
+func (s target) swarmOf(ctx context.Context, name string) (*api.StackSwarm, error) {
 	list, err := s.docker.Client().ServiceList(ctx, client.ServiceListOptions{Filters: ofStack(name)})
-	known := &stack.Swarm{Services: map[string]swarm.ServiceSpec{}, UpToDate: !s.hasNodeBelow(stack.ComposeLevel)}
+	known := &api.StackSwarm{Services: map[string]swarm.ServiceSpec{}, UpToDate: !s.hasNodeBelow(api.ComposeLevel)}
 	known.HasVolume = func(name string) (ofSwarm, local bool) {
-		var holders volumeview.Holders
-		_ = api.Get(ctx, s.docker.Client(), api.Query(volumeview.HoldersPath, "name", name), &holders) // the swarm refuses a wrong guess
-		return api.Get(ctx, s.docker.Client(), "/skep/volumes/"+url.PathEscape(name), new(volumeview.Volume)) == nil, len(holders.Nodes[name]) > 0
+		var holders api.VolumeHolders
+		_ = apiclient.Get(ctx, s.docker.Client(), apiclient.Query(api.VolumeHoldersPath, "name", name), &holders) // the swarm refuses a wrong guess
+		return apiclient.Get(ctx, s.docker.Client(), "/skep/volumes/"+url.PathEscape(name), new(api.Volume)) == nil, len(holders.Nodes[name]) > 0
 	}
 	for _, service := range list.Items {
 		known.Services[service.Spec.Name] = service.Spec
@@ -74,7 +75,7 @@ func (s target) imageVolumes(ctx context.Context, image string, login bool) (pat
 		}
 		header.Set(registry.AuthHeader, token)
 	}
-	resp, err := api.RequestWith(ctx, s.docker.Client(), http.MethodGet, api.Query(stack.ImageVolumesPath, "image", image), header, http.NoBody)
+	resp, err := apiclient.RequestWith(ctx, s.docker.Client(), http.MethodGet, apiclient.Query(api.ImageVolumesPath, "image", image), header, http.NoBody)
 	if err != nil {
 		return nil, err
 	}

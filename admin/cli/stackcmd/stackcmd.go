@@ -1,5 +1,3 @@
-// Package stackcmd makes Docker's "stack deploy" and "stack config" read the Compose Specification,
-// and adds "stack diff" and "stack logs". A deployment is still made by Docker's command, from the translated file.
 package stackcmd
 
 import (
@@ -15,9 +13,9 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/stack"
-	"skep/admin/stack/composefile"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
+	"skep/admin/compose"
 	"skep/store/plaintext"
 )
 
@@ -36,20 +34,20 @@ func route(name, verb string) string { return "/skep/stacks/" + url.PathEscape(n
 
 // keep sends the file of a stack, and returns why it is not kept. It returns nil for Docker and for
 // older nodes, which are not expected to keep files.
-func keep(ctx context.Context, docker command.Cli, name string, o composefile.Options) error {
+func keep(ctx context.Context, docker command.Cli, name string, o compose.Options) error {
 	files := o.Files
-	var reply stack.File
+	var reply api.StackFile
 	var err error
 	unfit := unfitToKeep(files)
 	if unfit != nil {
-		err = api.Get(ctx, docker.Client(), route(name, "file"), &reply)
+		err = apiclient.Get(ctx, docker.Client(), route(name, "file"), &reply)
 	} else {
 		text := string(plaintext.Normalize(files[0].Text))
-		set, _ := composefile.Variables(o) // a .env that cannot be read has set none
-		err = api.Post(ctx, docker.Client(), route(name, "file"), stack.File{Compose: text, Missing: usedVariables(text, set, o.Profiles)}, &reply)
+		set, _ := compose.Variables(o) // a .env that cannot be read has set none
+		err = apiclient.Post(ctx, docker.Client(), route(name, "file"), api.StackFile{Compose: text, Missing: usedVariables(text, set, o.Profiles)}, &reply)
 	}
 	switch {
-	case errors.Is(err, api.ErrNoRoute):
+	case errors.Is(err, apiclient.ErrNoRoute):
 		return nil
 	case err != nil:
 		return err
@@ -79,7 +77,7 @@ func usedVariables(text string, set map[string]string, profiles []string) (names
 }
 
 // unfitToKeep says why some files are not for viewers to read. A pipe may have decrypted values.
-func unfitToKeep(files []composefile.Source) error {
+func unfitToKeep(files []compose.Source) error {
 	if len(files) > 1 {
 		return errors.New("it has several files")
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	"skep/admin/cli/api"
+	"skep/admin/cli/apiclient"
 	"skep/store/object"
 )
 
@@ -156,11 +156,11 @@ func (w *watcher) report(ctx context.Context, all []outcome, quiet bool) error {
 		if o.condition < failing {
 			continue
 		}
-		bad = append(bad, fmt.Sprintf("service %s: %s", o.service.Spec.Name, api.Printable(o.state)))
+		bad = append(bad, fmt.Sprintf("service %s: %s", o.service.Spec.Name, apiclient.Printable(o.state)))
 		if lines := w.logOf(ctx, o); lines != "" {
 			fmt.Fprintf(w.out.Err(), "\nThe last lines of %s:\n", o.service.Spec.Name)
 			for line := range strings.SplitSeq(lines, "\n") {
-				fmt.Fprintln(w.out.Err(), "  "+api.Printable(strings.ReplaceAll(strings.TrimSuffix(line, "\r"), "\t", "    ")))
+				fmt.Fprintln(w.out.Err(), "  "+apiclient.Printable(strings.ReplaceAll(strings.TrimSuffix(line, "\r"), "\t", "    ")))
 			}
 		}
 	}
@@ -180,7 +180,7 @@ func (w *watcher) printTable(ctx context.Context, all []outcome) {
 			host = nodes.Items[i].Status.Addr
 		}
 		state, _, _ := strings.Cut(o.state, ": ")
-		fmt.Fprintf(table, "%s\t%s\t%s\n", o.service.Spec.Name, api.Printable(state), cmp.Or(strings.Join(addresses(o.service, host), ", "), "-"))
+		fmt.Fprintf(table, "%s\t%s\t%s\n", o.service.Spec.Name, apiclient.Printable(state), cmp.Or(strings.Join(addresses(o.service, host), ", "), "-"))
 	}
 	_ = table.Flush() // the error that follows says the same
 }

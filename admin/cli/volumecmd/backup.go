@@ -9,14 +9,14 @@ import (
 	"github.com/docker/cli/cli"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/volumeview"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 )
 
 const fromUsage = "The secret of the backup target (default: the volume's own)"
 
 func (c commands) backup() *cobra.Command {
-	var req volumeview.BackupRequest
+	var req api.BackupRequest
 	cmd := &cobra.Command{
 		Use:   "backup [OPTIONS] VOLUME",
 		Short: "Back a volume of the swarm up now",
@@ -29,7 +29,7 @@ func (c commands) backup() *cobra.Command {
 			}
 			var m meter
 			defer m.end()
-			return c.await(cmd.Context(), v.Name, func(now volumeview.Volume) (bool, error) {
+			return c.await(cmd.Context(), v.Name, func(now api.Volume) (bool, error) {
 				m.showBackup(c, now.Backup)
 				return c.backedUp(v, now)
 			})
@@ -41,7 +41,7 @@ func (c commands) backup() *cobra.Command {
 }
 
 // backedUp reports whether the backup has ended that was asked for in the state asked.
-func (c commands) backedUp(asked, v volumeview.Volume) (bool, error) {
+func (c commands) backedUp(asked, v api.Volume) (bool, error) {
 	switch b := v.Backup; {
 	case b == nil || asked.Backup == nil || b.Target != asked.Backup.Target:
 		return false, fmt.Errorf("the backup target of volume %s has changed: run the command again", v.Name)
@@ -50,12 +50,12 @@ func (c commands) backedUp(asked, v volumeview.Volume) (bool, error) {
 	case b.Answered < asked.Backup.Asked:
 		return false, nil
 	case b.Error != "" || b.Last == nil:
-		return false, fmt.Errorf("backup of volume %s: %s", v.Name, api.Printable(b.Error))
+		return false, fmt.Errorf("backup of volume %s: %s", v.Name, apiclient.Printable(b.Error))
 	}
 	last := v.Backup.Last
 	c.say("Backup %s of volume %s has %d files and %s; it added %s to the target.", last.ShortID(), v.Name, last.Files, size(last.Size), size(last.Added))
 	if v.Backup.Emptied {
-		c.say("No older backup was removed, because %s", volumeview.Shrunk(v.Name))
+		c.say("No older backup was removed, because %s", api.ShrunkBackup(v.Name))
 	}
 	if v.Backup.Gone != nil {
 		c.say("The target has lost earlier backups. Put them back, or run skep volume backup --accept-loss %s", v.Name)
@@ -75,8 +75,8 @@ func (c commands) backups() *cobra.Command {
 		Long:  "List the backups of a volume, the oldest first. With --from the volume need not exist.",
 		Args:  cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var list []volumeview.Backup
-			if err := c.get(cmd.Context(), api.Query(path(args[0], "backups"), "from", from), &list); err != nil {
+			var list []api.VolumeBackup
+			if err := c.get(cmd.Context(), apiclient.Query(path(args[0], "backups"), "from", from), &list); err != nil {
 				return err
 			}
 			rows := [][]string{{"ID", "TAKEN", "AGE", "FILES", "SIZE", "KIND", "STATE", "ORIGIN"}}
@@ -86,7 +86,7 @@ func (c commands) backups() *cobra.Command {
 					kind = "dump"
 				}
 				rows = append(rows, []string{
-					b.ShortID(), b.Taken.Local().Format(time.DateTime), volumeview.Age(time.Now(), b.Taken), strconv.FormatInt(b.Files, 10), size(b.Size), kind,
+					b.ShortID(), b.Taken.Local().Format(time.DateTime), api.Age(time.Now(), b.Taken), strconv.FormatInt(b.Files, 10), size(b.Size), kind,
 					standing(b), b.Origin,
 				})
 			}
@@ -103,23 +103,23 @@ func (c commands) backups() *cobra.Command {
 }
 
 // warnOfFlaws keeps a table without the column STATE from passing a bad backup off as a good one.
-func (c commands) warnOfFlaws(name string, list []volumeview.Backup) {
+func (c commands) warnOfFlaws(name string, list []api.VolumeBackup) {
 	for _, b := range list {
 		if b.Flaw != "" {
-			_, _ = fmt.Fprintln(c.docker.Err(), api.Printable(fmt.Sprintf("Backup %s of volume %s is marked as %s.", b.ShortID(), name, b.Flaw)))
+			_, _ = fmt.Fprintln(c.docker.Err(), apiclient.Printable(fmt.Sprintf("Backup %s of volume %s is marked as %s.", b.ShortID(), name, b.Flaw)))
 		}
 	}
 }
 
-func standing(b volumeview.Backup) string {
+func standing(b api.VolumeBackup) string {
 	if b.Flaw == "" && !b.Proved.IsZero() {
-		return "proved " + volumeview.Age(time.Now(), b.Proved) + " ago"
+		return "proved " + api.Age(time.Now(), b.Proved) + " ago"
 	}
 	return string(b.Flaw)
 }
 
 func (c commands) restore() *cobra.Command {
-	var req volumeview.RestoreRequest
+	var req api.RestoreRequest
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "restore [OPTIONS] VOLUME",
@@ -144,10 +144,10 @@ no network. Only this volume gets data that way.`,
 	return cmd
 }
 
-func (c commands) runRestore(ctx context.Context, name string, req volumeview.RestoreRequest, yes bool) error {
-	var r volumeview.Restore
+func (c commands) runRestore(ctx context.Context, name string, req api.RestoreRequest, yes bool) error {
+	var r api.VolumeRestore
 	req.DryRun = true
-	if err := api.Post(ctx, c.docker.Client(), path(name, "restore"), req, &r); err != nil {
+	if err := apiclient.Post(ctx, c.docker.Client(), path(name, "restore"), req, &r); err != nil {
 		return explain(err)
 	}
 	c.describe(name, r)
@@ -158,7 +158,7 @@ func (c commands) runRestore(ctx context.Context, name string, req volumeview.Re
 		return err
 	}
 	req.DryRun, req.Snapshot, req.Node = false, r.Backup.ID, r.NodeID
-	if err := api.Post(ctx, c.docker.Client(), path(name, "restore"), req, &r); err != nil {
+	if err := apiclient.Post(ctx, c.docker.Client(), path(name, "restore"), req, &r); err != nil {
 		return err
 	}
 	err := c.awaitHome(ctx, r.Volume, r.NodeID, r.Epoch)
@@ -173,10 +173,10 @@ func (c commands) runRestore(ctx context.Context, name string, req volumeview.Re
 	return err
 }
 
-func (c commands) describe(name string, r volumeview.Restore) {
+func (c commands) describe(name string, r api.VolumeRestore) {
 	b := r.Backup
 	c.say("Backup %s of volume %s is %s old (%s), and has %d files and %s.",
-		b.ShortID(), name, volumeview.Age(r.Now, b.Taken), b.Taken.Local().Format(time.DateTime), b.Files, size(b.Size))
+		b.ShortID(), name, api.Age(r.Now, b.Taken), b.Taken.Local().Format(time.DateTime), b.Files, size(b.Size))
 	if b.Origin != "" && !b.Own {
 		c.say("It is not this volume's own: its origin is %s.", b.Origin)
 	}

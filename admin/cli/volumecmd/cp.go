@@ -13,8 +13,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/cli/volumefiles"
+	"skep/admin/cli/apiclient"
 )
 
 // cp lets docker's cp do the work, so that both follow the same rules for paths.
@@ -28,11 +27,11 @@ func (c commands) cp(dockers *cobra.Command) *cobra.Command {
 			if inVolume(args[0]) == inVolume(args[1]) {
 				return errors.New("give one path as VOLUME:PATH, and the other as a path on this machine")
 			}
-			cli, ok := c.docker.(api.Interceptor)
+			cli, ok := c.docker.(apiclient.Interceptor)
 			if !ok {
 				return errors.New("this command line cannot copy the files of volumes")
 			}
-			files := volumefiles.Client{APIClient: c.docker.Client(), Node: node}
+			files := apiclient.VolumeFiles{APIClient: c.docker.Client(), Node: node}
 			if err := checkPlace(cmd.Context(), files, args); err != nil {
 				return err
 			}
@@ -48,7 +47,7 @@ func (c commands) cp(dockers *cobra.Command) *cobra.Command {
 
 // checkPlace names a volume or a directory that is missing, which docker's cp does not. It writes
 // the top of a volume as that command wants it.
-func checkPlace(ctx context.Context, files volumefiles.Client, args []string) error {
+func checkPlace(ctx context.Context, files apiclient.VolumeFiles, args []string) error {
 	i := slices.IndexFunc(args, inVolume)
 	volume, name, _ := strings.Cut(args[i], ":")
 	if name == "" {

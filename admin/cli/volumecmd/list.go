@@ -13,8 +13,8 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/volumeview"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/store/object"
 )
 
@@ -29,7 +29,7 @@ func (c commands) extendList(cmd *cobra.Command) {
 		if all {
 			return c.listAll(cmd.Context(), cmd)
 		}
-		var list []volumeview.Volume
+		var list []api.Volume
 		if wide {
 			if cmd.Flags().NFlag() > 1 {
 				return errors.New("--wide takes no other option")
@@ -46,7 +46,7 @@ func (c commands) extendList(cmd *cobra.Command) {
 	}
 }
 
-func (c commands) list(ctx context.Context, list []volumeview.Volume, wide bool) error {
+func (c commands) list(ctx context.Context, list []api.Volume, wide bool) error {
 	all, err := c.docker.Client().VolumeList(ctx, client.VolumeListOptions{})
 	if err != nil {
 		return err
@@ -80,7 +80,7 @@ func (c commands) table(rows [][]string) error {
 	w := tabwriter.NewWriter(c.docker.Out(), 0, 0, 3, ' ', 0)
 	for _, row := range rows {
 		for i, cell := range row {
-			row[i] = cmp.Or(api.Printable(cell), "-")
+			row[i] = cmp.Or(apiclient.Printable(cell), "-")
 		}
 		_, _ = fmt.Fprintln(w, strings.Join(row, "\t"))
 	}
@@ -89,12 +89,12 @@ func (c commands) table(rows [][]string) error {
 
 func size(bytes int64) string { return units.HumanSizeWithPrecision(float64(max(bytes, 0)), 3) }
 
-func copies(v volumeview.Volume) string {
+func copies(v api.Volume) string {
 	var texts []string
 	for _, c := range v.Copies {
 		age := "not whole"
 		if !c.Taken.IsZero() {
-			age = volumeview.Age(v.Now, c.Taken) + " old"
+			age = api.Age(v.Now, c.Taken) + " old"
 		}
 		if c.Shrinks {
 			age += ", held back"
@@ -107,13 +107,13 @@ func copies(v volumeview.Volume) string {
 	return strings.Join(texts, ", ")
 }
 
-func lastBackup(v volumeview.Volume) string {
+func lastBackup(v api.Volume) string {
 	b, text := v.Backup, "none yet"
 	if b == nil {
 		return ""
 	}
 	if b.Restorable() != nil {
-		text = volumeview.Age(v.Now, b.Last.Taken) + " ago"
+		text = api.Age(v.Now, b.Last.Taken) + " ago"
 	}
 	switch {
 	case b.Last != nil && b.Restorable() == nil:

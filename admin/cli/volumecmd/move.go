@@ -8,7 +8,7 @@ import (
 	"github.com/docker/cli/cli"
 	"github.com/spf13/cobra"
 
-	"skep/admin/volumeview"
+	"skep/admin/api"
 )
 
 func (c commands) move() *cobra.Command {
@@ -32,7 +32,7 @@ on the new node, they run on the old one again, and nothing is lost.`,
 			case len(args) < 2:
 				return errors.New("name the node that the volume is to move to")
 			}
-			return c.runMove(cmd.Context(), args[0], volumeview.MoveRequest{Node: args[1], Rate: rate, Force: force}, detach)
+			return c.runMove(cmd.Context(), args[0], api.MoveRequest{Node: args[1], Rate: rate, Force: force}, detach)
 		},
 	}
 	cmd.Flags().StringVar(&rate, "rate", "", "The most to send in a second while the tasks run, such as 20MB")
@@ -50,7 +50,7 @@ func (c commands) cancel(ctx context.Context, name string) error {
 	return err
 }
 
-func (c commands) runMove(ctx context.Context, name string, req volumeview.MoveRequest, detach bool) error {
+func (c commands) runMove(ctx context.Context, name string, req api.MoveRequest, detach bool) error {
 	var to struct{ ID string }
 	if err := c.get(ctx, "/nodes/"+url.PathEscape(req.Node), &to); err != nil {
 		return err

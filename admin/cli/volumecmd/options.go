@@ -6,7 +6,7 @@ import (
 	"github.com/docker/cli/cli"
 	"github.com/spf13/cobra"
 
-	"skep/admin/volumeview"
+	"skep/admin/api"
 )
 
 func (c commands) adopt() *cobra.Command {
@@ -28,7 +28,7 @@ volume in all services, whatever driver their mounts name.`,
 			if node == "" {
 				return errors.New("name the node that has the data with --node")
 			}
-			v, err := c.post(cmd.Context(), args[0], "adopt", volumeview.AdoptRequest{Node: node, Options: options})
+			v, err := c.post(cmd.Context(), args[0], "adopt", api.AdoptRequest{Node: node, Options: options})
 			if err != nil {
 				return err
 			}
@@ -59,7 +59,7 @@ func (c commands) extendUpdate(cmd *cobra.Command) {
 		if err != nil {
 			return err
 		}
-		v, err := c.post(cmd.Context(), args[0], "update", volumeview.UpdateRequest{Set: options, Remove: remove})
+		v, err := c.post(cmd.Context(), args[0], "update", api.VolumeUpdateRequest{Set: options, Remove: remove})
 		if err == nil {
 			c.say("%s", v.Name)
 		}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/volumeview"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 )
 
 // listAll prints every piece of data on every node.
@@ -24,12 +24,12 @@ func (c commands) listAll(ctx context.Context, cmd *cobra.Command) error {
 	if cmd.Flags().NFlag() > allowed {
 		return errors.New("--all takes no other option than --format json")
 	}
-	var all volumeview.Pieces
+	var all api.Pieces
 	if err := c.get(ctx, "/skep/volume-data", &all); err != nil {
 		return err
 	}
 	for _, u := range all.Unheard {
-		_, _ = fmt.Fprintln(c.docker.Err(), api.Printable(fmt.Sprintf("Node %s may have more data, and was not asked: %s.", u.Node, u.Why)))
+		_, _ = fmt.Fprintln(c.docker.Err(), apiclient.Printable(fmt.Sprintf("Node %s may have more data, and was not asked: %s.", u.Node, u.Why)))
 	}
 	if format == "json" {
 		return c.printLines(all.Pieces)
@@ -42,7 +42,7 @@ func (c commands) listAll(ctx context.Context, cmd *cobra.Command) error {
 }
 
 // printLines prints an object in each line, as Docker's lists do.
-func (c commands) printLines(pieces []volumeview.Piece) error {
+func (c commands) printLines(pieces []api.Piece) error {
 	out := json.NewEncoder(c.docker.Out())
 	for _, p := range pieces {
 		if err := out.Encode(p); err != nil {
@@ -52,14 +52,14 @@ func (c commands) printLines(pieces []volumeview.Piece) error {
 	return nil
 }
 
-func pieceRow(now time.Time, p volumeview.Piece) []string {
+func pieceRow(now time.Time, p api.Piece) []string {
 	var bytes, files, written, note string
 	id := p.ID
 	if p.Size >= 0 {
 		bytes, files = size(p.Size), strconv.FormatInt(p.Files, 10)
 	}
 	if !p.LastWrite.IsZero() {
-		written = volumeview.Age(now, p.LastWrite) + " ago"
+		written = api.Age(now, p.LastWrite) + " ago"
 	}
 	switch {
 	case p.Recorded:
@@ -69,7 +69,7 @@ func pieceRow(now time.Time, p volumeview.Piece) []string {
 	case p.Local != "" && p.Local != p.Volume:
 		note = "local volume " + p.Local
 	case !p.Taken.IsZero():
-		note = "taken " + volumeview.Age(now, p.Taken) + " ago"
+		note = "taken " + api.Age(now, p.Taken) + " ago"
 	}
 	return []string{p.Volume, p.Node, string(p.Kind), bytes, files, written, id, note}
 }

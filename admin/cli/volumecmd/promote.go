@@ -8,8 +8,8 @@ import (
 	"github.com/docker/cli/cli"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/volumeview"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 )
 
 type promoteOptions struct {
@@ -50,13 +50,13 @@ func (c commands) startEmpty(ctx context.Context, name string, yes bool) error {
 	if err := c.confirm("Start empty?", yes); err != nil {
 		return err
 	}
-	_, err := c.post(ctx, name, "promote", volumeview.Promotions{Empty: true})
+	_, err := c.post(ctx, name, "promote", api.Promotions{Empty: true})
 	return err
 }
 
 func (c commands) runPromote(ctx context.Context, name string, o promoteOptions) error {
-	var ps volumeview.Promotions
-	if err := c.get(ctx, api.Query(path(name, "promotions"), "node", o.node, "data", o.data), &ps); err != nil {
+	var ps api.Promotions
+	if err := c.get(ctx, apiclient.Query(path(name, "promotions"), "node", o.node, "data", o.data), &ps); err != nil {
 		return err
 	}
 	if o.data != "" && !ps.Replace {
@@ -79,13 +79,13 @@ func (c commands) runPromote(ctx context.Context, name string, o promoteOptions)
 }
 
 // explainPromotion says what a volume gets, and what it does not.
-func (c commands) explainPromotion(now time.Time, p volumeview.Promotion) {
+func (c commands) explainPromotion(now time.Time, p api.Promotion) {
 	switch {
 	case p.Stays:
 		c.say("Volume %s goes on with the data on %s. Other data that it lacks is set aside.", p.Volume, p.Node)
 	case !p.Taken.IsZero():
 		c.say("The copy of volume %s on %s is %s old (%s). What was written since then is not in it.",
-			p.Volume, p.Node, volumeview.Age(now, p.Taken), p.Taken.Local().Format(time.DateTime))
+			p.Volume, p.Node, api.Age(now, p.Taken), p.Taken.Local().Format(time.DateTime))
 	case p.Data == nil:
 		c.say("Volume %s goes on with the data on %s. What other nodes have written is set aside.", p.Volume, p.Node)
 	default:
@@ -95,21 +95,21 @@ func (c commands) explainPromotion(now time.Time, p volumeview.Promotion) {
 		if !o.Recorded {
 			c.say("  Not chosen: %s on %s (%s).", o.ID, o.Node, summary(now, o))
 		} else if !o.Taken.IsZero() {
-			c.say("  %s does not answer, and has a copy that is %s old.", o.Node, volumeview.Age(now, o.Taken))
+			c.say("  %s does not answer, and has a copy that is %s old.", o.Node, api.Age(now, o.Taken))
 		}
 	}
 }
 
-func summary(now time.Time, p volumeview.Piece) string {
+func summary(now time.Time, p api.Piece) string {
 	if p.LastWrite.IsZero() {
 		return string(p.Kind)
 	}
-	return string(p.Kind) + ", " + size(p.Size) + ", last written " + volumeview.Age(now, p.LastWrite) + " ago"
+	return string(p.Kind) + ", " + size(p.Size) + ", last written " + api.Age(now, p.LastWrite) + " ago"
 }
 
 // offerNewer tells a user who is about to restore a backup that a promotion would give newer data.
 func (c commands) offerNewer(ctx context.Context, name string, backup time.Time) {
-	var ps volumeview.Promotions
+	var ps api.Promotions
 	if err := c.get(ctx, path(name, "promotions"), &ps); err != nil || len(ps.Copies) == 0 {
 		return // the volume works, or no node has data of it
 	}

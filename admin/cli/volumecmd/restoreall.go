@@ -13,8 +13,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	"skep/admin/cli/api"
-	"skep/admin/volumeview"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/pki/backup"
 	"skep/store/pace"
 )
@@ -68,14 +68,14 @@ func (c commands) bringBack(ctx context.Context, name string, rehearsal bool, be
 			return backup.Outcome{Detail: node + " has data that may be newer than the backup, so none was restored", Command: "skep volume promote " + name}, err
 		}
 	}
-	var plan volumeview.Restore
-	req := volumeview.RestoreRequest{DryRun: true}
-	err := explain(api.Post(ctx, c.docker.Client(), path(name, "restore"), req, &plan))
+	var plan api.VolumeRestore
+	req := api.RestoreRequest{DryRun: true}
+	err := explain(apiclient.Post(ctx, c.docker.Client(), path(name, "restore"), req, &plan))
 	if err != nil && rehearsal {
 		return c.restoreAside(ctx, name, err)
 	}
 	if err == nil {
-		err = c.runRestore(ctx, name, volumeview.RestoreRequest{Snapshot: plan.Backup.ID}, true)
+		err = c.runRestore(ctx, name, api.RestoreRequest{Snapshot: plan.Backup.ID}, true)
 	}
 	if err == nil && plan.Backup.Dump && plan.Command == "" {
 		return backup.Outcome{
@@ -84,13 +84,13 @@ func (c commands) bringBack(ctx context.Context, name string, rehearsal bool, be
 		}, nil
 	}
 	b := plan.Backup
-	return backup.Outcome{Back: true, Detail: fmt.Sprintf("from backup %s, %s old, %s", b.ShortID(), volumeview.Age(plan.Now, b.Taken), size(b.Size))}, err
+	return backup.Outcome{Back: true, Detail: fmt.Sprintf("from backup %s, %s old, %s", b.ShortID(), api.Age(plan.Now, b.Taken), size(b.Size))}, err
 }
 
 // restoreAside tries the backup of a volume that the one node of a rehearsal cannot take.
 func (c commands) restoreAside(ctx context.Context, name string, refusal error) (backup.Outcome, error) {
 	aside := name + "-rehearsal"
-	if c.runRestore(ctx, name, volumeview.RestoreRequest{As: aside}, true) != nil {
+	if c.runRestore(ctx, name, api.RestoreRequest{As: aside}, true) != nil {
 		return backup.Outcome{}, refusal
 	}
 	return backup.Outcome{Detail: fmt.Sprintf("its backup is whole, and was restored as %s, but: %v", aside, refusal)}, nil
@@ -98,12 +98,12 @@ func (c commands) restoreAside(ctx context.Context, name string, refusal error) 
 
 // survivor returns a node that has files of a volume as its home or as a copy, or nothing.
 func (c commands) survivor(ctx context.Context, name string) (node string, err error) {
-	var all volumeview.Pieces
+	var all api.Pieces
 	if err = c.get(ctx, "/skep/volume-data", &all); err != nil {
 		return "", err
 	}
 	for _, p := range all.Pieces {
-		serves := p.Kind == volumeview.Home || p.Kind == volumeview.Standby || p.Kind == volumeview.LeftBehind
+		serves := p.Kind == api.PieceHome || p.Kind == api.PieceStandby || p.Kind == api.PieceLeftBehind
 		if p.Volume == name && serves && p.Whole && p.Files != 0 && !p.Recorded {
 			return p.Node, nil
 		}
@@ -120,7 +120,7 @@ func (c commands) expectsNodes(ctx context.Context) bool {
 }
 
 // settled returns a volume once it is known whether its home has the data.
-func (c commands) settled(ctx context.Context, name string, began time.Time) (v volumeview.Volume, err error) {
+func (c commands) settled(ctx context.Context, name string, began time.Time) (v api.Volume, err error) {
 	var upSince time.Time
 	for {
 		if err = c.get(ctx, path(name, ""), &v); err != nil {

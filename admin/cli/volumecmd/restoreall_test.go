@@ -18,7 +18,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
-	"skep/admin/volumeview"
+	"skep/admin/api"
 	"skep/pki/backup"
 )
 
@@ -71,8 +71,8 @@ func (s restored) answer(conn net.Conn) {
 	case r.Method != http.MethodGet:
 		http.Error(w, `{"message":"a restore was asked for"}`, http.StatusConflict)
 	case r.URL.Path == "/skep/volume-data" && !time.Now().Before(s.arrives):
-		piece := volumeview.Piece{Volume: "pg", Node: "late", Kind: volumeview.LeftBehind, Whole: true, Files: 1}
-		if json.NewEncoder(w).Encode(volumeview.Pieces{Pieces: []volumeview.Piece{piece}}) != nil {
+		piece := api.Piece{Volume: "pg", Node: "late", Kind: api.PieceLeftBehind, Whole: true, Files: 1}
+		if json.NewEncoder(w).Encode(api.Pieces{Pieces: []api.Piece{piece}}) != nil {
 			return
 		}
 	default:

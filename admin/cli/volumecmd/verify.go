@@ -6,13 +6,13 @@ import (
 	"github.com/docker/cli/cli"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/volumeview"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/store/object"
 )
 
 func (c commands) verify() *cobra.Command {
-	var req volumeview.VerifyRequest
+	var req api.VerifyRequest
 	cmd := &cobra.Command{
 		Use:   "verify [OPTIONS] VOLUME",
 		Short: "Prove that a backup of a volume can be restored",
@@ -28,7 +28,7 @@ its tasks are not touched.`,
 			if err != nil {
 				return err
 			}
-			return c.await(cmd.Context(), v.Name, func(now volumeview.Volume) (bool, error) { return c.verified(v, now) })
+			return c.await(cmd.Context(), v.Name, func(now api.Volume) (bool, error) { return c.verified(v, now) })
 		},
 	}
 	cmd.Flags().StringVar(&req.Snapshot, "snapshot", "", "The ID of the backup (default: the volume's newest)")
@@ -36,7 +36,7 @@ its tasks are not touched.`,
 }
 
 // verified reports whether the verification has ended that was asked for in the state asked.
-func (c commands) verified(asked, v volumeview.Volume) (bool, error) {
+func (c commands) verified(asked, v api.Volume) (bool, error) {
 	b := v.Backup
 	if b == nil || asked.Backup == nil || b.Target != asked.Backup.Target {
 		return false, fmt.Errorf("the backup target of volume %s has changed: run the command again", v.Name)
@@ -53,11 +53,11 @@ func (c commands) verified(asked, v volumeview.Volume) (bool, error) {
 	name := fmt.Sprintf("%.8s of volume %s", r.Snapshot, v.Name)
 	switch {
 	case r.Flaw == object.FlawDamaged:
-		return false, fmt.Errorf("backup %s cannot be restored: %s; skep volume backup %s stores the data anew", name, api.Printable(r.Error), v.Name)
+		return false, fmt.Errorf("backup %s cannot be restored: %s; skep volume backup %s stores the data anew", name, apiclient.Printable(r.Error), v.Name)
 	case r.Error != "":
-		return false, fmt.Errorf("backup %s is not proved: %s", name, api.Printable(r.Error))
+		return false, fmt.Errorf("backup %s is not proved: %s", name, apiclient.Printable(r.Error))
 	case r.Flaw == object.FlawShrunk:
-		return false, fmt.Errorf("backup %s can be restored, but %s", name, volumeview.Shrunk(v.Name))
+		return false, fmt.Errorf("backup %s can be restored, but %s", name, api.ShrunkBackup(v.Name))
 	case r.Checked:
 		c.say("Backup %s is proved: it was restored, and the verify command has accepted it.", name)
 	case r.Restored:
@@ -69,13 +69,13 @@ func (c commands) verified(asked, v volumeview.Volume) (bool, error) {
 }
 
 // lastProof says when a backup of a volume was last proved.
-func lastProof(v volumeview.Volume) string {
+func lastProof(v api.Volume) string {
 	b, text := v.Backup, "never"
 	if b == nil {
 		return ""
 	}
 	if b.Proved != nil {
-		text = volumeview.Age(v.Now, b.Proved.Proved) + " ago"
+		text = api.Age(v.Now, b.Proved.Proved) + " ago"
 	}
 	if b.Unproved() != "" {
 		text += " (the last attempt failed)"

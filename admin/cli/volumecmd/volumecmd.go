@@ -1,7 +1,3 @@
-// Package volumecmd adds the commands for the swarm's volumes to Docker's "volume" commands.
-//
-// A command asks a manager to change a volume's record, and then watches the record. The swarm
-// carries on if the command is interrupted.
 package volumecmd
 
 import (
@@ -14,8 +10,8 @@ import (
 	"github.com/docker/cli/cli/command"
 	"github.com/spf13/cobra"
 
-	"skep/admin/cli/api"
-	"skep/admin/volumeview"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 )
 
 // Extend adds the commands below root's command "volume".
@@ -50,24 +46,24 @@ func path(name, verb string) string {
 }
 
 func (c commands) get(ctx context.Context, path string, to any) error {
-	return explain(api.Get(ctx, c.docker.Client(), path, to))
+	return explain(apiclient.Get(ctx, c.docker.Client(), path, to))
 }
 
 // post sends a request about a volume, and returns the volume after it.
-func (c commands) post(ctx context.Context, name, verb string, req any) (v volumeview.Volume, err error) {
-	err = api.Post(ctx, c.docker.Client(), path(name, verb), req, &v)
+func (c commands) post(ctx context.Context, name, verb string, req any) (v api.Volume, err error) {
+	err = apiclient.Post(ctx, c.docker.Client(), path(name, verb), req, &v)
 	return v, explain(err)
 }
 
 func explain(err error) error {
-	if errors.Is(err, api.ErrNoRoute) {
+	if errors.Is(err, apiclient.ErrNoRoute) {
 		return errors.New("the server has no volumes of the swarm: it is not a Skep node, or runs an earlier version")
 	}
 	return err
 }
 
 func (c commands) say(format string, args ...any) {
-	_, _ = fmt.Fprintln(c.docker.Out(), api.Printable(fmt.Sprintf(format, args...)))
+	_, _ = fmt.Fprintln(c.docker.Out(), apiclient.Printable(fmt.Sprintf(format, args...)))
 }
 
 // confirm fails unless the user agrees.
@@ -78,7 +74,7 @@ func (c commands) confirm(question string, yes bool) error {
 	if !c.docker.In().IsTerminal() {
 		return errors.New("nothing was changed: the input is not a terminal; use --yes to confirm")
 	}
-	if !api.Agrees(c.docker, question) {
+	if !apiclient.Agrees(c.docker, question) {
 		return errors.New("nothing was changed")
 	}
 	return nil

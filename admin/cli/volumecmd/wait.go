@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"skep/admin/cli/api"
-	"skep/admin/volumeview"
+	"skep/admin/api"
+	"skep/admin/cli/apiclient"
 	"skep/store/object"
 )
 
@@ -14,9 +14,9 @@ import (
 const pollInterval = 200 * time.Millisecond
 
 // await reads a volume until done reports that it is, or fails.
-func (c commands) await(ctx context.Context, name string, done func(volumeview.Volume) (bool, error)) error {
+func (c commands) await(ctx context.Context, name string, done func(api.Volume) (bool, error)) error {
 	for {
-		var v volumeview.Volume
+		var v api.Volume
 		if err := c.get(ctx, path(name, ""), &v); err != nil {
 			return fmt.Errorf("stopped waiting for volume %s; skep volume ls shows how it goes on: %w", name, err)
 		}
@@ -36,7 +36,7 @@ func (c commands) await(ctx context.Context, name string, done func(volumeview.V
 func (c commands) awaitHome(ctx context.Context, name, node string, after uint64) error {
 	var m meter
 	defer m.end()
-	return c.await(ctx, name, func(v volumeview.Volume) (bool, error) {
+	return c.await(ctx, name, func(v api.Volume) (bool, error) {
 		if v.Move != nil {
 			m.show(c, v)
 			return false, nil
@@ -44,17 +44,17 @@ func (c commands) awaitHome(ctx context.Context, name, node string, after uint64
 		m.end()
 		switch arrived := v.HomeID == node && v.Epoch > after; {
 		case !arrived && v.MoveError != "":
-			return false, fmt.Errorf("volume %s: %s", name, api.Printable(v.MoveError))
+			return false, fmt.Errorf("volume %s: %s", name, apiclient.Printable(v.MoveError))
 		case !arrived:
 			return false, fmt.Errorf("volume %s: the operation was cancelled", name)
 		case v.Starting && (v.HomeUp || v.HomeAway):
 			return false, nil // the leader takes it back if its tasks do not start
 		case v.Error != "":
-			return false, fmt.Errorf("volume %s on %s: %s", name, api.Printable(v.Home), api.Printable(v.Error))
+			return false, fmt.Errorf("volume %s on %s: %s", name, apiclient.Printable(v.Home), apiclient.Printable(v.Error))
 		case v.HomeAway:
-			return false, fmt.Errorf("volume %s is on %s, which is not connected: see skep status", name, api.Printable(v.Home))
+			return false, fmt.Errorf("volume %s is on %s, which is not connected: see skep status", name, apiclient.Printable(v.Home))
 		case !v.HomeUp:
-			return false, fmt.Errorf("volume %s is on %s, which is down: see skep status", name, api.Printable(v.Home))
+			return false, fmt.Errorf("volume %s is on %s, which is down: see skep status", name, apiclient.Printable(v.Home))
 		case v.Origin != "" && v.Origin != object.OriginNew:
 			return false, nil
 		}
@@ -65,33 +65,33 @@ func (c commands) awaitHome(ctx context.Context, name, node string, after uint64
 
 // meter shows the progress of a move, anew for each phase.
 type meter struct {
-	progress *api.Progress
-	last     volumeview.Move
+	progress *apiclient.Progress
+	last     api.VolumeMove
 }
 
-func (m *meter) show(c commands, v volumeview.Volume) {
+func (m *meter) show(c commands, v api.Volume) {
 	now := *v.Move
 	if m.progress == nil || now.Phase != m.last.Phase || now.Total != m.last.Total {
 		m.end()
-		m.progress, m.last = api.NewProgress(c.docker, api.Printable(activity(now)), now.Total), volumeview.Move{}
+		m.progress, m.last = apiclient.NewProgress(c.docker, apiclient.Printable(activity(now)), now.Total), api.VolumeMove{}
 	}
 	m.progress.Add(now.Done - m.last.Done)
 	m.last = now
 }
 
 // showBackup shows the progress of a backup, without the estimate once that has proved too low.
-func (m *meter) showBackup(c commands, b *volumeview.BackupStatus) {
+func (m *meter) showBackup(c commands, b *api.BackupStatus) {
 	if b == nil || b.Done == 0 {
 		m.end()
 		return
 	}
-	now := volumeview.Move{Done: b.Done}
+	now := api.VolumeMove{Done: b.Done}
 	if b.Done <= b.Total {
 		now.Total = b.Total
 	}
 	if m.progress == nil || now.Total != m.last.Total || now.Done < m.last.Done {
 		m.end()
-		m.progress = api.NewProgress(c.docker, "Backing up", now.Total)
+		m.progress = apiclient.NewProgress(c.docker, "Backing up", now.Total)
 		m.last.Done = 0
 	}
 	m.progress.Add(now.Done - m.last.Done)
@@ -104,7 +104,7 @@ func (m *meter) end() {
 	}
 }
 
-func activity(m volumeview.Move) string {
+func activity(m api.VolumeMove) string {
 	switch {
 	case m.Phase == object.MoveCopied || m.Phase == object.MoveSent:
 		return "Waiting for the other volumes of its tasks"

@@ -15,7 +15,6 @@ import (
 	"github.com/moby/moby/api/types/events"
 
 	"skep/admin/engine/httpapi"
-	"skep/admin/filters"
 )
 
 // legacyEvent adds the fields that clients below 1.52 read.
@@ -42,7 +41,7 @@ func actorFilters() []string {
 	return []string{"config", "container", "daemon", "image", "network", "node", "plugin", "secret", "service", "volume"}
 }
 
-func wantsEvent(f filters.Filters, m events.Message) bool {
+func wantsEvent(f httpapi.Filters, m events.Message) bool {
 	// "health_status: healthy" is also found as "health_status".
 	action, _, _ := strings.Cut(string(m.Action), ":")
 	if !f.Exact("type", string(m.Type)) || !f.Exact("scope", m.Scope) ||

@@ -18,7 +18,7 @@ import (
 	"skep/store"
 	"skep/store/custody"
 	"skep/store/errkind"
-	"skep/store/sites/dnsjob"
+	"skep/store/httproute/dnsjob"
 )
 
 // Guard checks the requests that name networks or volumes.

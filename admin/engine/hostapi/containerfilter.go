@@ -14,7 +14,6 @@ import (
 
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
-	"skep/admin/filters"
 )
 
 // containerKeys returns the names of the filters for the list of containers.
@@ -27,7 +26,7 @@ func containerKeys() []string {
 
 // containerFilter selects containers of a list.
 type containerFilter struct {
-	args      filters.Filters
+	args      httpapi.Filters
 	names     []*regexp.Regexp
 	ids       []*regexp.Regexp
 	ports     map[string][]portRange // by filter key
@@ -44,7 +43,7 @@ func (f *containerFilter) allStates() bool {
 }
 
 // newContainerFilter checks the filter's values and looks up what they refer to.
-func (a *ContainerAPI) newContainerFilter(ctx context.Context, args filters.Filters) (*containerFilter, error) {
+func (a *ContainerAPI) newContainerFilter(ctx context.Context, args httpapi.Filters) (*containerFilter, error) {
 	f := &containerFilter{args: args, ports: map[string][]portRange{}}
 	f.names, f.ids = patterns(args.Values("name")), patterns(args.Values("id"))
 	for _, s := range args.Values("status") {

@@ -7,9 +7,9 @@ import (
 	"github.com/moby/moby/api/types/system"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
-	"skep/admin/product"
 )
 
 // PingAPI serves the routes by which clients find out what they talk to. A locked node has them, too.
@@ -60,7 +60,7 @@ func (a *PingAPI) version(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	own := v.Version
-	v.Version, v.Platform.Name = product.DockerVersion, product.Name+" "+own
+	v.Version, v.Platform.Name = api.DockerVersion, api.ProductName+" "+own
 	v.APIVersion, v.MinAPIVersion = httpapi.VersionString(httpapi.MaxVersion), httpapi.VersionString(httpapi.MinVersion)
 	v.Components = []system.ComponentVersion{{
 		Name:    "Engine",
@@ -76,6 +76,6 @@ func (a *PingAPI) version(w http.ResponseWriter, r *http.Request) error {
 			"KernelVersion": v.KernelVersion,
 			"Experimental":  "false",
 		},
-	}, {Name: product.Name, Version: own}}
+	}, {Name: api.ProductName, Version: own}}
 	return httpapi.WriteJSON(w, http.StatusOK, v)
 }

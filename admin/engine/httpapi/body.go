@@ -11,24 +11,22 @@ import (
 	"strings"
 
 	"github.com/moby/moby/api/types/registry"
-
-	"skep/admin/jsonbody"
 )
 
-// Decode reads the request's body as one JSON value, within the limits of package jsonbody.
+// Decode reads the request's body as one JSON value, within the limits of [ParseJSON].
 func Decode[T any](r *http.Request) (v T, err error) {
 	body, err := readBody(r)
 	if err != nil {
 		return v, err
 	}
-	return jsonbody.Parse[T](body)
+	return ParseJSON[T](body)
 }
 
 func readBody(r *http.Request) ([]byte, error) {
 	if err := requireJSON(r); err != nil {
 		return nil, err
 	}
-	body, err := io.ReadAll(io.LimitReader(r.Body, jsonbody.MaxSize+1))
+	body, err := io.ReadAll(io.LimitReader(r.Body, MaxJSON+1))
 	if tooLarge, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return nil, Invalid("request body larger than %d bytes", tooLarge.Limit)
 	}
@@ -67,7 +65,7 @@ func EncodedHeader[T any](r *http.Request, name string) (value T, err error) {
 	encoded := strings.NewReplacer("+", "-", "/", "_").Replace(strings.TrimRight(r.Header.Get(name), "="))
 	plain, err := base64.RawURLEncoding.DecodeString(encoded)
 	if err == nil && len(plain) > 0 && string(plain) != "null" {
-		value, err = jsonbody.Parse[T](plain)
+		value, err = ParseJSON[T](plain)
 	}
 	if err != nil {
 		return value, Invalid("invalid %s header: %v", name, err)
@@ -81,6 +79,6 @@ func Peek[T any](r *http.Request) (v T, text []byte, err error) {
 		return v, nil, err
 	}
 	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(text)), int64(len(text))
-	v, err = jsonbody.Parse[T](text)
+	v, err = ParseJSON[T](text)
 	return v, text, err
 }

@@ -3,13 +3,11 @@ package httpapi
 import (
 	"strings"
 	"time"
-
-	"skep/admin/filters"
 )
 
 // MatchesLabels reports whether labels have all values of the filter "label" and
 // none of the filter "label!".
-func MatchesLabels(f filters.Filters, labels map[string]string) bool {
+func MatchesLabels(f Filters, labels map[string]string) bool {
 	if !f.Labels("label", labels) {
 		return false
 	}
@@ -24,7 +22,7 @@ func MatchesLabels(f filters.Filters, labels map[string]string) bool {
 
 // UntilFilter returns the time of the filter "until": objects must be older. It is
 // zero if there is no such filter. Values are ages, as "24h", or times.
-func UntilFilter(f filters.Filters, now time.Time) (time.Time, error) {
+func UntilFilter(f Filters, now time.Time) (time.Time, error) {
 	values := f.Values("until")
 	switch len(values) {
 	case 0:

@@ -5,8 +5,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"skep/admin/filters"
 )
 
 // Param returns a value of the URL's query. Form values in the body do not count.
@@ -70,8 +68,8 @@ func parseInstant(s string) (time.Time, bool) {
 }
 
 // FilterBy reads the filters parameter; keys that are not accepted are refused.
-func FilterBy(r *http.Request, accepted ...string) (filters.Filters, error) {
-	f, err := filters.Parse(Param(r, "filters"))
+func FilterBy(r *http.Request, accepted ...string) (Filters, error) {
+	f, err := ParseFilters(Param(r, "filters"))
 	if err != nil {
 		return nil, err
 	}

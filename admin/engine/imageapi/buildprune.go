@@ -10,7 +10,6 @@ import (
 	"github.com/moby/moby/api/types/build"
 
 	"skep/admin/engine/httpapi"
-	"skep/admin/filters"
 	"skep/exec/buildspec"
 )
 
@@ -42,7 +41,7 @@ func (a *API) buildPrune(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, report)
 }
 
-func matchesCache(f filters.Filters, c build.CacheRecord) bool {
+func matchesCache(f httpapi.Filters, c build.CacheRecord) bool {
 	for key, text := range map[string]string{"id": c.ID, "type": c.Type, "description": c.Description} {
 		if parts := f.Values(key); len(parts) > 0 && !slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(text, part) }) {
 			return false

@@ -11,7 +11,6 @@ import (
 
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/httpapi"
-	"skep/admin/jsonbody"
 	"skep/exec/buildspec"
 )
 
@@ -80,7 +79,7 @@ func checkClassic(r *http.Request) error {
 // jsonParam reads a value of the query that is JSON, if it is there.
 func jsonParam[T any](r *http.Request, key string, to *T) (err error) {
 	if text := httpapi.Param(r, key); text != "" && text != "null" {
-		if *to, err = jsonbody.Parse[T]([]byte(text)); err != nil {
+		if *to, err = httpapi.ParseJSON[T]([]byte(text)); err != nil {
 			return httpapi.Invalid("invalid %s: %v", key, err)
 		}
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/moby/moby/api/types/image"
 
 	"skep/admin/engine/httpapi"
-	"skep/admin/filters"
 )
 
 func (a *API) imageList(w http.ResponseWriter, r *http.Request) error {
@@ -50,7 +49,7 @@ func (a *API) imageList(w http.ResponseWriter, r *http.Request) error {
 
 // imageFilter returns a function that selects an image, and of its names those
 // that match.
-func (a *API) imageFilter(ctx context.Context, f filters.Filters) (func(image.Summary) (image.Summary, bool), error) {
+func (a *API) imageFilter(ctx context.Context, f httpapi.Filters) (func(image.Summary) (image.Summary, bool), error) {
 	dangling, err := f.Bool("dangling", false)
 	if err != nil {
 		return nil, err

@@ -11,7 +11,6 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine/httpapi"
-	"skep/admin/filters"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
@@ -96,7 +95,7 @@ func (a *API) networkList(w http.ResponseWriter, r *http.Request) error {
 	return httpapi.WriteJSON(w, http.StatusOK, list)
 }
 
-func matchNetwork(f filters.Filters, n network.Network) bool {
+func matchNetwork(f httpapi.Filters, n network.Network) bool {
 	kind := "custom"
 	if object.Predefined(n.Name) {
 		kind = "builtin"

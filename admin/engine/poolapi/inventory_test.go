@@ -9,8 +9,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
-	"skep/admin/filters"
 	"skep/store/object"
 )
 
@@ -58,7 +58,7 @@ func TestLastSeen_ListsTheContainersOfANodeThatIsDown(t *testing.T) {
 	} {
 		var names []string
 		for _, c := range list {
-			if selectsUnknown(must(filters.Parse(query)), c) {
+			if selectsUnknown(must(httpapi.ParseFilters(query)), c) {
 				names = slices.Concat(names, c.Names)
 			}
 		}

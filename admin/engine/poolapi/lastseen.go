@@ -10,8 +10,8 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
+	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
-	"skep/admin/filters"
 	"skep/store"
 	"skep/store/object"
 )
@@ -100,7 +100,7 @@ func (s *Spec) summary(id string, created int64) container.Summary {
 }
 
 // selectsUnknown reports whether filters select a container of which only that much is known.
-func selectsUnknown(f filters.Filters, c container.Summary) bool {
+func selectsUnknown(f httpapi.Filters, c container.Summary) bool {
 	named := !f.Has("name") || slices.ContainsFunc(f.Values("name"), func(expr string) bool {
 		re, err := regexp.Compile(expr)
 		return err == nil && (re.MatchString(c.Names[0]) || re.MatchString(strings.TrimPrefix(c.Names[0], "/")))

@@ -16,26 +16,25 @@ import (
 
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
-	"skep/admin/filters"
 	"skep/store/object"
 )
 
 // listFilter has the filters of a list of containers that no single node can apply.
 type listFilter struct {
-	nodes         filters.Filters
+	nodes         httpapi.Filters
 	since, before time.Time // zero without the filter
 	limit         int
 	// rest are the filters that the nodes get.
-	rest filters.Filters
+	rest httpapi.Filters
 }
 
 // takeFilter removes these filters from a request.
 func (p *API) takeFilter(ctx context.Context, q request) (f listFilter, err error) {
-	args, err := filters.Parse(q.query.Get("filters"))
+	args, err := httpapi.ParseFilters(q.query.Get("filters"))
 	if err != nil {
 		return f, err
 	}
-	f = listFilter{nodes: filters.Filters{"node": args["node"]}}
+	f = listFilter{nodes: httpapi.Filters{"node": args["node"]}}
 	delete(args, "node")
 	for key, bound := range map[string]*time.Time{"since": &f.since, "before": &f.before} {
 		for _, ref := range args.Values(key) {
@@ -98,7 +97,7 @@ func (p *API) createdAt(ctx context.Context, n *object.Node, id string, second i
 
 // containersOfNodes returns the lists of the nodes. If q is for all containers, a node that does
 // not answer has those that were last seen there.
-func (p *API) containersOfNodes(ctx context.Context, q request, f filters.Filters) ([]answer[[]container.Summary], error) {
+func (p *API) containersOfNodes(ctx context.Context, q request, f httpapi.Filters) ([]answer[[]container.Summary], error) {
 	state, err := p.cfg.Swarm.Replica()
 	if err != nil {
 		return nil, err

@@ -11,7 +11,6 @@ import (
 	"github.com/moby/moby/api/types/volume"
 
 	"skep/admin/engine/httpapi"
-	"skep/admin/filters"
 	"skep/store/object"
 )
 
@@ -38,7 +37,7 @@ func (p *API) listVolumes(w http.ResponseWriter, r *http.Request) error {
 // forCompose reports whether a request asks for the volumes of a Compose project. Compose compares
 // their names with the mounts of its containers, and replaces a container if they differ.
 func forCompose(r *http.Request) bool {
-	f, _ := filters.Parse(r.URL.Query().Get("filters")) // the nodes have accepted them
+	f, _ := httpapi.ParseFilters(r.URL.Query().Get("filters")) // the nodes have accepted them
 	return slices.ContainsFunc(f.Values("label"), func(label string) bool { return strings.HasPrefix(label, "com.docker.compose.project=") })
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine/httpapi"
-	"skep/admin/jsonbody"
 	"skep/store/errkind"
 )
 
@@ -45,7 +44,7 @@ func (g *Gate) ForTasks(pattern string, h httpapi.Handler) httpapi.Handler {
 		if err := g.admit(r, pattern); err != nil {
 			// Read the whole request first: the connection is closed after the
 			// reply, and unread input would reset it.
-			_, _ = io.Copy(io.Discard, io.LimitReader(r.Body, jsonbody.MaxSize))
+			_, _ = io.Copy(io.Discard, io.LimitReader(r.Body, httpapi.MaxJSON))
 			return err
 		}
 		if httpapi.BecomesStream(pattern) {

@@ -12,7 +12,6 @@ import (
 
 	"skep/admin"
 	"skep/admin/engine/httpapi"
-	"skep/admin/jsonbody"
 	"skep/store/errkind"
 )
 
@@ -75,7 +74,7 @@ func (g *Gate) unlessEntering(next http.Handler) http.Handler {
 			return nil
 		}
 		// Unread input would reset the connection.
-		_, _ = io.Copy(io.Discard, io.LimitReader(r.Body, jsonbody.MaxSize))
+		_, _ = io.Copy(io.Discard, io.LimitReader(r.Body, httpapi.MaxJSON))
 		return errkind.Errorf(errdefs.ErrPermissionDenied, "the container's node allows no %s through the pool (admin.local_exec_only)", what)
 	})
 }

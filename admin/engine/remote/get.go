@@ -14,7 +14,6 @@ import (
 	"github.com/moby/moby/api/types/common"
 
 	"skep/admin/engine/httpapi"
-	"skep/admin/jsonbody"
 )
 
 // Get requests a path of another node and decodes at most limit bytes of its reply.
@@ -45,6 +44,6 @@ func Get[T any](ctx context.Context, cl *Client, node, path string, limit int64)
 // replyError returns the error that another node replied with.
 func replyError(resp *http.Response) error {
 	var refusal common.ErrorResponse
-	_ = json.NewDecoder(io.LimitReader(resp.Body, jsonbody.MaxSize)).Decode(&refusal) // else the status is the text
+	_ = json.NewDecoder(io.LimitReader(resp.Body, httpapi.MaxJSON)).Decode(&refusal) // else the status is the text
 	return errors.New(cmp.Or(refusal.Message, resp.Status))
 }

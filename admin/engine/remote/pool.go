@@ -8,7 +8,6 @@ import (
 	"github.com/moby/moby/api/types/common"
 
 	"skep/admin/engine/httpapi"
-	"skep/admin/jsonbody"
 	"skep/store/errkind"
 	"skep/store/object"
 )
@@ -40,6 +39,6 @@ func (cl *Client) SendToPool(r *http.Request, n *object.Node) (io.ReadCloser, er
 	}
 	defer resp.Body.Close()
 	reply := common.ErrorResponse{Message: resp.Status}
-	_ = json.NewDecoder(io.LimitReader(resp.Body, jsonbody.MaxSize)).Decode(&reply) // else the status is the text
+	_ = json.NewDecoder(io.LimitReader(resp.Body, httpapi.MaxJSON)).Decode(&reply) // else the status is the text
 	return nil, errkind.Errorf(httpapi.KindOf(resp.StatusCode), "%s", reply.Message)
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"skep/admin/engine/httpapi"
-	"skep/admin/jsonbody"
 	"skep/exec/stdio"
 )
 
@@ -74,9 +73,9 @@ func streamBody(r *http.Request) ([]byte, error) {
 	if !httpapi.IsExec(r.Pattern) {
 		return nil, nil
 	}
-	body, err := io.ReadAll(io.LimitReader(r.Body, jsonbody.MaxSize+1))
-	if err == nil && len(body) > jsonbody.MaxSize {
-		err = httpapi.Invalid("request body larger than %d bytes", jsonbody.MaxSize)
+	body, err := io.ReadAll(io.LimitReader(r.Body, httpapi.MaxJSON+1))
+	if err == nil && len(body) > httpapi.MaxJSON {
+		err = httpapi.Invalid("request body larger than %d bytes", httpapi.MaxJSON)
 	}
 	return body, err
 }

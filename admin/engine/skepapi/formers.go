@@ -5,7 +5,7 @@ import (
 
 	"skep/admin/problems"
 	"skep/store"
-	"skep/store/former"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -18,7 +18,7 @@ func formerUses(s *store.Snapshot) (all []problems.FormerUse) {
 			continue
 		}
 		add := func(kind string, used, current swarm.Annotations) {
-			if stack := current.Labels[former.LabelStack]; stack != "" && stack != svc.Spec.Labels[former.LabelStack] {
+			if stack := current.Labels[labelspec.Stack]; stack != "" && stack != svc.Spec.Labels[labelspec.Stack] {
 				all = append(all, problems.FormerUse{Service: svc.Spec.Name, Kind: kind, Name: current.Name, Former: used.Name, Stack: stack})
 			}
 		}
@@ -39,10 +39,10 @@ func formerUses(s *store.Snapshot) (all []problems.FormerUse) {
 // versions returns the names of a former version and of the object that has taken its place.
 func versions[O object.Object](t *store.Table[O], id string, names func(O) swarm.Annotations) (used, current swarm.Annotations, ok bool) {
 	o, ok := t.Get(id)
-	if !ok || former.Of(names(o)) == "" {
+	if !ok || labelspec.FormerOf(names(o)) == "" {
 		return used, current, false
 	}
-	for successor := range t.By(store.ByName, former.Of(names(o))) {
+	for successor := range t.By(store.ByName, labelspec.FormerOf(names(o))) {
 		return names(o), names(successor), true
 	}
 	return used, current, false

@@ -7,9 +7,9 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
-	"skep/admin/machine"
 	"skep/store/errkind"
 )
 
@@ -20,7 +20,7 @@ type MachineAPI struct {
 	// OS is nil unless the machine runs the OS image.
 	OS OS
 	// MachineRoutes are the routes that other packages serve.
-	MachineRoutes []machine.Route
+	MachineRoutes []api.Route
 	// LocalExecOnly refuses managers what would let them run their own code on the machine.
 	LocalExecOnly bool
 }
@@ -39,11 +39,11 @@ func (a *MachineAPI) PeerRoutes() []admin.Route {
 func (a *MachineAPI) machineRoutes() (all []admin.Route) {
 	for _, r := range a.MachineRoutes {
 		switch r.Callers {
-		case machine.Anyone, machine.Trusted:
+		case api.AnyCaller, api.TrustedCallers:
 			all = append(all, a.machineRoute(r, a.Nodes.OnNode(r.Handle)))
-		case machine.Clients:
+		case api.ClientCallers:
 			all = append(all, a.machineRoute(r, r.Handle))
-		case machine.Managers:
+		case api.ManagerCallers:
 		}
 	}
 	return all
@@ -53,8 +53,8 @@ func (a *MachineAPI) machineRoutes() (all []admin.Route) {
 func (a *MachineAPI) machinePeerRoutes() (all []admin.Route) {
 	for _, r := range a.MachineRoutes {
 		switch {
-		case r.Callers == machine.Clients:
-		case r.Callers == machine.Trusted && a.LocalExecOnly:
+		case r.Callers == api.ClientCallers:
+		case r.Callers == api.TrustedCallers && a.LocalExecOnly:
 			all = append(all, a.machineRoute(r, func(http.ResponseWriter, *http.Request) error {
 				return errkind.Errorf(errdefs.ErrPermissionDenied, "this node allows that only at its own address, not through a manager (admin.local_exec_only)")
 			}))
@@ -65,6 +65,6 @@ func (a *MachineAPI) machinePeerRoutes() (all []admin.Route) {
 	return all
 }
 
-func (a *MachineAPI) machineRoute(r machine.Route, h httpapi.Handler) admin.Route {
+func (a *MachineAPI) machineRoute(r api.Route, h httpapi.Handler) admin.Route {
 	return admin.Route{Pattern: r.Pattern, Role: r.Role, Mutates: r.Audited, Stream: r.Stream, Handler: a.Router.Serve(h)}
 }

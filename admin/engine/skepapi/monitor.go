@@ -6,10 +6,10 @@ import (
 	"github.com/moby/moby/api/types/system"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/swarmstate"
-	"skep/admin/machine"
 	"skep/admin/overview"
 	"skep/admin/problems"
 	"skep/store/object"
@@ -43,7 +43,7 @@ type MonitorAPI struct {
 	// Memory has the starts of problems. It may be nil.
 	Memory *problems.Memory
 	// Usages reads the counters of this node's tasks. It may be nil.
-	Usages func() machine.Usages
+	Usages func() api.Usages
 	// Version is the product's version.
 	Version string
 

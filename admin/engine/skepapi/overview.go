@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/overview"
 	"skep/admin/problems"
-	"skep/admin/volumeview"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/pace"
@@ -131,7 +131,7 @@ func (v *viewer) event(ctx context.Context, ch store.Changes, status overview.St
 }
 
 // volumeTable leaves out the manager's time, so that a record is sent only when it changes.
-func volumeTable(list []volumeview.Volume) overview.Table {
+func volumeTable(list []api.Volume) overview.Table {
 	table := overview.Table{}
 	for _, v := range list {
 		v.Now = time.Time{}

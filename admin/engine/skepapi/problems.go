@@ -11,7 +11,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/httpapi"
-	"skep/admin/engine/siteapi"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
 	"skep/admin/problems"
@@ -176,7 +175,7 @@ func (a *MonitorAPI) addState(f *problems.Facts, brief bool) {
 			f.Splits = append(f.Splits, problems.Split(split))
 		}
 		f.FormerUses = formerUses(s)
-		f.HTTP = new(siteapi.View(s, f.Now))
+		f.HTTP = new(HTTPView(s, f.Now))
 		f.Unmoved = slices.DeleteFunc(slices.Collect(s.PoolRecords()), func(p *object.PoolContainer) bool { return p.Error == "" })
 	}
 }

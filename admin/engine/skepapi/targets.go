@@ -17,7 +17,7 @@ import (
 	"skep/store/custody"
 	"skep/store/errkind"
 	"skep/store/object"
-	"skep/store/statebackup"
+	"skep/store/volumes"
 )
 
 // Targets reads the backups of the state in the target that a text describes.
@@ -45,10 +45,10 @@ func (a *API) targetRoutes() []admin.Route {
 
 func targetStatuses(s *store.Snapshot, now time.Time) (list []backup.TargetStatus) {
 	for b := range s.StateBackups.All() {
-		due := statebackup.Scheduled(b)
+		due := volumes.SwarmBackupScheduled(b)
 		status := backup.TargetStatus{
-			Target: b.ID, Missing: statebackup.Secret(s, b.ID) == nil, Off: b.Schedule == statebackup.Off,
-			Plan:  backup.Plan{Schedule: cmp.Or(b.Schedule, statebackup.DefaultSchedule), Zone: b.Zone, Keep: cmp.Or(b.Keep, statebackup.DefaultKeep)},
+			Target: b.ID, Missing: volumes.SwarmBackupSecret(s, b.ID) == nil, Off: b.Schedule == volumes.SwarmBackupOff,
+			Plan:  backup.Plan{Schedule: cmp.Or(b.Schedule, volumes.DefaultSwarmBackupSchedule), Zone: b.Zone, Keep: cmp.Or(b.Keep, volumes.DefaultSwarmBackupKeep)},
 			Asked: b.Status.Asked, Answered: b.Status.Answered, Error: b.Status.Error, Overdue: !due.IsZero() && now.Sub(due) > overdueAfter,
 		}
 		if last := b.Status.Last; last != nil {
@@ -75,7 +75,7 @@ func findTarget(s *store.Snapshot, name string) (*object.StateBackup, error) {
 }
 
 func (a *API) storedIn(ctx context.Context, s *store.Snapshot, name string) ([]backup.Stored, error) {
-	secret := statebackup.Secret(s, name)
+	secret := volumes.SwarmBackupSecret(s, name)
 	if secret == nil {
 		return nil, errkind.Errorf(errdefs.ErrNotFound, "no secret %s describes the backup target: create it with docker secret create %[1]s FILE", name)
 	}
@@ -150,7 +150,7 @@ func enable(tx *store.Tx, name string, plan backup.Plan) error {
 		b = object.Copy(old)
 		write = tx.Update
 	}
-	if b.Schedule == statebackup.Off {
+	if b.Schedule == volumes.SwarmBackupOff {
 		b.Schedule = ""
 	}
 	b.Chosen = true
@@ -159,7 +159,7 @@ func enable(tx *store.Tx, name string, plan backup.Plan) error {
 	b.Keep = cmp.Or(plan.Keep, b.Keep)
 	b.Status.Since = time.Now().UnixNano()
 	b.Status.Asked++
-	if _, err := statebackup.OptionsOf(b); err != nil {
+	if _, err := volumes.SwarmBackupOptionsOf(b); err != nil {
 		return httpapi.Invalid("%v", err)
 	}
 	write(b)
@@ -171,7 +171,7 @@ func (a *API) disableTarget(w http.ResponseWriter, r *http.Request) error {
 	return a.changeTarget(w, r, func(tx *store.Tx, b *object.StateBackup) error {
 		custody.MarkTarget(tx, b.ID)
 		b.Chosen = false
-		b.Schedule = statebackup.Off
+		b.Schedule = volumes.SwarmBackupOff
 		b.Status.Error = ""
 		tx.Update(b)
 		return nil
@@ -183,7 +183,7 @@ func (a *API) askForBackup(w http.ResponseWriter, r *http.Request) error {
 		if tx.Base().Rehearsal() {
 			return rehearsing()
 		}
-		if b.Schedule == statebackup.Off {
+		if b.Schedule == volumes.SwarmBackupOff {
 			return errkind.Errorf(errdefs.ErrConflict, "the swarm's backups to %s are off: run skep swarm backup enable %[1]s", b.ID)
 		}
 		b.Status.Asked++

@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/swarmstate"
-	"skep/admin/machine"
 	"skep/store"
 )
 
@@ -34,9 +34,9 @@ func (a *MonitorAPI) usageRoute() admin.Route {
 	})
 }
 
-func (a *MonitorAPI) ownUsages() machine.Usages {
+func (a *MonitorAPI) ownUsages() api.Usages {
 	if a.Usages == nil {
-		return machine.Usages{}
+		return api.Usages{}
 	}
 	return a.Usages()
 }
@@ -58,7 +58,7 @@ func (a *MonitorAPI) serviceUsage(w http.ResponseWriter, r *http.Request) error 
 		}
 	}
 	all := a.usagesOn(r.Context(), s, slices.Collect(maps.Keys(nodes)))
-	maps.DeleteFunc(all, func(id string, _ machine.Usage) bool {
+	maps.DeleteFunc(all, func(id string, _ api.Usage) bool {
 		t, ok := s.Tasks.Get(id)
 		return !ok || t.ServiceID != o.ID
 	})
@@ -80,8 +80,8 @@ func (a *MonitorAPI) nodeUsage(w http.ResponseWriter, r *http.Request) error {
 
 // usagesOn returns the counters of the tasks on some nodes. A node that does not reply has none, and
 // no node speaks for the tasks of another.
-func (a *MonitorAPI) usagesOn(ctx context.Context, s *store.Snapshot, nodes []string) machine.Usages {
-	replies := make([]machine.Usages, len(nodes))
+func (a *MonitorAPI) usagesOn(ctx context.Context, s *store.Snapshot, nodes []string) api.Usages {
+	replies := make([]api.Usages, len(nodes))
 	self := a.Swarm.Info(ctx).NodeID
 	var g errgroup.Group
 	g.SetLimit(maxUsageRequests)
@@ -94,7 +94,7 @@ func (a *MonitorAPI) usagesOn(ctx context.Context, s *store.Snapshot, nodes []st
 		}
 	}
 	_ = g.Wait() // no function returns an error
-	all := machine.Usages{}
+	all := api.Usages{}
 	for i, reply := range replies {
 		for id, usage := range reply {
 			if t, ok := s.Tasks.Get(id); ok && t.NodeID == nodes[i] {
@@ -105,13 +105,13 @@ func (a *MonitorAPI) usagesOn(ctx context.Context, s *store.Snapshot, nodes []st
 	return all
 }
 
-func (a *MonitorAPI) usagesOf(ctx context.Context, node, self string) machine.Usages {
+func (a *MonitorAPI) usagesOf(ctx context.Context, node, self string) api.Usages {
 	if node == self {
 		return a.ownUsages()
 	}
 	ctx, cancel := context.WithTimeout(ctx, usageTimeout)
 	defer cancel()
-	usages, err := remote.Get[machine.Usages](ctx, a.Nodes, node, usagePath, maxUsages)
+	usages, err := remote.Get[api.Usages](ctx, a.Nodes, node, usagePath, maxUsages)
 	if err != nil {
 		return nil
 	}

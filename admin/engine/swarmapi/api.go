@@ -1,9 +1,3 @@
-// Package swarmapi is the API of the swarm: its settings, nodes, services, tasks, secrets and
-// configs, and the plan for a stack.
-//
-// It runs nothing by itself: a request changes the store, and the manager's loops act on that. A
-// change names the object's version that it is based on, so that no client overwrites another's
-// change unseen.
 package swarmapi
 
 import (
@@ -15,13 +9,13 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
-	"skep/admin/stack"
 	"skep/exec/imagetag"
 	"skep/exec/logline"
 )
@@ -52,7 +46,7 @@ type API struct {
 	// DeclaredVolumes returns the paths that an image declares with VOLUME. It may be nil.
 	DeclaredVolumes func(ctx context.Context, ref string, auth *registry.AuthConfig) ([]string, error)
 	// ReadCompose returns the objects of a Compose file. It may be nil.
-	ReadCompose func(ctx context.Context, name string, req stack.Request) (stack.Objects, error)
+	ReadCompose func(ctx context.Context, name string, req api.StackRequest) (api.StackObjects, error)
 	// Volatile reports whether a path of the machine is in memory. It may be nil.
 	Volatile func(path string) bool
 

@@ -8,8 +8,8 @@ import (
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
-	"skep/admin/stack"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
@@ -39,17 +39,17 @@ func (a *API) declaredVolumes(ctx context.Context, image string, auth *registry.
 }
 
 // swarmFor returns what the reader of a stack's file has to know of the swarm.
-func (a *API) swarmFor(ctx context.Context, s *store.Snapshot, name string, logins stack.Logins) *stack.Swarm {
-	known := &stack.Swarm{Services: map[string]swarm.ServiceSpec{}, UpToDate: true}
+func (a *API) swarmFor(ctx context.Context, s *store.Snapshot, name string, logins api.RegistryLogins) *api.StackSwarm {
+	known := &api.StackSwarm{Services: map[string]swarm.ServiceSpec{}, UpToDate: true}
 	known.ImageVolumes = func(image string) ([]string, error) { return a.declaredVolumes(ctx, image, logins.For(image)) }
 	known.HasVolume = func(name string) (bool, bool) { return volumes.Named(s, name) != nil, false }
 	for o := range s.Services.All() {
-		if !o.PendingDelete && o.Spec.Labels[stack.Label] == name {
+		if !o.PendingDelete && o.Spec.Labels[api.StackLabel] == name {
 			known.Services[o.Spec.Name] = o.Spec
 		}
 	}
 	for n := range s.Nodes.All() {
-		known.UpToDate = known.UpToDate && object.FormatOf(&n.Description) >= stack.ComposeLevel
+		known.UpToDate = known.UpToDate && object.FormatOf(&n.Description) >= api.ComposeLevel
 	}
 	return known
 }

@@ -7,7 +7,6 @@ import (
 
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
-	"skep/admin/jsonbody"
 	"skep/exec/logconfig"
 	"skep/store/object"
 )
@@ -38,5 +37,5 @@ func (a *API) inspectOn(ctx context.Context, node, id string) (container.Inspect
 	}
 	ctx, cancel := context.WithTimeout(ctx, remote.ConnectTimeout)
 	defer cancel()
-	return remote.Get[container.InspectResponse](ctx, a.Nodes, node, "/containers/"+id+"/json", jsonbody.MaxSize)
+	return remote.Get[container.InspectResponse](ctx, a.Nodes, node, "/containers/"+id+"/json", httpapi.MaxJSON)
 }

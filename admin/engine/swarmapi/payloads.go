@@ -13,16 +13,16 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
-	"skep/admin/stack"
 	"skep/store"
 	"skep/store/custody"
-	"skep/store/former"
+	"skep/store/httproute/dnsjob"
 	"skep/store/ident"
+	"skep/store/labelspec"
 	"skep/store/object"
-	"skep/store/sites/dnsjob"
 )
 
 // payloads serves the secrets or the configs: named data for the containers of
@@ -117,10 +117,10 @@ func (p payloads[O, Spec]) add(w http.ResponseWriter, r *http.Request) error {
 	if err = p.validate(spec); err != nil {
 		return err
 	}
-	if err = former.CheckLabels(nil, common.Labels); err != nil {
+	if err = labelspec.CheckPayloadLabels(nil, common.Labels); err != nil {
 		return httpapi.Invalid("%v", err)
 	}
-	if stack.IsPartName(common.Name) && p.kind == "secret" && common.Name != stack.PartName(common.Labels[former.LabelStack], common.data) {
+	if api.IsPartName(common.Name) && p.kind == "secret" && common.Name != api.PartName(common.Labels[labelspec.Stack], common.data) {
 		return httpapi.Invalid("secret %s: such names are for the files of stacks, and follow from their data", common.Name)
 	}
 	common.Labels = p.writtenBy(r.Context(), httpapi.OrEmpty(common.Labels))
@@ -180,7 +180,7 @@ func (p payloads[O, Spec]) update(_ http.ResponseWriter, r *http.Request) error 
 		if was := p.common(p.spec(old)); dnsjob.Owns(*was.Annotations) { // its label guards it, and has it removed
 			return httpapi.Invalid("%s %s has the credentials of a DNS provider: replace them with skep http dns add", p.kind, was.Name)
 		}
-		if err = former.CheckLabels(p.common(p.spec(old)).Labels, now.Labels); err != nil {
+		if err = labelspec.CheckPayloadLabels(p.common(p.spec(old)).Labels, now.Labels); err != nil {
 			return httpapi.Invalid("%v", err)
 		}
 		if !p.onlyRelabels(r.Context(), s, old, now) {

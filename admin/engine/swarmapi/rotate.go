@@ -10,15 +10,15 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
-	"skep/admin/stack"
 	"skep/store"
 	"skep/store/custody"
-	"skep/store/former"
+	"skep/store/httproute"
 	"skep/store/ident"
+	"skep/store/labelspec"
 	"skep/store/object"
-	"skep/store/sites"
 	"skep/store/volumes"
 )
 
@@ -28,11 +28,11 @@ const onlyLabelsText = "only updates to Labels are allowed"
 // its own object.
 func (p payloads[O, Spec]) checkDeployed(s *store.Snapshot, old O, spec Spec) error {
 	was, now := p.common(p.spec(old)), p.common(&spec)
-	owner := was.Labels[former.LabelStack]
+	owner := was.Labels[labelspec.Stack]
 	switch {
 	case now.Name != was.Name || now.data == nil || now.driver != nil || owner == "":
 		return httpapi.Invalid(onlyLabelsText)
-	case now.Labels[former.LabelStack] != owner:
+	case now.Labels[labelspec.Stack] != owner:
 		return httpapi.Invalid("%s: %s %s belongs to stack %s", onlyLabelsText, p.kind, was.Name, owner)
 	}
 	return p.checkSuccessor(s, old, spec, owner)
@@ -43,10 +43,10 @@ func (p payloads[O, Spec]) checkSuccessor(s *store.Snapshot, old O, spec Spec, d
 	now := p.common(&spec)
 	_, stored := p.table(s).Get(old.Key())
 	switch {
-	case !stored || former.Of(*now.Annotations) != "" || stack.IsPartName(now.Name):
+	case !stored || labelspec.FormerOf(*now.Annotations) != "" || api.IsPartName(now.Name):
 		return httpapi.Invalid("%s: %s %s is kept by Skep", onlyLabelsText, p.kind, now.Name)
-	case !former.Rotates(now.Labels):
-		return httpapi.Invalid("%s: %s %s has the label %s=false", onlyLabelsText, p.kind, now.Name, former.LabelRotate)
+	case !labelspec.Rotates(now.Labels):
+		return httpapi.Invalid("%s: %s %s has the label %s=false", onlyLabelsText, p.kind, now.Name, labelspec.Rotate)
 	}
 	if err := p.validate(spec); err != nil || p.checkData == nil {
 		return err
@@ -59,7 +59,7 @@ func checkSecretData(s *store.Snapshot, name string, data []byte, deploy string)
 	if volumes.IsTarget(s, name) {
 		return httpapi.Invalid("%s: secret %s is a backup target, and may have the only password of its backups: remove it first", onlyLabelsText, name)
 	}
-	if err := sites.CheckSecret(s, name, data, deploy, time.Now()); err != nil {
+	if err := httproute.CheckSecret(s, name, data, deploy, time.Now()); err != nil {
 		return httpapi.Invalid("%v", err)
 	}
 	return nil
@@ -70,7 +70,7 @@ func checkNewSecret(s *store.Snapshot, spec swarm.SecretSpec) error {
 	if _, taken := exactlyNamed(s.Secrets, spec.Name); taken {
 		return nil // the store refuses it
 	}
-	if err := sites.CheckSecret(s, spec.Name, spec.Data, spec.Labels[former.LabelStack], time.Now()); err != nil {
+	if err := httproute.CheckSecret(s, spec.Name, spec.Data, spec.Labels[labelspec.Stack], time.Now()); err != nil {
 		return httpapi.Invalid("%v", err)
 	}
 	return nil
@@ -80,7 +80,7 @@ func checkNewSecret(s *store.Snapshot, spec swarm.SecretSpec) error {
 func (p payloads[O, Spec]) rotate(ctx context.Context, tx *store.Tx, old O, spec Spec) string {
 	renamed := swarmstate.Clone(old)
 	names := p.common(p.spec(renamed)).Annotations
-	*names = former.Rename(*names, old.Metadata().Version.Index)
+	*names = labelspec.RenameFormer(*names, old.Metadata().Version.Index)
 	tx.Update(renamed)
 	id, labels := ident.NewID(), &p.common(&spec).Labels
 	*labels = p.writtenBy(ctx, custody.Kept(names.Labels, *labels))

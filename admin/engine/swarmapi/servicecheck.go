@@ -15,13 +15,12 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
 	"skep/store"
-	"skep/store/balance"
 	"skep/store/cron"
 	"skep/store/errkind"
 	"skep/store/fixedip"
+	"skep/store/httproute"
 	"skep/store/httpspec"
 	"skep/store/object"
-	"skep/store/sites"
 )
 
 // pinTimeout limits how long a service waits for a registry to return a digest.
@@ -36,7 +35,7 @@ func (a *API) checkService(ctx context.Context, s *store.Snapshot, id string, sp
 	if err := cron.Check(spec); err != nil {
 		return err
 	}
-	if err := balance.Check(spec); err != nil {
+	if err := object.CheckRebalance(spec); err != nil {
 		return err
 	}
 	if spec.TaskTemplate.Runtime != swarm.RuntimeContainer || spec.TaskTemplate.PluginSpec != nil || spec.TaskTemplate.NetworkAttachmentSpec != nil {
@@ -87,7 +86,7 @@ func refer(s *store.Snapshot, tx *store.Tx, id string, spec swarm.ServiceSpec) e
 		}
 	}
 	old, _ := s.Services.Get(id)
-	if err := (sites.Draft{State: s}).Check(old, spec, time.Now()); err != nil {
+	if err := (httproute.Draft{State: s}).Check(old, spec, time.Now()); err != nil {
 		return err
 	}
 	if swarmstate.NeedsIngress(spec) {

@@ -8,15 +8,15 @@ import (
 
 	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
+	"skep/store/httproute"
 	"skep/store/ident"
 	"skep/store/object"
-	"skep/store/sites"
 	"skep/store/startorder"
 )
 
 // checkDraft refuses a spec because of its routes, its order of start or the swarm's volumes. old is nil for a new service.
 func (a *API) checkDraft(ctx context.Context, d volumeapi.Draft, old *object.Service, spec swarm.ServiceSpec) error {
-	if err := (sites.Draft{State: d.State, Services: d.Services, Secrets: d.Secrets}).Check(old, spec, time.Now()); err != nil {
+	if err := (httproute.Draft{State: d.State, Services: d.Services, Secrets: d.Secrets}).Check(old, spec, time.Now()); err != nil {
 		return err
 	}
 	if err := (startorder.Draft{State: d.State, Services: d.Services}).Check(old, &spec, deploys(old, spec)); err != nil {

@@ -6,11 +6,10 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/engine/labelcheck"
 	"skep/store"
+	"skep/store/httproute"
 	"skep/store/labelspec"
 	"skep/store/object"
-	"skep/store/sites"
 )
 
 // inspectedService adds information for which the API has no field.
@@ -38,12 +37,12 @@ func publishedAs(s *store.Snapshot, o *object.Service) *serviceNotes {
 	var notes serviceNotes
 	notes.SourceAddress, notes.Unpublished = object.PublishedAs(o.Spec.Labels, o.Endpoint.Ports)
 	rev := s.Revision(o.ID, o.SpecVersion)
-	notes.Dormant = labelcheck.Dormant(o, rev)
-	bound := sites.Bindings(s, o)
+	notes.Dormant = DormantLabels(o, rev)
+	bound := httproute.Bindings(s, o)
 	if len(bound) > 0 {
 		notes.Addresses = fmt.Sprintf("these ports answer at no other address: %v", bound)
 	}
-	if sites.Relayed(s, o) || slices.ContainsFunc(bound, func(b labelspec.Binding) bool { return b.Address.Is6() }) {
+	if httproute.Relayed(s, o) || slices.ContainsFunc(bound, func(b labelspec.Binding) bool { return b.Address.Is6() }) {
 		notes.IPv6 = "relayed: for clients on IPv6 the service sees an address in 169.254.64.0/22"
 	}
 	if notes == (serviceNotes{}) {

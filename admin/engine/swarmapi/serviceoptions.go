@@ -3,7 +3,6 @@ package swarmapi
 import (
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/engine/labelcheck"
 	"skep/store"
 	"skep/store/object"
 )
@@ -11,7 +10,7 @@ import (
 // grantOptions makes the labels of a service's container apply, unless they stay dormant. Values and
 // rights have been checked. old is nil for a new service.
 func grantOptions(tx *store.Tx, old, o *object.Service) {
-	if labelcheck.Applies(old, o.Spec) {
+	if LabelsApply(old, o.Spec) {
 		store.GrantOptions(tx, o)
 	}
 }
@@ -19,8 +18,8 @@ func grantOptions(tx *store.Tx, old, o *object.Service) {
 // dormantWarnings warns of the labels that have no effect after an update.
 func dormantWarnings(old *object.Service, spec swarm.ServiceSpec) []string {
 	next := drafted(old, spec)
-	next.Options = labelcheck.Applies(old, spec)
-	if text := labelcheck.Dormant(next, nil); text != "" {
+	next.Options = LabelsApply(old, spec)
+	if text := DormantLabels(next, nil); text != "" {
 		return []string{text}
 	}
 	return nil

@@ -12,8 +12,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"github.com/opencontainers/go-digest"
 
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
-	"skep/admin/stack"
 	"skep/exec/imagetag"
 	"skep/store/object"
 )
@@ -94,7 +94,7 @@ func (p *pinner) choose(r *http.Request) []string {
 		return nil
 	case dropsLookup(r) && splitImage(&p.old.Spec).digest != "":
 		return p.pin(ctx)
-	case dropsLookup(r) && len(stack.Diff(p.old.Spec, *p.spec)) == 0:
+	case dropsLookup(r) && len(api.DiffSpecs(p.old.Spec, *p.spec)) == 0:
 		return []string{fmt.Sprintf("nothing has changed: image %s is not pinned to a digest, so only --force makes the tasks pull it again", p.name.tag)}
 	case p.running != "":
 		return p.unpin(ctx)

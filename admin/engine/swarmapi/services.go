@@ -13,14 +13,12 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
-	"skep/admin/engine/labelcheck"
-	"skep/admin/engine/stackapi"
 	"skep/admin/engine/swarmstate"
 	"skep/admin/engine/volumeapi"
-	"skep/admin/stack"
 	"skep/store"
 	"skep/store/cron"
 	"skep/store/errkind"
@@ -166,7 +164,7 @@ func (a *API) createService(w http.ResponseWriter, r *http.Request) error {
 	if err = a.checkService(r.Context(), s, "", &spec); err != nil {
 		return err
 	}
-	if err = labelcheck.Check(nil, spec); err != nil {
+	if err = CheckLabels(nil, spec); err != nil {
 		return err
 	}
 	if err = a.Guard.AllowService(r.Context(), s, spec); err != nil {
@@ -258,7 +256,7 @@ func (a *API) rollBack(ctx context.Context, seen *store.Snapshot, svc *object.Se
 		case !a.versions.current(old, version):
 			return store.ErrSequence
 		}
-		if err := a.Guard.AllowService(ctx, s, labelcheck.Effective(*old.PreviousSpec, old.PreviousOptions)); err != nil {
+		if err := a.Guard.AllowService(ctx, s, EffectiveLabels(*old.PreviousSpec, old.PreviousOptions)); err != nil {
 			return err
 		}
 		if err := refer(s, tx, old.ID, *old.PreviousSpec); err != nil {
@@ -284,14 +282,14 @@ func (a *API) replaceSpec(r *http.Request, s *store.Snapshot, version swarm.Vers
 	if err := a.checkService(r.Context(), s, old.ID, &spec); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(checkChange(old, spec), labelcheck.Check(old, spec)); err != nil {
+	if err := cmp.Or(checkChange(old, spec), CheckLabels(old, spec)); err != nil {
 		return nil, err
 	}
 	// Only admins may give a service access to the host. The check is skipped if the tasks
 	// run the same as before, so that the operator role can still scale such a service.
 	mark := func(*store.Tx) {}
 	if changesWork(s, old, spec) {
-		if err := a.Guard.AllowService(r.Context(), s, labelcheck.Effective(spec, labelcheck.Applies(old, spec))); err != nil {
+		if err := a.Guard.AllowService(r.Context(), s, EffectiveLabels(spec, LabelsApply(old, spec))); err != nil {
 			return nil, err
 		}
 		mark = a.Guard.Marks(r.Context(), s, spec)
@@ -351,7 +349,7 @@ func (a *API) removeService(_ http.ResponseWriter, r *http.Request) error {
 		if err != nil {
 			return err
 		}
-		_, hasFile = s.Stacks.Get(o.Spec.Labels[stack.Label])
+		_, hasFile = s.Stacks.Get(o.Spec.Labels[api.StackLabel])
 		tx.Delete(o)
 		hostaccess.MarkMounted(tx, o.Spec)
 		// The service's tasks are the only record of which nodes hold its local volumes. Keep
@@ -362,7 +360,7 @@ func (a *API) removeService(_ http.ResponseWriter, r *http.Request) error {
 		return nil
 	})
 	if err == nil && hasFile {
-		stackapi.Sweep(r.Context(), a.State)
+		sweepStackFiles(r.Context(), a.State)
 	}
 	return err
 }
@@ -370,7 +368,7 @@ func (a *API) removeService(_ http.ResponseWriter, r *http.Request) error {
 // serviceWarnings warns of labels and network driver options that have no effect, and of writable bind
 // mounts whose content is lost at a reboot.
 func (a *API) serviceWarnings(spec swarm.ServiceSpec) []string {
-	warnings := slices.Concat(labelcheck.Warnings(spec), endpointWarnings(spec))
+	warnings := slices.Concat(LabelWarnings(spec), endpointWarnings(spec))
 	if c := spec.TaskTemplate.ContainerSpec; c != nil {
 		warnings = append(warnings, hostapi.VolatileWarnings(a.Volatile, &container.HostConfig{Mounts: c.Mounts})...)
 	}

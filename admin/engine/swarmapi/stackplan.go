@@ -14,18 +14,18 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/networkapi"
 	"skep/admin/engine/volumeapi"
 	"skep/admin/rights"
-	"skep/admin/stack"
 	"skep/store"
 	"skep/store/custody"
 	"skep/store/errkind"
-	"skep/store/former"
 	"skep/store/homes"
+	"skep/store/httproute"
+	"skep/store/labelspec"
 	"skep/store/object"
-	"skep/store/sites"
 )
 
 // maxPins limits how many images of a stack are looked up at once.
@@ -35,14 +35,14 @@ func (a *API) stackRoutes() []admin.Route {
 	return []admin.Route{
 		// Audited, because a plan shows whether a secret has the data that was sent.
 		a.Router.Write(admin.Operator, "POST /skep/stacks/{name}/plan", a.planStack),
-		a.Router.Read("GET "+stack.ImageVolumesPath, a.imageVolumes),
+		a.Router.Read("GET "+api.ImageVolumesPath, a.imageVolumes),
 	}
 }
 
 // planStack replies with the steps that would deploy a Compose file. It changes nothing.
 func (a *API) planStack(w http.ResponseWriter, r *http.Request) error {
 	ctx, name := r.Context(), r.PathValue("name")
-	req, err := httpapi.Decode[stack.Request](r)
+	req, err := httpapi.Decode[api.StackRequest](r)
 	if err != nil {
 		return err
 	}
@@ -58,11 +58,11 @@ func (a *API) planStack(w http.ResponseWriter, r *http.Request) error {
 	}
 	wanted, err := a.ReadCompose(ctx, name, req)
 	if err != nil {
-		return httpapi.Invalid("%s%v", stack.Unread, err)
+		return httpapi.Invalid("%s%v", api.Unread, err)
 	}
-	p := stackPlanner{api: a, name: name, Plan: stack.Plan{Notes: wanted.Notes}, freed: map[publishedPort]bool{}, created: map[string]bool{}}
+	p := stackPlanner{api: a, name: name, StackPlan: api.StackPlan{StackNotes: wanted.StackNotes}, freed: map[publishedPort]bool{}, created: map[string]bool{}}
 	if len(wanted.Services) == 0 { // files are missing
-		return httpapi.WriteJSON(w, http.StatusOK, p.Plan)
+		return httpapi.WriteJSON(w, http.StatusOK, p.StackPlan)
 	}
 	if !req.OnlyCheck {
 		p.Warnings = append(p.Warnings, a.pinAll(ctx, before, wanted.Services, req.Logins)...)
@@ -80,10 +80,10 @@ func (a *API) planStack(w http.ResponseWriter, r *http.Request) error {
 	if req.OnlyCheck {
 		p.Steps = nil
 	}
-	return httpapi.WriteJSON(w, http.StatusOK, p.Plan)
+	return httpapi.WriteJSON(w, http.StatusOK, p.StackPlan)
 }
 
-func (a *API) pinAll(ctx context.Context, s *store.Snapshot, specs []swarm.ServiceSpec, logins stack.Logins) []string {
+func (a *API) pinAll(ctx context.Context, s *store.Snapshot, specs []swarm.ServiceSpec, logins api.RegistryLogins) []string {
 	warnings := make([][]string, len(specs))
 	var g errgroup.Group
 	g.SetLimit(maxPins)
@@ -103,7 +103,7 @@ func (a *API) pinAll(ctx context.Context, s *store.Snapshot, specs []swarm.Servi
 
 // stackPlanner compares a stack's objects with the swarm's state.
 type stackPlanner struct {
-	stack.Plan
+	api.StackPlan
 	api   *API
 	state *store.Snapshot
 	name  string
@@ -125,10 +125,10 @@ func (p *stackPlanner) addOtherServices(wanted []swarm.ServiceSpec, prune bool) 
 	}
 	for o := range p.state.Services.All() {
 		switch {
-		case o.PendingDelete || o.Spec.Labels[stack.Label] != p.name:
+		case o.PendingDelete || o.Spec.Labels[api.StackLabel] != p.name:
 		case names[o.Spec.Name]:
 		case prune:
-			p.Steps = append(p.Steps, stack.Step{Kind: "service", Name: o.Spec.Name, Action: stack.Remove, ID: o.ID})
+			p.Steps = append(p.Steps, api.StackStep{Kind: "service", Name: o.Spec.Name, Action: api.StepRemove, ID: o.ID})
 			p.free(o.Endpoint.Ports, nil)
 			p.draft.Services[o.Spec.Name] = nil
 		default:
@@ -137,7 +137,7 @@ func (p *stackPlanner) addOtherServices(wanted []swarm.ServiceSpec, prune bool) 
 	}
 }
 
-func (p *stackPlanner) addObjects(ctx context.Context, wanted stack.Objects) error {
+func (p *stackPlanner) addObjects(ctx context.Context, wanted api.StackObjects) error {
 	for _, n := range wanted.Networks {
 		if err := p.addNetwork(n); err != nil {
 			return fmt.Errorf("network %s: %w", n.Name, err)
@@ -147,7 +147,7 @@ func (p *stackPlanner) addObjects(ctx context.Context, wanted stack.Objects) err
 		if err := p.api.secretPayloads().plan(ctx, p, spec); err != nil {
 			return fmt.Errorf("secret %s: %w", spec.Name, err)
 		}
-		if err := volumeapi.CheckSecret(ctx, p.state, spec.Name); err != nil && p.Steps[len(p.Steps)-1].Action == stack.Create {
+		if err := volumeapi.CheckSecret(ctx, p.state, spec.Name); err != nil && p.Steps[len(p.Steps)-1].Action == api.StepCreate {
 			return err
 		}
 		p.draft.Secrets[spec.Name] = spec.Data
@@ -158,7 +158,7 @@ func (p *stackPlanner) addObjects(ctx context.Context, wanted stack.Objects) err
 		}
 	}
 	for _, s := range p.Steps {
-		if s.Action == stack.Create {
+		if s.Action == api.StepCreate {
 			p.created[s.Kind+" "+s.Name] = true
 		}
 	}
@@ -167,7 +167,7 @@ func (p *stackPlanner) addObjects(ctx context.Context, wanted stack.Objects) err
 			return fmt.Errorf("service %s: %w", spec.Name, err)
 		}
 	}
-	if err := (sites.Draft{State: p.state, Services: p.draft.Services, Secrets: p.draft.Secrets}).CheckSecrets(time.Now()); err != nil {
+	if err := (httproute.Draft{State: p.state, Services: p.draft.Services, Secrets: p.draft.Secrets}).CheckSecrets(time.Now()); err != nil {
 		return httpapi.Invalid("%v", err)
 	}
 	return nil
@@ -177,14 +177,14 @@ func (p *stackPlanner) addNetwork(req network.CreateRequest) error {
 	if req.Driver != "overlay" {
 		return httpapi.Invalid("services need the driver overlay, not %s", req.Driver)
 	}
-	step := stack.Step{Kind: "network", Name: req.Name, Action: stack.Create, Body: req, Changes: stack.Diff(nil, req)}
+	step := api.StackStep{Kind: "network", Name: req.Name, Action: api.StepCreate, Body: req, Changes: api.DiffSpecs(nil, req)}
 	n, err := networkapi.NewOverlay(req)
 	if err != nil {
 		return err
 	}
-	if old, ok := exactlyNamed(p.state.Networks, req.Name); ok && !old.PendingDelete && old.Spec.Labels[stack.Label] == p.name {
+	if old, ok := exactlyNamed(p.state.Networks, req.Name); ok && !old.PendingDelete && old.Spec.Labels[api.StackLabel] == p.name {
 		step = step.Existing(old.ID, old.Version, nil)
-		for _, c := range stack.Diff(old.Spec, n.Spec) {
+		for _, c := range api.DiffSpecs(old.Spec, n.Spec) {
 			p.Warnings = append(p.Warnings, fmt.Sprintf("network %s keeps its %s: networks cannot be changed", req.Name, c.Field))
 		}
 	} else if err = networkapi.CheckConflicts(p.state, n); err != nil {
@@ -200,11 +200,11 @@ func (p payloads[O, Spec]) plan(ctx context.Context, planner *stackPlanner, spec
 		return err
 	}
 	now := p.common(&spec)
-	step := stack.Step{Kind: p.kind, Name: now.Name, Action: stack.Create, Body: spec}
+	step := api.StackStep{Kind: p.kind, Name: now.Name, Action: api.StepCreate, Body: spec}
 	var labels map[string]string
 	if o, ok := exactlyNamed(p.table(planner.state), now.Name); ok {
 		old := p.common(p.spec(o))
-		changes := stack.Diff(swarm.Annotations{Name: old.Name, Labels: custody.Shown(old.Labels)}, *now.Annotations)
+		changes := api.DiffSpecs(swarm.Annotations{Name: old.Name, Labels: custody.Shown(old.Labels)}, *now.Annotations)
 		if labels = old.Labels; !p.onlyRelabels(ctx, planner.state, o, now) {
 			if err := p.allowChange(ctx, planner.state, o); err != nil {
 				return err
@@ -212,12 +212,12 @@ func (p payloads[O, Spec]) plan(ctx context.Context, planner *stackPlanner, spec
 			if err := p.checkDeployed(planner.state, o, spec); err != nil {
 				return httpapi.Invalid("it exists with other data, so give it a new name: %v", err)
 			}
-			changes = append(changes, stack.Change{Field: "Data", To: "new version"})
+			changes = append(changes, api.StackChange{Field: "Data", To: "new version"})
 			planner.created[p.kind+" "+now.Name] = true
 		}
 		step = step.Existing(o.Key(), o.Metadata().Version, changes)
 	}
-	if err := former.CheckLabels(labels, now.Labels); err != nil {
+	if err := labelspec.CheckPayloadLabels(labels, now.Labels); err != nil {
 		return httpapi.Invalid("%v", err)
 	}
 	planner.Steps = append(planner.Steps, step)

@@ -9,11 +9,10 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/admin/api"
 	"skep/admin/engine/hostaccess"
 	"skep/admin/engine/httpapi"
-	"skep/admin/engine/labelcheck"
 	"skep/admin/rights"
-	"skep/admin/stack"
 	"skep/store/cron"
 	"skep/store/errkind"
 	"skep/store/labelspec"
@@ -31,21 +30,21 @@ func (p *stackPlanner) addService(ctx context.Context, spec swarm.ServiceSpec) e
 	if ok && !old.PendingDelete {
 		return p.addUpdate(ctx, old, spec)
 	}
-	if err := labelcheck.Check(nil, spec); err != nil {
+	if err := CheckLabels(nil, spec); err != nil {
 		return err
 	}
 	if err := hostaccess.Allow(ctx, rights.Service, spec, p.objects); err != nil {
 		return err
 	}
-	p.Steps = append(p.Steps, stack.Step{Kind: "service", Name: spec.Name, Action: stack.Create, Body: spec, Changes: stack.Diff(nil, spec)})
+	p.Steps = append(p.Steps, api.StackStep{Kind: "service", Name: spec.Name, Action: api.StepCreate, Body: spec, Changes: api.DiffSpecs(nil, spec)})
 	return p.check(ctx, nil, spec)
 }
 
 func (p *stackPlanner) addUpdate(ctx context.Context, old *object.Service, spec swarm.ServiceSpec) error {
-	if old.Spec.Labels[stack.Label] != p.name {
+	if old.Spec.Labels[api.StackLabel] != p.name {
 		return errkind.Errorf(errdefs.ErrAlreadyExists, "it exists and is not part of stack %s", p.name)
 	}
-	if err := cmp.Or(checkChange(old, spec), labelcheck.Check(old, spec)); err != nil {
+	if err := cmp.Or(checkChange(old, spec), CheckLabels(old, spec)); err != nil {
 		return err
 	}
 	before := object.Copy(old.Spec)
@@ -60,16 +59,16 @@ func (p *stackPlanner) addUpdate(ctx context.Context, old *object.Service, spec 
 	if was.ContainerSpec != nil && was.ContainerSpec.Image == task.ContainerSpec.Image && was.Placement != nil && task.Placement != nil {
 		task.Placement.Platforms = was.Placement.Platforms
 	}
-	if len(stack.Diff(was.ContainerSpec, task.ContainerSpec)) > 0 || startorder.SetsCommand(old, &spec, false) {
-		if err := hostaccess.Allow(ctx, rights.Service, labelcheck.Effective(spec, labelcheck.Applies(old, spec)), p.objects); err != nil {
+	if len(api.DiffSpecs(was.ContainerSpec, task.ContainerSpec)) > 0 || startorder.SetsCommand(old, &spec, false) {
+		if err := hostaccess.Allow(ctx, rights.Service, EffectiveLabels(spec, LabelsApply(old, spec)), p.objects); err != nil {
 			return err
 		}
 	}
 	p.api.versions.show(old)
-	step := stack.Step{Kind: "service", Name: spec.Name, Body: spec}
-	changes := stack.Diff(object.WithDefaults(before), object.WithDefaults(spec))
+	step := api.StackStep{Kind: "service", Name: spec.Name, Body: spec}
+	changes := api.DiffSpecs(object.WithDefaults(before), object.WithDefaults(spec))
 	if old.JobStatus != nil && !cron.Scheduled(&spec) {
-		changes = append(changes, stack.Change{Field: "Job", To: "runs again"})
+		changes = append(changes, api.StackChange{Field: "Job", To: "runs again"})
 	}
 	p.Steps = append(p.Steps, step.Existing(old.ID, old.Version, changes))
 	p.free(old.Endpoint.Ports, spec.EndpointSpec)
@@ -104,7 +103,7 @@ func (p *stackPlanner) check(ctx context.Context, old *object.Service, spec swar
 	t.Networks = slices.DeleteFunc(t.Networks, func(n swarm.NetworkAttachmentConfig) bool { return p.creates("network", n.Target) })
 	c.Secrets = slices.DeleteFunc(c.Secrets, func(ref *swarm.SecretReference) bool { return ref.SecretID == "" })
 	c.Configs = slices.DeleteFunc(c.Configs, func(ref *swarm.ConfigReference) bool { return ref.ConfigID == "" })
-	if slices.ContainsFunc(p.Steps, func(s stack.Step) bool { return s.Action == stack.Remove }) { // which may free an address
+	if slices.ContainsFunc(p.Steps, func(s api.StackStep) bool { return s.Action == api.StepRemove }) { // which may free an address
 		for i := range t.Networks {
 			delete(t.Networks[i].DriverOpts, labelspec.FixedIPv4)
 			delete(t.Networks[i].DriverOpts, labelspec.FixedIPv6)

@@ -11,7 +11,6 @@ import (
 	"skep/admin"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/swarmstate"
-	"skep/admin/filters"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/startorder"
@@ -70,7 +69,7 @@ func (a *API) listTasks(w http.ResponseWriter, r *http.Request) error {
 
 // candidates returns the tasks of the services or nodes in the filter, else those with its ID,
 // else those of the services with its labels, else all tasks.
-func candidates(s *store.Snapshot, f filters.Filters) iter.Seq[*object.Task] {
+func candidates(s *store.Snapshot, f httpapi.Filters) iter.Seq[*object.Task] {
 	index, ids := store.ByService, f.Values("service")
 	switch {
 	case f.Has("service"):
@@ -95,7 +94,7 @@ func candidates(s *store.Snapshot, f filters.Filters) iter.Seq[*object.Task] {
 }
 
 // resolveTaskFilters replaces the services and nodes in the filter by their IDs.
-func resolveTaskFilters(s *store.Snapshot, f filters.Filters) error {
+func resolveTaskFilters(s *store.Snapshot, f httpapi.Filters) error {
 	services, nodes := map[string]bool{}, map[string]bool{}
 	for _, ref := range f.Values("service") {
 		o, err := swarmstate.FindService(s, ref)
@@ -121,7 +120,7 @@ func resolveTaskFilters(s *store.Snapshot, f filters.Filters) error {
 }
 
 // hadLabels reports whether the labels of a service or of one of its revisions match.
-func hadLabels(s *store.Snapshot, f filters.Filters, service string) bool {
+func hadLabels(s *store.Snapshot, f httpapi.Filters, service string) bool {
 	for rev := range s.Revisions.By(store.ByService, service) {
 		if f.Labels("label", rev.Service.Labels) {
 			return true
@@ -132,7 +131,7 @@ func hadLabels(s *store.Snapshot, f filters.Filters, service string) bool {
 }
 
 // taskLabels matches the labels of the task's service.
-func taskLabels(s *store.Snapshot, f filters.Filters, t *object.Task) bool {
+func taskLabels(s *store.Snapshot, f httpapi.Filters, t *object.Task) bool {
 	if !f.Has("label") {
 		return true
 	}

@@ -1,8 +1,3 @@
-// Package volumeapi is the API of the swarm's volumes: their part in Docker's routes, and the
-// routes below /skep/volumes.
-//
-// A request only changes records, by the rules of package store/volumes, and the leader acts on
-// them. Nodes are asked nothing but which data they have, and which backups a target has.
 package volumeapi
 
 import (
@@ -15,11 +10,11 @@ import (
 	"github.com/containerd/errdefs"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/engine/hostapi"
 	"skep/admin/engine/httpapi"
 	"skep/admin/engine/remote"
 	"skep/admin/engine/swarmstate"
-	"skep/admin/volumeview"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
@@ -49,7 +44,7 @@ func (a *API) Routes() []admin.Route {
 	return []admin.Route{
 		a.Router.Read("GET /skep/volumes", a.list),
 		a.Router.Read("GET /skep/volume-data", a.listPieces),
-		a.Router.Read("GET "+volumeview.HoldersPath, a.listHolders),
+		a.Router.Read("GET "+api.VolumeHoldersPath, a.listHolders),
 		a.Router.Read("GET"+one, a.inspect),
 		a.Router.Read("GET"+one+"/backups", a.listBackups),
 		a.Router.Read("GET"+one+"/promotions", a.proposePromotions),
@@ -86,12 +81,12 @@ func (a *API) inspect(w http.ResponseWriter, r *http.Request) error {
 }
 
 // Views returns the volumes of a snapshot as users see them, by name.
-func Views(s *store.Snapshot, now time.Time) (list []volumeview.Volume) {
+func Views(s *store.Snapshot, now time.Time) (list []api.Volume) {
 	usage := volumes.NewUsage(s)
 	for v := range s.Volumes.All() {
 		list = append(list, view(s, usage, v, now))
 	}
-	slices.SortFunc(list, func(a, b volumeview.Volume) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(list, func(a, b api.Volume) int { return strings.Compare(a.Name, b.Name) })
 	return list
 }
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
-	"skep/admin/volumeview"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/volumes"
@@ -26,9 +26,9 @@ func checkHasBackups(s *store.Snapshot, v *object.Volume) error {
 }
 
 func (a *API) backUp(w http.ResponseWriter, r *http.Request) (err error) {
-	var req volumeview.BackupRequest
+	var req api.BackupRequest
 	if r.ContentLength != 0 {
-		if req, err = httpapi.Decode[volumeview.BackupRequest](r); err != nil {
+		if req, err = httpapi.Decode[api.BackupRequest](r); err != nil {
 			return err
 		}
 	}
@@ -84,7 +84,7 @@ func (a *API) listBackups(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	reply := []volumeview.Backup{}
+	reply := []api.VolumeBackup{}
 	sh := newShelf(s, name, list)
 	for _, b := range list {
 		reply = append(reply, sh.view(b))
@@ -94,7 +94,7 @@ func (a *API) listBackups(w http.ResponseWriter, r *http.Request) error {
 
 // restoration is a request to restore the backups of the volume source.
 type restoration struct {
-	volumeview.RestoreRequest
+	api.RestoreRequest
 	source string
 }
 
@@ -161,7 +161,7 @@ func (q restoration) loader(s *store.Snapshot, e *volumes.Edit, node string) (st
 }
 
 func (a *API) restore(w http.ResponseWriter, r *http.Request) error {
-	req, err := httpapi.Decode[volumeview.RestoreRequest](r)
+	req, err := httpapi.Decode[api.RestoreRequest](r)
 	if err != nil {
 		return err
 	}
@@ -179,7 +179,7 @@ func (a *API) restore(w http.ResponseWriter, r *http.Request) error {
 }
 
 // resolveRestore finds the node and the backup. That node lists the backups, so it can reach them.
-func (a *API) resolveRestore(ctx context.Context, q restoration) (reply volumeview.Restore, from object.VolumeRestore, err error) {
+func (a *API) resolveRestore(ctx context.Context, q restoration) (reply api.VolumeRestore, from object.VolumeRestore, err error) {
 	s, err := a.State.Read(ctx)
 	if err != nil {
 		return reply, from, err
@@ -205,7 +205,7 @@ func (a *API) resolveRestore(ctx context.Context, q restoration) (reply volumevi
 	if err == nil && b.Dump {
 		from.Command, err = q.loader(s, e, n.ID)
 	}
-	reply = volumeview.Restore{
+	reply = api.VolumeRestore{
 		Now: time.Now(), Backup: sh.view(b), Node: volumes.NodeName(s, n.ID), NodeID: n.ID, Volume: e.New.Name, Replaces: e.New.Home != "", Epoch: e.New.Epoch,
 		Command: from.Command,
 	}

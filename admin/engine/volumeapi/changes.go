@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"time"
 
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
-	"skep/admin/volumeview"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/volumes"
@@ -16,7 +16,7 @@ import (
 
 func (a *API) adopt(w http.ResponseWriter, r *http.Request) error {
 	ctx, name := r.Context(), r.PathValue("name")
-	req, err := httpapi.Decode[volumeview.AdoptRequest](r)
+	req, err := httpapi.Decode[api.AdoptRequest](r)
 	if err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func withOptions(old, set map[string]string) map[string]string {
 }
 
 func (a *API) update(w http.ResponseWriter, r *http.Request) error {
-	req, err := httpapi.Decode[volumeview.UpdateRequest](r)
+	req, err := httpapi.Decode[api.VolumeUpdateRequest](r)
 	if err != nil {
 		return err
 	}
@@ -162,7 +162,7 @@ func (a *API) update(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (a *API) move(w http.ResponseWriter, r *http.Request) error {
-	req, err := httpapi.Decode[volumeview.MoveRequest](r)
+	req, err := httpapi.Decode[api.MoveRequest](r)
 	if err != nil {
 		return err
 	}

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"skep/admin"
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
-	"skep/admin/volumeview"
 	"skep/store"
 	"skep/store/labelspec"
 	"skep/store/object"
@@ -16,7 +16,7 @@ import (
 
 // fill notes how far a client has come with a volume's first files. It never makes a volume wait again.
 func (a *API) fill(w http.ResponseWriter, r *http.Request) error {
-	req, err := httpapi.Decode[volumeview.FillRequest](r)
+	req, err := httpapi.Decode[api.FillRequest](r)
 	if err != nil {
 		return err
 	}

@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
-	"skep/admin/volumeview"
 	"skep/store/homes"
 	"skep/store/volumes"
 )
@@ -20,7 +20,7 @@ func (a *API) listHolders(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	reply := volumeview.Holders{Nodes: map[string][]string{}}
+	reply := api.VolumeHolders{Nodes: map[string][]string{}}
 	var mu sync.Mutex
 	var g errgroup.Group
 	g.SetLimit(parallel)

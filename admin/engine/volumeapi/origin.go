@@ -7,8 +7,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
-	"skep/admin/volumeview"
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/object"
@@ -40,7 +40,7 @@ func (sh shelf) own(b object.Backup) bool {
 }
 
 // view returns a backup with its origin.
-func (sh shelf) view(b object.Backup) volumeview.Backup {
+func (sh shelf) view(b object.Backup) api.VolumeBackup {
 	out := backupView(b)
 	switch out.Own = sh.own(b); {
 	case out.Own:

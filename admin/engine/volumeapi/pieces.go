@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
-	"skep/admin/volumeview"
 	"skep/store"
 	"skep/store/homes"
 	"skep/store/object"
@@ -79,11 +79,11 @@ func (a *API) piecesOn(ctx context.Context, s *store.Snapshot, n *object.Node, m
 	return pieces, ""
 }
 
-func (f findings) unheardNodes(s *store.Snapshot) (list []volumeview.Unheard) {
+func (f findings) unheardNodes(s *store.Snapshot) (list []api.Unheard) {
 	for node, why := range f.unheard {
-		list = append(list, volumeview.Unheard{Node: volumes.NodeName(s, node), Why: why})
+		list = append(list, api.Unheard{Node: volumes.NodeName(s, node), Why: why})
 	}
-	slices.SortFunc(list, func(a, b volumeview.Unheard) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortFunc(list, func(a, b api.Unheard) int { return cmp.Compare(a.Node, b.Node) })
 	return list
 }
 
@@ -93,51 +93,51 @@ func (a *API) listPieces(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	f := a.survey(r.Context(), s, Measured{All: true})
-	reply := volumeview.Pieces{Now: time.Now(), Pieces: []volumeview.Piece{}, Unheard: f.unheardNodes(s)}
+	reply := api.Pieces{Now: time.Now(), Pieces: []api.Piece{}, Unheard: f.unheardNodes(s)}
 	left := leftBehind(s)
 	for _, p := range f.pieces {
 		view := pieceView(s, &p)
 		if p.Role == volumes.Local && left(&p) {
-			view.Kind = volumeview.LeftBehind
+			view.Kind = api.PieceLeftBehind
 		}
 		_, view.Recorded = f.unheard[p.Node]
 		reply.Pieces = append(reply.Pieces, view)
 	}
-	slices.SortStableFunc(reply.Pieces, func(a, b volumeview.Piece) int {
+	slices.SortStableFunc(reply.Pieces, func(a, b api.Piece) int {
 		return cmp.Or(cmp.Compare(a.Volume, b.Volume), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Kind, b.Kind))
 	})
 	return httpapi.WriteJSON(w, http.StatusOK, reply)
 }
 
-func pieceView(s *store.Snapshot, p *volumes.Piece) volumeview.Piece {
-	return volumeview.Piece{
+func pieceView(s *store.Snapshot, p *volumes.Piece) api.Piece {
+	return api.Piece{
 		ID: p.Handle(), Volume: p.Name, Node: volumes.NodeName(s, p.Node), NodeID: p.Node, Kind: kindOf(s, p), Local: p.Volume,
 		Whole: p.Whole, Taken: instant(p.Taken), Size: p.Size, Files: p.Files, LastWrite: instant(p.Written),
 	}
 }
 
-func kindOf(s *store.Snapshot, p *volumes.Piece) volumeview.PieceKind {
+func kindOf(s *store.Snapshot, p *volumes.Piece) api.PieceKind {
 	v, hasRecord := s.Volumes.Get(p.ID)
 	switch {
 	case p.Role == volumes.Local:
-		return volumeview.Local
+		return api.PieceLocal
 	case p.Role == volumes.Mirror:
-		return volumeview.Mirror
+		return api.PieceMirror
 	case !hasRecord && p.ID != "":
-		return volumeview.OfFormerSwarm
+		return api.PieceOfFormerSwarm
 	case p.Role == volumes.Aside || !hasRecord:
-		return volumeview.SetAside
+		return api.PieceSetAside
 	case p.Role == volumes.Unpacked:
-		return volumeview.Unpacked
+		return api.PieceUnpacked
 	case p.Role != volumes.Copy && (p.Node == v.Home || p.Node == v.Rival):
-		return volumeview.Home
+		return api.PieceHome
 	case v.Move != nil && v.Move.To == p.Node:
-		return volumeview.Arriving
+		return api.PieceArriving
 	}
 	if c := volumes.CopyOn(v, p.Node); c != nil && c.Until == 0 && !c.Ahead {
-		return volumeview.Standby
+		return api.PieceStandby
 	}
-	return volumeview.LeftBehind
+	return api.PieceLeftBehind
 }
 
 // leftBehind returns a function that reports whether a local volume is one that tasks had, while

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
-	"skep/admin/volumeview"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/volumes"
@@ -45,7 +45,7 @@ func (a *API) proposePromotions(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	reply := volumeview.Promotions{Now: time.Now(), Replace: want.Replace}
+	reply := api.Promotions{Now: time.Now(), Replace: want.Replace}
 	for _, p := range ps {
 		reply.Copies = append(reply.Copies, promotionView(s, p, f))
 	}
@@ -87,9 +87,9 @@ func undecided(s *store.Snapshot, v *object.Volume) bool {
 	return n.Status.Message != object.MessageAway
 }
 
-func promotionView(s *store.Snapshot, p volumes.Promotion, f findings) volumeview.Promotion {
+func promotionView(s *store.Snapshot, p volumes.Promotion, f findings) api.Promotion {
 	v := p.Volume
-	out := volumeview.Promotion{Volume: v.Name, Node: volumes.NodeName(s, p.Node), NodeID: p.Node, Data: new(pieceView(s, &p.Piece)), Stays: p.Stays(s)}
+	out := api.Promotion{Volume: v.Name, Node: volumes.NodeName(s, p.Node), NodeID: p.Node, Data: new(pieceView(s, &p.Piece)), Stays: p.Stays(s)}
 	if p.Serves(v) {
 		out.Taken = instant(p.Taken)
 	}
@@ -109,7 +109,7 @@ func promotionView(s *store.Snapshot, p volumes.Promotion, f findings) volumevie
 // promote promotes only data that the user has seen, or newer data in the same directory.
 func (a *API) promote(w http.ResponseWriter, r *http.Request) error {
 	ctx, name := r.Context(), r.PathValue("name")
-	req, err := httpapi.Decode[volumeview.Promotions](r)
+	req, err := httpapi.Decode[api.Promotions](r)
 	switch {
 	case err != nil:
 		return err
@@ -138,7 +138,7 @@ func startEmpty(tx *store.Tx, v *object.Volume) error {
 	return err
 }
 
-func promote(tx *store.Tx, name string, pieces []volumes.Piece, req volumeview.Promotions) error {
+func promote(tx *store.Tx, name string, pieces []volumes.Piece, req api.Promotions) error {
 	s := tx.Base()
 	e, err := editOrCreate(s, name)
 	if err != nil {
@@ -155,7 +155,7 @@ func promote(tx *store.Tx, name string, pieces []volumes.Piece, req volumeview.P
 		return err
 	}
 	for i, p := range ps {
-		if !slices.ContainsFunc(req.Copies, func(seen volumeview.Promotion) bool { return covers(seen, p) }) {
+		if !slices.ContainsFunc(req.Copies, func(seen api.Promotion) bool { return covers(seen, p) }) {
 			return conflict("the copy of volume %s is not the one that was shown: run skep volume promote %s again", p.Volume.Name, name)
 		}
 		promoted := volumes.Promoted(s, p, pieces)
@@ -174,7 +174,7 @@ func promote(tx *store.Tx, name string, pieces []volumes.Piece, req volumeview.P
 }
 
 // covers reports whether the user has agreed to a promotion.
-func covers(seen volumeview.Promotion, p volumes.Promotion) bool {
+func covers(seen api.Promotion, p volumes.Promotion) bool {
 	if seen.Volume != p.Volume.Name || seen.NodeID != p.Node {
 		return false
 	}

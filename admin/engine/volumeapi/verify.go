@@ -4,15 +4,15 @@ import (
 	"context"
 	"net/http"
 
+	"skep/admin/api"
 	"skep/admin/engine/httpapi"
-	"skep/admin/volumeview"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/volumes"
 )
 
 func (a *API) verify(w http.ResponseWriter, r *http.Request) error {
-	req, err := httpapi.Decode[volumeview.VerifyRequest](r)
+	req, err := httpapi.Decode[api.VerifyRequest](r)
 	if err != nil {
 		return err
 	}

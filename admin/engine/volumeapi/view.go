@@ -7,7 +7,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/volumeview"
+	"skep/admin/api"
 	"skep/store"
 	"skep/store/homes"
 	"skep/store/object"
@@ -17,9 +17,9 @@ import (
 // backupGrace is how long after its time a backup is overdue.
 const backupGrace = time.Hour
 
-func view(s *store.Snapshot, usage *volumes.Usage, v *object.Volume, now time.Time) volumeview.Volume {
+func view(s *store.Snapshot, usage *volumes.Usage, v *object.Volume, now time.Time) api.Volume {
 	o := volumes.OptionsOf(v)
-	out := volumeview.Volume{
+	out := api.Volume{
 		ID: v.ID, Name: v.Name, State: state(s, v), Now: now, Created: v.CreatedAt,
 		Home: volumes.NodeName(s, v.Home), HomeID: v.Home, HomeUp: volumes.Up(s, v.Home), Epoch: v.Epoch, Origin: v.Origin,
 		Size: v.Size, Files: v.Files, Options: v.Options, Users: userNames(usage.Users(v)),
@@ -32,7 +32,7 @@ func view(s *store.Snapshot, usage *volumes.Usage, v *object.Volume, now time.Ti
 		out.Restarting = homes.Restarting(n)
 	}
 	if m := v.Move; m != nil {
-		out.Move = &volumeview.Move{ID: m.ID, To: volumes.NodeName(s, m.To), Phase: m.Phase, Restore: m.Restore != nil, Done: m.Done, Total: m.Total}
+		out.Move = &api.VolumeMove{ID: m.ID, To: volumes.NodeName(s, m.To), Phase: m.Phase, Restore: m.Restore != nil, Done: m.Done, Total: m.Total}
 	}
 	return out
 }
@@ -94,11 +94,11 @@ func userNames(users []volumes.User) []string {
 }
 
 // copies leaves out those that are about to be set aside, because they cannot be promoted.
-func copies(s *store.Snapshot, v *object.Volume) []volumeview.Copy {
-	list := []volumeview.Copy{}
+func copies(s *store.Snapshot, v *object.Volume) []api.VolumeCopy {
+	list := []api.VolumeCopy{}
 	for _, c := range v.Copies {
 		if !c.Ahead {
-			list = append(list, volumeview.Copy{
+			list = append(list, api.VolumeCopy{
 				Node: volumes.NodeName(s, c.Node), Up: volumes.Up(s, c.Node), Taken: instant(c.Taken), Standby: c.Until == 0, Error: c.Error,
 				Shrinks: c.Shrinks,
 			})
@@ -107,18 +107,18 @@ func copies(s *store.Snapshot, v *object.Volume) []volumeview.Copy {
 	return list
 }
 
-func backupStatus(s *store.Snapshot, v *object.Volume, now time.Time) *volumeview.BackupStatus {
+func backupStatus(s *store.Snapshot, v *object.Volume, now time.Time) *api.BackupStatus {
 	if v.Target == "" {
 		return nil
 	}
 	b, since := v.Backup, v.Backup.Since
-	out := &volumeview.BackupStatus{
+	out := &api.BackupStatus{
 		Target: v.Target, Missing: volumes.SecretNamed(s, v.Target) == nil, Asked: b.Asked, Answered: b.Answered, Error: b.Error, Emptied: b.Emptied,
 		Damage: b.Damage, DamageFound: instant(b.DamageFound), VerifyAsked: b.VerifyAsked, VerifyAnswered: b.VerifyAnswered, VerifySnapshot: b.VerifySnapshot,
 		Done: b.Done, Total: b.Total, Reply: verificationView(b.Reply), Verified: verificationView(b.Verified),
 	}
 	if g := b.Gone; g != nil {
-		out.Gone = &volumeview.GoneBackup{ID: g.ID, Taken: instant(g.Taken), Found: instant(g.Found)}
+		out.Gone = &api.GoneBackup{ID: g.ID, Taken: instant(g.Taken), Found: instant(g.Found)}
 	}
 	if b.Proved != nil {
 		out.Proved = new(backupView(*b.Proved))
@@ -133,15 +133,15 @@ func backupStatus(s *store.Snapshot, v *object.Volume, now time.Time) *volumevie
 	return out
 }
 
-func backupView(b object.Backup) volumeview.Backup {
-	return volumeview.Backup{ID: b.ID, Taken: instant(b.Taken), Files: b.Files, Size: b.Size, Added: b.Added, Dump: b.Dump, Flaw: b.Flaw, Proved: instant(b.Proved)}
+func backupView(b object.Backup) api.VolumeBackup {
+	return api.VolumeBackup{ID: b.ID, Taken: instant(b.Taken), Files: b.Files, Size: b.Size, Added: b.Added, Dump: b.Dump, Flaw: b.Flaw, Proved: instant(b.Proved)}
 }
 
-func verificationView(v *object.Verification) *volumeview.Verification {
+func verificationView(v *object.Verification) *api.Verification {
 	if v == nil {
 		return nil
 	}
-	return &volumeview.Verification{Snapshot: v.Snapshot, Ended: instant(v.Ended), Error: v.Error, Flaw: v.Flaw, Restored: v.Restored, Checked: v.Checked}
+	return &api.Verification{Snapshot: v.Snapshot, Ended: instant(v.Ended), Error: v.Error, Flaw: v.Flaw, Restored: v.Restored, Checked: v.Checked}
 }
 
 func instant(nanos int64) time.Time {

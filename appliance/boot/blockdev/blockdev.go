@@ -1,5 +1,3 @@
-// Package blockdev lists the machine's disks and partitions, and finds out what is on them,
-// without udev. It only reads.
 package blockdev
 
 import (

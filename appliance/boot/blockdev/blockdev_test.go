@@ -9,7 +9,6 @@ import (
 
 	"skep/admin/config"
 	"skep/appliance/boot/blockdev"
-	"skep/appliance/boot/ext4"
 	"skep/store/needs"
 )
 
@@ -84,7 +83,7 @@ func TestProbe_KnowsWhatRealProgramsWrite(t *testing.T) {
 
 func TestToMount_FormatsOnlyEmptyDisks(t *testing.T) {
 	unfinished := func(f *os.File) {
-		check(t, ext4.Format(f))
+		check(t, blockdev.FormatExt4(f))
 		write(t, 0, string(make([]byte, 4096)))(f)
 	}
 	for _, c := range []struct {

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"skep/admin/config"
-	"skep/appliance/boot/ext4"
 )
 
 // minSize is the size in bytes that a disk must have to be formatted.
@@ -55,5 +54,5 @@ func (d Device) Empty() bool {
 	}
 	defer func() { _ = f.Close() }()
 	blank, _ := IsBlank(f, d.Size) // a disk that cannot be read is not empty
-	return blank || ext4.Unfinished(f)
+	return blank || Ext4Unfinished(f)
 }

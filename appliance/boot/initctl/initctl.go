@@ -1,5 +1,3 @@
-// Package initctl carries the node's requests to the first process of the OS image: one request
-// and one reply for each connection to a socket that only root can open.
 package initctl
 
 import (

@@ -1,9 +1,3 @@
-// Package seed reads what a machine is given from outside: its node file, the files
-// beside it, and the host name and network that a hypervisor or cloud assigns.
-//
-// Each source is a function. The caller chooses their order, mounts drives, and validates
-// the node file. All input has a size limit. A part of a source that cannot be used does
-// not hide the rest: it becomes a warning.
 package seed
 
 import (

@@ -4,13 +4,13 @@ import (
 	"slices"
 
 	"skep/store"
-	"skep/store/meshspec"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
 // allocateSlots allocates the nodes' slots in the routing mesh. Slots are allocated in
 // turn, so that remaining traffic of a removed node is not mistaken for that of a new one.
-// Nodes beyond [meshspec.LastSlot] get none and are not part of the mesh.
+// Nodes beyond [labelspec.LastSlot] get none and are not part of the mesh.
 func (r *round) allocateSlots() {
 	taken := map[int]bool{}
 	var todo []*object.Node
@@ -31,10 +31,10 @@ func (r *round) allocateSlots() {
 		last = newest.Slot
 	}
 	for _, n := range todo {
-		if len(taken) >= meshspec.LastSlot {
+		if len(taken) >= labelspec.LastSlot {
 			return
 		}
-		for last = last%meshspec.LastSlot + 1; taken[last]; last = last%meshspec.LastSlot + 1 {
+		for last = last%labelspec.LastSlot + 1; taken[last]; last = last%labelspec.LastSlot + 1 {
 		}
 		taken[last] = true
 		n = n.Clone().(*object.Node)

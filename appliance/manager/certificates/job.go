@@ -10,8 +10,8 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 
 	"skep/store"
+	"skep/store/httproute"
 	"skep/store/object"
-	"skep/store/sites/quota"
 )
 
 // jobTimeout bounds a job. The next one continues its order.
@@ -107,11 +107,11 @@ func (j *job) report(ctx context.Context, f *attemptError) error {
 		}
 		if f.spent {
 			endOrder(c, c.Order.Directory)
-			c.Failed = append(quota.Recent(c.Failed, day, now), now.UnixNano())
-			c.NotUntil = now.Add(quota.Backoff(c)).UnixNano()
+			c.Failed = append(httproute.RecentOrders(c.Failed, day, now), now.UnixNano())
+			c.NotUntil = now.Add(httproute.OrderBackoff(c)).UnixNano()
 		}
 		if f.until.After(now) {
-			c.NotUntil = max(quota.Plausible(c.NotUntil, now).UnixNano(), f.until.UnixNano())
+			c.NotUntil = max(httproute.Plausible(c.NotUntil, now).UnixNano(), f.until.UnixNano())
 		}
 	})
 	return err

@@ -22,9 +22,9 @@ import (
 	"skep/appliance/manager/loop"
 	"skep/pki/dns01"
 	"skep/store"
+	"skep/store/httproute"
+	"skep/store/httproute/dnsjob"
 	"skep/store/object"
-	"skep/store/sites"
-	"skep/store/sites/dnsjob"
 )
 
 const (
@@ -56,7 +56,7 @@ type Config struct {
 // keeper is the loop's state in one term. Its maps belong to the goroutine of Run.
 type keeper struct {
 	Config
-	needs    []sites.Need
+	needs    []httproute.Need
 	settings *object.Proxy // those that the running jobs began with
 	memory   map[string]*memory
 	cancels  map[string]context.CancelFunc
@@ -94,7 +94,7 @@ func Run(ctx context.Context, cfg Config) error {
 // follow takes in changes, and reports whether any of them concerns certificates.
 func (k *keeper) follow(ch store.Changes) bool {
 	was := k.settings
-	k.settings = sites.Proxy(ch.Snapshot)
+	k.settings = httproute.Proxy(ch.Snapshot)
 	if was == nil && k.settings == nil {
 		return false
 	}
@@ -105,7 +105,7 @@ func (k *keeper) follow(ch store.Changes) bool {
 		return changed(object.KindCertificate)
 	}
 	neededBefore := k.needs
-	k.needs = sites.Needs(ch.Snapshot)
+	k.needs = httproute.Needs(ch.Snapshot)
 	anew := !sameSettings(was, k.settings)
 	for id, m := range k.memory {
 		if dropped := needed(neededBefore, id) && !needed(k.needs, id); !anew && !dropped {

@@ -13,10 +13,9 @@ import (
 
 	"github.com/mholt/acmez/v3/acme"
 
+	"skep/store/httproute"
 	"skep/store/httpspec"
 	"skep/store/object"
-	"skep/store/sites"
-	"skep/store/sites/quota"
 )
 
 // maxListed is the most orders that are read in search of one.
@@ -29,7 +28,7 @@ func (j *job) obtain(ctx context.Context) error {
 	}
 	if c := j.record(); c.Order.URL == "" {
 		j.removeEarlierRecord(ctx)
-		if limit := quota.Limited(j.keeper.Store.Snapshot(), c, time.Now()); limit != nil {
+		if limit := httproute.Limited(j.keeper.Store.Snapshot(), c, time.Now()); limit != nil {
 			return &attemptError{text: limit.Cause, until: limit.Until}
 		}
 		if err := j.rehearse(ctx); err != nil {
@@ -181,7 +180,7 @@ func (j *job) pause(ctx context.Context, d time.Duration) error {
 // byDNS reports whether the job's host is validated by a DNS record.
 func (j *job) byDNS() bool {
 	host := j.record().Host
-	return httpspec.Wildcard(host) || sites.ByDNS(j.settings, host)
+	return httpspec.Wildcard(host) || httproute.ByDNS(j.settings, host)
 }
 
 // accept has the proxies or DNS answer the order's challenge, and then asks the authority to fetch it.

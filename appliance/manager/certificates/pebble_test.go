@@ -14,8 +14,8 @@ import (
 
 	"skep/appliance/manager/certificates/pebbletest"
 	"skep/store"
+	"skep/store/httproute"
 	"skep/store/object"
-	"skep/store/sites/quota"
 )
 
 func TestRun_OrdersOnceAndBadNamesHarmNoOther(t *testing.T) {
@@ -166,7 +166,7 @@ func TestRun_FailsWithinTheLimitsUnderChangingLeaders(t *testing.T) {
 	r.set(func(p *object.Proxy) { p.NoSelfCheck = true })
 	r.pebble.SetAddresses(t, shop, newAddress())
 	route(t, r.Local, shop, "auto")
-	for n := 1; n <= quota.FailuresPerHour; n++ {
+	for n := 1; n <= httproute.FailuresPerHour; n++ {
 		stop := r.lead(r.Local)
 		c := r.await("auto/"+shop, "a failure", func(c *object.Certificate) bool { return len(c.Failed) == n })
 		stop()
@@ -177,7 +177,7 @@ func TestRun_FailsWithinTheLimitsUnderChangingLeaders(t *testing.T) {
 	}
 	r.lead(r.Local)
 	r.await("auto/"+shop, "the limit", func(c *object.Certificate) bool { return c.NotUntil == c.Failed[0]+int64(time.Hour) })
-	r.wantOrders(quota.FailuresPerHour)
+	r.wantOrders(httproute.FailuresPerHour)
 }
 
 func TestRun_FollowsTheSettings(t *testing.T) {
@@ -217,7 +217,7 @@ func TestRun_LeavesTheLimitsWithTheirAuthority(t *testing.T) {
 	r.issued(1)
 	many := slices.Repeat([]int64{time.Now().UnixNano()}, 300)
 	r.edit(func(c *object.Certificate) {
-		c.Issued, c.Failed = many[:quota.IssuedPerWeek], many[:quota.FailuresPerHour]
+		c.Issued, c.Failed = many[:httproute.IssuedPerWeek], many[:httproute.FailuresPerHour]
 	})
 	r.Write(t, func(tx *store.Tx) {
 		tx.Create(&object.Certificate{ID: "auto/other.example.com", Issued: many, Order: object.ACMEOrder{Directory: r.pebble.Directory}})

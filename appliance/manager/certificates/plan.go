@@ -7,14 +7,13 @@ import (
 
 	"skep/appliance/manager/loop"
 	"skep/store"
+	"skep/store/httproute"
 	"skep/store/httpspec"
 	"skep/store/object"
-	"skep/store/sites"
-	"skep/store/sites/quota"
 )
 
 // parallel is how many jobs run at a time.
-const parallel = quota.Parallel
+const parallel = httproute.ParallelOrders
 
 const (
 	day  = 24 * time.Hour
@@ -64,7 +63,7 @@ type work struct {
 // plan is what the loop has to do.
 type plan struct {
 	found  bool // make the swarm's own authority
-	create []sites.Need
+	create []httproute.Need
 	sign   []*object.Certificate
 	remove []*object.Certificate
 	work   []work
@@ -74,8 +73,8 @@ type plan struct {
 }
 
 // decide makes the plan for a swarm whose proxy is enabled. needs are sorted by ID.
-func decide(snap *store.Snapshot, needs []sites.Need, known map[string]*memory, now time.Time) plan {
-	settings := sites.Proxy(snap)
+func decide(snap *store.Snapshot, needs []httproute.Need, known map[string]*memory, now time.Time) plan {
+	settings := httproute.Proxy(snap)
 	p := plan{found: len(settings.Authority.Cert) == 0, now: now}
 	if a := settings.Account; a.URL != "" && a.Directory == settings.Directory && a.Email != settings.Email {
 		p.add(accountJob, updateContact, known)
@@ -97,7 +96,7 @@ func decide(snap *store.Snapshot, needs []sites.Need, known map[string]*memory, 
 			if over && !slices.ContainsFunc(p.work, func(w work) bool { return w.id == c.ID }) {
 				p.add(c.ID, tidy, known)
 			}
-		case !needed(needs, c.ID) && (m == nil || !m.busy) && p.due(quota.KeepUntil(c, now)):
+		case !needed(needs, c.ID) && (m == nil || !m.busy) && p.due(httproute.KeepUntil(c, now)):
 			p.remove = append(p.remove, c)
 		}
 	}
@@ -112,7 +111,7 @@ func (p *plan) public(c *object.Certificate, directory string, known map[string]
 	switch {
 	case !current || begun || c.Asked != 0 || p.due(at(c.RenewAt)):
 		// What one authority has asked for does not hold for another.
-		if c.Order.Directory == directory && !p.due(quota.Plausible(c.NotUntil, p.now)) {
+		if c.Order.Directory == directory && !p.due(httproute.Plausible(c.NotUntil, p.now)) {
 			return
 		}
 		if m := known[c.ID]; m != nil && !m.busy && c.Asked != 0 && c.Asked != m.asked {
@@ -122,7 +121,7 @@ func (p *plan) public(c *object.Certificate, directory string, known map[string]
 		}
 	case c.Error != "" || c.Order.Directory != directory:
 		p.add(c.ID, withdraw, known)
-	case c.AskAt != 0 && p.due(quota.Plausible(c.AskAt, p.now)):
+	case c.AskAt != 0 && p.due(httproute.Plausible(c.AskAt, p.now)):
 		p.add(c.ID, askRenewal, known)
 	}
 }
@@ -154,8 +153,8 @@ func (p *plan) due(t time.Time) bool {
 	return true
 }
 
-func needed(needs []sites.Need, id string) bool {
-	_, ok := slices.BinarySearchFunc(needs, id, func(n sites.Need, id string) int { return cmp.Compare(n.ID, id) })
+func needed(needs []httproute.Need, id string) bool {
+	_, ok := slices.BinarySearchFunc(needs, id, func(n httproute.Need, id string) int { return cmp.Compare(n.ID, id) })
 	return ok
 }
 

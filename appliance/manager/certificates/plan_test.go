@@ -9,10 +9,9 @@ import (
 	"github.com/mholt/acmez/v3/acme"
 
 	"skep/store"
+	"skep/store/httproute"
 	"skep/store/httpspec"
 	"skep/store/object"
-	"skep/store/sites"
-	"skep/store/sites/quota"
 )
 
 var noon = time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)
@@ -69,12 +68,12 @@ func TestDecide(t *testing.T) {
 			s := newStore(t, ca, nil)
 			tc.record.ID = "id"
 			snap := s.Write(t, func(tx *store.Tx) {
-				settings := sites.Proxy(tx.Base()).Clone().(*object.Proxy)
+				settings := httproute.Proxy(tx.Base()).Clone().(*object.Proxy)
 				settings.Authority.Cert = chain
 				tx.Update(settings)
 				tx.Create(&tc.record)
 			})
-			needs := []sites.Need{{ID: "id", Mode: cmp.Or(tc.mode, httpspec.Auto)}}
+			needs := []httproute.Need{{ID: "id", Mode: cmp.Or(tc.mode, httpspec.Auto)}}
 			if tc.unrouted {
 				needs = nil
 			}
@@ -107,7 +106,7 @@ func TestLimited(t *testing.T) {
 		tc.other.ID = "other"
 		snap := newStore(t, "ca", nil).Write(t, func(tx *store.Tx) { tx.Create(&tc.other) })
 		var wait time.Duration
-		if f := quota.Limited(snap, &tc.record, noon); f != nil {
+		if f := httproute.Limited(snap, &tc.record, noon); f != nil {
 			wait = f.Until.Sub(noon)
 		}
 		if wait != tc.wait {

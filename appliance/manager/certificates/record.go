@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"skep/pki/dns01"
+	"skep/store/httproute"
+	"skep/store/httproute/dnsjob"
 	"skep/store/object"
-	"skep/store/sites"
-	"skep/store/sites/dnsjob"
 )
 
 const (
@@ -25,7 +25,7 @@ func (j *job) locate(ctx context.Context) (string, *object.DNSProvider, error) {
 	if err != nil {
 		return "", nil, &attemptError{local: true, text: err.Error()}
 	}
-	if zone := sites.Provider(j.settings, name); zone != nil {
+	if zone := httproute.Provider(j.settings, name); zone != nil {
 		return name, zone, nil
 	}
 	text := fmt.Sprintf("%s is an alias of %s, whose zone has no DNS provider: add one with skep http dns add, or remove the CNAME record", first, name)
@@ -90,7 +90,7 @@ func (j *job) removeRecord(ctx context.Context) error {
 		return nil
 	}
 	j.memory.added = ""
-	if zone := sites.Provider(j.settings, stored.Record); zone != nil && j.memory.removals < maxRemovals {
+	if zone := httproute.Provider(j.settings, stored.Record); zone != nil && j.memory.removals < maxRemovals {
 		provider, err := j.provider(zone)
 		if err == nil {
 			err = provider.Remove(ctx, stored.Record, stored.Value)

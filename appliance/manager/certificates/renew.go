@@ -10,8 +10,8 @@ import (
 
 	"github.com/mholt/acmez/v3/acme"
 
+	"skep/store/httproute"
 	"skep/store/object"
-	"skep/store/sites/quota"
 )
 
 const (
@@ -36,9 +36,9 @@ func (j *job) download(ctx context.Context, order acme.Order) error {
 		install(c, leaf, chain.ChainPEM, c.Order.PrivateKey)
 		c.Directory = j.settings.Directory
 		endOrder(c, c.Directory)
-		c.Issued = append(quota.Recent(c.Issued, week, now), now.UnixNano())
-		c.Issued = c.Issued[max(0, len(c.Issued)-2*quota.IssuedPerWeek):]
-		c.Failed = quota.Recent(c.Failed, quota.OrderWindow, now)
+		c.Issued = append(httproute.RecentOrders(c.Issued, week, now), now.UnixNano())
+		c.Issued = c.Issued[max(0, len(c.Issued)-2*httproute.IssuedPerWeek):]
+		c.Failed = httproute.RecentOrders(c.Failed, httproute.OrderWindow, now)
 		if chain.RenewalInfo != nil {
 			advise(c, chain.RenewalInfo, now)
 		}

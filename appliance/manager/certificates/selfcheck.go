@@ -15,9 +15,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/loop"
+	"skep/store/httproute"
 	"skep/store/httpspec"
 	"skep/store/object"
-	"skep/store/sites"
 )
 
 const (
@@ -28,7 +28,7 @@ const (
 // rehearse presents a challenge of our own, before anything is spent at the authority. Its token
 // stays the same from one attempt to the next, so that a repetition writes nothing.
 func (j *job) rehearse(ctx context.Context) error {
-	if host := j.record().Host; httpspec.Wildcard(host) && !sites.ByDNS(j.settings, host) {
+	if host := j.record().Host; httpspec.Wildcard(host) && !httproute.ByDNS(j.settings, host) {
 		return &attemptError{local: true, text: "a wildcard needs a DNS provider for its zone: add one with skep http dns add"}
 	}
 	if j.byDNS() {
@@ -89,7 +89,7 @@ func (j *job) awaitProxies(ctx context.Context, version uint64) (behind []string
 func (j *job) anyProxy() bool {
 	snap := j.keeper.Store.Snapshot()
 	for n := range snap.Nodes.All() {
-		if n.Status.State != swarm.NodeStateDown && sites.Runs(snap, n) {
+		if n.Status.State != swarm.NodeStateDown && httproute.Runs(snap, n) {
 			return true
 		}
 	}

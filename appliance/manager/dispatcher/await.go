@@ -6,7 +6,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/manager/updater"
+	"skep/appliance/manager/replace"
 	"skep/store"
 	"skep/store/object"
 )
@@ -18,7 +18,7 @@ func withAwait(snap *store.Snapshot, t *object.Task, rev *object.Revision, node 
 	if !starts || len(t.Ports)+len(rev.Routed) == 0 || node < awaitFormat {
 		return t
 	}
-	if svc, ok := snap.Services.Get(t.ServiceID); !ok || !updater.Active(svc.UpdateStatus) {
+	if svc, ok := snap.Services.Get(t.ServiceID); !ok || !replace.UpdateActive(svc.UpdateStatus) {
 		return t
 	}
 	old := predecessor(snap, t)

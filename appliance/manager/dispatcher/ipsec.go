@@ -3,7 +3,7 @@ package dispatcher
 import (
 	"crypto/sha256"
 
-	"skep/appliance/manager/ipseckeys"
+	"skep/appliance/manager/keys"
 	"skep/appliance/wire"
 	"skep/store"
 	"skep/store/object"
@@ -45,18 +45,18 @@ func (t *term) ipsecKeysOf(node string) *wire.IPsecKeys {
 	if !on || snap == nil || snap.Cluster() == nil {
 		return nil
 	}
-	var ends []ipseckeys.End
+	var ends []keys.IPsecEnd
 	for _, id := range peers {
 		ends = append(ends, ipsecEnd(snap, id))
 	}
-	return ipseckeys.Of(snap.Cluster().IPsecKeys, ipsecEnd(snap, node), ends)
+	return keys.IPsecKeys(snap.Cluster().IPsecKeys, ipsecEnd(snap, node), ends)
 }
 
 // ipsecEnd returns a node as one end of encrypted traffic. An unknown node has no address.
-func ipsecEnd(snap *store.Snapshot, node string) ipseckeys.End {
+func ipsecEnd(snap *store.Snapshot, node string) keys.IPsecEnd {
 	n, ok := snap.Nodes.Get(node)
 	if !ok {
-		return ipseckeys.End{ID: node}
+		return keys.IPsecEnd{ID: node}
 	}
-	return ipseckeys.End{ID: node, Boot: n.Boot, Address: n.DataAddr()}
+	return keys.IPsecEnd{ID: node, Boot: n.Boot, Address: n.DataAddr()}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/manager/restart"
+	"skep/appliance/manager/replace"
 	"skep/appliance/wire"
 	"skep/store"
 	"skep/store/object"
@@ -147,7 +147,7 @@ func merge(snap *store.Snapshot, reports []report, now time.Time) (out []object.
 		for _, s := range r.tasks {
 			status := s.Status
 			task := tasks.change(r.node, s.ID, func(t *object.Task) bool {
-				status = restart.Reported(t, s.Status)
+				status = replace.Reported(t, s.Status)
 				return advances(t.Status, status)
 			})
 			if task == nil {

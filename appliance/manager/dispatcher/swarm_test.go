@@ -18,7 +18,7 @@ import (
 	"skep/appliance/wire"
 	"skep/pki"
 	"skep/store"
-	"skep/store/meshspec"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -382,7 +382,7 @@ func TestServe_TellsWhereTheNodesAre(t *testing.T) {
 		a, _ = w.dial()
 		want("another session", &wire.Nodes{Complete: true, Items: at("n1", "10.0.0.1")})
 		w.store.Write(t, func(tx *store.Tx) {
-			for i := range meshspec.LastSlot {
+			for i := range labelspec.LastSlot {
 				n := &object.Node{}
 				n.ID, n.Spec.Role, n.Status.Addr = fmt.Sprint("beyond", i), swarm.NodeRoleWorker, "10.0.0.9"
 				tx.Create(n)

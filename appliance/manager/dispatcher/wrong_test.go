@@ -14,8 +14,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"skep/appliance/imagehost"
 	"skep/appliance/manager/dispatcher"
-	"skep/appliance/manager/imageindex"
 	"skep/appliance/wire"
 	"skep/store/object"
 	"skep/store/storetest"
@@ -105,7 +105,7 @@ func (w *wrong) try(t *testing.T, first bool) {
 	t.Helper()
 	var log bytes.Buffer
 	logger := slog.New(slog.NewTextHandler(&log, nil))
-	images := imageindex.New(imageindex.Config{Manager: func(string) bool { return false }, Nodes: func() int { return 2 }, Logger: logger})
+	images := imagehost.NewIndex(imagehost.IndexConfig{Manager: func(string) bool { return false }, Nodes: func() int { return 2 }, Logger: logger})
 	made := func(s *storetest.Local) *dispatcher.Dispatcher {
 		return dispatcher.New(dispatcher.Config{Store: s, Logger: logger, ImageInventory: images.Set})
 	}

@@ -7,14 +7,14 @@ import (
 
 	"skep/appliance/wire"
 	"skep/store"
+	"skep/store/httproute"
 	"skep/store/labelspec"
 	"skep/store/object"
-	"skep/store/sites"
 )
 
 // boundPorts returns the addresses of a service's ports in the routing mesh that are limited to some.
 func boundPorts(snap *store.Snapshot, svc *object.Service) (bound []labelspec.Binding) {
-	for _, b := range sites.Bindings(snap, svc) {
+	for _, b := range httproute.Bindings(snap, svc) {
 		if slices.ContainsFunc(svc.Endpoint.Ports, func(p swarm.PortConfig) bool { return object.InMesh(p) && b.Of(p) }) {
 			bound = append(bound, b)
 		}
@@ -24,7 +24,7 @@ func boundPorts(snap *store.Snapshot, svc *object.Service) (bound []labelspec.Bi
 
 // openPorts returns a service's ports in the routing mesh that answer at all addresses.
 func openPorts(snap *store.Snapshot, svc *object.Service) []wire.MeshPort {
-	limited := slices.Concat(sites.Bindings(snap, svc), leavingPorts(snap, svc))
+	limited := slices.Concat(httproute.Bindings(snap, svc), leavingPorts(snap, svc))
 	return slices.DeleteFunc(meshPorts(svc.Endpoint.Ports), func(m wire.MeshPort) bool {
 		return labelspec.Addresses(limited, swarm.PortConfig{Protocol: m.Protocol, PublishedPort: uint32(m.Published)}) != nil
 	})

@@ -12,7 +12,6 @@ import (
 	"skep/appliance/wire"
 	"skep/store"
 	"skep/store/labelspec"
-	"skep/store/meshspec"
 	"skep/store/object"
 )
 
@@ -190,7 +189,7 @@ func routedPorts(rev *object.Revision) (out []wire.MeshPort) {
 		return nil
 	}
 	for _, port := range rev.Routed {
-		out = append(out, wire.MeshPort{Protocol: network.TCP, Target: port, Index: meshspec.KeptPorts})
+		out = append(out, wire.MeshPort{Protocol: network.TCP, Target: port, Index: labelspec.KeptPorts})
 	}
 	return out
 }

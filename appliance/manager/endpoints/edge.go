@@ -5,8 +5,8 @@ import (
 
 	"skep/appliance/wire"
 	"skep/store"
+	"skep/store/httproute"
 	"skep/store/object"
-	"skep/store/sites"
 )
 
 // edgeFormat is the format level of [wire.EdgeFact].
@@ -36,7 +36,7 @@ func newEdge() edge {
 func (r *round) followEdge(keys []store.Key) {
 	dirty := map[store.Key]bool{}
 	everyService := false
-	if now := sites.Proxy(r.snap); now != r.edge.settings {
+	if now := httproute.Proxy(r.snap); now != r.edge.settings {
 		r.edge.settings, everyService = now, true
 		keys = slices.Concat(keys, r.edgeKeys())
 		for n := range r.snap.Nodes.All() {
@@ -82,7 +82,7 @@ func (b *State) edgeKeys() []store.Key {
 // proxyOn updates whether a node is to run the proxy.
 func (r *round) proxyOn(node string) {
 	n, ok := r.snap.Nodes.Get(node)
-	runs := ok && sites.Runs(r.snap, n)
+	runs := ok && httproute.Runs(r.snap, n)
 	if runs == r.edge.proxies[node] {
 		return
 	}

@@ -6,15 +6,15 @@ import (
 
 	"skep/appliance/wire"
 	"skep/store"
+	"skep/store/httproute"
 	"skep/store/httpspec"
 	"skep/store/object"
-	"skep/store/sites"
 )
 
 // edgeFacts returns the facts that an object gives. Their IDs are of this object alone.
 func edgeFacts(snap *store.Snapshot, k store.Key) []wire.EdgeFact {
 	id := string(k.Kind) + "/" + k.ID
-	settings := sites.Proxy(snap)
+	settings := httproute.Proxy(snap)
 	switch k.Kind {
 	case object.KindService:
 		if svc, ok := snap.Services.Get(k.ID); ok {
@@ -52,18 +52,18 @@ func certificateFacts(id string, c *object.Certificate) (facts []wire.EdgeFact) 
 }
 
 func serviceFacts(snap *store.Snapshot, id string, svc *object.Service) (facts []wire.EdgeFact) {
-	if sites.Relayed(snap, svc) {
+	if httproute.Relayed(snap, svc) {
 		facts = append(facts, wire.EdgeFact{ID: id + "/relay", Relay: &wire.Relay{Service: svc.ID}})
 	}
 	if ports := boundPorts(snap, svc); len(ports) > 0 {
 		facts = append(facts, wire.EdgeFact{ID: id + "/bound", Bound: &wire.Bound{Service: svc.ID, Ports: ports}})
 	}
-	if sites.Proxy(snap) == nil {
+	if httproute.Proxy(snap) == nil {
 		return facts
 	}
-	state := sites.Draft{State: snap}
+	state := httproute.Draft{State: snap}
 	site := &wire.Site{Service: svc.ID, Name: svc.Spec.Name, Created: svc.CreatedAt.UnixNano()}
-	for _, r := range sites.Routes(snap, svc) {
+	for _, r := range httproute.Routes(snap, svc) {
 		route := wire.Route{Spec: r}
 		route.Users, _ = state.Users(svc.Spec.Annotations, &r) // without users nobody is admitted
 		if r.TLS == httpspec.FromSecret {

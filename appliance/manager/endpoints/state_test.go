@@ -11,7 +11,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/wire"
-	"skep/store/meshspec"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -341,7 +341,7 @@ func (h *history) toggle(kind object.Kind, id string, create func(id string) obj
 
 // beyondMesh returns as many workers as the mesh has slots: n10, n20 and so on.
 func beyondMesh() (all []object.Object) {
-	for i := range meshspec.LastSlot {
+	for i := range labelspec.LastSlot {
 		n := node(fmt.Sprintf("n%d0", i+1), swarm.NodeStateReady) // without a slot
 		n.Spec.Role = swarm.NodeRoleWorker
 		all = append(all, n)

@@ -18,7 +18,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"skep/appliance/manager/loop"
-	"skep/appliance/manager/restart"
+	"skep/appliance/manager/replace"
 	"skep/appliance/manager/scheduler"
 	"skep/store"
 	"skep/store/object"
@@ -61,7 +61,7 @@ func (e *enforcer) plan(_ *store.Snapshot, ch store.Changes, now time.Time) (c l
 			}
 			if t := e.first(ch.Snapshot, service); t != nil {
 				t = t.Clone().(*object.Task)
-				restart.Evict(t, now)
+				replace.Evict(t, now)
 				c.Update = append(c.Update, t)
 			}
 		}

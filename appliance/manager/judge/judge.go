@@ -2,7 +2,7 @@
 //
 // Each proxy remembers the outcomes of every task's latest requests. While an update of a service with
 // routes has tasks in their monitor period, the leader asks all proxies twice a second, and writes its
-// verdict into the status of those tasks. Package updater acts on that.
+// verdict into the status of those tasks. Package replace acts on that.
 package judge
 
 import (
@@ -14,11 +14,11 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/httpview"
+	"skep/admin/api"
 	"skep/appliance/manager/loop"
 	"skep/store"
+	"skep/store/httproute"
 	"skep/store/object"
-	"skep/store/sites"
 )
 
 const (
@@ -27,7 +27,7 @@ const (
 )
 
 // Traffic asks a node for the counters of its proxy.
-type Traffic func(ctx context.Context, node string) (httpview.Traffic, error)
+type Traffic func(ctx context.Context, node string) (api.HTTPTraffic, error)
 
 // Run judges until ctx ends or the store fails.
 func Run(ctx context.Context, s store.Proposer, traffic Traffic, logger *slog.Logger) error {
@@ -75,13 +75,13 @@ func rest(ctx context.Context, changed <-chan struct{}) error {
 }
 
 // ask returns the counters of the proxies that answer.
-func ask(ctx context.Context, s *store.Snapshot, traffic Traffic) (all []httpview.Traffic) {
+func ask(ctx context.Context, s *store.Snapshot, traffic Traffic) (all []api.HTTPTraffic) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	for n := range s.Nodes.All() {
-		if n.Status.State != swarm.NodeStateReady || !sites.Runs(s, n) {
+		if n.Status.State != swarm.NodeStateReady || !httproute.Runs(s, n) {
 			continue
 		}
 		asking.Go(func() {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/httpview"
-	"skep/appliance/manager/updater"
+	"skep/admin/api"
+	"skep/appliance/manager/replace"
 	"skep/store"
 	"skep/store/object"
 )
@@ -29,7 +29,7 @@ type trial struct {
 // trials returns the updates that have tasks to judge.
 func trials(s *store.Snapshot, now time.Time) (all []trial) {
 	for svc := range s.Services.All() {
-		if !updater.Judged(svc) || svc.UpdateStatus.StartedAt == nil {
+		if !replace.Judged(svc) || svc.UpdateStatus.StartedAt == nil {
 			continue
 		}
 		tr, began := trial{service: svc, now: now}, *svc.UpdateStatus.StartedAt
@@ -56,7 +56,7 @@ func trials(s *store.Snapshot, now time.Time) (all []trial) {
 
 // overtime returns how long ago a task's monitor period has ended. It is negative before that.
 func (tr *trial) overtime(t *object.Task) time.Duration {
-	return tr.now.Sub(time.Unix(0, t.RunningSince)).Abs() - updater.Config(tr.service).Monitor
+	return tr.now.Sub(time.Unix(0, t.RunningSince)).Abs() - replace.UpdateConfig(tr.service).Monitor
 }
 
 // address returns a routed task's address in the routing mesh, whose network is its last.
@@ -68,9 +68,9 @@ func address(t *object.Task) netip.Addr {
 }
 
 // verdicts returns the tasks whose status changes.
-func (tr *trial) verdicts(proxies []httpview.Traffic) (changed []object.Object) {
+func (tr *trial) verdicts(proxies []api.HTTPTraffic) (changed []object.Object) {
 	var all answers
-	var recent httpview.Counts
+	var recent api.HTTPCounts
 	old := slices.Clone(tr.old)
 	for _, p := range proxies {
 		tasks := p.Tasks[tr.service.Spec.Name]
@@ -112,7 +112,7 @@ func (tr *trial) verdict(t *object.Task, f finding, unvisited bool) (message, wh
 	case f.worse && tr.overtime(t) < doubtTime:
 		return message, object.ErrorDoubtful
 	case (f.own.requests >= enoughRequests || unvisited) && !namesPorts:
-		message = updater.MessagePassed
+		message = replace.MessagePassed
 	}
 	if object.InDoubt(t.Status) {
 		return message, ""

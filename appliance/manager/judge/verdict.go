@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"skep/admin/httpview"
+	"skep/admin/api"
 )
 
 const (
@@ -19,7 +19,7 @@ const (
 )
 
 // answers are the outcomes of one service's tasks at each proxy.
-type answers []map[netip.Addr]httpview.Outcomes
+type answers []map[netip.Addr]api.HTTPOutcomes
 
 // tally counts requests, and those that have failed.
 type tally struct{ requests, errors int }
@@ -57,7 +57,7 @@ func (all answers) baseline(task netip.Addr, old []netip.Addr) (worst tally) {
 // silent reports whether a task has been sent requests, and no proxy has had a good answer.
 func (all answers) silent(task netip.Addr) bool {
 	own := all.of(task, task)
-	waitedFor := func(proxy map[netip.Addr]httpview.Outcomes) bool { return proxy[task].Silent }
+	waitedFor := func(proxy map[netip.Addr]api.HTTPOutcomes) bool { return proxy[task].Silent }
 	return own.errors == own.requests && slices.ContainsFunc(all, waitedFor)
 }
 

@@ -8,14 +8,14 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/httpview"
-	"skep/appliance/manager/updater"
+	"skep/admin/api"
+	"skep/appliance/manager/replace"
 	"skep/store/object"
 )
 
 // outcomes reads requests, the latest last: x is a server error, and ? one that is still open
 // at a task that has answered none.
-func outcomes(text string) (o httpview.Outcomes) {
+func outcomes(text string) (o api.HTTPOutcomes) {
 	for _, c := range text {
 		if c == '?' {
 			o.Silent = true
@@ -34,18 +34,18 @@ func outcomes(text string) (o httpview.Outcomes) {
 // new task and then those of the old ones.
 func look(task *object.Task, age time.Duration, proxies ...[]string) *object.Task {
 	tr := trial{service: &object.Service{}, now: time.Unix(0, task.RunningSince).Add(age), monitored: []*object.Task{task}}
-	traffic := []httpview.Traffic{{}}
+	traffic := []api.HTTPTraffic{{}}
 	for _, texts := range proxies {
-		tasks, requests := map[netip.Addr]httpview.Outcomes{address(task): outcomes(texts[0])}, len(texts[0])
+		tasks, requests := map[netip.Addr]api.HTTPOutcomes{address(task): outcomes(texts[0])}, len(texts[0])
 		tr.old = nil
 		for i, text := range texts[1:] {
 			tr.old = append(tr.old, netip.AddrFrom4([4]byte{10, 0, 0, byte(i)}))
 			tasks[tr.old[i]] = outcomes(text)
 			requests += len(text)
 		}
-		traffic = append(traffic, httpview.Traffic{
-			Tasks:  map[string]map[netip.Addr]httpview.Outcomes{"": tasks},
-			Recent: map[string]httpview.Counts{"": {uint64(requests)}},
+		traffic = append(traffic, api.HTTPTraffic{
+			Tasks:  map[string]map[netip.Addr]api.HTTPOutcomes{"": tasks},
+			Recent: map[string]api.HTTPCounts{"": {uint64(requests)}},
 		})
 	}
 	for _, changed := range tr.verdicts(traffic) {
@@ -62,7 +62,7 @@ func running() *object.Task {
 }
 
 const (
-	fails, passes, waits = object.MessageFailsRequests, updater.MessagePassed, ""
+	fails, passes, waits = object.MessageFailsRequests, replace.MessagePassed, ""
 	doubtful, silent     = object.ErrorDoubtful, object.ErrorSilent
 )
 

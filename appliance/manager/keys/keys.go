@@ -1,22 +1,3 @@
-// Package keys creates and rotates the swarm's shared keys while this manager leads: those
-// of the gossip, and those from which the IPsec keys are derived. It rotates them
-// regularly, and at once when a node that held them was removed or demoted.
-//
-// A rotation has three steps, which are in the store ([object.KeyRing]):
-//
-//  1. The new key is added.
-//  2. When all reachable nodes have it, or after [Wait], it is used for sending.
-//  3. After another [Wait] the old keys are removed.
-//
-// So nodes that follow can always read each other's messages. A new leader continues a
-// rotation where the last one stopped, with the times of the store.
-//
-// The dispatcher sends the keys to the nodes in their sessions.
-//
-// Rotations happen every six hours by the stored time. The transaction that removes or
-// demotes a node counts it (Tx.Depart), so a leader's crash does not lose that. The
-// removed node has no session and never gets the new key. Nodes keep the keys in memory
-// only.
 package keys
 
 import (

@@ -8,7 +8,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/manager/updater"
+	"skep/appliance/manager/replace"
 	"skep/store/homes"
 	"skep/store/object"
 	"skep/store/volumes"
@@ -43,7 +43,7 @@ func parallelMoves(svc *object.Service) int {
 	if c := svc.Spec.UpdateConfig; c == nil || c.Parallelism == 0 {
 		return unlimited
 	}
-	return int(min(cmp.Or(updater.Config(svc).Parallelism, unlimited), unlimited))
+	return int(min(cmp.Or(replace.UpdateConfig(svc).Parallelism, unlimited), unlimited))
 }
 
 // countMoves sets r.movesLeft, the number of further slots that may move now.

@@ -5,7 +5,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/store/balance"
 	"skep/store/object"
 )
 
@@ -21,7 +20,7 @@ func (r *round) handOver(s *slot) (waits bool) {
 			old, next = next, a
 		}
 	}
-	if next == nil || !balance.Marked(next.Task) {
+	if next == nil || !object.IsRebalanced(next.Task) {
 		return false
 	}
 	state := object.Rank(next.Status.State)
@@ -52,7 +51,7 @@ func (r *round) handOver(s *slot) (waits bool) {
 // after returns the attempt that follows another one. A move that was given up does not count.
 func (s *slot) after(a *attempt) *attempt {
 	for _, o := range s.attempts[slices.Index(s.attempts, a)+1:] {
-		if o.wanted() || !balance.Marked(o.Task) {
+		if o.wanted() || !object.IsRebalanced(o.Task) {
 			return o
 		}
 	}

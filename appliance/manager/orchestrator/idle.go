@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"skep/appliance/manager/loop"
-	"skep/appliance/manager/updater"
+	"skep/appliance/manager/replace"
 	"skep/store"
 	"skep/store/object"
 )
@@ -57,8 +57,8 @@ type idleSlots struct {
 	timers slotQueue
 
 	// toUpdate holds the slots with an outdated task that wait because of the update's
-	// parallelism. Its order must be the one in which [updater.Plan] chooses slots: by
-	// [updater.Slot.Turn], then by number.
+	// parallelism. Its order must be the one in which [replace.PlanUpdate] chooses slots: by
+	// [replace.Slot.Turn], then by number.
 	//
 	// Invariant: a slot is in toUpdate if and only if its idleSlot.updatePriority is not 0.
 	toUpdate slotQueue
@@ -99,7 +99,7 @@ type slotCounts struct {
 	// still stopping a task of an earlier run: see [round.replicatedJob].
 	active, earlier int
 	// update is the progress of a rolling update.
-	update updater.Counts
+	update replace.Counts
 }
 
 // add adds o to c if sign is 1, and subtracts it if sign is -1.
@@ -182,7 +182,7 @@ func (idle *idleSlots) put(s *slot, now time.Time) {
 	entry := idleSlot{counts: s.counts}
 	if idle.svc != nil {
 		// The update's counts expire, for example at the end of the monitor period.
-		counts, validUntil := updater.Count(idle.svc, s.update, now)
+		counts, validUntil := replace.Count(idle.svc, s.update, now)
 		entry.counts.update = counts
 		s.dueAt(validUntil)
 	}

@@ -2,8 +2,8 @@
 // missing tasks, replaces those that ended or have an older revision, and removes
 // surplus ones.
 //
-// It decides for one service at a time, from the store alone. Package restart decides
-// whether and when a task is replaced, package updater which slots are updated next.
+// It decides for one service at a time, from the store alone. Package replace decides
+// whether and when a task is replaced, and which slots are updated next.
 // The scheduler chooses nodes and the reaper deletes tasks.
 //
 // # Decisions

@@ -6,7 +6,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/manager/updater"
+	"skep/appliance/manager/replace"
 	"skep/store"
 	"skep/store/object"
 )
@@ -22,7 +22,7 @@ const (
 	maxSlots = 1 << 30
 )
 
-func (r *round) paused() bool { return updater.Paused(r.svc.UpdateStatus) }
+func (r *round) paused() bool { return replace.UpdatePaused(r.svc.UpdateStatus) }
 
 // replicated adds or removes slots until their number is that of the spec.
 func (r *round) replicated() {

@@ -6,7 +6,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/loop"
-	"skep/appliance/manager/restart"
+	"skep/appliance/manager/replace"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/startorder"
@@ -166,7 +166,7 @@ func (r *round) vacated(s *slot, i int) bool {
 		return false
 	}
 	before := s.attempts[i-1]
-	return before.RunningSince != 0 && before.DesiredState == swarm.TaskStateShutdown && !restart.Died(before.Task) && r.dirty(before.Task)
+	return before.RunningSince != 0 && before.DesiredState == swarm.TaskStateShutdown && !replace.Died(before.Task) && r.dirty(before.Task)
 }
 
 // restartClock keeps the time that a released task has waited from counting as time that it was stuck.

@@ -6,7 +6,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/loop"
-	"skep/appliance/manager/restart"
+	"skep/appliance/manager/replace"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/startorder"
@@ -158,7 +158,7 @@ func (r *round) release() {
 			if a.DesiredState != swarm.TaskStateReady || r.waits && !r.vacated(s, i) {
 				continue
 			}
-			mayRun, retryAt := restart.Release(r.policy(), a.Task, r.predecessors(s, i), r.lost, r.now)
+			mayRun, retryAt := replace.Release(r.policy(), a.Task, r.predecessors(s, i), r.lost, r.now)
 			s.dueAt(retryAt)
 			if mayRun {
 				r.desire(a, swarm.TaskStateRunning)
@@ -174,7 +174,7 @@ func (r *round) release() {
 func (r *round) predecessors(s *slot, i int) []*object.Task {
 	var tasks []*object.Task
 	for j, other := range s.attempts {
-		if r.startFirst() && !restart.Displaced(other.Task) {
+		if r.startFirst() && !replace.Displaced(other.Task) {
 			continue
 		}
 		held := other.DesiredState == swarm.TaskStateReady

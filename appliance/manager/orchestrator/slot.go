@@ -9,11 +9,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/loop"
-	"skep/appliance/manager/restart"
-	"skep/appliance/manager/updater"
+	"skep/appliance/manager/replace"
 	"skep/store"
-	"skep/store/balance"
-	"skep/store/lineage"
 	"skep/store/object"
 )
 
@@ -38,7 +35,7 @@ type slot struct {
 	due time.Time
 	// counts and update describe the slot as the round saw it. [idleSlots.put] keeps them.
 	counts slotCounts
-	update updater.Slot
+	update replace.Slot
 }
 
 func (s *slot) dueAt(at time.Time) { s.due = loop.Earliest(s.due, at) }
@@ -114,7 +111,7 @@ func (s *slot) order() {
 	for i, a := range s.attempts {
 		tasks[i] = a.Task
 	}
-	earlier := lineage.Order(tasks)
+	earlier := object.OrderOfLineage(tasks)
 	slices.SortFunc(s.attempts, func(a, b *attempt) int { return cmp.Or(earlier(a.Task, b.Task), cmp.Compare(a.ID, b.ID)) })
 }
 
@@ -237,7 +234,7 @@ func (r *round) supervise(s *slot) {
 	}
 	switch newest := s.newest(); {
 	case ended == nil:
-		if newest == nil || (r.dirty(newest.Task) && !r.paused() && !restart.Displaced(newest.Task)) {
+		if newest == nil || (r.dirty(newest.Task) && !r.paused() && !replace.Displaced(newest.Task)) {
 			return // an empty slot, or one that the updater will change
 		}
 		ended = newest
@@ -246,13 +243,13 @@ func (r *round) supervise(s *slot) {
 	}
 	var tried []*object.Task
 	for _, a := range s.attempts {
-		if !r.dirty(a.Task) && a.counts() && !restart.Displaced(a.Task) {
+		if !r.dirty(a.Task) && a.counts() && !replace.Displaced(a.Task) {
 			tried = append(tried, a.Task)
 		}
 	}
-	died := restart.Died(ended.Task)
+	died := replace.Died(ended.Task)
 	stopped := r.svc.Spec.Mode.Global != nil && !died // its node is back
-	if !stopped && !restart.Allowed(r.policy(), ended.Task, tried) {
+	if !stopped && !replace.RestartAllowed(r.policy(), ended.Task, tried) {
 		if ended.moving { // it will not be replaced
 			r.desire(ended, swarm.TaskStateShutdown)
 		}
@@ -260,8 +257,8 @@ func (r *round) supervise(s *slot) {
 	}
 	t := r.task(s)
 	if died {
-		t.NotBefore = restart.NotBefore(r.policy(), r.now).UnixNano()
-	} else if !restart.Displaced(ended.Task) && !balance.Marked(ended.Task) {
+		t.NotBefore = replace.NotBefore(r.policy(), r.now).UnixNano()
+	} else if !replace.Displaced(ended.Task) && !object.IsRebalanced(ended.Task) {
 		t.NotBefore = ended.NotBefore
 	}
 	r.create(s, t)
@@ -292,7 +289,7 @@ func (r *round) stopped(s *slot) (ended *attempt, waits bool) {
 			case stops:
 			}
 		}
-		if from, held := restart.Held(r.policy(), a.Task, r.now); held && restart.Died(a.Task) {
+		if from, held := replace.Held(r.policy(), a.Task, r.now); held && replace.Died(a.Task) {
 			// It died while it was held back. Its replacement waits until that time,
 			// or failing tasks would follow each other without a delay.
 			s.dueAt(from)

@@ -4,17 +4,16 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/loop"
-	"skep/appliance/manager/restart"
-	"skep/appliance/manager/updater"
+	"skep/appliance/manager/replace"
 	"skep/store"
 	"skep/store/object"
 )
 
-// update takes the next step of the service's rolling update. Package updater chooses the step,
+// update takes the next step of the service's rolling update. Package replace chooses the step,
 // from a description of each awake slot and the totals of the idle ones.
 func (r *round) update() {
 	var slots []*slot
-	var described []updater.Slot // described[i] describes slots[i]
+	var described []replace.Slot // described[i] describes slots[i]
 	for _, s := range r.slots {
 		if s.leaving || s.frozen {
 			continue
@@ -26,7 +25,7 @@ func (r *round) update() {
 		slots = append(slots, s)
 		described = append(described, s.update)
 	}
-	step := updater.Plan(r.svc, described, r.idle.total.update, r.now)
+	step := replace.PlanUpdate(r.svc, described, r.idle.total.update, r.now)
 	if step.Rollback != "" {
 		r.rollBack(step.Rollback)
 		return
@@ -52,8 +51,8 @@ func (r *round) rollBack(reason string) {
 }
 
 // describe returns what the updater needs to know about a slot.
-func (r *round) describe(s *slot) updater.Slot {
-	u := updater.Slot{Dirty: true, Live: s.running()}
+func (r *round) describe(s *slot) replace.Slot {
+	u := replace.Slot{Dirty: true, Live: s.running()}
 	for _, a := range s.attempts {
 		if a.wanted() && a.Status.Message == object.MessageFailsRequests {
 			u.Failing = true
@@ -108,7 +107,7 @@ func (r *round) successor(s *slot) *attempt {
 }
 
 func (r *round) startFirst() bool {
-	return updater.Config(r.svc).Order == swarm.UpdateOrderStartFirst
+	return replace.UpdateConfig(r.svc).Order == swarm.UpdateOrderStartFirst
 }
 
 // replace creates a task of the current revision in a slot. With stop-first it also stops the
@@ -117,8 +116,8 @@ func (r *round) replace(s *slot) {
 	t := r.task(s)
 	for _, a := range s.attempts {
 		// If the current revision has already died here, this is also a restart.
-		if restart.Died(a.Task) && !r.dirty(a.Task) {
-			t.NotBefore = restart.NotBefore(r.policy(), r.now).UnixNano()
+		if replace.Died(a.Task) && !r.dirty(a.Task) {
+			t.NotBefore = replace.NotBefore(r.policy(), r.now).UnixNano()
 		}
 	}
 	for _, a := range s.attempts {

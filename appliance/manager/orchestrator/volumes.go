@@ -8,7 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/loop"
-	"skep/appliance/manager/restart"
+	"skep/appliance/manager/replace"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/volumes"
@@ -24,7 +24,7 @@ func (r *round) displace() {
 		for _, a := range s.attempts {
 			if a.wanted() && a.Status.State != swarm.TaskStateComplete && volumes.MustStop(r.snap, a.Task) {
 				r.desire(a, swarm.TaskStateShutdown)
-				restart.Displace(a.Task, r.now)
+				replace.Displace(a.Task, r.now)
 			}
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 	"skep/appliance/manager/loop"
 	"skep/store"
-	"skep/store/former"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -72,9 +72,9 @@ func (r Formers) follow(ch store.Changes) {
 func isFormer(o object.Object) bool {
 	switch o := o.(type) {
 	case *object.Secret:
-		return former.Of(o.Spec.Annotations) != ""
+		return labelspec.FormerOf(o.Spec.Annotations) != ""
 	case *object.Config:
-		return former.Of(o.Spec.Annotations) != ""
+		return labelspec.FormerOf(o.Spec.Annotations) != ""
 	default:
 		return false
 	}

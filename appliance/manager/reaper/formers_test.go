@@ -9,7 +9,7 @@ import (
 	"skep/appliance/manager/loop"
 	"skep/appliance/manager/reaper"
 	"skep/store"
-	"skep/store/former"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/storetest"
 )
@@ -39,7 +39,7 @@ func TestFormers_GoWhenNothingUsesThem(t *testing.T) {
 		}
 	}
 	step("in the spec", true, func(tx *store.Tx, _ *object.Service) {
-		tx.Create(&object.Secret{Secret: swarm.Secret{ID: "old", Spec: swarm.SecretSpec{Annotations: former.Rename(swarm.Annotations{Name: "key"}, 1)}}})
+		tx.Create(&object.Secret{Secret: swarm.Secret{ID: "old", Spec: swarm.SecretSpec{Annotations: labelspec.RenameFormer(swarm.Annotations{Name: "key"}, 1)}}})
 		tx.Create(&object.Secret{Secret: swarm.Secret{ID: "unused", Spec: swarm.SecretSpec{Annotations: swarm.Annotations{Name: "key.v2"}}}})
 		store.CreateService(tx, using("old"), nil)
 	})

@@ -22,11 +22,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/manager/loop"
-	"skep/appliance/manager/restart"
-	"skep/appliance/manager/updater"
+	"skep/appliance/manager/replace"
 	"skep/store"
 	"skep/store/homes"
-	"skep/store/lineage"
 	"skep/store/object"
 )
 
@@ -186,7 +184,7 @@ func withoutTraces(snap *store.Snapshot, tasks []object.Object) []object.Object 
 
 // historyLimit returns how many tasks a slot may have; negative means no limit.
 func historyLimit(snap *store.Snapshot, svc *object.Service) int {
-	if n := restart.MaxAttempts(svc.Spec.TaskTemplate.RestartPolicy); n > 0 {
+	if n := replace.MaxAttempts(svc.Spec.TaskTemplate.RestartPolicy); n > 0 {
 		return int(min(n, 1<<30)) + 1
 	}
 	return swarmLimit(snap)
@@ -204,16 +202,16 @@ func oldest(svc *object.Service, tasks []*object.Task, limit int) (out []object.
 	if len(tasks) <= limit {
 		return nil
 	}
-	earlier := lineage.Order(tasks)
+	earlier := object.OrderOfLineage(tasks)
 	slices.SortFunc(tasks, func(a, b *object.Task) int {
 		return cmp.Or(earlier(a, b), a.Status.Timestamp.Compare(b.Status.Timestamp), cmp.Compare(a.ID, b.ID))
 	})
-	if restart.MaxAttempts(svc.Spec.TaskTemplate.RestartPolicy) > 0 {
+	if replace.MaxAttempts(svc.Spec.TaskTemplate.RestartPolicy) > 0 {
 		displacedFirst(tasks[:len(tasks)-1])
 	}
 	var deciding *object.Task
-	if u := svc.UpdateStatus; updater.Active(u) && u.StartedAt != nil {
-		deciding = updater.Deciding(tasks, *u.StartedAt)
+	if u := svc.UpdateStatus; replace.UpdateActive(u) && u.StartedAt != nil {
+		deciding = replace.Deciding(tasks, *u.StartedAt)
 	}
 	for _, t := range tasks[:len(tasks)-limit] {
 		if t != deciding {
@@ -225,6 +223,6 @@ func oldest(svc *object.Service, tasks []*object.Task, limit int) (out []object.
 
 // displacedFirst moves displaced tasks to the front, so that they push no attempt out of the history.
 func displacedFirst(tasks []*object.Task) {
-	displaced := slices.DeleteFunc(slices.Clone(tasks), func(t *object.Task) bool { return !restart.Displaced(t) })
-	copy(tasks, append(displaced, slices.DeleteFunc(tasks, restart.Displaced)...))
+	displaced := slices.DeleteFunc(slices.Clone(tasks), func(t *object.Task) bool { return !replace.Displaced(t) })
+	copy(tasks, append(displaced, slices.DeleteFunc(tasks, replace.Displaced)...))
 }

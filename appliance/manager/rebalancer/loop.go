@@ -19,7 +19,6 @@ import (
 	"skep/appliance/manager/loop"
 	"skep/appliance/manager/scheduler"
 	"skep/store"
-	"skep/store/balance"
 	"skep/store/object"
 )
 
@@ -86,7 +85,7 @@ func (r *rebalancer) follow(ch store.Changes, now time.Time) {
 			continue
 		}
 		svc, ok := ch.Snapshot.Services.Get(k.ID)
-		if !ok || svc.PendingDelete || svc.Rebalance == 0 && svc.Spec.Labels[balance.Label] != "true" {
+		if !ok || svc.PendingDelete || svc.Rebalance == 0 && svc.Spec.Labels[object.RebalanceLabel] != "true" {
 			delete(r.services, k.ID)
 			continue
 		}

@@ -6,23 +6,20 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/manager/restart"
+	"skep/appliance/manager/replace"
 	"skep/appliance/manager/scheduler"
-	"skep/appliance/manager/updater"
 	"skep/store"
-	"skep/store/balance"
 	"skep/store/ident"
-	"skep/store/lineage"
 	"skep/store/object"
 	"skep/store/startorder"
 )
 
 // Obstacle returns why no move of a service can begin now, or "". passes is set if that ends by itself.
 func Obstacle(snap *store.Snapshot, svc *object.Service, now time.Time) (why string, passes bool) {
-	if why = balance.Fixed(&svc.Spec); why != "" {
+	if why = object.IsFixedInPlace(&svc.Spec); why != "" {
 		return why, false
 	}
-	if updater.Paused(svc.UpdateStatus) {
+	if replace.UpdatePaused(svc.UpdateStatus) {
 		return "its update is paused", false
 	}
 	if u := svc.UpdateStatus; u != nil && (u.State == swarm.UpdateStateUpdating || u.State == swarm.UpdateStateRollbackStarted) {
@@ -34,7 +31,7 @@ func Obstacle(snap *store.Snapshot, svc *object.Service, now time.Time) (why str
 	if svc.AwaitsPreDeploy() {
 		return "it is being updated", true
 	}
-	delay := updater.Config(svc).Delay
+	delay := replace.UpdateConfig(svc).Delay
 	for t := range snap.Tasks.By(store.ByService, svc.ID) {
 		switch n, placed := snap.Nodes.Get(t.NodeID); {
 		case object.Over(t) && !wanted(t), placed && n.Status.State == swarm.NodeStateDown:
@@ -43,9 +40,9 @@ func Obstacle(snap *store.Snapshot, svc *object.Service, now time.Time) (why str
 		case t.NodeID == "" && t.Status.Err != "": // it fits nowhere
 		case t.Status.State != swarm.TaskStateRunning:
 			return "a task is starting", true
-		case balance.Marked(t) && now.Sub(time.Unix(0, t.RunningSince)).Abs() < delay:
+		case object.IsRebalanced(t) && now.Sub(time.Unix(0, t.RunningSince)).Abs() < delay:
 			return "the delay of its updates has not passed", true
-		case balance.Marked(t) && shared(snap, t):
+		case object.IsRebalanced(t) && shared(snap, t):
 			return "a task is stopping", true
 		}
 	}
@@ -69,7 +66,7 @@ func shared(snap *store.Snapshot, t *object.Task) bool {
 // lastFailure returns when the latest of a service's moves began whose task died or never ran.
 func lastFailure(snap *store.Snapshot, id string) (at time.Time) {
 	for t := range snap.Tasks.By(store.ByService, id) {
-		if balance.Marked(t) && (restart.Died(t) || !wanted(t) && t.RunningSince == 0) && t.CreatedAt.After(at) {
+		if object.IsRebalanced(t) && (replace.Died(t) || !wanted(t) && t.RunningSince == 0) && t.CreatedAt.After(at) {
 			at = t.CreatedAt
 		}
 	}
@@ -81,11 +78,11 @@ func Begin(tx *store.Tx, svc *object.Service, m scheduler.Move, now time.Time) s
 	slot := slices.Collect(tx.Base().TasksIn(svc.ID, store.SlotOf(m.Task)))
 	t := &object.Task{
 		ID: ident.NewID(), ServiceID: svc.ID, SpecVersion: svc.SpecVersion, Slot: m.Task.Slot, NodeID: m.To.ID,
-		Replaces:     slices.MaxFunc(slot, lineage.Order(slot)).ID,
+		Replaces:     slices.MaxFunc(slot, object.OrderOfLineage(slot)).ID,
 		DesiredState: swarm.TaskStateReady,
 		Status:       swarm.TaskStatus{Timestamp: now, State: swarm.TaskStateNew, Message: "created"},
 	}
-	balance.Mark(t)
+	object.MarkRebalanced(t)
 	tx.There(svc)
 	tx.Update(m.Task.Clone()) // of two who begin the same move, one fails
 	tx.Create(t)

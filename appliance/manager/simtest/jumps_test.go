@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"time"
 
-	"skep/appliance/manager/updater"
+	"skep/appliance/manager/replace"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/replica"
@@ -43,7 +43,7 @@ func (s *swarmed) jump() {
 			tx.Update(n)
 		}
 		for o := range tx.Base().Services.All() {
-			if o = o.Clone().(*object.Service); updater.Active(o.UpdateStatus) && o.UpdateStatus.StartedAt != nil {
+			if o = o.Clone().(*object.Service); replace.UpdateActive(o.UpdateStatus) && o.UpdateStatus.StartedAt != nil {
 				o.UpdateStatus.StartedAt = new(o.UpdateStatus.StartedAt.Add(by))
 				tx.Update(o)
 			}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/appliance/manager/updater"
+	"skep/appliance/manager/replace"
 	"skep/store"
 	"skep/store/object"
 	"skep/store/storetest"
@@ -191,7 +191,7 @@ func (s *swarmed) unsettled() string {
 		active++
 	}
 	for o := range snap.Services.All() {
-		if updater.Active(o.UpdateStatus) {
+		if replace.UpdateActive(o.UpdateStatus) {
 			return fmt.Sprintf("the update of %s does not end", o.Spec.Name)
 		}
 		want := active

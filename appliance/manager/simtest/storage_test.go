@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/store/object"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/store"
 	"skep/store/backupspec"
 	"skep/store/object"

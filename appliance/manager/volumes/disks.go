@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 )
 
 // place is a volume on a node, by their IDs.

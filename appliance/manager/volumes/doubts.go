@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/store/descent"
 	"skep/store/object"
 	rules "skep/store/volumes"

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/store/descent"
 	"skep/store/object"
 )

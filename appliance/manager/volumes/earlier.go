@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/store/descent"
 	"skep/store/object"
 	rules "skep/store/volumes"

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/store/descent"
 	"skep/store/object"
 	rules "skep/store/volumes"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/store"
 	"skep/store/object"
 	rules "skep/store/volumes"

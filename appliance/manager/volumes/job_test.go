@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/store/object"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"skep/appliance/manager/loop"
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/store"
 	"skep/store/object"
 	rules "skep/store/volumes"

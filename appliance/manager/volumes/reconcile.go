@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/store/descent"
 	"skep/store/object"
 	rules "skep/store/volumes"

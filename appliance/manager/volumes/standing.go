@@ -1,7 +1,7 @@
 package volumes
 
 import (
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/store"
 	"skep/store/descent"
 	"skep/store/object"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"skep/appliance/volumerpc"
+	"skep/appliance/wire/volumerpc"
 	"skep/store/object"
 	rules "skep/store/volumes"
 )

@@ -8,7 +8,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/membership/address"
-	"skep/appliance/membership/announce"
 	"skep/store/pace"
 )
 
@@ -32,20 +31,20 @@ func (h *Role) announce(ctx context.Context) {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	text := announce.Text(h.cfg.Cluster, h.cfg.Session.Identity().Epoch, own.Port())
+	text := Announcement(h.cfg.Cluster, h.cfg.Session.Identity().Epoch, own.Port())
 	led := time.Now()
-	for round, pause := 0, announce.Period; pace.Pause(ctx, pause) == nil; round++ {
+	for round, pause := 0, AnnouncePeriod; pace.Pause(ctx, pause) == nil; round++ {
 		if h.Member.Leader() != "" {
 			led = time.Now()
 		}
-		missing := h.missing(time.Since(led) > announce.LostAfter)
+		missing := h.missing(time.Since(led) > LostAfter)
 		for to := range missing {
 			_, _ = conn.WriteToUDPAddrPort(text, netip.AddrPortFrom(to, address.DefaultPort)) // the node may be gone
 		}
 		if len(missing) > 0 && round%broadcastRounds == 0 {
-			announce.Broadcast(own.Addr(), text)
+			Announce(own.Addr(), text)
 		}
-		pause = max(announce.Period, time.Duration(len(missing))*time.Second/announceRate)
+		pause = max(AnnouncePeriod, time.Duration(len(missing))*time.Second/announceRate)
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"golang.org/x/sync/errgroup"
 
-	"skep/appliance/membership/founding"
 	"skep/pki/identity"
 	"skep/store"
 	"skep/store/object"
@@ -41,7 +40,7 @@ func (h *Role) establish(ctx context.Context) error {
 	}
 	snap := h.Member.Snapshot()
 	if snap.Cluster() == nil {
-		var f founding.Objects
+		var f FoundingObjects
 		if err := object.Decode(id.Founding, &f); err != nil {
 			return err
 		}

@@ -1,8 +1,3 @@
-// Package managerrole is what a node runs in addition while it is a manager: a replica of the
-// store, the routes of the control port and, while it leads, the manager's loops and the CA.
-//
-// Package membership opens a [Role] when the node's certificate is a manager's, and decides what
-// follows when the role ends. The role reaches the membership only through [Session].
 package managerrole
 
 import (
@@ -20,7 +15,6 @@ import (
 	"skep/appliance/manager"
 	"skep/appliance/manager/ca"
 	"skep/appliance/manager/standalone"
-	"skep/appliance/membership/raftdir"
 	"skep/appliance/wire"
 	"skep/appliance/wire/control"
 	"skep/pki/identity"
@@ -31,7 +25,7 @@ import (
 type Config struct {
 	Cluster, NodeID string
 	Keys            *identity.Keystore
-	Replicas        *raftdir.Dir
+	Replicas        *RaftDir
 	// Dialer connects to other managers.
 	Dialer  *control.Dialer
 	Session Session

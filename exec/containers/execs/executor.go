@@ -1,5 +1,3 @@
-// Package execs runs further processes in running containers: those of docker exec, and health
-// checks. Each has a shim of its own.
 package execs
 
 import (
@@ -17,12 +15,10 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/events"
 
-	"skep/exec/containers/announce"
-	"skep/exec/containers/jobs"
+	"skep/exec/containers/launch"
 	"skep/exec/containers/netconf"
 	"skep/exec/containers/procs"
 	"skep/exec/containers/record"
-	"skep/exec/containers/shims"
 	"skep/exec/shim"
 	"skep/exec/stdio"
 	"skep/store/errkind"
@@ -45,9 +41,9 @@ type Executor struct {
 	Dirs   record.Dirs
 	Procs  *procs.Table
 	Nets   *netconf.Connector
-	Jobs   *jobs.Builder
-	Shims  *shims.Starter
-	Events announce.Publisher
+	Jobs   *launch.Builder
+	Shims  *procs.ShimStarter
+	Events Publisher
 	// Background runs a function in a goroutine, with a context that ends when the node stops.
 	Background func(context.Context, func(context.Context)) error
 	Logger     *slog.Logger
@@ -81,10 +77,10 @@ func (ex *Executor) runExec(ctx context.Context, x *execution, size [2]uint, s s
 		s.Stdin = nil
 	}
 	run := ex.execDir(x)
-	want := shims.WantedOutput(s) | shim.WantClose
+	want := procs.WantedOutput(s) | shim.WantClose
 	proc, err := ex.spawnExec(context.WithoutCancel(ctx), x, run, size, want)
 	if err != nil {
-		code, text := jobs.ExecFailure(err)
+		code, text := launch.ExecFailure(err)
 		ex.finishExec(x, code)
 		return errors.Join(errkind.Errorf(errdefs.ErrInvalidArgument, "%s", text), os.RemoveAll(run))
 	}
@@ -106,7 +102,7 @@ func (ex *Executor) runExec(ctx context.Context, x *execution, size [2]uint, s s
 		return proc.Conns[1].Close()
 	}
 	defer proc.Conns[1].Close()
-	err = shims.Stream(ctx, proc.Conns[1], s, !x.req.Tty)
+	err = procs.ShimStream(ctx, proc.Conns[1], s, !x.req.Tty)
 	if errors.Is(err, stdio.ErrDetached) {
 		ex.Events.Container(x.inst, events.ActionExecDetach, "execID", x.id)
 		return nil
@@ -126,7 +122,7 @@ func (ex *Executor) execDir(x *execution) string {
 }
 
 func (ex *Executor) spawnExec(ctx context.Context, x *execution, run string, size [2]uint, want shim.Want) (*shim.Process, error) {
-	ctx, cancel := context.WithTimeout(ctx, shims.StartTimeout)
+	ctx, cancel := context.WithTimeout(ctx, procs.ShimStartTimeout)
 	defer cancel()
 	ctx, stop := x.inst.WhileRunning(ctx)
 	defer stop()
@@ -162,7 +158,7 @@ func (ex *Executor) superviseExec(ctx context.Context, x *execution, proc *shim.
 	if ctx.Err() != nil {
 		return
 	}
-	code := shims.LostCode
+	code := procs.LostCode
 	if exit, lost := shim.ReadExit(run); lost == nil {
 		code = exit.Code
 	}

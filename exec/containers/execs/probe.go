@@ -9,7 +9,6 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"golang.org/x/sys/unix"
 
-	"skep/exec/containers/health"
 	"skep/exec/containers/record"
 	"skep/exec/stdio"
 )
@@ -18,7 +17,7 @@ import (
 func (ex *Executor) Probe(ctx context.Context, c Container, cmd []string, timeout time.Duration) *container.HealthcheckResult {
 	res := &container.HealthcheckResult{Start: time.Now()}
 	x := &execution{id: record.NewID(), inst: c, internal: true, req: container.ExecCreateRequest{Cmd: cmd, AttachStdout: true, AttachStderr: true}}
-	out := &health.Output{}
+	out := &HealthOutput{}
 	run, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
 	err := ex.runExec(run, x, [2]uint{}, stdio.Streams{Stdout: out, Stderr: out}, false)

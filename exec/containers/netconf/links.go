@@ -17,9 +17,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/container"
 
-	"skep/exec/containers/etcfiles"
 	"skep/exec/containers/record"
-	"skep/exec/containers/validate"
 	"skep/exec/runspec"
 	"skep/store/errkind"
 )
@@ -58,7 +56,7 @@ func (nc *Connector) resolveLinks(r *record.Container) error {
 		if err != nil {
 			return invalid("could not get container for %s: %v", name, err) // not found would mean the image
 		}
-		if !validate.IsName(alias + "_") { // one letter is enough
+		if !IsName(alias + "_") { // one letter is enough
 			return invalid("invalid alias of link %q: only [a-zA-Z0-9][a-zA-Z0-9_.-] are allowed", link)
 		}
 		links = append(links, target.Record().Name+":"+alias)
@@ -183,7 +181,7 @@ func (nc *Connector) UpdateLinkers(ctx context.Context, id string) {
 // setLinkLine replaces the line of a link in a container's hosts, if it has that file.
 func (nc *Connector) setLinkLine(id, alias, line string) error {
 	old := regexp.MustCompile(`(?m)^[0-9.]+\t` + regexp.QuoteMeta(alias) + ` .*\n`)
-	err := etcfiles.Change(filepath.Join(nc.Dirs.Dir(id), "hosts"), func(now []byte) []byte { return old.ReplaceAllLiteral(now, []byte(line)) })
+	err := HostsChange(filepath.Join(nc.Dirs.Dir(id), "hosts"), func(now []byte) []byte { return old.ReplaceAllLiteral(now, []byte(line)) })
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
-	"skep/exec/containers/etcfiles"
 	"skep/exec/containers/record"
 	"skep/exec/runspec"
 	"skep/net/endpoint"
@@ -29,7 +28,7 @@ func (nc *Connector) WriteNames(r *record.Container, at endpoint.Attachment) err
 	}
 	return errors.Join(
 		os.WriteFile(filepath.Join(dir, "hostname"), []byte(runspec.Hostname(r.ID, &r.Config)+"\n"), 0o644),
-		os.WriteFile(filepath.Join(dir, "hosts"), etcfiles.Hosts(named, at), 0o644),
+		os.WriteFile(filepath.Join(dir, "hosts"), Hosts(named, at), 0o644),
 		os.WriteFile(filepath.Join(dir, "resolv.conf"), resolv, 0o644),
 	)
 }
@@ -53,7 +52,7 @@ func (nc *Connector) resolver(r *record.Container, at endpoint.Attachment) ([]by
 	if h := &r.Host; len(h.DNS)+len(h.DNSSearch)+len(h.DNSOptions) == 0 {
 		r = nc.networkOwner(r)
 	}
-	return etcfiles.ResolvConf(node, nc.resolverConfig(&r.Host), at), nil
+	return ResolvConf(node, nc.resolverConfig(&r.Host), at), nil
 }
 
 // rewriteNames updates hosts and resolv.conf of a running container. It changes only what
@@ -66,10 +65,10 @@ func (nc *Connector) rewriteNames(r *record.Container, before, after endpoint.At
 	}
 	dir := nc.Dirs.Dir(r.ID)
 	return errors.Join(
-		etcfiles.Change(filepath.Join(dir, "hosts"), func(now []byte) []byte {
-			return etcfiles.ReplaceLines(now, etcfiles.Hosts(r, before), etcfiles.Hosts(r, after))
+		HostsChange(filepath.Join(dir, "hosts"), func(now []byte) []byte {
+			return ReplaceLines(now, Hosts(r, before), Hosts(r, after))
 		}),
-		etcfiles.Change(filepath.Join(dir, "resolv.conf"), func(now []byte) []byte {
+		HostsChange(filepath.Join(dir, "resolv.conf"), func(now []byte) []byte {
 			if !bytes.Equal(now, old) {
 				return now
 			}
@@ -97,5 +96,5 @@ func (nc *Connector) SetHostname(r *record.Container) (err error) {
 
 // resolverConfig returns the user's name servers, domains and options, or else the node file's.
 func (nc *Connector) resolverConfig(h *container.HostConfig) endpoint.ResolverConfig {
-	return etcfiles.Override(nc.DNS, h)
+	return ResolvOverride(nc.DNS, h)
 }

@@ -1,6 +1,3 @@
-// Package netconf turns a container's network settings into an endpoint: it checks the
-// networks, links and ports that the user asked for, connects the container to them, and
-// describes the result for the API. It does not make networks, see [Networks].
 package netconf
 
 import (

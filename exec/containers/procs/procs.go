@@ -1,6 +1,3 @@
-// Package procs finds, signals, kills and limits the processes of a container. It finds them
-// through the container's cgroup, so that this works even if the record or the runtime's state
-// is damaged.
 package procs
 
 import (

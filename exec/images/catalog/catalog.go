@@ -1,7 +1,3 @@
-// Package catalog holds the names and images of a node's image store, and their file refs.json.
-//
-// A [Catalog] has no lock. The store changes a clone, writes it and then makes it current, so
-// readers always have a consistent snapshot.
 package catalog
 
 import (

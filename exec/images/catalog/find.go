@@ -9,7 +9,6 @@ import (
 	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
 
-	"skep/exec/images/imagename"
 	"skep/store/errkind"
 )
 
@@ -19,19 +18,19 @@ func (st *Catalog) Find(ref string) (Record, string, error) {
 	if ref == "" {
 		return Record{}, "", errkind.Errorf(errdefs.ErrInvalidArgument, "invalid reference format")
 	}
-	if id, ok := imagename.AsID(ref); ok {
+	if id, ok := AsID(ref); ok {
 		if rec, ok := st.Image(id); ok {
 			return rec, "", nil
 		}
 		return Record{}, "", errkind.Errorf(errdefs.ErrNotFound, "No such image: %s", ref)
 	}
-	named, err := imagename.Parse(ref)
+	named, err := ParseName(ref)
 	if err == nil {
 		if rec, key, ok := st.Named(named); ok {
 			return rec, key, nil
 		}
-		if imagename.DigestOf(named) != "" {
-			return Record{}, "", imagename.NotFound(ref)
+		if DigestOf(named) != "" {
+			return Record{}, "", NotFound(ref)
 		}
 	}
 	rec, found, prefixErr := st.prefix(ref)
@@ -43,16 +42,16 @@ func (st *Catalog) Find(ref string) (Record, string, error) {
 	case err != nil:
 		return Record{}, "", err
 	}
-	return Record{}, "", imagename.NotFound(ref)
+	return Record{}, "", NotFound(ref)
 }
 
 // Named finds a completed name. A name with a digest is found under any repository, because
 // the digest alone identifies the image.
 func (st *Catalog) Named(named reference.Named) (Record, string, bool) {
-	if d := imagename.DigestOf(named); d != "" {
+	if d := DigestOf(named); d != "" {
 		for _, target := range slices.Sorted(maps.Keys(st.Images)) {
 			if rec := st.Images[target]; target == d || rec.Manifest == d {
-				key := imagename.DigestKey(named, target)
+				key := DigestKey(named, target)
 				if st.Names[key] == "" {
 					key = ""
 				}
@@ -61,7 +60,7 @@ func (st *Catalog) Named(named reference.Named) (Record, string, bool) {
 		}
 		return Record{}, "", false
 	}
-	key := imagename.TagKey(named, imagename.TagOf(named))
+	key := TagKey(named, TagOf(named))
 	rec, ok := st.Images[st.Names[key]]
 	return rec, key, ok
 }
@@ -125,10 +124,10 @@ func (st *Catalog) KeysOfImage(id digest.Digest) (keys []string) {
 func (st *Catalog) FamiliarNames(id digest.Digest) (tags, digests []string) {
 	tags, digests = []string{}, []string{}
 	for _, key := range st.KeysOfImage(id) {
-		if imagename.IsTag(key) {
-			tags = append(tags, imagename.Familiar(key))
+		if IsTag(key) {
+			tags = append(tags, Familiar(key))
 		} else {
-			digests = append(digests, imagename.Familiar(key))
+			digests = append(digests, Familiar(key))
 		}
 	}
 	return tags, digests

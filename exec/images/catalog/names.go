@@ -7,7 +7,6 @@ import (
 	"github.com/moby/moby/api/types/image"
 	"github.com/opencontainers/go-digest"
 
-	"skep/exec/images/imagename"
 	"skep/exec/imagetag"
 )
 
@@ -18,7 +17,7 @@ func (st *Catalog) Add(rec Record, claim imagetag.Claim, keys ...string) {
 		rec.From = old.From
 	}
 	rec.Served = rec.Served || old.Served
-	for _, key := range slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !imagename.IsTag(key) }) {
+	for _, key := range slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !IsTag(key) }) {
 		if st.Names[key] == rec.Target.Digest && claim.Copy && !st.Claim(key).Copy {
 			st.Claims[key] = st.Claim(key) // the original does not become a copy
 		} else {
@@ -35,7 +34,7 @@ func (st *Catalog) Add(rec Record, claim imagetag.Claim, keys ...string) {
 func (st *Catalog) Untag(keys []string) (done []image.DeleteResponse) {
 	for _, key := range keys {
 		delete(st.Names, key)
-		done = append(done, image.DeleteResponse{Untagged: imagename.Familiar(key)})
+		done = append(done, image.DeleteResponse{Untagged: Familiar(key)})
 	}
 	return done
 }
@@ -56,7 +55,7 @@ func (st *Catalog) Claim(key string) imagetag.Claim {
 		return c
 	}
 	target := st.Names[key]
-	return imagetag.Claim{Registry: st.Names[imagename.Repository(key)+"@"+target.String()] != "", At: st.Images[target].Tagged}
+	return imagetag.Claim{Registry: st.Names[Repository(key)+"@"+target.String()] != "", At: st.Images[target].Tagged}
 }
 
 // TakesCopy reports whether a tag is free, or an older copy.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
-	"skep/exec/images/imagename"
 	"skep/exec/trust"
 )
 
@@ -15,15 +14,15 @@ import (
 // one, names no repository, so the result is then the repositories of all the image's names. It
 // is never empty: for an image without a name it holds one empty string.
 func (st *Catalog) RepositoriesOf(ref string, id digest.Digest) []string {
-	_, isID := imagename.AsID(ref)
+	_, isID := AsID(ref)
 	isID = isID || strings.HasPrefix(id.Encoded(), strings.TrimPrefix(ref, "sha256:"))
-	if named, err := imagename.Parse(ref); err == nil && !isID {
+	if named, err := ParseName(ref); err == nil && !isID {
 		return []string{named.Name()}
 	}
 	var all []string
 	for _, target := range st.Targets(id) {
 		for _, key := range st.KeysOfTarget(target) {
-			all = append(all, imagename.Repository(key))
+			all = append(all, Repository(key))
 		}
 	}
 	if len(all) == 0 {

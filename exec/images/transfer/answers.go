@@ -10,7 +10,7 @@ import (
 	apiregistry "github.com/moby/moby/api/types/registry"
 	"github.com/opencontainers/go-digest"
 
-	"skep/exec/images/imagename"
+	"skep/exec/images/catalog"
 )
 
 // maxAnswers limits [answers].
@@ -54,7 +54,7 @@ func (a *answers) since(tag string, t time.Time) (found []answer) {
 func (s *Service) lastAnswer(ctx context.Context, named reference.Named, t time.Time) (answer, bool) {
 	ctx, cancel := context.WithTimeout(ctx, quickLookup)
 	defer cancel()
-	for _, a := range s.answers.since(imagename.TagKey(named, imagename.TagOf(named)), t) {
+	for _, a := range s.answers.since(catalog.TagKey(named, catalog.TagOf(named)), t) {
 		if s.inSwarm(ctx, named, a.image.Descriptor.Digest) {
 			return a, true
 		}

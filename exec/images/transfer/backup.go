@@ -15,7 +15,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/exec/images"
-	"skep/exec/images/manifest"
+	"skep/exec/images/catalog"
 )
 
 // maxIndexDepth bounds the indexes in an index.
@@ -74,14 +74,14 @@ func (e *exporter) read(d digest.Digest, limit int64) ([]byte, error) {
 
 // tree writes a manifest or an index, with all that it refers to.
 func (e *exporter) tree(desc ocispec.Descriptor, depth int) error {
-	body, err := e.read(desc.Digest, manifest.MaxSize)
+	body, err := e.read(desc.Digest, catalog.MaxDocument)
 	if err != nil {
 		return err
 	}
 	if desc.Digest.Algorithm().FromBytes(body) != desc.Digest {
 		return fmt.Errorf("the manifest %s does not match its digest", desc.Digest)
 	}
-	if manifest.IsIndex(desc.MediaType) && depth > 0 {
+	if catalog.IsIndex(desc.MediaType) && depth > 0 {
 		err = e.platforms(body, depth)
 	} else {
 		err = e.layers(body)
@@ -94,13 +94,13 @@ func (e *exporter) tree(desc ocispec.Descriptor, depth int) error {
 
 // platforms writes the images of an index that are in the swarm. Nodes have only those that they can run.
 func (e *exporter) platforms(body []byte, depth int) error {
-	index, err := manifest.DecodeIndex(body)
+	index, err := catalog.DecodeIndex(body)
 	if err != nil {
 		return err
 	}
 	found := false
 	for _, child := range index.Manifests {
-		if _, err = e.read(child.Digest, manifest.MaxSize); errdefs.IsNotFound(err) {
+		if _, err = e.read(child.Digest, catalog.MaxDocument); errdefs.IsNotFound(err) {
 			continue
 		}
 		if err = e.tree(child, depth-1); err != nil {
@@ -115,7 +115,7 @@ func (e *exporter) platforms(body []byte, depth int) error {
 }
 
 func (e *exporter) layers(body []byte) error {
-	m, err := manifest.Decode(body)
+	m, err := catalog.DecodeManifest(body)
 	if err != nil {
 		return err
 	}
@@ -220,7 +220,7 @@ func onlyImage(from *tar.Reader, image digest.Digest, w io.Writer) error {
 // entryOf returns an image's entry in an index, without its name.
 func entryOf(r io.Reader, image digest.Digest) ([]ocispec.Descriptor, error) {
 	var index ocispec.Index
-	err := json.NewDecoder(io.LimitReader(r, manifest.MaxSize)).Decode(&index)
+	err := json.NewDecoder(io.LimitReader(r, catalog.MaxDocument)).Decode(&index)
 	i := slices.IndexFunc(index.Manifests, func(d ocispec.Descriptor) bool { return d.Digest == image })
 	if i < 0 {
 		return nil, err

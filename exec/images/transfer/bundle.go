@@ -13,7 +13,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"skep/exec/content"
-	"skep/exec/images/manifest"
+	"skep/exec/images/catalog"
 	"skep/exec/layers"
 )
 
@@ -54,10 +54,10 @@ func (b *bundle) readArchive(ctx context.Context, r io.Reader, limits layers.Lim
 			return badArchive(err)
 		}
 		if n > maxEntries {
-			return manifest.Invalid("archive of more than %d files", maxEntries)
+			return catalog.InvalidDocument("archive of more than %d files", maxEntries)
 		}
 		if size += h.Size; size > limits.Bytes || size < 0 {
-			return manifest.Invalid("archive of more than %d bytes", limits.Bytes)
+			return catalog.InvalidDocument("archive of more than %d bytes", limits.Bytes)
 		}
 		name := clean(h.Name)
 		switch h.Typeflag {
@@ -80,7 +80,7 @@ func badArchive(err error) error {
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
-	return manifest.Invalid("read archive: %v", err)
+	return catalog.InvalidDocument("read archive: %v", err)
 }
 
 // clean returns a name of an archive without a leading "/" or "./".
@@ -125,13 +125,13 @@ func (b *bundle) find(ctx context.Context, name string) (digest.Digest, error) {
 		}
 		name = to
 	}
-	return "", manifest.Invalid("the archive has no %q", name)
+	return "", catalog.InvalidDocument("the archive has no %q", name)
 }
 
 func (b *bundle) fromDir(ctx context.Context, name string) (digest.Digest, error) {
 	f, err := b.root.Open(name)
 	if err != nil {
-		return "", manifest.Invalid("%v", err)
+		return "", catalog.InvalidDocument("%v", err)
 	}
 	defer f.Close()
 	fi, err := f.Stat()
@@ -139,7 +139,7 @@ func (b *bundle) fromDir(ctx context.Context, name string) (digest.Digest, error
 		return "", err
 	}
 	if !fi.Mode().IsRegular() {
-		return "", manifest.Invalid("%q is not a file", name)
+		return "", catalog.InvalidDocument("%q is not a file", name)
 	}
 	d, err := b.ingest(ctx, name, f, fi.Size())
 	if err != nil {
@@ -166,7 +166,7 @@ func (b *bundle) document(ctx context.Context, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return b.blobs.Bytes(d, manifest.MaxSize)
+	return b.blobs.Bytes(d, catalog.MaxDocument)
 }
 
 // blob makes sure that the store has a blob, and takes it from the bundle if needed.

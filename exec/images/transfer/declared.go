@@ -7,14 +7,13 @@ import (
 
 	apiregistry "github.com/moby/moby/api/types/registry"
 
-	"skep/exec/images/imagename"
-	"skep/exec/images/manifest"
+	"skep/exec/images/catalog"
 )
 
 // DeclaredVolumes returns the paths that an image declares with VOLUME, and fetches none of its
 // layers. It asks the registry only for an image that no node has.
 func (s *Service) DeclaredVolumes(ctx context.Context, ref string, auth *apiregistry.AuthConfig) ([]string, error) {
-	named, err := imagename.Parse(ref)
+	named, err := catalog.ParseName(ref)
 	if err != nil || s.store.IsHello(named) {
 		return nil, err
 	}
@@ -25,7 +24,7 @@ func (s *Service) DeclaredVolumes(ctx context.Context, ref string, auth *apiregi
 		img, unread := s.store.Read(rec)
 		return slices.Sorted(maps.Keys(img.Spec.Config.Volumes)), unread
 	}
-	if p.want, err = manifest.ParsePlatform(""); err != nil {
+	if p.want, err = catalog.ParsePlatform(""); err != nil {
 		return nil, err
 	}
 	if err = p.findOrigins(ctx, auth); err != nil {

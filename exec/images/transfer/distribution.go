@@ -10,8 +10,7 @@ import (
 	apiregistry "github.com/moby/moby/api/types/registry"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/exec/images/imagename"
-	"skep/exec/images/manifest"
+	"skep/exec/images/catalog"
 	"skep/store/errkind"
 )
 
@@ -27,12 +26,12 @@ func (s *Service) Search(ctx context.Context, term string, limit int, auth *apir
 
 // Tags returns the tags that a repository has in its registry.
 func (s *Service) Tags(ctx context.Context, name string, auth *apiregistry.AuthConfig) ([]string, error) {
-	named, err := imagename.Parse(name)
+	named, err := catalog.ParseName(name)
 	if err != nil {
 		return nil, err
 	}
 	if s.store.IsHello(named) {
-		return []string{imagename.TagOf(named)}, nil
+		return []string{catalog.TagOf(named)}, nil
 	}
 	repo, err := s.registry.Load().Pull(named, auth)
 	if err != nil {
@@ -66,16 +65,16 @@ func (s *Service) ask(ctx context.Context, named reference.Named, auth *apiregis
 	if err != nil {
 		return apiregistry.DistributionInspect{}, err
 	}
-	body, desc, err := repo.Manifest(ctx, imagename.Label(named))
+	body, desc, err := repo.Manifest(ctx, catalog.LabelOf(named))
 	if err != nil {
 		return apiregistry.DistributionInspect{}, err
 	}
-	if t := manifest.MediaTypeOf(body); t != "" {
+	if t := catalog.MediaTypeOf(body); t != "" {
 		desc.MediaType = t
 	}
 	d := apiregistry.DistributionInspect{Descriptor: desc}
 	valid := false // the manifest is, if its config is asked for
-	d.Platforms, err = manifest.PlatformsOf(desc.MediaType, body, func(config ocispec.Descriptor) ([]byte, error) {
+	d.Platforms, err = catalog.PlatformsOf(desc.MediaType, body, func(config ocispec.Descriptor) ([]byte, error) {
 		valid = true
 		if stored := s.stored(config.Digest); stored != nil {
 			return stored, nil

@@ -9,8 +9,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/exec/images/imagename"
-	"skep/exec/images/manifest"
+	"skep/exec/images/catalog"
 	"skep/exec/registry"
 	"skep/exec/trust"
 )
@@ -49,7 +48,7 @@ func (s *Service) searchEvidence(ctx context.Context, img *trust.Image, manifest
 func (s *Service) searchRegistry(ctx context.Context, name string, manifests []digest.Digest, auth *apiregistry.AuthConfig, enough func(trust.Evidence) bool) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*registryTimeout)
 	defer cancel()
-	named, err := imagename.Parse(name)
+	named, err := catalog.ParseName(name)
 	if err != nil {
 		return err
 	}
@@ -100,7 +99,7 @@ func readSignatures(ctx context.Context, repo *registry.Repository, ref string) 
 	if err != nil {
 		return nil, err
 	}
-	m, err := manifest.Decode(body)
+	m, err := catalog.DecodeManifest(body)
 	if err != nil {
 		return nil, err
 	}

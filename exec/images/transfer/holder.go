@@ -7,7 +7,6 @@ import (
 	"github.com/distribution/reference"
 
 	"skep/exec/images/catalog"
-	"skep/exec/images/imagename"
 	"skep/exec/imagetag"
 )
 
@@ -52,7 +51,7 @@ func (s *Service) otherHolder(ctx context.Context, named reference.Named) (holde
 		return holder{}, false
 	}
 	found, err := s.config.Source.Resolve(ctx, named.String())
-	return holder{Found: found, claim: imagetag.Parse(found.Descriptor.Annotations[imagename.TagKey(named, imagename.TagOf(named))])}, err == nil
+	return holder{Found: found, claim: imagetag.Parse(found.Descriptor.Annotations[catalog.TagKey(named, catalog.TagOf(named))])}, err == nil
 }
 
 // copied returns the claim with which this node takes the holder's tag.
@@ -67,7 +66,7 @@ func (h holder) copied() imagetag.Claim {
 
 // TaggedAt returns when a node gave the tag of name:tag@digest to that image, or the zero time.
 func (s *Service) TaggedAt(ctx context.Context, ref string) time.Time {
-	named, err := imagename.Parse(ref)
+	named, err := catalog.ParseName(ref)
 	if err != nil {
 		return time.Time{}
 	}
@@ -90,8 +89,8 @@ func (p *puller) learnOrigin(ctx context.Context, rec *catalog.Record) {
 	if other.Descriptor.Annotations[imagetag.InRegistry] != "" {
 		rec.From = catalog.FromRegistry
 	}
-	if ok && imagename.DigestOf(p.named) != "" && !p.s.store.IsHello(p.named) && !other.claim.Registry && !other.claim.At.IsZero() &&
-		p.s.store.Catalog().TakesCopy(imagename.TagKey(p.named, imagename.TagOf(p.named)), other.claim) {
+	if ok && catalog.DigestOf(p.named) != "" && !p.s.store.IsHello(p.named) && !other.claim.Registry && !other.claim.At.IsZero() &&
+		p.s.store.Catalog().TakesCopy(catalog.TagKey(p.named, catalog.TagOf(p.named)), other.claim) {
 		p.claim = new(other.copied())
 	}
 }

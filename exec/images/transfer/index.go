@@ -9,24 +9,24 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/exec/images/manifest"
+	"skep/exec/images/catalog"
 	"skep/exec/registry"
 	"skep/store/errkind"
 )
 
 // choose finds the manifest of the wanted platform and reads it.
-func (p *puller) choose(ctx context.Context, body []byte) (manifest.Entry, []byte, error) {
-	index, err := manifest.DecodeIndex(body)
+func (p *puller) choose(ctx context.Context, body []byte) (catalog.IndexEntry, []byte, error) {
+	index, err := catalog.DecodeIndex(body)
 	if err != nil {
-		return manifest.Entry{}, nil, err
+		return catalog.IndexEntry{}, nil, err
 	}
 	w := p.walk(ctx)
-	chosen, ok := manifest.Choose(manifest.EntriesOf(index), p.want)
-	if !ok || manifest.IsIndex(chosen.MediaType) {
-		chosen, ok = manifest.ChooseOrUnnamed(w.Expand(manifest.EntriesOf(index)), p.want)
+	chosen, ok := catalog.Choose(catalog.EntriesOf(index), p.want)
+	if !ok || catalog.IsIndex(chosen.MediaType) {
+		chosen, ok = catalog.ChooseOrUnnamed(w.Expand(catalog.EntriesOf(index)), p.want)
 	}
 	if !ok {
-		return manifest.Entry{}, nil, cmp.Or(w.Err, errkind.Errorf(errdefs.ErrNotFound,
+		return catalog.IndexEntry{}, nil, cmp.Or(w.Err, errkind.Errorf(errdefs.ErrNotFound,
 			"no matching manifest for %s in the manifest list entries", platforms.Format(p.want)))
 	}
 	body, err = w.Manifest(chosen.Descriptor)
@@ -34,9 +34,9 @@ func (p *puller) choose(ctx context.Context, body []byte) (manifest.Entry, []byt
 }
 
 // walk returns a walk that reads from the origins of a pull.
-func (p *puller) walk(ctx context.Context) *manifest.IndexWalk {
-	return &manifest.IndexWalk{
-		Wanted: manifest.MatcherOf(p.want).Match,
+func (p *puller) walk(ctx context.Context) *catalog.IndexWalk {
+	return &catalog.IndexWalk{
+		Wanted: catalog.MatcherOf(p.want).Match,
 		Manifest: func(d ocispec.Descriptor) ([]byte, error) {
 			return p.fetchOnce(ctx, d.Digest, func(o origin) ([]byte, error) {
 				if registry.Embedded(d) {
@@ -55,7 +55,7 @@ func (p *puller) walk(ctx context.Context) *manifest.IndexWalk {
 // fetchOnce returns a document of the store. If that lacks it, it is read from an origin and kept.
 func (p *puller) fetchOnce(ctx context.Context, d digest.Digest, read func(origin) ([]byte, error)) ([]byte, error) {
 	p.lease.Hold(d)
-	body, err := p.s.blobs.Bytes(d, manifest.MaxSize)
+	body, err := p.s.blobs.Bytes(d, catalog.MaxDocument)
 	if err == nil {
 		return body, nil
 	}

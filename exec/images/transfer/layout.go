@@ -10,7 +10,6 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/exec/images/catalog"
-	"skep/exec/images/manifest"
 	"skep/exec/trust"
 )
 
@@ -23,7 +22,7 @@ func (l *loader) readLayout(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	index, err := manifest.DecodeIndex(b)
+	index, err := catalog.DecodeIndex(b)
 	if err != nil {
 		return err
 	}
@@ -50,8 +49,8 @@ func (l *loader) entries(index ocispec.Index) []ocispec.Descriptor {
 		platforms = platforms && m.Platform != nil && layoutName(m) == ""
 	}
 	if platforms {
-		want, err := manifest.ParsePlatform("")
-		if chosen, ok := manifest.Choose(manifest.EntriesOf(index), want); ok && err == nil {
+		want, err := catalog.ParsePlatform("")
+		if chosen, ok := catalog.Choose(catalog.EntriesOf(index), want); ok && err == nil {
 			return []ocispec.Descriptor{chosen.Descriptor}
 		}
 	}
@@ -63,24 +62,24 @@ func (l *loader) layoutImage(ctx context.Context, desc ocispec.Descriptor, docke
 		return err
 	}
 	target := ocispec.Descriptor{MediaType: desc.MediaType, Digest: desc.Digest, Size: desc.Size}
-	body, err := l.s.blobs.Bytes(desc.Digest, manifest.MaxSize)
+	body, err := l.s.blobs.Bytes(desc.Digest, catalog.MaxDocument)
 	if err != nil {
 		return err
 	}
 	if target.MediaType == "" {
-		target.MediaType = manifest.MediaTypeOf(body)
+		target.MediaType = catalog.MediaTypeOf(body)
 	}
-	if m, other := manifest.Decode(body); other == nil && trust.IsArtifact(m) {
+	if m, other := catalog.DecodeManifest(body); other == nil && trust.IsArtifact(m) {
 		return l.readArtifact(ctx, m)
-	} else if other == nil && manifest.IsArtifact(m) {
+	} else if other == nil && catalog.IsArtifact(m) {
 		return nil
 	}
-	chosen := manifest.Entry{Descriptor: target}
-	if manifest.IsIndex(target.MediaType) {
+	chosen := catalog.IndexEntry{Descriptor: target}
+	if catalog.IsIndex(target.MediaType) {
 		if chosen, err = l.present(ctx, body); err != nil {
 			return err
 		}
-	} else if !manifest.IsManifest(target.MediaType) {
+	} else if !catalog.IsManifest(target.MediaType) {
 		return nil // an artifact
 	}
 	rec, err := l.image(ctx, target, chosen.Descriptor)
@@ -114,20 +113,20 @@ func (l *loader) add(rec catalog.Record, keys []string) {
 
 // present chooses the manifest of an index for this node's platform, or else
 // the first whose blob is here: archives need not hold all platforms.
-func (l *loader) present(ctx context.Context, body []byte) (manifest.Entry, error) {
+func (l *loader) present(ctx context.Context, body []byte) (catalog.IndexEntry, error) {
 	candidates, err := l.manifestsOf(ctx, body)
 	if err != nil {
-		return manifest.Entry{}, err
+		return catalog.IndexEntry{}, err
 	}
 	if len(l.bundle.only) > 0 {
 		return l.requested(ctx, candidates)
 	}
-	want, err := manifest.ParsePlatform("")
+	want, err := catalog.ParsePlatform("")
 	if err != nil {
-		return manifest.Entry{}, err
+		return catalog.IndexEntry{}, err
 	}
-	if chosen, ok := manifest.Choose(candidates, want); ok {
-		candidates = append([]manifest.Entry{chosen}, candidates...)
+	if chosen, ok := catalog.Choose(candidates, want); ok {
+		candidates = append([]catalog.IndexEntry{chosen}, candidates...)
 	}
 	for _, m := range candidates {
 		if m.Platform != nil && m.Platform.OS == "unknown" {
@@ -137,12 +136,12 @@ func (l *loader) present(ctx context.Context, body []byte) (manifest.Entry, erro
 			return m, nil
 		}
 	}
-	return manifest.Entry{}, manifest.Invalid("the archive has none of the manifests of its index")
+	return catalog.IndexEntry{}, catalog.InvalidDocument("the archive has none of the manifests of its index")
 }
 
 // manifestsOf returns the manifests of an index, and of the indexes in it that the archive has.
-func (l *loader) manifestsOf(ctx context.Context, body []byte) ([]manifest.Entry, error) {
-	index, err := manifest.DecodeIndex(body)
+func (l *loader) manifestsOf(ctx context.Context, body []byte) ([]catalog.IndexEntry, error) {
+	index, err := catalog.DecodeIndex(body)
 	if err != nil {
 		return nil, err
 	}
@@ -150,10 +149,10 @@ func (l *loader) manifestsOf(ctx context.Context, body []byte) ([]manifest.Entry
 		if missing := l.bundle.blob(ctx, d.Digest); missing != nil {
 			return nil, missing
 		}
-		return l.s.blobs.Bytes(d.Digest, manifest.MaxSize)
+		return l.s.blobs.Bytes(d.Digest, catalog.MaxDocument)
 	}
-	w := manifest.IndexWalk{Manifest: read, Config: read, Wanted: l.bundle.only.allow}
-	if list := w.Expand(manifest.EntriesOf(index)); len(list) > 0 {
+	w := catalog.IndexWalk{Manifest: read, Config: read, Wanted: l.bundle.only.allow}
+	if list := w.Expand(catalog.EntriesOf(index)); len(list) > 0 {
 		return list, nil
 	}
 	return nil, w.Err

@@ -18,8 +18,6 @@ import (
 
 	"skep/exec/content"
 	"skep/exec/images/catalog"
-	"skep/exec/images/imagename"
-	"skep/exec/images/manifest"
 	"skep/exec/trust"
 )
 
@@ -82,7 +80,7 @@ func (l *loader) read(ctx context.Context) error {
 	case l.bundle.has("manifest.json"):
 		return l.readDocker(ctx)
 	}
-	return manifest.Invalid("the archive has neither index.json nor manifest.json")
+	return catalog.InvalidDocument("the archive has neither index.json nor manifest.json")
 }
 
 // dockerEntry is one image in Docker's manifest.json.
@@ -95,11 +93,11 @@ type dockerEntry struct {
 func decodeDockerManifest(b []byte) ([]dockerEntry, error) {
 	var entries []dockerEntry
 	if err := json.Unmarshal(b, &entries); err != nil {
-		return nil, manifest.Invalid("manifest.json: %v", err)
+		return nil, catalog.InvalidDocument("manifest.json: %v", err)
 	}
 	for _, e := range entries {
-		if len(e.Layers) > manifest.MaxLayers {
-			return nil, manifest.Invalid("manifest.json: %d layers, no more than %d are possible", len(e.Layers), manifest.MaxLayers)
+		if len(e.Layers) > catalog.MaxLayers {
+			return nil, catalog.InvalidDocument("manifest.json: %d layers, no more than %d are possible", len(e.Layers), catalog.MaxLayers)
 		}
 	}
 	return entries, nil
@@ -183,11 +181,11 @@ func (l *loader) describe(ctx context.Context, names []string) ([]ocispec.Descri
 // its layers.
 func (l *loader) image(ctx context.Context, target, chosen ocispec.Descriptor) (catalog.Record, error) {
 	rec := catalog.Record{Target: target, Manifest: chosen.Digest, Tagged: time.Now()}
-	body, err := l.s.blobs.Bytes(chosen.Digest, manifest.MaxSize)
+	body, err := l.s.blobs.Bytes(chosen.Digest, catalog.MaxDocument)
 	if err != nil {
 		return rec, err
 	}
-	m, err := manifest.Decode(body)
+	m, err := catalog.DecodeManifest(body)
 	if err != nil {
 		return rec, err
 	}
@@ -227,7 +225,7 @@ func (l *loader) finish(note func(*catalog.Catalog, []digest.Digest)) error {
 		return l.bundle.only.missing()
 	}
 	if len(l.found) == 0 {
-		return manifest.Invalid("the archive holds no image")
+		return catalog.InvalidDocument("the archive holds no image")
 	}
 	var targets []digest.Digest
 	for _, f := range l.found {
@@ -255,8 +253,8 @@ func (l *loader) finish(note func(*catalog.Catalog, []digest.Digest)) error {
 			l.s.store.Publish(events.ActionLoad, f.ID(), f.ID(), labels)
 		}
 		for _, key := range f.keys {
-			l.report.line("Loaded image: " + imagename.Familiar(key))
-			l.s.store.Publish(events.ActionLoad, f.ID(), imagename.Familiar(key), labels)
+			l.report.line("Loaded image: " + catalog.Familiar(key))
+			l.s.store.Publish(events.ActionLoad, f.ID(), catalog.Familiar(key), labels)
 		}
 	}
 	return nil
@@ -280,15 +278,15 @@ func dockerKeys(names []string) ([]string, error) {
 // nameKey returns the key of a name's tag. A name with only a digest has none: images are found by
 // their digests without it.
 func nameKey(name string) (string, error) {
-	named, err := imagename.Parse(name)
+	named, err := catalog.ParseName(name)
 	if err != nil {
 		return "", fmt.Errorf("name of an image: %w", err)
 	}
-	if _, hasTag := named.(reference.Tagged); !hasTag && imagename.DigestOf(named) != "" {
+	if _, hasTag := named.(reference.Tagged); !hasTag && catalog.DigestOf(named) != "" {
 		return "", nil
 	}
 	if reference.FamiliarName(named) == digest.SHA256.String() {
-		return "", manifest.Invalid("name %q of an image is no tag", name)
+		return "", catalog.InvalidDocument("name %q of an image is no tag", name)
 	}
-	return imagename.TagKey(named, imagename.TagOf(named)), nil
+	return catalog.TagKey(named, catalog.TagOf(named)), nil
 }

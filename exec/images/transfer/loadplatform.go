@@ -10,7 +10,7 @@ import (
 	"github.com/containerd/platforms"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skep/exec/images/manifest"
+	"skep/exec/images/catalog"
 	"skep/store/errkind"
 )
 
@@ -34,15 +34,15 @@ func (f platformFilter) missing() error {
 }
 
 // requested returns the manifest of an index that is in the archive and for a requested platform.
-func (l *loader) requested(ctx context.Context, list []manifest.Entry) (manifest.Entry, error) {
-	found := slices.DeleteFunc(list, func(m manifest.Entry) bool {
+func (l *loader) requested(ctx context.Context, list []catalog.IndexEntry) (catalog.IndexEntry, error) {
+	found := slices.DeleteFunc(list, func(m catalog.IndexEntry) bool {
 		return m.Platform != nil && !l.bundle.only.allow(*m.Platform) || l.bundle.blob(ctx, m.Digest) != nil
 	})
 	switch {
 	case len(found) == 0:
-		return manifest.Entry{}, errOtherPlatform
+		return catalog.IndexEntry{}, errOtherPlatform
 	case len(found) > 1 && len(l.bundle.only) > 1:
-		return manifest.Entry{}, errkind.Errorf(errdefs.ErrNotImplemented, "a node keeps one platform of an image: load it with one --platform")
+		return catalog.IndexEntry{}, errkind.Errorf(errdefs.ErrNotImplemented, "a node keeps one platform of an image: load it with one --platform")
 	}
 	return found[0], nil
 }

@@ -13,7 +13,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skep/exec/content"
-	"skep/exec/images/manifest"
+	"skep/exec/images/catalog"
 	"skep/exec/layers"
 	"skep/store/errkind"
 	"skep/store/pace"
@@ -71,7 +71,7 @@ func (p *peers) Manifest(ctx context.Context, ref string) ([]byte, ocispec.Descr
 		d = p.image
 	}
 	body, err := p.Bytes(ctx, ocispec.Descriptor{Digest: d, Size: -1})
-	return body, ocispec.Descriptor{MediaType: manifest.MediaTypeOf(body), Digest: d, Size: int64(len(body))}, err
+	return body, ocispec.Descriptor{MediaType: catalog.MediaTypeOf(body), Digest: d, Size: int64(len(body))}, err
 }
 
 func (p *peers) Bytes(ctx context.Context, desc ocispec.Descriptor) ([]byte, error) {
@@ -89,12 +89,12 @@ func (p *peers) bytes(ctx context.Context, desc ocispec.Descriptor) ([]byte, err
 		return nil, err
 	}
 	defer r.Close()
-	body, err := io.ReadAll(io.LimitReader(r, manifest.MaxSize+1))
+	body, err := io.ReadAll(io.LimitReader(r, catalog.MaxDocument+1))
 	if err != nil {
 		return nil, err
 	}
-	if len(body) > manifest.MaxSize {
-		return nil, manifest.Invalid("blob %s is larger than %d bytes", desc.Digest, manifest.MaxSize)
+	if len(body) > catalog.MaxDocument {
+		return nil, catalog.InvalidDocument("blob %s is larger than %d bytes", desc.Digest, catalog.MaxDocument)
 	}
 	if got := digest.FromBytes(body); got != desc.Digest {
 		return nil, errkind.Errorf(content.ErrMismatch, "blob %s: its content is %s", desc.Digest, got)

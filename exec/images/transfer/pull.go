@@ -22,8 +22,6 @@ import (
 
 	"skep/exec/content"
 	"skep/exec/images/catalog"
-	"skep/exec/images/imagename"
-	"skep/exec/images/manifest"
 	"skep/exec/imagetag"
 	"skep/exec/layers"
 	"skep/store/errkind"
@@ -41,23 +39,23 @@ const registryTimeout = 10 * time.Second
 // registry does not have it or does not answer. An empty platform means this
 // node's.
 func (s *Service) Pull(ctx context.Context, ref, platform string, auth *apiregistry.AuthConfig, progress func(jsonstream.Message)) error {
-	named, err := imagename.Parse(ref)
+	named, err := catalog.ParseName(ref)
 	if err != nil {
 		return err
 	}
-	want, err := manifest.ParsePlatform(platform)
+	want, err := catalog.ParsePlatform(platform)
 	if err != nil {
 		return err
 	}
 	report := newReporter(progress)
-	if imagename.DigestOf(named) != "" && platform == "" {
+	if catalog.DigestOf(named) != "" && platform == "" {
 		if rec, _, ok := s.store.Catalog().Named(named); ok && s.store.IsUnpacked(rec) {
 			return s.finishPull(named, rec, nil, rec.Target.Digest, report)
 		}
 	}
 	if s.store.IsHello(named) {
 		// With another digest, it was made from another version of the binary.
-		if err = s.pullHello(ctx, named, report); err == nil || imagename.DigestOf(named) == "" || !errors.Is(err, errdefs.ErrNotFound) {
+		if err = s.pullHello(ctx, named, report); err == nil || catalog.DigestOf(named) == "" || !errors.Is(err, errdefs.ErrNotFound) {
 			return err
 		}
 	}
@@ -68,7 +66,7 @@ func (s *Service) Pull(ctx context.Context, ref, platform string, auth *apiregis
 	rec, err := p.pull(ctx)
 	if err == nil {
 		p.noteOrigin(ctx, &rec)
-		before := s.store.Catalog().Names[imagename.TagKey(named, imagename.TagOf(named))]
+		before := s.store.Catalog().Names[catalog.TagKey(named, catalog.TagOf(named))]
 		err = s.finishPull(named, rec, p.claim, before, report)
 	}
 	if err == nil {
@@ -95,7 +93,7 @@ func (p *puller) findOrigins(ctx context.Context, auth *apiregistry.AuthConfig) 
 	if source == nil {
 		return nil
 	}
-	if d := imagename.DigestOf(p.named); d != "" {
+	if d := catalog.DigestOf(p.named); d != "" {
 		p.origins = []origin{newPeers(source, d), repo}
 		return nil
 	}
@@ -118,7 +116,7 @@ func (p *puller) noteOrigin(ctx context.Context, rec *catalog.Record) {
 		p.learnOrigin(ctx, rec)
 	}
 	switch {
-	case imagename.DigestOf(p.named) != "": // the registry has not confirmed the tag
+	case catalog.DigestOf(p.named) != "": // the registry has not confirmed the tag
 	case !peer:
 		p.claim = &imagetag.Claim{Registry: true, At: time.Now()}
 	default:
@@ -133,10 +131,10 @@ func (p *puller) noteOrigin(ctx context.Context, rec *catalog.Record) {
 // the image gets the name's tag.
 func (s *Service) finishPull(named reference.Named, rec catalog.Record, claim *imagetag.Claim, before digest.Digest, report *reporter) error {
 	rec.Tagged = time.Now()
-	keys := []string{imagename.DigestKey(named, rec.Target.Digest)}
+	keys := []string{catalog.DigestKey(named, rec.Target.Digest)}
 	var as imagetag.Claim
 	if claim != nil {
-		as, keys = *claim, append(keys, imagename.TagKey(named, imagename.TagOf(named)))
+		as, keys = *claim, append(keys, catalog.TagKey(named, catalog.TagOf(named)))
 	}
 	if err := s.store.CommitAs(rec, as, keys...); err != nil {
 		return err
@@ -153,8 +151,8 @@ func (s *Service) finishPull(named reference.Named, rec catalog.Record, claim *i
 }
 
 func (s *Service) pullHello(ctx context.Context, named reference.Named, report *reporter) error {
-	before := s.store.Catalog().Names[imagename.TagKey(named, imagename.TagOf(named))]
-	report.status(imagename.Label(named), "Pulling from "+reference.Path(named))
+	before := s.store.Catalog().Names[catalog.TagKey(named, catalog.TagOf(named))]
+	report.status(catalog.LabelOf(named), "Pulling from "+reference.Path(named))
 	rec, err := s.store.MakeHello(ctx, named)
 	if err != nil {
 		return err
@@ -201,10 +199,10 @@ func (p *puller) each(ctx context.Context, d digest.Digest, f func(origin) error
 // manifest resolves the name, and puts the origin that has the image first.
 func (p *puller) manifest(ctx context.Context) (body []byte, target ocispec.Descriptor, err error) {
 	var from origin
-	missing := p.s.config.Source != nil && imagename.DigestOf(p.named) == "" && p.holder.Descriptor.Digest == "" // on all nodes
-	err = p.each(ctx, imagename.DigestOf(p.named), func(o origin) (err error) {
+	missing := p.s.config.Source != nil && catalog.DigestOf(p.named) == "" && p.holder.Descriptor.Digest == "" // on all nodes
+	err = p.each(ctx, catalog.DigestOf(p.named), func(o origin) (err error) {
 		from = o
-		if body, target, err = o.Manifest(ctx, imagename.Label(p.named)); p.refusal == nil {
+		if body, target, err = o.Manifest(ctx, catalog.LabelOf(p.named)); p.refusal == nil {
 			p.refusal = err
 		}
 		if _, peer := o.(*peers); peer {
@@ -221,9 +219,9 @@ func (p *puller) manifest(ctx context.Context) (body []byte, target ocispec.Desc
 	i := slices.Index(p.origins, from)
 	p.origins = slices.Concat(p.origins[i:], p.origins[:i])
 	if _, peer := from.(*peers); peer {
-		p.report.status(imagename.Label(p.named), "Pulling from other nodes of the swarm")
+		p.report.status(catalog.LabelOf(p.named), "Pulling from other nodes of the swarm")
 	} else {
-		p.report.status(imagename.Label(p.named), "Pulling from "+reference.Path(p.named))
+		p.report.status(catalog.LabelOf(p.named), "Pulling from "+reference.Path(p.named))
 	}
 	return body, target, nil
 }
@@ -249,19 +247,19 @@ func (p *puller) describe(ctx context.Context) (rec catalog.Record, m ocispec.Ma
 	if err != nil {
 		return rec, m, err
 	}
-	if t := manifest.MediaTypeOf(body); target.MediaType == "" || t != "" {
+	if t := catalog.MediaTypeOf(body); target.MediaType == "" || t != "" {
 		target.MediaType = t
 	}
 	if err = p.keep(target.Digest, body); err != nil {
 		return rec, m, err
 	}
-	chosen := manifest.Entry{Descriptor: target}
-	if manifest.IsIndex(target.MediaType) {
+	chosen := catalog.IndexEntry{Descriptor: target}
+	if catalog.IsIndex(target.MediaType) {
 		if chosen, body, err = p.choose(ctx, body); err != nil {
 			return rec, m, err
 		}
 	}
-	m, err = manifest.Decode(body)
+	m, err = catalog.DecodeManifest(body)
 	return catalog.Record{Target: target, Manifest: chosen.Digest, Via: chosen.Via, Config: m.Config.Digest}, m, err
 }
 
@@ -275,7 +273,7 @@ func (p *puller) keep(d digest.Digest, body []byte) error {
 // config reads the config and checks that it can run here, or is what was asked for.
 func (p *puller) config(ctx context.Context, m ocispec.Manifest) (dockerspec.DockerOCIImage, error) {
 	p.lease.Hold(m.Config.Digest)
-	body, err := p.s.blobs.Bytes(m.Config.Digest, manifest.MaxSize)
+	body, err := p.s.blobs.Bytes(m.Config.Digest, catalog.MaxDocument)
 	if err != nil {
 		err = p.each(ctx, m.Config.Digest, func(o origin) (err error) {
 			body, err = o.Bytes(ctx, m.Config)
@@ -288,14 +286,14 @@ func (p *puller) config(ctx context.Context, m ocispec.Manifest) (dockerspec.Doc
 			return dockerspec.DockerOCIImage{}, err
 		}
 	}
-	c, err := manifest.DecodeConfig(body, len(m.Layers))
+	c, err := catalog.DecodeConfig(body, len(m.Layers))
 	if err != nil {
 		return c, err
 	}
 	if c.OS != "" && c.OS != "linux" {
 		return c, errkind.Errorf(errdefs.ErrInvalidArgument, "image operating system %q cannot be used on this platform", c.OS)
 	}
-	if p.explicit && c.Architecture != "" && !manifest.MatcherOf(p.want).Match(c.Platform) {
+	if p.explicit && c.Architecture != "" && !catalog.MatcherOf(p.want).Match(c.Platform) {
 		return c, errkind.Errorf(errdefs.ErrNotFound,
 			"image with reference %s was found but its platform (%s) does not match the specified platform (%s)",
 			reference.FamiliarString(p.named), platforms.Format(c.Platform), platforms.Format(p.want))
@@ -352,7 +350,7 @@ func (p *puller) layer(ctx context.Context, diffID digest.Digest, desc ocispec.D
 		}
 	}
 	if desc.Size > p.s.store.Limits().Bytes {
-		return manifest.Invalid("layer %s is larger than %d bytes", id, p.s.store.Limits().Bytes)
+		return catalog.InvalidDocument("layer %s is larger than %d bytes", id, p.s.store.Limits().Bytes)
 	}
 	err := p.each(ctx, desc.Digest, func(o origin) error {
 		bar := p.report.bar(id, "Downloading", desc.Size)

@@ -19,8 +19,6 @@ import (
 
 	"skep/exec/content"
 	"skep/exec/images/catalog"
-	"skep/exec/images/imagename"
-	"skep/exec/images/manifest"
 	"skep/exec/imagetag"
 	"skep/exec/registry"
 	"skep/store/errkind"
@@ -29,7 +27,7 @@ import (
 // Push writes an image to the registry of its name: of an index, the manifest
 // that is kept here.
 func (s *Service) Push(ctx context.Context, ref string, auth *apiregistry.AuthConfig, progress func(jsonstream.Message)) error {
-	named, err := imagename.Parse(ref)
+	named, err := catalog.ParseName(ref)
 	if err != nil {
 		return err
 	}
@@ -53,7 +51,7 @@ func (s *Service) Push(ctx context.Context, ref string, auth *apiregistry.AuthCo
 		return err
 	}
 	target := digest.FromBytes(doc.body)
-	to := imagename.Label(named)
+	to := catalog.LabelOf(named)
 	if err := p.repo.PutManifest(ctx, to, doc.mediaType, doc.body); err != nil {
 		return err
 	}
@@ -107,7 +105,7 @@ func (s *Service) document(ctx context.Context, rec catalog.Record) (document, e
 		d.mediaType = ocispec.MediaTypeImageManifest
 	}
 	if d.own = !changed; d.own {
-		d.body, err = s.blobs.Bytes(rec.Manifest, manifest.MaxSize)
+		d.body, err = s.blobs.Bytes(rec.Manifest, catalog.MaxDocument)
 		return d, err
 	}
 	d.mediaType, d.manifest.MediaType = ocispec.MediaTypeImageManifest, ocispec.MediaTypeImageManifest
@@ -122,7 +120,7 @@ func siblings(st *catalog.Catalog, rec catalog.Record, named reference.Named) []
 	var from []string
 	for _, key := range st.KeysOfTarget(rec.Target.Digest) {
 		other, err := reference.ParseNormalizedNamed(key)
-		if err != nil || reference.Domain(other) != reference.Domain(named) || imagename.DigestOf(other) == "" {
+		if err != nil || reference.Domain(other) != reference.Domain(named) || catalog.DigestOf(other) == "" {
 			continue
 		}
 		if p := reference.Path(other); p != reference.Path(named) && !slices.Contains(from, p) {
@@ -200,9 +198,9 @@ func (p *pusher) blob(ctx context.Context, id string, desc ocispec.Descriptor) e
 func (s *Service) notePush(named reference.Named, target, pushed digest.Digest) error {
 	return s.store.Change(func(st *catalog.Catalog) error {
 		if _, here := st.Images[target]; here && pushed == target {
-			st.Names[imagename.DigestKey(named, target)] = target
+			st.Names[catalog.DigestKey(named, target)] = target
 		}
-		if key := imagename.TagKey(named, imagename.TagOf(named)); imagename.DigestOf(named) == "" && st.Names[key] == target {
+		if key := catalog.TagKey(named, catalog.TagOf(named)); catalog.DigestOf(named) == "" && st.Names[key] == target {
 			st.Claims[key] = imagetag.Claim{Registry: true, At: time.Now()}
 		}
 		return nil

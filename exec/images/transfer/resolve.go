@@ -11,7 +11,6 @@ import (
 	apiregistry "github.com/moby/moby/api/types/registry"
 
 	"skep/exec/images/catalog"
-	"skep/exec/images/imagename"
 	"skep/exec/imagetag"
 )
 
@@ -27,11 +26,11 @@ func (s *Service) Distribution(ctx context.Context, ref string, auth *apiregistr
 // Resolve returns the image that a name means for a service; docs/names.md has the rules.
 // skep/hello is made if it does not exist.
 func (s *Service) Resolve(ctx context.Context, ref string, auth *apiregistry.AuthConfig) (imagetag.Resolution, error) {
-	named, err := imagename.Parse(ref)
+	named, err := catalog.ParseName(ref)
 	if err != nil {
 		return imagetag.Resolution{}, err
 	}
-	if imagename.DigestOf(named) != "" || s.store.IsHello(named) {
+	if catalog.DigestOf(named) != "" || s.store.IsHello(named) {
 		d, failed := s.resolveFixed(ctx, named, auth)
 		return imagetag.Resolution{DistributionInspect: d, Source: imagetag.Fixed}, failed
 	}
@@ -50,7 +49,7 @@ func (s *Service) Resolve(ctx context.Context, ref string, auth *apiregistry.Aut
 func (s *Service) resolveRemote(ctx context.Context, named reference.Named, auth *apiregistry.AuthConfig, since time.Time) (imagetag.Resolution, error) {
 	d, err := s.remote(ctx, named, auth)
 	if err == nil {
-		s.answers.add(imagename.TagKey(named, imagename.TagOf(named)), d)
+		s.answers.add(catalog.TagKey(named, catalog.TagOf(named)), d)
 	} else if last, ok := s.lastAnswer(ctx, named, since); ok {
 		return imagetag.Resolution{DistributionInspect: last.image, Source: imagetag.Stale, At: last.at, Warning: staleWarning(named, err)}, nil
 	}

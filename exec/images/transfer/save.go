@@ -16,7 +16,6 @@ import (
 
 	"skep/exec/content"
 	"skep/exec/images/catalog"
-	"skep/exec/images/imagename"
 )
 
 // Save writes images as an archive that is an OCI layout and can be read by docker load of any
@@ -72,7 +71,7 @@ func pick(st *catalog.Catalog, ref string) ([]namedImage, error) {
 		for _, target := range st.SortedTargets() {
 			var keys []string
 			for _, key := range st.KeysOfTarget(target) {
-				if !strings.Contains(key, "@") && imagename.Repository(key) == named.Name() {
+				if !strings.Contains(key, "@") && catalog.Repository(key) == named.Name() {
 					keys = append(keys, key)
 				}
 			}
@@ -134,7 +133,7 @@ func (sv *saver) image(p namedImage, doc document) error {
 		sv.index = append(sv.index, desc)
 	}
 	for _, key := range p.keys {
-		listed.RepoTags = append(listed.RepoTags, imagename.Familiar(key))
+		listed.RepoTags = append(listed.RepoTags, catalog.Familiar(key))
 		d := desc
 		d.Annotations = map[string]string{
 			containerdName:            key,

@@ -11,7 +11,6 @@ import (
 
 	"skep/exec/images"
 	"skep/exec/images/catalog"
-	"skep/exec/images/manifest"
 	"skep/exec/trust"
 )
 
@@ -88,7 +87,7 @@ func (l *loader) readSignatureList(ctx context.Context) error {
 		return err
 	}
 	if err = json.Unmarshal(list, &l.signatures); err != nil {
-		return manifest.Invalid("%s: %v", signaturesFile, err)
+		return catalog.InvalidDocument("%s: %v", signaturesFile, err)
 	}
 	return nil
 }

@@ -35,7 +35,6 @@ import (
 	"skep/exec/content"
 	"skep/exec/images"
 	"skep/exec/images/catalog"
-	"skep/exec/images/manifest"
 	"skep/exec/layers"
 	"skep/exec/registry"
 	"skep/exec/trust"
@@ -94,10 +93,10 @@ func (s *Service) served(d digest.Digest) []byte {
 
 // stored returns a manifest or config if the store has it, and else nil.
 func (s *Service) stored(d digest.Digest) []byte {
-	if size, err := s.blobs.Size(d); err != nil || size > manifest.MaxSize {
+	if size, err := s.blobs.Size(d); err != nil || size > catalog.MaxDocument {
 		return nil
 	}
-	body, err := s.blobs.Bytes(d, manifest.MaxSize)
+	body, err := s.blobs.Bytes(d, catalog.MaxDocument)
 	if err != nil {
 		return nil
 	}

@@ -13,8 +13,6 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"skep/exec/images/catalog"
-	"skep/exec/images/imagename"
-	"skep/exec/images/manifest"
 	"skep/exec/trust"
 	"skep/store/errkind"
 )
@@ -32,7 +30,7 @@ func (s *Service) Admit(ctx context.Context, ref, id string) error {
 // PullForUse is Pull under the trust policy. It refuses a name that is denied, and fetches
 // the evidence for the image with the same credentials. [Service.Admit] decides later.
 func (s *Service) PullForUse(ctx context.Context, ref, platform string, auth *apiregistry.AuthConfig, progress func(jsonstream.Message)) error {
-	if named, err := imagename.Parse(ref); err == nil && s.policy().Rule(named.Name()).Deny {
+	if named, err := catalog.ParseName(ref); err == nil && s.policy().Rule(named.Name()).Deny {
 		return refusal(reference.FamiliarString(named), s.policy().Check(trust.Image{Repository: named.Name()}))
 	}
 	if err := s.Pull(ctx, ref, platform, auth, progress); err != nil {
@@ -64,8 +62,8 @@ func (s *Service) CheckTrust(ctx context.Context, ref string, auth *apiregistry.
 	if err == nil {
 		return s.decide(ctx, ref, rec.Config, auth), nil
 	}
-	named, invalid := imagename.Parse(ref)
-	if _, isID := imagename.AsID(ref); isID || invalid != nil {
+	named, invalid := catalog.ParseName(ref)
+	if _, isID := catalog.AsID(ref); isID || invalid != nil {
 		return trust.Decision{}, err
 	}
 	img := trust.Image{Repository: named.Name()}
@@ -88,7 +86,7 @@ func (s *Service) peek(ctx context.Context, named reference.Named, auth *apiregi
 	}
 	p := puller{s: s, report: newReporter(nil), lease: s.blobs.Lease()}
 	defer p.lease.Release()
-	p.want, _ = manifest.ParsePlatform("") // this node's is valid
+	p.want, _ = catalog.ParsePlatform("") // this node's is valid
 	if p.named, err = reference.WithDigest(named, found.Descriptor.Digest); err != nil {
 		return catalog.Record{}, err
 	}
@@ -100,13 +98,13 @@ func (s *Service) peek(ctx context.Context, named reference.Named, auth *apiregi
 
 func (p *puller) peek(ctx context.Context) (catalog.Record, error) {
 	body, target, err := p.manifest(ctx)
-	if err == nil && manifest.IsIndex(manifest.MediaTypeOf(body)) {
+	if err == nil && catalog.IsIndex(catalog.MediaTypeOf(body)) {
 		_, body, err = p.choose(ctx, body)
 	}
 	if err != nil {
 		return catalog.Record{}, err
 	}
-	m, err := manifest.Decode(body)
+	m, err := catalog.DecodeManifest(body)
 	return catalog.Record{Target: target, Manifest: digest.FromBytes(body), Config: m.Config.Digest}, err
 }
 

@@ -20,7 +20,6 @@ import (
 
 	"skep/net/link/linktest"
 	"skep/net/proxy"
-	"skep/net/proxy/accesslog"
 	pt "skep/net/proxy/proxytest"
 	"skep/store/needs"
 )
@@ -84,7 +83,7 @@ func startSkep(b *testing.B, c proxy.Config) (pid int) {
 	}
 	s.sockets.keep(nil) // the ports are free when the proxy has ended
 	var collecting sync.WaitGroup
-	log := accesslog.New(b.TempDir())
+	log := NewRequestLog(b.TempDir())
 	collecting.Go(func() { _ = s.Collect(b.Context(), log) })
 	b.Cleanup(collecting.Wait)
 	return pid

@@ -24,7 +24,6 @@ import (
 	"skep/net/link"
 	"skep/net/link/linktest"
 	"skep/net/proxy"
-	"skep/net/proxy/accesslog"
 	pt "skep/net/proxy/proxytest"
 	"skep/net/publish"
 )
@@ -321,7 +320,7 @@ func TestMessage_KeepsItsFormat(t *testing.T) {
 func TestProxy_KeepsItsAccessLogUntilANodeWritesIt(t *testing.T) {
 	c, dir := site(t, pt.Says("ok")), t.TempDir()
 	c.LogSize = 1 << 20
-	first, second, log := newNode(t, dir), newNode(t, dir), accesslog.New(t.TempDir())
+	first, second, log := newNode(t, dir), newNode(t, dir), NewRequestLog(t.TempDir())
 	first.set(t, c)
 	first.stop()
 	pt.Equal(t, "without a node", pt.Get(pt.Client(t, false), "https://a.test/"), "ok")
@@ -330,6 +329,6 @@ func TestProxy_KeepsItsAccessLogUntilANodeWritesIt(t *testing.T) {
 	collecting.Go(func() { _ = second.Collect(t.Context(), log) })
 	t.Cleanup(collecting.Wait)
 	pt.Await(t, "it is written", func() bool {
-		return len(pt.Must(log.Read(t.Context(), accesslog.Query{Most: 1, Match: func(r *proxy.Request) bool { return r.Host == "a.test" }}, nil))) == 1
+		return len(pt.Must(log.Read(t.Context(), RequestQuery{Most: 1, Match: func(r *proxy.Request) bool { return r.Host == "a.test" }}, nil))) == 1
 	})
 }

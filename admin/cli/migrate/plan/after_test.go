@@ -11,7 +11,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 )
 
 func TestMake_RefusesAFirewallThatBlocksSkep(t *testing.T) {
@@ -65,23 +65,23 @@ func TestSince_NamesWhatDoesNotReturn(t *testing.T) {
 }
 
 func TestMakeFinish_DiscardsACopyOnlyBesideItsOriginal(t *testing.T) {
-	whole := machine.SurveyedVolume{InDocker: true, Plain: true, Size: 50, Copied: 50}
+	whole := api.SurveyedVolume{InDocker: true, Plain: true, Size: 50, Copied: 50}
 	for _, c := range []struct {
 		// machine is the node's in Docker's swarm, and origin the one that the copy came from.
 		machine, origin string
-		found           machine.SurveyedVolume
+		found           api.SurveyedVolume
 		kept            string
 	}{
 		{machine: "id-a", origin: "id-a", found: whole},
 		{machine: "id-a", found: whole},
 		{machine: "id-a", origin: "id-b", found: whole, kept: "the machine that it came from was not seen"},
 		{origin: "id-gone", kept: "the machine that it came from was not seen"},
-		{machine: "id-a", origin: "id-a", found: machine.SurveyedVolume{Copied: 50}, kept: "Docker no longer has that volume"},
-		{machine: "id-a", origin: "id-a", found: machine.SurveyedVolume{InDocker: true, Plain: true, Copied: 50}, kept: "is empty now"},
+		{machine: "id-a", origin: "id-a", found: api.SurveyedVolume{Copied: 50}, kept: "Docker no longer has that volume"},
+		{machine: "id-a", origin: "id-a", found: api.SurveyedVolume{InDocker: true, Plain: true, Copied: 50}, kept: "is empty now"},
 	} {
 		in := sample()
-		in.Skep.Nodes = []Machine{{Survey: machine.Survey{
-			DockerNode: c.machine, Copies: []machine.SurveyedCopy{{Name: "pg", Origin: c.origin}}, Volumes: map[string]machine.SurveyedVolume{"pg": c.found},
+		in.Skep.Nodes = []Machine{{MigrateSurvey: api.MigrateSurvey{
+			DockerNode: c.machine, Copies: []api.SurveyedCopy{{Name: "pg", Origin: c.origin}}, Volumes: map[string]api.SurveyedVolume{"pg": c.found},
 		}}}
 		if f := MakeFinish(in, nil); (len(f.Discard) == 1) != (c.kept == "") || !strings.Contains(fmt.Sprint(f.Notes), c.kept) {
 			t.Errorf("%+v: got %+v", c, f)

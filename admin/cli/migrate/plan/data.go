@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 )
 
 func (f *Findings) data(owner, target, format string, args ...any) {
@@ -22,7 +22,7 @@ func (g *Group) addData(in Input) {
 	for _, s := range g.Services {
 		g.addMounts(in, s.Spec, g.Volumes)
 		// Only the containers show the volumes that an image declares.
-		in.eachContainer(func(_ swarm.Node, c machine.SurveyedContainer) {
+		in.eachContainer(func(_ swarm.Node, c api.SurveyedContainer) {
 			for _, target := range sortedKeys(c.Volumes) {
 				inSpec := slices.ContainsFunc(mountsOf(s.Spec), func(m mount.Mount) bool { return path.Clean(m.Target) == path.Clean(target) })
 				if c.Service == s.Spec.Name && !inSpec {

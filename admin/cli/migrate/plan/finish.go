@@ -5,7 +5,7 @@ package plan
 import (
 	"slices"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 )
 
 // Finish is what is left to do and to know when all groups have moved.
@@ -39,7 +39,7 @@ func MakeFinish(in Input, moved []Group) (f Finish) {
 	return f
 }
 
-func (f *Finish) addCopy(in Input, m Machine, c machine.SurveyedCopy) {
+func (f *Finish) addCopy(in Input, m Machine, c api.SurveyedCopy) {
 	original, why := m.Volumes[c.Name], ""
 	switch inSwarm := in.Docker.hasNode(m.DockerNode); {
 	case c.Placed && !inSwarm:

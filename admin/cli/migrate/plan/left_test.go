@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 )
 
 func said(p Plan) string {
@@ -26,7 +26,7 @@ func TestMake_LeavesNoDataWithoutTheUsersWord(t *testing.T) {
 		"an anonymous mount": func(in *Input) { pg(in).Source = "" },
 		"an image's VOLUME": func(in *Input) {
 			m := in.Skep.Machines["id-a"]
-			m.Docker = []machine.SurveyedContainer{{Service: "db", Volumes: map[string]string{"/data": "0f3a", "/": "pg"}}}
+			m.Docker = []api.SurveyedContainer{{Service: "db", Volumes: map[string]string{"/data": "0f3a", "/": "pg"}}}
 			pg(in).Target = "/"
 			in.Skep.Machines["id-a"] = m
 		},
@@ -41,7 +41,7 @@ func TestMake_LeavesNoDataWithoutTheUsersWord(t *testing.T) {
 		"a volume that binds, to other machines": func(in *Input) {
 			elsewhere(in)
 			withDriver("local", map[string]string{"o": "bind", "device": "/srv"})(in)
-			onA(machine.SurveyedVolume{InDocker: true})(in)
+			onA(api.SurveyedVolume{InDocker: true})(in)
 		},
 	} {
 		in := sample()
@@ -143,7 +143,7 @@ func TestMake_TakesTheVolumesOfAStacksJobsAlong(t *testing.T) {
 	job.Labels, db(&in).Labels = map[string]string{StackLabel: "shop"}, map[string]string{StackLabel: "shop"}
 	job.TaskTemplate.ContainerSpec.Mounts = []mount.Mount{*pg(&in), {Type: mount.TypeVolume, Source: "dumps", Target: "/out"}}
 	in.Docker.Tasks[1].Status.State = swarm.TaskStateComplete
-	in.Skep.Machines["id-b"].Volumes["dumps"] = machine.SurveyedVolume{InDocker: true, Plain: true}
+	in.Skep.Machines["id-b"].Volumes["dumps"] = api.SurveyedVolume{InDocker: true, Plain: true}
 	p := Make(in)
 	if g := p.Groups[0]; len(g.Refusals) > 0 || len(g.Volumes) != 2 || g.Volumes[1].Shared || !strings.Contains(said(p), "dump:/out is volume dumps, which is copied from b") {
 		t.Errorf("got %+v, and %s", g.Volumes, said(p))

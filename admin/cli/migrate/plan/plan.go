@@ -12,7 +12,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 )
 
 // StackLabel is the label that has the name of a service's stack.
@@ -32,7 +32,7 @@ type Input struct {
 	// Unchecked has the stacks and services that need not answer in Skep as they do in Docker.
 	Unchecked []string
 	// Seen has the containers of the machines whose Docker the command has asked itself, by their IDs.
-	Seen map[string][]machine.SurveyedContainer
+	Seen map[string][]api.SurveyedContainer
 	// Targets has the host name of Skep's node for each of Docker's, in a move to other machines.
 	Targets map[string]string
 	// Unreached says why the command cannot work with the Docker of a machine in such a move, by its ID.
@@ -71,7 +71,7 @@ type Skep struct {
 // Machine is a node of Skep, and what it has found beside it.
 type Machine struct {
 	Node swarm.Node
-	machine.Survey
+	api.MigrateSurvey
 }
 
 // Findings are sentences for the user.

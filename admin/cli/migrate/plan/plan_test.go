@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 )
 
 // sample has the nodes a and b, and the service db, which runs on a with the volume pg.
@@ -19,8 +19,8 @@ func sample() Input {
 	for _, name := range []string{"a", "b"} {
 		n := swarm.Node{ID: "id-" + name, Description: swarm.NodeDescription{Hostname: name}, Status: swarm.NodeStatus{State: swarm.NodeStateReady}}
 		in.Docker.Nodes = append(in.Docker.Nodes, n)
-		in.Skep.Machines[n.ID] = Machine{Node: n, Survey: machine.Survey{
-			DockerNode: n.ID, Room: 100, Volumes: map[string]machine.SurveyedVolume{"pg": {InDocker: true, Plain: true, Size: 50}},
+		in.Skep.Machines[n.ID] = Machine{Node: n, MigrateSurvey: api.MigrateSurvey{
+			DockerNode: n.ID, Room: 100, Volumes: map[string]api.SurveyedVolume{"pg": {InDocker: true, Plain: true, Size: 50}},
 		}}
 	}
 	in.Docker.Networks = []network.Network{{ID: "n1", Name: "net", Driver: "overlay"}, {ID: "n2", Name: "lan", Driver: "macvlan"}, {ID: "n3", Name: "host"}}
@@ -56,7 +56,7 @@ func withDriver(name string, options map[string]string) func(*Input) {
 	}
 }
 
-func onA(v machine.SurveyedVolume) func(*Input) {
+func onA(v api.SurveyedVolume) func(*Input) {
 	return func(in *Input) { in.Skep.Machines["id-a"].Volumes["pg"] = v }
 }
 
@@ -70,13 +70,13 @@ func TestMake_ChoosesTheDataThatIsInUse(t *testing.T) {
 		{name: "the user's choice", want: "[id-b]", change: func(in *Input) { in.Docker.Tasks, in.Homes = nil, map[string]string{"pg": "b"} }},
 		{name: "the only one", want: "[id-b]", change: func(in *Input) {
 			in.Docker.Tasks = nil
-			onA(machine.SurveyedVolume{})(in)
+			onA(api.SurveyedVolume{})(in)
 		}},
 		{name: "global", want: "[id-a local id-b local]", change: func(in *Input) { db(in).Mode = swarm.ServiceMode{Global: &swarm.GlobalService{}} }},
 		{name: "start-first", want: "[id-a shared]", change: func(in *Input) { db(in).UpdateConfig = &swarm.UpdateConfig{Order: swarm.UpdateOrderStartFirst} }},
 		{name: "NFS", want: "[]", change: func(in *Input) {
 			withDriver("local", map[string]string{"type": "nfs"})(in)
-			onA(machine.SurveyedVolume{InDocker: true})(in)
+			onA(api.SurveyedVolume{InDocker: true})(in)
 		}},
 	} {
 		in := sample()
@@ -101,10 +101,10 @@ func TestMake_RefusesByName(t *testing.T) {
 		"has a template":                           func(in *Input) { pg(in).Source = "pg{{.Task.Slot}}" },
 		"has the driver rexray":                    withDriver("rexray", nil),
 		"is a plain directory on a":                withDriver("", map[string]string{"type": "nfs"}),
-		"with a driver or options":                 onA(machine.SurveyedVolume{InDocker: true}),
-		"Docker has no volume pg on a":             onA(machine.SurveyedVolume{}),
-		"Skep has a volume pg on a":                onA(machine.SurveyedVolume{InDocker: true, Plain: true, InSkep: true}),
-		"which has room for 100B":                  onA(machine.SurveyedVolume{InDocker: true, Plain: true, Size: 101}),
+		"with a driver or options":                 onA(api.SurveyedVolume{InDocker: true}),
+		"Docker has no volume pg on a":             onA(api.SurveyedVolume{}),
+		"Skep has a volume pg on a":                onA(api.SurveyedVolume{InDocker: true, Plain: true, InSkep: true}),
+		"which has room for 100B":                  onA(api.SurveyedVolume{InDocker: true, Plain: true, Size: 101}),
 		"Skep has a volume pg already":             func(in *Input) { in.Skep.Volumes = []string{"pg"} },
 		"Skep has a service db":                    func(in *Input) { in.Skep.Services = []string{"db"} },
 		"no node of Skep is on the machine b":      func(in *Input) { delete(in.Skep.Machines, "id-b") },
@@ -121,7 +121,7 @@ func TestMake_RefusesByName(t *testing.T) {
 		},
 		"container shell on a has volume pg": func(in *Input) {
 			m := in.Skep.Machines["id-a"]
-			m.Docker = []machine.SurveyedContainer{{Name: "shell", Volumes: map[string]string{"/mnt": "pg"}}}
+			m.Docker = []api.SurveyedContainer{{Name: "shell", Volumes: map[string]string{"/mnt": "pg"}}}
 			in.Skep.Machines["id-a"] = m
 		},
 	} {

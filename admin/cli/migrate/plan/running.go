@@ -10,7 +10,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 )
 
 // A move creates services from their specs. This file compares the specs with what really runs.
@@ -20,7 +20,7 @@ func (f *Findings) run(format string, args ...any) {
 }
 
 // containers returns what Docker runs on a machine, and whether that is known.
-func (in Input) containers(node string) ([]machine.SurveyedContainer, bool) {
+func (in Input) containers(node string) ([]api.SurveyedContainer, bool) {
 	if m, ok := in.Skep.machine(node); ok {
 		return m.Docker, true
 	}
@@ -29,7 +29,7 @@ func (in Input) containers(node string) ([]machine.SurveyedContainer, bool) {
 }
 
 // eachContainer calls f for the containers of all machines.
-func (in Input) eachContainer(f func(n swarm.Node, c machine.SurveyedContainer)) {
+func (in Input) eachContainer(f func(n swarm.Node, c api.SurveyedContainer)) {
 	for _, n := range in.Docker.Nodes {
 		list, _ := in.containers(n.ID)
 		for _, c := range list {
@@ -39,7 +39,7 @@ func (in Input) eachContainer(f func(n swarm.Node, c machine.SurveyedContainer))
 }
 
 func (in Input) hasPlain(name string) (found bool) {
-	in.eachContainer(func(_ swarm.Node, c machine.SurveyedContainer) { found = found || c.Service == "" && c.Name == name })
+	in.eachContainer(func(_ swarm.Node, c api.SurveyedContainer) { found = found || c.Service == "" && c.Name == name })
 	return found
 }
 
@@ -115,7 +115,7 @@ func (in Input) closed(node string) string {
 
 // checkContainers refuses the group's paused containers, and the others that would lose something.
 func (g *Group) checkContainers(in Input) {
-	in.eachContainer(func(n swarm.Node, c machine.SurveyedContainer) {
+	in.eachContainer(func(n swarm.Node, c api.SurveyedContainer) {
 		host := n.Description.Hostname
 		if g.Has(c.Service) {
 			if c.Paused {
@@ -154,7 +154,7 @@ func (g *Group) uses(d Docker, network string) bool {
 
 // addContainers names the containers that are of no service, and the machines that may have more.
 func (p *Plan) addContainers(in Input) {
-	in.eachContainer(func(n swarm.Node, c machine.SurveyedContainer) {
+	in.eachContainer(func(n swarm.Node, c api.SurveyedContainer) {
 		if c.Service != "" {
 			return
 		}

@@ -10,11 +10,11 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 )
 
 // runs gives the machine a these containers.
-func runs(in *Input, containers ...machine.SurveyedContainer) {
+func runs(in *Input, containers ...api.SurveyedContainer) {
 	m := in.Skep.Machines["id-a"]
 	m.Docker = containers
 	in.Skep.Machines["id-a"] = m
@@ -33,7 +33,7 @@ func TestMake_SaysWhatBecomesOfEveryMount(t *testing.T) {
 		mount.Mount{Type: mount.TypeVolume, Source: "nas", Target: "/nas", VolumeOptions: options(map[string]string{"type": "nfs", "device": ":/x"})},
 		mount.Mount{Type: mount.TypeTmpfs, Target: "/tmp"},
 	)
-	runs(&in, machine.SurveyedContainer{Service: "db", Volumes: map[string]string{"/data": "pg", "/cache": "0a", "/data/base": "0b", "/nas": "nas"}})
+	runs(&in, api.SurveyedContainer{Service: "db", Volumes: map[string]string{"/data": "pg", "/cache": "0a", "/data/base": "0b", "/nas": "nas"}})
 	got, want := Make(in).Groups[0].Data, []string{
 		"db:/data is volume pg, which is copied from a. What has that name on b (50B) stays in Docker",
 		"db:/cache is an anonymous volume: Docker deletes it",
@@ -55,11 +55,11 @@ func TestMake_SaysWhatRuns(t *testing.T) {
 		"db is scaled to 0":      func(in *Input) { *db(in).Mode.Replicated.Replicas, in.Docker.Tasks = 0, nil },
 		"db has no running task": func(in *Input) { in.Docker.Tasks[0].Status.State = swarm.TaskStatePending },
 		"wiki:/w is volume pages": func(in *Input) {
-			runs(in, machine.SurveyedContainer{Name: "wiki", Volumes: map[string]string{"/w": "pages"}})
+			runs(in, api.SurveyedContainer{Name: "wiki", Volumes: map[string]string{"/w": "pages"}})
 		},
 		"is volume pg, which is looked for once": func(in *Input) { in.Skep, in.Docker.Tasks = nil, nil },
 		"container wiki on a is of no service": func(in *Input) {
-			in.Skep, in.Seen = nil, map[string][]machine.SurveyedContainer{"id-a": {{Name: "wiki"}}}
+			in.Skep, in.Seen = nil, map[string][]api.SurveyedContainer{"id-a": {{Name: "wiki"}}}
 		},
 	} {
 		in := sample()
@@ -77,7 +77,7 @@ func TestMake_RefusesWhatWouldNotRunAsItDoes(t *testing.T) {
 		change, accept func(*Input)
 	}{
 		{refusal: "container db.1 on a is paused", accept: start, change: func(in *Input) {
-			runs(in, machine.SurveyedContainer{Name: "db.1", Service: "db", Paused: true})
+			runs(in, api.SurveyedContainer{Name: "db.1", Service: "db", Paused: true})
 		}},
 		{refusal: "the update of service db has not ended (paused)", accept: start, change: func(in *Input) {
 			in.Docker.Services[0].UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStatePaused}
@@ -85,7 +85,7 @@ func TestMake_RefusesWhatWouldNotRunAsItDoes(t *testing.T) {
 		}},
 		{refusal: "--leave proxy", accept: func(in *Input) { in.Leave = []string{"proxy"} }, change: func(in *Input) {
 			attach(db(in), "n1")
-			runs(in, machine.SurveyedContainer{Name: "proxy", Networks: []string{"bridge", "net"}})
+			runs(in, api.SurveyedContainer{Name: "proxy", Networks: []string{"bridge", "net"}})
 		}},
 		{
 			refusal: "docker node update --availability active a",

@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/machine"
+	"skep/admin/api"
 )
 
 // elsewhere is the sample, with the nodes x and y of Skep taking over from a and b.
@@ -46,15 +46,15 @@ func TestMake_ForOtherMachines(t *testing.T) {
 			in.Unreached = map[string]string{"id-b": "no context"}
 		}},
 		{name: "architecture", refusal: "a is aarch64 and x is amd64", change: func(in *Input) { in.Docker.Nodes[0].Description.Platform.Architecture = "aarch64" }},
-		{name: "a taken name", refusal: "Skep has a volume pg on x", change: onA(machine.SurveyedVolume{InDocker: true, Plain: true, InSkep: true})},
-		{name: "no room", refusal: "need 101B on x", change: onA(machine.SurveyedVolume{InDocker: true, Plain: true, Size: 101})},
+		{name: "a taken name", refusal: "Skep has a volume pg on x", change: onA(api.SurveyedVolume{InDocker: true, Plain: true, InSkep: true})},
+		{name: "no room", refusal: "need 101B on x", change: onA(api.SurveyedVolume{InDocker: true, Plain: true, Size: 101})},
 		{name: "a bind mount", note: "bind mount of /srv, which does not move", change: func(in *Input) {
 			*pg(in) = mount.Mount{Type: mount.TypeBind, Source: "/srv", Target: "/srv", ReadOnly: true}
 		}},
 		{name: "a volume that binds", note: "a local path or disk does not move", change: func(in *Input) {
 			withDriver("local", map[string]string{"type": "none", "o": "bind", "device": "/srv"})(in)
 			pg(in).ReadOnly = true
-			onA(machine.SurveyedVolume{InDocker: true})(in)
+			onA(api.SurveyedVolume{InDocker: true})(in)
 		}},
 		{name: "a port", note: "addresses of the new machines", change: func(in *Input) {
 			db(in).EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{TargetPort: 80, PublishedPort: 80}}}
@@ -76,7 +76,7 @@ func TestMake_ForOtherMachines(t *testing.T) {
 
 func TestPause_IsLongerBetweenMachines(t *testing.T) {
 	for want, in := range map[time.Duration]Input{14 * time.Second: sample(), 106 * time.Second: elsewhere()} {
-		onA(machine.SurveyedVolume{InDocker: true, Plain: true, Size: 1e9})(&in)
+		onA(api.SurveyedVolume{InDocker: true, Plain: true, Size: 1e9})(&in)
 		if got := Make(in).Groups[0].Pause(); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}

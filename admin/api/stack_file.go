@@ -1,0 +1,27 @@
+package api
+
+import "time"
+
+// MaxStackFile limits the Compose file that a stack keeps, in bytes.
+const MaxStackFile = 256 << 10
+
+// MaxStackVariables limits how many variables it keeps. Their text has the limit of the file.
+const MaxStackVariables = 1000
+
+// StackFile is the Compose file that a stack keeps. A request to keep one sets Compose, Variables and Missing.
+type StackFile struct {
+	// Compose is the text before variables are replaced. It is empty if the stack has no file.
+	Compose  string
+	By       string    `json:",omitempty"`
+	Deployed time.Time `json:",omitzero"`
+	// Variables has the values that the file was deployed with, and Missing the names of those whose
+	// values were not kept, or are not for the caller.
+	Variables map[string]string `json:",omitempty"`
+	Missing   []string          `json:",omitempty"`
+	// VariablesNotKept says why the file was kept without them.
+	VariablesNotKept string `json:",omitempty"`
+	// Since has the services that were created, updated or removed in another way since.
+	Since []StackStep `json:",omitempty"`
+	// NotKept says why the swarm keeps no files, or why it did not keep this one.
+	NotKept string `json:",omitempty"`
+}

@@ -1,0 +1,38 @@
+package api
+
+import "github.com/moby/moby/api/types/swarm"
+
+// ComposeLevel is the format level of a server that runs services as Compose does.
+const ComposeLevel = 4
+
+// ComposeLabel marks the services of a file that was read by the Compose Specification. The stack's later
+// files are read that way too, because by Docker's rules its services would lose volumes.
+const ComposeLabel = "skep.compose"
+
+// ImageVolumesPath is the route for the paths that the image in the parameter image declares.
+const ImageVolumesPath = "/skep/image-volumes"
+
+// StackSwarm is what decides, beside its file, what the services of a stack become.
+type StackSwarm struct {
+	// Services has the specs of those that exist, by their full names.
+	Services map[string]swarm.ServiceSpec
+	// UpToDate is set if all nodes have [ComposeLevel].
+	UpToDate bool
+	// HasVolume reports whether the swarm has a volume of a name, and whether a node has a local one.
+	HasVolume func(name string) (ofSwarm, local bool)
+	// ImageVolumes returns the paths that an image declares with VOLUME. It is called concurrently.
+	ImageVolumes func(image string) ([]string, error)
+}
+
+// RunsAsCompose reports whether the stack was deployed by the specification. s may be nil.
+func (s *StackSwarm) RunsAsCompose() bool {
+	if s == nil {
+		return false
+	}
+	for _, spec := range s.Services {
+		if spec.Labels[ComposeLabel] != "" {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,175 @@
+package api
+
+import (
+	"strconv"
+	"time"
+
+	"skep/store/object"
+)
+
+// Volume is a volume of the swarm.
+type Volume struct {
+	ID, Name string
+	// State is one word or a few, such as "ready" or "home down".
+	State string
+	// Now is the manager's time, from which ages count.
+	Now time.Time `json:",omitzero"`
+	// Home is empty until the volume is first used.
+	Home, HomeID string
+	HomeUp       bool
+	// HomeAway is set while the home is neither up nor down. Its tasks may be running.
+	HomeAway bool `json:",omitzero"`
+	// Restarting is set while the home is in maintenance.
+	Restarting bool
+	Epoch      uint64
+	// Origin is empty once the home has confirmed that it has the data.
+	Origin      object.VolumeOrigin
+	Size, Files int64
+	Options     map[string]string
+	// Users are the names of services, with the slot if each has its own volume.
+	Users  []string
+	Copies []VolumeCopy
+	// Standbys is the number of copies that the options ask for beside the home, and Every their interval.
+	Standbys int
+	Every    time.Duration
+	Created  time.Time
+	// Move and Backup are nil if there is no move, and no backups.
+	Move                    *VolumeMove
+	Backup                  *BackupStatus
+	Removing                bool
+	Rival, Error, MoveError string
+	Doubt                   object.VolumeDoubt `json:",omitzero"`
+	// Starting is set after a move, until the tasks run on the new home.
+	Starting bool `json:",omitzero"`
+	// Deposed is a former home that is not connected, and may still run a task with the volume.
+	Deposed string `json:",omitzero"`
+}
+
+// VolumeCopy is a copy on another node than the home.
+type VolumeCopy struct {
+	Node string
+	Up   bool
+	// Taken is the instant that it shows. It is zero while the copy is not whole.
+	Taken time.Time `json:",omitzero"`
+	// Standby is set if it is kept up to date.
+	Standby bool
+	Error   string
+	// Shrinks is set while it is held back, because it would lose most of its files.
+	Shrinks bool `json:",omitzero"`
+}
+
+// Newest returns the newest whole copy on a node that is up, or nil.
+func (v *Volume) Newest() (newest *VolumeCopy) {
+	for i, c := range v.Copies {
+		if c.Up && !c.Taken.IsZero() && (newest == nil || c.Taken.After(newest.Taken)) {
+			newest = &v.Copies[i]
+		}
+	}
+	return newest
+}
+
+// VolumeMove is a move or a restore that is under way.
+type VolumeMove struct {
+	ID, To      string
+	Phase       object.MovePhase
+	Restore     bool
+	Done, Total int64
+}
+
+// BackupStatus is the state of a volume's backups.
+type BackupStatus struct {
+	// Target is the name of a secret, and Missing is set if there is none of that name.
+	Target  string
+	Missing bool
+	// Asked and Answered are those of [object.BackupStatus].
+	Asked, Answered uint64
+	// Done and Total are the bytes of a backup that is under way. Total is an estimate, or 0.
+	Done, Total int64 `json:",omitzero"`
+	// Error is why the last attempt failed.
+	Error string
+	// Last is nil until a backup has succeeded.
+	Last *VolumeBackup
+	// Due is when the backup after Last is to begin.
+	Due              time.Time `json:",omitzero"`
+	Overdue, Emptied bool
+	// The rest are those of [object.BackupStatus].
+	Damage                      string        `json:",omitempty"`
+	DamageFound                 time.Time     `json:",omitzero"`
+	VerifyAsked, VerifyAnswered uint64        `json:",omitempty"`
+	VerifySnapshot              string        `json:",omitempty"`
+	Reply, Verified             *Verification `json:",omitempty"`
+	Proved                      *VolumeBackup `json:",omitempty"`
+	Gone                        *GoneBackup   `json:",omitempty"`
+}
+
+// GoneBackup is an [object.GoneBackup].
+type GoneBackup struct {
+	ID           string
+	Taken, Found time.Time
+}
+
+// Restorable returns the last backup, unless there is none or the target has lost it.
+func (b *BackupStatus) Restorable() *VolumeBackup {
+	if b == nil || b.Last == nil || b.Last.Flaw == object.FlawGone {
+		return nil
+	}
+	return b.Last
+}
+
+// Unproved returns why the last verification of the newest backup has failed, or "". Damage is not
+// among the reasons: it is mended without another verification.
+func (b *BackupStatus) Unproved() string {
+	if b.Verified == nil || b.Verified.Flaw == object.FlawDamaged {
+		return ""
+	}
+	return b.Verified.Error
+}
+
+// Verification is an [object.Verification].
+type Verification struct {
+	Snapshot          string
+	Ended             time.Time
+	Error             string
+	Flaw              object.BackupFlaw
+	Restored, Checked bool
+}
+
+// ShrunkBackup says what it means that a volume's backup has shrunk.
+func ShrunkBackup(volume string) string {
+	return "it is empty, or a fraction of an earlier one. If that is right, run skep volume backup --accept " + volume
+}
+
+// VolumeBackup is a snapshot in a repository.
+type VolumeBackup struct {
+	ID                 string
+	Taken              time.Time
+	Files, Size, Added int64
+	// Dump is set if it holds the output of a command in place of the volume's files.
+	Dump bool
+	// Flaw is empty unless something is known against it. Proved is when it last passed a verification.
+	Flaw   object.BackupFlaw `json:",omitempty"`
+	Proved time.Time         `json:",omitzero"`
+	// Origin says which volume it is of, and Own is set if that is the present one of its name. Only
+	// the backups that are read from a target have them.
+	Origin string `json:",omitempty"`
+	Own    bool   `json:",omitempty"`
+}
+
+// ShortID returns the start of the ID, as restic shows it.
+func (b *VolumeBackup) ShortID() string { return b.ID[:min(len(b.ID), 8)] }
+
+// Age returns how long before now t was, rounded for people.
+func Age(now, t time.Time) string {
+	switch d := max(now.Sub(t), 0); {
+	case d < 2*time.Minute:
+		return count(d/time.Second, "s")
+	case d < 2*time.Hour:
+		return count(d/time.Minute, "m")
+	case d < 48*time.Hour:
+		return count(d/time.Hour, "h")
+	default:
+		return count(d/(24*time.Hour), "d")
+	}
+}
+
+func count(n time.Duration, unit string) string { return strconv.FormatInt(int64(n), 10) + unit }

@@ -1,0 +1,29 @@
+package api
+
+// The routes for the files of a volume, and for the paths of a node.
+const (
+	VolumeFilesPath     = "/skep/volume-files"
+	VolumeStatPath      = VolumeFilesPath + "/stat"
+	HostPathsPath       = "/skep/host-paths"
+	HostDirectoriesPath = "/skep/host-directories"
+)
+
+// StatHeader has a file's description in the reply with its archive, as for a container.
+const StatHeader = "X-Docker-Container-Path-Stat"
+
+// VolumeWritten is the reply to an archive. Its status comes before the files are on the disk, so it may
+// still have an error.
+type VolumeWritten struct {
+	Error string `json:",omitzero"`
+	// HadData is set if the volume was not filled, because it had data.
+	HadData bool `json:",omitzero"`
+}
+
+// FillRequest takes a volume that waits for its first files to the next step: see package labelspec.
+type FillRequest struct{ Step string }
+
+// HostPathsRequest asks a node which of the paths it has or, at [HostDirectoriesPath], to make them.
+type HostPathsRequest struct{ Paths []string }
+
+// HostPaths is the reply: those of the paths that exist.
+type HostPaths struct{ Existing []string }

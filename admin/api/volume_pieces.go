@@ -1,0 +1,62 @@
+package api
+
+import "time"
+
+// Pieces is the reply to GET /skep/volume-data: all data of volumes, on all nodes.
+type Pieces struct {
+	Now     time.Time
+	Pieces  []Piece
+	Unheard []Unheard `json:",omitzero"`
+}
+
+// Unheard is a node that has not said what it has.
+type Unheard struct{ Node, Why string }
+
+// Piece is a directory with data of a volume.
+type Piece struct {
+	// ID names it in skep volume promote. It stays the same while the directory stays on its node.
+	ID string
+	// Volume is the name of the volume that it belongs or belonged to.
+	Volume, Node, NodeID string
+	Kind                 PieceKind
+	// Local is the name under which a container on the node can mount it, if any.
+	Local string `json:",omitzero"`
+	// Whole is set if it can be used. Taken is the instant that it shows, if it is a copy.
+	Whole bool
+	Taken time.Time `json:",omitzero"`
+	// Size and Files are -1 if they are unknown. LastWrite is the latest modification of a file.
+	Size, Files int64
+	LastWrite   time.Time `json:",omitzero"`
+	// Recorded is set if the node has not answered, so that this is only what the swarm remembers.
+	Recorded bool `json:",omitzero"`
+}
+
+// PieceKind is what a piece is to its volume.
+type PieceKind string
+
+// The kinds.
+const (
+	PieceHome    PieceKind = "home"
+	PieceStandby PieceKind = "standby"
+	// PieceArriving is the target of a move, and Unpacked a backup that is being restored.
+	PieceArriving PieceKind = "arriving"
+	PieceUnpacked PieceKind = "unpacked backup"
+	PieceMirror   PieceKind = "mirror"
+	PieceSetAside PieceKind = "set aside"
+	// PieceLeftBehind is a directory that a move or a task has left, or a standby that is no longer needed.
+	PieceLeftBehind PieceKind = "left behind"
+	// PieceOfFormerSwarm is data of a volume that this swarm has no record of.
+	PieceOfFormerSwarm PieceKind = "former swarm"
+	PieceLocal         PieceKind = "local"
+)
+
+// VolumeHoldersPath is the route for the nodes that have the local volumes in the parameters name.
+const VolumeHoldersPath = "/skep/volume-holders"
+
+// VolumeHolders is its reply.
+type VolumeHolders struct {
+	// Nodes has the IDs of the nodes that have a local volume, by its name.
+	Nodes map[string][]string
+	// Unheard are the IDs of the nodes that have not answered.
+	Unheard []string `json:",omitzero"`
+}

@@ -1,0 +1,88 @@
+package api
+
+import "time"
+
+// AdoptRequest makes a node's local volume a volume of the swarm.
+type AdoptRequest struct {
+	Node    string
+	Options map[string]string
+}
+
+// VolumeUpdateRequest sets and removes options.
+type VolumeUpdateRequest struct {
+	Set    map[string]string
+	Remove []string
+}
+
+// MoveRequest moves a volume. Rate may be empty.
+type MoveRequest struct {
+	Node, Rate string
+	// Force allows the tasks to leave their local data behind.
+	Force bool `json:",omitzero"`
+}
+
+// Promotion is the data with which a volume would go on.
+type Promotion struct {
+	Volume, Node, NodeID string
+	// Taken is zero unless the data is a copy of the volume.
+	Taken time.Time `json:",omitzero"`
+	// Data is the chosen piece, and Others are those that are passed over. An earlier version names none.
+	Data   *Piece  `json:",omitzero"`
+	Others []Piece `json:",omitzero"`
+	// Stays is set if the data is that of the home, whose tasks go on running.
+	Stays bool `json:",omitzero"`
+	// Unreached is the present home, if that is down.
+	Unreached string `json:",omitzero"`
+}
+
+// Promotions is both the manager's proposal and the user's consent to it.
+type Promotions struct {
+	Now    time.Time `json:",omitzero"`
+	Copies []Promotion
+	// Replace is set if the user has named the data, which may then replace a home that works.
+	Replace bool `json:",omitzero"`
+	// Empty asks for a new volume to start empty, beside earlier data. It has no proposal.
+	Empty bool `json:",omitzero"`
+}
+
+// BackupRequest makes a backup now.
+type BackupRequest struct {
+	// Accept takes it as right, however small it is.
+	Accept bool `json:",omitempty"`
+	// AcceptLoss gives up the backups that the target has lost.
+	AcceptLoss bool `json:",omitempty"`
+}
+
+// VerifyRequest verifies a backup.
+type VerifyRequest struct {
+	// Snapshot is the start of its ID. The default is the volume's newest.
+	Snapshot string
+}
+
+// RestoreRequest restores a backup. All fields may be empty.
+type RestoreRequest struct {
+	// Snapshot is the start of a backup's ID. The default is the volume's newest without a flaw.
+	Snapshot string
+	// As is the name of a new volume, and From that of a target's secret.
+	Node, As, From string
+	// ThisVolumeOnly loads a dump although the service writes to other volumes of the swarm, too.
+	ThisVolumeOnly bool `json:",omitempty"`
+	// DryRun only resolves the request.
+	DryRun bool
+}
+
+// VolumeRestore is a resolved [RestoreRequest].
+type VolumeRestore struct {
+	Now          time.Time
+	Backup       VolumeBackup
+	Node, NodeID string
+	// Volume is the name of the volume that gets the data, and Replaces is set if it has data.
+	Volume   string
+	Replaces bool
+	// Epoch is the volume's epoch before the restore.
+	Epoch uint64
+	// Command is set for a dump that the volume's service reads with it.
+	Command string `json:",omitempty"`
+	// PassedOver are the newer backups that were not chosen, because they have a flaw.
+	PassedOver []VolumeBackup `json:",omitempty"`
+}

@@ -1,0 +1,66 @@
+package apiclient
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"skep/admin/config"
+)
+
+// Local is the annotation of commands that need no server, even if their parents
+// do.
+const Local = "skep-local"
+
+// NodeFlag adds the flag for the node that a command is for.
+func NodeFlag(cmd *cobra.Command, node *string) {
+	cmd.Flags().StringVar(node, "node", "", "Another node of the swarm, through this manager")
+}
+
+// Agrees asks a question at the terminal, and reports whether the answer is yes.
+func Agrees(docker command.Cli, question string) bool {
+	_, _ = fmt.Fprint(docker.Err(), question+" [y/N] ")
+	answer, _ := bufio.NewReader(docker.In()).ReadString('\n') // the end of the input means no
+	answer = strings.ToLower(strings.TrimSpace(answer))
+	return answer == "y" || answer == "yes"
+}
+
+// PromptSecret reads a line from the terminal without showing it.
+func PromptSecret(docker command.Cli, prompt string) (string, error) {
+	_, _ = fmt.Fprint(docker.Err(), prompt)
+	b, err := term.ReadPassword(int(docker.In().FD()))
+	_, _ = fmt.Fprintln(docker.Err())
+	return string(b), err
+}
+
+// ReadText reads a key's file in any of the encodings in which editors save it.
+func ReadText(path string) (string, error) {
+	if _, err := os.Stat(path); err != nil {
+		return "", err
+	}
+	b, err := config.Material(path).Read()
+	return string(b), err
+}
+
+// WriteWhole writes the complete file. After an error there is no file.
+func WriteWhole(name string, write func(io.Writer) error) error {
+	f, err := os.Create(name + ".part")
+	if err != nil {
+		return err
+	}
+	err = errors.Join(write(f), f.Close())
+	if err == nil {
+		err = os.Rename(name+".part", name)
+	}
+	if err != nil {
+		_ = os.Remove(name + ".part")
+	}
+	return err
+}

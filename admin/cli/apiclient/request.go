@@ -1,0 +1,107 @@
+package apiclient
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/moby/moby/api/types/common"
+	"github.com/moby/moby/client"
+)
+
+// ErrNoRoute is returned if the server does not have the route: it is not a Skep
+// node, or an older one.
+var ErrNoRoute = errors.New("the server does not know this question")
+
+// Interceptor is a command line whose client can be replaced.
+type Interceptor interface {
+	Intercept(with client.APIClient) (undo func())
+}
+
+// ServerError is an error that the server replied with.
+type ServerError struct {
+	Status int
+	Text   string
+}
+
+func (e *ServerError) Error() string { return "Error response from daemon: " + e.Text }
+
+// Get requests a path of Skep's own API and decodes the reply.
+func Get(ctx context.Context, c client.APIClient, path string, to any) error {
+	resp, err := Request(ctx, c, http.MethodGet, path, http.NoBody)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	return json.NewDecoder(resp.Body).Decode(to)
+}
+
+// Request sends a request for which docker's client has no function, on a
+// connection of that client. The caller closes the reply's body.
+func Request(ctx context.Context, c client.APIClient, method, path string, sent io.Reader) (*http.Response, error) {
+	return RequestWith(ctx, c, method, path, http.Header{}, sent)
+}
+
+// RequestWith is [Request] with headers.
+func RequestWith(ctx context.Context, c client.APIClient, method, path string, header http.Header, sent io.Reader) (*http.Response, error) {
+	host := "localhost"
+	if u, err := client.ParseHostURL(c.DaemonHost()); err == nil && u.Scheme == "tcp" {
+		host = u.Host
+	}
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+host+path, sent)
+	if err != nil {
+		return nil, err
+	}
+	req.Header = header
+	transport := &http.Transport{
+		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return c.Dialer()(ctx) },
+		DisableKeepAlives: true,
+	}
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		return nil, fmt.Errorf("request to %s: %w", c.DaemonHost(), err)
+	}
+	if resp.StatusCode == http.StatusOK {
+		return resp, nil
+	}
+	defer func() { _ = resp.Body.Close() }()
+	var answer common.ErrorResponse
+	if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil || answer.Message == "" {
+		answer.Message = resp.Status
+	}
+	if resp.StatusCode == http.StatusNotFound && answer.Message == "page not found" {
+		return nil, ErrNoRoute
+	}
+	return nil, &ServerError{resp.StatusCode, answer.Message}
+}
+
+// Printable returns text from another node without control characters, which
+// could move the cursor.
+func Printable(s string) string {
+	return strings.Map(func(r rune) rune {
+		if r < ' ' || r >= 0x7f && r < 0xa0 {
+			return '?'
+		}
+		return r
+	}, s)
+}
+
+// Query returns path with those of the pairs that have a value.
+func Query(path string, pairs ...string) string {
+	q := url.Values{}
+	for i := 0; i < len(pairs); i += 2 {
+		if pairs[i+1] != "" {
+			q.Set(pairs[i], pairs[i+1])
+		}
+	}
+	if len(q) == 0 {
+		return path
+	}
+	return path + "?" + q.Encode()
+}

@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package migrate
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/cli/migrate/plan"
+)
+
+// maxPeers is how many of a service's connections are tried.
+const maxPeers = 8
+
+// ProofCandidates returns what may answer while a group runs in Docker. peers has the far ends of the
+// connections that each service has open.
+func ProofCandidates(d plan.Docker, g *plan.Group, side ProofSide, peers map[string][]netip.AddrPort) (all []Check) {
+	users := map[string][]string{}
+	for _, s := range g.Services {
+		name := s.Spec.Name
+		if len(side.hosts(name)) == 0 {
+			continue
+		}
+		all = append(all, side.ports(s.Spec)...)
+		if n := side.healthy(name); n > 0 {
+			all = append(all, Check{Kind: HealthCheck, Service: name, Healthy: n})
+		}
+		// With the machine's own network, a service has the same traffic in both swarms.
+		if plan.OnHostNetwork(s.Spec) {
+			continue
+		}
+		for _, t := range s.Spec.TaskTemplate.Networks {
+			if d.Network(t.Target).Driver == "overlay" {
+				users[t.Target] = append(users[t.Target], name)
+			}
+		}
+		if !side.Far {
+			all = append(all, side.outbound(name, outside(d, peers[name]))...)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(users)) {
+		all = append(all, Check{Kind: NetworkCheck, Network: name, Users: users[name]})
+	}
+	return all
+}
+
+func (s ProofSide) ports(spec swarm.ServiceSpec) (all []Check) {
+	if spec.EndpointSpec == nil {
+		return nil
+	}
+	for _, p := range spec.EndpointSpec.Ports {
+		if !isTCP(p) {
+			continue // only a client of its protocol can tell whether it answers
+		}
+		machines := s.Machines
+		switch {
+		case onHost(p) && (p.PublishedPort == 0 || s.Far):
+			machines = []ProofMachine{{}} // its address is another one anyway
+		case onHost(p):
+			machines = s.hosts(spec.Name)
+		}
+		for _, m := range machines {
+			if s.Far || len(s.Machines) > 1 {
+				all = append(all, Check{Kind: PortCheck, Service: spec.Name, Port: p, Machine: m.ID})
+			}
+			if !s.Far {
+				all = append(all, Check{Kind: NearPortCheck, Service: spec.Name, Port: p, Machine: m.ID})
+			}
+		}
+	}
+	return all
+}
+
+func isTCP(p swarm.PortConfig) bool { return p.Protocol == "" || p.Protocol == network.TCP }
+
+func onHost(p swarm.PortConfig) bool { return p.PublishMode == swarm.PortConfigPublishModeHost }
+
+func (s ProofSide) outbound(service string, peers []netip.AddrPort) []Check {
+	all := []Check{{Kind: OutboundCheck, Service: service}}
+	// Outbound traffic is never tried at a public address, not even at one of the swarm's.
+	if len(s.Machines) > 1 && !slices.ContainsFunc(s.Machines, func(m ProofMachine) bool { return !m.Addr.IsPrivate() }) {
+		all = append(all, Check{Kind: NeighbourCheck, Service: service})
+	}
+	for _, peer := range peers {
+		all = append(all, Check{Kind: PeerCheck, Service: service, Peer: peer})
+	}
+	return all
+}
+
+// outside returns the private addresses among peers that are in no network of the swarm, where
+// every task gets a new one.
+func outside(d plan.Docker, peers []netip.AddrPort) (list []netip.AddrPort) {
+	for _, peer := range peers {
+		inSwarm := slices.ContainsFunc(d.Networks, func(n network.Network) bool {
+			return slices.ContainsFunc(n.IPAM.Config, func(c network.IPAMConfig) bool { return c.Subnet.Contains(peer.Addr()) })
+		})
+		if peer.Addr().IsPrivate() && !inSwarm && !slices.Contains(list, peer) && len(list) < maxPeers {
+			list = append(list, peer)
+		}
+	}
+	return list
+}
+
+// SortChecks divides candidates by whether they have passed. A port counts once, by the best way that reaches it.
+func SortChecks(candidates []Check, passed []bool) (answering, silent []Check) {
+	type way struct {
+		kind             CheckKind
+		service, machine string
+		port             swarm.PortConfig
+	}
+	open := map[way]bool{}
+	for i, c := range candidates {
+		open[way{c.Kind, c.Service, c.Machine, c.Port}] = passed[i]
+	}
+	reached := func(c Check, kind CheckKind) bool { return open[way{kind, c.Service, c.Machine, c.Port}] }
+	for i, c := range candidates {
+		switch {
+		case c.Kind == NearPortCheck && reached(c, PortCheck), c.Kind == PortCheck && !passed[i] && reached(c, NearPortCheck):
+		case passed[i]:
+			answering = append(answering, c)
+		default:
+			silent = append(silent, c)
+		}
+	}
+	return answering, silent
+}
+
+// DescribeChecks returns a line for each thing that checks name, with its machines.
+func DescribeChecks(d plan.Docker, checks []Check) (lines []string) {
+	seen := map[string]int{}
+	for _, c := range checks {
+		what, host := c.String(), d.Hostname(c.Machine)
+		i, known := seen[what]
+		switch {
+		case !known && host == "":
+			lines = append(lines, what)
+		case !known:
+			lines = append(lines, what+" on "+host)
+		case host != "" && !strings.HasSuffix(lines[i], " "+host):
+			lines[i] += ", " + host
+		}
+		if !known {
+			seen[what] = len(lines) - 1
+		}
+	}
+	return lines
+}

@@ -1,0 +1,166 @@
+// SPDX-License-Identifier: Apache-2.0
+
+package migrate
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/api"
+)
+
+const (
+	// gossipPort is open between the machines of every swarm of Docker's, and dockerd listens there.
+	gossipPort = 7946
+	// closedPort is one at which a task is not expected to listen.
+	closedPort = 1
+)
+
+// Dials returns the connections that must all pass for a check to pass. The error says why it
+// fails without any.
+func (s ProofSide) Dials(c Check) ([]ProofDial, error) {
+	switch c.Kind {
+	case PortCheck, NearPortCheck:
+		return s.toPort(c)
+	case OutboundCheck, NeighbourCheck, PeerCheck:
+		return s.fromService(c), nil
+	case NetworkCheck:
+		return s.overNetwork(c), nil
+	case HealthCheck:
+		if n := s.healthy(c.Service); n < c.Healthy {
+			return nil, fmt.Errorf("%d of %d containers pass it", n, c.Healthy)
+		}
+	}
+	return nil, nil
+}
+
+// running returns the tasks of a service that run on a machine.
+func (s ProofSide) running(service string, m ProofMachine) (tasks []swarm.Task) {
+	for _, t := range s.Tasks {
+		if t.ServiceID != "" && t.ServiceID == s.Services[service].ID && t.NodeID == m.Node && t.Status.State == swarm.TaskStateRunning {
+			tasks = append(tasks, t)
+		}
+	}
+	return tasks
+}
+
+// hosts returns the machines on which a service runs.
+func (s ProofSide) hosts(service string) []ProofMachine {
+	return slices.DeleteFunc(slices.Clone(s.Machines), func(m ProofMachine) bool { return len(s.running(service, m)) == 0 })
+}
+
+func (s ProofSide) healthy(service string) (n int) {
+	for _, m := range s.Machines {
+		for _, c := range m.Containers {
+			if c.Service == service && c.Healthy {
+				n++
+			}
+		}
+	}
+	return n
+}
+
+// next returns the machine after m, in a ring.
+func (s ProofSide) next(m ProofMachine) ProofMachine {
+	i := slices.IndexFunc(s.Machines, func(o ProofMachine) bool { return o.Node == m.Node })
+	return s.Machines[(i+1)%len(s.Machines)]
+}
+
+func (s ProofSide) toPort(c Check) (dials []ProofDial, err error) {
+	machines := s.hosts(c.Service)
+	if c.Machine != "" { // a machine that has left the swarm since has no clients
+		machines = slices.DeleteFunc(slices.Clone(s.Machines), func(m ProofMachine) bool { return m.ID != c.Machine })
+	}
+	for _, m := range machines {
+		port := s.published(c, m)
+		if port == 0 {
+			return nil, errors.New("it is not published on " + m.Host)
+		}
+		d := ProofDial{MigrateDial: api.MigrateDial{To: netip.AddrPortFrom(m.Addr, uint16(port))}, Prober: m.Prober, Where: "on " + m.Host}
+		switch from := s.next(m); {
+		case s.Far: // the machine's prober is another machine
+		case c.Kind == NearPortCheck || from.Node == m.Node:
+			d.StandIn, d.To = true, netip.AddrPortFrom(netip.IPv4Unspecified(), d.To.Port())
+		default:
+			d.Prober, d.Where = from.Prober, d.Where+", from "+from.Host
+		}
+		dials = append(dials, d)
+	}
+	return dials, nil
+}
+
+// published returns the number that a port has on a machine, or 0.
+func (s ProofSide) published(c Check, m ProofMachine) uint32 {
+	if c.Port.PublishedPort != 0 {
+		return c.Port.PublishedPort
+	}
+	ports := s.Services[c.Service].Endpoint.Ports
+	if tasks := s.running(c.Service, m); onHost(c.Port) && len(tasks) > 0 {
+		ports = tasks[0].Status.PortStatus.Ports
+	}
+	for _, p := range ports {
+		if p.TargetPort == c.Port.TargetPort && isTCP(p) && p.PublishedPort != 0 && (onHost(c.Port) || !onHost(p)) {
+			return p.PublishedPort
+		}
+	}
+	return 0
+}
+
+func (s ProofSide) fromService(c Check) (dials []ProofDial) {
+	for _, m := range s.hosts(c.Service) {
+		d := ProofDial{MigrateDial: api.MigrateDial{Service: c.Service, To: c.Peer, StandIn: c.Kind == OutboundCheck}, Prober: m.Prober, Where: "on " + m.Host}
+		if to := s.next(m); c.Kind == NeighbourCheck {
+			// Docker does not run on a node that only Skep's swarm has.
+			if to.ID == "" || to.Node == m.Node || !to.Addr.IsPrivate() {
+				continue
+			}
+			d.To, d.Where = netip.AddrPortFrom(to.Addr, gossipPort), "from "+m.Host+" to "+to.Host
+		}
+		dials = append(dials, d)
+	}
+	return dials
+}
+
+// overNetwork connects one task on each machine of a network to one on the next machine.
+func (s ProofSide) overNetwork(c Check) (dials []ProofDial) {
+	type member struct {
+		ProofMachine
+		service string
+		addr    netip.Addr
+	}
+	var ring []member
+	for _, m := range s.Machines {
+		for _, service := range c.Users {
+			if addr := addressOn(c.Network, s.running(service, m)); addr.IsValid() {
+				ring = append(ring, member{m, service, addr})
+				break
+			}
+		}
+	}
+	if len(ring) < 2 || s.Far {
+		return nil
+	}
+	for i, from := range ring {
+		to := ring[(i+1)%len(ring)]
+		dials = append(dials, ProofDial{
+			MigrateDial: api.MigrateDial{Service: from.service, To: netip.AddrPortFrom(to.addr, closedPort)},
+			Prober:      from.Prober, Where: "from " + from.Host + " to " + to.Host,
+		})
+	}
+	return dials
+}
+
+func addressOn(network string, tasks []swarm.Task) netip.Addr {
+	for _, t := range tasks {
+		for _, a := range t.NetworksAttachments {
+			if a.Network.Spec.Name == network && len(a.Addresses) > 0 {
+				return a.Addresses[0].Addr()
+			}
+		}
+	}
+	return netip.Addr{}
+}

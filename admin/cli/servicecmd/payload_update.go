@@ -1,0 +1,165 @@
+package servicecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"os"
+	"strings"
+
+	dockercli "github.com/docker/cli/cli"
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/cli/command/service"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+
+	"skep/admin/cli/apiclient"
+	"skep/store/cron"
+	"skep/store/labelspec"
+)
+
+const (
+	// maxFile limits what is read of a file. The node's limits for the data are lower.
+	maxFile = 2 << 20
+	// maxTries limits the attempts to update a service that changes meanwhile.
+	maxTries = 5
+)
+
+// payload is a secret or a config.
+type payload struct {
+	ID   string
+	Spec struct{ swarm.Annotations }
+}
+
+type update struct {
+	docker command.Cli
+	kind   string
+	detach bool
+	// current has the name, and formers are the IDs of its former versions.
+	current payload
+	formers map[string]bool
+}
+
+// PayloadCommand returns the command update for a kind, which is secret or config.
+func PayloadCommand(docker command.Cli, kind string) *cobra.Command {
+	u := &update{docker: docker, kind: kind, formers: map[string]bool{}}
+	cmd := &cobra.Command{
+		Use:   fmt.Sprintf("update [OPTIONS] %s [FILE|-]", strings.ToUpper(kind)),
+		Short: fmt.Sprintf("Give a %s new data, and update the services that use it", kind),
+		Long:  fmt.Sprintf("Give a %s new data, and update the services that use it. Without a file, only update those that have earlier data.", kind),
+		Args:  dockercli.RequiresRangeArgs(1, 2),
+
+		DisableFlagsInUseLine: true,
+		RunE: func(c *cobra.Command, args []string) error {
+			ctx := c.Context()
+			if err := apiclient.Get(ctx, docker.Client(), "/"+kind+"s/"+url.PathEscape(args[0]), &u.current); err != nil {
+				return err
+			}
+			if len(args) == 2 {
+				if err := u.replace(ctx, args[1]); err != nil {
+					return err
+				}
+			}
+			return u.roll(ctx)
+		},
+	}
+	cmd.Flags().BoolVarP(&u.detach, "detach", "d", false, "Exit immediately instead of waiting for the services to converge")
+	return cmd
+}
+
+func (u *update) replace(ctx context.Context, path string) error {
+	var in io.Reader = u.docker.In()
+	if path != "-" {
+		f, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = f.Close() }()
+		in = f
+	}
+	data, err := io.ReadAll(io.LimitReader(in, maxFile))
+	if err != nil {
+		return fmt.Errorf("read %s: %w", path, err)
+	}
+	was := u.current.ID
+	if err = apiclient.Post(ctx, u.docker.Client(), "/skep/"+u.kind+"s/"+was+"/replace", struct{ Data []byte }{data}, &u.current); err != nil {
+		return err
+	}
+	verb := "has new data"
+	if u.current.ID == was {
+		verb = "has this data already"
+	}
+	_, err = fmt.Fprintf(u.docker.Out(), "The %s %s %s.\n", u.kind, apiclient.Printable(u.current.Spec.Name), verb)
+	return err
+}
+
+// roll updates the services that have a former version, also after one has refused.
+func (u *update) roll(ctx context.Context) error {
+	var all []payload
+	if err := apiclient.Get(ctx, u.docker.Client(), apiclient.Query("/"+u.kind+"s", "filters", `{"label":{"`+labelspec.Former+`":true}}`), &all); err != nil {
+		return err
+	}
+	for _, p := range all {
+		u.formers[p.ID] = labelspec.FormerOf(p.Spec.Annotations) == u.current.Spec.Name
+	}
+	services, err := u.docker.Client().ServiceList(ctx, client.ServiceListOptions{})
+	if err != nil {
+		return err
+	}
+	var failures []error
+	var rolling []string
+	for _, s := range services.Items {
+		switch {
+		case !u.switchOver(&s.Spec):
+		case s.JobStatus != nil && !cron.Scheduled(&s.Spec):
+			_, _ = fmt.Fprintf(u.docker.Out(), "Job %s keeps the earlier data, because an update would run it again.\n", s.Spec.Name)
+		default:
+			_, _ = fmt.Fprintln(u.docker.Out(), "Updating service", s.Spec.Name)
+			if failed := u.updateService(ctx, s.ID); failed != nil {
+				failures = append(failures, fmt.Errorf("service %s keeps the earlier data: %w", s.Spec.Name, failed))
+			} else if !u.detach && s.JobStatus == nil {
+				rolling = append(rolling, s.ID)
+			}
+		}
+	}
+	for _, id := range rolling {
+		failures = append(failures, service.WaitOnService(ctx, u.docker, id, false))
+	}
+	return errors.Join(failures...)
+}
+
+func (u *update) updateService(ctx context.Context, id string) (err error) {
+	for range maxTries {
+		var now client.ServiceInspectResult
+		if now, err = u.docker.Client().ServiceInspect(ctx, id, client.ServiceInspectOptions{}); err != nil || !u.switchOver(&now.Service.Spec) {
+			return err
+		}
+		_, err = u.docker.Client().ServiceUpdate(ctx, id, client.ServiceUpdateOptions{Version: now.Service.Version, Spec: now.Service.Spec})
+		if err == nil || !strings.Contains(err.Error(), "out of sequence") {
+			break
+		}
+	}
+	return err
+}
+
+// switchOver makes a spec refer to the current version, and reports whether it had another.
+func (u *update) switchOver(spec *swarm.ServiceSpec) (changed bool) {
+	c := spec.TaskTemplate.ContainerSpec
+	if c == nil {
+		return false
+	}
+	for _, ref := range c.Secrets {
+		if u.formers[ref.SecretID] {
+			ref.SecretID, ref.SecretName, changed = u.current.ID, u.current.Spec.Name, true
+		}
+	}
+	for _, ref := range c.Configs {
+		if u.formers[ref.ConfigID] {
+			ref.ConfigID, ref.ConfigName, changed = u.current.ID, u.current.Spec.Name, true
+		}
+	}
+	return changed
+}

@@ -1,0 +1,92 @@
+package stackcmd
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+
+	"github.com/docker/cli/cli/command"
+	"github.com/docker/cli/cli/command/image"
+	"github.com/moby/moby/client"
+	"github.com/spf13/cobra"
+
+	"skep/exec/buildspec"
+)
+
+// ReplaceBuild replaces the commands build, image build and builder build.
+func ReplaceBuild(root *cobra.Command, docker command.Cli) {
+	for _, path := range [][]string{{"build"}, {"image", "build"}, {"builder", "build"}} {
+		old, rest, err := root.Find(path)
+		if err != nil || len(rest) > 0 {
+			continue
+		}
+		parent := old.Parent()
+		parent.RemoveCommand(old)
+		parent.AddCommand(newCommand(docker))
+	}
+}
+
+// runBuild runs the command build with some arguments.
+func runBuild(ctx context.Context, docker command.Cli, args []string) error {
+	cmd := newCommand(docker)
+	if err := cmd.ParseFlags(args); err != nil {
+		return err
+	}
+	cmd.SetContext(ctx)
+	return cmd.RunE(cmd, cmd.Flags().Args())
+}
+
+func newCommand(docker command.Cli) *cobra.Command {
+	c := &buildCli{Cli: docker}
+	cmd := image.NewBuildCommand(c) //nolint:staticcheck // the alternative is to make all of docker's commands twice
+	cmd.Flags().StringArrayVar(&c.secrets, "secret", nil, `Secret for RUN --mount=type=secret ("id=NAME,src=FILE" or "id=NAME,env=VARIABLE")`)
+	cmd.Flags().StringArrayVar(&c.contexts, "build-context", nil, `Context for FROM and --from ("NAME=DIRECTORY", "NAME=docker-image://IMAGE" or "NAME=URL")`)
+	return cmd
+}
+
+// buildCli is the command line with a client that sends the inputs of the flags.
+type buildCli struct {
+	command.Cli
+	secrets, contexts []string
+}
+
+func (c *buildCli) Client() client.APIClient {
+	if len(c.secrets)+len(c.contexts) == 0 {
+		return c.Cli.Client()
+	}
+	return buildClient{c.Cli.Client(), c}
+}
+
+type buildClient struct {
+	client.APIClient
+	flags *buildCli
+}
+
+func (c buildClient) ImageBuild(ctx context.Context, mainContext io.Reader, o client.ImageBuildOptions) (client.ImageBuildResult, error) {
+	inputs, err := parseInputs(c.flags.secrets, c.flags.contexts, c.flags.Err())
+	if err != nil {
+		closeAll(inputs)
+		return client.ImageBuildResult{}, err
+	}
+	body, w := io.Pipe()
+	// The transport closes the body, which ends the goroutine.
+	go func() {
+		defer closeAll(inputs)
+		w.CloseWithError(buildspec.WriteInputs(w, append(inputs, buildspec.Input{Kind: buildspec.MainContext, Data: mainContext})))
+	}()
+	o.Version = buildspec.InputsVersion
+	result, err := c.APIClient.ImageBuild(ctx, body, o)
+	if err != nil && strings.Contains(err.Error(), "invalid version") {
+		err = errors.New("the server does not know --secret and --build-context: it is not a Skep node, or an older one")
+	}
+	return result, err
+}
+
+func closeAll(inputs []buildspec.Input) {
+	for _, in := range inputs {
+		if c, ok := in.Data.(io.Closer); ok {
+			_ = c.Close()
+		}
+	}
+}

@@ -1,0 +1,144 @@
+package stackcmd
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/docker/cli/cli/command/image/build"
+	"github.com/moby/go-archive"
+
+	"skep/exec/buildspec"
+)
+
+// parseInputs reads the values of the flags. The caller closes the data of the inputs, also after
+// an error.
+func parseInputs(secrets, contexts []string, warnings io.Writer) (inputs []buildspec.Input, err error) {
+	if len(secrets)+len(contexts) > buildspec.MaxInputs {
+		return nil, fmt.Errorf("a build takes at most %d secrets and named contexts", buildspec.MaxInputs)
+	}
+	for _, text := range secrets {
+		in, bad := readSecret(text, warnings)
+		if bad != nil {
+			return inputs, fmt.Errorf("--secret: %w", bad) // not its text, which may be a value by mistake
+		}
+		inputs = append(inputs, in)
+	}
+	for _, text := range contexts {
+		in, bad := openContext(text)
+		if bad != nil {
+			return inputs, fmt.Errorf("--build-context %s: %w", text, bad)
+		}
+		inputs = append(inputs, in)
+	}
+	return inputs, nil
+}
+
+// secret says where a secret is: in a variable, or else in a file.
+type secret struct{ id, variable, file string }
+
+// parseSecret reads the value of --secret. An ID alone is a variable if that is set, else a file.
+func parseSecret(text string) (secret, error) {
+	malformed := errors.New("want id=NAME,src=FILE or id=NAME,env=VARIABLE")
+	fields, err := csv.NewReader(strings.NewReader(text)).Read()
+	if err != nil {
+		return secret{}, malformed
+	}
+	var s secret
+	var kind string
+	keys := map[string]*string{"id": &s.id, "src": &s.file, "source": &s.file, "env": &s.variable, "type": &kind}
+	for _, field := range fields {
+		key, value, ok := strings.Cut(field, "=")
+		to := keys[strings.ToLower(key)]
+		if !ok || to == nil {
+			return s, malformed
+		}
+		*to = value
+	}
+	if s.id == "" || kind != "" && kind != "file" && kind != "env" {
+		return s, malformed
+	}
+	if _, set := os.LookupEnv(s.id); kind == "env" || kind == "" && s.file == "" && set {
+		s.variable = cmp.Or(s.variable, s.file, s.id)
+	}
+	s.file = cmp.Or(s.file, s.id)
+	return s, nil
+}
+
+func readSecret(text string, warnings io.Writer) (buildspec.Input, error) {
+	s, err := parseSecret(text)
+	if err != nil {
+		return buildspec.Input{}, err
+	}
+	data, err := s.read(warnings)
+	if len(data) > buildspec.MaxSecret {
+		err = fmt.Errorf("%s is larger than %d bytes", s.id, buildspec.MaxSecret)
+	}
+	return buildspec.Input{Kind: buildspec.Secret, Name: s.id, Data: bytes.NewReader(data)}, err
+}
+
+func (s secret) read(warnings io.Writer) ([]byte, error) {
+	if s.variable != "" {
+		value, set := os.LookupEnv(s.variable)
+		if !set {
+			_, _ = fmt.Fprintf(warnings, "WARNING: the secret %s is empty: its variable is not set\n", s.id)
+		}
+		return []byte(value), nil
+	}
+	f, err := os.Open(s.file)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(f, buildspec.MaxSecret+1))
+}
+
+// openContext reads the value of --build-context.
+func openContext(text string) (in buildspec.Input, err error) {
+	name, value, _ := strings.Cut(text, "=")
+	if name == "" || value == "" {
+		return in, errors.New("want NAME=DIRECTORY, NAME=docker-image://IMAGE or NAME=URL")
+	}
+	if in.Name, err = buildspec.ContextName(name); err != nil {
+		return in, fmt.Errorf("invalid name: %w", err)
+	}
+	switch scheme, rest, hasScheme := strings.Cut(value, "://"); {
+	case !hasScheme && !strings.HasPrefix(value, "git@"):
+		in.Kind = buildspec.FilesContext
+		in.Data, err = openDirectory(value)
+	case scheme == "docker-image":
+		in.Kind, in.Data = buildspec.ImageContext, strings.NewReader(rest)
+	case scheme == "http", scheme == "https":
+		in.Kind, in.Data = buildspec.URLContext, strings.NewReader(value)
+	case scheme == "oci-layout":
+		err = errors.New("OCI layouts are not supported: load the image, and name it with docker-image://")
+	default:
+		err = errors.New("want a directory, docker-image://IMAGE or the URL of a tar; clone a Git repository first")
+	}
+	return in, err
+}
+
+// openDirectory returns a directory as a tar, without what its .dockerignore names.
+func openDirectory(dir string) (io.ReadCloser, error) {
+	dir, err := filepath.EvalSymlinks(dir)
+	if err != nil {
+		return nil, err
+	}
+	if fi, failed := os.Stat(dir); failed != nil || !fi.IsDir() {
+		return nil, fmt.Errorf("%s is not a directory", dir)
+	}
+	excludes, err := build.ReadDockerignore(dir)
+	if err != nil {
+		return nil, err
+	}
+	if err = build.ValidateContextDirectory(dir, excludes); err != nil {
+		return nil, err
+	}
+	return archive.TarWithOptions(dir, &archive.TarOptions{ExcludePatterns: excludes, ChownOpts: &archive.ChownOpts{}})
+}

@@ -1,0 +1,83 @@
+package volumecmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/docker/cli/cli/command"
+
+	"skep/admin/cli/apiclient"
+	"skep/pki/backup"
+)
+
+// FinishRestore does what is left after the state was restored, and prints the list. Without volumes it does
+// not wait for services, since their tasks may wait for data. It fails if something that is in the
+// backups did not come back.
+func FinishRestore(ctx context.Context, docker command.Cli, s backup.Summary, volumes bool) error {
+	if volumes {
+		awaitLeader(ctx, docker, s.Restored.ID)
+	}
+	outcomes := volumeOutcomes(ctx, docker, s, volumes)
+	if volumes {
+		outcomes = append(awaitServices(ctx, docker), outcomes...)
+	}
+	state := backup.Outcome{Kind: "state", Name: s.Swarm, Back: true, Detail: "services, networks, secrets and configs"}
+	return ListSwarmBackups(docker.Out(), slices.Concat([]backup.Outcome{state}, outcomes, s.Outcomes), s.Rehearsal)
+}
+
+func volumeOutcomes(ctx context.Context, docker command.Cli, s backup.Summary, restore bool) (outcomes []backup.Outcome) {
+	if restore {
+		outcomes = RestoreAll(ctx, docker, s)
+	} else {
+		for _, name := range s.Volumes {
+			outcomes = append(outcomes, backup.Outcome{
+				Kind: "volume", Name: name, Detail: "it is not restored yet; if its node is lost, its tasks wait", Command: "skep volume restore " + name,
+			})
+		}
+	}
+	for _, name := range s.Unprotected {
+		outcomes = append(outcomes, backup.Outcome{Kind: "volume", Name: name, Detail: "it has no backups, and needs its node or a copy"})
+	}
+	return outcomes
+}
+
+// ListSwarmBackups prints outcomes, and returns an error that names those which have failed.
+func ListSwarmBackups(w io.Writer, outcomes []backup.Outcome, rehearsal bool) error {
+	missing := "NOT BACK"
+	if rehearsal {
+		missing = "WOULD NOT COME BACK"
+	}
+	section(w, "CAME BACK", slices.DeleteFunc(slices.Clone(outcomes), func(o backup.Outcome) bool { return !o.Back }))
+	section(w, missing, slices.DeleteFunc(slices.Clone(outcomes), func(o backup.Outcome) bool { return o.Back }))
+	var failed []string
+	for _, o := range outcomes {
+		if o.Failed {
+			failed = append(failed, o.Kind+" "+o.Name)
+		}
+	}
+	if len(failed) > 0 {
+		return fmt.Errorf("not everything could be restored from the backups: %s", apiclient.Printable(strings.Join(failed, ", ")))
+	}
+	return nil
+}
+
+func section(w io.Writer, title string, outcomes []backup.Outcome) {
+	if len(outcomes) == 0 {
+		return
+	}
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	line := func(text string) string { return apiclient.Printable(strings.Join(strings.Fields(text), " ")) }
+	_, _ = fmt.Fprintf(table, "\n%s\n", title)
+	for _, o := range outcomes {
+		_, _ = fmt.Fprintf(table, "  %s\t%s\t%s\n", line(o.Kind), line(o.Name), line(cmp.Or(o.Detail, "ok")))
+		if o.Command != "" {
+			_, _ = fmt.Fprintf(table, "  \t\t$ %s\n", apiclient.Printable(o.Command))
+		}
+	}
+	_ = table.Flush()
+}

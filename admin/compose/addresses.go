@@ -1,0 +1,77 @@
+package compose
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/docker/cli/cli/compose/types"
+
+	"skep/store/labelspec"
+)
+
+// addresses is the part of a reader that handles fixed addresses.
+type addresses struct{ *reader }
+
+// fixAddresses turns the addresses of a service into its options on each network.
+func (r addresses) fixAddresses(s *types.ServiceConfig) {
+	for _, name := range sortedKeys(s.Networks) {
+		n, at := s.Networks[name], keyPath{"services", s.Name, "networks", name}
+		if n == nil {
+			continue
+		}
+		r.fixAddress(s, name, labelspec.FixedIPv4, n.Ipv4Address, at.to("ipv4_address"))
+		r.fixAddress(s, name, labelspec.FixedIPv6, n.Ipv6Address, at.to("ipv6_address"))
+		n.Ipv4Address, n.Ipv6Address = "", ""
+	}
+}
+
+func (r addresses) fixAddress(s *types.ServiceConfig, network, option, value string, at keyPath) {
+	if value == "" {
+		return
+	}
+	const instead = ": remove it, and let the others use the service's name"
+	options := map[string]string{option: value}
+	list, err := labelspec.FixedAddresses(options)
+	switch {
+	case !r.out.Specification:
+		r.ignore(at, howToSwitch)
+	case err != nil:
+		r.fail(at, "%.100q is not such an address", value)
+	case r.Earlier:
+		r.refuse(at, noLabels+instead)
+	case !HasOneTask(s) || startsFirst(s):
+		r.refuse(at, "the service has more than one task at a time"+instead)
+	default:
+		r.reserve(network, list[0], at)
+		maps.Copy(options, s.Networks[network].DriverOpts)
+		s.Networks[network].DriverOpts = options
+	}
+}
+
+// reserve keeps a network from giving an address to a service that is created earlier.
+func (r addresses) reserve(name string, a netip.Addr, at keyPath) {
+	n := r.out.Config.Networks[name]
+	if n.External.External {
+		return // the swarm checks the address against it
+	}
+	var subnet netip.Prefix
+	for _, pool := range n.Ipam.Config {
+		if p, err := netip.ParsePrefix(pool.Subnet); err == nil && p.Contains(a) {
+			subnet = p.Masked()
+		}
+	}
+	reserved, _ := labelspec.List(n.Labels[labelspec.Reserved]) // the swarm refuses a wrong list
+	switch {
+	case !subnet.IsValid():
+		r.refuse(at, "networks."+name+".ipam.config has no subnet with that address")
+	case a == subnet.Addr() || a == subnet.Addr().Next():
+		r.refuse(at, "the first two addresses of a subnet are the network's own: choose another")
+	case r.fixed[name+" "+a.String()]:
+		r.refuse(at, "another service has that address")
+	default:
+		r.fixed[name+" "+a.String()] = true
+		setLabel(&n.Labels, labelspec.Reserved, joined(unique(slices.Sorted(slices.Values(append(reserved, a.String()))))))
+		r.out.Config.Networks[name] = n
+	}
+}

@@ -1,0 +1,192 @@
+package compose
+
+import (
+	"crypto/sha256"
+	"fmt"
+	slash "path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/docker/cli/cli/compose/convert"
+	"github.com/docker/cli/cli/compose/types"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"golang.org/x/sync/errgroup"
+
+	"skep/store/labelspec"
+	"skep/store/object"
+)
+
+// Compose hands the anonymous volumes of a container on to the next one. A swarm gives each task new
+// ones. So they get names here, which depend only on the service, the path and the slot.
+
+const (
+	perSlot = ".{{.Task.Slot}}"
+	// maxLookups limits how many images are looked into at a time.
+	maxLookups = 8
+)
+
+// anonymous is the part of a reader that gives those names.
+type anonymous struct{ *reader }
+
+// declared is what is known of the volumes that an image declares.
+type declared struct {
+	paths []string
+	known bool
+	err   error
+}
+
+func (r anonymous) nameAll() {
+	services, images := r.out.Config.Services, map[string]*declared{}
+	var lookups errgroup.Group
+	lookups.SetLimit(maxLookups)
+	for _, s := range services {
+		if images[s.Image] != nil {
+			continue
+		}
+		d := &declared{}
+		if images[s.Image] = d; r.Swarm.ImageVolumes != nil {
+			lookups.Go(func() error {
+				d.paths, d.err = r.Swarm.ImageVolumes(s.Image)
+				d.known = d.err == nil
+				return nil
+			})
+		}
+	}
+	_ = lookups.Wait() // each has noted its error
+	for i := range services {
+		// Each run of a job begins anew.
+		if s := &services[i]; !isJob(s) {
+			for _, target := range r.anonymousTargets(s, images[s.Image]) {
+				r.nameVolume(s, target)
+			}
+		}
+	}
+}
+
+// anonymousTargets returns the paths at which a service's container would get an anonymous volume.
+func (r anonymous) anonymousTargets(s *types.ServiceConfig, image *declared) (targets []string) {
+	was, exists := running(r.reader, s)
+	paths := image.paths
+	switch {
+	case image.known:
+	case exists: // it keeps those that it has
+		for _, m := range was.ContainerSpec.Mounts {
+			if strings.HasPrefix(m.Source, r.anonymousName(s, m.Target)) {
+				paths = append(paths, m.Target)
+			}
+		}
+	case image.err != nil:
+		r.warn(keyPath{"services", s.Name, "image"}, "if it declares volumes, their data is lost whenever the task is replaced, because it cannot be looked into: %v", image.err)
+	}
+	var options container.HostConfig
+	_ = labelspec.Apply(s.Labels, &container.Config{}, &options) // the swarm refuses a wrong label
+	for _, v := range s.Volumes {
+		if v.Type == "volume" && v.Source == "" && !v.ReadOnly {
+			targets = append(targets, slash.Clean(v.Target))
+		}
+	}
+	for _, p := range paths {
+		_, inMemory := options.Tmpfs[slash.Clean(p)]
+		if slash.IsAbs(p) && !strings.Contains(p, "{{") && !inMemory && mountAt(s, slash.Clean(p)) < 0 {
+			targets = append(targets, slash.Clean(p))
+		}
+	}
+	return unique(targets)
+}
+
+func mountAt(s *types.ServiceConfig, target string) int {
+	return slices.IndexFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool { return slash.Clean(v.Target) == target })
+}
+
+// nameVolume gives the anonymous volume at a path its name, unless that would do harm.
+func (r anonymous) nameVolume(s *types.ServiceConfig, target string) {
+	at, name := keyPath{"services", s.Name}, r.anonymousName(s, target)
+	const emptied = "%s is an anonymous volume, which is emptied whenever the task is replaced"
+	had, named := r.runningMount(s, target)
+	first := name + ".1"
+	ofSwarm, local := false, false
+	if !named && r.Swarm.HasVolume != nil {
+		ofSwarm, local = r.Swarm.HasVolume(first)
+	}
+	_, exists := running(r.reader, s)
+	switch wasAnonymous := exists && (had == nil || had.Source == ""); {
+	case Overlaps(s) && named:
+		r.fail(at, "its data at %s is in volume %s, to which two containers would write with start-first or skep.pre-deploy: "+
+			"define that volume as external and mount it there, or mount a tmpfs there if the data may go", target, first)
+		return
+	case Overlaps(s):
+		r.warn(at, emptied+", because the next container starts beside it", target)
+		return
+	case ofSwarm || local: // it was kept before, and gets that data back
+	case wasAnonymous && r.keepsTask(s, target, had): // the change itself would empty it
+		r.warn(at, emptied+". To keep its data, mount a named volume there, and copy the files to it", target)
+		return
+	case wasAnonymous:
+		r.warn(at, "what its present task has at %s is lost with that task, because the volume is kept only from now on", target)
+	}
+	config := types.VolumeConfig{Name: name + perSlot}
+	switch {
+	case named: // its data stays under that name and driver
+		config.Name = had.Source
+		if o := had.VolumeOptions; o != nil && o.DriverConfig != nil {
+			config.Driver = o.DriverConfig.Name
+		}
+	case strings.HasPrefix(s.Deploy.Mode, "global"):
+		config.Name = name
+	case ofSwarm, HasOneTask(s) && r.Swarm.UpToDate && !local: // replicas are meant to move when their node is lost
+		config.Driver = object.VolumeDriver
+	}
+	if r.out.Config.Volumes == nil {
+		r.out.Config.Volumes = map[string]types.VolumeConfig{}
+	}
+	r.out.Config.Volumes[name] = config
+	if mountAt(s, target) < 0 {
+		s.Volumes = append(s.Volumes, types.ServiceVolumeConfig{Type: "volume", Target: target})
+	}
+	s.Volumes[mountAt(s, target)].Source = name
+	r.out.Notes = append(r.out.Notes, fmt.Sprintf("%s: the anonymous volume at %s is kept as %s", s.Name, target, strings.Replace(config.Name, perSlot, ".1", 1)))
+}
+
+// runningMount returns the mount that the service has at a path in the swarm, or nil, and whether
+// that has got its name here.
+func (r anonymous) runningMount(s *types.ServiceConfig, target string) (_ *mount.Mount, named bool) {
+	if was, exists := running(r.reader, s); exists {
+		for _, m := range was.ContainerSpec.Mounts {
+			if slash.Clean(m.Target) == target {
+				return &m, strings.TrimSuffix(m.Source, perSlot) == r.anonymousName(s, target)
+			}
+		}
+	}
+	return nil, false
+}
+
+// keepsTask reports whether a service runs with an anonymous volume at a path, and may go on with its
+// task after this deployment. had is its mount there, or nil.
+func (r anonymous) keepsTask(s *types.ServiceConfig, target string, had *mount.Mount) bool {
+	spec, exists := r.Swarm.Services[r.out.Name+"_"+s.Name]
+	inFile := mountAt(s, target) >= 0
+	sameMount := had == nil && !inFile || had != nil && had.Source == "" && inFile
+	return exists && sameMount && spec.Labels[convert.LabelImage] == s.Image
+}
+
+func (r anonymous) anonymousName(s *types.ServiceConfig, target string) string {
+	return VolumeName(r.out.Name+"_"+s.Name+"_anon", "."+slash.Clean(target))
+}
+
+var (
+	plainKey = regexp.MustCompile(`^\.(/[\w-]+)*$`)
+	notPlain = regexp.MustCompile(`[^\w-]+`)
+)
+
+// VolumeName returns the name of the volume that stands for a path, such as ./data. No two paths
+// have the same.
+func VolumeName(prefix, key string) string {
+	const longest = 100
+	words := strings.TrimRight("."+strings.Trim(notPlain.ReplaceAllString(key, "."), "."), ".")
+	if plainKey.MatchString(key) && len(words) <= longest {
+		return prefix + words
+	}
+	return fmt.Sprintf("%s-%.4x%s", prefix, sha256.Sum256([]byte(key)), words[:min(len(words), longest)])
+}

@@ -1,0 +1,107 @@
+package compose
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+	"testing"
+
+	"github.com/docker/cli/cli/compose/convert"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/api"
+)
+
+func TestLoad_RunsServicesAsComposeDoes(t *testing.T) {
+	const subnet = "\nnetworks: {default: {ipam: {config: [subnet: 172.28.0.0/24]}}}"
+	runs := func(image string, mounts ...mount.Mount) *swarm.ServiceSpec {
+		spec := &swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{ContainerSpec: &swarm.ContainerSpec{Mounts: mounts}}}
+		spec.Labels = map[string]string{convert.LabelImage: image}
+		return spec
+	}
+	kept := mount.Mount{Type: "volume", Source: "s_a_anon.data.{{.Task.Slot}}", Target: "/data"}
+	for _, tt := range []struct {
+		services  string
+		running   *swarm.ServiceSpec
+		want, not string
+	}{
+		{services: "a: {image: web}", want: "skep.health: report restart_policy: condition: on-failure", not: "volumes"},
+		{services: "a: {image: web}", running: runs("web"), want: "labels: skep.compose: \"true\" image"},
+		{services: "a: {image: web, restart: always}", want: "condition: any"},
+		{services: "a: {image: web, scale: 2}", not: "skep.health"},
+		{services: "a: {image: web, deploy: {labels: [skep.http.host=a.example]}}", not: "skep.health"},
+		{services: "a: {image: web, deploy: {labels: [skep.health=enforce]}}", want: "skep.health: enforce"},
+		{services: "a: {image: web}, b: {image: web, depends_on: [a]}", want: "skep.after: a skep.after.started: a"},
+		{services: "a: {image: web}, b: {image: web, links: [a], depends_on: {a: {condition: service_healthy}}}", want: "skep.after: a", not: "started"},
+
+		{services: "a: {image: web, volumes: [/cache/]}", want: "name: s_a_anon.cache.{{.Task.Slot}} driver: skep"},
+		{services: "a: {image: db}", want: "a: the anonymous volume at /data is kept as s_a_anon.data.1"},
+		{services: "a: {image: db, scale: 2}", want: "name: s_a_anon.data.{{.Task.Slot}}", not: "driver"},
+		{services: "a: {image: db, deploy: {mode: global}}", want: "name: s_a_anon.data", not: "Slot"},
+		{services: "a: {image: db, volumes: ['/srv:/data/']}", not: "anon"},
+		{services: "a: {image: db, tmpfs: /data}", not: "anon"},
+		{services: "a: {image: db, deploy: {mode: replicated-job}}", not: "anon"},
+		{services: "a: {image: db, deploy: {update_config: {order: start-first}}}", want: "because the next container starts beside it", not: "s_a_anon"},
+		{services: "a: {image: db}", running: runs("db"), want: "To keep its data", not: "s_a_anon"},
+		{services: "a: {image: db}", running: runs("db:old"), want: "what its present task has at /data is lost"},
+		{services: "local: {image: db}", want: "source: s_local_anon.data", not: "driver"},
+		{services: "a: {image: db, deploy: {labels: [skep.pre-deploy=x]}}", running: runs("db", kept), want: "its data at /data is in volume s_a_anon.data.1"},
+		{services: "a: {image: db}", running: runs("db", kept), want: "name: s_a_anon.data.{{.Task.Slot}}", not: "driver"},
+		{services: "a: {image: away}", running: runs("away", kept), want: "source: s_a_anon.data"},
+		{services: "a: {image: away}", want: "because it cannot be looked into: no answer"},
+
+		{services: "a: {image: web, networks: {default: {ipv4_address: 172.28.0.5}}}}" + subnet + " #", want: "driver_opts: skep.ipv4-address: 172.28.0.5"},
+		{services: "a: {image: web, networks: {default: {ipv4_address: 172.28.0.5}}}}" + subnet + " #", want: "skep.reserved-addresses: 172.28.0.5"},
+		{services: "a: {image: web, networks: {default: {ipv4_address: 172.29.0.5}}}}" + subnet + " #", want: "has no subnet with that address"},
+		{services: "a: {image: web, networks: {default: {ipv4_address: 172.28.0.1}}}}" + subnet + " #", want: "the network's own"},
+		{services: "a: &a {image: web, networks: {default: {ipv4_address: 172.28.0.5}}}, b: *a}" + subnet + " #", want: "another service has that address"},
+		{services: "a: {image: web, scale: 2, networks: {default: {ipv4_address: 172.28.0.5}}}}" + subnet + " #", want: "more than one task"},
+		{services: "a: {image: web}, b: {image: web, network_mode: 'service:a'}", want: "move the ports that b serves from a to b"},
+	} {
+		known := &api.StackSwarm{Services: map[string]swarm.ServiceSpec{}, UpToDate: true, ImageVolumes: func(image string) ([]string, error) {
+			return map[string][]string{"db": {"/data"}}[image], map[string]error{"away": errors.New("no answer")}[image]
+		}}
+		known.HasVolume = func(name string) (bool, bool) { return false, name == "s_local_anon.data.1" }
+		if tt.running != nil {
+			known.Services["s_a"] = *tt.running
+		}
+		p, err := Load(Options{
+			Files: []Source{{Text: []byte("services: {" + tt.services + "}")}}, Stack: "s", Specification: true, Swarm: known,
+			Variables: map[string]string{}, ReadFile: func(string, bool) ([]byte, error) { return nil, fs.ErrNotExist },
+		})
+		got := fmt.Sprint(err)
+		if err == nil {
+			printed, _ := Print(p.Config)
+			got = strings.Join(strings.Fields(fmt.Sprint(string(printed), p.Notes, p.Warnings)), " ")
+		}
+		if err != nil && tt.want == "" || !strings.Contains(got, tt.want) || tt.not != "" && strings.Contains(got, tt.not) {
+			t.Errorf("%s\n got %s\nwant %q, and not %q", tt.services, got, tt.want, tt.not)
+		}
+	}
+}
+
+func TestLoad_KeepsToTheRulesByWhichAStackRuns(t *testing.T) {
+	was := swarm.ServiceSpec{TaskTemplate: swarm.TaskSpec{
+		ContainerSpec: &swarm.ContainerSpec{Mounts: []mount.Mount{
+			{Type: "volume", Source: "s_a_anon.data.{{.Task.Slot}}", Target: "/data"}, {Type: "bind", Source: OwnSocket, Target: "/s"},
+		}},
+		Placement: &swarm.Placement{Constraints: []string{NotOnNode + "B"}},
+	}}
+	was.Labels = map[string]string{api.ComposeLabel: "true"}
+	known := &api.StackSwarm{Services: map[string]swarm.ServiceSpec{"s_a": was}}
+	p, err := Load(Options{
+		Files: []Source{{Text: []byte("services: {a: {image: db, volumes: ['/var/run/docker.sock:/s', '/etc/timezone:/z']}}")}}, Stack: "s", Swarm: known,
+		Variables: map[string]string{}, ReadFile: func(string, bool) ([]byte, error) { return nil, fs.ErrNotExist },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.KeepNodePaths(known.Services)
+	printed, _ := Print(p.Config)
+	const want = "constraints: - node.id!=B image: db volumes: - type: bind source: /run/skep.sock target: /s - type: volume source: s_a_anon.data"
+	if got := strings.Join(strings.Fields(string(printed)), " "); !strings.Contains(got, want) {
+		t.Errorf("got %s", got)
+	}
+}

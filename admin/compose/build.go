@@ -1,0 +1,113 @@
+package compose
+
+import (
+	"cmp"
+	"path/filepath"
+	"strings"
+
+	"github.com/docker/cli/cli/compose/types"
+)
+
+// Build is an image that is built for a service.
+type Build struct {
+	// Place names the section in messages.
+	Place, Image string
+	// Named is set if the file names the image, which a registry may then have.
+	Named bool
+	// Args are the arguments of skep build, without those for secrets.
+	Args []string
+	// Dockerfile is what Args expect on standard input, if anything.
+	Dockerfile string
+	// Secrets has the file of each secret, or its key in [Project.Inline].
+	Secrets map[string]string
+}
+
+func (r *reader) addBuild(s *types.ServiceConfig, v any, at keyPath) {
+	named := s.Image != ""
+	s.Image = cmp.Or(s.Image, projectName(r.out.Name)+"-"+strings.ToLower(s.Name))
+	long, top := section(v), scope{dir: r.Dir, variables: r.Variables}
+	if long == nil {
+		long = map[string]any{"context": r.word(v, at)}
+	}
+	context := text(long["context"])
+	if context == "" || !r.out.Specification { // else it is resolved
+		context = top.resolve(cmp.Or(context, "."))
+	}
+	b := Build{Place: r.places.name(at), Image: s.Image, Named: named, Args: []string{"--tag=" + s.Image}, Secrets: map[string]string{}}
+	for _, key := range sortedKeys(long) {
+		switch value := long[key]; key {
+		case "context":
+		case "dockerfile":
+			name := r.word(value, at.to(key))
+			if absolute(context) && !absolute(name) {
+				name = filepath.Join(context, name)
+			}
+			b.Args = append(b.Args, "--file="+name)
+		case "dockerfile_inline":
+			b.Args, b.Dockerfile = append(b.Args, "--file=-"), r.word(value, at.to(key))
+		case "secrets":
+			r.buildSecrets(b.Secrets, value, at.to(key))
+		default:
+			b.Args = append(b.Args, r.buildFlags(value, at.to(key), top)...)
+		}
+	}
+	b.Args = append(b.Args, "--", context)
+	r.out.Builds = append(r.out.Builds, b)
+}
+
+// buildFlags returns the flags for a key of build.
+func (r *reader) buildFlags(v any, at keyPath, top scope) (flags []string) {
+	switch key := at.key(); key {
+	case "target", "network", "no_cache", "pull", "shm_size", "cache_from", "tags", "extra_hosts":
+		flag := cmp.Or(map[string]string{"tags": "tag", "extra_hosts": "add-host"}[key], strings.ReplaceAll(key, "_", "-"))
+		for _, item := range items(hostList(v)) {
+			flags = append(flags, "--"+flag+"="+r.word(item, at))
+		}
+	case "args", "labels", "additional_contexts":
+		return r.buildPairs(v, at, top)
+	case "cache_to", "platforms", "provenance", "sbom", "ulimits", "isolation":
+		r.ignore(at, "the node builds one image for its own platform, and keeps its own cache")
+	default:
+		if !strings.HasPrefix(key, "x-") {
+			r.refuse(at, "the node's builder does not have it")
+		}
+	}
+	return flags
+}
+
+func (r *reader) buildPairs(v any, at keyPath, top scope) (flags []string) {
+	flag := map[string]string{"args": "--build-arg=", "labels": "--label=", "additional_contexts": "--build-context="}[at.key()]
+	all, ok := pairs(v)
+	if !ok {
+		r.fail(at, "it must be a mapping, or a list of NAME=VALUE")
+	}
+	for _, name := range sortedKeys(all) {
+		switch value := r.word(all[name], at.to(name)); {
+		case all[name] == nil:
+			flags = append(flags, flag+name)
+		case at.key() != "additional_contexts":
+			flags = append(flags, flag+name+"="+value)
+		case strings.HasPrefix(value, "service:"):
+			r.refuse(at.to(name), "name the service's image, as docker-image://IMAGE")
+		default:
+			flags = append(flags, flag+name+"="+top.resolve(value))
+		}
+	}
+	return flags
+}
+
+func (r *reader) buildSecrets(files map[string]string, v any, at keyPath) {
+	for _, ref := range items(v) {
+		name, file := cmp.Or(text(ref), text(section(ref)["source"])), ""
+		if o := section(r.secrets[name]); o != nil {
+			file = r.fileOf(o, keyPath{"secrets", name})
+		} else if !r.out.Specification {
+			file = r.out.Config.Secrets[name].File
+		}
+		if file == "" {
+			r.refuse(at, "a build needs the secret "+name+" from a file or a variable")
+			continue
+		}
+		files[cmp.Or(text(section(ref)["target"]), name)] = file
+	}
+}

@@ -1,0 +1,149 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/override"
+	"github.com/compose-spec/compose-go/v2/tree"
+)
+
+// maxOpened limits how often include and extends read a file.
+const maxOpened = 256
+
+// scope is what a file is read with.
+type scope struct {
+	dir       string
+	variables map[string]string
+	// chain has the files, or the services, that have led here.
+	chain []string
+}
+
+// enter returns the scope below a file or a service, unless that closes a circle.
+func (s scope) enter(name string) (scope, error) {
+	circle := slices.Contains(s.chain, name)
+	s.chain = append(slices.Clone(s.chain), name)
+	switch {
+	case circle:
+		return s, fmt.Errorf("it goes in a circle: %s", strings.Join(s.chain, " -> "))
+	case len(s.chain) > maxDepth:
+		return s, fmt.Errorf("it is nested deeper than %d levels", maxDepth)
+	}
+	return s, nil
+}
+
+// project merges files, each with what it includes and extends.
+func (r *reader) project(sources []Source, s scope) (all document, _ error) {
+	for _, source := range sources {
+		d, err := r.read(source, s.variables)
+		if err != nil {
+			return all, err
+		}
+		r.localize(d.tree, s)
+		if d, err = r.include(d, s); err != nil {
+			return all, err
+		}
+		e := extender{reader: r, files: map[string]document{}}
+		for _, name := range sortedKeys(section(d.tree["services"])) {
+			if err = e.extend(d, name, scope{variables: s.variables}); err != nil {
+				return all, err
+			}
+		}
+		r.bindEnvFiles(d.tree, s)
+		if all, err = r.merge(all, d, nil); err != nil {
+			return all, err
+		}
+	}
+	return all, nil
+}
+
+// merge lays a document over another by the rules of the specification. Both are the value at a path.
+func (r *reader) merge(base, over document, at keyPath) (document, error) {
+	if base.tree == nil {
+		return over, nil
+	}
+	over.places.dropReplaced(base.tree)
+	over.places.inherit(base.places)
+	n := longest(over.tree) // each item of a list is compared with all others
+	if err := r.budget.spend(n * (n + longest(base.tree))); err != nil {
+		return over, err
+	}
+	err := guarded(func() error {
+		merged, err := override.MergeYaml(base.tree, over.tree, tree.NewPath(at...))
+		over.tree = section(merged)
+		return err
+	})
+	if err != nil {
+		return over, fmt.Errorf("%s: %w", over.places, err)
+	}
+	return over, nil
+}
+
+func (r *reader) open(name string) (Source, error) {
+	if strings.Contains(name, "://") {
+		return Source{}, fmt.Errorf("%s is not a file: download it, and give its path", name)
+	}
+	if r.opened++; r.opened > maxOpened {
+		return Source{}, fmt.Errorf("include and extends read more than %d files", maxOpened)
+	}
+	data, err := r.file(name, false)
+	return Source{Name: name, Text: data}, err
+}
+
+// include lays a document over those that it includes.
+func (r *reader) include(d document, s scope) (document, error) {
+	entries := items(d.tree["include"])
+	delete(d.tree, "include")
+	for _, entry := range entries {
+		sources, inner, err := r.included(entry, s)
+		if err != nil {
+			return d, d.places.errorf(keyPath{"include", itemKey(entry)}, "%w", err)
+		}
+		base, err := r.project(sources, inner)
+		if err != nil {
+			return d, err
+		}
+		if d, err = r.merge(base, d, nil); err != nil {
+			return d, err
+		}
+	}
+	return d, nil
+}
+
+// included returns the files of an entry of include, and what to read them with.
+func (r *reader) included(entry any, outer scope) (sources []Source, s scope, err error) {
+	long := section(entry)
+	if long == nil {
+		long = map[string]any{"path": entry}
+	}
+	if key := unknownKey(long, "path project_directory env_file"); key != "" || len(items(long["path"])) == 0 {
+		return nil, s, fmt.Errorf("%s: an entry has a path, and may have project_directory and env_file", cmp.Or(key, "no path"))
+	}
+	s = outer
+	for _, name := range outer.resolveAll(long["path"]) {
+		if s, err = s.enter(name); err != nil {
+			return nil, s, err
+		}
+		source, unread := r.open(name)
+		if unread != nil {
+			return nil, s, unread
+		}
+		sources = append(sources, source)
+	}
+	s.dir = cmp.Or(outer.resolve(text(long["project_directory"])), filepath.Dir(sources[0].Name))
+	s.variables, err = r.withEnvFiles(outer.variables, outer.resolveAll(long["env_file"]), s.dir)
+	return sources, s, err
+}
+
+// unknownKey returns a key that is neither an extension nor among some words, or "".
+func unknownKey(m map[string]any, known string) string {
+	for _, key := range sortedKeys(m) {
+		if !strings.HasPrefix(key, "x-") && !slices.Contains(strings.Fields(known), key) {
+			return key
+		}
+	}
+	return ""
+}

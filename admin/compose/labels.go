@@ -1,0 +1,144 @@
+package compose
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/docker/cli/cli/compose/types"
+	"github.com/moby/moby/api/types/container"
+
+	"skep/store/labelspec"
+)
+
+const (
+	addressLabel   = "skep.publish-address"
+	afterLabel     = "skep.after"
+	startedLabel   = "skep.after.started"
+	preDeployLabel = "skep.pre-deploy"
+)
+
+// containerLabel returns the label of the container that stands for a key of a service, or "".
+func containerLabel(key string) string {
+	switch key {
+	case "privileged", "devices", "device_cgroup_rules", "shm_size", "security_opt", "tmpfs", "pid", "uts", "ipc",
+		"cgroup_parent", "group_add", "domainname", "cpu_shares", "cpuset":
+		return "skep." + strings.ReplaceAll(key, "_", "-")
+	case "cgroup", "cgroupns_mode":
+		return "skep.cgroupns"
+	}
+	return ""
+}
+
+const noLabels = "the server is not Skep, or some of its nodes have an older version"
+
+// label sets a label for the key at a path, unless the value is empty.
+func (r *reader) label(labels *types.Labels, name, value string, at keyPath) {
+	if value == "" {
+		return
+	}
+	r.out.NeedsLabels = true
+	switch own, set := (*labels)[name]; {
+	case r.NoLabels && name == afterLabel:
+		r.ignore(at, noLabels)
+	case r.NoLabels && name == addressLabel:
+		r.refuse(at, "the ports would not be bound to "+value+", but open on all addresses: "+noLabels)
+	case r.NoLabels:
+		r.refuse(at, noLabels)
+	case set && own != value:
+		r.ignore(at, "the label "+name+" is set too")
+	case *labels == nil:
+		*labels = types.Labels{name: value}
+	default:
+		(*labels)[name] = value
+	}
+}
+
+// checkOwnLabels treats the labels that a file sets itself like those that stand for its keys.
+func (r *reader) checkOwnLabels(s *types.ServiceConfig, at keyPath) {
+	for _, name := range labelspec.ContainerLabels() {
+		r.label(&s.Labels, name, s.Labels[name], at.to("labels", name))
+	}
+	for _, name := range []string{addressLabel, afterLabel, preDeployLabel} {
+		r.label(&s.Deploy.Labels, name, s.Deploy.Labels[name], at.to("deploy", "labels", name))
+	}
+}
+
+// joined returns a list as the value of a label.
+func joined(list []string) string {
+	plain := strings.Join(list, ",")
+	if !strings.HasPrefix(plain, "[") && !slices.ContainsFunc(list, func(s string) bool { return strings.Contains(s, ",") }) {
+		return plain
+	}
+	array, _ := json.Marshal(list) // texts cannot fail
+	return string(array)
+}
+
+// labelValue returns the value of the label for a key, or "" if none is needed.
+func (r *reader) labelValue(v any, at keyPath) string {
+	switch at.key() {
+	case "devices", "device_cgroup_rules", "security_opt", "tmpfs", "group_add":
+		var list []string
+		for _, item := range items(v) {
+			list = append(list, r.labelItem(item, at))
+		}
+		return joined(list)
+	}
+	value := r.word(v, at)
+	switch {
+	case at.key() == "privileged" && value == "false":
+		return ""
+	case strings.HasPrefix(value, "service:"), strings.HasPrefix(value, "container:"):
+		r.refuse(at, "tasks cannot share namespaces, because they may run on different nodes")
+		return ""
+	}
+	return value
+}
+
+// labelContainer sets the label for a key, unless a node would refuse its value.
+func (r *reader) labelContainer(s *types.ServiceConfig, v any, at keyPath) {
+	name, value := containerLabel(at.key()), r.labelValue(v, at)
+	if err := labelspec.Apply(map[string]string{name: value}, &container.Config{}, &container.HostConfig{}); err != nil && !r.NoLabels {
+		r.refuse(at, err.Error())
+		return
+	}
+	r.label(&s.Labels, name, value, at)
+}
+
+func (r *reader) labelItem(item any, at keyPath) string {
+	if long := section(item); long != nil && at.key() == "devices" {
+		source := r.word(long["source"], at)
+		return source + ":" + cmp.Or(text(long["target"]), source) + ":" + cmp.Or(text(long["permissions"]), "rwm")
+	}
+	value := r.word(item, at)
+	if at.key() == "security_opt" && (strings.HasPrefix(value, "seccomp=") || strings.HasPrefix(value, "seccomp:")) {
+		return "seccomp=" + r.seccompProfile(value[len("seccomp="):], at)
+	}
+	return value
+}
+
+// seccompProfile returns the profile in a file, as docker run sends it.
+func (r *reader) seccompProfile(name string, at keyPath) string {
+	if name == "unconfined" || name == "builtin" || name == "default" || r.NoLabels {
+		return name
+	}
+	var profile bytes.Buffer
+	data, err := r.file(scope{dir: r.Dir}.resolve(name), false)
+	if err = cmp.Or(err, json.Compact(&profile, data)); err != nil {
+		r.refuse(at, fmt.Sprintf("the seccomp profile %s cannot be read: %v", name, err))
+		return "builtin"
+	}
+	return profile.String()
+}
+
+// word returns a value that must be neither a list nor a mapping.
+func (r *reader) word(v any, at keyPath) string {
+	s, ok := scalar(v)
+	if !ok && v != nil {
+		r.fail(at, "it must be a text or a number")
+	}
+	return s
+}

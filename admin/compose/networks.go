@@ -1,0 +1,100 @@
+package compose
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/docker/cli/cli/compose/types"
+)
+
+// translateNetworks makes overlay networks of the bridges.
+func (r *reader) translateNetworks() {
+	for name, n := range r.out.Config.Networks {
+		if n.Driver != "bridge" {
+			continue
+		}
+		if len(n.DriverOpts) > 0 {
+			r.ignore(keyPath{"networks", name, "driver_opts"}, "the bridge becomes an overlay network")
+		}
+		n.Driver, n.DriverOpts = "", nil
+		r.out.Config.Networks[name] = n
+	}
+}
+
+// hostNetwork is the key of the node's own network among those of the file.
+const hostNetwork = "skep-host"
+
+func (r *reader) networkMode(s *types.ServiceConfig, word words) {
+	switch mode, at := word("network_mode"); {
+	case mode == "":
+	case len(s.Networks) > 0:
+		r.refuse(at, "the service has networks too")
+	case mode == "host":
+		r.useHostNetwork(s)
+	case mode == "bridge", mode == "default":
+		r.ignore(at, "the service is on the stack's default network")
+	case mode == "none":
+		r.refuse(at, "give the service a network of its own with internal: true")
+	default:
+		r.refuse(at, insteadOfSharing(s.Name, mode))
+	}
+	if name, _ := word("container_name"); name != "" {
+		addAlias(s, name)
+	}
+	if r.out.Specification && s.Hostname != "" && !strings.Contains(s.Hostname, "{{") { // Compose's containers are found by it
+		addAlias(s, s.Hostname)
+	}
+}
+
+// insteadOfSharing says what to write for a service that wants the network of another container.
+func insteadOfSharing(service, mode string) string {
+	_, other, _ := strings.Cut(mode, ":")
+	return fmt.Sprintf("each task has a network stack of its own. Remove this line, and move the ports that %[1]s serves from %[2]s to %[1]s. "+
+		"Where one of them says localhost to reach the other, write %[1]s or %[2]s. "+
+		"If %[2]s is a VPN, turn on its proxy and give %[1]s that, as in environment: {HTTPS_PROXY: \"http://%[2]s:8888\"}, "+
+		"and put %[1]s only on a network with internal: true, so that nothing goes around it", service, other)
+}
+
+func (r *reader) useHostNetwork(s *types.ServiceConfig) {
+	c := r.out.Config
+	if c.Networks == nil {
+		c.Networks = map[string]types.NetworkConfig{}
+	}
+	c.Networks[hostNetwork] = types.NetworkConfig{Name: "host", External: types.External{External: true}}
+	s.Networks = map[string]*types.ServiceNetworkConfig{hostNetwork: nil}
+	if len(s.Ports) > 0 {
+		r.ignore(keyPath{"services", s.Name, "ports"}, "with network_mode: host, the service listens on the node's own addresses")
+		s.Ports = nil
+	}
+}
+
+// addAlias makes a service known by another name on all its networks.
+func addAlias(s *types.ServiceConfig, alias string) {
+	if _, onHost := s.Networks[hostNetwork]; onHost || alias == s.Name {
+		return
+	}
+	if len(s.Networks) == 0 {
+		s.Networks = map[string]*types.ServiceNetworkConfig{"default": nil}
+	}
+	for name, n := range s.Networks {
+		if n == nil {
+			n = &types.ServiceNetworkConfig{}
+		}
+		n.Aliases = append(n.Aliases, alias)
+		s.Networks[name] = n
+	}
+}
+
+// tidyAliases removes repeated aliases, and all from the networks that cannot have any.
+func (r *reader) tidyAliases(s *types.ServiceConfig) {
+	for name, n := range s.Networks {
+		if n == nil {
+			continue
+		}
+		n.Aliases = unique(n.Aliases)
+		if target := r.out.Config.Networks[name].Name; (target == "host" || target == "bridge") && len(n.Aliases) > 0 {
+			r.warn(keyPath{"services", s.Name, "networks", name}, "a service has no other names on the network %s", target)
+			n.Aliases = nil
+		}
+	}
+}

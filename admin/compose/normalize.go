@@ -1,0 +1,116 @@
+package compose
+
+import (
+	"cmp"
+	"maps"
+	"strconv"
+	"strings"
+
+	"github.com/docker/go-units"
+)
+
+// The values whose types docker's schema is strict about, as patterns below a service.
+const (
+	integers = `healthcheck.retries deploy.replicas deploy.update_config.parallelism deploy.rollback_config.parallelism
+		deploy.restart_policy.max_attempts deploy.placement.max_replicas_per_node deploy.resources.limits.pids
+		ports.*.target ulimits.* ulimits.*.hard ulimits.*.soft oom_score_adj scale pids_limit cpu_quota cpu_period`
+	truths = `healthcheck.disable privileged read_only stdin_open tty init volumes.*.read_only volumes.*.volume.nocopy
+		depends_on.*.required depends_on.*.restart build.no_cache build.pull`
+	texts = `user hostname deploy.resources.*.cpus deploy.resources.*.memory secrets.*.uid secrets.*.gid configs.*.uid
+		configs.*.gid environment.* labels.* deploy.labels.* sysctls.* logging.options.*`
+)
+
+// inServices returns patterns that start at a service as patterns that start at the top.
+func inServices(patterns string) string {
+	return "services.*." + strings.Join(strings.Fields(patterns), " services.*.")
+}
+
+// cast gives their types to the values that are texts, as all are that come from variables.
+func (r *reader) cast(tree map[string]any) {
+	each := func(patterns, want string, parse func(string) (any, error)) {
+		visit(tree, patterns, func(parent map[string]any, at keyPath) {
+			if s, ok := parent[at.key()].(string); ok {
+				v, err := parse(s)
+				if parent[at.key()] = v; err != nil {
+					r.fail(at, "%.100q is not %s", s, want)
+				}
+			}
+		})
+	}
+	decimal := func(s string) (any, error) { return strconv.Atoi(s) }
+	each(inServices(integers), "a whole number", decimal)
+	each(inServices("deploy.update_config.max_failure_ratio deploy.rollback_config.max_failure_ratio"), "a number", func(s string) (any, error) { return strconv.ParseFloat(s, 64) })
+	each(inServices(truths)+" networks.*.internal networks.*.attachable networks.*.external volumes.*.external secrets.*.external configs.*.external",
+		"true or false", parseTruth)
+	if !r.out.Specification {
+		each(inServices("secrets.*.mode configs.*.mode ports.*.published"), "a whole number", decimal)
+		return
+	}
+	each(inServices("secrets.*.mode configs.*.mode"), "a mode such as 0440", func(s string) (any, error) {
+		mode, err := strconv.ParseInt(strings.TrimPrefix(s, "0o"), 8, 32)
+		return int(mode), err
+	})
+	each(inServices("volumes.*.tmpfs.size"), "a size such as 64m", func(s string) (any, error) {
+		size, err := units.RAMInBytes(s)
+		return int(size), err
+	})
+}
+
+func parseTruth(s string) (any, error) {
+	switch strings.ToLower(s) {
+	case "y", "yes", "true", "on":
+		return true, nil
+	case "n", "no", "false", "off":
+		return false, nil
+	}
+	return false, strconv.ErrSyntax
+}
+
+// normalize rewrites the forms that only the specification allows.
+func (r *reader) normalize(tree map[string]any) {
+	delete(tree, "name")
+	delete(tree, "version")
+	maps.DeleteFunc(tree, func(key string, v any) bool { return v == nil || strings.HasPrefix(key, "x-") })
+	visit(tree, "networks.*.ipam.* "+inServices(`* deploy.* deploy.resources.* deploy.resources.*.* deploy.placement.* deploy.restart_policy.*
+		deploy.update_config.* deploy.rollback_config.* healthcheck.* logging.* ports.*.* volumes.*.* networks.*.*`), func(parent map[string]any, at keyPath) {
+		if parent[at.key()] == nil || strings.HasPrefix(at.key(), "x-") && at.key() != relativeMark {
+			delete(parent, at.key())
+		}
+	})
+	visit(tree, inServices(texts)+" networks.*.labels.* networks.*.driver_opts.* volumes.*.labels.* volumes.*.driver_opts.*", func(parent map[string]any, at keyPath) {
+		if s, ok := scalar(parent[at.key()]); ok {
+			parent[at.key()] = s
+		}
+	})
+	visit(tree, inServices("devices.*.source"), func(device map[string]any, _ keyPath) {
+		device["target"] = cmp.Or(text(device["target"]), text(device["source"]))
+	})
+	visit(tree, inServices("extra_hosts"), func(service map[string]any, _ keyPath) { service["extra_hosts"] = hostList(service["extra_hosts"]) })
+	visit(tree, inServices("entrypoint command"), r.normalizeEmptyCommand)
+}
+
+// hostList returns extra hosts as a list. In a mapping, a host may have several addresses.
+func hostList(v any) any {
+	if section(v) == nil {
+		return v
+	}
+	list := []any{}
+	for _, host := range sortedKeys(section(v)) {
+		for _, address := range items(section(v)[host]) {
+			list = append(list, host+"="+text(address))
+		}
+	}
+	return list
+}
+
+// normalizeEmptyCommand handles what removes the image's entrypoint or command. In a spec, nothing
+// means the image's.
+func (r *reader) normalizeEmptyCommand(service map[string]any, at keyPath) {
+	switch v := service[at.key()]; {
+	case v != "" && len(items(v)) > 0:
+	case at.key() == "entrypoint":
+		service["entrypoint"] = []any{""}
+	case service["entrypoint"] == nil:
+		r.ignore(at, "a service without a command or an entrypoint runs the image's command")
+	}
+}

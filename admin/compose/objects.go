@@ -1,0 +1,150 @@
+package compose
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+
+	"github.com/distribution/reference"
+	"github.com/docker/cli/cli/compose/convert"
+	"github.com/docker/cli/cli/compose/types"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+	"github.com/moby/moby/client"
+
+	"skep/admin/api"
+)
+
+// objectsReader reads one request.
+type objectsReader struct {
+	req       api.StackRequest
+	namespace convert.Namespace
+	out       api.StackObjects
+	// inline has the data of the secrets and configs that have no file.
+	inline map[string][]byte
+	// size counts the bytes of secrets and configs.
+	size int
+}
+
+// ReadObjects returns the objects of a stack. Each error is a mistake in the request.
+func ReadObjects(ctx context.Context, name string, req api.StackRequest) (api.StackObjects, error) {
+	r := &objectsReader{req: req, namespace: convert.NewNamespace(name)}
+	r.out.Files = map[string]bool{}
+	config, err := r.load()
+	if err != nil && r.lacksFiles() { // which may be the cause
+		return api.StackObjects{StackNotes: r.out.StackNotes}, nil
+	}
+	if err != nil {
+		return api.StackObjects{}, err
+	}
+	r.addNetworks(config)
+	if err = errors.Join(r.addPayloads(config), r.addServices(ctx, config)); err != nil {
+		return api.StackObjects{}, err
+	}
+	if r.size > MaxExpanded {
+		return api.StackObjects{}, ErrTooLarge
+	}
+	if r.lacksFiles() {
+		return api.StackObjects{StackNotes: r.out.StackNotes}, nil
+	}
+	return r.out, nil
+}
+
+func (r *objectsReader) load() (*types.Config, error) {
+	p, err := Load(Options{
+		Files: []Source{{Text: []byte(r.req.Compose)}}, Stack: r.namespace.Name(), Variables: r.req.Variables, ReadFile: r.file,
+		Swarm: r.req.Swarm,
+	})
+	if err != nil {
+		return nil, err
+	}
+	if len(p.Config.Services) == 0 {
+		return nil, errors.New("it has no services")
+	}
+	if p.Specification && r.req.Swarm != nil {
+		p.KeepNodePaths(r.req.Swarm.Services)
+	}
+	r.inline, r.out.Warnings = p.Inline, p.Warnings
+	for _, b := range p.Builds {
+		advice := fmt.Sprintf(`images are not built here: in the file's folder, type "skep stack deploy --build -c FILE %s"`, p.Name)
+		if !b.Named {
+			return nil, fmt.Errorf("%s: %s", b.Place, advice)
+		}
+		r.out.Warnings = append(r.out.Warnings, fmt.Sprintf("%s: the service gets %s as it is, because %s", b.Place, b.Image, advice))
+	}
+	return p.Config, nil
+}
+
+func (r *objectsReader) addNetworks(config *types.Config) {
+	used := map[string]struct{}{}
+	for _, s := range config.Services {
+		for name := range s.Networks {
+			used[name] = struct{}{}
+		}
+		if len(s.Networks) == 0 {
+			used["default"] = struct{}{}
+		}
+	}
+	own, _ := convert.Networks(r.namespace, config.Networks, used) // external ones are checked with their services
+	for _, name := range slices.Sorted(maps.Keys(own)) {
+		o := own[name]
+		r.out.Networks = append(r.out.Networks, network.CreateRequest{
+			Name: name, Driver: cmp.Or(o.Driver, "overlay"), Options: o.Options, IPAM: o.IPAM,
+			Internal: o.Internal, Attachable: o.Attachable, Labels: o.Labels,
+		})
+	}
+}
+
+func (r *objectsReader) addServices(ctx context.Context, config *types.Config) error {
+	specs, err := convert.Services(ctx, r.namespace, config, anyName{})
+	if err != nil {
+		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(specs)) {
+		if err = completeContainer(specs[name].TaskTemplate.ContainerSpec); err != nil {
+			return fmt.Errorf("service %s: %w", name, err)
+		}
+		r.out.Services = append(r.out.Services, specs[name])
+	}
+	return nil
+}
+
+// completeContainer adds the default tag to the image, as docker's client does, and
+// refuses paths that depend on the directory of the Compose file.
+func completeContainer(c *swarm.ContainerSpec) error {
+	ref, err := reference.ParseAnyReference(c.Image)
+	if err != nil {
+		return fmt.Errorf("image %q: %w", c.Image, err)
+	}
+	if named, ok := ref.(reference.Named); ok {
+		c.Image = reference.FamiliarString(reference.TagNameOnly(named))
+	}
+	for _, m := range c.Mounts {
+		if m.Type == "bind" && !path.IsAbs(m.Source) {
+			return fmt.Errorf("volume %q is a relative path: give its absolute path on the nodes, or run skep stack deploy in the project's folder, which brings it along", m.Source)
+		}
+	}
+	return nil
+}
+
+// anyName is the client of the conversion, which only lists secrets and configs. It
+// finds each name, without an ID.
+type anyName struct{ client.APIClient }
+
+func (anyName) SecretList(_ context.Context, o client.SecretListOptions) (list client.SecretListResult, _ error) {
+	for name := range o.Filters["name"] {
+		list.Items = append(list.Items, swarm.Secret{Spec: swarm.SecretSpec{Annotations: swarm.Annotations{Name: name}}})
+	}
+	return list, nil
+}
+
+func (anyName) ConfigList(_ context.Context, o client.ConfigListOptions) (list client.ConfigListResult, _ error) {
+	for name := range o.Filters["name"] {
+		list.Items = append(list.Items, swarm.Config{Spec: swarm.ConfigSpec{Annotations: swarm.Annotations{Name: name}}})
+	}
+	return list, nil
+}

@@ -1,0 +1,98 @@
+package compose
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/docker/cli/cli/compose/types"
+)
+
+// translateDependencies turns depends_on and links into the order of start.
+func (r *reader) translateDependencies(services map[string]*types.ServiceConfig) {
+	after := map[string][]string{}
+	for _, name := range sortedKeys(services) {
+		r.out.dependsOn[name] = r.dependsOn(name, services)
+		after[name] = unique(slices.Sorted(slices.Values(slices.Concat(r.out.dependsOn[name], r.links(name, services)))))
+	}
+	state := map[string]bool{}
+	for _, name := range sortedKeys(services) {
+		r.breakCircles(name, after, state)
+		r.label(&services[name].Deploy.Labels, afterLabel, joined(after[name]), keyPath{"services", name, "depends_on"})
+		r.tidyAliases(services[name])
+	}
+}
+
+func (r *reader) dependsOn(name string, services map[string]*types.ServiceConfig) (after []string) {
+	at := keyPath{"services", name, "depends_on"}
+	all, ok := pairs(r.extras[name]["depends_on"])
+	if !ok {
+		r.fail(at, "it must be a list of services, or a mapping")
+	}
+	for _, other := range sortedKeys(all) {
+		long, s := section(all[other]), services[other]
+		switch condition := cmp.Or(text(long["condition"]), "service_started"); {
+		case unknownKey(long, "condition required") != "":
+			r.fail(at.to(other, unknownKey(long, "condition required")), "unknown key")
+		case s == nil && text(long["required"]) == "false":
+		case s == nil:
+			r.refuse(at.to(other), "the stack has no such service, or its profile is not active")
+		case condition == "service_completed_successfully":
+			s.Deploy.Mode = strings.TrimSuffix(cmp.Or(s.Deploy.Mode, "replicated"), "-job") + "-job"
+			after = append(after, other)
+		case condition == "service_started", condition == "service_healthy":
+			r.onlyStarted[[2]string{name, other}] = condition == "service_started"
+			after = append(after, other)
+		default:
+			r.fail(at.to(other, "condition"), "%.100q is not service_started, service_healthy or service_completed_successfully", condition)
+		}
+	}
+	return after
+}
+
+// links gives the linked services their aliases, and returns their names.
+func (r *reader) links(name string, services map[string]*types.ServiceConfig) (after []string) {
+	for _, link := range items(r.extras[name]["links"]) {
+		at := keyPath{"services", name, "links", itemKey(link)}
+		other, alias, _ := strings.Cut(r.word(link, at), ":")
+		if services[other] == nil {
+			r.refuse(at, "the stack has no service "+other)
+			continue
+		}
+		r.budget.values += len(services[other].Networks)
+		if r.budget.spend(0) == nil {
+			addAlias(services[other], cmp.Or(alias, other))
+		}
+		if _, hasCondition := r.onlyStarted[[2]string{name, other}]; !hasCondition {
+			r.onlyStarted[[2]string{name, other}] = true
+		}
+		after = append(after, other)
+	}
+	return after
+}
+
+// breakCircles removes the dependencies by which a service would wait for itself. In done, a service
+// has false while those that it waits for are looked at.
+func (r *reader) breakCircles(name string, after map[string][]string, done map[string]bool) {
+	if _, seen := done[name]; seen {
+		return
+	}
+	done[name] = false
+	after[name] = slices.DeleteFunc(after[name], func(other string) bool {
+		r.breakCircles(other, after, done)
+		if !done[other] {
+			r.refuse(keyPath{"services", name, "depends_on", other}, name+" and "+other+" would wait for each other")
+		}
+		return !done[other]
+	})
+	done[name] = true
+}
+
+// ShowDependencies puts depends_on back into the services, for those who read the printed file. docker's
+// command ignores it.
+func (p Project) ShowDependencies() {
+	for i := range p.Config.Services {
+		s := &p.Config.Services[i]
+		s.DependsOn = p.dependsOn[s.Name]
+	}
+}

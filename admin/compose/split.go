@@ -1,0 +1,97 @@
+package compose
+
+import (
+	"slices"
+	"strings"
+)
+
+// translated are the keys of a service that docker's converter does not use, and [reader.translate] does.
+const translated = `build container_name links depends_on network_mode restart platform pull_policy scale
+	mem_limit mem_reservation cpus cpu_quota cpu_period pids_limit`
+
+// gap is something that a stack cannot have.
+type gap struct {
+	patterns, why string
+	// needed is set if a stack is unlikely to do without it what it is meant to.
+	needed bool
+	// harmless is a value that asks for what a service gets anyway.
+	harmless string
+}
+
+func gaps() []gap {
+	return []gap{
+		{patterns: inServices("gpus deploy.resources.reservations.devices"), why: "list the GPU's files under devices, or reserve a generic resource", needed: true},
+		{patterns: inServices("volumes_from volume_driver"), why: "define a volume at the top, and mount it in each service", needed: true},
+		{patterns: inServices("pre_start post_start pre_stop"), why: "services have no hooks: use the entrypoint, or the label skep.pre-deploy", needed: true},
+		{patterns: "models " + inServices("models provider"), why: "it needs a plugin of Compose", needed: true},
+		{patterns: "jobs", why: "use a service with deploy.mode: replicated-job", needed: true},
+		{patterns: inServices("use_api_socket"), why: "mount the node's socket", needed: true, harmless: "false"},
+		{patterns: inServices("runtime"), why: "the only runtime is runc", needed: true, harmless: "runc"},
+		{patterns: inServices("umask"), why: "set it in the entrypoint", needed: true},
+		{patterns: inServices("userns_mode"), why: "containers have no user namespace", needed: true, harmless: "host"},
+		{patterns: "networks.*.enable_ipv4", why: "overlay networks always have IPv4", harmless: "true"},
+		{patterns: "networks.*.enable_ipv6", why: "a network has IPv6 if ipam gives it such a subnet", harmless: "false"},
+		{patterns: "networks.*.ipam.options networks.*.ipam.config.*.gateway networks.*.ipam.config.*.ip_range networks.*.ipam.config.*.aux_addresses", why: "a stack's network takes only subnets"},
+		{patterns: inServices("external_links"), why: "services on one network reach each other by name"},
+		{patterns: inServices("develop attach"), why: "it is for docker compose up and watch"},
+		{patterns: inServices("depends_on.*.restart"), why: "a service is not restarted with the one that it depends on", harmless: "false"},
+		{patterns: inServices("volumes.*.bind.selinux"), why: "nodes do not use SELinux"},
+		{patterns: inServices(`annotations blkio_config cpu_count cpu_percent cpu_rt_period cpu_rt_runtime dns_opt mac_address mem_swappiness
+			memswap_limit oom_kill_disable oom_score_adj pull_refresh_after storage_opt ports.*.name ports.*.app_protocol
+			networks.*.priority networks.*.gw_priority networks.*.interface_name networks.*.link_local_ips networks.*.mac_address
+			volumes.*.bind.recursive volumes.*.tmpfs.mode volumes.*.volume.labels`), why: "a stack cannot set it"},
+	}
+}
+
+// split leaves in a file only what docker's converter uses. It keeps what can be translated, and
+// names the rest.
+func (r *reader) split(tree map[string]any) {
+	for _, g := range gaps() {
+		visit(tree, g.patterns, func(parent map[string]any, at keyPath) {
+			switch {
+			case g.harmless != "" && text(parent[at.key()]) == g.harmless:
+			case g.needed:
+				r.refuse(at, g.why)
+			default:
+				r.ignore(at, g.why)
+			}
+			delete(parent, at.key())
+		})
+	}
+	r.takeRequiredPaths(tree)
+	r.checkOpenSections(tree)
+	r.warnOfRelativeBinds(tree)
+	visit(tree, "services.*.env_file", func(service map[string]any, at keyPath) { r.addFiles(service, at, "environment") })
+	visit(tree, "services.*.label_file", func(service map[string]any, at keyPath) { r.addFiles(service, at, "labels") })
+	visit(tree, "services.*.ports", r.takeAddresses)
+	visit(tree, "services.*", r.takeExtras)
+}
+
+// checkOpenSections names the unknown keys in the places where docker's schema allows any.
+func (r *reader) checkOpenSections(tree map[string]any) {
+	for patterns, known := range map[string]string{
+		"volumes.*.bind.*": "propagation", "volumes.*.volume.*": "nocopy subpath", "volumes.*.tmpfs.*": "size",
+		"secrets.*.* configs.*.*": "source target uid gid mode",
+	} {
+		visit(tree, inServices(patterns), func(_ map[string]any, at keyPath) {
+			if unknownKey(map[string]any{at.key(): nil}, known) != "" {
+				r.refuse(at, "the key is unknown")
+			}
+		})
+	}
+}
+
+func (r *reader) takeExtras(services map[string]any, at keyPath) {
+	service, extras := section(services[at.key()]), map[string]any{}
+	delete(service, "expose") // all ports are open to the services on the same network
+	for key, value := range service {
+		if containerLabel(key) != "" || slices.Contains(strings.Fields(translated), key) {
+			extras[key] = value
+			delete(service, key)
+		}
+	}
+	merged, err := r.merge(document{tree: r.extras[at.key()]}, document{tree: extras, places: r.places.find(at)}, keyPath{"services", "x"})
+	if r.extras[at.key()] = merged.tree; err != nil {
+		r.failures = append(r.failures, err)
+	}
+}

@@ -1,0 +1,96 @@
+package compose
+
+import (
+	"cmp"
+	"errors"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/distribution/reference"
+	"github.com/docker/cli/cli/compose/loader"
+	"github.com/docker/cli/cli/compose/schema"
+	"github.com/docker/cli/cli/compose/types"
+)
+
+// readStackFiles reads the files as docker stack deploy does. It fails if that would.
+func (r *reader) readStackFiles() error {
+	details := types.ConfigDetails{WorkingDir: r.Dir, Environment: r.Variables}
+	for _, source := range r.Files {
+		d, err := r.read(source, r.Variables)
+		if err != nil {
+			return err
+		}
+		if r.budget.tagged {
+			return errors.New("docker knows neither !reset nor !override")
+		}
+		d.places.inherit(r.places)
+		r.places = d.places
+		r.cast(d.tree)
+		if err = cmp.Or(r.failed(), schema.Validate(d.tree, schema.Version(d.tree))); err != nil {
+			return err
+		}
+		r.takeFolders(d.tree)
+		r.split(d.tree)
+		r.warnOfComments(d.tree)
+		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: source.Name, Config: d.tree})
+	}
+	if err := r.load(details); err != nil {
+		return err
+	}
+	if err := guarded(func() error { return r.mendMerged(details.ConfigFiles) }); err != nil {
+		return err
+	}
+	for _, s := range r.out.Config.Services {
+		if _, err := reference.ParseAnyReference(s.Image); err != nil {
+			return err
+		}
+	}
+	r.out.Name = cmp.Or(r.out.Name, projectName(filepath.Base(r.Dir)))
+	r.warnOfDotEnv()
+	return nil
+}
+
+// load hands files without variables to docker's loader.
+func (r *reader) load(details types.ConfigDetails) error {
+	if err := cmp.Or(r.budget.spend(0), r.failed()); err != nil {
+		return err
+	}
+	err := guarded(func() (err error) {
+		r.out.Config, err = loader.Load(details, func(o *loader.Options) { o.SkipInterpolation, o.SkipValidation = true, true })
+		return err
+	})
+	if err != nil {
+		return r.places.locate(err)
+	}
+	slices.SortFunc(r.out.Config.Services, func(a, b types.ServiceConfig) int { return cmp.Compare(a.Name, b.Name) })
+	for _, s := range r.out.Config.Services {
+		for name, value := range s.Environment {
+			if value == nil {
+				r.unset[name] = true
+			} else if r.Variables[name] != "" { // it may have got its value by name
+				r.budget.bytes += len(*value)
+			}
+		}
+	}
+	return nil
+}
+
+// warnOfDotEnv names the variables that Compose would have taken from .env.
+func (r *reader) warnOfDotEnv() {
+	if len(r.unset) == 0 {
+		return
+	}
+	name, probe := filepath.Join(r.Dir, ".env"), newReader(r.Options, true)
+	values, _ := probe.dotEnv(name, true, r.Variables) // it may be meant for another program
+	missed := slices.DeleteFunc(sortedKeys(values), func(key string) bool {
+		_, asked := r.unset[key]
+		return !asked
+	})
+	if len(missed) > 0 {
+		r.out.Warnings = append(r.out.Warnings, name+" sets "+strings.Join(missed, ", ")+
+			", but is not read for a file that docker stack deploy accepts: "+howToSwitch)
+	}
+}
+
+const howToSwitch = `to read the file as Compose does, give it a top-level "name:"`

@@ -1,0 +1,102 @@
+package compose
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/template"
+	stacktemplate "github.com/docker/cli/cli/compose/template"
+)
+
+// read parses a file, and replaces its variables.
+func (r *reader) read(source Source, variables map[string]string) (document, error) {
+	d, err := parser{budget: &r.budget, file: source.Name, goDates: !r.out.Specification}.parse(source.Text)
+	if err != nil {
+		return d, err
+	}
+	if d.next > 0 {
+		note := place{file: source.Name, line: d.next}.String() + ": a second YAML document is not read: put it in a file of its own"
+		if r.out.Specification {
+			return d, errors.New(note)
+		}
+		r.out.Warnings = append(r.out.Warnings, note)
+	}
+	if !r.verbatim {
+		_, err = interpolator{r, d.places, variables}.value(d.tree, nil)
+	}
+	return d, err
+}
+
+// interpolator replaces the variables of one file.
+type interpolator struct {
+	*reader
+	file      *place
+	variables map[string]string
+}
+
+func (in interpolator) value(v any, at keyPath) (_ any, err error) {
+	switch v := v.(type) {
+	case string:
+		return in.text(v, at)
+	case []any:
+		for i := range v {
+			if v[i], err = in.value(v[i], append(at, itemKey(v[i]))); err != nil {
+				return nil, err
+			}
+		}
+	case map[string]any:
+		for _, key := range sortedKeys(v) {
+			if v[key], err = in.value(v[key], append(at, key)); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return v, nil
+}
+
+func (in interpolator) text(s string, at keyPath) (out string, err error) {
+	if !strings.Contains(s, "$") {
+		return s, nil
+	}
+	lookup := func(name string) (string, bool) { return in.lookup(name, s, at) }
+	if !in.out.Specification {
+		out, err = stacktemplate.Substitute(s, lookup)
+	} else if err = in.budget.spend(substitutionCost(s)); err == nil {
+		out, err = template.SubstituteWithOptions(s, lookup, template.WithoutLogging)
+	}
+	if err != nil {
+		return "", in.file.errorf(at, "%w", err)
+	}
+	return out, in.budget.spend(0)
+}
+
+// substitutionCost is for compose-go, which reads the rest of a line again after each default.
+func substitutionCost(s string) (n int) {
+	for line := range strings.Lines(s) {
+		n += strings.Count(line, "${") * len(line)
+	}
+	return n
+}
+
+// lookup returns a variable of the text s. It warns once of one that has neither a value nor a default.
+func (in interpolator) lookup(name, s string, at keyPath) (string, bool) {
+	value, ok := in.variables[name]
+	if in.budget.spend(len(value)) != nil {
+		return "", true
+	}
+	if ok {
+		return value, true
+	}
+	in.budget.bytes += len(s)
+	reported := in.unset[name]
+	in.unset[name] = reported
+	for _, operator := range []string{":", "-", "+", "?"} {
+		if strings.Contains(s, "${"+name+operator) {
+			return "", false
+		}
+	}
+	if in.unset[name] = true; !reported {
+		in.out.Warnings = append(in.out.Warnings, in.file.find(at).String()+": variable "+name+" is not set, so it is empty")
+	}
+	return "", true // or compose-go would log it too
+}

@@ -1,0 +1,177 @@
+package skepapi
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"golang.org/x/sync/errgroup"
+
+	"skep/admin"
+	"skep/admin/api"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/remote"
+	"skep/admin/engine/swarmstate"
+	"skep/pki/dns01"
+	"skep/store/errkind"
+	"skep/store/latency"
+	"skep/store/object"
+)
+
+const (
+	// askTimeout limits the wait for the counters of all nodes, of which maxAsks are asked at a time.
+	askTimeout = 2 * time.Second
+	maxAsks    = 32
+	maxTraffic = 8 << 20
+)
+
+// Proxy is this node's proxy.
+type Proxy interface {
+	Traffic(ctx context.Context) (api.HTTPTraffic, error)
+	// Requests returns those of the latest requests whose sequence number is above after.
+	Requests(ctx context.Context, after uint64) ([]api.HTTPRequest, error)
+	// Logged returns the newest requests that a filter selects, also from the access log on disk.
+	Logged(ctx context.Context, f api.HTTPFilter, most int) ([]api.HTTPRequest, error)
+}
+
+// HTTPAPI serves the routes.
+type HTTPAPI struct {
+	State *swarmstate.State
+	Nodes *remote.Client
+	Proxy Proxy
+	DNS   dns01.Resolver
+}
+
+// Routes returns the routes.
+func (a *HTTPAPI) Routes() []api.Route {
+	return []api.Route{
+		{Pattern: "GET " + api.HTTPStatusPath, Role: admin.Viewer, Callers: api.ClientCallers, Handle: a.status},
+		{Pattern: "GET " + api.HTTPRootPath, Role: admin.Viewer, Callers: api.ClientCallers, Handle: a.root},
+		{Pattern: "POST " + api.HTTPEnablePath, Role: admin.Admin, Audited: true, Callers: api.ClientCallers, Handle: a.enable},
+		{Pattern: "POST " + api.HTTPDisablePath, Role: admin.Admin, Audited: true, Callers: api.ClientCallers, Handle: a.disable},
+		{Pattern: "POST " + api.HTTPRenewPath, Role: admin.Operator, Audited: true, Callers: api.ClientCallers, Handle: a.renew},
+		{Pattern: "POST " + api.DNSAddPath, Role: admin.Admin, Audited: true, Callers: api.ClientCallers, Handle: a.addDNS},
+		{Pattern: "POST " + api.DNSRemovePath, Role: admin.Admin, Audited: true, Callers: api.ClientCallers, Handle: a.removeDNS},
+		{Pattern: "GET " + api.HTTPTrafficPath, Role: admin.Viewer, Handle: a.traffic},
+		{Pattern: "GET " + api.HTTPRequestsPath, Role: admin.Viewer, Handle: a.requests},
+	}
+}
+
+func (a *HTTPAPI) status(w http.ResponseWriter, r *http.Request) error {
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	status := HTTPView(s, time.Now())
+	if len(status.Routes) > 0 && !swarmstate.Stale(r.Context()) {
+		recent, times := a.gather(r.Context(), status.Nodes)
+		for i, route := range status.Routes {
+			status.Routes[i].Recent = recent[route.Service]
+			status.Routes[i].Latency = api.LatencyOf(times[routeKey{route.Service, route.Name}])
+		}
+	}
+	return api.Reply(w, status)
+}
+
+type routeKey struct{ service, name string }
+
+// gather sums the recent requests of nodes by service, and their times by route. It notes in nodes which
+// did not answer.
+func (a *HTTPAPI) gather(ctx context.Context, nodes []api.HTTPNode) (map[string]api.HTTPCounts, map[routeKey]latency.Histogram) {
+	self := a.State.Info(ctx).NodeID
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	sums := map[string]api.HTTPCounts{}
+	times := map[routeKey]latency.Histogram{}
+	var g errgroup.Group
+	g.SetLimit(maxAsks)
+	for i, n := range nodes {
+		if !n.Up {
+			continue
+		}
+		g.Go(func() error {
+			t, err := a.trafficOf(ctx, n.ID, self)
+			if err != nil {
+				nodes[i].Error = err.Error()
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			for service, counts := range t.Recent {
+				counts.Add(sums[service])
+				sums[service] = counts
+			}
+			for _, r := range t.Routes {
+				key := routeKey{r.Service, r.Name}
+				r.Recent.Add(times[key])
+				times[key] = r.Recent
+			}
+			return nil
+		})
+	}
+	_ = g.Wait() // no function returns an error
+	return sums, times
+}
+
+func (a *HTTPAPI) trafficOf(ctx context.Context, node, self string) (api.HTTPTraffic, error) {
+	if node == self {
+		return a.Proxy.Traffic(ctx)
+	}
+	return remote.Get[api.HTTPTraffic](ctx, a.Nodes, node, api.HTTPTrafficPath, maxTraffic)
+}
+
+func (a *HTTPAPI) traffic(w http.ResponseWriter, r *http.Request) error {
+	t, err := a.Proxy.Traffic(r.Context())
+	if err != nil {
+		return err
+	}
+	return api.Reply(w, t)
+}
+
+// logged replies with the newest requests that the parameters select, as many as tail says.
+func (a *HTTPAPI) logged(w http.ResponseWriter, r *http.Request) error {
+	most, err := strconv.Atoi(httpapi.Param(r, "tail"))
+	if err != nil || most < 1 || most > api.MaxHTTPRequests {
+		return httpapi.Invalid("tail: want a number from 1 to %d", api.MaxHTTPRequests)
+	}
+	filter, err := api.ParseHTTPFilter(r.URL.Query())
+	if err != nil {
+		return httpapi.Invalid("%v", err)
+	}
+	all, err := a.Proxy.Logged(r.Context(), filter, most)
+	if err != nil {
+		return err
+	}
+	return api.Reply(w, all)
+}
+
+func (a *HTTPAPI) requests(w http.ResponseWriter, r *http.Request) error {
+	if httpapi.Param(r, "tail") != "" {
+		return a.logged(w, r)
+	}
+	text := httpapi.Param(r, "after")
+	after, err := strconv.ParseUint(text, 10, 64)
+	if err != nil && text != "" {
+		return httpapi.Invalid("after: %q is not the sequence number of a request", text)
+	}
+	all, err := a.Proxy.Requests(r.Context(), after)
+	if err != nil {
+		return err
+	}
+	return api.Reply(w, all)
+}
+
+func (a *HTTPAPI) root(w http.ResponseWriter, r *http.Request) error {
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	p, ok := s.Proxies.Get(object.ProxyID)
+	if !ok || len(p.Authority.Cert) == 0 {
+		return errkind.Errorf(errdefs.ErrNotFound, "the swarm has no authority for sites yet: the leader makes it after skep http enable")
+	}
+	return api.Reply(w, api.HTTPRoot{Certificate: string(p.Authority.Cert)})
+}

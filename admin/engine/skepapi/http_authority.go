@@ -1,0 +1,154 @@
+package skepapi
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"net/http"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/mholt/acmez/v3/acme"
+
+	"skep/admin/api"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmstate"
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/httproute"
+	"skep/store/object"
+)
+
+const registerTimeout = 30 * time.Second
+
+// changeAuthority completes p, to which the rest of a change has been applied. It refuses to replace valid
+// certificates without the user's word.
+func changeAuthority(s *store.Snapshot, p *object.Proxy, c api.HTTPChange) error {
+	if old, ok := s.Proxies.Get(object.ProxyID); ok && old.Directory != p.Directory {
+		p.External = nil // it is of the other authority
+		if hosts := httproute.Replaced(s, p.Directory, time.Now()); len(hosts) > 0 && !c.Replace {
+			return errkind.Errorf(errdefs.ErrConflict, "the valid certificates of %s would be replaced at once with those of %s, "+
+				"which browsers refuse if that is a staging or private authority: %s", some(hosts), p.Directory, api.HTTPUnconfirmed)
+		}
+	}
+	if c.Binding == nil {
+		return nil
+	}
+	var err error
+	if p.External, err = parseBinding(*c.Binding); err != nil {
+		return httpapi.Invalid("%v", err)
+	}
+	return nil
+}
+
+func some(names []string) string {
+	const most = 5
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}
+
+// parseBinding takes a key in either alphabet of base64, with or without padding.
+func parseBinding(b api.ACMEBinding) (*object.ExternalAccount, error) {
+	if b == (api.ACMEBinding{}) {
+		return nil, nil
+	}
+	if b.KeyID == "" || len(b.KeyID) > maxText {
+		return nil, errors.New("eab-kid: want the ID of the key that the authority gave you")
+	}
+	mac, err := base64.RawURLEncoding.DecodeString(strings.NewReplacer("+", "-", "/", "_", "=", "").Replace(strings.TrimSpace(b.HMAC)))
+	if err != nil || len(mac) == 0 || len(mac) > maxText {
+		return nil, errors.New("eab-hmac-file: want a file with nothing but the HMAC key, in base64")
+	}
+	return &object.ExternalAccount{KeyID: b.KeyID, MAC: mac}, nil
+}
+
+// bind makes the account for a binding that a change brings; nil if it brings none. Some keys work only
+// once, so trying one means using it.
+func (a *HTTPAPI) bind(ctx context.Context, c api.HTTPChange) (*object.ACMEAccount, error) {
+	if c.Binding == nil {
+		return nil, nil
+	}
+	s, err := a.State.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	old, exists := s.Proxies.Get(object.ProxyID)
+	if !exists {
+		old = &object.Proxy{ID: object.ProxyID, Directory: letsEncrypt}
+	}
+	p := swarmstate.Clone(old)
+	if err = apply(p, c); err != nil {
+		return nil, httpapi.Invalid("%v", err)
+	}
+	if err = changeAuthority(s, p, c); err != nil {
+		return nil, err
+	}
+	bound := reflect.DeepEqual(old.External, p.External) && old.Account.URL != "" && old.Account.Directory == p.Directory
+	if p.External == nil || bound {
+		return nil, nil
+	}
+	// Whatever else would refuse the change does so before the key is spent.
+	if err = checkSwarm(s, p, c.Constraints != nil); err != nil {
+		return nil, err
+	}
+	if err = store.Begin(s).Require(object.Needs(p)); err != nil {
+		return nil, err
+	}
+	account, err := register(ctx, p)
+	if problem, ok := errors.AsType[acme.Problem](err); ok {
+		return nil, httpapi.Invalid("the authority %s refuses an account with this key: %.400s", p.Directory, problem.Detail)
+	} else if err != nil {
+		return nil, httpapi.Invalid("make an account with the authority %s: %.400v", p.Directory, err)
+	}
+	return account, nil
+}
+
+func register(ctx context.Context, p *object.Proxy) (*object.ACMEAccount, error) {
+	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
+	defer cancel()
+	roots, err := x509.SystemCertPool()
+	if err != nil {
+		roots = x509.NewCertPool()
+	}
+	roots.AppendCertsFromPEM(p.Roots)
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{RootCAs: roots}}
+	defer transport.CloseIdleConnections()
+	client := &acme.Client{Directory: p.Directory, UserAgent: "skep", HTTPClient: &http.Client{Transport: transport}}
+
+	key, _ := ecdsa.GenerateKey(elliptic.P256(), rand.Reader) // neither step can fail for this curve
+	der, _ := x509.MarshalPKCS8PrivateKey(key)
+	account := acme.Account{PrivateKey: key, TermsOfServiceAgreed: true}
+	if p.Email != "" {
+		account.Contact = []string{"mailto:" + p.Email}
+	}
+	binding := acme.EAB{KeyID: p.External.KeyID, MACKey: base64.RawURLEncoding.EncodeToString(p.External.MAC)}
+	if err = account.SetExternalAccountBinding(ctx, client, binding); err != nil {
+		return nil, err
+	}
+	if account, err = client.NewAccount(ctx, account); err != nil {
+		return nil, err
+	}
+	keyPEM := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})
+	return &object.ACMEAccount{Directory: p.Directory, Email: p.Email, URL: account.Location, Key: keyPEM}, nil
+}
+
+// addAuthority shows the binding and the DNS providers, without their secrets.
+func (v *httpViewer) addAuthority(p *object.Proxy) {
+	if p.External != nil {
+		v.status.Settings.KeyID = p.External.KeyID
+	}
+	for _, d := range p.DNS {
+		v.status.Settings.DNS = append(v.status.Settings.DNS, api.DNSProvider{Zone: d.Zone, Kind: d.Kind, Options: d.Options})
+	}
+}

@@ -1,0 +1,229 @@
+package skepapi
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"skep/admin/api"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/swarmstate"
+	"skep/pki/dns01"
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/httproute"
+	"skep/store/httproute/dnsjob"
+	"skep/store/httpspec"
+	"skep/store/object"
+)
+
+const (
+	maxProviders = 32
+	// maxProvider is the most bytes of a provider's options and credentials.
+	maxProvider = 16 << 10
+	// maxTrial bounds the wait for the name servers, and removalTime the removal of the trial's record.
+	maxTrial    = 2 * time.Hour
+	removalTime = 2 * time.Minute
+)
+
+// addDNS stores a provider, after it has set a record that the zone's name servers then had.
+func (a *HTTPAPI) addDNS(w http.ResponseWriter, r *http.Request) error {
+	req, err := api.Decode[api.NewDNSProvider](r)
+	if err != nil {
+		return err
+	}
+	zone, err := parseProvider(req)
+	if err != nil {
+		return httpapi.Invalid("%v", err)
+	}
+	if req.Timeout < 0 || req.Timeout > maxTrial {
+		return httpapi.Invalid("timeout: want a duration of up to 2h, such as 30m")
+	}
+	add := func(s *store.Snapshot, tx *store.Tx) error { return replaceProvider(s, tx, zone.Zone, &zone) }
+	s, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	draft := store.Begin(s)
+	if err = add(s, draft); err != nil {
+		return err
+	}
+	if err = draft.Require(draft.Needs()); err != nil {
+		return err
+	}
+	if err = a.try(r.Context(), zone, cmp.Or(req.Timeout, api.DNSTrialTime)); err != nil {
+		return httpapi.Invalid("the DNS provider was not stored: %.1000v", err)
+	}
+	if err = a.State.Change(r.Context(), add); err != nil {
+		return err
+	}
+	return api.Reply(w, api.DNSProvider{Zone: zone.Zone, Kind: zone.Kind, Options: zone.Options})
+}
+
+func (a *HTTPAPI) removeDNS(w http.ResponseWriter, r *http.Request) error {
+	req, err := api.Decode[api.DNSProvider](r)
+	if err != nil {
+		return err
+	}
+	zone, _ := parseName(req.Zone) // no provider has a wrong one
+	if err = a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error { return replaceProvider(s, tx, zone, nil) }); err != nil {
+		return err
+	}
+	return api.Reply(w, struct{}{})
+}
+
+// replaceProvider gives a zone a provider, or none. It leaves no wildcard without one.
+func replaceProvider(s *store.Snapshot, tx *store.Tx, zone string, next *object.DNSProvider) error {
+	old, ok := s.Proxies.Get(object.ProxyID)
+	if !ok {
+		return errDisabled
+	}
+	p := swarmstate.Clone(old)
+	p.DNS = slices.DeleteFunc(p.DNS, func(d object.DNSProvider) bool { return d.Zone == zone })
+	switch {
+	case next == nil && len(p.DNS) == len(old.DNS):
+		return errkind.Errorf(errdefs.ErrNotFound, "that zone has no DNS provider: skep http dns ls shows those that have")
+	case next != nil && len(p.DNS) >= maxProviders:
+		return httpapi.Invalid("a swarm has at most %d DNS providers: let one answer for more domains with --for", maxProviders)
+	case next != nil:
+		p.DNS = append(p.DNS, *next)
+		slices.SortFunc(p.DNS, func(a, b object.DNSProvider) int { return cmp.Compare(a.Zone, b.Zone) })
+	case len(p.DNS) == 0:
+		p.DNS = nil // which needs no format level
+	}
+	for _, n := range httproute.Wanted(s) {
+		if n.Mode == httpspec.Auto && httpspec.Wildcard(n.Host) && httproute.ByDNS(old, n.Host) && !httproute.ByDNS(p, n.Host) {
+			return errkind.Errorf(errdefs.ErrConflict, "the certificate of %s could no longer be renewed: "+
+				"remove its route first, or set its label skep.http.tls to secret:NAME or internal", n.Host)
+		}
+	}
+	tx.Update(p)
+	return nil
+}
+
+// try sets a record as the leader would, and removes it again.
+func (a *HTTPAPI) try(ctx context.Context, zone object.DNSProvider, timeout time.Duration) error {
+	provider, err := a.provider(ctx, zone)
+	if err != nil {
+		return err
+	}
+	name, err := a.trialRecord(ctx, zone)
+	if err != nil {
+		return err
+	}
+	value := "skep-trial-" + rand.Text()
+	if err = provider.Add(ctx, name, value); err != nil {
+		return fmt.Errorf("set the TXT record %s: %w", name, err)
+	}
+	waiting, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	unseen := a.DNS.Await(waiting, name, value, zone.Options[dns01.OptionNameServers])
+	if unseen != nil {
+		unseen = fmt.Errorf("%w; for a provider that takes more than %v, give a longer --timeout", unseen, timeout)
+	}
+	removing, stop := context.WithTimeout(context.WithoutCancel(ctx), removalTime)
+	defer stop()
+	if err = provider.Remove(removing, name, value); err != nil {
+		err = fmt.Errorf("remove the TXT record %s: %w", name, err)
+	}
+	return cmp.Or(unseen, err)
+}
+
+func (a *HTTPAPI) provider(ctx context.Context, zone object.DNSProvider) (dns01.Provider, error) {
+	credentials := zone.Credentials[dns01.CredentialFile]
+	if zone.Kind != dns01.Command {
+		return dns01.New(zone.Kind, zone.Zone, zone.Options[dns01.OptionServer], credentials)
+	}
+	s, err := a.State.Swarm.Store(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return dnsjob.New(s, zone.Zone, zone.Options, credentials)
+}
+
+// trialRecord returns a record that the leader would set, for a key may be limited to those.
+func (a *HTTPAPI) trialRecord(ctx context.Context, zone object.DNSProvider) (string, error) {
+	domain, _, _ := strings.Cut(zone.Options[httproute.OptionFor], ",")
+	name, err := a.DNS.Follow(ctx, dns01.RecordOf(cmp.Or(domain, zone.Zone)))
+	switch {
+	case err != nil || httproute.Within(name, zone.Zone):
+		return name, err
+	case domain == "":
+		return dns01.RecordOf("skep-trial." + zone.Zone), nil // the zone's own record is an alias
+	}
+	// The aliases may be those of names below the domain.
+	return dns01.RecordOf(zone.Zone), nil
+}
+
+func parseProvider(req api.NewDNSProvider) (p object.DNSProvider, err error) {
+	p = object.DNSProvider{Kind: req.Kind, Options: map[string]string{}}
+	if p.Zone, err = parseDomain(req.Zone); err != nil {
+		return p, fmt.Errorf("zone: %w", err)
+	}
+	own := []string{dns01.OptionServer}
+	if req.Kind == dns01.Command {
+		own = []string{dnsjob.OptionImage, dnsjob.OptionCommand, dnsjob.OptionConstraint}
+	}
+	size := len(req.Credentials)
+	for _, key := range slices.Sorted(maps.Keys(req.Options)) {
+		value := req.Options[key]
+		switch {
+		case value == "":
+			continue
+		case key == httproute.OptionFor:
+			value, err = parseList(value, parseDomain)
+		case key == dns01.OptionNameServers:
+			value, err = parseList(value, dns01.ServerAddress)
+		case !slices.Contains(own, key):
+			err = fmt.Errorf("the provider %.40q has no such option", req.Kind)
+		}
+		if err != nil {
+			return p, fmt.Errorf("%.40s: %w", key, err)
+		}
+		p.Options[key] = value
+		size += len(value)
+	}
+	if size > maxProvider {
+		return p, fmt.Errorf("credentials: with the options, the limit is %d KiB", maxProvider>>10)
+	}
+	if req.Credentials != "" {
+		p.Credentials = map[string]string{dns01.CredentialFile: req.Credentials}
+	}
+	return p, nil
+}
+
+func parseList(text string, parse func(string) (string, error)) (_ string, err error) {
+	items := strings.Split(text, ",")
+	for i := range items {
+		if items[i], err = parse(strings.TrimSpace(items[i])); err != nil {
+			return "", err
+		}
+	}
+	return strings.Join(items, ","), nil
+}
+
+// parseName spells a name as routes do.
+func parseName(text string) (host string, ok bool) {
+	routes, err := httpspec.Parse(map[string]string{"skep.http.host": text, "skep.http.port": "1", "skep.http.tls": "off"})
+	if err != nil || len(routes[0].Hosts) != 1 {
+		return "", false
+	}
+	return routes[0].Hosts[0], true
+}
+
+func parseDomain(text string) (string, error) {
+	name, ok := parseName(text)
+	if _, notAddress := netip.ParseAddr(name); !ok || notAddress == nil || httpspec.Wildcard(name) {
+		return "", fmt.Errorf("%.100q is not a domain such as example.com", text)
+	}
+	return name, nil
+}

@@ -1,0 +1,136 @@
+package skepapi
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"skep/admin/api"
+	"skep/admin/engine/swarmstate"
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/httproute"
+	"skep/store/httpspec"
+	"skep/store/object"
+)
+
+const (
+	// shortHold is the longest wait for the authority that does not refuse a renewal.
+	shortHold = 30 * time.Second
+	// renewBatch is the most records that one transaction writes.
+	renewBatch = 64
+)
+
+var errDisabled = errkind.Errorf(errdefs.ErrFailedPrecondition, "the proxy is not enabled: run skep http enable --email ADDRESS")
+
+// renew asks the leader for attempts, and replies without waiting for them.
+func (a *HTTPAPI) renew(w http.ResponseWriter, r *http.Request) error {
+	req, err := api.Decode[api.Renewal](r)
+	if err != nil {
+		return err
+	}
+	seen, err := a.State.Read(r.Context())
+	if err != nil {
+		return err
+	}
+	if httproute.Proxy(seen) == nil {
+		return errDisabled
+	}
+	now := time.Now()
+	chosen, err := choose(HTTPView(seen, now), req)
+	if err != nil {
+		return err
+	}
+	reply := []api.Renewing{}
+	for batch := range slices.Chunk(chosen, renewBatch) {
+		asked := make([]api.Renewing, len(batch))
+		err = a.State.Change(r.Context(), func(s *store.Snapshot, tx *store.Tx) error {
+			for i, c := range batch {
+				asked[i] = api.Renewing{Host: c.Host, Refused: ask(s, tx, c, now)}
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		reply = append(reply, asked...)
+	}
+	return api.Reply(w, reply)
+}
+
+// choose returns the certificates that a request means.
+func choose(status api.HTTPStatus, req api.Renewal) (chosen []api.HTTPCertificate, _ error) {
+	named := map[string]bool{}
+	for _, name := range req.Names {
+		hosts := hostsOf(status, name)
+		if len(hosts) == 0 {
+			return nil, errkind.Errorf(errdefs.ErrNotFound, "%.100q is no host or service with a certificate: skep http ls shows them", name)
+		}
+		for _, host := range hosts {
+			named[host] = true
+		}
+	}
+	for _, c := range status.Certificates {
+		ours := !strings.HasPrefix(c.Source, string(httpspec.FromSecret))
+		wanting := len(req.Names) == 0 && (c.State != api.CertificateValid || c.Error != "")
+		if named[c.Host] || wanting || req.All && ours {
+			chosen = append(chosen, c)
+		}
+	}
+	return chosen, nil
+}
+
+// hostsOf returns the host that serves a name, or else the hosts of the service with that name.
+func hostsOf(status api.HTTPStatus, name string) (hosts []string) {
+	host, _ := parseName(name) // a service's name need not be valid
+	_, parent, _ := strings.Cut(host, ".")
+	for _, serving := range []string{host, "*." + parent} {
+		if slices.ContainsFunc(status.Certificates, func(c api.HTTPCertificate) bool { return c.Host == serving }) {
+			return []string{serving}
+		}
+	}
+	for _, r := range status.Routes {
+		if r.Service == name && r.TLS != string(httpspec.Off) {
+			hosts = slices.Concat(hosts, r.Hosts, r.Redirects)
+		}
+	}
+	return hosts
+}
+
+// ask marks a certificate for an attempt, or returns why there can be none now.
+func ask(s *store.Snapshot, tx *store.Tx, shown api.HTTPCertificate, now time.Time) (refused string) {
+	if strings.HasPrefix(shown.Source, string(httpspec.FromSecret)) {
+		return "its certificate is your own (" + shown.Source + "): replace it with skep secret update"
+	}
+	old, ok := s.Certificates.Get(shown.Source + "/" + shown.Host)
+	if !ok {
+		return "" // the route is new, and the leader is about to begin
+	}
+	c := swarmstate.Clone(old)
+	if p := httproute.Proxy(s); p != nil && c.Order.Directory == p.Directory {
+		if refused = beyondLimits(s, c, now); refused != "" {
+			return refused
+		}
+	}
+	if httproute.OrderHeld(c, now).IsZero() {
+		c.NotUntil = 0
+	}
+	c.Asked = now.UnixNano()
+	c.RenewAt = min(c.RenewAt, c.NotBefore) // it stays due if the attempt fails
+	tx.Update(c)
+	return ""
+}
+
+func beyondLimits(s *store.Snapshot, c *object.Certificate, now time.Time) string {
+	limit := httproute.Limited(s, c, now)
+	if limit == nil || c.Order.URL != "" { // an order that is placed is counted already
+		limit = &httproute.OrderLimit{Cause: c.Error, Until: httproute.OrderHeld(c, now)}
+	}
+	if limit.Until.Sub(now) <= shortHold {
+		return ""
+	}
+	return strings.TrimSuffix("the authority's limits allow no attempt before "+limit.Until.UTC().Format(time.RFC3339)+": "+limit.Cause, ": ")
+}

@@ -1,0 +1,128 @@
+package swarmapi
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/exec/runspec"
+	"skep/store/errkind"
+	"skep/store/labelspec"
+	"skep/store/object"
+	"skep/store/startorder"
+)
+
+// CheckLabels refuses a spec because of its labels. old is nil for a new service.
+func CheckLabels(old *object.Service, spec swarm.ServiceSpec) error {
+	old = cmp.Or(old, &object.Service{})
+	err := cmp.Or(
+		checkNames(onService, spec.Labels, old.Spec.Labels),
+		checkNames(onContainer, containerOf(spec).Labels, containerOf(old.Spec).Labels),
+		checkAddresses(old.Spec, spec),
+		checkAnywhere(old.Spec, spec),
+		checkHealth(old.Spec, spec),
+		checkStarted(old.Spec, spec))
+	if err == nil && LabelsApply(old, spec) {
+		err = cmp.Or(checkWoken(old, spec), checkOptions(containerOf(spec)))
+	}
+	if err != nil {
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "%v", err)
+	}
+	return nil
+}
+
+func checkAnywhere(was, spec swarm.ServiceSpec) error {
+	value := spec.Labels[labelspec.Anywhere]
+	if _, err := labelspec.List(value); err != nil && value != was.Labels[labelspec.Anywhere] {
+		return fmt.Errorf("label %s is %w", labelspec.Anywhere, err)
+	}
+	return nil
+}
+
+func checkHealth(was, spec swarm.ServiceSpec) error {
+	switch value := spec.Labels[labelspec.Health]; value {
+	case was.Labels[labelspec.Health], "", labelspec.HealthEnforce, labelspec.HealthReport:
+		return nil
+	default:
+		return fmt.Errorf("label %s: %.80q is neither %s nor %s", labelspec.Health, value, labelspec.HealthEnforce, labelspec.HealthReport)
+	}
+}
+
+func checkStarted(was, spec swarm.ServiceSpec) error {
+	value := spec.Labels[startorder.StartedLabel]
+	if value == was.Labels[startorder.StartedLabel] {
+		return nil
+	}
+	names, err := labelspec.List(value)
+	if err != nil {
+		return fmt.Errorf("label %s is %w", startorder.StartedLabel, err)
+	}
+	after, _ := labelspec.List(spec.Labels[startorder.AfterLabel]) // package startorder refuses a wrong list
+	for _, name := range names {
+		if !slices.Contains(after, name) {
+			return fmt.Errorf("label %s: %.80q is not in the label %s", startorder.StartedLabel, name, startorder.AfterLabel)
+		}
+	}
+	return nil
+}
+
+func containerOf(spec swarm.ServiceSpec) *swarm.ContainerSpec {
+	return cmp.Or(spec.TaskTemplate.ContainerSpec, &swarm.ContainerSpec{})
+}
+
+// checkOptions refuses what the engine of any node would refuse.
+func checkOptions(c *swarm.ContainerSpec) error {
+	options := labelspec.Options(c.Labels)
+	for _, label := range slices.Sorted(maps.Keys(options)) {
+		var h container.HostConfig
+		if err := labelspec.Apply(map[string]string{label: options[label]}, &container.Config{}, &h); err != nil {
+			return err
+		}
+		if err := runspec.Check(&h); err != nil {
+			return fmt.Errorf("label %s: %w", label, err)
+		}
+		for _, m := range c.Mounts {
+			if _, twice := h.Tmpfs[path.Clean(m.Target)]; twice {
+				return fmt.Errorf("label %s: the service has another mount at %s", label, m.Target)
+			}
+		}
+	}
+	return nil
+}
+
+// checkAddresses refuses addresses that would have no effect.
+func checkAddresses(was, spec swarm.ServiceSpec) error {
+	same := was.Labels[labelspec.PublishAddress] == spec.Labels[labelspec.PublishAddress]
+	bindings, err := labelspec.Bindings(spec.Labels)
+	if err != nil && !same {
+		return err
+	}
+	for _, b := range bindings {
+		if why := useless(b, spec); why != "" && (!same || useless(b, was) == "") {
+			return fmt.Errorf("label %s: %s %s", labelspec.PublishAddress, b, why)
+		}
+	}
+	return nil
+}
+
+// useless returns why a service can't have a binding, or "".
+func useless(b labelspec.Binding, spec swarm.ServiceSpec) string {
+	ports := object.PortsOf(spec.EndpointSpec)
+	i := slices.IndexFunc(ports, b.Of)
+	switch {
+	case i < 0:
+		return "names a port that the service does not publish: want the published number, with /udp for UDP"
+	case b.Address.Is6() && !object.InMesh(ports[i]):
+		return "names a port in host mode, which does not answer on IPv6: publish it in ingress mode"
+	case slices.ContainsFunc(spec.TaskTemplate.Networks, func(n swarm.NetworkAttachmentConfig) bool { return n.Target == network.NetworkHost }):
+		return "has no effect on network host, where the program chooses its addresses"
+	}
+	return ""
+}

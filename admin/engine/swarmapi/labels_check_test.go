@@ -1,0 +1,77 @@
+package swarmapi_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/engine/swarmapi"
+	"skep/store/object"
+)
+
+// specOf returns a service with port 80 in the mesh and 81 in host mode. A label that begins with c: is the container's.
+func specOf(labels string) swarm.ServiceSpec {
+	spec := swarm.ServiceSpec{EndpointSpec: &swarm.EndpointSpec{Ports: []swarm.PortConfig{
+		{PublishedPort: 80}, {PublishedPort: 81, PublishMode: swarm.PortConfigPublishModeHost},
+	}}}
+	spec.Labels, spec.TaskTemplate.ContainerSpec = map[string]string{}, &swarm.ContainerSpec{Labels: map[string]string{}}
+	for pair := range strings.FieldsSeq(labels) {
+		key, value, _ := strings.Cut(pair, "=")
+		if name, ok := strings.CutPrefix(key, "c:"); ok {
+			spec.TaskTemplate.ContainerSpec.Labels[name] = value
+		} else {
+			spec.Labels[key] = value
+		}
+	}
+	return spec
+}
+
+func TestCheck(t *testing.T) {
+	for _, c := range []struct{ stored, labels, want string }{
+		{"", "skep.after=db skep.cron.zone=UTC skep.http.api.host=x skeptic skep.unconfirmed-image c:skep.shm-size=1g", ""},
+		{"", "skep.htp.host", "did you mean skep.http.host?"},
+		{"", "skep.corn", "did you mean skep.cron?"},
+		{"", "skep.ingress.ip6", "did you mean skep.ingress.ipv6?"},
+		{"", "c:Skep.Privileged", "did you mean skep.privileged?"},
+		{"", "skep.shm_size", "did you mean skep.shm-size? That belongs to the containers"},
+		{"", "skep.privileged=true", "belongs to the containers"},
+		{"", "c:skep.ingress.source=snat", "belongs to the service"},
+		{"", "skep.maintenance", "belongs to a node"},
+		{"", "skep.rotate", "belongs to a secret"},
+		{"", "skep.home.db.1", "sets on nodes"},
+		{"", "c:skep.generic-resources", "set by Skep itself"},
+		{"skep.mine=1 c:skep.yours", "skep.mine=2 c:skep.yours", ""},
+		{"skep.mine", "c:skep.mine", ""},
+		{"", "skep.app", ""},
+		{"", "skep.owner", ""},
+		{"", "c:skep.cpuset=all", "label skep.cpuset: "},
+		{"", "c:skep.security-opt=apparmor=mine", "does not use AppArmor"},
+		{"c:skep.pid=wrong", "c:skep.pid=wrong", ""},
+		{"c:skep.pid=host", "c:skep.pid=host c:skep.shm-size=1m", "skep.pid was stored by an earlier version"},
+		{"c:skep.tmpfs=/a", "c:skep.tmpfs=/a c:skep.shm-size=1m", ""},
+		{"", "skep.publish-address=[::1]:80,127.0.0.1:81", ""},
+		{"", "skep.publish-address=127.0.0.1:80/udp", "does not publish"},
+		{"", "skep.publish-address=[::1]:81", "host mode"},
+		{"", "skep.publish-address=80", "want ADDRESS:PUBLISHEDPORT"},
+		{"skep.publish-address=80", "skep.publish-address=80", ""},
+	} {
+		var old *object.Service
+		if c.stored != "" {
+			old = &object.Service{Service: swarm.Service{Spec: specOf(c.stored)}}
+		}
+		err := swarmapi.CheckLabels(old, specOf(c.labels))
+		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%q after %q: got %v, want %q", c.labels, c.stored, err, c.want)
+		}
+	}
+}
+
+func TestCheck_RefusesToRemoveAPortThatHasAnAddress(t *testing.T) {
+	old := &object.Service{Service: swarm.Service{Spec: specOf("skep.publish-address=127.0.0.1:80")}}
+	spec := old.Spec
+	spec.EndpointSpec = nil
+	if swarmapi.CheckLabels(old, spec) == nil {
+		t.Error("accepted")
+	}
+}

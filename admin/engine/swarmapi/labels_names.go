@@ -1,0 +1,144 @@
+package swarmapi
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/api"
+	"skep/admin/problems"
+	"skep/exec/filetree"
+	"skep/store/cron"
+	"skep/store/httpspec"
+	"skep/store/labelspec"
+	"skep/store/object"
+	"skep/store/startorder"
+)
+
+const prefix = "skep."
+
+// place is where a label belongs, as the end of a sentence that begins with the label.
+type place string
+
+const (
+	onService   place = "belongs to the service, not to its containers: put it below deploy.labels in a stack file, or give it with --label"
+	onContainer place = "belongs to the containers, not to the service: put it below labels in a stack file, or give it with --container-label"
+	onNode      place = "belongs to a node: give it with docker node update --label-add"
+	onPayload   place = "belongs to a secret or a config"
+	bySkep      place = "is set by Skep itself: remove it"
+)
+
+// known returns the labels with fixed names.
+func known() map[string]place {
+	all := map[string]place{
+		object.MaintenanceLabel: onNode, filetree.Label: onContainer, "skep.rotate": onPayload,
+		object.FormatLabel: bySkep, problems.UnconfirmedLabel: bySkep, "skep.generic-resources": bySkep, "skep.build": bySkep,
+		"skep.former-version-of": bySkep,
+	}
+	for _, label := range []string{
+		labelspec.PublishAddress, labelspec.Anywhere, labelspec.Health, api.ComposeLabel,
+		startorder.AfterLabel, startorder.StartedLabel, startorder.PreDeployLabel, startorder.TimeoutLabel,
+		object.RebalanceLabel, object.LabelSource, httpspec.LabelIPv6,
+		cron.Label, cron.Label + ".zone", cron.Label + ".overlap", cron.Label + ".window",
+	} {
+		all[label] = onService
+	}
+	for key := range strings.FieldsSeq("host port path strip tls protocol allow auth redirect") {
+		all["skep.http."+key] = onService
+	}
+	for _, label := range labelspec.ContainerLabels() {
+		all[label] = onContainer
+	}
+	return all
+}
+
+// checkNames refuses the labels that have no meaning in a place, but for those that it had before.
+func checkNames(here place, labels, before map[string]string) error {
+	for _, label := range slices.Sorted(maps.Keys(labels)) {
+		if _, had := before[label]; had || !strings.HasPrefix(strings.ToLower(label), prefix) {
+			continue
+		}
+		if err := checkName(here, label); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func checkName(here place, label string) error {
+	all := known()
+	belongs, ok := all[label]
+	switch {
+	case httpspec.Ours(label): // routes have names, and package httproute checks them
+		return nil
+	case belongs == here, here == onService && label == problems.UnconfirmedLabel: // the API replaces it
+		return nil
+	case strings.HasPrefix(label, object.HomeLabelPrefix), strings.HasPrefix(label, "skep.left-behind."), strings.HasPrefix(label, labelspec.MissingPrefix):
+		return fmt.Errorf("label %.80s is one that Skep sets on nodes: remove it", label)
+	case ok:
+		return fmt.Errorf("label %s %s", label, belongs)
+	}
+	switch near := nearest(strings.ToLower(label), all); all[near] {
+	case "":
+		return nil // it may be the user's own, as earlier versions allowed: see [LabelWarnings]
+	case here:
+		return fmt.Errorf("label %.80s is unknown: did you mean %s?", label, near)
+	default:
+		return fmt.Errorf("label %.80s is unknown: did you mean %s? That %s", label, near, all[near])
+	}
+}
+
+// nearest returns the label for users that is most like an unknown one, or "" if none is like it.
+func nearest(label string, all map[string]place) (near string) {
+	label = label[:min(len(label), 80)]
+	least := min(3, max(1, (len(label)-len(prefix))/3)) + 1
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		d := distance(label, name)
+		if d == 2 && sameLetters(label, name) { // two that are swapped
+			d = 1
+		}
+		if d < least && all[name] != bySkep {
+			near, least = name, d
+		}
+	}
+	return near
+}
+
+func sameLetters(a, b string) bool {
+	return slices.Equal(slices.Sorted(slices.Values([]byte(a))), slices.Sorted(slices.Values([]byte(b))))
+}
+
+// LabelWarnings names the labels of a spec that begin like Skep's own, and mean nothing to it.
+func LabelWarnings(spec swarm.ServiceSpec) (list []string) {
+	all := known()
+	for _, labels := range []map[string]string{spec.Labels, containerOf(spec).Labels} {
+		for _, label := range slices.Sorted(maps.Keys(labels)) {
+			if strings.HasPrefix(strings.ToLower(label), prefix) && all[label] == "" && !httpspec.Ours(label) {
+				list = append(list, fmt.Sprintf("service %s: label %.80q has no effect, and a later version may give it one: names that begin with %s are Skep's", spec.Name, label, prefix))
+			}
+		}
+	}
+	return list
+}
+
+// distance counts the bytes that have to be added, removed or replaced to make b of a.
+func distance(a, b string) int {
+	row := make([]int, len(b)+1)
+	for j := range row {
+		row[j] = j
+	}
+	for i := range len(a) {
+		diagonal := row[0]
+		row[0]++
+		for j := range len(b) {
+			if a[i] != b[j] {
+				diagonal++
+			}
+			diagonal, row[j+1] = row[j+1], min(diagonal, row[j]+1, row[j+1]+1)
+		}
+	}
+	return row[len(b)]
+}

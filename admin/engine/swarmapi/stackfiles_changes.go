@@ -1,0 +1,59 @@
+package swarmapi
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin/api"
+	"skep/store"
+	"skep/store/object"
+)
+
+// digests returns the digests of a stack's services, by their names.
+func digests(s *store.Snapshot, name string) map[string]string {
+	all := map[string]string{}
+	for o := range s.Services.All() {
+		if !o.PendingDelete && o.Spec.Labels[api.StackLabel] == name {
+			all[o.Spec.Name] = specDigest(o.Spec)
+		}
+	}
+	return all
+}
+
+// specDigest covers the fields that are set, so a version that knows more fields gets the same one. It
+// leaves out the count of restarts, and the platforms, which clients list in different ways.
+func specDigest(spec swarm.ServiceSpec) string {
+	spec = object.Copy(spec)
+	spec.TaskTemplate.ForceUpdate = 0
+	if p := spec.TaskTemplate.Placement; p != nil {
+		p.Platforms = nil
+	}
+	var text []byte
+	for _, field := range api.DiffSpecs(nil, spec) {
+		text = fmt.Appendf(text, "%q=%q\n", field.Field, field.To)
+	}
+	return fmt.Sprintf("%.16x", sha256.Sum256(text))
+}
+
+// changes returns what happened to the services between two results of [digests].
+func changes(then, now map[string]string) (steps []api.StackStep) {
+	all := maps.Clone(now)
+	maps.Copy(all, then)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		step := api.StackStep{Kind: "service", Name: name, Action: api.StepUpdate}
+		switch {
+		case then[name] == now[name]:
+			continue
+		case then[name] == "":
+			step.Action = api.StepCreate
+		case now[name] == "":
+			step.Action = api.StepRemove
+		}
+		steps = append(steps, step)
+	}
+	return steps
+}

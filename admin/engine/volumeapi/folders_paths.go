@@ -1,0 +1,42 @@
+package volumeapi
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+
+	"skep/admin/api"
+	"skep/admin/engine/httpapi"
+)
+
+// makeDirectories makes missing directories as dockerd does for a bind mount.
+func makeDirectories(w http.ResponseWriter, r *http.Request) error {
+	req, err := httpapi.Decode[api.HostPathsRequest](r)
+	if err != nil {
+		return err
+	}
+	for _, dir := range req.Paths {
+		if !filepath.IsAbs(dir) {
+			return httpapi.Invalid("%.200q is not an absolute path", dir)
+		}
+		if err = os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // the users of containers must get in
+			return err
+		}
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, api.HostPaths{Existing: req.Paths})
+}
+
+// paths tells which paths this node has.
+func paths(w http.ResponseWriter, r *http.Request) error {
+	req, err := httpapi.Decode[api.HostPathsRequest](r)
+	if err != nil {
+		return err
+	}
+	var reply api.HostPaths
+	for _, path := range req.Paths {
+		if _, err = os.Stat(path); err == nil && filepath.IsAbs(path) {
+			reply.Existing = append(reply.Existing, path)
+		}
+	}
+	return httpapi.WriteJSON(w, http.StatusOK, reply)
+}

@@ -1,0 +1,10 @@
+//go:build !linux
+
+package osimage
+
+import (
+	"errors"
+	"io"
+)
+
+func copyKernel(io.Writer) error { return errors.New("read the kernel's log: a node needs Linux") }

@@ -1,0 +1,105 @@
+package upgrade
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"skep/store/object"
+	"skep/store/pace"
+)
+
+const (
+	// healthyFor is how long a node must be healthy without a break.
+	healthyFor = time.Minute
+	// checkInterval is the time between two health checks.
+	checkInterval = time.Second
+)
+
+// Run ends a trial that has failed. Then it waits until the node has been healthy for a
+// minute, promotes the running system, writes the marker for PID 1, and updates the boot
+// loaders. If a system on trial does not get that far, PID 1 restarts the machine.
+func (s *System) Run(ctx context.Context, healthy func() error) error {
+	if s.cfg.Booted.Slot != "" {
+		if err := s.settle(ctx); err != nil {
+			s.cfg.Logger.ErrorContext(ctx, "could not read the state of the slots", "err", err)
+		}
+	}
+	for kept := false; !kept && s.await(ctx, healthy); {
+		err := s.promote(ctx)
+		if kept = err == nil; !kept {
+			s.cfg.Logger.ErrorContext(ctx, "could not keep the running system", "err", err)
+		} else if s.cfg.Booted.Slot != "" {
+			if err = s.updateLoaders(ctx); err != nil {
+				s.cfg.Logger.ErrorContext(ctx, "could not update the boot loaders", "err", err)
+			}
+		}
+	}
+	<-ctx.Done()
+	return nil
+}
+
+// await waits until the node has been healthy for long enough. It returns false if ctx ends
+// before.
+func (s *System) await(ctx context.Context, healthy func() error) bool {
+	since, last := time.Now(), ""
+	for time.Since(since) < healthyFor {
+		if pace.Pause(ctx, checkInterval) != nil {
+			return false
+		}
+		err := healthy()
+		if err == nil {
+			continue
+		}
+		since = time.Now()
+		if err.Error() != last && s.cfg.Booted.Trial {
+			last = err.Error()
+			s.cfg.Logger.WarnContext(ctx, "this system is on trial and the node is not healthy", "err", err)
+		}
+	}
+	return true
+}
+
+// settle ends a trial whose tries are used up, and records that the update failed.
+func (s *System) settle(ctx context.Context) error {
+	running := s.cfg.Booted.Slot
+	return s.with(ctx, func(v Volume, st Slots) error {
+		if !st.Failed(running) {
+			return nil
+		}
+		f := object.OSFailure{OSSystem: object.OSSystem{Slot: string(st.Try)}}
+		if m, err := manifest(v, st.Try); err == nil {
+			f.OSSystem = system(st.Try, m)
+		}
+		f.Reason = fmt.Sprintf("it was started %d times and did not become healthy", BootTries)
+		s.cfg.Logger.ErrorContext(ctx, "update failed: went back to the system before it", "version", f.Version, "reason", f.Reason)
+		if err := s.saveFailure(f); err != nil {
+			return err
+		}
+		return v.SetState(st.Unstage())
+	})
+}
+
+// promote makes the running system the one that starts from now on. It writes the marker
+// for PID 1 last: if the promotion cannot be saved, the trial has to fail.
+func (s *System) promote(ctx context.Context) error {
+	running := s.cfg.Booted.Slot
+	if running != "" {
+		err := s.with(ctx, func(v Volume, st Slots) error {
+			if st.Slot == running {
+				return nil // a staged update stays staged
+			}
+			s.cfg.Logger.InfoContext(ctx, "the update is healthy and is kept", "version", s.cfg.Version, "slot", running)
+			return v.SetState(st.Promote(running))
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if err := os.MkdirAll(filepath.Dir(s.cfg.Marker), 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile(s.cfg.Marker, nil, 0o644)
+}

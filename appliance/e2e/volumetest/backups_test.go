@@ -1,0 +1,120 @@
+package volumetest
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"testing"
+
+	"skep/appliance/e2e/nodetest/pagetest"
+	"skep/exec/restic/backend"
+	"skep/exec/restic/restictest"
+)
+
+// provedStack has a database that is backed up by its files, and one that is by a dump.
+const provedStack = `services:
+  db: &postgres
+    image: 127.0.0.1:5000/postgres:17
+    environment: {POSTGRES_PASSWORD_FILE: /run/secrets/db_password, PGHOST: /tmp, PGPASSWORD: ` + dbPassword + `}
+    secrets: [db_password]
+    ports: ["5432:5432"]
+    volumes: ["pg:/var/lib/postgresql/data"]
+  dumped:
+    <<: *postgres
+    ports: ["5433:5432"]
+    volumes: ["dumped:/var/lib/postgresql/data"]
+secrets:
+  db_password: {file: db_password.txt}
+volumes:
+  pg:
+    driver: skep
+    driver_opts: {backup: offsite, verify: pg_amcheck -U postgres --install-missing --heapallindexed postgres}
+  dumped:
+    driver: skep
+    driver_opts:
+      backup: offsite
+      dump: pg_dump -U postgres postgres
+      restore: psql -U postgres -q -v ON_ERROR_STOP=1 postgres
+      verify: pg_amcheck -U postgres --install-missing --heapallindexed postgres
+`
+
+// TestBackups_OfPostgreSQLAreProvedMendedAndRestored follows docs/backups.md through a rehearsal to the loss of everything.
+func TestBackups_OfPostgreSQLAreProvedMendedAndRestored(t *testing.T) {
+	w := &walk{page: openPage(newRig(t))}
+	w.archive = pagetest.PostgresArchive(t, "127.0.0.1:5000/postgres:17", "")
+	bucket := w.CreateBucket("offsite.env")
+	w.form("mgr1")
+	w.loadImage(w.manager)
+	sh := func(command string) string { return w.Shell(w.manager, command) }
+	w.Save("shop.yml", provedStack)
+	w.Save("db_password.txt", dbPassword)
+	sh("docker secret create offsite offsite.env; docker stack deploy --detach=false --quiet -c shop.yml shop")
+	volumes := []string{pg, "shop_dumped"}
+	const content = "SELECT count(*), md5(string_agg(item, '' ORDER BY n)) FROM orders"
+	var saved string
+	for i, db := range w.databases() {
+		db.query("CREATE TABLE IF NOT EXISTS orders (n int PRIMARY KEY, item text)")
+		db.query("INSERT INTO orders SELECT n, md5(n::text) FROM generate_series(1, 50000) n ON CONFLICT DO NOTHING")
+		saved = db.query(content)
+		sh("skep volume backup " + volumes[i])
+		w.Find(sh("skep volume verify "+volumes[i]), "(has accepted it)")
+	}
+
+	for _, name := range volumes {
+		spoilPack(t, bucket, name)
+		w.Find(sh("! skep volume verify "+name), "(cannot be restored)")
+		w.manager.AwaitNamed(t, "backups of volume "+name+" cannot be restored")
+		w.Find(sh("skep volume backup "+name), "(is mended)")
+		w.manager.AwaitWell(t)
+		sh("skep volume verify " + name)
+		// The older backup stays damaged if the database no longer has the bytes that it has lost.
+		restic := `restic -r "$RESTIC_REPOSITORY/volumes/` + name + `"`
+		sh("set -a; . ./offsite.env; skep volume backups --wide " + name + " | awk '/ damaged /{print $1}' | xargs -r " + restic + " forget; " + restic + " check --read-data")
+	}
+
+	sh("skep swarm backup now offsite")
+	wantSaved := func() {
+		for i, db := range w.databases() {
+			if got := db.query(content); got != saved || !strings.HasPrefix(got, "50000|") {
+				t.Errorf("%s on %s has %s, and %s were saved", volumes[i], w.manager.Name, got, saved)
+			}
+		}
+	}
+	production := w.manager
+	w.manager = w.machine("spare")
+	sh("skep restore --from offsite.env --rehearse")
+	wantSaved()
+	production.AwaitWell(t)
+	w.manager.PowerOff(t)
+
+	production.PowerOff(t)
+	w.manager = w.machine("mgr2")
+	sh("skep restore --from offsite.env")
+	for _, name := range volumes {
+		w.manager.AwaitNamed(t, "volume "+name+" ")
+		sh("skep volume restore " + name)
+	}
+	wantSaved()
+}
+
+// databases returns clients of the two services of provedStack.
+func (w *walk) databases() []*database {
+	files, dumped := newDatabase(w.rig, w.manager), newDatabase(w.rig, w.manager)
+	dumped.address += " port=5433"
+	return []*database{files, dumped}
+}
+
+// spoilPack changes a byte in the middle of the largest pack of a volume.
+func spoilPack(t *testing.T, bucket, volume string) {
+	t.Helper()
+	store, err := backend.Open(t.Context(), restictest.Parse(t, bucket), "volumes/"+volume)
+	must(t, err)
+	defer store.Close()
+	packs, err := store.List(t.Context(), "data")
+	must(t, err)
+	pack := slices.MaxFunc(packs, func(a, b backend.File) int { return cmp.Compare(a.Size, b.Size) })
+	data, err := store.Load(t.Context(), pack.Path, 0, pack.Size)
+	must(t, err)
+	data[len(data)/2] ^= 1
+	must(t, store.Save(t.Context(), pack.Path, data))
+}

@@ -1,0 +1,84 @@
+package volumetest
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"skep/appliance/e2e/nodetest"
+)
+
+// ledger numbers the records of a writer, and notes when each was acknowledged.
+type ledger struct {
+	mu    sync.Mutex
+	last  int
+	acked map[int]time.Time
+}
+
+func newLedger() *ledger { return &ledger{acked: map[int]time.Time{}} }
+
+// write sends records, each as request formats its number, until a reply is not that number.
+func (l *ledger) write(to io.Writer, from io.Reader, request string) {
+	for replies := bufio.NewScanner(from); ; time.Sleep(10 * time.Millisecond) {
+		l.mu.Lock()
+		l.last++
+		n := l.last
+		l.mu.Unlock()
+		if _, err := fmt.Fprintf(to, request, n); err != nil || !replies.Scan() || replies.Text() != strconv.Itoa(n) {
+			return
+		}
+		l.mu.Lock()
+		l.acked[n] = time.Now()
+		l.mu.Unlock()
+	}
+}
+
+// times returns when records were acknowledged since an instant, in order.
+func (l *ledger) times(since time.Time) []time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.DeleteFunc(slices.SortedFunc(maps.Values(l.acked), time.Time.Compare), since.After)
+}
+
+// awaitMore waits until some more records are acknowledged.
+func (l *ledger) awaitMore(tb testing.TB) {
+	tb.Helper()
+	now := time.Now()
+	if !nodetest.Eventually(func() bool { return len(l.times(now)) >= 10 }) {
+		tb.Fatal("no more records are acknowledged")
+	}
+}
+
+// loss is a time in which acknowledged records may be lost. The zero value allows none.
+type loss struct{ from, to time.Time }
+
+// check fails unless read returns the number of every record that was acknowledged before the call.
+// It forgets those that were allowed to be lost.
+func (l *ledger) check(tb testing.TB, allowed loss, read func() string) {
+	tb.Helper()
+	l.mu.Lock()
+	missing := maps.Clone(l.acked)
+	l.mu.Unlock()
+	total := len(missing)
+	for field := range strings.FieldsSeq(read()) {
+		n, err := strconv.Atoi(field)
+		must(tb, err)
+		delete(missing, n)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for n, at := range missing {
+		if at.Before(allowed.from) || at.After(allowed.to) {
+			tb.Fatalf("%d of %d records are missing, among them %d, which was acknowledged at %v; allowed: %v", len(missing), total, n, at, allowed)
+		}
+		delete(l.acked, n)
+	}
+	tb.Logf("%d of %d acknowledged records are there", total-len(missing), total)
+}

@@ -1,0 +1,245 @@
+package walktest_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"skep/appliance/e2e/nodetest"
+	"skep/appliance/e2e/walktest"
+	"skep/store/needs"
+)
+
+var onNodes = (&walktest.Suite{Steps: 100, Parallel: true, Machines: machinesOf, Walk: walkOnNodes}).Flags()
+
+var (
+	withSites    = flag.Bool("sites", true, "take the steps about sites, too")
+	withUpgrades = flag.Bool("upgrades", true, "begin the walk of a seed with the previous release")
+)
+
+func TestWalk_OnRealNodes(t *testing.T) {
+	if onNodes.Seeds == "" && onNodes.Scripts == "" {
+		needs.Extra(t, "needs -seeds or -scripts: run make walk")
+	}
+	onNodes.Run(t)
+}
+
+// machinesOf gives every third seed three managers.
+func machinesOf(seed uint64) []string {
+	if seed%3 == 0 {
+		return []string{"m1", "m2", "m3", "w1"}
+	}
+	return []string{"m1", "w1", "w2"}
+}
+
+func walkOnNodes(t *testing.T, p walktest.Plan) *walktest.OracleError {
+	t.Helper()
+	p.Dir = t.TempDir()
+	p.NoSites = !*withSites
+	p.Poll = 150 * time.Millisecond
+	p.Script.Released = p.Script.Released || *withUpgrades && p.Steps > 0
+	w := newNodes(t, p.Dir, p.Script)
+	defer func() {
+		for _, name := range p.Script.Machines {
+			w.PowerOff(name) // the next try at a shorter script needs the processors
+		}
+	}()
+	return walktest.Walk(t.Context(), w, p)
+}
+
+const visitTimeout = 3 * time.Second
+
+// nodes is the world of real nodes.
+type nodes struct {
+	t      *testing.T
+	binary string
+	// outdated has the program of each machine that has the previous release.
+	outdated map[string]string
+	swarm    *nodetest.Swarm
+	outside  *nodetest.Node
+	clients  map[string]*http.Client
+	// files has the archive of busybox, and the images of the disks.
+	files string
+	// blank has the machines whose disks lack busybox.
+	blank map[string]bool
+	// reports is a named pipe. Writers have it in a read-only mount, which no fault cuts off.
+	reports int
+}
+
+func newNodes(t *testing.T, dir string, script walktest.Script) *nodes {
+	t.Helper()
+	w := &nodes{t: t, binary: nodetest.Binary(t), files: t.TempDir(), clients: map[string]*http.Client{}, blank: map[string]bool{}}
+	w.swarm = nodetest.NewSwarm(t, w.binary, w.binary)
+	w.swarm.SmallDisks = true
+	nodetest.BusyboxArchive(t, filepath.Join(w.files, "busybox.tar"))
+	pipe := filepath.Join(dir, "reports")
+	w.must(unix.Mkfifo(pipe, 0o600))
+	fd, err := unix.Open(pipe, unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	w.must(err)
+	w.reports = fd
+	t.Cleanup(func() { _ = unix.Close(fd) })
+	w.outdated = map[string]string{}
+	for _, name := range script.Machines {
+		n := w.swarm.Add(t, name, "")
+		if script.Released {
+			w.outdated[name] = nodetest.Released(t, nodetest.PreviousRelease)
+			n.SetBinary(w.outdated[name])
+		}
+		n.WriteFile(t, strings.Replace(n.FileText(), "level: debug", "level: info", 1))
+		w.clients[name] = n.API()
+		t.Cleanup(w.clients[name].CloseIdleConnections)
+		w.blank[name] = true
+		w.Start(name)
+	}
+	w.outside = w.swarm.Add(t, "outside", "")
+	return w
+}
+
+func (w *nodes) must(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *nodes) node(name string) *nodetest.Node { return w.swarm.Node(w.t, name) }
+
+func (w *nodes) Run(ctx context.Context, machine string, args ...string) (string, error) {
+	n := w.node(machine)
+	cmd := exec.CommandContext(ctx, cmp.Or(w.outdated[machine], w.binary), args...)
+	cmd.Env = append(os.Environ(), "DOCKER_HOST="+n.Host(), "DOCKER_CONFIG="+n.Path("client"))
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// Visit comes from a machine that is no node, with a new connection each time.
+func (w *nodes) Visit(machine string, port int, host string) (string, error) {
+	dial := func(ctx context.Context, network, addr string) (conn net.Conn, err error) {
+		err = w.outside.DoInNetwork(func() (failed error) {
+			conn, failed = (&net.Dialer{Timeout: visitTimeout}).DialContext(ctx, network, addr)
+			return failed
+		})
+		return conn, err
+	}
+	client := http.Client{Timeout: visitTimeout, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+	req, err := http.NewRequestWithContext(w.t.Context(), http.MethodGet, fmt.Sprintf("http://%s:%d/", w.node(machine).Addr, port), nil)
+	w.must(err)
+	req.Host = host
+	resp, err := client.Do(req)
+	if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close()
+	page, err := io.ReadAll(resp.Body)
+	if resp.StatusCode != http.StatusOK {
+		err = errors.New(resp.Status)
+	}
+	return string(page), err
+}
+
+func (w *nodes) API(machine string) *http.Client { return w.clients[machine] }
+
+// Reports reads whole lines, because each is one write, and the buffer is as large as the pipe.
+func (w *nodes) Reports() []string {
+	buffer := make([]byte, 64<<10)
+	n, _ := unix.Read(w.reports, buffer) // it fails if the pipe is empty
+	return strings.FieldsFunc(string(buffer[:max(n, 0)]), func(r rune) bool { return r == '\n' })
+}
+
+// Start does not wait for the node's health: a manager may lack its quorum.
+func (w *nodes) Start(machine string) {
+	n := w.node(machine)
+	if n.Running() {
+		return
+	}
+	n.Launch(w.t)
+	if !nodetest.Eventually(func() bool {
+		resp, err := w.API(machine).Get("http://skep/_ping")
+		return err == nil && resp.Body.Close() == nil
+	}) {
+		w.t.Fatalf("node %s does not start", machine)
+	}
+	if w.blank[machine] {
+		n.CLI(w.t, w.binary).Run("load", "--quiet", "--input", filepath.Join(w.files, "busybox.tar"))
+		w.blank[machine] = false
+	}
+}
+
+func (w *nodes) Upgrade(machine string) {
+	n := w.node(machine)
+	delete(w.outdated, machine)
+	n.SetBinary(w.binary)
+	if n.Running() {
+		n.Stop(w.t)
+		w.Start(machine)
+	}
+}
+
+func (w *nodes) Kill(machine string) { w.node(machine).Kill(w.t) }
+
+func (w *nodes) PowerOff(machine string) { w.node(machine).PowerOff(w.t) }
+
+func (w *nodes) Isolate(machines []string) {
+	w.swarm.Heal(w.t)
+	for _, name := range machines {
+		w.swarm.Partition(w.t, []string{name})
+	}
+}
+
+func (w *nodes) Volumes(machine string) string { return w.node(machine).Path("data", "volumes") }
+
+func (w *nodes) Fill(machine string, full bool) {
+	if full {
+		w.node(machine).Fill(w.t)
+	} else {
+		w.node(machine).Unfill(w.t)
+	}
+}
+
+func (w *nodes) SaveDisk(machine string) {
+	n, image := w.node(machine), filepath.Join(w.files, machine)
+	w.must(os.RemoveAll(image))
+	if n.Powered() {
+		n.Freeze(w.t)
+		defer n.Thaw(w.t)
+	}
+	w.copy(n.Path("data"), image)
+}
+
+func (w *nodes) RestoreDisk(machine string) {
+	w.erase(machine)
+	w.copy(filepath.Join(w.files, machine), w.node(machine).Path("data"))
+}
+
+func (w *nodes) ReplaceDisk(machine string) {
+	w.erase(machine)
+	w.blank[machine] = true
+}
+
+func (w *nodes) erase(machine string) {
+	disk := w.node(machine).Path("data")
+	entries, err := os.ReadDir(disk)
+	w.must(err)
+	for _, e := range entries {
+		w.must(os.RemoveAll(filepath.Join(disk, e.Name())))
+	}
+}
+
+func (w *nodes) copy(from, to string) {
+	if out, err := exec.Command("cp", "--archive", "--no-target-directory", from, to).CombinedOutput(); err != nil {
+		w.t.Fatalf("copy a disk: %v\n%s", err, out)
+	}
+}

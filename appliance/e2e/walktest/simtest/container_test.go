@@ -1,0 +1,202 @@
+package simtest
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"skep/appliance/e2e/walktest"
+	"skep/appliance/volumehost"
+	"skep/exec/volumes"
+)
+
+// container has one volume, and tells the store about it as exec/containers does. That of a task
+// is a writer. It outlives the node's process.
+type container struct {
+	*machine
+	id, volume string
+	visit      *volumes.Visit
+
+	mu sync.Mutex
+	// store is that of the last process.
+	store *volumes.Store
+	// ended is nil before the start, and closed at the end.
+	ended           chan struct{}
+	running, frozen bool
+	code            int
+}
+
+func (m *machine) all() (list []*container) {
+	m.w.locked(func() { list = slices.Collect(maps.Values(m.containers)) })
+	return list
+}
+
+func (m *machine) container(id string) (c *container) {
+	m.w.locked(func() { c = m.containers[id] })
+	return c
+}
+
+// create makes a container, unless it is there.
+func (p *process) create(ctx context.Context, id string, g volumes.Grant, task bool) error {
+	if p.container(id) != nil {
+		return nil
+	}
+	if err := p.volumes.Provide(ctx, g); err != nil {
+		return err
+	}
+	if err := p.volumes.Hold(g.Name, id); err != nil {
+		return err
+	}
+	c := &container{machine: p.machine, id: id, volume: g.Name, store: p.volumes}
+	c.visit = &volumes.Visit{Container: id, Runs: true, Task: task, Writes: map[string]bool{g.Name: task}, Grants: []volumes.Grant{g}}
+	p.w.locked(func() { p.containers[id] = c })
+	return nil
+}
+
+// adopt tells the store of a new process about the container.
+func (c *container) adopt(s *volumes.Store) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.store = s
+	c.frozen = false
+	_ = s.Hold(c.volume, c.id) // the volume may be gone
+	if c.running {
+		s.Resume(c.visit)
+	}
+}
+
+func (p *process) start(ctx context.Context, id string) error {
+	c := p.container(id)
+	if c == nil {
+		return errors.New("no such container")
+	}
+	if ended, _ := c.outcome(); ended != nil {
+		return nil
+	}
+	if err := p.volumes.Enter(ctx, c.visit); err != nil {
+		return err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.running = true
+	c.ended = make(chan struct{})
+	if c.visit.Task {
+		c.beginWritingLocked(p.volumes.Path(c.volume))
+	}
+	return nil
+}
+
+func (c *container) outcome() (ended <-chan struct{}, code int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.ended, c.code
+}
+
+func (c *container) stop(code int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stopLocked(code)
+}
+
+func (c *container) stopLocked(code int) {
+	if c.running {
+		c.running = false
+		c.code = code
+		c.store.Leave(c.visit)
+		close(c.ended)
+	}
+}
+
+func (p *process) remove(id string) {
+	if c := p.container(id); c != nil {
+		c.stop(137)
+		p.volumes.Release(c.volume, id)
+		p.w.locked(func() { delete(p.containers, id) })
+	}
+}
+
+// beginWritingLocked does what writer.sh does.
+func (c *container) beginWritingLocked(dir string) {
+	id, path := fmt.Sprintf("%08x", rand.Uint32()), filepath.Join(dir, "records")
+	text, err := os.ReadFile(path)
+	if os.IsNotExist(err) {
+		err = nil
+		for i := 1; i <= 4 && err == nil; i++ {
+			err = os.WriteFile(filepath.Join(dir, fmt.Sprint(id, ".", i)), []byte(id+"\n"), 0o644)
+		}
+	}
+	var f *os.File
+	if err == nil {
+		f, err = os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
+	}
+	if err != nil {
+		c.stopLocked(1)
+		return
+	}
+	c.w.report("open %s %s %s %s %x %s", id, c.volume, c.name, c.id, sha256.Sum256(text), text[max(0, len(text)-walktest.RecordSize):])
+	go c.write(f, id, len(text)/walktest.RecordSize, c.ended)
+}
+
+func (c *container) write(f *os.File, id string, n int, ended <-chan struct{}) {
+	defer f.Close()
+	for {
+		c.mu.Lock()
+		if c.running && !c.frozen {
+			n++
+			if _, err := f.Write(walktest.AppendRecord(nil, id, n)); err != nil {
+				c.stopLocked(1)
+			} else {
+				// The kernel knows nothing of the simulated time.
+				_ = os.Chtimes(fmt.Sprint("/proc/self/fd/", f.Fd()), time.Time{}, time.Now())
+				c.w.report("ack %s %d", id, n)
+			}
+		}
+		c.mu.Unlock()
+		select {
+		case <-time.After(200 * time.Millisecond):
+		case <-ended:
+			return
+		}
+	}
+}
+
+// freezer implements [volumehost.Containers]. The walk's volumes have no commands to run.
+type freezer struct {
+	volumehost.Containers
+	process *process
+}
+
+func (f freezer) Remove(_ context.Context, id string, _, _ bool) error {
+	f.process.remove(id)
+	return nil
+}
+
+func (f freezer) Freeze(_ context.Context, volume string) (thaw func() error, err error) {
+	_, release, err := f.process.volumes.HoldStill(volume)
+	if err != nil {
+		return nil, err
+	}
+	set := func(frozen bool) {
+		for _, c := range f.process.all() {
+			if c.volume == volume {
+				c.mu.Lock()
+				c.frozen = frozen
+				c.mu.Unlock()
+			}
+		}
+	}
+	set(true)
+	return sync.OnceValue(func() error {
+		set(false)
+		release()
+		return nil
+	}), nil
+}

@@ -1,0 +1,201 @@
+package simtest
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"log/slog"
+	"maps"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"runtime/debug"
+	"slices"
+	"sync"
+	"testing/synctest"
+	"time"
+
+	"skep/admin"
+	"skep/admin/engine"
+	"skep/admin/engine/eventlog"
+	"skep/admin/engine/httpapi"
+	"skep/admin/engine/volumeapi"
+	"skep/admin/problems"
+	"skep/appliance/imagehost"
+	"skep/appliance/status"
+	"skep/appliance/volumehost"
+	"skep/appliance/wire/volumerpc"
+	"skep/exec/volumes"
+	"skep/store/object"
+	rules "skep/store/volumes"
+)
+
+var withLogs = flag.Bool("logs", false, "print the logs of the nodes")
+
+// process is one run of a node. It is put together as in package appliance.
+type process struct {
+	*machine
+	ctx     context.Context
+	cancel  context.CancelFunc
+	work    sync.WaitGroup
+	logger  *slog.Logger
+	volumes *volumes.Store
+	host    *volumehost.Host
+	// clients serves the node's socket, and peers the connections of its manager.
+	clients, peers func() http.Handler
+	duties         duties // guarded by the world's mu
+}
+
+func (m *machine) boot() {
+	t := m.w.t
+	p := &process{machine: m, logger: slog.New(slog.DiscardHandler)}
+	if *withLogs {
+		p.logger = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug})).With("on", m.name)
+	}
+	p.ctx, p.cancel = context.WithCancel(t.Context())
+	var err error
+	p.volumes, err = volumes.Open(volumes.Config{
+		Dir: m.w.Volumes(m.name), Logger: p.logger, Node: func() string { return m.name }, InSwarm: func() bool { return m.membership().node != "" },
+	})
+	must(t, err)
+	for _, c := range m.all() {
+		c.adopt(p.volumes)
+	}
+	api, err := engine.New(engine.Config{
+		Swarm: p, Volumes: p.volumes, NamedVolumes: p.namedVolumes, Connect: p.connect, Machine: p.facts, Reports: p.reports,
+		VolumeBackups: func(ctx context.Context, node string, target []byte, volume string) ([]object.Backup, error) {
+			return volumerpc.NewClient(p.connect).Backups(ctx, node, volumerpc.Repository{Target: target, Volume: volume})
+		},
+		VolumePieces: func(ctx context.Context, node string, m volumeapi.Measured) ([]rules.Piece, error) {
+			return volumerpc.NewClient(p.connect).Pieces(ctx, node, volumerpc.Measure(m))
+		},
+		Containers: noContainers{}, Images: noImages{}, Networks: noNetworks{}, TaskLogs: noLogs{}, Host: hostFacts{m.name},
+		Events: eventlog.NewJournal(), Version: "simulated", Logger: p.logger,
+	})
+	must(t, err)
+	p.host = &volumehost.Host{Volumes: p.volumes, Containers: freezer{process: p}, Logger: p.logger}
+	must(t, p.host.Sweep(p.ctx))
+	p.clients = sync.OnceValue(func() http.Handler { return routed(api, api.Routes()) })
+	p.peers = sync.OnceValue(func() http.Handler {
+		mux := http.NewServeMux()
+		mux.Handle(volumerpc.Pattern, volumerpc.Handler(p.host))
+		mux.Handle("/", routed(api, api.PeerRoutes()))
+		return mux
+	})
+	if is := m.membership(); is.node != "" {
+		p.enter(is)
+	}
+	m.w.locked(func() { m.process = p })
+}
+
+// end returns once nothing of the process touches the disk.
+func (p *process) end() {
+	p.cancel()
+	p.resign()
+	p.work.Wait()
+	p.host.Stop()
+	synctest.Wait()
+}
+
+// routed serves routes for an admin.
+func routed(api *engine.API, routes []admin.Route) http.Handler {
+	mux := http.NewServeMux()
+	for _, r := range routes {
+		mux.Handle(r.Pattern, r.Handler)
+	}
+	mux.HandleFunc("/", httpapi.NotFound)
+	return api.Versioned(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		mux.ServeHTTP(w, r.WithContext(admin.WithPrincipal(r.Context(), admin.Principal{Role: admin.Admin})))
+	}))
+}
+
+func (p *process) serve(conn net.Conn, h http.Handler) {
+	watched := func(w http.ResponseWriter, r *http.Request) {
+		defer func() { // the server would only log it
+			if cause := recover(); cause != nil {
+				p.w.t.Errorf("%s %s on %s panics: %v\n%s", r.Method, r.URL, p.name, cause, debug.Stack())
+			}
+		}()
+		h.ServeHTTP(w, r)
+	}
+	_ = imagehost.ServeConn(p.ctx, conn, http.HandlerFunc(watched), p.logger) // the client sees the failure
+}
+
+var errRefused = errors.New("connection refused")
+
+// RoundTrip is a request to the node's socket.
+func (m *machine) RoundTrip(r *http.Request) (*http.Response, error) {
+	p := m.running()
+	if p == nil {
+		return nil, errRefused
+	}
+	reply := httptest.NewRecorder()
+	p.clients().ServeHTTP(reply, r)
+	return reply.Result(), nil
+}
+
+// dialSocket connects to the node's socket.
+func (m *machine) dialSocket(context.Context, string, string) (net.Conn, error) {
+	p := m.running()
+	if p == nil {
+		return nil, errRefused
+	}
+	near, far := pipe(m, m)
+	p.work.Go(func() { p.serve(far, p.clients()) })
+	return near, nil
+}
+
+// connect opens a connection from this manager to a node that has a session with it.
+func (p *process) connect(ctx context.Context, node string) (net.Conn, error) {
+	if p.connected()[node] == nil {
+		return nil, errors.New("the node has no session")
+	}
+	conn, err := p.dial(ctx, node, func(at *process, conn net.Conn) { at.serve(conn, at.peers()) })
+	if err == nil {
+		context.AfterFunc(p.ctx, func() { _ = conn.Close() })
+	}
+	return conn, err
+}
+
+// connected returns the processes that have a session with this manager, by node.
+func (p *process) connected() map[string]*process {
+	all := map[string]*process{}
+	p.w.locked(func() {
+		for _, m := range p.w.machines {
+			if at := m.process; at != nil && at.duties.agent != nil && at.duties.agent.Connected() && m.member.leader == p.member.node {
+				all[m.member.node] = at
+			}
+		}
+	})
+	return all
+}
+
+func (p *process) namedVolumes(_ context.Context, names []string) ([]string, error) {
+	is := p.membership()
+	if is.node == "" {
+		return nil, nil
+	}
+	state, err := p.stateAt(is.leader)
+	if err != nil {
+		return nil, err
+	}
+	return volumehost.NamedByServices(state.Snapshot().Services.All(), names), nil
+}
+
+func (p *process) facts() problems.Machine {
+	m := problems.Machine{Name: p.name, Disk: status.Disk(p.disk), Strays: p.volumes.Strays()}
+	from := p.volumes.Diverged()
+	for _, name := range slices.Sorted(maps.Keys(from)) {
+		m.Diverged = append(m.Diverged, problems.Diverged{Name: name, From: from[name], Path: p.volumes.Path(name)})
+	}
+	return m
+}
+
+// reports returns the problems that the connected nodes find of themselves.
+func (p *process) reports(ctx context.Context) (all problems.Reports) {
+	for node, at := range p.connected() {
+		own := problems.Own(problems.Facts{Now: time.Now(), Info: at.Info(ctx), Machine: at.facts()})
+		all.Nodes = append(all.Nodes, problems.Report{NodeID: node, Problems: own})
+	}
+	return all
+}

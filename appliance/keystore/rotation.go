@@ -1,0 +1,142 @@
+package keystore
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"skep/appliance/membership"
+	"skep/pki/identity"
+	"skep/pki/seal"
+	"skep/store"
+)
+
+const (
+	// resealRetry is the pause after a failed resealing.
+	resealRetry = 10 * time.Second
+	// confirmRetry is the pause after the leader did not confirm a new key.
+	confirmRetry = time.Second
+)
+
+// Rotation makes the node's keystore follow its swarm: a manager's is locked with the
+// swarm's unlock key, a worker's is not locked. After each change of the keystore's DEK
+// it has all of the node's files sealed anew, and then removes the old DEK. A file that
+// is sealed with the keyring and has no [membership.Sealed] here or in the membership is
+// lost by the first rotation.
+type Rotation struct {
+	Keys *identity.Keystore
+	// Parts are those of the node itself, whatever its part in a swarm.
+	Parts []membership.Sealed
+	// Changed is called after each change of the keystore's key. It may be nil.
+	Changed func()
+	Logger  *slog.Logger
+}
+
+// Run runs while the node is in a swarm. p is the store of a manager, nil on a
+// worker; parts are what the membership has sealed. It calls stale, which must not block,
+// when the node's TLS key is to be replaced.
+func (r *Rotation) Run(ctx context.Context, p membership.Follower, stale func(), parts ...membership.Sealed) error {
+	parts = append(parts, r.Parts...)
+	if r.Keys.State().StaleKey { // the last run did not finish this
+		stale()
+	}
+	for index := uint64(0); ; {
+		want, storeChanged := kek{}, (<-chan struct{})(nil)
+		var retry <-chan time.Time
+		if p != nil {
+			c := p.Since(index)
+			index, storeChanged = c.Snapshot.Index, c.Changed
+			want, retry = r.confirmedKEK(ctx, p, c.Snapshot)
+		}
+		changed, err := r.apply(ctx, want)
+		if err != nil {
+			return err
+		}
+		if changed && r.Keys.State().StaleKey {
+			stale()
+		}
+		if err := r.reseal(ctx, parts); err != nil && ctx.Err() == nil {
+			r.Logger.WarnContext(ctx, "could not seal all files anew", "err", err, "retry", resealRetry)
+			storeChanged, retry = nil, time.After(resealRetry)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-storeChanged:
+		case <-retry:
+		}
+	}
+}
+
+// kek is a key for the keystore; none if the keystore opens by itself.
+type kek struct {
+	key     seal.Secret
+	version uint64
+}
+
+// confirmedKEK returns the key that a manager's keystore should have. A replica that catches up
+// passes through keys that the operator may have discarded, so a new key in s only leads to a read
+// of the current state. If that fails, the key stays, and retry fires when it is time to read again.
+func (r *Rotation) confirmedKEK(ctx context.Context, p membership.Follower, s *store.Snapshot) (want kek, retry <-chan time.Time) {
+	now := r.Keys.State()
+	if want = wantedKEK(s, now); want.version == now.KEKVersion {
+		return want, nil
+	}
+	current, err := p.Read(ctx)
+	if err != nil {
+		r.Logger.DebugContext(ctx, "could not confirm the unlock key", "err", err, "retry", confirmRetry)
+		return kek{version: now.KEKVersion}, time.After(confirmRetry)
+	}
+	return wantedKEK(current, now), nil
+}
+
+// wantedKEK returns the key that a manager's keystore should have according to s. A replica
+// that is behind after a start does not replace a newer key.
+func wantedKEK(s *store.Snapshot, now identity.State) kek {
+	c := s.Cluster()
+	if c == nil || c.KEKVersion <= now.KEKVersion {
+		return kek{version: now.KEKVersion}
+	}
+	return kek{c.UnlockKey, c.KEKVersion}
+}
+
+// apply changes the keystore's key if its version is not the wanted one. A worker's
+// version is 0.
+func (r *Rotation) apply(ctx context.Context, want kek) (changed bool, err error) {
+	switch now := r.Keys.State(); {
+	case now.KEKVersion == want.version:
+		return false, nil
+	case len(want.key) > 0:
+		err = r.Keys.Lock(want.key, want.version)
+	default:
+		err = r.Keys.Unlocked(want.version)
+	}
+	if err != nil {
+		return false, fmt.Errorf("change the keystore's key: %w", err)
+	}
+	if r.Changed != nil {
+		r.Changed()
+	}
+	r.Logger.InfoContext(ctx, "changed the key of the keystore", "locked", len(want.key) > 0, "version", want.version)
+	return true, nil
+}
+
+// reseal seals the node's files with the active DEK and then removes the older ones,
+// unless there is only one.
+func (r *Rotation) reseal(ctx context.Context, parts []membership.Sealed) error {
+	if len(r.Keys.State().DEKs) == 1 {
+		return nil
+	}
+	began := time.Now()
+	for _, p := range parts {
+		if err := p.Reseal(ctx); err != nil {
+			return fmt.Errorf("%s: %w", p.Name, err)
+		}
+	}
+	if err := r.Keys.RetireDEKs(); err != nil {
+		return fmt.Errorf("forget old keys: %w", err)
+	}
+	r.Logger.InfoContext(ctx, "sealed all files anew", "took", time.Since(began))
+	return nil
+}

@@ -1,0 +1,86 @@
+package keystore
+
+import (
+	"bytes"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"os"
+	"sync"
+
+	"skep/admin/config"
+	"skep/admin/osimage"
+	"skep/appliance/datadir"
+	"skep/appliance/hostos"
+	"skep/appliance/nodefile"
+	"skep/pki/identity"
+	"skep/store/durable"
+)
+
+const (
+	// handedKey is the file in the run directory in which a process that restarts for its node file
+	// leaves the unlock key. It is in memory, and the next process removes it.
+	handedKey = "unlock-key"
+	// keptKey has the unlock key if the node file has "unlock: tpm". It is on the data partition,
+	// which only the TPM and the recovery key open.
+	keptKey = osimage.LogDir + "/unlock-key"
+)
+
+// Open opens the keystore, with an unlock key that the node has if it is locked.
+func Open(dir *datadir.Dir, file *config.Config) (*identity.Keystore, error) {
+	handed, _ := os.ReadFile(dir.Join("run", handedKey)) // there is seldom one
+	_ = os.Remove(dir.Join("run", handedKey))
+	keys, err := dir.OpenKeystore()
+	if !errors.Is(err, identity.ErrLocked) {
+		return keys, err
+	}
+	if handed == nil && file.Unlock == config.ByTPM {
+		handed, _ = os.ReadFile(keptKey)
+	}
+	if handed != nil {
+		if unlocked, failed := identity.Unlock(dir.Path(), handed); failed == nil {
+			return unlocked, nil
+		}
+	}
+	return nil, err
+}
+
+// HandOver leaves the unlock key, if there is one, for the next process's [Open].
+func HandOver(dir *datadir.Dir, keys *identity.Keystore) {
+	if key := keys.UnlockKey(); key != nil {
+		_ = os.WriteFile(dir.Join("run", handedKey), key, 0o600) // else the node waits for its key
+	}
+}
+
+// Keeper keeps a copy of the unlock key on the data partition if the node file has "unlock: tpm".
+type Keeper struct {
+	Keys   *identity.Keystore
+	File   *nodefile.File
+	Logger *slog.Logger
+
+	mu sync.Mutex // held while [keptKey] changes
+}
+
+// Update makes the copy follow the keystore and the node file.
+func (k *Keeper) Update() {
+	f := hostos.Findings()
+	if f.Disk == "" {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	var err error
+	if key := k.Keys.UnlockKey(); key != nil && k.File.Config().Unlock == config.ByTPM && hostos.OpensItself(f) {
+		if kept, _ := os.ReadFile(keptKey); bytes.Equal(kept, key) {
+			return
+		}
+		if err = durable.ReplaceFile(keptKey, key, 0o600); err == nil {
+			k.Logger.Info("kept the unlock key on the encrypted data partition")
+		}
+	} else if err = os.Remove(keptKey); errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	if err != nil {
+		k.Logger.Error("could not keep the unlock key as the node file says", "err", err)
+	}
+}

@@ -1,0 +1,40 @@
+package replace
+
+import (
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/object"
+)
+
+// msgEvicted marks a task whose node no longer suits it.
+const msgEvicted = "task rejected by constraint enforcer"
+
+// Evict stops a task whose node no longer suits it. The task becomes rejected only when
+// its node has reported its end: until then it may run, and is not replaced.
+func Evict(t *object.Task, now time.Time) {
+	t.DesiredState = swarm.TaskStateShutdown
+	t.Status.Timestamp, t.Status.Message = now, msgEvicted
+	t.Status.Err = "assigned node no longer meets constraints"
+	t.AppliedAt = now.UnixNano()
+}
+
+// Evicted reports whether a task was evicted.
+func Evicted(t *object.Task) bool { return t.Status.Message == msgEvicted }
+
+// Reported returns the status to store for a task whose node reported status. An evicted
+// task keeps its message, and ends as rejected. A displaced one keeps its message.
+func Reported(t *object.Task, status swarm.TaskStatus) swarm.TaskStatus {
+	if Displaced(t) {
+		status.Message = msgDisplaced
+	}
+	if !Evicted(t) {
+		return status
+	}
+	status.Message, status.Err = t.Status.Message, t.Status.Err
+	if object.Ended(status.State) {
+		status.State = swarm.TaskStateRejected
+	}
+	return status
+}

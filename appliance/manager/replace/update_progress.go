@@ -1,0 +1,163 @@
+package replace
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/appliance/manager/loop"
+	"skep/store/labelspec"
+	"skep/store/object"
+)
+
+// Counts sums up slots for an update.
+type Counts struct {
+	dirty     int
+	changed   int // slots with a task of this update
+	busy      int // slots that are being changed, or in the delay after it
+	monitored int // slots in the monitor period after their change
+	failures  int // slots whose change failed
+}
+
+// Add adds other counts n times.
+func (c *Counts) Add(o Counts, n int) {
+	c.dirty += n * o.dirty
+	c.changed += n * o.changed
+	c.busy += n * o.busy
+	c.monitored += n * o.monitored
+	c.failures += n * o.failures
+}
+
+// Room returns how many slots may begin their change beside these.
+func (c *Counts) Room(svc *object.Service) int {
+	const all = 1 << 30
+	if UpdatePaused(svc.UpdateStatus) {
+		return 0
+	}
+	return max(0, int(min(cmp.Or(UpdateConfig(svc).Parallelism, all), all))-c.busy)
+}
+
+// Count returns the counts of one slot, and until when they hold; zero is for ever.
+func Count(svc *object.Service, s Slot, now time.Time) (c Counts, until time.Time) {
+	if u := svc.UpdateStatus; UpdateActive(u) && u.StartedAt != nil {
+		p := progressOf(svc, []Slot{s}, *u.StartedAt, now)
+		return p.Counts, loop.Earliest(p.next, p.monitoredUntil)
+	}
+	if s.Dirty {
+		c.dirty = 1
+	}
+	return c, until
+}
+
+// progress is the progress of an update.
+type progress struct {
+	Counts
+	failed               string // the task of the last slot that failed
+	monitoredUntil, next time.Time
+}
+
+// Deciding returns the task that decides whether the update that began at started
+// succeeded in a slot: the first task that the update created there. Later ones come
+// from the restart policy and do not count. tasks are the slot's, the oldest first. The
+// result is nil for a slot that the update has not changed or that is new.
+func Deciding(tasks []*object.Task, started time.Time) *object.Task {
+	for _, t := range tasks {
+		stopped := object.Rank(t.DesiredState) > object.Rank(swarm.TaskStateRunning) && t.RunningSince == 0 && !Died(t)
+		if t.Replaces != "" && !t.CreatedAt.Before(started) && !stopped {
+			return t
+		}
+	}
+	return nil
+}
+
+func progressOf(svc *object.Service, slots []Slot, started, now time.Time) progress {
+	var p progress
+	cfg, stuck, judged := UpdateConfig(svc), startTimeout(svc), Judged(svc)
+	for _, s := range slots {
+		if s.Dirty {
+			p.dirty++
+		}
+		t := Deciding(s.New, started)
+		if t == nil {
+			continue
+		}
+		p.changed++
+		at, ok := done(t, stuck)
+		if judged && object.InDoubt(t.Status) {
+			at, ok = at.Add(stuck), false // like one that is still starting
+		}
+		if ok && at.Sub(now) > Skew {
+			at = now.Add(-cfg.Monitor - cfg.Delay) // the clock was set back, and how long ago is not known
+		}
+		if at.IsZero() || at.After(now) {
+			p.busy++
+			p.next = loop.Earliest(p.next, at)
+			continue
+		}
+		if !ok || failed(t, cfg.Monitor) && !isSetup(svc, t) {
+			p.failures++
+			p.failed = t.ID
+			if t.Status.Message == object.MessageFailsRequests {
+				p.failed += ": " + t.Status.Err // its end will replace that
+			}
+		}
+		if end := at.Add(cfg.Monitor); end.After(now) {
+			if p.monitored++; end.After(p.monitoredUntil) {
+				p.monitoredUntil = end
+			}
+		}
+		if free := at.Add(pauseAfter(t, cfg, judged)); free.After(now) {
+			p.busy++
+			p.next = loop.Earliest(p.next, free)
+		}
+	}
+	return p
+}
+
+// isSetup reports whether a task has ended as its service is meant to: that of a Compose file which
+// succeeds and is not restarted.
+func isSetup(svc *object.Service, t *object.Task) bool {
+	policy := svc.Spec.TaskTemplate.RestartPolicy
+	stays := policy != nil && (policy.Condition == swarm.RestartPolicyConditionNone || policy.Condition == swarm.RestartPolicyConditionOnFailure)
+	return stays && t.Status.State == swarm.TaskStateComplete && labelspec.ReportsHealth(svc.Spec.Labels)
+}
+
+// done returns when a task began to run or ended. For a task that is still starting it
+// returns when that will have taken too long, and ok is false. The time is zero for a task
+// that is held back or waits for a node.
+func done(t *object.Task, stuck time.Duration) (at time.Time, ok bool) {
+	rank := object.Rank(t.Status.State)
+	applied := t.Status.Timestamp // when it was assigned
+	if t.AppliedAt != 0 {
+		applied = time.Unix(0, t.AppliedAt)
+	}
+	switch {
+	case t.RunningSince != 0:
+		return time.Unix(0, t.RunningSince), true
+	case rank >= object.Rank(swarm.TaskStateRunning):
+		return applied, true
+	case rank < object.Rank(swarm.TaskStateAssigned) || t.DesiredState != swarm.TaskStateRunning:
+		return time.Time{}, true
+	default:
+		return applied.Add(stuck), false
+	}
+}
+
+// startTimeout returns how long a task of the service may stay in one state before it runs.
+func startTimeout(svc *object.Service) time.Duration {
+	if c := svc.Spec.TaskTemplate.ContainerSpec; c != nil && c.Healthcheck != nil {
+		h := c.Healthcheck
+		return stuck + h.StartPeriod + time.Duration(max(1, h.Retries))*(h.Interval+h.Timeout)
+	}
+	return stuck
+}
+
+// failed reports whether a task ended by itself before it ran, or within the
+// monitor period after that, or has failed its requests.
+func failed(t *object.Task, monitor time.Duration) bool {
+	if t.Status.Message == object.MessageFailsRequests {
+		return true
+	}
+	return Died(t) && (t.RunningSince == 0 || t.AppliedAt-t.RunningSince <= int64(monitor))
+}

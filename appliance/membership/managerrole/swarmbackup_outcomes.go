@@ -1,0 +1,188 @@
+package managerrole
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/pki/backup"
+	"skep/store"
+	"skep/store/cron"
+	"skep/store/homes"
+	"skep/store/object"
+	"skep/store/volumes"
+)
+
+// survey finds what the state of a backup says about the things that are not in it.
+type survey struct {
+	// snap is the state as it was saved, and self the restored node as it will describe itself.
+	snap      *store.Snapshot
+	self      *object.Node
+	rehearsal bool
+	outcomes  []backup.Outcome
+}
+
+func (s *survey) add(o backup.Outcome) { s.outcomes = append(s.outcomes, o) }
+
+func (s *survey) all(replaced []targetSecret) []backup.Outcome {
+	s.targets(replaced)
+	services := slices.SortedFunc(s.snap.Services.All(), func(a, b *object.Service) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) })
+	for _, svc := range services {
+		s.mounts(svc)
+		s.constraints(svc)
+		if cron.Scheduled(&svc.Spec) {
+			s.resting("scheduled job", svc.Spec.Name, "it does not run")
+		}
+	}
+	for n := range s.snap.Nodes.All() {
+		s.node(n)
+	}
+	for a := range s.snap.Addresses.All() {
+		s.resting("floating address", a.ID, "no node holds it")
+	}
+	for n := range s.snap.Notifiers.All() {
+		s.resting("notifier", n.Name, "nothing is posted")
+	}
+	for c := range s.snap.PoolContainers.All() {
+		s.resting("container of the pool", c.Name, "it is not started")
+	}
+	return s.outcomes
+}
+
+// resting adds something that comes back with the state, and that a rehearsal keeps from working.
+func (s *survey) resting(kind, name, effect string) {
+	o := backup.Outcome{Kind: kind, Name: name, Back: true}
+	if s.rehearsal {
+		o.Detail = effect + " in a rehearsal"
+	}
+	s.add(o)
+}
+
+func (s *survey) targets(replaced []targetSecret) {
+	for _, t := range targetSecrets(s.snap) {
+		o := backup.Outcome{Kind: "backup target", Name: t.Spec.Name, Back: true}
+		switch {
+		case !isSaved(s.snap, t.Spec.Name):
+			continue
+		case s.rehearsal:
+			o.Detail = "it is only read in a rehearsal"
+		case slices.Contains(namesOf(replaced), t.Spec.Name):
+			o.Detail = "it is now the target that you have restored from, and gets the next backups"
+		default:
+			o.Detail = "backups go on to " + t.target.String() + ", with the keys that the swarm had"
+		}
+		s.add(o)
+	}
+}
+
+// mounts adds the data of a service that only its nodes have.
+func (s *survey) mounts(svc *object.Service) {
+	spec := svc.Spec.TaskTemplate.ContainerSpec
+	if spec == nil {
+		return
+	}
+	where := "it is in no backup; service " + svc.Spec.Name + " had it on " + s.nodesOf(svc)
+	for _, m := range spec.Mounts {
+		local := slices.Contains(homes.Volumes(&svc.Spec.TaskTemplate), m.Source)
+		switch {
+		case m.Type == mount.TypeBind && !strings.HasSuffix(m.Source, ".sock"):
+			s.add(backup.Outcome{Kind: "bind mount", Name: m.Source, Detail: where})
+		case m.Type != mount.TypeVolume || m.Source == "" || s.ofSwarm(m):
+		case local:
+			s.add(backup.Outcome{Kind: "local volume", Name: m.Source, Detail: where})
+		case hasOptions(m) && m.VolumeOptions.DriverConfig.Options["type"] != "tmpfs":
+			s.add(backup.Outcome{Kind: "network volume", Name: m.Source, Detail: "it is in no backup; service " + svc.Spec.Name + " needs its server"})
+		}
+	}
+}
+
+func hasOptions(m mount.Mount) bool {
+	return m.VolumeOptions != nil && m.VolumeOptions.DriverConfig != nil
+}
+
+func (s *survey) ofSwarm(m mount.Mount) bool {
+	return volumes.Named(s.snap, m.Source) != nil || hasOptions(m) && m.VolumeOptions.DriverConfig.Name == object.VolumeDriver
+}
+
+// nodesOf names the nodes on which a service has run.
+func (s *survey) nodesOf(svc *object.Service) string {
+	names := map[string]bool{}
+	for t := range s.snap.Tasks.By(store.ByService, svc.ID) {
+		if t.NodeID != "" && homes.Ran(t) {
+			names[volumes.NodeName(s.snap, t.NodeID)] = true
+		}
+	}
+	return cmp.Or(strings.Join(slices.Sorted(maps.Keys(names)), ", "), "no node yet")
+}
+
+// constraints adds those of a service that the restored node does not meet.
+func (s *survey) constraints(svc *object.Service) {
+	if svc.Spec.TaskTemplate.Placement == nil {
+		return
+	}
+	for _, text := range svc.Spec.TaskTemplate.Placement.Constraints {
+		parsed, err := object.ParseConstraints([]string{text})
+		if err != nil || object.Match(parsed, s.self) {
+			continue
+		}
+		var met []string
+		for n := range s.snap.Nodes.All() {
+			if object.Match(parsed, n) {
+				met = append(met, n.Description.Hostname)
+			}
+		}
+		slices.Sort(met)
+		s.add(backup.Outcome{Kind: "constraint", Name: text, Detail: fmt.Sprintf("service %s needs a node that meets it, as %s did",
+			svc.Spec.Name, cmp.Or(strings.Join(met, ", "), "none"))})
+	}
+}
+
+// node adds a node with its labels. Those of the replaced manager come back.
+func (s *survey) node(n *object.Node) {
+	labels := usersLabels(n)
+	var pairs, flags []string
+	for _, key := range slices.Sorted(maps.Keys(labels)) {
+		pairs = append(pairs, key+"="+labels[key])
+		flags = append(flags, "--label-add "+shellWord(key+"="+labels[key]))
+	}
+	o := backup.Outcome{Kind: "node", Name: n.Description.Hostname}
+	switch {
+	case n.ID == s.self.ID:
+		o.Back = true
+		o.Detail = "this node replaces it"
+	case n.Spec.Role == swarm.NodeRoleManager:
+		o.Detail = "join another manager in its place"
+	case s.rehearsal:
+		o.Detail = "it would reconnect if it still ran; otherwise join another in its place"
+	default:
+		o.Detail = "it reconnects if it still runs; otherwise join another in its place"
+	}
+	if len(pairs) > 0 {
+		o.Detail += "; its labels are " + strings.Join(pairs, ", ")
+	}
+	if len(pairs) > 0 && !o.Back {
+		o.Command = "skep node update " + strings.Join(flags, " ") + " NEWNODE"
+	}
+	s.add(o)
+}
+
+// usersLabels returns the labels of a node without those in which Skep keeps notes about it.
+func usersLabels(n *object.Node) map[string]string {
+	labels := maps.Clone(n.Spec.Labels)
+	maps.DeleteFunc(labels, func(key, _ string) bool { return strings.HasPrefix(key, "skep.") })
+	return labels
+}
+
+// shellWord quotes a text for a command that a user is to paste.
+func shellWord(text string) string {
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789=._-/:"
+	if strings.Trim(text, plain) == "" {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}

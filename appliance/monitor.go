@@ -1,0 +1,104 @@
+package appliance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/admin"
+	"skep/admin/api"
+	"skep/admin/exporter"
+	"skep/admin/problems"
+	"skep/appliance/membership"
+	"skep/appliance/status"
+	"skep/exec/containers"
+)
+
+// monitor has the parts of a node that are observed.
+type monitor struct {
+	Version, Hostname, DataDir string
+	Recorder                   *exporter.Recorder
+	Logger                     *slog.Logger
+
+	// LockedMetrics needs none of the following.
+	Membership *membership.Membership
+	Reporter   *status.Reporter
+	Containers *containers.Engine
+	Networks   func(context.Context) (exporter.Networks, error)
+	Proxy      func(context.Context) (api.HTTPTraffic, error)
+	Facts      func(context.Context, swarm.Info) problems.Facts
+}
+
+// Metrics returns GET /metrics of a node that is not locked.
+func (n monitor) Metrics() admin.Route {
+	return exporter.Route(n.sample, n.Recorder, n.Logger.With("part", "metrics"))
+}
+
+// LockedMetrics returns GET /metrics of a locked node: its state and its machine.
+func (n monitor) LockedMetrics(state func() swarm.LocalNodeState, logger *slog.Logger) admin.Route {
+	memory := new(problems.Memory)
+	return exporter.Route(func(context.Context) (exporter.Sample, error) {
+		s, err := n.sampleHost()
+		s.Facts = problems.Facts{Now: time.Now(), Info: swarm.Info{LocalNodeState: state()}, Machine: problems.Machine{Disk: status.Disk(n.DataDir)}}
+		s.Facts.Memory = memory
+		return s, err
+	}, n.Recorder, logger)
+}
+
+func (n monitor) sampleHost() (exporter.Sample, error) {
+	h, err := exporter.ReadHost()
+	return exporter.Sample{Version: n.Version, Hostname: n.Hostname, Host: h}, err
+}
+
+// sample reads all parts of the node. After an error it has the other parts.
+func (n monitor) sample(ctx context.Context) (exporter.Sample, error) {
+	s, hostErr := n.sampleHost()
+	var containersErr, networksErr, proxyErr error
+	var wg sync.WaitGroup
+	wg.Go(func() { s.Containers, containersErr = n.sampleContainers() })
+	wg.Go(func() { s.Networks, networksErr = n.Networks(ctx) })
+	wg.Go(func() { s.Proxy, proxyErr = n.Proxy(ctx) })
+	s.Facts = n.Facts(ctx, n.Membership.Info(ctx))
+	if m := n.Membership.Stats(); m != nil {
+		s.Membership = (*exporter.Membership)(m)
+		s.Facts.Stale = m.Raft != nil && !m.Raft.HasLeader
+	}
+	wg.Wait()
+	return s, errors.Join(hostErr, containersErr, networksErr, proxyErr)
+}
+
+func (n monitor) sampleContainers() ([]exporter.Container, error) {
+	usages, err := n.Containers.Usages()
+	all := make([]exporter.Container, len(usages))
+	for i, u := range usages {
+		all[i] = exporter.Container(u)
+	}
+	return all, err
+}
+
+// Healthy is the answer of /skep/health. A worker that reaches no manager takes no tasks.
+func (n monitor) Healthy() error {
+	if s, alone := n.Membership.Stats(), n.Reporter.Isolated(); alone > 0 && s != nil && s.Raft == nil {
+		return fmt.Errorf("this node has reached no manager for %s", alone.Round(time.Second))
+	}
+	return n.ready()
+}
+
+// ready returns nil when the node has found its containers again and is in its swarm, if
+// it has one.
+func (n monitor) ready() error {
+	select {
+	case <-n.Membership.Settled():
+		return nil
+	default:
+	}
+	if err := n.Membership.Trouble(); err != nil {
+		return fmt.Errorf("the swarm is not ready: %w", err)
+	}
+	return errors.New("the swarm is not ready")
+}

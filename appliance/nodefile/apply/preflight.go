@@ -1,0 +1,221 @@
+package apply
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+
+	"skep/admin"
+	"skep/admin/api"
+	"skep/admin/config"
+	"skep/appliance/boot/blockdev"
+	"skep/net/modules"
+)
+
+// Preflight is what the checks need to know.
+type Preflight struct {
+	// Image is set on the OS image, and Disk is the disk that it started from.
+	Image bool
+	Disk  string
+	// Interfaces are the network interfaces.
+	Interfaces []api.Interface
+	// Listening are the addresses of the admin API that are open.
+	Listening []config.Listener
+	// Addresses returns why the node could not choose its addresses with a section swarm.
+	Addresses func(config.Swarm) error
+}
+
+// Check returns all reasons for which the machine cannot go from one configuration to another.
+func (m Preflight) Check(ctx context.Context, from, to *config.Config) error {
+	var errs []error
+	if to.DataDir != from.DataDir {
+		errs = append(errs, fmt.Errorf("data_dir: the node has its data in %s, and would start empty; "+
+			"to move it, stop the node, move the directory and edit the file by hand", from.DataDir))
+	}
+	if !m.Image {
+		for _, key := range slices.Sorted(maps.Keys(ImageKeys(to))) {
+			if key != "network" || !reflect.DeepEqual(to.Network, from.Network) { // a file for both kinds of machines may have it
+				errs = append(errs, fmt.Errorf("%s: only the OS image has this; here the machine's own system does it", key))
+			}
+		}
+	}
+	sameNetwork := !m.Image || reflect.DeepEqual(from.Network.Interfaces, to.Network.Interfaces)
+	if !sameNetwork {
+		errs = append(errs, m.cards(to.Network.Interfaces))
+	} else { // else the addresses are not known yet, and the trial shows
+		errs = append(errs, m.swarm(ctx, from.Swarm, to.Swarm), m.listeners(ctx, to.Admin.Listen))
+	}
+	return errors.Join(append(errs, kernel(from, to, sameNetwork), m.disks(from, to), m.bridge(from.Containers.Subnet, to.Containers.Subnet))...)
+}
+
+// bridge refuses a new subnet for containers that has an address of the machine.
+func (m Preflight) bridge(from, to netip.Prefix) error {
+	for _, i := range m.Interfaces {
+		if j := slices.IndexFunc(i.Addresses, to.Overlaps); j >= 0 && to != from {
+			return fmt.Errorf("containers.subnet: %s overlaps %s of %s; choose a range that the machine does not use", to, i.Addresses[j], i.Name)
+		}
+	}
+	return nil
+}
+
+// ImageKeys returns the keys of c that only the OS image has, with their values.
+func ImageKeys(c *config.Config) map[string]any {
+	all := map[string]any{
+		"network": c.Network, "disks": c.Disks, "encryption": c.Encryption, "unlock": c.Unlock, "install": c.Install, "metadata": c.Metadata,
+	}
+	for key, value := range all {
+		if reflect.ValueOf(value).IsZero() {
+			delete(all, key)
+		}
+	}
+	return all
+}
+
+func (m Preflight) cards(all []config.Interface) (err error) {
+	known := slices.Clone(m.Interfaces)
+	for _, i := range all {
+		if i.Bond != nil || i.VLAN != nil {
+			known = append(known, api.Interface{Name: i.Name})
+		}
+	}
+	need := func(n int, what string, is func(api.Interface) bool) {
+		if !slices.ContainsFunc(known, is) {
+			err = errors.Join(err, fmt.Errorf("network.interfaces[%d]: this machine has no card %s; it has %s", n, what, m.cardNames()))
+		}
+	}
+	for n, i := range all {
+		var parts []string
+		switch {
+		case i.Bond != nil:
+			parts = i.Bond.Of
+		case i.VLAN != nil:
+			parts = []string{i.VLAN.On}
+		default:
+			need(n, strings.TrimSpace(i.Name+" "+i.MAC), func(c api.Interface) bool {
+				return (i.Name == "" || i.Name == c.Name) && (i.MAC == "" || i.MAC == c.MAC)
+			})
+		}
+		for _, part := range parts {
+			need(n, part, func(c api.Interface) bool { return c.Name == part || c.MAC == part })
+		}
+	}
+	return err
+}
+
+func (m Preflight) cardNames() string {
+	var names []string
+	for _, i := range m.Interfaces {
+		if i.MAC != "" {
+			names = append(names, fmt.Sprintf("%s (%s)", i.Name, i.MAC))
+		}
+	}
+	return strings.Join(names, ", ")
+}
+
+func (m Preflight) swarm(ctx context.Context, from, to config.Swarm) (err error) {
+	listenHost, listenPort, _ := net.SplitHostPort(to.Listen)
+	formerHost, formerPort, _ := net.SplitHostPort(from.Listen)
+	for _, k := range []struct{ key, from, to string }{
+		{"swarm.listen", formerHost, listenHost},
+		{"swarm.advertise", from.Advertise, to.Advertise},
+		{"swarm.data_path.address", from.DataPath.Address, to.DataPath.Address},
+	} {
+		_, notAddress := netip.ParseAddr(k.to)
+		if k.to != k.from && k.to != "" && notAddress != nil && !slices.ContainsFunc(m.Interfaces, func(i api.Interface) bool { return i.Name == k.to }) {
+			err = errors.Join(err, fmt.Errorf("%s: this machine has no card %s; it has %s", k.key, k.to, m.cardNames()))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if _, notAddress := netip.ParseAddr(listenHost); (notAddress == nil || listenHost == "") && to.Listen != from.Listen {
+		if listenPort == formerPort {
+			listenPort = "0" // the node itself has the port
+		}
+		if failed := canListen(ctx, admin.Endpoint{Network: "tcp", Address: net.JoinHostPort(listenHost, listenPort)}); failed != nil {
+			return fmt.Errorf("swarm.listen: %w", failed)
+		}
+	}
+	if m.Addresses != nil && !reflect.DeepEqual(from, to) {
+		if failed := m.Addresses(to); failed != nil {
+			return fmt.Errorf("swarm: %w", failed)
+		}
+	}
+	return nil
+}
+
+// listeners tries the addresses of the admin API that are not open.
+func (m Preflight) listeners(ctx context.Context, all []config.Listener) (err error) {
+	for _, l := range all {
+		if slices.Contains(m.Listening, l) {
+			continue
+		}
+		e := admin.Endpoint{Network: l.Network, Address: l.Address}
+		if host, port, failed := net.SplitHostPort(l.Address); failed == nil && l.Network == "tcp" && m.hasPort(port) {
+			e.Address = net.JoinHostPort(host, "0")
+		}
+		if failed := canListen(ctx, e); failed != nil {
+			err = errors.Join(err, fmt.Errorf("admin.listen: %w", failed))
+		}
+	}
+	return err
+}
+
+func (m Preflight) hasPort(port string) bool {
+	return slices.ContainsFunc(m.Listening, func(l config.Listener) bool { return l.Network == "tcp" && strings.HasSuffix(l.Address, ":"+port) })
+}
+
+func canListen(ctx context.Context, e admin.Endpoint) error {
+	opened, err := admin.Listen(ctx, admin.ListenConfig{Endpoints: []admin.Endpoint{e}, TLS: new(admin.Gate).TLS()})
+	if err != nil {
+		return err
+	}
+	return opened[0].Close()
+}
+
+// kernel checks modules and settings. A new module or interface may bring a setting with it.
+func kernel(from, to *config.Config, sameNetwork bool) (err error) {
+	added := slices.DeleteFunc(slices.Clone(to.Modules), func(name string) bool { return slices.Contains(from.Modules, name) })
+	for _, name := range added {
+		if !modules.Exists(name) {
+			err = errors.Join(err, fmt.Errorf("modules: this machine's kernel has no module %s", name))
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(to.Sysctls)) {
+		if info, missing := os.Stat(SysctlPath(name)); len(added) == 0 && sameNetwork && (missing != nil || info.IsDir()) {
+			err = errors.Join(err, fmt.Errorf("sysctls: this machine's kernel has no setting %s", name))
+		}
+	}
+	return err
+}
+
+func (m Preflight) disks(from, to *config.Config) (err error) {
+	if !m.Image {
+		return nil
+	}
+	for i, d := range to.Disks {
+		if slices.Contains(from.Disks, d) {
+			continue
+		}
+		if _, failed := blockdev.ToMount(blockdev.List(), d, m.Disk); failed != nil {
+			err = errors.Join(err, fmt.Errorf("disks[%d]: %w", i, failed))
+		}
+		replaces := slices.ContainsFunc(from.Disks, func(o config.Disk) bool { return o.MountPoint() == d.MountPoint() })
+		if files, _ := os.ReadDir(d.MountPoint()); len(files) > 0 && !replaces {
+			err = errors.Join(err, fmt.Errorf("disks[%d]: %s has files, which the disk would hide; mount it elsewhere, and move them with skep os debug", i, d.Mount))
+		}
+	}
+	if to.Install.Disk != "" && to.Install != from.Install && m.Disk == "" {
+		if _, failed := blockdev.FindWhole(blockdev.List(), to.Install.Disk); failed != nil {
+			err = errors.Join(err, fmt.Errorf("install.disk: %w", failed))
+		}
+	}
+	return err
+}

@@ -1,0 +1,161 @@
+package status
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/containerd/errdefs"
+
+	"skep/admin/problems"
+	"skep/appliance/membership"
+	"skep/appliance/wire/control"
+	"skep/pki"
+	"skep/store"
+	"skep/store/homes"
+	"skep/store/pace"
+)
+
+const (
+	// reportsTimeout limits how long a manager waits for the leader's list of reports.
+	reportsTimeout = 3 * time.Second
+	// dateInterval is the time between two looks that give new problems of the swarm their start.
+	dateInterval = 10 * time.Second
+)
+
+// Exchange carries reports to the leader, and has those of all nodes while this node leads.
+type Exchange struct {
+	Membership *membership.Membership
+	// Facts returns the facts that are in this manager's copy of the state.
+	Facts  func(context.Context) problems.Facts
+	Logger *slog.Logger
+	// Memory has the starts of this node's problems and of the swarm's.
+	Memory problems.Memory
+
+	board Board
+}
+
+// Routes returns the leader's routes.
+func (e *Exchange) Routes() []control.Route {
+	return []control.Route{
+		{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST /report", Handler: control.Handle(e.takeReport)},
+		{For: []control.Class{control.Worker, control.Manager}, Pattern: "POST /report/kinds", Handler: control.Handle(e.takeReport)},
+		{For: []control.Class{control.Manager}, Pattern: "POST /reports", Handler: control.Handle(e.listWorded)},
+		{For: []control.Class{control.Manager}, Pattern: "POST /reports/kinds", Handler: control.Handle(e.listReports)},
+	}
+}
+
+// Send sends this node's report to the leader.
+func (e *Exchange) Send(ctx context.Context, r *Report) (*Receipt, error) {
+	here := func() (*Receipt, error) { return e.takeReport(ctx, pki.Node{ID: e.Membership.NodeID()}, r) }
+	receipt, err := membership.CallLeader(ctx, e.Membership, "/report/kinds", r, here)
+	if errdefs.IsNotFound(err) {
+		return membership.CallLeader(ctx, e.Membership, "/report", &Report{Problems: problems.Worded(r.Problems), Gone: r.Gone}, here)
+	}
+	return receipt, err
+}
+
+// takeReport stores a node's report while this node leads.
+func (e *Exchange) takeReport(ctx context.Context, from pki.Node, r *Report) (*Receipt, error) {
+	s, err := e.leaderState()
+	if err != nil {
+		return nil, err
+	}
+	if err := e.forgetVolumes(ctx, from.ID, r.Gone); err != nil {
+		// The receipt names them again.
+		e.Logger.DebugContext(ctx, "could not remove the marks of removed volumes", "node", from.ID, "err", err)
+	}
+	return e.board.Put(s, from.ID, r, time.Now()), nil
+}
+
+// listReports returns the nodes' reports and the starts of the swarm's problems while this node
+// leads. It looks first, so that the caller finds no problem to which it must give a start itself.
+func (e *Exchange) listReports(ctx context.Context, _ pki.Node, _ *struct{}) (*ReportList, error) {
+	s, err := e.leaderState()
+	if err != nil {
+		return nil, err
+	}
+	list, f := e.board.List(s, time.Now()), e.Facts(ctx)
+	f.Reports = problems.Reports{Nodes: list.Nodes, More: list.More}
+	problems.Shared(f)
+	list.Starts = e.Memory.Shared()
+	return list, nil
+}
+
+// listWorded returns the nodes' reports to a manager whose version has no kinds of problems.
+func (e *Exchange) listWorded(context.Context, pki.Node, *struct{}) (*ReportList, error) {
+	s, err := e.leaderState()
+	if err != nil {
+		return nil, err
+	}
+	return e.board.List(s, time.Now()).Worded(), nil
+}
+
+// Watch runs on every manager, so that a problem has its start before a user asks. The leader
+// looks at the swarm, and the others fetch its starts.
+func (e *Exchange) Watch(ctx context.Context, _ store.Proposer) error {
+	for pace.Pause(ctx, dateInterval) == nil {
+		if _, err := e.listReports(ctx, pki.Node{}, nil); err != nil { // another manager leads
+			e.All(ctx)
+		}
+	}
+	return ctx.Err()
+}
+
+// leaderState returns the swarm's state if this node leads, else an error that names the leader.
+func (e *Exchange) leaderState() (*store.Snapshot, error) {
+	if err := e.Membership.Leading(); err != nil {
+		return nil, err
+	}
+	return e.Membership.Replica()
+}
+
+// All returns the reports of the swarm's nodes on any manager.
+func (e *Exchange) All(ctx context.Context) problems.Reports {
+	if s := e.Membership.Stats(); s == nil || s.Raft == nil || !s.Raft.HasLeader {
+		return problems.Reports{Unknown: "this manager knows of no leader"}
+	}
+	ctx, cancel := context.WithTimeout(ctx, reportsTimeout)
+	defer cancel()
+	here := func() (*ReportList, error) {
+		s, err := e.leaderState()
+		if err != nil {
+			return nil, err
+		}
+		return e.board.List(s, time.Now()), nil
+	}
+	list, err := membership.CallLeader(ctx, e.Membership, "/reports/kinds", &struct{}{}, here)
+	switch {
+	case errdefs.IsNotFound(err):
+		list, err = membership.CallLeader(ctx, e.Membership, "/reports", &struct{}{}, here)
+	case err == nil && e.Membership.Leading() != nil:
+		e.Memory.Adopt(list.Starts)
+	}
+	switch {
+	case errdefs.IsNotFound(err):
+		return problems.Reports{Unknown: "the leader runs an earlier version of Skep"}
+	case err != nil:
+		return problems.Reports{Unknown: err.Error()}
+	}
+	return problems.Reports{Nodes: list.Nodes, More: list.More}
+}
+
+// forgetVolumes removes the labels that say that a node has these volumes.
+func (e *Exchange) forgetVolumes(ctx context.Context, node string, gone []string) error {
+	if len(gone) == 0 {
+		return nil
+	}
+	s, err := e.Membership.Store(ctx)
+	if err != nil {
+		return err
+	}
+	snap := s.Snapshot()
+	tx := store.Begin(snap)
+	if old, ok := snap.Nodes.Get(node); ok {
+		if next := homes.Unmark(old, gone); next != nil {
+			tx.Update(next)
+			_, err = s.Propose(ctx, tx)
+		}
+	}
+	return err
+}

@@ -1,0 +1,241 @@
+package swarmbackup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/distribution/reference"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"skep/appliance/wire"
+	"skep/exec/images"
+	"skep/exec/restic"
+	"skep/exec/restic/backend"
+	"skep/pki/backup"
+	"skep/store"
+	"skep/store/backupspec"
+	"skep/store/pace"
+)
+
+// Each image is a snapshot of its own, with one archive in it, so it is sent only once. The
+// snapshot's tags have its digest and its names. A snapshot of the state has the digests of its
+// images as tags, and an image is kept for as long as one of those names it.
+const (
+	imageFile = "image.tar"
+	imageTag  = "image="
+	nameTag   = "name="
+	// imagesTime limits the images of one attempt. The next one goes on with those that are left.
+	imagesTime = 4 * time.Hour
+	// gatherRounds bounds the wait of a new leader for the nodes' lists of images, in seconds.
+	gatherRounds = 10
+)
+
+// ImageIndex knows the images of all nodes.
+type ImageIndex interface {
+	Complete() bool
+	Made(used []string) []wire.Image
+}
+
+// ExportImage writes the archive of an image that any node has.
+type ExportImage func(ctx context.Context, image ocispec.Descriptor, names []string, w io.Writer) error
+
+// imageSet is the images of one backup of the state.
+type imageSet struct {
+	swarm string
+	// present are on nodes that are connected, and listed are those that the state refers to.
+	present []wire.Image
+	listed  []backup.Image
+}
+
+// usedImages returns the references of the images that services run, or would after a rollback.
+func usedImages(snap *store.Snapshot) (refs []string) {
+	for s := range snap.Services.All() {
+		if c := s.Spec.TaskTemplate.ContainerSpec; c != nil {
+			refs = append(refs, c.Image)
+		}
+		if s.PreviousSpec != nil && s.PreviousSpec.TaskTemplate.ContainerSpec != nil {
+			refs = append(refs, s.PreviousSpec.TaskTemplate.ContainerSpec.Image)
+		}
+	}
+	slices.Sort(refs)
+	return slices.Compact(refs)
+}
+
+// builtIn reports whether a reference is to the image that every node makes of its own program.
+func builtIn(ref string) bool {
+	named, err := reference.ParseNormalizedNamed(ref)
+	return err == nil && named.Name() == images.HelloName
+}
+
+func (t term) findImages(ctx context.Context, snap *store.Snapshot, target backupspec.Target) imageSet {
+	set := imageSet{swarm: snap.Cluster().ID}
+	if t.Images == nil {
+		return set
+	}
+	for round := 0; round < gatherRounds && !t.Images.Complete(); round++ {
+		_ = pace.Pause(ctx, time.Second)
+	}
+	used := slices.DeleteFunc(usedImages(snap), builtIn)
+	set.present = slices.DeleteFunc(t.Images.Made(used), func(i wire.Image) bool { return slices.ContainsFunc(i.Names, builtIn) })
+	var stored []restic.Snapshot
+	// If the repository cannot be read, that is reported when images are saved to it.
+	if repo, err := restic.Open(ctx, target, backupspec.ImageRepository); err == nil {
+		stored, _ = repo.Snapshots(ctx)
+		_ = repo.Close()
+	}
+	set.listed = listImages(set.present, used, ofSwarm(stored, set.swarm))
+	return set
+}
+
+func ofSwarm(all []restic.Snapshot, swarm string) []restic.Snapshot {
+	return slices.DeleteFunc(all, func(s restic.Snapshot) bool { return s.Series != swarm })
+}
+
+func tagged(s restic.Snapshot, prefix string) (values []string) {
+	for _, tag := range s.Tags {
+		if value, ok := strings.CutPrefix(tag, prefix); ok {
+			values = append(values, value)
+		}
+	}
+	return values
+}
+
+// listImages returns the images that are present. It adds those that services use and the target
+// has from an earlier backup: their only node may be down, and that is when a backup is needed.
+func listImages(present []wire.Image, used []string, stored []restic.Snapshot) (listed []backup.Image) {
+	for _, i := range present {
+		listed = append(listed, backup.Image{Digest: i.Descriptor.Digest.String(), Names: i.Names})
+	}
+	for _, ref := range used {
+		if slices.ContainsFunc(listed, func(i backup.Image) bool { return i.Is(ref) }) {
+			continue
+		}
+		for _, s := range slices.Backward(stored) {
+			earlier := backup.Image{Digest: strings.Join(tagged(s, imageTag), ""), Names: tagged(s, nameTag)}
+			if !earlier.Is(ref) {
+				continue
+			}
+			earlier.Names = slices.DeleteFunc(earlier.Names, func(name string) bool {
+				return slices.ContainsFunc(listed, func(i backup.Image) bool { return slices.Contains(i.Names, name) })
+			})
+			listed = append(listed, earlier)
+			break
+		}
+	}
+	return listed
+}
+
+func (set imageSet) tags() (tags []string) {
+	for _, i := range set.listed {
+		tags = append(tags, imageTag+i.Digest)
+	}
+	return tags
+}
+
+// saveImages stores the images that the target lacks, and removes those that no backup of the state lists.
+func (t term) saveImages(ctx context.Context, target backupspec.Target, set imageSet, states []restic.Snapshot) error {
+	ctx, cancel := context.WithTimeout(ctx, imagesTime)
+	defer cancel()
+	open := restic.OpenOrInit
+	if len(set.present) == 0 {
+		open = restic.Open
+	}
+	repo, err := open(ctx, target, backupspec.ImageRepository)
+	if errors.Is(err, restic.ErrNoRepository) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer repo.Close()
+	// After damage the next snapshot mends the repository. Then all images are read again, and what
+	// they have lost is stored anew.
+	damage := repo.CheckPack(ctx)
+	if mendable := errors.Is(damage, restic.ErrDamaged) && len(set.present) > 0; damage != nil && !mendable {
+		return damage
+	}
+	if err = t.saveMissing(ctx, repo, set, damage != nil); err != nil {
+		return err
+	}
+	stored, err := repo.Snapshots(ctx)
+	if err == nil {
+		err = repo.Remove(ctx, unlisted(ofSwarm(stored, set.swarm), ofSwarm(states, set.swarm)))
+	}
+	if errors.Is(err, restic.ErrLocked) {
+		return nil
+	}
+	return err
+}
+
+// saveMissing goes on after an image that fails, and returns all errors.
+func (t term) saveMissing(ctx context.Context, repo *restic.Repository, set imageSet, anew bool) error {
+	stored, err := repo.Snapshots(ctx)
+	if err != nil && !errors.Is(err, restic.ErrDamaged) {
+		return err
+	}
+	stored = ofSwarm(stored, set.swarm)
+	var failures []error
+	for _, i := range set.present {
+		image := backup.Image{Digest: i.Descriptor.Digest.String(), Names: i.Names}
+		if s, has := newestOf(stored, image.Digest); has && !s.Damaged && !anew {
+			continue
+		}
+		if err = t.saveImage(ctx, repo, set.swarm, i); err != nil {
+			failures = append(failures, fmt.Errorf("image %s: %w", image, err))
+		}
+		if errors.Is(err, backend.ErrAway) || ctx.Err() != nil {
+			break
+		}
+	}
+	return errors.Join(failures...)
+}
+
+func (t term) saveImage(ctx context.Context, repo *restic.Repository, swarm string, i wire.Image) error {
+	tags := []string{imageTag + i.Descriptor.Digest.String()}
+	for _, name := range i.Names {
+		tags = append(tags, nameTag+name)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	r, w := io.Pipe()
+	var exporting sync.WaitGroup
+	exporting.Go(func() { w.CloseWithError(t.ExportImage(ctx, i.Descriptor, i.Names, w)) })
+	_, err := repo.BackupStream(ctx, imageFile, r, restic.Options{Series: swarm, Tags: tags, Accept: true})
+	cancel()
+	_ = r.Close()
+	exporting.Wait()
+	return err
+}
+
+// newestOf returns the last snapshot of an image.
+func newestOf(stored []restic.Snapshot, digest string) (restic.Snapshot, bool) {
+	for _, s := range slices.Backward(stored) {
+		if slices.Contains(s.Tags, imageTag+digest) {
+			return s, true
+		}
+	}
+	return restic.Snapshot{}, false
+}
+
+// unlisted returns the IDs of the images' snapshots that no snapshot of the state needs.
+func unlisted(images, states []restic.Snapshot) (ids []string) {
+	needed := map[string]bool{}
+	for _, state := range states {
+		for _, digest := range tagged(state, imageTag) {
+			if s, ok := newestOf(images, digest); ok {
+				needed[s.ID] = true
+			}
+		}
+	}
+	for _, s := range images {
+		if !needed[s.ID] {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids
+}

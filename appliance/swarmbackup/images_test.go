@@ -1,0 +1,47 @@
+package swarmbackup
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/opencontainers/go-digest"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"skep/appliance/wire"
+	"skep/exec/restic"
+	"skep/pki/backup"
+)
+
+func sum(letter string) string { return "sha256:" + strings.Repeat(letter, 64) }
+
+func TestListImages_KeepsThoseOfServicesWhoseNodeIsDown(t *testing.T) {
+	const app, tool = "docker.io/library/app:latest", "docker.io/library/tool:latest"
+	present := []wire.Image{{Descriptor: ocispec.Descriptor{Digest: digest.Digest(sum("a"))}, Names: []string{app}}}
+	stored := []restic.Snapshot{
+		{Tags: []string{imageTag + sum("b"), nameTag + app}},
+		{Tags: []string{imageTag + sum("c"), nameTag + tool}},
+		{Tags: []string{imageTag + sum("d"), nameTag + tool}},
+	}
+	got := listImages(present, []string{"app", "app:latest@" + sum("b"), "tool", "nginx"}, stored)
+	want := []backup.Image{
+		{Digest: sum("a"), Names: []string{app}},
+		{Digest: sum("b"), Names: []string{}}, // Its tag has moved on.
+		{Digest: sum("d"), Names: []string{tool}},
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v", got)
+	}
+}
+
+func TestUnlisted_SparesEveryImageOfABackupThatIsKept(t *testing.T) {
+	image := func(id, letter string) restic.Snapshot {
+		return restic.Snapshot{ID: id, Tags: []string{imageTag + sum(letter)}}
+	}
+	images := []restic.Snapshot{image("expired", "a"), image("old", "b"), image("saved again later", "c"), image("new", "c")}
+	states := []restic.Snapshot{image("last month", "b"), image("today", "c")}
+	if got := unlisted(images, states); !slices.Equal(got, []string{"expired", "saved again later"}) {
+		t.Errorf("got %q", got)
+	}
+}

@@ -1,0 +1,111 @@
+package swarmbackup
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"skep/exec/restic/restictest"
+	"skep/pki/backup"
+	"skep/pki/seal"
+	"skep/store"
+	"skep/store/object"
+	"skep/store/storetest"
+	"skep/store/volumes"
+)
+
+func TestSaver_FollowsVolumesAndTheSchedule(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := storetest.New(t)
+		dir := t.TempDir() + "/share"
+		target := []byte(restictest.Folder(dir))
+		s.Write(t, func(tx *store.Tx) {
+			if tx.Base().Cluster() == nil {
+				cluster := &object.Cluster{}
+				cluster.ID = "swarm1"
+				tx.Create(cluster)
+			}
+		})
+		s.Write(t, func(tx *store.Tx) {
+			secret := &object.Secret{}
+			secret.ID, secret.Spec.Name, secret.Spec.Data = "secret1", "offsite", target
+			tx.Create(secret)
+			tx.Create(&object.Volume{ID: "volume1", Name: "pg", Target: "offsite"})
+			if err := tx.Require(tx.Needs()); err != nil {
+				t.Fatal(err)
+			}
+		})
+		var writes atomic.Int64
+		saver := Saver{Logger: slog.New(slog.DiscardHandler), Write: func(_ context.Context, w io.Writer, passphrase seal.Secret, _ backup.Origin) error {
+			_, err := fmt.Fprint(w, writes.Add(1), " ", string(passphrase))
+			return err
+		}}
+		go func() { _ = saver.Run(t.Context(), s) }()
+		expect := func(step string, after time.Duration, want int64, failure string) {
+			t.Helper()
+			time.Sleep(after)
+			synctest.Wait()
+			b, ok := s.Snapshot().StateBackups.Get("offsite")
+			if !ok || writes.Load() != want || !strings.Contains(b.Status.Error, failure) || failure == "" && b.Status.Error != "" {
+				t.Fatalf("%s: %d backups, want %d; the record is %+v", step, writes.Load(), want, b)
+			}
+		}
+		changeVolume := func(change func(*object.Volume)) {
+			s.Write(t, func(tx *store.Tx) {
+				v, _ := tx.Base().Volumes.Get("volume1")
+				v = object.Copy(v)
+				change(v)
+				tx.Update(v)
+			})
+		}
+		backedUp := func(v *object.Volume) { v.Backup.Tried = time.Now().UnixNano() }
+
+		expect("without the share", time.Second, 0, "does not exist")
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		expect("the next attempt", 5*time.Minute, 1, "")
+		changeVolume(func(v *object.Volume) { v.Home, v.Epoch = "node1", 1 })
+		expect("the first home", 10*time.Second, 2, "")
+		changeVolume(backedUp)
+		expect("just after a backup of the volume", time.Minute, 2, "")
+		expect("some minutes after it", 5*time.Minute, 3, "")
+		expect("before the schedule", 3*time.Hour, 3, "")
+		expect("after the schedule", time.Hour, 4, "")
+		s.Write(t, func(tx *store.Tx) {
+			b, _ := tx.Base().StateBackups.Get("offsite")
+			b = object.Copy(b)
+			b.Schedule = volumes.SwarmBackupOff
+			tx.Update(b)
+		})
+		changeVolume(backedUp)
+		expect("when it is off", 48*time.Hour, 4, "")
+
+		changeVolume(func(v *object.Volume) { v.Target = "" })
+		synctest.Wait()
+		if n := s.Snapshot().StateBackups.Len(); n != 0 {
+			t.Errorf("%d records are left", n)
+		}
+		file, passphrase, err := Targets{}.Fetch(t.Context(), target, "")
+		if err != nil || string(file) != "4 "+string(passphrase) || string(passphrase) != restictest.Password {
+			t.Errorf("fetched %q, %v", file, err)
+		}
+	})
+}
+
+func TestCheckChoice_DoesNotGuessTheSwarm(t *testing.T) {
+	all := []backup.Stored{{ID: "aa", Swarm: "old"}, {ID: "bb", Swarm: "new"}}
+	if err := checkChoice(all, ""); err == nil || !strings.Contains(err.Error(), "aa") {
+		t.Errorf("without a snapshot: %v", err)
+	}
+	if err := checkChoice(all, "a"); err != nil {
+		t.Error(err)
+	}
+}

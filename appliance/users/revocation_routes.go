@@ -1,0 +1,172 @@
+package users
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/containerd/errdefs"
+	"github.com/moby/moby/api/types/swarm"
+	"golang.org/x/sync/errgroup"
+
+	"skep/admin"
+	"skep/admin/api"
+	"skep/store"
+	"skep/store/errkind"
+	"skep/store/object"
+)
+
+const (
+	// sendTimeout limits how long one node takes to accept the list, and parallel how many are
+	// asked at a time.
+	sendTimeout, parallel = 5 * time.Second, 64
+	// maxUsers keeps the list within what the store decodes.
+	maxUsers       = 2048
+	maxRevokeTries = 20
+)
+
+// RevokingSwarm is the node's membership.
+type RevokingSwarm interface {
+	NodeID() string
+	Store(ctx context.Context) (store.Proposer, error)
+	Connect(ctx context.Context, node string) (net.Conn, error)
+}
+
+// Routes returns the routes that change and show the list.
+func (l *Revocations) Routes(s RevokingSwarm) []api.Route {
+	return []api.Route{
+		{Pattern: "GET /skep/revocations", Role: admin.Admin, Handle: func(w http.ResponseWriter, _ *http.Request) error {
+			return api.Reply(w, timesOf(l.All()))
+		}},
+		{Pattern: "POST /skep/revocations", Role: admin.Admin, Audited: true, Callers: api.ClientCallers, Handle: func(w http.ResponseWriter, r *http.Request) error {
+			return l.revoke(w, r, s)
+		}},
+		{Pattern: "PUT /skep/revocations", Role: admin.Admin, Audited: true, Callers: api.ManagerCallers, Handle: func(_ http.ResponseWriter, r *http.Request) error {
+			users, err := api.Decode[map[string]int64](r)
+			if err != nil {
+				return err
+			}
+			return l.Add(users)
+		}},
+	}
+}
+
+func (l *Revocations) revoke(w http.ResponseWriter, r *http.Request, s RevokingSwarm) error {
+	req, err := api.Decode[api.Revoke](r)
+	if err != nil {
+		return err
+	}
+	ctx := r.Context()
+	admin.NameObject(ctx, req.User)
+	switch caller := admin.Caller(ctx); {
+	case req.User == "" || len(req.User) > 256:
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "want the name of a user, as skep audit shows it")
+	case caller.Transport == "tcp" && caller.Name == req.User && !req.Force:
+		return errkind.Errorf(errdefs.ErrConflict, "%s is you: use --force, and then make a new certificate with skep credentials", req.User)
+	}
+	at := time.Now()
+	if req.Time.After(at) && req.Time.Sub(at) < 24*time.Hour {
+		at = req.Time
+	}
+	users := map[string]int64{req.User: at.UnixNano()}
+	if s.NodeID() == "" {
+		if err = l.Add(users); err != nil {
+			return err
+		}
+		return api.Reply(w, api.Revoked{Nodes: 1})
+	}
+	state, err := record(ctx, s, users)
+	if err != nil {
+		return err
+	}
+	return api.Reply(w, l.spread(context.WithoutCancel(ctx), s, state))
+}
+
+// record adds revocations to the swarm's list, and returns the state that has them.
+func record(ctx context.Context, s RevokingSwarm, users map[string]int64) (*store.Snapshot, error) {
+	p, err := s.Store(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for range maxRevokeTries {
+		state := p.Snapshot()
+		tx, cluster := store.Begin(state), state.Cluster().Clone().(*object.Cluster)
+		all := map[string]int64{}
+		maps.Copy(all, cluster.Revoked)
+		for user, at := range users {
+			all[user] = max(all[user], at)
+		}
+		if cluster.Revoked = all; len(all) > maxUsers {
+			return nil, errkind.Errorf(errdefs.ErrResourceExhausted, "%d users are revoked, and that is the limit: make new authorities instead", maxUsers)
+		}
+		tx.Update(cluster)
+		if err = tx.Require(tx.Needs()); err != nil {
+			return nil, err
+		}
+		if _, err = p.Propose(ctx, tx); !errors.Is(err, store.ErrSequence) {
+			return p.Snapshot(), err
+		}
+	}
+	return nil, err
+}
+
+// spread gives all nodes the swarm's list.
+func (l *Revocations) spread(ctx context.Context, s RevokingSwarm, state *store.Snapshot) api.Revoked {
+	result, users := api.Revoked{Missed: map[string]string{}}, state.Cluster().Revoked
+	var mu sync.Mutex
+	var all errgroup.Group
+	all.SetLimit(parallel)
+	for n := range state.Nodes.All() {
+		all.Go(func() error {
+			err := errors.New("it is down, and learns of it when it is back")
+			switch {
+			case n.ID == s.NodeID():
+				err = l.Add(users)
+			case n.Status.State != swarm.NodeStateDown:
+				err = send(ctx, s, n.ID, users)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				result.Missed[cmp.Or(n.Description.Hostname, n.ID)] = err.Error()
+			} else {
+				result.Nodes++
+			}
+			return nil
+		})
+	}
+	_ = all.Wait() // the errors are in the result
+	return result
+}
+
+func send(ctx context.Context, s RevokingSwarm, node string, users map[string]int64) error {
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	body, _ := json.Marshal(users) // cannot fail
+	req, err := http.NewRequestWithContext(ctx, http.MethodPut, "http://node/skep/revocations", bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Skep-Manager", s.NodeID())
+	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return s.Connect(ctx, node) }}
+	resp, err := transport.RoundTrip(req)
+	if err != nil {
+		return fmt.Errorf("it does not answer, and learns of it when it reaches a manager: %w", err)
+	}
+	defer func() { _ = resp.Body.Close() }()
+	switch resp.StatusCode {
+	case http.StatusOK:
+		return nil
+	case http.StatusNotFound:
+		return errors.New("its version of Skep knows no revocations: update it")
+	}
+	return fmt.Errorf("it answers %s; see its log", resp.Status)
+}

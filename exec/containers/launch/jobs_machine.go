@@ -1,0 +1,74 @@
+package launch
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/moby/sys/capability"
+	"github.com/opencontainers/cgroups"
+	"golang.org/x/sys/unix"
+
+	"skep/exec/runspec"
+	"skep/exec/syspaths"
+)
+
+// ProbeMachine finds out what this node can do.
+func ProbeMachine(cgroupParent string) runspec.Machine {
+	var m runspec.Machine
+	for _, c := range capability.ListKnown() {
+		name := "CAP_" + strings.ToUpper(c.String())
+		m.Known = append(m.Known, name)
+		if on, err := capability.GetBound(c); err == nil && on {
+			m.Capabilities = append(m.Capabilities, name)
+		}
+	}
+	m.Raise = slices.Contains(m.Capabilities, "CAP_SYS_RESOURCE")
+	weight := syspaths.CgroupRoot + "/blkio/blkio*.weight"
+	if cgroups.IsCgroup2UnifiedMode() {
+		weight = syspaths.CgroupRoot + "/*/io*.weight" // the root has no limits to look at
+	} else {
+		m.MemoryTuning, m.NoSoftLimit = true, ignoresSoftLimit(cgroupParent)
+	}
+	m.SwapLimit, m.BlockWeight = CanLimitSwap(), anyMatch(weight)
+	m.ReadOnlyTrees = setsMountAttributes()
+	// The count of a processor's overheating reveals the load of other containers.
+	m.Masked, _ = filepath.Glob("/sys/devices/system/cpu/cpu[0-9]*/thermal_throttle") // the pattern is well formed
+	return m
+}
+
+// CanLimitSwap reports whether the kernel limits the swap of containers.
+func CanLimitSwap() bool {
+	if cgroups.IsCgroup2UnifiedMode() {
+		return anyMatch("/proc/swaps") // the root has no limits to look at
+	}
+	return anyMatch(syspaths.CgroupRoot + "/memory/memory.memsw.limit_in_bytes")
+}
+
+// ignoresSoftLimit tries a soft limit on an empty cgroup of version 1. New kernels still have the
+// file, without an effect.
+func ignoresSoftLimit(parent string) bool {
+	const limit = "1073741824\n"
+	dir := filepath.Join(syspaths.CgroupRoot, "memory", parent+"-probe")
+	_ = os.Mkdir(dir, 0o755) // if it is missing, the write fails
+	defer os.Remove(dir)
+	if cgroups.WriteFile(dir, "memory.soft_limit_in_bytes", limit) != nil {
+		return false
+	}
+	got, err := cgroups.ReadFile(dir, "memory.soft_limit_in_bytes")
+	return err == nil && got != limit
+}
+
+func anyMatch(pattern string) bool {
+	found, err := filepath.Glob(pattern)
+	return err == nil && len(found) > 0
+}
+
+// setsMountAttributes reports whether the kernel has mount_setattr(2). It calls it with
+// an invalid descriptor: EBADF means that the call exists.
+func setsMountAttributes() bool {
+	err := unix.MountSetattr(-1, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY})
+	return errors.Is(err, unix.EBADF)
+}

@@ -1,0 +1,179 @@
+package logs
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"iter"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"skep/exec/logline"
+)
+
+const (
+	taskFile = "task.json"
+	// tidyEvery is how often the limits are applied if no log comes, and tidyPause the least time between two rounds.
+	tidyEvery, tidyPause = 10 * time.Minute, time.Second
+)
+
+// Kept are the kept logs of a node.
+type Kept struct {
+	dir    string
+	logger *slog.Logger
+	added  chan struct{}
+
+	mu sync.Mutex
+	// all is by the ID of the task. It is nil until the directory has been read.
+	all map[string]entry
+}
+
+type entry struct {
+	logline.Task
+	Size int64
+}
+
+// NewKept returns the logs in dir, which must be on the file system of the containers. It does no I/O.
+func NewKept(dir string, logger *slog.Logger) *Kept {
+	return &Kept{dir: dir, logger: logger, added: make(chan struct{}, 1)}
+}
+
+// Take moves the log in dir here, if the labels are those of a task's container and it has output.
+func (l *Kept) Take(dir string, labels map[string]string, started, ended time.Time) error {
+	e := entry{Size: sizeOf(dir), Task: logline.Task{
+		ID: labels["com.docker.swarm.task.id"], Service: labels["com.docker.swarm.service.id"], Started: started, Ended: ended,
+	}}
+	// Anybody may give a container these labels.
+	isName := e.ID != "" && !strings.ContainsAny(e.ID, "/.")
+	if !isName || e.Size == 0 {
+		return nil
+	}
+	name := strings.TrimSuffix(labels["com.docker.swarm.task.name"], "."+e.ID)
+	e.Slot, _ = strconv.Atoi(name[strings.LastIndexByte(name, '.')+1:]) // a global task has none
+	e.Size += overhead
+	text, _ := json.Marshal(e) //nolint:errchkjson // it has no value that fails
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.load()
+	if err := errors.Join(os.MkdirAll(l.dir, 0o700), os.WriteFile(filepath.Join(dir, taskFile), text, 0o600)); err != nil {
+		return err
+	}
+	if err := os.Rename(dir, filepath.Join(l.dir, e.ID)); err != nil {
+		return err
+	}
+	l.all[e.ID] = e
+	select {
+	case l.added <- struct{}{}:
+	default:
+	}
+	return nil
+}
+
+func sizeOf(dir string) (size int64) {
+	files, _ := os.ReadDir(dir) // then there is nothing to keep
+	for _, f := range files {
+		if info, err := f.Info(); err == nil {
+			size += info.Size()
+		}
+	}
+	return size
+}
+
+// load reads the directory once. A log without a description counts as the oldest, and so goes first.
+func (l *Kept) load() {
+	if l.all != nil {
+		return
+	}
+	l.all = map[string]entry{}
+	dirs, _ := os.ReadDir(l.dir) // it is made with the first log
+	for _, d := range dirs {
+		var e entry
+		if text, err := os.ReadFile(filepath.Join(l.dir, d.Name(), taskFile)); err != nil || json.Unmarshal(text, &e) != nil {
+			e = entry{}
+		}
+		e.ID = d.Name()
+		l.all[e.ID] = e
+	}
+}
+
+func (l *Kept) entries() []entry {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.load()
+	return slices.Collect(maps.Values(l.all))
+}
+
+// Of returns the tasks of a service whose logs are here, in no order.
+func (l *Kept) Of(service string) (tasks []logline.Task) {
+	for _, e := range l.entries() {
+		if e.Service == service {
+			tasks = append(tasks, e.Task)
+		}
+	}
+	return tasks
+}
+
+// Read yields the log of a task, or nothing if it is not here.
+func (l *Kept) Read(ctx context.Context, task string, q logline.Query) iter.Seq2[logline.Line, error] {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.load()
+	if _, ok := l.all[task]; !ok {
+		return func(func(logline.Line, error) bool) {}
+	}
+	q.Follow = false
+	return Read(ctx, filepath.Join(l.dir, task), q, nil)
+}
+
+// Run keeps the logs within their limits until ctx ends.
+func (l *Kept) Run(ctx context.Context) error {
+	tick := time.NewTicker(tidyEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-time.After(tidyPause):
+		case <-ctx.Done():
+			return nil
+		}
+		if err := l.Tidy(time.Now()); err != nil {
+			l.logger.WarnContext(ctx, "could not remove old logs of tasks", "err", err)
+		}
+		select {
+		case <-l.added:
+		case <-tick.C:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// Tidy removes the logs that are beyond the limits.
+func (l *Kept) Tidy(now time.Time) error {
+	var disk unix.Statfs_t
+	if err := unix.Statfs(l.dir, &disk); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	var failed error
+	for _, task := range surplus(l.entries(), int64(disk.Bavail)*disk.Bsize, now) { //nolint:gosec // no disk has 2^63 blocks
+		if err := os.RemoveAll(filepath.Join(l.dir, task)); err != nil {
+			failed = err
+			continue
+		}
+		l.mu.Lock()
+		delete(l.all, task)
+		l.mu.Unlock()
+	}
+	return failed
+}

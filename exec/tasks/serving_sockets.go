@@ -1,0 +1,110 @@
+package tasks
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/prometheus/procfs"
+)
+
+// ServedPort is a port of a container.
+type ServedPort struct {
+	Number uint16
+	UDP    bool
+	// Address is where connections arrive. If it is not valid, they arrive at any but loopback.
+	Address netip.Addr
+}
+
+func (p ServedPort) String() string {
+	if p.UDP {
+		return fmt.Sprintf("%d/udp", p.Number)
+	}
+	return strconv.Itoa(int(p.Number))
+}
+
+// Sockets are the listening TCP sockets and all UDP sockets of a network namespace, with their addresses.
+type Sockets []ServedPort
+
+// Serve reports whether a socket takes what arrives for a port.
+func (all Sockets) Serve(p ServedPort) bool {
+	return slices.ContainsFunc(all, func(s ServedPort) bool {
+		anyOwn := !p.Address.IsValid() && !s.Address.IsLoopback()
+		return s.Number == p.Number && s.UDP == p.UDP && (s.Address.IsUnspecified() || s.Address == p.Address || anyOwn)
+	})
+}
+
+// Instead says what a container does in place of serving a port.
+func (all Sockets) Instead(p ServedPort) string {
+	const most = 5
+	var samePort, others []string
+	for _, s := range all {
+		at := netip.AddrPortFrom(s.Address, s.Number).String()
+		switch {
+		case s.Number == p.Number && s.UDP == p.UDP:
+			samePort = append(samePort, at)
+		case !s.UDP && !s.Address.IsLoopback(): // the node's resolver, too, listens on loopback here
+			others = append(others, at)
+		}
+	}
+	listed := func(addresses []string) string {
+		slices.Sort(addresses)
+		addresses = slices.Compact(addresses)
+		return strings.Join(addresses[:min(len(addresses), most)], " and ")
+	}
+	switch {
+	case len(samePort) > 0:
+		return fmt.Sprintf("listens on %s only, and has to listen on 0.0.0.0:%s", listed(samePort), p)
+	case len(others) > 0:
+		return fmt.Sprintf("listens on %s, but not on port %s", listed(others), p)
+	}
+	return fmt.Sprintf("does not listen on port %s yet", p)
+}
+
+// tcpListen is the kernel's state TCP_LISTEN.
+const tcpListen = 10
+
+// ReadSockets returns the sockets in the network namespace of a process. There are none if it has ended.
+func ReadSockets(pid int) (all Sockets, err error) {
+	proc, err := procfs.NewFS("/proc/" + strconv.Itoa(pid))
+	if err != nil {
+		return nil, unlessMissing(err)
+	}
+	add := func(ip net.IP, port uint64, udp bool) {
+		a, _ := netip.AddrFromSlice(ip)
+		all = append(all, ServedPort{Number: uint16(port), UDP: udp, Address: a.Unmap()})
+	}
+	//nolint:staticcheck // netlink, which procfs recommends instead, would have to enter the namespace
+	for _, table := range []func() (procfs.NetTCP, error){proc.NetTCP, proc.NetTCP6} {
+		sockets, failed := table()
+		err = errors.Join(err, unlessMissing(failed))
+		for _, s := range sockets {
+			if s.St == tcpListen {
+				add(s.LocalAddr, s.LocalPort, false)
+			}
+		}
+	}
+	for _, table := range []func() (procfs.NetUDP, error){proc.NetUDP, proc.NetUDP6} {
+		sockets, failed := table()
+		err = errors.Join(err, unlessMissing(failed))
+		for _, s := range sockets {
+			add(s.LocalAddr, s.LocalPort, true)
+		}
+	}
+	return all, err
+}
+
+// unlessMissing returns nil for the errors of a file in /proc that does not exist: the process has
+// ended, or the kernel has no IPv6.
+func unlessMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESRCH) {
+		return nil
+	}
+	return err
+}

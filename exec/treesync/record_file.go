@@ -1,0 +1,74 @@
+package treesync
+
+import (
+	"bufio"
+	"errors"
+	"io"
+	"math"
+	"os"
+)
+
+const fileBuffer = 64 << 10
+
+// RecordFile is a stream on disk that is being written.
+type RecordFile struct {
+	file   *os.File
+	buf    *bufio.Writer
+	writer *RecordWriter
+}
+
+// CreateRecordFile begins a stream in a file that does not exist. Each write is announced to spend,
+// which can refuse it.
+func CreateRecordFile(path string, spend func(bytes int64) error) (*RecordFile, error) {
+	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	buf := bufio.NewWriterSize(metered{file, spend}, fileBuffer)
+	return &RecordFile{file, buf, NewRecordWriter(buf)}, nil
+}
+
+type metered struct {
+	to    io.Writer
+	spend func(int64) error
+}
+
+func (m metered) Write(p []byte) (int, error) {
+	if err := m.spend(int64(len(p))); err != nil {
+		return 0, err
+	}
+	return m.to.Write(p)
+}
+
+// Put appends a record.
+func (f *RecordFile) Put(r *Record) error { return f.writer.Put(r) }
+
+// End ends the stream.
+func (f *RecordFile) End() error { return errors.Join(f.Put(&Record{Kind: KindEnd}), f.buf.Flush()) }
+
+// Sync makes a stream that has ended durable.
+func (f *RecordFile) Sync() error { return f.file.Sync() }
+
+// Read returns a new reader of a stream that has ended.
+func (f *RecordFile) Read() *RecordReader { return ReadRecordFile(f.file) }
+
+// Close closes the file.
+func (f *RecordFile) Close() { _ = f.file.Close() }
+
+// ReadRecordFile returns a reader from the start of a file, which does not disturb others.
+func ReadRecordFile(file *os.File) *RecordReader {
+	return NewRecordReader(bufio.NewReaderSize(io.NewSectionReader(file, 0, math.MaxInt64), fileBuffer))
+}
+
+// EachRecord visits the records before the next End.
+func EachRecord(next func() (*Record, error), visit func(*Record) error) error {
+	for {
+		r, err := next()
+		if err != nil || r.Kind == KindEnd {
+			return err
+		}
+		if err = visit(r); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,113 @@
+package treesync
+
+import (
+	"context"
+	"errors"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// InPlace carries out the plan on a copy that is not whole, and syncs. With a note it is whole then.
+func (r *Round) InPlace(ctx context.Context, fetch Fetch, hasher Hasher, note []byte) error {
+	applier, err := NewApplier(string(r.dir), hasher)
+	if err != nil {
+		return err
+	}
+	defer applier.Close()
+	// After a power cut, a file can have new data and its old stamp.
+	if err = r.dir.drop(manifestFile); err != nil {
+		return err
+	}
+	if err = r.Apply(ctx, fetch, applier); err != nil {
+		return err
+	}
+	if err = r.seal(); err != nil {
+		return err
+	}
+	return r.dir.publish(applier.tree, note)
+}
+
+// Apply carries out the plan, and syncs nothing.
+func (r *Round) Apply(ctx context.Context, fetch Fetch, applier *Applier) error {
+	applier.Live = r.Live
+	if err := r.execute(ctx, fetch, guarded{applier, &r.Room}); err != nil {
+		return err
+	}
+	return applier.Finish()
+}
+
+// guarded keeps a sink from writing into the reserve.
+type guarded struct {
+	to   Sink
+	room *ReplicaRoom
+}
+
+// Put passes a record on.
+func (g guarded) Put(r *Record) error {
+	if err := g.room.Spend(int64(len(r.Data))); err != nil {
+		return err
+	}
+	return g.to.Put(r)
+}
+
+// Journaled carries out the plan on a whole copy. The changes and the note commit together, by the
+// rename of a synced journal. From then on ctx does not stop it.
+func (r *Round) Journaled(ctx context.Context, fetch Fetch, key [KeySize]byte, note []byte) error {
+	hasher, err := NewHasher(key)
+	if err != nil {
+		return err
+	}
+	j, err := r.newJournal(journalHeader{journalVersion, key, note}, hasher)
+	if err != nil {
+		return err
+	}
+	if err = r.execute(ctx, fetch, j); err != nil {
+		return err
+	}
+	if err = errors.Join(j.End(), j.Sync()); err != nil {
+		return err
+	}
+	// Each block can need new room: it may fill a hole, or the file system may copy on write.
+	anywhere := ReplicaRoom{Dir: r.Room.Dir, Reserve: -1}
+	if err = errors.Join(context.Cause(ctx), r.CheckRoom(1), anywhere.Check(j.bytes+r.Created*entryCost)); err != nil {
+		return err
+	}
+	if err = r.dir.promote(journalFile); err != nil {
+		return err
+	}
+	return r.dir.replay(r.seal)
+}
+
+// Remember replaces the manifest after Apply, and syncs nothing. That is right only if Source
+// changes with every start of the machine. It returns once a further change to any file of the copy
+// would give it a new stamp.
+func (r *Round) Remember() error {
+	if err := r.seal(); err != nil {
+		return err
+	}
+	if err := awaitTick(r.dir.scratch("")); err != nil {
+		return err
+	}
+	return r.dir.promote(manifestFile)
+}
+
+// awaitTick touches a directory until the clock of its file system has moved.
+func awaitTick(dir string) error {
+	var first, st unix.Stat_t
+	for i := range 3000 { // some file systems count in whole seconds
+		if err := errors.Join(os.Chmod(dir, 0o700), unix.Stat(dir, &st)); err != nil {
+			return err
+		}
+		if i == 0 {
+			first = st
+			continue
+		}
+		if st.Ctim != first.Ctim {
+			return nil
+		}
+		time.Sleep(time.Millisecond) //nolint:forbidigo // the kernel's clock has no event to wait for
+	}
+	return errors.New("the times of files on this disk do not advance")
+}

@@ -1,0 +1,146 @@
+package treesync
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"skep/exec/fstree"
+)
+
+// manifestFormat begins the header of a manifest, before the identity of the source.
+const manifestFormat = "1 "
+
+// manifest reads the stamps of the last round. It only saves work, so one that is missing,
+// damaged or of another source knows nothing.
+type manifest struct {
+	file   *os.File
+	reader *RecordReader
+	next   *Record
+}
+
+func (r *Round) openManifest() *manifest {
+	m := r.dir.openManifest(r.Source)
+	r.closers = append(r.closers, m.close)
+	return m
+}
+
+func (d ReplicaDir) openManifest(source string) *manifest {
+	file, err := os.Open(d.file(manifestFile))
+	if err != nil {
+		return &manifest{}
+	}
+	m := &manifest{file: file, reader: ReadRecordFile(file)}
+	if header, headerErr := m.reader.Next(); headerErr == nil && string(header.Data) == manifestFormat+source {
+		m.advance()
+	}
+	return m
+}
+
+func (m *manifest) close() {
+	if m.file != nil {
+		_ = m.file.Close() // it was only read
+	}
+}
+
+// Originals knows which files of a source those of its copy are equal to.
+type Originals struct{ manifest *manifest }
+
+// Originals reads the manifest that the last round from a source has left. The caller closes it.
+func (d ReplicaDir) Originals(source string) Originals { return Originals{d.openManifest(source)} }
+
+// Stamp returns the stamp that the source's file had when it was equal to e, an entry of the copy.
+// Entries must come in the order of a walk.
+func (o Originals) Stamp(e *fstree.Entry) (stamp fstree.Stamp, known bool) {
+	r := o.manifest.find(e.Path)
+	if r == nil || r.Local != e.Stamp {
+		return stamp, false
+	}
+	return r.Entry.Stamp, true
+}
+
+// Close ends the reading.
+func (o Originals) Close() { o.manifest.close() }
+
+func (m *manifest) advance() {
+	next, err := m.reader.Next()
+	if m.next = next; err != nil || next.Kind != KindKeep {
+		m.next = nil
+	}
+}
+
+// find takes paths in the order of a walk.
+func (m *manifest) find(path string) *Record {
+	for m.next != nil && fstree.Compare(m.next.Entry.Path, path) < 0 {
+		m.advance()
+	}
+	if m.next == nil || m.next.Entry.Path != path {
+		return nil
+	}
+	return m.next
+}
+
+// seal walks the copy beside the entries that it should have now, and writes the next manifest
+// into the scratch directory. Unless the round is live, any difference is an error.
+func (r *Round) seal() error {
+	tree, err := fstree.OpenRoot(string(r.dir))
+	if err != nil {
+		return err
+	}
+	defer tree.Close()
+	out, err := r.create(manifestFile)
+	if err != nil {
+		return err
+	}
+	if err = out.Put(&Record{Kind: KindHeader, Data: []byte(manifestFormat + r.Source)}); err != nil {
+		return err
+	}
+	s := &sealer{walker: tree.Walk(), out: out, live: r.Live}
+	if err = s.advance(); err != nil {
+		return err
+	}
+	if err = EachRecord(r.done.Read().Next, s.add); err != nil {
+		return err
+	}
+	if s.local != nil && !r.Live {
+		return differs(s.local.Path)
+	}
+	return out.End()
+}
+
+type sealer struct {
+	walker *fstree.Walker
+	local  *fstree.Entry
+	out    Sink
+	live   bool
+}
+
+func (s *sealer) advance() (err error) {
+	if s.local, err = s.walker.Next(); errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+func (s *sealer) add(done *Record) error {
+	e, local := done.Entry, s.local
+	present := local != nil && local.Path == e.Path
+	right := present && local.Link == e.Link && (e.Link != "" || alike(e, local))
+	if !right && !s.live {
+		return differs(e.Path)
+	}
+	if right && done.Flag && !e.IsDir() {
+		if err := s.out.Put(&Record{Kind: KindKeep, Entry: e, Local: local.Stamp}); err != nil {
+			return err
+		}
+	}
+	if !present {
+		return nil
+	}
+	return s.advance()
+}
+
+func differs(path string) error {
+	return fmt.Errorf("%w: the copy differs from its source at %.300q", ErrRecordDamaged, path)
+}

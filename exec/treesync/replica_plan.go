@@ -1,0 +1,203 @@
+package treesync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"io"
+
+	"golang.org/x/sys/unix"
+
+	"skep/exec/fstree"
+)
+
+// entryCost is the room that is counted for a file beside its data.
+const entryCost = 4096
+
+// Totals is the size of a tree.
+type Totals struct {
+	// Size is the bytes of the regular files, without holes. Files counts all names but those of directories.
+	Size, Files int64
+}
+
+// Add counts an entry.
+func (t *Totals) Add(e *fstree.Entry) {
+	if !e.IsDir() {
+		t.Files++
+	}
+	if e.Link == "" {
+		t.Size = sum(t.Size, e.Used)
+	}
+}
+
+// sum does not overflow, whatever sizes a sender claims.
+func sum(a, b int64) int64 { return min(a+b, 1<<60) }
+
+// Estimate is what a plan will cost.
+type Estimate struct {
+	// Work is the bytes to compare or to copy, and Growth the most by which they enlarge the copy.
+	Work, Growth int64
+	// Created counts new files.
+	Created int64
+	// Kept and Lost count the copy's files, other than directories, that the source has and lacks.
+	Kept, Lost int64
+	// Listed counts the source's files, other than directories.
+	Listed int64
+}
+
+// planner merges three sorted lists: the source's entries, the copy's, and the manifest.
+type planner struct {
+	Estimate
+
+	steps    Sink
+	manifest *manifest
+	walker   *fstree.Walker
+	// local is the first entry of the copy that has no step yet, or nil after the last.
+	local *fstree.Entry
+}
+
+// decide returns the step for an entry of the source, given the copy's at its path and what the
+// manifest knows. Of several names of a file in the copy, only the first is changed in place.
+func decide(e, local *fstree.Entry, known *Record) Kind {
+	switch {
+	case e.Link != "":
+		return KindLink
+	case local == nil || local.Type() != e.Type() || local.Link != "":
+		return KindCreate
+	case known != nil && known.Entry.Stamp == e.Stamp && known.Local == local.Stamp &&
+		known.Entry.Size == e.Size && known.Entry.Mtime == e.Mtime && alike(e, local):
+		return KindKeep
+	}
+	return KindUpdate
+}
+
+func alike(a, b *fstree.Entry) bool {
+	// The permissions of a symbolic link cannot be set.
+	mode := a.Mode == b.Mode || a.Type() == unix.S_IFLNK && b.Type() == unix.S_IFLNK
+	return mode && a.UID == b.UID && a.GID == b.GID && a.Size == b.Size
+}
+
+func (p *planner) run(ctx context.Context, next func() (*fstree.Entry, error)) error {
+	order := listing{seed: maphash.MakeSeed(), shared: map[uint64]bool{}}
+	for err := p.advance(); ; {
+		var e *fstree.Entry
+		if err = errors.Join(err, context.Cause(ctx)); err != nil {
+			return err
+		}
+		if e, err = next(); errors.Is(err, io.EOF) && len(order.dirs) > 0 {
+			return p.removeBefore(nil)
+		}
+		if err != nil {
+			return err
+		}
+		if !order.accept(e) {
+			return fmt.Errorf("%w: %.300q is out of place in the list of files", ErrRecordDamaged, e.Path)
+		}
+		err = p.add(e)
+	}
+}
+
+func (p *planner) advance() (err error) {
+	p.local, err = p.walker.Next()
+	switch {
+	case errors.Is(err, io.EOF):
+		return nil
+	case err == nil && p.local.Mount:
+		return fmt.Errorf("%.300q in the copy: %w", p.local.Path, fstree.ErrMount)
+	}
+	return err
+}
+
+// removeBefore plans to remove what the copy has before e, or all the rest if e is nil.
+func (p *planner) removeBefore(e *fstree.Entry) error {
+	for p.local != nil && (e == nil || fstree.Compare(p.local.Path, e.Path) < 0) {
+		if err := errors.Join(p.steps.Put(&Record{Kind: KindRemove, Entry: p.local}), p.passLost()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// passLost advances past an entry that the copy is to lose, and past all that is in it.
+func (p *planner) passLost() error {
+	for top := p.local.Path; p.local != nil && fstree.Within(p.local.Path, top); {
+		if !p.local.IsDir() {
+			p.Lost++
+		}
+		if err := p.advance(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *planner) add(e *fstree.Entry) error {
+	if err := p.removeBefore(e); err != nil {
+		return err
+	}
+	local := p.local
+	if local != nil && local.Path != e.Path {
+		local = nil
+	}
+	kind := decide(e, local, p.manifest.find(e.Path))
+	p.count(kind, e, local)
+	if err := p.steps.Put(&Record{Kind: kind, Entry: e}); err != nil || local == nil {
+		return err
+	}
+	if local.Type() != e.Type() {
+		return p.passLost()
+	}
+	if !local.IsDir() {
+		p.Kept++
+	}
+	if kind != KindUpdate {
+		p.walker.Prune()
+	}
+	return p.advance()
+}
+
+func (p *planner) count(kind Kind, e, local *fstree.Entry) {
+	if !e.IsDir() {
+		p.Listed++
+	}
+	if kind == KindCreate {
+		p.Created++
+		p.Work, p.Growth = sum(p.Work, e.Used), sum(p.Growth, e.Used)
+	}
+	if kind == KindUpdate {
+		p.Work, p.Growth = sum(p.Work, e.Used), sum(p.Growth, max(e.Used-local.Used, 0))
+	}
+}
+
+// listing checks that entries are those of a walk.
+type listing struct {
+	last string
+	dirs []string
+	// shared has the hashes of the first names of files with several.
+	shared map[uint64]bool
+	seed   maphash.Seed
+}
+
+func (l *listing) accept(e *fstree.Entry) bool {
+	if len(l.dirs) == 0 {
+		l.dirs = []string{""}
+		return e.Path == ""
+	}
+	for !fstree.Within(e.Path, l.dirs[len(l.dirs)-1]) {
+		l.dirs = l.dirs[:len(l.dirs)-1]
+	}
+	if parent, _ := fstree.Split(e.Path); parent != l.dirs[len(l.dirs)-1] || fstree.Compare(l.last, e.Path) >= 0 {
+		return false
+	}
+	l.last = e.Path
+	switch {
+	case e.IsDir():
+		l.dirs = append(l.dirs, e.Path)
+	case e.Link != "":
+		return l.shared[maphash.String(l.seed, e.Link)]
+	case e.Shared:
+		l.shared[maphash.String(l.seed, e.Path)] = true
+	}
+	return true
+}

@@ -1,0 +1,50 @@
+package httproute
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"skep/store/httpspec"
+	"skep/store/object"
+)
+
+// OptionFor is the option of a DNS provider that lists, with commas, the domains whose challenges are
+// aliases of names in its zone.
+const OptionFor = "for"
+
+// Within reports whether a name is a domain, or lies below it.
+func Within(name, domain string) bool { return name == domain || strings.HasSuffix(name, "."+domain) }
+
+// Provider returns the provider of the closest zone that has a name, or nil.
+func Provider(p *object.Proxy, name string) (closest *object.DNSProvider) {
+	for i := range p.DNS {
+		if Within(name, p.DNS[i].Zone) && (closest == nil || len(p.DNS[i].Zone) > len(closest.Zone)) {
+			closest = &p.DNS[i]
+		}
+	}
+	return closest
+}
+
+// ByDNS reports whether the authority validates a host by a DNS record, and not by a request.
+func ByDNS(p *object.Proxy, host string) bool {
+	return slices.ContainsFunc(p.DNS, func(d object.DNSProvider) bool {
+		domains := append(strings.Split(d.Options[OptionFor], ","), d.Zone)
+		return slices.ContainsFunc(domains, func(domain string) bool { return domain != "" && Within(host, domain) })
+	})
+}
+
+// checkWildcards refuses a wildcard for which the authority could not issue a certificate.
+func (d Draft) checkWildcards(routes []httpspec.Route) error {
+	settings, exist := d.State.Proxies.Get(object.ProxyID)
+	for i := range routes {
+		r := &routes[i]
+		for _, host := range r.Names() {
+			if r.TLS == httpspec.Auto && httpspec.Wildcard(host) && (!exist || !ByDNS(settings, host)) {
+				return fmt.Errorf("label %s: %s is a wildcard, which needs a DNS provider for its zone: "+
+					"add one with skep http dns add, or set the label to secret:NAME or internal", r.Label("tls"), host)
+			}
+		}
+	}
+	return nil
+}

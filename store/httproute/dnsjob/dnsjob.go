@@ -1,0 +1,197 @@
+// Package dnsjob changes DNS records by a user's command, which it runs as a job of the swarm.
+//
+// A job and the secret with its credentials have the same name, and are made and removed together. One that
+// has failed stays for a while, so that its log can be read.
+package dnsjob
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store"
+	"skep/store/ident"
+	"skep/store/labelspec"
+	"skep/store/object"
+)
+
+// The keys of the options of such a provider. They are stored.
+const (
+	OptionImage = "image"
+	// OptionCommand is a list of arguments, in JSON.
+	OptionCommand = "command"
+	// OptionConstraint chooses the nodes. Without it they are the managers, which have the credentials anyway.
+	OptionConstraint = "constraint"
+)
+
+const (
+	prefix    = "skep-dns-"
+	labelZone = "skep.dns.zone"
+	// timeout bounds a job, with the pull of its image.
+	timeout = 90 * time.Second
+	// keep is how long a job stays that has failed, or whose manager has.
+	keep = 15 * time.Minute
+)
+
+// Provider runs a command for each change.
+type Provider struct {
+	store       store.Proposer
+	template    swarm.ServiceSpec
+	credentials string
+}
+
+// New returns the provider of a zone. credentials may be empty.
+func New(s store.Proposer, zone string, options map[string]string, credentials string) (*Provider, error) {
+	container := &swarm.ContainerSpec{Image: options[OptionImage]}
+	if container.Image == "" {
+		return nil, errors.New("image: give the image that has the command")
+	}
+	if text := options[OptionCommand]; text != "" && json.Unmarshal([]byte(text), &container.Args) != nil {
+		return nil, errors.New("command: want a list of arguments, in JSON")
+	}
+	constraint := options[OptionConstraint]
+	if constraint == "" {
+		constraint = "node.role==manager"
+	}
+	spec := swarm.ServiceSpec{
+		Annotations: swarm.Annotations{Name: prefix + "job", Labels: map[string]string{labelZone: zone}},
+		Mode:        swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{MaxConcurrent: new(uint64(1)), TotalCompletions: new(uint64(1))}},
+		TaskTemplate: swarm.TaskSpec{
+			ContainerSpec: container,
+			Placement:     &swarm.Placement{Constraints: []string{constraint}},
+			RestartPolicy: &swarm.RestartPolicy{Condition: swarm.RestartPolicyConditionNone},
+		},
+	}
+	return &Provider{store: s, template: spec, credentials: credentials}, object.ValidateService(spec)
+}
+
+// Owns reports whether a service or a secret is that of such a job.
+func Owns(a swarm.Annotations) bool {
+	return strings.HasPrefix(a.Name, prefix) && a.Labels[labelZone] != ""
+}
+
+// Add makes a TXT record have a value.
+func (p *Provider) Add(ctx context.Context, name, value string) error {
+	return p.run(ctx, "present", name+".", value)
+}
+
+// Remove makes a TXT record lack a value.
+func (p *Provider) Remove(ctx context.Context, name, value string) error {
+	return p.run(ctx, "cleanup", name+".", value)
+}
+
+func (p *Provider) run(ctx context.Context, args ...string) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	tx := store.Begin(p.store.Snapshot())
+	job := p.create(tx, args)
+	if _, err := p.store.Propose(ctx, tx); err != nil {
+		return fmt.Errorf("create the job: %w", err)
+	}
+	ended, failure := p.await(ctx, job)
+	// If the command has failed, its job takes the place of the zone's earlier failures. Else the job goes:
+	// it is done, or must not change the record later.
+	remove := func(_ *store.Snapshot, svc *object.Service) bool { return svc.ID == job.ID }
+	if ended && failure != nil {
+		remove = func(s *store.Snapshot, svc *object.Service) bool {
+			_, cause := outcome(s, svc.ID)
+			return svc.ID != job.ID && svc.Spec.Labels[labelZone] == job.Spec.Labels[labelZone] && errors.Is(cause, errFailed)
+		}
+		failure = fmt.Errorf("%w (see docker service logs %s)", failure, job.Spec.Name)
+	}
+	ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	defer cancel()
+	_ = removeJobs(ctx, p.store, remove) // Sweep removes what is left
+	return failure
+}
+
+func (p *Provider) create(tx *store.Tx, args []string) *object.Service {
+	spec := object.Copy(p.template)
+	spec.Name = prefix + ident.NewID()[:8]
+	container := spec.TaskTemplate.ContainerSpec
+	container.Args = append(container.Args, args...)
+	if p.credentials != "" {
+		secret := new(object.Secret)
+		secret.ID = ident.NewID()
+		secret.Spec.Name = spec.Name
+		secret.Spec.Labels = map[string]string{labelZone: spec.Labels[labelZone], labelspec.Rotate: "false"}
+		secret.Spec.Data = []byte(p.credentials)
+		tx.Create(secret)
+		file := &swarm.SecretReferenceFileTarget{Name: "credentials", UID: "0", GID: "0", Mode: 0o444}
+		container.Secrets = []*swarm.SecretReference{{SecretID: secret.ID, SecretName: spec.Name, File: file}}
+	}
+	return store.CreateService(tx, spec, nil)
+}
+
+var errFailed = errors.New("the command has failed")
+
+// await waits for the end of a job. If ended is false, failure says what it was waiting for.
+func (p *Provider) await(ctx context.Context, job *object.Service) (ended bool, failure error) {
+	for {
+		ch := p.store.Since(0)
+		if _, exists := ch.Snapshot.Services.Get(job.ID); !exists {
+			return false, errors.New("the job of the command was removed")
+		}
+		if ended, failure = outcome(ch.Snapshot, job.ID); ended {
+			return true, failure
+		}
+		select {
+		case <-ch.Changed:
+		case <-ctx.Done():
+			return false, failure
+		}
+	}
+}
+
+func outcome(s *store.Snapshot, job string) (ended bool, cause error) {
+	state := "it has no task"
+	for t := range s.Tasks.By(store.ByService, job) {
+		state = strings.TrimSuffix(fmt.Sprintf("its task is %s: %s", t.Status.State, t.Status.Err), ": ")
+		switch {
+		case t.Status.State == swarm.TaskStateComplete:
+			return true, nil
+		case object.Ended(t.Status.State):
+			return true, fmt.Errorf("%w: %s", errFailed, state)
+		}
+	}
+	return false, fmt.Errorf("the command has not ended in time: %s", state)
+}
+
+// Sweep removes the jobs that have stayed long enough.
+func Sweep(ctx context.Context, s store.Proposer, now time.Time) error {
+	return removeJobs(ctx, s, func(_ *store.Snapshot, svc *object.Service) bool { return now.Sub(svc.CreatedAt) > keep })
+}
+
+// removeJobs removes the chosen jobs, and the secrets that no job has.
+func removeJobs(ctx context.Context, s store.Proposer, chosen func(*store.Snapshot, *object.Service) bool) error {
+	for {
+		snap := s.Snapshot()
+		tx := store.Begin(snap)
+		stays := map[string]bool{}
+		for svc := range snap.Services.All() {
+			switch {
+			case !Owns(svc.Spec.Annotations):
+			case chosen(snap, svc):
+				tx.Delete(svc)
+			default:
+				stays[svc.Spec.Name] = true
+			}
+		}
+		for secret := range snap.Secrets.All() {
+			if Owns(secret.Spec.Annotations) && !stays[secret.Spec.Name] {
+				tx.Delete(secret)
+			}
+		}
+		if tx.Empty() {
+			return nil
+		}
+		if _, err := s.Propose(ctx, tx); !errors.Is(err, store.ErrSequence) || ctx.Err() != nil {
+			return err
+		}
+	}
+}

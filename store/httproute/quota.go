@@ -1,0 +1,147 @@
+package httproute
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"skep/store"
+	"skep/store/object"
+)
+
+const (
+	day  = 24 * time.Hour
+	week = 7 * day
+)
+
+// ParallelOrders is how many orders the leader works on at a time.
+const ParallelOrders = 8
+
+// OrderLimit is why no order may be placed until some time.
+type OrderLimit struct {
+	Cause string
+	Until time.Time
+}
+
+// These are the limits of Let's Encrypt. They are kept with every authority.
+const (
+	FailuresPerHour = 5
+	IssuedPerWeek   = 5
+	// ordersPerWindow leaves room for the jobs that look at the count at the same time.
+	ordersPerWindow = 300 - ParallelOrders
+	OrderWindow     = 3 * time.Hour
+)
+
+// Plausible returns a stored time to wait for. One that is further ahead than any wait was written
+// under a wrong clock, and is over.
+func Plausible(t int64, now time.Time) time.Time {
+	if at(t).After(now.Add(week + day)) {
+		return now
+	}
+	return at(t)
+}
+
+// RecentOrders returns the times that lie within a period before now, in order. The clock of an earlier
+// leader may have been ahead by up to an hour.
+func RecentOrders(times []int64, period time.Duration, now time.Time) (within []int64) {
+	for _, t := range times {
+		if at(t).After(now.Add(-period)) && at(t).Before(now.Add(time.Hour)) {
+			within = append(within, t)
+		}
+	}
+	slices.Sort(within)
+	return within
+}
+
+// roomAt returns when fewer than limit of the times lie within the period; zero if that is so now.
+func roomAt(times []int64, limit int, period time.Duration, now time.Time) time.Time {
+	if times = RecentOrders(times, period, now); len(times) >= limit {
+		return at(times[len(times)-limit]).Add(period)
+	}
+	return time.Time{}
+}
+
+// Limited returns the limit that forbids a new order for c, or nil.
+func Limited(snap *store.Snapshot, c *object.Certificate, now time.Time) *OrderLimit {
+	if until := roomAt(c.Failed, FailuresPerHour, time.Hour, now); !until.IsZero() {
+		text := c.Error // why they failed
+		if text == "" {
+			text = fmt.Sprintf("%d validations have failed within an hour, which is the authority's limit", FailuresPerHour)
+		}
+		return &OrderLimit{Cause: text, Until: until}
+	}
+	if until := issuableAt(c, now); until.After(now) {
+		return &OrderLimit{Until: until, Cause: fmt.Sprintf("the name got %d certificates within a week, which is the authority's limit: "+
+			"the next is ordered at %s", IssuedPerWeek, until.UTC().Format(time.RFC3339))}
+	}
+	if until := roomAt(orders(snap, c.Order.Directory), ordersPerWindow, OrderWindow, now); !until.IsZero() {
+		return &OrderLimit{Until: until, Cause: "the swarm has reached the authority's limit of 300 orders in 3 hours: the name waits for its turn"}
+	}
+	return nil
+}
+
+// issuableAt returns when the weekly limit allows another certificate. A certificate may always be
+// renewed after a third of its life: an authority that issues them for a day has no such limit.
+func issuableAt(c *object.Certificate, now time.Time) time.Time {
+	until := roomAt(c.Issued, IssuedPerWeek, week, now)
+	if until.IsZero() || len(c.Chain) == 0 {
+		return until
+	}
+	last := slices.Max(RecentOrders(c.Issued, week, now))
+	return at(min(until.UnixNano(), last+(c.NotAfter-c.NotBefore)/3))
+}
+
+// orders returns the times of the swarm's orders with an authority. Each has failed, has succeeded or is in progress.
+func orders(snap *store.Snapshot, directory string) (times []int64) {
+	for c := range snap.Certificates.All() {
+		if c.Order.Directory != directory {
+			continue
+		}
+		times = append(append(times, c.Failed...), c.Issued...)
+		if len(c.Order.PrivateKey) > 0 {
+			times = append(times, c.UpdatedAt.UnixNano())
+		}
+	}
+	return times
+}
+
+// OrderBackoff returns how long to wait after the last of c's failed validations: two minutes, doubled
+// for each earlier one since the last certificate, and at most two hours.
+func OrderBackoff(c *object.Certificate) time.Duration {
+	wait := time.Minute
+	for _, t := range c.Failed {
+		if len(c.Issued) == 0 || t > slices.Max(c.Issued) {
+			wait = min(2*wait, 2*time.Hour)
+		}
+	}
+	return wait
+}
+
+// KeepUntil returns when a record that no route needs is of no more use: its certificate has
+// expired, and nothing in it counts towards a limit.
+func KeepUntil(c *object.Certificate, now time.Time) time.Time {
+	until := max(c.NotAfter, Plausible(c.NotUntil, now).UnixNano())
+	for _, t := range RecentOrders(c.Failed, OrderWindow, now) {
+		until = max(until, t+int64(OrderWindow))
+	}
+	for _, t := range RecentOrders(c.Issued, week, now) {
+		until = max(until, t+int64(week))
+	}
+	if len(c.Order.PrivateKey) > 0 {
+		until = max(until, c.UpdatedAt.Add(OrderWindow).UnixNano())
+	}
+	return at(until)
+}
+
+// OrderHeld returns until when the authority or a limit has put off the next attempt. It is zero if the wait is
+// only our own [OrderBackoff], which a user may cut short.
+func OrderHeld(c *object.Certificate, now time.Time) time.Time {
+	until := Plausible(c.NotUntil, now)
+	ours := len(c.Failed) > 0 && !until.After(at(slices.Max(c.Failed)).Add(OrderBackoff(c)))
+	if ours || !until.After(now) {
+		return time.Time{}
+	}
+	return until
+}
+
+func at(nanoseconds int64) time.Time { return time.Unix(0, nanoseconds) }

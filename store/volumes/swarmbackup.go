@@ -1,0 +1,141 @@
+package volumes
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"skep/store"
+	"skep/store/backupspec"
+	"skep/store/object"
+	"skep/store/schedule"
+)
+
+const (
+	// DefaultSwarmBackupSchedule follows the default schedule of volumes.
+	DefaultSwarmBackupSchedule = "0 4 * * *"
+	// DefaultSwarmBackupKeep keeps more than that of volumes, because the state is small and is saved more often.
+	DefaultSwarmBackupKeep = "5,24h,7d,4w,6m"
+	// SwarmBackupOff is the schedule of a record for a volume's target that is to get no backups of the state.
+	SwarmBackupOff = "off"
+
+	// pause is the least time from an attempt to its repetition, or to a backup that follows a volume's.
+	pause = 5 * time.Minute
+	// shortPause is that time for a volume that has its first home.
+	shortPause = 5 * time.Second
+)
+
+// SwarmBackupOptions are the options of a record, with their defaults.
+type SwarmBackupOptions struct {
+	Schedule schedule.Schedule
+	Zone     *time.Location
+	Keep     backupspec.Keep
+}
+
+// SwarmBackupOptionsOf reads the options of a record that is not Off.
+func SwarmBackupOptionsOf(b *object.StateBackup) (o SwarmBackupOptions, err error) {
+	if o.Schedule, err = schedule.Parse(cmp.Or(b.Schedule, DefaultSwarmBackupSchedule), b.Zone); err != nil {
+		return o, fmt.Errorf("schedule: %w", err)
+	}
+	if o.Zone, err = time.LoadLocation(b.Zone); err != nil {
+		return o, fmt.Errorf("zone: %w", err)
+	}
+	if o.Keep, err = backupspec.ParseKeep(cmp.Or(b.Keep, DefaultSwarmBackupKeep)); err != nil {
+		return o, fmt.Errorf("keep: %w", err)
+	}
+	return o, nil
+}
+
+// SwarmBackupSecret returns the secret that describes a target, or nil.
+func SwarmBackupSecret(s *store.Snapshot, target string) *object.Secret {
+	for secret := range s.Secrets.By(store.ByName, target) {
+		if secret.Spec.Name == target {
+			return secret
+		}
+	}
+	return nil
+}
+
+// VolumeTargets returns the targets that volumes have.
+func VolumeTargets(s *store.Snapshot) map[string]bool {
+	targets := map[string]bool{}
+	for v := range s.Volumes.All() {
+		if v.Target != "" {
+			targets[v.Target] = true
+		}
+	}
+	return targets
+}
+
+// SwarmBackupRecords returns the records to create and to delete, so that there is one for each target that
+// a volume has or a user chose.
+func SwarmBackupRecords(s *store.Snapshot, now time.Time) (missing, unused []object.Object) {
+	targets := VolumeTargets(s)
+	for b := range s.StateBackups.All() {
+		if !b.Chosen && !targets[b.ID] {
+			unused = append(unused, b.Clone())
+		}
+		delete(targets, b.ID)
+	}
+	for target := range targets {
+		missing = append(missing, &object.StateBackup{ID: target, Status: object.BackupStatus{Since: now.UnixNano()}})
+	}
+	return missing, unused
+}
+
+// Homed returns the IDs of the volumes of a target that have data.
+func Homed(s *store.Snapshot, target string) map[string]bool {
+	homed := map[string]bool{}
+	for v := range s.Volumes.All() {
+		if v.Target == target && v.Home != "" && v.Origin != object.OriginNew {
+			homed[v.ID] = true
+		}
+	}
+	return homed
+}
+
+// SwarmBackupScheduled returns when the backup after the last one that succeeded is due by the schedule, or
+// the zero time if none is.
+func SwarmBackupScheduled(b *object.StateBackup) time.Time {
+	o, err := SwarmBackupOptionsOf(b)
+	switch {
+	case err != nil:
+		return time.Time{}
+	case b.Status.Last == nil:
+		return time.Unix(0, b.Status.Since)
+	}
+	return o.Schedule.Next(time.Unix(0, max(b.Status.Since, b.Status.Last.Taken)))
+}
+
+// SwarmBackupDue returns when the next attempt begins, or the zero time if none does. saved is the result of
+// Homed for the state in the last backup, or nil if that is not known.
+//
+// A volume that the backup has without a home would be created empty in a restored swarm. Its
+// first home is therefore saved at once.
+func SwarmBackupDue(s *store.Snapshot, b *object.StateBackup, saved map[string]bool, now time.Time) time.Time {
+	status := b.Status
+	tried := time.Unix(0, status.Tried)
+	secret := SwarmBackupSecret(s, b.ID)
+	switch {
+	case b.Schedule == SwarmBackupOff:
+		return time.Time{}
+	case status.Asked != status.Answered, status.Tried == 0, tried.After(now.Add(time.Hour)):
+		return now
+	case secret != nil && secret.CreatedAt.After(tried) && !secret.CreatedAt.After(now):
+		return now
+	case status.Error != "" || status.Last == nil:
+		return tried.Add(pause)
+	}
+	due := SwarmBackupScheduled(b)
+	for id := range Homed(s, b.ID) {
+		v, _ := s.Volumes.Get(id)
+		if saved != nil && !saved[id] {
+			return tried.Add(shortPause)
+		}
+		news := v.Backup.Since > status.Last.Taken || v.Backup.Error == "" && v.Backup.Tried > status.Last.Taken
+		if news && (due.IsZero() || tried.Add(pause).Before(due)) {
+			due = tried.Add(pause)
+		}
+	}
+	return due
+}
