@@ -88,16 +88,14 @@ func TestMonitoring_PrometheusFindsNodesTasksAndContainers(t *testing.T) {
 		needs.Extra(t, "needs -prometheus DIR")
 	}
 	skep, dir := nodeBinary(t), workDir{t, t.TempDir()}
-	_, tls, _ := strings.Cut(dir.shell(skep+" credentials my-swarm --host 10.77.0.11"), "  tls:")
-	dir.shell(skep + " credentials my-swarm --user prometheus --role viewer --output prometheus.tar; tar -xf prometheus.tar tls")
 	s := nodetest.NewSwarm(t, skep, dockerCLI(t))
 	s.Form(t, "m1", "w1")
-	for _, n := range s.Nodes() {
-		n.Stop(t)
-		n.WriteFile(t, strings.NewReplacer("{{role}}", "", "\"]\n", "\", \"tcp://:2376\"]\n  groups: {9090: viewer}\n  tls:"+tls).Replace(nodetest.Member))
-		n.Start(t)
-	}
 	m1 := s.Node(t, "m1")
+	m1.Stop(t)
+	m1.WriteFile(t, strings.NewReplacer("{{role}}", "", "\"]\n", "\"]\n  groups: {9090: viewer}\n").Replace(nodetest.Member))
+	m1.Start(t)
+	m1.AwaitWell(t)
+	dir.shell(skep + " -H " + m1.Host() + " credentials add prometheus --role viewer --output prometheus.tar; tar -xf prometheus.tar tls")
 	dir.write("alerts.yml", regexp.MustCompile(`for: \d+m`).ReplaceAllString(documentedFile(t, "alerts.yml"), "for: 1s"))
 	dir.write("prometheus.yml", strings.ReplaceAll(documentedFile(t, "prometheus.yml"), "15s", "2s")+containersJob)
 	dir.write("monitoring.yml", strings.NewReplacer(

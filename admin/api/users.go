@@ -16,6 +16,8 @@ const (
 	UsersPath = "/skep/users"
 	// AuthorityPath replies with the certificate of the authority that signs those, in PEM.
 	AuthorityPath = "/skep/users/authority"
+	// UsersAuthorityName is that authority's common name.
+	UsersAuthorityName = "users of the swarm"
 )
 
 // NewUser asks for a certificate.

@@ -47,8 +47,11 @@ func revokeCommand(docker command.Cli) *cobra.Command {
 			for _, name := range slices.Sorted(maps.Keys(result.Missed)) {
 				_, _ = fmt.Fprintln(docker.Err(), apiclient.Printable(name+": "+result.Missed[name]))
 			}
+			if len(result.Missed) > 0 {
+				_, _ = fmt.Fprintf(docker.Err(), "WARNING: such a node admits %s until it has reached a manager. To rule that out, close its API port in the firewall until then.\n", args[0])
+			}
 			if !seen {
-				_, _ = fmt.Fprintf(docker.Err(), "WARNING: the audit has no request of %s. If that is a typo, the user is not shut out: skep credentials ls shows the names.\n", args[0])
+				_, _ = fmt.Fprintf(docker.Err(), "WARNING: no node that answered has seen %s. If that is a typo, the user is not shut out: skep credentials ls shows the names.\n", args[0])
 			}
 			return nil
 		},

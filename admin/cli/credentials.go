@@ -52,15 +52,17 @@ A file that has them already is updated, as with --node-file.
 They are the same for all nodes of the swarm. Do it again for a certificate that
 ends, for another address, or with --output for another person. The authorities
 that sign are kept in the directory of docker's configuration, in skep/SWARM.`,
-		Args:        dockercli.ExactArgs(1),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 1 || len(args) == 1 && isMistypedCommand(cmd, args[0]) {
+				return fmt.Errorf("skep credentials has no command %s: it has add, add-nodes, ls and revoke. For a swarm of that name, give the name alone, and add --user", args[0])
+			}
+			return dockercli.ExactArgs(1)(cmd, args)
+		},
 		Annotations: map[string]string{apiclient.Local: ""},
 
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if isMistypedCommand(cmd, args[0]) {
-				return fmt.Errorf("skep credentials has no command %s: it has add, add-nodes, ls and revoke. For a swarm of that name, add --user", args[0])
-			}
 			return makeCredentials(docker, stdout, args[0], o)
 		},
 	}
@@ -81,9 +83,12 @@ func isMistypedCommand(cmd *cobra.Command, word string) bool {
 	if err == nil || cmd.Flags().NFlag() > 0 {
 		return false
 	}
-	cmd.SuggestionsMinimumDistance = 2
 	verbs := []string{"help", "rm", "remove", "delete", "create", "new", "show", "get", "inspect", "users", "renew", "import", "export"}
-	return slices.Contains(verbs, word) || len(word) > 3 && slices.Contains(cmd.SuggestionsFor(word), "revoke")
+	// Two changes turn almost any short word into "ls".
+	if cmd.SuggestionsMinimumDistance = 2; len(word) <= len("lists") {
+		cmd.SuggestionsMinimumDistance = 1
+	}
+	return slices.Contains(verbs, word) || len(word) > 1 && len(cmd.SuggestionsFor(word)) > 0
 }
 
 func (o *credentialsOptions) expiryFlag(cmd *cobra.Command) {
@@ -112,7 +117,7 @@ func makeCredentials(cli command.Cli, stdout io.Writer, swarm string, o credenti
 		c = credentialsFor(addresses)
 	}
 	if o.output != "" && c.host == "" {
-		return errors.New("--output: the address of a manager is not known yet; give it with --host")
+		return errors.New("--output: the address of a manager is not known yet; give it with --host. For a swarm that runs already, use skep credentials add USER")
 	}
 	if o.output == "" {
 		if o.nodeFile == "" {
@@ -124,6 +129,9 @@ func makeCredentials(cli command.Cli, stdout io.Writer, swarm string, o credenti
 	}
 	if fresh {
 		note(cli, "Made the authorities of %s in %s: keep them, they sign the next certificates.", swarm, dir)
+	}
+	if fresh && o.output != "" {
+		note(cli, "WARNING: no node trusts these new authorities yet. For a swarm that runs already, use skep credentials add USER.")
 	}
 	return o.issue(cli, swarm, all, c)
 }

@@ -85,6 +85,23 @@ func TestCredentials_TouchNothingOfOthers(t *testing.T) {
 	}
 }
 
+func TestCredentials_MakeNoAuthoritiesForATypo(t *testing.T) {
+	_, do := operator(t)
+	for _, typo := range []string{"lss", "ad", "add-node", "revok", "help", "rm bob", "ad dave"} {
+		if got := do("credentials %s", typo); got.code == 0 || !strings.Contains(got.stderr, "it has add, add-nodes, ls and revoke") {
+			t.Errorf("%s: %+v", typo, got)
+		}
+	}
+	for _, name := range []string{"lab", "a", "prod", "home"} {
+		if got := do("credentials %s", name); got.code != 0 {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+	if got := do("credentials new-one --user ci --host 10.0.0.1 --output %s", filepath.Join(t.TempDir(), "ci")); !strings.Contains(got.stderr, "skep credentials add USER") {
+		t.Errorf("a context that no node takes: %+v", got)
+	}
+}
+
 func TestCredentials_UpdateTheNodeFile(t *testing.T) {
 	dir, do := operator(t)
 	path := filepath.Join(t.TempDir(), "swarm.yaml")

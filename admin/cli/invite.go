@@ -198,8 +198,11 @@ func (o credentialsOptions) handOver(ctx context.Context, docker command.Cli, c 
 	if err := c.export("skep", o.output); err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(made.Earlier, func(c api.UserCertificate) bool { return c.Role != o.role && time.Now().Before(c.Expires) }); i >= 0 {
-		note(docker, "WARNING: this does not end an earlier certificate %s. To change a role, run skep credentials revoke first.", apiclient.Printable(holderOf(made.Earlier[i])))
+	var revoked api.Revocations
+	_ = apiclient.Get(ctx, docker.Client(), revocations, &revoked) // without the list, it warns once too often
+	earlier := accessOf(made.Earlier, revoked, time.Now())
+	if i := slices.IndexFunc(earlier, func(a access) bool { return a.Role != o.role && a.State == "valid" }); i >= 0 {
+		note(docker, "WARNING: this does not end an earlier certificate %s. To change a role, run skep credentials revoke first.", apiclient.Printable(holderOf(earlier[i].UserCertificate)))
 	}
 	first := ""
 	if len(made.Earlier) > 0 {

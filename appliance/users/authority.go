@@ -67,7 +67,7 @@ func createAuthority(tx *store.Tx) error {
 			return errkind.Errorf(errdefs.ErrFailedPrecondition, "manager %s runs an earlier version: update it first", n.Description.Hostname)
 		}
 	}
-	root, err := pki.NewAuthority("users of the swarm", x509.ExtKeyUsageClientAuth, time.Now())
+	root, err := pki.NewAuthority(api.UsersAuthorityName, x509.ExtKeyUsageClientAuth, time.Now())
 	if err != nil {
 		return err
 	}

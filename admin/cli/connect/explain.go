@@ -11,6 +11,8 @@ import (
 
 	"github.com/docker/cli/cli/command"
 	"github.com/moby/moby/client"
+
+	"skep/admin/api"
 )
 
 // Explain adds the next command to an error that is about the connection or the
@@ -26,6 +28,9 @@ func (c *CLI) Explain(err error) error {
 		text: err.Error(), host: c.endpoint.Host, others: c.others, expired: c.expiry(time.Now()),
 		unreachable: c.aborted || client.IsErrConnectionFailed(err),
 	}
+	if cert := c.certificate(); cert != nil && cert.Issuer.CommonName == api.UsersAuthorityName {
+		f.signedBySwarm = true
+	}
 	if name := c.CurrentContext(); name != command.DefaultContextName {
 		f.context = name
 	}
@@ -35,15 +40,23 @@ func (c *CLI) Explain(err error) error {
 	return err
 }
 
+// certificate returns the client's, or nil.
+func (c *CLI) certificate() *x509.Certificate {
+	if c.endpoint.TLSData == nil {
+		return nil
+	}
+	block, _ := pem.Decode(c.endpoint.TLSData.Cert)
+	if block == nil {
+		return nil
+	}
+	cert, _ := x509.ParseCertificate(block.Bytes) // then the connection fails with the reason
+	return cert
+}
+
 // expiry returns when the client's certificate ended, or zero if it has not.
 func (c *CLI) expiry(now time.Time) time.Time {
-	if c.endpoint.TLSData == nil {
-		return time.Time{}
-	}
-	if block, _ := pem.Decode(c.endpoint.TLSData.Cert); block != nil {
-		if cert, err := x509.ParseCertificate(block.Bytes); err == nil && now.After(cert.NotAfter) {
-			return cert.NotAfter
-		}
+	if cert := c.certificate(); cert != nil && now.After(cert.NotAfter) {
+		return cert.NotAfter
 	}
 	return time.Time{}
 }
@@ -57,6 +70,8 @@ type failure struct {
 	context, host string
 	others        []string
 	expired       time.Time
+	// signedBySwarm is set for a certificate of skep credentials add. This computer has no authority for it.
+	signedBySwarm bool
 }
 
 func (f failure) says(parts ...string) bool {
@@ -82,6 +97,12 @@ func (f failure) hint() string {
 	switch {
 	case f.says("needs to be unlocked"):
 		return "The node is locked. Unlock it: " + f.unlock()
+	case down && f.signedBySwarm && !f.expired.IsZero():
+		return fmt.Sprintf("Your certificate ended on %s. An admin, or root on a manager, makes a new one: skep credentials add USER", f.expired.Format(time.DateOnly))
+	case down && f.signedBySwarm && f.says("remote error: tls:", "certificate signed by unknown authority"):
+		return "The node is not of this swarm, or has joined it later. For that, an admin runs: skep credentials add-nodes"
+	case down && f.signedBySwarm && f.says("x509: certificate is"):
+		return "The node does not know this name. An admin adds it, and makes a context for it: skep credentials add USER --host NAME"
 	case down && !f.expired.IsZero():
 		return fmt.Sprintf("Your certificate ended on %s. Make a new one: %s", f.expired.Format(time.DateOnly), renew)
 	case down && f.says("remote error: tls:"):
@@ -96,6 +117,8 @@ func (f failure) hint() string {
 		return "No node runs on this machine. Start one (systemctl start skep, or skep boot), or choose a swarm: skep context ls, skep context use NAME"
 	case down && len(f.others) > 0:
 		return fmt.Sprintf("The context's other managers are %s. For one of them: %s COMMAND", strings.Join(f.others, ", "), f.skep(f.others[0]))
+	case down && f.signedBySwarm:
+		return "The node is down, a firewall is in between, or the node has joined later. For the last, an admin runs: skep credentials add-nodes"
 	case down && f.context != "" && strings.HasPrefix(f.host, "tcp://"):
 		return "The node is down, a firewall is in between, or its node file has no admin section. As root on a manager, this adds one to each node, and writes a context: skep credentials add USER"
 	}

@@ -18,6 +18,8 @@ func TestHint_NamesTheNextCommand(t *testing.T) {
 		{failure{host: host, context: "x", text: "needs to be unlocked"}, "skep --context x -H " + host + " swarm unlock"},
 		{failure{host: host, context: "x", unreachable: true, expired: time.Unix(86400*365, 0).UTC()}, "ended on 1971-01-01. Make a new one: skep credentials x"},
 		{failure{host: host, context: "x", unreachable: true, text: "remote error: tls: unknown certificate authority"}, "refuses your certificate"},
+		{failure{host: host, context: "x", unreachable: true, signedBySwarm: true, expired: time.Unix(86400*365, 0)}, "skep credentials add USER"},
+		{failure{host: host, context: "x", unreachable: true, signedBySwarm: true, text: "certificate signed by unknown authority"}, "credentials add-nodes"},
 		{failure{host: DefaultHost, text: "pull: x509: certificate signed by unknown authority"}, ""},
 	} {
 		if got := tt.failure.hint(); !strings.Contains(got, tt.want) || tt.want == "" && got != "" {

@@ -50,7 +50,7 @@ func logsCommand(docker command.Cli) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVarP(&o.Follow, "follow", "f", false, "Follow the logs of the services that the stack has now")
+	cmd.Flags().BoolVarP(&o.Follow, "follow", "f", false, "Follow the logs of the services that the stack has now, and show lines as they come")
 	cmd.Flags().StringVar(&o.Since, "since", "", "Show the logs since a time, such as 24h or 2026-01-02T13:00:00Z, with those of ended tasks")
 	cmd.Flags().StringVar(&o.Until, "until", "", "Show the logs up to a time")
 	cmd.Flags().StringVarP(&o.Tail, "tail", "n", "all", "How many of the last lines of each task to show")
