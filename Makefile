@@ -3,7 +3,7 @@ VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
 COMMIT ?= $(shell git rev-parse --short HEAD 2>/dev/null || echo unknown)
 export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL SHORT WITH
 
-.PHONY: build clients image packages install demo test test-race test-image test-clients test-volumes test-sites test-migrate test-projects test-upgrades test-declarative walk walk-sim compare soak chaos bench lint fuzz
+.PHONY: build clients image packages install demo check test test-race test-image test-clients test-volumes test-sites test-migrate test-projects test-upgrades test-declarative test-tools walk walk-sim compare soak chaos bench lint fuzz
 
 build: ## bin/skep, static, with the program that containers start from in it
 	packaging/scripts/build
@@ -26,6 +26,9 @@ release: ## all that is published, signed with KEY=FILE, in bin/release
 
 demo: build ## a node, a service, a page; ctrl-C cleans up
 	packaging/scripts/demo
+
+check: ## the inner loop: the tests that need no root and nothing installed; PACKAGES (all) selects some
+	.ci/check
 
 test: build ## all packages, real nodes, and a second of each fuzz target
 	.ci/test
@@ -56,6 +59,9 @@ test-upgrades: build ## every released version: its stored state, its commands' 
 
 test-declarative: build ## Ansible and OpenTofu drive a real node: their second run must change nothing
 	.ci/test-declarative
+
+test-tools: build ## Compose, buildx, Prometheus and Traefik use real nodes; BUILDKIT=ARCHIVE adds a build in BuildKit's image
+	.ci/test-tools
 
 walk: $(if $(SKEP_BINARY),,build) ## a random operator and faults on real nodes: STEPS (300) for each SEED, or a SCRIPT
 	.ci/walk

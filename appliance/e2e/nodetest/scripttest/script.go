@@ -339,6 +339,9 @@ func cmdUntil(ts *testscript.TestScript, neg bool, args []string) {
 	if len(args) < 2 {
 		ts.Fatalf("usage: until [-count=N|-fails] REGEXP COMMAND...")
 	}
+	if args[0] == "^$" {
+		ts.Fatalf(`^$ matches after the last line of any output: write \A\z to wait for none`)
+	}
 	want, err := regexp.Compile("(?m)" + args[0])
 	ts.Check(err)
 	pattern, args := args[0], args[1:]
