@@ -63,6 +63,17 @@ func TestDocs_LinksLeadSomewhere(t *testing.T) {
 	}
 }
 
+// Each page of the manual can be found from its index.
+func TestDocs_IndexHasEveryPage(t *testing.T) {
+	pages := sources(t, ".md")
+	for path := range pages {
+		name, inManual := strings.CutPrefix(path, "docs/")
+		if inManual && name != "README.md" && !strings.Contains(pages["docs/README.md"], "]("+name) {
+			t.Errorf("docs/README.md does not lead to %s", name)
+		}
+	}
+}
+
 // anchors are the headings of a page as links name them.
 func anchors(text string) map[string]bool {
 	all := map[string]bool{}

@@ -19,13 +19,13 @@ var (
 	traefikPath   = flag.String("traefik", "", "the path of traefik, for TestMonitoring")
 )
 
-// documentedFile returns a file that docs/operate.md shows.
+// documentedFile returns a file that docs/monitor.md shows.
 func documentedFile(t *testing.T, name string) string {
 	t.Helper()
-	text, err := os.ReadFile("../docs/operate.md")
+	text, err := os.ReadFile("../docs/monitor.md")
 	m := regexp.MustCompile("(?s)```yaml\n(# " + name + "\n.*?)```").FindSubmatch(text)
 	if m == nil {
-		t.Fatalf("docs/operate.md has no %s: %v", name, err)
+		t.Fatalf("docs/monitor.md has no %s: %v", name, err)
 	}
 	return string(m[1])
 }
@@ -82,7 +82,7 @@ const containersJob = `  - job_name: containers
     relabel_configs: [{source_labels: [__meta_dockerswarm_service_name], target_label: service}]
 `
 
-// The stack of docs/operate.md, with this machine's program in place of the image.
+// The stack of docs/monitor.md, with this machine's program in place of the image.
 func TestMonitoring_PrometheusFindsNodesTasksAndContainers(t *testing.T) {
 	if *prometheusDir == "" {
 		needs.Extra(t, "needs -prometheus DIR")

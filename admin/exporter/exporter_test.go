@@ -125,7 +125,7 @@ func TestDocs_NameExactlyTheMetrics(t *testing.T) {
 		return slices.Sorted(maps.Keys(all))
 	}
 	pages := ""
-	for _, page := range []string{"metrics.md", "operate.md"} {
+	for _, page := range []string{"metrics.md", "monitor.md"} {
 		text, err := os.ReadFile("../../docs/" + page)
 		if err != nil {
 			t.Fatal(err)

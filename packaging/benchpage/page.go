@@ -59,7 +59,6 @@ func (all runs) page(docker string) (string, error) {
 	if len(all) == 1 {
 		method = "Figures and ratios are from a single run, so those close to a target may fall on its other side in the next."
 	}
-	fmt.Fprintf(&page, introduction, runtime.NumCPU(), runtime.GOARCH, method, docker)
 	for _, s := range sections() {
 		fmt.Fprintf(&page, "\n## %s\n\n| metric | method | figure | ratio | target | met |\n|---|---|---|---|---|---|\n", s.title)
 		var reasons []string
@@ -77,8 +76,10 @@ func (all runs) page(docker string) (string, error) {
 			fmt.Fprintf(&page, "\n- %s\n", strings.Join(reasons, "\n- "))
 		}
 	}
+	first, missing := opening(page.String())
 	growth, err := all.growth()
-	return page.String() + growth + usage, err
+	head := fmt.Sprintf(introduction, runtime.NumCPU(), runtime.GOARCH, method, docker)
+	return head + first + page.String() + growth + usage, errors.Join(missing, err)
 }
 
 func (m metric) row(all runs) (row string, missed bool, err error) {
