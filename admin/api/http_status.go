@@ -6,7 +6,7 @@ import (
 	"skep/store/latency"
 )
 
-// The paths of the routes. Traffic and Requests are about one node.
+// The paths of the routes. HTTPTrafficPath and HTTPRequestsPath are about one node.
 const (
 	HTTPStatusPath   = "/skep/http"
 	HTTPEnablePath   = HTTPStatusPath + "/enable"

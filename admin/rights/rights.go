@@ -65,10 +65,14 @@ func Service(spec swarm.ServiceSpec, o Objects) (string, error) {
 		return what, nil
 	}
 	for _, ref := range c.Secrets {
-		if ref != nil && o.Target != nil && o.Target(ref.SecretID) != "" {
+		if ref == nil {
+			continue
+		}
+		// A target's password opens the backup of the swarm's keys, and DNS credentials get certificates.
+		if o.Target != nil && o.Target(ref.SecretID) != "" {
 			return "secret " + o.Target(ref.SecretID) + ", which is or was a backup target,", nil
 		}
-		if ref != nil && o.DNS != nil && o.DNS(ref.SecretID) {
+		if o.DNS != nil && o.DNS(ref.SecretID) {
 			return "the secret with the credentials of a DNS provider", nil
 		}
 	}

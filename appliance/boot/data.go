@@ -59,14 +59,16 @@ func (m *machine) orMemory(err error) error {
 		return err
 	}
 	if m.data.state != waitsForKey {
-		m.data.state, err = inMemory, fmt.Errorf("%w; %s", err, keepsNothing)
+		m.data.state = inMemory
+		err = fmt.Errorf("%w; %s", err, keepsNothing)
 	}
 	m.noData = true
 	return errors.Join(err, mountLive())
 }
 
 func (m *machine) openPartition(ctx context.Context, p gpt.Partition) (err error) {
-	d, device := &m.data, m.disk.device(p.Number)
+	d := &m.data
+	device := m.disk.device(p.Number)
 	if err = m.await(ctx, time.Second, func() bool { _, missing := os.Stat(device); return missing == nil }); err != nil {
 		return fmt.Errorf("%s: %w", device, err)
 	}
@@ -80,6 +82,8 @@ func (m *machine) openPartition(ctx context.Context, p gpt.Partition) (err error
 		return err
 	}
 	if content != blockdev.Ext4Formatted {
+		// It may be encrypted. A header that is there but cannot be read is an error, and never a
+		// reason to format.
 		if d.vault, err = crypt.ReadVault(d.partition, crypt.OpenTPM); err == nil {
 			return m.openVault(ctx)
 		} else if !errors.Is(err, crypt.ErrNoVolume) {
@@ -90,6 +94,7 @@ func (m *machine) openPartition(ctx context.Context, p gpt.Partition) (err error
 		d.state = unformatted
 		return nil
 	}
+	// Anything else is somebody's data, perhaps damaged. It is checked and mounted, or left alone.
 	return m.mountData(ctx, device, d.size, false)
 }
 
@@ -104,10 +109,13 @@ func (m *machine) createData(ctx context.Context) (err error) {
 	case d.state == mounted && d.encryption() != m.cfg.Encryption:
 		m.problems.set("encryption", encryptionDiffers(d.encryption(), m.cfg.Encryption))
 	case d.state != unformatted:
+		// It has data, or cannot be used.
 	case m.expectsFile:
+		// The file may ask for encryption, which cannot be added later.
 		err = errors.New("the data partition is not formatted until the node file is there")
 	case m.cfg.Encryption == config.ByKey:
-		d.state, err = waitsForKey, errors.New("the data partition waits for its first key")
+		d.state = waitsForKey
+		err = errors.New("the data partition waits for its first key")
 	case m.cfg.Encryption == config.ByTPM:
 		if d.vault, err = crypt.CreateWithTPM(d.partition, crypt.OpenTPM); err == nil {
 			err = m.mountVault(ctx)
@@ -132,7 +140,8 @@ func (m *machine) mountData(ctx context.Context, device string, size int64, fres
 	if err := m.mountChecked(ctx, device, "/var"); err != nil {
 		return err
 	}
-	m.data.state, m.noData = mounted, false
+	m.data.state = mounted
+	m.noData = false
 	makeVarDirs()
 	var err error
 	if fresh {

@@ -60,19 +60,27 @@ func (m *machine) mountConfig() (err error) {
 	return errors.Join(err, unix.Mount("tmpfs", dir, "tmpfs", safe|unix.MS_RDONLY, "mode=0700,size=16m"))
 }
 
+// hasFile reports whether SWARM-CONFIG has a node file. One that cannot be read counts, so that no
+// other source replaces it.
 func (m *machine) hasFile() bool {
 	text, err := m.store.Read()
-	return err == nil && !config.IsEmpty(text) || err != nil && !errors.Is(err, os.ErrNotExist)
+	if err != nil {
+		return !errors.Is(err, os.ErrNotExist)
+	}
+	return !config.IsEmpty(text)
 }
 
 // migrate keeps the node file of a machine that comes from a version without a history. That version
 // had its last good file on the data partition, and preferred fw_cfg to SWARM-CONFIG.
 func (m *machine) migrate(good string, offers []seed.Offer) error {
 	former, err := config.ReadText(good)
-	if err != nil || config.IsEmpty(former) || !m.store.IsNew() {
+	hadFile := err == nil && !config.IsEmpty(former)
+	if !hadFile || !m.store.IsNew() {
 		return nil //nolint:nilerr // there is nothing to keep
 	}
-	if len(offers) > 0 && offers[0].Source == seed.FirmwareSource && bytes.Equal(plaintext.Normalize(offers[0].NodeFile), former) {
+	// If that file came from fw_cfg, the machine goes on following fw_cfg.
+	firmwareOffers := len(offers) > 0 && offers[0].Source == seed.FirmwareSource
+	if firmwareOffers && bytes.Equal(plaintext.Normalize(offers[0].NodeFile), former) {
 		m.origin.Source = offers[0].Source
 	}
 	return m.store.MarkGood(former)
@@ -91,9 +99,13 @@ func (m *machine) accept(offers []seed.Offer) (err error) {
 	}
 	m.origin = next
 	for _, s := range offers {
-		// Files of fw_cfg also serve a node file on SWARM-CONFIG, and replace those beside it.
-		if firmware := s.Source == seed.FirmwareSource; firmware || s.Source == next.Source {
-			err = errors.Join(err, putBeside(s.Files, firmware && s.Source != next.Source || take != nil))
+		isOrigin := s.Source == next.Source
+		// Files of fw_cfg also serve a node file from another source, and replace those beside it.
+		overrides := s.Source == seed.FirmwareSource && !isOrigin
+		if isOrigin || overrides {
+			// The origin's files replace the present ones only with a new node file: an operator may
+			// have changed them since.
+			err = errors.Join(err, putBeside(s.Files, overrides || take != nil))
 		}
 	}
 	return err
@@ -102,15 +114,19 @@ func (m *machine) accept(offers []seed.Offer) (err error) {
 // copyNodeFile copies a source's node file to SWARM-CONFIG, and its files if they are small. The
 // origin is noted first: otherwise a power cut would make the copy count as the operator's own.
 func (m *machine) copyNodeFile(s seed.Seed) error {
-	files, size := map[string][]byte{}, 0
+	files := map[string][]byte{}
+	size := 0
 	for name, content := range s.Files {
 		path := filepath.Join(config.FilesDir, name)
-		if _, err := m.store.Places(path); err == nil && len(content) <= config.MaxSize && size+len(content) <= maxCopied {
-			files[path], size = content, size+len(content)
+		fits := len(content) <= config.MaxSize && size+len(content) <= maxCopied
+		if _, err := m.store.Places(path); err == nil && fits {
+			files[path] = content
+			size += len(content)
 		}
 	}
 	begun := m.origin
-	begun.Source, begun.Digest = s.Source, ""
+	begun.Source = s.Source
+	begun.Digest = ""
 	if err := m.store.Write(func() error { return begun.Write(initctl.ConfigDir) }); err != nil {
 		return err
 	}

@@ -38,10 +38,14 @@ func (m *machine) offer(all []seed.Offer, name string, s seed.Seed, err error) [
 	if text != "" {
 		m.journal.log("%s: %s", name, text)
 	}
-	if err != nil || s.NodeFile != nil || !m.hasFile() { // else it is meant for another program
+	// User data without a node file, on a machine that has one, is meant for another program.
+	concernsUs := s.NodeFile != nil || !m.hasFile()
+	if err != nil || concernsUs {
 		m.problems.set(name, text)
 	}
-	if err != nil || s.NodeFile == nil && s.Files == nil && s.Hostname == "" && s.Network == nil {
+	hasFiles := s.NodeFile != nil || s.Files != nil
+	hasSettings := s.Hostname != "" || s.Network != nil
+	if isEmpty := !hasFiles && !hasSettings; err != nil || isEmpty {
 		return all
 	}
 	return append(all, seed.Offer{Seed: s})
@@ -62,8 +66,10 @@ func (m *machine) localOffers(ctx context.Context) (all []seed.Offer) {
 		}
 	}
 	offered := slices.ContainsFunc(all, func(o seed.Offer) bool { return o.NodeFile != nil })
-	hasOtherSource := offered || m.hasFile() || m.cloud.Platform != seed.None || m.args["skep.config"] != ""
-	if drive, ok := m.awaitDevice(ctx, m.isDrive, !hasOtherSource || seed.IsDrive(m.origin.Source), driveTimeout); ok {
+	hasOtherSource := offered || m.hasFile() || m.hasServer()
+	// Waiting delays every start, so only a machine that has had a drive, or has nothing else, does.
+	expectsDrive := !hasOtherSource || seed.IsDrive(m.origin.Source)
+	if drive, ok := m.awaitDevice(ctx, m.isDrive, expectsDrive, driveTimeout); ok {
 		s, err = m.readDrive(drive)
 		before := len(all)
 		// OpenStack, and a cloud that gives a drive too, serve the same user-data to whoever asks.
@@ -72,6 +78,11 @@ func (m *machine) localOffers(ctx context.Context) (all []seed.Offer) {
 		}
 	}
 	return all
+}
+
+// hasServer reports whether a server may have a node file for the machine.
+func (m *machine) hasServer() bool {
+	return m.cloud.Platform != seed.None || m.args["skep.config"] != ""
 }
 
 func isISO(d blockdev.Device) bool { return d.Kind == "iso9660" && d.Label == "SWARM" }
@@ -113,7 +124,9 @@ func (m *machine) isDrive(d blockdev.Device) bool {
 	if m.cloud.Platform == seed.Azure && strings.HasPrefix(d.Name, "sr") {
 		return true
 	}
-	return (d.Kind == "iso9660" || d.Kind == "vfat") && (strings.EqualFold(d.Label, "cidata") || strings.EqualFold(d.Label, "config-2"))
+	hasKind := d.Kind == "iso9660" || d.Kind == "vfat"
+	hasLabel := strings.EqualFold(d.Label, "cidata") || strings.EqualFold(d.Label, "config-2")
+	return hasKind && hasLabel
 }
 
 func (m *machine) readDrive(d blockdev.Device) (seed.Seed, error) {
@@ -131,16 +144,21 @@ func (m *machine) readDrive(d blockdev.Device) (seed.Seed, error) {
 // fetch asks the sources that are servers. A machine that expects its node file from one and does
 // not get it goes on asking, and restarts when it is there.
 func (m *machine) fetch(ctx context.Context) error {
-	if m.cloud.Platform == seed.None && m.args["skep.config"] == "" {
+	if !m.hasServer() {
 		return nil
 	}
 	offers, ok := m.remoteOffers(ctx)
-	for end := time.Now().Add(fetchTime); !ok && !m.hasFile() && time.Now().Before(end) && pace.Pause(ctx, time.Second) == nil; {
+	lacksFile := func() bool { return !ok && !m.hasFile() }
+	for end := time.Now().Add(fetchTime); lacksFile() && time.Now().Before(end); {
+		if pace.Pause(ctx, time.Second) != nil {
+			break
+		}
 		offers, ok = m.remoteOffers(ctx)
 	}
 	err := m.accept(offers)
 	m.chooseConfig()
-	if m.expectsFile = !ok && !m.hasFile(); m.expectsFile {
+	m.expectsFile = lacksFile()
+	if m.expectsFile {
 		go m.awaitFile(ctx) // until it is there
 	}
 	go m.reportReady(ctx) // until that has worked
@@ -152,7 +170,8 @@ func (m *machine) remoteOffers(ctx context.Context) (all []seed.Offer, ok bool) 
 	ok = true
 	ask := func(name string, source func() (seed.Seed, error)) {
 		s, err := source()
-		all, ok = m.offer(all, name, s, err), ok && err == nil
+		all = m.offer(all, name, s, err)
+		ok = ok && err == nil
 	}
 	wanted := func() bool {
 		return m.origin.Open(m.hasFile()) && !slices.ContainsFunc(slices.Concat(m.offers, all), func(o seed.Offer) bool { return o.NodeFile != nil })
@@ -165,7 +184,9 @@ func (m *machine) remoteOffers(ctx context.Context) (all []seed.Offer, ok bool) 
 		ask("skep.config", func() (seed.Seed, error) { return seed.FromURL(ctx, url, firstMAC()) })
 	}
 	complete := m.cfg.Hostname != "" && len(m.cfg.Network.Interfaces) > 0
-	if m.cloud.Platform != seed.None && m.cloud.Platform != seed.VMware && (wanted() || !complete) {
+	hasMetadata := m.cloud.Platform != seed.None && m.cloud.Platform != seed.VMware
+	// A node file that lacks the name or the network gets them from the cloud.
+	if hasMetadata && (wanted() || !complete) {
 		m.awaitNetwork(ctx)
 		before := len(all)
 		if ask("metadata service", func() (seed.Seed, error) { return m.cloud.Fetch(ctx) }); len(all) > before {

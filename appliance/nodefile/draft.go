@@ -40,23 +40,26 @@ func invalid(format string, args ...any) error {
 
 // draft returns the result of a change. Its text parses.
 func (s *Store) draft(c api.NodeFileChange) (d draft, err error) {
-	if d.former, err = s.Read(); err != nil && !errors.Is(err, fs.ErrNotExist) && c.Patch != nil {
+	d.former, err = s.Read()
+	// A whole text or a rollback is the way to replace a file that cannot be read. A patch needs it.
+	if unreadable := err != nil && !errors.Is(err, fs.ErrNotExist); unreadable && c.Patch != nil {
 		return d, err
 	}
 	if c.Base != "" && c.Base != digest(d.former) {
 		return d, errkind.Errorf(errdefs.ErrConflict, "the node file was changed meanwhile: begin again with skep node-file edit")
 	}
-	history, name := s.revisions(), cmp.Or(c.Name, s.Name)
+	history := s.revisions()
+	name := cmp.Or(c.Name, s.Name)
 	switch {
-	case c.Text != nil && c.Patch == nil && c.Rollback == nil:
+	case forms(c) != 1:
+		err = errors.New("want one of Text, Patch and Rollback")
+	case c.Text != nil:
 		d.text = plaintext.Normalize([]byte(*c.Text))
-	case c.Patch != nil && c.Text == nil && c.Rollback == nil:
+	case c.Patch != nil:
 		d.text, err = config.Patch(d.former, []byte(*c.Patch))
 		name = s.Name + " with the patch"
-	case c.Rollback != nil && c.Text == nil && c.Patch == nil:
-		d.text, d.files, err = earlier(history, d.former, *c.Rollback)
 	default:
-		err = errors.New("want one of Text, Patch and Rollback")
+		d.text, d.files, err = earlier(history, d.former, *c.Rollback)
 	}
 	var cfg *config.Config
 	if err == nil {
@@ -72,6 +75,16 @@ func (s *Store) draft(c api.NodeFileChange) (d draft, err error) {
 		return d, invalid("%v", err)
 	}
 	return d, nil
+}
+
+// forms counts in how many ways a change gives its new file.
+func forms(c api.NodeFileChange) (n int) {
+	for _, given := range []bool{c.Text != nil, c.Patch != nil, c.Rollback != nil} {
+		if given {
+			n++
+		}
+	}
+	return n
 }
 
 // inPatch returns the problems of a patched file with their places in the patch, if that has them all.
@@ -113,7 +126,11 @@ func (d *draft) reveal(name string, history []revision) (*config.Config, error) 
 func earlier(history []revision, present []byte, number int) (text []byte, files map[string][]byte, err error) {
 	files = map[string][]byte{}
 	for _, r := range slices.Backward(history) {
-		if r.Number == number || number == 0 && r.Good && (len(files) > 0 || !bytes.Equal(r.Text, present)) {
+		asked := r.Number == number
+		// The same text with other files beside it, such as certificates, is another revision.
+		differs := len(files) > 0 || !bytes.Equal(r.Text, present)
+		lastGood := number == 0 && r.Good && differs
+		if asked || lastGood {
 			return r.Text, files, nil
 		}
 		maps.Copy(files, r.Replaced)
@@ -123,7 +140,8 @@ func earlier(history []revision, present []byte, number int) (text []byte, files
 
 // place finds the paths of the sent files among the named ones, and keeps the files that change.
 func (d *draft) place(s *Store, named []string, sent map[string][]byte) error {
-	wanted, size := map[string][]byte{}, 0
+	wanted := map[string][]byte{}
+	size := 0
 	for _, path := range named {
 		if content, ok := d.files[path]; ok {
 			wanted[path] = content
@@ -135,7 +153,8 @@ func (d *draft) place(s *Store, named []string, sent map[string][]byte) error {
 			return invalid("--file %s: want a file that the node file names once, such as %s/%s; it names: %s",
 				name, config.FilesDir, name, cmp.Or(strings.Join(named, ", "), "none"))
 		}
-		if size += len(content); size > api.MaxNodeFiles {
+		size += len(content)
+		if size > api.MaxNodeFiles {
 			return invalid("--file %s: the files have more than %d MiB", name, api.MaxNodeFiles>>20)
 		}
 		wanted[paths[0]] = content
@@ -145,8 +164,10 @@ func (d *draft) place(s *Store, named []string, sent map[string][]byte) error {
 		if _, err := s.places(path); err != nil {
 			return err
 		}
+		// The history keeps what is replaced, so that a rollback can bring it back. It has no room for these.
 		info, err := os.Stat(path)
-		if err == nil && (!info.Mode().IsRegular() || info.Size() > api.MaxNodeFiles) {
+		cannotBeKept := err == nil && (!info.Mode().IsRegular() || info.Size() > api.MaxNodeFiles)
+		if cannotBeKept {
 			return invalid("%s is a directory or a large file on the node, and is not replaced; want another name", path)
 		}
 		if present, err := os.ReadFile(path); err != nil || !bytes.Equal(present, content) {

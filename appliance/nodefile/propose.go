@@ -19,7 +19,8 @@ import (
 
 // propose checks a change and stages its trial, which begins with [File.begin].
 func (f *File) propose(ctx context.Context, c api.NodeFileChange, by string) (api.NodeFilePlan, *trial, error) {
-	if c.Trial = cmp.Or(c.Trial, api.MaxTrial); c.Trial < time.Second || c.Trial > api.MaxTrial {
+	c.Trial = cmp.Or(c.Trial, api.MaxTrial)
+	if c.Trial < time.Second || c.Trial > api.MaxTrial {
 		return api.NodeFilePlan{}, nil, invalid("a trial of %v; want from 1s to %v", c.Trial, api.MaxTrial)
 	}
 	if f.trial != nil {
@@ -38,23 +39,31 @@ func (f *File) propose(ctx context.Context, c api.NodeFileChange, by string) (ap
 		Diff:    udiff.Unified(f.store.Name, cmp.Or(c.Name, f.store.Name), string(config.Hide(d.former)), string(config.Hide(d.text))),
 		Changes: Changes(f.Config(), t.config(), f.node.Fresh()), Files: slices.Sorted(maps.Keys(d.files)),
 	}
+	// A part that failed at the start is tried again only by a new process, also if its keys are the same.
 	if f.node.Flawed() != nil && !needsRestart(p.Changes) {
 		p.Changes = append(p.Changes, api.KeyChange{Key: "what failed at the last start", Effect: api.EffectRestart})
 	}
 	if err = f.node.Check(ctx, f.Config(), t.config()); err != nil {
 		err = invalid("%s", t.explain(err))
 	}
-	same := len(p.Changes)+len(d.files) == 0 && bytes.Equal(d.text, d.former) && bytes.Equal(d.text, f.text)
-	if same && err == nil && !c.DryRun {
-		f.problem.Store(new("")) // the file on the disk may have been corrected by hand since the start
-	}
-	if err != nil || c.DryRun || same {
+	sameText := bytes.Equal(d.text, d.former) && bytes.Equal(d.text, f.text)
+	changesNothing := len(p.Changes)+len(d.files) == 0 && sameText
+	if err != nil || c.DryRun {
 		t.unstage()
 		return p, nil, err
 	}
-	t.By, t.Restart, t.WasHealthy = by, needsRestart(p.Changes), !f.node.Fresh() && f.node.Healthy(ctx) == nil
+	if changesNothing {
+		f.problem.Store(new("")) // the file on the disk may have been corrected by hand since the start
+		t.unstage()
+		return p, nil, nil
+	}
+	t.By = by
+	t.Restart = needsRestart(p.Changes)
+	// The trial has to bring back only what the node has now. Else a broken node could never be repaired.
+	t.WasHealthy = !f.node.Fresh() && f.node.Healthy(ctx) == nil
 	t.HadAddress = f.node.OwnAddress(ctx) == nil
-	t.Length, t.Deadline = c.Trial, time.Now().Add(c.Trial)
+	t.Length = c.Trial
+	t.Deadline = time.Now().Add(c.Trial)
 	p.Trial = &api.NodeFileTrial{ID: t.ID, Left: t.Length}
 	return p, t, nil
 }
@@ -97,7 +106,8 @@ func (f *File) waiting(ctx context.Context) string {
 // confirm stores the change that is on trial. An empty id means any.
 func (f *File) confirm(ctx context.Context, id string) error {
 	t := f.trial
-	if t == nil || id != "" && id != t.ID {
+	onTrial := t != nil && (id == "" || id == t.ID)
+	if !onTrial {
 		return errkind.Errorf(errdefs.ErrNotFound, "no such change is on trial: it was kept or taken back; see skep node-file history")
 	}
 	if why := f.waiting(ctx); why != "" {
@@ -105,6 +115,7 @@ func (f *File) confirm(ctx context.Context, id string) error {
 	}
 	stored, err := f.store.commit(revision{By: t.By, Text: t.Text, Files: t.Files, Good: true})
 	if !stored {
+		// A change that a reboot would lose must not stay in effect: its time ends, and Run takes it back.
 		t.Deadline = time.Time{}
 		f.last = api.TrialOutcome{ID: t.ID, Reason: "it could not be stored: " + err.Error()}
 		f.notify()
@@ -118,7 +129,9 @@ func (f *File) confirm(ctx context.Context, id string) error {
 		t.unstage()
 	}
 	f.problem.Store(new(""))
-	f.text, f.trial, f.last = t.Text, nil, api.TrialOutcome{ID: t.ID}
+	f.text = t.Text
+	f.trial = nil
+	f.last = api.TrialOutcome{ID: t.ID}
 	f.logger.InfoContext(ctx, "kept the changed node file", "by", t.By)
 	f.notify()
 	return nil

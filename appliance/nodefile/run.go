@@ -56,8 +56,10 @@ func (f *File) expire() {
 	}
 }
 
+// markGood makes the running file the one that the node falls back to.
 func (f *File) markGood(ctx context.Context) {
-	if f.trial != nil || f.Problem() != "" || f.node.Flawed() != nil {
+	followedWhole := f.Problem() == "" && f.node.Flawed() == nil
+	if f.trial != nil || !followedWhole {
 		return
 	}
 	if err := f.store.MarkGood(f.text); err != nil {
@@ -74,14 +76,16 @@ func (f *File) step(ctx context.Context) (time.Duration, error) {
 	case t == nil:
 		return 0, nil
 	case t.active && t.Restart && f.node.Flawed() != nil:
+		// The new process could not follow a part of the file. Waiting does not change that.
 		return 0, f.takeBack(ctx, f.waiting(ctx))
 	case t.active && t.left() == 0:
 		return 0, f.takeBack(ctx, cmp.Or(f.waiting(ctx), fmt.Sprintf("nobody confirmed it within %v", t.Length)))
 	case t.active:
+		// It waits for its confirmation.
 	case t.Restart:
 		f.logger.InfoContext(ctx, "restarting with a changed node file on trial", "by", t.By)
 		if err := f.handOver(handover{Trial: t}); !errors.Is(err, ErrRestart) {
-			t.Restart = false
+			t.Restart = false // this process still runs the former file, so going back needs no new one
 			return 0, f.takeBack(ctx, err.Error())
 		}
 		return 0, ErrRestart
@@ -132,12 +136,15 @@ func (f *File) Failed(cause error) error {
 	defer f.mu.Unlock()
 	h := handover{Last: f.last}
 	good, ok := f.store.LastGood()
+	hasOtherFile := ok && !bytes.Equal(good, f.text)
 	switch {
 	case cause == nil || errors.Is(cause, ErrRestart):
 		return cause
 	case f.trial != nil:
 		h.Last = api.TrialOutcome{ID: f.trial.ID, Reason: "the node ended with it: " + f.trial.explain(cause)}
-	case ok && !bytes.Equal(good, f.text) && !f.retried:
+	case hasOtherFile && !f.retried:
+		// Somebody has edited the file by hand. The last good one gets one try: if the node ends with
+		// that too, the file is not the cause.
 		h.Refused = "the node ended with it: " + cause.Error()
 	default:
 		return cause

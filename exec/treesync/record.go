@@ -47,7 +47,7 @@ const (
 // maxBody bounds what a peer can make a reader hold.
 const maxBody = 1 << 20
 
-// ErrRecordDamaged is wrapped by the errors for a stream that no Writer has written like that.
+// ErrRecordDamaged is wrapped by the errors for a stream that no RecordWriter has written like that.
 var ErrRecordDamaged = errors.New("damaged data")
 
 // Record is an element of a stream.

@@ -42,11 +42,13 @@ func (s *Store) Activate(ref Ref, from Source) error {
 		h, ok := s.Slot(ref.ID, Home)
 		switch {
 		case ok && h.Ref == ref && h.Role == Home:
-			return nil
+			return nil // the leader repeats a request whose reply it has not got
 		case ok && (h.Epoch >= ref.Epoch || h.Name != ref.Name):
+			// An epoch begins once. The leader knows less than this disk.
 			return contradicts(h, ref, Home)
 		}
 		n, err := s.source(ref, from, h)
+		// Only a new volume may begin without its directory. Any other would look like an empty database.
 		if err == nil && from.Origin != FromNothing && s.vanished(n) {
 			err = lacksData(ref.Name)
 		}
@@ -79,7 +81,8 @@ func (s *Store) source(ref Ref, from Source, h Held) (metadata, error) {
 			return s.metadataOf(h), nil
 		}
 	case FromCopy:
-		if h.Role == Closed || h.Role == Copy && h.Taken != 0 {
+		isWholeCopy := h.Role == Copy && h.Taken != 0
+		if h.Role == Closed || isWholeCopy {
 			return s.metadataOf(h), nil
 		}
 		return metadata{}, refuse("this node has no whole copy of volume %s", ref.Name)
@@ -98,21 +101,22 @@ func (s *Store) emptySource(ref Ref, h Held) (metadata, error) {
 	v := s.vols[ref.Name]
 	switch {
 	case h.Role == Home || h.Role == Closed:
-		return s.metadataOf(h), nil
+		return s.metadataOf(h), nil // it is this very volume, from an earlier epoch
 	case h.Role == Copy:
 		return metadata{}, refuse("volume %s is not made anew: this node has a copy of it", ref.Name)
 	case v != nil && len(v.metadata.Options) > 0:
-		return s.localSource(ref.Name)
+		return s.localSource(ref.Name) // which refuses it, and says why
 	case v != nil && v.metadata.Swarm != nil && hasData(s.placeOf(v.metadata)):
 		return metadata{}, refuse("this node has data of an earlier volume %s: to use it, run skep volume promote %[1]s", ref.Name)
 	case hasData(filepath.Join(s.cfg.Dir, ref.Name)):
 		return metadata{}, refuse("this node has another volume %s with data: to use it, run %s", ref.Name, s.adoptHint(ref.Name))
 	case v != nil && s.vanished(v.metadata):
+		// Only its metadata is left.
 		if err := s.drop(v.metadata); err != nil {
 			return metadata{}, err
 		}
 	case v != nil:
-		return v.metadata, nil
+		return v.metadata, nil // an empty local volume becomes the new one
 	}
 	n := fresh()
 	n.Name = ref.Name
@@ -153,9 +157,9 @@ func (s *Store) makeWay(n metadata, name string, h Held) error {
 	}
 	switch {
 	case h.Role != Copy || filepath.Dir(h.Data) == s.placeOf(n):
-		return nil
+		return nil // there is no copy, or it is what becomes the home
 	case h.Taken == 0:
-		return s.drop(s.metadataOf(h))
+		return s.drop(s.metadataOf(h)) // half of a copy is of no one instant
 	}
 	return s.setAside(s.metadataOf(h))
 }

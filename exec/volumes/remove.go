@@ -34,7 +34,7 @@ func (s *Store) Remove(_ context.Context, name string, force bool) error {
 	if v == nil {
 		return noSuch(name)
 	}
-	if v.metadata.Swarm != nil && (!force || s.cfg.InSwarm != nil && s.cfg.InSwarm()) {
+	if v.metadata.Swarm != nil && (!force || s.inSwarm()) {
 		return errkind.Errorf(errdefs.ErrConflict, "remove %s: it is a volume of the swarm: run docker volume rm %[1]s on a manager, or use --force once this node is in no swarm", name)
 	}
 	if len(v.users) > 0 {
@@ -43,6 +43,8 @@ func (s *Store) Remove(_ context.Context, name string, force bool) error {
 	}
 	return s.removeLocked(name)
 }
+
+func (s *Store) inSwarm() bool { return s.cfg.InSwarm != nil && s.cfg.InSwarm() }
 
 // RemoveAnonymous deletes the volume of a container that was removed, unless another container uses
 // it, or it has become the swarm's.
@@ -59,7 +61,8 @@ func (s *Store) RemoveAnonymous(name string) error {
 // its files. That is not possible if the directory has foreign files, or if the disk has no
 // room for the new name.
 func (s *Store) removeLocked(name string) error {
-	dir, gone := filepath.Join(s.cfg.Dir, name), filepath.Join(s.cfg.Dir, removed+randomName()[:16])
+	dir := filepath.Join(s.cfg.Dir, name)
+	gone := filepath.Join(s.cfg.Dir, removed+randomName()[:16])
 	err := unmounted(dir, true)
 	if err == nil && (hasForeign(dir) || os.Rename(dir, gone) != nil) {
 		err = removeInPlace(dir)
@@ -125,11 +128,15 @@ func (s *Store) Prune(ctx context.Context, named bool, keep func(volume.Volume) 
 	for _, name := range slices.Sorted(maps.Keys(s.vols)) {
 		v := s.vols[name]
 		_, anonymous := v.metadata.Labels[Anonymous]
-		if len(v.users) > 0 || !anonymous && !named || s.keptLocked(name) || keep != nil && keep(s.show(v)) {
+		asked := anonymous || named
+		if !asked || len(v.users) > 0 || s.keptLocked(name) {
+			continue
+		}
+		if keep != nil && keep(s.show(v)) {
 			continue
 		}
 		if errdefs.IsConflict(unmounted(filepath.Join(s.cfg.Dir, name), true)) {
-			continue
+			continue // somebody has mounted a disk there, whose files are not the node's
 		}
 		size, err := diskUsage(ctx, s.Path(name))
 		if err != nil {

@@ -110,7 +110,9 @@ func (s *Store) DropMirror(id string) error {
 // MayReceive refuses data of ref's epoch for a role, [Copy] or [Unpacked], if the disk contradicts it.
 func (x *index) MayReceive(ref Ref, role Role) error {
 	h, ok := x.Slot(ref.ID, role)
-	if ok && (h.Role != role || h.Epoch > ref.Epoch) && !vanished(h.Data) {
+	// A round would write over a home, or over a copy that is newer than the sender.
+	isOtherData := ok && (h.Role != role || h.Epoch > ref.Epoch)
+	if isOtherData && !vanished(h.Data) {
 		return contradicts(h, ref, role)
 	}
 	return ref.check()
@@ -125,7 +127,9 @@ func (s *Store) Receive(ref Ref, role Role) (Held, error) {
 		}
 		h, ok := s.Slot(ref.ID, role)
 		void := ok && (role == Unpacked || vanished(h.Data))
-		if ok && !void && (h.Taken != 0 || h.Epoch == ref.Epoch) {
+		// A round goes on from a whole copy, or from what an earlier round of this epoch has left.
+		reusable := h.Taken != 0 || h.Epoch == ref.Epoch
+		if ok && !void && reusable {
 			return nil
 		}
 		if void {

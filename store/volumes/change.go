@@ -16,7 +16,9 @@ import (
 // Settle returns a volume that has no home yet with node as its first.
 func Settle(v *object.Volume, node string, origin object.VolumeOrigin) *object.Volume {
 	v = object.Copy(v)
-	v.Home, v.Epoch, v.Origin = node, 1, origin
+	v.Home = node
+	v.Epoch = 1
+	v.Origin = origin
 	Trust(v)
 	return v
 }
@@ -35,44 +37,67 @@ func Rehome(v *object.Volume, node string, origin object.VolumeOrigin) {
 		v.Epoch = max(v.Epoch, c.Epoch) // the record may be older than the disks
 	}
 	v.Copies = slices.DeleteFunc(v.Copies, func(c object.VolumeCopy) bool { return c.Node == node })
-	v.Home, v.Origin = node, origin
+	v.Home = node
+	v.Origin = origin
 	v.Epoch++
-	v.Source, v.Chosen = "", 0
+	// All of the rest was about the former home.
+	v.Source = ""
+	v.Chosen = 0
 	v.Rival = ""
 	Trust(v)
-	v.Move, v.MoveError, v.MoveFailed = nil, "", 0
-	v.Left, v.Arrived = "", 0
+	setMove(v, nil)
+	EndArrival(v)
 }
+
+// setMove begins a move, or ends one if it is nil. Either way, the last failure no longer counts.
+func setMove(v *object.Volume, move *object.VolumeMove) {
+	v.Move = move
+	v.MoveError = ""
+	v.MoveFailed = 0
+}
+
+// EndArrival changes v, a copy of a record, so that its last move can no longer be undone.
+func EndArrival(v *object.Volume) {
+	v.Left = ""
+	v.Arrived = 0
+}
+
+// Opened reports whether a volume has one home, which has confirmed its directory.
+func Opened(v *object.Volume) bool { return v.Home != "" && v.Rival == "" && v.Origin == "" }
 
 // Abandon changes v, a copy of a record, so that its move ends without a new home. A home that may
 // have been closed for the move opens again, in a new epoch.
 func Abandon(v *object.Volume, why string, now time.Time) {
-	opened := v.Home != "" && v.Rival == "" && v.Origin == ""
-	mayBeClosed := Halted(v) && opened && v.Move.Restore == nil
+	mayBeClosed := Halted(v) && Opened(v) && v.Move.Restore == nil
 	// The count spaces out the attempts of a drain, and a user's move that has stopped no task is none.
 	counts := v.Move == nil || v.Move.Drain || Halted(v)
 	if mayBeClosed {
 		Rehome(v, v.Home, object.OriginHome)
 	}
-	v.Move, v.MoveError, v.MoveFailed = nil, "", 0
+	setMove(v, nil)
 	switch {
 	case why == "":
 	case counts:
 		NoteFailure(v, why, now)
 	default:
-		v.MoveError, v.MoveFailed = why, now.UnixNano()
+		v.MoveError = why
+		v.MoveFailed = now.UnixNano()
 	}
 }
 
 // NoteFailure changes v, a copy of a record, to say why its last move has failed.
 func NoteFailure(v *object.Volume, why string, now time.Time) {
-	v.MoveError, v.MoveFailed = why, now.UnixNano()
+	v.MoveError = why
+	v.MoveFailed = now.UnixNano()
 	v.MoveFailures++
 }
 
 // Stranded reports whether a volume stays on its home for now, although that may be drained: it
 // could not leave, or is still being copied. Its tasks run there meanwhile.
-func Stranded(v *object.Volume) bool { return v.MoveError != "" || v.Move != nil && !Halted(v) }
+func Stranded(v *object.Volume) bool {
+	copying := v.Move != nil && !Halted(v)
+	return v.MoveError != "" || copying
+}
 
 // MoveOptions are a user's options for a move. They are those of [object.VolumeMove].
 type MoveOptions struct {
@@ -83,10 +108,14 @@ type MoveOptions struct {
 // Move begins to move v to a node in tx, with all volumes that tasks mount together with it. It
 // returns those that are not there yet.
 func Move(tx *store.Tx, v *object.Volume, to *object.Node, o MoveOptions, now time.Time) (moved []*object.Volume, err error) {
-	s, id := tx.Base(), ident.NewID()
+	s := tx.Base()
+	id := ident.NewID()
 	usage := NewUsage(s)
 	for _, m := range usage.Group(v) {
-		if m.Home == to.ID && m.Move == nil || m.Home == "" && m != v {
+		isThere := m.Home == to.ID && m.Move == nil
+		// A companion without a home gets one with its task, on the node of the others.
+		follows := m.Home == "" && m != v
+		if isThere || follows {
 			continue
 		}
 		if err := movable(s, usage, m, to); err != nil {
@@ -96,8 +125,7 @@ func Move(tx *store.Tx, v *object.Volume, to *object.Node, o MoveOptions, now ti
 			m = Settle(m, to.ID, object.OriginNew)
 		} else if m.Move == nil {
 			m = object.Copy(m)
-			m.Move = &object.VolumeMove{ID: id, To: to.ID, Phase: object.MoveCopying, Rate: o.Rate, Force: o.Force, Started: now.UnixNano()}
-			m.MoveError, m.MoveFailed = "", 0
+			setMove(m, &object.VolumeMove{ID: id, To: to.ID, Phase: object.MoveCopying, Rate: o.Rate, Force: o.Force, Started: now.UnixNano()})
 		}
 		tx.Update(m)
 		moved = append(moved, m)
@@ -107,7 +135,7 @@ func Move(tx *store.Tx, v *object.Volume, to *object.Node, o MoveOptions, now ti
 
 func movable(s *store.Snapshot, usage *Usage, v *object.Volume, to *object.Node) error {
 	if v.Move != nil && v.Move.To == to.ID && v.Move.Restore == nil {
-		return nil
+		return nil // the same command again joins the move that is under way
 	}
 	if err := idle(s, v); err != nil {
 		return err
@@ -179,7 +207,7 @@ func Restore(tx *store.Tx, v *object.Volume, to *object.Node, from object.Volume
 		return err
 	}
 	v = object.Copy(v)
-	v.Move, v.MoveError, v.MoveFailed = RestoreMove(to.ID, from, now), "", 0
+	setMove(v, RestoreMove(to.ID, from, now))
 	tx.Update(v)
 	return nil
 }

@@ -103,11 +103,13 @@ func CheckWriters(v *object.Volume, claims []Claim) error {
 	const mend = "mount it read-only, or set its option shared: true if the programs can share their files"
 	var first *Claim
 	for i, c := range claims {
-		spec, n := &c.Service.Spec, concurrent(c)
+		spec := &c.Service.Spec
+		n := concurrent(c)
 		switch {
 		case object.IsGlobal(spec.Mode):
 			return invalid("volume %s is on one node, so the global service %s cannot mount it", v.Name, spec.Name)
 		case c.Mount.ReadOnly || n == 0 || OptionsOf(v).Shared:
+			// Nobody writes by this claim, or any number may.
 		case n > 1:
 			return invalid("%d tasks of service %s would write to volume %s at a time: give each its own by {{.Task.Slot}} in the name, %s", n, spec.Name, v.Name, mend)
 		case startsFirst(spec.UpdateConfig) || startsFirst(spec.RollbackConfig):
@@ -165,7 +167,12 @@ func checkTogether(s *store.Snapshot, together []*object.Volume) error {
 func CheckCompanions(s *store.Snapshot, v *object.Volume, claims []Claim) error {
 	for _, c := range claims {
 		for _, use := range UsesIn(s, c.Service, c.Slot) {
-			if o := use.Volume; o != nil && o.Name != v.Name && o.Home != "" && o.Home != v.Home && !Lost(s, o) {
+			o := use.Volume
+			if o == nil || o.Name == v.Name {
+				continue
+			}
+			// A lost companion is no obstacle: it gets its new home where the others are.
+			if elsewhere := o.Home != "" && o.Home != v.Home; elsewhere && !Lost(s, o) {
 				return refuse("service %s mounts volume %s together with volume %s, which is on %s: first run skep volume move %[3]s %[5]s",
 					c.Service.Spec.Name, v.Name, o.Name, NodeName(s, o.Home), NodeName(s, v.Home))
 			}

@@ -167,16 +167,19 @@ func (d *declaration) add(c Claim) (err error) {
 		case v != nil:
 			e = NewEdit(v)
 		case !OfDriver(c.Mount):
-			return nil
+			return nil // it is a local volume
 		default:
 			if e, err = Create(c.Name, c.Mount.VolumeOptions.Labels); err != nil {
 				return err
 			}
 		}
-		d.edits[c.Name], d.order = e, append(d.order, e)
+		d.edits[c.Name] = e
+		d.order = append(d.order, e)
 	}
-	if !OfDriver(c.Mount) || e.Old != nil && d.inherits(c.Mount) {
-		return nil // so scaling does not undo skep volume update
+	// Options that the mount had before are not set again, so scaling does not undo skep volume update.
+	unchanged := e.Old != nil && d.inherits(c.Mount)
+	if !OfDriver(c.Mount) || unchanged {
+		return nil
 	}
 	return d.setOptions(e, c)
 }
@@ -184,14 +187,18 @@ func (d *declaration) add(c Claim) (err error) {
 // setOptions gives a record the options of a mount. Another service may still have those that this
 // one had, or be of the same stack: services get new options one after the other.
 func (d *declaration) setOptions(e *Edit, c Claim) error {
-	given, stack := d.given(c.Mount), d.svc.Spec.Labels[StackLabel]
+	given := d.given(c.Mount)
+	stack := d.svc.Spec.Labels[StackLabel]
 	for _, o := range d.others[c.Name] {
 		theirs := optionsIn(o.Mount)
+		hasOptions := OfDriver(o.Mount) && len(theirs) > 0
+		sameStack := stack != "" && stack == o.Service.Spec.Labels[StackLabel]
 		switch {
-		case !OfDriver(o.Mount) || len(theirs) == 0 || maps.Equal(theirs, given):
+		case !hasOptions || maps.Equal(theirs, given):
+			// They agree.
 		case len(given) == 0:
-			return nil
-		case !maps.Equal(theirs, d.former(c.Mount)) && (stack == "" || stack != o.Service.Spec.Labels[StackLabel]):
+			return nil // a mount without options leaves those of the other service alone
+		case !maps.Equal(theirs, d.former(c.Mount)) && !sameStack:
 			return refuse("service %s mounts volume %s with other options: give both the same, or this one none", o.Service.Spec.Name, c.Name)
 		}
 	}
@@ -203,11 +210,15 @@ func (d *declaration) setOptions(e *Edit, c Claim) error {
 }
 
 func (d *declaration) check(own []Claim) error {
-	mine, bySlot := Claims{}, map[int][]*object.Volume{}
+	mine := Claims{}
+	bySlot := map[int][]*object.Volume{}
+	// joins has the slots that get a volume which they did not have. Only those are refused for volumes
+	// on different nodes: the others must stay free to be changed.
 	joins := map[int]bool{}
 	for _, c := range own {
 		if e := d.edits[c.Name]; e != nil {
-			mine[c.Name], bySlot[c.Slot] = append(mine[c.Name], c), append(bySlot[c.Slot], e.New)
+			mine[c.Name] = append(mine[c.Name], c)
+			bySlot[c.Slot] = append(bySlot[c.Slot], e.New)
 			joins[c.Slot] = joins[c.Slot] || !slices.ContainsFunc(d.before[c.Name], func(b Claim) bool { return b.Slot == c.Slot })
 		}
 	}

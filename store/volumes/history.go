@@ -32,23 +32,27 @@ func NoteHistory(v *object.Volume, before object.BackupStatus, h History, now ti
 	if back {
 		b.Gone = nil
 	}
-	if last := before.Last; last != nil && b.Last != nil && b.Last.ID == last.ID {
-		switch listed := h.find(last.ID); {
+	if sameBackup(before.Last, b.Last) {
+		switch listed := h.find(b.Last.ID); {
 		case listed == nil && !h.of(v).outlives(before, OptionsOf(v).Keep.Last):
 			noteMissing(b, back || h.of(v).tidied(b), now)
 		case listed == nil:
+			// Retention has removed it in favour of newer ones.
 		case listed.Flaw == object.FlawDamaged, b.Last.Flaw == object.FlawGone:
 			b.Last.Flaw = listed.Flaw
 		}
 	}
-	if b.Proved == nil || before.Proved != nil && b.Proved.ID == before.Proved.ID {
+	if b.Proved == nil || sameBackup(before.Proved, b.Proved) {
 		b.Proved = h.of(v).proved(b.Proved, back)
 	}
 }
 
+func sameBackup(a, b *object.Backup) bool { return a != nil && b != nil && a.ID == b.ID }
+
 // noteMissing marks the last backup as gone. A loss is reported once, so that a user can accept it.
 func noteMissing(b *object.BackupStatus, explained bool, now time.Time) {
-	if b.Gone == nil && b.Last.Flaw != object.FlawGone && !explained {
+	reported := b.Gone != nil || b.Last.Flaw == object.FlawGone
+	if !reported && !explained {
 		b.Gone = &object.GoneBackup{ID: b.Last.ID, Taken: b.Last.Taken, Found: now.UnixNano()}
 	}
 	b.Last.Flaw = object.FlawGone

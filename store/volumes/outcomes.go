@@ -26,20 +26,24 @@ func Shrunk(made *object.Backup, b *object.BackupStatus) bool {
 		}
 		return backupspec.Content{Files: b.Files, Size: b.Size, Dump: b.Dump}
 	}
-	now, last := content(made), content(b.Last)
+	now := content(made)
+	last := content(b.Last)
 	if made.Series != "" {
 		// The node has compared it with the repository, in which earlier versions marked nothing.
-		return made.Flaw == object.FlawShrunk || b.Emptied && made.Size == 0
+		stillEmpty := b.Emptied && made.Size == 0
+		return made.Flaw == object.FlawShrunk || stillEmpty
 	}
 	grownBack := now.Size > 0 && last.Shrunk(now)
-	return now.Shrunk(last) || b.Emptied && !grownBack
+	stillEmptied := b.Emptied && !grownBack
+	return now.Shrunk(last) || stillEmptied
 }
 
 // NoteProof changes what a record says of the backup that a verification has tried.
 func NoteProof(v *object.Volume, tried object.Backup, outcome object.Verification) {
-	b, passed := &v.Backup, outcome.Error == ""
+	b := &v.Backup
+	passed := outcome.Error == ""
 	if !passed && outcome.Flaw == "" {
-		return
+		return // the attempt has failed, which says nothing about the backup
 	}
 	if tried.Proved != 0 {
 		tried.Proved = outcome.Ended // by the clock that its age is counted on
@@ -56,10 +60,13 @@ func NoteProof(v *object.Volume, tried object.Backup, outcome object.Verificatio
 			b.DamageFound = 0
 		}
 	}
-	switch newest := b.Proved == nil || tried.Taken >= b.Proved.Taken; {
-	case tried.Proved != 0 && tried.Series == v.ID && newest:
+	provesOwn := tried.Proved != 0 && tried.Series == v.ID
+	isNewest := b.Proved == nil || tried.Taken >= b.Proved.Taken
+	wasTheProved := b.Proved != nil && b.Proved.ID == outcome.Snapshot
+	switch {
+	case provesOwn && isNewest:
 		b.Proved = &tried
-	case !passed && b.Proved != nil && b.Proved.ID == outcome.Snapshot:
+	case !passed && wasTheProved:
 		b.Proved = nil
 	}
 }

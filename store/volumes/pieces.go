@@ -121,7 +121,9 @@ func newest(v *object.Volume, pieces, others []Piece) Piece {
 		return slices.ContainsFunc(pieces, func(o Piece) bool {
 			// An older disk that has run since is no ancestor, but it is the reason for the choice.
 			// Its epoch may be the higher one, since a home that joins again gets a new epoch.
-			witness := p.Serves(v) && coversAside(v, o, others) || p.isHomeOf(v) && o.Serves(v)
+			asideWitness := p.Serves(v) && coversAside(v, o, others)
+			copyWitness := p.isHomeOf(v) && o.Serves(v)
+			witness := asideWitness || copyWitness
 			overlooked := v.Doubt == object.DoubtBehind && witness && o.continues(p)
 			return overlooked || descent.Compare(p.Lineage, o.Lineage) == descent.Ancestor
 		})
@@ -142,14 +144,14 @@ func coversAside(v *object.Volume, p Piece, all []Piece) bool {
 
 // preference orders pieces of which neither descends from the other. The greater is the better.
 func preference(v *object.Volume, a, b *Piece) int {
-	byChoice, byEpoch, byDoubt := 0, 0, 0
+	var byChoice, byEpoch, byDoubt int
 	if a.ID == b.ID {
 		// A user has left the other behind before.
 		byChoice = cmp.Compare(descent.Choice(a.Lineage, b.Lineage), descent.Choice(b.Lineage, a.Lineage))
 		byEpoch = cmp.Compare(a.Epoch, b.Epoch)
 	}
 	if a.Lineage == "" || b.Lineage == "" {
-		byChoice = 0
+		byChoice = 0 // a directory of an earlier version tells of no choice
 	} else if v.Error != "" && a.Lineage != b.Lineage {
 		// The home has gone back in time, so its last write says nothing of what it has.
 		byDoubt = order(!a.isHomeOf(v), !b.isHomeOf(v))

@@ -37,13 +37,16 @@ func Promotions(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 		return nil, err
 	}
 	group := slices.DeleteFunc(NewUsage(s).Group(v), func(m *object.Volume) bool {
-		return m != v && (m.Home != v.Home || !needsData(s, m, pieces))
+		sharesFate := m.Home == v.Home && needsData(s, m, pieces)
+		return m != v && !sharesFate
 	})
 	// The volumes of a task must have one home, so a node with all of them comes first.
 	var firsts []Piece
-	byNode, most := map[string][]Promotion{}, 1
+	byNode := map[string][]Promotion{}
+	most := 1
 	for n := range s.Nodes.All() {
-		if Up(s, n.ID) && (want.Node == "" || want.Node == n.ID) {
+		allowed := want.Node == "" || want.Node == n.ID
+		if allowed && Up(s, n.ID) {
 			byNode[n.ID] = promotionsOn(s, group, pieces, n.ID, want)
 			most = max(most, len(byNode[n.ID]))
 		}
@@ -60,7 +63,10 @@ func Promotions(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 	if best[0].Stays(s) && !needsData(s, v, pieces) {
 		return nil, refuse("that is the data which volume %s has now", v.Name)
 	}
-	if node := absentWitness(s, v); node != "" && best[0].isHomeOf(v) && want.Node == "" && len(want.Data) == 0 {
+	// With the newer copy out of reach, the old home is all that is left. Only a user may settle for that.
+	userHasChosen := want.Node != "" || len(want.Data) > 0
+	proposesOldHome := best[0].isHomeOf(v) && !userHasChosen
+	if node := absentWitness(s, v); node != "" && proposesOldHome {
 		return nil, refuse("the data of volume %s on %s is not its newest, and %s has a copy but is not up: bring that node back, or go on without its data by --node %[2]s",
 			v.Name, NodeName(s, v.Home), NodeName(s, node))
 	}
@@ -69,14 +75,21 @@ func Promotions(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 
 // absentWitness returns a node that is not up, and whose copy may be why v's home is known to be behind.
 func absentWitness(s *store.Snapshot, v *object.Volume) string {
+	if v.Doubt != object.DoubtBehind {
+		return ""
+	}
 	for _, c := range v.Copies {
 		_, member := s.Nodes.Get(c.Node)
-		if v.Doubt == object.DoubtBehind && c.Taken != 0 && !c.Ahead && member && !Up(s, c.Node) {
+		mayReturn := member && !Up(s, c.Node)
+		if Usable(c) && mayReturn {
 			return c.Node
 		}
 	}
 	return ""
 }
+
+// Usable reports whether a copy is whole, and has no writes that a user has chosen to go on without.
+func Usable(c object.VolumeCopy) bool { return c.Taken != 0 && !c.Ahead }
 
 // promotable refuses a promotion that is not needed, or that would leave two writers.
 func promotable(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice) error {
@@ -98,7 +111,9 @@ func promotable(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 // needsData reports whether a volume waits for a user's choice.
 func needsData(s *store.Snapshot, v *object.Volume, pieces []Piece) bool {
 	heldBack := slices.ContainsFunc(pieces, func(p Piece) bool { return p.Serves(v) && p.Shrinks })
-	return Unused(v) || Lost(s, v) || v.Rival != "" || v.Doubt != "" || heldBack
+	hasNone := Unused(v) || Lost(s, v)
+	disputed := v.Rival != "" || v.Doubt != "" || heldBack
+	return hasNone || disputed
 }
 
 // Unused reports whether a volume is new, and no node has confirmed a directory for it.
@@ -140,26 +155,30 @@ func promotionsOn(s *store.Snapshot, group []*object.Volume, pieces []Piece, nod
 func eligible(s *store.Snapshot, v *object.Volume, p *Piece, all []Piece, want Choice) bool {
 	_, hasRecord := s.Volumes.Get(p.ID)
 	handle, named := want.Data[v.Name]
+	inUseByAnother := p.ID != v.ID && hasRecord && p.Role != Aside
+	isByProduct := p.Role == Mirror || p.Role == Unpacked
+	isLocalVolume := p.Role == Aside || p.Role == Local
+	worksBesideEarlier := besideEarlier(v) && !Lost(s, v)
 	switch {
-	case !p.Whole:
+	case !p.Whole || inUseByAnother:
 		return false
-	case p.ID != v.ID && hasRecord && p.Role != Aside:
-		return false // it is another volume's
 	case named:
+		// A user may name any other data, but a local volume only if it has this volume's name.
 		return strings.EqualFold(handle, p.Handle()) && (p.Role != Local || p.Name == v.Name)
 	case p.Serves(v):
 		// Beside an earlier volume's data, it is that which is proposed.
-		return !besideEarlier(v) || Lost(s, v) || want.Node == v.Home
-	case p.Name != v.Name || p.Empty || p.Role == Mirror || p.Role == Unpacked:
-		return false
-	case besideEarlier(v) && !Lost(s, v) && p.Role != Aside && p.Role != Local:
-		return true
+		return !worksBesideEarlier || want.Node == v.Home
+	case p.Name != v.Name || p.Empty || isByProduct:
+		return false // it is taken only by its handle
+	case worksBesideEarlier && !isLocalVolume:
+		return true // it is that earlier data
 	}
 	// The rest was set aside, or is of an earlier volume. A user has left such data behind before,
 	// so it is proposed only on the node that was asked for, or if the volume has nothing better.
 	own := slices.DeleteFunc(slices.Clone(all), func(o Piece) bool { return !o.Serves(v) || !o.Whole })
 	allEmptied := v.Doubt == object.DoubtEmptied && !slices.ContainsFunc(own, func(o Piece) bool { return !o.Empty })
-	hasNone := v.Home == "" || v.Origin != "" || len(own) == 0 || allEmptied
+	neverOpened := v.Home == "" || v.Origin != ""
+	hasNone := neverOpened || len(own) == 0 || allEmptied
 	// The record may be from the past, and the data may have gone on under another.
 	wentOn := slices.ContainsFunc(own, p.continues)
 	return want.Node != "" || hasNone || wentOn
@@ -192,7 +211,8 @@ func noData(s *store.Snapshot, v *object.Volume, want Choice) error {
 // Stays reports whether a promotion chooses a home that works, so that its tasks need not stop.
 func (p *Promotion) Stays(s *store.Snapshot) bool {
 	v := p.Volume
-	return p.isHomeOf(v) && !Lost(s, v) && v.Rival == "" && v.Origin == ""
+	works := !Lost(s, v) && v.Rival == "" && v.Origin == ""
+	return p.isHomeOf(v) && works
 }
 
 // origin returns how the node is to find the piece.
@@ -219,6 +239,8 @@ func Promoted(s *store.Snapshot, p Promotion, pieces []Piece) *object.Volume {
 			v.Doubt = ""
 			Choose(s, v)
 		}
+		// The user says that the home has lost its files on purpose. A copy that still has them is set
+		// aside, and a new one is made.
 		for _, o := range pieces {
 			if c := CopyOn(v, o.Node); c != nil && o.Serves(v) && o.Shrinks {
 				c.Ahead = true
@@ -235,12 +257,14 @@ func Promoted(s *store.Snapshot, p Promotion, pieces []Piece) *object.Volume {
 	Rehome(v, p.Node, origin)
 	v.Source = source
 	if p.Files >= 0 {
-		v.Size, v.Files = p.Size, p.Files // the home may lose them before it is measured
+		// The home may lose them before it is measured.
+		v.Size = p.Size
+		v.Files = p.Files
 	}
 	if origin == object.OriginCopy {
 		Overtaken(v, p.Taken)
 	} else {
-		Overtaken(v, 0)
+		Overtaken(v, 0) // its time is not known, so any copy may have more
 	}
 	Choose(s, v)
 	return v
@@ -249,11 +273,14 @@ func Promoted(s *store.Snapshot, p Promotion, pieces []Piece) *object.Volume {
 // Follow begins in tx to move the volumes that tasks mount with the promoted ones, and that work, to
 // the same node. Otherwise those tasks could run nowhere.
 func Follow(tx *store.Tx, ps []Promotion, now time.Time) {
-	s, to, id := tx.Base(), ps[0].Node, ident.NewID()
+	s := tx.Base()
+	to := ps[0].Node
+	id := ident.NewID()
 	for _, m := range NewUsage(s).Group(ps[0].Volume) {
 		promoted := slices.ContainsFunc(ps, func(p Promotion) bool { return p.Volume.ID == m.ID })
 		elsewhere := m.Home != "" && m.Home != to
-		if promoted || !elsewhere || Lost(s, m) || idle(s, m) != nil {
+		canMove := !Lost(s, m) && idle(s, m) == nil
+		if promoted || !elsewhere || !canMove {
 			continue
 		}
 		m = object.Copy(m)

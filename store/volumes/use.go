@@ -68,7 +68,8 @@ func uses(s *store.Snapshot, rev *object.Revision, t *object.Task) (out []Use) {
 	}
 	for i := range rev.Spec.ContainerSpec.Mounts {
 		m := &rev.Spec.ContainerSpec.Mounts[i]
-		if m.Type != mount.TypeVolume || s.Volumes.Len() == 0 && !OfDriver(m) {
+		surelyLocal := s.Volumes.Len() == 0 && !OfDriver(m) // which saves the expansion of its name
+		if m.Type != mount.TypeVolume || surelyLocal {
 			continue
 		}
 		name, err := object.NewScope(t, rev, object.NodeInfo{}).ExpandFields(m.Source)
@@ -89,7 +90,8 @@ func Mounts(t *object.Task, id string) bool {
 
 // Halted reports whether the tasks of a volume have to stop, and no others may start.
 func Halted(v *object.Volume) bool {
-	return v.Removing || v.Rival != "" || v.Move != nil && (v.Move.Phase == object.MoveStopping || v.Move.Phase == object.MoveSent)
+	inLastRound := v.Move != nil && (v.Move.Phase == object.MoveStopping || v.Move.Phase == object.MoveSent)
+	return v.Removing || v.Rival != "" || inLastRound
 }
 
 // Outdated reports whether an assigned task has to stop because of its volumes: one is halted, or
@@ -113,7 +115,9 @@ func Mountable(v *object.Volume) bool {
 	if v.Home == "" {
 		return !v.Removing && v.Move == nil && v.Error == ""
 	}
-	return !Halted(v) && v.Error == "" && (v.Origin == "" || v.Origin == object.OriginNew)
+	// Data from anywhere else must first have become the home.
+	hasDirectory := v.Origin == "" || v.Origin == object.OriginNew
+	return !Halted(v) && v.Error == "" && hasDirectory
 }
 
 // Unfilled reports whether a volume waits for a client to give it its first files.

@@ -35,10 +35,14 @@ func reachesHost(s *store.Snapshot, spec swarm.ServiceSpec) bool {
 func MarkMounted(tx *store.Tx, specs ...swarm.ServiceSpec) {
 	for _, spec := range specs {
 		c := spec.TaskTemplate.ContainerSpec
-		if c != nil && len(c.Secrets)+len(c.Configs) > 0 && reachesHost(tx.Base(), spec) {
+		if mountsPayloads(c) && reachesHost(tx.Base(), spec) {
 			custody.MarkMounted(tx, c)
 		}
 	}
+}
+
+func mountsPayloads(c *swarm.ContainerSpec) bool {
+	return c != nil && len(c.Secrets)+len(c.Configs) > 0
 }
 
 // Marks returns the function that marks the secrets and configs of a spec whose work the caller has
@@ -46,9 +50,10 @@ func MarkMounted(tx *store.Tx, specs ...swarm.ServiceSpec) {
 func (gd *Guard) Marks(ctx context.Context, s *store.Snapshot, spec swarm.ServiceSpec) func(*store.Tx) {
 	c := spec.TaskTemplate.ContainerSpec
 	switch {
-	case c == nil || len(c.Secrets)+len(c.Configs) == 0:
+	case !mountsPayloads(c):
 		return func(*store.Tx) {}
 	case admin.Caller(ctx).Role < admin.Admin:
+		// An operator's task can print what it mounts, so that never becomes a backup target.
 		return func(tx *store.Tx) { custody.MarkKnown(tx, c) }
 	}
 	// A node that does not answer must not stop an admin, nor take an ordinary config from the operators.
@@ -76,7 +81,10 @@ func IsAdminsStack(s *store.Snapshot, name string) bool {
 func DisownImage(ctx context.Context, spec *swarm.ServiceSpec) {
 	const label = "com.docker.stack.image"
 	c := spec.TaskTemplate.ContainerSpec
-	if c != nil && spec.Labels[label] != "" && admin.Caller(ctx).Role < admin.Admin && !isImageOf(spec.Labels[label], c.Image) {
+	if c == nil || admin.Caller(ctx).Role >= admin.Admin {
+		return
+	}
+	if named := spec.Labels[label]; named != "" && !isImageOf(named, c.Image) {
 		delete(spec.Labels, label)
 	}
 }
@@ -99,10 +107,12 @@ func AllowChange(ctx context.Context, s *store.Snapshot, kind, id string, a swar
 	if admin.Caller(ctx).Role >= admin.Admin {
 		return nil
 	}
+	// An earlier version has left no marks, so the present uses count, too.
 	uses := custody.UsesIn(s)
 	ofSwarm := slices.ContainsFunc(uses[id], func(u custody.Use) bool { return u.Service == nil })
 	ofHost := slices.ContainsFunc(uses.Services(id, custody.Mount), func(svc *object.Service) bool { return reachesHost(s, svc.Spec) })
-	if !custody.Marked(a.Labels) && !ofSwarm && !ofHost {
+	isAdmins := custody.Marked(a.Labels) || ofSwarm || ofHost
+	if !isAdmins {
 		return nil
 	}
 	return errkind.Errorf(errdefs.ErrPermissionDenied, "access denied: %s %s is or was a backup target, or in a service with access to the host, "+

@@ -36,7 +36,7 @@ var magic = []byte{0x53, 0xef}
 // Ext4State is what a partition holds.
 type Ext4State int
 
-// The states of a partition. Unknown is one with data that is not a whole ext4 file system.
+// The states of a partition. Ext4Unknown is one with data that is not a whole ext4 file system.
 const (
 	Ext4Unknown Ext4State = iota
 	Ext4Empty
@@ -44,7 +44,7 @@ const (
 )
 
 // ProbeExt4 returns the state of a partition. A partition without a first superblock may have
-// a damaged file system: it is Empty only if its first block is zero and the second copy
+// a damaged file system: it is empty only if its first block is zero and the second copy
 // of the superblock is missing or from the template.
 func ProbeExt4(r io.ReaderAt) (Ext4State, error) {
 	first, second := make([]byte, blockSize), make([]byte, blockSize)
@@ -81,7 +81,8 @@ func HasExt4Superblock(r io.ReaderAt) (bool, error) {
 		return isSuperblock(b) && binary.LittleEndian.Uint32(b[logBlockSizeAt:]) <= 6 && binary.LittleEndian.Uint32(b[revisionAt:]) <= 1
 	}
 	ofTemplate := bytes.Equal(second[uuidAt:uuidAt+16], make([]byte, 16))
-	return plausible(first) || plausible(second) && !ofTemplate, nil
+	wasUsed := plausible(second) && !ofTemplate
+	return plausible(first) || wasUsed, nil
 }
 
 // Ext4Unfinished reports whether a device has what an interrupted [FormatExt4] left: the template's second
@@ -107,7 +108,7 @@ func Ext4HasErrors(r io.ReaderAt) bool {
 
 func isSuperblock(b []byte) bool { return bytes.HasPrefix(b[magicAt:], magic) }
 
-// EraseExt4 makes the part of a disk that begins at start Empty, before it becomes a partition.
+// EraseExt4 makes the part of a disk that begins at start empty, before it becomes a partition.
 func EraseExt4(disk io.WriterAt, start int64) error {
 	for _, block := range []int64{0, backup} {
 		if _, err := disk.WriteAt(make([]byte, blockSize), start+block*blockSize); err != nil {
@@ -119,7 +120,7 @@ func EraseExt4(disk io.WriterAt, start int64) error {
 
 // FormatExt4 creates an empty file system of 192 MiB, labelled SWARMDATA, on a block device or
 // in a file. It writes the first block last, so that after an interruption the partition
-// is still Empty.
+// still counts as empty.
 func FormatExt4(f *os.File) error {
 	in, err := zstd.NewReader(bytes.NewReader(template), zstd.WithDecoderConcurrency(1))
 	if err != nil {

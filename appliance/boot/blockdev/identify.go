@@ -25,11 +25,16 @@ func LabelFor(d config.Disk) string {
 // is missing or late, and the other has moved up to that name.
 func CheckNotTaken(all []Device, want config.Disk, entries []config.Disk) error {
 	d, err := Find(all, want)
-	if err != nil || !ByKernelName(want) || d.Label == LabelFor(want) {
+	if err != nil {
 		return err
 	}
+	if !ByKernelName(want) || d.Label == LabelFor(want) {
+		return nil // its name cannot move, or the label says that it is the right disk
+	}
 	for _, other := range entries {
-		if other == want || ByKernelName(other) && d.Label != LabelFor(other) {
+		// An entry with such a name has a claim only to the disk with its label.
+		noClaim := ByKernelName(other) && d.Label != LabelFor(other)
+		if other == want || noClaim {
 			continue
 		}
 		if theirs, missing := Find(all, other); missing == nil && theirs.Name == d.Name {
@@ -74,5 +79,6 @@ func designator(page []byte) string {
 // isIDOf reports whether a name in udev's /dev/disk/by-id is that of a disk with a serial number.
 func isIDOf(name, serial string) bool {
 	isWorldWideName := name == "wwn-0x"+serial || name == "scsi-3"+serial
-	return serial != "" && (isWorldWideName || strings.HasSuffix(name, "_"+serial) || strings.HasSuffix(name, "-"+serial))
+	endsWithSerial := strings.HasSuffix(name, "_"+serial) || strings.HasSuffix(name, "-"+serial)
+	return serial != "" && (isWorldWideName || endsWithSerial)
 }

@@ -105,7 +105,7 @@ func (k kdf) derive(key string) (*xts.Cipher, error) {
 // Strength says how hard a key is to guess.
 type Strength bool
 
-// A Random key has 128 random bits or more. One that a person has Chosen is stretched by Argon2id
+// A RandomKey has 128 random bits or more. A ChosenKey, which a person has made up, is stretched by Argon2id
 // with 64 MiB, the second setting of RFC 9106, which the smallest machines can afford.
 const (
 	RandomKey Strength = true

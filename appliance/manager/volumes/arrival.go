@@ -25,6 +25,7 @@ const (
 
 // followArrival takes a volume back to the home that a move has left, if the new one does not serve.
 func (r *round) followArrival(v *object.Volume) {
+	// While no task has run there, going back loses nothing, and needs no answer from the new home.
 	if old := r.closedHome(v); old != "" && (v.Error != "" || r.longAway(v.Home)) {
 		r.reopen(v, old)
 		return
@@ -42,9 +43,9 @@ func (r *round) followArrival(v *object.Volume) {
 		r.moveBack(v, why)
 		return
 	default:
-		return
+		return // the outcome is open
 	}
-	v.Left, v.Arrived = "", 0
+	rules.EndArrival(v)
 }
 
 // closedHome returns the node that a move has left, while the new home has not confirmed its epoch.
@@ -81,14 +82,17 @@ func (r *round) outcome(v *object.Volume) (started bool, why string) {
 	for _, t := range tasks {
 		// An exit code says nothing: a container that cannot be started has one, too.
 		cameUp := t.RunningSince != 0 || t.Status.State == swarm.TaskStateRunning || t.Status.State == swarm.TaskStateComplete
-		ran[t.ServiceID] = ran[t.ServiceID] || given(t) && cameUp
+		if given(t) && cameUp {
+			ran[t.ServiceID] = true
+		}
 	}
-	waiting, refusals := 0, 0
+	var waiting, refusals int
 	for _, t := range tasks {
 		refused := t.Status.State == swarm.TaskStateRejected || t.Status.State == swarm.TaskStateFailed
 		unplaced := t.Status.State == swarm.TaskStatePending && t.Status.Err != ""
 		switch {
 		case ran[t.ServiceID]:
+			// Whatever fails after that is not the fault of the move.
 		case given(t) && refused:
 			refusals++
 			why = t.Status.Err
@@ -114,7 +118,7 @@ func (r *round) moveBack(v *object.Volume, why string) {
 	for _, m := range r.group(v) {
 		if m.Home == v.Home && m.Move == nil && !m.Removing {
 			m.Move = new(back)
-			m.Left, m.Arrived = "", 0
+			rules.EndArrival(m)
 		}
 	}
 }

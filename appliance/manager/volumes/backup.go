@@ -31,10 +31,14 @@ const (
 
 // noteBackups notes since when a volume's backups are due.
 func (r *round) noteBackups(v *object.Volume) {
-	if v.Target != "" && (v.Backup.Since == 0 || v.Backup.Since > r.now.Add(time.Hour).UnixNano()) {
+	if v.Target != "" && (v.Backup.Since == 0 || r.inFuture(v.Backup.Since)) {
 		v.Backup.Since = r.now.UnixNano()
 	}
 }
+
+// inFuture reports whether an instant was taken from a clock that has been set right since. Waiting
+// for it could stop the backups for years.
+func (r *round) inFuture(instant int64) bool { return instant > r.now.Add(time.Hour).UnixNano() }
 
 // onBackups reports whether a step is a backup or a verification. Those change no directory.
 func (s step) onBackups() bool { return s.action == backup || s.action == verify }
@@ -49,7 +53,7 @@ func (r *round) backupSteps(v *object.Volume) (steps []step) {
 		steps = append(steps, step{action: backup, ref: refOf(v), node: v.Home, terms: termsOf(v, backup)})
 	}
 	// A backup that is due replaces the newest, and may remove it.
-	if r.verifyAsked(v) || !due && r.verifyDue(v) {
+	if r.verifyAsked(v) || (!due && r.verifyDue(v)) {
 		steps = append(steps, step{action: verify, ref: refOf(v), node: v.Home, terms: termsOf(v, verify)})
 	}
 	return steps
@@ -75,11 +79,14 @@ func backupObsolete(v *object.Volume, s step) bool {
 // backupDue reports whether a backup is asked for, is due, or is to be tried again. Due times that
 // were missed become one.
 func (r *round) backupDue(v *object.Volume) bool {
-	b, o := &v.Backup, rules.OptionsOf(v)
+	b := &v.Backup
+	o := rules.OptionsOf(v)
+	lastIsNoGood := b.Error != "" || rules.LastIsGone(b)
+	newDamage := b.DamageFound > b.Tried
 	switch {
 	case v.Target == "" || o.Backup == "" || r.snap.Rehearsal():
 		return false
-	case b.Asked != b.Answered, b.Tried > r.now.Add(time.Hour).UnixNano():
+	case b.Asked != b.Answered, r.inFuture(b.Tried):
 		return true
 	case rules.FrozeTooLong(b.Error):
 		return r.elapsed(b.Tried, backOff(b.Failures)) // whatever the schedule says
@@ -87,8 +94,10 @@ func (r *round) backupDue(v *object.Volume) bool {
 		if r.elapsed(b.Tried, backOff(b.Failures)) {
 			return true
 		}
-	case (b.Error != "" || rules.LastIsGone(b)) && r.elapsed(b.Tried, backupAgain), b.DamageFound > b.Tried && r.elapsed(b.DamageFound, backupAgain):
+	case lastIsNoGood && r.elapsed(b.Tried, backupAgain):
 		return true
+	case newDamage && r.elapsed(b.DamageFound, backupAgain):
+		return true // the backup mends it
 	}
 	return r.reached(o.Schedule.Next(time.Unix(0, max(b.Since, b.Tried))))
 }
@@ -131,7 +140,9 @@ func turnOf(v *object.Volume) time.Duration {
 func (j *job) backup(ctx context.Context) (effect, error) {
 	var made *object.Backup
 	req, err := j.backupRequest()
-	before, noteBefore, noteAfter := j.v.Backup, noChange, noChange
+	before := j.v.Backup
+	noteBefore := noChange
+	noteAfter := noChange
 	// A backup makes a new repository in a target that was emptied, and retention removes the last one.
 	if err == nil && before.Last != nil {
 		noteBefore, err = j.lookAtTarget(ctx, req.Repository, before)
@@ -143,26 +154,30 @@ func (j *job) backup(ctx context.Context) (effect, error) {
 	if errors.Is(err, volumerpc.ErrUnconfirmed) {
 		return nil, err // nothing was tried, and the backup is still due when the home is confirmed
 	}
-	if req.Mend && made != nil || isDamage(err) {
+	// A mend, and the discovery of damage, change the flaws of earlier backups.
+	if mended := req.Mend && made != nil; mended || isDamage(err) {
 		noteAfter, _ = j.lookAtTarget(ctx, req.Repository, object.BackupStatus{Last: made, Proved: before.Proved})
 	}
 	return func(v *object.Volume, now time.Time) {
 		v.Backup.Done = 0
 		v.Backup.Total = 0
 		if v.Target != j.v.Target {
-			return
+			return // the outcome is of a target that the volume no longer has
 		}
 		noteBefore(v, now)
 		b := &v.Backup
 		b.Answered = before.Asked
 		b.Tried = now.UnixNano()
 		b.Error = text(err)
-		if b.Failures++; err == nil {
+		b.Failures++
+		if err == nil {
 			b.Failures = 0
 		}
 		if made != nil {
 			// A node that reports the series has mended the repository as asked, and read the backup back.
-			if req.Mend && made.Series != "" && b.DamageFound == before.DamageFound && !isDamage(err) {
+			mended := req.Mend && made.Series != ""
+			damagedAgain := b.DamageFound != before.DamageFound || isDamage(err)
+			if mended && !damagedAgain {
 				b.Damage = ""
 				b.DamageFound = 0
 			}
@@ -193,7 +208,8 @@ func (j *job) lookAtTarget(ctx context.Context, repo volumerpc.Repository, known
 }
 
 func (j *job) backupRequest() (volumerpc.BackupRequest, error) {
-	o, b := rules.OptionsOf(j.v), j.v.Backup
+	o := rules.OptionsOf(j.v)
+	b := j.v.Backup
 	repo, err := repository(j.snap, j.v.Target, j.v.Name)
 	req := volumerpc.BackupRequest{
 		Ref: j.ref, Repository: repo, MaxPause: o.MaxPause, Keep: o.Keep, Zone: o.Zone, Dump: o.Dump,
@@ -206,7 +222,8 @@ func (j *job) backupRequest() (volumerpc.BackupRequest, error) {
 		req.Proved = b.Proved.ID
 	}
 	// A node of an earlier version cannot tell good backups from others, so it removes none while that matters.
-	if !rules.TriesBackups(j.snap, j.node) && (b.Emptied || b.Damage != "" || b.Proved != nil) {
+	someAreBetter := b.Emptied || b.Damage != "" || b.Proved != nil
+	if !rules.TriesBackups(j.snap, j.node) && someAreBetter {
 		req.Keep = backupspec.Keep{}
 	}
 	return req, err

@@ -20,22 +20,22 @@ const hearing = 30 * time.Second
 func (r *round) checkHome(v *object.Volume) {
 	d := r.dirOn(v, v.Home)
 	if d == nil {
-		v.Error, v.Doubt = "its directory is missing on "+r.name(v.Home), ""
+		holdBack(v, "", "its directory is missing on "+r.name(v.Home))
 		return
 	}
 	if why := r.behind(v, d); why != "" {
-		v.Error, v.Doubt = why, object.DoubtBehind
+		holdBack(v, object.DoubtBehind, why)
 		return
 	}
 	if why := r.emptied(v, d); why != "" {
-		v.Error, v.Doubt = why, object.DoubtEmptied
+		holdBack(v, object.DoubtEmptied, why)
 		return
 	}
 	if why := r.behindBackup(v, d); why != "" {
-		v.Error, v.Doubt = why, object.DoubtBackup
+		holdBack(v, object.DoubtBackup, why)
 		return
 	}
-	unseen := func(c object.VolumeCopy) bool { return c.Taken != 0 && !c.Ahead && !r.disks.known(place{v.ID, c.Node}) }
+	unseen := func(c object.VolumeCopy) bool { return rules.Usable(c) && !r.disks.known(place{v.ID, c.Node}) }
 	if v.Doubt == object.DoubtBehind && slices.ContainsFunc(v.Copies, unseen) {
 		return // the node with the newer data may only have gone down again
 	}
@@ -44,8 +44,15 @@ func (r *round) checkHome(v *object.Volume) {
 		v.Doubt = object.DoubtEarlier // without an error: the volume has data of its own by now
 	}
 	if d.Size >= 0 {
-		v.Size, v.Files = d.Size, d.Files
+		v.Size = d.Size
+		v.Files = d.Files
 	}
+}
+
+// holdBack keeps new tasks off a volume until its disks change, or a user has chosen its data.
+func holdBack(v *object.Volume, doubt object.VolumeDoubt, why string) {
+	v.Doubt = doubt
+	v.Error = why
 }
 
 // behind returns why the directory on a volume's home is not its newest data, or nothing.
@@ -69,7 +76,8 @@ func (r *round) behind(v *object.Volume, home *dir) string {
 func (r *round) nodeAhead(v *object.Volume, home *dir) string {
 	for _, d := range r.dirs[v.ID] {
 		c := rules.CopyOn(v, d.node)
-		settled := d.node == v.Home || d.Role == volumerpc.Unpacked || c != nil && c.Ahead
+		givenUp := c != nil && c.Ahead
+		settled := d.node == v.Home || d.Role == volumerpc.Unpacked || givenUp
 		if settled || !d.Whole() || r.standingOf(v, home, &d) != ahead {
 			continue
 		}
@@ -89,10 +97,12 @@ func (r *round) nodeAhead(v *object.Volume, home *dir) string {
 	}
 	// Of a node that cannot be asked, the record knows when its copy was taken.
 	for _, c := range v.Copies {
-		if c.Ahead || c.Taken == 0 || r.disks.known(place{v.ID, c.Node}) {
+		if !rules.Usable(c) || r.disks.known(place{v.ID, c.Node}) {
 			continue
 		}
-		neverSent := home.Unconfirmed && home.Lineage != "" && c.Epoch == v.Epoch && c.Taken > home.Sent
+		// A home notes each instant before it sends it. One that has no note of this copy is an older disk.
+		keepsNotes := home.Unconfirmed && home.Lineage != ""
+		neverSent := keepsNotes && c.Epoch == v.Epoch && c.Taken > home.Sent
 		if c.Epoch > v.Epoch || neverSent {
 			return c.Node
 		}
@@ -103,7 +113,8 @@ func (r *round) nodeAhead(v *object.Volume, home *dir) string {
 // behindBackup returns why a home lacks data that its last backup has, or nothing. Without a copy,
 // that is the only witness.
 func (r *round) behindBackup(v *object.Volume, home *dir) string {
-	last, name := v.Backup.Last, r.name(v.Home)
+	last := v.Backup.Last
+	name := r.name(v.Home)
 	if last == nil || !home.Unconfirmed {
 		return ""
 	}
@@ -113,7 +124,9 @@ func (r *round) behindBackup(v *object.Volume, home *dir) string {
 		return fmt.Sprintf("its last backup has data that %s lacks, so %[1]s may have come back with an older disk", name)
 	}
 	chosenSince := rules.Chosen(r.snap, v) && (!sameClock || home.Sent > last.Taken)
-	if home.Empty && last.Size > 0 && !chosenSince && !rules.OptionsOf(v).MayShrink {
+	emptied := home.Empty && last.Size > 0
+	intended := chosenSince || rules.OptionsOf(v).MayShrink
+	if emptied && !intended {
 		return fmt.Sprintf("its directory on %s is empty, and its last backup is not", name)
 	}
 	return ""
@@ -123,7 +136,8 @@ func (r *round) behindBackup(v *object.Volume, home *dir) string {
 func (r *round) compared(v *object.Volume, home *dir) bool {
 	for _, node := range nodesOf(v) {
 		answers := r.serves(node) && !r.disks.surveys[node].failed
-		if !r.heard(node) || answers && !r.disks.known(place{v.ID, node}) {
+		stale := answers && !r.disks.known(place{v.ID, node})
+		if !r.heard(node) || stale {
 			return false
 		}
 	}

@@ -31,17 +31,20 @@ func (r *round) drained(node string) bool {
 func (r *round) drain(v *object.Volume) {
 	if !r.drained(v.Home) {
 		if v.MoveError != "" && r.elapsed(v.MoveFailed, forget) {
-			v.MoveError, v.MoveFailed, v.MoveFailures = "", 0, 0
+			v.MoveError = ""
+			v.MoveFailed = 0
+			v.MoveFailures = 0
 		}
 		return
 	}
 	group := slices.DeleteFunc(r.group(v), func(m *object.Volume) bool { return m.Home != v.Home || m.Removing })
 	if slices.ContainsFunc(group, func(m *object.Volume) bool { return !r.mayLeave(m) }) {
-		return
+		return // they move together or not at all
 	}
 	to, why := r.nextHome(group)
 	for _, m := range group {
-		m.MoveError, m.MoveFailed = "", 0
+		m.MoveError = ""
+		m.MoveFailed = 0
 		if to == "" {
 			m.MoveError = why
 			continue
@@ -70,5 +73,5 @@ func (r *round) group(v *object.Volume) []*object.Volume {
 
 func wholeCopy(v *object.Volume, node string) bool {
 	c := rules.CopyOn(v, node)
-	return c != nil && c.Taken != 0 && !c.Ahead
+	return c != nil && rules.Usable(*c)
 }

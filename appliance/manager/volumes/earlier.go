@@ -35,7 +35,8 @@ func (r *round) earlierData(v *object.Volume) string {
 		s := r.disks.surveys[node]
 		earlier := func(h volumerpc.Held) bool {
 			own := h.ID == v.ID && node == v.Home
-			return h.Name == v.Name && !own && h.Whole() && !h.Empty && h.Role != volumerpc.Unpacked
+			hasData := h.Whole() && !h.Empty && h.Role != volumerpc.Unpacked
+			return h.Name == v.Name && !own && hasData
 		}
 		if slices.ContainsFunc(s.Held, earlier) || slices.Contains(s.Aside, v.Name) {
 			return node
@@ -57,8 +58,12 @@ func (r *round) lateData(v *object.Volume) bool {
 // passedOver reports whether v has begun without the data of a directory that has no record, and
 // without a user's word. Its node was down then, or had not joined yet.
 func (r *round) passedOver(v *object.Volume, d *dir) bool {
-	earlier := d.Name == v.Name && d.Whole() && !d.Empty && d.Role != volumerpc.Unpacked
-	if !earlier || rules.Unused(v) || rules.Chosen(r.snap, v) || r.snap.Cluster().Level() < rules.LineageFormat {
+	hasData := d.Whole() && !d.Empty && d.Role != volumerpc.Unpacked
+	if d.Name != v.Name || !hasData {
+		return false
+	}
+	beganUnasked := !rules.Unused(v) && !rules.Chosen(r.snap, v)
+	if !beganUnasked || r.snap.Cluster().Level() < rules.LineageFormat { // a lower level cannot record the doubt
 		return false
 	}
 	home := r.openHome(v)

@@ -27,7 +27,7 @@ func (r *round) advance(v *object.Volume) {
 	case all(object.MoveCopied):
 		r.stopTasks(members)
 	case v.Move.Restore != nil && v.Move.Phase == object.MoveStopping && !r.inUse(v):
-		r.replace(v)
+		r.replace(v) // a restore has no last round
 	case all(object.MoveSent) && !slices.ContainsFunc(members, r.blocked):
 		for _, m := range members {
 			r.arrive(m)
@@ -73,8 +73,10 @@ func (r *round) stopTasks(members []*object.Volume) {
 		return t.Status.State == swarm.TaskStateRunning || t.Status.State == swarm.TaskStateStarting
 	})
 	for _, m := range members {
-		m.Move.Phase, m.Move.Served = object.MoveStopping, served
-		m.Move.Done, m.Move.Total = 0, 0
+		m.Move.Phase = object.MoveStopping
+		m.Move.Served = served
+		m.Move.Done = 0
+		m.Move.Total = 0
 	}
 }
 
@@ -86,7 +88,8 @@ func (r *round) blocked(v *object.Volume) bool {
 // obstacle returns why a move cannot go on. It is silent if the drain that began the move has
 // ended, or may begin another one at once.
 func (r *round) obstacle(v *object.Volume) (why string, silently bool) {
-	m, c := v.Move, rules.CopyOn(v, v.Move.To)
+	m := v.Move
+	c := rules.CopyOn(v, m.To)
 	sending := m.Restore == nil && m.Phase != object.MoveSent
 	arrived := c != nil && c.Taken != 0 && c.Epoch == v.Epoch
 	switch {
@@ -142,7 +145,9 @@ func (r *round) arrive(v *object.Volume) {
 	case move.Back != "":
 		rules.NoteFailure(v, move.Back, r.now)
 	case move.Served:
-		v.Left, v.Arrived = old.Node, r.now.UnixNano()
+		// Its tasks ran before, so the move is undone if they do not run afterwards.
+		v.Left = old.Node
+		v.Arrived = r.now.UnixNano()
 	default:
 		v.MoveFailures = 0
 	}

@@ -24,11 +24,10 @@ func (r *round) reconcile(v *object.Volume) {
 	if movesNothing && r.earlierData(v) != "" {
 		rules.Abandon(v, "its data has not been chosen yet", r.now)
 	}
-	opened := v.Home != "" && v.Origin == "" && v.Rival == ""
 	switch {
 	case rules.Unused(v):
 		r.checkUnused(v)
-	case opened && r.disks.known(place{v.ID, v.Home}):
+	case rules.Opened(v) && r.disks.known(place{v.ID, v.Home}):
 		r.checkHome(v)
 	}
 }
@@ -50,7 +49,7 @@ func (r *round) findHome(v *object.Volume) {
 		case d.Epoch < v.Epoch:
 			// It is a former home, or one that a better claim has just overtaken.
 		case d.node == v.Home && d.Epoch > v.Epoch:
-			settle(v, &d)
+			settle(v, &d) // the record is from before the home's last epoch
 		case d.node != v.Home:
 			r.weigh(v, &d, d.node == rival)
 		}
@@ -67,7 +66,9 @@ func (r *round) claims(v *object.Volume) []dir {
 // weigh decides between the record's home and another node's claim of at least the same epoch.
 // disputed is set if that node has been found a rival before.
 func (r *round) weigh(v *object.Volume, d *dir, disputed bool) {
-	home, later := r.openHome(v), d.Epoch > v.Epoch
+	home := r.openHome(v)
+	later := d.Epoch > v.Epoch
+	newerHome := later && d.Role == volumerpc.Home
 	switch {
 	case v.Home == "":
 		settle(v, d)
@@ -75,11 +76,12 @@ func (r *round) weigh(v *object.Volume, d *dir, disputed bool) {
 		// The home has all of that data, or a user has preferred it.
 	case home == nil && later && rules.Chosen(r.snap, v):
 		// A user may have preferred the home, whose disk cannot say so now. It is asked again.
-	case later && d.Role == volumerpc.Home && !disputed && supersedes(d, home):
+	case newerHome && !disputed && supersedes(d, home):
 		settle(v, d) // it became the home after the record was saved
 	case home != nil:
 		// Both may have writes that the other lacks. Neither is touched until a user has chosen.
-		v.Rival, v.Move = cmp.Or(v.Rival, d.node), nil
+		v.Rival = cmp.Or(v.Rival, d.node)
+		v.Move = nil
 	case v.Rival != "":
 		// One of the two is away, and that decides nothing.
 		if _, member := r.snap.Nodes.Get(v.Home); !member {
@@ -96,7 +98,7 @@ func (r *round) weigh(v *object.Volume, d *dir, disputed bool) {
 // home may be nil. It may not if tasks were let onto the record's home while the other node was down.
 func supersedes(later, home *dir) bool {
 	if home == nil || home.Lineage == "" || later.Lineage == "" {
-		return true
+		return true // without both lineages, the epoch is all that is known
 	}
 	untouched := (home.Unconfirmed || home.Role == volumerpc.Closed) && descent.Covers(later.Lineage, home.Lineage)
 	preferred := descent.Choice(later.Lineage, home.Lineage) != 0
@@ -105,8 +107,10 @@ func supersedes(later, home *dir) bool {
 
 // settle makes a record agree with a directory that is the home.
 func settle(v *object.Volume, d *dir) {
-	v.Home, v.Epoch = d.node, d.Epoch
-	v.Origin, v.Source = "", ""
+	v.Home = d.node
+	v.Epoch = d.Epoch
+	v.Origin = ""
+	v.Source = ""
 	v.Rival = ""
 	rules.Trust(v)
 	v.Move = nil
@@ -116,8 +120,11 @@ func settle(v *object.Volume, d *dir) {
 func (r *round) checkCopies(v *object.Volume) {
 	var kept []object.VolumeCopy
 	for _, c := range v.Copies {
-		_, exists := r.snap.Nodes.Get(c.Node)
-		if exists && (!r.disks.known(place{v.ID, c.Node}) || r.checkCopy(v, &c)) {
+		if _, exists := r.snap.Nodes.Get(c.Node); !exists {
+			continue
+		}
+		// The entry of a node that has not answered stays as it is: it may be the last witness of newer data.
+		if !r.disks.known(place{v.ID, c.Node}) || r.checkCopy(v, &c) {
 			kept = append(kept, c)
 		}
 	}
@@ -130,12 +137,16 @@ func (r *round) checkCopy(v *object.Volume, c *object.VolumeCopy) bool {
 	switch {
 	case d != nil && d.Role == volumerpc.Copy:
 		c.Ahead = c.Ahead || r.givenUp(v, c, d)
-		c.Epoch, c.Taken, c.Shrinks = d.Epoch, d.Taken, d.Shrinks
+		c.Epoch = d.Epoch
+		c.Taken = d.Taken
+		c.Shrinks = d.Shrinks
 		return true
 	case d != nil && formerHome(c, d):
 		return true
 	case c.Taken != 0:
-		c.Epoch, c.Taken, c.Tried = 0, 0, 0
+		c.Epoch = 0
+		c.Taken = 0
+		c.Tried = 0
 		c.Shrinks = false
 	}
 	// The directory is gone. Only a standby is made again.
@@ -169,7 +180,9 @@ func (r *round) listCopies(v *object.Volume) {
 			continue
 		}
 		// Without a lineage, nothing says whether the home descends from a copy of another epoch.
-		unknownPast := d.Lineage == "" && d.node != v.Home && (d.Epoch < v.Epoch || d.Epoch > v.Epoch && rules.Chosen(r.snap, v))
+		passedOver := d.Epoch > v.Epoch && rules.Chosen(r.snap, v)
+		ofOtherEpoch := d.Epoch < v.Epoch || passedOver
+		unknownPast := d.Lineage == "" && d.node != v.Home && ofOtherEpoch
 		v.Copies = append(v.Copies, object.VolumeCopy{Node: d.node, Epoch: d.Epoch, Taken: d.Taken, Until: r.now.Add(spare).UnixNano(), Ahead: unknownPast})
 	}
 }

@@ -39,8 +39,13 @@ func (r *round) chooseStandbys(v *object.Volume) {
 	chosen = chosen[:min(want, len(chosen))]
 	complete := len(chosen) == want && !slices.ContainsFunc(chosen, func(node string) bool { return !wholeCopy(v, node) })
 	for i := range v.Copies {
-		if c := &v.Copies[i]; standby(c) && !slices.Contains(chosen, c.Node) && (complete || c.Taken == 0 && c.Error == "") {
-			c.Until, c.Error = r.now.Add(spare).UnixNano(), ""
+		c := &v.Copies[i]
+		surplus := standby(c) && !slices.Contains(chosen, c.Node)
+		// A failed one stays until then too, since its error keeps its node from being chosen again.
+		neverBegun := c.Taken == 0 && c.Error == ""
+		if surplus && (complete || neverBegun) {
+			c.Until = r.now.Add(spare).UnixNano()
+			c.Error = ""
 		}
 	}
 }

@@ -35,7 +35,8 @@ func (e *evidence) standingOf(v *object.Volume, home, d *dir) standing {
 		}
 		return covered
 	}
-	ours, theirs := descent.Choice(home.Lineage, d.Lineage), descent.Choice(d.Lineage, home.Lineage)
+	ours := descent.Choice(home.Lineage, d.Lineage)
+	theirs := descent.Choice(d.Lineage, home.Lineage)
 	chosenLater := ours > theirs
 	// Clocks may differ, but a promotion always has a higher epoch than the data that it has seen.
 	chosenAbove := ours != 0 && d.Epoch < home.Epoch
@@ -51,7 +52,9 @@ func (e *evidence) standingByEpoch(v *object.Volume, home, d *dir) standing {
 	// Only this home can have given the copy a lineage, so its disk is from before it did.
 	homeForgot := d.Lineage != "" && d.Epoch == home.Epoch && keepsLineage(e.snap, home.node)
 	// A copy on an earlier version has only its instant, which this home must have handed out.
-	neverSent := home.Lineage != "" && d.Role == volumerpc.Copy && d.Epoch == home.Epoch && d.Taken > home.Sent && home.Role == volumerpc.Home
+	keepsNotes := home.Lineage != "" && home.Role == volumerpc.Home
+	isOwnCopy := d.Role == volumerpc.Copy && d.Epoch == home.Epoch
+	neverSent := keepsNotes && isOwnCopy && d.Taken > home.Sent
 	switch contradicts := d.Epoch > home.Epoch || claimsHome; {
 	case contradicts && rules.Chosen(e.snap, v):
 		return abandoned

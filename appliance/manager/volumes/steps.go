@@ -77,15 +77,19 @@ func (r *round) work(v *object.Volume) (steps []step) {
 			steps = append(steps, step{action: a, ref: refOf(v), node: node, move: move})
 		}
 	}
+	restores := v.Move != nil && v.Move.Restore != nil
 	switch {
 	case v.Removing:
-	case v.Move != nil && v.Move.Restore != nil && v.Move.Phase == object.MoveCopying:
+		// Its directories are deleted by tidy.
+	case restores && v.Move.Phase == object.MoveCopying:
+		// A restore needs no home that works.
 		add(unpack, v.Move.To, v.Move.ID)
 	case v.Origin != "" && v.Rival == "":
 		if r.mayActivate(v) {
 			add(activate, v.Home, "")
 		}
 	case !r.confirmed(v):
+		// Nothing is copied from a home that may have come back with an older disk.
 		if home := r.openHome(v); r.healthy(v) && home != nil && r.compared(v, home) {
 			steps = append(steps, step{action: confirm, ref: refOf(v), node: v.Home, seen: r.seen(v, home)})
 		}
@@ -129,10 +133,11 @@ func (r *round) takesCopy(v *object.Volume, node string) bool {
 	d, c := r.dirOn(v, node), rules.CopyOn(v, node)
 	switch {
 	case !r.disks.known(place{v.ID, node}), c != nil && c.Ahead:
-		return false
+		return false // it has, or may have, writes that the home lacks
 	case d == nil || !d.Whole():
-		return true
+		return true // there is nothing to lose
 	}
+	// A whole copy is overwritten only by its descendant.
 	return d.Role == volumerpc.Copy && r.standingOf(v, r.openHome(v), d) == covered
 }
 
@@ -142,10 +147,12 @@ func (r *round) obsolete(s step) bool {
 	switch {
 	case r.gone(s.node):
 		return true
-	case s.action == demote || s.action == setAside || s.action == drop || s.action == dropMirror:
-		return false
-	case v == nil || v.Removing || !current(v, s) || s.action != unpack && r.gone(v.Home):
+	case slices.Contains([]action{demote, setAside, drop, dropMirror}, s.action):
+		return false // these are for directories that the record no longer wants
+	case v == nil || v.Removing || !current(v, s):
 		return true
+	case s.action != unpack && r.gone(v.Home):
+		return true // every other step needs the home
 	case s.action == refresh:
 		c := rules.CopyOn(v, s.node)
 		return v.Move != nil || c == nil || !standby(c)
@@ -156,5 +163,6 @@ func (r *round) obsolete(s step) bool {
 
 // current reports whether a record is still at the epoch and in the move that a step is for.
 func current(v *object.Volume, s step) bool {
-	return v.Epoch == s.ref.Epoch && (s.move == "" || v.Move != nil && v.Move.ID == s.move)
+	sameMove := v.Move != nil && v.Move.ID == s.move
+	return v.Epoch == s.ref.Epoch && (s.move == "" || sameMove)
 }

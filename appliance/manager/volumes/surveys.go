@@ -35,9 +35,10 @@ func (r *round) surveysDue() []string {
 		if !isNamed {
 			every = watchOther
 		}
+		isCurrent := asked && !s.stale && !r.recheck[n.ID]
 		switch {
 		case !serves(n):
-		case asked && !s.stale && !r.recheck[n.ID] && !r.reached(s.at.Add(min(every, interval(s, isNamed)))):
+		case isCurrent && !r.reached(s.at.Add(min(every, interval(s, isNamed)))):
 		case isNamed:
 			first = append(first, n.ID)
 		default:
@@ -59,7 +60,8 @@ func (r *round) intervals() map[string]time.Duration {
 		for _, node := range nodesOf(v) {
 			need(node, watchHolder)
 		}
-		if v.Error != "" || v.MoveError != "" && r.drained(v.Home) {
+		holdsDrainUp := v.MoveError != "" && r.drained(v.Home)
+		if v.Error != "" || holdsDrainUp {
 			need(v.Home, watchTroubled)
 		}
 		if node := r.earlierNode(v); node != "" {

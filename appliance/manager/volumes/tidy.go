@@ -23,7 +23,7 @@ func (r *round) tidy(v *object.Volume, d *dir) action {
 	case v.Removing && !r.inUse(v):
 		return drop // a user has asked for it
 	case v.Removing || !r.surveyed(v):
-		return ""
+		return "" // a task still has it, or not all of its nodes have said what they have
 	case d.Role == volumerpc.Unpacked:
 		restoring := v.Move != nil && v.Move.Restore != nil && v.Move.To == d.node
 		becomesHome := v.Origin == object.OriginBackup && v.Home == d.node
@@ -42,12 +42,15 @@ func (r *round) tidy(v *object.Volume, d *dir) action {
 
 // tidyOther is tidy for a directory on another node than the home. c may be nil.
 func (r *round) tidyOther(v *object.Volume, d *dir, c *object.VolumeCopy) action {
-	inService := v.Move != nil && v.Move.To == d.node || c != nil && standby(c)
+	isTarget := v.Move != nil && v.Move.To == d.node
+	isStandby := c != nil && standby(c)
+	inService := isTarget || isStandby
+	givenUp := c != nil && c.Ahead
 	switch {
 	case !d.Whole() && d.Shrinks:
 		return setAside // the home has lost its files during the copy, so this is all that is left of some
 	case !d.Whole() && inService:
-		return ""
+		return "" // the next round finishes it
 	case !d.Whole():
 		return drop // it is of no one instant, and nothing will finish it
 	case !r.confirmed(v):
@@ -55,8 +58,8 @@ func (r *round) tidyOther(v *object.Volume, d *dir, c *object.VolumeCopy) action
 	}
 	home := r.openHome(v)
 	switch standing := r.standingOf(v, home, d); {
-	case standing == abandoned || c != nil && c.Ahead:
-		return setAside
+	case standing == abandoned || givenUp:
+		return setAside // a user has gone on without its writes, and may still want them
 	case standing == ahead:
 		return "" // checkHome stops the volume
 	case d.Role != volumerpc.Copy && !formerHome(c, d):
