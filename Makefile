@@ -3,7 +3,7 @@ VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
 COMMIT ?= $(shell git rev-parse --short HEAD 2>/dev/null || echo unknown)
 export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL SHORT WITH
 
-.PHONY: build clients image packages install demo check test test-race test-image test-clients test-volumes test-sites test-migrate test-projects test-upgrades test-declarative test-tools walk walk-sim compare soak chaos bench lint fuzz
+.PHONY: build clients image packages install demo check test test-nodes test-race test-image test-clients test-volumes test-sites test-migrate test-projects test-upgrades test-declarative test-tools walk walk-sim compare soak chaos bench lint fuzz
 
 build: ## bin/skep, static, with the program that containers start from in it
 	packaging/scripts/build
@@ -30,8 +30,11 @@ demo: build ## a node, a service, a page; ctrl-C cleans up
 check: ## the inner loop: the tests that need no root and nothing installed; PACKAGES (all) selects some
 	.ci/check
 
-test: build ## all packages, real nodes, and a second of each fuzz target
+test: build ## all packages, and four scripts of real nodes
 	.ci/test
+
+test-nodes: build ## all tests of real nodes in appliance
+	.ci/test nodes
 
 test-race: ## all packages, and real nodes in some scripts, under the race detector
 	.ci/test-race
@@ -85,5 +88,5 @@ lint: ## the linters of .golangci.yml, pinned; shellcheck, ESLint and tsc
 	go tool -modfile=.ci/tools.mod golangci-lint run --build-tags "$$(cat packaging/scripts/tags)"
 	.ci/lint-scripts
 
-fuzz: ## every fuzz target for FUZZTIME (10s)
-	.ci/fuzz
+fuzz: ## every fuzz target for FUZZTIME (10s); SHORT=1 is a second of each, without guidance
+	$(if $(SHORT),FUZZTIME=1s .ci/fuzz plain,.ci/fuzz)
