@@ -161,7 +161,9 @@ func (r *siteReader) formSwarm() {
 	join := r.Find(r.until("SWMTKN", r.Take("join-token manager")), `(skep swarm join .*)`)
 	for _, name := range []string{"mgr2", "mgr3"} {
 		r.Take("swarm join --token")
-		r.machines[name].once("as a manager", r.on(name, join))
+		// The command waits for 20 seconds, which an emulated machine may exceed.
+		r.machines[name].once("as a manager|will continue in the background", r.on(name, join+" || true"))
+		r.until(name+" +Ready +Active +Reachable", "skep node ls")
 	}
 	r.next("address add", "")
 	r.next("http enable", "")
