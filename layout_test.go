@@ -46,7 +46,9 @@ func may() map[string][]string {
 		// Every container's start pays for what exec/reexec imports.
 		"exec/reexec":    {"exec/shim"},
 		"appliance/wire": {"store/object", "pki", "admin/osimage"},
-		"appliance/boot": {"admin/config", "admin/osimage", "appliance/nodefile", "net/link"},
+		// Its messages have the roles and pieces of the volumes' rules.
+		"appliance/wire/volumerpc": {"appliance/wire", "store/object", "store/volumes", "pki"},
+		"appliance/boot":           {"admin/config", "admin/osimage", "appliance/nodefile", "net/link"},
 		// It keeps containers from the metadata service.
 		"appliance/boot/seed":    {"admin/config", "appliance/nodefile", "net/nft"},
 		"appliance/boot/upgrade": {"admin/config", "admin/osimage", "store/object"},
@@ -66,7 +68,7 @@ func may() map[string][]string {
 		"admin/cli": {"admin/api", "admin/compose", "admin/config", "admin/dashboard", "admin/dockerraft", "admin/osimage", "admin/problems", "admin/rights", "store/cron", "store/object", "pki"},
 		// The command line has it, too.
 		"admin/problems": {"admin/api", "pki", "store/object"},
-		"packaging":        {"appliance/boot", "admin/config", "admin/osimage"},
+		"packaging":      {"appliance/boot", "admin/config", "admin/osimage"},
 	}
 }
 

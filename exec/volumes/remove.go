@@ -34,7 +34,8 @@ func (s *Store) Remove(_ context.Context, name string, force bool) error {
 	if v == nil {
 		return noSuch(name)
 	}
-	if v.metadata.Swarm != nil && (!force || s.inSwarm()) {
+	inSwarm := func() bool { return s.cfg.InSwarm != nil && s.cfg.InSwarm() }
+	if v.metadata.Swarm != nil && (!force || inSwarm()) {
 		return errkind.Errorf(errdefs.ErrConflict, "remove %s: it is a volume of the swarm: run docker volume rm %[1]s on a manager, or use --force once this node is in no swarm", name)
 	}
 	if len(v.users) > 0 {
@@ -43,8 +44,6 @@ func (s *Store) Remove(_ context.Context, name string, force bool) error {
 	}
 	return s.removeLocked(name)
 }
-
-func (s *Store) inSwarm() bool { return s.cfg.InSwarm != nil && s.cfg.InSwarm() }
 
 // RemoveAnonymous deletes the volume of a container that was removed, unless another container uses
 // it, or it has become the swarm's.

@@ -31,14 +31,14 @@ const (
 
 // noteBackups notes since when a volume's backups are due.
 func (r *round) noteBackups(v *object.Volume) {
-	if v.Target != "" && (v.Backup.Since == 0 || r.inFuture(v.Backup.Since)) {
+	if v.Target != "" && (v.Backup.Since == 0 || inFuture(v.Backup.Since, r.now)) {
 		v.Backup.Since = r.now.UnixNano()
 	}
 }
 
 // inFuture reports whether an instant was taken from a clock that has been set right since. Waiting
 // for it could stop the backups for years.
-func (r *round) inFuture(instant int64) bool { return instant > r.now.Add(time.Hour).UnixNano() }
+func inFuture(instant int64, now time.Time) bool { return instant > now.Add(time.Hour).UnixNano() }
 
 // onBackups reports whether a step is a backup or a verification. Those change no directory.
 func (s step) onBackups() bool { return s.action == backup || s.action == verify }
@@ -86,7 +86,7 @@ func (r *round) backupDue(v *object.Volume) bool {
 	switch {
 	case v.Target == "" || o.Backup == "" || r.snap.Rehearsal():
 		return false
-	case b.Asked != b.Answered, r.inFuture(b.Tried):
+	case b.Asked != b.Answered, inFuture(b.Tried, r.now):
 		return true
 	case rules.FrozeTooLong(b.Error):
 		return r.elapsed(b.Tried, backOff(b.Failures)) // whatever the schedule says
