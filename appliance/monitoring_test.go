@@ -43,16 +43,13 @@ func (d workDir) write(name, text string) {
 	}
 }
 
-func (d workDir) shell(line string) string {
+func (d workDir) shell(line string) {
 	d.Helper()
-	var errs strings.Builder
 	cmd := exec.CommandContext(d.Context(), "sh", "-ec", line)
-	cmd.Dir, cmd.Stderr, cmd.Env = d.path, &errs, append(os.Environ(), "DOCKER_CONFIG="+d.path)
-	out, err := cmd.Output()
-	if err != nil {
-		d.Fatalf("%s: %v\n%s%s", line, err, out, errs.String())
+	cmd.Dir, cmd.Env = d.path, append(os.Environ(), "DOCKER_CONFIG="+d.path)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		d.Fatalf("%s: %v\n%s", line, err, out)
 	}
-	return string(out)
 }
 
 func TestMonitoring_DocumentedAlertsFire(t *testing.T) {

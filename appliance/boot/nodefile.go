@@ -76,7 +76,7 @@ func (m *machine) migrate(good string, offers []seed.Offer) error {
 	former, err := config.ReadText(good)
 	hadFile := err == nil && !config.IsEmpty(former)
 	if !hadFile || !m.store.IsNew() {
-		return nil //nolint:nilerr // there is nothing to keep
+		return nil // there is nothing to keep
 	}
 	// If that file came from fw_cfg, the machine goes on following fw_cfg.
 	firmwareOffers := len(offers) > 0 && offers[0].Source == seed.FirmwareSource

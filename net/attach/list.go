@@ -28,7 +28,7 @@ func (a *Attach) List(ctx context.Context) ([]network.Inspect, error) {
 	}
 	list := []network.Inspect{{Network: a.predefined(onHost, "host")}, {Network: a.predefined(onNone, "null")}}
 	for _, n := range a.allNetworks() {
-		list = append(list, network.Inspect{Network: n.LocalNetwork.Network})
+		list = append(list, network.Inspect{Network: n.Network})
 	}
 	slices.SortFunc(list, func(x, y network.Inspect) int { return cmp.Compare(x.Name, y.Name) })
 	all := a.Attachments()

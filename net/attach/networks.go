@@ -156,14 +156,14 @@ func (a *Attach) FindNetwork(ref string) (found network.Network, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if n := a.networks[ref]; n != nil {
-		return n.LocalNetwork.Network, true
+		return n.Network, true
 	}
 	for _, n := range a.networks {
 		if n.Name == ref {
-			return n.LocalNetwork.Network, true
+			return n.Network, true
 		}
 		if len(ref) >= minPrefix && strings.HasPrefix(n.ID, ref) {
-			found, ok = n.LocalNetwork.Network, true
+			found, ok = n.Network, true
 		}
 	}
 	return found, ok

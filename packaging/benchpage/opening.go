@@ -26,14 +26,15 @@ func felt() [][2]string {
 
 // opening returns the page's first section. It takes its figures from the tables, which have their methods.
 func opening(tables string) (string, error) {
-	text := openingTitle + "\n| what | figure | ratio |\n|---|---|---|\n"
+	var text strings.Builder
+	text.WriteString(openingTitle + "\n| what | figure | ratio |\n|---|---|---|\n")
 	for _, f := range felt() {
 		row := regexp.MustCompile(`(?m)^\| ` + regexp.QuoteMeta(f[1]) + `.*$`).FindString(tables)
 		cells := strings.Split(row, " | ")
 		if len(cells) != 6 {
 			return "", fmt.Errorf("no row begins with %q", f[1])
 		}
-		text += tableRow(f[0], cells[2], cells[3])
+		text.WriteString(tableRow(f[0], cells[2], cells[3]))
 	}
-	return text, nil
+	return text.String(), nil
 }

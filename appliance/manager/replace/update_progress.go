@@ -73,7 +73,7 @@ func Deciding(tasks []*object.Task, started time.Time) *object.Task {
 
 func progressOf(svc *object.Service, slots []Slot, started, now time.Time) progress {
 	var p progress
-	cfg, stuck, judged := UpdateConfig(svc), startTimeout(svc), Judged(svc)
+	cfg, timeout, judged := UpdateConfig(svc), startTimeout(svc), Judged(svc)
 	for _, s := range slots {
 		if s.Dirty {
 			p.dirty++
@@ -83,9 +83,9 @@ func progressOf(svc *object.Service, slots []Slot, started, now time.Time) progr
 			continue
 		}
 		p.changed++
-		at, ok := done(t, stuck)
+		at, ok := done(t, timeout)
 		if judged && object.InDoubt(t.Status) {
-			at, ok = at.Add(stuck), false // like one that is still starting
+			at, ok = at.Add(timeout), false // like one that is still starting
 		}
 		if ok && at.Sub(now) > Skew {
 			at = now.Add(-cfg.Monitor - cfg.Delay) // the clock was set back, and how long ago is not known
