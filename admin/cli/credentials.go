@@ -88,7 +88,7 @@ func isMistypedCommand(cmd *cobra.Command, word string) bool {
 	if cmd.SuggestionsMinimumDistance = 2; len(word) <= len("lists") {
 		cmd.SuggestionsMinimumDistance = 1
 	}
-	return slices.Contains(verbs, word) || len(word) > 1 && len(cmd.SuggestionsFor(word)) > 0
+	return slices.Contains(verbs, word) || len(cmd.SuggestionsFor(word)) > 0
 }
 
 func (o *credentialsOptions) expiryFlag(cmd *cobra.Command) {

@@ -92,7 +92,7 @@ func TestCredentials_MakeNoAuthoritiesForATypo(t *testing.T) {
 			t.Errorf("%s: %+v", typo, got)
 		}
 	}
-	for _, name := range []string{"lab", "a", "prod", "home"} {
+	for _, name := range []string{"lab", "hq", "prod", "home"} {
 		if got := do("credentials %s", name); got.code != 0 {
 			t.Errorf("%s: %+v", name, got)
 		}
