@@ -49,7 +49,10 @@ func start(tb testing.TB, dir, name string, args ...string) *bootedMachine {
 func startPlugged(tb testing.TB, tap *os.File, mac, dir, name string, args ...string) *bootedMachine {
 	tb.Helper()
 	card := []string{"-netdev", "tap,id=t,fd=3", "-device", "virtio-net-pci,netdev=t,romfile=,mac=" + mac}
-	return startOn(tb, emulator{program: amd64.program, board: amd64.board, files: []*os.File{tap}}, dir, name, append(card, args...)...)
+	// These machines move much data. QEMU emulates the instructions for hashes and ciphers far more
+	// slowly than the code that does without them.
+	plain := []string{"-machine", "q35", "-cpu", "qemu64,-cx16"}
+	return startOn(tb, emulator{program: amd64.program, board: plain, files: []*os.File{tap}}, dir, name, append(card, args...)...)
 }
 
 // startOn is [start] for any architecture.

@@ -174,7 +174,8 @@ func (r *siteReader) deploy() {
 	// In place of a registry, the first machine has the images, and passes them on.
 	stack := r.File("shop.yml")
 	r.once("Loaded", "skep load -q -i "+pagetest.PostgresArchive(r.t, r.Find(stack, `image: (postgres\S+)`), ""))
-	r.once("Loaded", "skep load -q -i "+pagetest.PostgresArchive(r.t, r.Find(stack, `image: (\S+)`), pagetest.Counter))
+	patient := strings.Replace(pagetest.Counter, "PGCONNECT_TIMEOUT=2", "PGCONNECT_TIMEOUT=60", 1)
+	r.once("Loaded", "skep load -q -i "+pagetest.PostgresArchive(r.t, r.Find(stack, `image: (\S+)`), patient))
 	r.next("secret create offsite", "")
 	r.next("secret create db_password", "")
 	r.next("stack deploy", "")
