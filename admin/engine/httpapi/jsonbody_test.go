@@ -81,8 +81,8 @@ func TestParse_CostsInProportion(t *testing.T) {
 	})
 }
 
-// FuzzJsonbodyParse wants the scanner to end on every text, and to accept only JSON.
-func FuzzJsonbodyParse(f *testing.F) {
+// FuzzParseJSON wants the scanner to end on every text, and to accept only JSON.
+func FuzzParseJSON(f *testing.F) {
 	for _, seed := range []string{`1`, `"a\"b"`, `{"Env" : [ "a" , "\\" ] , "X":[1 ,true,{"a":-1e3 }]}`, `{"Labels":{"\u0061":"","a":""}}`, `[[],{}]`} {
 		f.Add([]byte(seed))
 	}
