@@ -171,10 +171,14 @@ func (r *siteReader) formSwarm() {
 }
 
 func (r *siteReader) deploy() {
-	// In place of a registry, the first machine has the images, and passes them on.
 	stack := r.File("shop.yml")
-	r.once("Loaded", "skep load -q -i "+pagetest.PostgresArchive(r.t, r.Find(stack, `image: (postgres\S+)`), ""))
 	patient := strings.Replace(pagetest.Counter, "PGCONNECT_TIMEOUT=2", "PGCONNECT_TIMEOUT=60", 1)
+	database := pagetest.PostgresArchive(r.t, r.Find(stack, `image: (postgres\S+)`), "")
+	// There is no registry. The application's image spreads with its tasks, but that of the database
+	// must be on the machine that takes over.
+	for name, m := range r.machines {
+		m.once("Loaded", r.on(name, "skep load -q -i "+database))
+	}
 	r.once("Loaded", "skep load -q -i "+pagetest.PostgresArchive(r.t, r.Find(stack, `image: (\S+)`), patient))
 	r.next("secret create offsite", "")
 	r.next("secret create db_password", "")
