@@ -31,8 +31,6 @@ type IssuedCertificate struct {
 	Certificate UserCertificate
 	// Cert and Key are in PEM.
 	Cert, Key []byte
-	// Earlier are the user's other certificates, as far as the node knows them.
-	Earlier []UserCertificate
 }
 
 // UserCertificate describes a user's certificate.

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -190,6 +191,9 @@ func openWays(ctx context.Context, docker command.Cli, section adminSection, mem
 }
 
 func (o credentialsOptions) handOver(ctx context.Context, docker command.Cli, c credentials) error {
+	// Another manager may have signed an earlier one. A node that does not answer is no reason to stop.
+	known, _ := certificates(ctx, docker.Client(), io.Discard, nil)
+	known = slices.DeleteFunc(known, func(c api.UserCertificate) bool { return c.User != o.user })
 	var made api.IssuedCertificate
 	if err := apiclient.Post(ctx, docker.Client(), api.UsersPath, api.NewUser{User: o.user, Role: o.role, Expiry: o.expiry}, &made); err != nil {
 		return err
@@ -200,12 +204,12 @@ func (o credentialsOptions) handOver(ctx context.Context, docker command.Cli, c 
 	}
 	var revoked api.Revocations
 	_ = apiclient.Get(ctx, docker.Client(), revocations, &revoked) // without the list, it warns once too often
-	earlier := accessOf(made.Earlier, revoked, time.Now())
+	earlier := accessOf(known, revoked, time.Now())
 	if i := slices.IndexFunc(earlier, func(a access) bool { return a.Role != o.role && a.State == "valid" }); i >= 0 {
 		note(docker, "WARNING: this does not end an earlier certificate %s. To change a role, run skep credentials revoke first.", apiclient.Printable(holderOf(earlier[i].UserCertificate)))
 	}
 	first := ""
-	if len(made.Earlier) > 0 {
+	if len(known) > 0 {
 		first = "    skep context rm --force my-swarm\n"
 	}
 	_, err := fmt.Fprintf(docker.Out(), "%s is secret. It opens %s %s. On their computer:\n\n%s    skep context import my-swarm %s\n    skep context use my-swarm\n",

@@ -5,7 +5,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -107,7 +106,6 @@ func (l *List) issue(w http.ResponseWriter, r *http.Request, s Swarm) error {
 	if made.Certificate, err = api.ParseUserCertificate(made.Cert); err != nil {
 		return err
 	}
-	made.Earlier = slices.DeleteFunc(l.listed(), func(c api.UserCertificate) bool { return c.User != req.User })
 	if err = l.add(made.Certificate, time.Now()); err != nil {
 		l.logger.WarnContext(r.Context(), "could not save the list of users", "err", err)
 	}
