@@ -99,6 +99,7 @@ func FuzzBook(f *testing.F) {
 	f.Add([]byte{10, 9, 0, 0}, uint8(28), []byte{0, 1, 2, 3, 0, 0, 0, 0, 200, 0})
 	f.Add([]byte{0xfd, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}, uint8(125), []byte{0, 0, 0, 0, 0, 0, 0, 0, 0, 3})
 	f.Add([]byte{255, 255, 255, 255}, uint8(30), []byte{0, 0, 0})
+	f.Add([]byte{255, 255, 255, 255}, uint8(31), []byte{0, 0, 0, 3, 0})
 	f.Fuzz(func(t *testing.T, base []byte, bits uint8, verbs []byte) {
 		a, ok := netip.AddrFromSlice(base)
 		if !ok {
@@ -109,7 +110,8 @@ func FuzzBook(f *testing.F) {
 		if err != nil || len(verbs) > 512 {
 			return
 		}
-		if subnet.Masked().Addr() == hosts.First || !subnet.Contains(hosts.First) || !subnet.Contains(hosts.Last) || hosts.Len() == 0 {
+		givesNetworkAddress := subnet.Masked().Addr() == hosts.First && !ipam.PointToPoint(subnet)
+		if givesNetworkAddress || !subnet.Contains(hosts.First) || !subnet.Contains(hosts.Last) || hosts.Len() == 0 {
 			t.Fatalf("hosts of %s: %v", subnet, hosts)
 		}
 		b, now := ipam.NewBook(), time.Unix(0, 0)
