@@ -72,6 +72,7 @@ func (ch *change) decode() (object.Object, error) {
 	if err := object.Decode(ch.Object, o); err != nil {
 		return nil, undecodable(string(ch.Kind), err)
 	}
+	object.Migrate(o)
 	return o, nil
 }
 

@@ -56,7 +56,7 @@ type anyTable interface {
 	getObject(id string) object.Object
 	putObject(o object.Object)
 	dropObject(o object.Object)
-	save(w *bufio.Writer) error
+	save(w *bufio.Writer, level object.Format) error
 	load(r *bufio.Reader, count int) error
 }
 

@@ -17,10 +17,16 @@ func (tx *Tx) Needs() object.Format {
 	level := object.BaseFormat
 	for _, p := range tx.changes {
 		if p.op != opDelete {
-			level = max(level, object.Needs(p.object))
+			level = max(level, object.Needs(tx.storedForm(p.object)))
 		}
 	}
 	return level
+}
+
+// storedForm returns o as the transaction's command has it. A fact that has an older form never
+// raises the swarm's level.
+func (tx *Tx) storedForm(o object.Object) object.Object {
+	return object.StoredForm(o, tx.base.Cluster().Level())
 }
 
 // Require raises the swarm's format level in this transaction, if it is lower than level. The

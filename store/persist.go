@@ -39,7 +39,7 @@ func (s *Snapshot) Save(w io.Writer) error {
 		if t.Len() == 0 && k.optional() {
 			continue
 		}
-		if err := t.save(bw); err != nil {
+		if err := t.save(bw, s.Cluster().Level()); err != nil {
 			return err
 		}
 	}
@@ -49,12 +49,12 @@ func (s *Snapshot) Save(w io.Writer) error {
 	return nil
 }
 
-func (t *Table[T]) save(w *bufio.Writer) error {
+func (t *Table[T]) save(w *bufio.Writer, level object.Format) error {
 	if err := writeFrame(w, savedSection{t.schema.kind, t.Len()}); err != nil {
 		return err
 	}
 	for o := range t.All() {
-		if err := writeFrame(w, o); err != nil {
+		if err := writeFrame(w, object.StoredForm(o, level)); err != nil {
 			return err
 		}
 	}
@@ -134,6 +134,7 @@ func (t *Table[T]) load(r *bufio.Reader, count int) error {
 		if err := readFrame(r, o); err != nil {
 			return fmt.Errorf("%s: %w", t.schema.kind, err)
 		}
+		object.Migrate(o)
 		if task, ok := any(o).(*object.Task); ok {
 			task.ServiceID, task.NodeID = ids.of(task.ServiceID), ids.of(task.NodeID)
 			shareStates(task)

@@ -119,7 +119,7 @@ func (tx *Tx) Encode(now time.Time) ([]byte, error) {
 			d.Version = 0
 			fallthrough
 		default:
-			if d.Object, err = encodeObject(p.object); err != nil {
+			if d.Object, err = encodeObject(tx.storedForm(p.object)); err != nil {
 				return nil, err
 			}
 		}

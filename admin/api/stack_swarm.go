@@ -1,13 +1,13 @@
 package api
 
-import "github.com/moby/moby/api/types/swarm"
+import (
+	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/labelspec"
+)
 
 // ComposeLevel is the format level of a server that runs services as Compose does.
 const ComposeLevel = 4
-
-// ComposeLabel marks the services of a file that was read by the Compose Specification. The stack's later
-// files are read that way too, because by Docker's rules its services would lose volumes.
-const ComposeLabel = "skep.compose"
 
 // ImageVolumesPath is the route for the paths that the image in the parameter image declares.
 const ImageVolumesPath = "/skep/image-volumes"
@@ -30,7 +30,7 @@ func (s *StackSwarm) RunsAsCompose() bool {
 		return false
 	}
 	for _, spec := range s.Services {
-		if spec.Labels[ComposeLabel] != "" {
+		if spec.Labels[labelspec.Compose] != "" {
 			return true
 		}
 	}

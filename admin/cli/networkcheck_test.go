@@ -109,7 +109,7 @@ func TestRun_StatusShowsNetworks(t *testing.T) {
 		}},
 		"/nodes": []swarm.Node{}, "/tasks": []swarm.Task{},
 		"/services": []swarm.Service{
-			service("s1", "api", map[string]string{object.LabelSource: labelspec.SourceSNAT}, 1), service("s2", "web", nil, 41), service("s3", "x", nil, 1),
+			service("s1", "api", map[string]string{labelspec.IngressSource: labelspec.SourceSNAT}, 1), service("s2", "web", nil, 41), service("s3", "x", nil, 1),
 		},
 		"/skep/networks": object.NetworkHealth{
 			Balancer: "nft", BalancerReason: "this kernel has no IPVS", Repaired: 1,

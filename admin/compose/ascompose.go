@@ -7,7 +7,6 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/api"
 	"skep/store/labelspec"
 )
 
@@ -18,7 +17,7 @@ type asCompose struct{ *reader }
 // the tasks of a service that runs.
 func (r asCompose) run(services map[string]*types.ServiceConfig) {
 	for _, s := range services {
-		setLabel(&s.Deploy.Labels, api.ComposeLabel, "true")
+		setLabel(&s.Deploy.Labels, labelspec.Compose, "true")
 		if writtenForSwarm(s) {
 			continue
 		}
@@ -30,12 +29,12 @@ func (r asCompose) run(services map[string]*types.ServiceConfig) {
 		r.endWithWork(s)
 	}
 	for name, s := range services {
-		after, _ := labelspec.List(s.Deploy.Labels[afterLabel]) // the swarm refuses a wrong list
+		after, _ := labelspec.List(s.Deploy.Labels[labelspec.After]) // the swarm refuses a wrong list
 		started := slices.DeleteFunc(after, func(other string) bool {
 			return !r.onlyStarted[[2]string{name, other}] || !labelspec.ReportsHealth(services[other].Deploy.Labels)
 		})
-		if _, chosen := s.Deploy.Labels[startedLabel]; !chosen && len(started) > 0 {
-			setLabel(&s.Deploy.Labels, startedLabel, joined(started))
+		if _, chosen := s.Deploy.Labels[labelspec.AfterStarted]; !chosen && len(started) > 0 {
+			setLabel(&s.Deploy.Labels, labelspec.AfterStarted, joined(started))
 		}
 	}
 	anonymous(r).nameAll()
@@ -52,7 +51,7 @@ func setLabel(labels *types.Labels, name, value string) {
 // and restarts: other tasks take over from a bad one, or a bad update is taken back.
 func writtenForSwarm(s *types.ServiceConfig) bool {
 	for label := range s.Deploy.Labels {
-		if strings.HasPrefix(label, "skep.http.") || label == preDeployLabel {
+		if strings.HasPrefix(label, labelspec.HTTPPrefix) || label == labelspec.PreDeploy {
 			return true
 		}
 	}
@@ -66,7 +65,7 @@ func HasOneTask(s *types.ServiceConfig) bool {
 
 // Overlaps reports whether a container of a service may run beside the one that it replaces.
 func Overlaps(s *types.ServiceConfig) bool {
-	return startsFirst(s) || s.Deploy.Labels[preDeployLabel] != ""
+	return startsFirst(s) || s.Deploy.Labels[labelspec.PreDeploy] != ""
 }
 
 func startsFirst(s *types.ServiceConfig) bool {

@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/api"
+	"skep/store/labelspec"
 )
 
 func TestLoad_RunsServicesAsComposeDoes(t *testing.T) {
@@ -89,7 +90,7 @@ func TestLoad_KeepsToTheRulesByWhichAStackRuns(t *testing.T) {
 		}},
 		Placement: &swarm.Placement{Constraints: []string{NotOnNode + "B"}},
 	}}
-	was.Labels = map[string]string{api.ComposeLabel: "true"}
+	was.Labels = map[string]string{labelspec.Compose: "true"}
 	known := &api.StackSwarm{Services: map[string]swarm.ServiceSpec{"s_a": was}}
 	p, err := Load(Options{
 		Files: []Source{{Text: []byte("services: {a: {image: db, volumes: ['/var/run/docker.sock:/s', '/etc/timezone:/z']}}")}}, Stack: "s", Swarm: known,

@@ -14,21 +14,14 @@ import (
 	"skep/store/labelspec"
 )
 
-const (
-	addressLabel   = "skep.publish-address"
-	afterLabel     = "skep.after"
-	startedLabel   = "skep.after.started"
-	preDeployLabel = "skep.pre-deploy"
-)
-
 // containerLabel returns the label of the container that stands for a key of a service, or "".
 func containerLabel(key string) string {
 	switch key {
 	case "privileged", "devices", "device_cgroup_rules", "shm_size", "security_opt", "tmpfs", "pid", "uts", "ipc",
 		"cgroup_parent", "group_add", "domainname", "cpu_shares", "cpuset":
-		return "skep." + strings.ReplaceAll(key, "_", "-")
+		return labelspec.Prefix + strings.ReplaceAll(key, "_", "-")
 	case "cgroup", "cgroupns_mode":
-		return "skep.cgroupns"
+		return labelspec.Cgroupns
 	}
 	return ""
 }
@@ -42,9 +35,9 @@ func (r *reader) label(labels *types.Labels, name, value string, at keyPath) {
 	}
 	r.out.NeedsLabels = true
 	switch own, set := (*labels)[name]; {
-	case r.NoLabels && name == afterLabel:
+	case r.NoLabels && name == labelspec.After:
 		r.ignore(at, noLabels)
-	case r.NoLabels && name == addressLabel:
+	case r.NoLabels && name == labelspec.PublishAddress:
 		r.refuse(at, "the ports would not be bound to "+value+", but open on all addresses: "+noLabels)
 	case r.NoLabels:
 		r.refuse(at, noLabels)
@@ -62,7 +55,7 @@ func (r *reader) checkOwnLabels(s *types.ServiceConfig, at keyPath) {
 	for _, name := range labelspec.ContainerLabels() {
 		r.label(&s.Labels, name, s.Labels[name], at.to("labels", name))
 	}
-	for _, name := range []string{addressLabel, afterLabel, preDeployLabel} {
+	for _, name := range []string{labelspec.PublishAddress, labelspec.After, labelspec.PreDeploy} {
 		r.label(&s.Deploy.Labels, name, s.Deploy.Labels[name], at.to("deploy", "labels", name))
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/docker/cli/cli/compose/types"
+
+	"skep/store/labelspec"
 )
 
 // translateDependencies turns depends_on and links into the order of start.
@@ -18,7 +20,7 @@ func (r *reader) translateDependencies(services map[string]*types.ServiceConfig)
 	state := map[string]bool{}
 	for _, name := range sortedKeys(services) {
 		r.breakCircles(name, after, state)
-		r.label(&services[name].Deploy.Labels, afterLabel, joined(after[name]), keyPath{"services", name, "depends_on"})
+		r.label(&services[name].Deploy.Labels, labelspec.After, joined(after[name]), keyPath{"services", name, "depends_on"})
 		r.tidyAliases(services[name])
 	}
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/docker/cli/cli/compose/types"
 	"github.com/moby/moby/api/types/network"
+
+	"skep/store/labelspec"
 )
 
 // maxPorts limits the ports of all services. The loader makes an entry for each port of a range.
@@ -129,5 +131,5 @@ func (r *reader) labelAddresses(s *types.ServiceConfig, at keyPath) {
 		list = append(list, r.addresses[s.Name][portKey(p.Published, p.Protocol)]...)
 	}
 	slices.Sort(list)
-	r.label(&s.Deploy.Labels, addressLabel, joined(slices.Compact(list)), at.to("ports"))
+	r.label(&s.Deploy.Labels, labelspec.PublishAddress, joined(slices.Compact(list)), at.to("ports"))
 }

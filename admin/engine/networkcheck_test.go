@@ -171,7 +171,7 @@ func TestService_NotesUnexpectedBehaviour(t *testing.T) {
 	m.initialise(t)
 	n := &node{http: m.http.Transport.(*http.Transport)}
 	spec := func(label string) swarm.ServiceSpec {
-		s := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "web", Labels: map[string]string{object.LabelSource: label}}}
+		s := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "web", Labels: map[string]string{labelspec.IngressSource: label}}}
 		s.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "nginx"}
 		return s
 	}

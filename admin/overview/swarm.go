@@ -82,7 +82,7 @@ func (s Swarm) node(n *object.Node) Node {
 			r.Manager = &swarm.ManagerStatus{Reachability: swarm.ReachabilityUnknown, Addr: r.Manager.Addr}
 		}
 	}
-	for key, value := range n.Spec.Labels {
+	for key, value := range n.Labels() {
 		r.Labels["node.labels."+key] = value
 	}
 	for key, value := range d.Engine.Labels {

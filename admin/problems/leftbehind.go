@@ -26,7 +26,7 @@ func leftBehind(f Facts) (all []Problem) {
 		label := object.LeftBehindLabel(svc, v.Slot)
 		giveUp := fmt.Sprintf("skep node update --label-add %s=%s %s", label, v.From.Task, nodeArgument(f, old))
 		givenUp := old.Spec.Labels[label] == v.From.Task
-		if strings.HasPrefix(v.From.Task, object.HomeLabelPrefix) {
+		if strings.HasPrefix(v.From.Task, labelspec.HomePrefix) {
 			giveUp = fmt.Sprintf("skep node update --label-rm %s %s", v.From.Task, nodeArgument(f, old))
 			givenUp = old.Spec.Labels[v.From.Task] == ""
 		}

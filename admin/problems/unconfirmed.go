@@ -5,16 +5,13 @@ import (
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/labelspec"
 )
 
-// UnconfirmedLabel marks a service that was pinned to an image while the registry of its tag could
-// not be asked. The value is that image, a space and the cause. It is a label so that it works at
-// every format level, and follows a rollback.
-const UnconfirmedLabel = "skep.unconfirmed-image"
-
-// UnconfirmedImage returns the image and the cause from [UnconfirmedLabel], if the spec still has that image.
+// UnconfirmedImage returns the image and the cause from [labelspec.UnconfirmedImage], if the spec still has that image.
 func UnconfirmedImage(spec *swarm.ServiceSpec) (image, cause string, ok bool) {
-	image, cause, ok = strings.Cut(spec.Labels[UnconfirmedLabel], " ")
+	image, cause, ok = strings.Cut(spec.Labels[labelspec.UnconfirmedImage], " ")
 	c := spec.TaskTemplate.ContainerSpec
 	return image, cause, ok && c != nil && c.Image == image
 }

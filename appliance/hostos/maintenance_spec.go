@@ -6,7 +6,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
-	"skep/store/object"
+	"skep/store/labelspec"
 )
 
 // elsewhere reports whether another node could take a node's tasks.
@@ -22,14 +22,14 @@ func elsewhere(s *store.Snapshot, node string) bool {
 // outOfService drains a node and records its availability in a label. If no other node
 // can take the tasks, the node is not drained: the tasks would only be down for longer.
 func outOfService(spec swarm.NodeSpec, elsewhere bool) (swarm.NodeSpec, bool) {
-	if _, noted := spec.Labels[object.MaintenanceLabel]; noted || !elsewhere || spec.Availability == swarm.NodeAvailabilityDrain {
+	if _, noted := spec.Labels[labelspec.Maintenance]; noted || !elsewhere || spec.Availability == swarm.NodeAvailabilityDrain {
 		return spec, false
 	}
 	spec.Labels = maps.Clone(spec.Labels)
 	if spec.Labels == nil {
 		spec.Labels = map[string]string{}
 	}
-	spec.Labels[object.MaintenanceLabel] = string(spec.Availability)
+	spec.Labels[labelspec.Maintenance] = string(spec.Availability)
 	spec.Availability = swarm.NodeAvailabilityDrain
 	return spec, true
 }
@@ -37,12 +37,12 @@ func outOfService(spec swarm.NodeSpec, elsewhere bool) (swarm.NodeSpec, bool) {
 // backInService restores a node's recorded availability, unless a user has changed it
 // since.
 func backInService(spec swarm.NodeSpec) (swarm.NodeSpec, bool) {
-	was, noted := spec.Labels[object.MaintenanceLabel]
+	was, noted := spec.Labels[labelspec.Maintenance]
 	if !noted {
 		return spec, false
 	}
 	spec.Labels = maps.Clone(spec.Labels)
-	delete(spec.Labels, object.MaintenanceLabel)
+	delete(spec.Labels, labelspec.Maintenance)
 	if spec.Availability == swarm.NodeAvailabilityDrain {
 		spec.Availability = swarm.NodeAvailability(was)
 	}

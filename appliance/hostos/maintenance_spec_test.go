@@ -6,7 +6,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/store/object"
+	"skep/store/labelspec"
 )
 
 func TestMaintenance_GivesANodeBackWhatItHad(t *testing.T) {
@@ -17,7 +17,7 @@ func TestMaintenance_GivesANodeBackWhatItHad(t *testing.T) {
 	zone := map[string]string{"zone": "a"}
 	for _, before := range []swarm.NodeSpec{node(active, zone), node(pause, map[string]string{})} {
 		during, changed := outOfService(before, true)
-		if !changed || during.Availability != drain || during.Labels[object.MaintenanceLabel] != string(before.Availability) {
+		if !changed || during.Availability != drain || during.Labels[labelspec.Maintenance] != string(before.Availability) {
 			t.Errorf("%v: drained as %v", before, during)
 		}
 		if again, changed := outOfService(during, true); changed {
@@ -27,7 +27,7 @@ func TestMaintenance_GivesANodeBackWhatItHad(t *testing.T) {
 			t.Errorf("got back %v, had %v", after, before)
 		}
 	}
-	if zone[object.MaintenanceLabel] != "" {
+	if zone[labelspec.Maintenance] != "" {
 		t.Error("changed the labels of the stored node")
 	}
 	for name, spec := range map[string]swarm.NodeSpec{"a drained node": node(drain, nil), "a node that was not asked for": node(active, zone)} {
@@ -38,7 +38,7 @@ func TestMaintenance_GivesANodeBackWhatItHad(t *testing.T) {
 	if _, changed := outOfService(node(active, nil), false); changed {
 		t.Error("drained the only node")
 	}
-	chosen := node(pause, map[string]string{object.MaintenanceLabel: "active"})
+	chosen := node(pause, map[string]string{labelspec.Maintenance: "active"})
 	if after, _ := backInService(chosen); after.Availability != pause {
 		t.Errorf("what an operator chose meanwhile became %s", after.Availability)
 	}

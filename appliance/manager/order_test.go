@@ -10,11 +10,12 @@ import (
 
 	"skep/appliance/manager/orchestrator"
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/startorder"
 )
 
 func ordered(spec *swarm.ServiceSpec) bool {
-	return spec.Labels[startorder.AfterLabel]+spec.Labels[startorder.PreDeployLabel] != ""
+	return spec.Labels[labelspec.After]+spec.Labels[labelspec.PreDeploy] != ""
 }
 
 // cmdWaits prints what the tasks of a service wait for: waits NAME.

@@ -21,6 +21,7 @@ import (
 	"skep/appliance/manager"
 	"skep/store"
 	"skep/store/ident"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/replica"
 	"skep/store/storetest"
@@ -110,7 +111,7 @@ func (w *world) resource(ts *testscript.TestScript, m *machine, k, v string) {
 	case "memory":
 		m.description.Resources.MemoryBytes, err = units.RAMInBytes(v)
 	case "format":
-		m.description.Engine.Labels = map[string]string{object.FormatLabel: v}
+		m.description.Engine.Labels = map[string]string{labelspec.Format: v}
 	default:
 		ts.Fatalf("unknown resource %q", k)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"skep/exec/tasks"
 	"skep/exec/treesync"
+	"skep/store/labelspec"
 	"skep/store/pace"
 )
 
@@ -22,8 +23,6 @@ import (
 // and can be mounted like the volume that it stands for. A container on it has the same name.
 const (
 	scratchPrefix = "skep-scratch-"
-	// scratchLabel has the name of the volume that it stands for.
-	scratchLabel = "skep.scratch"
 	// roomPoll is how often the disk is looked at while scratch space is in use.
 	roomPoll = 100 * time.Millisecond
 	// removalTime bounds the removal of a container.
@@ -36,7 +35,7 @@ type scratches struct{ inUse sync.Map }
 // withScratch calls use with an empty volume, which is gone afterwards. Its context ends if the
 // disk has less than reserve left, whoever has filled it; 0 is the node's usual reserve.
 func (h *Host) withScratch(ctx context.Context, of string, reserve int64, use func(context.Context, tasks.Scratch) error) (err error) {
-	s := tasks.Scratch{Name: scratchPrefix + strings.ToLower(rand.Text()[:12]), Replaces: of, Labels: map[string]string{scratchLabel: of}}
+	s := tasks.Scratch{Name: scratchPrefix + strings.ToLower(rand.Text()[:12]), Replaces: of, Labels: map[string]string{labelspec.Scratch: of}}
 	h.scratches.inUse.Store(s.Name, true)
 	defer h.scratches.inUse.Delete(s.Name)
 	defer func() { err = errors.Join(err, h.removeScratch(ctx, s.Name)) }()
@@ -86,7 +85,7 @@ func (h *Host) Sweep(ctx context.Context) error {
 	all, err := h.Volumes.List(ctx, false)
 	for _, v := range all {
 		_, inUse := h.scratches.inUse.Load(v.Name)
-		if !inUse && strings.HasPrefix(v.Name, scratchPrefix) && v.Labels[scratchLabel] != "" && len(v.Options) == 0 {
+		if !inUse && strings.HasPrefix(v.Name, scratchPrefix) && v.Labels[labelspec.Scratch] != "" && len(v.Options) == 0 {
 			err = errors.Join(err, h.removeScratch(ctx, v.Name))
 		}
 	}

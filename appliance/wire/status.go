@@ -7,6 +7,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -71,8 +72,8 @@ func FitDescription(d swarm.NodeDescription) (swarm.NodeDescription, error) {
 		Resources: swarm.Resources{NanoCPUs: d.Resources.NanoCPUs, MemoryBytes: d.Resources.MemoryBytes},
 		Engine:    swarm.EngineDescription{EngineVersion: d.Engine.EngineVersion},
 	}
-	if level, ok := d.Engine.Labels[object.FormatLabel]; ok {
-		least.Engine.Labels = map[string]string{object.FormatLabel: shorten(level)}
+	if level, ok := d.Engine.Labels[labelspec.Format]; ok {
+		least.Engine.Labels = map[string]string{labelspec.Format: shorten(level)}
 	}
 	if b, bad := Encode(least); bad != nil || len(b) > maxDescription {
 		least = swarm.NodeDescription{Hostname: least.Hostname, Resources: least.Resources}

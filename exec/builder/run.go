@@ -16,13 +16,13 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
 
-	"skep/exec/buildspec"
 	"skep/exec/taskerr"
 	"skep/store/errkind"
+	"skep/store/labelspec"
 )
 
 // stepLabel marks the containers of RUN. Its value names the build.
-const stepLabel = buildspec.StepLabel
+const stepLabel = labelspec.BuildStep
 
 // scriptPath is where a container has the here-document that it executes.
 const scriptPath = "/dev/pipes/script"

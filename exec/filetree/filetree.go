@@ -20,8 +20,6 @@ import (
 )
 
 const (
-	// Label is the label of a container that lists the targets of its trees.
-	Label = "skep.files"
 	// Top is the name of the first entry. The others are below it.
 	Top = "files"
 	// PartSize is the most bytes of a part.

@@ -8,13 +8,11 @@ import (
 	"sync"
 
 	"github.com/moby/moby/api/types/container"
+
+	"skep/store/labelspec"
 )
 
-// labelFallback marks a container whose tag came from a registry that could not be asked for it
-// again. The value is the cause. It is a label so that it outlasts a restart of the node.
-const labelFallback = "skep.unconfirmed-image"
-
-// maxCause limits the value of labelFallback, in bytes.
+// maxCause limits the value of labelspec.UnconfirmedImage, in bytes.
 const maxCause = 400
 
 // Fallback is a service with a running task whose image may be older than its registry's.
@@ -22,7 +20,7 @@ type Fallback struct {
 	Service, Cause string
 }
 
-// fallbacks holds the running tasks that have labelFallback.
+// fallbacks holds the running tasks that have labelspec.UnconfirmedImage.
 type fallbacks struct {
 	mu    sync.Mutex
 	tasks map[*Controller]Fallback
@@ -39,17 +37,17 @@ func (x *Executor) Fallbacks() []Fallback {
 	return slices.CompactFunc(all, func(a, b Fallback) bool { return a.Service == b.Service })
 }
 
-// markFallback sets labelFallback, or removes it if there is no cause.
+// markFallback sets labelspec.UnconfirmedImage, or removes it if there is no cause.
 func markFallback(labels map[string]string, cause string) {
-	delete(labels, labelFallback)
+	delete(labels, labelspec.UnconfirmedImage)
 	if cause != "" {
-		labels[labelFallback] = strings.ToValidUTF8(cause[:min(len(cause), maxCause)], "")
+		labels[labelspec.UnconfirmedImage] = strings.ToValidUTF8(cause[:min(len(cause), maxCause)], "")
 	}
 }
 
 // reportFallback lists the task in [Executor.Fallbacks] if its container is marked, until end is called.
 func (c *Controller) reportFallback(config *container.Config) (end func()) {
-	if config == nil || config.Labels[labelFallback] == "" || digested(c.a.Revision.Spec.ContainerSpec.Image) {
+	if config == nil || config.Labels[labelspec.UnconfirmedImage] == "" || digested(c.a.Revision.Spec.ContainerSpec.Image) {
 		return func() {}
 	}
 	f := &c.x.fallbacks
@@ -58,7 +56,7 @@ func (c *Controller) reportFallback(config *container.Config) (end func()) {
 	if f.tasks == nil {
 		f.tasks = map[*Controller]Fallback{}
 	}
-	f.tasks[c] = Fallback{Service: c.a.Revision.Service.Name, Cause: config.Labels[labelFallback]}
+	f.tasks[c] = Fallback{Service: c.a.Revision.Service.Name, Cause: config.Labels[labelspec.UnconfirmedImage]}
 	return func() {
 		f.mu.Lock()
 		defer f.mu.Unlock()

@@ -82,7 +82,7 @@ func labels(a *object.Assignment) map[string]string {
 	if l == nil {
 		l = map[string]string{}
 	}
-	delete(l, labelResources)
+	delete(l, labelspec.GenericResources)
 	l[labelTask] = ""
 	l[labelTaskID] = a.Task.ID
 	l[labelTaskName] = containerName(a)

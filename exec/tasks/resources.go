@@ -15,15 +15,13 @@ import (
 	"skep/exec/containers"
 	"skep/exec/taskerr"
 	"skep/store/errkind"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
 // The scheduler counts a node's generic resources; the node chooses which of the named
 // ones a task gets. The only record of that is a label of the task's container, so it
 // survives a restart of the node. A container has its resources until it ends.
-
-// labelResources lists a container's named resources: kind=name,kind=name.
-const labelResources = "skep.generic-resources"
 
 // Resource is a generic resource of the node: one with a Name, or Count equal ones.
 type Resource struct {
@@ -109,7 +107,7 @@ func (rs Resources) addTo(req container.CreateRequest) {
 		req.Env = slices.DeleteFunc(req.Env, func(e string) bool { return strings.HasPrefix(e, variable) })
 		req.Env = append(req.Env, variable+strings.Join(values[variable], ","))
 	}
-	req.Labels[labelResources] = strings.Join(keys, ",")
+	req.Labels[labelspec.GenericResources] = strings.Join(keys, ",")
 }
 
 // usedResources returns the keys of the named resources of containers that have not ended.
@@ -119,7 +117,7 @@ func usedResources(list []container.Summary) map[string]bool {
 		if c.Labels[labelTaskID] == "" || c.State == container.StateExited || c.State == container.StateDead {
 			continue
 		}
-		for key := range strings.SplitSeq(c.Labels[labelResources], ",") {
+		for key := range strings.SplitSeq(c.Labels[labelspec.GenericResources], ",") {
 			used[key] = true
 		}
 	}
@@ -147,7 +145,7 @@ func (c *Controller) create(ctx context.Context, req container.CreateRequest, ex
 
 // release frees the named resources of a container that will never start, by removing it.
 func (c *Controller) release(ctx context.Context, in container.InspectResponse) error {
-	if in.Config == nil || in.Config.Labels[labelResources] == "" || in.State == nil || in.State.Status != container.StateCreated {
+	if in.Config == nil || in.Config.Labels[labelspec.GenericResources] == "" || in.State == nil || in.State.Status != container.StateCreated {
 		return nil
 	}
 	return c.Remove(ctx)

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"skep/exec/taskerr"
+	"skep/store/labelspec"
 )
 
 func TestResources_GoToOneContainerAtATime(t *testing.T) {
@@ -33,11 +34,11 @@ func TestResources_GoToOneContainerAtATime(t *testing.T) {
 		{Resources{{Kind: "seat", Count: 5}}, "exited", "too few of seat"},
 		{Resources{{Kind: "gpu", Name: "c"}}, "exited", "too few of gpu=c"},
 	} {
-		used := usedResources([]container.Summary{{State: tt.other, Labels: map[string]string{labelTaskID: "t", labelResources: "gpu=a"}}})
+		used := usedResources([]container.Summary{{State: tt.other, Labels: map[string]string{labelTaskID: "t", labelspec.GenericResources: "gpu=a"}}})
 		chosen, err := node.choose(tt.reserved.Describe(), used)
 		req := container.CreateRequest{Config: &container.Config{Labels: map[string]string{}}, HostConfig: &container.HostConfig{}}
 		chosen.addTo(req)
-		got := fmt.Sprintf("%v %s, %d devices, %v", req.Env, req.Labels[labelResources], len(req.HostConfig.Devices), err)
+		got := fmt.Sprintf("%v %s, %d devices, %v", req.Env, req.Labels[labelspec.GenericResources], len(req.HostConfig.Devices), err)
 		if !strings.Contains(got, tt.want) || errors.Is(err, taskerr.ErrTemporary) != strings.HasPrefix(tt.want, "waiting") {
 			t.Errorf("%v beside a container that is %s: got %s, want %s", tt.reserved, tt.other, got, tt.want)
 		}
@@ -69,7 +70,7 @@ func TestResources_AreFreeWhenTheTaskEndsWithoutAStart(t *testing.T) {
 		{(*Controller).Start, taskerr.ErrTemporary, false},
 	} {
 		u := &unstarted{err: tt.err}
-		u.state.Status, u.config.Labels = container.StateCreated, map[string]string{labelResources: "gpu=a"}
+		u.state.Status, u.config.Labels = container.StateCreated, map[string]string{labelspec.GenericResources: "gpu=a"}
 		c := controller(t, &box{}, 80)
 		c.x.Containers = u
 		if err := tt.step(c, t.Context()); !errors.Is(err, tt.err) || u.removed != tt.free {

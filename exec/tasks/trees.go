@@ -12,9 +12,9 @@ import (
 
 // withTrees returns a container's files with the parts of each of its trees joined into one archive.
 func withTrees(all []containers.File, labels map[string]string) ([]containers.File, error) {
-	targets, err := labelspec.List(labels[filetree.Label])
+	targets, err := labelspec.List(labels[labelspec.Files])
 	if err != nil {
-		return nil, fmt.Errorf("label %s is %w", filetree.Label, err)
+		return nil, fmt.Errorf("label %s is %w", labelspec.Files, err)
 	}
 	packed := 0
 	for _, target := range targets {
@@ -28,7 +28,7 @@ func withTrees(all []containers.File, labels map[string]string) ([]containers.Fi
 			all = slices.Delete(all, i, i+1)
 		}
 		if tree.Data == nil {
-			return nil, fmt.Errorf("label %s names %s, but the service has no secret with those files: deploy it with skep stack deploy", filetree.Label, target)
+			return nil, fmt.Errorf("label %s names %s, but the service has no secret with those files: deploy it with skep stack deploy", labelspec.Files, target)
 		}
 		if packed += len(tree.Data); packed > filetree.MaxPacked {
 			return nil, fmt.Errorf("a service's files are limited to %d MiB when they are packed", filetree.MaxPacked>>20)

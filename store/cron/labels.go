@@ -18,17 +18,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/errkind"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/schedule"
-)
-
-// Label is the label of a service that has its schedule.
-const Label = "skep.cron"
-
-const (
-	zoneLabel    = Label + ".zone"
-	overlapLabel = Label + ".overlap"
-	windowLabel  = Label + ".window"
 )
 
 // settings are what the labels say.
@@ -42,7 +34,7 @@ type settings struct {
 
 // Scheduled reports whether a spec is that of a job with a schedule.
 func Scheduled(spec *swarm.ServiceSpec) bool {
-	_, ok := spec.Labels[Label]
+	_, ok := spec.Labels[labelspec.Cron]
 	return ok && object.IsJob(spec.Mode)
 }
 
@@ -62,40 +54,40 @@ func check(spec *swarm.ServiceSpec) error {
 	}
 	keys := ours(spec.Labels)
 	for _, key := range keys {
-		if !slices.Contains([]string{Label, zoneLabel, overlapLabel, windowLabel}, key) {
-			return fmt.Errorf("%s is unknown: there are %s, %s, %s and %s", key, Label, zoneLabel, overlapLabel, windowLabel)
+		if !slices.Contains([]string{labelspec.Cron, labelspec.CronZone, labelspec.CronOverlap, labelspec.CronWindow}, key) {
+			return fmt.Errorf("%s is unknown: there are %s, %s, %s and %s", key, labelspec.Cron, labelspec.CronZone, labelspec.CronOverlap, labelspec.CronWindow)
 		}
 	}
 	switch {
 	case len(keys) == 0:
 		return nil
-	case keys[0] != Label:
-		return fmt.Errorf("%s needs the label %s", keys[0], Label)
+	case keys[0] != labelspec.Cron:
+		return fmt.Errorf("%s needs the label %s", keys[0], labelspec.Cron)
 	case !object.IsJob(spec.Mode):
-		return errors.New(Label + " needs the mode replicated-job or global-job")
+		return errors.New(labelspec.Cron + " needs the mode replicated-job or global-job")
 	}
 	_, err := parse(spec.Labels)
 	return err
 }
 
-// ours returns the keys that begin like Label, in order.
+// ours returns the keys that begin like labelspec.Cron, in order.
 func ours(labels map[string]string) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(labels)), func(key string) bool { return !strings.HasPrefix(key, Label) })
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(labels)), func(key string) bool { return !strings.HasPrefix(key, labelspec.Cron) })
 }
 
 func parse(labels map[string]string) (s settings, err error) {
-	if _, err = schedule.Zone(labels[zoneLabel]); err != nil {
-		return s, fmt.Errorf("%s: %w", zoneLabel, err)
+	if _, err = schedule.Zone(labels[labelspec.CronZone]); err != nil {
+		return s, fmt.Errorf("%s: %w", labelspec.CronZone, err)
 	}
-	if s.schedule, err = schedule.Parse(labels[Label], labels[zoneLabel]); err != nil {
-		return s, fmt.Errorf("%s: %w", Label, err)
+	if s.schedule, err = schedule.Parse(labels[labelspec.Cron], labels[labelspec.CronZone]); err != nil {
+		return s, fmt.Errorf("%s: %w", labelspec.Cron, err)
 	}
-	overlap := cmp.Or(labels[overlapLabel], "skip")
+	overlap := cmp.Or(labels[labelspec.CronOverlap], "skip")
 	if s.replace = overlap == "replace"; !s.replace && overlap != "skip" {
-		return s, fmt.Errorf("%s: %q is neither skip nor replace", overlapLabel, overlap)
+		return s, fmt.Errorf("%s: %q is neither skip nor replace", labelspec.CronOverlap, overlap)
 	}
-	if s.window, err = time.ParseDuration(cmp.Or(labels[windowLabel], "1h")); err != nil || s.window < 10*time.Second {
-		return s, fmt.Errorf("%s: %q is not a duration of 10s or more, such as 1h", windowLabel, labels[windowLabel])
+	if s.window, err = time.ParseDuration(cmp.Or(labels[labelspec.CronWindow], "1h")); err != nil || s.window < 10*time.Second {
+		return s, fmt.Errorf("%s: %q is not a duration of 10s or more, such as 1h", labelspec.CronWindow, labels[labelspec.CronWindow])
 	}
 	return s, nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -47,7 +48,7 @@ func Changed(old, s *object.Service, forced bool, now time.Time) {
 	if s.Cron == nil {
 		s.Cron = new(object.CronStatus)
 	}
-	if was, is := old.Spec.Labels, s.Spec.Labels; old.Cron == nil || was[Label] != is[Label] || was[zoneLabel] != is[zoneLabel] {
+	if was, is := old.Spec.Labels, s.Spec.Labels; old.Cron == nil || was[labelspec.Cron] != is[labelspec.Cron] || was[labelspec.CronZone] != is[labelspec.CronZone] {
 		s.Cron.Handled = max(s.Cron.Handled, now.UnixNano())
 	}
 	if forced {

@@ -19,9 +19,6 @@ import (
 	"skep/store/volumes"
 )
 
-// Label is the mark.
-const Label = "skep.admin-only"
-
 // Its values.
 const (
 	// toChange is for what a service with access to the host has mounted: its data may be a program.
@@ -32,47 +29,44 @@ const (
 
 // OnlyAdminsUse reports whether others must not mount a secret.
 func OnlyAdminsUse(s *store.Snapshot, o *object.Secret) bool {
-	return o.Spec.Labels[Label] == toUse || volumes.IsTarget(s, o.Spec.Name) || dnsjob.Owns(o.Spec.Annotations)
+	return o.Spec.Labels[labelspec.AdminOnly] == toUse || volumes.IsTarget(s, o.Spec.Name) || dnsjob.Owns(o.Spec.Annotations)
 }
 
 // Marked reports whether an object with these labels has ever been an admin's.
-func Marked(labels map[string]string) bool { return labels[Label] != "" }
-
-// knownLabel marks a secret whose data somebody below admin has written, or given to a service.
-const knownLabel = Label + ".known"
+func Marked(labels map[string]string) bool { return labels[labelspec.AdminOnly] != "" }
 
 // Known reports whether an operator may know a secret's data.
-func Known(o *object.Secret) bool { return o.Spec.Labels[knownLabel] != "" }
+func Known(o *object.Secret) bool { return o.Spec.Labels[labelspec.AdminOnlyKnown] != "" }
 
 // WrittenBy returns the labels of a secret that has new data.
 func WrittenBy(labels map[string]string, isAdmin bool) map[string]string {
-	labels = with(labels, knownLabel, "true")
+	labels = with(labels, labelspec.AdminOnlyKnown, "true")
 	if isAdmin {
-		delete(labels, knownLabel)
+		delete(labels, labelspec.AdminOnlyKnown)
 	}
 	return labels
 }
 
 // KeptLabels returns the labels of a secret that Skep makes for itself, and [IsKept] recognises them.
-func KeptLabels() map[string]string { return map[string]string{Label: toUse} }
+func KeptLabels() map[string]string { return map[string]string{labelspec.AdminOnly: toUse} }
 
 // IsKept reports whether no operator has ever had a hand in a secret, and none can.
-func IsKept(o *object.Secret) bool { return o.Spec.Labels[Label] == toUse && !Known(o) }
+func IsKept(o *object.Secret) bool { return o.Spec.Labels[labelspec.AdminOnly] == toUse && !Known(o) }
 
 // Shown returns labels without the marks.
 func Shown(labels map[string]string) map[string]string {
-	if labels[Label]+labels[knownLabel] == "" {
+	if labels[labelspec.AdminOnly]+labels[labelspec.AdminOnlyKnown] == "" {
 		return labels
 	}
 	labels = maps.Clone(labels)
-	delete(labels, Label)
-	delete(labels, knownLabel)
+	delete(labels, labelspec.AdminOnly)
+	delete(labels, labelspec.AdminOnlyKnown)
 	return labels
 }
 
 // Kept returns the labels that a user has given an object, with the marks that it had.
 func Kept(old, given map[string]string) map[string]string {
-	for _, label := range []string{Label, knownLabel} {
+	for _, label := range []string{labelspec.AdminOnly, labelspec.AdminOnlyKnown} {
 		if old[label] != "" {
 			given = with(given, label, old[label])
 		}
@@ -99,12 +93,12 @@ func mark(tx *store.Tx, o *object.Secret, label, value string) {
 // have the same password.
 func MarkTarget(tx *store.Tx, name string) {
 	target := volumes.SecretNamed(tx.Base(), name)
-	if target == nil || target.Spec.Labels[Label] == toUse {
+	if target == nil || target.Spec.Labels[labelspec.AdminOnly] == toUse {
 		return
 	}
 	for o := range tx.Base().Secrets.All() {
 		if o.ID == target.ID || labelspec.FormerOf(o.Spec.Annotations) == name {
-			mark(tx, o, Label, toUse)
+			mark(tx, o, labelspec.AdminOnly, toUse)
 		}
 	}
 }
@@ -116,7 +110,7 @@ func MarkKnown(tx *store.Tx, c *swarm.ContainerSpec) {
 	}
 	for _, ref := range c.Secrets {
 		if o, ok := tx.Base().Secrets.Get(ref.SecretID); ok {
-			mark(tx, o, knownLabel, "true")
+			mark(tx, o, labelspec.AdminOnlyKnown, "true")
 		}
 	}
 }
@@ -128,13 +122,13 @@ func MarkMounted(tx *store.Tx, c *swarm.ContainerSpec) {
 	}
 	for _, ref := range c.Secrets {
 		if o, ok := tx.Base().Secrets.Get(ref.SecretID); ok && !Marked(o.Spec.Labels) {
-			mark(tx, o, Label, toChange)
+			mark(tx, o, labelspec.AdminOnly, toChange)
 		}
 	}
 	for _, ref := range c.Configs {
 		if o, ok := tx.Base().Configs.Get(ref.ConfigID); ok && !Marked(o.Spec.Labels) {
 			o = object.Copy(o)
-			o.Spec.Labels = with(o.Spec.Labels, Label, toChange)
+			o.Spec.Labels = with(o.Spec.Labels, labelspec.AdminOnly, toChange)
 			tx.Update(o)
 		}
 	}

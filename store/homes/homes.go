@@ -3,7 +3,7 @@
 // Managers have no list of local volumes. They have the tasks of each slot: one that
 // ran with a named local volume or a writable bind mount is the trace of data on its node. The scheduler follows these
 // traces, the reaper keeps them, and skep status reports those that a slot has left. When a
-// service is removed, its traces become labels of their nodes.
+// service is removed, its traces become marks on their nodes.
 //
 // In this package, a volume is either: the name of a local volume, or the path of a directory.
 package homes
@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 	swarmvolumes "skep/store/volumes"
 )
@@ -160,7 +161,7 @@ func Of(s *store.Snapshot, t *object.Task) []Trace {
 // Inherited reports whether a trace is the mark of a removed service with another name.
 func Inherited(s *store.Snapshot, tr Trace) bool {
 	svc, ok := s.Services.Get(tr.Task.ServiceID)
-	return ok && strings.HasPrefix(tr.Task.ID, object.HomeLabelPrefix) && tr.Task.ID != markKey(svc.Spec.Name, tr.Task.Slot)
+	return ok && strings.HasPrefix(tr.Task.ID, labelspec.HomePrefix) && tr.Task.ID != markKey(svc.Spec.Name, tr.Task.Slot)
 }
 
 // givenUp reports whether a user has said that a trace's volume is not needed.
@@ -171,6 +172,6 @@ func givenUp(s *store.Snapshot, svc *object.Service, tr Trace) bool {
 
 // Restarting reports whether a node is in maintenance, and so is expected back.
 func Restarting(n *object.Node) bool {
-	_, ok := n.Spec.Labels[object.MaintenanceLabel]
+	_, ok := n.Spec.Labels[labelspec.Maintenance]
 	return ok
 }

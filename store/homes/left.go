@@ -63,9 +63,9 @@ func returnedTo(s *store.Snapshot, svc *object.Service, slot []*object.Task, tr 
 	if !ok || !slices.Contains(slot, tr.Task) { // two marks do not tell where the slot began
 		return ""
 	}
-	key := markKey(svc.Spec.Name, tr.Task.Slot)
-	if value := n.Spec.Labels[key]; !strings.HasPrefix(value, earlier) && slices.Contains(marked(value), Name(s, tr)) {
-		return key
+	h, _ := n.Home(svc.Spec.Name, tr.Task.Slot)
+	if !h.Earlier && slices.Contains(h.Volumes, Name(s, tr)) {
+		return h.LabelKey()
 	}
 	return ""
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
@@ -14,36 +13,23 @@ import (
 )
 
 // The tasks of a removed service go, and its volumes stay. So the removal turns each trace into a
-// mark: a label of the node, "skep.home.SERVICE.SLOT", with the names of the volumes. A later
-// service follows the marks where it has no trace of its own.
+// mark on its node, an [object.Home]. A later service follows the marks where it has no trace of its own.
 
-const (
-	// earlier begins the value of a mark for volumes that the slot had left behind.
-	earlier = "earlier:"
-	// comma stands for a comma in a path.
-	comma = "%2C"
-	// maxLabels is the number of labels from which a node gets no more marks.
-	maxLabels = 256
-)
+// maxLabels is the number of labels from which a node gets no more marks. Users see marks as labels,
+// and send them all back with each update of the node.
+const maxLabels = 256
 
+// markKey returns the ID that stands for a task in the trace of a mark.
 func markKey(service string, slot int) string {
-	return object.HomeLabelPrefix + service + "." + strconv.Itoa(slot)
+	return object.Home{Service: service, Slot: slot}.LabelKey()
 }
 
-// marked returns the volumes in the value of a mark.
-func marked(value string) (volumes []string) {
-	for v := range strings.SplitSeq(strings.TrimPrefix(value, earlier), ",") {
-		volumes = append(volumes, strings.ReplaceAll(v, comma, ","))
-	}
-	return volumes
-}
+func hasRoom(n *object.Node) bool { return len(n.Spec.Labels)+len(n.Homes) < maxLabels }
 
 // Marked returns the volumes that the marks of a node name.
 func Marked(n *object.Node) (volumes []string) {
-	for key, value := range n.Spec.Labels {
-		if strings.HasPrefix(key, object.HomeLabelPrefix) {
-			volumes = append(volumes, marked(value)...)
-		}
+	for _, h := range n.Homes {
+		volumes = append(volumes, h.Volumes...)
 	}
 	slices.Sort(volumes)
 	return slices.Compact(volumes)
@@ -51,11 +37,14 @@ func Marked(n *object.Node) (volumes []string) {
 
 // Unmark returns the node without the marks of which all volumes are gone, or nil if it has none.
 func Unmark(n *object.Node, gone []string) *object.Node {
-	next := n.Clone().(*object.Node)
-	maps.DeleteFunc(next.Spec.Labels, func(key, value string) bool {
-		return strings.HasPrefix(key, object.HomeLabelPrefix) && !slices.ContainsFunc(marked(value), func(v string) bool { return !slices.Contains(gone, v) })
-	})
-	if len(next.Spec.Labels) == len(n.Spec.Labels) {
+	stays := func(volume string) bool { return !slices.Contains(gone, volume) }
+	next := object.Copy(n)
+	for _, h := range n.Homes {
+		if !slices.ContainsFunc(h.Volumes, stays) {
+			next.SetHome(object.Home{Service: h.Service, Slot: h.Slot})
+		}
+	}
+	if len(next.Homes) == len(n.Homes) {
 		return nil
 	}
 	return next
@@ -65,26 +54,27 @@ func Unmark(n *object.Node, gone []string) *object.Node {
 // The task of such a trace is made up, and its ID is the key of the mark. With anyName, a
 // service of another name counts, too.
 func marks(s *store.Snapshot, svc *object.Service, slot int, volumes []string, anyName bool) []Trace {
-	var latest, rest []Trace
-	own, suffix := markKey(svc.Spec.Name, slot), "."+strconv.Itoa(slot)
+	var latest, earlier []Trace
 	for n := range s.Nodes.All() {
-		for key, value := range n.Spec.Labels {
-			if key != own && (!anyName || !strings.HasPrefix(key, object.HomeLabelPrefix) || !strings.HasSuffix(key, suffix)) {
+		for _, h := range n.Homes {
+			nameFits := anyName || h.Service == svc.Spec.Name
+			if h.Slot != slot || !nameFits {
 				continue
 			}
 			for _, v := range volumes {
-				tr := Trace{&object.Task{ID: key, ServiceID: svc.ID, Slot: slot, NodeID: n.ID, DesiredState: swarm.TaskStateShutdown}, v}
+				tr := Trace{&object.Task{ID: h.LabelKey(), ServiceID: svc.ID, Slot: slot, NodeID: n.ID, DesiredState: swarm.TaskStateShutdown}, v}
 				switch {
-				case !slices.Contains(marked(value), Name(s, tr)) || ofSwarm(s, tr):
-				case strings.HasPrefix(value, earlier):
-					rest = append(rest, tr)
+				case !slices.Contains(h.Volumes, Name(s, tr)):
+				case ofSwarm(s, tr): // it was adopted since, and its record says where the data is
+				case h.Earlier:
+					earlier = append(earlier, tr)
 				default:
 					latest = append(latest, tr)
 				}
 			}
 		}
 	}
-	return append(latest, rest...)
+	return append(latest, earlier...)
 }
 
 // withMarks appends to the traces of a slot the marks on other nodes.
@@ -113,14 +103,15 @@ func Mark(s *store.Snapshot, svc *object.Service) []*object.Node {
 			order = append(order, slot)
 		}
 	}
+	// But a volume that is named after its slot belongs to that number.
 	perSlot := slices.ContainsFunc(volumes, func(v string) bool { return strings.Contains(v, ".Task.Slot") })
 	m := marking{s, map[string]*object.Node{}}
 	for i, slot := range append(order, away...) {
-		key := markKey(svc.Spec.Name, i+1)
+		heir := i + 1
 		if perSlot {
-			key = markKey(svc.Spec.Name, slot)
+			heir = slot
 		}
-		m.slot(key, svc, withMarks(s, svc, slot, volumes, Traces(s, slices.Values(slots[slot]))), volumes)
+		m.slot(svc, heir, withMarks(s, svc, slot, volumes, Traces(s, slices.Values(slots[slot]))), volumes)
 	}
 	return slices.SortedFunc(maps.Values(m.changed), func(a, b *object.Node) int { return cmp.Compare(a.ID, b.ID) })
 }
@@ -131,41 +122,41 @@ type marking struct {
 	changed map[string]*object.Node
 }
 
-// slot sets the mark of one slot on the nodes of its traces.
-func (m marking) slot(key string, svc *object.Service, traces []Trace, volumes []string) {
-	names, home := map[string][]string{}, ""
+// slot marks the nodes of one slot's traces, which come latest first, for the slot heir of a new service.
+func (m marking) slot(svc *object.Service, heir int, traces []Trace, volumes []string) {
+	names := map[string][]string{} // by node
+	var latest string
 	for _, tr := range traces {
 		switch node := tr.Task.NodeID; {
-		case !slices.Contains(volumes, tr.Volume):
-		case givenUp(m.snap, svc, tr):
-			m.set(node, key, "")
+		case !slices.Contains(volumes, tr.Volume): // the service had stopped using it
+		case givenUp(m.snap, svc, tr): // an older mark must not lead back to it either
+			m.set(node, object.Home{Service: svc.Spec.Name, Slot: heir})
 		default:
-			names[node] = append(names[node], strings.ReplaceAll(Name(m.snap, tr), ",", comma))
-			home = cmp.Or(home, node)
+			names[node] = append(names[node], Name(m.snap, tr))
+			latest = cmp.Or(latest, node)
 		}
 	}
 	for node, list := range names {
-		if value := strings.Join(list, ","); node == home {
-			m.set(node, key, value)
-		} else {
-			m.set(node, key, earlier+value)
-		}
+		m.set(node, object.Home{Service: svc.Spec.Name, Slot: heir, Volumes: list, Earlier: node != latest})
 	}
 }
 
-// set changes a mark; the empty value removes it.
-func (m marking) set(node, key, value string) {
-	n, ok := m.snap.Nodes.Get(node)
-	if !ok || cmp.Or(m.changed[node], n).Spec.Labels[key] == value {
+// set changes a mark. One without volumes is removed.
+func (m marking) set(node string, h object.Home) {
+	stored, ok := m.snap.Nodes.Get(node)
+	if !ok {
 		return
 	}
-	if n = cmp.Or(m.changed[node], n.Clone().(*object.Node)); n.Spec.Labels == nil {
-		n.Spec.Labels = map[string]string{}
+	n := cmp.Or(m.changed[node], stored)
+	old, had := n.Home(h.Service, h.Slot)
+	unchanged := old.Earlier == h.Earlier && slices.Equal(old.Volumes, h.Volumes)
+	tooMany := !had && !hasRoom(n)
+	if unchanged || tooMany {
+		return
 	}
-	if _, has := n.Spec.Labels[key]; value == "" {
-		delete(n.Spec.Labels, key)
-	} else if has || len(n.Spec.Labels) < maxLabels {
-		n.Spec.Labels[key] = value
+	if n == stored {
+		n = object.Copy(stored)
 	}
+	n.SetHome(h)
 	m.changed[node] = n
 }

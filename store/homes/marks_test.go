@@ -111,22 +111,22 @@ func TestMark_IsLimited(t *testing.T) {
 		tasks = append(tasks, fmt.Sprint(slot+1, " n1 running running"))
 	}
 	remove(t, s, deploy(t, s, "db", "data", tasks...))
-	if n, _ := s.Snapshot().Nodes.Get("n1"); len(n.Spec.Labels) != 256 {
-		t.Errorf("the node has %d labels", len(n.Spec.Labels))
+	if n, _ := s.Snapshot().Nodes.Get("n1"); len(n.Labels()) != 256 {
+		t.Errorf("the node has %d labels", len(n.Labels()))
 	}
 }
 
 func TestUnmark(t *testing.T) {
 	n := &object.Node{}
-	n.Spec.Labels = map[string]string{"own": "a", "skep.home.x.1": "earlier:a", "skep.home.y.1": "a,b"}
+	n.SetSpec(swarm.NodeSpec{Annotations: swarm.Annotations{Labels: map[string]string{"own": "a", "skep.home.x.1": "earlier:a", "skep.home.y.1": "a,b"}}})
 	if got := homes.Marked(n); !slices.Equal(got, []string{"a", "b"}) {
 		t.Errorf("marked are %v", got)
 	}
-	if got := slices.Sorted(maps.Keys(homes.Unmark(n, []string{"a"}).Spec.Labels)); !slices.Equal(got, []string{"own", "skep.home.y.1"}) {
+	if got := slices.Sorted(maps.Keys(homes.Unmark(n, []string{"a"}).Labels())); !slices.Equal(got, []string{"own", "skep.home.y.1"}) {
 		t.Errorf("without a, the labels are %v", got)
 	}
 	if got := homes.Unmark(n, []string{"b"}); got != nil {
-		t.Errorf("without b, the labels are %v", got.Spec.Labels)
+		t.Errorf("without b, the labels are %v", got.Labels())
 	}
 }
 

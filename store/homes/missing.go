@@ -26,7 +26,7 @@ func MarkMissing(s *store.Snapshot, n *object.Node, has func(volume string) bool
 			if n.Spec.Labels == nil {
 				n.Spec.Labels = map[string]string{}
 			}
-			if len(n.Spec.Labels) < maxLabels {
+			if hasRoom(n) {
 				n.Spec.Labels[labelspec.MissingPrefix+name] = svc.Spec.Name
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	"skep/store"
 	"skep/store/errkind"
 	"skep/store/httpspec"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -72,7 +73,7 @@ func TakenPort(p *object.Proxy, spec swarm.ServiceSpec) uint32 {
 // ours returns the labels that this package checks.
 func ours(labels map[string]string) map[string]string {
 	labels = maps.Clone(labels)
-	maps.DeleteFunc(labels, func(label, _ string) bool { return !httpspec.Ours(label) && label != httpspec.LabelIPv6 })
+	maps.DeleteFunc(labels, func(label, _ string) bool { return !httpspec.Ours(label) && label != labelspec.IngressIPv6 })
 	return labels
 }
 

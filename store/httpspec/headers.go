@@ -8,6 +8,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"skep/store/labelspec"
 )
 
 // The keys that are followed by a dot and the name of a header.
@@ -33,7 +35,7 @@ type Header struct {
 func splitLabel(labels map[string]string, rest string) (name, key string, hasName bool) {
 	name, key, hasName = strings.Cut(rest, ".")
 	// A route may have the name of one of those keys. Then it has a host and a port, as no list of headers does.
-	isRoute := labels[prefix+name+".host"] != "" && labels[prefix+name+".port"] != ""
+	isRoute := labels[labelspec.HTTPPrefix+name+".host"] != "" && labels[labelspec.HTTPPrefix+name+".port"] != ""
 	if !hasName || isHeaderKey(rest) && !isRoute {
 		return "", rest, false
 	}

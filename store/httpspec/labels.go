@@ -8,17 +8,18 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"skep/store/labelspec"
 )
 
 const (
-	prefix = "skep.http."
-	keys   = "host, port, path, strip, tls, protocol, allow, auth, redirect, check, judge, hsts, sticky, " +
+	keys = "host, port, path, strip, tls, protocol, allow, auth, redirect, check, judge, hsts, sticky, " +
 		"forward-auth, forward-auth-headers, request-header.HEADER or response-header.HEADER"
 )
 
 // Ours reports whether a label is meant for the proxy, also if it is misspelt.
 func Ours(label string) bool {
-	const stem = "skep.http"
+	const stem = labelspec.Prefix + "http"
 	return len(label) >= len(stem) && strings.EqualFold(label[:len(stem)], stem)
 }
 
@@ -52,11 +53,11 @@ func Parse(labels map[string]string) ([]Route, error) {
 
 // read adds one label to its route.
 func read(named map[string]*Route, labels map[string]string, label string) error {
-	rest, ok := strings.CutPrefix(label, prefix)
+	rest, ok := strings.CutPrefix(label, labelspec.HTTPPrefix)
 	name, key, hasName := splitLabel(labels, rest)
 	switch {
 	case !ok || strings.Contains(key, ".") && !isHeaderKey(key):
-		return fmt.Errorf("unknown: want %sKEY or %sNAME.KEY, where KEY is %s", prefix, prefix, keys)
+		return fmt.Errorf("unknown: want %sKEY or %sNAME.KEY, where KEY is %s", labelspec.HTTPPrefix, labelspec.HTTPPrefix, keys)
 	case hasName && !validLabel(name):
 		return errors.New("the name of a route has up to 63 lower-case letters, digits, dashes and underscores")
 	case named[name] == nil && len(named) == MaxRoutes:
@@ -174,15 +175,15 @@ func ParseRanges(texts []string) (ranges []netip.Prefix, err error) {
 	return ranges, nil
 }
 
-// IPv6 returns the value of [LabelIPv6], or otherwise without that label.
+// IPv6 returns the value of [labelspec.IngressIPv6], or otherwise without that label.
 func IPv6(labels map[string]string, otherwise bool) (bool, error) {
-	value, ok := labels[LabelIPv6]
+	value, ok := labels[labelspec.IngressIPv6]
 	if !ok {
 		return otherwise, nil
 	}
 	on, err := parseBool(strings.TrimSpace(value))
 	if err != nil {
-		return false, fmt.Errorf("label %s: %w", LabelIPv6, err)
+		return false, fmt.Errorf("label %s: %w", labelspec.IngressIPv6, err)
 	}
 	return on, nil
 }

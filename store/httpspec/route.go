@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"skep/store/labelspec"
 )
 
 // The ports that the proxy takes on a node.
@@ -16,10 +18,6 @@ const (
 
 // ChallengePath begins the paths at which an ACME authority asks for challenges.
 const ChallengePath = "/.well-known/acme-challenge/"
-
-// LabelIPv6 is the label by which a service chooses whether its published ports answer on IPv6:
-// "true" or "false". Without it they do while the proxy is enabled.
-const LabelIPv6 = "skep.ingress.ipv6"
 
 // Limits for the labels of one service.
 const (
@@ -83,9 +81,9 @@ func (r *Route) Certificate(host string) string {
 // Label returns the name of the route's label for a key such as "host".
 func (r *Route) Label(key string) string {
 	if r.Name == "" {
-		return prefix + key
+		return labelspec.HTTPPrefix + key
 	}
-	return prefix + r.Name + "." + key
+	return labelspec.HTTPPrefix + r.Name + "." + key
 }
 
 // Ports returns the ports that routes lead to, sorted.

@@ -11,9 +11,6 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// PublishAddress is the label of a service that limits published ports to addresses.
-const PublishAddress = "skep.publish-address"
-
 // maxBindings is the most items of [PublishAddress]. They go to the nodes as one fact.
 const maxBindings = 1024
 

@@ -12,25 +12,6 @@ import (
 	"github.com/moby/moby/api/types/container"
 )
 
-// The labels of a service's container. Each stands for the option of docker run with that name.
-const (
-	Privileged   = "skep.privileged"
-	Devices      = "skep.devices"
-	DeviceRules  = "skep.device-cgroup-rules"
-	ShmSize      = "skep.shm-size"
-	SecurityOpt  = "skep.security-opt"
-	Tmpfs        = "skep.tmpfs"
-	PID          = "skep.pid"
-	UTS          = "skep.uts"
-	IPC          = "skep.ipc"
-	Cgroupns     = "skep.cgroupns"
-	CgroupParent = "skep.cgroup-parent"
-	GroupAdd     = "skep.group-add"
-	Domainname   = "skep.domainname"
-	CPUShares    = "skep.cpu-shares"
-	Cpuset       = "skep.cpuset"
-)
-
 // ContainerLabels returns the names of the container's labels.
 func ContainerLabels() []string {
 	return []string{

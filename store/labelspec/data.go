@@ -6,15 +6,6 @@ import (
 	"strings"
 )
 
-const (
-	// Anywhere is the label of a service that lists local volumes and directories to
-	// which its tasks are not tied: all nodes have the same files there, or a copy for each is intended.
-	Anywhere = "skep.data.anywhere"
-	// MissingPrefix begins the keys of the node labels that a restore of the swarm sets. The rest is
-	// the name of a local volume that the node had, and that the new machine lacks.
-	MissingPrefix = "skep.missing."
-)
-
 // DataAnywhere returns a function that reports whether [Anywhere] lists a volume or a path. A
 // directory stands for all below it, and a stack's volume may be named as in its file.
 func DataAnywhere(labels map[string]string) func(name string) bool {

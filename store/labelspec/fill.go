@@ -1,9 +1,5 @@
 package labelspec
 
-// Fill is a label of a volume of the swarm, until a client has given it its first files. No task
-// starts with the volume meanwhile.
-const Fill = "skep.fill"
-
 // The steps of a fill. The first three are values of the label.
 const (
 	// FillDeclared gets no home, because services that are yet to come may need it beside others.

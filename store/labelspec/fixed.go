@@ -5,14 +5,6 @@ import (
 	"net/netip"
 )
 
-// FixedIPv4 and FixedIPv6 are driver-opt of a service on a network. They give its task an address.
-const (
-	FixedIPv4 = "skep.ipv4-address"
-	FixedIPv6 = "skep.ipv6-address"
-	// Reserved is the label of a network that lists addresses which only those options can take.
-	Reserved = "skep.reserved-addresses"
-)
-
 // FixedAddresses returns the addresses that a service's options on a network ask for.
 func FixedAddresses(options map[string]string) (list []netip.Addr, _ error) {
 	for _, option := range []struct {

@@ -11,10 +11,6 @@ import (
 )
 
 const (
-	// Former has the name that a former version had.
-	Former = "skep.former-version-of"
-	// Rotate refuses other data for a name if it is false.
-	Rotate = "skep.rotate"
 	// Stack has the name of an object's stack.
 	Stack = "com.docker.stack.namespace"
 
@@ -54,11 +50,11 @@ func Rotates(labels map[string]string) bool {
 // CheckPayloadLabels refuses the skep labels that a user gives an object, unless it has them already.
 func CheckPayloadLabels(old, now map[string]string) error {
 	for label, value := range now {
-		if was, had := old[label]; had && was == value || !strings.HasPrefix(strings.ToLower(label), "skep.") {
+		if was, had := old[label]; had && was == value || !strings.HasPrefix(strings.ToLower(label), Prefix) {
 			continue
 		}
 		// Earlier versions took any label, so one that is unlike Skep's own may be the user's.
-		likeOurs := slices.ContainsFunc([]string{"skep.rot", "skep.former", "skep.admin-only"}, func(start string) bool { return strings.HasPrefix(strings.ToLower(label), start) })
+		likeOurs := slices.ContainsFunc([]string{Prefix + "rot", Prefix + "former", AdminOnly}, func(start string) bool { return strings.HasPrefix(strings.ToLower(label), start) })
 		if !likeOurs {
 			continue
 		}

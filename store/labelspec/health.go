@@ -2,9 +2,6 @@ package labelspec
 
 import "strings"
 
-// Health is the label of a service that says what its health check decides.
-const Health = "skep.health"
-
 // The values of [Health].
 const (
 	// HealthEnforce is the default, as in Swarm: a task serves only while it is healthy, and is replaced

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
-	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/errkind"
 )
@@ -95,7 +94,7 @@ func (c *Constraint) match(n *Node) bool {
 		// Label names are case-sensitive.
 		const node, engine = "node.labels.", "engine.labels."
 		if strings.HasPrefix(key, node) && len(key) > len(node) {
-			return is(n.Spec.Labels[c.key[len(node):]])
+			return is(n.label(c.key[len(node):]))
 		}
 		if strings.HasPrefix(key, engine) && len(key) > len(engine) {
 			return is(n.Description.Engine.Labels[c.key[len(engine):]])
@@ -121,11 +120,11 @@ func (c *Constraint) matchAddress(s string) bool {
 // Label returns the value of a spread descriptor ("node.labels.zone") on a node,
 // or "" if the node does not have the label. ok is false if descriptor is not
 // valid.
-func Label(descriptor string, n *swarm.Node) (value string, ok bool) {
+func Label(descriptor string, n *Node) (value string, ok bool) {
 	const node, engine = "node.labels.", "engine.labels."
 	switch lower := strings.ToLower(descriptor); {
 	case strings.HasPrefix(lower, node) && len(lower) > len(node):
-		return n.Spec.Labels[descriptor[len(node):]], true
+		return n.label(descriptor[len(node):]), true
 	case strings.HasPrefix(lower, engine) && len(lower) > len(engine):
 		return n.Description.Engine.Labels[descriptor[len(engine):]], true
 	default:

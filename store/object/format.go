@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/labelspec"
 )
 
 // Format is a format level: the set of kinds and fields that a version of Skep can decode.
@@ -24,22 +26,17 @@ const (
 	CurrentFormat Format = 4
 )
 
-// FormatLabel is the engine label in which a node reports its level. It cannot be a field,
-// because managers that predate levels have to store it, too. Each session replaces a node's
-// description, so the label disappears when the node returns to such a version.
-const FormatLabel = "skep.format"
-
 // WithFormat returns a copy of a node's engine labels that reports [CurrentFormat].
 func WithFormat(labels map[string]string) map[string]string {
 	with := map[string]string{}
 	maps.Copy(with, labels)
-	with[FormatLabel] = strconv.Itoa(int(CurrentFormat))
+	with[labelspec.Format] = strconv.Itoa(int(CurrentFormat))
 	return with
 }
 
 // FormatOf returns the level that a node's description reports.
 func FormatOf(d *swarm.NodeDescription) Format {
-	text, reported := d.Engine.Labels[FormatLabel]
+	text, reported := d.Engine.Labels[labelspec.Format]
 	if !reported {
 		return BaseFormat
 	}

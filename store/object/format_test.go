@@ -5,6 +5,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -37,7 +38,7 @@ func TestNeeds_IsTheLevelOfTheNewestFieldThatIsSet(t *testing.T) {
 }
 
 func TestFormatOf_NodeThatReportsNoneHasTheBase(t *testing.T) {
-	own := map[string]string{"zone": "a", object.FormatLabel: "99"}
+	own := map[string]string{"zone": "a", labelspec.Format: "99"}
 	for want, labels := range map[object.Format]map[string]string{
 		object.BaseFormat:    {"zone": "a"},
 		object.CurrentFormat: object.WithFormat(own),

@@ -9,25 +9,20 @@ import (
 	"skep/store/labelspec"
 )
 
-// LabelSource is the label by which a service chooses how its published ports
-// treat the addresses of clients: [labelspec.SourcePreserve] (the default) or
-// [labelspec.SourceSNAT].
-const LabelSource = "skep.ingress.source"
-
-// ValidateSource returns an error if the value of [LabelSource] is not valid.
+// ValidateSource returns an error if the value of [labelspec.IngressSource] is not valid.
 func ValidateSource(labels map[string]string) error {
-	switch value, ok := labels[LabelSource]; {
+	switch value, ok := labels[labelspec.IngressSource]; {
 	case !ok, value == labelspec.SourcePreserve, value == labelspec.SourceSNAT:
 		return nil
 	default:
-		return invalid("label %s: %q is neither %q nor %q", LabelSource, value, labelspec.SourcePreserve, labelspec.SourceSNAT)
+		return invalid("label %s: %q is neither %q nor %q", labelspec.IngressSource, value, labelspec.SourcePreserve, labelspec.SourceSNAT)
 	}
 }
 
 // Source returns how a service with these labels wants clients' addresses
 // treated.
 func Source(labels map[string]string) string {
-	if labels[LabelSource] == labelspec.SourceSNAT {
+	if labels[labelspec.IngressSource] == labelspec.SourceSNAT {
 		return labelspec.SourceSNAT
 	}
 	return labelspec.SourcePreserve
@@ -67,7 +62,7 @@ func PublishedAs(labels map[string]string, ports []swarm.PortConfig) (source, un
 	switch {
 	case published == foreign:
 	case Source(labels) == labelspec.SourceSNAT:
-		source = fmt.Sprintf("snat: the label %s says so", LabelSource)
+		source = fmt.Sprintf("snat: the label %s says so", labelspec.IngressSource)
 	case late:
 		source = fmt.Sprintf("snat on all but the first %d published ports", labelspec.KeptPorts)
 	}

@@ -20,7 +20,7 @@ func ports(n int, p network.IPProtocol, mode swarm.PortConfigPublishMode) []swar
 }
 
 func TestPublishedAs(t *testing.T) {
-	snat := map[string]string{LabelSource: labelspec.SourceSNAT}
+	snat := map[string]string{labelspec.IngressSource: labelspec.SourceSNAT}
 	const host, mesh = swarm.PortConfigPublishModeHost, swarm.PortConfigPublishModeIngress
 	for _, tt := range []struct {
 		labels           map[string]string
@@ -37,7 +37,7 @@ func TestPublishedAs(t *testing.T) {
 		{snat, ports(42, "tcp", mesh), "snat: the label skep.ingress.source says so", ""},
 		{snat, ports(2, "sctp", mesh), "", "2 of 2 published ports: the routing mesh carries tcp and udp"},
 		{nil, append(ports(40, "tcp", mesh), ports(1, "sctp", mesh)...), "", "1 of 41 published ports: the routing mesh carries tcp and udp"},
-		{map[string]string{LabelSource: labelspec.SourcePreserve}, ports(1, "tcp", mesh), "", ""},
+		{map[string]string{labelspec.IngressSource: labelspec.SourcePreserve}, ports(1, "tcp", mesh), "", ""},
 	} {
 		source, unserved := PublishedAs(tt.labels, tt.ports)
 		if source != tt.source || unserved != tt.unserved {
@@ -48,7 +48,7 @@ func TestPublishedAs(t *testing.T) {
 
 func TestValidateService_KnowsHowSourcesAreTreated(t *testing.T) {
 	spec := func(value string) swarm.ServiceSpec {
-		s := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "web", Labels: map[string]string{LabelSource: value}}}
+		s := swarm.ServiceSpec{Annotations: swarm.Annotations{Name: "web", Labels: map[string]string{labelspec.IngressSource: value}}}
 		s.TaskTemplate.ContainerSpec = &swarm.ContainerSpec{Image: "nginx"}
 		return s
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"skep/store/labelspec"
 )
 
 // LeftVolume is a local volume on a node from which its slot has moved. It is derived from
@@ -23,12 +25,9 @@ type LeftVolume struct {
 // TaskOnNode names a task and its node by their IDs.
 type TaskOnNode struct{ Task, Node string }
 
-// HomeLabelPrefix begins the keys of the node labels that name the volumes of removed services.
-const HomeLabelPrefix = "skep.home."
-
 // LeftBehindLabel returns the key of the node label with which a user gives up a slot's
 // volumes on that node. Its value is the ID of the last task that used them, so it has no
 // effect once the slot has run there again.
 func LeftBehindLabel(service *swarm.Service, slot int) string {
-	return fmt.Sprintf("skep.left-behind.%s.%d", service.Spec.Name, slot)
+	return fmt.Sprintf("%s%s.%d", labelspec.LeftBehindPrefix, service.Spec.Name, slot)
 }

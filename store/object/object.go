@@ -176,6 +176,8 @@ type Node struct {
 	// StateSince is when Status.State last changed, by the clock of the leader at
 	// that time.
 	StateSince int64 // Unix nanoseconds
+	// Homes are the local data of removed services, sorted by service and slot.
+	Homes []Home `cbor:",omitempty" format:"4"`
 }
 
 // DataAddr returns the node's address for traffic between containers: its
@@ -278,6 +280,9 @@ type Task struct {
 	Volumes []TaskVolume `cbor:"16,keyasint,omitempty" format:"3"`
 	// Await is only in the copy that is sent to the task's node, so it works at any level of the swarm.
 	Await *Await `cbor:"17,keyasint,omitempty" format:"4"`
+	// Rebalanced is set on a task that was made to take over from the running task of its slot, on a
+	// node with fewer tasks.
+	Rebalanced bool `cbor:"18,keyasint,omitempty" format:"4"`
 }
 
 // Secret is a secret with its data.

@@ -17,10 +17,6 @@ type OS struct {
 	Failed *OSFailure `json:",omitempty"`
 }
 
-// MaintenanceLabel marks a node that has no tasks because it restarts. Its value
-// is the availability that the node gets back afterwards.
-const MaintenanceLabel = "skep.maintenance"
-
 // OSSystem is a kernel and an initramfs in a slot.
 type OSSystem struct {
 	Slot string

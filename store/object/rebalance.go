@@ -7,19 +7,17 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/errkind"
+	"skep/store/labelspec"
 )
-
-// RebalanceLabel is "true" on a service that is kept balanced, and "false" on one that is never rebalanced.
-const RebalanceLabel = "skep.rebalance"
 
 // CheckRebalance refuses a wrong or misplaced label.
 func CheckRebalance(spec *swarm.ServiceSpec) error {
 	var inContainer bool
 	if c := spec.TaskTemplate.ContainerSpec; c != nil {
-		_, inContainer = c.Labels[RebalanceLabel]
+		_, inContainer = c.Labels[labelspec.Rebalance]
 	}
 	var why string
-	switch value, set := spec.Labels[RebalanceLabel]; {
+	switch value, set := spec.Labels[labelspec.Rebalance]; {
 	case inContainer:
 		why = "it belongs to the service, not to its containers: use deploy.labels or --label"
 	case set && value != "true" && value != "false":
@@ -28,7 +26,7 @@ func CheckRebalance(spec *swarm.ServiceSpec) error {
 		why = IsFixedInPlace(spec)
 	}
 	if why != "" {
-		return errkind.Errorf(errdefs.ErrInvalidArgument, "label %s: %s", RebalanceLabel, why)
+		return errkind.Errorf(errdefs.ErrInvalidArgument, "label %s: %s", labelspec.Rebalance, why)
 	}
 	return nil
 }
@@ -38,8 +36,8 @@ func IsFixedInPlace(spec *swarm.ServiceSpec) string {
 	if IsJob(spec.Mode) || IsGlobal(spec.Mode) {
 		return "only replicated services are rebalanced"
 	}
-	if spec.Labels[RebalanceLabel] == "false" {
-		return "the service has the label " + RebalanceLabel + "=false"
+	if spec.Labels[labelspec.Rebalance] == "false" {
+		return "the service has the label " + labelspec.Rebalance + "=false"
 	}
 	if c := spec.TaskTemplate.ContainerSpec; c != nil {
 		for _, m := range c.Mounts {
@@ -50,13 +48,3 @@ func IsFixedInPlace(spec *swarm.ServiceSpec) string {
 	}
 	return ""
 }
-
-// mark is a value of [Task.NotBefore] that no restart delay has. It is long past, so a
-// version without rebalancing reads it as no delay, and a move needs no format level.
-const mark = 1
-
-// MarkRebalanced marks a new task as one that is to take over from the running task of its slot.
-func MarkRebalanced(t *Task) { t.NotBefore = mark }
-
-// IsRebalanced reports whether a task was made by a move.
-func IsRebalanced(t *Task) bool { return t.NotBefore == mark }

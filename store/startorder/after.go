@@ -65,7 +65,7 @@ func Held(snap *store.Snapshot, t *object.Task) string {
 }
 
 func onlyStarted(svc *object.Service, name string) bool {
-	names, _ := labelspec.List(svc.Spec.Labels[StartedLabel]) // the API has refused a wrong list
+	names, _ := labelspec.List(svc.Spec.Labels[labelspec.AfterStarted]) // the API has refused a wrong list
 	return slices.Contains(names, name)
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/volumes"
 )
@@ -32,10 +33,10 @@ func (d Draft) Check(old *object.Service, spec *swarm.ServiceSpec, deploys bool)
 	}
 	svc := &object.Service{Service: swarm.Service{Spec: *spec}, Order: o}
 	if names := d.circle(svc, svc, map[string]bool{}); names != nil {
-		return invalid(AfterLabel, "these services would wait for each other: %s. Remove one of the dependencies first", strings.Join(names, " -> "))
+		return invalid(labelspec.After, "these services would wait for each other: %s. Remove one of the dependencies first", strings.Join(names, " -> "))
 	}
 	if why := volumeObstacle(d.State, svc); why != "" {
-		return invalid(PreDeployLabel, "%s", why)
+		return invalid(labelspec.PreDeploy, "%s", why)
 	}
 	return nil
 }

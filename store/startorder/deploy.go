@@ -6,6 +6,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -45,7 +46,7 @@ func runsAgain(old, s *object.Service) bool {
 // SetsCommand reports whether an update sets, changes or removes the pre-deploy command, or gives
 // effect to one that was stored unchecked. That needs the right to change what the tasks run.
 func SetsCommand(old *object.Service, spec *swarm.ServiceSpec, deploys bool) bool {
-	unchecked := old.Order == nil && spec.Labels[PreDeployLabel] != ""
+	unchecked := old.Order == nil && spec.Labels[labelspec.PreDeploy] != ""
 	return changesCommand(&old.Spec, spec) || unchecked && !dormant(old, spec, deploys)
 }
 
@@ -53,5 +54,5 @@ func SetsCommand(old *object.Service, spec *swarm.ServiceSpec, deploys bool) boo
 // from a version that did not know them, and a scale must neither start nor refuse those.
 func dormant(old *object.Service, spec *swarm.ServiceSpec, deploys bool) bool {
 	return old != nil && old.Order == nil && !deploys &&
-		!changesCommand(&old.Spec, spec) && old.Spec.Labels[AfterLabel] == spec.Labels[AfterLabel]
+		!changesCommand(&old.Spec, spec) && old.Spec.Labels[labelspec.After] == spec.Labels[labelspec.After]
 }

@@ -18,16 +18,8 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store/errkind"
+	"skep/store/labelspec"
 	"skep/store/object"
-)
-
-// The labels of a service.
-const (
-	AfterLabel = "skep.after"
-	// StartedLabel lists those services of AfterLabel that need not be healthy once they run.
-	StartedLabel   = "skep.after.started"
-	PreDeployLabel = "skep.pre-deploy"
-	TimeoutLabel   = "skep.pre-deploy.timeout"
 )
 
 const (
@@ -43,7 +35,7 @@ func invalid(label, format string, args ...any) error {
 // parse returns the order that the labels of a spec ask for, or nil.
 func parse(spec *swarm.ServiceSpec) (order *object.StartOrder, err error) {
 	var o object.StartOrder
-	if o.After, err = parseAfter(spec.Labels[AfterLabel]); err != nil {
+	if o.After, err = parseAfter(spec.Labels[labelspec.After]); err != nil {
 		return nil, err
 	}
 	if o.Command, o.Timeout, err = parsePreDeploy(spec); err != nil {
@@ -62,15 +54,15 @@ func parseAfter(text string) (names []string, err error) {
 	case !strings.HasPrefix(text, "["):
 		names = strings.Split(text, ",")
 	case json.Unmarshal([]byte(text), &names) != nil:
-		return nil, invalid(AfterLabel, "%q is no JSON array of strings: %s", text, want)
+		return nil, invalid(labelspec.After, "%q is no JSON array of strings: %s", text, want)
 	}
 	if len(names) > maxAfter {
-		return nil, invalid(AfterLabel, "it names %d services, and at most %d are allowed", len(names), maxAfter)
+		return nil, invalid(labelspec.After, "it names %d services, and at most %d are allowed", len(names), maxAfter)
 	}
 	for i, name := range names {
 		names[i] = strings.TrimSpace(name)
 		if names[i] == "" || strings.ContainsFunc(names[i], notInNames) {
-			return nil, invalid(AfterLabel, "%q cannot be a service: %s", name, want)
+			return nil, invalid(labelspec.After, "%q cannot be a service: %s", name, want)
 		}
 	}
 	return names, nil
@@ -81,17 +73,17 @@ func notInNames(r rune) bool {
 }
 
 func parsePreDeploy(spec *swarm.ServiceSpec) (command []string, timeout time.Duration, err error) {
-	text, limit := strings.TrimSpace(spec.Labels[PreDeployLabel]), spec.Labels[TimeoutLabel]
+	text, limit := strings.TrimSpace(spec.Labels[labelspec.PreDeploy]), spec.Labels[labelspec.PreDeployTimeout]
 	switch {
 	case text == "" && limit != "":
-		return nil, 0, invalid(TimeoutLabel, "it needs the label %s", PreDeployLabel)
+		return nil, 0, invalid(labelspec.PreDeployTimeout, "it needs the label %s", labelspec.PreDeploy)
 	case text == "":
 		return nil, 0, nil
 	case object.IsJob(spec.Mode):
-		return nil, 0, invalid(PreDeployLabel, "a job cannot have it: make the command a job of its own, and name that in %s", AfterLabel)
+		return nil, 0, invalid(labelspec.PreDeploy, "a job cannot have it: make the command a job of its own, and name that in %s", labelspec.After)
 	}
 	if timeout, err = time.ParseDuration(cmp.Or(limit, defaultTimeout)); err != nil || timeout < time.Second {
-		return nil, 0, invalid(TimeoutLabel, "%q is no duration of a second or more, such as 90s or 2h", limit)
+		return nil, 0, invalid(labelspec.PreDeployTimeout, "%q is no duration of a second or more, such as 90s or 2h", limit)
 	}
 	command, err = parseCommand(text)
 	return command, timeout, err
@@ -108,12 +100,12 @@ func parseCommand(text string) (command []string, err error) {
 		command = nil
 	}
 	if len(command) == 0 || command[0] == "" || slices.ContainsFunc(command, func(arg string) bool { return strings.Contains(arg, "\x00") }) {
-		return nil, invalid(PreDeployLabel, `%q is neither a command for sh -c nor a JSON array of strings, such as ["app", "migrate"]`, text)
+		return nil, invalid(labelspec.PreDeploy, `%q is neither a command for sh -c nor a JSON array of strings, such as ["app", "migrate"]`, text)
 	}
 	return command, nil
 }
 
 // changesCommand reports whether two specs differ in the pre-deploy command or its time limit.
 func changesCommand(a, b *swarm.ServiceSpec) bool {
-	return a.Labels[PreDeployLabel] != b.Labels[PreDeployLabel] || a.Labels[TimeoutLabel] != b.Labels[TimeoutLabel]
+	return a.Labels[labelspec.PreDeploy] != b.Labels[labelspec.PreDeploy] || a.Labels[labelspec.PreDeployTimeout] != b.Labels[labelspec.PreDeployTimeout]
 }

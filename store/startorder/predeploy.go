@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -68,7 +69,7 @@ func planEnd(snap *store.Snapshot, svc *object.Service, now time.Time) Step {
 	}
 	end := t.CreatedAt.Add(svc.Order.Timeout)
 	if !end.After(now) {
-		return fail(svc, fmt.Sprintf("it did not end within %v (%s), and was %s", svc.Order.Timeout, TimeoutLabel, t.Status.State), now)
+		return fail(svc, fmt.Sprintf("it did not end within %v (%s), and was %s", svc.Order.Timeout, labelspec.PreDeployTimeout, t.Status.State), now)
 	}
 	step := announce(svc, swarm.UpdateStateUpdating, msgRuns, now)
 	step.Next = end

@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -45,7 +46,7 @@ func TestCheck_RefusesWhatCannotWork(t *testing.T) {
 		return []mount.Mount{{Type: mount.TypeVolume, Source: source, VolumeOptions: &mount.VolumeOptions{DriverConfig: driver}}}
 	}
 	d := Draft{State: store.New().Snapshot(), Services: map[string]*object.Service{
-		"db":   service("db", labels{AfterLabel: "s_web"}),
+		"db":   service("db", labels{labelspec.After: "s_web"}),
 		"s_db": service("s_db", nil),
 	}}
 	for _, c := range []struct {
@@ -54,18 +55,18 @@ func TestCheck_RefusesWhatCannotWork(t *testing.T) {
 		job    bool
 		want   string
 	}{
-		{labels: labels{AfterLabel: `["missing", "s_db"]`}},
-		{labels: labels{AfterLabel: "db", stackLabel: "s"}},
-		{labels: labels{AfterLabel: "s_db, db"}, want: "s_web -> db -> s_web"},
-		{labels: labels{AfterLabel: "web", stackLabel: "s"}, want: "s_web -> s_web"},
-		{labels: labels{AfterLabel: "a b"}, want: "cannot be a service"},
-		{labels: labels{AfterLabel: "[a]"}, want: "no JSON array"},
-		{labels: labels{TimeoutLabel: "1m"}, want: "needs the label"},
-		{labels: labels{PreDeployLabel: "x", TimeoutLabel: "5"}, want: "no duration"},
-		{labels: labels{PreDeployLabel: "x"}, job: true, want: "a job cannot"},
-		{labels: labels{PreDeployLabel: "x"}, mounts: volume("v", nil), want: "one writer"},
-		{labels: labels{PreDeployLabel: "x"}, mounts: volume("v", labels{"shared": "true"})},
-		{labels: labels{PreDeployLabel: "x"}, mounts: volume("v{{.Task.Slot}}", nil), want: "each slot"},
+		{labels: labels{labelspec.After: `["missing", "s_db"]`}},
+		{labels: labels{labelspec.After: "db", stackLabel: "s"}},
+		{labels: labels{labelspec.After: "s_db, db"}, want: "s_web -> db -> s_web"},
+		{labels: labels{labelspec.After: "web", stackLabel: "s"}, want: "s_web -> s_web"},
+		{labels: labels{labelspec.After: "a b"}, want: "cannot be a service"},
+		{labels: labels{labelspec.After: "[a]"}, want: "no JSON array"},
+		{labels: labels{labelspec.PreDeployTimeout: "1m"}, want: "needs the label"},
+		{labels: labels{labelspec.PreDeploy: "x", labelspec.PreDeployTimeout: "5"}, want: "no duration"},
+		{labels: labels{labelspec.PreDeploy: "x"}, job: true, want: "a job cannot"},
+		{labels: labels{labelspec.PreDeploy: "x"}, mounts: volume("v", nil), want: "one writer"},
+		{labels: labels{labelspec.PreDeploy: "x"}, mounts: volume("v", labels{"shared": "true"})},
+		{labels: labels{labelspec.PreDeploy: "x"}, mounts: volume("v{{.Task.Slot}}", nil), want: "each slot"},
 	} {
 		spec := service("s_web", c.labels).Spec
 		spec.TaskTemplate.ContainerSpec.Mounts = c.mounts
@@ -93,7 +94,7 @@ func TestChanged_RunsTheCommandOnlyForADeploy(t *testing.T) {
 		{name: "a scale after a failure", was: object.PreDeployFailed, scales: true, want: object.PreDeployFailed},
 		{name: "the same spec after a failure", was: object.PreDeployFailed, want: object.PreDeployDue},
 	} {
-		old := service("web", labels{PreDeployLabel: "x"})
+		old := service("web", labels{labelspec.PreDeploy: "x"})
 		Created(old)
 		old.Order.Run.State = c.was
 		s := object.Copy(old)
@@ -101,7 +102,7 @@ func TestChanged_RunsTheCommandOnlyForADeploy(t *testing.T) {
 			*s.Spec.Mode.Replicated.Replicas++
 		}
 		if c.rewrites {
-			s.Spec.Labels[PreDeployLabel] = "y"
+			s.Spec.Labels[labelspec.PreDeploy] = "y"
 		}
 		if Changed(old, s, c.deploys); s.Order.Run.State != c.want {
 			t.Errorf("%s: the state is %q, want %q", c.name, s.Order.Run.State, c.want)
@@ -111,7 +112,7 @@ func TestChanged_RunsTheCommandOnlyForADeploy(t *testing.T) {
 
 func TestChanged_LeavesUncheckedLabelsDormantInAScale(t *testing.T) {
 	for _, after := range []string{"db", "not valid"} {
-		old := service("web", labels{PreDeployLabel: "x", AfterLabel: after})
+		old := service("web", labels{labelspec.PreDeploy: "x", labelspec.After: after})
 		s := object.Copy(old)
 		err := Draft{State: store.New().Snapshot()}.Check(old, &s.Spec, false)
 		if Changed(old, s, false); err != nil || s.Order != nil {
@@ -121,7 +122,7 @@ func TestChanged_LeavesUncheckedLabelsDormantInAScale(t *testing.T) {
 }
 
 func TestRevisionFor_AttractsNoTraffic(t *testing.T) {
-	s := service("web", labels{PreDeployLabel: "x"})
+	s := service("web", labels{labelspec.PreDeploy: "x"})
 	s.Spec.EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{TargetPort: 80}}}
 	s.Spec.TaskTemplate.Networks = []swarm.NetworkAttachmentConfig{{Target: "n", Aliases: []string{"www"}}}
 	Created(s)

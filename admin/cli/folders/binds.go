@@ -9,7 +9,6 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 
 	"skep/admin/compose"
-	"skep/exec/filetree"
 	"skep/store/labelspec"
 )
 
@@ -57,7 +56,7 @@ func (p *Plan) formerPath(m *mount) string {
 
 // travels reports whether the running service has a mount as files.
 func (p *Plan) travels(m *mount) bool {
-	targets, _ := labelspec.List(p.swarm.container(p.Name, m.service.Name).Labels[filetree.Label])
+	targets, _ := labelspec.List(p.swarm.container(p.Name, m.service.Name).Labels[labelspec.Files])
 	return slices.Contains(targets, plain(m.target))
 }
 

@@ -10,19 +10,14 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 
 	"skep/admin/compose"
-)
-
-// The labels of a volume that stands for a folder or a file. Their value is its key.
-const (
-	folderLabel = "skep.folder"
-	fileLabel   = "skep.file"
+	"skep/store/labelspec"
 )
 
 // decide gives each mount its kind. It does no I/O.
 func (p *Plan) decide() error {
 	for _, v := range p.swarm.volumes {
 		if key := v.key(); key != "" {
-			p.volumes = append(p.volumes, &volume{name: v.name, source: p.sourceOf(key), file: v.labels[fileLabel] != "", exists: true, filled: v.filled})
+			p.volumes = append(p.volumes, &volume{name: v.name, source: p.sourceOf(key), file: v.labels[labelspec.File] != "", exists: true, filled: v.filled})
 		}
 	}
 	anchors := p.anchors()

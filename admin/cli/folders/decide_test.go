@@ -15,6 +15,7 @@ import (
 
 	"skep/admin/compose"
 	"skep/exec/filetree"
+	"skep/store/labelspec"
 	"skep/store/volumes"
 )
 
@@ -105,7 +106,7 @@ func web(mounts string) string { return "services:\n  web: {image: web, volumes:
 func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
 	const other = "  other: {image: other, volumes: "
 	volumeOf := func(key string) []swarmVolume {
-		return []swarmVolume{{name: "old", labels: map[string]string{folderLabel: key}, filled: true}}
+		return []swarmVolume{{name: "old", labels: map[string]string{labelspec.Folder: key}, filled: true}}
 	}
 	local := swarm.ContainerSpec{Mounts: []mounttypes.Mount{{Source: "s_vol", VolumeOptions: &mounttypes.VolumeOptions{DriverConfig: &mounttypes.Driver{Name: "local"}}}}}
 	bound := swarm.ContainerSpec{Mounts: []mounttypes.Mount{{Type: "bind", Source: "/srv/s/data", Target: "/d"}}}
@@ -198,7 +199,7 @@ func TestPlan_SaysWhatEachMountBecomes(t *testing.T) {
 		{world: world{volumes: volumeOf("./app.conf")}, text: web("./app.conf:/c"), want: "./app.conf is a file now"},
 		{world: world{volumes: volumeOf("../data"), running: moved}, text: web("./data:/d"), want: "web leaves its data at /d behind in volume old"},
 		{world: world{volumes: volumeOf("./data/db")}, text: web("./data:/d"), want: "source: old target: /d/db"},
-		{world: world{running: swarm.ContainerSpec{Labels: map[string]string{filetree.Label: "/c"}}, onA: []string{"app.conf"}}, text: web("./app.conf:/c"), want: "travels"},
+		{world: world{running: swarm.ContainerSpec{Labels: map[string]string{labelspec.Files: "/c"}}, onA: []string{"app.conf"}}, text: web("./app.conf:/c"), want: "travels"},
 	} {
 		tt.dir = dir
 		if got := tt.outcome(t, tt.text); !strings.Contains(got, tt.want) {

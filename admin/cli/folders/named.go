@@ -11,10 +11,8 @@ import (
 	mounttypes "github.com/moby/moby/api/types/mount"
 
 	"skep/admin/compose"
+	"skep/store/labelspec"
 )
-
-// localLabel keeps a new volume local if it is "true".
-const localLabel = "skep.local"
 
 // named is a volume that the file defines with the default driver, or as external.
 //
@@ -64,7 +62,7 @@ func (p *Plan) decideNamed() error {
 		case len(v.holders) > 0, p.mountsAlready(v): // it may have data
 		case v.config.External.External:
 			return p.noExternal(v)
-		case v.config.Labels[localLabel] == "true":
+		case v.config.Labels[labelspec.Local] == "true":
 		default:
 			v.ofSwarm = p.swarm.upToDate && v.belongsOnOneNode()
 		}

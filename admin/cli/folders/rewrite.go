@@ -11,6 +11,7 @@ import (
 	"github.com/docker/cli/cli/compose/types"
 
 	"skep/exec/filetree"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -46,9 +47,9 @@ func orNew[M ~map[string]V, V any](m M) M {
 
 func (p *Plan) labels(v *volume) map[string]string {
 	if v.file {
-		return map[string]string{fileLabel: p.key(v.source)}
+		return map[string]string{labelspec.File: p.key(v.source)}
 	}
-	return map[string]string{folderLabel: p.key(v.source)}
+	return map[string]string{labelspec.Folder: p.key(v.source)}
 }
 
 // plain undoes the quoting of braces: the target of a secret is no template, as that of a mount is.
@@ -78,7 +79,7 @@ func (p *Plan) rewriteService(s *types.ServiceConfig) {
 	if len(targets) > 0 {
 		list, _ := json.Marshal(targets) //nolint:errchkjson // texts cannot fail
 		s.Labels = orNew(s.Labels)
-		s.Labels[filetree.Label] = string(list)
+		s.Labels[labelspec.Files] = string(list)
 	}
 	for _, c := range p.constraints(s) {
 		if !slices.Contains(s.Deploy.Placement.Constraints, c) {

@@ -63,7 +63,9 @@ type swarmVolume struct {
 }
 
 // key returns that of the path that a volume stands for, or "".
-func (v swarmVolume) key() string { return cmp.Or(v.labels[folderLabel], v.labels[fileLabel]) }
+func (v swarmVolume) key() string {
+	return cmp.Or(v.labels[labelspec.Folder], v.labels[labelspec.File])
+}
 
 func (s *swarmFacts) where(is func(*node) bool) []*node {
 	return slices.DeleteFunc(slices.Clone(s.nodes), func(n *node) bool { return !is(n) })

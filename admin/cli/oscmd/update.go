@@ -21,6 +21,7 @@ import (
 	"skep/admin/cli/apiclient"
 	"skep/admin/cli/servicecmd"
 	"skep/admin/osimage"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -253,7 +254,7 @@ func (u *updating) lookAtAll(ctx context.Context) ([]RollingNode, error) {
 }
 
 func asNode(n swarm.Node) RollingNode {
-	_, maintenance := n.Spec.Labels[object.MaintenanceLabel]
+	_, maintenance := n.Spec.Labels[labelspec.Maintenance]
 	m := n.ManagerStatus
 	return RollingNode{
 		ID: n.ID, Name: n.Description.Hostname, Maintenance: maintenance,

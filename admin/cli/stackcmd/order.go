@@ -32,7 +32,7 @@ type heldUpdate struct {
 func newInOrder(c client.APIClient, stack string, services []types.ServiceConfig) *inOrder {
 	o := &inOrder{APIClient: c, unsent: map[string][]string{}}
 	for _, s := range services {
-		names, _ := labelspec.List(s.Deploy.Labels["skep.after"]) // the swarm refuses a wrong list
+		names, _ := labelspec.List(s.Deploy.Labels[labelspec.After]) // the swarm refuses a wrong list
 		for _, name := range names {
 			names = append(names, stack+"_"+name)
 		}

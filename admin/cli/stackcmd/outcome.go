@@ -11,7 +11,6 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/store/cron"
 	"skep/store/httpspec"
 	"skep/store/labelspec"
 	"skep/store/object"
@@ -116,7 +115,7 @@ func (e earlier) outcomeOf(s swarm.Service, tasks []swarm.Task) outcome {
 	held := with(t.coming, func(t swarm.Task) bool { return strings.HasPrefix(t.Status.Err, "waits for ") })
 	givenUp := with(t.crashed, func(c swarm.Task) bool { return !hasSuccessor(tasks, c) })
 	switch {
-	case s.Spec.Labels[cron.Label] != "": // a deployment does not run it
+	case s.Spec.Labels[labelspec.Cron] != "": // a deployment does not run it
 		o.state, o.changing = "scheduled", false
 	case e.takenBack(s) != "":
 		return blame(failed, e.takenBack(s), t.crashed)

@@ -51,7 +51,7 @@ func (e expression) holds(values ...string) bool {
 // The later ones win.
 func labelsOf(h Host) map[string]string {
 	all := map[string]string{}
-	for _, labels := range []map[string]string{h.Value.Labels, h.Node.Description.Engine.Labels, h.Node.Spec.Labels} {
+	for _, labels := range []map[string]string{h.Value.Labels, h.Node.Description.Engine.Labels, h.Node.Labels()} {
 		maps.Copy(all, labels)
 	}
 	return all

@@ -23,6 +23,7 @@ import (
 	"skep/store/httproute"
 	"skep/store/httproute/dnsjob"
 	"skep/store/httpspec"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -213,7 +214,7 @@ func parseList(text string, parse func(string) (string, error)) (_ string, err e
 
 // parseName spells a name as routes do.
 func parseName(text string) (host string, ok bool) {
-	routes, err := httpspec.Parse(map[string]string{"skep.http.host": text, "skep.http.port": "1", "skep.http.tls": "off"})
+	routes, err := httpspec.Parse(map[string]string{labelspec.HTTPPrefix + "host": text, labelspec.HTTPPrefix + "port": "1", labelspec.HTTPPrefix + "tls": "off"})
 	if err != nil || len(routes[0].Hosts) != 1 {
 		return "", false
 	}

@@ -157,7 +157,7 @@ func (a *MonitorAPI) addState(f *problems.Facts, brief bool) {
 	}
 	f.Level = s.Cluster().Level()
 	f.Nodes = swarmstate.ListOf(s.Nodes.All(), func(*object.Node) bool { return true }, func(n *object.Node) swarm.Node {
-		shown := n.Node
+		shown := n.Shown()
 		if !swarmstate.Replicated(n) {
 			shown.ManagerStatus = nil
 		}

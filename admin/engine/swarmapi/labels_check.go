@@ -16,7 +16,6 @@ import (
 	"skep/store/errkind"
 	"skep/store/labelspec"
 	"skep/store/object"
-	"skep/store/startorder"
 )
 
 // CheckLabels refuses a spec because of its labels. old is nil for a new service.
@@ -56,18 +55,18 @@ func checkHealth(was, spec swarm.ServiceSpec) error {
 }
 
 func checkStarted(was, spec swarm.ServiceSpec) error {
-	value := spec.Labels[startorder.StartedLabel]
-	if value == was.Labels[startorder.StartedLabel] {
+	value := spec.Labels[labelspec.AfterStarted]
+	if value == was.Labels[labelspec.AfterStarted] {
 		return nil
 	}
 	names, err := labelspec.List(value)
 	if err != nil {
-		return fmt.Errorf("label %s is %w", startorder.StartedLabel, err)
+		return fmt.Errorf("label %s is %w", labelspec.AfterStarted, err)
 	}
-	after, _ := labelspec.List(spec.Labels[startorder.AfterLabel]) // package startorder refuses a wrong list
+	after, _ := labelspec.List(spec.Labels[labelspec.After]) // package startorder refuses a wrong list
 	for _, name := range names {
 		if !slices.Contains(after, name) {
-			return fmt.Errorf("label %s: %.80q is not in the label %s", startorder.StartedLabel, name, startorder.AfterLabel)
+			return fmt.Errorf("label %s: %.80q is not in the label %s", labelspec.AfterStarted, name, labelspec.After)
 		}
 	}
 	return nil

@@ -8,17 +8,11 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/admin/api"
-	"skep/admin/problems"
-	"skep/exec/filetree"
-	"skep/store/cron"
 	"skep/store/httpspec"
 	"skep/store/labelspec"
-	"skep/store/object"
-	"skep/store/startorder"
 )
 
-const prefix = "skep."
+const prefix = labelspec.Prefix
 
 // place is where a label belongs, as the end of a sentence that begins with the label.
 type place string
@@ -34,20 +28,20 @@ const (
 // known returns the labels with fixed names.
 func known() map[string]place {
 	all := map[string]place{
-		object.MaintenanceLabel: onNode, filetree.Label: onContainer, "skep.rotate": onPayload,
-		object.FormatLabel: bySkep, problems.UnconfirmedLabel: bySkep, "skep.generic-resources": bySkep, "skep.build": bySkep,
-		"skep.former-version-of": bySkep,
+		labelspec.Maintenance: onNode, labelspec.Files: onContainer, labelspec.Rotate: onPayload,
+		labelspec.Format: bySkep, labelspec.UnconfirmedImage: bySkep, labelspec.GenericResources: bySkep, labelspec.BuildStep: bySkep,
+		labelspec.Former: bySkep,
 	}
 	for _, label := range []string{
-		labelspec.PublishAddress, labelspec.Anywhere, labelspec.Health, api.ComposeLabel,
-		startorder.AfterLabel, startorder.StartedLabel, startorder.PreDeployLabel, startorder.TimeoutLabel,
-		object.RebalanceLabel, object.LabelSource, httpspec.LabelIPv6,
-		cron.Label, cron.Label + ".zone", cron.Label + ".overlap", cron.Label + ".window",
+		labelspec.PublishAddress, labelspec.Anywhere, labelspec.Health, labelspec.Compose,
+		labelspec.After, labelspec.AfterStarted, labelspec.PreDeploy, labelspec.PreDeployTimeout,
+		labelspec.Rebalance, labelspec.IngressSource, labelspec.IngressIPv6,
+		labelspec.Cron, labelspec.CronZone, labelspec.CronOverlap, labelspec.CronWindow,
 	} {
 		all[label] = onService
 	}
 	for key := range strings.FieldsSeq("host port path strip tls protocol allow auth redirect") {
-		all["skep.http."+key] = onService
+		all[labelspec.HTTPPrefix+key] = onService
 	}
 	for _, label := range labelspec.ContainerLabels() {
 		all[label] = onContainer
@@ -74,9 +68,9 @@ func checkName(here place, label string) error {
 	switch {
 	case httpspec.Ours(label): // routes have names, and package httproute checks them
 		return nil
-	case belongs == here, here == onService && label == problems.UnconfirmedLabel: // the API replaces it
+	case belongs == here, here == onService && label == labelspec.UnconfirmedImage: // the API replaces it
 		return nil
-	case strings.HasPrefix(label, object.HomeLabelPrefix), strings.HasPrefix(label, "skep.left-behind."), strings.HasPrefix(label, labelspec.MissingPrefix):
+	case strings.HasPrefix(label, labelspec.HomePrefix), strings.HasPrefix(label, labelspec.LeftBehindPrefix), strings.HasPrefix(label, labelspec.MissingPrefix):
 		return fmt.Errorf("label %.80s is one that Skep sets on nodes: remove it", label)
 	case ok:
 		return fmt.Errorf("label %s %s", label, belongs)

@@ -35,7 +35,7 @@ func (a *API) nodeRoutes() []admin.Route {
 // unknown.
 func (a *API) showNode(ctx context.Context, n *object.Node) swarm.Node {
 	a.versions.show(n)
-	shown := n.Node
+	shown := n.Shown()
 	shown.Spec.Labels = httpapi.OrEmpty(shown.Spec.Labels)
 	if !swarmstate.Replicated(n) {
 		shown.ManagerStatus = nil
@@ -73,7 +73,7 @@ func (a *API) listNodes(w http.ResponseWriter, r *http.Request) error {
 			f.Exact("role", string(n.Spec.Role)) &&
 			// Every node that is in the store was accepted.
 			f.Exact("membership", "accepted") &&
-			f.Labels("label", n.Description.Engine.Labels) && f.Labels("node.label", n.Spec.Labels)
+			f.Labels("label", n.Description.Engine.Labels) && f.Labels("node.label", n.Labels())
 	}, func(n *object.Node) swarm.Node { return a.showNode(r.Context(), n) }))
 }
 
@@ -121,7 +121,7 @@ func (a *API) updateNode(_ http.ResponseWriter, r *http.Request) error {
 			}
 		}
 		n := swarmstate.Clone(old)
-		n.Spec = spec
+		n.SetSpec(spec)
 		tx.Update(n)
 		return nil
 	})

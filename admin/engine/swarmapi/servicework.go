@@ -7,9 +7,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/admin/engine/swarmstate"
-	"skep/admin/problems"
 	"skep/admin/rights"
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/startorder"
 )
@@ -33,7 +33,7 @@ func changesWork(s *store.Snapshot, old *object.Service, spec swarm.ServiceSpec)
 // userLabels returns a service's labels without the one that only the API sets.
 func userLabels(spec swarm.ServiceSpec) map[string]string {
 	labels := maps.Clone(spec.Labels)
-	delete(labels, problems.UnconfirmedLabel)
+	delete(labels, labelspec.UnconfirmedImage)
 	return labels
 }
 

@@ -7,14 +7,15 @@ import (
 	"skep/admin/engine/httpapi"
 	"skep/admin/problems"
 	"skep/exec/imagetag"
+	"skep/store/labelspec"
 )
 
-// mark sets or removes [problems.UnconfirmedLabel], whatever the client has sent for it.
+// mark sets or removes [labelspec.UnconfirmedImage], whatever the client has sent for it.
 func (p *pinner) mark(ctx context.Context) {
-	delete(p.spec.Labels, problems.UnconfirmedLabel)
+	delete(p.spec.Labels, labelspec.UnconfirmedImage)
 	if cause := p.doubt(ctx); cause != "" {
 		p.spec.Labels = httpapi.OrEmpty(p.spec.Labels)
-		p.spec.Labels[problems.UnconfirmedLabel] = p.spec.TaskTemplate.ContainerSpec.Image + " " + cause
+		p.spec.Labels[labelspec.UnconfirmedImage] = p.spec.TaskTemplate.ContainerSpec.Image + " " + cause
 	}
 }
 

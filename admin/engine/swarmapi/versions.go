@@ -81,7 +81,7 @@ func specOf(o object.Object) any {
 	case *object.Service:
 		return []*swarm.ServiceSpec{&o.Spec, o.PreviousSpec} // a rollback swaps them
 	case *object.Node:
-		return o.Spec
+		return o.Shown().Spec
 	case *object.Cluster:
 		return o.Spec
 	}

@@ -9,12 +9,13 @@ import (
 
 	"skep/store"
 	"skep/store/errkind"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
 // levelMark separates the version in a request to join from the program's format level. The
 // level cannot be a field: earlier managers refuse a request with one that they do not know.
-const levelMark = " " + object.FormatLabel + "="
+const levelMark = " " + labelspec.Format + "="
 
 // JoinVersion returns the version for a request to join, with this program's format level.
 func JoinVersion(version string) string { return fmt.Sprint(version, levelMark, object.CurrentFormat) }
@@ -23,7 +24,7 @@ func JoinVersion(version string) string { return fmt.Sprint(version, levelMark, 
 // session describes it.
 func describeLevel(d *swarm.NodeDescription, version string) {
 	if _, level, reported := strings.Cut(version, levelMark); reported && len(level) <= longest {
-		d.Engine.Labels = map[string]string{object.FormatLabel: level}
+		d.Engine.Labels = map[string]string{labelspec.Format: level}
 	}
 }
 

@@ -144,10 +144,11 @@ func needsOf(snap *store.Snapshot, node string, format object.Format, held func(
 		}
 		rev := snap.Revision(t.ServiceID, t.SpecVersion)
 		if rev == nil {
-			needed.add(t, string(t.DesiredState))
+			needed.add(object.OlderForm(t), string(t.DesiredState))
 			continue
 		}
-		needed.add(withAwait(snap, t, rev, format), string(t.DesiredState))
+		// A node keeps its tasks on its disk, where the version of a downgrade has to read them.
+		needed.add(object.OlderForm(withAwait(snap, t, rev, format)), string(t.DesiredState))
 		needed.addRevision(snap, rev)
 		// A task that has ended, or is told to, no longer needs its secrets and configs.
 		if !object.Ended(t.Status.State) && !object.Ended(t.DesiredState) {

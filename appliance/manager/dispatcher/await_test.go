@@ -9,6 +9,7 @@ import (
 
 	"skep/appliance/manager/dispatcher"
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/storetest"
 )
@@ -26,7 +27,7 @@ func newSuccession() *succession {
 	s.service.ID, s.service.Spec.Name = "web", "web"
 	s.service.UpdateStatus = &swarm.UpdateStatus{State: swarm.UpdateStateUpdating}
 	s.oldNode.ID = "n1"
-	s.oldNode.Description.Engine.Labels = map[string]string{object.FormatLabel: "4"}
+	s.oldNode.Description.Engine.Labels = map[string]string{labelspec.Format: "4"}
 	port := swarm.PortConfig{Protocol: network.TCP, TargetPort: 80, PublishedPort: 8080}
 	s.old = object.Task{
 		ID: "old", ServiceID: "web", Slot: 1, NodeID: "n1", SpecVersion: swarm.Version{Index: 1}, RunningSince: 1,

@@ -6,7 +6,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"skep/appliance/wire"
-	"skep/store/object"
+	"skep/store/labelspec"
 )
 
 func TestServe_SendsNothingAboveTheNodesLevel(t *testing.T) {
@@ -14,7 +14,7 @@ func TestServe_SendsNothingAboveTheNodesLevel(t *testing.T) {
 		run(t, func(t *testing.T, w *world) {
 			t.Helper()
 			w.task("t1", "n1", "word")
-			engine := swarm.EngineDescription{Labels: map[string]string{object.FormatLabel: level}}
+			engine := swarm.EngineDescription{Labels: map[string]string{labelspec.Format: level}}
 			a, _ := w.hello(&wire.Hello{Protocol: wire.Protocol, Description: swarm.NodeDescription{Engine: engine}})
 			if got := a.assignments(); got != want {
 				t.Errorf("level %s: got %q, want %q", level, got, want)

@@ -50,6 +50,7 @@ func forTasks(s *store.Snapshot, id string) *object.Node {
 	}
 	part := new(object.Node)
 	part.Spec, part.Status.Addr, part.Description = n.Spec, n.Status.Addr, n.Description
+	part.Homes = n.Homes
 	part.Description.TLSInfo = swarm.TLSInfo{}
 	return part
 }

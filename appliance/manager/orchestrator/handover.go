@@ -20,7 +20,7 @@ func (r *round) handOver(s *slot) (waits bool) {
 			old, next = next, a
 		}
 	}
-	if next == nil || !object.IsRebalanced(next.Task) {
+	if next == nil || !next.Rebalanced {
 		return false
 	}
 	state := object.Rank(next.Status.State)
@@ -51,7 +51,7 @@ func (r *round) handOver(s *slot) (waits bool) {
 // after returns the attempt that follows another one. A move that was given up does not count.
 func (s *slot) after(a *attempt) *attempt {
 	for _, o := range s.attempts[slices.Index(s.attempts, a)+1:] {
-		if o.wanted() || !object.IsRebalanced(o.Task) {
+		if o.wanted() || !o.Rebalanced {
 			return o
 		}
 	}

@@ -258,7 +258,7 @@ func (r *round) supervise(s *slot) {
 	t := r.task(s)
 	if died {
 		t.NotBefore = replace.NotBefore(r.policy(), r.now).UnixNano()
-	} else if !replace.Displaced(ended.Task) && !object.IsRebalanced(ended.Task) {
+	} else if !replace.Displaced(ended.Task) {
 		t.NotBefore = ended.NotBefore
 	}
 	r.create(s, t)

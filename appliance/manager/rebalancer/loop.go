@@ -19,6 +19,7 @@ import (
 	"skep/appliance/manager/loop"
 	"skep/appliance/manager/scheduler"
 	"skep/store"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -85,7 +86,7 @@ func (r *rebalancer) follow(ch store.Changes, now time.Time) {
 			continue
 		}
 		svc, ok := ch.Snapshot.Services.Get(k.ID)
-		if !ok || svc.PendingDelete || svc.Rebalance == 0 && svc.Spec.Labels[object.RebalanceLabel] != "true" {
+		if !ok || svc.PendingDelete || svc.Rebalance == 0 && svc.Spec.Labels[labelspec.Rebalance] != "true" {
 			delete(r.services, k.ID)
 			continue
 		}

@@ -40,9 +40,9 @@ func Obstacle(snap *store.Snapshot, svc *object.Service, now time.Time) (why str
 		case t.NodeID == "" && t.Status.Err != "": // it fits nowhere
 		case t.Status.State != swarm.TaskStateRunning:
 			return "a task is starting", true
-		case object.IsRebalanced(t) && now.Sub(time.Unix(0, t.RunningSince)).Abs() < delay:
+		case t.Rebalanced && now.Sub(time.Unix(0, t.RunningSince)).Abs() < delay:
 			return "the delay of its updates has not passed", true
-		case object.IsRebalanced(t) && shared(snap, t):
+		case t.Rebalanced && shared(snap, t):
 			return "a task is stopping", true
 		}
 	}
@@ -66,7 +66,7 @@ func shared(snap *store.Snapshot, t *object.Task) bool {
 // lastFailure returns when the latest of a service's moves began whose task died or never ran.
 func lastFailure(snap *store.Snapshot, id string) (at time.Time) {
 	for t := range snap.Tasks.By(store.ByService, id) {
-		if object.IsRebalanced(t) && (replace.Died(t) || !wanted(t) && t.RunningSince == 0) && t.CreatedAt.After(at) {
+		if t.Rebalanced && (replace.Died(t) || !wanted(t) && t.RunningSince == 0) && t.CreatedAt.After(at) {
 			at = t.CreatedAt
 		}
 	}
@@ -79,10 +79,10 @@ func Begin(tx *store.Tx, svc *object.Service, m scheduler.Move, now time.Time) s
 	t := &object.Task{
 		ID: ident.NewID(), ServiceID: svc.ID, SpecVersion: svc.SpecVersion, Slot: m.Task.Slot, NodeID: m.To.ID,
 		Replaces:     slices.MaxFunc(slot, object.OrderOfLineage(slot)).ID,
+		Rebalanced:   true,
 		DesiredState: swarm.TaskStateReady,
 		Status:       swarm.TaskStatus{Timestamp: now, State: swarm.TaskStateNew, Message: "created"},
 	}
-	object.MarkRebalanced(t)
 	tx.There(svc)
 	tx.Update(m.Task.Clone()) // of two who begin the same move, one fails
 	tx.Create(t)

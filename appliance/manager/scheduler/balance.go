@@ -89,7 +89,7 @@ func (s *Survey) seats(svc *object.Service, d *demand) (seats []*seat) {
 	for _, c := range s.mirror.order {
 		n := &seat{candidateNode: c}
 		for _, descriptor := range d.descriptors {
-			label, _ := object.Label(descriptor, &c.node.Node) // nodes without it are one group
+			label, _ := object.Label(descriptor, c.node) // nodes without it are one group
 			n.labels = append(n.labels, label)
 		}
 		n.labels = append(n.labels, c.node.ID)

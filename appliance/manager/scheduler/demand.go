@@ -7,8 +7,8 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
-	"skep/exec/filetree"
 	"skep/store/homes"
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -143,7 +143,7 @@ func newDemand(rev *object.Revision) *demand {
 		d.plugins = append(d.plugins, swarm.PluginDescription{Type: "Log", Name: l.Name})
 	}
 	if c := rev.Spec.ContainerSpec; c != nil {
-		if c.Labels[filetree.Label] != "" {
+		if c.Labels[labelspec.Files] != "" {
 			d.format = max(d.format, foldersFormat)
 		}
 		for _, m := range c.Mounts {

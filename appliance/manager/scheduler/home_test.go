@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/swarm"
 
+	"skep/store/labelspec"
 	"skep/store/object"
 )
 
@@ -17,7 +18,7 @@ func TestPlan_ATaskStaysWithItsVolume(t *testing.T) {
 	type change = func(*object.Node)
 	state := func(s swarm.NodeState) change { return func(n *object.Node) { n.Status.State = s } }
 	availability := func(a swarm.NodeAvailability) change { return func(n *object.Node) { n.Spec.Availability = a } }
-	restarts := label(object.MaintenanceLabel, "active")
+	restarts := label(labelspec.Maintenance, "active")
 	late := func(ago time.Duration) change {
 		return func(n *object.Node) {
 			n.Status, n.StateSince = swarm.NodeStatus{State: "down", Message: object.MessageLate}, time.Now().Add(-ago).UnixNano()

@@ -66,7 +66,7 @@ func (m *mirror) grow(g group, d *demand, why *tally, now time.Time) *branch {
 		b := root
 		b.tasks += same
 		for _, descriptor := range d.descriptors {
-			label, ok := object.Label(descriptor, &n.node.Node)
+			label, ok := object.Label(descriptor, n.node)
 			if !ok {
 				continue
 			}

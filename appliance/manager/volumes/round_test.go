@@ -14,6 +14,7 @@ import (
 	"skep/appliance/wire/volumerpc"
 	"skep/store"
 	"skep/store/descent"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/storetest"
 )
@@ -51,7 +52,7 @@ func (w *world) node(id string) *object.Node {
 	case "away":
 		n.Status.State, n.StateSince = swarm.NodeStateDisconnected, ago(time.Second)
 	case "restart":
-		n.Spec.Labels = map[string]string{object.MaintenanceLabel: "active"}
+		n.Spec.Labels = map[string]string{labelspec.Maintenance: "active"}
 		fallthrough
 	case "drain":
 		n.Spec.Availability = swarm.NodeAvailabilityDrain

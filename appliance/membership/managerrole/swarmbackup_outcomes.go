@@ -14,6 +14,7 @@ import (
 	"skep/store"
 	"skep/store/cron"
 	"skep/store/homes"
+	"skep/store/labelspec"
 	"skep/store/object"
 	"skep/store/volumes"
 )
@@ -174,7 +175,7 @@ func (s *survey) node(n *object.Node) {
 // usersLabels returns the labels of a node without those in which Skep keeps notes about it.
 func usersLabels(n *object.Node) map[string]string {
 	labels := maps.Clone(n.Spec.Labels)
-	maps.DeleteFunc(labels, func(key, _ string) bool { return strings.HasPrefix(key, "skep.") })
+	maps.DeleteFunc(labels, func(key, _ string) bool { return strings.HasPrefix(key, labelspec.Prefix) })
 	return labels
 }
 

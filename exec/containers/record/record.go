@@ -11,13 +11,13 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
-	"skep/exec/buildspec"
 	"skep/exec/logconfig"
 	"skep/exec/reexec"
 	"skep/exec/runspec"
 	"skep/exec/volumes"
 	"skep/net/endpoint"
 	"skep/store/errkind"
+	"skep/store/labelspec"
 )
 
 // Container is the configuration of a container. Only its name, networks, limits and restart
@@ -83,7 +83,7 @@ func (s *Status) Response() container.WaitResponse {
 }
 
 // IsBuildStep reports whether the container runs a step of a build.
-func (r *Container) IsBuildStep() bool { return r.Config.Labels[buildspec.StepLabel] != "" }
+func (r *Container) IsBuildStep() bool { return r.Config.Labels[labelspec.BuildStep] != "" }
 
 // State returns the state as the API names it.
 func (s *Status) State() container.ContainerState {

@@ -30,8 +30,7 @@ const (
 )
 
 const (
-	prefix    = "skep-dns-"
-	labelZone = "skep.dns.zone"
+	prefix = "skep-dns-"
 	// timeout bounds a job, with the pull of its image.
 	timeout = 90 * time.Second
 	// keep is how long a job stays that has failed, or whose manager has.
@@ -59,7 +58,7 @@ func New(s store.Proposer, zone string, options map[string]string, credentials s
 		constraint = "node.role==manager"
 	}
 	spec := swarm.ServiceSpec{
-		Annotations: swarm.Annotations{Name: prefix + "job", Labels: map[string]string{labelZone: zone}},
+		Annotations: swarm.Annotations{Name: prefix + "job", Labels: map[string]string{labelspec.DNSZone: zone}},
 		Mode:        swarm.ServiceMode{ReplicatedJob: &swarm.ReplicatedJob{MaxConcurrent: new(uint64(1)), TotalCompletions: new(uint64(1))}},
 		TaskTemplate: swarm.TaskSpec{
 			ContainerSpec: container,
@@ -72,7 +71,7 @@ func New(s store.Proposer, zone string, options map[string]string, credentials s
 
 // Owns reports whether a service or a secret is that of such a job.
 func Owns(a swarm.Annotations) bool {
-	return strings.HasPrefix(a.Name, prefix) && a.Labels[labelZone] != ""
+	return strings.HasPrefix(a.Name, prefix) && a.Labels[labelspec.DNSZone] != ""
 }
 
 // Add makes a TXT record have a value.
@@ -100,7 +99,7 @@ func (p *Provider) run(ctx context.Context, args ...string) error {
 	if ended && failure != nil {
 		remove = func(s *store.Snapshot, svc *object.Service) bool {
 			_, cause := outcome(s, svc.ID)
-			return svc.ID != job.ID && svc.Spec.Labels[labelZone] == job.Spec.Labels[labelZone] && errors.Is(cause, errFailed)
+			return svc.ID != job.ID && svc.Spec.Labels[labelspec.DNSZone] == job.Spec.Labels[labelspec.DNSZone] && errors.Is(cause, errFailed)
 		}
 		failure = fmt.Errorf("%w (see docker service logs %s)", failure, job.Spec.Name)
 	}
@@ -119,7 +118,7 @@ func (p *Provider) create(tx *store.Tx, args []string) *object.Service {
 		secret := new(object.Secret)
 		secret.ID = ident.NewID()
 		secret.Spec.Name = spec.Name
-		secret.Spec.Labels = map[string]string{labelZone: spec.Labels[labelZone], labelspec.Rotate: "false"}
+		secret.Spec.Labels = map[string]string{labelspec.DNSZone: spec.Labels[labelspec.DNSZone], labelspec.Rotate: "false"}
 		secret.Spec.Data = []byte(p.credentials)
 		tx.Create(secret)
 		file := &swarm.SecretReferenceFileTarget{Name: "credentials", UID: "0", GID: "0", Mode: 0o444}
