@@ -13,7 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"skep/packaging/kernel"
+	"skep/packaging/contents"
 )
 
 // sources are where packages come from, whatever this machine itself runs.
@@ -47,7 +47,7 @@ type debian struct {
 	// locked forbids other packages than those of packages.lock.
 	locked bool
 	// used has, for each locked package that was needed, the one that was taken.
-	used map[kernel.Package]kernel.Package
+	used map[contents.Package]contents.Package
 }
 
 func newDebian(dir, sources string) (*debian, error) {
@@ -73,7 +73,7 @@ Acquire::Retries "5";
 `, apt+"/state", apt+"/cache", apt+"/sources.list")
 	err = errors.Join(os.WriteFile(apt+"/apt.conf", []byte(config), 0o644), os.WriteFile(apt+"/sources.list", []byte(sources), 0o644))
 	env := append(os.Environ(), "APT_CONFIG="+apt+"/apt.conf", "LC_ALL=C")
-	return &debian{dir: dir, env: env, used: map[kernel.Package]kernel.Package{}}, err
+	return &debian{dir: dir, env: env, used: map[contents.Package]contents.Package{}}, err
 }
 
 func (d *debian) run(ctx context.Context, dir, name string, args ...string) (string, error) {
@@ -96,18 +96,18 @@ func (d *debian) update(ctx context.Context) error {
 	return err
 }
 
-func (d *debian) directory(p kernel.Package) string {
+func (d *debian) directory(p contents.Package) string {
 	return filepath.Join(d.dir, strings.ReplaceAll(p.Name+"_"+p.Version, ":", "%3a"))
 }
 
 // has reports whether a package is unpacked.
-func (d *debian) has(p kernel.Package) bool {
+func (d *debian) has(p contents.Package) bool {
 	_, err := os.Stat(d.directory(p))
 	return err == nil
 }
 
 // unpack returns the directory with a package's files.
-func (d *debian) unpack(ctx context.Context, p kernel.Package) (string, error) {
+func (d *debian) unpack(ctx context.Context, p contents.Package) (string, error) {
 	dir := d.directory(p)
 	if d.has(p) {
 		return dir, nil
@@ -128,7 +128,7 @@ func (d *debian) unpack(ctx context.Context, p kernel.Package) (string, error) {
 }
 
 // download fetches a package into a new directory.
-func (d *debian) download(ctx context.Context, name, version string) (p kernel.Package, file string, err error) {
+func (d *debian) download(ctx context.Context, name, version string) (p contents.Package, file string, err error) {
 	if err = d.update(ctx); err != nil {
 		return p, "", err
 	}
@@ -155,5 +155,5 @@ func (d *debian) download(ctx context.Context, name, version string) (p kernel.P
 	}
 	out, err := d.run(ctx, "", "dpkg-deb", "-f", files[0], "Version")
 	sum := sha256.Sum256(b)
-	return kernel.Package{Name: name, Version: strings.TrimSpace(out), SHA256: hex.EncodeToString(sum[:])}, files[0], err
+	return contents.Package{Name: name, Version: strings.TrimSpace(out), SHA256: hex.EncodeToString(sum[:])}, files[0], err
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"skep/packaging/kernel"
+	"skep/packaging/contents"
 	"skep/store/needs"
 )
 
@@ -19,7 +19,7 @@ func TestFindFirmware_TakesWhatModulesName(t *testing.T) {
 		fstest.MapFS{"ice-1.pkg": {Data: []byte("ice")}, "ice.pkg": {Mode: fs.ModeSymlink, Data: []byte("ice-1.pkg")}},
 		fstest.MapFS{"rtl/a.fw": {Data: []byte("a")}, "rtl/heavy.fw": {}, "wifi.fw": {}},
 	}
-	got, err := findFirmware(packages, []string{"rtl/*.fw", "ice.pkg", "ice.pkg", "absent.fw"}, kernel.Extras{Omitted: []string{"rtl/heavy"}}.Omits)
+	got, err := findFirmware(packages, []string{"rtl/*.fw", "ice.pkg", "ice.pkg", "absent.fw"}, contents.Extras{Omitted: []string{"rtl/heavy"}}.Omits)
 	if want := []file{{"ice.pkg", []byte("ice")}, {"rtl/a.fw", []byte("a")}}; err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %q, %v; want %q", got, err, want)
 	}

@@ -15,7 +15,7 @@ import (
 	"strings"
 
 	"skep/net/modules"
-	"skep/packaging/kernel"
+	"skep/packaging/contents"
 )
 
 // smallMachine is the size of the largest archive that fits a machine with 384 MB; see [seldom].
@@ -148,13 +148,13 @@ func (b *builder) modules(ctx context.Context, a *archive, dir, to string) error
 	if err != nil {
 		return err
 	}
-	required, err := kernel.Required(db)
+	required, err := contents.Required(db)
 	if err != nil {
 		return err
 	}
 	files := slices.Clone(required)
 	if !b.cloud {
-		if files, err = kernel.Generic(db, b.extras.Modules...); err != nil {
+		if files, err = contents.Generic(db, b.extras.Modules...); err != nil {
 			return err
 		}
 		if err = b.firmware(ctx, a, dir, files); err != nil {

@@ -3,7 +3,7 @@
 //
 //	go run ./packaging/disk image       everything that is published
 //	go run ./packaging/disk initramfs   the kernel and the initramfs alone, to boot directly
-//	go run ./packaging/disk lock        takes the newest packages into packaging/kernel
+//	go run ./packaging/disk lock        takes the newest packages into packaging/contents
 package main
 
 import (
@@ -15,7 +15,7 @@ import (
 	"os/signal"
 	"strings"
 
-	"skep/packaging/kernel"
+	"skep/packaging/contents"
 )
 
 // builder is one run: its settings, and where packages are.
@@ -23,7 +23,7 @@ type builder struct {
 	version, binary, out string
 	cloud                bool
 	level                int
-	extras               kernel.Extras
+	extras               contents.Extras
 	debian               *debian
 	target               target
 	work                 string // a directory that goes when the run ends
@@ -63,7 +63,7 @@ func run(ctx context.Context, args []string) error {
 	if b.target, err = findTarget(*arch); err != nil {
 		return err
 	}
-	if b.extras, err = kernel.With(strings.Fields(*with)...); err != nil {
+	if b.extras, err = contents.With(strings.Fields(*with)...); err != nil {
 		return err
 	}
 	if b.cloud && strings.TrimSpace(*with) != "" {
@@ -111,5 +111,5 @@ func (b *builder) lock(ctx context.Context) error {
 	for _, p := range ps {
 		fmt.Fprintln(&text, p)
 	}
-	return os.WriteFile("packaging/kernel/packages.lock", []byte(text.String()), 0o644)
+	return os.WriteFile("packaging/contents/packages.lock", []byte(text.String()), 0o644)
 }

@@ -10,13 +10,13 @@ import (
 	"slices"
 	"strings"
 
-	"skep/packaging/kernel"
+	"skep/packaging/contents"
 )
 
 // pkg unpacks the locked package whose name begins and ends so: a kernel's has its version between.
 func (b *builder) pkg(ctx context.Context, prefix, suffix string) (string, error) {
-	var found []kernel.Package
-	for _, p := range kernel.Locked() {
+	var found []contents.Package
+	for _, p := range contents.Locked() {
 		if strings.HasPrefix(p.Name, prefix) && strings.HasSuffix(p.Name, suffix) {
 			found = append(found, p)
 		}
@@ -25,12 +25,12 @@ func (b *builder) pkg(ctx context.Context, prefix, suffix string) (string, error
 		return "", fmt.Errorf("packages.lock has no %s…%s", prefix, suffix)
 	}
 	// "-amd64" also ends the names of the others.
-	shortest := slices.MinFunc(found, func(a, b kernel.Package) int { return cmp.Compare(len(a.Name), len(b.Name)) })
+	shortest := slices.MinFunc(found, func(a, b contents.Package) int { return cmp.Compare(len(a.Name), len(b.Name)) })
 	return b.debian.take(ctx, shortest)
 }
 
 // take returns the directory with the files of a locked package, or of its successor.
-func (d *debian) take(ctx context.Context, locked kernel.Package) (string, error) {
+func (d *debian) take(ctx context.Context, locked contents.Package) (string, error) {
 	p, ok := d.used[locked]
 	if !ok {
 		var err error
@@ -44,7 +44,7 @@ func (d *debian) take(ctx context.Context, locked kernel.Package) (string, error
 
 // choose returns the locked package if it can be had, and else the newest one. Debian's
 // mirrors drop a package some weeks after its successor has appeared.
-func (d *debian) choose(ctx context.Context, locked kernel.Package) (kernel.Package, error) {
+func (d *debian) choose(ctx context.Context, locked contents.Package) (contents.Package, error) {
 	if d.has(locked) {
 		return locked, nil
 	}
@@ -71,10 +71,10 @@ var (
 )
 
 // candidate returns the newest version of a package, with the hash from Debian's signed index.
-func (d *debian) candidate(ctx context.Context, name string) (kernel.Package, error) {
+func (d *debian) candidate(ctx context.Context, name string) (contents.Package, error) {
 	out, err := d.run(ctx, "", "apt-cache", "show", "--no-all-versions", name)
 	if err != nil {
-		return kernel.Package{}, err
+		return contents.Package{}, err
 	}
 	if m := dependsOnKernel.FindStringSubmatch(out); m != nil {
 		if _, arch, foreign := strings.Cut(name, ":"); foreign {
@@ -87,17 +87,17 @@ func (d *debian) candidate(ctx context.Context, name string) (kernel.Package, er
 		fields[m[1]] = m[2]
 	}
 	if len(fields) != 2 {
-		return kernel.Package{}, fmt.Errorf("%s is not on Debian's mirror", name)
+		return contents.Package{}, fmt.Errorf("%s is not on Debian's mirror", name)
 	}
-	return kernel.Package{Name: name, Version: fields["Version"], SHA256: fields["SHA256"]}, nil
+	return contents.Package{Name: name, Version: fields["Version"], SHA256: fields["SHA256"]}, nil
 }
 
 // newest returns the wanted packages as Debian has them today.
-func (d *debian) newest(ctx context.Context) ([]kernel.Package, error) {
+func (d *debian) newest(ctx context.Context) ([]contents.Package, error) {
 	if err := d.update(ctx); err != nil {
 		return nil, err
 	}
-	var ps []kernel.Package
+	var ps []contents.Package
 	for _, name := range wanted {
 		p, err := d.candidate(ctx, name)
 		if err != nil {
@@ -108,7 +108,7 @@ func (d *debian) newest(ctx context.Context) ([]kernel.Package, error) {
 	return ps, nil
 }
 
-func byName(a, b kernel.Package) int { return strings.Compare(a.Name, b.Name) }
+func byName(a, b contents.Package) int { return strings.Compare(a.Name, b.Name) }
 
 // warn lists the packages that were taken in place of locked ones.
 func (d *debian) warn(w io.Writer) {

@@ -11,15 +11,15 @@ import (
 	"strings"
 	"testing"
 
-	"skep/packaging/kernel"
+	"skep/packaging/contents"
 	"skep/store/needs"
 )
 
 // mirror makes a repository in a directory, of packages given as "name version [dependency]".
-func mirror(t *testing.T, packages ...string) (*debian, map[string]kernel.Package) {
+func mirror(t *testing.T, packages ...string) (*debian, map[string]contents.Package) {
 	t.Helper()
 	needs.Program(t, "apt-get")
-	dir, made := t.TempDir(), map[string]kernel.Package{}
+	dir, made := t.TempDir(), map[string]contents.Package{}
 	var index []byte
 	for _, p := range packages {
 		f, root := strings.Fields(p), t.TempDir()
@@ -34,7 +34,7 @@ func mirror(t *testing.T, packages ...string) (*debian, map[string]kernel.Packag
 		if err = errors.Join(err, err2); err != nil {
 			t.Fatal(err)
 		}
-		made[f[0]] = kernel.Package{Name: f[0], Version: f[1], SHA256: fmt.Sprintf("%x", sha256.Sum256(data))}
+		made[f[0]] = contents.Package{Name: f[0], Version: f[1], SHA256: fmt.Sprintf("%x", sha256.Sum256(data))}
 		index = fmt.Appendf(index, "%sFilename: ./%s.deb\nSize: %d\nSHA256: %s\n\n", control, f[0], len(data), made[f[0]].SHA256)
 	}
 	d, err := newDebian(t.TempDir(), "deb [trusted=yes] copy:"+dir+" ./\n")
@@ -47,16 +47,16 @@ func mirror(t *testing.T, packages ...string) (*debian, map[string]kernel.Packag
 func TestTake_FallsBackToTheNewestPackage(t *testing.T) {
 	const newKernel = "linux-image-6.12.2+deb13-cloud-amd64"
 	d, has := mirror(t, "kept 1", "shim 2", "linux-image-cloud-amd64 2 "+newKernel, newKernel+" 2")
-	oldShim := kernel.Package{Name: "shim", Version: "1"}
+	oldShim := contents.Package{Name: "shim", Version: "1"}
 	d.locked = true
 	if _, err := d.take(t.Context(), oldShim); err == nil || !strings.Contains(err.Error(), "no longer on Debian's mirror") {
 		t.Errorf("with -locked: %v", err)
 	}
 	d.locked = false
-	if _, err := d.take(t.Context(), kernel.Package{Name: "kept", Version: "1", SHA256: "other"}); err == nil {
+	if _, err := d.take(t.Context(), contents.Package{Name: "kept", Version: "1", SHA256: "other"}); err == nil {
 		t.Error("took a package with another hash")
 	}
-	for locked, want := range map[kernel.Package]string{
+	for locked, want := range map[contents.Package]string{
 		has["kept"]: "kept", oldShim: "shim", {Name: "linux-image-6.12.1+deb13-cloud-amd64", Version: "1"}: newKernel,
 	} {
 		if _, err := d.take(t.Context(), locked); err != nil || d.used[locked] != has[want] {

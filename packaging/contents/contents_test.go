@@ -1,4 +1,4 @@
-package kernel_test
+package contents_test
 
 import (
 	"os"
@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"skep/net/modules"
-	"skep/packaging/kernel"
+	"skep/packaging/contents"
 )
 
 // database is of a kernel that has these modules.
@@ -41,12 +41,12 @@ func required(t *testing.T) (files []string) {
 
 func TestRequired_NamesWhatTheKernelLacks(t *testing.T) {
 	files := required(t)
-	got, err := kernel.Required(database(t, files))
+	got, err := contents.Required(database(t, files))
 	if err != nil || len(got) != len(files) {
 		t.Errorf("%d files, %v; want %d", len(got), err, len(files))
 	}
 	files = slices.DeleteFunc(files, func(f string) bool { return strings.HasSuffix(f, "/nft_numgen.ko.xz") })
-	if _, err := kernel.Required(database(t, files)); err == nil || !strings.Contains(err.Error(), "module nft_numgen is not in") {
+	if _, err := contents.Required(database(t, files)); err == nil || !strings.Contains(err.Error(), "module nft_numgen is not in") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -57,14 +57,14 @@ func TestGeneric_GoesByPlaceInTheSource(t *testing.T) {
 		"kernel/drivers/net/ethernet/intel/igb/igb.ko.xz",
 		"kernel/drivers/net/wireless/ath/ath9k/ath9k.ko.xz",
 		"kernel/sound/core/snd.ko.xz"))
-	got, err := kernel.Generic(db)
+	got, err := contents.Generic(db)
 	if err != nil || len(got) != len(files)+1 || !slices.Contains(got, "kernel/drivers/net/ethernet/intel/igb/igb.ko.xz") {
 		t.Errorf("%d files, %v; want %d and igb", len(got), err, len(files))
 	}
 }
 
 func TestLocked_HasAHashOfEachPackage(t *testing.T) {
-	ps := kernel.Locked()
+	ps := contents.Locked()
 	for _, p := range ps {
 		if len(p.SHA256) != 64 {
 			t.Errorf("%v", p)
@@ -77,19 +77,19 @@ func TestLocked_HasAHashOfEachPackage(t *testing.T) {
 
 func TestWith_AddsWhatIsNamed(t *testing.T) {
 	const xeon6 = "intel-ucode/06-ad-01"
-	if plain, err := kernel.With(); err != nil || !plain.Omits(xeon6) || plain.Modules != nil {
+	if plain, err := contents.With(); err != nil || !plain.Omits(xeon6) || plain.Modules != nil {
 		t.Errorf("without options: %+v, %v", plain, err)
 	}
-	all, err := kernel.With("graphics", "microcode", "firmware")
+	all, err := contents.With("graphics", "microcode", "firmware")
 	if err != nil || all.Omitted != nil || !slices.Contains(all.Firmware, "firmware-amd-graphics") {
 		t.Errorf("with all options: %+v, %v", all, err)
 	}
 	for _, name := range all.Firmware {
-		if !slices.ContainsFunc(kernel.Locked(), func(p kernel.Package) bool { return p.Name == name }) {
+		if !slices.ContainsFunc(contents.Locked(), func(p contents.Package) bool { return p.Name == name }) {
 			t.Errorf("packages.lock lacks %s", name)
 		}
 	}
-	if _, err := kernel.With("sound"); err == nil || !strings.Contains(err.Error(), `"sound"; want graphics`) {
+	if _, err := contents.With("sound"); err == nil || !strings.Contains(err.Error(), `"sound"; want graphics`) {
 		t.Errorf("got %v", err)
 	}
 }

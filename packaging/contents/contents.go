@@ -1,6 +1,6 @@
-// Package kernel says which Debian packages the OS image is made of, and which of the
+// Package contents says which Debian packages the OS image is made of, and which of the
 // kernel's modules are in it.
-package kernel
+package contents
 
 import (
 	_ "embed"
