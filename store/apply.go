@@ -185,10 +185,11 @@ func fillSpecVersion(o object.Object, index uint64) {
 
 func (d *draft) store(o object.Object) {
 	if t, ok := o.(*object.Task); ok {
-		d.recount(d.writableTasks().put(t), t)
+		old, _ := d.writableTasks().put(t).(*object.Task)
+		d.recount(old, t)
 		return
 	}
-	d.writable(o.Kind()).putObject(o)
+	d.writable(o.Kind()).put(o)
 }
 
 func (d *draft) remove(o object.Object) {
@@ -197,17 +198,17 @@ func (d *draft) remove(o object.Object) {
 		d.recount(t, nil)
 		return
 	}
-	d.writable(o.Kind()).dropObject(o)
+	d.writable(o.Kind()).drop(o)
 }
 
 // writable returns the table of a kind. It copies the table at its first change in this draft.
-func (d *draft) writable(name object.Kind) anyTable {
+func (d *draft) writable(name object.Kind) *tree {
 	k := kindByName[name]
 	if !d.drafted[name] {
 		d.drafted[name] = true
-		k.copyTable(&d.Snapshot)
+		k.setTree(&d.Snapshot, k.treeIn(&d.Snapshot).draft())
 	}
-	return k.tableIn(&d.Snapshot)
+	return k.treeIn(&d.Snapshot)
 }
 
 // intern makes tasks share equal strings, because there are thousands of them.

@@ -17,13 +17,15 @@ const containerPrefix = 12
 
 // TasksOfContainer returns the tasks whose container's ID begins with prefix. It finds none for
 // fewer than 12 characters.
+//
+//go:noinline
 func (s *Snapshot) TasksOfContainer(prefix string) iter.Seq[*object.Task] {
 	return func(yield func(*object.Task) bool) {
 		first, ok := newContainerKey(prefix, "")
 		if !ok {
 			return
 		}
-		s.containers.Ascend(first, func(k containerKey, _ int) bool {
+		talliesOf(s).containers.Ascend(first, func(k containerKey, _ int) bool {
 			if k.container() != first.container() {
 				return false
 			}
@@ -76,13 +78,13 @@ func (s *Snapshot) indexContainer(was, is *object.Task) {
 		return
 	}
 	if had {
-		if n, _ := s.containers.Delete(from); n > 1 {
-			s.containers.Set(from, n-1)
+		if n, _ := talliesOf(s).containers.Delete(from); n > 1 {
+			talliesOf(s).containers.Set(from, n-1)
 		}
 	}
 	if has {
-		if n, shared := s.containers.Set(to, 1); shared {
-			s.containers.Set(to, n+1)
+		if n, shared := talliesOf(s).containers.Set(to, 1); shared {
+			talliesOf(s).containers.Set(to, n+1)
 		}
 	}
 }
@@ -93,7 +95,7 @@ func (s *Snapshot) loadContainers(keys []containerKey) {
 	n := 0
 	for i, k := range keys {
 		if n++; i+1 == len(keys) || keys[i+1] != k {
-			s.containers.Load(k, n)
+			talliesOf(s).containers.Load(k, n)
 			n = 0
 		}
 	}

@@ -29,8 +29,8 @@ func TestTasksOfContainer_FindsAllAndKeepsNoOthers(t *testing.T) {
 				keys[k] = true
 			}
 		}
-		if snap.containers.Len() != len(keys) {
-			t.Fatalf("index %d: has the keys %v, want %v", snap.Index, snap.containers.Keys(), keys)
+		if talliesOf(snap).containers.Len() != len(keys) {
+			t.Fatalf("index %d: has the keys %v, want %v", snap.Index, talliesOf(snap).containers.Keys(), keys)
 		}
 	}
 }

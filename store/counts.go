@@ -4,9 +4,29 @@ import (
 	"maps"
 
 	"github.com/moby/moby/api/types/swarm"
+	"github.com/tidwall/btree"
 
 	"skep/store/object"
 )
+
+// tallies are what a snapshot derives from its tasks. They are copied together with the table of tasks.
+type tallies struct {
+	counts     *btree.Map[string, TaskCounts] // by service
+	states     map[swarm.TaskState]int
+	attached   *btree.BTreeG[attached]
+	containers *btree.Map[containerKey, int]
+}
+
+func newTallies() *tallies {
+	return &tallies{
+		counts:     new(btree.Map[string, TaskCounts]),
+		states:     map[swarm.TaskState]int{},
+		attached:   btree.NewBTreeGOptions(attached.less, btree.Options{NoLocks: true}),
+		containers: new(btree.Map[containerKey, int]),
+	}
+}
+
+func talliesOf(s *Snapshot) *tallies { return s.tallies.(*tallies) }
 
 // TaskCounts are numbers of a service's tasks, without those of its pre-deploy command.
 type TaskCounts struct {
@@ -16,13 +36,17 @@ type TaskCounts struct {
 }
 
 // CountTasks returns how many tasks of a service run and are to run, without a look at them.
+//
+//go:noinline
 func (s *Snapshot) CountTasks(service string) TaskCounts {
-	c, _ := s.counts.Get(service)
+	c, _ := talliesOf(s).counts.Get(service)
 	return c
 }
 
 // CountStates returns the number of tasks in each state, without a look at them.
-func (s *Snapshot) CountStates() map[swarm.TaskState]int { return maps.Clone(s.states) }
+//
+//go:noinline
+func (s *Snapshot) CountStates() map[swarm.TaskState]int { return maps.Clone(talliesOf(s).states) }
 
 func (c *TaskCounts) add(t *object.Task, n int) {
 	if t.IsPreDeploy() {
@@ -40,13 +64,12 @@ func (c *TaskCounts) add(t *object.Task, n int) {
 }
 
 // writableTasks is [draft.writable] for the tasks and their counts.
-func (d *draft) writableTasks() *Table[*object.Task] {
+func (d *draft) writableTasks() *tree {
 	if !d.drafted[object.KindTask] {
-		d.counts, d.attached, d.states = d.counts.Copy(), d.attached.Copy(), maps.Clone(d.states)
-		d.containers = d.containers.Copy()
-		d.writable(object.KindTask)
+		old := talliesOf(&d.Snapshot)
+		d.tallies = &tallies{counts: old.counts.Copy(), states: maps.Clone(old.states), attached: old.attached.Copy(), containers: old.containers.Copy()}
 	}
-	return d.Tasks
+	return d.writable(object.KindTask)
 }
 
 // recount notes the change of a task in a snapshot that is not published. One of the two may be nil.
@@ -61,13 +84,13 @@ func (s *Snapshot) count(t *object.Task, n int) {
 	if t == nil {
 		return
 	}
-	s.states[t.Status.State] += n
+	talliesOf(s).states[t.Status.State] += n
 	s.countAttached(t, n)
 	c := s.CountTasks(t.ServiceID)
 	if c.add(t, n); c == (TaskCounts{}) {
-		s.counts.Delete(t.ServiceID)
+		talliesOf(s).counts.Delete(t.ServiceID)
 	} else {
-		s.counts.Set(t.ServiceID, c)
+		talliesOf(s).counts.Set(t.ServiceID, c)
 	}
 }
 
@@ -80,7 +103,7 @@ func (s *Snapshot) countAll() {
 	containers := make([]containerKey, 0, s.Tasks.Len())
 	for t := range s.Tasks.All() { // in the order in which they were allocated
 		all[t.ServiceID].add(t, 1)
-		s.states[t.Status.State]++
+		talliesOf(s).states[t.Status.State]++
 		s.countAttached(t, 1)
 		if k, ok := containerKeyOf(t); ok {
 			containers = append(containers, k)
@@ -88,6 +111,6 @@ func (s *Snapshot) countAll() {
 	}
 	s.loadContainers(containers)
 	for id, c := range all {
-		s.counts.Set(id, *c)
+		talliesOf(s).counts.Set(id, *c)
 	}
 }

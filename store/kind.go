@@ -3,11 +3,7 @@ package store
 // Tables are typed, but commands and saved snapshots name an object's kind by a string. This file
 // connects the two without reflection: each entry of [kinds] is a generic value behind an interface.
 
-import (
-	"bufio"
-
-	"skep/store/object"
-)
+import "skep/store/object"
 
 // kind describes how the objects of type T are stored. Only table and id are required.
 type kind[T object.Object] struct {
@@ -41,23 +37,10 @@ type anyKind interface {
 	// section for such a kind while it has no objects.
 	optional() bool
 
-	// tableIn returns the kind's table in s.
-	tableIn(s *Snapshot) anyTable
-	// createTable gives s an empty table.
-	createTable(s *Snapshot)
-	// copyTable replaces the table in s by a copy that may be changed until s is published.
-	copyTable(s *Snapshot)
-}
-
-// anyTable is a [Table] of any type.
-type anyTable interface {
-	Len() int
-	// getObject returns nil if there is no object with this ID.
-	getObject(id string) object.Object
-	putObject(o object.Object)
-	dropObject(o object.Object)
-	save(w *bufio.Writer, level object.Format) error
-	load(r *bufio.Reader, count int) error
+	// treeIn returns the tree of the kind's table in s, and setTree replaces that table.
+	treeIn(s *Snapshot) *tree
+	setTree(s *Snapshot, t *tree)
+	newSchema() *schema
 }
 
 // kindByName has the entries of [kinds].
@@ -125,24 +108,17 @@ func (k *definedKind[S, T]) optional() bool {
 	return object.Needs(o) > object.BaseFormat
 }
 
-func (k *definedKind[S, T]) tableIn(s *Snapshot) anyTable { return *k.def.table(s) }
+func (k *definedKind[S, T]) treeIn(s *Snapshot) *tree { return reveal((*k.def.table(s)).tree) }
 
-func (k *definedKind[S, T]) createTable(s *Snapshot) {
-	*k.def.table(s) = newTable[S](k.def.id, k.def.indexes...)
+func (k *definedKind[S, T]) setTree(s *Snapshot, t *tree) {
+	*k.def.table(s) = &Table[T]{hiddenTree{t}}
 }
 
-func (k *definedKind[S, T]) copyTable(s *Snapshot) {
-	t := k.def.table(s)
-	*t = (*t).draft()
-}
-
-func (t *Table[T]) getObject(id string) object.Object {
-	if o, ok := t.Get(id); ok {
-		return o
+func (k *definedKind[S, T]) newSchema() *schema {
+	s := &schema{kind: k.kind(), id: k.def.id.untyped(k.def.id)}
+	s.probes.New = func() any { return T(new(S)) }
+	for _, o := range k.def.indexes {
+		s.orders = append(s.orders, o.untyped(k.def.id))
 	}
-	return nil // not a nil T, which would be a non-nil interface
+	return s
 }
-
-func (t *Table[T]) putObject(o object.Object) { t.put(o.(T)) }
-
-func (t *Table[T]) dropObject(o object.Object) { t.drop(o.(T)) }

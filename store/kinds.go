@@ -1,11 +1,6 @@
 package store
 
-import (
-	"github.com/moby/moby/api/types/swarm"
-	"github.com/tidwall/btree"
-
-	"skep/store/object"
-)
+import "skep/store/object"
 
 // Snapshot is the state at one moment. It never changes.
 type Snapshot struct {
@@ -31,11 +26,8 @@ type Snapshot struct {
 	Addresses      *Table[*object.Address]
 	Stacks         *Table[*object.Stack]
 
-	counts   *btree.Map[string, TaskCounts] // by service
-	attached *btree.BTreeG[attached]
-	states   map[swarm.TaskState]int
-
-	containers *btree.Map[containerKey, int]
+	// tallies holds a *[tallies]. Its type is hidden for the reason given at [Table].
+	tallies any
 }
 
 // kinds is the only list of the stored kinds. Its order is that of the sections of a saved

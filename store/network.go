@@ -8,9 +8,11 @@ import (
 
 // TasksOn returns the tasks that hold addresses of a network. It looks only at the tasks of
 // services that have such a task.
+//
+//go:noinline
 func (s *Snapshot) TasksOn(network string) iter.Seq[*object.Task] {
 	return func(yield func(*object.Task) bool) {
-		s.attached.Ascend(attached{network: network}, func(a attached) bool {
+		talliesOf(s).attached.Ascend(attached{network: network}, func(a attached) bool {
 			if a.network != network {
 				return false
 			}
@@ -41,11 +43,11 @@ func (s *Snapshot) countAttached(t *object.Task, n int) {
 	}
 	for _, on := range t.Networks {
 		a := attached{network: on.ID, service: t.ServiceID}
-		was, _ := s.attached.Get(a)
+		was, _ := talliesOf(s).attached.Get(a)
 		if a.tasks = was.tasks + n; a.tasks == 0 {
-			s.attached.Delete(a)
+			talliesOf(s).attached.Delete(a)
 		} else {
-			s.attached.Set(a)
+			talliesOf(s).attached.Set(a)
 		}
 	}
 }

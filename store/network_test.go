@@ -69,8 +69,8 @@ func TestTasksOn_FindsAllAndLooksAtNoOtherService(t *testing.T) {
 				t.Fatalf("index %d, network %s: got %v, want %v", snap.Index, network, got, want)
 			}
 		}
-		if snap.attached.Len() != len(used) {
-			t.Fatalf("index %d: looks at %v, want %v", snap.Index, snap.attached.Items(), used)
+		if talliesOf(snap).attached.Len() != len(used) {
+			t.Fatalf("index %d: looks at %v, want %v", snap.Index, talliesOf(snap).attached.Items(), used)
 		}
 	}
 }

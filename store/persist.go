@@ -35,8 +35,8 @@ func (s *Snapshot) Save(w io.Writer) error {
 		return err
 	}
 	for _, k := range kinds {
-		t := k.tableIn(s)
-		if t.Len() == 0 && k.optional() {
+		t := k.treeIn(s)
+		if t.rows.Len() == 0 && k.optional() {
 			continue
 		}
 		if err := t.save(bw, s.Cluster().Level()); err != nil {
@@ -49,12 +49,12 @@ func (s *Snapshot) Save(w io.Writer) error {
 	return nil
 }
 
-func (t *Table[T]) save(w *bufio.Writer, level object.Format) error {
-	if err := writeFrame(w, savedSection{t.schema.kind, t.Len()}); err != nil {
+func (t *tree) save(w *bufio.Writer, level object.Format) error {
+	if err := writeFrame(w, savedSection{t.schema.kind, t.rows.Len()}); err != nil {
 		return err
 	}
-	for o := range t.All() {
-		if err := writeFrame(w, object.StoredForm(o, level)); err != nil {
+	for o := range (hiddenTree{t}).all {
+		if err := writeFrame(w, object.StoredForm(o.(object.Object), level)); err != nil {
 			return err
 		}
 	}
@@ -114,7 +114,7 @@ func (s *Snapshot) load(r *bufio.Reader) error {
 		if i < 0 {
 			return fmt.Errorf("unexpected section %q", section.Kind)
 		}
-		if err := left[i].tableIn(s).load(r, section.Count); err != nil {
+		if err := left[i].treeIn(s).load(r, section.Count); err != nil {
 			return err
 		}
 		left = slices.Delete(left, i, i+1)
@@ -127,15 +127,15 @@ func (s *Snapshot) load(r *bufio.Reader) error {
 }
 
 // load fills an empty table.
-func (t *Table[T]) load(r *bufio.Reader, count int) error {
+func (t *tree) load(r *bufio.Reader, count int) error {
 	ids := sharedStrings{}
 	for range count {
-		o := t.schema.pool.New().(T)
+		o := t.schema.probes.New().(object.Object)
 		if err := readFrame(r, o); err != nil {
 			return fmt.Errorf("%s: %w", t.schema.kind, err)
 		}
 		object.Migrate(o)
-		if task, ok := any(o).(*object.Task); ok {
+		if task, ok := o.(*object.Task); ok {
 			task.ServiceID, task.NodeID = ids.of(task.ServiceID), ids.of(task.NodeID)
 			shareStates(task)
 		}

@@ -6,14 +6,15 @@ import (
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
-	"github.com/tidwall/btree"
 
 	"skep/store/object"
 )
 
 // Cluster returns the object about the swarm itself, or nil if there is none yet.
+//
+//go:noinline
 func (s *Snapshot) Cluster() *object.Cluster {
-	first, _ := s.Clusters.rows.Min()
+	first, _ := reveal(s.Clusters.tree).rows.Min()
 	c, _ := first.object.(*object.Cluster)
 	return c
 }
@@ -24,18 +25,14 @@ func (s *Snapshot) Get(k object.Kind, id string) object.Object {
 	if !ok {
 		return nil
 	}
-	return stored.tableIn(s).getObject(id)
+	o, _ := hiddenTree{stored.treeIn(s)}.get(id).(object.Object)
+	return o
 }
 
 func empty() *Snapshot {
-	s := &Snapshot{
-		counts:     new(btree.Map[string, TaskCounts]),
-		attached:   btree.NewBTreeGOptions(attached.less, btree.Options{NoLocks: true}),
-		containers: new(btree.Map[containerKey, int]),
-		states:     map[swarm.TaskState]int{},
-	}
+	s := &Snapshot{tallies: newTallies()}
 	for _, k := range kinds {
-		k.createTable(s)
+		k.setTree(s, newTree(k.newSchema()))
 	}
 	return s
 }
@@ -75,10 +72,11 @@ func cutRevisionKey(key string) (serviceID string, v swarm.Version) {
 
 // Revision returns what a task runs, or nil if the revision was removed.
 func (s *Snapshot) Revision(serviceID string, v swarm.Version) *object.Revision {
-	p := s.Revisions.schema.pool.Get().(*object.Revision)
-	defer s.Revisions.schema.pool.Put(p)
+	t := reveal(s.Revisions.tree)
+	p := t.schema.probes.Get().(*object.Revision)
+	defer t.schema.probes.Put(p)
 	p.ServiceID, p.SpecVersion = serviceID, v
-	r, _ := s.Revisions.rows.Get(s.Revisions.schema.row(p))
+	r, _ := t.rows.Get(t.schema.row(p))
 	revision, _ := r.object.(*object.Revision)
 	return revision
 }

@@ -39,8 +39,10 @@ func tasksByService() order[*object.Task] {
 }
 
 // TasksIn returns the tasks in some slots of a service, slot after slot.
+//
+//go:noinline
 func (s *Snapshot) TasksIn(service string, slots ...SlotKey) iter.Seq[*object.Task] {
-	_, rows := s.Tasks.index(ByService)
+	_, rows := reveal(s.Tasks.tree).index(ByService)
 	return func(yield func(*object.Task) bool) {
 		first, more := &object.Task{ServiceID: service}, true
 		for i := 0; more && i < len(slots); i++ {
