@@ -42,8 +42,8 @@ func (a *API) addSkep(c *Config) {
 	a.parts.own = &skepapi.API{Router: a.Router, State: a.State, Nodes: a.Nodes, Backups: c.Backups, Targets: c.Targets, Readdress: c.Readdress, Trust: c.Trust}
 	a.parts.machines = &skepapi.MachineAPI{Router: a.Router, Nodes: a.Nodes, OS: c.OS, MachineRoutes: c.MachineRoutes, LocalExecOnly: c.LocalExecOnly}
 	if c.Proxy != nil {
-		sites := &skepapi.HTTPAPI{State: a.State, Nodes: a.Nodes, Proxy: c.Proxy}
-		a.parts.machines.MachineRoutes = slices.Concat(c.MachineRoutes, sites.Routes())
+		httpRoutes := &skepapi.HTTPAPI{State: a.State, Nodes: a.Nodes, Proxy: c.Proxy}
+		a.parts.machines.MachineRoutes = slices.Concat(c.MachineRoutes, httpRoutes.Routes())
 	}
 	a.parts.monitor = &skepapi.MonitorAPI{
 		Router: a.Router, Swarm: c.Swarm, State: a.State, Nodes: a.Nodes, Host: c.Host, Networks: c.Networks,

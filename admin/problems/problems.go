@@ -206,7 +206,7 @@ func checks() []check {
 		{find: unreached, own: true},
 		{find: reported, reported: true},
 		{find: services},
-		{find: sites},
+		{find: httpRoutes},
 		{find: outdatedProxies},
 		{find: formerUses},
 		{find: unconfirmedImages},

@@ -7,59 +7,21 @@ import (
 	"reflect"
 	"slices"
 
-	"skep/store/httpspec"
 	"skep/store/labelspec"
 )
 
 // EdgeFact is a fact about the ways into the swarm from outside: the proxy, the relay for IPv6, bound
 // ports and floating addresses. Its key is ID, and exactly one of the pointers is set. Only nodes that run the
-// proxy are sent Proxy, Site, Certificate and Challenge.
+// proxy are sent Proxy, Routes, Certificate and Challenge.
 type EdgeFact struct {
-	ID          string       `cbor:"1,keyasint,omitempty"`
-	Proxy       *Proxy       `cbor:"2,keyasint,omitempty"`
-	Site        *Site        `cbor:"3,keyasint,omitempty"`
-	Certificate *Certificate `cbor:"4,keyasint,omitempty"`
-	Challenge   *Challenge   `cbor:"5,keyasint,omitempty"`
-	Relay       *Relay       `cbor:"6,keyasint,omitempty"`
-	Address     *Address     `cbor:"7,keyasint,omitempty"`
-	Bound       *Bound       `cbor:"8,keyasint,omitempty"`
-}
-
-// Proxy tells a node to run the proxy.
-type Proxy struct {
-	Trusted []netip.Prefix `cbor:"1,keyasint,omitempty"`
-	// The others are those of the stored settings. A node below format level 4 is not sent them.
-	Balancers  []netip.Prefix `cbor:"2,keyasint,omitempty" format:"4"`
-	HealthPath string         `cbor:"3,keyasint,omitempty" format:"4"`
-	LogSize    int64          `cbor:"4,keyasint,omitempty" format:"4"`
-}
-
-// Site is a service with routes. Its backends are the service's endpoints on the routing mesh.
-type Site struct {
-	Service string  `cbor:"1,keyasint,omitempty"`
-	Name    string  `cbor:"2,keyasint,omitempty"`
-	Created int64   `cbor:"3,keyasint,omitempty"` // Unix nanoseconds
-	Routes  []Route `cbor:"4,keyasint,omitempty"`
-}
-
-// Route is a route in which the secret of the certificate is named by its ID.
-type Route struct {
-	Spec httpspec.Route `cbor:"1,keyasint,omitempty"`
-	// Users are bcrypt hashes by name.
-	Users map[string]string `cbor:"2,keyasint,omitempty"`
-}
-
-// Certificate is a chain and its key, in PEM. Secret. Name is that of [httpspec.Route.Certificate].
-type Certificate struct {
-	Name  string `cbor:"1,keyasint,omitempty"`
-	Chain []byte `cbor:"2,keyasint,omitempty"`
-	Key   []byte `cbor:"3,keyasint,omitempty"`
-}
-
-// Challenge is the answer to a question of an ACME authority.
-type Challenge struct {
-	Token  string `cbor:"1,keyasint,omitempty"`
-	Answer string `cbor:"2,keyasint,omitempty"`
+	ID          string         `cbor:"1,keyasint,omitempty"`
+	Proxy       *Proxy         `cbor:"2,keyasint,omitempty"`
+	Routes      *ServiceRoutes `cbor:"3,keyasint,omitempty"`
+	Certificate *Certificate   `cbor:"4,keyasint,omitempty"`
+	Challenge   *Challenge     `cbor:"5,keyasint,omitempty"`
+	Relay       *Relay         `cbor:"6,keyasint,omitempty"`
+	Address     *Address       `cbor:"7,keyasint,omitempty"`
+	Bound       *Bound         `cbor:"8,keyasint,omitempty"`
 }
 
 // Relay says that the published ports of a service answer on IPv6.

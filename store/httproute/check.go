@@ -19,8 +19,8 @@ import (
 	"skep/store/object"
 )
 
-// maxSite is the most bytes of a service's routes with their users. They go to the nodes as one item.
-const maxSite = 56 << 10
+// maxRoutes is the most bytes of a service's routes with their users. They go to the nodes as one item.
+const maxRoutes = 56 << 10
 
 // Draft is a state with the changes that earlier steps of a deploy would make.
 type Draft struct {
@@ -170,8 +170,8 @@ func (d Draft) checkSecrets(service swarm.Annotations, routes []httpspec.Route, 
 			size += len(name) + len(hash) + 5
 		}
 	}
-	if size > maxSite {
-		return fmt.Errorf("labels skep.http.*: the routes of a service, with their users, have at most %d KiB", maxSite>>10)
+	if size > maxRoutes {
+		return fmt.Errorf("labels skep.http.*: the routes of a service, with their users, have at most %d KiB", maxRoutes>>10)
 	}
 	return nil
 }

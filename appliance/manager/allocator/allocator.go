@@ -80,9 +80,9 @@ type round struct {
 	snap    *store.Snapshot
 	now     time.Time
 	changes loop.Changes
-	ports   *ports           // made at first use
-	mesh    *string          // as is this: the ingress network's ID
-	sites   map[string]*site // by network, as far as they were looked at
+	ports   *ports            // made at first use
+	mesh    *string           // as is this: the ingress network's ID
+	spaces  map[string]*space // by network, as far as they were looked at
 	// networks are the networks that this round changed.
 	networks map[string]*object.Network
 }
@@ -101,7 +101,7 @@ func (a *Allocator) Plan(prev *store.Snapshot, ch store.Changes, now time.Time) 
 	freed := a.follow(ch, agenda, now) || returned
 	r := &round{
 		Allocator: a, snap: ch.Snapshot, now: now,
-		sites: map[string]*site{}, networks: map[string]*object.Network{},
+		spaces: map[string]*space{}, networks: map[string]*object.Network{},
 	}
 	changedKinds := kinds(ch)
 	if changedKinds[object.KindNetwork] || changedKinds[object.KindCluster] {

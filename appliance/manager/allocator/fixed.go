@@ -31,7 +31,7 @@ func reservations(o object.Object) (out []claim) {
 
 // takeForTask allocates one address of each family, or returns why one cannot be had. fixed are
 // those that the service asks for.
-func (r *round) takeForTask(s *site, service string, fixed []netip.Addr, noIPv6 bool) (out []netip.Prefix, why string) {
+func (r *round) takeForTask(s *space, service string, fixed []netip.Addr, noIPv6 bool) (out []netip.Prefix, why string) {
 	for _, a := range fixed {
 		if why = fixedip.Obstacle(r.snap, service, s.Network, a); why != "" {
 			return nil, fmt.Sprintf("it cannot have the address %s: %s", a, why)

@@ -15,7 +15,7 @@ const scarce = 16
 
 // legacy returns the addresses that a service's tasks have had in a network, and that its next task
 // is to take first.
-func (r *round) legacy(s *site, service string) []netip.Addr {
+func (r *round) legacy(s *space, service string) []netip.Addr {
 	// What an absent node still sends there then reaches the service again.
 	own := r.withheld.of(s.ID, service)
 	if service == "" || !s.Spec.Ingress || !r.isScarce(s) {
@@ -30,7 +30,7 @@ func (r *round) legacy(s *site, service string) []netip.Addr {
 	return own
 }
 
-func (r *round) isScarce(s *site) bool {
+func (r *round) isScarce(s *space) bool {
 	return len(s.families) > 0 && s.book.Fewer(s.families[0].spans, scarce+len(r.withheld.addresses[s.ID]))
 }
 
@@ -48,7 +48,7 @@ func (r *round) awaitsHandover(t *object.Task) string {
 	}
 	known := slices.ContainsFunc(slices.Collect(maps.Values(r.withheld.absent)), func(since time.Time) bool { return !old.CreatedAt.After(since) })
 	for _, n := range old.Networks {
-		s, why := r.site(n.ID)
+		s, why := r.space(n.ID)
 		if why == "" && (known || s.Spec.Ingress) && r.isScarce(s) {
 			return "waiting for the address of the task that it replaces, because few are free in network " + s.Spec.Name
 		}

@@ -70,7 +70,7 @@ func (r *round) virtualIPs(svc *object.Service, want swarm.EndpointSpec) (out []
 	}
 	ids, why := r.networksOf(svc.Spec.TaskTemplate.Networks, publishes(want.Ports))
 	for _, id := range ids {
-		s, missing := r.site(id)
+		s, missing := r.space(id)
 		if missing != "" {
 			out, why = append(out, virtualIPsOn(svc, id)...), missing
 			continue
@@ -96,7 +96,7 @@ func (r *round) virtualIPs(svc *object.Service, want swarm.EndpointSpec) (out []
 
 // virtualIP returns the service's address on the network s for the IP version f. It allocates
 // one if the service has none. The string says why that failed.
-func (r *round) virtualIP(svc *object.Service, s *site, f *family) (swarm.EndpointVirtualIP, string) {
+func (r *round) virtualIP(svc *object.Service, s *space, f *family) (swarm.EndpointVirtualIP, string) {
 	for _, v := range virtualIPsOn(svc, s.ID) {
 		if f.has(v.Addr.Addr()) {
 			return v, ""

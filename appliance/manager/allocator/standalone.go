@@ -38,7 +38,7 @@ func (r *round) allocateStandalone(ids []string) {
 }
 
 func (r *round) standaloneAddresses(g *object.StandaloneAttachment) (out []netip.Prefix, why string) {
-	s, why := r.site(g.Network.ID)
+	s, why := r.space(g.Network.ID)
 	switch {
 	case why != "":
 		return nil, why
@@ -74,7 +74,7 @@ func (r *round) standaloneAddresses(g *object.StandaloneAttachment) (out []netip
 }
 
 // takeWanted allocates the address that the user chose, even if it was released only just now.
-func (r *round) takeWanted(s *site, a netip.Addr) (why string) {
+func (r *round) takeWanted(s *space, a netip.Addr) (why string) {
 	for _, f := range s.families {
 		for _, hosts := range f.hosts {
 			if !hosts.Contains(a) {

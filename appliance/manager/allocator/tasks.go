@@ -91,8 +91,8 @@ func (r *round) taskNetworks(task *object.Task, spec *swarm.TaskSpec, mesh bool)
 	}
 	mark := len(r.ledger.given)
 	for _, id := range ids {
-		var s *site
-		if s, why = r.site(id); why != "" {
+		var s *space
+		if s, why = r.space(id); why != "" {
 			break
 		}
 		n := object.TaskNetwork{ID: id}

@@ -17,10 +17,10 @@ const optionsFormat object.Format = 4
 
 // edge has the facts about the proxy, the relay and floating addresses.
 type edge struct {
-	// common are the facts for all nodes, and sites those for the nodes that run the proxy.
-	common, sites feed
-	// olderSites has the facts of sites for the nodes below optionsFormat.
-	olderSites feed
+	// common are the facts for all nodes, and routes those for the nodes that run the proxy.
+	common, routes feed
+	// olderRoutes has the facts of routes for the nodes below optionsFormat.
+	olderRoutes feed
 	// facts has the keys of the facts that each object gave.
 	facts map[store.Key][]factKey
 	// settings are those that the facts were derived with; nil while the proxy is not enabled.
@@ -29,7 +29,7 @@ type edge struct {
 }
 
 func newEdge() edge {
-	return edge{common: newFeed(), sites: newFeed(), olderSites: newFeed(), facts: map[store.Key][]factKey{}, proxies: map[string]bool{}}
+	return edge{common: newFeed(), routes: newFeed(), olderRoutes: newFeed(), facts: map[store.Key][]factKey{}, proxies: map[string]bool{}}
 }
 
 // followEdge updates the facts that the changed objects give.
@@ -96,12 +96,12 @@ func (r *round) proxyOn(node string) {
 func (r *round) setEdge(of store.Key, facts []wire.EdgeFact) {
 	var now []factKey
 	for i := range facts {
-		k := factKey{kindSite, facts[i].ID}
+		k := factKey{kindRoute, facts[i].ID}
 		if facts[i].Relay != nil || facts[i].Address != nil || facts[i].Bound != nil {
 			k.kind = kindCommon
 		}
 		item, err := wire.NetworkItem{Edge: &facts[i]}.Encoded()
-		if err == nil && k.kind == kindSite {
+		if err == nil && k.kind == kindRoute {
 			err = r.setOlder(k, facts[i], item)
 		}
 		if err != nil {
@@ -115,7 +115,7 @@ func (r *round) setEdge(of store.Key, facts []wire.EdgeFact) {
 		if !slices.Contains(now, k) {
 			deletion := gone(wire.NetworkItem{Edge: &wire.EdgeFact{ID: k.id}})
 			r.edge.feedOf(k).drop(k, deletion, r.version)
-			r.edge.olderSites.drop(k, deletion, r.version)
+			r.edge.olderRoutes.drop(k, deletion, r.version)
 			r.changed.All = true
 		}
 	}
@@ -126,12 +126,12 @@ func (r *round) setEdge(of store.Key, facts []wire.EdgeFact) {
 
 // setOlder stores a fact for older proxies. item is its encoding, which most facts share with that form.
 func (r *round) setOlder(k factKey, f wire.EdgeFact, item wire.NetworkItem) (err error) {
-	if f.Proxy != nil || f.Site != nil {
+	if f.Proxy != nil || f.Routes != nil {
 		if item, err = (wire.NetworkItem{Edge: withoutOptions(f)}).Encoded(); err != nil {
 			return err
 		}
 	}
-	r.edge.olderSites.set(k, item, r.version)
+	r.edge.olderRoutes.set(k, item, r.version)
 	return nil
 }
 
@@ -139,7 +139,7 @@ func (e *edge) feedOf(k factKey) *feed {
 	if k.kind == kindCommon {
 		return &e.common
 	}
-	return &e.sites
+	return &e.routes
 }
 
 // edgeFeeds returns the feeds that the node of a session is sent. The first is always the common one.
@@ -148,9 +148,9 @@ func (b *State) edgeFeeds(node string, c *Cursor) []*feed {
 	case c.Format < edgeFormat || b.unconnected[node]:
 		return nil
 	case b.edge.proxies[node] && c.Format < optionsFormat:
-		return []*feed{&b.edge.common, &b.edge.olderSites}
+		return []*feed{&b.edge.common, &b.edge.olderRoutes}
 	case b.edge.proxies[node]:
-		return []*feed{&b.edge.common, &b.edge.sites}
+		return []*feed{&b.edge.common, &b.edge.routes}
 	case len(b.edge.common.facts) > 0:
 		return []*feed{&b.edge.common}
 	}

@@ -87,7 +87,7 @@ func TestState_ClosesRoutesWithOptionsForOlderProxies(t *testing.T) {
 		f := newFollower("n1")
 		f.cursor.Format = level
 		facts := f.hear(t, w.state).Edge
-		route := facts["service/s"].Site.Routes[0].Spec
+		route := facts["service/s"].Routes.Routes[0].Spec
 		if got := fmt.Sprintf("level %d, asks %s, allows %v", max(3, object.Needs(facts)), route.AuthHost, route.Allow); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}

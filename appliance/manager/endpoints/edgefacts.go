@@ -2,7 +2,6 @@ package endpoints
 
 import (
 	"net/netip"
-	"slices"
 
 	"skep/appliance/wire"
 	"skep/store"
@@ -41,16 +40,6 @@ func edgeFacts(snap *store.Snapshot, k store.Key) []wire.EdgeFact {
 	return nil
 }
 
-func certificateFacts(id string, c *object.Certificate) (facts []wire.EdgeFact) {
-	if len(c.Chain) > 0 {
-		facts = append(facts, wire.EdgeFact{ID: id, Certificate: &wire.Certificate{Name: c.ID, Chain: c.Chain, Key: c.PrivateKey}})
-	}
-	if c.Order.Token != "" {
-		facts = append(facts, wire.EdgeFact{ID: id + "/challenge", Challenge: &wire.Challenge{Token: c.Order.Token, Answer: c.Order.Answer}})
-	}
-	return facts
-}
-
 func serviceFacts(snap *store.Snapshot, id string, svc *object.Service) (facts []wire.EdgeFact) {
 	if httproute.Relayed(snap, svc) {
 		facts = append(facts, wire.EdgeFact{ID: id + "/relay", Relay: &wire.Relay{Service: svc.ID}})
@@ -61,50 +50,5 @@ func serviceFacts(snap *store.Snapshot, id string, svc *object.Service) (facts [
 	if httproute.Proxy(snap) == nil {
 		return facts
 	}
-	state := httproute.Draft{State: snap}
-	site := &wire.Site{Service: svc.ID, Name: svc.Spec.Name, Created: svc.CreatedAt.UnixNano()}
-	for _, r := range httproute.Routes(snap, svc) {
-		route := wire.Route{Spec: r}
-		route.Users, _ = state.Users(svc.Spec.Annotations, &r) // without users nobody is admitted
-		if r.TLS == httpspec.FromSecret {
-			route.Spec.Secret = ""
-			if pair, err := state.KeyPair(svc.Spec.Annotations, &r); err == nil {
-				route.Spec.Secret = pair.SecretID
-				facts = withCertificate(facts, id, &wire.Certificate{Name: route.Spec.Certificate(""), Chain: pair.Chain, Key: pair.Key})
-			}
-		}
-		site.Routes = append(site.Routes, route)
-	}
-	if len(site.Routes) == 0 {
-		return facts
-	}
-	return append(facts, wire.EdgeFact{ID: id, Site: site})
-}
-
-// withCertificate adds the certificate of a secret, which several routes may name.
-func withCertificate(facts []wire.EdgeFact, id string, c *wire.Certificate) []wire.EdgeFact {
-	id += "/" + c.Name
-	if slices.ContainsFunc(facts, func(f wire.EdgeFact) bool { return f.ID == id }) {
-		return facts
-	}
-	return append(facts, wire.EdgeFact{ID: id, Certificate: c})
-}
-
-// withoutOptions returns a fact for the proxies of a level below optionsFormat.
-func withoutOptions(f wire.EdgeFact) *wire.EdgeFact {
-	if f.Proxy != nil {
-		f.Proxy = &wire.Proxy{Trusted: f.Proxy.Trusted}
-	}
-	if f.Site != nil {
-		site := *f.Site
-		site.Routes = nil
-		for _, r := range f.Site.Routes {
-			if r.Spec.NeedsOptions() {
-				r.Users = nil
-			}
-			site.Routes = append(site.Routes, wire.Route{Spec: r.Spec.WithoutOptions(), Users: r.Users})
-		}
-		f.Site = &site
-	}
-	return &f
+	return append(facts, routeFacts(snap, id, svc)...)
 }

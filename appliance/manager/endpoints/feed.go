@@ -20,7 +20,7 @@ const (
 	kindService
 	kindEndpoint
 	kindCommon // a [wire.EdgeFact] for all nodes
-	kindSite   // one for the nodes that run the proxy
+	kindRoute  // one for the nodes that run the proxy
 )
 
 type factKey struct {

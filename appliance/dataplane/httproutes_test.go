@@ -27,9 +27,9 @@ func TestPlan_BackendsOfTheProxy(t *testing.T) {
 		routed("t4", "n2", wire.EndpointDraining, "10.0.0.4", 81),
 		routed("t5", "n2", wire.EndpointPrepared, "10.0.0.5", 81),
 		routed("t6", "n3", wire.EndpointActive, "10.0.0.6", 81)))
-	site := &wire.Site{Service: "web", Name: "web", Created: 2, Routes: []wire.Route{{Spec: httpspec.Route{Port: 81}}}}
+	site := &wire.ServiceRoutes{Service: "web", Name: "web", Created: 2, Routes: []wire.Route{{Spec: httpspec.Route{Port: 81}}}}
 	v.Edge = map[string]wire.EdgeFact{
-		"a": {Site: site}, "b": {Site: &wire.Site{Name: "older", Created: 1, Routes: site.Routes}},
+		"a": {Routes: site}, "b": {Routes: &wire.ServiceRoutes{Name: "older", Created: 1, Routes: site.Routes}},
 		"p": {Proxy: &wire.Proxy{}}, "r": {Relay: &wire.Relay{Service: "web"}},
 	}
 	in := at(v)

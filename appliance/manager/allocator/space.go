@@ -11,8 +11,8 @@ import (
 	"skep/store/object"
 )
 
-// site is a network from which addresses are allocated.
-type site struct {
+// space is the address space of a network.
+type space struct {
 	*object.Network
 	book     *ipam.Book
 	families []*family // one or two: those that the network has
@@ -26,9 +26,9 @@ type family struct {
 	full    bool        // as was found in this round
 }
 
-// site returns the site of a network, or why no addresses can be allocated there.
-func (r *round) site(id string) (s *site, why string) {
-	if known, ok := r.sites[id]; ok {
+// space returns the address space of a network, or why no addresses can be allocated there.
+func (r *round) space(id string) (s *space, why string) {
+	if known, ok := r.spaces[id]; ok {
 		return known, ""
 	}
 	n := r.networks[id]
@@ -43,13 +43,13 @@ func (r *round) site(id string) (s *site, why string) {
 	case n.VNI == 0 || n.IPAMOptions == nil:
 		return nil, fmt.Sprintf("network %s has no subnet yet", n.Spec.Name)
 	}
-	s = &site{Network: n, book: r.ledger.book(id)}
+	s = &space{Network: n, book: r.ledger.book(id)}
 	for _, v6 := range []bool{false, true} {
 		if f := newFamily(n, v6); len(f.subnets) > 0 {
 			s.families = append(s.families, f)
 		}
 	}
-	r.sites[id] = s
+	r.spaces[id] = s
 	return s, ""
 }
 
@@ -83,7 +83,7 @@ func (f *family) prefix(a netip.Addr) netip.Prefix {
 }
 
 // take allocates one address of a family. service is that of a task, and else empty.
-func (r *round) take(s *site, f *family, service string) (netip.Prefix, string) {
+func (r *round) take(s *space, f *family, service string) (netip.Prefix, string) {
 	for _, a := range r.legacy(s, service) {
 		if f.has(a) && !s.book.Held(a) {
 			s.book.Hold(a)
@@ -107,7 +107,7 @@ func (r *round) take(s *site, f *family, service string) (netip.Prefix, string) 
 }
 
 // awaitedFor returns the name of a node for which a free one of these addresses is withheld, or nothing.
-func (r *round) awaitedFor(s *site, f *family, barred map[netip.Addr]bool) string {
+func (r *round) awaitedFor(s *space, f *family, barred map[netip.Addr]bool) string {
 	var names []string
 	for a := range barred {
 		for _, id := range r.withheld.addresses[s.ID][a].Nodes {
@@ -124,14 +124,14 @@ func (r *round) awaitedFor(s *site, f *family, barred map[netip.Addr]bool) strin
 
 // familiesFor returns the families of which an endpoint gets an address. One that turns
 // IPv6 off gets none of it, unless the network has nothing else.
-func (s *site) familiesFor(noIPv6 bool) []*family {
+func (s *space) familiesFor(noIPv6 bool) []*family {
 	if noIPv6 && len(s.families) > 1 {
 		return s.families[:1]
 	}
 	return s.families
 }
 
-func (s *site) full(f *family) string {
+func (s *space) full(f *family) string {
 	subnets := make([]string, len(f.subnets))
 	for i, p := range f.subnets {
 		subnets[i] = p.String()

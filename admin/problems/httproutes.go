@@ -12,8 +12,8 @@ import (
 // orderTime is how long a host may wait for its first certificate before that is a problem.
 const orderTime = 3 * time.Minute
 
-// sites finds routes that are not served, and certificates that are missing or about to expire.
-func sites(f Facts) (all []Problem) {
+// httpRoutes finds routes that are not served, and certificates that are missing or about to expire.
+func httpRoutes(f Facts) (all []Problem) {
 	h := f.HTTP
 	switch {
 	case h == nil || len(h.Routes) == 0:

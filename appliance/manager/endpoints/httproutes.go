@@ -1,0 +1,71 @@
+package endpoints
+
+import (
+	"slices"
+
+	"skep/appliance/wire"
+	"skep/store"
+	"skep/store/httproute"
+	"skep/store/httpspec"
+	"skep/store/object"
+)
+
+// routeFacts returns the HTTP routes of a service, and the certificates that they have from secrets.
+func routeFacts(snap *store.Snapshot, id string, svc *object.Service) (facts []wire.EdgeFact) {
+	state := httproute.Draft{State: snap}
+	all := &wire.ServiceRoutes{Service: svc.ID, Name: svc.Spec.Name, Created: svc.CreatedAt.UnixNano()}
+	for _, r := range httproute.Routes(snap, svc) {
+		route := wire.Route{Spec: r}
+		route.Users, _ = state.Users(svc.Spec.Annotations, &r) // without users nobody is admitted
+		if r.TLS == httpspec.FromSecret {
+			route.Spec.Secret = ""
+			if pair, err := state.KeyPair(svc.Spec.Annotations, &r); err == nil {
+				route.Spec.Secret = pair.SecretID
+				facts = withCertificate(facts, id, &wire.Certificate{Name: route.Spec.Certificate(""), Chain: pair.Chain, Key: pair.Key})
+			}
+		}
+		all.Routes = append(all.Routes, route)
+	}
+	if len(all.Routes) == 0 {
+		return facts
+	}
+	return append(facts, wire.EdgeFact{ID: id, Routes: all})
+}
+
+// withCertificate adds the certificate of a secret, which several routes may name.
+func withCertificate(facts []wire.EdgeFact, id string, c *wire.Certificate) []wire.EdgeFact {
+	id += "/" + c.Name
+	if slices.ContainsFunc(facts, func(f wire.EdgeFact) bool { return f.ID == id }) {
+		return facts
+	}
+	return append(facts, wire.EdgeFact{ID: id, Certificate: c})
+}
+
+// withoutOptions returns a fact for the proxies of a level below optionsFormat.
+func withoutOptions(f wire.EdgeFact) *wire.EdgeFact {
+	if f.Proxy != nil {
+		f.Proxy = &wire.Proxy{Trusted: f.Proxy.Trusted}
+	}
+	if f.Routes != nil {
+		all := *f.Routes
+		all.Routes = nil
+		for _, r := range f.Routes.Routes {
+			if r.Spec.NeedsOptions() {
+				r.Users = nil
+			}
+			all.Routes = append(all.Routes, wire.Route{Spec: r.Spec.WithoutOptions(), Users: r.Users})
+		}
+		f.Routes = &all
+	}
+	return &f
+}
+
+func certificateFacts(id string, c *object.Certificate) (facts []wire.EdgeFact) {
+	if len(c.Chain) > 0 {
+		facts = append(facts, wire.EdgeFact{ID: id, Certificate: &wire.Certificate{Name: c.ID, Chain: c.Chain, Key: c.PrivateKey}})
+	}
+	if c.Order.Token != "" {
+		facts = append(facts, wire.EdgeFact{ID: id + "/challenge", Challenge: &wire.Challenge{Token: c.Order.Token, Answer: c.Order.Answer}})
+	}
+	return facts
+}
