@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,9 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skep/admin"
-	"skep/admin/compose"
 	"skep/admin/config"
-	"skep/admin/dashboard"
 	"skep/admin/engine"
 	"skep/admin/engine/eventlog"
 	"skep/admin/exporter"
@@ -29,16 +26,13 @@ import (
 	"skep/appliance/keystore"
 	"skep/appliance/logstream"
 	"skep/appliance/membership"
-	"skep/appliance/nodeapi"
 	"skep/appliance/nodefile"
 	"skep/appliance/pool"
 	"skep/appliance/status"
-	"skep/appliance/swarmbackup"
 	"skep/appliance/users"
 	"skep/appliance/volumehost"
 	"skep/exec/builder"
 	"skep/exec/containers"
-	"skep/exec/containers/fileaccess"
 	"skep/exec/images"
 	"skep/exec/images/transfer"
 	"skep/exec/logs"
@@ -313,82 +307,6 @@ func (n *node) openKeys(context.Context) (err error) {
 		return fmt.Errorf("%w: put the file back from a backup, or begin anew with skep reset", err)
 	}
 	return err
-}
-
-func (n *node) openAPI(ctx context.Context) (err error) {
-	n.api, err = engine.New(engine.Config{
-		Swarm:            hostos.GuardSwarm(n.membership),
-		Backups:          n.membership,
-		Targets:          swarmbackup.Targets{Images: n.transfers},
-		Containers:       n.containers,
-		Builder:          n.builder,
-		Files:            n.containers,
-		Images:           n.pulls.ForUsers(n.images, n.transfers),
-		Volumes:          n.volumes,
-		NamedVolumes:     n.volumeUse.InServices,
-		VolumeBackups:    n.volumeBackups,
-		VolumePieces:     n.volumePieces,
-		VolumeFiles:      &fileaccess.Files{Volumes: n.volumes},
-		Networks:         n.network.Plane,
-		LocalNetworks:    n.network.Own,
-		NetworksPrepared: n.network.Prepared.Load,
-		Machine:          n.machine,
-		Reports:          n.reports.All,
-		Memory:           &n.reports.Memory,
-		Readdress:        n.membership.Readdress,
-		ReadCompose:      compose.ReadObjects,
-		Usages:           taskUsages(n.containers),
-		OS:               n.os(),
-		MachineRoutes:    slices.Concat(n.machineRoutes(), addressRoutes(n), migrateRoutes(n), nodeapi.RebalanceRoutes(n.membership, n.logger), n.revoked.Routes(n.membership), n.users.Routes(n.membership), notifierOf(n).Routes(n.membership)),
-		Proxy:            n.network.Proxy,
-		Volatile:         hostos.InMemory,
-		TaskLogs:         n.newLogReader(),
-		KeptLogs:         n.keptLogs.Of,
-		Host:             n.host,
-		Events:           n.journal,
-		Connect:          n.membership.Connect,
-		Trust:            n.checkTrust,
-		ResolveImage:     n.transfers.Resolve,
-		TaggedAt:         n.transfers.TaggedAt,
-		DeclaredVolumes:  n.transfers.DeclaredVolumes,
-		LocalExecOnly:    n.cfg.Admin.LocalExecOnly,
-		Version:          Version,
-		Logger:           n.logger.With("part", "api"),
-	})
-	if err != nil {
-		return err
-	}
-	if n.audit, err = n.openAudit("audit", n.keys.Keyring()); err != nil {
-		return err
-	}
-	observed := monitor{
-		Version: Version, Hostname: n.host.Name(), DataDir: n.dir.Path(), Recorder: n.recorder, Logger: n.logger,
-		Membership: n.membership, Reporter: n.reporter, Containers: n.containers, Networks: n.network.Sample, Facts: n.api.Facts,
-		Proxy: n.network.Proxy.Traffic,
-	}
-	n.mux, err = admin.NewMux(admin.MuxConfig{
-		Routes: append(append(n.api.Routes(), dashboard.Routes()...), admin.Health(observed.Healthy), observed.Metrics()),
-		Audit:  n.audit,
-		Hosts:  n.hosts(),
-		Logger: n.logger.With("part", "admin"),
-	})
-	if err != nil {
-		return err
-	}
-	if n.peers, err = n.newPeers(); err != nil {
-		return err
-	}
-	if n.system != nil {
-		n.system.SetNode(hostos.Node{Healthy: n.membership.Healthy, ID: n.membership.NodeID, Drain: n.maintenance.Begin})
-	}
-	handler, err := n.openPool(n.api.Versioned(n.mux))
-	if err != nil {
-		return err
-	}
-	n.unlocked.Store(true)
-	_ = n.Configure(ctx, n.file.Config()) // a failure is a flaw
-	n.front.SetHandler(handler)
-	return n.front.Listen(ctx)
 }
 
 // openAudit opens an audit log. A damaged one is renamed and a new one begun: nothing may

@@ -1,22 +1,38 @@
 package appliance
 
 import (
-	"context"
 	"net/http"
+	"slices"
 
 	"skep/admin"
 	"skep/admin/api"
+	"skep/admin/dashboard"
 	"skep/appliance/boot/upgrade"
 	"skep/appliance/hostos"
 	"skep/appliance/nodeapi"
-	"skep/appliance/users"
 )
 
-func (n *node) openRevoked(context.Context) (err error) {
-	n.users = users.Open(n.dir.Join("admin-users"), n.logger)
-	n.front.Gate().OnUse(n.users.Used)
-	n.revoked, err = users.OpenRevocations(n.dir.Join("revoked"), n.front.Gate().SetRevoked)
-	return err
+// routes returns every route that an unlocked node serves to its clients. testdata/routes.txt lists
+// them with their roles, and with the files that define them.
+func (n *node) routes(observed monitor) []admin.Route {
+	return slices.Concat(
+		n.api.Routes(), // Docker's, Skep's own about the swarm, and featureRoutes
+		dashboard.Routes(),
+		[]admin.Route{admin.Health(observed.Healthy), observed.Metrics()},
+	)
+}
+
+// featureRoutes returns the routes whose handlers need parts of the node that admin may not import.
+func (n *node) featureRoutes() []api.Route {
+	return slices.Concat(
+		n.machineRoutes(),
+		addressRoutes(n),
+		migrateRoutes(n),
+		nodeapi.RebalanceRoutes(n.membership, n.logger),
+		n.revoked.Routes(n.membership),
+		n.users.Routes(n.membership),
+		notifierOf(n).Routes(n.membership),
+	)
 }
 
 // machineRoutes returns the routes about this node that it also serves while it is locked.

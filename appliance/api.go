@@ -1,0 +1,100 @@
+package appliance
+
+import (
+	"context"
+
+	"skep/admin"
+	"skep/admin/compose"
+	"skep/admin/engine"
+	"skep/appliance/hostos"
+	"skep/appliance/swarmbackup"
+	"skep/appliance/users"
+	"skep/exec/containers/fileaccess"
+)
+
+func (n *node) openRevoked(context.Context) (err error) {
+	n.users = users.Open(n.dir.Join("admin-users"), n.logger)
+	n.front.Gate().OnUse(n.users.Used)
+	n.revoked, err = users.OpenRevocations(n.dir.Join("revoked"), n.front.Gate().SetRevoked)
+	return err
+}
+
+// newAPI connects Docker's API to the parts of the node.
+func (n *node) newAPI() (*engine.API, error) {
+	return engine.New(engine.Config{
+		Swarm:            hostos.GuardSwarm(n.membership),
+		Backups:          n.membership,
+		Targets:          swarmbackup.Targets{Images: n.transfers},
+		Containers:       n.containers,
+		Builder:          n.builder,
+		Files:            n.containers,
+		Images:           n.pulls.ForUsers(n.images, n.transfers),
+		Volumes:          n.volumes,
+		NamedVolumes:     n.volumeUse.InServices,
+		VolumeBackups:    n.volumeBackups,
+		VolumePieces:     n.volumePieces,
+		VolumeFiles:      &fileaccess.Files{Volumes: n.volumes},
+		Networks:         n.network.Plane,
+		LocalNetworks:    n.network.Own,
+		NetworksPrepared: n.network.Prepared.Load,
+		Machine:          n.machine,
+		Reports:          n.reports.All,
+		Memory:           &n.reports.Memory,
+		Readdress:        n.membership.Readdress,
+		ReadCompose:      compose.ReadObjects,
+		Usages:           taskUsages(n.containers),
+		OS:               n.os(),
+		MachineRoutes:    n.featureRoutes(),
+		Proxy:            n.network.Proxy,
+		Volatile:         hostos.InMemory,
+		TaskLogs:         n.newLogReader(),
+		KeptLogs:         n.keptLogs.Of,
+		Host:             n.host,
+		Events:           n.journal,
+		Connect:          n.membership.Connect,
+		Trust:            n.checkTrust,
+		ResolveImage:     n.transfers.Resolve,
+		TaggedAt:         n.transfers.TaggedAt,
+		DeclaredVolumes:  n.transfers.DeclaredVolumes,
+		LocalExecOnly:    n.cfg.Admin.LocalExecOnly,
+		Version:          Version,
+		Logger:           n.logger.With("part", "api"),
+	})
+}
+
+func (n *node) openAPI(ctx context.Context) (err error) {
+	if n.api, err = n.newAPI(); err != nil {
+		return err
+	}
+	if n.audit, err = n.openAudit("audit", n.keys.Keyring()); err != nil {
+		return err
+	}
+	observed := monitor{
+		Version: Version, Hostname: n.host.Name(), DataDir: n.dir.Path(), Recorder: n.recorder, Logger: n.logger,
+		Membership: n.membership, Reporter: n.reporter, Containers: n.containers, Networks: n.network.Sample, Facts: n.api.Facts,
+		Proxy: n.network.Proxy.Traffic,
+	}
+	n.mux, err = admin.NewMux(admin.MuxConfig{
+		Routes: n.routes(observed),
+		Audit:  n.audit,
+		Hosts:  n.hosts(),
+		Logger: n.logger.With("part", "admin"),
+	})
+	if err != nil {
+		return err
+	}
+	if n.peers, err = n.newPeers(); err != nil {
+		return err
+	}
+	if n.system != nil {
+		n.system.SetNode(hostos.Node{Healthy: n.membership.Healthy, ID: n.membership.NodeID, Drain: n.maintenance.Begin})
+	}
+	handler, err := n.openPool(n.api.Versioned(n.mux))
+	if err != nil {
+		return err
+	}
+	n.unlocked.Store(true)
+	_ = n.Configure(ctx, n.file.Config()) // a failure is a flaw
+	n.front.SetHandler(handler)
+	return n.front.Listen(ctx)
+}

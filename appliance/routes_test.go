@@ -1,0 +1,154 @@
+package appliance
+
+import (
+	"flag"
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"skep/admin/config"
+	"skep/appliance/datadir"
+	"skep/appliance/status"
+)
+
+var updateRoutes = flag.Bool("update-routes", false, "rewrite testdata/routes.txt")
+
+// The table is kept as text so that a change of who may do what shows in review, and so that a
+// reader finds the handler of a route.
+func TestRoutes_AreTheTableInReview(t *testing.T) {
+	n := newNode(&config.Config{}, io.Discard)
+	n.dir, n.host, n.reports = new(datadir.Dir), new(status.Host), new(status.Exchange)
+	var err error
+	if n.api, err = n.newAPI(); err != nil {
+		t.Fatal(err)
+	}
+	definedIn := routeDefinitions(t)
+	var lines []string
+	for _, r := range n.routes(monitor{Recorder: n.recorder, Logger: n.logger}) {
+		var marks []string
+		for mark, has := range map[string]bool{"audited": r.Mutates, "stream": r.Stream, "own-runs": r.ForOperator != nil} {
+			if has {
+				marks = append(marks, mark)
+			}
+		}
+		slices.Sort(marks)
+		method, path, _ := strings.Cut(r.Pattern, " ")
+		files := definedIn[r.Pattern]
+		if strings.HasPrefix(path, "/dashboard/") && filepath.Ext(path) != "" { // one line for all of its files
+			path, files = "/dashboard/FILE", []string{"admin/dashboard/dashboard.go"}
+		}
+		if len(files) == 0 {
+			t.Errorf("found no definition of %s: write its pattern with literals and constants", r.Pattern)
+		}
+		lines = append(lines, fmt.Sprintf("%-44s %-6s %-8s %-23s %s\n", path, method, r.Role, strings.Join(marks, ","), strings.Join(files, " ")))
+	}
+	slices.Sort(lines)
+	got := "# Path, method, lowest role, marks, and where the route is defined.\n" +
+		"# own-runs: operators may use it in their own docker run.\n" + strings.Join(slices.Compact(lines), "")
+	const golden = "testdata/routes.txt"
+	if *updateRoutes {
+		if err := os.WriteFile(golden, []byte(got), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want, err := os.ReadFile(golden)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(string(want), got); diff != "" {
+		t.Error("table of routes (-want +got; -update-routes rewrites it)", diff)
+	}
+}
+
+// routeDefinitions returns the files that name a pattern, by pattern. A pattern is a sum of
+// literals and of names, which are looked up in all files: a name may have several values.
+func routeDefinitions(t *testing.T) map[string][]string {
+	t.Helper()
+	sources := serverSources(t)
+	named := map[string][]ast.Expr{}
+	for _, file := range sources {
+		for node := range ast.Preorder(file) {
+			switch node := node.(type) {
+			case *ast.ValueSpec:
+				for i, value := range node.Values {
+					named[node.Names[i].Name] = append(named[node.Names[i].Name], value)
+				}
+			case *ast.KeyValueExpr: // secrets and configs share their handlers
+				if key, ok := node.Key.(*ast.Ident); ok && key.Name == "path" {
+					named["path"] = append(named["path"], node.Value)
+				}
+			}
+		}
+	}
+	// These name routes too: to call them, to pass them on, or to serve them in a pool, to managers or while locked.
+	others := regexp.MustCompile(`^admin/(cli|engine/(poolapi|remote|locked))|^appliance/(wire|logstream)`)
+	files := map[string][]string{}
+	for _, path := range slices.Sorted(maps.Keys(sources)) {
+		for node := range ast.Preorder(sources[path]) {
+			if expr, ok := node.(ast.Expr); ok && !others.MatchString(path) {
+				for _, pattern := range stringValues(expr, named, 3) {
+					files[pattern] = slices.Compact(append(files[pattern], path))
+				}
+			}
+		}
+	}
+	return files
+}
+
+// stringValues returns the values that an expression may have, following names to some depth.
+func stringValues(expr ast.Expr, named map[string][]ast.Expr, depth int) (values []string) {
+	switch expr := expr.(type) {
+	case *ast.BasicLit:
+		if value, err := strconv.Unquote(expr.Value); err == nil {
+			return []string{value}
+		}
+	case *ast.SelectorExpr:
+		return stringValues(expr.Sel, named, depth)
+	case *ast.Ident:
+		for _, definition := range named[expr.Name] {
+			if depth > 0 {
+				values = append(values, stringValues(definition, named, depth-1)...)
+			}
+		}
+	case *ast.BinaryExpr:
+		for _, left := range stringValues(expr.X, named, depth) {
+			for _, right := range stringValues(expr.Y, named, depth) {
+				values = append(values, left+right)
+			}
+		}
+	}
+	return values
+}
+
+// serverSources returns the files of admin and appliance without their tests, by their paths in the tree.
+func serverSources(t *testing.T) map[string]*ast.File {
+	t.Helper()
+	all := map[string]*ast.File{}
+	for _, folder := range []string{"admin", "appliance"} {
+		err := fs.WalkDir(os.DirFS(".."), folder, func(path string, _ fs.DirEntry, err error) error {
+			ofTests := strings.HasSuffix(path, "_test.go") || strings.HasPrefix(path, "appliance/e2e/")
+			if err != nil || filepath.Ext(path) != ".go" || ofTests {
+				return err
+			}
+			all[path], err = parser.ParseFile(token.NewFileSet(), filepath.Join("..", path), nil, parser.SkipObjectResolution)
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return all
+}
