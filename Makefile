@@ -2,6 +2,8 @@
 VERSION ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
 COMMIT ?= $(shell git rev-parse --short HEAD 2>/dev/null || echo unknown)
 export VERSION COMMIT UPDATE_KEY ARCH PREFIX DESTDIR FULL SHORT WITH
+# With one set of flags all targets share what is compiled. The programs are linked without DWARF anyway.
+export GOFLAGS += -trimpath -gcflags=all=-dwarf=false
 
 .PHONY: build clients image packages install demo check test test-nodes test-race test-image test-clients test-volumes test-sites test-migrate test-projects test-upgrades test-declarative test-tools walk walk-sim compare soak chaos bench lint fuzz
 

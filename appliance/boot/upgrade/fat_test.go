@@ -15,6 +15,7 @@ import (
 
 // TestInUML has a kernel that knows FAT, which the machine's own may not.
 func TestInUML(t *testing.T) {
+	needs.Root(t) // the loop device is in the machine's /dev
 	for _, tool := range []string{"mkfs.vfat", "mcopy", "grub-editenv", "fsck.vfat", "xorriso"} {
 		needs.Program(t, tool)
 	}
