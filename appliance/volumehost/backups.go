@@ -47,29 +47,33 @@ func backupOf(s restic.Snapshot) object.Backup {
 	return b
 }
 
-// Backup implements [volumerpc.Node].
+// Backup implements [volumerpc.Node]. It can return both a backup and an error: the backup is then
+// whole, and the repository could not be mended, checked or cleaned afterwards.
 func (h *Host) Backup(ctx context.Context, req volumerpc.BackupRequest) (made *object.Backup, err error) {
 	zone, err := time.LoadLocation(req.Zone)
 	if err != nil {
 		return nil, errkind.Errorf(errdefs.ErrInvalidArgument, "%q is no time zone", req.Zone)
 	}
-	l := mirroring
+	// A backup of files reads the mirror. A dump does not, so one that hangs holds up no standby copy.
+	inLane := mirroring
 	if req.Dump != "" {
-		l = dumping
+		inLane = dumping
 	}
 	err = within(ctx, req.Timeout, func(ctx context.Context) error {
-		return h.onHome(ctx, req.Ref, volumes.Home, l, func(ctx context.Context, home volumes.Held) error {
+		return h.onHome(ctx, req.Ref, volumes.Home, inLane, func(ctx context.Context, home volumes.Held) error {
 			return withRepository(ctx, req.Repository, true, func(r *restic.Repository) error {
 				s, failed := h.save(ctx, r, home, req)
 				if failed != nil {
 					return failed
 				}
-				// So an image of this disk from before the backup is known to be older than that.
+				// The home records the time of the backup. If this disk later returns from an older image,
+				// the leader sees that the backup has data which the disk lacks.
 				if _, failed = h.Volumes.HandOut(home.Ref, s.Time.UnixNano()); failed != nil {
 					return fmt.Errorf("note the backup on the home: %w", failed)
 				}
 				made = new(backupOf(s))
 				if s.Unmended != nil {
+					// The repository is still damaged, so no old backup is removed.
 					return s.Unmended
 				}
 				return maintain(ctx, r, req, zone, s.ID)
@@ -79,7 +83,7 @@ func (h *Host) Backup(ctx context.Context, req volumerpc.BackupRequest) (made *o
 	return made, withKind(err)
 }
 
-// within ends work after a time, unless that is 0.
+// within calls work with a time limit, or without one if limit is 0.
 func within(ctx context.Context, limit time.Duration, work func(context.Context) error) error {
 	if limit <= 0 {
 		return work(ctx)
@@ -94,7 +98,8 @@ func within(ctx context.Context, limit time.Duration, work func(context.Context)
 	return err
 }
 
-// withKind gives the errors that the leader acts on a kind that crosses the link.
+// withKind marks damage to a repository as data loss. Only the kind and the text of an error reach the
+// leader, which then has the next backup mend the repository.
 func withKind(err error) error {
 	if errors.Is(err, restic.ErrDamaged) {
 		return errkind.Errorf(errdefs.ErrDataLoss, "%w", err)
@@ -102,6 +107,7 @@ func withKind(err error) error {
 	return err
 }
 
+// save writes one backup: the output of the dump command if there is one, else a snapshot of the files.
 func (h *Host) save(ctx context.Context, r *restic.Repository, home volumes.Held, req volumerpc.BackupRequest) (restic.Snapshot, error) {
 	opts := restic.Options{Series: home.ID, Swarm: req.Swarm, Node: req.Node, Accept: req.Accept, Mend: req.Mend, Progress: req.Progress}
 	if req.Dump != "" {
@@ -120,6 +126,7 @@ func maintain(ctx context.Context, r *restic.Repository, req volumerpc.BackupReq
 	if err := r.CheckPack(ctx); err != nil {
 		return fmt.Errorf("check the repository: %w", err)
 	}
+	// If another program has locked the repository, the next backup removes the old ones.
 	if err := r.Forget(ctx, req.Keep, zone, latest, req.Proved); err != nil && !errors.Is(err, restic.ErrLocked) {
 		return fmt.Errorf("remove old backups: %w", err)
 	}
@@ -136,7 +143,7 @@ func (h *Host) Backups(ctx context.Context, repo volumerpc.Repository) (list []o
 		return failed
 	})
 	if errors.Is(err, restic.ErrNoRepository) {
-		return nil, nil
+		return nil, nil // the first backup creates the repository
 	}
 	return list, err
 }

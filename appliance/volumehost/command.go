@@ -20,7 +20,7 @@ exec sh -c "$1"`
 
 // command is the shell command in an option of a volume.
 type command struct {
-	// what names it in errors.
+	// what names the command in errors, and text is the command itself.
 	what, text string
 	// stdin and stdout may be nil. Without stdout, errors show the end of that output, too.
 	stdin  io.Reader
@@ -36,24 +36,26 @@ func (c command) line() []string {
 
 // exitError is the error of a command that has ended with a code other than 0.
 type exitError struct {
-	what, said string
-	code       int
+	// what names the command, and output is the end of what it printed.
+	what, output string
+	code         int
 }
 
 func (e *exitError) Error() string {
-	return fmt.Sprintf("%s ended with code %d: %q", e.what, e.code, e.said)
+	return fmt.Sprintf("%s ended with code %d: %q", e.what, e.code, e.output)
 }
 
-// run returns nil only if a command has ended with 0 in the container id. It leaves none running.
+// run executes a command in the container id, and returns nil only if it has ended with code 0. A
+// command that is interrupted is killed.
 func (h *Host) run(ctx context.Context, id string, c command) error {
 	exec, err := h.Containers.CreateExec(ctx, id, container.ExecCreateRequest{Cmd: c.line(), AttachStdin: c.stdin != nil, AttachStdout: true, AttachStderr: true})
 	if err != nil {
 		return fmt.Errorf("run %s: %w", c.what, err)
 	}
-	var said tail
-	streams := stdio.Streams{Stdout: c.stdout, Stderr: &said}
+	var output tail
+	streams := stdio.Streams{Stdout: c.stdout, Stderr: &output}
 	if c.stdout == nil {
-		streams.Stdout = &said
+		streams.Stdout = &output
 	}
 	if c.stdin != nil {
 		streams.Stdin = c.stdin
@@ -62,16 +64,17 @@ func (h *Host) run(ctx context.Context, id string, c command) error {
 		err = context.Cause(ctx)
 	}
 	if err != nil {
-		// It may hold a lock or a transaction in the database.
+		// The command may still run, and hold a lock or a transaction in the database.
 		return fmt.Errorf("run %s: %w", c.what, errors.Join(err, h.Containers.KillExec(exec)))
 	}
 	switch end, err := h.Containers.InspectExec(ctx, exec); {
 	case err != nil:
 		return fmt.Errorf("run %s: %w", c.what, err)
 	case end.ExitCode == nil || end.Running:
+		// Without an exit code, nothing says that a dump is complete.
 		return errors.Join(fmt.Errorf("the output of %s ended before its command did", c.what), h.Containers.KillExec(exec))
 	case *end.ExitCode != 0:
-		return &exitError{what: c.what, code: *end.ExitCode, said: strings.TrimSpace(string(said))}
+		return &exitError{what: c.what, code: *end.ExitCode, output: strings.TrimSpace(string(output))}
 	}
 	return nil
 }

@@ -5,8 +5,11 @@
 // lane, in which one request runs at a time. A change of role cancels the work in the lanes that it
 // concerns, but only if the disk agrees with it: a late request of a former leader disturbs nothing.
 //
-// Between requests, nothing runs but the watch over the room that mirrors take. Directories are
-// measured after a request for the inventory.
+// A mirror is a second directory on the home's disk that holds the files of one instant. Backups and
+// standby copies read it, so the tasks are frozen only while the mirror is brought up to date.
+//
+// Between requests, two things run in the background: a watch that deletes mirrors when the disk is
+// full, and the measuring of directories after a request for the inventory.
 //
 // The part in use*.go finds the local volumes that a swarm's services name.
 //

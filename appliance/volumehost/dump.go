@@ -25,6 +25,7 @@ func (h *Host) saveDump(ctx context.Context, r *restic.Repository, home volumes.
 	}
 	dumping, cancel := context.WithCancel(ctx)
 	defer cancel()
+	// If the command fails, so does the backup's read of the pipe. A partial dump is never saved.
 	out, in := io.Pipe()
 	ended := make(chan struct{})
 	go func() { // ends with dumping, awaited below
@@ -40,8 +41,9 @@ func (h *Host) saveDump(ctx context.Context, r *restic.Repository, home volumes.
 	return s, err
 }
 
-// watched is the output of a dump. It fails if the dump falls silent, as it does behind a lock. The
-// time that the dump waits for its reader does not count.
+// watched is the output of a dump. A read fails if the dump prints nothing for the time silence, as
+// happens when it waits for a lock in the database. Only the time within Read counts, so a slow target
+// does not make the dump fail.
 type watched struct {
 	out     *io.PipeReader
 	in      *io.PipeWriter
@@ -57,10 +59,12 @@ func (w *watched) Read(p []byte) (int, error) {
 	return w.out.Read(p)
 }
 
-// taskOf returns the container of a task, one that writes to the volume if there is one.
+// taskOf returns the container of a running task that mounts a volume, or "". It prefers a task that
+// writes to the volume.
 func taskOf(visits []*volumes.Visit, name string) (id string) {
 	for _, v := range visits {
-		if v.Runs && v.Task && (id == "" || v.Writes[name]) {
+		runningTask := v.Runs && v.Task
+		if runningTask && (id == "" || v.Writes[name]) {
 			id = v.Container
 		}
 	}

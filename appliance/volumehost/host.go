@@ -38,7 +38,8 @@ type Host struct {
 
 	lanes   lanes
 	mirrors mirrors
-	// shrinking has the IDs of the volumes whose copy has refused its last round for the loss of files.
+	// shrinking has the IDs of the volumes whose copy on this node refused its last round, because it
+	// would have lost most of its files. The inventory reports them to the leader.
 	shrinking sync.Map
 	sizes     sizes
 	scratches scratches
@@ -63,9 +64,13 @@ func (h *Host) Activate(ctx context.Context, r volumerpc.Ref, from volumerpc.Sou
 		return h.Volumes.Activate(ref, volumes.Source{Origin: volumes.Origin(from.Origin), Key: from.Key, Continues: from.Continues})
 	}
 	if held, ok := h.Volumes.Slot(ref.ID, volumes.Home); ok && held.Epoch >= ref.Epoch {
-		return activate() // it changes nothing
+		// The request is a repetition, or comes late from a former leader. The store changes nothing for
+		// either, so the work in the lanes need not be cancelled.
+		return activate()
 	}
 	return h.lanes.alone(ctx, ref.ID, []lane{mirroring, sending, receiving, unpacking}, func() error {
+		// A copy that becomes the home must first finish its interrupted round. With any other origin the
+		// copy only makes way, and its failure must not prevent the activation.
 		if err := h.settle(ref.ID); err != nil && from.Origin == object.OriginCopy {
 			return err
 		}
@@ -74,7 +79,7 @@ func (h *Host) Activate(ctx context.Context, r volumerpc.Ref, from volumerpc.Sou
 				return err
 			}
 		}
-		h.sizes.forget(ref.ID)
+		h.sizes.forget(ref.ID) // the last measurement may be of other data
 		return activate()
 	})
 }
@@ -93,15 +98,18 @@ func (h *Host) Close(_ context.Context, ref volumerpc.Ref) error {
 	}
 	err := h.Volumes.Close(volumes.Ref(ref))
 	if err == nil {
+		// The last round of the move comes next. It reads the closed home, and needs no snapshot.
 		h.lanes.cancel(ref.ID, mirroring, errSuperseded)
 	}
 	return err
 }
 
-// Demote implements [volumerpc.Node].
+// Demote implements [volumerpc.Node]. It turns the home that a move has left into a whole copy.
 func (h *Host) Demote(ctx context.Context, r volumerpc.Ref, taken int64) error {
 	ref := volumes.Ref(r)
 	return h.changeRole(ctx, ref, volumes.Closed, func() error {
+		// treesync needs its own note that the directory is a whole copy, so that a later round can go on
+		// from it. If the note is missing after a crash, settle writes it again.
 		if held, err := h.Volumes.Find(ref, volumes.Closed); err == nil {
 			if err = treesync.Adopt(held.Data, note{Epoch: ref.Epoch, Taken: taken, Lineage: held.Lineage}.encode()); err != nil {
 				return err
@@ -115,6 +123,8 @@ func (h *Host) Demote(ctx context.Context, r volumerpc.Ref, taken int64) error {
 func (h *Host) SetAside(ctx context.Context, r volumerpc.Ref, role volumerpc.Role) error {
 	ref := volumes.Ref(r)
 	return h.changeRole(ctx, ref, volumes.Role(role), func() error {
+		// A copy loses its journal with its role. An interrupted round is therefore finished or discarded
+		// first, so that a whole copy is not kept with half of a round applied.
 		if held, err := h.Volumes.Find(ref, volumes.Copy); err == nil && role == volumerpc.Copy {
 			if _, err = treesync.Recover(held.Data); err != nil {
 				return err
@@ -130,10 +140,11 @@ func (h *Host) Drop(ctx context.Context, r volumerpc.Ref, role volumerpc.Role) e
 	return h.changeRole(ctx, ref, volumes.Role(role), func() error { return h.Volumes.Drop(ref, volumes.Role(role)) })
 }
 
-// changeRole calls change without other work on the directory. If there is no such directory, change
-// only tells whether it is done already.
+// changeRole cancels the work on the directory that has a role, waits for its end, and calls change.
 func (h *Host) changeRole(ctx context.Context, ref volumes.Ref, role volumes.Role, change func() error) error {
 	if _, err := h.Volumes.Find(ref, role); err != nil {
+		// The request is a repetition, or comes late from a former leader, and must cancel no work.
+		// change only reports whether it was carried out before.
 		return change()
 	}
 	h.shrinking.Delete(ref.ID)

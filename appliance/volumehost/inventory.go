@@ -13,8 +13,10 @@ import (
 
 const measureEvery = 5 * time.Minute
 
-// List implements [volumerpc.Node].
+// List implements [volumerpc.Node]. It returns the node's inventory, in which the sizes are those of the
+// last measurement. confirms is false for a leader of an earlier version, which never confirms a home.
 func (h *Host) List(ctx context.Context, confirms bool) (volumerpc.Inventory, error) {
+	// Data that a rehearsal has restored must not be reported as a home of the real volume.
 	if err := h.Volumes.EndRehearsal(); err != nil {
 		return volumerpc.Inventory{}, fmt.Errorf("set the volumes of a rehearsal aside: %w", err)
 	}
@@ -30,7 +32,8 @@ func (h *Host) List(ctx context.Context, confirms bool) (volumerpc.Inventory, er
 		d := h.describe(held)
 		if d.Whole() && held.Role != volumes.Unpacked {
 			size := h.sizes.of(held.ID)
-			d.Size, d.Files = size.Size, size.Files
+			d.Size = size.Size
+			d.Files = size.Files
 			measurable = append(measurable, held)
 		}
 		if d.Mirrored {
@@ -38,6 +41,7 @@ func (h *Host) List(ctx context.Context, confirms bool) (volumerpc.Inventory, er
 		}
 		inventory.Held = append(inventory.Held, d)
 	}
+	// Walking a large volume takes longer than the leader waits, so a later inventory has the result.
 	if due := h.sizes.begin(measurable, time.Now()); len(due) > 0 {
 		go h.tend(context.WithoutCancel(ctx), due) // ends when it has walked them
 	}
@@ -53,8 +57,10 @@ func (h *Host) describe(held volumes.Held) volumerpc.Held {
 	if held.Role != volumes.Home {
 		return d
 	}
-	d.Unconfirmed, d.Found = !h.Volumes.Confirmed(held), h.Volumes.Found(held)
+	d.Unconfirmed = !h.Volumes.Confirmed(held)
+	d.Found = h.Volumes.Found(held)
 	d.Mirrored = h.hasMirror(held.ID)
+	// A container that is no task is not stopped for a move, and would keep the home from being closed.
 	for _, v := range h.Volumes.Visits(held.Name) {
 		if v.Runs && !v.Task {
 			d.Visitor = v.Container
@@ -63,6 +69,7 @@ func (h *Host) describe(held volumes.Held) volumerpc.Held {
 	return d
 }
 
+// shrinks reports whether a directory is a copy that has refused its last round: see [Host.approve].
 func (h *Host) shrinks(held volumes.Held) bool {
 	_, refused := h.shrinking.Load(held.ID)
 	return refused && held.Role == volumes.Copy
@@ -107,24 +114,26 @@ func (s *sizes) of(id string) treesync.Totals {
 	return unmeasured
 }
 
-// begin returns the homes that are to be measured now. If there are any, the caller calls end.
-func (s *sizes) begin(homes []volumes.Held, now time.Time) (due []volumes.Held) {
+// begin returns the directories that are due to be measured, and forgets the sizes of those that are
+// not among dirs. If it returns any, the caller must call end. Until then it returns none.
+func (s *sizes) begin(dirs []volumes.Held, now time.Time) (due []volumes.Held) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.measuring {
 		return nil
 	}
 	kept := map[string]measurement{}
-	for _, home := range homes {
-		m, ok := s.last[home.ID]
+	for _, dir := range dirs {
+		m, ok := s.last[dir.ID]
 		if ok {
-			kept[home.ID] = m
+			kept[dir.ID] = m
 		}
 		if !ok || now.Sub(m.at) >= measureEvery {
-			due = append(due, home)
+			due = append(due, dir)
 		}
 	}
-	s.last, s.measuring = kept, len(due) > 0
+	s.last = kept
+	s.measuring = len(due) > 0
 	return due
 }
 

@@ -11,7 +11,9 @@ import (
 	"skep/store/errkind"
 )
 
-// lane is a kind of work on a volume. Whoever takes several takes them in this order.
+// lane is a kind of work on a volume. Requests that use the same directory must not overlap, but a slow
+// backup should not hold up a move. Each kind therefore has its own lock for each volume, whose holder
+// can be cancelled. To avoid deadlocks, take several lanes in the order of the constants.
 type lane int
 
 const (
@@ -19,7 +21,9 @@ const (
 	mirroring lane = iota
 	// sending is for rounds that read the home itself.
 	sending
+	// receiving is for rounds that write this node's copy.
 	receiving
+	// unpacking is for restores, which write the unpacked backup.
 	unpacking
 	// dumping and verifying touch no directory of the volume, so they hold up nothing else.
 	dumping
@@ -33,7 +37,7 @@ type laneKey struct {
 	lane lane
 }
 
-// turn is a request that has a lane.
+// turn is the request that holds a lane. done is closed when it has released the lane.
 type turn struct {
 	cancel context.CancelCauseFunc
 	done   chan struct{}
@@ -45,13 +49,15 @@ type lanes struct {
 	turns map[laneKey]*turn
 }
 
-// run calls work in a lane. With push it cancels the requests that are ahead.
-func (ls *lanes) run(ctx context.Context, id string, l lane, push bool, work func(context.Context) error) error {
+// run waits until a lane is free, and calls work in it. With preempt it cancels the request that holds
+// the lane, and otherwise lets it finish.
+func (ls *lanes) run(ctx context.Context, id string, l lane, preempt bool, work func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	key, mine := laneKey{id, l}, &turn{cancel: cancel, done: make(chan struct{})}
+	key := laneKey{id, l}
+	mine := &turn{cancel: cancel, done: make(chan struct{})}
 	for ahead := ls.take(key, mine); ahead != nil; ahead = ls.take(key, mine) {
-		if push {
+		if preempt {
 			ahead.cancel(errSuperseded)
 		}
 		select {
@@ -63,7 +69,7 @@ func (ls *lanes) run(ctx context.Context, id string, l lane, push bool, work fun
 	defer ls.free(key, mine)
 	switch err := work(ctx); {
 	case errors.Is(err, context.Canceled) && ctx.Err() != nil:
-		return context.Cause(ctx)
+		return context.Cause(ctx) // it says why, such as errSuperseded or errDiskFull
 	case errors.Is(err, treesync.ErrNoRoom):
 		return errkind.Errorf(errdefs.ErrResourceExhausted, "%w", err)
 	default:
@@ -91,7 +97,7 @@ func (ls *lanes) free(key laneKey, t *turn) {
 	close(t.done)
 }
 
-// alone calls change once the work in some lanes is cancelled and has ended.
+// alone cancels the work in the concerned lanes, waits for its end, and calls change while it holds them.
 func (ls *lanes) alone(ctx context.Context, id string, concerned []lane, change func() error) error {
 	if len(concerned) == 0 {
 		return change()

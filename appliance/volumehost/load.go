@@ -18,8 +18,9 @@ import (
 // must come back on a disk of the same size.
 const loadReserve = 64 << 20
 
-// Load implements [volumerpc.Node]. The service reads the dump apart from its tasks and clients, so
-// those never see a database that is half loaded, and a failure leaves the volume as it was.
+// Load implements [volumerpc.Node]. It restores a dump by feeding it to a separate container of the
+// service, on scratch space. Tasks and clients therefore never see a database that is half loaded, and a
+// failure leaves the volume as it was.
 func (h *Host) Load(ctx context.Context, req volumerpc.Trial, progress volumerpc.Progress) (res volumerpc.Result, err error) {
 	if err = h.Volumes.MayReceive(volumes.Ref(req.Ref), volumes.Unpacked); err != nil {
 		return res, err
@@ -40,6 +41,7 @@ func (h *Host) Load(ctx context.Context, req volumerpc.Trial, progress volumerpc
 
 func (t *trial) loader() command { return command{what: "the restore command", text: t.Restore} }
 
+// load runs the service on scratch space, feeds it the dump, and stops it, so that the files are at rest.
 func (t *trial) load(ctx context.Context, scratch tasks.Scratch) error {
 	s, err := t.start(ctx, scratch)
 	if err != nil {
@@ -48,6 +50,7 @@ func (t *trial) load(ctx context.Context, scratch tasks.Scratch) error {
 	if err = t.feed(ctx, s, t.loader(), true); err != nil {
 		return err
 	}
+	// The command may have succeeded although the service's program has died.
 	if err = s.Ended(ctx); err != nil {
 		return err
 	}
@@ -59,12 +62,14 @@ func (t *trial) load(ctx context.Context, scratch tasks.Scratch) error {
 
 // keepLoaded makes the files in dir the unpacked backup of the volume.
 func (t *trial) keepLoaded(ctx context.Context, dir string) (volumerpc.Result, error) {
-	ref, taken := volumes.Ref(t.Ref), t.snapshot.Time.UnixNano()
+	ref := volumes.Ref(t.Ref)
+	taken := t.snapshot.Time.UnixNano()
 	size, err := treesync.Measure(ctx, dir)
 	if err != nil {
 		return volumerpc.Result{}, err
 	}
 	if size.Files == 0 {
+		// The restore would replace the volume's data with an empty directory.
 		return volumerpc.Result{}, errors.New("the restore command left no file in the volume: it has to read the dump from its standard input")
 	}
 	held, err := t.Volumes.Receive(ref, volumes.Unpacked)
@@ -75,6 +80,7 @@ func (t *trial) keepLoaded(ctx context.Context, dir string) (volumerpc.Result, e
 		err = durable.SyncDisk(held.Data)
 	}
 	if err != nil {
+		// Only the directory that Receive has just made is deleted. The backup still has the dump.
 		return volumerpc.Result{}, errors.Join(fmt.Errorf("keep the loaded data: %w", err), t.Volumes.Drop(ref, volumes.Unpacked))
 	}
 	return volumerpc.Result{Taken: taken, Size: size.Size, Files: size.Files}, t.Volumes.Received(ref, volumes.Unpacked, taken)

@@ -27,8 +27,9 @@ var errDiskFull = errkind.Errorf(errdefs.ErrResourceExhausted, "the home's disk 
 
 // mirrors is what a host remembers of its mirrors.
 type mirrors struct {
-	// taken has the instant of each mirror that shows one, by the volume's ID. Mirrors are not synced,
-	// so one that an earlier process made counts as of no instant.
+	// taken has the time of each mirror's snapshot, by the volume's ID. A mirror without an entry may be
+	// inconsistent: its snapshot has failed or is under way, or an earlier process made it. Mirrors are
+	// not synced, so a power cut may have damaged such a one.
 	taken sync.Map
 
 	mu sync.Mutex
@@ -50,13 +51,16 @@ func (m *mirrors) stop() {
 	}
 }
 
-// snapshot brings the mirror of a home to one instant. The caller has the lane for mirroring.
+// snapshot brings the mirror of a home to one instant, and returns its directory and that instant. The
+// containers that mount the volume are frozen for at most maxPause. The caller holds the lane mirroring.
 func (h *Host) snapshot(ctx context.Context, home volumes.Held, maxPause time.Duration) (dir string, taken time.Time, err error) {
-	parent, now := h.Volumes.Mirror(home.ID), time.Now()
+	// The modification time of the mirror's directory is that of its last use: see expireMirror.
+	parent := h.Volumes.Mirror(home.ID)
+	now := time.Now()
 	if err = errors.Join(os.MkdirAll(parent, 0o700), os.Chtimes(parent, now, now)); err != nil {
 		return "", taken, err
 	}
-	h.mirrors.taken.Delete(home.ID)
+	h.mirrors.taken.Delete(home.ID) // until the snapshot has succeeded, the mirror mixes two instants
 	h.watchMirrors(ctx)
 	dir = h.Volumes.MirrorData(home.ID)
 	thaw := func() error { return nil }
@@ -68,11 +72,14 @@ func (h *Host) snapshot(ctx context.Context, home volumes.Held, maxPause time.Du
 		thaw = end
 		return func() { _ = end() }, nil // its error is read below
 	}, maxPause)
-	switch err = errors.Join(err, thaw()); {
+	// thaw fails if a container may have written during the freeze. The mirror is then inconsistent.
+	err = errors.Join(err, thaw())
+	switch {
 	case err == nil:
 		h.mirrors.taken.Store(home.ID, taken.UnixNano())
 	case errors.Is(err, treesync.ErrNoRoom):
-		err = errors.Join(err, h.Volumes.DropMirror(home.ID)) // the tasks need the room more
+		// The tasks need the room more. The home has the data, and the next snapshot makes a new mirror.
+		err = errors.Join(err, h.Volumes.DropMirror(home.ID))
 	}
 	return dir, taken, err
 }
@@ -87,6 +94,7 @@ func (h *Host) DropMirror(ctx context.Context, ref volumerpc.Ref) error {
 	return h.lanes.run(ctx, ref.ID, mirroring, false, func(context.Context) error { return h.Volumes.DropMirror(ref.ID) })
 }
 
+// expireMirror deletes the mirror of a volume if no snapshot has used it for mirrorLife.
 func (h *Host) expireMirror(ctx context.Context, id string) error {
 	old := func() bool {
 		st, err := os.Stat(h.Volumes.Mirror(id))
@@ -97,14 +105,14 @@ func (h *Host) expireMirror(ctx context.Context, id string) error {
 	}
 	return h.lanes.run(ctx, id, mirroring, false, func(context.Context) error {
 		if !old() {
-			return nil
+			return nil // a snapshot has used it while we waited for the lane
 		}
 		return h.Volumes.DropMirror(id)
 	})
 }
 
-// watchMirrors has the mirrors deleted when the disk fills up, for as long as there are any. That
-// cannot wait for the leader, which may be away while a database runs out of room.
+// watchMirrors starts a goroutine that deletes mirrors when the disk fills up, unless one runs already.
+// The node cannot leave that to the leader, which may be unreachable while a database runs out of room.
 func (h *Host) watchMirrors(ctx context.Context) {
 	h.mirrors.mu.Lock()
 	defer h.mirrors.mu.Unlock()
@@ -129,7 +137,8 @@ func (h *Host) watchMirrors(ctx context.Context) {
 	}()
 }
 
-// keepsWatch reports whether the watch goes on, and notes its end otherwise.
+// keepsWatch reports whether the watch is still needed. If not, it records the end under the same lock,
+// so that the next mirror starts a new watch.
 func (h *Host) keepsWatch(ctx context.Context) bool {
 	h.mirrors.mu.Lock()
 	defer h.mirrors.mu.Unlock()
@@ -147,6 +156,7 @@ func (h *Host) giveWay(ctx context.Context) {
 		if !h.hasMirror(held.ID) || !treesync.Full(h.Volumes.Dir()) {
 			continue
 		}
+		// alone would cancel the work too, but the user should read that the disk is the cause.
 		h.lanes.cancel(held.ID, mirroring, errDiskFull)
 		err := h.lanes.alone(ctx, held.ID, []lane{mirroring}, func() error { return h.Volumes.DropMirror(held.ID) })
 		h.Logger.WarnContext(ctx, "deleted the mirror of a volume, because the disk is full", "volume", held.Name, "err", err)

@@ -18,7 +18,8 @@ import (
 // measureFor is how long one request measures pieces. The rest stay unmeasured.
 const measureFor = 15 * time.Second
 
-// Pieces implements [volumerpc.Node].
+// Pieces implements [volumerpc.Node]. It lists every directory with data on this node, also those that
+// the swarm does not use, so that a user can choose the one with which a volume goes on.
 func (h *Host) Pieces(ctx context.Context, m volumerpc.Measure) (all []rules.Piece) {
 	ctx, cancel := context.WithTimeout(ctx, measureFor)
 	defer cancel()
@@ -33,10 +34,13 @@ func (h *Host) Pieces(ctx context.Context, m volumerpc.Measure) (all []rules.Pie
 		if p.Role == volumes.Mirror {
 			out.Taken = h.mirrors.takenOf(p.ID)
 		}
-		out.Whole = out.Taken != 0 || p.Volume != ""
+		mountable := p.Volume != ""
+		out.Whole = out.Taken != 0 || mountable
 		if m.All || m.Name == p.Name {
 			if size, last, err := treesync.LastWrite(ctx, p.Data); err == nil {
-				out.Size, out.Files, out.Written = size.Size, size.Files, last.UnixNano()
+				out.Size = size.Size
+				out.Files = size.Files
+				out.Written = last.UnixNano()
 			}
 		}
 		all = append(all, out)
@@ -44,25 +48,34 @@ func (h *Host) Pieces(ctx context.Context, m volumerpc.Measure) (all []rules.Pie
 	return all
 }
 
-// release sets aside the piece that is to become a home, unless it is set aside already. If the
-// node ends before the piece is the home, a user finds it there. The caller has the lanes of ref.
+// release prepares the piece that a user has promoted. The store activates such data only from a volume
+// that is set aside, so release sets it aside first. If the node ends before the piece is the home, the
+// user finds it there. The caller holds the lanes of ref.
 func (h *Host) release(ctx context.Context, ref volumes.Ref, key string) error {
 	pieces := h.Volumes.Pieces()
 	i := slices.IndexFunc(pieces, func(p volumes.Piece) bool { return p.Key == key })
 	if i < 0 {
-		return nil // the activation says so
+		return nil // the activation reports that the piece is gone
 	}
-	switch p := pieces[i]; {
-	case p.Role == volumes.Mirror && (p.ID != ref.ID || h.mirrors.takenOf(p.ID) == 0):
-		return errkind.Errorf(errdefs.ErrFailedPrecondition, "the mirror of volume %s is no longer of one instant", p.Name)
+	p := pieces[i]
+	switch {
 	case p.Role == volumes.Mirror:
+		// Only this volume's own mirror can be used: we hold its lane, so no snapshot changes it now.
+		consistent := p.ID == ref.ID && h.mirrors.takenOf(p.ID) != 0
+		if !consistent {
+			return errkind.Errorf(errdefs.ErrFailedPrecondition, "the mirror of volume %s is no longer of one instant", p.Name)
+		}
+		// A mirror is never synced, and a home must survive a power cut.
 		if err := durable.SyncDisk(p.Data); err != nil {
 			return err
 		}
 		return h.Volumes.SetMirrorAside(p.Ref)
-	case p.Role == volumes.Aside, p.Role == volumes.Local, p.ID == ref.ID:
-		return nil
-	default: // it is of a former swarm
+	case p.Role == volumes.Aside, p.Role == volumes.Local:
+		return nil // it is a local volume already
+	case p.ID == ref.ID:
+		return nil // the volume's own directories have other origins, so the activation refuses it
+	default:
+		// It has another ID, so it belongs to a volume of a former swarm.
 		return h.SetAside(ctx, volumerpc.Ref(p.Ref), volumerpc.Role(p.Role))
 	}
 }

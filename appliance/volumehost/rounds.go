@@ -21,8 +21,11 @@ import (
 	rules "skep/store/volumes"
 )
 
-// note says what a whole copy shows. treesync commits it with the data, and the volume's metadata
-// follow: see [Host.settle].
+// A round is one transfer from a home to a copy, in one of the modes of [volumerpc.Mode]. The home's node
+// runs Send, the other node runs Receive, and the leader relays the bytes.
+
+// note says which state of the volume a whole copy holds. treesync commits it together with the data.
+// The volume's metadata are written afterwards, so the note decides after a crash: see [Host.settle].
 type note struct {
 	Epoch uint64
 	Taken int64
@@ -37,17 +40,19 @@ func (n note) encode() []byte {
 
 // Send implements [volumerpc.Node].
 func (h *Host) Send(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, progress volumerpc.Progress) error {
-	role, l := volumes.Home, sending
+	role := volumes.Home
+	inLane := sending
 	switch r.Mode {
 	case volumerpc.Live, volumerpc.Dry:
+		// These read the open home while its tasks write.
 	case volumerpc.Instant:
-		l = mirroring
+		inLane = mirroring
 	case volumerpc.Final:
-		role = volumes.Closed
+		role = volumes.Closed // no task can write any more, so the home itself is consistent
 	default:
 		return errkind.Errorf(errdefs.ErrInvalidArgument, "unknown mode %q", r.Mode)
 	}
-	return h.onHome(ctx, r.Ref, role, l, func(ctx context.Context, home volumes.Held) (err error) {
+	return h.onHome(ctx, r.Ref, role, inLane, func(ctx context.Context, home volumes.Held) (err error) {
 		dir := home.Data
 		o := treesync.SendOptions{Source: fmt.Sprint(r.From, "/", r.ID, "/", r.Epoch), Rate: r.Rate, Progress: progress}
 		switch r.Mode {
@@ -57,9 +62,10 @@ func (h *Host) Send(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, 
 				return err
 			}
 		case volumerpc.Final:
+			// The copy becomes equal to the closed home, so it gets the same lineage.
 			o.Note = note{Epoch: r.Epoch, Taken: time.Now().UnixNano(), Lineage: home.Lineage}.encode()
 		default:
-			o.Live = true
+			o.Live = true // without a note, the copy does not count as whole
 		}
 		_, err = treesync.Send(ctx, conn, dir, o)
 		return err
@@ -77,13 +83,17 @@ func (h *Host) handOut(ctx context.Context, home volumes.Held, maxPause time.Dur
 	return dir, n.encode(), err
 }
 
-// onHome calls work in a lane, if the disk has the home before and after the wait for it. Rounds
-// that read the home itself are those of a move, and the last replaces the others.
+// onHome calls work in a lane with the home that ref names. It looks for the home twice: before the
+// wait for the lane, so that a late request of a former leader cancels nothing, and after it, because the
+// role may have changed meanwhile.
 func (h *Host) onHome(ctx context.Context, ref volumerpc.Ref, role volumes.Role, l lane, work func(context.Context, volumes.Held) error) error {
 	if _, err := h.Volumes.Find(volumes.Ref(ref), role); err != nil {
 		return err
 	}
-	return h.lanes.run(ctx, ref.ID, l, l == sending, func(ctx context.Context) error {
+	// The rounds that read the home itself are those of a move, where a new round replaces the one before.
+	// Backups and standby rounds wait for each other.
+	preempt := l == sending
+	return h.lanes.run(ctx, ref.ID, l, preempt, func(ctx context.Context) error {
 		home, err := h.Volumes.Find(volumes.Ref(ref), role)
 		if err == nil {
 			err = h.mayGiveAway(home)
@@ -104,9 +114,11 @@ func (h *Host) mayGiveAway(home volumes.Held) error {
 	return nil
 }
 
-// Receive implements [volumerpc.Node].
+// Receive implements [volumerpc.Node]. It overwrites this node's copy, so it does not rely on the leader
+// alone: the round must pass [descends] and [Host.approve] first.
 func (h *Host) Receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Round, ready func()) (res volumerpc.Result, err error) {
 	ref := volumes.Ref(r.Ref)
+	// This comes before the lane is taken, so that a late request cancels no valid round.
 	if err = h.Volumes.MayReceive(ref, volumes.Copy); err != nil {
 		return res, err
 	}
@@ -121,7 +133,9 @@ func (h *Host) Receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 			Accept:  func(encoded []byte) error { return descends(encoded, held) },
 			Approve: func(c treesync.Change) error { return h.approve(r, c) },
 		})
-		if failed = errors.Join(failed, h.settle(ref.ID)); failed == nil {
+		// A round that has failed may have committed all the same, so the metadata follow in any case.
+		failed = errors.Join(failed, h.settle(ref.ID))
+		if failed == nil {
 			held, _ = h.Volumes.Slot(ref.ID, volumes.Copy)
 			res = volumerpc.Result{Taken: held.Taken, Size: got.Size, Files: got.Files}
 		}
@@ -133,15 +147,18 @@ func (h *Host) Receive(ctx context.Context, conn io.ReadWriter, r volumerpc.Roun
 // descends refuses a round whose data may lack writes that a copy has. The leader does not ask for
 // such a round, but its knowledge may be old, and this is the last moment to keep the data.
 func descends(encoded []byte, held volumes.Held) error {
-	if len(encoded) == 0 || held.Taken == 0 || held.Empty() {
-		return nil // it replaces no files of one instant
+	if len(encoded) == 0 {
+		return nil // a live round has no note, and prepareCopy keeps it away from a whole copy
+	}
+	if held.Taken == 0 || held.Empty() {
+		return nil // the copy is unfinished or empty, so no consistent data is replaced
 	}
 	var sent note
 	if err := json.Unmarshal(encoded, &sent); err != nil {
 		return fmt.Errorf("read the note of volume %s: %w", held.Name, err)
 	}
 	if sent.Lineage == "" || held.Lineage == "" {
-		return nil // an earlier version keeps none, so the epochs have decided
+		return nil // an earlier version keeps no lineage, so the check of the epochs in MayReceive has to do
 	}
 	if !descent.Covers(sent.Lineage, held.Lineage) {
 		return errkind.Errorf(errdefs.ErrFailedPrecondition, "the copy of volume %s has writes that its home lacks, so it is not replaced", held.Name)
@@ -152,7 +169,8 @@ func descends(encoded []byte, held volumes.Held) error {
 // approve refuses a round in which a copy would lose most of its files. Somebody may have
 // deleted them by mistake, and the copy is then the only way back.
 func (h *Host) approve(r volumerpc.Round, c treesync.Change) error {
-	if r.MayShrink || !rules.LosesMost(c.Before, c.After, c.Kept) {
+	safe := r.MayShrink || !rules.LosesMost(c.Before, c.After, c.Kept)
+	if safe {
 		h.shrinking.Delete(r.ID)
 		return nil
 	}
@@ -160,36 +178,44 @@ func (h *Host) approve(r volumerpc.Round, c treesync.Change) error {
 	return errkind.Errorf(errdefs.ErrFailedPrecondition, "the copy has %d files and the home only %d, so the copy is kept as it is: see skep volume promote %s", c.Before, c.After, r.Name)
 }
 
+// prepareCopy returns the directory that a round writes to, and creates it if there is none.
 func (h *Host) prepareCopy(ref volumes.Ref, mode volumerpc.Mode) (volumes.Held, error) {
 	if err := h.settle(ref.ID); err != nil {
 		return volumes.Held{}, err
 	}
 	held, err := h.Volumes.Receive(ref, volumes.Copy)
-	if err == nil && mode == volumerpc.Live && held.Taken != 0 {
+	// A whole copy is the fallback if the home is lost, and a live round would leave it inconsistent.
+	spoilsWholeCopy := mode == volumerpc.Live && held.Taken != 0
+	if err == nil && spoilsWholeCopy {
 		err = errkind.Errorf(errdefs.ErrFailedPrecondition, "the copy of volume %s is whole, and a live round would spoil it", ref.Name)
 	}
 	return held, err
 }
 
-// settle finishes an interrupted round on the copy of a volume, if there is one, and makes its
-// metadata say what it shows. The caller has the lane for receiving.
+// settle finishes or discards an interrupted round on the copy of a volume, and makes the volume's
+// metadata agree with treesync's note. The caller holds the lane receiving.
 func (h *Host) settle(id string) error {
 	held, ok := h.Volumes.Slot(id, volumes.Copy)
-	if !ok || held.Role != volumes.Copy || !slices.Contains(h.Volumes.Present(), held) {
-		return nil
+	if !ok || held.Role != volumes.Copy {
+		return nil // the node has nothing of the volume, or is its home
 	}
-	was := note{Epoch: held.Epoch, Taken: held.Taken, Lineage: held.Lineage}
+	if !slices.Contains(h.Volumes.Present(), held) {
+		return nil // the copy's files were deleted or unmounted, and the next round begins anew
+	}
+	recorded := note{Epoch: held.Epoch, Taken: held.Taken, Lineage: held.Lineage}
 	if _, err := os.Lstat(held.Work); errors.Is(err, fs.ErrNotExist) && held.Taken != 0 {
-		return treesync.Adopt(held.Data, was.encode()) // a change of its role was interrupted
+		// A change of role deletes treesync's directory first, and this one was interrupted afterwards.
+		// The files are as the metadata say, so the note is made again from those.
+		return treesync.Adopt(held.Data, recorded.encode())
 	}
-	is := note{Epoch: held.Epoch}
-	b, err := treesync.Recover(held.Data)
-	if err == nil && len(b) > 0 {
-		err = json.Unmarshal(b, &is)
+	actual := note{Epoch: held.Epoch} // without a note, the copy is not whole
+	encoded, err := treesync.Recover(held.Data)
+	if err == nil && len(encoded) > 0 {
+		err = json.Unmarshal(encoded, &actual)
 	}
-	if err != nil || is == was {
+	if err != nil || actual == recorded {
 		return err
 	}
-	held.Epoch = max(held.Epoch, is.Epoch)
-	return h.Volumes.Copied(held.Ref, is.Taken, is.Lineage)
+	held.Epoch = max(held.Epoch, actual.Epoch)
+	return h.Volumes.Copied(held.Ref, actual.Taken, actual.Lineage)
 }

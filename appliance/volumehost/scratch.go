@@ -19,8 +19,9 @@ import (
 	"skep/store/pace"
 )
 
-// Scratch space is a local volume, so that it is on the disk for volumes, shows in docker system df,
-// and can be mounted like the volume that it stands for. A container on it has the same name.
+// Scratch space is an empty directory in which a backup is tried out, or a dump is loaded, away from
+// the volume's data. It is a local volume, so that it is on the disk for volumes, shows in docker system
+// df, and can be mounted in place of the real volume. The container that mounts it has the same name.
 const (
 	scratchPrefix = "skep-scratch-"
 	// roomPoll is how often the disk is looked at while scratch space is in use.
@@ -32,10 +33,12 @@ const (
 // scratches has the names of the scratch volumes that are in use.
 type scratches struct{ inUse sync.Map }
 
-// withScratch calls use with an empty volume, which is gone afterwards. Its context ends if the
-// disk has less than reserve left, whoever has filled it; 0 is the node's usual reserve.
+// withScratch calls use with an empty volume that stands for the volume of, and removes it afterwards.
+// The tasks need the disk more, so the context of use ends when less than reserve bytes are free, no
+// matter what has filled the disk. A reserve of 0 means the node's usual one.
 func (h *Host) withScratch(ctx context.Context, of string, reserve int64, use func(context.Context, tasks.Scratch) error) (err error) {
 	s := tasks.Scratch{Name: scratchPrefix + strings.ToLower(rand.Text()[:12]), Replaces: of, Labels: map[string]string{labelspec.Scratch: of}}
+	// The name is noted before the volume exists, so that Sweep never takes it for a leftover.
 	h.scratches.inUse.Store(s.Name, true)
 	defer h.scratches.inUse.Delete(s.Name)
 	defer func() { err = errors.Join(err, h.removeScratch(ctx, s.Name)) }()
@@ -63,13 +66,15 @@ func (h *Host) withScratch(ctx context.Context, of string, reserve int64, use fu
 	return err
 }
 
+// removeScratch removes a scratch volume and its container, also if ctx has ended.
 func (h *Host) removeScratch(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removalTime)
 	defer cancel()
 	if err := h.Containers.Remove(ctx, name, true, true); err != nil && !errdefs.IsNotFound(err) {
 		return err
 	}
-	// The store would keep all other volumes waiting while it deletes many files.
+	// The files go first. The store holds its lock while it removes a volume, and would keep all other
+	// volumes waiting while it deletes many files.
 	entries, _ := os.ReadDir(h.Volumes.Path(name)) // it may not have been made
 	for _, e := range entries {
 		if err := os.RemoveAll(filepath.Join(h.Volumes.Path(name), e.Name())); err != nil {
@@ -85,7 +90,9 @@ func (h *Host) Sweep(ctx context.Context) error {
 	all, err := h.Volumes.List(ctx, false)
 	for _, v := range all {
 		_, inUse := h.scratches.inUse.Load(v.Name)
-		if !inUse && strings.HasPrefix(v.Name, scratchPrefix) && v.Labels[labelspec.Scratch] != "" && len(v.Options) == 0 {
+		// A user's volume could have such a name, so the label must agree, and scratch space has no options.
+		isScratch := strings.HasPrefix(v.Name, scratchPrefix) && v.Labels[labelspec.Scratch] != "" && len(v.Options) == 0
+		if isScratch && !inUse {
 			err = errors.Join(err, h.removeScratch(ctx, v.Name))
 		}
 	}

@@ -24,7 +24,8 @@ func (e earlyError) Unwrap() error { return e.error }
 
 func cameEarly(err error) bool { return errors.As(err, new(earlyError)) }
 
-// trial is a backup that is being brought to life in scratch space.
+// trial is one attempt to use a backup, to verify it or to load its dump. It restores the backup into
+// scratch space, and runs the user's commands in a container of the service that mounts that space.
 type trial struct {
 	*Host
 	volumerpc.Trial
@@ -49,7 +50,7 @@ func (t *trial) twice(ctx context.Context, reserve int64, attempt func(context.C
 // service is the running container of a trial.
 type service struct {
 	*tasks.Trial
-	// listens is set if it was seen to serve, and so is surely ready.
+	// listens is set if the service is known to be ready. A command that fails then did not come too early.
 	listens bool
 }
 
@@ -83,17 +84,21 @@ func (t *trial) execute(ctx context.Context, s service, c command) error {
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
+	// If the service's program has died, that is the cause, and the command's failure only follows from it.
 	if ended := s.Ended(ctx); ended != nil {
 		return ended
 	}
-	if errors.As(err, new(*exitError)) && !s.listens && time.Since(began) < tooEarly {
+	exited := errors.As(err, new(*exitError))
+	mayBeUnready := !s.listens && time.Since(began) < tooEarly
+	if exited && mayBeUnready {
 		return earlyError{err}
 	}
 	return err
 }
 
-// feed runs a command with the dump as its input. With all, the command has to read it to its end.
-func (t *trial) feed(ctx context.Context, s service, c command, all bool) error {
+// feed runs a command with the dump as its standard input. With mustReadAll, a command that ends before
+// the end of the dump has failed, whatever its exit code is.
+func (t *trial) feed(ctx context.Context, s service, c command, mustReadAll bool) error {
 	feeding, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	out, in := io.Pipe()
@@ -102,7 +107,8 @@ func (t *trial) feed(ctx context.Context, s service, c command, all bool) error 
 	go func() { // ends with feeding, awaited below
 		err := t.from.ReadStream(feeding, t.snapshot.ID, input)
 		if err != nil {
-			cancel(err) // The command must not take a part for the whole.
+			// Closing the pipe would look like the end of the dump, so the command is killed instead.
+			cancel(err)
 		} else {
 			_ = in.Close()
 		}
@@ -110,25 +116,26 @@ func (t *trial) feed(ctx context.Context, s service, c command, all bool) error 
 	}()
 	c.stdin = out
 	err := t.execute(feeding, s, c)
-	unreadable := context.Cause(feeding)
+	interrupted := context.Cause(feeding) // the backup could not be read, or ctx has ended
 	_ = out.Close()
 	if err != nil {
 		cancel(err)
 	}
-	rest := <-read
+	readErr := <-read
+	leftUnread := readErr == nil && input.unread > 0
 	switch {
-	case unreadable != nil:
-		return unreadable
+	case interrupted != nil:
+		return interrupted // the command's own error only follows from it
 	case err != nil:
 		return err
-	case rest == nil && all && input.unread > 0:
+	case mustReadAll && leftUnread:
 		return fmt.Errorf("%s ended before it had read the whole dump, which is its standard input", c.what)
 	}
-	return rest
+	return readErr
 }
 
-// input is the standard input of a command. It goes on after the command has ended, so that the
-// whole dump is verified.
+// input is the standard input of a command. It accepts writes after the command has ended, and counts
+// them as unread, so that the whole dump is read from the backup and verified.
 type input struct {
 	pipe         *io.PipeWriter
 	report       func(done int64)

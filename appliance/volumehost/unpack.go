@@ -26,7 +26,8 @@ const (
 	reopenPause = 5 * time.Second
 )
 
-// Unpack implements [volumerpc.Node].
+// Unpack implements [volumerpc.Node]. It restores a backup into a directory beside the volume's data.
+// That data is not touched until the leader activates the new directory.
 func (h *Host) Unpack(ctx context.Context, r volumerpc.Ref, repo volumerpc.Repository, snapshot string, progress volumerpc.Progress) (res volumerpc.Result, err error) {
 	ref := volumes.Ref(r)
 	if err = h.Volumes.MayReceive(ref, volumes.Unpacked); err != nil {
@@ -51,12 +52,16 @@ func (h *Host) Unpack(ctx context.Context, r volumerpc.Ref, repo volumerpc.Repos
 	return res, err
 }
 
-// whenReached waits for a target that is away from the start. The user has just listed its backups,
-// so its address is right.
+// whenReached is withRepository, but tries again for a while if the target does not answer. The user has
+// just listed the target's backups, so its address is right, and the outage is likely to end.
 func whenReached(ctx context.Context, repo volumerpc.Repository, use func(*restic.Repository) error) error {
 	for began := time.Now(); ; {
 		err := withRepository(ctx, repo, false, use)
-		if !errors.Is(err, backend.ErrAway) || time.Since(began) > backend.LongOutage || pace.Pause(ctx, reopenPause) != nil {
+		worthRetry := errors.Is(err, backend.ErrAway) && time.Since(began) <= backend.LongOutage
+		if !worthRetry {
+			return err
+		}
+		if pace.Pause(ctx, reopenPause) != nil {
 			return err
 		}
 	}
@@ -68,6 +73,7 @@ func (h *Host) unpack(ctx context.Context, ref volumes.Ref, from *restic.Reposit
 	held, begun := h.begun(ref, s.ID)
 	restore := from.Resume
 	if !begun {
+		// Receive deletes what a restore of another snapshot has left. No task has had those files.
 		restore = from.Restore
 		if held, err = h.Volumes.Receive(ref, volumes.Unpacked); err != nil {
 			return err
@@ -84,12 +90,14 @@ func (h *Host) unpack(ctx context.Context, ref volumes.Ref, from *restic.Reposit
 	if err == nil {
 		err = os.Remove(begunPath(held))
 	}
-	switch interrupted := ctx.Err() != nil || errors.Is(err, backend.ErrAway); {
+	interrupted := ctx.Err() != nil || errors.Is(err, backend.ErrAway)
+	switch {
 	case err == nil:
 		return h.Volumes.Received(ref, volumes.Unpacked, s.Time.UnixNano())
 	case interrupted:
-		return err
+		return err // the next attempt resumes
 	}
+	// The leader gives the restore up, and the files may have filled the disk. The backup still has them.
 	return errors.Join(err, h.Volumes.Drop(ref, volumes.Unpacked))
 }
 
@@ -108,7 +116,8 @@ func (h *Host) begun(ref volumes.Ref, snapshot string) (volumes.Held, bool) {
 	return held, err == nil && string(id) == snapshot
 }
 
-// checkRoom refuses only a snapshot that cannot fit. How much its holes save is not known in advance.
+// checkRoom refuses a snapshot only if it surely cannot fit. Its size includes the holes of sparse files,
+// and how much those save is not known in advance. guardRoom stops a restore that turns out too large.
 func checkRoom(ctx context.Context, dir string, from *restic.Repository, s restic.Snapshot) error {
 	room := treesync.ReplicaRoom{Dir: dir, Reserve: restoreReserve}
 	if room.Check(s.Size) == nil {
@@ -121,7 +130,8 @@ func checkRoom(ctx context.Context, dir string, from *restic.Repository, s resti
 	return room.Check(least)
 }
 
-// guardRoom returns a context that ends when the restore that reports to report has used up the room.
+// guardRoom returns a context for a restore, and the function to which it reports its progress. The
+// context ends when the disk has less than restoreReserve left, unless the restore is complete.
 func guardRoom(ctx context.Context, dir string, progress volumerpc.Progress) (guarded context.Context, report func(done, total int64), stop func()) {
 	guarded, cancel := context.WithCancelCause(ctx)
 	room := treesync.ReplicaRoom{Dir: dir, Reserve: restoreReserve}

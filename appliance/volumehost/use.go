@@ -16,6 +16,7 @@ import (
 type UsedNames struct{ Volumes []string }
 
 // NamedByServices returns those of the volumes that a service mounts, or would mount after a rollback.
+// For a name with a template it errs towards a match, because a volume that is in use is not removed.
 func NamedByServices(services iter.Seq[*object.Service], volumes []string) []string {
 	plain := map[string]bool{}
 	var patterns []*regexp.Regexp

@@ -34,19 +34,22 @@ func (h *Host) Verify(ctx context.Context, req volumerpc.Trial) (proof volumerpc
 	return proof, withKind(err)
 }
 
-// judge returns the backup as a verification leaves it, and notes that in its repository.
+// judge decides what the outcome of a verification says about the backup: it is proved, damaged or
+// rejected, or nothing is known. It records a verdict in the repository, and returns the backup with it.
 func (t *trial) judge(ctx context.Context, outcome error) object.Backup {
 	s := t.snapshot
 	exit, exited := errors.AsType[*exitError](outcome)
-	refused := exited && exit.code != cannotExecute && exit.code != notFound && exit.code != killed
+	commandRefused := exited && isVerdict(exit.code)
+	serviceDied := errors.Is(outcome, tasks.ErrTrialEnded)
 	s.Damaged = errors.Is(outcome, restic.ErrDamaged)
-	s.Rejected = refused || errors.Is(outcome, tasks.ErrTrialEnded)
+	s.Rejected = commandRefused || serviceDied
 	s.Proved = time.Time{}
 	switch {
 	case outcome == nil:
 		s.Proved = time.Now()
 	case !s.Damaged && !s.Rejected:
-		return object.Backup{ID: s.ID} // Nothing is known.
+		// The attempt has failed for another reason, such as a full disk. An earlier verdict stays.
+		return object.Backup{ID: s.ID}
 	}
 	// The swarm's record has the outcome too, so a target that can only be read is no failure.
 	if err := t.from.Record(ctx, s.ID, outcome); err != nil {
@@ -55,29 +58,38 @@ func (t *trial) judge(ctx context.Context, outcome error) object.Backup {
 	return backupOf(s)
 }
 
+// isVerdict reports whether an exit code other than 0 is the command's own judgement of the data.
+func isVerdict(code int) bool { return code != cannotExecute && code != notFound && code != killed }
+
+// verify tries the backup as thoroughly as it can. It reads the backup back, or restores it into scratch
+// space, or also runs the user's commands on it.
 func (t *trial) verify(ctx context.Context) (volumerpc.Proof, error) {
-	runs := t.Trial.Verify != "" || t.snapshot.Dump && t.Restore != ""
-	// What cannot be restored here can still be read. Damage is then found, whatever else fails.
+	loadsDump := t.snapshot.Dump && t.Restore != ""
+	hasCommands := t.Trial.Verify != "" || loadsDump
+	wantsRestore := hasCommands || t.Scratch
 	obstacle := treesync.CheckRoom(t.Volumes.Dir(), t.room())
-	if runs && t.Service == nil {
+	if hasCommands && t.Service == nil {
 		obstacle = fmt.Errorf("no service mounts volume %s, so there is no image for its commands", t.Name)
 	}
-	if obstacle != nil || !runs && !t.Scratch {
-		if err := t.readBack(ctx); err != nil || !runs {
+	if obstacle != nil || !wantsRestore {
+		// Reading back needs neither room nor an image, so damage is found in any case. It is enough
+		// only if the user has given no commands.
+		if err := t.readBack(ctx); err != nil || !hasCommands {
 			return volumerpc.Proof{}, err
 		}
 		return volumerpc.Proof{}, fmt.Errorf("its data is whole, but it could not be tried out: %w", obstacle)
 	}
 	attempt := t.tryFiles
-	if t.snapshot.Dump && runs {
+	if t.snapshot.Dump && hasCommands {
 		attempt = t.tryDump
 	}
 	err := t.twice(ctx, 0, attempt)
 	return volumerpc.Proof{Restored: err == nil, Checked: err == nil && t.Trial.Verify != ""}, err
 }
 
-// room estimates the space that the backup takes when it is restored. Its size counts holes, and the
-// volume's does not. If the estimate is too low, the scratch space gives way later.
+// room estimates the space that the backup takes when it is restored. The backup's size includes the
+// holes of sparse files, and the volume's measured size does not. If the estimate is too low,
+// withScratch ends the attempt before the disk is full.
 func (t *trial) room() int64 {
 	if measured := t.sizes.of(t.ID).Size; measured > 0 && !t.snapshot.Dump {
 		return min(t.snapshot.Size, measured)
@@ -97,8 +109,10 @@ func (t *trial) readBack(ctx context.Context) error {
 
 func (t *trial) check() command { return command{what: "the verify command", text: t.Trial.Verify} }
 
+// tryFiles restores the backup, compares the files with it, and runs the verify command if there is one.
 func (t *trial) tryFiles(ctx context.Context, scratch tasks.Scratch) error {
-	dir, wait := t.Volumes.Path(scratch.Name), t.paced(ctx)
+	dir := t.Volumes.Path(scratch.Name)
+	wait := t.paced(ctx)
 	if _, err := t.from.Restore(ctx, t.snapshot.ID, dir, func(done, _ int64) { wait(done) }); err != nil {
 		return err
 	}
