@@ -21,7 +21,8 @@ const (
 	patience = 30 * time.Second
 )
 
-// noteAnswers returns what answers while Docker runs a group.
+// noteAnswers tries ports, traffic and health while Docker still runs a group, and returns the checks that
+// pass. Only those must pass in Skep: what is broken already must not fail the move.
 func (s *session) noteAnswers(ctx context.Context, d plan.Docker, g *plan.Group) ([]Check, error) {
 	checked := plan.Group{Services: g.Checked(s.unchecked)}
 	if len(checked.Services) == 0 {
@@ -63,7 +64,7 @@ func (s *session) noteAnswers(ctx context.Context, d plan.Docker, g *plan.Group)
 	return answering, nil
 }
 
-// prove waits until the tasks of a group have settled in Skep, and all answers that did in Docker.
+// prove waits until the tasks of a group have settled in Skep, and all checks pass that passed in Docker.
 func (s *session) prove(ctx context.Context, d plan.Docker, e *entry) error {
 	checked := plan.Group{Services: e.Checked(s.unchecked)}
 	if len(checked.Services) == 0 {
@@ -73,7 +74,8 @@ func (s *session) prove(ctx context.Context, d plan.Docker, e *entry) error {
 		return !checked.Has(c.Service) && !slices.ContainsFunc(c.Users, checked.Has)
 	})
 	s.say("Checking that the same answers in Skep")
-	firstSeen, told := map[string]time.Time{}, false
+	firstSeen := map[string]time.Time{}
+	told := false
 	var blockedSince time.Time
 	return awaitFor(ctx, s.timeout+settle, func(ctx context.Context) (string, error) {
 		side, err := s.side(ctx, d, s.skep)
@@ -91,6 +93,8 @@ func (s *session) prove(ctx context.Context, d plan.Docker, e *entry) error {
 			s.say("  not yet:  %s", v.failures[0])
 			told = true
 		}
+		// A refused connection may be a program that still starts, and gets the whole timeout. One that
+		// is dropped ends the wait sooner.
 		switch {
 		case !v.blocked:
 			blockedSince = time.Time{}

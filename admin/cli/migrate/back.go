@@ -15,6 +15,7 @@ import (
 	"skep/admin/cli/migrate/plan"
 )
 
+// back is skep migrate back. It begins the return of a group, or continues one that was interrupted.
 func (s *session) back(ctx context.Context, names []string) error {
 	e := s.journal.find(names)
 	if e == nil {
@@ -43,7 +44,8 @@ func (s *session) goBack(ctx context.Context, e *entry) error {
 	return nil
 }
 
-// checkInDocker lets a return that was complete be repeated.
+// checkInDocker handles a name that the journal lacks. A complete return removes its entry, so repeating
+// the command is no error if Docker has the group.
 func (s *session) checkInDocker(ctx context.Context, name string) error {
 	d, err := s.readDocker(ctx)
 	if err != nil {
@@ -56,19 +58,22 @@ func (s *session) checkInDocker(ctx context.Context, name string) error {
 	return nil
 }
 
-// turn begins a return, unless one is under way.
+// turn enters the first phase of a return, unless one is under way. Which phase that is depends on the
+// side that has the newest data: see stages.
 func (s *session) turn(ctx context.Context, e *entry) error {
 	now := e.stage()
 	if now.verb == "back" {
 		return nil
 	}
 	if now.newest == nameOfDocker {
+		// Skep has run no task, so nothing is copied back. Volumes that were placed already stay in Skep.
 		if now.phase == placing && len(e.Volumes) > 0 {
 			e.Added = []string{"Skep may keep unused copies of the volumes, which the next move asks you to remove"}
 		}
 		return s.enter(ctx, e, now.back)
 	}
-	// Skep's data returns. Most of it is copied while the services still run.
+	// Skep may have written, so its data returns. Most of it is copied while the services still run. The
+	// phase changes only afterwards, so a refusal or a failed copy stops nothing.
 	st, err := s.reread(ctx)
 	if err != nil {
 		return err
@@ -88,6 +93,7 @@ func (s *session) turn(ctx context.Context, e *entry) error {
 	return s.enter(ctx, e, now.back)
 }
 
+// readPresent returns Skep's objects, to tell the user which changes since the move do not return.
 func (s *session) readPresent(ctx context.Context) (plan.Present, error) {
 	services, servicesErr := s.skep.services(ctx)
 	networks, networksErr := s.skep.NetworkList(ctx, client.NetworkListOptions{})
@@ -123,6 +129,9 @@ func (s *session) checkReturn(ctx context.Context, st *state, e *entry) error {
 	return err
 }
 
+// checkHome refuses the return of a volume of the swarm unless its present data is on the node that it
+// came to, and only the group mounts it. The copy reads that node's directory, which is outdated if the
+// volume has moved on. The return also removes the volume, which another service would lose.
 func checkHome(st *state, e *entry, v plan.Volume, list []api.Volume) error {
 	i := slices.IndexFunc(list, func(o api.Volume) bool { return o.Name == v.Name })
 	m, ok := st.Skep.Machines[v.Node]
@@ -160,6 +169,7 @@ func (s *session) leave(ctx context.Context, st *state, e *entry) error {
 	if err = s.awaitStopped(ctx, st, s.skep, &e.Group); err != nil {
 		return err
 	}
+	// The volumes may have moved since turn checked them, and the command may have been resumed much later.
 	if err = s.checkReturn(ctx, st, e); err != nil {
 		return err
 	}
@@ -176,7 +186,8 @@ func (s *session) swap(ctx context.Context, st *state, e *entry) error {
 	return s.eachVolume(ctx, st, &e.Group, api.MigrateStep{Action: api.MigrateSwap, Round: e.Round})
 }
 
-// restart removes Skep's volumes only after Docker's tasks run on their data.
+// restart creates the services in Docker. It removes Skep's volumes only after Docker's tasks run on the
+// returned data, so a failure leaves that data on both sides.
 func (s *session) restart(ctx context.Context, st *state, e *entry) error {
 	if err := s.recreate(ctx, st, e); err != nil {
 		return err
@@ -191,9 +202,11 @@ func (s *session) restart(ctx context.Context, st *state, e *entry) error {
 	return nil
 }
 
-// drop removes a volume whose data Docker runs on again. A later move never replaces a volume.
+// drop removes Skep's volume once Docker runs on its data again. It would otherwise block a later move,
+// which never replaces a volume.
 func (s *session) drop(ctx context.Context, st *state, e *entry, v plan.Volume) error {
 	if v.PerNode {
+		// It is a local volume, which only its node can remove.
 		_, err := s.step(ctx, st, api.MigrateStep{Action: api.MigrateDrop, DockerNode: v.Node, Volume: v.Name, Round: e.Round})
 		return err
 	}
@@ -225,6 +238,8 @@ func (s *session) abandonMove(ctx context.Context, st *state, e *entry) error {
 	return s.recreate(ctx, st, e)
 }
 
+// recreate creates the services in Docker, with constraints that keep them with their data. The journal
+// records those first, so that a later move can take them out again.
 func (s *session) recreate(ctx context.Context, st *state, e *entry) error {
 	s.say("Creating the services in Docker")
 	if err := s.skep.checkAbsent(ctx, &e.Group); err != nil {

@@ -79,7 +79,7 @@ func subcommand(cli command.Cli, use, short string, run func(*session, context.C
 	if name != "plan" {
 		flags.StringVar(&o.journalDir, "journal", defaultJournal, "Directory of the journal, which an interrupted command and the way back need")
 	}
-	if name == "plan" || name == "prepare" || name == "move" {
+	if makesPlan := name == "plan" || name == "prepare" || name == "move"; makesPlan {
 		flags.StringToStringVar(&o.homes, "volume", nil, "VOLUME=NODE: the node with the right data, if several have the volume")
 		flags.StringArrayVar(&o.left, "leave", nil, "SERVICE:PATH or CONTAINER: do without this data or this plain container, which does not move")
 		flags.StringArrayVar(&o.started, "start", nil, "SERVICE: start all its tasks from its spec, although some are paused, have ended, or have not been updated")

@@ -7,8 +7,8 @@
 // What needs the machine's files is done by a helper: this program, in a container there. A copy
 // runs between the helper and a node, through the command.
 //
-// The part in proof*.go decides what skep migrate tries before a move, and must find again after it.
+// The part in proof*.go decides, without I/O, what is tried before a move and must work again after it.
 //
 // A [Check] names something that answers, in terms that hold in both swarms. The connections that
-// try it depend on where the tasks run, so they are derived anew for each [ProofSide]. The package has no I/O.
+// try it depend on where the tasks run, so they are derived anew for each [ProofSide].
 package migrate

@@ -26,7 +26,8 @@ type engine struct {
 	name string
 }
 
-// manager returns the information of an engine, which must be what its name says.
+// manager returns the information of an engine. It fails unless the engine is a manager, and of the kind
+// that its name says: with the two addresses swapped, a move would remove services from the wrong swarm.
 func (e engine) manager(ctx context.Context) (system.Info, error) {
 	info, err := e.Info(ctx, client.InfoOptions{})
 	switch {
@@ -35,11 +36,15 @@ func (e engine) manager(ctx context.Context) (system.Info, error) {
 	case !info.Info.Swarm.ControlAvailable || info.Info.Swarm.Cluster == nil:
 		return info.Info, fmt.Errorf("%s at %s is not a manager of a swarm, or is locked", e.name, e.DaemonHost())
 	}
+	// Both speak Docker's API, but only Skep has a route for the volumes of the swarm.
 	_, err = e.volumes(ctx)
-	switch isDocker := errors.Is(err, apiclient.ErrNoRoute); {
-	case isDocker && e.name == nameOfDocker:
+	isDocker := errors.Is(err, apiclient.ErrNoRoute)
+	isSkep := err == nil
+	wantDocker := e.name == nameOfDocker
+	switch {
+	case isDocker && wantDocker:
 		return info.Info, nil
-	case isDocker, err == nil && e.name == nameOfDocker:
+	case isDocker, isSkep && wantDocker:
 		return info.Info, fmt.Errorf("the server at %s is not %s: --from names Docker, and --host or DOCKER_HOST names Skep", e.DaemonHost(), e.name)
 	}
 	return info.Info, err
@@ -88,8 +93,10 @@ func (e engine) leftover(ctx context.Context) (string, error) {
 	}
 	services, err := e.ServiceList(ctx, client.ServiceListOptions{})
 	for _, t := range tasks.Items {
-		if t.ServiceID != "" && t.NodeID != "" && !object.Ended(t.Status.State) &&
-			!slices.ContainsFunc(services.Items, func(s swarm.Service) bool { return s.ID == t.ServiceID }) {
+		mayRun := t.NodeID != "" && !object.Ended(t.Status.State)
+		serviceExists := func(s swarm.Service) bool { return s.ID == t.ServiceID }
+		ofRemovedService := t.ServiceID != "" && !slices.ContainsFunc(services.Items, serviceExists)
+		if mayRun && ofRemovedService {
 			return fmt.Sprintf("%s's task %s is %s", e.name, t.ID, t.Status.State), err
 		}
 	}
@@ -108,7 +115,8 @@ func (e engine) lagging(ctx context.Context, g *plan.Group) (string, error) {
 
 func lagging(g *plan.Group, there map[string]swarm.Service, tasks []swarm.Task) string {
 	for _, s := range g.Services {
-		now, want := there[s.Spec.Name], uint64(len(s.Nodes))
+		now := there[s.Spec.Name]
+		want := uint64(len(s.Nodes))
 		if r := now.Spec.Mode.Replicated; r != nil && r.Replicas != nil {
 			want = min(want, *r.Replicas)
 		}
@@ -119,6 +127,7 @@ func lagging(g *plan.Group, there map[string]swarm.Service, tasks []swarm.Task) 
 	return ""
 }
 
+// count returns how many tasks of a service run, and the error of one that does not.
 func count(tasks []swarm.Task, service string) (running uint64, why string) {
 	for _, t := range tasks {
 		switch {
@@ -135,7 +144,8 @@ func count(tasks []swarm.Task, service string) (running uint64, why string) {
 // finalError is an obstacle that waiting will not remove.
 type finalError struct{ error }
 
-// await returns once obstacle names none. An error of obstacle is one, too.
+// await calls obstacle until it returns neither a text nor an error. After the timeout it fails with the
+// last of those. Only a [finalError] ends the wait earlier.
 func (s *session) await(ctx context.Context, obstacle func(context.Context) (string, error)) error {
 	return awaitFor(ctx, s.timeout, obstacle)
 }
@@ -152,13 +162,15 @@ func awaitFor(ctx context.Context, timeout time.Duration, obstacle func(context.
 		case errors.As(err, new(finalError)):
 			return err
 		case ctx.Err() != nil && last != "":
-			// The deadline has cut this look short, so that every machine seems silent.
+			// The deadline has cut this attempt short, so every machine seems silent. The reason from the
+			// attempt before is the true one.
 		case err == nil:
 			last = text
 		case ctx.Err() == nil:
 			last = err.Error()
 		}
-		if err = pace.Pause(ctx, 200*time.Millisecond); errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		err = pace.Pause(ctx, 200*time.Millisecond)
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			return fmt.Errorf("after %s, %s", timeout, cmp.Or(last, "no answer"))
 		}
 		if err != nil {

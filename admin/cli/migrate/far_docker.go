@@ -17,16 +17,19 @@ import (
 	"skep/store/pace"
 )
 
-// FarDocker is the daemon of one machine.
+// FarDocker is Docker's daemon on one of the old machines, in a move to other machines. No node of Skep
+// runs there, so the command does that machine's half of each step through Docker's API.
 type FarDocker struct {
 	// Host is the machine's host name.
 	Host string
 
+	// id is the machine's ID in Docker's swarm, and via the name of the context that should lead to it.
 	id, via string
-	// client is nil if missing says why.
+	// client is nil if the context could not be opened, and missing is then the error.
 	client  *client.Client
 	missing error
-	// mu lets one helper run at a time, and guards image, which names the helper's once it is there.
+	// mu lets one helper run at a time. It also guards image, the name of the helper's image, which is
+	// empty until the daemon is known to have it.
 	mu    sync.Mutex
 	image string
 }
@@ -82,12 +85,15 @@ func (d *FarDocker) Survey(ctx context.Context, s *api.MigrateSurvey) (err error
 		if failed != nil && !errdefs.IsNotFound(failed) {
 			return failed
 		}
-		v.InDocker, v.Plain, v.Size = failed == nil, plain(found.Volume), sizes[name]
+		v.InDocker = failed == nil
+		v.Plain = plain(found.Volume)
+		v.Size = sizes[name]
 		s.Volumes[name] = v
 	}
 	return nil
 }
 
+// plain reports whether the data of a volume is in Docker's own directory, and so can be copied.
 func plain(v volume.Volume) bool { return v.Driver == "local" && len(v.Options) == 0 }
 
 func (d *FarDocker) containers(ctx context.Context) ([]api.SurveyedContainer, error) {
@@ -95,7 +101,8 @@ func (d *FarDocker) containers(ctx context.Context) ([]api.SurveyedContainer, er
 	return api.ActiveContainers(list.Items), err
 }
 
-// sizes tries again, because older daemons refuse while they measure for another client.
+// sizes returns the sizes of the daemon's volumes. It tries several times, because older daemons refuse
+// while they measure for another client.
 func (d *FarDocker) sizes(ctx context.Context) (map[string]int64, error) {
 	options := client.DiskUsageOptions{Volumes: true, Verbose: true}
 	usage, err := d.client.DiskUsage(ctx, options)

@@ -21,6 +21,9 @@ import (
 	"skep/store/pace"
 )
 
+// Docker's API cannot copy a volume exactly, or read the values of secrets. The helper does that: it is
+// this program, run in a container on the old machine with one directory of that machine mounted.
+
 // helperName is the name of the helper's container and image, and the label of the container. A name
 // is unique, so the helper of a command that was killed cannot run beside the next one.
 const helperName = "skep-migrate"
@@ -54,6 +57,7 @@ func (d *FarDocker) importImage(ctx context.Context, image string, text []byte) 
 	if err := tar.NewWriter(&head).WriteHeader(&tar.Header{Name: api.MigrateHelper[1:], Mode: 0o755, Size: int64(len(text))}); err != nil {
 		return err
 	}
+	// A tar file pads its content to a whole block, and ends with two blocks of zeros.
 	const block = 512
 	end := make([]byte, -len(text)&(block-1)+2*block)
 	source := client.ImageImportSource{SourceName: "-", Source: io.MultiReader(&head, bytes.NewReader(text), bytes.NewReader(end))}
@@ -62,7 +66,7 @@ func (d *FarDocker) importImage(ctx context.Context, image string, text []byte) 
 		return err
 	}
 	defer func() { _ = reply.Close() }()
-	said, _ := io.ReadAll(reply) // the image is there, or not
+	said, _ := io.ReadAll(reply) // only for the error: the inspection tells whether the import has worked
 	if _, err = d.client.ImageInspect(ctx, image); err != nil {
 		return fmt.Errorf("import the image %s: %w: %s", image, err, said)
 	}
@@ -74,6 +78,7 @@ func (d *FarDocker) dismiss(ctx context.Context) error {
 	for try := 0; ; try++ {
 		found, err := d.client.ContainerInspect(ctx, helperName, client.ContainerInspectOptions{})
 		if err == nil && found.Container.Config.Labels[helperName] == "" {
+			// Without the label it is not ours, and must not be removed.
 			return errors.New("a container of yours has the name " + helperName + ": rename it")
 		}
 		if err == nil {
@@ -83,14 +88,18 @@ func (d *FarDocker) dismiss(ctx context.Context) error {
 			return nil
 		}
 		// Docker may be removing it for a command that was killed.
-		if !errdefs.IsConflict(err) || try == 100 || pace.Pause(ctx, 200*time.Millisecond) != nil {
+		worthRetry := errdefs.IsConflict(err) && try != 100
+		if !worthRetry {
+			return err
+		}
+		if pace.Pause(ctx, 200*time.Millisecond) != nil {
 			return err
 		}
 	}
 }
 
-// helperOptions returns a container that has one directory of the machine, no network, and no log,
-// which would keep what it sends.
+// helperOptions describes the helper's container. It mounts one directory of the machine, and has no
+// network. It has no log either, because Docker would store the files and secrets that the helper sends.
 func helperOptions(image string, errand api.MigrateErrand, dir string, writes bool) client.ContainerCreateOptions {
 	argument, _ := json.Marshal(errand) // cannot fail
 	return client.ContainerCreateOptions{
@@ -108,7 +117,8 @@ func helperOptions(image string, errand api.MigrateErrand, dir string, writes bo
 	}
 }
 
-// help starts a helper, and has talk converse with it.
+// help runs a helper for one errand, and calls talk with its standard streams. It first removes a helper
+// that a killed command has left, which may still be writing.
 func (d *FarDocker) help(ctx context.Context, errand api.MigrateErrand, dir string, writes bool, talk func(client.HijackedResponse) error) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -32,7 +32,10 @@ func (n FarNode) Step(ctx context.Context, step api.MigrateStep) (result api.Mig
 	return result, err
 }
 
-// copy connects the node's half of a copy to a helper. It succeeds only if both say so.
+// copy connects the node's half of a copy to a helper. It succeeds only if both report success.
+//
+// The node's output is the reply to one request, and its input is the body of a second one, the feed. A
+// manager does not relay both directions of one request at the same time.
 func (n FarNode) copy(ctx context.Context, step api.MigrateStep, helper client.HijackedResponse) (result api.MigrateResult, err error) {
 	all, ctx := errgroup.WithContext(ctx)
 	name := rand.Text()
@@ -74,7 +77,8 @@ func (n FarNode) feed(ctx context.Context, name string, body io.Reader) error {
 	return reply.Body.Close()
 }
 
-// lenient ignores that a side no longer listens, because the result of that side says why.
+// lenient is a writer that ignores errors. A side that has stopped reading has failed or finished, and its
+// own result says more than the broken pipe would.
 type lenient struct{ to io.Writer }
 
 func (l lenient) Write(p []byte) (int, error) {
@@ -82,7 +86,8 @@ func (l lenient) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// hear passes the stdout of a helper or a node on, and returns the result that follows it.
+// hear copies the stdout of a helper or a node to the other side, and returns the result, which is JSON
+// on its stderr.
 func hear(who string, from io.Reader, to io.Writer) (result api.MigrateResult, err error) {
 	var last bytes.Buffer
 	if _, err = stdcopy.StdCopy(lenient{to}, &last, from); err != nil {

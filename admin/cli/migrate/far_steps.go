@@ -18,6 +18,7 @@ import (
 // Step does both halves of a step: this machine's, and that of the node which takes over from it.
 func (d *FarDocker) Step(ctx context.Context, n FarNode, step api.MigrateStep) (result api.MigrateResult, err error) {
 	step.Remote = true
+	// A context can be changed at any time, so each step checks that it still leads to this machine.
 	if err = d.Check(ctx); err != nil {
 		return result, err
 	}
@@ -29,8 +30,9 @@ func (d *FarDocker) Step(ctx context.Context, n FarNode, step api.MigrateStep) (
 	case api.MigratePlace:
 		err = d.checkAtRest(ctx, step)
 	case api.MigrateDrop:
+		// The node deletes its volume, so the helper must first confirm that Docker has the returned data.
 		err = d.onVolume(ctx, step, awaitResult)
-	default: // the node's half is all
+	default: // this machine has no part in the step
 	}
 	if err != nil {
 		return result, err
@@ -38,7 +40,8 @@ func (d *FarDocker) Step(ctx context.Context, n FarNode, step api.MigrateStep) (
 	return n.Step(ctx, step)
 }
 
-// copy makes one round. No container may have the volume before or after the last one.
+// copy makes one round. The last one counts only if no container has the volume before and after it:
+// otherwise the copy could lack writes.
 func (d *FarDocker) copy(ctx context.Context, n FarNode, step api.MigrateStep) (result api.MigrateResult, err error) {
 	if step.Last {
 		if err = d.checkAtRest(ctx, step); err != nil {
@@ -55,6 +58,8 @@ func (d *FarDocker) copy(ctx context.Context, n FarNode, step api.MigrateStep) (
 	return result, err
 }
 
+// swap has the helper exchange Docker's volume with the returned copy. The node's half only checks that
+// none of Skep's containers has the volume.
 func (d *FarDocker) swap(ctx context.Context, n FarNode, step api.MigrateStep) error {
 	_, err := n.Step(ctx, step)
 	if err = errors.Join(err, d.checkAtRest(ctx, step)); err != nil {
@@ -68,6 +73,7 @@ func awaitResult(helper client.HijackedResponse) error {
 	return err
 }
 
+// checkAtRest fails if a container of Docker has the step's volume, or the one that keeps its former data.
 func (d *FarDocker) checkAtRest(ctx context.Context, step api.MigrateStep) error {
 	list, err := d.containers(ctx)
 	if err != nil {
@@ -78,7 +84,9 @@ func (d *FarDocker) checkAtRest(ctx context.Context, step api.MigrateStep) error
 
 // onVolume runs the helper of a step. On the way to Skep it can only read.
 func (d *FarDocker) onVolume(ctx context.Context, step api.MigrateStep, talk func(client.HijackedResponse) error) (err error) {
-	errand, create := api.MigrateErrand{MigrateStep: step}, step.Action == api.MigrateCopyOut
+	errand := api.MigrateErrand{MigrateStep: step}
+	// A return creates the volume that takes the copy, and Docker's own if that was removed since the move.
+	create := step.Action == api.MigrateCopyOut
 	if errand.Dir, err = d.dir(ctx, step.Volume, create); err != nil {
 		return err
 	}
@@ -88,8 +96,10 @@ func (d *FarDocker) onVolume(ctx context.Context, step api.MigrateStep, talk fun
 	if errand.Kept, err = d.dir(ctx, api.KeptVolume(step.Volume, step.Round), create); err != nil {
 		return err
 	}
-	// The exchange needs both in one mount.
-	return d.help(ctx, errand, path.Dir(path.Dir(errand.Dir)), step.Action != api.MigrateDrop, talk)
+	// A rename cannot cross mounts, so the helper gets the directory that has all of Docker's volumes.
+	allVolumes := path.Dir(path.Dir(errand.Dir))
+	writes := step.Action != api.MigrateDrop // that step only checks the exchange
+	return d.help(ctx, errand, allVolumes, writes, talk)
 }
 
 // dir returns the directory with the data of a volume.
@@ -114,6 +124,7 @@ func (d *FarDocker) Values(ctx context.Context, dir, unlockKey string) (values d
 	var text bytes.Buffer
 	errand := api.MigrateErrand{MigrateStep: api.MigrateStep{Action: api.MigrateValues}, Dir: dir}
 	err = d.help(ctx, errand, dir, false, func(helper client.HijackedResponse) error {
+		// The key goes to the helper's input. Docker would store an argument with the container.
 		sent := json.NewEncoder(helper.Conn).Encode(unlockKey)
 		_, failed := hear("the helper", helper.Reader, &text)
 		return errors.Join(failed, sent)

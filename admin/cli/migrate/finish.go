@@ -13,6 +13,8 @@ import (
 	"skep/admin/cli/migrate/plan"
 )
 
+// finish is skep migrate finish. Once every group has moved, it removes what the commands have left behind:
+// unused copies, and the helpers. It deletes nothing of Docker's, and tells the user how to do that.
 func (s *session) finish(ctx context.Context, _ []string) error {
 	var groups []plan.Group
 	for _, e := range s.journal.Moves {
@@ -32,6 +34,7 @@ func (s *session) finish(ctx context.Context, _ []string) error {
 	if len(f.Refusals) > 0 {
 		return errors.New("nothing was deleted, because:\n  " + strings.Join(f.Refusals, "\n  "))
 	}
+	// Of each of these, either only records are left, or Docker still has the original: see [plan.MakeFinish].
 	for _, v := range f.Discard {
 		if _, err = s.step(ctx, st, api.MigrateStep{Action: api.MigrateDiscard, DockerNode: v.Node, Volume: v.Name, Round: "finish"}); err != nil {
 			return err
@@ -57,6 +60,7 @@ func (s *session) readForFinish(ctx context.Context, groups []plan.Group) (st *s
 	if st.Docker, err = s.readDocker(ctx); err != nil {
 		return nil, err
 	}
+	// A survey describes only the volumes that it is asked for. The first one finds the names of the copies.
 	first, err := s.survey(ctx, nil)
 	if err != nil {
 		return nil, err

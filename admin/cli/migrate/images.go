@@ -27,6 +27,7 @@ func (s *session) copyImages(ctx context.Context, st *state, g *plan.Group) erro
 	for i := range g.Services {
 		service := &g.Services[i]
 		service.Image = service.Spec.TaskTemplate.ContainerSpec.Image
+		// A digest names the same image in every registry. A tag may name a newer one than Docker runs.
 		if strings.Contains(service.Image, "@") {
 			err := s.pull(ctx, st, service)
 			if err == nil {

@@ -14,11 +14,12 @@ import (
 	"skep/store/durable"
 )
 
-// entry is a group that has left Docker.
+// entry is a group that has left Docker, or is on its way in either direction.
 type entry struct {
 	plan.Group
 	Phase phase
-	// Round names the last copies, in either direction.
+	// Round names the last copies, in either direction. A node uses a copy only if it has this name, so
+	// never one from a move that was given up.
 	Round string
 	// Logins has the names of the services that have a registry login.
 	Logins []string
@@ -28,7 +29,9 @@ type entry struct {
 	Added []string `json:",omitempty"`
 }
 
-// journal is the one file that the commands keep. It has specs, but no value of a secret and no login.
+// journal is the one file that the commands keep. A move removes Docker's services, so the journal has the
+// only copy of their specs, and lets a command continue after a crash or go back. It has no value of a
+// secret and no login.
 type journal struct {
 	// Docker and Skep are the IDs of the swarms.
 	Docker, Skep string
@@ -60,6 +63,7 @@ func (s *session) openJournal(ctx context.Context) error {
 	return err
 }
 
+// open locks and reads the journal in dir. docker and skep are the IDs of the swarms that it must be for.
 func open(dir, docker, skep string) (j *journal, err error) {
 	j = &journal{Docker: docker, Skep: skep, Copied: map[string]bool{}, Pins: map[string]string{}, path: filepath.Join(dir, "journal.json")}
 	if j.lock, err = lock(dir); err != nil {
@@ -72,11 +76,14 @@ func open(dir, docker, skep string) (j *journal, err error) {
 	if err == nil {
 		err = json.Unmarshal(text, j)
 	}
-	if err == nil && (j.Docker != docker || j.Skep != skep) {
+	// The phases of other swarms would make the command remove and overwrite the wrong things here.
+	ofOtherSwarms := j.Docker != docker || j.Skep != skep
+	if err == nil && ofOtherSwarms {
 		err = errors.New("it is of other swarms: name another directory with --journal")
 	}
 	for _, e := range j.Moves {
 		if err == nil && e.stage().verb == "" {
+			// Without the phase, we cannot tell which side has the newest data.
 			err = fmt.Errorf("%s is in the phase %q, which this version does not know: use the version that began its move", title(&e.Group), e.Phase)
 		}
 	}

@@ -19,24 +19,28 @@ import (
 
 func newRound() string { return time.Now().UTC().Format("20060102-150405") }
 
+// move is skep migrate move. It begins the move of a group, or continues one that was interrupted. The
+// functions stop, place and start below do the work of its phases: see stages.
 func (s *session) move(ctx context.Context, names []string) (err error) {
 	e := s.journal.find(names)
 	switch {
 	case e == nil:
 		e, err = s.begin(ctx, names)
 	case e.Phase == moved:
-		err = s.checkMoved(ctx, e, names)
+		err = s.checkMoved(ctx, e, names) // repeating a complete move does nothing
 	case e.stage().verb == "move":
 		err = cmp.Or(checkNames("move", &e.Group, names), s.checkUnchecked(e))
 	default:
-		err = s.unfinished(e)
+		err = s.unfinished(e) // a return is under way, and has to end first
 	}
 	if err != nil {
 		return err
 	}
 	var failed unprovenError
-	switch err = s.walk(ctx, e); {
+	err = s.walk(ctx, e)
+	switch {
 	case errors.As(err, &failed) && ctx.Err() == nil:
+		// The services do not work in Skep. If the user has interrupted the command, that is not known.
 		return s.retreat(ctx, e, failed)
 	case err != nil:
 		return fmt.Errorf("%w\n%s has the newest data. Run this command again to go on, or return to Docker with: %s", err, e.stage().newest, s.command("back", e))
@@ -67,7 +71,8 @@ func (s *session) checkMoved(ctx context.Context, e *entry, names []string) erro
 	return checkNames("move", &e.Group, names)
 }
 
-// begin prepares a group, and writes it to the journal.
+// begin does everything that can fail while Docker still runs the group. Only then does it write the group
+// to the journal, which lets the next phase remove the services.
 func (s *session) begin(ctx context.Context, names []string) (*entry, error) {
 	st, err := s.read(ctx, true)
 	if err != nil {
@@ -93,6 +98,7 @@ func (s *session) begin(ctx context.Context, names []string) (*entry, error) {
 	return e, s.enter(ctx, e, stopping)
 }
 
+// ready refuses a group that cannot move, and otherwise copies its objects, images and volumes.
 func (s *session) ready(ctx context.Context, st *state, g *plan.Group, names []string) error {
 	if err := checkNames("move", g, names); err != nil {
 		return err
@@ -130,7 +136,10 @@ func (s *session) checkUnchanged(ctx context.Context, g *plan.Group) error {
 	return refused([]string{title(g) + " has changed in Docker during the copy: run this again"})
 }
 
+// stop removes the services from Docker, and makes the last copy once no container can write any more.
 func (s *session) stop(ctx context.Context, st *state, e *entry) error {
+	// A resumed move may find a service that was updated meanwhile. Removing it would lose that update,
+	// because the journal has the former spec.
 	if name := e.Changed(st.Docker); name != "" {
 		return fmt.Errorf("service %s has another spec or node in Docker since this move began: go back, and move again", name)
 	}
@@ -155,8 +164,10 @@ func (s *session) removeFromDocker(ctx context.Context, e *entry) error {
 	return nil
 }
 
+// place renames the last copies into local volumes of the nodes, and makes them volumes of the swarm.
 func (s *session) place(ctx context.Context, st *state, e *entry) error {
 	s.say("Making the copies volumes of Skep")
+	// If somebody has deployed the services to Docker again, the copies are outdated.
 	if err := s.docker.checkAbsent(ctx, &e.Group); err != nil {
 		return err
 	}
@@ -171,10 +182,17 @@ func (s *session) place(ctx context.Context, st *state, e *entry) error {
 	return nil
 }
 
+// adopt makes the local volume on a node a volume of the swarm.
 func (s *session) adopt(ctx context.Context, v plan.Volume, node string) error {
 	list, err := s.skep.volumes(ctx)
-	if err != nil || v.PerNode || slices.ContainsFunc(list, func(o api.Volume) bool { return o.Name == v.Name && o.HomeID == node }) {
+	if err != nil {
 		return err
+	}
+	if v.PerNode {
+		return nil // each node keeps its own data, in a local volume
+	}
+	if slices.ContainsFunc(list, func(o api.Volume) bool { return o.Name == v.Name && o.HomeID == node }) {
+		return nil // an interrupted command has adopted it
 	}
 	req := api.AdoptRequest{Node: node}
 	if v.Shared {
@@ -183,8 +201,10 @@ func (s *session) adopt(ctx context.Context, v plan.Volume, node string) error {
 	return apiclient.Post(ctx, s.skep, "/skep/volumes/"+v.Name+"/adopt", req, nil)
 }
 
+// start creates the services in Skep, and checks them. Their failure is an [unprovenError].
 func (s *session) start(ctx context.Context, st *state, e *entry) error {
 	s.say("Creating the services in Skep")
+	// The command may have been resumed much later, and both sides must never run the group at once.
 	if err := s.awaitStopped(ctx, st, s.docker, &e.Group); err != nil {
 		return err
 	}

@@ -27,6 +27,7 @@ type answer struct {
 	err error
 }
 
+// survey asks all nodes of Skep what their machines have. A node that fails has its error in its answer.
 func (s *session) survey(ctx context.Context, asked url.Values) ([]answer, error) {
 	nodes, err := s.skep.NodeList(ctx, client.NodeListOptions{})
 	answers := make([]answer, len(nodes.Items))
@@ -34,7 +35,8 @@ func (s *session) survey(ctx context.Context, asked url.Values) ([]answer, error
 	g.SetLimit(parallel)
 	for i, n := range nodes.Items {
 		g.Go(func() error {
-			a, query := &answers[i], url.Values{"node": {n.ID}}
+			a := &answers[i]
+			query := url.Values{"node": {n.ID}}
 			maps.Copy(query, asked)
 			a.Node = n
 			if s.remote() {
@@ -52,7 +54,7 @@ func (s *session) survey(ctx context.Context, asked url.Values) ([]answer, error
 	return answers, err
 }
 
-// step has the node that takes over from a node of Docker do something.
+// step carries out a step on the node of Skep that takes over from the machine step.DockerNode.
 func (s *session) step(ctx context.Context, st *state, step api.MigrateStep) (result api.MigrateResult, err error) {
 	m, ok := st.Skep.Machines[step.DockerNode]
 	host := st.Docker.Hostname(step.DockerNode)
@@ -80,13 +82,17 @@ func (s *session) eachVolume(ctx context.Context, st *state, g *plan.Group, step
 	for i, v := range g.Volumes {
 		all.Go(func() (err error) {
 			own := step
-			own.Volume, own.DockerNode = v.Name, v.Node
+			own.Volume = v.Name
+			own.DockerNode = v.Node
 			results[i], err = s.step(ctx, st, own)
 			return err
 		})
 	}
-	if err := all.Wait(); err != nil || step.Action != api.MigrateCopyIn && step.Action != api.MigrateCopyOut {
+	if err := all.Wait(); err != nil {
 		return err
+	}
+	if copies := step.Action == api.MigrateCopyIn || step.Action == api.MigrateCopyOut; !copies {
+		return nil
 	}
 	for i, v := range g.Volumes {
 		s.say("  %s on %s: %s of %s", v.Name, st.Docker.Hostname(v.Node), size(results[i].Sent), size(results[i].Size))
@@ -114,7 +120,8 @@ func (s *session) awaitStopped(ctx context.Context, st *state, e engine, g *plan
 	})
 }
 
-// inDocker names what Docker may still run of a group.
+// inDocker says why Docker may still run a part of a group: a container, or a machine that does not answer.
+// It returns "" if nothing is left.
 func inDocker(d plan.Docker, answers []answer, g *plan.Group) string {
 	for _, n := range d.Nodes {
 		i := slices.IndexFunc(answers, func(a answer) bool { return a.err == nil && a.DockerNode == n.ID })
@@ -128,7 +135,7 @@ func inDocker(d plan.Docker, answers []answer, g *plan.Group) string {
 	return ""
 }
 
-// inSkep names what Skep may still run of a group.
+// inSkep is inDocker for Skep's nodes.
 func inSkep(answers []answer, g *plan.Group) string {
 	for _, a := range answers {
 		if a.err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// payloads are Skep's secrets or its configs.
+// payloads lists the secrets that Skep has, or its configs. kind is "secret" or "config".
 type payloads struct {
 	kind string
 	// ids and origins have the ID and the value of [originLabel], by name.
@@ -27,7 +27,8 @@ func (p payloads) add(id string, a swarm.Annotations) {
 }
 
 func (s *session) payloads(ctx context.Context) (secrets, configs payloads, err error) {
-	secrets, configs = newPayloads("secret"), newPayloads("config")
+	secrets = newPayloads("secret")
+	configs = newPayloads("config")
 	secretList, secretErr := s.skep.SecretList(ctx, client.SecretListOptions{})
 	for _, o := range secretList.Items {
 		secrets.add(o.ID, o.Spec.Annotations)
@@ -65,7 +66,10 @@ func (s *session) copyPayloads(ctx context.Context, st *state) error {
 // copyPayload creates a secret or config. It accepts one that has the name only if it is an earlier
 // copy, because the values of secrets cannot be compared.
 func (s *session) copyPayload(there payloads, id string, a swarm.Annotations, create func(swarm.Annotations) error) error {
-	switch _, exists := there.ids[a.Name]; {
+	_, exists := there.ids[a.Name]
+	// The label identifies a copy even if its command was killed before it wrote the journal.
+	isOurCopy := there.origins[a.Name] == id || s.journal.Copied[id]
+	switch {
 	case !exists:
 		labels := map[string]string{}
 		maps.Copy(labels, a.Labels)
@@ -73,7 +77,7 @@ func (s *session) copyPayload(there payloads, id string, a swarm.Annotations, cr
 		if err := create(swarm.Annotations{Name: a.Name, Labels: labels}); err != nil {
 			return fmt.Errorf("%s %s: %w", there.kind, a.Name, err)
 		}
-	case there.origins[a.Name] != id && !s.journal.Copied[id]:
+	case !isOurCopy:
 		return fmt.Errorf("the %s %s in Skep is not a copy of Docker's: remove it with skep %[1]s rm %[2]s", there.kind, a.Name)
 	}
 	s.journal.Copied[id] = true

@@ -30,7 +30,7 @@ const (
 	nameOfSkep   = "Skep"
 )
 
-// stage is what holds during a phase. The journal is synced with the phase before its work begins,
+// stage describes a phase. The journal is synced with the phase before its work begins,
 // and the work can be repeated. So a command that is killed leaves the phase whose work was under way.
 type stage struct {
 	phase phase
@@ -98,7 +98,7 @@ func stages() []stage {
 	}
 }
 
-// stage returns the row of the entry's phase. The journal has no entry without one.
+// stage returns the row of the entry's phase, or the zero stage for an unknown phase, which open refuses.
 func (e *entry) stage() stage {
 	all := stages()
 	if i := slices.IndexFunc(all, func(s stage) bool { return s.phase == e.Phase }); i >= 0 {

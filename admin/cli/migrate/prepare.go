@@ -17,10 +17,12 @@ import (
 	"skep/admin/cli/migrate/plan"
 )
 
-// originLabel has the ID that a secret or config has in Docker. By it a command that was killed
-// before it wrote the journal recognises its own copy.
+// originLabel has the ID that a secret or config has in Docker. With it, a command recognises the copy
+// of an earlier one that was killed before it wrote the journal.
 const originLabel = "migrated-from"
 
+// prepare is skep migrate prepare. It copies what it can for all groups, and stops nothing. It shortens a
+// later move, which repeats these steps.
 func (s *session) prepare(ctx context.Context, _ []string) error {
 	st, err := s.read(ctx, true)
 	if err != nil {
@@ -43,7 +45,8 @@ func (s *session) prepare(ctx context.Context, _ []string) error {
 	return errors.Join(errs...)
 }
 
-// prepareGroup does all that can be done, and that can fail, while the services run.
+// prepareGroup copies the images and volumes of a group, and has Skep check its specs. The services still
+// run, so a failure costs no downtime, and the last copy has only the changes to send.
 func (s *session) prepareGroup(ctx context.Context, st *state, g *plan.Group) error {
 	if err := refused(g.Refusals); err != nil {
 		return err
@@ -68,7 +71,8 @@ func (s *session) prepareGroup(ctx context.Context, st *state, g *plan.Group) er
 // specs returns what the services of a group are in Skep.
 func (s *session) specs(ctx context.Context, st *state, g *plan.Group) (specs []swarm.ServiceSpec, err error) {
 	secrets, configs, err := s.payloads(ctx)
-	ids, nodes := plan.IDs{Secrets: secrets.ids, Configs: configs.ids}, map[string]swarm.Node{}
+	ids := plan.IDs{Secrets: secrets.ids, Configs: configs.ids}
+	nodes := map[string]swarm.Node{}
 	for id, m := range st.Skep.Machines {
 		nodes[id] = m.Node
 	}
@@ -102,7 +106,9 @@ func (s *session) copyNode(ctx context.Context, old swarm.Node, id string) error
 	if err != nil {
 		return err
 	}
-	was, spec := found.Node.Spec, found.Node.Spec
+	was := found.Node.Spec
+	spec := was
+	// What the user has set in Skep wins: its labels, and its availability after the first copy.
 	spec.Labels = map[string]string{}
 	maps.Copy(spec.Labels, old.Spec.Labels)
 	maps.Copy(spec.Labels, was.Labels)
@@ -118,14 +124,17 @@ func (s *session) copyNode(ctx context.Context, old swarm.Node, id string) error
 	return nil
 }
 
+// copyNetwork creates a network in Skep. It accepts an existing one if that equals Docker's.
 func (s *session) copyNetwork(ctx context.Context, n network.Network) error {
 	list, err := s.skep.NetworkList(ctx, client.NetworkListOptions{})
 	if err != nil {
 		return err
 	}
 	if i := slices.IndexFunc(list.Items, func(o network.Summary) bool { return o.Name == n.Name }); i >= 0 {
-		there, sameSubnet := list.Items[i], func(a, b network.IPAMConfig) bool { return a.Subnet == b.Subnet }
-		if there.Driver != n.Driver || there.Internal != n.Internal || !slices.EqualFunc(there.IPAM.Config, n.IPAM.Config, sameSubnet) {
+		there := list.Items[i]
+		sameSubnet := func(a, b network.IPAMConfig) bool { return a.Subnet == b.Subnet }
+		sameKind := there.Driver == n.Driver && there.Internal == n.Internal
+		if !sameKind || !slices.EqualFunc(there.IPAM.Config, n.IPAM.Config, sameSubnet) {
 			return errors.New("a different network has that name in Skep: remove it")
 		}
 		return nil

@@ -36,11 +36,14 @@ func (s *session) side(ctx context.Context, d plan.Docker, of engine) (ProofSide
 	for _, a := range answers {
 		m := ProofMachine{ID: a.DockerNode, Node: a.Node.ID, Prober: a.Node.ID, Host: a.Node.Description.Hostname, Addr: addressOf(a.Node), Containers: a.Skep}
 		i := slices.IndexFunc(d.Nodes, func(n swarm.Node) bool { return n.ID == a.DockerNode })
-		if a.err != nil || of.name == nameOfDocker && i < 0 {
+		onlyInSkep := i < 0
+		if a.err != nil || of.name == nameOfDocker && onlyInSkep {
 			continue
 		}
 		if of.name == nameOfDocker {
-			m.Node, m.Host, m.Containers = a.DockerNode, d.Hostname(a.DockerNode), a.Docker
+			m.Node = a.DockerNode
+			m.Host = d.Hostname(a.DockerNode)
+			m.Containers = a.Docker
 		}
 		if side.Far {
 			m.Addr = addressOf(d.Nodes[i])
@@ -100,7 +103,8 @@ func (p probers) probe(ctx context.Context, requests map[string]api.MigrateProbe
 
 // peers returns the far ends of the connections that Docker's containers have opened, by their services.
 func (p probers) peers(ctx context.Context, side ProofSide, g *plan.Group) (map[string][]netip.AddrPort, error) {
-	request, requests := api.MigrateProbe{InDocker: true}, map[string]api.MigrateProbe{}
+	request := api.MigrateProbe{InDocker: true}
+	requests := map[string]api.MigrateProbe{}
 	for _, service := range g.Services {
 		if !plan.OnHostNetwork(service.Spec) {
 			request.Peers = append(request.Peers, service.Spec.Name)
@@ -121,12 +125,13 @@ func (p probers) peers(ctx context.Context, side ProofSide, g *plan.Group) (map[
 	return peers, err
 }
 
-// verdict is what has become of a check.
+// verdict is the result of one check, or of several together.
 type verdict struct {
 	failures []string
 	// untried is set if a node could not make one of its dials.
 	untried bool
-	// blocked is set if a connection has not even been refused, as a program does that is still starting.
+	// blocked is set if a connection has failed without being refused. A program that still starts
+	// refuses connections, whereas a firewall drops them.
 	blocked bool
 }
 
@@ -134,11 +139,12 @@ type verdict struct {
 func (p probers) try(ctx context.Context, in engine, side ProofSide, checks []Check) ([]verdict, error) {
 	type asked struct {
 		ProofDial
-		// check is an index of checks, and place one of the dials of the node's request.
+		// check is the index in checks, and place is the index among the dials of the node's request.
 		check, place int
 	}
 	var all []asked
-	verdicts, requests := make([]verdict, len(checks)), map[string]api.MigrateProbe{}
+	verdicts := make([]verdict, len(checks))
+	requests := map[string]api.MigrateProbe{}
 	for i, c := range checks {
 		dials, err := side.Dials(c)
 		if err != nil {
@@ -152,7 +158,8 @@ func (p probers) try(ctx context.Context, in engine, side ProofSide, checks []Ch
 	}
 	results, err := p.probe(ctx, requests)
 	for _, a := range all {
-		v, c := &verdicts[a.check], checks[a.check]
+		v := &verdicts[a.check]
+		c := checks[a.check]
 		if result, ok := results[a.Prober]; !ok {
 			v.untried = true
 		} else if outcome := result.Outcomes[a.place]; !c.Passes(outcome) {

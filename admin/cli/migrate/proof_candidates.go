@@ -17,7 +17,7 @@ import (
 // maxPeers is how many of a service's connections are tried.
 const maxPeers = 8
 
-// ProofCandidates returns what may answer while a group runs in Docker. peers has the far ends of the
+// ProofCandidates returns the checks to try while a group runs in Docker. peers has the far ends of the
 // connections that each service has open.
 func ProofCandidates(d plan.Docker, g *plan.Group, side ProofSide, peers map[string][]netip.AddrPort) (all []Check) {
 	users := map[string][]string{}
@@ -49,6 +49,8 @@ func ProofCandidates(d plan.Docker, g *plan.Group, side ProofSide, peers map[str
 	return all
 }
 
+// ports returns the checks of a service's published TCP ports: from another machine and from the stand-in,
+// as far as the side has those.
 func (s ProofSide) ports(spec swarm.ServiceSpec) (all []Check) {
 	if spec.EndpointSpec == nil {
 		return nil
@@ -58,9 +60,11 @@ func (s ProofSide) ports(spec swarm.ServiceSpec) (all []Check) {
 			continue // only a client of its protocol can tell whether it answers
 		}
 		machines := s.Machines
+		changesAddress := p.PublishedPort == 0 || s.Far
 		switch {
-		case onHost(p) && (p.PublishedPort == 0 || s.Far):
-			machines = []ProofMachine{{}} // its address is another one anyway
+		case onHost(p) && changesAddress:
+			// Clients cannot rely on the present address, so the port is tried wherever the tasks run.
+			machines = []ProofMachine{{}}
 		case onHost(p):
 			machines = s.hosts(spec.Name)
 		}
@@ -99,7 +103,9 @@ func outside(d plan.Docker, peers []netip.AddrPort) (list []netip.AddrPort) {
 		inSwarm := slices.ContainsFunc(d.Networks, func(n network.Network) bool {
 			return slices.ContainsFunc(n.IPAM.Config, func(c network.IPAMConfig) bool { return c.Subnet.Contains(peer.Addr()) })
 		})
-		if peer.Addr().IsPrivate() && !inSwarm && !slices.Contains(list, peer) && len(list) < maxPeers {
+		triable := peer.Addr().IsPrivate() && !inSwarm
+		hasRoom := len(list) < maxPeers
+		if triable && hasRoom && !slices.Contains(list, peer) {
 			list = append(list, peer)
 		}
 	}
@@ -119,8 +125,11 @@ func SortChecks(candidates []Check, passed []bool) (answering, silent []Check) {
 	}
 	reached := func(c Check, kind CheckKind) bool { return open[way{kind, c.Service, c.Machine, c.Port}] }
 	for i, c := range candidates {
+		reachedFromAfar := c.Kind == NearPortCheck && reached(c, PortCheck)
+		reachedOnlyNearby := c.Kind == PortCheck && !passed[i] && reached(c, NearPortCheck)
 		switch {
-		case c.Kind == NearPortCheck && reached(c, PortCheck), c.Kind == PortCheck && !passed[i] && reached(c, NearPortCheck):
+		case reachedFromAfar, reachedOnlyNearby:
+			// The other check of the same port stands for it.
 		case passed[i]:
 			answering = append(answering, c)
 		default:

@@ -105,5 +105,6 @@ type ProofDial struct {
 // Passes reports whether the outcome of one of its dials is what a check asks for.
 func (c Check) Passes(o api.DialOutcome) bool {
 	// A network is tried at a port where nothing listens: the refusal has crossed it both ways.
-	return o.Error == "" || o.Refused && c.Kind == NetworkCheck
+	crossedNetwork := o.Refused && c.Kind == NetworkCheck
+	return o.Error == "" || crossedNetwork
 }

@@ -20,8 +20,8 @@ const (
 	closedPort = 1
 )
 
-// Dials returns the connections that must all pass for a check to pass. The error says why it
-// fails without any.
+// Dials returns the connections that must all pass for a check to pass. It returns an error if the check
+// fails without trying a connection.
 func (s ProofSide) Dials(c Check) ([]ProofDial, error) {
 	switch c.Kind {
 	case PortCheck, NearPortCheck:
@@ -41,7 +41,9 @@ func (s ProofSide) Dials(c Check) ([]ProofDial, error) {
 // running returns the tasks of a service that run on a machine.
 func (s ProofSide) running(service string, m ProofMachine) (tasks []swarm.Task) {
 	for _, t := range s.Tasks {
-		if t.ServiceID != "" && t.ServiceID == s.Services[service].ID && t.NodeID == m.Node && t.Status.State == swarm.TaskStateRunning {
+		ofService := t.ServiceID != "" && t.ServiceID == s.Services[service].ID
+		runsHere := t.NodeID == m.Node && t.Status.State == swarm.TaskStateRunning
+		if ofService && runsHere {
 			tasks = append(tasks, t)
 		}
 	}
@@ -84,9 +86,12 @@ func (s ProofSide) toPort(c Check) (dials []ProofDial, err error) {
 		switch from := s.next(m); {
 		case s.Far: // the machine's prober is another machine
 		case c.Kind == NearPortCheck || from.Node == m.Node:
-			d.StandIn, d.To = true, netip.AddrPortFrom(netip.IPv4Unspecified(), d.To.Port())
+			// No other machine can try the port, so the machine's stand-in does.
+			d.StandIn = true
+			d.To = netip.AddrPortFrom(netip.IPv4Unspecified(), d.To.Port())
 		default:
-			d.Prober, d.Where = from.Prober, d.Where+", from "+from.Host
+			d.Prober = from.Prober
+			d.Where += ", from " + from.Host
 		}
 		dials = append(dials, d)
 	}
@@ -103,7 +108,9 @@ func (s ProofSide) published(c Check, m ProofMachine) uint32 {
 		ports = tasks[0].Status.PortStatus.Ports
 	}
 	for _, p := range ports {
-		if p.TargetPort == c.Port.TargetPort && isTCP(p) && p.PublishedPort != 0 && (onHost(c.Port) || !onHost(p)) {
+		sameTarget := p.TargetPort == c.Port.TargetPort && isTCP(p)
+		modeFits := onHost(c.Port) || !onHost(p)
+		if sameTarget && modeFits && p.PublishedPort != 0 {
 			return p.PublishedPort
 		}
 	}
@@ -114,11 +121,14 @@ func (s ProofSide) fromService(c Check) (dials []ProofDial) {
 	for _, m := range s.hosts(c.Service) {
 		d := ProofDial{MigrateDial: api.MigrateDial{Service: c.Service, To: c.Peer, StandIn: c.Kind == OutboundCheck}, Prober: m.Prober, Where: "on " + m.Host}
 		if to := s.next(m); c.Kind == NeighbourCheck {
-			// Docker does not run on a node that only Skep's swarm has.
-			if to.ID == "" || to.Node == m.Node || !to.Addr.IsPrivate() {
+			// The connection goes to dockerd's port, and Docker does not run on a node that only Skep has.
+			hasDocker := to.ID != ""
+			isNeighbour := to.Node != m.Node && to.Addr.IsPrivate()
+			if !hasDocker || !isNeighbour {
 				continue
 			}
-			d.To, d.Where = netip.AddrPortFrom(to.Addr, gossipPort), "from "+m.Host+" to "+to.Host
+			d.To = netip.AddrPortFrom(to.Addr, gossipPort)
+			d.Where = "from " + m.Host + " to " + to.Host
 		}
 		dials = append(dials, d)
 	}

@@ -35,7 +35,8 @@ func (s *session) readDocker(ctx context.Context) (plan.Docker, error) {
 	secrets, secretsErr := s.docker.SecretList(ctx, client.SecretListOptions{})
 	configs, configsErr := s.docker.ConfigList(ctx, client.ConfigListOptions{})
 	d := plan.Docker{Nodes: nodes.Items, Services: services.Items, Tasks: tasks.Items, Secrets: secrets.Items, Configs: configs.Items}
-	d.Root, d.Manager = info.DockerRootDir, info.Swarm.NodeID
+	d.Root = info.DockerRootDir
+	d.Manager = info.Swarm.NodeID
 	if err = errors.Join(nodesErr, servicesErr, tasksErr, secretsErr, configsErr, s.readNetworks(ctx, &d), s.readLegacy(ctx, &d)); err != nil {
 		return d, fmt.Errorf("read Docker's swarm: %w", err)
 	}
@@ -64,7 +65,8 @@ func (s *session) readNetworks(ctx context.Context, d *plan.Docker) error {
 	return err
 }
 
-// readLegacy finds the networks that the client's types no longer have a field for.
+// readLegacy finds the services whose networks are in the field of an old API version. The client's types
+// no longer have that field, so such a service would seem to have no networks.
 func (s *session) readLegacy(ctx context.Context, d *plan.Docker) error {
 	var list []struct {
 		ID   string
@@ -112,10 +114,12 @@ func (s *session) readSkep(ctx context.Context, query url.Values) (*plan.Skep, e
 	return k, err
 }
 
-// readValues returns the values of secrets and the logins, which stay in memory.
+// readValues returns the values of secrets and the logins, which stay in memory. Docker's API does not
+// return them, so they are read from the Raft directory of its manager.
 func (s *session) readValues(ctx context.Context, d plan.Docker) (dockerraft.Contents, error) {
 	switch {
 	case s.remote() && s.journal == nil:
+		// Reading them needs a helper container, and plan must change nothing.
 		return dockerraft.Contents{}, errNotRead
 	case !s.remote() && !strings.HasPrefix(s.docker.DaemonHost(), "unix://"):
 		return dockerraft.Contents{}, errRemote
@@ -149,8 +153,10 @@ func (s *session) read(ctx context.Context, withSkep bool) (st *state, err error
 		return nil, err
 	}
 	names := st.Docker.VolumeNames()
+	// Once a group has moved, Docker no longer has its services, and the same options may be given again.
+	someMoved := s.journal != nil && len(s.journal.Moves) > 0
 	for name := range s.homes {
-		if !slices.Contains(names, name) && (s.journal == nil || len(s.journal.Moves) == 0) {
+		if !slices.Contains(names, name) && !someMoved {
 			return nil, fmt.Errorf("--volume %s: no service of Docker mounts that volume", name)
 		}
 	}
@@ -165,7 +171,10 @@ func (s *session) read(ctx context.Context, withSkep bool) (st *state, err error
 	if st.values, err = s.readValues(ctx, st.Docker); err == nil {
 		err = st.checkValues()
 	}
-	if errors.Is(err, errNotRead) || errors.Is(err, errRemote) && s.journal == nil {
+	// plan can do without the values, so it only notes that it lacks them. The other commands need them.
+	onlyPlans := s.journal == nil
+	unreadByPlan := errors.Is(err, errNotRead) || onlyPlans && errors.Is(err, errRemote)
+	if unreadByPlan {
 		st.Notes = append(st.Notes, err.Error())
 	} else if err != nil {
 		st.Refusals = append(st.Refusals, err.Error())
@@ -188,6 +197,8 @@ func (s *session) seen(ctx context.Context, d plan.Docker) map[string][]api.Surv
 	return all
 }
 
+// checkValues fails if a secret or a service was not found in the Raft directory. dockerraft skips the
+// records that it cannot read, and a follower's log may lag.
 func (st *state) checkValues() error {
 	const advice = "is not in the Raft log of this manager: run this again, or on Docker's leader"
 	for _, o := range st.Secrets {

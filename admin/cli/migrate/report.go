@@ -52,8 +52,15 @@ func (s *session) report(ctx context.Context) error {
 		return err == nil
 	}
 	// The node that was told before must be told again, or its notice would stay.
-	told := s.journal.Reporter != "" && tell(s.journal.Reporter)
-	if told || len(step.Unfinished) == 0 || s.journal.Reporter == s.manager || !tell(s.manager) {
+	if s.journal.Reporter != "" && tell(s.journal.Reporter) {
+		return nil
+	}
+	// No node has the notice yet, or that node does not answer. The manager that we talk to takes over.
+	managerTried := s.journal.Reporter == s.manager
+	if len(step.Unfinished) == 0 || managerTried {
+		return nil
+	}
+	if !tell(s.manager) {
 		return nil
 	}
 	s.journal.Reporter = s.manager

@@ -15,7 +15,7 @@ type unprovenError struct{ error }
 
 // retreat ends a move that has failed in Skep. It goes back by itself only if Skep has written nothing:
 // whether new data is worth more than the services' return is the user's decision. The way back is the
-// ordinary one, which carries all data, so a write that comes after the look is not lost.
+// ordinary one, which carries all data, so a write that comes after this check is not lost.
 func (s *session) retreat(ctx context.Context, e *entry, failed unprovenError) error {
 	what := fmt.Errorf("%s does not work in Skep as it did in Docker: %w", title(&e.Group), failed.error)
 	if why := s.written(ctx, e); why != "" {
@@ -31,7 +31,8 @@ func (s *session) retreat(ctx context.Context, e *entry, failed unprovenError) e
 	return fmt.Errorf("%w\nIt runs in Docker again, with its data. Mend that and move again, or accept it with --unchecked", what)
 }
 
-// written says why Skep may have data of a group that Docker lacks, if it may.
+// written says why Skep may have data of a group that Docker lacks, or returns "" if it has none. A volume
+// that cannot be checked counts as written.
 func (s *session) written(ctx context.Context, e *entry) string {
 	if e.WritesToNewMachines() {
 		return "The services may have written to directories of the new machines"

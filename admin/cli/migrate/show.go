@@ -8,6 +8,7 @@ import (
 	"skep/admin/cli/migrate/plan"
 )
 
+// plan is skep migrate plan. It changes nothing, and works before Skep is installed: it then asks only Docker.
 func (s *session) plan(ctx context.Context, _ []string) error {
 	_, noSkep := s.skep.manager(ctx)
 	st, err := s.read(ctx, noSkep == nil)

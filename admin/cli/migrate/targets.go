@@ -59,7 +59,8 @@ func (s *session) remember(j *journal, nodes []swarm.Node) (err error) {
 		}
 		via[host] = name
 	}
-	j.Targets, j.Via = s.targets, via
+	j.Targets = s.targets
+	j.Via = via
 	return nil
 }
 
@@ -80,7 +81,7 @@ func (s *session) unreached(ctx context.Context) map[string]string {
 	return reasons
 }
 
-// surveyFar adds to the answer of each node what the machine has that it takes over from.
+// surveyFar adds to the answer of each node the survey of the old machine that the node takes over from.
 func (s *session) surveyFar(ctx context.Context, answers []answer) {
 	named := map[string]int{}
 	for _, a := range answers {
@@ -101,7 +102,8 @@ func (s *session) surveyFar(ctx context.Context, answers []answer) {
 		default:
 			all.Go(func() {
 				if err := d.Survey(ctx, &a.MigrateSurvey); err != nil {
-					a.DockerNode, a.DockerError = "", err.Error()
+					a.DockerNode = "" // so the node counts as taking over from no machine
+					a.DockerError = err.Error()
 				}
 			})
 		}
