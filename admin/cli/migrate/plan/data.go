@@ -13,6 +13,7 @@ import (
 	"skep/admin/api"
 )
 
+// data adds a sentence about the mount at target of a service or a container.
 func (f *Findings) data(owner, target, format string, args ...any) {
 	f.Data = with(f.Data, owner+":"+path.Clean(target)+" "+fmt.Sprintf(format, args...))
 }
@@ -80,12 +81,15 @@ func fateOfVolume(in Input, name string, copies []Volume) string {
 		}
 	}
 	others := slices.DeleteFunc(holders(in, name), func(node string) bool { return slices.Contains(from, node) })
+	notCopied := len(from) == 0
+	takenInSkep := in.Skep != nil && slices.Contains(in.Skep.Volumes, name)
+	placeUnknown := in.Skep == nil && !in.ranWith(name)
 	switch {
-	case len(from) == 0 && in.Skep != nil && slices.Contains(in.Skep.Volumes, name):
+	case notCopied && takenInSkep:
 		return "which is not copied: Skep has a volume of that name"
-	case len(from) == 0 && in.Skep == nil && !in.ranWith(name):
+	case notCopied && placeUnknown:
 		return "which is looked for once the machines have nodes of Skep"
-	case len(from) == 0:
+	case notCopied:
 		return "which is not copied"
 	case len(others) > 0:
 		return "which is copied from " + in.Docker.hostnames(from) + ". What has that name on " + describe(in, name, others) + " stays in Docker"
@@ -93,7 +97,8 @@ func fateOfVolume(in Input, name string, copies []Volume) string {
 	return "which is copied from " + in.Docker.hostnames(from)
 }
 
-// ranWith reports whether Docker remembers a task with a volume. Else only the machines know where that is.
+// ranWith reports whether Docker remembers a task that mounted a volume. If not, only a survey of the
+// machines can find the volume.
 func (in Input) ranWith(volume string) bool {
 	return slices.ContainsFunc(in.Docker.Services, func(s swarm.Service) bool {
 		return slices.ContainsFunc(namedVolumes(s.Spec), func(m mount.Mount) bool { return m.Source == volume }) && len(in.Docker.nodesOf(s.ID, false)) > 0

@@ -15,9 +15,9 @@ type Finish struct {
 	Discard []Volume
 }
 
-// MakeFinish decides which copies go. A copy that never became a volume is worthless only as long as
-// Docker has the original, so that is seen and not assumed. The nodes' surveys must have the copies' and
-// the groups' volumes.
+// MakeFinish decides which copies are deleted. A copy that never became a volume is worthless only as long
+// as Docker has the original, so it goes only if a survey shows the original. The nodes' surveys must
+// include the volumes of the copies and of the groups.
 func MakeFinish(in Input, moved []Group) (f Finish) {
 	for _, n := range in.Docker.Nodes {
 		if _, ok := in.Skep.machine(n.ID); !ok {
@@ -35,21 +35,30 @@ func MakeFinish(in Input, moved []Group) (f Finish) {
 	staying := Plan{}
 	staying.addStaying(in)
 	staying.addContainers(in)
-	f.Runs, f.Data = staying.Runs, staying.Data
+	f.Runs = staying.Runs
+	f.Data = staying.Data
 	return f
 }
 
+// addCopy decides whether one copy on a machine is deleted, or is kept with a note that says why.
 func (f *Finish) addCopy(in Input, m Machine, c api.SurveyedCopy) {
-	original, why := m.Volumes[c.Name], ""
-	switch inSwarm := in.Docker.hasNode(m.DockerNode); {
+	original := m.Volumes[c.Name]
+	inSwarm := in.Docker.hasNode(m.DockerNode)
+	fromOtherMachine := c.Origin != "" && c.Origin != m.DockerNode // earlier versions recorded no origin
+	why := ""
+	switch {
 	case c.Placed && !inSwarm:
-		return // only records, which are not worth a sentence
+		// Its machine is not in Docker's swarm. Only records stay behind, which need no note.
+		return
 	case c.Placed:
-	case !inSwarm, c.Origin != "" && c.Origin != m.DockerNode:
+		// The data has become a volume, so only its records are deleted.
+	case !inSwarm, fromOtherMachine:
+		// The survey is not of the machine with the original, which may be gone for good.
 		why = "the machine that it came from was not seen"
 	case !original.InDocker || !original.Plain:
 		why = "Docker no longer has that volume"
 	case original.Size == 0 && original.Copied > 0:
+		// Docker creates a removed volume again, empty, when a container mounts its name.
 		why = "Docker's volume is empty now"
 	}
 	if why != "" {
@@ -71,8 +80,11 @@ func (f *Finish) checkMoved(in Input, g *Group) {
 	}
 	for _, v := range g.Volumes {
 		m, _ := in.Skep.machine(v.Node)
-		found, host := m.Volumes[v.Name], in.Docker.Hostname(v.Node)
-		switch inSkep := slices.Contains(in.Skep.Volumes, v.Name) || v.PerNode && found.InSkep; {
+		found := m.Volumes[v.Name]
+		host := in.Docker.Hostname(v.Node)
+		isLocalVolume := v.PerNode && found.InSkep
+		inSkep := slices.Contains(in.Skep.Volumes, v.Name) || isLocalVolume
+		switch {
 		case !in.Docker.hasNode(v.Node):
 			f.note("there is no way back for volume %s: its machine has left Docker's swarm", v.Name)
 		case !inSkep && found.InDocker:

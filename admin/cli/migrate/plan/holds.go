@@ -13,8 +13,9 @@ import (
 	"skep/store/object"
 )
 
-// Docker has placed each task once, and its directories and clients have been there since. The other
-// swarm's scheduler knows nothing of that, so constraints hold such a service on its machines.
+// A task that writes to a directory of its machine, or publishes a port only there, depends on that
+// machine. The other swarm's scheduler does not know that, and could start it anywhere. This file finds
+// such services, and makes the constraints that hold them on their machines.
 
 // hostPath returns the path or disk of the machine that a mount leads to, or "".
 func hostPath(m mount.Mount) string {
@@ -43,17 +44,21 @@ func (d Docker) owns(m mount.Mount) bool { return d.Root != "" && below(hostPath
 // writesToMachine reports whether a mount may have data that is in no volume's directory.
 func writesToMachine(m mount.Mount) bool {
 	ofSystem := func(dir string) bool { return m.Type == mount.TypeBind && below(hostPath(m), dir) }
-	return !m.ReadOnly && hostPath(m) != "" && !slices.ContainsFunc(strings.Fields("/dev /proc /sys /run /var/run /etc/localtime /etc/timezone"), ofSystem)
+	systemPaths := strings.Fields("/dev /proc /sys /run /var/run /etc/localtime /etc/timezone")
+	writablePath := !m.ReadOnly && hostPath(m) != ""
+	return writablePath && !slices.ContainsFunc(systemPaths, ofSystem)
 }
 
-// tie says what ties the tasks of a service to their machines, if anything does.
+// tie says what ties the tasks of a service to their machines, as a part of a sentence, or returns "".
 func (s Service) tie() string {
-	c, e := s.Spec.TaskTemplate.ContainerSpec, s.Spec.EndpointSpec
+	c := s.Spec.TaskTemplate.ContainerSpec
+	e := s.Spec.EndpointSpec
 	ofMachine := func(p swarm.PortConfig) bool {
 		return p.PublishMode == swarm.PortConfigPublishModeHost && p.PublishedPort != 0
 	}
 	switch {
 	case c == nil || s.Spec.Mode.Replicated == nil:
+		// Only the tasks of a replicated service can end up on another machine.
 	case slices.ContainsFunc(c.Mounts, writesToMachine):
 		return "writes to a path of"
 	case e != nil && slices.ContainsFunc(e.Ports, ofMachine):
@@ -62,13 +67,14 @@ func (s Service) tie() string {
 	return ""
 }
 
-// holds returns the constraints that keep a service where it is tied, if its own would let it leave.
+// holds returns the constraints that keep a tied service on its present machines. It returns none if the
+// service's own constraints allow no others.
 func (s Service) holds(d Docker) (constraints []string) {
 	homes := distinct(s.Nodes, nil)
 	if len(homes) == 0 || s.tie() == "" {
 		return nil
 	}
-	// Constraints have no "or", so several homes are named by the other nodes.
+	// Constraints have no "or", so the only way to allow several machines is to exclude all others.
 	for _, node := range d.allowed(s.Spec) {
 		if !slices.Contains(homes, node) {
 			constraints = append(constraints, "node.id!="+node)

@@ -10,9 +10,11 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// This file has what a move does not take along: data outside of named volumes, and work that is done.
+// This file has what a move does not take along: data outside of named volumes, and services that have
+// ended, such as jobs.
 
-// leaves notes that the data at a service's path does not move. That needs the user's word.
+// leaves handles data at a service's path that does not move. It refuses the group, unless the user has
+// accepted that with --leave. what describes the data, and instead says how to keep it.
 func (g *Group) leaves(in Input, service, target, what, instead string) {
 	name := service + ":" + path.Clean(target)
 	if slices.Contains(in.Leave, name) {
@@ -33,8 +35,9 @@ func (in Input) takesAlong(spec swarm.ServiceSpec, m mount.Mount) bool {
 	ofAnother := slices.ContainsFunc(in.Docker.Services, func(s swarm.Service) bool {
 		return slices.ContainsFunc(namedVolumes(s.Spec), func(o mount.Mount) bool { return o.Source == m.Source }) && !in.Docker.stays(s)
 	})
-	gone := in.Skep != nil && slices.Contains(in.Skep.Volumes, m.Source)
-	return !ofAnother && !gone && !slices.Contains(in.Leave, spec.Name+":"+path.Clean(m.Target))
+	alreadyMoved := in.Skep != nil && slices.Contains(in.Skep.Volumes, m.Source)
+	declined := slices.Contains(in.Leave, spec.Name+":"+path.Clean(m.Target))
+	return !ofAnother && !alreadyMoved && !declined
 }
 
 // Staying returns the services of the group's stacks that stay in Docker.
@@ -51,10 +54,12 @@ func (d Docker) ended(s swarm.Service) (ended, others int) {
 	last := map[slot]swarm.Task{}
 	for _, t := range d.Tasks {
 		key := slot{number: t.Slot}
-		if t.Slot == 0 {
+		if t.Slot == 0 { // a global service has one task for each node
 			key.node = t.NodeID
 		}
-		if newest, seen := last[key]; t.ServiceID == s.ID && (!seen || t.CreatedAt.After(newest.CreatedAt)) {
+		newest, seen := last[key]
+		isNewer := !seen || t.CreatedAt.After(newest.CreatedAt)
+		if t.ServiceID == s.ID && isNewer {
 			last[key] = t
 		}
 	}
@@ -70,22 +75,25 @@ func (d Docker) ended(s swarm.Service) (ended, others int) {
 
 // isFinal reports whether the last task of a slot has ended, and gets no successor.
 func isFinal(t swarm.Task, p *swarm.RestartPolicy) bool {
-	complete, failed := t.Status.State == swarm.TaskStateComplete, t.Status.State == swarm.TaskStateFailed
+	complete := t.Status.State == swarm.TaskStateComplete
+	failed := t.Status.State == swarm.TaskStateFailed
+	exited := complete || failed
 	switch {
 	case p.Condition == swarm.RestartPolicyConditionNone:
-		return complete || failed
+		return exited
 	case p.Condition == swarm.RestartPolicyConditionOnFailure && complete:
 		return true
 	}
 	// Docker makes the successor in the transaction that shuts a task down, unless the attempts are used up.
 	limited := p.MaxAttempts != nil && *p.MaxAttempts > 0
-	return limited && (complete || failed) && t.DesiredState == swarm.TaskStateShutdown
+	return limited && exited && t.DesiredState == swarm.TaskStateShutdown
 }
 
 // stays reports whether a service is left in Docker, because creating it would do its work again.
 func (d Docker) stays(s swarm.Service) bool {
 	ended, others := d.ended(s)
-	return isJob(s.Spec) || ended > 0 && others == 0
+	allEnded := ended > 0 && others == 0
+	return isJob(s.Spec) || allEnded
 }
 
 func (p *Plan) addStaying(in Input) {
@@ -128,10 +136,13 @@ func (p *Plan) checkOptions(in Input) {
 	}
 	for _, what := range in.Leave {
 		name, target, isData := strings.Cut(what, ":")
+		validData := slices.Contains(known, name) && path.IsAbs(target)
+		// Without Skep's nodes, the containers of most machines are not known.
+		noSuchContainer := in.Skep != nil && !in.hasPlain(name)
 		switch {
-		case isData && (!slices.Contains(known, name) || !path.IsAbs(target)):
+		case isData && !validData:
 			p.refuse("--leave %s: want the name of a service, a colon, and the path in its containers", what)
-		case !isData && in.Skep != nil && !in.hasPlain(name):
+		case !isData && noSuchContainer:
 			p.refuse("--leave %s: Docker runs no plain container of that name, and data is named as SERVICE:PATH", what)
 		}
 	}

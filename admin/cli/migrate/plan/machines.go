@@ -11,19 +11,24 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
-// addCopy adds the data on one machine, unless that machine's survey speaks against it.
+// addCopy adds a volume on one machine to those that are copied. It refuses the group if the machine's
+// survey shows that the copy would lack the data, or would meet other data of the name.
 func (g *Group) addCopy(in Input, v Volume) {
 	m, surveyed := in.Skep.machine(v.Node)
-	found, host := m.Volumes[v.Name], in.Docker.Hostname(v.Node)
+	found := m.Volumes[v.Name]
+	host := in.Docker.Hostname(v.Node)
 	switch {
 	case !surveyed:
+		// Either plan runs without Skep, or addNodes refuses the machine.
 	case !found.InDocker && v.PerNode:
-		return
+		return // this machine has no data of its own, so its task starts empty, as it would in Docker
 	case !found.InDocker:
 		g.refuse("Docker has no volume %s on %s", v.Name, host)
 	case !found.Plain:
+		// Its data is not in Docker's directory, and the spec does not tell Skep where else it is.
 		g.refuse("volume %s was created on %s with a driver or options: put them in the stack file, and deploy it to Docker", v.Name, host)
 	case found.InSkep:
+		// A move never replaces a volume.
 		g.refuse("Skep has a volume %s on %s already: remove it if you don't need its data", v.Name, m.Node.Description.Hostname)
 	}
 	if v.Shared {
@@ -37,13 +42,16 @@ func (g *Group) addCopy(in Input, v Volume) {
 func (g *Group) checkHomes() {
 	for i, a := range g.Volumes {
 		for _, b := range g.Volumes[:i] {
-			if !a.PerNode && !b.PerNode && a.Node != b.Node && overlap(a.Users, b.Users) {
+			bothHaveHomes := !a.PerNode && !b.PerNode
+			apart := bothHaveHomes && a.Node != b.Node
+			if apart && overlap(a.Users, b.Users) {
 				g.refuse("a service mounts the volumes %s and %s, which are on different nodes: choose one with --volume", b.Name, a.Name)
 			}
 		}
 	}
 }
 
+// checkMachine refuses a group whose volumes do not fit on a machine, less what is copied already.
 func (g *Group) checkMachine(m Machine) {
 	var need int64
 	for _, v := range g.Volumes {
@@ -96,7 +104,10 @@ func (g *Group) Changed(d Docker) string {
 		}
 		tied := was.tie() != "" || slices.ContainsFunc(g.Volumes, func(v Volume) bool { return slices.Contains(v.Users, was.Spec.Name) })
 		elsewhere := func(node string) bool { return !slices.Contains(was.Nodes, node) }
-		if !reflect.DeepEqual(clone(was.Spec), clone(d.withNetworkNames(d.Services[i].Spec))) || tied && slices.ContainsFunc(d.nodesOf(was.ID, true), elsewhere) {
+		specChanged := !reflect.DeepEqual(clone(was.Spec), clone(d.withNetworkNames(d.Services[i].Spec)))
+		// The task now writes on another machine than the one whose data is copied.
+		leftItsData := tied && slices.ContainsFunc(d.nodesOf(was.ID, true), elsewhere)
+		if specChanged || leftItsData {
 			return was.Spec.Name
 		}
 	}

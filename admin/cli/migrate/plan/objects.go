@@ -46,11 +46,13 @@ func (d Docker) hostnames(ids []string) string {
 	return strings.Join(distinct(names, nil), ", ")
 }
 
-// nodesOf returns the node of each task of a service that runs, or else that has ever had a container.
-func (d Docker) nodesOf(service string, running bool) (nodes []string) {
+// nodesOf returns the node of each running task of a service. Unless onlyRunning is set, it includes
+// the tasks that have ever had a container, and so may have left data.
+func (d Docker) nodesOf(service string, onlyRunning bool) (nodes []string) {
 	for _, t := range d.Tasks {
 		ran := t.Status.ContainerStatus != nil && t.Status.ContainerStatus.ContainerID != ""
-		if t.ServiceID == service && (t.Status.State == swarm.TaskStateRunning || ran && !running) {
+		counts := t.Status.State == swarm.TaskStateRunning || ran && !onlyRunning
+		if t.ServiceID == service && counts {
 			nodes = append(nodes, t.NodeID)
 		}
 	}
@@ -58,6 +60,7 @@ func (d Docker) nodesOf(service string, running bool) (nodes []string) {
 	return nodes
 }
 
+// addNodes refuses the move unless each of Docker's machines is ready, and has a node to take over from it.
 func (p *Plan) addNodes(in Input) {
 	for _, n := range in.Docker.Nodes {
 		name := n.Description.Hostname

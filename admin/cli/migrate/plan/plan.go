@@ -68,7 +68,7 @@ type Skep struct {
 	Services, Volumes []string
 }
 
-// Machine is a node of Skep, and what it has found beside it.
+// Machine is a node of Skep, with the survey of the machine that it takes over from.
 type Machine struct {
 	Node swarm.Node
 	api.MigrateSurvey
@@ -169,7 +169,7 @@ func isJob(spec swarm.ServiceSpec) bool {
 	return spec.Mode.ReplicatedJob != nil || spec.Mode.GlobalJob != nil
 }
 
-// bonds returns what ties a service to others.
+// bonds returns the stack, networks and volumes of a service. Services that share one move together.
 func bonds(in Input, spec swarm.ServiceSpec) []string {
 	all := []string{"stack " + unit(spec)}
 	for _, t := range spec.TaskTemplate.Networks {
@@ -183,6 +183,8 @@ func bonds(in Input, spec swarm.ServiceSpec) []string {
 	return all
 }
 
+// grouped divides the services that move into groups. A group is a service, and all that it is connected
+// to by a chain of bonds.
 func grouped(in Input) (groups [][]swarm.Service) {
 	left := slices.DeleteFunc(slices.Clone(in.Docker.Services), in.Docker.stays)
 	slices.SortFunc(left, byName)
@@ -216,9 +218,11 @@ func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys
 // Pause estimates how long the services are away if every file has changed since the last copy.
 // The time that the programs take to stop and to start comes on top.
 func (g *Group) Pause() time.Duration {
-	fixed, bytesPerSecond := 4*time.Second, int64(100e6)
+	fixed := 4 * time.Second
+	bytesPerSecond := int64(100e6)
 	if g.Remote { // a helper starts for each volume, and the network has 100 Mbit/s
-		fixed, bytesPerSecond = fixed+time.Duration(len(g.Volumes))*2*time.Second, 10e6
+		fixed += time.Duration(len(g.Volumes)) * 2 * time.Second
+		bytesPerSecond = 10e6
 	}
 	var size int64
 	for _, v := range g.Volumes {

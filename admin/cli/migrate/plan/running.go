@@ -38,20 +38,28 @@ func (in Input) eachContainer(f func(n swarm.Node, c api.SurveyedContainer)) {
 	}
 }
 
+// hasPlain reports whether Docker runs a container of a name that belongs to no service.
 func (in Input) hasPlain(name string) (found bool) {
-	in.eachContainer(func(_ swarm.Node, c api.SurveyedContainer) { found = found || c.Service == "" && c.Name == name })
+	in.eachContainer(func(_ swarm.Node, c api.SurveyedContainer) {
+		if c.Service == "" && c.Name == name {
+			found = true
+		}
+	})
 	return found
 }
 
 // addRunning says what a service runs, and refuses it if Skep would run something else.
 func (g *Group) addRunning(in Input, s swarm.Service) {
-	name, nodes := s.Spec.Name, in.Docker.nodesOf(s.ID, true)
-	switch r := s.Spec.Mode.Replicated; {
-	case r != nil && r.Replicas != nil && *r.Replicas == 0:
+	name := s.Spec.Name
+	nodes := in.Docker.nodesOf(s.ID, true)
+	r := s.Spec.Mode.Replicated
+	hasReplicas := r != nil && r.Replicas != nil
+	switch {
+	case hasReplicas && *r.Replicas == 0:
 		g.run("%s is scaled to 0, and stays so in Skep", name)
 	case len(nodes) == 0:
 		g.run("%s has no running task: Skep tries to start it, and the move does not wait for it", name)
-	case r != nil && r.Replicas != nil && *r.Replicas > uint64(len(nodes)):
+	case hasReplicas && *r.Replicas > uint64(len(nodes)):
 		g.run("%s has %d of %d tasks, on %s: Skep starts all, and the move waits for %[2]d", name, len(nodes), *r.Replicas, in.Docker.hostnames(nodes))
 	case len(nodes) == 1:
 		g.run("%s has 1 task, on %s, and starts anew in Skep", name, in.Docker.hostnames(nodes))
@@ -68,7 +76,8 @@ func (g *Group) addRunning(in Input, s swarm.Service) {
 	g.checkAvailability(in, Service{Spec: s.Spec, Nodes: nodes})
 }
 
-// starts notes that Skep will run something that Docker does not. That needs the user's word.
+// starts handles something that Skep would run although Docker does not. It refuses the group, unless
+// the user has accepted that with --start.
 func (g *Group) starts(in Input, service, what, instead string) {
 	if slices.Contains(in.Start, service) {
 		g.note("%s", what)
@@ -79,27 +88,33 @@ func (g *Group) starts(in Input, service, what, instead string) {
 
 // runsFormerSpec reports whether an update or rollback has not replaced all containers of a service.
 func (d Docker) runsFormerSpec(s swarm.Service) bool {
-	if u := s.UpdateStatus; u == nil || u.State == swarm.UpdateStateCompleted || u.State == swarm.UpdateStateRollbackCompleted {
+	u := s.UpdateStatus
+	if u == nil {
+		return false
+	}
+	if ended := u.State == swarm.UpdateStateCompleted || u.State == swarm.UpdateStateRollbackCompleted; ended {
 		return false
 	}
 	return slices.ContainsFunc(d.Tasks, func(t swarm.Task) bool {
-		return t.ServiceID == s.ID && t.Status.State == swarm.TaskStateRunning && !reflect.DeepEqual(t.Spec.ContainerSpec, s.Spec.TaskTemplate.ContainerSpec)
+		runs := t.ServiceID == s.ID && t.Status.State == swarm.TaskStateRunning
+		return runs && !reflect.DeepEqual(t.Spec.ContainerSpec, s.Spec.TaskTemplate.ContainerSpec)
 	})
 }
 
 // checkAvailability refuses a service that needs a node which takes no new task. A paused node keeps
 // the tasks that it has, but neither the move nor the way back could start them there again.
 func (g *Group) checkAvailability(in Input, s Service) {
-	elsewhere := slices.ContainsFunc(in.Docker.allowed(s.Spec), func(node string) bool { return in.closed(node) == "" })
-	free := elsewhere && s.Spec.Mode.Global == nil && s.tie() == "" && len(namedVolumes(s.Spec)) == 0
+	hasOpenNode := slices.ContainsFunc(in.Docker.allowed(s.Spec), func(node string) bool { return in.closed(node) == "" })
+	needsItsNodes := s.Spec.Mode.Global != nil || s.tie() != "" || len(namedVolumes(s.Spec)) > 0
+	canStartElsewhere := hasOpenNode && !needsItsNodes
 	for _, node := range s.Nodes {
-		if command := in.closed(node); command != "" && !free {
+		if command := in.closed(node); command != "" && !canStartElsewhere {
 			g.refuse("service %s must start on %s, which takes no new tasks: run %s", s.Spec.Name, in.Docker.Hostname(node), command)
 		}
 	}
 }
 
-// closed returns the command that lets a machine take new tasks in both swarms, unless it does.
+// closed returns "" if a machine takes new tasks in both swarms, and else the command that makes it do so.
 func (in Input) closed(node string) string {
 	inactive := func(n swarm.Node) bool {
 		return n.Spec.Availability == swarm.NodeAvailabilityPause || n.Spec.Availability == swarm.NodeAvailabilityDrain
@@ -113,7 +128,8 @@ func (in Input) closed(node string) string {
 	return ""
 }
 
-// checkContainers refuses the group's paused containers, and the others that would lose something.
+// checkContainers refuses the group if one of its containers is paused, or if another container shares a
+// volume or a network with it.
 func (g *Group) checkContainers(in Input) {
 	in.eachContainer(func(n swarm.Node, c api.SurveyedContainer) {
 		host := n.Description.Hostname
@@ -123,6 +139,7 @@ func (g *Group) checkContainers(in Input) {
 			}
 			return
 		}
+		// The last copy needs a volume that no container has, and the move stops only the group's own.
 		for _, v := range g.Volumes {
 			if v.Node == n.ID && slices.Contains(slices.Collect(maps.Values(c.Volumes)), v.Name) {
 				g.refuse("container %s on %s has volume %s: stop it", c.Name, host, v.Name)
@@ -163,8 +180,11 @@ func (p *Plan) addContainers(in Input) {
 			p.data(c.Name, target, "is volume %s, which stays in Docker", c.Volumes[target])
 		}
 	})
+	// On a machine without a survey, a plain container shows only as the task that attaches it to a network.
 	for _, t := range in.Docker.Tasks {
-		if _, known := in.containers(t.NodeID); known || t.ServiceID != "" || t.Status.State != swarm.TaskStateRunning {
+		_, surveyed := in.containers(t.NodeID)
+		isAttachment := t.ServiceID == "" && t.Status.State == swarm.TaskStateRunning
+		if surveyed || !isAttachment {
 			continue
 		}
 		for _, a := range t.NetworksAttachments {

@@ -20,8 +20,11 @@ import (
 
 const skepSocket = "/run/skep.sock"
 
+// checkService refuses a service that Skep cannot run as Docker does, and notes what changes for it. The
+// service must be the last one of g.Services.
 func (g *Group) checkService(in Input, s swarm.Service) {
-	name, c := s.Spec.Name, s.Spec.TaskTemplate.ContainerSpec
+	name := s.Spec.Name
+	c := s.Spec.TaskTemplate.ContainerSpec
 	if c == nil {
 		g.refuse("service %s is a plugin, which Skep does not run", name)
 		return
@@ -35,10 +38,11 @@ func (g *Group) checkService(in Input, s swarm.Service) {
 	if !strings.Contains(c.Image, "@") {
 		g.note("image %s has no digest: the one that Docker runs is copied, and pinned", c.Image)
 	}
-	if e := s.Spec.EndpointSpec; e != nil && slices.ContainsFunc(e.Ports, func(p swarm.PortConfig) bool { return p.PublishedPort == 0 }) {
+	ports := cmp.Or(s.Spec.EndpointSpec, &swarm.EndpointSpec{}).Ports
+	if slices.ContainsFunc(ports, func(p swarm.PortConfig) bool { return p.PublishedPort == 0 }) {
 		g.note("service %s publishes a port that the swarm chooses, and may get another", name)
 	}
-	if e := s.Spec.EndpointSpec; e != nil && len(e.Ports) > 0 && in.remote() {
+	if len(ports) > 0 && in.remote() {
 		g.note("the ports of service %s answer at the addresses of the new machines: send its clients there", name)
 	}
 	for _, m := range c.Mounts {
@@ -57,7 +61,8 @@ func (g *Group) checkEngineLabels(in Input, spec swarm.ServiceSpec) {
 		m, found := in.Skep.machine(n.ID)
 		for _, key := range sortedKeys(n.Description.Engine.Labels) {
 			value := n.Description.Engine.Labels[key]
-			if found && m.Node.Description.Engine.Labels[key] != value && strings.Contains(constraints, "engine.labels."+key) {
+			lacksLabel := found && m.Node.Description.Engine.Labels[key] != value
+			if lacksLabel && strings.Contains(constraints, "engine.labels."+key) {
 				g.refuse("service %s needs %s: %s under swarm.labels in the node file of %s", spec.Name, key, value, m.Node.Description.Hostname)
 			}
 		}
@@ -105,6 +110,8 @@ func checkReferences(in Input, s swarm.Service) error {
 	return nil
 }
 
+// checkMount handles a mount that is not the same after the move. If a task can write data there that
+// would stay behind, the user has to accept that. Otherwise a note is enough.
 func (g *Group) checkMount(in Input, service string, m mount.Mount) {
 	switch {
 	case isDockerSocket(m):
@@ -126,7 +133,9 @@ func (g *Group) checkMount(in Input, service string, m mount.Mount) {
 }
 
 func isDockerSocket(m mount.Mount) bool {
-	return m.Type == mount.TypeBind && (path.Clean(m.Source) == "/var/run/docker.sock" || path.Clean(m.Source) == "/run/docker.sock")
+	source := path.Clean(m.Source)
+	isSocketPath := source == "/var/run/docker.sock" || source == "/run/docker.sock"
+	return m.Type == mount.TypeBind && isSocketPath
 }
 
 // checkJobs refuses a group while a job that is tied to it has not ended.
@@ -134,7 +143,8 @@ func (g *Group) checkJobs(in Input) {
 	for _, job := range in.Docker.Services {
 		tied := func(s Service) bool { return overlap(bonds(in, s.Spec), bonds(in, job.Spec)) }
 		unfinished := func(t swarm.Task) bool { return t.ServiceID == job.ID && !object.Ended(t.Status.State) }
-		if isJob(job.Spec) && slices.ContainsFunc(g.Services, tied) && slices.ContainsFunc(in.Docker.Tasks, unfinished) {
+		concernsGroup := isJob(job.Spec) && slices.ContainsFunc(g.Services, tied)
+		if concernsGroup && slices.ContainsFunc(in.Docker.Tasks, unfinished) {
 			g.refuse("job %s has not ended: wait for it, or remove it", job.Spec.Name)
 		}
 	}
@@ -147,7 +157,8 @@ type IDs struct{ Secrets, Configs map[string]string }
 // The constraints pins, which a return has added, are left out.
 func ForSkep(d Docker, s Service, nodes map[string]swarm.Node, ids IDs, pins []string) swarm.ServiceSpec {
 	spec := clone(s.Spec)
-	task, c := &spec.TaskTemplate, spec.TaskTemplate.ContainerSpec
+	task := &spec.TaskTemplate
+	c := task.ContainerSpec
 	c.Image = cmp.Or(s.Image, c.Image)
 	for _, ref := range c.Secrets {
 		ref.SecretID = ids.Secrets[ref.SecretName]
@@ -172,6 +183,8 @@ func ForSkep(d Docker, s Service, nodes map[string]swarm.Node, ids IDs, pins []s
 	return spec
 }
 
+// rewritten returns a constraint on the ID or host name of one of Docker's nodes as one on the node of Skep
+// that takes over from it. It returns any other constraint unchanged.
 func rewritten(d Docker, constraint string, nodes map[string]swarm.Node) string {
 	m := regexp.MustCompile(`(?i)^\s*node\.(id|hostname)\s*(==|!=)\s*(.*?)\s*$`).FindStringSubmatch(constraint)
 	if m == nil {
@@ -192,10 +205,11 @@ func rewritten(d Docker, constraint string, nodes map[string]swarm.Node) string 
 // ForDocker returns the spec with which a service returns, and the constraints that it has gained.
 // Docker would otherwise start it on any node, with an empty or old volume or directory.
 func (g *Group) ForDocker(d Docker, s Service) (spec swarm.ServiceSpec, pins []string) {
-	spec, pins = clone(s.Spec), s.holds(d)
+	spec = clone(s.Spec)
+	pins = s.holds(d)
 	for _, v := range g.Volumes {
 		if !v.PerNode && slices.Contains(v.Users, spec.Name) {
-			pins = []string{"node.id==" + v.Node}
+			pins = []string{"node.id==" + v.Node} // the one node with its data replaces the looser constraints
 		}
 	}
 	pins = constrain(&spec, pins)

@@ -11,20 +11,23 @@ import (
 
 func (in Input) remote() bool { return len(in.Targets) > 0 }
 
-// Targets returns the pairs of a move to other machines: those that were kept from earlier commands,
-// and those that are given. While a group is away, no pair changes, because its data returns by it.
+// Targets returns which node takes over from each old machine, by their host names. kept has the pairs of
+// earlier commands, and given those of this one. away is set while a group has left Docker. No pair may
+// change then, because the group's data returns along the same pairs.
 func Targets(nodes []swarm.Node, kept, given map[string]string, away bool) (map[string]string, error) {
 	all := map[string]string{}
 	maps.Copy(all, kept)
 	for _, old := range sortedKeys(given) {
-		switch was, now := kept[old], given[old]; {
+		was, now := kept[old], given[old]
+		changesPair := was != "" && was != now
+		switch {
 		case now == "":
 			return nil, fmt.Errorf("--node %s=: want the host name of a node of Skep", old)
 		case was != now && !HasHost(nodes, old):
 			return nil, fmt.Errorf("--node %s=%s: Docker's swarm has no node %[1]s", old, now)
 		case away && len(kept) == 0:
 			return nil, fmt.Errorf("--node %s=%s: services have moved on the same machines already, and the others must, too", old, now)
-		case away && was != "" && was != now:
+		case away && changesPair:
 			return nil, fmt.Errorf("--node %s=%s: services have moved with --node %[1]s=%[3]s already", old, now, was)
 		}
 		all[old] = given[old]
@@ -57,7 +60,8 @@ func Architecture(name string) string {
 // checkTarget refuses a machine of Docker's that cannot be asked, or has no node to move to.
 func (p *Plan) checkTarget(in Input, n swarm.Node) {
 	old := n.Description.Hostname
-	target, unreached := in.Targets[old], in.Unreached[n.ID]
+	target := in.Targets[old]
+	unreached := in.Unreached[n.ID]
 	if unreached != "" {
 		p.refuse("Docker on %s: %s", old, unreached)
 	}
@@ -69,6 +73,7 @@ func (p *Plan) checkTarget(in Input, n swarm.Node) {
 	case found && Architecture(was) != Architecture(now):
 		p.refuse("%s is %s and %s is %s, but images and data need the same architecture", old, was, target, now)
 	case found, in.Skep == nil:
+		// The pair is fine, or there is no swarm of Skep to check it against.
 	case in.Skep.Silent[target] == "":
 		p.refuse("--node %s=%s: Skep's swarm has no node %[2]s", old, target)
 	case unreached == "":

@@ -10,6 +10,9 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 )
 
+// In Docker, a volume's name means a separate directory on each machine. In Skep, a volume of the swarm has
+// one home. This file decides which machine's data moves, and refuses if that is not certain.
+
 // Volume is the data of a name on one machine.
 type Volume struct {
 	// Node is the machine's ID in Docker's swarm.
@@ -36,15 +39,17 @@ func (d Docker) VolumeNames() (names []string) {
 	return names
 }
 
-// use is what the services of a group do with a volume's name.
+// use collects how the services of a group mount one volume name.
 type use struct {
 	name  string
 	users []string
-	// running and past are the nodes of the users' tasks.
+	// running has the nodes on which the users' tasks run, and past those on which any has had a container.
 	running, past []string
-	driver        string
+	// driver is set if a mount names a volume plugin.
+	driver string
 	// declared is set if a mount has options, such as those of NFS, and bare if one has none.
-	declared, bare     bool
+	declared, bare bool
+	// global and replicated are set if a service of that mode is among the users.
 	global, replicated bool
 	// allowed has, for each user, the nodes that meet its constraints.
 	allowed map[string][]string
@@ -78,6 +83,7 @@ func distinct(a, b []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 
+// concurrent returns how many tasks of a service may run at once. With start-first, that is more than its replicas.
 func concurrent(spec swarm.ServiceSpec) uint64 {
 	n := uint64(1)
 	if r := spec.Mode.Replicated; r != nil && r.Replicas != nil {
@@ -123,6 +129,8 @@ func (g *Group) addVolumes(in Input) {
 	}
 }
 
+// addVolume decides what becomes of one name: it is refused, is mounted again without a copy, stays a local
+// volume on several nodes, or becomes a volume of the swarm.
 func (g *Group) addVolume(in Input, u *use) {
 	switch {
 	case u.driver != "":
@@ -130,6 +138,7 @@ func (g *Group) addVolume(in Input, u *use) {
 	case u.declared && u.bare:
 		g.refuse("volume %s has options in some mounts only: give all of them the same", u.name)
 	case u.declared:
+		// The options say where the data is, such as on a share. Skep mounts the same, and copies nothing.
 		g.checkDeclared(in, u)
 	case strings.Contains(u.name, "{{"):
 		g.refuse("volume %s has a template in its name, and such volumes are not copied", u.name)
@@ -138,6 +147,7 @@ func (g *Group) addVolume(in Input, u *use) {
 	case in.Skep != nil && slices.Contains(in.Skep.Volumes, u.name):
 		g.refuse("Skep has a volume %s already: remove it if you don't need its data", u.name)
 	case len(u.pinnedTo()) > 1 && in.Homes[u.name] == "":
+		// Constraints hold the users on different nodes, so each has always had its own data.
 		g.note("volume %s stays a local volume on each of %s, where constraints hold its services", u.name, describe(in, u.name, u.pinnedTo()))
 		for _, node := range u.pinnedTo() {
 			g.addCopy(in, Volume{Name: u.name, Node: node, Users: u.users, PerNode: true})
@@ -183,29 +193,33 @@ func (g *Group) checkDeclared(in Input, u *use) {
 	}
 }
 
-// choose returns the nodes whose data moves.
+// choose returns the nodes whose data moves. It returns none if it has refused the group.
 func (g *Group) choose(in Input, u *use) []string {
 	home, chosen := in.Homes[u.name]
-	switch i := slices.IndexFunc(in.Docker.Nodes, func(n swarm.Node) bool { return n.Description.Hostname == home }); {
+	i := slices.IndexFunc(in.Docker.Nodes, func(n swarm.Node) bool { return n.Description.Hostname == home })
+	inUse := len(u.running) > 0
+	switch {
 	case u.global && chosen:
 		g.refuse("--volume %s: each node keeps its own volume for a global service", u.name)
 	case u.global:
 		return distinct(u.past, holders(in, u.name))
 	case chosen && i < 0:
 		g.refuse("--volume %s=%s: Docker's swarm has no such node", u.name, home)
-	case chosen && len(u.running) > 0 && !slices.Contains(u.running, in.Docker.Nodes[i].ID):
+	case chosen && inUse && !slices.Contains(u.running, in.Docker.Nodes[i].ID):
+		// The user has named a node with leftovers, and the data that the tasks work on would stay behind.
 		g.refuse("--volume %s=%s: the volume is in use on %s", u.name, home, describe(in, u.name, u.running))
 	case chosen:
 		return []string{in.Docker.Nodes[i].ID}
 	case len(u.running) == 1:
-		return u.running
+		return u.running // the tasks work on this data, whatever other nodes have under the name
 	default:
 		return g.guess(in, u)
 	}
 	return nil
 }
 
-// guess returns the only node that may have the data of a volume.
+// guess is choose for a volume that is in use on no node, or on several. It returns the only node that may
+// have the data. If there are several, only the user can tell which is right.
 func (g *Group) guess(in Input, u *use) []string {
 	nodes := distinct(u.past, holders(in, u.name))
 	switch {
@@ -218,6 +232,7 @@ func (g *Group) guess(in Input, u *use) []string {
 	return nodes
 }
 
+// holders returns the machines on which the survey has found a volume in Docker.
 func holders(in Input, name string) (nodes []string) {
 	for _, n := range in.Docker.Nodes {
 		if m, _ := in.Skep.machine(n.ID); m.Volumes[name].InDocker {
