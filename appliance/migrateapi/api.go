@@ -44,7 +44,7 @@ type API struct {
 	Firewall func(context.Context) (string, error)
 	Pull     func(ctx context.Context, ref, platform string, auth *registry.AuthConfig, progress func(jsonstream.Message)) error
 
-	// mu makes a step wait for that of a client that was killed.
+	// mu lets one step on volumes run at a time. The step of a client that was killed may still be running.
 	mu sync.Mutex
 	// probing lets one probe run at a time, because all stand-ins have the same address.
 	probing sync.Mutex
@@ -64,7 +64,8 @@ func (a *API) Routes() []api.Route {
 	}
 }
 
-// begin sends the header of a reply, because a manager waits only so long for it.
+// begin sends the header of a reply before the slow work. A manager that relays the request waits only
+// a limited time for the header.
 func begin(w http.ResponseWriter, contentType string) error {
 	w.Header().Set("Content-Type", contentType)
 	return http.NewResponseController(w).Flush()
@@ -87,7 +88,9 @@ func (a *API) serveSurvey(w http.ResponseWriter, r *http.Request) error {
 		err = a.surveyDocker(r.Context(), &s)
 	}
 	if err != nil {
-		s.DockerNode, s.DockerError = "", err.Error()
+		// Without Docker's ID, the command does not take the node for one that can work on that machine.
+		s.DockerNode = ""
+		s.DockerError = err.Error()
 	}
 	return json.NewEncoder(w).Encode(s)
 }
@@ -138,12 +141,17 @@ func (a *API) do(ctx context.Context, step api.MigrateStep, peer io.ReadWriter) 
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if step.Action == api.MigrateTidy {
+		// Only the finish of an earlier version asks for this. It removes all copies at once.
 		return result, removeTree(a.Dir)
 	}
-	if !volumes.ValidName(step.Volume) || step.Round == "" || !volumes.ValidName(api.KeptVolume(step.Volume, step.Round)) {
+	// Both names become parts of paths, so they must not lead out of a directory.
+	validRound := step.Round != "" && volumes.ValidName(api.KeptVolume(step.Volume, step.Round))
+	if !volumes.ValidName(step.Volume) || !validRound {
 		return result, fmt.Errorf("volume %.300q in round %.30q: want the name of a volume, and letters or digits", step.Volume, step.Round)
 	}
-	if copies := step.Action == api.MigrateCopyIn || step.Action == api.MigrateCopyOut; (copies && step.Remote) != (peer != nil) {
+	copies := step.Action == api.MigrateCopyIn || step.Action == api.MigrateCopyOut
+	needsPeer := copies && step.Remote
+	if needsPeer != (peer != nil) {
 		return result, errors.New("a copy from or to another machine, and nothing else, goes to " + api.MigrateCopyPath)
 	}
 	if step.Remote {
@@ -155,6 +163,7 @@ func (a *API) do(ctx context.Context, step api.MigrateStep, peer io.ReadWriter) 
 	}
 	defer d.close()
 	if d.node != step.DockerNode {
+		// Another machine may have a volume of the same name, with other data.
 		return result, fmt.Errorf("this machine is node %s of Docker's swarm, not %.30q", d.node, step.DockerNode)
 	}
 	return (&job{API: a, MigrateStep: step, docker: d}).run(ctx)
@@ -174,7 +183,7 @@ func (a *API) pull(ctx context.Context, step api.MigrateStep) (err error) {
 type job struct {
 	*API
 	api.MigrateStep
-	// docker is nil in a remote step, and peer in any but a remote copy.
+	// docker is nil if Docker is on another machine. peer is set only for a copy from or to such a machine.
 	docker *dockerd
 	peer   io.ReadWriter
 }

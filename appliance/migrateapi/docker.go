@@ -22,6 +22,7 @@ type dockerd struct {
 	node string
 }
 
+// connect returns the machine's Docker daemon. It refuses a node of Skep, which can listen on Docker's socket.
 func connect(ctx context.Context, host string) (*dockerd, error) {
 	isSkep := false
 	c, err := client.New(client.WithHost(host), client.WithResponseHook(func(r *http.Response) {
@@ -58,13 +59,15 @@ var errNotPlain = errors.New("it has a driver or options in Docker")
 // dir returns the directory with the data of a volume.
 func (d *dockerd) dir(ctx context.Context, name string) (string, error) {
 	found, err := d.VolumeInspect(ctx, name, client.VolumeInspectOptions{})
-	if v := found.Volume; err == nil && (v.Driver != "local" || len(v.Options) > 0) {
+	hasOwnStorage := found.Volume.Driver != "local" || len(found.Volume.Options) > 0
+	if err == nil && hasOwnStorage {
 		err = errNotPlain
 	}
 	return found.Volume.Mountpoint, err
 }
 
-// checkAtRest fails if a container of either engine has the volume, or Docker's kept one.
+// checkAtRest fails if a container of either engine has the volume, or Docker's kept one. In a remote step
+// the command checks Docker's containers.
 func (j *job) checkAtRest(ctx context.Context) error {
 	own, err := j.Containers(ctx)
 	if err == nil {
@@ -115,7 +118,8 @@ func (a *API) surveyDocker(ctx context.Context, s *api.MigrateSurvey) error {
 
 func (d *dockerd) surveyVolume(ctx context.Context, name string, v api.SurveyedVolume) (api.SurveyedVolume, error) {
 	dir, err := d.dir(ctx, name)
-	v.InDocker, v.Plain = !errdefs.IsNotFound(err), err == nil
+	v.InDocker = !errdefs.IsNotFound(err)
+	v.Plain = err == nil
 	if !v.InDocker || errors.Is(err, errNotPlain) {
 		return v, nil
 	}

@@ -27,7 +27,8 @@ func Main(ctx context.Context) (code int, taken bool) {
 	return 0, true
 }
 
-// help does Docker's half of a step. The client sees to it that no container has the volumes.
+// help does Docker's half of a step. The helper cannot reach Docker's API, so the command checks that no
+// container has the volumes.
 func help(ctx context.Context, errand api.MigrateErrand, peer io.ReadWriter) (err error) {
 	e := exchange{own: errand.Dir, kept: errand.Kept}
 	switch errand.Action {
@@ -44,12 +45,13 @@ func help(ctx context.Context, errand api.MigrateErrand, peer io.ReadWriter) (er
 	case api.MigrateSwap:
 		return e.swapOnce(errand.Round, func() error { return nil })
 	case api.MigrateDrop:
-		return e.checkSwapped()
+		return e.checkSwapped() // the node deletes its volume only if this succeeds
 	default:
 		return fmt.Errorf("unknown action %.30q", errand.Action)
 	}
 }
 
+// writeValues reads the unlock key from peer, and answers with the secrets and logins in a Raft directory.
 func writeValues(dir string, peer io.ReadWriter) error {
 	var unlockKey string
 	if err := json.NewDecoder(peer).Decode(&unlockKey); err != nil {

@@ -20,14 +20,19 @@ import (
 	"skep/store/durable"
 )
 
+// This file has the way from Docker to Skep. copyIn fills a staged directory that nothing mounts, first
+// while the services run and once more after they have stopped. place then renames it into a volume.
+
 // staged returns the directory of a volume's copy until it is placed.
 func (a *API) staged(name string) string { return filepath.Join(a.Dir, name, "data") }
 
 // originOf returns the file with the ID of the machine that a copy is from.
 func (a *API) originOf(name string) string { return filepath.Join(a.Dir, name, "origin") }
 
+// copyIn makes one round from Docker's volume to the staged directory.
 func (j *job) copyIn(ctx context.Context) (result api.MigrateResult, err error) {
 	if j.has(ctx, j.Volume) {
+		// place would fail on its files, and by then the services have stopped.
 		return result, errors.New("this node has a volume of that name already: remove it if you don't need its data")
 	}
 	to := j.staged(j.Volume)
@@ -37,6 +42,7 @@ func (j *job) copyIn(ctx context.Context) (result api.MigrateResult, err error) 
 	if err = checkOneFileSystem(filepath.Dir(to), j.Volumes.Dir()); err != nil {
 		return result, err
 	}
+	// finish deletes an unused copy only after it has seen the original on this machine.
 	if err = durable.ReplaceFile(j.originOf(j.Volume), []byte(j.DockerNode), 0o600); err != nil {
 		return result, err
 	}
@@ -52,17 +58,20 @@ func (j *job) copyIn(ctx context.Context) (result api.MigrateResult, err error) 
 
 // place renames the last copy into a new local volume. The kernel refuses that if the volume has files.
 func (j *job) place(ctx context.Context) error {
-	from, to := j.staged(j.Volume), j.Volumes.Path(j.Volume)
+	from := j.staged(j.Volume)
+	to := j.Volumes.Path(j.Volume)
 	if _, err := os.Lstat(from); errors.Is(err, fs.ErrNotExist) && j.has(ctx, j.Volume) {
-		return nil
+		return nil // an interrupted command has placed it
 	}
 	if err := cmp.Or(checkWhole(from, j.Round), j.checkAtRest(ctx)); err != nil {
 		return err
 	}
+	// Create returns an existing volume as it is, such as the empty one of an interrupted attempt.
 	if _, err := j.Volumes.Create(ctx, volume.CreateRequest{Name: j.Volume}); err != nil {
 		return err
 	}
 	if !j.Volumes.IsDirectory(j.Volume) {
+		// Containers would mount what its options name, and never see the data.
 		return errors.New("this node has a volume of that name with options: remove it")
 	}
 	if err := unix.Rename(from, to); err != nil {
@@ -74,8 +83,8 @@ func (j *job) place(ctx context.Context) error {
 // written reports whether anything in the node's volume has changed since place renamed it there.
 func (j *job) written(ctx context.Context) (written bool, err error) {
 	root := j.Volumes.Path(j.Volume)
-	// The rename was the last change of the directory that had the copy.
-	former, err := os.Stat(filepath.Dir(j.staged(j.Volume)))
+	// The rename was the last change of the staged directory's parent, which therefore has its time.
+	parent, err := os.Stat(filepath.Dir(j.staged(j.Volume)))
 	if err != nil {
 		return false, err
 	}
@@ -84,12 +93,14 @@ func (j *job) written(ctx context.Context) (written bool, err error) {
 		if failed = cmp.Or(failed, ctx.Err(), unix.Lstat(path, &s)); failed != nil {
 			return failed
 		}
-		// Programs can set the time of modification, but not that of change. The root has that of the rename.
+		// Programs can set a file's mtime, but not its ctime. The rename itself has changed the ctime of
+		// the root, so there the mtime has to do.
 		changed := s.Ctim
 		if path == root {
 			changed = s.Mtim
 		}
-		if written = time.Unix(changed.Unix()).After(former.ModTime()); written {
+		written = time.Unix(changed.Unix()).After(parent.ModTime())
+		if written {
 			return fs.SkipAll
 		}
 		return nil
@@ -121,7 +132,8 @@ func removeTree(dir string) error {
 	return os.RemoveAll(dir)
 }
 
-// checkWhole fails unless dir is the last copy of a round.
+// checkWhole fails unless dir is the last copy of a round. Only that copy has the round's name as its
+// note: it was made after the containers had stopped, and was verified.
 func checkWhole(dir, round string) error {
 	note, err := treesync.Recover(dir)
 	if err == nil && string(note) != round {
@@ -142,7 +154,8 @@ func checkOneFileSystem(a, b string) error {
 	return nil
 }
 
-// copy makes one round. The last one is verified and synced, and fails if a file changes meanwhile.
+// copy makes one round. The last one is verified and synced. It fails if a file changes meanwhile, or if
+// a container has the volume before or after it, because the copy could then lack writes.
 func (j *job) copy(ctx context.Context, round func() (treesync.Result, error)) (result api.MigrateResult, err error) {
 	if j.Last {
 		if err = j.checkAtRest(ctx); err != nil {
@@ -156,19 +169,23 @@ func (j *job) copy(ctx context.Context, round func() (treesync.Result, error)) (
 	return api.MigrateResult{Size: done.Size, Sent: done.Sent}, err
 }
 
+// send sends a directory. Before the last round its containers still write, so the round is a live one.
 func send(ctx context.Context, peer io.ReadWriter, from string, step api.MigrateStep) (treesync.Result, error) {
 	return treesync.Send(ctx, peer, from, treesync.SendOptions{Source: step.DockerNode + from, Live: !step.Last, Note: []byte(step.Round)})
 }
 
 func receive(ctx context.Context, peer io.ReadWriter, to string, step api.MigrateStep) (treesync.Result, error) {
 	return treesync.Receive(ctx, peer, to, treesync.ReceiveOptions{Accept: func([]byte) error {
-		if note, _ := treesync.Note(to); len(note) > 0 && !step.Last { // of a move that was given up
+		// The last copy of a move that was given up still counts as whole, and a live round must not
+		// write to a whole copy. The sender has the newer data, so the note can go.
+		if note, _ := treesync.Note(to); len(note) > 0 && !step.Last {
 			return treesync.Release(to)
 		}
 		return nil
 	}})
 }
 
+// transfer makes a round between two directories of this machine.
 func transfer(ctx context.Context, from, to string, step api.MigrateStep) (treesync.Result, error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {

@@ -16,9 +16,14 @@ import (
 	"skep/store/durable"
 )
 
+// This file has the way back from Skep to Docker. copyOut fills a second volume of Docker's, the kept one.
+// swap exchanges the directories of the two in one rename, so that Docker's volume has the new data and
+// the kept one has the former. drop then removes the node's volume.
+
+// kept returns the name of the kept volume.
 func (j *job) kept() string { return api.KeptVolume(j.Volume, j.Round) }
 
-// exchange is Docker's volume and the one that first takes the node's data, and then keeps Docker's.
+// exchange has the directories of Docker's own volume and of the kept one.
 type exchange struct{ own, kept string }
 
 func (j *job) exchange(ctx context.Context) (e exchange, err error) {
@@ -29,10 +34,12 @@ func (j *job) exchange(ctx context.Context) (e exchange, err error) {
 	return e, err
 }
 
-// mark returns the file that has the inode of the new data. It is written before the swap, which
-// would undo itself if it were repeated.
+// mark returns the path of the file that makes the swap safe to repeat. A second exchange would undo the
+// first, so the inode of the new data is written to this file before the first.
 func (e exchange) mark() string { return e.kept + ".swap" }
 
+// swapped reports whether the exchange has happened. The mark alone does not tell, because a crash may
+// have come between it and the rename. The marked inode must also have left the kept volume.
 func (e exchange) swapped() (bool, error) {
 	marked, err := os.ReadFile(e.mark())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -53,6 +60,7 @@ func inode(path string) (string, error) {
 	return fmt.Sprint(s.Ino), nil
 }
 
+// copyOut makes one round from the node's volume to the kept one.
 func (j *job) copyOut(ctx context.Context) (result api.MigrateResult, err error) {
 	if !j.has(ctx, j.Volume) || !j.Volumes.IsDirectory(j.Volume) {
 		return result, errors.New("this node does not have its data")
@@ -61,6 +69,7 @@ func (j *job) copyOut(ctx context.Context) (result api.MigrateResult, err error)
 	if j.Remote {
 		return j.copy(ctx, func() (treesync.Result, error) { return send(ctx, j.peer, from, j.MigrateStep) })
 	}
+	// Docker's own volume may have been removed since the move, and the exchange needs both.
 	for _, name := range []string{j.Volume, j.kept()} {
 		if _, err = j.docker.VolumeCreate(ctx, client.VolumeCreateOptions{Name: name}); err != nil {
 			return result, err
@@ -79,6 +88,7 @@ func (j *job) copyOut(ctx context.Context) (result api.MigrateResult, err error)
 // checkOpen fails unless the kept volume may take a copy, and can be swapped afterwards.
 func (e exchange) checkOpen() error {
 	if _, err := os.Lstat(e.mark()); !errors.Is(err, fs.ErrNotExist) {
+		// A swap has begun, so a copy could overwrite the data that Docker had before the move.
 		return fmt.Errorf("%s keeps Docker's former data already", e.kept)
 	}
 	return checkOneFileSystem(e.own, e.kept)
@@ -106,9 +116,12 @@ func (e exchange) swapOnce(round string, check func() error) error {
 	if err != nil {
 		return err
 	}
+	// This also runs when the step is repeated, because a crash may have come right after the rename.
+	// treesync's note goes, since the kept volume no longer has the copy that it describes.
 	return errors.Join(durable.SyncDir(filepath.Dir(e.own)), durable.SyncDir(filepath.Dir(e.kept)), treesync.Release(e.kept))
 }
 
+// swap writes the mark, and exchanges the two directories. Nothing is deleted.
 func (e exchange) swap() error {
 	fresh, err := inode(e.kept)
 	if err != nil {
@@ -130,10 +143,11 @@ func (e exchange) checkSwapped() error {
 	return nil
 }
 
-// drop removes the node's local volume, if Docker has its data. In a remote step the helper has said so.
+// drop removes the node's local volume, but only if the swap has given its data to Docker. In a remote
+// step the helper has checked that before.
 func (j *job) drop(ctx context.Context) error {
 	if !j.has(ctx, j.Volume) {
-		return nil
+		return nil // an interrupted command has removed it
 	}
 	if !j.Remote {
 		e, err := j.exchange(ctx)

@@ -30,6 +30,8 @@ const (
 	parallelDials = 64
 )
 
+// serveProbe opens the TCP connections that the command asks for, to find out whether ports and networks
+// work. It can open them from the machine, from a container of either engine, or from the [standIn].
 func (a *API) serveProbe(w http.ResponseWriter, r *http.Request) error {
 	request, err := api.Decode[api.MigrateProbe](r)
 	if err != nil {
@@ -116,13 +118,16 @@ func probe(ctx context.Context, request api.MigrateProbe, pids map[string]int) a
 
 type prober struct {
 	pids map[string]int
-	// standIn is nil if no dial needs it, or noStandIn says why.
+	// standIn is nil if no dial needs it, or if it could not be made. noStandIn is then the error.
 	standIn   *standIn
 	noStandIn error
 }
 
+// dial opens one connection. It goes from a service's container to an address or to the stand-in, from the
+// stand-in to a port of this machine, or from the machine to an address.
 func (p prober) dial(ctx context.Context, d api.MigrateDial) error {
-	to, namespace := d.To.String(), fmt.Sprintf("/proc/%d/ns/net", p.pids[d.Service])
+	to := d.To.String()
+	namespace := fmt.Sprintf("/proc/%d/ns/net", p.pids[d.Service])
 	switch {
 	case d.StandIn && p.noStandIn != nil:
 		return p.noStandIn
@@ -131,7 +136,8 @@ func (p prober) dial(ctx context.Context, d api.MigrateDial) error {
 	case d.Service != "" && d.StandIn:
 		to = p.standIn.listener.Addr().String()
 	case d.StandIn:
-		to, namespace = fmt.Sprint(machineOnLink, ":", d.To.Port()), p.standIn.path()
+		to = fmt.Sprint(machineOnLink, ":", d.To.Port())
+		namespace = p.standIn.path()
 	case d.Service == "":
 		return knock(ctx, to)
 	}
@@ -173,13 +179,15 @@ func peersOf(pid int) (peers []netip.AddrPort) {
 	}
 	v4, _ := proc.NetTCP()  //nolint:staticcheck // its successor, sock_diag, needs modules that a kernel may lack
 	v6, _ := proc.NetTCP6() //nolint:staticcheck // the same
-	sockets, listens := slices.Concat(v4, v6), map[uint64]bool{}
+	sockets := slices.Concat(v4, v6)
+	listens := map[uint64]bool{}
 	for _, s := range sockets {
 		listens[s.LocalPort] = listens[s.LocalPort] || s.St == unix.BPF_TCP_LISTEN
 	}
 	for _, s := range sockets {
 		// A connection on a port that listens was opened by a client.
-		if addr, ok := netip.AddrFromSlice(s.RemAddr); ok && s.St == unix.BPF_TCP_ESTABLISHED && !listens[s.LocalPort] {
+		outbound := s.St == unix.BPF_TCP_ESTABLISHED && !listens[s.LocalPort]
+		if addr, ok := netip.AddrFromSlice(s.RemAddr); ok && outbound {
 			peers = append(peers, netip.AddrPortFrom(addr.Unmap(), uint16(s.RemPort)))
 		}
 	}

@@ -52,7 +52,8 @@ func (a *API) serveCopy(w http.ResponseWriter, r *http.Request) error {
 	if err = begin(w, "application/octet-stream"); err != nil {
 		return err
 	}
-	// The copier may write after it has returned, which the reply would not survive.
+	// The copy may still write after it has returned, and a ResponseWriter must not be used once its handler
+	// has ended. So it writes to a pipe, which only this goroutine copies to the reply.
 	output, out := io.Pipe()
 	done := make(chan api.MigrateResult)
 	go func() {
@@ -65,7 +66,8 @@ func (a *API) serveCopy(w http.ResponseWriter, r *http.Request) error {
 	return errors.Join(err, json.NewEncoder(frames{w, stdcopy.Stderr}).Encode(<-done))
 }
 
-// serveFeed drops what a copy no longer takes: the reply of that copy says why.
+// serveFeed passes a request's body to the copy that has the same feed name. It discards what the copy no
+// longer reads, without an error: the reply of that copy says why.
 func (a *API) serveFeed(_ http.ResponseWriter, r *http.Request) error {
 	found, _ := a.feeds.Load(r.URL.Query().Get("feed"))
 	if feed, ok := found.(*io.PipeWriter); ok {
