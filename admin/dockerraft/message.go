@@ -2,9 +2,11 @@ package dockerraft
 
 import "google.golang.org/protobuf/encoding/protowire"
 
-// message is an encoded protocol buffer. Whatever follows a malformed field is ignored.
+// message is an encoded protocol buffer. We need only a few fields of swarmkit's and etcd's messages, and
+// read them by their numbers, without their generated types. Whatever follows a malformed field is ignored.
 type message []byte
 
+// walk visits the encoded values of the fields with a number and a wire type.
 func (m message) walk(number protowire.Number, kind protowire.Type, visit func(encoded []byte)) {
 	for len(m) > 0 {
 		n, k, tag := protowire.ConsumeTag(m)
@@ -40,6 +42,7 @@ func (m message) field(path ...protowire.Number) message {
 	return m
 }
 
+// number returns the value of an integer field, or 0 if it is missing.
 func (m message) number(number protowire.Number) (value uint64) {
 	m.walk(number, protowire.VarintType, func(encoded []byte) { value, _ = protowire.ConsumeVarint(encoded) })
 	return value

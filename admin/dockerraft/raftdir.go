@@ -24,6 +24,7 @@ type Contents struct {
 	Logins map[string]string
 }
 
+// reader collects values from the records of a Raft directory. keys are those that may have encrypted them.
 type reader struct {
 	Contents
 	keys []*[32]byte
@@ -39,7 +40,8 @@ func Read(dir fs.FS, unlockKey string) (Contents, error) {
 	if r.keys, err = logKeys(text, unlockKey); err != nil {
 		return Contents{}, err
 	}
-	// Names sort by age, and later records replace earlier ones.
+	// A snapshot has the state up to some point, and the log has the changes since. The names of the files
+	// sort by age, so a later record of an object replaces an earlier one.
 	if err = eachFile(dir, "raft/snap-v3-encrypted/*.snap", r.snapshot); err != nil {
 		return Contents{}, err
 	}
@@ -61,7 +63,8 @@ func eachFile(dir fs.FS, pattern string, read func([]byte)) error {
 	return nil
 }
 
-// logKeys returns the key of the log and, during a rotation, the next one.
+// logKeys returns the key of the log and, during a rotation, the next one. Docker keeps them in headers of
+// the node's TLS key. With autolock they are encrypted with the unlock key, and otherwise not at all.
 func logKeys(file []byte, unlockKey string) (keys []*[32]byte, err error) {
 	block, _ := pem.Decode(file)
 	if block == nil {
@@ -83,10 +86,12 @@ func logKeys(file []byte, unlockKey string) (keys []*[32]byte, err error) {
 	return keys, nil
 }
 
-// open returns the content of a MaybeEncryptedRecord, or nil.
+// open returns the content of swarmkit's MaybeEncryptedRecord, or nil if none of the keys opens it.
 func open(record message, keys []*[32]byte) []byte {
 	const plain, secretBox = 0, 1
-	algorithm, data, nonce := record.number(1), record.field(2), record.field(3)
+	algorithm := record.number(1)
+	data := record.field(2)
+	nonce := record.field(3)
 	if algorithm == plain {
 		return data
 	}
@@ -115,9 +120,11 @@ func (r *reader) log(file []byte) {
 	const entryRecord = 2
 	for len(file) >= 8 {
 		word := binary.LittleEndian.Uint64(file)
-		length, padding := word&(1<<56-1), word>>56&7
+		length := word & (1<<56 - 1)
+		padding := word >> 56 & 7
 		file = file[8:]
 		if length == 0 || length+padding > uint64(len(file)) {
+			// etcd fills the unused rest of a file with zeros, and the daemon may be writing this record now.
 			return
 		}
 		if record := message(file[:length]); record.number(1) == entryRecord {
@@ -127,10 +134,12 @@ func (r *reader) log(file []byte) {
 	}
 }
 
+// entry reads an entry of Raft's log, whose data is a list of actions on the swarm's objects. Removals are
+// not applied: the caller looks up only the IDs that Docker's API lists.
 func (r *reader) entry(e message) {
 	const normal, actions, service, secret = 0, 2, 3, 7
 	if e.number(1) != normal {
-		return
+		return // it changes the members of the Raft group
 	}
 	message(open(e.field(4), r.keys)).each(actions, func(action message) {
 		action.each(service, r.service)
