@@ -23,8 +23,8 @@ const (
 	keySize    = 64
 )
 
-// ErrNoVolume is the error for a device without a volume. A device that cannot be read, or whose
-// header is damaged, has another error: it may have data.
+// ErrNoVolume is the error for a device without a volume. The caller may then format the device. One that
+// cannot be read, or whose header is damaged, therefore has another error: it may have data.
 var ErrNoVolume = errors.New("no LUKS2 header")
 
 var errDamaged = errors.New("the LUKS header is damaged, or has a form that only cryptsetup reads")
@@ -79,22 +79,33 @@ type Volume struct {
 	whole int64
 }
 
-// ReadVolume reads the newer one of the whole copies of a volume's header.
+// ReadVolume reads a volume's header. Of its two copies it takes the newer one that is intact.
 func ReadVolume(d Device) (*Volume, error) {
 	first, firstErr := readCopy(d, 0)
-	v, err := readCopy(d, headerSize)
+	second, secondErr := readCopy(d, headerSize)
+	var v *Volume
 	switch {
-	case firstErr == nil && (err != nil || first.binary.Sequence >= v.binary.Sequence):
+	case firstErr == nil && secondErr == nil:
 		v = first
-	case err == nil:
-	case errors.Is(firstErr, ErrNoVolume) && !errors.Is(err, errDamaged):
-		return nil, err
+		if second.binary.Sequence > first.binary.Sequence {
+			v = second // the power failed between the two writes of a Save
+		}
+	case firstErr == nil:
+		v = first
+	case secondErr == nil:
+		v = second
+	case errors.Is(firstErr, ErrNoVolume) && !errors.Is(secondErr, errDamaged):
+		// The second copy is missing too, or could not be read. Only the former means that there is no volume.
+		return nil, secondErr
 	default:
-		// The first Save begins with the second copy, so damage to that alone is no volume yet.
+		// The first copy is damaged or unreadable, or it is missing beside a damaged second one. The latter
+		// is no volume: the first Save begins with the second copy, and was interrupted there.
 		return nil, firstErr
 	}
+	// Map passes fixed settings to the kernel. With any others it would decrypt the data to garbage.
 	var s segment
-	if json.Unmarshal(v.meta.Segments["0"], &s) != nil || s != dataSegment() || len(v.meta.Segments) != 1 || v.meta.Digests["0"] == nil {
+	ownSegment := json.Unmarshal(v.meta.Segments["0"], &s) == nil && s == dataSegment()
+	if !ownSegment || len(v.meta.Segments) != 1 || v.meta.Digests["0"] == nil {
 		return nil, errors.New("the LUKS2 volume was encrypted anew with other settings, and only cryptsetup opens it")
 	}
 	return v, nil
@@ -114,25 +125,32 @@ func HasHeader(d io.ReaderAt) (bool, error) {
 	return false, nil
 }
 
+// readCopy reads the copy of the header at an offset. Without the magic number there is no volume. With it,
+// any other fault is damage.
 func readCopy(d Device, offset int64) (*Volume, error) {
-	raw, v := make([]byte, headerSize), &Volume{device: d, whole: offset}
+	raw := make([]byte, headerSize)
+	v := &Volume{device: d, whole: offset}
 	if _, err := d.ReadAt(raw, offset); err != nil {
 		return nil, fmt.Errorf("read the LUKS2 header: %w", err)
 	}
 	if _, err := binary.Decode(raw, binary.BigEndian, &v.binary); err != nil || v.binary.Magic != magicOf(offset) {
 		return nil, ErrNoVolume
 	}
-	clear(raw[checksumAt : checksumAt+64])
-	if sum := sha256.Sum256(raw); v.binary.Version != 2 || !bytes.HasPrefix(v.binary.Checksum[:], sum[:]) {
+	clear(raw[checksumAt : checksumAt+64]) // the checksum is computed with its own field set to zero
+	sum := sha256.Sum256(raw)
+	if v.binary.Version != 2 || !bytes.HasPrefix(v.binary.Checksum[:], sum[:]) {
 		return nil, errDamaged
 	}
-	if json.Unmarshal(bytes.TrimRight(raw[binarySize:], "\x00"), &v.meta) != nil || v.meta.Keyslots == nil || v.meta.Tokens == nil {
+	if json.Unmarshal(bytes.TrimRight(raw[binarySize:], "\x00"), &v.meta) != nil {
+		return nil, errDamaged
+	}
+	if v.meta.Keyslots == nil || v.meta.Tokens == nil {
 		return nil, errDamaged
 	}
 	return v, nil
 }
 
-// Save writes the header. Changes of keys and tokens count from then on.
+// Save writes both copies of the header. Changes of keys and tokens take effect only then.
 func (v *Volume) Save() error {
 	text, err := json.Marshal(v.meta)
 	if err != nil {
@@ -142,6 +160,8 @@ func (v *Volume) Save() error {
 		return errors.New("the LUKS2 header has no room for more keys")
 	}
 	v.binary.Sequence++
+	// Each write goes to the copy that is not known to be intact, and is synced before the next. A power cut
+	// can therefore damage only one copy, and never the last good one.
 	for range 2 {
 		other := headerSize - v.whole
 		if err := v.writeCopy(text, other); err != nil {
@@ -153,8 +173,12 @@ func (v *Volume) Save() error {
 }
 
 func (v *Volume) writeCopy(text []byte, offset int64) error {
-	h, raw := v.binary, make([]byte, headerSize)
-	h.Magic, h.Offset, h.Checksum, h.Salt = magicOf(offset), uint64(offset), [64]byte{}, [64]byte(random(64))
+	h := v.binary
+	h.Magic = magicOf(offset)
+	h.Offset = uint64(offset)
+	h.Checksum = [64]byte{}
+	h.Salt = [64]byte(random(64))
+	raw := make([]byte, headerSize)
 	if _, err := binary.Encode(raw, binary.BigEndian, h); err != nil {
 		return err
 	}
@@ -164,7 +188,7 @@ func (v *Volume) writeCopy(text []byte, offset int64) error {
 	return v.write(raw, offset)
 }
 
-// write writes after all earlier writes are on the disk, and returns when this one is.
+// write returns when the data is on the disk. All writes go through it, so they reach the disk in order.
 func (v *Volume) write(data []byte, offset int64) error {
 	if _, err := v.device.WriteAt(data, offset); err != nil {
 		return err
@@ -195,9 +219,12 @@ func dataSegment() segment {
 // NewVolume returns a volume without keys, and the random key of its data. The device has a volume only
 // after [Volume.Save].
 func NewVolume(d Device, label string) (*Volume, []byte) {
-	v, key, id := &Volume{device: d}, random(keySize), random(16)
+	v := &Volume{device: d}
+	key := random(keySize)
 	v.binary = binaryHeader{Version: 2, Size: headerSize}
-	id[6], id[8] = id[6]&0x0f|0x40, id[8]&0x3f|0x80
+	id := random(16)
+	id[6] = id[6]&0x0f | 0x40 // a UUID of version 4
+	id[8] = id[8]&0x3f | 0x80 // and of the variant of RFC 4122
 	copy(v.binary.UUID[:], fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:]))
 	copy(v.binary.Label[:47], label)
 	copy(v.binary.ChecksumKind[:], "sha256")

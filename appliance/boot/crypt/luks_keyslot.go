@@ -18,6 +18,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// The data is encrypted with one random key, the volume's key, which never changes. Each key that opens the
+// volume has a keyslot: a copy of the volume's key, encrypted with it. So keys can be added and removed
+// without encrypting the data again.
+
 const (
 	// stripes is how many blocks a key is spread over, so that erasing any of them destroys it.
 	stripes = 4000
@@ -82,16 +86,21 @@ type kdf struct {
 	Salt       []byte `json:"salt"`
 }
 
+// derive stretches a user's key, and returns the cipher for its keyslot.
 func (k kdf) derive(key string) (*xts.Cipher, error) {
 	var derived []byte
 	var machine unix.Sysinfo_t
 	err := unix.Sysinfo(&machine)
+	usableArgon2 := k.Type == "argon2id" && k.Time != 0 && k.CPUs != 0 // argon2 panics on a zero
+	halfOfMemory := machine.Totalram * uint64(machine.Unit) / 2
 	switch {
 	case k.Type == "pbkdf2" && k.Hash == "sha256":
 		derived, err = pbkdf2.Key(sha256.New, key, k.Salt, k.Iterations, keySize)
-	case k.Type != "argon2id" || k.Time == 0 || k.CPUs == 0:
+	case !usableArgon2:
 		err = fmt.Errorf("unknown key derivation %s %s", k.Type, k.Hash)
-	case uint64(k.Memory)<<10 > machine.Totalram*uint64(machine.Unit)/2:
+	case uint64(k.Memory)<<10 > halfOfMemory:
+		// cryptsetup may have added the key on a larger machine. This is the first process, which must not
+		// run out of memory.
 		err = fmt.Errorf("its key derivation needs %d MiB of memory", k.Memory>>10)
 	default:
 		derived = argon2.IDKey([]byte(key), k.Salt, k.Time, k.Memory, k.CPUs, keySize)
@@ -112,14 +121,21 @@ const (
 	ChosenKey Strength = false
 )
 
-// AddKey adds a keyslot in which key encrypts the volume's key, and returns its ID.
+// AddKey adds a keyslot in which key encrypts the volume's key, and returns its ID. It writes only to free
+// room, and the keyslot counts after the next [Volume.Save], so a power cut leaves the other keys working.
 func (v *Volume) AddKey(volumeKey []byte, key string, strength Strength) (string, error) {
 	s := keyslot{Type: "luks2", KeySize: keySize, KDF: kdf{Type: "argon2id", Time: 3, Memory: 64 << 10, CPUs: 4, Salt: random(32)}}
 	if strength == RandomKey {
 		s.KDF = kdf{Type: "pbkdf2", Hash: "sha256", Iterations: fewRounds, Salt: random(32)}
 	}
-	s.Split.Type, s.Split.Stripes, s.Split.Hash = "luks1", stripes, "sha256"
-	s.Area.Type, s.Area.Offset, s.Area.Size, s.Area.Encryption, s.Area.KeySize = "raw", v.freeArea(), areaSize, cipherName, keySize
+	s.Split.Type = "luks1"
+	s.Split.Stripes = stripes
+	s.Split.Hash = "sha256"
+	s.Area.Type = "raw"
+	s.Area.Offset = v.freeArea()
+	s.Area.Size = areaSize
+	s.Area.Encryption = cipherName
+	s.Area.KeySize = keySize
 	if s.Area.Offset+areaSize > DataOffset {
 		return "", errors.New("the LUKS2 volume has no room for more keys")
 	}
@@ -127,32 +143,43 @@ func (v *Volume) AddKey(volumeKey []byte, key string, strength Strength) (string
 	if err != nil {
 		return "", err
 	}
+	// All stripes are random but the last, which is chosen so that together they give the volume's key.
 	area := random(stripes * keySize)
 	subtle.XORBytes(area[len(area)-keySize:], fold(area), volumeKey)
 	eachSector(area, cipher.Encrypt)
 	if err := v.write(area, s.Area.Offset); err != nil {
 		return "", fmt.Errorf("write a keyslot: %w", err)
 	}
-	id, d := freeID(v.meta.Keyslots), v.meta.Digests["0"]
-	v.meta.Keyslots[id], d.Keyslots = marshal(s), append(d.Keyslots, id)
+	id := freeID(v.meta.Keyslots)
+	v.meta.Keyslots[id] = marshal(s)
+	d := v.meta.Digests["0"]
+	d.Keyslots = append(d.Keyslots, id)
 	return id, nil
 }
 
-// freeArea returns the offset of the first room for a keyslot.
+// freeArea returns the lowest offset at which a new keyslot overlaps no other. The keyslots are in no order,
+// so it checks all of them again after each move.
 func (v *Volume) freeArea() int64 {
 	offset := int64(2 * headerSize)
 	for moved := true; moved; {
 		moved = false
 		for _, raw := range v.meta.Keyslots {
-			if s := (keyslot{}); json.Unmarshal(raw, &s) == nil && offset < s.Area.Offset+s.Area.Size && s.Area.Offset < offset+areaSize {
-				offset, moved = s.Area.Offset+s.Area.Size, true
+			var s keyslot
+			if json.Unmarshal(raw, &s) != nil {
+				continue
+			}
+			end := s.Area.Offset + s.Area.Size
+			if overlaps := offset < end && s.Area.Offset < offset+areaSize; overlaps {
+				offset = end
+				moved = true
 			}
 		}
 	}
 	return offset
 }
 
-// RemoveKey saves the header without a keyslot, and then overwrites the keyslot.
+// RemoveKey saves the header without a keyslot, and then overwrites the keyslot. In this order, a power cut
+// never leaves a header that names a destroyed keyslot.
 func (v *Volume) RemoveKey(id string) error {
 	var s keyslot
 	if err := json.Unmarshal(v.meta.Keyslots[id], &s); err != nil {
@@ -161,9 +188,13 @@ func (v *Volume) RemoveKey(id string) error {
 	d := v.meta.Digests["0"]
 	d.Keyslots = slices.DeleteFunc(d.Keyslots, func(other string) bool { return other == id })
 	delete(v.meta.Keyslots, id)
-	if err := v.Save(); err != nil || s.Area.Offset+areaSize > DataOffset {
+	if err := v.Save(); err != nil {
 		return err
 	}
+	if s.Area.Offset+areaSize > DataOffset {
+		return nil // the offset comes from the disk, and a wrong one must not make us overwrite data
+	}
+	// Otherwise a copy of the old header would make the removed key work again.
 	return v.write(random(stripes*keySize), s.Area.Offset)
 }
 
@@ -179,6 +210,7 @@ func (v *Volume) Unlock(key string, slots ...string) ([]byte, error) {
 			return volumeKey, nil
 		}
 		if err != nil {
+			// Another keyslot may still open, such as ours beside one that only cryptsetup can read.
 			errs = append(errs, fmt.Errorf("keyslot %s: %w", id, err))
 		}
 	}
@@ -191,7 +223,9 @@ func (v *Volume) open(id, key string) ([]byte, error) {
 	if err := json.Unmarshal(v.meta.Keyslots[id], &s); err != nil {
 		return nil, err
 	}
-	if s.KeySize != keySize || s.Split.Stripes != stripes || s.Split.Hash != "sha256" || s.Area.Encryption != cipherName || s.Area.KeySize != keySize {
+	ownSplit := s.Split.Stripes == stripes && s.Split.Hash == "sha256"
+	ownCipher := s.Area.Encryption == cipherName && s.Area.KeySize == keySize
+	if s.KeySize != keySize || !ownSplit || !ownCipher {
 		return nil, errors.New("it has settings that only cryptsetup knows")
 	}
 	cipher, err := s.KDF.derive(key)

@@ -33,7 +33,7 @@ func Map(name, partition string, size int64, volumeKey []byte) (string, error) {
 	return fmt.Sprintf("/dev/dm-%d", unix.Minor(created.Dev)), nil
 }
 
-// table returns the one target of the device, with its parameters.
+// table returns the device mapper's table: one target of the type crypt, which covers all of the data.
 func table(partition string, size int64, key []byte) []byte {
 	target := unix.DmTargetSpec{Length: uint64(size-DataOffset) / SectorSize}
 	copy(target.Target_type[:], "crypt")
@@ -48,8 +48,10 @@ func command(control *os.File, request uintptr, name string, target []byte) (uni
 		data [1024]byte
 	}
 	defer clear(message.data[:])
-	message.Version, message.Flags = [3]uint32{unix.DM_VERSION_MAJOR, 0, 0}, unix.DM_SECURE_DATA_FLAG
-	message.Data_size, message.Data_start = uint32(unsafe.Sizeof(message)), unix.SizeofDmIoctl
+	message.Version = [3]uint32{unix.DM_VERSION_MAJOR, 0, 0}
+	message.Flags = unix.DM_SECURE_DATA_FLAG // the kernel wipes its buffers, because a table has the volume's key
+	message.Data_size = uint32(unsafe.Sizeof(message))
+	message.Data_start = unix.SizeofDmIoctl
 	copy(message.Name[:len(message.Name)-1], name)
 	if copy(message.data[:], target) > 0 {
 		message.Target_count = 1

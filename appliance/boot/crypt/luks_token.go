@@ -5,7 +5,8 @@ import (
 	"strconv"
 )
 
-// token is data that belongs to a keyslot and is readable without a key.
+// token is data in the header that belongs to a keyslot, and is readable without a key. We store the key
+// that is sealed to the TPM in one.
 type token struct {
 	Type     string   `json:"type"`
 	Keyslots []string `json:"keyslots"`
@@ -26,7 +27,7 @@ func (v *Volume) Token(kind string) (data []byte, slot string) {
 	return nil, ""
 }
 
-// SetToken replaces the token of a kind.
+// SetToken replaces the token of a kind. The change reaches the disk with the next [Volume.Save].
 func (v *Volume) SetToken(kind, slot string, data []byte) {
 	for id, raw := range v.meta.Tokens {
 		if t := (struct{ Type string }{}); json.Unmarshal(raw, &t) == nil && t.Type == kind {
@@ -36,6 +37,7 @@ func (v *Volume) SetToken(kind, slot string, data []byte) {
 	v.meta.Tokens[freeID(v.meta.Tokens)] = marshal(token{Type: kind, Keyslots: []string{slot}, Data: data})
 }
 
+// freeID returns the lowest number that no keyslot or token among taken has as its ID.
 func freeID(taken map[string]json.RawMessage) string {
 	for n := 0; ; n++ {
 		if id := strconv.Itoa(n); taken[id] == nil {

@@ -43,6 +43,7 @@ type parent struct {
 	salt tpm2.AuthOption
 }
 
+// withParent derives the storage key, which is the same each time until the TPM is cleared, and calls do.
 func (t TPM) withParent(do func(parent) error) error {
 	created, err := tpm2.CreatePrimary{PrimaryHandle: tpm2.TPMRHOwner, InPublic: tpm2.New2B(tpm2.ECCSRKTemplate)}.Execute(t)
 	if err != nil {
@@ -61,6 +62,7 @@ func (t TPM) flush(h tpm2.TPMHandle) { _, _ = tpm2.FlushContext{FlushHandle: h}.
 // Seal returns a form of the secret that only this TPM opens, and, unless anyState is set, only in
 // the present Secure Boot state.
 func (t TPM) Seal(secret []byte, anyState bool) ([]byte, error) {
+	// With UserWithAuth the empty password opens the secret. Without it, only the policy does.
 	public := tpm2.TPMTPublic{
 		Type: tpm2.TPMAlgKeyedHash, NameAlg: tpm2.TPMAlgSHA256,
 		ObjectAttributes: tpm2.TPMAObject{FixedTPM: true, FixedParent: true, NoDA: true, UserWithAuth: anyState},
@@ -81,7 +83,8 @@ func (t TPM) Seal(secret []byte, anyState bool) ([]byte, error) {
 			InPublic: tpm2.New2B(public),
 		}.Execute(t)
 		if failed == nil {
-			s.Public, s.Private = created.OutPublic.Bytes(), created.OutPrivate.Buffer
+			s.Public = created.OutPublic.Bytes()
+			s.Private = created.OutPrivate.Buffer
 		}
 		return failed
 	})
@@ -93,7 +96,8 @@ func (t TPM) Seal(secret []byte, anyState bool) ([]byte, error) {
 
 // presentPolicy returns the policy that the present Secure Boot state satisfies.
 func (t TPM) presentPolicy() (tpm2.TPM2BDigest, error) {
-	// A TPM leaves a bank that it does not have out of a policy, without an error.
+	// A TPM leaves a bank of PCRs that it lacks out of a policy, without an error. The secret would then
+	// open in any state, so we check that the PCR can be read.
 	values, err := tpm2.PCRRead{PCRSelectionIn: selection()}.Execute(t)
 	if err != nil || len(values.PCRValues.Digests) != 1 {
 		return tpm2.TPM2BDigest{}, errors.Join(errors.New("the TPM does not measure with SHA-256: switch that on in the firmware"), err)

@@ -60,6 +60,7 @@ func CreateWithTPM(d Device, openTPM func() (TPM, error)) (*Vault, error) {
 	if _, err := v.volume.AddKey(v.key, v.RecoveryKey(), RandomKey); err != nil {
 		return nil, err
 	}
+	// Seal saves the header, with both keys. If the TPM fails, the device still has no volume.
 	if err := v.Seal(false); err != nil {
 		return nil, err
 	}
@@ -77,7 +78,8 @@ func (v *Vault) Mode() string {
 // Key returns the key of the data, or nil while the vault is locked.
 func (v *Vault) Key() []byte { return v.key }
 
-// RecoveryKey returns the recovery key of an open vault: 160 bits, in groups of four letters.
+// RecoveryKey returns the recovery key of an open vault: 160 bits, in groups of four characters. It is
+// derived from the volume's key, so it is stored nowhere, and can be shown again after any start.
 func (v *Vault) RecoveryKey() string {
 	mac := hmac.New(sha256.New, v.key)
 	mac.Write([]byte("skep recovery key"))
@@ -90,8 +92,14 @@ func (v *Vault) RecoveryKey() string {
 
 // OpenWithKey opens the vault with a person's key or the recovery key.
 func (v *Vault) OpenWithKey(key string) error {
-	if plain := strings.ToLower(strings.TrimSpace(key)); plain != key && v.Mode() == config.ByTPM && v.unlock(plain) == nil {
-		return nil
+	// A recovery key is typed by hand, so case and surrounding space do not matter. A key that a person
+	// has chosen, or has added with cryptsetup, must match exactly.
+	normalized := strings.ToLower(strings.TrimSpace(key))
+	mayBeRecoveryKey := normalized != key && v.Mode() == config.ByTPM
+	if mayBeRecoveryKey {
+		if err := v.unlock(normalized); err == nil {
+			return nil
+		}
 	}
 	return v.unlock(key)
 }
@@ -120,7 +128,8 @@ func (v *Vault) OpenWithTPM() (anyState bool, err error) {
 	return anyState, err
 }
 
-// Seal replaces the TPM's key by one for the present Secure Boot state, or for any state.
+// Seal replaces the TPM's key by one for the present Secure Boot state, or for any state. It makes a new
+// key, and does not seal the old one again: a saved copy of a token for any state would open it for ever.
 func (v *Vault) Seal(anyState bool) error {
 	if v.key == nil {
 		return errors.New("the data partition is locked")
@@ -139,10 +148,12 @@ func (v *Vault) Seal(anyState bool) error {
 	if err != nil {
 		return err
 	}
+	// One write of the header adds the new keyslot and token, and removes the former ones. After a power cut
+	// the TPM opens the volume with either the old key or the new.
 	_, former := v.volume.Token(tokenKind)
 	v.volume.SetToken(tokenKind, slot, sealed)
 	if former != "" {
 		return v.volume.RemoveKey(former)
 	}
-	return v.volume.Save()
+	return v.volume.Save() // this is the first key, or cryptsetup has removed the former keyslot
 }
