@@ -54,12 +54,14 @@ func (n *network) gateway(l *link, via string) {
 	}
 }
 
+// route adds a route to a link. A plain default route becomes its gateway, as a node file would have it.
 func (n *network) route(l *link, to netip.Prefix, via string, metric int) {
 	r := config.Route{To: to.Masked(), Metric: metric}
 	if via != "" && !n.address(via).IsUnspecified() {
 		r.Via = n.address(via)
 	}
-	if to.Bits() == 0 && metric == 0 && r.Via.IsValid() {
+	isDefault := to.Bits() == 0 && metric == 0
+	if isDefault && r.Via.IsValid() {
 		n.gateway(l, via)
 	} else {
 		l.Routes = append(l.Routes, r)

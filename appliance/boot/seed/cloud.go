@@ -129,7 +129,8 @@ func (c Cloud) Fetch(ctx context.Context) (Seed, error) {
 // will do. DigitalOcean has no DHCP, and routes link-local addresses for each machine alone.
 func (c Cloud) Bootstrap() config.Network {
 	a, _ := netip.ParseAddr(hostOf(c.Address))
-	if c.Platform != DigitalOcean || c.Address != "" && !a.IsLinkLocalUnicast() {
+	otherAddress := c.Address != "" && !a.IsLinkLocalUnicast()
+	if c.Platform != DigitalOcean || otherAddress {
 		return config.Network{}
 	}
 	own := netip.PrefixFrom(netip.AddrFrom4([4]byte{169, 254, 0, 1}), 16)

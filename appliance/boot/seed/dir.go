@@ -25,7 +25,8 @@ func FromDir(dir fs.FS) (s Seed, name string, err error) {
 		return s, "", err
 	}
 	name, s.Warning = pickNodeFile(entries)
-	if s.Source = name; name != "" {
+	s.Source = name
+	if name != "" {
 		text, err := readFile(dir, name, maxSize)
 		if err != nil {
 			return s, name, err
@@ -35,8 +36,10 @@ func FromDir(dir fs.FS) (s Seed, name string, err error) {
 	return s, name, s.readFiles(dir)
 }
 
+// readFiles adds the files below dir to the seed, within the limits on their number and total size.
 func (s *Seed) readFiles(dir fs.FS) error {
-	room, count := maxFilesSize, 0
+	room := maxFilesSize
+	count := 0
 	return fs.WalkDir(dir, ".", func(name string, e fs.DirEntry, err error) error {
 		count++
 		switch {
@@ -91,6 +94,7 @@ func pickNodeFile(entries []fs.DirEntry) (name, warning string) {
 	if len(found) == 0 {
 		return "", ""
 	}
+	// The newest comes first, and of two with the same time the one with the longer name.
 	slices.SortStableFunc(found, func(a, b fs.FileInfo) int {
 		return cmp.Or(b.ModTime().Compare(a.ModTime()), cmp.Compare(len(b.Name()), len(a.Name())))
 	})
@@ -109,6 +113,8 @@ func isNodeFile(name string) bool {
 // that other systems write to every disk.
 func unwanted(name string) bool {
 	base := strings.ToLower(path.Base(name))
-	return !strings.Contains(name, "/") && isNodeFile(name) || base[0] == '.' || base == "readme.txt" ||
-		base == "system volume information" || base == "$recycle.bin" || base == "desktop.ini" || base == "thumbs.db"
+	ownNodeFile := !strings.Contains(name, "/") && isNodeFile(name)
+	hidden := base[0] == '.'
+	clutter := slices.Contains([]string{"readme.txt", "system volume information", "$recycle.bin", "desktop.ini", "thumbs.db"}, base)
+	return ownNodeFile || hidden || clutter
 }

@@ -5,12 +5,12 @@
 // the node file. All input has a size limit. A part of a source that cannot be used does
 // not hide the rest: it becomes a warning.
 //
-// The file origin.go decides which of the sources of a node file counts.
+// The file origin.go decides which source provides the node file, as follows.
 //
-// The node file is on the partition SWARM-CONFIG. If somebody put it there, no other source replaces
-// it. Otherwise it is a copy from the first source that has one. When that source's file changes,
-// the same changes are made in the copy. So a change through the API outlasts a reboot and other
-// changes of the source, and so does the file when its drive is removed.
+// The node file is on the partition SWARM-CONFIG. If an operator put it there, no other source replaces
+// it. Otherwise it is a copy from the first source that has one. When that source's file changes, only
+// those changes are applied to the copy. A change through the API therefore survives a reboot, and
+// unrelated changes of the source. The copy also stays when the source's drive is removed.
 //
-// The last host name and network of a source are kept likewise.
+// The last host name and network that a source has given are kept in the same way.
 package seed

@@ -59,6 +59,7 @@ type metaData struct {
 
 func (d *drive) noCloud() {
 	d.Source = noCloudSource
+	// These are cloud-init's own files, which FromDir may have taken for files beside the node file.
 	for _, name := range []string{"user-data", "vendor-data", "meta-data", "network-config"} {
 		delete(d.Files, name)
 	}

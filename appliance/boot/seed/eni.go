@@ -37,7 +37,8 @@ func parseENI(text []byte, n *network) error {
 		return parseNetworkConfig(text, n)
 	}
 	for _, s := range all {
-		n.dns, n.search = append(n.dns, n.addresses(s.options["dns-nameservers"])...), append(n.search, domains(s.options["dns-search"])...)
+		n.dns = append(n.dns, n.addresses(s.options["dns-nameservers"])...)
+		n.search = append(n.search, domains(s.options["dns-search"])...)
 		if s.method != "loopback" {
 			n.stanza(s)
 		}

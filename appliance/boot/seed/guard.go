@@ -44,6 +44,7 @@ func (c Cloud) guard(conn *nft.Conn, on bool) error {
 	return conn.Replace(guardRules(addresses))
 }
 
+// guarded returns the addresses that containers are kept from.
 func (c Cloud) guarded() (all []netip.Addr, err error) {
 	hosts := c.hosts()
 	if c.Platform == None { // OpenStack, which has given a drive

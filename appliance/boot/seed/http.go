@@ -26,7 +26,8 @@ const (
 // Source and errors leave out the URL's password and query.
 func FromURL(ctx context.Context, address, mac string) (Seed, error) {
 	u, err := url.Parse(strings.ReplaceAll(address, "{mac}", mac))
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
+	if !isHTTP || u.Host == "" {
 		return Seed{}, errors.New("skep.config is not a URL; want http://HOST/PATH or https://HOST/PATH")
 	}
 	s := Seed{Source: public(u)}
@@ -39,7 +40,7 @@ func FromURL(ctx context.Context, address, mac string) (Seed, error) {
 
 func public(u *url.URL) string { return u.Scheme + "://" + u.Host + u.EscapedPath() }
 
-// request is an HTTP request. It never goes by a proxy.
+// request is an HTTP request. It never uses a proxy.
 type request struct {
 	method string
 	// urls are tried in turn until one answers.
@@ -74,7 +75,7 @@ func (r request) do(ctx context.Context) ([]byte, error) {
 	}
 }
 
-// once also reports whether another attempt may succeed.
+// once makes the request to one address. again reports whether another attempt may succeed.
 func (r request) once(ctx context.Context, address string) (body []byte, again bool, err error) {
 	req, err := http.NewRequestWithContext(ctx, r.method, address, strings.NewReader(r.body))
 	if err != nil {
@@ -89,7 +90,8 @@ func (r request) once(ctx context.Context, address string) (body []byte, again b
 	}
 	defer func() { _ = resp.Body.Close() }()
 	code := resp.StatusCode
-	if body, err = readAll(resp.Body, maxSize); code/100 != 2 {
+	body, err = readAll(resp.Body, maxSize)
+	if code/100 != 2 {
 		err = statusError(code)
 	}
 	if err != nil {
@@ -107,7 +109,9 @@ func (r request) client() *http.Client {
 			DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext, DisableKeepAlives: true, MaxResponseHeaderBytes: maxSize,
 		},
 		CheckRedirect: func(next *http.Request, via []*http.Request) error {
-			if len(via) > r.redirects || via[len(via)-1].URL.Scheme == "https" && next.URL.Scheme != "https" {
+			// A node file may have a join token and keys, so it is not fetched in the clear after https.
+			downgrades := via[len(via)-1].URL.Scheme == "https" && next.URL.Scheme != "https"
+			if len(via) > r.redirects || downgrades {
 				return http.ErrUseLastResponse
 			}
 			return nil

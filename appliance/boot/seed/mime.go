@@ -31,7 +31,8 @@ func (s *Seed) addParts(text []byte) error {
 		return fmt.Errorf("it is no MIME message; %w", errForeign)
 	}
 	_, params, _ := mime.ParseMediaType(message.Header.Get("Content-Type")) // then there are no parts
-	parts, found := multipart.NewReader(message.Body, params["boundary"]), false
+	parts := multipart.NewReader(message.Body, params["boundary"])
+	found := false
 	for range maxParts {
 		part, end := parts.NextPart()
 		if end != nil {
@@ -43,8 +44,12 @@ func (s *Seed) addParts(text []byte) error {
 		}
 		kind, _, _ := mime.ParseMediaType(part.Header.Get("Content-Type")) // then its first line tells
 		first, _, _ := strings.Cut(string(body), "\n")
-		if unread == nil && (kind == "text/cloud-config" && !strings.HasPrefix(first, "## template:") || strings.TrimSpace(first) == "#cloud-config") {
-			found, err = true, errors.Join(err, s.addCloudConfig(body))
+		// A template would have to be rendered by cloud-init, so it is left out.
+		byType := kind == "text/cloud-config" && !strings.HasPrefix(first, "## template:")
+		byFirstLine := strings.TrimSpace(first) == "#cloud-config"
+		if unread == nil && (byType || byFirstLine) {
+			found = true
+			err = errors.Join(err, s.addCloudConfig(body))
 		}
 	}
 	if !found {

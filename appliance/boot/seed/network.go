@@ -16,7 +16,8 @@ import (
 // maxLinks limits the interfaces of a source.
 const maxLinks = 256
 
-// network is a source's network while it is converted. Its methods collect their errors.
+// network is a source's network while it is converted to that of a node file. Its methods do not return
+// errors: they note the first one in err, and a network with an error is not used at all.
 type network struct {
 	links []*link
 	// dns and search are those of the whole machine.
@@ -81,11 +82,16 @@ func (n *network) resolve() (*config.Network, error) {
 		c.Network.Interfaces = append(c.Network.Interfaces, l.Interface)
 	}
 	all := c.Network.Interfaces
-	first := &all[max(0, slices.IndexFunc(all, func(i config.Interface) bool { return i.DHCP || i.DHCP6 || len(i.Addresses) > 0 }))]
-	first.DNS, first.Search = append(first.DNS, n.dns...), append(first.Search, n.search...)
+	// A node file has name servers only for an interface. Those of the whole machine go to the first one
+	// that gets an address.
+	getsAddress := func(i config.Interface) bool { return i.DHCP || i.DHCP6 || len(i.Addresses) > 0 }
+	first := &all[max(0, slices.IndexFunc(all, getsAddress))]
+	first.DNS = append(first.DNS, n.dns...)
+	first.Search = append(first.Search, n.search...)
 	return validated(c)
 }
 
+// validated checks the network of c as that of a node file, by writing the file and parsing it again.
 func validated(c *config.Config) (*config.Network, error) {
 	text, err := c.YAML()
 	if err == nil {

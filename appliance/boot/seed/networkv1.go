@@ -87,7 +87,8 @@ func (n *network) version1(list *yaml.Node) error {
 		case "physical", "bond", "vlan":
 			n.linkV1(item)
 		case "nameserver":
-			n.dns, n.search = append(n.dns, n.addresses(item.Address)...), append(n.search, domains(item.Search)...)
+			n.dns = append(n.dns, n.addresses(item.Address)...)
+			n.search = append(n.search, domains(item.Search)...)
 		case "route":
 			routes = append(routes, item.Route)
 		case "loopback":
@@ -147,7 +148,8 @@ func (n *network) subnetV1(l *link, s subnetV1) {
 		n.fail("%.20s: a subnet of the type %.30q is not supported; want static, dhcp4, dhcp6 or ipv6_slaac", l.id, s.Type)
 	}
 	n.gateway(l, s.Gateway)
-	l.DNS, l.Search = append(l.DNS, n.addresses(s.DNS)...), append(l.Search, domains(s.Search)...)
+	l.DNS = append(l.DNS, n.addresses(s.DNS)...)
+	l.Search = append(l.Search, domains(s.Search)...)
 	for _, r := range s.Routes {
 		n.routeV1(l, r)
 	}

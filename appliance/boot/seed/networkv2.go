@@ -44,7 +44,10 @@ func (n *network) version2(c *networkConfig) error {
 		return errors.New("bridges are not supported; want ethernets, bonds and vlans")
 	}
 	return cmp.Or(
-		n.devicesV2(&c.Ethernets, func(l *link, d deviceV2) { l.Name, l.MAC = cmp.Or(d.Match.Name, l.Name), d.Match.MACAddress }),
+		n.devicesV2(&c.Ethernets, func(l *link, d deviceV2) {
+			l.Name = cmp.Or(d.Match.Name, l.Name)
+			l.MAC = d.Match.MACAddress
+		}),
 		n.devicesV2(&c.Bonds, func(l *link, d deviceV2) { l.Bond = bond(d.Interfaces, d.Parameters.Mode) }),
 		n.devicesV2(&c.VLANs, func(l *link, d deviceV2) { l.VLAN = &config.VLAN{ID: d.ID, On: d.Link} }),
 	)
@@ -78,7 +81,8 @@ func (n *network) settingsV2(l *link, d deviceV2) {
 	}
 	n.gateway(l, d.Gateway4)
 	n.gateway(l, d.Gateway6)
-	l.DNS, l.Search = n.addresses(d.Nameservers.Addresses), domains(d.Nameservers.Search)
+	l.DNS = n.addresses(d.Nameservers.Addresses)
+	l.Search = domains(d.Nameservers.Search)
 	const mainTable = 254
 	for _, r := range d.Routes {
 		if cmp.Or(r.Table, mainTable) != mainTable || cmp.Or(r.Type, "unicast") != "unicast" {

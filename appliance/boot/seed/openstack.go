@@ -68,10 +68,12 @@ func (n *network) linksOpenStack(data networkData) {
 		l := n.add(d.ID, config.Interface{Name: d.Name, MTU: d.MTU})
 		switch d.Type {
 		case "bond":
-			l.Name, l.Bond = cmp.Or(d.Name, fmt.Sprint("bond", bonds)), bond(d.Members, d.Mode)
+			l.Name = cmp.Or(d.Name, fmt.Sprint("bond", bonds))
+			l.Bond = bond(d.Members, d.Mode)
 			bonds++
 		case "vlan":
-			l.Name, l.VLAN = cmp.Or(d.Name, fmt.Sprint("vlan", d.VLANID)), &config.VLAN{ID: d.VLANID, On: d.VLANLink}
+			l.Name = cmp.Or(d.Name, fmt.Sprint("vlan", d.VLANID))
+			l.VLAN = &config.VLAN{ID: d.VLANID, On: d.VLANLink}
 		default: // there is a type for each kind of virtual switch
 			l.MAC = d.MAC
 		}

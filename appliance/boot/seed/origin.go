@@ -15,22 +15,24 @@ import (
 
 const fileName = ".origin"
 
-// Origin is what a machine remembers of its sources.
+// Origin records where a machine's node file came from. Without it, a start could not tell a copy, which
+// follows its source, from an operator's own file, which nothing may replace. It is stored beside the file.
 type Origin struct {
-	// Source is where the node file was copied from. It is empty if it was not.
+	// Source names the source that the node file was copied from. It is empty if the file is no copy.
 	Source string `json:",omitempty"`
-	// Digest identifies what was copied.
+	// Digest identifies the node file and the other files that were copied, to detect a change of the source.
 	Digest string `json:",omitempty"`
-	// Text is the last file of the source that parsed.
+	// Text is the source's last node file that parsed. The source's next change is measured against it.
 	Text []byte `json:",omitempty"`
-	// Cloud is set if a metadata service has the node file, too.
+	// Cloud is set if a metadata service has the node file, too. Containers are then kept from it.
 	Cloud bool `json:",omitempty"`
-	// Hostname and Network stand in for those that the node file does not have.
+	// Hostname and Network are the last that a source gave. They apply if the node file has none.
 	Hostname string          `json:",omitempty"`
 	Network  *config.Network `json:",omitempty"`
 }
 
-// ReadOrigin returns the origin that is stored in a directory, or the zero one.
+// ReadOrigin returns the origin that is stored in a directory. For one that is missing or damaged it returns
+// the zero origin, so that the node file counts as the operator's, and stays.
 func ReadOrigin(dir string) (o Origin) {
 	if text, err := os.ReadFile(filepath.Join(dir, fileName)); err == nil && json.Unmarshal(text, &o) != nil {
 		return Origin{}
@@ -47,7 +49,7 @@ func (o Origin) Write(dir string) error {
 	return durable.ReplaceFile(filepath.Join(dir, fileName), text, 0o600)
 }
 
-// Offer is what a source has.
+// Offer is the seed of a source that has answered. Cloud is as in [Origin].
 type Offer struct {
 	Seed
 	Cloud bool
@@ -60,15 +62,22 @@ func (o Origin) Open(hasFile bool) bool { return !hasFile || o.Source != "" }
 // offer whose node file has to be copied, or nil.
 func (o Origin) Next(hasFile bool, offers []Offer) (next Origin, take *Offer) {
 	next = o
-	if i := slices.IndexFunc(offers, func(s Offer) bool { return s.NodeFile != nil }); i >= 0 && o.Open(hasFile) {
-		next.Source, next.Digest, next.Cloud = offers[i].Source, digest(offers[i].Seed), offers[i].Cloud
-		if next.Digest != o.Digest || !hasFile {
-			take = &offers[i]
+	first := slices.IndexFunc(offers, func(s Offer) bool { return s.NodeFile != nil })
+	if first >= 0 && o.Open(hasFile) {
+		offer := &offers[first]
+		next.Source = offer.Source
+		next.Digest = digest(offer.Seed)
+		next.Cloud = offer.Cloud
+		// While the source is unchanged the copy is left alone, with the changes made through the API.
+		sourceChanged := next.Digest != o.Digest
+		if sourceChanged || !hasFile {
+			take = offer
 		}
-		if parses(offers[i].NodeFile) {
-			next.Text = offers[i].NodeFile
+		if parses(offer.NodeFile) {
+			next.Text = offer.NodeFile
 		}
 	}
+	// In reverse order, so that the first source wins. If none has a value, the former one stays.
 	for _, s := range slices.Backward(offers) {
 		if s.Hostname != "" {
 			next.Hostname = s.Hostname
@@ -81,9 +90,13 @@ func (o Origin) Next(hasFile bool, offers []Offer) (next Origin, take *Offer) {
 }
 
 // Renewed returns the node file after a source has changed its own. present is the file that the
-// node has run with. A file that does not parse is taken as it is, so that the node reports its lines.
+// node has run with. It gets the source's changes, and keeps its other contents.
 func (o Origin) Renewed(present, offered []byte) []byte {
-	if o.Text == nil || config.IsEmpty(present) || !parses(offered) {
+	if o.Text == nil || config.IsEmpty(present) {
+		return offered // there is no earlier file to compare with, or nothing to keep
+	}
+	if !parses(offered) {
+		// It is taken as it is, so that the node reports the mistake with the source's line numbers.
 		return offered
 	}
 	return config.Rebase(present, o.Text, offered)

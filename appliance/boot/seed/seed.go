@@ -18,7 +18,7 @@ const (
 	maxValues = 10_000
 )
 
-// Seed is what one source has.
+// Seed is the content of one source. Where a source has several documents, the first to give a value wins.
 type Seed struct {
 	// Source names the source for people.
 	Source string
@@ -70,7 +70,9 @@ func (s *Seed) warn(part string, err error) {
 func firstLabel(name string) string {
 	name, _, _ = strings.Cut(strings.TrimSpace(name), ".")
 	name = strings.Trim(strings.Map(func(r rune) rune {
-		if 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' {
+		isLetter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z'
+		isDigit := '0' <= r && r <= '9'
+		if isLetter || isDigit {
 			return r
 		}
 		return '-'
@@ -86,7 +88,7 @@ func readAll(r io.Reader, limit int) ([]byte, error) {
 	return b, err
 }
 
-// decodeYAML leaves out as it is if the text has no document.
+// decodeYAML decodes untrusted text into out. It leaves out unchanged if the text has no document.
 func decodeYAML(text []byte, out any) (err error) {
 	defer func() {
 		if r := recover(); r != nil { // the library has had such bugs, and this is the first process
@@ -103,7 +105,8 @@ func decodeYAML(text []byte, out any) (err error) {
 	return root.Decode(out)
 }
 
-// spend returns what is left of a budget after one for each value. It stops below zero.
+// spend subtracts the size of a document, with its aliases expanded, from a budget, and returns the rest.
+// A few nested aliases can expand to gigabytes, so it stops as soon as the budget is negative.
 func spend(n *yaml.Node, budget int) int {
 	budget -= 1 + len(n.Value)/1024
 	if n.Alias != nil && budget >= 0 {

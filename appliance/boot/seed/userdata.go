@@ -23,12 +23,15 @@ var (
 	errMixed   = errors.New("it mixes the keys of a node file with others")
 )
 
-// addUserData takes what user-data or vendor-data has and the seed has not.
+// addUserData reads user-data or vendor-data, and adds the values that the seed does not have yet. The data
+// is a node file, a cloud-config, or a MIME message of those. part names it in warnings.
 func (s *Seed) addUserData(part string, data []byte) {
 	data, err := unwrap(data)
 	text := plaintext.Normalize(data)
 	first, _, _ := strings.Cut(string(bytes.TrimSpace(text)), "\n")
-	switch first = strings.ToLower(strings.TrimSpace(first)); {
+	first = strings.ToLower(strings.TrimSpace(first))
+	isBinary := !utf8.Valid(text) && bytes.ContainsRune(text, 0)
+	switch {
 	case err != nil:
 	case first == "#cloud-config":
 		err = s.addCloudConfig(text)
@@ -36,13 +39,17 @@ func (s *Seed) addUserData(part string, data []byte) {
 		err = fmt.Errorf("it is a script, and this machine has no shell; %w", errForeign)
 	case isMIME(first):
 		err = s.addParts(text)
-	case isForeign(first) || !utf8.Valid(text) && bytes.ContainsRune(text, 0):
+	case isForeign(first) || isBinary:
 		err = fmt.Errorf("it has another format; %w", errForeign)
 	default:
+		// Even if it does not parse: the node then reports the mistake with its line.
 		s.offerNodeFile(data)
 	}
 	// Vendor-data in another format is the provider's, and nothing that a user could mend.
-	if ofProvider := strings.HasPrefix(part, "vendor") && errors.Is(err, errForeign) && !errors.Is(err, errMixed); !ofProvider {
+	// One that has keys of a node file was meant for us, and does get a warning.
+	otherFormat := errors.Is(err, errForeign) && !errors.Is(err, errMixed)
+	ofProvider := strings.HasPrefix(part, "vendor") && otherFormat
+	if !ofProvider {
 		s.warn(part, err)
 	}
 }
@@ -110,6 +117,8 @@ type writtenFile struct {
 	Source                  struct{ URI string }
 }
 
+// addCloudConfig takes the host name and the files of a cloud-config. If all its keys are those of a node
+// file, the document itself is the node file.
 func (s *Seed) addCloudConfig(text []byte) error {
 	var doc struct {
 		Hostname, FQDN string
@@ -126,10 +135,12 @@ func (s *Seed) addCloudConfig(text []byte) error {
 	foreign := slices.DeleteFunc(slices.Sorted(maps.Keys(doc.Rest)), isNodeFileKey)
 	_, swarm := doc.Rest["swarm"]
 	_, admin := doc.Rest["admin"]
-	switch pure := len(foreign) == 0 && doc.FQDN == "" && doc.WriteFiles == nil; {
-	case pure && len(doc.Rest) > 0:
+	onlyOurKeys := len(foreign) == 0 && doc.FQDN == "" && doc.WriteFiles == nil
+	switch {
+	case onlyOurKeys && len(doc.Rest) > 0:
 		s.offerNodeFile(text)
 	case swarm || admin:
+		// The user meant these keys for the node, and must learn that they are not used.
 		return fmt.Errorf("%w %q; %w", errMixed, foreign, errForeign)
 	}
 	return nil
@@ -143,14 +154,16 @@ func isNodeFileKey(key string) bool {
 // addWrittenFiles takes /etc/swarm.yaml and the files below /etc/skep: all, or none.
 func (s *Seed) addWrittenFiles(all []writtenFile) error {
 	const nodeFile, beside = "/etc/swarm.yaml", "/etc/skep/"
-	files, size := map[string][]byte{}, 0
+	files := map[string][]byte{}
+	size := 0
 	for _, f := range all {
 		name := path.Clean("/" + f.Path)
 		if name != nodeFile && !strings.HasPrefix(name, beside) {
 			continue
 		}
 		content, err := decodeAs(f.Encoding, []byte(f.Content))
-		switch size += len(content); {
+		size += len(content)
+		switch {
 		case err != nil:
 			return fmt.Errorf("write_files: %q: %w", name, err)
 		case f.Source.URI != "":

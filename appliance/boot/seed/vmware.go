@@ -44,7 +44,7 @@ func FromVMware(ctx context.Context, dial Dialer) (Seed, error) {
 	for _, part := range []struct {
 		key string
 		add func(string, []byte)
-	}{{"guestinfo.userdata", s.addUserData}, {"guestinfo.metadata", s.addVMwareMetadata}} {
+	}{{key: "guestinfo.userdata", add: s.addUserData}, {key: "guestinfo.metadata", add: s.addVMwareMetadata}} {
 		value, err := guestInfo(ctx, dial, part.key)
 		var encoding []byte
 		if err == nil && len(value) > 0 {
@@ -87,7 +87,8 @@ func (s *Seed) addEmbeddedNetwork(part string, value *yaml.Node, encoding string
 	case value.ShortTag() == "!!str":
 		text, err = decodeAs(encoding, []byte(value.Value))
 	}
-	if s.warn(part, err); err == nil {
+	s.warn(part, err)
+	if err == nil {
 		s.addNetwork(part, text, parseNetworkConfig)
 	}
 }
@@ -145,18 +146,22 @@ func readPacket(r io.Reader) ([]byte, error) {
 		return nil, err
 	}
 	for len(b) >= 12 {
-		kind, field, first := binary.BigEndian.Uint32(b), binary.BigEndian.Uint32(b[4:]), binary.BigEndian.Uint32(b[8:])
+		kind := binary.BigEndian.Uint32(b)
+		field := binary.BigEndian.Uint32(b[4:])
+		// For a string, the third word is the length of the bytes that follow.
+		remaining := binary.BigEndian.Uint32(b[8:])
 		b = b[12:]
 		if kind == typeInt64 {
-			first = 4 // the high half
+			remaining = 4 // the third word was the low half, and the high half follows
 		}
-		if kind != typeInt64 && kind != typeString || first > uint32(len(b)) {
+		known := kind == typeInt64 || kind == typeString
+		if !known || remaining > uint32(len(b)) {
 			break
 		}
 		if kind == typeString && field == fieldPayload {
-			return bytes.TrimSuffix(b[:first], []byte{0}), nil
+			return bytes.TrimSuffix(b[:remaining], []byte{0}), nil
 		}
-		b = b[first:]
+		b = b[remaining:]
 	}
 	return nil, errors.New("the hypervisor's answer has no payload")
 }
