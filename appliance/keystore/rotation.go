@@ -20,10 +20,12 @@ const (
 )
 
 // Rotation makes the node's keystore follow its swarm: a manager's is locked with the
-// swarm's unlock key, a worker's is not locked. After each change of the keystore's DEK
-// it has all of the node's files sealed anew, and then removes the old DEK. A file that
-// is sealed with the keyring and has no [membership.Sealed] here or in the membership is
-// lost by the first rotation.
+// swarm's unlock key, a worker's is not locked.
+//
+// The node's files are sealed with a data key (DEK) in the keystore, and the unlock key (the KEK) encrypts
+// the keystore. An old version of the keystore may survive in free blocks of the disk, so a new KEK brings
+// a new DEK. Rotation then has all files sealed anew, and removes the old DEK. A file that is sealed with
+// the keyring, and has no [membership.Sealed] here or in the membership, is lost by the first rotation.
 type Rotation struct {
 	Keys *identity.Keystore
 	// Parts are those of the node itself, whatever its part in a swarm.
@@ -42,11 +44,13 @@ func (r *Rotation) Run(ctx context.Context, p membership.Follower, stale func(),
 		stale()
 	}
 	for index := uint64(0); ; {
-		want, storeChanged := kek{}, (<-chan struct{})(nil)
+		var want kek // a worker's: no key, and version 0
+		var storeChanged <-chan struct{}
 		var retry <-chan time.Time
 		if p != nil {
 			c := p.Since(index)
-			index, storeChanged = c.Snapshot.Index, c.Changed
+			index = c.Snapshot.Index
+			storeChanged = c.Changed
 			want, retry = r.confirmedKEK(ctx, p, c.Snapshot)
 		}
 		changed, err := r.apply(ctx, want)
@@ -58,7 +62,9 @@ func (r *Rotation) Run(ctx context.Context, p membership.Follower, stale func(),
 		}
 		if err := r.reseal(ctx, parts); err != nil && ctx.Err() == nil {
 			r.Logger.WarnContext(ctx, "could not seal all files anew", "err", err, "retry", resealRetry)
-			storeChanged, retry = nil, time.After(resealRetry)
+			// The old DEK is still there, so nothing is lost. A busy store must not shorten the pause.
+			storeChanged = nil
+			retry = time.After(resealRetry)
 		}
 		select {
 		case <-ctx.Done():
@@ -69,7 +75,8 @@ func (r *Rotation) Run(ctx context.Context, p membership.Follower, stale func(),
 	}
 }
 
-// kek is a key for the keystore; none if the keystore opens by itself.
+// kek is the key that encrypts the keystore, with its version in the swarm. The key is empty if the
+// keystore opens by itself.
 type kek struct {
 	key     seal.Secret
 	version uint64
@@ -98,7 +105,7 @@ func wantedKEK(s *store.Snapshot, now identity.State) kek {
 	if c == nil || c.KEKVersion <= now.KEKVersion {
 		return kek{version: now.KEKVersion}
 	}
-	return kek{c.UnlockKey, c.KEKVersion}
+	return kek{key: c.UnlockKey, version: c.KEKVersion}
 }
 
 // apply changes the keystore's key if its version is not the wanted one. A worker's
@@ -126,7 +133,7 @@ func (r *Rotation) apply(ctx context.Context, want kek) (changed bool, err error
 // unless there is only one.
 func (r *Rotation) reseal(ctx context.Context, parts []membership.Sealed) error {
 	if len(r.Keys.State().DEKs) == 1 {
-		return nil
+		return nil // all files have the active one
 	}
 	began := time.Now()
 	for _, p := range parts {
@@ -134,6 +141,7 @@ func (r *Rotation) reseal(ctx context.Context, parts []membership.Sealed) error 
 			return fmt.Errorf("%s: %w", p.Name, err)
 		}
 	}
+	// Only now: whatever is still sealed with an old DEK is lost with it.
 	if err := r.Keys.RetireDEKs(); err != nil {
 		return fmt.Errorf("forget old keys: %w", err)
 	}

@@ -26,10 +26,11 @@ const (
 	keptKey = osimage.LogDir + "/unlock-key"
 )
 
-// Open opens the keystore, with an unlock key that the node has if it is locked.
+// Open opens the keystore. If that is locked, it tries a copy of the unlock key: the one that the last
+// process has handed over, or else the one that is kept for "unlock: tpm".
 func Open(dir *datadir.Dir, file *config.Config) (*identity.Keystore, error) {
 	handed, _ := os.ReadFile(dir.Join("run", handedKey)) // there is seldom one
-	_ = os.Remove(dir.Join("run", handedKey))
+	_ = os.Remove(dir.Join("run", handedKey))            // it serves one start, even if that does not need it
 	keys, err := dir.OpenKeystore()
 	if !errors.Is(err, identity.ErrLocked) {
 		return keys, err
@@ -42,7 +43,7 @@ func Open(dir *datadir.Dir, file *config.Config) (*identity.Keystore, error) {
 			return unlocked, nil
 		}
 	}
-	return nil, err
+	return nil, err // without a key that fits, the node waits for the operator's
 }
 
 // HandOver leaves the unlock key, if there is one, for the next process's [Open].
@@ -65,20 +66,26 @@ type Keeper struct {
 func (k *Keeper) Update() {
 	f := hostos.Findings()
 	if f.Disk == "" {
-		return
+		return // only the OS image on a disk has a data partition
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	key := k.Keys.UnlockKey()
+	wanted := key != nil && k.File.Config().Unlock == config.ByTPM
 	var err error
-	if key := k.Keys.UnlockKey(); key != nil && k.File.Config().Unlock == config.ByTPM && hostos.OpensItself(f) {
+	// On a partition that the TPM does not protect, the copy would defeat the lock.
+	if wanted && hostos.OpensItself(f) {
 		if kept, _ := os.ReadFile(keptKey); bytes.Equal(kept, key) {
 			return
 		}
 		if err = durable.ReplaceFile(keptKey, key, 0o600); err == nil {
 			k.Logger.Info("kept the unlock key on the encrypted data partition")
 		}
-	} else if err = os.Remove(keptKey); errors.Is(err, fs.ErrNotExist) {
-		err = nil
+	} else {
+		// Removing it loses no data: at worst the next start waits for the operator's key.
+		if err = os.Remove(keptKey); errors.Is(err, fs.ErrNotExist) {
+			err = nil
+		}
 	}
 	if err != nil {
 		k.Logger.Error("could not keep the unlock key as the node file says", "err", err)

@@ -89,7 +89,8 @@ func (l *Lock) Leave(ctx context.Context) error {
 	return l.end(ctx, l.leave)
 }
 
-// end ends the lock with the keystore that open returns.
+// end ends the lock with the keystore that open returns. It then waits until the node serves its API and
+// is back in its swarm, so that the operator's next command works.
 func (l *Lock) end(ctx context.Context, open func() (*identity.Keystore, error)) error {
 	select {
 	case l.mu <- struct{}{}:
@@ -116,6 +117,7 @@ func (l *Lock) end(ctx context.Context, open func() (*identity.Keystore, error))
 	return nil
 }
 
+// take calls open and passes the keystore on, unless an earlier request has done so. The caller holds mu.
 func (l *Lock) take(open func() (*identity.Keystore, error)) error {
 	if l.unlocked.Load() {
 		return errkind.Errorf(errdefs.ErrConflict, "swarm is not locked")
