@@ -26,20 +26,24 @@ const (
 // followArrival takes a volume back to the home that a move has left, if the new one does not serve.
 func (r *round) followArrival(v *object.Volume) {
 	// While no task has run there, going back loses nothing, and needs no answer from the new home.
-	if old := r.closedHome(v); old != "" && (v.Error != "" || r.longAway(v.Home)) {
-		r.reopen(v, old)
-		return
+	if old := r.closedHome(v); old != "" {
+		if failed := v.Error != "" || r.longAway(v.Home); failed {
+			r.reopen(v, old)
+			return
+		}
 	}
 	if v.Left == "" {
-		return
+		return // no move is being watched
 	}
 	started, why := r.outcome(v)
+	noWayBack := v.Move != nil || r.gone(v.Left)
+	canMoveBack := r.up(v.Left) && r.confirmed(v)
 	switch {
 	case started:
 		v.MoveFailures = 0
-	case v.Move != nil || r.gone(v.Left) || r.elapsed(v.Arrived, startWithin):
-		// There is no way back, or no more reason to blame the move.
-	case why != "" && r.up(v.Left) && r.confirmed(v):
+	case noWayBack || r.elapsed(v.Arrived, startWithin):
+		// The move cannot be undone, or is so long ago that a failure is no longer blamed on it.
+	case why != "" && canMoveBack:
 		r.moveBack(v, why)
 		return
 	default:
@@ -55,7 +59,9 @@ func (r *round) closedHome(v *object.Volume) string {
 		return ""
 	}
 	for _, c := range v.Copies {
-		if d := r.dirOn(v, c.Node); d != nil && formerHome(&c, d) && d.Epoch+1 == v.Epoch {
+		d := r.dirOn(v, c.Node)
+		justLeft := d != nil && d.Epoch+1 == v.Epoch
+		if justLeft && formerHome(&c, d) {
 			return c.Node
 		}
 	}
@@ -66,7 +72,8 @@ func (r *round) closedHome(v *object.Volume) string {
 func (r *round) reopen(v *object.Volume, old string) {
 	why := fmt.Sprintf("%s could not open it: %s", r.name(v.Home), cmp.Or(v.Error, "that node is not connected"))
 	rules.Rehome(v, old, object.OriginHome)
-	// The other node may have begun its epoch unheard. What it has is then set aside, without a question.
+	// The other node may have begun its epoch without the leader hearing of it. Marking the old home as
+	// chosen has that directory set aside, and no user is asked.
 	rules.Choose(r.snap, v)
 	rules.NoteFailure(v, why, r.now)
 }
@@ -97,6 +104,7 @@ func (r *round) outcome(v *object.Volume) (started bool, why string) {
 			refusals++
 			why = t.Status.Err
 		case wanted(t) && unplaced && r.elapsed(v.Arrived, placeWithin):
+			// The scheduler finds no place for it on the new home.
 			return false, t.Status.Err
 		case wanted(t):
 			waiting++
@@ -116,7 +124,8 @@ func (r *round) moveBack(v *object.Volume, why string) {
 		Back: fmt.Sprintf("its task did not start on %s: %s", r.name(v.Home), why),
 	}
 	for _, m := range r.group(v) {
-		if m.Home == v.Home && m.Move == nil && !m.Removing {
+		onSameHome := m.Home == v.Home && !m.Removing
+		if onSameHome && m.Move == nil {
 			m.Move = new(back)
 			rules.EndArrival(m)
 		}

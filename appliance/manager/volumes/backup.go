@@ -23,15 +23,16 @@ const (
 	// up to longestBackOff. uncountedBackOff is for a swarm whose level has no count of failures.
 	longestBackOff   = 8 * time.Hour
 	uncountedBackOff = 2 * time.Hour
-	// A backup that takes longer than its turn no longer keeps the node's others waiting. A dump's
-	// is short, because it may hang in the user's command.
+	// A node runs few backups at a time. One that takes longer than its turn stops counting towards that
+	// limit. A dump's turn is short, because it may hang in the user's command.
 	dumpTurn  = 15 * time.Second
 	filesTurn = 30 * time.Minute
 )
 
 // noteBackups notes since when a volume's backups are due.
 func (r *round) noteBackups(v *object.Volume) {
-	if v.Target != "" && (v.Backup.Since == 0 || inFuture(v.Backup.Since, r.now)) {
+	needsStart := v.Backup.Since == 0 || inFuture(v.Backup.Since, r.now)
+	if v.Target != "" && needsStart {
 		v.Backup.Since = r.now.UnixNano()
 	}
 }
@@ -52,15 +53,17 @@ func (r *round) backupSteps(v *object.Volume) (steps []step) {
 	if due {
 		steps = append(steps, step{action: backup, ref: refOf(v), node: v.Home, terms: termsOf(v, backup)})
 	}
-	// A backup that is due replaces the newest, and may remove it.
+	// A verification that no user has asked for waits while a backup is due. That backup replaces the
+	// newest one, and may remove it.
 	if r.verifyAsked(v) || (!due && r.verifyDue(v)) {
 		steps = append(steps, step{action: verify, ref: refOf(v), node: v.Home, terms: termsOf(v, verify)})
 	}
 	return steps
 }
 
-// termsOf returns what a backup or a verification that is running begins anew for, if it changes.
-// So a user who corrects a command that hangs does not wait for its time limit.
+// termsOf returns the settings of a backup or a verification as one string. If it changes, the running
+// step is interrupted and begins anew. So a user who corrects a command that hangs does not have to wait
+// for its time limit.
 func termsOf(v *object.Volume, a action) string {
 	o := v.Options
 	if a == backup {
@@ -83,8 +86,9 @@ func (r *round) backupDue(v *object.Volume) bool {
 	o := rules.OptionsOf(v)
 	lastIsNoGood := b.Error != "" || rules.LastIsGone(b)
 	newDamage := b.DamageFound > b.Tried
+	hasBackups := v.Target != "" && o.Backup != ""
 	switch {
-	case v.Target == "" || o.Backup == "" || r.snap.Rehearsal():
+	case !hasBackups || r.snap.Rehearsal():
 		return false
 	case b.Asked != b.Answered, inFuture(b.Tried, r.now):
 		return true
@@ -119,12 +123,14 @@ func (k *keeper) admitsBackup(r *round, s step) bool {
 		if o.ref.ID == s.ref.ID {
 			return false
 		}
+		// A backup that has used up its turn no longer counts.
 		if s.action == verify || !r.reached(j.began.Add(turnOf(j.v))) {
 			ahead++
 		}
 	}
 	if s.action == verify {
-		return ahead == 0 || r.verifyAsked(r.byID[s.ref.ID]) // so a node's rate is one volume's
+		// One at a time, so that verify_rate also limits the node. One that a user waits for is not delayed.
+		return ahead == 0 || r.verifyAsked(r.byID[s.ref.ID])
 	}
 	return ahead < perNode
 }
@@ -143,7 +149,8 @@ func (j *job) backup(ctx context.Context) (effect, error) {
 	before := j.v.Backup
 	noteBefore := noChange
 	noteAfter := noChange
-	// A backup makes a new repository in a target that was emptied, and retention removes the last one.
+	// The target is checked for lost backups first. Afterwards that could not be seen: a backup makes a new
+	// repository in a target that was emptied, and retention may remove the last backup.
 	if err == nil && before.Last != nil {
 		noteBefore, err = j.lookAtTarget(ctx, req.Repository, before)
 	}
@@ -186,8 +193,9 @@ func (j *job) backup(ctx context.Context) (effect, error) {
 		}
 		noteDamage(b, err, now)
 		noteAfter(v, now)
-		if b.Gone != nil && err == nil && j.snap.Cluster().Level() < rules.LineageFormat {
-			b.Error = "it was made, but the target has lost the earlier backups" // The record cannot keep Gone.
+		recordKeepsGone := j.snap.Cluster().Level() >= rules.LineageFormat
+		if b.Gone != nil && err == nil && !recordKeepsGone {
+			b.Error = "it was made, but the target has lost the earlier backups"
 		}
 	}, err
 }

@@ -21,6 +21,7 @@ type candidate struct {
 	copies, load int
 }
 
+// best returns the node that has the most copies already, and among those the fewest volumes, or "".
 func best(cs []candidate) string {
 	if len(cs) == 0 {
 		return ""
@@ -41,7 +42,8 @@ func (r *round) candidates(group []*object.Volume, refuse func(*object.Node) str
 		}
 	}
 	for n := range r.snap.Nodes.All() {
-		if n.ID == group[0].Home || n.Status.State != swarm.NodeStateReady || n.Spec.Availability != swarm.NodeAvailabilityActive {
+		takesTasks := n.Status.State == swarm.NodeStateReady && n.Spec.Availability == swarm.NodeAvailabilityActive
+		if n.ID == group[0].Home || !takesTasks {
 			continue
 		}
 		if reason := refuse(n); reason != "" {
@@ -73,7 +75,9 @@ func (r *round) nextHome(group []*object.Volume) (node, why string) {
 // heldBack returns why a node's copy of one of some volumes would refuse a round, or nothing.
 func (r *round) heldBack(group []*object.Volume, node string) string {
 	for _, v := range group {
-		if d := r.dirOn(v, node); d != nil && d.Shrinks && !rules.OptionsOf(v).MayShrink {
+		d := r.dirOn(v, node)
+		wouldShrink := d != nil && d.Shrinks
+		if wouldShrink && !rules.OptionsOf(v).MayShrink {
 			return "its copy would lose most of its files"
 		}
 	}
@@ -116,8 +120,8 @@ func (r *round) unfit(group []*object.Volume, node string) string {
 	return scheduler.Unfit(r.snap, n, elsewhere(before), elsewhere(group))
 }
 
-// arrivesBefore reports whether the tasks of a volume have a claim on a node that comes before that
-// of another's. Of two moves that do not both fit, the later one gives way.
+// arrivesBefore reports whether the tasks of v get a node's resources before those of other. They do if v is
+// there already, or is further on its way. Of two moves that do not both fit, the later one gives way.
 func arrivesBefore(v, other *object.Volume, node string) bool {
 	switch {
 	case v.Move == nil:

@@ -38,10 +38,13 @@ type survey struct {
 // last step for that volume on that node had ended.
 type disks struct {
 	// began is when this leader began to ask.
-	began   time.Time
-	clock   uint64
+	began time.Time
+	// clock is a counter that puts the requests, their answers and the ends of steps in order.
+	clock uint64
+	// surveys has the last answer of each node, by its ID.
 	surveys map[string]survey
-	// touched has the clock at which the last step ended, and busy counts the running ones.
+	// touched has the clock at which the last step on a place ended, until a later inventory has arrived.
+	// busy counts the steps that are running.
 	touched map[place]uint64
 	busy    map[place]int
 }
@@ -59,7 +62,8 @@ func (d *disks) tick() uint64 {
 func (d *disks) begin(p place) { d.busy[p]++ }
 
 func (d *disks) end(p place) {
-	if d.busy[p]--; d.busy[p] == 0 {
+	d.busy[p]--
+	if d.busy[p] == 0 {
 		delete(d.busy, p)
 	}
 	d.touch(p)
@@ -85,12 +89,13 @@ func (d *disks) put(node string, s survey) {
 		switch {
 		case p.node != node:
 		case at < s.began:
-			delete(d.touched, p)
+			delete(d.touched, p) // the request was made after the step, so the answer shows its result
 		default:
-			s.stale = true
+			s.stale = true // the answer may be from before the step, so the node is asked again
 		}
 	}
-	s.ended, s.failing = d.tick(), s.at
+	s.ended = d.tick()
+	s.failing = s.at
 	if last := d.surveys[node]; last.failed {
 		s.failing = last.failing
 	}
@@ -104,7 +109,9 @@ func (d *disks) later(node, other string) bool { return d.surveys[node].began > 
 func (d *disks) known(p place) bool {
 	s, ok := d.surveys[p.node]
 	_, touched := d.touched[p]
-	return ok && !s.failed && !touched && d.busy[p] == 0
+	answered := ok && !s.failed
+	changed := touched || d.busy[p] != 0
+	return answered && !changed
 }
 
 // free returns the room on a node, or the largest number if that is unknown.

@@ -1,7 +1,7 @@
 // Package volumes is the leader's loop for the volumes of the swarm. It moves them, keeps their
 // standby copies, backs them up, restores them and removes them.
 //
-// The record of a volume says what should be, and the inventories of the nodes say what is. From
+// The record of a volume has its desired state, and the inventories of the nodes have the actual one. From
 // these, one pure function decides on changes of the records (round.decide), and another on steps,
 // which are requests to nodes (round.steps). Each step runs in a goroutine and writes its result
 // into the record. A new leader therefore needs nothing but the records and new inventories.

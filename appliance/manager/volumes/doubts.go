@@ -12,8 +12,12 @@ import (
 	rules "skep/store/volumes"
 )
 
-// hearing is how long a task waits for a node that is neither up nor down, or does not answer, to
-// say what it has. Such a node may stay so for weeks.
+// A node's disk can go back in time, as when a virtual machine is restored from a snapshot, or can lose its
+// files. Tasks that started on it would make the loss permanent. This file looks for evidence of that, and
+// holds the tasks back until the cause is gone or a user has chosen the data.
+
+// hearing is how long a task waits for the inventory of a node that is neither up nor down, or that does
+// not answer. Such a node may stay so for weeks.
 const hearing = 30 * time.Second
 
 // checkHome sets the error of a record from the disk of its home, and from those of the others.
@@ -77,18 +81,21 @@ func (r *round) nodeAhead(v *object.Volume, home *dir) string {
 	for _, d := range r.dirs[v.ID] {
 		c := rules.CopyOn(v, d.node)
 		givenUp := c != nil && c.Ahead
-		settled := d.node == v.Home || d.Role == volumerpc.Unpacked || givenUp
-		if settled || !d.Whole() || r.standingOf(v, home, &d) != ahead {
+		irrelevant := d.node == v.Home || d.Role == volumerpc.Unpacked || givenUp
+		if irrelevant || !d.Whole() || r.standingOf(v, home, &d) != ahead {
 			continue
 		}
-		// A round of a former leader may have ended between the two inventories. None is made from a
-		// home that is in doubt or unconfirmed.
-		if v.Error != "" || home.Unconfirmed || r.disks.later(v.Home, d.node) {
+		// The copy only seems ahead if a round of a former leader ended after the home's inventory was
+		// taken. That is ruled out if the home was asked later, or takes part in no rounds. Otherwise it is
+		// asked again.
+		sendsNothing := v.Error != "" || home.Unconfirmed
+		if sendsNothing || r.disks.later(v.Home, d.node) {
 			return d.node
 		}
 		r.recheck[v.Home] = true
 	}
-	// What was set aside for a home's sake counts again if that home has gone back in time.
+	// Data was set aside because a later home had all of it, or was chosen. If the home's disk is now from
+	// before that, the data that was set aside is the newer one.
 	missed := func(aside descent.Lineage) bool { return descent.Misses(home.Lineage, aside) }
 	for _, node := range slices.Sorted(maps.Keys(r.disks.surveys)) {
 		if r.up(node) && slices.ContainsFunc(r.disks.surveys[node].AsideLineages[v.ID], missed) {
@@ -110,15 +117,16 @@ func (r *round) nodeAhead(v *object.Volume, home *dir) string {
 	return ""
 }
 
-// behindBackup returns why a home lacks data that its last backup has, or nothing. Without a copy,
-// that is the only witness.
+// behindBackup returns why a home lacks data that its last backup has, or nothing. For a volume without
+// copies, the backup is the only evidence of a disk that has gone back in time.
 func (r *round) behindBackup(v *object.Volume, home *dir) string {
 	last := v.Backup.Last
 	name := r.name(v.Home)
 	if last == nil || !home.Unconfirmed {
-		return ""
+		return "" // there is no backup, or the home has been confirmed already
 	}
-	// A backup from the future was timed by a clock that has been set right since.
+	// The times can be compared only if this node made the backup, and notes what it hands out. A backup
+	// from the future was timed by a clock that has been set right since.
 	sameClock := last.Node == name && home.Lineage != "" && last.Taken <= r.now.UnixNano()
 	if sameClock && last.Taken > home.Sent {
 		return fmt.Sprintf("its last backup has data that %s lacks, so %[1]s may have come back with an older disk", name)
@@ -132,7 +140,7 @@ func (r *round) behindBackup(v *object.Volume, home *dir) string {
 	return ""
 }
 
-// compared reports whether a home has been compared with all data that can be asked about.
+// compared reports whether the inventories are complete enough to confirm a home.
 func (r *round) compared(v *object.Volume, home *dir) bool {
 	for _, node := range nodesOf(v) {
 		answers := r.serves(node) && !r.disks.surveys[node].failed
@@ -146,7 +154,8 @@ func (r *round) compared(v *object.Volume, home *dir) bool {
 	return !suspect || r.allHeard()
 }
 
-// seen returns the confirmation of a home. One that is empty without a user's word claims no descent.
+// seen returns the confirmation of a home. If the home is empty and no user has agreed to that, it begins a
+// new lineage, so that it never overwrites a copy with the files that turns up later.
 func (r *round) seen(v *object.Volume, home *dir) volumerpc.Seen {
 	justChosen := rules.Chosen(r.snap, v) && !home.Found
 	unexplained := home.Empty && !justChosen && !rules.OptionsOf(v).MayShrink
@@ -162,7 +171,7 @@ func (r *round) allHeard() bool {
 	return true
 }
 
-// heard reports whether a node has said what it has, or is waited for no longer.
+// heard reports whether a node has sent its inventory, or is no longer waited for.
 func (r *round) heard(node string) bool {
 	n, _ := r.snap.Nodes.Get(node)
 	s, asked := r.disks.surveys[node]

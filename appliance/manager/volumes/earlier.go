@@ -11,7 +11,10 @@ import (
 	rules "skep/store/volumes"
 )
 
-// checkUnused keeps a new volume from starting empty beside the data of an earlier one.
+// A stack that is deployed to a new or restored swarm creates its volumes again, under new IDs. The nodes
+// may still have the data under the old ones. This file keeps such a volume from starting empty unnoticed.
+
+// checkUnused holds a new volume back while a node has data of an earlier volume of its name.
 func (r *round) checkUnused(v *object.Volume) {
 	if node := r.earlierData(v); node != "" {
 		v.Error = fmt.Sprintf("%s has data of an earlier volume of this name; skep volume promote %s takes it", r.name(node), v.Name)
@@ -55,8 +58,8 @@ func (r *round) lateData(v *object.Volume) bool {
 	return false
 }
 
-// passedOver reports whether v has begun without the data of a directory that has no record, and
-// without a user's word. Its node was down then, or had not joined yet.
+// passedOver reports whether v has begun without the data of a directory that has no record, although no
+// user has declined that data. Its node was down then, or had not joined yet.
 func (r *round) passedOver(v *object.Volume, d *dir) bool {
 	hasData := d.Whole() && !d.Empty && d.Role != volumerpc.Unpacked
 	if d.Name != v.Name || !hasData {
@@ -79,8 +82,8 @@ func (r *round) mayCreate(v *object.Volume) bool {
 	return !unrefuted && r.earlierData(v) == "" && r.allHeard()
 }
 
-// canRefute reports whether the nodes could tell that the earlier data, for which v waits, is gone.
-// To remove a node is not to decline its data: it may join again.
+// canRefute reports whether the inventories could show that the earlier data, for which v waits, is gone.
+// Removing the node with that data does not show it: the node may join again.
 func (r *round) canRefute(v *object.Volume) bool {
 	for n := range r.snap.Nodes.All() {
 		if !r.up(n.ID) {

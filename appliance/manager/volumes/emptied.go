@@ -12,9 +12,14 @@ import (
 	rules "skep/store/volumes"
 )
 
+// A home without files is either new, or was emptied on purpose, or has lost its data. A database would
+// start on it as if it were new. This file looks for a witness of the last case: some sign that the
+// volume had files.
+
 // emptied returns why no task is to start on a home without files, or nothing.
 func (r *round) emptied(v *object.Volume, home *dir) string {
-	if !home.Empty || !home.Unconfirmed || rules.OptionsOf(v).MayShrink {
+	newlyEmpty := home.Empty && home.Unconfirmed
+	if !newlyEmpty || rules.OptionsOf(v).MayShrink {
 		return ""
 	}
 	witness := r.fullCopy(v)
@@ -36,9 +41,10 @@ func (r *round) fullCopy(v *object.Volume) string {
 		}
 		d := r.dirOn(v, c.Node)
 		answers := r.serves(c.Node) && !r.disks.surveys[c.Node].failed
+		answerIsDue := func() bool { return answers || !r.heard(c.Node) }
 		switch {
-		case d == nil && (answers || !r.heard(c.Node)):
-			// Its answer is on its way, and the home is not confirmed before.
+		case d == nil && answerIsDue():
+			// The home is not confirmed until that node's inventory has arrived.
 		case d == nil:
 			return r.name(c.Node) + " cannot say whether its copy is"
 		case !d.Empty:
@@ -60,8 +66,8 @@ func (r *round) fullFirstCopy(v *object.Volume) string {
 	return ""
 }
 
-// asideAncestor names a node that has set files aside which the home once had. That needs no
-// measurement, of which the last may be from before the volume's first write.
+// asideAncestor names a node that has set files aside which the home once had. Unlike formerFiles it needs
+// no measurement of the home, the last of which may be from before the volume's first write.
 func (e *evidence) asideAncestor(v *object.Volume, home *dir) string {
 	hadThem := func(aside descent.Lineage) bool {
 		return descent.Covers(home.Lineage, aside) && descent.Choice(home.Lineage, aside) == 0

@@ -11,8 +11,8 @@ import (
 	rules "skep/store/volumes"
 )
 
-// evidence is what a round decides on: one snapshot, and what is known of the disks. Its methods
-// only answer questions.
+// evidence is the input of a round: one snapshot of the store, and the inventories of the nodes. dirs has
+// the directories in those, by the volume's ID. Its methods change nothing.
 type evidence struct {
 	snap  *store.Snapshot
 	usage *rules.Usage
@@ -41,10 +41,13 @@ func (e *evidence) surveyed(v *object.Volume) bool {
 	})
 }
 
-// vanished reports whether no node that can be asked has anything of a volume.
+// vanished reports whether all directories of a volume are known to be gone, except on nodes that are down
+// or removed. Its record may then be deleted.
 func (e *evidence) vanished(v *object.Volume) bool {
 	return len(e.dirs[v.ID]) == 0 && !slices.ContainsFunc(nodesOf(v), func(node string) bool {
-		return e.serves(node) && !e.disks.known(place{v.ID, node}) || !e.up(node) && !e.gone(node)
+		unknown := e.serves(node) && !e.disks.known(place{v.ID, node})
+		mayReconnect := !e.up(node) && !e.gone(node)
+		return unknown || mayReconnect
 	})
 }
 
@@ -81,7 +84,8 @@ func (e *evidence) name(node string) string { return rules.NodeName(e.snap, node
 
 // healthy reports whether the home is up and has the data.
 func (e *evidence) healthy(v *object.Volume) bool {
-	return e.up(v.Home) && v.Origin == "" && v.Error == "" && v.Rival == "" && !v.Removing
+	hasData := v.Origin == "" && v.Error == "" && v.Rival == ""
+	return e.up(v.Home) && hasData && !v.Removing
 }
 
 // inUse reports whether a task on the home may still write to a volume.

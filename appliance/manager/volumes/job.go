@@ -93,7 +93,8 @@ func (j *job) perform(ctx context.Context) (effect, error) {
 	}
 }
 
-// passing reports whether an error may just be a change of leader, or a restart of a node.
+// passing reports whether an error is likely to be temporary, as after a change of leader or a restart of
+// a node. The step is then tried again, and the record does not show the error.
 func (j *job) passing(err error) bool { return errdefs.IsUnavailable(err) && j.failures < patience }
 
 func (j *job) activate(ctx context.Context) (effect, error) {
@@ -104,14 +105,19 @@ func (j *job) activate(ctx context.Context) (effect, error) {
 	}
 	return func(v *object.Volume, _ time.Time) {
 		if v.Home != j.node || v.Origin != j.v.Origin {
-			return
+			return // the volume has got another home or origin meanwhile
 		}
-		if v.Error, v.Doubt = text(err), ""; err == nil {
-			v.Origin, v.Source = "", ""
+		v.Error = text(err)
+		v.Doubt = ""
+		if err == nil {
+			// The node has the epoch now, so the activation is not repeated.
+			v.Origin = ""
+			v.Source = ""
 		}
 	}, err
 }
 
+// drop deletes a directory. If the reason is that the home has its data, the home is asked once more first.
 func (j *job) drop(ctx context.Context) (effect, error) {
 	if j.trustsHome {
 		if err := j.checkHome(ctx); err != nil {
@@ -139,8 +145,9 @@ func (j *job) checkHome(ctx context.Context) error {
 		return fmt.Errorf("ask the home: %w", err)
 	}
 	confirmed := func(h volumerpc.Held) bool {
-		open := h.Role == volumerpc.Home || h.Role == volumerpc.Closed
-		return h.ID == j.v.ID && h.Epoch == j.v.Epoch && open && !h.Unconfirmed
+		isHome := h.Role == volumerpc.Home || h.Role == volumerpc.Closed
+		sameEpoch := h.ID == j.v.ID && h.Epoch == j.v.Epoch
+		return isHome && sameEpoch && !h.Unconfirmed
 	}
 	if !slices.ContainsFunc(inventory.Held, confirmed) {
 		return errors.New("the home has changed since its last inventory")
@@ -170,7 +177,8 @@ func (j *job) copy(ctx context.Context, mode volumerpc.Mode, rate int64) (volume
 // A whole copy is the fallback if the home is lost now, so it is only given snapshots. If none
 // can be taken, the last round makes up for it.
 func (j *job) precopy(ctx context.Context) (effect, error) {
-	mode, rate := volumerpc.Live, cmp.Or(j.v.Move.Rate, rules.OptionsOf(j.v).Rate)
+	rate := cmp.Or(j.v.Move.Rate, rules.OptionsOf(j.v).Rate)
+	mode := volumerpc.Live
 	if wholeCopy(j.v, j.node) {
 		mode = volumerpc.Instant
 	}
@@ -189,7 +197,9 @@ func (j *job) precopy(ctx context.Context) (effect, error) {
 			return nil, err
 		}
 		took := time.Since(began)
-		if took < quick || before != 0 && took > before*3/4 {
+		// If a round is hardly shorter than the one before, the tasks write as fast as we copy.
+		stalls := before != 0 && took > before*3/4
+		if took < quick || stalls {
 			break
 		}
 		before = took
@@ -213,12 +223,17 @@ func (j *job) finish(ctx context.Context) (effect, error) {
 	}
 	sent, err := j.copy(ctx, volumerpc.Final, 0)
 	return func(v *object.Volume, now time.Time) {
+		// The target has a whole copy now. If the move fails after all, one that is no standby expires.
 		if rules.CopyOn(v, j.node) == nil {
 			entry(v, j.node).Until = now.Add(spare).UnixNano()
 		}
 		c := entry(v, j.node)
-		c.Epoch, c.Taken, c.Error = j.ref.Epoch, sent.Taken, ""
-		v.Move.Phase, v.Size, v.Files = object.MoveSent, sent.Size, sent.Files
+		c.Epoch = j.ref.Epoch
+		c.Taken = sent.Taken
+		c.Error = ""
+		v.Move.Phase = object.MoveSent
+		v.Size = sent.Size
+		v.Files = sent.Files
 	}, err
 }
 
@@ -232,6 +247,7 @@ func (j *job) unpack(ctx context.Context) (effect, error) {
 	return func(v *object.Volume, _ time.Time) { v.Move.Phase = object.MoveCopied }, err
 }
 
+// refresh brings a standby copy up to date with a snapshot of the home.
 func (j *job) refresh(ctx context.Context) (effect, error) {
 	began := time.Now()
 	sent, err := j.copy(ctx, volumerpc.Instant, rules.OptionsOf(j.v).Rate)
@@ -243,11 +259,16 @@ func (j *job) refresh(ctx context.Context) (effect, error) {
 		if c == nil {
 			return
 		}
-		if c.Tried, c.Error = began.UnixNano(), text(err); err == nil {
-			c.Epoch, c.Taken = j.ref.Epoch, sent.Taken
-		} else {
-			c.Tried = time.Now().UnixNano() // the pause follows a failure, however long that took
+		c.Error = text(err)
+		if err != nil {
+			// The copy is still that of its last round. The pause counts from the end of the failed one,
+			// however long that took.
+			c.Tried = time.Now().UnixNano()
+			return
 		}
+		c.Tried = began.UnixNano()
+		c.Epoch = j.ref.Epoch
+		c.Taken = sent.Taken
 	}, err
 }
 

@@ -26,13 +26,15 @@ type Config struct {
 // keeper is the state of the loop during one term. Only the loop's goroutine uses its maps.
 type keeper struct {
 	Config
-	disks  *disks
+	disks *disks
+	// asking has the nodes whose inventories are being requested.
 	asking map[string]bool
+	// jobs has the steps that are running, and failed those that wait for another attempt.
 	jobs   map[step]*job
 	failed map[step]failure
 
 	wg sync.WaitGroup
-	// ended takes from each goroutine what the loop is to do with its result.
+	// ended receives a function from each goroutine that ends. The loop calls it to take over the result.
 	ended chan func() error
 }
 
@@ -111,7 +113,8 @@ func matters(ch store.Changes) bool {
 		return true
 	}
 	for v := range ch.Snapshot.Volumes.All() {
-		if rules.Halted(v) || v.MoveError != "" || v.Origin != "" || v.Left != "" {
+		waitsForTasks := rules.Halted(v) || v.Origin != "" || v.Left != ""
+		if waitsForTasks || v.MoveError != "" {
 			return true
 		}
 	}
@@ -131,12 +134,17 @@ func (k *keeper) spawn(ctx context.Context, f func() func() error) {
 	})
 }
 
-// apply writes the effect of a step into its record, unless that has gone on meanwhile.
+// apply writes the effect of a step into its record. It drops the effect if the record has another epoch or
+// move by now.
 func (k *keeper) apply(ctx context.Context, s step, e effect) error {
 	for {
 		snap := k.Store.Snapshot()
 		old, ok := snap.Volumes.Get(s.ref.ID)
-		if !ok || s.action != drop && !current(old, s) {
+		if !ok {
+			return nil
+		}
+		// A deletion has the epoch of its directory, which need not be the record's.
+		if s.action != drop && !current(old, s) {
 			return nil
 		}
 		tx := effectOn(snap, old, e, time.Now())
@@ -154,17 +162,20 @@ func (k *keeper) apply(ctx context.Context, s step, e effect) error {
 
 // effectOn returns the transaction for an effect. One that ends a move ends it for all its volumes.
 func effectOn(s *store.Snapshot, old *object.Volume, e effect, now time.Time) *store.Tx {
-	tx, v := store.Begin(s), object.Copy(old)
+	tx := store.Begin(s)
+	v := object.Copy(old)
 	e(v, now)
-	if object.Lower(v, s.Cluster().Level()); same(old, v) {
+	object.Lower(v, s.Cluster().Level())
+	if same(old, v) {
 		return tx
 	}
 	tx.Update(v)
-	if old.Move == nil || v.Move != nil {
+	if endsMove := old.Move != nil && v.Move == nil; !endsMove {
 		return tx
 	}
 	for m := range s.Volumes.All() {
-		if m != old && m.Move != nil && m.Move.ID == old.Move.ID {
+		sameMove := m.Move != nil && m.Move.ID == old.Move.ID
+		if m != old && sameMove {
 			m = object.Copy(m)
 			rules.Abandon(m, "volume "+v.Name+": "+v.MoveError, now)
 			object.Lower(m, s.Cluster().Level())

@@ -19,6 +19,7 @@ func (r *round) advance(v *object.Volume) {
 		return !slices.ContainsFunc(members, func(m *object.Volume) bool { return m.Move.Phase != phase || !r.surveyed(m) })
 	}
 	why, silently := r.obstacle(v)
+	restoreWaits := v.Move.Restore != nil && v.Move.Phase == object.MoveStopping
 	switch {
 	case why != "" && silently:
 		r.giveUp(members, "")
@@ -26,9 +27,10 @@ func (r *round) advance(v *object.Volume) {
 		r.giveUp(members, why)
 	case all(object.MoveCopied):
 		r.stopTasks(members)
-	case v.Move.Restore != nil && v.Move.Phase == object.MoveStopping && !r.inUse(v):
+	case restoreWaits && !r.inUse(v):
 		r.replace(v) // a restore has no last round
 	case all(object.MoveSent) && !slices.ContainsFunc(members, r.blocked):
+		// The target has all data of all members. They change their home in this one transaction.
 		for _, m := range members {
 			r.arrive(m)
 		}
@@ -46,8 +48,8 @@ func (r *round) giveUp(members []*object.Volume, why string) {
 	}
 }
 
-// stopTasks ends the phases in which the tasks run. Whatever can be known to fail the move has been
-// checked by now, or is here.
+// stopTasks takes a move to the phase in which its tasks stop. That begins the downtime, so it first checks
+// everything that is known to fail the move.
 func (r *round) stopTasks(members []*object.Volume) {
 	for _, m := range members {
 		// The last round may have written the record and not ended yet. Its target is unknown until it
@@ -58,7 +60,9 @@ func (r *round) stopTasks(members []*object.Volume) {
 				return
 			}
 		}
-		if m.Move.Restore == nil && (!r.up(m.Move.To) || !r.confirmed(m)) {
+		sends := m.Move.Restore == nil
+		bothReady := r.up(m.Move.To) && r.confirmed(m)
+		if sends && !bothReady {
 			return // nothing could be sent to or from a node that is away
 		}
 	}

@@ -19,7 +19,8 @@ func (r *round) reconcile(v *object.Volume) {
 	r.findHome(v)
 	r.listCopies(v)
 	r.checkCopies(v)
-	// Such a move would wait for the home's directory, and that for a user who is not asked during a move.
+	// A new volume has no directory yet. Its move would wait for one, and the directory would wait for a
+	// user to decide on the earlier data, which the user cannot do during a move.
 	movesNothing := v.Origin == object.OriginNew && v.Move != nil && v.Move.Restore == nil
 	if movesNothing && r.earlierData(v) != "" {
 		rules.Abandon(v, "its data has not been chosen yet", r.now)
@@ -71,6 +72,7 @@ func (r *round) weigh(v *object.Volume, d *dir, disputed bool) {
 	newerHome := later && d.Role == volumerpc.Home
 	switch {
 	case v.Home == "":
+		// The record is from before the volume's first use.
 		settle(v, d)
 	case home != nil && r.standingOf(v, home, d) != ahead:
 		// The home has all of that data, or a user has preferred it.
@@ -83,7 +85,8 @@ func (r *round) weigh(v *object.Volume, d *dir, disputed bool) {
 		v.Rival = cmp.Or(v.Rival, d.node)
 		v.Move = nil
 	case v.Rival != "":
-		// One of the two is away, and that decides nothing.
+		// One of the two is away, and that decides nothing. Only the removal of the record's home ends
+		// the dispute in favour of this node.
 		if _, member := r.snap.Nodes.Get(v.Home); !member {
 			settle(v, d)
 		}
@@ -144,6 +147,7 @@ func (r *round) checkCopy(v *object.Volume, c *object.VolumeCopy) bool {
 	case d != nil && formerHome(c, d):
 		return true
 	case c.Taken != 0:
+		// The node no longer has the copy that the entry describes.
 		c.Epoch = 0
 		c.Taken = 0
 		c.Tried = 0
@@ -163,12 +167,16 @@ func (r *round) givenUp(v *object.Volume, c *object.VolumeCopy, d *dir) bool {
 		}
 	}
 	home := r.openHome(v)
-	return home != nil && d.Whole() && r.standingOf(v, home, d) == abandoned
+	canCompare := home != nil && d.Whole()
+	return canCompare && r.standingOf(v, home, d) == abandoned
 }
 
 // formerHome reports whether a directory is the home that a move has left with all of its data.
 func formerHome(c *object.VolumeCopy, d *dir) bool {
-	return c != nil && d.Role == volumerpc.Closed && d.Epoch == c.Epoch && c.Taken != 0
+	if c == nil || c.Taken == 0 {
+		return false
+	}
+	return d.Role == volumerpc.Closed && d.Epoch == c.Epoch
 }
 
 // listCopies adds entries for whole copies that the record lacks, so that they can be promoted.
@@ -182,6 +190,7 @@ func (r *round) listCopies(v *object.Volume) {
 		// Without a lineage, nothing says whether the home descends from a copy of another epoch.
 		passedOver := d.Epoch > v.Epoch && rules.Chosen(r.snap, v)
 		ofOtherEpoch := d.Epoch < v.Epoch || passedOver
+		// Such a copy is marked as ahead, so it is set aside and never overwritten.
 		unknownPast := d.Lineage == "" && d.node != v.Home && ofOtherEpoch
 		v.Copies = append(v.Copies, object.VolumeCopy{Node: d.node, Epoch: d.Epoch, Taken: d.Taken, Until: r.now.Add(spare).UnixNano(), Ahead: unknownPast})
 	}

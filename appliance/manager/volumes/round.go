@@ -20,7 +20,7 @@ type round struct {
 	// recheck has the nodes whose inventories are needed again at once.
 	recheck map[string]bool
 
-	// drafts are copies of the records, which decide changes. byID has the same ones.
+	// drafts are copies of the records, which the method decide changes. byID has the same ones.
 	drafts []*object.Volume
 	byID   map[string]*object.Volume
 }
@@ -30,7 +30,8 @@ func newRound(s *store.Snapshot, d *disks, now time.Time) *round {
 	r := &round{evidence: known, now: now, byID: map[string]*object.Volume{}, recheck: map[string]bool{}}
 	for v := range s.Volumes.All() {
 		v = object.Copy(v)
-		r.drafts, r.byID[v.ID] = append(r.drafts, v), v
+		r.drafts = append(r.drafts, v)
+		r.byID[v.ID] = v
 	}
 	return r
 }
@@ -38,6 +39,7 @@ func newRound(s *store.Snapshot, d *disks, now time.Time) *round {
 // decide returns the changes of the records. They are one transaction, so the volumes of a task
 // change their home together.
 func (r *round) decide() *store.Tx {
+	// All records are corrected first, because the decisions for a volume also read those of its group.
 	for _, v := range r.drafts {
 		if !v.Removing && r.surveyed(v) {
 			r.reconcile(v)
@@ -65,6 +67,7 @@ func (r *round) decide() *store.Tx {
 	return tx
 }
 
+// same reports whether two records are equal. A list of copies that is nil equals an empty one.
 func same(a, b *object.Volume) bool {
 	x, y := *a, *b
 	x.Copies, y.Copies = nil, nil

@@ -18,6 +18,7 @@ const (
 	lastCopyAgain = 30 * time.Minute
 )
 
+// standby reports whether a copy is kept up to date. The others expire, or are set aside.
 func standby(c *object.VolumeCopy) bool { return c.Until == 0 && !c.Ahead }
 
 // chooseStandbys gives a volume as many standby copies as its options ask for. A copy on a node
@@ -41,7 +42,8 @@ func (r *round) chooseStandbys(v *object.Volume) {
 	for i := range v.Copies {
 		c := &v.Copies[i]
 		surplus := standby(c) && !slices.Contains(chosen, c.Node)
-		// A failed one stays until then too, since its error keeps its node from being chosen again.
+		// A surplus copy expires only when all chosen ones are whole, unless it has nothing yet. One that
+		// has failed stays until then too, since its error keeps its node from being chosen again.
 		neverBegun := c.Taken == 0 && c.Error == ""
 		if surplus && (complete || neverBegun) {
 			c.Until = r.now.Add(spare).UnixNano()
@@ -63,20 +65,25 @@ func (r *round) suitingStandbys(v *object.Volume) (nodes []string) {
 	return nodes
 }
 
+// suits reports whether a node can go on having a standby copy.
 func (r *round) suits(v *object.Volume, c *object.VolumeCopy, n *object.Node) bool {
-	switch {
-	case r.usage.Unfit(v, n) != "", r.drained(n.ID), r.gone(n.ID) && r.elapsed(n.StateSince, absence):
+	if r.usage.Unfit(v, n) != "" || r.drained(n.ID) {
 		return false
-	default:
-		return c.Error == "" || r.refuses([]*object.Volume{v}, n) == ""
 	}
+	if longDown := r.gone(n.ID) && r.elapsed(n.StateSince, absence); longDown {
+		return false
+	}
+	// A copy whose rounds fail stays, unless its node has no room for the data.
+	return c.Error == "" || r.refuses([]*object.Volume{v}, n) == ""
 }
 
 // nextStandby prefers a node that has copies of the other volumes of the same tasks, because they
 // can only be promoted together.
 func (r *round) nextStandby(v *object.Volume, chosen []string) string {
 	cs, _ := r.candidates(r.group(v), func(n *object.Node) string {
-		if c := rules.CopyOn(v, n.ID); slices.Contains(chosen, n.ID) || c != nil && c.Ahead {
+		c := rules.CopyOn(v, n.ID)
+		holdsOtherData := c != nil && c.Ahead // it must be set aside before the node can take a copy
+		if slices.Contains(chosen, n.ID) || holdsOtherData {
 			return "it has a copy"
 		}
 		return r.refuses([]*object.Volume{v}, n)

@@ -8,15 +8,15 @@ import (
 	rules "skep/store/volumes"
 )
 
-// standing is what a directory on another node is to a volume's home. It decides whether that
+// standing is the relation of a directory on another node to a volume's home. It decides whether that
 // directory may be replaced. DESIGN.md has the table.
 type standing int
 
 const (
 	// covered data has nothing that the home lacks. It may be brought up to date, or deleted.
 	covered standing = iota
-	// abandoned data may have writes that the home lacks, and the home is right all the same. It is
-	// set aside.
+	// abandoned data may have writes that the home lacks, but the volume goes on with the home all the
+	// same. It is set aside.
 	abandoned
 	// ahead data has writes that the home lacks, and nobody has agreed to lose them. It stays as it
 	// is, and the volume waits for a user.
@@ -35,6 +35,8 @@ func (e *evidence) standingOf(v *object.Volume, home, d *dir) standing {
 		}
 		return covered
 	}
+	// The directory has writes that the home lacks. It is given up only if a user has chosen the home
+	// since the two parted, and has not chosen the other later.
 	ours := descent.Choice(home.Lineage, d.Lineage)
 	theirs := descent.Choice(d.Lineage, home.Lineage)
 	chosenLater := ours > theirs
@@ -69,7 +71,10 @@ func (e *evidence) standingByEpoch(v *object.Volume, home, d *dir) standing {
 // openHome returns the directory of a volume's home if it is as the record says, or nil.
 func (e *evidence) openHome(v *object.Volume) *dir {
 	d := e.dirOn(v, v.Home)
-	if d == nil || d.Role == volumerpc.Copy || d.Epoch != v.Epoch {
+	if d == nil {
+		return nil
+	}
+	if d.Role == volumerpc.Copy || d.Epoch != v.Epoch {
 		return nil
 	}
 	return d

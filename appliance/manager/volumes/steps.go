@@ -67,7 +67,8 @@ func (r *round) steps() (steps []step) {
 // tidyStep returns the step that does with a directory what tidy has decided. v may be nil.
 func tidyStep(a action, v *object.Volume, d *dir) step {
 	lives := v != nil && !v.Removing
-	return step{action: a, ref: d.Ref, node: d.node, role: d.Role, trustsHome: lives && d.Whole() && d.Role != volumerpc.Unpacked}
+	hasOwnData := d.Whole() && d.Role != volumerpc.Unpacked
+	return step{action: a, ref: d.Ref, node: d.node, role: d.Role, trustsHome: lives && hasOwnData}
 }
 
 // work returns the steps that a record asks for.
@@ -85,12 +86,15 @@ func (r *round) work(v *object.Volume) (steps []step) {
 		// A restore needs no home that works.
 		add(unpack, v.Move.To, v.Move.ID)
 	case v.Origin != "" && v.Rival == "":
+		// The record has a new epoch, which its home has not begun yet.
 		if r.mayActivate(v) {
 			add(activate, v.Home, "")
 		}
 	case !r.confirmed(v):
 		// Nothing is copied from a home that may have come back with an older disk.
-		if home := r.openHome(v); r.healthy(v) && home != nil && r.compared(v, home) {
+		home := r.openHome(v)
+		answers := r.healthy(v) && home != nil
+		if answers && r.compared(v, home) {
 			steps = append(steps, step{action: confirm, ref: refOf(v), node: v.Home, seen: r.seen(v, home)})
 		}
 	case v.Move != nil:
@@ -117,9 +121,11 @@ func (r *round) mayActivate(v *object.Volume) bool {
 	return !replaces || !r.inUse(v)
 }
 
+// moveAction returns the step that the phase of a move needs, or nothing.
 func (r *round) moveAction(v *object.Volume) action {
 	switch m := v.Move; {
 	case m.Restore != nil || !r.takesCopy(v, m.To):
+		// A restore sends nothing from the home, and a target may have data that must be set aside first.
 	case m.Phase == object.MoveCopying:
 		return precopy
 	case m.Phase == object.MoveStopping && !r.inUse(v):
@@ -130,7 +136,8 @@ func (r *round) moveAction(v *object.Volume) action {
 
 // takesCopy reports whether a round may write to a node. The volume is confirmed.
 func (r *round) takesCopy(v *object.Volume, node string) bool {
-	d, c := r.dirOn(v, node), rules.CopyOn(v, node)
+	d := r.dirOn(v, node)
+	c := rules.CopyOn(v, node)
 	switch {
 	case !r.disks.known(place{v.ID, node}), c != nil && c.Ahead:
 		return false // it has, or may have, writes that the home lacks

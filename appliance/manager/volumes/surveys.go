@@ -38,7 +38,9 @@ func (r *round) surveysDue() []string {
 		isCurrent := asked && !s.stale && !r.recheck[n.ID]
 		switch {
 		case !serves(n):
+			// It cannot be asked.
 		case isCurrent && !r.reached(s.at.Add(min(every, interval(s, isNamed)))):
+			// Its last answer is recent enough.
 		case isNamed:
 			first = append(first, n.ID)
 		default:
@@ -87,14 +89,15 @@ func (r *round) earlierNode(v *object.Volume) string {
 // restarted without being missed, and its homes then need to be confirmed.
 func (r *round) awaited(node string) bool {
 	for t := range r.snap.Tasks.By(store.ByNode, node) {
-		if len(t.Volumes) > 0 && wanted(t) && t.Status.State != swarm.TaskStateRunning {
+		isStarting := wanted(t) && t.Status.State != swarm.TaskStateRunning
+		if len(t.Volumes) > 0 && isStarting {
 			return true
 		}
 	}
 	return false
 }
 
-// interval returns how soon a node's last answer asks for the next one.
+// interval returns how soon a node is asked again, given its last answer. named is set if a record names it.
 func interval(s survey, named bool) time.Duration {
 	measuring := slices.ContainsFunc(s.Held, func(h volumerpc.Held) bool { return h.Role == volumerpc.Home && h.Size < 0 })
 	switch {

@@ -33,6 +33,7 @@ func (r *round) tidy(v *object.Volume, d *dir) action {
 		return drop // its restore was given up
 	case d.node == v.Home:
 		if d.Mirrored && !needsMirror(v) && r.confirmed(v) {
+			// No backup or copy reads the mirror any more, and the home has all of its data.
 			return dropMirror
 		}
 		return ""
@@ -65,9 +66,10 @@ func (r *round) tidyOther(v *object.Volume, d *dir, c *object.VolumeCopy) action
 	case d.Role != volumerpc.Copy && !formerHome(c, d):
 		return setAside // it was closed for a move that the record does not vouch for
 	case !inService && c != nil && r.expired(c):
+		// It is a spare copy whose writes the home has, and its time is up or its disk is full.
 		return retire(v, home, d)
 	case formerHome(c, d):
-		return demote
+		return demote // as a copy it can be brought up to date, and cannot be mounted
 	}
 	return ""
 }
@@ -78,16 +80,20 @@ func (r *round) expired(c *object.VolumeCopy) bool {
 	return r.disks.surveys[c.Node].Full || r.reached(time.Unix(0, c.Until))
 }
 
-// retire returns how a directory goes whose writes the home has.
+// retire decides whether an expired copy is deleted or set aside. The home has all of its writes, but one
+// of those may have deleted most of the files.
 func retire(v *object.Volume, home, d *dir) action {
-	if rules.OptionsOf(v).MayShrink || d.Lineage == "" || d.Empty {
-		return drop // an earlier version counts no files in a copy
+	if rules.OptionsOf(v).MayShrink || d.Empty {
+		return drop // the user allows the loss of files, or there are none to lose
+	}
+	if d.Lineage == "" {
+		return drop // an earlier version counts no files in a copy, so they cannot be compared
 	}
 	switch {
 	case home.Files < 0 || d.Files < 0:
 		return "" // the next inventory has the numbers
 	case home.Empty || rules.LosesMost(d.Files, home.Files, home.Files):
-		return setAside // one of those writes may have been a deletion by mistake
+		return setAside // the deletion may have been a mistake
 	}
 	return drop
 }

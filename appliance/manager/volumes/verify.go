@@ -21,7 +21,8 @@ const (
 
 // canVerify reports whether the home can verify a backup now, and the swarm can record the outcome.
 func (r *round) canVerify(v *object.Volume) bool {
-	return v.Target != "" && v.Move == nil && r.snap.Cluster().Level() >= rules.LineageFormat && rules.TriesBackups(r.snap, v.Home)
+	supported := r.snap.Cluster().Level() >= rules.LineageFormat && rules.TriesBackups(r.snap, v.Home)
+	return v.Target != "" && v.Move == nil && supported
 }
 
 func (r *round) verifyAsked(v *object.Volume) bool {
@@ -30,9 +31,12 @@ func (r *round) verifyAsked(v *object.Volume) bool {
 
 // verifyDue reports whether it is time to verify the newest backup.
 func (r *round) verifyDue(v *object.Volume) bool {
-	b, every := &v.Backup, rules.OptionsOf(v).VerifyEvery
+	b := &v.Backup
+	every := rules.OptionsOf(v).VerifyEvery
+	hasBackup := b.Last != nil && !rules.LastIsGone(b)
+	allowed := every != 0 && !r.snap.Rehearsal()
 	switch last := b.Verified; {
-	case every == 0 || b.Last == nil || rules.LastIsGone(b) || !r.canVerify(v) || r.snap.Rehearsal():
+	case !hasBackup || !allowed || !r.canVerify(v):
 		return false
 	case b.Damage != "":
 		return false // The next backup mends it, and reads itself back.
@@ -49,10 +53,12 @@ func (r *round) verifyDue(v *object.Volume) bool {
 
 // verify tries a backup out, and returns how the record changes.
 func (j *job) verify(ctx context.Context) (effect, error) {
-	before, o := j.v.Backup, rules.OptionsOf(j.v)
+	before := j.v.Backup
+	o := rules.OptionsOf(j.v)
 	req := volumerpc.Trial{Ref: j.ref, Restore: o.Restore, Verify: o.Verify, Timeout: o.Timeout}
 	asked := before.VerifyAsked != before.VerifyAnswered
 	if asked {
+		// A user waits for this one. It is restored even without commands, and at full speed.
 		req.Snapshot = before.VerifySnapshot
 		req.Scratch = true
 	} else {
@@ -76,7 +82,7 @@ func (j *job) verify(ctx context.Context) (effect, error) {
 	}
 	return func(v *object.Volume, now time.Time) {
 		if v.Target != j.v.Target {
-			return
+			return // the outcome is of a target that the volume no longer has
 		}
 		b := &v.Backup
 		outcome := object.Verification{

@@ -36,7 +36,8 @@ type failure struct {
 // pause returns how long a step rests after a failure. v may be nil.
 func (f failure) pause(v *object.Volume) time.Duration {
 	// A user who has changed the options wants to see whether that has helped.
-	if f.froze > 0 && v != nil && maps.Equal(f.options, v.Options) {
+	sameOptions := v != nil && maps.Equal(f.options, v.Options)
+	if f.froze > 0 && sameOptions {
 		return min(min(rules.OptionsOf(v).Every, copyAgain)<<min(f.froze-1, 16), lastCopyAgain)
 	}
 	return min(firstPause<<min(f.count-1, 8), lastPause)
@@ -52,9 +53,14 @@ func (k *keeper) work(ctx context.Context, r *round) {
 	maps.DeleteFunc(k.failed, func(s step, f failure) bool { return k.jobs[s] == nil && r.now.Sub(f.at) > time.Hour })
 	for _, s := range r.steps() {
 		f, failed := k.failed[s]
-		if k.admits(r, s) && (!failed || r.reached(f.at.Add(f.pause(r.byID[s.ref.ID])))) {
-			k.begin(ctx, &job{step: s, nodes: k.Nodes, snap: r.snap, v: r.byID[s.ref.ID], failures: f.count, began: r.now})
+		v := r.byID[s.ref.ID]
+		if !k.admits(r, s) {
+			continue
 		}
+		if failed && !r.reached(f.at.Add(f.pause(v))) {
+			continue
+		}
+		k.begin(ctx, &job{step: s, nodes: k.Nodes, snap: r.snap, v: v, failures: f.count, began: r.now})
 	}
 }
 
@@ -69,18 +75,21 @@ func (k *keeper) admits(r *round, s step) bool {
 			continue
 		}
 		if o.ref.ID == s.ref.ID && !o.onBackups() {
-			return false
+			return false // only one step at a time changes a volume's directories on a node
 		}
 		if o.action == s.action {
 			alike++
 		}
 	}
-	return alike < perNode || s.action == activate || s.action == confirm || s.action == finish
+	tasksWait := s.action == activate || s.action == confirm || s.action == finish
+	return alike < perNode || tasksWait
 }
 
+// begin starts a job in a goroutine. Until it has ended, the inventories say nothing about its places.
 func (k *keeper) begin(ctx context.Context, j *job) {
 	running, cancel := context.WithCancel(ctx)
-	j.cancel, k.jobs[j.step] = cancel, j
+	j.cancel = cancel
+	k.jobs[j.step] = j
 	for _, p := range j.places() {
 		k.disks.begin(p)
 	}
@@ -89,7 +98,7 @@ func (k *keeper) begin(ctx context.Context, j *job) {
 		e, err := k.withProgress(running, j)
 		var fatal error
 		if running.Err() != nil {
-			err = nil // the result of an interrupted step is not the volume's
+			err = nil // the step was obsolete, so its error neither reaches the record nor counts as a failure
 		} else if e != nil {
 			fatal = k.apply(ctx, j.step, e)
 		}
@@ -126,7 +135,8 @@ func (k *keeper) noteOutcome(j *job, err error) {
 	}
 	f := failure{count: j.failures + 1, at: time.Now()}
 	if j.action == refresh && !errdefs.IsUnavailable(err) {
-		f.froze, f.options = k.failed[j.step].froze+1, j.v.Options
+		f.froze = k.failed[j.step].froze + 1
+		f.options = j.v.Options
 	}
 	k.failed[j.step] = f
 }
@@ -156,8 +166,10 @@ func (k *keeper) withProgress(ctx context.Context, j *job) (e effect, err error)
 
 func (k *keeper) log(ctx context.Context, j *job, interrupted bool, err error) {
 	logger := k.Logger.With("volume", j.ref.Name, "epoch", j.ref.Epoch, "step", string(j.action), "node", rules.NodeName(j.snap, j.node))
+	repeatedFailure := err != nil && j.failures > 0
+	routine := err == nil && j.action == refresh
 	switch {
-	case interrupted || err != nil && j.failures > 0 || err == nil && j.action == refresh:
+	case interrupted || repeatedFailure || routine:
 		logger.DebugContext(ctx, "ended a step for a volume", "interrupted", interrupted, "err", err)
 	case err != nil:
 		logger.WarnContext(ctx, "could not make a step for a volume", "err", err)
