@@ -69,9 +69,10 @@ func Opened(v *object.Volume) bool { return v.Home != "" && v.Rival == "" && v.O
 // have been closed for the move opens again, in a new epoch.
 func Abandon(v *object.Volume, why string, now time.Time) {
 	mayBeClosed := Halted(v) && Opened(v) && v.Move.Restore == nil
-	// The count spaces out the attempts of a drain, and a user's move that has stopped no task is none.
+	// The count spaces out the attempts of a drain. A user's move that has stopped no task does not count.
 	counts := v.Move == nil || v.Move.Drain || Halted(v)
 	if mayBeClosed {
+		// The new epoch also makes late requests of the move void.
 		Rehome(v, v.Home, object.OriginHome)
 	}
 	setMove(v, nil)
@@ -133,8 +134,10 @@ func Move(tx *store.Tx, v *object.Volume, to *object.Node, o MoveOptions, now ti
 	return moved, nil
 }
 
+// movable refuses a move that cannot begin now. A move copies from the home, so that must be up and undisputed.
 func movable(s *store.Snapshot, usage *Usage, v *object.Volume, to *object.Node) error {
-	if v.Move != nil && v.Move.To == to.ID && v.Move.Restore == nil {
+	underWay := v.Move != nil && v.Move.To == to.ID
+	if underWay && v.Move.Restore == nil {
 		return nil // the same command again joins the move that is under way
 	}
 	if err := idle(s, v); err != nil {

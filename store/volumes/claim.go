@@ -59,7 +59,8 @@ func mountsOf(svc *object.Service) []mount.Mount {
 	return svc.Spec.TaskTemplate.ContainerSpec.Mounts
 }
 
-// scopeOf returns the scope of a slot's templates. All that varies between its tasks is filler.
+// scopeOf returns the scope in which the templates of a slot are expanded. The fields that vary between
+// the slot's tasks, such as the node, get the value filler.
 func scopeOf(svc *object.Service, slot int, filler string) object.Scope {
 	t := &object.Task{ID: filler, ServiceID: svc.ID, Slot: slot}
 	node := object.NodeInfo{ID: filler, Hostname: filler, Platform: swarm.Platform{Architecture: filler, OS: filler}}
@@ -85,14 +86,16 @@ func checkSource(svc *object.Service, m *mount.Mount) error {
 	if err != nil {
 		return invalid("volume %s: %v", m.Source, err)
 	}
+	// If the name changes with the filler, it depends on the task or its node.
 	other, _ := scopeOf(svc, 1, "x").ExpandFields(m.Source)
 	mode := svc.Spec.Mode.Replicated
+	tooMany := mode != nil && mode.Replicas != nil && *mode.Replicas > MaxVolumes
 	switch {
 	case one != other:
 		return invalid("volume %s: the name of a volume of the swarm may use only {{.Task.Slot}} and the fields of .Service", m.Source)
 	case BySlot(m) && object.IsJob(svc.Spec.Mode):
 		return invalid("volume %s: a job cannot have a volume for each slot", m.Source)
-	case BySlot(m) && mode != nil && mode.Replicas != nil && *mode.Replicas > MaxVolumes:
+	case BySlot(m) && tooMany:
 		return invalid("volume %s: a swarm has at most %d volumes", m.Source, MaxVolumes)
 	}
 	return nil
@@ -108,8 +111,10 @@ func CheckWriters(v *object.Volume, claims []Claim) error {
 		switch {
 		case object.IsGlobal(spec.Mode):
 			return invalid("volume %s is on one node, so the global service %s cannot mount it", v.Name, spec.Name)
-		case c.Mount.ReadOnly || n == 0 || OptionsOf(v).Shared:
-			// Nobody writes by this claim, or any number may.
+		case c.Mount.ReadOnly || n == 0:
+			// No task writes through this claim.
+		case OptionsOf(v).Shared:
+			// Any number may write.
 		case n > 1:
 			return invalid("%d tasks of service %s would write to volume %s at a time: give each its own by {{.Task.Slot}} in the name, %s", n, spec.Name, v.Name, mend)
 		case startsFirst(spec.UpdateConfig) || startsFirst(spec.RollbackConfig):
@@ -119,6 +124,7 @@ func CheckWriters(v *object.Volume, claims []Claim) error {
 		case first.Service != c.Service:
 			return refuse("services %s and %s would both write to volume %s: let one %s", first.Service.Spec.Name, spec.Name, v.Name, mend)
 		case first.Slot != c.Slot && (BySlot(first.Mount) || BySlot(c.Mount)):
+			// Without a slot in either name, n has counted the tasks of all slots already.
 			return invalid("slots %d and %d of service %s would both write to volume %s: %s", first.Slot, c.Slot, spec.Name, v.Name, mend)
 		}
 	}
@@ -127,7 +133,8 @@ func CheckWriters(v *object.Volume, claims []Claim) error {
 
 // concurrent returns how many tasks have a claim at a time.
 func concurrent(c Claim) uint64 {
-	n, mode := uint64(1), c.Service.Spec.Mode
+	n := uint64(1)
+	mode := c.Service.Spec.Mode
 	if r := mode.Replicated; r != nil && r.Replicas != nil {
 		n = *r.Replicas
 	}

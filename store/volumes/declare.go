@@ -75,7 +75,9 @@ func CheckRoom(s *store.Snapshot, n int) error {
 // Concerns reports whether a service may mount a volume of the swarm.
 func Concerns(s *store.Snapshot, svc *object.Service) bool {
 	return slices.ContainsFunc(mountsOf(svc), func(m mount.Mount) bool {
-		return OfDriver(&m) || m.Type == mount.TypeVolume && s.Volumes.Len() > 0
+		// A mount with any driver means the swarm's volume, if its name has a record.
+		mayNameRecord := m.Type == mount.TypeVolume && s.Volumes.Len() > 0
+		return OfDriver(&m) || mayNameRecord
 	})
 }
 
@@ -85,8 +87,9 @@ type declaration struct {
 	old, svc *object.Service
 	// before are the claims of old, and others those of the other services.
 	before, others Claims
-	edits          map[string]*Edit
-	order          []*Edit
+	// edits has one for each volume of the swarm that svc mounts, by its name. order has the same ones.
+	edits map[string]*Edit
+	order []*Edit
 }
 
 // Declare returns an edit for each volume of the swarm that svc mounts, or refuses the service.
@@ -125,7 +128,8 @@ func (d *declaration) resting() []Claim {
 	}
 	return slices.DeleteFunc(claimsIn(d.svc, slots), func(c Claim) bool {
 		v := Named(d.snap, c.Name)
-		return !changes(*c.Mount) || v == nil || v.Removing
+		exists := v != nil && !v.Removing
+		return !changes(*c.Mount) || !exists
 	})
 }
 
@@ -146,6 +150,7 @@ func (d *declaration) former(m *mount.Mount) map[string]string {
 	return nil
 }
 
+// inherits reports whether the new spec gives m's source the same options as the old one.
 func (d *declaration) inherits(m *mount.Mount) bool { return maps.Equal(d.former(m), d.given(m)) }
 
 // given returns the options that the service's mounts of m's source have.
@@ -158,6 +163,7 @@ func (d *declaration) given(m *mount.Mount) map[string]string {
 	return nil
 }
 
+// add makes the edit for the volume of a claim, which creates the record if there is none.
 func (d *declaration) add(c Claim) (err error) {
 	e := d.edits[c.Name]
 	if e == nil {
@@ -184,8 +190,9 @@ func (d *declaration) add(c Claim) (err error) {
 	return d.setOptions(e, c)
 }
 
-// setOptions gives a record the options of a mount. Another service may still have those that this
-// one had, or be of the same stack: services get new options one after the other.
+// setOptions gives a record the options of a mount, and refuses them if another service gives different
+// ones. Services are updated one after the other, so it does allow a service that still has this one's
+// former options, or is in the same stack.
 func (d *declaration) setOptions(e *Edit, c Claim) error {
 	given := d.given(c.Mount)
 	stack := d.svc.Spec.Labels[StackLabel]
@@ -209,6 +216,8 @@ func (d *declaration) setOptions(e *Edit, c Claim) error {
 	return e.SetOptions(given)
 }
 
+// check refuses a service if its claims would give a volume two writers, or a task two homes, or the swarm
+// too many volumes.
 func (d *declaration) check(own []Claim) error {
 	mine := Claims{}
 	bySlot := map[int][]*object.Volume{}
@@ -219,7 +228,8 @@ func (d *declaration) check(own []Claim) error {
 		if e := d.edits[c.Name]; e != nil {
 			mine[c.Name] = append(mine[c.Name], c)
 			bySlot[c.Slot] = append(bySlot[c.Slot], e.New)
-			joins[c.Slot] = joins[c.Slot] || !slices.ContainsFunc(d.before[c.Name], func(b Claim) bool { return b.Slot == c.Slot })
+			hadIt := slices.ContainsFunc(d.before[c.Name], func(b Claim) bool { return b.Slot == c.Slot })
+			joins[c.Slot] = joins[c.Slot] || !hadIt
 		}
 	}
 	created := 0

@@ -22,23 +22,27 @@ func (h History) of(v *object.Volume) History {
 	return slices.DeleteFunc(slices.Clone(h), func(b object.Backup) bool { return b.Series != v.ID && b.Series != "" })
 }
 
-// NoteHistory compares the record of a volume with what its target has. before is the status from
+// NoteHistory compares the record of a volume with the backups that its target has. A target can lose them
+// without any error, as when a bucket is emptied or a share is not mounted. before is the status from
 // before the target was asked; what the record has learned since is left alone.
 func NoteHistory(v *object.Volume, before object.BackupStatus, h History, now time.Time) {
 	b := &v.Backup
-	// The backups that were made meanwhile may have gone to the disk below a share that is now mounted
-	// again. So it is no further loss if they are missing.
+	// A backup that was reported as gone is there again, as when a share is mounted again. The backups of the
+	// meantime may have gone to the disk below that share, so it is no further loss if they are missing.
 	back := b.Gone != nil && h.find(b.Gone.ID) != nil
 	if back {
 		b.Gone = nil
 	}
 	if sameBackup(before.Last, b.Last) {
-		switch listed := h.find(b.Last.ID); {
+		listed := h.find(b.Last.ID)
+		switch {
 		case listed == nil && !h.of(v).outlives(before, OptionsOf(v).Keep.Last):
-			noteMissing(b, back || h.of(v).tidied(b), now)
+			explained := back || h.of(v).tidied(b)
+			noteMissing(b, explained, now)
 		case listed == nil:
 			// Retention has removed it in favour of newer ones.
 		case listed.Flaw == object.FlawDamaged, b.Last.Flaw == object.FlawGone:
+			// The target knows better: the backup has been found damaged, or has returned.
 			b.Last.Flaw = listed.Flaw
 		}
 	}
@@ -80,8 +84,9 @@ func (h History) tidied(b *object.BackupStatus) bool {
 	return b.Last.Flaw == object.FlawDamaged && len(h) > 0 && h[0].Taken < b.Last.Taken
 }
 
-// proved returns the backup that a record is to name as proved, in place of known. That stays if the
-// target has it without a flaw, because a target that can only be read has no note of its proof.
+// proved returns the backup that a record is to name as proved. That is known if the target still lists it
+// without a flaw, even without a proof: a target that can only be read has no note of one. Otherwise it is
+// the newest that the target lists as proved. back is set if backups that were gone have returned.
 func (h History) proved(known *object.Backup, back bool) *object.Backup {
 	if known == nil && !back {
 		return nil

@@ -89,11 +89,13 @@ func (o *Options) set(key, value string) (err error) {
 			return fmt.Errorf("%q is neither true nor false", value)
 		}
 	case "shrink":
-		if o.MayShrink = value == "allow"; !o.MayShrink && value != "ask" {
+		o.MayShrink = value == "allow"
+		if !o.MayShrink && value != "ask" {
 			return fmt.Errorf("%q is neither ask nor allow", value)
 		}
 	case "copies":
-		if o.Copies, err = strconv.Atoi(value); err != nil || o.Copies < 1 || o.Copies > MaxCopies {
+		o.Copies, err = strconv.Atoi(value)
+		if inRange := o.Copies >= 1 && o.Copies <= MaxCopies; err != nil || !inRange {
 			return fmt.Errorf("%q is not a number from 1 to %d", value, MaxCopies)
 		}
 	case "every":
@@ -141,7 +143,8 @@ func (o *Options) complete(given map[string]string) (err error) {
 
 // ParseRate reads a number of bytes in a second, such as 20MB or 20MB/s.
 func ParseRate(text string) (int64, error) {
-	size, parse := strings.TrimSuffix(text, "/s"), units.FromHumanSize
+	size := strings.TrimSuffix(text, "/s")
+	parse := units.FromHumanSize
 	if strings.ContainsAny(size, "iI") {
 		parse = units.RAMInBytes
 	}

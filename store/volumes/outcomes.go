@@ -7,18 +7,19 @@ import (
 	"skep/store/object"
 )
 
-// FrozeTooLong tells treesync.ErrPause by its text, which is all that a record has of it.
+// FrozeTooLong reports whether a failure is treesync.ErrPause. A record has only the text of an error.
 func FrozeTooLong(failure string) bool {
 	return strings.Contains(failure, "the snapshot took too long")
 }
 
-// Unmended tells, in the same way, a backup that is whole and could not mend its repository.
+// Unmended reports, also by its text, whether a failure is that of a backup which is whole, but could not
+// mend its repository.
 func Unmended(failure string) bool { return strings.Contains(failure, "could not be mended") }
 
 // LastIsGone reports whether the target was found without the last backup.
 func LastIsGone(b *object.BackupStatus) bool { return b.Last != nil && b.Last.Flaw == object.FlawGone }
 
-// Shrunk reports whether a new backup holds too little to be the data.
+// Shrunk reports whether a new backup holds so much less than the last that the volume may have lost its data.
 func Shrunk(made *object.Backup, b *object.BackupStatus) bool {
 	content := func(b *object.Backup) backupspec.Content {
 		if b == nil {
@@ -33,6 +34,8 @@ func Shrunk(made *object.Backup, b *object.BackupStatus) bool {
 		stillEmpty := b.Emptied && made.Size == 0
 		return made.Flaw == object.FlawShrunk || stillEmpty
 	}
+	// A node of an earlier version has compared nothing, so the record's last backup is the measure. The
+	// mark stays until the data has grown back: otherwise the second small backup would clear it.
 	grownBack := now.Size > 0 && last.Shrunk(now)
 	stillEmptied := b.Emptied && !grownBack
 	return now.Shrunk(last) || stillEmptied
@@ -51,7 +54,9 @@ func NoteProof(v *object.Volume, tried object.Backup, outcome object.Verificatio
 	if b.Last != nil && b.Last.ID == outcome.Snapshot {
 		b.Last.Flaw = tried.Flaw
 		b.Last.Proved = tried.Proved
-		if passed && b.Damage != "" && !Unmended(b.Damage) {
+		// Damage that could not be mended stays, although this backup is whole.
+		clearsDamage := passed && b.Damage != "" && !Unmended(b.Damage)
+		if clearsDamage {
 			// The newest backup is whole. The repository has its own note, and is still mended.
 			if b.Error == b.Damage {
 				b.Error = ""

@@ -83,12 +83,19 @@ func Recorded(s *store.Snapshot, node string) (pieces []Piece) {
 	for v := range s.Volumes.All() {
 		p := Piece{Node: node, ID: v.ID, Name: v.Name, Size: -1, Files: -1}
 		if c := CopyOn(v, node); c != nil {
-			p.Role, p.Epoch, p.Shrinks = Copy, c.Epoch, c.Shrinks
-			p.Whole, p.Taken = c.Taken != 0, c.Taken
+			p.Role = Copy
+			p.Epoch = c.Epoch
+			p.Shrinks = c.Shrinks
+			p.Whole = c.Taken != 0
+			p.Taken = c.Taken
 			pieces = append(pieces, p)
 		} else if v.Home == node || v.Rival == node {
-			p.Role, p.Epoch, p.Volume, p.Whole = Home, v.Epoch, v.Name, true
-			p.Size, p.Files = v.Size, v.Files
+			p.Role = Home
+			p.Epoch = v.Epoch
+			p.Volume = v.Name
+			p.Whole = true
+			p.Size = v.Size
+			p.Files = v.Files
 			pieces = append(pieces, p)
 		}
 	}
@@ -105,8 +112,9 @@ func LosesMost(before, after, kept int64) bool {
 	return halved || replaced
 }
 
-// newest returns the piece that a user most probably wants for v, of at least one. others are all
-// pieces of the volume, on any node.
+// newest returns the one of pieces, which must not be empty, that a user most probably wants for v. It
+// leaves out those that have lost their files, then those of which another is a descendant, and takes the
+// best of the rest by [preference]. others are all pieces of the volume, on any node.
 func newest(v *object.Volume, pieces, others []Piece) Piece {
 	// A home that has lost its files is a descendant of its copy all the same.
 	shrunk := slices.ContainsFunc(others, func(p Piece) bool { return p.Serves(v) && p.Shrinks })
@@ -119,8 +127,9 @@ func newest(v *object.Volume, pieces, others []Piece) Piece {
 	}
 	latest := slices.DeleteFunc(slices.Clone(pieces), func(p Piece) bool {
 		return slices.ContainsFunc(pieces, func(o Piece) bool {
-			// An older disk that has run since is no ancestor, but it is the reason for the choice.
-			// Its epoch may be the higher one, since a home that joins again gets a new epoch.
+			// A home that has returned with an older disk, and has run since, is no ancestor of o. But o has
+			// the writes that it lacks, which is why the user is asked at all. The epochs do not help: a
+			// home that joins again gets a new one.
 			asideWitness := p.Serves(v) && coversAside(v, o, others)
 			copyWitness := p.isHomeOf(v) && o.Serves(v)
 			witness := asideWitness || copyWitness
@@ -146,7 +155,7 @@ func coversAside(v *object.Volume, p Piece, all []Piece) bool {
 func preference(v *object.Volume, a, b *Piece) int {
 	var byChoice, byEpoch, byDoubt int
 	if a.ID == b.ID {
-		// A user has left the other behind before.
+		// The piece that a user has chosen later wins.
 		byChoice = cmp.Compare(descent.Choice(a.Lineage, b.Lineage), descent.Choice(b.Lineage, a.Lineage))
 		byEpoch = cmp.Compare(a.Epoch, b.Epoch)
 	}

@@ -53,7 +53,7 @@ func Promotions(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 	}
 	for n := range s.Nodes.All() {
 		if ps := byNode[n.ID]; len(ps) == most {
-			firsts = append(firsts, ps[0].Piece)
+			firsts = append(firsts, ps[0].Piece) // the first is the piece for v
 		}
 	}
 	if len(firsts) == 0 {
@@ -63,7 +63,8 @@ func Promotions(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 	if best[0].Stays(s) && !needsData(s, v, pieces) {
 		return nil, refuse("that is the data which volume %s has now", v.Name)
 	}
-	// With the newer copy out of reach, the old home is all that is left. Only a user may settle for that.
+	// The home is known to be behind, and the newer copy is out of reach. To go on with the home loses those
+	// writes, so it is never proposed: the user has to name it.
 	userHasChosen := want.Node != "" || len(want.Data) > 0
 	proposesOldHome := best[0].isHomeOf(v) && !userHasChosen
 	if node := absentWitness(s, v); node != "" && proposesOldHome {
@@ -73,7 +74,7 @@ func Promotions(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 	return best, nil
 }
 
-// absentWitness returns a node that is not up, and whose copy may be why v's home is known to be behind.
+// absentWitness returns a node that is not up, and whose copy may have the writes that v's home lacks.
 func absentWitness(s *store.Snapshot, v *object.Volume) string {
 	if v.Doubt != object.DoubtBehind {
 		return ""
@@ -103,6 +104,7 @@ func promotable(s *store.Snapshot, v *object.Volume, pieces []Piece, want Choice
 	case needsData(s, v, pieces):
 		return nil
 	case !want.Replace:
+		// The home works, so a promotion would give up its latest writes for nothing.
 		return refuse("volume %s is on %s, which is up: skep volume move %[1]s NODE moves it and loses nothing. To replace its data, see skep volume ls --all and use --data", v.Name, home)
 	}
 	return idle(s, v)
@@ -166,7 +168,8 @@ func eligible(s *store.Snapshot, v *object.Volume, p *Piece, all []Piece, want C
 		// A user may name any other data, but a local volume only if it has this volume's name.
 		return strings.EqualFold(handle, p.Handle()) && (p.Role != Local || p.Name == v.Name)
 	case p.Serves(v):
-		// Beside an earlier volume's data, it is that which is proposed.
+		// The volume's own data is the usual choice. But if the doubt is about an earlier volume's data, that
+		// is proposed instead, unless the user names the home.
 		return !worksBesideEarlier || want.Node == v.Home
 	case p.Name != v.Name || p.Empty || isByProduct:
 		return false // it is taken only by its handle
@@ -254,10 +257,11 @@ func Promoted(s *store.Snapshot, p Promotion, pieces []Piece) *object.Volume {
 		}
 	}
 	origin, source := p.origin()
+	// The new epoch is above all that exist, so that no former home can pass for the present one.
 	Rehome(v, p.Node, origin)
 	v.Source = source
 	if p.Files >= 0 {
-		// The home may lose them before it is measured.
+		// The record learns of the files now, in case the home loses them before it is measured.
 		v.Size = p.Size
 		v.Files = p.Files
 	}
@@ -301,8 +305,8 @@ func StartedEmpty(s *store.Snapshot, v *object.Volume) (*object.Volume, error) {
 	return v, nil
 }
 
-// Overtaken changes v, a copy of a record whose data went back to the instant taken, so that
-// newer copies are kept.
+// Overtaken changes v, a copy of a record whose data went back to the instant taken. It marks the newer
+// copies as ahead, so that they are set aside and not overwritten.
 func Overtaken(v *object.Volume, taken int64) {
 	for i := range v.Copies {
 		v.Copies[i].Ahead = v.Copies[i].Ahead || v.Copies[i].Taken > taken
@@ -316,7 +320,9 @@ func Trust(v *object.Volume) {
 	v.EarlierOn = ""
 }
 
-// Choose changes v, a copy of a record, to note that a user has chosen its data.
+// Choose changes v, a copy of a record, to note that a user has chosen its data. The note has the swarm's
+// epoch, plus 1 so that 0 means none. A choice in a restored record was made without the present disks in
+// view, and so no longer counts.
 func Choose(s *store.Snapshot, v *object.Volume) { v.Chosen = swarmEpoch(s) + 1 }
 
 // Chosen reports whether a user has chosen the data of v's epoch, since the swarm was last recovered.

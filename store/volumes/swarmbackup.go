@@ -87,7 +87,8 @@ func SwarmBackupRecords(s *store.Snapshot, now time.Time) (missing, unused []obj
 func Homed(s *store.Snapshot, target string) map[string]bool {
 	homed := map[string]bool{}
 	for v := range s.Volumes.All() {
-		if v.Target == target && v.Home != "" && v.Origin != object.OriginNew {
+		hasData := v.Home != "" && v.Origin != object.OriginNew
+		if v.Target == target && hasData {
 			homed[v.ID] = true
 		}
 	}
@@ -116,13 +117,16 @@ func SwarmBackupDue(s *store.Snapshot, b *object.StateBackup, saved map[string]b
 	status := b.Status
 	tried := time.Unix(0, status.Tried)
 	secret := SwarmBackupSecret(s, b.ID)
+	asked := status.Asked != status.Answered
+	clockWasWrong := tried.After(now.Add(time.Hour))
+	secretReplaced := secret != nil && secret.CreatedAt.After(tried) && !secret.CreatedAt.After(now)
 	switch {
 	case b.Schedule == SwarmBackupOff:
 		return time.Time{}
-	case status.Asked != status.Answered, status.Tried == 0, tried.After(now.Add(time.Hour)):
+	case asked, status.Tried == 0, clockWasWrong:
 		return now
-	case secret != nil && secret.CreatedAt.After(tried) && !secret.CreatedAt.After(now):
-		return now
+	case secretReplaced:
+		return now // it may describe another target, or correct the cause of a failure
 	case status.Error != "" || status.Last == nil:
 		return tried.Add(pause)
 	}
@@ -132,9 +136,14 @@ func SwarmBackupDue(s *store.Snapshot, b *object.StateBackup, saved map[string]b
 		if saved != nil && !saved[id] {
 			return tried.Add(shortPause)
 		}
-		news := v.Backup.Since > status.Last.Taken || v.Backup.Error == "" && v.Backup.Tried > status.Last.Taken
-		if news && (due.IsZero() || tried.Add(pause).Before(due)) {
-			due = tried.Add(pause)
+		// The state is saved soon after a volume's backups begin or one of them succeeds, so that a restored
+		// swarm knows of them.
+		begunSince := v.Backup.Since > status.Last.Taken
+		backedUpSince := v.Backup.Error == "" && v.Backup.Tried > status.Last.Taken
+		soon := tried.Add(pause)
+		isEarlier := due.IsZero() || soon.Before(due)
+		if (begunSince || backedUpSince) && isEarlier {
+			due = soon
 		}
 	}
 	return due

@@ -12,7 +12,9 @@ import (
 // secrets, it ignores case.
 func IsTarget(s *store.Snapshot, secret string) bool {
 	for v := range s.Volumes.All() {
-		if strings.EqualFold(v.Target, secret) || v.Move != nil && v.Move.Restore != nil && strings.EqualFold(v.Move.Restore.Target, secret) {
+		restores := v.Move != nil && v.Move.Restore != nil
+		restoresFromIt := restores && strings.EqualFold(v.Move.Restore.Target, secret)
+		if strings.EqualFold(v.Target, secret) || restoresFromIt {
 			return secret != ""
 		}
 	}
@@ -45,17 +47,21 @@ func HomedOn(s *store.Snapshot, node string) (names []string) {
 	return names
 }
 
-// LastCopiesOn returns the names of the volumes whose copy on a node is needed: their homes are lost,
-// and no node that is up has a copy as new.
+// LastCopiesOn returns the names of the volumes for which a node has the last copy of some data: neither
+// the home nor another node that is up has all that this copy has.
 func LastCopiesOn(s *store.Snapshot, node string) (names []string) {
 	for v := range s.Volumes.All() {
 		c := CopyOn(v, node)
-		if c == nil || c.Taken == 0 || v.Removing {
+		isWhole := c != nil && c.Taken != 0
+		if !isWhole || v.Removing {
 			continue
 		}
-		homeHasIt := !Lost(s, v) && v.Origin == "" && !c.Shrinks && !c.Ahead
+		homeWorks := !Lost(s, v) && v.Origin == ""
+		copyHasMore := c.Shrinks || c.Ahead // files that the home has lost, or writes that it lacks
+		homeHasIt := homeWorks && !copyHasMore
 		otherHasIt := slices.ContainsFunc(v.Copies, func(o object.VolumeCopy) bool {
-			return o.Node != node && Up(s, o.Node) && o.Taken >= c.Taken && o.Shrinks == c.Shrinks
+			asGood := o.Taken >= c.Taken && o.Shrinks == c.Shrinks
+			return o.Node != node && Up(s, o.Node) && asGood
 		})
 		if !homeHasIt && !otherHasIt {
 			names = append(names, v.Name)
@@ -109,7 +115,8 @@ func emptiest(s *store.Snapshot, usage *Usage, v *object.Volume) (best *object.N
 		count[destination(s, o)]++
 	}
 	for n := range s.Nodes.All() {
-		if (best == nil || count[n.ID] < count[best.ID]) && receives(s, usage, v, n) == nil {
+		isEmptier := best == nil || count[n.ID] < count[best.ID]
+		if isEmptier && receives(s, usage, v, n) == nil {
 			best = n
 		}
 	}

@@ -27,7 +27,10 @@ func adopted(s *store.Snapshot, t *object.Task) (out []*object.Volume) {
 // adoption of its volumes.
 func MustStop(s *store.Snapshot, t *object.Task) bool {
 	return Outdated(s, t) || slices.ContainsFunc(adopted(s, t), func(v *object.Volume) bool {
-		return Halted(v) || v.Epoch > 1 || v.Home != "" && v.Home != t.NodeID
+		// The task was given no epoch. It mounts the directory that was adopted, which had epoch 1.
+		superseded := v.Epoch > 1
+		elsewhere := v.Home != "" && v.Home != t.NodeID
+		return Halted(v) || superseded || elsewhere
 	})
 }
 

@@ -15,6 +15,7 @@ func TrialUser(s *store.Snapshot, v *object.Volume) (User, bool) {
 	if len(users) == 0 {
 		return User{}, false
 	}
+	// The lower the better. Being no job counts most, then writing, then having replicas.
 	distance := func(u User) (d int) {
 		if object.IsJob(u.Service.Spec.Mode) {
 			d += 4

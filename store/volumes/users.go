@@ -49,7 +49,8 @@ func (u *Usage) add(svc *object.Service, slot int) {
 		if use.Volume == nil {
 			continue
 		}
-		id, user := use.Volume.ID, User{Service: svc, ReadOnly: use.Mount.ReadOnly}
+		id := use.Volume.ID
+		user := User{Service: svc, ReadOnly: use.Mount.ReadOnly}
 		if BySlot(use.Mount) {
 			user.Slot = slot
 		}
@@ -59,7 +60,9 @@ func (u *Usage) add(svc *object.Service, slot int) {
 		if first == "" {
 			first = id
 		} else if !slices.Contains(u.companions[id], first) {
-			u.companions[id], u.companions[first] = append(u.companions[id], first), append(u.companions[first], id)
+			// A link to the task's first volume is enough, because Group follows the links.
+			u.companions[id] = append(u.companions[id], first)
+			u.companions[first] = append(u.companions[first], id)
 		}
 	}
 }
@@ -73,8 +76,9 @@ func BySlot(m *mount.Mount) bool {
 // mount is [BySlot]. Then they are those up to its replicas, and those that have a wanted task.
 func Slots(s *store.Snapshot, svc *object.Service) []int {
 	slots := []int{1}
-	c, mode := svc.Spec.TaskTemplate.ContainerSpec, svc.Spec.Mode.Replicated
-	if c == nil || mode == nil || mode.Replicas == nil || !slices.ContainsFunc(c.Mounts, func(m mount.Mount) bool { return BySlot(&m) }) {
+	mode := svc.Spec.Mode.Replicated
+	hasReplicas := mode != nil && mode.Replicas != nil
+	if !hasReplicas || !slices.ContainsFunc(mountsOf(svc), func(m mount.Mount) bool { return BySlot(&m) }) {
 		return slots
 	}
 	replicas := int(min(*mode.Replicas, MaxVolumes))
@@ -98,11 +102,13 @@ func (u *Usage) Users(v *object.Volume) []User { return u.users[v.ID] }
 // Group returns the volumes that must have the same home as v, because tasks mount them together.
 // The first is v.
 func (u *Usage) Group(v *object.Volume) []*object.Volume {
-	group, seen := []*object.Volume{v}, map[string]bool{v.ID: true}
+	group := []*object.Volume{v}
+	seen := map[string]bool{v.ID: true}
 	for i := 0; i < len(group); i++ {
 		for _, id := range u.companions[group[i].ID] {
 			if other, ok := u.snap.Volumes.Get(id); ok && !seen[id] {
-				group, seen[id] = append(group, other), true
+				group = append(group, other)
+				seen[id] = true
 			}
 		}
 	}
@@ -121,7 +127,9 @@ func (u *Usage) Unfit(v *object.Volume, n *object.Node) string {
 			continue
 		}
 		// The one node of a rehearsal tries the backups of all nodes, also of tasks that it cannot run.
-		if cs, err := object.ParseConstraints(p.Constraints); err != nil || !object.Match(cs, n) && !u.snap.Rehearsal() {
+		cs, err := object.ParseConstraints(p.Constraints)
+		satisfies := err == nil && (object.Match(cs, n) || u.snap.Rehearsal())
+		if !satisfies {
 			return "it does not satisfy the constraints of service " + user.Service.Spec.Name
 		}
 		runs := func(want swarm.Platform) bool { return object.PlatformMatches(want, n.Description.Platform) }
