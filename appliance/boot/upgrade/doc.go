@@ -20,11 +20,10 @@
 //
 // The part in slots*.go decides which of the disk's two systems starts. Each has its kernel and its
 // initramfs in a directory of the ESP, slotA or slotB. GRUB's environment block (grubenv) says which
-// slot GRUB loads. GRUB also counts the starts of a new system on trial down there. This package reads
-// and writes that block.
+// slot GRUB loads, and GRUB counts the starts of a system on trial down in that block.
 //
 // Changes are pure functions of [Slots]; only [ReadSlots] and [WriteSlots] access a file.
-// A power cut during Write leaves the old state or the new one, never a third.
+// A power cut during WriteSlots leaves the old state or the new one, never a third.
 //
 //	                 slot try tries   the next start
 //	normal            A    -    -     A
@@ -33,5 +32,5 @@
 //	tries used up     A    B    0     A, which clears try and tries
 //	promoted          B    -    -     B
 //
-// Package upgrade reads and writes the content of the slots.
+// The files install.go and medium.go write the system to a whole disk, from an image or from the ISO.
 package upgrade

@@ -96,7 +96,8 @@ func (e ESP) ReadFile(name string) ([]byte, error) { return os.ReadFile(e.path(n
 // And a power cut in the rename may leave both names on the same clusters, so the temporary
 // name depends on the content: no later replacement truncates it.
 func (e ESP) Replace(name string, data []byte) error {
-	path, sum := e.path(name), sha256.Sum256(data)
+	path := e.path(name)
+	sum := sha256.Sum256(data)
 	next := fmt.Sprintf("%s.%x", path, sum[:4])
 	if err := errors.Join(os.WriteFile(next, data, 0o644), e.sync()); err != nil {
 		_ = os.Remove(next)

@@ -11,8 +11,9 @@ import (
 	"skep/admin/osimage/gpt"
 )
 
-// headless is a disk whose beginning, with the partition table, is kept in memory until
-// [headless.finish].
+// headless is a disk during an installation from the ISO. Its beginning, with the partition table, is kept
+// in memory until [headless.finish]. The partitions can be filled meanwhile, and after a power cut the disk
+// still counts as empty, so the installation is repeated.
 type headless struct {
 	*os.File
 	head [headSize]byte

@@ -71,7 +71,8 @@ func Install(ctx context.Context, i Installation, progress func(string)) error {
 // diskName returns the name in /sys/block of a disk that a user named.
 func diskName(disk string) (string, error) {
 	name := strings.TrimPrefix(disk, "/dev/")
-	if name == "" || name != filepath.Base(name) || !exists(filepath.Join("/sys/block", name, "size")) {
+	isPlainName := name != "" && name == filepath.Base(name)
+	if !isPlainName || !exists(filepath.Join("/sys/block", name, "size")) {
 		return "", invalid("no disk %q: %s", disk, disks("/sys"))
 	}
 	return name, nil
@@ -173,6 +174,8 @@ func WriteImage(ctx context.Context, disk Disk, size int64, image io.Reader, sum
 	if _, err = gpt.Read(bytes.NewReader(head), size, 512); err != nil {
 		return invalid("this is no disk image: %v", err)
 	}
+	// Nothing was written so far, so a wrong file has cost nothing. From here on the former contents are
+	// lost. Without a partition table, no machine starts from half of an image.
 	if _, err = disk.WriteAt(make([]byte, headSize), 0); err != nil {
 		return err
 	}
@@ -189,6 +192,8 @@ func WriteImage(ctx context.Context, disk Disk, size int64, image io.Reader, sum
 	if got := hex.EncodeToString(sent.Sum(nil)); sum != "" && !strings.EqualFold(sum, got) {
 		return invalid("the image has SHA-256 %s, not %s", got, sum)
 	}
+	// The rest must be on the disk before the table makes it count. An image with nothing after
+	// its table was cut off.
 	if err = disk.Sync(); err != nil || n == 0 {
 		return errors.Join(err, io.ErrUnexpectedEOF)
 	}

@@ -39,11 +39,14 @@ func parseStamp(text []byte) (s stamp) {
 
 func (s stamp) text() []byte { return fmt.Appendln(nil, s.time, s.replaces) }
 
-// loader is a boot loader of the running system, and the state of its file on the ESP.
+// loader is a boot loader that the running system carries, and the state of its file on the ESP. Both slots
+// share that file, so it is only ever replaced by a newer one, and not by a system that was rolled back.
 type loader struct {
-	name    string
-	time    int64
-	data    []byte
+	name string
+	// time and data are the version and the content of the carried loader.
+	time int64
+	data []byte
+	// present and stamp are the loader and its stamp on the ESP.
 	present []byte
 	stamp   stamp
 }
@@ -113,6 +116,7 @@ func (s *System) updateLoaders(ctx context.Context) error {
 		}
 		return nil
 	})
+	// A new loader can change the Secure Boot state, so the TPM must first be prepared for that.
 	if err == nil && due && s.cfg.BeforeLoader != nil {
 		err = s.cfg.BeforeLoader(ctx)
 	}
@@ -145,6 +149,7 @@ func (l *loader) inspect(v Volume) error {
 	return err
 }
 
+// install writes the stamp, and then the loader, as far as they are due.
 func (l loader) install(v Volume) error {
 	if l.newer() {
 		if err := v.Replace(espLoaders+l.name+".stamp", stamp{l.time, l.presentHash()}.text()); err != nil {

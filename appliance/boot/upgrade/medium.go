@@ -98,7 +98,7 @@ func (u Unattended) install(ctx context.Context, name string, progress func(stri
 	if err != nil {
 		return err
 	}
-	table.Renew()
+	table.Renew() // otherwise all disks that were installed from this ISO would have the same GUIDs
 	return disk.finish(table)
 }
 

@@ -27,15 +27,19 @@ func (s *System) Run(ctx context.Context, healthy func() error) error {
 			s.cfg.Logger.ErrorContext(ctx, "could not read the state of the slots", "err", err)
 		}
 	}
-	for kept := false; !kept && s.await(ctx, healthy); {
-		err := s.promote(ctx)
-		if kept = err == nil; !kept {
+	for s.await(ctx, healthy) {
+		if err := s.promote(ctx); err != nil {
+			// It is tried again after another healthy minute.
 			s.cfg.Logger.ErrorContext(ctx, "could not keep the running system", "err", err)
-		} else if s.cfg.Booted.Slot != "" {
-			if err = s.updateLoaders(ctx); err != nil {
+			continue
+		}
+		// A rollback does not undo new loaders, so only a system that has proved itself installs them.
+		if s.cfg.Booted.Slot != "" {
+			if err := s.updateLoaders(ctx); err != nil {
 				s.cfg.Logger.ErrorContext(ctx, "could not update the boot loaders", "err", err)
 			}
 		}
+		break
 	}
 	<-ctx.Done()
 	return nil
@@ -44,7 +48,8 @@ func (s *System) Run(ctx context.Context, healthy func() error) error {
 // await waits until the node has been healthy for long enough. It returns false if ctx ends
 // before.
 func (s *System) await(ctx context.Context, healthy func() error) bool {
-	since, last := time.Now(), ""
+	since := time.Now()
+	last := "" // the last error that was logged
 	for time.Since(since) < healthyFor {
 		if pace.Pause(ctx, checkInterval) != nil {
 			return false
@@ -75,6 +80,7 @@ func (s *System) settle(ctx context.Context) error {
 		}
 		f.Reason = fmt.Sprintf("it was started %d times and did not become healthy", BootTries)
 		s.cfg.Logger.ErrorContext(ctx, "update failed: went back to the system before it", "version", f.Version, "reason", f.Reason)
+		// The failure is saved first. Once the trial is gone from the state, nothing else tells of it.
 		if err := s.saveFailure(f); err != nil {
 			return err
 		}

@@ -45,6 +45,8 @@ func dropPartition(disk interface {
 	if t.Find(name) == nil {
 		return fmt.Errorf("no partition %s", name)
 	}
+	// Without this mark, the next start would find the old file system, and take the partition for one whose
+	// entry was deleted by mistake.
 	if config := t.Find(configName); config != nil {
 		config.Attributes |= gpt.Fresh
 	}

@@ -44,7 +44,7 @@ type Slots struct {
 //
 // It is a copy of grub.cfg in Go, for tests and as an explanation.
 func (s Slots) Start() (next Slots, slot Slot, tries int) {
-	if s.Try != "" && s.Tries >= 1 && s.Tries <= BootTries {
+	if s.Try != "" && s.hasTries() {
 		s.Tries--
 		return s, s.Try, s.Tries
 	}
@@ -53,6 +53,9 @@ func (s Slots) Start() (next Slots, slot Slot, tries int) {
 	}
 	return s, s.Slot, -1
 }
+
+// hasTries reports whether the count of tries is one with which grub.cfg starts the slot on trial.
+func (s Slots) hasTries() bool { return s.Tries >= 1 && s.Tries <= BootTries }
 
 // Stage returns the state that puts slot on trial from the next start on. If the trial
 // fails, running starts again, which is the slot that runs now.
@@ -69,7 +72,8 @@ func (s Slots) Promote(running Slot) Slots { return Slots{Slot: running} }
 
 // Failed reports whether a trial failed: its tries are used up and the other slot runs.
 func (s Slots) Failed(running Slot) bool {
-	return s.Try != "" && s.Try != running && (s.Tries < 1 || s.Tries > BootTries)
+	otherWasTried := s.Try != "" && s.Try != running
+	return otherWasTried && !s.hasTries()
 }
 
 func (s Slots) String() string {

@@ -45,7 +45,8 @@ func ParseSlots(block []byte) (Slots, error) {
 			s.Tries, _ = strconv.Atoi(value) // GRUB treats a value that is no number as 0
 		}
 	}
-	if s.Slot != "" && !s.Slot.Valid() || s.Try != "" && !s.Try.Valid() {
+	unknown := func(slot Slot) bool { return slot != "" && !slot.Valid() }
+	if unknown(s.Slot) || unknown(s.Try) {
 		return Slots{}, fmt.Errorf("%w: unknown slot in %q", ErrSlotsDamaged, s)
 	}
 	return s, nil

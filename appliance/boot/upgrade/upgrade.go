@@ -128,6 +128,7 @@ func (s *System) Update(ctx context.Context, r io.Reader, keys []minisign.Public
 		progress("Verified " + m.Version)
 		staged = system(running.Other(), m)
 		err = s.with(ctx, func(v Volume, st Slots) error {
+			// The ESP was not locked while the bundle was read, so its state is checked again.
 			if changed := s.checkPromoted(v, st); changed != nil {
 				return changed
 			}
@@ -175,6 +176,7 @@ func stage(v Volume, st Slots, running Slot, dir string, m osimage.Manifest) err
 	if err := fits(v, other, dir); err != nil {
 		return err
 	}
+	// An earlier update may be staged in that slot. GRUB must not start it while it is overwritten.
 	if st.Try != "" {
 		if err := v.SetState(st.Unstage()); err != nil {
 			return err
@@ -263,6 +265,7 @@ func (s *System) Rollback(ctx context.Context) (object.OSSystem, error) {
 				return refuse("there is no system to go back to in slot %s: %v", other, err)
 			}
 			if st.Slot == other {
+				// The running system is on trial, so ending the trial starts the other, proven one.
 				return v.SetState(st.Unstage())
 			}
 			return v.SetState(st.Stage(running, other))
