@@ -8,7 +8,7 @@ import (
 	"skep/admin/config"
 )
 
-// key is a part of the node file, with the effect of changing it.
+// key is a part of the node file: its name, when a change of it takes effect, and its value.
 type key struct {
 	name   string
 	effect api.KeyEffect

@@ -27,12 +27,16 @@ func (s *Store) commit(r revision) (stored bool, err error) {
 		if r.Number, failed = s.keepPresent(); failed != nil {
 			return failed
 		}
-		r.Name, r.Time, r.Replaced = s.Name, time.Now(), map[string][]byte{}
+		r.Name = s.Name
+		r.Time = time.Now()
+		// The former contents go into the revision, for a rollback and to undo a commit that fails.
+		r.Replaced = map[string][]byte{}
 		for path := range r.Files {
 			if former, unread := os.ReadFile(path); unread == nil {
 				r.Replaced[path] = former
 			}
 		}
+		// This write is the commit: after a crash, the next start finishes a pending revision.
 		if failed = s.save(pendingName, r); failed == nil {
 			stored, failed = s.finish(r)
 		}
@@ -41,13 +45,18 @@ func (s *Store) commit(r revision) (stored bool, err error) {
 	return stored, err
 }
 
-// keepPresent adds the node file to the history unless it is there, and returns the next number.
+// keepPresent adds the node file to the history unless it is there, so that a commit never destroys a file
+// that was edited by hand. It returns the number for the next revision.
 func (s *Store) keepPresent() (int, error) {
 	all := s.revisions()
 	number := next(all)
 	now, err := s.Read()
-	if err != nil || config.IsEmpty(now) || slices.ContainsFunc(all, func(r revision) bool { return bytes.Equal(r.Text, now) }) {
+	if err != nil {
 		return number, nil //nolint:nilerr // a file that cannot be read has to be replaceable
+	}
+	inHistory := slices.ContainsFunc(all, func(r revision) bool { return bytes.Equal(r.Text, now) })
+	if config.IsEmpty(now) || inHistory {
+		return number, nil
 	}
 	return number + 1, s.save(fileOf(number), revision{Number: number, Name: s.Name, By: "found on the disk", Time: time.Now(), Text: now})
 }
@@ -65,7 +74,7 @@ func (s *Store) Finish() error {
 		return failed
 	})
 	if stored {
-		return nil
+		return nil // only the cleaning up can have failed
 	}
 	return err
 }
@@ -81,7 +90,8 @@ func (s *Store) finish(r revision) (stored bool, err error) {
 		_ = s.putFiles(r.Replaced) // as far as that is possible
 		return false, errors.Join(err, os.Remove(pending), durable.SyncDir(s.History))
 	}
-	// Renaming needs no room. Saving again only drops the copies of the files.
+	// The rename ends the commit, and works on a full disk. Saving the revision again only drops its
+	// copies of the files.
 	r.Files = nil
 	return true, errors.Join(os.Rename(pending, filepath.Join(s.History, fileOf(r.Number))), s.prune(), s.save(fileOf(r.Number), r))
 }

@@ -7,6 +7,6 @@
 // A file that was changed by hand has no trial. If the node cannot start with it, the node starts
 // with the last good one, and reports that. A file is good once the node has answered with it.
 //
-// The file flaws.go records what the node file asks for and the node runs without. A flaw does not end
-// the node, because its API is the way to correct the file.
+// The file flaws.go records the parts of the node file that the node could not apply. Such a flaw does
+// not end the node, because its API is the way to correct the file.
 package nodefile

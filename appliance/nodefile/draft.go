@@ -21,7 +21,7 @@ import (
 	"skep/store/plaintext"
 )
 
-// draft is the file that a change asks for.
+// draft is the node file as it would be after a change, with the other files that the change brings.
 type draft struct {
 	// former is the text on the disk.
 	former, text []byte
@@ -104,8 +104,9 @@ func inPatch(err error, patch, name string) error {
 	return own
 }
 
-// reveal puts the secrets back into the text, and parses it. Errors have the operator's line
-// numbers, because placeholders are shorter than keys.
+// reveal replaces the placeholders, which users get in place of secrets, by the secrets of the present or an
+// earlier file, and parses the result. It parses the text before that too, so that errors have the line
+// numbers of the text that the operator has edited.
 func (d *draft) reveal(name string, history []revision) (*config.Config, error) {
 	if _, err := config.Parse(d.text, name); err != nil {
 		return nil, err
@@ -138,10 +139,12 @@ func earlier(history []revision, present []byte, number int) (text []byte, files
 	return nil, nil, errors.New("there is no such earlier file: see skep node-file history")
 }
 
-// place finds the paths of the sent files among the named ones, and keeps the files that change.
+// place decides which files the change writes. named has the paths that the new node file names, and sent
+// the files that came with the request, by their base names. It sets d.files to those that differ from the disk.
 func (d *draft) place(s *Store, named []string, sent map[string][]byte) error {
 	wanted := map[string][]byte{}
 	size := 0
+	// A rollback brings earlier files back, but only those that its node file names.
 	for _, path := range named {
 		if content, ok := d.files[path]; ok {
 			wanted[path] = content
@@ -164,7 +167,8 @@ func (d *draft) place(s *Store, named []string, sent map[string][]byte) error {
 		if _, err := s.places(path); err != nil {
 			return err
 		}
-		// The history keeps what is replaced, so that a rollback can bring it back. It has no room for these.
+		// The history keeps each file that is replaced, so that a rollback can bring it back. A file that
+		// the history cannot hold is therefore not replaced.
 		info, err := os.Stat(path)
 		cannotBeKept := err == nil && (!info.Mode().IsRegular() || info.Size() > api.MaxNodeFiles)
 		if cannotBeKept {

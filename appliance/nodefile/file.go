@@ -24,7 +24,7 @@ type Node interface {
 	OwnAddress(ctx context.Context) error
 	// Fresh reports whether the node has never been in a swarm.
 	Fresh() bool
-	// Flawed returns what the file asks for and the node runs without, or nil.
+	// Flawed returns an error that names the parts of the file which the node could not apply, or nil.
 	Flawed() error
 }
 
@@ -44,7 +44,7 @@ type File struct {
 	mu    sync.Mutex // guards what follows, and the store
 	store *Store
 	run   string
-	text  []byte // what the node runs with, but for a trial
+	text  []byte // the file that the node runs with when no change is on trial
 	trial *trial
 	last  api.TrialOutcome
 	// retried is that of [Start].

@@ -13,7 +13,7 @@ import (
 	"skep/appliance/boot/initctl"
 )
 
-// Flaws has the flaws of a node.
+// Flaws records the parts of the node file that the node could not apply, and runs without.
 type Flaws struct {
 	// Unused returns why the node file is not used at all, or "".
 	Unused func() string
@@ -27,7 +27,9 @@ type Flaws struct {
 func (f *Flaws) Note(ctx context.Context, part string, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if before := f.byPart[part]; err != nil && (before == nil || before.Error() != err.Error()) {
+	before := f.byPart[part]
+	isNew := err != nil && (before == nil || before.Error() != err.Error())
+	if isNew {
 		f.Logger.ErrorContext(ctx, "running without a part of the node file", "err", err)
 	}
 	if f.byPart == nil {

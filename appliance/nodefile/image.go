@@ -21,7 +21,10 @@ func OnImage(path string) *Store {
 		Write: func(do func() error) error { return writable(dir, do) },
 		Places: func(named string) ([]string, error) {
 			name, ok := strings.CutPrefix(filepath.Clean(named), config.FilesDir+"/")
-			if !ok || strings.HasPrefix(name, ".") || strings.HasPrefix(strings.ToLower(name), "swarm.y") || strings.ContainsAny(name, `"*:<>?\|`) {
+			hidden := strings.HasPrefix(name, ".") // like the history
+			likeNodeFile := strings.HasPrefix(strings.ToLower(name), "swarm.y")
+			invalidOnFAT := strings.ContainsAny(name, `"*:<>?\|`)
+			if !ok || hidden || likeNodeFile || invalidOnFAT {
 				return nil, fmt.Errorf("%s: the OS image keeps only files in %s; want a name such as %[2]s/ca.pem", named, config.FilesDir)
 			}
 			return []string{filepath.Join(dir, name), named}, nil

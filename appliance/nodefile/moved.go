@@ -8,16 +8,21 @@ import (
 	"skep/admin/config"
 )
 
-// moved returns the tcp addresses at which a client may find the node after a change, if the
-// change takes away the one that it has used. Both results are as in DOCKER_HOST.
+// moved helps a client to confirm a change that takes away the address through which it has come. local is
+// that address. moved returns it, and the addresses at which the node may listen afterwards, as in
+// DOCKER_HOST. Both are empty if the address stays.
 func moved(local string, before, after *config.Config) (from string, to []string) {
 	at, err := netip.ParseAddrPort(local)
 	if err != nil {
 		return "", nil
 	}
 	at = netip.AddrPortFrom(at.Addr().Unmap(), at.Port())
+	// A listener on all addresses may be reached at the present one, which DHCP may give again. If that is
+	// not among the fixed addresses of the new file, it may also be reached at those that are new.
 	hosts := []netip.Addr{at.Addr()}
-	if had, has := fixedAddresses(before), fixedAddresses(after); !slices.Contains(has, at.Addr()) {
+	had := fixedAddresses(before)
+	has := fixedAddresses(after)
+	if !slices.Contains(has, at.Addr()) {
 		hosts = append(hosts, slices.DeleteFunc(has, func(a netip.Addr) bool { return slices.Contains(had, a) })...)
 	}
 	for _, l := range after.Admin.Listen {
@@ -33,7 +38,7 @@ func moved(local string, before, after *config.Config) (from string, to []string
 			if address := net.JoinHostPort(a.String(), port); address != at.String() {
 				to = append(to, "tcp://"+address)
 			} else if len(hosts) == 1 {
-				return "", nil
+				return "", nil // the node still listens where the client is
 			}
 		}
 	}

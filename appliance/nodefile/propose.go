@@ -82,7 +82,8 @@ func (f *File) notify() {
 	}
 }
 
-// waiting says why the trial cannot be confirmed yet, or is empty.
+// waiting says why the trial cannot be confirmed yet, or returns "". After a restart, the node must first
+// have regained what it had before the change.
 func (f *File) waiting(ctx context.Context) string {
 	if !f.trial.active {
 		return "the change is not in effect yet"

@@ -53,7 +53,8 @@ func (f *File) Show(number int, secrets bool) (shown api.NodeFile, err error) {
 	case !bytes.Equal(text, f.text):
 		shown.Note = "it was changed by hand, and is not in effect until it is applied or the node restarts"
 	}
-	if shown.Digest = digest(text); !secrets {
+	shown.Digest = digest(text) // of the text with its secrets, which a later change is checked against
+	if !secrets {
 		text = config.Hide(text)
 	}
 	shown.Text = string(text)
@@ -61,7 +62,8 @@ func (f *File) Show(number int, secrets bool) (shown api.NodeFile, err error) {
 }
 
 func (f *File) get(w http.ResponseWriter, r *http.Request) error {
-	query, number := r.URL.Query(), 0
+	query := r.URL.Query()
+	number := 0
 	if text := query.Get("revision"); text != "" {
 		var err error
 		if number, err = strconv.Atoi(text); err != nil {
@@ -77,9 +79,11 @@ func (f *File) get(w http.ResponseWriter, r *http.Request) error {
 
 func (f *File) history(w http.ResponseWriter, _ *http.Request) error {
 	f.mu.Lock()
-	all, text := f.store.revisions(), f.text
+	all := f.store.revisions()
+	text := f.text
 	f.mu.Unlock()
-	list, before := []api.NodeFileRevision{}, (*config.Config)(nil)
+	list := []api.NodeFileRevision{}
+	var before *config.Config
 	for _, r := range all {
 		item := api.NodeFileRevision{Number: r.Number, Time: r.Time, By: r.By, Good: r.Good}
 		if cfg, err := config.Parse(r.Text, ""); err == nil {
@@ -96,8 +100,10 @@ func (f *File) history(w http.ResponseWriter, _ *http.Request) error {
 		slices.Sort(item.Keys)
 		list = append(list, item)
 	}
+	// After a rollback, several revisions have the running text. Only the newest is marked.
 	for i, r := range slices.Backward(all) {
-		if list[i].Current = bytes.Equal(r.Text, text); list[i].Current {
+		if bytes.Equal(r.Text, text) {
+			list[i].Current = true
 			break
 		}
 	}

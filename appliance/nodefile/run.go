@@ -56,7 +56,8 @@ func (f *File) expire() {
 	}
 }
 
-// markGood makes the running file the one that the node falls back to.
+// markGood makes the running file the one that the node falls back to, unless it is on trial or was not
+// applied in full.
 func (f *File) markGood(ctx context.Context) {
 	followedWhole := f.Problem() == "" && f.node.Flawed() == nil
 	if f.trial != nil || !followedWhole {
@@ -103,6 +104,7 @@ func (f *File) step(ctx context.Context) (time.Duration, error) {
 // takeBack ends a trial and returns to the former file.
 func (f *File) takeBack(ctx context.Context, reason string) error {
 	t := f.trial
+	// If confirm has failed to store the change, it has noted that as the reason already.
 	if f.last.ID != t.ID {
 		f.last = api.TrialOutcome{ID: t.ID, Reason: reason}
 	}

@@ -15,8 +15,8 @@ import (
 // handoverName is the file in the run directory that a process leaves for the next one.
 const handoverName = "handover"
 
-// handover is what a process that restarts tells the next one. It is read once, so that a crash
-// of that process ends a trial.
+// handover is the message that a process leaves for its successor when it restarts. The successor removes
+// it as it reads it. If that process crashes, the next one finds no trial, and starts with the stored file.
 type handover struct {
 	Trial *trial
 	Last  api.TrialOutcome
@@ -70,6 +70,8 @@ func Choose(s *Store, run string, usable func(*config.Config) error) (*Start, er
 	return start, start.fromDisk(h.Refused, usable)
 }
 
+// fromDisk chooses between the file on the disk and the last good one. refused is why the process before
+// ended with the former, if it did.
 func (s *Start) fromDisk(refused string, usable func(*config.Config) error) error {
 	text, err := s.store.Read()
 	if s.store.Optional && errors.Is(err, fs.ErrNotExist) {
@@ -86,13 +88,17 @@ func (s *Start) fromDisk(refused string, usable func(*config.Config) error) erro
 		flaw = unusable.Error()
 	}
 	if flaw != "" {
-		good, ok := s.store.LastGood()
-		if ok && err == nil {
+		good, hasGood := s.store.LastGood()
+		goodIsBetter := hasGood
+		if parses := err == nil; hasGood && parses {
+			// The node could start with the file on the disk, so the last good one must have no flaw itself.
 			// An empty file opens no port, so it is better only than one that ends the node.
-			ok = usable(mustParse(good)) == nil && (refused != "" || !config.IsEmpty(good))
+			goodIsBetter = usable(mustParse(good)) == nil && (refused != "" || !config.IsEmpty(good))
 		}
-		if ok && !bytes.Equal(good, text) {
-			s.Text, s.Problem = good, flaw+"\nThe node runs with its last good file."
+		if goodIsBetter && !bytes.Equal(good, text) {
+			// The file on the disk stays as it is, for the operator to correct.
+			s.Text = good
+			s.Problem = flaw + "\nThe node runs with its last good file."
 			return nil
 		}
 	}

@@ -47,7 +47,8 @@ type revision struct {
 	Name, By string
 	Time     time.Time
 	Text     []byte
-	Good     bool
+	// Good is set if the node has answered a request while it ran with this text.
+	Good bool
 	// Replaced has the former contents of the files that this revision overwrote, by path.
 	Replaced map[string][]byte `json:",omitempty"`
 	// Files has their new contents, while the revision is pending.
@@ -99,7 +100,7 @@ func (s *Store) MarkGood(text []byte) error {
 	all := s.revisions()
 	r := revision{Number: next(all), Name: s.Name, By: byHand, Time: time.Now(), Text: text}
 	if n := len(all); n > 0 && bytes.Equal(all[n-1].Text, text) {
-		r = all[n-1]
+		r = all[n-1] // the newest revision has this text, so it is marked and none is added
 	}
 	if r.Good {
 		return nil
@@ -117,16 +118,21 @@ func next(all []revision) int {
 
 // prune removes the oldest revisions, but never the last good one.
 func (s *Store) prune() (err error) {
-	size, good := 0, false
+	size := 0
+	sawGood := false
 	for age, r := range reversed(s.revisions()) {
 		size += len(r.Text)
 		for _, content := range r.Replaced {
 			size += len(content)
 		}
-		if lastGood := r.Good && !good; !lastGood && (age >= keptRevisions || age > 1 && size > keptBytes) {
+		lastGood := r.Good && !sawGood // the node falls back to it
+		tooOld := age >= keptRevisions
+		// The two newest stay whatever their size, so that the last change can be rolled back.
+		tooLarge := age > 1 && size > keptBytes
+		if !lastGood && (tooOld || tooLarge) {
 			err = errors.Join(err, os.Remove(filepath.Join(s.History, fileOf(r.Number))))
 		}
-		good = good || r.Good
+		sawGood = sawGood || r.Good
 	}
 	return err
 }

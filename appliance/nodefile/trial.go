@@ -53,7 +53,8 @@ func (t *trial) unstage() { _ = os.RemoveAll(t.Dir) } // else the next start rem
 
 // config returns the configuration of the trial, which names the staged files.
 func (t *trial) config() *config.Config {
-	cfg, staged := mustParse(t.Text), map[string]string{}
+	cfg := mustParse(t.Text)
+	staged := map[string]string{}
 	for path := range t.Files {
 		staged[path] = t.staged(path)
 	}
