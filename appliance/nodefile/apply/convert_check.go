@@ -29,7 +29,9 @@ func CheckLaterFiles(from, to *config.Config, fresh func() bool) (err error) {
 			err = errors.Join(err, fmt.Errorf("%s: %w", key, failed))
 		}
 	}
-	if to.Swarm.Join != nil && fresh() && !reflect.DeepEqual(from.Swarm.Join, to.Swarm.Join) {
+	// The token is read only by a node that has never been in a swarm.
+	joins := to.Swarm.Join != nil && fresh()
+	if joins && !reflect.DeepEqual(from.Swarm.Join, to.Swarm.Join) {
 		_, failed := to.Swarm.Join.Token.Token()
 		note("swarm.join", failed)
 	}

@@ -27,7 +27,8 @@ func RegistryHosts(rs []config.Registry) (hosts []registry.Host, unread error) {
 			note("ca", err)
 		}
 		if r.Password != "" {
-			h.Username, h.ReadPassword = r.Username, passwordReader(r.Password)
+			h.Username = r.Username
+			h.ReadPassword = passwordReader(r.Password)
 			h.Password, err = h.ReadPassword()
 			note("password", err)
 		}

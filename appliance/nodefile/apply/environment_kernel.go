@@ -18,8 +18,9 @@ func SysctlPath(name string) string {
 	return "/proc/sys/" + strings.NewReplacer(".", "/", "/", ".").Replace(name)
 }
 
-// SetSysctls gives the kernel's settings their values, and the settings of earlier calls that are
-// no longer wanted their former ones. It keeps those in a file that ends with the machine's run.
+// SetSysctls sets the wanted settings of the kernel. A setting that an earlier call has made, and that is no
+// longer wanted, gets its original value back. The original values are kept in file, which outlives the
+// process but not a reboot.
 func SetSysctls(wanted map[string]string, file string) error {
 	former := map[string]string{}
 	if text, err := os.ReadFile(file); err == nil {
@@ -42,6 +43,7 @@ func SetSysctls(wanted map[string]string, file string) error {
 			}
 		}
 	}
+	// The original values are saved before they are overwritten.
 	text, _ := json.Marshal(former) // cannot fail
 	errs = append(errs, durable.ReplaceFile(file, text, 0o600))
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {

@@ -28,7 +28,8 @@ func SetProxy(p config.Proxy) (err error) {
 func Authorities(all []config.Material) (pem []byte, err error) {
 	for i, m := range all {
 		certs, failed := m.Certificates()
-		if pem = append(pem, certs...); failed != nil {
+		pem = append(pem, certs...)
+		if failed != nil {
 			err = errors.Join(err, fmt.Errorf("authorities[%d]: %w", i, failed))
 		}
 	}

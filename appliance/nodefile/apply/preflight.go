@@ -19,7 +19,7 @@ import (
 	"skep/net/modules"
 )
 
-// Preflight is what the checks need to know.
+// Preflight describes the machine against which a new node file is checked.
 type Preflight struct {
 	// Image is set on the OS image, and Disk is the disk that it started from.
 	Image bool
@@ -41,15 +41,18 @@ func (m Preflight) Check(ctx context.Context, from, to *config.Config) error {
 	}
 	if !m.Image {
 		for _, key := range slices.Sorted(maps.Keys(ImageKeys(to))) {
-			if key != "network" || !reflect.DeepEqual(to.Network, from.Network) { // a file for both kinds of machines may have it
+			// A file that serves both kinds of machines may have the key network, as long as it stays the same.
+			tolerated := key == "network" && reflect.DeepEqual(to.Network, from.Network)
+			if !tolerated {
 				errs = append(errs, fmt.Errorf("%s: only the OS image has this; here the machine's own system does it", key))
 			}
 		}
 	}
 	sameNetwork := !m.Image || reflect.DeepEqual(from.Network.Interfaces, to.Network.Interfaces)
 	if !sameNetwork {
+		// The machine's future addresses are not known yet, so only the trial can show whether they work.
 		errs = append(errs, m.cards(to.Network.Interfaces))
-	} else { // else the addresses are not known yet, and the trial shows
+	} else {
 		errs = append(errs, m.swarm(ctx, from.Swarm, to.Swarm), m.listeners(ctx, to.Admin.Listen))
 	}
 	return errors.Join(append(errs, kernel(from, to, sameNetwork), m.disks(from, to), m.bridge(from.Containers.Subnet, to.Containers.Subnet))...)
@@ -78,6 +81,7 @@ func ImageKeys(c *config.Config) map[string]any {
 	return all
 }
 
+// cards refuses interfaces that name a card which the machine lacks. Bonds and VLANs of the file count as cards.
 func (m Preflight) cards(all []config.Interface) (err error) {
 	known := slices.Clone(m.Interfaces)
 	for _, i := range all {
@@ -99,7 +103,9 @@ func (m Preflight) cards(all []config.Interface) (err error) {
 			parts = []string{i.VLAN.On}
 		default:
 			need(n, strings.TrimSpace(i.Name+" "+i.MAC), func(c api.Interface) bool {
-				return (i.Name == "" || i.Name == c.Name) && (i.MAC == "" || i.MAC == c.MAC)
+				nameFits := i.Name == "" || i.Name == c.Name
+				macFits := i.MAC == "" || i.MAC == c.MAC
+				return nameFits && macFits
 			})
 		}
 		for _, part := range parts {
@@ -119,25 +125,30 @@ func (m Preflight) cardNames() string {
 	return strings.Join(names, ", ")
 }
 
+// swarm checks the addresses in the section swarm, each of which may also be the name of a card.
 func (m Preflight) swarm(ctx context.Context, from, to config.Swarm) (err error) {
 	listenHost, listenPort, _ := net.SplitHostPort(to.Listen)
 	formerHost, formerPort, _ := net.SplitHostPort(from.Listen)
 	for _, k := range []struct{ key, from, to string }{
-		{"swarm.listen", formerHost, listenHost},
-		{"swarm.advertise", from.Advertise, to.Advertise},
-		{"swarm.data_path.address", from.DataPath.Address, to.DataPath.Address},
+		{key: "swarm.listen", from: formerHost, to: listenHost},
+		{key: "swarm.advertise", from: from.Advertise, to: to.Advertise},
+		{key: "swarm.data_path.address", from: from.DataPath.Address, to: to.DataPath.Address},
 	} {
 		_, notAddress := netip.ParseAddr(k.to)
-		if k.to != k.from && k.to != "" && notAddress != nil && !slices.ContainsFunc(m.Interfaces, func(i api.Interface) bool { return i.Name == k.to }) {
+		namesCard := k.to != "" && notAddress != nil
+		hasCard := slices.ContainsFunc(m.Interfaces, func(i api.Interface) bool { return i.Name == k.to })
+		if k.to != k.from && namesCard && !hasCard {
 			err = errors.Join(err, fmt.Errorf("%s: this machine has no card %s; it has %s", k.key, k.to, m.cardNames()))
 		}
 	}
 	if err != nil {
 		return err
 	}
-	if _, notAddress := netip.ParseAddr(listenHost); (notAddress == nil || listenHost == "") && to.Listen != from.Listen {
+	_, notAddress := netip.ParseAddr(listenHost)
+	isAddress := notAddress == nil || listenHost == ""
+	if isAddress && to.Listen != from.Listen {
 		if listenPort == formerPort {
-			listenPort = "0" // the node itself has the port
+			listenPort = "0" // the node itself has the port, so only the address is tried
 		}
 		if failed := canListen(ctx, admin.Endpoint{Network: "tcp", Address: net.JoinHostPort(listenHost, listenPort)}); failed != nil {
 			return fmt.Errorf("swarm.listen: %w", failed)
@@ -158,8 +169,10 @@ func (m Preflight) listeners(ctx context.Context, all []config.Listener) (err er
 			continue
 		}
 		e := admin.Endpoint{Network: l.Network, Address: l.Address}
-		if host, port, failed := net.SplitHostPort(l.Address); failed == nil && l.Network == "tcp" && m.hasPort(port) {
-			e.Address = net.JoinHostPort(host, "0")
+		host, port, malformed := net.SplitHostPort(l.Address)
+		isTCP := malformed == nil && l.Network == "tcp"
+		if isTCP && m.hasPort(port) {
+			e.Address = net.JoinHostPort(host, "0") // the node itself has the port, so only the address is tried
 		}
 		if failed := canListen(ctx, e); failed != nil {
 			err = errors.Join(err, fmt.Errorf("admin.listen: %w", failed))
@@ -180,7 +193,7 @@ func canListen(ctx context.Context, e admin.Endpoint) error {
 	return opened[0].Close()
 }
 
-// kernel checks modules and settings. A new module or interface may bring a setting with it.
+// kernel checks that the kernel has the modules and the settings of a new file.
 func kernel(from, to *config.Config, sameNetwork bool) (err error) {
 	added := slices.DeleteFunc(slices.Clone(to.Modules), func(name string) bool { return slices.Contains(from.Modules, name) })
 	for _, name := range added {
@@ -188,14 +201,18 @@ func kernel(from, to *config.Config, sameNetwork bool) (err error) {
 			err = errors.Join(err, fmt.Errorf("modules: this machine's kernel has no module %s", name))
 		}
 	}
+	if len(added) > 0 || !sameNetwork {
+		return err // a new module or interface may bring a setting that does not exist yet
+	}
 	for _, name := range slices.Sorted(maps.Keys(to.Sysctls)) {
-		if info, missing := os.Stat(SysctlPath(name)); len(added) == 0 && sameNetwork && (missing != nil || info.IsDir()) {
+		if info, missing := os.Stat(SysctlPath(name)); missing != nil || info.IsDir() {
 			err = errors.Join(err, fmt.Errorf("sysctls: this machine's kernel has no setting %s", name))
 		}
 	}
 	return err
 }
 
+// disks checks the disks that a new file adds, and the one on which it installs the system.
 func (m Preflight) disks(from, to *config.Config) (err error) {
 	if !m.Image {
 		return nil
@@ -207,12 +224,15 @@ func (m Preflight) disks(from, to *config.Config) (err error) {
 		if _, failed := blockdev.ToMount(blockdev.List(), d, m.Disk); failed != nil {
 			err = errors.Join(err, fmt.Errorf("disks[%d]: %w", i, failed))
 		}
+		// If the mount point has a disk now, the files are that disk's, and go away with it.
 		replaces := slices.ContainsFunc(from.Disks, func(o config.Disk) bool { return o.MountPoint() == d.MountPoint() })
 		if files, _ := os.ReadDir(d.MountPoint()); len(files) > 0 && !replaces {
 			err = errors.Join(err, fmt.Errorf("disks[%d]: %s has files, which the disk would hide; mount it elsewhere, and move them with skep os debug", i, d.Mount))
 		}
 	}
-	if to.Install.Disk != "" && to.Install != from.Install && m.Disk == "" {
+	newTarget := to.Install.Disk != "" && to.Install != from.Install
+	runsFromMemory := m.Disk == "" // only such a machine installs itself
+	if newTarget && runsFromMemory {
 		if _, failed := blockdev.FindWhole(blockdev.List(), to.Install.Disk); failed != nil {
 			err = errors.Join(err, fmt.Errorf("install.disk: %w", failed))
 		}
