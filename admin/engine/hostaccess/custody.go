@@ -20,6 +20,10 @@ import (
 	"skep/store/volumes"
 )
 
+// An operator must not reach the host through a secret or a config either. There are two ways: to replace
+// one that an admin's service with access to the host will mount, and to learn the password of a backup
+// target. So secrets and configs carry marks (package custody), which this file sets and checks.
+
 // reachesHost reports whether only an admin can have written a spec, as far as the state shows.
 func reachesHost(s *store.Snapshot, spec swarm.ServiceSpec) bool {
 	o := withSecrets(rights.Objects{
@@ -30,8 +34,8 @@ func reachesHost(s *store.Snapshot, spec swarm.ServiceSpec) bool {
 	return what != ""
 }
 
-// MarkMounted makes the secrets and configs of those specs that reach the host an admin's. Give it the
-// spec that a transaction ends, too: an earlier version has left no marks.
+// MarkMounted marks the secrets and configs of those specs that reach the host as an admin's. Pass the
+// spec that the transaction replaces or removes, too: an earlier version has left no marks.
 func MarkMounted(tx *store.Tx, specs ...swarm.ServiceSpec) {
 	for _, spec := range specs {
 		c := spec.TaskTemplate.ContainerSpec
@@ -45,8 +49,8 @@ func mountsPayloads(c *swarm.ContainerSpec) bool {
 	return c != nil && len(c.Secrets)+len(c.Configs) > 0
 }
 
-// Marks returns the function that marks the secrets and configs of a spec whose work the caller has
-// chosen. It may ask the nodes for their volumes, so call it before the transaction.
+// Marks returns the function that marks the secrets and configs of a spec which the caller has written. It
+// may ask the nodes for their volumes, so call it before the transaction.
 func (gd *Guard) Marks(ctx context.Context, s *store.Snapshot, spec swarm.ServiceSpec) func(*store.Tx) {
 	c := spec.TaskTemplate.ContainerSpec
 	switch {
@@ -56,7 +60,8 @@ func (gd *Guard) Marks(ctx context.Context, s *store.Snapshot, spec swarm.Servic
 		// An operator's task can print what it mounts, so that never becomes a backup target.
 		return func(tx *store.Tx) { custody.MarkKnown(tx, c) }
 	}
-	// A node that does not answer must not stop an admin, nor take an ordinary config from the operators.
+	// The error is ignored: a node that does not answer must not stop an admin. Nor is it a reason to mark,
+	// which would take an ordinary config away from the operators.
 	what, _ := rights.Service(spec, gd.SwarmObjects(ctx, s))
 	return func(tx *store.Tx) {
 		if what != "" {
@@ -75,9 +80,9 @@ func IsAdminsStack(s *store.Snapshot, name string) bool {
 	return false
 }
 
-// DisownImage removes the label by which a stack's service names its file's image, if a caller below
-// admin gives it another. Docker's client keeps the running image while that label fits the file, also
-// when the file is an admin's and brings a mount of the host.
+// DisownImage removes the label in which a stack's service has the image of its stack file, if a caller
+// below admin gives the service another image. Docker's client keeps the running image while that label
+// matches the file. An admin's next deployment could thus give the operator's image a mount of the host.
 func DisownImage(ctx context.Context, spec *swarm.ServiceSpec) {
 	const label = "com.docker.stack.image"
 	c := spec.TaskTemplate.ContainerSpec
@@ -109,7 +114,7 @@ func AllowChange(ctx context.Context, s *store.Snapshot, kind, id string, a swar
 	}
 	// An earlier version has left no marks, so the present uses count, too.
 	uses := custody.UsesIn(s)
-	ofSwarm := slices.ContainsFunc(uses[id], func(u custody.Use) bool { return u.Service == nil })
+	ofSwarm := slices.ContainsFunc(uses[id], func(u custody.Use) bool { return u.Service == nil }) // such as a backup target
 	ofHost := slices.ContainsFunc(uses.Services(id, custody.Mount), func(svc *object.Service) bool { return reachesHost(s, svc.Spec) })
 	isAdmins := custody.Marked(a.Labels) || ofSwarm || ofHost
 	if !isAdmins {
@@ -119,8 +124,9 @@ func AllowChange(ctx context.Context, s *store.Snapshot, kind, id string, a swar
 		"so changing or removing it is for %s. You can use another name", kind, a.Name, admin.Admin)
 }
 
-// CheckNewTarget refuses a secret as a backup target if a service mounts it that an operator may have
-// made: whoever did knows its password. The services of stack, which may be empty, come with the target.
+// CheckNewTarget refuses a secret as a backup target if an operator may know its password: one has written
+// it, or may have made a service that mounts it. stack, which may be empty, is being deployed together with
+// the target, so its services do not count.
 func CheckNewTarget(s *store.Snapshot, name, stack string) error {
 	secret := volumes.SecretNamed(s, name)
 	if secret == nil || custody.OnlyAdminsUse(s, secret) {
@@ -130,9 +136,11 @@ func CheckNewTarget(s *store.Snapshot, name, stack string) error {
 		return httpapi.Invalid("an operator has written secret %s or given it to a service, and the password of a backup target opens the swarm's keys: "+
 			"use a new secret with another password", name)
 	}
-	// An earlier version has left no marks.
+	// An earlier version has left no marks, so the services that mount it now count, too.
 	for _, svc := range custody.UsesIn(s).Services(secret.ID, custody.Mount) {
-		if sameStack := stack != "" && svc.Spec.Labels[volumes.StackLabel] == stack; !sameStack && !reachesHost(s, svc.Spec) {
+		sameStack := stack != "" && svc.Spec.Labels[volumes.StackLabel] == stack
+		mayBeOperators := !sameStack && !reachesHost(s, svc.Spec)
+		if mayBeOperators {
 			return httpapi.Invalid("service %s has read secret %s, and the password of a backup target opens the swarm's keys: use a new secret with another password. "+
 				"If the service is yours, take the secret from it, and add it again afterwards", svc.Spec.Name, name)
 		}

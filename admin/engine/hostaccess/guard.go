@@ -92,13 +92,17 @@ func (gd *Guard) SwarmObjects(ctx context.Context, s *store.Snapshot) rights.Obj
 	return withSecrets(o, s)
 }
 
+// withSecrets adds the functions that recognise secrets which only admins may mount: those of DNS providers'
+// jobs, and backup targets.
 func withSecrets(o rights.Objects, s *store.Snapshot) rights.Objects {
 	o.DNS = func(id string) bool {
 		secret, ok := s.Secrets.Get(id)
 		return ok && dnsjob.Owns(secret.Spec.Annotations)
 	}
 	o.Target = func(id string) string {
-		if secret, ok := s.Secrets.Get(id); ok && custody.OnlyAdminsUse(s, secret) && !o.DNS(id) {
+		secret, ok := s.Secrets.Get(id)
+		forAdmins := ok && custody.OnlyAdminsUse(s, secret)
+		if forAdmins && !o.DNS(id) {
 			return secret.Spec.Name
 		}
 		return ""

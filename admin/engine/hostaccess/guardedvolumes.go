@@ -23,6 +23,10 @@ import (
 	"skep/store/object"
 )
 
+// A local volume with options can be a mount of any path or device of the host, and a service that names
+// it gets that mount. Such a volume is called guarded. Only its node knows of it, so a manager asks the nodes
+// before it accepts an operator's service.
+
 const (
 	guardedPath = "/skep/guarded-volumes"
 	// guardedTimeout limits how long one node takes to name its guarded volumes.
@@ -61,7 +65,8 @@ func withOptions(list []volume.Volume) (names []string) {
 // guardedInSwarm returns the guarded volumes of this node and of all that are ready. It fails if
 // one of them does not answer.
 func (gd *Guard) guardedInSwarm(ctx context.Context, s *store.Snapshot) ([]string, error) {
-	nodes, self := slices.Collect(s.Nodes.All()), gd.Swarm.Info(ctx).NodeID
+	nodes := slices.Collect(s.Nodes.All())
+	self := gd.Swarm.Info(ctx).NodeID
 	names := make([][]string, len(nodes))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(guardedParallel)
@@ -94,16 +99,17 @@ func (gd *Guard) guardedOn(ctx context.Context, n *object.Node) (names []string,
 	return names, nil
 }
 
-// guardedByPool asks a node of a version without guardedPath. One that is not in the pool has no
-// way to tell.
+// guardedByPool asks a node of a version without guardedPath for its volumes, through the API of the pool.
+// A node that is not in the pool cannot be asked, and counts as having none.
 func (gd *Guard) guardedByPool(ctx context.Context, n *object.Node) ([]string, error) {
 	r, err := http.NewRequestWithContext(httpapi.WithMinor(ctx, remote.PeerVersion), http.MethodGet, "/volumes", http.NoBody)
 	if err != nil {
 		return nil, err
 	}
 	body, err := gd.Nodes.SendToPool(r, n)
+	excluded := err != nil && strings.Contains(err.Error(), "pool.exclude")
 	switch {
-	case errdefs.IsNotFound(err), err != nil && strings.Contains(err.Error(), "pool.exclude"):
+	case errdefs.IsNotFound(err), excluded:
 		return nil, nil
 	case err != nil:
 		return nil, err
