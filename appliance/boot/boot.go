@@ -13,12 +13,14 @@
 //
 // A wrong node file never keeps a machine from starting: the last good one is used, or
 // the node waits for an operator, and the console shows the problem with its line. The node
-// sends changes of the file (package initctl). A
-// data partition is formatted only if it is empty and was never used. Once the node has
-// started, one goroutine waits for all children, so nothing may use os/exec's Wait.
-// A node that ends is restarted after 1 s, later
-// up to 30 s; its last 500 lines are kept in /var/lib/skep-os/crash, outside of the data
-// directory, which skep reset removes.
+// sends changes of the file to this process (package initctl).
+//
+// A data partition is formatted only if it is empty and was never used (layout.go).
+//
+// Once the node has started, one goroutine waits for all children, so nothing may use
+// os/exec's Wait. A node that ends is restarted after 1 s, later up to 30 s. Its last 500
+// lines are kept in /var/lib/skep-os/crash, outside of the data directory, which skep reset
+// removes.
 //
 // PID 1 owns /run/docker.sock and passes it to the node: containers that mount it keep
 // the same socket, and requests wait while the node restarts. SIGTERM and SIGINT restart

@@ -53,7 +53,8 @@ func (m *machine) openData(ctx context.Context) error {
 	return m.orMemory(err)
 }
 
-// orMemory makes /var a tmpfs after an error.
+// orMemory returns err. If that has left /var without the partition, it mounts a tmpfs there, so that the
+// node still starts and an operator can reach it.
 func (m *machine) orMemory(err error) error {
 	if err == nil || m.data.state == mounted {
 		return err
@@ -66,6 +67,8 @@ func (m *machine) orMemory(err error) error {
 	return errors.Join(err, mountLive())
 }
 
+// openPartition finds out what the data partition holds, and mounts it if it can. It never formats: an
+// empty partition waits for createData.
 func (m *machine) openPartition(ctx context.Context, p gpt.Partition) (err error) {
 	d := &m.data
 	device := m.disk.device(p.Number)
@@ -148,6 +151,7 @@ func (m *machine) mountData(ctx context.Context, device string, size int64, fres
 		err = blockdev.IdentifyExt4("/var")
 	}
 	go m.grow("data", "/var", size) // while the node starts: this takes a minute on large disks
+	// From now on, the partition is never formatted again, even if damage makes it look empty.
 	return errors.Join(err, m.disk.markUsed())
 }
 

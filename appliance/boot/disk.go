@@ -98,6 +98,7 @@ func startedFrom(disks []*disk, esp string) []*disk {
 func searchDisks() (found []*disk) {
 	entries, _ := os.ReadDir("/sys/block")
 	for _, e := range entries {
+		// These are in memory, or are files.
 		if name := e.Name(); strings.HasPrefix(name, "loop") || strings.HasPrefix(name, "ram") || strings.HasPrefix(name, "zram") {
 			continue
 		}

@@ -24,7 +24,7 @@ const templateLabel = "SWARMDATA"
 // mountDisks mounts the further disks of the node file.
 func (m *machine) mountDisks(ctx context.Context) error {
 	if m.noData {
-		return nil
+		return nil // without its data partition the node enters no swarm, and an unlock repeats this step
 	}
 	disks, unsaved := rememberDisks(stateDir+"/disks", m.cfg.Disks, m.withoutFile)
 	if len(disks) == 0 {
@@ -85,10 +85,13 @@ func (m *machine) mountDisk(ctx context.Context, devices []blockdev.Device, d co
 	return err
 }
 
+// mountDevice mounts the device of a disk, and formats it first if it is empty. It labels and enlarges only
+// the file systems that a machine has made itself.
 func (m *machine) mountDevice(ctx context.Context, device blockdev.Device, d config.Disk) (err error) {
 	dir := d.MountPoint()
 	switch device.Kind {
 	case "":
+		// blockdev.ToMount returns a device without a kind only if it is blank, or half formatted by us.
 		m.journal.log("disk %s: formatting the empty %s", d, device.Name)
 		if err = format(device.Path()); err != nil {
 			return err
@@ -103,13 +106,17 @@ func (m *machine) mountDevice(ctx context.Context, device blockdev.Device, d con
 	if err = m.mountChecked(ctx, device.Path(), dir); err != nil {
 		return err
 	}
-	if device.Kind == "" || device.Label == templateLabel && device.Parent == "" { // or the power failed after the formatting
+	// The template's label on a whole disk means that the power failed between the formatting and this step.
+	justFormatted := device.Kind == ""
+	stillTemplate := device.Label == templateLabel && device.Parent == ""
+	if justFormatted || stillTemplate {
 		device.Label = blockdev.OwnLabel
 		err = errors.Join(blockdev.IdentifyExt4(dir), blockdev.LabelExt4(dir, device.Label))
 	}
 	if !device.IsOwn() { // other file systems are left as they are
 		return err
 	}
+	// The kernel may give the disk another name at the next start. The label then finds it again.
 	if label := blockdev.LabelFor(d); blockdev.ByKernelName(d) && device.Label != label {
 		err = errors.Join(err, blockdev.LabelExt4(dir, label))
 	}
@@ -123,7 +130,8 @@ func (m *machine) dataMounts() (dirs []string) {
 	seen := map[string]bool{}
 	for _, mount := range all {
 		if slices.Contains([]string{"ext4", "xfs", "btrfs"}, mount.FSType) && !seen[mount.Source] {
-			seen[mount.Source], dirs = true, append(dirs, mount.Mountpoint)
+			seen[mount.Source] = true
+			dirs = append(dirs, mount.Mountpoint)
 		}
 	}
 	return dirs

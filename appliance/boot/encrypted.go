@@ -43,6 +43,7 @@ func (m *machine) openVault(ctx context.Context) error {
 		return fmt.Errorf("the data partition waits for its recovery key: %w", err)
 	}
 	if anyState {
+		// Before it replaced a boot loader, the last run allowed any state. That must end with this start.
 		m.sealForThisState()
 	}
 	return m.mountVault(ctx)
@@ -76,7 +77,8 @@ func (m *machine) mountVault(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// Other programs change the table, so what is decrypted has the last word.
+	// The partition table says that it is unused, but other programs rewrite tables. So the decrypted
+	// content must have no file system either.
 	written, err := hasFileSystem(device)
 	fresh := !d.used && !written
 	if err == nil && fresh {
@@ -118,6 +120,7 @@ func (m *machine) unlock(ctx context.Context, key string) (err error) {
 	case m.unlocked || d.state != waitsForKey:
 		return errors.New("the data partition does not wait for a key")
 	case d.vault == nil:
+		// The partition is new, and the operator's first key becomes its key.
 		d.vault, err = crypt.CreateWithKey(d.partition, key)
 	default:
 		err = d.vault.OpenWithKey(key)
@@ -127,7 +130,9 @@ func (m *machine) unlock(ctx context.Context, key string) (err error) {
 	} else if err != nil {
 		return err
 	}
-	if m.unlocked = true; d.vault.Mode() == config.ByTPM {
+	m.unlocked = true
+	if d.vault.Mode() == config.ByTPM {
+		// The TPM has failed to open it. With a new seal, the next start needs no recovery key.
 		m.sealForThisState()
 	}
 	m.after(ctx, replyTime, func() { m.child.interrupt(func() { m.moveToVault(ctx) }) })
@@ -138,15 +143,15 @@ func (m *machine) unlock(ctx context.Context, key string) (err error) {
 func (m *machine) moveToVault(ctx context.Context) {
 	m.problems.set("data", "")
 	m.runSteps(ctx, []step{
-		{"data", false, func(ctx context.Context) error {
+		{name: "data", run: func(ctx context.Context) error {
 			m.data.state = inMemory
 			if err := unix.Unmount("/var", unix.MNT_DETACH); err != nil {
 				return fmt.Errorf("unmount /var: %w", err)
 			}
 			return m.orMemory(m.mountVault(ctx))
 		}},
-		{"identity", false, m.identify},
-		{"disks", false, m.mountDisks},
-		{"findings", false, m.publishFindings},
+		{name: "identity", run: m.identify},
+		{name: "disks", run: m.mountDisks},
+		{name: "findings", run: m.publishFindings},
 	})
 }

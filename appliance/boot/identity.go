@@ -40,8 +40,9 @@ func (m *machine) identify(context.Context) (err error) {
 // newID returns a random UUID of version 4 in the form of machine-id(5).
 func newID() string {
 	var b [16]byte
-	rand.Read(b[:]) // never fails
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
+	rand.Read(b[:])         // never fails
+	b[6] = b[6]&0x0f | 0x40 // the version
+	b[8] = b[8]&0x3f | 0x80 // the variant
 	return hex.EncodeToString(b[:])
 }
 

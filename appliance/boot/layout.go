@@ -9,6 +9,11 @@ import (
 	"skep/appliance/boot/crypt"
 )
 
+// The data partition must be formatted at the first start, and never again, although a damaged one can look
+// empty. Two attributes in the partition table tell the cases apart. [gpt.Fresh], on SWARM-CONFIG, says that
+// the room behind the system has been given up, by a new image or a reset. wasUsed, on the data partition,
+// says that it has had a file system. It is formatted only with the first and without the second.
+
 // medium is a whole disk.
 type medium interface {
 	io.ReaderAt
@@ -25,10 +30,12 @@ func (d *disk) findData(f medium) (p *gpt.Partition, added bool, err error) {
 		p, err = d.addData(f)
 		return p, true, err
 	}
-	// Somebody else has made the entry. It may begin in the middle of the data, where no header is.
+	// With neither attribute, somebody else has made the entry. It may begin in the middle of the data,
+	// where no header is, so it counts as unused only if samples from all over it are blank.
 	if p.Attributes&wasUsed == 0 && !d.isFresh() {
 		content := d.content(f, *p)
-		if blank, _ := blockdev.IsBlank(content, content.Size()); blank || blockdev.Ext4Unfinished(content) { // what cannot be read is not blank
+		blank, _ := blockdev.IsBlank(content, content.Size()) // what cannot be read is not blank
+		if blank || blockdev.Ext4Unfinished(content) {
 			d.table.Find(configPartition).Attributes |= gpt.Fresh
 		}
 	}
@@ -43,7 +50,7 @@ func (d *disk) isUnused() bool {
 	return d.isFresh() && d.table.Find(dataPartition).Attributes&wasUsed == 0
 }
 
-// noteUse ends that, and reports whether the table has changed.
+// noteUse marks the data partition as used, and reports whether that has changed the table.
 func (d *disk) noteUse() (changed bool) {
 	data := d.table.Find(dataPartition)
 	changed = d.isFresh() || data.Attributes&wasUsed == 0
@@ -62,7 +69,9 @@ func (d *disk) content(f io.ReaderAt, p gpt.Partition) *io.SectionReader {
 func (d *disk) unnamedData(f io.ReaderAt) *gpt.Partition {
 	for i := range d.table.Partitions {
 		p := &d.table.Partitions[i]
-		if c := blockdev.Probe(d.content(f, *p)); c.Label == templateLabel && (c.Kind == "ext4" || c.Kind == "luks") {
+		c := blockdev.Probe(d.content(f, *p))
+		ourKind := c.Kind == "ext4" || c.Kind == "luks"
+		if c.Label == templateLabel && ourKind {
 			p.Name = dataPartition
 			return p
 		}
@@ -90,9 +99,11 @@ func (d *disk) addData(f medium) (*gpt.Partition, error) {
 			return p, nil
 		}
 	}
+	// The room was given up, or has no header, so the partition is a new one.
 	d.table.Find(configPartition).Attributes |= gpt.Fresh
 	d.table.Renew()
-	// An earlier partition may have been encrypted. Without its keys nobody can read it any more.
+	// An earlier partition may have been encrypted. Without its keys nobody can read it any more. Its
+	// superblocks go too: otherwise the old file system would be mounted again.
 	if _, err := f.WriteAt(make([]byte, keysSize), start); err != nil {
 		return nil, fmt.Errorf("erase the old keys: %w", err)
 	}

@@ -66,26 +66,34 @@ type step struct {
 // steps returns the steps of the boot in their order.
 func (m *machine) steps() []step {
 	return []step{
-		{"root", true, func(context.Context) error { return leaveRootfs() }},
-		{"mounts", true, m.mount},
-		{"arguments", false, m.readArguments},
-		{"trial", false, m.watchTrial},
-		{"sysctls", false, func(context.Context) error { return errors.Join(setSysctls(), raiseLimits()) }},
-		{"modules", false, m.loadModules},
-		{"disk", false, m.findDisk},
-		{"data", false, m.openData},
-		{"configuration", false, m.configure},
-		{"network", false, m.connect},
-		{"sources", false, m.fetch},
-		{"data", false, m.createData},
-		{"identity", false, m.identify},
-		{"disks", false, m.mountDisks},
-		{"network", false, m.awaitAddresses},
-		{"seal", false, func(context.Context) error { return makeReadOnly() }},
-		{"findings", false, m.publishFindings},
-		{"requests", false, m.serveRequests},
-		{"node", true, m.startNode},
-		{"screen", false, m.superviseMachine},
+		{name: "root", vital: true, run: func(context.Context) error { return leaveRootfs() }},
+		{name: "mounts", vital: true, run: m.mount},
+		{name: "arguments", run: m.readArguments},
+		// A system on trial must be given up even if a later step hangs.
+		{name: "trial", run: m.watchTrial},
+		// Network cards inherit the defaults that exist when their drivers are loaded.
+		{name: "sysctls", run: func(context.Context) error { return errors.Join(setSysctls(), raiseLimits()) }},
+		{name: "modules", run: m.loadModules},
+		{name: "disk", run: m.findDisk},
+		// This mounts a data partition that has a file system, and leaves a new one unformatted.
+		{name: "data", run: m.openData},
+		// The node file comes from local sources first, because it may describe the network.
+		{name: "configuration", run: m.configure},
+		{name: "network", run: m.connect},
+		{name: "sources", run: m.fetch},
+		// Only now is it known whether the node file asks for encryption.
+		{name: "data", run: m.createData},
+		// These two need /var.
+		{name: "identity", run: m.identify},
+		{name: "disks", run: m.mountDisks},
+		// The node chooses its address when it starts.
+		{name: "network", run: m.awaitAddresses},
+		// No later step writes to the image's files.
+		{name: "seal", run: func(context.Context) error { return makeReadOnly() }},
+		{name: "findings", run: m.publishFindings},
+		{name: "requests", run: m.serveRequests},
+		{name: "node", vital: true, run: m.startNode},
+		{name: "screen", run: m.superviseMachine},
 	}
 }
 

@@ -62,19 +62,21 @@ func (m *machine) follow(s initctl.Settings) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.settings = s
-	name, network := cmp.Or(s.Hostname, m.origin.Hostname), m.origin.NetworkOf(s.Network)
+	name := cmp.Or(s.Hostname, m.origin.Hostname)
+	network := m.origin.NetworkOf(s.Network)
 	if len(network.Interfaces) == 0 {
 		network.Interfaces = m.cloud.Bootstrap().Interfaces
 	}
 	m.network.Set(network, name)
 	var err error
+	// A metadata service that has the node file would give its join token to any container.
 	if guard := m.origin.Cloud && !s.Metadata.Containers; guard != m.guarded {
 		if err = m.cloud.Guard(guard); err == nil {
 			m.guarded = guard
 		}
 	}
 	if m.id == "" {
-		return err
+		return err // the step identity sets the host name, whose default needs the ID
 	}
 	return errors.Join(err, setHostname(cmp.Or(name, m.network.Hostname(), "skep-"+m.id[:8])))
 }

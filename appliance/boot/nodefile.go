@@ -37,6 +37,7 @@ func (m *machine) configure(ctx context.Context) error {
 	}
 	m.store = nodefile.OnImage(filepath.Join(initctl.ConfigDir, cmp.Or(name, "swarm.yaml")))
 	m.origin = seed.ReadOrigin(initctl.ConfigDir)
+	// Finish completes a change of the node file that a power cut has interrupted.
 	err = errors.Join(mounting, err, os.Symlink(m.store.Path, nodeFilePath), putBeside(own.Files, true), m.store.Finish())
 	offers := m.localOffers(ctx)
 	err = errors.Join(err, m.migrate(formerGood, offers), m.accept(offers))
@@ -86,7 +87,8 @@ func (m *machine) migrate(good string, offers []seed.Offer) error {
 	return m.store.MarkGood(former)
 }
 
-// accept takes from further sources what [seed.Origin.Next] decides.
+// accept adds the offers of further sources, and copies the node file of the one that [seed.Origin.Next]
+// chooses. It stores the new origin only after the copy, so that an interrupted copy is repeated.
 func (m *machine) accept(offers []seed.Offer) (err error) {
 	m.offers = append(m.offers, offers...)
 	next, take := m.origin.Next(m.hasFile(), m.offers)
@@ -126,7 +128,7 @@ func (m *machine) copyNodeFile(s seed.Seed) error {
 	}
 	begun := m.origin
 	begun.Source = s.Source
-	begun.Digest = ""
+	begun.Digest = "" // it matches no source, so the next start copies again unless accept finishes
 	if err := m.store.Write(func() error { return begun.Write(initctl.ConfigDir) }); err != nil {
 		return err
 	}

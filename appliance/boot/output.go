@@ -50,7 +50,8 @@ func (m *machine) relayOutput() (*os.File, error) {
 		return nil, err
 	}
 	m.tail = &tail{}
-	console, disk := relay(m.serial.print), relay(m.writeLog())
+	console := relay(m.serial.print)
+	disk := relay(m.writeLog())
 	go func() { // until the machine ends
 		in := bufio.NewReaderSize(r, 64<<10)
 		for {

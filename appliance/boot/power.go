@@ -79,7 +79,10 @@ func (m *machine) watchButtons(ctx context.Context) {
 	}
 }
 
+// pressed reports whether an input event is a press of the power button.
 func pressed(event []byte) bool {
 	order := binary.NativeEndian
-	return order.Uint16(event[16:]) == keyEvent && order.Uint16(event[18:]) == powerKey && order.Uint32(event[20:]) == 1
+	isPowerKey := order.Uint16(event[16:]) == keyEvent && order.Uint16(event[18:]) == powerKey
+	goesDown := order.Uint32(event[20:]) == 1
+	return isPowerKey && goesDown
 }

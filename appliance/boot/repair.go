@@ -48,7 +48,8 @@ func repair(ctx context.Context, e2fsck, device string) (said string, err error)
 	c := exec.CommandContext(ctx, e2fsck, "-f", "-p", device)
 	out, err := c.CombinedOutput()
 	const corrected = 1 | 2 // the bits of its exit status that mean success
-	if c.ProcessState != nil && c.ProcessState.Exited() && c.ProcessState.ExitCode()&^corrected == 0 {
+	ranToEnd := c.ProcessState != nil && c.ProcessState.Exited()
+	if ranToEnd && c.ProcessState.ExitCode()&^corrected == 0 {
 		err = nil
 	}
 	if err != nil {

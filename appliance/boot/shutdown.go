@@ -32,7 +32,7 @@ func (m *machine) shutDown(a action) {
 	for _, end := range []struct {
 		signal  unix.Signal
 		timeout time.Duration
-	}{{unix.SIGTERM, processTimeout}, {unix.SIGKILL, 2 * time.Second}} {
+	}{{signal: unix.SIGTERM, timeout: processTimeout}, {signal: unix.SIGKILL, timeout: 2 * time.Second}} {
 		_ = unix.Kill(-1, end.signal)
 		if reapAll(end.timeout) {
 			break
@@ -46,8 +46,9 @@ func (m *machine) shutDown(a action) {
 	m.journal.log("%s", a)
 }
 
-// awaitEnd reports whether the node has ended in time. It stops the containers, which have their own grace
-// periods, so its time begins anew while it is busy with that.
+// awaitEnd waits for the node to end, and reports whether it did in time. The node first stops its
+// containers, which have their own grace periods. So nodeTimeout counts only from when busy last reported
+// that some still run.
 func awaitEnd(ended <-chan struct{}, busy func() bool) bool {
 	began := time.Now()
 	for lastBusy := began; time.Since(lastBusy) < nodeTimeout; {

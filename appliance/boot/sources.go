@@ -29,7 +29,8 @@ const (
 	firmwareFacts = "/sys/class/dmi/id"
 )
 
-// offer adds what a source has returned to a list.
+// offer appends the seed of a source to all, unless it is empty or the source has failed. It shows the
+// source's error or warning as a problem.
 func (m *machine) offer(all []seed.Offer, name string, s seed.Seed, err error) []seed.Offer {
 	text := s.Warning
 	if err != nil {
@@ -72,8 +73,10 @@ func (m *machine) localOffers(ctx context.Context) (all []seed.Offer) {
 	if drive, ok := m.awaitDevice(ctx, m.isDrive, expectsDrive, driveTimeout); ok {
 		s, err = m.readDrive(drive)
 		before := len(all)
-		// OpenStack, and a cloud that gives a drive too, serve the same user-data to whoever asks.
-		if all = m.offer(all, "cloud-init drive", s, err); len(all) > before {
+		all = m.offer(all, "cloud-init drive", s, err)
+		if len(all) > before {
+			// OpenStack, and a cloud that gives a drive too, serve the same user-data from their metadata
+			// service, which must then be guarded.
 			all[before].Cloud = strings.EqualFold(drive.Label, "config-2") || m.cloud.Platform != seed.None
 		}
 	}
@@ -173,6 +176,7 @@ func (m *machine) remoteOffers(ctx context.Context) (all []seed.Offer, ok bool) 
 		all = m.offer(all, name, s, err)
 		ok = ok && err == nil
 	}
+	// A server is asked for the node file only if the operator has put none here, and no earlier source has one.
 	wanted := func() bool {
 		return m.origin.Open(m.hasFile()) && !slices.ContainsFunc(slices.Concat(m.offers, all), func(o seed.Offer) bool { return o.NodeFile != nil })
 	}
@@ -189,7 +193,8 @@ func (m *machine) remoteOffers(ctx context.Context) (all []seed.Offer, ok bool) 
 	if hasMetadata && (wanted() || !complete) {
 		m.awaitNetwork(ctx)
 		before := len(all)
-		if ask("metadata service", func() (seed.Seed, error) { return m.cloud.Fetch(ctx) }); len(all) > before {
+		ask("metadata service", func() (seed.Seed, error) { return m.cloud.Fetch(ctx) })
+		if len(all) > before {
 			all[before].Cloud = true
 		}
 	}
@@ -200,6 +205,8 @@ func firstMAC() string {
 	return append(netsetup.PhysicalCards(), netsetup.Card{})[0].MAC
 }
 
+// awaitFile goes on asking the servers, and restarts the machine when they answer: the node file may ask
+// for encryption and disks, which only a boot sets up. It ends if an operator provides a file meanwhile.
 func (m *machine) awaitFile(ctx context.Context) {
 	for pace.Pause(ctx, fetchPause) == nil && !m.hasFile() {
 		if _, ok := m.remoteOffers(ctx); ok {

@@ -87,11 +87,13 @@ func (m *machine) requestStatus(ctx context.Context) (status, error) {
 	defer cancel()
 	info, err := requestInfo(ctx, dockerSocket)
 	if err == nil {
-		s.state, s.reason = info.state(), info.Swarm.Error
+		s.state = info.state()
+		s.reason = info.Swarm.Error
 		s.problems = info.fileProblems()
+		installs := m.disk == nil && m.currentSettings().Installs
 		if f, _ := initctl.ReadFindings(initctl.FindingsFile); f.Locked { // without the file nothing is locked
 			s.state = dataLocked
-		} else if s.state == waiting && m.disk == nil && m.currentSettings().Installs && len(s.problems) == 0 {
+		} else if s.state == waiting && installs && len(s.problems) == 0 {
 			s.state = installing
 		}
 	}
@@ -124,7 +126,9 @@ func remoteAPI(listeners []config.Listener, addresses []string) string {
 		if l.Network != "tcp" || err != nil {
 			continue
 		}
-		if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
+		ip := net.ParseIP(host)
+		onAllAddresses := host == "" || ip != nil && ip.IsUnspecified()
+		if onAllAddresses {
 			if len(addresses) == 0 {
 				continue
 			}

@@ -91,7 +91,8 @@ func (s *supervisor) run(pid int) {
 		why := reap(pid)
 		s.mu.Lock()
 		s.pid = 0
-		stopping, between := s.stopping, s.between
+		stopping := s.stopping
+		between := s.between
 		s.between = nil
 		s.mu.Unlock()
 		planned := false

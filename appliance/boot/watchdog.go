@@ -50,7 +50,10 @@ func (m *machine) feedWatchdog(ctx context.Context, w *watcher) {
 	}
 	m.journal.log("watchdog: restarts the machine if it hangs")
 	for ctx.Err() == nil {
-		if last := w.answered.get(); !last.IsZero() && !m.ending.Load() && time.Since(last) > nodeSilence {
+		last := w.answered.get()
+		// A node that has never answered is left alone, and so is one that is shutting down.
+		shouldAnswer := !last.IsZero() && !m.ending.Load()
+		if shouldAnswer && time.Since(last) > nodeSilence {
 			m.journal.log("watchdog: the node has not answered for %v; the machine restarts", nodeSilence)
 			requestEnd(unix.SIGTERM)
 			return
