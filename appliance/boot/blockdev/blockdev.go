@@ -91,6 +91,7 @@ func unitSerial(dir string) string {
 // Find returns the one device that a disk of the node file names. It takes udev's paths
 // /dev/disk/by-label/LABEL and /dev/disk/by-id/…SERIAL, too.
 func Find(all []Device, want config.Disk) (Device, error) {
+	// A name such as /dev/sdb may have moved to another disk since the last start. The label has not.
 	if ByKernelName(want) {
 		label := LabelFor(want)
 		if marked := slices.DeleteFunc(slices.Clone(all), func(d Device) bool { return d.Label != label }); len(marked) == 1 {
@@ -122,7 +123,9 @@ func matches(d Device, want config.Disk) bool {
 	case want.Serial != "":
 		return d.Serial == want.Serial
 	case want.Label != "":
-		return d.Label == want.Label || want.Label == OwnLabel && d.IsOwn()
+		// The labels of our own disks may have a suffix: see LabelFor.
+		anyOwnDisk := want.Label == OwnLabel && d.IsOwn()
+		return d.Label == want.Label || anyOwnDisk
 	case strings.HasPrefix(want.Path, "/dev/disk/by-id/"):
 		return isIDOf(filepath.Base(want.Path), d.Serial)
 	}

@@ -19,7 +19,8 @@ func ToMount(all []Device, want config.Disk, system string) (Device, error) {
 	if err != nil {
 		return d, err
 	}
-	if system != "" && (d.Name == system || d.Parent == system) {
+	onSystemDisk := d.Name == system || d.Parent == system
+	if system != "" && onSystemDisk {
 		return d, fmt.Errorf("%s has the system and its data; want another disk", d.Name)
 	}
 	parts := slices.DeleteFunc(slices.Clone(all), func(p Device) bool { return p.Parent != d.Name })
@@ -35,12 +36,13 @@ func ToMount(all []Device, want config.Disk, system string) (Device, error) {
 	case d.Mountable():
 		return d, nil
 	case !d.Empty():
+		// No known signature does not mean no data: it may be a member of a RAID, or have a damaged header.
 		return d, fmt.Errorf("%s has data that is no ext4, XFS, Btrfs or FAT file system, and is not formatted; "+
 			"to give that data up, fill the disk with zeros in skep os debug", d.Name)
 	case d.Size < minSize:
 		return d, fmt.Errorf("%s has %d MiB; want at least %d", d.Name, d.Size>>20, minSize>>20)
 	}
-	return d, nil
+	return d, nil // it is empty, and may be formatted
 }
 
 // Empty reports whether the device is blank, or has only what an interrupted formatting left.

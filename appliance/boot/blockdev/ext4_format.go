@@ -57,6 +57,7 @@ func ProbeExt4(r io.ReaderAt) (Ext4State, error) {
 	if _, err := r.ReadAt(second, backup*blockSize); err != nil {
 		return Ext4Unknown, fmt.Errorf("read the second superblock: %w", err)
 	}
+	// The template's UUID is zero until the first mount, so such a superblock is of an unfinished formatting.
 	unused := !isSuperblock(second) || bytes.Equal(second[uuidAt:uuidAt+16], make([]byte, 16))
 	if bytes.Equal(first, make([]byte, blockSize)) && unused {
 		return Ext4Empty, nil
@@ -78,7 +79,9 @@ func HasExt4Superblock(r io.ReaderAt) (bool, error) {
 		return false, fmt.Errorf("read the superblocks: %w", err)
 	}
 	plausible := func(b []byte) bool {
-		return isSuperblock(b) && binary.LittleEndian.Uint32(b[logBlockSizeAt:]) <= 6 && binary.LittleEndian.Uint32(b[revisionAt:]) <= 1
+		validBlockSize := binary.LittleEndian.Uint32(b[logBlockSizeAt:]) <= 6 // up to 64 KiB
+		validRevision := binary.LittleEndian.Uint32(b[revisionAt:]) <= 1
+		return isSuperblock(b) && validBlockSize && validRevision
 	}
 	ofTemplate := bytes.Equal(second[uuidAt:uuidAt+16], make([]byte, 16))
 	wasUsed := plausible(second) && !ofTemplate
@@ -94,7 +97,10 @@ func Ext4Unfinished(r io.ReaderAt) bool {
 	if err == nil {
 		_, err = r.ReadAt(second, backup*blockSize)
 	}
-	return err == nil && state == Ext4Empty && isSuperblock(second) && bytes.HasPrefix(second[labelAt:], []byte("SWARMDATA\x00"))
+	if err != nil || state != Ext4Empty {
+		return false
+	}
+	return isSuperblock(second) && bytes.HasPrefix(second[labelAt:], []byte("SWARMDATA\x00"))
 }
 
 // Ext4HasErrors reports whether the kernel has noted errors in a file system, or its first
@@ -146,7 +152,7 @@ func FormatExt4(f *os.File) error {
 			return fmt.Errorf("read template: %w", errors.Join(err, err2))
 		}
 		if number == 0 {
-			first = block
+			first = block // it has the superblock, and is written when all others are on the disk
 			continue
 		}
 		if _, err := f.WriteAt(block, int64(number)*blockSize); err != nil {

@@ -11,12 +11,12 @@ import (
 	"skep/admin/config"
 )
 
-// OwnLabel is the label of the disks that a machine has formatted, or its beginning.
+// OwnLabel is the label of a disk that a machine has formatted. [LabelFor] adds a suffix to it.
 const OwnLabel = "skep-disk"
 
 // LabelFor returns the label of such a disk that the node file names by a path such as /dev/sdb. The
-// kernel may give those names in another order at the next start, so the label says to which entry it
-// belongs. An entry that is changed has another label, and so takes the disk that has its path then.
+// kernel may give those names in another order at the next start, so the label says to which entry the
+// disk belongs. An entry that is changed has another label, and so takes the disk that has its path then.
 func LabelFor(d config.Disk) string {
 	return fmt.Sprintf("%s-%.3x", OwnLabel, sha256.Sum256([]byte(d.Path+"\x00"+d.MountPoint())))
 }
@@ -44,7 +44,7 @@ func CheckNotTaken(all []Device, want config.Disk, entries []config.Disk) error 
 	return nil
 }
 
-// ByKernelName reports whether the node file names a disk that way.
+// ByKernelName reports whether the node file names a disk by a path such as /dev/sdb, which can change.
 func ByKernelName(d config.Disk) bool {
 	return d.Mount != "" && d.Path != "" && !strings.HasPrefix(d.Path, "/dev/disk/")
 }
@@ -63,11 +63,15 @@ func deviceID(dir string) string {
 func designator(page []byte) string {
 	const header, binary, vendorSpecific, naa = 4, 1, 0, 3
 	for rest := page[min(header, len(page)):]; len(rest) >= header && len(rest) >= header+int(rest[3]); rest = rest[header+int(rest[3]):] {
-		value, codeSet, kind := rest[header:header+int(rest[3])], rest[0]&0xf, rest[1]&0xf
+		value := rest[header : header+int(rest[3])]
+		codeSet := rest[0] & 0xf
+		kind := rest[1] & 0xf
+		isVendorText := kind == vendorSpecific && codeSet != binary
 		ofPort := rest[1]&0x30 != 0
 		switch {
 		case ofPort:
-		case kind == vendorSpecific && codeSet != binary && clean(value) != "":
+			// It names the way to the disk, not the disk.
+		case isVendorText && clean(value) != "":
 			return clean(value)
 		case kind == naa:
 			return hex.EncodeToString(value)

@@ -29,18 +29,18 @@ type signature struct {
 // system also have the mark of a partition table.
 func signatures() []signature {
 	return []signature{
-		{"luks", 0, "LUKS\xba\xbe\x00\x02", 24, 48},
-		{"luks", 0, "LUKS\xba\xbe", 0, 0},
-		{"iso9660", 32768, "\x01CD001", 32768 + 40, 32},
-		{"gpt", 512, "EFI PART", 0, 0},
-		{"gpt", 4096, "EFI PART", 0, 0},
-		{"udf", 32768, "\x00BEA01", 0, 0},
-		{"xfs", 0, "XFSB", 108, 12},
-		{"ext4", 1024 + 56, "\x53\xef", 1024 + 120, 16},
-		{"btrfs", 65536 + 64, "_BHRfS_M", 65536 + 299, 256},
-		{"vfat", 54, "FAT1", 43, 11},
-		{"vfat", 82, "FAT32", 71, 11},
-		{"mbr", 510, "\x55\xaa", 0, 0},
+		{kind: "luks", at: 0, magic: "LUKS\xba\xbe\x00\x02", labelAt: 24, labelSize: 48},
+		{kind: "luks", at: 0, magic: "LUKS\xba\xbe"},
+		{kind: "iso9660", at: 32768, magic: "\x01CD001", labelAt: 32768 + 40, labelSize: 32},
+		{kind: "gpt", at: 512, magic: "EFI PART"},
+		{kind: "gpt", at: 4096, magic: "EFI PART"},
+		{kind: "udf", at: 32768, magic: "\x00BEA01"},
+		{kind: "xfs", at: 0, magic: "XFSB", labelAt: 108, labelSize: 12},
+		{kind: "ext4", at: 1024 + 56, magic: "\x53\xef", labelAt: 1024 + 120, labelSize: 16},
+		{kind: "btrfs", at: 65536 + 64, magic: "_BHRfS_M", labelAt: 65536 + 299, labelSize: 256},
+		{kind: "vfat", at: 54, magic: "FAT1", labelAt: 43, labelSize: 11},
+		{kind: "vfat", at: 82, magic: "FAT32", labelAt: 71, labelSize: 11},
+		{kind: "mbr", at: 510, magic: "\x55\xaa"},
 	}
 }
 
