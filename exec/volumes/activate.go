@@ -40,16 +40,19 @@ func (s *Store) Activate(ref Ref, from Source) error {
 	}
 	return s.change(func() error {
 		h, ok := s.Slot(ref.ID, Home)
+		isActive := ok && h.Ref == ref && h.Role == Home
+		conflicts := ok && (h.Epoch >= ref.Epoch || h.Name != ref.Name)
 		switch {
-		case ok && h.Ref == ref && h.Role == Home:
+		case isActive:
 			return nil // the leader repeats a request whose reply it has not got
-		case ok && (h.Epoch >= ref.Epoch || h.Name != ref.Name):
+		case conflicts:
 			// An epoch begins once. The leader knows less than this disk.
 			return contradicts(h, ref, Home)
 		}
 		n, err := s.source(ref, from, h)
 		// Only a new volume may begin without its directory. Any other would look like an empty database.
-		if err == nil && from.Origin != FromNothing && s.vanished(n) {
+		needsData := from.Origin != FromNothing
+		if err == nil && needsData && s.vanished(n) {
 			err = lacksData(ref.Name)
 		}
 		if err == nil {
@@ -58,6 +61,7 @@ func (s *Store) Activate(ref Ref, from Source) error {
 		if err != nil {
 			return err
 		}
+		// A new epoch is unconfirmed until the leader has compared it with the copies.
 		s.clearance.revoke(ref.ID)
 		home := n.as(ref, Home, 0, s.beginBranch(ref.ID, n.lastClaim().Lineage, !from.Continues))
 		home.Swarm.Sent = time.Now().UnixNano()
@@ -87,7 +91,9 @@ func (s *Store) source(ref Ref, from Source, h Held) (metadata, error) {
 		}
 		return metadata{}, refuse("this node has no whole copy of volume %s", ref.Name)
 	case FromBackup:
-		if u, ok := s.Slot(ref.ID, Unpacked); ok && u.Taken != 0 && u.Epoch <= ref.Epoch {
+		u, ok := s.Slot(ref.ID, Unpacked)
+		isWhole := ok && u.Taken != 0
+		if isWhole && u.Epoch <= ref.Epoch {
 			return s.metadataOf(u), nil
 		}
 		return metadata{}, refuse("this node has no whole unpacked backup of volume %s", ref.Name)
@@ -97,6 +103,8 @@ func (s *Store) source(ref Ref, from Source, h Held) (metadata, error) {
 	return metadata{}, s.missing(ref.Name)
 }
 
+// emptySource is source for a new volume. It refuses if the node has any data under the name: a task would
+// start on an empty directory, and its user would take the data for lost.
 func (s *Store) emptySource(ref Ref, h Held) (metadata, error) {
 	v := s.vols[ref.Name]
 	switch {
@@ -123,6 +131,7 @@ func (s *Store) emptySource(ref Ref, h Held) (metadata, error) {
 	return n, nil
 }
 
+// keptSource is source for the volume with a key among those that were set aside.
 func (s *Store) keptSource(name, key string) (metadata, error) {
 	for _, v := range s.vols {
 		if n := v.metadata; n.DivergedFrom != "" && keyOf(s.Path(n.Name)) == key {
@@ -143,12 +152,14 @@ func (s *Store) localSource(name string) (metadata, error) {
 	}
 }
 
-// makeWay sets aside what may not stay beside the new home n: another volume of the name, and the
-// copy h. One without data is deleted.
+// makeWay clears the place for the new home n. Two things may be in the way: another volume of the name,
+// and the copy h. Each is set aside, and is deleted only if it has no files or is an unfinished copy.
 func (s *Store) makeWay(n metadata, name string, h Held) error {
 	if v := s.vols[name]; v != nil && s.placeOf(v.metadata) != s.placeOf(n) {
+		// The files of a volume with options are elsewhere, so its empty directory says nothing.
+		isEmpty := len(v.metadata.Options) == 0 && !hasData(s.placeOf(v.metadata))
 		how := s.setAside
-		if len(v.metadata.Options) == 0 && !hasData(s.placeOf(v.metadata)) {
+		if isEmpty {
 			how = s.drop
 		}
 		if err := how(v.metadata); err != nil {

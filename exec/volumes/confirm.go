@@ -17,9 +17,14 @@ type clearance struct {
 	changed chan struct{}
 }
 
+// allows reports whether tasks may start on a home. One that has lost all its files since its confirmation
+// needs a new one.
 func (c *clearance) allows(h Held) bool {
+	if c.trusting {
+		return true
+	}
 	mayBeEmpty, confirmed := c.mayBeEmpty[h.ID]
-	return c.trusting || confirmed && (mayBeEmpty || !h.Empty())
+	return confirmed && (mayBeEmpty || !h.Empty())
 }
 
 func (c *clearance) grant(id string, mayBeEmpty bool) {
@@ -46,6 +51,7 @@ func (c *clearance) wake() {
 	}
 }
 
+// pending returns the obstacle of a task that waits for the confirmation of a volume.
 func (c *clearance) pending(name string) *obstacle {
 	if c.changed == nil {
 		c.changed = make(chan struct{})

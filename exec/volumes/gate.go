@@ -39,13 +39,14 @@ type Visit struct {
 func (s *Store) Provide(ctx context.Context, g Grant) error {
 	return s.await(ctx, func() (*obstacle, error) {
 		_, here := s.Slot(g.ID, Home)
-		if g.New && !here && s.trusting() { // such a leader relies on the first task for this
+		needsCreation := g.New && !here
+		if needsCreation && s.trusting() { // a leader of an earlier version leaves that to the first task
 			return nil, s.Activate(Ref{g.ID, g.Name, g.Epoch}, Source{Origin: FromNothing, Continues: true})
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if _, here = s.Slot(g.ID, Home); g.New && !here {
-			return s.clearance.pending(g.Name), nil
+			return s.clearance.pending(g.Name), nil // the leader creates it once no node has earlier data
 		}
 		if err := s.admitLocked(g); err != nil {
 			return nil, err
@@ -64,7 +65,8 @@ func (x *index) GrantOf(name string) (Grant, bool) {
 	return Grant{}, false
 }
 
-// admitLocked refuses a mount. g has no ID if the container was made with a local volume.
+// admitLocked refuses a mount unless the volume of that name is the one that g grants, is open, and has
+// its data. g has no ID if the container was made with a local volume.
 func (s *Store) admitLocked(g Grant) error {
 	var c claim
 	v := s.vols[g.Name]
@@ -125,6 +127,7 @@ func (s *Store) Enter(ctx context.Context, v *Visit) error {
 	return s.await(ctx, func() (*obstacle, error) { return s.tryEnter(v) })
 }
 
+// tryEnter checks all volumes of a visit, and begins it under the same lock, so that no role changes in between.
 func (s *Store) tryEnter(v *Visit) (*obstacle, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -168,6 +171,7 @@ func (s *Store) aloneLocked(v *Visit, g Grant) error {
 	for other := range s.visits {
 		switch {
 		case !other.Runs || !other.Writes[g.Name]:
+			// The other visit is no writer of this volume.
 		case !g.Shared && other.Task:
 			return temporary("waiting for volume %s: container %.12s of another task still writes to it", g.Name, other.Container)
 		case !g.Shared:
@@ -185,7 +189,8 @@ func (s *Store) HasOneWriter(name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for v := range s.visits {
-		if v.Runs && v.Writes[name] && !v.grant(name).Shared && v.Task {
+		writingTask := v.Task && v.Runs && v.Writes[name]
+		if writingTask && !v.grant(name).Shared {
 			return true
 		}
 	}

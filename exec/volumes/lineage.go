@@ -6,6 +6,10 @@ import (
 	"skep/store/descent"
 )
 
+// The lineage of a directory lists the branches and steps that have led to its data (package descent). The
+// leader compares lineages to find the newest data. That fails if two disks take the same step with different
+// data, as a disk and its image could. A process therefore continues only branches that it has begun itself.
+
 // maxDrift is by how much the wall clock may move against the monotonic one during a branch.
 const maxDrift = 5 * time.Second
 
@@ -18,7 +22,8 @@ type ownBranch struct {
 // interrupted reports whether the machine's clock has jumped since the branch began. A virtual
 // machine may then have gone back to a snapshot that includes this process.
 func (b ownBranch) interrupted(now time.Time) bool {
-	monotonic, wall := now.Sub(b.began), now.Round(0).Sub(b.began.Round(0))
+	monotonic := now.Sub(b.began)
+	wall := now.Round(0).Sub(b.began.Round(0))
 	return (wall - monotonic).Abs() > maxDrift
 }
 
@@ -35,7 +40,8 @@ func (s *Store) beginBranch(id string, from descent.Lineage, chosen bool) descen
 // nextStep returns the lineage that follows a home's. The caller holds mu.
 func (s *Store) nextStep(h Held) descent.Lineage {
 	own, begun := s.branches[h.ID]
-	if begun && own.name == h.Lineage.Tip() && !own.interrupted(time.Now()) {
+	onOwnBranch := begun && own.name == h.Lineage.Tip()
+	if onOwnBranch && !own.interrupted(time.Now()) {
 		return h.Lineage.Step()
 	}
 	return s.beginBranch(h.ID, h.Lineage, false)

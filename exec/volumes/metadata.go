@@ -32,34 +32,38 @@ func (s *Store) load(name string) (*metadata, error) {
 	n, err := parseMetadata(dir)
 	switch {
 	case err != nil:
+		// The metadata are missing or damaged.
 	case s.placeOf(*n) == dir:
 		return n, nil
 	case !s.straighten(dir, n):
+		// They belong elsewhere, but not because of a change of role. Somebody may have renamed the directory.
 		err = fmt.Errorf("its note is of %q", n.Name)
 	case n.Swarm == nil:
-		return n, nil
+		return n, nil // it was being set aside, and now is
 	default:
 		return nil, nil //nolint:nilnil // it is hidden now
 	}
 	return s.salvage(name, err)
 }
 
-// salvage makes what it can of a directory whose metadata could not be read because of err.
+// salvage handles a directory whose metadata could not be used because of err. If it has data, it becomes a
+// local volume with new metadata. It returns nil if there is no volume.
 func (s *Store) salvage(name string, err error) (*metadata, error) {
 	dir := filepath.Join(s.cfg.Dir, name)
 	if used := unmounted(dir, true); used != nil {
 		return nil, used
 	}
 	if beingRemoved(name) {
-		return nil, os.RemoveAll(dir)
+		return nil, os.RemoveAll(dir) // its removal was decided, and then interrupted
 	}
 	none := errors.Is(err, fs.ErrNotExist)
 	data, _ := os.ReadDir(filepath.Join(dir, dataDir)) // there may be none
-	// A volume of the swarm had no options.
+	// A directory with keepFile was the swarm's. Such a volume has no options, so it can stay without files.
 	empty := len(data) == 0 && !exists(filepath.Join(dir, keepFile))
 	if none && empty {
 		// An interrupted creation leaves empty directories. Only such can be removed this way.
-		if valid(name) && !hasForeign(dir) && syscall.Rmdir(filepath.Join(dir, dataDir)) == nil {
+		onlyOurs := valid(name) && !hasForeign(dir)
+		if onlyOurs && syscall.Rmdir(filepath.Join(dir, dataDir)) == nil {
 			_ = syscall.Rmdir(dir)
 		}
 		return nil, nil //nolint:nilnil // there is no volume
@@ -91,7 +95,10 @@ func parseMetadata(dir string) (*metadata, error) {
 	if err := json.Unmarshal(b, &n); err != nil {
 		return nil, err
 	}
-	if c := n.Swarm; !valid(n.Name) || c != nil && (!valid(c.ID) || !slices.Contains([]Role{Home, Closed, Copy, Unpacked}, c.Role)) {
+	// The name, the ID and the role become parts of paths.
+	c := n.Swarm
+	validClaim := c == nil || valid(c.ID) && slices.Contains([]Role{Home, Closed, Copy, Unpacked}, c.Role)
+	if !valid(n.Name) || !validClaim {
 		return nil, fmt.Errorf("its note of %q is not valid", n.Name)
 	}
 	return &n, nil

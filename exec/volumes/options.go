@@ -119,7 +119,8 @@ func (m *Mount) findServer() (why string) {
 	rest := strings.Split(m.Data, ",")
 	rest = slices.DeleteFunc(rest, func(opt string) bool {
 		k, v, _ := strings.Cut(opt, "=")
-		if k != "addr" && (k != "ip" || m.Type[:3] == "nfs") {
+		namesServer := k == "addr" || k == "ip" && m.Type[:3] != "nfs" // CIFS also calls it ip
+		if !namesServer {
 			return false
 		}
 		m.Host = v

@@ -64,8 +64,11 @@ func (s *Store) localPieces() (all []Piece) {
 		switch was := n.lastClaim(); {
 		case n.DivergedFrom != "":
 			h.Ref = Ref{ID: was.ID, Name: n.DivergedFrom, Epoch: was.Epoch}
-			h.Role, h.Taken, h.Lineage = Aside, was.Taken, was.Lineage
+			h.Role = Aside
+			h.Taken = was.Taken
+			h.Lineage = was.Lineage
 		case n.Swarm != nil, anonymous, len(n.Options) > 0:
+			// Pieces lists the swarm's own. The others have no name to match, or no files here.
 			continue
 		}
 		all = append(all, Piece{Held: h, Volume: name})
@@ -116,7 +119,8 @@ func (d *disk) MirrorData(id string) string { return filepath.Join(d.Mirror(id),
 func (s *Store) SetMirrorAside(home Ref) error {
 	return s.change(func() error {
 		n := fresh()
-		n.Name, n.Swarm = home.Name, &claim{ID: home.ID, Epoch: home.Epoch, Role: Copy}
+		n.Name = home.Name
+		n.Swarm = &claim{ID: home.ID, Epoch: home.Epoch, Role: Copy}
 		n = s.asideOf(n)
 		if err := s.write(s.placeOf(n), n); err != nil {
 			return err

@@ -56,6 +56,7 @@ func (d *disk) write(dir string, n metadata) error {
 	}
 	keep := filepath.Join(dir, keepFile)
 	err = durable.ReplaceFile(filepath.Join(dir, metadataFile), b, 0o666)
+	// On a full disk, the room that reserve has held is given up for this write.
 	if errors.Is(err, unix.ENOSPC) && os.Truncate(keep, 0) == nil {
 		err = durable.ReplaceFile(filepath.Join(dir, metadataFile), b, 0o666)
 	}
@@ -110,7 +111,8 @@ func (d *disk) move(from, to string) error {
 	return errors.Join(durable.SyncDir(filepath.Dir(to)), durable.SyncDir(filepath.Dir(from)))
 }
 
-// discard takes a directory out of its place at once, for [Store.change] to delete it.
+// discard renames a directory out of its place, for [Store.change] to delete it. A crash therefore leaves no
+// directory with half of its files, and the next start finishes the deletion.
 func (d *disk) discard(dir string) error {
 	if !exists(dir) {
 		return nil
@@ -137,6 +139,7 @@ func (d *disk) tidy(left string) {
 // recast gives the directory with the metadata old the metadata n, and moves it to their place.
 func (s *Store) recast(old, n metadata) error {
 	from, to := s.placeOf(old), s.placeOf(n)
+	// Only a copy has a journal of treesync. In any other role the files change without it.
 	if n.Swarm == nil || n.Swarm.Role != Copy {
 		if err := s.discard(filepath.Join(from, workDir)); err != nil {
 			return err
@@ -161,7 +164,8 @@ func (s *Store) recast(old, n metadata) error {
 	return nil
 }
 
-// relocate writes and renames, and undoes the first of the two if the second fails.
+// relocate writes the metadata and renames the directory, in the order that the top of this file explains. It
+// undoes the first of the two if the second fails.
 func (d *disk) relocate(old, n metadata) error {
 	from, to := d.placeOf(old), d.placeOf(n)
 	if n.Swarm != nil && n.Swarm.Role == Home {
@@ -180,7 +184,7 @@ func (d *disk) relocate(old, n metadata) error {
 	if err != nil && exists(from) {
 		return errors.Join(err, d.write(from, old))
 	}
-	return nil
+	return nil // if only the sync after the rename has failed, the metadata still decide
 }
 
 // enter notes a directory that is in its place.
@@ -213,8 +217,10 @@ func (s *Store) asideOf(n metadata) metadata {
 		epoch = n.Swarm.Epoch
 	}
 	base := n.Name[:min(len(n.Name), 200)] + ".diverged-" + strconv.FormatUint(epoch, 10)
-	n.DivergedFrom, n.Was = n.Name, n.Swarm
-	n.Name, n.Swarm = base, nil
+	n.DivergedFrom = n.Name
+	n.Was = n.Swarm
+	n.Name = base
+	n.Swarm = nil
 	for i := 2; s.vols[n.Name] != nil || exists(s.placeOf(n)); i++ {
 		n.Name = base + "-" + strconv.Itoa(i)
 	}

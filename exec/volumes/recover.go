@@ -23,8 +23,14 @@ func hiddenDirs(dir string) (dirs []string) {
 // straighten finishes or undoes the change of role that a directory was in when the node ended, and
 // reports whether it has moved the directory.
 func (s *Store) straighten(dir string, n *metadata) bool {
-	changing := n.DivergedFrom != "" || n.Swarm != nil && n.Swarm.Role.hidden()
-	if !changing || beingRemoved(filepath.Base(dir)) || exists(s.placeOf(*n)) {
+	// A change of role can leave only these in the wrong place: see the top of place.go.
+	isAside := n.DivergedFrom != ""
+	isHidden := n.Swarm != nil && n.Swarm.Role.hidden()
+	if !isAside && !isHidden {
+		return false
+	}
+	// A directory that is being removed must not return, and no other is replaced.
+	if beingRemoved(filepath.Base(dir)) || exists(s.placeOf(*n)) {
 		return false
 	}
 	if err := s.move(dir, s.placeOf(*n)); err != nil {
@@ -44,11 +50,12 @@ func (s *Store) loadHidden(dir string) error {
 		s.hidden[dir] = *n
 		return nil
 	case err == nil && n.DivergedFrom != "" && s.straighten(dir, n):
-		s.vols[n.Name] = newEntry(*n)
+		s.vols[n.Name] = newEntry(*n) // it was being set aside, and now is
 		return nil
 	case !hasData(dir):
-		return s.discard(dir)
+		return s.discard(dir) // it has neither usable metadata nor files
 	}
+	// The volume's name is lost with the metadata, so the data is named after the ID in its path.
 	lost := fresh()
 	lost.Name = filepath.Base(filepath.Dir(dir))
 	lost = s.asideOf(lost)

@@ -25,7 +25,8 @@ func (s *Store) EndRehearsal() error {
 			}
 			renamed := n
 			renamed.Name = n.Name + "-rehearsal"
-			renamed.Swarm, renamed.Practice = nil, false
+			renamed.Swarm = nil
+			renamed.Practice = false
 			if err := s.recast(n, s.asideOf(renamed)); err != nil {
 				return err
 			}

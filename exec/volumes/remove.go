@@ -35,6 +35,7 @@ func (s *Store) Remove(_ context.Context, name string, force bool) error {
 		return noSuch(name)
 	}
 	inSwarm := func() bool { return s.cfg.InSwarm != nil && s.cfg.InSwarm() }
+	// In a swarm only the leader removes such a volume, because it knows of the record, the tasks and the copies.
 	if v.metadata.Swarm != nil && (!force || inSwarm()) {
 		return errkind.Errorf(errdefs.ErrConflict, "remove %s: it is a volume of the swarm: run docker volume rm %[1]s on a manager, or use --force once this node is in no swarm", name)
 	}
@@ -63,8 +64,12 @@ func (s *Store) removeLocked(name string) error {
 	dir := filepath.Join(s.cfg.Dir, name)
 	gone := filepath.Join(s.cfg.Dir, removed+randomName()[:16])
 	err := unmounted(dir, true)
-	if err == nil && (hasForeign(dir) || os.Rename(dir, gone) != nil) {
-		err = removeInPlace(dir)
+	if err == nil {
+		if hasForeign(dir) {
+			err = removeInPlace(dir) // those files must stay where they are
+		} else if failed := os.Rename(dir, gone); failed != nil {
+			err = removeInPlace(dir) // a user must be able to free room on a full disk
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("remove volume %s: %w", name, err)
@@ -101,7 +106,8 @@ func removeInPlace(dir string) error {
 // removed: those files are not the node's. The directory itself may be a mount point.
 func UnmountedBelow(dir string) error { return unmounted(dir, false) }
 
-func unmounted(dir string, at bool) error {
+// unmounted returns an error if something is mounted below dir, or, with orAt, on dir itself.
+func unmounted(dir string, orAt bool) error {
 	dir, err := filepath.EvalSymlinks(dir)
 	if err != nil {
 		return fmt.Errorf("look for mounts: %w", err)
@@ -111,7 +117,7 @@ func unmounted(dir string, at bool) error {
 		return fmt.Errorf("look for mounts: %w", err)
 	}
 	for _, m := range found {
-		if at || m.Mountpoint != dir {
+		if orAt || m.Mountpoint != dir {
 			return errkind.Errorf(errdefs.ErrConflict, "something is mounted at %s: unmount it first", m.Mountpoint)
 		}
 	}

@@ -14,11 +14,11 @@ import (
 func (s *Store) Close(ref Ref) error {
 	return s.change(func() error {
 		if _, err := s.Find(ref, Closed); err == nil {
-			return nil
+			return nil // the leader repeats its request
 		}
 		h, err := s.Find(ref, Home)
 		if err == nil && vanished(h.Data) {
-			err = lacksData(ref.Name)
+			err = lacksData(ref.Name) // the last round would have nothing to send
 		}
 		if err == nil {
 			err = s.unusedLocked(ref.Name)
@@ -35,7 +35,7 @@ func (s *Store) Close(ref Ref) error {
 func (s *Store) Demote(ref Ref, taken int64) error {
 	return s.change(func() error {
 		if _, err := s.Find(ref, Copy); err == nil {
-			return nil
+			return nil // the leader repeats its request
 		}
 		h, err := s.Find(ref, Closed)
 		if err == nil {
@@ -55,6 +55,8 @@ func (s *Store) SetAside(ref Ref, role Role) error { return s.dispose(ref, role,
 // Drop deletes a directory. It succeeds if there is none.
 func (s *Store) Drop(ref Ref, role Role) error { return s.dispose(ref, role, s.drop) }
 
+// dispose applies how to the directory that has exactly this epoch and role. So a late request never
+// removes a directory that has become the home meanwhile, or has received data of a later epoch.
 func (s *Store) dispose(ref Ref, role Role, how func(metadata) error) error {
 	return s.change(func() error {
 		h, err := s.Find(ref, role)
@@ -126,17 +128,19 @@ func (s *Store) Receive(ref Ref, role Role) (Held, error) {
 			return err
 		}
 		h, ok := s.Slot(ref.ID, role)
-		void := ok && (role == Unpacked || vanished(h.Data))
+		// An unpacked backup can be fetched again, and of a directory that has vanished only metadata are left.
+		worthless := ok && (role == Unpacked || vanished(h.Data))
 		// A round goes on from a whole copy, or from what an earlier round of this epoch has left.
 		reusable := h.Taken != 0 || h.Epoch == ref.Epoch
-		if ok && !void && reusable {
+		if ok && !worthless && reusable {
 			return nil
 		}
-		if void {
+		if worthless {
 			if err := s.drop(s.metadataOf(h)); err != nil {
 				return err
 			}
 		}
+		// An unfinished copy of an earlier epoch keeps its files, and only gets the new epoch.
 		n := fresh().as(ref, role, 0, "")
 		return s.recast(n, n)
 	})
@@ -157,7 +161,8 @@ func (s *Store) Copied(ref Ref, taken int64, lineage descent.Lineage) error {
 func (s *Store) received(ref Ref, role Role, taken int64, lineage descent.Lineage) error {
 	return s.change(func() error {
 		h, ok := s.Slot(ref.ID, role)
-		if !ok || h.Role != role || h.Epoch > ref.Epoch {
+		matches := ok && h.Role == role
+		if !matches || h.Epoch > ref.Epoch {
 			return contradicts(h, ref, role)
 		}
 		n := s.metadataOf(h)
@@ -181,7 +186,8 @@ func (s *Store) Purge() error {
 	})
 }
 
-// keptLocked reports whether a volume is removed only by its name.
+// keptLocked reports whether a volume is or was the swarm's. It is then removed only by its name, never by
+// a prune or with a container. keepFile shows that even if the metadata were lost.
 func (s *Store) keptLocked(name string) bool {
 	n := s.vols[name].metadata
 	return n.Swarm != nil || n.DivergedFrom != "" || exists(filepath.Join(s.cfg.Dir, name, keepFile))

@@ -95,7 +95,8 @@ func (x *index) Find(ref Ref, role Role) (Held, error) {
 	return h, nil
 }
 
-// Slot returns the unpacked backup of a volume if role is [Unpacked], and else its other directory.
+// Slot returns the node's directory of a volume, in any epoch. A node has at most two: an unpacked backup,
+// which the role [Unpacked] selects, and a home, closed home or copy, which any other role selects.
 func (x *index) Slot(id string, role Role) (Held, bool) {
 	for _, h := range *x.held.Load() {
 		if h.ID == id && (h.Role == Unpacked) == (role == Unpacked) {
@@ -160,7 +161,8 @@ func (s *Store) metadataOf(h Held) metadata {
 // as returns the metadata with another claim.
 func (n metadata) as(ref Ref, role Role, taken int64, lineage descent.Lineage) metadata {
 	n.Name = ref.Name
-	n.DivergedFrom, n.Was = "", nil
+	n.DivergedFrom = ""
+	n.Was = nil
 	n.Swarm = &claim{ID: ref.ID, Epoch: ref.Epoch, Role: role, Taken: taken, Lineage: lineage}
 	return n
 }

@@ -86,7 +86,7 @@ type metadata struct {
 	DivergedFrom string `json:",omitempty"`
 	// Practice is set for a backup that was restored in a rehearsal.
 	Practice bool `json:",omitempty"`
-	// Was is the claim that it had then, if any.
+	// Was is the claim that a volume had before it was set aside, if any.
 	Was *claim `json:",omitempty"`
 }
 
