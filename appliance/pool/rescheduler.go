@@ -39,7 +39,15 @@ func (a *agenda) follow(ch store.Changes) bool {
 	changed := func(kinds ...object.Kind) bool {
 		return ch.All || slices.ContainsFunc(ch.Keys, func(k store.Key) bool { return slices.Contains(kinds, k.Kind) })
 	}
-	if !changed(object.KindPoolContainer, object.KindConfig) {
+	// Reading the records means a look at every config, which the change of an ordinary one must not cost.
+	isRecord := func(k store.Key) bool {
+		if k.Kind != object.KindConfig {
+			return false
+		}
+		wasRecord := slices.ContainsFunc(a.records, func(r *object.PoolContainer) bool { return r.ID == k.ID })
+		return wasRecord || ch.Snapshot.PoolRecord(k.ID) != nil
+	}
+	if !changed(object.KindPoolContainer) && !slices.ContainsFunc(ch.Keys, isRecord) {
 		return changed(object.KindNode)
 	}
 	a.records = slices.Collect(ch.Snapshot.PoolRecords())

@@ -76,3 +76,32 @@ func TestReschedule_MovesRecordsOutOfConfigsWhenTheLevelIsRaised(t *testing.T) {
 		t.Errorf("a record without changes is written again: %v", err)
 	}
 }
+
+func TestAgenda_FollowsOnlyTheConfigsThatAreRecords(t *testing.T) {
+	s, a := swarmOf(t, "a", "down"), agenda{}
+	a.follow(s.Since(0))
+	for _, tt := range []struct {
+		name    string
+		change  func(*store.Tx)
+		follows bool
+		records int
+	}{
+		{name: "a new record", follows: true, records: 1, change: func(tx *store.Tx) {
+			store.PutPoolRecord(tx, &object.PoolContainer{ID: "box", Request: []byte("{}")})
+		}},
+		{name: "an ordinary config", follows: false, records: 1, change: func(tx *store.Tx) {
+			c := new(object.Config)
+			c.ID, c.Spec.Name = "plain", "plain"
+			tx.Create(c)
+		}},
+		{name: "a removed record", follows: true, records: 0, change: func(tx *store.Tx) {
+			store.DeletePoolRecord(tx, tx.Base().PoolRecord("box"))
+		}},
+	} {
+		before := s.Snapshot().Index
+		s.Write(t, tt.change)
+		if follows := a.follow(s.Since(before)); follows != tt.follows || len(a.records) != tt.records {
+			t.Errorf("%s: follow reports %t, and has %d records", tt.name, follows, len(a.records))
+		}
+	}
+}
