@@ -79,7 +79,7 @@ func routeDefinitions(t *testing.T) map[string][]string {
 	t.Helper()
 	sources := serverSources(t)
 	named := map[string][]ast.Expr{}
-	for _, file := range sources {
+	for path, file := range sources {
 		for node := range ast.Preorder(file) {
 			switch node := node.(type) {
 			case *ast.ValueSpec:
@@ -87,18 +87,18 @@ func routeDefinitions(t *testing.T) map[string][]string {
 					named[node.Names[i].Name] = append(named[node.Names[i].Name], value)
 				}
 			case *ast.KeyValueExpr: // secrets and configs share their handlers
-				if key, ok := node.Key.(*ast.Ident); ok && key.Name == "path" {
+				if key, ok := node.Key.(*ast.Ident); ok && key.Name == "path" && strings.Contains(path, "/swarmapi/") {
 					named["path"] = append(named["path"], node.Value)
 				}
 			}
 		}
 	}
 	// These name routes too: to call them, to pass them on, or to serve them in a pool, to managers or while locked.
-	others := regexp.MustCompile(`^admin/(cli|engine/(poolapi|remote|locked))|^appliance/(wire|logstream)`)
+	others := regexp.MustCompile(`^admin/(cli|mux|engine/(poolapi|remote|locked))|^appliance/(wire|logstream|membership|locked)`)
 	files := map[string][]string{}
 	for _, path := range slices.Sorted(maps.Keys(sources)) {
 		for node := range ast.Preorder(sources[path]) {
-			if expr, ok := node.(ast.Expr); ok && !others.MatchString(path) {
+			if expr, ok := node.(ast.Expr); ok && mayBePattern(expr) && !others.MatchString(path) {
 				for _, pattern := range stringValues(expr, named, 3) {
 					files[pattern] = slices.Compact(append(files[pattern], path))
 				}
@@ -106,6 +106,17 @@ func routeDefinitions(t *testing.T) map[string][]string {
 		}
 	}
 	return files
+}
+
+// mayBePattern is false for most names: a variable has nothing to do with a constant of that name elsewhere.
+func mayBePattern(expr ast.Expr) bool {
+	switch expr := expr.(type) {
+	case *ast.BasicLit, *ast.BinaryExpr:
+		return true
+	case *ast.SelectorExpr:
+		return strings.HasSuffix(expr.Sel.Name, "Pattern") && expr.Sel.Name != "Pattern"
+	}
+	return false
 }
 
 // stringValues returns the values that an expression may have, following names to some depth.
