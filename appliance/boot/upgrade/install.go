@@ -171,12 +171,16 @@ func WriteImage(ctx context.Context, disk Disk, size int64, image io.Reader, sum
 	if _, err = io.ReadFull(raw, head); err != nil {
 		return invalid("this is no disk image: %v", err)
 	}
-	if _, err = gpt.Read(bytes.NewReader(head), size, 512); err != nil {
+	table, err := gpt.Read(bytes.NewReader(head), size, 512)
+	if err != nil {
 		return invalid("this is no disk image: %v", err)
 	}
 	// Nothing was written so far, so a wrong file has cost nothing. From here on the former contents are
 	// lost. Without a partition table, no machine starts from half of an image.
 	if _, err = disk.WriteAt(make([]byte, headSize), 0); err != nil {
+		return err
+	}
+	if err = disk.Sync(); err != nil { // or a power cut could leave the former table over the new contents
 		return err
 	}
 	n, err := io.Copy(io.NewOffsetWriter(disk, headSize), io.LimitReader(raw, size-headSize))
@@ -191,6 +195,12 @@ func WriteImage(ctx context.Context, disk Disk, size int64, image io.Reader, sum
 	}
 	if got := hex.EncodeToString(sent.Sum(nil)); sum != "" && !strings.EqualFold(sum, got) {
 		return invalid("the image has SHA-256 %s, not %s", got, sum)
+	}
+	// Without a hash or compression, only the table shows that a download was cut off.
+	for _, p := range table.Partitions {
+		if end := int64(p.Last+1) * 512; headSize+n < end {
+			return invalid("the image is incomplete: it ends after %d MiB, and its partition %s after %d MiB; download it again", (headSize+n)>>20, p.Name, end>>20)
+		}
 	}
 	// The rest must be on the disk before the table makes it count. An image with nothing after
 	// its table was cut off.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -68,6 +69,7 @@ func TestWriteImage_WritesTheTableLast(t *testing.T) {
 		{"compressed", packed, strings.ToUpper(hex.EncodeToString(sum[:])), 16 * mib, ""},
 		{"another hash", packed, strings.Repeat("0", 64), 16 * mib, "not 0000"},
 		{"cut", packed[:len(packed)-9], "", 16 * mib, "unexpected EOF"},
+		{"plain, and cut", img[:3*mib], "", 16 * mib, "the image is incomplete"},
 		{"no image", bytes.Repeat([]byte("text "), mib), "", 16 * mib, "this is no disk image"},
 		{"empty", nil, "", 16 * mib, "this is no disk image"},
 		{"too large", img, "", 7 * mib, "the image"},
@@ -88,6 +90,29 @@ func TestWriteImage_WritesTheTableLast(t *testing.T) {
 		if _, err := gpt.Read(bytes.NewReader(disk[:mib]), int64(len(disk)), 512); err == nil {
 			t.Errorf("%s: left a partition table", tt.name)
 		}
+	}
+}
+
+// recording is a disk that notes the order of writes to its table, other writes, and syncs.
+type recording struct{ steps []string }
+
+func (r *recording) WriteAt(p []byte, off int64) (int, error) {
+	r.steps = append(r.steps, map[bool]string{true: "table", false: "rest"}[off == 0])
+	return len(p), nil
+}
+
+func (r *recording) Sync() error {
+	r.steps = append(r.steps, "sync")
+	return nil
+}
+
+func TestWriteImage_LeavesNoTableOverOtherDataInAPowerCut(t *testing.T) {
+	disk := new(recording)
+	if err := upgrade.WriteImage(t.Context(), disk, 16*mib, bytes.NewReader(image(t)), ""); err != nil {
+		t.Fatal(err)
+	}
+	if got := strings.Join(slices.Compact(disk.steps), " "); got != "table sync rest sync table sync" {
+		t.Errorf("the steps are: %s", got)
 	}
 }
 
