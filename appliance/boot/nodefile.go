@@ -96,6 +96,12 @@ func (m *machine) accept(offers []seed.Offer) (err error) {
 		m.journal.log("the node file comes from %s", take.Source)
 		err = m.copyNodeFile(take.Seed)
 	}
+	if err != nil {
+		// The partition still has the former file. With the new digest, the next call would
+		// take the copy for done, and could store that.
+		next.Digest = ""
+		next.Text = m.origin.Text
+	}
 	if err == nil && !reflect.DeepEqual(next, m.origin) {
 		err = m.store.Write(func() error { return next.Write(initctl.ConfigDir) })
 	}

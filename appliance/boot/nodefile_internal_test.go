@@ -49,3 +49,22 @@ func TestRememberDisks_ForAMachineThatHasLostItsFile(t *testing.T) {
 		}
 	}
 }
+
+func TestAccept_TriesAFailedCopyAgain(t *testing.T) {
+	dir, tries := t.TempDir(), 0
+	m := &machine{journal: new(journal), store: &nodefile.Store{Path: dir + "/swarm.yaml", History: dir + "/history"}}
+	m.store.Write = func(func() error) error {
+		tries++
+		return errors.New("the partition cannot be written")
+	}
+	const before = "hostname: before\n"
+	m.origin = seed.Origin{Source: seed.FirmwareSource, Digest: "of before", Text: []byte(before)}
+	if err := os.WriteFile(m.store.Path, []byte(before), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	first := m.accept([]seed.Offer{{Seed: seed.Seed{Source: seed.FirmwareSource, NodeFile: []byte("hostname: after\n")}}})
+	second := m.accept(nil) // when the sources on the network have been asked
+	if first == nil || second == nil || tries != 2 || string(m.origin.Text) != before {
+		t.Errorf("after %d tries the errors are %v and %v, and the origin has %q", tries, first, second, m.origin.Text)
+	}
+}
