@@ -1,0 +1,41 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+const labelTable = "store/labelspec/names.go"
+
+var labelName = regexp.MustCompile(`"(skep\.[a-z][a-z0-9.-]*)"`)
+
+func TestLabels_AreNamedInOneTable(t *testing.T) {
+	// The kernel's command line has options of the same form, and the tests' rigs type what users type.
+	exempt := regexp.MustCompile(`^(appliance/(boot|e2e)|packaging)/|test/`)
+	for path, text := range sources(t, ".go") {
+		if path == labelTable || exempt.MatchString(path) {
+			continue
+		}
+		for line := range strings.Lines(text) {
+			if m := labelName.FindStringSubmatch(line); m != nil && !strings.HasPrefix(strings.TrimSpace(line), "//") {
+				t.Errorf("%s names the label %s: use a constant of %s", path, m[1], labelTable)
+			}
+		}
+	}
+}
+
+func TestLabels_AreInTheManual(t *testing.T) {
+	page := sources(t, ".md")["docs/labels.md"]
+	names := labelName.FindAllStringSubmatch(sources(t, ".go")[labelTable], -1)
+	for _, m := range names {
+		isPrefix := strings.HasSuffix(m[1], ".")
+		listed := strings.Contains(page, "`"+m[1]+"`") || isPrefix && strings.Contains(page, "`"+m[1])
+		if !listed {
+			t.Errorf("docs/labels.md lacks %s", m[1])
+		}
+	}
+	if len(names) < 40 {
+		t.Errorf("found only %d labels", len(names))
+	}
+}
