@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path"
+	"runtime"
 	"testing"
 	"time"
 
@@ -39,13 +40,31 @@ func BenchmarkEngine(b *testing.B) {
 			}
 			e.time("pull", 1, func(int) { e.pull() })
 			e.time("start", 9, func(int) { e.start() })
+			b.ReportMetric(1000*e.last.Seconds(), "start-ms") // the unit of BenchmarkStart
 			e.time("tasks=1", 5, func(i int) { e.create(fmt.Sprint("one", i), 1) })
 			for _, tasks := range []uint64{100, 10, 50} {
-				e.time(fmt.Sprint("tasks=", tasks), 1, func(int) { e.create(fmt.Sprint("many", tasks, "x"), tasks) })
+				e.time(fmt.Sprint("tasks=", tasks), 1, func(int) {
+					if engine == "skep" && tasks == 100 {
+						defer reportLoad(b, n)()
+					}
+					e.create(fmt.Sprint("many", tasks, "x"), tasks)
+				})
 			}
 			e.time("scale", 1, func(int) { e.scale("one0", 10) })
 			e.time("list", 9, func(int) { e.list(n) })
 		})
+	}
+}
+
+// reportLoad measures until done is called: the seconds that all processors work, and those of the node's process.
+func reportLoad(b *testing.B, n *nodetest.Node) (done func()) {
+	b.Helper()
+	began, idle, own := time.Now(), idleTime(b), n.ProcessorTime(b)
+	return func() {
+		busy := time.Since(began).Seconds() - (idleTime(b) - idle)
+		b.ReportMetric(100*busy/time.Since(began).Seconds(), "%busy")
+		b.ReportMetric(busy*float64(runtime.NumCPU()), "machine-cpu-s")
+		b.ReportMetric((n.ProcessorTime(b) - own).Seconds(), "node-cpu-s")
 	}
 }
 
@@ -76,6 +95,7 @@ type timedEngine struct {
 	b *testing.B
 	*client.Client
 	image string
+	last  time.Duration // the latest result of time
 }
 
 func (e *timedEngine) time(what string, runs int, f func(run int)) {
@@ -86,7 +106,8 @@ func (e *timedEngine) time(what string, runs int, f func(run int)) {
 		f(i)
 		took = append(took, time.Since(began))
 	}
-	e.b.ReportMetric(middle(took).Seconds(), what+"-s")
+	e.last = middle(took)
+	e.b.ReportMetric(e.last.Seconds(), what+"-s")
 }
 
 func (e *timedEngine) pull() {

@@ -12,7 +12,7 @@ import (
 )
 
 func main() {
-	runs := flag.Int("runs", 5, "how often each benchmark runs")
+	runs := flag.Int("runs", 3, "how often each benchmark runs")
 	again := flag.String("again", "", "run only the benchmarks that match this, and keep the other results")
 	flag.Parse()
 	if err := run(context.Background(), *runs, *again); err != nil {

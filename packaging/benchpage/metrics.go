@@ -37,8 +37,12 @@ func ofContainers() []metric {
 			value: "Start skep-p50-ms", unit: "ms", peer: "`runc run`", peerValue: "Start runc-docker-profile-p50-ms",
 		},
 		{
-			name: "container start", method: "the same by the API, on the default bridge",
-			value: "Engine/skep start-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd start-s", ratio: atMost(0.2),
+			name: "container start", method: "the same by the API, on the default bridge", why: whyContainer,
+			value: "Engine/skep start-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd start-s", ratio: atMost(0.15),
+		},
+		{
+			name: "its limit, `runc run` alone", method: "as in the first row: without API, layers and network",
+			value: "Start runc-p50-ms", unit: "ms", peer: "dockerd", peerValue: "Engine/dockerd start-ms",
 		},
 		{
 			name: "one task", method: "create a service, until the API shows it running",
@@ -53,8 +57,13 @@ func ofContainers() []metric {
 			value: "Engine/skep tasks=50-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd tasks=50-s", ratio: atMost(0.33),
 		},
 		{
-			name: "100 tasks", method: "the same",
-			value: "Engine/skep tasks=100-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd tasks=100-s", figure: atMost(5000), ratio: atMost(0.33),
+			name: "100 tasks", method: "the same", why: whyTasks,
+			value: "Engine/skep tasks=100-s", unit: "ms", scale: 1e-3, peer: "dockerd", peerValue: "Engine/dockerd tasks=100-s", figure: atMost(5000), ratio: atMost(0.15),
+		},
+		{name: "load of the machine", method: "while those start", value: "Engine/skep %busy", unit: "%"},
+		{
+			name: "of this, the node's process", method: "processor time for API, Raft, scheduler, agent, registry requests and networks",
+			value: "Engine/skep node-cpu-s", unit: "s", peer: "the machine's", peerValue: "Engine/skep machine-cpu-s",
 		},
 		{
 			name: "scale", method: "from 1 to 10 tasks",
@@ -184,12 +193,12 @@ func ofManagers() []metric {
 			value: "Commits/follower/read ns/op", unit: "ms", scale: 1e6, peer: "the leader", peerValue: "Commits/leader/read ns/op",
 		},
 		{
-			name: "API writes through a follower, one client", method: "configs", why: whyAPI,
-			value: "Commits/follower/clients=1 commits/s", unit: "/s", peer: "the leader", peerValue: "Commits/leader/clients=1 commits/s", ratio: atLeast(0.7),
+			name: "API writes through a follower, one client", method: "configs", why: whyFollower,
+			value: "Commits/follower/clients=1 commits/s", unit: "/s", peer: "the leader", peerValue: "Commits/leader/clients=1 commits/s", ratio: atLeast(0.8),
 		},
 		{
-			name: "API writes through a follower, 32 clients", method: "the same", why: whyAPI,
-			value: "Commits/follower/clients=32 commits/s", unit: "/s", peer: "the leader", peerValue: "Commits/leader/clients=32 commits/s", ratio: atLeast(0.7),
+			name: "API writes through a follower, 32 clients", method: "the same", why: whyFollower,
+			value: "Commits/follower/clients=32 commits/s", unit: "/s", peer: "the leader", peerValue: "Commits/leader/clients=32 commits/s", ratio: atLeast(0.8),
 		},
 		{
 			name: "bare API, one client", method: "Go's HTTP server before the replica: a read and a commit, all in one process",
@@ -302,6 +311,14 @@ func ofNetworks() []metric {
 		{
 			name: "routing mesh, remote task, new connections", method: "the same", why: whyMesh,
 			value: "Mesh/new remote-req/s", unit: "/s", peer: "the task's own port", peerValue: "Mesh/new direct-req/s", ratio: atLeast(0.9),
+		},
+		{
+			name: "routing mesh, remote task, new connections", method: "the same", why: whyRemote,
+			value: "Mesh/new remote-req/s", unit: "/s", peer: "one further hop", peerValue: "Mesh/new hop-req/s", ratio: atLeast(0.9),
+		},
+		{
+			name: "plain overlay, new connections", method: "the same from a container on another node to the task's own address, without the mesh",
+			value: "Mesh/new across-req/s", unit: "/s", peer: "a container on its node", peerValue: "Mesh/new beside-req/s",
 		},
 		{
 			name: "one further hop, kept connections", method: "the same through a machine with only two NAT rules",

@@ -15,7 +15,7 @@ const (
 	introduction = "# Performance\n\n" +
 		"`make bench` writes this page. All nodes and clients share one machine with %d cores (%s). %s " +
 		"A ratio compares Skep with a peer or a physical limit in the same run, so it depends less on the machine than a figure does. " +
-		"The peer called dockerd is Debian's Docker %s; later versions of Docker may be faster.\n"
+		"The peer called dockerd is Debian's Docker %s.\n"
 	usage = "\n`RUNS=1 make bench` is quicker. `AGAIN=Name make bench` repeats some benchmarks and keeps the other results. " +
 		"`BENCH=Name make bench` runs benchmarks by name, also those without a row, and only prints them.\n"
 )

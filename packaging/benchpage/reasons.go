@@ -2,7 +2,14 @@ package main
 
 // Why targets are missed. The rows beside them have the measurements.
 const (
-	whyStart    = "Skep and runc both start a container by libcontainer, here with the same configuration, and Skep adds a shim. Single runs fall on either side of the target."
+	whyStart     = "Skep and runc both start a container by libcontainer, here with the same configuration, and Skep adds a shim. Single runs fall on either side of the target."
+	whyContainer = "Nearly all of a start is libcontainer's two processes, which `runc run` needs as well: see the row of its limit."
+	whyTasks     = "The start of many tasks keeps all cores busy, and the node's process has the smaller part of that. The rest is libcontainer's two processes for each container, " +
+		"with their mounts, cgroups and namespaces in the kernel."
+	whyFollower = "A follower asks the leader twice for a write, once to read and once to commit, and then waits to hear of the commit. " +
+		"The rows of a read show what one such request costs, over HTTP/2 and TLS. Here all three managers share the same cores."
+	whyRemote = "The way to a remote task has VXLAN and two more bridges, which the further hop lacks: the plain overlay shows what they cost without any NAT. " +
+		"In a profile by `perf`, all nftables rules on that way took 5 % of the processor time."
 	whyMemory   = "Most of an idle node's memory is the binary in the page cache. The kernel maps more of it than is used, and can take it back."
 	whyVersion  = "docker/cli's JSON Schema library compiles its own schemas at every start of the binary."
 	whyImage    = "On an emulated processor the image spends most of its start in Debian's kernel, and in loading the signed modules for disks and networks."
