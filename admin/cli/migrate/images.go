@@ -58,7 +58,7 @@ func (s *session) pull(ctx context.Context, st *state, service *plan.Service) er
 // loaded has Skep's ID for each image of Docker's that is there already.
 func (s *session) takeImage(ctx context.Context, st *state, service *plan.Service, loaded map[string]string) (err error) {
 	source, nodes := sourceOf(st, service)
-	for _, node := range nodes {
+	for _, node := range nodes { // until one of them gives it
 		if loaded[source] == "" {
 			loaded[source], err = s.load(ctx, st, node, source)
 		}
@@ -70,6 +70,7 @@ func (s *session) takeImage(ctx context.Context, st *state, service *plan.Servic
 	if _, err = s.skep.ImageTag(ctx, client.ImageTagOptions{Source: loaded[source], Target: tag}); err != nil {
 		return err
 	}
+	// Unlike Docker, Skep answers with a tag that was made on the manager, and not with the registry's.
 	found, err := s.skep.DistributionInspect(ctx, tag, client.DistributionInspectOptions{EncodedRegistryAuth: st.values.Logins[service.ID]})
 	if err != nil {
 		return err

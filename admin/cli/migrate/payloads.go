@@ -10,6 +10,10 @@ import (
 	"github.com/moby/moby/client"
 )
 
+// originLabel has the ID that a secret or config has in Docker. With it, a command recognises the copy
+// of an earlier one that was killed before it wrote the journal.
+const originLabel = "migrated-from"
+
 // payloads lists the secrets that Skep has, or its configs. kind is "secret" or "config".
 type payloads struct {
 	kind string
@@ -67,7 +71,8 @@ func (s *session) copyPayloads(ctx context.Context, st *state) error {
 // copy, because the values of secrets cannot be compared.
 func (s *session) copyPayload(there payloads, id string, a swarm.Annotations, create func(swarm.Annotations) error) error {
 	_, exists := there.ids[a.Name]
-	// The label identifies a copy even if its command was killed before it wrote the journal.
+	// The label identifies a copy even if its command was killed before it wrote the journal. The
+	// journal vouches for the name after a user has replaced the copy, which drops the label.
 	isOurCopy := there.origins[a.Name] == id || s.journal.Copied[id]
 	switch {
 	case !exists:

@@ -17,14 +17,15 @@ import (
 	"skep/admin/cli/migrate/plan"
 )
 
-// originLabel has the ID that a secret or config has in Docker. With it, a command recognises the copy
-// of an earlier one that was killed before it wrote the journal.
-const originLabel = "migrated-from"
+// liveRound names the copy that is made while the services run. Only the copy of a move's own
+// round can be put in place, so this one merely saves that one work.
+const liveRound = "live"
 
 // prepare is skep migrate prepare. It copies what it can for all groups, and stops nothing. It shortens a
 // later move, which repeats these steps.
 func (s *session) prepare(ctx context.Context, _ []string) error {
-	st, err := s.read(ctx, true)
+	const withSkep = true
+	st, err := s.read(ctx, withSkep)
 	if err != nil {
 		return err
 	}
@@ -35,12 +36,17 @@ func (s *session) prepare(ctx context.Context, _ []string) error {
 	for i := range st.Groups {
 		g := &st.Groups[i]
 		if e := s.journal.find(g.Names); e != nil && e.Phase != moved {
+			// Either side may have the newest data, so nothing is copied until that move is ended.
 			errs = append(errs, s.unfinished(e))
-		} else if err = s.prepareGroup(ctx, st, g); err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", title(g), err))
-		} else {
-			s.say("Ready for: skep migrate move %s", title(g))
+			continue
 		}
+		// A group that has moved is here again only if somebody has deployed it in Docker anew. The
+		// plan refuses it while Skep has its services or volumes, so their data is not overwritten.
+		if err = s.prepareGroup(ctx, st, g); err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", title(g), err))
+			continue
+		}
+		s.say("Ready for: skep migrate move %s", title(g))
 	}
 	return errors.Join(errs...)
 }
@@ -65,21 +71,26 @@ func (s *session) prepareGroup(ctx context.Context, st *state, g *plan.Group) er
 		}
 	}
 	s.say("Copying the volumes of %s while it runs", title(g))
-	return s.eachVolume(ctx, st, g, api.MigrateStep{Action: api.MigrateCopyIn, Round: "live"})
+	return s.eachVolume(ctx, st, g, api.MigrateStep{Action: api.MigrateCopyIn, Round: liveRound})
 }
 
 // specs returns what the services of a group are in Skep.
 func (s *session) specs(ctx context.Context, st *state, g *plan.Group) (specs []swarm.ServiceSpec, err error) {
 	secrets, configs, err := s.payloads(ctx)
+	if err != nil {
+		return nil, err
+	}
 	ids := plan.IDs{Secrets: secrets.ids, Configs: configs.ids}
 	nodes := map[string]swarm.Node{}
 	for id, m := range st.Skep.Machines {
 		nodes[id] = m.Node
 	}
 	for _, service := range g.Services {
-		specs = append(specs, plan.ForSkep(st.Docker, service, nodes, ids, strings.Fields(s.journal.Pins[service.Spec.Name])))
+		// An earlier return to Docker has tied the service to its data with these constraints.
+		pins := strings.Fields(s.journal.Pins[service.Spec.Name])
+		specs = append(specs, plan.ForSkep(st.Docker, service, nodes, ids, pins))
 	}
-	return specs, err
+	return specs, nil
 }
 
 func (s *session) copyObjects(ctx context.Context, st *state) error {

@@ -24,7 +24,7 @@ const (
 )
 
 // ErrNoVolume is the error for a device without a volume. The caller may then format the device. One that
-// cannot be read, or whose header is damaged, therefore has another error: it may have data.
+// cannot be read, or whose first header is damaged, therefore has another error: it may have data.
 var ErrNoVolume = errors.New("no LUKS2 header")
 
 var errDamaged = errors.New("the LUKS header is damaged, or has a form that only cryptsetup reads")
@@ -97,9 +97,11 @@ func ReadVolume(d Device) (*Volume, error) {
 	case errors.Is(firstErr, ErrNoVolume) && !errors.Is(secondErr, errDamaged):
 		// The second copy is missing too, or could not be read. Only the former means that there is no volume.
 		return nil, secondErr
+	case errors.Is(firstErr, ErrNoVolume):
+		// The first Save begins with the second copy, and was interrupted there. No data was written yet.
+		return nil, firstErr
 	default:
-		// The first copy is damaged or unreadable, or it is missing beside a damaged second one. The latter
-		// is no volume: the first Save begins with the second copy, and was interrupted there.
+		// The first copy is damaged or unreadable, so the device may have data and must not be formatted.
 		return nil, firstErr
 	}
 	// Map passes fixed settings to the kernel. With any others it would decrypt the data to garbage.

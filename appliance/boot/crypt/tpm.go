@@ -27,7 +27,8 @@ func OpenTPM() (TPM, error) {
 // sealed is the stored form of a secret.
 type sealed struct {
 	Public, Private []byte
-	// AnyState is set if the TPM gives the secret out whatever the Secure Boot state is.
+	// AnyState is set if the TPM gives the secret out whatever the Secure Boot state is. That is
+	// for an update of the boot loader, which changes the state.
 	AnyState bool `json:",omitempty"`
 }
 

@@ -11,6 +11,13 @@ import (
 	rules "skep/store/volumes"
 )
 
+// A record can be wrong about where a volume's data is: the swarm may have been restored from a backup,
+// or a machine may have got an older disk. This file corrects the record by the nodes' inventories.
+//
+// Three things in a record matter here. The epoch grows with each new home. Origin is set while a new
+// home has not yet confirmed its epoch. A lineage, on the disks, is the history of a directory's writes;
+// it is empty if an earlier version of Skep wrote the directory, and then only epochs can be compared.
+
 // spare is how long a copy that is no standby is kept.
 const spare = 24 * time.Hour
 
@@ -42,7 +49,8 @@ func (r *round) findHome(v *object.Volume) {
 	if !member || bothSeen {
 		v.Rival = "" // it is found again below, if it still is one
 	}
-	if v.Origin != "" && rules.Chosen(r.snap, v) {
+	homeIsChanging := v.Origin != ""
+	if homeIsChanging && rules.Chosen(r.snap, v) {
 		return // a user has chosen, with the disks in view, and that is being carried out
 	}
 	for _, d := range r.claims(v) {
@@ -66,20 +74,30 @@ func (r *round) claims(v *object.Volume) []dir {
 
 // weigh decides between the record's home and another node's claim of at least the same epoch.
 // disputed is set if that node has been found a rival before.
+//
+// The cases go from the strongest evidence to the weakest: what the two disks prove, what a user has
+// chosen, and what the epochs suggest. If the home's disk is in view and none of that decides, a
+// user must. The last two cases are for a home whose disk is not.
 func (r *round) weigh(v *object.Volume, d *dir, disputed bool) {
+	// home is nil if its node has not answered, or has no directory that is the home of this epoch.
 	home := r.openHome(v)
 	later := d.Epoch > v.Epoch
 	newerHome := later && d.Role == volumerpc.Home
+	claimAddsNothing := home != nil && r.standingOf(v, home, d) != ahead
+	// A user's choice counts only until the swarm is restored, because the record may then be older than the disks.
+	homeMayBeChosen := home == nil && later && rules.Chosen(r.snap, v)
 	switch {
 	case v.Home == "":
 		// The record is from before the volume's first use.
 		settle(v, d)
-	case home != nil && r.standingOf(v, home, d) != ahead:
+	case claimAddsNothing:
 		// The home has all of that data, or a user has preferred it.
-	case home == nil && later && rules.Chosen(r.snap, v):
+	case homeMayBeChosen:
 		// A user may have preferred the home, whose disk cannot say so now. It is asked again.
 	case newerHome && !disputed && supersedes(d, home):
-		settle(v, d) // it became the home after the record was saved
+		// It became the home after the record was saved. But a dispute that a user has been told of
+		// is the user's to end.
+		settle(v, d)
 	case home != nil:
 		// Both may have writes that the other lacks. Neither is touched until a user has chosen.
 		v.Rival = cmp.Or(v.Rival, d.node)
@@ -103,7 +121,10 @@ func supersedes(later, home *dir) bool {
 	if home == nil || home.Lineage == "" || later.Lineage == "" {
 		return true // without both lineages, the epoch is all that is known
 	}
-	untouched := (home.Unconfirmed || home.Role == volumerpc.Closed) && descent.Covers(later.Lineage, home.Lineage)
+	// No task can write to a home that is closed, or that the leader has not confirmed since its node started.
+	takesNoWrites := home.Unconfirmed || home.Role == volumerpc.Closed
+	untouched := takesNoWrites && descent.Covers(later.Lineage, home.Lineage)
+	// A user has chosen the later home's data since the two parted.
 	preferred := descent.Choice(later.Lineage, home.Lineage) != 0
 	return untouched || preferred
 }
@@ -115,7 +136,7 @@ func settle(v *object.Volume, d *dir) {
 	v.Origin = ""
 	v.Source = ""
 	v.Rival = ""
-	rules.Trust(v)
+	rules.Trust(v) // errors and doubts were about the former home
 	v.Move = nil
 }
 
@@ -147,7 +168,7 @@ func (r *round) checkCopy(v *object.Volume, c *object.VolumeCopy) bool {
 	case d != nil && formerHome(c, d):
 		return true
 	case c.Taken != 0:
-		// The node no longer has the copy that the entry describes.
+		// The entry describes a whole copy, taken at that instant, and the node no longer has it.
 		c.Epoch = 0
 		c.Taken = 0
 		c.Tried = 0
