@@ -15,6 +15,7 @@ import (
 	"skep/admin/api"
 	"skep/admin/cli/apiclient"
 	"skep/admin/cli/migrate/plan"
+	"skep/store/object"
 )
 
 // liveRound names the copy that is made while the services run. Only the copy of a move's own
@@ -135,17 +136,14 @@ func (s *session) copyNode(ctx context.Context, old swarm.Node, id string) error
 	return nil
 }
 
-// copyNetwork creates a network in Skep. It accepts an existing one if that equals Docker's.
+// copyNetwork creates a network in Skep. It accepts an existing one if that can stand in for Docker's.
 func (s *session) copyNetwork(ctx context.Context, n network.Network) error {
 	list, err := s.skep.NetworkList(ctx, client.NetworkListOptions{})
 	if err != nil {
 		return err
 	}
 	if i := slices.IndexFunc(list.Items, func(o network.Summary) bool { return o.Name == n.Name }); i >= 0 {
-		there := list.Items[i]
-		sameSubnet := func(a, b network.IPAMConfig) bool { return a.Subnet == b.Subnet }
-		sameKind := there.Driver == n.Driver && there.Internal == n.Internal
-		if !sameKind || !slices.EqualFunc(there.IPAM.Config, n.IPAM.Config, sameSubnet) {
+		if !standsIn(list.Items[i].Network, n) {
 			return errors.New("a different network has that name in Skep: remove it")
 		}
 		return nil
@@ -156,4 +154,19 @@ func (s *session) copyNetwork(ctx context.Context, n network.Network) error {
 	}
 	_, err = s.skep.NetworkCreate(ctx, n.Name, o)
 	return err
+}
+
+// standsIn reports whether the services of a network of Docker's can use one that Skep has already.
+func standsIn(inSkep, inDocker network.Network) bool {
+	sameKind := inSkep.Driver == inDocker.Driver && inSkep.Internal == inDocker.Internal
+	sameSubnets := slices.EqualFunc(inSkep.IPAM.Config, inDocker.IPAM.Config, func(a, b network.IPAMConfig) bool { return a.Subnet == b.Subnet })
+	// The services would work, and nothing would show that their traffic is now in the clear.
+	losesEncryption := isEncrypted(inDocker) && !isEncrypted(inSkep)
+	return sameKind && sameSubnets && !losesEncryption
+}
+
+func isEncrypted(n network.Network) bool {
+	stored := new(object.Network)
+	stored.Spec.DriverConfiguration = &swarm.Driver{Options: n.Options}
+	return stored.Encrypted()
 }
