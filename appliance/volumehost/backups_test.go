@@ -16,6 +16,7 @@ import (
 	"skep/appliance/wire/volumerpc"
 	"skep/exec/volumes"
 	"skep/store/backupspec"
+	"skep/store/needs"
 	"skep/store/object"
 )
 
@@ -48,6 +49,7 @@ func TestBackup_IsRestoredBesideThePresentData(t *testing.T) {
 }
 
 func TestDump_IsSavedOnlyIfItSucceeds(t *testing.T) {
+	needs.Root(t) // a restored dump belongs to root
 	c, a, b := pair(t)
 	ctx, req := t.Context(), backupRequest(t)
 	req.Dump = "pg_dumpall"

@@ -12,6 +12,7 @@ import (
 
 	"skep/exec/restic/restictest"
 	"skep/store/backupspec"
+	"skep/store/needs"
 )
 
 // roundTrip backs up twice, prunes, and lets restic judge the repository as it sees it.
@@ -165,6 +166,7 @@ func TestBackup_ReadsOnlyChangedFiles(t *testing.T) {
 }
 
 func TestBackupStream_ComesBackAndSharesChunks(t *testing.T) {
+	needs.Root(t) // a restored dump belongs to root
 	t.Parallel()
 	f := inFolder(t)
 	data := noise(3, 24<<20)

@@ -21,6 +21,14 @@ var (
 	first = flag.Uint64("seed", 1, "the first seed")
 )
 
+// seedCount returns how many simulations run: with -short, only a few.
+func seedCount() uint64 {
+	if testing.Short() {
+		return min(*seeds, 5)
+	}
+	return *seeds
+}
+
 // patience is how long the managers may be without a leader.
 const patience = 5 * time.Second
 
@@ -28,7 +36,7 @@ const patience = 5 * time.Second
 // random moments. Whenever most of those that are shown are up and connected,
 // somebody leads them within 5 s. A third of the seeds have slow and full disks, too.
 func TestSimulation(t *testing.T) {
-	for seed := *first; seed < *first+*seeds; seed++ {
+	for seed := *first; seed < *first+seedCount(); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			var trace storetest.Trace

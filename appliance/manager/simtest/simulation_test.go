@@ -26,6 +26,14 @@ var (
 	first = flag.Uint64("seed", 1, "the first seed")
 )
 
+// seedCount returns how many simulations run: with -short, only a few.
+func seedCount() uint64 {
+	if testing.Short() {
+		return min(*seeds, 5)
+	}
+	return *seeds
+}
+
 // TestSimulation lets anything happen to swarms of three or five managers and
 // twenty workers. Clients see one order of all changes; no node is ever sent a
 // secret that none of its tasks uses; no address is ever two tasks'; no task is
@@ -35,11 +43,11 @@ var (
 func TestSimulation(t *testing.T) {
 	var answered atomic.Int64 // one swarm may be without a leader most of the time, not all
 	t.Cleanup(func() {
-		if n := answered.Load(); n < 50*int64(*seeds) {
+		if n := answered.Load(); n < 50*int64(seedCount()) {
 			t.Errorf("only %d requests were answered: nothing is tested", n)
 		}
 	})
-	for seed := *first; seed < *first+*seeds; seed++ {
+	for seed := *first; seed < *first+seedCount(); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			s := simulate(t, seed, bugs{})

@@ -25,7 +25,7 @@ const volumeWorkers = 4
 // must hold. In the end each service runs, and each volume has its copies.
 func TestVolumes(t *testing.T) {
 	var mu sync.Mutex
-	did, runs := map[string]int{}, max(*seeds/10, 2) // each is long
+	did, runs := map[string]int{}, max(seedCount()/10, 2) // each is long
 	t.Cleanup(func() {
 		t.Log(did)
 		for _, what := range []string{"live", "instant", "final", "demote", "set aside", "activate copy", "promote"} {

@@ -68,6 +68,7 @@ func Main(m *testing.M, run func(*testing.M)) {
 func Run(t *testing.T, pattern string, modules ...string) {
 	t.Helper()
 	needs.NoRace(t, "user-mode Linux has no room for the detector's memory")
+	needs.Long(t)
 	needs.Program(t, program)
 	self, err := os.Executable()
 	if err != nil {

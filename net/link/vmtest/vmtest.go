@@ -58,6 +58,7 @@ func Main(m *testing.M, run func(*testing.M)) {
 func Run(t *testing.T, m Machine) {
 	t.Helper()
 	needs.NoRace(t, "the emulated machine is too slow for it")
+	needs.Long(t)
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
