@@ -260,3 +260,33 @@ func TestNodes_TasksOfANode(t *testing.T) {
 		}
 	}
 }
+
+func TestNodes_ShowAHomeAsALabelThatUsersCanRemove(t *testing.T) {
+	m := initialised(t)
+	m.addNode(t, "b", "worker")
+	stored := func() *object.Node { n, _ := m.store.Snapshot().Nodes.Get("id-b"); return n }
+	update := func(version uint64, labels string) int {
+		code, _, _ := m.call(t, "POST", fmt.Sprint("/nodes/b/update?version=", version), `{"Role":"worker","Availability":"active","Labels":{`+labels+`}}`)
+		return code
+	}
+	m.call(t, "GET", "/nodes/b", "")
+	beforeTheHome := stored().Version.Index
+	m.store.Write(t, func(tx *store.Tx) {
+		n := object.Copy(stored())
+		n.SetHome(object.Home{Service: "db", Slot: 1, Volumes: []string{"data"}})
+		tx.Update(n)
+	})
+	const label = `"skep.home.db.1":"data"`
+	if _, _, body := m.call(t, "GET", `/nodes?filters={"node.label":{"skep.home.db.1":true}}`, ""); !strings.Contains(body, label) {
+		t.Errorf("the filter gives %s", body)
+	}
+	if code := update(beforeTheHome, `"zone":"a"`); code == 200 || len(stored().Homes) != 1 {
+		t.Errorf("a client that has not seen the home has removed it: %d", code)
+	}
+	if code := update(stored().Version.Index, label+`,"zone":"a"`); code != 200 || len(stored().Homes) != 1 || len(stored().Spec.Labels) != 1 {
+		t.Errorf("after a label was added: %d, %+v", code, stored())
+	}
+	if code := update(stored().Version.Index, `"zone":"a"`); code != 200 || len(stored().Homes) != 0 {
+		t.Errorf("after the home's label was removed: %d, %+v", code, stored())
+	}
+}
