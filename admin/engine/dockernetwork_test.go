@@ -132,6 +132,7 @@ func TestDocker_DrivesNetworks(t *testing.T) {
 			args[i] = strings.ReplaceAll(args[i], "~", " ")
 		}
 		stdout, stderr, code := n.docker(t, "y\n", args...)
+		stdout = strings.ReplaceAll(stdout, "invalid Prefix", "") // how Docker 29 prints a range that is not set
 		if code != tt.code || !strings.Contains(stdout, tt.stdout) || !strings.Contains(stderr, tt.stderr) {
 			t.Errorf("docker %s: code %d, stdout %q, stderr %q;\nwant %d, %q, %q", tt.args, code, stdout, stderr, tt.code, tt.stdout, tt.stderr)
 		}
