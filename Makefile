@@ -35,7 +35,7 @@ check: ## the inner loop: the short forms of the tests, with nothing installed; 
 test: build ## all packages, and four scripts of real nodes
 	.ci/test
 
-test-nodes: build ## all tests of real nodes in appliance
+test-nodes: build ## the tests in other kernels, and all tests of real nodes in appliance
 	.ci/test nodes
 
 test-race: ## all packages, and real nodes in some scripts, under the race detector
