@@ -12,7 +12,7 @@ import (
 	"skep/appliance/nodeapi"
 )
 
-// routes returns every route that an unlocked node serves to its clients. testdata/routes.txt lists
+// routes returns every route that an unlocked node serves to its clients. ../testdata/routes.txt lists
 // them with their roles, and with the files that define them.
 func (n *node) routes(observed monitor) []admin.Route {
 	return slices.Concat(
