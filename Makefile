@@ -29,7 +29,7 @@ release: ## all that is published, signed with KEY=FILE, in bin/release
 demo: build ## a node, a service, a page; ctrl-C cleans up
 	packaging/scripts/demo
 
-check: ## the inner loop: the short forms of the tests, with nothing installed; PACKAGES (all) selects some
+check: ## the inner loop: the short forms of the tests, without root or installation; PACKAGES (all) selects some
 	.ci/check
 
 test: build ## all packages, and four scripts of real nodes

@@ -39,8 +39,8 @@ func BenchmarkEngine(b *testing.B) {
 				n.StartDockerd(b)
 			}
 			e.time("pull", 1, func(int) { e.pull() })
-			e.time("start", 9, func(int) { e.start() })
-			b.ReportMetric(1000*e.last.Seconds(), "start-ms") // the unit of BenchmarkStart
+			start := e.time("start", 9, func(int) { e.start() })
+			b.ReportMetric(1000*start.Seconds(), "start-ms") // the unit of BenchmarkStart
 			e.time("tasks=1", 5, func(i int) { e.create(fmt.Sprint("one", i), 1) })
 			for _, tasks := range []uint64{100, 10, 50} {
 				e.time(fmt.Sprint("tasks=", tasks), 1, func(int) {
@@ -95,10 +95,9 @@ type timedEngine struct {
 	b *testing.B
 	*client.Client
 	image string
-	last  time.Duration // the latest result of time
 }
 
-func (e *timedEngine) time(what string, runs int, f func(run int)) {
+func (e *timedEngine) time(what string, runs int, f func(run int)) time.Duration {
 	var took []time.Duration
 	for i := range runs {
 		time.Sleep(100 * time.Millisecond) // for what the last request left to do
@@ -106,8 +105,9 @@ func (e *timedEngine) time(what string, runs int, f func(run int)) {
 		f(i)
 		took = append(took, time.Since(began))
 	}
-	e.last = middle(took)
-	e.b.ReportMetric(e.last.Seconds(), what+"-s")
+	median := middle(took)
+	e.b.ReportMetric(median.Seconds(), what+"-s")
+	return median
 }
 
 func (e *timedEngine) pull() {

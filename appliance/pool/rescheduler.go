@@ -36,8 +36,8 @@ type agenda struct {
 // follow reads the records again if they have changed. It reports whether a change may give one of
 // them work.
 func (a *agenda) follow(ch store.Changes) bool {
-	changed := func(kinds ...object.Kind) bool {
-		return ch.All || slices.ContainsFunc(ch.Keys, func(k store.Key) bool { return slices.Contains(kinds, k.Kind) })
+	changed := func(kind object.Kind) bool {
+		return ch.All || slices.ContainsFunc(ch.Keys, func(k store.Key) bool { return k.Kind == kind })
 	}
 	// Reading the records means a look at every config, which the change of an ordinary one must not cost.
 	isRecord := func(k store.Key) bool {

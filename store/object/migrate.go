@@ -5,9 +5,9 @@ package object
 //	Task.Rebalanced   Task.NotBefore is 1
 //	Node.Homes        node labels, skep.home.SERVICE.SLOT
 //
-// Only this file knows those forms. The store calls [Migrate] on each object that it decodes, so all
-// other code sees the fields at every level. Below level 4 it encodes [OlderForm], so a released
-// version can still be a manager of the swarm, or open its state after a downgrade.
+// The labels are still how the API shows a home (home.go). The store calls [Migrate] on each object that
+// it decodes, so all other code sees the fields at every level. Below level 4 it encodes [OlderForm],
+// so a released version can still be a manager of the swarm, or open its state after a downgrade.
 
 // fieldsFormat is the level from which the fields themselves are stored.
 const fieldsFormat Format = 4
