@@ -236,6 +236,7 @@ func (m *Member) start(notify chan<- bool) error {
 		return fmt.Errorf("start raft: %w", err)
 	}
 	m.raft = r
+	m.leader.set("") // before requests are let in, which count their wait for a leader from here
 	close(m.started)
 	go m.receive()
 	go m.keepShort()
