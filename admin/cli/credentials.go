@@ -53,7 +53,9 @@ They are the same for all nodes of the swarm. Do it again for a certificate that
 ends, for another address, or with --output for another person. The authorities
 that sign are kept in the directory of docker's configuration, in skep/SWARM.`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) > 1 || len(args) == 1 && isMistypedCommand(cmd, args[0]) {
+			// Who sends the output to a file prepares a node file, whatever the swarm's name.
+			mistyped := len(args) == 1 && !isRegularFile(stdout) && isMistypedCommand(cmd, args[0])
+			if len(args) > 1 || mistyped {
 				return fmt.Errorf("skep credentials has no command %s: it has add, add-nodes, ls and revoke. For a swarm of that name, give the name alone, and add --user", args[0])
 			}
 			return dockercli.ExactArgs(1)(cmd, args)
@@ -89,6 +91,15 @@ func isMistypedCommand(cmd *cobra.Command, word string) bool {
 		cmd.SuggestionsMinimumDistance = 1
 	}
 	return slices.Contains(verbs, word) || len(cmd.SuggestionsFor(word)) > 0
+}
+
+func isRegularFile(out io.Writer) bool {
+	f, ok := out.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode().IsRegular()
 }
 
 func (o *credentialsOptions) expiryFlag(cmd *cobra.Command) {

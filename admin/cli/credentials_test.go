@@ -102,6 +102,21 @@ func TestCredentials_MakeNoAuthoritiesForATypo(t *testing.T) {
 	}
 }
 
+func TestCredentials_TakeAnyNameForANodeFile(t *testing.T) {
+	dir, _ := operator(t)
+	for _, name := range []string{"ads", "new"} {
+		f, err := os.Create(filepath.Join(t.TempDir(), "swarm.yaml"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		code := cli.Run(t.Context(), cli.Config{Stdin: http.NoBody, Stdout: f, Stderr: t.Output()}, []string{"--config", dir, "credentials", name})
+		_ = f.Close()
+		if text, _ := os.ReadFile(f.Name()); code != 0 || !strings.Contains(string(text), "client_ca:") {
+			t.Errorf("%s: exit code %d, and the file has %q", name, code, text)
+		}
+	}
+}
+
 func TestCredentials_UpdateTheNodeFile(t *testing.T) {
 	dir, do := operator(t)
 	path := filepath.Join(t.TempDir(), "swarm.yaml")
