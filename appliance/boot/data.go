@@ -145,7 +145,7 @@ func (m *machine) mountData(ctx context.Context, device string, size int64, fres
 	}
 	m.data.state = mounted
 	m.noData = false
-	makeVarDirs()
+	makeVarDirs("/var")
 	var err error
 	if fresh {
 		err = blockdev.IdentifyExt4("/var")
@@ -163,15 +163,15 @@ func (m *machine) grow(part, dir string, size int64) {
 }
 
 func mountLive() error {
-	defer makeVarDirs()
+	defer makeVarDirs("/var")
 	return unix.Mount("tmpfs", "/var", "tmpfs", unix.MS_NODEV, "mode=0755,size=80%")
 }
 
 // makeVarDirs makes the directories that programs expect in /var, and those that / has links to.
-func makeVarDirs() {
-	for _, dir := range append(config.KeptDirs(), "/lib") {
-		_ = os.MkdirAll("/var"+dir, 0o755)
+func makeVarDirs(top string) {
+	for _, dir := range append(config.KeptDirs(), "/lib", "/tmp") {
+		_ = os.MkdirAll(top+dir, 0o755)
 	}
-	_ = os.MkdirAll("/var/tmp", 0o1777)
-	_ = os.Symlink("/run", "/var/run")
+	_ = os.Chmod(top+"/tmp", os.ModeSticky|0o777) // mkdir would apply the umask, and skip a directory that exists
+	_ = os.Symlink("/run", top+"/run")
 }
