@@ -67,7 +67,9 @@ func (p *Page) File(name string) string {
 // Save writes a file where the reader works.
 func (p *Page) Save(name, text string) {
 	p.tb.Helper()
-	must(p.tb, os.WriteFile(filepath.Join(p.workDir, name), []byte(text), 0o600))
+	path := filepath.Join(p.workDir, name)
+	must(p.tb, os.MkdirAll(filepath.Dir(path), 0o755))
+	must(p.tb, os.WriteFile(path, []byte(text), 0o600))
 }
 
 // Take returns the page's next command, which must contain a text.
