@@ -12,7 +12,7 @@ const growthHead = "\n## Growth\n\n" +
 	"The workers share the managers' cores, and leave out the few requests that a real worker makes outside its session.\n\n" +
 	"The swarm starts with services of 1,000 tasks. A large service has one task for each node; its figures are means over 30,000 tasks. " +
 	"After the leader is lost, the workers call the new leader directly, 1,000 at once and then 400 a second, with a real agent's timeouts, and report all their tasks. " +
-	"The run fails if the new leader loses its lease or replaces a task. The last four rows are measured without nodes or a disk, as in the table above.\n\n" +
+	"Once all have a session, the run fails if the new leader has lost its lease or replaced a task. The last four rows are measured without nodes or a disk, as in the table above.\n\n" +
 	"An exponent compares two neighbouring sizes. At 1, ten times the size costs ten times as much; at 0, the same. It differs by about 0.1 between runs.\n\n" +
 	"| | 1,000 nodes, 10,000 tasks | 10,000 nodes, 100,000 tasks | 10,000 nodes, 1,000,000 tasks | exponents |\n|---|---|---|---|---|\n"
 
@@ -64,7 +64,19 @@ func (all runs) growth() (string, error) {
 		{"leader's processor time for that, less the heartbeats", services, "leader-s", "s", 1},
 		{"its removal, until its tasks are gone", services, "remove-s", "s", 1},
 	})
-	return growthHead + bySwarm + changeHead + byChange, errors.Join(errSwarm, errChange)
+	return growthHead + bySwarm + all.unsettled() + changeHead + byChange, errors.Join(errSwarm, errChange)
+}
+
+// unsettled returns a paragraph if the new leader of the largest swarm did not get all its workers back.
+func (all runs) unsettled() string {
+	sessions, errSessions := all.of(largeSwarm+" sessions", "")
+	down, errDown := all.of(largeSwarm+" down", "")
+	if errSessions != nil || errDown != nil { // only such a run reports them
+		return ""
+	}
+	return fmt.Sprintf("\n**The largest swarm did not settle after its leader was lost.** Its time for the sessions is when the run gave up: "+
+		"%.0f of 10,000 workers had one, and the new leader had declared %.0f nodes down. It sends each worker all its tasks anew, on cores that it shares with all of them.\n",
+		median(sessions), median(down))
 }
 
 func (all runs) rows(list []series) (string, error) {
