@@ -20,7 +20,7 @@ const (
 		"The bare API shows what HTTP and the read alone cost."
 	whyIdle       = "Idle managers pay for the timers of Raft and gossip, which alone take more than the target. Longer timers would delay the election after a loss."
 	whyTask       = "A task has the API's own types, so that nothing is converted. These alone take more than the target."
-	whyScheduler  = "The scheduler's data for a million tasks does not fit the processor's caches: under Growth, a bare loop that only copies the tasks slows down too."
+	whyScheduler  = "The scheduler's rate follows the speed of the processor and its memory: under Growth, a bare loop that only copies the tasks takes about a third of its time."
 	whyAssign     = "The simulated agents share the cores with the managers, and their heartbeats alone take a part of them: see Growth. Swarms of this size are not tuned further."
 	whyEndpoint   = "The time includes the Raft commits that create the task, give it an address and choose its node. All 51 nodes, and the start of the task's container, share the machine's cores."
 	whySnapshot   = "Snapshots use the general CBOR library, which works by reflection. A hand-written codec saves them about five times faster, but would be a second implementation of the format."
