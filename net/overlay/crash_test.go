@@ -4,6 +4,7 @@ package overlay_test
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -149,7 +150,8 @@ func untilKilled(t *testing.T, at string) {
 		id := fmt.Sprint("c", i%8)
 		home := filepath.Join(f[2], id)
 		if !link.Pinned(home) {
-			if err := link.Create(home, link.Loopback); err != nil {
+			// The process before may have been killed between making the file and pinning.
+			if err := errors.Join(link.Remove(home), link.Create(home, link.Loopback)); err != nil {
 				say("failed", err)
 			}
 		}
