@@ -34,7 +34,11 @@ func TestMember_ThatStartsWaitsForALeader(t *testing.T) {
 			synctest.Wait()
 			ran := make(chan error)
 			go func() { ran <- m.Run(t.Context(), nil) }()
-			t.Cleanup(func() { <-ran })
+			t.Cleanup(func() {
+				if err := <-ran; err != nil {
+					t.Error(err)
+				}
+			})
 			requests.Wait()
 		})
 	}
