@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -48,7 +47,7 @@ func (d *deployer) run(cmd *cobra.Command, args []string) error {
 	if !cmd.Flags().Changed("build") {
 		d.build = first.Specification
 	}
-	p, err := d.prepare(cmd, s, o, first.Builds)
+	p, err := d.prepare(cmd, s, o, first)
 	if err != nil {
 		return err
 	}
@@ -66,13 +65,13 @@ func (d *deployer) run(cmd *cobra.Command, args []string) error {
 }
 
 // prepare does all that can fail without a change to the stack: it plans, checks and builds.
-func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, builds []compose.Build) (*prepared, error) {
+func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, project compose.Project) (*prepared, error) {
 	ctx, look := cmd.Context(), images
 	if isSet(cmd, "with-registry-auth") {
 		look = imagesWithLogin
 	}
 	first := look
-	if d.build && len(builds) > 0 {
+	if d.build && len(project.Builds) > 0 {
 		first = noImages // some of them do not exist yet
 	}
 	p, err := s.prepare(ctx, o, first)
@@ -82,7 +81,7 @@ func (d *deployer) prepare(cmd *cobra.Command, s target, o compose.Options, buil
 	if err = p.check(ctx, isSet(cmd, "prune")); err != nil {
 		return nil, err
 	}
-	if err = d.buildAll(ctx, builds); err != nil {
+	if err = d.buildAll(ctx, project); err != nil {
 		return nil, err
 	}
 	if first != look {
@@ -197,26 +196,6 @@ func (d *deployer) sendServices(ctx context.Context, cmd *cobra.Command, args []
 
 func (d *deployer) setInput(text []byte) {
 	d.docker.SetIn(streams.NewIn(io.NopCloser(bytes.NewReader(text))))
-}
-
-func (d *deployer) buildAll(ctx context.Context, builds []compose.Build) error {
-	for _, b := range builds {
-		if !d.build {
-			warn(d.docker, b.Place+": the service gets "+b.Image+" as it is: --build builds it first")
-			continue
-		}
-		var args []string
-		for _, id := range slices.Sorted(maps.Keys(b.Secrets)) {
-			args = append(args, "--secret=id="+id+",src="+b.Secrets[id])
-		}
-		fmt.Fprintln(d.docker.Out(), "Building image", b.Image)
-		d.setInput([]byte(b.Dockerfile))
-		if err := runBuild(ctx, d.docker, append(args, b.Args...)); err != nil {
-			warn(d.docker, b.Place+": the build has failed, so nothing is deployed")
-			return err
-		}
-	}
-	return nil
 }
 
 // hideVariables unsets the variables that a service sets to nothing, because docker's loader would give
